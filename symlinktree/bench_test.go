@@ -5,6 +5,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"mars/symlinktree/internal/sorted"
 )
 
 // fill creates resources with 4 directories and 60 links each.
@@ -123,7 +125,7 @@ func BenchmarkMergeLink(b *testing.B) {
 			for i := range list {
 				list[i] = Entry{Path: fmt.Sprintf("resource-r/link-%07d", i), Value: "1", Stamp: Stamp(i + 1)}
 			}
-			tr.top.Store(&node{subs: sortedOf([]*node{{path: "resource-r", links: sortedOf(list)}})}) // these links exist only in memory
+			tr.top.Store(&node{subs: sorted.Of([]*node{{path: "resource-r", links: sorted.Of(list)}})}) // these links exist only in memory
 			begin := processorTime()
 			for i := 0; b.Loop(); i++ {
 				if _, err := tr.Merge("bench", []Entry{{Path: "resource-r/size", Value: fmt.Sprint(i), Stamp: tr.Clock().Now()}}); err != nil {

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"mars/internal/format/schema"
+	"mars/symlinktree/internal/sorted"
 )
 
 // The times of links define which value is newer. "cp -r" and some backup tools give all links the time of the copy, so
@@ -44,7 +45,7 @@ func (t *Tree) restoreTimes(top *node) (changed bool, err error) {
 		}
 	}
 	top.walk(func(n *node) {
-		for e := range n.links.all() {
+		for e := range sorted.All(n.links) {
 			if e.Stamp > last && e.Path != beat {
 				set(e)
 			}

@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"go.uber.org/goleak"
+
+	"mars/symlinktree/internal/sorted"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -85,7 +87,7 @@ func memory(tr *Tree) map[string]string {
 		if n.path != "" {
 			out[n.path] = "dir"
 		}
-		for e := range n.links.all() {
+		for e := range sorted.All(n.links) {
 			out[e.Path] = e.Value + "@" + e.Stamp.String()
 		}
 	})

@@ -8,6 +8,7 @@ import (
 	"sync"
 
 	"mars/internal/format/schema"
+	"mars/symlinktree/internal/sorted"
 )
 
 // A tree with Options.Lazy reads a directory when one of its links is first needed. Memory and snapshots share the
@@ -75,13 +76,13 @@ func (l *lazyDir) readAll() *node {
 	}
 	for path, e := range l.singleLinks {
 		if e != nil {
-			n.links = n.links.with(*e)
+			n.links = sorted.With(n.links, *e)
 		} else {
-			n.links = n.links.without(path)
+			n.links = sorted.Without(n.links, path)
 		}
 	}
 	l.node, l.singleLinks = n, nil
-	for e := range n.links.all() {
+	for e := range sorted.All(n.links) {
 		l.tree.clock.observe(e.Stamp)
 	}
 	return n
@@ -94,7 +95,7 @@ func (l *lazyDir) entry(path string) (Entry, bool) {
 	e, known := l.singleLinks[path]
 	switch {
 	case l.node != nil || !known && len(l.singleLinks) >= maxSingle && !l.isKeyed() || strings.Contains(l.path, "/"):
-		return l.readAll().links.get(path)
+		return sorted.Get(l.readAll().links, path)
 	case !known:
 		if l.singleLinks == nil {
 			l.singleLinks = make(map[string]*Entry)
@@ -183,7 +184,7 @@ func (t *Tree) resetDir(dir string) error {
 // heartbeats, and of the last command on this node. Each of them is newer than all that its writer had seen.
 func (t *Tree) newestStamps(top *node) []Stamp {
 	var out []Stamp
-	for e := range top.links.all() {
+	for e := range sorted.All(top.links) {
 		out = append(out, e.Stamp)
 	}
 	add := func(path string) {
@@ -191,7 +192,7 @@ func (t *Tree) newestStamps(top *node) []Stamp {
 			out = append(out, e.Stamp)
 		}
 	}
-	for dir := range top.subs.all() {
+	for dir := range sorted.All(top.subs) {
 		if strings.HasPrefix(dir.path, "actual-") {
 			add(dir.path + "/time")
 		}

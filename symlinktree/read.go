@@ -4,6 +4,7 @@ import (
 	"io/fs"
 
 	"mars/internal/sys/vfs"
+	"mars/symlinktree/internal/sorted"
 )
 
 // dirEntry is an entry of a directory.
@@ -76,7 +77,7 @@ func (t *Tree) scan(dir string) (*node, error) {
 			t.log.Warn("ignoring a link with an unusable text", keyPath, path)
 		}
 	}
-	return &node{path: dir, links: sortedOf(links), subs: sortedOf(subs)}, nil
+	return &node{path: dir, links: sorted.Of(links), subs: sorted.Of(subs)}, nil
 }
 
 // scanSub reads an entry whose name is that of a directory; nil if it is another kind of file.

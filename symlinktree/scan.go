@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"mars/symlinktree/internal/sorted"
 )
 
 // load reads the tree at Open.
@@ -27,7 +29,7 @@ func (t *Tree) load() error {
 		stamps = t.newestStamps(top)
 	} else {
 		top.walk(func(n *node) {
-			for e := range n.links.all() {
+			for e := range sorted.All(n.links) {
 				stamps = append(stamps, e.Stamp)
 			}
 		})
@@ -67,7 +69,7 @@ func (t *Tree) checkRealClock(stamps []Stamp) {
 // upTo returns the newest stamp up to limit, and the links that are newer.
 func (n *node) upTo(limit Stamp) (newest Stamp, beyond []string) {
 	n.walk(func(n *node) {
-		for e := range n.links.all() {
+		for e := range sorted.All(n.links) {
 			if e.Stamp > limit {
 				beyond = append(beyond, e.Path)
 			} else {
@@ -160,7 +162,7 @@ func (t *Tree) changedPaths(dir string) (paths, subs []string, err error) {
 			}
 			continue
 		}
-		e, known := n.links.get(path)
+		e, known := sorted.Get(n.links, path)
 		if known {
 			met++
 		}
@@ -173,14 +175,14 @@ func (t *Tree) changedPaths(dir string) (paths, subs []string, err error) {
 			paths = append(paths, path)
 		}
 	}
-	if met == n.links.count {
+	if met == sorted.Len(n.links) {
 		return paths, subs, nil
 	}
 	names := make(map[string]bool, len(list))
 	for _, de := range list {
 		names[joinPath(dir, de.Name())] = true
 	}
-	for e := range n.links.all() {
+	for e := range sorted.All(n.links) {
 		if !names[e.Path] {
 			paths = append(paths, e.Path)
 		}
@@ -235,7 +237,7 @@ func (t *Tree) reconcileDir(dir string, paths, subs []string, deferDeletes bool)
 	}
 	slices.Sort(subs)
 	if n := t.top.Load().find(dir); n != nil {
-		for s := range n.subs.all() {
+		for s := range sorted.All(n.subs) {
 			if _, ok := slices.BinarySearch(subs, s.path); !ok {
 				errs.add(t.checkMissingDir(s.path))
 			}
@@ -359,7 +361,7 @@ func (t *Tree) rescan(dirs []string, opt scanOptions) (out outcome, err error) {
 		}
 		if state != (dirState{}) && before != nil && opt.last[dir] == state && !t.isLost(dir) {
 			opt.now[dir] = state
-			for s := range before.read().subs.all() {
+			for s := range sorted.All(before.read().subs) {
 				queue = append(queue, s.path)
 			}
 			continue
@@ -378,7 +380,7 @@ func (t *Tree) rescan(dirs []string, opt scanOptions) (out outcome, err error) {
 		for _, s := range subs {
 			fresh := before == nil
 			if !fresh {
-				_, known := before.read().subs.get(s)
+				_, known := sorted.Get(before.read().subs, s)
 				fresh = !known
 			}
 			if opt.deep || fresh || t.isLost(s) {

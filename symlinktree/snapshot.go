@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 	"sync/atomic"
+
+	"mars/symlinktree/internal/sorted"
 )
 
 // newer is the rule for merging: the greater stamp wins, and then the greater value, so that all nodes choose the same
@@ -17,15 +19,18 @@ func newer(a, b Entry) bool {
 // node is a directory in memory. It is immutable: a change copies the nodes from the root to the directory and shares
 // all others. So a snapshot is one pointer.
 type node struct {
-	path  string        // "" is the root
-	links sorted[Entry] // tombstones included
-	subs  sorted[*node]
+	path  string             // "" is the root
+	links sorted.List[Entry] // tombstones included
+	subs  sorted.List[*node]
 
 	lazy *lazyDir // not nil: the directory is read when it is needed, and links and subs are not used
 
 	ownDigest   atomic.Pointer[digest] // digest of the live replicated links in this directory, or nil
 	totalDigest atomic.Pointer[digest] // digest of this directory and all below it, or nil
 }
+
+// Key implements sorted.Item.
+func (n *node) Key() string { return n.path }
 
 type digest struct {
 	sum  [16]byte
@@ -43,7 +48,7 @@ func (n *node) find(dir string) *node {
 // lookup is find, but does not read a directory that has not been read.
 func (n *node) lookup(dir string) *node {
 	for n.path != dir {
-		sub, ok := n.read().subs.get(nextDir(n.path, dir))
+		sub, ok := sorted.Get(n.read().subs, nextDir(n.path, dir))
 		if !ok {
 			return nil
 		}
@@ -73,7 +78,7 @@ func (n *node) entry(path string) (Entry, bool) {
 	case d.lazy != nil:
 		return d.lazy.entry(path)
 	}
-	return d.links.get(path)
+	return sorted.Get(d.links, path)
 }
 
 // update returns a tree in which edit has replaced dir. It adds missing directories.
@@ -83,11 +88,11 @@ func (n *node) update(dir string, edit func(*node) *node) *node {
 	}
 	n = n.read()
 	next := nextDir(n.path, dir)
-	child, ok := n.subs.get(next)
+	child, ok := sorted.Get(n.subs, next)
 	if !ok {
 		child = &node{path: next}
 	}
-	return &node{path: n.path, links: n.links, subs: n.subs.with(child.update(dir, edit))}
+	return &node{path: n.path, links: n.links, subs: sorted.With(n.subs, child.update(dir, edit))}
 }
 
 // without returns a tree without dir.
@@ -98,14 +103,14 @@ func (n *node) without(dir string) *node {
 	parent, _ := splitPath(dir)
 	return n.update(parent, func(p *node) *node {
 		p = p.read()
-		return &node{path: p.path, links: p.links, subs: p.subs.without(dir)}
+		return &node{path: p.path, links: p.links, subs: sorted.Without(p.subs, dir)}
 	})
 }
 
 // hasLive reports whether there is a live link in n or below it.
 func (n *node) hasLive() (live bool) {
 	n.walk(func(n *node) {
-		for e := range n.links.all() {
+		for e := range sorted.All(n.links) {
 			live = live || !e.IsDeleted()
 		}
 	})
@@ -135,9 +140,9 @@ func (n *node) apply(list []change) *node {
 			links := d.links
 			for _, c := range group {
 				if c.forget {
-					links = links.without(c.Path)
+					links = sorted.Without(links, c.Path)
 				} else {
-					links = links.with(c.Entry)
+					links = sorted.With(links, c.Entry)
 				}
 			}
 			return &node{path: d.path, links: links, subs: d.subs}
@@ -154,7 +159,7 @@ func (n *node) digest() digest {
 	var d digest
 	h, buf := sha256.New(), make([]byte, 0, 256)
 	if c := dirClass(n.path); c == classRoot || c == classResource || c == classShared {
-		for e := range n.links.all() {
+		for e := range sorted.All(n.links) {
 			if !e.IsDeleted() && Replicated(e.Path) {
 				d.live = true
 				buf = appendString(appendString(buf[:0], e.Path), e.Value)
@@ -177,7 +182,7 @@ func (n *node) total() digest {
 	d := n.digest()
 	h, buf := sha256.New(), make([]byte, 0, 256)
 	h.Write(d.sum[:])
-	for s := range n.subs.all() {
+	for s := range sorted.All(n.subs) {
 		if sd := s.read().total(); sd.live {
 			d.live = true
 			h.Write(append(appendString(buf, s.path), sd.sum[:]...))
@@ -220,7 +225,7 @@ func (s *Snapshot) List(dir string) []Entry {
 func (s *Snapshot) ListPrefix(dir, prefix string) (out []Entry) {
 	if d := s.top.find(dir); d != nil {
 		first := joinPath(dir, prefix)
-		for e := range d.links.from(first) {
+		for e := range sorted.From(d.links, first) {
 			if !strings.HasPrefix(e.Path, first) {
 				break
 			}
@@ -235,24 +240,12 @@ func (s *Snapshot) ListPrefix(dir, prefix string) (out []Entry) {
 // Parsed calls parse for the links directly in dir, tombstones included, part by part, and returns the results.
 // Snapshots share unchanged parts with their results, so the cost hardly depends on the number of links. parse must be
 // a pure function, and the only one with result type T.
-func Parsed[T any](s *Snapshot, dir string, parse func([]Entry) T) (out []T) {
+func Parsed[T any](s *Snapshot, dir string, parse func([]Entry) T) []T {
 	d := s.top.find(dir)
 	if d == nil {
 		return nil
 	}
-	for leaf := range d.links.leaves("") {
-		if known := leaf.parsed.Load(); known != nil {
-			if v, ok := (*known).(T); ok {
-				out = append(out, v)
-				continue
-			}
-		}
-		v := parse(leaf.items)
-		known := any(v)
-		leaf.parsed.Store(&known)
-		out = append(out, v)
-	}
-	return out
+	return sorted.Parsed(d.links, parse)
 }
 
 // Dirs returns the names of the directories directly in dir, sorted.
@@ -261,8 +254,8 @@ func (s *Snapshot) Dirs(dir string) []string {
 	if d == nil {
 		return nil
 	}
-	names := make([]string, 0, d.subs.count)
-	for sub := range d.subs.all() {
+	names := make([]string, 0, sorted.Len(d.subs))
+	for sub := range sorted.All(d.subs) {
 		_, name := splitPath(sub.path)
 		names = append(names, name)
 	}
@@ -279,8 +272,8 @@ func (s *Snapshot) filter(dir string, keep func(Entry) bool) []Entry {
 	if d == nil {
 		return nil
 	}
-	out := make([]Entry, 0, d.links.count)
-	for e := range d.links.all() {
+	out := make([]Entry, 0, sorted.Len(d.links))
+	for e := range sorted.All(d.links) {
 		if keep(e) {
 			out = append(out, e)
 		}
@@ -306,7 +299,7 @@ func (s *Snapshot) DirDigests() map[string][16]byte {
 // Changed returns the replicated links directly in dir that may differ from those in other, as they are in s and in
 // other. Both lists are sorted.
 func (s *Snapshot) Changed(other *Snapshot, dir string) (now, before []Entry) {
-	var a, b sorted[Entry]
+	var a, b sorted.List[Entry]
 	if d := s.top.find(dir); d != nil {
 		a = d.links
 	}
@@ -314,14 +307,14 @@ func (s *Snapshot) Changed(other *Snapshot, dir string) (now, before []Entry) {
 		b = d.links
 	}
 	local := func(e Entry) bool { return !Replicated(e.Path) }
-	return slices.DeleteFunc(a.unshared(b), local), slices.DeleteFunc(b.unshared(a), local)
+	return slices.DeleteFunc(sorted.Unshared(a, b), local), slices.DeleteFunc(sorted.Unshared(b, a), local)
 }
 
 // Same reports whether the links directly in dir are known to be the same in other, without comparing them. If it
 // returns false, they may still be equal.
 func (s *Snapshot) Same(other *Snapshot, dir string) bool {
 	a, b := s.top.find(dir), other.top.find(dir)
-	return a == b || a != nil && b != nil && a.links.same(b.links)
+	return a == b || a != nil && b != nil && sorted.Same(a.links, b.links)
 }
 
 // With returns a snapshot with the entries of put, and without the links of hide. The tree is not changed.
@@ -346,7 +339,7 @@ func (s *Snapshot) AllDirs() []string {
 func (n *node) walk(f func(*node)) {
 	n = n.read()
 	f(n)
-	for s := range n.subs.all() {
+	for s := range sorted.All(n.subs) {
 		s.walk(f)
 	}
 }
@@ -354,13 +347,13 @@ func (n *node) walk(f func(*node)) {
 // Len returns the number of entries in a directory, tombstones included.
 func (s *Snapshot) Len(dir string) int {
 	if d := s.top.find(dir); d != nil {
-		return d.links.count
+		return sorted.Len(d.links)
 	}
 	return 0
 }
 
 // Total returns the number of entries in the tree, tombstones included.
 func (s *Snapshot) Total() (count int) {
-	s.top.walk(func(n *node) { count += n.links.count })
+	s.top.walk(func(n *node) { count += sorted.Len(n.links) })
 	return count
 }

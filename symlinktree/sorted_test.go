@@ -8,42 +8,43 @@ import (
 	"testing"
 
 	"mars/internal/testkit/testutil"
+	"mars/symlinktree/internal/sorted"
 )
 
 // TestSorted compares random changes of a sorted list with those of a map. Earlier versions of the list do not change.
 func TestSorted(t *testing.T) {
 	rnd := rand.New(rand.NewPCG(uint64(testutil.Seed(t)), 1))
 	want := map[string]string{}
-	var list sorted[Entry]
-	var before sorted[Entry]
+	var list sorted.List[Entry]
+	var before sorted.List[Entry]
 	var beforeItems []Entry
 	for i := range 5000 {
 		path := fmt.Sprintf("link-%04d", rnd.IntN(1000))
 		if rnd.IntN(3) == 0 {
-			list = list.without(path)
+			list = sorted.Without(list, path)
 			delete(want, path)
 		} else {
-			list = list.with(Entry{Path: path, Value: fmt.Sprint(i)})
+			list = sorted.With(list, Entry{Path: path, Value: fmt.Sprint(i)})
 			want[path] = fmt.Sprint(i)
 		}
-		if v, ok := list.get(path); ok != (want[path] != "") || v.Value != want[path] {
+		if v, ok := sorted.Get(list, path); ok != (want[path] != "") || v.Value != want[path] {
 			t.Fatalf("change %d: %s is %q, want %q", i, path, v.Value, want[path])
 		}
 		if i%1000 == 500 {
-			before, beforeItems = list, slices.Collect(list.all())
+			before, beforeItems = list, slices.Collect(sorted.All(list))
 		}
 	}
-	items := slices.Collect(list.all())
-	if len(items) != len(want) || list.count != len(want) {
-		t.Fatalf("%d items, count %d, want %d", len(items), list.count, len(want))
+	items := slices.Collect(sorted.All(list))
+	if len(items) != len(want) || sorted.Len(list) != len(want) {
+		t.Fatalf("%d items, count %d, want %d", len(items), sorted.Len(list), len(want))
 	}
 	for i, e := range items {
 		if e.Value != want[e.Path] || i > 0 && items[i-1].Path >= e.Path {
 			t.Errorf("item %d is %v after %v, want value %q", i, e, items[max(0, i-1)], want[e.Path])
 		}
 	}
-	if !slices.Equal(slices.Collect(before.all()), beforeItems) || !slices.Equal(slices.Collect(sortedOf(slices.Clone(items)).all()), items) {
-		t.Error("an earlier version of the list has changed, or sortedOf returns a different list")
+	if !slices.Equal(slices.Collect(sorted.All(before)), beforeItems) || !slices.Equal(slices.Collect(sorted.All(sorted.Of(slices.Clone(items)))), items) {
+		t.Error("an earlier version of the list has changed, or sorted.Of returns a different list")
 	}
 }
 
@@ -54,11 +55,11 @@ func TestCostOfOneChange(t *testing.T) {
 		for i := range list {
 			list[i].Path = fmt.Sprintf("resource-r/link-%07d", i)
 		}
-		subs := []*node{{path: "resource-r", links: sortedOf(list)}}
+		subs := []*node{{path: "resource-r", links: sorted.Of(list)}}
 		for i := range dirs {
 			subs = append(subs, &node{path: fmt.Sprintf("resource-s%07d", i)})
 		}
-		top := &node{subs: sortedOf(subs)}
+		top := &node{subs: sorted.Of(subs)}
 		var a, b runtime.MemStats
 		runtime.ReadMemStats(&a)
 		const changes = 100

@@ -1,6 +1,10 @@
 package symlinktree
 
-import "errors"
+import (
+	"errors"
+
+	"mars/symlinktree/internal/sorted"
+)
 
 // probePath is probe for a path in the tree.
 func (t *Tree) probePath(path string) (diskEntry, error) {
@@ -115,7 +119,7 @@ func (t *Tree) restoreDir(dir string) error {
 		delete(t.lostDirs, dir)
 		return nil
 	}
-	for e := range n.links.all() {
+	for e := range sorted.All(n.links) {
 		cur, err := t.disk.probe(t.disk.abs(e.Path))
 		if err != nil {
 			return err
@@ -129,8 +133,8 @@ func (t *Tree) restoreDir(dir string) error {
 		}
 	}
 	delete(t.lostDirs, dir)
-	if n.links.count > 0 {
-		t.log.Warn("a directory had vanished; its links are restored", keyDir, dir, keyCount, n.links.count)
+	if sorted.Len(n.links) > 0 {
+		t.log.Warn("a directory had vanished; its links are restored", keyDir, dir, keyCount, sorted.Len(n.links))
 	}
 	return nil
 }

@@ -15,6 +15,7 @@ import (
 
 	"mars/internal/sys/vfs"
 	"mars/internal/sys/wait"
+	"mars/symlinktree/internal/sorted"
 )
 
 // Options are the settings of Open. The zero value is right for marsd, except for Node.
@@ -237,7 +238,7 @@ func (t *Tree) forgetDir(dir string) {
 	defer t.memMu.Unlock()
 	if n := t.top.Load().find(dir); n != nil {
 		n.walk(func(n *node) {
-			for e := range n.links.all() {
+			for e := range sorted.All(n.links) {
 				t.ring.forget(e.Path)
 				t.purged.add(e)
 			}
