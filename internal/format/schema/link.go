@@ -42,8 +42,8 @@ type Value[T any] struct {
 
 // Link is one link of the tree, with values of type T.
 //
-// Link and the typed rows do not embed Row. Each package that uses them compiles all their methods again for each T,
-// including the promoted ones.
+// The generic types of this package do not embed Row or Format. Each package that uses them compiles all their methods
+// again for each T, including the promoted ones.
 type Link[T any] struct {
 	Row  *Row
 	Path string
@@ -80,7 +80,7 @@ func (l Link[T]) Parse(text string) Value[T] {
 	switch v.V, v.Err = l.typ.parse(text, l.log); {
 	case v.Err != nil:
 		v.State = Broken
-	case l.typ.isEmpty(text):
+	case l.typ.Format.isEmpty(text):
 		v.State = Empty
 	}
 	return v
@@ -111,7 +111,7 @@ func (l Link[T]) Text(t Getter) string { text, _ := t.Get(l.Path); return text }
 func (l Link[T]) To(v T) (path, text string) { return l.Path, l.typ.format(v) }
 
 // ToEmpty is To for the text that makes the link Empty. The type of the link has to have one.
-func (l Link[T]) ToEmpty() (path, text string) { return l.Path, l.typ.empty }
+func (l Link[T]) ToEmpty() (path, text string) { return l.Path, l.typ.Format.empty }
 
 // Row1 is a row whose pattern has one name.
 type Row1[A ~string, T any] struct {

@@ -36,7 +36,7 @@ const (
 
 // valueType converts between the text of a link and T. log has N and the host from the path of the link.
 type valueType[T any] struct {
-	*Format
+	Format  *Format
 	parse   func(text string, log logrecord.Name) (T, error)
 	format  func(T) string
 	missing T // the value of a missing link
