@@ -78,7 +78,7 @@ func checkBare(t *testing.T, patches ...overlay.Patch) error {
 		}
 		must(c.Flush(ctx))
 		must(s.settle(ctx))
-		for role, name := range map[string]string{"primary": disk, "replica": filepath.Join(options{}.replicaDir(dir, "bare"), "disk")} {
+		for role, name := range map[string]string{"primary": disk, "replica": filepath.Join(o.replicaDir(dir, "bare"), "disk")} {
 			got, err := os.ReadFile(name)
 			must(err)
 			if !bytes.Equal(got, model) {

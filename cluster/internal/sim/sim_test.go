@@ -20,7 +20,7 @@ import (
 )
 
 var (
-	shareFlag  = flag.String("sim.share", "", "I/N: every N-th seed from the I-th on, on one processor; for package exact")
+	shareFlag  = flag.String("sim.share", "", "I/N: every N-th seed from the I-th on, on one processor; for the exact build")
 	ignoreFlag = flag.String("sim.ignore", "", "go on after findings of these rules, separated by commas, to see what follows from them")
 )
 

@@ -15,8 +15,8 @@ import (
 	"mars/internal/testkit/testutil"
 )
 
-// hangLimit ends a package that hangs, with the stacks of its goroutines. Beside parts with many processes, a part
-// with one thread can take six times its processor time.
+// hangLimit ends a package that hangs, with the stacks of its goroutines. Beside parts with many processes, an exact
+// part has only a fraction of a processor.
 const hangLimit = 90 * time.Minute
 
 // rareCollection lets compiler, linker and tests trade memory for processor time. Package realnode hides it from marsd.

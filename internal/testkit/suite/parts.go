@@ -55,7 +55,7 @@ var (
 	seeds   = []string{sim + ":TestSim", sim + ":TestRounds", sim + ":TestVolumes", sim + ":TestScenarios"}
 	stories = []string{sim + ":TestStories", sim + ":TestRoundStories"}
 
-	commandStories = []string{sim + ":TestScenarioFiles", sim + ":TestFailoverStories"}
+	filesAndFailover = []string{sim + ":TestScenarioFiles", sim + ":TestFailoverStories"}
 
 	// everything is the value of part.reads for a part that reads all documents and tests.
 	everything = []string{""}
@@ -111,8 +111,6 @@ func e2eParts(change func(p *part)) []part {
 	return list
 }
 
-// An exact part has one thread. Beside parts with many processes it takes up to four times its processor time, so its
-// budget has to be small for it to end within 10 minutes.
 var longParts = slices.Concat(e2eParts(func(*part) {}), []part{
 	{name: "sim-seeds-1", about: "half of the recorded seeds, then new ones", budget: 2*minute + 30*second,
 		tests: seeds[:1], exact: true, share: "0/2"},
@@ -120,16 +118,16 @@ var longParts = slices.Concat(e2eParts(func(*part) {}), []part{
 		tests: []string{"cluster"}, reads: manual},
 	{name: "sim-seeds-2", about: "the other half of the recorded seeds, then new ones", budget: 2*minute + 30*second,
 		tests: seeds[:1], exact: true, share: "1/2"},
-	{name: "sim-rounds", about: "seeds with several rounds, with volumes, and with all commands", budget: 4 * minute,
+	{name: "sim-rounds", about: "seeds with several rounds, with volumes, and with all commands", budget: 3 * minute,
 		tests: seeds[1:], exact: true},
 	{name: "race-features", about: "the goroutines of further features, with the race detector", budget: 2 * minute,
 		tests: concurrentFeatures, race: true, onlyShort: true},
-	{name: "sim-stories", about: "the schedules that have found a fault, in three variants", budget: 3 * minute,
+	{name: "sim-stories", about: "the schedules that have found a fault, in three variants", budget: 2*minute + 30*second,
 		tests: stories, exact: true},
-	{name: "sim-commands", about: "the scenario files and the stories of failover, with more seeds", budget: 2*minute + 30*second,
-		tests: commandStories, exact: true},
+	{name: "sim-files", about: "the scenario files and the stories of failover, with more seeds", budget: 2*minute + 30*second,
+		tests: filesAndFailover, exact: true},
 	{name: "sim-scripts", about: "all other scripted simulations, with more seeds", budget: 2*minute + 30*second,
-		tests: []string{sim}, except: slices.Concat(seeds, stories, commandStories), exact: true},
+		tests: []string{sim}, except: slices.Concat(seeds, stories, filesAndFailover), exact: true},
 	{name: "unit-other", about: "long tests and mutants of all other packages", budget: 5 * minute, reads: everything,
 		tests: []string{"device", "..."}, except: slices.Concat(special, []string{"cluster/..."})},
 	{name: "sim-mutants", about: "mistakes in the product that the simulation must find; exact repetition", budget: 3 * minute,

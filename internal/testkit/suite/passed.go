@@ -22,7 +22,7 @@ func (s *suite) digest(p *part) (string, error) {
 		return "", err
 	}
 	sum := sha256.New()
-	fmt.Fprintln(sum, runtime.Version(), os.Geteuid(), p.runsAs(), p.tests, p.except, p.command, p.race, p.exact, p.env)
+	fmt.Fprintln(sum, runtime.Version(), os.Geteuid(), p.runsAs(), p.tests, p.except, p.command, p.race, p.exact, p.share, p.env)
 	for _, name := range settings {
 		fmt.Fprintln(sum, name, os.Getenv(name))
 	}

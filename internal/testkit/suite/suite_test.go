@@ -35,16 +35,16 @@ func TestEachTestHasAPart(t *testing.T) {
 		if slices.ContainsFunc(parts, func(p part) bool { return p.repeated && p.selects(x) }) && !slices.ContainsFunc(parts, isLong) {
 			t.Errorf("make test-all does not select %s", x)
 		}
-		first := map[string]string{}
+		first := map[string]part{}
 		for _, p := range parts {
 			if p.tier == testutil.TierSoak || !p.selects(x) {
 				continue
 			}
-			form := fmt.Sprint(p.tier, p.runsAs(), p.share)
-			if first[form] != "" {
-				t.Errorf("the parts %s and %s both run %s", first[form], p.name, x)
+			form := fmt.Sprint(p.tier, p.runsAs())
+			if other, ok := first[form]; ok && (other.share == "" || p.share == "") {
+				t.Errorf("the parts %s and %s both run %s", other.name, p.name, x)
 			}
-			first[form] = p.name
+			first[form] = p
 		}
 	}
 }
@@ -53,7 +53,9 @@ func TestEachTestHasAPart(t *testing.T) {
 func TestSharesAreComplete(t *testing.T) {
 	shares := map[string][]string{}
 	for _, p := range parts {
-		if p.share != "" {
+		if p.share != "" && !p.exact {
+			t.Errorf("the part %s has a share, but is not exact", p.name)
+		} else if p.share != "" {
 			tests := fmt.Sprint(p.tier, p.tests)
 			shares[tests] = append(shares[tests], p.share)
 		}
