@@ -20,6 +20,13 @@ import (
 // tainted is a Node that is out of service.
 const tainted = `{"spec": {"taints": [{"key": "node.kubernetes.io/out-of-service", "effect": "NoExecute"}]}}`
 
+// pauseFetch returns when the node of client fetches no more logs of v. Pause alone returns before marsd has stopped.
+func pauseFetch(t *testing.T, client *admin.Client, v *volume) {
+	t.Helper()
+	must(t, errorOf(client.Pause(t.Context(), v.Name, admin.ActivityFetch, admin.SwitchOptions{})))
+	must(t, client.Wait(t.Context(), v.Name, "is-fetch-off", admin.Options{}))
+}
+
 // TestTakeover: a node takes over only from a silent node that is out of service, within the loss that a volume allows.
 func TestTakeover(t *testing.T) {
 	testutil.Long(t)
@@ -41,7 +48,8 @@ func TestTakeover(t *testing.T) {
 	lagging, tolerant := use("lagging"), use("tolerant", "maxLoss=1h")
 	for _, v := range []*volume{lagging, tolerant} {
 		awaitLag(v, false)
-		must(t, errorOf(c.b.admin.Pause(ctx, v.Name, admin.ActivityFetch, admin.SwitchOptions{})))
+		must(t, c.b.admin.Wait(ctx, v.Name, "is-fetch-on", admin.Options{})) // an "off" could be older than the pause
+		pauseFetch(t, c.b.admin, v)
 		c.a.write(v, "lost")
 		awaitLag(v, true)
 	}
@@ -145,7 +153,7 @@ func TestCopyIsRedundant(t *testing.T) {
 		records, _ := c.b.admin.Annotations(ctx)
 		return records["csi-task-copy-copy"] != ""
 	})
-	must(t, errorOf(c.b.admin.Pause(ctx, v.Name, admin.ActivityFetch, admin.SwitchOptions{})))
+	pauseFetch(t, c.b.admin, v)
 	c.a.driver.start()
 	testutil.WaitFor(t, patience, "the copy waits for b", func() bool {
 		if len(created) > 0 {
@@ -156,7 +164,7 @@ func TestCopyIsRedundant(t *testing.T) {
 	})
 	must(t, errorOf(c.b.admin.Resume(ctx, v.Name, admin.ActivityFetch, admin.SwitchOptions{})))
 	must(t, <-created)
-	must(t, errorOf(c.b.admin.Pause(ctx, v.Name, admin.ActivityFetch, admin.SwitchOptions{})))
+	pauseFetch(t, c.b.admin, v)
 	must(t, c.a.mount(v))
 	c.a.wantContent(v, "content")
 	c.a.write(v, "asynchronous again")

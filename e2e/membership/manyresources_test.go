@@ -153,7 +153,7 @@ func (f *fleet) massHandover(a, b *rig.Node) {
 	const slow, rate, backlog = "r00", 1, 200 // KiB/s, blocks of 4 KiB
 	f.loads[slow].More(a, 1)
 	f.finish(a)
-	b.Adm("pause-fetch", slow)
+	b.PauseFetchOf(slow)
 	a.Adm("set-resource-traffic-limit", slow, "log", fmt.Sprint(rate))
 	burst := rig.StartLoadOn(a, slow, f.images[slow], 0)
 	burst.More(a, backlog)

@@ -100,8 +100,8 @@ func troubledCluster(t *testing.T, programs string) *rig.Cluster {
 		follows(c, res)
 	}
 	b.Adm("pause-replay", "lagging")
-	b.Adm("pause-fetch", "forks")
-	c.Adm("pause-fetch", "lagging,split,forks")
+	b.PauseFetchOf("forks")
+	c.PauseFetchOf("lagging", "split", "forks")
 	for _, res := range comparedResources[1:] {
 		write(a, res, 3)
 	}

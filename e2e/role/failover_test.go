@@ -35,7 +35,7 @@ func TestFailoverOnEachSurvivor(t *testing.T) {
 					x.A.Adm("set-traffic-limit", "log", "20", x.C.Name)
 					x.B.Adm("set-traffic-limit", "log", "20", x.C.Name)
 				} else {
-					x.C.Adm("pause-fetch", "r0")
+					x.C.PauseFetch()
 				}
 				x.A.Adm("wait-cluster")
 				x.Fill(x.A, 0, 1)

@@ -60,7 +60,7 @@ func TestClientAfterTakeover(t *testing.T) {
 			if mode == "sync" {
 				a.Adm("set-sync-mode", "r0", "sync")
 			} else {
-				b.Adm("pause-fetch", "r0")
+				b.PauseFetch()
 			}
 			remote, local := rig.OpenQemuIO(t, options), rig.OpenQemuIO(t, "file.server.type=unix,file.reconnect-delay=3,file.server.path="+a.Socket("r0"))
 			remote.Works(a, "write -f -P 2 0 4k")

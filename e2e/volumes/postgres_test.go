@@ -103,7 +103,7 @@ func TestSeparateResourcesPostgreSQL(t *testing.T) {
 	c.Rate(b, pgLine)
 	p.StartLoad()
 	p.Commit(20)
-	b.Adm("pause-fetch", "wal")
+	b.PauseFetchOf("wal")
 	p.Commit(20)
 	p.Query("checkpoint")
 	a.Adm("consistent", "db", "--", "true")

@@ -47,8 +47,16 @@ func MustFail(n *Node, timeout time.Duration, args ...string) (stderr string) {
 // PauseFetch returns when n fetches no more logs of r0.
 func (n *Node) PauseFetch() {
 	n.T.Helper()
-	n.Adm("pause-fetch", "r0")
-	n.WaitView("is-fetch", "0")
+	n.PauseFetchOf("r0")
+}
+
+// PauseFetchOf returns when n fetches no more logs of the resources. pause-fetch alone returns before marsd has stopped.
+func (n *Node) PauseFetchOf(resources ...string) {
+	n.T.Helper()
+	for _, res := range resources {
+		n.Adm("pause-fetch", res)
+		n.WaitFor("does not fetch "+res, func() bool { return n.View("is-fetch", res) == "0" })
+	}
 }
 
 // TakeOver makes n primary by force, with the commands of the manual.
