@@ -55,7 +55,9 @@ var (
 	seeds   = []string{sim + ":TestSim", sim + ":TestRounds", sim + ":TestVolumes", sim + ":TestScenarios"}
 	stories = []string{sim + ":TestStories", sim + ":TestRoundStories"}
 
-	filesAndFailover = []string{sim + ":TestScenarioFiles", sim + ":TestFailoverStories"}
+	// longScripts and verifyAndPast each take half of the time of a part that would run for more than 10 minutes.
+	longScripts   = []string{sim + ":TestScenarioFiles", sim + ":TestFailoverStories", sim + ":TestVolumeStories"}
+	verifyAndPast = []string{"cluster:TestVerify*", "cluster:TestPast*"}
 
 	// everything is the value of part.reads for a part that reads all documents and tests.
 	everything = []string{""}
@@ -114,8 +116,9 @@ func e2eParts(change func(p *part)) []part {
 var longParts = slices.Concat(e2eParts(func(*part) {}), []part{
 	{name: "sim-seeds-1", about: "half of the recorded seeds, then new ones", budget: 2*minute + 30*second,
 		tests: seeds[:1], exact: true, share: "0/2"},
-	{name: "unit-nodes", about: "long tests and mutants of nodes", budget: 5 * minute,
-		tests: []string{"cluster"}, reads: manual},
+	{name: "unit-nodes", about: "long tests and mutants of nodes", budget: 3 * minute,
+		tests: []string{"cluster"}, except: verifyAndPast, reads: manual},
+	{name: "unit-past", about: "the same for verify and the past", budget: 3 * minute, tests: verifyAndPast, reads: manual},
 	{name: "sim-seeds-2", about: "the other half of the recorded seeds, then new ones", budget: 2*minute + 30*second,
 		tests: seeds[:1], exact: true, share: "1/2"},
 	{name: "sim-rounds", about: "seeds with several rounds, with volumes, and with all commands", budget: 3 * minute,
@@ -124,10 +127,10 @@ var longParts = slices.Concat(e2eParts(func(*part) {}), []part{
 		tests: concurrentFeatures, race: true, onlyShort: true},
 	{name: "sim-stories", about: "the schedules that have found a fault, in three variants", budget: 2*minute + 30*second,
 		tests: stories, exact: true},
-	{name: "sim-files", about: "the scenario files and the stories of failover, with more seeds", budget: 2*minute + 30*second,
-		tests: filesAndFailover, exact: true},
+	{name: "sim-files", about: "the scenario files and the stories of failover and volumes, with more seeds", budget: 2*minute + 30*second,
+		tests: longScripts, exact: true},
 	{name: "sim-scripts", about: "all other scripted simulations, with more seeds", budget: 2*minute + 30*second,
-		tests: []string{sim}, except: slices.Concat(seeds, stories, filesAndFailover), exact: true},
+		tests: []string{sim}, except: slices.Concat(seeds, stories, longScripts), exact: true},
 	{name: "unit-other", about: "long tests and mutants of all other packages", budget: 5 * minute, reads: everything,
 		tests: []string{"device", "..."}, except: slices.Concat(special, []string{"cluster/..."})},
 	{name: "sim-mutants", about: "mistakes in the product that the simulation must find; exact repetition", budget: 3 * minute,
