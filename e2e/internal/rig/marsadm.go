@@ -55,7 +55,7 @@ func (n *Node) PauseFetchOf(resources ...string) {
 	n.T.Helper()
 	for _, res := range resources {
 		n.Adm("pause-fetch", res)
-		n.WaitFor("does not fetch "+res, func() bool { return n.View("is-fetch", res) == "0" })
+		n.waitViewOf(res, "is-fetch", "0")
 	}
 }
 
@@ -140,6 +140,12 @@ func (n *Node) View(macro, res string) string {
 // WaitView waits until a macro of r0 has a value.
 func (n *Node) WaitView(macro, want string) {
 	n.T.Helper()
+	n.waitViewOf("r0", macro, want)
+}
+
+// waitViewOf is WaitView for any resource.
+func (n *Node) waitViewOf(res, macro, want string) {
+	n.T.Helper()
 	var last string
 	defer func() {
 		if n.T.Failed() {
@@ -147,7 +153,7 @@ func (n *Node) WaitView(macro, want string) {
 		}
 	}()
 	n.WaitFor("view-"+macro+" is "+want, func() bool {
-		last = n.View(macro, "r0")
+		last = n.View(macro, res)
 		return last == want
 	})
 }
