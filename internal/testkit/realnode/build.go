@@ -76,7 +76,7 @@ func buildForRun(dir string, flags, programs []string) error {
 	return os.WriteFile(note, []byte(order), 0o600)
 }
 
-// goBuild omits the debug information, which takes half of the linker's time. Stack traces and profiles do not need it.
+// goBuild omits the debug information, to link faster. Stack traces and profiles do not need it.
 func goBuild(dir string, flags, programs []string) error {
 	return run("go", slices.Concat([]string{"build", "-ldflags=-w", "-o", dir + "/"}, flags, programs)...)
 }
