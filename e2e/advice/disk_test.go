@@ -143,8 +143,7 @@ func TestAdvicePrimaryDisk(t *testing.T) {
 			c.Verify = func() { b.Serves("S"); a.Serves("S") }
 		}, a, []string{"primary-without-disk"}},
 		{"away, fetching paused", func() {
-			b.Adm("pause-fetch", "r0")
-			b.WaitFor("does not fetch", func() bool { return b.Res("actual-hostb/is-copying") == "0" })
+			b.PauseFetch()
 			rig.WriteAt(t, a, 0, 'F')
 			startWithout(p, a)
 			c.Verify = func() { b.Serves("F"); a.Serves("F") }
@@ -152,8 +151,7 @@ func TestAdvicePrimaryDisk(t *testing.T) {
 		{"away, and its last log is lost", func() {
 			rig.WriteAt(t, a, 0, 'K')
 			rig.Settle(a, b)
-			b.Adm("pause-fetch", "r0")
-			b.WaitFor("does not fetch", func() bool { return b.Res("actual-hostb/is-copying") == "0" })
+			b.PauseFetch()
 			rig.WriteAt(t, a, 0, 'L')
 			a.WaitFor("has published the write", func() bool { return rig.HighestVersion(a, a.Name) != rig.HighestVersion(b, b.Name) })
 			a.Kill()

@@ -43,8 +43,7 @@ func TestAdviceMachines(t *testing.T) {
 	}
 	// ahead writes on the primary. The secondary knows the new length of the log and lacks the write.
 	ahead := func(off int64, by byte) {
-		b.Adm("pause-fetch", "r0")
-		b.WaitFor("does not fetch", func() bool { return b.Res("actual-hostb/is-copying") == "0" })
+		b.PauseFetch()
 		rig.WriteAt(t, a, off, by)
 		b.WaitFor("knows that it lacks a write", func() bool { return b.View("fetch-rest", "r0") != "0" })
 		a.WaitView("replay-rest", "0")

@@ -76,8 +76,7 @@ func TestPage(t *testing.T) {
 	d.Start()
 	b.Shows("No problems")
 
-	bb.Adm("pause-fetch", "r0")
-	bb.WaitFor("does not fetch", func() bool { return bb.Res("actual-"+bb.Name+"/is-copying") == "0" })
+	bb.PauseFetch()
 	rig.WriteAt(t, a, rig.MiB, 'a')
 	bb.Adm("primary", "r0", "--force")
 	rig.WriteAt(t, bb, rig.MiB, 'b')
