@@ -128,7 +128,7 @@ func (t *Tree) markLost(dir string) error {
 		t.log.Warn("directory has vanished; its links stay valid in memory", keyDir, dir)
 	}
 	n.walk(func(n *node) {
-		t.durableDirs.Delete(n.path)
+		t.durableDirs.delete(n.path)
 		t.lostDirs[n.path] = true
 	})
 	return fmt.Errorf("%w: %s; its links stay valid and come back with the next write or with the directory", ErrVanished, t.disk.abs(dir))

@@ -2,7 +2,6 @@ package symlinktree
 
 import (
 	"fmt"
-	"sync"
 
 	"mars/internal/sys/vfs"
 )
@@ -38,7 +37,7 @@ func (t *Tree) Renew(paths ...string) error {
 			continue
 		}
 		now := t.clock.Now()
-		t.renewed.Store(path, renewal{known.Value, known.Stamp, now})
+		t.renewed.set(path, renewal{known.Value, known.Stamp, now})
 		if err := toucher.TouchLink(t.disk.abs(path), now.Time()); err != nil && !notThere(err) {
 			errs.add(err)
 		}
@@ -50,30 +49,30 @@ func (t *Tree) Renew(paths ...string) error {
 }
 
 // renewals maps the path of a link to its renewal.
-type renewals struct{ sync.Map }
+type renewals struct{ pathMap[renewal] }
 
 // asOnDisk converts an entry of memory to what is on the disk, if its time was renewed.
 func (m *renewals) asOnDisk(path string, d diskEntry) diskEntry {
-	if r, ok := m.Load(path); ok && d == (diskEntry{kind: link, value: r.(renewal).value, stamp: r.(renewal).stamp}) {
-		d.stamp = r.(renewal).onDisk
+	if r, ok := m.get(path); ok && d == (diskEntry{kind: link, value: r.value, stamp: r.stamp}) {
+		d.stamp = r.onDisk
 	}
 	return d
 }
 
 // asInMemory is the inverse of asOnDisk.
 func (m *renewals) asInMemory(path string, d diskEntry) diskEntry {
-	if r, ok := m.Load(path); ok && d == (diskEntry{kind: link, value: r.(renewal).value, stamp: r.(renewal).onDisk}) {
-		d.stamp = r.(renewal).stamp
+	if r, ok := m.get(path); ok && d == (diskEntry{kind: link, value: r.value, stamp: r.onDisk}) {
+		d.stamp = r.stamp
 	}
 	return d
 }
 
 // isRenewed reports whether the last change of path on the disk was made by Renew.
 func (t *Tree) isRenewed(path string) bool {
-	r, ok := t.renewed.Load(path)
+	r, ok := t.renewed.get(path)
 	if !ok {
 		return false
 	}
 	st, err := t.disk.fs.Lstat(t.disk.abs(path))
-	return err == nil && st.Mode().Type() == symlinkMode && stampOf(st.ModTime()) == r.(renewal).onDisk
+	return err == nil && st.Mode().Type() == symlinkMode && stampOf(st.ModTime()) == r.onDisk
 }

@@ -95,7 +95,7 @@ func (t *Tree) ensureDir(dir string) (changed bool, err error) {
 			return false, err
 		}
 		if made {
-			t.durableDirs.Delete(at)
+			t.durableDirs.delete(at)
 		}
 		if t.top.Load().lookup(at) == nil {
 			t.addDir(at)

@@ -77,8 +77,8 @@ type Tree struct {
 
 	// mu serialises everything that changes the disk.
 	mu               sync.Mutex
-	lostDirs         map[string]bool // missing directories with live links in memory
-	durableDirs      sync.Map        // directories whose names in their parents are durable
+	lostDirs         map[string]bool   // missing directories with live links in memory
+	durableDirs      pathMap[struct{}] // directories whose names in their parents are durable
 	renewed          renewals
 	keepsNanoseconds bool // the file system is known to keep nanoseconds
 	recheckDirs      bool // a known directory may be missing: check before writing
@@ -203,7 +203,7 @@ func (t *Tree) publish(list ...change) {
 	defer t.memMu.Unlock()
 	t.top.Store(t.top.Load().apply(list))
 	for _, c := range list {
-		t.renewed.Delete(c.Path)
+		t.renewed.delete(c.Path)
 		switch {
 		case c.localOnly, !Replicated(c.Path):
 		case c.forget:

@@ -322,7 +322,7 @@ func (t *Tree) SyncDir(dir string) error {
 	var chain []string // directories to sync, from dir upwards
 	for at := dir; ; at, _ = splitPath(at) {
 		chain = append(chain, at)
-		if _, done := t.durableDirs.Load(at); at == "" || done {
+		if _, done := t.durableDirs.get(at); at == "" || done {
 			break
 		}
 	}
@@ -332,7 +332,7 @@ func (t *Tree) SyncDir(dir string) error {
 		}
 	}
 	for _, at := range chain {
-		t.durableDirs.Store(at, true)
+		t.durableDirs.set(at, struct{}{})
 	}
 	return nil
 }
@@ -404,7 +404,7 @@ func (t *Tree) RemoveDir(dir string) error {
 		return fmt.Errorf("remove directory: %w", err)
 	}
 	delete(t.lostDirs, dir)
-	t.durableDirs.Delete(dir)
+	t.durableDirs.delete(dir)
 	t.forgetDir(dir)
 	return nil
 }
