@@ -46,7 +46,7 @@ func (n *Node) chooseDefaultExport() (string, error) {
 			return "", fmt.Errorf("cannot store the default export: %w", err)
 		}
 		n.log.Info("default export of the NBD port chosen", logkey.Resource, name, logkey.Path, link.Path)
-		if link != local {
+		if link.Path != local.Path {
 			if err := n.tree.Unlink(local.Path); err != nil {
 				n.log.Warn("cannot remove link", logkey.Path, local.Path, logkey.Err, err)
 			}

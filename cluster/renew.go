@@ -46,7 +46,7 @@ func (n *Node) renewStatusLinks(from, to time.Duration) error {
 }
 
 // appendIfZero appends the path of a link that is present and has the zero value.
-func appendIfZero[T comparable](paths []string, s *symlinktree.Snapshot, link schema.Link[T]) []string {
+func appendIfZero[T comparable](paths []string, s *symlinktree.Snapshot, link *schema.Link[T]) []string {
 	var zero T
 	if v, ok := link.Lookup(s); ok && v == zero {
 		return append(paths, link.Path)

@@ -28,7 +28,7 @@ type versionLinks struct {
 }
 
 // link returns this node's version link for log number seq.
-func (vs *versionLinks) link(seq int) schema.Link[symlinktree.Version] {
+func (vs *versionLinks) link(seq int) *schema.Link[symlinktree.Version] {
 	return schema.Version.Of(vs.Res, seq, vs.Node)
 }
 

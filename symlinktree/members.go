@@ -38,7 +38,7 @@ func Guests(s Reader, r Resource) []string {
 }
 
 // hostsIn lists the hosts that have a link of the same row. link is that of the host "": their common prefix.
-func hostsIn(s Reader, link schema.Link[string]) []string {
+func hostsIn(s Reader, link *schema.Link[string]) []string {
 	var list []string
 	dir, prefix := splitPath(link.Path)
 	links := s.List

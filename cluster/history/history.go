@@ -73,7 +73,7 @@ func Read(t Tree, r symlinktree.Resource) *History {
 			}
 		}
 	}
-	member := func(link schema.Link[string]) string {
+	member := func(link *schema.Link[string]) string {
 		if p := link.Get(t); slices.Contains(h.members, p) {
 			return p
 		}

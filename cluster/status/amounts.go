@@ -194,7 +194,7 @@ func (c *Context) OpsRate(host, kind string) int64 {
 	return rateLink(c, host, schema.OpsRate.Of(c.Resource(), host, kind))
 }
 
-func rateLink(c *Context, host string, link schema.Link[int64]) int64 {
+func rateLink(c *Context, host string, link *schema.Link[int64]) int64 {
 	if !c.Alive(host) {
 		return 0
 	}

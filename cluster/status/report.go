@@ -223,9 +223,7 @@ func (c *Context) Report(host string) *Report {
 		schema.StatusDir.Of(c.Resource(), host).Path, schema.TodoDir.Of(c.Resource(), host).Path)
 	for _, path := range slices.Sorted(maps.Keys(schema.LocalSettingsInForce(c.AsWritten(), c.Resource(), host))) {
 		text, _ := c.AsWritten().Get(path)
-		if err := symlinktree.CheckValue(path, text); err != nil {
-			r.Broken = append(r.Broken, BrokenReport{path, err.Error()})
-		}
+		r.Broken = appendIfBroken(r.Broken, path, text)
 	}
 	r.addVolumes(c)
 	return r
@@ -253,12 +251,18 @@ func brokenLinks(t Tree, dirs ...string) []BrokenReport {
 	out := []BrokenReport{}
 	for _, dir := range dirs {
 		for _, e := range t.List(dir) {
-			if err := symlinktree.CheckValue(e.Path, e.Value); err != nil {
-				out = append(out, BrokenReport{e.Path, err.Error()})
-			}
+			out = appendIfBroken(out, e.Path, e.Value)
 		}
 	}
 	return out
+}
+
+// appendIfBroken appends a report if text is no valid value for the link at path.
+func appendIfBroken(list []BrokenReport, path, text string) []BrokenReport {
+	if err := symlinktree.CheckValue(path, text); err != nil {
+		return append(list, BrokenReport{path, err.Error()})
+	}
+	return list
 }
 
 func (r *Report) addIO(c *Context, host string) {
@@ -408,7 +412,7 @@ func (c *Context) NodeReport() *NodeReport {
 }
 
 // optional returns the number in a link, multiplied by its unit; nil if the link is missing.
-func optional(t Tree, link schema.Link[int64], unit int64) *int64 {
+func optional(t Tree, link *schema.Link[int64], unit int64) *int64 {
 	if !link.Exists(t) {
 		return nil
 	}

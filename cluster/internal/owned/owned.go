@@ -11,13 +11,13 @@ import (
 
 // Link is one link that its holder may write. Its methods can be called from any goroutine.
 type Link[T any] struct {
-	link schema.Link[T]
+	link *schema.Link[T]
 	tree *symlinktree.Tree
 	log  *slog.Logger
 }
 
 // By returns the right to write a link in the tree of r.
-func By[T any](r *local.Replica, l schema.Link[T]) Link[T] { return Link[T]{l, r.Tree, r.Log} }
+func By[T any](r *local.Replica, l *schema.Link[T]) Link[T] { return Link[T]{l, r.Tree, r.Log} }
 
 // Read reads the link as it is in the tree, even if it is broken.
 func (l Link[T]) Read() schema.Value[T] { return l.link.Read(l.tree) }

@@ -128,7 +128,7 @@ func (h *Holder) start(ctx context.Context, token string, ended func(error)) (*d
 	}
 }
 
-func (h *Holder) answerLink() schema.Link[schema.Hold] { return schema.HoldAnswer.Of(h.Node, h.Res) }
+func (h *Holder) answerLink() *schema.Link[schema.Hold] { return schema.HoldAnswer.Of(h.Node, h.Res) }
 
 // Report reports why the disk falls behind.
 func (h *Holder) Report(msgs message.Set) {

@@ -212,7 +212,7 @@ func bypassesLog(st device.Status) bool {
 }
 
 // Publish sets a status link, or deletes it if the value is zero. A former member publishes nothing.
-func Publish[T comparable](r *local.Replica, link schema.Link[T], v T) {
+func Publish[T comparable](r *local.Replica, link *schema.Link[T], v T) {
 	var zero T
 	switch {
 	case !r.Member():

@@ -36,11 +36,11 @@ type retainer struct {
 	refused   map[schema.MarkedPosition]time.Time // marks that could not be kept, and when: each attempt reads a log
 }
 
-func (t *retainer) link() schema.Link[schema.RetentionPolicy] {
+func (t *retainer) link() *schema.Link[schema.RetentionPolicy] {
 	return schema.Retention.Of(t.r.Res, t.r.Node)
 }
 
-func (t *retainer) stateLink() schema.Link[schema.TimelineState] {
+func (t *retainer) stateLink() *schema.Link[schema.TimelineState] {
 	return schema.Retained.Of(t.r.Res, t.r.Node)
 }
 

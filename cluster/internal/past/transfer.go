@@ -40,7 +40,7 @@ type mover struct {
 	asked  time.Time          // when the receiver has sent its last request
 }
 
-func (m *mover) link() schema.Link[schema.TransferReport] {
+func (m *mover) link() *schema.Link[schema.TransferReport] {
 	return schema.Transfer.Of(m.r.Res, m.r.Node)
 }
 

@@ -18,7 +18,7 @@ func AffectsTraffic(at schema.Place) bool {
 // readTraffic returns the limits in the tree for what node sends, and whether it compresses.
 func readTraffic(s *symlinktree.Snapshot, node string) (t transport.Traffic, compress bool) {
 	// limits returns l with the limits of the links that exist.
-	limits := func(l transport.Limits, of func(class string) schema.Link[int64]) (_ transport.Limits, any bool) {
+	limits := func(l transport.Limits, of func(class string) *schema.Link[int64]) (_ transport.Limits, any bool) {
 		for class, rate := range map[string]*int64{"tree": &l.Tree, "log": &l.Log, "sync": &l.Sync} {
 			if kib := of(class).Read(s); kib.State != schema.Missing {
 				*rate, any = min(max(kib.V, 0), 1<<40)<<10, true
@@ -26,9 +26,9 @@ func readTraffic(s *symlinktree.Snapshot, node string) (t transport.Traffic, com
 		}
 		return l, any
 	}
-	t.Limits, _ = limits(transport.Limits{}, func(class string) schema.Link[int64] { return schema.TrafficLimit.Of(node, class) })
+	t.Limits, _ = limits(transport.Limits{}, func(class string) *schema.Link[int64] { return schema.TrafficLimit.Of(node, class) })
 	for _, peer := range symlinktree.Hosts(s) {
-		l, _ := limits(t.Limits, func(class string) schema.Link[int64] { return schema.PeerTrafficLimit.Of(node, class, peer) })
+		l, _ := limits(t.Limits, func(class string) *schema.Link[int64] { return schema.PeerTrafficLimit.Of(node, class, peer) })
 		if l != t.Limits {
 			if t.Peers == nil {
 				t.Peers = make(map[string]transport.Limits)
@@ -37,7 +37,7 @@ func readTraffic(s *symlinktree.Snapshot, node string) (t transport.Traffic, com
 		}
 	}
 	for _, r := range symlinktree.Resources(s) {
-		if l, any := limits(transport.Limits{}, func(class string) schema.Link[int64] {
+		if l, any := limits(transport.Limits{}, func(class string) *schema.Link[int64] {
 			return schema.ResourceTrafficLimit.Of(r, node, class)
 		}); any {
 			if t.Resources == nil {

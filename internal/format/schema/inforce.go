@@ -23,14 +23,14 @@ func LocalSettingsInForce(t Getter, r value.Resource, host string) map[string]st
 	return texts
 }
 
-func unlessBroken[T any](t Getter, link Link[T], last func() T) T {
+func unlessBroken[T any](t Getter, link *Link[T], last func() T) T {
 	if v := link.Parse(link.Text(t)); v.State != Broken {
 		return v.V
 	}
 	return last()
 }
 
-func addIfBroken[T any](texts map[string]string, t Getter, link Link[T], inForce T) {
+func addIfBroken[T any](texts map[string]string, t Getter, link *Link[T], inForce T) {
 	if link.Parse(link.Text(t)).State == Broken {
 		_, texts[link.Path] = link.To(inForce)
 	}

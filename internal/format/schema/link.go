@@ -30,6 +30,7 @@ const (
 
 // Value is a link that has been read.
 type Value[T any] struct {
+	_     [0]func()
 	State State
 	// V is the value. Unless the link is Present it is the zero value, with two exceptions that the original's tools
 	// make, too: a name or text is always taken as written, and a broken number counts with its leading digits.
@@ -40,11 +41,13 @@ type Value[T any] struct {
 	Err     error       // why the link is Broken
 }
 
-// Link is one link of the tree, with values of type T.
+// Link is one link of the tree, with values of type T. Two links are the same if they have the same Path.
 //
-// The generic types of this package do not embed Row or Format. Each package that uses them compiles all their methods
-// again for each T, including the promoted ones.
+// Each package that uses the generic types of this package compiles their methods again for each T: also promoted
+// methods, a second form of each method with a value receiver, and a function for ==. So these types do not embed Row or
+// Format, Link has pointer receivers, and neither Link nor Value is comparable.
 type Link[T any] struct {
+	_    [0]func()
 	Row  *Row
 	Path string
 
@@ -54,7 +57,7 @@ type Link[T any] struct {
 
 // Pending returns the value of an order that is newer than the link that marsd writes as its result; else the zero
 // value. An older order is done, or belongs to an earlier resource.
-func Pending[T, U any](t Reader, order Link[T], result Link[U]) (v T) {
+func Pending[T, U any](t Reader, order *Link[T], result *Link[U]) (v T) {
 	if o := order.Read(t); o.Stamp > result.Read(t).Stamp {
 		return o.V
 	}
@@ -62,7 +65,7 @@ func Pending[T, U any](t Reader, order Link[T], result Link[U]) (v T) {
 }
 
 // Read reads the link.
-func (l Link[T]) Read(t Reader) Value[T] {
+func (l *Link[T]) Read(t Reader) Value[T] {
 	e, known := t.Entry(l.Path)
 	v := l.Parse(e.Value)
 	if known {
@@ -72,7 +75,7 @@ func (l Link[T]) Read(t Reader) Value[T] {
 }
 
 // Parse returns what the link means if it has this text. "" stands for a missing link.
-func (l Link[T]) Parse(text string) Value[T] {
+func (l *Link[T]) Parse(text string) Value[T] {
 	if text == "" || text == value.Deleted {
 		return Value[T]{V: l.typ.missing, Deleted: text != ""}
 	}
@@ -87,31 +90,31 @@ func (l Link[T]) Parse(text string) Value[T] {
 }
 
 // Get returns Value.V. It is for callers to which a missing link means the zero value: off, 0, no name.
-func (l Link[T]) Get(t Getter) T { return l.Parse(l.Text(t)).V }
+func (l *Link[T]) Get(t Getter) T { return l.Parse(l.Text(t)).V }
 
 // Lookup returns Value.V, and whether the link is Present.
-func (l Link[T]) Lookup(t Getter) (T, bool) {
+func (l *Link[T]) Lookup(t Getter) (T, bool) {
 	v := l.Parse(l.Text(t))
 	return v.V, v.State == Present
 }
 
 // Is reports whether the link has exactly the value v. A Missing link has no value.
-func (l Link[T]) Is(t Getter, v T) bool {
+func (l *Link[T]) Is(t Getter, v T) bool {
 	text, exists := t.Get(l.Path)
 	return exists && text == l.typ.format(v)
 }
 
 // Exists reports whether the link is not Missing.
-func (l Link[T]) Exists(t Getter) bool { _, ok := t.Get(l.Path); return ok }
+func (l *Link[T]) Exists(t Getter) bool { _, ok := t.Get(l.Path); return ok }
 
 // Text returns the link as written, to show or copy it; "" if it is Missing.
-func (l Link[T]) Text(t Getter) string { text, _ := t.Get(l.Path); return text }
+func (l *Link[T]) Text(t Getter) string { text, _ := t.Get(l.Path); return text }
 
 // To returns the arguments for a function that sets the link to v.
-func (l Link[T]) To(v T) (path, text string) { return l.Path, l.typ.format(v) }
+func (l *Link[T]) To(v T) (path, text string) { return l.Path, l.typ.format(v) }
 
 // ToEmpty is To for the text that makes the link Empty. The type of the link has to have one.
-func (l Link[T]) ToEmpty() (path, text string) { return l.Path, l.typ.Format.empty }
+func (l *Link[T]) ToEmpty() (path, text string) { return l.Path, l.typ.Format.empty }
 
 // Row1 is a row whose pattern has one name.
 type Row1[A ~string, T any] struct {
@@ -120,16 +123,16 @@ type Row1[A ~string, T any] struct {
 }
 
 // Of returns the link with that name in its path.
-func (r Row1[A, T]) Of(a A) Link[T] {
-	return Link[T]{Row: r.Row, typ: r.typ, Path: r.Row.texts[0] + string(a) + r.Row.texts[1]}
+func (r Row1[A, T]) Of(a A) *Link[T] {
+	return &Link[T]{Row: r.Row, typ: r.typ, Path: r.Row.texts[0] + string(a) + r.Row.texts[1]}
 }
 
 // Row2 is a row whose pattern has two names.
 type Row2[A, B ~string, T any] Row1[A, T]
 
 // Of returns the link with these names in its path, in the order of the pattern.
-func (r Row2[A, B, T]) Of(a A, b B) Link[T] {
-	return Link[T]{Row: r.Row, typ: r.typ, Path: r.Row.texts[0] + string(a) + r.Row.texts[1] + string(b) + r.Row.texts[2]}
+func (r Row2[A, B, T]) Of(a A, b B) *Link[T] {
+	return &Link[T]{Row: r.Row, typ: r.typ, Path: r.Row.texts[0] + string(a) + r.Row.texts[1] + string(b) + r.Row.texts[2]}
 }
 
 // Flag is the row of a switch or a state that each member has.
@@ -142,30 +145,30 @@ const Off = "0"
 type Row3[A ~string, T any] Row1[A, T]
 
 // Of returns the link with these names in its path, in the order of the pattern.
-func (r Row3[A, T]) Of(a A, b, c string) Link[T] {
-	return Link[T]{Row: r.Row, typ: r.typ, Path: r.Row.texts[0] + string(a) + r.Row.texts[1] + b + r.Row.texts[2] + c + r.Row.texts[3]}
+func (r Row3[A, T]) Of(a A, b, c string) *Link[T] {
+	return &Link[T]{Row: r.Row, typ: r.typ, Path: r.Row.texts[0] + string(a) + r.Row.texts[1] + b + r.Row.texts[2] + c + r.Row.texts[3]}
 }
 
 // LogRow is a row whose pattern has a resource, the number of a log and a host.
 type LogRow[T any] struct{ Row3[value.Resource, T] }
 
 // Of returns the link of a host for log number seq.
-func (r LogRow[T]) Of(res value.Resource, seq int, host string) Link[T] {
+func (r LogRow[T]) Of(res value.Resource, seq int, host string) *Link[T] {
 	l := r.Row3.Of(res, fmt.Sprintf("%09d", seq), host)
 	l.log = logrecord.Name{Seq: seq, Host: host}
 	return l
 }
 
 // For returns the link of a log.
-func (r LogRow[T]) For(res value.Resource, log logrecord.Name) Link[T] {
+func (r LogRow[T]) For(res value.Resource, log logrecord.Name) *Link[T] {
 	return r.Of(res, log.Seq, log.Host)
 }
 
 // The functions below add a row to the table. They differ in the names that the pattern has.
 
-func single[T any](pattern string, t *valueType[T], by Writer, traits Traits, meaning string) Link[T] {
+func single[T any](pattern string, t *valueType[T], by Writer, traits Traits, meaning string) *Link[T] {
 	r := addRow(0, pattern, t.Format, by, traits, meaning)
-	return Link[T]{Row: r, typ: t, Path: r.texts[0]}
+	return &Link[T]{Row: r, typ: t, Path: r.texts[0]}
 }
 
 func ofHost[T any](pattern string, t *valueType[T], by Writer, traits Traits, meaning string) Row1[string, T] {

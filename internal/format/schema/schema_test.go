@@ -163,7 +163,7 @@ func TestStates(t *testing.T) {
 		if (got.Err != nil) != (want.State == schema.Broken) {
 			t.Errorf("%q: error %v", text, got.Err)
 		}
-		if got.Err = nil; got != want {
+		if got.Err = nil; !reflect.DeepEqual(got, want) {
 			t.Errorf("%q: got %+v, want %+v", text, got, want)
 		}
 		if v, ok := link.Lookup(tree); v != want.V || ok != (want.State == schema.Present) || link.Exists(tree) != (want.State != schema.Missing) {
@@ -173,7 +173,7 @@ func TestStates(t *testing.T) {
 }
 
 // reads checks what a text means. Unless it is broken, the value has to give the same text again.
-func reads[T any](t *testing.T, link schema.Link[T], text string, state schema.State, want T) {
+func reads[T any](t *testing.T, link *schema.Link[T], text string, state schema.State, want T) {
 	t.Helper()
 	if got := link.Parse(text); got.State != state || !reflect.DeepEqual(got.V, want) {
 		t.Errorf("%s -> %q: got %+v, want state %d and %+v", link.Path, text, got, state, want)

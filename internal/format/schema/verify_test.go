@@ -13,7 +13,7 @@ import (
 )
 
 // survives checks that a value fits into a link and is read back as it was written.
-func survives[T any](t *testing.T, link schema.Link[T], v T) {
+func survives[T any](t *testing.T, link *schema.Link[T], v T) {
 	t.Helper()
 	_, text := link.To(v)
 	if got := link.Parse(text); got.State != schema.Present || !reflect.DeepEqual(got.V, v) || symlinktree.ValidNewValue(text) != nil {
@@ -50,7 +50,7 @@ func FuzzVerifyValues(f *testing.F) {
 	})
 }
 
-func rereads[T any](t *testing.T, link schema.Link[T], text string) {
+func rereads[T any](t *testing.T, link *schema.Link[T], text string) {
 	v := link.Parse(text)
 	if _, again := link.To(v.V); v.State == schema.Present && link.Parse(again).State != schema.Present {
 		t.Errorf("%s: %q becomes %q", link.Path, text, again)

@@ -52,8 +52,8 @@ func RemoveFile(path string) Op { return Op{Kind: KindRemove, Path: path} }
 func Mkdir(path string) Op { return Op{Kind: KindMkdir, Path: path} }
 
 // Mkdirs makes directories of the schema.
-func Mkdirs(dirs ...schema.Link[string]) []Op {
-	return lists.Map(dirs, func(d schema.Link[string]) Op { return Mkdir(d.Path) })
+func Mkdirs(dirs ...*schema.Link[string]) []Op {
+	return lists.Map(dirs, func(d *schema.Link[string]) Op { return Mkdir(d.Path) })
 }
 
 // Rmdir removes an empty directory on this node only.

@@ -148,12 +148,12 @@ type LinkIs struct {
 }
 
 // Reads returns the condition that Link.Get returns v. So a missing link counts as the zero value.
-func Reads[T comparable](link schema.Link[T], v T) LinkIs {
+func Reads[T comparable](link *schema.Link[T], v T) LinkIs {
 	return LinkIs{link.Path, func(t schema.Getter) bool { return link.Get(t) == v }}
 }
 
 // Differs returns the opposite of Reads.
-func Differs[T comparable](link schema.Link[T], v T) LinkIs {
+func Differs[T comparable](link *schema.Link[T], v T) LinkIs {
 	return LinkIs{link.Path, func(t schema.Getter) bool { return link.Get(t) != v }}
 }
 

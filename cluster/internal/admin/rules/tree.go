@@ -30,7 +30,7 @@ func DeleteAll(t status.Tree, paths ...string) (batch []change.Op) {
 }
 
 // Describe returns "PATH is VALUE", for the progress of a wait.
-func Describe[T any](t status.Tree, link schema.Link[T]) string {
+func Describe[T any](t status.Tree, link *schema.Link[T]) string {
 	return link.Path + " is " + OrMissing(link.Text(t))
 }
 

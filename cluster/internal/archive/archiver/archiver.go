@@ -151,7 +151,7 @@ func (a *Archiver) report(err error) {
 	}
 }
 
-func (a *Archiver) link() schema.Link[schema.ArchiveState] {
+func (a *Archiver) link() *schema.Link[schema.ArchiveState] {
 	return schema.Archived.Of(a.r.Res, a.r.Node)
 }
 
@@ -171,7 +171,7 @@ const lostSettings = "the node does not have the settings of this archive: repea
 func (a *Archiver) timeline() timeline.Timeline { return snapshot.PastOf(a.cfg.Store).Timeline() }
 
 // publish sets a status link, or deletes it if the value is zero. A former member publishes nothing.
-func (a *Archiver) publish(link schema.Link[schema.ArchiveState], s schema.ArchiveState) {
+func (a *Archiver) publish(link *schema.Link[schema.ArchiveState], s schema.ArchiveState) {
 	if text := []rune(s.Problem); len(text) > maxProblem {
 		s.Problem = "..." + string(text[len(text)-maxProblem:]) // the cause is at its end
 	}

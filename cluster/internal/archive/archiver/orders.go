@@ -167,7 +167,7 @@ func (a *Archiver) switchOff(name string) (err error) {
 	if err := cmp.Or(a.saveTargets(chosen), err); err != nil {
 		return err
 	}
-	for _, link := range []schema.Link[schema.ArchiveState]{a.link(), schema.BackedUp.Of(a.r.Res, a.r.Node)} {
+	for _, link := range []*schema.Link[schema.ArchiveState]{a.link(), schema.BackedUp.Of(a.r.Res, a.r.Node)} {
 		if name == "" || link.Get(a.r.Tree).Target == name {
 			a.publish(link, schema.ArchiveState{})
 		}

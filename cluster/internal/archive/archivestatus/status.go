@@ -44,7 +44,7 @@ type ArchiveReport struct {
 // Reports returns the archives and the last backups of some hosts.
 func Reports(c *condition.View, hosts ...string) (list []ArchiveReport) {
 	for _, host := range hosts {
-		for _, link := range []schema.Link[schema.ArchiveState]{schema.Archived.Of(c.Res, host), schema.BackedUp.Of(c.Res, host)} {
+		for _, link := range []*schema.Link[schema.ArchiveState]{schema.Archived.Of(c.Res, host), schema.BackedUp.Of(c.Res, host)} {
 			s, ok := link.Lookup(c.Tree)
 			if !ok || s.Keep == 0 && s.To == 0 {
 				continue

@@ -31,7 +31,7 @@ func paramVerbs() []verb {
 			each: func(_ context.Context, j *job) error { return j.printLink(schema.DisabledDigests.Of(j.Res).Path) }},
 	}
 	for _, p := range []struct {
-		link  schema.Link[uint32]
+		link  *schema.Link[uint32]
 		flags []flagName
 		what  string
 	}{

@@ -99,7 +99,7 @@ func compatMacros() []Macro {
 		}))
 	}
 	for _, k := range []struct {
-		link schema.Link[uint32]
+		link *schema.Link[uint32]
 		mask int64
 	}{{schema.LogCompressions, compressionMask}, {schema.NetCompressions, compressionMask},
 		{schema.DisabledLogDigests, digestMask}, {schema.DisabledNetDigests, digestMask}} {

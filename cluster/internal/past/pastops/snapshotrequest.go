@@ -52,7 +52,7 @@ func writeRequest(s *control.Session, value schema.SnapshotRequest) (r *Snapshot
 	return r, nil
 }
 
-func (r *SnapshotRequest) link() schema.Link[schema.SnapshotRequest] {
+func (r *SnapshotRequest) link() *schema.Link[schema.SnapshotRequest] {
 	return schema.SnapshotAsk.Of(r.s.Node, string(r.s.Res), r.token)
 }
 

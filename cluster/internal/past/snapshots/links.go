@@ -24,7 +24,7 @@ type leased struct {
 	pauseEnd time.Time
 }
 
-func (k *Keeper) answerLink(token string) schema.Link[schema.SnapshotAnswer] {
+func (k *Keeper) answerLink(token string) *schema.Link[schema.SnapshotAnswer] {
 	return schema.SnapshotReply.Of(k.r.Node, string(k.r.Res), token)
 }
 

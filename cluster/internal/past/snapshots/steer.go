@@ -139,7 +139,7 @@ func (k *Keeper) dropDevice(part schema.SnapshotPart, index int) {
 	k.forgetDevice(part)
 }
 
-func (k *Keeper) deviceLink(part schema.SnapshotPart) schema.Link[schema.SnapshotIndex] {
+func (k *Keeper) deviceLink(part schema.SnapshotPart) *schema.Link[schema.SnapshotIndex] {
 	return schema.SnapshotDevice.Of(k.r.Res, k.r.Node, part.Key())
 }
 

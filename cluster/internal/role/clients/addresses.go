@@ -126,7 +126,7 @@ func (a *addresses) adopt(records []record) {
 	}
 }
 
-func (a *addresses) link(address string) schema.Link[symlinktree.Stamp] {
+func (a *addresses) link(address string) *schema.Link[symlinktree.Stamp] {
 	return schema.Client.Of(a.r.Res, a.r.Node, address)
 }
 

@@ -20,7 +20,7 @@ func AdmitClients(ctx context.Context, s *control.Session) error {
 		return err
 	}
 	if primary, ok := schema.Primary.Of(s.Res).Lookup(s.Tree); ok {
-		links := []schema.Link[string]{schema.RefusedClients.Of(s.Res, primary), schema.AbsentClients.Of(s.Res, primary)}
+		links := []*schema.Link[string]{schema.RefusedClients.Of(s.Res, primary), schema.AbsentClients.Of(s.Res, primary)}
 		err := s.AwaitChecked(ctx, primary+" has forgotten its former clients", func(t *symlinktree.Snapshot) (bool, string, error) {
 			for _, link := range links {
 				if names, ok := link.Lookup(t); ok {

@@ -78,14 +78,14 @@ func (s Source) Dir() string {
 	return schema.StatusDir.Of(s.Res, s.Host).Path
 }
 
-func (s Source) text(key string) schema.Link[symlinktree.Message] {
+func (s Source) text(key string) *schema.Link[symlinktree.Message] {
 	if s.Res == "" {
 		return schema.HostMessage.Of(s.Host, key)
 	}
 	return schema.Message.Of(s.Res, s.Host, key)
 }
 
-func (s Source) reason(key string) schema.Link[string] {
+func (s Source) reason(key string) *schema.Link[string] {
 	if s.Res == "" {
 		return schema.HostReason.Of(s.Host, key)
 	}

@@ -144,7 +144,7 @@ func PlanEqualDisk(t status.Tree, r symlinktree.Resource, host, name, path strin
 }
 
 // BlockSizeLink returns the link with the block size of a volume.
-func BlockSizeLink(r symlinktree.Resource, name string) schema.Link[int64] {
+func BlockSizeLink(r symlinktree.Resource, name string) *schema.Link[int64] {
 	if name == volume.First {
 		return schema.BlockSize.Of(r)
 	}
