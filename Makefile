@@ -102,9 +102,9 @@ vmtest: ## all virtual machines, with a stock kernel and real block devices
 parts: ## the names of the parts of test, test-all and soak
 	@$(SUITE) -list
 
-# Parts that start together would each compile the same packages.
+# Parts that start together would each compile the same packages. The compiler is faster without garbage collection.
 compile:
-	@GOGC=400 $(GO) list -export -deps -test ./... >/dev/null
+	@GOGC=off GOMEMLIMIT=1GiB $(GO) list -export -deps -test ./... >/dev/null
 
 # What the end-to-end tests drive: clients that this project did not write.
 DEBS := rsync qemu-utils libnbd-bin python3-libnbd nbdkit restic fuse3 fio e2fsprogs python3 util-linux iproute2 fdisk xfsprogs lvm2 cryptsetup-bin mmdebstrap resource-agents libxml2-utils systemd
@@ -120,8 +120,7 @@ deps:
 
 lint:
 	@test -z "$$(gofmt -s -l . | tee /dev/stderr)"
-	GOGC=400 $(GO) vet ./...
-	GOGC=400 $(GO) tool staticcheck ./...
+	GOGC=400 $(GO) run ./internal/testkit/lint ./...
 	$(GO) mod tidy -diff
 
 bench: MORE = postgresql

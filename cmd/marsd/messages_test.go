@@ -33,6 +33,9 @@ func TestReaderOfMessagesHangs(t *testing.T) {
 		if lines.Scan(); !strings.HasSuffix(lines.Text(), fmt.Sprint("count=", lost)) {
 			t.Errorf("the last line is %q, want the number of lost ones", lines.Text())
 		}
+		if err := lines.Err(); err != nil {
+			t.Error(err)
+		}
 	})
 }
 

@@ -1,0 +1,50 @@
+package main
+
+import (
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+)
+
+// asLinter is the variable of the environment that makes the test binary run main.
+const asLinter = "MARS_RUN_LINTER"
+
+func TestMain(m *testing.M) {
+	if os.Getenv(asLinter) != "" {
+		main()
+	}
+	os.Exit(m.Run())
+}
+
+// The linter reports a mistake for each group of checks, also in the file of a test, and fails.
+func TestMistakesAreFound(t *testing.T) {
+	mistakes := map[string]string{
+		"assign": "func A(n int) int { n = n; return n }",
+		"SA4000": "func B(n int) bool { return n-1 == n-1 }",
+		"S1005":  "func C(list []int) {\n\tfor _ = range list {\n\t}\n}",
+		"ST1006": "type T int\n\nfunc (self T) D() {}",
+		"U1000":  "func unused() {}",
+	}
+	dir, source := t.TempDir(), "package sample\n"
+	for _, text := range mistakes {
+		source += "\n" + text + "\n"
+	}
+	for name, text := range map[string]string{"go.mod": "module sample\n\ngo 1.26\n", "sample_test.go": source} {
+		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	cmd := exec.Command(os.Args[0], "./...")
+	cmd.Dir, cmd.Env = dir, append(os.Environ(), asLinter+"=1")
+	out, err := cmd.CombinedOutput()
+	if err == nil {
+		t.Error("the linter has not failed")
+	}
+	for check := range mistakes {
+		if !strings.Contains(string(out), "("+check+")") {
+			t.Errorf("no report of %s:\n%s", check, out)
+		}
+	}
+}
