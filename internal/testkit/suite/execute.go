@@ -3,7 +3,6 @@ package main
 import (
 	"cmp"
 	"errors"
-	"fmt"
 	"io/fs"
 	"os"
 	"os/exec"
@@ -15,12 +14,19 @@ import (
 	"mars/internal/testkit/testutil"
 )
 
-// hangLimit ends a package that hangs, with the stacks of its goroutines. Beside parts with many processes, an exact
-// part has only a fraction of a processor.
+// hangLimit ends a package that hangs, with the stacks of its goroutines. It is long enough for a busy machine.
 const hangLimit = 90 * time.Minute
 
-// rareCollection lets compiler, linker and tests trade memory for processor time. Package realnode hides it from marsd.
-const rareCollection = "GOGC=400"
+// These settings of the garbage collector trade memory for processor time. Compiler and linker end soon, so they collect
+// only at a limit. Package realnode hides GOGC from marsd.
+const (
+	toolMemory = "GOGC=off GOMEMLIMIT=1GiB"
+	testMemory = "GOGC=400 GOMEMLIMIT=off"
+)
+
+// exactPriority gives the one thread of an exact part the weight of three, because other parts run many threads. Without
+// the right to do so, nice only warns.
+const exactPriority = "nice -n -5"
 
 // report is the result of a part.
 type report struct {
@@ -63,7 +69,7 @@ func (s *suite) runCommands(p *part, scenario time.Duration) (processor time.Dur
 	}
 	defer os.RemoveAll(scratch)
 	lines, err := s.commands(p, scratch)
-	env := slices.Concat(os.Environ(), p.env, []string{"MARS_TESTS=" + p.runsAs().String(), testutil.RequireVariable + "=1", rareCollection})
+	env := slices.Concat(os.Environ(), p.env, []string{"MARS_TESTS=" + p.runsAs().String(), testutil.RequireVariable + "=1"})
 	if p.scenarios > 0 {
 		env = append(env, "MARS_SOAK="+max(scenario, time.Second).Round(time.Second).String())
 	}
@@ -74,7 +80,7 @@ func (s *suite) runCommands(p *part, scenario time.Duration) (processor time.Dur
 		cmd := exec.Command(line[0], line[1:]...)
 		cmd.Dir, cmd.Env, cmd.Stdout, cmd.Stderr = s.root, env, log, log
 		if failed := cmd.Run(); failed != nil {
-			err = errors.Join(err, fmt.Errorf("%s: %w", strings.Join(line[:min(2, len(line))], " "), failed))
+			err = errors.Join(err, failed)
 		}
 		if state := cmd.ProcessState; state != nil {
 			processor += state.UserTime() + state.SystemTime()
@@ -93,10 +99,11 @@ func (s *suite) commands(p *part, scratch string) (lines [][]string, err error) 
 		limit = 24 * time.Hour
 	}
 	// The cache of go test does not know the programs that a test builds. The linters include go vet.
-	goTest := []string{"go", "test", "-json", "-count=1", "-vet=off", "-timeout=" + limit.String()}
+	goTest := strings.Fields("env " + toolMemory + " go test -json -count=1 -vet=off -timeout=" + limit.String())
+	runner := "env " + testMemory
 	var testFlags []string
 	if p.race {
-		goTest = append(goTest, "-race", overlay.NoDebugInfo)
+		goTest = append(goTest, "-race", overlay.RaceFlag)
 	}
 	if p.sharesLoad() {
 		goTest = append(goTest, "-p=2")
@@ -106,10 +113,11 @@ func (s *suite) commands(p *part, scratch string) (lines [][]string, err error) 
 		if err != nil {
 			return nil, err
 		}
-		goTest, testFlags = append(goTest, flag, overlay.NoDebugInfo), []string{"-sim.share=" + cmp.Or(p.share, "0/1")}
+		goTest, testFlags = append(goTest, flag, overlay.ExactFlag), []string{"-sim.share=" + cmp.Or(p.share, "0/1")}
+		runner += " " + exactPriority
 	}
 	for _, b := range p.batches(s.catalog) {
-		line := slices.Concat(goTest, b.packages, testFlags)
+		line := slices.Concat(goTest, []string{"-exec=" + runner}, b.packages, testFlags)
 		if b.names != nil {
 			line = append(line, "-run=^("+strings.Join(b.names, "|")+")$")
 		}
