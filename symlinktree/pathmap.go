@@ -4,7 +4,7 @@ import "sync"
 
 // pathMap maps paths to values, for several goroutines. The zero value is empty.
 //
-// It is no sync.Map, because each package that can reach a Tree would compile the many generic methods behind that type.
+// It is not a sync.Map, because each package that can reach a Tree would compile the many generic methods of that type.
 type pathMap[V any] struct {
 	mu     sync.RWMutex
 	values map[string]V

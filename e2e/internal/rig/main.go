@@ -31,7 +31,7 @@ func Main(m *testing.M) (code int) {
 	// The scenarios mostly wait, so more of them run than there are processors.
 	flags, parallel := []string(nil), 5
 	if testutil.Race() {
-		flags, parallel = []string{"-race", overlay.RaceFlag}, 3
+		flags, parallel = []string{"-race", overlay.NoDebugInfo}, 3
 	}
 	if os.Getenv("MARS_E2E_HALF") != "" {
 		parallel = (parallel + 1) / 2

@@ -41,11 +41,11 @@ type Value[T any] struct {
 	Err     error       // why the link is Broken
 }
 
-// Link is one link of the tree, with values of type T. Two links are the same if they have the same Path.
+// Link is one link of the tree, with values of type T. To compare links, compare their Path, not the pointers.
 //
 // Each package that uses the generic types of this package compiles their methods again for each T: also promoted
-// methods, a second form of each method with a value receiver, and a function for ==. So these types do not embed Row or
-// Format, Link has pointer receivers, and neither Link nor Value is comparable.
+// methods, a pointer wrapper for each method that has a value receiver, and a function for ==. So these types do not embed
+// Row or Format, Link has pointer receivers, and Link and Value have a field that prevents the function for ==.
 type Link[T any] struct {
 	_    [0]func()
 	Row  *Row

@@ -18,20 +18,31 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
+// wrapper is a package whose function the check printf knows only from the analysis of that package.
+const wrapper = `package log
+
+import "fmt"
+
+func Printf(format string, args ...any) { fmt.Printf(format, args...) }
+`
+
 // The linter reports a mistake for each group of checks, also in the file of a test, and fails.
 func TestMistakesAreFound(t *testing.T) {
 	mistakes := map[string]string{
-		"assign": "func A(n int) int { n = n; return n }",
+		"printf": `func A() { log.Printf("%d", "text") }`,
 		"SA4000": "func B(n int) bool { return n-1 == n-1 }",
 		"S1005":  "func C(list []int) {\n\tfor _ = range list {\n\t}\n}",
 		"ST1006": "type T int\n\nfunc (self T) D() {}",
 		"U1000":  "func unused() {}",
 	}
-	dir, source := t.TempDir(), "package sample\n"
+	dir, source := t.TempDir(), "package sample\n\nimport \"sample/log\"\n"
 	for _, text := range mistakes {
 		source += "\n" + text + "\n"
 	}
-	for name, text := range map[string]string{"go.mod": "module sample\n\ngo 1.26\n", "sample_test.go": source} {
+	if err := os.Mkdir(filepath.Join(dir, "log"), 0o700); err != nil {
+		t.Fatal(err)
+	}
+	for name, text := range map[string]string{"go.mod": "module sample\n\ngo 1.26\n", "sample_test.go": source, "log/log.go": wrapper} {
 		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600); err != nil {
 			t.Fatal(err)
 		}

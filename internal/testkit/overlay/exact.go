@@ -10,13 +10,9 @@ import (
 	"strings"
 )
 
-// These flags of go build save time in the builds that share no package with the default one.
-const (
-	// ExactFlag is for builds with WriteExact. It omits debug information.
-	ExactFlag = "-gcflags=all=-dwarf=false"
-	// RaceFlag is for builds with the race detector. It also omits inlining, which the simulation needs for its speed.
-	RaceFlag = ExactFlag + " -l"
-)
+// NoDebugInfo is a flag of go test that saves a tenth of the compiler's time. It is for builds that share no package with
+// the default one: those with WriteExact or the race detector.
+const NoDebugInfo = "-gcflags=all=-dwarf=false"
 
 // WriteExact is Write for a build in which a simulation runs the same way each time. If this release of Go does not fit
 // the patches of the runtime, it prints a warning and leaves them out.

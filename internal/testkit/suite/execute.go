@@ -17,15 +17,15 @@ import (
 // hangLimit ends a package that hangs, with the stacks of its goroutines. It is long enough for a busy machine.
 const hangLimit = 90 * time.Minute
 
-// These settings of the garbage collector trade memory for processor time. Compiler and linker end soon, so they collect
-// only at a limit. Package realnode hides GOGC from marsd.
+// These settings of the garbage collector trade memory for processor time. Compiler and linker are short-lived, so
+// they collect garbage only near a limit. Package realnode hides GOGC from marsd.
 const (
 	toolMemory = "GOGC=off GOMEMLIMIT=1GiB"
 	testMemory = "GOGC=400 GOMEMLIMIT=off"
 )
 
-// exactPriority gives the one thread of an exact part the weight of three, because other parts run many threads. Without
-// the right to do so, nice only warns.
+// exactPriority gives an exact part three times the usual share of a processor, because it has one thread and other parts
+// have many. Without root, nice only warns.
 const exactPriority = "nice -n -5"
 
 // report is the result of a part.
@@ -103,7 +103,11 @@ func (s *suite) commands(p *part, scratch string) (lines [][]string, err error) 
 	runner := "env " + testMemory
 	var testFlags []string
 	if p.race {
-		goTest = append(goTest, "-race", overlay.RaceFlag)
+		compiler := overlay.NoDebugInfo
+		if p.tier != testutil.TierSoak {
+			compiler += " -l" // these parts spend more time on inlining than it saves
+		}
+		goTest = append(goTest, "-race", compiler)
 	}
 	if p.sharesLoad() {
 		goTest = append(goTest, "-p=2")
@@ -113,7 +117,7 @@ func (s *suite) commands(p *part, scratch string) (lines [][]string, err error) 
 		if err != nil {
 			return nil, err
 		}
-		goTest, testFlags = append(goTest, flag, overlay.ExactFlag), []string{"-sim.share=" + cmp.Or(p.share, "0/1")}
+		goTest, testFlags = append(goTest, flag, overlay.NoDebugInfo), []string{"-sim.share=" + cmp.Or(p.share, "0/1")}
 		runner += " " + exactPriority
 	}
 	for _, b := range p.batches(s.catalog) {

@@ -30,7 +30,7 @@ func build(dir string, patches []overlay.Patch) (binary string, err error) {
 		return "", err
 	}
 	binary = filepath.Join(dir, "sim.test")
-	if err := command("go", "test", "-c", "-vet=off", "-o", binary, flag, overlay.ExactFlag, "mars/cluster/internal/sim").Run(); err != nil {
+	if err := command("go", "test", "-c", "-vet=off", "-o", binary, flag, overlay.NoDebugInfo, "mars/cluster/internal/sim").Run(); err != nil {
 		return "", fmt.Errorf("build the simulation: %w", err)
 	}
 	return binary, nil
