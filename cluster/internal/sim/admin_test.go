@@ -51,6 +51,8 @@ func (n *node) marsadmWatched(timeout time.Duration, watch func(link, output str
 		w.mu.Lock()
 		n.otherUse = nil
 		w.mu.Unlock()
+		n.joining.Add(1)
+		defer n.joining.Add(-1)
 	}
 	afs := &adminFS{FS: inc.fs, inc: inc, left: n.doomed.Swap(0), end: cancel}
 	env := adm.Env{Env: n.environment(afs)}

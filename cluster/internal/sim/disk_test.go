@@ -135,6 +135,10 @@ func (w *world) returnOldTree(n, away *node, e event) {
 	if n.life() == nil || n.life().isDead() || w.diskFails(n) {
 		return
 	}
+	if n.joining.Load() > 0 || n.get(res.DataPath(n.name)) != "" {
+		w.note("%s joins again: its disk gets no other use", n.name)
+		return
+	}
 	w.writeDisks(n.files(), disk)
 	w.mu.Lock()
 	n.otherUse = disk

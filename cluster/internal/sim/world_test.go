@@ -250,6 +250,7 @@ type node struct {
 	foreign   atomic.Bool  // it has another disk, which was not synced yet
 	rewound   atomic.Int64 // its logs up to this number are lost, or older than the copies of others
 	otherUse  []byte       // content of a disk that is in other use. Guarded by mu of the world.
+	joining   atomic.Int64 // number of running commands join-resource
 
 	inherited atomic.Pointer[cluster.Handed] // during a reload
 
