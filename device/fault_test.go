@@ -36,7 +36,8 @@ func TestDiskErrors(t *testing.T) {
 			w := newWorld(t, 1, size, nil, nil)
 			w.primary()
 			must(t, w.e.Submit([]nbd.Op{write(0, 1, 4096)}))
-			w.until("first checkpoint", func(s Status) bool { return s.Applied == s.IngestEnd })
+			// A cycle is counted after it has advanced the position.
+			w.until("first checkpoint", func(s Status) bool { return s.Applied == s.IngestEnd && s.Counters.Cycles > 0 })
 			before, _ := w.jour.get()
 			good := w.e.Status().Counters.Cycles
 			repair := w.fs.Inject(fault)
@@ -49,8 +50,11 @@ func TestDiskErrors(t *testing.T) {
 			}
 			must(t, w.flush())
 			w.until("disk error", func(s Status) bool { return s.DiskErr != nil && s.Counters.FailedCycles > 2 })
-			if pos, _ := w.jour.get(); pos != before || w.e.Status().Counters.Cycles != good {
+			if pos, _ := w.jour.get(); pos != before {
 				t.Fatalf("the position was %v and is %v after a failed %s, want no change", before, pos, name)
+			}
+			if cycles := w.e.Status().Counters.Cycles; cycles != good {
+				t.Fatalf("%d cycles have succeeded after a failed %s, want %d", cycles, name, good)
 			}
 			must(t, diff(w.content(), model))
 			ctx, cancel := context.WithTimeout(context.Background(), 20*time.Millisecond)
