@@ -2,6 +2,7 @@ package merge
 
 import (
 	"errors"
+	"path"
 	"slices"
 	"sync"
 
@@ -47,6 +48,9 @@ func (a *authority) accepts(link *incoming, wire transport.TreeEntry) bool {
 	switch {
 	case !a.maySend(link):
 	case author == "":
+		if link.IsDeleted() && link.Stamp < known.Stamp && !known.IsDeleted() && isStatusDir(path.Dir(link.Path), a.sender) {
+			a.outdated = append(a.outdated, link.Entry)
+		}
 		return true
 	case link.Stamp > a.m.tree.Clock().Limit():
 		return true // the tree refuses it, so its proof must not be kept
@@ -72,11 +76,13 @@ func (a *authority) accepts(link *incoming, wire transport.TreeEntry) bool {
 }
 
 // correct replaces the links of the sender that it has not written by its older ones. They were set on this node, by
-// hand or with a wrong stamp.
+// hand or with a wrong stamp, or a power cut has taken the link from the sender and its proof from this node.
 func (a *authority) correct() (err error) {
 	for _, right := range a.outdated {
 		wrong, _ := a.m.tree.Entry(right.Path)
-		if wrong.Stamp > right.Stamp && !wrong.IsDeleted() && a.m.cfg.Proofs.Newest(right.Path) == right && a.strict() {
+		proven := a.m.cfg.Proofs.Newest(right.Path)
+		current := proven == right || right.IsDeleted() && proven.Stamp < right.Stamp // a tombstone has no proof
+		if wrong.Stamp > right.Stamp && !wrong.IsDeleted() && current && a.strict() {
 			a.m.log.Warn("a link of another node was changed here; its value is restored",
 				logkey.Peer, a.sender, logkey.Path, right.Path, "wrong", wrong.Value)
 			err = errors.Join(err, a.m.tree.Correct(wrong, right))
@@ -119,6 +125,12 @@ func (m *Merger) mayBeOrdered(link *incoming) bool {
 	}))
 }
 
+// isStatusDir reports whether host is the author of all links in dir.
+func isStatusDir(dir, host string) bool {
+	row, at := schema.FindDir(dir)
+	return row != nil && row.Traits.Has(schema.Authored) && at.Host == host
+}
+
 // DropUnproven removes the status links of a peer that have no proof although the peer has just sent these directories:
 // it does not have them. before is the tree from before that request.
 func (m *Merger) DropUnproven(peer string, before *symlinktree.Snapshot, dirs []string) (err error) {
@@ -126,7 +138,7 @@ func (m *Merger) DropUnproven(peer string, before *symlinktree.Snapshot, dirs []
 		return nil
 	}
 	for _, dir := range dirs {
-		if row, at := schema.FindDir(dir); row == nil || !row.Traits.Has(schema.Authored) || at.Host != peer {
+		if !isStatusDir(dir, peer) {
 			continue
 		}
 		for _, e := range before.List(dir) {

@@ -237,6 +237,31 @@ func TestWrongLinkIsCorrected(t *testing.T) {
 	}
 }
 
+// A status link of b without a proof gives way to an older tombstone from b, unless a value after that has a proof.
+func TestLostStatusGetsOlderTombstone(t *testing.T) {
+	for _, c := range []struct {
+		about, path, sender string
+		provenLater, want   bool
+	}{
+		{"from its author", "actual-b/status", "b", false, true},
+		{"from another node", "actual-b/status", "c", false, false},
+		{"before a proven value", "actual-b/status", "b", true, false},
+		{"for no status link", r0 + "replay-b", "b", false, false},
+	} {
+		p := newPinned(t)
+		p.takes("b", p.entry("b", c.path, ownReplay))
+		tombstone := p.entry("", c.path, gone)
+		if c.provenLater {
+			p.takes("b", p.entry("b", c.path, later))
+		} else {
+			p.set(c.path, later)
+		}
+		if got := p.takes(c.sender, tombstone); got != c.want {
+			t.Errorf("a tombstone %s: taken %v, want %v", c.about, got, c.want)
+		}
+	}
+}
+
 func TestInventedStatusIsDropped(t *testing.T) {
 	p := newPinned(t)
 	p.takes("b", p.entry("b", "actual-b/proven", "1"))

@@ -171,7 +171,7 @@ func (n *node) otherVolumes(pri *session) string {
 var faultyWithVolumes = []uint64{
 	volumeSeeds + 61, // members divide adjacent holes differently, so verify cannot compare their scans
 	434207923,        // a member with paused replay does not publish what it fetches after a power cut
-	496326930,        // the simulation gives a disk to another use while join-resource runs for it
+	496326930,        // a status link that its author lost in a power cut stays on a peer with a proof of an older value
 }
 
 // TestVolumes plays seeds with volumes.
