@@ -28,6 +28,7 @@ import (
 	"mars/internal/sys/logkey"
 	"mars/internal/sys/pagecache"
 	"mars/internal/sys/wait"
+	"mars/internal/sys/window"
 	"mars/symlinktree"
 	"mars/transport"
 )
@@ -66,6 +67,7 @@ type Node struct {
 	gate         *gate.Gate
 	space        *space.Watch
 	pageCache    *pagecache.Budget
+	transfers    *window.Budget // memory of full syncs, repairs, rewinds and moves
 	verifiers    verifier.Shared
 	slots        fullsync.Slots
 	linkAges     *elapsed.Links
@@ -103,6 +105,7 @@ func NewNode(cfg Config) (*Node, error) {
 	n.filter.KeepIn(cfg.FS, cfg.Root, schema.HostLastValidFile.Of(cfg.Node).Path)
 	n.peers = peers.New(n.peersConfig())
 	n.pageCache = pagecache.New(cfg.PageCache)
+	n.transfers = window.NewBudget(window.NodeBytes)
 	n.archiveTurns = archiver.NewTurns()
 	n.snapshotRoom = &snapshots.Room{FS: cfg.roomFS(), Root: cfg.Root, Reserve: n.space.SnapshotReserve}
 	n.rotateSize.Store(cfg.LogRotateSize)
