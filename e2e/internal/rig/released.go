@@ -17,7 +17,7 @@ import (
 
 // Released lists the versions with which today's version must stay compatible: it opens their trees, logs and disks,
 // and works with them in one cluster.
-var Released = []string{"9cf02c3", "a87efb3", "f0946ea"}
+var Released = []string{"9cf02c3", "a87efb3", "f0946ea", "45bfaed"}
 
 // OlderReleases are the versions 0.1 and 0.2, which status calls "older". They have no node keys, volumes, pools,
 // snapshots or verify, and a reload disconnects their clients.
