@@ -11,6 +11,7 @@ import (
 	"sync"
 	"testing"
 
+	"mars/internal/testkit/faultnet"
 	"mars/internal/testkit/schematest"
 	"mars/internal/testkit/testutil"
 )
@@ -34,7 +35,8 @@ type Cluster struct {
 	T     testing.TB
 	Dir   string
 	Nodes []*Node
-	Net   *Network // nil with loopback addresses
+	Net   *Network           // nil with loopback addresses
+	Line  *faultnet.LongLine // nil without WithLine
 	opt   clusterOptions
 
 	Cure   func() // removes the cause of a trouble; an operator does so after a command that why advises has shown it
@@ -43,6 +45,7 @@ type Cluster struct {
 
 type clusterOptions struct {
 	netns bool
+	line  bool
 	args  []string // further arguments of every marsd
 	apart bool     // only directories, no cluster and no marsd
 	mars  []int64  // size of the filesystem for each node's /mars; 0 = a directory
@@ -89,6 +92,9 @@ func NewCluster(t testing.TB, n int, opts ...Option) *Cluster {
 		if i < len(c.opt.mars) && c.opt.mars[i] > 0 {
 			SmallFS(t, node.Root(), c.opt.mars[i])
 		}
+	}
+	if c.opt.line {
+		c.layLine()
 	}
 	t.Cleanup(c.end)
 	if !c.opt.apart {

@@ -2,7 +2,6 @@ package rig
 
 import (
 	crand "crypto/rand"
-	"errors"
 	"fmt"
 	"math/rand/v2"
 	"os"
@@ -136,11 +135,7 @@ func GrowDisk(t testing.TB, path string, from, to int64, content byte) {
 // Disk creates a sparse file that serves as a disk.
 func (n *Node) Disk(name string, size int64) string {
 	n.T.Helper()
-	path := n.Path(name)
-	f, err := os.OpenFile(path, os.O_CREATE|os.O_RDWR, 0o600)
-	if err == nil {
-		err = errors.Join(f.Truncate(size), f.Close())
-	}
+	path, err := n.SparseDisk(name, size)
 	if err != nil {
 		n.T.Fatal(err)
 	}

@@ -1,7 +1,8 @@
 // Package faultnet is a network that delays, throttles, cuts, loses and lies,
 // on a seed. Network lives in memory and works inside testing/synctest; Wrap puts
 // the same faults onto any net.Conn, and Forward a Network between real processes.
-// Faults may change while connections are open.
+// Faults may change while connections are open. LongLine is a long and fast line
+// between real processes that counts round trips and bytes.
 //
 // # Guarantees
 //
@@ -11,8 +12,9 @@
 //
 // # Non-guarantees
 //
-// Nothing about real TCP: no congestion control, no retransmission. Bytes in
-// flight are bounded by Buffer for each direction, whatever Delay times Rate is.
+// Nothing about real TCP: no congestion control, no retransmission. A Network
+// has at most Buffer bytes in flight in each direction of a stream, whatever Delay
+// times Rate is.
 package faultnet
 
 import (
