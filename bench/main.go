@@ -4,6 +4,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"flag"
 	"fmt"
 	"os"
@@ -19,12 +20,15 @@ func main() {
 	flag.DurationVar(&o.runtime, "time", 500*time.Millisecond, "time of one measurement")
 	flag.Int64Var(&o.size, "size", 256<<20, "device size in bytes")
 	flag.Int64Var(&o.syncSize, "sync-size", 1<<30,
-		"device size of the sync, lag, handover and verify rows, in bytes; the snapshot rows use half of it")
+		"device size of the sync, lag, handover, verify and distance-scattered rows, in bytes; the snapshot rows use half of it")
 	flag.Int64Var(&o.pastSize, "past-size", 1<<30,
 		"bytes of 4 KiB writes after which a moment is opened, and again after ten times as many")
 	flag.Int64Var(&o.backupSize, "backup-size", 1<<30, "bytes that are backed up and restored, and then ten times as many")
 	flag.Int64Var(&o.sustainedSize, "sustained-size", 2<<30, "device size of the sustained rows, in bytes; a multiple of 1 MiB")
 	flag.DurationVar(&o.sustainedTime, "sustained-time", 6*time.Second, "time of one sustained load; half of it on tmpfs")
+	flag.DurationVar(&o.distanceTime, "distance-time", 25*time.Second, "the distance rows copy as much as their line carries in this time")
+	flag.Int64Var(&o.distanceMbit, "distance-mbit", 100, "Mbit/s of the rows distance-scattered, -rejoin, -rewind and -move")
+	flag.IntVar(&o.distanceWrites, "distance-writes", 100000, "writes that a node has missed in the row distance-rejoin")
 	flag.StringVar(&o.tmpfs, "tmpfs", "/dev/shm", "directory on a tmpfs, in which the sustained loads are measured again, and for the replica of some rows")
 	flag.IntVar(&o.transactions, "transactions", 20000, "transactions of one run of pgbench")
 	flag.StringVar(&o.programs, "programs", "", "directory with the marsd and marsadm to measure (default: they are built)")
@@ -42,6 +46,9 @@ func main() {
 	var err error
 	if o.rows, err = regexp.Compile(*rows); err == nil && flag.NArg() > 0 {
 		err = fmt.Errorf("surplus argument %q", flag.Arg(0))
+	}
+	if o.distanceMbit < 1 || o.distanceWrites < 1 {
+		err = errors.New("-distance-mbit and -distance-writes must be positive")
 	}
 	if err == nil {
 		ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
@@ -74,6 +81,11 @@ type options struct {
 	transactions  int
 	programs      string
 	marsdArgs     []string // of the primary
+
+	// The table of the long line.
+	distanceTime   time.Duration
+	distanceMbit   int64
+	distanceWrites int
 
 	nodes   []int // of the converge table
 	rows    *regexp.Regexp
@@ -115,6 +127,7 @@ func run(ctx context.Context, o options) error {
 		func() error { return spindleTable(ctx, o, rep) },
 		func() error { return replicationTable(ctx, o, bin, rep) },
 		func() error { return syncTable(ctx, o, bin, rep) },
+		func() error { return distanceTable(ctx, o, bin, rep) },
 		func() error { return failoverTable(ctx, o, bin, rep) },
 		func() error { return remoteTables(ctx, o, bin, rep) },
 		func() error { return volumeTable(ctx, o, bin, rep) },
