@@ -20,7 +20,7 @@
 //	power        power cuts and killed daemons
 //	released     trees, logs and nodes of the released versions
 //	remote       the device on any node, and live handovers
-//	replication  the life of a resource, also on slow, cut and faulty lines
+//	replication  the life of a resource, also on long, slow, cut and faulty lines
 //	role         handovers, failovers and split brains
 //	services     packages, systemd, Pacemaker, libvirt, reloads and the examples of the manual
 //	status       status, the page and metrics

@@ -1,4 +1,4 @@
-// Package replication tests the life of a resource, also on slow, cut and faulty lines.
+// Package replication tests the life of a resource, also on long, slow, cut and faulty lines.
 //
 // For networks that delay, drop or corrupt data, package faultnet is a proxy between the addresses that two nodes know of
 // each other.

@@ -59,6 +59,9 @@ var (
 	longScripts   = []string{sim + ":TestScenarioFiles", sim + ":TestFailoverStories", sim + ":TestVolumeStories"}
 	verifyAndPast = []string{"cluster:TestVerify*", "cluster:TestPast*"}
 
+	// distance has the tests of real programs over a long line.
+	distance = []string{"e2e/replication/distance_*"}
+
 	// everything is the value of part.reads for a part that reads all documents and tests.
 	everything = []string{""}
 	manual     = []string{"README.md", "CHANGELOG.md", "docs/"}
@@ -84,11 +87,12 @@ var e2eGroups = []part{
 	{name: "services", budget: 4 * minute, tests: []string{"e2e/services"}},
 	{name: "advice", budget: 5 * minute, tests: []string{"e2e/advice"}},
 	{name: "cluster", budget: 5 * minute, tests: []string{"e2e/cli", "e2e/membership", "e2e/internal/rig"}},
-	{name: "roles", budget: 5 * minute, tests: []string{"e2e/role", "e2e/replication"}},
+	{name: "roles", budget: 5 * minute, tests: []string{"e2e/role", "e2e/replication"}, except: distance},
 	{name: "storage", budget: 4 * minute, tests: []string{"e2e/storage"}},
 	{name: "past", budget: 4 * minute, tests: []string{"e2e/past", "e2e/verify"}},
 	{name: "volumes", budget: 4 * minute, tests: []string{"e2e/pools", "e2e/volumes"}},
 	{name: "remote", budget: 2 * minute, tests: []string{"e2e/remote"}},
+	{name: "distance", budget: 2 * minute, tests: distance},
 	{name: "archive", budget: 2 * minute, tests: []string{"e2e/archive"}},
 	{name: "power", budget: 4 * minute, tests: []string{"e2e/power"}},
 	{name: "trust", budget: 4 * minute, tests: []string{"e2e/released", "e2e/admission", "e2e/status"}},
