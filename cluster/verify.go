@@ -21,7 +21,7 @@ const (
 func (w *worker) newVerifier() *verifier.Verifier {
 	n := w.n
 	return verifier.New(w.ctx, w.Replica, verifier.Config{
-		Snapshots: w.snapshots.Store, Shared: &n.verifiers,
+		Snapshots: w.snapshots.Store, Shared: &n.verifiers, Transfers: n.transfers,
 		Grace: verifyGraceScans * n.cfg.Scan, Patience: verifyPatienceScans * n.cfg.Scan, Publish: n.cfg.Scan,
 		RetryMin: n.cfg.RetryMin, RetryMax: n.cfg.RetryMax,
 		Peer: n.peers.Client, Alive: n.peers.Alive, Room: w.roomForRepair, KeptWrites: w.past.KeptWrites,

@@ -22,6 +22,8 @@ var (
 		"logs of H that begin with so many bytes of marks of verify. These count as no writes in a split brain")
 	RepairKept = ofMember("resource-R/actual-H/repair-kept", text, marsdAnd("cron"), Ours,
 		"the token of the last repair for which H has kept the overwritten sectors")
+	RepairWaits = ofMember("resource-R/actual-H/repair-waits", text, marsd, Ours,
+		"the members for whose content the repair of the primary H waits")
 	RepairFile = ofMemberKey("resource-R/local-H/repair-TOKEN", file, marsd, 0,
 		"the sectors that a repair without a majority has overwritten. `cron` deletes it after `--keep-backup-hours`")
 	DigestsFile = ofMember("resource-R/local-H/verify-digests", file, marsd, 0,

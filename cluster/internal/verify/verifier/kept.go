@@ -64,7 +64,7 @@ func (e *env) keptFile(order string) string {
 func (r *repairer) keep(ctx context.Context, p piece) error {
 	members := slices.DeleteFunc(slices.Concat(p.from, p.rivals), func(m string) bool { return !trust.MaySupply(r.r.Tree, r.r.Res, m) })
 	for off := p.Off; off < p.End() && len(p.rivals) > 0; off += keptWindow {
-		k, err := r.differing(ctx, members, off, min(keptWindow, p.End()-off))
+		k, err := r.differing(ctx, members, p.logged, off, min(keptWindow, p.End()-off))
 		if err == nil && len(k.Offsets) > 0 {
 			err = r.appendKept(k)
 		}
@@ -77,18 +77,18 @@ func (r *repairer) keep(ctx context.Context, p piece) error {
 
 // differing returns the sectors of a range in which members differ, and which no log decides. It reads the first member
 // again at the end, and so leaves out what clients write meanwhile.
-func (r *repairer) differing(ctx context.Context, members []string, off, length int64) (keptSectors, error) {
+func (r *repairer) differing(ctx context.Context, members []string, logged lastwrite.Sums, off, length int64) (keptSectors, error) {
 	k := keptSectors{Version: keptVersion, Copies: make(map[string][]byte)}
 	copies := make([][]byte, len(members)+1)
 	for i := range copies {
 		copies[i] = make([]byte, length)
-		if err := r.read(ctx, members[i%len(members)], copies[i], off, r.eng.Status().IngestEnd); err != nil {
+		if err := r.read(ctx, members[i%len(members)], nil, copies[i], off, r.eng.Status().IngestEnd); err != nil {
 			return k, err
 		}
 	}
 	for at := int64(0); at+sectorSize <= length; at += sectorSize {
 		differs := func(other []byte) bool { return !bytes.Equal(copies[0][at:][:sectorSize], other[at:][:sectorSize]) }
-		proven := func(c []byte) bool { return r.logged.Confirms(c[at:][:sectorSize], off+at) }
+		proven := func(c []byte) bool { return logged.Confirms(c[at:][:sectorSize], off+at) }
 		if differs(copies[len(members)]) || !slices.ContainsFunc(copies, differs) || slices.ContainsFunc(copies, proven) {
 			continue
 		}
@@ -101,6 +101,8 @@ func (r *repairer) differing(ctx context.Context, members []string, off, length 
 }
 
 func (r *repairer) appendKept(k keptSectors) error {
+	r.keeping.Lock()
+	defer r.keeping.Unlock()
 	path := r.keptFile(r.order.String())
 	f, err := r.r.FS.OpenFile(path, os.O_RDWR|os.O_CREATE, 0o600)
 	if err != nil {

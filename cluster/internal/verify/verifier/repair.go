@@ -6,10 +6,9 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync"
 	"time"
 
-	"mars/cluster/history"
-	"mars/cluster/internal/admission/trust"
 	"mars/cluster/internal/lastwrite"
 	"mars/cluster/internal/verify"
 	"mars/device"
@@ -17,18 +16,23 @@ import (
 	"mars/internal/format/schema"
 	"mars/internal/format/volume"
 	"mars/internal/sys/wait"
+	"mars/internal/sys/window"
 	"mars/logfile"
-	"mars/transport"
 )
 
-// repairPiece is how much a repair logs before it looks at the space and the rate again.
-const repairPiece = 16 << 20
+const (
+	repairPiece = 16 << 20 // bytes of the longest piece of a plan
+	repairJob   = 1 << 20  // bytes that one job of the window reads and logs
+	// repairDepth leaves half of the node's budget to other transfers, because the jobs stay during an outage.
+	repairDepth = 32
+)
 
-// piece is a part of a difference that a repair logs at once.
+// piece is a part of a difference.
 type piece struct {
 	extent.Range
-	from   []string // see sources
-	rivals []string // without a majority: the other members, which win where they agree with the log
+	from   []string       // see sources
+	rivals []string       // without a majority: the other members, which win where they agree with the log
+	logged lastwrite.Sums // with rivals: the last writes, from the start of its repair on
 }
 
 // planRepair divides the differences into pieces. node is the primary, and l its layout.
@@ -66,58 +70,100 @@ func contested(pieces []piece) (list []extent.Range) {
 // repairer is one call of repair.
 type repairer struct {
 	*env
-	eng    *device.Engine
-	mark   schema.VerifyToken
-	failed map[string]error // members that are not asked again
-	order  schema.VerifyToken
+	eng   *device.Engine
+	mark  schema.VerifyToken
+	order schema.VerifyToken
+	first error // of the first job without a source
 
-	known  []extent.Range // the ranges that logged is about
-	logged lastwrite.Sums
+	keeping sync.Mutex // held while the file of kept sectors is written
+
+	mu      sync.Mutex
+	failed  map[string]error // members that are not asked again
+	waiting map[string]int   // reads that are being repeated, by member
 }
 
-// repair logs the right content of the ranges that differ. It goes on after a range without a source, and returns the
-// first error.
-func (e *env) repair(ctx context.Context, run schema.VerifyRun, c census, diffs []verify.Difference) (first error) {
-	r := repairer{env: e, eng: e.r.Engine(), mark: run.Mark, order: run.Order.Token, failed: make(map[string]error)}
+// repair logs the right content of the ranges that differ, many at a time. It goes on after a range without a source, and
+// returns the first error.
+func (e *env) repair(ctx context.Context, run schema.VerifyRun, c census, diffs []verify.Difference) error {
+	r := repairer{env: e, eng: e.r.Engine(), mark: run.Mark, order: run.Order.Token,
+		failed: make(map[string]error), waiting: make(map[string]int)}
 	if r.eng == nil {
 		return errDetached
 	}
+	e.publishWaiting("")
 	pieces := planRepair(run.Order, e.r.Node, device.LayoutOf(r.eng), c, diffs)
-	for i, p := range pieces {
-		if len(p.rivals) > 0 && !slices.Contains(r.known, p.Range) {
-			r.known = contested(pieces[i:])
-			r.logged = r.lastWrites(ctx, c.names(), r.known)
+	jobs := window.New(ctx, e.cfg.Transfers, repairDepth)
+	var known []extent.Range // the ranges that logged is about
+	var logged lastwrite.Sums
+	var err error
+	for i := 0; i < len(pieces) && err == nil; i++ {
+		p := pieces[i]
+		if len(p.rivals) > 0 && !slices.Contains(known, p.Range) {
+			known = contested(pieces[i:])
+			logged = r.lastWrites(ctx, c.names(), known)
 		}
-		if err := cmp.Or(context.Cause(ctx), e.cfg.Room()); err != nil {
+		p.logged = logged
+		err = r.startJobs(ctx, jobs, p)
+	}
+	if err := cmp.Or(err, jobs.Wait()); err != nil {
+		return err
+	}
+	return r.first
+}
+
+// startJobs starts the jobs of a piece, at the rate of verify.
+func (r *repairer) startJobs(ctx context.Context, jobs *window.Window, p piece) error {
+	for off, end := p.Off, p.End(); off < end; off = p.End() {
+		p.Range = extent.Between(off, min(end, off+repairJob-off%repairJob))
+		begin := time.Now()
+		if err := r.cfg.Room(); err != nil {
 			return err
 		}
+		hasSource := slices.ContainsFunc(p.from, func(m string) bool { return r.failure(m) == nil })
+		if err := jobs.Go(r.job(p)); err != nil || !hasSource { // then one job reports the error for the whole piece
+			return err
+		}
+		if rate := r.cfg.Shared.Share(); rate > 0 {
+			if err := wait.Sleep(ctx, time.Duration(p.Len)*time.Second/time.Duration(rate)-time.Since(begin)); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// job returns the job that repairs a piece of at most repairJob bytes.
+func (r *repairer) job(p piece) window.Job {
+	copies := 1
+	if len(p.rivals) > 0 {
+		copies += len(p.from) + len(p.rivals) // see differing
+	}
+	var failure error
+	run := func(ctx context.Context) error {
 		if !device.LayoutOf(r.eng).HasVolumeIn(p.Off, p.Len) {
-			continue // its volume was removed meanwhile
+			return nil // its volume was removed meanwhile
 		}
 		if err := r.keep(ctx, p); err != nil {
 			return fmt.Errorf("keep the content that the repair overwrites (--from HOST does without that): %w", err)
 		}
 		if err := r.rewrite(ctx, p); err != nil {
-			first = cmp.Or(first, fmt.Errorf("repair offset %d: %w", p.Off, err))
-		} else if rate := e.cfg.Shared.Share(); rate > 0 {
-			if err := wait.Sleep(ctx, time.Duration(p.Len)*time.Second/time.Duration(rate)); err != nil {
-				return err
-			}
+			failure = fmt.Errorf("repair offset %d: %w", p.Off, err)
 		}
+		return nil
 	}
-	return first
+	return window.Job{Bytes: int64(copies) * p.Len, Run: run, Commit: func() error { r.first = cmp.Or(r.first, failure); return nil }}
 }
 
 // rewrite logs a piece with the content of the first source that can deliver it.
 func (r *repairer) rewrite(ctx context.Context, p piece) error {
 	err := errors.New("no majority tells the right content; if a member was not compared, bring it back, " +
 		"or name the right member with --from")
-	for _, m := range p.from {
+	for i, m := range p.from {
 		err = r.eng.Rewrite(ctx, p.Off, p.Len, func(ctx context.Context, data []byte, off int64, since logfile.Position) error {
-			if err := r.read(ctx, m, data, off, since); err != nil {
+			if err := r.read(ctx, m, p.from[i+1:], data, off, since); err != nil {
 				return err
 			}
-			return r.correct(ctx, p.rivals, data, off, since)
+			return r.correct(ctx, p, data, off, since)
 		})
 		if err == nil {
 			return nil
@@ -127,80 +173,16 @@ func (r *repairer) rewrite(ctx context.Context, p piece) error {
 }
 
 // correct replaces the sectors of data that the log contradicts by those of a rival that agrees with the log.
-func (r *repairer) correct(ctx context.Context, rivals []string, data []byte, off int64, since logfile.Position) error {
-	for _, m := range rivals {
-		if r.logged.Contradicted(data, off) == nil {
+func (r *repairer) correct(ctx context.Context, p piece, data []byte, off int64, since logfile.Position) error {
+	for _, m := range p.rivals {
+		if p.logged.Contradicted(data, off) == nil {
 			break
 		}
 		other := make([]byte, len(data))
-		if err := r.read(ctx, m, other, off, since); err != nil {
+		if err := r.read(ctx, m, nil, other, off, since); err != nil {
 			return err
 		}
-		r.logged.Correct(data, other, off)
-	}
-	return nil
-}
-
-// read reads from this node or from another member.
-func (r *repairer) read(ctx context.Context, m string, p []byte, off int64, since logfile.Position) error {
-	if m == r.r.Node {
-		return r.eng.ReadAt(p, off)
-	}
-	if r.failed[m] == nil {
-		r.failed[m] = r.readMember(ctx, m, r.mark, p, off, since)
-	}
-	return r.failed[m]
-}
-
-// readMember reads from a member that has replayed the log up to since. It tries for Patience, because the member can
-// lag, and for Grace if the member has an obstacle.
-func (e *env) readMember(ctx context.Context, m string, mark schema.VerifyToken, p []byte, off int64, since logfile.Position) error {
-	var blocked stopwatch
-	for begin := time.Now(); ; {
-		err := e.checkSource(m, mark)
-		stop := blocked.while(err != nil) >= e.cfg.Grace
-		if err == nil {
-			err = e.readReplica(ctx, m, p, off, since)
-		}
-		if err == nil {
-			return nil
-		}
-		if stop || time.Since(begin) >= e.cfg.Patience || wait.Sleep(ctx, e.cfg.RetryMin) != nil {
-			return fmt.Errorf("read from %s: %w", m, err)
-		}
-	}
-}
-
-// checkSource returns an error unless a member still has the copy that was compared, and follows this node.
-func (e *env) checkSource(m string, mark schema.VerifyToken) error {
-	view := e.survey(e.r.Links())
-	if reason := view.obstacle(m); reason != "" {
-		return fmt.Errorf("it is not available: %s", reason)
-	}
-	if !trust.MaySupply(view.links, e.r.Res, m) {
-		return errors.New("it is a backup node, and no member has it among its preferred sources")
-	}
-	if view.scan(m, mark).State != schema.ScanDone {
-		return errors.New("its copy was replaced after the comparison")
-	}
-	if history.Read(view.links, e.r.Res).Relate(m, e.r.Node).Kind == history.Unknown {
-		return errors.New("its history is not known")
-	}
-	return nil
-}
-
-// readReplica makes one request. It refuses content that another primary has written.
-func (e *env) readReplica(ctx context.Context, m string, p []byte, off int64, since logfile.Position) error {
-	peer := e.cfg.Peer(m)
-	if peer == nil {
-		return errNoPeer
-	}
-	end, err := peer.ReadReplica(ctx, string(e.r.Res), off, p, transport.Position{Log: since.Log.String(), Offset: since.Offset})
-	if err != nil {
-		return err
-	}
-	if log, err := logfile.ParseName(end.Log); err != nil || log != since.Log && log.Host != e.r.Node {
-		return fmt.Errorf("it replays %s, which is not a log of this primary", end.Log)
+		p.logged.Correct(data, other, off)
 	}
 	return nil
 }

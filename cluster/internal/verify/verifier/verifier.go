@@ -18,6 +18,7 @@ import (
 	"mars/internal/format/schema"
 	"mars/internal/format/snapshot"
 	"mars/internal/sys/wait"
+	"mars/internal/sys/window"
 	"mars/logfile"
 	"mars/symlinktree"
 	"mars/transport"
@@ -27,6 +28,7 @@ import (
 type Config struct {
 	Snapshots *snapshot.Store
 	Shared    *Shared
+	Transfers *window.Budget // bounds the memory of all transfers of the node
 
 	// Grace is how long a run waits for a member that cannot take part, and has not begun to read.
 	Grace time.Duration

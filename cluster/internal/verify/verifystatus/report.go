@@ -65,6 +65,9 @@ func Report(c *condition.View) *verifyreport.Report {
 	case !state.Running():
 	case state.Run.Phase == schema.PhaseRepair:
 		r.Phase, r.Progress = string(state.Run.Phase), "repairing the ranges that differ"
+		if members := schema.RepairWaits.Of(c.Res, schema.Primary.Of(c.Res).Get(c.Tree)).Get(c.Tree); members != "" {
+			r.Progress += ": waiting for an answer of " + members
+		}
 	case state.Run.Phase == schema.PhaseRecheck:
 		r.Phase, r.Progress = string(state.Run.Phase), "checking the repair: "+strings.Join(scans, ", ")
 	default:
