@@ -289,7 +289,12 @@ func TestRewindIsInterrupted(t *testing.T) {
 			r.a.start()
 			return r.a, r.nodes
 		},
-		"the source dies": func(r *rewound, _ snapshotOrder) (*testNode, []*testNode) { r.c.kill(); return r.a, r.nodes[:2] },
+		"marsadm ends while the source is dead": func(r *rewound, o snapshotOrder) (*testNode, []*testNode) {
+			r.c.kill()
+			r.awaitWaiting(o)
+			withdraw(o)
+			return r.a, r.nodes[:2]
+		},
 		"handover": func(r *rewound, _ snapshotOrder) (*testNode, []*testNode) {
 			r.b.put(d0+"primary", "b")
 			return r.b, r.nodes

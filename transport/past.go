@@ -90,5 +90,7 @@ func (p *Peer) Past(ctx context.Context, resource string, query url.Values, w io
 	if err != nil {
 		return p.wrapError(ctx, e, err)
 	}
+	x.setReadTimeout(p.cfg.IdleTimeout)
+	io.Copy(io.Discard, x.Body) // the next request can reuse the connection
 	return nil
 }

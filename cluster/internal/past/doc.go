@@ -8,6 +8,7 @@
 //   - A primary exports no device while its disk is inside a rewind. It undoes a rewind that was interrupted, also one
 //     of another primary, and needs no other member for that.
 //   - A rewind covers all volumes that existed at its moment. It writes neither to later volumes nor to removed ones.
+//   - A rewind and a transfer continue after a network outage of up to an hour, and report that they wait.
 //   - A rewind reports success when a FLUSH after it would.
 //   - A mark is a record in the log of the primary, if that answers.
 //   - A time opens only if this member knows that it has every write up to then.

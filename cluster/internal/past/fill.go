@@ -37,7 +37,7 @@ func (p *Past) fill(ctx context.Context, token string, report func(string)) (at 
 	if err != nil {
 		return at, err
 	}
-	f.to = applier{eng: eng, progress: func(int64) {}, want: make([]byte, window), have: make([]byte, window)}
+	f.to = newApplier(eng, func(int64) {})
 	if err = f.copyVolumes(ctx); err == nil {
 		at, err = writeBack(ctx, eng)
 	}
@@ -61,7 +61,7 @@ type filler struct {
 	token  string
 	report func(string)
 	from   *snapshot.Snapshot
-	to     applier
+	to     *applier
 
 	meter       progress.Meter
 	done, total int64 // bytes
@@ -126,7 +126,7 @@ func (f *filler) copyRange(ctx context.Context, from, to, length int64) error {
 				err = f.to.zero(ctx, to, to+n)
 			}
 		} else {
-			n = min(max(n, window), end-from) // asking for each short hole costs more than reading it
+			n = min(max(n, pieceSize), end-from) // asking for each short hole costs more than reading it
 			err = f.copyData(ctx, from, to, n)
 		}
 		if err != nil {
@@ -138,8 +138,8 @@ func (f *filler) copyRange(ctx context.Context, from, to, length int64) error {
 }
 
 func (f *filler) copyData(ctx context.Context, from, to, length int64) error {
-	for off := int64(0); off < length; off += window {
-		data := f.to.want[:min(window, length-off)]
+	for off := int64(0); off < length; off += pieceSize {
+		data := f.to.want[:min(pieceSize, length-off)]
 		if err := cmp.Or(f.from.ReadAt(data, from+off), f.advance(ctx, int64(len(data)))); err != nil {
 			return err
 		}

@@ -82,6 +82,8 @@ func (w *rewinder) askAmount(ctx context.Context, member string, q query) (resul
 // LimitedWriter returns a writer that refuses an answer that is longer than a limit in bytes.
 func LimitedWriter(b *bytes.Buffer, limit int) io.Writer { return limitedWriter{b, limit} }
 
+var errTooLong = errors.New("the answer is too long")
+
 type limitedWriter struct {
 	*bytes.Buffer
 	limit int
@@ -89,7 +91,7 @@ type limitedWriter struct {
 
 func (w limitedWriter) Write(p []byte) (int, error) {
 	if w.Len()+len(p) > w.limit {
-		return 0, errors.New("the answer is too long")
+		return 0, errTooLong
 	}
 	return w.Buffer.Write(p)
 }
@@ -135,13 +137,17 @@ func (w *rewinder) ask(ctx context.Context, member string, q query, out io.Write
 func (p *Past) askPeer(ctx context.Context, member string, values url.Values, out io.Writer) error {
 	peer := p.cfg.Peer(member)
 	if peer == nil || !p.cfg.Alive()[member] {
-		return errors.New("it does not answer")
+		return outageError{errors.New("it does not answer")}
 	}
 	err := peer.Past(ctx, string(p.r.Res), values, out)
-	if remote, ok := errors.AsType[*transport.RemoteError](err); ok {
+	remote, refused := errors.AsType[*transport.RemoteError](err)
+	switch {
+	case err == nil || ctx.Err() != nil || errors.Is(err, errTooLong):
+		return err
+	case refused && !errors.Is(err, transport.ErrBusy) && !errors.Is(err, transport.ErrClosing):
 		return peerError(remote.Message)
 	}
-	return err
+	return outageError{err}
 }
 
 // peerError is an error with which a member has answered.

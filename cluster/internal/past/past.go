@@ -19,6 +19,7 @@ import (
 	"mars/internal/format/timeline"
 	"mars/internal/format/volume"
 	"mars/internal/sys/logkey"
+	"mars/internal/sys/window"
 	"mars/logfile"
 	"mars/symlinktree"
 	"mars/transport"
@@ -42,6 +43,8 @@ type Config struct {
 	// Ends reports whether marsd is stopping.
 	Ends func() bool
 
+	// Transfers bounds the memory of all transfers of the node.
+	Transfers *window.Budget
 	// ReadRate returns how many bytes a second a transfer may read from the disk; 0: no limit.
 	ReadRate func() int64
 
@@ -51,16 +54,18 @@ type Config struct {
 
 // Past controls the past of one resource. Its methods can be called from any goroutine.
 type Past struct {
-	r     *local.Replica
-	cfg   Config
-	store *snapshot.Past
-	ctx   context.Context
-	stop  context.CancelFunc
-	wg    sync.WaitGroup
+	r        *local.Replica
+	cfg      Config
+	store    *snapshot.Past
+	ctx      context.Context
+	stop     context.CancelFunc
+	wg       sync.WaitGroup
+	spawning sync.Mutex // orders spawn and Close
 
 	retainer retainer
 	rewinder rewinder
 	mover    mover
+	supply   supply
 }
 
 // New returns the Past of a resource. Close has to follow.
@@ -70,13 +75,27 @@ func New(r *local.Replica, cfg Config) *Past {
 	p.retainer = retainer{Past: p, wake: make(chan struct{}, 1), faked: schema.Faked.Of(r.Res, r.Node).Read(r.Tree).Stamp}
 	p.rewinder = rewinder{Past: p, turn: make(chan struct{}, 1)}
 	p.mover = mover{Past: p}
+	p.supply = supply{Past: p, turn: make(chan struct{}, 1)}
 	return p
 }
 
 // Close ends all work. It can be repeated.
 func (p *Past) Close() {
+	p.spawning.Lock()
 	p.stop()
+	p.spawning.Unlock()
 	p.wg.Wait()
+}
+
+// spawn starts work for which Close waits. It returns false after Close.
+func (p *Past) spawn(work func()) bool {
+	p.spawning.Lock()
+	defer p.spawning.Unlock()
+	if p.ctx.Err() != nil {
+		return false
+	}
+	p.wg.Go(work)
+	return true
 }
 
 // Round starts the work that is due. The worker of the resource calls it at the end of each round. It does not block.

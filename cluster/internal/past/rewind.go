@@ -254,9 +254,16 @@ func (w *rewinder) overwrite(ctx context.Context, eng *device.Engine, moment str
 		return errors.Join(fmt.Errorf("nothing was changed, because the rewind could not be undone: %s", open.Info().Detail), err)
 	}
 	w.r.Log.Warn("rewind begins", "to", result.At, "source", result.Source, logkey.Pos, at.String())
-	a := applier{eng: eng, progress: w.reporter(schema.RewindRunning, result.Data+result.Zeroes, progress)}
+	tell := w.teller(schema.RewindRunning, progress)
+	a := newApplier(eng, w.reporter(result.Data+result.Zeroes, tell))
 	q := query{Moment: momentOn(result.Source, moment, result.At), Since: at, Token: token}
-	if err := a.apply(ctx, func(ctx context.Context, out io.Writer) error { return w.ask(ctx, result.Source, q, out) }); err != nil {
+	if result.Source == w.r.Node {
+		err = a.apply(ctx, func(ctx context.Context, out io.Writer) error { return w.serve(ctx, q, out) })
+	} else {
+		r := receiver{to: a, query: q, source: &supplier{Past: w.Past, name: result.Source, report: tell, startup: w.cfg.Patience}}
+		err = r.run(ctx)
+	}
+	if err != nil {
 		w.r.Log.Error("rewind has failed", logkey.Err, err)
 		return fmt.Errorf("the rewind has failed, and is being undone: %w", err)
 	}
@@ -286,7 +293,7 @@ func (w *rewinder) closeDevice(ctx context.Context) error {
 }
 
 // reporter returns the function that reports the progress of a rewind or an undo of total bytes; 0: it is not known.
-func (w *rewinder) reporter(phase schema.RewindPhase, total int64, report func(string)) func(compared int64) {
+func (w *rewinder) reporter(total int64, tell func(string)) func(compared int64) {
 	var meter progress.Meter
 	var last time.Time
 	return func(compared int64) {
@@ -294,7 +301,13 @@ func (w *rewinder) reporter(phase schema.RewindPhase, total int64, report func(s
 			return
 		}
 		last = time.Now()
-		text := meter.Text(last, compared, total)
+		tell(meter.Text(last, compared, total))
+	}
+}
+
+// teller returns the function that passes a text to the command and to the status.
+func (w *rewinder) teller(phase schema.RewindPhase, report func(string)) func(string) {
+	return func(text string) {
 		report(text)
 		w.update(func(w *rewinder) { w.state = schema.RewindState{Phase: phase, Text: text} })
 	}

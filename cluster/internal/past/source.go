@@ -20,6 +20,7 @@ import (
 	"mars/internal/format/timeline"
 	"mars/internal/sys/wait"
 	"mars/logfile"
+	"mars/transport"
 )
 
 // query is what a primary asks a member that keeps the past or a snapshot.
@@ -45,33 +46,50 @@ func (p *Past) Serve(ctx context.Context, peer string, values url.Values, w io.W
 	case values.Has(transferKey):
 		return p.mover.serve(ctx, peer, values.Get(transferKey), w)
 	}
-	since, err := logfile.ParsePosition(values.Get("since"))
+	since, err := logfile.ParsePosition(cmp.Or(values.Get("since"), values.Get(reachKey)))
 	if err != nil {
 		return err
 	}
 	if values.Has(writesKey) {
 		return p.serveWrites(ctx, values.Get(writesKey), since, w)
 	}
-	return p.serve(ctx, query{Moment: values.Get("moment"), Since: since, Token: values.Get("token"),
-		Force: values.Get("force") == "true", Digest: values.Get("digest") == "true"}, w)
+	q := query{Moment: values.Get("moment"), Since: since, Token: values.Get("token"),
+		Force: values.Get("force") == "true", Digest: values.Get("digest") == "true"}
+	switch {
+	case q.Token != "" && values.Has(fromKey):
+		err = p.supply.serveList(ctx, q, values.Get(fromKey), w)
+	case q.Token != "" && values.Has(rangesKey):
+		err = p.supply.serveRanges(ctx, q, values.Get(rangesKey), w)
+	default:
+		err = p.serve(ctx, q, w)
+	}
+	if err != nil && p.cfg.Ends() {
+		return transport.ErrClosing // the primary waits for the next marsd
+	}
+	return err
 }
 
-func (p *Past) serve(ctx context.Context, q query, w io.Writer) (err error) {
+// openSource takes a temporary snapshot of the moment of a query. The caller deletes it.
+func (p *Past) openSource(ctx context.Context, q query) (*snapshot.Snapshot, error) {
 	if _, ofSnapshot := schema.ParseSnapshotMoment(q.Moment); !ofSnapshot && !p.store.On() {
-		return errors.New("retention is off")
+		return nil, errors.New("retention is off")
 	}
 	if err := snapshot.MissingDir(p.cfg.Store); err != nil {
-		return err
+		return nil, err
 	}
-	spec := snapshot.Spec{Name: ".source-" + rand.Text(), Temporary: true}
 	if err := p.reach(ctx, q); err != nil {
-		return err
+		return nil, err
 	}
-	snap, err := p.openReached(ctx, spec, q.Moment)
+	return p.openReached(ctx, snapshot.Spec{Name: ".source-" + rand.Text(), Temporary: true}, q.Moment)
+}
+
+// serve answers a query with the amount, or with the whole stream.
+func (p *Past) serve(ctx context.Context, q query, w io.Writer) (err error) {
+	snap, err := p.openSource(ctx, q)
 	if err != nil {
 		return err
 	}
-	defer func() { err = errors.Join(err, p.cfg.Store.Delete(spec.Name)) }()
+	defer func() { err = errors.Join(err, p.cfg.Store.Delete(snap.Info().Name)) }()
 	eng, err := p.engine()
 	if err != nil {
 		return err
@@ -108,7 +126,7 @@ func (p *Past) describe(ctx context.Context, eng *device.Engine, snap *snapshot.
 		*sum, ranges = *sum+length, append(ranges, extent.Range{Off: off, Len: length})
 		return nil
 	}
-	err := changes(ctx, snap, device.LayoutOf(eng), func(f frame) error {
+	err := changes(ctx, snap, device.LayoutOf(eng), 0, func(f frame) error {
 		if f.Kind == kindData {
 			return add(&result.Data, f.Off, f.Len)
 		}

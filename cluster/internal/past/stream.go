@@ -2,16 +2,15 @@ package past
 
 import (
 	"bufio"
-	"bytes"
 	"context"
 	"encoding/binary"
+	"errors"
 	"fmt"
 	"io"
+	"slices"
+	"sync"
 	"syscall"
 
-	"mars/device"
-	"mars/device/nbd"
-	"mars/internal/format/extent"
 	"mars/internal/format/snapshot"
 	"mars/internal/format/volume"
 )
@@ -30,10 +29,12 @@ const (
 	kindData   = 'd'
 	kindZeroes = 'z'
 	kindEnd    = 'e'
+	kindListed = 'l' // has data, for which the primary has to ask
+	kindMore   = 'm' // ends a part of a list
 )
 
 const (
-	window    = 1 << 20 // bytes that are read at once, and the longest range with data
+	pieceSize = 1 << 20 // bytes that are read at once, and the longest range with data
 	blockSize = 4096    // the unit in which content is compared
 )
 
@@ -53,13 +54,13 @@ func inVolumes(l volume.Layout, visit func(off, length int64) error) func(off, l
 	}
 }
 
-// changes yields the frames of a snapshot in order, for the volumes of a layout. No frame with data crosses a multiple of
-// window.
-func changes(ctx context.Context, snap *snapshot.Snapshot, l volume.Layout, yield func(frame) error) error {
-	return snapshot.Changes(ctx, snap, inVolumes(l, func(off, length int64) (err error) {
+// changes yields the frames of a snapshot from an offset on, for the volumes of a layout. No frame with data crosses
+// a multiple of pieceSize.
+func changes(ctx context.Context, snap *snapshot.Snapshot, l volume.Layout, from int64, yield func(frame) error) error {
+	return snapshot.ChangesFrom(ctx, snap, from, inVolumes(l, func(off, length int64) (err error) {
 		for end := off + length; off < end && err == nil; {
 			n, zero := end-off, false
-			if n >= window { // for a short range the question costs as much as the read
+			if n >= pieceSize { // for a short range the question costs as much as the read
 				if n, zero, err = snap.Extent(off, end); err != nil {
 					return err
 				}
@@ -69,7 +70,7 @@ func changes(ctx context.Context, snap *snapshot.Snapshot, l volume.Layout, yiel
 				continue
 			}
 			for stop := off + n; off < stop && err == nil; off += n {
-				n = min(stop-off, window-off%window)
+				n = min(stop-off, pieceSize-off%pieceSize)
 				err = yield(frame{kindData, off, n})
 			}
 		}
@@ -77,40 +78,61 @@ func changes(ctx context.Context, snap *snapshot.Snapshot, l volume.Layout, yiel
 	}))
 }
 
-// send writes the stream of a snapshot.
-func send(ctx context.Context, snap *snapshot.Snapshot, l volume.Layout, w io.Writer) error {
-	out, buf := bufio.NewWriterSize(w, window), make([]byte, window)
-	var near []frame // with data, in one window: each read of an old snapshot looks into all newer periods
-	flush := func() error {
-		if len(near) == 0 {
-			return nil
-		}
-		start, last := near[0].Off, near[len(near)-1]
-		if err := snap.ReadAt(buf[:last.Off+last.Len-start], start); err != nil {
-			return err
-		}
-		for _, f := range near {
-			_ = binary.Write(out, binary.BigEndian, f) // out keeps its first error
-			if _, err := out.Write(buf[f.Off-start:][:f.Len]); err != nil {
-				return err
-			}
-		}
-		near = near[:0]
+// nearReader reads the data of ascending frames. It joins the reads within one piece, because each read of an old
+// snapshot looks into all newer periods.
+type nearReader struct {
+	snap *snapshot.Snapshot
+	take func(f frame, data []byte) error
+	near []frame
+	buf  []byte
+}
+
+func (r *nearReader) add(f frame) (err error) {
+	if len(r.near) > 0 && r.near[0].Off/pieceSize != f.Off/pieceSize {
+		err = r.flush()
+	}
+	r.near = append(r.near, f)
+	return err
+}
+
+// flush passes the frames that were added to take.
+func (r *nearReader) flush() error {
+	if len(r.near) == 0 {
 		return nil
 	}
-	add := func(f frame) error {
-		if f.Kind != kindData || len(near) > 0 && near[0].Off/window != f.Off/window {
-			if err := flush(); err != nil {
-				return err
-			}
-		}
-		if f.Kind == kindData {
-			near = append(near, f)
-			return nil
-		}
-		return binary.Write(out, binary.BigEndian, f)
+	start, last := r.near[0].Off, r.near[len(r.near)-1]
+	length := int(last.Off + last.Len - start)
+	r.buf = slices.Grow(r.buf[:0], length)[:length]
+	if err := r.snap.ReadAt(r.buf, start); err != nil {
+		return err
 	}
-	if err := changes(ctx, snap, l, add); err != nil {
+	for _, f := range r.near {
+		if err := r.take(f, r.buf[f.Off-start:][:f.Len]); err != nil {
+			return err
+		}
+	}
+	r.near = r.near[:0]
+	return nil
+}
+
+// send writes the stream of a snapshot.
+func send(ctx context.Context, snap *snapshot.Snapshot, l volume.Layout, w io.Writer) error {
+	out := bufio.NewWriterSize(w, pieceSize)
+	r := nearReader{snap: snap, take: func(f frame, data []byte) error {
+		_ = binary.Write(out, binary.BigEndian, f) // out keeps its first error
+		_, err := out.Write(data)
+		return err
+	}}
+	add := func(f frame) error {
+		if f.Kind == kindData {
+			return r.add(f)
+		}
+		if err := r.flush(); err != nil {
+			return err
+		}
+		return r.take(f, nil)
+	}
+	if err := changes(ctx, snap, l, 0, add); err != nil {
 		return err
 	}
 	if err := add(frame{Kind: kindEnd}); err != nil {
@@ -119,125 +141,65 @@ func send(ctx context.Context, snap *snapshot.Snapshot, l volume.Layout, w io.Wr
 	return out.Flush()
 }
 
-// applier writes the blocks of a stream that differ from the device of a primary.
-type applier struct {
-	eng      *device.Engine
-	progress func(compared int64)
+// maxListed is how many frames sendList writes at most. Their data fills a window.
+const maxListed = 16384
 
-	want, have []byte
-	compared   int64 // bytes
-	written    int64
+// sendList writes a part of the stream of a snapshot from an offset on, without the data.
+func sendList(ctx context.Context, snap *snapshot.Snapshot, l volume.Layout, from int64, w io.Writer) error {
+	var list []frame
+	errFull, last := errors.New("the list is full"), frame{Kind: kindEnd}
+	err := changes(ctx, snap, l, from, func(f frame) error {
+		if len(list) == maxListed {
+			return errFull
+		}
+		if f.Kind == kindData {
+			f.Kind = kindListed
+		}
+		list = append(list, f)
+		return nil
+	})
+	if err == errFull {
+		last.Kind = kindMore
+	} else if err != nil {
+		return err
+	}
+	return binary.Write(w, binary.BigEndian, append(list, last))
 }
 
-// apply applies the stream that produce writes.
-func (a *applier) apply(ctx context.Context, produce func(context.Context, io.Writer) error) error {
+// readStream passes the frames that produce writes for a device of size bytes to take. data is valid during that call.
+// more is true if the stream ends with kindMore.
+func readStream(
+	ctx context.Context, size int64, produce func(context.Context, io.Writer) error, take func(f frame, data []byte) error,
+) (more bool, err error) {
 	ctx, cancel := context.WithCancel(ctx)
 	r, w := io.Pipe()
-	done := make(chan struct{})
-	go func() {
-		defer close(done)
-		w.CloseWithError(produce(ctx, w))
-	}()
-	err := a.read(ctx, bufio.NewReader(r))
-	cancel()
-	r.Close()
-	<-done
-	return err
-}
-
-func (a *applier) read(ctx context.Context, r io.Reader) error {
-	a.want, a.have = make([]byte, window), make([]byte, window)
-	for ctx.Err() == nil {
+	var producing sync.WaitGroup
+	producing.Go(func() { w.CloseWithError(produce(ctx, w)) })
+	defer producing.Wait()
+	defer cancel()
+	defer r.Close()
+	var data []byte
+	for in := bufio.NewReader(r); err == nil; {
 		var f frame
-		err := binary.Read(r, binary.BigEndian, &f)
-		switch {
+		switch err = binary.Read(in, binary.BigEndian, &f); {
 		case err == io.EOF:
-			return io.ErrUnexpectedEOF
-		case err != nil || f.Kind == kindEnd:
-			return err
-		case f.Off < 0 || f.Len <= 0 || f.Len > a.eng.Size()-f.Off:
-			return fmt.Errorf("%w: the range %d+%d is not on the device", syscall.EPROTO, f.Off, f.Len)
-		case f.Kind == kindZeroes:
-			err = a.zero(ctx, f.Off, f.Off+f.Len)
-		case f.Kind != kindData || f.Len > window:
-			return fmt.Errorf("%w: frame %q of %d bytes", syscall.EPROTO, f.Kind, f.Len)
+			err = io.ErrUnexpectedEOF
+		case err != nil:
+		case f.Kind == kindEnd || f.Kind == kindMore:
+			_, _ = in.ReadByte() // until produce has returned, so that its connection stays open
+			return f.Kind == kindMore, nil
+		case f.Off < 0 || f.Len <= 0 || f.Len > size-f.Off:
+			err = fmt.Errorf("%w: the range %d+%d is not on the device", syscall.EPROTO, f.Off, f.Len)
+		case f.Kind == kindZeroes, f.Kind == kindListed && f.Len <= pieceSize:
+			err = take(f, nil)
+		case f.Kind != kindData || f.Len > pieceSize:
+			err = fmt.Errorf("%w: frame %q of %d bytes", syscall.EPROTO, f.Kind, f.Len)
 		default:
-			if _, err = io.ReadFull(r, a.want[:f.Len]); err == nil {
-				a.count(f.Len)
-				err = a.write(a.want[:f.Len], f.Off)
+			data = slices.Grow(data[:0], int(f.Len))[:f.Len]
+			if _, err = io.ReadFull(in, data); err == nil {
+				err = take(f, data)
 			}
 		}
-		if err != nil {
-			return err
-		}
 	}
-	return context.Cause(ctx)
-}
-
-// write logs the blocks of want that the volumes lack at an address.
-func (a *applier) write(want []byte, addr int64) error {
-	return inVolumes(device.LayoutOf(a.eng), func(off, length int64) error {
-		return a.writePiece(want[off-addr:][:length], off)
-	})(addr, int64(len(want)))
-}
-
-// writePiece is write within one volume.
-func (a *applier) writePiece(want []byte, off int64) error {
-	have := a.have[:len(want)]
-	readable := a.eng.ReadAt(have, off) == nil // the write repairs a bad sector
-	var ops []nbd.Op
-	for at := 0; at < len(want); at += blockSize {
-		end := min(at+blockSize, len(want))
-		if readable && bytes.Equal(want[at:end], have[at:end]) {
-			continue
-		}
-		if n := len(ops); n == 0 || ops[n-1].Off+ops[n-1].Len != off+int64(at) {
-			ops = append(ops, nbd.Op{Kind: nbd.OpWrite, Off: off + int64(at)})
-		}
-		op := &ops[len(ops)-1]
-		op.Data = want[op.Off-off : end]
-		op.Len, a.written = int64(len(op.Data)), a.written+int64(end-at)
-	}
-	for i, op := range ops {
-		if extent.AllZero(op.Data) {
-			ops[i].Kind, ops[i].Data = nbd.OpZeroes, nil
-		}
-	}
-	if len(ops) == 0 {
-		return nil
-	}
-	return a.eng.Submit(ops)
-}
-
-// zero makes a range read as zeroes.
-func (a *applier) zero(ctx context.Context, off, end int64) error {
-	clear(a.want)
-	return eachWithData(ctx, a.eng, off, end, func(off, length int64) error {
-		a.count(length)
-		return a.write(a.want[:length], off)
-	})
-}
-
-func (a *applier) count(compared int64) {
-	a.compared += compared
-	a.progress(a.compared)
-}
-
-// eachWithData calls visit for the parts of a range of the device that are not known to be zero, each of at most window
-// bytes.
-func eachWithData(ctx context.Context, eng *device.Engine, off, end int64, visit func(off, length int64) error) error {
-	for off < end && ctx.Err() == nil {
-		first, err := eng.Extents(nil, off, end, 1)
-		if err != nil {
-			return err
-		}
-		stop := off + first[0].Len
-		for ; first[0].State&nbd.StateZero == 0 && off < stop && ctx.Err() == nil; off += window {
-			if err := visit(off, min(window, stop-off)); err != nil {
-				return err
-			}
-		}
-		off = stop
-	}
-	return context.Cause(ctx)
+	return false, err
 }

@@ -1,7 +1,6 @@
 package past
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -49,9 +48,6 @@ func (m *mover) ordered(to schema.PlacedReplica) bool {
 	return to.Replaces != "" && to.Transfer != "" && !schema.TransferTo(m.r.Tree, m.r.Res, to).Ended()
 }
 
-// receiverPatience is how long the past of a sender stands still for a receiver that asks nothing.
-const receiverPatience = time.Hour
-
 // round starts an ordered transfer, and ends one that is not ordered any more.
 func (m *mover) round() {
 	m.mu.Lock()
@@ -67,7 +63,7 @@ func (m *mover) round() {
 		}
 	case m.ordered(own) && m.r.Member():
 		m.start(own.Transfer, func(ctx context.Context) { m.receive(ctx, own) })
-	case snapshot.Transfers(m.cfg.Store) && (!m.ordered(receiver) || time.Since(m.asked) > receiverPatience):
+	case snapshot.Transfers(m.cfg.Store) && (!m.ordered(receiver) || time.Since(m.asked) > outagePatience):
 		m.start(own.Transfer, func(context.Context) { m.end() })
 	case own.Transfer == "":
 		Publish(m.r, m.link(), schema.TransferReport{})
@@ -159,18 +155,30 @@ func (m *mover) attempt(ctx context.Context, order schema.PlacedReplica, report 
 	if err := cmp.Or(context.Cause(ctx), m.adoptVerdict(from)); err != nil {
 		return err
 	}
-	report(schema.TransferRuns, "it begins")
-	reported, last := time.Now(), time.Now()
+	return m.copyFrom(ctx, from, func(text string) { report(schema.TransferRuns, text) })
+}
+
+// copyFrom runs the transfer from a member.
+func (m *mover) copyFrom(ctx context.Context, from string, report func(string)) error {
+	report("it begins")
+	source := &supplier{Past: m.Past, name: from, report: report}
+	reported, paced := time.Now(), time.Now()
 	var meter progress.Meter
-	return snapshot.Receiver{Store: m.cfg.Store, Ask: m.asker(from),
-		Progress: func(done, total, read int64) {
+	return snapshot.Receiver{Store: m.cfg.Store, Budget: m.cfg.Transfers, Pause: source.pause,
+		Ask: func(ctx context.Context, request string) ([]byte, error) {
+			return source.fetch(ctx, url.Values{transferKey: {request}}, snapshot.MaxTransferAnswer)
+		},
+		Progress: func(done, total int64) {
+			if now := time.Now(); now.Sub(reported) >= m.cfg.Poll {
+				reported = now
+				report(meter.Text(now, done, total))
+			}
+		},
+		Pace: func(ctx context.Context, read int64) {
 			if rate := m.cfg.ReadRate(); rate > 0 {
-				wait.Sleep(ctx, time.Duration(read)*time.Second/time.Duration(rate)-time.Since(last))
+				wait.Sleep(ctx, time.Duration(read)*time.Second/time.Duration(rate)-time.Since(paced))
 			}
-			if last = time.Now(); last.Sub(reported) >= m.cfg.Poll {
-				reported = last
-				report(schema.TransferRuns, meter.Text(last, done, total))
-			}
+			paced = time.Now()
 		},
 	}.Run(ctx)
 }
@@ -204,27 +212,6 @@ func (m *mover) lags(from string, at logfile.Position) bool {
 	s := m.r.Links()
 	in := plan.ReadIntent(s, m.r.Res, from)
 	return in.Attach && schema.Retained.Of(m.r.Res, from).Get(s).Growing && extent.After(at, in.DiskPosition())
-}
-
-// outagePatience is how long a transfer that has begun waits for the network.
-const outagePatience = 10 * time.Minute
-
-// asker returns snapshot.Receiver.Ask for a member.
-func (m *mover) asker(from string) func(context.Context, string) ([]byte, error) {
-	var answered time.Time
-	return func(ctx context.Context, request string) ([]byte, error) {
-		for ; ; wait.Sleep(ctx, m.cfg.Poll) {
-			var answer bytes.Buffer
-			err := m.askPeer(ctx, from, url.Values{transferKey: {request}}, LimitedWriter(&answer, snapshot.MaxTransferAnswer))
-			if err == nil {
-				answered = time.Now()
-				return answer.Bytes(), nil
-			}
-			if _, refused := errors.AsType[peerError](err); refused || ctx.Err() != nil || time.Since(answered) > outagePatience {
-				return nil, fmt.Errorf("(%s) %w", from, err)
-			}
-		}
-	}
 }
 
 // adoptVerdict publishes durably that the moments from a member can have wrong content, if verify has found that.

@@ -115,7 +115,7 @@ func (w *rewinder) writeUndo() error {
 	}
 	w.r.Log.Warn("undoing a rewind that was interrupted")
 	w.update(func(w *rewinder) { w.state = schema.RewindState{Phase: schema.RewindUndoing, Text: "it begins"} })
-	a := applier{eng: eng, progress: w.reporter(schema.RewindUndoing, 0, func(string) {})}
+	a := newApplier(eng, w.reporter(0, w.teller(schema.RewindUndoing, func(string) {})))
 	ctx, cancel := w.whilePrimary(w.ctx)
 	defer cancel(nil)
 	if err := a.apply(ctx, func(ctx context.Context, out io.Writer) error { return send(ctx, before, device.LayoutOf(eng), out) }); err != nil {
@@ -132,7 +132,7 @@ func (w *rewinder) checkUndo(eng *device.Engine) error {
 	if before == nil || before.Info().Ended != "" || !verifystate.HasWrongContent(verdict) {
 		return nil
 	}
-	return changes(w.ctx, before, device.LayoutOf(eng), func(f frame) error {
+	return changes(w.ctx, before, device.LayoutOf(eng), 0, func(f frame) error {
 		if verifystate.Touches(verdict.Defect, extent.Range{Off: f.Off, Len: f.Len}) {
 			return fmt.Errorf("it would write content of %s that verify has found different", w.r.Node)
 		}

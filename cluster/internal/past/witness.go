@@ -31,7 +31,7 @@ const witnessPolls = 3
 // digestOf returns a digest of the blocks in which a snapshot differs from the device. It does not depend on when the
 // member has taken its points.
 func digestOf(ctx context.Context, eng *device.Engine, snap *snapshot.Snapshot) (string, error) {
-	sum, then, now := sha256.New(), make([]byte, window), make([]byte, window)
+	sum, then, now := sha256.New(), make([]byte, pieceSize), make([]byte, pieceSize)
 	add := func(off, length int64) error {
 		if err := cmp.Or(snap.ReadAt(then[:length], off), eng.ReadAt(now[:length], off)); err != nil {
 			return err
@@ -44,7 +44,7 @@ func digestOf(ctx context.Context, eng *device.Engine, snap *snapshot.Snapshot) 
 		}
 		return nil
 	}
-	err := changes(ctx, snap, device.LayoutOf(eng), func(f frame) error {
+	err := changes(ctx, snap, device.LayoutOf(eng), 0, func(f frame) error {
 		if f.Kind == kindData {
 			return add(f.Off, f.Len)
 		}

@@ -299,6 +299,14 @@ func (f *blockFile) canFreeSlots() bool { return f.freeSlots(uint32(slotFirst+f.
 // prepare makes durable what the entries of updates depend on: their slots, and the flags of their regions. updates are
 // in the order of their blocks.
 func (f *blockFile) prepare(updates []update) error {
+	if err := f.markMapped(updates); err != nil {
+		return err
+	}
+	return f.file.Datasync()
+}
+
+// markMapped sets regionMapped for the regions of updates.
+func (f *blockFile) markMapped(updates []update) error {
 	for i, u := range updates {
 		if i == 0 || u.block/regionBlocks != updates[i-1].block/regionBlocks {
 			if err := f.setFlag(u.block, regionMapped); err != nil {
@@ -306,7 +314,7 @@ func (f *blockFile) prepare(updates []update) error {
 			}
 		}
 	}
-	return f.file.Datasync()
+	return nil
 }
 
 // writeEntries puts updates into the map, after prepare. They are durable after the next sync.

@@ -1,6 +1,7 @@
 package snapshot
 
 import (
+	"bytes"
 	"fmt"
 	"iter"
 	"slices"
@@ -20,6 +21,25 @@ func (c chain) locate(first int64, places []place) error {
 		}
 	}
 	return nil
+}
+
+// untouched returns the offset up to which no file has a block in the regions from off on. It looks no further than end,
+// and at one page of each table.
+func (c chain) untouched(off, end int64) (int64, error) {
+	page := pages.Get().(*[blockSize]byte)
+	defer pages.Put(page)
+	first := off / regionSize
+	n := min(blockSize, (end+regionSize-1)/regionSize-first)
+	for i := 0; i < len(c) && n > 0; i++ {
+		flags := page[:min(n, max(0, c[i].regions()-first))]
+		if err := c[i].readAt(flags, blockSize+first); err != nil {
+			return off, err
+		}
+		if !bytes.Equal(flags, zeroBlock[:len(flags)]) {
+			n = int64(slices.IndexFunc(flags, func(b byte) bool { return b != 0 }))
+		}
+	}
+	return max(off, min(end, (first+n)*regionSize)), nil
 }
 
 // span is a number of consecutive blocks.

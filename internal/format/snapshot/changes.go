@@ -17,6 +17,11 @@ func Changes(ctx context.Context, snap *Snapshot, visit func(off, length int64) 
 	return changes(ctx, snap, nil, 0, visit)
 }
 
+// ChangesFrom is Changes from an offset on.
+func ChangesFrom(ctx context.Context, snap *Snapshot, from int64, visit func(off, length int64) error) error {
+	return changes(ctx, snap, nil, from, visit)
+}
+
 // ChangesBetween calls visit for the ranges from an offset on in which two anchors can differ, in order. They include
 // the part by which the device has grown.
 func ChangesBetween(ctx context.Context, older, newer *Snapshot, from int64, visit func(off, length int64) error) error {
@@ -30,6 +35,10 @@ func ChangesBetween(ctx context.Context, older, newer *Snapshot, from int64, vis
 func changes(ctx context.Context, snap, until *Snapshot, from int64, visit func(off, length int64) error) error {
 	changed := make([]bool, changeWindow*regionBlocks)
 	for start, size := from-from%regionSize, snap.Size(); start < size; start += changeWindow * regionSize {
+		var err error
+		if start, err = snap.skipUnchanged(ctx, start); err != nil {
+			return err
+		}
 		if err := cmp.Or(context.Cause(ctx), snap.markChanged(until, start, changed)); err != nil {
 			return err
 		}
@@ -47,6 +56,27 @@ func changes(ctx context.Context, snap, until *Snapshot, from int64, visit func(
 		}
 	}
 	return nil
+}
+
+// skipUnchanged returns the start of the first region from an offset on in which markChanged can find a block.
+func (snap *Snapshot) skipUnchanged(ctx context.Context, start int64) (int64, error) {
+	step := func() (int64, error) {
+		s := snap.store
+		s.view.RLock()
+		defer s.view.RUnlock()
+		if err := cmp.Or(context.Cause(ctx), snap.check(start, 0)); err != nil {
+			return start, err
+		}
+		end := min(snap.period.Size, snap.Size())
+		return s.chainFrom(snap.period).untouched(start, end-end%regionSize)
+	}
+	for {
+		next, err := step()
+		if err != nil || next == start {
+			return start, err
+		}
+		start = next
+	}
 }
 
 // markChanged notes which blocks from an offset on have been overwritten since the start of the snapshot's period, or

@@ -26,34 +26,58 @@ func (snap *Snapshot) Extent(off, end int64) (length int64, zero bool, err error
 			return first.Len, !first.HasData() && snap.scratch == nil, nil
 		}
 	}
-	s := snap.store
-	periods := s.chainFrom(snap.period)
-	x := stateRun{off: off, at: off, end: min(end, off+maxExtent)}
+	x := zeroRun{stateRun: stateRun{off: off, at: off, end: min(end, off+maxExtent)}, disk: snap.store.disk}
+	if err := x.scan(snap); err != nil {
+		return 0, false, err
+	}
+	return x.at - off, x.state, nil
+}
+
+// zeroRun is a stateRun whose state is "known to be zero".
+type zeroRun struct {
+	stateRun
+	disk    Disk
+	diskEnd int64 // the disk has one state up to here
+	hole    bool
+}
+
+// scan extends the run as far as possible. It passes the regions that no file has in one step.
+func (x *zeroRun) scan(snap *Snapshot) error {
+	periods := snap.store.chainFrom(snap.period)
 	var buf [regionBlocks]place
-	var diskEnd int64 // the disk has one state up to here
-	var hole bool
-	for blocks := range regionSpans(off, x.end) {
-		places, err := snap.locate(periods, blocks, &buf)
+	for x.at < x.end {
+		if snap.scratch == nil && x.end-x.at > regionSize {
+			if to, err := periods.untouched(x.at, x.end); err != nil || !x.extendByDisk(to) || x.at == x.end {
+				return err
+			}
+		}
+		first := x.at / blockSize
+		places, err := snap.locate(periods, span{first, min(roundUp(x.end)/blockSize-first, regionBlocks-first%regionBlocks)}, &buf)
 		if err != nil {
-			return 0, false, err
+			return err
 		}
 		for i, run := range runs(places) {
-			for to := min((blocks.first+int64(i+len(run)))*blockSize, x.end); x.at < to; {
-				next, state := to, run[0].slot == slotZero
-				if run[0].file == nil {
-					if x.at >= diskEnd {
-						diskEnd, hole = s.disk.Extent(x.at, x.end)
-						diskEnd += x.at
-					}
-					next, state = min(to, diskEnd), hole
-				}
-				if !x.extend(next, state) {
-					return x.at - off, x.state, nil
-				}
+			to, saved := min((first+int64(i+len(run)))*blockSize, x.end), run[0].file != nil
+			if saved && !x.extend(to, run[0].slot == slotZero) || !saved && !x.extendByDisk(to) {
+				return nil
 			}
 		}
 	}
-	return x.at - off, x.state, nil
+	return nil
+}
+
+// extendByDisk is extend for a range that only the disk has.
+func (x *zeroRun) extendByDisk(to int64) bool {
+	for x.at < to {
+		if x.at >= x.diskEnd {
+			x.diskEnd, x.hole = x.disk.Extent(x.at, x.end)
+			x.diskEnd += x.at
+		}
+		if !x.extend(min(to, x.diskEnd), x.hole) {
+			return false
+		}
+	}
+	return true
 }
 
 // ChangedSince returns whether the block at off was written between an older snapshot and this one, and for how many

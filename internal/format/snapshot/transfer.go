@@ -36,6 +36,7 @@ type offer struct {
 	Problem string            `json:"problem"` // why not
 	Lengths map[string]int64  `json:"lengths"` // of the block files, by name
 	Scratch map[string]string `json:"scratch"` // see scratchDigests
+	Regions bool              `json:"regions"` // it answers askRegions, and askDigests for several ranges
 }
 
 // request is one question of a receiver. docs/internals/WIRE-PROTOCOL.md describes the answers.
@@ -52,6 +53,7 @@ const (
 	askLog     = "log"     // a part of a segment
 	askDigests = "digests" // of the content at the start of a period
 	askBlocks  = "blocks"  // of that content
+	askRegions = "regions" // in which that content can have data
 )
 
 // byteRange has an offset and a length in bytes.
@@ -62,7 +64,11 @@ const (
 	maxRanges    = 256
 	maxAnswer    = 16 << 20
 	digestWindow = 128 * regionSize
+	maxRegions   = 16384 // in an answer to askRegions
 )
+
+// requestBytes is how much data a receiver asks for at once.
+const requestBytes = 1 << 20
 
 // MaxTransferAnswer is the length of the longest answer in a transfer, in bytes.
 const MaxTransferAnswer = maxCatalog
@@ -87,7 +93,7 @@ func appendRange(list []byteRange, off, length int64) []byteRange {
 func inRequests(ranges []byteRange) iter.Seq[[]byteRange] {
 	return func(yield func([]byteRange) bool) {
 		var list []byteRange
-		room := int64(maxAnswer)
+		room := int64(requestBytes)
 		for _, r := range ranges {
 			for off, end := r[0], r[0]+r[1]; off < end; {
 				n := min(end-off, room)
@@ -97,7 +103,7 @@ func inRequests(ranges []byteRange) iter.Seq[[]byteRange] {
 				if !yield(list) {
 					return
 				}
-				list, room = nil, maxAnswer
+				list, room = nil, requestBytes
 			}
 		}
 		if len(list) > 0 {

@@ -56,25 +56,89 @@ func (s *Store) blocksAt(id uint64, ranges []byteRange) ([]byte, error) {
 	})
 }
 
-// digestsAt returns the digests of a range of the content at the start of a period, and how many bytes it has read.
-func (s *Store) digestsAt(ctx context.Context, id uint64, r byteRange) (digests []byte, read int64, err error) {
-	buf := AlignedBuffer(int(min(regionSize, roundUp(r[1])+blockSize)))
-	err = s.readStart(id, func(start *Snapshot) (err error) {
-		for blocks := range regionSpans(r[0], r[0]+r[1]) {
-			off, length := blocks.first*blockSize, blocks.n*blockSize
-			end := min(off+length, start.period.Size)
-			if n, zero, err := start.Extent(off, end); err == nil && zero && off+n == end {
-				digests = append(digests, zeroRegion)
+// regionsAt returns the numbers of the first maxRegions regions of a range in which the content at the start of a period
+// is not known to be zero.
+func (s *Store) regionsAt(ctx context.Context, id uint64, r byteRange) ([]int64, error) {
+	regions := []int64{}
+	err := s.readStart(id, func(start *Snapshot) error {
+		for off, end := r[0], min(r[0]+r[1], start.period.Size); off < end && len(regions) < maxRegions && ctx.Err() == nil; {
+			n, zero, err := start.Extent(off, end)
+			if err != nil {
+				n = 1 // the digests of the region tell more
+			} else if zero {
+				off += n
 				continue
 			}
-			digests, err = appendDigests(append(digests, dataRegion), start, buf[:length], off)
-			if read += length; err != nil || ctx.Err() != nil {
-				break
+			for stop := off + n; off < stop && len(regions) < maxRegions; off += regionSize - off%regionSize {
+				regions = append(regions, off/regionSize)
 			}
 		}
-		return cmp.Or(err, context.Cause(ctx))
+		return context.Cause(ctx)
 	})
-	return digests, read, err
+	return regions, err
+}
+
+// Lengths of the reads for digests, in bytes.
+const (
+	digestBuffer = 1 << 20
+	shortestRead = 64 << 10 // asking for each short hole costs more than reading it
+)
+
+// digestsAt returns the digests of ranges of the content at the start of a period, and how many bytes it has read.
+func (s *Store) digestsAt(ctx context.Context, id uint64, ranges []byteRange) ([]byte, int64, error) {
+	var d digester
+	err := s.readStart(id, func(start *Snapshot) error {
+		d.snap = start
+		for _, r := range ranges {
+			for blocks := range regionSpans(r[0], r[0]+r[1]) {
+				if err := cmp.Or(context.Cause(ctx), d.addRegion(blocks)); err != nil {
+					return err
+				}
+			}
+		}
+		return nil
+	})
+	if err != nil {
+		return nil, 0, err
+	}
+	return d.digests, d.read, nil
+}
+
+// digester is one call of digestsAt.
+type digester struct {
+	snap    *Snapshot
+	buf     []byte
+	digests []byte
+	read    int64 // bytes
+}
+
+// addRegion adds the digests of blocks of one region. It does not read what is known to be zero.
+func (d *digester) addRegion(blocks span) error {
+	start, end := blocks.first*blockSize, (blocks.first+blocks.n)*blockSize
+	for off := start; off < end; {
+		n, zero, err := d.snap.Extent(off, min(end, d.snap.period.Size))
+		if err != nil || off+n >= d.snap.period.Size {
+			n = end - off
+		}
+		if zero && n == end-start {
+			d.digests = append(d.digests, zeroRegion)
+			return nil
+		} else if off == start {
+			d.digests = append(d.digests, dataRegion)
+		}
+		if zero && n >= blockSize {
+			d.digests, off = append(d.digests, make([]byte, n/blockSize*digestSize)...), off+n-n%blockSize
+			continue
+		}
+		if n = min(max(roundUp(n), shortestRead), digestBuffer, end-off); int64(len(d.buf)) < n {
+			d.buf = AlignedBuffer(int(n))
+		}
+		if d.digests, err = appendDigests(d.digests, d.snap, d.buf[:n], off); err != nil {
+			return err
+		}
+		off, d.read = off+n, d.read+n
+	}
+	return nil
 }
 
 // appendDigests reads blocks into buf, and appends their digests.
@@ -100,75 +164,28 @@ func appendDigests(digests []byte, snap *Snapshot, buf []byte, off int64) ([]byt
 	return digests, err
 }
 
-// parseDigests returns the digest of each block of a range.
-func parseDigests(raw []byte, r byteRange) ([]blockDigest, error) {
-	list := make([]blockDigest, roundUp(r[1])/blockSize)
-	for region := range slices.Chunk(list, regionBlocks) {
-		if len(raw) == 0 || raw[0] != zeroRegion && len(raw) <= len(region)*digestSize {
-			return nil, syscall.EPROTO
-		}
-		hasData := raw[0] != zeroRegion
-		raw = raw[1:]
-		for i := 0; hasData && i < len(region); i++ {
-			region[i], raw = blockDigest(raw), raw[digestSize:]
-		}
+// digestList is the unread part of a result of digestsAt.
+type digestList []byte
+
+// next removes the digests of a region with so many blocks.
+func (l *digestList) next(blocks int64) (regionDigests, error) {
+	raw, n := *l, blocks*digestSize
+	if len(raw) > 0 && raw[0] == zeroRegion {
+		n = 0
 	}
-	return list, nil
+	if int64(len(raw)) <= n {
+		return nil, syscall.EPROTO
+	}
+	*l = raw[1+n:]
+	return regionDigests(raw[1 : 1+n]), nil
 }
 
-// connect fills a file with the blocks in which the start of a period of the sender differs from the oldest own period.
-func (t *transfer) connect(ctx context.Context, f *blockFile, theirs uint64) error {
-	for off := int64(0); off < f.size; off += digestWindow {
-		window := byteRange{off, min(digestWindow, f.size-off)}
-		rawWant, err := t.ask(ctx, request{Kind: askDigests, ID: theirs, Ranges: []byteRange{window}})
-		if err != nil {
-			return err
-		}
-		rawHave, read, err := t.Store.digestsAt(ctx, t.oldest, window)
-		if err != nil {
-			return err
-		}
-		want, err := parseDigests(rawWant, window)
-		if err != nil {
-			return err
-		}
-		have, _ := parseDigests(rawHave, window) // digestsAt has made them
-		if err := t.addDifferent(ctx, f, theirs, off/blockSize, want, have); err != nil {
-			return err
-		}
-		t.advance(window[1], read)
-	}
-	return f.file.Datasync()
-}
+// regionDigests has the digests of the blocks of a region. It is empty for zeroes.
+type regionDigests []byte
 
-// addDifferent adds the blocks from first on whose digests differ.
-func (t *transfer) addDifferent(ctx context.Context, f *blockFile, theirs uint64, first int64, want, have []blockDigest) error {
-	var updates []update
-	var withData []byteRange
-	for i, digest := range want {
-		switch block := first + int64(i); digest {
-		case unreadableDigest:
-			updates, t.unreadable = append(updates, update{block, f.emptyEntry(block, slotUnreadable)}), t.unreadable+1
-		case have[i]:
-		case blockDigest{}:
-			updates = append(updates, update{block, f.emptyEntry(block, slotZero)})
-		default:
-			withData = appendRange(withData, block*blockSize, blockSize)
-		}
+func (r regionDigests) of(block int64) blockDigest {
+	if len(r) == 0 {
+		return blockDigest{}
 	}
-	if t.unreadable > maxUnreadable {
-		return ErrUnreadable // the disk has failed as a whole, and can come back
-	}
-	err := t.fetch(ctx, request{Kind: askBlocks, ID: theirs, Ranges: withData}, func(data []byte, off int64) error {
-		slot, err := f.appendSlots(data)
-		for block := off / blockSize; len(data) > 0; block, slot, data = block+1, slot+1, data[blockSize:] {
-			updates = append(updates, update{block, entry{slot, f.checksum(block, slot, data[:blockSize])}})
-		}
-		return err
-	})
-	if err != nil || len(updates) == 0 {
-		return err
-	}
-	slices.SortFunc(updates, func(a, b update) int { return cmp.Compare(a.block, b.block) })
-	return cmp.Or(f.prepare(updates), f.writeEntries(updates))
+	return blockDigest(r[block*digestSize:])
 }

@@ -36,8 +36,11 @@ func AnswerTransfer(ctx context.Context, s *Store, text string) ([]byte, error) 
 // check returns an error if the ranges of a request are beyond the limits.
 func (r request) check() error {
 	limit := int64(maxAnswer)
-	if r.Kind == askDigests {
+	switch r.Kind {
+	case askDigests:
 		limit = digestWindow
+	case askRegions:
+		limit = 1 << 62 / maxRanges
 	}
 	wrong := func(x byteRange) bool { return x[0] < 0 || x[0] > 1<<62 || x[1] <= 0 || x[1] > limit }
 	if len(r.Ranges) == 0 || len(r.Ranges) > maxRanges || slices.ContainsFunc(r.Ranges, wrong) || totalLength(r.Ranges) > limit {
@@ -62,7 +65,7 @@ func (s *Store) offer() ([]byte, error) {
 	}
 	s.change.Lock()
 	defer s.change.Unlock()
-	o := offer{Now: s.past.expiryTime(), Scratch: scratch, Lengths: make(map[string]int64)}
+	o := offer{Now: s.past.expiryTime(), Scratch: scratch, Lengths: make(map[string]int64), Regions: true}
 	if n := len(s.periods); n > 0 {
 		// Writeback can be in the middle of a cycle. The older periods have all blocks that it is writing.
 		info := Info{Spec: TransferSpec, At: s.position.published.start(), Time: s.cfg.Now(), Size: s.periods[n-1].Size}
@@ -97,8 +100,14 @@ func (s *Store) blockFiles() map[string]*blockFile {
 func (s *Store) answer(ctx context.Context, r request) (answer []byte, err error) {
 	switch r.Kind {
 	case askDigests:
-		answer, _, err = s.digestsAt(ctx, r.ID, r.Ranges[0])
+		answer, _, err = s.digestsAt(ctx, r.ID, r.Ranges)
 		return answer, err
+	case askRegions:
+		regions, err := s.regionsAt(ctx, r.ID, r.Ranges[0])
+		if err != nil {
+			return nil, err
+		}
+		return json.Marshal(regions)
 	case askBlocks:
 		return s.blocksAt(r.ID, r.Ranges)
 	case askLog:

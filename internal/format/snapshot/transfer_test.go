@@ -8,6 +8,8 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"sync"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
@@ -49,14 +51,23 @@ func newMoved(t *testing.T) *moved {
 
 func (m *moved) write() { m.from.writeSome(3); m.to.writeSome(3) }
 
+// receiverOf returns a Receiver that repeats no request.
+func receiverOf(s *Store, ask func(context.Context, string) ([]byte, error)) Receiver {
+	return Receiver{Store: s, Ask: ask, Progress: func(_, _ int64) {}, Pace: func(context.Context, int64) {},
+		Pause: func(_ context.Context, err error) error { return err }}
+}
+
 func (m *moved) run() error {
 	m.to.take(TransferSpec)
-	err := Receiver{Store: m.to.Store, Progress: func(_, _, _ int64) {}, Ask: func(ctx context.Context, request string) ([]byte, error) {
+	var mu sync.Mutex
+	err := receiverOf(m.to.Store, func(ctx context.Context, request string) ([]byte, error) {
+		mu.Lock()
+		defer mu.Unlock()
 		if err := m.asked(); err != nil {
 			return nil, err
 		}
 		return AnswerTransfer(ctx, m.from.Store, request)
-	}}.Run(context.Background())
+	}).Run(context.Background())
 	return errors.Join(err, EndTransfer(m.from.Store), EndTransfer(m.to.Store))
 }
 
@@ -142,17 +153,26 @@ func TestTransferFails(t *testing.T) {
 	}
 	scribble := func(m *moved) error { return m.from.Get("written").WriteAt([]byte("x"), 0) }
 	for want, prepare := range map[string]func(m *moved){
-		"reset":                  func(m *moved) { at(m, 9, func() error { return syscall.ECONNRESET }) },
-		"were written":           func(m *moved) { at(m, 2, func() error { return scribble(m) }) },
-		"or deleted":             func(m *moved) { at(m, 5, func() error { return m.from.EndAll(BySpace, "full") }) },
-		"after its transfer":     func(m *moved) { must(t, cmp.Or(m.run(), scribble(m))) },
-		"its own snapshot old":   func(m *moved) { m.to.take(Spec{Name: "old"}) },
-		"detached":               func(m *moved) { m.from.Detach() },
-		"new replica has a gap":  func(m *moved) { must(t, m.to.past.BeforeSync()); m.write() },
-		"has a gap at":           func(m *moved) { must(t, m.to.past.BeforeSync()); m.write(); m.to.point(); m.write() },
-		"keeps no past":          func(m *moved) { must(t, m.to.past.SetPolicy(timeline.Policy{})) },
-		"has not reached":        func(m *moved) { must(t, m.to.EndAll(BySpace, "full")); m.to.writeSome(1); m.to.point() },
-		"further bytes do not f": func(m *moved) { at(m, 5, func() error { m.to.room = noRoomForMore; return nil }) },
+		"reset":                 func(m *moved) { at(m, 9, func() error { return syscall.ECONNRESET }) },
+		"were written":          func(m *moved) { at(m, 2, func() error { return scribble(m) }) },
+		"or deleted":            func(m *moved) { at(m, 5, func() error { return m.from.EndAll(BySpace, "full") }) },
+		"after its transfer":    func(m *moved) { must(t, cmp.Or(m.run(), scribble(m))) },
+		"its own snapshot old":  func(m *moved) { m.to.take(Spec{Name: "old"}) },
+		"detached":              func(m *moved) { m.from.Detach() },
+		"new replica has a gap": func(m *moved) { must(t, m.to.past.BeforeSync()); m.write() },
+		"has a gap at":          func(m *moved) { must(t, m.to.past.BeforeSync()); m.write(); m.to.point(); m.write() },
+		"keeps no past":         func(m *moved) { must(t, m.to.past.SetPolicy(timeline.Policy{})) },
+		"has not reached":       func(m *moved) { must(t, m.to.EndAll(BySpace, "full")); m.to.writeSome(1); m.to.point() },
+		"further bytes do not f": func(m *moved) {
+			var full atomic.Bool
+			m.to.room = func(_ string, bytes int64) error {
+				if full.Load() && bytes > blockSize {
+					return syscall.ENOSPC
+				}
+				return nil
+			}
+			at(m, 5, func() error { full.Store(true); return nil })
+		},
 	} {
 		m := newMoved(t)
 		prepare(m)
@@ -168,18 +188,12 @@ func TestTransferFails(t *testing.T) {
 	}
 }
 
-func noRoomForMore(_ string, bytes int64) error {
-	if bytes > blockSize {
-		return syscall.ENOSPC
-	}
-	return nil
-}
-
 // Snapshots keep their content on a disk that differs in data, in holes and in bad sectors.
 func TestTransferToOtherContent(t *testing.T) {
 	seed := testutil.Seed(t)
 	m := &moved{from: &pastWorld{world: newWorld(t, seed)}, to: &pastWorld{world: newWorld(t, seed+1)}, asked: func() error { return nil }}
 	m.to.lastID = 100
+	m.to.overwrite(100, 1) // a hole has no bad sector
 	m.to.overwrite(regionBlocks+3, 2)
 	_, want := m.from.take(Spec{Name: "s"})
 	m.from.overwrite(5, 2)

@@ -208,6 +208,11 @@ func (f *SegmentFile) Append(log io.ReaderAt, end int64, buf []byte) error {
 			return err
 		}
 	}
+	return f.Extend(log, end)
+}
+
+// Extend moves the end of the segment durably, after Put and Flush of all bytes up to there. log has these bytes.
+func (f *SegmentFile) Extend(log io.ReaderAt, end int64) error {
 	last, _ := logrecord.StampAt(log, end-1)
 	last = Later(Later(f.Last, last), time.Unix(0, 0))
 	if _, err := f.file.WriteAt(encodeHeader(header{magic, formatVersion, 0, f.ID, f.Start, end, last.UnixNano()}), 0); err != nil {
@@ -222,22 +227,37 @@ func (f *SegmentFile) Append(log io.ReaderAt, end int64, buf []byte) error {
 
 // copy writes the bytes [from, to) of log durably.
 func (f *SegmentFile) copy(log io.ReaderAt, from, to int64, buf []byte) error {
-	shift := headerSpace - f.Start
 	for at := from; at < to; at += int64(len(buf)) {
 		p := buf[:min(int64(len(buf)), to-at)]
 		if n, err := log.ReadAt(p, at); n < len(p) {
 			return fmt.Errorf("read %s at %d: %w", f.Log, at, err)
 		}
-		if _, err := f.file.WriteAt(p, at+shift); err != nil {
+		if err := f.Put(p, at); err != nil {
 			return err
 		}
-		vfs.StartWriteOut(f.file, at+shift, len(p))
+	}
+	return f.Flush()
+}
+
+// Put writes bytes at an offset of the log after the end of the segment. They count after Extend.
+func (f *SegmentFile) Put(p []byte, off int64) error {
+	off += headerSpace - f.Start
+	_, err := f.file.WriteAt(p, off)
+	vfs.StartWriteOut(f.file, off, len(p))
+	return err
+}
+
+// Flush makes the bytes of Put durable. It can run beside Put.
+func (f *SegmentFile) Flush() error {
+	size, err := f.file.Size()
+	if err != nil {
+		return err
 	}
 	if err := f.file.Datasync(); err != nil {
 		return err
 	}
 	if h, ok := f.file.(vfs.Fd); ok { // the past is seldom read
-		pagecache.Drop(int(h.Fd()), 0, to+shift)
+		pagecache.Drop(int(h.Fd()), 0, size)
 	}
 	return nil
 }

@@ -1,0 +1,40 @@
+package released
+
+import (
+	"strings"
+	"testing"
+
+	"mars/e2e/internal/rig"
+	"mars/internal/testkit/testutil"
+)
+
+// TestReleasedExchangesPast: version 0.4 and today's give each other the past for a move, and for a rewind.
+func TestReleasedExchangesPast(t *testing.T) {
+	testutil.Long(t)
+	released := rig.ReleasedBin(t, "45bfaed")
+	for name, bins := range map[string][2]string{"from released": {released, rig.Bin}, "to released": {rig.Bin, released}} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			a, b := pairWithPools(t, bins[0], bins[1])
+			a.Adm("create-resource", "r0", "--size=1M", "--copies=1", "--on=hosta")
+			a.Adm("set-retention", "r0", "1h")
+			a.WaitFor("keeps its past", func() bool { return strings.Contains(a.Adm("timeline", "r0", "--json"), `"growing": true`) })
+			putPattern(a, "r0", 1)
+			a.Adm("mark", "r0", "one")
+			putPattern(a, "r0", 2)
+			a.Adm("snapshot", "r0", "kept")
+			putPattern(a, "r0", 3)
+
+			a.Adm("move", "r0", "hosta", "hostb")
+			wantPatterns(b, map[string]byte{"r0": 3, "r0@kept": 2})
+
+			a.Adm("set-copies", "r0", "2")
+			a.WaitView("is-consistent", "1")
+			a.Primary()
+			if said := a.Adm("rewind", "r0", "--to=one", "--json"); !strings.Contains(said, "hostb has r0 at") {
+				t.Errorf("the moment has not come from hostb: %s", said)
+			}
+			wantPatterns(a, map[string]byte{"r0": 1})
+		})
+	}
+}
