@@ -101,6 +101,7 @@ func (w *worker) attach(ctx context.Context) (func(), error) {
 		Written:        written,
 		Evidence:       evidence,
 		Lineage:        tracker,
+		Transfers:      w.n.transfers,
 		PageCache:      w.n.pageCache,
 		Snapshots:      w.snapshots.Store,
 		DirectPatience: w.n.bypassPatience(), FullFails: !w.cfg.Emergency, Throttle: w.cfg.Throttle,

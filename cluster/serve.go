@@ -11,6 +11,7 @@ import (
 	"mars/cluster/internal/state/buildtag"
 	"mars/cluster/internal/volumes/growth"
 	"mars/internal/format/schema"
+	"mars/internal/format/syncquery"
 	"mars/logfile"
 	"mars/symlinktree"
 	"mars/transport"
@@ -103,6 +104,14 @@ func (h *handler) resource(name string) (*worker, error) {
 		return nil, fmt.Errorf("resource %s is not on %s: %w", name, h.n.cfg.Node, fs.ErrNotExist)
 	}
 	return w, nil
+}
+
+func (h *handler) AnswerQuery(ctx context.Context, peer, resource string, q syncquery.Valid, dst []byte) ([]byte, transport.Position, error) {
+	w, err := h.content(peer, resource)
+	if err != nil {
+		return nil, transport.Position{}, err
+	}
+	return w.sync.AnswerQuery(ctx, q, dst)
 }
 
 func (h *handler) ReadRange(ctx context.Context, peer, resource string, off int64, p []byte) (transport.Position, error) {

@@ -3,11 +3,13 @@ package device
 import (
 	"bytes"
 	"testing"
+
+	"mars/internal/format/syncquery"
 )
 
-// ChunkSum depends on the key, is zero for zeros, and matchesSum also accepts the SHA-256 digest of an older source.
+// ChunkSum depends on the key, is zero for zeros, and can be told from the SHA-256 digest of an older source.
 func TestChunkSum(t *testing.T) {
-	a, b := newChunkKey(), newChunkKey()
+	a, b := bytes.Repeat([]byte{1}, ChunkKeyLen), bytes.Repeat([]byte{2}, ChunkKeyLen)
 	p := bytes.Repeat([]byte("content "), 1<<17)
 	q := bytes.Clone(p)
 	q[len(q)-1] ^= 1
@@ -27,9 +29,12 @@ func TestChunkSum(t *testing.T) {
 			p    []byte
 			want bool
 		}{{p, true}, {q, false}, {p[:len(p)-1], false}} {
-			if got, err := matchesSum(a, c.p, sum(key, p)); err != nil || got != c.want {
-				t.Errorf("%s: %v, %v, want %v", name, got, err, c.want)
+			if got := sum(key, c.p) == sum(key, p); got != c.want {
+				t.Errorf("%s: equal digests: %v, want %v", name, got, c.want)
 			}
+		}
+		if syncquery.IsUnkeyed(sum(key, p)) != (key == nil) {
+			t.Errorf("%s: the digest is taken for the other kind", name)
 		}
 	}
 	if _, err := ChunkSum(a[:3], p); err == nil {

@@ -13,6 +13,7 @@ import (
 	"mars/internal/format/snapshot"
 	"mars/internal/sys/defaults"
 	"mars/internal/sys/pagecache"
+	"mars/internal/sys/window"
 	"mars/logfile"
 )
 
@@ -91,6 +92,7 @@ type EngineConfig struct {
 	Lineage   *lineage.Tracker  // checks and records what each log continues; nil: neither is done
 	Snapshots *snapshot.Store   // keeps the old content of the disk for snapshots; nil: there are none
 	PageCache *pagecache.Budget // limits what writes to Disk leave in the page cache, and sizes the steps of writeback; nil: no limit
+	Transfers *window.Budget    // limits the memory of full syncs, together with other transfers; nil: each has its own limit
 	Now       func() time.Time  // wall clock, for the stamps of records
 	Log       *slog.Logger
 

@@ -13,6 +13,7 @@ import (
 	"mars/device/internal/logio"
 	"mars/device/internal/replay"
 	"mars/device/internal/report"
+	"mars/device/internal/syncer"
 	"mars/device/internal/writeback"
 	"mars/internal/format/extent"
 	"mars/internal/format/snapshot"
@@ -43,6 +44,7 @@ type Engine struct {
 	bypass     *logging.Bypass
 	confirm    *confirm.Waiter
 	replay     *replay.Replayer
+	syncer     *syncer.Syncer
 	reader     logio.Reader // for clients
 	syncReader logio.Reader // for a full sync, whose reads must not keep its writes in the page cache
 	warmBytes  int64        // how much of the end of the current log is assumed to be in the page cache
@@ -51,9 +53,6 @@ type Engine struct {
 	grow       grower
 	diskWriter *disk.Writer
 	rep        *report.Reporter
-
-	unflushed unflushedRange // by the last full sync; only one runs at a time
-	synced    bool           // a full sync of this engine has begun
 
 	ctl     wait.Mutex // one control operation at a time
 	damaged error      // this node's logs could not be recovered; guarded by ctl

@@ -139,12 +139,17 @@ func TestEvidenceOfUnfinishedSync(t *testing.T) {
 	fill(r, other)
 	src := newWorld(t, seed, size, base, nil)
 	src.primary()
-	w := newWorld(t, seed+1, size, base, func(c *EngineConfig) { c.FullSync.Step = step })
+	w := newWorld(t, seed+1, size, base, func(c *EngineConfig) { c.FullSync = SyncSizes{Chunk: step, Window: step, Step: step} })
 	// firstStep syncs one step, and returns the state after a kill at that moment.
 	firstStep := func(from int64) (killed *crashfs.FS) {
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()
-		_, err := w.e.FullSync(ctx, &engineSource{e: src.e}, nil, from, size, func(SyncProgress) {
+		holdLater := func(off int64) {
+			if off > from {
+				<-ctx.Done()
+			}
+		}
+		_, err := w.e.FullSync(ctx, &engineSource{e: src.e, hook: holdLater}, nil, from, size, func(SyncProgress) {
 			if killed == nil {
 				killed = w.fs.KillState()
 			}

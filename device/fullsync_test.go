@@ -177,21 +177,13 @@ func syncRace(t testing.TB, seed uint64) error {
 		}
 		end := src.e.Status().IngestEnd
 		if r.IntN(2) == 0 {
-			held := 0
 			testutil.WaitFor(t, testutil.Patience, "overtaking write on the disk", func() bool {
-				// After too many repeated copies FullSync blocks replay, so the overtaking write cannot be replayed
-				// now.
-				if !w.e.replay.Turn.TryLock() {
-					held++
-					return held > 10
-				}
-				w.e.replay.Turn.Unlock()
 				applied, _ := w.e.wb.Position()
 				return applied == end || w.e.idx.End() == end && r.IntN(3) == 0
 			})
 		}
 	}
-	end, err := w.e.FullSync(context.Background(), s, nil, 0, size, func(SyncProgress) {})
+	end, err := w.e.FullSync(context.Background(), []SyncSource{s, &lineSource{engineSource: s}}[seed%2], nil, 0, size, func(SyncProgress) {})
 	if err != nil {
 		return err
 	}
@@ -218,7 +210,7 @@ func TestSyncWhileReplaying(t *testing.T) {
 // Negative control: if full sync ignores the marks of replay and writeback, it overwrites newer writes.
 func TestSyncWhileReplayingMutant(t *testing.T) {
 	testutil.Long(t)
-	ignoreMarks := overlay.Patch{File: "device/internal/disk/guard.go", Old: "f.writing = !f.touched", New: "f.writing = true"}
+	ignoreMarks := overlay.Patch{File: "device/internal/disk/guard.go", Old: "if !touched {", New: "if !touched || true {"}
 	testutil.Detects(t, ignoreMarks, "-run=TestSyncWhileReplaying$", "-count=5", "-failfast")
 }
 
@@ -233,7 +225,7 @@ func syncHotBlock(t *testing.T, prepare func(target *world)) (src, w *world, err
 	must(t, w.e.SetReplay(t.Context(), true))
 	prepare(w)
 	log := src.e.Status().Current
-	var fetched int64
+	var fetched, overtaken int64
 	requests := 0
 	s := &engineSource{e: src.e}
 	s.hook = func(int64) {
@@ -250,22 +242,24 @@ func syncHotBlock(t *testing.T, prepare func(target *world)) (src, w *world, err
 		_, err = src.chain.ReadAt(log, p, fetched)
 		must(t, err)
 		w.feed(log, fetched, p)
-		fetched = durable
-		synctest.Wait() // replay has taken the record, or has to wait
+		if fetched = durable; s.read.Load() == size { // the request for the data
+			overtaken = durable
+		}
+		synctest.Wait() // replay has taken the record
 	}
-	_, err = w.e.FullSync(t.Context(), s, nil, 0, size, func(SyncProgress) {})
+	end, err := w.e.FullSync(t.Context(), s, nil, 0, size, func(SyncProgress) {})
+	if err == nil && end.Offset < overtaken {
+		t.Errorf("the sync ends at %v, but has left a block to the record before %d", end, overtaken)
+	}
 	w.until("replay has the whole log", func(s Status) bool { return s.IngestEnd.Offset == fetched })
 	return src, w, err
 }
 
-// TestSyncEnds: FullSync copies a chunk in the end even if replay or writeback touches it during each attempt.
+// TestSyncEnds: FullSync ends although replay or writeback touches a chunk during each request.
 func TestSyncEnds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		src, w, err := syncHotBlock(t, func(*world) {})
 		must(t, err)
-		if c := w.e.Status().Counters.SyncRepeated; c <= maxSpoiledCopies {
-			t.Errorf("%d copies were repeated, so replay never had to wait", c)
-		}
 		w.pause()
 		must(t, diff(w.diskContent(), src.content()))
 	})
@@ -331,7 +325,7 @@ func TestSyncRefusals(t *testing.T) {
 	_, err := w.e.FullSync(context.Background(), &brokenSource{err: broken}, nil, 0, size, none)
 	wantErr(t, err, broken, "sync resource r")
 	_, err = w.e.FullSync(context.Background(), &brokenSource{sums: 7}, nil, 0, size, none)
-	wantErr(t, err, nil, "7 digests for 1 chunks")
+	wantErr(t, err, nil, "7 digests for 2 chunks")
 	for _, c := range [][2]int64{{-1, size}, {0, size + 1}, {size, 1}} {
 		_, err = w.e.FullSync(context.Background(), &brokenSource{}, nil, c[0], c[1], none)
 		wantErr(t, err, syscall.EINVAL, "range")
@@ -361,8 +355,9 @@ func TestSyncInterruptedBeforeLoss(t *testing.T) {
 	w := newWorld(t, 5, size, nil, func(c *EngineConfig) { c.Host = "b" })
 	ctx, cancel := context.WithCancel(context.Background())
 	s := &engineSource{e: src.e}
-	s.hook = func(int64) {
-		if w.e.Status().Counters.SyncDifferent >= size/2 {
+	s.hook = func(off int64) {
+		if off >= size/2 {
+			testutil.WaitFor(t, testutil.Patience, "the first half", func() bool { return w.e.Status().Counters.SyncDifferent >= size/2 })
 			cancel()
 		}
 	}
@@ -384,8 +379,6 @@ func TestSyncInterruptedBeforeLoss(t *testing.T) {
 type zeroSource struct {
 	engineSource
 	requests atomic.Int64 // number of requests for digests
-	asked    int          // number of requests for zeros
-	answered func(n int)  // runs after answer n about zeros was determined, before it is returned
 }
 
 func (s *zeroSource) Digests(ctx context.Context, key []byte, off, length, chunk int64) ([][32]byte, logfile.Position, error) {
@@ -394,12 +387,7 @@ func (s *zeroSource) Digests(ctx context.Context, key []byte, off, length, chunk
 }
 
 func (s *zeroSource) Zeros(ctx context.Context, off, length int64) (int64, logfile.Position, error) {
-	n, end, err := s.e.ZerosStable(ctx, off, length)
-	s.asked++
-	if s.answered != nil {
-		s.answered(s.asked)
-	}
-	return n, end, err
+	return s.e.ZerosStable(ctx, off, length)
 }
 
 // Holes of sparse disks are read on neither side, however large the devices are. A source that reports ranges of zeros
@@ -441,23 +429,5 @@ func TestSyncSkipsHoles(t *testing.T) {
 				t.Errorf("byte at %d is %d, want %d", off, got[0], want)
 			}
 		}
-	}
-}
-
-// If replay writes to a range while the source answers that it has only zeros, the range is compared by digests.
-func TestSyncComparesHolesWrittenByReplay(t *testing.T) {
-	const size = 1 << 30
-	primary, _ := fileEngine(t, size, nil)
-	w := newFileWorld(t, size, logfile.Position{Log: name(1, "a")}, func(c *EngineConfig) { c.Host = "b" })
-	src := &zeroSource{engineSource: engineSource{e: primary}}
-	src.answered = func(n int) {
-		if n == 2 {
-			w.e.diskWriter.Touch(size/2, 4096)
-		}
-	}
-	_, err := w.e.FullSync(context.Background(), src, nil, 0, size, func(SyncProgress) {})
-	must(t, err)
-	if src.requests.Load() == 0 {
-		t.Error("the range was skipped without a comparison")
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"mars/device/internal/logio"
 	"mars/device/internal/replay"
 	"mars/device/internal/report"
+	"mars/device/internal/syncer"
 	"mars/device/internal/writeback"
 	"mars/internal/format/extent"
 	"mars/internal/format/volume"
@@ -53,6 +54,11 @@ func (e *Engine) assemble(from logfile.Position, dirtyEnd int64, beforeOverwrite
 		Allowed:    func() bool { return e.inMode(Idle, Replaying) },
 		Recovering: func() bool { return e.inMode(Recovering) },
 	})
+	e.syncer = &syncer.Syncer{Config: syncer.Config{
+		Report: e.rep, Disk: cfg.Disk, Writer: e.diskWriter, Budget: cfg.Transfers, Replayed: e.replay.End, RetryMin: cfg.RetryMin,
+		Chunk: cfg.FullSync.Chunk, Fine: cfg.FullSync.Fine, Window: cfg.FullSync.Window, Step: cfg.FullSync.Step,
+		Local: syncer.Content{Extent: e.firstExtent, ReadAt: func(p []byte, off int64) error { return e.syncReader.ReadAt(e.ctx, p, off) }},
+	}}
 	e.confirm = confirm.New(e.rep, e.idx, cfg.Host)
 	e.logging = logging.NewLog(e.ctx, logging.Config{
 		Report: e.rep, Index: e.idx, Limits: cfg.indexLimits(), Logs: logs, Writeback: e.wb, Disk: cfg.Disk, Writer: e.diskWriter,

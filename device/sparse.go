@@ -34,25 +34,33 @@ func (e *Engine) Extents(dst []request.Extent, off, end int64, limit int) ([]req
 	return dst, nil
 }
 
+// firstExtent returns the first part of [off, end) that is either known to be zero without reading it, or not.
+func (e *Engine) firstExtent(off, end int64) (length int64, zero bool) {
+	p := e.idx.First(off, end)
+	if p.Log != nil {
+		return p.Len, !p.HasData()
+	}
+	length, state := disk.State(e.disk, off, p.End())
+	return length, state&request.StateZero != 0
+}
+
+// soundExtent is firstExtent for another member. The lost part of a truncated disk looks empty, too. It counts as data,
+// so that a read reports the error.
+func (e *Engine) soundExtent(off, end int64) (length int64, zero bool) {
+	length, zero = e.firstExtent(off, end)
+	return length, zero && disk.Refresh(e.disk) == nil && e.checkLost(off, length) == nil
+}
+
 // zeros returns how many bytes from off on, at most length, are known to be zero without reading them.
-func (e *Engine) zeros(off, length int64) int64 {
-	at, end := off, off+length
-	for at < end {
-		p := e.idx.First(at, end)
-		if p.HasData() && p.Log != nil {
+func (e *Engine) zeros(off, length int64) (n int64) {
+	for n < length {
+		more, zero := e.firstExtent(off+n, off+length)
+		if !zero {
 			break
 		}
-		next := p.End()
-		if p.Log == nil {
-			n, state := disk.State(e.disk, at, next)
-			if state&request.StateZero == 0 {
-				break
-			}
-			next = at + n
-		}
-		at = next
+		n += more
 	}
-	return at - off
+	return n
 }
 
 // FastZeroes reports whether WRITE_ZEROES is one record, whatever its length. In emergency mode its duration depends on

@@ -67,6 +67,7 @@ func NewPeer(id *Identity, name, addr string, cfg Config) *Peer {
 	for i := range p.pools {
 		p.pools[i] = p.pool(Class(i))
 	}
+	p.pools[ClassSync].MaxIdleConnsPerHost = p.cfg.MaxRequests // a new connection costs a transfer many round trips
 	p.dials = make(chan struct{}, maxDials)
 	p.streams = p.pool(ClassLog)
 	p.streams.DisableKeepAlives = true

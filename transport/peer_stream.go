@@ -318,17 +318,25 @@ func (p *Peer) Changes(ctx context.Context, resource string, size, length int64,
 
 // bulk sends a request and fills b from the frames of the reply.
 func (p *Peer) bulk(ctx context.Context, e Error, path string, q url.Values, b []byte) (Position, error) {
+	return p.frames(ctx, e, request{method: "GET", path: path, query: q}, func(fr *frameReader) (Position, error) {
+		return readBulk(fr, e.Offset, b)
+	})
+}
+
+// frames sends a request of the class sync about e.Resource, which it appends to the path. read takes the reply.
+func (p *Peer) frames(ctx context.Context, e Error, q request, read func(*frameReader) (Position, error)) (Position, error) {
 	if err := checkName("resource", e.Resource); err != nil {
 		return Position{}, p.wrapError(ctx, e, fmt.Errorf("%w: %v", ErrRefused, err))
 	}
-	decoders := p.acceptCompressed(q)
-	x, err := p.start(ctx, request{class: ClassSync, method: "GET", path: path + e.Resource, query: q})
+	decoders := p.acceptCompressed(q.query)
+	q.class, q.path = ClassSync, q.path+e.Resource
+	x, err := p.start(ctx, q)
 	if err != nil {
 		return Position{}, p.wrapError(ctx, e, err)
 	}
 	defer x.done()
 	x.setReadTimeout(silentHeartbeats * p.cfg.HeartbeatInterval)
-	pos, err := readBulk(&frameReader{r: x.Body, decoders: decoders}, e.Offset, b)
+	pos, err := read(&frameReader{r: x.Body, decoders: decoders})
 	if err != nil {
 		return Position{}, p.wrapError(ctx, e, err)
 	}

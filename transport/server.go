@@ -224,6 +224,7 @@ func (s *Server) routes() http.Handler {
 	handle("POST /v1/tree/dirs", ClassTree, true, (*call).treeDirs)
 	handle("GET /v1/log/{resource}/{log}", ClassLog, false, (*call).log)
 	handle("POST /v1/received/{resource}/{log}", ClassTree, true, (*call).received)
+	handle("POST /v1/query/{resource}", ClassSync, true, (*call).query)
 	handle("GET /v1/range/{resource}", ClassSync, true, (*call).readRange)
 	handle("GET /v1/replica/{resource}", ClassSync, true, (*call).readReplica)
 	handle("GET /v1/digests/{resource}", ClassSync, true, (*call).digests)

@@ -102,8 +102,7 @@ type frameWriter struct {
 	compressor    *compressor
 	accepted      method // the best one that the peer accepts
 	history       history
-	sendTime      time.Duration // time to send the latest piece
-	sentAt        time.Time     // when the latest frame was sent
+	sentAt        time.Time // when the latest frame was sent
 	header        [frameHeader]byte
 }
 
@@ -159,11 +158,6 @@ func (fw *frameWriter) heartbeat() error {
 // rates allow it.
 func (fw *frameWriter) sendData(buf []byte, f frame) error {
 	raw := len(buf) - frameHeader
-	if fw.c.class == ClassSync {
-		if err := fw.c.peerSend.yieldToLog(fw.ctx, fw.sendTime, fw.c.s.cfg.HeartbeatInterval, fw.heartbeat); err != nil {
-			return err
-		}
-	}
 	if m := fw.compressor.choose(raw, fw.accepted, fw.c.rateLimit()); m != uncompressed {
 		room := getBuffer(min(len(buf)+zstdGrowth, frameHeader+MaxFrame))
 		defer putBuffer(room)
@@ -173,6 +167,11 @@ func (fw *frameWriter) sendData(buf []byte, f frame) error {
 		}
 		if buf, f.flags = packed, f.flags|flag; flag != 0 {
 			fw.c.s.sending.compression.used.Add(1)
+		}
+	}
+	if fw.c.class == ClassSync {
+		if err := fw.c.peerSend.yieldToLog(fw.ctx, len(buf), fw.c.s.cfg.HeartbeatInterval, fw.heartbeat); err != nil {
+			return err
 		}
 	}
 	f.payload = buf[frameHeader:]
@@ -188,18 +187,18 @@ func (fw *frameWriter) sendData(buf []byte, f frame) error {
 		return err
 	}
 	total := time.Since(begin)
-	fw.sendTime = total - limited
+	sendTime := total - limited
 	sent := &fw.c.s.sending.sent[fw.c.class]
 	sent.raw.Add(int64(raw))
 	sent.wire.Add(int64(len(buf)))
 	fw.compressor.recordSend(len(buf), total, fw.conn)
 	if fw.c.class == ClassLog {
-		fw.c.peerSend.recordLogSend(fw.sendTime)
+		fw.c.peerSend.recordLogSend(len(buf), sendTime)
 	}
 	switch {
-	case fw.sendTime < quickSend:
+	case sendTime < quickSend:
 		fw.piece = min(2*fw.piece, maxZstdContent)
-	case fw.sendTime > slowSend:
+	case sendTime > slowSend:
 		fw.piece = max(fw.piece/2, minPiece)
 	}
 	return nil

@@ -24,7 +24,7 @@ func (c *call) index() error {
 			"POST /v1/hello", "POST /v1/redeem", "POST /v1/nudge",
 			"GET /v1/tree/since?epoch=&seq=", "GET /v1/tree/stream?epoch=&seq=", "GET /v1/tree/digests", "POST /v1/tree/dirs",
 			"GET /v1/log/RESOURCE/LOG?offset=", "GET /v1/range/RESOURCE?offset=&length=", "GET /v1/digests/RESOURCE?offset=&length=&chunk=",
-			"GET /v1/replica/RESOURCE?offset=&length=&log=&at=", "GET /v1/zeros/RESOURCE?offset=&length=",
+			"GET /v1/replica/RESOURCE?offset=&length=&log=&at=", "GET /v1/zeros/RESOURCE?offset=&length=", "POST /v1/query/RESOURCE",
 			"GET /v1/changes/RESOURCE?size=&log=&at=", "POST /v1/received/RESOURCE/LOG?length=",
 			"GET /v1/verify/RESOURCE?token=&offset=&length=", "POST /v1/device/RESOURCE",
 		},

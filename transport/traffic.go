@@ -1,13 +1,9 @@
 package transport
 
 import (
-	"context"
 	"fmt"
 	"sync"
 	"sync/atomic"
-	"time"
-
-	"mars/internal/sys/wait"
 )
 
 // Traffic limits what a server sends, in bytes per second. All rates that apply to a frame must allow it.
@@ -79,8 +75,7 @@ type sendState struct {
 // peerSendState is the state of sending to one peer.
 type peerSendState struct {
 	compressors [numClasses]compressor
-	// congestedUntil is the time, in Unix nanoseconds, until which the network is considered too slow for the log.
-	congestedUntil atomic.Int64
+	logPriority
 }
 
 // maxSendStates is the maximum size of the maps. Peers are authenticated and resources known, so the maps are small
@@ -151,35 +146,3 @@ func (s *Server) Sent(c Class) Sent {
 
 // Compressed returns the number of compressed frames that a server has sent.
 func (s *Server) Compressed() int64 { return s.sending.compression.used.Load() }
-
-// The log has priority over a sync on the same line. While the network is too slow for the log, a sync waits after each
-// frame for syncYield times the duration of sending it. So the sync gets about a tenth of the line, and still ends.
-const (
-	syncYield    = 9
-	maxSyncYield = time.Second
-)
-
-// recordLogSend updates congestedUntil after a piece of the log was sent.
-func (s *peerSendState) recordLogSend(took time.Duration) {
-	if took > quickSend {
-		s.congestedUntil.Store(time.Now().Add(min(4*took, 2*time.Second)).UnixNano())
-	}
-}
-
-// yieldToLog delays a sync while the network is too slow for the log.
-func (s *peerSendState) yieldToLog(ctx context.Context, took, every time.Duration, beat func() error) error {
-	until := time.Now().Add(min(syncYield*took, maxSyncYield))
-	for time.Now().UnixNano() < s.congestedUntil.Load() {
-		left := time.Until(until)
-		if left <= 0 {
-			return nil
-		}
-		if err := wait.Sleep(ctx, min(left, every)); err != nil {
-			return err
-		}
-		if err := beat(); err != nil {
-			return err
-		}
-	}
-	return nil
-}

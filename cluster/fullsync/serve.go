@@ -7,11 +7,21 @@ import (
 
 	"mars/device"
 	"mars/internal/format/schema"
+	"mars/internal/format/syncquery"
 	"mars/logfile"
 	"mars/transport"
 )
 
 // These methods answer requests of other members. They can be called from any goroutine.
+
+// AnswerQuery appends the answer to a query about the device of this node, which must be primary.
+func (s *syncer) AnswerQuery(ctx context.Context, q syncquery.Valid, dst []byte) (answer []byte, pos transport.Position, err error) {
+	pos, err = s.queryPrimary(func(eng *device.Engine) (end logfile.Position, err error) {
+		answer, end, err = device.AnswerQuery(ctx, eng, q, dst)
+		return end, err
+	})
+	return answer, pos, err
+}
 
 // ReadRange reads from the device of this node, which must be primary.
 func (s *syncer) ReadRange(ctx context.Context, p []byte, off int64) (transport.Position, error) {

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -13,8 +14,8 @@ import (
 	"mars/cluster/history"
 	"mars/cluster/internal/admission/trust"
 	"mars/cluster/plan"
-	"mars/device"
 	"mars/internal/format/position"
+	"mars/internal/format/syncquery"
 	"mars/internal/sys/logkey"
 	"mars/logfile"
 	"mars/symlinktree"
@@ -26,8 +27,9 @@ import (
 type source struct {
 	s       *syncer
 	primary *peer
-	noZeros bool         // the primary does not know this request
-	reading atomic.Int64 // bytes of the reads that run
+	noZeros bool          // the primary does not know this request
+	reading atomic.Int64  // bytes of the reads that run
+	arrived *atomic.Int64 // counts the bytes of answers
 
 	mu         sync.Mutex
 	unreadable map[int64]bool // by unreadableUnit. Not requested again: each bad sector can take a minute
@@ -101,8 +103,9 @@ func (s *source) Zeros(ctx context.Context, off, length int64) (int64, logfile.P
 	return n, end, err
 }
 
-// Digests returns the digests of a range. If the primary cannot read all of it, each chunk is requested on its own.
+// Digests returns the digests of a range. If the primary cannot read all of it, each unit is requested on its own.
 func (s *source) Digests(ctx context.Context, key []byte, off, length, chunk int64) (sums [][32]byte, end logfile.Position, err error) {
+	unit := max(unreadableUnit/chunk, 1) * chunk
 	if !s.isUnreadable(off, length) {
 		sums, pos, err := s.primary.client.Digests(ctx, string(s.s.res), key, off, length, chunk)
 		if err == nil {
@@ -112,20 +115,23 @@ func (s *source) Digests(ctx context.Context, key []byte, off, length, chunk int
 		if !isReadError(err) {
 			return nil, end, err
 		}
-		if length <= chunk {
+		if length <= unit {
 			s.markUnreadable(off, length, err)
 		}
 	}
-	if length <= chunk {
+	if length <= unit {
 		p := make([]byte, length)
 		if end, err = s.readFromReplica(ctx, off, p); err != nil {
 			return nil, end, err
 		}
-		sum, err := device.ChunkSum(key, p)
-		return [][32]byte{sum}, end, err
+		all, err := syncquery.AppendSums(nil, key, p, chunk)
+		for sum := range slices.Chunk(all, syncquery.SumLen) {
+			sums = append(sums, syncquery.Sum(sum))
+		}
+		return sums, end, err
 	}
-	for at := off; at < off+length; at += chunk {
-		sum, pos, err := s.Digests(ctx, key, at, min(chunk, off+length-at), chunk)
+	for at := off; at < off+length; at += unit {
+		sum, pos, err := s.Digests(ctx, key, at, min(unit, off+length-at), chunk)
 		if err != nil {
 			return nil, end, err
 		}

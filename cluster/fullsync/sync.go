@@ -58,6 +58,9 @@ type syncer struct {
 	ctx   context.Context
 	slots *Slots
 
+	offering    wait.Mutex                         // held by Offer
+	cancelOffer atomic.Pointer[context.CancelFunc] // of the latest Offer
+
 	job          *job
 	retry        local.Backoff
 	retryPending atomic.Bool // the last sync has failed, and retry has not ended its pause
@@ -69,7 +72,8 @@ type job struct {
 	cancel context.CancelFunc
 	done   chan struct{}
 
-	stalled atomic.Bool // no progress for a while
+	arrived atomic.Int64 // bytes of answers; on a thin line they show the progress long before a request ends
+	stalled atomic.Bool  // no progress for a while
 }
 
 // peer is the member from which the device is copied.
@@ -129,7 +133,7 @@ func (s *syncer) watch(ctx context.Context, j *job, eng *device.Engine) {
 	limit := local.StallRetries * s.cfg.RetryMax
 	tick := time.NewTicker(max(limit/8, time.Millisecond))
 	defer tick.Stop()
-	done := func() int64 { c := eng.Status().Counters; return c.SyncSame + c.SyncDifferent }
+	done := func() int64 { c := eng.Status().Counters; return c.SyncSame + c.SyncDifferent + j.arrived.Load() }
 	last, since := done(), time.Now()
 	for wait.For(ctx, tick.C) == nil {
 		if now := done(); now != last {
@@ -198,8 +202,11 @@ func (p *progress) publish() error {
 // run copies what differs. The cursor survives restarts. It is reset to 0 if the history of the source does not
 // contain, or no longer contains, what was copied so far.
 func (s *syncer) run(ctx context.Context, j *job, from *peer, restart bool) error {
-	src := &source{s: s, primary: from, unreadable: make(map[int64]bool)}
-	p, err := s.prepare(ctx, src, restart)
+	src, now, err := (&source{s: s, primary: from, arrived: &j.arrived, unreadable: make(map[int64]bool)}).open(ctx)
+	if err != nil {
+		return err
+	}
+	p, err := s.prepare(ctx, from, now, restart)
 	if err != nil {
 		return err
 	}
@@ -249,13 +256,8 @@ func (s *syncer) run(ctx context.Context, j *job, from *peer, restart bool) erro
 	return s.complete(ctx, p, end, in.Size)
 }
 
-// prepare sets the links to the start of the sync.
-func (s *syncer) prepare(ctx context.Context, src *source, restart bool) (*progress, error) {
-	from := src.primary
-	now, err := src.Read(ctx, 0, make([]byte, 512))
-	if err != nil {
-		return nil, err
-	}
+// prepare sets the links to the start of the sync. now is the end of the source's log.
+func (s *syncer) prepare(ctx context.Context, from *peer, now logfile.Position, restart bool) (_ *progress, err error) {
 	if !restart {
 		if restart, err = s.sourceDiverged(ctx, from.name, now); err != nil {
 			return nil, err

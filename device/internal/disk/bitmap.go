@@ -116,20 +116,17 @@ func NextMarked(m *DirtyBitmap, off, end int64) int64 {
 	return max(off, limit)
 }
 
-// LastMarked returns the end of the last marked byte of [off, end), or off.
-func LastMarked(m *DirtyBitmap, off, end int64) int64 {
-	if m == nil || end > m.size {
+// NextUnmarked returns the first byte of [off, end) that is not marked, or end. See NextMarked.
+func NextUnmarked(m *DirtyBitmap, off, end int64) int64 {
+	if m == nil || off >= m.size {
 		return end
 	}
-	for g := (end - 1) / m.granule; end > off && g >= 0; g-- {
-		if m.bits[g/8]>>(g%8)&1 != 0 {
-			return min(end, (g+1)*m.granule)
-		}
-		if g*m.granule <= off {
-			break
+	for g := off / m.granule; g*m.granule < min(end, m.size); g++ {
+		if m.bits[g/8]>>(g%8)&1 == 0 {
+			return max(off, g*m.granule)
 		}
 	}
-	return off
+	return end
 }
 
 // ranges yields offset and length of all marked granules, in order.

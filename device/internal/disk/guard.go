@@ -8,12 +8,11 @@ import (
 	"mars/internal/format/extent"
 )
 
-// rangeGuard keeps full sync from overwriting newer data with older. Full sync copies a
-// chunk as of some log position, and a later record may reach the disk before it. So:
-//   - replay and writeback mark the chunks that their records touch (Touch, beginWriteback);
-//   - full sync drops a chunk that was marked before it is written;
-//   - writeback and full sync never write to the same range at the same time
-//     (beginWriteback, Chunk.beginWrite).
+// rangeGuard keeps full sync from overwriting newer data with older. Full sync copies a chunk as of some log position,
+// and a later record may reach the disk before it. So:
+//   - replay and writeback mark the bytes of a chunk that their records touch (Touch, beginWriteback);
+//   - full sync leaves these bytes to them;
+//   - writeback and full sync never write to the same range at the same time (beginWriteback, Chunk.beginWrite).
 //
 // A record that arrives while its chunk is being written is written back afterwards.
 type rangeGuard struct {
@@ -24,27 +23,34 @@ type rangeGuard struct {
 	writebacks []extent.Range // ranges that writeback is writing
 }
 
-// Chunk is a range that full sync compares or copies.
+// Chunk has the ranges about which full sync asks its source with one query.
 type Chunk struct {
-	extent.Range
 	w       *Writer
-	touched bool
-	writing bool
-	ended   bool
+	ranges  extent.Ranges
+	touched extent.Ranges
+	writing extent.Ranges
 }
 
-// BeginChunk registers a chunk. That comes before anything of it is read.
-func (w *Writer) BeginChunk(off, length int64) *Chunk {
-	g := &w.guard
-	f := &Chunk{Range: extent.Range{Off: off, Len: length}, w: w}
+// BeginChunk registers a chunk. That comes before the source reads anything of it. End follows.
+func (w *Writer) BeginChunk(ranges extent.Ranges) *Chunk {
+	g, c := &w.guard, &Chunk{w: w, ranges: ranges}
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	g.chunks = append(g.chunks, f)
+	g.chunks = append(g.chunks, c)
 	g.active.Add(1)
-	return f
+	return c
 }
 
-// Touch marks the chunks in a range for which a record is about to enter the index.
+// End removes the chunk from the guard.
+func (c *Chunk) End() {
+	g := &c.w.guard
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.chunks = slices.DeleteFunc(g.chunks, func(other *Chunk) bool { return other == c })
+	g.active.Add(-1)
+}
+
+// Touch marks a range for which a record is about to enter the index.
 func (w *Writer) Touch(off, length int64) {
 	g := &w.guard
 	if g.active.Load() == 0 {
@@ -52,88 +58,61 @@ func (w *Writer) Touch(off, length int64) {
 	}
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	for _, f := range g.chunks {
-		if f.Overlaps(off, length) {
-			f.touched = true
+	g.touch(extent.Range{Off: off, Len: length})
+}
+
+// touch requires mu.
+func (g *rangeGuard) touch(r extent.Range) {
+	for _, c := range g.chunks {
+		if c.ranges.Overlaps(r) {
+			c.touched.Add(r)
 		}
 	}
 }
 
-// beginWriteback marks the chunks in a range, and waits until full sync does not write there. endWriteback follows.
+// beginWriteback waits until full sync does not write to a range, and marks it. endWriteback follows.
 func (g *rangeGuard) beginWriteback(off, length int64) {
+	r := extent.Range{Off: off, Len: length}
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if g.writeEnded.L == nil {
-		g.writeEnded.L = &g.mu
+	for slices.ContainsFunc(g.chunks, func(c *Chunk) bool { return c.writing.Overlaps(r) }) {
+		g.writeEnded.Wait()
 	}
-	for again := true; again; {
-		again = false
-		for _, f := range g.chunks {
-			if f.Overlaps(off, length) {
-				if again = f.writing; again {
-					g.writeEnded.Wait()
-					break
-				}
-				f.touched = true
-			}
-		}
-	}
-	g.writebacks = append(g.writebacks, extent.Range{Off: off, Len: length})
+	g.touch(r)
+	g.writebacks = append(g.writebacks, r)
 }
 
 func (g *rangeGuard) endWriteback(off, length int64) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	for i, s := range g.writebacks {
-		if s == (extent.Range{Off: off, Len: length}) {
-			last := len(g.writebacks) - 1
-			g.writebacks[i] = g.writebacks[last]
-			g.writebacks = g.writebacks[:last]
-			break
-		}
-	}
+	i := slices.Index(g.writebacks, extent.Range{Off: off, Len: length})
+	g.writebacks = slices.Delete(g.writebacks, i, i+1)
 	g.writeEnded.Broadcast()
 }
 
-// beginWrite waits until writeback does not write to the chunk. It returns false if the chunk is marked: then it must
-// not be written.
-func (f *Chunk) beginWrite() bool {
-	g := &f.w.guard
+// beginWrite waits until writeback does not write to some ranges of the chunk, and returns their parts that are not
+// marked. endWrite follows.
+func (c *Chunk) beginWrite(ranges extent.Ranges) extent.Ranges {
+	g := &c.w.guard
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	for !f.touched && g.writingTo(f.Range) {
-		if g.writeEnded.L == nil {
-			g.writeEnded.L = &g.mu
-		}
+	for slices.ContainsFunc(g.writebacks, ranges.Overlaps) {
 		g.writeEnded.Wait()
 	}
-	f.writing = !f.touched
-	return f.writing
-}
-
-func (g *rangeGuard) writingTo(s extent.Range) bool {
-	return slices.ContainsFunc(g.writebacks, func(w extent.Range) bool { return w.Overlaps(s.Off, s.Len) })
-}
-
-// End removes the chunk from the guard, and reports whether it was marked before it was written. It may be called
-// again.
-func (f *Chunk) End() (stale bool) {
-	g := &f.w.guard
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	if f.ended {
-		return f.touched && !f.writing
-	}
-	f.ended = true
-	for i := range g.chunks {
-		if g.chunks[i] == f {
-			g.chunks = append(g.chunks[:i], g.chunks[i+1:]...)
-			break
+	for _, r := range ranges {
+		for part, touched := range c.touched.Split(r) {
+			if !touched {
+				c.writing.Add(part)
+			}
 		}
 	}
-	g.active.Add(-1)
-	if f.writing && g.writeEnded.L != nil {
-		g.writeEnded.Broadcast()
-	}
-	return f.touched && !f.writing
+	return c.writing
+}
+
+func (c *Chunk) endWrite() {
+	g := &c.w.guard
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	c.writing = nil
+	g.writeEnded.Broadcast()
 }

@@ -42,18 +42,30 @@ func (w *Writer) StepSynced(off, length int64) error {
 // truncation, the loss is over.
 func (w *Writer) Synced(from, to int64) error { return w.dev.forgetLoss(from, to) }
 
-// Write replaces the content of the chunk by p; nil stands for zeros, which are discarded. If replay or writeback has
-// touched the chunk, it writes nothing and ok is false. End follows.
-func (f *Chunk) Write(p []byte) (ok bool, err error) {
-	if !f.beginWrite() {
-		return false, nil
+// Write gives ranges of the chunk the content p, one after the other. nil stands for zeros, which are discarded. Write
+// leaves out the bytes that replay or writeback has touched.
+func (c *Chunk) Write(ranges extent.Ranges, p []byte) error {
+	untouched := c.beginWrite(ranges)
+	defer c.endWrite()
+	if err := c.w.announceAll(ByFullSync, untouched); err != nil {
+		return err
 	}
-	if err := f.w.announce(ByFullSync, f.Off, f.Len); err != nil {
-		return true, err
+	var at int64 // in p
+	for _, r := range ranges {
+		for part, write := range untouched.Split(r) {
+			var err error
+			switch {
+			case !write:
+			case p == nil:
+				err = c.w.dev.Discard(part.Off, part.Len)
+			default:
+				_, err = c.w.dev.WriteAt(p[at:at+part.Len], part.Off)
+			}
+			if err != nil {
+				return err
+			}
+			at += part.Len
+		}
 	}
-	if extent.AllZero(p) {
-		return true, f.w.dev.Discard(f.Off, f.Len)
-	}
-	_, err = f.w.dev.WriteAt(p, f.Off)
-	return true, err
+	return nil
 }

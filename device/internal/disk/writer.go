@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 
 	"mars/device/internal/request"
+	"mars/internal/format/extent"
 	"mars/internal/sys/wait"
 )
 
@@ -60,15 +61,28 @@ type Writer struct {
 // NewWriter returns the Writer of a disk.
 func NewWriter(cfg WriterConfig) *Writer {
 	cfg.Disk.setDeviceSize(cfg.Size())
-	return &Writer{cfg: cfg, dev: cfg.Disk}
+	w := &Writer{cfg: cfg, dev: cfg.Disk}
+	w.guard.writeEnded.L = &w.guard.mu
+	return w
 }
 
 // announce calls the hook for one range.
 func (w *Writer) announce(why Cause, off, length int64) error {
-	if w.cfg.BeforeOverwrite == nil {
+	return w.announceAll(why, extent.Ranges{{Off: off, Len: length}})
+}
+
+// announceAll calls the hook once for all ranges.
+func (w *Writer) announceAll(why Cause, ranges extent.Ranges) error {
+	if w.cfg.BeforeOverwrite == nil || len(ranges) == 0 {
 		return nil
 	}
-	return w.cfg.BeforeOverwrite(why, func(yield func(int64, int64) bool) { yield(off, length) })
+	return w.cfg.BeforeOverwrite(why, func(yield func(int64, int64) bool) {
+		for _, r := range ranges {
+			if !yield(r.Off, r.Len) {
+				return
+			}
+		}
+	})
 }
 
 // stableEnd returns the end of the part of the disk that can be sampled: nothing but writeback writes to it, and no part

@@ -219,6 +219,8 @@ func (r *Replayer) nextDelayLeft() time.Duration {
 
 // indexRecord adds a record to the index, and reports whether to wake writeback.
 func (r *Replayer) indexRecord(rec *logfile.Record, x extent.Extent, mark string) (wake bool) {
+	r.adding.Lock()
+	defer r.adding.Unlock()
 	if x.Len > 0 {
 		r.cfg.Writer.Touch(x.Off, x.Len)
 	}

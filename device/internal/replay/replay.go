@@ -59,8 +59,10 @@ type Replayer struct {
 	postponed     atomic.Int64           // likewise
 	layoutAwaited atomic.Pointer[string] // the layout record before which replay waits; nil: none
 
+	adding sync.Mutex // held from disk.Writer.Touch until the record is in the index
+
 	// Turn is held while records are added to the index: by the loop for one portion, by Recover for its
-	// whole run. Full sync holds it to copy a chunk that replay keeps touching.
+	// whole run.
 	Turn   wait.Mutex
 	reader *logfile.Reader // of the log at the end of the index; guarded by Turn
 	upTo   int64           // where reader ends; guarded by Turn
@@ -256,3 +258,10 @@ func (r *Replayer) WaitsForGrowth() bool { return r.growthAwaited.Load() }
 
 // Torn is the durable length of the log if that ends inside a record, else 0.
 func (r *Replayer) Torn() int64 { return r.torn.Load() }
+
+// End returns the end of the index while no record is being added.
+func (r *Replayer) End() logfile.Position {
+	r.adding.Lock()
+	defer r.adding.Unlock()
+	return r.idx.End()
+}

@@ -31,6 +31,7 @@ const (
 	minRunning = 2           // jobs that run however slow they are
 	firstBytes = 4 << 20     // run before the first job has ended
 	horizon    = time.Second // intended duration of a job
+	maxHorizon = 3 * horizon // on a very long line
 )
 
 // Budget bounds the memory of all transfers of a node. It is safe for concurrent use.
@@ -157,7 +158,7 @@ func (w *Window) adapt(bytes int64, took time.Duration) {
 	if w.fastest == 0 || took < w.fastest {
 		w.fastest = took
 	}
-	w.allowedBytes = int64(float64(bytes) * float64(max(horizon, 2*w.fastest)) / float64(took))
+	w.allowedBytes = int64(float64(bytes) * float64(min(max(horizon, 2*w.fastest), maxHorizon)) / float64(took))
 }
 
 func (w *Window) fail(err error) {

@@ -1,0 +1,61 @@
+package fullsync
+
+import (
+	"context"
+	"errors"
+	"slices"
+
+	"mars/device"
+	"mars/internal/format/extent"
+	"mars/internal/format/syncquery"
+	"mars/logfile"
+)
+
+// querySource is a source whose primary answers queries about many ranges.
+type querySource struct{ *source }
+
+// open returns the fastest source that the release of the primary allows, and the end of its log.
+func (s *source) open(ctx context.Context) (device.SyncSource, logfile.Position, error) {
+	const sector = 512
+	_, end, err := querySource{s}.Ask(ctx, syncquery.Query{Kind: syncquery.Read, Ranges: extent.Ranges{{Len: sector}}}, nil)
+	if !errors.Is(err, errors.ErrUnsupported) {
+		return querySource{s}, end, err
+	}
+	end, err = s.Read(ctx, 0, make([]byte, sector))
+	return s, end, err
+}
+
+// Ask implements syncquery.Source. If the primary cannot read a part, it asks for each range on its own.
+func (s querySource) Ask(ctx context.Context, q syncquery.Query, dst []byte) ([]byte, logfile.Position, error) {
+	if q.Kind == syncquery.Extents || !slices.ContainsFunc(q.Ranges, func(r extent.Range) bool { return s.isUnreadable(r.Off, r.Len) }) {
+		if answer, end, err := s.askPrimary(ctx, q, dst); !isReadError(err) {
+			return answer, end, err
+		}
+	}
+	if q.Kind == syncquery.Digests {
+		q.Ranges = slices.Collect(q.Ranges.Pieces(unreadableUnit / q.Piece * q.Piece))
+	}
+	return (&syncquery.ByRange{RangeSource: s.source}).Ask(ctx, q, dst)
+}
+
+func (s querySource) askPrimary(ctx context.Context, q syncquery.Query, dst []byte) (_ []byte, end logfile.Position, err error) {
+	valid, err := syncquery.Check(q)
+	if err != nil {
+		return nil, end, err
+	}
+	if length := q.Ranges.Bytes(); q.Kind == syncquery.Read {
+		defer s.reading.Add(-length)
+		if err := s.s.checkRoom(s.reading.Add(length)); err != nil {
+			return nil, end, err
+		}
+	}
+	pos, err := s.primary.client.Query(ctx, string(s.s.res), valid, func(part []byte) {
+		dst = append(dst, part...)
+		s.arrived.Add(int64(len(part)))
+	})
+	if err != nil {
+		return nil, end, err
+	}
+	end, err = Position(pos)
+	return dst, end, err
+}

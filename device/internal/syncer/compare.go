@@ -1,0 +1,104 @@
+package syncer
+
+import (
+	"context"
+	"slices"
+
+	"mars/device/internal/disk"
+	"mars/internal/format/extent"
+	"mars/internal/format/syncquery"
+	"mars/internal/sys/window"
+)
+
+const (
+	// compareJobs is how many comparisons run ahead of the copy. The source still has their data in its page cache when
+	// the copy asks for it.
+	compareJobs = 16
+	blockSize   = 4096 // the smallest piece that is compared
+	maxDigests  = 4096 // for the whole pieces of one query
+)
+
+// compare starts the comparison of ranges, which passes the differences to copy.
+func (p *pipeline) compare(ranges extent.Ranges) error {
+	var differ extent.Ranges
+	end := ranges[len(ranges)-1].End()
+	p.planned = end
+	return p.compares.Go(window.Job{
+		Bytes: disk.MaxRun, // the buffer for local reads
+		Run: func(ctx context.Context) (err error) {
+			differ, err = p.differences(ctx, ranges)
+			return p.fail(err)
+		},
+		Commit: func() error { return p.copy(differ, end) },
+	})
+}
+
+// differences returns the parts of ranges that have to be copied. It compares a short difference again in blocks,
+// because most of those are usually equal. A source that needs a request for each range is not asked again.
+func (r *run) differences(ctx context.Context, ranges extent.Ranges) (extent.Ranges, error) {
+	differ, err := r.comparePieces(ctx, ranges, r.Fine)
+	if err != nil || r.maxRanges == 1 || r.Fine <= blockSize {
+		return differ, err
+	}
+	var short, final extent.Ranges
+	for _, d := range differ {
+		if blockSize < d.Len && d.Len < r.Chunk {
+			short.Add(d)
+		} else {
+			final.Add(d)
+		}
+	}
+	if short == nil {
+		return final, nil
+	}
+	blocks, err := r.comparePieces(ctx, short, blockSize)
+	for _, b := range blocks {
+		final.Add(b)
+	}
+	return final, err
+}
+
+// comparePieces returns the pieces of ranges that differ and have data at the source. It zeroes the other ones that
+// differ.
+func (r *run) comparePieces(ctx context.Context, ranges extent.Ranges, piece int64) (differ extent.Ranges, err error) {
+	chunk := r.Writer.BeginChunk(ranges)
+	defer chunk.End()
+	q := syncquery.Query{Kind: syncquery.Digests, Ranges: ranges, Piece: piece, Key: r.key}
+	remote, err := r.ask(ctx, q, nil)
+	if err != nil {
+		return nil, err
+	}
+	for sum := range slices.Chunk(remote, syncquery.SumLen) {
+		if syncquery.IsUnkeyed(syncquery.Sum(sum)) {
+			q.Key = nil
+		}
+	}
+	local, err := r.Local.Answer(ctx, q, make([]byte, 0, len(remote)))
+	if ctx.Err() != nil {
+		return nil, context.Cause(ctx)
+	} else if err != nil {
+		return nil, r.noteDiskError(err)
+	}
+	var zeros extent.Ranges
+	var same int64
+	for x := range ranges.Pieces(piece) {
+		lost := r.lost.Len > 0 && r.lost.Overlaps(x.Off, x.Len)
+		if lost {
+			r.Report.Counters.SyncRepeated.Add(1)
+		}
+		switch want := syncquery.Sum(remote); {
+		case want == syncquery.Sum(local) && !lost:
+			same += x.Len
+		case want == syncquery.Sum{}:
+			zeros.Add(x)
+		default:
+			differ.Add(x)
+		}
+		remote, local = remote[syncquery.SumLen:], local[syncquery.SumLen:]
+	}
+	if err := chunk.Write(zeros, nil); err != nil {
+		return nil, r.noteDiskError(err)
+	}
+	r.count(same, zeros.Bytes())
+	return differ, nil
+}

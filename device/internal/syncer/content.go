@@ -1,0 +1,83 @@
+package syncer
+
+import (
+	"context"
+	"slices"
+
+	"mars/device/internal/disk"
+	"mars/internal/format/extent"
+	"mars/internal/format/syncquery"
+)
+
+// Content is the device of this node. The source and the target of a sync both read it by queries.
+type Content struct {
+	ReadAt func(p []byte, off int64) error
+	// Extent returns the first part of [off, end) that is either known to be zero or not.
+	Extent func(off, end int64) (length int64, zero bool)
+}
+
+// minHoleSearch is the length below which a range is read without a search for holes, which can cost more.
+const minHoleSearch = 256 << 10
+
+// Answer appends the answer to a valid query.
+func (c Content) Answer(ctx context.Context, q syncquery.Query, dst []byte) ([]byte, error) {
+	switch q.Kind {
+	case syncquery.Digests:
+		return c.digests(ctx, q, dst)
+	case syncquery.Extents:
+		return c.extents(ctx, q.Ranges[0], dst)
+	}
+	dst = slices.Grow(dst, int(q.Ranges.Bytes()))
+	for _, r := range q.Ranges {
+		at := len(dst)
+		dst = dst[:at+int(r.Len)]
+		if err := c.ReadAt(dst[at:], r.Off); err != nil {
+			return nil, err
+		}
+	}
+	return dst, nil
+}
+
+func (c Content) digests(ctx context.Context, q syncquery.Query, dst []byte) (_ []byte, err error) {
+	buf := disk.Buffers.Get().(*[disk.MaxRun]byte)
+	defer disk.Buffers.Put(buf)
+	var known extent.Range // the last result of Extent
+	var zero bool
+	for r := range q.Ranges.Pieces(disk.MaxRun / q.Piece * q.Piece) {
+		if r.Off >= known.End() && r.Len >= minHoleSearch {
+			known.Off = r.Off
+			known.Len, zero = c.Extent(r.Off, q.Ranges[len(q.Ranges)-1].End())
+		}
+		switch {
+		case ctx.Err() != nil:
+			err = context.Cause(ctx)
+		case zero && r.End() <= known.End():
+			dst = append(dst, make([]byte, (r.Len+q.Piece-1)/q.Piece*syncquery.SumLen)...)
+		default:
+			if err = c.ReadAt(buf[:r.Len], r.Off); err == nil {
+				dst, err = syncquery.AppendSums(dst, q.Key, buf[:r.Len], q.Piece)
+			}
+		}
+		if err != nil {
+			return nil, err
+		}
+	}
+	return dst, nil
+}
+
+// extents lists a bounded number of extents, also if the index has millions.
+func (c Content) extents(ctx context.Context, r extent.Range, dst []byte) ([]byte, error) {
+	var data extent.Ranges
+	off := r.Off
+	for i := 0; off < r.End() && i < syncquery.MaxExtents && ctx.Err() == nil; i++ {
+		length, zero := c.Extent(off, r.End())
+		if !zero {
+			data.Add(extent.Range{Off: off, Len: length})
+		}
+		off += length
+	}
+	for _, x := range append(data, extent.Range{Off: off}) {
+		dst = syncquery.AppendExtent(dst, x)
+	}
+	return dst, context.Cause(ctx)
+}

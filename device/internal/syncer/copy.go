@@ -1,0 +1,50 @@
+package syncer
+
+import (
+	"context"
+
+	"mars/device/internal/disk"
+	"mars/internal/format/extent"
+	"mars/internal/format/syncquery"
+	"mars/internal/sys/window"
+)
+
+// copy starts to copy ranges, which are the last ones that differ before end.
+func (p *pipeline) copy(differ extent.Ranges, end int64) error {
+	advanceTo := func(done int64) func() error { return func() error { p.advance(done); return nil } }
+	b := batcher{maxBytes: p.Chunk, maxRanges: p.maxRanges, emit: func(ranges extent.Ranges) error {
+		return p.copies.Go(window.Job{
+			Bytes:  ranges.Bytes(),
+			Run:    func(ctx context.Context) error { return p.fail(p.copyRanges(ctx, ranges)) },
+			Commit: advanceTo(ranges[len(ranges)-1].End()),
+		})
+	}}
+	for _, d := range differ {
+		if err := b.add(d); err != nil {
+			return err
+		}
+	}
+	if err := b.close(); err != nil {
+		return err
+	}
+	return p.copies.Go(window.Job{Commit: advanceTo(end)})
+}
+
+// copyRanges copies at most disk.MaxRun bytes with one query.
+func (r *run) copyRanges(ctx context.Context, ranges extent.Ranges) error {
+	buf := disk.Buffers.Get().(*[disk.MaxRun]byte)
+	defer disk.Buffers.Put(buf)
+	chunk := r.Writer.BeginChunk(ranges)
+	defer chunk.End()
+	data, err := r.ask(ctx, syncquery.Query{Kind: syncquery.Read, Ranges: ranges}, buf[:0])
+	if err != nil {
+		return err
+	}
+	if err := chunk.Write(ranges, data); err != nil {
+		return r.noteDiskError(err)
+	}
+	r.count(0, int64(len(data)))
+	// The kernel writes this while the next part is read. The next flush reports an error.
+	_ = r.Disk.StartWriteOut(ranges[0].Off, ranges[len(ranges)-1].End()-ranges[0].Off)
+	return nil
+}

@@ -1,0 +1,194 @@
+package syncer
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"sync"
+	"time"
+
+	"mars/device/internal/disk"
+	"mars/device/internal/report"
+	"mars/internal/format/extent"
+	"mars/internal/format/syncquery"
+	"mars/internal/sys/wait"
+	"mars/internal/sys/window"
+	"mars/logfile"
+)
+
+// Config has the parts of an engine that a full sync uses.
+type Config struct {
+	Report *report.Reporter
+	Disk   *disk.Disk
+	Writer *disk.Writer
+	Local  Content
+	Budget *window.Budget // may be nil
+
+	// Replayed returns a position after all records that have touched a disk.Chunk.
+	Replayed func() logfile.Position
+
+	Chunk, Fine, Window, Step int64         // see device.SyncSizes
+	RetryMin                  time.Duration // first pause after a failed flush
+}
+
+// Progress is device.SyncProgress.
+type Progress struct {
+	Done            int64
+	Same, Different int64
+	End             logfile.Position
+}
+
+// Syncer runs the full syncs of an engine, one at a time. It remembers what an interrupted one has not flushed.
+type Syncer struct {
+	Config
+	begun     bool
+	epoch     uint64       // of the disk, before unflushed was written
+	unflushed extent.Range // can have writes that no flush has covered
+	lost      extent.Range // the page cache can show data there that the disk has lost, so all of it counts as different
+}
+
+// run is one call of Syncer.Run.
+type run struct {
+	*Syncer
+	src      syncquery.Source
+	only     *disk.DirtyBitmap // what can differ; nil: everything
+	size     int64
+	progress func(Progress)
+	// key makes the digests. Clients do not know it, so they cannot write two different blocks with the same digest.
+	key       []byte
+	maxRanges int // in one query
+
+	mu       sync.Mutex
+	now      Progress // Done is written, but maybe not flushed
+	advanced wait.Signal
+}
+
+// maxRanges limits a query to about eight seconds of a disk with spindles.
+const maxRanges = 1024
+
+// Run is device.Engine.FullSync.
+func (s *Syncer) Run(
+	ctx context.Context, src syncquery.RangeSource, only *disk.DirtyBitmap, from, size int64, progress func(Progress),
+) (logfile.Position, error) {
+	r := &run{Syncer: s, only: only, size: size, progress: progress, key: make([]byte, syncquery.KeyLen), maxRanges: maxRanges}
+	rand.Read(r.key)
+	if r.src, _ = src.(syncquery.Source); r.src == nil {
+		r.src, r.maxRanges = &syncquery.ByRange{RangeSource: src}, 1
+	}
+	if !s.begun {
+		// An earlier marsd can have been killed before its last flush, so what looks right can be in the page cache only.
+		s.begun, s.epoch, s.unflushed = true, s.Disk.Epoch(), extent.Between(from, size)
+	}
+	flushed, err := r.pass(ctx, from)
+	for try := 1; errors.Is(err, errFlush) && try < maxFlushTries && wait.Sleep(ctx, s.RetryMin<<try) == nil; try++ {
+		flushed, err = r.pass(ctx, flushed)
+	}
+	if errors.Is(err, errFlush) {
+		err = r.noteDiskError(err)
+	}
+	if err != nil {
+		return r.now.End, fmt.Errorf("at %d: %w", flushed, err)
+	}
+	return r.now.End, s.Writer.Synced(from, size)
+}
+
+// pass runs the stages from an offset on, until they are complete or one fails. It returns how much is flushed.
+func (r *run) pass(ctx context.Context, from int64) (flushed int64, err error) {
+	from = r.settleUnflushed(from)
+	defer r.Writer.EndSync()
+	if err := r.Writer.BeginSync(from); err != nil {
+		return from, err
+	}
+	r.now.Done = from
+	stages, stop := context.WithCancelCause(ctx)
+	defer stop(nil)
+	p := &pipeline{run: r, stop: stop, planned: from,
+		compares: window.New(stages, r.Budget, compareJobs), copies: window.New(stages, r.Budget, window.MaxJobs)}
+	f := &flusher{run: r, flushed: from}
+	var flushing sync.WaitGroup
+	flushing.Go(func() { p.fail(f.follow(stages)) })
+	p.fail(p.plan(stages, from))
+	p.fail(p.compares.Wait())
+	p.fail(p.copies.Wait())
+	err = context.Cause(stages)
+	stop(nil)
+	flushing.Wait()
+	err = f.finish(ctx, err)
+	r.unflushed = extent.Between(f.flushed, p.planned)
+	r.lost = extent.Between(max(r.lost.Off, f.flushed), r.lost.End())
+	return f.flushed, err
+}
+
+// pipeline connects the stages of one pass.
+type pipeline struct {
+	*run
+	compares, copies *window.Window
+	stop             context.CancelCauseFunc
+	planned          int64 // no stage has written after it
+}
+
+// fail ends all stages, unless err is nil. It returns err.
+func (p *pipeline) fail(err error) error {
+	if err != nil {
+		p.stop(err)
+	}
+	return err
+}
+
+// ask asks the source, checks the length of its answer, and notes the end of its log.
+func (r *run) ask(ctx context.Context, q syncquery.Query, dst []byte) ([]byte, error) {
+	answer, end, err := r.src.Ask(ctx, q, dst)
+	switch n := int64(len(answer)); {
+	case err != nil:
+		return nil, err
+	case q.Kind == syncquery.Digests && n != q.Pieces()*syncquery.SumLen:
+		return nil, fmt.Errorf("source sent %d digests for %d chunks", n/syncquery.SumLen, q.Pieces())
+	case q.Kind == syncquery.Read && n != q.Ranges.Bytes():
+		return nil, fmt.Errorf("source sent %d bytes instead of %d", n, q.Ranges.Bytes())
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if extent.After(end, r.now.End) {
+		r.now.End = end
+	}
+	return answer, nil
+}
+
+// count adds bytes that were equal, and bytes that were made equal.
+func (r *run) count(same, different int64) {
+	r.Report.Counters.SyncSame.Add(same)
+	r.Report.Counters.SyncDifferent.Add(different)
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.now.Same, r.now.Different = r.now.Same+same, r.now.Different+different
+}
+
+// advance notes that everything before an offset is written.
+func (r *run) advance(done int64) {
+	r.mu.Lock()
+	r.now.Done = done
+	r.mu.Unlock()
+	r.advanced.Fire()
+}
+
+func (r *run) present() Progress {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.now
+}
+
+// noteDiskError puts an error of this node's disk into the Status: writeback would not report it.
+func (r *run) noteDiskError(err error) error {
+	if err == nil {
+		return nil
+	}
+	err = disk.DetectFullPool(r.Disk, err)
+	r.Report.SyncFailed(err)
+	return diskError{err}
+}
+
+// diskError is an error that noteDiskError has reported.
+type diskError struct{ error }
+
+func (e diskError) Unwrap() error { return e.error }

@@ -1,0 +1,97 @@
+// Package syncquery has the questions that a full sync asks its source, each about many ranges, and their answers.
+// docs/internals/WIRE-PROTOCOL.md describes both.
+package syncquery
+
+import (
+	"encoding/binary"
+	"fmt"
+
+	"mars/internal/format/extent"
+)
+
+// Kind says what a Query asks for.
+type Kind string
+
+// The kinds of queries.
+const (
+	Read    Kind = "read"    // the content of the ranges
+	Digests Kind = "digests" // a Sum for each piece of the ranges
+	Extents Kind = "extents" // the parts of one range that are not known to be zero; see DecodeExtents
+)
+
+// Limits of a Query. No answer has more than MaxAnswer bytes.
+const (
+	MaxAnswer  = 1 << 20
+	MaxRanges  = 4096
+	MaxExtents = MaxAnswer / extentLen
+	maxOffset  = 1 << 61 // sums of offsets and lengths do not overflow
+	extentLen  = 16
+)
+
+// Query is a question about the present content of a device.
+type Query struct {
+	Kind   Kind          `json:"kind"`
+	Ranges extent.Ranges `json:"ranges"`
+	Piece  int64         `json:"piece,omitempty"` // bytes for each digest
+	Key    []byte        `json:"key,omitempty"`   // of the digests
+}
+
+// Valid is a Query that Check has accepted. It has no members, so that public packages can pass it on.
+type Valid struct{ q Query }
+
+// Of returns the query.
+func Of(v Valid) Query { return v.q }
+
+// Check returns an error if a query is malformed, or its answer would be too long.
+func Check(q Query) (Valid, error) { return Valid{q}, q.validate() }
+
+func (q Query) validate() error {
+	var end int64
+	for _, r := range q.Ranges {
+		if r.Off < end || r.Len < 1 || r.Off > maxOffset || r.Len > maxOffset {
+			return fmt.Errorf("the range of %d bytes at %d is empty, too large or out of order", r.Len, r.Off)
+		}
+		end = r.End()
+	}
+	switch n := len(q.Ranges); {
+	case q.Kind != Read && q.Kind != Digests && q.Kind != Extents:
+		return fmt.Errorf("unknown kind of query %.40q", q.Kind)
+	case n < 1 || n > MaxRanges || q.Kind == Extents && n > 1:
+		return fmt.Errorf("query of the kind %s with %d ranges", q.Kind, n)
+	case q.Kind == Digests && (q.Piece < 1 || q.Piece > MaxAnswer):
+		return fmt.Errorf("pieces of %d bytes, want 1 to %d", q.Piece, MaxAnswer)
+	case q.Kind == Digests && q.Pieces() > MaxAnswer/SumLen, q.Kind == Read && q.Ranges.Bytes() > MaxAnswer:
+		return fmt.Errorf("the answer would have more than %d bytes", MaxAnswer)
+	}
+	return nil
+}
+
+// Pieces is the number of digests in the answer.
+func (q Query) Pieces() (n int64) {
+	for _, r := range q.Ranges {
+		n += (r.Len + q.Piece - 1) / q.Piece
+	}
+	return n
+}
+
+// AppendExtent appends a range to an answer of the kind Extents.
+func AppendExtent(answer []byte, r extent.Range) []byte {
+	return binary.LittleEndian.AppendUint64(binary.LittleEndian.AppendUint64(answer, uint64(r.Off)), uint64(r.Len))
+}
+
+// DecodeExtents reads the answer about a range. It describes that range up to end, the end of its last extent, which
+// can be empty. All other bytes before end are zero.
+func DecodeExtents(answer []byte, asked extent.Range) (data extent.Ranges, end int64, err error) {
+	for end = asked.Off; len(answer) >= extentLen; answer = answer[extentLen:] {
+		r := extent.Range{Off: int64(binary.LittleEndian.Uint64(answer)), Len: int64(binary.LittleEndian.Uint64(answer[8:]))}
+		if r.Off < end || r.Len < 0 || r.Len > asked.End()-r.Off {
+			return nil, 0, fmt.Errorf("the extent of %d bytes at %d is out of order, or was not asked for", r.Len, r.Off)
+		}
+		data.Add(r)
+		end = r.End()
+	}
+	if len(answer) > 0 || end == asked.Off {
+		return nil, 0, fmt.Errorf("the list of extents from %d on is incomplete", asked.Off)
+	}
+	return data, end, nil
+}
