@@ -27,9 +27,10 @@ import (
 // Incremental sync: two devices with a common history can differ only where one of them was written after the fork.
 //
 // marsadm invalidate requests the map of what this node has written since then, while the disk is closed (Offer). marsd
-// keeps the map in a file, because the logs from which it is made are deleted later. When the sync starts, the source
-// adds what it has written itself (Changes). A token in the link resync-H ties the file to this one sync. If the link
-// is missing, has another token, or anything is unknown, everything is compared.
+// keeps the map in a file, because the logs from which it is made are deleted later. Replay brings what the source has
+// written (rejoin.go). If a log for that is gone, the source adds its writes to the map when the sync starts (Changes).
+// A token in the link resync-H ties the file to this one sync. If the link is missing, has another token, or anything is
+// unknown, everything is compared.
 
 // changeMap is the content of the file: the regions that can differ since Base.
 type changeMap struct {
@@ -38,6 +39,8 @@ type changeMap struct {
 	Size  int64            `json:"size"`
 	Disk  string           `json:"disk"` // the map is valid for this disk only
 	Sum   [32]byte         `json:"sum"`  // SHA-256 of the map that follows
+
+	Rejoin *rejoin `json:"rejoin,omitempty"` // nil: the source has to add its writes
 
 	changes *device.DirtyBitmap
 }
@@ -50,9 +53,19 @@ func (s *syncer) mapFile() string {
 func (s *syncer) token() string { return schema.Resync.Of(s.res, s.node).Get(s.r.Links()) }
 
 // Offer prepares the map and answers marsadm. It can be called from any goroutine. The disk must be closed, because the
-// map lacks later writes.
+// map lacks later writes. It takes as long as the logs need, and ends the Offer before it.
 func (s *syncer) Offer(ctx context.Context, since string) {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	if older := s.cancelOffer.Swap(&cancel); older != nil {
+		(*older)()
+	}
+	s.offering.Lock()
+	defer s.offering.Unlock()
 	answer, err := s.prepareMap(ctx, since)
+	if ctx.Err() != nil {
+		return // the answer "no" would make the sync compare everything
+	}
 	if err != nil {
 		answer = schema.ResyncOffer{Why: err.Error()}
 	}
@@ -63,14 +76,16 @@ func (s *syncer) Offer(ctx context.Context, since string) {
 
 // Limits of requests.
 const (
-	OfferDeadline  = 60 * time.Second // for the answer to marsadm; scanning logs takes about a second per GB
-	ChangesTimeout = 10 * time.Minute // for the answer of the source
+	// OfferDeadline is how long an Offer waits for the amount that the primary has written. The sync asks again.
+	OfferDeadline = 60 * time.Second
+	// ChangesTimeout is not used.
+	//
+	// Deprecated: a sync waits for the changes of its source as long as the source answers.
+	ChangesTimeout = 10 * time.Minute
 	maxMapFile     = transport.MaxChanges + 4096
 )
 
 func (s *syncer) prepareMap(ctx context.Context, since string) (answer schema.ResyncOffer, err error) {
-	ctx, cancel := context.WithTimeout(ctx, OfferDeadline)
-	defer cancel()
 	request := schema.ResyncRequest.Of(s.node, s.res).Parse(since)
 	if request.State != schema.Present {
 		return answer, fmt.Errorf("%.80q is no log position", since)
@@ -107,6 +122,15 @@ func (s *syncer) prepareMap(ctx context.Context, since string) (answer schema.Re
 	if err := device.ScanChanges(ctx, chain, written, m.changes, parts); err != nil {
 		return answer, err
 	}
+	p := s.cfg.Peer(in.Primary)
+	if p == nil {
+		return answer, fmt.Errorf("the primary %q is not known", in.Primary)
+	}
+	if err := s.planRejoin(ctx, chain, &peer{in.Primary, p}, m); err != nil {
+		s.log.Info("the writes of the primary are compared instead of replayed", logkey.Err, err)
+	} else {
+		m.Token = schema.RejoinToken(m.Token, m.Rejoin.First)
+	}
 	if err := s.saveMap(m); err != nil {
 		return answer, err
 	}
@@ -114,15 +138,25 @@ func (s *syncer) prepareMap(ctx context.Context, since string) (answer schema.Re
 	if !s.diskClosed(ctx) || s.r.Intent().Pos != in.Pos {
 		return answer, fmt.Errorf("the disk of %s on %s was opened meanwhile", s.res, node)
 	}
-	here := m.changes.Bytes()
-	p := s.cfg.Peer(in.Primary)
-	if p == nil {
-		return answer, fmt.Errorf("the primary %q is not known", in.Primary)
+	return s.describe(ctx, p, m)
+}
+
+// describe returns the offer of a map with the writes of this node. It fails only if the primary does not know its own
+// writes. Without an answer of the primary, the amount that can differ is the size.
+func (s *syncer) describe(ctx context.Context, primary *transport.Peer, m *changeMap) (schema.ResyncOffer, error) {
+	offer := schema.ResyncOffer{Token: m.Token, Local: m.changes.Bytes(), All: m.Size}
+	var err error
+	if m.Rejoin == nil {
+		ctx, cancel := context.WithTimeout(ctx, OfferDeadline)
+		defer cancel()
+		err = s.addChanges(ctx, primary, m)
 	}
-	if err := s.addChanges(ctx, p, m); err != nil {
-		return answer, err
+	if errors.Is(err, fs.ErrNotExist) {
+		return schema.ResyncOffer{}, err
+	} else if err == nil {
+		offer.All = m.changes.Bytes()
 	}
-	return schema.ResyncOffer{Token: m.Token, Local: here, All: m.changes.Bytes()}, nil
+	return offer, nil
 }
 
 // limitToDisk returns base, or the position of the disk if that is earlier in the same log: a node that could not write
@@ -137,8 +171,6 @@ func limitToDisk(base logfile.Position, disk symlinktree.Replay) logfile.Positio
 
 // addChanges adds the regions that the source has written. fs.ErrNotExist: the source does not know them.
 func (s *syncer) addChanges(ctx context.Context, p *transport.Peer, m *changeMap) error {
-	ctx, cancel := context.WithTimeout(ctx, ChangesTimeout)
-	defer cancel()
 	b, err := p.Changes(ctx, string(s.res), m.Size, device.DirtyBitmapLen(m.Size, s.cfg.Sizes.Fine),
 		transport.Position{Log: m.Base.Log.String(), Offset: m.Base.Offset})
 	if err != nil {
@@ -159,6 +191,9 @@ func (s *syncer) regionsToCompare(ctx context.Context, p *peer) (*device.DirtyBi
 		return nil, nil
 	}
 	m, err := s.loadMap(token)
+	if err == nil && s.replayBrings(p.name, m) {
+		return m.changes, nil
+	}
 	if err == nil {
 		if err = s.addChanges(ctx, p.client, m); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return nil, err // the next attempt asks again

@@ -33,6 +33,7 @@
 //
 //	a member can still replay a log                      the log is needed
 //	a member is before a gap                             it needs the logs up to the gap, and none after it
+//	a secondary has diverged                             it needs the logs from the fork on
 //	members have a common log                            links are needed from the log before it on
 //	a log is in the history of no member                 it is discarded, once the designated primary writes without it
 //

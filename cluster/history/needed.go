@@ -34,7 +34,7 @@ func (n Needs) Oldest() (seq int) {
 }
 
 // Needs returns which logs each member still has to replay. A member before a gap needs the logs up to the gap
-// only: after it, only a full sync helps.
+// only: after it, only a full sync helps. A secondary that has diverged needs the logs from the fork on, for its rejoin.
 func (h *History) Needs() Needs {
 	head, _ := h.leader()
 	n := Needs{Known: true}
@@ -50,6 +50,8 @@ func (h *History) Needs() Needs {
 				continue
 			}
 			need.To = rel.Gap.Log.Seq
+		} else if rel.Kind == Diverged && !rel.Common.Log.IsZero() && !h.isPrimary[m] {
+			need.From = min(need.From, rel.Common.Log.Seq)
 		}
 		n.List = append(n.List, need)
 	}

@@ -119,6 +119,9 @@ func checkNeeded(t *testing.T, seed uint64) {
 				rel := c.Compare(m, c.Primary())
 				before := !rel.Has && rel.Gap
 				want = want || !before && seq >= c.Disk(m).Log.Seq || before && c.CanReplay(m, c.Primary(), seq)
+				if fork := h.Relate(m, c.Primary()); fork.Kind == Diverged && !fork.Common.Log.IsZero() && !h.isPrimary[m] {
+					want = want || seq >= fork.Common.Log.Seq // for its rejoin
+				}
 			}
 			if got := needs.Has(seq); want && !got || got && !want && !c.Lost() || links > c.Foot() {
 				t.Fatalf("seed %d: log %d is needed: %v, want %v, links from %d on, want %d\n%s\n%s", seed, seq, got, want, links, c.Foot(), strings.Join(c.Events, "\n"), dump(c.Tree))

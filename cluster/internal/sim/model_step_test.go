@@ -56,6 +56,13 @@ func (m *model) perform(line string) {
 	case "sleep":
 		d, _ := time.ParseDuration(f[1])
 		m.pass(d)
+	case "line":
+		d, _ := time.ParseDuration(f[1])
+		m.w.setLine(d)
+	case "compared":
+		m.expectCompared(on(1), number(2))
+	case "lose-log":
+		m.loseLog(on(1), f[2])
 	case "start":
 		m.start(on(1), 0, f[2:])
 	case "kill-at":

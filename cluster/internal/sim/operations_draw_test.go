@@ -38,6 +38,8 @@ func (m *model) draw() []string {
 			text = d.pair()
 		case x < 52:
 			text = d.lag()
+		case x < 55:
+			text = d.rejoin()
 		case m.hint != "":
 			text = "follow-hint"
 		default:
@@ -49,8 +51,11 @@ func (m *model) draw() []string {
 	}
 }
 
-// opening lets some members keep the past, and perhaps one an archive.
+// opening lets some members keep the past, and perhaps one an archive. Every fourth scenario has a long line.
 func (d drawer) opening() (text string) {
+	if d.scenario.seed%4 == 1 {
+		text = "line 150ms\n"
+	}
 	for _, n := range d.members() {
 		if d.rng.IntN(3) > 0 {
 			text += n.name + ": set-retention r 1h\n"

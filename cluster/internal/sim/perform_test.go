@@ -171,14 +171,14 @@ func (w *world) netFault(e event) {
 func (w *world) applyFaults() {
 	w.mu.Lock()
 	w.faults = slices.DeleteFunc(w.faults, func(f *fault) bool { return f.gone })
-	list := slices.Clone(w.faults)
+	list, roundTrip := slices.Clone(w.faults), w.roundTrip
 	w.mu.Unlock()
 	for _, a := range w.nodes {
 		for _, b := range w.nodes {
 			if a == b {
 				continue
 			}
-			var l faultnet.Link
+			l := faultnet.Link{Delay: roundTrip / 2}
 			for _, f := range list {
 				f.e.put(&l, a.i, b.i)
 			}

@@ -66,9 +66,10 @@ type world struct {
 	found     []finding
 	history   []*history
 	sessions  []*session
-	faults    []*fault // of the network, while they last
-	allFaults []*fault // of the network and of disks, also past ones
-	round              // the current one
+	roundTrip time.Duration // between all nodes, without faults
+	faults    []*fault      // of the network, while they last
+	allFaults []*fault      // of the network and of disks, also past ones
+	round                   // the current one
 	burst     bool
 	released  map[string]bool // volumes that the application does not use any more
 	confirmed int             // FLUSHes that have waited for all members

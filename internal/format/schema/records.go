@@ -143,6 +143,17 @@ type ResyncOffer struct {
 	Why        string // why marsd cannot tell
 }
 
+// RejoinToken returns the token of a map that lacks the writes of the primary, because replay brings them from the start
+// of a log on.
+func RejoinToken(random string, first logrecord.Name) string { return random + "@" + first.String() }
+
+// RejoinLog returns the log of a RejoinToken.
+func (o ResyncOffer) RejoinLog() (first logrecord.Name, ok bool) {
+	_, name, _ := strings.Cut(o.Token, "@")
+	first, err := logrecord.ParseName(name)
+	return first, err == nil
+}
+
 func (o ResyncOffer) String() string {
 	if o.Token == "" {
 		return "no," + oneLine(o.Why)

@@ -17,7 +17,8 @@ var (
 	ResyncRequest = ofHostResource("local-H/resync-R", position, by("invalidate"), Request,
 		"find out which parts of the closed disk of R can differ from the primary's since this position")
 	ResyncAnswer = ofHostResource("local-H/resynced-R", resyncOffer, marsd, 0,
-		"the answer: the bytes that H has written since, and all bytes that can differ")
+		"the answer: the bytes that H has written since, and all bytes that the sync compares. A TOKEN that ends with `@LOG` "+
+			"lets replay begin with that log, which brings the writes of the primary")
 	HoldRequest = ofHostResource("local-H/hold-R", text, by("consistent"), Request,
 		"a token: keep the disk of R at one log position, as long as the link exists and is touched every 10 seconds")
 	HoldAnswer = ofHostResource("local-H/held-R", hold, marsd, 0,

@@ -74,6 +74,10 @@ var Mutants = []Mutant{
 	{"older-stamp-wins", "in the merge of two trees the older stamp wins"},
 	{"tombstones-lost", "a merge forgets tombstones"},
 	{"sync-source-by-name", "a sync that starts again trusts the name of its source, whatever history the source has now"},
+	{"rejoin-keeps-lost-writes", "a rejoin only replays the log of the primary, and does not undo the lost writes"},
+	{"rejoin-skips-logs", "a rejoin relies on replay, although that begins with the newest log of the primary"},
+	{"rejoin-logs-unchecked", "a rejoin does not ask whether the primary has the logs since the fork"},
+	{"rejoin-logs-not-kept", "the logs since the fork are deleted while a member has diverged"},
 	{"peers-tell-membership", "a machine that was installed again is a replica because its peers say so"},
 	{"peers-tell-position", "a replica that was restored from a snapshot goes on where its peers remember it"},
 	{"lost-log-ignored", "a primary that was restored from a snapshot serves its old state"},
@@ -108,6 +112,12 @@ func MutantPatches() []Patch {
 	return newer(a, b)
 },`},
 		{File: "cluster/fullsync/copied.go", Old: "!s.r.History().Has(source, now, upTo)", New: "!trustsSourceName && !s.r.History().Has(source, now, upTo)"},
+		{File: "cluster/fullsync/map.go", Old: "s.replayBrings(p.name, m) {", New: `(s.replayBrings(p.name, m) || mutant == "rejoin-skips-logs") {
+	if mutant == "rejoin-keeps-lost-writes" { m.changes = device.NewDirtyBitmap(m.Size, s.cfg.Sizes.Fine) }`},
+		{File: "cluster/fullsync/map.go", Old: "m.Token = schema.RejoinToken(m.Token, m.Rejoin.First)", New: `if mutant != "rejoin-skips-logs" { m.Token = schema.RejoinToken(m.Token, m.Rejoin.First) }`},
+		{File: "cluster/fullsync/rejoin.go", Old: "primary.client, parts); err != nil", New: `primary.client, parts); err != nil && mutant != "rejoin-logs-unchecked"`},
+		{File: "cluster/history/needed.go", Old: "rel.Kind == Diverged &&", New: "!forkNotNeeded && rel.Kind == Diverged &&"},
+		{File: "cluster/history/mutant.go", New: historyMutants},
 		{File: "cluster/fullsync/mutant.go", New: syncMutants},
 		{File: "cluster/internal/merge/membership.go", Old: "return data.Value == note.Disk ||", New: "return peersTellMembership || data.Value == note.Disk ||"},
 		{File: "cluster/internal/merge/position.go", Old: "keepPosition(link *incoming) bool {", New: "keepPosition(link *incoming) bool { if peersTellPosition { return true }"},
@@ -204,7 +214,14 @@ const syncMutants = `package fullsync
 
 import "mars/internal/sys/vfs"
 
-var trustsSourceName = vfs.Mutant == "sync-source-by-name"
+var mutant, trustsSourceName = vfs.Mutant, vfs.Mutant == "sync-source-by-name"
+`
+
+const historyMutants = `package history
+
+import "mars/internal/sys/vfs"
+
+var forkNotNeeded = vfs.Mutant == "rejoin-logs-not-kept"
 `
 
 const statusMutants = `package status

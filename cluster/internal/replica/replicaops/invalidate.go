@@ -162,13 +162,14 @@ func CloseDisk(ctx context.Context, s *control.Session, until ...schema.Flag) er
 	return nil
 }
 
-// invalidateOnce discards the replica and starts a new copy at the present log of the primary. again is true if that log was deleted
-// meanwhile.
+// invalidateOnce discards the replica and starts a new copy at the fork, or at the present log of the primary. again is true if that
+// log was deleted meanwhile.
 func invalidateOnce(ctx context.Context, s *control.Session, x resync) (again bool, err error) {
 	src, err := replicarules.FindSource(s.Tree, s.Res, s.Host)
 	if err != nil {
 		return false, err
 	}
+	src = replicarules.FromFork(s.Tree.Snapshot(), s.Res, src, x.ResyncOffer)
 	// This can fail, so it comes before anything is discarded.
 	start, err := replicarules.PlanStartOver(s.Tree.Snapshot(), s.Res, s.Host, src)
 	if err != nil {

@@ -2,13 +2,11 @@ package replicaops
 
 import (
 	"context"
-	"errors"
+	"fmt"
 	"strconv"
-	"time"
 
 	"mars/cluster/internal/admin/change"
 	"mars/cluster/internal/admin/control"
-	"mars/cluster/internal/admin/refusal"
 	"mars/cluster/internal/admin/rules"
 	"mars/cluster/internal/replica/replicarules"
 	"mars/cluster/status"
@@ -21,9 +19,6 @@ type resync struct {
 	schema.ResyncOffer        // without a token everything is compared
 	base               string // LOG,POSITION up to which both histories are the same
 }
-
-// resyncTimeout limits the wait for marsd, which has to read logs.
-const resyncTimeout = 70 * time.Second
 
 // askResync asks marsd for a map of what can differ. Without one, everything is compared.
 func askResync(ctx context.Context, s *control.Session, full, lacks bool) (x resync, err error) {
@@ -47,22 +42,15 @@ func askResync(ctx context.Context, s *control.Session, full, lacks bool) (x res
 	if err != nil {
 		return x, err
 	}
-	short, cancel := s.Within(ctx, resyncTimeout)
-	defer cancel()
+	defer request.Withdraw()
 	var offer schema.Value[schema.ResyncOffer]
-	err = request.Await(short, s.Where(), "marsd knows what can differ", func(t *symlinktree.Snapshot) (bool, string) {
+	err = request.Await(ctx, s.Where(), "marsd knows what can differ", func(t *symlinktree.Snapshot) (bool, string) {
 		offer = answer.Read(t)
 		return offer.State != schema.Missing, ""
 	})
-	var late *refusal.TimeoutError
-	switch {
-	case err == nil:
-	case ctx.Err() == nil && errors.As(err, &late):
-		offer.V.Why = "marsd did not find out in time"
-	default:
-		return x, err
+	if err != nil {
+		return x, fmt.Errorf("%w; the replica is unchanged: marsd reads its logs, which can need a longer --timeout", err)
 	}
-	request.Withdraw()
 	if x.ResyncOffer = offer.V; offer.State == schema.Broken {
 		x.Why = "marsd answered " + strconv.Quote(offer.Text)
 	}
@@ -76,6 +64,12 @@ func (x *resync) printAmounts(s *control.Session, size int64) {
 	}
 	if x.Token == "" {
 		s.Inform("%s: all %d bytes (%s) are compared, what differs is copied: %s", s.Res, size, status.HumanNumber(float64(size)), x.Why)
+		return
+	}
+	if first, ok := x.RejoinLog(); ok {
+		s.Inform("%s: of %d bytes (%s) at most %d (%s) were written on %s since %s; only these are compared (--full compares all), "+
+			"and the log of the primary is replayed from %s on",
+			s.Res, size, status.HumanNumber(float64(size)), x.Local, status.HumanNumber(float64(x.Local)), s.Host, x.base, first)
 		return
 	}
 	s.Inform("%s: of %d bytes (%s) at most %d (%s) can differ: %d were written on %s since %s, "+

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"syscall"
 
+	"mars/cluster/history"
 	"mars/cluster/internal/admin/refusal"
 	"mars/cluster/internal/admin/rules"
 	"mars/cluster/status"
@@ -66,6 +67,19 @@ func PlanResync(t status.Tree, r symlinktree.Resource, host string, src Source, 
 		return "", "a log is lost, and it is not known whether the histories of " + host + " and " + src.Host + " are one before it"
 	}
 	return fmt.Sprintf("%s,%d", at.Log(), at.Min), ""
+}
+
+// FromFork returns the source at the log with which a rejoin by the log begins. It returns src if marsd has offered no such log, or if
+// the source does not have it any more.
+func FromFork(t status.Tree, r symlinktree.Resource, src Source, offer schema.ResyncOffer) Source {
+	first, offered := offer.RejoinLog()
+	if !offered || schema.Log.For(r, first).Read(t).Deleted {
+		return src
+	}
+	if _, holds := history.Read(t, r).Holds(src.Host, first); holds {
+		src.Replay = symlinktree.Replay{Seq: first.Seq, Origin: first.Host}
+	}
+	return src
 }
 
 // comparedSince reports whether the disk of host has been compared with that of fakedBy since the time at. fakedBy itself needs no

@@ -55,13 +55,14 @@ func TestProductMutants(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, m := range []string{
+		"rejoin-keeps-lost-writes", "rejoin-skips-logs", "rejoin-logs-unchecked", "rejoin-logs-not-kept",
 		"older-stamp-wins", "tombstones-lost", "sync-source-by-name", "peers-tell-membership", "peers-tell-position", "lost-log-ignored",
 		"any-disk", "names-identify-logs", "engine-admits-all", "new-part-not-zeroed", "successor-lacks-writes", "old-disk-first",
 		"clone-stays", "old-membership-counts", "wall-clock-stamps", "lag-by-stamps", "delay-by-stamps",
 	} {
 		t.Run(m, func(t *testing.T) {
 			cmd := exec.Command(binary, "-test.run=^TestProductMutant$", "-test.v", "-sim.share=0/1", "-sim.mutant="+m)
-			cmd.Env = append(os.Environ(), overlay.Select(m))
+			cmd.Dir, cmd.Env = "..", append(os.Environ(), overlay.Select(m))
 			out, err := cmd.CombinedOutput()
 			if err != nil {
 				t.Fatalf("%v\n%s", err, out)

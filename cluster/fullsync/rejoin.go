@@ -1,0 +1,101 @@
+package fullsync
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"slices"
+
+	"mars/cluster/history"
+	"mars/cluster/internal/volumes/growth"
+	"mars/device"
+	"mars/internal/format/lineage"
+	"mars/internal/format/schema"
+	"mars/internal/sys/window"
+	"mars/logfile"
+	"mars/transport"
+)
+
+// Rejoin by the log: a member that has diverged replays the logs of the primary from the fork on. These bring all
+// writes of the primary, so the sync copies only the blocks that the lost writes have touched.
+
+// rejoin describes the replay on which a map without the changes of the primary relies.
+type rejoin struct {
+	Source string       `json:"source"`
+	First  logfile.Name `json:"first"` // replay begins at the start of this log
+	ID     lineage.ID   `json:"id"`    // of that log
+}
+
+// planRejoin lets m, which has the writes of this node, rely on the logs of the primary. The error says why those
+// cannot bring all other differences.
+func (s *syncer) planRejoin(ctx context.Context, chain *logfile.Chain, primary *peer, m *changeMap) error {
+	t, h := s.r.Links(), s.r.History()
+	if h.Relate(s.node, primary.name).Kind != history.Diverged {
+		return errors.New("the histories have no fork")
+	}
+	own, theirs := growth.Layout(t, s.res, s.node), growth.Layout(t, s.res, primary.name)
+	if grown := own.IsPlain() && theirs.IsPlain() && own.Size() < theirs.Size(); !grown && !own.Same(theirs) {
+		return errors.New("the volumes have changed since the fork")
+	}
+	newest := h.Newest(primary.name)
+	parts, err := h.Since(primary.name, newest.Log, m.Base)
+	if err != nil {
+		return err
+	}
+	if history.HasGap(parts) {
+		return errors.New("the primary has writes that are in no log")
+	}
+	if fork := parts[len(parts)-1]; fork.To == fork.From || fork.To > fork.From && fork.Log.Host == s.node {
+		// No node replays its own log as a replica, so the sync copies the common writes that the disk lacks of it.
+		rest := []device.LogPart{{Name: fork.Log, From: fork.From, To: fork.To}}
+		if err := device.ScanChanges(ctx, chain, nil, m.changes, rest); err != nil {
+			return err
+		}
+		parts = parts[:len(parts)-1]
+	}
+	if i := slices.IndexFunc(parts, func(p history.Stretch) bool {
+		return p.Log.Host == s.node || schema.Log.For(s.res, p.Log).Read(t).Deleted
+	}); i >= 0 {
+		return fmt.Errorf("%v cannot be fetched", parts[i].Log)
+	}
+	parts[0].To = newest.Offset
+	if err := s.checkLogs(ctx, primary.client, parts); err != nil {
+		return err
+	}
+	first := parts[len(parts)-1].Log
+	link, _ := h.Lineage(first)
+	m.Rejoin = &rejoin{Source: primary.name, First: first, ID: link.ID}
+	return nil
+}
+
+// checkLogs returns an error if the primary answers that it lacks one of these parts. An outage is no reason to do
+// without the logs.
+func (s *syncer) checkLogs(ctx context.Context, primary *transport.Peer, parts []history.Stretch) error {
+	present, w := errors.New("the log is present"), window.New(ctx, nil, window.MaxJobs)
+	for _, p := range parts {
+		_ = w.Go(window.Job{Run: func(ctx context.Context) error { // Wait returns the error
+			err := primary.Log(ctx, string(s.res), p.Log.String(), p.To, func(int64, []byte, int64, bool) error { return present })
+			if errors.Is(err, present) {
+				return nil
+			}
+			return err
+		}})
+	}
+	if err := w.Wait(); errors.Is(err, fs.ErrNotExist) || errors.Is(err, transport.ErrBeyond) {
+		return err
+	}
+	return context.Cause(ctx)
+}
+
+// replayBrings reports whether replay brings all writes of a source since the base of m. An older marsadm, or one that
+// has found the first log deleted, lets replay begin later.
+func (s *syncer) replayBrings(source string, m *changeMap) bool {
+	if m.Rejoin == nil || m.Rejoin.Source != source {
+		return false
+	}
+	h := s.r.History()
+	link, _ := h.Lineage(m.Rejoin.First)
+	beginsAtFork := schema.SkipCheck.Of(s.res, s.node).Is(s.r.Links(), schema.FirstLog{Seq: m.Rejoin.First.Seq})
+	return beginsAtFork && !link.ID.Differs(m.Rejoin.ID) && !h.HasLeft(source, logfile.Position{Log: m.Rejoin.First})
+}
