@@ -146,6 +146,7 @@ func (n *Node) publishNodeStatus() {
 		n.put(schema.Forwards.Of(node).To(tag))
 		n.put(schema.Archiving.Of(node).To(tag))
 		n.put(schema.CopiesSnapshots.Of(node).To(tag))
+		n.put(schema.KeepsState.Of(node).To(tag))
 		n.put(schema.Buildtag.Of(node).To(tag))
 	}
 	if tag, ok := schema.Buildtag.Of(node).Lookup(n.tree); ok {

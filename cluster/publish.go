@@ -64,7 +64,7 @@ func (w *worker) publish(s *symlinktree.Snapshot, f plan.Facts, msgs message.Set
 		show(w, schema.SyncStatus, 0) // releases that do not know the link above understand this
 	}
 	show(w, schema.LogRecovered, w.own.endKnown(s) || w.own.allPublished(s, f))
-	show(w, schema.IsAttached, eng != nil)
+	show(w, schema.IsAttached, eng != nil || w.kept.UsesDisk())
 	show(w, schema.IsPrimary, exported || f.Mode == plan.ModeLogging || w.step.becomingPrimary)
 	// a pause has begun only when the disk is at a log position
 	show(w, schema.IsReplaying, f.Replaying() || w.step.name == plan.Replay{On: false}.String())

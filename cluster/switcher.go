@@ -2,6 +2,8 @@ package cluster
 
 import (
 	"context"
+	"errors"
+	"io/fs"
 	"time"
 
 	"mars/cluster/fetch"
@@ -44,7 +46,8 @@ func (sw *switcher) nextLog(next logfile.Name) error {
 	eng := sw.Engine()
 	cur := eng.Status().Current
 	sw.Chain().MarkComplete(cur)
-	if err := sw.versions.publishLength(cur); err != nil {
+	// A restored replica can stand at the end of a deleted log. Its version link has that length already.
+	if err := sw.versions.publishLength(cur); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
 	if err := eng.NextLog(next); err != nil {

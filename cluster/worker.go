@@ -14,6 +14,7 @@ import (
 	"mars/cluster/internal/past/snapshots"
 	"mars/cluster/internal/remote/opener"
 	"mars/cluster/internal/replica"
+	"mars/cluster/internal/replica/keptstate"
 	"mars/cluster/internal/role/clients"
 	"mars/cluster/internal/state/message"
 	"mars/cluster/internal/verify/verifier"
@@ -61,6 +62,7 @@ type worker struct {
 	disk      *checkedDisk
 	switcher  *switcher
 	sync      *fullsync.Syncer
+	kept      *keptstate.Keeper
 	resizer   *resizer.Resizer
 	verify    *verifier.Verifier
 }
@@ -136,6 +138,9 @@ func newWorker(n *Node, r symlinktree.Resource) *worker {
 			return w.step.name == ""
 		}, Next: n.wakeAll,
 		CheckDisk: w.disk.checkClosed, GivenUp: func() bool { return w.own.lastDiscarded() > 0 }, ForgetDoubts: w.forgetOldContent,
+	})
+	w.kept = keptstate.New(w.Local, keptstate.Config{
+		Storage: w.snapshots, Open: w.disk.openWithoutEngine, Tainted: w.own.hasDiscardedTail, ForgetMap: w.sync.ForgetMap,
 	})
 	w.resizer = &resizer.Resizer{Local: w.Local, Devices: w.device, Syncer: w.sync, Snapshots: w.snapshots.Store, Keeper: w.keeper,
 		Scan: n.cfg.Scan, Retry: retry, DiskRetry: retry}
@@ -247,6 +252,7 @@ func (w *worker) round() {
 		w.step.backoff.OK() // the next attach need not wait
 	}
 	w.resizer.PrepareGrowth(s) // before the facts: a record of the new part is no damage
+	w.steerKeptState(s)
 	f := w.facts(s)
 	if name, step := w.remote.Round(s, &f); step != nil {
 		w.begin(name, step)
@@ -277,6 +283,7 @@ func (w *worker) round() {
 	w.logs.watchDiscarded(f.Space, msgs)
 	w.reserveDevice(s)
 	w.publish(s, f, msgs)
+	w.kept.Publish(s)
 	w.remote.Publish(s, msgs)
 	w.keeper.Wake()
 	primary := f.Mode == plan.ModeLogging && !f.Closing && schema.Primary.Of(w.Res).Get(s) == w.Node // actual and designated

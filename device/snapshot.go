@@ -54,7 +54,7 @@ func attachSnapshots(e *Engine, at snapshot.Zone, next disk.Hook) (disk.Hook, er
 		case disk.ByEmergency:
 			err = snapshot.PastOf(store).SaveUnlogged(e.ctx, ranges)
 		case disk.ByFullSync:
-			err = beforeSync(e.ctx, store, ranges)
+			err = snapshot.PastOf(store).SaveForSync(e.ctx, ranges)
 		case disk.ByGrowth: // no snapshot reaches beyond the end of the device
 		}
 		if err != nil || next == nil {
@@ -64,20 +64,8 @@ func attachSnapshots(e *Engine, at snapshot.Zone, next disk.Hook) (disk.Hook, er
 	}, nil
 }
 
-// beforeSync handles ranges that a full sync overwrites. Saving each chunk durably makes the sync many times slower, so
-// only a member with retention keeps its snapshots.
-func beforeSync(ctx context.Context, store *snapshot.Store, ranges iter.Seq2[int64, int64]) (err error) {
-	if past := snapshot.PastOf(store); past.On() {
-		if err := past.BeforeSync(); err != nil {
-			return err
-		}
-		return store.Save(ctx, ranges)
-	}
-	for off := range ranges {
-		err = errors.Join(err, store.EndIfCovered(off, snapshot.ByFullSync, "a full sync has overwritten the disk"))
-	}
-	return err
-}
+// SnapshotDisk returns d as the disk of a store of snapshots, for the time in which no engine uses it.
+func SnapshotDisk(d *Disk) snapshot.Disk { return disk.ForSnapshots(d) }
 
 // detachSnapshots returns when no snapshot reads the disk.
 func detachSnapshots(e *Engine) {

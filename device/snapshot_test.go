@@ -121,7 +121,7 @@ func TestSnapshotsAndUnloggedWrites(t *testing.T) {
 			_, err := w.e.TakeSnapshot(t.Context(), snapshot.Spec{Name: "b"})
 			wantErr(t, err, ErrDirect, "")
 		}},
-		{"full sync", snapshot.ByFullSync, func(t *testing.T, w *world) { syncFrom(t, w, size/2) }},
+		{"full sync", "", func(t *testing.T, w *world) { syncFrom(t, w, size/2) }},
 		{"engine without the store", snapshot.ByOtherDisk, func(t *testing.T, w *world) {
 			tune := w.tune
 			w.close()

@@ -95,6 +95,9 @@ type FailoverReport struct {
 	Unknown []string
 	// KeepsConfirmed is set if the sync mode guarantees that a takeover loses no write that a FLUSH has confirmed.
 	KeepsConfirmed bool
+	// KeptStateAge is the age of the last write of the state from before an unfinished sync, if this node returns to that
+	// state; else 0. That needs Force.
+	KeptStateAge time.Duration
 }
 
 // Failover makes this node primary of the resources, with the least loss.
@@ -131,10 +134,14 @@ func (c *Client) Failover(ctx context.Context, resources []string, o FailoverOpt
 			if x.Method == "" {
 				x.LostTime = -1
 			}
+			var age time.Duration
+			if x.Kept != nil {
+				age = x.Kept.Age
+			}
 			result.Resources = append(result.Resources, FailoverReport{
 				Resource: string(x.Res), OldPrimary: x.Old, Method: Method(x.Method), Done: x.Done, FlushBlocks: x.FlushBlocks,
 				LostBytes: x.Lost, LostTime: x.LostTime, LostVolumes: volumerules.VolumeNames(x.Lacks),
-				Silence: x.Silence, Unknown: x.Unknown, KeepsConfirmed: x.KeepsConfirmed,
+				Silence: x.Silence, Unknown: x.Unknown, KeepsConfirmed: x.KeepsConfirmed, KeptStateAge: age,
 			})
 		}
 		return err

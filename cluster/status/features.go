@@ -8,6 +8,7 @@ import (
 	"mars/cluster/internal/past/paststatus"
 	"mars/cluster/internal/pool/poolstatus"
 	"mars/cluster/internal/remote/remotestatus"
+	"mars/cluster/internal/role/rolestatus"
 	"mars/cluster/internal/state/condition"
 	"mars/cluster/internal/verify/verifystatus"
 	"mars/cluster/internal/volumes/volumestatus"
@@ -22,6 +23,7 @@ type (
 	SnapshotVolumeReport = paststatus.SnapshotVolumeReport
 	RehearsalReport      = paststatus.RehearsalReport
 	TimelineReport       = paststatus.TimelineReport
+	KeptStateReport      = rolestatus.KeptStateReport
 	ArchiveReport        = archivestatus.ArchiveReport
 	OpeningReport        = remotestatus.OpeningReport
 	PoolReport           = poolstatus.PoolReport

@@ -74,6 +74,7 @@ func (x *finder) find() {
 	verifystatus.Find(x.Finder, r.Verify)
 	poolstatus.FindCopies(x.Finder)
 	x.unserved()
+	rolestatus.FindKeptStates(x.Finder, r.KeptStates)
 	x.openings()
 	if len(x.Findings) == 0 {
 		x.noProblem()

@@ -10,6 +10,7 @@ import (
 	"mars/cluster/internal/pool"
 	"mars/cluster/internal/pool/poolstatus"
 	"mars/cluster/internal/remote/remotestatus"
+	"mars/cluster/internal/role/rolestatus"
 	"mars/cluster/internal/state/exclusion"
 	"mars/cluster/internal/state/message"
 	"mars/cluster/internal/state/wording"
@@ -62,10 +63,11 @@ type Report struct {
 	Hints    map[string]int64 `json:"hints"`
 	Replicas []ReplicaReport  `json:"replicas"` // the other members
 
-	Volumes    []VolumeReport       `json:"volumes,omitempty"`   // missing if there is only one
-	Snapshots  []SnapshotReport     `json:"snapshots"`           // of all members
-	Rehearsals []RehearsalReport    `json:"rehearsals"`          // the last one of each member, the newest first
-	Timelines  []TimelineReport     `json:"timelines,omitempty"` // of the members with retention
+	Volumes    []VolumeReport       `json:"volumes,omitempty"`     // missing if there is only one
+	Snapshots  []SnapshotReport     `json:"snapshots"`             // of all members
+	KeptStates []KeptStateReport    `json:"kept_states,omitempty"` // of the members that are copied again
+	Rehearsals []RehearsalReport    `json:"rehearsals"`            // the last one of each member, the newest first
+	Timelines  []TimelineReport     `json:"timelines,omitempty"`   // of the members with retention
 	Archives   []ArchiveReport      `json:"archives,omitempty"`
 	Openings   []OpeningReport      `json:"openings,omitempty"`
 	Verify     *verifyreport.Report `json:"verify,omitempty"`     // missing before the first verify
@@ -216,6 +218,7 @@ func (c *Context) Report(host string) *Report {
 		r.Log.LocalBytes, r.Log.FreeableSize = c.LogBytes(false), c.LogBytes(true)
 	}
 	r.addSplit(c)
+	r.KeptStates = rolestatus.KeptStates(c.view(), r.Members)
 	r.Snapshots, r.Rehearsals = c.Snapshots(r.Members...), paststatus.Rehearsals(c.view(), r.Members)
 	r.Timelines, r.Archives = c.Timelines(r.Members...), c.Archives(r.Members...)
 	r.Messages = reportMessages(c, message.Of(c.Resource(), host))

@@ -75,8 +75,9 @@ type ResourceSummary struct {
 
 	Volumes    []VolumeReport       `json:"volumes,omitempty"` // on all members that are not silent; missing if there is only one
 	Snapshots  []SnapshotReport     `json:"snapshots"`
-	Rehearsals []RehearsalReport    `json:"rehearsals"`          // the last one of each member, the newest first
-	Timelines  []TimelineReport     `json:"timelines,omitempty"` // of the members with retention
+	KeptStates []KeptStateReport    `json:"kept_states,omitempty"` // of the members that are copied again
+	Rehearsals []RehearsalReport    `json:"rehearsals"`            // the last one of each member, the newest first
+	Timelines  []TimelineReport     `json:"timelines,omitempty"`   // of the members with retention
 	Archives   []ArchiveReport      `json:"archives,omitempty"`
 	Openings   []OpeningReport      `json:"openings,omitempty"`
 	Verify     *verifyreport.Report `json:"verify,omitempty"`     // missing before the first verify
@@ -169,6 +170,7 @@ func (c *Context) Summary(resources []string) *Summary {
 		list := slices.DeleteFunc(Problems(Causes(one.Findings(r))), func(f Finding) bool { return f.AboutDaemon() })
 		sum := ResourceSummary{Resource: res, SizeBytes: r.SizeBytes, Primary: r.DesignatedPrimary,
 			Members: one.MemberSummaries(r), Split: []string{}}
+		sum.KeptStates = r.KeptStates
 		sum.Snapshots, sum.Rehearsals, sum.Timelines, sum.Verify = r.Snapshots, r.Rehearsals, r.Timelines, r.Verify
 		sum.Archives, sum.Openings = r.Archives, r.Openings
 		sum.Volumes, sum.Operations, sum.Copies = volumesOf(one, sum.Members), r.Operations, r.Copies

@@ -127,7 +127,7 @@ func mkdir(t testing.TB, dir string) string {
 }
 
 // TestSnapshotEmergency: emergency mode ends the snapshots of the primary, also those in another file system. Those of
-// the secondary stay until its full sync. Their readers get errors, never wrong data.
+// the secondary outlast its full sync. Their readers get errors, never wrong data.
 func TestSnapshotEmergency(t *testing.T) {
 	testutil.Long(t)
 	t.Parallel()
@@ -161,8 +161,8 @@ func TestSnapshotEmergency(t *testing.T) {
 
 	b.Adm("invalidate", "r0", "--force")
 	failed[b]()
-	hasEnded(b, "old", "full-sync")
 	b.Adm("wait-resource", "r0", "is-consistent")
+	b.HasSnapshot("after the full sync", "old", old)
 	rig.Settle(a, b)
 	for _, n := range c.Nodes {
 		n.Adm("snapshot-delete", "r0", "old")

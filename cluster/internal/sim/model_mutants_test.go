@@ -68,7 +68,7 @@ func TestModelMutants(t *testing.T) {
 		"verify":    {"rot b 3", instead("verify", nothing, adm.ExitDone)},
 
 		"P22, a command hides a lost past":     {"b: set-retention r 1h;write r 0 1;sleep 8s;b: down r;b: leave-resource r", silently},
-		"P22, a command hides a lost snapshot": {"b: snapshot r s;b: invalidate r --full", silently},
+		"P22, a command hides a lost snapshot": {"b: snapshot r s;b: down r;b: leave-resource r", silently},
 		"copies, none is replaced":             {"c: down r;c: leave-resource r;a: set-copies r 2 --replace-after 5s;stop b;members 3", instead("set-copies", "set-copies r 2", -1)},
 		"P22, a wrong copy wins":               {"rot a 3", instead("verify", "verify r --repair --force", -1)},
 	} {

@@ -36,6 +36,7 @@ func (m *model) recover() {
 		return
 	}
 	m.checkClosed()
+	m.checkStatesReleased()
 	m.checkAssets()
 	m.openMoments()
 	m.checkArchives()

@@ -122,7 +122,7 @@ func (m *model) checkKeptSnapshots() {
 			m.w.violation("P22", "%s has lost its past: %s", n.name, loss.Detail)
 		}
 		for _, info := range store.List() {
-			// Only a member with retention keeps its snapshots through a full sync.
+			// Only a member with retention or a kept state keeps its snapshots through a full sync.
 			if info.Ended != "" && info.Ended != snapshot.ByFullSync && !snapshot.IsInternal(info.Name) && !info.Temporary {
 				m.w.violation("P22", "the snapshot %s on %s has ended: %s", info.Name, n.name, info.Detail)
 			}

@@ -77,6 +77,15 @@ func (m *model) perform(line string) {
 		m.followHint()
 	case "fail-over":
 		m.failOver(on(1))
+	case "fall-back":
+		f = append(f, "0", "")
+		m.fallBack(on(1), number(2), f[3])
+	case "break-restore":
+		m.interruptRestore(on(1), number(2), f[3])
+	case "fill-snapshots":
+		m.fillSnapshots(on(1))
+	case "finds":
+		m.expectCondition(on(1), f[2])
 	case "rot":
 		m.corrupt(on(1), number(2))
 	case "store":

@@ -59,11 +59,12 @@ type model struct {
 type machineState struct {
 	stopped, removed bool
 	isolated         bool
-	diskFault        string // the step that has begun it: "fill" or "hide"; "": none. Guarded by model.mu.
-	mendDisk         func() // guarded by model.mu
-	sound            bool   // its replica was consistent, and nothing has discarded it since
-	mayLosePast      bool   // a command or a fault can have ended its snapshots
-	corrupted        bool   // the step "rot" has changed its disk
+	diskFault        string        // the step that has begun it: "fill" or "hide"; "": none. Guarded by model.mu.
+	mendDisk         func()        // guarded by model.mu
+	sound            bool          // its replica was consistent, and nothing has discarded it since
+	mayLosePast      bool          // a command or a fault can have ended its snapshots
+	corrupted        bool          // the step "rot" has changed its disk
+	invalidated      *invalidation // nil: it need not keep a state
 	holdings         holdings
 	exposure         exposure
 }

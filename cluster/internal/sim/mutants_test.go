@@ -321,6 +321,9 @@ func TestProductMutant(t *testing.T) {
 	if *productMutant == "" {
 		testutil.RunBy(t, "cluster/internal/sim/exact:TestProductMutants")
 	}
+	if noticeKeptStateMutant(t) {
+		return
+	}
 	if strings.HasSuffix(*productMutant, "-by-stamps") {
 		noticeClockMutant(t)
 		return

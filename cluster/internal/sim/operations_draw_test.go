@@ -40,6 +40,8 @@ func (m *model) draw() []string {
 			text = d.lag()
 		case x < 55:
 			text = d.rejoin()
+		case x < 57:
+			text = d.lostSource()
 		case m.hint != "":
 			text = "follow-hint"
 		default:

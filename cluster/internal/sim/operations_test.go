@@ -49,7 +49,7 @@ func init() { // the functions refer to the table
 		// drawer.remote draws these, and primary --live.
 		"open-device": {done: openedDevice, inSteps: true}, "close-device": {done: closedDevice, inSteps: true}, "set-follow": {},
 
-		"invalidate":     {weight: 4, draw: func(d drawer) string { return d.secondary() + ": invalidate r" + d.pick("", " --full") }, begin: discardsOwn, inSteps: true},
+		"invalidate":     {weight: 4, draw: func(d drawer) string { return d.secondary() + ": invalidate r" + d.pick("", " --full") }, begin: beginInvalidate, inSteps: true},
 		"leave-resource": {weight: 1, draw: drawLeave, begin: leaves, inSteps: true},
 		"join-resource":  {weight: 2, draw: drawJoin, begin: leaves, inSteps: true},
 		"leave-cluster":  {weight: 3, draw: drawRemoveNode, begin: removesNode, inSteps: true},
@@ -169,8 +169,6 @@ func pausedAtVersion(m *model, c *command) {
 		m.w.violation("P4", "after %q the replica is called consistent, but %s", c, m.mismatch(have, m.versions))
 	}
 }
-
-func discardsOwn(m *model, c *command) { m.discard(c.on) }
 
 func leaves(m *model, c *command) {
 	m.discard(c.on)

@@ -110,9 +110,10 @@ func TestMetrics(t *testing.T) {
 		Resources: []status.ResourceOverview{
 			{Report: &status.Report{Resource: "r0", Kind: "member", SizeBytes: 1 << 30, Role: "Primary", DiskState: "UpToDate", ReplicationState: "Replicating", Consistent: true,
 				Device: status.DeviceReport{Present: true, OpenCount: 1, InFlight: 2}, Log: status.LogReport{LocalBytes: 4096, FreeableSize: 512},
-				Archives:  []status.ArchiveReport{{Host: "hosta", NewestAge: new(7200.0)}, {Host: "hostb", Keep: 86400, NewestAge: new(4.0), OldestAge: new(90000.0)}},
-				Timelines: []status.TimelineReport{{Host: "hosta", Keep: 86400, OldestAge: new(90000.0), ExactAge: new(3600.0), Growing: true, UsedBytes: 1 << 30}, {Host: "hostb", Keep: 60}},
-				Host:      "hosta", Rehearsals: []status.RehearsalReport{{Host: "hostb", Passed: true, Age: 90000, Duration: 14}},
+				Archives:   []status.ArchiveReport{{Host: "hosta", NewestAge: new(7200.0)}, {Host: "hostb", Keep: 86400, NewestAge: new(4.0), OldestAge: new(90000.0)}},
+				Timelines:  []status.TimelineReport{{Host: "hosta", Keep: 86400, OldestAge: new(90000.0), ExactAge: new(3600.0), Growing: true, UsedBytes: 1 << 30}, {Host: "hostb", Keep: 60}},
+				KeptStates: []status.KeptStateReport{{Host: "hostb", State: "kept", Age: 600, UsedBytes: 1 << 20}},
+				Host:       "hosta", Rehearsals: []status.RehearsalReport{{Host: "hostb", Passed: true, Age: 90000, Duration: 14}},
 				Snapshots: []status.SnapshotReport{{Host: "hosta", EndCause: "space"}, {Host: "hosta", Age: 70, UsedBytes: 4096}, {Host: "hosta", Age: 10, UsedBytes: 8192}, {Host: "hostb", Age: 5, UsedBytes: 1}},
 				Replicas:  []status.ReplicaReport{{Host: "hostb", Lag: number(1.5), RestBytes: bytes(2048)}, {Host: "hostc"}}}, Findings: find("replica-silent")},
 			{Report: &status.Report{Resource: "r1", Kind: "member", SizeBytes: 1 << 20, Role: "Secondary", DiskState: "Inconsistent", ReplicationState: "Syncing",

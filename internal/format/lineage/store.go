@@ -26,14 +26,23 @@ const maxStored = 1 << 20
 
 func (s Store) header() string { return format + " start=" + s.Start + "\n" }
 
+// Export returns the lines about logs; "" if the file is missing, or describes an earlier content of the disk.
+func (s Store) Export() string {
+	text, _ := vfs.ReadFile(s.FS, s.Path, maxStored) // without the file nothing is known
+	if lines, ok := strings.CutPrefix(string(text), s.header()); ok {
+		return lines
+	}
+	return ""
+}
+
+// Import stores the result of an earlier Export durably, because the disk has the content of that time again.
+func (s Store) Import(lines string) error {
+	return vfs.WriteFile(s.FS, s.Path, []byte(s.header()+lines), true)
+}
+
 // load returns the stored record of a log.
 func (s Store) load(log logrecord.Name) (r Record, ok bool) {
-	text, _ := vfs.ReadFile(s.FS, s.Path, maxStored) // without the file nothing is known
-	lines, ok := strings.CutPrefix(string(text), s.header())
-	if !ok {
-		return r, false
-	}
-	for line := range strings.Lines(lines) {
+	for line := range strings.Lines(s.Export()) {
 		if rest, ok := strings.CutPrefix(line, log.String()+" "); ok && strings.HasSuffix(rest, "\n") {
 			r, err := parseRecord(log, rest)
 			return r, err == nil

@@ -13,17 +13,6 @@ func (s *Store) EndAll(why Cause, detail string) error {
 	return s.end(s.live(), why, detail)
 }
 
-// EndIfCovered is EndAll before a write from an offset on. It ends nothing if the offset lies after the end of all
-// snapshots.
-func (s *Store) EndIfCovered(off int64, why Cause, detail string) error {
-	s.change.Lock()
-	defer s.change.Unlock()
-	if n := len(s.periods); n > 0 && off >= s.periods[n-1].Size {
-		return s.storeIfStale()
-	}
-	return s.end(s.live(), why, detail)
-}
-
 // MakeRoom ends snapshots, oldest first, as long as Config.Room objects to them. It does not wait for a running Save,
 // which makes room by itself. It also opens the files of a directory that was missing.
 func (s *Store) MakeRoom() {
@@ -49,7 +38,7 @@ func (s *Store) MakeRoom() {
 func (s *Store) makeRoomFor(p *period, bytes int64) error {
 	for slices.Contains(s.periods, p) {
 		short := s.cfg.Room(s.dir(p), bytes)
-		if short == nil || s.cfg.Protected() {
+		if short == nil || s.cfg.Protected() && s.live()[0] != s.keptState() { // protection does not cover the kept state
 			return nil
 		}
 		_ = s.end(s.live()[:1], BySpace, short.Error()) // after an error the catalog is stale, and Save stores it again

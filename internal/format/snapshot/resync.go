@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/hex"
+	"slices"
 
 	"mars/internal/format/blocksample"
 	"mars/internal/format/extent"
@@ -11,8 +12,11 @@ import (
 	"mars/internal/format/timeline"
 )
 
-// A member with retention keeps its snapshots through a full sync: the sync saves what it overwrites. That is right only
-// for the disk that the snapshots belong to, and a full sync often follows the exchange of a disk.
+// A member with retention or a kept state keeps its snapshots through a full sync: the sync saves what it overwrites. That
+// is right only for the disk that the snapshots belong to, and a full sync often follows the exchange of a disk.
+
+// outlastsSync reports whether the snapshots stay when the replica is invalidated. change is held.
+func (p *Past) outlastsSync() bool { return p.policy.Keep > 0 || p.s.Get(KeptStateName) != nil }
 
 // samples are digests of blocks that the disk had when it was detached last.
 type samples struct {
@@ -51,7 +55,7 @@ func sample(d Disk, size int64) map[int64]string {
 
 // sampleDisk stores the samples of the disk. exact: it is being detached. change is held.
 func (p *Past) sampleDisk(exact bool) {
-	if s := p.s; s.disk != nil && p.policy.Keep > 0 && len(s.periods) > 0 {
+	if s := p.s; s.disk != nil && p.outlastsSync() && len(s.periods) > 0 {
 		p.samples = &samples{sample(s.disk, s.periods[len(s.periods)-1].Size), exact, s.position.published}
 		_ = s.store() // after an error the catalog is stale, and Attach stores it again
 	}
@@ -79,6 +83,11 @@ func (p *Past) recognises(d Disk) bool {
 		copy(s.Sum[:], sum)
 		list, hadData[off/partSize(size)] = append(list, s), true
 	}
+	if !p.samples.Exact && p.s.Get(KeptStateName) != nil && MissingDir(p.s) == nil {
+		// The newest period tells which samples were overwritten. If all were, only an empty disk is recognised as another one.
+		places, differ := blocksample.Compare(slices.DeleteFunc(list, p.s.overwritten), read)
+		return differ == 0 && (places > 0 || len(list) == 0 || len(sample(d, size)) > 0)
+	}
 	places, differ := blocksample.Compare(list, read)
 	if !p.samples.Exact {
 		return 2*differ < places
@@ -90,6 +99,13 @@ func (p *Past) recognises(d Disk) bool {
 		}
 	}
 	return differ == 0 && (places > 0 || len(list) == 0)
+}
+
+// overwritten reports whether the block of a sample was saved since the newest snapshot. change is held.
+func (s *Store) overwritten(sample blocksample.Sample) bool {
+	var at [1]place
+	live := s.live()
+	return len(live) > 0 && s.chainFrom(live[len(live)-1].period).locate(sample.Off/blockSize, at[:]) == nil && at[0].file != nil
 }
 
 // DetachedAt returns the position at which a disk with a past was detached, unless it has been attached since.
@@ -109,14 +125,14 @@ func (p *Past) attached(at Zone) error {
 	if was == nil {
 		return nil
 	}
-	if syncs { // marsd can be killed before the sync has made progress
+	if syncs || p.s.Get(KeptStateName) != nil { // marsd can be killed before the sync has made progress, or after it has begun again
 		p.samples = &samples{Sums: was.Sums}
 	}
 	return p.s.store()
 }
 
 // ExpectSync announces that a full sync will replace the content of the disk, which Attach finds at a position.
-// changed: the caller knows that the disk is not as it was left. Without retention all snapshots end.
+// changed: the caller knows that the disk is not as it was left. Without retention or a kept state all snapshots end.
 func (p *Past) ExpectSync(at logrecord.Position, changed bool) error {
 	s := p.s
 	s.change.Lock()
@@ -126,10 +142,10 @@ func (p *Past) ExpectSync(at logrecord.Position, changed bool) error {
 			return err
 		}
 	}
-	switch p.syncs = p.policy.Keep > 0 && !changed; {
+	switch p.syncs = p.outlastsSync() && !changed; {
 	case p.syncs:
 		return p.interrupt(timeline.GapFullSync)
-	case p.policy.Keep > 0:
+	case p.outlastsSync():
 		return s.end(s.live(), ByOtherDisk, otherDisk)
 	}
 	return s.end(s.live(), ByFullSync, "the replica was invalidated")
@@ -138,30 +154,16 @@ func (p *Past) ExpectSync(at logrecord.Position, changed bool) error {
 // Discard notes durably which moments are not on the branch that the replica follows from now on. The links that show
 // the fork are deleted later.
 func (p *Past) Discard(ctx context.Context, surviving timeline.Branch) error {
-	line := p.Timeline().On(ctx, surviving)
-	p.s.change.Lock()
-	defer p.s.change.Unlock()
-	changed := false
-	for _, snap := range p.points() {
-		for _, point := range line.Points {
-			if point.ID == snap.period.ID && !point.Discarded.Equal(snap.past.Discarded) {
-				snap.past.Discarded, changed = point.Discarded, true
-			}
-		}
-	}
-	if !changed {
-		return nil
-	}
-	return p.s.store()
+	return p.SetDiscarded(discardedOf(p.Timeline().On(ctx, surviving)))
 }
 
 // ExpectFakeSync announces that an order has declared the disk equal to a position. Any node can give that order, so a
-// member with retention keeps its snapshots if Attach recognises the disk. Without retention all snapshots end.
+// member with retention or a kept state keeps its snapshots if Attach recognises the disk. Otherwise all snapshots end.
 func (p *Past) ExpectFakeSync() error {
 	s := p.s
 	s.change.Lock()
 	defer s.change.Unlock()
-	if p.syncs = p.policy.Keep > 0; p.syncs {
+	if p.syncs = p.outlastsSync(); p.syncs {
 		return p.interrupt(timeline.GapFullSync)
 	}
 	return s.end(s.live(), ByOtherDisk, "fake-sync has accepted the disk without a comparison")
@@ -169,7 +171,7 @@ func (p *Past) ExpectFakeSync() error {
 
 const otherDisk = "the disk was exchanged or changed before its sync"
 
-// BeforeSync is called before a full sync writes to the disk of a member with retention. Save follows.
+// BeforeSync is called before a full sync writes to the disk of a member with snapshots. Save follows.
 func (p *Past) BeforeSync() error {
 	p.s.change.Lock()
 	defer p.s.change.Unlock()

@@ -46,6 +46,8 @@ type Store struct {
 	waiting atomic.Int32                // calls of writeback in the Store; see hurry
 	stalled atomic.Pointer[time.Time]   // since when none of them has returned
 
+	syncSaver syncSaver
+
 	change   sync.Mutex // held by everything that writes periods or the catalog; guards the fields below
 	lastID   uint64
 	stale    bool // the catalog may name snapshots that have ended
@@ -220,7 +222,7 @@ func (s *Store) admit(snap *Snapshot) error {
 		return ErrDetached
 	case s.Get(name) != nil:
 		return ErrExists
-	case !snap.retained() && name != rewindName && name != transferName && len(s.List()) >= MaxSnapshots:
+	case !snap.retained() && name != rewindName && name != transferName && name != KeptStateName && len(s.List()) >= MaxSnapshots:
 		return ErrLimit
 	}
 	return MissingDir(s)

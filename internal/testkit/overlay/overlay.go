@@ -70,7 +70,7 @@ type Mutant struct {
 }
 
 // Mutants are the mistakes that MutantPatches contains.
-var Mutants = []Mutant{
+var Mutants = slices.Concat(keptStateMutants, []Mutant{
 	{"older-stamp-wins", "in the merge of two trees the older stamp wins"},
 	{"tombstones-lost", "a merge forgets tombstones"},
 	{"sync-source-by-name", "a sync that starts again trusts the name of its source, whatever history the source has now"},
@@ -96,11 +96,11 @@ var Mutants = []Mutant{
 	{"dirs-not-synced", "directories are not synced, so created and renamed files may be lost after a power cut"},
 	{"sync-reads-stay-cached", "the reads of a full sync count as those of a client, whose pages stay in the page cache"},
 	{"first-part-left-out", "a writeback in several parts leaves out the first one"},
-}
+})
 
 // MutantPatches builds all Mutants into the product; Select chooses the active one when the program starts.
 func MutantPatches() []Patch {
-	return []Patch{
+	return slices.Concat(keptStatePatches(), []Patch{
 		{File: "internal/sys/vfs/mutant.go", New: vfsMutants},
 		{File: "symlinktree/tree.go", Old: " wins: newer,", New: ` wins: func(a, b Entry) bool {
 	switch vfs.Mutant {
@@ -148,7 +148,7 @@ func MutantPatches() []Patch {
 		{File: "device/mutant.go", New: deviceMutants},
 		{File: "internal/format/extent/lookup.go", Old: "start := l.Start; start < l.End;", New: "start := l.Start + leftOut(window); start < l.End;"},
 		{File: "internal/format/extent/mutant.go", New: extentMutants},
-	}
+	})
 }
 
 // Select returns the entry of the environment that activates a mutant.

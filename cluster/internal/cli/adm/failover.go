@@ -22,7 +22,7 @@ func init() {
 		"Make sure that a silent primary serves no clients any more. " +
 		"Of several resources (a comma list, or all) all are checked before one changes. " +
 		"--max-loss=10s refuses if the known loss spans more than 10 seconds; --dry-run only tells. " +
-		"--force passes over a primary that answers. " +
+		"--force passes over a primary that answers; during a sync it returns to the state before invalidate. " +
 		"NBD clients of the old primary are refused if writes can be lost; if you have stopped them, add --admit-clients. " +
 		"Separate resources have no common write order: see add-volume. Volumes that this node lacks leave the resource; " +
 		"that is refused with --max-loss, and needs --force if a member that answers has them.",
@@ -76,12 +76,13 @@ type failoverReport struct {
 	Unknown        []string     `json:"unknown"`
 	KeepsConfirmed bool         `json:"keeps_confirmed"`
 	LostVolumes    []string     `json:"lost_volumes,omitempty"`
+	KeptStateAge   float64      `json:"kept_state_age_seconds,omitempty"`
 }
 
 func failoverJSON(reports []admin.FailoverReport) (list []failoverReport) {
 	for _, r := range reports {
 		e := failoverReport{r.Resource, r.OldPrimary, r.Method, r.Done, r.FlushBlocks, r.LostBytes, nil,
-			r.Silence.Seconds(), append([]string{}, r.Unknown...), r.KeepsConfirmed, r.LostVolumes}
+			r.Silence.Seconds(), append([]string{}, r.Unknown...), r.KeepsConfirmed, r.LostVolumes, r.KeptStateAge.Seconds()}
 		if seconds := r.LostTime.Seconds(); seconds >= 0 {
 			e.LostSeconds = &seconds
 		}

@@ -96,7 +96,8 @@ var details = map[string]detail{
 		"Prints what only this host has and will be lost, and how much will be compared: " +
 		"after a split brain, an emergency or the loss of a log only what either side has written since, " +
 		"else (or with --full) everything. After an exchange of the disk use --full. The copy goes on by itself; " +
-		"--watch shows it until it is complete.",
+		"--watch shows it until it is complete. Until then a replica that was consistent keeps that state and its snapshots, " +
+		"as far as space allows: if the primary is lost, failover --force returns to it.",
 		"marsadm invalidate r0"},
 	"fake-sync": {"A lie, unless the disks are equal: invalidate --full repairs it. " +
 		"For a file system that is made only after all members have joined.",

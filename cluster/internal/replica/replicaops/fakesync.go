@@ -32,7 +32,11 @@ func fakeSync(ctx context.Context, s *control.Session) error {
 	if err := errors.Join(s.AwaitDaemonIfLocked(ctx), s.NeedHost(), pastops.CheckOrderable(s), volumerules.CheckAllDisks(s.Tree, s.Res, s.Host)); err != nil {
 		return err
 	}
+	if schema.KeptStateOrder.Of(s.Res, s.Host).Is(s.Tree, schema.RestoreState) {
+		return refusal.InUse.New("wait until that has ended", "%s restores its kept state", s.Host)
+	}
 	pastops.TellSnapshots(s, s.Warn, "can end when the disk is attached the next time")
+	warnEndsKeptState(s)
 	todo := schema.AllowSync.Of(s.Res, s.Host)
 	before := todo.Read(s.Tree)
 	if err := s.Apply([]change.Op{change.Set(todo.To(false))}); err != nil {

@@ -58,7 +58,6 @@ func invalidate(ctx context.Context, s *control.Session, full bool) error {
 	}
 	operation.WarnLoss(s, operation.LossOn(s, loss.RightBlocks|loss.TiedBlocks, s.Host))
 	operation.WarnOnlyHere(s, rules.OthersOf(s.Tree, s.Res, s.Host), "")
-	tellFateOfPast(s)
 	operation.WarnCopiesDefect(s)
 	roleops.WarnStopsConfirming(s, []change.Op{change.Set(schema.SyncStatus.Of(s.Res, s.Host).To(0))})
 	until := []schema.Flag{schema.IsSyncing, schema.IsCopying, schema.IsReplaying, schema.IsAttached}
@@ -71,6 +70,9 @@ func invalidate(ctx context.Context, s *control.Session, full bool) error {
 		return err
 	}
 	x, err := askResync(ctx, s, full || volumesDiffer, replicarules.LacksLog(now))
+	if err == nil {
+		err = keepState(ctx, s)
+	}
 	if err == nil && !s.Force && !s.DryRun {
 		err = confirmSameSource(ctx, s, src.Host)
 	}
@@ -90,20 +92,6 @@ func invalidate(ctx context.Context, s *control.Session, full bool) error {
 	return fmt.Errorf("%w, %d times; try again", errRace, joinRounds)
 }
 
-// tellFateOfPast says whether the snapshots and the past of the replica outlast its full sync.
-func tellFateOfPast(s *control.Session) {
-	switch own := schema.ReplicaLayout.Of(s.Res, s.Host).Get(s.Tree); {
-	case !schema.Retained.Of(s.Res, s.Host).Exists(s.Tree):
-		pastops.TellSnapshots(s, s.WarnOfLoss, "end with the replica")
-	case !own.Reads(schema.Layout.Of(s.Res).Get(s.Tree)):
-		s.Warn("the sync ends the past and the snapshots on %s, because the primary has other volumes", s.Host)
-		operation.WarnLoss(s, operation.LossOn(s, loss.Snapshots|loss.Past, s.Host))
-	default:
-		s.Inform("%s keeps its past and its snapshots, unless its disk was exchanged or changed; "+
-			"marsadm timeline %s shows the present content before a gap", s.Host, s.Res)
-	}
-}
-
 // confirmSource asks the members for their latest links, and refuses if the replica cannot be copied again from the primary. With
 // --force a silent primary causes only a warning.
 func confirmSource(ctx context.Context, s *control.Session) error {
@@ -120,7 +108,7 @@ func confirmSource(ctx context.Context, s *control.Session) error {
 			return refusal.WouldLoseData.New(fmt.Sprintf("marsadm why %s; --force discards the replica anyway", s.Res),
 				silent+"the replica on %s is unchanged", p, s.Host)
 		}
-		s.Warn(silent+"until it does there is no usable replica on %s", p, s.Host)
+		s.Warn(silent+"until it does the replica on %s is not consistent", p, s.Host)
 	}
 	return nil
 }

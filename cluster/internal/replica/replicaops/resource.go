@@ -163,6 +163,7 @@ func RemoveMember(ctx context.Context, s *control.Session) error {
 	disk := rules.DiskWords(s.Tree, s.Res, s.Host)
 	operation.WarnOnlyHere(s, rules.OthersOf(s.Tree, s.Res, s.Host), disk)
 	operation.WarnLoss(s, operation.LossOn(s, loss.Everything&^loss.Volumes, s.Host)) // warnOnlyHere has named the last replica
+	warnEndsKeptState(s)
 	batch := append(poolrules.PlanLeft(s.Tree, s.Res, s.Host), replicarules.PlanLeave(s.Tree.Snapshot(), s.Res, s.Host)...)
 	if retention := schema.Retention.Of(s.Res, s.Host); s.Host == s.Node && retention.Exists(s.Tree) {
 		batch = append(batch, change.Unlink(retention.Path))

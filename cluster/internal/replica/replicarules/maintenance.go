@@ -114,6 +114,11 @@ func PlanLogDelete(t status.Tree, in DeleteInput) (batch []change.Op, why string
 func planVersionDelete(t status.Tree, in DeleteInput, limit int) []change.Op {
 	needed, _ := history.Read(t, in.Res).NeededLinks()
 	foot := min(limit-1, needed)
+	for _, m := range status.Members(t, string(in.Res)) {
+		if kept := schema.KeptState.Of(in.Res, m).Get(t); kept.Restorable() { // the member can return to that position
+			foot = min(foot, kept.Links)
+		}
+	}
 	byNumber := make(map[int][]change.Op)
 	young := make(map[int]bool)
 	var order []int

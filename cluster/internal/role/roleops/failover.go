@@ -34,8 +34,9 @@ type Outcome struct {
 	Done        bool // the host is primary
 	FlushBlocks bool // too few members are left for the sync mode
 
-	s     *control.Session
-	ended bool // its last step has run
+	s        *control.Session
+	restored *rolerules.KeptState // by this failover; nil: none
+	ended    bool                 // its last step has run
 }
 
 // failover is the run of Failover.
@@ -79,7 +80,7 @@ func (f *failover) attempt(ctx context.Context) (err error) {
 		return err
 	}
 	// All takeovers are ordered before the first wait for a device, so that their replays run side by side.
-	for _, step := range []func(context.Context, *Outcome) error{f.plan, f.fetch, f.state, f.order, f.finish} {
+	for _, step := range []func(context.Context, *Outcome) error{f.plan, f.orderRestore, f.awaitRestore, f.fetch, f.state, f.order, f.finish} {
 		var errs []error
 		for i := range f.list {
 			if x := &f.list[i]; !x.ended {
@@ -96,7 +97,8 @@ func (f *failover) attempt(ctx context.Context) (err error) {
 // plan plans one resource. For a handover it also makes the checks of Primary.
 func (f *failover) plan(ctx context.Context, x *Outcome) (err error) {
 	s, before := x.s, x.Failover
-	x.Failover, err = rolerules.PlanFailover(s.Status(), rolerules.FailoverInput{Silent: f.silent, Force: s.Force, MaxLoss: f.MaxLoss})
+	x.Failover, err = rolerules.PlanFailover(s.Status(),
+		rolerules.FailoverInput{Silent: f.silent, Force: s.Force, MaxLoss: f.MaxLoss, Restored: x.restored})
 	if err == nil && !s.Force && before.Method == rolerules.Takeover && x.WithSilent > before.WithSilent {
 		return refusal.WouldLoseData.New("bring it back; or repeat the command to go on without them",
 			"%s has become silent, with %s that %s still lacks",

@@ -34,9 +34,10 @@ const (
 
 // FailoverInput has what a failover depends on beside the tree.
 type FailoverInput struct {
-	Silent  []string       // the members that do not answer
-	Force   bool           // pass over a primary that answers, and over writes that a member cannot send
-	MaxLoss *time.Duration // nil: no limit
+	Silent   []string       // the members that do not answer
+	Force    bool           // pass over a primary that answers, and over writes that a member cannot send
+	MaxLoss  *time.Duration // nil: no limit
+	Restored *KeptState     // by an earlier step of this failover; nil: none
 }
 
 // Failover is the plan for the failover of one resource. Only a takeover has the fields after Old.
@@ -44,6 +45,9 @@ type Failover struct {
 	Method Method
 	Old    string // the member that had the role; empty if none is known
 	Reach
+	// Kept is set if the host takes over with its kept state. Restore is set if marsd still has to restore that.
+	Kept    *KeptState
+	Restore bool
 	// FetchFirst is set if the host fetches up to End before it is designated. Otherwise marsd does so afterwards,
 	// because the designated member has written no log, and the others do not follow beyond its position.
 	FetchFirst bool
@@ -76,6 +80,9 @@ func PlanFailover(c *status.Context, in FailoverInput) (Failover, error) {
 		f.Method = Unchanged
 		return f, nil
 	}
+	if f, applies, err := planKeptState(c, in); applies {
+		return f, err
+	}
 	answers := func(m string) bool {
 		return m != "" && !slices.Contains(in.Silent, m) && !status.Unconfirmed(t, string(r), m)
 	}
@@ -96,9 +103,7 @@ func PlanFailover(c *status.Context, in FailoverInput) (Failover, error) {
 	}
 	for _, m := range status.Members(t, string(r)) {
 		if m != host && answers(m) && schema.IsPrimary.Of(r, m).Get(t) && (!in.Force || m != reach.Writer) {
-			return f, refusal.InUse.New(
-				fmt.Sprintf("close its device; or, to go on with its data, on %s: marsadm failover %s", m, r),
-				"%s answers and is still primary", m)
+			return f, stillPrimary(r, m)
 		}
 	}
 	if err := checkTakeover(t, r, host); err != nil {
@@ -116,6 +121,12 @@ func PlanFailover(c *status.Context, in FailoverInput) (Failover, error) {
 		return f, err
 	}
 	return f, checkLoss(r, f, in.MaxLoss)
+}
+
+// stillPrimary is the refusal of a takeover beside a primary that answers.
+func stillPrimary(r symlinktree.Resource, m string) error {
+	return refusal.InUse.New(fmt.Sprintf("close its device; or, to go on with its data, on %s: marsadm failover %s", m, r),
+		"%s answers and is still primary", m)
 }
 
 // CheckRehearsal refuses if a failover to host would be refused, or would serve content that is known to differ.

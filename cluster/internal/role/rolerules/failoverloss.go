@@ -177,7 +177,7 @@ func hostsWithDisk(t status.Tree, r symlinktree.Resource) (hosts []string) {
 
 // KeepsFlushed reports whether a takeover certainly keeps each write that a FLUSH has confirmed.
 func (f Failover) KeepsFlushed() bool {
-	return f.KeepsConfirmed || f.Silence > 0 && f.lossText() == "" && len(f.Unknown) == 0
+	return f.KeepsConfirmed || f.Kept == nil && f.Silence > 0 && f.lossText() == "" && len(f.Unknown) == 0
 }
 
 // lossText describes the known loss.

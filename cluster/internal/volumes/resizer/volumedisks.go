@@ -72,7 +72,17 @@ func openVolumeDisk(r *replica.Local, v volume.Volume, path string) (*device.Dis
 
 // OpenVolumes adds the disks of the further volumes to the first one. It needs those that have content.
 func OpenVolumes(r *replica.Local, s *symlinktree.Snapshot, first *device.Disk, l volume.Layout) (problems map[string]string, err error) {
-	disks, err := openVolumeDisks(r, s, l.Volumes()[1:], schema.SyncStatus.Of(r.Res, r.Node).Get(s))
+	return openVolumes(r, s, first, l, schema.SyncStatus.Of(r.Res, r.Node).Get(s))
+}
+
+// OpenAllVolumes is OpenVolumes that fails unless each volume has its disk.
+func OpenAllVolumes(r *replica.Local, s *symlinktree.Snapshot, first *device.Disk, l volume.Layout) error {
+	_, err := openVolumes(r, s, first, l, l.Size())
+	return err
+}
+
+func openVolumes(r *replica.Local, s *symlinktree.Snapshot, first *device.Disk, l volume.Layout, needed int64) (map[string]string, error) {
+	disks, err := openVolumeDisks(r, s, l.Volumes()[1:], needed)
 	if err != nil {
 		return nil, err
 	}

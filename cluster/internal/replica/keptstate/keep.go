@@ -1,0 +1,124 @@
+package keptstate
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"os"
+	"path/filepath"
+
+	"mars/cluster/history"
+	"mars/cluster/internal/replica"
+	"mars/cluster/internal/volumes/growth"
+	"mars/cluster/plan"
+	"mars/device"
+	"mars/internal/format/lineage"
+	"mars/internal/format/schema"
+	"mars/internal/format/snapshot"
+	"mars/internal/format/volume"
+	"mars/internal/sys/logkey"
+	"mars/logfile"
+	"mars/symlinktree"
+)
+
+// keepStep returns the step that keeps the state of the closed disk. A failure is published, and does not delay the sync.
+func (k *Keeper) keepStep(s *symlinktree.Snapshot, order symlinktree.Entry) replica.Transition {
+	return func(ctx context.Context) (func(), error) {
+		in := plan.ReadIntent(s, k.r.Res, k.r.Node)
+		n := k.describe(s, in)
+		n.Token = order.Stamp.String()
+		if err := k.keep(ctx, s, in, n); err != nil {
+			n.Why = err.Error()
+			k.r.Log.Warn("cannot keep the state of the replica during its sync", logkey.Err, errors.Join(err, k.storeNote(n)))
+		}
+		return func() { k.note, k.done, k.failure = &n, order, "" }, nil
+	}
+}
+
+// keep stores the note, and takes its snapshot.
+func (k *Keeper) keep(ctx context.Context, s *symlinktree.Snapshot, in plan.Intent, n note) error {
+	store := k.cfg.Storage
+	if err := cmp.Or(k.r.Sync(), store.Delete(snapshot.KeptStateName), k.obstacle(s, in)); err != nil {
+		return err
+	}
+	disk, replaced, err := k.cfg.Open(s, in, n.layout.Cut(n.Size))
+	if err != nil {
+		return err
+	}
+	defer disk.Close()
+	if err := cmp.Or(disk.Flush(), store.EndForeign(ctx, s, in, false, false, replaced), k.storeNote(n)); err != nil {
+		return err
+	}
+	if err := store.Attach(device.SnapshotDisk(disk), zoneOf(in)); err != nil {
+		return err
+	}
+	defer store.Detach()
+	_, err = store.Take(snapshot.EndingAt(snapshot.Spec{Name: snapshot.KeptStateName, Token: n.Token}, n.Size), n.at, n.Size)
+	return err
+}
+
+// obstacle returns why the position of a consistent replica does not name its content.
+func (k *Keeper) obstacle(s *symlinktree.Snapshot, in plan.Intent) error {
+	switch {
+	case !replica.ExistsOnDisk(k.r.Replica, schema.KeptStateOrder.Of(k.r.Res, k.r.Node).Path): // s can have links of the new replica
+		return errors.New("invalidate has not waited for marsd")
+	case in.Pos.Len > 0, k.cfg.Tainted(in.DiskPosition().Log):
+		return errors.New("the disk had only a part of its last writes")
+	case snapshot.PastOf(k.cfg.Storage.Store).Rewinding() != nil:
+		return errors.New("the disk was inside a rewind")
+	case !schema.OtherLog.Of(k.r.Res, k.r.Node).Get(s).IsZero():
+		return errors.New("two logs have the name of its position")
+	}
+	return nil
+}
+
+func zoneOf(in plan.Intent) snapshot.Zone {
+	return snapshot.Zone{Log: in.DiskPosition().Log, Min: in.Pos.Min, End: in.Pos.End()}
+}
+
+// describe returns the note for the present state of the replica.
+func (k *Keeper) describe(s *symlinktree.Snapshot, in plan.Intent) note {
+	r, node, h := k.r.Res, k.r.Node, history.Read(s, k.r.Res)
+	n := note{
+		at: in.DiskPosition(), layout: volume.Plain(in.Size), Size: k.consistentSize(s),
+		FirstLog: plan.FirstSeq(s, r, node), Links: make(map[string]string),
+		Lineage: k.lineageStore(s).Export(), Discarded: snapshot.PastOf(k.cfg.Storage.Store).Discarded(),
+	}
+	if growth.HasVolumes(s, r, node) {
+		n.layout = growth.Layout(s, r, node)
+	}
+	needed, _ := h.NeededLinks()
+	n.Size, n.FirstLink, n.Time = min(n.Size, n.layout.Size()), max(1, needed), k.lastWrite(s, h, n.at)
+	for _, e := range s.List(r.Dir()) {
+		if at := schema.Find(e.Path); k.describesContent(at) && at.Seq <= n.at.Log.Seq {
+			n.Links[e.Path] = e.Value
+		}
+	}
+	if v, ok := h.Link(node, n.at.Log.Seq); ok && v.Pos != n.at.Offset { // the log can be gone at the restore
+		prev, _ := v.Predecessor()
+		path, text := schema.Version.Of(r, v.Seq, node).To(
+			symlinktree.NewVersion(v.Seq, v.Origin, n.at.Offset, schema.Version.Of(r, prev.Seq, node).Text(s)))
+		n.Links[path] = text
+	}
+	return n
+}
+
+// lastWrite returns when the device had the content of a position. Without the log it is an estimate.
+func (k *Keeper) lastWrite(s *symlinktree.Snapshot, h *history.History, at logfile.Position) symlinktree.Stamp {
+	if f, err := k.r.FS.OpenFile(filepath.Join(k.r.Dir(), at.Log.String()), os.O_RDONLY, 0); err == nil {
+		defer f.Close()
+		if stamp, ok := logfile.StampAt(f, at.Offset); ok {
+			return symlinktree.Stamp(stamp.UnixNano())
+		}
+	}
+	if link, ok := h.Lineage(at.Log); ok {
+		return symlinktree.Stamp(link.Stamp.UnixNano())
+	}
+	return schema.Replay.Of(k.r.Res, k.r.Node).Read(s).Stamp
+}
+
+// lineageStore returns the file that tells the engine which log the disk has.
+func (k *Keeper) lineageStore(t schema.Reader) lineage.Store {
+	start := schema.SkipCheck.Of(k.r.Res, k.r.Node).Read(t)
+	return lineage.Store{FS: k.r.FS, Path: k.r.Path(schema.LineageFile), Start: start.Stamp.String()}
+}

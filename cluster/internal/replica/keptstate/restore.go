@@ -1,0 +1,135 @@
+package keptstate
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"maps"
+	"slices"
+
+	"mars/cluster/internal/replica"
+	"mars/cluster/plan"
+	"mars/device"
+	"mars/internal/format/schema"
+	"mars/internal/format/snapshot"
+	"mars/internal/sys/logkey"
+	"mars/symlinktree"
+)
+
+// errStopping: the order stays for the next marsd.
+var errStopping = errors.New("marsd stops")
+
+// restoreStep returns the step that makes the replica as it was. After a failure the state stays kept, and the sync can
+// begin again.
+func (k *Keeper) restoreStep(snap *snapshot.Snapshot, order symlinktree.Entry) replica.Transition {
+	n := *k.note
+	n.Restored = true
+	k.restoring, k.failure = true, ""
+	k.restored.Store(0)
+	return func(ctx context.Context) (func(), error) {
+		k.r.Log.Warn("giving up the sync, and restoring the kept state", logkey.Pos, n.at.String())
+		err := k.restoreContent(ctx, snap, n)
+		if err == nil {
+			err = k.restoreLinks(n)
+		}
+		return func() {
+			switch k.restoring = false; {
+			case err == nil:
+				k.note, k.done = &n, order
+			case !errors.Is(err, errStopping):
+				k.r.Log.Error("cannot restore the kept state", logkey.Err, err)
+				k.failure, k.done = err.Error(), order
+			}
+		}, nil
+	}
+}
+
+// restoreContent writes the state back to the disk.
+func (k *Keeper) restoreContent(ctx context.Context, snap *snapshot.Snapshot, n note) error {
+	s, store, past := k.r.Links(), k.cfg.Storage, snapshot.PastOf(k.cfg.Storage.Store)
+	in := plan.ReadIntent(s, k.r.Res, k.r.Node)
+	disk, _, err := k.cfg.Open(s, in, n.layout.Cut(n.Size))
+	if err != nil {
+		return err
+	}
+	defer disk.Close()
+	if in.Synced == 0 {
+		if err := past.ExpectSync(in.DiskPosition(), false); err != nil {
+			return err
+		}
+	}
+	if err := store.Attach(device.SnapshotDisk(disk), zoneOf(in)); err != nil {
+		return err
+	}
+	defer store.Detach()
+	if info := snap.Info(); info.Ended != "" {
+		return errors.New(info.Detail)
+	}
+	if err := k.discardSync(); err != nil {
+		return err
+	}
+	if err := snapshot.Restore(ctx, snap, disk, k.noteProgress); err != nil {
+		return err
+	}
+	return cmp.Or(past.SetDiscarded(n.Discarded), k.interruption())
+}
+
+// discardSync forgets all that is known about the present content, durably.
+func (k *Keeper) discardSync() error {
+	r, node := k.r.Res, k.r.Node
+	if err := cmp.Or(k.cfg.ForgetMap(), k.r.Tree.SetDurable(schema.SyncStatus.Of(r, node).To(0))); err != nil {
+		return err
+	}
+	return errors.Join(k.r.Tree.Delete(schema.SyncPos.Of(r, node).Path), k.r.Tree.Delete(schema.SyncSource.Of(r, node).Path),
+		k.r.Remove(k.r.Path(schema.SamplesFile)), k.r.Remove(k.r.Path(schema.WrittenFile)),
+		k.r.FS.SyncDir(k.r.Path(schema.MemberLocalDir)), k.r.Sync())
+}
+
+func (k *Keeper) noteProgress(bytes int64) error {
+	if bytes = rough(bytes); k.restored.Swap(bytes) != bytes {
+		k.r.Wake()
+	}
+	return k.interruption()
+}
+
+// interruption returns why a restore has to stop.
+func (k *Keeper) interruption() error {
+	switch {
+	case k.r.Closing.Load():
+		return errStopping
+	case !k.r.Member() || !schema.Attach.Of(k.r.Res, k.r.Node).Get(k.r.Tree):
+		return errors.New("the disk was detached")
+	}
+	return nil
+}
+
+// restoreLinks publishes the history and the position of the state, and then that the replica is consistent.
+func (k *Keeper) restoreLinks(n note) error {
+	t, r, node := k.r.Tree, k.r.Res, k.r.Node
+	err := errors.Join(k.restoreHistory(n),
+		t.SetDurable(schema.Replay.Of(r, node).To(symlinktree.Replay{Seq: n.at.Log.Seq, Origin: n.at.Log.Host, Min: n.at.Offset})),
+		t.Touch(schema.SkipCheck.Of(r, node).To(schema.FirstLog{Seq: max(1, n.FirstLog)})),
+		t.Touch(schema.ReplicaLayout.Of(r, node).To(n.layout)), // it counts only if it is newer than the link before
+		k.lineageStore(t).Import(n.Lineage), k.storeNote(n),
+		t.SyncDir(schema.StatusDir.Of(r, node).Path), k.r.Sync())
+	if err != nil {
+		return err
+	}
+	return t.SetDurable(schema.SyncStatus.Of(r, node).To(n.Size))
+}
+
+// restoreHistory replaces the links that describe the content. Each is durable before a peer has it: after a power cut
+// this node would take itself for a machine that was restored from a backup.
+func (k *Keeper) restoreHistory(n note) (err error) {
+	for _, e := range k.r.Tree.List(k.r.Res.Dir()) {
+		if _, kept := n.Links[e.Path]; !kept && k.describesContent(schema.Find(e.Path)) {
+			err = errors.Join(err, k.r.Tree.Delete(e.Path))
+		}
+	}
+	for _, path := range slices.Sorted(maps.Keys(n.Links)) {
+		if now, _ := k.r.Tree.Get(path); now != n.Links[path] && k.describesContent(schema.Find(path)) {
+			err = errors.Join(err, k.r.Tree.SetDurable(path, n.Links[path]))
+		}
+	}
+	return err
+}

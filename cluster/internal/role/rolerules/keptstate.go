@@ -1,0 +1,158 @@
+package rolerules
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"time"
+
+	"mars/cluster/history"
+	"mars/cluster/internal/admin/change"
+	"mars/cluster/internal/admin/refusal"
+	"mars/cluster/internal/admin/rules"
+	"mars/cluster/internal/admission/trust"
+	"mars/cluster/internal/volumes/growth"
+	"mars/cluster/status"
+	"mars/internal/format/position"
+	"mars/internal/format/schema"
+	"mars/logfile"
+	"mars/symlinktree"
+)
+
+// A member whose sync has lost its source takes over in two steps: marsd restores the state from before the sync, and
+// the member takes over as the consistent replica that it is then.
+
+// KeptState is the state from before a sync with which a member takes over.
+type KeptState struct {
+	At  logfile.Position
+	Age time.Duration // of its last write
+}
+
+func (k KeptState) String() string {
+	return fmt.Sprintf("the state from before its sync, whose last write is %s old (%v)", status.SpanText(k.Age.Seconds()), k.At)
+}
+
+// keptStateOf returns the state that a member keeps or has restored; nil if there is none. restore: its disk does not
+// have that state now.
+func keptStateOf(c *status.Context, host string) (k *KeptState, restore bool) {
+	link := schema.KeptState.Of(c.Resource(), host)
+	v := link.Get(c.Tree)
+	at, err := logfile.ParsePosition(v.At)
+	restore = !Usable(c.Tree, c.Resource(), host)
+	if err != nil || restore && !v.Restorable() || !restore && v.Phase != schema.StateRestored {
+		return nil, false
+	}
+	return &KeptState{at, max(time.Millisecond, c.Since(v.Time, link.Path))}, restore
+}
+
+// Usable reports whether a member is consistent, at least with its first volumes.
+func Usable(t status.Tree, r symlinktree.Resource, host string) bool {
+	return status.Unsynced(t, r, host) == nil || growth.ConsistentSize(t, r, host) > 0
+}
+
+// planKeptState plans a takeover with the kept state. applies is false if the ordinary rules decide.
+func planKeptState(c *status.Context, in FailoverInput) (f Failover, applies bool, err error) {
+	t, r, host := c.Tree, c.Resource(), c.Host
+	f.Old = rules.OldPrimary(t, r)
+	kept, restore := keptStateOf(c, host)
+	if !restore {
+		kept = cmp.Or(kept, in.Restored)
+	}
+	if kept == nil || restore && reachesSyncEnd(t, r, host, in.Silent) {
+		return f, false, nil
+	}
+	switch better := betterCopy(t, r, host, kept.At, in.Silent); {
+	case better != "" && restore && better != f.Old:
+		return f, true, refusal.WouldLoseData.New("run it on "+better,
+			"%v, and %s has a consistent replica", status.Unsynced(t, r, host), better)
+	case better != "" && !restore && better == f.Old && in.Restored != nil:
+		return f, true, refusal.New(fmt.Sprintf("marsadm why %s", r), "%s answers again, so no role has changed; %s has %v", better, host, kept)
+	case better != "", !in.Force && !restore:
+		return f, false, nil
+	case !in.Force:
+		return f, true, refusal.WouldLoseData.New(
+			fmt.Sprintf("bring %s back; or marsadm failover --force %s returns to that state", rules.OrMissing(f.Old), r),
+			"%v, but %s keeps %v", status.Unsynced(t, r, host), host, kept)
+	}
+	if err := cmp.Or(rules.CheckMayServe(t, r, host), rules.CheckConfirmed(t, r, host), checkNoPrimaryAnswers(t, r, host, in.Silent)); err != nil {
+		return f, true, err
+	}
+	f.Method, f.Kept, f.Restore = Takeover, kept, restore
+	f.describeKeptLoss(c, in.Silent)
+	if in.MaxLoss != nil && kept.Age > *in.MaxLoss && in.Restored == nil {
+		return f, true, refusal.WouldLoseData.New(
+			fmt.Sprintf("bring %s back, or accept the loss: marsadm failover --force %s", rules.OrMissing(f.Old), r),
+			"%s has only %v, and the limit is %s", host, kept, *in.MaxLoss)
+	}
+	return f, true, checkLack(t, r, host, f, in)
+}
+
+// reachesSyncEnd reports whether host has copied everything, and replays the rest without the silent members.
+func reachesSyncEnd(t status.Tree, r symlinktree.Resource, host string, silent []string) bool {
+	end, copied := schema.SyncPos.Of(r, host).Lookup(t)
+	return copied && !rules.NeedsSync(t, r, host) && rules.ReplayError(t, r, host) == "" &&
+		position.Reached(ReachOf(t, r, host, silent).End, position.End(end))
+}
+
+// betterCopy returns a member that answers and can serve a later state of the primary's branch than kept; "" if there is
+// none.
+func betterCopy(t status.Tree, r symlinktree.Resource, host string, kept logfile.Position, silent []string) string {
+	h, old := history.Read(t, r), rules.OldPrimary(t, r)
+	for _, m := range append([]string{old}, status.Members(t, string(r))...) {
+		if m == "" || m == host || slices.Contains(silent, m) || trust.IsBackup(t, m) || rules.CheckSynced(t, r, m) != nil ||
+			!schema.IsPrimary.Of(r, m).Get(t) && (rules.DiskFails(t, r, m) || status.OtherDisk(t, string(r), m)) {
+			continue
+		}
+		if m == old || h.Relate(m, old).Kind != history.Diverged && !position.Passed(kept, ReachOf(t, r, m, silent).End) {
+			return m
+		}
+	}
+	return ""
+}
+
+// checkNoPrimaryAnswers refuses if another member is primary and answers.
+func checkNoPrimaryAnswers(t status.Tree, r symlinktree.Resource, host string, silent []string) error {
+	for _, m := range status.Members(t, string(r)) {
+		if m != host && !slices.Contains(silent, m) && !status.Unconfirmed(t, string(r), m) && schema.IsPrimary.Of(r, m).Get(t) {
+			return stillPrimary(r, m)
+		}
+	}
+	return nil
+}
+
+// describeKeptLoss fills in what the takeover loses. Before the restore that is all after the kept state. Afterwards the
+// logs count that are here, because marsd replays them before it becomes primary.
+func (f *Failover) describeKeptLoss(c *status.Context, silent []string) {
+	t, r, host := c.Tree, c.Resource(), c.Host
+	if at := f.Kept.At; f.Restore {
+		t = change.After(t, change.Set(schema.Replay.Of(r, host).To(symlinktree.Replay{Seq: at.Log.Seq, Origin: at.Log.Host, Min: at.Offset})))
+	} else {
+		f.Lacks = growth.Lacks(t, r, host)
+	}
+	h := history.Read(t, r)
+	rel := h.Relate(host, f.Old)
+	f.End, _ = h.Stands(host)
+	f.Lost, f.Unlogged = rel.ExtraB, f.Old != "" && h.HasUnlogged(f.Old, host)
+	if rel.Kind == history.Behind && !f.Restore {
+		f.Lost = ReachOf(t, r, host, status.Members(t, c.Res)).Lost
+	}
+	switch {
+	case f.Unlogged || rel.Kind == history.Diverged || rel.Kind == history.Unknown:
+		f.LostTime = -1
+	case f.Lost > 0:
+		f.LostTime = f.Kept.Age
+	}
+	f.describeUnknown(c, silent)
+	f.KeepsConfirmed, f.WithSilent, f.backupHint = false, 0, ""
+	if rel.Kind == history.Unknown {
+		f.Unknown = append(f.Unknown, "how much was written after that state")
+	}
+	f.describeOpenings(c)
+}
+
+// PlanRestore orders the restore of the kept state. An interrupted invalidate can have left the switches off.
+func PlanRestore(t status.Tree, r symlinktree.Resource, host string) []change.Op {
+	return append([]change.Op{
+		change.Set(schema.KeptStateOrder.Of(r, host).To(schema.RestoreState)), change.Set(schema.Attach.Of(r, host).To(true)),
+	}, PlanResume(t, r, host)...)
+}

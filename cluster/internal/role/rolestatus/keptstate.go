@@ -1,0 +1,88 @@
+package rolestatus
+
+import (
+	"slices"
+	"strings"
+
+	"mars/cluster/internal/admission/trust"
+	"mars/cluster/internal/state/condition"
+	"mars/cluster/internal/state/wording"
+	"mars/internal/format/schema"
+)
+
+// KeptStateReport is the consistent state that a member keeps while it is copied again.
+type KeptStateReport struct {
+	Host      string  `json:"host"`
+	State     string  `json:"state"` // kept, restoring or lost
+	Position  string  `json:"position"`
+	Age       float64 `json:"age_seconds"` // of its last write
+	UsedBytes int64   `json:"used_bytes"`  // 0 unless it is kept
+	Problem   string  `json:"problem"`     // why it is lost, or why its last restore has failed
+}
+
+// KeptStates returns the states of those members that are not consistent now, and were before their sync.
+func KeptStates(c *condition.View, members []string) (list []KeptStateReport) {
+	for _, host := range members {
+		link := schema.KeptState.Of(c.Res, host)
+		v, ok := link.Lookup(c.Tree)
+		if !ok || v.Phase == schema.StateRestored || c.Synced(host) || c.Unconfirmed(host) {
+			continue
+		}
+		r := KeptStateReport{Host: host, State: string(v.Phase), Position: v.At, Age: *wording.Seconds(c.Since(v.Time, link.Path)), Problem: v.Why}
+		if v.Phase == schema.StateKept {
+			r.UsedBytes = v.Bytes
+		}
+		list = append(list, r)
+	}
+	return list
+}
+
+// withoutSuccessor are the conditions of a resource whose primary is lost while no other member is consistent.
+var withoutSuccessor = []string{"primary-silent-last", "primary-without-disk-alone"}
+
+// lacksSuccessor reports whether the primary is lost, and no reachable member can take over.
+func lacksSuccessor(x *condition.Finder) bool {
+	usable := func(m string) bool {
+		return !x.Silent(m) && x.Synced(m) && !x.Unconfirmed(m) && !trust.IsBackup(x.Tree, m)
+	}
+	return !slices.ContainsFunc(x.Members, usable) ||
+		slices.ContainsFunc(x.Findings, func(f condition.Finding) bool { return slices.Contains(withoutSuccessor, f.Name) })
+}
+
+// qualifySyncFindings corrects the effect of the sync of a member that keeps its state.
+func qualifySyncFindings(x *condition.Finder, member string) {
+	for i := range x.Findings {
+		if f := &x.Findings[i]; f.About == member && strings.Contains(f.Name, "sync") {
+			f.Effect = strings.Replace(f.Effect, member+" cannot take over", member+" can take over only with its kept state", 1)
+		}
+	}
+}
+
+// FindKeptStates reports the kept states of the members that are not silent. It follows the findings about the primary.
+func FindKeptStates(x *condition.Finder, states []KeptStateReport) {
+	var newest string // of the members that can take over
+	var least float64
+	for _, s := range states {
+		if s.State != string(schema.StateLost) && !x.Silent(s.Host) && !trust.IsBackup(x.Tree, s.Host) && (newest == "" || s.Age < least) {
+			newest, least = s.Host, s.Age
+		}
+	}
+	for _, s := range states {
+		name := "state-kept"
+		switch {
+		case x.Silent(s.Host) || trust.IsBackup(x.Tree, s.Host):
+			continue
+		case s.State == string(schema.StateLost):
+			name = "kept-state-lost"
+		case s.State == string(schema.StateRestoring):
+			name = "kept-state-restoring"
+		case s.Host == newest && lacksSuccessor(x):
+			name = "kept-state-only"
+		}
+		if name != "kept-state-lost" {
+			qualifySyncFindings(x, s.Host)
+		}
+		x.Add(name, schema.KeptState.Of(x.Res, s.Host).Path, "member", s.Host, "age", wording.SpanText(s.Age),
+			"size", wording.Bytes(s.UsedBytes), "cause", s.Problem)
+	}
+}

@@ -1,0 +1,53 @@
+package cluster
+
+import (
+	"errors"
+	"fmt"
+
+	"mars/cluster/internal/volumes/resizer"
+	"mars/cluster/plan"
+	"mars/device"
+	"mars/internal/format/schema"
+	"mars/internal/format/volume"
+	"mars/symlinktree"
+)
+
+// steerKeptState begins the step that keeps or restores the state from before an invalidation, if one is ordered.
+func (w *worker) steerKeptState(s *symlinktree.Snapshot) {
+	if w.step.name != "" {
+		return
+	}
+	name, step, closeDisk := w.kept.Next(s)
+	if closeDisk && (w.step.failed != plan.Detach{}.String() || w.step.backoff.Reason() == "") {
+		name, step = w.transitionFor(plan.Detach{})
+	}
+	if step != nil {
+		w.sync.Stop()
+		w.fetch.Stop()
+		w.begin(name, step)
+	}
+}
+
+// openWithoutEngine is keptstate.Config.Open.
+func (d *checkedDisk) openWithoutEngine(s *symlinktree.Snapshot, in plan.Intent, l volume.Layout) (disk *device.Disk, replaced bool, err error) {
+	if disk, err = device.OpenDisk(d.FS, in.Disk); err != nil {
+		return nil, false, err
+	}
+	if d.DiscardZeroes(in.Disk) {
+		disk.TrustDiscard()
+	}
+	if !l.IsPlain() {
+		err = resizer.OpenAllVolumes(d.Local, s, disk, l)
+	}
+	switch replaced = d.contentReplaced(s, in); {
+	case err != nil:
+	case disk.Size() < l.Size():
+		err = fmt.Errorf("%s has %d of %d bytes", in.Disk, disk.Size(), l.Size())
+	case !replaced && device.OpenEvidence(d.FS, d.Path(schema.SamplesFile), in.DiskPosition(), in.Pos.End()).Check(disk).Differ > 0:
+		err = fmt.Errorf("%s: %w", in.Disk, errOtherDisk)
+	}
+	if err != nil {
+		return nil, false, errors.Join(err, disk.Close())
+	}
+	return disk, replaced, nil
+}
