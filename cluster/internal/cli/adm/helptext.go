@@ -94,7 +94,8 @@ var details = map[string]detail{
 
 	"invalidate": {"For the loser of a split brain, or a replica that is broken. Refused on the primary. " +
 		"Prints what only this host has and will be lost, and how much will be compared: " +
-		"after a split brain, an emergency or the loss of a log only what either side has written since, " +
+		"after a split brain only what this host has written since, because it replays the log of the primary; " +
+		"after an emergency or the loss of a log only what either side has written since; " +
 		"else (or with --full) everything. After an exchange of the disk use --full. The copy goes on by itself; " +
 		"--watch shows it until it is complete. Until then a replica that was consistent keeps that state and its snapshots, " +
 		"as far as space allows: if the primary is lost, failover --force returns to it.",
