@@ -13,6 +13,7 @@ import (
 	"mars/device/nbd"
 	"mars/internal/format/syncquery"
 	"mars/internal/sys/wait"
+	"mars/internal/sys/window"
 	"mars/internal/testkit/crashfs"
 	"mars/logfile"
 )
@@ -108,5 +109,18 @@ func TestSyncOfSparseTerabytes(t *testing.T) {
 			must(t, w.e.ReadAt(got, off))
 			must(t, diff(got, want))
 		}
+	})
+}
+
+// Comparisons that are ahead of the copy leave the memory of the node to the copy.
+func TestSyncWithSmallBudget(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const chunk, chunks = 64 << 10, 256
+		src := newWorld(t, 1, chunks*chunk, bytes.Repeat([]byte{1}, chunks*chunk), nil)
+		src.primary()
+		w := newWorld(t, 1, chunks*chunk, nil, func(c *EngineConfig) {
+			c.Host, c.Transfers, c.FullSync = "b", window.NewBudget(12<<20), SyncSizes{Chunk: chunk, Window: 8 * chunk}
+		})
+		syncOverLine(t, src.e, w.e, 0, chunks/10, chunks*chunk*101/100)
 	})
 }

@@ -75,6 +75,7 @@ func NewServer(id *Identity, h Handler, cfg Config) *Server {
 	s.log = s.cfg.Log
 	s.quiet = quietlog.New(s.log, s.cfg.LogInterval)
 	s.sending.traffic.Limits = s.cfg.Limits
+	s.sending.peerRequests = s.cfg.MaxRequests - s.cfg.MaxRequests/4
 	s.sending.histories = newEncoderPool(historyWindow, maxHistories)
 	s.sending.frameEncoders = newEncoderPool(frameWindow, maxFrameEncoders)
 	s.sending.compression.always = s.cfg.AlwaysCompress
@@ -267,24 +268,34 @@ func (s *Server) serve(w http.ResponseWriter, r *http.Request, class Class, boun
 	c.peerSend = s.sending.peer(c.peer)
 	c.limits = append(c.limits, s.sending.bucket(bucketKey{class: class, peer: c.peer}))
 	if bounded {
-		if err := c.acquireSlot(); err != nil {
-			c.fail(err)
-			return
+		deadline := time.Now().Add(s.cfg.RequestTimeout / 2)
+		for _, slots := range c.slots() {
+			if err := c.acquireSlot(slots, deadline); err != nil {
+				c.fail(err)
+				return
+			}
+			defer func() { <-slots }()
 		}
-		defer func() { <-s.requests[class] }()
 	}
 	if err := f(c); err != nil {
 		c.fail(err)
 	}
 }
 
-// acquireSlot waits until the class may run another request.
-func (c *call) acquireSlot() error {
-	slots := c.s.requests[c.class]
+// slots returns the limits of running requests that apply to a call.
+func (c *call) slots() []chan struct{} {
+	if c.class == ClassSync {
+		return []chan struct{}{c.peerSend.syncRequests, c.s.requests[c.class]}
+	}
+	return []chan struct{}{c.s.requests[c.class]}
+}
+
+// acquireSlot waits until a limit allows another request.
+func (c *call) acquireSlot(slots chan struct{}, deadline time.Time) error {
 	if wait.TrySend(slots) {
 		return nil
 	}
-	t := time.NewTimer(c.s.cfg.RequestTimeout / 2)
+	t := time.NewTimer(time.Until(deadline))
 	defer t.Stop()
 	select {
 	case slots <- struct{}{}:
@@ -292,7 +303,7 @@ func (c *call) acquireSlot() error {
 	case <-c.ctx.Done():
 		return context.Cause(c.ctx)
 	case <-t.C:
-		return fmt.Errorf("%w: %d %s requests are running", ErrBusy, c.s.cfg.MaxRequests, c.class)
+		return fmt.Errorf("%w: %d %s requests are running", ErrBusy, cap(slots), c.class)
 	}
 }
 

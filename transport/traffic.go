@@ -63,6 +63,8 @@ type sendState struct {
 		used   atomic.Int64
 	}
 	histories, frameEncoders *encoderPool
+	// peerRequests is the most sync requests of one peer. The others remain for further peers while its line stands still.
+	peerRequests int
 
 	sent [numClasses]struct{ raw, wire atomic.Int64 }
 
@@ -74,7 +76,8 @@ type sendState struct {
 
 // peerSendState is the state of sending to one peer.
 type peerSendState struct {
-	compressors [numClasses]compressor
+	compressors  [numClasses]compressor
+	syncRequests chan struct{} // a token for each running one
 	logPriority
 }
 
@@ -90,7 +93,7 @@ func (s *sendState) peer(peer string) *peerSendState {
 		if s.peers == nil || len(s.peers) > maxSendStates {
 			s.peers = map[string]*peerSendState{}
 		}
-		p = &peerSendState{}
+		p = &peerSendState{syncRequests: make(chan struct{}, s.peerRequests)}
 		for i := range p.compressors {
 			p.compressors[i].off, p.compressors[i].always = &s.compression.off, s.compression.always
 		}

@@ -30,28 +30,33 @@ func (s *syncer) publishCopied(from string, upTo logfile.Position) error {
 	return s.r.Sync()
 }
 
-// sourceDiverged reports whether the history of the source, whose position is now, lacks what was copied from it. The
-// version links may be late, so it waits for them. If they do not arrive, the result is true, and everything is
-// compared.
+// sourceDiverged reports whether the history of the source, whose position is now, lacks what was copied from it.
 func (s *syncer) sourceDiverged(ctx context.Context, source string, now logfile.Position) (bool, error) {
 	in := s.r.Intent()
 	upTo, matters := in.CopiedUpTo()
 	if !matters {
 		return false, nil
 	}
-	tick := time.NewTicker(s.cfg.Publish)
-	defer tick.Stop()
+	has, err := s.sourceHas(ctx, source, now, upTo)
+	if !has && err == nil {
+		s.log.Warn("the sync starts from 0: its source does not have, or is not known to have, what was copied from it before",
+			logkey.Peer, source, "copied", upTo.String(), "now", now.String())
+	}
+	return !has, err
+}
+
+// sourceHas reports whether the links prove that the history of the source, whose position is now, has everything up to
+// a position, and no gap since. They may be late, so it waits for them.
+func (s *syncer) sourceHas(ctx context.Context, source string, now, upTo logfile.Position) (bool, error) {
 	for began := time.Now(); !s.r.History().Has(source, now, upTo); {
 		if time.Since(began) > s.cfg.RetryMax {
-			s.log.Warn("the sync starts from 0: its source does not have, or is not known to have, what was copied from it before",
-				logkey.Peer, source, "copied", upTo.String(), "now", now.String())
-			return true, nil
+			return false, nil
 		}
-		if err := wait.For(ctx, tick.C); err != nil {
+		if err := wait.Sleep(ctx, s.cfg.Publish); err != nil {
 			return false, err
 		}
 	}
-	return false, nil
+	return true, nil
 }
 
 // publishSyncEnd publishes the position at which the complete copy becomes consistent. It does so between two

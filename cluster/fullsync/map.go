@@ -3,24 +3,19 @@ package fullsync
 import (
 	"bytes"
 	"context"
-	"crypto/rand"
 	"crypto/sha256"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io/fs"
 	"path/filepath"
-	"time"
 
 	"mars/cluster/history"
-	"mars/cluster/internal/volumes/growth"
 	"mars/cluster/local"
 	"mars/device"
-	"mars/internal/format/position"
 	"mars/internal/format/schema"
 	"mars/internal/sys/logkey"
 	"mars/logfile"
-	"mars/symlinktree"
 	"mars/transport"
 )
 
@@ -41,6 +36,9 @@ type changeMap struct {
 	Sum   [32]byte         `json:"sum"`  // SHA-256 of the map that follows
 
 	Rejoin *rejoin `json:"rejoin,omitempty"` // nil: the source has to add its writes
+	// Copied is set if the disk has the complete copy of a sync whose end replay has not reached. It can have parts of
+	// all writes from Base up to there, so the source must have these writes.
+	Copied logfile.Position `json:"copied,omitzero"`
 
 	changes *device.DirtyBitmap
 }
@@ -52,122 +50,8 @@ func (s *syncer) mapFile() string {
 // token returns the token of the map that the sync has to use; "" if it has to compare everything.
 func (s *syncer) token() string { return schema.Resync.Of(s.res, s.node).Get(s.r.Links()) }
 
-// Offer prepares the map and answers marsadm. It can be called from any goroutine. The disk must be closed, because the
-// map lacks later writes. It takes as long as the logs need, and ends the Offer before it.
-func (s *syncer) Offer(ctx context.Context, since string) {
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	if older := s.cancelOffer.Swap(&cancel); older != nil {
-		(*older)()
-	}
-	s.offering.Lock()
-	defer s.offering.Unlock()
-	answer, err := s.prepareMap(ctx, since)
-	if ctx.Err() != nil {
-		return // the answer "no" would make the sync compare everything
-	}
-	if err != nil {
-		answer = schema.ResyncOffer{Why: err.Error()}
-	}
-	if err := s.own.offer.Touch(answer); err != nil {
-		s.log.Error("cannot answer marsadm", logkey.Err, err)
-	}
-}
-
-// Limits of requests.
-const (
-	// OfferDeadline is how long an Offer waits for the amount that the primary has written. The sync asks again.
-	OfferDeadline = 60 * time.Second
-	// ChangesTimeout is not used.
-	//
-	// Deprecated: a sync waits for the changes of its source as long as the source answers.
-	ChangesTimeout = 10 * time.Minute
-	maxMapFile     = transport.MaxChanges + 4096
-)
-
-func (s *syncer) prepareMap(ctx context.Context, since string) (answer schema.ResyncOffer, err error) {
-	request := schema.ResyncRequest.Of(s.node, s.res).Parse(since)
-	if request.State != schema.Present {
-		return answer, fmt.Errorf("%.80q is no log position", since)
-	}
-	node := s.node
-	in := s.r.Intent()
-	switch {
-	case !s.diskClosed(ctx):
-		return answer, fmt.Errorf("the disk of %s on %s is not closed", s.res, node)
-	case !in.Consistent():
-		return answer, fmt.Errorf("the disk of %s on %s is no old version of the device: its sync has not finished", s.res, node)
-	case !growth.Layout(s.r.Links(), s.res, node).Reads(schema.Layout.Of(s.res).Get(s.r.Links())):
-		return answer, fmt.Errorf("%s has other volumes of %s than the primary", node, s.res)
-	case s.cfg.GivenUp():
-		return answer, fmt.Errorf("a part of a log was discarded on %s", node)
-	}
-	if err := s.cfg.CheckDisk(&in); err != nil {
-		return answer, err
-	}
-	base := limitToDisk(request.V, in.Pos)
-	m := &changeMap{Token: rand.Text(), Base: base, Size: in.Size, Disk: in.Disk, changes: device.NewDirtyBitmap(in.Size, s.cfg.Sizes.Fine)}
-	parts, err := changedSince(s.r.History(), node, in.DiskPosition().Log, base)
-	if err != nil {
-		return answer, err
-	}
-	parts[0].AtLeast = in.Pos.End() // the disk can have writes up to here
-	chain, err := logfile.OpenChain(s.fs, filepath.Join(s.root, s.res.Dir()))
-	if err != nil {
-		return answer, err
-	}
-	defer chain.Close()
-	written := device.ReadRegionTracker(s.fs, filepath.Join(s.root, schema.WrittenFile.Of(s.res, s.node).Path), in.Size,
-		in.DiskPosition().Log)
-	if err := device.ScanChanges(ctx, chain, written, m.changes, parts); err != nil {
-		return answer, err
-	}
-	p := s.cfg.Peer(in.Primary)
-	if p == nil {
-		return answer, fmt.Errorf("the primary %q is not known", in.Primary)
-	}
-	if err := s.planRejoin(ctx, chain, &peer{in.Primary, p}, m); err != nil {
-		s.log.Info("the writes of the primary are compared instead of replayed", logkey.Err, err)
-	} else {
-		m.Token = schema.RejoinToken(m.Token, m.Rejoin.First)
-	}
-	if err := s.saveMap(m); err != nil {
-		return answer, err
-	}
-	// If the disk is opened from now on, VoidMap removes the file.
-	if !s.diskClosed(ctx) || s.r.Intent().Pos != in.Pos {
-		return answer, fmt.Errorf("the disk of %s on %s was opened meanwhile", s.res, node)
-	}
-	return s.describe(ctx, p, m)
-}
-
-// describe returns the offer of a map with the writes of this node. It fails only if the primary does not know its own
-// writes. Without an answer of the primary, the amount that can differ is the size.
-func (s *syncer) describe(ctx context.Context, primary *transport.Peer, m *changeMap) (schema.ResyncOffer, error) {
-	offer := schema.ResyncOffer{Token: m.Token, Local: m.changes.Bytes(), All: m.Size}
-	var err error
-	if m.Rejoin == nil {
-		ctx, cancel := context.WithTimeout(ctx, OfferDeadline)
-		defer cancel()
-		err = s.addChanges(ctx, primary, m)
-	}
-	if errors.Is(err, fs.ErrNotExist) {
-		return schema.ResyncOffer{}, err
-	} else if err == nil {
-		offer.All = m.changes.Bytes()
-	}
-	return offer, nil
-}
-
-// limitToDisk returns base, or the position of the disk if that is earlier in the same log: a node that could not write
-// everything back has more in its log than on its disk. If the disk is still in an earlier log, history.Since returns
-// an error.
-func limitToDisk(base logfile.Position, disk symlinktree.Replay) logfile.Position {
-	if base.Log == position.Log(disk) {
-		base.Offset = min(base.Offset, disk.Min)
-	}
-	return base
-}
+// maxMapFile is the largest file of a map, in bytes.
+const maxMapFile = transport.MaxChanges + 4096
 
 // addChanges adds the regions that the source has written. fs.ErrNotExist: the source does not know them.
 func (s *syncer) addChanges(ctx context.Context, p *transport.Peer, m *changeMap) error {
@@ -185,13 +69,20 @@ func (s *syncer) addChanges(ctx context.Context, p *transport.Peer, m *changeMap
 
 // regionsToCompare returns the regions that a sync from p has to compare; nil: everything. It stores the changes of
 // this source in the file: the sync also copies some data next to these regions, which another source may lack.
-func (s *syncer) regionsToCompare(ctx context.Context, p *peer) (*device.DirtyBitmap, error) {
+func (s *syncer) regionsToCompare(ctx context.Context, p *peer, now logfile.Position) (*device.DirtyBitmap, error) {
 	token := s.token()
 	if token == "" {
 		return nil, nil
 	}
 	m, err := s.loadMap(token)
-	if err == nil && s.replayBrings(p.name, m) {
+	if err == nil && !m.Copied.Log.IsZero() {
+		if has, ended := s.sourceHas(ctx, p.name, now, m.Copied); ended != nil {
+			return nil, ended
+		} else if !has {
+			err = fmt.Errorf("%s lacks what the sync before has copied", p.name)
+		}
+	}
+	if err == nil && s.replayBrings(ctx, p.name, now, m) {
 		return m.changes, nil
 	}
 	if err == nil {
@@ -228,22 +119,6 @@ func (s *syncer) VoidMap() {
 	if err := s.r.Remove(s.mapFile()); err != nil {
 		s.log.Error("cannot remove a file", logkey.Path, s.mapFile(), logkey.Err, err)
 	}
-}
-
-// diskClosed reports whether the disk is closed and will remain so: no transition is running, and attach is off.
-func (s *syncer) diskClosed(ctx context.Context) bool {
-	answer := make(chan bool, 1)
-	s.cfg.Run(ctx, func() {
-		in := s.r.Intent()
-		answer <- s.r.Engine() == nil && s.cfg.Idle() && !in.Attach
-	})
-	select {
-	case closed := <-answer:
-		return closed
-	case <-s.ctx.Done():
-	case <-ctx.Done():
-	}
-	return false
 }
 
 func (s *syncer) saveMap(m *changeMap) error {

@@ -8,7 +8,9 @@ import (
 	"mars/device"
 	"mars/internal/format/extent"
 	"mars/internal/format/syncquery"
+	"mars/internal/sys/wait"
 	"mars/logfile"
+	"mars/transport"
 )
 
 // querySource is a source whose primary answers queries about many ranges.
@@ -49,10 +51,16 @@ func (s querySource) askPrimary(ctx context.Context, q syncquery.Query, dst []by
 			return nil, end, err
 		}
 	}
-	pos, err := s.primary.client.Query(ctx, string(s.s.res), valid, func(part []byte) {
+	start := len(dst)
+	take := func(part []byte) {
 		dst = append(dst, part...)
 		s.arrived.Add(int64(len(part)))
-	})
+	}
+	pos, err := s.primary.client.Query(ctx, string(s.s.res), valid, take)
+	for errors.Is(err, transport.ErrBusy) && wait.Sleep(ctx, s.s.cfg.RetryMin) == nil { // an error would end all requests under way
+		dst = dst[:start]
+		pos, err = s.primary.client.Query(ctx, string(s.s.res), valid, take)
+	}
 	if err != nil {
 		return nil, end, err
 	}

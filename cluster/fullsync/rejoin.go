@@ -88,14 +88,16 @@ func (s *syncer) checkLogs(ctx context.Context, primary *transport.Peer, parts [
 	return context.Cause(ctx)
 }
 
-// replayBrings reports whether replay brings all writes of a source since the base of m. An older marsadm, or one that
-// has found the first log deleted, lets replay begin later.
-func (s *syncer) replayBrings(source string, m *changeMap) bool {
-	if m.Rejoin == nil || m.Rejoin.Source != source {
+// replayBrings reports whether replay brings all writes of a source, whose position is now, since the base of m. An
+// older marsadm, or one that has found the first log deleted, lets replay begin later. The source can have been
+// invalidated itself since the map was made.
+func (s *syncer) replayBrings(ctx context.Context, source string, now logfile.Position, m *changeMap) bool {
+	r := m.Rejoin
+	if r == nil || r.Source != source || !schema.SkipCheck.Of(s.res, s.node).Is(s.r.Links(), schema.FirstLog{Seq: r.First.Seq}) {
 		return false
 	}
+	hasBase, _ := s.sourceHas(ctx, source, now, s.r.History().Written(source, m.Base)) // the caller notices the end of ctx
 	h := s.r.History()
-	link, _ := h.Lineage(m.Rejoin.First)
-	beginsAtFork := schema.SkipCheck.Of(s.res, s.node).Is(s.r.Links(), schema.FirstLog{Seq: m.Rejoin.First.Seq})
-	return beginsAtFork && !link.ID.Differs(m.Rejoin.ID) && !h.HasLeft(source, logfile.Position{Log: m.Rejoin.First})
+	link, _ := h.Lineage(r.First)
+	return hasBase && !link.ID.Differs(r.ID) && !h.HasLeft(source, logfile.Position{Log: r.First})
 }

@@ -214,7 +214,7 @@ func (s *syncer) run(ctx context.Context, j *job, from *peer, restart bool) erro
 	if l := device.LayoutOf(eng); !l.IsPlain() {
 		in.Size = min(in.Size, l.FirstWithout(device.DiskSizes(eng)))
 	}
-	only, err := s.regionsToCompare(ctx, from)
+	only, err := s.regionsToCompare(ctx, from, now)
 	if err != nil {
 		return err
 	}

@@ -24,7 +24,8 @@ func (p *pipeline) compare(ranges extent.Ranges) error {
 	end := ranges[len(ranges)-1].End()
 	p.planned = end
 	return p.compares.Go(window.Job{
-		Bytes: disk.MaxRun, // the buffer for local reads
+		Bytes:      disk.MaxRun, // the buffer for local reads
+		FreesEarly: true,
 		Run: func(ctx context.Context) (err error) {
 			differ, err = p.differences(ctx, ranges)
 			return p.fail(err)

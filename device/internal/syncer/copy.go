@@ -14,9 +14,10 @@ func (p *pipeline) copy(differ extent.Ranges, end int64) error {
 	advanceTo := func(done int64) func() error { return func() error { p.advance(done); return nil } }
 	b := batcher{maxBytes: p.Chunk, maxRanges: p.maxRanges, emit: func(ranges extent.Ranges) error {
 		return p.copies.Go(window.Job{
-			Bytes:  ranges.Bytes(),
-			Run:    func(ctx context.Context) error { return p.fail(p.copyRanges(ctx, ranges)) },
-			Commit: advanceTo(ranges[len(ranges)-1].End()),
+			Bytes:      ranges.Bytes(),
+			FreesEarly: true,
+			Run:        func(ctx context.Context) error { return p.fail(p.copyRanges(ctx, ranges)) },
+			Commit:     advanceTo(ranges[len(ranges)-1].End()),
 		})
 	}}
 	for _, d := range differ {
@@ -27,7 +28,7 @@ func (p *pipeline) copy(differ extent.Ranges, end int64) error {
 	if err := b.close(); err != nil {
 		return err
 	}
-	return p.copies.Go(window.Job{Commit: advanceTo(end)})
+	return p.copies.Go(window.Job{FreesEarly: true, Commit: advanceTo(end)})
 }
 
 // copyRanges copies at most disk.MaxRun bytes with one query.

@@ -48,6 +48,8 @@ func NewBudget(bytes int64) *Budget { return &Budget{free: bytes} }
 type Job struct {
 	// Bytes is the memory that the job holds from the start of Run to the end of Commit.
 	Bytes int64
+	// FreesEarly says that the job holds that memory only during Run.
+	FreesEarly bool
 	// Run makes the request, at the same time as other jobs. It may be nil.
 	Run func(context.Context) error
 	// Commit is called after Run, and after Commit of all earlier jobs, unless the window has failed. It may be nil.
@@ -63,7 +65,7 @@ type Window struct {
 	last   chan struct{} // closed when the latest job has ended
 
 	open         int  // jobs that are not committed
-	hasFreeJob   bool // one of them has taken no budget
+	hasFreeJob   bool // one of them holds memory without a charge
 	running      int  // jobs whose Run has not returned
 	runningBytes int64
 	allowedBytes int64
@@ -141,15 +143,25 @@ func (w *Window) run(j Job, t ticket, previous <-chan struct{}) {
 			w.adapt(max(t.runningBytes, w.runningBytes), max(time.Since(begin), time.Millisecond))
 		}
 		w.running, w.runningBytes = w.running-1, w.runningBytes-j.Bytes
+		if j.FreesEarly {
+			w.refund(t)
+		}
 	})
 	<-previous
 	if j.Commit != nil && w.ctx.Err() == nil {
 		w.fail(j.Commit())
 	}
 	w.budget.change(func() {
-		w.budget.free += t.charge
-		w.open, w.hasFreeJob = w.open-1, w.hasFreeJob && t.charge > 0
+		if w.open--; !j.FreesEarly {
+			w.refund(t)
+		}
 	})
+}
+
+// refund returns the memory of a job to the budget.
+func (w *Window) refund(t ticket) {
+	w.budget.free += t.charge
+	w.hasFreeJob = w.hasFreeJob && t.charge > 0
 }
 
 // adapt sets how many bytes may run, after a job has taken some time while that many bytes ran. Their quotient is the

@@ -112,9 +112,9 @@ func MutantPatches() []Patch {
 	return newer(a, b)
 },`},
 		{File: "cluster/fullsync/copied.go", Old: "!s.r.History().Has(source, now, upTo)", New: "!trustsSourceName && !s.r.History().Has(source, now, upTo)"},
-		{File: "cluster/fullsync/map.go", Old: "s.replayBrings(p.name, m) {", New: `(s.replayBrings(p.name, m) || mutant == "rejoin-skips-logs") {
+		{File: "cluster/fullsync/map.go", Old: "s.replayBrings(ctx, p.name, now, m) {", New: `(s.replayBrings(ctx, p.name, now, m) || mutant == "rejoin-skips-logs") {
 	if mutant == "rejoin-keeps-lost-writes" { m.changes = device.NewDirtyBitmap(m.Size, s.cfg.Sizes.Fine) }`},
-		{File: "cluster/fullsync/map.go", Old: "m.Token = schema.RejoinToken(m.Token, m.Rejoin.First)", New: `if mutant != "rejoin-skips-logs" { m.Token = schema.RejoinToken(m.Token, m.Rejoin.First) }`},
+		{File: "cluster/fullsync/offer.go", Old: "m.Token = schema.RejoinToken(m.Token, m.Rejoin.First)", New: `if mutant != "rejoin-skips-logs" { m.Token = schema.RejoinToken(m.Token, m.Rejoin.First) }`},
 		{File: "cluster/fullsync/rejoin.go", Old: "primary.client, parts); err != nil", New: `primary.client, parts); err != nil && mutant != "rejoin-logs-unchecked"`},
 		{File: "cluster/history/needed.go", Old: "rel.Kind == Diverged &&", New: "!forkNotNeeded && rel.Kind == Diverged &&"},
 		{File: "cluster/history/mutant.go", New: historyMutants},
