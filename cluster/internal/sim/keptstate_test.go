@@ -12,7 +12,7 @@ import (
 const (
 	lagsBehind  = "write r 0 4;sleep 1s;b: pause-fetch r;write r 0 18;a: log-rotate r;write r 17 1;sleep 1s;"
 	hasDiverged = "must b: primary r;write r 0 4;sleep 1s;isolate b;write r 0 18;fail-over a;write r 0 2;b: log-rotate r;write r 1 1;mend;"
-	copiesSome  = "a: set-resource-traffic-limit r sync 8;must b: invalidate r;write r 16 1;sleep 2s;b: pause-sync r;finds b state-kept;"
+	copiesSome  = "half-sync b;write r 16 1;sleep 1s;finds b state-kept;"
 	deletesLogs = "a: log-rotate r;write r 3 1;a: log-rotate r;write r 4 1;a: log-rotate r;write r 5 1;sleep 3s;a: log-delete-all r --force;sleep 1s;"
 	losesSource = "stop a;fall-back b;role b;"
 	seesSplit   = "write r 2 1;mend;finds a split-brain;finds b split-brain"
@@ -27,7 +27,7 @@ var keptStateStories = map[string]string{
 	"logs deleted":            lagsBehind + copiesSome + deletesLogs + losesSource + seesSplit,
 	"own logs deleted":        hasDiverged + copiesSome + deletesLogs + losesSource + seesSplit,
 	"power cut in the sync":   lagsBehind + copiesSome + "power-cut b;" + losesSource + seesSplit,
-	"invalidated twice":       lagsBehind + copiesSome + "crash b;must b: invalidate r --full;" + losesSource + seesSplit,
+	"invalidated twice":       lagsBehind + copiesSome + "a: set-resource-traffic-limit r sync 1;must b: invalidate r --full;" + losesSource + seesSplit,
 	"invalidated by the peer": lagsBehind + "a: set-resource-traffic-limit r sync 8;must a: invalidate r --host=b;sleep 2s;" + losesSource + seesSplit,
 	"after emergency mode": "write r 0 4;sleep 1s;a: set-emergency-limit r 100;sleep 3s;write r 0 18;a: set-emergency-limit r 0;sleep 8s;" +
 		copiesSome + losesSource + seesSplit,
@@ -38,8 +38,9 @@ var keptStateStories = map[string]string{
 		copiesSome + "a: log-delete-all r --force;sleep 1s;b: set-replay-delay r 0;" + losesSource,
 	"device has grown": lagsBehind + copiesSome + "a: resize r 96K --force;write r 20 1;sleep 1s;" + losesSource + seesSplit,
 	"two volumes":      "must a: add-volume r wal /dev/wal 68K;must b: add-volume r wal /dev/wal;sleep 3s;" + lagsBehind + "write r.wal 0 2;" + copiesSome + losesSource + seesSplit,
-	"no space":         lagsBehind + copiesSome + "fill-snapshots b;write r 0 18;finds b kept-state-lost;stop a;refuse b: failover r --force",
-	"sync ends":        "b: snapshot r s;" + lagsBehind + copiesSome,
+	"no space": lagsBehind + "a: set-resource-traffic-limit r sync 1;must b: invalidate r;b: pause-sync r;" +
+		"fill-snapshots b;write r 0 18;finds b kept-state-lost;stop a;refuse b: failover r --force",
+	"sync ends": "b: snapshot r s;" + lagsBehind + copiesSome,
 }
 
 func playKeptState(t *testing.T, steps string, log *record) *result {
@@ -72,7 +73,7 @@ func interruptedRestore(op int, fault string) string {
 
 // abandonedRestore is the story in which the primary returns after an interrupted restore, which nothing repeats.
 func abandonedRestore(op int) string {
-	return lagsBehind + copiesSome + fmt.Sprintf("stop a;break-restore b %d crash;b: down r --timeout=0;mend", op)
+	return lagsBehind + copiesSome + fmt.Sprintf("stop a;break-restore b %d crash;mend", op)
 }
 
 // TestInterruptedRestore kills marsd, or cuts the power, between the order to restore and the device.

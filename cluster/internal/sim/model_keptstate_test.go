@@ -1,7 +1,9 @@
 package sim
 
 import (
+	"errors"
 	"fmt"
+	"path/filepath"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -113,6 +115,37 @@ func (m *model) interruptRestore(n *node, ops int64, fault string) {
 	m.awaitEnd(c)
 }
 
+// syncHalf invalidates a replica, and leaves it with a paused sync that has copied the first half of the device. The
+// disk holds later writes back until marsd is killed.
+func (m *model) syncHalf(n *node) {
+	killed := make(chan struct{})
+	m.run(n, 0, "down", string(res))
+	n.files().Inject(crashfs.Fault{Ops: crashfs.OpWrite, Path: "/dev/*", Delay: func(op crashfs.Op) {
+		if time.Sleep(time.Second); op.Off >= scenarioSize/2 { // a quicker sync would not publish its cursor
+			<-killed
+		}
+	}})
+	m.run(n, 0, "invalidate", string(res))
+	if m.pass(4 * time.Second); schema.SyncStatus.Of(res, n.name).Is(n.snapshot(), 0) {
+		m.w.violation("must", "the sync of %s has made no progress", n.name)
+	}
+	m.breakMachine("stop", n)
+	close(killed)
+	m.switchOff(n, schema.AllowSync)
+	m.boot(n)
+}
+
+// switchOff turns a switch of a stopped machine off.
+func (m *model) switchOff(n *node, flag schema.Flag) {
+	if !m.machines[n].stopped {
+		return
+	}
+	fs, path := n.files(), root+"/"+flag.Of(res, n.name).Path
+	if err := errors.Join(fs.Remove(path), fs.Symlink(schema.Off, path, time.Now()), fs.SyncDir(filepath.Dir(path))); err != nil {
+		m.w.violation("scenario", "%v", err)
+	}
+}
+
 // fillSnapshots leaves no space for the old data of snapshots, until the machine starts again.
 func (m *model) fillSnapshots(n *node) {
 	n.files().Inject(crashfs.Fault{Ops: crashfs.OpWrite, Path: "snapshot-*.old", Err: syscall.ENOSPC})
@@ -161,7 +194,7 @@ func (d drawer) lostSource() string {
 		source, n = n, source
 	}
 	lines = append(lines, source+": log-rotate r", d.write(), "sleep 1s", source+": set-resource-traffic-limit r sync 16",
-		n+": invalidate r"+d.pick("", " --full"), d.write(), "sleep "+d.pick("0s", "300ms", "1s"),
+		n+": invalidate r"+d.pick("", " --full"), d.write(), "sleep "+d.pick("0s", "1s", "4s"),
 		d.pick(source+": log-delete-all r --force", "crash "+n, "power-cut "+n, "sleep 0s"))
 	for _, o := range d.members() {
 		if o.name != n {

@@ -82,8 +82,11 @@ func (m *model) perform(line string) {
 		m.fallBack(on(1), number(2), f[3])
 	case "break-restore":
 		m.interruptRestore(on(1), number(2), f[3])
+		m.switchOff(on(1), schema.Attach)
 	case "fill-snapshots":
 		m.fillSnapshots(on(1))
+	case "half-sync":
+		m.syncHalf(on(1))
 	case "finds":
 		m.expectCondition(on(1), f[2])
 	case "rot":
