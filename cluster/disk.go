@@ -63,6 +63,7 @@ func (w *worker) attach(ctx context.Context) (func(), error) {
 	if schema.SyncStatus.Of(w.Res, w.Node).Is(s, 0) {
 		w.logs.keepDiscardedEnds(ctx, chain, branch.Of(s, w.Res, in.DiskPosition().Log))
 	}
+	w.kept.Vouch(in, disk)
 	changed := w.disk.changedBeforeSync(in, disk, snapshot.PastOf(w.snapshots.Store)) // before check discards the evidence
 	evidence, other, adopted, err := w.disk.check(s, in, disk)
 	if err != nil {

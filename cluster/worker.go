@@ -140,7 +140,8 @@ func newWorker(n *Node, r symlinktree.Resource) *worker {
 		CheckDisk: w.disk.checkClosed, GivenUp: func() bool { return w.own.lastDiscarded() > 0 }, ForgetDoubts: w.forgetOldContent,
 	})
 	w.kept = keptstate.New(w.Local, keptstate.Config{
-		Storage: w.snapshots, Open: w.disk.openWithoutEngine, Tainted: w.own.hasDiscardedTail, ForgetMap: w.sync.ForgetMap,
+		Storage: w.snapshots, Open: w.disk.openWithoutEngine, ErrOtherDisk: errOtherDisk,
+		Tainted: w.own.hasDiscardedTail, ForgetMap: w.sync.ForgetMap,
 	})
 	w.resizer = &resizer.Resizer{Local: w.Local, Devices: w.device, Syncer: w.sync, Snapshots: w.snapshots.Store, Keeper: w.keeper,
 		Scan: n.cfg.Scan, Retry: retry, DiskRetry: retry}

@@ -40,6 +40,8 @@ var keptStateStories = map[string]string{
 	"two volumes":      "must a: add-volume r wal /dev/wal 68K;must b: add-volume r wal /dev/wal;sleep 3s;" + lagsBehind + "write r.wal 0 2;" + copiesSome + losesSource + seesSplit,
 	"no space": lagsBehind + "a: set-resource-traffic-limit r sync 1;must b: invalidate r;b: pause-sync r;" +
 		"fill-snapshots b;write r 0 18;finds b kept-state-lost;stop a;refuse b: failover r --force",
+	"disk exchanged": lagsBehind + copiesSome + "stop b;exchange-disk b;boot b;sleep 2s;a: set-resource-traffic-limit r sync 1;" +
+		"must b: invalidate r --full;finds b kept-state-lost",
 	"sync ends": "b: snapshot r s;" + lagsBehind + copiesSome,
 }
 
@@ -76,6 +78,12 @@ func abandonedRestore(op int) string {
 	return lagsBehind + copiesSome + fmt.Sprintf("stop a;break-restore b %d crash;mend", op)
 }
 
+// cancelledRestore is the story in which marsadm down cancels the interrupted restore of a discarded branch.
+func cancelledRestore(op int) string {
+	return hasDiverged + copiesSome + fmt.Sprintf("stop a;break-restore b %d crash;mend;sleep 2s;b: up r;sleep 20s;", op) +
+		"must b: wait-resource r is-consistent"
+}
+
 // TestInterruptedRestore kills marsd, or cuts the power, between the order to restore and the device.
 func TestInterruptedRestore(t *testing.T) {
 	stride := testutil.ByTier(149, 23, 1)
@@ -84,6 +92,7 @@ func TestInterruptedRestore(t *testing.T) {
 			testKeptState(t, fmt.Sprint(fault, " at ", op), interruptedRestore(op, fault))
 			if fault == "crash" {
 				testKeptState(t, fmt.Sprint("abandoned at ", op), abandonedRestore(op))
+				testKeptState(t, fmt.Sprint("cancelled at ", op), cancelledRestore(op))
 			}
 		}
 	}
@@ -107,6 +116,7 @@ var keptStateMutants = map[string]string{
 var interruptionMutants = map[string]func(op int) string{
 	"restore-not-flushed":  func(op int) string { return interruptedRestore(op, "power-cut") },
 	"restore-keeps-cursor": abandonedRestore,
+	"restore-not-resumed":  cancelledRestore,
 }
 
 // noticeKeptStateMutant is TestProductMutant for these mistakes. It returns false for others.

@@ -3,6 +3,7 @@ package sim
 import (
 	"errors"
 	"fmt"
+	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -142,6 +143,18 @@ func (m *model) switchOff(n *node, flag schema.Flag) {
 	}
 	fs, path := n.files(), root+"/"+flag.Of(res, n.name).Path
 	if err := errors.Join(fs.Remove(path), fs.Symlink(schema.Off, path, time.Now()), fs.SyncDir(filepath.Dir(path))); err != nil {
+		m.w.violation("scenario", "%v", err)
+	}
+}
+
+// exchangeDisk gives the disk of a stopped machine foreign content.
+func (m *model) exchangeDisk(n *node) {
+	f, err := n.files().OpenFile(schema.Disk.Of(res, n.name).Text(m.primary().snapshot()), os.O_RDWR, 0)
+	if err == nil {
+		_, err = f.WriteAt(slices.Repeat([]byte{0xee}, scenarioSize), 0)
+		err = errors.Join(err, f.Datasync(), f.Close())
+	}
+	if m.machines[n].mayLosePast = true; err != nil {
 		m.w.violation("scenario", "%v", err)
 	}
 }

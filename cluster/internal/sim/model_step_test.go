@@ -85,6 +85,8 @@ func (m *model) perform(line string) {
 		m.switchOff(on(1), schema.Attach)
 	case "fill-snapshots":
 		m.fillSnapshots(on(1))
+	case "exchange-disk":
+		m.exchangeDisk(on(1))
 	case "half-sync":
 		m.syncHalf(on(1))
 	case "finds":

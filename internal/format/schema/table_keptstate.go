@@ -45,6 +45,7 @@ type Kept struct {
 	Time  value.Stamp `json:"time"`            // of its last write
 	Links int         `json:"links,omitempty"` // the links of logs from this number on relate it to the other members
 	Bytes int64       `json:"bytes,omitempty"` // about how much space it takes; while it is restored, how much is done
+	Wrong bool        `json:"wrong,omitempty"` // verify had found its content different
 	Why   string      `json:"why,omitempty"`   // it is lost, or its last restore has failed
 }
 

@@ -23,6 +23,19 @@ func (c chain) locate(first int64, places []place) error {
 	return nil
 }
 
+// contains reports whether the place of a block in [off, end) matches.
+func (c chain) contains(off, end int64, match func(place) bool) (bool, error) {
+	var buf [regionBlocks]place
+	for blocks := range regionSpans(off, end) {
+		places := buf[:blocks.n]
+		clear(places)
+		if err := c.locate(blocks.first, places); err != nil || slices.ContainsFunc(places, match) {
+			return err == nil, err
+		}
+	}
+	return false, nil
+}
+
 // untouched returns the offset up to which no file has a block in the regions from off on. It looks no further than end,
 // and at one page of each table.
 func (c chain) untouched(off, end int64) (int64, error) {

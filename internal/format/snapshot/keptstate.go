@@ -31,6 +31,31 @@ func EndKeptState(s *Store, why Cause, detail string) error {
 	return nil
 }
 
+// CheckKeptState ends the kept state, which is snap, if it lacks a block. It reads no data.
+func CheckKeptState(ctx context.Context, snap *Snapshot) error {
+	return Changes(ctx, snap, func(off, length int64) error {
+		snap.store.change.Lock()
+		defer snap.store.change.Unlock()
+		return snap.store.endUnrestorable(off, length)
+	})
+}
+
+// endUnrestorable ends the kept state if it lacks a block of a range. change is held.
+func (s *Store) endUnrestorable(off, length int64) error {
+	snap := s.keptState()
+	if snap == nil {
+		return nil
+	}
+	lacks, err := s.chainFrom(snap.period).contains(off, min(off+length, snap.Size()), func(at place) bool { return at.slot == slotUnreadable })
+	switch {
+	case err != nil:
+		return s.end([]*Snapshot{snap}, causeOf(err), err.Error())
+	case lacks:
+		return s.end([]*Snapshot{snap}, ByFileError, "the disk could not read a block before it was overwritten")
+	}
+	return nil
+}
+
 // Target is the attached disk of a Store that no engine uses.
 type Target interface {
 	WriteAt(p []byte, off int64) (int, error)

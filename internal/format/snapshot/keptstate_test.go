@@ -99,6 +99,48 @@ func TestKeptStateRecognisesDisk(t *testing.T) {
 	}
 }
 
+// If a sync has overwritten all samples, the disk needs other proof after a kill.
+func TestKeptStateNeedsProof(t *testing.T) {
+	for _, proof := range []string{"none", "evidence", "all saved", "written back", "older period"} {
+		t.Run(proof, func(t *testing.T) {
+			w := newWorld(t, 1)
+			_, want := w.keepState()
+			for off := range w.past.samples.Sums {
+				w.sync(off/blockSize, 1)
+			}
+			switch proof {
+			case "none":
+				w.disk.set(w.random(worldSize))
+			case "all saved":
+				w.announce(0, roundUp(worldSize)/blockSize)
+			case "written back":
+				w.Detach()
+				w.attachForSync()
+				w.disk.set(want)
+			case "older period":
+				w.take(Spec{Name: "later"})
+			}
+			w.fs = w.fs.KillState()
+			must(t, w.Close())
+			w.Store = openStore(w.fs, nil)
+			w.past.Vouch(proof == "evidence" || proof == "older period")
+			if w.attachForSync(); proof == "none" {
+				w.wantEnded(KeptStateName, ByOtherDisk)
+			} else {
+				must(t, hasContent(w.Get(KeptStateName), want))
+			}
+		})
+	}
+}
+
+func TestUnreadableBlockEndsKeptState(t *testing.T) {
+	w := newWorld(t, 1)
+	w.keepState()
+	w.disk.bad = span{2, 1}
+	w.sync(0, 4)
+	w.wantEnded(KeptStateName, ByFileError)
+}
+
 func TestSyncGoesOnWithoutSpace(t *testing.T) {
 	for _, protected := range []bool{false, true} {
 		w := newWorld(t, 1)

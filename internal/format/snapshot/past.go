@@ -29,6 +29,7 @@ type Past struct {
 	open         *timeline.SegmentFile // the last segment that was written; nil: none
 	segmentFiles map[string]bool       // the paths that the stored catalog names
 	syncs        bool                  // see ExpectSync
+	vouched      bool                  // see Vouch
 	samples      *samples              // nil: none
 	clock        clockReading          // the last one
 }

@@ -84,9 +84,7 @@ func (p *Past) recognises(d Disk) bool {
 		list, hadData[off/partSize(size)] = append(list, s), true
 	}
 	if !p.samples.Exact && p.s.Get(KeptStateName) != nil && MissingDir(p.s) == nil {
-		// The newest period tells which samples were overwritten. If all were, only an empty disk is recognised as another one.
-		places, differ := blocksample.Compare(slices.DeleteFunc(list, p.s.overwritten), read)
-		return differ == 0 && (places > 0 || len(list) == 0 || len(sample(d, size)) > 0)
+		return p.recognisesOverwritten(d, size, list, read)
 	}
 	places, differ := blocksample.Compare(list, read)
 	if !p.samples.Exact {
@@ -101,11 +99,68 @@ func (p *Past) recognises(d Disk) bool {
 	return differ == 0 && (places > 0 || len(list) == 0)
 }
 
-// overwritten reports whether the block of a sample was saved since the newest snapshot. change is held.
-func (s *Store) overwritten(sample blocksample.Sample) bool {
+// Vouch tells the next Attach whether the caller has proof that the disk is the one that was written last.
+func (p *Past) Vouch(proven bool) {
+	p.s.change.Lock()
+	defer p.s.change.Unlock()
+	p.vouched = proven
+}
+
+// recognisesOverwritten is recognises after a crash with a kept state. A sample that was overwritten may differ, so the
+// disk needs other proof if all were. change is held.
+func (p *Past) recognisesOverwritten(d Disk, size int64, list []blocksample.Sample, read func([]byte, int64) bool) bool {
+	s := p.s
+	if _, differ := blocksample.Compare(slices.DeleteFunc(slices.Clone(list), s.overwritten), read); differ > 0 {
+		return false
+	}
+	if places, differ := blocksample.Compare(list, read); differ < places {
+		return true
+	}
+	now := sample(d, size)
+	if p.vouched {
+		p.samples = &samples{Sums: now} // the proof of the caller can be gone after another crash
+		return true
+	}
+	stillEmpty := len(list) == 0
+	for off := range now {
+		if s.writtenBack(off, read) {
+			return true
+		}
+		stillEmpty = stillEmpty && s.savedAt(off).file != nil
+	}
+	return stillEmpty || s.allSaved()
+}
+
+// savedAt returns where a block was saved since the kept state, or since the oldest snapshot if that state has ended.
+// change is held.
+func (s *Store) savedAt(off int64) place {
 	var at [1]place
+	if live := s.live(); len(live) == 0 || s.chainFrom(cmp.Or(s.keptState(), live[0]).period).locate(off/blockSize, at[:]) != nil {
+		return place{}
+	}
+	return at[0]
+}
+
+// overwritten reports whether the block of a sample can have changed. change is held.
+func (s *Store) overwritten(sample blocksample.Sample) bool {
+	return s.savedAt(sample.Off).file != nil
+}
+
+// writtenBack reports whether the disk has the saved content of a block, as it does in a restore. change is held.
+func (s *Store) writtenBack(off int64, read func([]byte, int64) bool) bool {
+	at, saved, block := s.savedAt(off), AlignedBuffer(blockSize), make([]byte, blockSize)
+	return at.file != nil && readSaved(saved, off/blockSize, []place{at}) == nil && read(block, off) && slices.Equal(saved, block)
+}
+
+// allSaved reports whether no snapshot reads from the disk. change is held.
+func (s *Store) allSaved() bool {
 	live := s.live()
-	return len(live) > 0 && s.chainFrom(live[len(live)-1].period).locate(sample.Off/blockSize, at[:]) == nil && at[0].file != nil
+	if len(live) == 0 {
+		return true
+	}
+	newest := live[len(live)-1].period
+	found, err := s.chainFrom(newest).contains(0, newest.Size, func(at place) bool { return at.file == nil })
+	return !found && err == nil
 }
 
 // DetachedAt returns the position at which a disk with a past was detached, unless it has been attached since.
@@ -121,7 +176,7 @@ func (p *Past) DetachedAt() (at Zone, known bool) {
 // attached notes that the disk is going to change. change is held.
 func (p *Past) attached(at Zone) error {
 	was, syncs := p.samples, p.syncs
-	p.samples, p.syncs, p.followed = nil, false, at.start()
+	p.samples, p.syncs, p.vouched, p.followed = nil, false, false, at.start()
 	if was == nil {
 		return nil
 	}

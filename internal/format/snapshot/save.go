@@ -58,7 +58,10 @@ func (s *Store) save(ctx context.Context, ranges iter.Seq2[int64, int64]) error 
 	if err != nil {
 		return s.end(s.live(), causeOf(err), err.Error())
 	}
-	return errors.Join(context.Cause(ctx), s.storeIfStale())
+	for _, off := range w.unreadable {
+		err = cmp.Or(err, s.endUnrestorable(off, blockSize))
+	}
+	return errors.Join(err, context.Cause(ctx), s.storeIfStale())
 }
 
 // SaveUnlogged is Save for a write in emergency mode. Its client waits meanwhile, and the file system of the logs is
@@ -108,7 +111,7 @@ type saver struct {
 	missing []span // to be copied
 	pending int64  // blocks in missing
 
-	unreadable int // blocks so far
+	unreadable []int64 // offsets of blocks
 }
 
 // save adds the blocks of ranges to the batch. It stops early if ctx ends.
@@ -220,7 +223,7 @@ func (w *saver) copyMissing() error {
 func (w *saver) copy(blocks span) error {
 	err := w.add(blocks, func(p []byte) error { return readDisk(w.disk.ReadAt, p, blocks.first*blockSize, w.to.Size) })
 	switch half := blocks.n / 2; {
-	case !errors.Is(err, ErrUnreadable) || w.unreadable == maxUnreadable:
+	case !errors.Is(err, ErrUnreadable) || len(w.unreadable) == maxUnreadable:
 		return err
 	case half > 0:
 		if err := w.copy(span{blocks.first, half}); err != nil {
@@ -229,7 +232,7 @@ func (w *saver) copy(blocks span) error {
 		return w.copy(span{blocks.first + half, blocks.n - half})
 	}
 	w.store.cfg.Log.Warn("a block of the snapshots is lost", "offset", blocks.first*blockSize, "error", err)
-	w.unreadable++
+	w.unreadable = append(w.unreadable, blocks.first*blockSize)
 	w.addUnreadable(blocks)
 	return nil
 }

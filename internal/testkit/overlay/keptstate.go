@@ -13,6 +13,7 @@ var keptStateMutants = []Mutant{
 	{"lost-state-offered", "a state that has ended for lack of space is still published as kept"},
 	{"kept-links-deleted", "cron deletes the links that relate a kept state to the primary"},
 	{"restore-not-flushed", "a restored replica counts as consistent before its disk is flushed"},
+	{"restore-not-resumed", "a restore that was cancelled between its links and its cursor stays unfinished"},
 	{"restore-keeps-cursor", "a sync continues at its cursor after an interrupted restore has undone its work"},
 }
 
@@ -37,6 +38,7 @@ func keptStatePatches() []Patch {
 		first(keeper+"restore.go", "discardSync() error {", "restore-keeps-cursor", "return k.r.Remove(k.r.Path(schema.SamplesFile))"),
 		{File: keeper + "restore.go", Old: "	n.Restored = true\n", New: `n.Restored = true; if keptMutant("lineage-not-restored") { n.Lineage = "" };`},
 		{File: keeper + "keeper.go", Old: `Ended != "":`, New: `Ended != "" && !keptMutant("lost-state-offered"):`},
+		{File: keeper + "keeper.go", Old: "attach.Stamp != k.tried", New: `attach.Stamp != k.tried && !keptMutant("restore-not-resumed")`},
 		{File: rules + "maintenance.go", Old: "kept.Restorable() {", New: `kept.Restorable() && !keptMutant("kept-links-deleted") {`},
 		{File: store + "keptstate.go", Old: "cmp.Or(err, disk.Flush())",
 			New: `cmp.Or(err, func() error { if keptMutant("restore-not-flushed") { return nil }; return disk.Flush() }())`},

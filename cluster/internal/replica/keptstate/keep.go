@@ -9,6 +9,7 @@ import (
 
 	"mars/cluster/history"
 	"mars/cluster/internal/replica"
+	"mars/cluster/internal/verify/verifystate"
 	"mars/cluster/internal/volumes/growth"
 	"mars/cluster/plan"
 	"mars/device"
@@ -30,6 +31,26 @@ func (k *Keeper) keepStep(s *symlinktree.Snapshot, order symlinktree.Entry) repl
 		if err := k.keep(ctx, s, in, n); err != nil {
 			n.Why = err.Error()
 			k.r.Log.Warn("cannot keep the state of the replica during its sync", logkey.Err, errors.Join(err, k.storeNote(n)))
+		}
+		return func() { k.note, k.done, k.failure = &n, order, "" }, nil
+	}
+}
+
+// keepAgainStep returns the step for another invalidation during the sync. That makes the evidence of the disk useless,
+// so the disk is checked now. It also replaces the links of an unfinished restore.
+func (k *Keeper) keepAgainStep(s *symlinktree.Snapshot, order symlinktree.Entry) replica.Transition {
+	n := *k.note
+	n.Restored = false
+	return func(context.Context) (func(), error) {
+		var err error
+		if replica.ExistsOnDisk(k.r.Replica, order.Path) { // otherwise s can have links of the new replica
+			err = k.withDisk(s, n, func(*device.Disk) error { return nil })
+		}
+		if errors.Is(err, k.cfg.ErrOtherDisk) {
+			err = k.cfg.Storage.EndAll(snapshot.ByOtherDisk, err.Error())
+		}
+		if err := errors.Join(err, k.storeNote(n)); err != nil {
+			k.r.Log.Warn("cannot check the kept state", logkey.Err, err)
 		}
 		return func() { k.note, k.done, k.failure = &n, order, "" }, nil
 	}
@@ -83,6 +104,7 @@ func (k *Keeper) describe(s *symlinktree.Snapshot, in plan.Intent) note {
 		at: in.DiskPosition(), layout: volume.Plain(in.Size), Size: k.consistentSize(s),
 		FirstLog: plan.FirstSeq(s, r, node), Links: make(map[string]string),
 		Lineage: k.lineageStore(s).Export(), Discarded: snapshot.PastOf(k.cfg.Storage.Store).Discarded(),
+		Wrong: verifystate.HasWrongContent(verifystate.Verdicts(s, r, symlinktree.Members(s, r))[node]),
 	}
 	if growth.HasVolumes(s, r, node) {
 		n.layout = growth.Layout(s, r, node)

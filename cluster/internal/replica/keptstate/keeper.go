@@ -25,6 +25,8 @@ type Config struct {
 	// Open opens the closed disk with the volumes of a layout, unless it is known not to be the one that this node has
 	// written. replaced: as for snapshots.Storage.EndForeign.
 	Open func(*symlinktree.Snapshot, plan.Intent, volume.Layout) (disk *device.Disk, replaced bool, err error)
+	// ErrOtherDisk is wrapped by the error of Open for another disk.
+	ErrOtherDisk error
 	// Tainted reports whether the disk can have parts of writes that a log has lost.
 	Tainted func(logfile.Name) bool
 	// ForgetMap makes the next sync compare everything, durably.
@@ -39,6 +41,7 @@ type Keeper struct {
 	note      *note             // nil: no state was to be kept
 	done      symlinktree.Entry // the order that was carried out last
 	failure   string            // of the last restore
+	tried     symlinktree.Stamp // of the switch attach at the last restore
 	restoring bool
 	restored  atomic.Int64 // about so many bytes
 }
@@ -90,19 +93,28 @@ func (k *Keeper) Next(s *symlinktree.Snapshot) (name string, step replica.Transi
 		k.r.Log.Error("cannot release the kept state", logkey.Err, err)
 	}
 	order, ok := s.Entry(schema.KeptStateOrder.Of(k.r.Res, k.r.Node).Path)
-	if !ok || order.IsDeleted() || order.Stamp == k.done.Stamp || !k.r.Member() || k.r.Closing.Load() || !k.r.Confirmed(s) {
+	ordered := ok && !order.IsDeleted() && order.Stamp != k.done.Stamp
+	if !ordered && (k.note == nil || !k.note.Restored) || !k.r.Member() || k.r.Closing.Load() || !k.r.Confirmed(s) {
 		return "", nil, false
 	}
 	attach, open := schema.Attach.Of(k.r.Res, k.r.Node).Read(s), k.r.Engine() != nil
 	snap, _ := k.content()
-	keep := order.Value == schema.KeepState && k.superseded(s)
-	restore := order.Value == schema.RestoreState && snap != nil && !k.superseded(s) && !k.cfg.Storage.Protected()
+	keep := ordered && order.Value == schema.KeepState && (snap != nil || k.superseded(s))
+	// A sync cannot go on from the links of an unfinished restore. So each up and each start of marsd repeats that restore.
+	wanted := ordered && order.Value == schema.RestoreState || !ordered && attach.Stamp != k.tried
+	restore := wanted && snap != nil && !k.superseded(s) && !k.cfg.Storage.Protected()
+	if !ordered {
+		order = k.done
+	}
 	switch {
-	case keep && !attach.V && !open:
+	case keep && !attach.V && !open && k.superseded(s):
 		return "keep-state", k.keepStep(s, order), false
+	case keep && !attach.V && !open:
+		return "keep-state", k.keepAgainStep(s, order), false
 	case restore && attach.V && open:
 		return "", nil, true
 	case restore && attach.V:
+		k.tried = attach.Stamp
 		return "restore-state", k.restoreStep(snap, order), false
 	case !keep && !restore, attach.V == keep && attach.Stamp > order.Stamp: // a later up or down has overruled it
 		k.done = order
@@ -181,7 +193,7 @@ func (k *Keeper) Publish(s *symlinktree.Snapshot) {
 }
 
 func (k *Keeper) status(s *symlinktree.Snapshot) schema.Kept {
-	v := schema.Kept{At: k.note.at.String(), Time: k.note.Time, Links: k.note.FirstLink}
+	v := schema.Kept{At: k.note.at.String(), Time: k.note.Time, Links: k.note.FirstLink, Wrong: k.note.Wrong}
 	switch snap, why := k.content(); {
 	case k.restoring:
 		v.Phase, v.Bytes = schema.StateRestoring, k.restored.Load()

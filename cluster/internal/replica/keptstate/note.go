@@ -34,7 +34,8 @@ type note struct {
 	Lineage   string               `json:"lineage"`    // see lineage.Store.Export
 	Discarded map[uint64]time.Time `json:"discarded"`  // see snapshot.Past.Discarded
 
-	Restored bool   `json:"restored,omitempty"` // a restore has written everything but the cursor
+	Restored bool   `json:"restored,omitempty"` // a restore has written the content, and may have changed links
+	Wrong    bool   `json:"wrong,omitempty"`    // see schema.Kept.Wrong
 	Why      string `json:"why,omitempty"`      // the snapshot could not be taken
 
 	at     logfile.Position

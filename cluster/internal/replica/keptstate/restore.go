@@ -19,8 +19,7 @@ import (
 // errStopping: the order stays for the next marsd.
 var errStopping = errors.New("marsd stops")
 
-// restoreStep returns the step that makes the replica as it was. After a failure the state stays kept, and the sync can
-// begin again.
+// restoreStep returns the step that makes the replica as it was. After a failure the state stays kept.
 func (k *Keeper) restoreStep(snap *snapshot.Snapshot, order symlinktree.Entry) replica.Transition {
 	n := *k.note
 	n.Restored = true
@@ -28,14 +27,21 @@ func (k *Keeper) restoreStep(snap *snapshot.Snapshot, order symlinktree.Entry) r
 	k.restored.Store(0)
 	return func(ctx context.Context) (func(), error) {
 		k.r.Log.Warn("giving up the sync, and restoring the kept state", logkey.Pos, n.at.String())
-		err := k.restoreContent(ctx, snap, n)
+		err := k.withDisk(k.r.Links(), n, func(disk *device.Disk) error { return k.restoreContent(ctx, snap, n, disk) })
 		if err == nil {
+			err = k.storeNote(n)
+		}
+		marked := err == nil
+		if marked {
 			err = k.restoreLinks(n)
 		}
 		return func() {
+			if marked {
+				k.note = &n
+			}
 			switch k.restoring = false; {
 			case err == nil:
-				k.note, k.done = &n, order
+				k.done = order
 			case !errors.Is(err, errStopping):
 				k.r.Log.Error("cannot restore the kept state", logkey.Err, err)
 				k.failure, k.done = err.Error(), order
@@ -44,15 +50,24 @@ func (k *Keeper) restoreStep(snap *snapshot.Snapshot, order symlinktree.Entry) r
 	}
 }
 
-// restoreContent writes the state back to the disk.
-func (k *Keeper) restoreContent(ctx context.Context, snap *snapshot.Snapshot, n note) error {
-	s, store, past := k.r.Links(), k.cfg.Storage, snapshot.PastOf(k.cfg.Storage.Store)
+// Vouch tells the snapshots whether a disk that is being attached matches its evidence. A step may call it.
+func (k *Keeper) Vouch(in plan.Intent, disk *device.Disk) {
+	if store := k.cfg.Storage.Store; store.Get(snapshot.KeptStateName) != nil {
+		c := device.OpenEvidence(k.r.FS, k.r.Path(schema.SamplesFile), in.DiskPosition(), in.Pos.End()).Check(disk)
+		snapshot.PastOf(store).Vouch(c.Places > 0 && c.Differ == 0)
+	}
+}
+
+// withDisk calls use while the snapshots have the disk of the inconsistent replica. They end if it is another disk.
+func (k *Keeper) withDisk(s *symlinktree.Snapshot, n note, use func(*device.Disk) error) error {
+	store, past := k.cfg.Storage, snapshot.PastOf(k.cfg.Storage.Store)
 	in := plan.ReadIntent(s, k.r.Res, k.r.Node)
 	disk, _, err := k.cfg.Open(s, in, n.layout.Cut(n.Size))
 	if err != nil {
 		return err
 	}
 	defer disk.Close()
+	k.Vouch(in, disk)
 	if in.Synced == 0 {
 		if err := past.ExpectSync(in.DiskPosition(), false); err != nil {
 			return err
@@ -62,8 +77,17 @@ func (k *Keeper) restoreContent(ctx context.Context, snap *snapshot.Snapshot, n 
 		return err
 	}
 	defer store.Detach()
+	return use(disk)
+}
+
+// restoreContent writes the state back to the disk.
+func (k *Keeper) restoreContent(ctx context.Context, snap *snapshot.Snapshot, n note, disk *device.Disk) error {
+	err := snapshot.CheckKeptState(ctx, snap)
 	if info := snap.Info(); info.Ended != "" {
 		return errors.New(info.Detail)
+	}
+	if err != nil {
+		return err
 	}
 	if err := k.discardSync(); err != nil {
 		return err
@@ -71,7 +95,7 @@ func (k *Keeper) restoreContent(ctx context.Context, snap *snapshot.Snapshot, n 
 	if err := snapshot.Restore(ctx, snap, disk, k.noteProgress); err != nil {
 		return err
 	}
-	return cmp.Or(past.SetDiscarded(n.Discarded), k.interruption())
+	return cmp.Or(snapshot.PastOf(k.cfg.Storage.Store).SetDiscarded(n.Discarded), k.interruption())
 }
 
 // discardSync forgets all that is known about the present content, durably.
@@ -110,7 +134,7 @@ func (k *Keeper) restoreLinks(n note) error {
 		t.SetDurable(schema.Replay.Of(r, node).To(symlinktree.Replay{Seq: n.at.Log.Seq, Origin: n.at.Log.Host, Min: n.at.Offset})),
 		t.Touch(schema.SkipCheck.Of(r, node).To(schema.FirstLog{Seq: max(1, n.FirstLog)})),
 		t.Touch(schema.ReplicaLayout.Of(r, node).To(n.layout)), // it counts only if it is newer than the link before
-		k.lineageStore(t).Import(n.Lineage), k.storeNote(n),
+		k.lineageStore(t).Import(n.Lineage),
 		t.SyncDir(schema.StatusDir.Of(r, node).Path), k.r.Sync())
 	if err != nil {
 		return err

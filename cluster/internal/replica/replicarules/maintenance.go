@@ -7,6 +7,7 @@ import (
 	"mars/cluster/history"
 	"mars/cluster/internal/admin/change"
 	"mars/cluster/internal/admin/rules"
+	"mars/cluster/internal/state/buildtag"
 	"mars/cluster/status"
 	"mars/internal/format/schema"
 	"mars/logfile"
@@ -115,7 +116,7 @@ func planVersionDelete(t status.Tree, in DeleteInput, limit int) []change.Op {
 	needed, _ := history.Read(t, in.Res).NeededLinks()
 	foot := min(limit-1, needed)
 	for _, m := range status.Members(t, string(in.Res)) {
-		if kept := schema.KeptState.Of(in.Res, m).Get(t); kept.Restorable() { // the member can return to that position
+		if kept := buildtag.KeptState(t, in.Res, m); kept.Restorable() { // the member can return to that position
 			foot = min(foot, kept.Links)
 		}
 	}

@@ -10,7 +10,9 @@ import (
 	"mars/cluster/internal/admin/change"
 	"mars/cluster/internal/admin/refusal"
 	"mars/cluster/internal/admin/rules"
-	"mars/cluster/internal/admission/trust"
+	"mars/cluster/internal/role/rolestatus"
+	"mars/cluster/internal/state/buildtag"
+	"mars/cluster/internal/verify/verifystate"
 	"mars/cluster/internal/volumes/growth"
 	"mars/cluster/status"
 	"mars/internal/format/position"
@@ -24,25 +26,30 @@ import (
 
 // KeptState is the state from before a sync with which a member takes over.
 type KeptState struct {
-	At  logfile.Position
-	Age time.Duration // of its last write
+	At    logfile.Position
+	Age   time.Duration // of its last write
+	Wrong bool          // verify had found its content different
 }
 
 func (k KeptState) String() string {
-	return fmt.Sprintf("the state from before its sync, whose last write is %s old (%v)", status.SpanText(k.Age.Seconds()), k.At)
+	text := fmt.Sprintf("the state from before its sync, whose last write is %s old (%v)", status.SpanText(k.Age.Seconds()), k.At)
+	if k.Wrong {
+		text += ", and in which verify had found wrong content"
+	}
+	return text
 }
 
 // keptStateOf returns the state that a member keeps or has restored; nil if there is none. restore: its disk does not
 // have that state now.
 func keptStateOf(c *status.Context, host string) (k *KeptState, restore bool) {
 	link := schema.KeptState.Of(c.Resource(), host)
-	v := link.Get(c.Tree)
+	v := buildtag.KeptState(c.Tree, c.Resource(), host)
 	at, err := logfile.ParsePosition(v.At)
 	restore = !Usable(c.Tree, c.Resource(), host)
 	if err != nil || restore && !v.Restorable() || !restore && v.Phase != schema.StateRestored {
 		return nil, false
 	}
-	return &KeptState{at, max(time.Millisecond, c.Since(v.Time, link.Path))}, restore
+	return &KeptState{at, max(time.Millisecond, c.Since(v.Time, link.Path)), v.Wrong}, restore
 }
 
 // Usable reports whether a member is consistent, at least with its first volumes.
@@ -61,11 +68,15 @@ func planKeptState(c *status.Context, in FailoverInput) (f Failover, applies boo
 	if kept == nil || restore && reachesSyncEnd(t, r, host, in.Silent) {
 		return f, false, nil
 	}
-	switch better := betterCopy(t, r, host, kept.At, in.Silent); {
-	case better != "" && restore && better != f.Old:
-		return f, true, refusal.WouldLoseData.New("run it on "+better,
-			"%v, and %s has a consistent replica", status.Unsynced(t, r, host), better)
-	case better != "" && !restore && better == f.Old && in.Restored != nil:
+	better, has := betterCopy(t, r, host, *kept, in.Silent), "has a consistent replica"
+	oldAnswers := better != "" && better == f.Old
+	if better == "" && restore {
+		better, has = betterSyncing(t, r, host, *kept, in.Silent)
+	}
+	switch {
+	case better != "" && restore && !oldAnswers:
+		return f, true, refusal.WouldLoseData.New("run it on "+better, "%v, and %s %s", status.Unsynced(t, r, host), better, has)
+	case oldAnswers && !restore && in.Force:
 		return f, true, refusal.New(fmt.Sprintf("marsadm why %s", r), "%s answers again, so no role has changed; %s has %v", better, host, kept)
 	case better != "", !in.Force && !restore:
 		return f, false, nil
@@ -94,20 +105,66 @@ func reachesSyncEnd(t status.Tree, r symlinktree.Resource, host string, silent [
 		position.Reached(ReachOf(t, r, host, silent).End, position.End(end))
 }
 
-// betterCopy returns a member that answers and can serve a later state of the primary's branch than kept; "" if there is
-// none.
-func betterCopy(t status.Tree, r symlinktree.Resource, host string, kept logfile.Position, silent []string) string {
-	h, old := history.Read(t, r), rules.OldPrimary(t, r)
-	for _, m := range append([]string{old}, status.Members(t, string(r))...) {
-		if m == "" || m == host || slices.Contains(silent, m) || trust.IsBackup(t, m) || rules.CheckSynced(t, r, m) != nil ||
-			!schema.IsPrimary.Of(r, m).Get(t) && (rules.DiskFails(t, r, m) || status.OtherDisk(t, string(r), m)) {
+// otherCandidates returns the members beside host that answer, may become primary and have a working disk.
+func otherCandidates(t status.Tree, r symlinktree.Resource, host string, silent []string) (list []string) {
+	for _, m := range status.Members(t, string(r)) {
+		if m == host || slices.Contains(silent, m) || rules.CheckConfirmed(t, r, m) != nil {
 			continue
 		}
-		if m == old || h.Relate(m, old).Kind != history.Diverged && !position.Passed(kept, ReachOf(t, r, m, silent).End) {
-			return m
+		if schema.IsPrimary.Of(r, m).Get(t) ||
+			rules.CheckMayServe(t, r, m) == nil && !rules.DiskFails(t, r, m) && !status.OtherDisk(t, string(r), m) {
+			list = append(list, m)
 		}
 	}
-	return ""
+	return list
+}
+
+// betterCopy returns a consistent member that should serve instead of kept, the old primary first; "" if there is none.
+func betterCopy(t status.Tree, r symlinktree.Resource, host string, kept KeptState, silent []string) (better string) {
+	for _, m := range otherCandidates(t, r, host, silent) {
+		switch {
+		case rules.CheckSynced(t, r, m) != nil:
+		case m == rules.OldPrimary(t, r):
+			return m
+		case better == "" && beatsKept(t, r, m, kept, silent):
+			better = m
+		}
+	}
+	return better
+}
+
+// betterSyncing is betterCopy for the members that are being copied. has completes a sentence about that member.
+func betterSyncing(t status.Tree, r symlinktree.Resource, host string, kept KeptState, silent []string) (better, has string) {
+	keepers := []string{host}
+	for _, m := range otherCandidates(t, r, host, silent) {
+		switch {
+		case Usable(t, r, m):
+		case reachesSyncEnd(t, r, m, silent):
+			if beatsKept(t, r, m, kept, silent) {
+				return m, "becomes consistent by replay"
+			}
+		case buildtag.KeptState(t, r, m).Why == "": // no restore has failed there
+			keepers = append(keepers, m)
+		}
+	}
+	if best := rolestatus.BestKept(t, r, history.Read(t, r), rules.OldPrimary(t, r), keepers); best != host {
+		return best, "keeps a better state"
+	}
+	return "", ""
+}
+
+// beatsKept reports whether the replica of m, with the logs that it can replay, is at least as good as kept.
+func beatsKept(t status.Tree, r symlinktree.Resource, m string, kept KeptState, silent []string) bool {
+	h, old := history.Read(t, r), rules.OldPrimary(t, r)
+	if h.Relate(m, old).Kind == history.Diverged {
+		return false
+	}
+	end, _ := h.Stands(m)
+	if rules.ReplayError(t, r, m) == "" {
+		end = ReachOf(t, r, m, silent).End
+	}
+	return !rolestatus.OnBranch(h, old, kept.At) || !position.Passed(kept.At, end) ||
+		kept.Wrong && !verifystate.HasWrongContent(verifystate.Verdicts(t, r, symlinktree.Members(t, r))[m])
 }
 
 // checkNoPrimaryAnswers refuses if another member is primary and answers.
@@ -121,7 +178,7 @@ func checkNoPrimaryAnswers(t status.Tree, r symlinktree.Resource, host string, s
 }
 
 // describeKeptLoss fills in what the takeover loses. Before the restore that is all after the kept state. Afterwards the
-// logs count that are here, because marsd replays them before it becomes primary.
+// logs count that are here or can be fetched, because marsd replays them before it becomes primary.
 func (f *Failover) describeKeptLoss(c *status.Context, silent []string) {
 	t, r, host := c.Tree, c.Resource(), c.Host
 	if at := f.Kept.At; f.Restore {
@@ -135,6 +192,10 @@ func (f *Failover) describeKeptLoss(c *status.Context, silent []string) {
 	f.Lost, f.Unlogged = rel.ExtraB, f.Old != "" && h.HasUnlogged(f.Old, host)
 	if rel.Kind == history.Behind && !f.Restore {
 		f.Lost = ReachOf(t, r, host, status.Members(t, c.Res)).Lost
+		replays := schema.ReplayDelay.Of(r, host).Get(t) == 0 && rules.ReplayError(t, r, host) == ""
+		if reach := ReachOf(t, r, host, silent); reach.Fetch > 0 && replays && leaderHasWritten(t, r) {
+			f.Reach, f.FetchFirst = reach, true
+		}
 	}
 	switch {
 	case f.Unlogged || rel.Kind == history.Diverged || rel.Kind == history.Unknown:

@@ -16,7 +16,18 @@ func TestPlanKeptState(t *testing.T) {
 		return []string{"actual-c/kept-state", schema.Kept{Phase: phase, At: fmt.Sprint("log-000000001-a,", offset), Time: 990e9}.String()}
 	}
 	keeps := rulestest.ThreeMembers.With(state(schema.StateKept, 200)...)
+	for _, m := range []string{"b", "c"} {
+		keeps["actual-"+m+"/buildtag"], keeps["actual-"+m+"/keeps-state"] = "new", "new"
+	}
 	syncs, second := keeps.With("syncstatus-c", "0"), time.Second
+	with := func(tree memtree.Tree, m string, v schema.Kept) memtree.Tree {
+		v.Phase = schema.StateKept
+		return tree.With("syncstatus-"+m, "0", "actual-"+m+"/kept-state", v.String())
+	}
+	const late, discarded = "log-000000001-a,800", "log-000000007-c,100"
+	newerB, downgraded := with(syncs, "b", schema.Kept{At: late}), syncs.With()
+	downgraded["actual-c/buildtag"] = "old"
+	restored := keeps.With(state(schema.StateRestored, 300)...)
 	alone, withB := FailoverInput{Silent: []string{"a", "b"}, Force: true}, FailoverInput{Silent: []string{"a"}, Force: true}
 	for _, c := range []struct {
 		name string
@@ -35,6 +46,19 @@ func TestPlanKeptState(t *testing.T) {
 		{"the sync end is out of reach", keeps.With("syncpos-c", "log-000000001-a,500,0"), alone, "restore true, lose 700"},
 		{"replay will pass it", keeps.With("syncpos-c", "log-000000001-a,500,0"), withB, "not consistent yet"},
 		{"the state is restored", keeps.With(state(schema.StateRestored, 300)...), alone, "restore false, lose 600"},
+		{"a discarded branch", with(syncs, "c", schema.Kept{At: discarded}), withB, "b has a consistent replica"},
+		{"wrong content", with(syncs, "c", schema.Kept{At: late, Wrong: true}), withB, "b has a consistent replica"},
+		{"only wrong content", with(syncs, "c", schema.Kept{At: late, Wrong: true}), FailoverInput{Silent: alone.Silent}, "found wrong content"},
+		{"b keeps a newer state", newerB, withB, "b keeps a better state"},
+		{"b keeps the same state", with(newerB, "c", schema.Kept{At: late}), withB, "restore true"},
+		{"b keeps a wrong state", with(syncs, "b", schema.Kept{At: late, Wrong: true}), withB, "restore true"},
+		{"b keeps a discarded state", with(syncs, "b", schema.Kept{At: discarded, Time: 999e9}), withB, "restore true"},
+		{"b cannot restore", with(syncs, "b", schema.Kept{At: late, Why: "error"}), withB, "restore true"},
+		{"b is protected", newerB.With("actual-b/protected", "1"), withB, "restore true"},
+		{"b reaches its sync end", syncs.With("syncpos-b", "log-000000001-a,500,0", "replay-b", "log-000000001-a,400,0"), withB, "b becomes consistent"},
+		{"after a downgrade", downgraded, alone, "the full sync of c is not finished"},
+		{"b has later logs", restored.With("syncstatus-b", "0"), withB, "restore false, lose 300"},
+		{"the primary is back at a repeat", restored, FailoverInput{Force: true}, "a answers again"},
 		{"the primary is back by then", keeps, FailoverInput{Force: true, Restored: &KeptState{}}, "a answers again"},
 	} {
 		view := failoverContext(c.tree, "c")

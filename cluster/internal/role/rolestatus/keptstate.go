@@ -1,10 +1,13 @@
 package rolestatus
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 
+	"mars/cluster/history"
 	"mars/cluster/internal/admission/trust"
+	"mars/cluster/internal/state/buildtag"
 	"mars/cluster/internal/state/condition"
 	"mars/cluster/internal/state/wording"
 	"mars/internal/format/schema"
@@ -15,20 +18,22 @@ type KeptStateReport struct {
 	Host      string  `json:"host"`
 	State     string  `json:"state"` // kept, restoring or lost
 	Position  string  `json:"position"`
-	Age       float64 `json:"age_seconds"` // of its last write
-	UsedBytes int64   `json:"used_bytes"`  // 0 unless it is kept
-	Problem   string  `json:"problem"`     // why it is lost, or why its last restore has failed
+	Age       float64 `json:"age_seconds"`     // of its last write
+	UsedBytes int64   `json:"used_bytes"`      // 0 unless it is kept
+	Wrong     bool    `json:"wrong,omitempty"` // verify had found its content different
+	Problem   string  `json:"problem"`         // why it is lost, or why its last restore has failed
 }
 
 // KeptStates returns the states of those members that are not consistent now, and were before their sync.
 func KeptStates(c *condition.View, members []string) (list []KeptStateReport) {
 	for _, host := range members {
 		link := schema.KeptState.Of(c.Res, host)
-		v, ok := link.Lookup(c.Tree)
-		if !ok || v.Phase == schema.StateRestored || c.Synced(host) || c.Unconfirmed(host) {
+		v := buildtag.KeptState(c.Tree, c.Res, host)
+		if v.Phase == "" || v.Phase == schema.StateRestored || c.Synced(host) || c.Unconfirmed(host) {
 			continue
 		}
-		r := KeptStateReport{Host: host, State: string(v.Phase), Position: v.At, Age: *wording.Seconds(c.Since(v.Time, link.Path)), Problem: v.Why}
+		r := KeptStateReport{Host: host, State: string(v.Phase), Position: v.At, Age: *wording.Seconds(c.Since(v.Time, link.Path)),
+			Wrong: v.Wrong, Problem: v.Why}
 		if v.Phase == schema.StateKept {
 			r.UsedBytes = v.Bytes
 		}
@@ -43,7 +48,7 @@ var withoutSuccessor = []string{"primary-silent-last", "primary-without-disk-alo
 // lacksSuccessor reports whether the primary is lost, and no reachable member can take over.
 func lacksSuccessor(x *condition.Finder) bool {
 	usable := func(m string) bool {
-		return !x.Silent(m) && x.Synced(m) && !x.Unconfirmed(m) && !trust.IsBackup(x.Tree, m)
+		return !x.Silent(m) && x.Synced(m) && !x.Unconfirmed(m) && mayServe(x.Tree, x.Res, m)
 	}
 	return !slices.ContainsFunc(x.Members, usable) ||
 		slices.ContainsFunc(x.Findings, func(f condition.Finding) bool { return slices.Contains(withoutSuccessor, f.Name) })
@@ -60,13 +65,17 @@ func qualifySyncFindings(x *condition.Finder, member string) {
 
 // FindKeptStates reports the kept states of the members that are not silent. It follows the findings about the primary.
 func FindKeptStates(x *condition.Finder, states []KeptStateReport) {
-	var newest string // of the members that can take over
-	var least float64
+	if len(states) == 0 {
+		return
+	}
+	var able []string
 	for _, s := range states {
-		if s.State != string(schema.StateLost) && !x.Silent(s.Host) && !trust.IsBackup(x.Tree, s.Host) && (newest == "" || s.Age < least) {
-			newest, least = s.Host, s.Age
+		if !x.Silent(s.Host) && s.Problem == "" {
+			able = append(able, s.Host)
 		}
 	}
+	primary := cmp.Or(schema.Primary.Of(x.Res).Get(x.Tree), schema.LastPrimary.Of(x.Res).Get(x.Tree))
+	best := BestKept(x.Tree, x.Res, history.Read(x.Tree, x.Res), primary, able)
 	for _, s := range states {
 		name := "state-kept"
 		switch {
@@ -76,7 +85,11 @@ func FindKeptStates(x *condition.Finder, states []KeptStateReport) {
 			name = "kept-state-lost"
 		case s.State == string(schema.StateRestoring):
 			name = "kept-state-restoring"
-		case s.Host == newest && lacksSuccessor(x):
+		case !mayServe(x.Tree, x.Res, s.Host):
+			continue
+		case s.Problem != "":
+			name = "kept-state-failed"
+		case s.Host == best && lacksSuccessor(x):
 			name = "kept-state-only"
 		}
 		if name != "kept-state-lost" {
@@ -84,5 +97,8 @@ func FindKeptStates(x *condition.Finder, states []KeptStateReport) {
 		}
 		x.Add(name, schema.KeptState.Of(x.Res, s.Host).Path, "member", s.Host, "age", wording.SpanText(s.Age),
 			"size", wording.Bytes(s.UsedBytes), "cause", s.Problem)
+		if s.Wrong && name != "kept-state-lost" {
+			x.Add("kept-state-wrong", schema.KeptState.Of(x.Res, s.Host).Path, "member", s.Host)
+		}
 	}
 }

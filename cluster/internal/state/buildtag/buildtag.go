@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"mars/internal/format/schema"
+	"mars/internal/format/schema/value"
 )
 
 // program is the beginning of each tag of marsd.
@@ -45,4 +46,13 @@ func HasVersion(t schema.Getter, host string) bool {
 func Supports(t schema.Getter, host string, feature schema.Row1[string, string]) bool {
 	tag, ok := feature.Of(host).Lookup(t)
 	return ok && tag == schema.Buildtag.Of(host).Get(t)
+}
+
+// KeptState returns what host publishes about its kept state. It is zero for a host that went back to an earlier release,
+// which neither restores the state nor deletes the link.
+func KeptState(t schema.Getter, r value.Resource, host string) schema.Kept {
+	if v, ok := schema.KeptState.Of(r, host).Lookup(t); ok && Supports(t, host, schema.KeepsState) {
+		return v
+	}
+	return schema.Kept{}
 }
