@@ -9,6 +9,9 @@ import (
 	"mars/internal/sys/window"
 )
 
+// copyJobs is how many copies can be ahead of the cursor, so that one slow connection does not stop the others.
+const copyJobs = 4 * window.MaxJobs
+
 // copy starts to copy ranges, which are the last ones that differ before end.
 func (p *pipeline) copy(differ extent.Ranges, end int64) error {
 	advanceTo := func(done int64) func() error { return func() error { p.advance(done); return nil } }

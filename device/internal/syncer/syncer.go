@@ -104,7 +104,7 @@ func (r *run) pass(ctx context.Context, from int64) (flushed int64, err error) {
 	stages, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
 	p := &pipeline{run: r, stop: stop, planned: from,
-		compares: window.New(stages, r.Budget, compareJobs), copies: window.New(stages, r.Budget, window.MaxJobs)}
+		compares: window.New(stages, r.Budget, compareJobs), copies: window.New(stages, r.Budget, copyJobs)}
 	f := &flusher{run: r, flushed: from}
 	var flushing sync.WaitGroup
 	flushing.Go(func() { p.fail(f.follow(stages)) })

@@ -22,7 +22,7 @@ import (
 )
 
 const (
-	// MaxJobs is the depth that fills a line: with jobs of 1 MiB and a round trip of 150 ms, it carries 2.6 Gbit/s.
+	// MaxJobs is the most jobs of a window that run. With 1 MiB each and a round trip of 150 ms, they carry 2.6 Gbit/s.
 	MaxJobs = 48
 	// NodeBytes is the size of the Budget of a node.
 	NodeBytes = 64 << 20
@@ -30,6 +30,8 @@ const (
 	minCharge  = 1 << 20     // least bytes that a job takes of a Budget, which thus also bounds the connections
 	minRunning = 2           // jobs that run however slow they are
 	firstBytes = 4 << 20     // run before the first job has ended
+	smoothing  = 4           // one job changes the window by this part of its estimate, because connections differ in speed
+	maxGrowth  = 2 << 20     // for each job: many new connections at once overflow the queue of a line
 	horizon    = time.Second // intended duration of a job
 	maxHorizon = 3 * horizon // on a very long line
 )
@@ -123,7 +125,7 @@ func (w *Window) admit(bytes int64) (t ticket, ok bool) {
 	if w.hasFreeJob {
 		t.charge = max(bytes, minCharge)
 	}
-	if w.open >= w.depth || t.charge > b.free || w.running >= minRunning && w.runningBytes+bytes > w.allowedBytes {
+	if w.open >= w.depth || w.running >= MaxJobs || t.charge > b.free || w.running >= minRunning && w.runningBytes+bytes > w.allowedBytes {
 		return t, false
 	}
 	b.free -= t.charge
@@ -170,7 +172,8 @@ func (w *Window) adapt(bytes int64, took time.Duration) {
 	if w.fastest == 0 || took < w.fastest {
 		w.fastest = took
 	}
-	w.allowedBytes = int64(float64(bytes) * float64(min(max(horizon, 2*w.fastest), maxHorizon)) / float64(took))
+	carried := int64(float64(bytes) * float64(min(max(horizon, 2*w.fastest), maxHorizon)) / float64(took))
+	w.allowedBytes += min((carried-w.allowedBytes)/smoothing, maxGrowth)
 }
 
 func (w *Window) fail(err error) {
