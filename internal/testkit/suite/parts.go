@@ -33,6 +33,7 @@ var (
 	// concurrent has the tests in which many goroutines share state. make test runs them with the race detector.
 	concurrent = []string{
 		"device/nbd", "logfile", "symlinktree", "cluster/internal/peers", "device/internal/request", "device/internal/writeback",
+		"internal/sys/window",
 		"transport:TestLog*", "transport:TestTree*", "transport:TestGossip*", "transport:TestLimits*", "transport:TestServerRestart", "transport:TestClose",
 		"device:TestConcurrentUse", "device:TestModel", "device:TestHotSectorsAreLinearizable", "device:TestReplayAsRecordsArrive",
 		"device:TestSyncWhileReplaying", "device:TestFlushWhileLoggingStops", "device:TestSnapshotsUnderLoad", "device:TestConfirm*",
@@ -47,6 +48,7 @@ var (
 
 	// concurrentFeatures adds to concurrent in make test-all. make soak runs all other tests with the race detector.
 	concurrentFeatures = []string{
+		"device:TestSyncOverLongLine", "device:TestSyncFlushError",
 		"cluster:TestArchiveAtStop", "cluster:TestArchiveOfWrongCopy", "cluster:TestFillClone", "cluster:TestRepairByLog",
 		"cluster/fetch", "cluster/fullsync", "cluster/export", "cluster/internal/pool/...", "device/kernel",
 		sim + ":TestSnapshots", sim + ":TestLiveHandoverFaults",
