@@ -27,6 +27,10 @@ func (d *decision) AwaitEndOfHistory() (reached bool) {
 	case nextNone:
 		return true
 	case nextSplit:
+		if own, written := d.ownContinuation(); written && d.lossAccepted() {
+			d.Transition(NextLog{Log: own})
+			return false
+		}
 		if parted := way.Relation.Common.Log; d.lossAccepted() || cur.Host == d.Facts.Node && !parted.IsZero() && parted != cur {
 			return true // this node was primary at the fork and is still designated
 		}
@@ -49,6 +53,15 @@ func (d *decision) AwaitEndOfHistory() (reached bool) {
 		d.CatchUp()
 	}
 	return false
+}
+
+// ownContinuation returns the log with writes that this node began at its position, before a crash kept the position
+// from moving there.
+func (d *decision) ownContinuation() (own logfile.Name, written bool) {
+	own, written = d.OwnLogAfter(d.Facts.Current)
+	link, _ := d.History.Lineage(own)
+	_, claimed := d.History.Holds(d.Facts.Node, own) // invalidate withdraws the link of a discarded log
+	return own, written && claimed && !link.Gap && link.Prev.Position == logfile.Position{Log: d.Facts.Current, Offset: d.Facts.Ingested}
 }
 
 // StartOwnLog stops replay and starts a log of this node. If the disk has writes that are in no log, the others need a

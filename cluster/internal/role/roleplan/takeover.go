@@ -15,6 +15,10 @@ import (
 // Until then it fetches, and repairs its copies, like any designated member.
 func TakesOver(d *planning.Decision) bool {
 	from, accepted := takeover.Accepted(d.Tree, d.Res, d.Facts.Node, d.Facts.Current)
+	if own, begun := d.History.Lineage(from.Log); begun && from.Log.Host == d.Facts.Node && d.Facts.SizeOf(from.Log) >= from.Offset &&
+		own.Prev.Log == d.Facts.Current {
+		from = own.Prev.Position // the failover is repeated: marsd has crashed before its position named its new log
+	}
 	switch cur := d.Facts.Current; {
 	case !accepted || d.Facts.Mode == planning.ModeLogging:
 		return false
