@@ -27,6 +27,7 @@ type lineSource struct {
 	*engineSource
 	delay    time.Duration
 	failFrom int64 // reads from this offset on fail; 0: none does
+	cutAfter int   // reads fail after so many bytes; 0: none does
 	sent     atomic.Int64
 }
 
@@ -39,6 +40,9 @@ func (s *lineSource) Ask(ctx context.Context, q syncquery.Query, dst []byte) ([]
 		return nil, logfile.Position{}, errors.Join(errOutage, wait.Sleep(ctx, 3*time.Second))
 	}
 	answer, end, err := AnswerQuery(ctx, s.e, valid, dst)
+	if q.Kind == syncquery.Read && s.cutAfter > 0 && len(answer) > s.cutAfter {
+		return answer[:s.cutAfter], logfile.Position{}, errOutage
+	}
 	s.sent.Add(int64(len(answer)))
 	if s.hook != nil {
 		s.hook(q.Ranges[0].Off)
@@ -77,7 +81,7 @@ func TestSyncOverLongLine(t *testing.T) {
 		if !errors.Is(err, errOutage) || done != half {
 			t.Fatalf("the sync ends at %d with %v, want an outage at %d", done, err, half)
 		}
-		syncOverLine(t, src.e, w.e, done, 3, (size-half)*1001/1000)
+		syncOverLine(t, src.e, w.e, done, 4, (size-half)*1001/1000)
 		disk, err := w.fs.Crash(crashfs.LoseAll, r).ReadFile(diskPath)
 		must(t, err)
 		must(t, diff(disk, base))
@@ -123,4 +127,19 @@ func TestSyncWithSmallBudget(t *testing.T) {
 		})
 		syncOverLine(t, src.e, w.e, 0, chunks/10, chunks*chunk*101/100)
 	})
+}
+
+// A sync ends although the line breaks in each long answer.
+func TestSyncKeepsPartsOfAnswers(t *testing.T) {
+	const size, parts = 1 << 20, 8
+	base := make([]byte, size)
+	fill(rand.New(rand.NewPCG(2, 2)), base)
+	src, w := newWorld(t, 1, size, base, nil), newWorld(t, 1, size, nil, func(c *EngineConfig) { c.Host = "b" })
+	src.primary()
+	var err error
+	for range parts {
+		_, err = w.e.FullSync(t.Context(), &lineSource{engineSource: &engineSource{e: src.e}, cutAfter: size / parts}, nil, 0, size, func(SyncProgress) {})
+	}
+	must(t, err)
+	must(t, diff(w.diskContent(), base))
 }

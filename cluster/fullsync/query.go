@@ -62,7 +62,7 @@ func (s querySource) askPrimary(ctx context.Context, q syncquery.Query, dst []by
 		pos, err = s.primary.client.Query(ctx, string(s.s.res), valid, take)
 	}
 	if err != nil {
-		return nil, end, err
+		return dst, end, err
 	}
 	end, err = Position(pos)
 	return dst, end, err

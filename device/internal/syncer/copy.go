@@ -34,21 +34,31 @@ func (p *pipeline) copy(differ extent.Ranges, end int64) error {
 	return p.copies.Go(window.Job{FreesEarly: true, Commit: advanceTo(end)})
 }
 
-// copyRanges copies at most disk.MaxRun bytes with one query.
+// copyRanges copies at most disk.MaxRun bytes with one query. After an outage it writes the part that has arrived, which
+// the next sync finds equal. So a thin line that breaks often still makes progress.
 func (r *run) copyRanges(ctx context.Context, ranges extent.Ranges) error {
 	buf := disk.Buffers.Get().(*[disk.MaxRun]byte)
 	defer disk.Buffers.Put(buf)
 	chunk := r.Writer.BeginChunk(ranges)
 	defer chunk.End()
 	data, err := r.ask(ctx, syncquery.Query{Kind: syncquery.Read, Ranges: ranges}, buf[:0])
-	if err != nil {
+	if ranges = firstBytes(ranges, int64(len(data))); ranges == nil {
 		return err
 	}
 	if err := chunk.Write(ranges, data); err != nil {
 		return r.noteDiskError(err)
 	}
-	r.count(0, int64(len(data)))
+	r.count(0, ranges.Bytes())
 	// The kernel writes this while the next part is read. The next flush reports an error.
 	_ = r.Disk.StartWriteOut(ranges[0].Off, ranges[len(ranges)-1].End()-ranges[0].Off)
-	return nil
+	return err
+}
+
+// firstBytes returns the beginning of ranges, with at most n bytes.
+func firstBytes(ranges extent.Ranges, n int64) (first extent.Ranges) {
+	for _, r := range ranges {
+		first.Add(extent.Range{Off: r.Off, Len: min(r.Len, n)})
+		n -= r.Len
+	}
+	return first
 }

@@ -141,7 +141,7 @@ func (r *run) ask(ctx context.Context, q syncquery.Query, dst []byte) ([]byte, e
 	answer, end, err := r.src.Ask(ctx, q, dst)
 	switch n := int64(len(answer)); {
 	case err != nil:
-		return nil, err
+		return answer, err
 	case q.Kind == syncquery.Digests && n != q.Pieces()*syncquery.SumLen:
 		return nil, fmt.Errorf("source sent %d digests for %d chunks", n/syncquery.SumLen, q.Pieces())
 	case q.Kind == syncquery.Read && n != q.Ranges.Bytes():

@@ -11,7 +11,7 @@ import (
 // Source is the device that a full sync copies from.
 type Source interface {
 	// Ask appends the answer to dst. end is the end of the log, observed after the device was read, and durable. Ask
-	// blocks, is idempotent, and can be called concurrently.
+	// blocks, is idempotent, and can be called concurrently. With an error it can return the beginning of the answer.
 	Ask(ctx context.Context, q Query, dst []byte) (answer []byte, end logrecord.Position, err error)
 }
 
