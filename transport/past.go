@@ -75,22 +75,9 @@ func (w pieceWriter) Write(p []byte) (int, error) {
 // Past writes to w what the peer answers to a query about the past of a resource. The error is errors.ErrUnsupported if
 // its version keeps no past.
 func (p *Peer) Past(ctx context.Context, resource string, query url.Values, w io.Writer) error {
-	e := Error{Op: "read the past", Resource: resource}
-	if err := checkName("resource", resource); err != nil {
-		return p.wrapError(ctx, e, fmt.Errorf("%w: %v", ErrRefused, err))
-	}
-	decoders := p.acceptCompressed(query)
-	x, err := p.start(ctx, request{class: ClassSync, method: "GET", path: "/v1/past/" + resource, query: query})
-	if err != nil {
-		return p.wrapError(ctx, e, err)
-	}
-	defer x.done()
-	x.setReadTimeout(silentHeartbeats * p.cfg.HeartbeatInterval)
-	_, err = readReply(&frameReader{r: x.Body, decoders: decoders}, 0, func(data []byte) error { _, err := w.Write(data); return err })
-	if err != nil {
-		return p.wrapError(ctx, e, err)
-	}
-	x.setReadTimeout(p.cfg.IdleTimeout)
-	io.Copy(io.Discard, x.Body) // the next request can reuse the connection
-	return nil
+	q := request{method: "GET", path: "/v1/past/", query: query}
+	_, err := p.frames(ctx, Error{Op: "read the past", Resource: resource}, q, func(fr *frameReader) (Position, error) {
+		return readReply(fr, 0, func(data []byte) error { _, err := w.Write(data); return err })
+	})
+	return err
 }

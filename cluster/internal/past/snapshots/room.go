@@ -36,11 +36,15 @@ func (r *Room) Check(dir string, bytes int64) error {
 			return nil
 		}
 	}
-	if reserve := r.Reserve(total, r.hasLogs(dir, total)); free-bytes < reserve {
-		return fmt.Errorf("the file system of %s has %s free, and snapshots have to leave %s",
-			dir, status.SizeText(free), status.SizeText(reserve))
+	reserve := r.Reserve(total, r.hasLogs(dir, total))
+	if free-bytes >= reserve {
+		return nil
 	}
-	return nil
+	err = fmt.Errorf("the file system of %s has %s free, and snapshots have to leave %s", dir, status.SizeText(free), status.SizeText(reserve))
+	if free >= reserve {
+		err = fmt.Errorf("%w, so %s more do not fit", err, status.SizeText(bytes))
+	}
+	return err
 }
 
 // hasLogs reports whether dir shares its space with the logs. Subvolumes of one file system differ in their device

@@ -208,6 +208,9 @@ func (f Failover) Statement() []string {
 	if text := f.lossText(); text != "" {
 		lines[0] = "known loss: " + text
 	}
+	if f.Restore && f.Lost > 0 && !f.Kept.Discarded {
+		lines = append(lines, "that is an upper limit: marsd first replays the logs that continue the kept state")
+	}
 	if f.WithSilent > 0 {
 		lines = append(lines, status.SizeText(f.WithSilent)+" of them are on a replica that does not answer")
 	}

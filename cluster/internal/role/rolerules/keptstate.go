@@ -29,10 +29,15 @@ type KeptState struct {
 	At    logfile.Position
 	Age   time.Duration // of its last write
 	Wrong bool          // verify had found its content different
+	// Discarded is set unless the state is known to be in the history of the old primary.
+	Discarded bool
 }
 
 func (k KeptState) String() string {
 	text := fmt.Sprintf("the state from before its sync, whose last write is %s old (%v)", status.SpanText(k.Age.Seconds()), k.At)
+	if k.Discarded {
+		text += ", and which can have the discarded writes of a split brain"
+	}
 	if k.Wrong {
 		text += ", and in which verify had found wrong content"
 	}
@@ -49,7 +54,8 @@ func keptStateOf(c *status.Context, host string) (k *KeptState, restore bool) {
 	if err != nil || restore && !v.Restorable() || !restore && v.Phase != schema.StateRestored {
 		return nil, false
 	}
-	return &KeptState{at, max(time.Millisecond, c.Since(v.Time, link.Path)), v.Wrong}, restore
+	discarded := !rolestatus.OnBranch(history.Read(c.Tree, c.Resource()), rules.OldPrimary(c.Tree, c.Resource()), at)
+	return &KeptState{at, max(time.Millisecond, c.Since(v.Time, link.Path)), v.Wrong, discarded}, restore
 }
 
 // Usable reports whether a member is consistent, at least with its first volumes.
@@ -64,6 +70,9 @@ func planKeptState(c *status.Context, in FailoverInput) (f Failover, applies boo
 	kept, restore := keptStateOf(c, host)
 	if !restore {
 		kept = cmp.Or(kept, in.Restored)
+	}
+	if err := checkStateLost(t, r, host, in.Silent); err != nil {
+		return f, true, err
 	}
 	if kept == nil || restore && reachesSyncEnd(t, r, host, in.Silent) {
 		return f, false, nil
@@ -96,6 +105,16 @@ func planKeptState(c *status.Context, in FailoverInput) (f Failover, applies boo
 			"%s has only %v, and the limit is %s", host, kept, *in.MaxLoss)
 	}
 	return f, true, checkLack(t, r, host, f, in)
+}
+
+// checkStateLost refuses a member that has lost both its kept state and the source of its sync. Waiting does not help it.
+func checkStateLost(t status.Tree, r symlinktree.Resource, host string, silent []string) error {
+	v, old := buildtag.KeptState(t, r, host), rules.OldPrimary(t, r)
+	if v.Phase != schema.StateLost || !slices.Contains(silent, old) || Usable(t, r, host) || reachesSyncEnd(t, r, host, silent) {
+		return nil
+	}
+	return refusal.WouldLoseData.New(fmt.Sprintf("bring %s back, or run it on a consistent member", old),
+		"%v, and %s has lost its earlier state: %s", status.Unsynced(t, r, host), host, v.Why)
 }
 
 // reachesSyncEnd reports whether host has copied everything, and replays the rest without the silent members.

@@ -45,20 +45,31 @@ func KeptStates(c *condition.View, members []string) (list []KeptStateReport) {
 // withoutSuccessor are the conditions of a resource whose primary is lost while no other member is consistent.
 var withoutSuccessor = []string{"primary-silent-last", "primary-without-disk-alone"}
 
+// usableMember returns a reachable member that is consistent and may serve; "" if there is none.
+func usableMember(x *condition.Finder) string {
+	for _, m := range x.Members {
+		if !x.Silent(m) && x.Synced(m) && !x.Unconfirmed(m) && mayServe(x.Tree, x.Res, m) {
+			return m
+		}
+	}
+	return ""
+}
+
 // lacksSuccessor reports whether the primary is lost, and no reachable member can take over.
 func lacksSuccessor(x *condition.Finder) bool {
-	usable := func(m string) bool {
-		return !x.Silent(m) && x.Synced(m) && !x.Unconfirmed(m) && mayServe(x.Tree, x.Res, m)
-	}
-	return !slices.ContainsFunc(x.Members, usable) ||
+	return usableMember(x) == "" ||
 		slices.ContainsFunc(x.Findings, func(f condition.Finding) bool { return slices.Contains(withoutSuccessor, f.Name) })
 }
 
 // qualifySyncFindings corrects the effect of the sync of a member that keeps its state.
-func qualifySyncFindings(x *condition.Finder, member string) {
+func qualifySyncFindings(x *condition.Finder, member, primary string) {
+	effect := member + " can take over only with its kept state"
+	if x.Silent(primary) && !lacksSuccessor(x) {
+		effect = "if " + primary + " stays dead, run marsadm failover on " + usableMember(x) + ", which is consistent. " + effect
+	}
 	for i := range x.Findings {
 		if f := &x.Findings[i]; f.About == member && strings.Contains(f.Name, "sync") {
-			f.Effect = strings.Replace(f.Effect, member+" cannot take over", member+" can take over only with its kept state", 1)
+			f.Effect = strings.Replace(f.Effect, member+" cannot take over", effect, 1)
 		}
 	}
 }
@@ -93,7 +104,7 @@ func FindKeptStates(x *condition.Finder, states []KeptStateReport) {
 			name = "kept-state-only"
 		}
 		if name != "kept-state-lost" {
-			qualifySyncFindings(x, s.Host)
+			qualifySyncFindings(x, s.Host, primary)
 		}
 		x.Add(name, schema.KeptState.Of(x.Res, s.Host).Path, "member", s.Host, "age", wording.SpanText(s.Age),
 			"size", wording.Bytes(s.UsedBytes), "cause", s.Problem)
