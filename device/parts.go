@@ -57,7 +57,10 @@ func (e *Engine) assemble(from logfile.Position, dirtyEnd int64, beforeOverwrite
 	e.syncer = &syncer.Syncer{Config: syncer.Config{
 		Report: e.rep, Disk: cfg.Disk, Writer: e.diskWriter, Budget: cfg.Transfers, Replayed: e.replay.End, RetryMin: cfg.RetryMin,
 		Chunk: cfg.FullSync.Chunk, Fine: cfg.FullSync.Fine, Window: cfg.FullSync.Window, Step: cfg.FullSync.Step,
-		Local: syncer.Content{Extent: e.firstExtent, ReadAt: func(p []byte, off int64) error { return e.syncReader.ReadAt(e.ctx, p, off) }},
+		Local: syncer.Content{
+			ReadAt: func(p []byte, off int64) error { return e.syncReader.ReadAt(e.ctx, p, off) },
+			Extent: func(off, end int64) (int64, bool) { return syncer.FirstExtent(e.idx, e.disk, off, end) },
+		},
 	}}
 	e.confirm = confirm.New(e.rep, e.idx, cfg.Host)
 	e.logging = logging.NewLog(e.ctx, logging.Config{

@@ -94,13 +94,12 @@ func (e *Engine) ZerosStable(ctx context.Context, off, length int64) (n int64, e
 		if err := e.checkRange(off, length); err != nil {
 			return err
 		}
-		n = e.zeros(off, length)
-		// The lost part of a truncated disk looks empty, too. ReadStable reports the error.
-		if err := disk.Refresh(e.disk); err != nil {
-			return err
-		}
-		if e.checkLost(off, n) != nil {
-			n = 0
+		for n < length {
+			more, zero := e.soundExtent(off+n, off+length)
+			if !zero {
+				break
+			}
+			n += more
 		}
 		return nil
 	})

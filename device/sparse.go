@@ -3,6 +3,7 @@ package device
 import (
 	"mars/device/internal/disk"
 	"mars/device/internal/request"
+	"mars/device/internal/syncer"
 	"mars/internal/format/extent"
 )
 
@@ -34,33 +35,11 @@ func (e *Engine) Extents(dst []request.Extent, off, end int64, limit int) ([]req
 	return dst, nil
 }
 
-// firstExtent returns the first part of [off, end) that is either known to be zero without reading it, or not.
-func (e *Engine) firstExtent(off, end int64) (length int64, zero bool) {
-	p := e.idx.First(off, end)
-	if p.Log != nil {
-		return p.Len, !p.HasData()
-	}
-	length, state := disk.State(e.disk, off, p.End())
-	return length, state&request.StateZero != 0
-}
-
-// soundExtent is firstExtent for another member. The lost part of a truncated disk looks empty, too. It counts as data,
-// so that a read reports the error.
+// soundExtent is syncer.FirstExtent for another member. The lost part of a truncated disk looks empty, too. It counts as
+// data, so that a read reports the error.
 func (e *Engine) soundExtent(off, end int64) (length int64, zero bool) {
-	length, zero = e.firstExtent(off, end)
+	length, zero = syncer.FirstExtent(e.idx, e.disk, off, end)
 	return length, zero && disk.Refresh(e.disk) == nil && e.checkLost(off, length) == nil
-}
-
-// zeros returns how many bytes from off on, at most length, are known to be zero without reading them.
-func (e *Engine) zeros(off, length int64) (n int64) {
-	for n < length {
-		more, zero := e.firstExtent(off+n, off+length)
-		if !zero {
-			break
-		}
-		n += more
-	}
-	return n
 }
 
 // FastZeroes reports whether WRITE_ZEROES is one record, whatever its length. In emergency mode its duration depends on

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"mars/device/internal/disk"
+	"mars/device/internal/request"
 	"mars/internal/format/extent"
 	"mars/internal/format/syncquery"
 )
@@ -14,6 +15,16 @@ type Content struct {
 	ReadAt func(p []byte, off int64) error
 	// Extent returns the first part of [off, end) that is either known to be zero or not.
 	Extent func(off, end int64) (length int64, zero bool)
+}
+
+// FirstExtent is Content.Extent for a disk with the logged writes of an index.
+func FirstExtent(idx *extent.Index, d *disk.Disk, off, end int64) (length int64, zero bool) {
+	p := idx.First(off, end)
+	if p.Log != nil {
+		return p.Len, !p.HasData()
+	}
+	length, state := disk.State(d, off, p.End())
+	return length, state&request.StateZero != 0
 }
 
 // minHoleSearch is the length below which a range is read without a search for holes, which can cost more.
