@@ -37,7 +37,8 @@ func Live(ctx context.Context, s *control.Session, maxPause time.Duration, ignor
 	if !ok || old == s.Host || !schema.IsPrimary.Of(s.Res, old).Get(s.Tree) { // no writer has to pause
 		return roleops.Primary(ctx, s, ignoreSync)
 	}
-	if o, ok := remote.Writer(s.Tree, s.Res); ok && o.Host != s.Host && remoterules.IsFollowed(s.Tree, s.Res, o) {
+	o, ok := remote.Writer(s.Tree, s.Res)
+	if ok && o.Host != s.Host && remoterules.IsFollowed(s.Tree, s.Res, o) {
 		return refusal.New(fmt.Sprintf("marsadm set-follow %s off", s.Res), "the role follows the writer on %s", o.Host)
 	}
 	if err := remoterules.CheckLive(s.Tree.Snapshot(), s.Res, s.Host, ignoreSync); err != nil {
@@ -56,7 +57,7 @@ func Live(ctx context.Context, s *control.Session, maxPause time.Duration, ignor
 	if err != nil {
 		return err
 	}
-	return awaitHandover(ctx, s)
+	return awaitHandover(ctx, s, cmp.Or(o.Host, old))
 }
 
 // SuggestLive adds a live handover to the hint of a handover that was refused for an open device, if one is possible.
@@ -88,14 +89,20 @@ func awaitDesignation(ctx context.Context, s *control.Session, old string, order
 }
 
 // awaitHandover waits for the role. If the old primary had no clients, it also waits until the new device can write.
-func awaitHandover(ctx context.Context, s *control.Session) error {
+// wrote is the node that had the right to write before.
+func awaitHandover(ctx context.Context, s *control.Session, wrote string) error {
 	if err := roleops.AwaitPrimary(ctx, s); err != nil {
 		return err
 	}
 	if err := operation.AwaitOpenings(ctx, s); err != nil {
 		return err
 	}
-	if o, ok := remote.Writer(s.Tree, s.Res); ok {
+	writer := remote.Serving(s.Tree, s.Res).Writer
+	for _, o := range remote.Openings(s.Tree, s.Res) {
+		unpublished := writer == 0 && o.Host == wrote && o.State.OpenCount > 0 // the primary publishes its writer after its device
+		if o.ID != writer && !unpublished {
+			continue
+		}
 		if o.Host != s.Host {
 			s.Done("the users of %s on %s go on, and their requests cross the network", s.Res, o.Host)
 		}
