@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"syscall"
@@ -269,7 +270,13 @@ func TestHostileNetwork(t *testing.T) {
 	mark("another address")
 	h.nothingPasses(w)
 	mark("nothing passes")
-	h.syncThrough(w, list)
+	breaking := slices.DeleteFunc(slices.Clone(list), func(x netFault) bool { return !x.breaks || x.last > time.Second && testutil.SoakTime(t) == 0 })
+	for within, syncs := 0, 0; within < 2; syncs++ { // a sync can end during its first fault
+		if syncs == 5 {
+			t.Fatalf("only %d faults happened during %d syncs, want at least 2", within, syncs)
+		}
+		within += h.syncThrough(w, breaking[within:])
+	}
 	mark("sync")
 	w.Slowest("behind a hostile network")
 	turn := 0
@@ -357,8 +364,8 @@ func newestBytes(n *rig.Node) string {
 }
 
 // syncThrough syncs a third of the secondary's disk during the network faults. The position of the sync must never go
-// back.
-func (h *hostileNet) syncThrough(w *scenario.World, list []netFault) {
+// back. It returns how many faults have begun before the end.
+func (h *hostileNet) syncThrough(w *scenario.World, list []netFault) (within int) {
 	t, a, b := h.t, h.a, h.b
 	t.Helper()
 	w.Unsynced(b)
@@ -366,14 +373,10 @@ func (h *hostileNet) syncThrough(w *scenario.World, list []netFault) {
 	watch := scenario.WatchCursor(b)
 	b.Hand("ln -sfn 1 resource-r0/todo-%s/sync", b.Name)
 	done := func() bool { return watch.At() == w.Size }
-	within := 0
 	b.WaitFor("the sync advances", func() bool { return watch.At() > 0 })
 	for _, x := range list {
 		if done() {
 			break
-		}
-		if !x.breaks || x.last > time.Second && testutil.SoakTime(t) == 0 {
-			continue
 		}
 		within++
 		h.endure(x, nil, func() func() bool {
@@ -390,10 +393,8 @@ func (h *hostileNet) syncThrough(w *scenario.World, list []netFault) {
 	if watch.Back != "" {
 		t.Errorf("the position of the sync is wrong: %s", watch.Back)
 	}
-	if within < 2 {
-		t.Errorf("only %d faults happened during the sync, want at least 2", within)
-	}
 	img, _ := w.Freeze(b)
 	w.Judge("image after the sync", img, oracle.Options{AsOf: w.Journal.Tick()})
 	w.Thaw(b)
+	return within
 }

@@ -36,6 +36,7 @@ var SampledNumbers = strings.Fields(`is-primary is-attach is-replay is-fetch is-
 type Observation struct {
 	At      time.Time
 	Logs    int64 // bytes of log files on this node
+	files   int64 // the same with zeroes at their ends: a copy that ends inside a record can end with zeroes of its payload
 	Primary int64 // bytes of log files on the primary
 	socket  bool  // the socket of the device exists
 	Behind  bool  // the full sync is incomplete
@@ -140,6 +141,11 @@ func (s *Sampler) read(out io.Reader) {
 
 func (s *Sampler) observe() Observation {
 	o := Observation{Logs: rig.LogBytes(s.N), Primary: rig.LogBytes(s.primary), Behind: scenario.BehindSync(s.N), At: time.Now()}
+	for _, file := range rig.LogFiles(s.N, "") {
+		if info, err := os.Stat(file); err == nil && s.N != s.primary {
+			o.files += info.Size()
+		}
+	}
 	_, err := os.Stat(s.N.Socket("r0"))
 	o.socket = err == nil
 	return o
@@ -220,8 +226,8 @@ func (s *Sampler) Judge() {
 				complain(x, name, "%d is not between %d and %d", v, lo, hi)
 			}
 		}
-		within("occupied-size", x.Before.Logs, x.After.Logs)
-		within("fetch-pos", x.Before.Logs, x.After.Logs)
+		within("occupied-size", x.Before.Logs, max(x.After.Logs, x.After.files))
+		within("fetch-pos", x.Before.Logs, max(x.After.Logs, x.After.files))
 		within("fetch-size", x.Before.Logs, x.After.Primary)
 		within("replay-pos", 0, x.Num("fetch-pos"))
 		within("fetch-rest", x.Num("fetch-size")-x.Num("fetch-pos"), x.Num("fetch-size")-x.Num("fetch-pos"))
