@@ -49,7 +49,7 @@ func TestPageCache(t *testing.T) {
 }
 
 // TestPageCacheInFullSync: the disk that a full sync overwrites keeps to --page-cache all the time. In the negative
-// control, the reads for comparing count as those of a client, whose pages stay.
+// control, the pages that were compared stay until they are overwritten.
 func TestPageCacheInFullSync(t *testing.T) {
 	testutil.Long(t)
 	t.Parallel()

@@ -4,6 +4,7 @@ import (
 	"io"
 	"sync"
 
+	"mars/internal/format/volume"
 	"mars/internal/sys/pagecache"
 )
 
@@ -33,6 +34,16 @@ func (d *backing) limitCache(b *pagecache.Budget) {
 		if !d.cache.closed {
 			pagecache.Drop(d.fd, off, length)
 		}
+	})
+}
+
+// DropCached frees the clean pages of a range, if the page cache of d has a limit.
+func DropCached(d *Disk, off, length int64) {
+	_ = d.eachDisk(off, length, func(b *backing, p volume.Piece) error { // it is only advice
+		if b.cache.account != nil {
+			pagecache.Drop(b.fd, p.Off, p.Len)
+		}
+		return nil
 	})
 }
 

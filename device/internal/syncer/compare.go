@@ -13,9 +13,10 @@ import (
 const (
 	// compareJobs is how many comparisons run ahead of the copy. The source still has their data in its page cache when
 	// the copy asks for it.
-	compareJobs = 16
-	blockSize   = 4096 // the smallest piece that is compared
-	maxDigests  = 4096 // for the whole pieces of one query
+	compareJobs  = 16
+	localReaders = 3    // comparisons that read this disk at a time, and fill its page cache
+	blockSize    = 4096 // the smallest piece that is compared
+	maxDigests   = 4096 // for the whole pieces of one query
 )
 
 // compare starts the comparison of ranges, which passes the differences to copy.
@@ -74,6 +75,8 @@ func (r *run) comparePieces(ctx context.Context, ranges extent.Ranges, piece int
 			q.Key = nil
 		}
 	}
+	r.reading <- struct{}{}
+	defer func() { <-r.reading }()
 	local, err := r.Local.Answer(ctx, q, make([]byte, 0, len(remote)))
 	if ctx.Err() != nil {
 		return nil, context.Cause(ctx)
@@ -96,6 +99,11 @@ func (r *run) comparePieces(ctx context.Context, ranges extent.Ranges, piece int
 			differ.Add(x)
 		}
 		remote, local = remote[syncquery.SumLen:], local[syncquery.SumLen:]
+	}
+	for _, d := range differ {
+		if d.Len >= r.Chunk { // the copy overwrites it without reading it
+			disk.DropCached(r.Disk, d.Off, d.Len)
+		}
 	}
 	if err := chunk.Write(zeros, nil); err != nil {
 		return nil, r.noteDiskError(err)

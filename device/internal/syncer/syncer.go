@@ -57,7 +57,8 @@ type run struct {
 	progress func(Progress)
 	// key makes the digests. Clients do not know it, so they cannot write two different blocks with the same digest.
 	key       []byte
-	maxRanges int // in one query
+	maxRanges int           // in one query
+	reading   chan struct{} // a token for each of localReaders
 
 	mu       sync.Mutex
 	now      Progress // Done is written, but maybe not flushed
@@ -71,7 +72,8 @@ const maxRanges = 1024
 func (s *Syncer) Run(
 	ctx context.Context, src syncquery.RangeSource, only *disk.DirtyBitmap, from, size int64, progress func(Progress),
 ) (logfile.Position, error) {
-	r := &run{Syncer: s, only: only, size: size, progress: progress, key: make([]byte, syncquery.KeyLen), maxRanges: maxRanges}
+	r := &run{Syncer: s, only: only, size: size, progress: progress, key: make([]byte, syncquery.KeyLen), maxRanges: maxRanges,
+		reading: make(chan struct{}, localReaders)}
 	rand.Read(r.key)
 	if r.src, _ = src.(syncquery.Source); r.src == nil {
 		r.src, r.maxRanges = &syncquery.ByRange{RangeSource: src}, 1

@@ -94,7 +94,7 @@ var Mutants = slices.Concat(keptStateMutants, []Mutant{
 	{"engine-admits-all", "as names-identify-logs, and the engine does not check what a log continues"},
 	{"logs-not-synced", "logs are not synced, so writes are acknowledged before they are durable"},
 	{"dirs-not-synced", "directories are not synced, so created and renamed files may be lost after a power cut"},
-	{"sync-reads-stay-cached", "the reads of a full sync count as those of a client, whose pages stay in the page cache"},
+	{"sync-reads-stay-cached", "the pages that a full sync has compared stay in the page cache until it overwrites them"},
 	{"first-part-left-out", "a writeback in several parts leaves out the first one"},
 })
 
@@ -144,8 +144,8 @@ func MutantPatches() []Patch {
 		{File: "internal/format/lineage/mutant.go", New: lineageMutants},
 		{File: "symlinktree/clock.go", Old: "c.last = max(stampOf(c.real()), c.last+1)", New: "c.last = max(stampOf(c.real()), c.last+1); if wallClockStamps { c.last = stampOf(c.real()) }"},
 		{File: "symlinktree/mutant.go", New: treeMutants},
-		{File: "device/parts.go", Old: "Base: cfg.Disk}\n", New: "Base: cfg.Disk}\n	if syncReadsStayCached { e.syncReader = e.reader }\n"},
-		{File: "device/mutant.go", New: deviceMutants},
+		{File: "device/internal/syncer/compare.go", Old: "if d.Len >= r.Chunk {", New: "if !syncReadsStayCached && d.Len >= r.Chunk {"},
+		{File: "device/internal/syncer/mutant.go", New: syncerMutants},
 		{File: "internal/format/extent/lookup.go", Old: "start := l.Start; start < l.End;", New: "start := l.Start + leftOut(window); start < l.End;"},
 		{File: "internal/format/extent/mutant.go", New: extentMutants},
 	})
@@ -242,7 +242,7 @@ import "mars/internal/sys/vfs"
 var wallClockStamps = vfs.Mutant == "wall-clock-stamps"
 `
 
-const deviceMutants = `package device
+const syncerMutants = `package syncer
 
 import "mars/internal/sys/vfs"
 
