@@ -81,7 +81,7 @@ func TestSyncOverLongLine(t *testing.T) {
 		if !errors.Is(err, errOutage) || done != half {
 			t.Fatalf("the sync ends at %d with %v, want an outage at %d", done, err, half)
 		}
-		syncOverLine(t, src.e, w.e, done, 4, (size-half)*1001/1000)
+		syncOverLine(t, src.e, w.e, done, 5, (size-half)*1001/1000)
 		disk, err := w.fs.Crash(crashfs.LoseAll, r).ReadFile(diskPath)
 		must(t, err)
 		must(t, diff(disk, base))
@@ -90,7 +90,7 @@ func TestSyncOverLongLine(t *testing.T) {
 			disk[r.IntN(size)]++
 		}
 		w = target(disk)
-		syncOverLine(t, src.e, w.e, 0, 3, size/100*12/10)
+		syncOverLine(t, src.e, w.e, 0, 4, size/100*12/10)
 		must(t, diff(w.diskContent(), base))
 	})
 }
@@ -107,7 +107,7 @@ func TestSyncOfSparseTerabytes(t *testing.T) {
 		}
 		_, err := w.disk.WriteAt(block, size/2+4096)
 		must(t, err)
-		syncOverLine(t, primary, w.e, 0, 5, blocks*4096*102/100)
+		syncOverLine(t, primary, w.e, 0, 6, blocks*4096*102/100)
 		got, want := make([]byte, 8192), append(block, make([]byte, 4096)...)
 		for off := int64(0); off < size; off += size / blocks {
 			must(t, w.e.ReadAt(got, off))
@@ -125,7 +125,7 @@ func TestSyncWithSmallBudget(t *testing.T) {
 		w := newWorld(t, 1, chunks*chunk, nil, func(c *EngineConfig) {
 			c.Host, c.Transfers, c.FullSync = "b", window.NewBudget(12<<20), SyncSizes{Chunk: chunk, Window: 8 * chunk}
 		})
-		syncOverLine(t, src.e, w.e, 0, chunks/10, chunks*chunk*101/100)
+		syncOverLine(t, src.e, w.e, 0, chunks/9, chunks*chunk*101/100)
 	})
 }
 

@@ -345,7 +345,9 @@ func TestSyncRefusals(t *testing.T) {
 
 // A sync is interrupted, and then a flush by another user of the disk fails and loses its data. The next sync writes
 // that data again, although reading it back from the page cache would find the right content.
-func TestSyncInterruptedBeforeLoss(t *testing.T) {
+func TestSyncInterruptedBeforeLoss(t *testing.T) { synctest.Test(t, testSyncInterruptedBeforeLoss) }
+
+func testSyncInterruptedBeforeLoss(t *testing.T) {
 	const size = 4 << 20
 	r := rand.New(rand.NewPCG(5, 5))
 	base := make([]byte, size)

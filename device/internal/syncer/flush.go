@@ -13,6 +13,7 @@ import (
 
 const (
 	flushPause    = 100 * time.Millisecond // least time between two flushes
+	slowStep      = time.Second            // after this time, less than a step is reported, too
 	maxFlushTries = 5                      // passes that end with errFlush before the sync fails
 )
 
@@ -44,12 +45,12 @@ func (s *Syncer) settleUnflushed(from int64) int64 {
 
 // follow reports each step that the copy has written, except the last one. It ends with an error or with ctx.
 func (f *flusher) follow(ctx context.Context) (err error) {
-	for err == nil {
-		advanced := f.advanced.Wait()
-		if done := f.present().Done; done-f.flushed < f.Step || done == f.size {
+	for last := time.Now(); err == nil; {
+		advanced, done := f.advanced.Wait(), f.present().Done
+		if due := done-f.flushed >= f.Step || done > f.flushed && time.Since(last) >= slowStep; !due || done == f.size {
 			err = wait.For(ctx, advanced)
 		} else if err = f.report(ctx, done); err == nil {
-			err = wait.Sleep(ctx, flushPause)
+			last, err = time.Now(), wait.Sleep(ctx, flushPause)
 		}
 	}
 	return err

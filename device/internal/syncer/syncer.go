@@ -107,6 +107,7 @@ func (r *run) pass(ctx context.Context, from int64) (flushed int64, err error) {
 	defer stop(nil)
 	p := &pipeline{run: r, stop: stop, planned: from,
 		compares: window.New(stages, r.Budget, compareJobs), copies: window.New(stages, r.Budget, copyJobs)}
+	p.copies.StartWithOne(r.Chunk)
 	f := &flusher{run: r, flushed: from}
 	var flushing sync.WaitGroup
 	flushing.Go(func() { p.fail(f.follow(stages)) })

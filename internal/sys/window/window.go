@@ -28,10 +28,8 @@ const (
 	NodeBytes = 64 << 20
 
 	minCharge  = 1 << 20     // least bytes that a job takes of a Budget, which thus also bounds the connections
-	minRunning = 2           // jobs that run however slow they are
 	firstBytes = 4 << 20     // run before the first job has ended
-	smoothing  = 4           // one job changes the window by this part of its estimate, because connections differ in speed
-	maxGrowth  = 2 << 20     // for each job: many new connections at once overflow the queue of a line
+	smoothing  = 4           // the window averages the estimates of so many jobs, because connections differ in speed
 	horizon    = time.Second // intended duration of a job
 	maxHorizon = 3 * horizon // on a very long line
 )
@@ -71,6 +69,7 @@ type Window struct {
 	running      int  // jobs whose Run has not returned
 	runningBytes int64
 	allowedBytes int64
+	maxGrowth    int64         // of allowedBytes for each job: many new connections at once overflow the queue of a line
 	fastest      time.Duration // shortest Run so far
 }
 
@@ -80,11 +79,15 @@ func New(ctx context.Context, budget *Budget, depth int) *Window {
 	if budget == nil {
 		budget = NewBudget(NodeBytes)
 	}
-	w := &Window{budget: budget, depth: depth, allowedBytes: firstBytes, last: make(chan struct{})}
+	w := &Window{budget: budget, depth: depth, allowedBytes: firstBytes, maxGrowth: firstBytes / 2, last: make(chan struct{})}
 	w.ctx, w.cancel = context.WithCancelCause(ctx)
 	close(w.last)
 	return w
 }
+
+// StartWithOne lets a new window begin with a single job of that size. That costs a round trip, but on a thin line the
+// jobs end one after the other, and not all together.
+func (w *Window) StartWithOne(bytes int64) { w.allowedBytes, w.maxGrowth = bytes, 2*bytes }
 
 // Go waits until the window has room, and starts a job. After a job has failed or the context has ended, it starts
 // nothing and returns that error.
@@ -125,7 +128,7 @@ func (w *Window) admit(bytes int64) (t ticket, ok bool) {
 	if w.hasFreeJob {
 		t.charge = max(bytes, minCharge)
 	}
-	if w.open >= w.depth || w.running >= MaxJobs || t.charge > b.free || w.running >= minRunning && w.runningBytes+bytes > w.allowedBytes {
+	if w.open >= w.depth || w.running >= MaxJobs || t.charge > b.free || w.running > 0 && w.runningBytes >= w.allowedBytes {
 		return t, false
 	}
 	b.free -= t.charge
@@ -173,7 +176,7 @@ func (w *Window) adapt(bytes int64, took time.Duration) {
 		w.fastest = took
 	}
 	carried := int64(float64(bytes) * float64(min(max(horizon, 2*w.fastest), maxHorizon)) / float64(took))
-	w.allowedBytes += min((carried-w.allowedBytes)/smoothing, maxGrowth)
+	w.allowedBytes += min((carried-w.allowedBytes)/int64(min(w.running, smoothing)), w.maxGrowth)
 }
 
 func (w *Window) fail(err error) {
