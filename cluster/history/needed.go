@@ -3,6 +3,8 @@ package history
 import (
 	"math"
 	"slices"
+
+	"mars/logfile"
 )
 
 // Need is the range of log numbers that a member still has to replay, From and To included.
@@ -51,11 +53,19 @@ func (h *History) Needs() Needs {
 			}
 			need.To = rel.Gap.Log.Seq
 		} else if rel.Kind == Diverged && !rel.Common.Log.IsZero() && !h.isPrimary[m] {
-			need.From = min(need.From, rel.Common.Log.Seq)
+			need.From = min(need.From, h.firstAfter(rel.Common))
 		}
 		n.List = append(n.List, need)
 	}
 	return n
+}
+
+// firstAfter returns the number of the first log that can have writes after a fork.
+func (h *History) firstAfter(fork logfile.Position) int {
+	if h.Length(fork.Log) > fork.Offset {
+		return fork.Log.Seq
+	}
+	return fork.Log.Seq + 1
 }
 
 // replicas returns the members, and other hosts with a replay link: the rest of their links may be late or already

@@ -120,7 +120,7 @@ func checkNeeded(t *testing.T, seed uint64) {
 				before := !rel.Has && rel.Gap
 				want = want || !before && seq >= c.Disk(m).Log.Seq || before && c.CanReplay(m, c.Primary(), seq)
 				if fork := h.Relate(m, c.Primary()); fork.Kind == Diverged && !fork.Common.Log.IsZero() && !h.isPrimary[m] {
-					want = want || seq >= fork.Common.Log.Seq // for its rejoin
+					want = want || seq >= h.firstAfter(fork.Common) // for its rejoin
 				}
 			}
 			if got := needs.Has(seq); want && !got || got && !want && !c.Lost() || links > c.Foot() {

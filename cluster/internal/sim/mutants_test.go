@@ -348,7 +348,7 @@ func TestProductMutant(t *testing.T) {
 		return
 	}
 	first := map[string]uint64{
-		"sync-source-by-name":    storySeed(toAndFro, 0),
+		"sync-source-by-name":    storySeed(toAndFro, 20),
 		"peers-tell-membership":  6,
 		"peers-tell-position":    35,
 		"lost-log-ignored":       storySeed(restoredPrimary, 0),
