@@ -13,7 +13,7 @@ import (
 const (
 	// compareJobs is how many comparisons run ahead of the copy. The source still has their data in its page cache when
 	// the copy asks for it.
-	compareJobs  = 16
+	compareJobs  = 32
 	localReaders = 3    // comparisons that read this disk at a time, and fill its page cache
 	blockSize    = 4096 // the smallest piece that is compared
 	maxDigests   = 4096 // for the whole pieces of one query

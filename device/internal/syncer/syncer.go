@@ -107,7 +107,8 @@ func (r *run) pass(ctx context.Context, from int64) (flushed int64, err error) {
 	defer stop(nil)
 	p := &pipeline{run: r, stop: stop, planned: from,
 		compares: window.New(stages, r.Budget, compareJobs), copies: window.New(stages, r.Budget, copyJobs)}
-	p.copies.StartWithOne(r.Chunk)
+	p.compares.StartWith(compareJobs * disk.MaxRun) // their answers are small
+	p.copies.StartWith(r.Chunk)                     // on a thin line, several copies would end late and together
 	f := &flusher{run: r, flushed: from}
 	var flushing sync.WaitGroup
 	flushing.Go(func() { p.fail(f.follow(stages)) })

@@ -85,9 +85,8 @@ func New(ctx context.Context, budget *Budget, depth int) *Window {
 	return w
 }
 
-// StartWithOne lets a new window begin with a single job of that size. That costs a round trip, but on a thin line the
-// jobs end one after the other, and not all together.
-func (w *Window) StartWithOne(bytes int64) { w.allowedBytes, w.maxGrowth = bytes, 2*bytes }
+// StartWith sets how many bytes a new window runs at first. Each job that ends can add twice as many.
+func (w *Window) StartWith(bytes int64) { w.allowedBytes, w.maxGrowth = bytes, 2*bytes }
 
 // Go waits until the window has room, and starts a job. After a job has failed or the context has ended, it starts
 // nothing and returns that error.
