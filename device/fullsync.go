@@ -17,7 +17,7 @@ type SyncSizes struct {
 	Chunk  int64 // copied with one request; at most 1 MiB, which is the default
 	Fine   int64 // compared by one digest at first; also the granule of a DirtyBitmap. Default DefaultGranule
 	Window int64 // range of one request for digests. Default 16 MiB
-	Step   int64 // smallest range that is flushed and reported at a time. Default 4 MiB
+	Step   int64 // range after which the disk is flushed and the progress reported; less if that takes a second. Default 4 MiB
 	Region int64 // smallest region of a RegionTracker. Default 4 MiB
 }
 
