@@ -17,6 +17,7 @@ import (
 	"mars/cluster/internal/verify/verifyops"
 	"mars/cluster/internal/verify/verifyrules"
 	"mars/cluster/internal/verify/verifystate"
+	"mars/cluster/status"
 	"mars/internal/format/schema"
 )
 
@@ -27,7 +28,7 @@ import (
 // keeps disks that were not compared.
 func compareMoved(ctx context.Context, s *control.Session, m poolrules.Move) error {
 	for joins := true; joins && poolrules.NeedsComparison(s.Tree, s.Res, m); {
-		if c := s.Status(); c.Silent(m.From) || !schema.IsAttached.Of(s.Res, m.From).Get(s.Tree) || verifyrules.CheckVerifier(c) != nil {
+		if c := presentStatus(s); c.Silent(m.From) || !schema.IsAttached.Of(s.Res, m.From).Get(s.Tree) || verifyrules.CheckVerifier(c) != nil {
 			return nil
 		}
 		joins = verifystate.Read(s.Tree, s.Res).Active() // that verify can have begun without the new replica
@@ -43,6 +44,17 @@ func compareMoved(ctx context.Context, s *control.Session, m poolrules.Move) err
 		}
 	}
 	return nil
+}
+
+// presentStatus reads the heartbeats of the members again. A wait does not read them, so after a long copy each other
+// member would seem silent.
+func presentStatus(s *control.Session) *status.Context {
+	for _, m := range status.Members(s.Tree, string(s.Res)) {
+		if _, err := s.Tree.Rescan(schema.HostStatusDir.Of(m).Path); err != nil {
+			s.Detail("read the heartbeat of %s: %v", m, err)
+		}
+	}
+	return s.Status()
 }
 
 // checkMoveLoss refuses to begin a move that is known to lose data.
@@ -66,7 +78,7 @@ func checkMoveLoss(s *control.Session, to schema.PlacedReplica) error {
 
 // transferObstacle returns why a new replica cannot get the snapshots and the past of the old one.
 func transferObstacle(s *control.Session, to schema.PlacedReplica) error {
-	if to.Replaces != "" && s.Status().Silent(to.Replaces) {
+	if to.Replaces != "" && presentStatus(s).Silent(to.Replaces) {
 		return fmt.Errorf("%s does not answer", to.Replaces)
 	}
 	return loss.CheckTransfer(s.Tree, s.Res, to)
