@@ -43,7 +43,11 @@ func (w *worker) facts(s *symlinktree.Snapshot) plan.Facts {
 	if schema.Primary.Of(w.Res).Get(s) == f.Node && f.Mode != plan.ModeLogging {
 		asked := f.Alive
 		if _, ok := takeover.Accepted(s, w.Res, f.Node, f.Current); ok {
-			asked = n.peers.HeardWithin(min(n.cfg.AliveWindow, takeoverBeats*n.cfg.Heartbeat))
+			silence := min(n.cfg.AliveWindow, takeoverBeats*n.cfg.Heartbeat)
+			asked = n.peers.HeardWithin(silence)
+			if n.peers.OutOfContact(f.Current.Host, silence) { // the rest of its changes may never arrive
+				f.Unheard = n.peers.PendingMember(members, "")
+			}
 		}
 		f.Awaited, f.TailCutAt = n.peers.Awaited(asked, w.designationSettled(s)), w.logs.tailCutAt
 	}

@@ -2,6 +2,7 @@ package peers
 
 import (
 	"testing"
+	"time"
 )
 
 // TestCaughtUp: a node has caught up with a peer when it has read the change feed up to the position in the last
@@ -22,6 +23,32 @@ func TestCaughtUp(t *testing.T) {
 		p := &peer{nodeState: nodeState{greeted: c.greeted, seen: c.seen}}
 		if got := p.caughtUp(); got != c.want {
 			t.Errorf("greeted %v, seen %v: caught up is %v, want %v", c.greeted, c.seen, got, c.want)
+		}
+	}
+}
+
+// TestOutOfContact: a forced failover stops waiting for the changes of the old primary only without any sign of life.
+func TestOutOfContact(t *testing.T) {
+	now := time.Now()
+	past := now.Add(-2 * time.Hour)
+	for _, c := range []struct {
+		name   string
+		change func(*peer)
+		want   bool
+	}{
+		{"died after its greeting", func(*peer) {}, true},
+		{"is connected", func(p *peer) { p.problem = "" }, false},
+		{"has just failed", func(p *peer) { p.failing = now }, false},
+		{"has just started", func(p *peer) { p.firstGreeted = now }, false},
+		{"sends heartbeats", func(p *peer) { p.lastNews = now }, false},
+		{"asks for changes", func(p *peer) { p.lastAsked = now }, false},
+	} {
+		p := &peer{nodeState: nodeState{firstGreeted: past, lastNews: past, lastAsked: past}}
+		p.problem, p.failing = "connection refused", past
+		c.change(p)
+		s := &Set{known: map[string]*peer{"b": p}}
+		if got := s.OutOfContact("b", time.Hour); got != c.want {
+			t.Errorf("the peer %s: out of contact is %v, want %v", c.name, got, c.want)
 		}
 	}
 }

@@ -127,6 +127,18 @@ func (s *Set) PendingMember(members []string, last string) string {
 	return ""
 }
 
+// OutOfContact reports whether a peer has been unreachable for longer than age, and has not started, sent a heartbeat
+// or asked this node for changes in that time.
+func (s *Set) OutOfContact(name string, age time.Duration) bool {
+	p := s.get(name)
+	if p == nil || !p.unreachableFor(age) || p.heardWithin(age) {
+		return false
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return time.Since(p.firstGreeted) > age && time.Since(p.lastAsked) > age
+}
+
 // RefusedMember returns a member of which this node refuses links, because the clocks are too far apart: it can have
 // become primary. Members that are unreachable for longer than AliveWindow are ignored.
 func (s *Set) RefusedMember(members []string) string {
