@@ -99,6 +99,7 @@ func open(fs vfs.FS, l volume.Layout, tune func(*device.EngineConfig)) (*node, e
 		return nil, err
 	}
 	n.snapshots = snapshot.Open(snapshot.Config{FS: fs, StateDir: resDir + "/local-" + host, Log: slog.New(slog.DiscardHandler)})
+	snapshot.SetIndexMemory(n.snapshots, 8)
 	cfg := device.EngineConfig{
 		Snapshots: n.snapshots,
 		Resource:  string(res), Host: host, Disk: n.disk, Chain: n.chain, Size: l.Size(), Journal: n,

@@ -125,7 +125,7 @@ func TestSnapshotMutants(t *testing.T) {
 	for name, mistake := range map[string]overlay.Patch{
 		"old data is saved too late": {File: "device/internal/disk/cycle.go", Old: "	if hook := w.cfg.BeforeOverwrite; hook != nil {",
 			New: "	if hook := w.cfg.BeforeOverwrite; hook != nil {\nfor off := range ranges { w.dev.WriteAt(make([]byte, 512), off); break }"},
-		"old data is saved twice":  {File: "internal/format/snapshot/save.go", Old: " && w.places[i].file == nil }", New: " }"},
+		"old data is saved twice":  {File: "internal/format/snapshot/save.go", Old: "has == absent && part.n > 0", New: "has <= withData && part.n > 0"},
 		"the log is kept too late": {File: "device/follower.go", Old: "End: l.End, Writes", New: "End: l.Start, Writes"},
 		"the position is published before it is recorded": {File: "internal/format/snapshot/position.go", Old: "	s.change.Lock()\n	var err error\n",
 			New: "	err := publish()\n	s.change.Lock()\n"},

@@ -167,6 +167,7 @@ type modelFS struct {
 
 // StoreOpened makes modelFS a snapshot.Observer.
 func (f modelFS) StoreOpened(s *snapshot.Store) {
+	snapshot.SetIndexMemory(s, 32)
 	m := f.n.w.model
 	m.mu.Lock()
 	defer m.mu.Unlock()

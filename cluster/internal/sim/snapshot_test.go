@@ -155,7 +155,7 @@ func TestSnapshotMutant(t *testing.T) {
 	t.Error("no finding although the maps of snapshots are not written")
 }
 
-// forgetfulFS drops the writes to the table of regions in files of snapshots, so that no block counts as saved.
+// forgetfulFS drops the writes to the headers of periods, so that no block counts as saved after a restart.
 type forgetfulFS struct{ *crashfs.FS }
 
 func (f forgetfulFS) OpenFile(name string, flag int, perm fs.FileMode) (vfs.File, error) {
@@ -169,8 +169,8 @@ func (f forgetfulFS) OpenFile(name string, flag int, perm fs.FileMode) (vfs.File
 type forgetfulFile struct{ vfs.File }
 
 func (f forgetfulFile) WriteAt(p []byte, off int64) (int, error) {
-	if len(p) == 1 {
-		return 1, nil
+	if off > 0 && off < 512 {
+		return len(p), nil
 	}
 	return f.File.WriteAt(p, off)
 }

@@ -27,6 +27,8 @@ var (
 		"the snapshots of R on H ([SNAPSHOT-FORMAT](SNAPSHOT-FORMAT.md))")
 	_ = other("resource-R/local-H/snapshots-spare", file, marsd, 0, "a second copy of `snapshots`")
 	_ = other("resource-R/local-H/snapshots-position", file, marsd, 0, "the log position of the disk to which the snapshots belong")
+	_ = other("resource-R/local-H/snapshots-interim", file, marsd, 0, "takes the place of `snapshots` while that has the format of a later release")
+	_ = other("resource-R/local-H/snapshot-KEY.index", file, marsd, 0, "a part of the index of the saved blocks, beside the files that have them")
 	_ = other("resource-R/local-H/snapshot-KEY.old", file, marsd, 0,
 		"the blocks that were overwritten after a snapshot, unless `--snapshot-dir` names another place")
 	_ = other("resource-R/local-H/snapshot-KEY.new", file, marsd, 0, "the writes to a writable snapshot, likewise")

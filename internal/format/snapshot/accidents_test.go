@@ -106,11 +106,21 @@ func TestSpareCatalog(t *testing.T) {
 
 // A merge loses only the blocks whose data or entry is damaged.
 func TestMergeOfDamagedBlocks(t *testing.T) {
+	testMergeOfDamagedBlocks(t, tableFormat)
+	testMergeOfDamagedBlocks(t, listFormat)
+}
+
+func testMergeOfDamagedBlocks(t *testing.T, format int) {
 	w := newWorld(t, testutil.Seed(t))
+	w.format = format
 	older, want := w.take(Spec{Name: "older"})
 	newer, _ := w.take(Spec{Name: "newer"})
 	w.overwrite(0, 8)
-	for _, off := range []int64{newer.own.dataStart + 3*blockSize, newer.own.mapStart + 20*entrySize + 4} {
+	entry := newer.own.mapStart + 20*entrySize + 4
+	if format == listFormat { // the index still has the entry
+		entry = listStart
+	}
+	for _, off := range []int64{newer.own.dataStart + 3*blockSize, entry} {
 		_, err := newer.own.file.WriteAt([]byte("rot!"), off)
 		must(t, err)
 	}
@@ -119,7 +129,7 @@ func TestMergeOfDamagedBlocks(t *testing.T) {
 	got := make([]byte, blockSize)
 	for block := range int64(30) {
 		err := older.ReadAt(got, block*blockSize)
-		if damaged := block == 3 || block == 20; damaged != (err != nil) || !damaged && !bytes.Equal(got, want[block*blockSize:][:blockSize]) {
+		if damaged := block == 3 || block == 20 && format == tableFormat; damaged != (err != nil) || !damaged && !bytes.Equal(got, want[block*blockSize:][:blockSize]) {
 			t.Errorf("block %d: error %v, or wrong data", block, err)
 		}
 	}

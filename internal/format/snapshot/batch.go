@@ -18,7 +18,7 @@ const (
 // errPeriodEnded: the snapshots of the period that a batch writes have ended to make room.
 var errPeriodEnded = errors.New("the period has ended")
 
-// batch adds blocks to a period, in the order of their numbers. Store.change is held.
+// batch adds blocks to a period. Store.change is held.
 type batch struct {
 	store   *Store
 	to      *period
@@ -26,7 +26,7 @@ type batch struct {
 	updates []update // not in the map yet; those of buf have slotNone
 	placed  int      // so many of the first updates are complete
 	cached  int64    // first slot whose data may be in the page cache
-	changed bool     // finish has to sync
+	changed bool     // finish has to wait for readers
 }
 
 func (s *Store) newBatch(to *period) *batch {
@@ -51,31 +51,38 @@ func (b *batch) add(blocks span, read func(p []byte) error) error {
 		return err
 	}
 	for block := blocks.first; len(p) > 0; block, p = block+1, p[blockSize:] {
-		u := update{block: block}
 		if bytes.Equal(p[:blockSize], zeroBlock[:]) {
-			u.entry = b.to.file.emptyEntry(block, slotZero)
+			b.noteEmpty(span{block, 1}, slotZero)
 		} else {
 			b.buf = append(b.buf, p[:blockSize]...) // moves the block only if zeroes came before it
+			b.updates = append(b.updates, update{span: span{block, 1}})
 		}
-		b.updates = append(b.updates, u)
 	}
-	if len(b.updates) >= batchUpdates {
-		return b.commit()
-	}
-	return nil
+	return b.commitIfFull()
 }
 
-// addUnreadable adds blocks whose reads are to fail.
-func (b *batch) addUnreadable(blocks span) {
-	for block := blocks.first; block < blocks.first+blocks.n; block++ {
-		b.updates = append(b.updates, update{block, b.to.file.emptyEntry(block, slotUnreadable)})
-	}
+// addEmpty adds any number of blocks with slotZero or slotUnreadable.
+func (b *batch) addEmpty(blocks span, slot uint32) error {
+	b.noteEmpty(blocks, slot)
+	return b.commitIfFull()
 }
 
-// addZeroRegion adds the whole region that begins with a block as zeroes.
-func (b *batch) addZeroRegion(first int64) error {
-	b.changed = true
-	return b.to.file.setFlag(first, regionZero)
+func (b *batch) noteEmpty(blocks span, slot uint32) { b.updates = appendEmpty(b.updates, blocks, slot) }
+
+// appendEmpty appends an update without data, or extends the last one.
+func appendEmpty(list []update, blocks span, slot uint32) []update {
+	if last := len(list) - 1; last >= 0 && list[last].slot == slot && list[last].end() == blocks.first {
+		list[last].n += blocks.n
+		return list
+	}
+	return append(list, update{blocks, entry{slot: slot}})
+}
+
+func (b *batch) commitIfFull() error {
+	if len(b.updates) < batchUpdates {
+		return nil
+	}
+	return b.commit()
 }
 
 // writeBuffer gives the blocks of the buffer their slots.
@@ -84,7 +91,10 @@ func (b *batch) writeBuffer() error {
 		return err
 	}
 	f := b.to.file
-	mapBytes := min(int64(len(b.updates)), f.regions()) * blockSize
+	mapBytes := roundUp(int64(len(b.updates)) * 3 * recordSize) // in the list and in the index
+	if f.list == nil {
+		mapBytes = min(int64(len(b.updates)), f.regions()) * blockSize
+	}
 	if len(b.buf) > 0 && b.store.checkLastRoom(b.to, int64(len(b.buf))+mapBytes) != nil {
 		b.buf, b.updates = b.buf[:0], b.updates[:b.placed] // the next attempt finds the blocks that have their slots
 		return cmp.Or(b.finish(), errNoRoom)
@@ -96,7 +106,7 @@ func (b *batch) writeBuffer() error {
 	vfs.StartWriteOut(f.file, f.slotOffset(slot), len(b.buf))
 	for p := b.buf; b.placed < len(b.updates); b.placed++ {
 		if u := &b.updates[b.placed]; u.slot == slotNone {
-			u.entry = entry{slot, f.checksum(u.block, slot, p[:blockSize])}
+			u.entry = entry{slot, f.checksum(u.first, slot, p[:blockSize])}
 			slot, p = slot+1, p[blockSize:]
 		}
 	}
@@ -113,15 +123,11 @@ func (b *batch) commit() error {
 		return err
 	}
 	f := b.to.file
-	if err := f.prepare(b.updates); err != nil {
-		return err
+	dataEnd := f.slots.Load()
+	err := f.blockMap().commit(b.updates, &b.store.view)
+	if h, ok := f.file.(vfs.Fd); ok && dataEnd > b.cached { // old data is seldom read
+		pagecache.Drop(int(h.Fd()), f.dataStart+b.cached*blockSize, (dataEnd-b.cached)*blockSize)
 	}
-	if h, ok := f.file.(vfs.Fd); ok && f.slots.Load() > b.cached { // old data is seldom read
-		pagecache.Drop(int(h.Fd()), f.dataStart+b.cached*blockSize, (f.slots.Load()-b.cached)*blockSize)
-	}
-	b.store.view.Lock()
-	defer b.store.view.Unlock()
-	err := f.writeEntries(b.updates)
 	b.updates, b.placed, b.cached, b.changed = b.updates[:0], 0, f.slots.Load(), true
 	return err
 }
@@ -131,8 +137,8 @@ func (b *batch) finish() error {
 	if err := b.commit(); err != nil || !b.changed {
 		return err
 	}
-	b.store.view.Lock() // waits for readers that have looked before addZeroRegion
+	b.store.view.Lock() // waits for readers that have looked before the commit
 	//lint:ignore SA2001 the lock is the wait
 	b.store.view.Unlock()
-	return b.to.file.file.Datasync()
+	return nil
 }

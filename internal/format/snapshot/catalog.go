@@ -31,8 +31,12 @@ var blockFileName = input.Pattern(`^snapshot-[0-9]+\.(old|new|log)$`)
 // maxCatalog is the most bytes that are read of a catalog.
 const maxCatalog = 64 << 20
 
-// pastVersion is the version of a catalog that has retention, or snapshots of the past. Others have formatVersion.
-const pastVersion = 2
+// The versions of a catalog. It gets the lowest one that fits.
+const (
+	firstVersion = 1
+	pastVersion  = 2 // it has retention, or snapshots of the past
+	listVersion  = 3 // it has a period of listFormat
+)
 
 // catalog is the stored list of periods and snapshots, both oldest first.
 type catalog struct {
@@ -126,12 +130,14 @@ func (s *Store) storeIfStale() error {
 
 // catalog returns the present lists. change is held.
 func (s *Store) catalog() catalog {
-	c := catalog{Version: formatVersion, Retention: s.past.policy, Loss: s.past.loss, Samples: s.past.samples}
+	c := catalog{Version: firstVersion, Retention: s.past.policy, Loss: s.past.loss, Samples: s.past.samples}
 	if c.Retention.Keep > 0 {
 		c.Version, c.Clock = pastVersion, s.past.clock.wall
 	}
 	for _, p := range s.periods {
-		c.Periods = append(c.Periods, *p)
+		if c.Periods = append(c.Periods, *p); p.Format == listFormat {
+			c.Version = listVersion
+		}
 	}
 	for _, snap := range s.all() {
 		r := record{Info: *snap.info.Load(), Released: snap.released, Mixture: snap.insideRewind, pastFields: snap.past}
@@ -139,7 +145,7 @@ func (s *Store) catalog() catalog {
 			r.Period = snap.period.ID
 		}
 		if snap.overlaid() {
-			r.ID, c.Version = snap.id, pastVersion
+			r.ID, c.Version = snap.id, max(c.Version, pastVersion)
 		}
 		c.Snapshots = append(c.Snapshots, r)
 	}
@@ -147,6 +153,9 @@ func (s *Store) catalog() catalog {
 }
 
 func (s *Store) writeCatalog() error {
+	if s.later != nil {
+		return s.writeInterim()
+	}
 	if len(s.all()) == 0 && s.past.policy.Keep == 0 {
 		return errors.Join(s.removeStateFile(spareName), s.removeStateFile(catalogName), s.removeStateFile(positionName))
 	}
@@ -193,8 +202,9 @@ func readCatalog(fsys vfs.FS, dir string) (catalog, error) {
 		return c, err
 	}
 	if _, gone := fsys.Lstat(filepath.Join(dir, positionName)); err != nil || gone == nil { // else version 0.3 has left the spare copy
-		if spare, _ := readCatalogFile(fsys, filepath.Join(dir, spareName)); spare.Version != 0 && spare.namesAllPeriods(fsys, dir) {
-			return spare, nil
+		spare, spareErr := readCatalogFile(fsys, filepath.Join(dir, spareName))
+		if spare.Version != 0 && spare.namesAllPeriods(fsys, dir) || err != nil && errors.Is(spareErr, errVersion) {
+			return spare, spareErr
 		}
 	}
 	return c, err
@@ -234,7 +244,7 @@ func readCatalogFile(fsys vfs.FS, path string) (c catalog, err error) {
 	if err == nil {
 		err = json.Unmarshal(b, &c)
 	}
-	if err == nil {
+	if err == nil || c.Version > listVersion { // a later version can give a key another type
 		err = c.check()
 	}
 	if err != nil {
@@ -245,8 +255,10 @@ func readCatalogFile(fsys vfs.FS, path string) (c catalog, err error) {
 
 // check returns an error unless the parts of the catalog fit together. It fills in Info.At.
 func (c *catalog) check() (err error) {
-	if c.Version != formatVersion && c.Version != pastVersion {
-		return fmt.Errorf("%w %d, this marsd knows %d and %d", errVersion, c.Version, formatVersion, pastVersion)
+	if c.Version < firstVersion {
+		return errors.New("it has no version")
+	} else if c.Version > listVersion {
+		return fmt.Errorf("%w %d, this marsd knows %d to %d", errVersion, c.Version, firstVersion, listVersion)
 	}
 	for i, p := range c.Periods {
 		if p.ID == 0 || p.Size <= 0 || i > 0 && (p.ID <= c.Periods[i-1].ID || p.Size < c.Periods[i-1].Size) {

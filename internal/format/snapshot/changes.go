@@ -4,13 +4,9 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"slices"
 
 	"mars/internal/format/timeline"
 )
-
-// changeWindow is how many regions Changes examines at a time. Writeback waits meanwhile.
-const changeWindow = 128
 
 // Changes calls visit for the ranges in which the disk can differ from a snapshot, in order.
 func Changes(ctx context.Context, snap *Snapshot, visit func(off, length int64) error) error {
@@ -33,94 +29,57 @@ func ChangesBetween(ctx context.Context, older, newer *Snapshot, from int64, vis
 
 // changes is Changes up to the period of another snapshot, unless that is nil.
 func changes(ctx context.Context, snap, until *Snapshot, from int64, visit func(off, length int64) error) error {
-	changed := make([]bool, changeWindow*regionBlocks)
-	for start, size := from-from%regionSize, snap.Size(); start < size; start += changeWindow * regionSize {
-		var err error
-		if start, err = snap.skipUnchanged(ctx, start); err != nil {
+	start := from // of the changed range that visit has not got yet
+	for at, size := from, snap.Size(); at < size; {
+		x := stateRun{off: at, at: at, end: size}
+		if err := cmp.Or(context.Cause(ctx), snap.viewed(ctx, func() error { return snap.scanChanges(&x, until) })); err != nil {
 			return err
 		}
-		if err := cmp.Or(context.Cause(ctx), snap.markChanged(until, start, changed)); err != nil {
-			return err
+		if x.state {
+			at = x.at
 		}
-		for i := 0; slices.Contains(changed[i:], true); {
-			i += slices.Index(changed[i:], true)
-			off := max(from, start+int64(i)*blockSize)
-			for i < len(changed) && changed[i] {
-				i++
+		if start < at && (!x.state || at == size || at-start >= changeStep) {
+			if err := visit(start, at-start); err != nil {
+				return err
 			}
-			if end := min(start+int64(i)*blockSize, size); off < end {
-				if err := visit(off, end-off); err != nil {
-					return err
-				}
-			}
+			start = at
+		}
+		if !x.state {
+			start, at = x.at, x.at
 		}
 	}
 	return nil
 }
 
-// skipUnchanged returns the start of the first region from an offset on in which markChanged can find a block.
-func (snap *Snapshot) skipUnchanged(ctx context.Context, start int64) (int64, error) {
-	step := func() (int64, error) {
-		s := snap.store
-		s.view.RLock()
-		defer s.view.RUnlock()
-		if err := cmp.Or(context.Cause(ctx), snap.check(start, 0)); err != nil {
-			return start, err
-		}
-		end := min(snap.period.Size, snap.Size())
-		return s.chainFrom(snap.period).untouched(start, end-end%regionSize)
-	}
-	for {
-		next, err := step()
-		if err != nil || next == start {
-			return start, err
-		}
-		start = next
-	}
-}
+// changeStep is the length in bytes from which on changes reports a range without seeking its end.
+const changeStep = 256 << 20
 
-// markChanged notes which blocks from an offset on have been overwritten since the start of the snapshot's period, or
-// lie after the end that the device had then.
-func (snap *Snapshot) markChanged(until *Snapshot, start int64, changed []bool) error {
-	s := snap.store
-	s.view.RLock()
-	defer s.view.RUnlock()
-	if err := snap.check(start, 0); err != nil {
+// scanChanges extends a run by blocks that were overwritten since the start of the snapshot's period, or lie after the
+// end that the device had then, or by other blocks. Store.view is held.
+func (snap *Snapshot) scanChanges(x *stateRun, until *Snapshot) error {
+	if err := snap.check(x.at, 0); err != nil {
 		return err
 	}
-	periods := s.chainFrom(snap.period)
+	periods := periodsFrom(snap.period)
 	if until != nil {
 		if until.period == nil || until.period.ID < snap.period.ID {
 			return fmt.Errorf("snapshot %s: %w", until.Info().Name, ErrEnded)
 		}
-		periods = periods[:len(periods)-len(s.chainFrom(until.period))]
+		periods.Before = until.period.ID
 	}
-	first, base := start/blockSize, snap.period.Size
-	clear(changed)
-	for block := max(first, base/blockSize); base < snap.Size() && block < first+int64(len(changed)); block++ {
-		changed[block-first] = true
+	end := x.end
+	if base := snap.period.Size; base < end {
+		end = base - base%blockSize
 	}
-	var table [changeWindow]byte
-	var places [regionBlocks]place
-	for _, f := range periods {
-		flags := table[:min(changeWindow, max(0, f.regions()-start/regionSize))]
-		if err := f.readAt(flags, blockSize+start/regionSize); err != nil {
-			return err
-		}
-		for r := range flags {
-			if flags[r] == 0 {
-				continue
-			}
-			clear(places[:])
-			if err := f.locate(first+int64(r*regionBlocks), places[:]); err != nil {
-				return err
-			}
-			for i, at := range places {
-				changed[r*regionBlocks+i] = changed[r*regionBlocks+i] || at.file != nil
-			}
-		}
+	if x.at >= end {
+		x.extend(x.end, true)
+		return nil
 	}
-	return nil
+	to, has, err := snap.store.chainOf(periods, true).stretchEnd(x.at, end)
+	if err == nil {
+		x.extend(to, has != absent)
+	}
+	return err
 }
 
 // An anchor is a read-only snapshot at the beginning of a period: one that the engine has taken, or one of Anchor.

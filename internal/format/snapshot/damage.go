@@ -14,7 +14,7 @@ const damageNotice = 24 * time.Hour
 
 // noteDamage reports a wrong checksum of saved blocks. The rest of their file stays in use. It takes no lock.
 func (p *Past) noteDamage(err error) {
-	if _, damaged := errors.AsType[damagedError](err); damaged && p.On() {
+	if _, damaged := errors.AsType[damagedError](err); (damaged || errors.Is(err, errEntriesLost)) && p.On() {
 		p.damage.Store(&timeline.Loss{Cause: string(ByFileError), Detail: err.Error(), Until: p.s.cfg.Now().Add(damageNotice)})
 		p.s.cfg.Changed()
 	}

@@ -10,7 +10,10 @@ import (
 func (s *Store) EndAll(why Cause, detail string) error {
 	s.change.Lock()
 	defer s.change.Unlock()
-	return s.end(s.live(), why, detail)
+	if err := s.end(s.live(), why, detail); err != nil {
+		return err
+	}
+	return s.beforeUnsavedWrite()
 }
 
 // MakeRoom ends snapshots, oldest first, as long as Config.Room objects to them. It does not wait for a running Save,
@@ -86,7 +89,7 @@ func (s *Store) release(snaps []*Snapshot) (unused []*blockFile) {
 	for len(s.periods) > 0 && (len(live) == 0 || s.periods[0] != live[0].period) {
 		unused, s.periods = append(unused, s.periods[0].file), s.periods[1:]
 	}
-	if len(s.periods) == 0 {
+	if s.setPeriods(s.periods); len(s.periods) == 0 {
 		s.buf = nil
 		s.missing.Store(nil)
 	}
@@ -96,6 +99,7 @@ func (s *Store) release(snaps []*Snapshot) (unused []*blockFile) {
 // removeFiles closes and removes files. The next Open removes those that stay.
 func (s *Store) removeFiles(files []*blockFile) {
 	for _, f := range files {
+		f.leaveIndex()
 		if err := errors.Join(f.close(), s.cfg.FS.Remove(f.path)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			s.cfg.Log.Warn("cannot remove the file of a snapshot", "path", f.path, "error", err)
 		}

@@ -1,14 +1,17 @@
 package snapshot
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
 	"syscall"
+
+	"mars/internal/format/snapshot/blockindex"
 )
 
-// maxExtent is the longest answer of Extent and ChangedSince, in bytes. It bounds how long writeback waits for them.
-const maxExtent = 1 << 30
+// extentSteps is how many lookups Extent and ChangedSince make at most. It bounds how long writeback waits for them.
+const extentSteps = 64
 
 // Extent returns whether the snapshot is known to have zeroes at off, and for how many bytes up to end that stays so. The
 // length may be shorter than that; it is at least 1.
@@ -16,18 +19,9 @@ func (snap *Snapshot) Extent(off, end int64) (length int64, zero bool, err error
 	if err := snap.loadOverlay(context.Background()); err != nil {
 		return 0, false, err
 	}
-	defer lockForReading(snap)()
-	if err := snap.check(off, end-off); err != nil {
-		return 0, false, err
-	}
-	if snap.overlaid() {
-		first := snap.overlay.index.First(off, end)
-		if end = first.End(); first.Log != nil {
-			return first.Len, !first.HasData() && snap.scratch == nil, nil
-		}
-	}
-	x := zeroRun{stateRun: stateRun{off: off, at: off, end: min(end, off+maxExtent)}, disk: snap.store.disk}
-	if err := x.scan(snap); err != nil {
+	defer lockScratch(snap)()
+	x := zeroRun{stateRun: stateRun{off: off, at: off, end: end}}
+	if err := snap.viewed(context.Background(), func() error { return x.scan(snap) }); err != nil {
 		return 0, false, err
 	}
 	return x.at - off, x.state, nil
@@ -41,29 +35,25 @@ type zeroRun struct {
 	hole    bool
 }
 
-// scan extends the run as far as possible. It passes the regions that no file has in one step.
+// scan extends the run. Store.view is held.
 func (x *zeroRun) scan(snap *Snapshot) error {
-	periods := snap.store.chainFrom(snap.period)
-	var buf [regionBlocks]place
-	for x.at < x.end {
-		if snap.scratch == nil && x.end-x.at > regionSize {
-			if to, err := periods.untouched(x.at, x.end); err != nil || !x.extendByDisk(to) || x.at == x.end {
-				return err
-			}
-		}
-		first := x.at / blockSize
-		places, err := snap.locate(periods, span{first, min(roundUp(x.end)/blockSize-first, regionBlocks-first%regionBlocks)}, &buf)
-		if err != nil {
-			return err
-		}
-		for i, run := range runs(places) {
-			to, saved := min((first+int64(i+len(run)))*blockSize, x.end), run[0].file != nil
-			if saved && !x.extend(to, run[0].slot == slotZero) || !saved && !x.extendByDisk(to) {
-				return nil
-			}
+	if err := snap.check(x.off, x.end-x.off); err != nil {
+		return err
+	}
+	if snap.overlaid() {
+		first := snap.overlay.index.First(x.off, x.end)
+		if x.end = first.End(); first.Log != nil {
+			x.extend(x.end, !first.HasData() && snap.scratch == nil)
+			return nil
 		}
 	}
-	return nil
+	x.disk, x.diskEnd = snap.store.disk, 0
+	return x.follow(snap.layers(), func(to int64, has content) bool {
+		if has == absent {
+			return x.extendByDisk(to)
+		}
+		return x.extend(to, has == zeroes)
+	})
 }
 
 // extendByDisk is extend for a range that only the disk has.
@@ -87,34 +77,18 @@ func (snap *Snapshot) ChangedSince(older *Snapshot, off, end int64) (length int6
 	if !slices.Contains(snap.Older(), older) {
 		return 0, false, fmt.Errorf("%w: snapshot %s has ended, or is not older than %s", syscall.EIO, older.Info().Name, snap.Info().Name)
 	}
-	defer lockForReading(older, snap)()
-	if err := snap.check(off, end-off); err != nil {
+	defer lockScratch(older, snap)()
+	x := stateRun{off: off, at: off, end: min(end, older.Size())}
+	err = older.viewed(context.Background(), func() error {
+		if err := cmp.Or(snap.check(off, end-off), older.check(min(off, x.end), 0)); err != nil || off >= x.end {
+			x.extend(end, true)
+			return err
+		}
+		between := snap.store.chainOf(blockindex.Range{From: older.period.ID, Before: snap.period.ID}, true)
+		return x.follow(snap.over(older.over(between)), func(to int64, has content) bool { return x.extend(to, has != absent) })
+	})
+	if err != nil {
 		return 0, false, err
-	}
-	if off >= older.Size() {
-		return end - off, true, older.check(older.Size(), 0)
-	}
-	x := stateRun{off: off, at: off, end: min(end, off+maxExtent, older.Size())}
-	if err := older.check(off, x.end-off); err != nil {
-		return 0, false, err
-	}
-	s := snap.store
-	between := s.chainFrom(older.period)
-	between = between[:len(between)-len(s.chainFrom(snap.period))]
-	var buf [regionBlocks]place
-	for blocks := range regionSpans(off, x.end) {
-		places, err := snap.locate(between, blocks, &buf)
-		if err == nil && older.scratch != nil {
-			err = older.scratch.locate(blocks.first, places)
-		}
-		if err != nil {
-			return 0, false, err
-		}
-		for i, run := range runs(places) {
-			if !x.extend(min((blocks.first+int64(i+len(run)))*blockSize, x.end), run[0].file != nil) {
-				return x.at - off, x.state, nil
-			}
-		}
 	}
 	return x.at - off, x.state, nil
 }
@@ -134,16 +108,24 @@ func (x *stateRun) extend(to int64, state bool) bool {
 	return true
 }
 
-// lockForReading takes the locks for lookups in snapshots of one Store, which are given oldest first.
-func lockForReading(snaps ...*Snapshot) (unlock func()) {
+// follow passes the next stretches of some layers to extend, until that returns false.
+func (x *stateRun) follow(layers chain, extend func(to int64, has content) bool) error {
+	for i := 0; i < extentSteps && x.at < x.end; i++ {
+		if to, has, err := layers.stretchEnd(x.at, x.end); err != nil || !extend(to, has) {
+			return err
+		}
+	}
+	return nil
+}
+
+// lockScratch locks the scratch space of snapshots of one Store for reading. They are given oldest first.
+func lockScratch(snaps ...*Snapshot) (unlock func()) {
 	for _, snap := range snaps {
 		if snap.scratch != nil {
 			snap.scratch.mu.RLock()
 		}
 	}
-	snaps[0].store.view.RLock()
 	return func() {
-		snaps[0].store.view.RUnlock()
 		for _, snap := range snaps {
 			if snap.scratch != nil {
 				snap.scratch.mu.RUnlock()

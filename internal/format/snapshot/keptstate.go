@@ -46,7 +46,7 @@ func (s *Store) endUnrestorable(off, length int64) error {
 	if snap == nil {
 		return nil
 	}
-	lacks, err := s.chainFrom(snap.period).contains(off, min(off+length, snap.Size()), func(at place) bool { return at.slot == slotUnreadable })
+	lacks, err := s.chainFrom(snap.period).contains(off, min(off+length, snap.Size()), unreadable)
 	switch {
 	case err != nil:
 		return s.end([]*Snapshot{snap}, causeOf(err), err.Error())

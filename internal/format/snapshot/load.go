@@ -8,22 +8,25 @@ import (
 	"slices"
 	"time"
 
+	"mars/internal/format/snapshot/blockindex"
 	"mars/internal/format/timeline"
 )
 
 // load opens what the catalog names, and removes other files. change is held.
 func (s *Store) load() error {
 	c, err := readCatalog(s.cfg.FS, s.cfg.StateDir)
+	c, err = s.keepLaterVersion(c, err)
 	if err == nil && c.Version != 0 { // a killed process can have left the catalog without making it durable
 		err = s.cfg.FS.SyncDir(s.cfg.StateDir)
 	}
 	if err != nil { // the disk is going to change without these snapshots, so they must never be opened again
 		failed := s.store()
+		s.openIndex(nil)
 		s.removeOrphans()
 		s.past.damage.Store(&timeline.Loss{Cause: string(ByFileError), Detail: err.Error(), Until: s.cfg.Now().Add(damageNotice)})
 		return errors.Join(err, failed)
 	}
-	if _, err := s.cfg.FS.Lstat(s.positionPath()); err == nil && c.Version == 0 {
+	if _, err := s.cfg.FS.Lstat(s.positionPath()); err == nil && c.Version == 0 && s.later == nil {
 		// A killed process has removed the catalog, perhaps not durably. A power cut must not bring it back.
 		if err := s.store(); err != nil {
 			return err
@@ -32,7 +35,8 @@ func (s *Store) load() error {
 	s.past.policy, s.past.loss, s.past.samples = c.Retention, c.Loss, c.Samples
 	s.past.clock = clockReading{wall: c.Clock, stored: true}
 	periods, list := s.buildLists(c)
-	s.periods, s.lastID = periods, slices.Max(append(c.ids(), 0))
+	s.setPeriods(periods)
+	s.lastID = slices.Max(append(c.ids(), 0))
 	s.list.Store(&list)
 	if s.spareDiffers() {
 		if err := s.writeCatalog(); err != nil {
@@ -52,7 +56,7 @@ func (s *Store) buildLists(c catalog) (periods []*period, list []*Snapshot) {
 	byID := make(map[uint64]*period)
 	for _, p := range c.Periods {
 		periods, byID[p.ID] = append(periods, &p), &p
-		p.file = newBlockFile(s.path(&p, p.ID, oldSuffix), nil, p.Size, false)
+		p.file = s.fileOf(&p)
 	}
 	for _, r := range c.Snapshots {
 		snap := &Snapshot{store: s, id: r.fileID(), released: r.Released, past: r.pastFields, insideRewind: r.Mixture}
@@ -66,10 +70,23 @@ func (s *Store) buildLists(c catalog) (periods []*period, list []*Snapshot) {
 			snap.overlay = new(logIndex)
 		}
 		if r.Writable {
-			snap.scratch = newScratch(newBlockFile(s.path(snap.period, snap.id, newSuffix), nil, r.Size, true))
+			snap.scratch = newScratch(s.scratchFileOf(snap))
 		}
 	}
 	return periods, list
+}
+
+// fileOf returns the file of a period, which is not open yet.
+func (s *Store) fileOf(p *period) *blockFile {
+	if p.Format == listFormat {
+		return newListFile(s.path(p, p.ID, oldSuffix), p.ID, p.Size, s.index)
+	}
+	return newTableFile(s.path(p, p.ID, oldSuffix), p.ID, p.Size, false)
+}
+
+// scratchFileOf returns the file of a writable snapshot, which is not open yet.
+func (s *Store) scratchFileOf(snap *Snapshot) *blockFile {
+	return newTableFile(s.path(snap.period, snap.id, newSuffix), snap.id, snap.Size(), true)
 }
 
 // openFiles opens the files of all snapshots. It ends those that lack a file, and deletes the temporary ones. change is
@@ -101,20 +118,43 @@ func (s *Store) openFiles() error {
 func (s *Store) openBlockFiles() map[*Snapshot]error {
 	var bad uint64 // the newest period that cannot be opened
 	var cause error
+	var lists []*blockindex.Period
 	for _, p := range s.periods {
-		if err := p.file.open(s.cfg.FS, p.ID); err != nil {
-			bad, cause = p.ID, err
+		if err := p.file.open(s.cfg.FS); err != nil {
+			bad, cause, lists = p.ID, err, nil
+		} else if p.file.list != nil {
+			lists = append(lists, &p.file.list.period)
 		}
 	}
+	s.openIndex(lists)
 	broken := make(map[*Snapshot]error)
 	for _, snap := range s.live() {
 		if snap.period.ID <= bad { // it reads that period
 			broken[snap] = cause
 		} else if snap.scratch != nil {
-			broken[snap] = snap.scratch.file.open(s.cfg.FS, snap.id)
+			broken[snap] = snap.scratch.file.open(s.cfg.FS)
 		}
 	}
 	return broken
+}
+
+// ownDirs returns the directories from which the Store may remove files that its catalog does not name.
+func (s *Store) ownDirs() []string {
+	if s.later != nil {
+		return nil
+	}
+	return slices.Compact([]string{s.cfg.StateDir, cmp.Or(s.cfg.DataDir, s.cfg.StateDir)})
+}
+
+// openIndex opens the index of the periods with these lists.
+func (s *Store) openIndex(lists []*blockindex.Period) {
+	dirs := s.ownDirs()
+	for _, p := range s.periods {
+		if !slices.Contains(dirs, s.dir(p)) {
+			dirs = append(dirs, s.dir(p))
+		}
+	}
+	s.index.Open(dirs, lists)
 }
 
 // removeOrphans removes files of snapshots that the catalog does not name. A crash leaves them.
@@ -127,7 +167,7 @@ func (s *Store) removeOrphans() {
 		used[s.path(snap.period, snap.id, newSuffix)] = true
 	}
 	maps.Copy(used, s.past.segmentFiles)
-	for _, dir := range slices.Compact([]string{s.cfg.StateDir, cmp.Or(s.cfg.DataDir, s.cfg.StateDir)}) {
+	for _, dir := range s.ownDirs() {
 		entries, _ := s.cfg.FS.ReadDir(dir) // the directory is missing before the first snapshot
 		for _, e := range entries {
 			if path := filepath.Join(dir, e.Name()); blockFileName().MatchString(e.Name()) && !used[path] {

@@ -5,8 +5,19 @@ import (
 	"slices"
 )
 
-// mergeRegions is how many regions one step of a merge examines at most. Writeback waits for a step.
-const mergeRegions = 4096
+// mergeLookups is how many ranges one step of a merge examines at most. Writeback waits for a step.
+const mergeLookups = 4096
+
+// merge is the progress of the merge of a period. It has passed all blocks except those of todo and of the rest of the
+// list.
+type merge struct {
+	into   *period
+	todo   []span
+	next   int64 // position in the list of the period
+	listed bool  // the list has no rest
+}
+
+func (m merge) done() bool { return m.listed && len(m.todo) == 0 }
 
 // startMerging merges the periods of deleted snapshots in the background, unless that runs already. change is held.
 func (s *Store) startMerging() {
@@ -41,29 +52,26 @@ func (s *Store) mergeStep() bool {
 		return false
 	}
 	from, to := s.periods[i], s.periods[i-1]
-	if from.mergedInto != to {
-		from.mergedInto, from.merged = to, 0
+	if from.merge.into != to {
+		from.merge = merge{into: to}
 	}
 	if s.merging = s.prepareRoom(from, to); !s.merging {
 		return false // MakeRoom tries again
 	}
-	start := from.merged
 	err := s.copyStep(from, to)
-	if err == nil && from.shrinks {
-		from.freeMerged(start)
-	}
 	switch {
 	case err == errPeriodEnded:
 		return true
 	case err == errNoRoom:
-		from.merged, s.merging = start, false
+		s.merging = false
 		return false // MakeRoom tries again
 	case err != nil:
 		older := slices.DeleteFunc(s.live(), func(snap *Snapshot) bool { return snap.period.ID > from.ID })
 		err = s.end(older, causeOf(err), err.Error())
-	case from.merged >= to.Size:
+	case from.merge.done():
+		from.file.leaveIndex()
 		s.view.Lock()
-		s.periods = slices.DeleteFunc(slices.Clone(s.periods), func(p *period) bool { return p == from })
+		s.setPeriods(slices.DeleteFunc(slices.Clone(s.periods), func(p *period) bool { return p == from }))
 		s.view.Unlock()
 		err = s.store(from.file)
 	}
@@ -83,17 +91,17 @@ func (s *Store) prepareRoom(from, to *period) bool {
 		if from.Dir != to.Dir || !from.file.canFreeSlots() {
 			return false
 		}
-		from.shrinks, from.merged = true, 0
+		from.shrinks, from.merge = true, merge{into: to}
 	}
 	return s.cfg.Protected() || s.cfg.Room(s.dir(to), min(2*regionSize, from.file.bytes())) == nil
 }
 
-// freeMerged frees the slots of the merged blocks from an offset on. All readers find these blocks in an older period.
-func (p *period) freeMerged(start int64) {
+// free frees the slots of merged blocks, of one region each. All readers find these blocks in an older period.
+func (p *period) free(merged []span) {
 	var all [regionBlocks]place
-	for blocks := range regionSpans(start, p.merged) {
+	for _, blocks := range merged {
 		places := all[:blocks.n]
-		if clear(places); p.file.locate(blocks.first, places) != nil {
+		if clear(places); p.file.blockMap().locate(blocks.first, places) != nil {
 			continue // the removal of the file frees them
 		}
 		for _, run := range runs(places) {
@@ -106,48 +114,92 @@ func (p *period) freeMerged(start int64) {
 
 // copyStep copies the next blocks that from has and to lacks, durably.
 func (s *Store) copyStep(from, to *period) error {
-	m, limit := merger{batch: s.newBatch(to), from: from}, int64(batchUpdates)
-	if from.shrinks {
+	m, limit := merger{batch: s.newBatch(to), from: from, merge: from.merge}, int64(batchUpdates)
+	if m.todo = slices.Clone(m.todo); from.shrinks {
 		limit = regionBlocks
 	}
-	end := min(from.merged+mergeRegions*regionSize, to.Size)
-	for blocks := range regionSpans(from.merged, end) {
-		if m.copied >= limit {
-			end = blocks.first * blockSize
-			break
-		}
-		if flags, err := from.file.flags(blocks.first); err == nil && flags == 0 {
-			continue
-		}
-		if err := m.copy(blocks); err != nil {
+	if len(m.todo) == 0 { // not later, because lookups do not find the blocks of the batch
+		m.readList()
+	}
+	for i := 0; i < mergeLookups && m.copied < limit && len(m.todo) > 0; i++ {
+		if err := m.copyStart(&m.todo[0]); err != nil {
 			return err
 		}
+		if m.todo[0].n == 0 {
+			m.todo = m.todo[1:]
+		}
 	}
-	from.merged = end
-	return m.finish()
+	if err := m.finish(); err != nil {
+		return err
+	}
+	if from.merge = m.merge; from.shrinks {
+		from.free(m.passed)
+	}
+	return nil
 }
 
 // merger is one call of copyStep.
 type merger struct {
 	*batch
+	merge
 	from   *period
-	copied int64 // blocks
+	copied int64  // blocks
+	passed []span // with data
+}
+
+// readList fills todo with the next blocks of the merged period. Without a sound list, any block can be among them.
+func (m *merger) readList() {
+	all, list := spanOf(0, m.to.Size), m.from.file.list
+	if m.todo, m.listed = []span{all}, true; list == nil {
+		return
+	}
+	entries, next, err := list.Entries(m.next, list.end)
+	if err != nil {
+		m.store.past.noteDamage(err)
+		return
+	}
+	m.todo, m.next, m.listed = nil, next, next == list.end
+	for _, e := range entries {
+		switch n, last := min(e.End, all.n)-e.First, len(m.todo)-1; {
+		case n <= 0:
+		case last >= 0 && m.todo[last].end() == e.First:
+			m.todo[last].n += n
+		default:
+			m.todo = append(m.todo, span{e.First, n})
+		}
+	}
+}
+
+// copyStart cuts off some of the blocks, and copies them. Only those with data are limited to one region.
+func (m *merger) copyStart(blocks *span) error {
+	n, has, err := m.from.file.blockMap().stretch(*blocks)
+	older := withData
+	if err == nil && has == zeroes {
+		n, older, err = m.to.file.blockMap().stretch(span{blocks.first, n})
+	}
+	switch {
+	case err != nil || has == withData || has == unreadable: // copy gets the error again, and handles it
+		m.passed = append(m.passed, blocks.cut(blocks.inRegion().n))
+		return m.copy(m.passed[len(m.passed)-1])
+	case older == absent:
+		return m.addEmpty(blocks.cut(n), slotZero)
+	}
+	blocks.cut(n)
+	return nil
 }
 
 // copy adds those blocks of one region to the batch that only the merged period has.
 func (m *merger) copy(blocks span) error {
 	from, to, places := m.from, m.to, make([]place, blocks.n)
-	if err := (chain{to.file, from.file}).locate(blocks.first, places); err != nil {
+	if err := (chain{to.file.blockMap(), from.file.blockMap()}).locate(blocks.first, places); err != nil {
 		return m.copyAroundDamage(blocks, err)
 	}
 	for i, run := range runs(places) {
 		var err error
 		switch part := (span{blocks.first + int64(i), int64(len(run))}); {
 		case run[0].file != from.file:
-		case run[0].slot == slotZero && part.n == regionBlocks:
-			err = m.addZeroRegion(part.first)
-		case run[0].slot == slotUnreadable:
-			m.addUnreadable(part)
+		case run[0].slot < slotFirst:
+			err = m.addEmpty(part, run[0].slot)
 		default:
 			var unread error
 			err = m.add(part, func(p []byte) error { unread = readSaved(p, part.first, run); return unread })
@@ -169,8 +221,7 @@ func (m *merger) copyAroundDamage(blocks span, err error) error {
 	}
 	if blocks.n == 1 {
 		m.store.past.noteDamage(err)
-		m.addUnreadable(blocks)
-		return nil
+		return m.addEmpty(blocks, slotUnreadable)
 	}
 	half := blocks.n / 2
 	if err := m.copy(span{blocks.first, half}); err != nil {

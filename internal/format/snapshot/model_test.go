@@ -53,9 +53,11 @@ func (m *model) drawRange(from, size int64) (off, length int64) {
 
 func (m *model) step() {
 	names := slices.Sorted(maps.Keys(m.snaps))
+	SetIndexMemory(m.Store, 4)
 	switch k := m.rng.IntN(20); {
 	case k < 3 && len(names) < 4 || len(names) == 0:
 		m.taken++
+		m.format = min(tableFormat+m.rng.IntN(4), listFormat) // upgrades and transfers mix the formats
 		name := fmt.Sprint("s", m.taken)
 		m.expect(name, &expected{[][]byte{m.disk.content()}, true})
 		_, content := m.take(Spec{Name: name, Writable: m.rng.IntN(2) == 0})
@@ -133,6 +135,13 @@ func (m *model) check() {
 				m.t.Fatalf("snapshot %s: extent %d+%d is empty, or called zero and has data", name, at, n)
 			}
 			at += n
+		}
+		if !snap.Info().Writable {
+			restored := bytes.Clone(m.disk.content()[:len(want)])
+			must(m.t, Changes(m.t.Context(), snap, func(off, n int64) error { copy(restored[off:], want[off:off+n]); return nil }))
+			if !bytes.Equal(restored, want) {
+				m.t.Fatalf("snapshot %s differs from the disk outside of its changes", name)
+			}
 		}
 		for _, older := range snap.Older() {
 			before := m.snaps[older.Info().Name].images[0]
@@ -224,6 +233,7 @@ func TestModel(t *testing.T) {
 		for name := range m.snaps {
 			must(t, m.Delete(name))
 		}
+		must(t, m.Close()) // waits for merges of the index
 		if left := m.files(); len(left) > 0 {
 			t.Fatalf("files without a snapshot: %v", left)
 		}
@@ -235,11 +245,13 @@ func TestModelFindsMistakes(t *testing.T) {
 	testutil.Long(t)
 	const dir = "internal/format/snapshot/"
 	for name, mistake := range map[string]overlay.Patch{
-		"old data is saved twice":          {File: dir + "save.go", Old: " && w.places[i].file == nil }", New: " }"},
-		"entries come before their data":   {File: dir + "blockfile.go", Old: "\t}\n\treturn f.file.Datasync()", New: "\t}\n\treturn nil"},
-		"entries are not durable":          {File: dir + "batch.go", Old: "return b.to.file.file.Datasync()", New: "return nil"},
-		"a merge overwrites older content": {File: dir + "merge.go", Old: "chain{to.file, from.file}", New: "chain{from.file, to.file}"},
-		"scratch space is not a change":    {File: dir + "extents.go", Old: "err == nil && older.scratch != nil", New: "false"},
+		"old data is saved twice":          {File: dir + "save.go", Old: "has == absent && part.n > 0", New: "has <= withData && part.n > 0"},
+		"the map comes before its data":    {File: dir + "table.go", Old: "\t}\n\treturn f.file.Datasync()", New: "\t}\n\treturn nil"},
+		"the header comes before its data": {File: dir + "entrylist.go", Old: "err := file.Datasync(); err", New: "err := error(nil); err"},
+		"entries are not durable":          {File: dir + "entrylist.go", Old: "\treturn l.sync()", New: "\treturn nil"},
+		"a table hides older lists":        {File: dir + "chain.go", Old: "if t.followsList {", New: "if false {"},
+		"a merge overwrites older content": {File: dir + "merge.go", Old: "to.file.blockMap(), from.file.blockMap()", New: "from.file.blockMap(), to.file.blockMap()"},
+		"scratch space is not a change":    {File: dir + "extents.go", Old: "older.over(between)", New: "between"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			testutil.DetectsIn(t, testutil.TierAll, mistake, "-run", "^TestModel$", "-failfast")

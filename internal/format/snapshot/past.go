@@ -86,6 +86,9 @@ func (p *Past) Timeline() timeline.Timeline {
 	if damage := p.damage.Load(); damage != nil && damage.Until.After(t.Loss.Until) {
 		t.Loss = *damage
 	}
+	if err := p.s.later; err != nil {
+		t.Loss = timeline.Loss{Cause: string(ByFileError), Detail: err.Error(), Until: p.s.cfg.Now().Add(damageNotice)}
+	}
 	if err := MissingDir(p.s); err != nil {
 		t.Loss = timeline.Loss{Cause: string(timeline.GapNoDirectory), Detail: err.Error(), Until: p.s.cfg.Now().Add(damageNotice)}
 	}

@@ -159,7 +159,7 @@ func (s *Store) allSaved() bool {
 		return true
 	}
 	newest := live[len(live)-1].period
-	found, err := s.chainFrom(newest).contains(0, newest.Size, func(at place) bool { return at.file == nil })
+	found, err := s.chainFrom(newest).contains(0, newest.Size, absent)
 	return !found && err == nil
 }
 

@@ -11,10 +11,6 @@ import (
 	"mars/internal/format/timeline"
 )
 
-// largeRange is the length of a range, in bytes, from which on Save checks the space for all of it before it copies any.
-// Only TRIM and WRITE_ZEROES are so long. Writeback would otherwise wait for a copy that cannot fit.
-const largeRange = 1 << 30
-
 // prefetchBlocks is how many blocks Save requests from the disk before it reads the first one.
 const prefetchBlocks = 2048
 
@@ -40,8 +36,10 @@ func (s *Store) Save(ctx context.Context, ranges iter.Seq2[int64, int64]) error 
 // save is one attempt of Save. change is held.
 func (s *Store) save(ctx context.Context, ranges iter.Seq2[int64, int64]) error {
 	owned := s.live()
-	if len(owned) == 0 {
+	if len(owned) == 0 && isEmpty(ranges) {
 		return s.storeIfStale()
+	} else if len(owned) == 0 {
+		return s.beforeUnsavedWrite()
 	}
 	to := owned[len(owned)-1].period
 	w := saver{batch: s.newBatch(to), disk: s.disk, newer: s.chainFrom(to), floor: math.MaxInt64}
@@ -104,10 +102,8 @@ type saver struct {
 	newer chain // from the period of the batch on; a block that one of them has is saved already
 	floor int64 // no snapshot needs anything before this offset
 
-	region  int64 // first block of the region that wanted describes
-	wanted  [regionBlocks]bool
-	any     bool // wanted has a block
-	places  [regionBlocks]place
+	known   span // the disk has one state there
+	hole    bool
 	missing []span // to be copied
 	pending int64  // blocks in missing
 
@@ -116,95 +112,66 @@ type saver struct {
 
 // save adds the blocks of ranges to the batch. It stops early if ctx ends.
 func (w *saver) save(ctx context.Context, ranges iter.Seq2[int64, int64]) error {
+	var wanted span // joins neighbours, which can share a block
 	for off, length := range ranges {
-		off, end := max(off, w.floor), min(off+length, w.to.Size)
-		if end-off >= largeRange {
-			if err := w.makeRoomForRange(off, end); err != nil {
+		switch blocks := spanOf(max(off, w.floor), min(off+length, w.to.Size)); {
+		case blocks.n == 0:
+		case wanted.first <= blocks.first && blocks.first <= wanted.end():
+			wanted.n = max(wanted.end(), blocks.end()) - wanted.first
+		default:
+			if err := w.saveUnsaved(ctx, wanted); err != nil || ctx.Err() != nil {
 				return err
 			}
-		}
-		for blocks := range regionSpans(off, end) {
-			if region := blocks.first - blocks.first%regionBlocks; region != w.region {
-				if err := w.finishRegion(); err != nil || ctx.Err() != nil {
-					return err
-				}
-				w.region = region
-			}
-			for i := range blocks.n {
-				w.wanted[blocks.first-w.region+i] = true
-			}
-			w.any = true
+			wanted = blocks
 		}
 	}
-	if err := w.finishRegion(); err != nil {
+	if err := w.saveUnsaved(ctx, wanted); err != nil || ctx.Err() != nil {
 		return err
 	}
 	return w.copyMissing()
 }
 
-// makeRoomForRange makes room for the blocks of a range that are neither saved nor holes.
-func (w *saver) makeRoomForRange(off, end int64) error {
-	var need int64
-	for blocks := range regionSpans(off, end) {
-		if w.isHole(blocks) {
-			continue
+// saveUnsaved saves those of the blocks that no period has yet.
+func (w *saver) saveUnsaved(ctx context.Context, blocks span) error {
+	for blocks.n > 0 && ctx.Err() == nil {
+		n, has, err := w.newer.stretch(blocks)
+		for part := blocks.cut(n); has == absent && part.n > 0 && err == nil && ctx.Err() == nil; {
+			err = w.saveStart(&part)
 		}
-		places := w.places[:blocks.n]
-		clear(places)
-		if err := w.newer.locate(blocks.first, places); err != nil {
+		if err != nil {
 			return err
 		}
-		for _, at := range places {
-			if at.file == nil {
-				need += blockSize
-			}
-		}
 	}
-	return w.store.makeRoomFor(w.to, need)
+	return nil
 }
 
-func (w *saver) isHole(blocks span) bool {
-	off, end := blocks.first*blockSize, min((blocks.first+blocks.n)*blockSize, w.to.Size)
-	n, hole := w.disk.Extent(off, end)
-	return hole && n == end-off
-}
-
-// finishRegion notes which wanted blocks of the region are not saved yet.
-func (w *saver) finishRegion() error {
-	if !w.any {
-		return nil
+// saveStart cuts off a hole of any length, or data of one region, and saves it.
+func (w *saver) saveStart(blocks *span) error {
+	n, hole := w.onDisk(*blocks)
+	if hole {
+		return w.addEmpty(blocks.cut(n), slotZero)
 	}
-	defer func() { w.wanted, w.any = [regionBlocks]bool{}, false }()
-	from, to := 0, regionBlocks
-	for !w.wanted[from] {
-		from++
-	}
-	for !w.wanted[to-1] {
-		to--
-	}
-	clear(w.places[from:to])
-	if err := w.newer.locate(w.region+int64(from), w.places[from:to]); err != nil {
-		return err
-	}
-	lacks := func(i int) bool { return i < to && w.wanted[i] && w.places[i].file == nil }
-	for i := from; i < to; i++ {
-		if !lacks(i) {
-			continue
-		}
-		blocks := span{w.region + int64(i), 1}
-		for ; lacks(i + 1); i++ {
-			blocks.n++
-		}
-		if blocks.n == regionBlocks && w.isHole(blocks) {
-			return w.addZeroRegion(w.region)
-		}
-		w.disk.Prefetch(blocks.first*blockSize, blocks.n*blockSize)
-		w.missing, w.pending = append(w.missing, blocks), w.pending+blocks.n
-	}
-	if w.pending < prefetchBlocks {
+	part := blocks.cut(min(n, blocks.inRegion().n))
+	w.disk.Prefetch(part.first*blockSize, part.n*blockSize)
+	if w.missing, w.pending = append(w.missing, part), w.pending+part.n; w.pending < prefetchBlocks {
 		return nil
 	}
 	return w.copyMissing()
+}
+
+// onDisk returns whether the first of the blocks is known to be a hole, and for how many blocks that stays so.
+func (w *saver) onDisk(blocks span) (n int64, hole bool) {
+	if off := blocks.first * blockSize; blocks.first < w.known.first || blocks.first >= w.known.end() {
+		if blocks.n == 1 { // the question costs as much as the read
+			return 1, false
+		}
+		length, hole := w.disk.Extent(off, w.to.Size) // a file system seeks the end of the data in any case
+		if w.hole = hole && length >= blockSize; !w.hole {
+			length = roundUp(length)
+		}
+		w.known = span{blocks.first, max(1, length/blockSize)}
+	}
+	return min(blocks.n, w.known.end()-blocks.first), w.hole
 }
 
 // copyMissing adds the noted blocks to the batch.
@@ -233,6 +200,5 @@ func (w *saver) copy(blocks span) error {
 	}
 	w.store.cfg.Log.Warn("a block of the snapshots is lost", "offset", blocks.first*blockSize, "error", err)
 	w.unreadable = append(w.unreadable, blocks.first*blockSize)
-	w.addUnreadable(blocks)
-	return nil
+	return w.addEmpty(blocks, slotUnreadable)
 }

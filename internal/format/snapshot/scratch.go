@@ -1,12 +1,10 @@
 package snapshot
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"path/filepath"
-	"slices"
 	"sync"
 	"syscall"
 )
@@ -36,14 +34,21 @@ func (c *scratch) close() *blockFile {
 	return c.file
 }
 
-// locate is blockFile.locate, with the entries that wait.
+func (c *scratch) stretch(blocks span) (int64, content, error) {
+	if len(c.pending) > 0 {
+		return stretchInRegion(c, blocks)
+	}
+	return table{c.file}.stretch(blocks)
+}
+
+// locate includes the entries that wait.
 func (c *scratch) locate(first int64, places []place) error {
 	for i := 0; i < len(places) && len(c.pending) > 0; i++ {
 		if e, ok := c.pending[first+int64(i)]; ok && places[i].file == nil {
 			places[i] = place{c.file, e}
 		}
 	}
-	return c.file.locate(first, places)
+	return table{c.file}.locate(first, places)
 }
 
 // WriteAt writes p at off of a writable snapshot.
@@ -140,9 +145,9 @@ func (snap *Snapshot) write(p []byte, off int64) error {
 		p = whole
 	}
 	c := snap.scratch
-	var buf [regionBlocks]place
+	buf := make([]place, min(len(p)/blockSize, regionBlocks))
 	for blocks := range regionSpans(start, end) {
-		places, err := snap.locate(nil, blocks, &buf)
+		places, err := placesOf(c, blocks, buf)
 		if err != nil {
 			return err
 		}
@@ -192,8 +197,7 @@ func (snap *Snapshot) addBlocks(p []byte, first int64) error {
 // zeroBlocks zeroes whole blocks of one region.
 func (snap *Snapshot) zeroBlocks(blocks span) error {
 	c := snap.scratch
-	var buf [regionBlocks]place
-	places, err := snap.locate(nil, blocks, &buf)
+	places, err := placesOf(c, blocks, make([]place, blocks.n))
 	if err != nil {
 		return err
 	}
@@ -204,7 +208,7 @@ func (snap *Snapshot) zeroBlocks(blocks span) error {
 			err = c.overwrite(make([]byte, len(run)*blockSize), first, run)
 		case run[0].slot == slotZero:
 		case blocks.n == regionBlocks:
-			err = c.file.setFlag(first, regionZero)
+			err = table{c.file}.setFlag(first, regionZero)
 		default:
 			for block := first; block < first+int64(len(run)); block++ {
 				c.pending[block] = c.file.emptyEntry(block, slotZero)
@@ -233,16 +237,9 @@ func (c *scratch) flush() error {
 	}
 	updates := make([]update, 0, len(c.pending))
 	for block, e := range c.pending {
-		updates = append(updates, update{block, e})
+		updates = append(updates, update{span{block, 1}, e})
 	}
-	slices.SortFunc(updates, func(a, b update) int { return cmp.Compare(a.block, b.block) })
-	err := c.file.prepare(updates)
-	if err == nil && len(updates) > 0 {
-		if err = c.file.writeEntries(updates); err == nil {
-			err = c.file.file.Datasync()
-		}
-	}
-	if err != nil {
+	if err := (table{c.file}).commit(updates, new(sync.Mutex)); err != nil { // mu excludes readers
 		return lostWritesError{err}
 	}
 	clear(c.pending)

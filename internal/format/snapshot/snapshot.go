@@ -7,6 +7,8 @@ import (
 	"sync/atomic"
 	"syscall"
 	"unsafe"
+
+	"mars/internal/format/snapshot/blockindex"
 )
 
 // Snapshot is the content of a device at one log position. It is safe for concurrent use. The errors of its reads and
@@ -110,23 +112,41 @@ func (snap *Snapshot) check(off, length int64) error {
 	return MissingDir(snap.store)
 }
 
-// locate returns the places of blocks of one region, in buf. Store.view and scratch.mu are held.
-func (snap *Snapshot) locate(periods chain, blocks span, buf *[regionBlocks]place) ([]place, error) {
-	places := buf[:blocks.n]
-	clear(places)
-	if snap.scratch != nil {
-		if err := snap.scratch.locate(blocks.first, places); err != nil {
-			return nil, err
+// viewed calls look with Store.view held. If the index lacks periods of the snapshot, it waits for them without that
+// lock, so that writeback goes on, and calls look again.
+func (snap *Snapshot) viewed(ctx context.Context, look func() error) error {
+	for s := snap.store; ; {
+		s.view.RLock()
+		err, p := look(), snap.period
+		if s.view.RUnlock(); err == blockindex.ErrBehind {
+			if err = s.index.CatchUp(ctx, periodsFrom(p)); err == nil {
+				continue
+			}
 		}
+		s.past.noteDamage(err)
+		return err
 	}
-	return places, periods.locate(blocks.first, places)
+}
+
+// over puts the scratch space of the snapshot before other layers. scratch.mu is held.
+func (snap *Snapshot) over(below chain) chain {
+	if snap.scratch == nil {
+		return below
+	}
+	return append(chain{snap.scratch}, below...)
+}
+
+// layers returns all that the snapshot reads before the disk, for viewed.
+func (snap *Snapshot) layers() chain {
+	return snap.over(snap.store.chainOf(periodsFrom(snap.period), true))
 }
 
 // read fills p from off. scratch.mu is held.
 func (snap *Snapshot) read(p []byte, off int64, read diskReader) error {
-	s := snap.store
-	s.view.RLock()
-	defer s.view.RUnlock()
+	return snap.viewed(context.Background(), func() error { return snap.readViewed(p, off, read) })
+}
+
+func (snap *Snapshot) readViewed(p []byte, off int64, read diskReader) error {
 	if err := snap.check(off, int64(len(p))); err != nil {
 		return err
 	}
@@ -135,13 +155,11 @@ func (snap *Snapshot) read(p []byte, off int64, read diskReader) error {
 		whole = AlignedBuffer(int(roundUp(off+int64(len(p))) - start))
 		defer func() { copy(p, whole[off-start:]) }()
 	}
-	periods := s.chainFrom(snap.period)
-	fromDisk := func(p []byte, off int64) error { return read(s.disk, p, off) }
-	var buf [regionBlocks]place
+	layers, buf := snap.layers(), make([]place, min(len(whole)/blockSize, regionBlocks))
+	fromDisk := func(p []byte, off int64) error { return read(snap.store.disk, p, off) }
 	for blocks := range regionSpans(start, start+int64(len(whole))) {
-		places, err := snap.locate(periods, blocks, &buf)
+		places, err := placesOf(layers, blocks, buf)
 		if err != nil {
-			s.past.noteDamage(err)
 			return err
 		}
 		for i, run := range runs(places) {
@@ -156,7 +174,6 @@ func (snap *Snapshot) read(p []byte, off int64, read diskReader) error {
 				err = snap.overlay.apply(part, first*blockSize, snap.period.Size)
 			}
 			if err != nil {
-				s.past.noteDamage(err)
 				return err
 			}
 		}

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"mars/internal/format/logrecord"
+	"mars/internal/format/snapshot/blockindex"
 	"mars/internal/sys/vfs"
 	"mars/internal/sys/vfs/timedfs"
 )
@@ -46,11 +47,15 @@ type Store struct {
 	waiting atomic.Int32                // calls of writeback in the Store; see hurry
 	stalled atomic.Pointer[time.Time]   // since when none of them has returned
 
+	index     *blockindex.Index // of the periods of listFormat
 	syncSaver syncSaver
+	later     error // see keepLaterVersion; only Open sets it
 
 	change   sync.Mutex // held by everything that writes periods or the catalog; guards the fields below
 	lastID   uint64
+	format   int  // of new periods
 	stale    bool // the catalog may name snapshots that have ended
+	disowned bool // see beforeUnsavedWrite
 	position positions
 	buf      []byte // of batches
 	merging  bool
@@ -61,20 +66,21 @@ type Store struct {
 	// view is held for reading from a lookup to the end of its read. It is held for writing, together with change, to
 	// write map entries and to change the fields below.
 	view    sync.RWMutex
-	periods []*period // oldest first
-	disk    Disk      // nil: detached
+	periods []*period     // oldest first
+	tables  []tablePeriod // those of them that the index lacks
+	disk    Disk          // nil: detached
 }
 
 // period holds the old content of the blocks that were first overwritten between one snapshot and the next.
 type period struct {
-	ID   uint64 `json:"id"`
-	Dir  string `json:"dir,omitempty"` // "": Config.StateDir
-	Size int64  `json:"size"`          // of the device at its start
+	ID     uint64 `json:"id"`
+	Dir    string `json:"dir,omitempty"`    // "": Config.StateDir
+	Size   int64  `json:"size"`             // of the device at its start
+	Format int    `json:"format,omitempty"` // 0: tableFormat
 
-	file       *blockFile
-	mergedInto *period // has its blocks before the offset merged
-	merged     int64
-	shrinks    bool // the merge frees the slots of the blocks before that offset
+	file    *blockFile
+	merge   merge
+	shrinks bool // the merge frees the slots of the blocks that it has passed
 }
 
 // Open returns the Store with the snapshots that its catalog names. Snapshots with a missing or damaged file have
@@ -96,10 +102,11 @@ func Open(cfg Config) *Store {
 	if cfg.DataDir == cfg.StateDir {
 		cfg.DataDir = ""
 	}
-	s := &Store{cfg: cfg}
+	s := &Store{cfg: cfg, format: listFormat}
 	if cfg.DataDir != "" {
 		s.cfg.FS = timedfs.New(cfg.FS, cfg.DataDir, mountPatience, s.impatient)
 	}
+	s.index = blockindex.New(blockindex.Config{FS: s.cfg.FS, Room: cfg.Room, Log: cfg.Log})
 	s.list.Store(new([]*Snapshot))
 	s.past.init(s)
 	s.change.Lock()
@@ -134,6 +141,7 @@ func (s *Store) Close() error {
 	}
 	s.change.Lock()
 	defer s.change.Unlock()
+	s.index.Close()
 	for _, f := range s.release(s.live()) {
 		errs = append(errs, f.close())
 	}
@@ -146,16 +154,6 @@ func (s *Store) all() []*Snapshot { return *s.list.Load() }
 // live returns the snapshots that have not ended, oldest first. change or view is held.
 func (s *Store) live() []*Snapshot {
 	return slices.DeleteFunc(slices.Clone(s.all()), func(snap *Snapshot) bool { return snap.period == nil })
-}
-
-// chainFrom returns the files of p and of all newer periods. change or view is held.
-func (s *Store) chainFrom(p *period) (c chain) {
-	for _, q := range s.periods {
-		if q.ID >= p.ID {
-			c = append(c, q.file)
-		}
-	}
-	return c
 }
 
 // List describes all snapshots, oldest first, except the points and marks of the past.
@@ -225,7 +223,7 @@ func (s *Store) admit(snap *Snapshot) error {
 	case !snap.retained() && name != rewindName && name != transferName && name != KeptStateName && len(s.List()) >= MaxSnapshots:
 		return ErrLimit
 	}
-	return MissingDir(s)
+	return cmp.Or(s.later, MissingDir(s))
 }
 
 // take begins a period for a new snapshot.
@@ -233,14 +231,15 @@ func (s *Store) take(snap *Snapshot) error {
 	if err := s.admit(snap); err != nil {
 		return err
 	}
-	p := &period{ID: snap.id, Dir: s.cfg.DataDir, Size: snap.Size()}
+	p := &period{ID: snap.id, Dir: s.cfg.DataDir, Size: snap.Size(), Format: s.format}
 	snap.period = p
 	if err := s.createFiles(snap); err != nil {
 		return err
 	}
 	snap.own = p.file
+	p.file.joinIndex()
 	s.view.Lock()
-	s.periods = append(slices.Clone(s.periods), p)
+	s.setPeriods(append(slices.Clone(s.periods), p))
 	s.view.Unlock()
 	return s.insert(snap, len(s.all()))
 }
@@ -257,7 +256,7 @@ func (s *Store) insert(snap *Snapshot, index int) error {
 }
 
 // createFiles creates the files of a new snapshot and records the position of the disk, durably.
-func (s *Store) createFiles(snap *Snapshot) (err error) {
+func (s *Store) createFiles(snap *Snapshot) error {
 	p, dir := snap.period, s.dir(snap.period)
 	if err := cmp.Or(s.makeDir(s.cfg.StateDir), s.makeDir(dir)); err != nil {
 		return err
@@ -270,7 +269,8 @@ func (s *Store) createFiles(snap *Snapshot) (err error) {
 			return err
 		}
 	}
-	if p.file, err = createBlockFile(s.cfg.FS, s.path(p, p.ID, oldSuffix), p.ID, p.Size, false); err != nil {
+	p.file = s.fileOf(p)
+	if err := p.file.create(s.cfg.FS); err != nil {
 		return err
 	}
 	if err := s.createScratch(snap); err != nil {
@@ -284,8 +284,8 @@ func (s *Store) createFiles(snap *Snapshot) (err error) {
 func (s *Store) createScratch(snap *Snapshot) error {
 	var files []*blockFile
 	if snap.Info().Writable {
-		f, err := createBlockFile(s.cfg.FS, s.path(snap.period, snap.id, newSuffix), snap.id, snap.Size(), true)
-		if err != nil {
+		f := s.scratchFileOf(snap)
+		if err := f.create(s.cfg.FS); err != nil {
 			return err
 		}
 		files, snap.scratch = append(files, f), newScratch(f)

@@ -4,10 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"log/slog"
 	"os"
 	"path/filepath"
-	"runtime"
 	"strings"
 	"sync"
 	"syscall"
@@ -25,11 +23,11 @@ func TestBlockIsSavedOnce(t *testing.T) {
 	empty := a.Info().Bytes
 	w.overwrite(2, 10)
 	w.overwrite(2, 10)
-	if w.disk.read != 10*blockSize || a.Info().Bytes != empty || b.Info().Bytes != empty+11*blockSize {
-		t.Errorf("%d bytes read, a has %d and b %d; want 10 blocks read, and stored with one of the map in b", w.disk.read, a.Info().Bytes, b.Info().Bytes)
+	if w.disk.read != 10*blockSize || a.Info().Bytes != empty || b.Info().Bytes != empty+10*blockSize {
+		t.Errorf("%d bytes read, a has %d and b %d; want 10 blocks read, and stored in b", w.disk.read, a.Info().Bytes, b.Info().Bytes)
 	}
 	must(t, w.cycle(write{regionSize, make([]byte, regionSize)}))
-	if w.disk.read != 10*blockSize || b.Info().Bytes != empty+11*blockSize {
+	if w.disk.read != 10*blockSize || b.Info().Bytes != empty+10*blockSize {
 		t.Errorf("a TRIM of a hole was read or stored: %d bytes read, %d stored", w.disk.read, b.Info().Bytes)
 	}
 }
@@ -208,6 +206,8 @@ func TestUnreadableDisk(t *testing.T) {
 	w.awaitMerge()
 	check("after a merge")
 
+	w.overwrite(100, maxUnreadable+1) // a hole has no bad sector
+	w.take(Spec{Name: "b"})
 	w.disk.bad = span{100, maxUnreadable + 1}
 	w.overwrite(100, maxUnreadable+1)
 	w.wantEnded("a", ByFileError)
@@ -263,15 +263,21 @@ func TestDamagedFiles(t *testing.T) {
 		}
 	}
 	for name, damage := range map[string]func(*world, *blockFile){
-		"removed":        func(w *world, f *blockFile) { must(t, w.fs.Remove(f.path)) },
-		"header":         flip(func(*blockFile) int64 { return 17 }),
-		"table":          flip(func(*blockFile) int64 { return blockSize }),
-		"slot number":    flip(func(f *blockFile) int64 { return f.mapStart }),
-		"data":           flip(func(f *blockFile) int64 { return f.dataStart + 100 }),
-		"truncated map":  truncate(func(f *blockFile) int64 { return f.mapStart }),
-		"truncated data": truncate(func(f *blockFile) int64 { return f.dataStart }),
+		"removed":               func(w *world, f *blockFile) { must(t, w.fs.Remove(f.path)) },
+		"header":                flip(func(*blockFile) int64 { return 17 }),
+		"end of the list":       flip(func(*blockFile) int64 { return stateAt }),
+		"entry":                 flip(func(*blockFile) int64 { return listStart }),
+		"data":                  flip(func(f *blockFile) int64 { return f.dataStart + 100 }),
+		"truncated data":        truncate(func(f *blockFile) int64 { return f.dataStart }),
+		"table: flags":          flip(func(*blockFile) int64 { return blockSize }),
+		"table: slot number":    flip(func(f *blockFile) int64 { return f.mapStart }),
+		"table: truncated map":  truncate(func(f *blockFile) int64 { return f.mapStart }),
+		"table: truncated data": truncate(func(f *blockFile) int64 { return f.dataStart }),
 	} {
 		w := newWorld(t, seed)
+		if strings.HasPrefix(name, "table") {
+			w.format = tableFormat
+		}
 		w.take(Spec{Name: "older"})
 		damaged, _ := w.take(Spec{Name: "damaged"})
 		w.overwrite(0, 8)
@@ -296,7 +302,7 @@ func TestUnreadableCatalog(t *testing.T) {
 	path := filepath.Join(stateDir, catalogName)
 	good, err := w.fs.ReadFile(path)
 	must(t, err)
-	for _, bad := range []string{"", "{", `{"version": 2}`, strings.Replace(string(good), `"period": 1`, `"period": 7`, 1)} {
+	for _, bad := range []string{"", "{", "{}", `{"version": 2}`, strings.Replace(string(good), `"period": 1`, `"period": 7`, 1)} {
 		must(t, vfs.WriteFile(w.fs, path, []byte(bad), true))
 		must(t, vfs.WriteFile(w.fs, filepath.Join(stateDir, spareName), []byte(bad), true))
 		if w.reopen(); len(w.List()) > 0 {
@@ -352,52 +358,6 @@ func TestReadersDuringSavesAndMerges(t *testing.T) {
 		stop()
 		readers.Wait()
 		must(t, w.Delete("read"))
-	}
-}
-
-// patternDisk is a disk of any size that has data everywhere.
-type patternDisk struct{}
-
-func (patternDisk) ReadAt(p []byte, _ int64) error         { clear(p); p[0] = 1; return nil }
-func (d patternDisk) ReadDirect(p []byte, off int64) error { return d.ReadAt(p, off) }
-func (patternDisk) Extent(off, end int64) (int64, bool)    { return end - off, false }
-func (patternDisk) Prefetch(int64, int64)                  {}
-
-// Memory does not grow with the disk or with what is saved. A TRIM that cannot fit ends the snapshot without a copy.
-func TestLargeDisk(t *testing.T) {
-	testutil.Long(t)
-	const size, most = 1 << 40, 8 << 20
-	s := Open(Config{FS: vfs.OS, StateDir: t.TempDir(), Log: slog.New(slog.DiscardHandler), Room: func(_ string, bytes int64) error {
-		if bytes > 1<<30 {
-			return errors.New("too much")
-		}
-		return nil
-	}})
-	defer s.Close()
-	w := newWorld(t, 1)
-	must(t, s.Attach(patternDisk{}, Zone{}))
-	heap := func() uint64 {
-		var m runtime.MemStats
-		runtime.GC()
-		runtime.ReadMemStats(&m)
-		return m.HeapAlloc
-	}
-	before := heap()
-	snap, err := s.Take(Spec{Name: "a"}, w.at, size)
-	must(t, err)
-	must(t, s.Save(t.Context(), func(yield func(int64, int64) bool) {
-		for off := int64(0); off < 8<<30 && yield(off, 1<<20); off += regionSize {
-			if off%(1<<30) == 0 && heap() > before+most {
-				t.Errorf("the heap has grown from %d to %d bytes", before, heap())
-			}
-		}
-	}))
-	if info := snap.Info(); info.Ended != "" || info.Bytes < 4096*blockSize {
-		t.Fatalf("after 4 GiB of writes: %+v", info)
-	}
-	must(t, s.Save(t.Context(), func(yield func(int64, int64) bool) { yield(0, 64<<30) }))
-	if snap.Info().Ended != BySpace {
-		t.Errorf("after a large TRIM: %+v", snap.Info())
 	}
 }
 

@@ -32,7 +32,7 @@ func (p *Past) SaveForSync(ctx context.Context, ranges iter.Seq2[int64, int64]) 
 	if !p.On() && !s.covers(ranges) {
 		s.change.Lock()
 		defer s.change.Unlock()
-		return s.storeIfStale()
+		return s.beforeUnsavedWrite()
 	}
 	g, leads := q.join(ranges)
 	if leads {

@@ -45,6 +45,7 @@ type request struct {
 	Token  string      `json:"token,omitempty"`
 	ID     uint64      `json:"id,omitempty"`
 	Ranges []byteRange `json:"ranges,omitempty"`
+	Format int         `json:"format,omitempty"` // the latest one of periods that the receiver knows; 0: tableFormat
 }
 
 // The other kinds of requests.
@@ -115,14 +116,17 @@ func inRequests(ranges []byteRange) iter.Seq[[]byteRange] {
 // length returns the length of the file in bytes.
 func (f *blockFile) length() int64 { return f.dataStart + f.slots.Load()*blockSize }
 
-// table returns the range of the table of regions.
-func (f *blockFile) table() byteRange { return byteRange{blockSize, f.regions()} }
+// tableRange returns the range of the table of regions.
+func (f *blockFile) tableRange() byteRange { return byteRange{blockSize, f.regions()} }
 
 // usedRanges returns the ranges of the map and of the slots that a file of that length uses.
 func (f *blockFile) usedRanges(length int64) (list []byteRange, err error) {
-	table := make([]byte, f.regions())
-	err = f.readAt(table, blockSize)
-	for region, flags := range table {
+	if f.list != nil {
+		return []byteRange{{stateAt, length - stateAt}}, nil
+	}
+	regions := make([]byte, f.regions())
+	err = f.readAt(regions, blockSize)
+	for region, flags := range regions {
 		if flags&regionMapped != 0 {
 			list = appendRange(list, f.mapStart+int64(region)*blockSize, blockSize)
 		}
@@ -147,7 +151,7 @@ func (f *blockFile) digest() (string, error) {
 		return "", err
 	}
 	sum := sha256.New()
-	for part := range inRequests(slices.Insert(ranges, 0, f.table())) {
+	for part := range inRequests(slices.Insert(ranges, 0, f.tableRange())) {
 		data, err := f.readRanges(part)
 		if err != nil {
 			return "", err

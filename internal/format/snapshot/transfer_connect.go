@@ -39,7 +39,7 @@ func (t *transfer) connect(ctx context.Context, f *blockFile, theirs uint64) err
 			return err
 		}
 		t.advance(f.size - c.compared)
-		return c.finish(f.file.Datasync)
+		return c.finish(func() error { return cmp.Or(f.list.seal(), t.complete(ctx, f)) })
 	})
 }
 
@@ -129,7 +129,7 @@ func (c *connector) comparison(ctx context.Context, regions []int64) window.Requ
 // addDifferent adds the blocks of some regions whose digests differ.
 func (c *connector) addDifferent(regions []int64, want, have digestList) error {
 	var empty []update
-	var withData []byteRange
+	var differing []byteRange
 	for _, region := range regions {
 		off, length := c.rangeOf(region)
 		blocks := roundUp(length) / blockSize
@@ -141,12 +141,12 @@ func (c *connector) addDifferent(regions []int64, want, have digestList) error {
 		for i := int64(0); i < blocks && len(theirs)+len(own) > 0; i++ {
 			switch block := off/blockSize + i; theirs.of(i) {
 			case unreadableDigest:
-				empty, c.unreadable = append(empty, update{block, c.to.emptyEntry(block, slotUnreadable)}), c.unreadable+1
+				empty, c.unreadable = appendEmpty(empty, span{block, 1}, slotUnreadable), c.unreadable+1
 			case own.of(i):
 			case blockDigest{}:
-				empty = append(empty, update{block, c.to.emptyEntry(block, slotZero)})
+				empty = appendEmpty(empty, span{block, 1}, slotZero)
 			default:
-				withData = appendRange(withData, block*blockSize, blockSize)
+				differing = appendRange(differing, block*blockSize, blockSize)
 			}
 		}
 	}
@@ -154,10 +154,10 @@ func (c *connector) addDifferent(regions []int64, want, have digestList) error {
 		return ErrUnreadable // the disk has failed as a whole, and can come back
 	}
 	// Also without entries: a Queue repeats its failed requests only while it is called.
-	if err := c.requests.Go(window.Request{Commit: func([]byte) error { return c.addEntries(empty) }}); err != nil {
+	if err := c.requests.Go(window.Request{Commit: func([]byte) error { return c.to.list.append(empty) }}); err != nil {
 		return err
 	}
-	return c.fetch(request{Kind: askBlocks, ID: c.theirs, Ranges: withData}, c.addBlocks, c.to.file.Datasync)
+	return c.fetch(request{Kind: askBlocks, ID: c.theirs, Ranges: differing}, c.addBlocks, c.to.file.Datasync)
 }
 
 func (c *connector) addBlocks(data []byte, off int64) error {
@@ -167,12 +167,7 @@ func (c *connector) addBlocks(data []byte, off int64) error {
 	}
 	var updates []update
 	for block := off / blockSize; len(data) > 0; block, slot, data = block+1, slot+1, data[blockSize:] {
-		updates = append(updates, update{block, entry{slot, c.to.checksum(block, slot, data[:blockSize])}})
+		updates = append(updates, update{span{block, 1}, entry{slot, c.to.checksum(block, slot, data[:blockSize])}})
 	}
-	return c.addEntries(updates)
-}
-
-// addEntries needs no sync before the entries, because no catalog names the file yet.
-func (c *connector) addEntries(updates []update) error {
-	return cmp.Or(c.to.markMapped(updates), c.to.writeEntries(updates))
+	return c.to.list.append(updates)
 }

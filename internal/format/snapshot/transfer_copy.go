@@ -22,7 +22,6 @@ import (
 // fileCopy is a block file that a transfer copies.
 type fileCopy struct {
 	*blockFile
-	id     uint64
 	suffix string
 	end    int64     // its length on the sender
 	snap   *Snapshot // whose scratch file it is; nil for a period
@@ -38,11 +37,11 @@ func (t *transfer) copyAll(ctx context.Context, periods []*period, list []*Snaps
 	}
 	for _, snap := range list { // first, because clients can write to them
 		if snap.scratch != nil {
-			add(fileCopy{blockFile: snap.scratch.file, id: snap.id, suffix: newSuffix, snap: snap})
+			add(fileCopy{blockFile: snap.scratch.file, suffix: newSuffix, snap: snap})
 		}
 	}
 	for _, p := range copied {
-		add(fileCopy{blockFile: p.file, id: p.ID, suffix: oldSuffix})
+		add(fileCopy{blockFile: p.file, suffix: oldSuffix})
 	}
 	for _, seg := range segments {
 		t.total += seg.Length()
@@ -50,7 +49,7 @@ func (t *transfer) copyAll(ctx context.Context, periods []*period, list []*Snaps
 	if err := t.checkRoom(t.total); err != nil {
 		return err
 	}
-	if err := t.create(last.file, last.ID); err != nil {
+	if err := t.create(last.file); err != nil {
 		return err
 	}
 	t.total += last.Size
@@ -82,7 +81,7 @@ func (t *transfer) copyFiles(ctx context.Context, files []fileCopy, segments map
 	}
 	return t.withCopier(ctx, func(c *copier) (err error) {
 		for i := 0; i < len(files) && err == nil; i++ {
-			err = c.copyBlocks(files[i])
+			err = c.copyBlocks(ctx, files[i])
 		}
 		for ids := slices.Sorted(maps.Keys(segments)); len(ids) > 0 && err == nil; ids = ids[1:] {
 			err = c.copySegment(segments[ids[0]], list)
@@ -157,12 +156,12 @@ func (c *copier) finish(flush func() error) error {
 	return c.requests.Go(window.Request{Commit: func([]byte) error { return c.startFlush(flush) }})
 }
 
-// copyTable creates a file, and copies its table. Empty pages stay holes.
+// copyTable creates a file, and copies its table if it has one. Empty pages stay holes.
 func (c *copier) copyTable(f fileCopy) error {
-	if err := c.create(f.blockFile, f.id); err != nil {
+	if err := c.create(f.blockFile); err != nil || f.list != nil {
 		return err
 	}
-	return c.fetch(request{Kind: f.suffix, ID: c.former[f.id], Ranges: []byteRange{f.table()}}, func(data []byte, off int64) (err error) {
+	return c.fetch(request{Kind: f.suffix, ID: c.former[f.id], Ranges: []byteRange{f.tableRange()}}, func(data []byte, off int64) (err error) {
 		for at := 0; at < len(data) && err == nil; at += blockSize {
 			if page := data[at:min(at+blockSize, len(data))]; !extent.AllZero(page) {
 				_, err = f.file.WriteAt(page, off+int64(at))
@@ -173,14 +172,14 @@ func (c *copier) copyTable(f fileCopy) error {
 }
 
 // copyBlocks copies the map and the slots of a file that has its table.
-func (c *copier) copyBlocks(f fileCopy) error {
+func (c *copier) copyBlocks(ctx context.Context, f fileCopy) error {
 	used, err := f.usedRanges(f.end)
 	if err != nil {
 		return err
 	}
 	err = c.fetch(request{Kind: f.suffix, ID: c.former[f.id], Ranges: used}, func(data []byte, off int64) error {
 		_, err := f.file.WriteAt(data, off)
-		if off >= f.dataStart {
+		if off+int64(len(data)) > f.dataStart {
 			vfs.StartWriteOut(f.file, off, len(data))
 		}
 		c.advance(int64(len(data)))
@@ -190,7 +189,7 @@ func (c *copier) copyBlocks(f fileCopy) error {
 		return err
 	}
 	return c.finish(func() error {
-		if err := f.load(f.id); err != nil || f.snap == nil {
+		if err := c.complete(ctx, f.blockFile); err != nil || f.snap == nil {
 			return err
 		}
 		return c.checkScratch(f.snap)

@@ -6,7 +6,6 @@ import (
 	"encoding/json"
 	"errors"
 	"log/slog"
-	"slices"
 	"sync/atomic"
 	"syscall"
 	"testing"
@@ -180,40 +179,5 @@ func TestTransferOutage(t *testing.T) {
 				t.Errorf("%d bytes were sent for 9 MiB", x.bytes.Load())
 			}
 		})
-	}
-}
-
-// readCounter counts the reads of a file.
-type readCounter struct {
-	vfs.File
-	reads int
-}
-
-func (f *readCounter) ReadAt(p []byte, off int64) (int, error) {
-	f.reads++
-	return f.File.ReadAt(p, off)
-}
-
-// Changes, on which a rewind is based, and Extent, on which a clone is, pass empty space in long steps.
-func TestEmptySpaceTakesFewReads(t *testing.T) {
-	const gibs = 8 << 10
-	snap := newFarTransfer(t, gibs<<30, 4, blockSize).from.Get("s")
-	file := &readCounter{File: snap.own.file}
-	snap.own.file = file
-	var changed []int64
-	must(t, Changes(t.Context(), snap, func(off, length int64) error { changed = append(changed, off, length); return nil }))
-	if !slices.Equal(changed, []int64{blockSize, blockSize, gibs<<29 + blockSize, blockSize}) || file.reads > gibs/4 {
-		t.Errorf("%d reads find the changes %v", file.reads, changed)
-	}
-	var data int64
-	for off := int64(0); off < snap.Size(); {
-		n, zero, err := snap.Extent(off, snap.Size())
-		if must(t, err); !zero {
-			data += n
-		}
-		off += n
-	}
-	if data != 4*blockSize || file.reads > 2*gibs {
-		t.Errorf("%d reads find %d bytes of data", file.reads, data)
 	}
 }

@@ -99,7 +99,7 @@ func (t *transfer) plan(ctx context.Context) (c catalog, err error) {
 }
 
 func (t *transfer) ask(ctx context.Context, r request) ([]byte, error) {
-	r.Token = t.offer.Token
+	r.Token, r.Format = t.offer.Token, t.Store.format
 	text, _ := json.Marshal(r) // it has only numbers and strings
 	return t.Ask(ctx, string(text))
 }
@@ -119,12 +119,25 @@ func (t *transfer) checkRoom(bytes int64) error {
 }
 
 // create creates and opens the file of f.
-func (t *transfer) create(f *blockFile, id uint64) error {
-	created, err := createBlockFile(t.Store.cfg.FS, f.path, id, f.size, f.inPlace)
+func (t *transfer) create(f *blockFile) error {
+	err := f.create(t.Store.cfg.FS)
 	if err == nil {
-		f.file, t.files = created.file, append(t.files, f)
+		t.files = append(t.files, f)
 	}
 	return err
+}
+
+// complete makes a filled file durable, and adds its entries to the index. No snapshot reads a period with its number
+// before the commit.
+func (t *transfer) complete(ctx context.Context, f *blockFile) error {
+	if err := f.load(t.Store.cfg.FS); err != nil || f.list == nil {
+		return err
+	}
+	if err := f.list.sync(); err != nil {
+		return err
+	}
+	f.joinIndex()
+	return t.Store.index.CatchUp(ctx, f.list.periods)
 }
 
 // commit puts the copies before the periods and snapshots of the Store.
@@ -156,7 +169,7 @@ func (t *transfer) commit(periods []*period, list []*Snapshot) error {
 	}
 	all := slices.Concat(list, s.all())
 	s.view.Lock()
-	s.periods = slices.Concat(periods, s.periods)
+	s.setPeriods(slices.Concat(periods, s.periods))
 	s.list.Store(&all)
 	s.view.Unlock()
 	t.files, t.segments = nil, nil

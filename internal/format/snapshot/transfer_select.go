@@ -154,7 +154,7 @@ func selection(o offer, records []record) (catalog, error) {
 		return catalog{}, fmt.Errorf("the old replica cannot read its snapshots: %s", o.Problem)
 	}
 	periods := slices.Clone(o.Periods[first : next+1])
-	periods[len(periods)-1].Size = o.Periods[next-1].Size
+	periods[len(periods)-1].Size, periods[len(periods)-1].Format = o.Periods[next-1].Size, listFormat
 	return catalog{Periods: periods, Snapshots: records}, nil
 }
 
@@ -171,7 +171,7 @@ func (c *catalog) renumber(limit uint64, dir string) (map[uint64]uint64, error) 
 		former[next[id]] = id
 	}
 	for i, p := range c.Periods {
-		c.Periods[i] = period{ID: next[p.ID], Dir: dir, Size: p.Size}
+		c.Periods[i] = period{ID: next[p.ID], Dir: dir, Size: p.Size, Format: p.Format}
 	}
 	for i := range c.Snapshots {
 		r := &c.Snapshots[i]

@@ -21,7 +21,7 @@ func AnswerTransfer(ctx context.Context, s *Store, text string) ([]byte, error) 
 		return nil, err
 	}
 	if r.Kind == askOffer {
-		return s.offer()
+		return s.offer(r.Format)
 	}
 	if err := r.check(); err != nil {
 		return nil, err
@@ -58,7 +58,7 @@ func (s *Store) checkToken(token string) error {
 }
 
 // offer begins a transfer. A Store without a disk still lists its snapshots, so that a receiver can tell that it has all.
-func (s *Store) offer() ([]byte, error) {
+func (s *Store) offer(format int) ([]byte, error) {
 	scratch, err := s.scratchDigests()
 	if err := errors.Join(err, EndTransfer(s)); err != nil {
 		return nil, err
@@ -79,7 +79,9 @@ func (s *Store) offer() ([]byte, error) {
 	for name, f := range s.blockFiles() {
 		o.Lengths[name] = f.length()
 	}
-	o.catalog = s.catalog()
+	if o.catalog = s.catalog(); format < listFormat {
+		o.showTables()
+	}
 	return json.Marshal(o)
 }
 
@@ -113,13 +115,28 @@ func (s *Store) answer(ctx context.Context, r request) (answer []byte, err error
 	case askLog:
 		return s.readSegment(r.ID, r.Ranges[0])
 	}
-	s.view.RLock()
-	defer s.view.RUnlock()
-	f := s.blockFiles()[fileName(r.ID, r.Kind)]
-	if f == nil {
+	return s.readBlockFile(r)
+}
+
+// readBlockFile returns ranges of a period or of scratch space. It holds no lock while it reads.
+func (s *Store) readBlockFile(r request) (answer []byte, err error) {
+	find := func() *blockFile {
+		s.view.RLock()
+		defer s.view.RUnlock()
+		return s.blockFiles()[fileName(r.ID, r.Kind)]
+	}
+	switch f := find(); {
+	case f == nil:
+		return nil, errChanged
+	case f.list != nil && r.Format < listFormat:
+		answer, err = readAsTable(f, r.Ranges)
+	default:
+		answer, err = f.readRanges(r.Ranges)
+	}
+	if find() == nil {
 		return nil, errChanged
 	}
-	return f.readRanges(r.Ranges)
+	return answer, err
 }
 
 // readSegment returns a range of the log from a segment. It returns less at the end of the file.

@@ -104,6 +104,23 @@ func TestTransfer(t *testing.T) {
 	must(t, cmp.Or(m.run(), m.hasAll(m.to)))
 }
 
+// A receiver of version 0.4 gets each period as a table, with its regions of zeroes. A sender of that version has tables.
+func TestTransferBetweenFormats(t *testing.T) {
+	for _, formats := range [][2]int{{listFormat, tableFormat}, {tableFormat, listFormat}} {
+		seed := testutil.Seed(t)
+		m := &moved{from: &pastWorld{world: newWorld(t, seed)}, to: &pastWorld{world: newWorld(t, seed+1)}, asked: func() error { return nil }}
+		m.from.format, m.to.format, m.to.lastID = formats[0], formats[1], 100
+		_, first := m.from.take(Spec{Name: "first"})
+		m.from.overwrite(30, 2*regionBlocks-28)
+		_, second := m.from.take(Spec{Name: "second"})
+		m.from.overwrite(400, 300)
+		must(t, cmp.Or(m.run(), hasContent(m.to.Get("first"), first), hasContent(m.to.Get("second"), second)))
+		if m.to.Get("first").own.list != nil {
+			t.Errorf("formats %v: the copy has no table", formats)
+		}
+	}
+}
+
 // Moments keep their age on a receiver whose clock is ahead.
 func TestTransferToOtherClock(t *testing.T) {
 	m := newMoved(t)

@@ -1,0 +1,129 @@
+package blockindex
+
+import (
+	"cmp"
+	"context"
+	"math"
+	"slices"
+
+	"mars/internal/sys/vfs"
+)
+
+// writeBytes is how much a builder writes at once.
+const writeBytes = 256 << 10
+
+// builder fills a run with sorted entries, from the leaves upwards.
+type builder struct {
+	run     *run
+	levels  []*page // the unfinished page of each level
+	buf     []byte  // finished pages that the file lacks
+	written int64   // bytes after the header
+	err     error
+}
+
+// newMemoryRun returns a run with sorted entries of one period.
+func newMemoryRun(w row, entries []Entry) *run {
+	b := builder{run: &run{rows: []row{w}}}
+	for _, e := range entries {
+		b.add(0, item{Entry: e})
+	}
+	_ = b.finish() // only a file can fail
+	return b.run
+}
+
+func (b *builder) add(level int, it item) {
+	if level == len(b.levels) {
+		b.levels = append(b.levels, &page{levelAt: byte(level)})
+	}
+	if b.levels[level].count() == pageItems {
+		b.add(level+1, b.finishPage(level))
+	}
+	b.levels[level].add(it)
+}
+
+// finishPage moves the page of a level to the run, and returns its item for the next level.
+func (b *builder) finishPage(level int) item {
+	r, p := b.run, b.levels[level]
+	r.root++
+	bounds := p.item(0)
+	for i := range p.count() {
+		it := p.item(i)
+		bounds.End, bounds.minRow, bounds.maxRow = max(bounds.End, it.End), min(bounds.minRow, it.minRow), max(bounds.maxRow, it.maxRow)
+	}
+	if bounds.Slot, bounds.Sum = r.root, 0; r.inMemory() {
+		r.pages = append(r.pages, new(*p))
+	} else {
+		le.PutUint32(p[sumAt:], r.checksum(r.root, p))
+		if b.buf = append(b.buf, p[:]...); len(b.buf) >= writeBytes {
+			b.write()
+		}
+	}
+	*p = page{levelAt: byte(level)}
+	return bounds
+}
+
+func (b *builder) write() {
+	if b.err == nil {
+		_, b.err = b.run.file.WriteAt(b.buf, pageSize+b.written)
+		vfs.StartWriteOut(b.run.file, pageSize+b.written, len(b.buf))
+	}
+	b.buf, b.written = b.buf[:0], b.written+int64(len(b.buf))
+}
+
+// finish completes the run. A file gets its header when all other parts are durable.
+func (b *builder) finish() error {
+	for level := 0; level < len(b.levels); level++ {
+		if bounds := b.finishPage(level); level+1 < len(b.levels) {
+			b.add(level+1, bounds)
+		}
+	}
+	r := b.run
+	if r.inMemory() {
+		return nil
+	}
+	rows := r.encodeRows()
+	b.buf = append(b.buf, rows...)
+	if b.write(); b.err == nil {
+		b.err = r.file.Datasync()
+	}
+	if b.err == nil {
+		_, b.err = r.file.WriteAt(r.header(rows), 0)
+	}
+	return b.err
+}
+
+// joinRows returns the rows of the merge of consecutive runs.
+func joinRows(parts []*run) (rows []row) {
+	index := make(map[*Period]int)
+	for _, r := range parts {
+		for _, w := range r.rows {
+			if i, known := index[w.period]; known {
+				rows[i].to, rows[i].entries = w.to, rows[i].entries+w.entries
+			} else if w.live() {
+				index[w.period], rows = len(rows), append(rows, w)
+			}
+		}
+	}
+	slices.SortFunc(rows, func(a, b row) int { return cmp.Compare(a.id, b.id) })
+	return rows
+}
+
+// fill gives a new run, which has the result of joinRows, the entries of its parts.
+func (r *run) fill(ctx context.Context, parts []*run) error {
+	rowOf := make(map[*Period]uint32, len(r.rows))
+	for i, w := range r.rows {
+		rowOf[w.period] = uint32(i)
+	}
+	b, s := builder{run: r}, newScanner(parts, Range{0, math.MaxUint64}, 0, math.MaxInt64)
+	defer s.close()
+	for s.least != nil && b.err == nil && s.err == nil && ctx.Err() == nil {
+		if hit, ok := s.step(); ok {
+			i := rowOf[hit.Period]
+			b.add(0, item{hit.Entry, i, i})
+		}
+	}
+	if err := cmp.Or(context.Cause(ctx), s.err); err != nil {
+		return err
+	}
+	return b.finish()
+}

@@ -1,0 +1,68 @@
+package blockindex
+
+import (
+	"cmp"
+	"slices"
+)
+
+// Hit is a part of an entry of a period. Without a Period it is a range of blocks that no period has.
+type Hit struct {
+	Entry
+	Period *Period
+}
+
+// Lookup divides the blocks [first, end) by the oldest of some periods that has them. It calls visit for each part in
+// order, until that returns false. It reads few pages between two calls, so consecutive parts can be alike. visit must
+// not call the Index. The parts before an error are right.
+func (x *Index) Lookup(periods Range, first, end int64, visit func(Hit) bool) error {
+	err := x.lookup(periods, first, end, visit)
+	if err == nil || err == ErrBehind {
+		return err
+	}
+	x.writing.Lock()
+	defer x.writing.Unlock()
+	if x.discardDamaged(err) {
+		return ErrBehind
+	}
+	return err
+}
+
+func (x *Index) lookup(periods Range, at, end int64, visit func(Hit) bool) error {
+	x.reading.RLock()
+	defer x.reading.RUnlock()
+	if slices.ContainsFunc(x.behind, periods.has) {
+		return ErrBehind
+	}
+	s := newScanner(x.runs, periods, at, end)
+	defer s.close()
+	covering := make([]Hit, 0, 4) // entries that have the block at, oldest first
+	for at < end {
+		for s.next() <= at {
+			if hit, ok := s.step(); ok {
+				covering = insert(covering, hit)
+			}
+		}
+		if s.err != nil {
+			return s.err
+		}
+		part := Hit{Entry: Entry{End: end}}
+		if len(covering) > 0 {
+			part = covering[0]
+		}
+		if part.First, part.End = at, min(part.End, end, s.next()); !visit(part) {
+			break
+		}
+		at = part.End
+		covering = slices.DeleteFunc(covering, func(h Hit) bool { return h.End <= at })
+	}
+	return nil
+}
+
+// insert adds an entry to a list in the order of the periods, unless the one before it hides the rest of it.
+func insert(list []Hit, hit Hit) []Hit {
+	i, _ := slices.BinarySearchFunc(list, hit.Period.ID, func(h Hit, id uint64) int { return cmp.Compare(h.Period.ID, id) })
+	if i > 0 && list[i-1].End >= hit.End {
+		return list
+	}
+	return slices.Insert(list, i, hit)
+}
