@@ -63,6 +63,28 @@ func TestReleasedVolumesAndPast(t *testing.T) {
 	}
 }
 
+// TestReleasedMoveWithPast: snapshots and marks move to a node of version 0.4, which knows no lists of blocks, and back.
+func TestReleasedMoveWithPast(t *testing.T) {
+	testutil.Long(t)
+	t.Parallel()
+	a, b := pairWithPools(t, rig.Bin, rig.ReleasedBin(t, rig.Released[len(rig.OlderReleases)+1]))
+	a.Adm("create-resource", "r0", "--size=1M", "--on=hosta")
+	a.Adm("set-retention", "r0", "1h")
+	a.WaitFor("keeps its past", func() bool { return strings.Contains(a.Adm("timeline", "r0", "--json"), `"growing": true`) })
+	putPattern(a, "r0", 1)
+	a.Adm("mark", "r0", "one")
+	putPattern(a, "r0", 2)
+	a.Adm("snapshot", "r0", "kept")
+	putPattern(a, "r0", 3)
+	for _, way := range [][2]*rig.Node{{a, b}, {b, a}} {
+		from, to := way[0], way[1]
+		a.Adm("move", "r0", from.Name, to.Name)
+		putPattern(to, "r0", 4)
+		to.Adm("snapshot", "r0", to.Name, "--at=one")
+		wantPatterns(to, map[string]byte{"r0@kept": 2, "r0@" + to.Name: 1})
+	}
+}
+
 // TestReleasedSkipsLayoutRecords: a member of a released version replays the log of today's primary, which has records
 // of marks and layouts. It follows each change of the layout, and can take the role over and give it back.
 func TestReleasedSkipsLayoutRecords(t *testing.T) {
