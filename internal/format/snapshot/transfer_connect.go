@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"syscall"
 
 	"mars/internal/sys/window"
@@ -26,8 +27,9 @@ type connector struct {
 	*copier
 	to         *blockFile
 	theirs     uint64
-	compared   int64 // up to this offset
-	unreadable int   // blocks
+	compared   int64        // up to this offset
+	unpaced    atomic.Int64 // bytes that were read since the last call of Pace
+	unreadable int          // blocks
 }
 
 // connect fills a file with the blocks in which the start of a period of the sender differs from the oldest own period.
@@ -51,6 +53,9 @@ func (c *connector) compareAll(ctx context.Context, q *window.Queue) error {
 			return err
 		}
 		for part := range slices.Chunk(regions, digestWindow/regionSize) {
+			if read := c.unpaced.Swap(0); read > 0 {
+				c.Pace(ctx, read)
+			}
 			if err := q.Go(c.comparison(ctx, part)); err != nil {
 				return err
 			}
@@ -121,7 +126,7 @@ func (c *connector) comparison(ctx context.Context, regions []int64) window.Requ
 		off, length := c.rangeOf(regions[len(regions)-1])
 		c.advance(off + length - c.compared)
 		c.compared = off + length
-		c.Pace(ctx, read)
+		c.unpaced.Add(read)
 		return nil
 	}}
 }

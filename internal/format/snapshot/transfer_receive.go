@@ -23,7 +23,7 @@ type Receiver struct {
 	Pause window.Pause
 	// Progress gets the bytes that are copied or compared, in one call at a time.
 	Progress func(done, total int64)
-	// Pace gets how many bytes the comparison has just read from the disk, in one call at a time. It can wait.
+	// Pace gets how many bytes the comparison has read from the disk since the last call, before it reads more. It can wait.
 	Pace func(ctx context.Context, read int64)
 }
 
