@@ -116,17 +116,21 @@ func (f *filler) copyVolumes(ctx context.Context) error {
 
 // copyRange copies from an address of the snapshot to one of the clone. It does not read what is known to be zero.
 func (f *filler) copyRange(ctx context.Context, from, to, length int64) error {
+	shortest := int64(blockSize) // read; it grows while the holes are short
 	for end := from + length; from < end; {
 		n, zero, err := f.from.Extent(from, end)
 		if err != nil {
 			return err
 		}
 		if zero {
+			if n > shortGap {
+				shortest = blockSize
+			}
 			if err = f.advance(ctx, n); err == nil {
 				err = f.to.zero(ctx, to, to+n)
 			}
 		} else {
-			n = min(max(n, pieceSize), end-from) // asking for each short hole costs more than reading it
+			n, shortest = min(max(n, shortest), end-from), min(2*shortest, pieceSize)
 			err = f.copyData(ctx, from, to, n)
 		}
 		if err != nil {

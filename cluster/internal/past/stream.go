@@ -34,8 +34,9 @@ const (
 )
 
 const (
-	pieceSize = 1 << 20 // bytes that are read at once, and the longest range with data
-	blockSize = 4096    // the unit in which content is compared
+	pieceSize = 1 << 20  // bytes that are read at once, and the longest range with data
+	shortGap  = 16 << 10 // so many unwanted bytes cost less than another read
+	blockSize = 4096     // the unit in which content is compared
 )
 
 // inVolumes returns a function that calls visit for the parts of a range that belong to volumes. A rewind must not write
@@ -78,8 +79,7 @@ func changes(ctx context.Context, snap *snapshot.Snapshot, l volume.Layout, from
 	}))
 }
 
-// nearReader reads the data of ascending frames. It joins the reads within one piece, because each read of an old
-// snapshot looks into all newer periods.
+// nearReader reads the data of ascending frames. It joins the reads of neighbours within one piece.
 type nearReader struct {
 	snap *snapshot.Snapshot
 	take func(f frame, data []byte) error
@@ -88,7 +88,7 @@ type nearReader struct {
 }
 
 func (r *nearReader) add(f frame) (err error) {
-	if len(r.near) > 0 && r.near[0].Off/pieceSize != f.Off/pieceSize {
+	if last := len(r.near) - 1; last >= 0 && (r.near[0].Off/pieceSize != f.Off/pieceSize || f.Off > r.near[last].Off+r.near[last].Len+shortGap) {
 		err = r.flush()
 	}
 	r.near = append(r.near, f)
