@@ -154,16 +154,21 @@ func (s *Store) catalog() catalog {
 
 func (s *Store) writeCatalog() error {
 	if s.later != nil {
-		return s.writeInterim()
+		return s.writeCatalogAs(s.catalog(), interimName)
 	}
 	if len(s.all()) == 0 && s.past.policy.Keep == 0 {
 		return errors.Join(s.removeStateFile(spareName), s.removeStateFile(catalogName), s.removeStateFile(positionName))
 	}
-	b, err := json.MarshalIndent(s.catalog(), "", "\t")
+	return s.writeCatalogAs(s.catalog(), spareName, catalogName) // in this order, so that the spare copy is never older
+}
+
+// writeCatalogAs replaces files of StateDir with a catalog, durably.
+func (s *Store) writeCatalogAs(c catalog, names ...string) error {
+	b, err := json.MarshalIndent(c, "", "\t")
 	if err != nil {
 		return err
 	}
-	for _, name := range []string{spareName, catalogName} { // in this order, so that the spare copy is never older
+	for _, name := range names {
 		if err := vfs.WriteFile(s.cfg.FS, filepath.Join(s.cfg.StateDir, name), append(b, '\n'), true); err != nil {
 			return err
 		}

@@ -29,57 +29,78 @@ func ChangesBetween(ctx context.Context, older, newer *Snapshot, from int64, vis
 
 // changes is Changes up to the period of another snapshot, unless that is nil.
 func changes(ctx context.Context, snap, until *Snapshot, from int64, visit func(off, length int64) error) error {
-	start := from // of the changed range that visit has not got yet
-	for at, size := from, snap.Size(); at < size; {
-		x := stateRun{off: at, at: at, end: size}
-		if err := cmp.Or(context.Cause(ctx), snap.viewed(ctx, func() error { return snap.scanChanges(&x, until) })); err != nil {
+	for from < snap.Size() {
+		var found []byteRange
+		err := snap.viewed(ctx, func() (err error) {
+			found, from, err = snap.appendChanges(found, until, from)
 			return err
+		})
+		for err = cmp.Or(context.Cause(ctx), err); err == nil && len(found) > 0; found = found[1:] {
+			err = visit(found[0][0], found[0][1])
 		}
-		if x.state {
-			at = x.at
-		}
-		if start < at && (!x.state || at == size || at-start >= changeStep) {
-			if err := visit(start, at-start); err != nil {
-				return err
-			}
-			start = at
-		}
-		if !x.state {
-			start, at = x.at, x.at
+		if err != nil {
+			return err
 		}
 	}
 	return nil
 }
 
-// changeStep is the length in bytes from which on changes reports a range without seeking its end.
-const changeStep = 256 << 20
+// changeLookups is how many lookups Changes makes at a time, besides two for each layer. Writeback waits meanwhile.
+const changeLookups = 1024
 
-// scanChanges extends a run by blocks that were overwritten since the start of the snapshot's period, or lie after the
-// end that the device had then, or by other blocks. Store.view is held.
-func (snap *Snapshot) scanChanges(x *stateRun, until *Snapshot) error {
-	if err := snap.check(x.at, 0); err != nil {
-		return err
+// appendChanges appends the next ranges from an offset on that were overwritten since the start of the snapshot's
+// period, or lie after the end that the device had then. It returns where it has stopped. Store.view is held.
+func (snap *Snapshot) appendChanges(found []byteRange, until *Snapshot, at int64) ([]byteRange, int64, error) {
+	if err := snap.check(at, 0); err != nil {
+		return found, at, err
 	}
-	periods := periodsFrom(snap.period)
+	periods, end := periodsFrom(snap.period), snap.Size()
 	if until != nil {
 		if until.period == nil || until.period.ID < snap.period.ID {
-			return fmt.Errorf("snapshot %s: %w", until.Info().Name, ErrEnded)
+			return found, at, fmt.Errorf("snapshot %s: %w", until.Info().Name, ErrEnded)
 		}
 		periods.Before = until.period.ID
 	}
-	end := x.end
 	if base := snap.period.Size; base < end {
 		end = base - base%blockSize
 	}
-	if x.at >= end {
-		x.extend(x.end, true)
-		return nil
+	layers, lookups := snap.store.chainOf(periods, true), 0
+	for i, l := range layers {
+		layers[i] = &remembering{layer: l, end: spanOf(0, end).n, lookups: &lookups}
 	}
-	to, has, err := snap.store.chainOf(periods, true).stretchEnd(x.at, end)
-	if err == nil {
-		x.extend(to, has != absent)
+	for at < end && lookups < changeLookups+2*len(layers) {
+		to, has, err := layers.stretchEnd(at, end)
+		if err != nil {
+			return found, at, err
+		} else if has != absent {
+			found = appendRange(found, at, to-at)
+		}
+		at = to
 	}
-	return err
+	if at < end || at == snap.Size() {
+		return found, at, nil
+	}
+	return appendRange(found, at, snap.Size()-at), snap.Size(), nil
+}
+
+// remembering is a layer for ascending calls of stretch. It keeps its last answer, so that a chain of many layers asks
+// each one only at the borders of its own blocks.
+type remembering struct {
+	layer
+	end     int64 // block
+	lookups *int
+
+	known span
+	has   content
+}
+
+func (r *remembering) stretch(blocks span) (n int64, has content, err error) {
+	if blocks.first >= r.known.end() {
+		n, r.has, err = r.layer.stretch(span{blocks.first, r.end - blocks.first})
+		r.known = span{blocks.first, n}
+		*r.lookups++
+	}
+	return min(blocks.n, r.known.end()-blocks.first), r.has, err
 }
 
 // An anchor is a read-only snapshot at the beginning of a period: one that the engine has taken, or one of Anchor.

@@ -41,6 +41,9 @@ func (s *Store) MakeRoom() {
 func (s *Store) makeRoomFor(p *period, bytes int64) error {
 	for slices.Contains(s.periods, p) {
 		short := s.cfg.Room(s.dir(p), bytes)
+		if short != nil && s.index.CancelMerges() {
+			short = s.cfg.Room(s.dir(p), bytes)
+		}
 		if short == nil || s.cfg.Protected() && s.live()[0] != s.keptState() { // protection does not cover the kept state
 			return nil
 		}

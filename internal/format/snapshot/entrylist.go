@@ -7,7 +7,6 @@ import (
 	"hash/crc32"
 	"path/filepath"
 	"sync"
-	"sync/atomic"
 	"syscall"
 
 	"mars/internal/format/snapshot/blockindex"
@@ -33,8 +32,10 @@ type entryList struct {
 	indexed
 	file   *blockFile
 	period blockindex.Period
-	end    int64       // position; it includes entries that are not committed yet
-	synced atomic.Bool // since the file was opened
+	end    int64 // position; it includes entries that are not committed yet
+
+	// syncLoaded makes the loaded header durable. It keeps its error, because the kernel reports a lost page once.
+	syncLoaded func() error
 }
 
 // newListFile returns a file of listFormat, which is neither open nor in the index yet.
@@ -42,6 +43,7 @@ func newListFile(path string, id uint64, size int64, index *blockindex.Index) *b
 	f := &blockFile{path: path, id: id, size: size, dataStart: blockSize}
 	f.list = &entryList{indexed: indexed{index: index, periods: blockindex.Range{From: id, Before: id + 1}}, file: f}
 	f.list.period = blockindex.Period{ID: id, Dir: filepath.Dir(path), List: f.list}
+	f.list.syncLoaded = func() error { return nil }
 	return f
 }
 
@@ -73,6 +75,7 @@ func (l *entryList) load(_ vfs.FS, length int64) error {
 		return fmt.Errorf("%s is truncated or damaged", f.path)
 	}
 	l.period.Tag, l.period.End = binary.LittleEndian.Uint64(b[tagAt:]), l.end
+	l.syncLoaded = sync.OnceValue(f.file.Datasync)
 	return nil
 }
 
@@ -122,13 +125,7 @@ func (l *entryList) seal() error {
 	if _, err := file.WriteAt(l.state(), stateAt); err != nil {
 		return err
 	}
-	return l.sync()
-}
-
-func (l *entryList) sync() error {
-	err := l.file.file.Datasync()
-	l.synced.Store(err == nil)
-	return err
+	return file.Datasync()
 }
 
 func (l *entryList) commit(updates []update, _ sync.Locker) error {
@@ -144,10 +141,8 @@ func (l *entryList) commit(updates []update, _ sync.Locker) error {
 // Entries makes entryList a blockindex.List.
 func (l *entryList) Entries(from, to int64) (list []blockindex.Entry, next int64, err error) {
 	// A killed process can have left a header that is not durable. The blocks of its entries would not be saved again.
-	if !l.synced.Load() {
-		if err := l.sync(); err != nil {
-			return nil, 0, err
-		}
+	if err := l.syncLoaded(); err != nil {
+		return nil, 0, err
 	}
 	page := pages.Get().(*[blockSize]byte)
 	defer pages.Put(page)

@@ -5,7 +5,9 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
+	"slices"
 
+	"mars/internal/format/logrecord"
 	"mars/internal/sys/vfs"
 )
 
@@ -22,24 +24,43 @@ func (s *Store) keepLaterVersion(c catalog, err error) (catalog, error) {
 	if errors.Is(err, errVersion) {
 		s.later = fmt.Errorf("%w; install the later release again, or give up its snapshots: remove that file and reload marsd", err)
 		s.cfg.Log.Error("cannot open the snapshots; their files stay", "error", s.later)
-		return readCatalogFile(s.cfg.FS, interim)
-	}
-	if _, missing := s.cfg.FS.Lstat(interim); missing != nil {
+		if c, err = readCatalogFile(s.cfg.FS, interim); c.Version == 0 {
+			c.adoptRewind(s.readLeniently(path))
+		}
 		return c, err
 	}
-	if err == nil && c.Version == 0 && s.cfg.FS.Rename(interim, path) == nil { // the snapshots were given up
-		return readCatalogFile(s.cfg.FS, path)
+	meanwhile, _ := readCatalogFile(s.cfg.FS, interim) // a damaged one says nothing
+	if meanwhile.Version == 0 || err != nil {
+		return c, err
 	}
-	_ = s.removeStateFile(interimName) // the next Open tries again
-	return c, err
+	if c.adoptRewind(meanwhile); c.Version == 0 { // the snapshots were given up
+		c = meanwhile
+	}
+	if s.writeCatalogAs(c, spareName, catalogName) == nil {
+		_ = s.removeStateFile(interimName) // the next Open tries again
+	}
+	return c, nil
 }
 
-func (s *Store) writeInterim() error {
-	b, err := json.MarshalIndent(s.catalog(), "", "\t")
-	if err != nil {
-		return err
+// readLeniently returns those parts of a catalog of a later release that have known keys and types.
+func (s *Store) readLeniently(path string) (c catalog) {
+	b, _ := vfs.ReadFile(s.cfg.FS, path, maxCatalog) // readCatalog has just read it
+	_ = json.Unmarshal(b, &c)
+	return c
+}
+
+// adoptRewind gives c an unfinished rewind exactly if a more recent catalog has one. That rewind cannot be undone here.
+func (c *catalog) adoptRewind(recent catalog) {
+	isRewind := func(r record) bool { return r.Name == rewindName }
+	switch i := slices.IndexFunc(recent.Snapshots, isRewind); {
+	case i < 0:
+		c.Snapshots = slices.DeleteFunc(c.Snapshots, isRewind)
+	case !slices.ContainsFunc(c.Snapshots, isRewind):
+		r := recent.Snapshots[i]
+		r.At, _ = logrecord.ParsePosition(r.Position) // only an undo needs it
+		r.Ended, r.Detail = ByFileError, "another release has begun the rewind"
+		c.Snapshots = append(c.Snapshots, r)
 	}
-	return vfs.WriteFile(s.cfg.FS, filepath.Join(s.cfg.StateDir, interimName), append(b, '\n'), true)
 }
 
 // beforeUnsavedWrite makes sure that no later Open finds a live snapshot, because the disk is going to change while

@@ -61,3 +61,19 @@ func TestStoreOfLaterRelease(t *testing.T) {
 		}
 	}
 }
+
+// Each release learns of a rewind that another one has begun or ended.
+func TestRewindAcrossReleases(t *testing.T) {
+	const today, later = `"version": 3`, `"version": 99`
+	for _, marks := range [][2]string{{BeginRewind, EndRewind}, {EndRewind, BeginRewind}} {
+		w := newWorld(t, testutil.Seed(t))
+		w.take(Spec{Name: "a"})
+		for i, change := range [][2]string{{today, later}, {later, today}} {
+			must(t, w.past.AtRewindMark(marks[i], w.at, w.size(), nil))
+			w.replaceInCatalog(change[0], change[1])
+			if w.reopen(); (w.past.Rewinding() != nil) != (marks[i] == BeginRewind) {
+				t.Errorf("after %s the catalog with %s gives %v", marks[i], change[1], w.List())
+			}
+		}
+	}
+}

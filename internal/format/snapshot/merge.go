@@ -3,6 +3,8 @@ package snapshot
 import (
 	"errors"
 	"slices"
+
+	"mars/internal/format/snapshot/blockindex"
 )
 
 // mergeLookups is how many ranges one step of a merge examines at most. Writeback waits for a step.
@@ -45,6 +47,7 @@ func (s *Store) unowned() int {
 // ones. It reports whether there can be more to do. A merge that was interrupted begins again, and skips what it has
 // copied.
 func (s *Store) mergeStep() bool {
+	_ = s.index.CatchUp(s.open, blockindex.All) // so that writeback does not wait for it; the step gets an error again
 	s.change.Lock()
 	defer s.change.Unlock()
 	i := s.unowned()

@@ -248,7 +248,7 @@ func TestModelFindsMistakes(t *testing.T) {
 		"old data is saved twice":          {File: dir + "save.go", Old: "has == absent && part.n > 0", New: "has <= withData && part.n > 0"},
 		"the map comes before its data":    {File: dir + "table.go", Old: "\t}\n\treturn f.file.Datasync()", New: "\t}\n\treturn nil"},
 		"the header comes before its data": {File: dir + "entrylist.go", Old: "err := file.Datasync(); err", New: "err := error(nil); err"},
-		"entries are not durable":          {File: dir + "entrylist.go", Old: "\treturn l.sync()", New: "\treturn nil"},
+		"entries are not durable":          {File: dir + "entrylist.go", Old: "\treturn file.Datasync()", New: "\treturn nil"},
 		"a table hides older lists":        {File: dir + "chain.go", Old: "if t.followsList {", New: "if false {"},
 		"a merge overwrites older content": {File: dir + "merge.go", Old: "to.file.blockMap(), from.file.blockMap()", New: "from.file.blockMap(), to.file.blockMap()"},
 		"scratch space is not a change":    {File: dir + "extents.go", Old: "older.over(between)", New: "between"},

@@ -208,7 +208,7 @@ func (snap *Snapshot) zeroBlocks(blocks span) error {
 			err = c.overwrite(make([]byte, len(run)*blockSize), first, run)
 		case run[0].slot == slotZero:
 		case blocks.n == regionBlocks:
-			err = table{c.file}.setFlag(first, regionZero)
+			err = table{c.file}.markZero(blocks)
 		default:
 			for block := first; block < first+int64(len(run)); block++ {
 				c.pending[block] = c.file.emptyEntry(block, slotZero)

@@ -184,6 +184,20 @@ func TestStartWithLargeTables(t *testing.T) {
 	}
 }
 
+// Periods of version 0.4 list their changes with a few reads for each one, and take the merge of a long TRIM by pages.
+func TestCostOfTables(t *testing.T) {
+	s := newLargeStore(t, 8<<30, 8<<30)
+	s.format = tableFormat
+	first := s.scatter(30, 50)
+	s.within("changes", 30*largeSize/regionSize/blockSize*11/10+10*len(first), func() {
+		must(t, Changes(t.Context(), s.Get("1"), func(_, _ int64) error { return nil }))
+	})
+	s.format = listFormat
+	s.period(largeSize-s.holes, s.holes)
+	s.within("merge", 3000, func() { must(t, s.Delete("31")); s.awaitMerge() })
+	s.checkOldest(first)
+}
+
 // A TRIM needs room only for the data in its range, and passes known holes in one step. So do its later users.
 func TestTrimOfTerabytes(t *testing.T) {
 	const data, unknown = 4 * blockSize, 1100 << 20

@@ -2,6 +2,7 @@ package snapshot
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -48,6 +49,8 @@ type Store struct {
 	stalled atomic.Pointer[time.Time]   // since when none of them has returned
 
 	index     *blockindex.Index // of the periods of listFormat
+	open      context.Context   // ends when Close begins
+	endOpen   context.CancelFunc
 	syncSaver syncSaver
 	later     error // see keepLaterVersion; only Open sets it
 
@@ -106,6 +109,7 @@ func Open(cfg Config) *Store {
 	if cfg.DataDir != "" {
 		s.cfg.FS = timedfs.New(cfg.FS, cfg.DataDir, mountPatience, s.impatient)
 	}
+	s.open, s.endOpen = context.WithCancel(context.Background())
 	s.index = blockindex.New(blockindex.Config{FS: s.cfg.FS, Room: cfg.Room, Log: cfg.Log})
 	s.list.Store(new([]*Snapshot))
 	s.past.init(s)
@@ -131,6 +135,7 @@ func (s *Store) Close() error {
 	s.change.Lock()
 	s.closed = true
 	s.change.Unlock()
+	s.endOpen()
 	s.merges.Wait()
 	s.Detach()
 	var errs []error

@@ -385,3 +385,15 @@ func TestDeletionSurvivesKillAndPowerCut(t *testing.T) {
 		t.Errorf("it is back: %+v", w.List())
 	}
 }
+
+// A header that a killed marsd has left may never become durable if its sync fails once.
+func TestFailedSyncAfterKill(t *testing.T) {
+	w := newWorld(t, testutil.Seed(t))
+	w.take(Spec{Name: "a"})
+	w.overwrite(0, 3)
+	w.fs.Inject(crashfs.Fault{Ops: crashfs.OpDatasync, Path: "*.old", Count: 1, Err: syscall.EIO})
+	w.reopen()
+	readAll(w.Get("a"))
+	w.overwrite(0, 3)
+	w.wantEnded("a", ByFileError)
+}

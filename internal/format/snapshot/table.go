@@ -84,10 +84,10 @@ func (f table) commit(updates []update, readers sync.Locker) error {
 	slices.SortFunc(updates, func(a, b update) int { return cmp.Compare(a.first, b.first) })
 	var inRegions []update
 	for _, u := range updates {
-		for part := range regionSpans(u.first*blockSize, u.end()*blockSize) {
-			if part.n < regionBlocks || u.slot != slotZero {
-				inRegions = append(inRegions, update{part, u.entry})
-			} else if err := f.setFlag(part.first, regionZero); err != nil {
+		for u.n > 0 {
+			if n := u.inRegion().n; n < regionBlocks || u.slot != slotZero {
+				inRegions = append(inRegions, update{u.cut(n), u.entry})
+			} else if err := f.markZero(u.cut(min(u.n/regionBlocks, longTable) * regionBlocks)); err != nil {
 				return err
 			}
 		}
@@ -99,6 +99,19 @@ func (f table) commit(updates []update, readers sync.Locker) error {
 	err := f.writeEntries(inRegions)
 	readers.Unlock()
 	return cmp.Or(err, f.file.Datasync())
+}
+
+// markZero sets regionZero for whole regions.
+func (f table) markZero(blocks span) error {
+	flags, off := make([]byte, blocks.n/regionBlocks), blockSize+blocks.first/regionBlocks
+	if err := f.readAt(flags, off); err != nil {
+		return err
+	}
+	for i := range flags {
+		flags[i] |= regionZero
+	}
+	_, err := f.file.WriteAt(flags, off)
+	return err
 }
 
 // flags returns the flags of the region of a block.
@@ -114,14 +127,14 @@ func (f table) flags(block int64) (byte, error) {
 	return b[0], err
 }
 
-// setFlag sets a flag of the region of a block.
-func (f table) setFlag(block int64, flag byte) error {
+// markMapped sets regionMapped for the region of a block.
+func (f table) markMapped(block int64) error {
 	flags, err := f.flags(block)
-	if err != nil || flags&flag != 0 {
+	if err != nil || flags&regionMapped != 0 {
 		return err
 	}
-	f.mapped.Add(int64(flag & regionMapped))
-	_, err = f.file.WriteAt([]byte{flags | flag}, blockSize+block/regionBlocks)
+	f.mapped.Add(1)
+	_, err = f.file.WriteAt([]byte{flags | regionMapped}, blockSize+block/regionBlocks)
 	return err
 }
 
@@ -162,7 +175,7 @@ var pages = sync.Pool{New: func() any { return new([blockSize]byte) }}
 func (f table) prepare(updates []update) error {
 	for i, u := range updates {
 		if i == 0 || u.first/regionBlocks != updates[i-1].first/regionBlocks {
-			if err := f.setFlag(u.first, regionMapped); err != nil {
+			if err := f.markMapped(u.first); err != nil {
 				return err
 			}
 		}

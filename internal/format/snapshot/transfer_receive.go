@@ -133,7 +133,7 @@ func (t *transfer) complete(ctx context.Context, f *blockFile) error {
 	if err := f.load(t.Store.cfg.FS); err != nil || f.list == nil {
 		return err
 	}
-	if err := f.list.sync(); err != nil {
+	if err := f.list.syncLoaded(); err != nil {
 		return err
 	}
 	f.joinIndex()

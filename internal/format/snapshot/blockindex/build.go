@@ -114,7 +114,7 @@ func (r *run) fill(ctx context.Context, parts []*run) error {
 	for i, w := range r.rows {
 		rowOf[w.period] = uint32(i)
 	}
-	b, s := builder{run: r}, newScanner(parts, Range{0, math.MaxUint64}, 0, math.MaxInt64)
+	b, s := builder{run: r}, newScanner(parts, All, 0, math.MaxInt64)
 	defer s.close()
 	for s.least != nil && b.err == nil && s.err == nil && ctx.Err() == nil {
 		if hit, ok := s.step(); ok {

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io/fs"
 	"log/slog"
+	"math"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -45,6 +46,9 @@ type Period struct {
 // Range selects the periods whose ID is in [From, Before).
 type Range struct{ From, Before uint64 }
 
+// All selects all periods.
+var All = Range{0, math.MaxUint64}
+
 func (r Range) has(p *Period) bool { return r.From <= p.ID && p.ID < r.Before }
 
 // Config has the parts of an Index.
@@ -65,9 +69,9 @@ type Index struct {
 
 	writing     sync.Mutex // held while runs are added or replaced; guards the fields below
 	periods     []*Period
-	memoryLimit int64 // entries
-	merges      int   // in the background
-	discards    int   // of damaged files, since the last new period
+	memoryLimit int64    // entries
+	merges      []*merge // in the background
+	discards    int      // of damaged files, since the last new period
 
 	// reading is held for reading during a lookup, and for writing, after writing, to change the fields below.
 	reading sync.RWMutex

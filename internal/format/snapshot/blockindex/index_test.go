@@ -2,7 +2,6 @@ package blockindex
 
 import (
 	"log/slog"
-	"math"
 	"math/rand/v2"
 	"os"
 	"slices"
@@ -124,6 +123,8 @@ func (m *model) step() {
 		m.damage(m.rng.Uint32(), []byte("rot"))
 	case k == 9:
 		m.fs.Inject(crashfs.Fault{Ops: crashfs.OpWrite | crashfs.OpDatasync, After: m.rng.IntN(5), Count: 3, Err: syscall.ENOSPC})
+	case k == 13:
+		m.CancelMerges()
 	case k < 13:
 		m.growWithPowerCut()
 	default:
@@ -208,7 +209,7 @@ func TestSteadyState(t *testing.T) {
 			t.Fatalf("after %d periods the index has %d files and %d pages", i, len(names), pages)
 		}
 	}
-	m.check(Range{0, math.MaxUint64}, 0, deviceBlocks)
+	m.check(All, 0, deviceBlocks)
 }
 
 // FuzzFile overwrites a part of a file, which changes no answer.
@@ -222,7 +223,7 @@ func FuzzFile(f *testing.F) {
 		m.grow(m.add(), 5)
 		m.damage(off, data)
 		m.open(m.fs)
-		m.check(Range{0, math.MaxUint64}, 0, deviceBlocks)
+		m.check(All, 0, deviceBlocks)
 	})
 }
 

@@ -70,10 +70,10 @@ func (x *Index) limitMemory() error {
 		return nil
 	}
 	from := dueFrom(x.runs, x.memoryLimit, func(n int64) bool {
-		return (n <= quickMerge*x.memoryLimit || x.merges == maxMerges) && x.hasRoom(n)
+		return n <= ratio*x.memoryLimit || (n <= quickMerge*x.memoryLimit || len(x.merges) == maxMerges) && x.hasRoom(n)
 	})
 	parts := x.runs[min(from, files):]
-	merged, err := x.writeFile(x.dir(), parts)
+	merged, err := x.writeFile(x.ctx, x.dir(), parts)
 	switch {
 	case err == nil:
 		x.replace(parts, merged)
@@ -90,9 +90,27 @@ func (x *Index) dir() string { return x.periods[len(x.periods)-1].Dir }
 
 func (x *Index) hasRoom(entries int64) bool { return x.cfg.Room(x.dir(), entries*(itemSize+1)) == nil }
 
+// merge is a merge that runs in the background.
+type merge struct {
+	cancel context.CancelFunc
+	done   chan struct{}
+}
+
+// CancelMerges frees the space that running merges take, and reports whether there were any.
+func (x *Index) CancelMerges() bool {
+	x.writing.Lock()
+	running := slices.Clone(x.merges)
+	x.writing.Unlock()
+	for _, m := range running {
+		m.cancel()
+		<-m.done
+	}
+	return len(running) > 0
+}
+
 // startMerge merges files in the background if that is due. writing is held.
 func (x *Index) startMerge() {
-	if x.merges == maxMerges || x.ctx.Err() != nil {
+	if len(x.merges) == maxMerges || x.ctx.Err() != nil {
 		return
 	}
 	files := x.runs[:x.files()]
@@ -103,18 +121,21 @@ func (x *Index) startMerge() {
 	for _, r := range parts {
 		r.merging = true
 	}
-	x.merges++
-	dir := x.dir()
+	ctx, cancel := context.WithCancel(x.ctx)
+	m, dir := &merge{cancel, make(chan struct{})}, x.dir()
+	x.merges = append(x.merges, m)
 	x.background.Go(func() {
-		merged, err := x.writeFile(dir, parts)
+		defer close(m.done)
+		defer cancel()
+		merged, err := x.writeFile(ctx, dir, parts)
 		x.writing.Lock()
 		defer x.writing.Unlock()
 		for _, r := range parts {
 			r.merging = false
 		}
-		if x.merges--; err == nil {
+		if x.merges = slices.DeleteFunc(x.merges, func(other *merge) bool { return other == m }); err == nil {
 			x.replace(parts, merged)
-		} else if x.ctx.Err() == nil && !x.discardDamaged(err) { // the next new file starts another attempt
+		} else if ctx.Err() == nil && !x.discardDamaged(err) { // the next new file starts another attempt
 			x.cfg.Log.Warn("cannot merge files of the index of the snapshots", "error", err)
 		}
 	})
@@ -132,7 +153,7 @@ func (x *Index) replace(parts []*run, merged *run) {
 }
 
 // writeFile merges consecutive runs into a new file, durably.
-func (x *Index) writeFile(dir string, parts []*run) (*run, error) {
+func (x *Index) writeFile(ctx context.Context, dir string, parts []*run) (*run, error) {
 	path := filepath.Join(dir, fmt.Sprintf(nameFormat, x.lastFile.Add(1)))
 	file, err := x.cfg.FS.OpenFile(path, os.O_RDWR|os.O_CREATE|os.O_EXCL, 0o600)
 	if err != nil {
@@ -140,7 +161,7 @@ func (x *Index) writeFile(dir string, parts []*run) (*run, error) {
 	}
 	r := &run{rows: joinRows(parts), path: path, file: file, cache: make([]atomic.Pointer[cachedPage], cachedPages)}
 	r.salt = crc32.Checksum(r.encodeRows(), castagnoli)
-	if err = r.fill(x.ctx, parts); err == nil {
+	if err = r.fill(ctx, parts); err == nil {
 		err = cmp.Or(file.Datasync(), x.cfg.FS.SyncDir(dir))
 	}
 	if err != nil {

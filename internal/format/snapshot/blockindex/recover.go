@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"math"
 	"path/filepath"
 	"slices"
 )
@@ -68,7 +67,7 @@ func (x *Index) arrange(files []*run) {
 	}
 	x.setRuns(kept, slices.DeleteFunc(slices.Clone(x.periods), func(p *Period) bool { return p.indexed == p.End }))
 	if len(x.behind) > 0 && x.ctx.Err() == nil {
-		x.background.Go(func() { _ = x.CatchUp(x.ctx, Range{0, math.MaxUint64}) }) // the next lookup gets the error
+		x.background.Go(func() { _ = x.CatchUp(x.ctx, All) }) // the next lookup gets the error
 	}
 }
 
