@@ -29,6 +29,10 @@ func main() {
 	flag.DurationVar(&o.distanceTime, "distance-time", 25*time.Second, "the distance rows copy as much as their line carries in this time")
 	flag.Int64Var(&o.distanceMbit, "distance-mbit", 100, "Mbit/s of the rows distance-scattered, -rejoin, -rewind and -move")
 	flag.IntVar(&o.distanceWrites, "distance-writes", 100000, "writes that a node has missed in the row distance-rejoin")
+	flag.Int64Var(&o.hugeSize, "huge-size", 10<<40, "device size of the huge rows, in bytes; they compare it with a tenth")
+	flag.IntVar(&o.hugePeriods, "huge-periods", 720, "hours of the past in the huge rows")
+	flag.IntVar(&o.hugeWrites, "huge-writes", 256, "writes of 4 KiB in each of those hours")
+	flag.BoolVar(&o.hugeFiles, "huge-files", false, "the huge rows use sparse files instead of block devices")
 	flag.StringVar(&o.tmpfs, "tmpfs", "/dev/shm", "directory on a tmpfs, in which the sustained loads are measured again, and for the replica of some rows")
 	flag.IntVar(&o.transactions, "transactions", 20000, "transactions of one run of pgbench")
 	flag.StringVar(&o.programs, "programs", "", "directory with the marsd and marsadm to measure (default: they are built)")
@@ -49,6 +53,9 @@ func main() {
 	}
 	if o.distanceMbit < 1 || o.distanceWrites < 1 {
 		err = errors.New("-distance-mbit and -distance-writes must be positive")
+	}
+	if o.hugeSize < 10<<30 || o.hugePeriods < 1 || o.hugeWrites < 1 {
+		err = errors.New("-huge-size must be at least 10 GiB, and -huge-periods and -huge-writes positive")
 	}
 	if err == nil {
 		ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
@@ -86,6 +93,12 @@ type options struct {
 	distanceTime   time.Duration
 	distanceMbit   int64
 	distanceWrites int
+
+	// The table of the huge resource.
+	hugeSize    int64
+	hugePeriods int
+	hugeWrites  int
+	hugeFiles   bool
 
 	nodes   []int // of the converge table
 	rows    *regexp.Regexp
@@ -134,6 +147,7 @@ func run(ctx context.Context, o options) error {
 		func() error { return snapshotTable(ctx, o, bin, rep) },
 		func() error { return pastTable(ctx, o, bin, rep) },
 		func() error { return backupTable(ctx, o, bin, rep) },
+		func() error { return hugeTable(ctx, o, bin, rep) },
 		func() error { return verifyTable(ctx, o, bin, rep) },
 		func() error { return idleTable(ctx, o, bin, rep) },
 		func() error { return commandTable(ctx, o, bin, rep) },

@@ -92,7 +92,7 @@ func (n *marsNode) admAll(ctx context.Context, commands ...[]string) error {
 }
 
 func (n *marsNode) daemon(ctx context.Context) error {
-	n.Env = []string{"MARSD_PPROF=" + n.pprof}
+	n.Env = append(n.Env, "MARSD_PPROF="+n.pprof)
 	return n.run(ctx, n.Marsd())
 }
 

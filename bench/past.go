@@ -150,8 +150,7 @@ func openingRows(ctx context.Context, o options, a, b *marsNode) (rows [][]strin
 // openSlowest returns the seconds for a snapshot of the last write of the point with the longest log, and the bytes of all
 // files of the past.
 func (n *marsNode) openSlowest(ctx context.Context) (seconds float64, used int64, err error) {
-	dir := filepath.Join(n.Root(), "resource-r0", "local-"+n.Name)
-	line, err := snapshot.ReadTimeline(vfs.OS, dir)
+	line, err := snapshot.ReadTimeline(vfs.OS, n.stateDir())
 	if err != nil || len(line.Points) == 0 {
 		return 0, 0, errors.Join(err, errors.New("the timeline is empty"))
 	}
@@ -161,13 +160,21 @@ func (n *marsNode) openSlowest(ctx context.Context) (seconds float64, used int64
 		return 0, 0, err
 	}
 	seconds = time.Since(begin).Seconds()
-	files, _ := filepath.Glob(filepath.Join(dir, "snapshot*")) // the pattern is valid
+	used = n.pastBytes()
+	_, err = n.adm(ctx, "snapshot-delete", "r0", "bench")
+	return seconds, used, err
+}
+
+func (n *marsNode) stateDir() string { return filepath.Join(n.Root(), "resource-r0", "local-"+n.Name) }
+
+// pastBytes returns the space of all files of snapshots and of the past.
+func (n *marsNode) pastBytes() (used int64) {
+	files, _ := filepath.Glob(filepath.Join(n.stateDir(), "snapshot*")) // the pattern is valid
 	for _, name := range files {
 		var st syscall.Stat_t
 		if syscall.Stat(name, &st) == nil {
 			used += st.Blocks * 512
 		}
 	}
-	_, err = n.adm(ctx, "snapshot-delete", "r0", "bench")
-	return seconds, used, err
+	return used
 }

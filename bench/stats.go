@@ -1,13 +1,11 @@
 package main
 
 import (
-	"bufio"
 	"fmt"
 	"math"
 	"os"
 	"runtime"
 	"slices"
-	"strconv"
 	"strings"
 
 	"mars/internal/testkit/realnode"
@@ -56,25 +54,8 @@ func bounds(v []float64) (lo, hi float64) {
 
 // rss returns the resident memory of a process and its peak, in bytes.
 func rss(pid int) (now, peak int64) {
-	f, err := os.Open(fmt.Sprintf("/proc/%d/status", pid))
-	if err != nil {
-		return 0, 0
-	}
-	defer f.Close()
-	for sc := bufio.NewScanner(f); sc.Scan(); {
-		fields := strings.Fields(sc.Text())
-		if len(fields) < 2 {
-			continue
-		}
-		kb, _ := strconv.ParseInt(fields[1], 10, 64)
-		switch fields[0] {
-		case "VmRSS:":
-			now = kb << 10
-		case "VmHWM:":
-			peak = kb << 10
-		}
-	}
-	return now, peak
+	u := realnode.UsageOf(pid)
+	return u.Memory, u.PeakMemory
 }
 
 // cpu returns the CPU time that a process has used, in seconds.

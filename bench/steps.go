@@ -1,7 +1,9 @@
 package main
 
 import (
+	"cmp"
 	"context"
+	"sync"
 	"time"
 )
 
@@ -18,9 +20,29 @@ func inOrder(ctx context.Context, steps ...step) error {
 	return nil
 }
 
+// together runs up to 32 steps at a time.
+func together(ctx context.Context, steps ...step) error {
+	var running sync.WaitGroup
+	var errs [32]error
+	for worker := range errs {
+		running.Go(func() {
+			for i := worker; i < len(steps) && errs[worker] == nil; i += len(errs) {
+				errs[worker] = steps[i](ctx)
+			}
+		})
+	}
+	running.Wait()
+	return cmp.Or(errs[:]...)
+}
+
 // command runs marsadm.
 func (n *marsNode) command(args ...string) step {
 	return func(ctx context.Context) error { return n.admAll(ctx, args) }
+}
+
+// drain waits until the disk has all writes.
+func (n *marsNode) drain(ctx context.Context) error {
+	return n.admAll(ctx, []string{"consistent", "r0", "--", "true"})
 }
 
 // shows waits until a macro has the value.
@@ -39,7 +61,7 @@ func (n *marsNode) writeScattered(count, blockSize int, seed byte) step {
 		if err := n.Scatter(ctx, "r0", count, blockSize, seed); err != nil {
 			return err
 		}
-		return n.admAll(ctx, []string{"consistent", "r0", "--", "true"})
+		return n.drain(ctx)
 	}
 }
 

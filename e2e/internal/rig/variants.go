@@ -3,10 +3,7 @@ package rig
 import (
 	"fmt"
 	"os"
-	"os/exec"
-	"path/filepath"
 	"slices"
-	"strings"
 	"time"
 
 	"mars/internal/testkit/overlay"
@@ -15,7 +12,7 @@ import (
 // variantPatches returns all changes of the programs that tests need. A variable of the environment activates each of
 // them, because a build for each would take a minute.
 func variantPatches() ([]overlay.Patch, error) {
-	clock, err := clockPatches()
+	clock, err := overlay.ClockPatches()
 	return slices.Concat(overlay.MutantPatches(), fillPatches, rotationPatches(), clock), err
 }
 
@@ -32,38 +29,6 @@ var fillPatches = []overlay.Patch{
 	{File: "logfile/fill.go", Old: "func DefaultFill() Fill {\n",
 		New: "func DefaultFill() Fill {\n	if alwaysFill { return Fill{Syncs: 1, Window: time.Hour, PerSync: 1 << 30, Ahead: 256 << 10} }\n"},
 	{File: "logfile/alwaysfill.go", New: "package logfile\n\nimport \"os\"\n\nvar alwaysFill = os.Getenv(\"ALWAYS_FILL\") != \"\"\n"},
-}
-
-// clockPatches give marsd and marsadm a wall clock that is wrong by the number of seconds in the file $MARS_CLOCK. The
-// file can change while they run.
-func clockPatches() ([]overlay.Patch, error) {
-	root, err := exec.Command("go", "env", "GOROOT").Output()
-	if err != nil {
-		return nil, err
-	}
-	goTime := filepath.Join(strings.TrimSpace(string(root)), "src/time/time.go")
-	const now = "	sec, nsec, mono := runtimeNow()\n	if mono == 0 {\n		return Time{uint64(nsec), sec + unixToInternal, Local}\n"
-	const follow = `package main
-
-import ("os"; "strconv"; "strings"; "time")
-
-func init() {
-	if os.Getenv("MARS_CLOCK") == "" { return }
-	set := func() {
-		b, _ := os.ReadFile(os.Getenv("MARS_CLOCK"))
-		n, _ := strconv.ParseInt(strings.TrimSpace(string(b)), 10, 64)
-		time.Off.Store(n)
-	}
-	set()
-	go func() { for { time.Sleep(50*time.Millisecond); set() } }()
-}
-`
-	return []overlay.Patch{
-		{File: goTime, Old: now, New: strings.Replace(now, "runtimeNow()\n", "runtimeNow()\n	sec += Off.Load()\n", 1)},
-		{File: filepath.Join(filepath.Dir(goTime), "off.go"), New: "package time\n\nimport \"sync/atomic\"\n\n// Off is added to the wall clock.\nvar Off atomic.Int64\n"},
-		{File: "cmd/marsd/clock.go", New: follow},
-		{File: "cmd/marsadm/clock.go", New: follow},
-	}, nil
 }
 
 // SetClock sets the error of a node's clock. The node must run a variant with MARS_CLOCK.

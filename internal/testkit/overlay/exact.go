@@ -4,10 +4,8 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
-	"strings"
 )
 
 // NoDebugInfo is a flag of go test that saves a tenth of the compiler's time. It is for builds that share no package with
@@ -17,13 +15,13 @@ const NoDebugInfo = "-gcflags=all=-dwarf=false"
 // WriteExact is Write for a build in which a simulation runs the same way each time. If this release of Go does not fit
 // the patches of the runtime, it prints a warning and leaves them out.
 func WriteExact(dir string, more []Patch) (flag string, err error) {
-	goroot, err := exec.Command("go", "env", "GOROOT").Output()
+	src, err := standardLibrary()
 	if err != nil {
-		return "", fmt.Errorf("go env GOROOT: %w", err)
+		return "", err
 	}
 	exact := slices.Clone(runtimePatches)
 	for i := range exact {
-		exact[i].File = filepath.Join(strings.TrimSpace(string(goroot)), "src", exact[i].File)
+		exact[i].File = filepath.Join(src, exact[i].File)
 	}
 	product := slices.Concat(productPatches, more)
 	flag, err = Write(dir, slices.Concat(exact, product))

@@ -5,7 +5,6 @@ import (
 	"os"
 	"os/exec"
 	"runtime"
-	"strconv"
 	"strings"
 	"sync"
 	"syscall"
@@ -158,18 +157,4 @@ func (p *Process) Stop() error {
 		<-p.done
 		return fmt.Errorf("the process did not stop within %v\n%s", StopLimit, p.Log.Tail(200))
 	}
-}
-
-// ProcessorTime returns the time that a process has run, without that of its children; 0 if it has ended.
-func ProcessorTime(pid int) (sum time.Duration) {
-	const user, system, tick = 11, 12, 10 * time.Millisecond // counted after the name; see proc(5)
-	stat, _ := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
-	_, rest, _ := strings.Cut(string(stat), ") ")
-	for i, field := range strings.Fields(rest) {
-		if i == user || i == system {
-			ticks, _ := strconv.Atoi(field)
-			sum += time.Duration(ticks) * tick
-		}
-	}
-	return sum
 }
