@@ -101,6 +101,7 @@ func (w *worker) attach(ctx context.Context) (func(), error) {
 		Journal: journal{w.Replica}, Now: w.cfg.Now, RecordAge: w.ages.recordAge, Log: w.Log,
 		Written:        written,
 		Evidence:       evidence,
+		Empty:          w.disk.emptyMapConfig(s, in, adopted),
 		Lineage:        tracker,
 		Transfers:      w.n.transfers,
 		PageCache:      w.n.pageCache,

@@ -10,6 +10,7 @@ import (
 	"mars/cluster/internal/volumes/resizer"
 	"mars/cluster/plan"
 	"mars/device"
+	"mars/internal/format/emptymap"
 	"mars/internal/format/schema"
 	"mars/internal/format/snapshot"
 	"mars/internal/sys/logkey"
@@ -94,10 +95,7 @@ func (d *checkedDisk) checkClosed(in *plan.Intent) error {
 // copied or compared as a whole, the resource is new or was in emergency mode, or fake-sync has declared the disk equal
 // since.
 func (d *checkedDisk) contentReplaced(s *symlinktree.Snapshot, in plan.Intent) bool {
-	if in.Synced == 0 {
-		return true
-	}
-	if before, ok := history.Read(s, d.Res).Link(d.Node, in.Pos.Seq-1); ok && before.IsHole() && in.Pos.End() == 0 {
+	if in.Synced == 0 || d.followsGap(s, in) {
 		return true
 	}
 	faked := schema.Faked.Of(d.Res, d.Node).Read(s)
@@ -106,6 +104,27 @@ func (d *checkedDisk) contentReplaced(s *symlinktree.Snapshot, in plan.Intent) b
 	}
 	st, err := d.FS.Lstat(d.Path(schema.SamplesFile))
 	return err != nil || st.ModTime().Before(faked.Stamp.Time())
+}
+
+// followsGap reports whether the disk has had no record since the resource was created or was in emergency mode.
+func (d *checkedDisk) followsGap(s *symlinktree.Snapshot, in plan.Intent) bool {
+	before, ok := history.Read(s, d.Res).Link(d.Node, in.Pos.Seq-1)
+	return ok && before.IsHole() && in.Pos.End() == 0
+}
+
+// emptyMapConfig returns what decides whether the stored map of empty ranges applies to the disk that is being attached.
+func (d *checkedDisk) emptyMapConfig(s *symlinktree.Snapshot, in plan.Intent, adopted bool) emptymap.Config {
+	o := emptymap.Owner{
+		FS: d.FS, Path: d.Path(schema.EmptyFile),
+		Member:   schema.Disk.Of(d.Res, d.Node).Read(s).Stamp.String(),
+		Start:    schema.SkipCheck.Of(d.Res, d.Node).Read(s).Stamp.String(),
+		Unlogged: !in.Consistent() || d.followsGap(s, in),
+		Replaced: adopted,
+	}
+	if faked := schema.Faked.Of(d.Res, d.Node).Read(s); faked.V.All {
+		o.Member += " " + faked.Stamp.String()
+	}
+	return emptymap.For(o)
 }
 
 // finishAdoption removes the evidence of the former disk. It is called when other members know that they have to copy

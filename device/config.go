@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"mars/device/internal/report"
+	"mars/internal/format/emptymap"
 	"mars/internal/format/extent"
 	"mars/internal/format/lineage"
 	"mars/internal/format/snapshot"
@@ -89,6 +90,7 @@ type EngineConfig struct {
 	Journal   Journal
 	Written   *RegionTracker    // regions written, for an incremental sync when logs are gone; nil: not recorded
 	Evidence  *Evidence         // digests that recognise the disk; nil: not collected
+	Empty     emptymap.Config   // for the map of empty ranges of block devices; zero: none is kept
 	Lineage   *lineage.Tracker  // checks and records what each log continues; nil: neither is done
 	Snapshots *snapshot.Store   // keeps the old content of the disk for snapshots; nil: there are none
 	PageCache *pagecache.Budget // limits what writes to Disk leave in the page cache, and sizes the steps of writeback; nil: no limit

@@ -160,7 +160,7 @@ func (e *Engine) Close() error {
 	default:
 		err = e.waitWrittenBack(ctx, true)
 	}
-	e.stop()
+	e.stop(err == nil)
 	return err
 }
 
@@ -171,22 +171,23 @@ func (e *Engine) Abandon() {
 	e.ctl.Lock()
 	defer e.ctl.Unlock()
 	if e.getMode() != Closed {
-		e.stop()
+		e.stop(false)
 	}
 }
 
-// stop ends the goroutines and all waiting requests. It writes nothing back.
-func (e *Engine) stop() {
+// stop ends the goroutines and all waiting requests. It writes nothing back. clean: the disk has everything.
+func (e *Engine) stop(clean bool) {
 	e.cancel(report.ErrClosed)
 	e.replay.Wake()
 	e.wg.Wait()
-	e.grow.stopAnd(func() {})
+	e.grow.stopAnd(func(int64) {})
 	e.diskWriter.EndHold(report.ErrClosed)
 	e.bypass.Close()
 	e.logging.Abandon()
 	e.replay.Close()
 	e.writes.Close()
 	e.confirm.Close(report.ErrClosed)
+	e.diskWriter.CloseEmpty(clean) // first, so that the snapshots sample the same blocks as at their next Attach
 	detachSnapshots(e)
 	e.setMode(Closed)
 }

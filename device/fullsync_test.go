@@ -193,6 +193,9 @@ func syncRace(t testing.TB, seed uint64) error {
 		return s.IngestEnd.Offset >= end.Offset && s.IngestEnd == src.e.Status().IngestEnd
 	})
 	w.pause()
+	if _, zero := w.knownEmpty(); !zero {
+		t.Error("a block with data counts as empty")
+	}
 	return diff(w.diskContent(), src.content())
 }
 

@@ -54,10 +54,12 @@ func (g *grower) cancelRun() {
 	g.target, g.status = 0, GrowthStatus{} // the administrator may replace the part that was zeroed
 }
 
-// stopAnd ends zeroing, and calls f when nothing writes to the disk any more and no new run can begin.
-func (g *grower) stopAnd(f func()) {
+// stopAnd ends zeroing, and calls f when nothing writes to the disk any more and no new run can begin. f gets
+// GrowthStatus.Ready of the run that has ended.
+func (g *grower) stopAnd(f func(ready int64)) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
+	ready := g.status.Ready
 	for g.cancelRun(); g.done != nil; g.cancelRun() {
 		done := g.done
 		g.mu.Unlock()
@@ -65,9 +67,11 @@ func (g *grower) stopAnd(f func()) {
 		g.mu.Lock()
 		if g.done == done {
 			g.done = nil
+		} else {
+			ready = 0 // another run has begun
 		}
 	}
-	f()
+	f(ready)
 }
 
 // PrepareGrowth announces that the device will grow to size. From now on replay waits before a record of the new part
@@ -152,13 +156,13 @@ func (e *Engine) Resize(size int64) error {
 	if err := e.checkDiskHolds(size); err != nil {
 		return err
 	}
-	e.grow.stopAnd(func() { setSize(e, size) })
+	e.grow.stopAnd(func(ready int64) { setSize(e, size, ready) })
 	return nil
 }
 
-// setSize makes the device use size bytes of the disk. Nothing zeroes the disk meanwhile.
-func setSize(e *Engine, size int64) {
-	e.diskWriter.Resize(size, func() { storeSize(e, size) })
+// setSize makes the device use size bytes of the disk. It is zeroed up to ready, and nothing zeroes it meanwhile.
+func setSize(e *Engine, size, ready int64) {
+	e.diskWriter.Resize(size, ready, func() { storeSize(e, size) })
 	e.replay.Retry() // a record beyond the old end may have stopped it
 	e.rep.Notify()
 }

@@ -12,6 +12,7 @@ import (
 	"mars/device/internal/report"
 	"mars/device/internal/syncer"
 	"mars/device/internal/writeback"
+	"mars/internal/format/emptymap"
 	"mars/internal/format/extent"
 	"mars/internal/format/volume"
 	"mars/internal/sys/pagecache"
@@ -35,6 +36,7 @@ func (e *Engine) assemble(from logfile.Position, dirtyEnd int64, beforeOverwrite
 		Dirty:    func() bool { return e.wb.HasDirtyZone() },
 		Wake:     func() { e.wb.Wake() },
 	})
+	e.diskWriter.TrackEmpty(emptymap.OwnerOf(cfg.Empty), from, dirtyEnd, e.rep.Log)
 	e.wb = writeback.New(e.ctx, writeback.Config{
 		Report: e.rep, Index: e.idx, Logs: logs, Disk: cfg.Disk, Writer: e.diskWriter, Journal: cfg.Journal, Lineage: cfg.Lineage,
 		Age: cfg.WritebackAge, Jobs: cfg.WritebackJobs, Window: pagecache.Window(cfg.PageCache), RetryMin: cfg.RetryMin,
@@ -57,9 +59,12 @@ func (e *Engine) assemble(from logfile.Position, dirtyEnd int64, beforeOverwrite
 	e.syncer = &syncer.Syncer{Config: syncer.Config{
 		Report: e.rep, Disk: cfg.Disk, Writer: e.diskWriter, Budget: cfg.Transfers, Replayed: e.replay.End, RetryMin: cfg.RetryMin,
 		Chunk: cfg.FullSync.Chunk, Fine: cfg.FullSync.Fine, Window: cfg.FullSync.Window, Step: cfg.FullSync.Step,
+		Index: e.idx,
 		Local: syncer.Content{
 			ReadAt: func(p []byte, off int64) error { return e.syncReader.ReadAt(e.ctx, p, off) },
-			Extent: func(off, end int64) (int64, bool) { return syncer.FirstExtent(e.idx, e.disk, off, end) },
+			Extent: func(off, end int64) (int64, bool) {
+				return syncer.FirstExtent(e.idx, e.disk, disk.ShownState, off, end)
+			},
 		},
 	}}
 	e.confirm = confirm.New(e.rep, e.idx, cfg.Host)

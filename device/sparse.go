@@ -35,10 +35,16 @@ func (e *Engine) Extents(dst []request.Extent, off, end int64, limit int) ([]req
 	return dst, nil
 }
 
+// HidesHoles returns whether the disk at off shows no holes, and how many bytes up to end are on it. There, Extents and
+// snapshots report the zeroes that the engine remembers, and only a read finds the writes of another program.
+func HidesHoles(e *Engine, off, end int64) (length int64, hides bool) {
+	return disk.HidesHoles(e.disk, off, end)
+}
+
 // soundExtent is syncer.FirstExtent for another member. The lost part of a truncated disk looks empty, too. It counts as
 // data, so that a read reports the error.
 func (e *Engine) soundExtent(off, end int64) (length int64, zero bool) {
-	length, zero = syncer.FirstExtent(e.idx, e.disk, off, end)
+	length, zero = syncer.FirstExtent(e.idx, e.disk, disk.State, off, end)
 	return length, zero && disk.Refresh(e.disk) == nil && e.checkLost(off, length) == nil
 }
 

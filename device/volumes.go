@@ -31,9 +31,9 @@ func Reshape(e *Engine, l volume.Layout, disks map[string]*Disk) error {
 		return err
 	}
 	var closeUnused func() error
-	e.grow.stopAnd(func() {
+	e.grow.stopAnd(func(ready int64) {
 		if closeUnused, err = disk.Map(e.disk, l, l.Size(), disks); err == nil {
-			setSize(e, l.Size())
+			setSize(e, l.Size(), ready)
 		}
 	})
 	if err != nil {
@@ -52,7 +52,7 @@ func PrepareLayout(e *Engine, l volume.Layout) (continues bool) {
 	if continues = fits(); !continues || disk.Layout(e.disk, l.Size()).Same(l) {
 		return continues
 	}
-	e.grow.stopAnd(func() {
+	e.grow.stopAnd(func(int64) {
 		if continues = fits(); continues { // Reshape may have run meanwhile
 			_, err := disk.Map(e.disk, l, e.Size(), nil)
 			continues = err == nil

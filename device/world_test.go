@@ -16,6 +16,7 @@ import (
 
 	"mars/device/internal/disk"
 	"mars/device/nbd"
+	"mars/internal/format/emptymap"
 	"mars/internal/sys/vfs"
 	"mars/internal/testkit/crashfs"
 	"mars/logfile"
@@ -151,6 +152,7 @@ func (w *world) config() EngineConfig {
 	}
 	cfg.Written = OpenRegionTracker(w.files(), writtenPath, w.size, testRegion, logfile.Position{Log: at.Log, Offset: end}, nil)
 	cfg.Evidence = OpenEvidence(w.files(), evidencePath, at, end)
+	cfg.Empty = emptymap.For(emptymap.Owner{FS: w.files(), Path: emptyPath})
 	if w.tune != nil {
 		w.tune(&cfg)
 	}
@@ -174,7 +176,7 @@ func (w *world) open() {
 // abandon stops the engine as kill -9 does: nothing more is written.
 func (e *Engine) abandon() {
 	if e.getMode() != Closed {
-		e.stop()
+		e.stop(false)
 	}
 }
 

@@ -215,7 +215,7 @@ func (c *checker) checkPrefix(s *state) error {
 		return err
 	}
 	defer n.kill(fsys)
-	if err := c.checkSnapshots(s, n); err != nil {
+	if err := errors.Join(c.checkSnapshots(s, n), c.checkEmpty(fsys, n), checkMapKept(s.fs, fsys)); err != nil {
 		return err
 	}
 	found, _ := n.promises()
@@ -244,7 +244,7 @@ func (c *checker) checkPrefix(s *state) error {
 		}
 	}
 	told, _ = n.promises()
-	return errors.Join(c.checkSnapshots(s, n), c.checkPast(s, n, told.pos))
+	return errors.Join(c.checkSnapshots(s, n), c.checkPast(s, n, told.pos), c.checkEmpty(fsys, n))
 }
 
 // catchUp lets a secondary fetch and replay the rest of the logs.

@@ -16,6 +16,8 @@
 // Each workload also runs with snapshots. In each state, before and after recovery, they must have the log up to their
 // positions.
 //
+// In each state the map of empty ranges has to survive, and must not name a block that has data.
+//
 // Three workloads have three volumes on separate disks, one of them with two segments. All checks cover their common
 // address space. In one of them the volumes are added and grow while the engine runs.
 //

@@ -193,6 +193,7 @@ func mutants() []*mutant {
 				return e.RecoverKnown(context.Background(), nil, false)
 			}},
 		{name: "old data of snapshots is not durable", workload: "mixed", snapshots: true, datasync: skipOldData},
+		{name: "the map of empty ranges is not durable", workload: "zeroes", datasync: skipEmptyMap},
 		{name: "recovery is forced", workload: "mixed",
 			recover: func(e *device.Engine, known []logfile.Position) (logfile.Position, int64, error) {
 				return e.RecoverKnown(context.Background(), known, true)

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"mars/device"
+	"mars/internal/format/emptymap"
 	"mars/internal/format/lineage"
 	"mars/internal/format/snapshot"
 	"mars/internal/format/volume"
@@ -105,6 +106,7 @@ func open(fs vfs.FS, l volume.Layout, tune func(*device.EngineConfig)) (*node, e
 		Resource:  string(res), Host: host, Disk: n.disk, Chain: n.chain, Size: l.Size(), Journal: n,
 		Now: func() time.Time { return n.tree.Clock().Now().Time() }, Log: slog.New(slog.DiscardHandler),
 		Written:      device.OpenRegionTracker(fs, resDir+"/local-"+host+"/written", l.Size(), 4096, logfile.Position{Log: n.told.pos.Log, Offset: n.told.end}, nil),
+		Empty:        emptymap.For(emptymap.Owner{FS: fs, Path: emptyPath}),
 		Lineage:      lineage.Open(lineage.Store{FS: fs, Path: resDir + "/local-" + host + "/lineage"}, n.chain, n.told.pos.Log, n.told.end > 0),
 		WritebackAge: 1000 * time.Hour, SyncInterval: time.Hour, WritebackJobs: 1,
 	}

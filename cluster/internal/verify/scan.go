@@ -25,6 +25,9 @@ type Job struct {
 	Holes    []extent.Range   // of removed volumes, in order, the same on all members; they count as zeroes
 	Rate     func() int64     // bytes to read in a second; nil or 0: no limit. It may change at any time
 	Progress func(done int64) // called often with the offset before which everything is scanned; may be nil
+
+	// HidesHoles is device.HidesHoles. The scan reads all of such a disk, also where the snapshot reports zeroes. May be nil.
+	HidesHoles func(off, end int64) (length int64, hides bool)
 }
 
 // source is the part of a snapshot.Snapshot that a scan uses.
@@ -52,6 +55,9 @@ func scan(ctx context.Context, job Job, src source, at logfile.Position, size in
 	h := header{size: size, chunk: chunkSize(size), at: at, token: derive("token", job.Token)}
 	scope := h.wholeChunks(job.Only)
 	h.scope = derive("ranges", fmt.Sprint(scope))
+	if job.HidesHoles != nil {
+		src = shownHoles{src, job.HidesHoles}
+	}
 	if len(job.Holes) > 0 {
 		h.scope, src = derive("ranges", fmt.Sprint(scope, job.Holes)), masked{src, job.Holes}
 	}
@@ -171,6 +177,20 @@ func (s *scanner) sync() error {
 	}
 	s.src.Release(s.out.scanned)
 	return nil
+}
+
+// shownHoles is a source that has holes only on disks that show them.
+type shownHoles struct {
+	source
+	hides func(off, end int64) (length int64, hides bool)
+}
+
+func (s shownHoles) Extent(off, end int64) (length int64, zero bool, err error) {
+	length, hides := s.hides(off, end)
+	if hides {
+		return length, false, nil
+	}
+	return s.source.Extent(off, off+length)
 }
 
 // masked is a source in which the ranges of removed volumes read as zeroes, whatever the member still has there.

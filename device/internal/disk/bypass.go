@@ -7,13 +7,14 @@ import (
 
 	"mars/device/internal/report"
 	"mars/device/internal/request"
+	"mars/internal/format/extent"
 )
 
 // BeginBypass prepares emergency mode, in the gap between the logs of numbers left and next. It stores that the writes
 // of the gap are unknown, drops all samples and ends a hold. Until EndBypass, writes are recorded in memory, in parts
 // of granule bytes.
 func (w *Writer) BeginBypass(left, next int, granule int64) error {
-	if err := errors.Join(w.cfg.Regions.beginLogGap(next), w.cfg.Evidence.Discard()); err != nil {
+	if err := errors.Join(w.cfg.Regions.beginLogGap(next), w.cfg.Evidence.Discard(), w.dev.emptyTracker().forgetUnlogged()); err != nil {
 		return err
 	}
 	w.EndHold(report.ErrDirect)
@@ -30,6 +31,11 @@ func (w *Writer) Bypass(ctx context.Context, op *request.Op, between func(at int
 	}
 	if err := begin(op.Off); err != nil {
 		return err
+	}
+	if op.Kind == request.OpWrite || op.NoHole {
+		if err := w.dev.emptyTracker().forgetUnlogged(extent.Range{Off: op.Off, Len: op.Len}); err != nil {
+			return err
+		}
 	}
 	if op.Kind == request.OpWrite {
 		_, err := w.dev.WriteAt(op.Data, op.Off)

@@ -12,6 +12,13 @@ import (
 // not overlap.
 type Cycle struct{ w *Writer }
 
+// ExpectWrites removes the ranges that the next cycle fills from the map of empty ranges. It is called before the end of
+// the dirty zone moves from published to end. So the map stays true if a release without it completes the cycle. Turn is
+// held.
+func (w *Writer) ExpectWrites(filled iter.Seq2[int64, int64], published, end logfile.Position) error {
+	return w.dev.emptyTracker().advance(published, end, filled)
+}
+
 // BeginCycle prepares a writeback cycle that writes ranges (offset and length in bytes, in order) from the log in which
 // the dirty zone ends at dirtyEnd. It marks their regions, drops their samples and calls the hook. Turn is held.
 func (w *Writer) BeginCycle(ranges iter.Seq2[int64, int64], dirtyEnd logfile.Position) (Cycle, error) {
@@ -36,6 +43,7 @@ func (w *Writer) BeginCycle(ranges iter.Seq2[int64, int64], dirtyEnd logfile.Pos
 func (c Cycle) Write(p []byte, off int64) error {
 	c.w.guard.beginWriteback(off, int64(len(p)))
 	defer c.w.guard.endWriteback(off, int64(len(p)))
+	c.w.dev.emptyTracker().writing(off, int64(len(p)))
 	_, err := c.w.dev.write(p, off, (*backing).writeRun)
 	return err
 }
@@ -45,7 +53,16 @@ func (c Cycle) Write(p []byte, off int64) error {
 func (c Cycle) Zero(ctx context.Context, off, length int64, hole bool, between func(at int64) error) error {
 	c.w.guard.beginWriteback(off, length)
 	defer c.w.guard.endWriteback(off, length)
-	return c.w.dev.zero(ctx, off, length, hole, between)
+	d, epoch := c.w.dev, c.w.dev.Epoch()
+	if !hole { // it does not count as empty, because a later TRIM has to free its space
+		d.emptyTracker().writing(off, length)
+		return d.zero(ctx, off, length, false, between)
+	}
+	if err := d.trim(ctx, off, length, between); err != nil {
+		return err
+	}
+	d.emptyTracker().zeroed(epoch, off, length)
+	return nil
 }
 
 // Free frees as much of the space of a range as is possible without writing. Zero has to follow.
@@ -56,9 +73,13 @@ func (c Cycle) Free(ctx context.Context, off, length int64) {
 }
 
 // Finish makes all writes since epoch durable (Disk.FlushSince), and then samples the blocks at offsets. Writer.Move
-// saves the samples.
-func (c Cycle) Finish(epoch uint64, offsets []int64) error {
-	if err := c.w.dev.FlushSince(epoch); err != nil {
+// saves the samples. exact: the cycle has reached the end of the dirty zone.
+func (c Cycle) Finish(epoch uint64, offsets []int64, exact bool) error {
+	var empty *emptyTracker
+	if exact {
+		empty = c.w.dev.emptyTracker()
+	}
+	if err := empty.learn(func() error { return c.w.dev.FlushSince(epoch) }); err != nil {
 		return err
 	}
 	c.w.cfg.Evidence.collect(c.w.dev, offsets, c.w.stableEnd)
@@ -72,6 +93,9 @@ func (w *Writer) Move(from, to logfile.Position) error {
 		if err := w.cfg.Regions.setLog(from.Log, to.Log); err != nil {
 			return err
 		}
+	}
+	if err := w.dev.emptyTracker().move(to); err != nil {
+		return err
 	}
 	return w.cfg.Evidence.setPosition(from, to)
 }

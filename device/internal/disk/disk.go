@@ -1,5 +1,5 @@
-// Package disk is the backing store of a resource, and everything that has to change with it: holds, region marks and
-// samples. An engine changes the disk only through the Writer.
+// Package disk is the backing store of a resource, and everything that has to change with it: holds, region marks,
+// samples and the map of empty ranges. An engine changes the disk only through the Writer.
 //
 // Package device exports Disk, Hold, Evidence, RegionTracker and DirtyBitmap, so each exported method of these is public
 // for good. What only the engine needs of them is a function, or a method of Writer.
@@ -26,6 +26,7 @@ type Disk struct {
 	first  *backing
 	table  atomic.Pointer[table]
 	budget *pagecache.Budget // may be nil
+	empty  atomic.Pointer[emptyTracker]
 }
 
 // Open opens path exclusively. It never creates a disk.

@@ -39,8 +39,11 @@ func (s snapshotDisk) Removed(off int64) bool { return s.d.isHole(off) }
 
 func (s snapshotDisk) Prefetch(off, length int64) { Prefetch(s.d, off, length) }
 
-// ReadDirect reads past the page cache.
+// ReadDirect reads past the page cache. Verify uses it, so it also checks the map of empty ranges.
 func (s snapshotDisk) ReadDirect(p []byte, off int64) error {
-	_, err := s.d.read(p, off, (*backing).readDirect)
+	err := s.d.emptyTracker().checkRead(p, off, func() error {
+		_, err := s.d.read(p, off, (*backing).readDirect)
+		return err
+	})
 	return errors.Join(err, s.checkLost(off+int64(len(p))))
 }

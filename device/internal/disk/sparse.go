@@ -9,15 +9,30 @@ import (
 	"mars/internal/format/volume"
 )
 
-// State returns the state at off, and how many bytes up to end have the same one. Block devices, and file systems
-// without holes, count as data. So does a volume without a disk.
+// State returns the state at off, and how many bytes up to end have the same one. The map of empty ranges answers
+// for block devices. What is not known counts as data, and so does a volume without a disk.
 func State(d *Disk, off, end int64) (length int64, state request.State) {
+	return d.state(d.emptyTracker(), off, end)
+}
+
+// ShownState is State without the map of empty ranges, which does not know the writes of other programs.
+func ShownState(d *Disk, off, end int64) (length int64, state request.State) {
+	return d.state(nil, off, end)
+}
+
+func (d *Disk) state(t *emptyTracker, off, end int64) (length int64, state request.State) {
 	length = end - off
 	_ = d.each(off, length, func(b *backing, p volume.Piece) error { // it fails beyond the end, and so does a read
 		switch length = p.Len; {
 		case p.Hole:
 			state = request.StateHole | request.StateZero
-		case b != nil:
+		case b == nil:
+		case b.hidesHoles():
+			var empty bool
+			if length, empty = t.extent(b, off, off+p.Len); empty {
+				state = request.StateHole | request.StateZero
+			}
+		default:
 			length, state = b.state(p.Off, p.Off+p.Len)
 		}
 		return errEnough
@@ -25,10 +40,31 @@ func State(d *Disk, off, end int64) (length int64, state request.State) {
 	return length, state
 }
 
+// hidesHoles reports whether the kernel cannot tell which ranges are empty.
+func (d *backing) hidesHoles() bool { return d.fd < 0 || d.block }
+
+// HidesHoles returns whether State needs the map of empty ranges at off, and how many bytes up to end are on that disk.
+func HidesHoles(d *Disk, off, end int64) (length int64, hides bool) {
+	return d.test(off, end, (*backing).hidesHoles)
+}
+
+// DiscardIsCheaper reports whether discarding a range costs less than finding out whether it is empty.
+func DiscardIsCheaper(d *Disk, off, length int64) bool {
+	n, ok := d.test(off, off+length, func(b *backing) bool { return b.hidesHoles() && b.canTrim() })
+	return ok && n == length && length >= MaxRun
+}
+
+// test returns whether the disk at off has a property, and how many bytes up to end are on it.
+func (d *Disk) test(off, end int64, has func(*backing) bool) (length int64, ok bool) {
+	length = end - off
+	_ = d.each(off, length, func(b *backing, p volume.Piece) error { // it fails beyond the end
+		length, ok = p.Len, b != nil && has(b)
+		return errEnough
+	})
+	return length, ok
+}
+
 func (d *backing) state(off, end int64) (length int64, state request.State) {
-	if d.fd < 0 || d.block {
-		return end - off, 0
-	}
 	data, err := seek(d.fd, off, unix.SEEK_DATA)
 	switch {
 	case errors.Is(err, unix.ENXIO):

@@ -15,6 +15,9 @@ func (w *Writer) BeginSync(first int64) error {
 	return errors.Join(w.cfg.Regions.invalidateForFullSync(), w.cfg.Evidence.dropFrom(first))
 }
 
+// ForgetEmpty removes a range from the map of empty ranges, because a full sync assumes nothing about it.
+func (w *Writer) ForgetEmpty(r extent.Range) error { return w.dev.emptyTracker().forget(r) }
+
 // Syncing reports whether a full sync runs.
 func (w *Writer) Syncing() bool { return w.fullSyncs.Load() > 0 }
 
@@ -35,6 +38,9 @@ func (w *Writer) StepSynced(off, length int64) error {
 	if w.cfg.Dirty() {
 		return nil
 	}
+	if empty := w.dev.emptyTracker(); empty.hasUnflushed() {
+		_ = empty.learn(w.dev.Flush) // the next flush of the sync fails, too
+	}
 	return w.cfg.Evidence.collectSynced(w.dev, extent.Range{Off: off, Len: length}, w.stableEnd)
 }
 
@@ -50,6 +56,12 @@ func (c *Chunk) Write(ranges extent.Ranges, p []byte) error {
 	if err := c.w.announceAll(ByFullSync, untouched); err != nil {
 		return err
 	}
+	empty, epoch := c.w.dev.emptyTracker(), c.w.dev.Epoch()
+	if p != nil {
+		if err := empty.forget(untouched...); err != nil {
+			return err
+		}
+	}
 	var at int64 // in p
 	for _, r := range ranges {
 		for part, write := range untouched.Split(r) {
@@ -57,7 +69,9 @@ func (c *Chunk) Write(ranges extent.Ranges, p []byte) error {
 			switch {
 			case !write:
 			case p == nil:
-				err = c.w.dev.Discard(part.Off, part.Len)
+				if err = c.w.dev.Discard(part.Off, part.Len); err == nil {
+					empty.zeroed(epoch, part.Off, part.Len)
+				}
 			default:
 				_, err = c.w.dev.WriteAt(p[at:at+part.Len], part.Off)
 			}
@@ -68,4 +82,16 @@ func (c *Chunk) Write(ranges extent.Ranges, p []byte) error {
 		}
 	}
 	return nil
+}
+
+// FoundZeroes notes that ranges of the chunk were read from the disk as zeroes.
+func (c *Chunk) FoundZeroes(ranges extent.Ranges) {
+	empty := c.w.dev.emptyTracker()
+	if empty == nil || len(ranges) == 0 {
+		return
+	}
+	defer c.endWrite()
+	for _, r := range c.beginWrite(ranges) {
+		empty.zeroed(0, r.Off, r.Len) // after any failed flush, the page cache can show zeroes that the disk lacks
+	}
 }

@@ -25,6 +25,14 @@ func (t *table) find(name string) *backing {
 	return nil
 }
 
+// has reports whether the table maps the addresses of a piece to the same place on b.
+func (t *table) has(b *backing, p volume.Piece) bool {
+	if t.layout == nil {
+		return b == t.disks[0] && p.Addr == p.Off
+	}
+	return t.find(p.Volume) == b && slices.Contains(slices.Collect(t.layout.Pieces(p.Addr, p.Len)), p)
+}
+
 // sizeOf returns how many bytes of a disk lie before an address.
 func (t *table) sizeOf(b *backing, addr int64) int64 {
 	if t.layout == nil {

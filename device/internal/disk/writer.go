@@ -42,8 +42,8 @@ type WriterConfig struct {
 	Wake     func()       // called when a hold or a full sync has ended
 }
 
-// Writer is the only way by which an engine changes its disk. It calls the Hook, and keeps holds, region marks, samples
-// and the range guard right. It is safe for concurrent use.
+// Writer is the only way by which an engine changes its disk. It calls the Hook, and keeps holds, region marks, samples,
+// the map of empty ranges and the range guard right. It is safe for concurrent use.
 type Writer struct {
 	// Turn is held during a writeback cycle, and by callers that need no cycle to run.
 	Turn wait.Mutex
@@ -53,6 +53,8 @@ type Writer struct {
 	hold     *Hold // while it is set, no cycle begins; guarded by Turn
 	guard    rangeGuard
 	bypassed bypassWrites
+
+	zeroedWith atomic.Pointer[table] // that of the last ZeroNewPart
 
 	fullSyncs  atomic.Int32 // number of running ones
 	syncCursor atomic.Int64 // a running full sync writes nothing before this offset
@@ -116,8 +118,9 @@ func (w *Writer) SampleWide() {
 // step of a long range, with the start of the next one.
 func (w *Writer) ZeroNewPart(ctx context.Context, size int64, between func(at int64) error) error {
 	epoch := w.dev.Epoch()
+	w.zeroedWith.Store(w.dev.table.Load())
 	for off := w.cfg.Size(); off < size; {
-		n, state := State(w.dev, off, size)
+		n, state := ShownState(w.dev, off, size)
 		if state&request.StateZero == 0 {
 			if err := w.announce(ByGrowth, off, n); err != nil {
 				return err
@@ -132,10 +135,12 @@ func (w *Writer) ZeroNewPart(ctx context.Context, size int64, between func(at in
 }
 
 // Resize records that the device gets another size. It calls change, after which WriterConfig.Size must return it.
-func (w *Writer) Resize(size int64, change func()) {
+// zeroed is the size for which the last ZeroNewPart has succeeded, or 0.
+func (w *Writer) Resize(size, zeroed int64, change func()) {
 	if size != w.cfg.Size() {
 		w.cfg.Regions.discard(errors.New("the device has grown"))
 	}
+	w.dev.emptyTracker().grown(extent.Between(w.cfg.Size(), min(size, zeroed)), w.zeroedWith.Swap(nil))
 	change()
 	w.cfg.Evidence.allowWide()
 	w.dev.setDeviceSize(size)

@@ -77,22 +77,27 @@ func (r *run) comparePieces(ctx context.Context, ranges extent.Ranges, piece int
 	}
 	r.reading <- struct{}{}
 	defer func() { <-r.reading }()
+	if q.Ranges, remote, err = r.discardUnread(chunk, q, remote); err != nil {
+		return nil, r.noteDiskError(err)
+	}
 	local, err := r.Local.Answer(ctx, q, make([]byte, 0, len(remote)))
 	if ctx.Err() != nil {
 		return nil, context.Cause(ctx)
 	} else if err != nil {
 		return nil, r.noteDiskError(err)
 	}
-	var zeros extent.Ranges
+	var zeros, bothZero extent.Ranges
 	var same int64
-	for x := range ranges.Pieces(piece) {
+	for x := range q.Ranges.Pieces(piece) {
 		lost := r.lost.Len > 0 && r.lost.Overlaps(x.Off, x.Len)
 		if lost {
 			r.Report.Counters.SyncRepeated.Add(1)
 		}
 		switch want := syncquery.Sum(remote); {
 		case want == syncquery.Sum(local) && !lost:
-			same += x.Len
+			if same += x.Len; want == (syncquery.Sum{}) {
+				bothZero.Add(x)
+			}
 		case want == syncquery.Sum{}:
 			zeros.Add(x)
 		default:
@@ -108,6 +113,7 @@ func (r *run) comparePieces(ctx context.Context, ranges extent.Ranges, piece int
 	if err := chunk.Write(zeros, nil); err != nil {
 		return nil, r.noteDiskError(err)
 	}
+	chunk.FoundZeroes(r.readFromDisk(bothZero))
 	r.count(same, zeros.Bytes())
 	return differ, nil
 }

@@ -17,13 +17,16 @@ type Content struct {
 	Extent func(off, end int64) (length int64, zero bool)
 }
 
-// FirstExtent is Content.Extent for a disk with the logged writes of an index.
-func FirstExtent(idx *extent.Index, d *disk.Disk, off, end int64) (length int64, zero bool) {
+// FirstExtent is Content.Extent for a disk with the logged writes of an index. stateOf is disk.State for a source, and
+// disk.ShownState for a target.
+func FirstExtent(
+	idx *extent.Index, d *disk.Disk, stateOf func(*disk.Disk, int64, int64) (int64, request.State), off, end int64,
+) (length int64, zero bool) {
 	p := idx.First(off, end)
 	if p.Log != nil {
 		return p.Len, !p.HasData()
 	}
-	length, state := disk.State(d, off, p.End())
+	length, state := stateOf(d, off, p.End())
 	return length, state&request.StateZero != 0
 }
 

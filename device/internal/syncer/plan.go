@@ -15,7 +15,8 @@ func (p *pipeline) plan(ctx context.Context, from int64) error {
 		marked := extent.Between(off, disk.NextUnmarked(p.only, off, p.size))
 		off = marked.End()
 		var err error
-		if marked.Len <= compareJobs*p.Window { // its digests take no more round trips than its extents
+		// Extents save no round trip for a short range, and no comparison on a disk that shows no holes.
+		if n, hides := disk.HidesHoles(p.Disk, marked.Off, off); marked.Len <= compareJobs*p.Window || hides && n == marked.Len {
 			err = b.add(marked)
 		} else {
 			err = p.addExtents(ctx, &b, marked)

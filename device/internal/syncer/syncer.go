@@ -23,6 +23,7 @@ type Config struct {
 	Disk   *disk.Disk
 	Writer *disk.Writer
 	Local  Content
+	Index  *extent.Index
 	Budget *window.Budget // may be nil
 
 	// Replayed returns a position after all records that have touched a disk.Chunk.
@@ -81,6 +82,11 @@ func (s *Syncer) Run(
 	if !s.begun {
 		// An earlier marsd can have been killed before its last flush, so what looks right can be in the page cache only.
 		s.begun, s.epoch, s.unflushed = true, s.Disk.Epoch(), extent.Between(from, size)
+	}
+	if only == nil {
+		if err := s.Writer.ForgetEmpty(extent.Between(from, size)); err != nil {
+			return logfile.Position{}, err
+		}
 	}
 	flushed, err := r.pass(ctx, from)
 	for try := 1; errors.Is(err, errFlush) && try < maxFlushTries && wait.Sleep(ctx, s.RetryMin<<try) == nil; try++ {

@@ -2,6 +2,7 @@ package writeback
 
 import (
 	"fmt"
+	"iter"
 	"math/rand/v2"
 	"time"
 
@@ -102,6 +103,11 @@ func (w *Writeback) writeLayer(l *extent.Layer, full bool) (journal bool, err er
 		if err := w.cfg.Snapshots.BeforeLayer(l); err != nil {
 			return true, err
 		}
+		published := logfile.Position{Log: applied.Log, Offset: w.announced}
+		end := logfile.Position{Log: l.Log.Name, Offset: max(l.End, w.announced)}
+		if err := w.cfg.Writer.ExpectWrites(filledRanges(l), published, end); err != nil {
+			return true, err
+		}
 		if l.End > w.announced {
 			if err := w.cfg.Journal.Dirty(l.Log.Name, applied.Offset, l.End); err != nil {
 				return true, fmt.Errorf("announce dirty zone %v..%d: %w", applied, l.End, err)
@@ -109,7 +115,7 @@ func (w *Writeback) writeLayer(l *extent.Layer, full bool) (journal bool, err er
 			w.announced = l.End
 			w.setPosition(applied, max(dirtyEnd, l.End))
 		}
-		out, err := w.cfg.Writer.BeginCycle(l.Extents.Ranges(), logfile.Position{Log: l.Log.Name, Offset: w.announced})
+		out, err := w.cfg.Writer.BeginCycle(l.Extents.Ranges(), end)
 		if err != nil {
 			return true, err
 		}
@@ -122,7 +128,7 @@ func (w *Writeback) writeLayer(l *extent.Layer, full bool) (journal bool, err er
 		if err := w.writeExtents(out, l); err != nil {
 			return false, err
 		}
-		if err := out.Finish(epoch, offsets); err != nil {
+		if err := out.Finish(epoch, offsets, l.End == w.announced); err != nil {
 			return false, err
 		}
 		w.idx.FreeOldest(l)
@@ -141,6 +147,18 @@ func (w *Writeback) writeLayer(l *extent.Layer, full bool) (journal bool, err er
 		w.cfg.Snapshots.AtPosition(at)
 	}
 	return false, nil
+}
+
+// filledRanges yields the offset and length of each run of a layer that is not discarded.
+func filledRanges(l *extent.Layer) iter.Seq2[int64, int64] {
+	return func(yield func(int64, int64) bool) {
+		for c := l.Extents.First(); l.Extents.At(c) != nil; {
+			var r run
+			if r, c = nextRun(&l.Extents, c); r.kind != extent.Discard && !yield(r.off, r.len) {
+				return
+			}
+		}
+	}
 }
 
 // makeDurable syncs the log of a layer up to its end.

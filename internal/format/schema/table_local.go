@@ -61,7 +61,10 @@ var (
 			"for sure")
 	SamplesFile = ofMember("resource-R/local-H/disk", file, marsd, 0,
 		"in two slots of 2048 bytes: digests of sampled blocks. A disk that does not fit them is not that of H ([DISKS](../storage/DISKS.md))")
-	LineageFile = ofMember("resource-R/local-H/lineage", file, marsd, 0,
+	EmptyFile = ofMember("resource-R/local-H/empty", file, marsd, 0,
+		"which blocks of a block device read as zeroes ([EMPTY-FORMAT](EMPTY-FORMAT.md))")
+	NewEmptyFile = ofMember("resource-R/local-H/empty-new", file, marsd, 0, "the next `empty`, while it is written")
+	LineageFile  = ofMember("resource-R/local-H/lineage", file, marsd, 0,
 		"`v1 start=TS`, then name and lineage of the log that the disk is in, and of later ones. It is ignored if TS is not the stamp of "+
 			"`skip-check-H`")
 	LogAgesFile = ofMember("resource-R/local-H/ages", file, marsd, 0,

@@ -105,7 +105,7 @@ func (k *Keeper) discardSync() error {
 		return err
 	}
 	return errors.Join(k.r.Tree.Delete(schema.SyncPos.Of(r, node).Path), k.r.Tree.Delete(schema.SyncSource.Of(r, node).Path),
-		k.r.Remove(k.r.Path(schema.SamplesFile)), k.r.Remove(k.r.Path(schema.WrittenFile)),
+		k.r.Remove(k.r.Path(schema.SamplesFile)), k.r.Remove(k.r.Path(schema.WrittenFile)), k.r.Remove(k.r.Path(schema.EmptyFile)),
 		k.r.FS.SyncDir(k.r.Path(schema.MemberLocalDir)), k.r.Sync())
 }
 

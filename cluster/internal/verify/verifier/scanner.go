@@ -147,6 +147,7 @@ func (c *scanner) startReading(run schema.VerifyRun, own schema.VerifyScan) {
 	}
 	scan := verify.Job{FS: c.r.FS, File: c.digestFile(), Token: run.Mark.String(), Snapshot: snap, Rate: c.cfg.Shared.Share,
 		Holes: holes(l), Progress: func(off int64) { r.read.Store(amountBefore(l, run.Only, off)) }}
+	scan.HidesHoles = func(off, end int64) (int64, bool) { return device.HidesHoles(eng, off, end) }
 	for _, span := range run.Only {
 		scan.Only = append(scan.Only, span)
 	}

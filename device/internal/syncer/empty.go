@@ -1,0 +1,55 @@
+package syncer
+
+import (
+	"mars/device/internal/disk"
+	"mars/internal/format/extent"
+	"mars/internal/format/syncquery"
+)
+
+// discardUnread discards the ranges of a query that are zero at the source, where that is cheaper than reading them. They
+// count as equal. It returns the other ranges with their digests.
+func (r *run) discardUnread(chunk *disk.Chunk, q syncquery.Query, sums []byte) (rest extent.Ranges, restSums []byte, err error) {
+	var zeros, discard extent.Ranges
+	next := sums
+	for x := range q.Ranges.Pieces(q.Piece) {
+		if syncquery.Sum(next) == (syncquery.Sum{}) {
+			zeros.Add(x)
+		}
+		next = next[syncquery.SumLen:]
+	}
+	for _, z := range zeros {
+		if disk.DiscardIsCheaper(r.Disk, z.Off, z.Len) {
+			discard.Add(z)
+		}
+	}
+	if discard == nil {
+		return q.Ranges, sums, nil
+	}
+	if err := chunk.Write(discard, nil); err != nil {
+		return nil, nil, err
+	}
+	r.count(discard.Bytes(), 0)
+	for x := range q.Ranges.Pieces(q.Piece) {
+		if !discard.Overlaps(x) {
+			rest.Add(x)
+			restSums = append(restSums, sums[:syncquery.SumLen]...)
+		}
+		sums = sums[syncquery.SumLen:]
+	}
+	return rest, restSums, nil
+}
+
+// readFromDisk returns the parts of ranges that the index lacks. If it had one during the read, writeback has touched
+// the chunk since, or the disk had that content already.
+func (r *run) readFromDisk(ranges extent.Ranges) (parts extent.Ranges) {
+	for _, x := range ranges {
+		for off := x.Off; off < x.End(); {
+			p := r.Index.First(off, x.End())
+			if p.Log == nil {
+				parts.Add(extent.Between(off, p.End()))
+			}
+			off = p.End()
+		}
+	}
+	return parts
+}

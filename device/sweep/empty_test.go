@@ -1,0 +1,43 @@
+package sweep
+
+import (
+	"fmt"
+	"strings"
+
+	"mars/device"
+	"mars/internal/format/extent"
+	"mars/internal/testkit/crashfs"
+)
+
+const emptyPath = resDir + "/local-" + host + "/empty"
+
+// checkEmpty checks that the disk has zeroes wherever the engine knows it as empty.
+func (c *checker) checkEmpty(fsys *crashfs.FS, n *node) error {
+	image, err := c.w.readDisks(fsys)
+	for off := int64(0); off < n.e.Size() && err == nil; {
+		length, empty := device.SnapshotDisk(n.disk).Extent(off, n.e.Size())
+		if empty && !extent.AllZero(image[off:off+length]) {
+			return fmt.Errorf("the range %d+%d counts as empty, and has data", off, length)
+		}
+		off += length
+	}
+	return err
+}
+
+// checkMapKept checks that a start has found no reason to drop the map of empty ranges.
+func checkMapKept(before, after *crashfs.FS) error {
+	if _, err := before.Lstat(emptyPath); err != nil {
+		return nil
+	}
+	if _, err := after.Lstat(emptyPath); err != nil {
+		return fmt.Errorf("the map of empty ranges was dropped: %w", err)
+	}
+	return nil
+}
+
+func skipEmptyMap(_ *mutant, f *mutantFile) error {
+	if strings.HasPrefix(f.name, emptyPath) {
+		return nil
+	}
+	return f.File.Datasync()
+}

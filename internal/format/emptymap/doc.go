@@ -1,0 +1,13 @@
+// Package emptymap stores which blocks of a disk are known to read as zeroes. docs/internals/EMPTY-FORMAT.md describes
+// the file.
+//
+// # Guarantees
+//
+//   - After a power cut, the file has each completed Update, and all or nothing of a running one.
+//   - A file that is damaged or cannot be written is removed, and then no block counts as empty.
+//   - A write costs a few bytes of a journal. Memory holds that journal and a directory, but not the bitmap.
+//
+// # Non-guarantees
+//
+//   - The map does not know the disk. Its user decides by the label whether a file still applies.
+package emptymap

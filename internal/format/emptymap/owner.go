@@ -1,0 +1,23 @@
+package emptymap
+
+import "mars/internal/sys/vfs"
+
+// Owner describes the replica whose engine keeps a map. With the zero Owner, it keeps none.
+type Owner struct {
+	FS   vfs.FS
+	Path string // of the file
+
+	Member   string // changes when the node joins again, or when its disk is accepted without a comparison
+	Start    string // changes when the position of the disk is set without replay
+	Unlogged bool   // a sync or emergency mode can have changed the disk at its present position
+	Replaced bool   // it is another disk
+}
+
+// Config carries an Owner through a public package, without making its fields public.
+type Config struct{ owner Owner }
+
+// For returns the Config of an Owner.
+func For(o Owner) Config { return Config{o} }
+
+// OwnerOf is the inverse of For.
+func OwnerOf(c Config) Owner { return c.owner }
