@@ -1,12 +1,10 @@
 package verify
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
-	"slices"
 
 	"mars/internal/format/extent"
 )
@@ -29,44 +27,29 @@ const (
 	Suspect                 // the content was found wrong before; it only decides between equal numbers of votes
 )
 
-// Difference is a range in which the members are not proven equal.
-//
-// The majority is more than half of the votes of the members that can read the range. So if one of two members cannot
-// read it, the other one is the majority.
-type Difference struct {
-	extent.Range
-	Bytes      int64    // of the chunks that differ or are unreadable; less than Len if ranges were joined
-	Odd        []string // the members that are not in Good
-	Good       []string // the majority; empty: there is none
-	Unreadable []string // the members that cannot read all of the range
-}
-
-// MaxDifferences bounds the result of Compare.
-const MaxDifferences = 4096
-
 // ErrIncomparable: the members have scanned different positions, sizes or ranges, for example during a resize.
 var ErrIncomparable = errors.New("the scans cannot be compared")
 
-// Compare returns the ranges in which the members differ, in order. Beyond MaxDifferences it joins them as Join does.
-func Compare(ctx context.Context, members []Member) ([]Difference, error) {
+// Compare returns the ranges in which the members differ.
+func Compare(ctx context.Context, members []Member) (Differences, error) {
 	cursors, err := openCursors(members)
 	if err != nil || len(cursors) == 0 {
-		return nil, err
+		return None, err
 	}
 	h := cursors[0].header
-	var list []Difference
+	list := differenceList{header: h}
 	chunks := make([]entry, len(cursors))
 	for {
 		off := h.size
 		for _, c := range cursors {
 			next, err := c.peek(ctx)
 			if err != nil {
-				return nil, fmt.Errorf("digests of %s: %w", c.name, err)
+				return None, fmt.Errorf("digests of %s: %w", c.name, err)
 			}
 			off = min(off, next)
 		}
 		if off == h.size {
-			return Join(list, MaxDifferences), nil
+			return list.finish(), nil
 		}
 		equal := true
 		for i, c := range cursors {
@@ -76,12 +59,7 @@ func Compare(ctx context.Context, members []Member) ([]Difference, error) {
 		if equal {
 			continue
 		}
-		d := attribute(members, chunks, extent.Range{Off: off, Len: h.length(off)})
-		if n := len(list) - 1; n >= 0 && list[n].End() == off && list[n].sameMembers(d) {
-			list[n] = list[n].join(d)
-		} else if list = append(list, d); len(list) == 2*MaxDifferences {
-			list = Join(list, MaxDifferences)
-		}
+		list.add(attribute(members, chunks, extent.Range{Off: off, Len: h.length(off)}))
 	}
 }
 
@@ -139,7 +117,7 @@ func (c *cursor) take(off int64) entry {
 
 // attribute finds the majority for one chunk, of which chunks has the entry of each member.
 func attribute(members []Member, chunks []entry, r extent.Range) Difference {
-	d := Difference{Range: r, Bytes: r.Len}
+	d := Difference{Range: r}
 	votes, total := countVotes(members, chunks, r)
 	for i, m := range members {
 		if 2*votes[chunks[i]] > total {
@@ -176,57 +154,4 @@ func countVotes(members []Member, chunks []entry, r extent.Range) (votes map[ent
 		total += weight
 	}
 	return votes, total
-}
-
-// Join shortens a list of differences to at most limit, and overwrites it. It joins neighbours with the same members
-// before others, and near ones before distant ones. In a joined range, Good has only the members that are in the
-// majority everywhere; after joining different members these can be few or none.
-func Join(list []Difference, limit int) []Difference {
-	excess := len(list) - max(limit, 1)
-	if excess <= 0 {
-		return list
-	}
-	type gap struct {
-		before int // index of the difference after it
-		cost   int64
-	}
-	gaps := make([]gap, len(list)-1)
-	for i := range gaps {
-		if gaps[i] = (gap{i + 1, list[i+1].Off - list[i].End()}); !list[i].sameMembers(list[i+1]) {
-			gaps[i].cost += maxSize
-		}
-	}
-	slices.SortStableFunc(gaps, func(a, b gap) int { return cmp.Compare(a.cost, b.cost) })
-	closed := make([]bool, len(list))
-	for _, g := range gaps[:excess] {
-		closed[g.before] = true
-	}
-	out := list[:0]
-	for i, d := range list {
-		if closed[i] {
-			out[len(out)-1] = out[len(out)-1].join(d)
-		} else {
-			out = append(out, d)
-		}
-	}
-	return out
-}
-
-func (d Difference) sameMembers(e Difference) bool {
-	return slices.Equal(d.Good, e.Good) && slices.Equal(d.Unreadable, e.Unreadable)
-}
-
-// join returns the difference from the start of d to the end of a later one.
-func (d Difference) join(later Difference) Difference {
-	d.Len, d.Bytes = later.End()-d.Off, d.Bytes+later.Bytes
-	if !d.sameMembers(later) {
-		d.Odd, d.Unreadable = union(d.Odd, later.Odd), union(d.Unreadable, later.Unreadable)
-		d.Good = slices.DeleteFunc(slices.Clone(d.Good), func(name string) bool { return slices.Contains(d.Odd, name) })
-	}
-	return d
-}
-
-// union returns the names that are in a or b, sorted.
-func union(a, b []string) []string {
-	return slices.Compact(slices.Sorted(slices.Values(slices.Concat(a, b))))
 }

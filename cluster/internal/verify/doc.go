@@ -6,7 +6,7 @@
 //
 //   - Scan reads the disk past the page cache. Holes are not read, and equal written zeroes.
 //   - A scan that was interrupted, also by a power cut, continues at its last durable progress.
-//   - Memory does not depend on the size of the device or on the number of differences.
+//   - The memory of a scan is constant. Compare returns each difference exactly, and needs a few bytes for it.
 //   - A damaged or incomplete file, or one of another position, is an error and never a difference.
 //
 // # Non-guarantees

@@ -148,13 +148,14 @@ func compareFiles(files ...[]byte) ([]Difference, error) {
 	for i, f := range files {
 		members = append(members, Member{Name: string(rune('a' + i)), Digests: bytes.NewReader(f)})
 	}
-	return Compare(context.Background(), members)
+	diffs, err := Compare(context.Background(), members)
+	return slices.Collect(diffs), err
 }
 
-// difference returns a Difference without gaps. Each letter is a member.
+// difference returns a Difference. Each letter is a member.
 func difference(off, length int64, odd, good, unreadable string) Difference {
 	names := func(s string) []string { return append([]string(nil), strings.Split(s, "")...) }
-	return Difference{extent.Range{Off: off, Len: length}, length, names(odd), names(good), names(unreadable)}
+	return Difference{extent.Range{Off: off, Len: length}, names(odd), names(good), names(unreadable)}
 }
 
 func TestScanAndCompare(t *testing.T) {
@@ -377,14 +378,14 @@ func TestCompareRefuses(t *testing.T) {
 	}
 }
 
-// Beyond the limit, ranges are joined. They still cover each difference, and no member is good where it differs.
+// Each of many differences keeps its exact range and its own majority.
 func TestManyDifferences(t *testing.T) {
-	const chunks = 12 * MaxDifferences
+	const chunks = 50_000
 	random := rand.New(rand.NewPCG(testutil.Seed(t), 1))
-	odd, files, total := map[int64]string{}, make([][]byte, 3), int64(0)
+	odd, files := map[int64]string{}, make([][]byte, 3)
 	for off := int64(0); off < chunks*chunk; off += chunk {
 		if random.IntN(2) == 0 {
-			odd[off], total = string("aaaaaaab"[random.IntN(8)]), total+chunk
+			odd[off] = string("aaaaaaab"[random.IntN(8)])
 		}
 	}
 	for i := range files {
@@ -403,28 +404,31 @@ func TestManyDifferences(t *testing.T) {
 		must(t, err)
 	}
 	list, err := compareFiles(files...)
-	if err != nil || len(list) != MaxDifferences {
-		t.Fatalf("%d differences, %v", len(list), err)
-	}
+	must(t, err)
 	for _, d := range list {
 		for off := d.Off; off < d.End(); off += chunk {
-			if name := odd[off]; name != "" && (slices.Contains(d.Good, name) || !slices.Contains(d.Odd, name)) || !slices.Contains(d.Good, "c") {
-				t.Fatalf("%s differs at %d: %+v", name, off, d)
+			if !slices.Equal(d.Odd, []string{odd[off]}) || len(d.Good) != 2 {
+				t.Fatalf("%q differs at %d: %+v", odd[off], off, d)
 			}
 			delete(odd, off)
 		}
-		total -= d.Bytes
 	}
-	if len(odd) > 0 || total != 0 {
-		t.Errorf("%d chunks are not reported, and the amounts lack %d bytes", len(odd), total)
+	if len(odd) > 0 {
+		t.Errorf("%d chunks are not reported", len(odd))
 	}
 }
 
-func TestJoinPrefersSameMembers(t *testing.T) {
-	list := Join([]Difference{difference(0, 1, "a", "bc", ""), difference(1, 1, "b", "ac", ""), difference(90, 1, "b", "ac", ""), difference(99, 1, "b", "ac", "")}, 3)
-	near := difference(90, 10, "b", "ac", "")
-	if near.Bytes = 2; !reflect.DeepEqual(list, []Difference{difference(0, 1, "a", "bc", ""), difference(1, 1, "b", "ac", ""), near}) {
-		t.Errorf("got %+v", list)
+// The most differences that 10 TiB can have take 8 MiB.
+func TestMemoryOfDifferences(t *testing.T) {
+	l := differenceList{header: header{size: 10 << 40, chunk: chunkSize(10 << 40)}}
+	kinds := []Difference{difference(0, l.chunk, "a", "bc", ""), difference(0, l.chunk, "b", "ac", "")}
+	for i := range l.size / l.chunk {
+		d := kinds[i%2]
+		d.Off = i * l.chunk
+		l.add(d)
+	}
+	if len(l.packed) > 8<<20 || len(l.kinds) != 2 {
+		t.Errorf("%d bytes, and %d lists of members", len(l.packed), len(l.kinds))
 	}
 }
 
@@ -457,6 +461,7 @@ func TestMutants(t *testing.T) {
 	for name, m := range map[string]overlay.Patch{
 		"release before the sync": {File: "scan.go", Old: "\tif err := s.out.sync(); err != nil {", New: "\ts.src.Release(s.out.scanned)\n\tif err := s.out.sync(); err != nil {"},
 		"hole rounded up":         {File: "plan.go", Old: "zero && s.roundDown(off+n) > off {\n\t\treturn min(s.roundDown(", New: "zero {\n\t\treturn min(s.roundUp("},
+		"distant ranges joined":   {File: "differences.go", Old: "l.open.End() == d.Off && ", New: ""},
 		"half is a majority":      {File: "compare.go", Old: "2*votes[chunks[i]] > total", New: "2*votes[chunks[i]] >= total"},
 	} {
 		m.File = "cluster/internal/verify/" + m.File

@@ -1,7 +1,6 @@
 package verifier
 
 import (
-	"cmp"
 	"slices"
 
 	"mars/cluster/internal/verify"
@@ -14,7 +13,7 @@ import (
 type verdicts = map[string]schema.VerifyVerdict
 
 // judge returns the verdicts that a comparison changes. before are the published ones.
-func judge(run schema.VerifyRun, c census, diffs []verify.Difference, before verdicts) verdicts {
+func judge(run schema.VerifyRun, c census, diffs verify.Differences, before verdicts) verdicts {
 	if run.Phase == schema.PhaseRecheck {
 		return judgeRecheck(run, c, diffs, before)
 	}
@@ -56,7 +55,7 @@ func isOneSided(order schema.VerifyOrder, c census, before verdicts) bool {
 
 // judgeRecheck is judge after a repair. Only the repaired ranges were read, so a copy is equal only if the first
 // comparison has covered the rest of it.
-func judgeRecheck(run schema.VerifyRun, c census, diffs []verify.Difference, before verdicts) verdicts {
+func judgeRecheck(run schema.VerifyRun, c census, diffs verify.Differences, before verdicts) verdicts {
 	after, names := make(verdicts), c.names()
 	for _, m := range names {
 		v := before[m]
@@ -94,16 +93,16 @@ func keepOdd(now, before schema.Defect, c census) schema.Defect {
 }
 
 // defectOf sums up where the copy of m is wrong. compared is false if a part of it was compared with no other copy.
-func defectOf(m string, participants []string, diffs []verify.Difference, mark schema.VerifyToken) (d schema.Defect, compared bool) {
+func defectOf(m string, participants []string, diffs verify.Differences, mark schema.VerifyToken) (d schema.Defect, compared bool) {
 	compared = len(participants) > 1
 	strength := []schema.DefectKind{"", schema.DefectTie, schema.DefectOdd, schema.DefectUnreadable}
 	end := int64(-1)
-	for _, diff := range diffs {
+	for diff := range diffs {
 		kind := schema.DefectOdd
 		switch {
 		case slices.Contains(diff.Unreadable, m):
 			kind = schema.DefectUnreadable
-			d.Unreadable += diff.Bytes
+			d.Unreadable += diff.Len
 		case len(participants)-len(diff.Unreadable) < 2:
 			compared = false
 			continue
@@ -113,7 +112,7 @@ func defectOf(m string, participants []string, diffs []verify.Difference, mark s
 			kind = schema.DefectTie
 		}
 		d.Kind = strength[max(slices.Index(strength, d.Kind), slices.Index(strength, kind))]
-		d.Found, d.Bytes = mark, d.Bytes+diff.Bytes
+		d.Found, d.Bytes = mark, d.Bytes+diff.Len
 		if diff.Off != end {
 			if d.Count++; d.Count <= schema.MaxDefectSpans {
 				d.Spans = append(d.Spans, extent.Range{Off: diff.Off})
@@ -127,10 +126,9 @@ func defectOf(m string, participants []string, diffs []verify.Difference, mark s
 }
 
 // sources returns the members whose content repairs a range, in the order in which node, the primary, asks them. They
-// all have the same content. The list is empty if the order does not tell which content is right. joined: the range can
-// consist of several differences, each with a majority of its own. absent: a member was not compared, and could make a
-// majority against the primary.
-func sources(order schema.VerifyOrder, node string, participants []string, d verify.Difference, joined, absent bool) []string {
+// all have the same content. The list is empty if the order does not tell which content is right. absent: a member was
+// not compared, and could make a majority against the primary.
+func sources(order schema.VerifyOrder, node string, participants []string, d verify.Difference, absent bool) []string {
 	preferred := slices.Contains(participants, order.Host) && !slices.Contains(d.Unreadable, order.Host)
 	switch {
 	case preferred && order.Mode == schema.VerifyForce && !slices.Contains(d.Good, order.Host):
@@ -141,7 +139,7 @@ func sources(order schema.VerifyOrder, node string, participants []string, d ver
 		return append([]string{node}, slices.DeleteFunc(slices.Clone(d.Good), func(m string) bool { return m == node })...)
 	case len(d.Good) > 0:
 		return d.Good
-	case joined && len(participants) > 2, absent:
+	case absent:
 		return nil
 	case preferred:
 		return []string{order.Host}
@@ -150,22 +148,20 @@ func sources(order schema.VerifyOrder, node string, participants []string, d ver
 }
 
 // cover returns at most schema.MaxSpans parts that contain all differences. It leaves out the widest gaps.
-func cover(diffs []verify.Difference) (list schema.Spans) {
-	gap := func(i int) int64 { return diffs[i].Off - diffs[i-1].Off - diffs[i-1].Len }
-	var starts []int // of the parts, except the first
-	for i := 1; i < len(diffs); i++ {
-		if gap(i) > 0 {
-			starts = append(starts, i)
+func cover(diffs verify.Differences) (list schema.Spans) {
+	gap := func(i int) int64 { return list[i].Off - list[i-1].End() }
+	for d := range diffs {
+		list = append(list, d.Range)
+		narrowest := len(list) - 1
+		for i := narrowest - 1; i > 0; i-- {
+			if gap(i) < gap(narrowest) {
+				narrowest = i
+			}
 		}
-	}
-	slices.SortStableFunc(starts, func(i, j int) int { return cmp.Compare(gap(j), gap(i)) })
-	starts = starts[:min(len(starts), schema.MaxSpans-1)]
-	for i, d := range diffs {
-		if i == 0 || slices.Contains(starts, i) {
-			list = append(list, extent.Range{Off: d.Off})
+		if narrowest > 0 && (gap(narrowest) == 0 || len(list) > schema.MaxSpans) {
+			list[narrowest-1].Len += gap(narrowest) + list[narrowest].Len
+			list = slices.Delete(list, narrowest, narrowest+1)
 		}
-		last := &list[len(list)-1]
-		last.Len = d.Off + d.Len - last.Off
 	}
 	return list
 }

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"mars/cluster/internal/lastwrite"
 	"mars/cluster/internal/verify"
 	"mars/internal/format/extent"
 	"mars/internal/format/schema"
@@ -16,7 +17,7 @@ func letters(s string) []string { return strings.Split(s, "") }
 
 // chunk returns the difference in chunk number i.
 func chunk(i int64, good, unreadable string) verify.Difference {
-	return verify.Difference{Range: extent.Range{Off: 100 * i, Len: 100}, Bytes: 100, Good: letters(good), Unreadable: letters(unreadable)}
+	return verify.Difference{Range: extent.Range{Off: 100 * i, Len: 100}, Good: letters(good), Unreadable: letters(unreadable)}
 }
 
 func TestJudge(t *testing.T) {
@@ -73,7 +74,7 @@ func TestJudge(t *testing.T) {
 			members.absent = append(members.absent, absentee{name: m, reason: schema.ReasonPaused})
 		}
 		var lines []string
-		after := judge(run, members, c.diffs, c.before)
+		after := judge(run, members, slices.Values(c.diffs), c.before)
 		for _, m := range slices.Sorted(maps.Keys(after)) {
 			lines = append(lines, compact(m, after[m].Outcome, after[m].Equal, after[m].Defect.Kind, after[m].Reason))
 		}
@@ -89,11 +90,11 @@ func TestManyRanges(t *testing.T) {
 	for i := int64(2); i < 100; i++ {
 		diffs = append(diffs, chunk(i*i, "bc", ""))
 	}
-	d, _ := defectOf("a", letters("abc"), diffs, 20)
+	d, _ := defectOf("a", letters("abc"), slices.Values(diffs), 20)
 	if d.Bytes != 10000 || d.Unreadable != 100 || d.Count != 99 || len(d.Spans) != schema.MaxDefectSpans || d.Spans[:2].String() != "0+200 400+100" {
 		t.Errorf("got %+v", d)
 	}
-	parts := cover(diffs)
+	parts := cover(slices.Values(diffs))
 	if len(parts) != schema.MaxSpans || parts[:1].String() != "0+640100" || parts[1:2].String() != "656100+100" {
 		t.Errorf("the parts are %v", parts)
 	}
@@ -113,30 +114,51 @@ func TestSources(t *testing.T) {
 		mode                      schema.VerifyMode
 		primary                   string // a was primary at the order
 		members, good, unreadable string
-		joined                    bool
 		want                      string
 	}{
-		"primary in the majority":  {repair, "a", "abc", "ac", "", false, "ac"},
-		"odd primary":              {repair, "a", "abc", "bc", "", false, "bc"},
-		"odd primary, forced":      {force, "a", "abc", "bc", "", false, "a"},
-		"unreadable, forced":       {force, "a", "abc", "bc", "a", false, "bc"},
-		"tie":                      {repair, "a", "ab", "", "", false, "a"},
-		"tie, a member is absent":  {repair, "a", "ab", "", "", false, ""},
-		"forced, one is absent":    {force, "a", "ab", "", "", false, "a"},
-		"majority, one is absent":  {repair, "a", "abc", "bc", "", false, "bc"},
-		"tie after a handover":     {repair, "b", "ab", "", "", false, "a"},
-		"forced after a handover":  {force, "b", "abc", "bc", "", false, "a"},
-		"majority, new primary":    {repair, "c", "abc", "bc", "", false, "cb"},
-		"forced host is absent":    {force, "b", "bcd", "cd", "", false, ""},
-		"tie without the primary":  {repair, "a", "abc", "", "a", false, ""},
-		"no member can read":       {force, "a", "ab", "", "ab", false, ""},
-		"joined majorities":        {repair, "a", "abc", "", "", true, ""},
-		"joined ties of a pair":    {repair, "a", "ab", "", "", true, "a"},
-		"only the secondary reads": {repair, "a", "ab", "b", "a", false, "b"},
+		"primary in the majority":  {repair, "a", "abc", "ac", "", "ac"},
+		"odd primary":              {repair, "a", "abc", "bc", "", "bc"},
+		"odd primary, forced":      {force, "a", "abc", "bc", "", "a"},
+		"unreadable, forced":       {force, "a", "abc", "bc", "a", "bc"},
+		"tie":                      {repair, "a", "ab", "", "", "a"},
+		"tie, a member is absent":  {repair, "a", "ab", "", "", ""},
+		"forced, one is absent":    {force, "a", "ab", "", "", "a"},
+		"majority, one is absent":  {repair, "a", "abc", "bc", "", "bc"},
+		"tie after a handover":     {repair, "b", "ab", "", "", "a"},
+		"forced after a handover":  {force, "b", "abc", "bc", "", "a"},
+		"majority, new primary":    {repair, "c", "abc", "bc", "", "cb"},
+		"forced host is absent":    {force, "b", "bcd", "cd", "", ""},
+		"tie without the primary":  {repair, "a", "abc", "", "a", ""},
+		"no member can read":       {force, "a", "ab", "", "ab", ""},
+		"only the secondary reads": {repair, "a", "ab", "b", "a", "b"},
 	} {
-		got := sources(schema.VerifyOrder{Mode: c.mode, Host: "a"}, c.primary, letters(c.members), chunk(0, c.good, c.unreadable), c.joined, strings.Contains(name, "absent"))
+		got := sources(schema.VerifyOrder{Mode: c.mode, Host: "a"}, c.primary, letters(c.members), chunk(0, c.good, c.unreadable), strings.Contains(name, "absent"))
 		if strings.Join(got, "") != c.want {
 			t.Errorf("%s: got %v, want %q", name, got, c.want)
 		}
+	}
+}
+
+// A repair of many scattered ranges writes only those, each from its own majority. The logs are asked for each tie once.
+func TestRepairOfManyRanges(t *testing.T) {
+	const count, length = 3 * 4096, 4 << 20
+	var diffs []verify.Difference
+	var ties []extent.Range
+	for i := range int64(count) {
+		d := verify.Difference{Range: extent.Range{Off: i << 30, Len: length}, Good: letters([]string{"ab", "bc", ""}[i%3])}
+		if diffs = append(diffs, d); len(d.Good) == 0 {
+			ties = append(ties, d.Range)
+		}
+	}
+	c := census{participants: []participant{{name: "a"}, {name: "b"}, {name: "c"}}}
+	pieces := planRepair(schema.VerifyOrder{Mode: schema.VerifyRepair, Host: "a"}, "a", nil, c, slices.Values(diffs))
+	if !slices.EqualFunc(slices.Collect(pieces), diffs, func(p piece, d verify.Difference) bool {
+		return p.Range == d.Range && (slices.Equal(p.from, d.Good) || len(d.Good) == 0 && len(p.rivals) == 2)
+	}) {
+		t.Error("the pieces are not the differences")
+	}
+	groups := slices.Collect(contested(pieces))
+	if !slices.EqualFunc(groups, slices.Collect(slices.Chunk(ties, lastwrite.MaxBytes/length)), slices.Equal) {
+		t.Errorf("the %d groups are not the ties", len(groups))
 	}
 }

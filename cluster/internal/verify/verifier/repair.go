@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"iter"
 	"slices"
 	"sync"
 	"time"
@@ -36,35 +37,45 @@ type piece struct {
 }
 
 // planRepair divides the differences into pieces. node is the primary, and l its layout.
-func planRepair(order schema.VerifyOrder, node string, l volume.Layout, c census, diffs []verify.Difference) (list []piece) {
-	for _, d := range diffs {
-		p := piece{from: sources(order, node, c.names(), d, len(diffs) >= verify.MaxDifferences, len(c.absent) > 0)}
-		if len(d.Good) == 0 && len(p.from) > 0 && order.Mode != schema.VerifyForce {
-			p.rivals = slices.DeleteFunc(c.names(), func(m string) bool { return m == p.from[0] || slices.Contains(d.Unreadable, m) })
-		}
-		for _, s := range withoutHoles(l, d.Range) { // a member can still have a disk there
-			for off, end := s.Off, s.Off+s.Len; off < end; off += repairPiece {
-				p.Range = extent.Range{Off: off, Len: min(repairPiece, end-off)}
-				list = append(list, p)
+func planRepair(order schema.VerifyOrder, node string, l volume.Layout, c census, diffs verify.Differences) iter.Seq[piece] {
+	return func(yield func(piece) bool) {
+		for d := range diffs {
+			p := piece{from: sources(order, node, c.names(), d, len(c.absent) > 0)}
+			if len(d.Good) == 0 && len(p.from) > 0 && order.Mode != schema.VerifyForce {
+				p.rivals = slices.DeleteFunc(c.names(), func(m string) bool { return m == p.from[0] || slices.Contains(d.Unreadable, m) })
+			}
+			for _, s := range withoutHoles(l, d.Range) { // a member can still have a disk there
+				for off := s.Off; off < s.End(); off += repairPiece {
+					if p.Range = extent.Between(off, min(off+repairPiece, s.End())); !yield(p) {
+						return
+					}
+				}
 			}
 		}
 	}
-	return list
 }
 
-// contested returns the ranges of the first pieces with rivals, up to lastwrite.MaxBytes.
-func contested(pieces []piece) (list []extent.Range) {
-	var bytes int64
-	for _, p := range pieces {
-		if len(p.rivals) == 0 {
-			continue
+// contested yields the ranges of the pieces with rivals, in groups of up to lastwrite.MaxBytes.
+func contested(pieces iter.Seq[piece]) iter.Seq[[]extent.Range] {
+	return func(yield func([]extent.Range) bool) {
+		var group []extent.Range
+		var bytes int64
+		for p := range pieces {
+			if len(p.rivals) == 0 {
+				continue
+			}
+			if bytes += p.Len; bytes > lastwrite.MaxBytes {
+				if !yield(group) {
+					return
+				}
+				group, bytes = nil, p.Len
+			}
+			group = append(group, p.Range)
 		}
-		if bytes += p.Len; bytes > lastwrite.MaxBytes {
-			break
+		if group != nil {
+			yield(group)
 		}
-		list = append(list, p.Range)
 	}
-	return list
 }
 
 // repairer is one call of repair.
@@ -84,7 +95,7 @@ type repairer struct {
 
 // repair logs the right content of the ranges that differ, many at a time. It goes on after a range without a source, and
 // returns the first error.
-func (e *env) repair(ctx context.Context, run schema.VerifyRun, c census, diffs []verify.Difference) error {
+func (e *env) repair(ctx context.Context, run schema.VerifyRun, c census, diffs verify.Differences) error {
 	r := repairer{env: e, eng: e.r.Engine(), mark: run.Mark, order: run.Order.Token,
 		failed: make(map[string]error), waiting: make(map[string]int)}
 	if r.eng == nil {
@@ -93,17 +104,20 @@ func (e *env) repair(ctx context.Context, run schema.VerifyRun, c census, diffs 
 	e.publishWaiting("")
 	pieces := planRepair(run.Order, e.r.Node, device.LayoutOf(r.eng), c, diffs)
 	jobs := window.New(ctx, e.cfg.Transfers, repairDepth)
-	var known []extent.Range // the ranges that logged is about
+	nextGroup, stop := iter.Pull(contested(pieces))
+	defer stop()
 	var logged lastwrite.Sums
+	var loggedEnd int64 // of the group that logged is about
 	var err error
-	for i := 0; i < len(pieces) && err == nil; i++ {
-		p := pieces[i]
-		if len(p.rivals) > 0 && !slices.Contains(known, p.Range) {
-			known = contested(pieces[i:])
-			logged = r.lastWrites(ctx, c.names(), known)
+	for p := range pieces {
+		if len(p.rivals) > 0 && p.Off >= loggedEnd {
+			group, _ := nextGroup() // it begins with p
+			logged, loggedEnd = r.lastWrites(ctx, c.names(), group), group[len(group)-1].End()
 		}
 		p.logged = logged
-		err = r.startJobs(ctx, jobs, p)
+		if err = r.startJobs(ctx, jobs, p); err != nil {
+			break
+		}
 	}
 	if err := cmp.Or(err, jobs.Wait()); err != nil {
 		return err

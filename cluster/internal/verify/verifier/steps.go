@@ -41,7 +41,7 @@ func (e *env) execute(ctx context.Context, p leadPlan) error {
 		return err
 	}
 	found := judge(run, p.census, diffs, e.verdicts())
-	if len(diffs) == 0 || !run.Order.Mode.Repairs() || run.Phase == schema.PhaseRecheck {
+	if verify.IsEmpty(diffs) || !run.Order.Mode.Repairs() || run.Phase == schema.PhaseRecheck {
 		run.Phase, run.Mark = schema.PhaseDone, max(run.Mark, verifystate.Read(e.r.Tree, e.r.Res).Run.Mark)
 		return e.publish(ctx, run, found)
 	}
@@ -198,9 +198,9 @@ func (s digestStream) Read(p []byte) (int, error) {
 }
 
 // compare returns where the participants differ. It fetches the digests of chunks only if the published ones differ.
-func (e *env) compare(ctx context.Context, mark schema.VerifyToken, c census) ([]verify.Difference, error) {
+func (e *env) compare(ctx context.Context, mark schema.VerifyToken, c census) (verify.Differences, error) {
 	if c.agreed() {
-		return nil, nil
+		return verify.None, nil
 	}
 	var members []verify.Member
 	var failed error
@@ -217,7 +217,7 @@ func (e *env) compare(ctx context.Context, mark schema.VerifyToken, c census) ([
 	switch {
 	case failed != nil:
 		return nil, failed
-	case err == nil && len(diffs) == 0:
+	case err == nil && verify.IsEmpty(diffs):
 		return nil, errors.New("the published digests differ, but those of the chunks do not")
 	}
 	return diffs, err
