@@ -3,7 +3,6 @@ package past
 import (
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 	"sync/atomic"
 	"syscall"
@@ -32,8 +31,8 @@ type retainer struct {
 	problem   error // why the last point could not be taken
 	tried     time.Time
 	published time.Time
-	faked     symlinktree.Stamp                   // of the last fake-sync that this marsd knows
-	refused   map[schema.MarkedPosition]time.Time // marks that could not be kept, and when: each attempt reads a log
+	faked     symlinktree.Stamp // of the last fake-sync that this marsd knows
+	refused   map[markKey]refusedMark
 }
 
 func (t *retainer) link() *schema.Link[schema.RetentionPolicy] {
@@ -93,6 +92,9 @@ func (t *retainer) step() time.Duration {
 	if current := t.publish(line); !current || !line.Growing() && t.r.Engine() != nil {
 		return t.cfg.Poll
 	}
+	if len(t.refused) > 0 {
+		return min(t.cfg.Patience, snapshot.Interval(line.Policy)/2)
+	}
 	return snapshot.Interval(line.Policy) / 2
 }
 
@@ -115,32 +117,6 @@ func (t *retainer) applyPolicy() error {
 		return nil
 	}
 	return t.store.SetPolicy(timeline.Policy(policy))
-}
-
-// pinMarks keeps the positions of the marks that the timeline has.
-func (t *retainer) pinMarks() (err error) {
-	line := t.store.Timeline()
-	if len(line.Points) == 0 || t.r.Engine() == nil {
-		return nil
-	}
-	refused := make(map[schema.MarkedPosition]time.Time)
-	for at := range schema.Mark.Row.In(t.r.Tree.List(t.r.Res.Dir())) {
-		name := at.Key
-		m, ok := schema.Mark.Of(t.r.Res, name).Lookup(t.r.Tree)
-		kept := func(k timeline.Mark) bool { return k.Name == name && k.At == m.At }
-		if _, reachable := line.Cut(m.At); !ok || !reachable || timeline.CheckMarkName(name) != nil ||
-			slices.ContainsFunc(line.Marks, kept) {
-			continue
-		}
-		if since, failed := t.refused[m]; failed && time.Since(since) < t.cfg.Patience {
-			refused[m] = since
-		} else if failure := t.store.Pin(t.ctx,
-			timeline.Mark{Name: name, Place: timeline.Place{At: m.At, Time: m.Time.Time()}}); failure != nil {
-			refused[m], err = time.Now(), errors.Join(err, fmt.Errorf("keep mark %s: %w", name, failure))
-		}
-	}
-	t.refused = refused
-	return err
 }
 
 // takePoint takes a point if one is due and the disk is consistent.
@@ -184,6 +160,9 @@ const publishPolls = 5
 // publish writes the status link, and reports whether that is up to date.
 func (t *retainer) publish(line timeline.Timeline) bool {
 	state, was := stateOf(line, t.problem, t.cfg.Now()), t.stateLink().Get(t.r.Tree)
+	if state.Keep > 0 {
+		state.Unkept = t.unkept()
+	}
 	grown := was
 	grown.To, grown.Bytes, grown.Why = state.To, state.Bytes, state.Why
 	if state != was && state == grown && time.Since(t.published) < publishPolls*t.cfg.Poll {
@@ -203,7 +182,7 @@ func stateOf(line timeline.Timeline, problem error, now time.Time) (s schema.Tim
 	}
 	stamp := func(t time.Time) symlinktree.Stamp { return symlinktree.Stamp(t.UnixNano()) }
 	s = schema.TimelineState{Keep: int64(line.Policy.Keep / time.Second), Daily: line.Policy.Daily,
-		MaxSize: line.Policy.MaxSize, Growing: line.Growing(), Bytes: line.Bytes}
+		MaxSize: line.Policy.MaxSize, Growing: line.Growing(), Bytes: line.Bytes, Marks: len(line.Marks), MaxMarks: snapshot.MaxMarks}
 	s.Discarded = slices.ContainsFunc(line.Points, func(p timeline.Point) bool { return !p.Discarded.IsZero() })
 	if ranges := line.Ranges(); len(ranges) > 0 {
 		last := ranges[len(ranges)-1]

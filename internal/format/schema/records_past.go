@@ -54,6 +54,17 @@ type TimelineState struct {
 	Why     string      `json:"why,omitempty"`   // ... and the cause in words
 
 	Discarded bool `json:"discarded,omitempty"` // it has moments of a discarded branch
+
+	Marks    int         `json:"marks,omitempty"`     // how many it keeps
+	MaxMarks int         `json:"max_marks,omitempty"` // 0: a release that does not publish its marks
+	Unkept   UnkeptMarks `json:"unkept,omitzero"`
+}
+
+// UnkeptMarks describes the marks that a member has failed to keep.
+type UnkeptMarks struct {
+	Count int    `json:"count"`
+	Name  string `json:"name"` // of the first one
+	Why   string `json:"why"`
 }
 
 // Policy returns the policy that the member applies.
@@ -62,7 +73,7 @@ func (s TimelineState) Policy() RetentionPolicy {
 }
 
 func (s TimelineState) String() string {
-	return shortJSON(&s, &s.Why)
+	return shortJSON(&s, &s.Why, &s.Unkept.Why)
 }
 
 func parseTimelineState(v string) (s TimelineState, err error) {

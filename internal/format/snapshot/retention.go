@@ -12,11 +12,13 @@ import (
 	"mars/internal/format/timeline"
 )
 
+// MaxMarks is how many marks a timeline keeps: one a day for eleven years.
+const MaxMarks = 4096
+
 // Limits of the past.
 const (
 	maxPoints   = 4096 // each has an open file, and makes reads of older ones slower
 	maxSegments = 64   // of a point, before the next one is due
-	maxMarks    = 256
 
 	// The log of a point, in bytes. Opening a moment reads it, and indexes it in memory.
 	shortLog = 4 << 20
@@ -63,9 +65,10 @@ func pointDue(t timeline.Timeline) bool {
 	return newest.Length() >= logLimit(t)*3/4 || len(newest.Log) >= maxSegments
 }
 
-// Interval returns the age at which a point with a log is followed by the next one. The past expires in such steps.
+// Interval returns the age at which a point with a log is followed by the next one. The past expires in such steps. A
+// span of months gets longer ones, so that it needs at most half of maxPoints.
 func Interval(policy timeline.Policy) time.Duration {
-	return min(max(policy.Keep/24, time.Second), time.Hour)
+	return max(min(policy.Keep/24, time.Hour), time.Second, policy.Keep/(maxPoints/2))
 }
 
 // WantsPoint reports whether the timeline needs a new point now: to begin a range, or because the newest one is old.
@@ -232,8 +235,8 @@ func (p *Past) lose(why Cause, detail string, until time.Time) {
 // Pin keeps a position of the timeline under the name of a mark, also after its point has expired. It does nothing if
 // the timeline keeps the mark already.
 func (p *Past) Pin(ctx context.Context, mark timeline.Mark) error {
-	if len(p.Timeline().Marks) >= maxMarks {
-		return fmt.Errorf("a timeline keeps at most %d marks", maxMarks)
+	if len(p.Timeline().Marks) >= MaxMarks {
+		return fmt.Errorf("a timeline keeps at most %d marks", MaxMarks)
 	}
 	// Any node can write a mark. A position inside a record would later look like a damage of the kept log.
 	place, err := p.find(ctx, timeline.Moment{At: mark.At})

@@ -206,12 +206,10 @@ func (l *lister) listMarks() error {
 			return err
 		}
 		for _, m := range j.marks(line) {
-			kept, here := canOpen(line, m), "no"
-			if kept {
-				here = "kept"
-			}
+			here := j.markState(line, m)
+			kept := here == markKept
 			l.doc.Marks = append(l.doc.Marks, listedMark{res, markReport{m.Name, placeReport{m.At.String(), unixSeconds(m.Time)}, kept}})
-			l.row(res, m.Name, timeline.TimeText(j.local(m.Time)), m.At.String(), here)
+			l.row(res, m.Name, timeline.TimeText(j.local(m.Time)), m.At.String(), here.text)
 		}
 	}
 	return nil

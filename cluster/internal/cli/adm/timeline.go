@@ -109,10 +109,26 @@ func (j *job) marks(line timeline.Timeline) []timeline.Mark {
 	return list
 }
 
-// canOpen reports whether a timeline has the position of a mark.
-func canOpen(line timeline.Timeline, m timeline.Mark) bool {
-	_, ok := line.Cut(m.At)
-	return ok || m.Point != 0
+// The states of a mark on this node.
+var (
+	markKept    = cell{"kept", green}
+	markExpires = cell{"expires", yellow} // it can be opened only within the retention
+	markMissing = cell{"no", ""}
+)
+
+// markState returns the state of a mark. A new one counts as kept, because marsd pins it before anything expires, unless
+// marsd has failed with a mark.
+func (j *job) markState(line timeline.Timeline, m timeline.Mark) cell {
+	if m.Point != 0 {
+		return markKept
+	}
+	if _, reachable := line.Cut(m.At); !reachable {
+		return markMissing
+	}
+	if schema.Retained.Of(j.Res, j.Node).Get(j.Tree).Unkept.Count > 0 {
+		return markExpires
+	}
+	return markKept
 }
 
 func (j *job) timelineDocument(
@@ -131,7 +147,7 @@ func (j *job) timelineDocument(
 		d.Rate = append(d.Rate, rateReport{unixSeconds(b.From), unixSeconds(b.To), b.Written, b.Kept})
 	}
 	for _, m := range marks {
-		d.Marks = append(d.Marks, markReport{m.Name, placeJSON(m.Place), canOpen(line, m)})
+		d.Marks = append(d.Marks, markReport{m.Name, placeJSON(m.Place), j.markState(line, m) == markKept})
 	}
 	return d
 }
@@ -206,11 +222,7 @@ func (j *job) markTable(p *page, marks []timeline.Mark, line timeline.Timeline) 
 	}
 	t := table{page: p, head: []string{"MARK", "TIME", "POSITION", "HERE"}}
 	for _, m := range marks {
-		here := cell{"no", ""}
-		if canOpen(line, m) {
-			here = cell{"kept", green}
-		}
-		t.add(cell{m.Name, ""}, cell{timeline.TimeText(j.local(m.Time)), ""}, cell{m.At.String(), ""}, here)
+		t.add(cell{m.Name, ""}, cell{timeline.TimeText(j.local(m.Time)), ""}, cell{m.At.String(), ""}, j.markState(line, m))
 	}
 	p.b.WriteString("\n")
 	t.write()

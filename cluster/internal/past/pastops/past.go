@@ -196,7 +196,7 @@ func Mark(ctx context.Context, s *control.Session, name string) error {
 		return refusal.Exists.New(fmt.Sprintf("choose another name, or: marsadm mark %s %s --delete", s.Res, name),
 			"mark %s exists already", name)
 	}
-	if err := checkSnapshotHost(ctx, s); err != nil {
+	if err := cmp.Or(checkSnapshotHost(ctx, s), pastrules.CheckRoomForMark(s.Tree, s.Res)); err != nil {
 		return err
 	}
 	primary := schema.Primary.Of(s.Res).Get(s.Tree)

@@ -27,6 +27,9 @@ var Conditions = []condition.Row{
 	{"retention-short", condition.Warning, "", "{member} keeps less of the past than {wanted}: {cause}",
 		"{range}. Replication is not affected. Give it more space, or set another retention, which also ends this warning",
 		"marsadm timeline {res}", "{member}"},
+	{"mark-not-kept", condition.Warning, "", "{member} cannot keep mark {name}{others}: {cause}",
+		"the mark expires there with the retention, and marsd tries again until then. Remove the cause, or delete the mark",
+		"marsadm timeline {res}", "{member}"},
 	{"snapshot-dir-missing", condition.Critical, "", "{member} cannot open its snapshots and its past: {cause}",
 		"writes to its disk wait until two minutes after the start of marsd. Then they end the snapshots and the past, " +
 			"unless these are protected",

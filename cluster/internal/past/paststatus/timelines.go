@@ -82,7 +82,8 @@ func (r TimelineReport) Wanted() string {
 	return text
 }
 
-// FindTimelines reports timelines that are too short, and rewinds. It leaves out silent members, on which no command helps.
+// FindTimelines reports timelines that are too short or lack marks, and rewinds. It leaves out silent members, on which
+// no command helps.
 func FindTimelines(x *condition.Finder, timelines []TimelineReport) {
 	for _, t := range timelines {
 		if t.Short == "" || x.Silent(t.Host) {
@@ -98,6 +99,7 @@ func FindTimelines(x *condition.Finder, timelines []TimelineReport) {
 			"wanted", input.FormatSpan(time.Duration(t.Keep)*time.Second), "range", "it has "+t.reach())
 	}
 	for _, host := range x.Members {
+		findUnkeptMarks(x, host)
 		link := schema.Rewinding.Of(x.Res, host)
 		switch s := link.Get(x.Tree); {
 		case s.Phase == "" || x.Silent(host):
@@ -108,6 +110,17 @@ func FindTimelines(x *condition.Finder, timelines []TimelineReport) {
 		case s.Phase == schema.RewindStuck && !rewindGoesOn(x):
 			x.Add("rewind-stuck", link.Path, "member", host, "cause", s.Text, "primary", cmp.Or(x.Designated(), host))
 		}
+	}
+}
+
+func findUnkeptMarks(x *condition.Finder, host string) {
+	link := schema.Retained.Of(x.Res, host)
+	u, others := link.Get(x.Tree).Unkept, ""
+	if u.Count > 1 {
+		others = fmt.Sprintf(" and %d more", u.Count-1)
+	}
+	if u.Count > 0 && !x.Silent(host) {
+		x.Add("mark-not-kept", link.Path, "member", host, "name", u.Name, "others", others, "cause", u.Why)
 	}
 }
 
