@@ -21,6 +21,7 @@ type Archive struct {
 	Chains    []*Chain // that were written with the key
 	OtherKeys []string // the names of the other chains
 	Bytes     int64    // of all objects
+	Objects   int      // the number of all objects
 
 	store   store.Store
 	key     Key
@@ -55,7 +56,7 @@ func Open(ctx context.Context, s store.Store, dir string, k Key, storedBefore ti
 	if err != nil {
 		return nil, err
 	}
-	a := &Archive{Dir: dir, store: s, key: k, listed: now, decoder: sync.OnceValue(func() *zstd.Decoder {
+	a := &Archive{Dir: dir, Objects: len(objects), store: s, key: k, listed: now, decoder: sync.OnceValue(func() *zstd.Decoder {
 		d, _ := zstd.NewReader(nil, zstd.WithDecoderMaxMemory(maxMap)) // the option is valid
 		return d
 	})}

@@ -61,9 +61,12 @@ func NewBuilder(k Key) *Builder {
 // MaxAdd is how much data can be added between two calls of Full.
 const MaxAdd = frameSize
 
+// FullBytes is the amount of data above which an object ends.
+const FullBytes = maxFrames*frameSize - MaxAdd
+
 // Full reports whether the object has to end.
 func (b *Builder) Full() bool {
-	return b.bytes > maxFrames*frameSize-MaxAdd || len(b.records) > maxRecords-2*MaxAdd/blockSize
+	return b.bytes > FullBytes || len(b.records) > maxRecords-2*MaxAdd/blockSize
 }
 
 // Empty reports whether the object has no record.
@@ -193,7 +196,7 @@ func (b *Builder) Finish(dir string, n *Name, h Header) (_ []byte, err error) {
 	_ = b.sealers.Wait() // hashes cannot fail
 	line, err := json.Marshal(h)
 	if len(line) > maxHeader-firstRead {
-		return nil, errors.New("an image can have at most 16 TiB of data")
+		return nil, errors.New("the header of the object is too long")
 	}
 	n.Hash = hashOf(line)
 	return bytes.Join(append([][]byte{[]byte(b.key.sign(dir+"/"+n.String()) + "\n"), line, {'\n'}}, blobs...), nil), err

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"time"
 
+	"mars/cluster/internal/archive/store"
 	"mars/internal/format/volume"
 )
 
@@ -17,8 +18,8 @@ const (
 	maxFrames  = 64
 	maxRecords = 1 << 16
 	maxMap     = 4 << 20
-	maxObject  = 24 << 20 // without its header
-	maxHeader  = 64 << 20 // enough for the parts of an image with 16 TiB of data
+	maxObject  = 24 << 20              // without its header
+	maxHeader  = 72 * store.MaxObjects // enough for an image that has all objects as its parts
 )
 
 // Header is the readable beginning of an object.

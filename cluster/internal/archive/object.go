@@ -58,7 +58,7 @@ const firstRead = 16 << 10
 func (e *entry) open(ctx context.Context) (*object, error) {
 	signature := []byte(e.chain.archive.key.sign(e.stored.Name) + "\n")
 	for n := int64(firstRead); ; n *= 64 {
-		head, err := e.read(ctx, 0, min(n, e.stored.Size))
+		head, err := e.read(ctx, 0, min(n, e.stored.Size, maxHeader))
 		if err != nil {
 			return nil, err
 		}

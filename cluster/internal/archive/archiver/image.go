@@ -168,46 +168,66 @@ func (w *writer) readPart(ctx context.Context, b *archive.Builder, start int64) 
 	if snap == nil || below == nil && img.Below != "" {
 		return 0, fmt.Errorf("%w: its hidden snapshot has ended, as snapshots do when space is short", errUnusable)
 	}
-	buf := make([]byte, archive.MaxAdd)
-	add := func(addr, length int64) error {
-		for piece := range img.Layout.Pieces(addr, length) {
-			for end = piece.Addr; !piece.Hole && end < piece.Addr+piece.Len; {
-				if b.Full() || ctx.Err() != nil {
-					return cmp.Or(context.Cause(ctx), errFull)
+	return w.fillPart(ctx, b, snap, func(visit func(addr, end int64) error) error {
+		inVolumes := func(addr, length int64) error {
+			for piece := range img.Layout.Pieces(addr, length) {
+				if piece.Hole {
+					continue
 				}
-				n, err := addRun(b, snap, buf, end, piece.Addr+piece.Len)
-				if end += n; err != nil {
+				if err := visit(piece.Addr, piece.Addr+piece.Len); err != nil {
 					return err
 				}
 			}
+			return nil
 		}
-		return nil
-	}
-	if below == nil {
-		err = add(start, img.Layout.Size()-start)
-	} else {
-		err = snapshot.ChangesBetween(ctx, below, snap, start, add)
-	}
-	if err == errFull {
-		return end, nil
-	}
-	return img.Layout.Size(), err
+		if below == nil {
+			return inVolumes(start, img.Layout.Size()-start)
+		}
+		return snapshot.ChangesBetween(ctx, below, snap, start, inVolumes)
+	})
 }
 
-// addRun adds a hole, or as much data as fits into buf, and returns its length.
-func addRun(b *archive.Builder, snap *snapshot.Snapshot, buf []byte, addr, end int64) (int64, error) {
-	p := buf[:min(int64(len(buf)), end-addr)]
-	if err := snap.ReadAt(p, addr); err != nil {
-		return 0, err
-	}
-	b.AddBlocks(addr, p)
-	n := int64(len(p))
-	if addr+n < end && extent.AllZero(p) { // the search for holes costs too much to repeat it within data
-		length, zero, err := snap.Extent(addr+n, end)
-		if err == nil && zero {
-			b.AddZeroes(addr+n, length)
-			n += length
+// content is the part of a snapshot.Snapshot that an image reads.
+type content interface {
+	ReadAt(p []byte, off int64) error
+	Extent(off, end int64) (length int64, zero bool, err error)
+}
+
+// rangeWalk calls visit for the ranges that an image still needs, in order, up to the first error.
+type rangeWalk func(visit func(addr, end int64) error) error
+
+// fillPart is readPart for some ranges of a content.
+func (w *writer) fillPart(ctx context.Context, b *archive.Builder, src content, ranges rangeWalk) (at int64, err error) {
+	if len(w.parts) == 0 {
+		if err := w.checkImageRoom(ctx, src, ranges); err != nil {
+			return 0, err
 		}
 	}
-	return n, nil
+	buf := make([]byte, archive.MaxAdd)
+	err = ranges(func(addr, end int64) error {
+		zeroes := false // the search for holes costs too much to repeat it within data
+		for at = addr; at < end; {
+			if b.Full() || ctx.Err() != nil {
+				return cmp.Or(context.Cause(ctx), errFull)
+			}
+			if zeroes {
+				if n, hole, err := src.Extent(at, end); err == nil && hole {
+					b.AddZeroes(at, n)
+					at += n
+					continue
+				}
+			}
+			p := buf[:min(int64(len(buf)), end-at)]
+			if err := src.ReadAt(p, at); err != nil {
+				return err
+			}
+			b.AddBlocks(at, p)
+			at, zeroes = at+int64(len(p)), extent.AllZero(p)
+		}
+		return nil
+	})
+	if err == errFull {
+		return at, nil
+	}
+	return w.Pending.Layout.Size(), err
 }

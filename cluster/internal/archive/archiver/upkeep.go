@@ -47,9 +47,6 @@ func (f *follower) maintain(ctx context.Context) error {
 	return cmp.Or(err, f.save())
 }
 
-// maxDiscarded is how many discarded branches a note remembers.
-const maxDiscarded = 256
-
 // presentFacts returns the facts that the next note has.
 func (w *writer) presentFacts(ctx context.Context) archive.Facts {
 	t, r := w.r.Links(), w.r.Res
@@ -72,7 +69,6 @@ func (w *writer) presentFacts(ctx context.Context) archive.Facts {
 			facts.Discarded = append(slices.DeleteFunc(facts.Discarded, func(s [2]time.Time) bool { return s[0].Equal(span[0]) }), span)
 		}
 	}
-	facts.Discarded = facts.Discarded[max(0, len(facts.Discarded)-maxDiscarded):]
 	if w.Tip.ID != "" && verifystate.CheckPast(t, r, w.r.Node, w.Tip.At) != nil {
 		facts.Differed = w.Tip.Time.UTC()
 	}

@@ -25,6 +25,7 @@ type writer struct {
 	facts    archive.Facts     // of the newest note
 	noted    bool              // the target has that note
 	failed   bool              // an upload has failed, so the target may be another one now
+	objects  int               // in the target: those of the last listing, and the uploads since
 	uploaded int64             // bytes
 	meter    progress.Meter    // of Pending
 }
@@ -68,6 +69,7 @@ func (w *writer) list(ctx context.Context) (*archive.Archive, error) {
 	if err != nil {
 		return nil, err
 	}
+	w.objects = a.Objects
 	c := a.Chain(w.Chain)
 	lost := func(id string, check func(context.Context, string) error) bool {
 		if id == "" || err != nil {
@@ -129,6 +131,9 @@ func (w *writer) lockedUntil() time.Time {
 
 // put stores an object, and sets the hash in its name.
 func (w *writer) put(ctx context.Context, b *archive.Builder, name *archive.Name, h archive.Header) error {
+	if err := w.checkRoom(1); err != nil && name.Kind != archive.Note { // the policy in a note can make room
+		return err
+	}
 	dir := w.Dir + "/" + w.Chain
 	data, err := b.Finish(dir, name, h)
 	if err == nil {
@@ -136,6 +141,7 @@ func (w *writer) put(ctx context.Context, b *archive.Builder, name *archive.Name
 	}
 	if w.failed = w.failed || err != nil; err == nil {
 		w.uploaded += int64(len(data))
+		w.objects++
 	}
 	return err
 }
