@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"mars/cluster/internal/lastwrite"
 	"mars/cluster/internal/state/condition"
 	"mars/cluster/internal/state/wording"
 	"mars/cluster/internal/verify/verifystate"
@@ -64,7 +65,7 @@ func Report(c *condition.View) *verifyreport.Report {
 		r.Phase, r.Progress = verifyreport.Ordered, "waiting for the primary to begin"
 	case !state.Running():
 	case state.Run.Phase == schema.PhaseRepair:
-		r.Phase, r.Progress = string(state.Run.Phase), "repairing the ranges that differ"
+		r.Phase, r.Progress = string(state.Run.Phase), "repairing the ranges that differ"+logPassesText(state.Run.Order, verdicts)
 		if members := schema.RepairWaits.Of(c.Res, schema.Primary.Of(c.Res).Get(c.Tree)).Get(c.Tree); members != "" {
 			r.Progress += ": waiting for an answer of " + members
 		}
@@ -74,6 +75,20 @@ func Report(c *condition.View) *verifyreport.Report {
 		r.Phase, r.Progress = string(state.Run.Phase), "comparing: "+strings.Join(scans, ", ")
 	}
 	return r
+}
+
+// logPassesText tells how often a repair without a majority reads the logs; "" if it does so at most once.
+func logPassesText(order schema.VerifyOrder, verdicts map[string]schema.VerifyVerdict) string {
+	var passes int64
+	for _, v := range verdicts {
+		if v.Outcome == schema.CopyDifferent && v.Defect.Kind == schema.DefectTie {
+			passes = max(passes, (v.Defect.Bytes+lastwrite.MaxBytes-1)/lastwrite.MaxBytes)
+		}
+	}
+	if passes < 2 || order.Mode == schema.VerifyForce {
+		return ""
+	}
+	return fmt.Sprintf(" (without a majority that reads the logs at least %d times; --from HOST does not read them)", passes)
 }
 
 // Differs reports whether verify has found the copy of a member different or unreadable.
