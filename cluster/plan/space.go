@@ -23,6 +23,8 @@ func (d *decision) spaceMessages() {
 			d.Res, d.Facts.Node, sp.Level, space.LevelEmergency, sp.Below)
 	case sp.Level >= space.LevelWarn:
 		d.Say(ReasonSpaceLow, "the space for the logs of %s on %s is low: less than %d bytes are free", d.Res, d.Facts.Node, sp.Below)
+	case sp.Near && d.isFilled():
+		d.Say(ReasonSpaceLow, "the space for the logs of %s on %s is near an emergency limit, so the copy waits", d.Res, d.Facts.Node)
 	}
 }
 
@@ -99,7 +101,7 @@ func (d *decision) logAfterGap() logfile.Name {
 func (d *decision) purge() {
 	sp := d.Facts.Space
 	primary := d.Facts.Mode == ModeLogging
-	if sp.Level < space.LevelWarn && !sp.Near && !sp.Emergency && !d.fillsClone() || !primary && sp.Level < space.LevelPurge {
+	if sp.Level < space.LevelWarn && !sp.Near && !sp.Emergency && !d.isFilled() || !primary && sp.Level < space.LevelPurge {
 		return
 	}
 	needs := d.History.Needs()
@@ -129,11 +131,11 @@ func (d *decision) keptFor() string {
 }
 
 // makeRoom reports whether to rotate the log so that the old one can be deleted. This helps only if all members are in
-// the current log and if that is large enough. The copy of a clone waits for the members instead.
+// the current log and if that is large enough. A clone or a restore waits for the members instead.
 func (d *decision) makeRoom() bool {
 	sp := d.Facts.Space
 	short := sp.Level >= space.LevelWarn || sp.Near
-	if d.fillsClone() {
+	if d.isFilled() {
 		return d.Facts.LogSize >= cloneRotate || short && d.Facts.LogSize >= minRotate
 	}
 	if !short || d.Facts.LogSize < max(minRotate, sp.Free/8) {
@@ -149,11 +151,11 @@ const (
 	cloneRotate = 256 << 20
 )
 
-// fillsClone reports whether all data of a clone passes through the log. Such logs are small and deleted early, because
-// another member can have less space than the primary.
-func (d *decision) fillsClone() bool {
+// isFilled reports whether all data of a clone or a restore passes through the log. Such logs are small and deleted
+// early, because another member can have less space than the primary.
+func (d *decision) isFilled() bool {
 	order, _ := schema.CloneOf(d.Tree, d.Res)
-	return order.Token != ""
+	return order.Token != "" || schema.Restoring.Of(d.Res, d.Facts.Node).Get(d.Tree)
 }
 
 // laterGap returns a host whose history has a gap after the position of this node. If there is a head, only that

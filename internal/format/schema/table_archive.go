@@ -10,6 +10,8 @@ var (
 	Archiving = ofHost("actual-H/archives", text, marsd, Ours, "H can write archives while this link equals `buildtag`")
 	Archives  = ofMember("resource-R/local-H/archives", file, marsd, 0,
 		"the targets of H, and how far each is written ([ARCHIVE-FORMAT](ARCHIVE-FORMAT.md))")
+	Restoring = ofMember("resource-R/local-H/restoring", boolean, by("restore"), 0,
+		"`restore --as` writes R, so H rotates and deletes its logs early")
 )
 
 var archiveState = jsonType[ArchiveState]("JSON object")

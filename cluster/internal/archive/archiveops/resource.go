@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 
+	"mars/cluster/internal/admin/change"
 	"mars/cluster/internal/admin/control"
 	"mars/cluster/internal/admin/refusal"
 	"mars/cluster/internal/admin/rules"
@@ -51,15 +52,6 @@ func RestoreAs(ctx context.Context, s *control.Session, src Source, provision fu
 	})
 }
 
-// export is the device of a volume.
-type export struct {
-	*nbdclient.Client
-	ctx context.Context
-}
-
-func (x export) WriteAt(p []byte, off int64) (int, error) { return len(p), x.Write(x.ctx, p, off) }
-func (x export) Zero(off, length int64) error             { return x.WriteZeroes(x.ctx, off, length) }
-
 // writeResource writes the devices. A part of a restore is no moment, so the last FLUSH waits for all replicas.
 func writeResource(ctx context.Context, s *control.Session, p *archive.Place, resumed bool) (err error) {
 	members := len(symlinktree.Members(s.Tree, s.Res))
@@ -67,7 +59,11 @@ func writeResource(ctx context.Context, s *control.Session, p *archive.Place, re
 	if err := roleops.SetSyncMode(s, mode); err != nil {
 		return err
 	}
-	disks := make(map[string]archive.Disk)
+	restoring := schema.Restoring.Of(s.Res, s.Node)
+	if err := s.Apply(append(change.Mkdirs(schema.MemberLocalDir.Of(s.Res, s.Node)), change.Set(restoring.To(true)))); err != nil {
+		return err
+	}
+	disks, log := make(map[string]archive.Disk), &logSpace{s: s}
 	for _, v := range p.Layout.Volumes() {
 		var socket string
 		err := s.Await(ctx, s.Where(), "the device takes writes", []string{status}, func(t *symlinktree.Snapshot) (bool, string) {
@@ -84,12 +80,12 @@ func writeResource(ctx context.Context, s *control.Session, p *archive.Place, re
 			return err
 		}
 		defer client.Close()
-		disks[v.Name] = export{client, ctx}
+		disks[v.Name] = export{client, ctx, log}
 	}
 	progress, done := s.Progress("all replicas have the moment")
 	defer done()
 	if err := p.Restore(ctx, disks, resumed, progress); err != nil {
 		return err
 	}
-	return cmp.Or(disks[volume.First].(export).Flush(ctx), roleops.SetSyncMode(s, symlinktree.SyncMode{}))
+	return cmp.Or(disks[volume.First].(export).Flush(ctx), roleops.SetSyncMode(s, symlinktree.SyncMode{}), s.Tree.Unlink(restoring.Path))
 }

@@ -12,6 +12,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"mars/cluster/internal/admin/control"
@@ -21,6 +22,7 @@ import (
 	"mars/internal/format/volume"
 	"mars/internal/sys/lists"
 	"mars/internal/sys/vfs"
+	"mars/internal/sys/wait"
 )
 
 // marker is a file that exists while a restore is unfinished. It lets the same command continue with the same moment,
@@ -32,7 +34,7 @@ type marker struct {
 	path       string
 }
 
-// markerLife is how long a marker counts. The disks can get another use after that.
+// markerLife is how long a marker counts after an interruption. The disks can get another use after that.
 const markerLife = 7 * 24 * time.Hour
 
 // cachePath returns the path of the marker for something that has no directory of its own.
@@ -62,13 +64,27 @@ func (m marker) during(s *control.Session, p *archive.Place, restore func() erro
 		s.Warn("the restore cannot be resumed after an interruption: %v", err)
 		return restore()
 	}
+	stop := m.keepFresh()
 	err := restore()
+	stop()
 	if _, faulty := errors.AsType[*archive.ObjectError](err); faulty {
 		return refusal.Failed.New("bring the object back and repeat the command, or restore another moment", "the restore is incomplete: %v", err)
 	} else if err != nil {
 		return refusal.Failed.New("the same command continues it", "the restore is incomplete: %v", err)
 	}
 	return cmp.Or(os.Remove(m.path), vfs.OS.SyncDir(filepath.Dir(m.path)))
+}
+
+// keepFresh touches the marker until stop is called, because a restore of terabytes can take longer than markerLife.
+func (m marker) keepFresh() (stop func()) {
+	ctx, cancel := context.WithCancel(context.Background())
+	var wg sync.WaitGroup
+	wg.Go(func() {
+		for wait.Sleep(ctx, time.Hour) == nil {
+			_ = os.Chtimes(m.path, time.Time{}, time.Now()) // the next hour tries again
+		}
+	})
+	return func() { cancel(); wg.Wait() }
 }
 
 // parseDisks reads the words DISK and NAME=DISK, and returns the paths by volume.
