@@ -28,8 +28,9 @@ const (
 
 var blockFileName = input.Pattern(`^snapshot-[0-9]+\.(old|new|log)$`)
 
-// maxCatalog is the most bytes that are read of a catalog.
-const maxCatalog = 64 << 20
+// maxCatalog is the most bytes that are read of a catalog: twice as much as maxPoints and MaxMarks need with maxSegments
+// each.
+const maxCatalog = 2 * (maxPoints + MaxMarks) * maxSegments * 512
 
 // The versions of a catalog. It gets the lowest one that fits.
 const (

@@ -17,7 +17,7 @@ const MaxMarks = 4096
 
 // Limits of the past.
 const (
-	maxPoints   = 4096 // each has an open file, and makes reads of older ones slower
+	maxPoints   = 4096 // each has an open file
 	maxSegments = 64   // of a point, before the next one is due
 
 	// The log of a point, in bytes. Opening a moment reads it, and indexes it in memory.

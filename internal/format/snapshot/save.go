@@ -162,9 +162,6 @@ func (w *saver) saveStart(blocks *span) error {
 // onDisk returns whether the first of the blocks is known to be a hole, and for how many blocks that stays so.
 func (w *saver) onDisk(blocks span) (n int64, hole bool) {
 	if off := blocks.first * blockSize; blocks.first < w.known.first || blocks.first >= w.known.end() {
-		if blocks.n == 1 { // the question costs as much as the read
-			return 1, false
-		}
 		length, hole := w.disk.Extent(off, w.to.Size) // a file system seeks the end of the data in any case
 		if w.hole = hole && length >= blockSize; !w.hole {
 			length = roundUp(length)
