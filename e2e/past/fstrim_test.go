@@ -21,7 +21,7 @@ func bytesRead(t *testing.T, dev string) int64 {
 	return 512 * sectors
 }
 
-// TestFstrimOnBlockDevices: after the TRIM of mkfs, neither a join nor an fstrim with a snapshot reads the free space,
+// TestFstrimOnBlockDevices: after the TRIM of mkfs, no join, backup, or fstrim with a snapshot reads the free space,
 // also after a kill and a restart. The snapshots keep the trimmed file.
 func TestFstrimOnBlockDevices(t *testing.T) {
 	const size, written = 8 << 30, 16 * rig.MiB
@@ -68,6 +68,8 @@ func TestFstrimOnBlockDevices(t *testing.T) {
 		t.Log(rig.Tool(t, "fstrim", "-v", m.Dir))
 		m.Umount()
 	})
+
+	readsAtMost("backup", size/32, func() { b.Adm("backup", "r0", rig.WorkDir(t)) })
 
 	for _, n := range cl.Nodes {
 		snap := rig.FuseFile(t, n.URI("r0@keep"), n.Path("mnt"), n.Path("fuse"))
