@@ -2,6 +2,7 @@ package emptymap
 
 import (
 	"encoding/binary"
+	"math"
 	"math/bits"
 )
 
@@ -21,29 +22,37 @@ type bitmap [chunkBlocks / 64]uint64
 
 func (b *bitmap) isEmpty(block int) bool { return b[block/64]>>(block%64)&1 != 0 }
 
+// wordOf returns the bits of 64 blocks in one state.
+func wordOf(empty bool) uint64 {
+	if empty {
+		return math.MaxUint64
+	}
+	return 0
+}
+
 // set changes the blocks [from, to).
 func (b *bitmap) set(from, to int, empty bool) {
-	for from < to {
-		n := min(to-from, 64-from%64)
-		if mask := ^uint64(0) >> (64 - n) << (from % 64); empty {
-			b[from/64] |= mask
-		} else {
-			b[from/64] &^= mask
-		}
-		from += n
+	if from >= to {
+		return
 	}
+	words, fill := b[from>>6:(to+63)>>6], wordOf(empty)
+	last := len(words) - 1
+	before, after := (words[0]^fill)&(1<<(from&63)-1), (words[last]^fill)&^(math.MaxUint64>>(-to&63))
+	for i := range words {
+		words[i] = fill
+	}
+	words[0] ^= before // restores the blocks outside of the range
+	words[last] ^= after
 }
 
 // runEnd returns the first block of [from, to) that is not in the given state, or to.
 func (b *bitmap) runEnd(from, to int, empty bool) int {
-	for ; from < to; from += 64 - from%64 {
-		word := b[from/64]
-		if empty {
-			word = ^word
+	same, counted := wordOf(empty), uint64(math.MaxUint64)<<(from&63)
+	for i, word := range b[from>>6 : (to+63)>>6] {
+		if other := (word ^ same) & counted; other != 0 {
+			return min(to, from&^63+64*i+bits.TrailingZeros64(other))
 		}
-		if word >>= from % 64; word != 0 {
-			return min(to, from+bits.TrailingZeros64(word))
-		}
+		counted = math.MaxUint64
 	}
 	return to
 }
