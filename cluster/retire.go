@@ -27,6 +27,7 @@ func (w *worker) cleanUp(s *symlinktree.Snapshot) {
 		}
 		if err := errors.Join(w.Remove(w.Path(schema.ResyncFile)), w.Remove(w.Path(schema.WrittenFile)),
 			w.Remove(w.Path(schema.EmptyFile)), w.Remove(w.Path(schema.NewEmptyFile)),
+			w.Remove(w.Path(schema.WrittenFineFile)),
 			w.Remove(w.Path(schema.LineageFile)), w.Remove(w.Path(schema.LogAgesFile))); err != nil {
 			w.Log.Error("cannot remove a file", logkey.Path, w.Dir(), logkey.Err, err)
 		}

@@ -44,21 +44,27 @@ func ScanChanges(ctx context.Context, chain *logfile.Chain, written *RegionTrack
 func scanParts(ctx context.Context, chain *logfile.Chain, written *RegionTracker, end int,
 	bypassed func(m *DirtyBitmap, after int) bool, m *DirtyBitmap, parts []LogPart,
 ) error {
+	var gap, lost *LogPart // the oldest ones that need written, whose answer includes all later ones
 	for _, p := range parts {
-		if p.Hole > 0 && !bypassed(m, p.Hole) {
-			if err := disk.AddSince(written, disk.InGap, p.Hole+1, m); err != nil {
-				return fmt.Errorf("writes of emergency mode before %v: %w", p.Name, err)
-			}
+		if p.Hole > 0 && !bypassed(m, p.Hole) && (gap == nil || p.Hole < gap.Hole) {
+			gap = &p
 		}
-		err := scanPart(ctx, chain, m, p)
-		if errors.Is(err, errLogLost) && p.Name.Seq < end {
-			if werr := disk.AddSince(written, disk.InLog, p.Name.Seq, m); werr != nil {
-				return fmt.Errorf("%v is lost or damaged: %w", p.Name, werr)
-			}
-			continue
-		}
-		if err != nil {
+		switch err := scanPart(ctx, chain, m, p); {
+		case err == nil:
+		case !errors.Is(err, errLogLost) || p.Name.Seq >= end:
 			return err
+		case lost == nil || p.Name.Seq < lost.Name.Seq:
+			lost = &p
+		}
+	}
+	if gap != nil {
+		if err := disk.AddSince(written, disk.InGap, gap.Hole+1, m); err != nil {
+			return fmt.Errorf("writes of emergency mode before %v: %w", gap.Name, err)
+		}
+	}
+	if lost != nil {
+		if err := disk.AddSince(written, disk.InLog, lost.Name.Seq, m); err != nil {
+			return fmt.Errorf("%v is lost or damaged: %w", lost.Name, err)
 		}
 	}
 	return nil
@@ -117,12 +123,24 @@ func (p *LogPart) checkEnd(end int64) error {
 	return nil
 }
 
-// Changes marks in m, a bitmap for the present size of the device, everything that was written in the given parts of
-// the history of this primary. They reach up to its current log.
+// ForgetGaps tells a primary that every member has the writes of all its emergency modes. It stops recording writes
+// exactly for them; Changes still covers them, in whole regions. In emergency mode ForgetGaps does nothing.
+func ForgetGaps(e *Engine) error {
+	e.ctl.Lock()
+	defer e.ctl.Unlock()
+	if e.bypass.On() {
+		return nil
+	}
+	return e.diskWriter.ForgetGaps()
+}
+
+// Changes marks in m, a bitmap for the present or an earlier size of the device, everything that was written in the
+// given parts of the history of this primary. They reach up to its current log.
 func (e *Engine) Changes(ctx context.Context, m *DirtyBitmap, parts []LogPart) error {
 	if e.bypass.On() {
 		return fmt.Errorf("resource %s: %w", e.cfg.Resource, ErrDirect)
 	}
+	defer e.bypass.WarnOfRecord()
 	applied, _ := e.wb.Position()
 	parts = slices.Clone(parts)
 	for i := range parts {

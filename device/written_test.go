@@ -9,6 +9,7 @@ import (
 	"sync"
 	"syscall"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"mars/device/internal/disk"
@@ -73,7 +74,7 @@ func TestChangesWithoutLogs(t *testing.T) {
 }
 
 // Writes in emergency mode are known after a restart of marsd, also if marsd stopped during emergency mode and another
-// gap followed. If marsd was killed during a gap, that gap is unknown, and the next one is known again.
+// gap followed. The same holds if marsd was killed.
 func TestGapsAreKnownAfterRestart(t *testing.T) {
 	for _, killed := range []bool{false, true} {
 		w, model := emergency(t, 6, func(c *EngineConfig) { c.FullSync.Fine = 512 })
@@ -98,10 +99,6 @@ func TestGapsAreKnownAfterRestart(t *testing.T) {
 		for after, want := range map[int]bool{1: true, gapSeq: false} { // negative control: the last gap alone
 			m := NewDirtyBitmap(crashSize, 512)
 			err := w.e.Changes(context.Background(), m, []LogPart{{Name: next, To: -1, Hole: after}})
-			if killed && after == 1 {
-				wantErr(t, err, ErrChangesUnknown, "was killed in it")
-				continue
-			}
 			must(t, err)
 			if covers(m, before, model) != want || m.Bytes() > 2*testRegion {
 				t.Errorf("gaps since log %d: %d bytes marked, which cover all changes: %v; want %v", after, m.Bytes(), !want, want)
@@ -111,61 +108,35 @@ func TestGapsAreKnownAfterRestart(t *testing.T) {
 	}
 }
 
-// After a power cut in emergency mode the RegionTracker either covers all changes or reports that it does not know
-// them. After emergency mode it knows them.
-func TestRegionsAfterPowerCutInEmergency(t *testing.T) {
-	for seed := range uint64(20) {
-		w, model := emergency(t, seed, nil)
-		r := rand.New(rand.NewPCG(seed, 8))
-		base := bytes.Clone(model)
-		look := func(fs *crashfs.FS) error {
-			image, err := fs.ReadFile(diskPath)
-			if err != nil {
-				t.Error(err)
-			}
-			at, _ := w.jour.get()
-			m := NewDirtyBitmap(crashSize, 512)
-			if err := disk.AddSince(ReadRegionTracker(fs, writtenPath, crashSize, at.Log), disk.InGap, 2, m); err != nil {
-				return err
-			}
-			if !covers(m, base, image) {
-				t.Errorf("seed %d: the disk has changed at a place that is not marked", seed)
-			}
-			return nil
-		}
-		w.fs.OnOp(func(c *crashfs.Cut) { _ = look(c.Crash(crashfs.Policies[r.IntN(len(crashfs.Policies))], r)) })
-		w.direct()
-		for i := range int64(4) {
-			w.put(model, 3*i*testRegion, 1, 512)
-		}
-		must(t, w.flush())
-		if err := look(w.fs.Crash(crashfs.KeepAll, r)); !errors.Is(err, ErrChangesUnknown) {
-			t.Errorf("during emergency mode: %v, want ErrChangesUnknown", err)
-		}
-		must(t, w.e.StartLogging(name(gapSeq, "a")))
-		must(t, look(w.fs.Crash(crashfs.LoseAll, r)))
-		w.fs.OnOp(nil)
-	}
-}
-
-// If the RegionTracker's file cannot be written in emergency mode, clients get no error. After the next start the gap
-// is unknown, and the writes before it are known.
+// If the files of the RegionTracker cannot be overwritten in emergency mode, as on a full file system that copies on
+// write, clients get no error. The gap is known until marsd ends.
 func TestRegionTrackerFailsInEmergency(t *testing.T) {
 	w, model := emergency(t, 12, nil)
-	w.put(model, 0, 1, 512)
 	w.direct()
-	w.fs.Inject(crashfs.Fault{Ops: crashfs.OpOpen | crashfs.OpRemove, Path: "written", Err: syscall.EROFS})
+	w.fs.Inject(crashfs.Fault{Ops: crashfs.OpWrite, Path: "written*", Err: syscall.ENOSPC})
 	w.put(model, 5*testRegion, 2, 512)
 	must(t, w.flush())
 	must(t, w.e.StartLogging(name(gapSeq, "a")))
+	m := NewDirtyBitmap(crashSize, 512)
+	must(t, w.e.Changes(t.Context(), m, []LogPart{{Name: name(gapSeq, "a"), To: -1, Hole: 1}}))
 	w.e.abandon()
 	w = w.at(w.fs.KillState(), w.jour)
-	m := NewDirtyBitmap(crashSize, 512)
-	wantErr(t, disk.AddSince(w.e.cfg.Written, disk.InGap, 2, m), ErrChangesUnknown, "emergency")
-	must(t, disk.AddSince(w.e.cfg.Written, disk.InLog, 1, m))
-	if m.Bytes() != testRegion {
-		t.Errorf("%d bytes are marked as written from the log, want one region", m.Bytes())
-	}
+	wantErr(t, disk.AddSince(w.e.cfg.Written, disk.InGap, 2, m), ErrChangesUnknown, "no record")
+}
+
+// If these files cannot be removed either, a write waits, and fails at last: a later sync would trust them.
+func TestUnrecordedWriteWaits(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w, model := emergency(t, 12, nil)
+		w.direct()
+		repair := w.fs.Inject(crashfs.Fault{Ops: crashfs.OpOpen | crashfs.OpRemove, Path: "written*", Err: syscall.EROFS})
+		wantErr(t, w.e.Submit([]nbd.Op{{Len: 512, Data: make([]byte, 512)}}), syscall.EIO, "cannot record")
+		must(t, diff(w.diskContent(), model))
+		time.AfterFunc(time.Second, repair)
+		w.put(model, 0, 2, 512)
+		must(t, diff(w.diskContent(), model))
+		w.close()
+	})
 }
 
 // marsd was killed before the marks of the RegionTracker were synced, or after the sync had failed. The next marsd
@@ -270,7 +241,7 @@ func writes(w *world) (n func() int) {
 	}
 }
 
-// A region that is written repeatedly is marked once per log. In emergency mode nothing is marked.
+// A region that is written repeatedly is marked once per log. In emergency mode no region is marked.
 func TestRegionIsMarkedOncePerLog(t *testing.T) {
 	w, model := emergency(t, 9, nil)
 	n := writes(w)
@@ -341,12 +312,19 @@ func TestOutdatedRegionsStopWriteback(t *testing.T) {
 	}
 }
 
-// When the device grows, the earlier writes are no longer known, because the file has no marks for the new part.
+// When the device grows, the earlier writes stay known.
 func TestRegionTrackerOfGrownDevice(t *testing.T) {
 	w := newWorld(t, 1, crashSize, nil, func(c *EngineConfig) { c.Size = crashSize / 2 })
 	w.primary()
+	model := make([]byte, crashSize)
+	w.put(model, 0, 1, 512)
+	must(t, w.e.WriteBack(t.Context()))
 	must(t, w.e.Resize(crashSize))
-	wantErr(t, disk.AddSince(w.e.cfg.Written, disk.InLog, 1, NewDirtyBitmap(crashSize, 0)), ErrChangesUnknown, "grown")
-	must(t, w.e.Submit([]nbd.Op{{Off: crashSize - 512, Len: 512, Data: make([]byte, 512)}}))
+	w.put(model, crashSize-512, 1, 512)
 	w.close()
+	m := NewDirtyBitmap(crashSize, 512)
+	must(t, disk.AddSince(ReadRegionTracker(w.fs, writtenPath, crashSize, name(1, "a")), disk.InLog, 1, m))
+	if !covers(m, model, make([]byte, crashSize)) || m.Bytes() != 2*testRegion {
+		t.Errorf("%d bytes are marked, want the first and the last region", m.Bytes())
+	}
 }

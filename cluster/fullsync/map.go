@@ -162,7 +162,7 @@ func (s *syncer) Changes(ctx context.Context, size int64, base logfile.Position)
 	if eng == nil || eng.Status().Mode != device.Logging {
 		return nil, fmt.Errorf("%s does not write %s now", s.node, s.res)
 	}
-	if size != eng.Size() {
+	if size > eng.Size() { // a smaller replica compares all that lies after its map
 		return nil, fmt.Errorf("%s has %d bytes on %s: %w", s.res, eng.Size(), s.node, fs.ErrNotExist)
 	}
 	m := device.NewDirtyBitmap(size, s.cfg.Sizes.Fine)

@@ -21,6 +21,9 @@
 // Three workloads have three volumes on separate disks, one of them with two segments. All checks cover their common
 // address space. In one of them the volumes are added and grow while the engine runs.
 //
+// TestSweepOfEmergency has an oracle and mutants of its own, because no log has the writes of emergency mode: in each
+// state the record of writes must cover all changes of the disk.
+//
 // A finding prints the command that visits just that point:
 //
 //	MARS_SEED=... MARS_POINT=WORKLOAD/MODE/METADATA:CUT/POLICY/VARIANT go test -run TestSweep ./device/sweep

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"iter"
 	"math/bits"
+
+	"mars/internal/format/granule"
 )
 
 // DirtyBitmap marks the parts of a device that may have changed. It may mark too much, never too little. Each bit
@@ -16,12 +18,8 @@ type DirtyBitmap struct {
 	bits    []byte
 }
 
-const (
-	maxBitmapBits = 32 << 20 // in one bitmap
-
-	// DefaultGranule is the smallest part that a full sync compares and a DirtyBitmap marks, in bytes.
-	DefaultGranule = 64 << 10
-)
+// DefaultGranule is the smallest part that a full sync compares and a DirtyBitmap marks, in bytes.
+const DefaultGranule = granule.MinFine
 
 // NewDirtyBitmap returns an empty bitmap for a device of size bytes. If granule is 0, it is DefaultGranule.
 func NewDirtyBitmap(size, granule int64) *DirtyBitmap {
@@ -29,13 +27,8 @@ func NewDirtyBitmap(size, granule int64) *DirtyBitmap {
 	return &DirtyBitmap{size: size, granule: granule, bits: make([]byte, DirtyBitmapLen(size, granule))}
 }
 
-// bitmapGranule doubles granule until a bitmap for size bytes fits into maxBitmapBits.
-func bitmapGranule(size, granule int64) int64 {
-	granule = cmp.Or(granule, DefaultGranule)
-	for (size+granule-1)/granule > maxBitmapBits {
-		granule *= 2
-	}
-	return granule
+func bitmapGranule(size, smallest int64) int64 {
+	return granule.Fine(size, cmp.Or(smallest, DefaultGranule))
 }
 
 // DirtyBitmapLen is the length of the encoded bitmap of a device of size bytes, in bytes.
@@ -80,6 +73,23 @@ func (m *DirtyBitmap) Union(o *DirtyBitmap) error {
 		m.bits[i] |= b
 	}
 	return nil
+}
+
+// addAll is Union for a bitmap of any size and granule.
+func (m *DirtyBitmap) addAll(o *DirtyBitmap) {
+	if m.Union(o) == nil {
+		return
+	}
+	for off, length := range o.ranges() {
+		m.Add(off, length)
+	}
+}
+
+// resized returns the marks of m in a new bitmap.
+func (m *DirtyBitmap) resized(size, granule int64) *DirtyBitmap {
+	n := NewDirtyBitmap(size, granule)
+	n.addAll(m)
+	return n
 }
 
 // Bytes is the number of marked bytes.

@@ -66,7 +66,7 @@ func TestDirtyBitmap(t *testing.T) {
 }
 
 // bypassWrites keeps one bitmap, however often the primary enters emergency mode. It has all writes since the first
-// gap, and reports that it does not know those of earlier gaps or of another device size.
+// gap, also after growth, and reports that it does not know those of earlier gaps.
 func TestBypassWrites(t *testing.T) {
 	const granule = DefaultGranule
 	var d bypassWrites
@@ -88,16 +88,11 @@ func TestBypassWrites(t *testing.T) {
 			t.Errorf("gaps since log %d: %d bytes marked, known: %v; want known: %v", after, n, known, want)
 		}
 	}
-	if _, known := asked(2<<20, 64); known {
-		t.Error("writes are known after the device has grown")
-	}
+	d.resize(2 << 20)
 	d.add(1<<20, 512)
-	d.start(90, 2<<20, 0)
-	d.add(1<<20, 512)
-	if n, known := asked(2<<20, 90); !known || n != granule {
-		t.Errorf("after the device has grown: %d bytes marked, known: %v; want one granule", n, known)
-	}
-	if _, known := asked(2<<20, 64); known {
-		t.Error("writes from before the device grew are known for the new size")
+	for size, want := range map[int64]int64{1 << 20: 5 * granule, 2 << 20: 6 * granule} {
+		if n, known := asked(size, 64); !known || n != want {
+			t.Errorf("after growth, for a replica of %d bytes: %d bytes marked, known: %v; want %d", size, n, known, want)
+		}
 	}
 }

@@ -8,11 +8,11 @@ import (
 	"mars/device/internal/report"
 	"mars/device/internal/request"
 	"mars/internal/format/extent"
+	"mars/internal/sys/wait"
 )
 
-// BeginBypass prepares emergency mode, in the gap between the logs of numbers left and next. It stores that the writes
-// of the gap are unknown, drops all samples and ends a hold. Until EndBypass, writes are recorded in memory, in parts
-// of granule bytes.
+// BeginBypass prepares emergency mode, in the gap between the logs of numbers left and next. It stores that the gap
+// begins, drops all samples and ends a hold. Its writes are also recorded in memory, in parts of granule bytes.
 func (w *Writer) BeginBypass(left, next int, granule int64) error {
 	if err := errors.Join(w.cfg.Regions.beginLogGap(next), w.cfg.Evidence.Discard(), w.dev.emptyTracker().forgetUnlogged()); err != nil {
 		return err
@@ -22,13 +22,38 @@ func (w *Writer) BeginBypass(left, next int, granule int64) error {
 	return nil
 }
 
-// Bypass executes a request in emergency mode. It zeroes a long range in steps, and calls between with the start of
-// each step but the first. An error of between ends it.
-func (w *Writer) Bypass(ctx context.Context, op *request.Op, between func(at int64) error) error {
-	begin := func(at int64) error {
-		w.bypassed.add(at, op.Off+op.Len-at) // before the write, which may fail half way
-		return w.announce(ByEmergency, at, op.Off+op.Len-at)
+// RecordBypass stores durably that ops are going to bypass the log in the present gap. Concurrent calls share a sync.
+// If the record cannot be written, it is given up. An error means that this has failed, too: ops must not be executed.
+func (w *Writer) RecordBypass(ops []request.Op) error {
+	for i := range ops {
+		w.bypassed.add(ops[i].Off, ops[i].Len)
 	}
+	w.bypassed.storing.Lock()
+	defer w.bypassed.storing.Unlock()
+	pending := w.bypassed.takePending()
+	return w.cfg.Regions.markFine(InGap, func(yield func(int64, int64) bool) {
+		for _, r := range pending {
+			if !yield(r.Off, r.Len) {
+				return
+			}
+		}
+	})
+}
+
+// FineRecordError returns, once, why the fine record could not be written or read.
+func (w *Writer) FineRecordError() error {
+	if r := w.cfg.Regions; r != nil {
+		if err := r.fineErr.Swap(nil); err != nil {
+			return *err
+		}
+	}
+	return nil
+}
+
+// Bypass executes a request in emergency mode, after RecordBypass. It zeroes a long range in steps, and calls between
+// with the start of each step but the first. An error of between ends it.
+func (w *Writer) Bypass(ctx context.Context, op *request.Op, between func(at int64) error) error {
+	begin := func(at int64) error { return w.announce(ByEmergency, at, op.Off+op.Len-at) }
 	if err := begin(op.Off); err != nil {
 		return err
 	}
@@ -45,7 +70,7 @@ func (w *Writer) Bypass(ctx context.Context, op *request.Op, between func(at int
 		if err := between(at); err != nil {
 			return err
 		}
-		return begin(at) // another gap may have begun meanwhile
+		return begin(at)
 	})
 }
 
@@ -58,24 +83,34 @@ func (w *Writer) EndBypass(next int) error {
 	return w.cfg.Regions.endLogGap(next, past.ranges())
 }
 
+// ForgetGaps ends the fine record, so that the next gap starts an empty one. The marks of the regions stay. Emergency
+// mode is off.
+func (w *Writer) ForgetGaps() error {
+	w.bypassed.forget()
+	return w.cfg.Regions.update((*writtenTable).endFine)
+}
+
 // AddBypassed marks in m all writes in emergency mode since the log of number after. It reports whether the Writer
 // knows them.
 func (w *Writer) AddBypassed(m *DirtyBitmap, after int) bool { return w.bypassed.addTo(m, after) }
 
-// bypassWrites records which parts of the device were written in emergency mode, more exactly than RegionTracker does.
-// It lasts as long as the engine. One bitmap serves all gaps: a sync that needs only the latest gap compares too much,
-// but the number of gaps costs no memory.
+// bypassWrites records in memory which parts of the device were written in emergency mode, so that they are known even
+// if the files of the RegionTracker fail. One bitmap serves all gaps until ForgetGaps: a sync that needs only the latest
+// gap compares too much, but the number of gaps costs no memory.
 type bypassWrites struct {
+	storing wait.Mutex // held from takePending until these ranges are durable
+
 	mu         sync.Mutex
-	firstAfter int          // number of the log before the first gap
-	bitmap     *DirtyBitmap // nil: not known
+	firstAfter int            // number of the log before the first gap
+	bitmap     *DirtyBitmap   // nil: not known
+	pending    []extent.Range // not yet passed to the RegionTracker
 }
 
 // start begins a gap that follows the log with the number after.
 func (d *bypassWrites) start(after int, size, granule int64) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if d.bitmap == nil || d.bitmap.size != size {
+	if d.bitmap == nil {
 		d.firstAfter, d.bitmap = after, NewDirtyBitmap(size, granule)
 	}
 }
@@ -84,13 +119,32 @@ func (d *bypassWrites) start(after int, size, granule int64) {
 func (d *bypassWrites) add(off, length int64) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	switch {
-	case d.bitmap == nil:
-	case off+length > d.bitmap.size: // the device has grown
-		d.bitmap = nil
-	default:
+	if d.bitmap != nil {
 		d.bitmap.Add(off, length)
+		d.pending = append(d.pending, extent.Range{Off: off, Len: length})
 	}
+}
+
+func (d *bypassWrites) takePending() (list []extent.Range) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	list, d.pending = d.pending, nil
+	return list
+}
+
+// resize is called before the device grows.
+func (d *bypassWrites) resize(size int64) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.bitmap != nil && size > d.bitmap.size {
+		d.bitmap = d.bitmap.resized(size, d.bitmap.granule)
+	}
+}
+
+func (d *bypassWrites) forget() {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.bitmap = nil
 }
 
 // marked returns the bitmap, nil if the writes are not known. No write in emergency mode may be running.
@@ -104,5 +158,9 @@ func (d *bypassWrites) marked() *DirtyBitmap {
 func (d *bypassWrites) addTo(m *DirtyBitmap, after int) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	return d.bitmap != nil && after >= d.firstAfter && m.Union(d.bitmap) == nil
+	if d.bitmap == nil || after < d.firstAfter {
+		return false
+	}
+	m.addAll(d.bitmap)
+	return true
 }

@@ -13,8 +13,10 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"syscall"
 
+	"mars/internal/format/granule"
 	"mars/internal/sys/vfs"
 	"mars/internal/sys/wait"
 	"mars/logfile"
@@ -28,7 +30,7 @@ var ErrChangesUnknown = errors.New("not known what has changed")
 // mode). An incremental sync needs it for logs that are gone, and for gaps. It may name too many regions, never too
 // few. A region is marked durably before a record of a log is written there; later records of the same log need no
 // other mark. Writes of emergency mode are marked when that ends. That a gap is not marked yet is stored before
-// emergency mode begins, so no write of a client waits for the file, or fails because of it.
+// emergency mode begins. From then on a second file has each write more exactly, also after a crash (regions_fine.go).
 //
 // A file that cannot be written is removed, and then nothing is known. Only if that fails, too, an error is returned,
 // and the disk must not be written. A nil *RegionTracker knows nothing. All methods are safe for concurrent use.
@@ -46,6 +48,10 @@ type RegionTracker struct {
 	mustDelete    bool          // nothing is known, and the file still exists
 	preexisting   bool          // the file was made by an earlier engine
 	initialGap    int           // UnmarkedGap when the file was opened
+
+	fine    bitmapFile
+	minFine int64                 // smallest granule of fine, in bytes
+	fineErr atomic.Pointer[error] // of fine, until it is reported
 }
 
 // writtenTable is the content of the file.
@@ -62,6 +68,9 @@ type writtenHead struct {
 	From        int       `json:"from"`   // number of the first log whose writes are all marked
 	UnmarkedGap int       `json:"around"` // number of the log after the last gap that is not marked; 0: all are
 	Why         string    `json:"why"`    // why nothing is known about older logs
+
+	FineLogs int `json:"fine,omitempty"` // number of the first log that the fine record has; 0: it is not in use
+	FineGaps int `json:"gaps,omitempty"` // it has the gap before the log of this number, and all later ones
 }
 
 // mark has two log numbers of a region: that of the last log with a record for it, and that of the log after the last
@@ -76,7 +85,6 @@ const (
 
 const (
 	writtenVersion = 1
-	maxRegions     = 1 << 17 // of a device: the file takes about 1 MiB at most
 
 	maxWhy = 160 // bytes of a reason, so that the head fits into a sector
 
@@ -88,14 +96,14 @@ const (
 // ReadRegionTracker reads the file of a device of size bytes that is not attached. Its position is in log at. If the
 // file cannot be used, nothing is known.
 func ReadRegionTracker(fsys vfs.FS, path string, size int64, at logfile.Name) *RegionTracker {
-	w := &RegionTracker{fs: fsys, path: path}
+	w := &RegionTracker{fs: fsys, path: path, fine: bitmapFile{fs: fsys, path: path + fineSuffix}}
 	t, err := readWritten(fsys, path)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
 		w.invalidReason = errors.New("there is no record of older writes")
 	case err != nil:
 		w.invalidReason = fmt.Errorf("the record of older writes cannot be used: %w", err)
-	case t.Size != size:
+	case t.Size > size:
 		w.invalidReason = fmt.Errorf("the size of the device was %d", t.Size)
 	case !slices.Contains(t.Logs[:], at.String()):
 		w.invalidReason = fmt.Errorf("the disk was moved to %v without replay", at)
@@ -110,6 +118,8 @@ func ReadRegionTracker(fsys vfs.FS, path string, size int64, at logfile.Name) *R
 // region in bytes; 0 is the default, 4 MiB.
 func OpenRegionTracker(fsys vfs.FS, path string, size, region int64, end logfile.Position, distrust error) *RegionTracker {
 	w := ReadRegionTracker(fsys, path, size, end.Log)
+	region = cmp.Or(region, granule.MinRegion)
+	w.minFine = max(1, region/(granule.MinRegion/granule.MinFine))
 	if distrust != nil {
 		w.invalidReason = distrust
 	}
@@ -117,16 +127,14 @@ func OpenRegionTracker(fsys vfs.FS, path string, size, region int64, end logfile
 		w.preexisting, w.initialGap = true, w.table.UnmarkedGap
 		// After a kill of marsd or a failed sync, marks may be in the page cache only.
 		_ = w.write(0, w.table.allSectors()) // on failure the file is removed before the disk is written
+		w.resize(size)
 		return w
 	}
 	w.mustDelete = true
 	if w.remove() != nil { // first, because a power cut must not leave parts of both files
 		return w
 	}
-	region = cmp.Or(region, 4<<20)
-	for (size+region-1)/region > maxRegions {
-		region *= 2
-	}
+	region = granule.Region(size, region)
 	t := &writtenTable{marks: make([]mark, (size+region-1)/region), writtenHead: writtenHead{
 		Version: writtenVersion, Size: size, Region: region, Logs: [2]string{end.Log.String(), end.Log.String()}, From: end.Log.Seq,
 	}}
@@ -138,15 +146,65 @@ func OpenRegionTracker(fsys vfs.FS, path string, size, region int64, end logfile
 		t.UnmarkedGap, w.initialGap = end.Log.Seq, end.Log.Seq // emergency mode may have ended directly before this log
 	}
 	w.table, w.invalidReason = t, nil
-	_ = fsys.Mkdir(filepath.Dir(path), 0o700) // an error shows when the file is written
+	if dir := filepath.Dir(path); fsys.Mkdir(dir, 0o700) == nil { // an error shows when the file is written
+		_ = fsys.SyncDir(filepath.Dir(dir)) // if a power cut loses the directory, nothing is known
+	}
 	_ = w.write(os.O_CREATE, t.allSectors())
-	_ = fsys.SyncDir(filepath.Dir(path)) // if a power cut loses the file, nothing is known
+	w.resize(size)
 	return w
+}
+
+// resize prepares both files for a device of size bytes, and keeps their marks. A file that cannot be written is given
+// up before the disk is written.
+func (w *RegionTracker) resize(size int64) {
+	if w == nil {
+		return
+	}
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.invalidReason != nil {
+		return
+	}
+	if err := w.growTable(size); err != nil {
+		w.invalidate(fmt.Errorf("the record of writes could not be written: %w", err))
+		_ = w.remove()
+		return
+	}
+	_ = w.openFine()
+}
+
+// growTable replaces the table and its file if the device is larger. mu is held.
+func (w *RegionTracker) growTable(size int64) error {
+	t, old := w.table, *w.table
+	if size <= t.Size {
+		// The file is new, or a killed marsd may have left its name unsynced.
+		return w.fs.SyncDir(filepath.Dir(w.path))
+	}
+	t.Size, t.Region = size, granule.Region(size, t.Region)
+	t.marks = make([]mark, (size+t.Region-1)/t.Region)
+	for r, m := range old.marks {
+		k := &t.marks[int64(r)*old.Region/t.Region]
+		*k = mark{max(k[InLog], m[InLog]), max(k[InGap], m[InGap])}
+	}
+	var file []byte
+	for _, n := range t.allSectors() {
+		b, err := t.sector(n)
+		if err != nil {
+			return err
+		}
+		file = append(file, b...)
+	}
+	return vfs.WriteFile(w.fs, w.path, file, true)
 }
 
 // mark stores durably that ranges of the device (offset and length in bytes, in order) are going to be written from log
 // seq (InLog), or were written in the gap before it (InGap).
 func (w *RegionTracker) mark(how, seq int, ranges iter.Seq2[int64, int64]) error {
+	if how == InLog {
+		if err := w.markFine(InLog, ranges); err != nil {
+			return err
+		}
+	}
 	return w.update(func(t *writtenTable) (sectors []int) {
 		for off, length := range ranges {
 			for r := off / t.Region; r*t.Region < off+length; r++ {
@@ -167,21 +225,28 @@ func (w *RegionTracker) mark(how, seq int, ranges iter.Seq2[int64, int64]) error
 func (w *RegionTracker) setLog(from, to logfile.Name) error {
 	return w.update(func(t *writtenTable) []int {
 		t.Logs = [2]string{from.String(), to.String()}
+		if to.Host != from.Host {
+			t.endFine() // members sync from the new primary
+		}
 		return []int{0}
 	})
 }
 
-// beginLogGap stores durably that emergency mode begins. Until endLogGap, the writes in the gap before log seq are
-// unknown.
+// beginLogGap stores durably that emergency mode begins. Until endLogGap, only the fine record has the writes in the
+// gap before log seq.
 func (w *RegionTracker) beginLogGap(seq int) error {
 	return w.update(func(t *writtenTable) []int {
+		w.beginFine(seq)
 		t.UnmarkedGap = seq
 		return []int{0}
 	})
 }
 
-// endLogGap marks what was written in that gap. ranges are all writes of emergency mode since the engine was opened.
+// endLogGap marks what was written in that gap. ranges has at least these writes.
 func (w *RegionTracker) endLogGap(seq int, ranges iter.Seq2[int64, int64]) error {
+	if err := w.updateFine(func() error { return w.fine.dropAhead() }); err != nil {
+		return err
+	}
 	if err := w.mark(InGap, seq, ranges); err != nil {
 		return err
 	}
@@ -202,17 +267,6 @@ func (w *RegionTracker) invalidateForFullSync() error {
 		w.invalidate(errors.New("the disk was copied from another member"))
 	}
 	return w.remove()
-}
-
-// discard drops all marks. Nothing is known until the device is opened again.
-func (w *RegionTracker) discard(why error) {
-	if w == nil {
-		return
-	}
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	w.invalidate(why)
-	_ = w.remove() // on failure it is repeated before the disk is written
 }
 
 // update calls f to change the table, and writes the sectors that f returns.
@@ -265,16 +319,26 @@ func AddSince(w *RegionTracker, how, seq int, m *DirtyBitmap) error {
 	switch {
 	case w.invalidReason != nil:
 		return fmt.Errorf("%w: %v", ErrChangesUnknown, w.invalidReason)
-	case t.Size != m.size:
-		return fmt.Errorf("%w: the size of the device was %d", ErrChangesUnknown, t.Size)
 	case seq < t.From:
 		return fmt.Errorf("%w: before log %d nothing is known (%s)", ErrChangesUnknown, t.From, t.Why)
-	case how == InGap && seq <= t.UnmarkedGap:
-		return fmt.Errorf("%w: emergency mode before log %d has not ended, or marsd was killed in it", ErrChangesUnknown, t.UnmarkedGap)
+	}
+	fine, unmarked := w.loadFine(how, seq), how == InGap && seq <= t.UnmarkedGap
+	switch {
+	case unmarked && fine == nil:
+		return fmt.Errorf("%w: emergency mode before log %d has not ended, or marsd was killed in it, and %s lacks its writes",
+			ErrChangesUnknown, t.UnmarkedGap, filepath.Base(w.fine.path))
+	case unmarked:
+		m.addAll(fine)
+		return nil
 	}
 	for r, k := range t.marks {
-		if k[how] >= uint32(seq) {
-			m.Add(int64(r)*t.Region, t.Region)
+		if k[how] < uint32(seq) {
+			continue
+		}
+		for off, end := int64(r)*t.Region, int64(r+1)*t.Region; off < end; {
+			start := NextMarked(fine, off, end)
+			off = NextUnmarked(fine, start, end)
+			m.Add(start, off-start)
 		}
 	}
 	return nil
@@ -305,10 +369,22 @@ func (t *writtenTable) sector(n int) ([]byte, error) {
 			b = binary.LittleEndian.AppendUint32(b, m[InLog])
 			b = binary.LittleEndian.AppendUint32(b, m[InGap])
 		}
-		b = b[:sectorBody]
 	}
+	return appendSector(b[:0], n, b), nil
+}
+
+// appendSector appends sector n to b: body, zeroes, the number and the checksum.
+func appendSector(b []byte, n int, body []byte) []byte {
+	start := len(b)
+	b = append(append(b, body...), make([]byte, sectorBody-len(body))...)
 	b = binary.LittleEndian.AppendUint32(b, uint32(n))
-	return binary.LittleEndian.AppendUint32(b, crc32.Checksum(b, castagnoli)), nil
+	return binary.LittleEndian.AppendUint32(b, crc32.Checksum(b[start:], castagnoli))
+}
+
+// isSector reports whether b begins with a sound sector n.
+func isSector(b []byte, n int) bool {
+	return binary.LittleEndian.Uint32(b[sectorBody:]) == uint32(n) &&
+		binary.LittleEndian.Uint32(b[sectorBody+4:]) == crc32.Checksum(b[:sectorBody+4], castagnoli)
 }
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
@@ -347,7 +423,7 @@ func (w *RegionTracker) tryWrite(flag int, sectors []int) error {
 }
 
 func readWritten(fsys vfs.FS, path string) (*writtenTable, error) {
-	const limit = (maxRegions/sectorMarks + 2) * sectorSize
+	const limit = (granule.MaxRegions/sectorMarks + 2) * sectorSize
 	b, err := vfs.ReadFile(fsys, path, limit+1)
 	if err != nil {
 		return nil, err
@@ -359,8 +435,7 @@ func readWritten(fsys vfs.FS, path string) (*writtenTable, error) {
 	t := &writtenTable{}
 	for n := 0; len(b) >= sectorSize; n, b = n+1, b[sectorSize:] {
 		s := b[:sectorSize]
-		if binary.LittleEndian.Uint32(s[sectorBody:]) != uint32(n) ||
-			binary.LittleEndian.Uint32(s[sectorBody+4:]) != crc32.Checksum(s[:sectorBody+4], castagnoli) {
+		if !isSector(s, n) {
 			return nil, fmt.Errorf("%s is damaged in sector %d", path, n)
 		}
 		if n == 0 {

@@ -2,7 +2,6 @@ package disk
 
 import (
 	"context"
-	"errors"
 	"iter"
 	"sync/atomic"
 
@@ -138,7 +137,8 @@ func (w *Writer) ZeroNewPart(ctx context.Context, size int64, between func(at in
 // zeroed is the size for which the last ZeroNewPart has succeeded, or 0.
 func (w *Writer) Resize(size, zeroed int64, change func()) {
 	if size != w.cfg.Size() {
-		w.cfg.Regions.discard(errors.New("the device has grown"))
+		w.cfg.Regions.resize(size)
+		w.bypassed.resize(size)
 	}
 	w.dev.emptyTracker().grown(extent.Between(w.cfg.Size(), min(size, zeroed)), w.zeroedWith.Swap(nil))
 	change()

@@ -22,9 +22,13 @@ import (
 //  2. No write bypasses the log before the gap is announced durably (P6). Otherwise a restart would continue with the
 //     next log, and peers would follow it without ever getting that write.
 //  3. No record is logged after the gap before all writes of emergency mode are flushed (P3).
+//  4. No write bypasses the log before its place is recorded durably, or the record is given up durably.
 
 // errLogSuspended: the request cannot be logged, because emergency mode is on or about to begin.
 var errLogSuspended = errors.New("the log is closed for emergency mode")
+
+// errUnrecorded: the request has to wait, because the record of writes can neither be written nor given up.
+var errUnrecorded = errors.New("cannot record a write of emergency mode")
 
 // Bypass sends requests to the disk instead of the log while it is on: emergency mode.
 type Bypass struct {
@@ -122,6 +126,13 @@ func (d *Bypass) persist() {
 	}
 }
 
+// WarnOfRecord logs a new error of the fine record.
+func (d *Bypass) WarnOfRecord() {
+	if err := d.cfg.Writer.FineRecordError(); err != nil {
+		d.rep.Log.Warn("the fine record of emergency mode is lost, so the next sync may compare much more; check the file system", "error", err)
+	}
+}
+
 // Resume ends emergency mode: name is the log after the gap. Errors begin with op.
 func (d *Bypass) Resume(op string, name logfile.Name) error {
 	err := d.switchToLog(op, name)
@@ -179,7 +190,8 @@ func (d *Bypass) clientError(err error) error {
 	return fmt.Errorf("%w: resource %s: %v", errno, d.rep.Resource, err)
 }
 
-// submit executes ops on the disk. It returns those that are left when emergency mode is off, or ends meanwhile.
+// submit executes ops on the disk. It returns those that are left when emergency mode is off, or ends meanwhile,
+// and all of them with errUnrecorded.
 func (d *Bypass) submit(ops []request.Op) (left []request.Op, err error) {
 	d.Switch.RLock()
 	defer d.Switch.RUnlock()
@@ -195,6 +207,10 @@ func (d *Bypass) submit(ops []request.Op) (left []request.Op, err error) {
 		if op.Kind == request.OpWrite && int64(len(op.Data)) != op.Len {
 			return nil, fmt.Errorf("%w: write of %d bytes carries %d", syscall.EINVAL, op.Len, len(op.Data))
 		}
+	}
+	err = d.cfg.Writer.RecordBypass(ops)
+	if d.WarnOfRecord(); err != nil {
+		return ops, fmt.Errorf("%w: %v", errUnrecorded, err)
 	}
 	for i := range ops {
 		at, err := d.apply(&ops[i])
@@ -234,10 +250,11 @@ func (d *Bypass) apply(op *request.Op) (at int64, err error) {
 		return at, err
 	}
 	var stop error
+	epoch := d.epoch.Load()
 	err = d.cfg.Writer.Bypass(d.ctx, op, func(next int64) error {
 		d.Switch.RUnlock()
-		d.Switch.RLock() // lets a StartLogging that waits for it go first
-		if at = next; !d.on.Load() {
+		d.Switch.RLock()                        // lets a StartLogging that waits for it go first
+		if at = next; d.epoch.Load() != epoch { // another gap needs another record
 			stop = errLogSuspended // StartLogging has flushed everything before next
 		} else {
 			stop = current()

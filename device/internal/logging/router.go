@@ -10,6 +10,7 @@ import (
 
 	"mars/device/internal/report"
 	"mars/device/internal/request"
+	"mars/internal/sys/wait"
 	"mars/logfile"
 )
 
@@ -148,6 +149,9 @@ func (r *Router) isTemporary(err error) bool {
 // suspendPatience is how long requests wait for emergency mode or another log if DirectPatience is 0.
 const suspendPatience = 30 * time.Second
 
+// recordPause is the time between two attempts after errUnrecorded.
+const recordPause = 100 * time.Millisecond
+
 // retryUntilWritable repeats a request that could not be logged because of err: toDisk works in emergency mode, toLog
 // when there is another log. After a permanent error the request fails. Emergency mode begins when the disk has the
 // whole log, so no request fails while writeback makes progress.
@@ -157,6 +161,11 @@ func (r *Router) retryUntilWritable(err error, toDisk func() (bool, error), toLo
 	for {
 		if done, err := toDisk(); done {
 			return err
+		} else if errors.Is(err, errUnrecorded) {
+			if wait.Sleep(r.ctx, recordPause); r.ctx.Err() != nil || time.Now().After(deadline) {
+				return fmt.Errorf("%w: resource %s: %v", syscall.EIO, r.rep.Resource, err)
+			}
+			continue
 		}
 		if werr := r.awaitWritable(deadline); report.NoSpace(werr) {
 			return werr

@@ -138,7 +138,7 @@ func planRemoveLocal(s *control.Session) (batch []change.Op) {
 		for _, e := range entries {
 			switch path := filepath.Join(dir, e.Name()); schema.Find(path).Row {
 			case schema.MemberFile.Row, schema.ResyncFile.Row, schema.WrittenFile.Row, schema.SamplesFile.Row,
-				schema.EmptyFile.Row, schema.NewEmptyFile.Row,
+				schema.WrittenFineFile.Row, schema.EmptyFile.Row, schema.NewEmptyFile.Row,
 				schema.LineageFile.Row, schema.LogAgesFile.Row, schema.SystemdTrigger.Row, schema.RepairFile.Row:
 				batch = append(batch, change.RemoveFile(path))
 			default:

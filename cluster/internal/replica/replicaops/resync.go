@@ -10,6 +10,7 @@ import (
 	"mars/cluster/internal/admin/rules"
 	"mars/cluster/internal/replica/replicarules"
 	"mars/cluster/status"
+	"mars/internal/format/granule"
 	"mars/internal/format/schema"
 	"mars/symlinktree"
 )
@@ -65,6 +66,10 @@ func (x *resync) printAmounts(s *control.Session, size int64) {
 	if x.Token == "" {
 		s.Inform("%s: all %d bytes (%s) are compared, what differs is copied: %s", s.Res, size, status.HumanNumber(float64(size)), x.Why)
 		return
+	}
+	if region := granule.Region(size, granule.MinRegion); region > granule.MinRegion {
+		s.Inform("%s: at this size each write counts as %s, or as up to %s if its log is gone", s.Res,
+			status.HumanNumber(float64(granule.Fine(size, granule.MinFine))), status.HumanNumber(float64(region)))
 	}
 	if first, ok := x.RejoinLog(); ok {
 		s.Inform("%s: of %d bytes (%s) at most %d (%s) were written on %s since %s; only these are compared (--full compares all), "+

@@ -1,0 +1,24 @@
+// Package granule has the units in which the changes of a device are recorded. They grow with the device, so that each
+// record has a bounded size. Peers and stored files rely on these rules.
+package granule
+
+const (
+	MinFine = 64 << 10 // default of the smallest granule of a bitmap, in bytes
+	MaxBits = 32 << 20 // in a bitmap, which therefore takes at most 4 MiB
+
+	MinRegion  = 4 << 20 // default of the smallest region, in bytes
+	MaxRegions = 1 << 17 // of a device, whose marks therefore take about 1 MiB at most
+)
+
+// Fine returns the bytes for each bit in the bitmap of a device of size bytes: smallest, doubled as often as needed.
+func Fine(size, smallest int64) int64 { return fit(size, smallest, MaxBits) }
+
+// Region is Fine for the regions, of which each has the number of the log that has last written it.
+func Region(size, smallest int64) int64 { return fit(size, smallest, MaxRegions) }
+
+func fit(size, unit, count int64) int64 {
+	for (size-1)/unit >= count {
+		unit *= 2
+	}
+	return unit
+}
