@@ -94,6 +94,8 @@ type decoder struct {
 	first   bool // the next record is the first of the file
 	sealed  bool // there was a sealed record: its writer seals all of them
 	z       inflater
+
+	areaSum [32]byte // CRC32C digest of the payload area of the latest sealed record
 }
 
 // decode decodes the record at the start of b. avail is the length of the rest of the log; b may be shorter only if it
@@ -211,7 +213,8 @@ func (d *decoder) checkSeal(b []byte, h *header, t *trailer) *fault {
 		}
 		return nil
 	}
-	if crc := recordCRC(b); crc != h.seal {
+	var crc uint32
+	if crc, d.areaSum = recordCRC(b); crc != h.seal {
 		return bad(errnoEBADMSG, marsCRCMismatch, "record checksum is %08x, computed %08x", h.seal, crc)
 	}
 	return nil
@@ -223,9 +226,9 @@ func lostMarker(b []byte, sum uint32) bool {
 	t := b[len(b)-TrailerSize:]
 	was := t[offMarker]
 	t[offMarker] = sealMarker
-	ours := recordCRC(b) == sum
+	crc, _ := recordCRC(b)
 	t[offMarker] = was
-	return ours
+	return crc == sum
 }
 
 // unpack decompresses rec.Data.
@@ -252,7 +255,10 @@ func (d *decoder) checkDigest(t *trailer, rec *Record) *fault {
 	flags := t.flags & digestMask
 	if flags&foldedMask != 0 {
 		rec.Digest = preferred(flags)
-		sum, ok := PayloadDigest(rec.Digest, rec.Data)
+		sum, ok := d.areaSum, true
+		if !rec.Sealed || rec.Compression != 0 || rec.Digest != DigestCRC32C {
+			sum, ok = PayloadDigest(rec.Digest, rec.Data)
+		}
 		if !ok || Fold(sum) != t.digest {
 			return bad(errnoEBADMSG, marsCRCMismatch, "%v digest of the payload differs", rec.Digest)
 		}

@@ -100,10 +100,3 @@ func preferred(f Flags) Flags {
 	}
 	return DigestMD5Old
 }
-
-// recordCRC is the CRC-32C of an encoded record whose seal word counts as zero.
-func recordCRC(rec []byte) uint32 {
-	crc := crc32.Update(0, Castagnoli, rec[:offSeal])
-	crc = crc32.Update(crc, Castagnoli, Zeros[:4])
-	return crc32.Update(crc, Castagnoli, rec[offSeal+4:])
-}

@@ -216,16 +216,17 @@ func (b *Batch) record(pos int64, code Code, parts [][]byte, total int, z *packe
 	if z != nil {
 		stored, raw, area, flags, digest = z.length, total, len(z.stored), flags|CompressZlib, z.digest
 		parts = append(parts[:0], z.stored)
-	} else {
-		digest = Fold(CRC32CParts(parts, total))
+	}
+	areaSum := CRC32CParts(parts, area)
+	if z == nil {
+		digest = Fold(areaSum)
 	}
 	b.Seq++
 	start := len(b.Arena)
 	b.Arena = append(b.Arena, Zeros[:HeaderSize]...)
 	putHeader(b.Arena[start:], Overhead+area, stamp, pos, stored, raw, code)
-	crc := crc32.Update(0, Castagnoli, b.Arena[start:])
+	crc := extendCRC(crc32.Checksum(b.Arena[start:], Castagnoli), areaSum, area)
 	for _, p := range parts {
-		crc = crc32.Update(crc, Castagnoli, p)
 		b.payload(p)
 	}
 	end := len(b.Arena)
