@@ -171,6 +171,28 @@ func TestWritebackIdle(t *testing.T) {
 	})
 }
 
+// A client whose write takes longer than a pause is not idle, so its writes do not get a writeback cycle each.
+func TestLongWriteIsNoPause(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, 3, 1<<20, nil, func(c *EngineConfig) { c.WritebackAge = 10 * time.Second })
+		w.primary()
+		synctest.Wait()
+		before := w.e.rep.Counters.Cycles.Load()
+		w.fs.Inject(crashfs.Fault{Ops: crashfs.OpWrite, Delay: func(op crashfs.Op) {
+			if op.Path != diskPath {
+				time.Sleep(1700 * time.Millisecond)
+			}
+		}})
+		r := rand.New(rand.NewPCG(7, 7))
+		for range 5 {
+			must(t, w.write4k(r))
+		}
+		if n := w.e.rep.Counters.Cycles.Load() - before; n != 0 {
+			t.Errorf("%d cycles before WritebackAge, while the client was writing", n)
+		}
+	})
+}
+
 // StartWritebackIfIdle leaves a client that still writes alone, and writes back once the client has stopped.
 func TestStartWritebackIfIdle(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

@@ -104,8 +104,12 @@ func (x *Index) End() logrecord.Position {
 // NoteAdd notes the time at which records are added.
 func (x *Index) NoteAdd() { x.lastAdd.Store(int64(time.Since(x.created))) }
 
-// Idle is the time since records were added last.
+// Idle is the time since records were added last. It is 0 while a writer has a reservation: a large write, or one
+// to a slow log, is no pause of the clients.
 func (x *Index) Idle() time.Duration {
+	if x.reserved.Load() > 0 {
+		return 0
+	}
 	return time.Since(x.created) - time.Duration(x.lastAdd.Load())
 }
 
