@@ -1,8 +1,11 @@
 package vmtest
 
 import (
+	"flag"
 	"fmt"
 	"os"
+	"path/filepath"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -11,6 +14,8 @@ import (
 
 	"golang.org/x/sys/unix"
 )
+
+var speedCells = flag.String("speed.cells", "", "TestSpeed measures only where `regexp` matches \"ROW | COLUMN\"")
 
 // load is a row of the comparison.
 type load struct{ name, args string } // of "guest load"
@@ -38,6 +43,9 @@ func (v *VM) processorTime() time.Duration {
 	return time.Duration(ts.Nano())
 }
 
+// measuringNice gives a machine priority over the other work of the host.
+const measuringNice = -15
+
 // setNice sets the priority of QEMU's session. It has no effect without root rights or autogroup scheduling.
 func (v *VM) setNice(nice int) {
 	_ = os.WriteFile(fmt.Sprintf("/proc/%d/autogroup", v.qemu.Process.Pid), []byte(strconv.Itoa(nice)), 0)
@@ -47,12 +55,14 @@ func (v *VM) setNice(nice int) {
 type testbed struct {
 	a, b       *Node
 	candidates []candidate
+	logStat    string // path of the kernel's statistics for the disk of /mars on a
 }
 
 // sample is the result of one run of a load.
 type sample struct {
-	rate float64 // requests/s
-	cost float64 // processor time of the primary's machine for a request, in µs
+	rate    float64 // requests/s
+	cost    float64 // processor time of the primary's machine for a request, in µs
+	flushes float64 // of the disk of the primary's /mars, for 1,000 requests
 }
 
 // testbedSize is the size of each device.
@@ -88,7 +98,8 @@ func newTestbed(t *testing.T) *testbed {
 	a.Sh(drbdsetup + " primary 1 --force")
 	a.Sh("nbdkit -U /run/nbdkit /" + filePlugin + ` /dev/disk/nbdkit; nbd-client -unix /run/nbdkit /dev/nbd9
 echo none > /sys/block/nbd9/queue/scheduler`)
-	return &testbed{a: a, b: b, candidates: []candidate{
+	logStat := filepath.Join("/sys/block", filepath.Base(a.DiskPath("mars")), "stat")
+	return &testbed{a: a, b: b, logStat: logStat, candidates: []candidate{
 		{"disk", a.DiskPath("raw")}, {"DRBD alone", "/dev/drbd1"}, {"nbdkit", "/dev/nbd9"},
 		{"NBD alone", "/dev/mars/r1"}, {"ublk alone", "/dev/mars/r3"},
 		{paired.name, paired.device}, {"NBD", device}, {"ublk", "/dev/mars/r2"},
@@ -114,30 +125,56 @@ func (r *testbed) settle() {
 // measure runs a load with high priority. The cost includes the work that the primary does afterwards.
 func (r *testbed) measure(c candidate, l load) sample {
 	for _, n := range []*Node{r.a, r.b} {
-		n.setNice(-20)
+		n.setNice(measuringNice)
 		defer n.setNice(0)
 	}
+	flushed := r.logFlushes()
 	lines := make(chan string, 2)
 	p := r.a.Start(func(s string) { lines <- s }, strings.Fields("/bin/guest load "+c.device+" "+l.args)...)
-	next := func() (line string) {
-		select {
-		case line = <-lines:
-		case <-time.After(patience):
-			r.a.t.Fatalf("%s on %s: %s", l.name, c.name, p.Output().Stderr)
-		}
-		return line
-	}
-	next()
+	r.nextLine(p, lines)
 	begun, before := time.Now(), r.a.processorTime()
 	time.Sleep(runTime)
 	p.Signal(unix.SIGTERM)
-	requests, err := strconv.ParseFloat(next(), 64)
+	requests, err := strconv.ParseFloat(r.nextLine(p, lines), 64)
 	if err != nil {
 		r.a.t.Fatal(err)
 	}
 	rate := requests / time.Since(begun).Seconds()
 	r.settle()
-	return sample{rate, float64((r.a.processorTime() - before).Microseconds()) / requests}
+	cost := float64((r.a.processorTime() - before).Microseconds()) / requests
+	return sample{rate, cost, 1000 * (r.logFlushes() - flushed) / requests}
+}
+
+// logFlushes returns how often the primary has flushed the disk of /mars.
+func (r *testbed) logFlushes() float64 {
+	const flushField = 15
+	n, err := strconv.ParseFloat(strings.Fields(string(r.a.Read(r.logStat)))[flushField], 64)
+	if err != nil {
+		r.a.t.Fatal(err)
+	}
+	return n
+}
+
+// whereLoadWaits prints the requests in flight of each device, and the kernel stacks of the load and of DRBD.
+const whereLoadWaits = `grep . /sys/block/*/inflight | grep -v ' 0 *0$'; cat /proc/drbd
+for task in /proc/[0-9]*/task/*; do
+	read name < $task/comm
+	case $name in guest|*drbd*) echo $task $name; cat $task/stack; esac
+done`
+
+// nextLine waits for a line of a load. If the load fails or hangs, it ends the test with the reason.
+func (r *testbed) nextLine(p *Proc, lines <-chan string) string {
+	select {
+	case line := <-lines:
+		return line
+	case <-p.call.Done():
+		if len(lines) == 0 {
+			r.a.t.Fatalf("%s has ended: %+v", p.what, p.Output())
+		}
+	case <-time.After(patience):
+		r.a.t.Fatalf("%s hangs: %+v\n%s", p.what, p.Output(), r.a.Try(stepLimit, "/bin/bash", "-c", whereLoadWaits).Stdout)
+	}
+	return <-lines
 }
 
 // runTime is how long a candidate runs at a time, by the clock of the host.
@@ -154,33 +191,41 @@ func TestCosts(t *testing.T) {
 	speedOnly(t)
 	v := NewVM(t, "m")
 	v.Boot()
-	v.setNice(-20)
+	v.setNice(measuringNice)
 	t.Logf("processor %s:\n%s", processor(), v.Run("/bin/guest", "costs", "/dev/zero"))
 }
 
 // TestSpeed prints the table "Beside DRBD" of docs/reference/BENCHMARKS.md. It checks no figure.
 func TestSpeed(t *testing.T) {
 	speedOnly(t)
+	cells, err := regexp.Compile(*speedCells)
+	if err != nil {
+		t.Fatal(err)
+	}
 	r := newTestbed(t)
 	for _, c := range r.candidates {
 		r.a.Sh("dd if=/bin/marsd bs=1M count=16 oflag=direct conv=fsync of=" + c.device) // reads must not find holes
 	}
-	r.compare(t)
+	r.compare(t, cells)
 }
 
 // compare lets the candidates take turns with each load.
-func (r *testbed) compare(t *testing.T) {
+func (r *testbed) compare(t *testing.T, cells *regexp.Regexp) {
 	const rounds = 3
 	for _, l := range loads {
-		rates, costs := map[candidate][]float64{}, map[candidate][]float64{}
+		chosen := slices.DeleteFunc(slices.Clone(r.candidates), func(c candidate) bool {
+			return !cells.MatchString(l.name + " | " + c.name)
+		})
+		rates, costs, flushes := map[candidate][]float64{}, map[candidate][]float64{}, map[candidate][]float64{}
 		for range rounds {
-			for _, c := range r.candidates {
+			for _, c := range chosen {
 				s := r.measure(c, l)
-				rates[c], costs[c] = append(rates[c], s.rate), append(costs[c], s.cost)
+				rates[c], costs[c], flushes[c] = append(rates[c], s.rate), append(costs[c], s.cost), append(flushes[c], s.flushes)
 			}
 		}
-		for _, c := range r.candidates {
-			t.Logf("%s | %-12s | %s requests/s | %s µs", l.name, c.name, medianAndRange(rates[c]), medianAndRange(costs[c]))
+		for _, c := range chosen {
+			t.Logf("%s | %-12s | %s requests/s | %s µs | %s flushes in 1,000", l.name, c.name,
+				medianAndRange(rates[c]), medianAndRange(costs[c]), medianAndRange(flushes[c]))
 		}
 	}
 	r.b.WaitEqual()
@@ -189,5 +234,5 @@ func (r *testbed) compare(t *testing.T) {
 
 func medianAndRange(list []float64) string {
 	slices.Sort(list)
-	return fmt.Sprintf("%.0f (%.0f..%.0f)", list[len(list)/2], list[0], list[len(list)-1])
+	return fmt.Sprintf("%.1f (%.0f..%.0f)", list[len(list)/2], list[0], list[len(list)-1])
 }

@@ -6,6 +6,7 @@ import (
 	"math/rand/v2"
 	"os"
 	"os/signal"
+	"runtime"
 	"unsafe"
 
 	"golang.org/x/sys/unix"
@@ -32,6 +33,7 @@ const loadSpan = 16 << 20
 // when it begins, and the number of requests when it ends. fio would take longer to start than a run lasts, and the
 // host could not tell when its requests begin.
 func load(device string, size, depth uint64, read bool, flushAfter uint64) error {
+	runtime.GOMAXPROCS(2) // the raw calls never release their processor, and the delivery of the signal needs one
 	ctx, stop := signal.NotifyContext(context.Background(), unix.SIGTERM)
 	defer stop()
 	fd, err := unix.Open(device, unix.O_RDWR|unix.O_DIRECT, 0)
@@ -53,8 +55,9 @@ func load(device string, size, depth uint64, read bool, flushAfter uint64) error
 	}
 	fmt.Println("begins")
 	var sent, done uint64
-	for ctx.Err() == nil || done < sent {
-		if ctx.Err() != nil || sent-done == depth {
+	// One look at ctx in each turn: after a second one, the loop could wait with no request in flight.
+	for ending := false; !ending || done < sent; ending = ctx.Err() != nil {
+		if ending || sent-done == depth {
 			n, err := awaitEvents(aio, events, size)
 			if done += n; err != nil {
 				return err
