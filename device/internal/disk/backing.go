@@ -43,6 +43,7 @@ type backing struct {
 	file  vfs.File
 	fd    int // -1 if the file layer has none: then there are no locks and no punched holes
 	block bool
+	uuid  string // of a block device; "": it has none
 	size  atomic.Int64
 
 	deviceSize atomic.Int64 // size of the volume, in bytes
@@ -114,6 +115,9 @@ func openBacking(fsys vfs.FS, path string) (_ *backing, err error) {
 	d.lostFrom.Store(math.MaxInt64)
 	if h, ok := f.(vfs.Fd); ok {
 		d.fd = int(h.Fd())
+		if sys, ok := st.Sys().(*syscall.Stat_t); ok && block {
+			d.uuid = uuidIn(sysfsDir(sys.Rdev))
+		}
 		// O_EXCL does not protect regular files, a lock does. Block devices get none: udev locks them while it probes them.
 		if !block {
 			err = unix.Flock(d.fd, unix.LOCK_EX|unix.LOCK_NB)

@@ -122,10 +122,20 @@ func (t *emptyTracker) seal() (err error) {
 func (t *emptyTracker) label() emptymap.Label {
 	names := []string{t.owner.Member}
 	for _, b := range t.dev.disks() {
-		names = append(names, b.volume, b.name)
+		names = append(names, b.volume, b.name, b.uuid)
 	}
 	return emptymap.Label{Disks: digestOf(names...),
 		Ends: [2]emptymap.Digest{digestOf(t.owner.Start, t.ends[0].String()), digestOf(t.owner.Start, t.ends[1].String())}}
+}
+
+// uuidIn returns what identifies the block device of a sysfs directory across reboots; "" if nothing does.
+func uuidIn(dir string) string {
+	for _, name := range []string{"dm/uuid", "md/uuid", "wwid", "device/wwid"} {
+		if id, err := os.ReadFile(queueDir(dir) + "../" + name); err == nil {
+			return strings.TrimSpace(string(id))
+		}
+	}
+	return ""
 }
 
 func digestOf(parts ...string) (d emptymap.Digest) {

@@ -63,6 +63,7 @@ func writeResource(ctx context.Context, s *control.Session, p *archive.Place, re
 	if err := s.Apply(append(change.Mkdirs(schema.MemberLocalDir.Of(s.Res, s.Node)), change.Set(restoring.To(true)))); err != nil {
 		return err
 	}
+	defer func() { err = cmp.Or(err, s.Tree.Unlink(restoring.Path)) }()
 	disks, log := make(map[string]archive.Disk), &logSpace{s: s}
 	for _, v := range p.Layout.Volumes() {
 		var socket string
@@ -87,5 +88,5 @@ func writeResource(ctx context.Context, s *control.Session, p *archive.Place, re
 	if err := p.Restore(ctx, disks, resumed, progress); err != nil {
 		return err
 	}
-	return cmp.Or(disks[volume.First].(export).Flush(ctx), roleops.SetSyncMode(s, symlinktree.SyncMode{}), s.Tree.Unlink(restoring.Path))
+	return cmp.Or(disks[volume.First].(export).Flush(ctx), roleops.SetSyncMode(s, symlinktree.SyncMode{}))
 }
