@@ -20,9 +20,12 @@ func (w *worker) cleanUp(s *symlinktree.Snapshot) {
 		if err := w.snapshots.DeleteAll(); err != nil {
 			w.Log.Error("cannot delete the snapshots", logkey.Err, err)
 		}
-		if link := schema.LastCopy.Of(w.Res, node); link.Exists(s) {
-			if err := t.Unlink(link.Path); err != nil {
-				w.Log.Error("cannot remove link", logkey.Path, link.Path, logkey.Err, err)
+		for _, path := range []string{schema.LastCopy.Of(w.Res, node).Path, schema.Restoring.Of(w.Res, node).Path} {
+			if _, exists := s.Get(path); !exists {
+				continue
+			}
+			if err := t.Unlink(path); err != nil {
+				w.Log.Error("cannot remove link", logkey.Path, path, logkey.Err, err)
 			}
 		}
 		if err := errors.Join(w.Remove(w.Path(schema.ResyncFile)), w.Remove(w.Path(schema.WrittenFile)),
