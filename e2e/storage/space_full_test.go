@@ -111,7 +111,9 @@ func TestFullLogSpace(t *testing.T) {
 	w.MustCatch(img, v, asOf)
 	w.Thaw(b)
 
-	w.Kill(a)
+	w.Finish() // without a log, a kill can tear an unanswered write, which the journal cannot record
+	a.Kill()
+	w.Resume(a)
 	if !emergency() {
 		t.Error("emergency mode did not survive a kill")
 	}

@@ -227,6 +227,12 @@ func (w *World) Kill(a *rig.Node) {
 	w.T.Helper()
 	a.Kill()
 	w.Crashed()
+	w.Resume(a)
+}
+
+// Resume starts the killed marsd of the primary, checks its device and continues the load.
+func (w *World) Resume(a *rig.Node) {
+	w.T.Helper()
 	a.Start()
 	a.WaitView("is-primary", "1")
 	a.Adm("wait-resource", "r0", "is-device")
