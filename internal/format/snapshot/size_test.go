@@ -155,8 +155,8 @@ func TestCostFollowsSavedBlocks(t *testing.T) {
 	}
 	must(t, s.Close())
 	s.within("start", 2*periods+40, func() { s.open(); must(t, s.Get("1").ReadAt(make([]byte, blockSize), 0)) })
-	s.within("reads", 2*len(first), func() { s.checkOldest(first) })
-	s.within("changes", 4*len(first), func() {
+	s.within("reads", len(first)*11/10, func() { s.checkOldest(first) })
+	s.within("changes", len(first)/10, func() {
 		var changed []int64
 		must(t, Changes(t.Context(), s.Get("1"), func(off, length int64) error {
 			for end := off + length; off < end; off += blockSize {

@@ -116,6 +116,11 @@ func (r *run) fill(ctx context.Context, parts []*run) error {
 	}
 	b, s := builder{run: r}, newScanner(parts, All, 0, math.MaxInt64)
 	defer s.close()
+	for _, c := range s.open {
+		if !c.run.inMemory() {
+			c.leaf = new(page)
+		}
+	}
 	for s.least != nil && b.err == nil && s.err == nil && ctx.Err() == nil {
 		if hit, ok := s.step(); ok {
 			i := rowOf[hit.Period]

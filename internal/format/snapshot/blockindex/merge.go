@@ -8,7 +8,6 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"sync/atomic"
 )
 
 const (
@@ -159,7 +158,7 @@ func (x *Index) writeFile(ctx context.Context, dir string, parts []*run) (*run, 
 	if err != nil {
 		return nil, err
 	}
-	r := &run{rows: joinRows(parts), path: path, file: file, cache: make([]atomic.Pointer[cachedPage], cachedPages)}
+	r := &run{rows: joinRows(parts), path: path, file: file}
 	r.salt = crc32.Checksum(r.encodeRows(), castagnoli)
 	if err = r.fill(ctx, parts); err == nil {
 		err = cmp.Or(file.Datasync(), x.cfg.FS.SyncDir(dir))

@@ -7,7 +7,6 @@ import (
 	"hash/crc32"
 	"os"
 	"slices"
-	"sync/atomic"
 	"syscall"
 
 	"mars/internal/sys/vfs"
@@ -26,9 +25,6 @@ const (
 	headerSize = len(fileMagic) + 16
 	rowSize    = 40
 )
-
-// cachedPages is how many inner pages of a file stay in memory at most.
-const cachedPages = 512
 
 var (
 	castagnoli = crc32.MakeTable(crc32.Castagnoli)
@@ -84,16 +80,10 @@ type run struct {
 
 	pages []*page // of a run in memory
 
-	path  string
-	file  vfs.File
-	cache []atomic.Pointer[cachedPage]
+	path string
+	file vfs.File
 
 	merging bool // in the background; guarded by Index.writing
-}
-
-type cachedPage struct {
-	number uint32
-	page   page
 }
 
 func (r *run) inMemory() bool { return r.path == "" }
@@ -114,6 +104,7 @@ func (r *run) liveEntries() (n int64) {
 func (r *run) close() {
 	if r.file != nil {
 		_ = r.file.Close() // the lists have all entries
+		cache.forget(r)
 	}
 }
 
@@ -136,27 +127,30 @@ func (e *pageError) Unwrap() error { return syscall.EIO }
 
 var errChecksum = errors.New("wrong checksum")
 
-// read returns a page. A leaf of a file is returned in buf.
+// read returns a page. If buf is not nil, a leaf can be returned in it, and the cache stays as it is.
 func (r *run) read(number uint32, buf *page) (*page, error) {
 	if r.inMemory() {
 		return r.pages[number-1], nil
 	}
-	slot := &r.cache[uint64(number*0x9e3779b1)*uint64(len(r.cache))>>32] // inner pages lie at equal distances
-	if c := slot.Load(); c != nil && c.number == number {
-		return &c.page, nil
+	if p := cache.get(r, number); p != nil {
+		return p, nil
 	}
-	if n, err := r.file.ReadAt(buf[:], int64(number)*pageSize); n < pageSize {
+	p := buf
+	if p == nil {
+		p = new(page)
+	}
+	if n, err := r.file.ReadAt(p[:], int64(number)*pageSize); n < pageSize {
 		return nil, &pageError{r, number, err}
 	}
-	if le.Uint32(buf[sumAt:]) != r.checksum(number, buf) || buf.count() > pageItems {
+	if le.Uint32(p[sumAt:]) != r.checksum(number, p) || p.count() > pageItems {
 		return nil, &pageError{r, number, errChecksum}
 	}
-	if buf.level() == 0 && number != r.root {
-		return buf, nil
+	if buf == nil {
+		cache.put(r, number, p)
+	} else if p.level() > 0 {
+		p = new(*buf)
 	}
-	c := &cachedPage{number, *buf}
-	slot.Store(c)
-	return &c.page, nil
+	return p, nil
 }
 
 // header returns the start of the file of a run with these encoded rows.
@@ -181,7 +175,7 @@ func (r *run) open(fsys vfs.FS, periods map[uint64]*Period) error {
 	if err != nil {
 		return err
 	}
-	r.file, r.cache = file, make([]atomic.Pointer[cachedPage], cachedPages)
+	r.file = file
 	head := make([]byte, headerSize)
 	if n, err := file.ReadAt(head, 0); n < len(head) {
 		return err

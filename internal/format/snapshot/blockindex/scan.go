@@ -16,7 +16,7 @@ type cursor struct {
 	head   item    // an entry, or a page that is not read yet
 	period *Period // of the entry; nil for a page
 	path   []frame // from the root down
-	leaf   page
+	leaf   *page   // see run.read
 }
 
 // frame is a page, and the index of its next item.
@@ -74,7 +74,7 @@ func newScanner(runs []*run, periods Range, first, end int64) scanner {
 		if from, to := r.rowOf(periods.From), r.rowOf(periods.Before); from < to && r.root > 0 {
 			c := cursors.Get().(*cursor)
 			c.run, c.first, c.end, c.minRow, c.endRow = r, first, end, from, to
-			c.head, c.period, c.path = item{Entry: Entry{Slot: r.root}}, nil, c.path[:0]
+			c.head, c.period, c.path, c.leaf = item{Entry: Entry{Slot: r.root}}, nil, c.path[:0], nil
 			s.open, s.least = append(s.open, c), c
 		}
 	}
@@ -99,7 +99,7 @@ func (s *scanner) next() int64 {
 func (s *scanner) step() (hit Hit, ok bool) {
 	c := s.least
 	if hit, ok = (Hit{c.head.Entry, c.period}), c.period != nil; !ok {
-		p, err := c.run.read(c.head.Slot, &c.leaf)
+		p, err := c.run.read(c.head.Slot, c.leaf)
 		if err != nil {
 			s.least, s.err = nil, err
 			return hit, false
