@@ -121,8 +121,11 @@ func (d *checkedDisk) emptyMapConfig(s *symlinktree.Snapshot, in plan.Intent, ad
 		Unlogged: !in.Consistent() || d.followsGap(s, in),
 		Replaced: adopted,
 	}
-	if faked := schema.Faked.Of(d.Res, d.Node).Read(s); faked.V.All {
-		o.Member += " " + faked.Stamp.String()
+	o.Accepted = func() string {
+		if faked := schema.Faked.Of(d.Res, d.Node).Read(d.Tree); faked.V.All {
+			return faked.Stamp.String()
+		}
+		return ""
 	}
 	return emptymap.For(o)
 }

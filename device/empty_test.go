@@ -131,6 +131,26 @@ func TestEmptyMapIsDroppedInDoubt(t *testing.T) {
 	}
 }
 
+// A fake-sync says that another program has filled the disk. That is impossible while marsd has it open.
+func TestEmptyMapAndFakeSync(t *testing.T) {
+	var faked atomic.Value
+	faked.Store("never")
+	w := trimmedWorld(t)
+	w.close()
+	w.setOwner(emptymap.Owner{FS: w.fs, Accepted: func() string { return faked.Load().(string) }})
+	w.open()
+	w.primary()
+	w.writeBack(nbd.Op{Kind: nbd.OpTrim, Len: trimmedSize})
+	faked.Store("while open")
+	w.close()
+	w.open()
+	w.wantEmpty(trimmedSize)
+	w.close()
+	faked.Store("while closed")
+	w.open()
+	w.wantEmpty(0)
+}
+
 func TestEmptyMapInEmergencyMode(t *testing.T) {
 	w := trimmedWorld(t)
 	w.direct()

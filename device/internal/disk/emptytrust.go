@@ -121,6 +121,9 @@ func (t *emptyTracker) seal() (err error) {
 // label returns the label of the open disk. mu is held.
 func (t *emptyTracker) label() emptymap.Label {
 	names := []string{t.owner.Member}
+	if t.owner.Accepted != nil {
+		names = append(names, t.owner.Accepted())
+	}
 	for _, b := range t.dev.disks() {
 		names = append(names, b.volume, b.name, b.uuid)
 	}

@@ -173,7 +173,7 @@ func TestFailedUpdateRemovesFile(t *testing.T) {
 		fsys, m := newMap(t)
 		must(t, m.Update(labelOf(1), slices.Values([]Change{{0, size, true}})))
 		heal := fsys.Inject(crashfs.Fault{Ops: op | crashfs.OpRemove, Err: syscall.EIO})
-		if m.Update(labelOf(1), write) == nil || m.Update(labelOf(1), write) == nil {
+		if first, again := m.Update(labelOf(1), write), m.Update(labelOf(1), write); first == nil || again == nil {
 			t.Errorf("Update allows a write although %v and the removal fail", op)
 		}
 		heal()

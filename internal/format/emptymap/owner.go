@@ -7,10 +7,14 @@ type Owner struct {
 	FS   vfs.FS
 	Path string // of the file
 
-	Member   string // changes when the node joins again, or when its disk is accepted without a comparison
+	Member   string // changes when the node joins again
 	Start    string // changes when the position of the disk is set without replay
 	Unlogged bool   // a sync or emergency mode can have changed the disk at its present position
 	Replaced bool   // it is another disk
+
+	// Accepted changes its result when the disk is accepted without a comparison. That ends the map only if the disk was
+	// closed then. It does not block, and may be nil.
+	Accepted func() string
 }
 
 // Config carries an Owner through a public package, without making its fields public.
