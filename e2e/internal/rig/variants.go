@@ -13,7 +13,7 @@ import (
 // them, because a build for each would take a minute.
 func variantPatches() ([]overlay.Patch, error) {
 	clock, err := overlay.ClockPatches()
-	return slices.Concat(overlay.MutantPatches(), fillPatches, rotationPatches(), clock), err
+	return slices.Concat(overlay.MutantPatches(), fillPatches, memoryPatches, rotationPatches(), clock), err
 }
 
 // UseVariant lets the node run the programs of variantPatches. env activates the changes.
@@ -29,6 +29,24 @@ var fillPatches = []overlay.Patch{
 	{File: "logfile/fill.go", Old: "func DefaultFill() Fill {\n",
 		New: "func DefaultFill() Fill {\n	if alwaysFill { return Fill{Syncs: 1, Window: time.Hour, PerSync: 1 << 30, Ahead: 256 << 10} }\n"},
 	{File: "logfile/alwaysfill.go", New: "package logfile\n\nimport \"os\"\n\nvar alwaysFill = os.Getenv(\"ALWAYS_FILL\") != \"\"\n"},
+}
+
+// LiveMemory lets a variant free its garbage and its pooled buffers before it reports the metrics of its heap.
+const LiveMemory = "LIVE_MEMORY=1"
+
+var memoryPatches = []overlay.Patch{
+	{File: "cmd/internal/web/metrics.go", Old: "collectors.NewGoCollector()", New: "liveMemory{collectors.NewGoCollector()}"},
+	{File: "cmd/internal/web/livememory.go", New: `package web
+
+import ("os"; "runtime"; "runtime/debug"; "github.com/prometheus/client_golang/prometheus")
+
+type liveMemory struct{ prometheus.Collector }
+
+func (l liveMemory) Collect(to chan<- prometheus.Metric) {
+	if os.Getenv("LIVE_MEMORY") != "" { runtime.GC(); debug.FreeOSMemory() }
+	l.Collector.Collect(to)
+}
+`},
 }
 
 // SetClock sets the error of a node's clock. The node must run a variant with MARS_CLOCK.

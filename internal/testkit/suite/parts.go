@@ -64,6 +64,9 @@ var (
 	// distance has the tests of real programs over a long line.
 	distance = []string{"e2e/replication/distance_*"}
 
+	// year has the tests of a year on a shifted clock.
+	year = []string{"e2e/past/year_*"}
+
 	// everything is the value of part.reads for a part that reads all documents and tests.
 	everything = []string{""}
 	manual     = []string{"README.md", "CHANGELOG.md", "docs/"}
@@ -171,6 +174,10 @@ var soakParts = slices.Concat([]part{
 	{name: "kills", about: "real programs under load, which are killed and cut off again and again", scenarios: 2, waits: true,
 		tests: []string{"e2e/power:TestPrimaryKilled", "e2e/power:TestSecondaryKilled", "e2e/replication:TestCutAndHeal"}},
 
+	{name: "year", about: "a year of XFS with marks, backups and fstrim, on a shifted clock", budget: 20 * minute,
+		tests: []string{"e2e/past:TestYear"}, waits: true},
+	{name: "year-mutants", about: "mistakes that the year must find", budget: 10 * minute,
+		tests: []string{"e2e/past:TestYearMutants"}, waits: true},
 	{name: "sim-variants", about: "all variants of the stories and scripts", budget: 30 * minute,
 		tests: []string{sim}, except: seeds, exact: true},
 	{name: "kubernetes", about: "the image and the manifests on Kubernetes", budget: 20 * minute,
@@ -191,4 +198,5 @@ var soakParts = slices.Concat([]part{
 	p.about += ", in their long forms and with the race detector"
 	p.budget, p.race, p.env = 6*p.budget, true, []string{"MARS_SOAK=1m"}
 	p.name += "-race"
+	p.except = slices.Concat(p.except, year)
 }))
