@@ -51,6 +51,19 @@ func fill(t *testing.T, dev *nbdclient.Client, b byte) {
 	flush(t, dev)
 }
 
+// A secondary does not change between two sources for ever because each connection takes longer than its patience.
+func TestFetchWaitsForSlowConnections(t *testing.T) {
+	fakeTime(t, func(t *testing.T) {
+		a, b, c, dev := newTrio(t)
+		c.stop()
+		fill(t, dev, '1')
+		b.await("is settled", func() bool { return settled(a, b, "r0") })
+		verified{t: t, nodes: []*testNode{a, b, c}}.linkAll(faultnet.Link{Delay: faultnet.Distant})
+		c.start()
+		c.await("is settled", func() bool { return settled(a, c, "r0") })
+	})
+}
+
 // A secondary leaves a source that has nothing new if another member has more of the log.
 func TestFetchLeavesASourceThatFallsBehind(t *testing.T) {
 	testutil.Long(t)

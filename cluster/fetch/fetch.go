@@ -54,6 +54,7 @@ type fetcher struct {
 	missingAtPrimary logfile.Position // end of a log of which the primary has no more
 	failure          string           // see plan.Facts.FetchError
 	timedOut         bool             // see plan.Facts.FetchTimedOut
+	unanswered       int              // subscriptions since the last data that have stalled before their first reply
 	sources          *sources
 	refetches        refetches
 	replayed         replayedCopies
@@ -89,6 +90,9 @@ var ErrStalled = errors.New("another member has more of the log, and this one ha
 
 var errLimit = errors.New("the branch that this node follows leaves the log here")
 
+// maxDoublings is how often the patience with a source doubles, because a new connection can take longer than that.
+const maxDoublings = 3
+
 // Start subscribes to a log.
 func (f *fetcher) Start(what plan.FetchFact) {
 	client := f.cfg.Peer(what.Peer)
@@ -102,9 +106,10 @@ func (f *fetcher) Start(what plan.FetchFact) {
 	j.delivers.Store(f.sources.of(what.Peer).backoff == nil)
 	f.job = j
 	f.peer.Store(&what.Peer)
+	limit := local.StallRetries * f.cfg.RetryMax << min(f.unanswered, maxDoublings)
 	go func() {
 		var watch sync.WaitGroup
-		watch.Go(func() { f.watch(ctx, j) })
+		watch.Go(func() { f.watch(ctx, j, limit) })
 		watch.Go(func() { f.reportProgress(ctx, j) })
 		err := f.copyLog(ctx, client, chain, j)
 		if err == nil {
@@ -142,6 +147,11 @@ func (f *fetcher) finished(j *job, err error) {
 	if err == nil && j.pos.Load() == j.start {
 		f.completed = completedLog{log, j.start, time.Now().Add(f.cfg.RetryMax)}
 		time.AfterFunc(f.cfg.RetryMax, f.r.Wake)
+	}
+	if j.pos.Load() > j.start {
+		f.unanswered = 0
+	} else if errors.Is(err, ErrStalled) && !j.answered.Load() {
+		f.unanswered++
 	}
 	long := time.Since(j.started) > f.cfg.RetryMax
 	if j.pos.Load() > j.start || j.answered.Load() && long {
@@ -246,8 +256,7 @@ func (e *completedLog) applies(log logfile.Name, chain *logfile.Chain) bool {
 // watch ends a subscription that sends nothing although another reachable member has more, and marks it as stalled if
 // no other member can help. If no member has more, it waits until the links change. The transport notices much earlier
 // if a source is unreachable.
-func (f *fetcher) watch(ctx context.Context, j *job) {
-	limit := local.StallRetries * f.cfg.RetryMax
+func (f *fetcher) watch(ctx context.Context, j *job, limit time.Duration) {
 	for behind := true; ; {
 		if !behind {
 			if wait.For(ctx, j.recheck) != nil {
