@@ -22,7 +22,8 @@ const interimName = "snapshots-interim"
 func (s *Store) keepLaterVersion(c catalog, err error) (catalog, error) {
 	path, interim := filepath.Join(s.cfg.StateDir, catalogName), filepath.Join(s.cfg.StateDir, interimName)
 	if errors.Is(err, errVersion) {
-		s.later = fmt.Errorf("%w; install the later release again, or give up its snapshots: remove that file and reload marsd", err)
+		s.later = fmt.Errorf("%w; the files stay, and the later release opens them until the disk gets a new log position; "+
+			"to give them up, remove that file and reload marsd", err)
 		s.cfg.Log.Error("cannot open the snapshots; their files stay", "error", s.later)
 		if c, err = readCatalogFile(s.cfg.FS, interim); c.Version == 0 {
 			c.adoptRewind(s.readLeniently(path))

@@ -14,7 +14,7 @@ import (
 // prefetchBlocks is how many blocks Save requests from the disk before it reads the first one.
 const prefetchBlocks = 2048
 
-// maxUnreadable is how many unreadable blocks one Save accepts. With more, the disk has failed as a whole.
+// maxUnreadable is how many unreadable blocks one step of Save accepts. With more, the disk has failed as a whole.
 const maxUnreadable = 64
 
 // Save keeps the present content of ranges of the disk (offset and length in bytes, in order) for the snapshots. They
@@ -30,11 +30,34 @@ func (s *Store) Save(ctx context.Context, ranges iter.Seq2[int64, int64]) error 
 			return err
 		}
 	}
-	return s.withRoom(ctx, func() error { return s.save(ctx, ranges) })
+	var done saveProgress
+	for {
+		if err := s.withRoom(ctx, func() error { return s.save(ctx, ranges, &done) }); err != errStepEnded {
+			return err
+		}
+		if done.steps++; done.steps%noticeSteps == 0 {
+			s.cfg.Log.Warn("writeback waits while old data is read for the snapshots, as in the first TRIM of a block device; "+
+				"wait, or delete the snapshots and switch the retention off", "read_bytes", done.steps*stepBlocks*blockSize, "offset", done.at)
+		}
+	}
 }
 
-// save is one attempt of Save. change is held.
-func (s *Store) save(ctx context.Context, ranges iter.Seq2[int64, int64]) error {
+// A long Save works in steps. Between them, snapshots can be opened and deleted.
+const (
+	stepBlocks  = 32 << 10 // read from the disk
+	noticeSteps = 128      // between two warnings
+)
+
+var errStepEnded = errors.New("the save has further steps")
+
+// saveProgress says that a period, or a newer one, has the ranges of a Save up to an offset.
+type saveProgress struct {
+	to        *period
+	at, steps int64
+}
+
+// save is one step of Save. change is held.
+func (s *Store) save(ctx context.Context, ranges iter.Seq2[int64, int64], done *saveProgress) error {
 	owned := s.live()
 	if len(owned) == 0 && isEmpty(ranges) {
 		return s.storeIfStale()
@@ -46,8 +69,12 @@ func (s *Store) save(ctx context.Context, ranges iter.Seq2[int64, int64]) error 
 	for _, snap := range owned {
 		w.floor = min(w.floor, snap.released)
 	}
+	if done.to == to {
+		w.floor = max(w.floor, done.at)
+	}
 	err := w.save(ctx, ranges)
-	if err == nil {
+	more := err == errStepEnded
+	if err == nil || more {
 		err = w.finish() // also if ctx has ended: the next call relies on what the map shows
 	}
 	if err == errNoRoom {
@@ -59,7 +86,11 @@ func (s *Store) save(ctx context.Context, ranges iter.Seq2[int64, int64]) error 
 	for _, off := range w.unreadable {
 		err = cmp.Or(err, s.endUnrestorable(off, blockSize))
 	}
-	return errors.Join(err, context.Cause(ctx), s.storeIfStale())
+	if err = errors.Join(err, context.Cause(ctx), s.storeIfStale()); err != nil || !more {
+		return err
+	}
+	done.to, done.at = to, w.copiedEnd*blockSize
+	return errStepEnded
 }
 
 // SaveUnlogged is Save for a write in emergency mode. Its client waits meanwhile, and the file system of the logs is
@@ -95,7 +126,7 @@ func causeOf(err error) Cause {
 	return ByFileError
 }
 
-// saver is one call of Save.
+// saver is one step of Save.
 type saver struct {
 	*batch
 	disk  Disk
@@ -107,6 +138,8 @@ type saver struct {
 	missing []span // to be copied
 	pending int64  // blocks in missing
 
+	copied     int64   // blocks
+	copiedEnd  int64   // the block after the last one
 	unreadable []int64 // offsets of blocks
 }
 
@@ -156,7 +189,11 @@ func (w *saver) saveStart(blocks *span) error {
 	if w.missing, w.pending = append(w.missing, part), w.pending+part.n; w.pending < prefetchBlocks {
 		return nil
 	}
-	return w.copyMissing()
+	w.copied, w.copiedEnd = w.copied+w.pending, part.end()
+	if err := w.copyMissing(); err != nil || w.copied < stepBlocks {
+		return err
+	}
+	return errStepEnded
 }
 
 // onDisk returns whether the first of the blocks is known to be a hole, and for how many blocks that stays so.

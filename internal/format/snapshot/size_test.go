@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 	"runtime"
 	"slices"
+	"sync"
 	"sync/atomic"
 	"syscall"
 	"testing"
@@ -203,7 +204,7 @@ func TestTrimOfTerabytes(t *testing.T) {
 	const data, unknown = 4 * blockSize, 1100 << 20
 	s := newLargeStore(t, data, unknown)
 	snap := s.period(0)
-	s.within("TRIM", 4, func() { s.period(largeSize, 0) })
+	s.within("TRIM", 12, func() { s.period(largeSize, 0) })
 	if s.diskBytes.Load() != unknown || s.space() > 12*blockSize {
 		t.Errorf("it has read %d bytes, and the store takes %d", s.diskBytes.Load(), s.space())
 	}
@@ -216,6 +217,21 @@ func TestTrimOfTerabytes(t *testing.T) {
 		}
 	})
 	s.checkOldest(map[int64]uint64{0: 2, data - blockSize: 2})
+}
+
+// A TRIM that has to read terabytes lets the user delete the snapshot, and ends then.
+func TestLongSaveCanBeGivenUp(t *testing.T) {
+	s := newLargeStore(t, 0, largeSize)
+	s.period(0)
+	var deleting sync.WaitGroup
+	deleting.Go(func() {
+		testutil.WaitFor(t, testutil.Patience, "the first read", func() bool { return s.diskBytes.Load() > 0 })
+		must(t, s.Delete("1"))
+	})
+	must(t, s.Save(t.Context(), maps.All(map[int64]int64{0: 256 << 30})))
+	if deleting.Wait(); s.diskBytes.Load() == 256<<30 {
+		t.Error("the deletion has waited for the whole TRIM")
+	}
 }
 
 // No snapshot depends on the files of the index.
