@@ -10,7 +10,9 @@ import (
 	"mars/cluster/history"
 	"mars/cluster/internal/volumes/growth"
 	"mars/device"
+	"mars/internal/format/extent"
 	"mars/internal/format/lineage"
+	"mars/internal/format/logrecord"
 	"mars/internal/format/schema"
 	"mars/internal/sys/window"
 	"mars/logfile"
@@ -73,14 +75,30 @@ func (s *syncer) planRejoin(ctx context.Context, chain *logfile.Chain, primary *
 // without the logs.
 func (s *syncer) checkLogs(ctx context.Context, primary *transport.Peer, parts []history.Stretch) error {
 	present, w := errors.New("the log is present"), window.New(ctx, nil, window.MaxJobs)
-	for _, p := range parts {
+	ask := func(log logfile.Name, off int64, judge func(data []byte) error) {
 		_ = w.Go(window.Job{Run: func(ctx context.Context) error { // Wait returns the error
-			err := primary.Log(ctx, string(s.res), p.Log.String(), p.To, func(int64, []byte, int64, bool) error { return present })
+			err := primary.Log(ctx, string(s.res), log.String(), off, func(_ int64, data []byte, _ int64, _ bool) error { return judge(data) })
 			if errors.Is(err, present) {
 				return nil
 			}
 			return err
 		}})
+	}
+	for i, p := range parts {
+		ask(p.Log, p.To, func([]byte) error { return present })
+		if i == 0 || p.To < logrecord.TrailerSize {
+			continue
+		}
+		// A forced recovery gives a log that has lost its end its length back, with zeroes.
+		ask(p.Log, p.To-logrecord.TrailerSize, func(trailer []byte) error {
+			switch {
+			case len(trailer) == 0:
+				return nil
+			case extent.AllZero(trailer):
+				return fmt.Errorf("the end of %v: %w", p.Log, fs.ErrNotExist)
+			}
+			return present
+		})
 	}
 	if err := w.Wait(); errors.Is(err, fs.ErrNotExist) || errors.Is(err, transport.ErrBeyond) {
 		return err
