@@ -334,7 +334,7 @@ func TestVerifyMutants(t *testing.T) {
 	for name, m := range map[string]overlay.Patch{
 		"snapshot one record late": {File: extent + "mark.go", Old: "\tif token == \"\" {\n\t\treturn false\n\t}\n\tl := x.newest()\n\tl.Mark = token\n",
 			New: "\tl := x.newest()\n\tif token != \"\" || l.Mark == \"\" {\n\t\tl.Mark = token\n\t\treturn false\n\t}\n"},
-		"snapshot in a dirty zone":    {File: "device/internal/writeback/cycle.go", Old: "l.End == w.announced)", New: "true)"},
+		"snapshot in a dirty zone":    {File: "device/internal/writeback/cycle.go", Old: "l.EndPos(), l.End == w.announced)", New: "l.EndPos(), true)"},
 		"joined layers keep the mark": {File: extent + "index.go", Old: "y.FrozenAt, y.Mark", New: "y.FrozenAt, l.Mark"},
 		"restart forgets marks":       {File: "device/internal/logio/read.go", Old: "extent.MarkOf(rec)", New: `""`},
 		"delay forgets marks":         {File: "device/internal/replay/loop.go", Old: "y.x, y.mark)", New: `y.x, "")`},
