@@ -21,7 +21,11 @@ func TestReleasedVolumesAndPast(t *testing.T) {
 		t.Run(version, func(t *testing.T) {
 			t.Parallel()
 			a, b := pairWithPools(t, rig.ReleasedBin(t, version), rig.ReleasedBin(t, version))
-			a.Adm("create-resource", "r0", "--size=1M", "--on=hosta,hostb")
+			// Version 0.3 can report a first attempt of hostb, which then repeats it.
+			if _, text, code := a.Try("create-resource", "r0", "--size=1M", "--on=hosta,hostb"); code != 0 && !strings.Contains(text, "version links") {
+				t.Fatal(text)
+			}
+			a.WaitFor("knows that hostb is synced", func() bool { return a.Res("syncstatus-hostb") == a.Res("size") })
 			a.Adm("add-volume", "r0", "wal", "--size=1M")
 			b.WaitFor("has both volumes", func() bool { return len(b.PoolDisks()) == 2 && b.View("lacking-volumes", "r0") == "" })
 			b.WaitView("is-consistent", "1")
