@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"bytes"
+	"fmt"
 	"net"
 	"path/filepath"
 	"strings"
@@ -55,12 +56,14 @@ func fill(t *testing.T, dev *nbdclient.Client, b byte) {
 func TestFetchWaitsForSlowConnections(t *testing.T) {
 	fakeTime(t, func(t *testing.T) {
 		a, b, c, dev := newTrio(t)
-		c.stop()
+		c.put(d0+"todo-c/connect", "0")
+		c.await("has stopped fetching", func() bool { return c.node.worker("r0").fetch.Peer() == "" })
 		fill(t, dev, '1')
-		b.await("is settled", func() bool { return settled(a, b, "r0") })
+		end := fmt.Sprintf("%v,0", a.logEnd())
+		c.awaitLink(d0+"replay-b", end)
 		verified{t: t, nodes: []*testNode{a, b, c}}.linkAll(faultnet.Link{Delay: faultnet.Distant})
-		c.start()
-		c.await("is settled", func() bool { return settled(a, c, "r0") })
+		c.put(d0+"todo-c/connect", "1")
+		c.awaitLink(d0+"replay-c", end)
 	})
 }
 
