@@ -17,8 +17,7 @@ func TestReleasedExchangesPast(t *testing.T) {
 			t.Parallel()
 			a, b := pairWithPools(t, bins[0], bins[1])
 			a.Adm("create-resource", "r0", "--size=1M", "--copies=1", "--on=hosta")
-			a.Adm("set-retention", "r0", "1h")
-			a.WaitFor("keeps its past", func() bool { return strings.Contains(a.Adm("timeline", "r0", "--json"), `"growing": true`) })
+			keepPast(a)
 			putPattern(a, "r0", 1)
 			a.Adm("mark", "r0", "one")
 			putPattern(a, "r0", 2)
@@ -37,4 +36,11 @@ func TestReleasedExchangesPast(t *testing.T) {
 			wantPatterns(a, map[string]byte{"r0": 1})
 		})
 	}
+}
+
+// keepPast sets a retention on a node of any release, and waits until its past has begun.
+func keepPast(n *rig.Node) {
+	n.T.Helper()
+	n.Adm("set-retention", "r0", "1h")
+	n.WaitFor("keeps its past", func() bool { return strings.Contains(n.Adm("timeline", "r0", "--json"), `"growing": true`) })
 }

@@ -23,21 +23,15 @@ func (w *Writer) BeginBypass(left, next int, granule int64) error {
 }
 
 // RecordBypass stores durably that ops are going to bypass the log in the present gap. Concurrent calls share a sync.
-// If the record cannot be written, it is given up. An error means that this has failed, too: ops must not be executed.
+// RecordBypass invalidates a record that it cannot write. If the invalidation fails, it returns an error, and the caller
+// must not execute ops.
 func (w *Writer) RecordBypass(ops []request.Op) error {
 	for i := range ops {
 		w.bypassed.add(ops[i].Off, ops[i].Len)
 	}
 	w.bypassed.storing.Lock()
 	defer w.bypassed.storing.Unlock()
-	pending := w.bypassed.takePending()
-	return w.cfg.Regions.markFine(InGap, func(yield func(int64, int64) bool) {
-		for _, r := range pending {
-			if !yield(r.Off, r.Len) {
-				return
-			}
-		}
-	})
+	return w.cfg.Regions.markFine(InGap, offsetsAndLengths(w.bypassed.takePending()))
 }
 
 // FineRecordError returns, once, why the fine record could not be written or read.

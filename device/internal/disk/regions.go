@@ -14,7 +14,6 @@ import (
 	"slices"
 	"strings"
 	"sync/atomic"
-	"syscall"
 
 	"mars/internal/format/granule"
 	"mars/internal/sys/vfs"
@@ -154,8 +153,8 @@ func OpenRegionTracker(fsys vfs.FS, path string, size, region int64, end logfile
 	return w
 }
 
-// resize prepares both files for a device of size bytes, and keeps their marks. A file that cannot be written is given
-// up before the disk is written.
+// resize prepares both files for a device of size bytes, and keeps their marks. It invalidates a file that it cannot
+// write before the disk is written.
 func (w *RegionTracker) resize(size int64) {
 	if w == nil {
 		return
@@ -294,13 +293,7 @@ func (w *RegionTracker) remove() error {
 	if !w.mustDelete {
 		return nil
 	}
-	// A missing file or directory is no error.
-	gone := func(err error) bool { return errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ENOTDIR) }
-	err := w.fs.Remove(w.path)
-	if err == nil || gone(err) {
-		err = w.fs.SyncDir(filepath.Dir(w.path))
-	}
-	if err != nil && !gone(err) {
+	if err := vfs.RemoveDurably(w.fs, w.path); err != nil {
 		return fmt.Errorf("the record of writes can neither be written nor removed: %w", err)
 	}
 	w.mustDelete = false

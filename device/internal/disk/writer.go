@@ -77,13 +77,18 @@ func (w *Writer) announceAll(why Cause, ranges extent.Ranges) error {
 	if w.cfg.BeforeOverwrite == nil || len(ranges) == 0 {
 		return nil
 	}
-	return w.cfg.BeforeOverwrite(why, func(yield func(int64, int64) bool) {
+	return w.cfg.BeforeOverwrite(why, offsetsAndLengths(ranges))
+}
+
+// offsetsAndLengths yields ranges as the hook and the RegionTracker take them.
+func offsetsAndLengths(ranges []extent.Range) iter.Seq2[int64, int64] {
+	return func(yield func(int64, int64) bool) {
 		for _, r := range ranges {
 			if !yield(r.Off, r.Len) {
 				return
 			}
 		}
-	})
+	}
 }
 
 // stableEnd returns the end of the part of the disk that can be sampled: nothing but writeback writes to it, and no part

@@ -22,12 +22,12 @@ import (
 //  2. No write bypasses the log before the gap is announced durably (P6). Otherwise a restart would continue with the
 //     next log, and peers would follow it without ever getting that write.
 //  3. No record is logged after the gap before all writes of emergency mode are flushed (P3).
-//  4. No write bypasses the log before its place is recorded durably, or the record is given up durably.
+//  4. No write bypasses the log before the Writer has durably recorded its range or invalidated the record.
 
 // errLogSuspended: the request cannot be logged, because emergency mode is on or about to begin.
 var errLogSuspended = errors.New("the log is closed for emergency mode")
 
-// errUnrecorded: the request has to wait, because the record of writes can neither be written nor given up.
+// errUnrecorded: the request has to wait, because the Writer can neither update nor invalidate the record of writes.
 var errUnrecorded = errors.New("cannot record a write of emergency mode")
 
 // Bypass sends requests to the disk instead of the log while it is on: emergency mode.

@@ -3,7 +3,6 @@ package emptymap
 import (
 	"errors"
 	"fmt"
-	"io/fs"
 	"iter"
 	"log/slog"
 	"os"
@@ -262,15 +261,8 @@ func (m *Map) removeOutdated() error {
 	if !m.mustRemove {
 		return nil
 	}
-	gone := func(err error) bool {
-		return err == nil || errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ENOTDIR)
-	}
 	_ = m.fs.Remove(m.tempPath()) // it is never read
-	err := m.fs.Remove(m.path)
-	if gone(err) {
-		err = m.fs.SyncDir(filepath.Dir(m.path))
-	}
-	if !gone(err) {
+	if err := vfs.RemoveDurably(m.fs, m.path); err != nil {
 		return fmt.Errorf("the map of empty ranges can neither be written nor removed: %w", err)
 	}
 	m.mustRemove = false

@@ -12,10 +12,15 @@ import (
 // damageNotice is how long a damage that has shortened nothing is reported.
 const damageNotice = 24 * time.Hour
 
+// notice returns the report of an error, which lasts for damageNotice.
+func (p *Past) notice(cause string, err error) timeline.Loss {
+	return timeline.Loss{Cause: cause, Detail: err.Error(), Until: p.s.cfg.Now().Add(damageNotice)}
+}
+
 // noteDamage reports a wrong checksum of saved blocks. The rest of their file stays in use. It takes no lock.
 func (p *Past) noteDamage(err error) {
 	if _, damaged := errors.AsType[damagedError](err); (damaged || errors.Is(err, errEntriesLost)) && p.On() {
-		p.damage.Store(&timeline.Loss{Cause: string(ByFileError), Detail: err.Error(), Until: p.s.cfg.Now().Add(damageNotice)})
+		p.damage.Store(new(p.notice(string(ByFileError), err)))
 		p.s.cfg.Changed()
 	}
 }

@@ -34,7 +34,7 @@ func (s *Store) keepLaterVersion(c catalog, err error) (catalog, error) {
 	if meanwhile.Version == 0 || err != nil {
 		return c, err
 	}
-	if c.adoptRewind(meanwhile); c.Version == 0 { // the snapshots were given up
+	if c.adoptRewind(meanwhile); c.Version == 0 { // the user has removed the catalog of the later release
 		c = meanwhile
 	}
 	if s.writeCatalogAs(c, spareName, catalogName) == nil {

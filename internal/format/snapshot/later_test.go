@@ -26,7 +26,7 @@ func (w *world) replaceInCatalog(old, text string) {
 // The files of a later release stay. That release opens them again, unless the disk was written meanwhile.
 func TestStoreOfLaterRelease(t *testing.T) {
 	const today, later = `"version": 3`, `"periods": "other", "version": 99`
-	for _, then := range []string{"upgrade", "write and upgrade", "give up"} {
+	for _, then := range []string{"upgrade", "write and upgrade", "remove the catalog"} {
 		w := newWorld(t, testutil.Seed(t))
 		SetIndexMemory(w.Store, 1)
 		_, want := w.take(Spec{Name: "a"})

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"mars/internal/format/snapshot/blockindex"
-	"mars/internal/format/timeline"
 )
 
 // load opens what the catalog names, and removes other files. change is held.
@@ -23,7 +22,7 @@ func (s *Store) load() error {
 		failed := s.store()
 		s.openIndex(nil)
 		s.removeOrphans()
-		s.past.damage.Store(&timeline.Loss{Cause: string(ByFileError), Detail: err.Error(), Until: s.cfg.Now().Add(damageNotice)})
+		s.past.damage.Store(new(s.past.notice(string(ByFileError), err)))
 		return errors.Join(err, failed)
 	}
 	if _, err := s.cfg.FS.Lstat(s.positionPath()); err == nil && c.Version == 0 && s.later == nil {

@@ -103,8 +103,8 @@ func (s *Store) prepareRoom(from, to *period) bool {
 func (p *period) free(merged []span) {
 	var all [regionBlocks]place
 	for _, blocks := range merged {
-		places := all[:blocks.n]
-		if clear(places); p.file.blockMap().locate(blocks.first, places) != nil {
+		places, err := placesOf(p.file.blockMap(), blocks, all[:])
+		if err != nil {
 			continue // the removal of the file frees them
 		}
 		for _, run := range runs(places) {

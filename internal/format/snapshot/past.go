@@ -87,10 +87,10 @@ func (p *Past) Timeline() timeline.Timeline {
 		t.Loss = *damage
 	}
 	if err := p.s.later; err != nil {
-		t.Loss = timeline.Loss{Cause: string(ByFileError), Detail: err.Error(), Until: p.s.cfg.Now().Add(damageNotice)}
+		t.Loss = p.notice(string(ByFileError), err)
 	}
 	if err := MissingDir(p.s); err != nil {
-		t.Loss = timeline.Loss{Cause: string(timeline.GapNoDirectory), Detail: err.Error(), Until: p.s.cfg.Now().Add(damageNotice)}
+		t.Loss = p.notice(string(timeline.GapNoDirectory), err)
 	}
 	return t
 }

@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"syscall"
 )
 
 // WriteFile replaces a file, and creates its directory and the parent of that if they are missing. Without durable,
@@ -59,4 +60,19 @@ func ReadFile(fsys FS, file string, limit int64) ([]byte, error) {
 		return nil, errors.Join(err, cerr)
 	}
 	return b, nil
+}
+
+// RemoveDurably removes a file and syncs its directory, which needs no space. A missing file or directory is no error.
+func RemoveDurably(fsys FS, file string) error {
+	gone := func(err error) bool {
+		return err == nil || errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ENOTDIR)
+	}
+	err := fsys.Remove(file)
+	if gone(err) {
+		err = fsys.SyncDir(filepath.Dir(file))
+	}
+	if gone(err) {
+		return nil
+	}
+	return err
 }
