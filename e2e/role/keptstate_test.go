@@ -38,6 +38,8 @@ func TestFailoverDuringSync(t *testing.T) {
 	}
 	b.HasSnapshot("after the failover", "first", first)
 	a.Start()
+	a.WaitView("get-primary", b.Name)
+	a.WaitView("is-primary", "0") // it stays until a has recovered its log
 	a.WaitView("is-split-brain", "1")
 	a.Adm("invalidate", "r0")
 	a.Adm("wait-resource", "r0", "is-consistent")

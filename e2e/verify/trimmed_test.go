@@ -30,6 +30,7 @@ func TestForeignWriteInTrimmedRange(t *testing.T) {
 
 	spoil()
 	b.Adm("invalidate", "--full", "r0")
-	rig.Settle(a, b)
+	b.WaitView("is-consistent", "1")
+	a.Adm("wait-cluster")
 	runVerify(a, rig.VerifyEqual, "equal, equal")
 }
