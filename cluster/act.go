@@ -55,6 +55,7 @@ func (w *worker) transitionFor(a plan.Action) (name string, f replica.Transition
 	case plan.ReplaceRemoved:
 		f = func(ctx context.Context) (func(), error) { return w.switcher.replaceRemoved(ctx, a.Log) }
 	case plan.BypassLog:
+		w.step.bypassing = true
 		f = func(ctx context.Context) (func(), error) { return nil, w.switcher.bypassLog(ctx, a.Log) }
 	case plan.StartOver:
 		f = func(ctx context.Context) (func(), error) { return w.startOver(ctx, a) }

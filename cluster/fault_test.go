@@ -26,6 +26,7 @@ type brokenFS struct {
 	disk, log atomic.Bool
 	logSync   atomic.Bool                   // fdatasync of a logfile
 	stuck     atomic.Pointer[chan struct{}] // reads and writes of disks and logfiles wait until it is closed
+	logsGoOn  atomic.Bool                   // stuck applies only to disks
 	link      atomic.Pointer[string]        // renaming to this base name fails
 
 	free, total atomic.Int64 // if total is not 0: the results of FreeSpace
@@ -69,7 +70,7 @@ func (b *brokenFS) Rename(from, to string) error {
 }
 
 func (f *brokenFile) err() error {
-	if f.base == "disk" || strings.HasPrefix(f.base, "log-") {
+	if f.base == "disk" || strings.HasPrefix(f.base, "log-") && !f.fs.logsGoOn.Load() {
 		if gate := f.fs.stuck.Load(); gate != nil {
 			<-*gate
 		}

@@ -71,8 +71,7 @@ func (w *worker) publish(s *symlinktree.Snapshot, f plan.Facts, msgs message.Set
 	show(w, schema.ReplayPaused, w.replayPausedStamp(s, f, st))
 	show(w, schema.IsCopying, w.fetch.Works())
 	show(w, schema.IsSyncing, w.sync.Running())
-	show(w, schema.HasEmergency, f.Space.Emergency)
-	show(w, schema.IsEmergency, st.Mode == device.Bypassing || st.Mode == device.Draining)
+	w.publishEmergency(f, st)
 	if order, ok := s.Entry(schema.Primary.Of(r).Path); ok && !w.step.becomingPrimary {
 		// after is-primary: a node that sees this link also sees what an older designation has led to
 		show(w, schema.KnownOrder, order.Stamp)
@@ -114,6 +113,19 @@ func (w *worker) publish(s *symlinktree.Snapshot, f plan.Facts, msgs message.Set
 		}
 	}
 	w.publishMessages(msgs, st)
+}
+
+// publishEmergency keeps has-emergency set until writes are logged again, because the views and most commands read
+// only that link. It is set whenever is-emergency is.
+func (w *worker) publishEmergency(f plan.Facts, st device.Status) {
+	unlogged := st.Mode == device.Bypassing || st.Mode == device.Draining
+	if f.Space.Emergency || w.step.bypassing || unlogged {
+		show(w, schema.HasEmergency, true)
+		show(w, schema.IsEmergency, unlogged)
+		return
+	}
+	show(w, schema.IsEmergency, false)
+	show(w, schema.HasEmergency, false)
 }
 
 // slowRequest is the age at which a request without an answer is published.

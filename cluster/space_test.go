@@ -218,6 +218,38 @@ func testEmergencyLimit(t *testing.T) {
 	a.awaitLink(d0+"actual-a/is-emergency", "0")
 }
 
+// has-emergency stays while a slow disk delays the beginning or the end of emergency mode, although its cause has gone.
+func TestEmergencyShownUntilLogged(t *testing.T) {
+	t.Parallel()
+	for _, delayed := range []string{"beginning", "end"} {
+		runInFakeTime(t, delayed, func(t *testing.T) {
+			a, _, bad, c := brokenPair(t, endEmergencySoon)
+			defer c.Close()
+			if delayed == "end" {
+				bad.free.Store(mib)
+				a.awaitLink(d0+"actual-a/is-emergency", "1")
+			}
+			write(t, c, 0, pattern('1'))
+			bad.logsGoOn.Store(true) // the worker reads them
+			release := bad.hold(t)
+			defer release()
+			bad.free.Store(mib)
+			a.awaitLink(d0+"actual-a/has-emergency", "1")
+			bad.free.Store(64 * mib)
+			a.awaitLink("actual-a/emergency", "0")
+			time.Sleep(500 * time.Millisecond) // longer than EmergencyHold, shorter than DiskPatience
+			if v := a.get(d0 + "actual-a/has-emergency"); v != "1" {
+				t.Errorf("has-emergency is %s during the transition", v)
+			}
+			release()
+			a.awaitLink(d0+"actual-a/has-emergency", "0")
+			if mode := a.node.worker("r0").Engine().Status().Mode; mode != device.Logging {
+				t.Errorf("the engine is %s after emergency mode", mode)
+			}
+		})
+	}
+}
+
 // A secondary without space stops fetching before its file system is full, and continues later. The primary is not
 // affected.
 func TestSecondaryStopsFetching(t *testing.T) { fakeTime(t, testSecondaryStopsFetching) }

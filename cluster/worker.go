@@ -79,6 +79,7 @@ type step struct {
 	failed          string // name of the last step, if it has failed
 	err             error  // of that step
 	becomingPrimary bool   // it makes this node primary
+	bypassing       bool   // it begins emergency mode
 	pausing         bool   // replay was switched off, but the disk has not reached a log position in time
 	ready           chan completion
 	backoff         local.Backoff // after a failure
@@ -346,7 +347,7 @@ func (w *worker) begin(name string, f replica.Transition) {
 }
 
 func (w *worker) complete(c completion) {
-	w.step.name, w.step.failed, w.step.err, w.step.becomingPrimary = "", "", c.err, false
+	w.step.name, w.step.failed, w.step.err, w.step.becomingPrimary, w.step.bypassing = "", "", c.err, false, false
 	if c.apply != nil {
 		c.apply() // also after an error
 	}

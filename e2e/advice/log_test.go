@@ -61,7 +61,7 @@ func TestAdviceLogs(t *testing.T) {
 	emergency := func() {
 		a.Adm("set-emergency-limit", "r0", "99")
 		rig.WriteAt(t, a, 0, 'E')
-		a.WaitView("is-emergency", "1")
+		a.WaitUnlogged()
 		a.Adm("set-emergency-limit", "r0", "0")
 		a.WaitView("is-emergency", "0")
 	}

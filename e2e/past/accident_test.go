@@ -34,7 +34,7 @@ func TestPastOutlastsAccidents(t *testing.T) {
 	b.Start()
 
 	a.Adm("set-emergency-limit", "r0", "99")
-	a.WaitView("is-emergency", "1")
+	a.WaitUnlogged()
 	a.FillDevice("r0", rig.MiB, 'E')
 	a.Kill()
 	a.Start()

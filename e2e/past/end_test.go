@@ -148,7 +148,7 @@ func TestSnapshotEmergency(t *testing.T) {
 	foreign := &rig.Fill{N: a}
 	foreign.Set(40 * rig.MiB)
 	a.Adm("set-emergency-limit", "r0", "50")
-	a.WaitView("is-emergency", "1")
+	a.WaitUnlogged()
 	image := a.OverwriteAll(size, 'B')
 	failed[a]()
 	hasEnded(a, "old", "emergency")

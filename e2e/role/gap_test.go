@@ -35,11 +35,12 @@ func TestGapKeepsNoLogs(t *testing.T) {
 	w := scenario.NewWorld(t, c, 2*rig.MiB)
 	w.Start(a)
 	w.More(a, 20)
-	for _, limit := range []string{"100", "0"} {
-		a.Adm("set-emergency-limit", "r0", limit)
-		a.WaitView("is-emergency", map[string]string{"100": "1", "0": "0"}[limit])
-		w.More(a, 20)
-	}
+	a.Adm("set-emergency-limit", "r0", "100")
+	a.WaitUnlogged()
+	w.More(a, 20)
+	a.Adm("set-emergency-limit", "r0", "0")
+	a.WaitView("is-emergency", "0")
+	w.More(a, 20)
 	w.Finish()
 	a.WaitView("writeback-rest", "0")
 	b.WaitFor("reports the gap", func() bool {

@@ -81,7 +81,7 @@ func TestEmergencyPage(t *testing.T) {
 		{"The log space is full", func() {
 			a.Adm("set-emergency-limit", "r0", "99")
 			rig.WriteAt(t, a, 0, 'E')
-			a.WaitView("is-emergency", "1")
+			a.WaitUnlogged()
 			a.Adm("set-emergency-limit", "r0", "0")
 			a.WaitView("is-emergency", "0")
 		}, []typed{{on: a, step: 2}, {on: b, step: 3}}, nil, a, 'E'},

@@ -31,7 +31,7 @@ func TestSyncAfterEmergencyOfTerabytes(t *testing.T) {
 			rig.Replicates(a, b, "r0")
 
 			a.Adm("set-emergency-limit", "r0", "100")
-			a.WaitView("is-emergency", "1")
+			a.WaitUnlogged()
 			a.WriteScattered(writes, 2)
 			x.end(a)
 			a.Start()
@@ -75,7 +75,7 @@ func TestSyncAfterEmergencyAndGrowth(t *testing.T) {
 	rig.Replicates(a, b, "r0")
 	emergency := func(writes int) {
 		a.Adm("set-emergency-limit", "r0", "100")
-		a.WaitView("is-emergency", "1")
+		a.WaitUnlogged()
 		a.WriteScattered(writes, byte(writes))
 		a.Adm("set-emergency-limit", "r0", "0")
 		a.WaitView("is-emergency", "0")

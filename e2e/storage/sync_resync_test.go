@@ -107,7 +107,7 @@ func TestIncrementalSync(t *testing.T) {
 
 	// a is restarted during emergency mode. The writes of that time are in no log.
 	a.Adm("set-emergency-limit", "r0", "100")
-	a.WaitFor("is in emergency mode", func() bool { return a.View("is-emergency", "r0") == "1" })
+	a.WaitUnlogged()
 	ca = a.Client()
 	putBytes(a, ca, image, 37*rig.MiB, 0xe1, 8192)
 	if err := ca.Flush(t.Context()); err != nil {

@@ -95,7 +95,7 @@ func TestVolumesInEmergencyMode(t *testing.T) {
 	earlier := slices.Concat(image, wal)
 
 	a.Adm("set-emergency-limit", "r0", "99")
-	a.WaitView("is-emergency", "1")
+	a.WaitUnlogged()
 	rig.FillDevice(a, "r0", image, 3, 2)
 	rig.FillDevice(a, "r0.wal", wal, 1, 3)
 	a.Kill()
