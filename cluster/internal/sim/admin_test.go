@@ -2,6 +2,7 @@ package sim
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -15,6 +16,7 @@ import (
 	"mars/cluster/internal/admin/control"
 	"mars/cluster/internal/cli/adm"
 	"mars/cluster/status"
+	"mars/device"
 	"mars/internal/sys/vfs"
 	"mars/symlinktree"
 )
@@ -32,7 +34,7 @@ func (n *node) marsadmWatched(timeout time.Duration, watch func(link, output str
 		n.commandAt.Store(int64(w.now()))
 		<-n.admin
 	}()
-	inc := n.life()
+	inc := cmp.Or(n.life(), n.idle.Load())
 	line := strings.Join(args, " ")
 	if inc == nil || inc.isDead() {
 		w.note("%s is down: no %s", n.name, line)
@@ -76,7 +78,12 @@ func (n *node) marsadmWatched(timeout time.Duration, watch func(link, output str
 func (n *node) environment(fs vfs.FS) control.Env {
 	diskSize := func(path string, _ bool) (int64, error) { return n.w.s.diskSize(path), nil }
 	if n.w.model != nil {
-		diskSize = func(path string, _ bool) (int64, error) { return fileSize(fs, path) }
+		diskSize = func(path string, exclusive bool) (int64, error) {
+			if exclusive && n.files().OpenCount(path) > 0 {
+				return 0, device.ErrInUse
+			}
+			return fileSize(fs, path)
+		}
 	}
 	return control.Env{
 		Getenv: func(k string) string {
@@ -211,6 +218,7 @@ func (a *adminFS) step(what, name string) error {
 	defer a.mu.Unlock()
 	if a.left--; a.left == 0 {
 		a.dead = true
+		a.inc.n.kills.Add(1)
 		a.inc.n.w.note("%s: marsadm is killed before it can %s %s", a.inc.n.name, what, name)
 		a.end()
 	}
@@ -223,6 +231,10 @@ func (a *adminFS) step(what, name string) error {
 func (a *adminFS) touched(name string) {
 	dir, ok := strings.CutPrefix(path.Dir(name), root)
 	if !ok || strings.HasPrefix(path.Base(name), ".tmp.") {
+		return
+	}
+	if n := a.inc.n; n.w.model != nil {
+		n.events.report(name)
 		return
 	}
 	a.mu.Lock()

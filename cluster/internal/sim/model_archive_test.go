@@ -183,8 +183,8 @@ func (m *model) checkArchives() {
 		if a != nil {
 			a.Check(context.Background(), false, func(_, _ int64) {}, func(err error) { m.w.violation("P24", "%v", err) })
 			for _, s := range a.Spans() {
-				promised = append(promised, storedMoment{target, s.From.At.String(), s.Chain.Name, m.versions},
-					storedMoment{target, s.To.At.String(), s.Chain.Name, m.versions})
+				promised = append(promised, storedMoment{target, s.From.At.String(), s.Chain.Name, m.everyVersion()},
+					storedMoment{target, s.To.At.String(), s.Chain.Name, m.everyVersion()})
 			}
 		}
 		for _, s := range promised {

@@ -13,6 +13,9 @@ import (
 func drawClone(d drawer) string {
 	n, at := d.localMoment()
 	name := d.unique("c")
+	if d.scenario.drawsLife() {
+		name = "copy"
+	}
 	line := fmt.Sprintf("%s: clone r %s%s%s\n", n, name, at, d.pick("", " --copies=1"))
 	killed := fmt.Sprintf("kill-at %d %s", 1+d.rng.IntN(16), line)
 	return d.pick("", killed) + line + n + ": delete-resource " + name

@@ -90,8 +90,15 @@ func (m *model) device(n *node) *modelDevice {
 	return d
 }
 
-// export returns the device of a node in any role; nil if it has none.
+// export returns the device of a node in any role; nil if it has none, or if that can be of a deleted resource.
 func (m *model) export(n *node) *modelDevice {
+	if n == nil || m.renewal != nil || len(m.machines[n].missed) > 0 {
+		return nil
+	}
+	return m.anyExport(n)
+}
+
+func (m *model) anyExport(n *node) *modelDevice {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if d := m.devices[n]; d != nil && !d.closed.Load() && !d.inc.isDead() {
@@ -156,7 +163,7 @@ func (inc *incarnation) servePool(ctx context.Context) {
 		return
 	}
 	spec := poolspec.Spec{Name: "default", Kind: poolspec.Dir, Place: poolDir, Limit: 64 << 20}
-	agent.Run(ctx, inc.node.Tree(), inc.n.environment(inc.fs), []poolspec.Spec{spec}, inc.n.w.logger(inc.n))
+	agent.Run(ctx, inc.node.Tree(), inc.n.environment(poolFS{inc.fs}), []poolspec.Spec{spec}, inc.n.w.logger(inc.n))
 }
 
 // modelFS is the file layer of marsd in a scenario.
@@ -197,7 +204,7 @@ func (m *model) wrap(n *node, fs *crashfs.FS) vfs.FS {
 	}
 	m.mu.Lock()
 	if m.machines[n] == nil {
-		m.machines[n] = &machineState{}
+		m.machines[n] = &machineState{retired: map[string][]byte{}}
 	}
 	fault := m.machines[n].diskFault
 	delete(m.stores, n)
@@ -232,6 +239,7 @@ func (m *model) setDiskFault(n *node, name string) {
 
 // provideDisks creates the disks that a command names, each with other data.
 func (n *node) provideDisks(args []string) {
+	n.w.model.reuseDisks(n, args)
 	for _, arg := range args {
 		if _, name, ok := strings.Cut(arg, "/dev/"); ok {
 			data := blocksOf(n.name+"-"+name, scenarioDisk/blockSize)

@@ -115,6 +115,7 @@ func (m *model) checkError(n *node, err error) {
 // losePower ends the user of a machine, and lets its device lose the unflushed writes. img has its files afterwards.
 func (m *model) losePower(n *node, img *crashfs.FS) {
 	m.release(n)
+	clear(m.machines[n].retired) // a killed marsd has not flushed them
 	// marsd ignores this file in another boot, but all simulated boots have the same ID.
 	_ = img.Remove(fmt.Sprintf("%s/%s/.%s.opening", root, schema.MemberLocalDir.Of(res, n.name).Path, res))
 	head := m.heads[n]

@@ -17,9 +17,15 @@ import (
 
 // perform carries out one line of a scenario. DESIGN.md lists the steps.
 func (m *model) perform(line string) {
+	if !partOfRenewal.MatchString(line) {
+		if m.renew(); m.w.failed() {
+			return
+		}
+	}
 	m.w.note("STEP %s", line)
 	f := strings.Fields(line)
 	number := func(i int) int64 { n, _ := strconv.ParseInt(f[i], 10, 64); return n }
+	span := func(i int) time.Duration { d, _ := time.ParseDuration(f[i]); return d }
 	on := func(i int) *node { return m.w.named(strings.TrimSuffix(f[i], ":")) }
 	if f[0] != "follow-hint" {
 		m.hint = ""
@@ -54,11 +60,9 @@ func (m *model) perform(line string) {
 	case "note":
 		m.noteTime(f[1])
 	case "sleep":
-		d, _ := time.ParseDuration(f[1])
-		m.pass(d)
+		m.pass(span(1))
 	case "line":
-		d, _ := time.ParseDuration(f[1])
-		m.w.setLine(d)
+		m.w.setLine(span(1))
 	case "compared":
 		m.expectCompared(on(1), number(2))
 	case "lose-log":
@@ -66,9 +70,17 @@ func (m *model) perform(line string) {
 	case "start":
 		m.start(on(1), 0, f[2:])
 	case "kill-at":
-		m.run(on(2), int(number(1)), f[3:]...)
+		m.order(on(2), int(number(1)), f[3:]...)
+	case "repeat-at":
+		m.killAndRepeat(on(3), int(number(1)), span(2), f[4:])
+	case "cancel-at":
+		m.killAndCancel(on(3), int(number(1)), span(2), f[4:])
+	case "dissolve":
+		m.dissolve(on(1))
+	case "stall":
+		m.stall(on(1), span(2), span(3))
 	case "must":
-		if c := m.run(on(1), 0, f[2:]...); c.code != adm.ExitDone {
+		if c := m.order(on(1), 0, f[2:]...); c.code != adm.ExitDone {
 			m.w.violation("must", "%q has failed: %s", c, c.text)
 		}
 	case "members":
@@ -101,14 +113,17 @@ func (m *model) perform(line string) {
 		m.repair()
 	case "mend":
 		m.mend()
-	case "crash", "power-cut", "restart", "stop", "isolate", "fill", "hide":
+	case "crash", "power-cut", "restart", "stop", "halt", "kill", "isolate", "fill", "hide":
 		m.breakMachine(f[0], on(1))
 	case "boot":
 		m.boot(on(1))
 	default:
-		m.run(on(0), 0, f[1:]...)
+		m.order(on(0), 0, f[1:]...)
 	}
-	m.pass(50 * time.Millisecond)
+	if m.pass(50 * time.Millisecond); m.renewal != nil {
+		return
+	}
+	m.checkRetiredDisks()
 	m.checkAssets()
 	m.checkRightCopy()
 	m.checkKeptSnapshots()
@@ -215,10 +230,10 @@ func (m *model) anyFault() bool { return slices.ContainsFunc(m.w.nodes, m.faulty
 
 func (m *model) faulty(n *node) bool {
 	x := m.machines[n]
-	return !x.removed && (x.stopped || x.isolated || x.diskFault != "" || n.snapshot() == nil)
+	return !x.removed && (x.stopped || x.isolated || m.stalled(n) || x.diskFault != "" || n.snapshot() == nil)
 }
 
-// breakMachine begins a fault. A machine starts again at once, except after "stop".
+// breakMachine begins a fault. A machine starts again at once, except after "stop", "halt" and "kill".
 func (m *model) breakMachine(fault string, n *node) {
 	w, x := m.w, m.machines[n]
 	if x.stopped {
@@ -234,7 +249,7 @@ func (m *model) breakMachine(fault string, n *node) {
 	case "fill":
 		m.setDiskFault(n, fault)
 		return
-	case "restart", "hide":
+	case "restart", "hide", "halt":
 		w.halt(n)
 	default:
 		inc := n.life()
@@ -257,7 +272,9 @@ func (m *model) breakMachine(fault string, n *node) {
 	if fault == "hide" {
 		m.setDiskFault(n, fault)
 	}
-	if x.stopped, x.exposure.restarted = true, true; fault != "stop" {
+	if x.stopped, x.exposure.restarted = true, true; fault == "halt" || fault == "kill" {
+		n.runWithoutDaemon()
+	} else if fault != "stop" {
 		m.pass(200 * time.Millisecond)
 		m.boot(n)
 	}
@@ -267,6 +284,7 @@ func (m *model) breakMachine(fault string, n *node) {
 func (m *model) boot(n *node) {
 	if x := m.machines[n]; x.stopped && !x.removed {
 		x.stopped = false
+		n.idle.Store(nil)
 		m.w.start(n)
 		m.pass(time.Second)
 	}
@@ -281,12 +299,16 @@ func (m *model) mend() {
 		end()
 	}
 	m.mendNet = nil
+	for slices.ContainsFunc(m.w.nodes, m.stalled) && !m.w.failed() {
+		m.pass(observeEvery)
+	}
 	for _, n := range m.w.nodes {
 		m.machines[n].isolated = false
 		m.setDiskFault(n, "")
 		m.boot(n)
 	}
 	m.pass(5 * time.Second) // the nodes connect again
+	m.checkEndedReplicas()
 }
 
 // failOver runs marsadm failover. If the primary is stopped or has a fault of its disks, and the member is sound, that has to give a device.

@@ -26,20 +26,11 @@ type model struct {
 	// misrun replaces marsadm in a mutant. It gets the command line and the real marsadm, and returns the exit code.
 	misrun func(line []string, run func(...string) int) int
 
-	versions   []*version
-	heads      map[*node]*version // of each branch that can continue, by the node that has served it last
-	latest     *node              // on which a device has appeared last
-	confirmed  *version           // the last one that a member has confirmed in mode sync, while no copy was at risk
-	times      map[string]time.Duration
-	marks      map[string][]*version
-	snapshots  map[snapshotName]*keptSnapshot
-	taken      map[string][]*version // what the snapshots of a name had at first
-	rotten     map[int64]bool        // addresses of blocks that a disk has corrupted; the past can have them
-	corruption *corruption           // that is not repaired yet; nil: none
-	assets     map[asset]*assetState
-	clients    clientModel
-	users      []*user    // also those that have ended
-	commands   []*command // that run, or can still have an effect
+	resourceState
+	renewal    *renewal // nil: the resource exists
+	former     predecessors
+	latest     *node          // on which a device has appeared last
+	rotten     map[int64]bool // addresses of blocks that a disk has corrupted; the past can have them
 	machines   map[*node]*machineState
 	hint       string      // the command that the last command has advised with its refusal, as a step; "": none
 	server     *crashfs.FS // has the targets
@@ -55,25 +46,54 @@ type model struct {
 	stores  map[*node]*snapshot.Store
 }
 
+// resourceState is the part of the model that ends with the deletion of the resource.
+type resourceState struct {
+	versions   []*version
+	heads      map[*node]*version // of each branch that can continue, by the node that has served it last
+	confirmed  *version           // the last one that a member has confirmed in mode sync, while no copy was at risk
+	times      map[string]time.Duration
+	marks      map[string][]*version
+	snapshots  map[snapshotName]*keptSnapshot
+	taken      map[string][]*version // what the snapshots of a name had at first
+	corruption *corruption           // that is not repaired yet; nil: none
+	assets     map[asset]*assetState
+	clients    clientModel
+	users      []*user    // also those that have ended
+	commands   []*command // that run, or can still have an effect
+}
+
+func newResourceState() resourceState {
+	return resourceState{heads: map[*node]*version{}, times: map[string]time.Duration{}, marks: map[string][]*version{},
+		snapshots: map[snapshotName]*keptSnapshot{}, taken: map[string][]*version{}, assets: map[asset]*assetState{}}
+}
+
 // machineState is what the model knows about one node.
 type machineState struct {
 	stopped, removed bool
 	isolated         bool
-	diskFault        string        // the step that has begun it: "fill" or "hide"; "": none. Guarded by model.mu.
-	mendDisk         func()        // guarded by model.mu
-	sound            bool          // its replica was consistent, and nothing has discarded it since
-	mayLosePast      bool          // a command or a fault can have ended its snapshots
-	corrupted        bool          // the step "rot" has changed its disk
-	invalidated      *invalidation // nil: it need not keep a state
-	holdings         holdings
-	exposure         exposure
+	diskFault        string // the step that has begun it: "fill" or "hide"; "": none. Guarded by model.mu.
+	mendDisk         func() // guarded by model.mu
+	stalledUntil     time.Duration
+	missed           []*renewal        // while it was off
+	retired          map[string][]byte // content of the disks of ended replicas, by path
+	obsolete         []string          // files that have to vanish
+	replicaState
+}
+
+// replicaState is the part of a machineState that ends with the deletion of the resource.
+type replicaState struct {
+	sound       bool          // its replica was consistent, and nothing has discarded it since
+	mayLosePast bool          // a command or a fault can have ended its snapshots
+	corrupted   bool          // the step "rot" has changed its disk
+	invalidated *invalidation // nil: it need not keep a state
+	holdings    holdings
+	exposure    exposure
 }
 
 func newModel(s *scenario) *model {
-	return &model{scenario: s, rng: rand.New(rand.NewPCG(s.seed, 0x6d6f646c)), heads: map[*node]*version{},
-		times: map[string]time.Duration{}, marks: map[string][]*version{}, snapshots: map[snapshotName]*keptSnapshot{},
-		taken: map[string][]*version{}, rotten: map[int64]bool{}, machines: map[*node]*machineState{}, succeeded: map[string]int{},
-		devices: map[*node]*modelDevice{}, stores: map[*node]*snapshot.Store{}, assets: map[asset]*assetState{}}
+	return &model{scenario: s, rng: rand.New(rand.NewPCG(s.seed, 0x6d6f646c)), resourceState: newResourceState(),
+		rotten: map[int64]bool{}, machines: map[*node]*machineState{}, succeeded: map[string]int{},
+		devices: map[*node]*modelDevice{}, stores: map[*node]*snapshot.Store{}}
 }
 
 // play performs the steps of the scenario, and then lets the cluster recover.
@@ -89,10 +109,19 @@ func (m *model) play() {
 			m.scenario.steps = append(m.scenario.steps, m.draw()...)
 		}
 		if i == len(m.scenario.steps) {
-			m.recover()
+			m.end()
 			return
 		}
 		m.perform(m.scenario.steps[i])
+	}
+}
+
+// end lets the cluster recover, and checks what has remained of ended replicas.
+func (m *model) end() {
+	for _, stage := range []func(){m.renew, m.recover, m.checkInheritance, m.checkRetiredDisks, m.checkLeftovers} {
+		if !m.w.failed() {
+			stage()
+		}
 	}
 }
 

@@ -24,7 +24,9 @@ func (m *model) draw() []string {
 	for {
 		var text string
 		switch x := m.rng.IntN(100); {
-		case m.scenario.seed >= openingSeeds && m.rng.IntN(3) == 0:
+		case m.scenario.drawsLife() && m.rng.IntN(5) == 0:
+			text = d.life()
+		case m.scenario.drawsOpenings() && m.rng.IntN(3) == 0:
 			text = d.remote()
 		case x < 24:
 			text = d.write() + d.pick("", "\nnote "+d.unique("@t"))
@@ -47,10 +49,24 @@ func (m *model) draw() []string {
 		default:
 			text = d.command()
 		}
+		if m.scenario.drawsLife() {
+			text = d.killSome(text)
+		}
 		if text != "" {
 			return strings.Split(text, "\n")
 		}
 	}
+}
+
+// life draws steps in which replicas end and begin.
+func (d drawer) life() string {
+	switch d.rng.IntN(5) {
+	case 0, 1:
+		return d.renewalSteps()
+	case 2:
+		return d.unseenCommands()
+	}
+	return operations[d.pick("join-resource", "join-resource", "leave-resource", "move", "move", "clone")].draw(d)
 }
 
 // opening lets some members keep the past, and perhaps one an archive. Every fourth scenario has a long line.
@@ -237,7 +253,11 @@ func drawLeave(d drawer) string {
 }
 
 func drawJoin(d drawer) string {
-	n := d.nodeWith(func(n *node) bool { return !n.isMember() })
+	return d.join(d.nodeWith(func(n *node) bool { return !n.isMember() }))
+}
+
+// join lets a node join with new disks.
+func (d drawer) join(n string) string {
 	if n == "" {
 		return ""
 	} else if d.rng.IntN(2) == 0 {

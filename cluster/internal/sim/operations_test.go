@@ -49,6 +49,9 @@ func init() { // the functions refer to the table
 		// drawer.remote draws these, and primary --live.
 		"open-device": {done: openedDevice, inSteps: true}, "close-device": {done: closedDevice, inSteps: true}, "set-follow": {},
 
+		// drawer.renewalSteps draws these.
+		"create-resource": {inSteps: true}, "delete-resource": {},
+
 		"invalidate":     {weight: 4, draw: func(d drawer) string { return d.secondary() + ": invalidate r" + d.pick("", " --full") }, begin: beginInvalidate, inSteps: true},
 		"leave-resource": {weight: 1, draw: drawLeave, begin: leaves, inSteps: true},
 		"join-resource":  {weight: 2, draw: drawJoin, begin: leaves, inSteps: true},
@@ -99,7 +102,7 @@ func init() { // the functions refer to the table
 // notDrawn has the other commands that can change something, as patterns, with the reason.
 var notDrawn = map[string]string{
 	`(dis)?connect(-.*)?|(pause|resume)-.*-(local|global)|log-delete(-one|-all-replayed)?|(err|link)-purge-all`: "another name or a part of a command that is drawn",
-	`create-(cluster|uuid|resource)|delete-resource|(join|merge)-cluster.*|split-cluster|lowlevel-.*`:           "a scenario has one cluster with one resource, and its clones",
+	`create-(cluster|uuid)|(join|merge)-cluster.*|split-cluster|lowlevel-.*`:                                    "a scenario has one cluster",
 	`invite|set-(key|backup|admission)|rotate-secret`:                                                           "all simulated nodes have fixed keys",
 	`fake-sync|set-replay|set-link|delete-file`:                                                                 "an expert overrules the checks, so no result is promised",
 	`consistent|rehearse|bisect|set-activation|set-systemd-.*|systemd-.*|(at|de)tach-fuse`:                      "it needs other programs or the kernel",

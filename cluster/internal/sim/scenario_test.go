@@ -19,7 +19,8 @@ import (
 var scenarioFlag = flag.String("sim.scenario", "", "TestScenarioFiles plays only this file, and keeps the logs of its nodes")
 
 // Seeds from scenarioSeeds to volumeSeeds draw a scenario. Those from openingSeeds on also draw openings and users.
-const scenarioSeeds, openingSeeds = 300_000_000, 350_000_000
+// Those from lifeSeeds on draw renewals, kills and an absent marsd, and only every fourth of them draws openings.
+const scenarioSeeds, openingSeeds, lifeSeeds = 300_000_000, 350_000_000, 375_000_000
 
 const (
 	scenarioSize   = 72 << 10  // of the device at first; pools refuse a smaller one
@@ -33,10 +34,17 @@ type scenario struct {
 	seed           uint64
 	nodes, members int
 	steps          []string
-	length         int // the run draws further steps until there are so many
+	length         int  // the run draws further steps until there are so many
+	allValid       bool // each command would succeed if it were not killed
 }
 
 func isScenario(seed uint64) bool { return seed >= scenarioSeeds && seed < volumeSeeds }
+
+func (s *scenario) drawsLife() bool { return s.seed >= lifeSeeds }
+
+func (s *scenario) drawsOpenings() bool {
+	return s.seed >= openingSeeds && (!s.drawsLife() || s.seed%8 < 2)
+}
 
 func newScenario(seed uint64) *scenario {
 	r := rand.New(rand.NewPCG(seed, 0x7363656e))
@@ -115,11 +123,17 @@ func playScenarioSeed(t *testing.T, seed uint64) *result {
 func TestScenarios(t *testing.T) {
 	nth := func(n uint64) uint64 {
 		if n%3 == 0 {
-			return openingSeeds + n/3%(volumeSeeds-openingSeeds)
+			return openingSeeds + n/3%(lifeSeeds-openingSeeds)
 		}
 		return scenarioSeeds + (n-n/3)%(openingSeeds-scenarioSeeds)
 	}
 	family{seed: nth, short: 5, fixed: 30, onlyFixed: true}.test(t)
+}
+
+// TestScenariosOfLife plays scenarios in which replicas and resources also end and begin again.
+func TestScenariosOfLife(t *testing.T) {
+	nth := func(n uint64) uint64 { return lifeSeeds + n%(volumeSeeds-lifeSeeds) }
+	family{seed: nth, short: 0, fixed: 0, onlyFixed: true}.test(t)
 }
 
 // TestScenarioFiles plays the scenarios that have found a fault, and in the long tiers the failures under an opening.

@@ -238,6 +238,10 @@ type node struct {
 	lostAt   time.Duration // when it last lost received data, by a power cut or with its replica
 	admin    chan struct{} // one command at a time, except in a scenario
 	doomed   atomic.Int64  // the next command is killed at this step; 0: it is not killed
+	kills    atomic.Int64  // of commands
+	events   linkEvents
+	// idle is the machine while it runs commands without marsd.
+	idle atomic.Pointer[incarnation]
 	// startedAt is the time of the last start of marsd, and commandAt that of the end of the last command.
 	startedAt, commandAt atomic.Int64
 	// repaired is closed when the machine may start again after an outage. Guarded by mu.

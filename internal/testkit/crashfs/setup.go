@@ -108,3 +108,14 @@ func (f *FS) ReadFile(name string) ([]byte, error) {
 	}
 	return p, nil
 }
+
+// OpenCount returns how often a file is open; 0 if it does not exist.
+func (f *FS) OpenCount(name string) int {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	p, err := f.resolve(name, true)
+	if err != nil || p.ent.none() {
+		return 0
+	}
+	return f.inodes[p.ent.ino].open
+}
