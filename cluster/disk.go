@@ -10,6 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"mars/cluster/internal/past/branch"
+	"mars/cluster/internal/replica/membership"
 	"mars/cluster/internal/volumes/growth"
 	"mars/cluster/internal/volumes/resizer"
 	"mars/cluster/local"
@@ -35,6 +36,9 @@ func (w *worker) attach(ctx context.Context) (func(), error) {
 	}
 	s := w.Links()
 	in := plan.ReadIntent(s, w.Res, w.Node)
+	if err := w.finishBeginning(s); err != nil || !in.Member {
+		return nil, err
+	}
 	w.hold.EndStale()
 	disk, err := device.OpenDisk(w.FS, in.Disk)
 	if err != nil {
@@ -180,6 +184,8 @@ func (w *worker) detach(ctx context.Context) (func(), error) {
 		ctx, cancel := context.WithTimeout(ctx, w.DiskPatience)
 		err = eng.SetReplay(ctx, false)
 		cancel()
+	} else if plan.HasLeft(w.Links(), w.Res, w.Node) {
+		w.writeBackLast(ctx, eng)
 	}
 	w.remote.Gate.Close()
 	deviceStays := w.remote.IsOpener()
@@ -200,6 +206,18 @@ func (w *worker) detach(ctx context.Context) (func(), error) {
 			w.device.Closed()
 		}
 	}, err
+}
+
+// writeBackLast gives the disk of an ended membership the rest of its writes, for as long as it makes progress. Its logs
+// are deleted afterwards.
+func (w *worker) writeBackLast(ctx context.Context, eng *device.Engine) {
+	finish := eng.WriteBack
+	if eng.Status().Mode == device.Replaying {
+		finish = func(ctx context.Context) error { return eng.SetReplay(ctx, false) }
+	}
+	if err := w.RetryWhileProgress(ctx, eng.Progress, finish); err != nil {
+		w.Log.Error("the disk of the ended membership lacks its last writes", logkey.Err, err)
+	}
 }
 
 // reportLostTail corrects the status links after the disk was truncated. The node names itself as the sync source of
@@ -242,11 +260,15 @@ type journal struct{ *local.Replica }
 func (j journal) Dirty(log logfile.Name, min, end int64) error { return j.Checkpoint(log, min, end) }
 
 func (j journal) Checkpoint(log logfile.Name, min, end int64) error {
-	if !j.Member() {
-		return fmt.Errorf("%s is no longer a member of %s: its position is not written any more", j.Node, j.Res)
-	}
 	v := symlinktree.Replay{Seq: log.Seq, Origin: log.Host, Min: min, Len: end - min}
 	link := schema.Replay.Of(j.Res, j.Node)
+	switch {
+	case j.Member():
+	case !plan.HasLeft(j.Links(), j.Res, j.Node):
+		return fmt.Errorf("%s is no longer a member of %s: its position is not written any more", j.Node, j.Res)
+	case !link.Exists(j.Tree) || membership.Begun(j.Tree, j.Res, j.Node):
+		return j.Sync() // the last writeback needs no position, if no power cut can bring the membership back
+	}
 	if link.Get(j.Links()).Seq != log.Seq {
 		return j.Tree.SetDurable(link.To(v)) // durable, because members now delete the logs before this one
 	}

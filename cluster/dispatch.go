@@ -8,7 +8,6 @@ import (
 
 	"mars/cluster/internal/peers"
 	"mars/cluster/internal/remote"
-	"mars/cluster/plan"
 	"mars/internal/format/schema"
 	"mars/symlinktree"
 )
@@ -25,6 +24,7 @@ func (n *Node) dispatch(ctx context.Context, seq uint64) {
 	n.peers.ApplyTraffic()
 	n.peers.Start(ctx)
 	n.refreshWorkers(nil)
+	n.finishEnds(ctx, nil)
 	close(n.workersRun)
 	n.peers.Follow(ctx)
 	tick := time.NewTicker(n.cfg.Scan)
@@ -45,6 +45,7 @@ func (n *Node) dispatch(ctx context.Context, seq uint64) {
 			n.peers.ApplyTraffic()
 			n.peers.Refresh(ctx)
 			n.refreshWorkers(nil)
+			n.finishEnds(ctx, nil)
 			n.peers.Follow(ctx)
 		} else {
 			n.dispatchChanges(ctx, list, systemd)
@@ -90,6 +91,7 @@ func (n *Node) dispatchChanges(ctx context.Context, list []symlinktree.Entry, sy
 	}
 	if len(touched) > 0 {
 		n.refreshWorkers(touched)
+		n.finishEnds(ctx, touched)
 	}
 	if refollow {
 		n.peers.Follow(ctx)
@@ -106,19 +108,26 @@ func (n *Node) refreshWorkers(touched map[symlinktree.Resource]bool) {
 		if touched != nil && !touched[r] {
 			continue
 		}
-		w := n.workers[r]
-		if w == nil {
-			if !remote.MayHaveDevice(s, r, n.cfg.Node) && len(plan.Leftovers(s, r, n.cfg.Node)) == 0 &&
-				!n.cfg.hasLeftSnapshots(s, r) || n.stopping {
-				continue
-			}
-			w = newWorker(n, r)
-			n.workers[r] = w
-			n.space.Open(string(r), schema.HasEmergency.Of(r, n.cfg.Node).Get(n.tree), w.emergencyLimit())
-			go w.run()
+		if w := n.workers[r]; w != nil {
+			w.Wake()
+		} else if !n.stopping && (n.needsWorker(s, r) || n.cfg.hasLeftSnapshots(s, r)) {
+			n.startWorker(r)
 		}
-		w.Wake()
 	}
+}
+
+// startWorker starts the worker of a resource that has none. The caller holds mu.
+func (n *Node) startWorker(r symlinktree.Resource) {
+	w := newWorker(n, r)
+	n.workers[r] = w
+	n.space.Open(string(r), schema.HasEmergency.Of(r, n.cfg.Node).Get(n.tree), w.emergencyLimit())
+	go func() {
+		defer close(w.done)
+		if removable := w.run(); removable {
+			n.retire(w)
+		}
+	}()
+	w.Wake()
 }
 
 func (n *Node) worker(r symlinktree.Resource) *worker {

@@ -6,7 +6,9 @@ import (
 	"errors"
 	"time"
 
+	"mars/cluster/internal/admission/trust"
 	"mars/cluster/internal/peers"
+	"mars/cluster/internal/replica/membership"
 	"mars/cluster/internal/state/buildtag"
 	"mars/cluster/internal/state/treefault"
 	"mars/internal/format/schema"
@@ -132,7 +134,7 @@ func (n *Node) publishNodeStatus() {
 	node := n.cfg.Node
 	n.pinOwnKey()
 	n.warnOfManyLinks()
-	n.publishLastCopies()
+	n.publishFormerResources()
 	n.put(schema.Alive.Of(node).To(true))
 	n.put(schema.TreeVersion.Of(node).To("0.1"))
 	n.put(schema.Features.Of(node).To(features))
@@ -147,6 +149,7 @@ func (n *Node) publishNodeStatus() {
 		n.put(schema.Archiving.Of(node).To(tag))
 		n.put(schema.CopiesSnapshots.Of(node).To(tag))
 		n.put(schema.KeepsState.Of(node).To(tag))
+		n.put(schema.HoldsMembers.Of(node).To(tag))
 		n.put(schema.Buildtag.Of(node).To(tag))
 	}
 	if tag, ok := schema.Buildtag.Of(node).Lookup(n.tree); ok {
@@ -181,4 +184,30 @@ func (n *Node) forgetReplicaSizes() error {
 		}
 	}
 	return nil
+}
+
+// maxListed is how many names fit into a link that lists resources.
+const maxListed = 12
+
+// publishFormerResources tells the other nodes what this node still has of ended resources and memberships. They have no
+// links of these.
+func (n *Node) publishFormerResources() {
+	s, node := n.tree.Snapshot(), n.cfg.Node
+	publish := func(link *schema.Link[[]string], listed func(symlinktree.Resource) bool) {
+		var names []string
+		for _, r := range symlinktree.Resources(s) {
+			if len(names) < maxListed && listed(r) {
+				names = append(names, string(r))
+			}
+		}
+		if len(names) > 0 {
+			n.put(link.To(names))
+		} else if link.Exists(s) {
+			n.put(link.Path, symlinktree.Deleted)
+		}
+	}
+	publish(schema.LastCopies.Of(node), func(r symlinktree.Resource) bool { return trust.KeepsDeleted(s, r, node) })
+	publish(schema.FormerDevices.Of(node), func(r symlinktree.Resource) bool {
+		return !schema.Disk.Of(r, node).Exists(s) && membership.InUse(s, r, node)
+	})
 }

@@ -215,6 +215,11 @@ func (ls *logFiles) closeChain() {
 
 // purge deletes logs that are not needed.
 func (ls *logFiles) purge(a plan.Purge) error {
+	ls.Log.Info("removed logfiles that are not needed, because space is low", "count", len(a.Logs), "everywhere", a.Everywhere)
+	return ls.delete(a)
+}
+
+func (ls *logFiles) delete(a plan.Purge) error {
 	chain := ls.Chain()
 	var errs []error
 	for _, l := range a.Logs {
@@ -228,6 +233,5 @@ func (ls *logFiles) purge(a plan.Purge) error {
 			errs = append(errs, err)
 		}
 	}
-	ls.Log.Info("removed logfiles that are not needed, because space is low", "count", len(a.Logs)-len(errs), "everywhere", a.Everywhere)
 	return errors.Join(errs...)
 }

@@ -74,6 +74,7 @@ type Node struct {
 
 	snapshotRoom *snapshots.Room
 	archiveTurns archiver.Turns
+	finishing    sync.Map // has the resources for which finishEnds waits or works
 
 	filter  local.Filter // for the links of the cluster
 	linksMu sync.Mutex   // gives filter the snapshots in order
@@ -137,6 +138,7 @@ func (n *Node) Run(ctx context.Context) error {
 	if err := n.cfg.disownSnapshots(n.tree.Snapshot()); err != nil {
 		return err
 	}
+	n.forgetHeld()
 	n.inherit()
 	defer n.releaseInherited()
 	stop := ctx.Done()

@@ -6,7 +6,6 @@ import (
 	"net/url"
 	"path/filepath"
 
-	"mars/cluster/internal/admission/trust"
 	"mars/cluster/internal/archive/archiver"
 	"mars/cluster/internal/past/snapshots"
 	"mars/cluster/internal/remote"
@@ -15,7 +14,6 @@ import (
 	"mars/cluster/plan"
 	"mars/internal/format/schema"
 	"mars/internal/format/snapshot"
-	"mars/internal/sys/logkey"
 	"mars/symlinktree"
 	"mars/transport"
 )
@@ -83,24 +81,4 @@ func (h *handler) SendPast(ctx context.Context, peer, resource string, query url
 		return w.archiver.ServeSuccessor(peer, out)
 	}
 	return w.past.Serve(ctx, peer, query, out)
-}
-
-// maxLastCopies is how many names fit into the link LastCopies.
-const maxLastCopies = 12
-
-// publishLastCopies tells the other nodes of the deleted resources that this node protects. They have no links of these.
-func (n *Node) publishLastCopies() {
-	var names []string
-	for _, r := range symlinktree.Resources(n.tree) {
-		if trust.KeepsDeleted(n.tree, r, n.cfg.Node) && len(names) < maxLastCopies {
-			names = append(names, string(r))
-		}
-	}
-	if link := schema.LastCopies.Of(n.cfg.Node); names != nil {
-		n.put(link.To(names))
-	} else if link.Exists(n.tree) {
-		if err := n.tree.Delete(link.Path); err != nil {
-			n.log.Error("cannot delete link", logkey.Path, link.Path, logkey.Err, err)
-		}
-	}
 }

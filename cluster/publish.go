@@ -43,7 +43,7 @@ func (w *worker) publish(s *symlinktree.Snapshot, f plan.Facts, msgs message.Set
 		} else {
 			w.device.Hide()
 		}
-		w.cleanUp(s)
+		w.cleanUp(&f)
 		return
 	}
 	eng := w.Engine()

@@ -2,69 +2,165 @@ package cluster
 
 import (
 	"errors"
+	"path/filepath"
+	"slices"
 
+	"mars/cluster/history"
 	"mars/cluster/internal/remote"
-	"mars/cluster/internal/replica"
+	"mars/cluster/internal/replica/membership"
+	"mars/cluster/internal/replica/replicarules"
 	"mars/cluster/plan"
 	"mars/internal/format/schema"
 	"mars/internal/format/snapshot"
+	"mars/internal/format/timeline"
 	"mars/internal/sys/logkey"
+	"mars/logfile"
 	"mars/symlinktree"
 )
 
-// cleanUp deletes the status links of this node after it has left the resource. Tombstones arrive in any order, so a
-// node that has not received that of its membership yet can publish status links again.
-func (w *worker) cleanUp(s *symlinktree.Snapshot) {
-	node, t := w.Node, w.Tree
-	if plan.HasLeft(s, w.Res, node) {
-		if err := w.snapshots.DeleteAll(); err != nil {
-			w.Log.Error("cannot delete the snapshots", logkey.Err, err)
+// cleanUp deletes what this node has left of an ended membership, and releases that. Status links go at once, files and
+// logs only when the disk is closed. It runs in each round, because peers can bring links back.
+func (w *worker) cleanUp(f *plan.Facts) {
+	s := w.Tree.Snapshot()
+	w.held.succeeded = schema.Disk.Of(w.Res, w.Node).Exists(s)
+	if w.held.Phase == schema.HeldActive || w.held.Phase == "" && !plan.HasLeft(s, w.Res, w.Node) {
+		return // the next round follows the membership, if it has changed
+	}
+	if w.held.Phase == "" {
+		w.held.Resource = schema.ResourceID.Of(w.Res).Get(s)
+	}
+	deleted := membership.ResourceDeleted(s, w.Res, w.held.Resource)
+	if err := w.snapshots.DeleteAll(); err != nil {
+		w.Log.Error("cannot delete the snapshots", logkey.Err, err)
+	}
+	w.held.clean = w.deleteOwnLinks(s, deleted) && w.closed()
+	if w.closed() {
+		w.removeLocalFiles()
+		if deleted {
+			w.deleteLogs(s, f)
 		}
-		for _, path := range []string{schema.LastCopy.Of(w.Res, node).Path, schema.Restoring.Of(w.Res, node).Path} {
-			if _, exists := s.Get(path); !exists {
-				continue
+		otherResource := schema.MemberID.Of(w.Res, w.Node).Get(s).Resource > w.held.Resource
+		w.held.clean = w.endPast(s, deleted || otherResource) && w.held.clean
+	}
+	w.release(f, snapshot.PastOf(w.snapshots.Store).On())
+}
+
+// closed reports whether no part of the worker uses the disk or the logs.
+func (w *worker) closed() bool {
+	return w.step.name == "" && w.disk.open == nil && w.Engine() == nil && !w.fetch.Running() && !w.sync.Running() &&
+		(!w.device.Exists() || w.remote.IsOpener())
+}
+
+// deleteOwnLinks deletes the links of the ended membership that s has, unless the next one has begun. It reports whether
+// there were none.
+func (w *worker) deleteOwnLinks(s *symlinktree.Snapshot, resourceDeleted bool) (done bool) {
+	if membership.Begun(s, w.Res, w.Node) {
+		return true
+	}
+	paths := plan.Leftovers(s, w.Res, w.Node)
+	if resourceDeleted { // the command need not have known this member
+		for _, o := range replicarules.PlanLeave(s, w.Res, w.Node) {
+			if e, _ := s.Entry(o.Path); e.Stamp < schema.Disk.Of(w.Res, w.Node).Read(s).Stamp {
+				paths = append(paths, o.Path)
 			}
-			if err := t.Unlink(path); err != nil {
-				w.Log.Error("cannot remove link", logkey.Path, path, logkey.Err, err)
-			}
-		}
-		if err := errors.Join(w.Remove(w.Path(schema.ResyncFile)), w.Remove(w.Path(schema.WrittenFile)),
-			w.Remove(w.Path(schema.EmptyFile)), w.Remove(w.Path(schema.NewEmptyFile)),
-			w.Remove(w.Path(schema.WrittenFineFile)),
-			w.Remove(w.Path(schema.LineageFile)), w.Remove(w.Path(schema.LogAgesFile))); err != nil {
-			w.Log.Error("cannot remove a file", logkey.Path, w.Dir(), logkey.Err, err)
 		}
 	}
-	for _, path := range plan.Leftovers(s, w.Res, node) {
-		old, known := t.Entry(path) // before joinsAgain: Replace keeps a link that marsadm writes after that check
-		if w.joinsAgain() {
-			return
+	// The ID is the first link of a membership. If the file system has no new one now, s has no link of a new membership.
+	if len(paths) > 0 && w.rescan() && !membership.Begun(w.Tree, w.Res, w.Node) {
+		slices.Sort(paths)
+		for _, path := range slices.Compact(paths) {
+			old, _ := s.Entry(path)
+			w.deleteUnchanged(old)
 		}
-		if !known {
-			continue
-		}
-		if _, err := t.Replace(old, symlinktree.Deleted); err != nil && !errors.Is(err, symlinktree.ErrStale) {
-			w.Log.Error("cannot delete link", logkey.Path, path, logkey.Err, err)
+	}
+	return len(paths) == 0
+}
+
+// deleteUnchanged deletes a link unless it was written since old was read.
+func (w *worker) deleteUnchanged(old symlinktree.Entry) {
+	if _, err := w.Tree.Replace(old, symlinktree.Deleted); err != nil && !errors.Is(err, symlinktree.ErrStale) {
+		w.Log.Error("cannot delete link", logkey.Path, old.Path, logkey.Err, err)
+	}
+}
+
+// unlink removes a local link if it exists, and reports success.
+func (w *worker) unlink(path string) bool {
+	if _, exists := w.Tree.Get(path); !exists {
+		return true
+	}
+	err := w.Tree.Unlink(path)
+	if err != nil {
+		w.Log.Error("cannot remove link", logkey.Path, path, logkey.Err, err)
+	}
+	return err == nil
+}
+
+// removeLocalFiles removes the files and local links that describe the disk of the membership.
+func (w *worker) removeLocalFiles() {
+	dir := schema.MemberLocalDir.Of(w.Res, w.Node).Path
+	entries, _ := w.FS.ReadDir(filepath.Join(w.Root, dir)) // an opener has no such directory
+	for _, e := range entries {
+		path := filepath.Join(dir, e.Name())
+		switch at := schema.Find(path); {
+		case !at.Traits.Has(schema.EndsWithMember):
+		case !at.Row.IsFile():
+			w.unlink(path)
+		default:
+			if err := w.Remove(filepath.Join(w.Root, path)); err != nil {
+				w.Log.Error("cannot remove a file", logkey.Path, path, logkey.Err, err)
+			}
 		}
 	}
 }
 
-// joinsAgain reports whether marsadm has begun to make this node a member or a guest again. It writes the device link
-// before the links that the new replica needs.
-func (w *worker) joinsAgain() bool {
-	link := schema.Device.Of(w.Res, w.Node)
-	return w.Member() || link.Exists(w.Tree) || replica.ExistsOnDisk(w.Replica, link.Path)
+// deleteLogs deletes the logs of a deleted resource. Those of a later resource are in its history, or are still empty.
+func (w *worker) deleteLogs(s *symlinktree.Snapshot, f *plan.Facts) {
+	if len(f.Logs) == 0 || !w.rescan() {
+		return
+	}
+	begun, needed := membership.Begun(w.Tree, w.Res, w.Node), history.Read(s, w.Res).Logs()
+	var logs []logfile.Name
+	for _, l := range f.Logs {
+		if !needed[l.Name] && (l.Size > 0 || !begun && int64(l.Name.Seq) <= schema.MaxNr.Of(w.Res).Get(s)) {
+			logs = append(logs, l.Name)
+		}
+	}
+	if err := w.logs.delete(plan.Purge{Logs: logs, Everywhere: true}); err != nil {
+		w.Log.Error("cannot delete the logs of the deleted resource", logkey.Err, err)
+	}
 }
 
-// removable reports whether the worker is not needed any more: this node has left the resource, has deleted its status
-// links, and has no disk, device, snapshot or log of it. Logs stay until no member needs them, and are served until then.
+// endPast ends the past together with its resource, and then retention and archive. A member that another node has only
+// removed keeps them until the past has expired. It returns false while the archive is being switched off.
+func (w *worker) endPast(s *symlinktree.Snapshot, resourceEnded bool) (done bool) {
+	past := snapshot.PastOf(w.snapshots.Store)
+	if resourceEnded && !w.snapshots.Protected() {
+		if err := past.SetPolicy(timeline.Policy{}); err != nil {
+			w.Log.Error("cannot delete the past", logkey.Err, err)
+		}
+	}
+	if past.On() {
+		return true
+	}
+	// A link that is newer than data-H belongs to the next membership.
+	if link := schema.Retention.Of(w.Res, w.Node); link.Exists(s) && w.rescan() {
+		if disk := schema.Disk.Of(w.Res, w.Node).Read(w.Tree); disk.Deleted || link.Read(s).Stamp < disk.Stamp {
+			w.unlink(link.Path)
+		}
+	}
+	return w.archiver.End()
+}
+
+// removable reports whether the worker is not needed any more: the next membership needs a new one, or this node has no
+// link, disk, device, snapshot or log of the resource. Logs stay until no member needs them, and are served until then.
 func (w *worker) removable() bool {
-	if w.step.name != "" || w.disk.open != nil || w.device.Exists() || w.fetch.Running() || w.sync.Running() || w.Engine() != nil {
+	if !w.closed() || w.remote.IsOpener() {
 		return false
 	}
-	s := w.Tree.Snapshot()
-	if remote.MayHaveDevice(s, w.Res, w.Node) || w.remote.IsOpener() || len(plan.Leftovers(s, w.Res, w.Node)) > 0 ||
-		len(w.snapshots.List()) > 0 || snapshot.PastOf(w.snapshots.Store).On() {
+	if w.hasSuccessor() {
+		return true
+	}
+	if w.n.needsWorker(w.Tree.Snapshot(), w.Res) || len(w.snapshots.List()) > 0 || snapshot.PastOf(w.snapshots.Store).On() {
 		return false
 	}
 	chain := w.Chain()
@@ -75,15 +171,22 @@ func (w *worker) removable() bool {
 	return err == nil && len(logs) == 0
 }
 
-// retire removes the worker if it is still removable and marsd is not stopping. The worker ends then.
-func (n *Node) retire(w *worker) bool {
+// needsWorker reports whether this node has a disk or an opening of a resource, or has to clean up after a membership.
+func (n *Node) needsWorker(s *symlinktree.Snapshot, r symlinktree.Resource) bool {
+	node := n.cfg.Node
+	return remote.MayHaveDevice(s, r, node) || len(plan.Leftovers(s, r, node)) > 0 || membership.HoldsEnded(s, r, node)
+}
+
+// retire removes a worker that has closed everything, and starts the next one if it is needed.
+func (n *Node) retire(w *worker) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if n.stopping || !w.removable() {
-		return false
+	if n.stopping {
+		return
 	}
-	w.logs.closeChain()
 	delete(n.workers, w.Res)
 	n.space.Close(string(w.Res))
-	return true
+	if n.needsWorker(n.tree.Snapshot(), w.Res) {
+		n.startWorker(w.Res)
+	}
 }

@@ -18,7 +18,12 @@ func (n *Node) AwaitRecovery(ctx context.Context) error {
 	}
 	var wg sync.WaitGroup
 	for _, w := range n.allWorkers() {
-		wg.Go(func() { w.awaitRecovery(ctx) })
+		wg.Go(func() {
+			w.awaitRecovery(ctx)
+			if next := n.worker(w.Res); next != nil && next != w { // w has only cleaned up after an earlier membership
+				next.awaitRecovery(ctx)
+			}
+		})
 	}
 	wg.Wait()
 	return context.Cause(ctx)
@@ -56,7 +61,7 @@ func (w *worker) awaitRecovery(ctx context.Context) {
 // noteSettled closes w.settled after the first round that has begun no transition.
 func (w *worker) noteSettled() {
 	if !wait.TryReceive(w.settled) {
-		if w.step.name == "" {
+		if w.step.name == "" && !w.hasSuccessor() {
 			close(w.settled)
 		}
 	}

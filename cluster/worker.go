@@ -27,7 +27,7 @@ import (
 	"mars/symlinktree"
 )
 
-// worker drives one resource on this node: it reads links and facts, lets package plan decide, has its parts execute the
+// worker drives one membership of this node: it reads links and facts, lets package plan decide, has its parts execute the
 // actions, and publishes the results. Fields without another remark, also those of the parts, belong to its run
 // goroutine.
 type worker struct {
@@ -40,6 +40,7 @@ type worker struct {
 	ctx    context.Context // of the run goroutine
 	cancel context.CancelFunc
 
+	held        heldMember
 	step        step
 	schedule    schedule
 	designation designation
@@ -110,6 +111,9 @@ func newWorker(n *Node, r symlinktree.Resource) *worker {
 		resource: res, n: n, done: make(chan struct{}), calls: make(chan func(), 4), settled: make(chan struct{}),
 		step: step{ready: make(chan completion, 1), backoff: local.Backoff{Min: n.cfg.RetryMin, Max: maxHoldoff}},
 	}
+	if held, ok := schema.Held.Of(r, w.Node).Lookup(n.tree); ok {
+		w.held.HeldMember = held
+	}
 	w.ctx, w.cancel = context.WithCancel(context.Background())
 	w.clients = n.exports.newRegistry(w.Replica)
 	leftVolumes, leftSnapshots := n.leftDevices(r)
@@ -150,9 +154,8 @@ func newWorker(n *Node, r symlinktree.Resource) *worker {
 	return w
 }
 
-// run decides, acts and publishes in rounds, until the resource is detached after close.
-func (w *worker) run() {
-	defer close(w.done)
+// run decides, acts and publishes in rounds, until the worker is removable, or the resource is detached after close.
+func (w *worker) run() (removable bool) {
 	w.keeper.Start()
 	defer w.closeSnapshots()
 	defer w.verify.Close()
@@ -163,21 +166,22 @@ func (w *worker) run() {
 	for unchanged := false; ; {
 		if w.device.Left() {
 			w.abandon()
-			return
+			return false
 		}
 		if !unchanged {
 			w.round()
 			w.noteSettled()
 		}
-		if w.removable() && w.n.retire(w) {
-			return
+		if w.removable() {
+			w.logs.closeChain()
+			return true
 		}
 		if w.Closing.Load() && w.step.name == "" && w.Engine() == nil && !w.device.Exported() {
 			if !w.n.HandsOver() { // otherwise clients wait for the next marsd, which continues the archive
 				w.archiver.Drain()
 			}
 			w.logs.closeChain()
-			return
+			return false
 		}
 		pause := minRound
 		woken := true
@@ -185,7 +189,7 @@ func (w *worker) run() {
 		select {
 		case <-w.ctx.Done():
 			w.abandon()
-			return
+			return false
 		case <-w.Woken():
 		case <-look.C:
 			woken = false
@@ -242,11 +246,12 @@ func (w *worker) round() {
 	if w.quiet() {
 		before = w.polledInputs() // read first, so that later changes are noticed
 	}
+	w.followMembership()
 	w.reportLostTail()
 	if w.step.name == "" {
 		w.own.publishEnds()
 	}
-	s := w.Links()
+	s := w.ownLinks()
 	if w.step.name == "" {
 		w.device.Update()
 	}

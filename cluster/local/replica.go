@@ -14,6 +14,7 @@ import (
 	"syscall"
 
 	"mars/cluster/history"
+	"mars/cluster/internal/replica/membership"
 	"mars/cluster/internal/state/message"
 	"mars/cluster/plan"
 	"mars/device"
@@ -81,7 +82,8 @@ func (r *Replica) SetStorage(c *logfile.Chain, e *device.Engine) {
 // Engine returns the engine; nil while it is closed.
 func (r *Replica) Engine() *device.Engine { _, e := r.Storage(); return e }
 
-// Links returns the tree as this node may use it: broken links of the resource have their last valid value.
+// Links returns the tree as this node may use it: broken links of the resource have their last valid value. Once
+// the membership of the worker has ended, the node is a former member in it, even if the next membership has begun.
 func (r *Replica) Links() *symlinktree.Snapshot {
 	r.linksMu.Lock()
 	defer r.linksMu.Unlock()
@@ -90,7 +92,10 @@ func (r *Replica) Links() *symlinktree.Snapshot {
 	for _, d := range s.Dirs(dirs[0]) {
 		dirs = append(dirs, dirs[0]+"/"+d)
 	}
-	return r.filter.Clean(s, dirs)
+	if s = r.filter.Clean(s, dirs); membership.HoldsEnded(s, r.Res, r.Node) {
+		return membership.AsFormer(s, r.Res, r.Node)
+	}
+	return s
 }
 
 // Intent reads the links that tell this node what to do.
@@ -99,9 +104,10 @@ func (r *Replica) Intent() plan.Intent { return plan.ReadIntent(r.Links(), r.Res
 // History reads which member has which writes.
 func (r *Replica) History() *history.History { return history.Read(r.Links(), r.Res) }
 
-// Member reports whether this node is a member of the resource now. A former member publishes nothing.
+// Member reports whether the membership of the worker still exists. A former member publishes nothing.
 func (r *Replica) Member() bool {
-	return schema.Disk.Of(r.Res, r.Node).Exists(r.Tree)
+	s := r.Tree.Snapshot()
+	return schema.Disk.Of(r.Res, r.Node).Exists(s) && !membership.HoldsEnded(s, r.Res, r.Node)
 }
 
 // Put writes a link. A failure is logged, and the next round of the worker tries again.

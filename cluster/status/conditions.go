@@ -8,6 +8,7 @@ import (
 	"mars/cluster/internal/past/paststatus"
 	"mars/cluster/internal/pool/poolstatus"
 	"mars/cluster/internal/remote/remotestatus"
+	"mars/cluster/internal/replica/replicastatus"
 	"mars/cluster/internal/role/rolestatus"
 	"mars/cluster/internal/state/condition"
 	"mars/cluster/internal/state/message"
@@ -18,7 +19,7 @@ import (
 // Conditions is the table of all conditions. docs/reference/CONDITIONS.md is generated from it.
 var Conditions, byName = joinTables(replicationConditions, rolestatus.Conditions, volumestatus.Conditions,
 	paststatus.Conditions, archivestatus.Conditions, verifystatus.Conditions, poolstatus.Conditions, admissionstatus.Conditions,
-	remotestatus.Conditions)
+	remotestatus.Conditions, replicastatus.Conditions)
 
 func joinTables(tables ...[]condition.Row) ([]Condition, map[string]*condition.Row) {
 	rows := slices.Concat(tables...)

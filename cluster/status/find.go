@@ -12,6 +12,7 @@ import (
 	"mars/cluster/internal/pool/poolstatus"
 	"mars/cluster/internal/remote"
 	"mars/cluster/internal/remote/remotestatus"
+	"mars/cluster/internal/replica/replicastatus"
 	"mars/cluster/internal/role/rolestatus"
 	"mars/cluster/internal/state/condition"
 	"mars/cluster/internal/state/message"
@@ -44,6 +45,12 @@ func (c *Context) Findings(r *Report) []Finding {
 func (x *finder) find() {
 	r := x.r
 	x.broken(r.Broken)
+	if replicastatus.Find(x.Finder) {
+		x.daemon()
+		x.unserved()
+		condition.Sort(x.Findings)
+		return
+	}
 	if x.membership() || x.daemon() {
 		if unserved := x.unserved(); x.openings() || unserved {
 			condition.Sort(x.Findings)

@@ -6,6 +6,7 @@ import (
 	"mars/cluster/internal/admission/admissionstatus"
 	"mars/cluster/internal/past/paststatus"
 	"mars/cluster/internal/pool/poolstatus"
+	"mars/cluster/internal/replica/replicastatus"
 	"mars/cluster/internal/state/condition"
 	"mars/cluster/internal/state/message"
 )
@@ -22,6 +23,7 @@ func (c *Context) NodeFindings(n *NodeReport) []Finding {
 		x.space(n)
 		x.inodes(n)
 		poolstatus.FindOnNode(x.Finder)
+		replicastatus.FindOnNode(x.Finder)
 	}
 	for _, h := range n.Hosts { // a wrong clock and an old secret concern all nodes
 		admissionstatus.FindOldSecret(x.Finder, h)

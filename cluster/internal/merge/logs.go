@@ -97,7 +97,8 @@ func (m *Merger) keepNeededLog(link *incoming) bool {
 // decides to delete, cannot serve here: it goes by numbers alone, and so also keeps the logs of a discarded branch.
 func (m *Merger) stillNeeded(r symlinktree.Resource, log logfile.Name) bool {
 	if !schema.Disk.Of(r, m.cfg.Node).Exists(m.tree) {
-		return false
+		w := m.cfg.Replica(r)
+		return w != nil && w.Open() && m.hasLog(r, log) // for the last writeback
 	}
 	var links schema.Getter = m.tree
 	if w := m.cfg.Replica(r); w != nil {

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"mars/cluster/internal/past/snapshots"
-	"mars/cluster/internal/replica"
 	"mars/cluster/plan"
 	"mars/device"
 	"mars/internal/format/schema"
@@ -102,16 +101,14 @@ func (t *retainer) step() time.Duration {
 // all of it has expired.
 func (t *retainer) applyPolicy() error {
 	policy, set := t.link().Lookup(t.r.Tree)
-	if plan.HasLeft(t.r.Links(), t.r.Res, t.r.Node) && !replica.ExistsOnDisk(t.r, schema.Disk.Of(t.r.Res, t.r.Node).Path) {
+	if plan.HasLeft(t.r.Links(), t.r.Res, t.r.Node) {
 		now, points := t.store.ExpiryTime(), t.store.Timeline().Points
-		if len(points) == 0 ||
-			now.AddDate(0, 0, -policy.Daily).After(
-				points[len(points)-1].Taken.Add(policy.Keep+snapshot.Interval(timeline.Policy(policy)))) {
-			set = false
+		if !set || len(points) == 0 || now.AddDate(0, 0, -policy.Daily).After(
+			points[len(points)-1].Taken.Add(policy.Keep+snapshot.Interval(timeline.Policy(policy)))) {
+			defer t.r.Wake()
+			return t.store.SetPolicy(timeline.Policy{})
 		}
-		if !set {
-			return errors.Join(t.store.SetPolicy(timeline.Policy{}), t.r.Tree.Unlink(t.link().Path))
-		}
+		return nil
 	}
 	if !set {
 		return nil

@@ -43,13 +43,6 @@ func (r *Local) Delete(path string) {
 	}
 }
 
-// ExistsOnDisk reports whether the file system has a live link at path. The tree in memory gets the links that marsadm
-// writes in any order, so a deletion that a new link would forbid asks the file system first.
-func ExistsOnDisk(r *local.Replica, path string) bool {
-	text, err := r.FS.Readlink(filepath.Join(r.Root, path))
-	return err == nil && text != symlinktree.Deleted
-}
-
 // RetryWhileProgress calls f with DiskPatience as its limit, and again as long as progress has grown in that time. A
 // marsd that stops calls it once.
 func (r *Local) RetryWhileProgress(ctx context.Context, progress func() int64, f func(context.Context) error) error {

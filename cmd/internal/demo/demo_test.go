@@ -125,14 +125,6 @@ func TestProgressTerminal(t *testing.T) {
 	}
 }
 
-func TestShellWord(t *testing.T) {
-	for in, want := range map[string]string{"r0": "r0", "/a/b-c_d": "/a/b-c_d", "a b": "'a b'", "it's": `'it'\''s'`, "": "''", "$x": "'$x'"} {
-		if got := shellWord(in); got != want {
-			t.Errorf("shellWord(%q) = %q, want %q", in, got, want)
-		}
-	}
-}
-
 func TestAddressesAvoidTakenPorts(t *testing.T) {
 	l, err := net.Listen("tcp", "127.0.0.12:7777")
 	if err != nil {

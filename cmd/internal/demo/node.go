@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"mars/cluster/cli"
+	"mars/internal/format/input"
 	"mars/internal/sys/lists"
 	"mars/internal/sys/wait"
 	"mars/symlinktree"
@@ -64,7 +65,7 @@ func (n *node) prepare(size int64) error {
 	}
 	var b strings.Builder
 	for _, e := range n.env() {
-		fmt.Fprintf(&b, "export %s\n", shellWord(e))
+		fmt.Fprintf(&b, "export %s\n", input.ShellWord(e))
 	}
 	return os.WriteFile(filepath.Join(n.dir, "env"), []byte(b.String()), 0o600)
 }

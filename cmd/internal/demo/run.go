@@ -15,6 +15,7 @@ import (
 	"strings"
 	"time"
 
+	"mars/internal/format/input"
 	"mars/internal/sys/lists"
 	"mars/internal/sys/nbdclient"
 	"mars/internal/sys/wait"
@@ -180,7 +181,7 @@ func (s *scenario) install(exe string) (string, error) {
 		return "", err
 	}
 	to := filepath.Join(bin, "marsd")
-	script := fmt.Sprintf("#!/bin/sh\nexec %s demo marsadm \"$@\"\n", shellWord(to))
+	script := fmt.Sprintf("#!/bin/sh\nexec %s demo marsadm \"$@\"\n", input.ShellWord(to))
 	return to, errors.Join(os.WriteFile(to, b, 0o700), os.WriteFile(filepath.Join(bin, "marsadm"), []byte(script), 0o700))
 }
 
@@ -220,7 +221,7 @@ func (s *scenario) introduce() {
 
 // marsadm shows and runs a command; it must succeed.
 func (s *scenario) marsadm(ctx context.Context, n *node, args ...string) error {
-	words := lists.Map(args, func(a string) string { return shellWord(a) })
+	words := lists.Map(args, input.ShellWord)
 	s.ui.command(n.name, "marsadm "+strings.Join(words, " "))
 	return s.quiet(ctx, n, true, args...)
 }
@@ -338,12 +339,12 @@ func (s *scenario) explainCluster() {
 	u.say("The cluster is still running. To see it in a browser: http://%s/", s.beta().page())
 	u.say("To play with it:")
 	u.line("")
-	u.line("     export PATH=%s:$PATH", shellWord(filepath.Join(s.dir, "bin")))
-	u.line("     . %s      %s", shellWord(filepath.Join(s.beta().dir, "env")),
+	u.line("     export PATH=%s:$PATH", input.ShellWord(filepath.Join(s.dir, "bin")))
+	u.line("     . %s      %s", input.ShellWord(filepath.Join(s.beta().dir, "env")),
 		u.paint(dim, "# be beta; alpha and gamma have such a file, too"))
 	u.line("     marsadm view all")
 	u.line("     ls -l $MARS_ROOT/resource-%s", resource)
-	u.line("     tail -f %s", shellWord(s.beta().logFile()))
+	u.line("     tail -f %s", input.ShellWord(s.beta().logFile()))
 	u.line("     qemu-img info 'nbd+unix:///%s?socket=%s'", resource, s.beta().socket(resource))
 	u.line("")
 	u.say("To end it:")
@@ -354,5 +355,5 @@ func (s *scenario) explainCluster() {
 			pids = append(pids, strconv.Itoa(n.pid()))
 		}
 	}
-	u.line("     kill %s; rm -r %s", strings.Join(pids, " "), shellWord(s.dir))
+	u.line("     kill %s; rm -r %s", strings.Join(pids, " "), input.ShellWord(s.dir))
 }

@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 	"time"
 
+	"mars/internal/format/input"
 	"mars/internal/sys/nbdclient"
 	"mars/internal/sys/vfs"
 	"mars/symlinktree"
@@ -30,7 +31,7 @@ func (s *scenario) formCluster(ctx context.Context) error {
 	s.ui.say("Watch the cluster in a browser: http://%s/", a.page())
 	for _, n := range s.nodes[1:] {
 		// On real machines this is scp: the secret admits a node to the cluster.
-		s.ui.command(n.name, fmt.Sprintf("cp %s %s", shellWord(a.secret()), shellWord(n.secret())))
+		s.ui.command(n.name, fmt.Sprintf("cp %s %s", input.ShellWord(a.secret()), input.ShellWord(n.secret())))
 		secret, err := os.ReadFile(a.secret())
 		if err != nil {
 			return err

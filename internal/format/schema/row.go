@@ -43,6 +43,8 @@ const (
 
 	Authored  // a value counts only if H has written it; see package trust
 	Orderable // an Authored link that H sets when a member orders it (LinkOrder)
+
+	EndsWithMember // marsd removes this local file or link when the membership has ended
 )
 
 // Rules for merging the entry of a peer. Without any, the greater (stamp, value) wins. H is this node.

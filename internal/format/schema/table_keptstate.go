@@ -15,7 +15,7 @@ var (
 			"marsd deletes the link when it has published the result")
 	KeptState = ofMember("resource-R/actual-H/kept-state", keptState, marsd, Ours,
 		"the state that H keeps until it is consistent again, or why it is lost")
-	KeptStateFile = ofMember("resource-R/local-H/kept-state", file, marsd, 0,
+	KeptStateFile = ofMember("resource-R/local-H/kept-state", file, marsd, EndsWithMember,
 		"the links and the lineage of that state ([SNAPSHOT-FORMAT](SNAPSHOT-FORMAT.md))")
 )
 

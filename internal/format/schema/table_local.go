@@ -54,22 +54,22 @@ var (
 	MemberFile = ofMember("resource-R/local-H/member", file, marsd, 0,
 		"the disk with which H has become a member, and whether `data-H` has come from another node since. A link that was made on H "+
 			"counts, also by hand, by the original's `marsadm` or before this file existed; one that only peers have sent does not")
-	ResyncFile = ofMember("resource-R/local-H/resync", file, marsd, 0,
+	ResyncFile = ofMember("resource-R/local-H/resync", file, marsd, EndsWithMember,
 		"which parts of the disk of H can differ from that of the primary")
-	WrittenFile = ofMember("resource-R/local-H/written", file, marsd, 0,
+	WrittenFile = ofMember("resource-R/local-H/written", file, marsd, EndsWithMember,
 		"in sectors of 512 bytes: in which log or gap each part of the disk was last written. A sync compares what the file cannot tell "+
 			"for sure")
-	WrittenFineFile = ofMember("resource-R/local-H/written-fine", file, marsd, 0,
+	WrittenFineFile = ofMember("resource-R/local-H/written-fine", file, marsd, EndsWithMember,
 		"likewise: a bitmap of the writes since emergency mode began. It counts only while `written` says so")
 	SamplesFile = ofMember("resource-R/local-H/disk", file, marsd, 0,
 		"in two slots of 2048 bytes: digests of sampled blocks. A disk that does not fit them is not that of H ([DISKS](../storage/DISKS.md))")
-	EmptyFile = ofMember("resource-R/local-H/empty", file, marsd, 0,
+	EmptyFile = ofMember("resource-R/local-H/empty", file, marsd, EndsWithMember,
 		"which blocks of a block device read as zeroes ([EMPTY-FORMAT](EMPTY-FORMAT.md))")
-	NewEmptyFile = ofMember("resource-R/local-H/empty-new", file, marsd, 0, "the next `empty`, while it is written")
-	LineageFile  = ofMember("resource-R/local-H/lineage", file, marsd, 0,
+	NewEmptyFile = ofMember("resource-R/local-H/empty-new", file, marsd, EndsWithMember, "the next `empty`, while it is written")
+	LineageFile  = ofMember("resource-R/local-H/lineage", file, marsd, EndsWithMember,
 		"`v1 start=TS`, then name and lineage of the log that the disk is in, and of later ones. It is ignored if TS is not the stamp of "+
 			"`skip-check-H`")
-	LogAgesFile = ofMember("resource-R/local-H/ages", file, marsd, 0,
+	LogAgesFile = ofMember("resource-R/local-H/ages", file, marsd, EndsWithMember,
 		"when the logs reached which position, by the monotonic clock of H; lag and replay delay follow from it")
 	_ = other("resource-R/local-H/KEY", text, original, 0, "of debug builds of the original; ignored")
 	_ = other("cache-H/KEY", text, original, 0, "of the original's marsadm")

@@ -34,8 +34,6 @@ var (
 		"NAME=WARN:CRIT[,...]: the thresholds from which `why` and `check` report R")
 	BlockSize = ofResource("resource-R/defaults/block-size", blockSize, by("create-resource, set-block-size"), Ours,
 		"the logical block size of the block devices of R. The primary sets it if it is missing, or overridden by `--nbd-block-size`")
-	Deleted = ofResource("resource-R/defaults/deleted", text, by("delete-resource --force"), Ours|MergedFirst,
-		"1: R was deleted under its members at the time of the link. Without it a live member sets its links again")
 	DisabledDigests = ofResource("resource-R/defaults/disabled-digests", mask, by("set-disabled-digests"), 0,
 		"for nodes of the original; marsd chooses for itself")
 	_         = other("resource-R/defaults/KEY", text, by("set-link --force"), 0, "settings of other programs")

@@ -37,7 +37,7 @@ var (
 	Protect = ofMember("resource-R/local-H/protected", onOff, by("set-protection"), 0,
 		"no order of another node ends the past or a snapshot of R on H")
 	Protected = ofMember("resource-R/actual-H/protected", boolean, marsd, Ours, "H protects its past of R")
-	LastCopy  = ofMember("resource-R/local-H/last-copy", boolean, marsdAnd("set-protection"), 0,
+	LastCopy  = ofMember("resource-R/local-H/last-copy", boolean, marsdAnd("set-protection"), EndsWithMember,
 		"another node has deleted R. H ignores the links of a new resource of that name while it protects its past")
 	LastCopies = ofHost("actual-H/last-copies", list, marsd, Ours, "the deleted resources of which H protects the last copy")
 

@@ -26,7 +26,7 @@ var (
 		"the members for whose content the repair of the primary H waits")
 	RepairFile = ofMemberKey("resource-R/local-H/repair-TOKEN", file, marsd, 0,
 		"the sectors that a repair without a majority has overwritten. `cron` deletes it after `--keep-backup-hours`")
-	DigestsFile = ofMember("resource-R/local-H/verify-digests", file, marsd, 0,
+	DigestsFile = ofMember("resource-R/local-H/verify-digests", file, marsd, EndsWithMember,
 		"a digest of each chunk of the disk of H, while a verify runs")
 )
 

@@ -30,6 +30,9 @@ func (s *Session) DaemonRuns() bool {
 	return s.Contact(s.Tree.Snapshot(), s.Node).Within(status.FreshAge)
 }
 
+// DaemonExists reports whether marsd runs on this node, or stands still and can continue at any time.
+func (s *Session) DaemonExists() bool { return s.DaemonRuns() || s.daemonLocks() }
+
 // HostRuns is DaemonRuns for the host of the session, as far as is known here.
 func (s *Session) HostRuns() bool {
 	return s.Host == s.Node && s.DaemonRuns() || s.Host != s.Node && s.Contact(s.Tree.Snapshot(), s.Host).Within(s.Window)

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"mars/cluster/internal/admin/refusal"
+	"mars/cluster/internal/replica/membership"
 	"mars/cluster/internal/state/exclusion"
 	"mars/cluster/internal/volumes/growth"
 	"mars/cluster/status"
@@ -58,7 +59,7 @@ func CheckCluster(t status.Tree, node string, a Access) error {
 
 // CheckMember refuses an operation on a resource if host is no member, or if its disk has become too small.
 func CheckMember(t status.Tree, r symlinktree.Resource, host string, a Access, force bool) error {
-	a.AnyResource = a.AnyResource || a.Placed && schema.Placed.Of(r).Exists(t)
+	a.AnyResource = a.AnyResource || a.Placed && schema.Placed.Of(r).Exists(t) || a.Ends && membership.Unfinished(t, r, host)
 	if OnlyGuest(t, r, host, a) && !(force && a.Ends) {
 		return refusal.New(
 			fmt.Sprintf("marsadm join-resource %s DISK makes it a member, marsadm deactivate-guest %s ends this", r, r),
@@ -101,9 +102,10 @@ func Deleted(t status.Tree, res string) bool {
 // AlreadyEnded returns why leave-resource, delete-resource or deactivate-guest has nothing to do, "" if it has.
 func AlreadyEnded(t status.Tree, r symlinktree.Resource, host, node string, a Access) string {
 	switch {
-	case !a.Ends:
+	case !a.Ends, a.Deletes && membership.Deletion(t, r).State == membership.Decided:
 	case Deleted(t, string(r)):
 		return fmt.Sprintf("%s has been deleted already", r)
+	case membership.Unfinished(t, r, host):
 	case !a.Deletes && !hasLinksOf(t, r, host) && (host == node || schema.Address.Of(host).Exists(t)):
 		return fmt.Sprintf("%s is neither a member nor a guest of %s", host, r)
 	}

@@ -16,7 +16,6 @@ import (
 
 	"mars/cluster/internal/past"
 	"mars/cluster/local"
-	"mars/cluster/plan"
 	"mars/internal/format/schema"
 	"mars/internal/format/snapshot"
 	"mars/internal/format/timeline"
@@ -66,6 +65,7 @@ type Archiver struct {
 	orders     Turns // one order changes the targets at a time
 	continuous atomic.Pointer[follower]
 	demands    atomic.Int64
+	ending     atomic.Bool            // see End
 	successor  atomic.Pointer[string] // see archive.HandOver
 }
 
@@ -107,10 +107,15 @@ func (a *Archiver) Close() {
 	}
 }
 
-// hasEnded reports whether this node has targets of a resource of which it has neither a replica nor a past any more.
-func (a *Archiver) hasEnded() bool {
-	return len(a.file.all()) > 0 && !schema.Retention.Of(a.r.Res, a.r.Node).Exists(a.r.Tree) && plan.HasLeft(a.r.Links(), a.r.Res, a.r.Node)
+// End lets Round switch off all targets, because this node has neither a replica nor a past any more. It reports whether
+// that is done.
+func (a *Archiver) End() (done bool) {
+	done = len(a.file.all()) == 0
+	a.ending.Store(!done)
+	return done
 }
+
+func (a *Archiver) hasEnded() bool { return a.ending.Load() && len(a.file.all()) > 0 }
 
 // Round starts the work that is due. The worker of the resource calls it in each round. It does not block.
 func (a *Archiver) Round() {

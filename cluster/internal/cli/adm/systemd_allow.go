@@ -7,8 +7,8 @@ import (
 	"mars/cluster/internal/admin/change"
 	"mars/cluster/internal/admin/refusal"
 	"mars/cluster/internal/admin/rules"
-	"mars/cluster/internal/cli/systemd"
 	"mars/cluster/internal/role/rolerules"
+	"mars/internal/format/input"
 	"mars/internal/format/schema"
 )
 
@@ -52,6 +52,6 @@ func (j *job) checkAllowed(unit string) error {
 	}
 	start, stop := rolerules.Units(j.Tree, j.Res)
 	hint := fmt.Sprintf("if it is the right one, on %s: marsadm set-systemd-unit %s %s %s",
-		j.Node, j.Res, systemd.ShellWord(start), systemd.ShellWord(stop))
+		j.Node, j.Res, input.ShellWord(start), input.ShellWord(stop))
 	return refusal.New(hint, "the unit %s has no template here, and was not named on this node", unit)
 }

@@ -125,19 +125,11 @@ func quoteInScript(before, value string) (string, error) {
 		if strings.Contains(before, "<<") && strings.ContainsAny(value, "$`") { // it may be in a here document
 			break
 		}
-		return ShellWord(value), nil
+		return input.ShellWord(value), nil
 	case '"':
 		if onlySpaces(value) {
 			return value, nil
 		}
 	}
 	return "", errInQuotes(value)
-}
-
-// ShellWord returns a text as one word of a shell.
-func ShellWord(text string) string {
-	if text != "" && plainValue().MatchString(text) && !strings.Contains(text, `\`) {
-		return text
-	}
-	return "'" + strings.ReplaceAll(text, "'", `'\''`) + "'"
 }

@@ -3,6 +3,7 @@ package agent
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"time"
 
@@ -11,6 +12,7 @@ import (
 	"mars/cluster/internal/admin/rules"
 	"mars/cluster/internal/pool"
 	"mars/cluster/internal/pool/poolrules"
+	"mars/cluster/internal/replica/membership"
 	"mars/cluster/internal/replica/replicarules"
 	"mars/internal/format/schema"
 	"mars/internal/format/volume"
@@ -40,6 +42,9 @@ func (r *replica) becomeMember(ctx context.Context) error {
 	if r.placed.Added {
 		r.publish(ctx, r.placed.Pool, true) // the copy has to know the reserve
 	}
+	if membership.InUse(r.tree, res, r.node) {
+		return errors.New("a client still has the device of the former replica open")
+	}
 	if !r.isDue() || r.placed.Queued && !r.hasTurn() {
 		return errWaiting
 	}
@@ -62,7 +67,7 @@ func (r *replica) becomeMember(ctx context.Context) error {
 
 // makeDisks makes a disk for each volume.
 func (r *replica) makeDisks(ctx context.Context, l volume.Layout) (in replicarules.JoinResourceInput, err error) {
-	in = replicarules.JoinResourceInput{Res: r.s.Res, Host: r.node}
+	in = replicarules.JoinResourceInput{Res: r.s.Res, Host: r.node, Now: r.tree.Clock().Now()}
 	if l.Size() <= 0 {
 		return in, fmt.Errorf("the size of %s is not known", r.s.Res)
 	}
@@ -87,6 +92,9 @@ func (r *replica) makeDisks(ctx context.Context, l volume.Layout) (in replicarul
 // isDue reports whether the order still holds by the latest links, and the other nodes have done their part.
 func (r *replica) isDue() bool {
 	t, res := r.tree.Snapshot(), r.s.Res
+	if membership.Unreleased(t, res, r.node) {
+		return false
+	}
 	p := schema.Placed.Of(res).Get(t)
 	if now, _ := p.On(r.node); now != r.placed || r.released() || !poolrules.AwaitsJoin(t, res, now) {
 		return false
@@ -127,7 +135,7 @@ func (r *replica) create(disk rules.Disk, p schema.Placement) error {
 		return err
 	}
 	in := replicarules.CreateInput{Res: r.s.Res, Host: r.node, Disk: disk, Block: cmp.Or(p.Block, block),
-		Logs: r.s.Logs().List(string(r.s.Res))}
+		Logs: r.s.Logs().List(string(r.s.Res)), Now: r.tree.Clock().Now()}
 	batches, err := poolrules.PlanCreatePlaced(r.tree.Snapshot(), in, p)
 	for _, batch := range batches {
 		if err == nil {
@@ -163,7 +171,7 @@ func (r *replica) join(ctx context.Context, in replicarules.JoinResourceInput, l
 	if protect := schema.Protect.Of(res, r.node); protect.Is(r.tree, false) { // of an earlier replica
 		batch = append(batch, change.Unlink(protect.Path))
 	}
-	return r.s.Apply(append(batch, change.Set(schema.Attach.Of(res, r.node).To(true))))
+	return r.s.Apply(append(batch, replicarules.PlanOpen(r.tree, res, r.node)...))
 }
 
 // applyInTurn applies the batch that begins a membership, unless the replica has to wait for other replacements.

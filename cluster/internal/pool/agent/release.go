@@ -10,6 +10,7 @@ import (
 	"mars/cluster/internal/admin/control"
 	"mars/cluster/internal/pool"
 	"mars/cluster/internal/pool/poolrules"
+	"mars/cluster/internal/replica/membership"
 	"mars/device"
 	"mars/internal/format/schema"
 	"mars/internal/sys/logkey"
@@ -74,9 +75,9 @@ func (a *agent) deleteDisks(ctx context.Context, s *control.Session, order pool.
 	return errors.Join(a.deleteLogs(s), s.Apply(poolrules.PlanForgetSettings(a.tree.Snapshot(), s.Res, a.node)))
 }
 
-// deleteLogs deletes the logs that a deleted resource has left on this node.
+// deleteLogs deletes the logs that a deleted resource has left on this node, unless its worker still needs them.
 func (a *agent) deleteLogs(s *control.Session) error {
-	if schema.ProtectionInForce(a.tree, s.Res, a.node) {
+	if schema.ProtectionInForce(a.tree, s.Res, a.node) || membership.Unreleased(a.tree, s.Res, a.node) {
 		return nil
 	}
 	return s.Apply(poolrules.PlanDeletedLogs(a.tree.Snapshot(), s.Res, s.Logs().List(string(s.Res))))

@@ -2,12 +2,9 @@ package poolops
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
-	"time"
 
-	"mars/cluster/internal/admin/change"
 	"mars/cluster/internal/admin/control"
 	"mars/cluster/internal/admin/operation"
 	"mars/cluster/internal/admin/refusal"
@@ -15,6 +12,7 @@ import (
 	"mars/cluster/internal/past/pastops"
 	"mars/cluster/internal/pool"
 	"mars/cluster/internal/pool/poolrules"
+	"mars/cluster/internal/replica/membership"
 	"mars/cluster/internal/replica/replicaops"
 	"mars/cluster/internal/replica/replicarules"
 	"mars/internal/format/schema"
@@ -23,6 +21,9 @@ import (
 
 // DeleteResource deletes a resource. If it has replicas in pools, their nodes delete the disks.
 func DeleteResource(ctx context.Context, s *control.Session, inUse bool) error {
+	if membership.Deletion(s.Tree, s.Res).State == membership.Decided {
+		return deleteClosed(ctx, s)
+	}
 	if !schema.Placed.Of(s.Res).Exists(s.Tree) {
 		return replicaops.DeleteResource(ctx, s, inUse)
 	}
@@ -46,10 +47,16 @@ func DeleteResource(ctx context.Context, s *control.Session, inUse bool) error {
 	if len(lost) > 0 && s.Consent != nil && !s.Force && !s.DryRun && !s.Consent(fmt.Sprintf("Delete %s on all nodes?", s.Res)) {
 		return refusal.WouldLoseData.New("answer yes to delete it", "the deletion was not confirmed")
 	}
-	if err := detachMembers(ctx, s, members, inUse); err != nil {
+	if err := replicaops.CloseForDeletion(ctx, s, func() error { return askDeviceClosed(ctx, s, inUse) }); err != nil {
 		return err
 	}
-	if err := s.Apply(poolrules.PlanUnplace(s.Tree, s.Res, replicarules.PlanDelete(s.Tree.Snapshot(), s.Res, nil))); err != nil {
+	return deleteClosed(ctx, s)
+}
+
+// deleteClosed deletes a resource whose deletion is announced or decided, and waits until its pool disks are deleted.
+func deleteClosed(ctx context.Context, s *control.Session) error {
+	pooled := schema.Placed.Of(s.Res).Exists(s.Tree) || len(pool.Releases(s.Tree, s.Res)) > 0
+	if err := replicaops.DeleteClosed(ctx, s); err != nil || !pooled {
 		return err
 	}
 	if s.NoWait || s.DryRun || !s.DaemonRuns() {
@@ -64,7 +71,7 @@ func DeleteResource(ctx context.Context, s *control.Session, inUse bool) error {
 	}
 	if !schema.Placed.Of(s.Res).Exists(s.Tree) && len(symlinktree.Members(s.Tree, s.Res)) == 0 {
 		// The logs are left, and the links that members have published meanwhile.
-		if err := s.Apply(replicarules.PlanDelete(s.Tree.Snapshot(), s.Res, s.Logs().List(string(s.Res)))); err != nil {
+		if err := s.Apply(replicarules.PlanDelete(s.Tree.Snapshot(), s.Res, replicaops.DeletableLogs(s))); err != nil {
 			return err
 		}
 	}
@@ -72,37 +79,6 @@ func DeleteResource(ctx context.Context, s *control.Session, inUse bool) error {
 		s.Done("deleted resource %s", s.Res)
 	} else {
 		s.Done("deleted resource %s and its pool disks", s.Res)
-	}
-	return nil
-}
-
-// detachPatience is how long a deletion waits for disks to be closed. A broken disk must not prevent it.
-const detachPatience = 10 * time.Second
-
-// detachMembers lets the running members close their disks. marsd does not do so under an open device, so this also
-// finds a user that it has not published yet. Then the members attach again.
-func detachMembers(ctx context.Context, s *control.Session, members []string, inUse bool) error {
-	var off, on []change.Op
-	var closed []control.LinkIs
-	for _, m := range members {
-		attach, attached := schema.Attach.Of(s.Res, m), schema.IsAttached.Of(s.Res, m)
-		if !attached.Get(s.Tree) || s.Status().Silent(m) || schema.Protected.Of(s.Res, m).Get(s.Tree) {
-			continue
-		}
-		off, on = append(off, change.Set(attach.To(false))), append(on, change.Set(attach.To(attach.Get(s.Tree))))
-		closed = append(closed, control.Reads(attached, false), control.Reads(schema.DeviceOn.Of(s.Res, m), false))
-	}
-	if err := s.Apply(off); err != nil {
-		return err
-	}
-	short, cancel := s.Within(ctx, detachPatience)
-	defer cancel()
-	whileUnused := s.Watching(func() error { return replicarules.CheckDeviceClosed(s.Tree, s.Res, false) })
-	if whileUnused.AwaitLinks(short, "the disks are closed", closed...) == nil {
-		return nil
-	}
-	if err := errors.Join(askDeviceClosed(ctx, s, inUse), context.Cause(ctx)); err != nil {
-		return errors.Join(err, s.Undoing().Apply(on))
 	}
 	return nil
 }

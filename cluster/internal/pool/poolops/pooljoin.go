@@ -28,6 +28,9 @@ func JoinInPool(ctx context.Context, s *control.Session, poolName string) error 
 	if !schema.Size.Of(s.Res).Exists(s.Tree) {
 		return refusal.NotFound.New(s.UnknownHint(), "there is no such resource")
 	}
+	if err := replicaops.FinishMembership(ctx, s); err != nil {
+		return err
+	}
 	if offer, _ := pool.OfferOf(s.Tree, s.Host, poolName); offer.Problem != "" {
 		return refusal.New("mount or repair the pool. If you have replaced its storage: marsadm reset-pool "+poolName,
 			"pool %s on %s: %s", poolName, s.Host, offer.Problem)

@@ -14,6 +14,7 @@ import (
 	"mars/cluster/internal/admin/rules"
 	"mars/cluster/internal/pool"
 	"mars/cluster/internal/pool/poolrules"
+	"mars/cluster/internal/replica/replicaops"
 	"mars/internal/format/schema"
 	"mars/internal/sys/lists"
 )
@@ -31,6 +32,9 @@ func Provision(ctx context.Context, s *control.Session, q pool.Request) error {
 		s.AskRunning(ctx)
 	}
 	if err := poolrules.CheckRequest(s.Tree, q); err != nil {
+		return err
+	}
+	if err := replicaops.FinishDeletion(s); err != nil {
 		return err
 	}
 	q.Preferred = append(slices.Clone(q.Preferred), s.Host)

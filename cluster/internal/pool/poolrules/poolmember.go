@@ -8,6 +8,7 @@ import (
 	"mars/cluster/internal/admin/rules"
 	"mars/cluster/internal/pool"
 	"mars/cluster/internal/remote"
+	"mars/cluster/internal/replica/membership"
 	"mars/cluster/internal/replica/replicarules"
 	"mars/cluster/status"
 	"mars/internal/format/schema"
@@ -21,7 +22,7 @@ import (
 func AwaitsJoin(t status.Tree, r symlinktree.Resource, replica schema.PlacedReplica) bool {
 	h := replica.Host
 	switch disk := schema.Disk.Of(r, h).Read(t); {
-	case pool.WasUsed(t, r, replica):
+	case pool.WasUsed(t, r, replica), membership.Deletion(t, r).State == membership.Decided:
 		return false
 	case disk.State == schema.Missing:
 		return disk.Stamp < schema.Placed.Of(r).Read(t).Stamp // else it was taken out since
@@ -40,14 +41,7 @@ func PlanCreatePlaced(t status.Tree, in replicarules.CreateInput, p schema.Place
 	}
 	in.Size, in.DiskSize, in.First, in.Force = p.Size, p.Size, p.FirstLog, true
 	plan, err := replicarules.PlanCreate(t, in)
-	if err != nil {
-		return nil, err
-	}
-	first := logfile.Name{Seq: plan.First, Host: in.Host}
-	if slices.ContainsFunc(in.Logs, func(l logfile.Info) bool { return l.Name == first && l.Size == 0 }) {
-		plan.Batches[0] = slices.DeleteFunc(plan.Batches[0], func(o change.Op) bool { return o.Kind == change.KindLog })
-	}
-	return plan.Batches, nil
+	return plan.Batches, err
 }
 
 // PlanJoinPlaced is PlanJoin for new disks of zeroes. copies is false if they need no full sync.
@@ -93,6 +87,16 @@ func PlanLeaveReleased(t status.Tree, r symlinktree.Resource, host, id string) [
 		return replicarules.PlanDelete(t, r, nil)
 	}
 	return replicarules.PlanLeave(t, r, host)
+}
+
+// PlanDeletion is PlanDelete with the release of the pool disks, which follows the deciding link. The announcement goes last.
+func PlanDeletion(t status.Tree, r symlinktree.Resource, logs []logfile.Info) []change.Op {
+	batch := replicarules.PlanDelete(t, r, logs)
+	if schema.Placed.Of(r).Exists(t) {
+		rest := slices.IndexFunc(batch, func(o change.Op) bool { return o.Kind == change.KindDelete })
+		batch = slices.Concat(batch[:rest], PlanUnplace(change.After(t, batch[:rest]...), r, batch[rest:]))
+	}
+	return append(batch, rules.DeleteAll(t, schema.Deleting.Of(r).Path)...)
 }
 
 // PlanDeletedLogs deletes the logs of a deleted resource. Those of a new resource of that name have higher numbers. A

@@ -43,7 +43,7 @@ func (k *Keeper) keepAgainStep(s *symlinktree.Snapshot, order symlinktree.Entry)
 	n.Restored = false
 	return func(context.Context) (func(), error) {
 		var err error
-		if replica.ExistsOnDisk(k.r.Replica, order.Path) { // otherwise s can have links of the new replica
+		if k.stillOrdered() { // otherwise s can have links of the new replica
 			err = k.withDisk(s, n, func(*device.Disk) error { return nil })
 		}
 		if errors.Is(err, k.cfg.ErrOtherDisk) {
@@ -54,6 +54,13 @@ func (k *Keeper) keepAgainStep(s *symlinktree.Snapshot, order symlinktree.Entry)
 		}
 		return func() { k.note, k.done, k.failure = &n, order, "" }, nil
 	}
+}
+
+// stillOrdered reports whether invalidate still waits for marsd. Memory can get the withdrawal of its order after its
+// other links, so this reads the file system.
+func (k *Keeper) stillOrdered() bool {
+	text, err := k.r.FS.Readlink(k.r.Path(schema.KeptStateOrder))
+	return err == nil && text != symlinktree.Deleted
 }
 
 // keep stores the note, and takes its snapshot.
@@ -81,7 +88,7 @@ func (k *Keeper) keep(ctx context.Context, s *symlinktree.Snapshot, in plan.Inte
 // obstacle returns why the position of a consistent replica does not name its content.
 func (k *Keeper) obstacle(s *symlinktree.Snapshot, in plan.Intent) error {
 	switch {
-	case !replica.ExistsOnDisk(k.r.Replica, schema.KeptStateOrder.Of(k.r.Res, k.r.Node).Path): // s can have links of the new replica
+	case !k.stillOrdered(): // s can have links of the new replica
 		return errors.New("invalidate has not waited for marsd")
 	case in.Pos.Len > 0, k.cfg.Tainted(in.DiskPosition().Log):
 		return errors.New("the disk had only a part of its last writes")

@@ -49,7 +49,7 @@ func Cron(ctx context.Context, s *control.Session, list []string, autoclean time
 	}
 	for _, res := range replicarules.Purgeable(s.Tree, list, !all) {
 		s := s.For(res)
-		note(s.Apply(replicarules.PlanLeftoverLogs(s.Tree.Snapshot(), s.Res, s.Logs().List(string(s.Res)), s.TimeBefore(2*s.Window))), res)
+		note(s.Apply(replicarules.PlanLeftoverLogs(s.Tree.Snapshot(), s.Res, DeletableLogs(s), s.TimeBefore(2*s.Window))), res)
 		note(s.Apply(poolrules.PlanForgetReleases(s.Tree, s.Res)), res)
 		note(linkPurge(s), res)
 	}
@@ -131,20 +131,20 @@ func linkPurge(s *control.Session) error {
 	return s.Apply(batch)
 }
 
+// keptFiles outlast a membership.
+var keptFiles = []*schema.Row{schema.MemberFile.Row, schema.SamplesFile.Row, schema.SystemdTrigger.Row, schema.RepairFile.Row}
+
 // planRemoveLocal removes what this node has kept for itself about a deleted resource. Unknown files stay.
 func planRemoveLocal(s *control.Session) (batch []change.Op) {
 	for _, dir := range []string{s.Res.Dir(), schema.MemberLocalDir.Of(s.Res, s.Node).Path} {
 		entries, _ := s.Env.FS.ReadDir(filepath.Join(s.Tree.Root(), dir)) // the next run tries again
 		for _, e := range entries {
-			switch path := filepath.Join(dir, e.Name()); schema.Find(path).Row {
-			case schema.MemberFile.Row, schema.ResyncFile.Row, schema.WrittenFile.Row, schema.SamplesFile.Row,
-				schema.WrittenFineFile.Row, schema.EmptyFile.Row, schema.NewEmptyFile.Row,
-				schema.LineageFile.Row, schema.LogAgesFile.Row, schema.SystemdTrigger.Row, schema.RepairFile.Row:
+			path := filepath.Join(dir, e.Name())
+			switch at := schema.Find(path); {
+			case e.Type() == fs.ModeSymlink && dir != s.Res.Dir():
+				batch = append(batch, change.Unlink(path))
+			case at.Traits.Has(schema.EndsWithMember), slices.Contains(keptFiles, at.Row):
 				batch = append(batch, change.RemoveFile(path))
-			default:
-				if dir != s.Res.Dir() && e.Type() == fs.ModeSymlink {
-					batch = append(batch, change.Unlink(path))
-				}
 			}
 		}
 	}

@@ -11,6 +11,7 @@ import (
 	"mars/cluster/internal/admin/operation"
 	"mars/cluster/internal/admin/refusal"
 	"mars/cluster/internal/admin/rules"
+	"mars/cluster/internal/replica/membership"
 	"mars/cluster/internal/replica/replicarules"
 	"mars/internal/format/schema"
 	"mars/symlinktree"
@@ -24,14 +25,17 @@ func JoinResource(ctx context.Context, s *control.Session, a rules.Disk) error {
 	if s.Host != s.Node {
 		return refusal.New("run it on "+s.Host, "only %s itself can check its disk and make it a replica", s.Host)
 	}
+	if err := FinishMembership(ctx, s); err != nil {
+		return err
+	}
 	undo, err := operation.MakeDisks(s, &a)
 	if err != nil {
 		return err
 	}
-	if replicarules.SameMember(s.Tree, s.Res, s.Host, a) && !s.Force {
+	if replicarules.SameMember(s.Tree, s.Res, s.Host, a) && !s.Force && !replicarules.MustStartOver(s.Tree, s.Res, s.Host, schema.JoinCommand) {
 		return repeatedJoin(s)
 	}
-	if schema.Disk.Of(s.Res, s.Host).Exists(s.Tree) { // --force replaces the replica
+	if schema.Disk.Of(s.Res, s.Host).Exists(s.Tree) { // --force replaces the replica, or the command is repeated
 		err = s.Alone(ctx, func() error { return joinWithDisk(ctx, s, a) })
 	} else {
 		err = joinWithDisk(ctx, s, a)
@@ -43,7 +47,8 @@ func JoinResource(ctx context.Context, s *control.Session, a rules.Disk) error {
 }
 
 func joinWithDisk(ctx context.Context, s *control.Session, a rules.Disk) error {
-	in := replicarules.JoinResourceInput{Res: s.Res, Host: s.Host, Disk: a, Logs: s.Logs().List(string(s.Res)), Force: s.Force}
+	in := replicarules.JoinResourceInput{Res: s.Res, Host: s.Host, Disk: a, Logs: s.Logs().List(string(s.Res)), Force: s.Force,
+		Now: s.Tree.Clock().Now()}
 	var err error
 	if in.DiskSize, err = operation.MeasureUnused(s, a); err != nil {
 		return err
@@ -101,13 +106,17 @@ func removeGuest(ctx context.Context, s *control.Session) error {
 			return nil
 		}
 		return s.Apply([]change.Op{change.Delete(schema.Device.Of(s.Res, s.Host).Path),
-			change.Delete(schema.DeviceOn.Of(s.Res, s.Host).Path)})
+			change.Delete(schema.DeviceOn.Of(s.Res, s.Host).Path), change.Delete(schema.MemberID.Of(s.Res, s.Host).Path)})
 	})
 }
 
 // activateForJoin makes the host a guest, and waits until all members have sent their latest links.
 func activateForJoin(ctx context.Context, s *control.Session, in replicarules.JoinResourceInput) error {
-	if err := s.Apply(replicarules.PlanActivate(in)); err != nil {
+	batch := replicarules.PlanActivate(in)
+	if !schema.Disk.Of(s.Res, s.Host).Exists(s.Tree) {
+		batch = slices.Insert(batch, 1, replicarules.PlanBeginJoin(s.Tree, in)) // after its directory
+	}
+	if err := s.Apply(batch); err != nil {
 		return err
 	}
 	if p := schema.Primary.Of(s.Res).Get(s.Tree); p != "" && p != symlinktree.NoHost {
@@ -147,13 +156,13 @@ func joinOnce(ctx context.Context, s *control.Session, in replicarules.JoinResou
 	if !s.NoWait {
 		if dead, err = s.WaitCluster(ctx, string(s.Res), control.ExchangeChanges); err != nil {
 			// The host is a member already: the disk is attached even if the peers have not answered.
-			return errors.Join(pendingError(s, err, src), s.Apply([]change.Op{change.Set(schema.Attach.Of(s.Res, s.Host).To(true))}))
+			return errors.Join(pendingError(s, err, src), s.Apply(replicarules.PlanOpen(s.Tree, s.Res, s.Host)))
 		}
 	}
 	if err := checkRace(s); err != nil {
 		return err
 	}
-	if err := s.Apply([]change.Op{change.Set(schema.Attach.Of(s.Res, s.Host).To(true))}); err != nil {
+	if err := s.Apply(replicarules.PlanOpen(s.Tree, s.Res, s.Host)); err != nil {
 		return err
 	}
 	if slices.Contains(dead, src) && !s.DryRun {
@@ -174,12 +183,12 @@ func pendingError(s *control.Session, err error, src string) error {
 // repeatedJoin handles a join-resource of a host that is a member with these words already. It finishes an earlier command that ended
 // before its last step.
 func repeatedJoin(s *control.Session) error {
-	if !replicarules.JoinUnfinished(s.Tree, s.Res, s.Host) {
+	if _, unfinished := membership.Beginning(s.Tree, s.Res, s.Host); !unfinished && !replicarules.JoinUnfinished(s.Tree, s.Res, s.Host) {
 		s.Done("%s is a member of %s already, with this disk", s.Host, s.Res)
 		return nil
 	}
 	s.Done("%s is a member of %s already; its disk is opened now", s.Host, s.Res)
-	return s.Apply([]change.Op{change.Set(schema.Attach.Of(s.Res, s.Host).To(true))})
+	return s.Apply(replicarules.PlanOpen(s.Tree, s.Res, s.Host))
 }
 
 // checkRace returns errRace if the first log of the new replica was deleted before the other members knew that this host needs it.
@@ -189,3 +198,6 @@ func checkRace(s *control.Session) error {
 	}
 	return nil
 }
+
+// errRace is the error of a join whose first log was deleted meanwhile.
+var errRace = errors.New("the primary went on to another log meanwhile")

@@ -67,7 +67,7 @@ func purgeLogs(s *control.Session, foreign bool) error {
 	if _, err := s.Tree.Rescan(s.Res.Dir()); err != nil {
 		return err
 	}
-	return s.Apply(replicarules.PlanPurge(s.Tree.Snapshot(), s.Res, s.Host, s.Logs().List(string(s.Res)), foreign))
+	return s.Apply(replicarules.PlanPurge(s.Tree.Snapshot(), s.Res, s.Host, DeletableLogs(s), foreign))
 }
 
 // purgeUnrecorded is purge for a member that stays. It leaves logs with a lineage to marsd, which keeps them for a while.

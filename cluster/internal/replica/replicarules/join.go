@@ -79,12 +79,14 @@ type JoinResourceInput struct {
 	FurtherSizes map[string]int64 // of the disks of the further volumes, by name
 	Logs         []logfile.Info
 	Force        bool
+	Now          symlinktree.Stamp // for the ID
 }
 
 // CheckJoin refuses a join that cannot work. It runs twice: with the links that are known here, and after the latest ones have arrived.
 func CheckJoin(t status.Tree, in JoinResourceInput) error {
 	r, h := in.Res, in.Host
-	if schema.Disk.Of(r, h).Exists(t) && !in.Force && !status.Unconfirmed(t, string(r), h) {
+	repeated := schema.Disk.Of(r, h).Exists(t) && MustStartOver(t, r, h, schema.JoinCommand)
+	if schema.Disk.Of(r, h).Exists(t) && !in.Force && !repeated && !status.Unconfirmed(t, string(r), h) {
 		hint := cmp.Or(refusal.Hint(volumerules.CheckAllDisks(t, r, h)), fmt.Sprintf("marsadm invalidate %s copies everything again", r))
 		return refusal.Exists.New(hint, "%s is a member already", h)
 	}
@@ -114,10 +116,16 @@ func CheckJoin(t status.Tree, in JoinResourceInput) error {
 		return err
 	}
 	src, err := FindSource(t, r, h)
-	if err != nil || in.Force {
+	if err != nil || in.Force || repeated {
 		return err
 	}
 	return checkLeftovers(t, r, h, in.Logs, src.Replay.Seq)
+}
+
+// PlanBeginJoin sets the first link of a join.
+func PlanBeginJoin(t status.Tree, in JoinResourceInput) change.Op {
+	m := schema.Member{Resource: schema.ResourceID.Of(in.Res).Get(t), Command: schema.JoinCommand}
+	return change.Set(schema.MemberID.Of(in.Res, in.Host).To(identify(t, in.Res, in.Host, m, in.Disk, in.Now)))
 }
 
 // PlanActivate makes the host a guest, so that marsd gets all links of the resource.
@@ -140,19 +148,19 @@ func PlanJoin(t status.Tree, in JoinResourceInput) ([]change.Op, error) {
 	if err != nil {
 		return nil, err
 	}
-	batch := append(memberDirs(r, h), change.Set(schema.SyncStatus.Of(r, h).To(0)))
+	batch := append(memberDirs(r, h), PlanBeginJoin(t, in), change.Set(schema.SyncStatus.Of(r, h).To(0)))
 	// With --force: links about the old disk go before the new one is named.
 	batch = append(batch, rules.DeleteAll(t, schema.Resync.Of(r, h).Path, schema.SyncPos.Of(r, h).Path, schema.SyncSource.Of(r, h).Path)...)
 	batch = append(batch, planJoinVolumes(t, in)...)
 	batch = append(batch, memberLinks(r, h, in.Path, in.Device)...)
-	if status.Unconfirmed(t, string(r), h) {
+	if status.Unconfirmed(t, string(r), h) || MustStartOver(t, r, h, schema.JoinCommand) && schema.Disk.Of(r, h).Exists(t) {
 		for at, e := range schema.Version.Row.In(t.List(r.Dir())) {
 			if at.Host == h {
 				batch = append(batch, change.Delete(e.Path))
 			}
 		}
 	}
-	return append(batch, start...), nil
+	return slices.Concat(batch, start[1:], start[:1]), nil // the position last: without it, marsd does not open the disk
 }
 
 // FirstLogDeleted reports whether the log with which the new replica of host begins has been deleted.

@@ -26,7 +26,7 @@ func ResourceCreated(t status.Tree, r symlinktree.Resource, host string, a rules
 	return SameMember(t, r, host, a) && (last == host || len(status.Members(t, string(r))) == 1)
 }
 
-// JoinUnfinished reports whether a join-resource of host has ended before its last step, which opens the disk.
+// JoinUnfinished reports whether a join-resource of an older release has ended before its last step, which opens the disk.
 func JoinUnfinished(t status.Tree, r symlinktree.Resource, host string) bool {
 	on := func(sw schema.Flag) bool { return sw.Of(r, host).Get(t) }
 	return !on(schema.Attach) && on(schema.Connect) && on(schema.AllowSync) && on(schema.AllowReplay) &&

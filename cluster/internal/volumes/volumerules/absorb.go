@@ -118,7 +118,7 @@ func Unequal(t status.Tree, r symlinktree.Resource, last string) (missing string
 func PlanHandDisksOver(t status.Tree, in LayoutInput, other symlinktree.Resource) (give, end []change.Op) {
 	block := cmp.Or(schema.BlockSize.Of(other).Get(t), symlinktree.DefaultBlockSize)
 	give = []change.Op{change.Set(schema.VolumeBlockSize.Of(in.Res, in.Name).To(block))}
-	end = []change.Op{change.Set(schema.Deleted.Of(other).To("1"))}
+	end = []change.Op{change.Set(schema.Deleted.Of(other).To(schema.DeletedWithoutID))}
 	for _, m := range status.Members(t, string(other)) {
 		disk := schema.Disk.Of(other, m)
 		give, end = append(give, PlanEqualDisk(t, in.Res, m, in.Name, disk.Get(t))), append(end, change.Delete(disk.Path))

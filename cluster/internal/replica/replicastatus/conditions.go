@@ -1,0 +1,94 @@
+// Package replicastatus finds the commands that have begun to create, join, leave or delete, and have not finished.
+package replicastatus
+
+import (
+	"cmp"
+	"strings"
+
+	"mars/cluster/internal/replica/membership"
+	"mars/cluster/internal/state/condition"
+	"mars/internal/format/input"
+	"mars/internal/format/schema"
+	"mars/internal/sys/lists"
+	"mars/symlinktree"
+)
+
+// Conditions is the part of status.Conditions that this package finds.
+var Conditions = []condition.Row{
+	{"create-unfinished", condition.Warning, "", "the creation of {res} on {member} has not finished",
+		"it has no device. The action completes it; marsadm delete-resource {res} cancels it",
+		"marsadm create-resource {res} {disks}", "{member}"},
+	{"join-unfinished", condition.Warning, "", "{member} has not finished joining {res}",
+		"it copies nothing. The action completes that; marsadm leave-resource {res} cancels it",
+		"marsadm join-resource {res} {disks}", "{member}"},
+	{"leave-unfinished", condition.Warning, "", "{member} has not finished leaving {res}",
+		"{hint}", "{command}", "{on}"},
+	{"delete-unfinished", condition.Warning, "", "the deletion of {res} has not finished",
+		"{hint}", "{command}", "{on}"},
+	{"former-device-open", condition.Warning, "", "a client on {host} has the device of a former replica of {former} open",
+		"nothing replicates its writes, and {host} cannot create or join {former} until the client has closed the device",
+		"umount /dev/mars/{former}", "{host}"},
+}
+
+// FindOnNode reports the open devices of ended memberships.
+func FindOnNode(x *condition.Finder) {
+	link := schema.FormerDevices.Of(x.Host)
+	for _, res := range link.Get(x.Tree) {
+		if symlinktree.ValidName(res) == nil && x.Alive(x.Host) {
+			x.Add("former-device-open", link.Path, "former", res)
+		}
+	}
+}
+
+// Find reports the unfinished commands of the resource. It returns true if one of them explains the whole state of the
+// host, so that other conditions would mislead.
+func Find(x *condition.Finder) (explained bool) {
+	for _, end := range membership.Ends(x.Tree, x.Res) {
+		switch {
+		case end.State == membership.Obsolete:
+		case end.Host == "":
+			findDeletion(x, end)
+			return true
+		default:
+			findLeave(x, end)
+			explained = explained || end.Host == x.Host && end.State == membership.Decided
+		}
+	}
+	for _, host := range membership.Beginners(x.Tree, x.Res) {
+		if placed, ok := schema.Placed.Of(x.Res).Get(x.Tree).On(host); ok && !placed.Left { // marsd begins it
+			continue
+		}
+		m, name := schema.MemberID.Of(x.Res, host).Get(x.Tree), "join-unfinished"
+		if m.Command == schema.CreateCommand {
+			name = "create-unfinished"
+		}
+		disks := cmp.Or(strings.Join(lists.Map(m.Args, input.ShellWord), " "), "DISK")
+		x.Add(name, schema.MemberID.Of(x.Res, host).Path, "member", host, "disks", disks)
+		explained = explained || host == x.Host
+	}
+	return explained
+}
+
+// findDeletion advises the command that loses nothing.
+func findDeletion(x *condition.Finder, end membership.End) {
+	res := string(x.Res)
+	hint, command, on := "it cannot be cancelled any more. marsd on "+end.Node+" completes it, and so does the action", "delete-resource", end.Node
+	if members := symlinktree.Members(x.Tree, x.Res); end.State == membership.Announced && len(members) > 0 {
+		hint = "nothing is deleted yet, but disks can be closed. The action cancels it; the repeated delete-resource completes it"
+		command, on = "up", cmp.Or(strings.Join(end.Detached, ", "), members[0])
+	} else if end.State == membership.Announced {
+		hint = "the action completes it"
+	}
+	x.Add("delete-unfinished", end.Link.Path, "hint", hint, "command", "marsadm "+command+" "+res, "on", on, "member", end.Node)
+}
+
+func findLeave(x *condition.Finder, end membership.End) {
+	hint, command := "it is no member any more. The action deletes its remaining links and logs", "marsadm leave-resource "+string(x.Res)
+	if end.State == membership.Announced && schema.Disk.Of(x.Res, end.Host).Exists(x.Tree) {
+		hint, command = "it is still a member. The action cancels that; the repeated leave-resource completes it", "marsadm up "+string(x.Res)
+	}
+	if end.Node != end.Host {
+		command += " --host=" + end.Host
+	}
+	x.Add("leave-unfinished", end.Link.Path, "hint", hint, "command", command, "on", end.Node, "member", end.Host)
+}
