@@ -7,6 +7,7 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -141,7 +142,7 @@ func TestDryRunAndRepeat(t *testing.T) {
 		}
 		done, err := op(real)
 		after := n.links(t)
-		if err != nil || !slices.Equal(planned.Changes, done.Changes) || maps.Equal(before, after) {
+		if err != nil || !slices.EqualFunc(planned.Changes, done.Changes, sameButIDs) || maps.Equal(before, after) {
 			t.Fatalf("operation %d: error %v, changes %q, want %q", i, err, done.Changes, planned.Changes)
 		}
 		if _, err := op(real); err != nil || !maps.Equal(after, n.links(t)) {
@@ -173,4 +174,10 @@ func TestContext(t *testing.T) {
 	if err := n.Wait(ctx, "r0", "fetch-off", admin.Options{}); admin.CodeOf(err) != admin.CodeTimeout {
 		t.Errorf("at the deadline of its context a wait has error %v with code %q", err, admin.CodeOf(err))
 	}
+}
+
+// sameButIDs reports whether two changes differ only in IDs, which depend on the clock.
+func sameButIDs(a, b string) bool {
+	id := regexp.MustCompile(`\d{19}`)
+	return id.ReplaceAllString(a, "") == id.ReplaceAllString(b, "")
 }

@@ -9,6 +9,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"regexp"
 	"sort"
 	"strings"
 	"sync"
@@ -152,8 +153,12 @@ func (r *rig) tree() *symlinktree.Tree {
 
 // shrink is the inverse of expand for output.
 func (r *rig) shrink(s string) string {
+	s = newID.ReplaceAllString(s, "$1$$ID")
 	return strings.ReplaceAll(strings.ReplaceAll(s, r.root, "$ROOT"), r.dir, "$DIR")
 }
+
+// newID matches the ID of a resource or membership, which depends on the clock.
+var newID = regexp.MustCompile(`("id":|"resource":|/(?:id|deleted)'? -> '?)\d{19}`)
 
 // put creates the links, files and directories of a text.
 func (r *rig) put(text string) { r.Put(r.t, r.tree(), text) }

@@ -127,9 +127,11 @@ func detach(ctx context.Context, s *control.Session, members []string) error {
 	var closed []control.LinkIs
 	for _, m := range members {
 		off = append(off, change.Set(schema.Attach.Of(s.Res, m).To(false)))
-		closed = append(closed, control.Reads(schema.IsAttached.Of(s.Res, m), false), control.Reads(schema.DeviceOn.Of(s.Res, m), false))
+		if attached := schema.IsAttached.Of(s.Res, m); attached.Get(s.Tree) {
+			closed = append(closed, control.Reads(attached, false), control.Reads(schema.DeviceOn.Of(s.Res, m), false))
+		}
 	}
-	if err := s.Apply(off); err != nil || len(off) == 0 {
+	if err := s.Apply(off); err != nil || len(closed) == 0 {
 		return err
 	}
 	short, cancel := s.Within(ctx, closePatience)

@@ -112,11 +112,14 @@ func removeGuest(ctx context.Context, s *control.Session) error {
 
 // activateForJoin makes the host a guest, and waits until all members have sent their latest links.
 func activateForJoin(ctx context.Context, s *control.Session, in replicarules.JoinResourceInput) error {
-	batch := replicarules.PlanActivate(in)
-	if !schema.Disk.Of(s.Res, s.Host).Exists(s.Tree) {
-		batch = slices.Insert(batch, 1, replicarules.PlanBeginJoin(s.Tree, in)) // after its directory
-	}
-	if err := s.Apply(batch); err != nil {
+	err := s.Exclusively(ctx, "", func() error {
+		batch := replicarules.PlanActivate(in)
+		if !schema.Disk.Of(s.Res, s.Host).Exists(s.Tree) {
+			batch = slices.Insert(batch, 1, replicarules.PlanBeginJoin(s.Tree, in)) // after its directory
+		}
+		return s.Apply(batch)
+	})
+	if err != nil {
 		return err
 	}
 	if p := schema.Primary.Of(s.Res).Get(s.Tree); p != "" && p != symlinktree.NoHost {
@@ -127,7 +130,7 @@ func activateForJoin(ctx context.Context, s *control.Session, in replicarules.Jo
 	if s.NoWait {
 		return nil
 	}
-	_, err := s.WaitCluster(ctx, string(s.Res), control.ExchangeTrees)
+	_, err = s.WaitCluster(ctx, string(s.Res), control.ExchangeTrees)
 	return err
 }
 

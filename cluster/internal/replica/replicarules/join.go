@@ -85,9 +85,13 @@ type JoinResourceInput struct {
 // CheckJoin refuses a join that cannot work. It runs twice: with the links that are known here, and after the latest ones have arrived.
 func CheckJoin(t status.Tree, in JoinResourceInput) error {
 	r, h := in.Res, in.Host
-	repeated := schema.Disk.Of(r, h).Exists(t) && MustStartOver(t, r, h, schema.JoinCommand)
+	unfinished := MustStartOver(t, r, h, schema.JoinCommand)
+	repeated := unfinished && schema.Disk.Of(r, h).Is(t, in.Path)
 	if schema.Disk.Of(r, h).Exists(t) && !in.Force && !repeated && !status.Unconfirmed(t, string(r), h) {
 		hint := cmp.Or(refusal.Hint(volumerules.CheckAllDisks(t, r, h)), fmt.Sprintf("marsadm invalidate %s copies everything again", r))
+		if unfinished {
+			hint = fmt.Sprintf("its join with %s has not finished; marsadm leave-resource %s cancels it", schema.Disk.Of(r, h).Get(t), r)
+		}
 		return refusal.Exists.New(hint, "%s is a member already", h)
 	}
 	if !schema.Address.Of(h).Exists(t) {

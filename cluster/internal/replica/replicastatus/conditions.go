@@ -64,7 +64,7 @@ func Find(x *condition.Finder) (explained bool) {
 		}
 		disks := cmp.Or(strings.Join(lists.Map(m.Args, input.ShellWord), " "), "DISK")
 		x.Add(name, schema.MemberID.Of(x.Res, host).Path, "member", host, "disks", disks)
-		explained = explained || host == x.Host
+		explained = explained || host == x.Host || m.Command == schema.CreateCommand && !schema.Disk.Of(x.Res, x.Host).Exists(x.Tree)
 	}
 	return explained
 }
