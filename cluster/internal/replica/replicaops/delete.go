@@ -67,7 +67,7 @@ func askPrimaries(ctx context.Context, s *control.Session) {
 // published yet. If a disk stays open and checkUnused refuses, the members attach again.
 func CloseForDeletion(ctx context.Context, s *control.Session, checkUnused func() error) error {
 	members := lists.Filter(symlinktree.Members(s.Tree, s.Res), func(m string) bool { return !schema.Protected.Of(s.Res, m).Get(s.Tree) })
-	if len(status.Peers(s.Tree, string(s.Res))) == 0 && !schema.Placed.Of(s.Res).Exists(s.Tree) {
+	if !hasReplicas(s) {
 		return nil
 	}
 	running := lists.Filter(members, func(m string) bool { return s.DaemonRuns() && !s.Status().Silent(m) })
@@ -95,6 +95,12 @@ func CloseForDeletion(ctx context.Context, s *control.Session, checkUnused func(
 		}
 	}
 	return nil
+}
+
+// hasReplicas reports whether the resource has members, guests or ordered pool disks. Otherwise only links are left, and
+// their deletion needs no announcement.
+func hasReplicas(s *control.Session) bool {
+	return len(status.Peers(s.Tree, string(s.Res))) > 0 || schema.Placed.Of(s.Res).Exists(s.Tree)
 }
 
 // closeDisks detaches members. A secondary whose disk stays gets some time for the last writes of the primary.
@@ -156,7 +162,11 @@ func DeleteClosed(ctx context.Context, s *control.Session) error {
 	if membership.Holds(s.Tree, s.Res, s.Node) && s.DaemonExists() {
 		logs = nil
 	}
-	if err := s.Apply(poolrules.PlanDeletion(s.Tree.Snapshot(), s.Res, logs)); err != nil {
+	var t status.Tree = s.Tree.Snapshot()
+	if s.DryRun && hasReplicas(s) {
+		t = change.After(t, change.Set(schema.Deleting.Of(s.Res).To(schema.Ending{})))
+	}
+	if err := s.Apply(poolrules.PlanDeletion(t, s.Res, logs)); err != nil {
 		return err
 	}
 	letRelease(ctx, s)
