@@ -57,6 +57,9 @@ func (n *node) marsadmWatched(timeout time.Duration, watch func(link, output str
 		defer n.joining.Add(-1)
 	}
 	afs := &adminFS{FS: inc.fs, inc: inc, left: n.doomed.Swap(0), end: cancel}
+	if w.model != nil {
+		afs.FS = modelFS{inc.fs, n}
+	}
 	env := adm.Env{Env: n.environment(afs)}
 	var out, errs bytes.Buffer
 	afs.watch = func(link string) { watch(link, out.String()+errs.String()) }

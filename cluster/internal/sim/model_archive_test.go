@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"context"
 	"io/fs"
-	"maps"
 	"regexp"
 	"slices"
 	"strings"
@@ -73,17 +72,21 @@ func drawSetArchive(d drawer) string {
 
 func (n *node) archives() bool { return schema.Archived.Of(res, n.name).Get(n.snapshot()).Keep > 0 }
 
-// storedMoment is a moment that a command has reported as stored.
+// storedMoment is a moment that a command has reported as stored, or that a target has listed.
 type storedMoment struct {
-	target, position, host string
+	target, moment, branch string
 	versions               []*version
+	at                     time.Duration // from which its age counts
 }
 
 var reportedPosition = regexp.MustCompile(`has r (?:at|up to) (log-\S+,\d+),`)
 
 // noteStored: backup and archive wait have stored the present, unless they warn.
 func noteStored(m *model, c *command) {
-	s := storedMoment{archiveTarget, reportedPosition.FindStringSubmatch(c.text)[1], c.on.name, m.versions}
+	if c.has("prune") {
+		return
+	}
+	s := storedMoment{archiveTarget, reportedPosition.FindStringSubmatch(c.text)[1], c.on.name, m.versions[c.common:], c.began}
 	if c.args[0] == "backup" {
 		s.target = backupTarget
 	}
@@ -179,23 +182,21 @@ func (m *model) checkArchives() {
 		}
 	}
 	for _, target := range []string{archiveTarget, backupTarget} {
-		a, promised := m.openTarget(target), slices.Clone(m.stored)
+		a := m.openTarget(target)
 		if a != nil {
 			a.Check(context.Background(), false, func(_, _ int64) {}, func(err error) { m.w.violation("P24", "%v", err) })
-			for _, s := range a.Spans() {
-				promised = append(promised, storedMoment{target, s.From.At.String(), s.Chain.Name, m.everyVersion()},
-					storedMoment{target, s.To.At.String(), s.Chain.Name, m.everyVersion()})
-			}
 		}
-		for _, s := range promised {
-			if s.target != target {
-				continue
-			} else if err := m.restore(a, s.position, s.host, s.versions); err != nil {
-				m.w.violation("P24", "%s has lost %s: %v", target, s.position, err)
+		promised := slices.DeleteFunc(slices.Clone(m.stored), func(s storedMoment) bool {
+			return s.target != target || slices.Contains(m.moments.unmarked, s.moment)
+		})
+		for _, s := range append(promised, m.listedMoments(a, target)...) {
+			if err := m.restore(a, s.moment, s.branch, s.versions); err != nil {
+				m.w.violation("P24", "%s does not restore %s of %s: %v", target, s.moment, s.branch, err)
 			}
+			m.demanded["restore"]++
 		}
-		for _, moment := range slices.Concat(slices.Sorted(maps.Keys(m.marks)), slices.Sorted(maps.Keys(m.times))) {
-			_ = m.restore(a, moment, "", m.onAnyBranch(moment)) // it can lie in a gap
+		for _, moment := range m.momentNames() {
+			_ = m.restore(a, moment, "", m.onAnyBranch(moment)) // it can lie in a gap, or need a branch
 		}
 	}
 }

@@ -23,8 +23,12 @@ type command struct {
 	killed bool     // it is killed at one of its links, if it has so many
 
 	// What the model knew at its start.
-	first       int        // index of the first version that is newer
-	head        *version   // of the primary
+	first       int      // index of the first version that is newer
+	head        *version // of the primary
+	began       time.Duration
+	valid       bool       // it has to succeed unless it is disturbed
+	leaves      condition  // ... and has to leave the cluster so
+	common      int        // health.common
 	alone       bool       // no other command has run beside it
 	undisturbed bool       // ... and no fault has existed
 	copies      int        // see func copies
@@ -106,7 +110,7 @@ func (m *model) running() (count int) {
 func (m *model) start(n *node, killAt int, args []string) *command {
 	p := m.primary()
 	c := &command{on: n, args: args, killed: killAt > 0, first: len(m.versions), head: m.heads[p], alone: m.running() == 0,
-		hadDevice: m.device(p) != nil, faults: m.faults, changed: map[string]string{}}
+		hadDevice: m.device(p) != nil, began: m.w.now(), faults: m.faults, changed: map[string]string{}}
 	if t := n.snapshot(); t != nil {
 		c.copies = copies(t)
 	}
@@ -120,6 +124,7 @@ func (m *model) start(n *node, killAt int, args []string) *command {
 		}
 		c.targets = m.versionsOf(moment, n)
 	}
+	m.noteValid(c)
 	m.disturb()
 	for _, other := range m.commands {
 		other.alone = other.alone && other.ended.Load()
@@ -129,6 +134,7 @@ func (m *model) start(n *node, killAt int, args []string) *command {
 	}
 	m.commands = append(m.commands, c)
 	m.clients.begin(c)
+	m.moments.begin(c)
 	n.provideDisks(args)
 	n.doomed.Store(int64(killAt))
 	m.w.work.Go(func() {
@@ -186,6 +192,8 @@ func (m *model) judge(c *command) {
 	}
 	if c.args[0] == "clone" {
 		m.checkClone(c)
+	} else if c.has("prune") {
+		m.notePruned(c)
 	}
 	switch {
 	case c.code == adm.ExitDone:
@@ -200,6 +208,7 @@ func (m *model) judge(c *command) {
 	case c.code == adm.ExitFailed && clean && !op.inSteps:
 		m.checkUnchanged(c)
 	}
+	m.checkValid(c)
 	// After a fault, a timeout or a kill, marsd can carry out an order later.
 	if clean && !c.takesOver && c.code != adm.ExitTimeout && !c.has("--keep-content") || c.code == adm.ExitFailed && len(c.changed) == 0 {
 		m.commands = slices.DeleteFunc(m.commands, func(x *command) bool { return x == c })

@@ -5,6 +5,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"time"
 
 	"mars/cluster/internal/cli/adm"
 	"mars/internal/format/extent"
@@ -14,7 +15,7 @@ import (
 )
 
 // This file checks P22 for snapshots and the past: what a member could open, some member still can, unless a fault has
-// hit it or a command has named it as lost. No moment expires within a scenario.
+// hit it, a command has named it as lost, or it has expired.
 
 // asset is a snapshot by its name, or a position of the past.
 type asset struct {
@@ -35,21 +36,23 @@ type holdings struct {
 	line      timeline.Timeline
 }
 
-func (h holdings) assets() (list []asset) {
+// assets returns each asset with the time from which its age counts; zero if it does not expire.
+func (h holdings) assets() map[asset]time.Time {
+	all := map[asset]time.Time{}
 	for _, name := range h.snapshots {
-		list = append(list, asset{snapshot: name})
+		all[asset{snapshot: name}] = time.Time{}
+	}
+	for _, mark := range h.line.Marks {
+		all[asset{at: mark.At}] = mark.Time
 	}
 	for _, p := range h.line.Points {
 		for _, seg := range p.Log {
 			if seg.Length() > 0 {
-				list = append(list, asset{at: logfile.Position{Log: seg.Log, Offset: seg.End}})
+				all[asset{at: logfile.Position{Log: seg.Log, Offset: seg.End}}] = seg.Last
 			}
 		}
 	}
-	for _, mark := range h.line.Marks {
-		list = append(list, asset{at: mark.At})
-	}
-	return list
+	return all
 }
 
 func (h holdings) has(a asset) bool {
@@ -67,8 +70,11 @@ func (h holdings) lagsBefore(a asset) bool {
 
 // assetState is what the model knows about an asset.
 type assetState struct {
-	holders []*node // that have had it since the last check
-	excused bool    // it may vanish
+	holders []*node   // that have had it since the last check
+	excused bool      // it may vanish
+	written time.Time // zero for a snapshot
+	mark    string    // that keeps it beyond the retention
+	expired bool      // on one of the holders
 }
 
 // takeInventory notes what each node holds now.
@@ -85,10 +91,13 @@ func (m *model) takeInventory() {
 				}
 			}
 		}
-		for _, a := range x.holdings.assets() {
+		for a, written := range x.holdings.assets() {
 			if m.assets[a] == nil {
-				m.assets[a] = &assetState{}
+				m.assets[a] = &assetState{written: written}
 			}
+		}
+		for _, mark := range x.holdings.line.Marks {
+			m.assets[asset{at: mark.At}].mark = mark.Name
 		}
 	}
 	for a, state := range m.assets {
@@ -97,6 +106,10 @@ func (m *model) takeInventory() {
 				state.holders = append(state.holders, n)
 			}
 		}
+		state.expired = state.expired || a.snapshot == "" && slices.ContainsFunc(state.holders, func(n *node) bool {
+			keep := m.machines[n].holdings.line.Policy.Keep
+			return keep > 0 && time.Since(state.written) >= keep
+		})
 	}
 }
 
@@ -118,7 +131,7 @@ func (m *model) noteNamedLosses(c *command) {
 		m.excuse(n, func(a asset) bool {
 			if a.snapshot == "" {
 				return says("loses the past on "+n.name) || says("loses the discarded branch in the past on "+n.name) ||
-					n == c.on && c.args[0] == "set-retention" && c.has("--force")
+					n == c.on && c.args[0] == "set-retention" && c.has("0")
 			}
 			return says(" "+a.snapshot) && (says("loses the snapshots on "+n.name) || n == c.on && says("end with the replica")) ||
 				c.args[0] == "snapshot-delete" && c.has(a.snapshot)
@@ -136,10 +149,17 @@ func (m *model) checkAssets() {
 		state := m.assets[a]
 		before := state.holders
 		state.holders = slices.DeleteFunc(slices.Clone(before), func(n *node) bool { return !m.machines[n].holdings.has(a) })
+		if state.expired && len(state.holders) < len(before) {
+			m.demanded["expired moment"]++
+		}
 		if len(state.holders) > 0 {
+			state.expired = false
 			continue
 		}
 		delete(m.assets, a)
+		if state.expired && state.mark == "" || slices.Contains(m.moments.unmarked, state.mark) {
+			continue
+		}
 		hit := slices.ContainsFunc(before, func(n *node) bool { return m.machines[n].corrupted })
 		if !state.excused && !hit && !slices.ContainsFunc(m.w.nodes, func(n *node) bool { return m.machines[n].holdings.lagsBefore(a) }) {
 			m.w.violation("P22", "no member has %v any more, which %s had, and no command has named that loss", a, before[0].name)

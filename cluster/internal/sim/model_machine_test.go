@@ -149,9 +149,6 @@ func (n *node) readReplicaOf(res symlinktree.Resource) (state, error) {
 			copy(s.data[p.Addr:][:p.Len], disk[p.Off:])
 		}
 	}
-	if misread := n.w.model.misread; misread != nil {
-		misread(&s)
-	}
 	return s, nil
 }
 

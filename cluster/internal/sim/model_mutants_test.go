@@ -42,6 +42,7 @@ func TestModelMutants(t *testing.T) {
 	const (
 		past    = "a: set-retention r 1h;a: mark r m1;write r 0 1;a: mark r m2;"
 		split   = "isolate a;b: pause-fetch r;b: primary r --force;write r 0 1"
+		backups = "a: backup r /server/backup;write r 0 1;sleep 2s;a: backup r /server/backup --force;"
 		nothing = "view r"
 	)
 	for name, c := range map[string]struct {
@@ -60,7 +61,7 @@ func TestModelMutants(t *testing.T) {
 		"failover":  {"sleep 1s;stop a;fail-over b", instead("failover", nothing, adm.ExitFailed)},
 		"sync-mode": {"a: set-sync-mode r sync 1;b: pause-fetch r;write r 0 1;stop a;b: failover r", instead("failover", "primary r --force", -1)},
 		"advice":    {split, instead("invalidate", nothing, adm.ExitFailed)},
-		"liveness":  {split, instead("invalidate", nothing, adm.ExitDone)},
+		"liveness":  {split, instead("invalidate", nothing, adm.ExitTimeout)},
 		"handover":  {"sleep 1s", instead("primary", nothing, adm.ExitTimeout)},
 		"copies":    {"a: set-copies r 4", instead("set-copies", nothing, adm.ExitDone)},
 		"read":      {"use a;write r 0 1", misreadFrom(2)},
@@ -71,6 +72,20 @@ func TestModelMutants(t *testing.T) {
 		"P22, a command hides a lost snapshot": {"b: snapshot r s;b: down r;b: leave-resource r", silently},
 		"copies, none is replaced":             {"c: down r;c: leave-resource r;a: set-copies r 2 --replace-after 5s;stop b;members 3", instead("set-copies", "set-copies r 2", -1)},
 		"P22, a wrong copy wins":               {"rot a 3", instead("verify", "verify r --repair --force", -1)},
+
+		"valid, a refusal":         {"b: backup r " + backupTarget, instead("backup", nothing, adm.ExitFailed)},
+		"valid, a timeout":         {"a: resize r 81920", instead("resize", nothing, adm.ExitTimeout)},
+		"valid, a repetition":      {"kill-at 1 b: invalidate r;b: invalidate r", instead("invalidate", nothing, adm.ExitFailed)},
+		"valid, a listed mark":     {past + "sleep 1s", instead("snapshot", nothing, adm.ExitFailed)},
+		"valid, a listed time":     {"a: set-retention r 1h;note @t", instead("snapshot", nothing, adm.ExitFailed)},
+		"valid, a listed snapshot": {"b: snapshot r s;sleep 1s;a: rewind r --to s", instead("rewind", nothing, adm.ExitFailed)},
+		"done, no sync":            {"b: invalidate r", instead("invalidate", nothing, adm.ExitDone)},
+		"done, no member":          {"c: down r;c: leave-resource r;c: join-resource r /dev/new", instead("join-resource", nothing, adm.ExitDone)},
+		"settle":                   {"b: cron", instead("cron", "pause-sync r", -1)},
+		"moment, an old present":   {"b: set-retention r 1h;a: mark r m;write r 0 1;heal;b: snapshot r s", instead("snapshot", "snapshot r s --at m", -1)},
+		"retention, a time":        {"a: set-retention r 1h;note @t;write r 0 1;a: cron;sleep 8s", instead("cron", "set-retention r 2s --force", -1)},
+		"retention, a mark":        {past + "a: cron", instead("cron", "mark r m1 --delete", -1)},
+		"P24, an early expiry":     {backups + "a: archive prune /server/backup 1h --force", instead("archive", "archive prune /server/backup 1s --force", -1)},
 	} {
 		rule, _, _ := strings.Cut(name, ",")
 		t.Run(name, func(t *testing.T) {

@@ -2,7 +2,6 @@ package sim
 
 import (
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -10,16 +9,14 @@ import (
 	"mars/cluster/internal/cli/adm"
 	"mars/cluster/status"
 	"mars/internal/format/schema"
-	"mars/internal/format/snapshot"
 )
 
 // maxAdvice is how many pieces of advice have to lead to health.
 const maxAdvice = 12
 
-// recover ends the faults and the limits that the scenario has set, and follows marsadm why. Then it opens the moments,
-// and hands the role over.
-func (m *model) recover() {
-	m.w.note("STEP recover")
+// heal ends the faults and the limits that the scenario has set, and follows marsadm why until the cluster is at rest.
+func (m *model) heal() {
+	m.checkSettles()
 	m.repair()
 	m.mend()
 	m.setServerFault("")
@@ -32,10 +29,18 @@ func (m *model) recover() {
 		}
 		m.followAdvice()
 	}
-	if m.w.failed() {
+	if !m.w.failed() {
+		m.checkClosed()
+		m.finishOperations()
+	}
+}
+
+// recover heals the cluster. Then it opens the moments, and hands the role over.
+func (m *model) recover() {
+	m.w.note("STEP recover")
+	if m.heal(); m.w.failed() {
 		return
 	}
-	m.checkClosed()
 	m.checkStatesReleased()
 	m.checkAssets()
 	m.openMoments()
@@ -55,22 +60,30 @@ func (m *model) members() []*node {
 // liftLimits takes back the settings by which an administrator holds a replica back on purpose.
 func (m *model) liftLimits() {
 	for _, n := range m.members() {
-		t := n.snapshot()
-		if !allOn(n) {
-			m.run(n, 0, "up", string(res))
-		}
-		if schema.ReplayDelay.Of(res, n.name).Get(t) > 0 {
-			m.run(n, 0, "set-replay-delay", string(res), "0")
-		}
-		if schema.Protect.Of(res, n.name).Get(t) {
-			m.run(n, 0, "set-protection", string(res), "off")
-		}
-		for _, class := range []string{"log", "sync"} {
-			if m.succeeded["set-resource-traffic-limit"] > 0 {
-				m.run(n, 0, "set-resource-traffic-limit", string(res), class, "0")
-			}
+		for _, line := range liftingCommands(n) {
+			m.run(n, 0, strings.Fields(line)...)
 		}
 	}
+}
+
+// liftingCommands returns the commands that end the limits of a member.
+func liftingCommands(n *node) (lines []string) {
+	t := n.snapshot()
+	if !allOn(n) {
+		lines = append(lines, "up r")
+	}
+	if schema.ReplayDelay.Of(res, n.name).Get(t) > 0 {
+		lines = append(lines, "set-replay-delay r 0")
+	}
+	if schema.Protect.Of(res, n.name).Get(t) {
+		lines = append(lines, "set-protection r off")
+	}
+	for _, class := range []string{"log", "sync"} {
+		if schema.ResourceTrafficLimit.Of(res, n.name, class).Get(t) > 0 {
+			lines = append(lines, "set-resource-traffic-limit r "+class+" 0")
+		}
+	}
+	return lines
 }
 
 // unhealthy describes why the cluster is not healthy; "" if it has one device, and all replicas are equal to that.
@@ -124,22 +137,6 @@ func (m *model) followAdvice() {
 				}
 			}
 			return
-		}
-	}
-}
-
-// openMoments opens each mark and each noted time on each member that keeps the past.
-func (m *model) openMoments() {
-	moments := slices.Concat(slices.Sorted(maps.Keys(m.marks)), slices.Sorted(maps.Keys(m.times)))
-	for _, n := range m.members() {
-		for _, moment := range moments {
-			if store := m.store(n); store == nil || !snapshot.PastOf(store).On() || m.w.failed() {
-				break
-			}
-			name := m.unique("last")
-			if m.run(n, 0, "snapshot", string(res), name, "--at", moment).code == adm.ExitDone {
-				m.run(n, 0, "snapshot-delete", string(res), name)
-			}
 		}
 	}
 }

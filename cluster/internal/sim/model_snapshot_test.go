@@ -39,7 +39,7 @@ func (m *model) readSnapshot(id snapshotName) (*snapshot.Snapshot, state) {
 	return snap, s
 }
 
-// tookSnapshot: a new snapshot shows its moment, the present of a primary, or any version of a secondary.
+// tookSnapshot: a new snapshot shows its moment, the present of a primary, or a recent version of a secondary.
 func (m *model) tookSnapshot(c *command) {
 	id := snapshotName{c.on, c.args[2]}
 	snap, have := m.readSnapshot(id)
@@ -49,7 +49,7 @@ func (m *model) tookSnapshot(c *command) {
 		}
 		return
 	}
-	candidates := m.versions
+	candidates := m.versions[c.common:]
 	if c.moment() != "" {
 		candidates = append(m.versionsOf(c.moment(), c.on), c.targets...)
 	} else if c.undisturbed && m.device(c.on) != nil {
@@ -113,19 +113,27 @@ func (m *model) checkKeptSnapshots() {
 		}
 	}
 	for _, n := range m.w.nodes {
-		store := m.store(n)
 		mayNameLoss := func(c *command) bool { return c.on == n && c.args[0] == "invalidate" && !c.judged }
-		if store == nil || m.machines[n].mayLosePast || m.pending(mayNameLoss) != nil {
-			continue
-		}
-		if loss := snapshot.PastOf(store).Timeline().Loss; loss.Cause != "" {
-			m.w.violation("P22", "%s has lost its past: %s", n.name, loss.Detail)
-		}
-		for _, info := range store.List() {
-			// Only a member with retention or a kept state keeps its snapshots through a full sync.
-			if info.Ended != "" && info.Ended != snapshot.ByFullSync && !snapshot.IsInternal(info.Name) && !info.Temporary {
-				m.w.violation("P22", "the snapshot %s on %s has ended: %s", info.Name, n.name, info.Detail)
-			}
+		if lost := m.lostPast(n); lost != "" && !m.machines[n].mayLosePast && m.pending(mayNameLoss) == nil {
+			m.w.violation("P22", "%s has lost %s", n.name, lost)
 		}
 	}
+}
+
+// lostPast describes the past or a snapshot that a node reports as lost; "" if there is none.
+func (m *model) lostPast(n *node) string {
+	store := m.store(n)
+	if store == nil {
+		return ""
+	}
+	if loss := snapshot.PastOf(store).Timeline().Loss; loss.Cause != "" {
+		return "its past: " + loss.Detail
+	}
+	for _, info := range store.List() {
+		// Only a member with retention or a kept state keeps its snapshots through a full sync.
+		if info.Ended != "" && info.Ended != snapshot.ByFullSync && !snapshot.IsInternal(info.Name) && !info.Temporary {
+			return "the snapshot " + info.Name + ": " + info.Detail
+		}
+	}
+	return ""
 }

@@ -109,6 +109,8 @@ func (m *model) perform(line string) {
 		m.setServerFault(f[1])
 	case "restore":
 		m.mustRestore(f[1])
+	case "heal":
+		m.heal()
 	case "repair":
 		m.repair()
 	case "mend":
@@ -128,6 +130,7 @@ func (m *model) perform(line string) {
 	m.checkRightCopy()
 	m.checkKeptSnapshots()
 	m.noteSound()
+	m.noteHealth()
 }
 
 // write writes blocks of a volume through each user, and on each primary without a user or an opening.
@@ -199,6 +202,7 @@ func (m *model) noteTime(name string) {
 	mayResend := slices.ContainsFunc(m.users, func(u *user) bool { return len(u.loose) > 0 }) && m.inUse() // with a later time
 	if m.pass(200 * time.Millisecond); devices > 0 && !mayResend && m.quiet() == devices && versions == len(m.versions) {
 		m.times[name] = now + time.Microsecond // a whole second can also mean a range that begins in it
+		m.owe(name)
 	}
 }
 

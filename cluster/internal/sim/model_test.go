@@ -40,6 +40,7 @@ type model struct {
 	faults     int // that steps have begun
 	counter    int // makes names and data unique
 	succeeded  map[string]int
+	demanded   map[string]int // successes that the model has insisted on
 
 	mu      sync.Mutex
 	devices map[*node]*modelDevice
@@ -48,6 +49,8 @@ type model struct {
 
 // resourceState is the part of the model that ends with the deletion of the resource.
 type resourceState struct {
+	health     health
+	moments    momentModel
 	versions   []*version
 	heads      map[*node]*version // of each branch that can continue, by the node that has served it last
 	confirmed  *version           // the last one that a member has confirmed in mode sync, while no copy was at risk
@@ -93,7 +96,7 @@ type replicaState struct {
 func newModel(s *scenario) *model {
 	return &model{scenario: s, rng: rand.New(rand.NewPCG(s.seed, 0x6d6f646c)), resourceState: newResourceState(),
 		rotten: map[int64]bool{}, machines: map[*node]*machineState{}, succeeded: map[string]int{},
-		devices: map[*node]*modelDevice{}, stores: map[*node]*snapshot.Store{}}
+		devices: map[*node]*modelDevice{}, stores: map[*node]*snapshot.Store{}, demanded: map[string]int{}}
 }
 
 // play performs the steps of the scenario, and then lets the cluster recover.

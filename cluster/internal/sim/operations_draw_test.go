@@ -21,6 +21,9 @@ func (m *model) draw() []string {
 	if len(m.scenario.steps) == 0 {
 		return strings.Split(d.opening(), "\n")
 	}
+	if text := d.healing(); text != "" {
+		return strings.Split(text, "\n")
+	}
 	for {
 		var text string
 		switch x := m.rng.IntN(100); {
@@ -76,7 +79,7 @@ func (d drawer) opening() (text string) {
 	}
 	for _, n := range d.members() {
 		if d.rng.IntN(3) > 0 {
-			text += n.name + ": set-retention r 1h\n"
+			text += n.name + ": set-retention r " + d.pick("1h", "1h", "1h", "20s") + "\n"
 		}
 	}
 	return text + d.pick("", d.member()+": set-archive r "+archiveTarget+" 7d --interval=1s\n") + d.write()
@@ -199,7 +202,7 @@ func (d drawer) volume() volume.Volume {
 func (d drawer) deviceName() string { return volume.DeviceName(res, d.volume().Name) }
 
 func (d drawer) moment() string {
-	return d.pick(slices.Concat(slices.Sorted(maps.Keys(d.marks)), slices.Sorted(maps.Keys(d.times)))...)
+	return d.pick(d.momentNames()...)
 }
 
 // liveSnapshot returns a snapshot with its node; "" if there is none.

@@ -73,7 +73,7 @@ func (s *scenario) play(t *testing.T, opt options) *result {
 	r := run(t, &schedule{seed: s.seed, nodes: s.nodes, members: s.members, disk: scenarioDisk, zeroes: true,
 		volumes: volume.Layout{{Len: scenarioSize}, {Len: scenarioDisk - scenarioSize}}, segments: 1,
 		clocks: make([]time.Duration, s.nodes), metadata: crashfs.Journaled}, opt)
-	r.stats.succeeded = opt.model.succeeded
+	r.stats.succeeded, r.stats.demanded = opt.model.succeeded, opt.model.demanded
 	return r
 }
 

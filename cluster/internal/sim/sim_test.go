@@ -144,12 +144,17 @@ func (s *stats) add(o stats) {
 	s.compared += o.compared
 	s.followed += o.followed
 	s.took += o.took
-	for name, count := range o.succeeded {
-		if s.succeeded == nil {
-			s.succeeded = map[string]int{}
-		}
-		s.succeeded[name] += count
+	s.succeeded, s.demanded = addCounts(s.succeeded, o.succeeded), addCounts(s.demanded, o.demanded)
+}
+
+func addCounts(sum, counts map[string]int) map[string]int {
+	if sum == nil {
+		sum = map[string]int{}
 	}
+	for name, count := range counts {
+		sum[name] += count
+	}
+	return sum
 }
 
 // again returns the command that repeats a seed, exactly if this build can.

@@ -105,7 +105,7 @@ type stats struct {
 	added, removed                                           int // volumes
 	rounds, reversed, judged                                 int
 	failovers, takeovers, compared, followed                 int            // of marsadm failover
-	succeeded                                                map[string]int // commands of scenarios, by name
+	succeeded, demanded                                      map[string]int // commands of scenarios, by name; those that had to succeed
 	took                                                     time.Duration  // in fake time
 }
 

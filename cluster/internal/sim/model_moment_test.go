@@ -1,0 +1,163 @@
+package sim
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"mars/cluster/internal/cli/adm"
+	"mars/internal/format/schema"
+	"mars/internal/format/snapshot"
+	"mars/internal/format/timeline"
+)
+
+// This file checks that a member lists the moments of its retention, and opens those that it lists.
+
+// momentModel has the marks and times that members have to list.
+type momentModel struct {
+	owed     []*owedMoment
+	unmarked []string // marks that a command has begun to delete
+}
+
+// owedMoment is a mark or a noted time of a healthy cluster, on a member that had a retention then.
+type owedMoment struct {
+	on   *node
+	name string
+	keep time.Duration // the shortest retention that a command has named since
+	firm bool          // no later gap can include it: the mark is kept, or a write follows the time
+}
+
+func (m *model) momentNames() []string {
+	return slices.Concat(slices.Sorted(maps.Keys(m.marks)), slices.Sorted(maps.Keys(m.times)))
+}
+
+// retention returns the span that a running member was told to keep.
+func (n *node) retention() time.Duration {
+	return schema.Retention.Of(res, n.name).Get(n.snapshot()).Keep
+}
+
+// rangeWith returns the range of a timeline that has a noted time.
+func (m *model) rangeWith(n *node, at time.Time) (timeline.Range, bool) {
+	for _, r := range slices.Backward(snapshot.PastOf(m.store(n)).Timeline().Ranges()) {
+		if !at.Before(r.From.Time) && (r.Gap == "" || !at.After(r.To.Time)) {
+			return r, true
+		}
+	}
+	return timeline.Range{}, false
+}
+
+// lists reports whether a member lists a snapshot, a mark, or a noted time on the surviving branch.
+func (m *model) lists(n *node, moment string) bool {
+	store := m.store(n)
+	if store == nil || !n.isMember() {
+		return false
+	}
+	if noted, isTime := m.times[moment]; isTime {
+		at := m.w.begin.Add(noted)
+		r, ok := m.rangeWith(n, at)
+		return ok && (r.Discarded.IsZero() || !at.After(r.Discarded))
+	}
+	if snap := store.Get(moment); snap != nil {
+		return snap.Info().Ended == "" && !snapshot.InsideRewind(snap)
+	}
+	_, kept := snapshot.PastOf(store).Timeline().Mark(moment)
+	return kept
+}
+
+// owe notes a new mark or time. In a healthy cluster, each member whose timeline has begun has to keep it.
+func (m *model) owe(moment string) {
+	for _, n := range m.members() {
+		if m.health.condition == healthy && n.retention() > 0 && m.machines[n].holdings.line.Growing() {
+			m.moments.owed = append(m.moments.owed, &owedMoment{on: n, name: moment, keep: n.retention()})
+		}
+	}
+}
+
+// begin notes which moments a command may end.
+func (x *momentModel) begin(c *command) {
+	if c.args[0] == "mark" && c.has("--delete") {
+		x.unmarked = append(x.unmarked, c.args[2])
+	}
+	for _, o := range x.owed {
+		if c.args[0] == "set-retention" && o.on == c.on {
+			span, _ := time.ParseDuration(c.args[2])
+			o.keep = min(o.keep, span)
+		}
+	}
+}
+
+// releaseMoments forgets the moments that have expired, were deleted, or can have got into a gap.
+func (m *model) releaseMoments() {
+	m.moments.owed = slices.DeleteFunc(m.moments.owed, func(o *owedMoment) bool {
+		x := m.machines[o.on]
+		if !o.firm && m.health.condition != healthy || x.mayLosePast || x.removed || slices.Contains(m.moments.unmarked, o.name) {
+			return true
+		} else if o.on.snapshot() == nil || m.store(o.on) == nil {
+			return false
+		}
+		noted, isTime := m.times[o.name]
+		if r, _ := m.rangeWith(o.on, m.w.begin.Add(noted)); isTime {
+			o.firm = o.firm || r.To.Time.After(m.w.begin.Add(noted))
+		} else {
+			o.firm = o.firm || m.lists(o.on, o.name)
+		}
+		return !o.on.isMember() || o.keep == 0 || isTime && m.w.now() >= noted+o.keep
+	})
+}
+
+// checkMoments: in a cluster at rest, each member lists the moments that it owes.
+func (m *model) checkMoments() {
+	var missing *owedMoment
+	complete := func() bool {
+		m.releaseMoments()
+		for _, missing = range m.moments.owed {
+			listed := m.lists(missing.on, missing.name)
+			if noted, isTime := m.times[missing.name]; isTime { // it can be on a discarded branch
+				_, listed = m.rangeWith(missing.on, m.w.begin.Add(noted))
+			}
+			if !listed {
+				return false
+			}
+		}
+		return true
+	}
+	if !m.await(2*time.Second, complete) && !m.w.failed() {
+		m.w.violation("retention", "%s has a retention of %v, and does not list %s", missing.on.name, missing.keep, missing.name)
+	}
+	m.demanded["kept moment"] += len(m.moments.owed)
+}
+
+// openMoments opens each mark, noted time and snapshot on each member. One that the member lists has to open.
+func (m *model) openMoments() {
+	for _, n := range m.members() {
+		var moments []string
+		if store := m.store(n); store != nil && snapshot.PastOf(store).On() {
+			moments = m.momentNames()
+		}
+		for _, name := range m.machines[n].holdings.snapshots {
+			if m.snapshots[snapshotName{n, name}] != nil {
+				moments = append(moments, name)
+			}
+		}
+		for _, moment := range moments {
+			name := m.unique("last")
+			if !m.w.failed() && m.run(n, 0, "snapshot", string(res), name, "--at", moment).code == adm.ExitDone {
+				m.run(n, 0, "snapshot-delete", string(res), name)
+			}
+		}
+	}
+}
+
+// keptMoments draws a time and a mark between writes.
+func (d drawer) keptMoments() string {
+	return fmt.Sprintf("%s\nnote %s\n%s: mark r %s\n%s", d.write(), d.unique("@t"), d.member(), d.unique("m"), d.write())
+}
+
+// drawSetRetention often draws a span that passes within the scenario, with moments before and inside it.
+func drawSetRetention(d drawer) string {
+	if d.rng.IntN(2) == 0 {
+		return d.member() + ": set-retention r " + d.pick("1h", "1h", "1h", "0 --force")
+	}
+	return fmt.Sprintf("%s: set-retention r %s --force\n%s\nsleep %s", d.keeper(), d.pick("5s", "20s"), d.keptMoments(), d.pick("2s", "8s"))
+}
