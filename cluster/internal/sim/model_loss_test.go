@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"mars/cluster/internal/archive"
 	"mars/cluster/internal/cli/adm"
 	"mars/internal/format/extent"
 	"mars/internal/format/snapshot"
@@ -82,7 +83,7 @@ func (m *model) takeInventory() {
 	for _, n := range m.w.nodes {
 		x, store := m.machines[n], m.store(n)
 		if n.snapshot() != nil && !n.isMember() {
-			x.holdings = holdings{}
+			x.holdings = holdings{line: timeline.Timeline{Policy: x.holdings.line.Policy}} // its moments can have expired
 		} else if store != nil {
 			x.holdings = holdings{line: snapshot.PastOf(store).Timeline()}
 			for _, info := range store.List() {
@@ -131,6 +132,7 @@ func (m *model) noteNamedLosses(c *command) {
 		m.excuse(n, func(a asset) bool {
 			if a.snapshot == "" {
 				return says("loses the past on "+n.name) || says("loses the discarded branch in the past on "+n.name) ||
+					says("loses the marks") && slices.Contains(strings.Fields(c.text), m.assets[a].mark) ||
 					n == c.on && c.args[0] == "set-retention" && c.has("0")
 			}
 			return says(" "+a.snapshot) && (says("loses the snapshots on "+n.name) || n == c.on && says("end with the replica")) ||
@@ -161,10 +163,21 @@ func (m *model) checkAssets() {
 			continue
 		}
 		hit := slices.ContainsFunc(before, func(n *node) bool { return m.machines[n].corrupted })
-		if !state.excused && !hit && !slices.ContainsFunc(m.w.nodes, func(n *node) bool { return m.machines[n].holdings.lagsBefore(a) }) {
+		if !state.excused && !hit && !m.archived(a) &&
+			!slices.ContainsFunc(m.w.nodes, func(n *node) bool { return m.machines[n].holdings.lagsBefore(a) }) {
 			m.w.violation("P22", "no member has %v any more, which %s had, and no command has named that loss", a, before[0].name)
 		}
 	}
+}
+
+// archived reports whether the archive has a moment. Then a member that leaves does not lose it.
+func (m *model) archived(a asset) bool {
+	if a.snapshot != "" {
+		return false
+	}
+	target := m.openTarget(archiveTarget)
+	return target == nil && m.mendServer != nil ||
+		target != nil && slices.ContainsFunc(target.Chains, func(c *archive.Chain) bool { return c.Has(a.at.String()) })
 }
 
 // followMovedSnapshots lets the checks of a snapshot go on where a move has taken it.
