@@ -53,8 +53,8 @@ var details = map[string]detail{
 		"marsadm down r0 && marsadm leave-resource r0"},
 	"delete-resource": {"Deletes all replicas in pools with their disks and data, unless the device is open. " +
 		"It states the loss first, and asks on a terminal. " +
-		"Refused while a node stores the resource on another disk. --force deletes it under its members, " +
-		"and says what each of them loses; given twice, also while a device is open.",
+		"Refused while a node stores the resource on another disk. --force deletes it under its members " +
+		"after they have written their logs to their disks, and says what each of them loses; given twice, also while a device is open.",
 		"marsadm delete-resource r0"},
 	"activate-guest": {"The node gets the changes of the resource as fast as its members, without a disk.",
 		"marsadm activate-guest r0"},
