@@ -102,16 +102,16 @@ func buildWithClock(o options) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	patches, err := overlay.ClockPatches()
+	tc, err := overlay.FindToolchain()
 	if err != nil {
 		return "", err
 	}
-	flag, err := overlay.Write(dir, patches)
+	flag, err := overlay.Write(dir, tc.ClockPatches())
 	if err != nil {
 		return "", err
 	}
 	bin := filepath.Join(dir, "bin")
-	return bin, realnode.Build(bin, []string{flag}, realnode.Marsd, realnode.Marsadm)
+	return bin, realnode.BuildWith(tc.Go, bin, []string{flag}, realnode.Marsd, realnode.Marsadm)
 }
 
 // row adds a result, whose goal is an upper limit.

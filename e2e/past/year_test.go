@@ -34,6 +34,7 @@ func TestYear(t *testing.T) {
 // Negative control: a short year notices wrong moments and growth.
 func TestYearMutants(t *testing.T) {
 	testutil.Soak(t)
+	testutil.Toolchain(t) // a test whose subtests are all skipped would pass
 	for _, m := range []struct {
 		name   string
 		months int

@@ -1,12 +1,10 @@
 package rig
 
 import (
-	"os"
 	"path/filepath"
 	"sync"
 	"testing"
 
-	"mars/internal/testkit/overlay"
 	"mars/internal/testkit/realnode"
 	"mars/internal/testkit/testutil"
 )
@@ -18,25 +16,8 @@ func build(dir string, flags ...string) error {
 
 // buildOnDemand returns a function that builds programs without the race detector into a directory below bin, at its
 // first call, and returns that directory.
-func buildOnDemand(name string, patches func() ([]overlay.Patch, error)) func(t testing.TB) string {
-	once := sync.OnceValue(func() error {
-		list, err := patches()
-		if err != nil {
-			return err
-		}
-		if list == nil {
-			return build(filepath.Join(Bin, name))
-		}
-		sources, err := os.MkdirTemp(Bin, "patches")
-		if err != nil {
-			return err
-		}
-		flag, err := overlay.Write(sources, list)
-		if err != nil {
-			return err
-		}
-		return build(filepath.Join(Bin, name), flag)
-	})
+func buildOnDemand(name string, buildInto func(dir string) error) func(t testing.TB) string {
+	once := sync.OnceValue(func() error { return buildInto(filepath.Join(Bin, name)) })
 	return func(t testing.TB) string {
 		t.Helper()
 		if err := once(); err != nil {
@@ -47,8 +28,8 @@ func buildOnDemand(name string, patches func() ([]overlay.Patch, error)) func(t 
 }
 
 var (
-	unracedBin = buildOnDemand("plain", func() ([]overlay.Patch, error) { return nil, nil })
-	VariantBin = buildOnDemand("variants", variantPatches)
+	unracedBin = buildOnDemand("plain", func(dir string) error { return build(dir) })
+	VariantBin = buildOnDemand("variants", buildVariants)
 )
 
 // PlainBin returns the directory of programs without the race detector.

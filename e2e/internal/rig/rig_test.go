@@ -28,11 +28,7 @@ func TestHarnessSeesCrash(t *testing.T) {
 
 // TestVariantPatchesFit: the sources still have the lines that the long tests change.
 func TestVariantPatchesFit(t *testing.T) {
-	patches, err := variantPatches()
-	if err == nil {
-		_, err = overlay.Write(t.TempDir(), patches)
-	}
-	if err != nil {
+	if _, err := overlay.Write(t.TempDir(), variantPatches()); err != nil {
 		t.Fatal(err)
 	}
 }

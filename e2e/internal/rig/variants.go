@@ -1,24 +1,52 @@
 package rig
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"slices"
+	"strings"
 	"time"
 
 	"mars/internal/testkit/overlay"
+	"mars/internal/testkit/realnode"
+	"mars/internal/testkit/testutil"
 )
 
-// variantPatches returns all changes of the programs that tests need. A variable of the environment activates each of
-// them, because a build for each would take a minute.
-func variantPatches() ([]overlay.Patch, error) {
-	clock, err := overlay.ClockPatches()
-	return slices.Concat(overlay.MutantPatches(), fillPatches, memoryPatches, rotationPatches(), clock), err
+// variantPatches returns the changes of the programs that tests need, except those of the clocks. A variable of the
+// environment activates each of them, because a build for each would take a minute.
+func variantPatches() []overlay.Patch {
+	return slices.Concat(overlay.MutantPatches(), fillPatches, memoryPatches, rotationPatches())
 }
 
-// UseVariant lets the node run the programs of variantPatches. env activates the changes.
+// buildVariants builds the programs with variantPatches into dir. On a known release of Go, it patches the clocks, too.
+func buildVariants(dir string) error {
+	goCommand, patches := []string{"go"}, variantPatches()
+	if tc, err := overlay.FindToolchain(); err == nil {
+		goCommand, patches = tc.Go, append(patches, tc.ClockPatches()...)
+	} else if !errors.Is(err, overlay.ErrUnknownRelease) {
+		return err
+	}
+	sources, err := os.MkdirTemp(Bin, "patches")
+	if err != nil {
+		return err
+	}
+	flag, err := overlay.Write(sources, patches)
+	if err != nil {
+		return err
+	}
+	return realnode.BuildWith(goCommand, dir, []string{flag}, realnode.Marsd, realnode.Marsadm)
+}
+
+// UseVariant lets the node run the programs of buildVariants. env activates the changes. If it changes the clocks, an
+// unknown release of Go skips the test.
 func (n *Node) UseVariant(env ...string) {
 	n.T.Helper()
+	for _, entry := range env {
+		if name, _, _ := strings.Cut(entry, "="); name == "MARS_CLOCK" || name == "MARS_SKIPS" {
+			testutil.Toolchain(n.T)
+		}
+	}
 	n.Bin, n.Env = VariantBin(n.T), append(n.Env, env...)
 }
 

@@ -1,49 +1,31 @@
 package overlay
 
-import (
-	"fmt"
-	"os/exec"
-	"path/filepath"
-	"strings"
-)
+import "strings"
 
 // ClockPatches let a test change the clocks of marsd and marsadm while they run. Two variables name files:
 //
 //   - MARS_CLOCK has the seconds by which the wall clock is wrong.
 //   - MARS_SKIPS is the file of a realnode.Calendar. Its skips count as elapsed time for the wall clock, the monotonic
 //     clock and the times of files. Running timers ignore them.
-func ClockPatches() ([]Patch, error) {
-	src, err := standardLibrary()
-	if err != nil {
-		return nil, err
-	}
+func (tc Toolchain) ClockPatches() []Patch {
 	const (
 		now  = "	sec, nsec, mono := runtimeNow()\n	if mono == 0 {\n"
 		stat = "	fs.size = fs.sys.Size\n"
 	)
-	goTime := filepath.Join(src, "time/time.go")
+	goTime := tc.source("time/time.go")
 	return []Patch{
 		{File: goTime, Old: now, New: strings.Replace(now, "\n", "\n	skip := Skipped()\n	sec, mono = sec+Off.Load()+skip/1e9, mono+skip\n", 1)},
 		{File: goTime, Old: "subMono(runtimeNano()", New: "subMono(Skipped()+runtimeNano()"},
 		{File: goTime, Old: "t.ext, runtimeNano()", New: "t.ext, Skipped()+runtimeNano()"},
-		{File: filepath.Join(src, "time/shift.go"), New: shiftedTime},
+		{File: tc.source("time/shift.go"), New: shiftedTime},
 		// The modification time of a link is a stamp, which the programs set from their own clock.
-		{File: filepath.Join(src, "os/stat_linux.go"), Old: stat, New: stat +
+		{File: tc.source("os/stat_linux.go"), Old: stat, New: stat +
 			"	time.Shift(&fs.sys.Ctim)\n	if fs.sys.Mode&syscall.S_IFMT != syscall.S_IFLNK { time.Shift(&fs.sys.Mtim) }\n"},
 		{File: "internal/sys/vfs/links.go", Old: "time.Unix(after.Ctim.Unix())", New: "time.Unix(0, after.Ctim.Nano()+time.Skipped())"},
 		{File: "internal/sys/uptime/uptime.go", Old: "t.Nano()", New: "t.Nano() + time.Skipped()"},
 		{File: "cmd/marsd/clock.go", New: followClock},
 		{File: "cmd/marsadm/clock.go", New: followClock},
-	}, nil
-}
-
-// standardLibrary returns the directory of its sources.
-func standardLibrary() (string, error) {
-	root, err := exec.Command("go", "env", "GOROOT").Output()
-	if err != nil {
-		return "", fmt.Errorf("go env GOROOT: %w", err)
 	}
-	return filepath.Join(strings.TrimSpace(string(root)), "src"), nil
 }
 
 // shiftedTime maps the file of skips, so that all processes see a skip at once, and without a system call.

@@ -1,35 +1,18 @@
 package overlay
 
-import (
-	"errors"
-	"fmt"
-	"os"
-	"path/filepath"
-	"slices"
-)
+import "slices"
 
 // NoDebugInfo is a flag of go test that saves a tenth of the compiler's time. It is for builds that share no package with
 // the default one: those with WriteExact or the race detector.
 const NoDebugInfo = "-gcflags=all=-dwarf=false"
 
-// WriteExact is Write for a build in which a simulation runs the same way each time. If this release of Go does not fit
-// the patches of the runtime, it prints a warning and leaves them out.
-func WriteExact(dir string, more []Patch) (flag string, err error) {
-	src, err := standardLibrary()
-	if err != nil {
-		return "", err
-	}
-	exact := slices.Clone(runtimePatches)
+// WriteExact is Write for a build in which a simulation runs the same way each time.
+func (tc Toolchain) WriteExact(dir string, more []Patch) (flag string, err error) {
+	exact := slices.Concat(runtimePatches, releases[tc.release])
 	for i := range exact {
-		exact[i].File = filepath.Join(src, exact[i].File)
+		exact[i].File = tc.source(exact[i].File)
 	}
-	product := slices.Concat(productPatches, more)
-	flag, err = Write(dir, slices.Concat(exact, product))
-	if errors.Is(err, ErrNoMatch) {
-		fmt.Fprintln(os.Stderr, "without the patches of the runtime a seed can run differently each time:", err)
-		return Write(dir, product)
-	}
-	return flag, err
+	return Write(dir, slices.Concat(exact, productPatches, more))
 }
 
 // runtimePatches change the standard library so that the run of a synctest bubble on one processor depends on nothing
@@ -46,8 +29,6 @@ var runtimePatches = []Patch{
 	// Maps draw no numbers, because caches and pools create maps in some runs only. Their order changes with fake time.
 	{File: "runtime/rand.go", Old: "func rand() uint64 {\n", New: "func rand() uint64 {\n	if b := getg().bubble; b != nil {\n		return simmix(uint64(b.now))\n	}\n"},
 	{File: "runtime/rand.go", Old: "func maps_rand() uint64 {\n", New: "func maps_rand() uint64 {\n	if getg().bubble == nil {\n		return 1\n	}\n"},
-	{File: "runtime/alg.go", Old: "key[i] = bootstrapRand()", New: "key[i] = simmix(uint64(i + 1))"},
-	{File: "runtime/alg.go", Old: "hashkey[i] = uintptr(bootstrapRand())", New: "hashkey[i] = uintptr(simmix(uint64(i + 1)))"},
 	{File: "internal/sync/hashtriemap.go", Old: "uintptr(runtime_rand())", New: "1"},
 	{File: "unique/canonmap.go", Old: "uintptr(runtime_rand())", New: "1"},
 
@@ -70,6 +51,14 @@ var runtimePatches = []Patch{
 
 	// A mutex goes to its oldest waiter after a millisecond of real time.
 	{File: "runtime/sema.go", Old: "func internal_sync_nanotime() int64 {\n	return nanotime()", New: "func internal_sync_nanotime() int64 {\n	return 1"},
+}
+
+// fixedHashKeys gives the hash functions of maps the same keys in each process.
+func fixedHashKeys(file string) []Patch {
+	return []Patch{
+		{File: file, Old: "key[i] = bootstrapRand()", New: "key[i] = simmix(uint64(i + 1))"},
+		{File: file, Old: "hashkey[i] = uintptr(bootstrapRand())", New: "hashkey[i] = uintptr(simmix(uint64(i + 1)))"},
+	}
 }
 
 // productPatches make a server close its connections in the order of their addresses, not in that of a map of pointers.
@@ -104,7 +93,9 @@ func simrand() uint64 {
 	return simmix(b.draws)
 }
 
-// simmix is the output function of splitmix64.
+` + simmix
+
+const simmix = `// simmix is the output function of splitmix64.
 //
 //go:nosplit
 func simmix(z uint64) uint64 {

@@ -23,12 +23,17 @@ const (
 // All processes of a user build in one directory, where go build links a program only if its sources have changed. So
 // the packages of a test run share one build. A later build does not change the files in dir.
 func Build(dir string, flags []string, programs ...string) error {
+	return BuildWith([]string{"go"}, dir, flags, programs...)
+}
+
+// BuildWith is Build with another command line in the place of "go".
+func BuildWith(goCommand []string, dir string, flags []string, programs ...string) error {
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return err
 	}
 	shared, err := os.UserCacheDir()
 	if err != nil {
-		return goBuild(dir, flags, programs)
+		return goBuild(goCommand, dir, flags, programs)
 	}
 	shared = filepath.Join(shared, "mars-programs", "build")
 	for _, flag := range flags {
@@ -37,10 +42,10 @@ func Build(dir string, flags []string, programs ...string) error {
 	}
 	lock, err := Lock(shared)
 	if err != nil {
-		return goBuild(dir, flags, programs) // the cache can be read-only
+		return goBuild(goCommand, dir, flags, programs) // the cache can be read-only
 	}
 	defer lock.Close()
-	if err := buildForRun(shared, flags, programs); err != nil {
+	if err := buildForRun(goCommand, shared, flags, programs); err != nil {
 		return err
 	}
 	for _, p := range programs {
@@ -61,7 +66,7 @@ var workDir = regexp.MustCompile(`^.*/go-build\d+/`)
 
 // buildForRun is goBuild, unless the same call of go test has made the last build in dir. Even without a change, go
 // build takes a second.
-func buildForRun(dir string, flags, programs []string) error {
+func buildForRun(goCommand []string, dir string, flags, programs []string) error {
 	work, note := workDir.FindString(os.Args[0]), dir+".last"
 	order := fmt.Sprintln(work, flags, programs)
 	if last, _ := os.ReadFile(note); work != "" && string(last) == order {
@@ -70,15 +75,15 @@ func buildForRun(dir string, flags, programs []string) error {
 	if err := os.RemoveAll(note); err != nil {
 		return err
 	}
-	if err := goBuild(dir, flags, programs); err != nil {
+	if err := goBuild(goCommand, dir, flags, programs); err != nil {
 		return err
 	}
 	return os.WriteFile(note, []byte(order), 0o600)
 }
 
 // goBuild omits the debug information, to link faster. Stack traces and profiles do not need it.
-func goBuild(dir string, flags, programs []string) error {
-	return run("go", slices.Concat([]string{"build", "-ldflags=-w", "-o", dir + "/"}, flags, programs)...)
+func goBuild(goCommand []string, dir string, flags, programs []string) error {
+	return run(goCommand[0], slices.Concat(goCommand[1:], []string{"build", "-ldflags=-w", "-o", dir + "/"}, flags, programs)...)
 }
 
 func run(name string, args ...string) error {

@@ -9,8 +9,8 @@ import (
 	"unsafe"
 )
 
-// Calendar lets hours and days pass at once for programs with overlay.ClockPatches. For them, a skip is like a pause of
-// all machines.
+// Calendar lets hours and days pass at once for programs with the ClockPatches of package overlay. For them, a skip is like
+// a pause of all machines.
 type Calendar struct {
 	path    string
 	mapping []byte

@@ -2,7 +2,9 @@ package main
 
 import (
 	"cmp"
+	"encoding/json"
 	"errors"
+	"io"
 	"io/fs"
 	"os"
 	"os/exec"
@@ -49,7 +51,7 @@ func (s *suite) execute(p *part, scenario time.Duration) (r report) {
 		r.processor, err = s.runCommands(p, scenario)
 	}
 	r.elapsed, r.err = time.Since(began), errors.Join(err, s.judge(&r))
-	if r.err == nil {
+	if r.err == nil && !r.allSkipped() {
 		r.err = s.notePassed(p, digest)
 	}
 	return r
@@ -69,6 +71,9 @@ func (s *suite) runCommands(p *part, scenario time.Duration) (processor time.Dur
 	}
 	defer os.RemoveAll(scratch)
 	lines, err := s.commands(p, scratch)
+	if errors.Is(err, overlay.ErrUnknownRelease) {
+		return 0, s.skipAll(p, log, err.Error())
+	}
 	env := slices.Concat(os.Environ(), p.env, []string{"MARS_TESTS=" + p.runsAs().String(), testutil.RequireVariable + "=1"})
 	if p.scenarios > 0 {
 		env = append(env, "MARS_SOAK="+max(scenario, time.Second).Round(time.Second).String())
@@ -89,6 +94,19 @@ func (s *suite) runCommands(p *part, scenario time.Duration) (processor time.Dur
 	return processor, err
 }
 
+// skipAll writes to log what go test would print if each test of the part called testutil.Skip.
+func (s *suite) skipAll(p *part, log io.Writer, why string) (err error) {
+	out := json.NewEncoder(log)
+	for _, t := range s.catalog {
+		if p.selects(t) {
+			err = errors.Join(err,
+				out.Encode(event{Action: "output", Package: module + t.dir, Test: t.name, Output: testutil.SkipLacks + why + "\n"}),
+				out.Encode(event{Action: "skip", Package: module + t.dir, Test: t.name}))
+		}
+	}
+	return err
+}
+
 // commands returns the command lines of a part. They may need files in the directory scratch.
 func (s *suite) commands(p *part, scratch string) (lines [][]string, err error) {
 	if p.command != nil {
@@ -99,7 +117,7 @@ func (s *suite) commands(p *part, scratch string) (lines [][]string, err error) 
 		limit = 24 * time.Hour
 	}
 	// The cache of go test does not know the programs that a test builds. The linters include go vet.
-	goTest := strings.Fields("env " + toolMemory + " go test -json -count=1 -vet=off -timeout=" + limit.String())
+	goCommand, goTest := []string{"go"}, strings.Fields("test -json -count=1 -vet=off -timeout="+limit.String())
 	runner := "env " + testMemory
 	var testFlags []string
 	if p.race {
@@ -113,7 +131,12 @@ func (s *suite) commands(p *part, scratch string) (lines [][]string, err error) 
 		goTest = append(goTest, "-p=2")
 	}
 	if p.exact {
-		flag, err := overlay.WriteExact(scratch, nil)
+		tc, err := overlay.FindToolchain()
+		if err != nil {
+			return nil, err
+		}
+		goCommand = tc.Go
+		flag, err := tc.WriteExact(scratch, nil)
 		if err != nil {
 			return nil, err
 		}
@@ -121,7 +144,7 @@ func (s *suite) commands(p *part, scratch string) (lines [][]string, err error) 
 		runner += " " + exactPriority
 	}
 	for _, b := range p.batches(s.catalog) {
-		line := slices.Concat(goTest, []string{"-exec=" + runner}, b.packages, testFlags)
+		line := slices.Concat(strings.Fields("env "+toolMemory), goCommand, goTest, []string{"-exec=" + runner}, b.packages, testFlags)
 		if b.names != nil {
 			line = append(line, "-run=^("+strings.Join(b.names, "|")+")$")
 		}

@@ -29,6 +29,8 @@ type results struct {
 	failures string
 }
 
+func (r *results) allSkipped() bool { return len(r.skipped) > 0 && len(r.passed)+len(r.failed) == 0 }
+
 // event is a line of go test -json.
 type event struct {
 	Action, Package, Test, Output string

@@ -191,6 +191,29 @@ func TestLostTestsFail(t *testing.T) {
 	}
 }
 
+// An exact part fails if its patches do not fit a known release of Go. An unknown release skips each of its tests.
+func TestExactPartNeedsPatches(t *testing.T) {
+	m := newSample(t)
+	m.write("bin/src/runtime/rand.go", "package runtime\n")
+	m.write("bin/go", `#!/bin/sh
+printf '{"GOVERSION": "%s", "GOROOT": "%s"}' "$VERSION" "${0%/go}"`)
+	must(t, os.Chmod(m.root+"/bin/go", 0o700))
+	t.Setenv("PATH", m.root+"/bin")
+	exact := part{name: "exact", tests: []string{"a", "b"}, exact: true}
+
+	t.Setenv("VERSION", "go1.99.0")
+	_, out, err := m.run(exact)
+	for _, want := range []string{" skip ", "a:TestOne: needs a release of Go", "not go1.99.0", "0 passed, 0 failed, 2 skipped"} {
+		if err != nil || !strings.Contains(out, want) {
+			t.Errorf("unknown release: error %v, want the text %q\n%s", err, want, out)
+		}
+	}
+	t.Setenv("VERSION", "go1.27.0")
+	if _, out, err := m.run(exact); err == nil || !strings.Contains(out, "patch does not match") {
+		t.Errorf("known release: error %v\n%s", err, out)
+	}
+}
+
 func TestCheckSkip(t *testing.T) {
 	c := catalog{{"a", "x_test.go", "TestOne"}, {"b", "x_test.go", "TestOne"}}
 	table := []part{

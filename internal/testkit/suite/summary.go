@@ -31,6 +31,9 @@ func minutes(d time.Duration) string {
 func (s *suite) add(r report) {
 	s.reports = append(s.reports, r)
 	p, result, tests := r.part, "ok", len(r.passed)+len(r.failed)
+	if r.allSkipped() {
+		result = "skip"
+	}
 	if r.reused {
 		fmt.Fprintf(s.out, row, p.name, result, tests, "-", "-", "-", " passed before with these sources")
 		return

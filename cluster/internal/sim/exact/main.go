@@ -3,7 +3,7 @@
 //	go run ./cluster/internal/sim/exact -test.run TestSim$ -sim.seeds=2000
 //	go run ./cluster/internal/sim/exact -test.run TestSim$ -sim.seed=N     // replays one
 //
-// It builds the tests of package sim with a runtime that makes the same choices in each run (overlay.WriteExact), and runs one
+// It builds the tests of package sim with a runtime that makes the same choices in each run (package overlay), and runs one
 // process on one processor for each core.
 package main
 
@@ -14,6 +14,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"runtime"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -24,25 +25,30 @@ import (
 )
 
 // build compiles the tests of package sim into dir, with the given changes of the product.
-func build(dir string, patches []overlay.Patch) (binary string, err error) {
-	flag, err := overlay.WriteExact(dir, patches)
+func build(tc overlay.Toolchain, dir string, patches []overlay.Patch) (binary string, err error) {
+	flag, err := tc.WriteExact(dir, patches)
 	if err != nil {
 		return "", err
 	}
 	binary = filepath.Join(dir, "sim.test")
-	if err := command("go", "test", "-c", "-vet=off", "-o", binary, flag, overlay.NoDebugInfo, "mars/cluster/internal/sim").Run(); err != nil {
+	line := slices.Concat(tc.Go, []string{"test", "-c", "-vet=off", "-o", binary, flag, overlay.NoDebugInfo, "mars/cluster/internal/sim"})
+	if err := command(line[0], line[1:]...).Run(); err != nil {
 		return "", fmt.Errorf("build the simulation: %w", err)
 	}
 	return binary, nil
 }
 
 func run(args []string) error {
+	tc, err := overlay.FindToolchain()
+	if err != nil {
+		return err
+	}
 	dir, err := os.MkdirTemp("", "exact")
 	if err != nil {
 		return err
 	}
 	defer os.RemoveAll(dir)
-	binary, err := build(dir, nil)
+	binary, err := build(tc, dir, nil)
 	if err != nil {
 		return err
 	}

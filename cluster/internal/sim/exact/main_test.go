@@ -17,7 +17,7 @@ import (
 func TestRepeatable(t *testing.T) {
 	testutil.Long(t)
 	seeds := testutil.ByTier(0, 10, 100)
-	binary, err := build(t.TempDir(), nil)
+	binary, err := build(testutil.Toolchain(t), t.TempDir(), nil)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -50,7 +50,7 @@ func TestRepeatable(t *testing.T) {
 // TestProductMutants runs the product with one mistake at a time. The simulation must detect each of them.
 func TestProductMutants(t *testing.T) {
 	testutil.Long(t)
-	binary, err := build(t.TempDir(), overlay.MutantPatches())
+	binary, err := build(testutil.Toolchain(t), t.TempDir(), overlay.MutantPatches())
 	if err != nil {
 		t.Fatal(err)
 	}
