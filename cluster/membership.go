@@ -21,6 +21,7 @@ type heldMember struct {
 	schema.HeldMember
 	clean     bool // the last round has found nothing more to clean up
 	succeeded bool // it has found a later membership
+	deleted   bool // a round has found the resource deleted; cron can remove the links that show this
 }
 
 func (h *heldMember) ending() bool {
@@ -83,10 +84,11 @@ func (w *worker) setPhase(phase schema.HeldPhase) {
 
 // ownLinks returns the links for a round. They show no membership but that of the worker.
 func (w *worker) ownLinks() *symlinktree.Snapshot {
-	if w.held.Phase == schema.HeldActive {
-		return w.Links()
+	s := w.Links()
+	if w.held.Phase == schema.HeldActive || !schema.Disk.Of(w.Res, w.Node).Exists(s) {
+		return s
 	}
-	return membership.AsFormer(w.Links(), w.Res, w.Node)
+	return membership.AsFormer(s, w.Res, w.Node)
 }
 
 // rescan reads the links of this node from the file system, because memory gets those of marsadm late and in any order.

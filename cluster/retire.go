@@ -29,11 +29,12 @@ func (w *worker) cleanUp(f *plan.Facts) {
 	if w.held.Phase == "" {
 		w.held.Resource = schema.ResourceID.Of(w.Res).Get(s)
 	}
-	deleted := membership.ResourceDeleted(s, w.Res, w.held.Resource)
+	deleted := membership.ResourceDeleted(s, w.Res, w.held.Resource) || w.held.deleted && w.held.ending()
+	w.held.deleted = deleted
 	if err := w.snapshots.DeleteAll(); err != nil {
 		w.Log.Error("cannot delete the snapshots", logkey.Err, err)
 	}
-	w.held.clean = w.deleteOwnLinks(s, deleted) && w.closed()
+	w.held.clean = w.deleteOwnLinks(s, deleted) && w.closed() && len(w.snapshots.List()) == 0
 	if w.closed() {
 		w.removeLocalFiles()
 		if deleted {
@@ -131,12 +132,13 @@ func (w *worker) deleteLogs(s *symlinktree.Snapshot, f *plan.Facts) {
 }
 
 // endPast ends the past together with its resource, and then retention and archive. A member that another node has only
-// removed keeps them until the past has expired. It returns false while the archive is being switched off.
+// removed keeps them until the past has expired. It returns false if the next round has to go on.
 func (w *worker) endPast(s *symlinktree.Snapshot, resourceEnded bool) (done bool) {
 	past := snapshot.PastOf(w.snapshots.Store)
 	if resourceEnded && !w.snapshots.Protected() {
 		if err := past.SetPolicy(timeline.Policy{}); err != nil {
 			w.Log.Error("cannot delete the past", logkey.Err, err)
+			return false
 		}
 	}
 	if past.On() {

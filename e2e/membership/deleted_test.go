@@ -45,6 +45,7 @@ func TestDeleteUnderClient(t *testing.T) {
 	client, image, content := a.Client(), bytes.Repeat([]byte{0x33}, deletedSize), rig.ReadFile(t, next)
 	a.WaitFor("counts the client", func() bool { return a.Res("actual-hosta/open-count") == "1" })
 	rig.WantSaid(a, 0, "the disk of hosta can lack the last writes", "delete-resource", "r0", "--force", "--force")
+	a.Adm("cron", "--force", "--window=1") // it must keep the log, and the tombstones
 	if _, err := client.WriteAt(image, 0); err != nil {
 		t.Fatal(err)
 	}

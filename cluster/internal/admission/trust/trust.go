@@ -109,6 +109,10 @@ func backupMayWrite(t Tree, e symlinktree.Entry, at schema.Place) bool {
 		return false
 	case schema.Key.Row:
 		return schema.Key.Of(at.Host).Parse(e.Value).V.Revoked
+	case schema.Leaving.Row: // also of a resource that it is not given any more
+		if schema.Disk.Of(at.Res, at.Host).Exists(t) {
+			return true
+		}
 	case schema.Faked.Row: // other members would compare that part of their disks again
 		if schema.Faked.Of(at.Res, at.Host).Parse(e.Value).V.Grown >= 0 {
 			return false

@@ -21,8 +21,11 @@ import (
 
 // DeleteResource deletes a resource. If it has replicas in pools, their nodes delete the disks.
 func DeleteResource(ctx context.Context, s *control.Session, inUse bool) error {
-	if membership.Deletion(s.Tree, s.Res).State == membership.Decided {
-		return deleteClosed(ctx, s)
+	if end := membership.Deletion(s.Tree, s.Res); end.State == membership.Decided {
+		if err := replicaops.RepeatEnd(ctx, s, end); err != nil || s.NoWait || !s.DaemonRuns() {
+			return err
+		}
+		return awaitReleased(ctx, s)
 	}
 	if !schema.Placed.Of(s.Res).Exists(s.Tree) {
 		return replicaops.DeleteResource(ctx, s, inUse)
@@ -53,10 +56,9 @@ func DeleteResource(ctx context.Context, s *control.Session, inUse bool) error {
 	return deleteClosed(ctx, s)
 }
 
-// deleteClosed deletes a resource whose deletion is announced or decided, and waits until its pool disks are deleted.
+// deleteClosed deletes a resource whose deletion is announced, and waits until its pool disks are deleted.
 func deleteClosed(ctx context.Context, s *control.Session) error {
-	pooled := schema.Placed.Of(s.Res).Exists(s.Tree) || len(pool.Releases(s.Tree, s.Res)) > 0
-	if err := replicaops.DeleteClosed(ctx, s); err != nil || !pooled {
+	if err := replicaops.DeleteClosed(ctx, s); err != nil {
 		return err
 	}
 	if s.NoWait || s.DryRun || !s.DaemonRuns() {

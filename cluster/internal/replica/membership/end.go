@@ -43,8 +43,12 @@ func Deletion(t Tree, r symlinktree.Resource) End {
 	end, ok := readEnd(t, schema.Deleting.Of(r))
 	switch deleted := schema.Deleted.Of(r).Read(t); {
 	case !ok, schema.ResourceID.Of(r).Get(t) > end.ID:
-	case deleted.State != schema.Present || deleted.Stamp < end.Link.Stamp:
-		if !attachedAfter(t, r, end.Link.Stamp, symlinktree.Members(t, r)...) {
+	case deleted.State != schema.Present || deleted.Stamp <= end.Link.Stamp:
+		hosts := end.Detached // others can be joining in a pool
+		if len(hosts) == 0 {
+			hosts = symlinktree.Members(t, r)
+		}
+		if !attachedAfter(t, r, end.Link.Stamp, hosts...) {
 			end.State = Announced
 		}
 	case !setAfter(t, schema.Size.Of(r).Path, deleted.Stamp) && !setAfter(t, schema.Placed.Of(r).Path, deleted.Stamp):
@@ -59,7 +63,7 @@ func Leave(t Tree, r symlinktree.Resource, host string) End {
 	end.Host = host
 	switch disk := schema.Disk.Of(r, host).Read(t); {
 	case !ok, schema.MemberID.Of(r, host).Get(t).ID > end.ID && end.ID > 0:
-	case disk.Stamp < end.Link.Stamp:
+	case disk.Stamp <= end.Link.Stamp:
 		if !attachedAfter(t, r, end.Link.Stamp, host) {
 			end.State = Announced
 		}

@@ -3,6 +3,8 @@
 package membership
 
 import (
+	"slices"
+
 	"mars/cluster/internal/state/buildtag"
 	"mars/internal/format/schema"
 	"mars/symlinktree"
@@ -38,6 +40,15 @@ func Beginners(t Tree, r symlinktree.Resource) (hosts []string) {
 		}
 	}
 	return hosts
+}
+
+// Overtaken reports whether another node has created the resource that host has begun to create.
+func Overtaken(t Tree, r symlinktree.Resource, host string) bool {
+	id := schema.MemberID.Of(r, host).Get(t).Resource
+	return slices.ContainsFunc(symlinktree.Members(t, r), func(m string) bool {
+		other := schema.MemberID.Of(r, m).Get(t).Resource
+		return m != host && (other != id || !schema.Primary.Of(r).Is(t, host))
+	})
 }
 
 // Begun reports whether host is a member, or has begun to become a member or a guest since its last membership.
@@ -96,10 +107,10 @@ func InUse(t Tree, r symlinktree.Resource, node string) bool {
 
 // AsFormer returns the tree with node as a former member. It hides a membership from the worker of another one.
 func AsFormer(s *symlinktree.Snapshot, r symlinktree.Resource, node string) *symlinktree.Snapshot {
-	disk, known := s.Entry(schema.Disk.Of(r, node).Path)
-	if !known || disk.IsDeleted() {
+	link := schema.Disk.Of(r, node)
+	disk := link.Read(s)
+	if disk.Deleted {
 		return s
 	}
-	disk.Value = symlinktree.Deleted
-	return s.With([]symlinktree.Entry{disk}, nil)
+	return s.With([]symlinktree.Entry{{Path: link.Path, Value: symlinktree.Deleted, Stamp: disk.Stamp}}, nil)
 }

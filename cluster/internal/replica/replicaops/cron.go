@@ -14,6 +14,7 @@ import (
 	"mars/cluster/internal/admin/rules"
 	"mars/cluster/internal/admission/admissionrules"
 	"mars/cluster/internal/pool/poolrules"
+	"mars/cluster/internal/replica/membership"
 	"mars/cluster/internal/replica/replicarules"
 	"mars/cluster/internal/verify/verifyops"
 	"mars/cluster/status"
@@ -113,6 +114,9 @@ func planLinkPurge(s *control.Session, dirs []string) []change.Op {
 }
 
 func linkPurge(s *control.Session) error {
+	if membership.Unreleased(s.Tree, s.Res, s.Node) {
+		return nil // marsd needs the tombstones to clean up
+	}
 	dirs, now := rules.ResourceDirs(s.Tree, s.Res), s.Tree.Clock().Now()
 	limit := replicarules.TombstoneLimit(s.Tree, s.Node, now, s.Window, s.Force)
 	batch := planLinkPurge(s, dirs)

@@ -9,6 +9,7 @@ import (
 	"mars/cluster/internal/admin/change"
 	"mars/cluster/internal/admin/control"
 	"mars/cluster/internal/admin/operation"
+	"mars/cluster/internal/admin/refusal"
 	"mars/cluster/internal/admin/rules"
 	"mars/cluster/internal/pool"
 	"mars/cluster/internal/pool/poolrules"
@@ -17,6 +18,7 @@ import (
 	"mars/cluster/status"
 	"mars/internal/format/schema"
 	"mars/internal/sys/lists"
+	"mars/logfile"
 	"mars/symlinktree"
 )
 
@@ -87,6 +89,11 @@ func CloseForDeletion(ctx context.Context, s *control.Session, checkUnused func(
 	}
 	if _, err := s.Tree.Rescan(rules.ResourceDirs(s.Tree, s.Res)...); err != nil {
 		return err
+	}
+	attached := func(m string) bool { return schema.Attach.Of(s.Res, m).Get(s.Tree) }
+	if !s.DryRun && membership.Deletion(s.Tree, s.Res).State == membership.Obsolete && slices.ContainsFunc(end.Detached, attached) {
+		return errors.Join(refusal.New("repeat the command", "another command has attached a disk again, which cancels the deletion"),
+			s.Undoing().Apply(planCancelDeletion(s, end)))
 	}
 	for _, m := range members {
 		wouldClose := s.DryRun && slices.Contains(running, m) && (schema.IsPrimary.Of(s.Res, m).Get(s.Tree) || follows(s, m))
@@ -159,18 +166,25 @@ func planCancelDeletion(s *control.Session, end schema.Ending) (batch []change.O
 // its logs itself, after it has closed the disk.
 func DeleteClosed(ctx context.Context, s *control.Session) error {
 	logs := s.Logs().List(string(s.Res))
-	if membership.Holds(s.Tree, s.Res, s.Node) && s.DaemonExists() {
-		logs = nil
+	unheld := logs
+	if holdsLogs(s) {
+		unheld = nil
 	}
 	var t status.Tree = s.Tree.Snapshot()
 	if s.DryRun && hasReplicas(s) {
 		t = change.After(t, change.Set(schema.Deleting.Of(s.Res).To(schema.Ending{})))
 	}
-	if err := s.Apply(poolrules.PlanDeletion(t, s.Res, logs)); err != nil {
+	if err := s.Apply(poolrules.PlanDeletion(t, s.Res, unheld)); err != nil {
 		return err
 	}
 	letRelease(ctx, s)
-	return nil
+	var rest []change.Op // marsd can have released the replica before the links of the other members were deleted
+	for _, l := range DeletableLogs(s) {
+		if unheld == nil && slices.ContainsFunc(logs, func(old logfile.Info) bool { return old.Name == l.Name }) {
+			rest = append(rest, change.Delete(schema.Log.For(s.Res, l.Name).Path))
+		}
+	}
+	return s.Apply(rest)
 }
 
 // letRelease gives marsd some time to close a membership that the command has ended, so that its disk is free afterwards.

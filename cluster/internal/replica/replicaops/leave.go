@@ -2,6 +2,7 @@ package replicaops
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 
@@ -40,8 +41,8 @@ func LeaveResource(ctx context.Context, s *control.Session) error {
 }
 
 func leaveResource(ctx context.Context, s *control.Session) error {
-	if membership.Leave(s.Tree, s.Res, s.Host).State == membership.Decided {
-		return deleteMember(ctx, s)
+	if end := membership.Leave(s.Tree, s.Res, s.Host); end.State == membership.Decided {
+		return RepeatEnd(ctx, s, end)
 	}
 	if err := replicarules.CheckLeave(s.Tree, s.Res, s.Host, s.Host != s.Node, s.Force); err != nil {
 		return err
@@ -80,27 +81,38 @@ func RemoveMember(ctx context.Context, s *control.Session) error {
 	operation.WarnOnlyHere(s, rules.OthersOf(s.Tree, s.Res, s.Host), disk)
 	operation.WarnLoss(s, operation.LossOn(s, loss.Everything&^loss.Volumes, s.Host)) // warnOnlyHere has named the last replica
 	warnEndsKeptState(s)
-	warnUnwritten(s)
 	roleops.WarnStopsConfirming(s, planLeave(s))
 	end := schema.Ending{ID: schema.MemberID.Of(s.Res, s.Host).Get(s.Tree).ID, Node: s.Node}
-	decide := change.Set(schema.Disk.Of(s.Res, s.Host).Path, symlinktree.Deleted) // with a new stamp, also after an unfinished join
-	return deleteMember(ctx, s, change.Set(schema.Leaving.Of(s.Res, s.Host).To(end)), decide)
+	if err := s.Quietly().Apply([]change.Op{change.Set(schema.Leaving.Of(s.Res, s.Host).To(end))}); err != nil {
+		return err
+	}
+	writeBackOwnLog(ctx, s)
+	return deleteMember(ctx, s)
 }
 
-// warnUnwritten warns if the host has written a log that its marsd cannot write back.
-func warnUnwritten(s *control.Session) {
+// writeBackOwnLog closes the disk of a primary that leaves by force. It warns unless the host confirms the writeback.
+func writeBackOwnLog(ctx context.Context, s *control.Session) {
 	t, r, h := s.Tree, s.Res, s.Host
-	writes := s.HostRuns() && schema.IsAttached.Of(r, h).Get(t) && schema.DiskError.Of(r, h).Get(t) == 0
-	if schema.LogRecovered.Of(r, h).Is(t, false) || schema.IsPrimary.Of(r, h).Get(t) && !writes {
+	wasPrimary := schema.IsPrimary.Of(r, h).Get(t)
+	if wasPrimary && h == s.Node && s.DaemonRuns() {
+		err := detach(ctx, s, []string{h})
+		if _, readErr := t.Rescan(rules.ResourceDirs(t, r)...); err != nil || readErr != nil {
+			s.Detail("the disk is not known to be closed: %v", errors.Join(err, readErr))
+		} else if s.DryRun {
+			return
+		}
+	}
+	if schema.LogRecovered.Of(r, h).Is(t, false) || schema.IsPrimary.Of(r, h).Get(t) || wasPrimary && s.Status().Amounts(h).ReplayRest() > 0 {
 		s.WarnOfLoss("the disk of %s can lack the last writes, because %[1]s has not confirmed their writeback", h)
 	}
 }
 
-// deleteMember applies first, deletes the links of the host, and then its logs. If marsd still needs these, it completes
-// the command later.
-func deleteMember(ctx context.Context, s *control.Session, first ...change.Op) error {
-	rest := slices.DeleteFunc(planLeave(s), func(o change.Op) bool { return o.Path == schema.Disk.Of(s.Res, s.Host).Path })
-	if err := s.Apply(append(first, rest...)); err != nil {
+// deleteMember decides that the host leaves, deletes its links, and then its logs. If marsd still needs these, it
+// completes the command later.
+func deleteMember(ctx context.Context, s *control.Session) error {
+	decide := change.Set(schema.Disk.Of(s.Res, s.Host).Path, symlinktree.Deleted) // with a new stamp, also after an unfinished join
+	rest := slices.DeleteFunc(planLeave(s), func(o change.Op) bool { return o.Path == decide.Path })
+	if err := s.Apply(append([]change.Op{decide}, rest...)); err != nil {
 		return err
 	}
 	if letRelease(ctx, s); writesBack(s) {

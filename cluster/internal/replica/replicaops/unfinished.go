@@ -38,6 +38,16 @@ func FinishEnds(s *control.Session, chosen func(membership.End) bool) error {
 	return nil
 }
 
+// RepeatEnd is the repetition of a command whose end is decided. Other nodes can have begun a successor since.
+func RepeatEnd(ctx context.Context, s *control.Session, end membership.End) error {
+	same := func(e membership.End) bool { return e.Host == end.Host }
+	if err := FinishEnds(s, same); err != nil || s.DryRun {
+		return err
+	}
+	letRelease(ctx, s)
+	return FinishEnds(s, same)
+}
+
 func finishEnd(s *control.Session, end membership.End, logs []logfile.Info) error {
 	last := change.Delete(end.Link.Path)
 	switch {
@@ -46,7 +56,7 @@ func finishEnd(s *control.Session, end membership.End, logs []logfile.Info) erro
 	case end.State == membership.Obsolete:
 		return applyAsDecided(s, []change.Op{last}, change.JustAfter(end.Link.Stamp))
 	case end.Host == "":
-		if writesBack(s) {
+		if holdsLogs(s) {
 			logs = nil
 		}
 		return applyAsDecided(s, poolrules.PlanDeletion(s.Tree.Snapshot(), s.Res, logs), end.Stamp)
@@ -73,6 +83,11 @@ func applyAsDecided(s *control.Session, batch []change.Op, decided symlinktree.S
 // writesBack reports whether marsd of this node can still need the logs of an ended membership for its disk.
 func writesBack(s *control.Session) bool {
 	return membership.Unreleased(s.Tree, s.Res, s.Node) && s.DaemonExists()
+}
+
+// holdsLogs is writesBack for a membership that is about to end.
+func holdsLogs(s *control.Session) bool {
+	return membership.Holds(s.Tree, s.Res, s.Node) && s.DaemonExists()
 }
 
 // DeletableLogs returns the logs of the resource on this node; none while marsd closes an ended membership.

@@ -83,6 +83,9 @@ func highestLog(t status.Tree, r symlinktree.Resource, logs []logfile.Info) int6
 	for _, l := range logs {
 		highest = max(highest, l.Name.Seq)
 	}
+	for _, host := range membership.Beginners(t, r) {
+		highest = max(highest, schema.MemberID.Of(r, host).Get(t).FirstLog)
+	}
 	return max(int64(highest), schema.MaxNr.Of(r).Get(t))
 }
 

@@ -142,13 +142,24 @@ func checkCreate(t status.Tree, in CreateInput, size int64) error {
 		return refusal.New("enlarge the disk, or ask for less", "size %d is more than the %d bytes of %s", size, in.DiskSize, in.Path)
 	case size <= rules.MinDisk:
 		return refusal.New("", "%d bytes are too few for a resource: more than %d are needed", size, rules.MinDisk)
-	case in.Force, MustStartOver(t, r, h, schema.CreateCommand):
+	case in.Force:
 		return nil
+	case isCreating(t, r, h):
+		return checkSoleCreator(t, r, h)
 	}
 	if err := CheckNew(t, r); err != nil {
 		return err
 	}
 	return checkLeftovers(t, r, h, in.Logs, 0)
+}
+
+// checkSoleCreator refuses to complete a creation after another node has created a resource of that name.
+func checkSoleCreator(t status.Tree, r symlinktree.Resource, host string) error {
+	if !membership.Overtaken(t, r, host) {
+		return nil
+	}
+	return refusal.Exists.New(fmt.Sprintf("marsadm leave-resource %s cancels the unfinished creation on %s", r, host),
+		"another node has created it meanwhile")
 }
 
 // CheckNew refuses to create a resource that has members, or is being created in pools.

@@ -63,8 +63,13 @@ func Find(x *condition.Finder) (explained bool) {
 			name = "create-unfinished"
 		}
 		disks := cmp.Or(strings.Join(lists.Map(m.Args, input.ShellWord), " "), "DISK")
-		x.Add(name, schema.MemberID.Of(x.Res, host).Path, "member", host, "disks", disks)
-		explained = explained || host == x.Host || m.Command == schema.CreateCommand && !schema.Disk.Of(x.Res, x.Host).Exists(x.Tree)
+		f := x.Add(name, schema.MemberID.Of(x.Res, host).Path, "member", host, "disks", disks)
+		creates := m.Command == schema.CreateCommand
+		if creates && membership.Overtaken(x.Tree, x.Res, host) {
+			creates = false
+			f.Effect, f.Action = "another node has created it meanwhile. The action cancels this creation", "marsadm leave-resource "+string(x.Res)
+		}
+		explained = explained || host == x.Host || creates
 	}
 	return explained
 }
