@@ -4,6 +4,7 @@ package loss
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -221,16 +222,32 @@ func (x *counter) past(m string) {
 	}
 }
 
+// marks counts the marks that no remaining member is known to keep. A member publishes only their number. If that is too
+// low, each mark between its oldest moment and its newest range can have been in a gap.
 func (x *counter) marks() {
-	var names []string
+	times := make(map[string]symlinktree.Stamp)
 	for at := range schema.Mark.Row.In(x.t.List(x.r.Dir())) {
-		set := schema.Mark.Of(x.r, at.Key).Get(x.t).Time
-		keeps := func(m string) bool { oldest := x.timeline(m).Oldest; return oldest != 0 && oldest <= set }
-		if x.onlyGone(keeps) && !slices.ContainsFunc(x.gone, x.transferred) {
-			names = append(names, at.Key)
+		times[at.Key] = schema.Mark.Of(x.r, at.Key).Get(x.t).Time
+	}
+	reached := func(t schema.TimelineState) []string {
+		return lists.Filter(slices.Collect(maps.Keys(times)), func(name string) bool { return t.Oldest != 0 && t.Oldest <= times[name] })
+	}
+	lost := make(map[string]bool)
+	for _, m := range x.gone {
+		for _, name := range reached(x.timeline(m)) {
+			lost[name] = true
 		}
 	}
-	if len(names) > 0 {
-		x.add(Past, "the marks %s", strings.Join(names, " "))
+	for _, m := range x.rest {
+		t := x.timeline(m)
+		names := reached(t)
+		for _, name := range names {
+			if t.MaxMarks == 0 || t.Marks >= len(names) || times[name] == t.Oldest || times[name] >= t.From {
+				delete(lost, name)
+			}
+		}
+	}
+	if len(lost) > 0 && !slices.ContainsFunc(x.gone, x.transferred) {
+		x.add(Past, "the marks %s", strings.Join(slices.Sorted(maps.Keys(lost)), " "))
 	}
 }
