@@ -18,6 +18,9 @@ const noticePeriod = 24 * time.Hour
 // uploadPatience is how long the parts of an unfinished image stay after the last one.
 const uploadPatience = 7 * 24 * time.Hour
 
+// NoteInterval returns how often the writer of an archive prunes it, and stores a note as a sign of life.
+func NoteInterval(p Policy) time.Duration { return min(24*time.Hour, p.Keep/2) }
+
 // Pruning describes one call of Prune.
 type Pruning struct {
 	Now    time.Time
@@ -134,12 +137,14 @@ func (p *pruner) choose(facts Facts, hasNewest bool) {
 			}
 		}
 	}
-	// The writer of a chain with a recent note can continue its last state.
-	if spans := p.Spans(); len(spans) > 0 && (hasNewest || p.Name == p.Live || young(p.note())) {
+	// The writer of a chain with a recent note can continue its last state, however short the span of this call is.
+	live := p.Name == p.Live || young(p.note()) ||
+		p.note() != nil && facts.Policy.Keep > 0 && !p.older(p.note(), 2*NoteInterval(facts.Policy))
+	if spans := p.Spans(); len(spans) > 0 && (hasNewest || live) {
 		p.keep(p.states[spans[len(spans)-1].To.State].entry())
 	}
 	p.keepUnfinished()
-	if len(p.needed) > 0 || young(p.note()) {
+	if len(p.needed) > 0 || live {
 		p.needed[p.note()] = true
 	}
 }

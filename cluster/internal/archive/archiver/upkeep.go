@@ -21,7 +21,7 @@ func (f *follower) maintain(ctx context.Context) error {
 	if f.failed && !f.older(f.Pruned, time.Hour) { // a full store needs the pruning
 		return nil
 	}
-	prune := (f.failed || f.older(f.Pruned, min(day, f.Policy.Keep/2))) && (f.Pending.ID == "" || f.failed)
+	prune := (f.failed || f.older(f.Pruned, archive.NoteInterval(f.Policy))) && (f.Pending.ID == "" || f.failed)
 	lock := f.Policy.Lock > 0 && f.older(f.Locked, f.lockMargin()/2)
 	err := f.storeFacts(ctx, prune)
 	if !prune && !lock {
