@@ -95,7 +95,7 @@ func (f *follower) run(ctx context.Context) {
 		if err != nil && f.problem == nil {
 			f.r.Log.Warn("the archive waits", logkey.Err, err)
 		}
-		pause := min(f.Interval-time.Since(f.collected), idlePolls*f.cfg.Poll)
+		pause := min(f.interval()-time.Since(f.collected), idlePolls*f.cfg.Poll)
 		switch f.problem = err; {
 		case err != nil:
 			pause, retry = retry, min(2*retry, maxRetry, max(f.Interval, f.cfg.Poll))
@@ -112,6 +112,11 @@ func (f *follower) run(ctx context.Context) {
 	}
 }
 
+// interval returns the time between two uploads. The retention is their queue, so no write may expire meanwhile.
+func (f *follower) interval() time.Duration {
+	return min(f.Interval, cmp.Or(f.timeline().Policy.Keep/2, f.Interval))
+}
+
 // idlePolls is the longest time between two updates of the status, in multiples of Config.Poll.
 const idlePolls = 5
 
@@ -121,7 +126,7 @@ func (f *follower) step(ctx context.Context) (more bool, err error) {
 		return false, err
 	}
 	d := f.demand.Load()
-	if f.Pending.Gap == "" && (d != f.served || time.Since(f.collected) >= f.Interval) {
+	if f.Pending.Gap == "" && (d != f.served || time.Since(f.collected) >= f.interval()) {
 		if more, err = f.advance(ctx, d); err != nil {
 			return false, cmp.Or(err, f.maintain(ctx))
 		}
