@@ -294,6 +294,9 @@ func (a *adminFS) Remove(name string) error {
 }
 
 func (a *adminFS) Mkdir(name string, perm fs.FileMode) error {
+	if _, err := a.Lstat(name); err == nil && a.inc.n.w.drawsLife() {
+		return a.FS.Mkdir(name, perm) // no change; the schedules of the other seeds count it
+	}
 	if err := a.step("make", name); err != nil {
 		return err
 	}

@@ -104,7 +104,10 @@ func (m *model) checkLeftovers() {
 	for _, n := range m.w.nodes {
 		x := m.machines[n]
 		gone := func() bool {
-			x.obsolete = slices.DeleteFunc(x.obsolete, func(name string) bool { _, err := n.files().Lstat(name); return err != nil })
+			x.obsolete = slices.DeleteFunc(x.obsolete, func(name string) bool {
+				info, err := n.files().Lstat(name)
+				return err != nil || !info.Mode().IsRegular() // a deleted log leaves a tombstone
+			})
 			return len(x.obsolete) == 0
 		}
 		if !x.removed && !m.w.failed() && !m.await(answerTime, gone) {

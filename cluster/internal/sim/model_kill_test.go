@@ -17,12 +17,12 @@ import (
 
 // resumable has the commands that can be repeated after a kill, with about half the number of their changes.
 var resumable = map[string]float64{
-	"create-resource": 12, "delete-resource": 40, "join-resource": 15, "leave-resource": 20, "move": 35,
+	"create-resource": 16, "delete-resource": 40, "join-resource": 15, "leave-resource": 20, "move": 35,
 	"invalidate": 12, "primary": 5, "resize": 3, "up": 2, "down": 2,
 }
 
 // cancellable has those of them that have an opposite.
-var cancellable = []string{"create-resource", "join-resource", "leave-resource", "move"}
+var cancellable = []string{"create-resource", "delete-resource", "join-resource", "leave-resource", "move"}
 
 // killSome lets some commands of a text be killed. Each change of a command can be its last one.
 func (d drawer) killSome(text string) string {
@@ -46,11 +46,10 @@ func (d drawer) killSome(text string) string {
 	return strings.Join(lines, "\n")
 }
 
-// decided reports whether a command has changed more of the resource than the switch attach.
-func (c *command) decided() bool {
+// accepted reports whether a command has passed its checks, and has changed its resource.
+func (c *command) accepted() bool {
 	for link := range c.changed {
-		if at := schema.Find(link); string(at.Res) == c.args[1] && at.Row != schema.Attach.Row && at.Row != schema.DiskSize.Row &&
-			!strings.Contains(link, "/local-") {
+		if at := schema.Find(link); string(at.Res) == c.args[1] && at.Row != schema.DiskSize.Row && !strings.Contains(link, "/local-") {
 			return true
 		}
 	}
@@ -93,7 +92,7 @@ func (m *model) kill(n *node, at int, pause time.Duration, args []string) (c *co
 		return nil, false
 	}
 	m.pass(pause)
-	return c, binding && (c.decided() || m.scenario.allValid)
+	return c, binding && (c.accepted() || m.scenario.allValid)
 }
 
 // killAndRepeat is the step "repeat-at".
@@ -132,6 +131,13 @@ func (m *model) killAndCancel(n *node, at int, pause time.Duration, args []strin
 		m.require(n, "delete-resource", r, "--force")
 		m.expectReplica(n, false, c)
 		m.renewal.creation = nil
+	case args[0] == "delete-resource" && args[1] == r && m.renewal == nil:
+		for _, o := range m.members() {
+			m.require(o, "up", r)
+			m.expectReplica(o, true, c)
+		}
+	case args[0] == "delete-resource" && args[1] == r: // it is decided, so marsd or the creation completes it
+		m.renewal.deleted = true
 	case args[0] == "join-resource" && c.has("--pool") && !m.await(5*time.Second, n.isMember): // marsd has no order
 	case args[0] == "join-resource":
 		m.run(n, 0, "down", r) // it need not be a member yet

@@ -19,6 +19,7 @@ import (
 // renewal lasts from the deletion of the resource until its successor has a device.
 type renewal struct {
 	deletion *command
+	deleted  bool     // the deletion needs no repetition
 	creation *command // the last attempt; nil: none
 	initial  []byte   // content of the disk of that attempt, before the first one with it
 	disks    map[*node]map[string]string
@@ -86,7 +87,8 @@ func (m *model) deleteResource(n *node, remove func() *command) *command {
 	}
 	m.renewal = r
 	c := remove()
-	if r.deletion = c; c.code != adm.ExitDone && !c.decided() {
+	_, decided := c.changed[schema.Deleted.Of(res).Path]
+	if r.deletion = c; c.code != adm.ExitDone && !decided {
 		for _, u := range r.clients {
 			u.ended = false
 		}
@@ -178,7 +180,7 @@ func (m *model) create(n *node, killAt int, args []string) *command {
 // finishDeletion repeats a deletion that has not succeeded.
 func (m *model) finishDeletion() {
 	r := m.renewal
-	if r.deletion.code != adm.ExitDone {
+	if r.deletion.code != adm.ExitDone && !r.deleted {
 		m.endObstacles(true)
 		r.deletion = m.require(r.deletion.on, r.deletion.args...)
 	}
@@ -335,15 +337,16 @@ func (d drawer) renewalSteps() string {
 	case 0, 1:
 		before = d.absence(n)
 	case 2:
-		before, deletion = "use "+p, n+": delete-resource r --force --force"
-	case 3:
 		before = joinSteps(other+": "+d.pick("pause-fetch r", "pause-replay r", "down r"), d.write())
-	case 4:
+	case 3, 4:
 		if other = d.member(); other != n {
 			before = d.pick("stop "+other, "isolate "+other, d.absence(other))
 		}
 	case 5:
 		deletion = d.pick(deletion, "dissolve "+n)
+	}
+	if d.rng.IntN(3) == 0 { // marsd writes back at once unless the device is open
+		before, deletion = joinSteps("use "+p, d.write(), before), n+": delete-resource r --force --force"
 	}
 	creator := d.pick(n, n, d.nodeWith(func(*node) bool { return true }))
 	second := d.nodeWith(func(o *node) bool { return o.name != creator })

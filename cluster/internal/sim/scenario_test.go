@@ -42,6 +42,8 @@ func isScenario(seed uint64) bool { return seed >= scenarioSeeds && seed < volum
 
 func (s *scenario) drawsLife() bool { return s.seed >= lifeSeeds }
 
+func (w *world) drawsLife() bool { return w.model != nil && w.model.scenario.drawsLife() }
+
 func (s *scenario) drawsOpenings() bool {
 	return s.seed >= openingSeeds && (!s.drawsLife() || s.seed%8 < 2)
 }
@@ -133,7 +135,7 @@ func TestScenarios(t *testing.T) {
 // TestScenariosOfLife plays scenarios in which replicas and resources also end and begin again.
 func TestScenariosOfLife(t *testing.T) {
 	nth := func(n uint64) uint64 { return lifeSeeds + n%(volumeSeeds-lifeSeeds) }
-	family{seed: nth, short: 0, fixed: 0, onlyFixed: true}.test(t)
+	family{seed: nth, short: 2, fixed: 20, onlyFixed: true}.test(t)
 }
 
 // TestScenarioFiles plays the scenarios that have found a fault, and in the long tiers the failures under an opening.
