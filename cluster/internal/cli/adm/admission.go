@@ -8,33 +8,44 @@ import (
 	"mars/internal/format/input"
 )
 
-func admissionVerbs() []verb {
-	return []verb{
-		{name: "invite", args: "NODE", help: "print the command with which a node joins once, without a copy of the secret",
-			min: 1, max: 1, run: invite},
-		{name: "set-key", args: "NODE KEY|none", help: "accept a node with another key, or with none", min: 2, max: 2, run: setKey},
-		{name: "set-backup", args: "NODE RES,...|none", help: "set the resources that a backup node may store", min: 2,
-			max: 2, run: setBackup},
-		{name: "set-admission", args: "token|secret",
-			help: "whether a new node needs a token, or the cluster secret is enough", min: 1, max: 1, run: setAdmission},
-	}
-}
+var (
+	optBackup = textOption(option{name: "backup", value: "RES,...", repeated: addsUp, strict: true,
+		help: "as a backup node that may store these resources"})
+	optValid = textOption(option{name: "valid", value: "SPAN", complete: offer("15m", "2h"), help: "how long the token is valid (15m)"})
+)
 
-func init() {
-	details["invite"] = detail{"The token is valid for one node of that name, only at this member, " +
-		"and for 15 minutes or for --valid, up to 24h. With --backup the node does not get the cluster secret, " +
-		"stores only these resources, and can give no orders. " +
-		"--force invites a machine that replaces a node of the cluster.",
-		"marsadm invite hostc --backup r0,r1"}
-	details["set-key"] = detail{"The key of a node is pinned when it joins. " +
-		"A machine that was installed again has a new key, which join-cluster and why show. " +
-		"none revokes the key: the node gets no more data, and its changes are ignored, also while it runs.",
-		"marsadm set-key hostb none"}
-	details["set-backup"] = detail{"The list replaces the former one. The backup node then stores a resource after join-resource there.", "marsadm set-backup hostc r0,r1,r2"}
-	details["set-admission"] = detail{"With token, a machine that has the cluster secret can neither join nor read " +
-		"the tree, even if it was a member. " +
-		"merge-cluster needs secret in both clusters.",
-		"marsadm set-admission token"}
+func admissionVerbs() []verb {
+	return []verb{{
+		name: "invite", args: "NODE", suggestFor: "node-add",
+		help: "print the command with which a node joins once, without a copy of the secret",
+		about: "The token is valid for one node of that name, only at this member, and for 15 minutes or for --valid, up to 24h. " +
+			"With --backup the node does not get the cluster secret, stores only these resources, and can give no orders. " +
+			"--force invites a machine that replaces a node of the cluster.",
+		example: "marsadm invite hostc --backup r0,r1",
+		bare:    "It prints the token as text also with --json.",
+		options: uses(optBackup, optValid),
+		min:     1, max: 1, run: invite,
+	}, {
+		name: "set-key", args: "NODE KEY|none",
+		help: "accept a node with another key, or with none",
+		about: "The key of a node is pinned when it joins. A machine that was installed again has a new key, which join-cluster and " +
+			"why show. none revokes the key: the node gets no more data, and its changes are ignored, also while it runs.",
+		example: "marsadm set-key hostb none",
+		min:     2, max: 2, run: setKey,
+	}, {
+		name: "set-backup", args: "NODE RES,...|none",
+		help:    "set the resources that a backup node may store",
+		about:   "The list replaces the former one. The backup node then stores a resource after join-resource there.",
+		example: "marsadm set-backup hostc r0,r1,r2",
+		min:     2, max: 2, run: setBackup,
+	}, {
+		name: "set-admission", args: "token|secret",
+		help: "whether a new node needs a token, or the cluster secret is enough",
+		about: "With token, a machine that has the cluster secret can neither join nor read the tree, even if it was a member. " +
+			"merge-cluster needs secret in both clusters.",
+		example: "marsadm set-admission token",
+		min:     1, max: 1, run: setAdmission,
+	}}
 }
 
 // resourceList splits the resources of a backup node.
@@ -46,9 +57,9 @@ func resourceList(word string) []string {
 }
 
 func invite(ctx context.Context, s *session, args []string) (err error) {
-	o := admissionops.InviteOptions{Valid: admissionops.DefaultValidity, Backup: s.opt.given("backup"), Resources: resourceList(s.opt.backup)}
-	if s.opt.given("valid") {
-		if o.Valid, err = input.Span(s.opt.valid); err != nil {
+	o := admissionops.InviteOptions{Valid: admissionops.DefaultValidity, Backup: optBackup.given(s), Resources: resourceList(optBackup.of(s))}
+	if optValid.given(s) {
+		if o.Valid, err = input.Span(optValid.of(s)); err != nil {
 			return refusal.Usage("--valid: %v", err)
 		}
 	}

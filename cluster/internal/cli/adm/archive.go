@@ -11,8 +11,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/spf13/pflag"
-
 	"mars/cluster/admin"
 	"mars/cluster/internal/admin/refusal"
 	"mars/cluster/internal/archive"
@@ -23,76 +21,97 @@ import (
 	"mars/internal/sys/lists"
 )
 
+var (
+	optKey = textOption(option{name: "key", value: "FILE", nonEmpty: true, strict: true, complete: files,
+		help: "a key that archive key has made"})
+	optCredentials = textOption(option{name: "credentials", value: "FILE", nonEmpty: true, complete: files,
+		help: "the variables AWS_* for a bucket (the environment)"})
+	optNoEncryption = switchOption(option{name: "no-encryption", help: "write to a bucket without a key"})
+	optLock         = newOption(0, input.Span, option{name: "lock", value: "SPAN", strict: true, complete: offer("30d"),
+		help: "nobody can delete a moment from the bucket for so long"})
+	optInterval = newOption(archiveops.DefaultInterval, input.Span, option{name: "interval", value: "SPAN", complete: offer("10s", "1m"),
+		help: "time between two uploads (10s)"})
+	optResource = textOption(option{name: "resource", value: "NAME", nonEmpty: true, strict: true, help: "one of several in the target"})
+	optBranch   = textOption(option{name: "branch", value: "NAME", nonEmpty: true, strict: true,
+		help: "only this branch, or those of this host"})
+	optStoredBefore = textOption(option{name: "stored-before", value: "TIME", nonEmpty: true, strict: true,
+		help: "ignore later uploads, after a break-in"})
+	optAs   = textOption(option{name: "as", value: "RES", strict: true, help: "make this new resource in the pools"})
+	optRead = switchOption(option{name: "read", help: "check: read all data"})
+
+	targetOptions = uses(optKey, optCredentials, optNoEncryption)
+	sourceOptions = uses(optKey, optCredentials, optResource, optBranch, optStoredBefore, optAt)
+)
+
 func archiveVerbs() []verb {
-	return []verb{
-		{name: "backup", args: "RES TARGET", help: "store the present content in a directory or s3://BUCKET/PREFIX",
-			res: oneRes, min: 1, max: 1, unlimited: true, json: true, each: backup},
-		{name: "set-archive", args: "RES TARGET SPAN | RES [TARGET] off", help: "store every write there, and keep it for a span like 7d",
-			res: oneRes, min: 1, max: 2, json: true, each: setArchive},
-		{name: "restore", args: "TARGET DISK [NAME=DISK ...] | TARGET --as RES", help: "write a stored moment to disks, or to a new resource",
-			min: 1, max: -1, noTree: true, writesFiles: true, run: restore},
-		{name: "archive", args: "list|check|prune|open TARGET | wait RES | key DIR", help: "look into a target, wait for an archive, or make a key",
-			min: 2, max: -1, noTree: true, writesFiles: true, json: true, run: archiveVerb},
+	return []verb{{
+		name: "backup", args: "RES TARGET", suggestFor: "send backup-create",
+		help: "store the present content in a directory or s3://BUCKET/PREFIX",
+		about: "It covers all volumes at one moment, while clients go on. The next backup of this host to the same target stores only " +
+			"the changes; --force stores all blocks. For that the host keeps a hidden snapshot, which set-archive RES TARGET off " +
+			"deletes. A bucket needs --key or --no-encryption, and --credentials or the variables AWS_*. " +
+			"Backups stay until archive prune TARGET SPAN.",
+		example:  "marsadm backup r0 /backup",
+		options:  targetOptions,
+		complete: files,
+		res:      oneRes, min: 1, max: 1, unlimited: true, json: true, each: backup,
+	}, {
+		name: "set-archive", args: "RES TARGET SPAN | RES [TARGET] off",
+		help: "store every write there, and keep it for a span like 7d",
+		about: "This host uploads an image, and then the new writes after each --interval. Choose a secondary. " +
+			"Its past is the queue during an outage of the target, so a host without retention gets one hour. " +
+			"Marks stay beyond the span. --force stores all blocks again. off ends it, and deletes nothing in the target.",
+		example:  "marsadm set-archive r0 s3://backups/mars 7d --daily 90 --key writer.key",
+		options:  uses(targetOptions, optDaily, optLock, optInterval),
+		complete: files,
+		res:      oneRes, min: 1, max: 2, json: true, each: setArchive,
+	}, {
+		name: "restore", args: "TARGET DISK [NAME=DISK ...] | TARGET --as RES", suggestFor: "receive recv recover backup-restore",
+		help: "write a stored moment to disks, or to a new resource",
+		about: "With disks it needs no marsd and no cluster. Without --at it takes the newest moment. " +
+			"A file that does not exist is created; a disk with data needs --force. " +
+			"After an interruption the same command continues. --as makes a resource in the pools, with this node as its primary.",
+		example:  "marsadm restore /backup --at 10:42 r0.img",
+		options:  uses(sourceOptions, optAs, placeOptions),
+		complete: files,
+		min:      1, max: -1, noTree: true, writesFiles: true, run: restore,
+	}, {
+		name: "archive", args: "list|check|prune|open TARGET | wait RES | key DIR",
+		help: "look into a target, wait for an archive, or make a key",
+		about: "list shows the moments. check looks for missing and damaged objects, with --read in all data. prune TARGET [SPAN] " +
+			"announces the deletion of expired moments, and deletes those that it has announced a day ago, with --force at once; " +
+			"SPAN and --daily also let backups expire. open TARGET [-- COMMAND] gives a device that fetches its blocks on demand, " +
+			"with the environment of snapshot. wait returns when the archive of this host has all writes up to now. " +
+			"key writes restore.key and writer.key.",
+		example: "marsadm archive list /backup",
+		forms:   archiveForms,
+		options: uses(sourceOptions, optRead, optDaily.withHelp("prune: keep one backup of each of so many days"),
+			optWritable.withHelp("open: the device takes writes, which are not stored")),
+		complete: byPlace(offerForms(archiveForms), files),
+		min:      2, max: -1, noTree: true, writesFiles: true, json: true, run: archiveVerb,
+	}}
+}
+
+// target returns a target to write to, with targetOptions.
+func (s *session) target(name string) archiveops.Target {
+	return archiveops.Target{Name: name, KeyFile: optKey.of(s), CredentialsFile: optCredentials.of(s), NoEncryption: optNoEncryption.of(s)}
+}
+
+// source returns a target to read from, with sourceOptions.
+func (s *session) source(name string) archiveops.Source {
+	return archiveops.Source{
+		Target:   archiveops.Target{Name: name, KeyFile: optKey.of(s), CredentialsFile: optCredentials.of(s)},
+		Resource: optResource.of(s), Branch: optBranch.of(s), StoredBefore: optStoredBefore.of(s), At: optAt.of(s),
 	}
-}
-
-func init() {
-	details["backup"] = detail{"It covers all volumes at one moment, while clients go on. The next backup of this host to the same target " +
-		"stores only the changes; --force stores all blocks. For that the host keeps a hidden snapshot, which set-archive RES TARGET off deletes. " +
-		"A bucket needs --key or --no-encryption, and --credentials or the variables AWS_*. Backups stay until archive prune TARGET SPAN.",
-		"marsadm backup r0 /backup"}
-	details["set-archive"] = detail{"This host uploads an image, and then the new writes after each --interval. Choose a secondary. " +
-		"Its past is the queue during an outage of the target, so a host without retention gets one hour. " +
-		"Marks stay beyond the span. --force stores all blocks again. off ends it, and deletes nothing in the target.",
-		"marsadm set-archive r0 s3://backups/mars 7d --daily 90 --key writer.key"}
-	details["restore"] = detail{"With disks it needs no marsd and no cluster. Without --at it takes the newest moment. A file that does not " +
-		"exist is created; a disk with data needs --force. After an interruption the same command continues. " +
-		"--as makes a resource in the pools, with this node as its primary.",
-		"marsadm restore /backup --at 10:42 r0.img"}
-	details["archive"] = detail{"list shows the moments. check looks for missing and damaged objects, with --read in all data. " +
-		"prune TARGET [SPAN] announces the deletion of expired moments, and deletes those that it has announced a day ago, with --force at once; " +
-		"SPAN and --daily also let backups expire. open TARGET [-- COMMAND] gives a device that fetches its blocks on demand, " +
-		"with the environment of snapshot. wait returns when the archive of this host has all writes up to now. " +
-		"key writes restore.key and writer.key.",
-		"marsadm archive list /backup"}
-}
-
-// archiveOptions are the values of the options for archives.
-type archiveOptions struct {
-	archiveops.Source
-	as             string
-	lock, interval time.Duration
-	read           bool
-}
-
-func (a *archiveOptions) bind(fs *pflag.FlagSet) {
-	a.interval = archiveops.DefaultInterval
-	fs.StringVar(&a.KeyFile, "key", "", "")
-	fs.StringVar(&a.CredentialsFile, "credentials", "", "")
-	fs.BoolVar(&a.NoEncryption, "no-encryption", false, "")
-	fs.StringVar(&a.Resource, "resource", "", "")
-	fs.StringVar(&a.Branch, "branch", "", "")
-	fs.StringVar(&a.StoredBefore, "stored-before", "", "")
-	fs.StringVar(&a.as, "as", "", "")
-	fs.Var(input.NewFlag(&a.lock, "span", input.Span, input.FormatSpan), "lock", "")
-	fs.Var(input.NewFlag(&a.interval, "span", input.Span, input.FormatSpan), "interval", "")
-	fs.BoolVar(&a.read, "read", false, "")
-}
-
-// source returns a target with the options of the command.
-func (s *session) source(target string) archiveops.Source {
-	src := s.opt.archive.Source
-	src.Name, src.At = target, s.opt.at
-	return src
 }
 
 func backup(ctx context.Context, j *job) error {
 	j.liftTimeout()
-	return archiveops.Backup(ctx, j.Session, j.source(j.args[0]).Target)
+	return archiveops.Backup(ctx, j.Session, j.target(j.args[0]))
 }
 
 func setArchive(ctx context.Context, j *job) error {
-	last, o := j.args[len(j.args)-1], j.opt.archive
+	last := j.args[len(j.args)-1]
 	if strings.EqualFold(last, "off") || last == "0" {
 		if j.args[0] == "" {
 			return refusal.Usage("the target is empty")
@@ -106,7 +125,8 @@ func setArchive(ctx context.Context, j *job) error {
 	if err != nil {
 		return refusal.Usage("set-archive: %v", err)
 	}
-	return archiveops.Set(ctx, j.Session, j.source(j.args[0]).Target, archive.Policy{Keep: keep, Daily: j.opt.daily, Lock: o.lock}, o.interval)
+	policy := archive.Policy{Keep: keep, Daily: optDaily.of(j), Lock: optLock.of(j)}
+	return archiveops.Set(ctx, j.Session, j.target(j.args[0]), policy, optInterval.of(j))
 }
 
 // onResource runs a function like a verb with a resource, for a command that needs the tree only in some of its forms.
@@ -116,11 +136,11 @@ func (s *session) onResource(ctx context.Context, v verb, res string) error {
 }
 
 func restore(ctx context.Context, s *session, args []string) error {
-	src, res := s.source(args[0]), s.opt.archive.as
+	src, res := s.source(args[0]), optAs.of(s)
 	switch {
 	case (res == "") == (len(args) == 1):
 		return refusal.Usage("restore takes either disks, or --as RES")
-	case res == "" && s.opt.pool != poolOptions{}:
+	case res == "" && placeOptions.firstGiven(s) != nil:
 		return refusal.Usage("restore: --copies, --pool, --on and --spread need --as")
 	case s.NoWait || s.opt.host != "":
 		return refusal.Usage("restore: marsadm writes the data itself, so --no-wait and --host do not apply")
@@ -134,11 +154,11 @@ func restore(ctx context.Context, s *session, args []string) error {
 
 // provisionFor makes the resource of the job, with the volumes of a moment.
 func (j *job) provisionFor(ctx context.Context, p *archive.Place) error {
-	res, wish, volumes := string(j.Res), j.opt.pool, p.Layout.Volumes()
+	res, volumes := string(j.Res), p.Layout.Volumes()
 	o := admin.ProvisionOptions{Options: j.options(), Size: volumes[0].Size, BlockSize: p.BlockSizes[volumes[0].Name],
-		Pool: wish.name, Spread: wish.spread, Nodes: []string{j.Node}, Copies: cmp.Or(wish.copies, 2)}
-	if wish.on != "" {
-		if o.Nodes, o.Copies = input.List(wish.on), wish.copies; o.Nodes[0] != j.Node {
+		Pool: optPool.of(j), Spread: optSpread.of(j), Nodes: []string{j.Node}, Copies: cmp.Or(optCopies.of(j), 2)}
+	if optOn.of(j) != "" {
+		if o.Nodes, o.Copies = input.List(optOn.of(j)), optCopies.of(j); o.Nodes[0] != j.Node {
 			return refusal.Usage("restore: --on has to begin with this node, which writes the data")
 		}
 	}
@@ -157,22 +177,22 @@ func (j *job) provisionFor(ctx context.Context, p *archive.Place) error {
 	return err
 }
 
-// archiveWords has the options of each form of marsadm archive, beside those that name the target.
-var archiveWords = map[string][]string{"list": {"stored-before"}, "check": {"read", "stored-before"}, "prune": {"daily"},
-	"open": {"at", "branch", "writable", "stored-before"}, "wait": nil, "key": nil}
+// archiveForms has the options of each form of marsadm archive, beside those that name the target.
+var archiveForms = []form{
+	{word: "check", options: uses(optRead, optStoredBefore), suggestFor: "backup-check"},
+	{word: "key"},
+	{word: "list", options: uses(optStoredBefore), suggestFor: "backup-list"},
+	{word: "open", options: uses(optAt, optBranch, optWritable, optStoredBefore)},
+	{word: "prune", options: uses(optDaily), suggestFor: "prune forget"},
+	{word: "wait"},
+}
 
 func archiveVerb(ctx context.Context, s *session, args []string) (err error) {
 	word, src, rest := args[0], s.source(args[1]), args[2:]
-	own, known := archiveWords[word]
-	if !known {
+	if !slices.ContainsFunc(archiveForms, func(f form) bool { return f.word == word }) {
 		return refusal.Usage("archive: unknown word %q", word)
 	}
-	for _, name := range []string{"at", "branch", "writable", "read", "daily", "stored-before"} {
-		if s.opt.given(name) && !slices.Contains(own, name) {
-			return refusal.Usage("archive %s does not take --%s", word, name)
-		}
-	}
-	policy := archive.Policy{Daily: s.opt.daily}
+	policy := archive.Policy{Daily: optDaily.of(s)}
 	if word == "prune" && len(rest) > 0 {
 		if policy.Keep, err = input.Span(rest[0]); err != nil {
 			return refusal.Usage("archive prune: %v", err)
@@ -192,7 +212,7 @@ func archiveVerb(ctx context.Context, s *session, args []string) (err error) {
 	case word == "list":
 		return s.listArchive(ctx, src)
 	case word == "check":
-		return archiveops.Check(ctx, s.Session, src, s.opt.archive.read)
+		return archiveops.Check(ctx, s.Session, src, optRead.of(s))
 	case word == "prune":
 		return archiveops.Prune(ctx, s.Session, src, policy)
 	case word == "key":
@@ -222,7 +242,7 @@ func (j *job) openArchive(ctx context.Context, src archiveops.Source) (err error
 		if j.err.write(printable(archiveops.Describe(j.Session, p)) + "\n"); j.DryRun { // the standard output belongs to the command
 			return nil
 		}
-		return archiveops.Open(ctx, j.Session, p, j.opt.writable, func(list []archiveops.Opened) error {
+		return archiveops.Open(ctx, j.Session, p, optWritable.of(j), func(list []archiveops.Opened) error {
 			volumes := lists.Map(list, func(o archiveops.Opened) admin.SnapshotVolume {
 				return admin.SnapshotVolume{Name: o.Volume, Device: o.Device, Socket: o.Socket, URI: "nbd+unix:///?socket=" + (&url.URL{Path: o.Socket}).EscapedPath()}
 			})

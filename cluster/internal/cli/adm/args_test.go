@@ -30,8 +30,8 @@ func TestNormalise(t *testing.T) {
 		{in: "--parallel=3|primary|all", want: "--parallel=3|primary|--|all"},
 		{in: "--dry_run|--stuck_seconds=5|up|r0", want: "--dry-run|--stuck-seconds=5|up|--|r0"},
 		{in: "--keep-backups=5|cron", want: "--keep-backup-hours=5|cron|--"},
-		{in: "--ssh_port=22|--no-ssh|up|r0", want: "up|--|r0"},
-		{in: "--ssh-port|22|up|r0", want: "up|--|r0"},
+		{in: "--ssh_port=22|--no-ssh|up|r0", want: "--ssh-port=22|--no-ssh|up|--|r0"},
+		{in: "--ssh-port|22|up|r0", want: "--ssh-port=22|up|--|r0"},
 		{in: "join-cluster|hosta|--ip-hosta=10.0.0.1|--ip=10.0.0.2", want: "--ip=10.0.0.2|join-cluster|--|hosta", ips: map[string]string{"hosta": "10.0.0.1"}},
 		{in: "--ip-a-b = 10.0.0.1|view", want: "view|--", ips: map[string]string{"a-b": "10.0.0.1"}},
 		{in: "force-primary|r0", want: "--force|primary|--|r0"},
@@ -84,7 +84,7 @@ func TestNormalise(t *testing.T) {
 		"--timeout=3|up|--":       "",
 		"--size=1G|--Size=2G":     "--size is given twice",
 		"--ip-b=1|--ip-b=2|up":    "--ip-b is given twice",
-		"--host=a|--host=b|up":    "--host is given twice",
+		"--host=a|--host=b|up":    "",
 		"=|--=|view":              "unknown option --",
 		"--unknown|--help":        "unknown option --unknown",
 		"up|r0|--ignore-sync=all": "takes no value",
@@ -117,7 +117,7 @@ func FuzzNormalise(f *testing.F) {
 		i := 0
 		for ; i < len(n.args) && strings.HasPrefix(n.args[i], "--"); i++ {
 			name, _, _ := strings.Cut(n.args[i][2:], "=")
-			if o := findOption(name); o == nil || o.ignored {
+			if findOption(name) == nil {
 				t.Fatalf("%q: option %q in %q", s, name, n.args)
 			}
 		}

@@ -17,6 +17,23 @@ import (
 	"mars/logfile"
 )
 
+var optFrom = textOption(option{name: "from", value: "MOMENT", nonEmpty: true, strict: true, complete: moments,
+	help: "a moment at which the command succeeds (the oldest one)"})
+
+func bisectVerb() verb {
+	return verb{
+		name: "bisect", args: "RES -- COMMAND [ARGS]",
+		help: "find the last moment at which a command succeeds on a snapshot",
+		about: "Runs COMMAND on temporary writable snapshots of this host, with the environment of snapshot. " +
+			"Its exit codes are those of git bisect run: 0 good, 125 skip this moment, 1 to 127 bad, any other ends the search. " +
+			"--from and --to limit the search. Exit code 0: the moment was found.",
+		example: "marsadm bisect r0 -- /usr/local/sbin/check-database",
+		bare:    childKeepsOutput,
+		options: uses(optFrom, optTo.withHelp("a moment at which the command fails (now)")),
+		res:     oneRes, min: 1, max: -1, single: true, unlimited: true, each: bisect,
+	}
+}
+
 // Exit codes of the command of bisect, as in git bisect run.
 const (
 	exitSkip    = 125
@@ -70,7 +87,7 @@ func (j *job) bisectRange(ctx context.Context) (line timeline.Timeline, from, to
 	for _, end := range []struct {
 		text  string
 		place *timeline.Place
-	}{{j.opt.from, &from}, {j.opt.to, &to}} {
+	}{{optFrom.of(j), &from}, {optTo.of(j), &to}} {
 		if end.text == "" {
 			continue
 		}

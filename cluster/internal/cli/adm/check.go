@@ -18,9 +18,16 @@ type checkExit status.Severity
 func (v checkExit) Error() string { return status.Severity(v).String() }
 
 func checkVerbs() []verb {
-	return []verb{{name: "check", args: "[RES...]",
-		help:     "monitoring plugin: exit 0 OK, 1 WARNING, 2 CRITICAL, 3 UNKNOWN, with performance data",
-		readOnly: true, anyResource: true, max: -1, json: true, run: checkVerb}}
+	return []verb{{
+		name: "check", args: "[RES...]",
+		help: "monitoring plugin: exit 0 OK, 1 WARNING, 2 CRITICAL, 3 UNKNOWN, with performance data",
+		about: "A plugin for Nagios and its kin: one line of summary with performance data, then one line for each problem, the worst " +
+			"first, in at most 4,096 bytes. Of many resources the performance data have sums, or the largest lag: check them one " +
+			"by one, or take --json. Each of the --check options is WARN:CRIT. RES may be several words; all if left out.",
+		example:  "marsadm check --check-lag=60:600 --check-rest=1G:10G",
+		options:  limitOptions,
+		readOnly: true, anyResource: true, max: -1, json: true, run: checkVerb,
+	}}
 }
 
 // problem is a finding as monitoring gets it.
@@ -169,17 +176,17 @@ func checkVerb(ctx context.Context, s *session, args []string) error {
 			return err
 		}
 	}
-	k := &checker{limits: s.opt.check, problems: []problem{}, measures: []measure{}}
+	k := &checker{limits: s.limits(), problems: []problem{}, measures: []measure{}}
 	if _, ok := s.Tree.Get("uuid"); !ok {
 		return refusal.New("marsadm create-cluster or marsadm join-cluster", "%s belongs to no cluster", s.Node)
 	}
-	k.node(&s.context("").Context)
+	k.node(&s.withLimits("").Context)
 	for _, r := range list {
 		s.recheckSplit(r)
-		k.resource(&s.context(r).Context)
+		k.resource(&s.withLimits(r).Context)
 	}
 	if word == "all" {
-		k.addFindings(s.context("").Unserved(list), nil)
+		k.addFindings(s.withLimits("").Unserved(list), nil)
 	}
 	worst := k.worst()
 	if s.opt.json {

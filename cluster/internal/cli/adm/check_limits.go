@@ -7,17 +7,40 @@ import (
 	"strings"
 	"time"
 
-	"github.com/spf13/pflag"
-
 	"mars/cluster/internal/admin/refusal"
+	"mars/cluster/internal/cli/macro"
 	"mars/cluster/status"
 	"mars/internal/format/input"
 )
 
-// limitFlag returns the option --check-NAME.
-func limitFlag(to *status.Limit, name string) pflag.Value {
-	return input.NewFlag(to, "limits", func(text string) (status.Limit, error) { return parseLimit(name, text) },
-		func(status.Limit) string { return "" })
+var (
+	optCheckLag    = limitOption("lag", status.DefaultLimits().Lag, "seconds that a secondary may be behind (300:3600)")
+	optCheckRest   = limitOption("rest", status.DefaultLimits().Rest, "bytes of log that may wait for replay (1G:10G)")
+	optCheckSilent = limitOption("silent", status.DefaultLimits().Silent, "seconds without contact with a host (60:300)")
+	optCheckUsed   = limitOption("used", status.DefaultLimits().Used, "fill level of the tree's filesystem in percent (70:85)")
+	optCheckFree   = limitOption("free", status.DefaultLimits().Free, "bytes left there (8G:4G, at most 10%:5% of it)")
+
+	limitOptions = uses(optCheckLag, optCheckRest, optCheckSilent, optCheckUsed, optCheckFree)
+)
+
+// limitOption returns the option --check-NAME.
+func limitOption(name string, standard status.Limit, help string) *typedOption[status.Limit] {
+	return newOption(standard, func(text string) (status.Limit, error) { return parseLimit(name, text) },
+		option{name: "check-" + name, value: "WARN:CRIT", repeated: replaces, help: help})
+}
+
+func (s *session) limits() status.Limits {
+	l := status.DefaultLimits()
+	l.Lag, l.Rest, l.Silent = optCheckLag.of(s), optCheckRest.of(s), optCheckSilent.of(s)
+	l.Used, l.Free = optCheckUsed.of(s), optCheckFree.of(s)
+	return l
+}
+
+// withLimits is context for a command that rates problems by limitOptions.
+func (s *session) withLimits(res string) *macro.Context {
+	c := s.context(res)
+	c.Limits = new(s.limits())
+	return c
 }
 
 // parseLimit reads WARN:CRIT.

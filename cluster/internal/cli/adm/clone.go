@@ -10,26 +10,26 @@ import (
 )
 
 func cloneVerbs() []verb {
-	return []verb{{name: "clone", args: "RES NEW", help: "copy a resource, or with --at one of its moments, to a new one in pools",
-		res: oneRes, min: 1, max: 1, single: true, mounted: true, unlimited: true, each: clone}}
-}
-
-func init() {
-	details["clone"] = detail{"Run it on a member that has a pool, and the snapshot or the past that --at names. " +
-		"That node becomes the primary of NEW, which gets all volumes and is independent of RES. RES can be in use. " +
-		"--copies, --pool, --on and --spread are as for create-resource. NEW has no device until all its replicas have the data. " +
-		"After an interruption, repeat the command, or delete NEW. Only an explicit --timeout limits the time.",
-		"marsadm clone r0 r1 --at before-upgrade"}
+	return []verb{{
+		name: "clone", args: "RES NEW", suggestFor: "copy cp duplicate fork snapshot-clone resource-clone",
+		help: "copy a resource, or with --at one of its moments, to a new one in pools",
+		about: "Run it on a member that has a pool, and the snapshot or the past that --at names. " +
+			"That node becomes the primary of NEW, which gets all volumes and is independent of RES. RES can be in use. " +
+			"--copies, --pool, --on and --spread are as for create-resource. NEW has no device until all its replicas have the " +
+			"data. After an interruption, repeat the command, or delete NEW. Only an explicit --timeout limits the time.",
+		example: "marsadm clone r0 r1 --at before-upgrade",
+		options: uses(optAt, placeOptions),
+		res:     oneRes, min: 1, max: 1, single: true, mounted: true, unlimited: true, each: clone,
+	}}
 }
 
 func clone(ctx context.Context, j *job) error {
-	p := j.opt.pool
-	o := admin.CloneOptions{Options: j.options(), At: j.opt.at, Copies: p.copies, Pool: p.name, Spread: p.spread}
-	if j.opt.given("on") {
-		o.Nodes = input.List(p.on)
+	o := admin.CloneOptions{Options: j.options(), At: optAt.of(j), Copies: optCopies.of(j), Pool: optPool.of(j), Spread: optSpread.of(j)}
+	if optOn.given(j) {
+		o.Nodes = input.List(optOn.of(j))
 	}
 	switch {
-	case j.opt.given("copies") && o.Copies < 1:
+	case optCopies.given(j) && o.Copies < 1:
 		return refusal.Usage("clone: --copies is 1 or more")
 	case slices.Contains(o.Nodes, ""):
 		return refusal.Usage("clone: --on has an empty name")

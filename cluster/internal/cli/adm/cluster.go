@@ -11,16 +11,57 @@ import (
 	"mars/symlinktree"
 )
 
+var (
+	optIP    = textOption(option{name: "ip", value: "ADDR[:PORT]", repeated: replaces, help: "address of this node"})
+	optToken = textOption(option{name: "token", value: "TOKEN", strict: true,
+		help: "as marsadm invite has printed it; the node then needs no copy of the secret"})
+	// optHostIP stands for one option for each host. normalise collects their values.
+	optHostIP = &typedOption[map[string]string]{option: option{name: "ip-HOST", value: "ADDR", help: "address of that host"}}
+)
+
 func clusterVerbs() []verb {
-	return []verb{
-		{name: "create-cluster", help: "make a new cluster of this one node", noCluster: true, mounted: true, run: createCluster},
-		{name: "join-cluster", args: "PEER [IP[:PORT]]", help: "make this node a member of PEER's cluster", min: 1, max: 2,
-			noCluster: true, mounted: true, run: joinCluster},
-		{name: "leave-cluster", help: "leave the cluster, or cancel a pending join-cluster", joining: true, run: leaveCluster},
-		{name: "lowlevel-ls-host-ips", help: "list hosts and addresses", readOnly: true, hidden: true, run: listHostIPs},
-		{name: "lowlevel-set-host-ip", args: "HOST [IP[:PORT]]", help: "change the address of a host", min: 1, max: 2,
-			hidden: true, run: setHostIP},
-	}
+	return []verb{{
+		name: "create-cluster",
+		help: "make a new cluster of this one node",
+		about: "Needs an empty, mounted root. Makes the cluster secret if there is none; copy that to every node that is to join. " +
+			"marsd is started afterwards.",
+		example:   "marsadm create-cluster --ip=10.0.0.1",
+		options:   uses(optIP, optHostIP),
+		noCluster: true, mounted: true, run: createCluster,
+	}, {
+		name: "join-cluster", args: "PEER [IP[:PORT]]",
+		help: "make this node a member of PEER's cluster",
+		about: "Needs a token of marsadm invite on PEER or the secret of PEER's cluster, an empty root and a running marsd, which " +
+			"fetches the tree of PEER. With --no-wait the request is only written, and carried out when marsd starts. " +
+			"While it is pending (wrong address, wrong peer) it can be repeated with the right words, or cancelled: leave-cluster.",
+		example:  "marsadm join-cluster hosta 10.0.0.1 --ip=10.0.0.2",
+		options:  uses(optIP, optHostIP, optToken),
+		complete: byPlace(hostNames, nil),
+		min:      1, max: 2, noCluster: true, mounted: true, run: joinCluster,
+	}, {
+		name: "leave-cluster", suggestFor: "node-delete",
+		help: "leave the cluster, or cancel a pending join-cluster",
+		about: "Refused as long as this node stores resources. A pending join-cluster is cancelled. " +
+			"--host=NAME --force takes out a node that is gone for good and does not answer, also out of its resources. " +
+			"marsd may be stopped afterwards.",
+		example: "marsadm leave-cluster",
+		joining: true, run: leaveCluster,
+	}, {
+		name:     "lowlevel-ls-host-ips",
+		help:     "list hosts and addresses",
+		about:    "One line for each host: HOST ADDRESS.",
+		example:  "marsadm lowlevel-ls-host-ips",
+		readOnly: true, hidden: true, run: listHostIPs,
+	}, {
+		name: "lowlevel-set-host-ip", args: "HOST [IP[:PORT]]",
+		help: "change the address of a host",
+		about: "Run it on the host itself after its address has changed: the other nodes hear of it from there. " +
+			"Without an address the name is looked up.",
+		example:  "marsadm lowlevel-set-host-ip hostb 10.0.0.7",
+		options:  uses(optHostIP),
+		complete: byPlace(hostNames, nil),
+		min:      1, max: 2, hidden: true, run: setHostIP,
+	}}
 }
 
 func listHostIPs(_ context.Context, s *session, _ []string) error {
@@ -36,12 +77,12 @@ func (s *session) addressOf(args []string) string {
 	if len(args) > 1 {
 		return args[1]
 	}
-	return s.opt.peerIPs[args[0]]
+	return optHostIP.of(s)[args[0]]
 }
 
 // clusterOptions returns the options with the address of this host.
 func (s *session) clusterOptions() admin.ClusterOptions {
-	return admin.ClusterOptions{Options: s.options(), Address: cmp.Or(s.opt.ip, s.opt.peerIPs[s.Host])}
+	return admin.ClusterOptions{Options: s.options(), Address: cmp.Or(optIP.of(s), optHostIP.of(s)[s.Host])}
 }
 
 func createCluster(ctx context.Context, s *session, _ []string) error {
@@ -50,8 +91,8 @@ func createCluster(ctx context.Context, s *session, _ []string) error {
 
 func joinCluster(ctx context.Context, s *session, args []string) error {
 	o := s.clusterOptions()
-	o.PeerAddress, o.Token = s.addressOf(args), s.opt.token
-	if s.opt.given("token") && o.Token == "" {
+	o.PeerAddress, o.Token = s.addressOf(args), optToken.of(s)
+	if optToken.given(s) && o.Token == "" {
 		return refusal.Usage("--token is empty")
 	}
 	return errorOf(s.client().JoinCluster(ctx, args[0], o))

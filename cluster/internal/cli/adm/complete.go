@@ -4,20 +4,15 @@ import (
 	"bytes"
 	"context"
 	"io"
-	"maps"
-	"path/filepath"
 	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
-	"github.com/spf13/pflag"
 
 	"mars/cluster/internal/admin/refusal"
 	"mars/cluster/internal/admin/rules"
 	"mars/cluster/internal/cli/macro"
-	"mars/cluster/internal/cli/systemd"
 	"mars/cluster/status"
-	"mars/internal/format/schema"
 	"mars/internal/sys/lists"
 	"mars/symlinktree"
 )
@@ -34,7 +29,7 @@ func completionVerb(_ context.Context, s *session, args []string) error {
 
 // CompletionScript returns the script that completes command lines in a shell.
 func CompletionScript(shell string) (string, error) {
-	root, _ := newRoot("", nil)
+	root := &cobra.Command{Use: "marsadm"}
 	var b bytes.Buffer
 	var err error
 	switch shell {
@@ -57,24 +52,15 @@ func isCompletion(args []string) bool {
 
 // runCompletion prints the words that a completion script asks for. Without a tree it offers fewer words, and does not fail.
 func runCompletion(ctx context.Context, args []string, out io.Writer, env Env) int {
-	list := []string{args[0]}
-	for i, w := range args[1:] {
-		// Short options get their long name, except the word under the cursor.
-		if long, short := shortOptions[strings.TrimPrefix(w, "-")]; short && strings.HasPrefix(w, "-") && i < len(args)-2 {
-			w = "--" + long
-		}
-		list = append(list, w)
+	typed := args[1:max(1, len(args)-1)]
+	n, err := normalise(typed)
+	if err != nil { // the cursor can be at the value of the last option
+		n, _ = normalise(typed[:len(typed)-1])
 	}
-	root, opt := newRoot("", nil)
-	c := &completer{env: env, opt: opt}
-	c.attach(root)
-	// Each host has an option --ip-PEER. Its name depends on the tree, and --root in list names that.
-	for _, h := range c.peek(list) {
-		if root.PersistentFlags().Lookup("ip-"+h) == nil {
-			root.PersistentFlags().String("ip-"+h, "", "address of "+h)
-		}
-	}
-	root.SetArgs(list)
+	given, _ := parseOptions(n)
+	c := &completer{env: env, opt: newOptions(given)}
+	root := c.commands(n.command)
+	root.SetArgs(args)
 	root.SetOut(out)
 	root.SetErr(io.Discard)
 	if err := root.ExecuteContext(ctx); err != nil {
@@ -88,20 +74,10 @@ type completer struct {
 	env Env
 	opt *options
 	s   *session // nil until the tree is needed
-}
 
-// peek returns the hosts of the tree that --root in args names.
-func (c *completer) peek(args []string) []string {
-	opt := &options{}
-	for i, w := range args {
-		if v, ok := strings.CutPrefix(w, "--root="); ok {
-			opt.root = v
-		} else if w == "--root" && i+1 < len(args) {
-			opt.root = args[i+1]
-		}
-	}
-	other := &completer{env: c.env, opt: opt}
-	return other.hosts()
+	args  []string // the words between the command and the cursor
+	place int      // how many of them follow RES
+	begun string   // the typed part of the word at the cursor
 }
 
 // tree opens the tree that the options name. ok is false if that fails.
@@ -124,6 +100,15 @@ func (c *completer) hosts() []string {
 	return symlinktree.Hosts(s.Tree)
 }
 
+// resOffer tells which resources the completion offers for RES.
+type resOffer int
+
+const (
+	ownResources   resOffer = iota
+	otherResources          // those of which the host is no member
+	noResources
+)
+
 // resources returns the resources on which a command can work.
 func (c *completer) resources(v *verb) []string {
 	s, ok := c.tree()
@@ -133,7 +118,7 @@ func (c *completer) resources(v *verb) []string {
 	var out []string
 	for _, r := range rules.Known(s.Tree) {
 		member := status.IsMember(s.Tree, r, s.Host)
-		if v.name == "join-resource" || v.name == "activate-guest" {
+		if v.offers == otherResources {
 			member = !member
 		}
 		if member || v.anyResource || s.opt.host != "" {
@@ -141,96 +126,6 @@ func (c *completer) resources(v *verb) []string {
 		}
 	}
 	return out
-}
-
-// namedMoments returns the names of the marks and snapshots of a resource.
-func (c *completer) namedMoments(res string) (names []string) {
-	s, ok := c.tree()
-	if !ok || symlinktree.ValidName(res) != nil {
-		return nil
-	}
-	for at := range schema.Mark.Row.In(s.Tree.List(symlinktree.Resource(res).Dir())) {
-		names = append(names, at.Key)
-	}
-	for _, snap := range s.For(res).Status().Snapshots(status.Members(s.Tree, res)...) {
-		names = append(names, snap.Name)
-	}
-	slices.Sort(names)
-	return slices.Compact(names)
-}
-
-// templateUnits returns the names that set-systemd-unit accepts first.
-func (c *completer) templateUnits() []string {
-	dirs := lists.Map(searchPath(c.env), func(d string) string { return filepath.Join(d, "systemd-templates") })
-	list, err := systemd.LoadTemplates(dirs)
-	out := []string{"DEFAULT"}
-	if err == nil {
-		for _, t := range list {
-			if !strings.ContainsAny(t.Name, "@^") {
-				out = append(out, t.Name)
-			}
-		}
-	}
-	return out
-}
-
-// values returns the words for a place after the resource.
-func (c *completer) values(v *verb, place int) ([]string, cobra.ShellCompDirective) {
-	files := cobra.ShellCompDirectiveDefault
-	words := cobra.ShellCompDirectiveNoFileComp
-	flagNames := func(list []flagName) (out []string) {
-		for _, f := range list {
-			out = append(out, f.name)
-		}
-		return out
-	}
-	switch name := v.name; {
-	case (name == "create-resource" || name == "join-resource" || name == "set-disk") && place == 0,
-		name == "add-volume" && place == 1, hasAnyPrefix(name, "log-dump", "log-verify", "cat"):
-		return nil, files
-	case name == "list" && place == 0:
-		return listWords(), words
-	case name == "list":
-		return c.resources(&verb{anyResource: true}), words
-	case name == "archive" && place == 0:
-		return slices.Sorted(maps.Keys(archiveWords)), words
-	case slices.Contains(withTarget, name):
-		return nil, files
-	case name == "wait-resource" && place == 0:
-		return conditions(), words
-	case place == 0 && (hasAnyPrefix(name, "lowlevel-", "join-cluster", "merge-cluster") ||
-		name == "set-connect-pref-list" || name == "role" || name == "state"):
-		return c.hosts(), words
-	case name == "set-global-nbd-default-export" && place == 0:
-		return append(c.resources(v), symlinktree.NoHost), words
-	case name == "set-systemd-want" && place == 0:
-		return append(c.hosts(), symlinktree.NoHost), words
-	case name == "set-systemd-unit":
-		return c.templateUnits(), words
-	case strings.Contains(name, "digests") && strings.HasPrefix(name, "set-"):
-		return flagNames(digestFlags), words
-	case strings.Contains(name, "compressions") && strings.HasPrefix(name, "set-"):
-		return flagNames(compressionFlags), words
-	case strings.HasPrefix(name, "set-emergency-limit") && place == 0:
-		return []string{"0", "5", "10", "20", "30", "50"}, words
-	case name == "set-verify-interval" && place == 0:
-		return []string{"0", "1d", "7d", "30d"}, words
-	case name == "completion" && place == 0:
-		return []string{"bash", "zsh", "fish"}, words
-	case name == "help" && place == 0:
-		return append(commandNames(), "view"), words
-	case name == "set-link" || name == "get-link" || name == "delete-file":
-		return nil, words
-	}
-	return nil, words
-}
-
-func conditions() []string {
-	var out []string
-	for _, w := range []string{"attach", "fetch", "replay", "sync", "primary", "secondary"} {
-		out = append(out, "is-"+w, "is-"+w+"-off", w+"-on", w+"-off")
-	}
-	return append(out, "is-device", "is-device-off")
 }
 
 // commandNames returns the commands that the short help lists.
@@ -254,27 +149,17 @@ func (c *completer) words(v *verb, args []string, begun string) ([]string, cobra
 	}
 	if place >= 0 {
 		if v.max >= 0 && place >= v.max {
-			return nil, cobra.ShellCompDirectiveNoFileComp
+			return nil, noFiles
 		}
-		list, directive := c.values(v, place)
-		switch {
-		case v.name == "snapshot-delete":
-			list = c.snapshots(args[0], args[1:])
-		case (v.name == "add-volume" || v.name == "remove-volume") && place == 0:
-			list = c.volumes(args[0], "", "")
-		case v.name == "join-resource" && place > 0 || v.name == "set-disk":
-			if named := matching(c.volumes(args[0], "", "="), begun); len(named) > 0 {
-				return named, cobra.ShellCompDirectiveNoSpace
-			}
-		}
-		return matching(list, begun), directive
+		c.args, c.place, c.begun = args, place, begun
+		return v.complete.run(c)
 	}
-	if v.newResource && v.name == "create-resource" {
-		return nil, cobra.ShellCompDirectiveNoFileComp // a new name
+	if v.offers == noResources {
+		return nil, noFiles // a new name
 	}
 	list := c.resources(v)
 	if v.single || v.newResource {
-		return matching(list, begun), cobra.ShellCompDirectiveNoFileComp
+		return matching(list, begun), noFiles
 	}
 	// In a comma list only resources are offered that it does not have yet.
 	i := strings.LastIndexByte(begun, ',') + 1
@@ -292,55 +177,71 @@ func (c *completer) words(v *verb, args []string, begun string) ([]string, cobra
 	if before == "" && len(list) > 0 {
 		out = append(out, "all")
 	}
-	return matching(out, before+last), cobra.ShellCompDirectiveNoFileComp
+	return matching(out, before+last), noFiles
 }
 
 func matching(list []string, begun string) []string {
 	return lists.Filter(list, func(w string) bool { return strings.HasPrefix(w, begun) })
 }
 
-// attach adds the completions to all commands and options.
-func (c *completer) attach(root *cobra.Command) {
-	for _, cmd := range root.Commands() {
-		if v := findVerb(cmd.Name()); v != nil {
-			cmd.ValidArgsFunction = func(_ *cobra.Command, args []string, begun string) ([]string, cobra.ShellCompDirective) {
-				return c.words(v, args, begun)
-			}
+// commands describes the commands to cobra, which answers the completion scripts. typed is the command, if the line has one.
+func (c *completer) commands(typed string) *cobra.Command {
+	root := &cobra.Command{Use: "marsadm", Args: cobra.ArbitraryArgs, ValidArgsFunction: viewNames,
+		CompletionOptions: cobra.CompletionOptions{DisableDefaultCmd: true}}
+	root.SetHelpCommand(&cobra.Command{Use: "no-help", Hidden: true})
+	c.addFlags(root, globalOptions)
+	verbs := allVerbs()
+	if isMacroCommand(typed) && findVerb(typed) == nil {
+		view := macroVerb(typed)
+		view.res = optRes
+		verbs = []*verb{view}
+	}
+	for _, v := range verbs {
+		cmd := &cobra.Command{Use: v.name, Short: v.help, Hidden: v.hidden, Run: func(*cobra.Command, []string) {}}
+		cmd.ValidArgsFunction = func(_ *cobra.Command, args []string, begun string) ([]string, cobra.ShellCompDirective) {
+			return c.words(v, args, begun)
+		}
+		if root.AddCommand(cmd); v.name == typed {
+			c.addFlags(cmd, uses(v.ownOptions(), globalOptions))
 		}
 	}
-	root.ValidArgsFunction = func(_ *cobra.Command, args []string, begun string) ([]string, cobra.ShellCompDirective) {
-		if len(args) > 0 {
-			if !strings.HasPrefix(args[0], "view-") {
-				return nil, cobra.ShellCompDirectiveNoFileComp
-			}
-			return c.words(&verb{res: optRes, max: -1, anyResource: true}, args[1:], begun)
+	return root
+}
+
+// addFlags offers some options for a command. The others are hidden, so that a line with them can be parsed.
+func (c *completer) addFlags(cmd *cobra.Command, offered optionList) {
+	flags := cmd.PersistentFlags()
+	for _, o := range uses(offered, allOptions(), ignoredOptions) {
+		names := []string{o.name}
+		if o.name == optHostIP.name {
+			names = lists.Map(c.hosts(), func(host string) string { return "ip-" + host })
 		}
-		var out []string
-		if strings.HasPrefix(begun, "view-") {
-			for _, m := range macro.All() {
-				out = append(out, "view-"+m.Name+"\t"+m.Help)
+		for _, name := range names {
+			if flags.Lookup(name) != nil {
+				continue
 			}
+			if o.value == "" {
+				flags.BoolP(name, o.short, false, o.help)
+			} else {
+				flags.StringP(name, o.short, "", o.help)
+				flags.Lookup(name).NoOptDefVal = o.implied
+			}
+			flags.Lookup(name).Hidden = offered.find(o.name) == nil
+			// This fails only for an option that has a completion already.
+			_ = cmd.RegisterFlagCompletionFunc(name, func(_ *cobra.Command, args []string, begun string) ([]string, cobra.ShellCompDirective) {
+				c.args, c.begun = args, begun
+				return o.complete.run(c)
+			})
 		}
-		return matching(out, begun), cobra.ShellCompDirectiveNoFileComp
 	}
-	root.PersistentFlags().VisitAll(func(f *pflag.Flag) {
-		name := f.Name
-		complete := func(_ *cobra.Command, args []string, begun string) ([]string, cobra.ShellCompDirective) {
-			switch {
-			case (name == "at" || name == "to") && len(args) > 0:
-				return matching(append(c.namedMoments(args[0]), moments...), begun), cobra.ShellCompDirectiveNoFileComp
-			case name == "host" || name == "node" || name == "on":
-				return matching(c.hosts(), begun), cobra.ShellCompDirectiveNoFileComp
-			case name == "from-resource":
-				return matching(c.resources(&verb{}), begun), cobra.ShellCompDirectiveNoFileComp
-			case name == "root" || name == "backup-dir":
-				return nil, cobra.ShellCompDirectiveFilterDirs
-			case name == "secret":
-				return nil, cobra.ShellCompDirectiveDefault
-			}
-			return matching(findOption(name).samples, begun), cobra.ShellCompDirectiveNoFileComp
+}
+
+// viewNames completes a command view-NAME.
+func viewNames(_ *cobra.Command, args []string, begun string) (names []string, _ cobra.ShellCompDirective) {
+	if len(args) == 0 && strings.HasPrefix(begun, "view-") {
+		for _, m := range macro.All() {
+			names = append(names, "view-"+m.Name+"\t"+m.Help)
 		}
-		// This fails only for an option that has a completion already.
-		_ = root.RegisterFlagCompletionFunc(name, complete)
-	})
+	}
+	return matching(names, begun), noFiles
 }

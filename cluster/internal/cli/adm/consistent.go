@@ -21,19 +21,21 @@ import (
 )
 
 func consistentVerbs() []verb {
-	return []verb{{name: "consistent", args: "RES -- COMMAND [ARGS]",
+	return []verb{{
+		name: "consistent", args: "RES -- COMMAND [ARGS]",
 		help: "run a command while the disk here stays at one log position: for snapshots and copies of it",
-		res:  oneRes, min: 1, max: -1, single: true, unlimited: true, each: consistent}}
-}
-
-func init() {
-	details["consistent"] = detail{"On a primary the disk then has everything written so far; " +
-		"clients go on, their writes wait in the log. --timeout is for getting there, the command may take longer. " +
-		"The exit code is that of the command. It is 1 with an error if the disk had to change meanwhile: " +
-		"after 5 seconds in which clients, a handover or the end of marsd waited for it. Then the copy is worthless. " +
-		"COMMAND gets MARS_RESOURCE, MARS_DISK and MARS_POSITION in its environment. The disks of all volumes stay at that position: " +
-		"MARS_VOLUMES has the names of the further ones, and MARS_DISK_NAME the disk of each, with _ for a - in NAME.",
-		"marsadm consistent r0 -- lvcreate -s -n r0-backup -L 10G vg/r0"}
+		about: "On a primary the disk then has everything written so far; clients go on, their writes wait in the log. " +
+			"--timeout is for getting there, the command may take longer. The exit code is that of the command. It is 1 with an " +
+			"error if the disk had to change meanwhile: after 5 seconds in which clients, a handover or the end of marsd waited " +
+			"for it. Then the copy is worthless. COMMAND gets MARS_RESOURCE, MARS_DISK and MARS_POSITION in its environment. The " +
+			"disks of all volumes stay at that position: MARS_VOLUMES has the names of the further ones, and MARS_DISK_NAME the " +
+			"disk of each, with _ for a - in NAME.",
+		example: "marsadm consistent r0 -- lvcreate -s -n r0-backup -L 10G vg/r0",
+		bare:    childKeepsOutput,
+		whySingle: "separate resources have no common write order; " +
+			"marsadm add-volume makes them volumes of one resource, whose disks are held together",
+		res: oneRes, min: 1, max: -1, single: true, unlimited: true, each: consistent,
+	}}
 }
 
 // consistent runs the command while marsd keeps the disk at one log position.

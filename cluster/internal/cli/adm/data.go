@@ -9,21 +9,55 @@ import (
 	"mars/internal/format/input"
 )
 
+var (
+	optFull        = switchOption(option{name: "full", help: "compare everything, also what cannot differ"})
+	optKeepContent = switchOption(option{name: "keep-content",
+		help: "the new part keeps what the disk of the primary has there, and the other members copy it"})
+)
+
 func dataVerbs() []verb {
-	return []verb{
-		{name: "invalidate", args: "RES", help: "discard this replica and copy what differs", res: oneRes, watch: true, each: invalidate},
-		{name: "fake-sync", args: "RES",
-			help: "declare the disk equal to the primary's without looking (only for fresh disks)", res: oneRes,
-			each: expert(replicaops.FakeSync)},
-		{name: "set-replay", args: "RES NR", help: "let replay go on at the start of log NR (for experts)",
-			hidden: true, res: oneRes, min: 1, max: 1, each: setReplay},
-		{name: "resize", args: "RES[.NAME] [SIZE]", help: "enlarge a resource or a volume whose disks have grown",
-			res: oneRes, ofVolume: true, placed: true, max: 1, each: resize},
-	}
+	return []verb{{
+		name: "invalidate", args: "RES", suggestFor: "resync resilver",
+		help: "discard this replica and copy what differs",
+		about: "For the loser of a split brain, or a replica that is broken. Refused on the primary. Prints what only this host has " +
+			"and will be lost, and how much will be compared: after a split brain only what this host has written since, because " +
+			"it replays the log of the primary; after an emergency or the loss of a log only what either side has written since; " +
+			"else (or with --full) everything. After an exchange of the disk use --full. The copy goes on by itself; " +
+			"--watch shows it until it is complete. Until then a replica that was consistent keeps that state and its snapshots, " +
+			"as far as space allows: if the primary is lost, failover --force returns to it.",
+		example: "marsadm invalidate r0",
+		options: uses(optFull, watchCopy),
+		res:     oneRes, each: invalidate,
+	}, {
+		name: "fake-sync", args: "RES",
+		help: "declare the disk equal to the primary's without looking (only for fresh disks)",
+		about: "A lie, unless the disks are equal: invalidate --full repairs it. For a file system that is made only after all " +
+			"members have joined.",
+		example: "marsadm fake-sync r0",
+		res:     oneRes, each: expert(replicaops.FakeSync),
+	}, {
+		name: "set-replay", args: "RES NR",
+		help:    "let replay go on at the start of log NR (for experts)",
+		about:   "For experts. The resource must be down. Going forward leaves logs out and needs --force: no member has such a disk.",
+		example: "marsadm down r0 && marsadm set-replay r0 12 && marsadm up r0",
+		hidden:  true, res: oneRes, min: 1, max: 1, each: setReplay,
+	}, {
+		name: "resize", args: "RES[.NAME] [SIZE]", suggestFor: "grow extend expand lvextend lvresize resource-resize volume-resize",
+		help: "enlarge a resource or a volume whose disks have grown",
+		about: "On the primary, after the disks of all members have grown; without SIZE as much as the smallest holds. Never shrinks. " +
+			"RES.NAME enlarges a further volume, RES the first one; both are refused while a member lacks a volume. " +
+			"Each member zeroes the new part of its disk, and its replica stays consistent. " +
+			"With --keep-content the members copy the new part from the primary instead, and cannot take over meanwhile. " +
+			"A device of attach-fuse keeps its size until it is detached and attached again. " +
+			"With replicas in pools it runs on any node, and enlarges their disks to SIZE first.",
+		example: "lvextend -L +10G /dev/vg/r0 && marsadm resize r0",
+		options: uses(optKeepContent),
+		res:     oneRes, ofVolume: true, placed: true, max: 1, each: resize,
+	}}
 }
 
 func invalidate(ctx context.Context, j *job) error {
-	return errorOf(j.client().Invalidate(ctx, string(j.Res), admin.InvalidateOptions{Options: j.options(), Full: j.opt.full}))
+	return errorOf(j.client().Invalidate(ctx, string(j.Res), admin.InvalidateOptions{Options: j.options(), Full: optFull.of(j)}))
 }
 
 func setReplay(ctx context.Context, j *job) error {
@@ -35,7 +69,7 @@ func setReplay(ctx context.Context, j *job) error {
 }
 
 func resize(ctx context.Context, j *job) (err error) {
-	o := admin.ResizeOptions{Options: j.options(), Volume: j.volume, KeepContent: j.opt.keepContent}
+	o := admin.ResizeOptions{Options: j.options(), Volume: j.volume, KeepContent: optKeepContent.of(j)}
 	if len(j.args) > 0 {
 		if o.Size, err = ParseSize(j.args[0]); err != nil {
 			return refusal.Usage("%v", err)

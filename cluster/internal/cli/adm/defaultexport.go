@@ -12,13 +12,22 @@ import (
 )
 
 func defaultExportVerbs() []verb {
-	return []verb{
-		{name: "set-global-nbd-default-export", args: "[RES|(none)]",
-			help: "resource that clients of the NBD port get when they name none; nothing = unset", max: 1,
-			run: setDefaultExport},
-		{name: "get-global-nbd-default-export", help: "print it (nothing if unset)", readOnly: true,
-			run: func(_ context.Context, s *session, _ []string) error { return s.printLink(defaultExportPath) }},
-	}
+	return []verb{{
+		name: "set-global-nbd-default-export", args: "[RES|(none)]",
+		help: "resource that clients of the NBD port get when they name none; nothing = unset",
+		about: "marsd sets it when such a client comes while the cluster has exactly one resource, and never changes it. " +
+			"A node that does not serve that resource refuses the client. (none): clients have to name a resource. " +
+			"marsd --nbd-default-export wins on its node.",
+		example:  "marsadm set-global-nbd-default-export r0",
+		complete: orNone(resourceNames(&verb{})),
+		max:      1, run: setDefaultExport,
+	}, {
+		name:     "get-global-nbd-default-export",
+		help:     "print it (nothing if unset)",
+		example:  "marsadm get-global-nbd-default-export",
+		readOnly: true,
+		run:      func(_ context.Context, s *session, _ []string) error { return s.printLink(defaultExportPath) },
+	}}
 }
 
 var defaultExportPath = schema.DefaultExport.Path

@@ -7,6 +7,7 @@
 // Beside those of package admin:
 //
 //   - Unknown and surplus words are refused before the tree is read.
+//   - A command gets only the global options and those that its verb declares. Others cause a warning, or a refusal.
 //   - Exit codes: 0 done, 1 refused or failed, 2 usage, 3 timed out. A timeout is never reported as success.
 //   - --dry-run writes nothing, neither links nor directories, and waits for no change.
 //

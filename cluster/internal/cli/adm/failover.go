@@ -2,36 +2,52 @@ package adm
 
 import (
 	"context"
+	"fmt"
 	"strings"
+	"time"
 
 	"mars/cluster/admin"
 	"mars/cluster/internal/admin/refusal"
 	"mars/internal/sys/lists"
 )
 
+var (
+	optMaxLoss = spanOption(0, time.Second, option{name: "max-loss", value: "SECONDS", strict: true, complete: offer("0", "10s", "1m"),
+		help: "refuse if the known loss spans a longer time (no limit)"})
+	optAdmitClients = switchOption(option{name: "admit-clients",
+		help: "the NBD clients of the old primary are stopped, so admit their addresses"})
+)
+
 func failoverVerbs() []verb {
-	return []verb{{name: "failover", args: "RES",
+	return []verb{{
+		name: "failover", args: "RES", suggestFor: "takeover take-over promote fail-over failback switchover handover",
 		help: "make this node primary with the least loss, whether the old primary answers or not",
-		res:  oneRes, json: true, run: failover}}
+		about: "If the old primary answers, directly or through another member, this is a planned handover, or a refusal. If it has " +
+			"been silent for 10 seconds, this node first fetches all that the other members have, states the loss, and takes over; " +
+			"the others follow. Make sure that a silent primary serves no clients any more. " +
+			"Of several resources (a comma list, or all) all are checked before one changes. " +
+			"--max-loss=10s refuses if the known loss spans more than 10 seconds; --dry-run only tells. " +
+			"--force passes over a primary that answers; during a sync it returns to the state before invalidate. " +
+			"NBD clients of the old primary are refused if writes can be lost; if you have stopped them, add --admit-clients. " +
+			"Separate resources have no common write order: see add-volume. Volumes that this node lacks leave the resource; " +
+			"that is refused with --max-loss, and needs --force if a member that answers has them.",
+		example: "marsadm failover r0 --max-loss=10s",
+		options: uses(optMaxLoss, optAdmitClients),
+		res:     oneRes, json: true, check: checkFailoverWords, run: failover,
+	}}
 }
 
-func init() {
-	details["failover"] = detail{"If the old primary answers, directly or through another member, this is a planned handover, or a refusal. " +
-		"If it has been silent for 10 seconds, this node first fetches all that the other members have, " +
-		"states the loss, and takes over; the others follow. " +
-		"Make sure that a silent primary serves no clients any more. " +
-		"Of several resources (a comma list, or all) all are checked before one changes. " +
-		"--max-loss=10s refuses if the known loss spans more than 10 seconds; --dry-run only tells. " +
-		"--force passes over a primary that answers; during a sync it returns to the state before invalidate. " +
-		"NBD clients of the old primary are refused if writes can be lost; if you have stopped them, add --admit-clients. " +
-		"Separate resources have no common write order: see add-volume. Volumes that this node lacks leave the resource; " +
-		"that is refused with --max-loss, and needs --force if a member that answers has them.",
-		"marsadm failover r0 --max-loss=10s"}
+func checkFailoverWords(s *session, args []string) error {
+	if len(args) > 1 {
+		return &refusal.UsageError{Reason: fmt.Sprintf("%s: surplus word %q", s.Command, args[1]),
+			Hint: "several resources are a comma list: " + strings.Join(args, ",")}
+	}
+	return nil
 }
 
 // failover runs the hooks of all resources around one operation, because that checks them together.
 func failover(ctx context.Context, s *session, args []string) error {
-	list, err := s.resources(ctx, findVerb("failover"), args[0])
+	list, err := s.resources(ctx, findVerb(s.Command), args[0])
 	if err != nil || len(list) == 0 {
 		return err
 	}
@@ -49,8 +65,11 @@ func failover(ctx context.Context, s *session, args []string) error {
 	if err := hooks("pre", list...); err != nil {
 		return err
 	}
-	result, err := s.client().Failover(ctx, list,
-		admin.FailoverOptions{Options: s.options(), MaxLoss: s.opt.maxLoss, AdmitClients: s.opt.admitClients})
+	o := admin.FailoverOptions{Options: s.options(), AdmitClients: optAdmitClients.of(s)}
+	if optMaxLoss.given(s) {
+		o.MaxLoss = new(optMaxLoss.of(s))
+	}
+	result, err := s.client().Failover(ctx, list, o)
 	if s.result != nil {
 		s.result.Failover = failoverJSON(result.Resources)
 	}

@@ -13,11 +13,21 @@ import (
 )
 
 func fuseVerbs() []verb {
-	return []verb{
-		{name: "attach-fuse", args: "RES", help: "have a block device by way of FUSE where the kernel has no NBD driver",
-			res: oneRes, anyResource: true, each: attachFuse},
-		{name: "detach-fuse", args: "RES", help: "do without it again", res: oneRes, anyResource: true, each: detachFuse},
-	}
+	return []verb{{
+		name: "attach-fuse", args: "RES",
+		help: "have a block device by way of FUSE where the kernel has no NBD driver",
+		about: "The device exists whenever this host is primary, until detach-fuse. Each snapshot on this host gets one, too. " +
+			"It needs nbdfuse and loop devices, and is slower than a device of the NBD driver. It survives a reload; " +
+			"umount it before you stop marsd.",
+		example: "marsadm attach-fuse r0 && mount /dev/mars/r0 /mnt",
+		res:     oneRes, anyResource: true, each: attachFuse,
+	}, {
+		name: "detach-fuse", args: "RES",
+		help:    "do without it again",
+		about:   "Refused while it is in use.",
+		example: "umount /mnt && marsadm detach-fuse r0",
+		res:     oneRes, anyResource: true, each: detachFuse,
+	}}
 }
 
 func checkHere(j *job) error {

@@ -3,16 +3,11 @@ package adm
 import (
 	"context"
 	"fmt"
-	"slices"
 	"strings"
 
 	"mars/cluster/internal/admin/refusal"
 	"mars/cluster/internal/cli/macro"
 )
-
-func hasAnyPrefix(s string, prefixes ...string) bool {
-	return slices.ContainsFunc(prefixes, func(p string) bool { return strings.HasPrefix(s, p) })
-}
 
 func help(_ context.Context, s *session, args []string) error {
 	if len(args) == 0 {
@@ -24,12 +19,8 @@ func help(_ context.Context, s *session, args []string) error {
 		return nil
 	}
 	name := args[0]
-	if name == "view" {
-		s.out.write(viewHelp())
-		return nil
-	}
 	if m, ok := macro.Lookup(strings.TrimPrefix(name, "view-")); ok && strings.HasPrefix(name, "view-") {
-		s.print("marsadm %s [RES] %s\n  %s\n", name, m.Args, m.Help)
+		s.print("marsadm %s [RES] %s\n  %s\n%s", name, m.Args, m.Help, optionHelp(macroVerb(name)))
 		return nil
 	}
 	v := findVerb(name)
@@ -43,38 +34,40 @@ func help(_ context.Context, s *session, args []string) error {
 // helpWidth is the line length of help texts.
 const helpWidth = 78
 
-// commandHelp returns the help for one command. It fits a screen of 24 lines.
+// commandHelp returns the help for one command. The text before the options fits a screen of 24 lines.
 func commandHelp(v *verb) string {
+	if v.topic != nil {
+		return v.topic() + optionHelp(v)
+	}
 	var b strings.Builder
 	fmt.Fprintf(&b, "marsadm [options] %s\n\n", strings.TrimSpace(v.name+" "+v.args))
-	b.WriteString(wrap("  ", upperFirst(strings.TrimSuffix(summary(v), "."))+"."))
-	d, _ := detailOf(v.name)
-	if d.about != "" {
-		b.WriteString("\n" + wrap("  ", d.about))
+	b.WriteString(wrap("  ", upperFirst(strings.TrimSuffix(v.help, "."))+"."))
+	if v.about != "" {
+		b.WriteString("\n" + wrap("  ", v.about))
 	}
 	if needs := needsOf(v); needs != "" {
 		b.WriteString("\n" + wrap("  ", needs))
 	}
-	if d.example != "" {
-		b.WriteString("\nExample:\n  " + d.example + "\n")
+	if v.example != "" {
+		b.WriteString("\nExample:\n  " + v.example + "\n")
 	}
-	return b.String()
+	return b.String() + optionHelp(v)
 }
 
-// summary returns the one-line help of a command. That of a rare name can only refer to another command.
-func summary(v *verb) string {
-	if v.help != "" {
-		return v.help
+// optionColumn is where the help of an option begins.
+const optionColumn = 29
+
+// optionHelp lists the options of a command.
+func optionHelp(v *verb) string {
+	var b strings.Builder
+	indent := strings.Repeat(" ", optionColumn)
+	for i, o := range v.ownOptions() {
+		if i == 0 {
+			b.WriteString("\nOptions, beside the global ones of marsadm help --verbose:\n")
+		}
+		fmt.Fprintf(&b, "  %-*s %s", optionColumn-3, o, strings.TrimLeft(wrap(indent, o.help), " "))
 	}
-	other := families[v.name]
-	if base := strings.TrimSuffix(strings.TrimSuffix(v.name, "-local"), "-global"); other == "" || base != v.name {
-		other = base
-	}
-	text := "= " + other
-	if strings.HasSuffix(v.name, "-global") {
-		text += ", on all hosts"
-	}
-	return text
+	return b.String()
 }
 
 func upperFirst(s string) string {
@@ -91,32 +84,21 @@ func needsOf(v *verb) string {
 	case v.res == oneRes && (v.single || v.newResource):
 		out = append(out, "RES is the name of one resource.")
 	case v.res == oneRes:
-		out = append(out, "RES is a resource, a comma list, or all; --parallel does several at once.")
+		out = append(out, "RES is a resource, a comma list, or all.")
 	case v.res == optRes:
 		out = append(out, "Without RES it is done for all.")
 	}
 	if !v.changes() && !v.writesFiles {
 		out = append(out, "Changes nothing.")
 	}
-	if bare := bareOutput[v.name]; bare != "" {
-		out = append(out, bare)
+	if v.bare != "" {
+		out = append(out, v.bare)
 	}
 	return strings.Join(out, " ")
 }
 
 // wrap breaks a text into lines.
 func wrap(indent, text string) string { return wrapAt(indent, text, indent, helpWidth) }
-
-// optionText returns an option as the help shows it.
-func optionText(o option) string {
-	switch o.arity {
-	case oneValue:
-		return "--" + o.name + "=" + o.value
-	case optionalValue:
-		return "--" + o.name + "[=" + o.value + "]"
-	}
-	return "--" + o.name
-}
 
 // helpLine adds a command or option and its help. A long usage gets a line of its own.
 func helpLine(b *strings.Builder, usage, help string) {
@@ -130,25 +112,26 @@ func helpLine(b *strings.Builder, usage, help string) {
 // overview is the help for the everyday commands. It fits a screen of 24 lines.
 const overview = `marsadm [options] COMMAND [RESOURCE | RESOURCE,RESOURCE | all] [ARGS]
 
-  status, top                    show the whole cluster, with its problems
-  why RES                        explain a state, and name the next command
+  status, top, why RES           show the cluster, and explain its problems
+  list KIND                      resources, nodes, pools, snapshots, settings
   primary RES                    move the primary to this node, without a loss
   failover RES                   take over, also if the old primary is dead
   invalidate RES                 discard this replica, and copy what differs
   verify RES [--repair]          compare the disks of all members
   snapshot RES NAME [--at TIME]  open the present or a past state as a device
-  snapshot-list, snapshot-delete
   set-retention RES SPAN         keep every moment of the past on this node
-  timeline, mark, bisect, rewind
-  resize RES                     grow a resource whose disks have grown
-  up RES, down RES               start or stop replication on this node
-
-  create-cluster, join-cluster PEER, leave-cluster
+  timeline, mark, bisect, rewind, snapshot-delete
+  backup RES TARGET              store it in a directory or a bucket
+  restore TARGET DISK            write a stored moment to a disk
+  create-resource RES --size 8G  make a resource with disks in pools
+  resize, clone, move, evacuate, set-copies, delete-resource
   create-resource RES DISK, join-resource RES DISK, leave-resource RES
+  up RES, down RES               start or stop replication on this node
+  create-cluster, invite NODE, join-cluster PEER, leave-cluster
 
 Options: --dry-run, --json, --timeout=SECONDS, --force
 Exit codes: 0 done, 1 refused or failed, 2 usage, 3 timed out
-marsadm help COMMAND explains a command, with an example.
+marsadm help COMMAND explains a command, with an example and its options.
 marsadm help --verbose lists all commands and options.
 `
 
@@ -159,14 +142,19 @@ func allCommands() string {
 	for _, g := range groups() {
 		fmt.Fprintf(&b, "\n%s\n", g.title)
 		for _, v := range g.verbs {
-			helpLine(&b, strings.TrimSpace(v.name+" "+v.args), summary(&v))
+			helpLine(&b, strings.TrimSpace(v.name+" "+v.args), v.help)
+			if v.aliasOf == "" {
+				for _, o := range v.options {
+					helpLine(&b, "    "+o.String(), o.help)
+				}
+			}
 		}
 	}
-	b.WriteString("\nOptions, before or after the command\n")
+	b.WriteString("\nOf commands that work on a list of resources one by one\n")
+	helpLine(&b, optParallel.String(), optParallel.help)
+	b.WriteString("\nGlobal options; each option can stand before or after the command\n")
 	for _, o := range globalOptions {
-		if !o.ignored {
-			helpLine(&b, optionText(o), o.help)
-		}
+		helpLine(&b, o.String(), o.help)
 	}
 	b.WriteString("\nExit codes: 0 done, 1 refused or failed, 2 usage, 3 timed out\nmarsadm help COMMAND explains a " +
 		"command, with an example.\n")

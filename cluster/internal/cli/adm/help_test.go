@@ -15,8 +15,8 @@ func TestHelpFitsAScreen(t *testing.T) {
 			}
 			text := r.ok("help", v.name).out
 			lines := strings.Split(strings.TrimSuffix(text, "\n"), "\n")
-			if len(lines) > 23 {
-				t.Errorf("help %s has %d lines, want at most 23", v.name, len(lines))
+			if n := len(lines) - strings.Count(optionHelp(&v), "\n"); n > 23 {
+				t.Errorf("help %s has %d lines before its options, want at most 23", v.name, n)
 			}
 			for _, l := range lines {
 				if len(l) > 110 || len(l) > 80 && !strings.HasPrefix(l, "  marsadm") && !strings.HasPrefix(l, "marsadm [options]") {
@@ -26,26 +26,17 @@ func TestHelpFitsAScreen(t *testing.T) {
 			if !strings.HasPrefix(lines[0], "marsadm [options] "+v.name) || len(lines) < 3 || strings.TrimSpace(lines[2]) == "." {
 				t.Errorf("help %s does not begin with its usage and a description: %q", v.name, lines)
 			}
-			if d, ok := detailOf(v.name); !viewsOwn(v.name) && (!ok || d.example == "" || !strings.Contains(text, "\nExample:\n  ")) {
+			if !strings.HasPrefix(v.name, "dump-") && !strings.Contains(text, "\nExample:\n  ") {
 				t.Errorf("help %s has no example", v.name)
 			}
 		}
 	}
-	for name := range details {
-		if name != "switch" && name != "flags" && findVerb(name) == nil {
-			t.Errorf("there is a help text for %s, which does not exist", name)
-		}
-	}
-}
-
-// viewsOwn reports whether the help of a command is made elsewhere.
-func viewsOwn(name string) bool {
-	return hasAnyPrefix(name, "why", "check", "tree", "dump-", "prettyprint") && name != "check-resize"
 }
 
 // The parser accepts the words and options of every example.
 func TestExamplesParse(t *testing.T) {
-	for name, d := range details {
+	for _, d := range allVerbs() {
+		name := d.name
 		for _, line := range strings.Split(d.example, "&&") {
 			_, line, ok := strings.Cut(line, "marsadm ")
 			if !ok || strings.ContainsAny(line, "'()") {
@@ -57,10 +48,15 @@ func TestExamplesParse(t *testing.T) {
 				t.Errorf("%s: %q: %v", name, line, err)
 				continue
 			}
-			v := findVerb(n.command)
+			v, _ := verbOf(n)
 			if v == nil {
 				t.Errorf("%s: no command %q", name, n.command)
 				continue
+			}
+			values, err := parseOptions(n)
+			must(t, err)
+			if warnings, err := v.keepDeclared(values, n.words); err != nil || len(warnings) > 0 {
+				t.Errorf("%s: %q: %v, %q", name, line, err, warnings)
 			}
 			words := len(n.words)
 			if v.res == oneRes || v.res == optRes && words > 0 {

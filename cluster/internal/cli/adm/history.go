@@ -14,14 +14,15 @@ import (
 )
 
 func historyVerbs() []verb {
-	return []verb{{name: "history", args: "[RES]", help: "lag, write rate and events of a resource during the last days",
-		res: optRes, readOnly: true, anyResource: true, json: true, watch: true, run: historyVerb}}
-}
-
-func init() {
-	details["history"] = detail{"marsd records it on each member. What is usual is the median of the time in which " +
-		"anything was written or copied. --verbose lists all events, else the last 20.",
-		"marsadm history r0"}
+	return []verb{{
+		name: "history", args: "[RES]", suggestFor: "events events2",
+		help: "lag, write rate and events of a resource during the last days",
+		about: "marsd records it on each member. What is usual is the median of the time in which anything was written or copied. " +
+			"--verbose lists all events, else the last 20.",
+		example: "marsadm history r0",
+		options: uses(optWatch, limitOptions),
+		res:     optRes, readOnly: true, anyResource: true, json: true, run: historyVerb,
+	}}
 }
 
 // Curves of `history` have a mark for every 4 minutes of an hour, and one for every hour of a day.
@@ -74,15 +75,15 @@ func historyVerb(ctx context.Context, s *session, args []string) error {
 			if i > 0 {
 				p.b.WriteString("\n")
 			}
-			sum := s.context("").Summary([]string{r})
+			sum := s.withLimits("").Summary([]string{r})
 			t.Date(sum.Problems, s.env.Now())
 			p.history(t, r, sum, s.env.Now())
 		}
 		s.out.writeColoured(p.b.String())
 		return nil
 	}
-	if s.opt.watch > 0 {
-		return s.watch(ctx, s.opt.watch, show)
+	if optWatch.of(s) > 0 {
+		return s.watch(ctx, optWatch.of(s), show)
 	}
 	return show(ctx)
 }

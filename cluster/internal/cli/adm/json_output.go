@@ -11,14 +11,7 @@ import (
 	"mars/cluster/status"
 )
 
-// bareOutput has the commands that print no document, because scripts capture their output, with the sentence for the help.
-var bareOutput = map[string]string{
-	"invite":   "It prints the token as text also with --json.",
-	"log-dump": "With --json each record is one line.",
-	"snapshot": childKeepsOutput, "consistent": childKeepsOutput, "rehearse": childKeepsOutput, "bisect": childKeepsOutput,
-	"cat": staysText, "help": staysText, "completion": staysText, "dump-macros": staysText, "dump-all-macros": staysText,
-}
-
+// Values of verb.bare.
 const (
 	childKeepsOutput = "COMMAND keeps the output also with --json."
 	staysText        = "It prints text also with --json."
@@ -31,6 +24,7 @@ type jsonOutput struct {
 	held   strings.Builder
 
 	streams bool // the first text takes the place of the document
+	toChild bool // a program that the command runs gets the output
 	several bool // the documents of the resources form a list
 	bare    bool // text passes
 	settled bool // no document follows any more
@@ -52,7 +46,8 @@ func newJSONOutput(args []string, stream *lineWriter) *jsonOutput {
 func (o *jsonOutput) capture(s *session, v *verb) {
 	s.result, s.out = o, newLineWriter(o).onTerminal(o.stream.terminal)
 	o.DryRun = s.DryRun && (v.changes() || v.writesFiles)
-	o.streams = v.noTree && bareOutput[v.name] != "" || v.readOnly && s.opt.watch > 0
+	o.toChild = v.bare != ""
+	o.streams = v.noTree && v.bare != "" || v.readOnly && s.opt.watch > 0
 }
 
 func (o *jsonOutput) Write(p []byte) (int, error) {
@@ -82,7 +77,7 @@ func (s *session) printBare() io.Writer {
 
 // childOutput returns the standard output for a program that the command runs.
 func (s *session) childOutput() io.Writer {
-	if s.result != nil && bareOutput[s.Command] == "" {
+	if s.result != nil && !s.result.toChild {
 		return s.err.w
 	}
 	return s.printBare()

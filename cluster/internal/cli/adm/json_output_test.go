@@ -1,6 +1,7 @@
 package adm
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"path/filepath"
@@ -15,7 +16,7 @@ import (
 // TestEveryVerbIsGolden ensures that these runs include a success.
 func TestEveryCommandPrintsOneDocument(t *testing.T) {
 	r := newRig(t, "hosta")
-	for _, v := range verbsFor("") {
+	for _, v := range allVerbs() {
 		runs := [][]string{{v.name, "--nonsense", "--json"}}
 		if !v.noTree {
 			runs = append(runs, append([]string{v.name, "--json", "--root=$DIR/none"}, slices.Repeat([]string{"r0"}, v.min+min(1, int(v.res)))...))
@@ -64,13 +65,14 @@ func runWithJSON(r *rig, words []string, want string) {
 	if !strings.HasPrefix(want+"\n", fmt.Sprintf("exit %d\n", res.code)) && n.command != "top" {
 		r.t.Errorf("%q: --json changes the exit code to %d: %s", words, res.code, res.err)
 	}
-	bare := bareOutput[n.command] != "" && !slices.Contains(n.args, "--dry-run") && (n.command != "snapshot" || n.afterDashes > 0)
+	v := cmp.Or(findVerb(n.command), &verb{})
+	bare := v.bare != "" && !slices.Contains(n.args, "--dry-run") && (n.command != "snapshot" || n.afterDashes > 0)
 	switch {
 	case bare && (res.code == ExitDone || n.command == "cat" && strings.Contains(want, "\n| ")):
 		if strings.Contains(res.out, `"lamport_time_seconds"`) || (res.out != "") != strings.Contains(want, "\n| ") {
 			r.t.Errorf("%q: want its bare output, got %q", words, res.out)
 		}
-	case bare && bareOutput[n.command] == childKeepsOutput && res.out == "": // it has failed after the program has run
+	case bare && v.bare == childKeepsOutput && res.out == "": // it has failed after the program has run
 	default:
 		if doc := wantDocument(r.t, words, res); (len(doc.Errors) == 0) != (res.code == ExitDone) && doc.Command != "check" {
 			r.t.Errorf("%q: exit code %d with the errors %v", words, res.code, doc.Errors)

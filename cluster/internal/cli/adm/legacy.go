@@ -22,22 +22,32 @@ import (
 
 // legacyVerbs are commands that the original has for users of DRBD and of its own old versions.
 func legacyVerbs() []verb {
-	out := []verb{
-		{name: "show", args: "[RES]", help: "links of a resource as PATH=VALUE lines", res: optRes, readOnly: true,
-			anyResource: true, each: showVerb},
-		{name: "show-errors", args: "RES", help: "its error messages; exit 1 if there are any", res: oneRes,
-			readOnly: true, anyResource: true, each: showErrors},
-		{name: "cat", args: "PATH...", help: "print files or links of the tree with readable times and errors", min: 1,
-			max: -1, noTree: true, run: catVerb},
-	}
-	for _, n := range []string{"show-state", "mars-state"} {
-		out = append(out, verb{name: n, args: "RES", help: "the state of a resource in words", hidden: true,
-			res: oneRes, readOnly: true, anyResource: true, each: showState})
-	}
-	for _, n := range []string{"show-info", "mars-info"} {
-		out = append(out, verb{name: n, args: "[RES]", help: "= view", hidden: true, res: optRes, readOnly: true,
-			anyResource: true, run: viewVerb("default")})
-	}
+	out := []verb{{
+		name: "show", args: "[RES]",
+		help:    "links of a resource as PATH=VALUE lines",
+		about:   "Paths are relative to the root.",
+		example: "marsadm show all | grep is-primary",
+		res:     optRes, readOnly: true, anyResource: true, each: showVerb,
+	}, {
+		name: "show-errors", args: "RES",
+		help:    "its error messages; exit 1 if there are any",
+		example: "marsadm show-errors r0",
+		res:     oneRes, readOnly: true, anyResource: true, each: showErrors,
+	}, {
+		name: "cat", args: "PATH...",
+		help:     "print files or links of the tree with readable times and errors",
+		about:    "Stamps become local times, error numbers names.",
+		example:  "marsadm cat /mars/resource-r0/actual-hosta/msg-err-replay-stop",
+		bare:     staysText,
+		complete: files,
+		min:      1, max: -1, noTree: true, run: catVerb,
+	}, {
+		name: "show-state", args: "RES", aliases: []string{"mars-state"},
+		help:    "the state of a resource in words",
+		about:   "is_primary, becoming_primary, or secondary with inconsistent, outdated or uptodate.",
+		example: "marsadm show-state r0",
+		hidden:  true, res: oneRes, readOnly: true, anyResource: true, each: showState,
+	}}
 	for _, r := range retired {
 		out = append(out, r.verb())
 	}

@@ -39,15 +39,26 @@ var listKinds = []listKind{
 func listWords() []string { return lists.Map(listKinds, func(k listKind) string { return k.name }) }
 
 func listVerbs() []verb {
-	return []verb{{name: "list", args: "KIND [RES]", help: "a table of one kind: " + strings.Join(listWords(), ", "),
-		max: 2, readOnly: true, json: true, run: listVerb}}
-}
-
-func init() {
-	details["list"] = detail{"On any node, for the whole cluster. With RES, which can be a comma list, only what belongs to it. " +
-		"settings shows each value that a set-* command has stored, also if create-resource or marsd has chosen it; " +
-		"what is missing has its default. --json is for programs.",
-		"marsadm list settings r0"}
+	return []verb{{
+		name: "list", args: "KIND [RES]",
+		help: "a table of one kind: " + strings.Join(listWords(), ", "),
+		about: "On any node, for the whole cluster. With RES, which can be a comma list, only what belongs to it. " +
+			"settings shows each value that a set-* command has stored, also if create-resource or marsd has chosen it; " +
+			"what is missing has its default. --json is for programs.",
+		example: "marsadm list settings r0",
+		forms: []form{
+			{word: "resources", suggestFor: "ls lvs lvdisplay sh-resources"},
+			{word: "nodes"},
+			{word: "pools", suggestFor: "vgs pvs vgdisplay zpool df"},
+			{word: "volumes"},
+			{word: "snapshots"},
+			{word: "marks"},
+			{word: "settings", suggestFor: "get config get-retention get-protection get-admission get-key get-disk get-backup get-copies get-archive"},
+		},
+		options:  limitOptions,
+		complete: byPlace(offer(listWords()...), resourceNames(&verb{anyResource: true})),
+		max:      2, readOnly: true, json: true, run: listVerb,
+	}}
 }
 
 // listDocument is `list --json`. It has the one key that the command names.
@@ -144,7 +155,7 @@ func (l *lister) concerns(uses func(res string) bool) bool {
 
 func (l *lister) listResources() error {
 	l.doc.Resources, l.table.head = []listedResource{}, []string{"RESOURCE", ">SIZE", "PRIMARY", "MEMBERS", "STATE"}
-	for _, sum := range l.s.context("").Summary(l.resources).Resources {
+	for _, sum := range l.s.withLimits("").Summary(l.resources).Resources {
 		t, res, state := l.s.Tree, symlinktree.Resource(sum.Resource), sum.Level
 		r := listedResource{Resource: sum.Resource, Primary: sum.Primary, Members: append([]string{}, status.Members(t, sum.Resource)...), Level: sum.Level}
 		for _, v := range schema.Layout.Of(res).Get(t).Volumes() {
@@ -161,7 +172,7 @@ func (l *lister) listResources() error {
 
 func (l *lister) listNodes() error {
 	l.doc.Nodes, l.table.head = []status.NodeSummary{}, []string{"NODE", "ADDRESS", "STATE", "VERSION", ">REPLICAS", ">PRIMARIES"}
-	for _, n := range l.s.context("").Summary(l.resources).Nodes {
+	for _, n := range l.s.withLimits("").Summary(l.resources).Nodes {
 		if l.concerns(func(res string) bool { return status.IsMember(l.s.Tree, res, n.Host) }) {
 			l.doc.Nodes = append(l.doc.Nodes, n)
 			l.row(n.Host, n.Address, n.State, *cmp.Or(n.Version, new("")), fmt.Sprint(n.Resources), fmt.Sprint(n.Primary))
@@ -172,7 +183,7 @@ func (l *lister) listNodes() error {
 
 func (l *lister) listPools() error {
 	l.doc.Pools, l.table.head = []status.PoolReport{}, []string{"POOL", "NODE", "KIND", ">DISKS", ">LIMIT", ">FREE", "LABELS", "PROBLEM"}
-	for _, p := range l.s.context("").Summary(nil).Pools {
+	for _, p := range l.s.withLimits("").Summary(nil).Pools {
 		hasDisk := func(res string) bool {
 			replica, _ := schema.Placed.Of(symlinktree.Resource(res)).Get(l.s.Tree).On(p.Host)
 			return replica.Pool == p.Name

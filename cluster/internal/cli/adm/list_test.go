@@ -46,7 +46,7 @@ var settingCases = map[string]struct{ args, link, want string }{
 }
 
 func TestListHasEverySetting(t *testing.T) {
-	for _, v := range verbsFor("") {
+	for _, v := range allVerbs() {
 		if !strings.HasPrefix(v.name, "set-") || strings.HasPrefix(v.help, "= set-") {
 			continue
 		}

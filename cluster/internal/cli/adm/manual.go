@@ -7,6 +7,7 @@ import (
 
 	"mars/cluster/internal/cli/macro"
 	"mars/internal/format/roff"
+	"mars/internal/sys/lists"
 )
 
 // Differences lists the deliberate differences from the original, in Markdown. It is part of marsadm(8) and of docs/start/MIGRATION.md.
@@ -28,17 +29,12 @@ func Manual() string {
 		"anything is looked at. A command that is refused has changed nothing.")
 	p.Section("OPTIONS")
 	for _, o := range globalOptions {
-		if !o.ignored {
-			p.Item(optionText(o), upperFirst(o.help)+".")
-		}
+		p.Item(o.String(), upperFirst(o.help)+".")
 	}
-	var ignored []string
-	for _, o := range globalOptions {
-		if o.ignored {
-			ignored = append(ignored, "--"+o.name)
-		}
-	}
-	p.Para("Accepted and ignored, for scripts of the original: " + strings.Join(ignored, ", ") + ".")
+	names := lists.Map(ignoredOptions, func(o *option) string { return "--" + o.name })
+	p.Para("The other options are listed with their commands. An option without an effect on the command causes a warning. " +
+		"A command that changes something refuses it if it would limit the change, as --at, --on and --max-loss do.")
+	p.Para("Accepted without an effect, for scripts of the original: " + strings.Join(names, ", ") + ".")
 	p.Section("COMMANDS")
 	for _, g := range groups() {
 		p.Sub(g.title)
@@ -56,15 +52,18 @@ func Manual() string {
 }
 
 func manualVerb(p *roff.Page, v *verb) {
-	if strings.HasPrefix(v.help, "ignored") || v.name == "view-NAME" {
+	if strings.HasPrefix(v.help, "ignored") || isMacroCommand(v.name) {
 		return
 	}
-	p.Item(strings.TrimSpace(v.name+" "+v.args), upperFirst(strings.TrimSuffix(summary(v), "."))+".")
-	if _, family := families[v.name]; family || strings.HasPrefix(v.help, "refused") {
+	p.Item(strings.TrimSpace(v.name+" "+v.args), upperFirst(strings.TrimSuffix(v.help, "."))+".")
+	if v.aliasOf != "" {
 		return
 	}
-	if d, ok := details[v.name]; ok && d.about != "" {
-		p.More(d.about)
+	if v.about != "" {
+		p.More(v.about)
+	}
+	for _, o := range v.ownOptions() {
+		p.More("`" + o.String() + "`: " + o.help + ".")
 	}
 }
 

@@ -19,12 +19,10 @@ func Reference() string {
 		}
 		fmt.Fprintf(&index, "| %s | %s |\n", g.title, strings.Join(links, ", "))
 	}
-	body.WriteString("\n## Options\n\n| option | meaning |\n|---|---|\n")
+	body.WriteString("\n## Options\n\nThese are global. The others are listed with their commands.\n\n| option | meaning |\n|---|---|\n")
 	cell := strings.NewReplacer("|", `\|`)
 	for _, o := range globalOptions {
-		if !o.ignored {
-			fmt.Fprintf(&body, "| `%s` | %s |\n", cell.Replace(optionText(o)), cell.Replace(escapeMarkdown(o.help)))
-		}
+		fmt.Fprintf(&body, "| `%s` | %s |\n", cell.Replace(o.String()), cell.Replace(escapeMarkdown(o.help)))
 	}
 	body.WriteString("\n## Exit codes\n\n| code | meaning |\n|---|---|\n")
 	for _, c := range exitMeanings {
@@ -41,15 +39,20 @@ func referenceVerb(b *strings.Builder, v *verb) {
 			b.WriteString("\n" + wrap("", escapeMarkdown(text)))
 		}
 	}
-	paragraph(upperFirst(strings.TrimSuffix(summary(v), ".")) + ".")
-	if v.help == "" {
+	paragraph(upperFirst(strings.TrimSuffix(v.help, ".")) + ".")
+	if v.aliasOf != "" {
 		return
 	}
-	d, _ := detailOf(v.name)
-	paragraph(d.about)
+	paragraph(v.about)
 	paragraph(needsOf(v))
-	if d.example != "" {
-		b.WriteString("\nExample:\n\n    " + strings.ReplaceAll(d.example, "\n", "\n    ") + "\n")
+	for i, o := range v.ownOptions() {
+		if i == 0 {
+			b.WriteString("\n")
+		}
+		fmt.Fprintf(b, "- `%s`: %s\n", o, escapeMarkdown(o.help))
+	}
+	if v.example != "" {
+		b.WriteString("\nExample:\n\n    " + strings.ReplaceAll(v.example, "\n", "\n    ") + "\n")
 	}
 }
 

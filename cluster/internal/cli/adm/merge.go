@@ -10,17 +10,48 @@ import (
 	"mars/symlinktree"
 )
 
+var optBackupDir = textOption(option{name: "backup-dir", value: "DIR", repeated: replaces, complete: directories,
+	help: "write all links of before into a file there"})
+
 func mergeVerbs() []verb {
-	return []verb{
-		{name: "merge-cluster", args: "PEER [IP[:PORT]]",
-			help: "make one cluster of this one and PEER's; both have the same secret", min: 1, max: 2,
-			run: mergeCluster(false)},
-		{name: "merge-cluster-check", args: "PEER [IP[:PORT]]",
-			help: "check whether merge-cluster would work, and change nothing", min: 1, max: 2, run: mergeCluster(true)},
-		{name: "merge-cluster-list", help: "list uuid, addresses and resources of this cluster", readOnly: true, run: mergeList},
-		{name: "create-uuid", help: "give a tree without identity one", hidden: true, noCluster: true, mounted: true, run: createUUID},
-		{name: "lowlevel-delete-host", args: "HOST", help: "forget the address of a host", min: 1, max: 1, hidden: true, run: deleteHost},
-	}
+	return []verb{{
+		name: "merge-cluster", args: "PEER [IP[:PORT]]",
+		help: "make one cluster of this one and PEER's; both have the same secret",
+		about: "marsd looks at the cluster of PEER first: no host and no resource may have the same name in both. " +
+			"Then the trees flow together; the newer uuid wins, and nodes that are down now are admitted when they come back. " +
+			"Run it on one node of one cluster. --backup-dir=DIR keeps the links of before.",
+		example:  "marsadm merge-cluster hostx 10.0.1.1 --backup-dir=/root",
+		options:  uses(optHostIP, optBackupDir),
+		complete: byPlace(hostNames, nil),
+		min:      1, max: 2, run: mergeCluster,
+	}, {
+		name: "merge-cluster-check", args: "PEER [IP[:PORT]]",
+		help:     "check whether merge-cluster would work, and change nothing",
+		about:    "Looks at the cluster of PEER and says what merge-cluster would say.",
+		example:  "marsadm merge-cluster-check hostx 10.0.1.1",
+		options:  uses(optHostIP),
+		complete: byPlace(hostNames, nil),
+		min:      1, max: 2, run: checkMerge,
+	}, {
+		name:     "merge-cluster-list",
+		help:     "list uuid, addresses and resources of this cluster",
+		about:    "Prints sections UUID:, IPs: and RESOURCEs: with full paths.",
+		example:  "marsadm merge-cluster-list",
+		readOnly: true, run: mergeList,
+	}, {
+		name:    "create-uuid",
+		help:    "give a tree without identity one",
+		about:   "For a tree that was made before clusters had an identity. Refused if there is one.",
+		example: "marsadm create-uuid",
+		hidden:  true, noCluster: true, mounted: true, run: createUUID,
+	}, {
+		name: "lowlevel-delete-host", args: "HOST",
+		help:     "forget the address of a host",
+		about:    "The other nodes stop talking to HOST. Refused while it stores resources; leave-cluster is the orderly way.",
+		example:  "marsadm lowlevel-delete-host hostz",
+		complete: hostNames,
+		min:      1, max: 1, hidden: true, run: deleteHost,
+	}}
 }
 
 // mergeList prints uuid, addresses and resources in the format of the original.
@@ -39,11 +70,13 @@ func mergeList(_ context.Context, s *session, _ []string) error {
 	return nil
 }
 
-func mergeCluster(onlyCheck bool) func(context.Context, *session, []string) error {
-	return func(ctx context.Context, s *session, args []string) error {
-		return admissionops.MergeCluster(ctx, s.Session, args[0],
-			admissionops.MergeOptions{Address: s.addressOf(args), OnlyCheck: onlyCheck, BackupDir: s.opt.backupDir})
-	}
+func mergeCluster(ctx context.Context, s *session, args []string) error {
+	o := admissionops.MergeOptions{Address: s.addressOf(args), BackupDir: optBackupDir.of(s)}
+	return admissionops.MergeCluster(ctx, s.Session, args[0], o)
+}
+
+func checkMerge(ctx context.Context, s *session, args []string) error {
+	return admissionops.MergeCluster(ctx, s.Session, args[0], admissionops.MergeOptions{Address: s.addressOf(args), OnlyCheck: true})
 }
 
 func createUUID(ctx context.Context, s *session, _ []string) error {

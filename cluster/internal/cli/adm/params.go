@@ -11,25 +11,42 @@ import (
 	"mars/cluster/internal/admin/rules"
 	"mars/internal/format/input"
 	"mars/internal/format/schema"
+	"mars/internal/sys/lists"
 	"mars/symlinktree"
 )
 
+const aboutFlags = "Flags are names or numbers, joined by |. They concern nodes that run the original; marsd chooses for itself."
+
 func paramVerbs() []verb {
-	out := []verb{
-		{name: "set-sync-limit-value", args: "N", help: "= set-global-sync-limit-value", hidden: true, min: 1, max: 1, run: setSyncLimit},
-		{name: "get-sync-limit-value", help: "= get-global-sync-limit-value", hidden: true, readOnly: true, run: getSyncLimit},
-		{name: "set-connect-pref-list", args: "RES [HOST,HOST...]",
-			help: "peers in the order in which logs are fetched from them; nothing = no order",
-			res:  oneRes, max: -1, each: setPrefList},
-		{name: "get-connect-pref-list", args: "RES", help: "print it (nothing if unset)", res: oneRes, readOnly: true, each: getPrefList},
-		{name: "set-disabled-digests", args: "RES FLAGS", hidden: true,
-			help: "digests that nodes of the original must not use for a resource", res: oneRes, guests: true, max: -1,
-			each: func(_ context.Context, j *job) error {
-				return j.setFlags(schema.DisabledDigests.Of(j.Res).Path, digestFlags, j.args)
-			}},
-		{name: "get-disabled-digests", args: "RES", hidden: true, help: "print them", res: oneRes, readOnly: true,
-			each: func(_ context.Context, j *job) error { return j.printLink(schema.DisabledDigests.Of(j.Res).Path) }},
-	}
+	out := []verb{{
+		name: "set-connect-pref-list", args: "RES [HOST,HOST...]",
+		help:     "peers in the order in which logs are fetched from them; nothing = no order",
+		about:    "The first one that has as much of the log as this host is asked; if none has, another host that has it.",
+		example:  "marsadm set-connect-pref-list r0 hostc,hosta",
+		complete: byPlace(hostNames, nil),
+		res:      oneRes, max: -1, each: setPrefList,
+	}, {
+		name: "get-connect-pref-list", args: "RES",
+		help:    "print it (nothing if unset)",
+		example: "marsadm get-connect-pref-list r0",
+		res:     oneRes, readOnly: true, each: getPrefList,
+	}, {
+		name: "set-disabled-digests", args: "RES FLAGS",
+		help:     "digests that nodes of the original must not use for a resource",
+		about:    aboutFlags,
+		example:  "marsadm set-disabled-digests r0 'CHKSUM_MD5|CHKSUM_SHA1'",
+		complete: offerFlags(digestFlags),
+		hidden:   true, res: oneRes, guests: true, max: -1,
+		each: func(_ context.Context, j *job) error {
+			return j.setFlags(schema.DisabledDigests.Of(j.Res).Path, digestFlags, j.args)
+		},
+	}, {
+		name: "get-disabled-digests", args: "RES",
+		help:    "print them",
+		example: "marsadm get-disabled-digests r0",
+		hidden:  true, res: oneRes, readOnly: true,
+		each: func(_ context.Context, j *job) error { return j.printLink(schema.DisabledDigests.Of(j.Res).Path) },
+	}}
 	for _, p := range []struct {
 		link  *schema.Link[uint32]
 		flags []flagName
@@ -44,9 +61,11 @@ func paramVerbs() []verb {
 		path := p.link.Path
 		out = append(out,
 			verb{name: "set-global-" + p.link.Row.Name(), args: "[FLAG|FLAG...]", help: p.what + "; nothing = unset", max: -1,
+				about: aboutFlags, example: "marsadm set-global-" + p.link.Row.Name() + " " + p.flags[1].name, complete: offerFlags(p.flags),
 				run: func(_ context.Context, s *session, args []string) error { return s.setFlags(path, p.flags, args) }},
 			verb{name: "get-global-" + p.link.Row.Name(), hidden: true, help: "print them", readOnly: true,
-				run: func(_ context.Context, s *session, _ []string) error { return s.printLink(path) }})
+				example: "marsadm get-global-" + p.link.Row.Name(),
+				run:     func(_ context.Context, s *session, _ []string) error { return s.printLink(path) }})
 	}
 	return out
 }
@@ -95,6 +114,10 @@ var (
 	}
 	compressionFlags = []flagName{{"COMPRESS_LZO", 0x1000000}, {"COMPRESS_LZ4", 0x2000000}, {"COMPRESS_ZLIB", 0x4000000}}
 )
+
+func offerFlags(known []flagName) completion {
+	return offer(lists.Map(known, func(f flagName) string { return f.name })...)
+}
 
 // barList splits a list in which '|' separates items, too.
 func barList(text string) []string { return input.Words(strings.ReplaceAll(text, "|", ",")) }

@@ -5,8 +5,6 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/spf13/pflag"
-
 	"mars/cluster/admin"
 	"mars/cluster/internal/admin/change"
 	"mars/cluster/internal/admin/refusal"
@@ -17,105 +15,77 @@ import (
 	"mars/internal/format/schema"
 )
 
+var (
+	optSize = textOption(option{name: "size", value: "SIZE", strict: true, complete: offer("1G", "20G"),
+		help: "make disks of this size in pools"})
+	optCopies = newOption(0, input.Count, option{name: "copies", value: "N", strict: true, complete: offer("2", "3"),
+		help: "number of replicas (as many as --on names, else 2)"})
+	optPool = textOption(option{name: "pool", value: "POOL", nonEmpty: true, strict: true, help: "use pools of this name"})
+	optOn   = textOption(option{name: "on", value: "HOST,HOST...", repeated: addsUp, strict: true, complete: hostNames,
+		help: "these nodes get a replica; the first one becomes primary"})
+	optSpread = textOption(option{name: "spread", value: "LABEL", nonEmpty: true, complete: offer("site"),
+		help: "the pools of the replicas differ in this label"})
+	optReplaceAfter = textOption(option{name: "replace-after", value: "SPAN", complete: offer("0", "30m"),
+		help: "replace a copy that is away for so long (never)"})
+	optLift = switchOption(option{name: "lift", strict: true, help: "move nothing, and let the node get new replicas again"})
+
+	// placeOptions choose the pools of a new resource.
+	placeOptions = uses(optCopies, optPool, optOn, optSpread)
+)
+
 func poolVerbs() []verb {
-	return []verb{
-		{name: "move", args: "RES FROM [TO]", help: "replace the replica on one node by a new one in a pool",
-			res: oneRes, min: 1, max: 2, anyResource: true, unlimited: true, each: move},
-		{name: "evacuate", args: "HOST", help: "move all replicas of a node to pools of other nodes",
-			min: 1, max: 1, unlimited: true, run: evacuate},
-		{name: "set-copies", args: "RES N", help: "ask for a number of copies, and add the missing replicas in pools",
-			res: oneRes, min: 1, max: 1, anyResource: true, each: setCopies},
-		{name: "set-activation", args: "RES on|off", help: "whether the host activates volume groups and RAIDs on the devices",
-			res: oneRes, min: 1, max: 1, anyResource: true, each: setActivation},
-		{name: "reset-pool", args: "POOL", help: "accept new storage in the place of a broken pool of this node",
-			min: 1, max: 1, run: resetPool},
-	}
-}
-
-func init() {
-	details["move"] = detail{"On any node. TO, or the node with most space, makes disks in a pool and copies the resource. " +
-		"After a verify FROM leaves, and deletes its pool disks; other disks stay. Retention and replay delay move along. " +
-		"Snapshots, the past and the protection move along; if they cannot, their loss needs --force. If FROM is the primary, TO takes " +
-		"the role over, for which the device must be closed; with --live its users go on, and their requests cross the network. " +
-		"A silent FROM needs --force, and keeps its disks. " +
-		"After an interruption, repeat the command; the opposite move cancels it. Only an explicit --timeout limits the time.",
-		"marsadm move r0 hostb hostc"}
-	details["evacuate"] = detail{"Runs marsadm move for each resource with a replica on HOST, also with --live, and goes on after a failure. " +
-		"From then on, also after a failure, HOST gets a new replica only from a command that names it; --lift ends that.",
-		"marsadm evacuate hostb"}
-	details["set-copies"] = detail{"On any node. The command returns when the missing replicas are ordered; a silent node and a lost " +
-		"disk count as missing. A lower number removes no replica. With --replace-after, the primary adds a replica by itself when a " +
-		"copy has been away for that long. Options that you leave out keep their values; the value off removes one. " +
-		"--force stores a wish that the pools cannot meet now.",
-		"marsadm set-copies r0 3 --spread site --replace-after 30m"}
-	details["set-activation"] = detail{"It is off for a resource of create-resource --size, whose content may belong to a guest, and on " +
-		"for others. The packaged rules of udev apply it when a device appears.",
-		"marsadm set-activation r0 on"}
-	details["reset-pool"] = detail{"marsd does not use a pool whose directory or volume group is not the one that it knows. " +
-		"Do not reset a pool that is only not mounted: its disks would count as lost.",
-		"marsadm reset-pool fast"}
-}
-
-// poolOptions are the values of the options for disks in pools.
-type poolOptions struct {
-	size, name, on, spread string
-	replaceAfter           string
-	lift                   bool
-	copies                 int
-}
-
-func (p *poolOptions) bind(fs *pflag.FlagSet) {
-	fs.StringVar(&p.size, "size", "", "")
-	fs.Var(countFlag(&p.copies), "copies", "")
-	fs.StringVar(&p.name, "pool", "", "")
-	fs.StringVar(&p.on, "on", "", "")
-	fs.StringVar(&p.spread, "spread", "", "")
-	fs.StringVar(&p.replaceAfter, "replace-after", "", "")
-	fs.BoolVar(&p.lift, "lift", false, "")
-}
-
-// createResource makes a resource of a disk, or with --size of new disks in pools.
-func createResource(ctx context.Context, j *job) (err error) {
-	if !j.opt.given("size") {
-		for _, name := range []string{"copies", "pool", "on", "spread", "replace-after"} {
-			if j.opt.given(name) {
-				return refusal.Usage("create-resource: --%s needs --size", name)
-			}
-		}
-		return withDisk((*admin.Client).CreateResource)(ctx, j)
-	}
-	p := j.opt.pool
-	o := admin.ProvisionOptions{Options: j.options(), Copies: p.copies, Pool: p.name, Spread: p.spread}
-	switch {
-	case len(j.args) > 0:
-		return refusal.Usage("create-resource: give either a disk or --size")
-	case j.opt.given("copies") && p.copies < 1:
-		return refusal.Usage("create-resource: --copies is 1 or more")
-	case j.opt.given("on"):
-		o.Nodes = input.List(p.on)
-	}
-	if o.ReplaceAfter, err = p.patience(); err != nil {
-		return err
-	}
-	if o.Size, err = parseWantedSize(p.size); err != nil {
-		return err
-	}
-	return errorOf(j.client().Provision(ctx, string(j.Res), o))
-}
-
-// joinResource makes a disk a replica, or with --pool new disks in a pool.
-func joinResource(ctx context.Context, j *job) error {
-	switch {
-	case !j.opt.given("pool"):
-		return withDisk((*admin.Client).JoinResource)(ctx, j)
-	case len(j.args) > 0:
-		return refusal.Usage("join-resource: give either disks or --pool")
-	}
-	return errorOf(j.client().JoinInPool(ctx, string(j.Res), j.opt.pool.name, j.options()))
+	return []verb{{
+		name: "move", args: "RES FROM [TO]", suggestFor: "migrate mv pvmove replace",
+		help: "replace the replica on one node by a new one in a pool",
+		about: "On any node. TO, or the node with most space, makes disks in a pool and copies the resource. " +
+			"After a verify FROM leaves, and deletes its pool disks; other disks stay. Retention and replay delay move along. " +
+			"Snapshots, the past and the protection move along; if they cannot, their loss needs --force. " +
+			"If FROM is the primary, TO takes the role over, for which the device must be closed; " +
+			"with --live its users go on, and their requests cross the network. A silent FROM needs --force, and keeps its disks. " +
+			"After an interruption, repeat the command; the opposite move cancels it. Only an explicit --timeout limits the time.",
+		example:  "marsadm move r0 hostb hostc",
+		options:  uses(optPool, optLive, optMaxPause),
+		complete: hostNames,
+		res:      oneRes, min: 1, max: 2, anyResource: true, unlimited: true, each: move,
+	}, {
+		name: "evacuate", args: "HOST", suggestFor: "drain",
+		help: "move all replicas of a node to pools of other nodes",
+		about: "Runs marsadm move for each resource with a replica on HOST, also with --live, and goes on after a failure. " +
+			"From then on, also after a failure, HOST gets a new replica only from a command that names it; --lift ends that.",
+		example:  "marsadm evacuate hostb",
+		options:  uses(optPool, optLift, optLive, optMaxPause),
+		complete: hostNames,
+		min:      1, max: 1, unlimited: true, run: evacuate,
+	}, {
+		name: "set-copies", args: "RES N",
+		help: "ask for a number of copies, and add the missing replicas in pools",
+		about: "On any node. The command returns when the missing replicas are ordered; " +
+			"a silent node and a lost disk count as missing. A lower number removes no replica. " +
+			"With --replace-after, the primary adds a replica by itself when a copy has been away for that long. " +
+			"Options that you leave out keep their values; the value off removes one. " +
+			"--force stores a wish that the pools cannot meet now.",
+		example: "marsadm set-copies r0 3 --spread site --replace-after 30m",
+		options: uses(optPool, optSpread, optReplaceAfter),
+		res:     oneRes, min: 1, max: 1, anyResource: true, each: setCopies,
+	}, {
+		name: "set-activation", args: "RES on|off",
+		help: "whether the host activates volume groups and RAIDs on the devices",
+		about: "It is off for a resource of create-resource --size, whose content may belong to a guest, and on for others. " +
+			"The packaged rules of udev apply it when a device appears.",
+		example: "marsadm set-activation r0 on",
+		res:     oneRes, min: 1, max: 1, anyResource: true, each: setActivation,
+	}, {
+		name: "reset-pool", args: "POOL",
+		help: "accept new storage in the place of a broken pool of this node",
+		about: "marsd does not use a pool whose directory or volume group is not the one that it knows. " +
+			"Do not reset a pool that is only not mounted: its disks would count as lost.",
+		example: "marsadm reset-pool fast",
+		min:     1, max: 1, run: resetPool,
+	}}
 }
 
 func move(ctx context.Context, j *job) error {
-	o := admin.MoveOptions{Options: j.options(), From: j.args[0], Pool: j.opt.pool.name, Live: j.opt.live, MaxPause: j.opt.maxPause}
+	o := admin.MoveOptions{Options: j.options(), From: j.args[0], Pool: optPool.of(j), Live: optLive.of(j), MaxPause: optMaxPause.of(j)}
 	if len(j.args) > 1 {
 		o.To = j.args[1]
 	}
@@ -126,15 +96,15 @@ func move(ctx context.Context, j *job) error {
 func evacuate(ctx context.Context, s *session, args []string) error {
 	s.liftTimeout()
 	return errorOf(s.client().Evacuate(ctx, args[0],
-		admin.EvacuateOptions{Options: s.options(), Pool: s.opt.pool.name, Lift: s.opt.pool.lift, Live: s.opt.live, MaxPause: s.opt.maxPause}))
+		admin.EvacuateOptions{Options: s.options(), Pool: optPool.of(s), Lift: optLift.of(s), Live: optLive.of(s), MaxPause: optMaxPause.of(s)}))
 }
 
 // patience returns the value of --replace-after.
-func (p *poolOptions) patience() (time.Duration, error) {
-	if p.replaceAfter == "" || input.Key(p.replaceAfter) == "off" {
+func (j *job) patience() (time.Duration, error) {
+	if optReplaceAfter.of(j) == "" || input.Key(optReplaceAfter.of(j)) == "off" {
 		return 0, nil
 	}
-	span, err := input.Span(p.replaceAfter)
+	span, err := input.Span(optReplaceAfter.of(j))
 	if err != nil {
 		return 0, refusal.Usage("--replace-after: %v", err)
 	}
@@ -146,13 +116,13 @@ func setCopies(ctx context.Context, j *job) error {
 	if err != nil {
 		return refusal.Usage("set-copies: %q is no number", j.args[0])
 	}
-	p, o := j.opt.pool, admin.CopiesOptions{Options: j.options()}
-	patience, err := p.patience()
+	o := admin.CopiesOptions{Options: j.options()}
+	patience, err := j.patience()
 	if err != nil {
 		return err
 	}
-	o.Pool, o.Spread = newSetting(p.name), newSetting(p.spread)
-	if j.opt.given("replace-after") {
+	o.Pool, o.Spread = newSetting(optPool.of(j)), newSetting(optSpread.of(j))
+	if optReplaceAfter.given(j) {
 		o.ReplaceAfter = &patience
 	}
 	return errorOf(j.client().SetCopies(ctx, string(j.Res), copies, o))

@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"slices"
+	"strings"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -133,4 +135,8 @@ func (j *job) followCopy(ctx context.Context) error {
 	}
 	j.print("%s is complete on %s after %s\n", j.Res, j.Host, span(time.Since(begin).Seconds()))
 	return nil
+}
+
+func hasAnyPrefix(s string, prefixes ...string) bool {
+	return slices.ContainsFunc(prefixes, func(p string) bool { return strings.HasPrefix(s, p) })
 }

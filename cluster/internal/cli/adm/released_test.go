@@ -7,8 +7,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/spf13/pflag"
-
 	"mars/cluster/internal/cli/macro"
 	"mars/internal/testkit/testutil"
 	"mars/logfile"
@@ -37,17 +35,16 @@ type macroDocument struct {
 // value, and the typed keys of the JSON documents.
 func interfaceOfScripts() map[string]bool {
 	items := map[string]bool{}
-	root, _ := newRoot("", nil)
-	for _, c := range root.Commands() {
-		items["command "+c.Name()] = true
+	for _, v := range allVerbs() {
+		items["command "+v.name] = true
 	}
-	root.PersistentFlags().VisitAll(func(f *pflag.Flag) {
-		item := "option --" + f.Name
-		if f.NoOptDefVal != "" {
+	for _, o := range allOptions() {
+		item := "option --" + o.name
+		if !o.needsValue() {
 			item += " [value]"
 		}
 		items[item] = true
-	})
+	}
 	for _, m := range macro.All() {
 		items["view "+m.Name+" "+macro.KindOf(m.Name).Key()] = true
 	}

@@ -9,24 +9,98 @@ import (
 	"mars/cluster/internal/admin/refusal"
 	"mars/cluster/internal/admin/rules"
 	"mars/cluster/internal/replica/replicaops"
+	"mars/internal/format/input"
 	"mars/internal/format/volume"
 )
 
 func resourceVerbs() []verb {
-	return []verb{
-		{name: "create-resource", args: "RES DISK [DEVICE [SIZE]]", help: "make a new resource of a disk; this node becomes its primary",
-			res: oneRes, min: 1, max: 3, single: true, newResource: true, mounted: true, each: createResource},
-		{name: "join-resource", args: "RES DISK [DEVICE [SIZE]] [NAME=DISK...]",
-			help: "make a disk of this node a replica; its content is lost",
-			res:  oneRes, min: 1, max: -1, single: true, newResource: true, mounted: true, watch: true, each: joinResource},
-		{name: "set-disk", args: "RES [NAME=]DISK", help: "use another path for a disk of this node, with the same content",
-			res: oneRes, min: 1, max: 1, single: true, each: setDisk},
-		{name: "leave-resource", args: "RES", help: "end the membership of this node; its disk stays as it is",
-			res: oneRes, ends: true, each: call((*admin.Client).LeaveResource)},
-		{name: "delete-resource", args: "RES",
-			help: "delete a resource in pools, or what is left of one without members", res: oneRes,
-			anyResource: true, ends: true, deletes: true, each: deleteResource},
+	return []verb{{
+		name: "create-resource", args: "RES DISK [DEVICE [SIZE]]", suggestFor: "create lvcreate",
+		help: "make a new resource of a disk; this node becomes its primary",
+		about: "What is on DISK stays; a size instead makes a sparse file below /mars, for tests. " +
+			"The size is that of the disk unless given (suffixes k m g t for thousands, K M G T for 1024s; a multiple of 4096). " +
+			"DEVICE is the name of the device, RES if left out. Does not wait: see wait-resource. With --size instead of DISK, " +
+			"--copies nodes make disks of zeroes in their pools, and the command waits for all replicas: marsadm create-resource " +
+			"r0 --size 20G --copies 2. --pool, --on and --spread choose the pools.",
+		example:     "marsadm create-resource r0 /dev/vg/r0 && marsadm wait-resource r0 is-device",
+		options:     uses(optSize, placeOptions, optReplaceAfter),
+		noWordsWith: uses(optSize, placeOptions, optReplaceAfter),
+		complete:    byPlace(files, nil), offers: noResources,
+		res: oneRes, min: 1, max: 3, single: true, newResource: true, mounted: true, each: createResource,
+	}, {
+		name: "join-resource", args: "RES DISK [DEVICE [SIZE]] [NAME=DISK...]",
+		help: "make a disk of this node a replica; its content is lost",
+		about: "DISK must be at least as big as the resource, and loses its content. Each further volume needs a word NAME=DISK. " +
+			"With --pool instead of disks, marsd makes them in that pool. The copy begins at once and goes on by itself; " +
+			"--watch shows it until it is complete.",
+		example:     "marsadm join-resource r0 /dev/vg/r0",
+		options:     uses(optPool, watchCopy),
+		noWordsWith: uses(optPool),
+		complete:    byPlace(files, volumeDisksOr(nil)), offers: otherResources,
+		res: oneRes, min: 1, max: -1, single: true, newResource: true, mounted: true, each: joinResource,
+	}, {
+		name: "set-disk", args: "RES [NAME=]DISK",
+		help: "use another path for a disk of this node, with the same content",
+		about: "For a disk that has another name now, or was copied as a whole while it was detached. NAME= names a further volume. " +
+			"Nothing is copied. The disk is closed for a moment, and compared with what marsd remembers of it.",
+		example:  "marsadm set-disk r0 /dev/vg2/r0",
+		complete: volumeDisksOr(files),
+		res:      oneRes, min: 1, max: 1, single: true, each: setDisk,
+	}, {
+		name: "leave-resource", args: "RES",
+		help: "end the membership of this node; its disk stays as it is",
+		about: "Only for a secondary that is down; its logs are deleted, its disk is not touched. " +
+			"--force leaves all the same and says what that loses; with --host=NAME it takes out a host that does not answer any " +
+			"more.",
+		example: "marsadm down r0 && marsadm leave-resource r0",
+		res:     oneRes, ends: true, each: call((*admin.Client).LeaveResource),
+	}, {
+		name: "delete-resource", args: "RES", suggestFor: "delete lvremove",
+		help: "delete a resource in pools, or what is left of one without members",
+		about: "Deletes all replicas in pools with their disks and data, unless the device is open. " +
+			"It states the loss first, and asks on a terminal. Refused while a node stores the resource on another disk. --force " +
+			"deletes it under its members after they have written their logs to their disks, and says what each of them loses; " +
+			"given twice, also while a device is open.",
+		example: "marsadm delete-resource r0",
+		res:     oneRes, anyResource: true, ends: true, deletes: true, each: deleteResource,
+	}}
+}
+
+// createResource makes a resource of a disk, or with --size of new disks in pools.
+func createResource(ctx context.Context, j *job) (err error) {
+	if !optSize.given(j) {
+		if o := uses(placeOptions, optReplaceAfter).firstGiven(j); o != nil {
+			return refusal.Usage("create-resource: --%s needs --size", o.name)
+		}
+		return withDisk((*admin.Client).CreateResource)(ctx, j)
 	}
+	o := admin.ProvisionOptions{Options: j.options(), Copies: optCopies.of(j), Pool: optPool.of(j), Spread: optSpread.of(j)}
+	switch {
+	case len(j.args) > 0:
+		return refusal.Usage("create-resource: give either a disk or --size")
+	case optCopies.given(j) && optCopies.of(j) < 1:
+		return refusal.Usage("create-resource: --copies is 1 or more")
+	case optOn.given(j):
+		o.Nodes = input.List(optOn.of(j))
+	}
+	if o.ReplaceAfter, err = j.patience(); err != nil {
+		return err
+	}
+	if o.Size, err = parseWantedSize(optSize.of(j)); err != nil {
+		return err
+	}
+	return errorOf(j.client().Provision(ctx, string(j.Res), o))
+}
+
+// joinResource makes a disk a replica, or with --pool new disks in a pool.
+func joinResource(ctx context.Context, j *job) error {
+	switch {
+	case !optPool.given(j):
+		return withDisk((*admin.Client).JoinResource)(ctx, j)
+	case len(j.args) > 0:
+		return refusal.Usage("join-resource: give either disks or --pool")
+	}
+	return errorOf(j.client().JoinInPool(ctx, string(j.Res), optPool.of(j), j.options()))
 }
 
 func parseDiskArgs(res string, args []string) (rules.Disk, error) {
@@ -113,10 +187,18 @@ func deleteResource(ctx context.Context, j *job) error {
 }
 
 func guestVerbs() []verb {
-	return []verb{
-		{name: "activate-guest", args: "RES", help: "follow a resource closely without storing it", res: oneRes,
-			newResource: true, each: expert(replicaops.ActivateGuest)},
-		{name: "deactivate-guest", args: "RES", help: "stop following the resource", res: oneRes, anyResource: true,
-			ends: true, each: expert(replicaops.DeactivateGuest)},
-	}
+	return []verb{{
+		name: "activate-guest", args: "RES",
+		help:    "follow a resource closely without storing it",
+		about:   "The node gets the changes of the resource as fast as its members, without a disk.",
+		example: "marsadm activate-guest r0",
+		offers:  otherResources,
+		res:     oneRes, newResource: true, each: expert(replicaops.ActivateGuest),
+	}, {
+		name: "deactivate-guest", args: "RES",
+		help:    "stop following the resource",
+		about:   "Refused for members.",
+		example: "marsadm deactivate-guest r0",
+		res:     oneRes, anyResource: true, ends: true, each: expert(replicaops.DeactivateGuest),
+	}}
 }

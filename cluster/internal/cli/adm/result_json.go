@@ -83,7 +83,7 @@ func (s *session) record(add func(*resultDocument)) {
 // recorded runs a command, and records its result for the resource of the session: the text of a command that prints a
 // value, or the state after a change.
 func (s *session) recorded(v *verb, run func() error) error {
-	printsValue := v.readOnly && !v.json && !v.view
+	printsValue := v.readOnly && !v.json
 	if s.result == nil || s.Res == "" && !printsValue {
 		return run()
 	}

@@ -17,8 +17,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/spf13/pflag"
-
 	"mars/cluster/internal/admin/control"
 	"mars/cluster/status"
 	"mars/device"
@@ -400,7 +398,7 @@ func (r *rig) holdDisk(path string) *device.Disk {
 // session returns an open session of a command that only reads.
 func (r *rig) session(command, node string, out, errOut io.Writer) *session {
 	r.t.Helper()
-	opt := bind(pflag.NewFlagSet("", pflag.ContinueOnError))
+	opt := newOptions(nil)
 	opt.root, opt.node = r.root, node
 	s := newSession(command, r.env.withDefaults(), opt, newLineWriter(out), newLineWriter(errOut))
 	must(r.t, s.open(&verb{readOnly: true}))

@@ -15,11 +15,14 @@ import (
 )
 
 func secretVerbs() []verb {
-	return []verb{
-		{name: "rotate-secret", args: "[status]",
-			help: "change the cluster secret without an outage; status names the nodes that do not have the new one",
-			max:  1, run: rotateSecret},
-	}
+	return []verb{{
+		name: "rotate-secret", args: "[status]",
+		help: "change the cluster secret without an outage; status names the nodes that do not have the new one",
+		about: "The first call adds a new secret to the file of this node; copy that to the others. " +
+			"marsd removes the old one when all nodes have the new one; --force removes it now.",
+		example: "marsadm rotate-secret",
+		max:     1, run: rotateSecret,
+	}}
 }
 
 // unlessUnwritable is about an older marsd, which shows two secrets for ever if it cannot write its file.

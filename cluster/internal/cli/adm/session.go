@@ -91,7 +91,6 @@ func (j *job) snap() *symlinktree.Snapshot { return j.Tree.Snapshot() }
 // context returns the Context in which the views of a resource are computed.
 func (s *session) context(res string) *macro.Context {
 	c := s.For(res).Status().InForce()
-	c.Threshold, c.Limits = s.opt.threshold, &s.opt.check
 	return &macro.Context{Context: *c, Timeout: s.Timeout, Warn: func(line string) { s.Warn("%s", line) }}
 }
 
@@ -106,19 +105,14 @@ func (s *session) resources(ctx context.Context, v *verb, word string) ([]string
 	}
 	names := input.List(word)
 	if v.single && len(names) > 1 {
-		return nil, s.refuseSeveral()
+		return nil, v.refuseSeveral()
 	}
 	return s.Resources(ctx, v.access(), names)
 }
 
 // refuseSeveral returns the error of a command for one resource whose word RES is a list, or all.
-func (s *session) refuseSeveral() error {
-	err := &refusal.UsageError{Reason: s.Command + " works on one resource at a time"}
-	if s.Command == "consistent" {
-		err.Hint = "separate resources have no common write order; " +
-			"marsadm add-volume makes them volumes of one resource, whose disks are held together"
-	}
-	return err
+func (v *verb) refuseSeveral() error {
+	return &refusal.UsageError{Reason: v.name + " works on one resource at a time", Hint: v.whySingle}
 }
 
 // listOf returns the resources that the optional RES word names, nil for all.
@@ -150,7 +144,7 @@ func (s *session) each(ctx context.Context, v *verb, list, args []string) error 
 // runEach runs the verb on each resource, and returns their errors in the order of list.
 func (s *session) runEach(ctx context.Context, v *verb, list, args []string) []error {
 	errs := make([]error, len(list))
-	workers := s.opt.parallel
+	workers := optParallel.of(s)
 	if workers < 0 || workers > len(list) {
 		workers = len(list)
 	}
@@ -213,7 +207,7 @@ func (j *job) run(ctx context.Context, v *verb) error {
 			j.Warn("%s", line)
 		}
 	}
-	j.warnOfCommandAsName()
+	j.warnOfCommandAsName(v.undo)
 	err := j.runWithHooks(ctx, v)
 	if err == nil && j.followInterval > 0 && !j.DryRun {
 		err = j.followCopy(unlimited)
@@ -246,7 +240,7 @@ func (s *session) deadline(ctx context.Context) (context.Context, context.Cancel
 
 // liftTimeout removes the default time limit, for a command whose time depends on the size of a disk.
 func (s *session) liftTimeout() {
-	if !s.opt.given("timeout") {
+	if !optTimeout.given(s) {
 		s.Timeout = 10000 * time.Hour
 	}
 }

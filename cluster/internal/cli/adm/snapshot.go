@@ -20,52 +20,62 @@ import (
 	"mars/symlinktree"
 )
 
-func snapshotVerbs() []verb {
-	return []verb{
-		{name: "snapshot", args: "RES NAME | RES -- COMMAND [ARGS]",
-			help: "keep the present content as a device of its own, while replication goes on",
-			res:  oneRes, min: 1, max: -1, single: true, unlimited: true, json: true, each: snapshotVerb},
-		{name: "snapshot-list", args: "[RES]", help: "the snapshots of all members, with their space and their devices",
-			res: optRes, readOnly: true, anyResource: true, json: true, run: snapshotList},
-		{name: "snapshot-delete", args: "RES NAME...", help: "delete snapshots of this host", res: oneRes, min: 1,
-			max: -1, each: snapshotDelete},
-		{name: "rehearse", args: "RES -- COMMAND [ARGS]",
-			help: "test a failover: run a command on a writable snapshot, and record its result",
-			res:  oneRes, min: 1, max: -1, single: true, unlimited: true, each: rehearse},
-	}
-}
+var (
+	optWritable = switchOption(option{name: "writable", help: "it takes writes, which never reach the resource"})
+	optAt       = textOption(option{name: "at", value: "MOMENT", nonEmpty: true, strict: true, complete: moments,
+		help: "a moment of the past: 10:42, 15m, a mark, a log position"})
+)
 
-func init() {
-	details["snapshot"] = detail{"Works on the primary and on each consistent secondary. " +
-		"The snapshot is /dev/mars/RES@NAME and an NBD socket, read-only unless --writable. " +
-		"Without an NBD driver the block device needs attach-fuse. It stays until snapshot-delete, " +
-		"but ends if space gets short, in emergency mode, and at a full sync of a host without retention. " +
-		"With --at it shows a moment of the past that this host keeps (set-retention): 10:42, 'yesterday 18:00', " +
-		"'2026-12-24 10:42:07', 15m, a mark, a snapshot, or a log position. " +
-		"With COMMAND the snapshot is temporary. COMMAND gets MARS_DEVICE, MARS_URI, MARS_SOCKET, MARS_SNAPSHOT, " +
-		"MARS_RESOURCE and MARS_POSITION in its environment, and --timeout does not limit it. " +
-		"A further volume such as wal is /dev/mars/RES.wal@NAME; COMMAND gets MARS_DEVICE_wal, " +
-		"MARS_URI_wal and MARS_SOCKET_wal, and the names of these volumes in MARS_VOLUMES. " +
-		"The exit code is that of COMMAND, or 1 with an error if the snapshot has ended meanwhile.",
-		"marsadm snapshot r0 before-upgrade"}
-	details["snapshot-list"] = detail{"With --host=NAME only those of that member. " +
-		"A snapshot that has ended stays in the list, with the reason, until it is deleted. --json is for programs.",
-		"marsadm snapshot-list r0"}
-	details["snapshot-delete"] = detail{"Refused while the snapshot is mounted or has clients; " +
-		"with --force they get I/O errors. A name that does not exist is no error.",
-		"marsadm snapshot-delete r0 before-upgrade"}
-	details["rehearse"] = detail{"Like snapshot --writable with a command: start your application on MARS_DEVICE, " +
-		"check it, stop it, and exit with 0 if it has worked. Its writes never reach the resource. " +
-		"status, the metrics and the page show the last result. A failure is a warning until a rehearsal passes on " +
-		"that host. Nothing is recorded if marsadm is interrupted, or the snapshot ends.",
-		"marsadm rehearse r0 -- /usr/local/sbin/check-database"}
+func snapshotVerbs() []verb {
+	return []verb{{
+		name: "snapshot", args: "RES NAME | RES -- COMMAND [ARGS]", suggestFor: "snapshot-create snapshot-take checkpoint",
+		help: "keep the present content as a device of its own, while replication goes on",
+		about: "Works on the primary and on each consistent secondary. The snapshot is /dev/mars/RES@NAME and an NBD socket, " +
+			"read-only unless --writable. Without an NBD driver the block device needs attach-fuse. It stays until " +
+			"snapshot-delete, but ends if space gets short, in emergency mode, and at a full sync of a host without retention. " +
+			"With --at it shows a moment of the past that this host keeps (set-retention): 10:42, 'yesterday 18:00', '2026-12-24 " +
+			"10:42:07', 15m, a mark, a snapshot, or a log position. With COMMAND the snapshot is temporary. COMMAND gets " +
+			"MARS_DEVICE, MARS_URI, MARS_SOCKET, MARS_SNAPSHOT, MARS_RESOURCE and MARS_POSITION in its environment, and --timeout " +
+			"does not limit it. A further volume such as wal is /dev/mars/RES.wal@NAME; " +
+			"COMMAND gets MARS_DEVICE_wal, MARS_URI_wal and MARS_SOCKET_wal, and the names of these volumes in MARS_VOLUMES. " +
+			"The exit code is that of COMMAND, or 1 with an error if the snapshot has ended meanwhile.",
+		example: "marsadm snapshot r0 before-upgrade",
+		bare:    childKeepsOutput, undo: "snapshot-delete",
+		options: uses(optWritable, optAt),
+		res:     oneRes, min: 1, max: -1, single: true, unlimited: true, json: true, each: snapshotVerb,
+	}, {
+		name: "snapshot-list", args: "[RES]",
+		help: "the snapshots of all members, with their space and their devices",
+		about: "With --host=NAME only those of that member. A snapshot that has ended stays in the list, with the reason, until it is " +
+			"deleted. --json is for programs.",
+		example: "marsadm snapshot-list r0",
+		res:     optRes, readOnly: true, anyResource: true, json: true, run: snapshotList,
+	}, {
+		name: "snapshot-delete", args: "RES NAME...", suggestFor: "delete lvremove",
+		help: "delete snapshots of this host",
+		about: "Refused while the snapshot is mounted or has clients; with --force they get I/O errors. " +
+			"A name that does not exist is no error.",
+		example:  "marsadm snapshot-delete r0 before-upgrade",
+		complete: snapshotNames,
+		res:      oneRes, min: 1, max: -1, each: snapshotDelete,
+	}, {
+		name: "rehearse", args: "RES -- COMMAND [ARGS]",
+		help: "test a failover: run a command on a writable snapshot, and record its result",
+		about: "Like snapshot --writable with a command: start your application on MARS_DEVICE, check it, stop it, and exit with 0 if " +
+			"it has worked. Its writes never reach the resource. status, the metrics and the page show the last result. " +
+			"A failure is a warning until a rehearsal passes on that host. Nothing is recorded if marsadm is interrupted, or the " +
+			"snapshot ends.",
+		example: "marsadm rehearse r0 -- /usr/local/sbin/check-database",
+		bare:    childKeepsOutput,
+		res:     oneRes, min: 1, max: -1, single: true, unlimited: true, each: rehearse,
+	}}
 }
 
 func snapshotVerb(ctx context.Context, j *job) error {
-	o := admin.SnapshotOptions{Options: j.options(), Writable: j.opt.writable, At: j.opt.at}
+	o := admin.SnapshotOptions{Options: j.options(), Writable: optWritable.of(j), At: optAt.of(j)}
 	switch {
 	case j.opt.afterDashes == len(j.args):
-		return j.onSnapshot(func(use func(context.Context, admin.Snapshot) error) error {
+		return j.onSnapshot(o.At != "", func(use func(context.Context, admin.Snapshot) error) error {
 			return errorOf(j.client().WithSnapshot(ctx, string(j.Res), o, use))
 		})
 	case len(j.args) > 1:
@@ -98,7 +108,7 @@ func rehearse(ctx context.Context, j *job) error {
 	if _, err := exec.LookPath(j.args[0]); err != nil {
 		return pastops.FailRehearsal(j.Session, refusal.New("", "%v", err))
 	}
-	err := j.onSnapshot(func(test func(context.Context, admin.Snapshot) error) error {
+	err := j.onSnapshot(false, func(test func(context.Context, admin.Snapshot) error) error {
 		return errorOf(j.client().Rehearse(ctx, string(j.Res), j.options(), test))
 	})
 	if j.DryRun && err == nil {
@@ -121,14 +131,14 @@ func snapshotEnv(s admin.Snapshot) []string {
 }
 
 // onSnapshot runs the command of the job on the temporary snapshot that an operation provides.
-func (j *job) onSnapshot(operation func(use func(context.Context, admin.Snapshot) error) error) error {
+func (j *job) onSnapshot(ofPast bool, operation func(use func(context.Context, admin.Snapshot) error) error) error {
 	name, err := exec.LookPath(j.args[0])
 	if err != nil {
 		return refusal.New("", "%v", err)
 	}
 	code := 0
 	err = operation(func(ctx context.Context, s admin.Snapshot) (err error) {
-		if j.opt.at != "" { // the standard output belongs to the command
+		if ofPast { // the standard output belongs to the command
 			j.err.write(fmt.Sprintf("the snapshot is at %s, with the writes up to %s\n", s.Position, timeline.ExactText(j.local(s.Time))))
 		}
 		code, err = j.runCommand(ctx, name, snapshotEnv(s)...)

@@ -7,18 +7,15 @@ import (
 	"testing"
 	"time"
 
-	"github.com/spf13/pflag"
-
 	spelled "mars/internal/testkit/spellings"
 )
 
 // checkOption runs a table through an option. The value stands for the % in form.
-func checkOption[T comparable](t *testing.T, table spelled.Table[T], form string, field func(*options) T) {
+func checkOption[T comparable](t *testing.T, table spelled.Table[T], form string, field func(valueSource) T) {
 	table.Check(t, form, func(text string) (v T, err error) {
-		fs := pflag.NewFlagSet("", pflag.ContinueOnError)
-		o := bind(fs)
+		o := optionValues{}
 		name, value, _ := strings.Cut(strings.Replace(form, "%", text, 1), "=")
-		if err = fs.Set(name, value); err == nil {
+		if err = o.set(findOption(name), value); err == nil {
 			v = field(o)
 		}
 		return v, err
@@ -26,30 +23,30 @@ func checkOption[T comparable](t *testing.T, table spelled.Table[T], form string
 }
 
 func TestSpellingsOfOptions(t *testing.T) {
-	for form, field := range map[string]func(*options) time.Duration{
-		"timeout=%":           func(o *options) time.Duration { return o.timeout },
-		"window=%":            func(o *options) time.Duration { return o.window },
-		"stuck-seconds=%":     func(o *options) time.Duration { return o.stuck },
-		"keep-backup-hours=%": func(o *options) time.Duration { return o.keepBackups },
-		"max-pause=%":         func(o *options) time.Duration { return o.maxPause },
-		"max-loss=%":          func(o *options) time.Duration { return *o.maxLoss },
-		"watch=%":             func(o *options) time.Duration { return o.watch },
-		"autoclean=%":         func(o *options) time.Duration { return o.autoclean },
-		"lock=%":              func(o *options) time.Duration { return o.archive.lock },
-		"interval=%":          func(o *options) time.Duration { return o.archive.interval },
-		"check-lag=0:%":       func(o *options) time.Duration { return time.Duration(o.check.Lag.Crit) * time.Second },
-		"check-silent=0:%":    func(o *options) time.Duration { return time.Duration(o.check.Silent.Crit) * time.Second },
+	for form, field := range map[string]func(valueSource) time.Duration{
+		"timeout=%":           optTimeout.of,
+		"window=%":            optWindow.of,
+		"stuck-seconds=%":     optStuck.of,
+		"keep-backup-hours=%": optKeepBackups.of,
+		"max-pause=%":         optMaxPause.of,
+		"max-loss=%":          optMaxLoss.of,
+		"watch=%":             optWatch.of,
+		"autoclean=%":         optAutoclean.of,
+		"lock=%":              optLock.of,
+		"interval=%":          optInterval.of,
+		"check-lag=0:%":       func(o valueSource) time.Duration { return time.Duration(optCheckLag.of(o).Crit) * time.Second },
+		"check-silent=0:%":    func(o valueSource) time.Duration { return time.Duration(optCheckSilent.of(o).Crit) * time.Second },
 	} {
 		checkOption(t, spelled.Spans, form, field)
 	}
-	checkOption(t, spelled.Sizes, "threshold=%", func(o *options) int64 { return o.threshold })
-	checkOption(t, spelled.Sizes, "thresh-logsize=%", func(o *options) int64 { return o.threshLogsize })
-	checkOption(t, spelled.Sizes, "check-rest=0:%", func(o *options) int64 { return int64(o.check.Rest.Crit) })
-	checkOption(t, spelled.Sizes, "check-free=%:0", func(o *options) int64 { return int64(o.check.Free.Warn) })
-	checkOption(t, spelled.Counts, "daily=%", func(o *options) int { return o.daily })
-	checkOption(t, spelled.Counts, "copies=%", func(o *options) int { return o.pool.copies })
-	checkOption(t, spelled.Counts, "parallel=%", func(o *options) int { return o.parallel })
-	checkOption(t, spelled.Counts, "thresh-logfiles=%", func(o *options) int { return o.threshLogfiles })
+	checkOption(t, spelled.Sizes, "threshold=%", optThreshold.of)
+	checkOption(t, spelled.Sizes, "thresh-logsize=%", optBigLog.of)
+	checkOption(t, spelled.Sizes, "check-rest=0:%", func(o valueSource) int64 { return int64(optCheckRest.of(o).Crit) })
+	checkOption(t, spelled.Sizes, "check-free=%:0", func(o valueSource) int64 { return int64(optCheckFree.of(o).Warn) })
+	checkOption(t, spelled.Counts, "daily=%", optDaily.of)
+	checkOption(t, spelled.Counts, "copies=%", optCopies.of)
+	checkOption(t, spelled.Counts, "parallel=%", optParallel.of)
+	checkOption(t, spelled.Counts, "thresh-logfiles=%", optManyLogs.of)
 }
 
 // runWith runs a command in which text stands for %. It returns a usage error, and ignores others.

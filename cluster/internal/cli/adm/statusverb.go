@@ -14,17 +14,18 @@ import (
 )
 
 func statusVerbs() []verb {
-	return []verb{{name: "status", args: "[RES]", help: "the whole cluster on one page: problems, nodes, resources with lag and syncs",
-		res: optRes, readOnly: true, anyResource: true, json: true, watch: true, run: statusVerb}}
-}
-
-func init() {
-	details["status"] = detail{"Problems come first, each with its effect and the command that ends it. " +
-		"WOULD LOSE is what the best other copy lacks if the primary dies now. PAST is the age of the oldest moment that can be restored. " +
-		"Lag is how old the oldest write is that is not on the disk of a replica. " +
-		"Resources without problems are summed up if there are many; --verbose lists all. " +
-		"--watch[=SECONDS] shows it again and again, --json is for programs.",
-		"marsadm status --watch"}
+	return []verb{{
+		name: "status", args: "[RES]", suggestFor: "health info overview",
+		help: "the whole cluster on one page: problems, nodes, resources with lag and syncs",
+		about: "Problems come first, each with its effect and the command that ends it. " +
+			"WOULD LOSE is what the best other copy lacks if the primary dies now. " +
+			"PAST is the age of the oldest moment that can be restored. Lag is how old the oldest write is that is not on the disk " +
+			"of a replica. Resources without problems are summed up if there are many; --verbose lists all. " +
+			"--watch[=SECONDS] shows it again and again, --json is for programs.",
+		example: "marsadm status --watch",
+		options: uses(optWatch, limitOptions),
+		res:     optRes, readOnly: true, anyResource: true, json: true, run: statusVerb,
+	}}
 }
 
 // statusDocument is `status --json`.
@@ -50,8 +51,8 @@ func statusVerb(ctx context.Context, s *session, args []string) error {
 		s.out.writeColoured(s.newPage(s.opt.verbose > 0 || word != "all").render(sum))
 		return nil
 	}
-	if s.opt.watch > 0 {
-		return s.watch(ctx, s.opt.watch, show)
+	if optWatch.of(s) > 0 {
+		return s.watch(ctx, optWatch.of(s), show)
 	}
 	return show(ctx)
 }
@@ -76,7 +77,7 @@ func (s *session) summary(ctx context.Context, word string) (*status.Summary, er
 	for _, r := range list {
 		s.recheckSplit(r)
 	}
-	sum := s.context("").Summary(list)
+	sum := s.withLimits("").Summary(list)
 	t, err := trend.Read(s.env.FS, s.Tree.Root(), s.Node)
 	if err != nil {
 		s.Detail("history of the last days: %v", err)

@@ -11,50 +11,6 @@ import (
 	"mars/internal/sys/lists"
 )
 
-// otherNames has, for a command, the names that other products such as ZFS, LVM and DRBD have for it. It also lists
-// the commands that consist of several words.
-var otherNames = map[string]string{
-	"failover":            "takeover take-over promote fail-over failback",
-	"failover or primary": "switchover handover",
-	"secondary":           "demote",
-	"rewind":              "rollback roll-back revert undo snapshot-rollback snapshot-revert snapshot-restore lvconvert",
-	"clone":               "copy cp duplicate fork snapshot-clone resource-clone",
-	"snapshot":            "snapshot-create snapshot-take checkpoint",
-	"mark":                "bookmark tag mark-create",
-	"mark --delete":       "unmark",
-	"create-resource":     "create lvcreate",
-	"resize":              "grow extend expand lvextend lvresize resource-resize volume-resize",
-	"verify":              "scrub compare",
-	"invalidate":          "resync resilver",
-	"move":                "migrate mv pvmove replace",
-	"evacuate":            "drain",
-	"backup":              "send backup-create",
-	"restore":             "receive recv recover backup-restore",
-	"status":              "health info overview",
-	"top":                 "iostat monitor",
-	"history":             "events events2",
-	"wait-resource":       "wait-sync",
-	"up":                  "start",
-	"down":                "stop",
-	"invite":              "node-add",
-	"leave-cluster":       "node-delete",
-	"list resources":      "ls lvs lvdisplay sh-resources",
-	"list nodes":          "",
-	"list pools":          "vgs pvs vgdisplay zpool df",
-	"list volumes":        "",
-	"list snapshots":      "",
-	"list marks":          "",
-	"list settings":       "get config get-retention get-protection get-admission get-key get-disk get-backup get-copies get-archive",
-	"archive list":        "backup-list",
-	"archive check":       "backup-check",
-	"archive prune":       "prune forget",
-	"archive open":        "",
-	"archive wait":        "",
-	"archive key":         "",
-
-	"delete-resource or snapshot-delete": "delete lvremove",
-}
-
 // synonyms has one word for all that mean the same in the name of a command.
 var synonyms = map[string]string{
 	"ls": "list", "show": "list", "rm": "delete", "del": "delete", "remove": "delete", "destroy": "delete", "drop": "delete",
@@ -81,14 +37,17 @@ func meaningOf(name string) string {
 type spelling struct{ name, command string }
 
 func knownSpellings() (all []spelling) {
-	for _, v := range verbsFor("") {
-		if !isMacroCommand(v.name) {
-			all = append(all, spelling{v.name, v.name})
+	add := func(command, otherNames string) {
+		for _, name := range append(strings.Fields(otherNames), command) {
+			all = append(all, spelling{name, command})
 		}
 	}
-	for command, names := range otherNames {
-		for _, name := range append(strings.Fields(names), command) {
-			all = append(all, spelling{name, command})
+	for _, v := range allVerbs() {
+		if !isMacroCommand(v.name) {
+			add(v.name, v.suggestFor)
+		}
+		for _, f := range v.forms {
+			add(v.name+" "+f.word, f.suggestFor)
 		}
 	}
 	return all
@@ -192,9 +151,8 @@ func addHint(err error, v *verb, words []string) {
 }
 
 // warnOfCommandAsName warns if a new snapshot or mark has a name like "list". Such a name is valid.
-func (j *job) warnOfCommandAsName() {
-	undo := map[string]string{"snapshot": "snapshot-delete", "mark": "mark --delete"}[j.Command]
-	if undo == "" || len(j.args) != 1 || j.opt.afterDashes > 0 || j.opt.delete {
+func (j *job) warnOfCommandAsName(undo string) {
+	if undo == "" || len(j.args) != 1 || j.opt.afterDashes > 0 || optDelete.of(j) {
 		return
 	}
 	name := j.args[0]

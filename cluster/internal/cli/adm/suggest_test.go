@@ -28,17 +28,10 @@ func TestNearMisses(t *testing.T) {
 	}
 }
 
-func TestOtherNamesLeadToCommands(t *testing.T) {
-	for commands, names := range otherNames {
-		for command := range strings.SplitSeq(commands, " or ") {
-			if findVerb(strings.Fields(command)[0]) == nil {
-				t.Errorf("%s is no command", command)
-			}
-		}
-		for name := range strings.FieldsSeq(names) {
-			if findVerb(name) != nil {
-				t.Errorf("%s is a command itself", name)
-			}
+func TestOtherNamesAreNoCommands(t *testing.T) {
+	for _, s := range knownSpellings() {
+		if s.name != s.command && findVerb(s.name) != nil {
+			t.Errorf("%s is a command itself", s.name)
 		}
 	}
 }

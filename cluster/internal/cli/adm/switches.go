@@ -16,20 +16,58 @@ var switchNames = []struct {
 	{admin.ActivitySync, "the full sync"},
 }
 
+const aboutSwitches = "The switch stays as it is over restarts. A name with -global turns it on all hosts, one with -local only here, as the " +
+	"plain name does. pause-replay returns when the disk here equals one log position (--no-wait: at once)."
+
 func switchVerbs() []verb {
-	out := []verb{
-		{name: "up", args: "RES", help: "attach the disk and switch everything on", res: oneRes, each: call((*admin.Client).Up)},
-		{name: "down", args: "RES", help: "switch everything off and detach the disk", res: oneRes, each: call((*admin.Client).Down)},
-		{name: "attach", args: "RES", help: "open the disk", res: oneRes, each: call((*admin.Client).Attach)},
-		{name: "detach", args: "RES", help: "stop everything and close the disk", res: oneRes, each: call((*admin.Client).Detach)},
-		{name: "connect", args: "RES", help: "= resume-fetch", res: oneRes, each: setSwitch(admin.ActivityFetch, true, false)},
-		{name: "disconnect", args: "RES", help: "= pause-fetch", res: oneRes, each: setSwitch(admin.ActivityFetch, false, false)},
-		{name: "connect-local", args: "RES", hidden: true, res: oneRes, each: setSwitch(admin.ActivityFetch, true, false)},
-		{name: "disconnect-local", args: "RES", hidden: true, res: oneRes, each: setSwitch(admin.ActivityFetch, false, false)},
-		{name: "connect-global", args: "RES", hidden: true, res: oneRes, guests: true, each: setSwitch(admin.ActivityFetch, true, true)},
-		{name: "disconnect-global", args: "RES", hidden: true, res: oneRes, guests: true,
-			each: setSwitch(admin.ActivityFetch, false, true)},
-	}
+	out := []verb{{
+		name: "up", args: "RES", suggestFor: "start",
+		help: "attach the disk and switch everything on",
+		about: "The usual way to start a resource: attach, connect, resume-sync, resume-replay. " +
+			"Parts that cannot start do not keep the others from starting.",
+		example: "marsadm up all",
+		res:     oneRes, each: call((*admin.Client).Up),
+	}, {
+		name: "down", args: "RES", suggestFor: "stop",
+		help:    "switch everything off and detach the disk",
+		about:   "The usual way to stop a resource. Refused while the device is in use; services that marsadm moves are stopped first.",
+		example: "marsadm down r0",
+		res:     oneRes, each: call((*admin.Client).Down),
+	}, {
+		name: "attach", args: "RES",
+		help:    "open the disk",
+		about:   "Waits until marsd has opened the disk.",
+		example: "marsadm attach r0",
+		res:     oneRes, each: call((*admin.Client).Attach),
+	}, {
+		name: "detach", args: "RES",
+		help:    "stop everything and close the disk",
+		about:   "Like down, but the other switches stay as they are. Waits until the disk is closed and can be opened by others.",
+		example: "marsadm detach r0",
+		res:     oneRes, each: call((*admin.Client).Detach),
+	}, {
+		name: "connect", args: "RES", aliases: []string{"connect-local"},
+		help:    "= resume-fetch",
+		example: "marsadm connect r0",
+		res:     oneRes, each: setSwitch(admin.ActivityFetch, true, false),
+	}, {
+		name: "disconnect", args: "RES", aliases: []string{"disconnect-local"},
+		help:    "= pause-fetch",
+		about:   "Changes of the tree still travel.",
+		example: "marsadm disconnect r0",
+		res:     oneRes, each: setSwitch(admin.ActivityFetch, false, false),
+	}, {
+		name: "connect-global", args: "RES",
+		help:    "= connect, on all hosts",
+		example: "marsadm connect-global r0",
+		hidden:  true, res: oneRes, guests: true, each: setSwitch(admin.ActivityFetch, true, true),
+	}, {
+		name: "disconnect-global", args: "RES",
+		help:    "= disconnect, on all hosts",
+		about:   "Changes of the tree still travel.",
+		example: "marsadm disconnect-global r0",
+		hidden:  true, res: oneRes, guests: true, each: setSwitch(admin.ActivityFetch, false, true),
+	}}
 	for _, sw := range switchNames {
 		for _, on := range []bool{false, true} {
 			verbWord, does := "pause-", "stop "
@@ -37,11 +75,15 @@ func switchVerbs() []verb {
 				verbWord, does = "resume-", "allow "
 			}
 			name := verbWord + string(sw.activity)
-			out = append(out,
-				verb{name: name, args: "RES", help: does + sw.help + " here", res: oneRes, each: setSwitch(sw.activity, on, false)},
-				verb{name: name + "-local", args: "RES", hidden: true, res: oneRes, each: setSwitch(sw.activity, on, false)},
-				verb{name: name + "-global", args: "RES", help: does + sw.help + " on all hosts", res: oneRes,
-					guests: true, each: setSwitch(sw.activity, on, true)})
+			out = append(out, verb{
+				name: name, args: "RES", aliases: []string{name + "-local"},
+				help: does + sw.help + " here", about: aboutSwitches, example: "marsadm " + name + " r0",
+				res: oneRes, each: setSwitch(sw.activity, on, false),
+			}, verb{
+				name: name + "-global", args: "RES",
+				help: does + sw.help + " on all hosts", about: aboutSwitches, example: "marsadm " + name + "-global r0",
+				res: oneRes, guests: true, each: setSwitch(sw.activity, on, true),
+			})
 		}
 	}
 	return out

@@ -26,21 +26,49 @@ import (
 )
 
 func systemdVerbs() []verb {
-	return []verb{
-		{name: "set-systemd-unit", args: "RES START [STOP]",
-			help: "units that follow the primary; DEFAULT takes those that the templates name", res: oneRes,
-			guests: true, min: 1, max: 2, each: setSystemdUnit},
-		{name: "get-systemd-unit", args: "RES", help: "print them", res: oneRes, readOnly: true, anyResource: true, each: getSystemdUnit},
-		{name: "set-systemd-want", args: "RES HOST|(none)", help: "host on which the services are to run", res: oneRes,
-			guests: true, min: 1, max: 1, each: setSystemdWant},
-		{name: "get-systemd-want", args: "RES", help: "print it", res: oneRes, readOnly: true, anyResource: true,
-			each: func(_ context.Context, j *job) error { return j.printLink(schema.SystemdWant.Of(j.Res).Path) }},
-		{name: "systemd-trigger", args: "[RES]", help: "generate units again and let systemd look at the state",
-			res: optRes, anyResource: true, each: systemdTrigger},
-		{name: "systemd-trigger-extern", args: "RES",
-			help: "start or stop the services here, as the state demands (called by units)", hidden: true, res: optRes,
-			anyResource: true, each: systemdExtern},
-	}
+	return []verb{{
+		name: "set-systemd-unit", args: "RES START [STOP]",
+		help: "units that follow the primary; DEFAULT takes those that the templates name",
+		about: "DEFAULT stands for the first template with a line \"# DEFAULT_START\" (\"# DEFAULT_STOP\"); " +
+			"STOP is START if left out or empty; \"\" alone takes both away. Generated files that are no longer needed are removed, " +
+			"and stopped unless marked KEEP_RUNNING. Templates are in systemd-templates below the directories of MARS_PATH.",
+		example:  "marsadm set-systemd-unit r0 DEFAULT",
+		complete: templateUnits,
+		res:      oneRes, guests: true, min: 1, max: 2, each: setSystemdUnit,
+	}, {
+		name: "get-systemd-unit", args: "RES",
+		help:    "print them",
+		about:   "START STOP, or nothing.",
+		example: "marsadm get-systemd-unit r0",
+		res:     oneRes, readOnly: true, anyResource: true, each: getSystemdUnit,
+	}, {
+		name: "set-systemd-want", args: "RES HOST|(none)",
+		help: "host on which the services are to run",
+		about: "Stops the services with (none), starts them again with the name of the primary. " +
+			"Waits until the device is closed or open.",
+		example:  "marsadm set-systemd-want r0 '(none)'",
+		complete: orNone(hostNames),
+		res:      oneRes, guests: true, min: 1, max: 1, each: setSystemdWant,
+	}, {
+		name: "get-systemd-want", args: "RES",
+		help:    "print it",
+		example: "marsadm get-systemd-want r0",
+		res:     oneRes, readOnly: true, anyResource: true,
+		each: func(_ context.Context, j *job) error { return j.printLink(schema.SystemdWant.Of(j.Res).Path) },
+	}, {
+		name: "systemd-trigger", args: "[RES]",
+		help:    "generate units again and let systemd look at the state",
+		about:   "To be used after templates have changed.",
+		example: "marsadm systemd-trigger all",
+		res:     optRes, anyResource: true, each: systemdTrigger,
+	}, {
+		name: "systemd-trigger-extern", args: "RES",
+		help: "start or stop the services here, as the state demands (called by units)",
+		about: "Starts the start unit if the services are wanted here, this host is primary and the device is there; " +
+			"else stops the stop unit.",
+		example: "marsadm systemd-trigger-extern r0",
+		hidden:  true, res: optRes, anyResource: true, each: systemdExtern,
+	}}
 }
 
 // engine returns the unit generator with the settings of the environment.

@@ -15,6 +15,17 @@ import (
 	"mars/internal/format/timeline"
 )
 
+func timelineVerb() verb {
+	return verb{
+		name: "timeline", args: "RES",
+		help: "the moments that can be opened, the write rate, and the marks",
+		about: "Ranges, gaps and the write rate are shown on a host with retention; other hosts name it. " +
+			"Each time and position that it prints can be given to snapshot --at and to rewind --to.",
+		example: "marsadm timeline r0",
+		res:     oneRes, single: true, readOnly: true, anyResource: true, json: true, each: showTimeline,
+	}
+}
+
 // timelineDocument is `timeline --json`. Ranges and Rate are those of this node.
 type timelineDocument struct {
 	jsonHead

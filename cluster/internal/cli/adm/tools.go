@@ -15,14 +15,43 @@ import (
 )
 
 func toolVerbs() []verb {
-	return []verb{
-		{name: "log-dump", args: "FILE [--json]", help: "print the records of a logfile", min: 1, max: 1, noTree: true, run: logDump},
-		{name: "log-verify", args: "FILE", help: "check a logfile: exit 0 sound, 1 damaged", min: 1, max: 1, noTree: true, run: logVerify},
-		{name: "version", help: "version of this program", max: -1, noTree: true, run: version},
-		{name: "help", args: "[COMMAND]", help: "this text, or help for one command", max: 1, noTree: true, run: help},
-		{name: "completion", args: "bash|zsh|fish", help: "print a script that completes the words of command lines",
-			min: 1, max: 1, noTree: true, run: completionVerb},
-	}
+	return []verb{{
+		name: "log-dump", args: "FILE [--json]",
+		help: "print the records of a logfile",
+		about: "offset, seq, stamp, position, length, code, digest, compression and verdict of each record, and the lineage of the " +
+			"log.",
+		example:  "marsadm log-dump /mars/resource-r0/log-000000001-hosta --json",
+		bare:     "With --json each record is one line.",
+		complete: files,
+		min:      1, max: 1, noTree: true, run: logDump,
+	}, {
+		name: "log-verify", args: "FILE",
+		help:     "check a logfile: exit 0 sound, 1 damaged",
+		about:    "Names the offset and the reason of the first damage.",
+		example:  "marsadm log-verify /mars/resource-r0/log-000000001-hosta",
+		complete: files,
+		min:      1, max: 1, noTree: true, run: logVerify,
+	}, {
+		name:    "version",
+		help:    "version of this program",
+		example: "marsadm version",
+		max:     -1, noTree: true, run: version,
+	}, {
+		name: "help", args: "[COMMAND]",
+		help:     "this text, or help for one command",
+		example:  "marsadm help primary",
+		bare:     staysText,
+		complete: offerFrom(commandNames),
+		max:      1, noTree: true, run: help,
+	}, {
+		name: "completion", args: "bash|zsh|fish",
+		help:     "print a script that completes the words of command lines",
+		about:    "The completion offers resources, hosts, views and values as they are in the tree at that moment.",
+		example:  "source <(marsadm completion bash)",
+		bare:     staysText,
+		complete: offer("bash", "zsh", "fish"),
+		min:      1, max: 1, noTree: true, run: completionVerb,
+	}}
 }
 
 // openLog opens a logfile by its path. The file may have another name.

@@ -110,8 +110,8 @@ func TestHelp(t *testing.T) {
 			}
 		}
 	}
-	for _, o := range globalOptions {
-		if o.help == "" && !o.ignored {
+	for _, o := range allOptions() {
+		if o.help == "" {
 			t.Errorf("--%s has no help", o.name)
 		}
 	}

@@ -14,19 +14,26 @@ import (
 )
 
 func topVerbs() []verb {
-	return []verb{{name: "top", help: "the same, live, with curves of write rate and lag; keys sort, filter and explain",
-		readOnly: true, watch: true, unlimited: true, run: topVerb}}
-}
-
-func init() {
-	details["top"] = detail{"Up and down choose a resource, Enter tells why it is in its state, s changes the order, " +
-		"/ filters by name, q ends. The curves show the last minutes, as marsd has recorded them. " +
-		"--watch=SECONDS sets the pause between two looks.",
-		"marsadm top"}
+	return []verb{{
+		name: "top", suggestFor: "iostat monitor",
+		help: "the same, live, with curves of write rate and lag; keys sort, filter and explain",
+		about: "Up and down choose a resource, Enter tells why it is in its state, s changes the order, / filters by name, q ends. " +
+			"The curves show the last minutes, as marsd has recorded them. --watch=SECONDS sets the pause between two looks.",
+		example:  "marsadm top",
+		options:  uses(optWatch.withHelp("time between two updates (2)"), limitOptions),
+		readOnly: true, unlimited: true, check: refuseJSON, run: topVerb,
+	}}
 }
 
 // topInterval is the time between two updates of `top` without --watch.
 const topInterval = 2 * time.Second
+
+func refuseJSON(s *session, _ []string) error {
+	if s.opt.json {
+		return &refusal.UsageError{Reason: "top is for terminals", Hint: "marsadm status --json --watch prints the same for programs"}
+	}
+	return nil
+}
 
 func topVerb(ctx context.Context, s *session, _ []string) error {
 	if !s.env.OutTerminal {
@@ -37,8 +44,8 @@ func topVerb(ctx context.Context, s *session, _ []string) error {
 		return err
 	}
 	m := &top{source: src, every: topInterval, page: *s.newPage(true)}
-	if s.opt.watch > 0 {
-		m.every = max(s.opt.watch, minWatch)
+	if optWatch.of(s) > 0 {
+		m.every = max(optWatch.of(s), minWatch)
 	}
 	m.ctx = ctx
 	_, err := tea.NewProgram(m, tea.WithContext(ctx), tea.WithInput(s.env.Stdin), tea.WithOutput(s.out.w)).Run()
@@ -85,7 +92,7 @@ func (t *topSource) load(ctx context.Context) (topData, error) {
 func (t *topSource) why(res string) string {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	c := &t.s.context(res).Context
+	c := &t.s.withLimits(res).Context
 	if !status.IsMember(c.Tree, res, c.Host) {
 		if p := c.Designated(); status.IsMember(c.Tree, res, p) {
 			c.Host = p

@@ -16,14 +16,24 @@ import (
 )
 
 func trafficVerbs() []verb {
-	return []verb{
-		{name: "set-traffic-limit", args: "{log|sync|tree} KIB/S [PEER]",
-			help: "limit what this host sends to each peer, or to one; 0 = no limit", min: 2, max: 3, run: setTrafficLimit},
-		{name: "set-resource-traffic-limit", args: "RES {log|sync} KIB/S",
-			help: "limit what this host sends of a resource, to all peers together", res: oneRes, min: 2, max: 2,
-			each: setResourceTrafficLimit},
-		{name: "get-traffic-limit", help: "print the limits of this host, those of resources, too", readOnly: true, run: getTrafficLimit},
-	}
+	return []verb{{
+		name: "set-traffic-limit", args: "{log|sync|tree} KIB/S [PEER]",
+		help: "limit what this host sends to each peer, or to one; 0 = no limit",
+		about: "The tightest of the limits that apply counts. Log goes before sync on its own; " +
+			"a limit of sync keeps a line free that others use, too.",
+		example: "marsadm set-traffic-limit sync 12800",
+		min:     2, max: 3, run: setTrafficLimit,
+	}, {
+		name: "set-resource-traffic-limit", args: "RES {log|sync} KIB/S",
+		help:    "limit what this host sends of a resource, to all peers together",
+		example: "marsadm set-resource-traffic-limit r0 log 5000",
+		res:     oneRes, min: 2, max: 2, each: setResourceTrafficLimit,
+	}, {
+		name:     "get-traffic-limit",
+		help:     "print the limits of this host, those of resources, too",
+		example:  "marsadm get-traffic-limit",
+		readOnly: true, run: getTrafficLimit,
+	}}
 }
 
 // trafficLimit checks class and rate of a limit, and returns the rate in KiB/s. A rate is KiB a second, or a size with a unit.

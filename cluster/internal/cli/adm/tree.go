@@ -17,8 +17,13 @@ import (
 )
 
 func treeVerbs() []verb {
-	return []verb{{name: "tree", args: "[RES]", help: "the links with their ages, writers and what is pending",
-		res: optRes, readOnly: true, anyResource: true, json: true, run: treeVerb}}
+	return []verb{{
+		name: "tree", args: "[RES]",
+		help:    "the links with their ages, writers and what is pending",
+		about:   "With -v also what was deleted. BROKEN marks values that marsd ignores, pending orders that it has not carried out.",
+		example: "marsadm tree r0",
+		res:     optRes, readOnly: true, anyResource: true, json: true, run: treeVerb,
+	}}
 }
 
 // treeLink is a link as `marsadm tree` shows it.

@@ -6,14 +6,13 @@ import (
 	"fmt"
 	"io"
 	"slices"
-	"strings"
-
-	"github.com/spf13/cobra"
+	"sync"
 
 	"mars/cluster/internal/admin/refusal"
 	"mars/cluster/internal/admin/rules"
 	"mars/cluster/status"
 	"mars/internal/format/input"
+	"mars/internal/sys/lists"
 )
 
 // resMode tells whether a command takes a RES word.
@@ -25,11 +24,27 @@ const (
 	optRes         // optional, default all
 )
 
-// verb is one command.
+// verb declares one command: its words, help, options and action.
 type verb struct {
-	name, args, help string
-	res              resMode
-	min, max         int // number of words after RES
+	name, args string
+	aliases    []string // further names, which the short help leaves out
+	aliasOf    string   // set by withAliases
+	suggestFor string   // the names that products such as ZFS, LVM and DRBD have for it
+	forms      []form
+
+	help           string // one line
+	about, example string
+	topic          func() string // replaces the help
+	bare           string        // if it prints no document with --json, the sentence that says so
+	whySingle      string        // hint after a list of resources
+	undo           string        // the command that deletes the name that this one creates
+
+	options     optionList // all that the action reads, beside the global ones
+	noWordsWith optionList // with one of these, min does not apply
+	res         resMode
+	min, max    int // number of words after RES
+	offers      resOffer
+	complete    completion // of the words after RES
 
 	hidden      bool // not in the short help
 	readOnly    bool // never writes
@@ -47,13 +62,18 @@ type verb struct {
 	guests      bool // the host may be a guest
 	ends        bool // ends a membership or resource; succeeds if that has ended before
 	deletes     bool // with ends: it ends the resource
-	view        bool // shows a macro; accepts --macro, --watch and --json
 	json        bool // has a document or keys of its own with --json
-	watch       bool // accepts --watch
 	explains    bool // reports a split brain itself, so no warning is needed
 
-	run  func(ctx context.Context, s *session, args []string) error
-	each func(ctx context.Context, j *job) error
+	check func(s *session, args []string) error // runs before the tree is opened
+	run   func(ctx context.Context, s *session, args []string) error
+	each  func(ctx context.Context, j *job) error
+}
+
+// form is a word after a command that chooses what it does.
+type form struct {
+	word, suggestFor string
+	options          optionList // those of the command that only some forms take
 }
 
 // changes reports whether the command can change something. Such a command must not stop half way.
@@ -73,7 +93,34 @@ type group struct {
 	verbs []verb
 }
 
+// commandTable holds the result of groups. It is filled at its first use, because actions such as help refer to it.
+var commandTable struct {
+	once   sync.Once
+	groups []group
+}
+
+// groups returns all commands. Callers must not change them.
 func groups() []group {
+	commandTable.once.Do(func() { commandTable.groups = lists.Map(declaredGroups(), group.withAliases) })
+	return commandTable.groups
+}
+
+// withAliases returns the group with a hidden command for each alias.
+func (g group) withAliases() group {
+	var all []verb
+	for _, v := range g.verbs {
+		all = append(all, v)
+		for _, name := range v.aliases {
+			alias := v
+			alias.name, alias.aliasOf, alias.help, alias.hidden = name, v.name, "= "+v.name, true
+			alias.aliases, alias.suggestFor, alias.topic = nil, "", nil
+			all = append(all, alias)
+		}
+	}
+	return group{g.title, all}
+}
+
+func declaredGroups() []group {
 	return []group{
 		{"Cluster", slices.Concat(clusterVerbs(), admissionVerbs(), secretVerbs(), mergeVerbs())},
 		{"Resources", slices.Concat(resourceVerbs(), volumeVerbs(), poolVerbs(), cloneVerbs(), guestVerbs())},
@@ -103,6 +150,15 @@ func ChangingCommands() (names []string) {
 		}
 	}
 	return names
+}
+
+func allVerbs() (all []*verb) {
+	for _, g := range groups() {
+		for i := range g.verbs {
+			all = append(all, &g.verbs[i])
+		}
+	}
+	return all
 }
 
 func findVerb(name string) *verb {
@@ -179,75 +235,53 @@ func report(w *lineWriter, err error) {
 
 // execute parses a normalised command line and runs its command. result is nil without --json.
 func execute(ctx context.Context, n normalised, result *jsonOutput, out, errOut *lineWriter, env Env) error {
-	root, opt := newRoot(n.command, func(cmd *cobra.Command, opt *options, v *verb, name string, args []string) error {
-		s := newSession(name, env, opt, out, errOut)
-		ctx, stop := context.WithCancel(cmd.Context())
-		defer stop()
-		if !v.changes() {
-			out.stopOnError(stop)
-		}
-		if result != nil {
-			result.capture(s, v)
-		}
-		err := s.start(ctx, v, args)
-		if s.Tree != nil && s.Tree.Err() != nil {
-			err = refusal.Named(s.Tree.Err(), name, "", s.Node) // links that could not be read have counted as missing
-		}
-		addHint(err, v, args)
-		if result != nil {
-			err = result.finish(s.jsonHead(), err)
-		}
-		return out.checkOutput(v, err)
-	})
-	opt.peerIPs, opt.afterDashes = n.peerIPs, n.afterDashes
-	root.SetArgs(n.args)
-	return root.ExecuteContext(ctx)
+	values, err := parseOptions(n)
+	if err != nil {
+		return err
+	}
+	v, err := verbOf(n)
+	if err != nil {
+		return err
+	}
+	warnings, err := v.keepDeclared(values, n.words)
+	if err != nil {
+		return err
+	}
+	s := newSession(v.name, env, newOptions(values), out, errOut)
+	s.opt.afterDashes = n.afterDashes
+	ctx, stop := context.WithCancel(ctx)
+	defer stop()
+	if !v.changes() {
+		out.stopOnError(stop)
+	}
+	if result != nil {
+		result.capture(s, v)
+	}
+	for _, text := range warnings {
+		s.Warn("%s", text)
+	}
+	err = s.start(ctx, v, n.words)
+	if s.Tree != nil && s.Tree.Err() != nil {
+		err = refusal.Named(s.Tree.Err(), v.name, "", s.Node) // links that could not be read have counted as missing
+	}
+	addHint(err, v, n.words)
+	if result != nil {
+		err = result.finish(s.jsonHead(), err)
+	}
+	return out.checkOutput(v, err)
 }
 
-// verbsFor returns the commands that the parser has to know for a command word. Only a word that is no command needs all
-// of them, for suggestions.
-func verbsFor(word string) (all []*verb) {
-	for _, g := range groups() {
-		for i := range g.verbs {
-			if g.verbs[i].name == word {
-				return []*verb{&g.verbs[i]}
-			}
-			all = append(all, &g.verbs[i])
-		}
+// verbOf returns the command of a command line.
+func verbOf(n normalised) (*verb, error) {
+	switch v := findVerb(n.command); {
+	case v != nil:
+		return v, nil
+	case n.command == "":
+		return nil, &refusal.UsageError{Reason: "no command given", Hint: "marsadm help lists the commands"}
+	case isMacroCommand(n.command):
+		return macroVerb(n.command), nil
 	}
-	if isMacroCommand(word) {
-		return nil
-	}
-	return all
-}
-
-// newRoot defines the options, and the commands for a command word. run is called for the command in the command line.
-func newRoot(
-	word string, run func(cmd *cobra.Command, opt *options, v *verb, name string, args []string) error,
-) (*cobra.Command, *options) {
-	root := &cobra.Command{
-		Use:           "marsadm [options] COMMAND [RESOURCE] [ARGS]",
-		Args:          cobra.ArbitraryArgs,
-		SilenceErrors: true, SilenceUsage: true,
-		CompletionOptions: cobra.CompletionOptions{DisableDefaultCmd: true},
-	}
-	opt := bind(root.PersistentFlags())
-	root.SetFlagErrorFunc(func(_ *cobra.Command, err error) error { return refusal.Usage("%v", err) })
-	root.SetHelpCommand(&cobra.Command{Use: "no-help", Hidden: true})
-	for _, v := range verbsFor(word) {
-		root.AddCommand(&cobra.Command{Use: v.name, Short: v.help, Hidden: v.hidden, Args: cobra.ArbitraryArgs,
-			RunE: func(cmd *cobra.Command, args []string) error { return run(cmd, opt, v, v.name, args) }})
-	}
-	root.RunE = func(cmd *cobra.Command, args []string) error {
-		switch {
-		case len(args) == 0:
-			return &refusal.UsageError{Reason: "no command given", Hint: "marsadm help lists the commands"}
-		case isMacroCommand(args[0]):
-			return run(cmd, opt, macroVerb(args[0]), args[0], args[1:])
-		}
-		return unknownCommand(args[0], args[1:])
-	}
-	return root, opt
+	return nil, unknownCommand(n.command, n.words)
 }
 
 // start checks the words of a command before it reads the tree, and runs the command.
@@ -267,20 +301,14 @@ func (s *session) start(ctx context.Context, v *verb, args []string) error {
 			res = "all"
 		}
 	}
+	if v.check != nil {
+		if err := v.check(s, args); err != nil {
+			return err
+		}
+	}
 	switch {
-	case len(rest) < v.min && !(v.newResource && s.opt.pool != (poolOptions{})):
+	case len(rest) < v.min && v.noWordsWith.firstGiven(s) == nil:
 		return refusal.Usage("%s: too few words", s.Command)
-	case (s.opt.watch > 0 && !v.watch || s.opt.macro != "") && !v.view:
-		return refusal.Usage("%s: --watch and --macro are for views only", s.Command)
-	case s.opt.json && v.name == "top":
-		return &refusal.UsageError{Reason: "top is for terminals", Hint: "marsadm status --json --watch prints the same for programs"}
-	case s.opt.maxLoss != nil && v.name != "failover" && v.name != "version": // the Pacemaker agent checks max_loss with version
-		return refusal.Usage("%s: --max-loss is for failover only", s.Command)
-	case s.checkOptions(v) != nil:
-		return s.checkOptions(v)
-	case len(rest) > 0 && v.name == "failover":
-		return &refusal.UsageError{Reason: fmt.Sprintf("%s: surplus word %q", s.Command, rest[0]),
-			Hint: "several resources are a comma list: " + strings.Join(args, ",")}
 	case v.max >= 0 && len(rest) > v.max:
 		return refusal.Usage("%s: surplus word %q", s.Command, rest[v.max])
 	}
@@ -292,7 +320,7 @@ func (s *session) start(ctx context.Context, v *verb, args []string) error {
 		return s.named(v.run(ctx, s, rest))
 	}
 	if (v.single || v.newResource) && res == "all" {
-		return s.refuseSeveral()
+		return v.refuseSeveral()
 	}
 	res, err := s.cutVolume(v, res)
 	if err != nil {

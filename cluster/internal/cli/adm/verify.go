@@ -15,43 +15,59 @@ import (
 	"mars/internal/format/verifyreport"
 )
 
-func verifyVerbs() []verb {
-	return []verb{
-		{name: "verify", args: "RES", help: "compare the disks of all members while the device is in use; --repair corrects them",
-			res: oneRes, watch: true, json: true, unlimited: true, each: verify},
-		{name: "verify-stop", args: "RES", help: "end the verify that is running", res: oneRes, each: call((*admin.Client).StopVerify)},
-		{name: "set-verify-interval", args: "RES INTERVAL", help: "verify regularly, for example every 7d; 0 = never",
-			res: oneRes, min: 1, max: 1, each: setVerifyInterval},
-		{name: "get-verify-interval", args: "RES", help: "print the interval in seconds", res: oneRes, readOnly: true,
-			each: func(_ context.Context, j *job) error { return j.printLinkOr(schema.VerifyInterval.Of(j.Res).Path, "0") }},
-	}
-}
+var (
+	optRepair   = switchOption(option{name: "repair", strict: true, help: "write the content of the majority to the ranges that differ"})
+	optFromHost = textOption(option{name: "from", value: "HOST", nonEmpty: true, strict: true, complete: hostNames,
+		help: "with --repair: the member with the right copy"})
+	optKept = textOption(option{name: "kept", value: "NUMBER", nonEmpty: true, strict: true,
+		help: "with --from: write the sectors of that host that this repair has overwritten"})
+)
 
-func init() {
-	details["verify"] = detail{"Each member reads its disk at the same log position. " +
-		"The command waits for the result without a time limit unless --timeout is given; " +
-		"--watch shows the progress, --no-wait only starts it. Exit code 0: all copies are equal; 4: " +
-		"a copy differs or is unreadable; 5: a member was not compared. " +
-		"--repair writes the content of the majority to the ranges that differ, also on the primary. " +
-		"Without a majority, as with two members, the copy that agrees with the log wins, or else the primary. " +
-		"The repair then keeps the overwritten sectors, and prints the command with --kept that chooses them instead. " +
-		"With --repair --force the primary always wins, and with --repair --from HOST that member.",
-		"marsadm verify r0 --watch"}
-	details["verify-stop"] = detail{"The members remove their snapshots. Differences that were found stay reported.",
-		"marsadm verify-stop r0"}
-	details["set-verify-interval"] = detail{"INTERVAL is a span of time like 12h or 7d, or a number of seconds. " +
-		"The primary starts a verify when the last one is so old, and at once if there was none. " +
-		"It repairs nothing. A copy that has not been proven equal for two intervals raises a warning.",
-		"marsadm set-verify-interval r0 7d"}
-	details["get-verify-interval"] = detail{"0 means that verify is not scheduled.", "marsadm get-verify-interval r0"}
+func verifyVerbs() []verb {
+	return []verb{{
+		name: "verify", args: "RES", suggestFor: "scrub compare",
+		help: "compare the disks of all members while the device is in use; --repair corrects them",
+		about: "Each member reads its disk at the same log position. The command waits for the result without a time limit unless " +
+			"--timeout is given; --watch shows the progress, --no-wait only starts it. Exit code 0: all copies are equal; " +
+			"4: a copy differs or is unreadable; 5: a member was not compared. " +
+			"--repair writes the content of the majority to the ranges that differ, also on the primary. " +
+			"Without a majority, as with two members, the copy that agrees with the log wins, or else the primary. " +
+			"The repair then keeps the overwritten sectors, and prints the command with --kept that chooses them instead. " +
+			"With --repair --force the primary always wins, and with --repair --from HOST that member.",
+		example: "marsadm verify r0 --watch",
+		options: uses(optRepair, optFromHost, optKept, optWatch.withHelp("show the progress (2)")),
+		res:     oneRes, json: true, unlimited: true, each: verify,
+	}, {
+		name: "verify-stop", args: "RES",
+		help:    "end the verify that is running",
+		about:   "The members remove their snapshots. Differences that were found stay reported.",
+		example: "marsadm verify-stop r0",
+		res:     oneRes, each: call((*admin.Client).StopVerify),
+	}, {
+		name: "set-verify-interval", args: "RES INTERVAL",
+		help: "verify regularly, for example every 7d; 0 = never",
+		about: "INTERVAL is a span of time like 12h or 7d, or a number of seconds. " +
+			"The primary starts a verify when the last one is so old, and at once if there was none. It repairs nothing. " +
+			"A copy that has not been proven equal for two intervals raises a warning.",
+		example:  "marsadm set-verify-interval r0 7d",
+		complete: offer("0", "1d", "7d", "30d"),
+		res:      oneRes, min: 1, max: 1, each: setVerifyInterval,
+	}, {
+		name: "get-verify-interval", args: "RES",
+		help:    "print the interval in seconds",
+		about:   "0 means that verify is not scheduled.",
+		example: "marsadm get-verify-interval r0",
+		res:     oneRes, readOnly: true,
+		each: func(_ context.Context, j *job) error { return j.printLinkOr(schema.VerifyInterval.Of(j.Res).Path, "0") },
+	}}
 }
 
 func verify(ctx context.Context, j *job) error {
 	j.liftTimeout()
-	if j.opt.kept != "" {
-		return verifyops.RestoreKept(ctx, j.Session, j.opt.kept, j.opt.from)
+	if optKept.of(j) != "" {
+		return verifyops.RestoreKept(ctx, j.Session, optKept.of(j), optFromHost.of(j))
 	}
-	result, err := j.client().Verify(ctx, string(j.Res), admin.VerifyOptions{Options: j.options(), Repair: j.opt.repair, From: j.opt.from})
+	result, err := j.client().Verify(ctx, string(j.Res), admin.VerifyOptions{Options: j.options(), Repair: optRepair.of(j), From: optFromHost.of(j)})
 	j.followInterval = 0 // there is no copy to follow
 	if j.result != nil && result.Copies != nil {
 		resultMu.Lock()

@@ -25,22 +25,51 @@ import (
 	"mars/symlinktree"
 )
 
+var (
+	optMacro     = textOption(option{name: "macro", value: "TEXT", help: "evaluate this text of the macro language"})
+	optThreshold = newOption(status.DefaultThreshold, ParseSize, option{name: "threshold", value: "SIZE", repeated: replaces,
+		complete: offer("4096", "1M", "10M"), help: "amounts below this are not worth a hint (10M)"})
+	optStuck = spanOption(defaults.Stuck, time.Second, option{name: "stuck-seconds", value: "SECONDS", repeated: replaces,
+		complete: offer("3600"), help: "without progress for this long is stuck (3600)"})
+
+	viewOptions = uses(optWatch, optMacro, optThreshold, optStuck, optKeepBackups.withHelp("a variable for macros (168)"), limitOptions)
+)
+
 func viewVerbs() []verb {
-	return []verb{
-		{name: "view", args: "[RES]", help: "status of resources", res: optRes, readOnly: true, anyResource: true,
-			view: true, max: -1, run: viewVerb("default")},
-		{name: "view-NAME", args: "[RES] [ARGS]", help: "one value or line: marsadm help view lists the names",
-			hidden: true, readOnly: true, max: -1,
-			run: func(context.Context, *session, []string) error {
-				return refusal.Usage("view-NAME stands for many commands: marsadm help view")
-			}},
-		{name: "role", args: "RES [HOST]", help: "what this host is and should be", res: oneRes, max: 1, readOnly: true,
-			anyResource: true, each: roleVerb},
-		{name: "state", args: "RES [HOST]", hidden: true, res: oneRes, max: 1, readOnly: true, anyResource: true, each: roleVerb},
-		{name: "dump-macros", help: "print the texts of the compiled-in views, to be copied to NAME.tpl files",
-			hidden: true, noTree: true, run: dumpMacros(false)},
-		{name: "dump-all-macros", help: "likewise, and the names of all primitives", hidden: true, noTree: true, run: dumpMacros(true)},
-	}
+	return []verb{{
+		name: "view", args: "[RES]", aliases: []string{"show-info", "mars-info"},
+		help:    "status of resources",
+		about:   "The status of one, several or all resources; help view lists all names.",
+		example: "marsadm view all",
+		topic:   viewHelp,
+		options: viewOptions,
+		res:     optRes, readOnly: true, anyResource: true, max: -1, json: true, run: viewVerb("default"),
+	}, {
+		name: "view-NAME", args: "[RES] [ARGS]",
+		help:    "one value or line: marsadm help view lists the names and options",
+		example: "marsadm view-role r0",
+		hidden:  true, readOnly: true, max: -1,
+		run: func(context.Context, *session, []string) error {
+			return refusal.Usage("view-NAME stands for many commands: marsadm help view")
+		},
+	}, {
+		name: "role", args: "RES [HOST]", aliases: []string{"state"},
+		help:     "what this host is and should be",
+		about:    "\"I am actually primary\" or secondary, and the designated primary if that differs.",
+		example:  "marsadm role r0",
+		complete: hostNames,
+		res:      oneRes, max: 1, readOnly: true, anyResource: true, each: roleVerb,
+	}, {
+		name:   "dump-macros",
+		help:   "print the texts of the compiled-in views, to be copied to NAME.tpl files",
+		bare:   staysText,
+		hidden: true, noTree: true, run: dumpMacros(false),
+	}, {
+		name:   "dump-all-macros",
+		help:   "likewise, and the names of all primitives",
+		bare:   staysText,
+		hidden: true, noTree: true, run: dumpMacros(true),
+	}}
 }
 
 // macroName returns the NAME of a command view-NAME, or of the original's other spellings.
@@ -59,7 +88,7 @@ func isMacroCommand(command string) bool { _, ok := macroName(command); return o
 func macroVerb(command string) *verb {
 	name, _ := macroName(command)
 	return &verb{name: command, args: "[RES] [ARGS]", res: noRes, max: -1, readOnly: true, anyResource: true,
-		view: true, run: viewVerb(name)}
+		options: viewOptions, json: true, run: viewVerb(name)}
 }
 
 // viewVerb returns the function that evaluates a macro for no resource, for one, or for a list.
@@ -69,8 +98,8 @@ func viewVerb(name string) func(context.Context, *session, []string) error {
 		if err != nil {
 			return err
 		}
-		if s.opt.watch > 0 {
-			return s.watch(ctx, s.opt.watch, v.once)
+		if optWatch.of(s) > 0 {
+			return s.watch(ctx, optWatch.of(s), v.once)
 		}
 		return v.once(ctx)
 	}
@@ -94,8 +123,8 @@ func (s *session) newViewer(name string, args []string) (*viewer, error) {
 	}
 	lib.Notice = func(line string) { s.Warn("%s", line) }
 	v := &viewer{s: s, name: name, lib: lib}
-	if s.opt.macro != "" {
-		if v.program, err = macro.ParseFile("--macro", s.opt.macro); err != nil {
+	if optMacro.of(s) != "" {
+		if v.program, err = macro.ParseFile("--macro", optMacro.of(s)); err != nil {
 			return nil, refusal.Usage("%v", err)
 		}
 	} else if cond, ok := strings.CutPrefix(name, "wait-"); ok && !lib.Knows(name) {
@@ -296,7 +325,8 @@ func (v *viewer) warnNode() {
 // context returns the Context in which macros are evaluated.
 func (v *viewer) context(res string) *macro.Context {
 	s := v.s
-	c := s.context(res)
+	c := s.withLimits(res)
+	c.Threshold, c.Stuck = optThreshold.of(s), optStuck.of(s)
 	c.Lib, c.Root = v.lib, s.Tree.Root()
 	c.Vars = s.macroVars()
 	c.StatusText = func(res, pattern string) string {
@@ -339,8 +369,8 @@ func (s *session) macroVars() map[string]string {
 	}
 	return map[string]string{
 		"cmd": s.Command, "force": count(s.opt.force), "dry-run": dry, "verbose": count(s.opt.verbose),
-		"keep-backup-hours":   fmt.Sprint(int64(s.opt.keepBackups / time.Hour)),
-		"keep-backup-seconds": fmt.Sprint(int64(s.opt.keepBackups / time.Second)),
+		"keep-backup-hours":   fmt.Sprint(int64(optKeepBackups.of(s) / time.Hour)),
+		"keep-backup-seconds": fmt.Sprint(int64(optKeepBackups.of(s) / time.Second)),
 	}
 }
 

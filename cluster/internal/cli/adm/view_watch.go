@@ -9,6 +9,12 @@ import (
 	"mars/internal/sys/wait"
 )
 
+var (
+	optWatch = spanOption(0, time.Second, option{name: "watch", value: "SECONDS", implied: "2", repeated: replaces,
+		help: "show it again and again (2)"})
+	watchCopy = optWatch.withHelp("show the copy to its end (2)")
+)
+
 // minWatch is the shortest pause of --watch.
 const minWatch = 50 * time.Millisecond
 

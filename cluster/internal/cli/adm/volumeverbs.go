@@ -16,29 +16,34 @@ import (
 	"mars/symlinktree"
 )
 
-func volumeVerbs() []verb {
-	return []verb{
-		{name: "add-volume", args: "RES NAME DISK [SIZE]", help: "add a disk that shares the write order and the role of a resource",
-			res: oneRes, min: 1, max: 3, single: true, mounted: true, watch: true, placed: true, each: addVolume},
-		{name: "remove-volume", args: "RES NAME",
-			help: "remove a volume from a resource; disks outside of pools stay as they are",
-			res:  oneRes, min: 1, max: 1, single: true, placed: true, each: removeVolume},
-	}
-}
+var optFromResource = textOption(option{name: "from-resource", value: "OTHER", strict: true, complete: resourceNames(&verb{}),
+	help: "this resource becomes the volume, without a copy"})
 
-func init() {
-	details["add-volume"] = detail{"First on the primary: what is on DISK stays, and the device RES.NAME appears while RES is in use. " +
-		"Then on each other member: its DISK loses its content, and only the new volume is copied. " +
-		"DISK and SIZE are as in create-resource. " +
-		"Refused while a member runs an older release; while one does not answer it needs --force. " +
-		"With --size instead of DISK, one command on any node adds a volume of zeroes to all replicas in pools. " +
-		"With --from-resource=OTHER instead of DISK, the resource OTHER becomes the volume without a copy, and is deleted. " +
-		"Both must have the same members and primary, and be closed and consistent. After an interruption, repeat the command.",
-		"marsadm add-volume db wal /dev/vg/wal"}
-	details["remove-volume"] = detail{"On the primary. Refused while the device RES.NAME is in use, and during a verify, a rewind or a resize. " +
-		"A secondary closes its disk when it has replayed all writes to the volume. The first volume cannot be removed. " +
-		"With replicas in pools it runs on any node, and the pool disks of the volume are deleted.",
-		"umount /dev/mars/db.wal && marsadm remove-volume db wal"}
+func volumeVerbs() []verb {
+	return []verb{{
+		name: "add-volume", args: "RES NAME DISK [SIZE]",
+		help: "add a disk that shares the write order and the role of a resource",
+		about: "First on the primary: what is on DISK stays, and the device RES.NAME appears while RES is in use. " +
+			"Then on each other member: its DISK loses its content, and only the new volume is copied. " +
+			"DISK and SIZE are as in create-resource. Refused while a member runs an older release; " +
+			"while one does not answer it needs --force. With --size instead of DISK, one command on any node adds a volume of " +
+			"zeroes to all replicas in pools. With --from-resource=OTHER instead of DISK, the resource OTHER becomes the volume " +
+			"without a copy, and is deleted. Both must have the same members and primary, and be closed and consistent. " +
+			"After an interruption, repeat the command.",
+		example:  "marsadm add-volume db wal /dev/vg/wal",
+		options:  uses(optSize, optFromResource, watchCopy),
+		complete: byPlace(volumeNames, files, nil),
+		res:      oneRes, min: 1, max: 3, single: true, mounted: true, placed: true, each: addVolume,
+	}, {
+		name: "remove-volume", args: "RES NAME",
+		help: "remove a volume from a resource; disks outside of pools stay as they are",
+		about: "On the primary. Refused while the device RES.NAME is in use, and during a verify, a rewind or a resize. " +
+			"A secondary closes its disk when it has replayed all writes to the volume. The first volume cannot be removed. " +
+			"With replicas in pools it runs on any node, and the pool disks of the volume are deleted.",
+		example:  "umount /dev/mars/db.wal && marsadm remove-volume db wal",
+		complete: volumeNames,
+		res:      oneRes, min: 1, max: 1, single: true, placed: true, each: removeVolume,
+	}}
 }
 
 // parseVolumeDisk reads the DISK of a further volume, which is a path or the size of a file.
@@ -76,14 +81,14 @@ func cutVolumeDisks(res string, words []string) (rest []string, disks []admin.Vo
 }
 
 func addVolume(ctx context.Context, j *job) (err error) {
-	o := admin.VolumeOptions{Options: j.options(), FromResource: j.opt.fromResource}
+	o := admin.VolumeOptions{Options: j.options(), FromResource: optFromResource.of(j)}
 	switch o.Name = j.args[0]; {
-	case j.opt.given("from-resource") && o.FromResource == "":
+	case optFromResource.given(j) && o.FromResource == "":
 		return refusal.Usage("add-volume: --from-resource is empty")
-	case j.opt.given("size") && len(j.args) > 1:
+	case optSize.given(j) && len(j.args) > 1:
 		return refusal.Usage("add-volume: give either a disk or --size")
-	case j.opt.given("size"):
-		if o.Size, err = parseWantedSize(j.opt.pool.size); err != nil {
+	case optSize.given(j):
+		if o.Size, err = parseWantedSize(optSize.of(j)); err != nil {
 			return err
 		}
 	case o.FromResource == "" && len(j.args) == 1:

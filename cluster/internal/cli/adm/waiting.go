@@ -7,18 +7,32 @@ import (
 )
 
 func waitVerbs() []verb {
-	return []verb{
-		{name: "wait-cluster", args: "[RES]",
-			help: "wait until all reachable peers have exchanged their changes with this node", res: optRes,
-			anyResource: true, joining: true, run: waitCluster(false)},
-		{name: "wait-connect", args: "[RES]", hidden: true, res: optRes, anyResource: true, joining: true, run: waitCluster(false)},
-		{name: "update-cluster", args: "[RES]", hidden: true, help: "likewise, fetching everything", res: optRes,
-			anyResource: true, joining: true, run: waitCluster(true)},
-		{name: "wait-resource", args: "RES CONDITION",
-			help: "wait for a state (is-device, is-consistent) or a switch", res: oneRes, min: 1, max: 1, each: waitResource},
-		{name: "wait-umount", args: "RES", help: "wait until the device is not in use any more", res: oneRes,
-			anyResource: true, each: waitUmount},
-	}
+	return []verb{{
+		name: "wait-cluster", args: "[RES]", aliases: []string{"wait-connect"},
+		help:    "wait until all reachable peers have exchanged their changes with this node",
+		about:   "Peers that are known to be dead are not waited for, but named.",
+		example: "marsadm wait-cluster",
+		res:     optRes, anyResource: true, joining: true, run: waitCluster(false),
+	}, {
+		name: "update-cluster", args: "[RES]",
+		help:    "likewise, fetching everything",
+		about:   "Peers that are known to be dead are not waited for, but named.",
+		example: "marsadm update-cluster",
+		hidden:  true, res: optRes, anyResource: true, joining: true, run: waitCluster(true),
+	}, {
+		name: "wait-resource", args: "RES CONDITION", suggestFor: "wait-sync",
+		help: "wait for a state (is-device, is-consistent) or a switch",
+		about: "CONDITION is [is-]{attach|fetch|replay|sync|primary|secondary}[-on|-off], or is-{device|consistent}[-on|-off]. " +
+			"With is- it is what marsd reports, without what is ordered.",
+		example:  "marsadm wait-resource r0 is-device --timeout=60",
+		complete: offerFrom(conditions),
+		res:      oneRes, min: 1, max: 1, each: waitResource,
+	}, {
+		name: "wait-umount", args: "RES",
+		help:    "wait until the device is not in use any more",
+		example: "marsadm wait-umount r0 && marsadm secondary r0",
+		res:     oneRes, anyResource: true, each: waitUmount,
+	}}
 }
 
 func waitCluster(wholeTrees bool) func(context.Context, *session, []string) error {
@@ -35,4 +49,12 @@ func waitResource(ctx context.Context, j *job) error {
 
 func waitUmount(ctx context.Context, j *job) error {
 	return j.client().WaitUnused(ctx, string(j.Res), j.options())
+}
+
+func conditions() []string {
+	var out []string
+	for _, w := range []string{"attach", "fetch", "replay", "sync", "primary", "secondary"} {
+		out = append(out, "is-"+w, "is-"+w+"-off", w+"-on", w+"-off")
+	}
+	return append(out, "is-device", "is-device-off")
 }

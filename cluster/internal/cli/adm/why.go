@@ -10,24 +10,15 @@ import (
 )
 
 func explainVerbs() []verb {
-	return []verb{{name: "why", args: "[RES]", explains: true,
+	return []verb{{
+		name: "why", args: "[RES]",
 		help: "why a resource is in its state, what it waits for, and what to type next",
-		res:  optRes, readOnly: true, anyResource: true, json: true, each: whyVerb}}
-}
-
-func init() {
-	details["why"] = detail{"Looks at the tree only. For each reason: the link that says so and since when, " +
-		"which host or process it waits for, and the next command to type. With --host=NAME for another member; " +
-		"--json for programs.",
-		"marsadm why r0"}
-	details["tree"] = detail{"With -v also what was deleted. " +
-		"BROKEN marks values that marsd ignores, pending orders that it has not carried out.",
-		"marsadm tree r0"}
-	details["check"] = detail{"A plugin for Nagios and its kin: one line of summary with performance data, " +
-		"then one line for each problem, the worst first, in at most 4,096 bytes. " +
-		"Of many resources the performance data have sums, or the largest lag: check them one by one, or take --json. " +
-		"Each of the --check options is WARN:CRIT. RES may be several words; all if left out.",
-		"marsadm check --check-lag=60:600 --check-rest=1G:10G"}
+		about: "Looks at the tree only. For each reason: the link that says so and since when, which host or process it waits for, " +
+			"and the next command to type. With --host=NAME for another member; --json for programs.",
+		example:  "marsadm why r0",
+		options:  limitOptions,
+		explains: true, res: optRes, readOnly: true, anyResource: true, json: true, each: whyVerb,
+	}}
 }
 
 // reason is a finding as `why --json` shows it.
@@ -93,7 +84,7 @@ type whyDocument struct {
 
 func whyVerb(_ context.Context, j *job) error {
 	j.recheckSplit(string(j.Res))
-	c := &j.context(string(j.Res)).Context
+	c := &j.withLimits(string(j.Res)).Context
 	r := c.Report(j.Host)
 	if j.opt.json {
 		list := reasons(c, findingsByNode(causes(c, r)))
