@@ -175,7 +175,7 @@ func (m *model) mustRestore(moment string) {
 // shows can be restored, and each restored moment is exact.
 func (m *model) checkArchives() {
 	for _, n := range m.members() {
-		if n.archives() && !m.w.failed() {
+		if n.archives() && !m.differs(n) && !m.w.failed() {
 			if c := m.run(n, 0, "archive", "wait", string(res)); c.code != adm.ExitDone {
 				m.w.violation("P24", "%q fails in a healthy cluster: %s", c, c.text)
 			}

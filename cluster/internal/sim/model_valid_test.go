@@ -24,7 +24,8 @@ type contract struct {
 }
 
 var contracts = []contract{
-	{"up attach resume-fetch resume-sync resume-replay admit-clients verify-stop cron log-delete-all log-purge-all backup", byMember, healthy},
+	{"up attach resume-fetch resume-sync resume-replay admit-clients verify-stop cron log-delete-all log-purge-all", byMember, healthy},
+	{"backup", func(m *model, c *command) bool { return byMember(m, c) && !m.differs(c.on) }, healthy},
 	{"log-rotate", byPrimary, healthy},
 	{"snapshot", canSnapshot, healthy},
 	{"snapshot-delete", func(m *model, c *command) bool { return m.lists(c.on, c.args[2]) }, healthy},
@@ -156,7 +157,12 @@ func canUseArchive(m *model, c *command) bool {
 	if c.has("prune") {
 		return m.openTarget(c.args[2]) != nil
 	}
-	return byMember(m, c) && c.on.archives()
+	return byMember(m, c) && c.on.archives() && !m.differs(c.on)
+}
+
+// differs reports whether verify has found the copy of a member different after the step "rot". It gives no image then.
+func (m *model) differs(n *node) bool {
+	return len(m.rotten) > 0 && schema.Verified.Of(res, n.name).Get(n.snapshot()).Defect.Kind != ""
 }
 
 // canJoin: the command names a pool, or a disk of sufficient size for each volume.
