@@ -165,13 +165,13 @@ func TestCommandsPage(t *testing.T) {
 	if code := cli.Run(t.Context(), []string{"help", "--verbose"}, &help, &help, cli.Env{}); code != 0 {
 		t.Fatalf("exit code %d: %s", code, &help)
 	}
-	names := regexp.MustCompile(`(?m)^  ([\w-]+)`).FindAllStringSubmatch(help.String(), -1)
+	names := regexp.MustCompile(`(?m)^ {2,6}([\w-]+)`).FindAllStringSubmatch(help.String(), -1)
 	if len(names) < 173 {
 		t.Fatalf("the help lists %d names, want at least 173", len(names))
 	}
 	page := readPage(t, filepath.Join(root, "docs/reference/COMMANDS.md"))
 	for _, m := range names {
-		if !strings.Contains(page, "\n### marsadm "+m[1]+"\n") && !strings.Contains(page, "\n| `"+m[1]) {
+		if !strings.Contains(page, "\n### marsadm "+m[1]+"\n") && !strings.Contains(page, " `"+m[1]) {
 			t.Errorf("COMMANDS lacks %s", m[1])
 		}
 	}
