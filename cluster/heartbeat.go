@@ -154,6 +154,7 @@ func (n *Node) publishNodeStatus() {
 	}
 	if tag, ok := schema.Buildtag.Of(node).Lookup(n.tree); ok {
 		n.put(schema.SnapshotSupport.Of(node).To(tag))
+		n.put(schema.FeedSupport.Of(node).To(tag))
 	}
 	n.put(schema.CompatAlivelinks.Of(node).To(false))
 	export, _ := n.defaultExport(n.links())

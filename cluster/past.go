@@ -3,7 +3,9 @@ package cluster
 import (
 	"context"
 	"io"
+	"net"
 	"net/url"
+	"os"
 	"path/filepath"
 
 	"mars/cluster/internal/archive/archiver"
@@ -41,6 +43,27 @@ func (w *worker) closeDeviceForRewind(f *plan.Facts) {
 		}
 		return w.device.Closed, nil
 	})
+}
+
+// listenFeed is past.Config.ListenFeed.
+func (w *worker) listenFeed() (net.Listener, error) {
+	path := filepath.Join(w.cfg.NBDDir, string(w.Res)+".feed")                    // as long as the path of the device's socket
+	if listen := w.cfg.Network.Listen; listen != nil && w.cfg.OpenExport != nil { // there is no directory of sockets
+		return listen("unix", path)
+	}
+	if err := os.MkdirAll(w.cfg.NBDDir, 0o700); err != nil {
+		return nil, err
+	}
+	_ = os.Remove(path) // of a killed marsd; Listen reports one that stays
+	l, err := net.Listen("unix", path)
+	if err != nil {
+		return nil, err
+	}
+	if err := os.Chmod(path, 0o600); err != nil {
+		l.Close()
+		return nil, err
+	}
+	return l, nil
 }
 
 // atMark is device.EngineConfig.AtMark.

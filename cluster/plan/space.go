@@ -155,7 +155,7 @@ const (
 // early, because another member can have less space than the primary.
 func (d *decision) isFilled() bool {
 	order, _ := schema.CloneOf(d.Tree, d.Res)
-	return order.Token != "" || schema.Restoring.Of(d.Res, d.Facts.Node).Get(d.Tree)
+	return order.Token != ""
 }
 
 // laterGap returns a host whose history has a gap after the position of this node. If there is a head, only that

@@ -57,7 +57,7 @@ func (x *finder) find() {
 		}
 		return
 	}
-	if paststatus.FindLastCopy(x.Finder) {
+	if paststatus.FindLastCopy(x.Finder) || paststatus.FindRemoved(x.Finder) {
 		return
 	}
 	x.Explained = slices.Contains(x.causes(), true)

@@ -144,6 +144,7 @@ func TestAdviceLastCopy(t *testing.T) {
 	b.Adm("wait-cluster")
 	operator.Finds(b, "last-copy", func(p operator.Advice) bool { operator.Do(c, b, p.Next); return true })
 	rig.WantSaid(b, 1, "protects its last copy", "invalidate", "r0")
+	rig.WantSaid(b, 1, "protects its last copy", "join-resource", "r0", b.Disk("other", 2*rig.MiB), "--force")
 	b.Adm("snapshot", "r0", "rescue")
 	rig.Same(t, "the last copy", b.Content("r0@rescue"), data)
 
@@ -153,4 +154,40 @@ func TestAdviceLastCopy(t *testing.T) {
 	data = a.FillDevice("r0", 2*rig.MiB, 'C')
 	b.Adm("join-resource", "r0", "--pool=fast")
 	b.StoresInPool(data)
+}
+
+// TestAdviceProtectedRemoved: a protected replica that another node has removed reports that, and begins no sync that no member
+// would serve. It can join again with its snapshots.
+func TestAdviceProtectedRemoved(t *testing.T) {
+	t.Parallel()
+	c := rig.PoolCluster(t, []string{"limit=8M", "limit=8M"}, rig.FastArgs...)
+	a, b := c.Nodes[0], c.Nodes[1]
+	a.Adm("create-resource", "r0", "--size=1M", "--on=hosta")
+	data, disk := a.FillDevice("r0", rig.MiB, 'A'), b.Disk("disk", 2*rig.MiB)
+	b.Adm("join-resource", "r0", disk)
+	b.Adm("wait-resource", "r0", "is-consistent")
+	b.Adm("set-retention", "r0", "1h")
+	b.Adm("set-protection", "r0", "on")
+	b.Adm("snapshot", "r0", "kept")
+	readable := func() {
+		b.WaitFor("serves the snapshot", func() bool { _, err := rig.TryTool(t, "nbdinfo", b.URI("r0@kept")); return err == nil })
+		rig.Same(t, "the snapshot", b.Content("r0@kept"), data)
+	}
+	b.Stop()
+	a.Adm("leave-resource", "r0", "--host=hostb", "--force")
+	a.Adm("resize", "r0", "2M")
+	later := a.FillDevice("r0", 2*rig.MiB, 'B')
+	b.Start()
+	rig.WantSaid(b, 1, "has removed hostb", "invalidate", "r0")
+	operator.Finds(b, "protected-removed", func(p operator.Advice) bool { operator.Do(c, b, p.Next); return true })
+	for _, args := range [][]string{{"invalidate", "r0", "--force"}, {"fake-sync", "r0"}, {"join-resource", "r0", disk}} {
+		rig.WantSaid(b, 1, "has removed hostb", args...)
+	}
+	rig.WantSaid(b, 1, "protects its past", "leave-resource", "r0")
+	readable()
+
+	b.Adm("join-resource", "r0", disk, "--force")
+	b.WaitFor("has the new data", func() bool { return bytes.Equal(rig.ReadFile(t, disk), later) })
+	readable()
+	operator.IsFine(c)
 }

@@ -1,7 +1,7 @@
 package archive
 
 import (
-	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 
@@ -11,6 +11,7 @@ import (
 )
 
 // TestRestoreWaitsForLogSpace: a restore that is larger than /mars causes no emergency mode, although its replica is slow.
+// It outlasts a restart of marsd.
 func TestRestoreWaitsForLogSpace(t *testing.T) {
 	testutil.Long(t)
 	c := rig.NewCluster(t, 2, rig.Apart(), rig.WithMars(256*rig.MiB, 0),
@@ -27,7 +28,6 @@ func TestRestoreWaitsForLogSpace(t *testing.T) {
 
 	a.Adm("set-traffic-limit", "log", "100")
 	cmd, output := a.Marsadm(t.Context(), "restore", dir+"/target", "--as=r1"), realnode.Log(dir+"/output")
-	cmd.Env = append(cmd.Environ(), "XDG_CACHE_HOME="+dir)
 	restore, err := realnode.Start(cmd, output)
 	if err != nil {
 		t.Fatal(err)
@@ -38,14 +38,16 @@ func TestRestoreWaitsForLogSpace(t *testing.T) {
 		}
 		return true
 	}
-	a.WaitFor("waits", func() bool { return sound() && strings.Contains(output.Text(), "waits for space for logs") })
+	a.WaitFor("waits", func() bool {
+		answers, _ := filepath.Glob(a.Root() + "/local-hosta/snapshotted-r1.*")
+		return sound() && len(answers) > 0 && strings.Contains(a.Link("local-hosta/"+filepath.Base(answers[0])), "waits for space for logs")
+	})
+	a.Kill()
+	a.Start()
 	a.Adm("set-traffic-limit", "log", "0")
 	a.WaitFor("ends the restore", func() bool { return sound() && !restore.Running() })
 	if err := restore.Wait(); err != nil {
 		t.Fatalf("%v:\n%s", err, output.Text())
-	}
-	if _, err := os.Lstat(a.Root() + "/resource-r1/local-hosta/restoring"); err == nil {
-		t.Error("the resource still counts as being restored")
 	}
 	b.Adm("primary", "r1")
 	rig.WantDevice(b, "r1", rig.ReadFile(t, disk))

@@ -41,6 +41,9 @@ func (m *Merger) keepProtected(link *incoming) bool {
 	if r := link.at.Res; link.at.Row == schema.Deleted.Row && !link.IsDeleted() && link.Stamp > schema.Disk.Of(r, m.cfg.Node).Read(m.tree).Stamp {
 		m.put(schema.LastCopy.Of(r, m.cfg.Node).To(true))
 	}
+	if own, _ := m.tree.Entry(link.Path); link.at.Row == schema.Disk.Row && link.Stamp > own.Stamp {
+		m.put(schema.Removed.Of(link.at.Res, m.cfg.Node).To(own.Stamp))
+	}
 	m.Recheck(link.from.Name(), path.Dir(link.Path))
 	return false
 }

@@ -18,10 +18,11 @@ import (
 	"mars/symlinktree"
 )
 
-var errOtherFill = errors.New("another command has taken the clone over, or has deleted it")
+var errOtherFill = errors.New("another command has taken the copy over, or has deleted the resource")
 
 // fill carries out schema.OrderFill: it gives each volume of this primary the content of the volume of that name in a
-// snapshot of another resource. It writes only what differs, so a repetition continues an interrupted copy.
+// snapshot of another resource, or in the feed of a restore. It writes only what differs, so a repetition continues an
+// interrupted copy.
 func (p *Past) fill(ctx context.Context, token string, report func(string)) (at logfile.Position, err error) {
 	f, begin := filler{Past: p, token: token, report: report}, time.Now()
 	err = p.rewinder.await(ctx, func() (bool, error) { // the request can overtake its order
@@ -78,6 +79,9 @@ func (f *filler) checkOrder() error {
 
 func (f *filler) copyVolumes(ctx context.Context) error {
 	order, _ := schema.CloneOf(f.r.Tree, f.r.Res)
+	if order.IsRestore() {
+		return f.receiveVolumes(ctx)
+	}
 	source := f.cfg.Other(symlinktree.Resource(order.Source))
 	if source == nil {
 		return cmp.Or(f.checkOrder(), fmt.Errorf("the disk of %s is not open", order.Source))

@@ -6,7 +6,9 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"net"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"mars/cluster/internal/past/branch"
@@ -40,6 +42,8 @@ type Config struct {
 	Room func(snapshots, logs int64) error
 	// LogsShort measures the space for logs, and reports whether a writer that can wait has to do so.
 	LogsShort func() bool
+	// ListenFeed opens the socket at which marsadm sends the data of a restore.
+	ListenFeed func() (net.Listener, error)
 	// Ends reports whether marsd is stopping.
 	Ends func() bool
 
@@ -66,6 +70,7 @@ type Past struct {
 	rewinder rewinder
 	mover    mover
 	supply   supply
+	feed     atomic.Pointer[schema.FeedState] // nil: no restore runs
 }
 
 // New returns the Past of a resource. Close has to follow.
@@ -103,6 +108,7 @@ func (p *Past) Round(d Device) {
 	p.retainer.round()
 	p.rewinder.round(d)
 	p.mover.round()
+	Publish(p.r, schema.Feed.Of(p.r.Res, p.r.Node), *cmp.Or(p.feed.Load(), &schema.FeedState{}))
 }
 
 // engine returns the engine, or an error if the disk is closed.
@@ -116,7 +122,7 @@ func (p *Past) engine() (*device.Engine, error) {
 // ConsistentEngine is engine for a disk that has to be consistent.
 func (p *Past) ConsistentEngine() (*device.Engine, error) {
 	if order, incomplete := schema.CloneOf(p.r.Tree, p.r.Res); incomplete {
-		return nil, fmt.Errorf("it is an incomplete clone of %s", order.Source)
+		return nil, fmt.Errorf("it is %s", order.Describe())
 	}
 	if lacks := growth.LacksAtPosition(p.r.Links(), p.r.Res, p.r.Node); len(lacks) > 0 {
 		return nil, fmt.Errorf("it lacks the volume %s", volume.DeviceName(p.r.Res, lacks[0].Name))

@@ -61,6 +61,7 @@ func (n *node) marsadmWatched(timeout time.Duration, watch func(link, output str
 		afs.FS = modelFS{inc.fs, n}
 	}
 	env := adm.Env{Env: n.environment(afs)}
+	env.Dial = inc.host.Dial
 	var out, errs bytes.Buffer
 	afs.watch = func(link string) { watch(link, out.String()+errs.String()) }
 	began := w.now()

@@ -194,6 +194,8 @@ func (m *model) judge(c *command) {
 		m.checkClone(c)
 	} else if c.has("prune") {
 		m.notePruned(c)
+	} else if c.args[0] == "restore" {
+		m.checkRestore(c)
 	}
 	switch {
 	case c.code == adm.ExitDone:

@@ -437,7 +437,7 @@ func (w *world) config(n *node, inc *incarnation, fs vfs.FS) cluster.Config {
 	c.Bind = n.ip + ":7777"
 	c.Identity, c.Secret = identities[n.name], strings.Repeat("00", transport.SecretSize)
 	c.FS, c.Now, c.Log = fs, n.clock.now, w.logger(n)
-	c.Network.Listen, c.Network.ListenPacket, c.Network.Dial = inc.host.Listen, inc.host.ListenPacket, inc.host.Dial
+	c.Network.Listen, c.Network.ListenPacket, c.Network.Dial = inc.listen, inc.host.ListenPacket, inc.host.Dial
 	c.OpenExport, c.Inherited = inc.openExport, n.takeInherited()
 	if w.model != nil {
 		c.OpenExport = inc.openModelDevice

@@ -10,9 +10,16 @@ var (
 	Archiving = ofHost("actual-H/archives", text, marsd, Ours, "H can write archives while this link equals `buildtag`")
 	Archives  = ofMember("resource-R/local-H/archives", file, marsd, 0,
 		"the targets of H, and how far each is written ([ARCHIVE-FORMAT](ARCHIVE-FORMAT.md))")
-	Restoring = ofMember("resource-R/local-H/restoring", boolean, by("restore"), 0,
-		"`restore --as` writes R, so H rotates and deletes its logs early")
+	FeedSupport = ofHost("local-H/can-feed", text, marsd, 0, "the `buildtag` of the last marsd that could take the data of a restore here")
+	Feed        = ofMember("resource-R/actual-H/feed", jsonType[FeedState]("JSON object"), marsd, Ours,
+		"`restore --as` runs on H with this token of `incomplete`, and sends the data to this socket")
 )
+
+// FeedState tells where marsd takes the content for a CloneOrder.
+type FeedState struct {
+	Token  string `json:"token"`
+	Socket string `json:"socket"`
+}
 
 var archiveState = jsonType[ArchiveState]("JSON object")
 

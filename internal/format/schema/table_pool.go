@@ -23,8 +23,8 @@ var (
 		"how many copies R has to have, where, and when the primary replaces one. Missing: as many as `placement` has")
 	Activation = ofResource("resource-R/defaults/activation", onOff, by("create-resource --size, set-activation"), Ours,
 		"0: udev activates no volume group and no RAID on the devices of R; missing: it does")
-	Incomplete = ofResource("resource-R/defaults/incomplete", jsonType[CloneOrder]("JSON object"), by("clone"), Ours,
-		"R is a clone whose replicas can lack a part of the content, so a primary exports no device")
+	Incomplete = ofResource("resource-R/defaults/incomplete", jsonType[CloneOrder]("JSON object"), by("clone, restore"), Ours,
+		"R is a clone or a restore whose replicas can lack a part of the content, so a primary exports no device")
 	Allocated = ofMember("resource-R/actual-H/allocated", bytes, marsd, Ours,
 		"the space that the sparse pool disks of H take, rounded down by up to 3 %; a new replica needs about as much")
 	CopyStopped = ofMember("resource-R/actual-H/copy-stopped", boolean, marsd, Ours,
@@ -43,13 +43,47 @@ type CopyWish struct {
 	Exact        bool   `json:"exact,omitempty"`         // further copies are reported as surplus
 }
 
-// CloneOrder describes an incomplete clone.
+// CloneOrder describes an incomplete clone. A restore is a clone whose source is an archive.
 type CloneOrder struct {
 	Creator  string `json:"creator"`            // as in the Placement; the order does not apply to a later resource of that name
-	Source   string `json:"source"`             // the resource
+	Source   string `json:"source"`             // the resource, or the target of the archive, which is no valid name of a resource
 	Moment   string `json:"moment,omitempty"`   // for --at of a repeated command; "": the present
 	Snapshot string `json:"snapshot,omitempty"` // of the source, on the primary of the clone
 	Token    string `json:"token,omitempty"`    // of the one copy that may write
+
+	Restore RestoreOrder `json:"restore,omitzero"`
+}
+
+// RestoreOrder is the part of a CloneOrder about an archive.
+type RestoreOrder struct {
+	At    string `json:"at"`    // the position that the options have meant
+	Chain string `json:"chain"` // that has this position
+
+	// The options, for a repeated command.
+	Resource        string `json:"resource,omitempty"`
+	Branch          string `json:"branch,omitempty"`
+	StoredBefore    string `json:"stored_before,omitempty"`
+	KeyFile         string `json:"key_file,omitempty"`
+	CredentialsFile string `json:"credentials_file,omitempty"`
+}
+
+// IsRestore reports whether the source is an archive.
+func (o CloneOrder) IsRestore() bool { return o.Restore.Chain != "" }
+
+// Continues reports whether the order may complete an earlier one: it clones the same resource, or restores the same moment.
+func (o CloneOrder) Continues(earlier CloneOrder) bool {
+	if o.IsRestore() {
+		return o.Restore.At == earlier.Restore.At && o.Restore.Chain == earlier.Restore.Chain
+	}
+	return o.Source == earlier.Source
+}
+
+// Describe returns what the resource is, for messages.
+func (o CloneOrder) Describe() string {
+	if o.IsRestore() {
+		return "an incomplete restore from " + o.Source
+	}
+	return "an incomplete clone of " + o.Source
 }
 
 // CloneOf returns the order of a resource, and whether that is an incomplete clone.

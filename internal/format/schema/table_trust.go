@@ -39,6 +39,8 @@ var (
 	Protected = ofMember("resource-R/actual-H/protected", boolean, marsd, Ours, "H protects its past of R")
 	LastCopy  = ofMember("resource-R/local-H/last-copy", boolean, marsdAnd("set-protection"), EndsWithMember,
 		"another node has deleted R. H ignores the links of a new resource of that name while it protects its past")
+	Removed = ofMember("resource-R/local-H/removed", stamp, marsd, EndsWithMember,
+		"another node has deleted the link `data-H` with this stamp. H keeps that link while it protects its past")
 	LastCopies = ofHost("actual-H/last-copies", list, marsd, Ours, "the deleted resources of which H protects the last copy")
 
 	AllowedUnits = ofMember("resource-R/local-H/units", list, marsdAnd("set-systemd-unit"), 0,

@@ -50,6 +50,8 @@ type Env struct {
 	Addresses func() ([]string, error)
 	// Lookup resolves a host name.
 	Lookup func(ctx context.Context, host string) ([]string, error)
+	// Dial connects to a socket of marsd on this machine.
+	Dial func(ctx context.Context, network, address string) (net.Conn, error)
 	// DiskSize opens a backing disk, exclusively if exclusive is set, returns its size and closes it.
 	DiskSize func(path string, exclusive bool) (int64, error)
 	// BlockSize returns the logical block size of a backing disk, in bytes.
@@ -75,7 +77,7 @@ func (e Env) WithDefaults() Env {
 	real := Env{
 		Getenv: getenv, Hostname: os.Hostname, Now: time.Now, Clock: time.Now, BlockGrace: time.Second, Poll: 20 * time.Millisecond,
 		FS: vfs.OS, IsMountPoint: isMountPoint, Mounts: machine.Mounts, Resolve: machine.Resolve, SyncAll: unix.Sync,
-		Addresses: interfaceAddresses, Lookup: net.DefaultResolver.LookupHost,
+		Addresses: interfaceAddresses, Lookup: net.DefaultResolver.LookupHost, Dial: new(net.Dialer).DialContext,
 		DiskSize: DiskSize, BlockSize: kernel.DiskBlockSize, DiskPresent: machine.DiskPresent,
 	}
 	real.DiskEmpty = func(path string) (bool, error) { return diskEmpty(cmp.Or(e.FS, vfs.OS), path) }

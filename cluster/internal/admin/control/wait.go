@@ -15,6 +15,9 @@ import (
 	"mars/symlinktree"
 )
 
+// NoTimeout is the Timeout of a session whose waits can take any time.
+const NoTimeout = 10000 * time.Hour
+
 // refusalDelay is how long an error of a condition must last to end a wait.
 const refusalDelay = 500 * time.Millisecond
 

@@ -148,3 +148,15 @@ func RevokedMaySee(node, peer string, e symlinktree.Entry, at schema.Place) bool
 func KeepsDeleted(t schema.Getter, r symlinktree.Resource, node string) bool {
 	return schema.ProtectionInForce(t, r, node) && schema.LastCopy.Of(r, node).Get(t)
 }
+
+type stampedTree interface {
+	schema.Getter
+	schema.Reader
+}
+
+// KeepsRemoved reports whether node protects its replica although another node has ended its membership, so that no member
+// sends it data. Only the tree of node shows that. A new membership has a new stamp.
+func KeepsRemoved(t stampedTree, r symlinktree.Resource, node string) bool {
+	removed, ok := schema.Removed.Of(r, node).Lookup(t)
+	return ok && removed == schema.Disk.Of(r, node).Read(t).Stamp && schema.ProtectionInForce(t, r, node)
+}

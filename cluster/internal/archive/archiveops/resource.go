@@ -1,92 +1,96 @@
 package archiveops
 
 import (
-	"cmp"
 	"context"
-	"fmt"
+	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
 
 	"mars/cluster/internal/admin/change"
 	"mars/cluster/internal/admin/control"
 	"mars/cluster/internal/admin/refusal"
-	"mars/cluster/internal/admin/rules"
 	"mars/cluster/internal/archive"
+	"mars/cluster/internal/archive/store"
+	"mars/cluster/internal/past/feed"
+	"mars/cluster/internal/past/pastops"
 	"mars/cluster/internal/remote"
-	"mars/cluster/internal/role/roleops"
 	"mars/internal/format/schema"
-	"mars/internal/format/volume"
-	"mars/internal/sys/nbdclient"
 	"mars/symlinktree"
 )
 
-// RestoreAs writes a moment to a new resource. provision makes that, with this node as its primary; it can be repeated.
-func RestoreAs(ctx context.Context, s *control.Session, src Source, provision func(*archive.Place) error) error {
-	typed, exists := src, rules.Exists(s.Tree, string(s.Res)) || schema.Placed.Of(s.Res).Exists(s.Tree)
-	m, resumed := resume(cachePath(s.Tree.Root()+"/"+string(s.Res)), &src, schema.UUID.Get(s.Tree))
-	switch {
-	case !exists:
-		src, resumed = typed, false
-	case !resumed || m.Owner != schema.Placed.Of(s.Res).Get(s.Tree).Creator:
-		return refusal.Exists.New("choose another name", "the resource %s exists", s.Res)
-	case schema.OpenCount.Of(s.Res, s.Node).Get(s.Tree) > 0, len(remote.Openings(s.Tree, s.Res)) > 0:
-		return refusal.InUse.New("close it, and repeat the command", "the restore of %s is incomplete, and its device is in use", s.Res)
-	}
-	return src.WithPlace(ctx, s, func(p *archive.Place) error {
-		err := provision(p)
-		if s.DryRun && err == nil {
-			s.Plan("would restore %s", Describe(s, p))
-		}
-		if m.Owner = schema.Placed.Of(s.Res).Get(s.Tree).Creator; s.DryRun || m.Owner == "" {
-			return err
-		}
-		err = m.during(s, p, func() error {
-			if err != nil {
-				return err
-			}
-			return writeResource(ctx, s, p, resumed)
-		})
-		if err == nil {
-			s.Reached(p.At.String())
-			s.Done("restored %s, as the resource %s", Describe(s, p), s.Res)
-		}
-		return err
-	})
+// Order returns the record of a restore of the source as a resource. at and chain are what the source has meant.
+func (src Source) Order(at, chain string) schema.CloneOrder {
+	target, _ := store.ParseTarget(src.Name) // the restore reports the error
+	return schema.CloneOrder{Source: target, Moment: src.At, Restore: schema.RestoreOrder{
+		At: at, Chain: chain, Resource: src.Resource, Branch: src.Branch, StoredBefore: src.StoredBefore,
+		KeyFile: lastingPath(src.KeyFile), CredentialsFile: lastingPath(src.CredentialsFile),
+	}}
 }
 
-// writeResource writes the devices. A part of a restore is no moment, so the last FLUSH waits for all replicas.
-func writeResource(ctx context.Context, s *control.Session, p *archive.Place, resumed bool) (err error) {
-	members := len(symlinktree.Members(s.Tree, s.Res))
-	mode, status := symlinktree.SyncMode{Members: members - 1}, schema.StatusDir.Of(s.Res, s.Node).Path
-	if err := roleops.SetSyncMode(s, mode); err != nil {
-		return err
+// maxPath is the length of the longest path in an order.
+const maxPath = 255
+
+// lastingPath returns how a later command can name a file. For a pipe that is a placeholder.
+func lastingPath(path string) string {
+	if path == "" {
+		return ""
 	}
-	restoring := schema.Restoring.Of(s.Res, s.Node)
-	if err := s.Apply(append(change.Mkdirs(schema.MemberLocalDir.Of(s.Res, s.Node)), change.Set(restoring.To(true)))); err != nil {
-		return err
+	path, _ = filepath.Abs(path) // then Stat fails, too
+	if info, err := os.Stat(path); err != nil || !info.Mode().IsRegular() || isInDev(path) || len(path) > maxPath {
+		return "FILE"
 	}
-	defer func() { err = cmp.Or(err, s.Tree.Unlink(restoring.Path)) }()
-	disks, log := make(map[string]archive.Disk), &logSpace{s: s}
-	for _, v := range p.Layout.Volumes() {
-		var socket string
-		err := s.Await(ctx, s.Where(), "the device takes writes", []string{status}, func(t *symlinktree.Snapshot) (bool, string) {
-			if socket = schema.Socket.Of(s.Res, s.Node).Get(t); v.Name != volume.First {
-				socket = schema.Volume.Of(s.Res, s.Node, v.Name).Get(t).Socket
-			}
-			return socket != "" && schema.SyncModeInForce.Of(s.Res, s.Node).Get(t) == mode, fmt.Sprintf("%s is not its primary", s.Node)
-		})
-		if err != nil {
-			return err
+	return path
+}
+
+// Continuing returns the source with the moment of an order, if it was typed like that of the order. The target can have
+// got newer moments since.
+func (src Source) Continuing(o schema.CloneOrder) Source {
+	if r := o.Restore; src.Order("", "").Source == o.Source &&
+		src == (Source{Target: src.Target, Resource: r.Resource, Branch: r.Branch, At: o.Moment, StoredBefore: r.StoredBefore}) {
+		src.At, src.Branch = r.At, r.Chain
+	}
+	return src
+}
+
+// Content returns the content of a moment. With resumed, and from its second call on, it fetches only what the resource lacks.
+func Content(p *archive.Place, resumed bool) pastops.Content {
+	return func(ctx context.Context, c *feed.Client) error {
+		defer func() { resumed = true }()
+		disks := make(map[string]archive.Disk)
+		for _, v := range p.Layout.Volumes() {
+			disks[v.Name] = c.Volume(v.Name)
 		}
-		client, err := nbdclient.Dial(ctx, nbdclient.Options{Network: "unix", Address: socket})
-		if err != nil {
-			return err
+		return p.Restore(ctx, disks, resumed, c.Progress)
+	}
+}
+
+// Unfinished returns the order of the session's resource if that is incomplete, else the zero order. Version 0.4 has noted
+// a restore in a marker instead, and has left its sync mode. If the source is that of the marker, Unfinished replaces both.
+func (src Source) Unfinished(s *control.Session) (schema.CloneOrder, error) {
+	order, recorded := schema.CloneOf(s.Tree, s.Res)
+	meant := src
+	m, marked := resume(cachePath(s.Tree.Root()+"/"+string(s.Res)), &meant, schema.UUID.Get(s.Tree))
+	if !marked || m.Owner != schema.Placed.Of(s.Res).Get(s.Tree).Creator {
+		return order, nil
+	}
+	if !recorded {
+		primary := schema.Primary.Of(s.Res).Get(s.Tree)
+		if schema.OpenCount.Of(s.Res, primary).Get(s.Tree) > 0 || len(remote.Openings(s.Tree, s.Res)) > 0 {
+			return order, refusal.InUse.New("close it, and repeat the command", "the restore of %s is incomplete, and its device is in use", s.Res)
 		}
-		defer client.Close()
-		disks[v.Name] = export{client, ctx, log}
+		order = src.Order(meant.At, meant.Branch)
+		order.Creator = m.Owner
+		batch := []change.Op{change.Set(schema.SyncMode.Of(s.Res).To(symlinktree.SyncMode{})), change.Set(schema.Incomplete.Of(s.Res).To(order))}
+		if err := s.Apply(batch); err != nil {
+			return order, err
+		}
 	}
-	progress, done := s.Progress("all replicas have the moment")
-	defer done()
-	if err := p.Restore(ctx, disks, resumed, progress); err != nil {
-		return err
+	if s.DryRun {
+		return order, nil
 	}
-	return cmp.Or(disks[volume.First].(export).Flush(ctx), roleops.SetSyncMode(s, symlinktree.SyncMode{}))
+	if err := m.remove(); !errors.Is(err, fs.ErrNotExist) {
+		return order, err
+	}
+	return order, nil
 }

@@ -25,12 +25,12 @@ import (
 	"mars/internal/sys/wait"
 )
 
-// marker is a file that exists while a restore is unfinished. It lets the same command continue with the same moment,
+// marker is a file that exists while a restore to disks is unfinished. It lets the same command continue with the same moment,
 // without --force. It says nothing about the content of the disks: the restore compares that.
 type marker struct {
 	Command    string // the words that matter
 	At, Branch string
-	Owner      string // the identities of the disks, or the first replica of a resource that the restore has made
+	Owner      string // the identities of the disks, or the first replica of a resource that version 0.4 has made
 	path       string
 }
 
@@ -72,6 +72,10 @@ func (m marker) during(s *control.Session, p *archive.Place, restore func() erro
 	} else if err != nil {
 		return refusal.Failed.New("the same command continues it", "the restore is incomplete: %v", err)
 	}
+	return m.remove()
+}
+
+func (m marker) remove() error {
 	return cmp.Or(os.Remove(m.path), vfs.OS.SyncDir(filepath.Dir(m.path)))
 }
 

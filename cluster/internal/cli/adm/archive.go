@@ -15,6 +15,8 @@ import (
 	"mars/cluster/internal/admin/refusal"
 	"mars/cluster/internal/archive"
 	"mars/cluster/internal/archive/archiveops"
+	"mars/cluster/internal/pool"
+	"mars/cluster/internal/pool/poolops"
 	"mars/internal/format/input"
 	"mars/internal/format/schema"
 	"mars/internal/format/timeline"
@@ -70,7 +72,8 @@ func archiveVerbs() []verb {
 		help: "write a stored moment to disks, or to a new resource",
 		about: "With disks it needs no marsd and no cluster. Without --at it takes the newest moment. " +
 			"A file that does not exist is created; a disk with data needs --force. " +
-			"After an interruption the same command continues. --as makes a resource in the pools, with this node as its primary.",
+			"After an interruption the same command continues. --as makes a resource in the pools, with this node as its primary. " +
+			"RES has no device until all its replicas have the data; delete-resource cancels the restore.",
 		example:  "marsadm restore /backup --at 10:42 r0.img",
 		options:  uses(sourceOptions, optAs, placeOptions),
 		complete: files,
@@ -148,33 +151,21 @@ func restore(ctx context.Context, s *session, args []string) error {
 		return archiveops.Restore(ctx, s.Session, src, args[1:])
 	}
 	return s.onResource(ctx, verb{newResource: true, mounted: true, single: true, unlimited: true, each: func(ctx context.Context, j *job) error {
-		return archiveops.RestoreAs(ctx, j.Session, src, func(p *archive.Place) error { return j.provisionFor(ctx, p) })
+		return j.restoreAs(ctx, src)
 	}}, res)
 }
 
-// provisionFor makes the resource of the job, with the volumes of a moment.
-func (j *job) provisionFor(ctx context.Context, p *archive.Place) error {
-	res, volumes := string(j.Res), p.Layout.Volumes()
-	o := admin.ProvisionOptions{Options: j.options(), Size: volumes[0].Size, BlockSize: p.BlockSizes[volumes[0].Name],
-		Pool: optPool.of(j), Spread: optSpread.of(j), Nodes: []string{j.Node}, Copies: cmp.Or(optCopies.of(j), 2)}
+// restoreAs makes the resource of the job.
+func (j *job) restoreAs(ctx context.Context, src archiveops.Source) error {
+	q := pool.Request{Pool: optPool.of(j), Spread: optSpread.of(j), Nodes: []string{j.Node}, Copies: cmp.Or(optCopies.of(j), 2)}
 	if optOn.of(j) != "" {
-		if o.Nodes, o.Copies = input.List(optOn.of(j)), optCopies.of(j); o.Nodes[0] != j.Node {
+		q.Nodes = input.List(optOn.of(j))
+		if q.Copies = cmp.Or(optCopies.of(j), len(q.Nodes)); q.Nodes[0] != j.Node {
 			return refusal.Usage("restore: --on has to begin with this node, which writes the data")
 		}
 	}
-	var err error
-	if schema.Layout.Of(j.Res).Get(j.Tree).IsPlain() { // else an interrupted restore has come further
-		_, err = j.client().Provision(ctx, res, o)
-	}
-	for _, v := range volumes[1:] {
-		if err == nil && !j.DryRun {
-			_, err = j.client().AddVolume(ctx, res, admin.VolumeOptions{Options: j.options(), VolumeDisk: admin.VolumeDisk{Name: v.Name}, Size: v.Size})
-		}
-		if want, have := p.BlockSizes[v.Name], schema.VolumeBlockSize.Of(j.Res, v.Name).Get(j.Tree); err == nil && !j.DryRun && want > 0 && want != have {
-			j.Warn("%s.%s had blocks of %d bytes: marsadm set-block-size %s.%s %d", res, v.Name, want, res, v.Name, want)
-		}
-	}
-	return err
+	j.liftTimeout()
+	return poolops.RestoreAs(ctx, j.Session, src, q)
 }
 
 // archiveForms has the options of each form of marsadm archive, beside those that name the target.

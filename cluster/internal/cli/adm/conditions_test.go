@@ -30,6 +30,8 @@ var elsewhere = map[string]string{
 	"clone-running": "e2e TestAdviceClone", "clone-incomplete": "e2e TestAdviceClone",
 	"move-unfinished": "e2e TestAdvicePools", "pool-disk-awaited": "e2e TestPoolInterrupted",
 	"pool-copy-stopped": "e2e TestAdviceCopyStopped", "copies-not-spread": "e2e TestAdviceCopies", "evacuated": "resource/copies.txt",
+	"restore-running": "e2e TestAdviceRestore", "restore-incomplete": "e2e TestAdviceRestore",
+	"protected-removed":   "e2e TestAdviceProtectedRemoved",
 	"last-copy-elsewhere": "e2e TestAdviceLastCopy",
 	"last-copy":           "e2e TestAdviceLastCopy", "snapshot-dir-missing": "e2e TestAdviceMissingDirectory",
 	"old-trust": "e2e TestTrustAfterUpgrade", "backup-node": "e2e TestBackupNode", // only status shows them

@@ -78,7 +78,7 @@ type listedResource struct {
 	Primary    *string  `json:"designated_primary"`
 	Members    []string `json:"members"`
 	Level      string   `json:"level"`
-	Incomplete bool     `json:"incomplete"` // it is an unfinished clone
+	Incomplete bool     `json:"incomplete"` // it is an unfinished clone or restore
 }
 
 type listedVolume struct {

@@ -241,7 +241,7 @@ func (s *session) deadline(ctx context.Context) (context.Context, context.Cancel
 // liftTimeout removes the default time limit, for a command whose time depends on the size of a disk.
 func (s *session) liftTimeout() {
 	if !optTimeout.given(s) {
-		s.Timeout = 10000 * time.Hour
+		s.Timeout = control.NoTimeout
 	}
 }
 

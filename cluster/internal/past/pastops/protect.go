@@ -55,11 +55,23 @@ func SetProtection(ctx context.Context, s *control.Session, on bool) error {
 	return nil
 }
 
-// CheckOrderable refuses to change the replica of another host that protects its past, and the last copy of a deleted
-// resource.
+// CheckNotDeleted refuses to change the protected last copy of a deleted resource.
+func CheckNotDeleted(s *control.Session) error {
+	if _, err := s.Tree.Rescan(schema.MemberLocalDir.Of(s.Res, s.Node).Path); err != nil || !trust.KeepsDeleted(s.Tree, s.Res, s.Host) {
+		return err
+	}
+	return refusal.WouldLoseData.New(fmt.Sprintf("marsadm why %s", s.Res), "it was deleted, and %s protects its last copy", s.Host)
+}
+
+// CheckOrderable refuses to change the replica of another host that protects its past, and a protected replica to which no
+// member sends data: its sync would never end, and its past cannot be opened meanwhile.
 func CheckOrderable(s *control.Session) error {
-	if trust.KeepsDeleted(s.Tree, s.Res, s.Host) {
-		return refusal.WouldLoseData.New(fmt.Sprintf("marsadm why %s", s.Res), "it was deleted, and %s protects its last copy", s.Host)
+	if err := CheckNotDeleted(s); err != nil {
+		return err
+	}
+	if trust.KeepsRemoved(s.Tree, s.Res, s.Host) {
+		return refusal.WouldLoseData.New(fmt.Sprintf("marsadm why %s", s.Res),
+			"another node has removed %s from it, so %[1]s gets no data, and only protects its past", s.Host)
 	}
 	if s.Host == s.Node {
 		return nil

@@ -52,10 +52,10 @@ func CheckPosition(t status.Tree, r symlinktree.Resource, host string) error {
 	return CheckComplete(t, r)
 }
 
-// CheckComplete refuses a clone that lacks a part of its content.
+// CheckComplete refuses a clone or a restore that lacks a part of its content.
 func CheckComplete(t status.Tree, r symlinktree.Resource) error {
 	if order, incomplete := schema.CloneOf(t, r); incomplete {
-		return refusal.New(fmt.Sprintf("marsadm why %s", r), "it is an incomplete clone of %s", order.Source)
+		return refusal.New(fmt.Sprintf("marsadm why %s", r), "it is %s", order.Describe())
 	}
 	return nil
 }

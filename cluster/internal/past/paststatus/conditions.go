@@ -15,6 +15,10 @@ var Conditions = []condition.Row{
 		"{host} gets no new data, and its past does not expire. Copy what you need from marsadm snapshot; " +
 			"marsadm set-protection {res} off completes the deletion",
 		"marsadm timeline {res}", "{host}"},
+	{"protected-removed", condition.Warning, "", "another node has removed {host} from {res}, and {host} protects its past",
+		"{host} gets no new data, and its past does not expire. marsadm join-resource --force with the same disk makes it a member again; " +
+			"marsadm set-protection {res} off completes the removal",
+		"marsadm timeline {res}", "{host}"},
 	{"snapshot-ended", condition.Warning, "", "snapshot {name} on {member} has ended: {cause}{others}",
 		"its content is lost, and its readers have got I/O errors. Replication is not affected",
 		"marsadm snapshot-delete {res} {names}", "{member}"},

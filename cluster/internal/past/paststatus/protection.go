@@ -23,6 +23,12 @@ func FindLastCopy(x *condition.Finder) bool {
 	return trust.KeepsDeleted(x.Tree, x.Res, x.Host) && x.Add("last-copy", schema.LastCopy.Of(x.Res, x.Host).Path) != nil
 }
 
+// FindRemoved reports that the host keeps a replica although it is no member for the other nodes. No advice for a member
+// applies then.
+func FindRemoved(x *condition.Finder) bool {
+	return trust.KeepsRemoved(x.Tree, x.Res, x.Host) && x.Add("protected-removed", schema.Removed.Of(x.Res, x.Host).Path) != nil
+}
+
 // FindNotes explains that another node keeps deleted resources.
 func FindNotes(x *condition.Finder) {
 	if link := schema.LastCopies.Of(x.Host); x.Host != x.Node && link.Exists(x.Tree) {

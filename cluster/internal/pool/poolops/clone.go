@@ -17,6 +17,7 @@ import (
 	"mars/internal/format/schema"
 	"mars/internal/format/timeline"
 	"mars/internal/format/volume"
+	"mars/internal/sys/lists"
 	"mars/symlinktree"
 )
 
@@ -36,22 +37,41 @@ func Clone(ctx context.Context, s *control.Session, name, at string, q pool.Requ
 	err := pastops.WithSnapshot(ctx, s, pastops.SnapshotOptions{At: at}, func(snap status.SnapshotReport) {
 		q.Size, q.Clone.Snapshot, q.Clone.Moment = snap.SizeBytes, snap.Name, repeatable(s, at, snap)
 		warnOmitted(s, snap)
-		if failed = provisionClone(ctx, whileReplicasLive(target), q, snap); failed == nil {
+		if failed = provisionClone(ctx, whileReplicasLive(target), q, furtherVolumes(s, snap)); failed == nil {
 			failed = copySnapshot(ctx, target, q.Clone, false)
 		}
 		if complete = failed == nil; complete {
 			s.Done("%s has the content of %s on %s at %s", name, s.Res, s.Node, snap.Position)
 		}
 	})
-	switch _, incomplete := schema.CloneOf(s.Tree, target.Res); {
+	switch {
 	case complete:
 		return nil // marsd has read the whole snapshot, so its later end does not matter
 	case s.DryRun && err == nil:
 		return planClone(ctx, s, target, q)
-	case incomplete:
-		s.Warn("%s is incomplete, and has no device: repeat the command, or: marsadm delete-resource %[1]s", name)
 	}
+	warnIncomplete(target)
 	return cmp.Or(failed, err)
+}
+
+// warnIncomplete tells how to go on after a failure, if that has left the session's resource incomplete.
+func warnIncomplete(s *control.Session) {
+	if _, incomplete := schema.CloneOf(s.Tree, s.Res); incomplete {
+		s.Warn("%s is incomplete, and has no device: repeat the command, or: marsadm delete-resource %[1]s", s.Res)
+	}
+}
+
+// checkClonePrimary refuses to continue an order on another node than the primary.
+func checkClonePrimary(s *control.Session, order schema.CloneOrder) error {
+	switch primary := schema.Primary.Of(s.Res).Get(s.Tree); primary {
+	case "", s.Node:
+		return nil
+	case symlinktree.NoHost:
+		return refusal.New(fmt.Sprintf("first: marsadm primary %s", s.Res), "%s is %s, and has no primary", s.Res, order.Describe())
+	default:
+		return refusal.New(fmt.Sprintf("run it on %s, or first: marsadm delete-resource %s", primary, s.Res),
+			"%s is %s, and has the primary %s", s.Res, order.Describe(), primary)
+	}
 }
 
 // checkClone has the checks of Clone that need no snapshot.
@@ -60,7 +80,7 @@ func checkClone(s, target *control.Session, at string, q pool.Request) error {
 		return refusal.Usage("resource %q: %v", target.Res, err)
 	}
 	order, _ := schema.CloneOf(s.Tree, target.Res)
-	switch primary := schema.Primary.Of(target.Res).Get(s.Tree); {
+	switch {
 	case target.Res == "all":
 		return refusal.Usage("all is no name for a resource")
 	case s.NoWait || s.Host != s.Node:
@@ -69,9 +89,9 @@ func checkClone(s, target *control.Session, at string, q pool.Request) error {
 		return refusal.Usage("--on has to begin with this node, which copies the data")
 	case rules.Exists(s.Tree, string(target.Res)) && order.Source != string(s.Res):
 		return cloneExists(target)
-	case primary != "" && primary != s.Node:
-		return refusal.New(fmt.Sprintf("run it on %s, or first: marsadm delete-resource %s", primary, target.Res),
-			"the incomplete clone %s has the primary %s", target.Res, primary)
+	}
+	if err := checkClonePrimary(target, order); err != nil {
+		return err
 	}
 	if err := cmp.Or(pastrules.CheckCopiesSnapshots(s.Tree, s.Node), pastrules.CheckComplete(s.Tree, s.Res)); err != nil || at != "" {
 		return err
@@ -114,29 +134,42 @@ func planClone(ctx context.Context, s, target *control.Session, q pool.Request) 
 	return nil
 }
 
-// provisionClone gives a clone the volumes of a snapshot, as far as an earlier command has not.
-func provisionClone(ctx context.Context, s *control.Session, q pool.Request, snap status.SnapshotReport) (err error) {
+// cloneVolume is a volume that a clone gets. Sizes are bytes.
+type cloneVolume struct {
+	name        string
+	size, block int64 // block 0: the default
+}
+
+// furtherVolumes returns those of a snapshot of the session's resource.
+func furtherVolumes(s *control.Session, snap status.SnapshotReport) []cloneVolume {
+	return lists.Map(snap.Volumes, func(v status.SnapshotVolumeReport) cloneVolume {
+		return cloneVolume{v.Name, v.SizeBytes, schema.VolumeBlockSize.Of(s.Res, v.Name).Get(s.Tree)}
+	})
+}
+
+// provisionClone makes a clone with its further volumes, as far as an earlier command has not.
+func provisionClone(ctx context.Context, s *control.Session, q pool.Request, further []cloneVolume) (err error) {
 	if _, begun := schema.CloneOf(s.Tree, s.Res); begun {
 		err = finishProvision(ctx, s, pool.Replicas(s.Tree, s.Res), nil)
 	} else {
 		err = Provision(ctx, s, q)
 	}
-	if order, _ := schema.CloneOf(s.Tree, s.Res); err != nil || order.Source != snap.Resource { // another command can have made it
+	if order, _ := schema.CloneOf(s.Tree, s.Res); err != nil || !q.Clone.Continues(order) { // another command can have made it
 		return cmp.Or(err, cloneExists(s))
 	}
-	wanted := append([]status.SnapshotVolumeReport{{Name: volume.First, SizeBytes: snap.SizeBytes}}, snap.Volumes...)
+	wanted := append([]cloneVolume{{name: volume.First, size: q.Size}}, further...)
 	for _, v := range schema.Layout.Of(s.Res).Get(s.Tree).Volumes() {
-		if !slices.ContainsFunc(wanted, func(w status.SnapshotVolumeReport) bool { return w.Name == v.Name && w.SizeBytes == v.Size }) {
+		if !slices.ContainsFunc(wanted, func(w cloneVolume) bool { return w.name == v.Name && w.size == v.Size }) {
 			return refusal.Exists.New(fmt.Sprintf("first: marsadm delete-resource %s", s.Res),
-				"the incomplete clone %s has other volumes or sizes than this moment", s.Res)
+				"the incomplete resource %s has other volumes or sizes than this moment", s.Res)
 		}
 	}
-	for _, v := range snap.Volumes {
-		if err := AddPoolVolume(ctx, s, v.Name, v.SizeBytes); err != nil {
+	for _, v := range further {
+		if err := AddPoolVolume(ctx, s, v.name, v.size); err != nil {
 			return err
 		}
-		if block, ok := schema.VolumeBlockSize.Of(symlinktree.Resource(snap.Resource), v.Name).Lookup(s.Tree); ok {
-			if err := s.Quietly().Apply([]change.Op{change.Set(schema.VolumeBlockSize.Of(s.Res, v.Name).To(block))}); err != nil {
+		if v.block > 0 {
+			if err := s.Quietly().Apply([]change.Op{change.Set(schema.VolumeBlockSize.Of(s.Res, v.name).To(v.block))}); err != nil {
 				return err
 			}
 		}

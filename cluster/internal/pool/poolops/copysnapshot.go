@@ -33,7 +33,7 @@ func CopySnapshot(ctx context.Context, s *control.Session, source, snapshot stri
 
 // copySnapshot carries out an order. With overwrite the resource need not be an incomplete clone.
 func copySnapshot(ctx context.Context, s *control.Session, order schema.CloneOrder, overwrite bool) error {
-	c := copying{Session: whileReplicasLive(s)}
+	c := newCopying(s)
 	if err := c.run(ctx, order, overwrite); err != nil || s.DryRun {
 		return err
 	}
@@ -51,7 +51,7 @@ func whileReplicasLive(s *control.Session) *control.Session {
 				return err
 			}
 			if r.Host != s.Node && !s.Status().Alive(r.Host) {
-				return refusal.New(fmt.Sprintf("repeat the command when %s is back; or marsadm delete-resource %s, and clone to other nodes", r.Host, s.Res),
+				return refusal.New(fmt.Sprintf("repeat the command when %s is back; or marsadm delete-resource %s, and choose other nodes", r.Host, s.Res),
 					"%s does not answer, so its replica of %s cannot get the data", r.Host, s.Res)
 			}
 		}
@@ -67,12 +67,16 @@ type copying struct {
 	end        logfile.Position
 }
 
-// run lets marsd copy the snapshot of an order to the primary.
+func newCopying(s *control.Session) *copying {
+	return &copying{Session: whileReplicasLive(s), token: pool.NewID()}
+}
+
+// run lets marsd copy the source of an order to the primary.
 func (c *copying) run(ctx context.Context, order schema.CloneOrder, overwrite bool) error {
 	err := c.Alone(ctx, func() error {
 		primary := schema.Primary.Of(c.Res).Read(c.Tree)
-		order.Creator, order.Token = schema.Placed.Of(c.Res).Get(c.Tree).Creator, pool.NewID()
-		c.token, c.designated = order.Token, primary.Stamp
+		order.Creator, order.Token = schema.Placed.Of(c.Res).Get(c.Tree).Creator, c.token
+		c.designated = primary.Stamp
 		switch _, incomplete := schema.CloneOf(c.Tree, c.Res); {
 		case !incomplete && !overwrite:
 			return refusal.WouldLoseData.New("choose another name", "%s is complete, and the copy would overwrite it", c.Res)

@@ -3,8 +3,10 @@ package poolstatus
 import (
 	"cmp"
 	"fmt"
+	"strings"
 
 	"mars/cluster/internal/state/condition"
+	"mars/internal/format/input"
 	"mars/internal/format/schema"
 	"mars/symlinktree"
 )
@@ -17,6 +19,10 @@ func findClone(x *condition.Finder) {
 		return
 	}
 	link, host := schema.Incomplete.Of(x.Res).Path, cmp.Or(x.Designated(), replicas[0].Host)
+	if order.IsRestore() {
+		findRestore(x, order, link, host)
+		return
+	}
 	if schema.Snapshot.Of(symlinktree.Resource(order.Source), host, order.Snapshot).Exists(x.Tree) && !x.Silent(host) {
 		x.Add("clone-running", link, "member", host, "source", order.Source)
 		return
@@ -26,4 +32,30 @@ func findClone(x *condition.Finder) {
 		command += " --at " + order.Moment
 	}
 	x.Add("clone-incomplete", link, "member", host, "source", order.Source, "command", command)
+}
+
+// findRestore reports an incomplete restore. Its command runs as long as marsd on host has its feed.
+func findRestore(x *condition.Finder, order schema.CloneOrder, link, host string) {
+	if feed, ok := schema.Feed.Of(x.Res, host).Lookup(x.Tree); ok && feed.Token == order.Token && !x.Silent(host) {
+		x.Add("restore-running", link, "member", host, "source", order.Source)
+		return
+	}
+	r, command := order.Restore, fmt.Sprintf("marsadm restore %s --as %s", shellWord(order.Source), x.Res)
+	for _, option := range [][2]string{{"resource", r.Resource}, {"branch", r.Branch}, {"at", order.Moment},
+		{"stored-before", r.StoredBefore}, {"key", r.KeyFile}, {"credentials", r.CredentialsFile}} {
+		if option[1] != "" {
+			command += fmt.Sprintf(" --%s %s", option[0], shellWord(option[1]))
+		}
+	}
+	x.Add("restore-incomplete", link, "member", host, "source", order.Source, "command", command)
+}
+
+var plainWord = input.Pattern(`^[\w/.,:@+=-]+$`)
+
+// shellWord quotes a text if a shell would change it.
+func shellWord(text string) string {
+	if plainWord().MatchString(text) {
+		return text
+	}
+	return "'" + strings.ReplaceAll(text, "'", `'\''`) + "'"
 }

@@ -35,6 +35,9 @@ var Conditions = []condition.Row{
 	{"clone-running", condition.Info, "", "{member} copies {source} to {res}", "the clone is complete when all replicas have the data", "", ""},
 	{"clone-incomplete", condition.Warning, "", "{res} is an incomplete clone of {source}",
 		"it has no device. The action continues the copy; marsadm delete-resource {res} frees its disks", "{command}", "{member}"},
+	{"restore-running", condition.Info, "", "{member} restores {res} from {source}", "it has no device until all replicas have the data", "", ""},
+	{"restore-incomplete", condition.Warning, "", "{res} is an incomplete restore from {source}",
+		"it has no device. The action continues the restore; marsadm delete-resource {res} cancels it", "{command}", "{member}"},
 	{"move-unfinished", condition.Warning, "", "the move of {res} from {from} to {to} has not finished",
 		"both nodes keep a replica{hint}", "marsadm move {res} {nodes}", "{host}"},
 }

@@ -99,7 +99,7 @@ func confirmSource(ctx context.Context, s *control.Session) error {
 	if err != nil {
 		return err
 	}
-	if err := replicarules.CheckInvalidate(s.Tree, s.Res, s.Host, s.Force); err != nil {
+	if err := cmp.Or(pastops.CheckOrderable(s), replicarules.CheckInvalidate(s.Tree, s.Res, s.Host, s.Force)); err != nil {
 		return err
 	}
 	if p := schema.Primary.Of(s.Res).Get(s.Tree); slices.Contains(dead, p) {

@@ -1,6 +1,7 @@
 package replicaops
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -11,6 +12,7 @@ import (
 	"mars/cluster/internal/admin/operation"
 	"mars/cluster/internal/admin/refusal"
 	"mars/cluster/internal/admin/rules"
+	"mars/cluster/internal/past/pastops"
 	"mars/cluster/internal/replica/membership"
 	"mars/cluster/internal/replica/replicarules"
 	"mars/internal/format/schema"
@@ -33,6 +35,9 @@ func JoinResource(ctx context.Context, s *control.Session, a rules.Disk) error {
 		return err
 	}
 	if replicarules.SameMember(s.Tree, s.Res, s.Host, a) && !s.Force && !replicarules.MustStartOver(s.Tree, s.Res, s.Host, schema.JoinCommand) {
+		if err := pastops.CheckOrderable(s); err != nil {
+			return err
+		}
 		return repeatedJoin(s)
 	}
 	if schema.Disk.Of(s.Res, s.Host).Exists(s.Tree) { // --force replaces the replica, or the command is repeated
@@ -64,14 +69,14 @@ func joinWithDisk(ctx context.Context, s *control.Session, a rules.Disk) error {
 			return err
 		}
 	}
-	if err := replicarules.CheckJoin(s.Tree, in); err != nil {
+	if err := cmp.Or(pastops.CheckNotDeleted(s), replicarules.CheckJoin(s.Tree, in)); err != nil {
 		return err
 	}
 	operation.WarnCopiesDefect(s)
 	member := schema.Disk.Of(s.Res, s.Host).Exists(s.Tree) // with --force
 	err = activateForJoin(ctx, s, in)
 	if err == nil {
-		err = replicarules.CheckJoin(s.Tree, in)
+		err = cmp.Or(pastops.CheckNotDeleted(s), replicarules.CheckJoin(s.Tree, in))
 	}
 	if err == nil && member {
 		// marsd must stop using the old disk, and progress of its sync must not count for the new one.

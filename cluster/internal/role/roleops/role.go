@@ -292,7 +292,7 @@ func AwaitPrimary(ctx context.Context, s *control.Session) error {
 		return s.Explain(err, "err-resize", "inf-primary", "err-primary-inconsistent", "err-replay-stop", "err-transition")
 	}
 	if order, incomplete := schema.CloneOf(s.Tree, s.Res); incomplete {
-		s.Warn("%s is an incomplete clone of %s, and has no device: marsadm why %[1]s", s.Res, order.Source)
+		s.Warn("%s is %s, and has no device: marsadm why %[1]s", s.Res, order.Describe())
 	} else if err := operation.AwaitFuse(ctx, s); err != nil {
 		return err
 	}

@@ -19,6 +19,11 @@ import (
 
 // CheckAbsorb refuses unless the resource other can become a volume. Whether its disks are equal is left to Unequal.
 func CheckAbsorb(t status.Tree, in LayoutInput, other symlinktree.Resource) error {
+	for _, r := range []symlinktree.Resource{in.Res, other} {
+		if order, incomplete := schema.CloneOf(t, r); incomplete {
+			return refusal.New(fmt.Sprintf("marsadm why %s", r), "%s is %s", r, order.Describe())
+		}
+	}
 	members := status.Members(t, string(in.Res))
 	switch theirs := status.Members(t, string(other)); {
 	case !slices.Equal(members, theirs):
