@@ -144,9 +144,13 @@ func (in *intake) merge(ctx context.Context) error {
 // withoutLaterHeartbeats removes heartbeats that are newer than the digests by which the directories were chosen. A heartbeat
 // promises that everything before it is here, but a directory that was created after the digests is missing. The change
 // feed brings both, in order.
+//
+// The link that marsd writes at its start stays. It can look newer only because the clock of the peer is ahead. The feed
+// then lacks it, and the peer would count as stopped.
 func withoutLaterHeartbeats(entries []transport.TreeEntry, digests symlinktree.Stamp) []transport.TreeEntry {
 	return slices.DeleteFunc(entries, func(e transport.TreeEntry) bool {
-		return symlinktree.Stamp(e.Stamp) > digests && symlinktree.IsBeacon(e.Path)
+		started := schema.Alive.Row.Matches(e.Path) && symlinktree.Switch(e.Value)
+		return symlinktree.Stamp(e.Stamp) > digests && symlinktree.IsBeacon(e.Path) && !started
 	})
 }
 
