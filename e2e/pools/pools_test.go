@@ -70,7 +70,7 @@ func TestPoolLife(t *testing.T) {
 	}
 	cl.HasPoolDisks(0, 0, 0)
 
-	rig.WantSaid(b, 1, "is evacuated", "create-resource", "r0", "--size=1M", "--copies=3")
+	rig.WantSaid(b, 0, "hosta is evacuated", "create-resource", "r0", "--size=1M", "--copies=3", "--dry-run")
 	b.Adm("create-resource", "r0", "--size=1M")
 	b.Adm("evacuate", "hosta", "--lift")
 	b.Adm("set-copies", "r0", "3")

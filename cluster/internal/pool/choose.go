@@ -10,6 +10,7 @@ import (
 	"mars/cluster/internal/state/buildtag"
 	"mars/internal/format/input"
 	"mars/internal/format/schema"
+	"mars/internal/sys/lists"
 	"mars/symlinktree"
 )
 
@@ -26,6 +27,10 @@ type Request struct {
 	Allowed   []string // empty: all
 	Spread    string   // the label whose values have to differ
 	Taken     []string // values of that label that other replicas have
+
+	// OrEvacuated allows evacuated nodes if the others do not suffice. Scripts for version 0.3 empty one node after the
+	// other, and lift no evacuation.
+	OrEvacuated bool
 
 	ReplaceAfter int64             // see schema.CopyWish
 	Clone        schema.CloneOrder // if it has a source, the resource begins as an incomplete clone
@@ -51,6 +56,8 @@ func Choose(offers []Offer, q Request) ([]Offer, error) {
 		}
 		m.fitting[o.Host], hosts = append(m.fitting[o.Host], o), append(hosts, o.Host)
 	}
+	avoided := func(host string) bool { return slices.ContainsFunc(m.fitting[host], q.avoids) }
+	hosts = append(slices.DeleteFunc(slices.Clone(hosts), avoided), lists.Filter(hosts, avoided)...)
 	var chosen []string
 	for _, host := range hosts {
 		switch {
@@ -79,6 +86,8 @@ func (q Request) concerns(o Offer) bool {
 	return (q.Pool == "" || q.Pool == o.Name) && (allowed || slices.Contains(q.Nodes, o.Host))
 }
 
+func (q Request) avoids(o Offer) bool { return o.Evacuated && !slices.Contains(q.Nodes, o.Host) }
+
 // EvacuatedText is why a pool of an evacuated node is not chosen.
 const EvacuatedText = "the node is evacuated"
 
@@ -91,7 +100,7 @@ func (q Request) obstacle(o Offer) string {
 		return input.FormatSize(o.Free>>20<<20) + " free"
 	case o.Room() < q.Data:
 		return fmt.Sprintf("%s of real space for %s of data", input.FormatSize(o.Room()>>20<<20), input.FormatSize(q.Data))
-	case o.Evacuated && !slices.Contains(q.Nodes, o.Host):
+	case q.avoids(o) && !q.OrEvacuated:
 		return EvacuatedText
 	case NameObstacle(o.Kind, q.Names...) != "":
 		return NameObstacle(o.Kind, q.Names...)

@@ -81,6 +81,11 @@ func ParseMoment(text string, now time.Time) (Moment, error) {
 	return Moment{Time: t}, err
 }
 
+// ParseScriptMoment is ParseMoment with input.MinutesForM.
+func ParseScriptMoment(text string, now time.Time) (m Moment, warning string, err error) {
+	return input.MinutesForM(text, func(text string) (Moment, error) { return ParseMoment(text, now) })
+}
+
 // parseAge reads a span before now. typed is for errors.
 func parseAge(typed, text string, now time.Time) (Moment, error) {
 	span, err := input.Span(strings.TrimPrefix(text, "-"))

@@ -55,7 +55,8 @@ type Session struct {
 	Watch func() error
 	// Measure finds the work that a wait depends on, for its progress; nil: CatchUp of Host.
 	Measure Measure
-	// Consent, if set, asks the administrator a question, and reports whether the answer is yes.
+	// Consent asks a question, and reports whether the answer is yes. It is set only for a person (package person). A
+	// script or a program gets a warning where a person gets a question, or the refusal of an ambiguous value.
 	Consent func(question string) bool
 	// HostNamed is set by Open if the caller has named the host, even if that is this node.
 	HostNamed bool

@@ -139,6 +139,15 @@ func parseMoment(s *control.Session, text string) (timeline.Moment, error) {
 	return m, nil
 }
 
+// readMoment is parseMoment, but takes the age 6M from a script, with a warning.
+func readMoment(s *control.Session, text string) (timeline.Moment, error) {
+	if m, warning, _ := timeline.ParseScriptMoment(text, s.Env.Now()); warning != "" && s.Consent == nil {
+		s.Warn("%s", warning)
+		return m, nil
+	}
+	return parseMoment(s, text)
+}
+
 // lagTolerance is by how much a time may lie after what a member has replayed.
 const lagTolerance = 5 * time.Second
 
@@ -158,7 +167,7 @@ func LocalMoment(s *control.Session, text string) (timeline.Moment, error) {
 
 // keptMoment is LocalMoment for a moment that is no snapshot.
 func keptMoment(s *control.Session, text string) (timeline.Moment, error) {
-	m, err := parseMoment(s, text)
+	m, err := readMoment(s, text)
 	if err == nil {
 		err = NeedRetention(s)
 	}

@@ -7,6 +7,7 @@ import (
 
 	"mars/cluster/internal/admin/change"
 	"mars/cluster/internal/admin/control"
+	"mars/cluster/internal/admin/rules"
 	"mars/cluster/internal/past/pastrules"
 	"mars/cluster/internal/role/rolerules"
 	"mars/cluster/status"
@@ -16,8 +17,8 @@ import (
 	"mars/symlinktree"
 )
 
-// Rehearse calls test with a temporary writable snapshot, and records its exit code. If a failover to this node would be
-// refused, it records that as a failure. It records nothing if test has no result, or if the snapshot has ended meanwhile.
+// Rehearse calls test with a temporary writable snapshot, and records its exit code. If rolerules.CheckRehearsal
+// refuses, it records that as a failure. It records nothing if test has no result, or if the snapshot has ended meanwhile.
 func Rehearse(ctx context.Context, s *control.Session, test func(status.SnapshotReport) (code int, valid bool)) error {
 	if err := checkSnapshotHost(ctx, s); err != nil {
 		return err
@@ -27,6 +28,9 @@ func Rehearse(ctx context.Context, s *control.Session, test func(status.Snapshot
 	}
 	if err := pastrules.CheckPosition(s.Tree, s.Res, s.Host); err != nil { // a snapshot could lack a volume
 		return FailRehearsal(s, err)
+	}
+	if err := rules.CheckMayServe(s.Tree, s.Res, s.Host); err != nil {
+		s.Warn("this rehearsal tests only the data: %v", err)
 	}
 	var result schema.Rehearsal
 	var position string

@@ -114,7 +114,10 @@ func anyMoment(ctx context.Context, s *control.Session, text string) (string, er
 			return "", err
 		}
 		return momentOf(s, x)
-	case unreadable == nil && len(keepers(s)) == 0:
+	case unreadable != nil:
+		m, unreadable = readMoment(s, text)
+	}
+	if unreadable == nil && len(keepers(s)) == 0 {
 		return "", noMoment(s, m)
 	}
 	return m.String(), unreadable

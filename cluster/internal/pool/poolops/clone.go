@@ -117,7 +117,8 @@ func cloneExists(target *control.Session) error {
 
 // repeatable returns a typed moment in a form that means the same later.
 func repeatable(s *control.Session, at string, snap status.SnapshotReport) string {
-	if m, err := timeline.ParseMoment(at, s.Env.Now()); err == nil && !m.Time.IsZero() && !schema.Snapshot.Of(s.Res, s.Node, at).Exists(s.Tree) {
+	m, _, err := timeline.ParseScriptMoment(at, s.Env.Now())
+	if err == nil && !m.Time.IsZero() && !schema.Snapshot.Of(s.Res, s.Node, at).Exists(s.Tree) {
 		return snap.Position
 	}
 	return at

@@ -105,10 +105,11 @@ func SetEvacuated(s *control.Session, host string, on bool) error {
 	return err
 }
 
-func warnEvacuated(s *control.Session, hosts ...string) {
-	for _, host := range hosts {
-		if schema.Evacuated.Of(host).Get(s.Tree) {
-			s.Warn("%s is evacuated, and gets this replica only because you name it; marsadm evacuate %[1]s --lift ends that state", host)
+func warnEvacuated(s *control.Session, replicas ...schema.PlacedReplica) {
+	for _, r := range replicas {
+		if host := r.Host; schema.Evacuated.Of(host).Get(s.Tree) {
+			s.Warn("%s is evacuated, and gets this replica only because you name it or no other node fits; "+
+				"marsadm evacuate %[1]s --lift ends that state", host)
 		}
 	}
 }

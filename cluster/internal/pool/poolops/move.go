@@ -54,6 +54,7 @@ func Move(ctx context.Context, s *control.Session, m poolrules.Move) error {
 			return err
 		}
 	}
+	m.OrEvacuated = s.Consent == nil
 	err = s.Alone(ctx, func() (err error) {
 		m.To, err = beginMove(s, m)
 		return err
@@ -113,7 +114,7 @@ func beginMove(s *control.Session, m poolrules.Move) (string, error) {
 		return "", err
 	}
 	to := added.Host
-	warnEvacuated(s, to)
+	warnEvacuated(s, added)
 	if earlier, placed := schema.Placed.Of(s.Res).Get(s.Tree).On(to); placed {
 		tellUnused(s, earlier)
 	}

@@ -85,6 +85,7 @@ func orderPlacement(s *control.Session, q pool.Request, failed []*diskError) err
 			}
 		}
 	}
+	q.OrEvacuated = s.Consent == nil
 	replicas, err := poolrules.ChooseReplicas(offers, q, pool.NewID)
 	if err != nil {
 		return err
@@ -93,7 +94,7 @@ func orderPlacement(s *control.Session, q pool.Request, failed []*diskError) err
 	if err := cmp.Or(err, poolrules.CheckPlacementText(s.Res, p)); err != nil {
 		return err
 	}
-	warnEvacuated(s, q.Nodes...)
+	warnEvacuated(s, replicas...)
 	wish := schema.CopyWish{Copies: q.Copies, Pool: q.Pool, Spread: q.Spread, ReplaceAfter: q.ReplaceAfter, Exact: q.ReplaceAfter > 0}
 	var batch []change.Op
 	if q.Clone.Creator = p.Creator; q.Clone.Source != "" {

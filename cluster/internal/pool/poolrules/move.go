@@ -30,6 +30,8 @@ type Move struct {
 	To   string // "": the node with most space
 	Pool string // "": as the wish of the resource says
 
+	OrEvacuated bool // see pool.Request
+
 	Live     bool          // the role leaves From while the device is open
 	MaxPause time.Duration // of that handover; 0: the default
 }
@@ -102,7 +104,7 @@ func PlanMove(t status.Tree, r symlinktree.Resource, offers []pool.Offer, m Move
 	p := schema.Placed.Of(r).Get(t)
 	offers = slices.DeleteFunc(offers, func(o pool.Offer) bool { return o.Host == m.From })
 	q := pool.FurtherReplica(t, r, offers, nil)
-	q.Pool = cmp.Or(m.Pool, q.Pool)
+	q.Pool, q.OrEvacuated = cmp.Or(m.Pool, q.Pool), m.OrEvacuated
 	if m.From == "" {
 		q.Spread = "" // a further replica cannot make the spread worse
 	}

@@ -129,7 +129,8 @@ func stillPrimary(r symlinktree.Resource, m string) error {
 		"%s answers and is still primary", m)
 }
 
-// CheckRehearsal refuses if a failover to host would be refused, or would serve content that is known to differ.
+// CheckRehearsal refuses if a failover to host would be refused, or would serve content that is known to differ. On a
+// backup node or a protected member it checks only the data.
 func CheckRehearsal(t status.Tree, r symlinktree.Resource, host string) error {
 	if verifystate.HasWrongContent(verifystate.Verdicts(t, r, symlinktree.Members(t, r))[host]) {
 		return refusal.New(fmt.Sprintf("marsadm verify --repair %s", r), "verify has found the copy of %s different", host)
@@ -137,7 +138,10 @@ func CheckRehearsal(t status.Tree, r symlinktree.Resource, host string) error {
 	if err := pastrules.CheckPosition(t, r, host); err != nil || rules.Serves(t, r, host) {
 		return err
 	}
-	return cmp.Or(checkBranch(t, r, host, rules.OldPrimary(t, r)), checkTakeover(t, r, host))
+	if err := checkBranch(t, r, host, rules.OldPrimary(t, r)); err != nil || rules.CheckMayServe(t, r, host) != nil {
+		return err
+	}
+	return checkTakeover(t, r, host)
 }
 
 // AsPrimary returns the changes of the tree by which host has become the only primary.

@@ -60,8 +60,9 @@ func (p parameters) volumeContext() map[string]string {
 }
 
 const (
-	keyMaxLoss = "maxLoss" // also in the context of a volume
-	keyAccess  = "access"  // likewise
+	keyMaxLoss   = "maxLoss" // also in the context of a volume
+	keyAccess    = "access"  // likewise
+	keyRetention = "retention"
 	// sidecarPrefix begins the parameters that the sidecars add or read.
 	sidecarPrefix = "csi.storage.k8s.io/"
 )
@@ -99,8 +100,8 @@ func (p *parameters) set(key, text string) (err error) {
 		p.ReplaceAfter, err = input.Span(text)
 	case "syncmode":
 		p.SyncMode, err = input.SyncMode(text)
-	case "retention":
-		p.Retention.Keep, err = input.Span(text)
+	case keyRetention:
+		p.Retention.Keep, _, err = parseRetention(text)
 	case "retentionsize":
 		p.Retention.MaxSize, err = input.Size(text, input.Binary)
 	case keyAccess:
@@ -113,6 +114,12 @@ func (p *parameters) set(key, text string) (err error) {
 		}
 	}
 	return err
+}
+
+// parseRetention takes 30M with a warning, because a StorageClass cannot be changed. That shortens no past: the driver
+// sets a retention only when it creates a volume.
+func parseRetention(text string) (keep time.Duration, warning string, err error) {
+	return input.MinutesForM(text, input.Span)
 }
 
 // lossLimit tells which takeovers a volume allows.
