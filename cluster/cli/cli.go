@@ -16,6 +16,7 @@ import (
 	"mars/cluster/internal/pool/agent"
 	"mars/cluster/internal/replica/replicaops"
 	"mars/internal/format/poolspec"
+	"mars/internal/sys/person"
 	"mars/internal/sys/wait"
 	"mars/symlinktree"
 )
@@ -32,8 +33,9 @@ type Env struct {
 
 // Run runs one command line of marsadm, and returns its exit code.
 func Run(ctx context.Context, args []string, stdout, stderr io.Writer, env Env) int {
+	typed := env.InTerminal && env.OutTerminal && env.ErrTerminal && person.Typed()
 	return adm.Run(ctx, args, stdout, stderr, adm.Env{Env: control.Env{Getenv: env.Getenv, SyncAll: env.SyncAll},
-		InTerminal: env.InTerminal, OutTerminal: env.OutTerminal, Terminal: env.ErrTerminal})
+		Person: typed, OutTerminal: env.OutTerminal, Terminal: env.ErrTerminal})
 }
 
 // Manual returns the manual page of marsadm and, in Markdown, its commands and its differences from the original.

@@ -47,6 +47,7 @@ func TestChoose(t *testing.T) {
 		offer("a", "ssd", 9, "east"), offer("a", "san", 2, "north"), offer("b", "ssd", 8, "east"),
 		offer("c", "ssd", 5, "west"), offer("d", "ssd", 6, ""),
 		{Host: "e", Name: "ssd", PoolState: schema.PoolState{Free: 1 << 40, Problem: "broken"}},
+		{Host: "f", Name: "ssd", PoolState: schema.PoolState{Free: 1 << 40}, Evacuated: true},
 	}
 	hosts := strings.Fields
 	for _, tt := range []struct {
@@ -66,6 +67,8 @@ func TestChoose(t *testing.T) {
 		{Request{Copies: 2, Pool: "ssd", Spread: "site", Nodes: hosts("a b")}, "b has no pool ssd"},
 		{Request{Copies: 1, Nodes: hosts("e")}, "broken"},
 		{Request{Copies: 5}, "only 4 of 5"},
+		{Request{Copies: 2, OrEvacuated: true, Preferred: hosts("f")}, "[a/ssd b/ssd]"},
+		{Request{Copies: 5, OrEvacuated: true}, "c/ssd f/ssd]"},
 	} {
 		list, err := Choose(offers, tt.q)
 		var chosen []string

@@ -77,7 +77,8 @@ func marsadmCommand() *cobra.Command {
 			}
 			ctx, stop := signal.NotifyContext(ctx, syscall.SIGINT, syscall.SIGTERM)
 			defer stop()
-			if code := cli.Run(ctx, args, os.Stdout, os.Stderr, cli.Env{ErrTerminal: isTerminal(os.Stderr)}); code != 0 {
+			env := cli.Env{InTerminal: isTerminal(os.Stdin), OutTerminal: isTerminal(os.Stdout), ErrTerminal: isTerminal(os.Stderr)}
+			if code := cli.Run(ctx, args, os.Stdout, os.Stderr, env); code != 0 {
 				os.Exit(code)
 			}
 			return nil

@@ -17,6 +17,7 @@ type normalised struct {
 	command     string
 	words       []string
 	peerIPs     map[string]string // --ip-PEER=ADDR
+	twice       map[string]string // the last value of each option that takes one and has got several
 	afterDashes int               // number of words after "--"
 }
 
@@ -24,7 +25,7 @@ type normalised struct {
 // around '=' inside one word are tolerated; --A_b is --a-b; --ip-PEER has a variable name; `force-CMD` is `--force CMD`; h, v, help and
 // version work without dashes; a negative number is a word. An unknown option is an error. It is a pure function.
 func normalise(argv []string) (normalised, error) {
-	n := normalised{peerIPs: make(map[string]string)}
+	n := normalised{peerIPs: make(map[string]string), twice: make(map[string]string)}
 	var opts []string
 	for i := 0; i < len(argv); i++ {
 		word := argv[i]
@@ -56,9 +57,7 @@ func normalise(argv []string) (normalised, error) {
 		}
 		switch {
 		case hasValue:
-			if opts, err = addOption(opts, opt, value); err != nil {
-				return normalised{}, err
-			}
+			opts = n.addOption(opts, opt, value)
 		default:
 			opts = append(opts, "--"+opt.name)
 		}
@@ -90,7 +89,7 @@ func (n *normalised) lookup(name, value string, hasValue bool) (*option, error) 
 			return nil, refusal.Usage("option %s needs a value: %s=ADDR", name, name)
 		}
 		if first, given := n.peerIPs[peer]; given && first != value {
-			return nil, givenTwice(name[2:])
+			n.twice["ip-"+peer] = value
 		}
 		n.peerIPs[peer] = value
 		return nil, nil

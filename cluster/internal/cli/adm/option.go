@@ -13,7 +13,7 @@ import (
 type repetition int
 
 const (
-	once     repetition = iota // it is a mistake
+	once     repetition = iota // it is ambiguous; see resolve
 	replaces                   // an alias or a wrapper script has set the first one
 	addsUp                     // the values form a comma list
 )

@@ -19,7 +19,7 @@ var (
 		help: "name of this node (MARS_NODE, the host name)"})
 	optSecret = textOption(option{name: "secret", value: "FILE", repeated: replaces, complete: files,
 		help: "file with the cluster secret (MARS_SECRET, /etc/mars/secret)"})
-	optHost    = textOption(option{name: "host", value: "NAME", repeated: replaces, complete: hostNames, help: "act on behalf of that host"})
+	optHost    = textOption(option{name: "host", value: "NAME", complete: hostNames, help: "act on behalf of that host"})
 	optTimeout = spanOption(defaults.Timeout, time.Second, option{name: "timeout", value: "SECONDS", repeated: replaces,
 		complete: offer("10", "60", "600"), help: "how long a command may wait (600)"})
 	optWindow = spanOption(defaults.Window, time.Second, option{name: "window", value: "SECONDS", repeated: replaces,

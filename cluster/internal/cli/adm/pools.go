@@ -51,7 +51,8 @@ func poolVerbs() []verb {
 		name: "evacuate", args: "HOST", suggestFor: "drain",
 		help: "move all replicas of a node to pools of other nodes",
 		about: "Runs marsadm move for each resource with a replica on HOST, also with --live, and goes on after a failure. " +
-			"From then on, also after a failure, HOST gets a new replica only from a command that names it; --lift ends that.",
+			"From then on, also after a failure, HOST gets a new replica only from a command that names it; --lift ends that. " +
+			"A script also gets HOST if no other node fits.",
 		example:  "marsadm evacuate hostb",
 		options:  uses(optPool, optLift, optLive, optMaxPause),
 		complete: hostNames,

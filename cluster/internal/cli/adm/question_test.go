@@ -7,7 +7,7 @@ import (
 	"mars/internal/testkit/treetext"
 )
 
-// On a terminal, delete-resource states the loss and asks. Only a yes deletes.
+// delete-resource states the loss and asks a person. Only a yes deletes.
 func TestDeletionAsks(t *testing.T) {
 	for answer, want := range map[string]int{"": ExitFailed, "\n": ExitFailed, "no\n": ExitFailed, " Yes\r\n": ExitDone} {
 		r := newRig(t, "hosta")
@@ -16,7 +16,7 @@ func TestDeletionAsks(t *testing.T) {
 		r.put(`resource-r0/placement -> {"replicas":[{"host":"hosta","pool":"fast","id":"aaaaaaaa"}]}
 			resource-r0/data-hosta -> /pool/mars.hosta/mars.r0.aaaaaaaa
 			resource-r0/actual-hosta/is-attached -> 0`)
-		r.env.Stdin, r.env.InTerminal, r.env.Terminal, r.env.OutTerminal = strings.NewReader(answer), true, true, true
+		r.env.Stdin, r.env.Person = strings.NewReader(answer), true
 		res := r.run("delete-resource", "r0", "--no-wait")
 		if res.code != want || !strings.Contains(res.err, "loses the data of r0 (67108864 bytes)\nDelete r0 on all nodes?") {
 			t.Errorf("answer %q: %+v", answer, res)

@@ -58,7 +58,7 @@ func resourceVerbs() []verb {
 		name: "delete-resource", args: "RES", suggestFor: "delete lvremove",
 		help: "delete a resource in pools, or what is left of one without members",
 		about: "Deletes all replicas in pools with their disks and data, unless the device is open. " +
-			"It states the loss first, and asks on a terminal. Refused while a node stores the resource on another disk. --force " +
+			"It states the loss first, and asks unless a script runs it. Refused while a node stores the resource on another disk. --force " +
 			"deletes it under its members after they have written their logs to their disks, and says what each of them loses; " +
 			"given twice, also while a device is open.",
 		example: "marsadm delete-resource r0",
@@ -180,9 +180,6 @@ func setDisk(ctx context.Context, j *job) error {
 }
 
 func deleteResource(ctx context.Context, j *job) error {
-	if j.env.InTerminal && j.env.Terminal && j.env.OutTerminal && !j.opt.json {
-		j.Consent = func(question string) bool { return j.ask(ctx, question) }
-	}
 	return errorOf(j.client().DeleteResource(ctx, string(j.Res), admin.DeleteOptions{Options: j.options(), EvenIfOpen: j.opt.force > 1}))
 }
 

@@ -24,6 +24,7 @@ type session struct {
 	*control.Session
 	env            Env
 	opt            *options
+	readings       readings
 	out, err       *lineWriter
 	result         *jsonOutput   // nil without --json
 	volume         string        // NAME of the word RES.NAME
@@ -201,6 +202,9 @@ func (j *job) run(ctx context.Context, v *verb) error {
 	if proceed, err := j.Admit(v.access()); !proceed {
 		return j.named(err)
 	}
+	if err := j.checkReadings(); err != nil {
+		return j.named(err)
+	}
 	if !v.newResource && !v.explains {
 		c := j.context(string(j.Res))
 		for _, line := range c.SplitLines(status.DetectSplit(c.Tree, c.Res)) {
@@ -250,8 +254,8 @@ type Env struct {
 	control.Env
 	// Stdin is read with --singlestep, and after a question.
 	Stdin io.Reader
-	// InTerminal is set if Stdin is a terminal, so that a person can answer.
-	InTerminal bool
+	// Person is set if a person has typed the command, sees its output, and can answer on Stdin.
+	Person bool
 	// Terminal is set if the error output is a terminal, so that progress can be shown on it.
 	Terminal bool
 	// OutTerminal is set if the standard output is a terminal, so that views can have colours.

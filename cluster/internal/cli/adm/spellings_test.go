@@ -95,6 +95,7 @@ func TestSpellingsOfCommands(t *testing.T) {
 	r.use("pair")
 	r.put(canVerify + "\nlocal-hosta/can-snapshot -> marsd-userspace[v1]")
 	r.startDaemon("")
+	r.env.Person = true
 	inSeconds := func(s string) (time.Duration, error) { return time.ParseDuration(s + "s") }
 	inBytes := func(s string) (int64, error) { return strconv.ParseInt(s, 10, 64) }
 	inKiB := func(s string) (int64, error) { n, err := inBytes(s); return n << 10, err }

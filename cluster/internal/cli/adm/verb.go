@@ -235,6 +235,11 @@ func report(w *lineWriter, err error) {
 
 // execute parses a normalised command line and runs its command. result is nil without --json.
 func execute(ctx context.Context, n normalised, result *jsonOutput, out, errOut *lineWriter, env Env) error {
+	person := env.Person && result == nil
+	read, err := n.resolve(person)
+	if err != nil {
+		return err
+	}
 	values, err := parseOptions(n)
 	if err != nil {
 		return err
@@ -248,16 +253,19 @@ func execute(ctx context.Context, n normalised, result *jsonOutput, out, errOut 
 		return err
 	}
 	s := newSession(v.name, env, newOptions(values), out, errOut)
-	s.opt.afterDashes = n.afterDashes
+	s.opt.afterDashes, s.readings = n.afterDashes, read
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
+	if person {
+		s.Consent = func(question string) bool { return s.ask(ctx, question) }
+	}
 	if !v.changes() {
 		out.stopOnError(stop)
 	}
 	if result != nil {
 		result.capture(s, v)
 	}
-	for _, text := range warnings {
+	for _, text := range append(read.warnings, warnings...) {
 		s.Warn("%s", text)
 	}
 	err = s.start(ctx, v, n.words)
