@@ -4,6 +4,7 @@ import (
 	"math"
 	"slices"
 
+	"mars/internal/format/schema"
 	"mars/logfile"
 )
 
@@ -37,10 +38,14 @@ func (n Needs) Oldest() (seq int) {
 
 // Needs returns which logs each member still has to replay. A member before a gap needs the logs up to the gap
 // only: after it, only a full sync helps. A secondary that has diverged needs the logs from the fork on, for its rejoin.
+// A copy that the primary has given up needs none.
 func (h *History) Needs() Needs {
 	head, _ := h.leader()
 	n := Needs{Known: true}
 	for _, m := range h.replicas() {
+		if h.tree != nil && m != head && schema.GivenUp(h.tree, h.r, m) {
+			continue
+		}
 		at, ok := h.positions[m]
 		if !ok {
 			return Needs{}

@@ -307,11 +307,11 @@ var replicationConditions = []condition.Row{
 		"the state of {member} is out of date. It can neither hand over nor take over, " +
 			"and writes to its devices can stand still. {repair}", "{command}", "{member}"},
 	{"replica-stopped", Warning, "", "marsd on {member} is stopped",
-		"its replica gets no new data, and logs are kept for it", "systemctl start marsd", "{member}"},
+		"its replica gets no new data" + logsKept, "systemctl start marsd", "{member}"},
 	{"replica-unheard", Warning, "", "nothing was heard of the replica on {member} ({addr}) yet{reason}",
 		"{member} cannot take over{hint}", "{command}", "{at}"},
 	{"replica-silent", Warning, "", "the replica on {member} ({addr}) has been silent for {age}{reason}",
-		"it gets no new data, and logs are kept for it{hint}", "{command}", "{at}"},
+		"it gets no new data" + logsKept + "{hint}", "{command}", "{at}"},
 	{"not-connected", Warning, "", "{from} cannot connect to {to} ({addr}){reason}",
 		"{from} can get no data from {to}, now or after a handover{hint}", "{command}", "{at}"},
 	{"replica-behind", Warning, "", "the replica on {member} is {age} behind the primary",

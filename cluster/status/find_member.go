@@ -3,6 +3,7 @@ package status
 import (
 	"fmt"
 	"slices"
+	"strings"
 
 	"mars/cluster/internal/past/paststatus"
 	"mars/cluster/internal/state/condition"
@@ -67,7 +68,15 @@ func (x *finder) replicas() {
 			x.behind(m).Worse(late)
 		}
 	}
+	for i, f := range x.Findings {
+		if strings.Contains(f.Effect, logsKept) && schema.GivenUp(x.Tree, x.Res, f.About) {
+			x.Findings[i].Effect = strings.Replace(f.Effect, logsKept, "", 1)
+		}
+	}
 }
+
+// logsKept is the part of an effect that does not hold for a copy that is given up.
+const logsKept = ", and logs are kept for it"
 
 // syncing reports the full sync of a reachable member, with the findings that this member has itself.
 func (x *finder) syncing(member string) bool {

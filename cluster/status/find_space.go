@@ -98,7 +98,7 @@ type laggingMember struct {
 // lastToReplay returns the member that has most left to replay.
 func lastToReplay(c *Context) (last laggingMember) {
 	for _, m := range Members(c.Tree, c.Res) {
-		if rest := c.Amounts(m).WorkRest(); rest > last.bytes {
+		if rest := c.Amounts(m).WorkRest(); rest > last.bytes && !schema.GivenUp(c.Tree, c.Resource(), m) {
 			last = laggingMember{c, m, rest}
 		}
 	}

@@ -31,6 +31,14 @@ type Copy struct {
 	Label string        // its value of the label of the spread; "" if there is none
 }
 
+// Away reports whether the state is one in which the copy is replaced.
+func (x Copy) Away() bool { return x.State == Silent || x.State == Lost || x.State == Left }
+
+// Patience returns the time after which marsd replaces a copy; 0 if it replaces none.
+func Patience(t schema.Getter, r symlinktree.Resource) time.Duration {
+	return time.Duration(max(0, schema.WantedCopies.Of(r).Get(t).ReplaceAfter)) * time.Second
+}
+
 // Census has the wanted and the present copies of a resource.
 type Census struct {
 	schema.CopyWish
@@ -44,9 +52,7 @@ func (c Census) In(states ...CopyState) []Copy {
 
 // Counted returns the copies that need no replacement. A copy needs one when it has been away for patience.
 func (c Census) Counted(patience time.Duration) []Copy {
-	return slices.DeleteFunc(slices.Clone(c.List), func(x Copy) bool {
-		return (x.State == Silent || x.State == Lost || x.State == Left) && x.For >= patience
-	})
+	return slices.DeleteFunc(slices.Clone(c.List), func(x Copy) bool { return x.Away() && x.For >= patience })
 }
 
 // Missing returns how many replicas have to be added for the number and the spread.

@@ -123,3 +123,14 @@ func DataOf(t trust.Tree, r symlinktree.Resource) (bytes int64) {
 	}
 	return bytes
 }
+
+// Removal returns the new replica of an unfinished move, and what the move removes. ok is false before that stage.
+func Removal(t schema.Getter, r symlinktree.Resource) (to schema.PlacedReplica, end schema.MoveRemoval, ok bool) {
+	end = schema.MoveEnd.Of(r).Get(t)
+	for _, x := range schema.Placed.Of(r).Get(t).Replicas {
+		if x.ID == end.Move && x.Replaces != "" && (end.Host == x.Host || end.Host == x.Replaces) {
+			return x, end, true
+		}
+	}
+	return to, schema.MoveRemoval{}, false
+}

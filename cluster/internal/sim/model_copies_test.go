@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"mars/cluster/status"
 	"mars/internal/format/schema"
 	"mars/symlinktree"
 )
@@ -47,4 +48,26 @@ func (m *model) lacksCopy() bool {
 	return wish.ReplaceAfter > 0 && len(m.members()) < wish.Copies && slices.ContainsFunc(m.w.nodes, func(n *node) bool {
 		return !m.machines[n].removed && !n.isMember() && !schema.Evacuated.Of(n.name).Get(t)
 	})
+}
+
+// expectCaughtUp: the replica of a node gets the content of the device without a command.
+func (m *model) expectCaughtUp(n *node) {
+	if !m.await(2*replacementTime, func() bool {
+		if !m.steady() || !n.isMember() || !allOn(n) || status.Unsynced(n.snapshot(), res, n.name) != nil {
+			return false
+		}
+		have, err := n.readReplica()
+		want := m.heads[m.primary()]
+		return err == nil && have.layout.Same(want.layout) && m.difference(want.state, have) == ""
+	}) {
+		_, why := n.marsadm(time.Second, "why", string(res))
+		m.w.violation("copies", "%s does not catch up: %s", n.name, why)
+	}
+}
+
+// cutLine ends the traffic between two nodes. They still hear of each other through a third one.
+func (m *model) cutLine(a, b *node) {
+	m.disturb()
+	m.faults++
+	m.machines[b].isolated, m.mendNet = true, append(m.mendNet, m.w.beginFault(event{kind: cut, node: a.i, to: b.i}))
 }

@@ -18,7 +18,18 @@ import (
 // This file checks the disks that no replica has any more: those in pools are deleted, and the others stay as they are.
 
 // poolFS is the file layer of the agent of a pool. It stands in for the lock that keeps an open disk from being deleted.
-type poolFS struct{ *crashfs.FS }
+type poolFS struct {
+	*crashfs.FS
+	events *linkEvents
+}
+
+// Rename reports the links that the agent writes as marsadm does.
+func (f poolFS) Rename(from, to string) error {
+	if strings.HasPrefix(to, root+"/") {
+		defer f.events.report(to)
+	}
+	return f.FS.Rename(from, to)
+}
 
 func (f poolFS) Remove(name string) error {
 	if strings.HasPrefix(name, poolDir) && f.OpenCount(name) > 1 { // the agent has opened it, too

@@ -160,7 +160,7 @@ func (inc *incarnation) servePool(ctx context.Context) {
 		return
 	}
 	spec := poolspec.Spec{Name: "default", Kind: poolspec.Dir, Place: poolDir, Limit: 64 << 20}
-	agent.Run(ctx, inc.node.Tree(), inc.n.environment(poolFS{inc.fs}), []poolspec.Spec{spec}, inc.n.w.logger(inc.n))
+	agent.Run(ctx, inc.node.Tree(), inc.n.environment(poolFS{inc.fs, &inc.n.events}), []poolspec.Spec{spec}, inc.n.w.logger(inc.n))
 }
 
 // modelFS is the file layer of marsd in a scenario.

@@ -85,6 +85,14 @@ func (m *model) perform(line string) {
 		}
 	case "members":
 		m.expectMembers(int(number(1)))
+	case "catches-up":
+		m.expectCaughtUp(on(1))
+	case "await-link":
+		if !m.await(replacementTime, func() bool { return on(1).get(res.Dir()+"/"+f[2]) == f[3] }) {
+			m.w.violation("must", "%q waits in vain", line)
+		}
+	case "cut":
+		m.cutLine(on(1), on(2))
 	case "follow-hint":
 		m.followHint()
 	case "fail-over":

@@ -21,6 +21,12 @@ var (
 		"a node deletes its pool disks with this key when they are not used any more, and then this link")
 	WantedCopies = ofResource("resource-R/defaults/copies", jsonType[CopyWish]("JSON object"), by("create-resource --size, set-copies"), Ours,
 		"how many copies R has to have, where, and when the primary replaces one. Missing: as many as `placement` has")
+	Overdue = ofResourceKey("resource-R/defaults/overdue-KEY", jsonType[OverdueCopy]("JSON object"), marsd, Ours,
+		"the primary does not wait for the copy on the node KEY any more ([COPIES](../storage/COPIES.md)); since version 0.5")
+	Resyncing = ofMember("resource-R/local-H/resyncing", boolean, marsd, EndsWithMember,
+		"1: marsd invalidates its outdated copy, and has to turn the switches on again; since version 0.5")
+	MoveEnd = ofResource("resource-R/defaults/move-end", jsonType[MoveRemoval]("JSON object"), by("move"), Ours,
+		"which replica an unfinished move removes, and which of its switches were on; since version 0.5")
 	Activation = ofResource("resource-R/defaults/activation", onOff, by("create-resource --size, set-activation"), Ours,
 		"0: udev activates no volume group and no RAID on the devices of R; missing: it does")
 	Incomplete = ofResource("resource-R/defaults/incomplete", jsonType[CloneOrder]("JSON object"), by("clone, restore"), Ours,
@@ -41,6 +47,27 @@ type CopyWish struct {
 	Spread       string `json:"spread,omitempty"`
 	ReplaceAfter int64  `json:"replace_after,omitempty"` // seconds; 0: marsd replaces no copy
 	Exact        bool   `json:"exact,omitempty"`         // further copies are reported as surplus
+}
+
+// OverdueCopy is the verdict of the primary on a copy that has been away for CopyWish.ReplaceAfter.
+type OverdueCopy struct {
+	Stalled  string `json:"stalled,omitempty"`  // the progress at which a replacement stands still; it counts until that changes
+	GivenUp  bool   `json:"given_up,omitempty"` // no log is kept for it, and no change of the volumes waits for it
+	Log      int    `json:"log,omitempty"`      // GivenUp counts while its replay is in the log with this number
+	Outdated bool   `json:"outdated,omitempty"` // the primary does not have that log any more
+}
+
+// GivenUp reports whether the primary has given the copy of a host up.
+func GivenUp(t Getter, r value.Resource, host string) bool {
+	verdict := Overdue.Of(r, host).Get(t)
+	return verdict.GivenUp && verdict.Log == Replay.Of(r, host).Get(t).Seq && Primary.Of(r).Get(t) != host
+}
+
+// MoveRemoval is the last stage of a move, or of its cancellation.
+type MoveRemoval struct {
+	Move string   `json:"move"`         // ID of the new replica; the link counts while that replaces another one
+	Host string   `json:"host"`         // whose replica is removed
+	On   []string `json:"on,omitempty"` // names of the switches that the move turns off
 }
 
 // CloneOrder describes an incomplete clone. A restore is a clone whose source is an archive.

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"mars/cluster/history"
+	"mars/cluster/internal/admin/change"
 	"mars/cluster/status"
 	"mars/internal/format/schema"
 	"mars/logfile"
@@ -76,4 +77,15 @@ func OnlyUnpublished(c *status.Context, l Loss, host string) bool {
 	h := history.Read(c.Tree, c.Resource())
 	at, known := h.Stands(p)
 	return err == nil && known && log.Host == p && log.Seq <= at.Log.Seq+1 && h.Relate(host, p).Kind == history.Ahead
+}
+
+// AwaitedSplit is status.DetectSplit without the copies that are given up, such as a former primary that stays dead.
+func AwaitedSplit(t status.Tree, r symlinktree.Resource) status.Split {
+	var without []change.Op
+	for _, m := range symlinktree.Members(t, r) {
+		if schema.GivenUp(t, r, m) {
+			without = append(without, change.Delete(schema.Replay.Of(r, m).Path))
+		}
+	}
+	return status.DetectSplit(change.After(t, without...), string(r))
 }

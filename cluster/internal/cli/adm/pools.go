@@ -63,6 +63,7 @@ func poolVerbs() []verb {
 		about: "On any node. The command returns when the missing replicas are ordered; " +
 			"a silent node and a lost disk count as missing. A lower number removes no replica. " +
 			"With --replace-after, the primary adds a replica by itself when a copy has been away for that long. " +
+			"It then keeps no logs for the old copy, and marsd syncs outdated copies again. " +
 			"Options that you leave out keep their values; the value off removes one. " +
 			"--force stores a wish that the pools cannot meet now.",
 		example: "marsadm set-copies r0 3 --spread site --replace-after 30m",

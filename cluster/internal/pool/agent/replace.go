@@ -21,6 +21,7 @@ const replaceInterval = 2 * time.Second
 // replacer orders replicas for the missing copies of the resources of which this node is the primary.
 type replacer struct {
 	*agent
+	standstills
 	halfSince time.Time // since when this node has heard half of the cluster
 }
 
@@ -33,14 +34,16 @@ func (x *replacer) run(ctx context.Context) {
 func (x *replacer) round(ctx context.Context) {
 	t := x.tree.Snapshot()
 	own := slices.DeleteFunc(symlinktree.Resources(t), func(r symlinktree.Resource) bool {
-		return schema.WantedCopies.Of(r).Get(t).ReplaceAfter == 0 || !rules.Serves(t, r, x.node)
+		return !rules.Serves(t, r, x.node) || pool.Patience(t, r) == 0 && poolrules.OverdueHosts(t, r) == nil
 	})
 	c := x.session("").Status()
 	if !pool.HearsHalf(c.Tree, c.Silent) {
 		x.halfSince = time.Now()
 	}
 	free := poolrules.MaxReplacements
+	x.beginRound()
 	for _, r := range own {
+		x.judge(about(c, r))
 		free -= len(poolrules.Replacements(about(c, r)))
 	}
 	for _, r := range own {
@@ -51,6 +54,17 @@ func (x *replacer) round(ctx context.Context) {
 		if free -= ordered; err != nil && ctx.Err() == nil {
 			x.log.Warn("cannot order a replica", logkey.Resource, string(r), logkey.Err, err)
 		}
+	}
+}
+
+// judge publishes for which copies this primary does not wait any more.
+func (x *replacer) judge(c *status.Context) {
+	batch := poolrules.PlanOverdue(c, time.Since(x.halfSince), x.of(c.Resource()))
+	for _, op := range batch {
+		x.log.Info("changing the verdict on an overdue copy", logkey.Resource, c.Res, logkey.Path, op.Path, "verdict", op.Value)
+	}
+	if err := x.session(c.Resource()).Apply(batch); err != nil {
+		x.log.Warn("cannot publish an overdue copy", logkey.Resource, c.Res, logkey.Err, err)
 	}
 }
 

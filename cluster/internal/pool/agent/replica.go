@@ -118,8 +118,8 @@ func (r *replica) adjustDisks(ctx context.Context) error {
 		path := growth.Disk(r.t, res, r.node, v).Path
 		var err error
 		switch n, _ := pool.NameOf(path); {
-		case path == "":
-			err = r.copyVolume(ctx, v)
+		case path == "", r.store.Lacks(path) && r.awaitsContent(v):
+			err = r.copyVolume(ctx, v, path)
 		case r.store.Lacks(path):
 			err = fmt.Errorf("the disk %s %w", path, errLost)
 		case n.ID == r.placed.ID && order.Start == 0 && order.Volume == v.Name && order.Size > 0:
@@ -142,13 +142,19 @@ func (r *replica) adjustDisks(ctx context.Context) error {
 	return nil
 }
 
-// copyVolume makes a disk for a volume that the primary has added without this node. marsd then copies the volume.
-func (r *replica) copyVolume(ctx context.Context, v volume.Volume) error {
+// awaitsContent reports whether the replica has nothing of a further volume, and marsd has failed to open its disk. A
+// failover can bring a volume back whose disk was deleted.
+func (r *replica) awaitsContent(v volume.Volume) bool {
+	return v.Name != volume.First && volumerules.CheckGiveDisk(r.t, r.s.Res, r.node, v, rules.Disk{Volume: v.Name}) == nil
+}
+
+// copyVolume makes a disk for a volume that this node lacks, in the place of the path old. marsd then copies the volume.
+func (r *replica) copyVolume(ctx context.Context, v volume.Volume, old string) error {
 	if err := volumerules.CheckGiveDisk(r.t, r.s.Res, r.node, v, rules.Disk{Volume: v.Name}); err != nil {
 		return err
 	}
 	disk, err := r.makeDisk(ctx, v)
-	if err != nil || growth.Disk(r.tree, r.s.Res, r.node, v).Path != "" {
+	if err != nil || growth.Disk(r.tree, r.s.Res, r.node, v).Path != old {
 		return err
 	}
 	return r.s.Apply([]change.Op{volumerules.PlanDisk(r.s.Res, r.node, v, disk.Path)})

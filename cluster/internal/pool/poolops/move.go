@@ -17,8 +17,8 @@ import (
 	"mars/cluster/internal/pool"
 	"mars/cluster/internal/pool/poolrules"
 	"mars/cluster/internal/remote/remoteops"
+	"mars/cluster/internal/replica/membership"
 	"mars/cluster/internal/replica/replicaops"
-	"mars/cluster/internal/replica/replicarules"
 	"mars/cluster/internal/role/roleops"
 	"mars/cluster/status"
 	"mars/internal/format/schema"
@@ -49,6 +49,11 @@ func Move(ctx context.Context, s *control.Session, m poolrules.Move) error {
 	if err := archiveops.CheckHandOver(s, m.From); err != nil {
 		return err
 	}
+	if other := poolrules.OppositeRemoval(s.Tree, s.Res, m); other != "" {
+		if err := reverseRemoval(ctx, s, other, m.From, silent); err != nil {
+			return err
+		}
+	}
 	if m.To == "" {
 		if done, err := dropReplaced(ctx, s, m.From, slices.Contains(silent, m.From)); done {
 			return err
@@ -73,10 +78,28 @@ func Move(ctx context.Context, s *control.Session, m poolrules.Move) error {
 	keeper := poolrules.Keeper(s.Tree, s.Res, m, s.Force)
 	if poolrules.CancelsUnusable(s.Tree, s.Res, m) {
 		err = finishMove(ctx, s, m, "")
+	} else if poolrules.HasClosed(s.Tree, s.Res, m.From) && missingReplica(s, keeper) == "" { // it can have the replay delay by now
+		err = finishMove(ctx, s, m, keeper)
 	} else if err = awaitTarget(ctx, s, keeper); err == nil {
 		err = finishMove(ctx, s, m, keeper)
 	}
 	return operation.WithHint(err, fmt.Sprintf("repeat the command; marsadm move %s %s %s cancels the move", s.Res, m.To, m.From))
+}
+
+// reverseRemoval handles the replica of host, which an interrupted command has begun to remove in favour of keeper. A
+// member gets its switches back. If it has left, that command is completed, so that a new move can follow.
+func reverseRemoval(ctx context.Context, s *control.Session, host, keeper string, silent []string) error {
+	if !poolrules.HasLeft(s.Tree, s.Res, host) {
+		return s.Alone(ctx, func() error { return s.Apply(poolrules.PlanReopen(s.Tree, s.Res)) })
+	}
+	s.Inform("%s has left %s already, so the interrupted command is completed first", host, s.Res)
+	if poolrules.CheckReplacement(s.Tree, s.Res, keeper, silent) != nil {
+		if err := s.Apply(poolrules.PlanKeepMoved(s.Tree, s.Res, host)); err != nil {
+			return err
+		}
+	}
+	_, err := endMove(ctx, s, host, slices.Contains(silent, host))
+	return err
 }
 
 // askMovable fetches the latest links of the members, and refuses unless the replica of host can be removed.
@@ -92,7 +115,7 @@ func repeatedMove(s *control.Session, m poolrules.Move) error {
 	if err := poolrules.CheckKnownHost(s.Tree, m.From); err != nil {
 		return err
 	}
-	if m.To != "" && !pool.IsMember(s.Tree, s.Res, m.To) {
+	if m.To != "" && !schema.Disk.Of(s.Res, m.To).Exists(s.Tree) {
 		return refusal.NotFound.New("members: "+rules.Words(symlinktree.Members(s.Tree, s.Res)), "%s has no replica",
 			m.From)
 	}
@@ -182,17 +205,11 @@ func finishMove(ctx context.Context, s *control.Session, m poolrules.Move, keepe
 	}
 	disks := schema.Disk.Of(s.Res, m.From).Get(s.Tree)
 	old, _ := schema.Placed.Of(s.Res).Get(s.Tree).On(m.From)
-	if disks != "" {
-		if err := removeMoved(ctx, s, m, slices.Contains(silent, m.From)); err != nil {
-			return err
-		}
-	}
-	neverUsed := disks == "" && !pool.WasUsed(s.Tree, s.Res, old)
-	released := neverUsed || schema.Release.Of(s.Res, old.ID).Exists(s.Tree)
-	if err := s.Alone(ctx, func() error { return s.Apply(poolrules.PlanEndMove(s.Tree, s.Res, m.From, released)) }); err != nil {
+	if err := prepareRemoval(ctx, s, m, slices.Contains(silent, m.From)); err != nil {
 		return err
 	}
-	if err := awaitReleased(ctx, s); err != nil {
+	released, err := endMove(ctx, s, m.From, slices.Contains(silent, m.From))
+	if err != nil {
 		return err
 	}
 	if err := awaitProtection(ctx, s, m.To); err != nil {
@@ -214,21 +231,41 @@ func finishMove(ctx context.Context, s *control.Session, m poolrules.Move, keepe
 	return nil
 }
 
+// endMove takes host out of the resource and of the placement. released: its node deletes its pool disks. Force applies
+// only to a silent host.
+func endMove(ctx context.Context, s *control.Session, host string, silent bool) (released bool, err error) {
+	old, _ := schema.Placed.Of(s.Res).Get(s.Tree).On(host)
+	member := schema.Disk.Of(s.Res, host).Exists(s.Tree) || membership.Leave(s.Tree, s.Res, host).State == membership.Decided
+	if member {
+		from := s.On(host)
+		from.Force = silent
+		if err := replicaops.LeaveResource(ctx, from); err != nil {
+			return false, err
+		}
+	}
+	released = !member && !pool.WasUsed(s.Tree, s.Res, old) || schema.Release.Of(s.Res, old.ID).Exists(s.Tree)
+	if err := s.Alone(ctx, func() error { return s.Apply(poolrules.PlanEndMove(s.Tree, s.Res, host, released)) }); err != nil {
+		return false, err
+	}
+	return released, awaitReleased(ctx, s)
+}
+
 // tellUnused names the disks of a replica that has left the placement without a release.
 func tellUnused(s *control.Session, r schema.PlacedReplica) {
 	s.Done("marsd does not delete the earlier disk %s in the pool %s on %s, if it still exists",
 		pool.Name{Res: s.Res, ID: r.ID}, r.Pool, r.Host)
 }
 
-// removeMoved takes the role and the membership from m.From. Force applies only to a silent host.
-func removeMoved(ctx context.Context, s *control.Session, m poolrules.Move, silent bool) error {
+// prepareRemoval takes the role from m.From, closes its disks, and decides whether they are deleted.
+func prepareRemoval(ctx context.Context, s *control.Session, m poolrules.Move, silent bool) error {
 	from, to := s.On(m.From), s.On(m.To)
-	from.Force, to.Force = silent, false
+	from.Force, to.Force = false, false
+	if !schema.Disk.Of(s.Res, m.From).Exists(s.Tree) {
+		return s.Apply(poolrules.PlanRemoval(s.Tree, s.Res, m))
+	}
 	if silent || status.Unconfirmed(s.Tree, string(s.Res), m.From) {
-		if err := s.Apply(append(poolrules.PlanKeepMoved(s.Tree, s.Res, m.From), poolrules.PlanMoveDelay(s.Tree, s.Res, m)...)); err != nil {
-			return err
-		}
-		return replicaops.LeaveResource(ctx, from)
+		return s.Apply(slices.Concat(poolrules.PlanRemoval(s.Tree, s.Res, m), poolrules.PlanKeepMoved(s.Tree, s.Res, m.From),
+			poolrules.PlanMoveDelay(s.Tree, s.Res, m)))
 	}
 	// An interrupted handover leaves no primary.
 	if p := schema.Primary.Of(s.Res).Get(s.Tree); (p == m.From || p == m.To || p == symlinktree.NoHost) &&
@@ -237,24 +274,23 @@ func removeMoved(ctx context.Context, s *control.Session, m poolrules.Move, sile
 			return err
 		}
 	}
-	reopen := replicarules.PlanRestoreSwitches(s.Tree, s.Res, m.From)
-	if err := replicaops.CloseDisk(ctx, from, schema.IsSyncing, schema.IsCopying, schema.IsReplaying,
-		schema.IsAttached); err != nil {
+	if err := s.Apply(poolrules.PlanRemoval(s.Tree, s.Res, m)); err != nil {
 		return err
 	}
-	if _, err := askMovable(ctx, from, m.From); err != nil { // it has published the end of its log now
-		return err
+	err := replicaops.CloseDisk(ctx, from, schema.IsSyncing, schema.IsCopying, schema.IsReplaying, schema.IsAttached)
+	if err == nil {
+		_, err = askMovable(ctx, from, m.From) // it has published the end of its log now
 	}
-	if err := transferPast(ctx, s, m); err != nil { // the snapshots cannot change any more
-		return cmp.Or(s.Undoing().Apply(reopen), err)
+	if err == nil {
+		err = transferPast(ctx, s, m) // the snapshots cannot change any more
+	}
+	if err != nil {
+		return cmp.Or(s.Undoing().Apply(poolrules.PlanReopen(s.Tree, s.Res)), err)
 	}
 	if err := passProtection(ctx, s, m); err != nil {
 		return err
 	}
-	if err := s.Apply(append(planOldDisks(s, m), poolrules.PlanMoveDelay(s.Tree, s.Res, m)...)); err != nil {
-		return err
-	}
-	return replicaops.LeaveResource(ctx, from)
+	return s.Apply(append(planOldDisks(s, m), poolrules.PlanMoveDelay(s.Tree, s.Res, m)...))
 }
 
 // takeRole makes the host primary. The sync of a third member must not keep the move from ending.

@@ -48,7 +48,7 @@ func onPrimary(ctx context.Context, s *control.Session, name string,
 func awaitBriefly(ctx context.Context, s *control.Session, what string, silent []string, missing func(host string) string) {
 	ctx, cancel := s.Within(ctx, volumeops.RolePatience)
 	defer cancel()
-	err := awaitReplicas(ctx, s, what, pool.Replicas(s.Tree, s.Res), func(r schema.PlacedReplica) string {
+	err := awaitReplicas(ctx, s, what, pool.AwaitedReplicas(s.Tree, s.Res), func(r schema.PlacedReplica) string {
 		if slices.Contains(silent, r.Host) || !schema.IsAttached.Of(s.Res, r.Host).Get(s.Tree) {
 			return ""
 		}
@@ -90,7 +90,7 @@ func orderDisks(ctx context.Context, s *control.Session, order schema.OrderedDis
 	if err := s.Apply([]change.Op{change.Set(schema.DiskOrder.Of(s.Res).To(order))}); err != nil {
 		return err
 	}
-	err := awaitDisks(ctx, s, pool.Replicas(s.Tree, s.Res), order.Token)
+	err := awaitDisks(ctx, s, pool.AwaitedReplicas(s.Tree, s.Res), order.Token)
 	if failed := (*diskError)(nil); errors.As(err, &failed) {
 		return cmp.Or(s.Undoing().Apply(poolrules.PlanWithdrawOrder(s.Tree, s.Res)), err)
 	}
@@ -138,7 +138,7 @@ func awaitDiskSizes(ctx context.Context, s *control.Session, name string, size i
 	if err := s.Trigger(control.ExchangeChanges); err != nil {
 		return err
 	}
-	return awaitReplicas(ctx, s, "the disks have grown", pool.Replicas(s.Tree, s.Res), func(r schema.PlacedReplica) string {
+	return awaitReplicas(ctx, s, "the disks have grown", pool.AwaitedReplicas(s.Tree, s.Res), func(r schema.PlacedReplica) string {
 		if schema.IsAttached.Of(s.Res, r.Host).Get(s.Tree) && volumerules.DiskSizeOf(s.Tree, s.Res, r.Host, name) < size {
 			return r.Host + " has not published the size of its disk"
 		}

@@ -73,13 +73,19 @@ func PlanCopies(c status.Context, patience time.Duration, limit int, newID func(
 		if primary := c.Designated(); primary != "" && c.Silent(primary) {
 			return p, added, refusal.New("marsadm why "+c.Res, "its primary %s does not answer", primary)
 		}
+		if stalled := pool.StalledHosts(base, r); patience > 0 && len(stalled) >= pool.MaxStalled {
+			return p, added, refusal.New("marsadm why "+c.Res, "its new copies on %s make no progress", rules.Words(stalled))
+		}
 		// The new replica gets the retention of the one that it replaces, or else that of the primary.
 		models := pool.Hosts(census.In(pool.Silent, pool.Lost))
 		replica := schema.PlacedReplica{Queued: true, Retention: retentionOf(base, r, append(models, c.Designated())...)}
 		offers := Offers(&c)
 		q := pool.FurtherReplica(c.Tree, r, offers, pool.Labels(census.Counted(patience)))
-		// A node that has left the resource is the last choice.
-		fresh := slices.DeleteFunc(slices.Clone(offers), func(o pool.Offer) bool { _, placed := p.On(o.Host); return placed })
+		// A node that has left the resource, or on which a replacement stands still, is the last choice.
+		fresh := slices.DeleteFunc(slices.Clone(offers), func(o pool.Offer) bool {
+			_, placed := p.On(o.Host)
+			return placed || o.Problem != "" || hasStalled(base, o.Host)
+		})
 		if _, err := pool.Choose(fresh, q); err == nil {
 			offers = fresh
 		}
@@ -92,16 +98,28 @@ func PlanCopies(c status.Context, patience time.Duration, limit int, newID func(
 	return p, added, nil
 }
 
-// PlanReplacement is PlanCopies for marsd. Only the primary decides, and only when it has heard half of the cluster for the
-// whole time of the wish: before that, it cannot tell that the other node was away.
+// hasStalled reports whether a replacement of any resource stands still on host.
+func hasStalled(t status.Tree, host string) bool {
+	return slices.ContainsFunc(symlinktree.Resources(t), func(r symlinktree.Resource) bool {
+		return schema.Overdue.Of(r, host).Get(t).Stalled != ""
+	})
+}
+
+// mayReplace reports whether marsd of this node decides about copies that are away. Only the primary does, and only when it
+// has heard half of the cluster for the whole time of the wish: before that, it cannot tell that the other node was away.
+func mayReplace(c *status.Context, heardHalfFor time.Duration) bool {
+	patience := pool.Patience(c.Tree, c.Resource())
+	return patience > 0 && heardHalfFor >= patience && pool.HearsHalf(c.Tree, c.Silent) && rules.Serves(c.Tree, c.Resource(), c.Node)
+}
+
+// PlanReplacement is PlanCopies for marsd.
 func PlanReplacement(c *status.Context, heardHalfFor time.Duration, limit int, newID func() string) (
 	schema.Placement, []schema.PlacedReplica, error,
 ) {
-	patience := time.Duration(pool.WishOf(c.Tree, c.Resource()).ReplaceAfter) * time.Second
-	if patience <= 0 || heardHalfFor < patience || !pool.HearsHalf(c.Tree, c.Silent) || !rules.Serves(c.Tree, c.Resource(), c.Node) {
+	if !mayReplace(c, heardHalfFor) {
 		return schema.Placement{}, nil, nil
 	}
-	return PlanCopies(*c, patience, limit, newID)
+	return PlanCopies(*c, pool.Patience(c.Tree, c.Resource()), limit, newID)
 }
 
 // Replacements returns the hosts whose replicas for missing copies are on their way. One that cannot go on does not count.

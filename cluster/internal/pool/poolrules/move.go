@@ -77,7 +77,11 @@ func MoveTarget(t status.Tree, r symlinktree.Resource, m Move) (string, error) {
 
 // CheckMovable refuses to take the replica from a host if that could lose data. node runs the command.
 func CheckMovable(t status.Tree, r symlinktree.Resource, host, node string, silent, force bool) error {
-	switch split := status.DetectSplit(t, string(r)); {
+	split := rules.AwaitedSplit(t, r)
+	if schema.GivenUp(t, r, host) {
+		split = status.DetectSplit(t, string(r))
+	}
+	switch {
 	case !schema.Size.Of(r).Exists(t):
 		return refusal.New(fmt.Sprintf("marsadm delete-resource %s, and create it again", r),
 			"its creation has not finished")
@@ -180,10 +184,11 @@ func PlanEndMove(t status.Tree, r symlinktree.Resource, host string, release boo
 		}
 	}
 	batch = append(batch, rules.DeleteAll(t, schema.PoolReport.Of(r, host).Path)...)
+	end := change.Set(link.To(p))
 	if len(p.Replicas) == 0 {
-		return append(batch, change.Delete(link.Path))
+		end = change.Delete(link.Path)
 	}
-	return append(batch, change.Set(link.To(p)))
+	return append(append(batch, end), rules.DeleteAll(t, schema.MoveEnd.Of(r).Path)...)
 }
 
 // PlanReleaseMoved releases the pool disks of a member that is about to leave. That counts from PlanEndMove on. Disks of

@@ -29,7 +29,7 @@ func CheckNoNewVolume(t status.Tree, r symlinktree.Resource) error {
 
 // CheckRoom refuses unless each replica in a pool can have a disk of size bytes for a volume.
 func CheckRoom(t status.Tree, r symlinktree.Resource, silent []string, name string, size int64) error {
-	for _, replica := range pool.Replicas(t, r) {
+	for _, replica := range pool.AwaitedReplicas(t, r) {
 		host := replica.Host
 		offer, offered := pool.OfferOf(t, host, replica.Pool)
 		switch needed := size - max(volumerules.DiskSizeOf(t, r, host, name), schema.Layout.Of(r).Get(t).SizeOf(name)); {
@@ -54,7 +54,7 @@ func CheckRoom(t status.Tree, r symlinktree.Resource, silent []string, name stri
 
 // CheckOtherDisks refuses to enlarge pool disks while a member could not follow: its disk is in no pool, or is detached.
 func CheckOtherDisks(t status.Tree, r symlinktree.Resource, v volume.Volume, size int64) error {
-	for _, m := range symlinktree.Members(t, r) {
+	for _, m := range pool.AwaitedMembers(t, r) {
 		if volumerules.DiskSizeOf(t, r, m, v.Name) >= size {
 			continue
 		}

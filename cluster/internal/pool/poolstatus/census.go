@@ -79,6 +79,8 @@ func copyState(c *condition.View, host string, replica schema.PlacedReplica) (po
 	switch {
 	case !member && pool.WasUsed(t, r, replica):
 		return pool.Left, c.Age(schema.Disk.Of(r, host).Read(t).Stamp)
+	case pool.Stalled(t, r, replica):
+		return pool.Lost, pool.Patience(t, r) + max(0, c.Age(schema.Overdue.Of(r, host).Read(t).Stamp))
 	case c.Silent(host):
 		return pool.Silent, c.Silence(host)
 	case c.Unconfirmed(host):
@@ -91,7 +93,7 @@ func copyState(c *condition.View, host string, replica schema.PlacedReplica) (po
 		return pool.Lost, c.Age(schema.CopyStopped.Of(r, host).Read(t).Stamp)
 	case !member || !attached && !schema.DiskSize.Of(r, host).Exists(t), c.Is(schema.Attach, host) && !c.Synced(host):
 		return pool.Arriving, 0
-	case !attached || !c.Synced(host) || c.Faulty(host) || c.Lacking(host) != nil,
+	case !attached || !c.Synced(host) || c.Faulty(host) || c.Lacking(host) != nil || pool.Outdated(t, r, host),
 		verifystate.HasWrongContent(verifystate.Verdicts(t, r, symlinktree.Members(t, r))[host]):
 		return pool.Impaired, 0
 	}

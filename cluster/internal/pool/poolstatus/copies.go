@@ -24,6 +24,7 @@ func FindCopies(x *condition.Finder) {
 		return
 	}
 	census, link := takeCensus(x.View), schema.WantedCopies.Of(x.Res).Path
+	findOverdue(x, census)
 	sound := census.In(pool.Sound)
 	values := []string{"sound", fmt.Sprint(len(sound)), "wanted", fmt.Sprint(census.Copies), "label", census.Spread}
 	switch {
@@ -37,6 +38,21 @@ func FindCopies(x *condition.Finder) {
 			host, command = x.OrderingHost(x.Host, x.Members), fmt.Sprintf("marsadm set-copies %s %d", x.Res, len(sound))
 		}
 		x.Add("copies-surplus", link, append(values, "on", host, "command", command)...)
+	}
+}
+
+// findOverdue reports the copies for which the primary does not wait any more.
+func findOverdue(x *condition.Finder, census pool.Census) {
+	t, r := x.Tree, x.Res
+	for _, c := range census.List {
+		link := schema.Overdue.Of(r, c.Host).Path
+		if replica, _ := schema.Placed.Of(r).Get(t).On(c.Host); pool.Stalled(t, r, replica) {
+			x.Add("copy-stalled", link, "member", c.Host)
+		} else if c.Away() && schema.GivenUp(t, r, c.Host) {
+			x.Add("copy-given-up", link, "member", c.Host)
+		} else if pool.Outdated(t, r, c.Host) && !x.Faulty(c.Host) { // a fault has its own condition
+			x.Add("copy-outdated", link, "member", c.Host)
+		}
 	}
 }
 
@@ -72,7 +88,7 @@ func howToAdd(x *condition.Finder, census pool.Census) []string {
 		hint, command = "The action adds a replica", fmt.Sprintf("marsadm set-copies %s %d", x.Res, census.Copies)
 		if census.ReplaceAfter > 0 && !pool.HearsHalf(t, x.Silent) {
 			hint += ". marsd adds none while most nodes of the cluster are silent"
-		} else if census.ReplaceAfter > 0 {
+		} else if census.ReplaceAfter > 0 && len(pool.StalledHosts(t, x.Res)) < pool.MaxStalled {
 			hint += ", as marsd does after " + input.FormatDuration(time.Duration(census.ReplaceAfter)*time.Second)
 		}
 	}

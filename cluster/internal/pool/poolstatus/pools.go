@@ -68,6 +68,7 @@ func FindOnNode(x *condition.Finder) {
 func FindPlacement(x *condition.Finder) (found bool) {
 	t, r := x.Tree, x.Res
 	link, before := schema.Placed.Of(r).Path, len(x.Findings)
+	removing := findRemoval(x)
 	for _, replica := range pool.Replicas(t, r) {
 		host, joined := replica.Host, pool.Joined(t, r, replica)
 		report, _ := pool.Report(t, r, replica)
@@ -82,7 +83,7 @@ func FindPlacement(x *condition.Finder) (found bool) {
 			x.Add("pool-copy-stopped", schema.CopyStopped.Of(r, host).Path, "member", host, "pool", replica.Pool)
 		case !joined:
 			x.Add("pool-disk-awaited", link, "member", host, "pool", replica.Pool)
-		case replica.Replaces != "" && x.Consistent(host, false):
+		case replica.Replaces != "" && !removing && x.Consistent(host, false):
 			unfinishedMove(x, replica)
 		}
 	}
@@ -102,7 +103,7 @@ func diskOrder(x *condition.Finder) {
 		schema.GrowToLayout.Of(r).Get(t).SizeOf(order.Volume)) {
 		return
 	}
-	for _, replica := range pool.Replicas(t, r) {
+	for _, replica := range pool.AwaitedReplicas(t, r) {
 		if report, _ := pool.Report(t, r, replica); report.Token != order.Token {
 			return
 		}
@@ -115,6 +116,20 @@ func diskOrder(x *condition.Finder) {
 	if isNew || order.Start == 0 {
 		x.Add("pool-order-unfinished", link.Path, "device", device, "size", size, "command", command)
 	}
+}
+
+// findRemoval reports a move, or a cancellation, in its last stage.
+func findRemoval(x *condition.Finder) (found bool) {
+	to, end, found := pool.Removal(x.Tree, x.Res)
+	if !found {
+		return false
+	}
+	what, keeper := "move", to.Host
+	if end.Host == to.Host {
+		what, keeper = "cancelled move", to.Replaces
+	}
+	x.Add("move-removing", schema.MoveEnd.Of(x.Res).Path, "what", what, "from", to.Replaces, "to", to.Host, "leaver", end.Host, "keeper", keeper)
+	return true
 }
 
 // unfinishedMove advises to finish a move, or to cancel it if its end would lose data.

@@ -32,7 +32,7 @@ type Operation struct {
 
 // Running returns the operations on a resource, by its links. The links of a host that has failed can be out of date.
 func Running(t Tree, r symlinktree.Resource) (list []Operation) {
-	x := reader{t, r, schema.Primary.Of(r).Get(t), symlinktree.Members(t, r)}
+	x := reader{t, r, schema.Primary.Of(r).Get(t), pool.AwaitedMembers(t, r)}
 	for _, find := range []func() []Operation{x.rewind, x.volumes, x.resizes, x.verify, x.moves, x.syncs, x.handover} {
 		list = append(list, find()...)
 	}

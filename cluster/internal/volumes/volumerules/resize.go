@@ -9,6 +9,7 @@ import (
 	"mars/cluster/internal/admin/change"
 	"mars/cluster/internal/admin/refusal"
 	"mars/cluster/internal/admin/rules"
+	"mars/cluster/internal/pool"
 	"mars/cluster/internal/volumes/growth"
 	"mars/cluster/status"
 	"mars/internal/format/schema"
@@ -21,7 +22,7 @@ func CheckResize(t status.Tree, r symlinktree.Resource, host, name string, wante
 		p := schema.Primary.Of(r).Get(t)
 		return 0, refusal.New("run it there", "only the actual primary can enlarge it; designated primary: %s", rules.OrMissing(p))
 	}
-	if s := status.DetectSplit(t, string(r)); s.Found {
+	if s := rules.AwaitedSplit(t, r); s.Found {
 		return 0, refusal.New("resolve it first", "split brain between %s and %s", s.Host1, s.Host2)
 	}
 	v, err := FindVolume(t, r, name)
@@ -29,7 +30,7 @@ func CheckResize(t status.Tree, r symlinktree.Resource, host, name string, wante
 		return 0, err
 	}
 	now, possible := v.Size, DiskSizeOf(t, r, host, name)
-	for _, m := range status.Members(t, string(r)) {
+	for _, m := range pool.AwaitedMembers(t, r) {
 		possible = min(possible, DiskSizeOf(t, r, m, name))
 	}
 	possible = possible / rules.PageSize * rules.PageSize
@@ -54,7 +55,7 @@ func CheckResize(t status.Tree, r symlinktree.Resource, host, name string, wante
 func DisksBelow(t status.Tree, r symlinktree.Resource, name string, size int64) string {
 	v, _ := schema.Layout.Of(r).Get(t).Find(name)
 	var list []string
-	for _, m := range status.Members(t, string(r)) {
+	for _, m := range pool.AwaitedMembers(t, r) {
 		if DiskSizeOf(t, r, m, name) < size {
 			text := growth.Disk(t, r, m, v).Path + " on " + m
 			if !schema.IsAttached.Of(r, m).Get(t) {

@@ -10,6 +10,7 @@ import (
 	"mars/cluster/internal/admin/change"
 	"mars/cluster/internal/admin/refusal"
 	"mars/cluster/internal/admin/rules"
+	"mars/cluster/internal/pool"
 	"mars/cluster/internal/state/buildtag"
 	"mars/cluster/internal/state/exclusion"
 	"mars/cluster/status"
@@ -32,7 +33,7 @@ func CheckKnowVolumes(t status.Tree, hosts ...string) error {
 
 // checkSteady refuses in the states in which the replicas do not follow one log of host.
 func checkSteady(t status.Tree, r symlinktree.Resource, host string) error {
-	if s := status.DetectSplit(t, string(r)); s.Found {
+	if s := rules.AwaitedSplit(t, r); s.Found {
 		return refusal.New("resolve it first", "split brain of %s between %s and %s", r, s.Host1, s.Host2)
 	}
 	if schema.IsEmergency.Of(r, host).Get(t) || schema.HasEmergency.Of(r, host).Get(t) {
@@ -70,7 +71,7 @@ func checkLayoutChange(t status.Tree, in LayoutInput, change exclusion.Kind) err
 	if err := cmp.Or(CheckKnowVolumes(t, members...), checkSteady(t, r, in.Host), rules.CheckRunning(t, r, change, ownDisks)); err != nil {
 		return err
 	}
-	silent := slices.DeleteFunc(members, func(m string) bool { return !slices.Contains(in.Silent, m) })
+	silent := slices.DeleteFunc(pool.AwaitedMembers(t, r), func(m string) bool { return !slices.Contains(in.Silent, m) })
 	if len(silent) > 0 && !in.Force {
 		return refusal.New("bring it back; or --force, if it has not become primary and runs no older release",
 			"%s does not answer", rules.Words(silent))

@@ -6,6 +6,7 @@ import (
 
 	"mars/cluster/internal/admin/refusal"
 	"mars/cluster/internal/admin/rules"
+	"mars/cluster/internal/pool"
 	"mars/cluster/internal/state/exclusion"
 	"mars/cluster/internal/volumes/growth"
 	"mars/cluster/status"
@@ -44,7 +45,7 @@ func checkGrowable(t status.Tree, r symlinktree.Resource, host, name string) err
 				"the resize of %s has not finished", device)
 		}
 	}
-	for _, m := range status.Members(t, string(r)) {
+	for _, m := range pool.AwaitedMembers(t, r) {
 		if err := CheckAllDisks(t, r, m); err != nil {
 			return err
 		}

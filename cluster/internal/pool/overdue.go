@@ -1,0 +1,53 @@
+package pool
+
+import (
+	"fmt"
+	"slices"
+
+	"mars/internal/format/schema"
+	"mars/internal/sys/lists"
+	"mars/symlinktree"
+)
+
+// Progress returns a text that changes with each step of a new replica: its join, its full sync, and the replay after that.
+func Progress(t schema.Getter, r symlinktree.Resource, replica schema.PlacedReplica) string {
+	synced := schema.SyncStatus.Of(r, replica.Host)
+	if synced.Get(t) < schema.Size.Of(r).Get(t) {
+		return fmt.Sprintf("%s,%s", replica.ID, synced.Text(t))
+	}
+	return fmt.Sprintf("%s,%s,%s", replica.ID, synced.Text(t), schema.Replay.Of(r, replica.Host).Text(t))
+}
+
+// Stalled reports whether the primary has found a replacement without progress, and that has made none since.
+func Stalled(t schema.Getter, r symlinktree.Resource, replica schema.PlacedReplica) bool {
+	return replica.Queued && schema.Overdue.Of(r, replica.Host).Get(t).Stalled == Progress(t, r, replica)
+}
+
+// MaxStalled is the number of stalled replacements of a resource at which marsd orders no further one: the cause is
+// probably at the primary then.
+const MaxStalled = 3
+
+// StalledHosts returns the hosts of the stalled replacements.
+func StalledHosts(t schema.Getter, r symlinktree.Resource) (hosts []string) {
+	for _, x := range Replicas(t, r) {
+		if Stalled(t, r, x) {
+			hosts = append(hosts, x.Host)
+		}
+	}
+	return hosts
+}
+
+// Outdated reports whether a copy that was given up needs a log that is deleted.
+func Outdated(t schema.Getter, r symlinktree.Resource, host string) bool {
+	return schema.GivenUp(t, r, host) && schema.Overdue.Of(r, host).Get(t).Outdated
+}
+
+// AwaitedMembers returns the members that have to follow a change of the volumes: those that are not given up.
+func AwaitedMembers(t symlinktree.Reader, r symlinktree.Resource) []string {
+	return lists.Filter(symlinktree.Members(t, r), func(m string) bool { return !schema.GivenUp(t, r, m) })
+}
+
+// AwaitedReplicas is Replicas without those that are given up.
+func AwaitedReplicas(t schema.Getter, r symlinktree.Resource) []schema.PlacedReplica {
+	return slices.DeleteFunc(Replicas(t, r), func(x schema.PlacedReplica) bool { return schema.GivenUp(t, r, x.Host) })
+}

@@ -1,0 +1,142 @@
+package poolrules
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"mars/cluster/internal/admin/change"
+	"mars/cluster/internal/pool"
+	"mars/cluster/internal/replica/replicarules"
+	"mars/cluster/internal/volumes/volumerules"
+	"mars/cluster/status"
+	"mars/internal/format/schema"
+	"mars/logfile"
+	"mars/symlinktree"
+)
+
+// This file has the rules by which the primary stops waiting for a copy. They remove no member and no disk.
+
+const (
+	// minStandstill is the least time without progress that counts: links and retries take some seconds.
+	minStandstill = 15 * time.Second
+	// slowZeroing is the rate, in bytes per second, that a pool gets for making a disk. It publishes no progress of that.
+	slowZeroing = 10 << 20
+	// shortSpace is the percentage of the space for logs, above the emergency limits, that no overdue copy may take.
+	shortSpace = 20
+)
+
+// Unchanged returns for how long the copy of a host has had this progress.
+type Unchanged func(host, progress string) time.Duration
+
+// PlanOverdue returns the changes of the verdicts on the copies of a resource of which this node is the primary.
+func PlanOverdue(c *status.Context, heardHalfFor time.Duration, unchanged Unchanged) (batch []change.Op) {
+	t, r, census := c.Tree, c.Resource(), CensusOf(c)
+	patience, decides := pool.Patience(t, r), mayReplace(c, heardHalfFor)
+	supplies := slices.Contains(pool.Hosts(census.In(pool.Sound)), c.Node) && !schema.HasEmergency.Of(r, c.Node).Get(t)
+	var overdue []string
+	for _, x := range census.List {
+		if x.Host == c.Node || x.State == pool.Left {
+			continue
+		}
+		link := schema.Overdue.Of(r, x.Host)
+		old, next := link.Get(t), schema.OverdueCopy{}
+		replica, _ := schema.Placed.Of(r).Get(t).On(x.Host)
+		if patience > 0 && pool.Stalled(t, r, replica) || decides && supplies && x.State == pool.Arriving && standsStill(c, replica, unchanged) {
+			next.Stalled = pool.Progress(t, r, replica)
+		}
+		due := decides && x.Away() && x.For >= patience && (census.Spare(x.Host) || spaceIsShort(c))
+		stays := patience > 0 && x.Away() && schema.GivenUp(t, r, x.Host)
+		if next.Outdated = lacksLog(c, x.Host, old.GivenUp); due || stays || next.Outdated {
+			next.GivenUp, next.Log = true, schema.Replay.Of(r, x.Host).Get(t).Seq
+		}
+		if next == (schema.OverdueCopy{}) {
+			continue
+		}
+		if overdue = append(overdue, x.Host); next != old {
+			batch = append(batch, change.Set(link.To(next)))
+		}
+	}
+	for _, host := range OverdueHosts(t, r) {
+		if !slices.Contains(overdue, host) {
+			batch = append(batch, change.Delete(schema.Overdue.Of(r, host).Path))
+		}
+	}
+	return batch
+}
+
+// OverdueHosts returns the hosts with a verdict, also if it does not count any more.
+func OverdueHosts(t status.Tree, r symlinktree.Resource) (hosts []string) {
+	for at := range schema.Overdue.Row.In(t.List(schema.ResourceDefaultsDir.Of(r).Path)) {
+		hosts = append(hosts, at.Key)
+	}
+	return hosts
+}
+
+// standsStill reports whether a replacement has made no progress for the time of the wish, although nothing holds it back.
+func standsStill(c *status.Context, replica schema.PlacedReplica, unchanged Unchanged) bool {
+	t, r, host := c.Tree, c.Resource(), replica.Host
+	if !replica.Queued || pool.WasUsed(t, r, replica) && heldBack(t, r, host) || c.Rate(host, "sync") > 0 {
+		return false
+	}
+	limit, progress := max(pool.Patience(t, r), minStandstill), pool.Progress(t, r, replica)
+	report, hasDisks := pool.Report(t, r, replica)
+	if !hasDisks {
+		limit += time.Duration(volumerules.DataSize(t, r)/slowZeroing) * time.Second
+	}
+	if !report.Used {
+		limit += c.Window / 2 // a join waits that long for a member that has just failed
+	}
+	return unchanged(host, fmt.Sprint(progress, hasDisks, report.Used, syncedElsewhere(t, r, host))) >= limit
+}
+
+// syncedElsewhere returns the progress of the syncs on host behind which that of r can wait for its turn.
+func syncedElsewhere(t status.Tree, r symlinktree.Resource, host string) (bytes int64) {
+	if schema.Disk.Of(r, host).Exists(t) && schema.SyncLimit.Of(host).Get(t) <= 0 {
+		return 0
+	}
+	for _, other := range symlinktree.Resources(t) {
+		bytes += schema.SyncStatus.Of(other, host).Get(t)
+	}
+	return bytes
+}
+
+// heldBack reports whether a switch or a delay keeps the copy of a member behind.
+func heldBack(t status.Tree, r symlinktree.Resource, host string) bool {
+	return schema.ReplayDelay.Of(r, host).Get(t) > 0 ||
+		slices.ContainsFunc(replicarules.CloseOrder, func(sw schema.Flag) bool { return !sw.Of(r, host).Get(t) })
+}
+
+// lacksLog reports whether the primary does not have the log any more in which the replay of host stands.
+func lacksLog(c *status.Context, host string, wasGivenUp bool) bool {
+	at, known := schema.Replay.Of(c.Resource(), host).Lookup(c.Tree)
+	if !known {
+		return false
+	}
+	if !wasGivenUp { // a node can have deleted the log just when the copy returned
+		return schema.Log.Of(c.Resource(), at.Seq, at.Origin).Read(c.Tree).Deleted && c.BehindHole(host) == ""
+	}
+	logs := c.Logs(c.Res)
+	return len(logs) > 0 && !slices.ContainsFunc(logs, func(l logfile.Info) bool { return l.Name.Seq <= at.Seq })
+}
+
+// spaceIsShort reports whether the space for logs runs out on a running member.
+func spaceIsShort(c *status.Context) bool {
+	t := c.Tree
+	return slices.ContainsFunc(symlinktree.Members(t, c.Resource()), func(m string) bool {
+		if c.Silent(m) {
+			return false
+		}
+		rest, all := schema.RestSpace.Of(m).Get(t)+1, schema.TotalSpace.Of(m).Get(t) // the links are rounded down
+		if m == c.Node {
+			if free, total, err := c.FreeSpace(); err == nil {
+				rest, all = free, total
+			}
+		}
+		var limit int64
+		for _, r := range symlinktree.Resources(t) {
+			limit = max(limit, schema.EmergencyLimit.Of(r, m).Get(t))
+		}
+		return schema.SpaceLevel.Of(m).Get(t) > 0 || rest*100 < (limit+shortSpace)*all
+	})
+}
