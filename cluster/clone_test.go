@@ -2,9 +2,9 @@ package cluster
 
 import (
 	"path/filepath"
-	"strings"
 	"testing"
 
+	"mars/cluster/internal/state/job"
 	"mars/internal/format/schema"
 	"mars/internal/format/snapshot"
 	"mars/symlinktree"
@@ -25,7 +25,7 @@ func TestFillClone(t *testing.T) {
 		}
 		link := schema.Incomplete.Of("r0")
 		a.put(link.To(schema.CloneOrder{Source: "source", Snapshot: "s", Token: "T"}))
-		o, fill := a.newOrder(), schema.SnapshotRequest{Order: schema.OrderFill, Name: "T"}.String()
+		o, fill := a.newOrder(), "fill,T,ro"
 		bad.free.Store(31 * mib)
 		o.await(fill, "wait,the copy waits for space")
 		bad.free.Store(64 * mib)
@@ -57,8 +57,8 @@ func TestRewindBesideLaggingPast(t *testing.T) {
 		x.writeBlock(0, 7)
 		a.awaitLink(d0+"actual-a/open-count", "0")
 		moment := schema.SnapshotMoment{Name: "s", Host: "a", At: snap.Info().At.String()}
-		result, err := w.job(t.Context(), "T", schema.SnapshotRequest{Order: schema.OrderRewind, Moment: moment.String()}, func(string) {})
-		if err != nil || !strings.Contains(result, "before-rewind-1") {
+		result, err := job.Rewind.Result(a.runJob("T", job.Rewind.Request(job.RewindArgs{Moment: moment.String()})))
+		if err != nil || result.Undo != "before-rewind-1" {
 			t.Errorf("got %v, %v; want the snapshot before-rewind-1", result, err)
 		}
 	})
@@ -77,9 +77,9 @@ func TestRepeatedRewindKeepsUndo(t *testing.T) {
 		a.awaitLink(d0+"actual-a/open-count", "0")
 		moment := schema.SnapshotMoment{Name: "s", Host: "a", At: snap.Info().At.String()}
 		for range 2 {
-			result, err := w.job(t.Context(), "T", schema.SnapshotRequest{Order: schema.OrderRewind, Moment: moment.String()}, func(string) {})
-			if err != nil || !strings.Contains(result, "before-rewind-1") {
-				t.Fatalf("result %s, %v; want the undo before-rewind-1", result, err)
+			result, err := job.Rewind.Result(a.runJob("T", job.Rewind.Request(job.RewindArgs{Moment: moment.String()})))
+			if err != nil || result.Undo != "before-rewind-1" {
+				t.Fatalf("result %v, %v; want the undo before-rewind-1", result, err)
 			}
 		}
 	})

@@ -151,8 +151,7 @@ func (n *Node) Abandon() { n.abandoned.Store(true) }
 func (w *worker) abandon() {
 	w.device.Cut() // disconnect clients first: they must not get errors of the closing engine
 	w.remote.Close()
-	w.past.Close()
-	w.keeper.Close()
+	w.closeRequests()
 	for {
 		if eng := w.Engine(); eng != nil {
 			eng.Abandon()

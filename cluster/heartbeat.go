@@ -153,6 +153,7 @@ func (n *Node) publishNodeStatus() {
 		n.put(schema.Buildtag.Of(node).To(tag))
 	}
 	if tag, ok := schema.Buildtag.Of(node).Lookup(n.tree); ok {
+		n.put(schema.RunsJobs.Of(node).To(tag))
 		n.put(schema.SnapshotSupport.Of(node).To(tag))
 		n.put(schema.FeedSupport.Of(node).To(tag))
 	}

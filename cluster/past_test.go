@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"mars/cluster/internal/state/job"
 	"mars/internal/format/schema"
 	"mars/internal/format/snapshot"
 	"mars/internal/format/timeline"
@@ -179,6 +180,7 @@ func newRewound(t *testing.T) *rewound {
 	return r
 }
 
+// rewindTo returns the order of a released marsadm.
 func rewindTo(at logfile.Position) string { return "rewind,-,ro,at=" + at.String() }
 
 // beginSlowly starts a rewind, and returns when all members have a part of its writes on their disks.
@@ -218,6 +220,10 @@ func TestRewind(t *testing.T) {
 		r := newRewound(t)
 		client := r.a.device("r0")
 		r.a.order(rewindTo(r.old), "no,the device is in use")
+		rewind := job.Rewind.Request(job.RewindArgs{Moment: r.old.String()})
+		r.a.failsJob(rewind, job.InUse)
+		r.b.failsJob(rewind, job.NotPrimary)
+		r.a.failsJob(job.Rewind.Request(job.RewindArgs{Moment: "missing", Measure: true}), job.NoMoment)
 		client.Close()
 		r.a.awaitLink(d0+"actual-a/open-count", "0")
 		r.b.order(rewindTo(r.old), "no,b is not the primary")
@@ -272,7 +278,7 @@ func TestRewindAfterRepair(t *testing.T) {
 		if a.order(rewindTo(repaired), "done,"); a.byteAt(off) != 'A' {
 			t.Fatal("a moment of b after the repair has the wrong bit")
 		}
-		if a.order(string(schema.OrderForceRewind)+",-,ro,at="+onlyOnB.String(), "done,"); a.byteAt(off) == 'A' {
+		if a.order("force-rewind,-,ro,at="+onlyOnB.String(), "done,"); a.byteAt(off) == 'A' {
 			t.Fatal("the past of b lacks the wrong bit, so this test proves nothing")
 		}
 	})

@@ -36,9 +36,10 @@ func (n *Node) handleRequests(ctx context.Context) {
 				n.wg.Go(func() { w.hold.Serve(ctx, e) })
 			}
 			continue // valid as long as marsadm renews it
-		case schema.SnapshotAsk.Row:
+		case schema.SnapshotAsk.Row, schema.JobAsk.Row:
 			if w := n.worker(at.Res); w != nil {
 				w.keeper.Wake()
+				w.jobs.Wake()
 			}
 			continue // valid as long as marsadm renews it
 		case schema.ResyncRequest.Row:

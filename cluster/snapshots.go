@@ -1,7 +1,6 @@
 package cluster
 
 import (
-	"context"
 	"errors"
 	"io/fs"
 	"os"
@@ -58,25 +57,14 @@ func (w *worker) openSnapshots(left map[schema.SnapshotPart]snapshots.Leftover) 
 		SecretDir: filepath.Dir(n.cfg.SecretFile),
 	})
 	w.keeper = snapshots.New(w.Replica, snapshots.Config{
-		OpenPast: w.past.Open, Job: w.job,
-		Store: w.snapshots.Store, Changed: changed, Open: n.exports.snapshotOpener(w.clients), Block: n.cfg.BlockDevices, Fuse: n.cfg.FuseDevices,
+		OpenPast: w.past.Open,
+		Store:    w.snapshots.Store, Changed: changed, Open: n.exports.snapshotOpener(w.clients), Block: n.cfg.BlockDevices, Fuse: n.cfg.FuseDevices,
 		Leftovers: left, Down: n.lastAlive,
 		Ends: w.Closing.Load, HandOver: n.handsOver.Load, Give: func(name string, parts []nbd.Handed) {
 			n.keepHanded(symlinktree.Resource(name), parts)
 		},
 		Poll: n.cfg.Scan, Lease: symlinktree.HoldLease,
 	})
-}
-
-// job is snapshots.Config.Job.
-func (w *worker) job(ctx context.Context, request string, r schema.SnapshotRequest, progress func(string)) (string, error) {
-	switch r.Order {
-	case schema.OrderArchive:
-		return w.archiver.Job(ctx, r.Moment, progress)
-	case schema.OrderRestoreKept:
-		return w.verify.RestoreKept(ctx, r.Moment, r.Name)
-	}
-	return w.past.Job(ctx, request, r, progress)
 }
 
 // snapshotOpener returns snapshots.Config.Open.
@@ -104,8 +92,7 @@ func (x *exports) snapshotSockets() (names []symlinktree.Resource) {
 }
 
 func (w *worker) closeSnapshots() {
-	w.past.Close()
-	w.keeper.Close()
+	w.closeRequests()
 	w.archiver.Close()
 	if err := w.snapshots.Close(); err != nil {
 		w.Log.Error("cannot close the snapshots", logkey.Err, err)

@@ -14,6 +14,7 @@ import (
 	"mars/cluster/internal/past/snapshots"
 	"mars/cluster/internal/remote/opener"
 	"mars/cluster/internal/replica"
+	"mars/cluster/internal/replica/jobrunner"
 	"mars/cluster/internal/replica/keptstate"
 	"mars/cluster/internal/role/clients"
 	"mars/cluster/internal/state/message"
@@ -54,6 +55,7 @@ type worker struct {
 	past      *past.Past
 	archiver  *archiver.Archiver
 	keeper    *snapshots.Keeper // of the snapshots of users
+	jobs      *jobrunner.Runner
 	hold      *past.Holder
 	fetch     *fetch.Fetcher
 	logs      *logFiles
@@ -151,12 +153,14 @@ func newWorker(n *Node, r symlinktree.Resource) *worker {
 	w.resizer = &resizer.Resizer{Local: w.Local, Devices: w.device, Syncer: w.sync, Snapshots: w.snapshots.Store, Keeper: w.keeper,
 		Scan: n.cfg.Scan, Retry: retry, DiskRetry: retry}
 	w.verify = w.newVerifier()
+	w.jobs = w.newJobRunner()
 	return w
 }
 
 // run decides, acts and publishes in rounds, until the worker is removable, or the resource is detached after close.
 func (w *worker) run() (removable bool) {
 	w.keeper.Start()
+	w.jobs.Start()
 	defer w.closeSnapshots()
 	defer w.verify.Close()
 	defer w.remote.Close()

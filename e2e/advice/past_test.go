@@ -10,6 +10,7 @@ import (
 	"mars/e2e/internal/rig"
 	"mars/internal/format/schema"
 	"mars/internal/testkit/testutil"
+	"mars/logfile"
 )
 
 // overwriteWithNoise overwrites the start of r0 on a primary.
@@ -72,12 +73,12 @@ func TestAdvicePast(t *testing.T) {
 		{"mark inside a write", func() {
 			overwriteWithNoise(a, rig.MiB)
 			a.Adm("mark", "r0", "sound")
-			m, err := schema.ParseMarkResult(strings.SplitN(a.Res("mark-sound"), ",", 2)[1])
+			at, err := logfile.ParsePosition(strings.SplitN(a.Res("mark-sound"), ",", 2)[1])
 			if err != nil {
 				t.Fatal(err)
 			}
-			m.At.Offset--
-			a.Hand("ln -s %v resource-r0/mark-odd", schema.MarkedPosition{Time: 1, At: m.At})
+			at.Offset--
+			a.Hand("ln -s %v resource-r0/mark-odd", schema.MarkedPosition{Time: 1, At: at})
 			b.WaitFor("does not show the mark as kept", func() bool { return strings.Contains(b.Adm("timeline", "r0"), "expires") })
 			c.Cure = func() { b.Adm("mark", "r0", "odd", "--delete") }
 		}, a, []string{"mark-not-kept"}},

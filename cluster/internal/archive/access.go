@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"mars/cluster/internal/archive/store"
+	"mars/cluster/internal/state/job"
 	"mars/internal/sys/vfs"
 )
 
@@ -40,7 +41,10 @@ const (
 // OrderFilePrefix begins the name of an Order.AccessFile.
 const OrderFilePrefix = "archive-order."
 
-// Order is a request of marsadm to the marsd of its node.
+// Job lets the archiver of this node carry out an Order.
+const Job job.Kind[Order, Stored] = "archive"
+
+// Order has the arguments of Job.
 type Order struct {
 	Action     Action        `json:"action"`
 	Target     string        `json:"target,omitempty"`

@@ -20,7 +20,7 @@ import (
 
 var errOtherFill = errors.New("another command has taken the copy over, or has deleted the resource")
 
-// fill carries out schema.OrderFill: it gives each volume of this primary the content of the volume of that name in a
+// fill carries out job.Fill: it gives each volume of this primary the content of the volume of that name in a
 // snapshot of another resource, or in the feed of a restore. It writes only what differs, so a repetition continues an
 // interrupted copy.
 func (p *Past) fill(ctx context.Context, token string, report func(string)) (at logfile.Position, err error) {

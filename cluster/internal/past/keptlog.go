@@ -14,6 +14,7 @@ import (
 	"slices"
 
 	"mars/cluster/internal/lastwrite"
+	"mars/cluster/internal/state/job"
 	"mars/internal/format/extent"
 	"mars/internal/format/snapshot"
 	"mars/internal/sys/logkey"
@@ -110,6 +111,6 @@ func (p *Past) checkByLog(ctx context.Context, snap *snapshot.Snapshot, ranges [
 	if err != nil || len(wrong) == 0 {
 		return nil
 	}
-	return fmt.Errorf("the past of %s contradicts its kept log near offset %d, so its disk was corrupted there (--force accepts that)",
+	return job.NeedsForce.Errorf("the past of %s contradicts its kept log near offset %d, so its disk was corrupted there (--force accepts that)",
 		p.r.Node, slices.Min(slices.Collect(maps.Keys(wrong))))
 }

@@ -5,8 +5,8 @@ import (
 	"errors"
 	"fmt"
 
+	"mars/cluster/internal/state/job"
 	"mars/device"
-	"mars/internal/format/schema"
 	"mars/internal/sys/logkey"
 	"mars/logfile"
 )
@@ -14,24 +14,20 @@ import (
 // markPrefix begins the token of the record for marsadm mark. The name follows.
 const markPrefix = "mark-"
 
-// mark carries out schema.OrderMark.
-func (p *Past) mark(ctx context.Context, r schema.SnapshotRequest) (string, error) {
-	if r.Moment != schema.AtPrimary {
-		at, err := p.Position(ctx)
-		return at.String(), err
-	}
-	at, err := p.AskPrimary(ctx, r.Name)
+// mark carries out job.Mark.
+func (p *Past) mark(ctx context.Context, args job.MarkArgs, _ job.Run) (job.MarkResult, error) {
+	at, err := p.AskPrimary(ctx, args.Name)
 	if eng := p.logging(); err == nil && eng != nil && p.store.On() {
 		err = eng.WriteBack(ctx) // the timeline has the mark when the command ends
 	}
 	if !errors.Is(err, errNoPrimary) {
-		return schema.MarkResult{At: at}.String(), err
+		return job.MarkResult{At: job.Position{Position: at}}, err
 	}
 	p.r.Log.Info("the mark gets the position of this node", logkey.Err, err)
 	if at, err = p.Position(ctx); err != nil {
-		return "", fmt.Errorf("no primary answers, and this node has no position: %w", err)
+		return job.MarkResult{}, fmt.Errorf("no primary answers, and this node has no position: %w", err)
 	}
-	return schema.MarkResult{At: at, Local: true, Until: p.CompleteUntil(at)}.String(), nil
+	return job.MarkResult{At: job.Position{Position: at}, Local: true, Until: p.CompleteUntil(at)}, nil
 }
 
 // markLog writes the record of a mark into the log of this primary, and returns the position after it. That position has
@@ -48,7 +44,7 @@ func (p *Past) markLog(ctx context.Context, eng *device.Engine, name string) (lo
 	return at, err
 }
 
-func (p *Past) errUnfinished() error { return fmt.Errorf("a rewind of %s is unfinished", p.r.Res) }
+func (p *Past) errUnfinished() error { return job.Busy.Errorf("a rewind of %s is unfinished", p.r.Res) }
 
 // Position returns a position that covers everything acknowledged or replayed on this node before the call, and that no
 // crash can take back.

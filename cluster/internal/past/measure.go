@@ -12,6 +12,7 @@ import (
 	"slices"
 
 	"mars/cluster/internal/admission/trust"
+	"mars/cluster/internal/state/job"
 	"mars/cluster/internal/verify/verifystate"
 	"mars/device"
 	"mars/internal/format/schema"
@@ -54,7 +55,7 @@ func (w *rewinder) measure(ctx context.Context, eng *device.Engine, moment strin
 	if rest := append(risky, doubtful...); force && len(rest) > 0 {
 		return rest[0], nil
 	}
-	return schema.RewindResult{}, cmp.Or(errors.Join(reasons...), errors.New("no member keeps the past"))
+	return schema.RewindResult{}, job.NoMoment.Wrap(cmp.Or(errors.Join(reasons...), errors.New("no member keeps the past")))
 }
 
 // momentOn returns how a member finds a moment whose position is known: by its snapshot, or else by that position.

@@ -3,7 +3,6 @@ package past
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"net"
@@ -13,6 +12,7 @@ import (
 
 	"mars/cluster/internal/past/branch"
 	"mars/cluster/internal/past/snapshots"
+	"mars/cluster/internal/state/job"
 	"mars/cluster/internal/volumes/growth"
 	"mars/cluster/local"
 	"mars/device"
@@ -116,19 +116,19 @@ func (p *Past) engine() (*device.Engine, error) {
 	if eng := p.r.Engine(); eng != nil {
 		return eng, nil
 	}
-	return nil, snapshot.ErrDetached
+	return nil, job.NotReady.Wrap(snapshot.ErrDetached)
 }
 
 // ConsistentEngine is engine for a disk that has to be consistent.
 func (p *Past) ConsistentEngine() (*device.Engine, error) {
 	if order, incomplete := schema.CloneOf(p.r.Tree, p.r.Res); incomplete {
-		return nil, fmt.Errorf("it is %s", order.Describe())
+		return nil, job.NotReady.Errorf("it is %s", order.Describe())
 	}
 	if lacks := growth.LacksAtPosition(p.r.Links(), p.r.Res, p.r.Node); len(lacks) > 0 {
-		return nil, fmt.Errorf("it lacks the volume %s", volume.DeviceName(p.r.Res, lacks[0].Name))
+		return nil, job.NotReady.Errorf("it lacks the volume %s", volume.DeviceName(p.r.Res, lacks[0].Name))
 	}
 	if why := snapshots.Refusal(p.r.Intent()); why != "" {
-		return nil, errors.New(why)
+		return nil, job.NotReady.Wrap(errors.New(why))
 	}
 	return p.engine()
 }
@@ -198,25 +198,26 @@ func (p *Past) open(ctx context.Context, spec snapshot.Spec, m timeline.Moment) 
 	return p.store.Open(ctx, spec, m)
 }
 
-// Job carries out an order about the past; see snapshots.Config.Job.
-func (p *Past) Job(ctx context.Context, request string, r schema.SnapshotRequest, progress func(string)) (string, error) {
-	switch r.Order {
-	case schema.OrderMark:
-		return p.mark(ctx, r)
-	case schema.OrderUnmark:
-		return "", p.store.Unpin(r.Name)
-	case schema.OrderFill:
-		at, err := p.fill(ctx, r.Name, progress)
-		return at.String(), err
-	case schema.OrderKeepContent, schema.OrderKeepMixture:
-		return "", p.rewinder.keepContent(ctx, r.Order == schema.OrderKeepMixture, progress)
+// Jobs returns the handlers of the jobs about the past.
+func (p *Past) Jobs() job.Handlers {
+	return job.Handlers{
+		job.Mark.Handler(p.mark),
+		job.Rewind.Handler(p.rewinder.run),
+		job.Unmark.Handler(func(_ context.Context, args job.MarkArgs, _ job.Run) (job.None, error) {
+			return job.None{}, p.store.Unpin(args.Name)
+		}),
+		job.EndRewind.Handler(func(ctx context.Context, args job.EndRewindArgs, r job.Run) (job.None, error) {
+			return job.None{}, p.rewinder.keepContent(ctx, args.Force, r.Progress)
+		}),
+		job.WriteBack.Handler(func(ctx context.Context, _ job.None, _ job.Run) (job.Position, error) {
+			at, err := p.Position(ctx)
+			return job.Position{Position: at}, err
+		}),
+		job.Fill.Handler(func(ctx context.Context, args job.FillArgs, r job.Run) (job.Position, error) {
+			at, err := p.fill(ctx, args.Order, r.Progress)
+			return job.Position{Position: at}, err
+		}),
 	}
-	result, err := p.rewinder.run(ctx, request, r, progress)
-	if err != nil {
-		return "", err
-	}
-	text, err := json.Marshal(result)
-	return string(text), err
 }
 
 // writeBack writes the log to the disk, and returns the position of the disk. It fails in emergency mode, where the disk
@@ -227,7 +228,7 @@ func writeBack(ctx context.Context, eng *device.Engine) (logfile.Position, error
 	}
 	st := eng.Status()
 	if bypassesLog(st) {
-		return logfile.Position{}, device.ErrDirect
+		return logfile.Position{}, job.NotReady.Wrap(device.ErrDirect)
 	}
 	return st.Applied, nil
 }

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"mars/cluster/internal/state/exclusion"
+	"mars/cluster/internal/state/job"
 	"mars/cluster/internal/state/progress"
 	"mars/device"
 	"mars/internal/format/schema"
@@ -93,7 +94,7 @@ func (w *rewinder) round(d Device) {
 	}
 }
 
-var errNotPrimary = errors.New("this node has stopped logging as the primary")
+var errNotPrimary = job.NotPrimary.Errorf("this node has stopped logging as the primary")
 
 // whilePrimary returns a context that ends with the role. A rewind that has waited for its source must not go on when the
 // role comes back: another primary can have undone it, and clients can have written.
@@ -119,7 +120,7 @@ func (w *rewinder) finish() {
 func (w *rewinder) await(ctx context.Context, ready func() (bool, error)) error {
 	for ; ctx.Err() == nil; wait.Sleep(ctx, w.cfg.Poll/minPause/5) {
 		if schema.Primary.Of(w.r.Res).Get(w.r.Tree) != w.r.Node {
-			return fmt.Errorf("%s is not the primary", w.r.Node)
+			return job.NotPrimary.Errorf("%s is not the primary", w.r.Node)
 		}
 		w.mu.Lock()
 		ok, err := ready()
@@ -159,20 +160,20 @@ func mark(ctx context.Context, eng *device.Engine, prefix string) (token string,
 	return token, at, err
 }
 
-// run carries out OrderMeasure, OrderRewind or OrderForceRewind.
-func (w *rewinder) run(ctx context.Context, request string, r schema.SnapshotRequest, progress func(string)) (schema.RewindResult, error) {
-	eng, err := w.begin(ctx, progress)
+// run carries out job.Rewind.
+func (w *rewinder) run(ctx context.Context, args job.RewindArgs, r job.Run) (schema.RewindResult, error) {
+	eng, err := w.begin(ctx, r.Progress)
 	if err != nil {
 		return schema.RewindResult{}, err
 	}
-	result, err := w.rewind(ctx, eng, request, r, progress)
-	if kept, ok := w.keptFor(request); err != nil && ok && kept.Ended == "" {
+	result, err := w.rewind(ctx, eng, r.Token, args, r.Progress)
+	if kept, ok := w.keptFor(r.Token); err != nil && ok && kept.Ended == "" {
 		err = fmt.Errorf("%w; the snapshot %s has the content from before this command", err, kept.Name)
 	}
-	if w.finish(); err != nil || r.Order == schema.OrderMeasure {
+	if w.finish(); err != nil || args.Measure {
 		return result, err
 	}
-	progress("the rewind is complete here, and marsd waits until members confirm it, as for a FLUSH")
+	r.Progress("the rewind is complete here, and marsd waits until members confirm it, as for a FLUSH")
 	return result, awaitConfirmed(ctx, eng, "the rewind")
 }
 
@@ -197,16 +198,16 @@ func (w *rewinder) checkRunning() error {
 		return op.Kind == exclusion.Rewind || op.Kind == exclusion.Handover
 	}
 	if c := exclusion.Check(w.r.Links(), w.r.Res, exclusion.Rewind, stale); c != nil && !w.Unfinished() {
-		return c
+		return job.Busy.Wrap(c)
 	}
 	return nil
 }
 
 // rewind is run while the caller has the turn.
 func (w *rewinder) rewind(
-	ctx context.Context, eng *device.Engine, request string, r schema.SnapshotRequest, progress func(string),
+	ctx context.Context, eng *device.Engine, request string, args job.RewindArgs, progress func(string),
 ) (result schema.RewindResult, err error) {
-	if r.Order != schema.OrderMeasure {
+	if !args.Measure {
 		progress("marsd removes the device")
 		if err := cmp.Or(w.closeDevice(ctx), w.checkRunning()); err != nil {
 			return result, err
@@ -215,18 +216,18 @@ func (w *rewinder) rewind(
 	ctx, cancel := w.whilePrimary(ctx)
 	defer cancel(nil)
 	progress("marsd looks for the moment")
-	if result, err = w.measure(ctx, eng, r.Moment, r.Order != schema.OrderRewind); err != nil || r.Order == schema.OrderMeasure {
+	if result, err = w.measure(ctx, eng, args.Moment, args.Force || args.Measure); err != nil || args.Measure {
 		return result, err
 	}
 	progress("marsd compares the moment with the other members")
-	if result, err = w.confirm(ctx, r.Moment, result, r.Order != schema.OrderRewind); err != nil {
+	if result, err = w.confirm(ctx, args.Moment, result, args.Force); err != nil {
 		return result, err
 	}
-	taken, err := w.keepPresent(ctx, eng, request, r, &result)
+	taken, err := w.keepPresent(ctx, eng, request, args, &result)
 	if err != nil {
 		return result, err
 	}
-	if err := w.overwrite(ctx, eng, r.Moment, &result, progress); err != nil {
+	if err := w.overwrite(ctx, eng, args.Moment, &result, progress); err != nil {
 		return result, errors.Join(err, w.dropPresent(taken))
 	}
 	if _, _, err := mark(w.ctx, eng, snapshot.EndRewind); err != nil {
@@ -283,7 +284,7 @@ func (w *rewinder) closeDevice(ctx context.Context) error {
 	begin := time.Now()
 	return w.await(ctx, func() (bool, error) {
 		if w.inUse && time.Since(begin) >= usersPatience {
-			return false, errors.New("the device is in use")
+			return false, job.InUse.Errorf("the device is in use")
 		} else if w.inUse {
 			w.closing, w.inUse = true, false
 			w.r.Wake()

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"mars/cluster/internal/admission/trust"
+	"mars/cluster/internal/state/job"
 	"mars/cluster/internal/state/message"
 	"mars/device"
 	"mars/internal/format/extent"
@@ -140,7 +141,7 @@ func (p *Past) describe(ctx context.Context, eng *device.Engine, snap *snapshot.
 	}
 	risk := p.checkRoom(result)
 	if err := p.store.CheckMaxSize(snap, result.Data+result.Zeroes); err != nil {
-		risk = fmt.Errorf("the rewind can push its target and its undo out of the past of %s (--force accepts that): %w", p.r.Node, err)
+		risk = job.NeedsForce.Errorf("the rewind can push its target and its undo out of the past of %s (--force accepts that): %w", p.r.Node, err)
 	}
 	if err := p.checkByLog(ctx, snap, ranges); err != nil {
 		risk, result.Digest = err, "" // it is no witness
@@ -155,7 +156,7 @@ func (p *Past) describe(ctx context.Context, eng *device.Engine, snap *snapshot.
 // needs the log of the rewind and that of an undo.
 func (p *Past) checkRoom(r schema.RewindResult) error {
 	if err := p.cfg.Room(r.Data+r.Zeroes, 2*r.Data+r.Zeroes); err != nil {
-		return fmt.Errorf("the space on %s may not suffice for the rewind (--force tries it): %w", p.r.Node, err)
+		return job.NeedsForce.Errorf("the space on %s may not suffice for the rewind (--force tries it): %w", p.r.Node, err)
 	}
 	return nil
 }

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"mars/cluster/internal/state/job"
 	"mars/cluster/internal/verify/verifystate"
 	"mars/device"
 	"mars/internal/format/extent"
@@ -21,18 +22,18 @@ import (
 // The past of another member does not count: that member can lag, and never get the content. It returns the name of a
 // new snapshot.
 func (w *rewinder) keepPresent(
-	ctx context.Context, eng *device.Engine, request string, r schema.SnapshotRequest, result *schema.RewindResult,
+	ctx context.Context, eng *device.Engine, request string, args job.RewindArgs, result *schema.RewindResult,
 ) (taken string, err error) {
 	if kept, ok := w.keptFor(request); ok { // by an earlier marsd, which can have changed the content
 		if result.Before = ""; kept.Ended == "" {
 			result.Undo = kept.Name
 			return "", nil
 		}
-		return "", withoutUndo(r, result, errors.New(kept.Detail))
+		return "", withoutUndo(args, result, errors.New(kept.Detail))
 	}
 	s := w.r.Links()
 	members, keeps := symlinktree.Members(s, w.r.Res), w.store.Timeline().Growing()
-	if _, ofSnapshot := schema.ParseSnapshotMoment(r.Moment); !ofSnapshot || w.Unfinished() || keeps {
+	if _, ofSnapshot := schema.ParseSnapshotMoment(args.Moment); !ofSnapshot || w.Unfinished() || keeps {
 		return "", nil
 	}
 	spec := snapshot.Spec{Token: undoPrefix + request}
@@ -41,16 +42,16 @@ func (w *rewinder) keepPresent(
 		spec.Name = fmt.Sprint("before-rewind-", n)
 	}
 	if _, err := eng.TakeSnapshot(ctx, spec); err != nil {
-		return "", withoutUndo(r, result, err)
+		return "", withoutUndo(args, result, err)
 	}
 	result.Undo = spec.Name
 	return spec.Name, nil
 }
 
 // withoutUndo refuses a rewind whose former content is not kept, unless it is forced.
-func withoutUndo(r schema.SnapshotRequest, result *schema.RewindResult, why error) error {
-	if r.Order != schema.OrderForceRewind {
-		return fmt.Errorf("the present content cannot be kept, so nothing could undo the rewind (--force accepts that): %w", why)
+func withoutUndo(args job.RewindArgs, result *schema.RewindResult, why error) error {
+	if !args.Force {
+		return job.NeedsForce.Errorf("the present content cannot be kept, so nothing could undo the rewind (--force accepts that): %w", why)
 	}
 	result.Before, result.Risk = "", "the former content is not kept: "+why.Error()
 	return nil
@@ -148,7 +149,7 @@ func (w *rewinder) keepContent(ctx context.Context, force bool, progress func(st
 	}
 	defer w.finish()
 	if !force && w.Unfinished() {
-		return errors.New("the device is a mixture of two moments; --force keeps that")
+		return job.NeedsForce.Errorf("the device is a mixture of two moments; --force keeps that")
 	}
 	_, _, err = mark(ctx, eng, snapshot.EndRewind)
 	return err

@@ -14,6 +14,7 @@ import (
 	"sync"
 
 	"mars/cluster/internal/admission/trust"
+	"mars/cluster/internal/state/job"
 	"mars/cluster/internal/verify/verifystate"
 	"mars/device"
 	"mars/internal/format/schema"
@@ -103,7 +104,7 @@ func (w *rewinder) confirm(ctx context.Context, moment string, planned schema.Re
 	if force && err != nil {
 		chosen.Risk, err = err.Error(), nil
 	}
-	return chosen, cmp.Or(context.Cause(ctx), err)
+	return chosen, cmp.Or(context.Cause(ctx), job.NeedsForce.Wrap(err))
 }
 
 // chooseSource returns planned unless the majority of the answers contradicts it. Answers without a digest do not count.

@@ -142,34 +142,7 @@ func parseRewindState(v string) (RewindState, error) {
 	return RewindState{RewindPhase(phase), text}, nil
 }
 
-// AtPrimary is the moment of an OrderMark that wants the position of the primary. Its result is a MarkResult. Without it,
-// and in older releases, the result is the position of the member.
-const AtPrimary = "primary"
-
-// MarkResult is the position of a new mark.
-type MarkResult struct {
-	At    logrecord.Position
-	Local bool      // no primary has answered, so it is the position of the member
-	Until time.Time // ... which has every write up to this time; zero: that is unknown
-}
-
-func (r MarkResult) String() string {
-	if !r.Local {
-		return r.At.String() + " " + AtPrimary
-	}
-	return r.At.String() + " " + r.Until.Format(time.RFC3339Nano)
-}
-
-// ParseMarkResult is the inverse of MarkResult.String. A position alone is that of the member.
-func ParseMarkResult(text string) (r MarkResult, err error) {
-	position, rest, _ := strings.Cut(text, " ")
-	r.Local = rest != AtPrimary
-	r.Until, _ = time.Parse(time.RFC3339Nano, rest) // zero for other texts
-	r.At, err = logrecord.ParsePosition(position)
-	return r, err
-}
-
-// RewindResult is the result of OrderMeasure and OrderRewind, as JSON in the answer.
+// RewindResult is the amount of a rewind, as marsd tells it to a command, and a member to the primary.
 type RewindResult struct {
 	Source string    `json:"source"` // the member that has the past
 	At     string    `json:"at"`     // the position of the moment

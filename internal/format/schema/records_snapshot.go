@@ -3,7 +3,6 @@ package schema
 import (
 	"encoding/json"
 	"fmt"
-	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -13,7 +12,7 @@ import (
 	"mars/internal/format/volume"
 )
 
-// SnapshotOrder is what a SnapshotRequest asks for.
+// SnapshotOrder is what a SnapshotRequest asks for. Versions 0.3 and 0.4 have further orders, which package job reads.
 type SnapshotOrder string
 
 // The orders. The request for a temporary snapshot is first OrderBorrow, then OrderKeep, and at last OrderRelease, so
@@ -26,26 +25,6 @@ const (
 	OrderDelete      SnapshotOrder = "delete"
 	OrderForceDelete SnapshotOrder = "force-delete" // also while the snapshot is in use
 )
-
-// The orders about the past. Their answer is SnapshotDone with a result.
-const (
-	OrderMark        SnapshotOrder = "mark"    // the result is the present position
-	OrderUnmark      SnapshotOrder = "unmark"  // delete what this member keeps for the mark Name
-	OrderMeasure     SnapshotOrder = "measure" // the result is the RewindResult that a rewind would have
-	OrderRewind      SnapshotOrder = "rewind"
-	OrderForceRewind SnapshotOrder = "force-rewind" // also if the space may not suffice
-	OrderKeepContent SnapshotOrder = "keep-content" // end the unfinished rewind of other members
-	OrderKeepMixture SnapshotOrder = "keep-mixture" // ... and that of this primary
-	OrderRestoreKept SnapshotOrder = "restore-kept" // write what the repair with the token Moment has kept of the member Name
-	OrderArchive     SnapshotOrder = "archive"      // Moment is an order to the archiver in JSON
-	OrderFill        SnapshotOrder = "fill"         // carry out the CloneOrder with the token Name; the result is the position after it
-)
-
-// IsJob reports whether the order is one about the past.
-func (o SnapshotOrder) IsJob() bool {
-	return slices.Contains([]SnapshotOrder{OrderMark, OrderUnmark, OrderMeasure, OrderRewind, OrderForceRewind,
-		OrderKeepContent, OrderKeepMixture, OrderRestoreKept, OrderArchive, OrderFill}, o)
-}
 
 // SnapshotRequest is a request of marsadm about the snapshot Name.
 type SnapshotRequest struct {
@@ -69,8 +48,7 @@ func (r SnapshotRequest) String() string {
 func parseSnapshotRequest(v string) (SnapshotRequest, error) {
 	f := append(strings.SplitN(v, ",", 4), "", "", "")
 	r := SnapshotRequest{SnapshotOrder(f[0]), f[1], f[2] == "rw", strings.TrimPrefix(f[3], "at=")}
-	orders := []SnapshotOrder{OrderTake, OrderBorrow, OrderKeep, OrderRelease, OrderDelete, OrderForceDelete}
-	if r.String() != v || r.Name == "" || !slices.Contains(orders, r.Order) && !r.Order.IsJob() {
+	if r.String() != v || r.Name == "" || r.Order == "" {
 		return SnapshotRequest{}, want(false, "%.80q is not ORDER,NAME,MODE", v)
 	}
 	return r, nil
@@ -84,7 +62,6 @@ const (
 	SnapshotWaits   SnapshotVerdict = "wait"
 	SnapshotTaken   SnapshotVerdict = "taken"
 	SnapshotDeleted SnapshotVerdict = "deleted" // after OrderRelease: it had its content until then
-	SnapshotDone    SnapshotVerdict = "done"
 	SnapshotExists  SnapshotVerdict = "exists"
 	SnapshotInUse   SnapshotVerdict = "in-use"
 	SnapshotRefused SnapshotVerdict = "no"

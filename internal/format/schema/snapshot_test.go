@@ -21,7 +21,7 @@ func TestSnapshotStateFits(t *testing.T) {
 // A request that is not exactly right orders nothing.
 func TestBrokenSnapshotRequest(t *testing.T) {
 	link := schema.SnapshotAsk.Of("a", "r0", "T")
-	for _, text := range []string{"delete", "delete,s", "delete,,ro", "delete,s,ro,x", "remove,s,ro", "delete,s,r"} {
+	for _, text := range []string{"delete", "delete,s", "delete,,ro", "delete,s,ro,x", ",s,ro", "delete,s,r"} {
 		if v := link.Parse(text); v.State != schema.Broken || v.V != (schema.SnapshotRequest{}) {
 			t.Errorf("%q: %+v, want a broken link", text, v)
 		}

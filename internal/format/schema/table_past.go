@@ -42,8 +42,8 @@ var (
 	CopiesSnapshots = ofHost("actual-H/copies-snapshots", text, marsd, Ours,
 		"H takes a snapshot as a moment, and obeys `incomplete`, while this link equals `buildtag`")
 	SnapshotAsk = ofHostKeys("local-H/snapshot-R.TOKEN",
-		snapshotRequest, by("snapshot, snapshot-delete, rehearse, bisect, mark, rewind, clone"), Request,
-		"take or delete a snapshot of R, or use its past. It counts while it is touched every 10 seconds; "+
+		snapshotRequest, by("snapshot, snapshot-delete, rehearse, bisect, clone"), Request,
+		"take or delete a snapshot of R; in 0.3 and 0.4 also a job. It counts while it is touched every 10 seconds; "+
 			"a temporary snapshot ends with it")
 	SnapshotReply = ofHostKeys("local-H/snapshotted-R.TOKEN", snapshotAnswer, marsd, 0,
 		"the answer. It stays as long as the request, which is carried out only once")

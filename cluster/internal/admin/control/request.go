@@ -9,6 +9,7 @@ import (
 
 	"mars/cluster/internal/admin/rules"
 	"mars/cluster/internal/state/lease"
+	"mars/internal/format/schema"
 	"mars/internal/sys/wait"
 	"mars/symlinktree"
 )
@@ -21,6 +22,17 @@ type Request struct {
 
 	mu   sync.Mutex // held while the link is written
 	text string
+}
+
+// Announce tells the observer of a change that a request will make. Outside a dry run the observer can refuse it.
+func (s *Session) Announce(change string) error {
+	if !s.DryRun {
+		if err := s.Observer.Confirm([]string{change}); err != nil {
+			return err
+		}
+	}
+	s.Observer.Notify(s, Changing, change)
+	return nil
 }
 
 // Request removes the answers to an earlier request, and writes a request that marsd carries out once.
@@ -69,6 +81,17 @@ func (r *Request) Await(ctx context.Context, where, what string, answered func(*
 		done, reason := answered(t)
 		return done, cmp.Or(reason, "marsd has not answered yet")
 	})
+}
+
+// AwaitWorker is Await for a request to the worker of the resource. Afterwards the tree has the state that the worker
+// has published before its answer.
+func (r *Request) AwaitWorker(ctx context.Context, what string, answered func(*symlinktree.Snapshot) (bool, string)) error {
+	status := schema.StatusDir.Of(r.s.Res, r.s.Node).Path
+	if err := r.Await(ctx, r.s.Where(), what, answered, status); err != nil {
+		return r.s.Explain(err, "err-attach", "err-transition", "err-disk")
+	}
+	_, err := r.s.Tree.Rescan(status)
+	return err
 }
 
 // Withdraw removes the request.

@@ -57,14 +57,7 @@ func ask(ctx context.Context, s *control.Session, what string, o archive.Order, 
 		}
 		defer s.Env.FS.Remove(o.AccessFile)
 	}
-	order, _ := json.Marshal(o) // likewise, and numbers
-	text, err := pastops.RunJob(ctx, s, what, schema.SnapshotRequest{Order: schema.OrderArchive, Name: "-", Moment: string(order)})
-	if refused, ok := errors.AsType[*refusal.Error](err); ok && text != "" {
-		refused.Hint = "" // that of the past does not apply
-	} else if err == nil {
-		err = json.Unmarshal([]byte(text), &result)
-	}
-	return result, err
+	return control.RunJob(ctx, s, what, archive.Job, o, nil)
 }
 
 // forWriting returns the name of the target, and the secrets that marsd gets.

@@ -13,6 +13,7 @@ import (
 	"mars/cluster/internal/archive"
 	"mars/cluster/internal/archive/store"
 	"mars/cluster/internal/past/branch"
+	"mars/cluster/internal/state/job"
 	"mars/device"
 	"mars/internal/format/input"
 	"mars/internal/format/position"
@@ -24,13 +25,9 @@ import (
 	"mars/internal/sys/wait"
 )
 
-// Job carries out an archive.Order, and returns an archive.Stored. Both are in JSON.
-func (a *Archiver) Job(ctx context.Context, order string, progress func(string)) (string, error) {
-	var o archive.Order
-	if err := json.Unmarshal([]byte(order), &o); err != nil {
-		return "", err
-	}
-	result, err := a.carryOut(ctx, o, progress)
+// Job carries out archive.Job.
+func (a *Archiver) Job(ctx context.Context, o archive.Order, r job.Run) (archive.Stored, error) {
+	result, err := a.carryOut(ctx, o, r.Progress)
 	if strings.HasPrefix(filepath.Base(o.AccessFile), archive.OrderFilePrefix) {
 		a.wg.Go(func() { // marsadm removes it, unless it was killed. After a reload the next marsd needs it
 			if wait.Sleep(a.ctx, time.Minute) == nil {
@@ -38,8 +35,7 @@ func (a *Archiver) Job(ctx context.Context, order string, progress func(string))
 			}
 		})
 	}
-	text, _ := json.Marshal(result) // it has only texts, numbers and a time
-	return string(text), err
+	return result, err
 }
 
 func (a *Archiver) carryOut(ctx context.Context, o archive.Order, progress func(string)) (none archive.Stored, err error) {
@@ -74,11 +70,11 @@ func (a *Archiver) carryOut(ctx context.Context, o archive.Order, progress func(
 	case o.Action == archive.Set && set && t.Key != (archive.Key{}).Fingerprint() && file.Key == "" && !o.Plain:
 		return none, errEncrypted(t.Target)
 	case o.Action == archive.Set && o.Policy.Lock < t.Policy.Lock && !o.Force:
-		return none, fmt.Errorf("the archive has --lock %s: give that again; --force shortens or ends it for new moments", input.FormatSpan(t.Policy.Lock))
+		return none, job.NeedsForce.Errorf("the archive has --lock %s: give that again; --force shortens or ends it for new moments", input.FormatSpan(t.Policy.Lock))
 	case o.Action == archive.Set:
 		return none, a.set(ctx, settings{Target: o.Target, Policy: o.Policy, Interval: o.Interval}, file.Access, o)
 	case o.Action != archive.BackUp:
-		return none, fmt.Errorf("marsd does not know the order %q", o.Action)
+		return none, job.Unsupported.Errorf("marsd does not know the order %q", o.Action)
 	case set && t.Target == o.Target:
 		return none, fmt.Errorf("%s has the continuous archive: marsadm archive wait %s stores all writes, and marsadm mark keeps a moment",
 			o.Target, a.r.Res)
@@ -117,7 +113,7 @@ func (a *Archiver) open(ctx context.Context, s settings, access archive.Access, 
 		}
 	}
 	if errors.Is(err, store.ErrNoArchive) && known {
-		err = fmt.Errorf("%w; --force begins a new one there", err)
+		err = job.NeedsForce.Errorf("%w; --force begins a new one there", err)
 	}
 	if err != nil {
 		w.store.Close()
@@ -303,7 +299,7 @@ func (w *writer) anchorPresent(ctx context.Context) (s state, err error) {
 		} else if err != nil {
 			return s, err
 		} else if snapshot.InsideRewind(snap) {
-			return s, fmt.Errorf("a rewind of %s is unfinished", w.r.Res)
+			return s, job.Busy.Errorf("a rewind of %s is unfinished", w.r.Res)
 		}
 		info := snap.Info()
 		s.At, s.Time, s.Layout = info.At, w.timeOf(info.At, info.Time), device.LayoutOf(eng).Cut(info.Size)

@@ -10,6 +10,9 @@ import (
 
 // answerSnapshots is the part of the simulated marsd that carries out a request about a snapshot.
 func answerSnapshots(tree *symlinktree.Tree, e symlinktree.Entry) (acted bool) {
+	if isJob, acted := answerJob(tree, e); isJob {
+		return acted
+	}
 	to, ok := schema.SnapshotAsk.Row.Match(e.Path)
 	if !ok {
 		return false
@@ -34,13 +37,6 @@ func answerSnapshots(tree *symlinktree.Tree, e symlinktree.Entry) (acted bool) {
 		}
 		_ = tree.Set(link.To(schema.SnapshotState{At: position, Time: at(""), Size: 64 << 20, Writable: r.Writable,
 			Temporary: r.Order == schema.OrderBorrow, Socket: "/run/mars/" + name + ".sock", Device: "/dev/mars/" + name}))
-	case r.Order == schema.OrderMark && r.Moment == schema.AtPrimary:
-		answer = schema.SnapshotAnswer{Verdict: schema.SnapshotDone, Text: "log-000000001-hosta,4096 " + schema.AtPrimary}
-	case r.Order == schema.OrderMark:
-		answer = schema.SnapshotAnswer{Verdict: schema.SnapshotDone, Text: "log-000000001-hosta,4096"}
-	case r.Order.IsJob():
-		answer = schema.SnapshotAnswer{Verdict: schema.SnapshotDone, Text: `{"source":"hostb","at":"log-000000001-hosta,512","time":"2026-11-23T11:40:00.5Z",` +
-			`"size":67108864,"data":5242880,"written":4096,"before":"log-000000001-hosta,4096"}`}
 	case r.Order == schema.OrderDelete && link.Get(tree).Users != "":
 		answer = schema.SnapshotAnswer{Verdict: schema.SnapshotInUse, Text: link.Get(tree).Users}
 	default:

@@ -17,7 +17,7 @@ import (
 // Content sends the whole content of a resource. It is called again after a restart of marsd.
 type Content func(context.Context, *feed.Client) error
 
-// WithFeed calls fill, which waits for schema.OrderFill with the token, and meanwhile sends the content to marsd. An error
+// WithFeed calls fill, which waits for job.Fill with the token, and meanwhile sends the content to marsd. An error
 // of the content ends fill, and is the result.
 func WithFeed(ctx context.Context, s *control.Session, token string, content Content, fill func(context.Context) error) error {
 	ctx, cancel := context.WithCancel(ctx)

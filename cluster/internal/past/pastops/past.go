@@ -13,6 +13,7 @@ import (
 	"mars/cluster/internal/admin/refusal"
 	"mars/cluster/internal/admin/rules"
 	"mars/cluster/internal/past/pastrules"
+	"mars/cluster/internal/state/job"
 	"mars/cluster/status"
 	"mars/internal/format/schema"
 	"mars/internal/format/snapshot"
@@ -181,18 +182,10 @@ func keptMoment(s *control.Session, text string) (timeline.Moment, error) {
 	return m, err
 }
 
-// RunJob lets marsd carry out an order about the past, and returns its result.
-func RunJob(ctx context.Context, s *control.Session, what string, order schema.SnapshotRequest) (string, error) {
-	r, err := writeRequest(s, order)
-	if err != nil {
-		return "", err
-	}
-	defer r.Withdraw()
-	a, err := r.Await(ctx, what, "")
-	if err == nil && a.Verdict != schema.SnapshotDone {
-		err = refusal.New(fmt.Sprintf("marsadm timeline %s; marsadm why %s", s.Res, s.Res), "%s", a.Text)
-	}
-	return a.Text, err
+// jobAdvice returns the hints for a job about the past that has failed without a known cause.
+func jobAdvice(s *control.Session) control.Advice {
+	why := fmt.Sprintf("marsadm why %s", s.Res)
+	return control.Advice{job.Failed: why, job.Untold: fmt.Sprintf("marsadm timeline %s; %s", s.Res, why)}
 }
 
 // Mark gives the present position of the primary a name. If no primary answers, it takes that of this node.
@@ -222,17 +215,12 @@ func Mark(ctx context.Context, s *control.Session, name string) error {
 		s.Plan("would give the present position of %s on %s the name %s", s.Res, primary, name)
 		return nil
 	}
-	order := schema.SnapshotRequest{Order: schema.OrderMark, Name: name, Moment: schema.AtPrimary}
-	text, err := RunJob(ctx, s, "the log has the mark", order)
-	if err != nil {
-		return err
-	}
-	m, err := schema.ParseMarkResult(text)
+	m, err := control.RunJob(ctx, s, "the log has the mark", job.Mark, job.MarkArgs{Name: name}, jobAdvice(s))
 	if err != nil {
 		return err
 	}
 	at := markTime(s, m)
-	if err := s.Apply([]change.Op{change.Set(link.To(schema.MarkedPosition{Time: symlinktree.Stamp(at.UnixNano()), At: m.At}))}); err != nil {
+	if err := s.Apply([]change.Op{change.Set(link.To(schema.MarkedPosition{Time: symlinktree.Stamp(at.UnixNano()), At: m.At.Position}))}); err != nil {
 		return err
 	}
 	s.Reached(m.At.String())
@@ -241,7 +229,7 @@ func Mark(ctx context.Context, s *control.Session, name string) error {
 }
 
 // markTime returns the time whose content a new mark has. It warns if that is not the present.
-func markTime(s *control.Session, m schema.MarkResult) time.Time {
+func markTime(s *control.Session, m job.MarkResult) time.Time {
 	now := s.Env.Now()
 	const local = "no primary has given its position, so the mark has the position of %s, "
 	switch {
@@ -276,7 +264,7 @@ func DeleteMark(ctx context.Context, s *control.Session, name string) error {
 		return err
 	}
 	if keeps && !s.DryRun {
-		if _, err := RunJob(ctx, s, "the mark is deleted", schema.SnapshotRequest{Order: schema.OrderUnmark, Name: name}); err != nil {
+		if _, err := control.RunJob(ctx, s, "the mark is deleted", job.Unmark, job.MarkArgs{Name: name}, jobAdvice(s)); err != nil {
 			return err
 		}
 	}
@@ -293,7 +281,7 @@ func CurrentTimeline(ctx context.Context, s *control.Session) (timeline.Timeline
 		return timeline.Timeline{}, err
 	}
 	if !s.DryRun && pastrules.CheckPosition(s.Tree, s.Res, s.Host) == nil {
-		if _, err := RunJob(ctx, s, "the disk is at a log position", schema.SnapshotRequest{Order: schema.OrderMark, Name: "-"}); err != nil {
+		if _, err := control.RunJob(ctx, s, "the disk is at a log position", job.WriteBack, job.None{}, jobAdvice(s)); err != nil {
 			return timeline.Timeline{}, err
 		}
 	}

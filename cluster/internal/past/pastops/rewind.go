@@ -3,7 +3,6 @@ package pastops
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"fmt"
 	"slices"
 
@@ -15,6 +14,7 @@ import (
 	"mars/cluster/internal/role/roleops"
 	"mars/cluster/internal/state/buildtag"
 	"mars/cluster/internal/state/exclusion"
+	"mars/cluster/internal/state/job"
 	"mars/cluster/internal/verify/verifystate"
 	"mars/cluster/status"
 	"mars/internal/format/schema"
@@ -56,18 +56,15 @@ func Rewind(ctx context.Context, s *control.Session, to string) (result schema.R
 		s.Plan("would rewind %s to %s", s.Res, result.At)
 		return result, nil
 	}
-	order := schema.SnapshotRequest{Order: schema.OrderRewind, Name: "-", Moment: result.At}
+	args := job.RewindArgs{Moment: result.At, Force: s.Force}
 	if _, ofSnapshot := schema.ParseSnapshotMoment(moment); ofSnapshot {
-		order.Moment = moment
-	}
-	if s.Force {
-		order.Order = schema.OrderForceRewind
+		args.Moment = moment
 	}
 	if err := s.Observer.Confirm([]string{fmt.Sprintf("rewind %s to %s", s.Res, result.At)}); err != nil {
 		return result, err
 	}
 	planned, risk := result.Source, result.Risk
-	if result, err = rewindJob(ctx, s, "the rewind is complete", order); err != nil {
+	if result, err = control.RunJob(ctx, s, "the rewind is complete", job.Rewind, args, jobAdvice(s)); err != nil {
 		return result, err
 	}
 	if result.Risk != "" && (risk == "" || result.Risk != risk && result.Before == "") {
@@ -87,14 +84,6 @@ func Rewind(ctx context.Context, s *control.Session, to string) (result schema.R
 	return result, awaitRewound(ctx, s)
 }
 
-func rewindJob(ctx context.Context, s *control.Session, what string, order schema.SnapshotRequest) (result schema.RewindResult, err error) {
-	text, err := RunJob(ctx, s, what, order)
-	if err == nil {
-		err = json.Unmarshal([]byte(text), &result)
-	}
-	return result, err
-}
-
 // measureRewind asks marsd for the amount of a rewind. That changes nothing, so a dry run asks, too.
 func measureRewind(ctx context.Context, s *control.Session, moment string) (schema.RewindResult, error) {
 	if s.DryRun {
@@ -105,7 +94,7 @@ func measureRewind(ctx context.Context, s *control.Session, moment string) (sche
 		}
 		s = asker
 	}
-	return rewindJob(ctx, s, "the amount is known", schema.SnapshotRequest{Order: schema.OrderMeasure, Name: "-", Moment: moment})
+	return control.RunJob(ctx, s, "the amount is known", job.Rewind, job.RewindArgs{Moment: moment, Measure: true}, jobAdvice(s))
 }
 
 // checkRewindHost refuses unless this node is the primary, and its marsd can rewind.
@@ -179,11 +168,7 @@ func KeepMixture(ctx context.Context, s *control.Session) error {
 		s.Plan("would end the rewind of %s as it is", s.Res)
 		return nil
 	}
-	order := schema.SnapshotRequest{Order: schema.OrderKeepContent, Name: "-"}
-	if s.Force {
-		order.Order = schema.OrderKeepMixture
-	}
-	if _, err := RunJob(ctx, s, "the rewind has ended", order); err != nil {
+	if _, err := control.RunJob(ctx, s, "the rewind has ended", job.EndRewind, job.EndRewindArgs{Force: s.Force}, jobAdvice(s)); err != nil {
 		return err
 	}
 	s.Done("the rewind of %s has ended, and the content is unchanged", s.Res)

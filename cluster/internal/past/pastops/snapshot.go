@@ -76,7 +76,7 @@ func takeSnapshot(
 	if order.Order == schema.OrderBorrow {
 		what = "take a temporary snapshot"
 	}
-	if r, err = RequestSnapshot(s, fmt.Sprintf("%s of %s on %s", what, s.Res, s.Host), order); r == nil {
+	if r, err = requestSnapshot(s, fmt.Sprintf("%s of %s on %s", what, s.Res, s.Host), order); r == nil {
 		return nil, taken, err
 	}
 	lacked := growth.LacksAtPosition(s.Tree, s.Res, s.Host)
@@ -178,7 +178,7 @@ func DeleteSnapshot(ctx context.Context, s *control.Session, name string) error 
 	if state.Users != "" && !s.Force {
 		recountUsers(s)
 	}
-	r, err := RequestSnapshot(s, fmt.Sprintf("delete snapshot %s of %s on %s", name, s.Res, s.Host), order)
+	r, err := requestSnapshot(s, fmt.Sprintf("delete snapshot %s of %s on %s", name, s.Res, s.Host), order)
 	if r == nil {
 		return err
 	}

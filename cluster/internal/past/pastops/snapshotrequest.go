@@ -11,7 +11,7 @@ import (
 	"mars/symlinktree"
 )
 
-// SnapshotRequest is a request about a snapshot or the past. After Withdraw, marsd deletes a temporary snapshot.
+// SnapshotRequest is a request about a snapshot. After Withdraw, marsd deletes a temporary snapshot.
 type SnapshotRequest struct {
 	*control.Request
 	s     *control.Session
@@ -30,21 +30,12 @@ func checkSnapshotHost(ctx context.Context, s *control.Session) error {
 	return pastrules.CheckSnapshotSupport(s.Tree, s.Node)
 }
 
-// RequestSnapshot writes a request that makes the described change. It returns nil in a dry run.
-func RequestSnapshot(s *control.Session, change string, value schema.SnapshotRequest) (*SnapshotRequest, error) {
-	if !s.DryRun {
-		if err := s.Observer.Confirm([]string{change}); err != nil {
-			return nil, err
-		}
+// requestSnapshot writes a request that makes the described change, and renews it until Withdraw. It returns nil in a
+// dry run.
+func requestSnapshot(s *control.Session, change string, value schema.SnapshotRequest) (r *SnapshotRequest, err error) {
+	if err := s.Announce(change); err != nil || s.DryRun {
+		return nil, err
 	}
-	if s.Observer.Notify(s, control.Changing, change); s.DryRun {
-		return nil, nil
-	}
-	return writeRequest(s, value)
-}
-
-// writeRequest writes a request, and renews it until Withdraw.
-func writeRequest(s *control.Session, value schema.SnapshotRequest) (r *SnapshotRequest, err error) {
 	r = &SnapshotRequest{s: s, token: rand.Text(), value: value}
 	if r.Request, err = s.Lease(r.link().To(value)); err != nil {
 		return nil, err
@@ -65,17 +56,12 @@ func (r *SnapshotRequest) write(order schema.SnapshotOrder) error {
 
 // Await returns the final answer of marsd. The answer to an earlier order, if it has that verdict, does not count.
 func (r *SnapshotRequest) Await(ctx context.Context, what string, earlier schema.SnapshotVerdict) (a schema.SnapshotAnswer, err error) {
-	s := r.s
-	link, status := schema.SnapshotReply.Of(s.Node, string(s.Res), r.token), schema.StatusDir.Of(s.Res, s.Node).Path
-	err = r.Request.Await(ctx, s.Where(), what, func(t *symlinktree.Snapshot) (bool, string) {
+	link := schema.SnapshotReply.Of(r.s.Node, string(r.s.Res), r.token)
+	err = r.AwaitWorker(ctx, what, func(t *symlinktree.Snapshot) (bool, string) {
 		if a = link.Get(t); a.Verdict == schema.SnapshotWaits {
 			return false, a.Text
 		}
 		return a.Final() && a.Verdict != earlier, ""
-	}, status)
-	if err != nil {
-		return a, s.Explain(err, "err-attach", "err-transition", "err-disk")
-	}
-	_, err = s.Tree.Rescan(status) // marsd has published the state before its answer
+	})
 	return a, err
 }

@@ -4,8 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"maps"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"syscall"
@@ -36,10 +34,8 @@ type Config struct {
 	Block export.BlockDevices // nil: none
 	Fuse  export.FuseMaker    // nil: none; used if Block is nil
 
-	// OpenPast takes the snapshot of a past moment. Job carries out an order about the past, and returns its result; it
-	// can call progress from any goroutine. The token request stays the same when the next marsd starts the job again.
+	// OpenPast takes the snapshot of a past moment.
 	OpenPast func(ctx context.Context, spec snapshot.Spec, moment string) (*snapshot.Snapshot, error)
-	Job      func(ctx context.Context, request string, r schema.SnapshotRequest, progress func(string)) (string, error)
 
 	Leftovers map[schema.SnapshotPart]Leftover // the Keeper owns them
 	Down      time.Time                        // last heartbeat of the marsd that has left them
@@ -58,6 +54,7 @@ type Keeper struct {
 	r      *local.Replica
 	cfg    Config
 	engine atomic.Pointer[device.Engine] // nil: the disk is closed
+	idle   chan struct{}                 // run receives from it between two rounds
 	stop   context.CancelFunc
 	wg     sync.WaitGroup
 
@@ -66,8 +63,7 @@ type Keeper struct {
 	started   time.Time
 	looked    bool // the requests have been read once
 	leases    map[string]*leased
-	taking    *attempt        // nil: none
-	jobs      map[string]*job // by token
+	taking    *attempt // nil: none
 	exports   map[string]*exported
 	lastPoll  time.Time
 	lastBytes time.Time
@@ -103,7 +99,7 @@ const (
 
 // New returns the Keeper of a resource.
 func New(r *local.Replica, cfg Config) *Keeper {
-	k := &Keeper{r: r, cfg: cfg, started: time.Now(), jobs: make(map[string]*job), exports: make(map[string]*exported)}
+	k := &Keeper{r: r, cfg: cfg, idle: make(chan struct{}), started: time.Now(), exports: make(map[string]*exported)}
 	k.ctx, k.stop = context.WithCancel(context.Background())
 	return k
 }
@@ -113,6 +109,16 @@ func (k *Keeper) Start() { k.wg.Go(k.run) }
 
 // Wake starts a round soon. It does not block.
 func (k *Keeper) Wake() { wait.TrySend(k.cfg.Changed) }
+
+// Publish returns after a whole round, so that the tree has the states of all snapshots, or after Close.
+func (k *Keeper) Publish() {
+	for range 2 { // the first value starts the round, and the second one is taken after it
+		select {
+		case k.idle <- struct{}{}:
+		case <-k.ctx.Done():
+		}
+	}
+}
 
 // Attach makes the snapshots readable after the disk was opened. It does not block.
 func (k *Keeper) Attach(eng *device.Engine) {
@@ -169,6 +175,7 @@ func (k *Keeper) run() {
 		case <-k.ctx.Done():
 			return
 		case <-k.cfg.Changed:
+		case <-k.idle:
 		case <-timer:
 		}
 	}
@@ -195,7 +202,6 @@ func (k *Keeper) round() {
 	}
 	eng, in := k.engine.Load(), sync.OnceValue(k.r.Intent) // a resource without snapshots does not read it
 	k.finishTake()
-	k.watchJobs()
 	list := k.list()
 	k.steerExports(list, eng, in)
 	for _, a := range decide(k.facts(list, eng, in)) {
@@ -214,7 +220,6 @@ func (k *Keeper) facts(list []snapshot.Info, eng *device.Engine, in func() plan.
 	if f.Requests, f.Orphans = k.readRequests(); len(f.Requests) > 0 {
 		_, f.Refusal = k.extent(in())
 	}
-	f.Jobs = slices.Sorted(maps.Keys(k.jobs))
 	if k.taking != nil {
 		f.Taking, f.Indexed = k.taking.spec.Token, k.taking.describe(k.cfg.Store)
 	}
@@ -254,10 +259,6 @@ func (k *Keeper) act(a action, eng *device.Engine) {
 		k.answer(a.Token, a.Verdict, a.Text)
 	case take:
 		k.beginTake(a, eng)
-	case startJob:
-		k.startJob(request(a))
-	case cancelJob:
-		k.jobs[a.Token].cancel()
 	case cancelTake:
 		k.taking.cancel()
 	case remove:

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"mars/cluster/internal/state/job"
 	"mars/cluster/internal/state/lease"
 	"mars/device"
 	"mars/internal/format/schema"
@@ -39,10 +40,14 @@ func (k *Keeper) readRequests() (list []request, orphans []string) {
 			break
 		}
 	}
-	entries := k.r.Tree.List(dir)
+	entries, asked := k.r.Tree.List(dir), make(map[string]bool)
 	k.leases = make(map[string]*leased, len(former))
 	for at, e := range schema.SnapshotAsk.Row.In(entries) {
 		if at.Res != k.r.Res {
+			continue
+		}
+		asked[at.Key] = true
+		if _, isJob := job.ReadCall(e.Path, e.Value); isJob {
 			continue
 		}
 		l := former[at.Key]
@@ -63,7 +68,7 @@ func (k *Keeper) readRequests() (list []request, orphans []string) {
 	}
 	k.looked = true
 	for at := range schema.SnapshotReply.Row.In(entries) {
-		if at.Res == k.r.Res && k.leases[at.Key] == nil {
+		if at.Res == k.r.Res && !asked[at.Key] {
 			orphans = append(orphans, at.Key)
 		}
 	}

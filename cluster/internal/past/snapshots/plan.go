@@ -15,7 +15,6 @@ type facts struct {
 	Snapshots []kept    // without those that marsd keeps for itself
 	Taking    string    // token of the request whose snapshot is being taken
 	Indexed   string    // how much of the kept log that snapshot has read; "": not known
-	Jobs      []string  // tokens of the requests whose jobs run
 
 	Closed  string // why snapshots cannot be read; "": the disk is open
 	Refusal string // why no snapshot can be taken; "": one can, as soon as the disk is open
@@ -57,9 +56,6 @@ type (
 	}
 	// cancelTake ends the attempt to take one.
 	cancelTake struct{}
-	// startJob and cancelJob begin and end the job of a request.
-	startJob  request
-	cancelJob struct{ Token string }
 	// remove deletes a snapshot, and answers the request with Token, if that is not "".
 	remove struct {
 		Name, Token string
@@ -79,11 +75,6 @@ func decide(f facts) []action {
 	if f.Taking != "" && d.request(f.Taking) == nil {
 		d.emit(cancelTake{})
 	}
-	for _, token := range f.Jobs {
-		if d.request(token) == nil {
-			d.emit(cancelJob{token})
-		}
-	}
 	for _, s := range f.Snapshots {
 		if s.Temporary && s.Token != f.Taking {
 			d.checkTemporary(s)
@@ -101,8 +92,6 @@ func decide(f facts) []action {
 			d.take(r)
 		case r.Order == schema.OrderDelete || r.Order == schema.OrderForceDelete:
 			d.delete(r)
-		case r.Order.IsJob() && !slices.Contains(f.Jobs, r.Token):
-			d.emit(startJob(r))
 		}
 	}
 	return d.actions

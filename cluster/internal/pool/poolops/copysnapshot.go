@@ -9,9 +9,9 @@ import (
 	"mars/cluster/internal/admin/control"
 	"mars/cluster/internal/admin/operation"
 	"mars/cluster/internal/admin/refusal"
-	"mars/cluster/internal/past/pastops"
 	"mars/cluster/internal/past/pastrules"
 	"mars/cluster/internal/pool"
+	"mars/cluster/internal/state/job"
 	"mars/internal/format/extent"
 	"mars/internal/format/position"
 	"mars/internal/format/schema"
@@ -88,10 +88,10 @@ func (c *copying) run(ctx context.Context, order schema.CloneOrder, overwrite bo
 	if err != nil || c.DryRun {
 		return err
 	}
-	end, err := pastops.RunJob(ctx, c.Session, fmt.Sprintf("%s has the data", c.Res), schema.SnapshotRequest{Order: schema.OrderFill, Name: c.token})
-	if err == nil {
-		c.end, err = logfile.ParsePosition(end)
-	}
+	why := fmt.Sprintf("marsadm why %s", c.Res)
+	end, err := control.RunJob(ctx, c.Session, fmt.Sprintf("%s has the data", c.Res), job.Fill, job.FillArgs{Order: c.token},
+		control.Advice{job.Failed: why, job.Untold: why, job.NotPrimary: why})
+	c.end = end.Position
 	return err
 }
 

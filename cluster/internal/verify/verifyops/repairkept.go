@@ -12,8 +12,8 @@ import (
 	"mars/cluster/internal/admin/operation"
 	"mars/cluster/internal/admin/refusal"
 	"mars/cluster/internal/admin/rules"
-	"mars/cluster/internal/past/pastops"
 	"mars/cluster/internal/state/exclusion"
+	"mars/cluster/internal/state/job"
 	"mars/internal/format/schema"
 	"mars/internal/format/verifyreport"
 	"mars/symlinktree"
@@ -50,17 +50,12 @@ func RestoreKept(ctx context.Context, s *control.Session, token, from string) er
 	if err := rules.CheckUnused(s.Tree, s.Res, s.Host, false); err != nil {
 		s.Warn("its users can have the former content in their caches: %v", err)
 	}
-	r, err := pastops.RequestSnapshot(s, fmt.Sprintf("write the kept sectors of %s to %s", from, s.Res),
-		schema.SnapshotRequest{Order: schema.OrderRestoreKept, Name: from, Moment: token})
-	if r == nil {
+	if err := s.Announce(fmt.Sprintf("write the kept sectors of %s to %s", from, s.Res)); err != nil || s.DryRun {
 		return err
 	}
-	defer r.Withdraw()
-	a, err := r.Await(ctx, "the sectors are written", "")
-	if err == nil && a.Verdict != schema.SnapshotDone {
-		return refusal.New("", "%s", a.Text)
-	} else if err == nil {
-		s.Done("%s", a.Text)
+	amounts, err := control.RunJob(ctx, s, "the sectors are written", job.RestoreKept, job.RestoreKeptArgs{Repair: token, Member: from}, nil)
+	if err == nil {
+		s.Done("%s", amounts)
 	}
 	return err
 }

@@ -1,0 +1,48 @@
+package job
+
+import (
+	"errors"
+	"fmt"
+)
+
+// Code is the cause of a failed job. A command chooses its advice by it.
+type Code string
+
+// The codes.
+const (
+	Failed      Code = "error"       // none of the others
+	Untold      Code = "untold"      // the release of marsd has no codes
+	Unsupported Code = "unsupported" // marsd does not know the job, or one of its arguments
+	NotPrimary  Code = "not-primary"
+	NotReady    Code = "not-ready"   // the disk is detached, inconsistent or without a log position
+	Busy        Code = "busy"        // another operation is unfinished
+	InUse       Code = "in-use"      // the device has users
+	NoMoment    Code = "no-moment"   // no member supplies the moment
+	NeedsForce  Code = "needs-force" // the text names the risk that --force accepts
+)
+
+type codedError struct {
+	error
+	code Code
+}
+
+func (e codedError) Unwrap() error { return e.error }
+
+// Wrap gives an error the code, unless it is nil or has one. Its text stays.
+func (c Code) Wrap(err error) error {
+	if err == nil || CodeOf(err) != Failed {
+		return err
+	}
+	return codedError{err, c}
+}
+
+// Errorf is Wrap of fmt.Errorf.
+func (c Code) Errorf(format string, args ...any) error { return c.Wrap(fmt.Errorf(format, args...)) }
+
+// CodeOf returns the code of an error; Failed if it has none.
+func CodeOf(err error) Code {
+	if e, ok := errors.AsType[codedError](err); ok {
+		return e.code
+	}
+	return Failed
+}

@@ -1,0 +1,54 @@
+package job
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"strings"
+	"testing"
+
+	"mars/internal/format/schema"
+	"mars/internal/testkit/memtree"
+	"mars/symlinktree"
+)
+
+// The links of node a with each release of marsd.
+var (
+	marsd03 = memtree.Tree{"actual-a/buildtag": "t"}
+	marsd04 = memtree.Tree{"actual-a/buildtag": "t", schema.Archiving.Of("a").Path: "t", schema.CopiesSnapshots.Of("a").Path: "t"}
+	today   = memtree.Tree{"actual-a/buildtag": "t", "local-a/runs-jobs": "t"}
+)
+
+// A handler gets only arguments that it knows completely, and the code of its error reaches the caller.
+func TestAnswer(t *testing.T) {
+	handlers := Handlers{Unmark.Handler(func(_ context.Context, args MarkArgs, _ Run) (None, error) {
+		if args.Name == "plain" {
+			return None{}, io.EOF
+		}
+		return None{}, NoMoment.Wrap(fmt.Errorf("%s: %w", strings.Repeat("a,\n", 999), Busy.Wrap(io.EOF)))
+	})}
+	for text, want := range map[string]Code{
+		`unmark,{"name":"m"}`: Busy, `unmark,{"name":"plain"}`: Failed, `unmark,{"name":"m","later":true}`: Unsupported,
+		`unmark,{"name":1}`: Unsupported, `unmark,{}{}`: Unsupported, `unmark,null`: Unsupported, `unmark`: Unsupported, `later,{}`: Unsupported,
+	} {
+		c, _ := ReadCall("local-a/job-r0.T", text)
+		path, answer := c.Reply.To(handlers.Answer(t.Context(), c.Request, Run{}))
+		_, err := Unmark.Result(c.Reply.Get(memtree.Tree{path: answer}))
+		if err == nil || CodeOf(err) != want || symlinktree.ValidNewValue(answer) != nil {
+			t.Errorf("%s: the answer is %.80q, want a valid link with %s", text, answer, want)
+		}
+	}
+}
+
+func FuzzReadCall(f *testing.F) {
+	f.Add(`mark,{"name":"m"}`, "failed,busy,why")
+	f.Add("mark,m,ro,at=primary", "done,log-000000001-a,7 primary")
+	f.Fuzz(func(_ *testing.T, request, answer string) {
+		for _, path := range []string{"local-a/job-r0.T", "local-a/snapshot-r0.T"} {
+			if c, ok := ReadCall(path, request); ok {
+				_, _ = NewCall(marsd04, "a", "r0", "T", c.Request)
+				c.Reply.To(c.Reply.Get(memtree.Tree{"local-a/jobstate-r0.T": answer, "local-a/snapshotted-r0.T": answer}))
+			}
+		}
+	})
+}

@@ -1,0 +1,48 @@
+package cluster
+
+import (
+	"testing"
+
+	"mars/cluster/internal/state/job"
+	"mars/internal/format/schema"
+	"mars/symlinktree"
+)
+
+// runJob asks for a job for r0 as marsadm does, and returns its final answer.
+func (n *testNode) runJob(token string, r schema.JobRequest) (a schema.JobAnswer) {
+	n.t.Helper()
+	ask, reply := schema.JobAsk.Of(n.name, "r0", token), schema.JobReply.Of(n.name, "r0", token)
+	n.await("answers "+r.String(), func() bool {
+		n.edit(func(tr *symlinktree.Tree) error { return tr.Touch(ask.To(r)) })
+		a = reply.Get(n.node.tree)
+		return a.Final()
+	})
+	n.edit(func(tr *symlinktree.Tree) error { return tr.Unlink(ask.Path) })
+	n.await("removes the answer", func() bool { return !reply.Exists(n.node.tree) })
+	return a
+}
+
+func (n *testNode) failsJob(r schema.JobRequest, want job.Code) {
+	n.t.Helper()
+	if a := n.runJob("T", r); a.Code != string(want) {
+		n.t.Errorf("the answer to %v is %v, want the code %s", r, a, want)
+	}
+}
+
+// marsd announces that it reads requests for jobs, and tells why a job fails.
+func TestJobs(t *testing.T) {
+	fakeTime(t, func(t *testing.T) {
+		a := newSnapshotNode(t)
+		call, err := job.NewCall(a.node.tree, "a", "r0", "T", job.WriteBack.Request(job.None{}))
+		if err != nil || call.Path != "local-a/job-r0.T" {
+			t.Fatalf("marsadm would write %s: %v", call.Path, err)
+		}
+		if at, err := job.WriteBack.Result(a.runJob("T", call.Request)); err != nil || at.Position != a.logEnd() {
+			t.Errorf("got %v, %v; want %v", at, err, a.logEnd())
+		}
+		a.failsJob(schema.JobRequest{Kind: "archive", Args: `{"action":"later"}`}, job.Unsupported)
+		a.put(schema.Attach.Of("r0", "a").To(false))
+		a.await("detaches", func() bool { return a.node.worker("r0").Engine() == nil })
+		a.failsJob(call.Request, job.NotReady)
+	})
+}
