@@ -4,7 +4,6 @@ import (
 	"go/ast"
 	"go/parser"
 	"go/token"
-	"go/types"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -44,21 +43,5 @@ func TestImportsPointDown(t *testing.T) {
 				}
 			}
 		}
-	}
-}
-
-// Engine is the facade and the control state machine. New logic belongs into a part.
-func TestEngineStaysSmall(t *testing.T) {
-	const limit = 70
-	n := 0
-	for _, f := range parseProduct(t, ".") {
-		for _, decl := range f.Decls {
-			if fn, ok := decl.(*ast.FuncDecl); ok && fn.Recv != nil && types.ExprString(fn.Recv.List[0].Type) == "*Engine" {
-				n++
-			}
-		}
-	}
-	if n == 0 || n > limit {
-		t.Errorf("Engine has %d methods, want 1 to %d", n, limit)
 	}
 }

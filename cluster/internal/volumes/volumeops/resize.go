@@ -14,9 +14,9 @@ import (
 	"mars/cluster/internal/admin/refusal"
 	"mars/cluster/internal/admin/rules"
 	"mars/cluster/internal/pool"
+	"mars/cluster/internal/state/message"
 	"mars/cluster/internal/volumes/growth"
 	"mars/cluster/internal/volumes/volumerules"
-	"mars/cluster/plan"
 	"mars/internal/format/schema"
 	"mars/internal/format/volume"
 	"mars/symlinktree"
@@ -167,7 +167,7 @@ func awaitGrown(ctx context.Context, s *control.Session, size int64) error {
 				return missing == "", missing
 			}
 			request, _ := t.Entry(schema.GrowTo.Of(s.Res).Path)
-			if said := schema.Message.Of(s.Res, s.Host, plan.ReasonResize).Read(t); said.State == schema.Present &&
+			if said := schema.Message.Of(s.Res, s.Host, message.KeyResize).Read(t); said.State == schema.Present &&
 				said.Stamp > request.Stamp {
 				failed = fmt.Errorf("%s; marsd tries again, and marsadm resize %s %d cancels that",
 					said.V.Text, s.Res, growth.Read(t, s.Res, s.Host).Device)
@@ -192,7 +192,7 @@ func AwaitFullSize(ctx context.Context, s *control.Session) error {
 		return missing == "", missing, nil
 	})
 	if err != nil {
-		return s.Explain(err, plan.ReasonResize)
+		return s.Explain(err, message.KeyResize)
 	}
 	return nil
 }

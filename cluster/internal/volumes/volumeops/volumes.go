@@ -18,9 +18,9 @@ import (
 	"mars/cluster/internal/pool/poolrules"
 	"mars/cluster/internal/role/rolerules"
 	"mars/cluster/internal/state/exclusion"
+	"mars/cluster/internal/state/message"
 	"mars/cluster/internal/volumes/growth"
 	"mars/cluster/internal/volumes/volumerules"
-	"mars/cluster/plan"
 	"mars/cluster/status"
 	"mars/internal/format/schema"
 	"mars/internal/format/volume"
@@ -170,7 +170,7 @@ func OrderLayout(ctx context.Context, s *control.Session, next volume.Layout) er
 	ordered := link.Read(s.Tree).Stamp
 	err := s.AwaitChecked(ctx, "the volumes have changed", func(t *symlinktree.Snapshot) (bool, string, error) {
 		now := schema.Layout.Of(s.Res).Read(t)
-		switch said := schema.Message.Of(s.Res, s.Host, plan.ReasonResize).Read(t); {
+		switch said := schema.Message.Of(s.Res, s.Host, message.KeyResize).Read(t); {
 		case next.LeadsTo(now.V):
 			return true, "", nil
 		case said.V.Text != "" && said.Stamp > ordered:
@@ -184,9 +184,9 @@ func OrderLayout(ctx context.Context, s *control.Session, next volume.Layout) er
 		return false, "marsd has not carried the order out", rolerules.CheckDesignated(t, s.Res, s.Host)
 	})
 	if s.Host != s.Node { // a primary refuses that other nodes delete its orders; this one ends with the next layout
-		return operation.WithHint(s.Explain(err, plan.ReasonResize), "the order stays; repeat the command")
+		return operation.WithHint(s.Explain(err, message.KeyResize), "the order stays; repeat the command")
 	}
-	err = operation.WithHint(s.Explain(err, plan.ReasonResize), "the order is withdrawn; repeat the command if it is still wanted")
+	err = operation.WithHint(s.Explain(err, message.KeyResize), "the order is withdrawn; repeat the command if it is still wanted")
 	if withdrawn := s.Undoing().Apply([]change.Op{change.Delete(link.Path)}); err == nil {
 		return withdrawn
 	} else if withdrawn != nil {

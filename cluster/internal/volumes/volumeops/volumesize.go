@@ -9,8 +9,8 @@ import (
 	"mars/cluster/internal/admin/operation"
 	"mars/cluster/internal/admin/refusal"
 	"mars/cluster/internal/admin/rules"
+	"mars/cluster/internal/state/message"
 	"mars/cluster/internal/volumes/volumerules"
-	"mars/cluster/plan"
 	"mars/internal/format/schema"
 	"mars/internal/format/volume"
 	"mars/symlinktree"
@@ -47,7 +47,7 @@ func resizeVolume(ctx context.Context, s *control.Session, name string, size int
 		if name != volume.First {
 			open = schema.Volume.Of(s.Res, s.Host, name).Get(t).DeviceSize
 		}
-		switch said := schema.Message.Of(s.Res, s.Host, plan.ReasonResize).Read(t); {
+		switch said := schema.Message.Of(s.Res, s.Host, message.KeyResize).Read(t); {
 		case published.V.SizeOf(name) >= size:
 			return open == 0 || open >= size, fmt.Sprintf("the device still has %d bytes", open), nil
 		case said.V.Text != "" && said.Stamp > ordered:
