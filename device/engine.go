@@ -81,11 +81,11 @@ func openEngine(ctx context.Context, cfg EngineConfig, from logfile.Position, di
 		return nil, context.Cause(ctx)
 	}
 	e := &Engine{cfg: cfg, disk: cfg.Disk}
-	storeSize(e, cfg.Size)
+	e.storeSize(cfg.Size)
 	disk.LimitCache(cfg.Disk, cfg.PageCache)
 	// The engine keeps the values of ctx, but ends with Close only.
 	e.ctx, e.cancel = context.WithCancelCause(context.WithoutCancel(ctx))
-	beforeOverwrite, err := attachSnapshots(e,
+	beforeOverwrite, err := e.attachSnapshots(
 		snapshot.Zone{Log: from.Log, Min: from.Offset, End: max(from.Offset, dirtyEnd)}, beforeOverwrite)
 	if err != nil {
 		e.cancel(err)
@@ -188,6 +188,6 @@ func (e *Engine) stop(clean bool) {
 	e.writes.Close()
 	e.confirm.Close(report.ErrClosed)
 	e.diskWriter.CloseEmpty(clean) // first, so that the snapshots sample the same blocks as at their next Attach
-	detachSnapshots(e)
+	e.detachSnapshots()
 	e.setMode(Closed)
 }

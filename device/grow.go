@@ -156,19 +156,19 @@ func (e *Engine) Resize(size int64) error {
 	if err := e.checkDiskHolds(size); err != nil {
 		return err
 	}
-	e.grow.stopAnd(func(ready int64) { setSize(e, size, ready) })
+	e.grow.stopAnd(func(ready int64) { e.setSize(size, ready) })
 	return nil
 }
 
 // setSize makes the device use size bytes of the disk. It is zeroed up to ready, and nothing zeroes it meanwhile.
-func setSize(e *Engine, size, ready int64) {
-	e.diskWriter.Resize(size, ready, func() { storeSize(e, size) })
+func (e *Engine) setSize(size, ready int64) {
+	e.diskWriter.Resize(size, ready, func() { e.storeSize(size) })
 	e.replay.Retry() // a record beyond the old end may have stopped it
 	e.rep.Notify()
 }
 
 // storeSize stores the size before the layout, so that the engine accepts each range of a volume.
-func storeSize(e *Engine, size int64) {
+func (e *Engine) storeSize(size int64) {
 	l := disk.Layout(e.disk, size)
 	e.size.Store(size)
 	e.layout.Store(&l)

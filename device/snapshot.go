@@ -38,7 +38,7 @@ func (e *Engine) TakeSnapshot(ctx context.Context, spec snapshot.Spec) (snap *sn
 
 // attachSnapshots connects the store of snapshots with the disk, which is at a position. It returns the hook that
 // keeps the snapshots and then calls next, which may be nil.
-func attachSnapshots(e *Engine, at snapshot.Zone, next disk.Hook) (disk.Hook, error) {
+func (e *Engine) attachSnapshots(at snapshot.Zone, next disk.Hook) (disk.Hook, error) {
 	store := e.cfg.Snapshots
 	if store == nil {
 		return next, nil
@@ -68,7 +68,7 @@ func attachSnapshots(e *Engine, at snapshot.Zone, next disk.Hook) (disk.Hook, er
 func SnapshotDisk(d *Disk) snapshot.Disk { return disk.ForSnapshots(d) }
 
 // detachSnapshots returns when no snapshot reads the disk.
-func detachSnapshots(e *Engine) {
+func (e *Engine) detachSnapshots() {
 	if e.cfg.Snapshots != nil {
 		e.cfg.Snapshots.Detach()
 	}

@@ -33,7 +33,7 @@ func Reshape(e *Engine, l volume.Layout, disks map[string]*Disk) error {
 	var closeUnused func() error
 	e.grow.stopAnd(func(ready int64) {
 		if closeUnused, err = disk.Map(e.disk, l, l.Size(), disks); err == nil {
-			setSize(e, l.Size(), ready)
+			e.setSize(l.Size(), ready)
 		}
 	})
 	if err != nil {

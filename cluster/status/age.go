@@ -30,7 +30,7 @@ func (c *Context) Since(began symlinktree.Stamp, link string) time.Duration {
 // WriteAge returns how long ago the first record from a position on was written. The stamp of a record counts only within
 // the limits that marsd has measured, because the clocks may have been set since.
 func (c *Context) WriteAge(at logfile.Position) (age time.Duration, known bool) {
-	written, exact, known := writtenAt(c, at)
+	written, exact, known := c.writtenAt(at)
 	var least, most time.Duration
 	measured := false
 	if c.LogAge != nil {
@@ -54,7 +54,7 @@ func (c *Context) WriteAge(at logfile.Position) (age time.Duration, known bool) 
 
 // writtenAt returns the stamp of the first record from a position on. If the logs of this machine end before it, exact is
 // false and the stamp is that of their last record.
-func writtenAt(c *Context, at logfile.Position) (stamp time.Time, exact, ok bool) {
+func (c *Context) writtenAt(at logfile.Position) (stamp time.Time, exact, ok bool) {
 	if c.Written == nil {
 		return stamp, false, false
 	}
@@ -97,7 +97,7 @@ func (c *Context) Lag(host, what string) (seconds float64, known bool) {
 			rest, nr, off = a.FetchRest(), a.FetchNr, a.FetchOff
 		}
 		if rest == 0 {
-			return longestSilence(c, p, host)
+			return c.longestSilence(p, host)
 		}
 		if age, ok := c.WriteAge(positionIn(nr, off)); ok {
 			return age.Seconds(), true
@@ -130,7 +130,7 @@ func (c *Context) Unfetched(host string) (bytes int64, seconds float64) {
 
 // longestSilence returns the longest silence of the given hosts if it is at least Window, else 0: what was complete then may
 // not be complete now. known is false if a host was never heard.
-func longestSilence(c *Context, hosts ...string) (seconds float64, known bool) {
+func (c *Context) longestSilence(hosts ...string) (seconds float64, known bool) {
 	for _, h := range hosts {
 		switch k := c.Contact(h); {
 		case h == c.Node:

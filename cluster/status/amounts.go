@@ -25,7 +25,7 @@ func (a Amounts) WorkRest() int64 { return max(0, a.WorkSize-a.ReplayPos) }
 
 // logSizes returns two functions for the length of a log: what host has of it, and the most that any host has. They
 // return false if nothing is known about the log. On this machine the files count, for other hosts their version links.
-func logSizes(c *Context, host string) (here, known func(logfile.Name) (int64, bool)) {
+func (c *Context) logSizes(host string) (here, known func(logfile.Name) (int64, bool)) {
 	h, files := c.history(), make(map[logfile.Name]int64)
 	if c.Logs != nil {
 		for _, f := range c.Logs(c.Res) {
@@ -51,18 +51,18 @@ func (c *Context) Amounts(host string) Amounts {
 	e := c.evaluation()
 	a, ok := e.amounts[host]
 	if !ok {
-		a = countLogs(c, host)
+		a = c.countLogs(host)
 		e.amounts[host] = a
 	}
 	return a
 }
 
-func countLogs(c *Context, host string) Amounts {
+func (c *Context) countLogs(host string) Amounts {
 	rep, ok := schema.Replay.Of(c.Resource(), host).Lookup(c.Tree)
 	if !ok {
 		return Amounts{}
 	}
-	here, known := logSizes(c, host)
+	here, known := c.logSizes(host)
 	h := c.history()
 	a := Amounts{ok: true, ReplayNr: rep.Seq, BaseNr: rep.Seq, FetchNr: rep.Seq, WorkNr: rep.Seq, ReplayOff: rep.Min, FetchOff: rep.Min}
 	older := int64(0)
@@ -177,7 +177,7 @@ func (c *Context) Orphan(host string) bool {
 
 // Rate returns a rate in bytes per second; kind is if, sync, file or replay. It is 0 for a silent host.
 func (c *Context) Rate(host, kind string) int64 {
-	return rateLink(c, host, schema.AmountRate.Of(c.Resource(), host, kind)) * 1024
+	return c.rateLink(host, schema.AmountRate.Of(c.Resource(), host, kind)) * 1024
 }
 
 // WriteRate returns how much applications write to the device of host, in bytes per second. Older versions of marsd
@@ -191,10 +191,10 @@ func (c *Context) WriteRate(host string) int64 {
 
 // OpsRate returns a rate in operations per second.
 func (c *Context) OpsRate(host, kind string) int64 {
-	return rateLink(c, host, schema.OpsRate.Of(c.Resource(), host, kind))
+	return c.rateLink(host, schema.OpsRate.Of(c.Resource(), host, kind))
 }
 
-func rateLink(c *Context, host string, link *schema.Link[int64]) int64 {
+func (c *Context) rateLink(host string, link *schema.Link[int64]) int64 {
 	if !c.Alive(host) {
 		return 0
 	}

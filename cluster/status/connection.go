@@ -23,7 +23,7 @@ type connection struct {
 const AnswersAt = "; it answers at "
 
 // checkConnection evaluates what host from has published about its connection to host to.
-func checkConnection(c *Context, from, to string) connection {
+func (c *Context) checkConnection(from, to string) connection {
 	source, key := message.OfNode(from), message.KeyConnection+to
 	l := connection{addr: schema.Address.Of(to).Get(c.Tree), commandHost: from, source: source.Link(key)}
 	host := l.addr
@@ -52,7 +52,7 @@ func checkConnection(c *Context, from, to string) connection {
 	switch code := m.Reason.Code; {
 	case code == message.WrongSecret:
 		l.running, l.wrongSecret = true, from
-		if hasClusterSecret(c, from, to) {
+		if c.hasClusterSecret(from, to) {
 			l.wrongSecret = to
 		}
 	case code == message.TimedOut: // small packets arrive, large ones do not
@@ -86,7 +86,7 @@ func fullSizePing(ping string) string {
 
 // hasClusterSecret reports whether a, rather than b, has the right secret. That is the primary, or the node that is
 // connected with the primary.
-func hasClusterSecret(c *Context, a, b string) bool {
+func (c *Context) hasClusterSecret(a, b string) bool {
 	p := c.Designated()
 	switch {
 	case p == a || p == b:

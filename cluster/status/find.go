@@ -122,15 +122,15 @@ func (x *finder) membership() bool {
 	switch {
 	case r.Kind != "member" && remote.IsOpener(x.Tree, x.Res, x.Host):
 		if !x.daemon() {
-			x.Add("guest", schema.OpenOrder.Of(x.Res, x.Host).Path, "disks", joinWords(x.c, r.Host))
+			x.Add("guest", schema.OpenOrder.Of(x.Res, x.Host).Path, "disks", x.c.joinWords(r.Host))
 		}
 	case r.Kind == "guest":
-		x.Add("guest", schema.Device.Of(x.Res, x.Host).Path, "disks", joinWords(x.c, r.Host))
+		x.Add("guest", schema.Device.Of(x.Res, x.Host).Path, "disks", x.c.joinWords(r.Host))
 	case r.Kind == "none":
 		if poolstatus.FindPlacement(x.Finder) {
 			break
 		}
-		x.Add("outsider", "", "members", wording.List(r.Members), "disks", joinWords(x.c, r.Host))
+		x.Add("outsider", "", "members", wording.List(r.Members), "disks", x.c.joinWords(r.Host))
 	default:
 		return false
 	}
@@ -148,7 +148,7 @@ func (x *finder) leftCluster() bool {
 }
 
 func (x *finder) daemon() bool {
-	f := daemonFinding(x.c, x.Host)
+	f := x.c.daemonFinding(x.Host)
 	if f == nil {
 		return false
 	}
@@ -160,11 +160,11 @@ func (x *finder) daemon() bool {
 }
 
 // daemonFinding returns the condition of marsd on host; nil if it is alive.
-func daemonFinding(c *Context, host string) *condition.Finding {
+func (c *Context) daemonFinding(host string) *condition.Finding {
 	link := schema.Time.Of(host).Path
 	own := host == c.Node
 	for _, h := range []string{c.Node, host} { // a node that cannot store changes knows nothing of the others
-		if f := treeFinding(c, h, "tree-unwritable", h); f != nil && !c.Contact(h).Ended {
+		if f := c.treeFinding(h, "tree-unwritable", h); f != nil && !c.Contact(h).Ended {
 			return f
 		}
 	}

@@ -29,7 +29,7 @@ func (x *finder) disk() bool {
 		x.Add("disk-missing", link, "disk", missing)
 	case x.Unconfirmed(r.Host): // replacedMachine reports it
 	case r.Disk.Error == -int64(syscall.ENOSPC):
-		x.Add("disk-full", schema.DiskError.Of(x.Res, x.Host).Path, "disk", anyDisk(x.c, r.Host), "disks", wording.List(disks(x.c, r.Host)))
+		x.Add("disk-full", schema.DiskError.Of(x.Res, x.Host).Path, "disk", x.c.anyDisk(r.Host), "disks", wording.List(x.c.disks(r.Host)))
 	case r.Disk.Error != 0:
 		x.diskFailed(schema.DiskError.Of(x.Res, x.Host).Path, ErrnoText(fmt.Sprint(r.Disk.Error)))
 	case !r.Wanted.Attach && r.Active.Attach:
@@ -39,7 +39,7 @@ func (x *finder) disk() bool {
 	case volumestatus.KnowsNoVolumes(x.View, r.Host): // FindOlderRelease reports it
 	case !r.Active.Attach && r.Log.Damage == "" && (r.Log.ReplayCode == nil || *r.Log.ReplayCode >= 0) &&
 		!OtherDisk(x.Tree, r.Resource, r.Host):
-		x.Add("not-attached", schema.IsAttached.Of(x.Res, x.Host).Path, "disk", failedDisk(x.c, r.Host),
+		x.Add("not-attached", schema.IsAttached.Of(x.Res, x.Host).Path, "disk", x.c.failedDisk(r.Host),
 			"reason", AttachError(x.Tree, x.Res, r.Host))
 	default:
 		if fault := x.diskFault(r.Host); fault != "" {
@@ -75,7 +75,7 @@ func (x *finder) diskFailed(link, fault string) {
 	case slices.Contains(x.r.ActualPrimaries, x.Host):
 		name = "disk-failed-primary"
 	}
-	x.Add(name, link, "disk", failedDisk(x.c, x.Host), "error", fault, "sound", sound)
+	x.Add(name, link, "disk", x.c.failedDisk(x.Host), "error", fault, "sound", sound)
 }
 
 // otherDisk reports that the disk is not the one that its host has written.
@@ -92,7 +92,7 @@ func (x *finder) otherDisk() bool {
 	case x.c.designatedOrLast() == r.Host:
 		name = "disk-exchanged-last"
 	}
-	x.Add(name, schema.DiskDiffers.Of(x.Res, x.Host).Path, "disk", anyDisk(x.c, r.Host),
+	x.Add(name, schema.DiskDiffers.Of(x.Res, x.Host).Path, "disk", x.c.anyDisk(r.Host),
 		"differ", fmt.Sprint(differ), "places", fmt.Sprint(places), "sound", sound)
 	return true
 }
@@ -118,7 +118,7 @@ func (x *finder) replacedMachine() bool {
 	case RestoredBehind(t, r, lost, best):
 		name = "primary-replaced-behind"
 	}
-	x.Add(name, schema.Unconfirmed.Of(r, lost).Path, "lost", lost, "lostdisk", joinWords(x.c, lost), "best", best,
+	x.Add(name, schema.Unconfirmed.Of(r, lost).Path, "lost", lost, "lostdisk", x.c.joinWords(lost), "best", best,
 		"missing", MissingText(bytes, why))
 	if own && lost != x.Host {
 		x.addUnconfirmed(x.Host)
@@ -127,7 +127,7 @@ func (x *finder) replacedMachine() bool {
 }
 
 func (x *finder) addUnconfirmed(member string) {
-	x.Add("unconfirmed", schema.Unconfirmed.Of(x.Res, member).Path, "member", member, "memberdisk", joinWords(x.c, member))
+	x.Add("unconfirmed", schema.Unconfirmed.Of(x.Res, member).Path, "member", member, "memberdisk", x.c.joinWords(member))
 }
 
 // sourceDiskFaulty reports, to a replica that is being copied, that the disk of the primary has errors. It returns true
@@ -139,7 +139,7 @@ func (x *finder) sourceDiskFaulty() bool {
 		return false
 	}
 	link := message.Of(x.Res, p).Link(message.KeyDisk)
-	disk := failedDisk(x.c, p)
+	disk := x.c.failedDisk(p)
 	if sound := x.SoundCopy(p); sound != "" && sound != x.Host {
 		x.Add("source-failing", link, "sourcedisk", disk, "error", fault, "sound", sound)
 		return false
@@ -168,7 +168,7 @@ func DiskDifferences(t Tree, r symlinktree.Resource, host string) (differ, place
 }
 
 // disks returns the paths of all disks of host for the resource.
-func disks(c *Context, host string) []string {
+func (c *Context) disks(host string) []string {
 	list := []string{schema.Disk.Of(c.Resource(), host).Get(c.Tree)}
 	for _, v := range c.severalVolumes(host) {
 		if v.Name != volume.First && v.Disk != "" {
@@ -179,20 +179,20 @@ func disks(c *Context, host string) []string {
 }
 
 // anyDisk names the disks of host for a fault that can be on each of them.
-func anyDisk(c *Context, host string) string { return strings.Join(disks(c, host), " or ") }
+func (c *Context) anyDisk(host string) string { return strings.Join(c.disks(host), " or ") }
 
 // failedDisk returns the disk that the last disk error of host names; anyDisk if it names none, or several.
-func failedDisk(c *Context, host string) string {
+func (c *Context) failedDisk(host string) string {
 	m := diskMessage(c.Tree, c.Resource(), host)
-	named := slices.DeleteFunc(disks(c, host), func(path string) bool { return !message.Concerns(m.Message, path) })
+	named := slices.DeleteFunc(c.disks(host), func(path string) bool { return !message.Concerns(m.Message, path) })
 	if len(named) != 1 {
-		return anyDisk(c, host)
+		return c.anyDisk(host)
 	}
 	return named[0]
 }
 
 // joinWords returns the disks of host as join-resource takes them. The word DISK stands for a disk that host lacks.
-func joinWords(c *Context, host string) string {
+func (c *Context) joinWords(host string) string {
 	words := cmp.Or(schema.Disk.Of(c.Resource(), host).Get(c.Tree), "DISK")
 	for _, v := range c.severalVolumes(host) {
 		if v.Name != volume.First {
@@ -203,7 +203,7 @@ func joinWords(c *Context, host string) string {
 }
 
 // withoutVolumeDisk returns the first further volume for which host has no disk; "" if there is none.
-func withoutVolumeDisk(c *Context, host string) string {
+func (c *Context) withoutVolumeDisk(host string) string {
 	for _, v := range c.severalVolumes(host) {
 		if v.Disk == "" {
 			return v.Name

@@ -49,7 +49,7 @@ func (x *finder) flush(primary string, mode symlinktree.SyncMode) {
 		if m == primary {
 			continue
 		}
-		if o := obstacleOf(x.c, primary, m); o.text != "" {
+		if o := x.c.obstacleOf(primary, m); o.text != "" {
 			o.member = m
 			obstacles = append(obstacles, o)
 		} else {
@@ -58,7 +58,7 @@ func (x *finder) flush(primary string, mode symlinktree.SyncMode) {
 	}
 	unmet := mode.Patience == 0 && len(able) < mode.Members
 	certain := primary == x.Node || !slices.ContainsFunc(obstacles, func(o obstacle) bool { return o.silent })
-	long := slices.ContainsFunc(reportMessages(x.c, message.Of(x.Res, primary)), func(m MessageReport) bool {
+	long := slices.ContainsFunc(x.c.reportMessages(message.Of(x.Res, primary)), func(m MessageReport) bool {
 		return m.Key == waitingMessage
 	})
 	name, link := "flush-waits", schema.SyncWaiting.Of(x.Res, primary).Path
@@ -113,7 +113,7 @@ func (x *finder) flushAdvice(primary string, mode symlinktree.SyncMode, obstacle
 
 // obstacleOf returns why member m cannot confirm the log of primary; the zero value if no reason is known. A member
 // confirms what it has fetched, if its replica is consistent. It need not replay.
-func obstacleOf(c *Context, primary, m string) obstacle {
+func (c *Context) obstacleOf(primary, m string) obstacle {
 	res := c.Res
 	switch {
 	case schema.Key.Of(m).Get(c.Tree).Revoked:
@@ -121,7 +121,7 @@ func obstacleOf(c *Context, primary, m string) obstacle {
 	case c.Contact(m).Ended:
 		return obstacle{text: "marsd on " + m + " is stopped", command: "systemctl start marsd", at: m}
 	case c.Silent(m):
-		l := checkConnection(c, c.Node, m)
+		l := c.checkConnection(c.Node, m)
 		return obstacle{text: m + " is silent", command: l.command, at: l.commandHost, silent: true}
 	case Unconfirmed(c.Tree, res, m), OtherDisk(c.Tree, res, m):
 		return obstacle{text: "the disk of " + m + " is not a replica"}
@@ -137,8 +137,8 @@ func obstacleOf(c *Context, primary, m string) obstacle {
 		return obstacle{text: "fetching is paused on " + m, command: "marsadm resume-fetch " + res, at: m}
 	case !c.is(schema.IsAttached, m):
 		return obstacle{text: "marsd on " + m + " has not opened its disk", passes: AttachError(c.Tree, c.Resource(), m) == ""}
-	case withoutVolumeDisk(c, m) != "":
-		name := withoutVolumeDisk(c, m)
+	case c.withoutVolumeDisk(m) != "":
+		name := c.withoutVolumeDisk(m)
 		return obstacle{text: m + " has no disk for the volume " + name, command: "marsadm add-volume " + res + " " + name + " DISK", at: m}
 	case c.SyncRest(m) > 0 && c.isOff(schema.AllowSync, m):
 		return obstacle{text: "the full sync of " + m + " is paused", command: "marsadm resume-sync " + res, at: m}

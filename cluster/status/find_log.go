@@ -63,7 +63,7 @@ func (x *finder) emergencyOn(host string) bool {
 	default:
 		cause = cmp.Or(cause, "its file system of the logs is full")
 		if full = host == x.Host; host == x.Node {
-			use, command, at = spaceUse(x.c, host)
+			use, command, at = x.c.spaceUse(host)
 		}
 	}
 	x.Add("emergency", schema.HasEmergency.Of(x.Res, host).Path, "writer", host, "reason", cause, "use", use,
@@ -137,7 +137,7 @@ func (x *finder) copyDamage() {
 		if x.c.Contact(at.Origin).Within(x.c.silenceLimit()) {
 			break
 		}
-		l = checkConnection(x.c, r.Host, at.Origin)
+		l = x.c.checkConnection(r.Host, at.Origin)
 		if l.hint = ", as soon as " + at.Origin + " is back"; p == r.Host {
 			l.hint += ". If it stays away, discard what is after the damage: " + condition.ForcedTakeoverOf(r.Resource)
 		}
@@ -218,7 +218,7 @@ func (c *Context) refusedLog(host string) string {
 }
 
 // canTakeOver reports whether a forced takeover by host ends with a device.
-func canTakeOver(c *Context, host string) bool {
+func (c *Context) canTakeOver(host string) bool {
 	return hasUsableDisk(c.Tree, c.Resource(), host) && c.refusedLog(host) == ""
 }
 
@@ -250,7 +250,7 @@ func (x *finder) logRefused(text string) {
 func (x *finder) replacement() (best string) {
 	h := x.c.history()
 	for _, m := range h.Hosts() {
-		if m == x.Host || !slices.Contains(x.Members, m) || !canTakeOver(x.c, m) {
+		if m == x.Host || !slices.Contains(x.Members, m) || !x.c.canTakeOver(m) {
 			continue
 		}
 		if best == "" || x.reachable(m) && !x.reachable(best) || x.reachable(m) == x.reachable(best) && isAhead(h, m, best) {

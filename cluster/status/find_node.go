@@ -16,7 +16,7 @@ func (c *Context) NodeFindings(n *NodeReport) []Finding {
 	node := c.about("", c.Host)
 	x := newFinder(node, &Report{Host: n.Host})
 	x.leftCluster()
-	if f := treeFinding(node, n.Host, "tree-unwritable", n.Host); f != nil && c.Contact(n.Host).Ended { // else it is the DaemonFinding
+	if f := node.treeFinding(n.Host, "tree-unwritable", n.Host); f != nil && c.Contact(n.Host).Ended { // else it is the DaemonFinding
 		x.Findings = append(x.Findings, *f)
 	}
 	if c.TreeFault(n.Host) == "" { // else the links about space are out of date
@@ -41,7 +41,7 @@ func (c *Context) NodeFindings(n *NodeReport) []Finding {
 }
 
 // notes explains the rights and duties of the host. They are no problems.
-func notes(c *Context) (list []string) {
+func (c *Context) notes() (list []string) {
 	x := &condition.Finder{View: c.view(), Host: c.Host}
 	admissionstatus.FindNotes(x)
 	poolstatus.FindNotes(x)
@@ -54,7 +54,7 @@ func notes(c *Context) (list []string) {
 
 // DaemonFinding returns the condition of marsd on the host; nil if it is alive.
 func (c *Context) DaemonFinding() *Finding {
-	if f := daemonFinding(c.about("", c.Host), c.Host); f != nil {
+	if f := c.about("", c.Host).daemonFinding(c.Host); f != nil {
 		return &publicFindings("", *f)[0]
 	}
 	return nil

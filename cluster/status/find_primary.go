@@ -99,7 +99,7 @@ func (x *finder) withoutDisk(p string) bool {
 	case !other && !complete:
 		name, lacks = "primary-without-disk-ahead", sound+" has everything that "+p+" had published, but can lack its last writes"
 	}
-	f := x.Add(name, schema.IsAttached.Of(r, p).Path, "lost", p, "lostdisk", wording.List(disks(x.c, p)), "sound", sound,
+	f := x.Add(name, schema.IsAttached.Of(r, p).Path, "lost", p, "lostdisk", wording.List(x.c.disks(p)), "sound", sound,
 		"lacks", lacks, "reason", reason)
 	f.About = p
 	if x.c.isOff(schema.Connect, sound) && name == "primary-without-disk" {
@@ -128,13 +128,13 @@ func (x *finder) unserved() (found bool) {
 	told := slices.ContainsFunc(x.Findings, func(f condition.Finding) bool {
 		return f.Severity == Critical && !slices.Contains(daemonConditions, f.Name)
 	})
-	if f := unservedFinding(x.c); f != nil && !told {
+	if f := x.c.unservedFinding(); f != nil && !told {
 		x.Findings, found = append(x.Findings, *f), true
 	}
 	return found
 }
 
-func unservedFinding(c *Context) *condition.Finding {
+func (c *Context) unservedFinding() *condition.Finding {
 	t, r := c.Tree, c.Resource()
 	members := slices.DeleteFunc(Members(t, c.Res), func(m string) bool { return trust.IsBackup(t, m) })
 	serves := func(m string) bool {
@@ -158,7 +158,7 @@ func (c *Context) Unserved(reported []string) (list []Finding) {
 		if _, found := slices.BinarySearch(reported, one.Res); found {
 			continue
 		}
-		if f := unservedFinding(&one); f != nil {
+		if f := one.unservedFinding(); f != nil {
 			list = append(list, publicFindings(one.Res, *f)...)
 		}
 	}

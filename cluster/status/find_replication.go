@@ -57,7 +57,7 @@ func (x *finder) sync() {
 
 func (x *finder) syncWaiting(left string) {
 	p := x.Designated()
-	l := checkConnection(x.c, x.Host, p)
+	l := x.c.checkConnection(x.Host, p)
 	if x.secretDiffers(p) {
 		x.Findings[len(x.Findings)-1].Worse(Critical)
 		return
@@ -122,7 +122,7 @@ func (x *finder) fetchPaused(host, left string) *condition.Finding {
 	if p == "" || !k.Heard || k.Within(x.c.silenceLimit()) || x.secretDiffers(p) || x.successor(p) != host {
 		return x.Add("fetch-paused", link, "host", host, "member", host, "left", left)
 	}
-	l := checkConnection(x.c, x.Node, p)
+	l := x.c.checkConnection(x.Node, p)
 	x.reported[p] = true
 	return x.Add("fetch-paused-silent", link, "host", host, "member", host, "left", left,
 		"age", HumanSeconds(k.Silence.Seconds()), "hint", l.hint, "command", l.command, "at", l.commandHost).
@@ -131,7 +131,7 @@ func (x *finder) fetchPaused(host, left string) *condition.Finding {
 
 func (x *finder) fetchStalled(left string) {
 	p := x.Designated()
-	l, m, full := checkConnection(x.c, x.Host, p), x.Message(message.KeyFetch, message.KeyFetchStalled), false
+	l, m, full := x.c.checkConnection(x.Host, p), x.Message(message.KeyFetch, message.KeyFetchStalled), false
 	switch code := m.Reason.Code; {
 	case l.reason != "":
 		x.reported[p] = true
@@ -139,7 +139,7 @@ func (x *finder) fetchStalled(left string) {
 		l.hint, l.command, l.commandHost = "", "marsadm set-emergency-limit "+x.r.Resource+" 0", x.Host
 	case code == message.NoSpace, m.Text == "" && schema.SpaceLevel.Of(x.Host).Get(x.Tree) >= fetchStopLevel: // the message may not have been written
 		full = true
-		l.hint, l.command, l.commandHost = spaceUse(x.c, x.Host)
+		l.hint, l.command, l.commandHost = x.c.spaceUse(x.Host)
 	case code == message.TimedOut:
 		l.hint, l.command = mtuHint, fullSizePing(l.command)
 	case m.Text == "":

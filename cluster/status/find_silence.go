@@ -44,7 +44,7 @@ func (x *finder) oldPrimarySilent(other string) bool {
 	if x.secretDiffers(other) || x.reported[other] {
 		return true
 	}
-	if k := x.c.Contact(other); !k.Within(FreshAge+time.Second) || checkConnection(x.c, x.Node, other).reason != "" {
+	if k := x.c.Contact(other); !k.Within(FreshAge+time.Second) || x.c.checkConnection(x.Node, other).reason != "" {
 		x.reported[other] = true
 		x.addUnreachable("old-primary-silent", other, "age", HumanSeconds(k.Silence.Seconds())).Worse(
 			x.c.ResourceLimits().Silent.Rising(k.Silence.Seconds()))
@@ -86,7 +86,7 @@ func (x *finder) successorAmong(dead string, consistent func(member string) bool
 // member that was never heard, and for one that has become silent. Until the limit for silence is reached, that only
 // explains the state, unless the connection has been refused for longer than a restart takes.
 func (x *finder) silentMember(member, never, silent string, values ...string) bool {
-	k, l := x.c.Contact(member), checkConnection(x.c, x.Node, member)
+	k, l := x.c.Contact(member), x.c.checkConnection(x.Node, member)
 	limit := x.c.ResourceLimits().Silent.Rising(k.Silence.Seconds())
 	switch {
 	case k.Within(x.c.silenceLimit()):
@@ -110,7 +110,7 @@ func (x *finder) silentMember(member, never, silent string, values ...string) bo
 // addUnreachable adds a finding about a silent host, with the probable cause and the command that its connection
 // suggests.
 func (x *finder) addUnreachable(name, host string, values ...string) *condition.Finding {
-	l := checkConnection(x.c, x.Node, host)
+	l := x.c.checkConnection(x.Node, host)
 	return x.Add(name, schema.Time.Of(host).Path, append(values, "member", host, "addr", l.addr, "reason", l.reason,
 		"hint", l.hint, "command", l.command, "at", l.commandHost)...)
 }
@@ -127,7 +127,7 @@ func (x *finder) addNotConnected(from, to string, l connection) *condition.Findi
 
 // secretDiffers reports that this node and a member have different cluster secrets, so that they refuse each other.
 func (x *finder) secretDiffers(member string) bool {
-	l := checkConnection(x.c, x.Node, member)
+	l := x.c.checkConnection(x.Node, member)
 	if l.wrongSecret == "" {
 		return false
 	}
@@ -152,7 +152,7 @@ func (x *finder) oneWayConnection(m ReplicaReport) {
 		return
 	}
 	for _, way := range [][2]string{{x.Host, m.Host}, {m.Host, x.Host}} {
-		if l := checkConnection(x.c, way[0], way[1]); l.broken {
+		if l := x.c.checkConnection(way[0], way[1]); l.broken {
 			x.addNotConnected(way[0], way[1], l)
 		}
 	}

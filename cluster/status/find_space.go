@@ -43,14 +43,14 @@ func (x *finder) space(n *NodeReport) {
 		name, worst, link = "emergency-level", max(worst, min(Critical, Severity(n.Emergency))), schema.SpaceLevel.Of(n.Host).Path
 	}
 	if name != "" {
-		use, command, at := spaceUse(x.c, n.Host)
+		use, command, at := x.c.spaceUse(n.Host)
 		x.Add(name, link, "fill", fill, "level", fmt.Sprint(n.Emergency), "use", use, "command", command, "at", at).Worse(worst)
 	}
 }
 
 // spaceUse describes what fills the file system of the tree on a host. It returns the command that frees space, or
 // shows what can be deleted, and the host to type it on.
-func spaceUse(c *Context, host string) (use, command, at string) {
+func (c *Context) spaceUse(host string) (use, command, at string) {
 	if host != c.Node || c.Logs == nil {
 		return "", strings.TrimSpace("df -h " + c.Root), host
 	}
@@ -59,7 +59,7 @@ func spaceUse(c *Context, host string) (use, command, at string) {
 	for _, res := range ResourcesOf(c.Tree, host) {
 		one := c.about(res, c.Host)
 		logs, unused = logs+one.LogBytes(false), unused+one.LogBytes(true)
-		if w := lastToReplay(one); w.bytes > kept.bytes {
+		if w := one.lastToReplay(); w.bytes > kept.bytes {
 			kept = w
 		}
 	}
@@ -74,7 +74,7 @@ func spaceUse(c *Context, host string) (use, command, at string) {
 			"marsadm log-delete-all --force all", host
 	case logs < filled/2:
 		return fmt.Sprintf(". Only %s of it are logs. The action shows what else fills it", wording.Bytes(logs)),
-			"du -xahd1 " + mountOfRoot(c) + " | sort -h | tail", host
+			"du -xahd1 " + c.mountOfRoot() + " | sort -h | tail", host
 	case kept.bytes > 0 && kept.bytes >= logs/2:
 		use = fmt.Sprintf(". %s of it are logs, kept for %s, which has not replayed them", wording.Bytes(logs), kept.member)
 		if !kept.c.Contact(kept.member).Within(c.silenceLimit()) {
@@ -96,7 +96,7 @@ type laggingMember struct {
 }
 
 // lastToReplay returns the member that has most left to replay.
-func lastToReplay(c *Context) (last laggingMember) {
+func (c *Context) lastToReplay() (last laggingMember) {
 	for _, m := range Members(c.Tree, c.Res) {
 		if rest := c.Amounts(m).WorkRest(); rest > last.bytes && !schema.GivenUp(c.Tree, c.Resource(), m) {
 			last = laggingMember{c, m, rest}
@@ -116,14 +116,14 @@ func (w *laggingMember) catchUpCommand() (command, at string) {
 		}
 	}
 	if !w.c.Contact(w.member).Within(w.c.silenceLimit()) {
-		l := checkConnection(w.c, w.c.Node, w.member)
+		l := w.c.checkConnection(w.c.Node, w.member)
 		return l.command, l.commandHost
 	}
 	return "marsadm view --watch " + w.c.Res, w.member
 }
 
 // mountOfRoot returns the mount point of the file system of the tree.
-func mountOfRoot(c *Context) string {
+func (c *Context) mountOfRoot() string {
 	best := ""
 	if c.Mounts != nil {
 		for _, m := range c.Mounts() {

@@ -91,7 +91,7 @@ func (x *finder) takerOn(s side) string {
 		list = slices.Concat([]string{s.writer}, list) // it has its whole log, even if its published length is older
 	}
 	for _, m := range list {
-		if x.reachable(m) && canTakeOver(x.c, m) {
+		if x.reachable(m) && x.c.canTakeOver(m) {
 			return m
 		}
 	}

@@ -31,7 +31,7 @@ func (c *Context) treeFault(host string) (none message.Message) {
 }
 
 // treeFinding returns the condition of that name if member cannot write its tree, else nil.
-func treeFinding(c *Context, host, name, member string) *condition.Finding {
+func (c *Context) treeFinding(host, name, member string) *condition.Finding {
 	cause := c.TreeFault(member)
 	if cause == "" {
 		return nil
@@ -42,7 +42,7 @@ func treeFinding(c *Context, host, name, member string) *condition.Finding {
 
 // unwritableMember reports another member that cannot write its tree.
 func (x *finder) unwritableMember(member string) bool {
-	f := treeFinding(x.c, x.Host, "member-tree-unwritable", member)
+	f := x.c.treeFinding(x.Host, "member-tree-unwritable", member)
 	if f != nil {
 		x.Findings = append(x.Findings, *f)
 	}
@@ -50,7 +50,7 @@ func (x *finder) unwritableMember(member string) bool {
 }
 
 // usedInodes returns the percentage of the inodes that the host of the context uses; nil if it is unknown.
-func usedInodes(c *Context) *int64 {
+func (c *Context) usedInodes() *int64 {
 	if all := int64(100); c.treeFault(c.Host).Reason.Code == message.NoInodes {
 		return &all
 	}
@@ -65,7 +65,7 @@ func (x *finder) inodes(n *NodeReport) {
 	if s := x.c.ResourceLimits().Used.Rising(float64(*n.UsedInodes)); s > Info {
 		dir := cmp.Or(x.Root, "/mars")
 		if n.Host == x.Node {
-			dir = cmp.Or(mountOfRoot(x.c), dir)
+			dir = cmp.Or(x.c.mountOfRoot(), dir)
 		}
 		x.Add("inodes-used", schema.UsedInodes.Of(n.Host).Path, "percent", fmt.Sprint(*n.UsedInodes),
 			"command", treefault.InodeCommand(dir)).Worse(s)

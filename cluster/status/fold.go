@@ -9,7 +9,7 @@ import (
 
 // outageOf returns the node whose silence causes a finding about the resource of the context, or about a node. It is empty if
 // the finding has another cause, or several.
-func outageOf(c *Context, f Finding) string {
+func (c *Context) outageOf(f Finding) string {
 	if (f.in(contactConditions) || f.in(absenceConditions)) && c.Silent(f.About) {
 		return f.About
 	}
@@ -18,7 +18,7 @@ func outageOf(c *Context, f Finding) string {
 	}
 	members := lists.Filter(Members(c.Tree, c.Res), func(m string) bool { return !trust.IsBackup(c.Tree, m) })
 	p := c.designatedOrLast()
-	unable := lists.Filter(members, func(m string) bool { return c.Silent(m) || m != p && obstacleOf(c, p, m).text != "" })
+	unable := lists.Filter(members, func(m string) bool { return c.Silent(m) || m != p && c.obstacleOf(p, m).text != "" })
 	if len(unable) != 1 || !c.Silent(unable[0]) {
 		return ""
 	}

@@ -46,11 +46,11 @@ func (s *ReplicaState) Syncs() bool {
 	return s.Sync.Rest > 0 && (s.Lacks == "" || s.ReplicationState == "Syncing")
 }
 
-func replicaState(c *Context, host string) *ReplicaState {
+func (c *Context) replicaState(host string) *ReplicaState {
 	pos, size := c.SyncAmounts(host)
 	return &ReplicaState{Role: c.Role(host), DiskState: c.Diskstate(host), ReplicationState: c.Replstate(host),
 		Consistent: c.Consistent(host, true),
-		Emergency:  c.is(schema.HasEmergency, host), Sync: progressReport(c, host, "sync", "sync", pos, size, c.SyncRest(host)),
+		Emergency:  c.is(schema.HasEmergency, host), Sync: c.progressReport(host, "sync", "sync", pos, size, c.SyncRest(host)),
 		WriteRate: c.WriteRate(host), FetchRate: c.Rate(host, "file"), ReplayRate: c.Rate(host, "replay"), ReplayDelay: c.replayDelay(host),
 		Lacks: strings.Join(c.Lacking(host), ",")}
 }
@@ -68,13 +68,13 @@ func (c *Context) Replicas(host string) []ReplicaReport {
 			continue
 		}
 		k := c.Contact(m)
-		l := checkConnection(c, c.Node, m)
+		l := c.checkConnection(c.Node, m)
 		other := l.wrongSecret != ""
 		r := ReplicaReport{Host: m, Stopped: k.Ended && !l.running, answers: l.running, OtherSecret: other,
 			Unconfirmed: Unconfirmed(c.Tree, c.Res, m), NewsAge: k.seconds()}
 		if k.Within(c.Window) && !other {
 			rest := c.Amounts(m).WorkRest()
-			r.RestBytes, r.State = &rest, replicaState(c, m)
+			r.RestBytes, r.State = &rest, c.replicaState(m)
 			if lag, known := c.Lag(m, "replay"); known {
 				if rest == 0 {
 					lag = 0

@@ -199,9 +199,9 @@ func (c *Context) Report(host string) *Report {
 	if pool.WishOf(c.Tree, c.Resource()).Copies > 0 {
 		r.Copies = c.Copies()
 	}
-	r.Sync = progressReport(c, host, "sync", "sync", pos, size, c.SyncRest(host))
-	r.Fetch = progressReport(c, host, "fetch", "file", a.FetchPos, a.WorkSize, a.FetchRest())
-	r.Replay = progressReport(c, host, "replay", "replay", a.ReplayPos, a.FetchPos, a.ReplayRest())
+	r.Sync = c.progressReport(host, "sync", "sync", pos, size, c.SyncRest(host))
+	r.Fetch = c.progressReport(host, "fetch", "file", a.FetchPos, a.WorkSize, a.FetchRest())
+	r.Replay = c.progressReport(host, "replay", "replay", a.ReplayPos, a.FetchPos, a.ReplayRest())
 	r.Log = LogReport{ReplayNumber: a.ReplayNr, FetchNumber: a.FetchNr, KnownNumber: a.WorkNr,
 		ReplayText: schema.ReplayCode.Of(c.Resource(), host).Text(c.Tree)}
 	if r.Log.ReplayText != "" {
@@ -221,7 +221,7 @@ func (c *Context) Report(host string) *Report {
 	r.KeptStates = rolestatus.KeptStates(c.view(), r.Members)
 	r.Snapshots, r.Rehearsals = c.Snapshots(r.Members...), paststatus.Rehearsals(c.view(), r.Members)
 	r.Timelines, r.Archives = c.Timelines(r.Members...), c.Archives(r.Members...)
-	r.Messages = reportMessages(c, message.Of(c.Resource(), host))
+	r.Messages = c.reportMessages(message.Of(c.Resource(), host))
 	r.Broken = brokenLinks(c.AsWritten(), schema.ResourceDir.Of(c.Resource()).Path, schema.ResourceDefaultsDir.Of(c.Resource()).Path,
 		schema.StatusDir.Of(c.Resource(), host).Path, schema.TodoDir.Of(c.Resource(), host).Path)
 	for _, path := range slices.Sorted(maps.Keys(schema.LocalSettingsInForce(c.AsWritten(), c.Resource(), host))) {
@@ -302,12 +302,12 @@ func (r *Report) addOpenings(c *Context) {
 	}
 	r.Device = DeviceReport{Path: cmp.Or(s.Device, s.Socket), Socket: &s.Socket, Block: unlessZero(s.Device), Users: unlessZero(s.Users),
 		Present: !c.Silent(r.Host), OpenCount: s.OpenCount, LastPause: r.Device.LastPause}
-	if m, ok := mountOf(c, r.Host, r.Device.Path); ok {
+	if m, ok := c.mountOf(r.Host, r.Device.Path); ok {
 		r.Device.MountPoint = m.Point
 	}
 }
 
-func progressReport(c *Context, host, what, kind string, pos, size, rest int64) ProgressReport {
+func (c *Context) progressReport(host, what, kind string, pos, size, rest int64) ProgressReport {
 	p := ProgressReport{Pos: pos, Size: size, Rest: rest, Rate: c.Rate(host, kind),
 		Ops: c.OpsRate(host, kind)}
 	if left := Remain(rest, p.Rate); left >= 0 {
@@ -343,7 +343,7 @@ func (r *Report) addSplit(c *Context) {
 }
 
 // reportMessages lists the messages of a source. A broken one is shown as it is written.
-func reportMessages(c *Context, source message.Source) []MessageReport {
+func (c *Context) reportMessages(source message.Source) []MessageReport {
 	out := []MessageReport{}
 	for _, e := range c.Tree.List(source.Dir()) {
 		key, isReason, ok := message.KeyOf(e.Path)
@@ -391,11 +391,11 @@ type NodeReport struct {
 func (c *Context) NodeReport() *NodeReport {
 	r := &NodeReport{Node: c.Node, Host: c.Host, UUID: schema.UUID.Get(c.Tree), Hosts: emptyNotNil(Hosts(c.Tree)),
 		Running: c.DaemonRuns(), Emergency: schema.SpaceLevel.Of(c.Host).Get(c.Tree),
-		LamportSlip: *wording.Seconds(c.Now.Time().Sub(c.Real)), Messages: reportMessages(c, message.OfNode(c.Host)),
+		LamportSlip: *wording.Seconds(c.Now.Time().Sub(c.Real)), Messages: c.reportMessages(message.OfNode(c.Host)),
 		Broken: brokenLinks(c.AsWritten(), "", schema.AddressDir.Path, schema.OrdersDir.Path, schema.DefaultsDir.Path, schema.HostDefaultsDir.Of(c.Host).Path,
 			schema.HostStatusDir.Of(c.Host).Path)}
 	for _, h := range r.Hosts {
-		for _, m := range reportMessages(c, message.OfNode(h)) {
+		for _, m := range c.reportMessages(message.OfNode(h)) {
 			if h != c.Host && strings.HasPrefix(m.Key, message.KeyDuplicate) {
 				r.Messages = append(r.Messages, m) // a duplicate node concerns all nodes
 			}
@@ -403,7 +403,7 @@ func (c *Context) NodeReport() *NodeReport {
 	}
 	sent := schema.Sent.Of(c.Host).Get(c.Tree)
 	r.SentBytes, r.LineBytes = sent.Content, sent.Line
-	r.NewsAge, r.UsedInodes, r.Pools = c.Contact(c.Host).seconds(), usedInodes(c), poolstatus.Pools(c.view(), c.Host)
+	r.NewsAge, r.UsedInodes, r.Pools = c.Contact(c.Host).seconds(), c.usedInodes(), poolstatus.Pools(c.view(), c.Host)
 	if c.Host == c.Node && c.FreeSpace != nil {
 		if free, total, err := c.FreeSpace(); err == nil {
 			r.RestSpace, r.TotalSpace, r.exactSpace = &free, &total, true

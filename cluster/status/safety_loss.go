@@ -60,7 +60,7 @@ func (c safetyCheck) bestStandby(primary string, copies *CopiesReport) (best sta
 			doubt = "the histories of " + m + " and " + primary + " cannot be compared"
 		case kind == history.Equal, kind == history.Behind, kind == history.Ahead:
 			if s := c.standby(m); best.host == "" || s.lacks < best.lacks ||
-				s.lacks == best.lacks && obstacleOf(c.Context, primary, best.host).text != "" && obstacleOf(c.Context, primary, m).text == "" {
+				s.lacks == best.lacks && c.Context.obstacleOf(primary, best.host).text != "" && c.Context.obstacleOf(primary, m).text == "" {
 				best = s
 			}
 		}
@@ -110,7 +110,7 @@ func (c safetyCheck) lossAt(s standby, primary string) Fact {
 			f.State = FactRisk
 		}
 	}
-	if o := obstacleOf(c.Context, primary, s.host); o.text != "" {
+	if o := c.Context.obstacleOf(primary, s.host); o.text != "" {
 		f.State, f.Detail = FactRisk, f.Detail+". Each write adds to the loss: "+o.text
 	}
 	return f

@@ -115,7 +115,7 @@ func (c *Context) MemberSummaries(r *Report) []MemberSummary {
 		m := MemberSummary{Host: r.Host, NewsAge: c.Contact(r.Host).seconds(), Silent: c.Silent(r.Host)}
 		if !m.Silent {
 			rest, lag := r.Fetch.Rest+r.Replay.Rest, r.BehindSeconds()
-			m.Rest, m.Lag, m.State = &rest, &lag, replicaState(c, r.Host)
+			m.Rest, m.Lag, m.State = &rest, &lag, c.replicaState(r.Host)
 		}
 		out = append(out, m)
 	}
@@ -148,7 +148,7 @@ func (c *Context) MemberSummaries(r *Report) []MemberSummary {
 
 // reporter returns the host whose report stands for the resource: that of the context if it takes part, else the primary. If the
 // primary is silent, a member that answers tells more.
-func reporter(c *Context) string {
+func (c *Context) reporter() string {
 	members := Members(c.Tree, c.Res)
 	if len(members) == 0 || slices.Contains(Peers(c.Tree, c.Res), c.Host) {
 		return c.Host
@@ -165,7 +165,7 @@ func (c *Context) Summary(resources []string) *Summary {
 	var found []Finding
 	for _, res := range resources {
 		one := c.about(res, c.Host)
-		one.Host = reporter(one)
+		one.Host = one.reporter()
 		r := one.Report(one.Host)
 		list := slices.DeleteFunc(Problems(Causes(one.Findings(r))), func(f Finding) bool { return f.AboutDaemon() })
 		sum := ResourceSummary{Resource: res, SizeBytes: r.SizeBytes, Primary: r.DesignatedPrimary,
@@ -173,7 +173,7 @@ func (c *Context) Summary(resources []string) *Summary {
 		sum.KeptStates = r.KeptStates
 		sum.Snapshots, sum.Rehearsals, sum.Timelines, sum.Verify = r.Snapshots, r.Rehearsals, r.Timelines, r.Verify
 		sum.Archives, sum.Openings = r.Archives, r.Openings
-		sum.Volumes, sum.Operations, sum.Copies = volumesOf(one, sum.Members), r.Operations, r.Copies
+		sum.Volumes, sum.Operations, sum.Copies = one.volumesOf(sum.Members), r.Operations, r.Copies
 		for i, members := range one.SplitSides() {
 			if i == 0 {
 				members = members[:1] // the others follow the primary, and have no problem
@@ -183,7 +183,7 @@ func (c *Context) Summary(resources []string) *Summary {
 		slices.Sort(sum.Split)
 		worst := Info
 		for i, f := range list {
-			worst, list[i].outage = max(worst, f.Severity), outageOf(one, f)
+			worst, list[i].outage = max(worst, f.Severity), one.outageOf(f)
 		}
 		sum.Level, sum.Safety = worst.String(), safetyCheck{one}.safety(sum, list)
 		s.Resources, found = append(s.Resources, sum), append(found, list...)
@@ -230,7 +230,7 @@ func (s *Summary) addNodes(c *Context, found []Finding) []Finding {
 			version := buildtag.Version(tag)
 			n.Version = &version
 		}
-		n.RestSpace, n.TotalSpace = spaceForLogs(node, r)
+		n.RestSpace, n.TotalSpace = node.spaceForLogs(r)
 		switch {
 		case !k.Heard, h != c.Node && c.TreeFault(c.Node) != "":
 			n.State = "unknown"
@@ -250,13 +250,13 @@ func (s *Summary) addNodes(c *Context, found []Finding) []Finding {
 			}
 		}
 		s.Nodes = append(s.Nodes, n)
-		s.Notes = append(s.Notes, notes(node)...)
+		s.Notes = append(s.Notes, node.notes()...)
 		told := h != c.Node && slices.ContainsFunc(found, func(f Finding) bool { return f.About == h })
 		if n.State == "alive" || h == c.Node { // the last messages of marsd on this machine tell why it has stopped
 			out = append(out, Problems(node.NodeFindings(r))...)
 		}
 		if f := node.DaemonFinding(); f != nil && f.Severity > Info && !told {
-			f.outage = outageOf(node, *f)
+			f.outage = node.outageOf(*f)
 			out = append(out, *f)
 		}
 	}
@@ -278,7 +278,7 @@ func (s *Summary) addKeepers(c *Context) {
 
 // spaceForLogs returns the space for logs, without the reserves of marsd. The links have it in GiB. For a small file
 // system the measured space is used instead.
-func spaceForLogs(c *Context, r *NodeReport) (free, total *int64) {
+func (c *Context) spaceForLogs(r *NodeReport) (free, total *int64) {
 	const coarse = 20 << 30
 	if r.TotalSpace == nil || *r.TotalSpace < coarse {
 		return r.RestSpace, r.TotalSpace

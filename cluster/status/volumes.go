@@ -40,7 +40,7 @@ func (c *Context) Volumes(host string) (list []VolumeReport) {
 	consistent, blocked := growth.ConsistentSize(t, r, host), false
 	complete := Unsynced(t, r, host) == nil
 	for _, v := range l.Volumes() {
-		report := volumeOn(c, host, v)
+		report := c.volumeOn(host, v)
 		report.SyncRest = max(0, l.Cut(wanted).SizeOf(v.Name)-l.Cut(synced).SizeOf(v.Name))
 		switch {
 		case report.Disk == "":
@@ -78,7 +78,7 @@ func leaveOutUsers(v *VolumeReport, further []VolumeReport) {
 }
 
 // volumeOn returns the disk and the device of a volume on host.
-func volumeOn(c *Context, host string, v volume.Volume) VolumeReport {
+func (c *Context) volumeOn(host string, v volume.Volume) VolumeReport {
 	t, r := c.Tree, c.Resource()
 	report := VolumeReport{Name: v.Name, DeviceName: volume.DeviceName(r, v.Name), Host: host, SizeBytes: v.Size,
 		Disk: growth.Disk(t, r, host, v).Path}
@@ -94,7 +94,7 @@ func volumeOn(c *Context, host string, v volume.Volume) VolumeReport {
 	}
 	report.DiskSize, report.Problem, report.OpenCount = unlessZero(s.DiskSize), s.Problem, s.OpenCount
 	report.Socket, report.Block, report.Users = unlessZero(s.Socket), unlessZero(s.Device), unlessZero(s.Users)
-	if m, ok := mountOf(c, host, report.Device); ok {
+	if m, ok := c.mountOf(host, report.Device); ok {
 		report.MountPoint = m.Point
 	}
 	return report
@@ -142,7 +142,7 @@ func (c *Context) SpareSpace(v VolumeReport) (unused, possible int64) {
 }
 
 // volumesOf returns the volumes on the members that are not silent, volume by volume; nil if the resource has only one.
-func volumesOf(c *Context, members []MemberSummary) (list []VolumeReport) {
+func (c *Context) volumesOf(members []MemberSummary) (list []VolumeReport) {
 	for _, m := range members {
 		if !m.Silent {
 			list = append(list, c.severalVolumes(m.Host)...)

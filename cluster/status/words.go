@@ -44,10 +44,10 @@ func (c *Context) Diskstate(host string) string {
 	if code := schema.DiskError.Of(c.Resource(), host).Get(c.Tree); code != 0 {
 		prefix = fmt.Sprintf("DISK_ERROR=%d%s ", code, ErrnoText(fmt.Sprint(code)))
 	}
-	return prefix + diskWord(c, host)
+	return prefix + c.diskWord(host)
 }
 
-func diskWord(c *Context, host string) string {
+func (c *Context) diskWord(host string) string {
 	attached, wanted := c.is(schema.IsAttached, host), c.is(schema.Attach, host)
 	primary, designated := c.is(schema.IsPrimary, host), c.Designated() == host
 	a := c.Amounts(host)
@@ -158,7 +158,7 @@ func (c *Context) Replstate(host string) string {
 		return "NoPrimaryDesignated"
 	case !IsMember(c.Tree, c.Res, designated):
 		return "NoSuchPrimary"
-	case !c.Alive(designated) || checkConnection(c, c.Node, designated).wrongSecret != "":
+	case !c.Alive(designated) || c.checkConnection(c.Node, designated).wrongSecret != "":
 		return "PrimaryUnreachable"
 	case c.Orphan(host):
 		return "Orphan"
@@ -250,10 +250,10 @@ func (c *Context) DeviceUsers(host string) string {
 	return ""
 }
 
-func (c *Context) Mounted(host string) (Mount, bool) { return mountOf(c, host, c.Device(host)) }
+func (c *Context) Mounted(host string) (Mount, bool) { return c.mountOf(host, c.Device(host)) }
 
 // mountOf returns the mount of a device of host, if that is this machine.
-func mountOf(c *Context, host, dev string) (Mount, bool) {
+func (c *Context) mountOf(host, dev string) (Mount, bool) {
 	if host != c.Node || c.Mounts == nil {
 		return Mount{}, false
 	}
