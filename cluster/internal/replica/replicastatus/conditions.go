@@ -3,12 +3,14 @@ package replicastatus
 
 import (
 	"cmp"
+	"slices"
 	"strings"
 
 	"mars/cluster/internal/replica/membership"
 	"mars/cluster/internal/state/condition"
 	"mars/internal/format/input"
 	"mars/internal/format/schema"
+	"mars/internal/format/volume"
 	"mars/internal/sys/lists"
 	"mars/symlinktree"
 )
@@ -62,8 +64,7 @@ func Find(x *condition.Finder) (explained bool) {
 		if m.Command == schema.CreateCommand {
 			name = "create-unfinished"
 		}
-		disks := cmp.Or(strings.Join(lists.Map(m.Args, input.ShellWord), " "), "DISK")
-		f := x.Add(name, schema.MemberID.Of(x.Res, host).Path, "member", host, "disks", disks)
+		f := x.Add(name, schema.MemberID.Of(x.Res, host).Path, "member", host, "disks", diskWords(x, m.Args))
 		creates := m.Command == schema.CreateCommand
 		if creates && membership.Overtaken(x.Tree, x.Res, host) {
 			creates = false
@@ -72,6 +73,20 @@ func Find(x *condition.Finder) (explained bool) {
 		explained = explained || host == x.Host || creates
 	}
 	return explained
+}
+
+// diskWords returns the arguments of an unfinished command for the volumes that the resource has now.
+func diskWords(x *condition.Finder, args []string) string {
+	words := lists.Filter(args, func(arg string) bool { return strings.HasPrefix(arg, "/") || !strings.Contains(arg, "=") })
+	text := cmp.Or(strings.Join(lists.Map(words, input.ShellWord), " "), "DISK")
+	for _, v := range schema.Layout.Of(x.Res).Get(x.Tree).Volumes() {
+		if i := slices.IndexFunc(args, func(arg string) bool { return strings.HasPrefix(arg, v.Name+"=") }); i >= 0 {
+			text += " " + input.ShellWord(args[i])
+		} else if v.Name != volume.First {
+			text += " " + v.Name + "=DISK"
+		}
+	}
+	return text
 }
 
 // findDeletion advises the command that loses nothing.
