@@ -171,7 +171,11 @@ func (r *replica) join(ctx context.Context, in replicarules.JoinResourceInput, l
 	if protect := schema.Protect.Of(res, r.node); protect.Is(r.tree, false) { // of an earlier replica
 		batch = append(batch, change.Unlink(protect.Path))
 	}
-	return r.s.Apply(append(batch, replicarules.PlanOpen(r.tree, res, r.node)...))
+	finish := replicarules.PlanOpen
+	if !schema.Connect.Of(res, r.node).Get(r.tree) && !schema.AllowSync.Of(res, r.node).Get(r.tree) { // marsadm down has run meanwhile
+		finish = replicarules.PlanFinish
+	}
+	return r.s.Apply(append(batch, finish(r.tree, res, r.node)...))
 }
 
 // applyInTurn applies the batch that begins a membership, unless the replica has to wait for other replacements.

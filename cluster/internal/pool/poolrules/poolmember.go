@@ -27,8 +27,9 @@ func AwaitsJoin(t status.Tree, r symlinktree.Resource, replica schema.PlacedRepl
 	case disk.State == schema.Missing:
 		return disk.Stamp < schema.Placed.Of(r).Read(t).Stamp // else it was taken out since
 	}
-	opened := schema.Attach.Of(r, h).Get(t) || schema.DiskSize.Of(r, h).Exists(t)
-	return pool.Joined(t, r, replica) && !opened && !status.Unconfirmed(t, string(r), h)
+	member := schema.MemberID.Of(r, h).Get(t)
+	finished := member.ID > 0 && member.Command == "" || schema.Attach.Of(r, h).Get(t) || schema.DiskSize.Of(r, h).Exists(t)
+	return pool.Joined(t, r, replica) && !finished && !status.Unconfirmed(t, string(r), h)
 }
 
 // PlanCreatePlaced is PlanCreate for the first replica of a placement. It can follow a part of its own batches.

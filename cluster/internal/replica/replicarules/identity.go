@@ -56,7 +56,11 @@ func diskArgs(r symlinktree.Resource, disk rules.Disk) []string {
 
 // PlanOpen is the last step of a beginning: host opens its disk.
 func PlanOpen(t status.Tree, r symlinktree.Resource, host string) []change.Op {
-	batch := []change.Op{change.Set(schema.Attach.Of(r, host).To(true))}
+	return append([]change.Op{change.Set(schema.Attach.Of(r, host).To(true))}, PlanFinish(t, r, host)...)
+}
+
+// PlanFinish ends a beginning, and leaves the switches as they are.
+func PlanFinish(t status.Tree, r symlinktree.Resource, host string) (batch []change.Op) {
 	if m, unfinished := membership.Beginning(t, r, host); unfinished {
 		batch = append(batch, change.Set(schema.MemberID.Of(r, host).To(m.Finished())))
 	}
