@@ -8,6 +8,7 @@ import (
 	"mars/cluster/internal/admin/control"
 	"mars/cluster/internal/admin/rules"
 	"mars/cluster/internal/admission/admissionops"
+	"mars/cluster/internal/state/setting"
 )
 
 // InviteOptions are the options of Invite. Force invites a machine that replaces a node of the cluster.
@@ -31,28 +32,28 @@ func (c *Client) Invite(ctx context.Context, node string, o InviteOptions) (toke
 
 // SetKey accepts a node with another key, after its machine was installed again.
 func (c *Client) SetKey(ctx context.Context, node, key string, o Options) (Result, error) {
-	return c.onCluster(ctx, "set-key", rules.Access{}, o, func(_ context.Context, s *control.Session) error {
+	return c.set(ctx, setting.Key.Row, "", o, func(_ context.Context, s *control.Session) error {
 		return admissionops.SetKey(s, node, key)
 	})
 }
 
 // RevokeKey excludes a node, also while it runs: it gets no more data, and its changes are ignored.
 func (c *Client) RevokeKey(ctx context.Context, node string, o Options) (Result, error) {
-	return c.onCluster(ctx, "set-key", rules.Access{}, o, func(_ context.Context, s *control.Session) error {
+	return c.set(ctx, setting.Key.Row, "", o, func(_ context.Context, s *control.Session) error {
 		return admissionops.RevokeKey(s, node)
 	})
 }
 
 // SetBackup replaces the list of the resources that a backup node may store.
 func (c *Client) SetBackup(ctx context.Context, node string, resources []string, o Options) (Result, error) {
-	return c.onCluster(ctx, "set-backup", rules.Access{}, o, func(_ context.Context, s *control.Session) error {
+	return c.set(ctx, setting.Backup.Row, "", o, func(_ context.Context, s *control.Session) error {
 		return admissionops.SetBackup(s, node, resources)
 	})
 }
 
 // RequireToken sets whether a new node needs a token of Invite, or the cluster secret is enough.
 func (c *Client) RequireToken(ctx context.Context, on bool, o Options) (Result, error) {
-	return c.onCluster(ctx, "set-admission", rules.Access{}, o, func(_ context.Context, s *control.Session) error {
+	return c.set(ctx, setting.Admission.Row, "", o, func(_ context.Context, s *control.Session) error {
 		return admissionops.RequireToken(s, on)
 	})
 }

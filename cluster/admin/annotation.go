@@ -13,6 +13,7 @@ import (
 	"mars/cluster/internal/admin/control"
 	"mars/cluster/internal/admin/refusal"
 	"mars/cluster/internal/admin/rules"
+	"mars/cluster/internal/state/setting"
 	"mars/internal/format/input"
 	"mars/internal/format/schema"
 	"mars/symlinktree"
@@ -24,7 +25,7 @@ var annotationKey = input.Pattern(`^[A-Za-z0-9][A-Za-z0-9._-]{0,159}$`)
 // deletes the annotation. The key has up to 160 letters, digits, '.', '_' and '-', and should begin with the name of
 // the program. Of two changes at the same time on two nodes, one wins.
 func (c *Client) Annotate(ctx context.Context, key, text string) error {
-	_, err := c.onCluster(ctx, "set-link", rules.Access{}, Options{}, func(_ context.Context, s *control.Session) error {
+	_, err := c.set(ctx, setting.AnyLink.Row, "", Options{}, func(_ context.Context, s *control.Session) error {
 		if !annotationKey().MatchString(key) || len(text) > symlinktree.MaxNewValue {
 			return refusal.Usage("annotation %.200q: the key is not valid, or the text is too long", key)
 		}

@@ -8,6 +8,7 @@ import (
 	"mars/cluster/internal/admin/control"
 	"mars/cluster/internal/admin/refusal"
 	"mars/cluster/internal/admin/rules"
+	"mars/cluster/internal/state/setting"
 	"mars/cluster/status"
 )
 
@@ -105,6 +106,16 @@ func (c *Client) onResource(ctx context.Context, name, res string, a rules.Acces
 		}
 		return s.Named(err)
 	})
+}
+
+// set runs the operation of a setting, with the name and the access of its row. res is empty unless the setting has one.
+func (c *Client) set(ctx context.Context, row *setting.Row, res string, o Options,
+	run func(context.Context, *control.Session) error,
+) (Result, error) {
+	if row.Scope.NamesResource() {
+		return c.onResource(ctx, row.Command, res, rules.AccessFor(row), o, run)
+	}
+	return c.onCluster(ctx, row.Command, rules.AccessFor(row), o, run)
 }
 
 func warnSplit(s *control.Session) {

@@ -10,6 +10,7 @@ import (
 	"mars/cluster/internal/pool"
 	"mars/cluster/internal/pool/poolops"
 	"mars/cluster/internal/pool/poolrules"
+	"mars/cluster/internal/state/setting"
 	"mars/cluster/status"
 	"mars/internal/format/schema"
 )
@@ -39,7 +40,7 @@ func (c *Client) SetCopies(ctx context.Context, res string, copies int, o Copies
 		}
 	}
 	run := func(ctx context.Context, s *control.Session) error { return poolops.SetCopies(ctx, s, edit) }
-	return c.onResource(ctx, "set-copies", res, rules.Access{AnyResource: true}, o.Options, run)
+	return c.set(ctx, setting.Copies.Row, res, o.Options, run)
 }
 
 // SoundCopies returns the running members that can take over, for each resource of which this node is a member.

@@ -7,6 +7,7 @@ import (
 	"mars/cluster/internal/admin/control"
 	"mars/cluster/internal/admin/rules"
 	"mars/cluster/internal/past/pastops"
+	"mars/cluster/internal/state/setting"
 	"mars/internal/format/schema"
 )
 
@@ -20,7 +21,7 @@ type Retention struct {
 // SetRetention sets how much of the past this node keeps. Without Force it refuses, with CodeWouldLoseData, a retention
 // that deletes a part of the past.
 func (c *Client) SetRetention(ctx context.Context, res string, r Retention, o Options) (Result, error) {
-	return c.onResource(ctx, "set-retention", res, rules.Access{}, o, func(ctx context.Context, s *control.Session) error {
+	return c.set(ctx, setting.Retention.Row, res, o, func(ctx context.Context, s *control.Session) error {
 		return pastops.SetRetention(ctx, s, schema.RetentionPolicy(r))
 	})
 }
@@ -28,7 +29,7 @@ func (c *Client) SetRetention(ctx context.Context, res string, r Retention, o Op
 // SetProtection sets whether this node protects its past and its snapshots against all orders of other nodes. It needs a
 // retention without MaxSize, on a secondary.
 func (c *Client) SetProtection(ctx context.Context, res string, on bool, o Options) (Result, error) {
-	return c.onResource(ctx, "set-protection", res, rules.Access{}, o, func(ctx context.Context, s *control.Session) error {
+	return c.set(ctx, setting.Protection.Row, res, o, func(ctx context.Context, s *control.Session) error {
 		return pastops.SetProtection(ctx, s, on)
 	})
 }

@@ -7,6 +7,7 @@ import (
 	"mars/cluster/internal/admin/rules"
 	"mars/cluster/internal/past/pastrules"
 	"mars/cluster/internal/remote/remoteops"
+	"mars/cluster/internal/state/setting"
 	"mars/internal/format/schema"
 )
 
@@ -34,7 +35,7 @@ func (c *Client) CloseDevice(ctx context.Context, res string, o Options) (Result
 
 // SetFollow sets whether the primary role moves to the node that writes through OpenDevice, if that has a replica.
 func (c *Client) SetFollow(ctx context.Context, res string, on bool, o Options) (Result, error) {
-	return c.onResource(ctx, "set-follow", res, rules.Access{AnyResource: true}, o, func(_ context.Context, s *control.Session) error {
+	return c.set(ctx, setting.Follow.Row, res, o, func(_ context.Context, s *control.Session) error {
 		return remoteops.SetFollow(s, on)
 	})
 }

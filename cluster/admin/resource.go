@@ -11,6 +11,7 @@ import (
 	"mars/cluster/internal/pool/poolops"
 	"mars/cluster/internal/replica/replicaops"
 	"mars/cluster/internal/role/roleops"
+	"mars/cluster/internal/state/setting"
 	"mars/internal/format/schema"
 	"mars/symlinktree"
 )
@@ -128,7 +129,7 @@ type SyncModeOptions struct {
 
 // SetSyncMode sets what a FLUSH on the primary waits for. Without Force the resource must have enough members.
 func (c *Client) SetSyncMode(ctx context.Context, res string, o SyncModeOptions) (Result, error) {
-	return c.onResource(ctx, "set-sync-mode", res, rules.Access{Guests: true}, o.Options,
+	return c.set(ctx, setting.SyncMode.Row, res, o.Options,
 		func(_ context.Context, s *control.Session) error {
 			want := symlinktree.SyncMode{Members: o.Members, Patience: o.Patience}
 			if schema.SyncMode.Of(s.Res).Parse(want.String()).V != want {

@@ -6,6 +6,7 @@ import (
 
 	"mars/cluster/internal/admin/control"
 	"mars/cluster/internal/admin/rules"
+	"mars/cluster/internal/state/setting"
 	"mars/cluster/internal/verify/verifyops"
 	"mars/internal/format/verifyreport"
 )
@@ -78,7 +79,7 @@ func (c *Client) StopVerify(ctx context.Context, res string, o Options) (Result,
 
 // SetVerifyInterval lets the primary start a verify whenever the last one is so old. 0 ends the schedule.
 func (c *Client) SetVerifyInterval(ctx context.Context, res string, interval time.Duration, o Options) (Result, error) {
-	return c.onResource(ctx, "set-verify-interval", res, rules.Access{}, o, func(_ context.Context, s *control.Session) error {
+	return c.set(ctx, setting.VerifyInterval.Row, res, o, func(_ context.Context, s *control.Session) error {
 		return verifyops.SetVerifyInterval(s, interval)
 	})
 }

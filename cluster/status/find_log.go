@@ -183,8 +183,12 @@ func (x *finder) broken(list []BrokenReport) {
 
 // valueInForce returns the value that marsd uses instead of a broken link; empty if there is none.
 func (x *finder) valueInForce(path string) string {
-	return cmp.Or(message.OfNode(x.Host).Get(x.Tree, message.KeyBroken).Reason.Arg(path), x.Message(message.KeyBroken).Reason.Arg(path),
-		schema.LocalSettingsInForce(x.c.AsWritten(), x.Res, x.Host)[path])
+	c := *x.c
+	c.Host = x.Host
+	if text, _ := c.InForce().Tree.Get(path); symlinktree.CheckValue(path, text) == nil {
+		return text
+	}
+	return ""
 }
 
 // repairCommand returns the command that sets a broken link again, and the host to type it on.

@@ -2,6 +2,7 @@ package status
 
 import (
 	"mars/cluster/internal/state/message"
+	"mars/cluster/internal/state/setting"
 	"mars/symlinktree"
 )
 
@@ -23,6 +24,9 @@ func (c *Context) InForce() *Context {
 		}
 		for _, host := range hosts {
 			s = message.Of(c.Resource(), host).InForce(s)
+		}
+		if local := setting.Substitutes(s, c.Resource(), c.Host); local != nil {
+			s = s.With(local, nil)
 		}
 	}
 	c.Tree, c.inForce = s, s

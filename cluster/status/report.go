@@ -2,7 +2,6 @@ package status
 
 import (
 	"cmp"
-	"maps"
 	"slices"
 	"strings"
 
@@ -13,6 +12,7 @@ import (
 	"mars/cluster/internal/role/rolestatus"
 	"mars/cluster/internal/state/exclusion"
 	"mars/cluster/internal/state/message"
+	"mars/cluster/internal/state/setting"
 	"mars/cluster/internal/state/wording"
 	"mars/internal/format/schema"
 	"mars/internal/format/verifyreport"
@@ -224,9 +224,9 @@ func (c *Context) Report(host string) *Report {
 	r.Messages = c.reportMessages(message.Of(c.Resource(), host))
 	r.Broken = brokenLinks(c.AsWritten(), schema.ResourceDir.Of(c.Resource()).Path, schema.ResourceDefaultsDir.Of(c.Resource()).Path,
 		schema.StatusDir.Of(c.Resource(), host).Path, schema.TodoDir.Of(c.Resource(), host).Path)
-	for _, path := range slices.Sorted(maps.Keys(schema.LocalSettingsInForce(c.AsWritten(), c.Resource(), host))) {
-		text, _ := c.AsWritten().Get(path)
-		r.Broken = appendIfBroken(r.Broken, path, text)
+	for _, e := range setting.Substitutes(c.AsWritten(), c.Resource(), host) {
+		text, _ := c.AsWritten().Get(e.Path)
+		r.Broken = appendIfBroken(r.Broken, e.Path, text)
 	}
 	r.addVolumes(c)
 	return r

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"mars/cluster/internal/admission/trust"
+	"mars/cluster/internal/state/setting"
 	"mars/internal/format/schema"
 	"mars/symlinktree"
 )
@@ -16,7 +17,7 @@ import (
 const keptWhileProtected = schema.KeptWhileOpen | schema.KeptWhilePrimary | schema.Authored | schema.MergedFirst
 
 func (m *Merger) protects(r symlinktree.Resource) bool {
-	return schema.ProtectionInForce(m.tree, r, m.cfg.Node)
+	return setting.Protection.InForce(m.tree, r, m.cfg.Node)
 }
 
 // isProtected reports whether a protected replica depends on a link.

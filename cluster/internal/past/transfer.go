@@ -13,6 +13,7 @@ import (
 	"mars/cluster/internal/owned"
 	"mars/cluster/internal/state/loss"
 	"mars/cluster/internal/state/progress"
+	"mars/cluster/internal/state/setting"
 	"mars/cluster/internal/verify/verifystate"
 	"mars/cluster/plan"
 	"mars/internal/format/extent"
@@ -139,7 +140,7 @@ func (m *mover) attempt(ctx context.Context, order schema.PlacedReplica, report 
 	if err := cmp.Or(err, loss.CheckTransfer(m.r.Links(), m.r.Res, order)); err != nil {
 		return err
 	}
-	if schema.ProtectionInForce(m.r.Tree, m.r.Res, m.r.Node) {
+	if setting.Protection.InForce(m.r.Tree, m.r.Res, m.r.Node) {
 		return fmt.Errorf("%s protects its own past", m.r.Node)
 	}
 	if err := m.adoptRetention(ctx, from); err != nil {

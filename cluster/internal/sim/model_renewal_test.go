@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"mars/cluster/internal/cli/adm"
+	"mars/cluster/internal/state/setting"
 	"mars/internal/format/schema"
 	"mars/internal/format/volume"
 	"mars/symlinktree"
@@ -113,7 +114,7 @@ func (m *model) prepareDeletion(n *node) {
 		m.mend()
 	}
 	for _, o := range m.w.nodes {
-		if schema.ProtectionInForce(o.storedTree(), res, o.name) {
+		if setting.Protection.InForce(o.storedTree(), res, o.name) {
 			m.mend()
 			m.run(o, 0, "set-protection", string(res), "off")
 			m.pass(time.Second)

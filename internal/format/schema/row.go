@@ -2,6 +2,7 @@ package schema
 
 import (
 	"cmp"
+	"fmt"
 	"iter"
 	"slices"
 	"strings"
@@ -76,6 +77,21 @@ type Names struct {
 
 // Log returns the log that N and the host name.
 func (n Names) Log() logrecord.Name { return logrecord.Name{Seq: n.Seq, Host: n.Host} }
+
+// get returns the text for a word.
+func (n Names) get(word string) string {
+	switch word {
+	case "R":
+		return string(n.Res)
+	case "H", "ORIGIN":
+		return n.Host
+	case "P":
+		return n.Peer
+	case "N":
+		return fmt.Sprintf("%09d", n.Seq)
+	}
+	return n.Key
+}
 
 // set stores the text for a word, and reports whether the word can stand for it.
 func (n *Names) set(word, text string) bool {
@@ -155,6 +171,15 @@ func (r *Row) Match(path string) (at Names, ok bool) {
 		return Names{}, false
 	}
 	return at, true
+}
+
+// Path returns the path with these names. It is the inverse of Match.
+func (r *Row) Path(at Names) string {
+	path := r.texts[0]
+	for i, word := range r.words {
+		path += at.get(word) + r.texts[i+1]
+	}
+	return path
 }
 
 // Matches reports whether path fits the pattern.

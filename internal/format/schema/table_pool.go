@@ -166,6 +166,7 @@ type PlacedReplica struct {
 	Left     bool   `json:"left,omitempty"`     // the host has left the resource, and does not join by itself again
 	Added    bool   `json:"added,omitempty"`    // after the creation, so it begins with a full sync
 	Queued   bool   `json:"queued,omitempty"`   // it makes up for a missing copy, and takes its turn with others of that kind
+	Inherits string `json:"inherits,omitempty"` // the host of that copy, whose settings it begins with
 
 	// These belong to an unfinished move.
 	Retention string `json:"retention,omitempty"` // of the old replica, which the new one begins with

@@ -36,8 +36,8 @@ var (
 		"the logical block size of the block devices of R. The primary sets it if it is missing, or overridden by `--nbd-block-size`")
 	DisabledDigests = ofResource("resource-R/defaults/disabled-digests", mask, by("set-disabled-digests"), 0,
 		"for nodes of the original; marsd chooses for itself")
-	_         = other("resource-R/defaults/KEY", text, by("set-link --force"), 0, "settings of other programs")
-	StartUnit = ofResource("resource-R/systemd-start-unit", text, by("set-systemd-unit"), 0,
+	ResourceDefault = ofResourceKey("resource-R/defaults/KEY", text, by("set-link --force"), 0, "settings of other programs")
+	StartUnit       = ofResource("resource-R/systemd-start-unit", text, by("set-systemd-unit"), 0,
 		"the unit that starts the services where R is primary")
 	StopUnit    = ofResource("resource-R/systemd-stop-unit", text, by("set-systemd-unit"), 0, "the unit that stops them")
 	SystemdWant = ofResource("resource-R/systemd-want", name, by("primary, secondary, set-systemd-want"), 0,
@@ -106,7 +106,7 @@ var (
 		"where the original syncs from; marsd asks the primary")
 	ResourceTrafficLimit = ofMemberKey("resource-R/defaults-H/traffic-limit-CLASS", setting, by("set-resource-traffic-limit"), Ours,
 		"KiB/s that H sends of R in the class log or sync to all peers together; 0: no limit")
-	_ = other("resource-R/defaults-H/KEY", text, by("set-link --force"), 0, "settings of other programs")
+	MemberDefault = ofMemberKey("resource-R/defaults-H/KEY", text, by("set-link --force"), 0, "settings of other programs")
 )
 
 // The intent for a member.

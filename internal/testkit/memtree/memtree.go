@@ -35,7 +35,7 @@ func (m Tree) List(dir string) []value.Entry {
 	return out
 }
 
-// Dirs returns the directories in dir.
+// Dirs returns the names of the directories in dir.
 func (m Tree) Dirs(dir string) []string {
 	seen := map[string]bool{}
 	var out []string
@@ -49,7 +49,7 @@ func (m Tree) Dirs(dir string) []string {
 		}
 		if name, _, ok := strings.Cut(rest, "/"); ok && !seen[name] {
 			seen[name] = true
-			out = append(out, strings.TrimPrefix(dir+"/"+name, "/"))
+			out = append(out, name)
 		}
 	}
 	sort.Strings(out)

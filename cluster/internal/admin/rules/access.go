@@ -11,6 +11,7 @@ import (
 	"mars/cluster/internal/admin/refusal"
 	"mars/cluster/internal/replica/membership"
 	"mars/cluster/internal/state/exclusion"
+	"mars/cluster/internal/state/setting"
 	"mars/cluster/internal/volumes/growth"
 	"mars/cluster/status"
 	"mars/internal/format/schema"
@@ -30,6 +31,11 @@ type Access struct {
 	Guests      bool // the host may be a guest
 	Ends        bool // ends a membership or a resource; succeeds if that has ended before
 	Deletes     bool // with Ends: it ends the resource
+}
+
+// AccessFor returns what the command of a setting needs.
+func AccessFor(row *setting.Row) Access {
+	return Access{Guests: row.Scope == setting.OfResourceByGuest, AnyResource: row.Scope == setting.OfResourceByAnyNode}
 }
 
 // CheckHost refuses to act on behalf of a host outside the cluster, unless forced.

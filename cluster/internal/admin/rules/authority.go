@@ -9,6 +9,7 @@ import (
 	"mars/cluster/internal/admin/refusal"
 	"mars/cluster/internal/admission/trust"
 	"mars/cluster/internal/state/message"
+	"mars/cluster/internal/state/setting"
 	"mars/cluster/status"
 	"mars/internal/format/schema"
 	"mars/symlinktree"
@@ -78,7 +79,7 @@ func OrderFor(t status.Tree, node string, batch []change.Op) (order Order) {
 
 // CheckUnprotected refuses what would end the past that host protects. what completes "HOST does not".
 func CheckUnprotected(t status.Tree, r symlinktree.Resource, host, what string) error {
-	if !schema.ProtectionInForce(t, r, host) && !schema.Protected.Of(r, host).Get(t) {
+	if !setting.Protection.InForce(t, r, host) && !schema.Protected.Of(r, host).Get(t) {
 		return nil
 	}
 	return refusal.New(fmt.Sprintf("on %s: marsadm set-protection %s off", host, r),

@@ -9,6 +9,7 @@ import (
 	"slices"
 
 	"mars/cluster/internal/state/buildtag"
+	"mars/cluster/internal/state/setting"
 	"mars/internal/format/schema"
 	"mars/symlinktree"
 )
@@ -146,7 +147,7 @@ func RevokedMaySee(node, peer string, e symlinktree.Entry, at schema.Place) bool
 // KeepsDeleted reports whether node protects its replica of a resource that another node has deleted. Only the tree of
 // node shows that.
 func KeepsDeleted(t schema.Getter, r symlinktree.Resource, node string) bool {
-	return schema.ProtectionInForce(t, r, node) && schema.LastCopy.Of(r, node).Get(t)
+	return setting.Protection.InForce(t, r, node) && schema.LastCopy.Of(r, node).Get(t)
 }
 
 type stampedTree interface {
@@ -158,5 +159,5 @@ type stampedTree interface {
 // sends it data. Only the tree of node shows that. A new membership has a new stamp.
 func KeepsRemoved(t stampedTree, r symlinktree.Resource, node string) bool {
 	removed, ok := schema.Removed.Of(r, node).Lookup(t)
-	return ok && removed == schema.Disk.Of(r, node).Read(t).Stamp && schema.ProtectionInForce(t, r, node)
+	return ok && removed == schema.Disk.Of(r, node).Read(t).Stamp && setting.Protection.InForce(t, r, node)
 }

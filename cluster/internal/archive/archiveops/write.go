@@ -21,6 +21,7 @@ import (
 	"mars/cluster/internal/past/pastops"
 	"mars/cluster/internal/past/pastrules"
 	"mars/cluster/internal/state/buildtag"
+	"mars/cluster/internal/state/setting"
 	"mars/cluster/status"
 	"mars/internal/format/input"
 	"mars/internal/format/schema"
@@ -133,7 +134,7 @@ func Set(ctx context.Context, s *control.Session, t Target, p archive.Policy, in
 	case was.Target == name && shorter && !s.Force:
 		return refusal.WouldLoseData.New("--force sets it anyway; a --daily that is left out is reset", "this deletes moments that the archive keeps now")
 	}
-	needsPast := schema.RetentionInForce(s.Tree, s.Res, s.Node).Keep == 0
+	needsPast := setting.Retention.InForce(s.Tree, s.Res, s.Node).Keep == 0
 	if needsPast {
 		if err := pastops.SetRetention(ctx, s, schema.RetentionPolicy{Keep: queueRetention}); err != nil {
 			return err

@@ -5,6 +5,7 @@ import (
 
 	"mars/cluster/internal/admin/refusal"
 	"mars/cluster/internal/admission/admissionops"
+	"mars/cluster/internal/state/setting"
 	"mars/internal/format/input"
 )
 
@@ -25,39 +26,26 @@ func admissionVerbs() []verb {
 		bare:    "It prints the token as text also with --json.",
 		options: uses(optBackup, optValid),
 		min:     1, max: 1, run: invite,
-	}, {
-		name: "set-key", args: "NODE KEY|none",
+	}, setVerb(setting.Key, setKey, verb{
 		help: "accept a node with another key, or with none",
 		about: "The key of a node is pinned when it joins. A machine that was installed again has a new key, which join-cluster and " +
 			"why show. none revokes the key: the node gets no more data, and its changes are ignored, also while it runs.",
 		example: "marsadm set-key hostb none",
-		min:     2, max: 2, run: setKey,
-	}, {
-		name: "set-backup", args: "NODE RES,...|none",
+	}), setVerb(setting.Backup, setBackup, verb{
 		help:    "set the resources that a backup node may store",
 		about:   "The list replaces the former one. The backup node then stores a resource after join-resource there.",
 		example: "marsadm set-backup hostc r0,r1,r2",
-		min:     2, max: 2, run: setBackup,
-	}, {
-		name: "set-admission", args: "token|secret",
+	}), setVerb(setting.Admission, setAdmission, verb{
 		help: "whether a new node needs a token, or the cluster secret is enough",
 		about: "With token, a machine that has the cluster secret can neither join nor read the tree, even if it was a member. " +
 			"merge-cluster needs secret in both clusters.",
 		example: "marsadm set-admission token",
-		min:     1, max: 1, run: setAdmission,
-	}}
-}
-
-// resourceList splits the resources of a backup node.
-func resourceList(word string) []string {
-	if word == "none" {
-		return nil
-	}
-	return input.Words(word)
+	})}
 }
 
 func invite(ctx context.Context, s *session, args []string) (err error) {
-	o := admissionops.InviteOptions{Valid: admissionops.DefaultValidity, Backup: optBackup.given(s), Resources: resourceList(optBackup.of(s))}
+	o := admissionops.InviteOptions{Valid: admissionops.DefaultValidity, Backup: optBackup.given(s),
+		Resources: setting.ResourceList(optBackup.of(s))}
 	if optValid.given(s) {
 		if o.Valid, err = input.Span(optValid.of(s)); err != nil {
 			return refusal.Usage("--valid: %v", err)
@@ -73,20 +61,17 @@ func invite(ctx context.Context, s *session, args []string) (err error) {
 	return err
 }
 
-func setKey(_ context.Context, s *session, args []string) error {
-	if args[1] == "none" {
-		return admissionops.RevokeKey(s.Session, args[0])
+func setKey(_ context.Context, j *job, key setting.Pair[string]) error {
+	if key.Value == "none" {
+		return admissionops.RevokeKey(j.Session, key.Name)
 	}
-	return admissionops.SetKey(s.Session, args[0], args[1])
+	return admissionops.SetKey(j.Session, key.Name, key.Value)
 }
 
-func setBackup(_ context.Context, s *session, args []string) error {
-	return admissionops.SetBackup(s.Session, args[0], resourceList(args[1]))
+func setBackup(_ context.Context, j *job, stored setting.Pair[[]string]) error {
+	return admissionops.SetBackup(j.Session, stored.Name, stored.Value)
 }
 
-func setAdmission(_ context.Context, s *session, args []string) error {
-	if args[0] != "token" && args[0] != "secret" {
-		return refusal.Usage("unknown word %q", args[0])
-	}
-	return admissionops.RequireToken(s.Session, args[0] == "token")
+func setAdmission(_ context.Context, j *job, token bool) error {
+	return admissionops.RequireToken(j.Session, token)
 }

@@ -17,6 +17,7 @@ import (
 	"mars/cluster/internal/archive/archiveops"
 	"mars/cluster/internal/pool"
 	"mars/cluster/internal/pool/poolops"
+	"mars/cluster/internal/state/setting"
 	"mars/internal/format/input"
 	"mars/internal/format/schema"
 	"mars/internal/format/timeline"
@@ -57,8 +58,7 @@ func archiveVerbs() []verb {
 		options:  targetOptions,
 		complete: files,
 		res:      oneRes, min: 1, max: 1, unlimited: true, json: true, each: backup,
-	}, {
-		name: "set-archive", args: "RES TARGET SPAN | RES [TARGET] off",
+	}, setVerb(setting.Archive, setArchive, verb{
 		help: "store every write there, and keep it for a span like 7d",
 		about: "This host uploads an image, and then the new writes after each --interval. Choose a secondary. " +
 			"Its past is the queue during an outage of the target, so a host without retention gets one hour. " +
@@ -66,8 +66,8 @@ func archiveVerbs() []verb {
 		example:  "marsadm set-archive r0 s3://backups/mars 7d --daily 90 --key writer.key",
 		options:  uses(targetOptions, optDaily, optLock, optInterval),
 		complete: files,
-		res:      oneRes, min: 1, max: 2, json: true, each: setArchive,
-	}, {
+		json:     true,
+	}), {
 		name: "restore", args: "TARGET DISK [NAME=DISK ...] | TARGET --as RES", suggestFor: "receive recv recover backup-restore",
 		help: "write a stored moment to disks, or to a new resource",
 		about: "With disks it needs no marsd and no cluster. Without --at it takes the newest moment. " +
@@ -113,23 +113,12 @@ func backup(ctx context.Context, j *job) error {
 	return archiveops.Backup(ctx, j.Session, j.target(j.args[0]))
 }
 
-func setArchive(ctx context.Context, j *job) error {
-	last := j.args[len(j.args)-1]
-	if strings.EqualFold(last, "off") || last == "0" {
-		if j.args[0] == "" {
-			return refusal.Usage("the target is empty")
-		}
-		return archiveops.Off(ctx, j.Session, strings.Join(j.args[:len(j.args)-1], ""))
+func setArchive(ctx context.Context, j *job, w setting.ArchiveWish) error {
+	if w.Off {
+		return archiveops.Off(ctx, j.Session, w.Target)
 	}
-	if len(j.args) < 2 {
-		return refusal.Usage("set-archive takes a target, and then a span like 7d")
-	}
-	keep, err := input.Span(last)
-	if err != nil {
-		return refusal.Usage("set-archive: %v", err)
-	}
-	policy := archive.Policy{Keep: keep, Daily: optDaily.of(j), Lock: optLock.of(j)}
-	return archiveops.Set(ctx, j.Session, j.target(j.args[0]), policy, optInterval.of(j))
+	policy := archive.Policy{Keep: w.Keep, Daily: optDaily.of(j), Lock: optLock.of(j)}
+	return archiveops.Set(ctx, j.Session, j.target(w.Target), policy, optInterval.of(j))
 }
 
 // onResource runs a function like a verb with a resource, for a command that needs the tree only in some of its forms.

@@ -152,11 +152,3 @@ func isNumber(s string) bool {
 	}
 	return s != ""
 }
-
-// parseOnOff parses the argument of a command that sets a switch.
-func parseOnOff(command, text string) (on bool, err error) {
-	if on, err = input.Switch(text); err != nil {
-		return false, refusal.Usage("%s: %v", command, err)
-	}
-	return on, nil
-}

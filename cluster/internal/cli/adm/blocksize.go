@@ -10,24 +10,16 @@ import (
 	"mars/cluster/internal/admin/change"
 	"mars/cluster/internal/admin/operation"
 	"mars/cluster/internal/admin/refusal"
+	"mars/cluster/internal/state/setting"
 	"mars/cluster/internal/volumes/growth"
 	"mars/cluster/internal/volumes/volumerules"
 	"mars/device/kernel"
-	"mars/internal/format/input"
-	"mars/internal/format/schema/value"
 	"mars/internal/format/volume"
 	"mars/symlinktree"
 )
 
 // setBlockSize changes the sector size that clients see, not the data on the device.
-func setBlockSize(_ context.Context, j *job) error {
-	n, err := input.Size(j.args[0], input.Binary)
-	if err == nil {
-		n, err = value.ParseBlockSize(strconv.FormatInt(n, 10))
-	}
-	if err != nil {
-		return refusal.Usage("%v", err)
-	}
+func setBlockSize(_ context.Context, j *job, n int64) error {
 	v, err := volumerules.FindVolume(j.Tree, j.Res, j.volume)
 	if err != nil {
 		return err
@@ -102,5 +94,5 @@ func getBlockSize(_ context.Context, j *job) error {
 	if _, err := volumerules.FindVolume(j.Tree, j.Res, j.volume); err != nil {
 		return err
 	}
-	return j.printLink(volumerules.BlockSizeLink(j.Res, j.volume).Path)
+	return j.printSetting(setting.BlockSize.Row, volumerules.BlockSizeLink(j.Res, j.volume).Path)
 }

@@ -6,7 +6,7 @@ import (
 	"mars/cluster/admin"
 	"mars/cluster/internal/admin/refusal"
 	"mars/cluster/internal/replica/replicaops"
-	"mars/internal/format/input"
+	"mars/cluster/internal/state/setting"
 )
 
 var (
@@ -35,13 +35,12 @@ func dataVerbs() []verb {
 			"members have joined.",
 		example: "marsadm fake-sync r0",
 		res:     oneRes, each: expert(replicaops.FakeSync),
-	}, {
-		name: "set-replay", args: "RES NR",
+	}, setVerb(setting.Replay, setReplay, verb{
 		help:    "let replay go on at the start of log NR (for experts)",
 		about:   "For experts. The resource must be down. Going forward leaves logs out and needs --force: no member has such a disk.",
 		example: "marsadm down r0 && marsadm set-replay r0 12 && marsadm up r0",
-		hidden:  true, res: oneRes, min: 1, max: 1, each: setReplay,
-	}, {
+		hidden:  true,
+	}), {
 		name: "resize", args: "RES[.NAME] [SIZE]", suggestFor: "grow extend expand lvextend lvresize resource-resize volume-resize",
 		help: "enlarge a resource or a volume whose disks have grown",
 		about: "On the primary, after the disks of all members have grown; without SIZE as much as the smallest holds. Never shrinks. " +
@@ -60,11 +59,7 @@ func invalidate(ctx context.Context, j *job) error {
 	return errorOf(j.client().Invalidate(ctx, string(j.Res), admin.InvalidateOptions{Options: j.options(), Full: optFull.of(j)}))
 }
 
-func setReplay(ctx context.Context, j *job) error {
-	n, err := input.Count(j.args[0])
-	if err != nil || n < 1 || n > 999_999_999 {
-		return refusal.Usage("%q is not the number of a log", j.args[0])
-	}
+func setReplay(ctx context.Context, j *job, n int) error {
 	return replicaops.SetReplay(ctx, j.Session, n)
 }
 

@@ -3,6 +3,8 @@ package adm
 import (
 	"fmt"
 	"strings"
+
+	"mars/cluster/internal/state/setting"
 )
 
 // Reference returns the help of all commands and options as sections of Markdown.
@@ -24,11 +26,26 @@ func Reference() string {
 	for _, o := range globalOptions {
 		fmt.Fprintf(&body, "| `%s` | %s |\n", cell.Replace(o.String()), cell.Replace(escapeMarkdown(o.help)))
 	}
+	referenceSettings(&body)
 	body.WriteString("\n## Exit codes\n\n| code | meaning |\n|---|---|\n")
 	for _, c := range exitMeanings {
 		fmt.Fprintf(&body, "| %d | %s |\n", c.code, c.text)
 	}
 	return index.String() + body.String()
+}
+
+// referenceSettings adds the table of the settings that an operation concerns.
+func referenceSettings(b *strings.Builder) {
+	b.WriteString("\n## Settings that follow\n\n" + wrap("", "With \"no\", the command names the setting; for a replacement, the log "+
+		"of the new node does. With \"new\", the operation chooses the value. A value that the new replica has already is kept. "+
+		"Settings of a node or of the cluster stay, and so do links in userspace."))
+	b.WriteString("\n| setting | default | move | replacement | clone | restore --as |\n|---|---|---|---|---|---|\n")
+	for _, r := range setting.Rows() {
+		if f := r.Fates; r.Scope != setting.OfCluster && r.Scope != setting.OfNode {
+			fmt.Fprintf(b, "| [%s](#marsadm-%s) | %s | %v | %v | %v | %v |\n",
+				r.Key, r.Command, r.Default, f.Move, f.Replacement, f.Clone, f.Restore)
+		}
+	}
 }
 
 // referenceVerb adds the section of a command. Another name of a command gets only its summary.

@@ -104,8 +104,15 @@ func (s *source) untrueDeclarations() (faults []string) {
 	return faults
 }
 
-// fieldsOf returns the fields of a composite literal.
+// fieldsOf returns the fields of a composite literal, or of the verb that a call of setVerb makes.
 func fieldsOf(node ast.Node) map[string]ast.Node {
+	if call, ok := node.(*ast.CallExpr); ok && types.ExprString(call.Fun) == "setVerb" {
+		fields := fieldsOf(call.Args[2])
+		if fields != nil {
+			fields["name"], fields["each"] = call.Args[0], call.Args[1]
+		}
+		return fields
+	}
 	literal, ok := node.(*ast.CompositeLit)
 	if !ok {
 		return nil

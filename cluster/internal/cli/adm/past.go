@@ -10,8 +10,10 @@ import (
 	"mars/cluster/admin"
 	"mars/cluster/internal/admin/refusal"
 	"mars/cluster/internal/past/pastops"
+	"mars/cluster/internal/state/setting"
 	"mars/cluster/status"
 	"mars/internal/format/input"
+	"mars/internal/format/schema"
 )
 
 var (
@@ -25,8 +27,7 @@ var (
 )
 
 func pastVerbs() []verb {
-	return []verb{{
-		name: "set-retention", args: "RES SPAN",
+	return []verb{setVerb(setting.Retention.Setting, setRetention, verb{
 		help: "keep every moment of a span like 24h on this host; 0 = off",
 		about: "The past begins now, and belongs to this host alone: choose a secondary, so that the primary pays nothing. " +
 			"It takes up to twice the bytes that are written, in /mars or below the snapshot-dir of marsd. " +
@@ -34,16 +35,13 @@ func pastVerbs() []verb {
 			"moments are dropped, and status warns. A retention that deletes moments needs --force.",
 		example: "marsadm set-retention r0 24h --daily 30 --max-size 200G",
 		options: uses(optDaily, optMaxSize),
-		res:     oneRes, min: 1, max: 1, each: setRetention,
-	}, {
-		name: "set-protection", args: "RES on|off",
+	}), setVerb(setting.Protection.Setting, setProtection, verb{
 		help: "let no order of another node end the past or a snapshot on this host",
 		about: "It needs a retention without --max-size, on a secondary. The host keeps its replica when other nodes delete the " +
 			"resource or remove it. It stands still instead of becoming primary, removing a volume, or dropping moments for lack " +
 			"of space.",
 		example: "marsadm set-protection r0 on",
-		res:     oneRes, min: 1, max: 1, each: setProtection,
-	}, timelineVerb(), {
+	}), timelineVerb(), {
 		name: "mark", args: "RES NAME", suggestFor: "bookmark tag mark-create",
 		help: "give the present position a name that all members know",
 		about: "The mark covers all writes so far, wherever it is typed. If no primary answers, it gets the position of this host, " +
@@ -72,21 +70,12 @@ func pastVerbs() []verb {
 // local returns a time in the zone of the user.
 func (s *session) local(t time.Time) time.Time { return t.In(s.env.Now().Location()) }
 
-func setProtection(ctx context.Context, j *job) error {
-	on, err := parseOnOff("set-protection", j.args[0])
-	if err != nil {
-		return err
-	}
+func setProtection(ctx context.Context, j *job, on bool) error {
 	return pastops.SetProtection(ctx, j.Session, on)
 }
 
-func setRetention(ctx context.Context, j *job) (err error) {
-	r := admin.Retention{Daily: optDaily.of(j)}
-	if !strings.EqualFold(j.args[0], "off") {
-		if r.Keep, err = input.Span(j.args[0]); err != nil {
-			return refusal.Usage("%v; 0 switches retention off", err)
-		}
-	}
+func setRetention(ctx context.Context, j *job, p schema.RetentionPolicy) (err error) {
+	r := admin.Retention{Keep: p.Keep, Daily: optDaily.of(j)}
 	if optMaxSize.given(j) {
 		if r.MaxSize, err = input.Size(optMaxSize.of(j), input.BinaryAndDecimal); err != nil {
 			return refusal.Usage("--max-size: %v", err)

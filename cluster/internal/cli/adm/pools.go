@@ -9,6 +9,7 @@ import (
 	"mars/cluster/internal/admin/change"
 	"mars/cluster/internal/admin/refusal"
 	"mars/cluster/internal/pool/poolops"
+	"mars/cluster/internal/state/setting"
 	"mars/cluster/status"
 	"mars/internal/format/input"
 	"mars/internal/format/poolspec"
@@ -38,7 +39,7 @@ func poolVerbs() []verb {
 		name: "move", args: "RES FROM [TO]", suggestFor: "migrate mv pvmove replace",
 		help: "replace the replica on one node by a new one in a pool",
 		about: "On any node. TO, or the node with most space, makes disks in a pool and copies the resource. " +
-			"After a verify FROM leaves, and deletes its pool disks; other disks stay. Retention and replay delay move along. " +
+			"After a verify FROM leaves, and deletes its pool disks; other disks stay. The settings of the replica follow, or are named. " +
 			"Snapshots, the past and the protection move along; if they cannot, their loss needs --force. " +
 			"If FROM is the primary, TO takes the role over, for which the device must be closed; " +
 			"with --live its users go on, and their requests cross the network. A silent FROM needs --force, and keeps its disks. " +
@@ -57,8 +58,7 @@ func poolVerbs() []verb {
 		options:  uses(optPool, optLift, optLive, optMaxPause),
 		complete: hostNames,
 		min:      1, max: 1, unlimited: true, run: evacuate,
-	}, {
-		name: "set-copies", args: "RES N",
+	}, setVerb(setting.Copies, setCopies, verb{
 		help: "ask for a number of copies, and add the missing replicas in pools",
 		about: "On any node. The command returns when the missing replicas are ordered; " +
 			"a silent node and a lost disk count as missing. A lower number removes no replica. " +
@@ -68,15 +68,12 @@ func poolVerbs() []verb {
 			"--force stores a wish that the pools cannot meet now.",
 		example: "marsadm set-copies r0 3 --spread site --replace-after 30m",
 		options: uses(optPool, optSpread, optReplaceAfter),
-		res:     oneRes, min: 1, max: 1, anyResource: true, each: setCopies,
-	}, {
-		name: "set-activation", args: "RES on|off",
+	}), setVerb(setting.Activation, setActivation, verb{
 		help: "whether the host activates volume groups and RAIDs on the devices",
 		about: "It is off for a resource of create-resource --size, whose content may belong to a guest, and on for others. " +
 			"The packaged rules of udev apply it when a device appears.",
 		example: "marsadm set-activation r0 on",
-		res:     oneRes, min: 1, max: 1, anyResource: true, each: setActivation,
-	}, {
+	}), {
 		name: "reset-pool", args: "POOL",
 		help: "accept new storage in the place of a broken pool of this node",
 		about: "marsd does not use a pool whose directory or volume group is not the one that it knows. " +
@@ -113,11 +110,7 @@ func (j *job) patience() (time.Duration, error) {
 	return span, nil
 }
 
-func setCopies(ctx context.Context, j *job) error {
-	copies, err := input.Count(j.args[0])
-	if err != nil {
-		return refusal.Usage("set-copies: %q is no number", j.args[0])
-	}
+func setCopies(ctx context.Context, j *job, copies int) error {
 	o := admin.CopiesOptions{Options: j.options()}
 	patience, err := j.patience()
 	if err != nil {
@@ -141,11 +134,7 @@ func newSetting(text string) *string {
 	return &text
 }
 
-func setActivation(_ context.Context, j *job) error {
-	on, err := parseOnOff("set-activation", j.args[0])
-	if err != nil {
-		return err
-	}
+func setActivation(_ context.Context, j *job, on bool) error {
 	return j.Apply([]change.Op{change.Set(schema.Activation.Of(j.Res).To(on))})
 }
 

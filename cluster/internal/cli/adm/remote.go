@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"mars/cluster/admin"
+	"mars/cluster/internal/state/setting"
 )
 
 var optMigrate = switchOption(option{name: "migrate", help: "as the successor of the present user"})
@@ -26,24 +27,18 @@ func remoteVerbs() []verb {
 			"Users that still run there get errors.",
 		example: "marsadm close-device r0",
 		res:     oneRes, anyResource: true, each: call((*admin.Client).CloseDevice),
-	}, {
-		name: "set-follow", args: "RES on|off",
+	}, setVerb(setting.Follow, setFollow, verb{
 		help: "whether the role follows the node that writes",
 		about: "With on, the primary makes a live handover to the node that writes through open-device, if that has a consistent " +
 			"replica. Requests then no longer cross the network.",
 		example: "marsadm set-follow r0 on",
-		res:     oneRes, min: 1, max: 1, anyResource: true, each: setFollow,
-	}}
+	})}
 }
 
 func openDevice(ctx context.Context, j *job) error {
 	return errorOf(j.client().OpenDevice(ctx, string(j.Res), admin.OpenDeviceOptions{Options: j.options(), Migrate: optMigrate.of(j)}))
 }
 
-func setFollow(ctx context.Context, j *job) error {
-	on, err := parseOnOff("set-follow", j.args[0])
-	if err != nil {
-		return err
-	}
+func setFollow(ctx context.Context, j *job, on bool) error {
 	return errorOf(j.client().SetFollow(ctx, string(j.Res), on, j.options()))
 }

@@ -9,8 +9,8 @@ import (
 	"mars/cluster/internal/admin/refusal"
 	"mars/cluster/internal/admin/rules"
 	"mars/cluster/internal/replica/replicaops"
+	"mars/cluster/internal/state/setting"
 	"mars/internal/format/input"
-	"mars/internal/format/volume"
 )
 
 func resourceVerbs() []verb {
@@ -38,15 +38,14 @@ func resourceVerbs() []verb {
 		noWordsWith: uses(optPool),
 		complete:    byPlace(files, volumeDisksOr(nil)), offers: otherResources,
 		res: oneRes, min: 1, max: -1, single: true, newResource: true, mounted: true, each: joinResource,
-	}, {
-		name: "set-disk", args: "RES [NAME=]DISK",
+	}, setVerb(setting.Disk, setDisk, verb{
 		help: "use another path for a disk of this node, with the same content",
 		about: "For a disk that has another name now, or was copied as a whole while it was detached. NAME= names a further volume. " +
 			"Nothing is copied. The disk is closed for a moment, and compared with what marsd remembers of it.",
 		example:  "marsadm set-disk r0 /dev/vg2/r0",
 		complete: volumeDisksOr(files),
-		res:      oneRes, min: 1, max: 1, single: true, each: setDisk,
-	}, {
+		single:   true,
+	}), {
 		name: "leave-resource", args: "RES",
 		help: "end the membership of this node; its disk stays as it is",
 		about: "Only for a secondary that is down; its logs are deleted, its disk is not touched. " +
@@ -164,18 +163,15 @@ func withDisk(op func(*admin.Client, context.Context, string, admin.DiskOptions)
 	}
 }
 
-func setDisk(ctx context.Context, j *job) error {
-	name, disk, named := cutVolumeWord(j.args[0])
-	if !named {
-		name, disk = volume.First, j.args[0]
-	} else if err := rules.CheckVolumeName(name); err != nil {
+func setDisk(ctx context.Context, j *job, disk setting.Pair[string]) error {
+	if err := rules.CheckVolumeName(disk.Name); err != nil && disk.Value != j.args[0] {
 		return err
 	}
-	a, err := parseDiskArgs(string(j.Res), []string{disk})
+	a, err := parseDiskArgs(string(j.Res), []string{disk.Value})
 	if err != nil {
 		return err
 	}
-	a.Volume = name
+	a.Volume = disk.Name
 	return replicaops.SetDisk(ctx, j.Session, a)
 }
 

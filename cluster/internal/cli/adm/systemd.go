@@ -18,6 +18,7 @@ import (
 	"mars/cluster/internal/admin/rules"
 	"mars/cluster/internal/cli/systemd"
 	"mars/cluster/internal/role/rolerules"
+	"mars/cluster/internal/state/setting"
 	"mars/cluster/status"
 	"mars/internal/format/schema"
 	"mars/internal/sys/lists"
@@ -26,36 +27,29 @@ import (
 )
 
 func systemdVerbs() []verb {
-	return []verb{{
-		name: "set-systemd-unit", args: "RES START [STOP]",
+	return []verb{setVerb(setting.SystemdUnit, setSystemdUnit, verb{
 		help: "units that follow the primary; DEFAULT takes those that the templates name",
 		about: "DEFAULT stands for the first template with a line \"# DEFAULT_START\" (\"# DEFAULT_STOP\"); " +
 			"STOP is START if left out or empty; \"\" alone takes both away. Generated files that are no longer needed are removed, " +
 			"and stopped unless marked KEEP_RUNNING. Templates are in systemd-templates below the directories of MARS_PATH.",
 		example:  "marsadm set-systemd-unit r0 DEFAULT",
 		complete: templateUnits,
-		res:      oneRes, guests: true, min: 1, max: 2, each: setSystemdUnit,
-	}, {
-		name: "get-systemd-unit", args: "RES",
-		help:    "print them",
-		about:   "START STOP, or nothing.",
-		example: "marsadm get-systemd-unit r0",
-		res:     oneRes, readOnly: true, anyResource: true, each: getSystemdUnit,
-	}, {
-		name: "set-systemd-want", args: "RES HOST|(none)",
+	}), getVerb(setting.SystemdUnit.Row, verb{
+		help:        "print them",
+		about:       "START STOP, or nothing.",
+		example:     "marsadm get-systemd-unit r0",
+		anyResource: true, each: getSystemdUnit,
+	}), setVerb(setting.SystemdWant, setSystemdWant, verb{
 		help: "host on which the services are to run",
 		about: "Stops the services with (none), starts them again with the name of the primary. " +
 			"Waits until the device is closed or open.",
 		example:  "marsadm set-systemd-want r0 '(none)'",
 		complete: orNone(hostNames),
-		res:      oneRes, guests: true, min: 1, max: 1, each: setSystemdWant,
-	}, {
-		name: "get-systemd-want", args: "RES",
-		help:    "print it",
-		example: "marsadm get-systemd-want r0",
-		res:     oneRes, readOnly: true, anyResource: true,
-		each: func(_ context.Context, j *job) error { return j.printLink(schema.SystemdWant.Of(j.Res).Path) },
-	}, {
+	}), getVerb(setting.SystemdWant.Row, verb{
+		help:        "print it",
+		example:     "marsadm get-systemd-want r0",
+		anyResource: true,
+	}), {
 		name: "systemd-trigger", args: "[RES]",
 		help:    "generate units again and let systemd look at the state",
 		about:   "To be used after templates have changed.",
@@ -144,8 +138,8 @@ func marsadmPath() string {
 }
 
 // unitNames returns the units that the words of set-systemd-unit mean. Two empty words remove the units. A stop unit needs a start unit.
-func (j *job) unitNames() (start, stop string, err error) {
-	words := [2]string{j.args[0], j.args[len(j.args)-1]}
+func (j *job) unitNames(units setting.Units) (start, stop string, err error) {
+	words := [2]string{units.Start, units.Stop}
 	if words[0] == "" && words[1] != "" {
 		return "", "", refusal.New(
 			fmt.Sprintf("marsadm set-systemd-unit %s START %s, or marsadm set-systemd-unit %s \"\" to take both away",
@@ -171,8 +165,8 @@ func (j *job) unitNames() (start, stop string, err error) {
 	return names[0], names[1], nil
 }
 
-func setSystemdUnit(ctx context.Context, j *job) error {
-	start, stop, err := j.unitNames()
+func setSystemdUnit(ctx context.Context, j *job, units setting.Units) error {
+	start, stop, err := j.unitNames(units)
 	if err != nil {
 		return err
 	}
@@ -248,11 +242,7 @@ func checkWant(t status.Tree, r symlinktree.Resource, want string, force bool) e
 	return nil
 }
 
-func setSystemdWant(ctx context.Context, j *job) error {
-	want := j.args[0]
-	if want == "none" {
-		want = symlinktree.NoHost
-	}
+func setSystemdWant(ctx context.Context, j *job, want string) error {
 	if err := checkWant(j.Tree, j.Res, want, j.Force); err != nil {
 		return err
 	}

@@ -3,94 +3,49 @@ package adm
 import (
 	"context"
 	"fmt"
-	"math"
-	"slices"
-	"strings"
 
 	"mars/cluster/internal/admin/change"
 	"mars/cluster/internal/admin/refusal"
+	"mars/cluster/internal/state/setting"
 	"mars/cluster/status"
-	"mars/internal/format/input"
 	"mars/internal/format/schema"
 	"mars/symlinktree"
 )
 
 func trafficVerbs() []verb {
-	return []verb{{
-		name: "set-traffic-limit", args: "{log|sync|tree} KIB/S [PEER]",
+	return []verb{setVerb(setting.TrafficLimit, setTrafficLimit, verb{
 		help: "limit what this host sends to each peer, or to one; 0 = no limit",
 		about: "The tightest of the limits that apply counts. Log goes before sync on its own; " +
 			"a limit of sync keeps a line free that others use, too.",
 		example: "marsadm set-traffic-limit sync 12800",
-		min:     2, max: 3, run: setTrafficLimit,
-	}, {
-		name: "set-resource-traffic-limit", args: "RES {log|sync} KIB/S",
+	}), storeVerb(setting.ResourceTrafficLimit, verb{
 		help:    "limit what this host sends of a resource, to all peers together",
 		example: "marsadm set-resource-traffic-limit r0 log 5000",
-		res:     oneRes, min: 2, max: 2, each: setResourceTrafficLimit,
-	}, {
-		name:     "get-traffic-limit",
-		help:     "print the limits of this host, those of resources, too",
-		example:  "marsadm get-traffic-limit",
-		readOnly: true, run: getTrafficLimit,
-	}}
+	}), getVerb(setting.TrafficLimit.Row, verb{
+		help:    "print the limits of this host, those of resources, too",
+		example: "marsadm get-traffic-limit",
+		run:     getTrafficLimit,
+	})}
 }
 
-// trafficLimit checks class and rate of a limit, and returns the rate in KiB/s. A rate is KiB a second, or a size with a unit.
-func trafficLimit(class, rate string, classes ...string) (int64, error) {
-	if !slices.Contains(classes, class) {
-		return 0, refusal.Usage("%q is not one of %s", class, strings.Join(classes, ", "))
+func setTrafficLimit(_ context.Context, j *job, t setting.Text) error {
+	if len(j.args) == 2 {
+		return j.store(setting.TrafficLimit.Row, t)
 	}
-	kib, err := input.Count(rate)
-	n := int64(kib)
-	// Mb would be bits
-	if size := strings.TrimSuffix(rate, "/s"); err != nil && strings.ContainsAny(size, "KMGTkmg") && !strings.HasSuffix(size, "b") {
-		if n, err = input.Size(size, input.Binary); err != nil {
-			return 0, refusal.Usage("%v", err)
-		}
-		n = max(n/1024, min(n, 1))
+	if !schema.Address.Of(t.Peer).Exists(j.Tree) || t.Peer == j.Host {
+		return refusal.New("marsadm lowlevel-ls-host-ips", "%s is no peer of %s", t.Peer, j.Host)
 	}
-	if err != nil || n > math.MaxInt32 {
-		return 0, refusal.Usage("%q is not a number of KiB per second, 0 or more, nor a size like 10M", rate)
-	}
-	return n, nil
-}
-
-func setTrafficLimit(_ context.Context, s *session, args []string) error {
-	class := input.Key(args[0])
-	rate, err := trafficLimit(class, args[1], "log", "sync", "tree")
-	if err != nil {
-		return err
-	}
-	link := schema.TrafficLimit.Of(s.Host, class)
-	if len(args) > 2 {
-		peer := args[2]
-		if !schema.Address.Of(peer).Exists(s.Tree) || peer == s.Host {
-			return refusal.New("marsadm lowlevel-ls-host-ips", "%s is no peer of %s", peer, s.Host)
-		}
-		link = schema.PeerTrafficLimit.Of(s.Host, class, peer)
-	}
-	return s.Apply([]change.Op{change.Set(link.To(rate))})
-}
-
-func setResourceTrafficLimit(_ context.Context, j *job) error {
-	class := input.Key(j.args[0])
-	rate, err := trafficLimit(class, j.args[1], "log", "sync")
-	if err != nil {
-		return err
-	}
-	return j.Apply([]change.Op{change.Set(schema.ResourceTrafficLimit.Of(j.Res, j.Host, class).To(rate))})
+	return j.Apply([]change.Op{change.Set(schema.PeerTrafficLimit.Of(j.Host, t.Key, t.Peer).Path, t.Stored)})
 }
 
 func getTrafficLimit(_ context.Context, s *session, _ []string) error {
-	links := s.context("").Tree.List(schema.HostDefaultsDir.Of(s.Host).Path)
+	values := setting.ValuesIn(s.context("").Tree, schema.HostDefaultsDir.Of(s.Host).Path)
 	for _, r := range symlinktree.Resources(s.Tree) {
-		links = append(links, s.context(string(r)).Tree.List(schema.MemberDefaultsDir.Of(r, s.Host).Path)...)
+		values = append(values, setting.ValuesIn(s.context(string(r)).Tree, schema.MemberDefaultsDir.Of(r, s.Host).Path)...)
 	}
-	for _, e := range links {
-		if schema.TrafficLimit.Row.Matches(e.Path) || schema.PeerTrafficLimit.Row.Matches(e.Path) ||
-			schema.ResourceTrafficLimit.Row.Matches(e.Path) {
-			s.print("%s %s\n", e.Path, plainNumber(e.Path, e.Value))
+	for _, v := range values {
+		if v.Row == setting.TrafficLimit.Row || v.Row == setting.ResourceTrafficLimit.Row {
+			s.print("%s %s\n", v.Path, v.Stored)
 		}
 	}
 	return nil

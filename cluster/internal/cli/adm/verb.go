@@ -10,6 +10,7 @@ import (
 
 	"mars/cluster/internal/admin/refusal"
 	"mars/cluster/internal/admin/rules"
+	"mars/cluster/internal/state/setting"
 	"mars/cluster/status"
 	"mars/internal/format/input"
 	"mars/internal/sys/lists"
@@ -31,6 +32,7 @@ type verb struct {
 	aliasOf    string   // set by withAliases
 	suggestFor string   // the names that products such as ZFS, LVM and DRBD have for it
 	forms      []form
+	setting    *setting.Row // set by setVerb and getVerb
 
 	help           string // one line
 	about, example string

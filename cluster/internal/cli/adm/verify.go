@@ -7,10 +7,9 @@ import (
 	"time"
 
 	"mars/cluster/admin"
-	"mars/cluster/internal/admin/refusal"
+	"mars/cluster/internal/state/setting"
 	"mars/cluster/internal/verify/verifyops"
 	"mars/cluster/status"
-	"mars/internal/format/input"
 	"mars/internal/format/schema"
 	"mars/internal/format/verifyreport"
 )
@@ -43,23 +42,18 @@ func verifyVerbs() []verb {
 		about:   "The members remove their snapshots. Differences that were found stay reported.",
 		example: "marsadm verify-stop r0",
 		res:     oneRes, each: call((*admin.Client).StopVerify),
-	}, {
-		name: "set-verify-interval", args: "RES INTERVAL",
+	}, setVerb(setting.VerifyInterval, setVerifyInterval, verb{
 		help: "verify regularly, for example every 7d; 0 = never",
 		about: "INTERVAL is a span of time like 12h or 7d, or a number of seconds. " +
 			"The primary starts a verify when the last one is so old, and at once if there was none. It repairs nothing. " +
 			"A copy that has not been proven equal for two intervals raises a warning.",
 		example:  "marsadm set-verify-interval r0 7d",
 		complete: offer("0", "1d", "7d", "30d"),
-		res:      oneRes, min: 1, max: 1, each: setVerifyInterval,
-	}, {
-		name: "get-verify-interval", args: "RES",
+	}), getVerb(setting.VerifyInterval.Row, verb{
 		help:    "print the interval in seconds",
 		about:   "0 means that verify is not scheduled.",
 		example: "marsadm get-verify-interval r0",
-		res:     oneRes, readOnly: true,
-		each: func(_ context.Context, j *job) error { return j.printLinkOr(schema.VerifyInterval.Of(j.Res).Path, "0") },
-	}}
+	})}
 }
 
 func verify(ctx context.Context, j *job) error {
@@ -106,12 +100,8 @@ func verifyJSON(res string, copies []admin.Copy) verifyReport {
 	return r
 }
 
-func setVerifyInterval(ctx context.Context, j *job) error {
-	seconds, err := input.WholeSpan(j.args[0], time.Second, verifyops.MaxVerifyInterval)
-	if err != nil {
-		return refusal.Usage("%v; 0 ends the schedule", err)
-	}
-	return errorOf(j.client().SetVerifyInterval(ctx, string(j.Res), time.Duration(seconds)*time.Second, j.options()))
+func setVerifyInterval(ctx context.Context, j *job, interval time.Duration) error {
+	return errorOf(j.client().SetVerifyInterval(ctx, string(j.Res), interval, j.options()))
 }
 
 // verified writes when each copy was last proven equal. Of many resources it lists only those that need attention.

@@ -19,6 +19,7 @@ import (
 	"mars/cluster/internal/cli/macro"
 	"mars/cluster/internal/role/roleops"
 	"mars/cluster/internal/role/rolerules"
+	"mars/cluster/internal/state/setting"
 	"mars/cluster/status"
 	"mars/internal/format/schema"
 	"mars/internal/sys/wait"
@@ -381,7 +382,11 @@ func (s *session) setLinkFromView(path, value string) error {
 	if err := w.open(&verb{name: "set-link"}); err != nil {
 		return err
 	}
-	return refusal.Named(setLink(context.Background(), w, []string{value, path}), "set-link", "", s.Host)
+	links, err := setting.AnyLink.Parse([]string{value, path})
+	if err == nil {
+		err = setLink(context.Background(), &job{session: w}, links)
+	}
+	return refusal.Named(err, "set-link", "", s.Host)
 }
 
 // maxStatusText limits the text of status files, in bytes.

@@ -11,6 +11,7 @@ import (
 	"mars/cluster/internal/admin/rules"
 	"mars/cluster/internal/admission/trust"
 	"mars/cluster/internal/replica/replicarules"
+	"mars/cluster/internal/state/setting"
 	"mars/internal/format/schema"
 	"mars/symlinktree"
 )
@@ -20,7 +21,7 @@ func SetProtection(ctx context.Context, s *control.Session, on bool) error {
 	if s.Host != s.Node {
 		return refusal.New("run it on "+s.Host, "only %s itself can set its protection", s.Host)
 	}
-	switch retention := schema.RetentionInForce(s.Tree, s.Res, s.Host); {
+	switch retention := setting.Retention.InForce(s.Tree, s.Res, s.Host); {
 	case !on:
 	case replicarules.CheckNotPrimary(s.Tree, s.Res, s.Host, false) != nil:
 		return refusal.New("protect the past on a secondary",

@@ -6,6 +6,7 @@ import (
 	"errors"
 
 	"mars/cluster/internal/past/branch"
+	"mars/cluster/internal/state/setting"
 	"mars/cluster/local"
 	"mars/cluster/plan"
 	"mars/internal/format/schema"
@@ -49,7 +50,9 @@ func (st *Storage) LacksRoom() string {
 }
 
 // Protected reports whether no order of another node may end the past of the resource here.
-func (st *Storage) Protected() bool { return schema.ProtectionInForce(st.r.Tree, st.r.Res, st.r.Node) }
+func (st *Storage) Protected() bool {
+	return setting.Protection.InForce(st.r.Tree, st.r.Res, st.r.Node)
+}
 
 // EndForeign ends the snapshots before a disk is used that need not have its former content: they read the
 // unchanged blocks from the disk. A disk that differs and stays closed ends nothing, because the right one can return.

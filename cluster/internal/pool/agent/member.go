@@ -14,6 +14,7 @@ import (
 	"mars/cluster/internal/pool/poolrules"
 	"mars/cluster/internal/replica/membership"
 	"mars/cluster/internal/replica/replicarules"
+	"mars/cluster/internal/state/setting"
 	"mars/internal/format/schema"
 	"mars/internal/format/volume"
 	"mars/internal/sys/logkey"
@@ -167,7 +168,11 @@ func (r *replica) join(ctx context.Context, in replicarules.JoinResourceInput, l
 	if !r.isDue() || replicarules.FirstLogDeleted(r.tree, res, r.node) {
 		return errWaiting
 	}
-	batch = poolrules.PlanMovedRetention(r.tree, res, r.placed)
+	inherited := poolrules.PlanReplacedSettings(r.s.Status(), r.placed)
+	if inherited.Left != nil {
+		r.s.Warn("%s does not get these settings of %s on %s: %s", r.node, res, r.placed.Inherits, setting.List(inherited.Left))
+	}
+	batch = append(inherited.Batch, poolrules.PlanMovedRetention(r.tree, res, r.placed)...)
 	if protect := schema.Protect.Of(res, r.node); protect.Is(r.tree, false) { // of an earlier replica
 		batch = append(batch, change.Unlink(protect.Path))
 	}

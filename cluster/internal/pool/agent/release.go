@@ -11,6 +11,7 @@ import (
 	"mars/cluster/internal/pool"
 	"mars/cluster/internal/pool/poolrules"
 	"mars/cluster/internal/replica/membership"
+	"mars/cluster/internal/state/setting"
 	"mars/device"
 	"mars/internal/format/schema"
 	"mars/internal/sys/logkey"
@@ -41,7 +42,7 @@ func (a *agent) release(ctx context.Context, s *control.Session, order pool.Rele
 func (a *agent) deleteDisks(ctx context.Context, s *control.Session, order pool.Release) error {
 	st := a.stores[order.Pool]
 	switch {
-	case schema.ProtectionInForce(a.tree, s.Res, a.node):
+	case setting.Protection.InForce(a.tree, s.Res, a.node):
 		return fmt.Errorf("%s protects its past of %s", a.node, s.Res)
 	case st == nil:
 		return errNoPool
@@ -77,7 +78,7 @@ func (a *agent) deleteDisks(ctx context.Context, s *control.Session, order pool.
 
 // deleteLogs deletes the logs that a deleted resource has left on this node, unless its worker still needs them.
 func (a *agent) deleteLogs(s *control.Session) error {
-	if schema.ProtectionInForce(a.tree, s.Res, a.node) || membership.Unreleased(a.tree, s.Res, a.node) {
+	if setting.Protection.InForce(a.tree, s.Res, a.node) || membership.Unreleased(a.tree, s.Res, a.node) {
 		return nil
 	}
 	return s.Apply(poolrules.PlanDeletedLogs(a.tree.Snapshot(), s.Res, s.Logs().List(string(s.Res))))

@@ -13,6 +13,7 @@ import (
 	"mars/cluster/internal/past/pastops"
 	"mars/cluster/internal/past/pastrules"
 	"mars/cluster/internal/pool"
+	"mars/cluster/internal/pool/poolrules"
 	"mars/cluster/status"
 	"mars/internal/format/schema"
 	"mars/internal/format/timeline"
@@ -37,11 +38,15 @@ func Clone(ctx context.Context, s *control.Session, name, at string, q pool.Requ
 	err := pastops.WithSnapshot(ctx, s, pastops.SnapshotOptions{At: at}, func(snap status.SnapshotReport) {
 		q.Size, q.Clone.Snapshot, q.Clone.Moment = snap.SizeBytes, snap.Name, repeatable(s, at, snap)
 		warnOmitted(s, snap)
-		if failed = provisionClone(ctx, whileReplicasLive(target), q, furtherVolumes(s, snap)); failed == nil {
+		if failed = provisionClone(ctx, whileReplicasLive(target), q, furtherVolumes(snap)); failed == nil {
+			failed = target.Quietly().Apply(poolrules.PlanClonedSettings(s.Status(), target.Res).Batch)
+		}
+		if failed == nil {
 			failed = copySnapshot(ctx, target, q.Clone, false)
 		}
 		if complete = failed == nil; complete {
 			s.Done("%s has the content of %s on %s at %s", name, s.Res, s.Node, snap.Position)
+			tellUncloned(s, target.Res)
 		}
 	})
 	switch {
@@ -132,6 +137,7 @@ func planClone(ctx context.Context, s, target *control.Session, q pool.Request) 
 		}
 	}
 	s.Plan("would copy all volumes of that snapshot to %s", target.Res)
+	tellUncloned(s, target.Res)
 	return nil
 }
 
@@ -141,10 +147,10 @@ type cloneVolume struct {
 	size, block int64 // block 0: the default
 }
 
-// furtherVolumes returns those of a snapshot of the session's resource.
-func furtherVolumes(s *control.Session, snap status.SnapshotReport) []cloneVolume {
+// furtherVolumes returns those of a snapshot.
+func furtherVolumes(snap status.SnapshotReport) []cloneVolume {
 	return lists.Map(snap.Volumes, func(v status.SnapshotVolumeReport) cloneVolume {
-		return cloneVolume{v.Name, v.SizeBytes, schema.VolumeBlockSize.Of(s.Res, v.Name).Get(s.Tree)}
+		return cloneVolume{name: v.Name, size: v.SizeBytes}
 	})
 }
 

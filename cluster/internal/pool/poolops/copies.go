@@ -74,6 +74,7 @@ func dropReplaced(ctx context.Context, s *control.Session, host string, silent b
 	old, placed := schema.Placed.Of(s.Res).Get(s.Tree).On(host)
 	neverUsed := !member && !pool.WasUsed(s.Tree, s.Res, old)
 	if member {
+		warnReplaced(s, host)
 		if err := s.Apply(poolrules.PlanKeepMoved(s.Tree, s.Res, host)); err != nil {
 			return true, err
 		}

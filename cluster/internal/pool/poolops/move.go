@@ -69,6 +69,7 @@ func Move(ctx context.Context, s *control.Session, m poolrules.Move) error {
 		return err
 	case s.DryRun:
 		s.Plan("would wait until %s has a replica, and then remove that of %s", m.To, m.From)
+		planSettings(s, m)
 		return nil
 	case s.NoWait:
 		s.Done("%s gets a replica of %s; repeat the command without --no-wait to remove that of %s", m.To, s.Res,
@@ -265,7 +266,7 @@ func prepareRemoval(ctx context.Context, s *control.Session, m poolrules.Move, s
 	}
 	if silent || status.Unconfirmed(s.Tree, string(s.Res), m.From) {
 		return s.Apply(slices.Concat(poolrules.PlanRemoval(s.Tree, s.Res, m), poolrules.PlanKeepMoved(s.Tree, s.Res, m.From),
-			poolrules.PlanMoveDelay(s.Tree, s.Res, m)))
+			planSettings(s, m)))
 	}
 	// An interrupted handover leaves no primary.
 	if p := schema.Primary.Of(s.Res).Get(s.Tree); (p == m.From || p == m.To || p == symlinktree.NoHost) &&
@@ -290,7 +291,7 @@ func prepareRemoval(ctx context.Context, s *control.Session, m poolrules.Move, s
 	if err := passProtection(ctx, s, m); err != nil {
 		return err
 	}
-	return s.Apply(append(planOldDisks(s, m), poolrules.PlanMoveDelay(s.Tree, s.Res, m)...))
+	return s.Apply(append(planOldDisks(s, m), planSettings(s, m)...))
 }
 
 // takeRole makes the host primary. The sync of a third member must not keep the move from ending.

@@ -14,6 +14,7 @@ import (
 	"mars/cluster/internal/pool"
 	"mars/cluster/internal/pool/poolrules"
 	"mars/cluster/internal/state/loss"
+	"mars/cluster/internal/state/setting"
 	"mars/cluster/internal/verify/verifyops"
 	"mars/cluster/internal/verify/verifyrules"
 	"mars/cluster/internal/verify/verifystate"
@@ -140,7 +141,7 @@ func awaitTransfer(ctx context.Context, s *control.Session, to schema.PlacedRepl
 
 // passProtection ends the protection of the old replica, which is on this node, and orders that of the new one.
 func passProtection(ctx context.Context, s *control.Session, m poolrules.Move) error {
-	if m.From != s.Node || !schema.ProtectionInForce(s.Tree, s.Res, s.Node) && !schema.Protected.Of(s.Res, s.Node).Get(s.Tree) {
+	if m.From != s.Node || !setting.Protection.InForce(s.Tree, s.Res, s.Node) && !schema.Protected.Of(s.Res, s.Node).Get(s.Tree) {
 		return nil
 	}
 	if !poolrules.IsCancellation(s.Tree, s.Res, m) {

@@ -54,6 +54,7 @@ func restorePlace(ctx context.Context, s *control.Session, p *archive.Place, q p
 		}
 		if err == nil {
 			s.Plan("would restore %s", archiveops.Describe(s, p))
+			tellUnrestored(s)
 		}
 		return err
 	}
@@ -71,6 +72,7 @@ func restorePlace(ctx context.Context, s *control.Session, p *archive.Place, q p
 	if err == nil {
 		s.Reached(p.At.String())
 		s.Done("restored %s, as the resource %s", archiveops.Describe(s, p), s.Res)
+		tellUnrestored(s)
 		return nil
 	}
 	warnIncomplete(s)

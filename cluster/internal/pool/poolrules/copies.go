@@ -77,8 +77,9 @@ func PlanCopies(c status.Context, patience time.Duration, limit int, newID func(
 			return p, added, refusal.New("marsadm why "+c.Res, "its new copies on %s make no progress", rules.Words(stalled))
 		}
 		// The new replica gets the retention of the one that it replaces, or else that of the primary.
-		models := pool.Hosts(census.In(pool.Silent, pool.Lost))
-		replica := schema.PlacedReplica{Queued: true, Retention: retentionOf(base, r, append(models, c.Designated())...)}
+		old := unreplaced(p, census, patience)
+		models := slices.Concat([]string{old}, pool.Hosts(census.In(pool.Silent, pool.Lost)), []string{c.Designated()})
+		replica := schema.PlacedReplica{Queued: true, Inherits: old, Retention: retentionOf(base, r, models...)}
 		offers := Offers(&c)
 		q := pool.FurtherReplica(c.Tree, r, offers, pool.Labels(census.Counted(patience)))
 		// A node that has left the resource, or on which a replacement stands still, is the last choice.

@@ -227,15 +227,6 @@ func NeedsComparison(t status.Tree, r symlinktree.Resource, m Move) bool {
 	return to.Equal == 0 || to.Defect.Kind != "" || from.Equal != to.Equal && !outvoted
 }
 
-// PlanMoveDelay gives the new replica the replay delay of the old one, unless it has become primary.
-func PlanMoveDelay(t status.Tree, r symlinktree.Resource, m Move) []change.Op {
-	delay := schema.ReplayDelay.Of(r, m.From).Get(t)
-	if delay == 0 || IsCancellation(t, r, m) || schema.Primary.Of(r).Is(t, m.To) {
-		return nil
-	}
-	return []change.Op{change.Set(schema.ReplayDelay.Of(r, m.To).To(delay))}
-}
-
 // PlanChangeReplica changes the entry of a host in the placement, if it has one.
 func PlanChangeReplica(t status.Tree, r symlinktree.Resource, host string, edit func(*schema.PlacedReplica)) []change.Op {
 	p := schema.Placed.Of(r).Get(t)

@@ -65,8 +65,8 @@ func PlanReopen(t status.Tree, r symlinktree.Resource) []change.Op {
 		return nil
 	}
 	batch := append(rules.DeleteAll(t, schema.Leaving.Of(r, end.Host).Path), PlanKeepMoved(t, r, end.Host)...)
-	if delay := schema.ReplayDelay.Of(r, to.Host); end.Host != to.Host && delay.Get(t) == schema.ReplayDelay.Of(r, end.Host).Get(t) {
-		batch = append(batch, rules.DeleteAll(t, delay.Path)...) // of PlanMoveDelay
+	if end.Host != to.Host {
+		batch = append(batch, planUnmovedSettings(t, r, end.Host, to.Host)...)
 	}
 	for _, sw := range slices.Backward(replicarules.CloseOrder) {
 		if link := sw.Of(r, end.Host); slices.Contains(end.On, path.Base(link.Path)) {

@@ -10,6 +10,7 @@ import (
 	"mars/cluster/internal/remote"
 	"mars/cluster/internal/replica/membership"
 	"mars/cluster/internal/replica/replicarules"
+	"mars/cluster/internal/state/setting"
 	"mars/cluster/status"
 	"mars/internal/format/schema"
 	"mars/logfile"
@@ -61,7 +62,7 @@ func PlanJoinPlaced(t status.Tree, in replicarules.JoinResourceInput) (batch []c
 func PlanMovedRetention(t status.Tree, r symlinktree.Resource, replica schema.PlacedReplica) []change.Op {
 	link := schema.Retention.Of(r, replica.Host)
 	policy := link.Parse(replica.Retention).V
-	if policy.Keep == 0 || schema.RetentionInForce(t, r, replica.Host).Keep > 0 {
+	if policy.Keep == 0 || setting.Retention.InForce(t, r, replica.Host).Keep > 0 {
 		return nil
 	}
 	return append(change.Mkdirs(schema.MemberLocalDir.Of(r, replica.Host)), change.Set(link.To(policy)))

@@ -16,6 +16,7 @@ import (
 	"mars/cluster/internal/replica/replicarules"
 	"mars/cluster/internal/role/roleops"
 	"mars/cluster/internal/state/loss"
+	"mars/cluster/internal/state/setting"
 	"mars/cluster/status"
 	"mars/internal/format/schema"
 	"mars/symlinktree"
@@ -44,7 +45,7 @@ func leaveResource(ctx context.Context, s *control.Session) error {
 	if end := membership.Leave(s.Tree, s.Res, s.Host); end.State == membership.Decided {
 		return RepeatEnd(ctx, s, end)
 	}
-	if s.Host == s.Node && schema.ProtectionInForce(s.Tree, s.Res, s.Host) { // before the advice to detach, which closes the past
+	if s.Host == s.Node && setting.Protection.InForce(s.Tree, s.Res, s.Host) { // before the advice to detach, which closes the past
 		return rules.CheckUnprotected(s.Tree, s.Res, s.Host, "leave it")
 	}
 	if err := replicarules.CheckLeave(s.Tree, s.Res, s.Host, s.Host != s.Node, s.Force); err != nil {

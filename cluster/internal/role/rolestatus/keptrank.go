@@ -4,6 +4,7 @@ import (
 	"mars/cluster/history"
 	"mars/cluster/internal/admission/trust"
 	"mars/cluster/internal/state/buildtag"
+	"mars/cluster/internal/state/setting"
 	"mars/internal/format/position"
 	"mars/internal/format/schema"
 	"mars/logfile"
@@ -64,5 +65,5 @@ func (a keptRank) beats(b keptRank) bool {
 
 // mayServe reports whether marsd would make a member primary.
 func mayServe(t schema.Getter, r symlinktree.Resource, host string) bool {
-	return !trust.IsBackup(t, host) && !schema.ProtectionInForce(t, r, host) && !schema.Protected.Of(r, host).Get(t)
+	return !trust.IsBackup(t, host) && !setting.Protection.InForce(t, r, host) && !schema.Protected.Of(r, host).Get(t)
 }

@@ -16,6 +16,7 @@ import (
 	"mars/cluster/internal/admin/refusal"
 	"mars/cluster/internal/state/buildtag"
 	"mars/cluster/internal/state/exclusion"
+	"mars/cluster/internal/state/setting"
 	"mars/cluster/internal/verify/verifyrules"
 	"mars/cluster/internal/verify/verifystate"
 	"mars/cluster/status"
@@ -184,12 +185,9 @@ func StopVerify(ctx context.Context, s *control.Session) error {
 			Mode: schema.VerifyStop}))})
 }
 
-// MaxVerifyInterval is the longest interval of a schedule.
-const MaxVerifyInterval = 10 * 366 * 24 * time.Hour
-
 // SetVerifyInterval schedules verify; 0 ends the schedule.
 func SetVerifyInterval(s *control.Session, interval time.Duration) error {
-	if interval < 0 || interval > MaxVerifyInterval || interval%time.Second != 0 {
+	if interval < 0 || interval > setting.MaxSpan || interval%time.Second != 0 {
 		return refusal.Usage("the interval %v is not a whole number of seconds from 0 to ten years", interval)
 	}
 	if p := s.Status().Designated(); interval > 0 && p != "" && !buildtag.Supports(s.Tree, p, schema.Verifies) {

@@ -1,0 +1,12 @@
+// Package setting has one row for each setting of marsadm: its command, its parser, its links, the value in force, and
+// what happens to it when a replica or a resource is copied.
+//
+// # Guarantees
+//
+// Each set-* command has a row, and no row has an empty cell. A key does not change. Nothing here writes a link.
+//
+// # Non-guarantees
+//
+// A parser sees only the words of a command, neither its options nor the tree. The command checks whether the cluster
+// allows the value.
+package setting
