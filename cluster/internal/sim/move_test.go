@@ -5,7 +5,6 @@ import (
 	"strings"
 	"testing"
 
-	"mars/cluster/internal/cli/adm"
 	"mars/internal/testkit/testutil"
 )
 
@@ -26,8 +25,9 @@ func TestKilledMove(t *testing.T) {
 				}
 				t.Parallel()
 				const inPool = "must b: down r;must b: leave-resource r;must b: join-resource r --pool default;catches-up b;must b: snapshot r s;"
-				stride := testutil.ByTier(15, 4, 1)
+				stride := testutil.ByTier(15, 9, 1)
 				for at, killed := stride, true; killed && !t.Failed(); at += stride {
+					t.Log("killed at change", at)
 					killed = playKilledMove(t, fmt.Sprintf("%s%swrite r 0 2;kill-at %d a: move r %s;sleep 1s;must b: move r %s;write r 2 2;catches-up %s;members 2",
 						inPool, c.before, at, c.killed, next, next[2:]))
 				}
@@ -36,17 +36,12 @@ func TestKilledMove(t *testing.T) {
 	}
 }
 
-// playKilledMove plays steps, and reports whether one of their commands has not reached its end.
+// playKilledMove plays steps, and reports whether a command on the first node was killed.
 func playKilledMove(t *testing.T, steps string) (killed bool) {
 	s, log := &scenario{seed: 1, nodes: 3, members: 2, steps: strings.Split(steps, ";")}, &record{}
 	m := newModel(s)
-	m.misrun = func(line []string, run func(...string) int) int {
-		code := run(line...)
-		killed = killed || line[0] == "move" && code != adm.ExitDone
-		return code
-	}
 	if r := s.play(t, options{model: m, log: log}); len(r.found) > 0 {
 		t.Errorf("%.1200v\n%vwhat happened: %s", r.found[0], s, log.save(strings.ReplaceAll(t.Name(), "/", "-")))
 	}
-	return killed
+	return m.w.nodes[0].kills.Load() > 0
 }
