@@ -47,7 +47,8 @@ func TestSeedsDemandSuccess(t *testing.T) {
 	const maxSeeds = 100
 	missing := slices.Concat(longVerbs, momentDemands)
 	for i := uint64(1); i <= maxSeeds && len(missing) > 0; i++ {
-		missing = notDemanded(missing, newScenario(scenarioSeeds+i).play(t, options{}).stats.demanded)
+		missing = notDemanded(missing, playScenarioSeed(t, scenarioSeeds+i).stats.demanded)
+		t.Logf("after %d seeds, not demanded: %q", i, missing)
 	}
 	if len(missing) > 0 {
 		t.Errorf("%d seeds from %d on never demand %q", maxSeeds, scenarioSeeds+1, missing)

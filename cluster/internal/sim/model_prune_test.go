@@ -68,13 +68,13 @@ func (m *model) notePruned(c *command) {
 // drawPrune prunes a target that has moments. No backup runs meanwhile, because --force gives it no time to end.
 func drawPrune(d drawer) string {
 	target := d.pick(archiveTarget, backupTarget)
-	if d.running() > 0 || d.mendServer != nil || d.openTarget(target) == nil {
+	if d.running() > 0 || d.mendServer != nil || target == archiveTarget && d.openTarget(target) == nil {
 		return ""
 	}
-	line := fmt.Sprintf("%s: archive prune %s %s%s", d.member(), target, d.pick("2s", "10s"), d.pick("", " --force", " --force"))
+	line := fmt.Sprintf("%s: archive prune %s %s%s", d.member(), target, d.pick("2s", "2s", "10s"), d.pick("", " --force", " --force"))
 	if target == backupTarget {
 		backup := d.member() + ": backup r " + target
-		return fmt.Sprintf("sleep 2s\n%s%s\n%s\n%s\n%s", backup, d.pick("", " --force"), line, d.write(), operations["backup"].draw(d))
+		return joinSteps(backup, d.write(), "sleep 2s", backup+d.pick("", " --force"), line, d.write(), operations["backup"].draw(d))
 	}
 	return line
 }

@@ -238,7 +238,7 @@ func invalidated(m *model, c *command) {
 
 // longVerbs are the commands that follow a drawn step "heal".
 var longVerbs = strings.Fields("move move evacuate clone backup resize rewind rewind join-resource leave-resource invalidate " +
-	"primary add-volume remove-volume snapshot verify")
+	"primary add-volume remove-volume remove-volume snapshot verify archive")
 
 // healing sometimes draws the step "heal", and then three long operations. These steps lengthen the scenario, so that it
 // has as many faults as without them.

@@ -77,7 +77,7 @@ func init() { // the functions refer to the table
 
 		"set-archive": {weight: 8, draw: drawSetArchive, inSteps: true},
 		"backup":      {weight: 5, draw: func(d drawer) string { return d.member() + ": backup r " + backupTarget }, done: noteStored},
-		"archive":     {weight: 8, draw: drawPrune, begin: beginPrune, done: noteStored}, // drawSetArchive draws archive wait
+		"archive":     {weight: 4, draw: drawPrune, begin: beginPrune, done: noteStored}, // drawSetArchive draws archive wait
 
 		"set-sync-mode": {weight: 2, draw: func(d drawer) string {
 			return d.primary().name + ": set-sync-mode r " + d.pick("sync 1", "sync 1", "near 1 200", "async")
