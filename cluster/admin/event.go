@@ -32,7 +32,7 @@ func (o observer) send(s *control.Session, kind EventKind, text string) {
 
 func (o observer) Notify(s *control.Session, kind control.Kind, text string) {
 	switch kind {
-	case control.Info, control.Planned:
+	case control.Info, control.Planned, control.PlannedStep:
 		o.send(s, EventInfo, text)
 	case control.Warning, control.Loss:
 		o.send(s, EventWarning, text)
@@ -60,7 +60,7 @@ type recorder struct {
 }
 
 func (r *recorder) Notify(s *control.Session, kind control.Kind, text string) {
-	if kind == control.Changing {
+	if kind == control.Changing || kind == control.Requesting {
 		r.list = append(r.list, text)
 	}
 	r.Observer.Notify(s, kind, text)

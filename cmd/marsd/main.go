@@ -55,7 +55,7 @@ are its user interface. "marsd demo" shows everything on this machine.`,
 				s.Print(cmd.OutOrStdout())
 			}
 			if check || show {
-				for _, w := range s.Warnings() {
+				for _, w := range append(s.Warnings(), s.MissingPools()...) {
 					fmt.Fprintln(cmd.ErrOrStderr(), "marsd: warning:", w)
 				}
 				if err := s.CheckStart(); err != nil {

@@ -40,7 +40,7 @@ func TestDryRunChangesNothing(t *testing.T) {
 	for range 3 {
 		wg.Go(func() {
 			for args := range next {
-				out, _, code := b.Try(append(args, "--dry-run", "--timeout=2")...)
+				out, _, code := b.Try(append(args, "--dry-run", "--verbose", "--timeout=2")...)
 				mu.Lock()
 				if code == 0 && strings.Contains(out, "DRY_RUN: would create symlink") {
 					printed++

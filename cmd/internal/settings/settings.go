@@ -17,6 +17,7 @@ import (
 	"mars/device/nbd"
 	"mars/internal/format/input"
 	"mars/internal/format/nbdproto"
+	"mars/internal/format/poolspec"
 	"mars/internal/sys/pagecache"
 	"mars/transport"
 )
@@ -211,6 +212,16 @@ func (s *Settings) Warnings() (list []string) {
 	})
 	for _, p := range s.Pools {
 		list = append(list, p.Warnings...)
+	}
+	return list
+}
+
+// MissingPools returns a warning for each pool whose directory cannot be found. marsd starts without it.
+func (s *Settings) MissingPools() (list []string) {
+	for _, p := range s.Pools {
+		if _, err := os.Stat(p.Place); err != nil && p.Kind == poolspec.Dir {
+			list = append(list, fmt.Sprintf("pool %s can have no disks: %v", p.Name, err))
+		}
 	}
 	return list
 }

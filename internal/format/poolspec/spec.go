@@ -83,7 +83,18 @@ func parseSpec(words []string) (Spec, error) {
 	case len(LabelText(s.Labels))+len(`""""`)*len(s.Labels) > maxLabelText:
 		return s, errors.New("its labels are too long together")
 	}
+	s.warnOfMisspeltLimit()
 	return s, nil
+}
+
+// warnOfMisspeltLimit warns of labels like size=10G and limt=10G. A misspelt place needs no warning: the pool is refused.
+func (s *Spec) warnOfMisspeltLimit() {
+	for _, key := range slices.Sorted(maps.Keys(s.Labels)) {
+		size, err := input.Size(strings.TrimRight(strings.ToUpper(s.Labels[key]), "IB"), input.Binary)
+		if err == nil && size >= minLimit && s.Limit == 0 && input.Key(key) != "limit" {
+			s.warn("%s=%s is read as a label, so the pool has no limit: did you mean limit=%s?", key, s.Labels[key], input.FormatSize(size))
+		}
+	}
 }
 
 func hasLowerKey(word string) bool {

@@ -31,7 +31,7 @@ type kind struct {
 var kinds = []kind{
 	{"status", "*/*status state/machine cluster/trend", "shared"},
 	{"plan", "*/*plan", "shared status"},
-	{"rules", "*/*rules admin/change", "shared status"},
+	{"rules", "*/*rules admin/change admin/effect", "shared status"},
 	{"ops", "*/*ops admin/control admin/operation", "shared status rules"},
 	{"caller", "cli/* cluster/admin cluster/cli pool/agent", "shared status rules ops"},
 	{"daemon", `cluster/export cluster/fetch cluster/fullsync cluster/local inherited merge owned peers

@@ -39,6 +39,7 @@ func (s *Session) Apply(batch []change.Op) error {
 			return err
 		}
 	}
+	s.Journal.Record(s.Tree, batch)
 	code, ordered := 1, 0
 	for i, o := range batch {
 		if p := schema.Find(o.Path); p.Row == schema.Primary.Row || p.Dir == schema.OrdersDir.Row || p.Dir == schema.AddressDir.Row {
@@ -192,7 +193,7 @@ const (
 // Trigger asks marsd to read the tree now, to publish its time and to exchange links with all peers.
 func (s *Session) Trigger(code int) error {
 	if s.DryRun {
-		s.Plan("would execute trigger '%d'", code)
+		s.PlanStep("would execute trigger '%d'", code)
 		return nil
 	}
 	return s.explainWrite(s.Tree.Touch(schema.Trigger.Of(s.Node).To(fmt.Sprint(code))))
@@ -201,7 +202,7 @@ func (s *Session) Trigger(code int) error {
 // Pull asks marsd for a complete exchange of trees with a host.
 func (s *Session) Pull(host string) error {
 	if s.DryRun {
-		s.Plan("would ask %s for its whole tree", host)
+		s.PlanStep("would ask %s for its whole tree", host)
 		return nil
 	}
 	return s.Tree.Touch(schema.Pull.Of(s.Node).To(host))

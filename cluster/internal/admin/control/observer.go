@@ -3,6 +3,8 @@ package control
 import (
 	"context"
 	"fmt"
+
+	"mars/cluster/internal/admin/refusal"
 )
 
 // Kind is the kind of a message to an Observer.
@@ -13,8 +15,10 @@ const (
 	Info        Kind = iota // a result, or what the operation is about to do
 	Warning                 // the operation goes on, but the administrator has to know
 	Detail                  // for fault finding
-	Planned                 // a step of a dry run other than a change of the tree
+	Planned                 // an effect that a dry run leaves out
+	PlannedStep             // a step towards it, such as a wait
 	Changing                // a change of the tree: the next one, or one that a dry run leaves out
+	Requesting              // as Changing, for a change that marsd makes on request
 	Loss                    // a warning about data that no member has afterwards
 	AvoidedLoss             // such data, because of which the operation is refused
 	Position                // the log position that the operation has named, stored or restored
@@ -61,7 +65,27 @@ func (s *Session) WarnOfLoss(format string, args ...any) { s.notify(Loss, format
 func (s *Session) Detail(format string, args ...any) { s.notify(Detail, format, args) }
 
 // Plan tells what a dry run leaves out.
-func (s *Session) Plan(format string, args ...any) { s.notify(Planned, format, args) }
+func (s *Session) Plan(format string, args ...any) {
+	s.Journal.NoteStatement()
+	s.notify(Planned, format, args)
+}
+
+// PlanStep is Plan for a step that has no effect of its own.
+func (s *Session) PlanStep(format string, args ...any) { s.notify(PlannedStep, format, args) }
+
+// Summarize states all that the operation does to its resource, where the changed links would not tell that. The text
+// continues the word "would".
+func (s *Session) Summarize(format string, args ...any) {
+	s.Journal.Summarize(s.Res, fmt.Sprintf(format, args...))
+}
+
+// Caution warns of a probable mistake, and refuses if a person does not answer the question with yes. A script goes on.
+func (s *Session) Caution(question, format string, args ...any) error {
+	if s.Warn(format, args...); s.Consent == nil || s.Force || s.DryRun || s.Consent(question) {
+		return nil
+	}
+	return refusal.New("answer yes to go on", "the command was not confirmed")
+}
 
 // Units controls the systemd units of resources on this machine. Without it the units follow the tree a moment later:
 // marsd triggers them.

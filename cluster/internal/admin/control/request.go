@@ -31,7 +31,7 @@ func (s *Session) Announce(change string) error {
 			return err
 		}
 	}
-	s.Observer.Notify(s, Changing, change)
+	s.Observer.Notify(s, Requesting, change)
 	return nil
 }
 

@@ -24,7 +24,7 @@ const refusalDelay = 500 * time.Millisecond
 // AwaitChecked is await for a condition that can also fail for good: an error that lasts ends the wait.
 func (s *Session) AwaitChecked(ctx context.Context, what string, cond func(t *symlinktree.Snapshot) (bool, string, error)) error {
 	if s.DryRun {
-		s.Plan("would wait until %s", what)
+		s.PlanStep("would wait until %s", what)
 		return nil
 	}
 	var final error
@@ -99,7 +99,7 @@ func (s *Session) Reasons(t status.Tree, keys []string) (texts []string) {
 // Await ends when marsd on this node stops, because then nothing changes any more, and when it is futile (whileUseful).
 func (s *Session) Await(ctx context.Context, where, what string, dirs []string, cond func(t *symlinktree.Snapshot) (bool, string)) error {
 	if s.DryRun {
-		s.Plan("would wait until %s", what)
+		s.PlanStep("would wait until %s", what)
 		return nil
 	}
 	limit, ok := ctx.Value(deadlineKey{}).(budget)

@@ -105,7 +105,7 @@ func MakeDisk(s *control.Session, a *rules.Disk) (undo func(err error) error, er
 	case s.Host != s.Node:
 		return nil, refusal.New("run it there, or name a disk", "a file for %s can only be made on that host", s.Host)
 	case s.DryRun:
-		s.Plan("would create a sparse file '%s' of %d bytes", a.Path, a.FileSize)
+		s.PlanStep("would create a sparse file '%s' of %d bytes", a.Path, a.FileSize)
 		return keep, nil
 	}
 	if err := s.MakeDir(filepath.Dir(rel)); err != nil {
@@ -113,6 +113,10 @@ func MakeDisk(s *control.Session, a *rules.Disk) (undo func(err error) error, er
 	}
 	f, err := s.Env.FS.OpenFile(a.Path, os.O_CREATE|os.O_EXCL|os.O_RDWR, 0o600)
 	if errors.Is(err, fs.ErrExist) {
+		if st, err := s.Env.FS.Lstat(a.Path); err == nil && st.Size() < a.FileSize {
+			s.Warn("%s exists already, and has only %d bytes; to enlarge it: truncate -s %d %[1]s, then marsadm resize %[4]s",
+				a.Path, st.Size(), a.FileSize, volume.DeviceName(s.Res, a.Volume))
+		}
 		return keep, nil // the file is from an earlier membership, or from this command before
 	}
 	if err != nil {

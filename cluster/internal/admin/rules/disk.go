@@ -12,6 +12,7 @@ import (
 	"mars/cluster/internal/state/exclusion"
 	"mars/cluster/internal/volumes/growth"
 	"mars/cluster/status"
+	"mars/internal/format/input"
 	"mars/internal/format/schema"
 	"mars/internal/format/volume"
 	"mars/symlinktree"
@@ -161,4 +162,12 @@ func lacksPublished(t status.Tree, r symlinktree.Resource, old, host string, las
 		return fmt.Sprintf("%s has replayed %s of %s", host, OrMissing(at.Text), OrMissing(ours))
 	}
 	return ""
+}
+
+// SizeHint returns the advice for a command that asks for an existing device with another size.
+func SizeHint(device string, have, want int64) string {
+	if want > have {
+		return fmt.Sprintf("marsadm resize %s %s", device, input.FormatSize(want))
+	}
+	return fmt.Sprintf("%s cannot shrink, so ask for %s", device, input.FormatSize(have))
 }

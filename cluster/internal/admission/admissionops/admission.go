@@ -63,6 +63,7 @@ func Invite(ctx context.Context, s *control.Session, host string, o InviteOption
 		return "", err
 	}
 	if s.DryRun {
+		s.Journal.NoteChange()
 		s.Plan("would invite %s for %v", host, o.Valid)
 		return "", nil
 	}
@@ -145,6 +146,7 @@ func redeemToken(ctx context.Context, s *control.Session, in admissionrules.Join
 	if err := s.NeedDaemon(ctx); err != nil {
 		return err
 	}
+	s.Journal.NoteChange()
 	if s.DryRun {
 		s.Plan("would present the token to %s", in.Peer)
 		return nil

@@ -50,6 +50,7 @@ func CreateCluster(ctx context.Context, s *control.Session, address string) erro
 	if err := s.Apply(admissionrules.PlanCreateCluster(s.Host, ip, s.Tree.Clock().Now())); err != nil {
 		return err
 	}
+	s.Summarize("create a cluster with the node %s at %s", s.Host, ip)
 	s.Done("cluster created: %s at %s. Next: start marsd here; on other nodes, with a copy of the secret: marsadm join-cluster %s %s",
 		s.Host, ip, s.Host, ip)
 	return nil
@@ -102,6 +103,7 @@ func JoinCluster(ctx context.Context, s *control.Session, peer, peerAddress, add
 			return err
 		}
 	}
+	s.Summarize("let %s join the cluster of %s", in.Host, in.Peer)
 	if err := s.Apply(admissionrules.PlanJoinCluster(s.Tree.Snapshot(), in)); err != nil {
 		return err
 	}

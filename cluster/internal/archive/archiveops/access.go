@@ -81,6 +81,7 @@ func MakeKey(s *control.Session, dir string) error {
 			return cmp.Or(err, refusal.Exists.New("name another directory", "%s exists, and archives can depend on it", path))
 		}
 	}
+	s.Journal.NoteChange()
 	if s.DryRun {
 		s.Plan("would write %s and %s", paths[0], paths[1])
 		return nil

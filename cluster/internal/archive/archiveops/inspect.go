@@ -132,6 +132,9 @@ func Check(ctx context.Context, s *control.Session, src Source, read bool) error
 func Prune(ctx context.Context, s *control.Session, src Source, p archive.Policy) error {
 	return src.each(ctx, s, p.Keep > 0, func(a *archive.Archive) error {
 		result, err := a.Prune(ctx, archive.Pruning{Now: s.Env.Now(), Policy: p, AtOnce: s.Force, DryRun: s.DryRun})
+		if result.Deleted.Objects > 0 {
+			s.Journal.NoteChange()
+		}
 		say, verb := s.Inform, "were deleted"
 		if s.DryRun {
 			say, verb = s.Plan, "would be deleted"

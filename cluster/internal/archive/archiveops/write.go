@@ -44,7 +44,7 @@ func checkHost(ctx context.Context, s *control.Session) error {
 // ask lets marsd carry out an order. The secrets reach it through a file beside the cluster secret.
 func ask(ctx context.Context, s *control.Session, what string, o archive.Order, access archive.Access) (result archive.Stored, err error) {
 	if s.DryRun {
-		s.Plan("would ask marsd, and wait until %s", what)
+		s.PlanStep("would ask marsd, and wait until %s", what)
 		return result, nil
 	}
 	if o.Force = s.Force; access != (archive.Access{}) {
@@ -90,6 +90,7 @@ func Backup(ctx context.Context, s *control.Session, t Target) error {
 	if err != nil {
 		return err
 	}
+	s.Summarize("store a backup of %s in %s", s.Res, name)
 	if stored.Stale != "" {
 		s.Warn("the backup has the position of %s, and can lack later writes: %s", s.Node, stored.Stale)
 	}
@@ -134,8 +135,13 @@ func Set(ctx context.Context, s *control.Session, t Target, p archive.Policy, in
 	case was.Target == name && shorter && !s.Force:
 		return refusal.WouldLoseData.New("--force sets it anyway; a --daily that is left out is reset", "this deletes moments that the archive keeps now")
 	}
+	seconds := func(d time.Duration) int64 { return int64(d / time.Second) }
+	if was.Target != name || was.Keep != seconds(p.Keep) || was.Daily != p.Daily || was.Lock != seconds(p.Lock) || was.Interval != seconds(interval) {
+		s.Summarize("let %s archive %s in %s: %s", s.Node, s.Res, name, archivestatus.PolicyText(p.Keep, p.Daily))
+	}
 	needsPast := setting.Retention.InForce(s.Tree, s.Res, s.Node).Keep == 0
 	if needsPast {
+		s.Summarize("set retention of %s on %s to %s, which the archive needs", s.Res, s.Node, input.FormatSpan(queueRetention))
 		if err := pastops.SetRetention(ctx, s, schema.RetentionPolicy{Keep: queueRetention}); err != nil {
 			return err
 		}
@@ -164,6 +170,9 @@ func Off(ctx context.Context, s *control.Session, target string) (err error) {
 	}
 	if err := checkHost(ctx, s); err != nil {
 		return err
+	}
+	if slices.ContainsFunc(s.Status().Archives(s.Node), func(a status.ArchiveReport) bool { return target == "" || a.Target == target }) {
+		s.Summarize("stop writing %s from %s to %s; the stored moments stay", s.Res, s.Node, cmp.Or(target, "any target"))
 	}
 	if _, err := ask(ctx, s, "marsd has ended the archive", archive.Order{Action: archive.Off, Target: target}, archive.Access{}); err != nil {
 		return err

@@ -48,7 +48,7 @@ func consistent(ctx context.Context, j *job) error {
 		return refusal.New("", "%v", err)
 	}
 	if j.DryRun {
-		j.print("DRY_RUN: would hold the disk and run '%s'\n", strings.Join(j.args, " "))
+		j.Plan("would hold the disk and run '%s'", strings.Join(j.args, " "))
 		return nil
 	}
 	if err := j.NeedDaemon(ctx); err != nil {

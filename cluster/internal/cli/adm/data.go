@@ -1,12 +1,17 @@
 package adm
 
 import (
+	"cmp"
 	"context"
+	"math"
+	"strings"
 
 	"mars/cluster/admin"
 	"mars/cluster/internal/admin/refusal"
+	"mars/cluster/internal/admin/rules"
 	"mars/cluster/internal/replica/replicaops"
 	"mars/cluster/internal/state/setting"
+	"mars/cluster/internal/volumes/volumerules"
 )
 
 var (
@@ -24,7 +29,8 @@ func dataVerbs() []verb {
 			"it replays the log of the primary; after an emergency or the loss of a log only what either side has written since; " +
 			"else (or with --full) everything. After an exchange of the disk use --full. The copy goes on by itself; " +
 			"--watch shows it until it is complete. Until then a replica that was consistent keeps that state and its snapshots, " +
-			"as far as space allows: if the primary is lost, failover --force returns to it.",
+			"as far as space allows: if the primary is lost, failover --force returns to it. " +
+			"With all, it asks before it discards a sound replica; a script gets a warning.",
 		example: "marsadm invalidate r0",
 		options: uses(optFull, watchCopy),
 		res:     oneRes, each: invalidate,
@@ -41,9 +47,10 @@ func dataVerbs() []verb {
 		example: "marsadm down r0 && marsadm set-replay r0 12 && marsadm up r0",
 		hidden:  true,
 	}), {
-		name: "resize", args: "RES[.NAME] [SIZE]", suggestFor: "grow extend expand lvextend lvresize resource-resize volume-resize",
+		name: "resize", args: "RES[.NAME] [[+]SIZE]", suggestFor: "grow extend expand lvextend lvresize resource-resize volume-resize",
 		help: "enlarge a resource or a volume whose disks have grown",
 		about: "On the primary, after the disks of all members have grown; without SIZE as much as the smallest holds. Never shrinks. " +
+			"+SIZE adds to the present size, each time that the command runs. " +
 			"RES.NAME enlarges a further volume, RES the first one; both are refused while a member lacks a volume. " +
 			"Each member zeroes the new part of its disk, and its replica stays consistent. " +
 			"With --keep-content the members copy the new part from the primary instead, and cannot take over meanwhile. " +
@@ -56,6 +63,10 @@ func dataVerbs() []verb {
 }
 
 func invalidate(ctx context.Context, j *job) error {
+	if j.ofAll && !replicaops.ConfirmSound(j.Session) {
+		j.Inform("the replica of %s on %s stays as it is", j.Res, j.Host)
+		return nil
+	}
 	return errorOf(j.client().Invalidate(ctx, string(j.Res), admin.InvalidateOptions{Options: j.options(), Full: optFull.of(j)}))
 }
 
@@ -66,9 +77,29 @@ func setReplay(ctx context.Context, j *job, n int) error {
 func resize(ctx context.Context, j *job) (err error) {
 	o := admin.ResizeOptions{Options: j.options(), Volume: j.volume, KeepContent: optKeepContent.of(j)}
 	if len(j.args) > 0 {
-		if o.Size, err = ParseSize(j.args[0]); err != nil {
-			return refusal.Usage("%v", err)
+		if o.Size, err = j.newSize(ctx, j.args[0]); err != nil {
+			return err
 		}
 	}
 	return errorOf(j.client().Resize(ctx, string(j.Res), o))
+}
+
+// newSize reads the word SIZE or +SIZE of resize.
+func (j *job) newSize(ctx context.Context, word string) (int64, error) {
+	word, relative := strings.CutPrefix(word, "+")
+	size, err := ParseSize(word)
+	switch {
+	case err != nil:
+		return 0, refusal.Usage("%v", err)
+	case !relative:
+		return size, nil
+	case size == 0:
+		return 0, refusal.Usage("+%s adds nothing", word)
+	}
+	j.AskRunning(ctx) // another node can just have changed the size
+	v, err := volumerules.FindVolume(j.Tree, j.Res, j.volume)
+	if size > math.MaxInt64-v.Size {
+		return 0, refusal.Usage("+%s is too large", word)
+	}
+	return v.Size + size, cmp.Or(err, rules.CheckSize(size))
 }

@@ -42,8 +42,8 @@ func TestKeysOfResults(t *testing.T) {
 		"get-link userspace/note":             `"results":[{"resource":"","ok":true,"value":"007"}]`,
 		"get-replay-delay all --parallel":     `[{"resource":"r0","ok":true,"value":"0"},{"resource":"r1","ok":true,"value":"0"}]`,
 		"show-errors r0,r1":                   `[{"resource":"r0","ok":true,"value":""},{"resource":"r1","ok":false}]`,
-		"set-emergency-limit r0 10":           `"ok":true,"size_bytes":67108864,"designated_primary":"hosta"`,
-		"set-emergency-limit r0 20 --dry-run": `"dry_run":true,"results":[{"resource":"r0","ok":true}]`,
+		"set-emergency-limit r0 10":           `"ok":true,"changed":true,"size_bytes":67108864,"designated_primary":"hosta"`,
+		"set-emergency-limit r0 20 --dry-run": `"changed":true,"dry_run":true,"results":[{"resource":"r0","ok":true,"changed":true}]`,
 		"check --nonsense":                    `"exit_code":3,"status":"UNKNOWN"`,
 		"rollback r0":                         `"hint":"didyoumeanrewind?"`,
 	} {

@@ -81,7 +81,7 @@ func trusted(path string) error {
 func (s *session) runHooks(ctx context.Context, moment, res string, args []string) error {
 	for _, hook := range hooks(s.env, moment, s.Command) {
 		if s.DryRun {
-			s.print("DRY_RUN: would run hook '%s'\n", strings.Join(append([]string{hook, s.Command, res}, args...), " "))
+			s.Plan("would run hook '%s'", strings.Join(append([]string{hook, s.Command, res}, args...), " "))
 			continue
 		}
 		err := trusted(hook)

@@ -29,11 +29,13 @@ func (s *session) Notify(from *control.Session, kind control.Kind, text string) 
 		s.err.write("WARNING: " + text + "\n")
 	case kind == control.Detail && verbose:
 		s.err.write(text + "\n")
-	case kind == control.Planned:
+	case kind == control.Planned, kind == control.PlannedStep && verbose:
 		s.print("DRY_RUN: %s\n", text)
-	case kind == control.Changing && s.DryRun:
+	case kind == control.Requesting && s.DryRun:
+		from.Plan("would %s", text)
+	case kind == control.Changing && s.DryRun && verbose:
 		s.print("DRY_RUN: would %s\n", text)
-	case kind == control.Info, kind == control.Changing && verbose:
+	case kind == control.Info, (kind == control.Changing || kind == control.Requesting) && verbose:
 		s.print("%s\n", text)
 	}
 }

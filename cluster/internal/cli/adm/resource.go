@@ -21,7 +21,8 @@ func resourceVerbs() []verb {
 			"The size is that of the disk unless given (suffixes k m g t for thousands, K M G T for 1024s; a multiple of 4096). " +
 			"DEVICE is the name of the device, RES if left out. Does not wait: see wait-resource. With --size instead of DISK, " +
 			"--copies nodes make disks of zeroes in their pools, and the command waits for all replicas: marsadm create-resource " +
-			"r0 --size 20G --copies 2. --pool, --on and --spread choose the pools.",
+			"r0 --size 20G --copies 2. --pool, --on and --spread choose the pools. " +
+			"It asks about an image such as qcow2, a SIZE that cuts a file system off, and a sparse file beside pools; a script gets a warning.",
 		example:     "marsadm create-resource r0 /dev/vg/r0 && marsadm wait-resource r0 is-device",
 		options:     uses(optSize, placeOptions, optReplaceAfter),
 		noWordsWith: uses(optSize, placeOptions, optReplaceAfter),
@@ -31,6 +32,7 @@ func resourceVerbs() []verb {
 		name: "join-resource", args: "RES DISK [DEVICE [SIZE]] [NAME=DISK...]",
 		help: "make a disk of this node a replica; its content is lost",
 		about: "DISK must be at least as big as the resource, and loses its content. Each further volume needs a word NAME=DISK. " +
+			"It asks before it overwrites a file system or the like; a script gets a warning. " +
 			"With --pool instead of disks, marsd makes them in that pool. The copy begins at once and goes on by itself; " +
 			"--watch shows it until it is complete.",
 		example:     "marsadm join-resource r0 /dev/vg/r0",

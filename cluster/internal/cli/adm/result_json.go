@@ -16,6 +16,7 @@ type resultDocument struct {
 	Losses      []lossReport           `json:"losses,omitempty"`
 	Errors      []errorReport          `json:"errors"`
 	Messages    []string               `json:"messages"` // the lines of the standard output without --json
+	Changed     bool                   `json:"changed"`
 	DryRun      bool                   `json:"dry_run,omitempty"`
 	Results     []*resourceResult      `json:"results,omitempty"`
 	CommandExit *int                   `json:"command_exit_code,omitempty"`
@@ -51,6 +52,7 @@ type errorReport struct {
 type resourceResult struct {
 	Resource string                `json:"resource"`
 	OK       bool                  `json:"ok"`
+	Changed  bool                  `json:"changed,omitempty"`
 	Value    *string               `json:"value,omitempty"`
 	Position string                `json:"position,omitempty"`
 	Size     int64                 `json:"size_bytes,omitempty"`
@@ -85,7 +87,7 @@ func (s *session) record(add func(*resultDocument)) {
 func (s *session) recorded(v *verb, run func() error) error {
 	printsValue := v.readOnly && !v.json
 	if s.result == nil || s.Res == "" && !printsValue {
-		return run()
+		return s.withEffects(v, run)
 	}
 	var text strings.Builder
 	if out := s.out; printsValue {
@@ -96,7 +98,7 @@ func (s *session) recorded(v *verb, run func() error) error {
 			}
 		}()
 	}
-	err := run()
+	err := s.withEffects(v, run)
 	s.record(func(d *resultDocument) {
 		r, value := d.of(string(s.Res)), strings.TrimSuffix(text.String(), "\n")
 		if r.OK = err == nil; r.OK && printsValue {

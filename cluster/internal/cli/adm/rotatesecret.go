@@ -78,17 +78,20 @@ func rotateSecret(_ context.Context, s *session, args []string) error {
 	case len(list) == 1 && len(args) > 0:
 		s.Done("all nodes have the same secret")
 	case len(list) == 1 && s.DryRun:
-		s.print("DRY_RUN: would add a new secret to '%s'\n", file)
+		s.Journal.NoteChange()
+		s.Plan("would add a new secret to '%s'", file)
 	case len(list) == 1:
 		if err := transport.ReplaceSecrets(file, newest, transport.NewSecret()); err != nil {
 			return refusal.Failed.New("make "+file+" and its directory writable, or run the command on another node", "%v", err)
 		}
+		s.Journal.NoteChange()
 		s.Done("%s has a new secret beside the old one; both are valid. Next: copy that file, mode 0600, to %s. "+
 			"The old secret ends when all nodes have the new one",
 			file, rules.Words(otherMembers(s)))
 	case s.Force:
+		s.Journal.NoteChange()
 		if s.DryRun {
-			s.print("DRY_RUN: would remove the old secret from '%s'\n", file)
+			s.Plan("would remove the old secret from '%s'", file)
 			return nil
 		}
 		if err := transport.ReplaceSecrets(file, newest); err != nil {

@@ -79,7 +79,10 @@ func TestDryRunChangesNothing(t *testing.T) {
 					if res.code == ExitTimeout || res.code == ExitUsage {
 						t.Errorf("%s on %s: exit %d: %s", v.name, r.node, res.code, res.err)
 					}
-					if res.code == ExitDone && strings.Contains(res.out, "DRY_RUN") {
+					if res.code == ExitDone && v.changes() && extra != "--verbose" {
+						checkSentences(t, args, res.out)
+					}
+					if res.code == ExitDone && strings.Contains(res.out, "DRY_RUN") && !strings.Contains(res.out, "change nothing") {
 						ran++
 					}
 				}

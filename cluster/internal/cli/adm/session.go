@@ -28,6 +28,7 @@ type session struct {
 	out, err       *lineWriter
 	result         *jsonOutput   // nil without --json
 	volume         string        // NAME of the word RES.NAME
+	ofAll          bool          // the word RES is all
 	followInterval time.Duration // --watch of a command that starts a copy: how often to print its progress, until it is complete
 }
 

@@ -330,7 +330,7 @@ func (j *job) updateServices(ctx context.Context) error {
 	}
 	if j.DryRun {
 		if verb, unit := serviceAction(j.Tree.Snapshot(), j.Res, j.Host); verb != "" {
-			j.print("DRY_RUN: would %s unit '%s'\n", verb, unit)
+			j.Plan("would %s unit '%s'", verb, unit)
 		}
 		return nil
 	}
@@ -387,7 +387,7 @@ func systemdTrigger(ctx context.Context, j *job) error {
 		return nil
 	}
 	if j.DryRun {
-		j.print("DRY_RUN: would generate the units of %s and touch '%s'\n",
+		j.Plan("would generate the units of %s and touch '%s'",
 			j.Res, filepath.Join(j.Tree.Root(), schema.SystemdTrigger.Of(j.Res).Path))
 		return nil
 	}

@@ -327,7 +327,7 @@ func (s *session) start(ctx context.Context, v *verb, args []string) error {
 	}
 	if v.noTree {
 		s.Host = "" // the command is about no host
-		return s.named(v.run(ctx, s, rest))
+		return s.named(s.withEffects(v, func() error { return v.run(ctx, s, rest) }))
 	}
 	if (v.single || v.newResource) && res == "all" {
 		return v.refuseSeveral()
@@ -357,5 +357,6 @@ func (s *session) start(ctx context.Context, v *verb, args []string) error {
 	if s.result != nil {
 		s.result.several = v.readOnly && v.json && (res == "all" || len(input.List(res)) > 1)
 	}
+	s.ofAll = res == "all"
 	return s.each(ctx, v, list, rest)
 }

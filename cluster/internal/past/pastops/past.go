@@ -195,8 +195,7 @@ func Mark(ctx context.Context, s *control.Session, name string) error {
 	}
 	link := schema.Mark.Of(s.Res, name)
 	if link.Exists(s.Tree) {
-		return refusal.Exists.New(fmt.Sprintf("choose another name, or: marsadm mark %s %s --delete", s.Res, name),
-			"mark %s exists already", name)
+		return refusal.Exists.New("choose another name for the present moment", "mark %s exists already, at %v", name, link.Get(s.Tree).At)
 	}
 	if err := cmp.Or(checkSnapshotHost(ctx, s), pastrules.CheckRoomForMark(s.Tree, s.Res)); err != nil {
 		return err
@@ -212,6 +211,7 @@ func Mark(ctx context.Context, s *control.Session, name string) error {
 		s.Warn("no member keeps the past of %s, so the mark cannot be opened: marsadm set-retention %s 24h", s.Res, s.Res)
 	}
 	if s.DryRun {
+		s.Journal.NoteChange()
 		s.Plan("would give the present position of %s on %s the name %s", s.Res, primary, name)
 		return nil
 	}
@@ -268,6 +268,7 @@ func DeleteMark(ctx context.Context, s *control.Session, name string) error {
 			return err
 		}
 	}
+	s.Summarize("delete the mark %s of %s", name, s.Res)
 	s.Done("deleted mark %s of %s", name, s.Res)
 	if others := otherKeepers(s); len(others) > 0 {
 		s.Inform("a member with retention keeps its content until the same command is run there: %s", rules.Words(others))

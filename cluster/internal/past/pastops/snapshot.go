@@ -34,6 +34,7 @@ type SnapshotOptions struct {
 
 // TakeSnapshot takes a named snapshot on this node, and waits until it can be used. In a dry run the report is zero.
 func TakeSnapshot(ctx context.Context, s *control.Session, name string, o SnapshotOptions) (status.SnapshotReport, error) {
+	s.Journal.NoteChange()
 	r, taken, err := takeSnapshot(ctx, s, schema.SnapshotRequest{Order: schema.OrderTake, Name: name, Writable: o.Writable, Moment: o.At})
 	if r == nil {
 		return taken, err
@@ -174,6 +175,9 @@ func DeleteSnapshot(ctx context.Context, s *control.Session, name string) error 
 		order.Order = schema.OrderForceDelete
 	case s.DryRun && (state.Users != "" || state.Temporary):
 		return inUse(cmp.Or(state.Users, "its command runs"))
+	}
+	if exists {
+		s.Journal.NoteChange()
 	}
 	if state.Users != "" && !s.Force {
 		recountUsers(s)

@@ -77,5 +77,5 @@ func SnapshotExists(r symlinktree.Resource, name, ended string) error {
 	if ended != "" {
 		return refusal.Exists.New(hint, "snapshot %s exists already, although it has ended: %s", name, ended)
 	}
-	return refusal.Exists.New(hint, "snapshot %s exists already", name)
+	return refusal.Exists.New("choose another name for a further moment", "snapshot %s exists already", name)
 }

@@ -74,8 +74,7 @@ func checkClonePrimary(s *control.Session, order schema.CloneOrder) error {
 	case symlinktree.NoHost:
 		return refusal.New(fmt.Sprintf("first: marsadm primary %s", s.Res), "%s is %s, and has no primary", s.Res, order.Describe())
 	default:
-		return refusal.New(fmt.Sprintf("run it on %s, or first: marsadm delete-resource %s", primary, s.Res),
-			"%s is %s, and has the primary %s", s.Res, order.Describe(), primary)
+		return refusal.New("run it on "+primary, "%s is %s, and has the primary %s", s.Res, order.Describe(), primary)
 	}
 }
 
@@ -136,6 +135,7 @@ func planClone(ctx context.Context, s, target *control.Session, q pool.Request) 
 			return err
 		}
 	}
+	s.Journal.NoteChange()
 	s.Plan("would copy all volumes of that snapshot to %s", target.Res)
 	tellUncloned(s, target.Res)
 	return nil
@@ -167,7 +167,7 @@ func provisionClone(ctx context.Context, s *control.Session, q pool.Request, fur
 	wanted := append([]cloneVolume{{name: volume.First, size: q.Size}}, further...)
 	for _, v := range schema.Layout.Of(s.Res).Get(s.Tree).Volumes() {
 		if !slices.ContainsFunc(wanted, func(w cloneVolume) bool { return w.name == v.Name && w.size == v.Size }) {
-			return refusal.Exists.New(fmt.Sprintf("first: marsadm delete-resource %s", s.Res),
+			return refusal.Exists.New("name its first moment with --at, or choose another name",
 				"the incomplete resource %s has other volumes or sizes than this moment", s.Res)
 		}
 	}

@@ -68,6 +68,7 @@ func Move(ctx context.Context, s *control.Session, m poolrules.Move) error {
 	case err != nil:
 		return err
 	case s.DryRun:
+		s.Journal.NoteChange()
 		s.Plan("would wait until %s has a replica, and then remove that of %s", m.To, m.From)
 		planSettings(s, m)
 		return nil

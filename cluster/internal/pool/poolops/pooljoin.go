@@ -3,6 +3,7 @@ package poolops
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"slices"
 
 	"mars/cluster/internal/admin/change"
@@ -40,13 +41,16 @@ func JoinInPool(ctx context.Context, s *control.Session, poolName string) error 
 			return err
 		}
 	}
-	if hasOpenDisk(s, poolName) {
+	if isInPool(s, poolName) && schema.IsAttached.Of(s.Res, s.Host).Get(s.Tree) {
 		s.Done("%s is a member of %s already", s.Host, s.Res)
 		return nil
 	}
 	if schema.Disk.Of(s.Res, s.Host).Exists(s.Tree) {
-		return refusal.Exists.New("for new disks, first: marsadm down "+string(s.Res)+"; marsadm leave-resource "+string(s.Res),
-			"%s is a member already", s.Host)
+		if isInPool(s, poolName) {
+			return refusal.Exists.New("marsadm up "+string(s.Res), "%s is a member already, but its disk is not attached", s.Host)
+		}
+		return refusal.Exists.New(fmt.Sprintf("marsadm move %s %s NODE moves the replica to a pool of another node, and can move it back", s.Res, s.Host),
+			"%s is a member already, with the disk %s", s.Host, schema.Disk.Of(s.Res, s.Host).Get(s.Tree))
 	}
 	err := s.Alone(ctx, func() (err error) {
 		if !slices.Contains(poolrules.HostsOf(pool.Replicas(s.Tree, s.Res)), s.Host) {
@@ -87,6 +91,7 @@ func leaveWithLostDisk(ctx context.Context, s *control.Session, poolName string)
 		return refusal.WouldLoseData.New("--force accepts the loss", "it would lose %v", lost)
 	}
 	if s.DryRun {
+		s.Journal.NoteChange()
 		s.Plan("would take %s out of %s, and let it join with new disks", s.Host, s.Res)
 		return nil
 	}
@@ -96,9 +101,8 @@ func leaveWithLostDisk(ctx context.Context, s *control.Session, poolName string)
 	return replicaops.LeaveResource(ctx, s)
 }
 
-// hasOpenDisk reports whether the host has a working replica in a pool; in any pool if poolName is empty.
-func hasOpenDisk(s *control.Session, poolName string) bool {
+// isInPool reports whether the host has a replica in a pool; in any pool if poolName is empty.
+func isInPool(s *control.Session, poolName string) bool {
 	replica, _ := schema.Placed.Of(s.Res).Get(s.Tree).On(s.Host)
-	return pool.IsMember(s.Tree, s.Res, s.Host) && (poolName == "" || poolName == replica.Pool) &&
-		schema.IsAttached.Of(s.Res, s.Host).Get(s.Tree)
+	return pool.IsMember(s.Tree, s.Res, s.Host) && (poolName == "" || poolName == replica.Pool)
 }

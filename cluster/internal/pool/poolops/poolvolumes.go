@@ -156,7 +156,8 @@ func AddPoolVolume(ctx context.Context, s *control.Session, name string, size in
 		next := schema.Layout.Of(s.Res).Get(s.Tree)
 		switch v, exists := next.Find(name); {
 		case exists && v.Size != size:
-			return refusal.Exists.New("choose another name", "volume %s exists already with %d bytes", name, v.Size)
+			return refusal.Exists.New(rules.SizeHint(volume.DeviceName(s.Res, name), v.Size, size),
+				"volume %s exists already with %d bytes", name, v.Size)
 		case !exists:
 			var err error
 			if next, err = preparePoolVolume(ctx, s, in, size); err != nil {

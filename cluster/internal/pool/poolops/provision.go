@@ -15,6 +15,7 @@ import (
 	"mars/cluster/internal/pool"
 	"mars/cluster/internal/pool/poolrules"
 	"mars/cluster/internal/replica/replicaops"
+	"mars/cluster/status"
 	"mars/internal/format/schema"
 	"mars/internal/sys/lists"
 )
@@ -71,8 +72,11 @@ func wasCreated(s *control.Session, replicas []schema.PlacedReplica) bool {
 
 // orderPlacement writes the placement unless it exists.
 func orderPlacement(s *control.Session, q pool.Request, failed []*diskError) error {
-	if err := poolrules.CheckSameRequest(s.Tree, s.Res, q); err != nil || schema.Placed.Of(s.Res).Exists(s.Tree) {
+	if err := poolrules.CheckSameRequest(s.Tree, s.Res, q); err != nil {
 		return err
+	}
+	if schema.Placed.Of(s.Res).Exists(s.Tree) {
+		return s.Apply(poolrules.PlanRepeatedRequest(s.Tree, s.Res, q))
 	}
 	offers := poolrules.Offers(s.Status())
 	if q.Clone.Source != "" {
@@ -95,6 +99,7 @@ func orderPlacement(s *control.Session, q pool.Request, failed []*diskError) err
 		return err
 	}
 	warnEvacuated(s, replicas...)
+	s.Summarize("create the resource %s of %s on %s", s.Res, status.SizeText(q.Size), describeReplicas(replicas))
 	wish := schema.CopyWish{Copies: q.Copies, Pool: q.Pool, Spread: q.Spread, ReplaceAfter: q.ReplaceAfter, Exact: q.ReplaceAfter > 0}
 	var batch []change.Op
 	if q.Clone.Creator = p.Creator; q.Clone.Source != "" {
@@ -119,7 +124,7 @@ func finishProvision(ctx context.Context, s *control.Session, replicas []schema.
 		})
 	}
 	if err != nil {
-		return operation.WithHint(err, fmt.Sprintf("marsd goes on: repeat the command to wait, or: marsadm delete-resource %s",
+		return operation.WithHint(err, fmt.Sprintf("marsd goes on: repeat the command to wait; marsadm why %s names the obstacle",
 			s.Res))
 	}
 	s.Done("resource %s has %d bytes on %s; primary %s", s.Res, poolrules.PlacedSize(s.Tree, s.Res),

@@ -38,7 +38,7 @@ func RestoreAs(ctx context.Context, s *control.Session, src archiveops.Source, q
 	return src.Continuing(begun).WithPlace(ctx, s, func(p *archive.Place) error {
 		q.Clone = src.Order(p.At.String(), p.Chain.Name)
 		if begun.IsRestore() && !q.Clone.Continues(begun) {
-			return refusal.Exists.New(fmt.Sprintf("marsadm why %s shows the command that continues it; or first: marsadm delete-resource %[1]s", s.Res),
+			return refusal.Exists.New(fmt.Sprintf("marsadm why %s shows the command that continues it; or choose another name", s.Res),
 				"%s is an incomplete restore of another moment", s.Res)
 		}
 		return restorePlace(ctx, s, p, q, begun.IsRestore())
@@ -53,6 +53,7 @@ func restorePlace(ctx context.Context, s *control.Session, p *archive.Place, q p
 			err = Provision(ctx, s, q)
 		}
 		if err == nil {
+			s.Journal.NoteChange()
 			s.Plan("would restore %s", archiveops.Describe(s, p))
 			tellUnrestored(s)
 		}

@@ -103,29 +103,6 @@ func HostsOf(replicas []schema.PlacedReplica) []string {
 	return lists.Map(replicas, func(replica schema.PlacedReplica) string { return replica.Host })
 }
 
-// CheckSameRequest refuses to create a resource whose name is in use, unless it was placed as q asks.
-func CheckSameRequest(t status.Tree, r symlinktree.Resource, q pool.Request) error {
-	p, placed := schema.Placed.Of(r).Lookup(t)
-	hint := fmt.Sprintf("use another name, or first: marsadm delete-resource %s", r)
-	if !placed {
-		if schema.Size.Of(r).Exists(t) || len(symlinktree.Members(t, r)) > 0 {
-			return refusal.Exists.New(hint, "it exists already: members %s", rules.Words(symlinktree.Members(t, r)))
-		}
-		return nil
-	}
-	if slices.ContainsFunc(p.Replicas, func(x schema.PlacedReplica) bool { return schema.Release.Of(r, x.ID).Exists(t) }) {
-		return refusal.New(hint, "a command that deletes its disks has not finished")
-	}
-	hosts := HostsOf(slices.DeleteFunc(pool.Replicas(t, r),
-		func(x schema.PlacedReplica) bool { return x.Replaces != "" }))
-	elsewhere := slices.ContainsFunc(q.Nodes, func(h string) bool { return !slices.Contains(hosts, h) })
-	if size := PlacedSize(t, r); size != q.Size || len(hosts) != q.Copies && pool.WishOf(t, r).Copies != q.Copies || elsewhere || p.Pool != q.Pool ||
-		p.Spread != q.Spread {
-		return refusal.Exists.New(hint, "it exists already with other options: %d bytes on %s", size, rules.Words(hosts))
-	}
-	return nil
-}
-
 // planReleaseDisks orders the host of a replica to delete the disks with a key.
 func planReleaseDisks(r symlinktree.Resource, replica schema.PlacedReplica, key string) change.Op {
 	return change.Set(schema.Release.Of(r, key).To(schema.ReleasedDisks{Host: replica.Host, Pool: replica.Pool}))

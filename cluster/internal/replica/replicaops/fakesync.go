@@ -56,5 +56,6 @@ func fakeSync(ctx context.Context, s *control.Session) error {
 	batch := []change.Op{change.Set(schema.Faked.Of(s.Res, s.Host).To(symlinktree.Faked{All: true, Grown: -1}))}
 	// the map of an incremental sync does not include later differences
 	batch = append(batch, rules.DeleteAll(s.Tree, schema.Resync.Of(s.Res, s.Host).Path)...)
+	s.Summarize("declare the disk of %s on %s equal to that of the primary, without comparing them", s.Res, s.Host)
 	return s.Apply(append(batch, change.Set(schema.SyncStatus.Of(s.Res, s.Host).To(size))))
 }

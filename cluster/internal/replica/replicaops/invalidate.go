@@ -27,6 +27,13 @@ func Invalidate(ctx context.Context, s *control.Session, full bool) error {
 	return s.Alone(ctx, func() error { return invalidate(ctx, s, full) })
 }
 
+// ConfirmSound cautions against Invalidate of a replica that does not need it, and reports whether to go on.
+func ConfirmSound(s *control.Session) bool {
+	return !replicarules.IsSoundSecondary(s.Status()) || s.Caution(fmt.Sprintf("Invalidate %s, too?", s.Res),
+		"the replica of %s on %s has no known fault: invalidate makes it inconsistent until its sync has ended, and can end its snapshots",
+		s.Res, s.Host) == nil
+}
+
 func invalidate(ctx context.Context, s *control.Session, full bool) error {
 	if err := errors.Join(s.NeedDaemon(ctx), s.NeedHost()); err != nil {
 		return err
@@ -82,6 +89,7 @@ func invalidate(ctx context.Context, s *control.Session, full bool) error {
 	if volumesDiffer && !full {
 		x.Why = "its volumes may differ from those of the primary"
 	}
+	s.Summarize("discard the replica of %s on %s, and copy what differs from %s", s.Res, s.Host, src.Host)
 	x.printAmounts(s, volumerules.DataSize(s.Tree, s.Res))
 	for range joinRounds {
 		again, err := invalidateOnce(ctx, s, x)

@@ -15,7 +15,9 @@ import (
 	"mars/cluster/internal/past/pastops"
 	"mars/cluster/internal/replica/membership"
 	"mars/cluster/internal/replica/replicarules"
+	"mars/cluster/internal/volumes/volumerules"
 	"mars/internal/format/schema"
+	"mars/internal/format/volume"
 	"mars/symlinktree"
 )
 
@@ -72,6 +74,9 @@ func joinWithDisk(ctx context.Context, s *control.Session, a rules.Disk) error {
 	if err := cmp.Or(pastops.CheckNotDeleted(s), replicarules.CheckJoin(s.Tree, in)); err != nil {
 		return err
 	}
+	if err := confirmDisks(s, a); err != nil {
+		return err
+	}
 	operation.WarnCopiesDefect(s)
 	member := schema.Disk.Of(s.Res, s.Host).Exists(s.Tree) // with --force
 	err = activateForJoin(ctx, s, in)
@@ -100,6 +105,21 @@ func joinWithDisk(ctx context.Context, s *control.Session, a rules.Disk) error {
 		}
 	}
 	return fmt.Errorf("%w, %d times; try again: marsadm invalidate %s", errRace, joinRounds, s.Res)
+}
+
+// confirmDisks states what a join overwrites, and cautions against disks that are not those of the replica yet.
+func confirmDisks(s *control.Session, a rules.Disk) error {
+	for _, d := range append([]rules.Disk{a}, a.Further...) {
+		s.Summarize("overwrite %s on %s with a replica of %s, copied from %s",
+			d.Path, s.Host, volume.DeviceName(s.Res, d.Volume), schema.Primary.Of(s.Res).Get(s.Tree))
+		if volumerules.HasDisk(s.Tree, s.Res, s.Host, d) {
+			continue
+		}
+		if err := cmp.Or(operation.ConfirmSparse(s, d, "--pool"), operation.ConfirmOverwrite(s, d)); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // removeGuest deletes the guest links of a join that has failed, unless another marsadm has made this host a member meanwhile.

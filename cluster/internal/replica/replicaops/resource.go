@@ -3,6 +3,7 @@
 package replicaops
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 
@@ -12,6 +13,7 @@ import (
 	"mars/cluster/internal/admin/rules"
 	"mars/cluster/internal/replica/membership"
 	"mars/cluster/internal/replica/replicarules"
+	"mars/cluster/status"
 	"mars/internal/format/schema"
 )
 
@@ -25,6 +27,9 @@ func CreateResource(ctx context.Context, s *control.Session, a rules.Disk) error
 		return err
 	}
 	if err := FinishMembership(ctx, s); err != nil {
+		return err
+	}
+	if err := confirmNew(s, a); err != nil {
 		return err
 	}
 	return s.Exclusively(ctx, "", func() error {
@@ -44,13 +49,21 @@ func CreateResource(ctx context.Context, s *control.Session, a rules.Disk) error
 	})
 }
 
+// confirmNew asks its questions before the tree is locked, so that other commands need not wait for the answer.
+func confirmNew(s *control.Session, a rules.Disk) error {
+	if !s.Force && replicarules.CheckNew(s.Tree, s.Res) != nil {
+		return nil
+	}
+	return cmp.Or(operation.ConfirmSparse(s, a, "--size"), operation.ConfirmContent(s, a))
+}
+
 func createWithDisk(ctx context.Context, s *control.Session, a rules.Disk, repeated bool) error {
 	in := replicarules.CreateInput{Res: s.Res, Host: s.Host, Disk: a, Logs: s.Logs().List(string(s.Res)), Force: s.Force,
 		Now: s.Tree.Clock().Now()}
 	// The disk of an existing resource is in use, so it must not be opened before these checks.
 	if !s.Force && !repeated {
 		if err := replicarules.CheckNew(s.Tree, s.Res); err != nil {
-			return err
+			return cmp.Or(replicarules.CheckCreateByMember(s.Tree, s.Res, s.Host, a), err)
 		}
 	}
 	var err error
@@ -78,6 +91,7 @@ func createWithDisk(ctx context.Context, s *control.Session, a rules.Disk, repea
 	if err := s.Trigger(control.ExchangeChanges); err != nil {
 		return err
 	}
+	s.Summarize("create the resource %s of %s with the content of %s, and make %s its primary", s.Res, status.SizeText(p.Size), a.Path, s.Host)
 	operation.TellUnusedRest(s, a, in.DiskSize)
 	s.Done("created resource %s: %d bytes on %s, primary %s", s.Res, p.Size, a.Path, s.Host)
 	if runs, err := s.FindDaemon(ctx); !runs && err == nil {

@@ -35,7 +35,7 @@ func askResync(ctx context.Context, s *control.Session, full, lacks bool) (x res
 		return x, nil
 	}
 	if s.DryRun {
-		s.Plan("would ask marsd what can differ since %s", x.base)
+		s.PlanStep("would ask marsd what can differ since %s", x.base)
 		return x, nil
 	}
 	answer := schema.ResyncAnswer.Of(s.Node, s.Res)

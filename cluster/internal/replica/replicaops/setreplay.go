@@ -36,5 +36,6 @@ func setReplay(ctx context.Context, s *control.Session, n int) error {
 	if err := s.Apply(forget); err != nil {
 		return err
 	}
+	s.Summarize("let the replay of %s on %s go on at the start of log %d", s.Res, s.Host, n)
 	return s.Apply(start)
 }

@@ -2,6 +2,8 @@ package replicarules
 
 import (
 	"fmt"
+	"slices"
+	"strings"
 
 	"mars/cluster/internal/admin/change"
 	"mars/cluster/internal/admin/refusal"
@@ -50,4 +52,16 @@ func PlanRestoreSwitches(t status.Tree, r symlinktree.Resource, host string) (ba
 		}
 	}
 	return back
+}
+
+// IsSoundSecondary reports whether the host is a secondary without a known fault that invalidate would repair.
+func IsSoundSecondary(c *status.Context) bool {
+	r, primary := c.Report(c.Host), c.Designated()
+	losesSplit := c.Split().Found && !slices.ContainsFunc(c.SplitSides(), func(side []string) bool {
+		return slices.Contains(side, c.Host) && slices.Contains(side, primary)
+	})
+	advised := slices.ContainsFunc(c.Findings(r), func(f status.Finding) bool {
+		return slices.Contains(strings.Split(f.On, ", "), c.Host) && strings.Contains(f.Action, "marsadm invalidate ")
+	})
+	return primary != c.Host && status.Unsynced(c.Tree, c.Resource(), c.Host) == nil && !losesSplit && !advised
 }

@@ -88,11 +88,12 @@ func CheckJoin(t status.Tree, in JoinResourceInput) error {
 	unfinished := MustStartOver(t, r, h, schema.JoinCommand)
 	repeated := unfinished && schema.Disk.Of(r, h).Is(t, in.Path)
 	if schema.Disk.Of(r, h).Exists(t) && !in.Force && !repeated && !status.Unconfirmed(t, string(r), h) {
-		hint := cmp.Or(refusal.Hint(volumerules.CheckAllDisks(t, r, h)), fmt.Sprintf("marsadm invalidate %s copies everything again", r))
+		text, hint := difference(t, r, h, in.Disk)
+		hint = cmp.Or(refusal.Hint(volumerules.CheckAllDisks(t, r, h)), hint)
 		if unfinished {
 			hint = fmt.Sprintf("its join with %s has not finished; marsadm leave-resource %s cancels it", schema.Disk.Of(r, h).Get(t), r)
 		}
-		return refusal.Exists.New(hint, "%s is a member already", h)
+		return refusal.Exists.New(hint, "%s is a member already%s", h, text)
 	}
 	if !schema.Address.Of(h).Exists(t) {
 		return refusal.New("", "%s has no address link in the cluster", h)

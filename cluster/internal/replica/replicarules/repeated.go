@@ -1,13 +1,18 @@
 package replicarules
 
 import (
+	"cmp"
+	"fmt"
 	"slices"
 	"strings"
 
+	"mars/cluster/internal/admin/refusal"
 	"mars/cluster/internal/admin/rules"
+	"mars/cluster/internal/volumes/growth"
 	"mars/cluster/internal/volumes/volumerules"
 	"mars/cluster/status"
 	"mars/internal/format/schema"
+	"mars/internal/format/volume"
 	"mars/symlinktree"
 )
 
@@ -24,6 +29,39 @@ func SameMember(t status.Tree, r symlinktree.Resource, host string, a rules.Disk
 func ResourceCreated(t status.Tree, r symlinktree.Resource, host string, a rules.Disk) bool {
 	last := schema.LastPrimary.Of(r).Get(t)
 	return SameMember(t, r, host, a) && (last == host || len(status.Members(t, string(r))) == 1)
+}
+
+// difference names the first word of a that does not fit the member host, and what to do about it.
+func difference(t status.Tree, r symlinktree.Resource, host string, a rules.Disk) (text, hint string) {
+	for _, d := range append([]rules.Disk{a}, a.Further...) {
+		v, err := volumerules.FindVolume(t, r, d.Volume)
+		switch path := growth.Disk(t, r, host, v).Path; {
+		case err != nil || path == "":
+			return ", without the volume " + d.Volume, fmt.Sprintf("marsadm add-volume %s %s %s", r, d.Volume, d.Path)
+		case path != d.Path:
+			word := d.Path
+			if d.Volume != volume.First {
+				word = d.Volume + "=" + d.Path
+			}
+			return ", with the disk " + path, fmt.Sprintf("name that disk; if its content has moved: marsadm set-disk %s %s", r, word)
+		case d.Size != 0 && d.Size != v.Size:
+			return fmt.Sprintf(", with %d bytes", v.Size), rules.SizeHint(volume.DeviceName(r, v.Name), v.Size, d.Size)
+		}
+	}
+	if device := schema.Device.Of(r, host).Get(t); device != a.Device {
+		return ", with the device " + device, "a device keeps its name: write " + device + " after the disk"
+	}
+	return "", ""
+}
+
+// CheckCreateByMember returns the refusal of create-resource on a member; nil on other hosts.
+func CheckCreateByMember(t status.Tree, r symlinktree.Resource, host string, a rules.Disk) error {
+	if !schema.Disk.Of(r, host).Exists(t) || isCreating(t, r, host) || status.Unconfirmed(t, string(r), host) {
+		return nil
+	}
+	text, hint := difference(t, r, host, a)
+	return refusal.Exists.New(cmp.Or(hint, fmt.Sprintf("marsadm primary %s", r)), "it exists already%s",
+		cmp.Or(text, ", and "+host+" is a secondary"))
 }
 
 // JoinUnfinished reports whether a join-resource of an older release has ended before its last step, which opens the disk.

@@ -47,6 +47,7 @@ func RestoreKept(ctx context.Context, s *control.Session, token, from string) er
 	if err := cmp.Or(s.NeedDaemon(ctx), operation.Admit(ctx, s, exclusion.Repair)); err != nil {
 		return err
 	}
+	s.Journal.NoteChange()
 	if err := rules.CheckUnused(s.Tree, s.Res, s.Host, false); err != nil {
 		s.Warn("its users can have the former content in their caches: %v", err)
 	}

@@ -83,6 +83,7 @@ func (x *absorption) start(ctx context.Context) error {
 			return err
 		}
 	}
+	x.other.Summarize("end the resource %s, and give its disks with their data to %s", other, s.Res)
 	err := x.closeOther(ctx)
 	give, end := volumerules.PlanHandDisksOver(s.Tree.Snapshot(), x.in, other)
 	if err == nil {

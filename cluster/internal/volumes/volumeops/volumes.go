@@ -118,6 +118,9 @@ func prepareVolume(ctx context.Context, s *control.Session, in volumerules.Layou
 	} else if size > have {
 		return nil, refusal.New("enlarge the disk, or ask for less", "size %d is more than the %d bytes of %s", size, have, a.Path)
 	}
+	if err := operation.ConfirmContent(s, a); err != nil {
+		return nil, err
+	}
 	next, err := volumerules.NewLayout(s.Tree, s.Res, a.Volume, size)
 	if err != nil {
 		return nil, err
@@ -250,7 +253,11 @@ func giveDisk(ctx context.Context, s *control.Session, v volume.Volume, a rules.
 		s.Done("%s is the disk of %s on %s already", a.Path, device, s.Host)
 		return nil
 	case primary:
-		return refusal.Exists.New("choose another name", "volume %s exists already: %d bytes on %s",
+		hint := "choose another name"
+		if growth.Disk(s.Tree, s.Res, s.Host, v).Path == a.Path {
+			hint = rules.SizeHint(device, v.Size, a.Size)
+		}
+		return refusal.Exists.New(hint, "volume %s exists already: %d bytes on %s",
 			v.Name, v.Size, growth.Disk(s.Tree, s.Res, s.Host, v).Path)
 	}
 	if err := volumerules.CheckGiveDisk(s.Tree, s.Res, s.Host, v, a); err != nil {
@@ -263,6 +270,10 @@ func giveDisk(ctx context.Context, s *control.Session, v volume.Volume, a rules.
 	if err := volumerules.CheckDiskSize(s.Tree, s.Res, a, have); err != nil {
 		return err
 	}
+	if err := operation.ConfirmOverwrite(s, a); err != nil {
+		return err
+	}
+	s.Summarize("overwrite %s on %s with a replica of %s", a.Path, s.Host, device)
 	if err := s.Apply([]change.Op{volumerules.PlanDisk(s.Res, s.Host, v, a.Path)}); err != nil {
 		return err
 	}

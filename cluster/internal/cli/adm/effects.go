@@ -1,0 +1,27 @@
+package adm
+
+import "mars/cluster/internal/admin/effect"
+
+// withEffects runs a command. Then it records whether that has changed something, and prints the effects of a dry run.
+func (s *session) withEffects(v *verb, run func() error) error {
+	if !v.changes() && !v.writesFiles {
+		return run()
+	}
+	s.Journal = new(effect.Journal)
+	err := run()
+	if s.DryRun && err != nil {
+		return err
+	}
+	if s.DryRun && s.Tree != nil {
+		for _, text := range s.Journal.Sentences(s.Tree) {
+			s.Plan("would %s", text)
+		}
+	}
+	changed := s.Journal.Changed(err == nil)
+	s.record(func(d *resultDocument) {
+		if d.Changed = d.Changed || changed; s.Res != "" {
+			d.of(string(s.Res)).Changed = changed
+		}
+	})
+	return err
+}
