@@ -123,7 +123,9 @@ func (e *edit) sentences(t status.Tree) []string {
 		case schema.ReleasedDisks:
 			return one("delete disks of %s in the pool %s on %s", e.Res, v.Pool, v.Host)
 		case schema.OrderedDisk:
-			return one("give %s pool disks of %s, and use all of that", volume.DeviceName(e.Res, v.Volume), status.SizeText(v.Size))
+			if v.Start == 0 { // else the volume is new, and has its own sentence
+				return one("enlarge %s and its pool disks to %s, which cannot be undone", volume.DeviceName(e.Res, v.Volume), status.SizeText(v.Size))
+			}
 		case schema.VerifyOrder:
 			return one(verifyWordings[v.Mode], e.Res)
 		case schema.LiveHandover:

@@ -135,8 +135,7 @@ func planClone(ctx context.Context, s, target *control.Session, q pool.Request) 
 			return err
 		}
 	}
-	s.Journal.NoteChange()
-	s.Plan("would copy all volumes of that snapshot to %s", target.Res)
+	target.Summarize("copy all volumes of that snapshot to %s", target.Res)
 	tellUncloned(s, target.Res)
 	return nil
 }

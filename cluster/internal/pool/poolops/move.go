@@ -69,7 +69,7 @@ func Move(ctx context.Context, s *control.Session, m poolrules.Move) error {
 		return err
 	case s.DryRun:
 		s.Journal.NoteChange()
-		s.Plan("would wait until %s has a replica, and then remove that of %s", m.To, m.From)
+		s.Plan("would remove the replica of %s on %s as soon as %s has a complete one", s.Res, m.From, m.To)
 		planSettings(s, m)
 		return nil
 	case s.NoWait:
