@@ -38,6 +38,9 @@ func Provision(ctx context.Context, s *control.Session, q pool.Request) error {
 	if err := replicaops.FinishDeletion(s); err != nil {
 		return err
 	}
+	if err := finishWithdrawal(ctx, s); err != nil {
+		return err
+	}
 	q.Preferred = append(slices.Clone(q.Preferred), s.Host)
 	var failed []*diskError
 	for {
@@ -56,14 +59,29 @@ func Provision(ctx context.Context, s *control.Session, q pool.Request) error {
 		}
 		s.Warn("%v", err)
 		failed = append(failed, disk)
-		settings := rules.DeleteAll(s.Tree, schema.WantedCopies.Of(s.Res).Path, schema.Activation.Of(s.Res).Path, schema.Incomplete.Of(s.Res).Path)
-		if err := s.Undoing().Apply(poolrules.PlanUnplace(s.Tree, s.Res, settings)); err != nil {
-			return err
-		}
-		if err := awaitReleased(ctx, s); err != nil {
+		if err := withdrawPlacement(ctx, s); err != nil {
 			return err
 		}
 	}
+}
+
+// withdrawPlacement takes back the order for a resource that no node has created, and waits until its disks are deleted.
+func withdrawPlacement(ctx context.Context, s *control.Session) error {
+	settings := rules.DeleteAll(s.Tree, schema.WantedCopies.Of(s.Res).Path, schema.Activation.Of(s.Res).Path, schema.Incomplete.Of(s.Res).Path)
+	if err := s.Undoing().Apply(poolrules.PlanUnplace(s.Tree, s.Res, settings)); err != nil {
+		return err
+	}
+	return awaitReleased(ctx, s)
+}
+
+// finishWithdrawal completes the withdrawPlacement of a killed command.
+func finishWithdrawal(ctx context.Context, s *control.Session) error {
+	replicas := schema.Placed.Of(s.Res).Get(s.Tree).Replicas
+	released := func(r schema.PlacedReplica) bool { return schema.Release.Of(s.Res, r.ID).Exists(s.Tree) }
+	if s.DryRun || schema.Size.Of(s.Res).Exists(s.Tree) || wasCreated(s, replicas) || !slices.ContainsFunc(replicas, released) {
+		return nil
+	}
+	return withdrawPlacement(ctx, s)
 }
 
 func wasCreated(s *control.Session, replicas []schema.PlacedReplica) bool {
