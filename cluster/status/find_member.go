@@ -47,6 +47,9 @@ func (x *finder) replicas() {
 			continue
 		}
 		x.oneWayConnection(m)
+		if slices.ContainsFunc(x.Findings, func(f condition.Finding) bool { return f.Name == "join-unfinished" && f.About == m.Host }) {
+			continue // its switches and its position are incomplete
+		}
 		if volumestatus.FindOlderRelease(x.Finder, m.Host) || volumestatus.FindOtherVolumes(x.Finder, m.Host) {
 			continue
 		}

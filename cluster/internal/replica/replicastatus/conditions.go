@@ -69,10 +69,19 @@ func Find(x *condition.Finder) (explained bool) {
 		if creates && membership.Overtaken(x.Tree, x.Res, host) {
 			creates = false
 			f.Effect, f.Action = "another node has created it meanwhile. The action cancels this creation", "marsadm leave-resource "+string(x.Res)
+		} else if !creates && lacksSource(x, host) {
+			f.Effect = "it has no primary to copy from. The action cancels the join; with a primary, the repeated join-resource completes it"
+			f.Action = "marsadm leave-resource " + string(x.Res)
 		}
 		explained = explained || host == x.Host || creates
 	}
 	return explained
+}
+
+// lacksSource reports whether the join of host has to start over, and no member is designated as primary.
+func lacksSource(x *condition.Finder, host string) bool {
+	opens := schema.Replay.Of(x.Res, host).Exists(x.Tree) && schema.Attach.Of(x.Res, host).Get(x.Tree)
+	return !opens && schema.Primary.Of(x.Res).Is(x.Tree, symlinktree.NoHost)
 }
 
 // diskWords returns the arguments of an unfinished command for the volumes that the resource has now.
