@@ -219,7 +219,7 @@ func (m *model) renew() {
 		m.require(c.on, c.args...)
 	}
 	var now state
-	if !m.await(answerTime, func() (ok bool) { now, ok = m.readSuccessor(c.on); return ok }) {
+	if !m.await(answerTime, func() (ok bool) { now, ok = m.readSuccessor(c.on); return ok }) && !m.w.failed() {
 		m.w.violation("new-device", "%q has succeeded, and %s gets no device: %+v", c, c.on.name, c.on.why().Reasons)
 	}
 	if m.w.failed() {
