@@ -149,7 +149,7 @@ func (in *intake) merge(ctx context.Context) error {
 // then lacks it, and the peer would count as stopped.
 func withoutLaterHeartbeats(entries []transport.TreeEntry, digests symlinktree.Stamp) []transport.TreeEntry {
 	return slices.DeleteFunc(entries, func(e transport.TreeEntry) bool {
-		started := schema.Alive.Row.Matches(e.Path) && symlinktree.Switch(e.Value)
+		started := schema.Alive.Row.Matches(e.Path) && schema.Alive.Of("").Parse(e.Value).V
 		return symlinktree.Stamp(e.Stamp) > digests && symlinktree.IsBeacon(e.Path) && !started
 	})
 }
