@@ -51,3 +51,19 @@ func AwaitedMembers(t symlinktree.Reader, r symlinktree.Resource) []string {
 func AwaitedReplicas(t schema.Getter, r symlinktree.Resource) []schema.PlacedReplica {
 	return slices.DeleteFunc(Replicas(t, r), func(x schema.PlacedReplica) bool { return schema.GivenUp(t, r, x.Host) })
 }
+
+// replaced reports whether a replica was ordered in place of the copy of a host, by marsd or by set-copies.
+func replaced(t schema.Getter, r symlinktree.Resource, host string) bool {
+	return slices.ContainsFunc(Replicas(t, r), func(x schema.PlacedReplica) bool { return x.Queued && x.Inherits == host && x.Host != host })
+}
+
+// MayGiveUp reports whether the administrator has asked for a replacement of the copy of a host.
+func MayGiveUp(t schema.Getter, r symlinktree.Resource, host string) bool {
+	return Patience(t, r) > 0 || replaced(t, r, host)
+}
+
+// ResyncRefused reports whether marsd on host has taken its invalidation back because of a loss. Only that node knows it.
+func ResyncRefused(t schema.Getter, r symlinktree.Resource, host string) bool {
+	runs, exists := schema.Resyncing.Of(r, host).Lookup(t)
+	return exists && !runs
+}

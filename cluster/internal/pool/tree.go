@@ -69,6 +69,18 @@ func Replicas(t schema.Getter, r symlinktree.Resource) []schema.PlacedReplica {
 	})
 }
 
+// AllReplicas is Replicas with the members that have disks of their own.
+func AllReplicas(t symlinktree.Reader, r symlinktree.Resource) []schema.PlacedReplica {
+	all := Replicas(t, r)
+	for _, m := range symlinktree.Members(t, r) {
+		if !slices.ContainsFunc(all, func(x schema.PlacedReplica) bool { return x.Host == m }) {
+			former, _ := schema.Placed.Of(r).Get(t).On(m)
+			all = append(all, schema.PlacedReplica{Host: m, ID: former.ID})
+		}
+	}
+	return all
+}
+
 // Report returns what the host of a replica has reported about it.
 func Report(t schema.Getter, r symlinktree.Resource, replica schema.PlacedReplica) (schema.DiskReport, bool) {
 	if report := schema.PoolReport.Of(r, replica.Host).Get(t); report.ID == replica.ID {

@@ -72,7 +72,7 @@ func Run(ctx context.Context, tree *symlinktree.Tree, env control.Env, specs []p
 	}
 	defer a.wg.Wait()
 	a.wg.Go(func() { (&replacer{agent: a}).run(ctx) })
-	a.wg.Go(func() { (&resyncer{agent: a}).run(ctx) })
+	a.wg.Go(func() { (&resyncer{agent: a, refused: make(map[symlinktree.Resource]string)}).run(ctx) })
 	if a.scan(ctx); len(specs) == 0 {
 		return
 	}

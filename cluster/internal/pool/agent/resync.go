@@ -8,9 +8,11 @@ import (
 
 	"mars/cluster/internal/admin/change"
 	"mars/cluster/internal/admin/control"
-	"mars/cluster/internal/admin/rules"
+	"mars/cluster/internal/pool"
 	"mars/cluster/internal/pool/poolrules"
 	"mars/cluster/internal/replica/replicaops"
+	"mars/cluster/internal/volumes/growth"
+	"mars/cluster/status"
 	"mars/internal/format/schema"
 	"mars/internal/sys/lists"
 	"mars/internal/sys/logkey"
@@ -24,6 +26,7 @@ const resyncInterval = 3 * time.Second
 type resyncer struct {
 	*agent
 	standstills
+	refused map[symlinktree.Resource]string // the poolrules.ResyncBasis of an attempt that would have lost data
 }
 
 func (x *resyncer) run(ctx context.Context) {
@@ -39,7 +42,12 @@ func (x *resyncer) round(ctx context.Context) {
 	running := len(lists.Filter(all, func(r symlinktree.Resource) bool { return schema.IsSyncing.Of(r, x.node).Get(c.Tree) }))
 	for _, r := range all {
 		var err error
-		if schema.Resyncing.Of(r, x.node).Exists(c.Tree) {
+		if pool.ResyncRefused(c.Tree, r, x.node) {
+			if x.refused[r] != poolrules.ResyncBasis(about(c, r)) || schema.IsPrimary.Of(r, x.node).Get(c.Tree) {
+				delete(x.refused, r)
+				err = x.finish(r, nil)
+			}
+		} else if schema.Resyncing.Of(r, x.node).Exists(c.Tree) {
 			err = x.resume(ctx, r)
 		} else if poolrules.ResyncDue(about(c, r), x.of(r)) && running < poolrules.MaxReplacements {
 			x.restart(r, x.node)
@@ -71,22 +79,30 @@ func (x *resyncer) resync(ctx context.Context, r symlinktree.Resource) error {
 	if err := x.session(r).Apply(begun); err != nil {
 		return err
 	}
-	s.Observer = &lossGuard{Observer: s.Observer}
-	return x.invalidate(ctx, s)
+	delete(x.refused, r)
+	guard, basis := &lossGuard{Observer: s.Observer}, poolrules.ResyncBasis(s.Status())
+	s.Observer = guard
+	consistent := status.Unsynced(s.Tree, r, x.node) == nil || growth.ConsistentSize(s.Tree, r, x.node) > 0
+	err = x.invalidate(ctx, s, func() bool { return consistent && !poolrules.HasOtherSecondary(x.session(r).Status()) })
+	if guard.loss != nil {
+		x.refused[r] = basis
+	}
+	return err
 }
 
 // invalidate is marsadm invalidate. After an error resume goes on.
-func (x *resyncer) invalidate(ctx context.Context, s *control.Session) error {
+func (x *resyncer) invalidate(ctx context.Context, s *control.Session, needsKept func() bool) error {
 	ctx, cancel := s.Within(ctx, s.Timeout)
 	defer cancel()
-	if err := replicaops.Invalidate(ctx, s, false); err != nil {
+	u := replicaops.Unattended{Stamp: schema.Resyncing.Of(s.Res, x.node).Read(x.tree).Stamp, NeedsKept: needsKept}
+	if err := u.Invalidate(ctx, s); err != nil {
 		return err
 	}
 	return x.finish(s.Res, nil)
 }
 
 // resume follows an invalidation that has failed, or during which marsd has ended. It completes one that has discarded the
-// replica, and takes any other back.
+// replica, and takes any other back. A switch that an administrator has turned off stays off.
 func (x *resyncer) resume(ctx context.Context, r symlinktree.Resource) error {
 	s, err := x.session(r).Reopen()
 	switch {
@@ -95,9 +111,18 @@ func (x *resyncer) resume(ctx context.Context, r symlinktree.Resource) error {
 	case !schema.Disk.Of(r, x.node).Exists(s.Tree):
 		return x.finish(r, nil)
 	case schema.SyncStatus.Of(r, x.node).Get(s.Tree) == 0 && !schema.Attach.Of(r, x.node).Get(s.Tree):
-		return x.invalidate(ctx, s)
+		if _, paused := poolrules.PlanResume(s.Tree, r, x.node); paused {
+			return nil
+		}
+		return x.invalidate(ctx, s, nil)
 	}
-	return s.Alone(ctx, func() error { return x.finish(r, rules.PlanSwitches(r, x.node, true)) })
+	return s.Alone(ctx, func() error {
+		batch, _ := poolrules.PlanResume(s.Tree, r, x.node)
+		if x.refused[r] != "" {
+			return x.session(r).Apply(append(batch, change.Set(schema.Resyncing.Of(r, x.node).To(false))))
+		}
+		return x.finish(r, batch)
+	})
 }
 
 // finish applies a batch, and removes the link that resume follows.

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 
 	"mars/cluster/internal/admin/change"
 	"mars/cluster/internal/admin/control"
@@ -46,7 +47,7 @@ func whileReplicasLive(s *control.Session) *control.Session {
 		if _, incomplete := schema.CloneOf(s.Tree, s.Res); !incomplete {
 			return nil
 		}
-		for _, r := range pool.Replicas(s.Tree, s.Res) {
+		for _, r := range pool.AllReplicas(s.Tree, s.Res) {
 			if _, err := s.Tree.Rescan(schema.HostStatusDir.Of(r.Host).Path); err != nil {
 				return err
 			}
@@ -99,12 +100,22 @@ func (c *copying) run(ctx context.Context, order schema.CloneOrder, overwrite bo
 // source. It returns when the device is there.
 func (c *copying) finish(ctx context.Context) error {
 	missing := func(r schema.PlacedReplica) string {
+		if r.ID == "" && !schema.Disk.Of(c.Res, r.Host).Exists(c.Tree) {
+			return "" // it has left
+		}
 		if at := position.Start(schema.Replay.Of(c.Res, r.Host).Get(c.Tree)); extent.After(c.end, at) {
 			return fmt.Sprintf("%s is at %v of %v", r.Host, at, c.end)
 		}
 		return missingReplica(c.Session, r.Host)
 	}
-	for _, r := range pool.Replicas(c.Tree, c.Res) {
+	for done := map[string]bool{}; ; {
+		all := pool.AllReplicas(c.Tree, c.Res) // a member can join during a wait
+		i := slices.IndexFunc(all, func(r schema.PlacedReplica) bool { return !done[r.Host] })
+		if i < 0 {
+			break
+		}
+		r := all[i]
+		done[r.Host] = true
 		if err := awaitReplicas(ctx, c.Measuring(control.CatchUp(r.Host)), r.Host+" has the data", []schema.PlacedReplica{r}, missing); err != nil {
 			return operation.WithHint(err, fmt.Sprintf("marsadm why %s", c.Res))
 		}

@@ -110,7 +110,12 @@ func hasStalled(t status.Tree, host string) bool {
 // has heard half of the cluster for the whole time of the wish: before that, it cannot tell that the other node was away.
 func mayReplace(c *status.Context, heardHalfFor time.Duration) bool {
 	patience := pool.Patience(c.Tree, c.Resource())
-	return patience > 0 && heardHalfFor >= patience && pool.HearsHalf(c.Tree, c.Silent) && rules.Serves(c.Tree, c.Resource(), c.Node)
+	return patience > 0 && mayJudge(c, heardHalfFor, patience)
+}
+
+// mayJudge reports whether this node is the primary, and has heard half of the cluster for span.
+func mayJudge(c *status.Context, heardHalfFor, span time.Duration) bool {
+	return heardHalfFor >= span && pool.HearsHalf(c.Tree, c.Silent) && rules.Serves(c.Tree, c.Resource(), c.Node)
 }
 
 // PlanReplacement is PlanCopies for marsd.

@@ -1,6 +1,7 @@
 package poolrules
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"time"
@@ -8,9 +9,11 @@ import (
 	"mars/cluster/internal/admin/change"
 	"mars/cluster/internal/pool"
 	"mars/cluster/internal/replica/replicarules"
+	"mars/cluster/internal/verify/verifystate"
 	"mars/cluster/internal/volumes/volumerules"
 	"mars/cluster/status"
 	"mars/internal/format/schema"
+	"mars/internal/sys/lists"
 	"mars/logfile"
 	"mars/symlinktree"
 )
@@ -34,6 +37,8 @@ func PlanOverdue(c *status.Context, heardHalfFor time.Duration, unchanged Unchan
 	t, r, census := c.Tree, c.Resource(), CensusOf(c)
 	patience, decides := pool.Patience(t, r), mayReplace(c, heardHalfFor)
 	supplies := slices.Contains(pool.Hosts(census.In(pool.Sound)), c.Node) && !schema.HasEmergency.Of(r, c.Node).Get(t)
+	span := cmp.Or(patience, minStandstill)
+	givesUp, remains := mayJudge(c, heardHalfFor, span), len(intactHosts(c, census)) > 0
 	var overdue []string
 	for _, x := range census.List {
 		if x.Host == c.Node || x.State == pool.Left {
@@ -45,8 +50,9 @@ func PlanOverdue(c *status.Context, heardHalfFor time.Duration, unchanged Unchan
 		if patience > 0 && pool.Stalled(t, r, replica) || decides && supplies && x.State == pool.Arriving && standsStill(c, replica, unchanged) {
 			next.Stalled = pool.Progress(t, r, replica)
 		}
-		due := decides && x.Away() && x.For >= patience && (census.Spare(x.Host) || spaceIsShort(c))
-		stays := patience > 0 && x.Away() && schema.GivenUp(t, r, x.Host)
+		dispensable := remains && x.Away() && pool.MayGiveUp(t, r, x.Host)
+		due := dispensable && givesUp && x.For >= span && (census.Spare(x.Host) || spaceIsShort(c))
+		stays := dispensable && schema.GivenUp(t, r, x.Host)
 		if next.Outdated = lacksLog(c, x.Host, old.GivenUp); due || stays || next.Outdated {
 			next.GivenUp, next.Log = true, schema.Replay.Of(r, x.Host).Get(t).Seq
 		}
@@ -63,6 +69,15 @@ func PlanOverdue(c *status.Context, heardHalfFor time.Duration, unchanged Unchan
 		}
 	}
 	return batch
+}
+
+// intactHosts returns the hosts of the sound copies that have no defect and no disk error, and are not before a gap.
+func intactHosts(c *status.Context, census pool.Census) []string {
+	t, r := c.Tree, c.Resource()
+	verdicts := verifystate.Verdicts(t, r, symlinktree.Members(t, r))
+	return lists.Filter(pool.Hosts(census.In(pool.Sound)), func(m string) bool {
+		return verdicts[m].Defect.Kind == "" && schema.DiskError.Of(r, m).Get(t) == 0 && (m == c.Designated() || c.BehindHole(m) == "")
+	})
 }
 
 // OverdueHosts returns the hosts with a verdict, also if it does not count any more.

@@ -38,6 +38,7 @@ func TestPlanOverdue(t *testing.T) {
 	const (
 		givenUp, outdated, stalled = `{"given_up":true,"log":1}`, `{"given_up":true,"log":1,"outdated":true}`, `{"stalled":"cccccccc,0"}`
 		syncs, wasGivenUp          = "syncstatus-c 0 ", "defaults/overdue-b " + givenUp + " "
+		byHand                     = `defaults/copies {"copies":2} placement {"replicas":[{"host":"c","id":"cccccccc","queued":true,"inherits":"b"}]} `
 	)
 	for name, tt := range map[string]struct {
 		silent, links string
@@ -55,6 +56,11 @@ func TestPlanOverdue(t *testing.T) {
 		"the new copy is incomplete":  {silent: "b", links: syncs},
 		"... and space is short":      {silent: "b", links: syncs, free: 19, b: givenUp},
 		"... near an emergency limit": {silent: "b", links: syncs + "todo-a/emergency-limit 40", free: 50, b: givenUp},
+		"... but a has a defect":      {silent: "b", links: syncs + unreadable("a"), free: 19},
+		"... or gets a disk error":    {silent: "b", links: syncs + wasGivenUp + "actual-a/disk-error -5", free: 19},
+		"it is replaced by hand":      {silent: "b", links: byHand, b: givenUp},
+		"... by an incomplete copy":   {silent: "b", links: byHand + syncs},
+		"... and returns":             {links: byHand + wasGivenUp},
 		"it returns in time":          {links: wasGivenUp},
 		"it returns too late":         {links: wasGivenUp, oldest: 2, b: outdated},
 		"... and was invalidated":     {links: wasGivenUp + "replay-b log-000000002-a,0,0", oldest: 2},
@@ -102,13 +108,49 @@ func TestCheckResync(t *testing.T) {
 		"actsize-c 4096":                  "too small",
 		"actual-c/protected 1":            "protects",
 		"actual-a/disk-error -5":          "not sound",
-		"actual-a/has-emergency 1":        "emergency",
-		"data-b " + symlinktree.Deleted + " verified-a " + odd: "last right copy",
+		unreadable("a"):                   "not sound",
+		`defaults/overdue-b {"given_up":true,"log":1} verified-a ` + odd: "last right copy",
+		"actual-a/has-emergency 1":                                       "emergency",
+		"data-b " + symlinktree.Deleted + " verified-a " + odd:           "last right copy",
 	} {
 		c := replacedByC("", behind+links, 1, 100)
 		c.Node = "c"
 		if err := CheckResync(c); (err == nil) != (want == "") || err != nil && !strings.Contains(err.Error(), want) {
 			t.Errorf("with %q: %v, want %q", links, err, want)
 		}
+	}
+}
+
+// unreadable returns the link by which verify reports a range that host cannot read.
+func unreadable(host string) string {
+	defect := schema.Defect{Kind: schema.DefectUnreadable, Bytes: 4096, Unreadable: 4096, Count: 1, Spans: schema.Spans{{Len: 4096}}}
+	return "verified-" + host + " " + schema.VerifyVerdict{Order: 1, Outcome: schema.CopyDifferent, Defect: defect}.String()
+}
+
+func TestResyncBasis(t *testing.T) {
+	var first string
+	for _, tt := range []struct {
+		silent, links string
+		other, same   bool
+	}{
+		{other: true, same: true},
+		{links: "actual-c/is-attached 0", other: true, same: true},
+		{links: "replay-a log-000000001-a,8192,0 replay-c log-000000001-a,8192,0", other: true},
+		{links: unreadable("b")},
+		{silent: "b"},
+	} {
+		c := replacedByC(tt.silent, tt.links, 1, 100)
+		c.Node = "c"
+		basis := ResyncBasis(c)
+		if first = cmp.Or(first, basis); HasOtherSecondary(c) != tt.other || (basis == first) != tt.same {
+			t.Errorf("%+v: the basis is %q, and was %q", tt, basis, first)
+		}
+	}
+}
+
+func TestAllReplicasHasOwnDisks(t *testing.T) {
+	c := replacedByC("", "data-d /dev/own", 1, 100)
+	if got := strings.Join(HostsOf(pool.AllReplicas(c.Tree, "r")), " "); got != "a b c d" {
+		t.Errorf("a clone waits for %q, want a b c d", got)
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"mars/cluster/history"
+	"mars/cluster/internal/admin/change"
 	"mars/cluster/internal/admin/rules"
 	"mars/cluster/internal/pool"
 	"mars/cluster/internal/replica/replicarules"
@@ -14,8 +15,10 @@ import (
 	"mars/cluster/internal/volumes/growth"
 	"mars/cluster/internal/volumes/volumerules"
 	"mars/cluster/status"
+	"mars/internal/format/position"
 	"mars/internal/format/schema"
 	"mars/internal/format/volume"
+	"mars/symlinktree"
 )
 
 // ResyncDue reports whether the copy of this node has stood before writes that are in no log for the time of the wish.
@@ -45,7 +48,7 @@ func CheckResync(c *status.Context) error {
 		size := volumerules.DiskSizeOf(t, r, c.Node, v.Name)
 		return growth.Disk(t, r, c.Node, v).Path != "" && size > 0 && size < v.Size
 	}
-	switch kind, lost := history.Read(t, r).Relate(c.Node, primary).Kind, loss.Of(t, r, step, c.Real); {
+	switch kind, lost := history.Read(t, r).Relate(c.Node, primary).Kind, loss.Of(withoutAway(c, census), r, step, c.Real); {
 	case !slices.Contains(pool.Hosts(census.List), c.Node):
 		return errors.New("this is a backup node")
 	case heldBack(t, r, c.Node):
@@ -58,8 +61,53 @@ func CheckResync(c *status.Context) error {
 		return fmt.Errorf("it can have writes that %s lacks", primary)
 	case len(lost) > 0:
 		return fmt.Errorf("it would lose %v", lost)
-	case !rules.Serves(t, r, primary) || !slices.Contains(pool.Hosts(census.In(pool.Sound)), primary):
+	case !rules.Serves(t, r, primary) || !slices.Contains(intactHosts(c, census), primary):
 		return fmt.Errorf("the copy on the primary %s is not sound", primary)
 	}
 	return nil
+}
+
+// withoutAway returns the tree without the other members that are away or given up: they may never return.
+func withoutAway(c *status.Context, census pool.Census) status.Tree {
+	t, r, lost := c.Tree, c.Resource(), pool.Hosts(census.In(pool.Lost))
+	var gone []change.Op
+	for _, m := range symlinktree.Members(t, r) {
+		if m != c.Node && m != c.Designated() && (c.Silent(m) || slices.Contains(lost, m) || schema.GivenUp(t, r, m)) {
+			gone = append(gone, change.Delete(schema.Disk.Of(r, m).Path))
+		}
+	}
+	return change.After(t, gone...)
+}
+
+// HasOtherSecondary reports whether a further secondary can take over during a sync of this node.
+func HasOtherSecondary(c *status.Context) bool {
+	return slices.ContainsFunc(intactHosts(c, CensusOf(c)), func(m string) bool { return m != c.Node && m != c.Designated() })
+}
+
+// ResyncBasis returns a text that changes when a refused invalidation of the copy of this node deserves another attempt.
+func ResyncBasis(c *status.Context) string {
+	t, r := c.Tree, c.Resource()
+	var snapshots []string
+	for at := range schema.Snapshot.Row.In(t.List(schema.StatusDir.Of(r, c.Node).Path)) {
+		if s, ok := schema.Snapshot.Of(r, c.Node, at.Key).Lookup(t); ok && s.Ended == "" && !s.Temporary {
+			snapshots = append(snapshots, at.Key)
+		}
+	}
+	return fmt.Sprint(position.Start(schema.Replay.Of(r, c.Node).Get(t)), snapshots, HasOtherSecondary(c))
+}
+
+// PlanResume turns on the switches that the invalidation by marsd has turned off, with the stamp of the link resyncing.
+// paused is true if an administrator has turned one off since.
+func PlanResume(t status.Tree, r symlinktree.Resource, host string) (batch []change.Op, paused bool) {
+	begun := schema.Resyncing.Of(r, host).Read(t).Stamp
+	for _, sw := range replicarules.CloseOrder {
+		switch now := sw.Of(r, host).Read(t); {
+		case now.V:
+		case now.Stamp > begun:
+			paused = true
+		default:
+			batch = append(batch, change.Set(sw.Of(r, host).To(true)))
+		}
+	}
+	return batch, paused
 }

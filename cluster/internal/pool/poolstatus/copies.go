@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"mars/cluster/internal/pool"
+	"mars/cluster/internal/state/buildtag"
 	"mars/cluster/internal/state/condition"
 	"mars/cluster/internal/state/exclusion"
 	"mars/cluster/internal/state/loss"
@@ -49,11 +50,24 @@ func findOverdue(x *condition.Finder, census pool.Census) {
 		if replica, _ := schema.Placed.Of(r).Get(t).On(c.Host); pool.Stalled(t, r, replica) {
 			x.Add("copy-stalled", link, "member", c.Host)
 		} else if c.Away() && schema.GivenUp(t, r, c.Host) {
-			x.Add("copy-given-up", link, "member", c.Host)
+			findGivenUp(x, link, c.Host)
+		} else if pool.ResyncRefused(t, r, c.Host) {
+			x.Add("copy-sync-refused", schema.Resyncing.Of(r, c.Host).Path, "member", c.Host)
 		} else if pool.Outdated(t, r, c.Host) && !x.Faulty(c.Host) { // a fault has its own condition
 			x.Add("copy-outdated", link, "member", c.Host)
 		}
 	}
+}
+
+// findGivenUp reports a copy that is given up. A member before version 0.5 does not know that verdict.
+func findGivenUp(x *condition.Finder, link, host string) {
+	for _, m := range x.Members {
+		if m != host && !x.Silent(m) && !buildtag.Supports(x.Tree, m, schema.HoldsMembers) {
+			x.Add("copy-holds-logs", link, "member", host, "keeper", m, "on", x.OrderingHost(x.Designated(), x.Members))
+			return
+		}
+	}
+	x.Add("copy-given-up", link, "member", host)
 }
 
 func isMove(op exclusion.Operation) bool { return op.Kind == exclusion.Move }

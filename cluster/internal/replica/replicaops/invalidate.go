@@ -19,12 +19,12 @@ import (
 	"mars/cluster/internal/state/loss"
 	"mars/cluster/internal/volumes/volumerules"
 	"mars/internal/format/schema"
-	"mars/internal/sys/lists"
+	"mars/symlinktree"
 )
 
 // Invalidate discards the replica and copies what differs. With full it compares everything.
 func Invalidate(ctx context.Context, s *control.Session, full bool) error {
-	return s.Alone(ctx, func() error { return invalidate(ctx, s, full) })
+	return s.Alone(ctx, func() error { return invalidate(ctx, s, full, Unattended{}) })
 }
 
 // ConfirmSound cautions against Invalidate of a replica that does not need it, and reports whether to go on.
@@ -34,7 +34,18 @@ func ConfirmSound(s *control.Session) bool {
 		s.Res, s.Host) == nil
 }
 
-func invalidate(ctx context.Context, s *control.Session, full bool) error {
+// Unattended has what differs for an invalidation that marsd runs by itself.
+type Unattended struct {
+	Stamp     symlinktree.Stamp // of the switches that it turns off, which tells them from those of an administrator
+	NeedsKept func() bool       // reports whether it is a loss if the replica cannot keep its state
+}
+
+// Invalidate discards the replica and copies what differs.
+func (u Unattended) Invalidate(ctx context.Context, s *control.Session) error {
+	return s.Alone(ctx, func() error { return invalidate(ctx, s, false, u) })
+}
+
+func invalidate(ctx context.Context, s *control.Session, full bool, u Unattended) error {
 	if err := errors.Join(s.NeedDaemon(ctx), s.NeedHost()); err != nil {
 		return err
 	}
@@ -73,12 +84,12 @@ func invalidate(ctx context.Context, s *control.Session, full bool) error {
 		until = []schema.Flag{schema.IsSyncing, schema.IsAttached}
 	}
 	before, volumesDiffer := replicarules.PlanRestoreSwitches(s.Tree, s.Res, s.Host), volumerules.VolumesDiffer(s.Tree, s.Res, s.Host, src.Host)
-	if err := CloseDisk(ctx, s, until...); err != nil {
+	if err := closeDiskAt(ctx, s, u.Stamp, until); err != nil {
 		return err
 	}
 	x, err := askResync(ctx, s, full || volumesDiffer, replicarules.LacksLog(now))
 	if err == nil {
-		err = keepState(ctx, s)
+		err = keepState(ctx, s, u.NeedsKept)
 	}
 	if err == nil && !s.Force && !s.DryRun {
 		err = confirmSameSource(ctx, s, src.Host)
@@ -137,6 +148,11 @@ func confirmSameSource(ctx context.Context, s *control.Session, source string) e
 // CloseDisk turns off all switches of the resource, and waits until these links are 0. If that fails, it restores the switches. With
 // --force it does not wait for a dead host.
 func CloseDisk(ctx context.Context, s *control.Session, until ...schema.Flag) error {
+	return closeDiskAt(ctx, s, 0, until)
+}
+
+// closeDiskAt is CloseDisk with a stamp for the switches; 0 stands for a fresh one.
+func closeDiskAt(ctx context.Context, s *control.Session, stamp symlinktree.Stamp, until []schema.Flag) error {
 	if s.HostRuns() {
 		if err := operation.AwaitFree(ctx, s, s.Host, false); err != nil {
 			return err // --force does not apply here: the device has users
@@ -146,9 +162,17 @@ func CloseDisk(ctx context.Context, s *control.Session, until ...schema.Flag) er
 		return err
 	}
 	back := replicarules.PlanRestoreSwitches(s.Tree, s.Res, s.Host)
-	off := lists.Map(replicarules.CloseOrder, func(sw schema.Flag) change.Op {
-		return change.Set(sw.Of(s.Res, s.Host).To(false))
-	})
+	var off []change.Op
+	for _, sw := range replicarules.CloseOrder {
+		link := sw.Of(s.Res, s.Host)
+		switch path, value := link.To(false); {
+		case stamp != 0 && !link.Get(s.Tree): // it keeps its stamp
+		case stamp > link.Read(s.Tree).Stamp:
+			off = append(off, change.SetAt(path, value, stamp))
+		default:
+			off = append(off, change.Set(path, value))
+		}
+	}
 	if err := s.Apply(off); err != nil || s.Force && !s.DryRun && !s.HostRuns() {
 		return err
 	}

@@ -16,8 +16,8 @@ import (
 	"mars/symlinktree"
 )
 
-// keepState lets marsd keep the state of the closed replica, and tells what outlasts the sync.
-func keepState(ctx context.Context, s *control.Session) error {
+// keepState lets marsd keep the state of the closed replica, and tells what outlasts the sync. needed can be nil.
+func keepState(ctx context.Context, s *control.Session, needed func() bool) error {
 	able := buildtag.Supports(s.Tree, s.Host, schema.KeepsState) && (s.DryRun || s.HostRuns())
 	if able && !s.DryRun {
 		if err := orderKeep(ctx, s); err != nil {
@@ -31,8 +31,10 @@ func keepState(ctx context.Context, s *control.Session) error {
 	kept := able && (state.Restorable() || s.DryRun && status.Unsynced(s.Tree, s.Res, s.Host) == nil)
 	own, next := schema.ReplicaLayout.Of(s.Res, s.Host).Get(s.Tree), schema.Layout.Of(s.Res).Get(s.Tree)
 	const unusable = "%s cannot take over until its sync has ended, because it cannot keep its state: %s"
-	switch {
-	case kept && !next.Cut(own.Size()).Same(own):
+	switch fits := kept && next.Cut(own.Size()).Same(own); {
+	case !fits && needed != nil && needed():
+		s.WarnOfLoss("%s cannot keep its state, and no other secondary can take over", s.Host)
+	case kept && !fits:
 		s.Warn(unusable, s.Host, "the primary has other volumes")
 	case kept:
 		s.Inform("%s keeps its last consistent state until the sync has ended", s.Host)
