@@ -55,7 +55,7 @@ func readProcess(pid int) (p process) {
 	return p
 }
 
-// isInteractiveShell reports whether the process is a shell whose arguments have neither a script nor a command.
+// isInteractiveShell reports whether the process is a shell with the option -i, or with neither a script nor a command.
 func (p process) isInteractiveShell() bool {
 	for i := 0; i < len(p.args); i++ {
 		switch arg := p.args[i]; {
@@ -63,6 +63,8 @@ func (p process) isInteractiveShell() bool {
 			i++ // its value
 		case !strings.HasPrefix(arg, "-"):
 			return false
+		case !strings.HasPrefix(arg, "--") && strings.Contains(arg, "i"):
+			return slices.Contains(shells, p.program)
 		}
 	}
 	return slices.Contains(shells, p.program)

@@ -47,7 +47,8 @@ func TestTyped(t *testing.T) {
 		{shell, "bash <job", false},
 		{shell, "bash -m job", false},
 		{"bash job", "", false},
-		{"bash --norc -ic '$PROBE; true'", "", false},
+		{"bash --norc -ic '$PROBE; true'", "", true},
+		{"bash -mc '$PROBE; true'", "", false},
 		{"$PROBE", "", false},
 	} {
 		cmd := exec.CommandContext(t.Context(), "script", "-qec", c.program, "/dev/null")
