@@ -151,6 +151,7 @@ func hasFinalState(n *rig.Node) bool {
 
 // scriptInterface is what a version offers to scripts.
 type scriptInterface struct {
+	commands   []string
 	documents  map[string]bool   // names of its JSON documents
 	views      map[string]string // the JSON key of each view
 	conditions bool              // its problems have the key condition
@@ -167,6 +168,7 @@ func releasedInterface(t testing.TB, version string) scriptInterface {
 		case "view":
 			s.views[f[1]] = f[2]
 		case "command":
+			s.commands = append(s.commands, f[1])
 			if f[1] == "history" { // the list of a87efb3 lacks the keys of these documents
 				s.documents["history"], s.documents["status"] = true, true
 			}

@@ -61,6 +61,8 @@ var (
 	longScripts   = []string{sim + ":TestScenarioFiles", sim + ":TestFailoverStories", sim + ":TestVolumeStories"}
 	verifyAndPast = []string{"cluster:TestVerify*", "cluster:TestPast*"}
 
+	// releasedManuals has the tests that type the command lines of released versions.
+	releasedManuals = []string{"e2e/released/manual_*"}
 	// distance has the tests of real programs over a long line.
 	distance = []string{"e2e/replication/distance_*"}
 
@@ -100,7 +102,8 @@ var e2eGroups = []part{
 	{name: "distance", budget: 2 * minute, tests: distance},
 	{name: "archive", budget: 2 * minute, tests: []string{"e2e/archive"}},
 	{name: "power", budget: 4 * minute, tests: []string{"e2e/power"}},
-	{name: "trust", budget: 4 * minute, tests: []string{"e2e/released", "e2e/admission", "e2e/status"}},
+	{name: "trust", budget: 4 * minute, tests: []string{"e2e/released", "e2e/admission", "e2e/status"}, except: releasedManuals},
+	{name: "manuals", budget: 3 * minute, tests: releasedManuals},
 	{name: "csi", budget: 3 * minute, tests: []string{"e2e/csi"}},
 }
 

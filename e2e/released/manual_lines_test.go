@@ -1,0 +1,138 @@
+package released
+
+import (
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"mars/e2e/internal/rig"
+)
+
+var (
+	typedLine = regexp.MustCompile(`(?m)^\s*(?:\w*[#$] )?(marsadm .*)$`)
+	separator = regexp.MustCompile(` && |; `)
+	// shellPart is a pipe, a redirection or a comment.
+	shellPart = regexp.MustCompile(` +(\||2?>|#).*`)
+	program   = regexp.MustCompile(` -- .*`)
+	synopsis  = regexp.MustCompile(`\[|\.\.\.| (RES|FILE|PATH)\b`)
+)
+
+// manualLines returns the arguments of marsadm in the pages of a version and in the examples of its help. A program
+// that marsadm starts is replaced by true.
+func manualLines(t testing.TB, version string) (lines []string) {
+	marsadm := filepath.Join(rig.ReleasedBin(t, version), "marsadm")
+	text := rig.Tool(t, "git", "-C", rig.Repository, "grep", "-h", "marsadm ", version, "--", "*.md", ":!*COMMANDS.md")
+	commands := releasedInterface(t, version).commands
+	for _, command := range commands {
+		help, _ := exec.Command(marsadm, "help", command).Output() // a refused command has no help
+		_, example, _ := strings.Cut(string(help), "\nExample:")
+		text += example
+	}
+	for _, m := range typedLine.FindAllStringSubmatch(text, -1) {
+		for _, part := range separator.Split(shellPart.ReplaceAllString(program.ReplaceAllString(m[1], " -- true"), ""), -1) {
+			line, ok := strings.CutPrefix(part, "marsadm ")
+			command, _, _ := strings.Cut(line, " ")
+			if ok && !synopsis.MatchString(line) && (slices.Contains(commands, command) || strings.HasPrefix(command, "view-")) {
+				lines = append(lines, line)
+			}
+		}
+	}
+	if len(lines) < len(commands)/2 {
+		t.Fatalf("the manual of %s has only %d command lines", version, len(lines))
+	}
+	return slices.Compact(slices.Sorted(slices.Values(append(lines, scriptLines[version]...))))
+}
+
+// scriptLines are calls that a version has accepted, in forms that its manual does not show.
+var scriptLines = map[string][]string{"f0946ea": {
+	"set-replay-delay r0 5M", "set-verify-interval r0 90M", "set-sync-mode r0 near 1 1M", "set-retention r0 30M", "invite hostx --valid 5M",
+	"view-role r0 --host=hostb --host=hosta --timeout=1M",
+	"create-resource db --size 4M --size 8M --on hosta,hostb", "create-resource spare --size 4M --copies 2",
+	"rehearse r0 --timeout=100 -- true",
+}}
+
+// notRun matches the lines that the comparison leaves out.
+var notRun = regexp.MustCompile(strings.Join([]string{
+	`-fuse |systemd-`,              // they change /dev or systemd of the machine
+	`s3://|^join-cluster hosta$`,   // they need a server
+	`^set-backup`,                  // it needs a backup node
+	`^top|^status --watch`,         // they do not end
+	`^bisect|^reset-pool|^set-key`, // they need a history of faults
+}, "|"))
+
+// situation is the state in which lines make sense.
+type situation struct {
+	lines string // regular expression for their beginning
+	node  string // on which they are typed: a for hosta
+	steps string // lead there from machines without a cluster; see stage.prepare
+	again string // if set, these steps come before each line, and all lines share one cluster
+}
+
+const (
+	alone   = "a create-cluster --ip=10.0.0.1; a START;"
+	joined  = alone + "b START; b join-cluster hosta 10.0.0.1 --ip=10.0.0.2; a wait-cluster;"
+	third   = "c START; c join-cluster hosta 10.0.0.1 --ip=10.0.0.3; a wait-cluster;"
+	created = "a create-resource r0 /dev/vg/r0 r0 4M; a wait-resource r0 is-device; a WRITE;"
+	single  = alone + created
+	pair    = joined + created + "b join-resource r0 /dev/vg/r0; b SYNCED;"
+	pooled  = "a create-resource r0 --size 4M --on hosta,hostb; a WRITE;"
+	db      = "a create-resource db --size 4M --on hosta,hostb;"
+	marked  = "a set-retention r0 1h; a mark r0 before-upgrade; a mark r0 before-cleanup; a WRITE;"
+	stored  = "a set-archive r0 /archive 7d --interval=1s; a archive wait r0; a mark r0 before-upgrade; a WRITE; a archive wait r0; a backup r0 /backup;"
+	same    = ";" // a value of again
+)
+
+// situations has the situation of each line: the first one that matches.
+var situations = []situation{
+	{`create-cluster|create-uuid`, "a", "", ""},
+	{`join-cluster.*3$`, "c", alone + "c START", ""},
+	{`join-cluster`, "b", alone + "b START", ""},
+	{`merge-cluster(-check)? `, "a", alone + "x SECRET; x create-cluster --ip=10.0.0.4; x START", ""},
+	{`leave-cluster --host`, "a", alone + third + "c STOP", ""},
+	{`leave-cluster`, "b", joined, ""},
+	{`lowlevel-(set|delete)`, "a", alone + "a lowlevel-set-host-ip hostz 10.0.0.7", same},
+	{`create-resource spare`, "a", joined + "a evacuate hostb", ""},
+	{`create-resource db`, "a", joined, ""},
+	{`create-resource|rotate-secret$|set-admission`, "a", alone, ""},
+	{`join-resource r0|activate-guest`, "b", joined + created + "b wait-cluster", ""},
+	{`deactivate-guest`, "b", joined + created + "b activate-guest r0", ""},
+	{`join-resource r1`, "b", joined + "a create-resource r1 /dev/vg/r1; a wait-resource r1 is-device; b wait-cluster", ""},
+	{`wait-resource r1|invite`, "a", single + "a create-resource r1 /dev/vg/r1", same},
+	{`join-resource db`, "c", joined + third + db, ""},
+	{`move db`, "a", joined + third + db, ""},
+	{`evacuate hostc`, "a", alone + third, same},
+	{`move|evacuate|set-copies`, "a", joined + third + pooled, ""},
+	{`rehearse r0 --timeout`, "b", pair + "b set-retention r0 1h; b set-protection r0 on", ""},
+	{`(rehearse|resize) db|add-volume db wal --size`, "a", joined + db, same},
+	{`\S+ db`, "a", alone + "a create-resource db --size 4M --copies 1", ""},
+	{`delete-resource`, "a", single + "a secondary r0; a down r0; a leave-resource r0", ""},
+	{`leave-resource|set-replay `, "b", pair + "b down r0", ""},
+	{`primary --force`, "b", pair + "b pause-fetch r0", ""},
+	{`failover`, "b", pair, "a wait-cluster; a primary r0; a secondary r0; b wait-cluster"},
+	{`primary|invalidate|fake-sync`, "b", pair, ""},
+	{`secondary|resize|add-volume|set-block-size|mark r0 \S+$`, "a", single, same},
+	{`set-retention`, "a", single, "a set-retention r0 0 --force"},
+	{`remove-volume`, "a", single + "a add-volume r0 wal /dev/vg/wal", ""},
+	{`set-disk`, "a", single + "a ALIAS", same},
+	{`set-protection`, "b", pair + "b set-retention r0 1h", ""},
+	{`set-connect-pref-list`, "a", pair + third, same},
+	{`rewind|timeline|snapshot .*--at`, "a", single + marked, "a wait-resource r0 is-device; a WRITE"},
+	{`mark`, "a", single + marked, ""},
+	{`clone`, "a", joined + created + marked, ""},
+	{`snapshot-delete`, "a", single + "a snapshot r0 before-upgrade; a snapshot r0 mon; a snapshot r0 rescue; a snapshot r0 test", same},
+	{`archive|restore|set-archive r0 off`, "a", joined + created + stored, same},
+	{`backup|set-archive|log-|cron|wait-resource r0 is-device|admit-clients`, "a", single, same},
+	{`close-device`, "b", pair + "b open-device r0", ""},
+	{`open-device`, "b", pair, ""},
+	{`pause-|disconnect|down|detach`, "b", pair, "a up r0; b up r0; b wait-cluster"},
+	{`resume-|connect|up|attach`, "b", pair, "b down r0"},
+	{`delete-file`, "a", alone + "a set-link yes userspace/backup-done", ""},
+	{`set-`, "b", pair, "b set-replay-delay r0 1"},
+	{``, "b", pair, same},
+}
+
+// refused matches the lines that the released version refuses in their situation. All others have to succeed.
+var refused = regexp.MustCompile(`^(up r9|set-replay r0 12|check)|--at (11m|10:42)`)
