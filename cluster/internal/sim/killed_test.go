@@ -10,8 +10,8 @@ import (
 )
 
 // TestKilledCommands: if marsadm is killed before any of its changes, the repeated command completes the operation, and
-// the opposite one cancels it. The short tier tries one change of each command. Only the tier soak tries each change
-// both with and without a pause in which marsd acts.
+// the opposite one cancels it. The short tier tries one change of each command, and the tier all every seventh. The
+// tier soak tries each one, with and without a pause in which marsd acts.
 func TestKilledCommands(t *testing.T) {
 	const (
 		deleted  = "must a: delete-resource r --force;sleep 1s;"
@@ -48,13 +48,12 @@ func TestKilledCommands(t *testing.T) {
 					try(c.sample, c.sample)
 					return
 				}
-				at := 1
-				for ; try(at, at); at++ {
+				stride := testutil.ByTier(7, 7, 1)
+				for at := 1 + (c.sample-1)%stride; try(at, at); at += stride {
 					if testutil.CurrentTier() == testutil.TierSoak {
 						try(at, at+1)
 					}
 				}
-				t.Logf("%d changes", at-1)
 			})
 		}
 	}

@@ -54,7 +54,7 @@ var (
 		sim + ":TestSnapshots", sim + ":TestLiveHandoverFaults",
 	}
 
-	seeds   = []string{sim + ":TestSim", sim + ":TestRounds", sim + ":TestVolumes", sim + ":TestScenarios"}
+	seeds   = []string{sim + ":TestSim", sim + ":TestRounds", sim + ":TestVolumes", sim + ":TestScenarios", sim + ":TestScenariosOfLife"}
 	stories = []string{sim + ":TestStories", sim + ":TestRoundStories"}
 
 	// longScripts and verifyAndPast each take half of the time of a part that would run for more than 10 minutes.
