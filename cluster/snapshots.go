@@ -93,6 +93,9 @@ func (x *exports) snapshotSockets() (names []symlinktree.Resource) {
 
 func (w *worker) closeSnapshots() {
 	w.closeRequests()
+	if !w.n.abandoned.Load() {
+		w.jobs.WriteFinalAnswers()
+	}
 	w.archiver.Close()
 	if err := w.snapshots.Close(); err != nil {
 		w.Log.Error("cannot close the snapshots", logkey.Err, err)

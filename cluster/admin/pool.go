@@ -113,7 +113,8 @@ type MoveOptions struct {
 // any member of the cluster. The opposite of an unfinished move cancels it.
 func (c *Client) Move(ctx context.Context, res string, o MoveOptions) (Result, error) {
 	run := func(ctx context.Context, s *control.Session) error {
-		return poolops.Move(ctx, s, poolrules.Move{From: o.From, To: o.To, Pool: o.Pool, Live: o.Live, MaxPause: o.MaxPause})
+		return poolops.Move(ctx, s, poolrules.Move{From: o.From, To: o.To, Pool: o.Pool, Live: o.Live, MaxPause: o.MaxPause,
+			OrEvacuated: s.Script})
 	}
 	return c.onResource(ctx, "move", res, rules.Access{AnyResource: true}, o.Options, run)
 }

@@ -174,7 +174,7 @@ func (w *rewinder) run(ctx context.Context, args job.RewindArgs, r job.Run) (sch
 		return result, err
 	}
 	r.Progress("the rewind is complete here, and marsd waits until members confirm it, as for a FLUSH")
-	return result, awaitConfirmed(ctx, eng, "the rewind")
+	return result, job.Unconfirmed.Wrap(awaitConfirmed(ctx, eng, "the rewind"))
 }
 
 // awaitConfirmed waits until as many members have the log as the sync mode wants. what has written it.
@@ -183,7 +183,7 @@ func awaitConfirmed(ctx context.Context, eng *device.Engine, what string) error 
 	eng.Backend().Sync(func(err error) { done <- err })
 	select {
 	case <-ctx.Done():
-		return context.Cause(ctx)
+		return fmt.Errorf("%s is complete on the primary, but marsd has stopped waiting for its confirmation: %w", what, context.Cause(ctx))
 	case err := <-done:
 		if err != nil {
 			return fmt.Errorf("%s is complete on the primary, but a failover can lose it: %w", what, err)
@@ -231,7 +231,7 @@ func (w *rewinder) rewind(
 		return result, errors.Join(err, w.dropPresent(taken))
 	}
 	if _, _, err := mark(w.ctx, eng, snapshot.EndRewind); err != nil {
-		return result, fmt.Errorf("the end of the rewind is not confirmed, so it may be undone: %w", err)
+		return result, job.Unconfirmed.Errorf("the end of the rewind is not confirmed, so it may be undone: %w", err)
 	}
 	w.r.Log.Warn("rewind is complete", "to", result.At, "bytes", result.Written)
 	return result, nil

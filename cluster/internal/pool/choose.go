@@ -28,8 +28,7 @@ type Request struct {
 	Spread    string   // the label whose values have to differ
 	Taken     []string // values of that label that other replicas have
 
-	// OrEvacuated allows evacuated nodes if the others do not suffice. Scripts for version 0.3 empty one node after the
-	// other, and lift no evacuation.
+	// OrEvacuated allows evacuated nodes if the others do not suffice. Scripts for version 0.3 lift no evacuation.
 	OrEvacuated bool
 
 	ReplaceAfter int64             // see schema.CopyWish

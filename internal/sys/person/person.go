@@ -3,7 +3,9 @@
 //
 // # Non-guarantees
 //
-//   - Commands that an interactive shell reads from a function, a sourced file or a program at its terminal count as typed.
+//   - Commands that an interactive shell reads from a function or a sourced file count as typed. So do those of a
+//     program at its terminal, unless the next line has arrived.
+//   - A command counts as a script if a person has typed or pasted the next one ahead.
 //   - A command counts as a script if its shell is unknown or not visible in /proc.
 package person
 
@@ -14,6 +16,8 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+
+	"golang.org/x/sys/unix"
 )
 
 var (
@@ -22,16 +26,23 @@ var (
 	launchers = strings.Fields("sudo sudo-rs doas su runuser time timeout nsenter unshare")
 )
 
-// Typed reports whether this process is the foreground job of an interactive shell.
+// Typed reports whether this process is the foreground job of an interactive shell, for which no further commands wait.
 func Typed() bool {
 	for child := readProcess(os.Getpid()); child.parent > 0; {
 		parent := readProcess(child.parent)
 		if !slices.Contains(launchers, parent.program) {
-			return parent.isInteractiveShell() && parent.group != child.group && parent.foreground == child.group
+			return parent.isInteractiveShell() && parent.group != child.group && parent.foreground == child.group &&
+				(parent.hasCommand() || !commandsQueued())
 		}
 		child = parent
 	}
 	return false
+}
+
+// commandsQueued reports whether more than an answer waits on the terminal. A question would consume a line of it.
+func commandsQueued() bool {
+	n, err := unix.IoctlGetUint32(unix.Stdin, unix.TIOCINQ)
+	return err == nil && int(n) > len("yes\n")
 }
 
 type process struct {
@@ -68,4 +79,11 @@ func (p process) isInteractiveShell() bool {
 		}
 	}
 	return slices.Contains(shells, p.program)
+}
+
+// hasCommand reports whether a shell has the option -c, so that it reads no commands from its terminal.
+func (p process) hasCommand() bool {
+	return slices.ContainsFunc(p.args, func(arg string) bool {
+		return strings.HasPrefix(arg, "-") && !strings.HasPrefix(arg, "--") && strings.Contains(arg, "c")
+	})
 }

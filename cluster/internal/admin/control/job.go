@@ -62,7 +62,7 @@ func (s *Session) jobHint(code job.Code) string {
 		return "unmount the device and end its clients, then repeat the command"
 	case job.NoMoment:
 		return fmt.Sprintf("marsadm timeline %s", s.Res)
-	case job.NotReady, job.Busy:
+	case job.NotReady, job.Busy, job.Unconfirmed:
 		return fmt.Sprintf("marsadm why %s", s.Res)
 	}
 	return ""

@@ -59,6 +59,8 @@ type Session struct {
 	// Consent asks a question, and reports whether the answer is yes. It is set only for a person (package person). A
 	// script or a program gets a warning where a person gets a question, or the refusal of an ambiguous value.
 	Consent func(question string) bool
+	// Script is set if a script runs marsadm, and not for other programs like the CSI driver.
+	Script bool
 	// Journal, if set, collects the changes.
 	Journal *effect.Journal
 	// HostNamed is set by Open if the caller has named the host, even if that is this node.

@@ -64,7 +64,11 @@ func Invite(ctx context.Context, s *control.Session, host string, o InviteOption
 	}
 	if s.DryRun {
 		s.Journal.NoteChange()
-		s.Plan("would invite %s for %v", host, o.Valid)
+		role := "a member"
+		if o.Backup {
+			role = "a backup node, restricted to the resources: " + cmp.Or(strings.Join(o.Resources, ", "), "none")
+		}
+		s.Plan("would invite %s for %v as %s", host, o.Valid, role)
 		return "", nil
 	}
 	own := schema.Key.Of(s.Node)

@@ -134,10 +134,13 @@ func Set(ctx context.Context, s *control.Session, t Target, p archive.Policy, in
 		return refusal.Usage("--lock needs a bucket with object lock; a directory has no such protection")
 	case was.Target == name && shorter && !s.Force:
 		return refusal.WouldLoseData.New("--force sets it anyway; a --daily that is left out is reset", "this deletes moments that the archive keeps now")
+	case was.Target == name && shorter:
+		s.WarnOfLoss("this deletes moments of %s in %s, which so far keeps %s", s.Res, name,
+			archivestatus.PolicyText(time.Duration(was.Keep)*time.Second, was.Daily))
 	}
 	seconds := func(d time.Duration) int64 { return int64(d / time.Second) }
 	if was.Target != name || was.Keep != seconds(p.Keep) || was.Daily != p.Daily || was.Lock != seconds(p.Lock) || was.Interval != seconds(interval) {
-		s.Summarize("let %s archive %s in %s: %s", s.Node, s.Res, name, archivestatus.PolicyText(p.Keep, p.Daily))
+		s.Summarize("let %s archive %s in %s: %s", s.Node, s.Res, name, policyText(p))
 	}
 	needsPast := setting.Retention.InForce(s.Tree, s.Res, s.Node).Keep == 0
 	if needsPast {
@@ -156,9 +159,17 @@ func Set(ctx context.Context, s *control.Session, t Target, p archive.Policy, in
 		if was.Keep > 0 && was.Target != name {
 			s.Warn("%s gets no further writes, and nothing expires there any more", was.Target)
 		}
-		s.Done("%s archives %s in %s: %s", s.Node, s.Res, name, archivestatus.PolicyText(p.Keep, p.Daily))
+		s.Done("%s archives %s in %s: %s", s.Node, s.Res, name, policyText(p))
 	}
 	return err
+}
+
+func policyText(p archive.Policy) string {
+	text := archivestatus.PolicyText(p.Keep, p.Daily)
+	if p.Lock > 0 {
+		text += fmt.Sprintf("; each upload is locked for %s, which nobody can undo", input.FormatSpan(p.Lock))
+	}
+	return text
 }
 
 // Off lets this member forget a target; with "" all of them.

@@ -115,6 +115,11 @@ func backup(ctx context.Context, j *job) error {
 
 func setArchive(ctx context.Context, j *job, w setting.ArchiveWish) error {
 	if w.Off {
+		for _, o := range uses(targetOptions, optDaily, optLock, optInterval) {
+			if o.given(j) {
+				j.Warn("--%s has no effect on set-archive off", o.name)
+			}
+		}
 		return archiveops.Off(ctx, j.Session, w.Target)
 	}
 	policy := archive.Policy{Keep: w.Keep, Daily: optDaily.of(j), Lock: optLock.of(j)}

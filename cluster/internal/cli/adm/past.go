@@ -81,6 +81,9 @@ func setRetention(ctx context.Context, j *job, p schema.RetentionPolicy) (err er
 			return refusal.Usage("--max-size: %v", err)
 		}
 	}
+	if err := j.checkRetentionReadings(schema.RetentionPolicy{Keep: r.Keep, Daily: r.Daily, MaxSize: r.MaxSize}); err != nil {
+		return err
+	}
 	return errorOf(j.client().SetRetention(ctx, string(j.Res), r, j.options()))
 }
 

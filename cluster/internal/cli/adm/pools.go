@@ -24,7 +24,7 @@ var (
 	optPool = textOption(option{name: "pool", value: "POOL", nonEmpty: true, strict: true, help: "use pools of this name"})
 	optOn   = textOption(option{name: "on", value: "HOST,HOST...", repeated: addsUp, strict: true, complete: hostNames,
 		help: "these nodes get a replica; the first one becomes primary"})
-	optSpread = textOption(option{name: "spread", value: "LABEL", nonEmpty: true, complete: offer("site"),
+	optSpread = textOption(option{name: "spread", value: "LABEL", nonEmpty: true, strict: true, complete: offer("site"),
 		help: "the pools of the replicas differ in this label"})
 	optReplaceAfter = textOption(option{name: "replace-after", value: "SPAN", complete: offer("0", "30m"),
 		help: "replace a copy that is away for so long (never)"})
@@ -53,7 +53,7 @@ func poolVerbs() []verb {
 		help: "move all replicas of a node to pools of other nodes",
 		about: "Runs marsadm move for each resource with a replica on HOST, also with --live, and goes on after a failure. " +
 			"From then on, also after a failure, HOST gets a new replica only from a command that names it; --lift ends that. " +
-			"A script also gets HOST if no other node fits.",
+			"A script also gets HOST if no other node fits, except from evacuate.",
 		example:  "marsadm evacuate hostb",
 		options:  uses(optPool, optLift, optLive, optMaxPause),
 		complete: hostNames,

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"mars/cluster/internal/admin/refusal"
+	"mars/cluster/internal/past/pastops"
 	"mars/internal/format/input"
 	"mars/internal/format/schema"
 )
@@ -95,28 +96,36 @@ func (r *readings) lastLimits(words []string) (last []string) {
 	return last
 }
 
-// checkReadings refuses an ambiguous value that would shorten a past, also with --force.
+// checkReadings refuses an ambiguous value that would shorten a replay delay while writes wait, also with --force.
 func (j *job) checkReadings() error {
-	if len(j.readings.warnings) == 0 || !j.shortensPast() {
+	if j.Command != "set-replay-delay" || j.readings.span == 0 {
 		return nil
 	}
-	return refusal.WouldLoseData.New("write minutes as m, and give each option once",
-		"an ambiguous value would shorten the past that %s keeps", j.Host)
+	delay := time.Duration(schema.ReplayDelay.Of(j.Res, j.Host).Get(j.Tree)) * time.Second
+	if j.readings.span < delay && j.Status().Report(j.Host).Replay.Rest > 0 {
+		return j.refuseAmbiguous()
+	}
+	return nil
 }
 
-func (j *job) shortensPast() bool {
+// checkRetentionReadings refuses a policy with an ambiguous value that would delete a part of the past, also with
+// --force. If the timeline cannot be read, each shorter policy counts as such.
+func (j *job) checkRetentionReadings(p schema.RetentionPolicy) error {
 	r := j.readings
-	switch j.Command {
-	case "set-retention":
-		size, _ := input.Size(r.twice[optMaxSize.name], input.BinaryAndDecimal) // the command refuses a wrong one
-		shortens := func(p schema.RetentionPolicy) bool {
-			return r.span > 0 && r.span < p.Keep || r.twice[optDaily.name] != "" && optDaily.of(j) < p.Daily ||
-				size > 0 && p.Keep > 0 && (p.MaxSize == 0 || size < p.MaxSize)
-		}
-		return shortens(schema.Retention.Of(j.Res, j.Host).Get(j.Tree)) || shortens(schema.Retained.Of(j.Res, j.Host).Get(j.Tree).Policy())
-	case "set-replay-delay": // its past is the log that waits for replay
-		delay := time.Duration(schema.ReplayDelay.Of(j.Res, j.Host).Get(j.Tree)) * time.Second
-		return r.span > 0 && r.span < delay && j.Status().Report(j.Host).Replay.Rest > 0
+	if ambiguous := r.span > 0 || r.twice[optDaily.name] != "" || r.twice[optMaxSize.name] != ""; !ambiguous || j.Host != j.Node {
+		return nil
 	}
-	return false
+	shortens := func(was schema.RetentionPolicy) bool {
+		return p.Keep < was.Keep || p.Daily < was.Daily || p.MaxSize > 0 && was.Keep > 0 && (was.MaxSize == 0 || p.MaxSize < was.MaxSize)
+	}
+	wanted, applied := schema.Retention.Of(j.Res, j.Host).Get(j.Tree), schema.Retained.Of(j.Res, j.Host).Get(j.Tree).Policy()
+	if lost, err := pastops.RetentionLoss(j.Session, p); lost != "" || err != nil && (shortens(wanted) || shortens(applied)) {
+		return j.refuseAmbiguous()
+	}
+	return nil
+}
+
+func (j *job) refuseAmbiguous() error {
+	return refusal.WouldLoseData.New("write minutes as m, and give each option once",
+		"an ambiguous value would shorten the past that %s keeps", j.Host)
 }

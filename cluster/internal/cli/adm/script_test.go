@@ -2,6 +2,7 @@ package adm
 
 import (
 	"maps"
+	"os"
 	"strings"
 	"testing"
 )
@@ -52,13 +53,16 @@ func TestAmbiguousValues(t *testing.T) {
 
 func TestAmbiguousValueKeepsPast(t *testing.T) {
 	r := scriptRig(t)
+	r.ok("set-retention", "r0", "24h", "--no-wait")
+	r.ok("set-retention", "r0", "30M", "--no-wait") // there is no past yet
 	r.ok("set-retention", "r0", "1h", "--daily=5", "--no-wait")
+	must(t, os.WriteFile(r.tree().Root()+"/resource-r0/local-hostb/snapshots", []byte("unreadable"), 0o600))
 	r.ok("set-replay-delay", "r0", "2h")
 	r.ok("set-replay-delay", "r0", "60M") // no write waits
 	r.put("resource-r0/replay-hostb -> log-000000001-hosta,4096,0")
 	before := r.state()
 	for _, line := range []string{"set-retention r0 6M --daily=5", "set-retention r0 1h --daily=5 --daily=1",
-		"set-retention r0 1h --daily=5 --max-size=9G --max-size=1G", "set-replay-delay r0 6M"} {
+		"set-retention r0 1h --daily=5 --max-size=9G --max-size=1G", "set-retention r0 60M", "set-replay-delay r0 6M"} {
 		got := r.run(strings.Fields(line + " --force --no-wait")...)
 		if got.code != ExitFailed || !strings.Contains(got.err, "would shorten") || !maps.Equal(before, r.state()) {
 			t.Errorf("%s gives %+v, want a refusal", line, got)

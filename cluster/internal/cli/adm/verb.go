@@ -261,6 +261,7 @@ func execute(ctx context.Context, n normalised, result *jsonOutput, out, errOut 
 	if person {
 		s.Consent = func(question string) bool { return s.ask(ctx, question) }
 	}
+	s.Script = s.Consent == nil
 	if !v.changes() {
 		out.stopOnError(stop)
 	}

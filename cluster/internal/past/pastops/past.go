@@ -47,12 +47,12 @@ func SetRetention(ctx context.Context, s *control.Session, p schema.RetentionPol
 			return err
 		}
 	}
-	if line, err := ReadTimeline(s); err == nil && !s.Force {
-		if lost := snapshot.Deletes(timeline.Policy(p), line, schema.Retained.Of(s.Res, s.Host).Get(s.Tree).Bytes,
-			s.Env.Now()); lost != "" {
+	if lost, err := RetentionLoss(s, p); err == nil && lost != "" {
+		if !s.Force {
 			return refusal.WouldLoseData.New("--force sets it anyway; --daily and --max-size that are left out are reset",
 				"this retention deletes %s", lost)
 		}
+		s.WarnOfLoss("this retention of %s deletes %s", s.Res, lost)
 	}
 	if err := s.Apply(append(change.Mkdirs(schema.MemberLocalDir.Of(s.Res, s.Host)), change.Set(schema.Retention.Of(s.Res, s.Host).To(p)))); err != nil {
 		return err
@@ -69,6 +69,15 @@ func SetRetention(ctx context.Context, s *control.Session, p schema.RetentionPol
 			status.TimelineReport{Keep: int64(p.Keep / time.Second), Daily: p.Daily, MaxSize: p.MaxSize}.Wanted())
 	}
 	return nil
+}
+
+// RetentionLoss returns in words what a policy deletes at once of the past of this node; "" if nothing.
+func RetentionLoss(s *control.Session, p schema.RetentionPolicy) (string, error) {
+	line, err := ReadTimeline(s)
+	if err != nil {
+		return "", err
+	}
+	return snapshot.Deletes(timeline.Policy(p), line, schema.Retained.Of(s.Res, s.Node).Get(s.Tree).Bytes, s.Env.Now()), nil
 }
 
 // awaitRetention waits until marsd applies a policy, and has a point if the disk allows one.

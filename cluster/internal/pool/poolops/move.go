@@ -59,7 +59,6 @@ func Move(ctx context.Context, s *control.Session, m poolrules.Move) error {
 			return err
 		}
 	}
-	m.OrEvacuated = s.Consent == nil
 	err = s.Alone(ctx, func() (err error) {
 		m.To, err = beginMove(s, m)
 		return err
@@ -304,7 +303,7 @@ func takeRole(ctx context.Context, s *control.Session, m poolrules.Move) error {
 }
 
 // Evacuate moves all replicas of m.From to other nodes, and keeps new ones away. After a failure it
-// goes on with the other resources.
+// goes on with the other resources. It uses no evacuated node, which may be about to be wiped.
 func Evacuate(ctx context.Context, s *control.Session, m poolrules.Move) error {
 	if err := poolrules.CheckLive(s.Tree, m); err != nil {
 		return err

@@ -107,7 +107,7 @@ func orderPlacement(s *control.Session, q pool.Request, failed []*diskError) err
 			}
 		}
 	}
-	q.OrEvacuated = s.Consent == nil
+	q.OrEvacuated = s.Script
 	replicas, err := poolrules.ChooseReplicas(offers, q, pool.NewID)
 	if err != nil {
 		return err

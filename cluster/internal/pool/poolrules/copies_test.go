@@ -3,11 +3,13 @@ package poolrules
 import (
 	"cmp"
 	"fmt"
+	"reflect"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 
+	"mars/cluster/internal/admin/change"
 	"mars/cluster/internal/pool"
 	"mars/cluster/status"
 	"mars/internal/format/schema"
@@ -91,5 +93,14 @@ func TestIncompleteCloneAvoidsOlderRelease(t *testing.T) {
 	offers := Offers(c)
 	if got, err := pool.Choose(offers, pool.FurtherReplica(tree, "r", offers, nil)); err != nil || got[0].Host != "e" {
 		t.Errorf("chosen: %v, %v; want the pool on e", got, err)
+	}
+}
+
+func TestRepeatedRequestKeepsCopies(t *testing.T) {
+	tree := memtree.Tree{}.With("defaults/copies", `{"copies":3}`)
+	got := PlanRepeatedRequest(tree, "r", pool.Request{Copies: 2, ReplaceAfter: 60})
+	want := change.Set(schema.WantedCopies.Of("r").To(schema.CopyWish{Copies: 3, ReplaceAfter: 60, Exact: true}))
+	if !reflect.DeepEqual(got, []change.Op{want}) {
+		t.Errorf("got %v, want %v", got, want)
 	}
 }

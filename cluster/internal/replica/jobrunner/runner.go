@@ -7,7 +7,8 @@
 //
 // # Non-guarantees
 //
-//   - A job that the end of marsd interrupts starts again with the same token. Its handler has to allow for that.
+//   - A job that the end of marsd interrupts starts again with the same token. Its handler has to allow for that,
+//     or to fail with job.Unconfirmed.
 //   - Jobs run at the same time. Their handlers exclude each other where that is needed.
 package jobrunner
 
@@ -46,7 +47,7 @@ type Runner struct {
 	stop context.CancelFunc
 	wg   sync.WaitGroup
 
-	requests map[string]*request // by path; only run uses it
+	requests map[string]*request // by path; only run uses it until Wait returns
 }
 
 // request is what a Runner remembers of a call.
@@ -75,6 +76,17 @@ func (x *Runner) Stop() { x.stop() }
 
 // Wait returns when all jobs have ended after Stop.
 func (x *Runner) Wait() { x.wg.Wait() }
+
+// WriteFinalAnswers keeps the next marsd from running the jobs again that have ended since the last round. It follows Wait.
+func (x *Runner) WriteFinalAnswers() {
+	for _, path := range slices.Sorted(maps.Keys(x.requests)) {
+		q := x.requests[path]
+		_, asked := x.r.Tree.Get(path)
+		if a := q.answer.Load(); asked && a != nil && a.Final() {
+			x.r.Put(q.Reply.To(*a))
+		}
+	}
+}
 
 func (x *Runner) run() {
 	for first := true; x.ctx.Err() == nil; first = false {
@@ -150,7 +162,8 @@ func (x *Runner) start(q *request) {
 		defer x.Wake()
 		defer cancel()
 		a := x.cfg.Handlers.Answer(ctx, q.Request, job.Run{Token: q.Token, Progress: q.progress})
-		if a.State == schema.JobFailed && (x.cfg.Ends() || x.ctx.Err() != nil) { // the next marsd starts it again
+		repeatable := a.State == schema.JobFailed && job.Code(a.Code) != job.Unconfirmed
+		if repeatable && (x.cfg.Ends() || x.ctx.Err() != nil) { // the next marsd starts it again
 			q.progress("marsd is stopping")
 			return
 		}

@@ -23,6 +23,7 @@ type rig struct {
 	end             chan error
 	starts, running atomic.Int32
 	stopping        atomic.Bool
+	atStop          error // the result of a cancelled job
 }
 
 func (r *rig) start() {
@@ -32,7 +33,7 @@ func (r *rig) start() {
 		defer r.running.Add(-1)
 		select {
 		case <-ctx.Done():
-			err = ctx.Err()
+			err = r.atStop
 		case err = <-r.end:
 		}
 		return job.None{}, err
@@ -43,7 +44,7 @@ func (r *rig) start() {
 	synctest.Wait()
 }
 
-func (r *rig) close() { r.Stop(); r.Wait() }
+func (r *rig) close() { r.Stop(); r.Wait(); r.WriteFinalAnswers() }
 
 func (r *rig) must(err error) {
 	r.t.Helper()
@@ -64,6 +65,14 @@ func (r *rig) want(starts, running int32, state string) {
 	}
 }
 
+// restart stops marsd, at which the job ends with err, and renews the request for the next one.
+func (r *rig) restart(err error) {
+	r.atStop = err
+	r.close()
+	r.start()
+	r.renew()
+}
+
 // stories begin with a running job.
 var stories = map[string]func(r *rig){
 	"a job runs once": func(r *rig) {
@@ -74,6 +83,18 @@ var stories = map[string]func(r *rig){
 		r.start()
 		r.renew()
 		r.want(1, 0, "done")
+	},
+	"a job that ends at the stop runs once": func(r *rig) {
+		r.restart(nil)
+		r.want(1, 0, "done")
+	},
+	"an unconfirmed job runs once": func(r *rig) {
+		r.restart(job.Unconfirmed.Wrap(context.Canceled))
+		r.want(1, 0, "failed")
+	},
+	"an interrupted job runs again": func(r *rig) {
+		r.restart(context.Canceled)
+		r.want(2, 1, "wait")
 	},
 	"a job ends with its request": func(r *rig) {
 		r.must(r.tree.Unlink(r.call.Path))
@@ -110,7 +131,7 @@ func TestRunner(t *testing.T) {
 			t.Run(link+"/"+name, func(t *testing.T) {
 				synctest.Test(t, func(t *testing.T) {
 					tree, err := symlinktree.Open(t.TempDir(), symlinktree.Options{})
-					r := &rig{t: t, tree: tree, end: make(chan error)}
+					r := &rig{t: t, tree: tree, end: make(chan error), atStop: context.Canceled}
 					r.must(err)
 					r.call, _ = job.ReadCall("local-a/"+link+"-r0.T", text)
 					r.start()

@@ -165,7 +165,7 @@ func checkSoleCreator(t status.Tree, r symlinktree.Resource, host string) error 
 // CheckNew refuses to create a resource that has members, or is being created in pools.
 func CheckNew(t status.Tree, r symlinktree.Resource) error {
 	if schema.Placed.Of(r).Exists(t) && !schema.Size.Of(r).Exists(t) {
-		return refusal.Exists.New(fmt.Sprintf("marsadm delete-resource %s cancels that", r),
+		return refusal.Exists.New(fmt.Sprintf("repeat the command with --size in place of the disk; marsadm delete-resource %s cancels it", r),
 			"it is being created in pools")
 	}
 	for _, m := range append(status.Peers(t, string(r)), membership.Beginners(t, r)...) {

@@ -19,6 +19,7 @@ const (
 	InUse       Code = "in-use"      // the device has users
 	NoMoment    Code = "no-moment"   // no member supplies the moment
 	NeedsForce  Code = "needs-force" // the text names the risk that --force accepts
+	Unconfirmed Code = "unconfirmed" // the work is done, but can still be lost. The next marsd does not repeat it
 )
 
 type codedError struct {
