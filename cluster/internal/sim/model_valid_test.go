@@ -229,10 +229,11 @@ func invalidated(m *model, c *command) {
 	if !c.undisturbed {
 		return
 	}
-	t := c.on.snapshot()
-	synced := schema.SyncStatus.Of(res, c.on.name).Read(t).Stamp.Time()
-	if !allOn(c.on) || status.Unsynced(t, res, c.on.name) == nil && synced.Before(m.w.begin.Add(c.began)) {
-		m.w.violation("done", "%q has succeeded, and %s has begun no sync, or is switched off", c, c.on.name)
+	n, t := m.w.named(c.host()), c.on.snapshot()
+	synced := schema.SyncStatus.Of(res, n.name).Read(t).Stamp.Time()
+	switchedOff := n == c.on && !allOn(n) // another host gets its switches later
+	if switchedOff || status.Unsynced(t, res, n.name) == nil && synced.Before(m.w.begin.Add(c.began)) {
+		m.w.violation("done", "%q has succeeded, and %s has begun no sync, or is switched off", c, n.name)
 	}
 }
 
