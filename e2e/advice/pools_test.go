@@ -61,6 +61,12 @@ func TestAdvicePools(t *testing.T) {
 			cl.Verify = func() { cl.HasPoolDisks(2, 0, 2) }
 		}, a, []string{"move-unfinished"}},
 	})
+	data := a.FillDevice("r0", 2*rig.MiB, 'M')
+	killWhen(a, switchedOff(a, c.Name), "move", "r0", "hostc", "hostb")
+	followOnly(a, "move-removing")
+	cl.HasPoolDisks(2, 2, 0)
+	b.StoresInPool(data)
+	operator.IsFine(cl)
 }
 
 // TestAdviceClone: an interrupted clone has no device, also after a restart, until the advised command completes it.
