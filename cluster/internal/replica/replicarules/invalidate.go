@@ -61,7 +61,7 @@ func IsSoundSecondary(c *status.Context) bool {
 		return slices.Contains(side, c.Host) && slices.Contains(side, primary)
 	})
 	advised := slices.ContainsFunc(c.Findings(r), func(f status.Finding) bool {
-		return slices.Contains(strings.Split(f.On, ", "), c.Host) && strings.Contains(f.Action, "marsadm invalidate ")
+		return slices.Contains(strings.Split(f.On, ", "), c.Host) && slices.Contains(strings.Fields(f.Action), "invalidate")
 	})
 	return primary != c.Host && status.Unsynced(c.Tree, c.Resource(), c.Host) == nil && !losesSplit && !advised
 }

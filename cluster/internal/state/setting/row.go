@@ -12,8 +12,8 @@ type Row struct {
 	Default string // the value in force without a link, or Unset
 	Fates   Fates
 
-// Parse is Setting.Parse, for code that handles all rows.
-Parse func(words []string) (any, error)
+	// Parse is Setting.Parse, for code that handles all rows.
+	Parse func(words []string) (any, error)
 }
 
 // Unset is the Default of a setting that has no value until it is set.
