@@ -83,6 +83,7 @@ func (x *finder) find() {
 	x.unserved()
 	rolestatus.FindKeptStates(x.Finder, r.KeptStates)
 	x.openings()
+	x.advisePrimaryFirst()
 	if len(x.Findings) == 0 {
 		x.noProblem()
 	}

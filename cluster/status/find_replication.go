@@ -55,6 +55,32 @@ func (x *finder) sync() {
 	}
 }
 
+// advisePrimaryFirst postpones the actions that begin or resume a sync, because marsadm refuses them without a primary.
+func (x *finder) advisePrimaryFirst() {
+	if x.Designated() != "" {
+		return
+	}
+	res, last := " "+string(x.Res), schema.LastPrimary.Of(x.Res).Get(x.Tree)
+	for i := range x.Findings {
+		f := &x.Findings[i]
+		resumes := f.Action == "marsadm resume-sync"+res || f.Action == "marsadm up"+res && f.Name == "detached" && x.c.SyncRest(f.On) > 0
+		if !resumes && (f.Action != "marsadm invalidate"+res || x.SplitBrain()) {
+			continue
+		}
+		source := last
+		if last == f.On || !slices.Contains(x.Members, last) {
+			source = x.SoundCopy(f.On)
+		}
+		if source == "" {
+			continue
+		}
+		f.Effect += fmt.Sprintf(". A sync needs a primary. Afterwards run on %s: %s", f.On, f.Action)
+		if f.Action, f.On = "marsadm primary"+res, source; x.c.isOff(schema.Attach, source) {
+			f.Action = "marsadm up" + res + "; " + f.Action
+		}
+	}
+}
+
 func (x *finder) syncWaiting(left string) {
 	p := x.Designated()
 	l := x.c.checkConnection(x.Host, p)

@@ -30,6 +30,7 @@ func (m *model) heal() {
 		m.followAdvice()
 	}
 	if !m.w.failed() {
+		m.liftLimits() // without a primary, up has left the sync paused
 		m.checkClosed()
 		m.finishOperations()
 	}
