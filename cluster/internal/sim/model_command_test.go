@@ -236,10 +236,13 @@ func (m *model) checkUnchanged(c *command) {
 // hintForm matches a hint that begins with a complete command. The rest of the hint can name alternatives.
 var hintForm = regexp.MustCompile(`HINT: (?:on ([a-e]): )?marsadm ([a-z-]+ r(?: (?:[a-e]|wal|index|[0-9]+h?|off|--[a-z]+)\b)*)(?:$|[;,]| [a-z(])`)
 
+// placeholder matches the words of a hint that the administrator has to replace.
+var placeholder = regexp.MustCompile(`DISK|NODE`)
+
 // hintOf returns the command that a refusal advises first, as a step; "" if it advises none that scenarios draw.
 func hintOf(c *command) string {
 	found := hintForm.FindStringSubmatch(c.text)
-	if found == nil || strings.Contains(c.text, "DISK") || operations[strings.Fields(found[2])[0]].draw == nil {
+	if found == nil || placeholder.MatchString(c.text) || operations[strings.Fields(found[2])[0]].draw == nil {
 		return ""
 	}
 	return cmp.Or(found[1], c.on.name) + ": " + found[2]

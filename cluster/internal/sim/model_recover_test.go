@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"mars/cluster/internal/cli/adm"
+	"mars/cluster/internal/replica/membership"
 	"mars/cluster/status"
 	"mars/internal/format/schema"
 )
@@ -112,6 +113,11 @@ func (m *model) unhealthy() string {
 			return n.name + " reports a split brain"
 		case schema.Rewinding.Of(res, n.name).Exists(t):
 			return n.name + " is inside a rewind"
+		}
+	}
+	for _, host := range membership.Beginners(p.snapshot(), res) {
+		if schema.Device.Of(res, host).Exists(p.snapshot()) && !m.machines[m.w.named(host)].removed {
+			return host + " has not finished joining"
 		}
 	}
 	if m.lacksCopy() {

@@ -71,6 +71,9 @@ func (m *model) use(n *node, busy bool) {
 	m.repair()
 	if d := m.export(n); d != nil && m.user(n) == nil {
 		m.users = append(m.users, &user{d: d, expected: map[int64]string{}, queue: []*request{{kind: readRequest}}})
+		for _, c := range m.commands { // the open device can get in the way of those that run
+			c.valid = c.valid && (c.judged || c.leaves == healthy)
+		}
 		m.pass(time.Second) // marsd publishes its users with each heartbeat
 	}
 	if u := m.user(n); u != nil {

@@ -13,6 +13,7 @@ import (
 	"mars/cluster/internal/admission/trust"
 	"mars/cluster/internal/pool"
 	"mars/cluster/internal/remote/remoterules"
+	"mars/cluster/internal/replica/membership"
 	"mars/cluster/internal/replica/replicarules"
 	"mars/cluster/internal/state/buildtag"
 	"mars/cluster/internal/state/exclusion"
@@ -122,6 +123,9 @@ func PlanMove(t status.Tree, r symlinktree.Resource, offers []pool.Offer, m Move
 		q.Nodes = []string{m.To}
 	}
 	if slices.Contains(taken, m.To) {
+		if _, unfinished := membership.Beginning(t, r, m.To); unfinished && !schema.Disk.Of(r, m.To).Exists(t) {
+			return p, refusal.Exists.New(fmt.Sprintf("on %s: marsadm leave-resource %s cancels that", m.To, r), "%s has not finished joining it", m.To)
+		}
 		return p, refusal.Exists.New("name another node", "%s is a member or a guest already", m.To)
 	}
 	return addReplica(t, r, offers, q, schema.PlacedReplica{Replaces: m.From, Retention: retentionOf(t, r, m.From)}, newID)
