@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 
+	"mars/cluster/internal/volumes/growth"
 	"mars/cluster/internal/volumes/resizer"
 	"mars/cluster/plan"
 	"mars/device"
@@ -35,6 +36,9 @@ func (d *checkedDisk) openWithoutEngine(s *symlinktree.Snapshot, in plan.Intent,
 	}
 	if d.DiscardZeroes(in.Disk) {
 		disk.TrustDiscard()
+	}
+	if present := growth.Layout(s, d.Res, d.Node); l.IsPlain() && !present.IsPlain() {
+		l = l.Pad(present.Size()) // the samples of later volumes must not be read from the rest of the first disk
 	}
 	if !l.IsPlain() {
 		err = resizer.OpenAllVolumes(d.Local, s, disk, l)
