@@ -128,22 +128,38 @@ func (m *model) unhealthy() string {
 
 // followAdvice runs the commands of the first advice that marsadm why gives on a member. Each has to be accepted.
 func (m *model) followAdvice() {
+	asked := map[*node]bool{}
 	for _, n := range m.members() {
-		for _, r := range n.why().Reasons {
-			steps := n.parseSteps(r.Next)
-			if len(steps) == 0 || slices.ContainsFunc(steps, func(s step) bool { return !slices.Contains(adm.ChangingCommands(), s.verb()) }) {
-				m.w.note("marsadm why on %s recommends %q: %s", n.name, r.Next, r.Text)
-				continue
-			}
-			for _, s := range steps {
-				for i := range s.args {
-					s.args[i] = strings.Replace(s.args[i], "DISK", m.unique("/dev/advised"), 1)
-				}
-				if c := m.run(s.on, 0, s.args...); c.code == adm.ExitFailed {
-					m.w.violation("advice", "%s: %s. It advises %q, which is refused: %s", n.name, r.Text, c, c.text)
-				}
-			}
+		if m.followAdviceOn(n, asked) {
 			return
 		}
 	}
+}
+
+// followAdviceOn reports whether it has run an advice of a node, or of one to which that node refers.
+func (m *model) followAdviceOn(n *node, asked map[*node]bool) bool {
+	if asked[n] || !slices.Contains(m.members(), n) {
+		return false
+	}
+	asked[n] = true
+	for _, r := range n.why().Reasons {
+		steps := n.parseSteps(r.Next)
+		if len(steps) == 0 || slices.ContainsFunc(steps, func(s step) bool { return !slices.Contains(adm.ChangingCommands(), s.verb()) }) {
+			m.w.note("marsadm why on %s recommends %q: %s", n.name, r.Next, r.Text)
+			if len(steps) == 1 && steps[0].verb() == "why" && m.followAdviceOn(steps[0].on, asked) {
+				return true
+			}
+			continue
+		}
+		for _, s := range steps {
+			for i := range s.args {
+				s.args[i] = strings.Replace(s.args[i], "DISK", m.unique("/dev/advised"), 1)
+			}
+			if c := m.run(s.on, 0, s.args...); c.code == adm.ExitFailed {
+				m.w.violation("advice", "%s: %s. It advises %q, which is refused: %s", n.name, r.Text, c, c.text)
+			}
+		}
+		return true
+	}
+	return false
 }

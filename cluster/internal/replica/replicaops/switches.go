@@ -13,6 +13,7 @@ import (
 	"mars/cluster/internal/admin/refusal"
 	"mars/cluster/internal/admin/rules"
 	"mars/cluster/internal/past/pastops"
+	"mars/cluster/internal/replica/membership"
 	"mars/cluster/internal/replica/replicarules"
 	"mars/cluster/internal/role/roleops"
 	"mars/internal/format/schema"
@@ -104,10 +105,19 @@ func warnPausedPrimary(s *control.Session) {
 
 // Attach opens the disk.
 func Attach(ctx context.Context, s *control.Session) error {
-	if err := operation.ApplySwitch(s, schema.Attach, true, false); err != nil {
+	if err := switchOn(s, schema.Attach); err != nil {
 		return err
 	}
 	return awaitAttached(ctx, s)
+}
+
+// switchOn turns a switch on. A new stamp of attach cancels an undecided deletion or leave, so it gets one even if it is on.
+func switchOn(s *control.Session, sw schema.Flag) error {
+	if sw == schema.Attach && (membership.Deletion(s.Tree, s.Res).State == membership.Announced ||
+		membership.Leave(s.Tree, s.Res, s.Host).State == membership.Announced) {
+		return s.Apply([]change.Op{change.Set(sw.Of(s.Res, s.Host).To(true))})
+	}
+	return operation.ApplySwitch(s, sw, true, false)
 }
 
 // Up turns all switches on, and waits until the disk is open.
@@ -119,7 +129,7 @@ func Up(ctx context.Context, s *control.Session) error {
 				continue
 			}
 		}
-		if err := operation.ApplySwitch(s, sw, true, false); err != nil {
+		if err := switchOn(s, sw); err != nil {
 			return err
 		}
 	}
