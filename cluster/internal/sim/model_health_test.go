@@ -96,6 +96,8 @@ func (m *model) unfinished() string {
 		for _, r := range pool.Replicas(t, res) {
 			if !slices.Contains(members, r.Host) && !m.machines[m.w.named(r.Host)].removed {
 				return r.Host + " has not joined"
+			} else if r.Replaces != "" && slices.Contains(members, r.Host) {
+				return "the move to " + r.Host + " has not finished"
 			}
 		}
 	}
@@ -131,6 +133,11 @@ func (m *model) finishOperations() {
 		}
 		m.pass(time.Second)
 		m.liftLimits() // protection moves along
+	}
+	for _, r := range pool.Replicas(m.primary().snapshot(), res) { // the old replica has left, and the last step is missing
+		if r.Replaces != "" && slices.Contains(m.members(), m.w.named(r.Host)) && !m.w.failed() {
+			m.require(m.primary(), "move", string(res), r.Replaces, r.Host)
+		}
 	}
 	if !m.w.failed() && !m.awaitRest() {
 		m.w.violation("liveness", "the replicas are equal, but %s", cmp.Or(m.noteHealth(), "not for long"))
