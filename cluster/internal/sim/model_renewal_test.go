@@ -99,11 +99,26 @@ func (m *model) deleteResource(n *node, remove func() *command) *command {
 	if hindered && regexp.MustCompile("the disk of "+m.latest.name+" (can )?lack").MatchString(c.text) {
 		r.flushed = nil
 	}
+	m.noteLateWrites()
 	m.expectDeleted(placed.Replicas...)
 	for o, list := range oldLogs {
 		m.machines[o].obsolete = append(m.machines[o].obsolete, list...)
 	}
 	return c
+}
+
+// noteLateWrites adds the versions that waiting writes can make during a deletion. An archive can get them.
+func (m *model) noteLateWrites() {
+	for _, n := range m.w.nodes {
+		for _, u := range m.users {
+			v := m.heads[n]
+			for _, w := range u.loose {
+				if v != nil && w.version == nil && w.addr+int64(len(w.data)) <= int64(len(v.data)) {
+					v = m.addVersion(v.with(w.addr, w.data), v)
+				}
+			}
+		}
+	}
 }
 
 // prepareDeletion ends what would let a part of the resource outlive its deletion.
