@@ -74,6 +74,9 @@ func (w *worker) takeMembership() {
 
 // setPhase stores the phase. A failure is logged, and the next round tries again.
 func (w *worker) setPhase(phase schema.HeldPhase) {
+	if (phase == schema.HeldInUse) != (w.held.Phase == schema.HeldInUse) {
+		defer w.n.publishFormerResources()
+	}
 	w.held.Phase = phase
 	if link := schema.Held.Of(w.Res, w.Node); !link.Is(w.Tree, w.held.HeldMember) {
 		if err := w.Tree.SetDurable(link.To(w.held.HeldMember)); err != nil {

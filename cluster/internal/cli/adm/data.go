@@ -16,7 +16,7 @@ import (
 
 var (
 	optFull        = switchOption(option{name: "full", help: "compare everything, also what cannot differ"})
-	optKeepContent = switchOption(option{name: "keep-content",
+	optKeepContent = switchOption(option{name: "keep-content", keepsData: true,
 		help: "the new part keeps what the disk of the primary has there, and the other members copy it"})
 )
 

@@ -16,6 +16,7 @@ import (
 	"mars/cluster/internal/replica/replicaops"
 	"mars/cluster/internal/replica/replicarules"
 	"mars/internal/format/schema"
+	"mars/internal/sys/lists"
 	"mars/symlinktree"
 )
 
@@ -47,6 +48,7 @@ func DeleteResource(ctx context.Context, s *control.Session, inUse bool) error {
 	}
 	lost := operation.DeletionLoss(s)
 	operation.WarnLoss(s, lost)
+	warnMixedDisks(s, members)
 	if len(lost) > 0 && s.Consent != nil && !s.Force && !s.DryRun && !s.Consent(fmt.Sprintf("Delete %s on all nodes?", s.Res)) {
 		return refusal.WouldLoseData.New("answer yes to delete it", "the deletion was not confirmed")
 	}
@@ -54,6 +56,16 @@ func DeleteResource(ctx context.Context, s *control.Session, inUse bool) error {
 		return err
 	}
 	return deleteClosed(ctx, s)
+}
+
+// warnMixedDisks names the pool disks of a resource that also has other disks. These stay, but can be behind.
+func warnMixedDisks(s *control.Session, members []string) {
+	stays := func(m string) bool {
+		return !pool.IsMember(s.Tree, s.Res, m) || schema.Protected.Of(s.Res, m).Get(s.Tree)
+	}
+	if deleted, kept := slices.DeleteFunc(slices.Clone(members), stays), lists.Filter(members, stays); len(deleted) > 0 && len(kept) > 0 {
+		s.WarnOfLoss("%s loses its pool disks on %s, with all writes that the disks on %s lack", s.Res, rules.Words(deleted), rules.Words(kept))
+	}
 }
 
 // deleteClosed deletes a resource whose deletion is announced, and waits until its pool disks are deleted.
