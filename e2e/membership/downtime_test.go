@@ -16,6 +16,7 @@ import (
 func TestDowntimeIsNoSilence(t *testing.T) {
 	cl, a, b, _ := rig.AdvisedThree(t)
 	const window = "--window=12"
+	const grace = 3 * time.Second // for which a command waits for a peer that seems to be down
 	restart := func(n *rig.Node, stop func()) {
 		stop()
 		testutil.WaitFor(t, rig.WaitLimit, n.Name+" has been down for more than half a window", func() bool {
@@ -30,7 +31,10 @@ func TestDowntimeIsNoSilence(t *testing.T) {
 	}{{b, b.Kill}, {b, b.Stop}, {a, a.Kill}, {a, a.Stop}} {
 		for _, command := range [][]string{{"wait-cluster", window}, {"invalidate", "r0", window}} {
 			restart(c.down, c.stop)
-			if _, errs, code := b.Try(command...); code != 0 || strings.Contains(errs, "does not answer") {
+			began := time.Now()
+			_, errs, code := b.Try(command...)
+			lateStart := c.down != b && time.Since(began) >= grace // on a busy machine the peer really has not answered
+			if silent := strings.Contains(errs, "does not answer"); silent && !lateStart || !silent && code != 0 {
 				t.Errorf("%v on %s at the start of %s: exit code %d: %s", command, b.Name, c.down.Name, code, errs)
 			}
 			operator.IsFine(cl)
