@@ -39,7 +39,7 @@ func TestRestoreWaitsForLogSpace(t *testing.T) {
 		return true
 	}
 	a.WaitFor("waits", func() bool {
-		answers, _ := filepath.Glob(a.Root() + "/local-hosta/snapshotted-r1.*")
+		answers, _ := filepath.Glob(a.Root() + "/local-hosta/jobstate-r1.*")
 		return sound() && len(answers) > 0 && strings.Contains(a.Link("local-hosta/"+filepath.Base(answers[0])), "waits for space for logs")
 	})
 	a.Kill()

@@ -217,9 +217,17 @@ func canAddVolume(m *model, c *command) bool {
 	return byPrimary(m, c) && c.head.layout.SizeOf(c.volume()) == 0 && c.has("--size") == pool.IsMember(c.on.snapshot(), res, c.on.name)
 }
 
+// storedOn is allOn for the file system. The watcher of marsd can lack the last links of a command that has just ended.
+func storedOn(n *node) bool {
+	return !slices.ContainsFunc([]schema.Flag{schema.Attach, schema.Connect, schema.AllowSync, schema.AllowReplay}, func(sw schema.Flag) bool {
+		text, _ := n.files().Readlink(root + "/" + sw.Of(res, n.name).Path)
+		return !isOn(text)
+	})
+}
+
 // joined: the node is a member, and all its switches are on. checkSettles demands the data.
 func joined(m *model, c *command) {
-	if c.undisturbed && (!c.on.isMember() || c.valid && !allOn(c.on)) {
+	if c.undisturbed && (!c.on.isMember() || c.valid && !storedOn(c.on)) {
 		m.w.violation("done", "%q has succeeded, and %s is no member, or is switched off", c, c.on.name)
 	}
 }
@@ -231,7 +239,7 @@ func invalidated(m *model, c *command) {
 	}
 	n, t := m.w.named(c.host()), c.on.snapshot()
 	synced := schema.SyncStatus.Of(res, n.name).Read(t).Stamp.Time()
-	switchedOff := n == c.on && !allOn(n) // another host gets its switches later
+	switchedOff := n == c.on && !storedOn(n) // another host gets its switches later
 	if switchedOff || status.Unsynced(t, res, n.name) == nil && synced.Before(m.w.begin.Add(c.began)) {
 		m.w.violation("done", "%q has succeeded, and %s has begun no sync, or is switched off", c, n.name)
 	}
