@@ -71,11 +71,12 @@ func (h holdings) lagsBefore(a asset) bool {
 
 // assetState is what the model knows about an asset.
 type assetState struct {
-	holders []*node   // that have had it since the last check
-	excused bool      // it may vanish
-	written time.Time // zero for a snapshot
-	mark    string    // that keeps it beyond the retention
-	expired bool      // on one of the holders
+	holders []*node       // that have had it since the last check
+	excused bool          // it may vanish
+	written time.Time     // zero for a snapshot
+	seen    time.Duration // when a node had it first
+	mark    string        // that keeps it beyond the retention
+	expired bool          // on one of the holders
 }
 
 // takeInventory notes what each node holds now.
@@ -94,7 +95,7 @@ func (m *model) takeInventory() {
 		}
 		for a, written := range x.holdings.assets() {
 			if m.assets[a] == nil {
-				m.assets[a] = &assetState{written: written}
+				m.assets[a] = &assetState{written: written, seen: m.w.now()}
 			}
 		}
 		for _, mark := range x.holdings.line.Marks {
@@ -134,6 +135,9 @@ func (m *model) noteNamedLosses(c *command) {
 				return says("loses the past on "+n.name) || says("loses the discarded branch in the past on "+n.name) ||
 					says("loses the marks") && slices.Contains(strings.Fields(c.text), m.assets[a].mark) ||
 					n == c.on && c.args[0] == "set-retention" && c.has("0")
+			}
+			if c.args[0] == "rewind" && c.code != adm.ExitDone && strings.HasPrefix(a.snapshot, "before-rewind-") && m.assets[a].seen >= c.began {
+				return true // marsd undoes the rewind after the command has ended, so the device has that content again
 			}
 			return says(" "+a.snapshot) && (says("loses the snapshots on "+n.name) || n == c.on && says("end with the replica")) ||
 				c.args[0] == "snapshot-delete" && c.has(a.snapshot)

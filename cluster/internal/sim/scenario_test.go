@@ -129,7 +129,7 @@ func TestScenarios(t *testing.T) {
 		}
 		return scenarioSeeds + (n-n/3)%(openingSeeds-scenarioSeeds)
 	}
-	family{seed: nth, short: 5, fixed: 30, faulty: []uint64{327146389}, onlyFixed: true}.test(t)
+	family{seed: nth, short: 5, fixed: 30, faulty: []uint64{327146389, 327146477}, onlyFixed: true}.test(t)
 }
 
 // TestScenariosOfLife plays scenarios in which replicas and resources also end and begin again.
