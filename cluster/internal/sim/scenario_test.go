@@ -135,7 +135,7 @@ func TestScenarios(t *testing.T) {
 // TestScenariosOfLife plays scenarios in which replicas and resources also end and begin again.
 func TestScenariosOfLife(t *testing.T) {
 	nth := func(n uint64) uint64 { return lifeSeeds + n%(volumeSeeds-lifeSeeds) }
-	family{seed: nth, short: 1, fixed: 12, faulty: []uint64{nth(33), nth(55), nth(61), nth(1144)}, onlyFixed: true}.test(t)
+	family{seed: nth, short: 1, fixed: 12, faulty: []uint64{nth(33), nth(55), nth(61), nth(1144), 396103075}, onlyFixed: true}.test(t)
 }
 
 // TestScenarioFiles plays the scenarios that have found a fault, and in the long tiers the failures under an opening.

@@ -105,7 +105,11 @@ func transferPast(ctx context.Context, s *control.Session, m poolrules.Move) err
 	}
 	obstacle := transferObstacle(s, to)
 	if obstacle == nil {
+		earlier := to.Transfer != "" && !schema.TransferTo(s.Tree, s.Res, to).Ended()
 		report, err := awaitTransfer(ctx, s, to)
+		if err == nil && report.Phase == schema.TransferDone && earlier && len(operation.LossOn(s, loss.Snapshots, m.From)) > 0 {
+			return transferPast(ctx, s, m) // the transfer of an earlier command lacks the snapshots that were taken since
+		}
 		if err != nil || report.Phase == schema.TransferDone {
 			return err
 		}
