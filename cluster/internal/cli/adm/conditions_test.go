@@ -25,6 +25,7 @@ var elsewhere = map[string]string{
 	"links-refused": "e2e TestAdviceTrust", "many-links": "e2e TestAdviceTrust", "protection-holds": "e2e TestAdviceTrust",
 	"mark-not-kept":      "e2e TestAdvicePast",
 	"former-device-open": "e2e TestDeleteUnderClient",
+	"create-unfinished":  "why/create-unfinished.txt", // of a second resource
 	"pool-broken":        "e2e TestAdvicePools", "pool-low": "e2e TestAdvicePools", "pool-disk-unused": "e2e TestAdvicePools",
 	"pool-disk-failed": "e2e TestAdvicePools", "pool-order-unfinished": "e2e TestAdvicePools",
 	"clone-running": "e2e TestAdviceClone", "clone-incomplete": "e2e TestAdviceClone",
