@@ -108,7 +108,7 @@ func (t *retainer) applyPolicy() error {
 			defer t.r.Wake()
 			return t.store.SetPolicy(timeline.Policy{})
 		}
-		return nil
+		set = t.store.On() // the worker can just have ended the past
 	}
 	if !set {
 		return nil

@@ -94,11 +94,12 @@ func RemoveMember(ctx context.Context, s *control.Session) error {
 	return deleteMember(ctx, s)
 }
 
-// writeBackOwnLog closes the disk of a primary that leaves by force. It warns unless the host confirms the writeback.
+// writeBackOwnLog closes the disk of a primary that leaves by force, unless the device is open. It warns unless the host
+// confirms the writeback.
 func writeBackOwnLog(ctx context.Context, s *control.Session) {
 	t, r, h := s.Tree, s.Res, s.Host
 	wasPrimary := schema.IsPrimary.Of(r, h).Get(t)
-	if wasPrimary && h == s.Node && s.DaemonRuns() {
+	if wasPrimary && h == s.Node && s.DaemonRuns() && replicarules.CheckDeviceClosed(t, r, false) == nil {
 		err := detach(ctx, s, []string{h})
 		if _, readErr := t.Rescan(rules.ResourceDirs(t, r)...); err != nil || readErr != nil {
 			s.Detail("the disk is not known to be closed: %v", errors.Join(err, readErr))
