@@ -71,3 +71,12 @@ func (m *model) cutLine(a, b *node) {
 	m.faults++
 	m.machines[b].isolated, m.mendNet = true, append(m.mendNet, m.w.beginFault(event{kind: cut, node: a.i, to: b.i}))
 }
+
+// cutDirection holds the packets from one node to another. Those in the other direction arrive.
+func (m *model) cutDirection(from, to *node) {
+	m.writeOnce()
+	m.disturb()
+	m.faults++
+	m.machines[from].isolated, m.machines[to].isolated = true, true
+	m.mendNet = append(m.mendNet, m.w.beginFault(event{kind: oneWay, node: from.i, to: to.i}))
+}

@@ -93,6 +93,8 @@ func (m *model) perform(line string) {
 		}
 	case "cut":
 		m.cutLine(on(1), on(2))
+	case "one-way":
+		m.cutDirection(on(1), on(2))
 	case "follow-hint":
 		m.followHint()
 	case "fail-over":

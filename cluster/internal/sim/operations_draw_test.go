@@ -56,7 +56,7 @@ func (m *model) draw() []string {
 			text = d.killSome(text)
 		}
 		if text != "" {
-			return strings.Split(text, "\n")
+			return strings.Split(d.narrow(text), "\n")
 		}
 	}
 }
@@ -95,6 +95,19 @@ func (d drawer) fault() string {
 		return d.rot()
 	}
 	return fault + " " + d.pick(d.primary().name, d.member())
+}
+
+// narrow turns every second isolation that is drawn alone into a line that fails in one direction.
+func (d drawer) narrow(text string) string {
+	n, isolates := strings.CutPrefix(text, "isolate ")
+	if !isolates || strings.Contains(n, "\n") || len(d.scenario.steps)%2 == 0 {
+		return text
+	}
+	other := d.nodeWith(func(o *node) bool { return o.name != n })
+	if other == "" {
+		return text
+	}
+	return "one-way " + d.pick(n+" "+other, other+" "+n)
 }
 
 // rot corrupts a block, and runs commands that copy or remove replicas before its repair.
