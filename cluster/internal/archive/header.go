@@ -104,6 +104,8 @@ type ObjectError struct {
 
 func (e *ObjectError) Error() string { return fmt.Sprintf("the object %s %v", e.Name, e.Err) }
 
+func (e *ObjectError) Unwrap() error { return e.Err }
+
 // The usual values of ObjectError.Err.
 var (
 	errMissing   = errors.New("is missing")

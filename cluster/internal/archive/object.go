@@ -31,6 +31,10 @@ func (e *entry) read(ctx context.Context, off, length int64) ([]byte, error) {
 	switch err := e.chain.archive.store.Read(ctx, e.stored, p, off); {
 	case errors.Is(err, fs.ErrNotExist):
 		return nil, e.fault(errMissing)
+	case errors.Is(err, store.ErrCold):
+		return nil, e.fault(store.ErrCold)
+	case errors.Is(err, store.ErrUnreadable):
+		return nil, e.fault(err)
 	case err != nil:
 		return nil, fmt.Errorf("read %s: %w", e.stored.Name, err)
 	}

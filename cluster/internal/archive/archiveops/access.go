@@ -57,7 +57,9 @@ func (t Target) resolve(s *control.Session) (name string, c store.Credentials, k
 	case !bucket && t.CredentialsFile != "":
 		err = refusal.Usage("--credentials is for s3://BUCKET/PREFIX, and %s is a directory", name)
 	case t.CredentialsFile != "":
-		c, err = readSecret("--credentials", t.CredentialsFile, store.ParseCredentials)
+		c, err = readSecret("--credentials", t.CredentialsFile, func(text []byte) (store.Credentials, error) {
+			return store.FromFile(t.CredentialsFile, text, s.Env.Getenv)
+		})
 	case bucket:
 		if c, err = store.FromVariables(s.Env.Getenv); err != nil {
 			err = refusal.New("set them, and AWS_ENDPOINT_URL unless the server is Amazon's; or give --credentials FILE", "%v", err)

@@ -36,6 +36,7 @@ func (src Source) each(ctx context.Context, s *control.Session, single bool, vis
 		return err
 	}
 	defer st.Close()
+	st = store.Retrying(st, store.RetryLimit, func(text string) { s.Warn("%s", text) })
 	defer debug.SetGCPercent(debug.SetGCPercent(50)) // marsadm collects rarely, but the buffers for objects are large
 	dirs, err := archive.Resources(ctx, st, src.Resource)
 	if err != nil {

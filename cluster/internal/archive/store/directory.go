@@ -5,11 +5,15 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
+	"sync"
 	"sync/atomic"
+	"syscall"
 	"time"
 
 	"mars/internal/sys/vfs"
@@ -18,17 +22,19 @@ import (
 
 // directory is a Store with a file for each object.
 type directory struct {
-	fs    vfs.FS
-	root  string
-	now   func() time.Time
-	stuck atomic.Int32 // calls that were given up, and still hold a thread
+	fs      vfs.FS
+	root    string
+	now     func() time.Time
+	stuck   atomic.Int32           // calls that were given up, and still hold a thread
+	bound   atomic.Pointer[string] // see Bind
+	writing sync.Map               // the names of the running calls of Put
 }
 
 const maxStuck = 32
 
 // call runs file operations that transfer so many bytes. If the mount hangs, it returns without them.
 func call[T any](ctx context.Context, d *directory, bytes int, operations func() (T, error)) (none T, _ error) {
-	hangs := fmt.Errorf("%s does not answer in time", d.root)
+	hangs := d.late()
 	if d.stuck.Load() >= maxStuck || ctx.Err() != nil {
 		return none, cmp.Or(context.Cause(ctx), hangs)
 	}
@@ -46,7 +52,11 @@ func call[T any](ctx context.Context, d *directory, bytes int, operations func()
 		go func() { <-done; d.stuck.Add(-1) }()
 		return none, late
 	}
-	return result, err
+	return result, fileError(err)
+}
+
+func (d *directory) late() error {
+	return classify(fmt.Errorf("%s does not answer in time", d.root), errUnreachable)
 }
 
 // do is call for operations without a result.
@@ -56,41 +66,6 @@ func (d *directory) do(ctx context.Context, bytes int, operations func() error) 
 }
 
 func (d *directory) path(name string) string { return filepath.Join(d.root, name) }
-
-func (d *directory) Create(ctx context.Context) error {
-	if err := d.Check(ctx); !errors.Is(err, ErrNoArchive) {
-		return err
-	}
-	err := d.do(ctx, 0, func() error {
-		return cmp.Or(d.makeDir(d.root), vfs.WriteFile(d.fs, d.path(markerName), []byte(markerText), true))
-	})
-	if err != nil && d.Check(ctx) == nil { // another resource was faster
-		return nil
-	}
-	return err
-}
-
-// makeDir creates a directory and its parents durably.
-func (d *directory) makeDir(dir string) error {
-	if _, err := d.fs.Lstat(dir); !errors.Is(err, fs.ErrNotExist) {
-		return err
-	}
-	if err := d.makeDir(filepath.Dir(dir)); err != nil {
-		return err
-	}
-	if err := d.fs.Mkdir(dir, 0o700); err != nil && !errors.Is(err, fs.ErrExist) {
-		return err
-	}
-	return d.fs.SyncDir(filepath.Dir(dir))
-}
-
-func (d *directory) Check(ctx context.Context) error {
-	_, err := call(ctx, d, 0, func() (fs.FileInfo, error) { return d.fs.Lstat(d.path(markerName)) })
-	if errors.Is(err, fs.ErrNotExist) {
-		return fmt.Errorf("%s %w: the file %s is missing, perhaps with a whole mount", d.root, ErrNoArchive, markerName)
-	}
-	return err
-}
 
 var errNoLocks = errors.New("a directory cannot lock objects")
 
@@ -102,7 +77,11 @@ func (d *directory) Put(ctx context.Context, name string, data []byte, lockedUnt
 		return err
 	}
 	return d.do(ctx, len(data), func() error {
-		err := vfs.WriteFile(d.fs, d.path(name), data, true)
+		if _, hangs := d.writing.LoadOrStore(name, true); hangs { // both would use one temporary file
+			return d.late()
+		}
+		defer d.writing.Delete(name)
+		err := cmp.Or(d.makeDir(filepath.Dir(d.path(name))), vfs.WriteFile(d.fs, d.path(name), data, true))
 		// An earlier attempt can have made the directories, and failed before their sync.
 		for dir := filepath.Dir(name); dir != "." && err == nil; dir = filepath.Dir(dir) {
 			err = d.fs.SyncDir(d.path(filepath.Dir(dir)))
@@ -111,47 +90,112 @@ func (d *directory) Put(ctx context.Context, name string, data []byte, lockedUnt
 	})
 }
 
+// readChunk is how many bytes one system call reads.
+const readChunk = 256 << 10
+
 func (d *directory) Read(ctx context.Context, o Object, p []byte, off int64) error {
+	var mu sync.Mutex
+	returned := false // a read that has hung must not write to p any more
+	defer func() { mu.Lock(); returned = true; mu.Unlock() }()
 	return d.do(ctx, len(p), func() error {
 		f, err := d.fs.OpenFile(d.path(o.Name), os.O_RDONLY, 0)
 		if err != nil {
-			return err
+			return d.readError(o.Name, err)
 		}
 		defer f.Close()
-		if n, err := f.ReadAt(p, off); n < len(p) {
-			return err
+		buffer := make([]byte, min(len(p), readChunk))
+		for part := range slices.Chunk(p, readChunk) {
+			if n, err := f.ReadAt(buffer[:len(part)], off); n < len(part) {
+				return d.readError(o.Name, err)
+			}
+			if mu.Lock(); !returned {
+				copy(part, buffer)
+			}
+			mu.Unlock()
+			off += int64(len(part))
 		}
 		return nil
 	})
 }
 
-func (d *directory) Dirs(ctx context.Context) (names []string, err error) {
-	entries, err := call(ctx, d, 0, func() ([]fs.DirEntry, error) { return d.fs.ReadDir(d.root) })
-	for _, e := range entries {
-		if e.IsDir() {
-			names = append(names, e.Name())
-		}
+// readError tells the fault of one file from that of the whole mount.
+func (d *directory) readError(name string, err error) error {
+	top, _, _ := strings.Cut(name, "/")
+	_, noMarker := d.fs.Lstat(d.path(markerName))
+	switch _, noDir := d.fs.Lstat(d.path(top)); {
+	case noMarker != nil && noDir != nil:
+		return classify(fmt.Errorf("%s is not available: %v", d.root, noDir), errUnreachable)
+	case errors.Is(err, io.EOF):
+		return errShort
+	case isAny(err, syscall.EIO, syscall.EUCLEAN, syscall.EBADMSG, syscall.EISDIR, fs.ErrPermission):
+		return fmt.Errorf("%w: %w", ErrUnreadable, err)
 	}
-	return names, err
+	return err
 }
 
+func (d *directory) Dirs(ctx context.Context) ([]string, error) { return topDirs(ctx, d) }
+
 func (d *directory) List(ctx context.Context, dir string) ([]Object, time.Time, error) {
-	list, err := call(ctx, d, listBytes, func() ([]Object, error) { return d.appendFiles(nil, dir) })
+	return d.Select(ctx, Query{Prefix: dir + "/"})
+}
+
+func (d *directory) Select(ctx context.Context, q Query) ([]Object, time.Time, error) {
+	dir, _ := filepath.Split(q.Prefix)
+	list, err := call(ctx, d, listBytes, func() ([]Object, error) { return d.appendFiles(nil, dir, q) })
 	return list, d.now(), err
 }
 
-func (d *directory) appendFiles(list []Object, dir string) ([]Object, error) {
-	entries, err := d.fs.ReadDir(d.path(dir))
-	for _, e := range entries {
-		var info fs.FileInfo
-		if name := dir + "/" + e.Name(); e.IsDir() {
-			list, err = d.appendFiles(list, name)
-		} else if info, err = d.fs.Lstat(d.path(name)); err == nil && info.Mode().IsRegular() {
-			list = append(list, Object{Name: name, Size: info.Size(), Stored: info.ModTime()})
+// appendFiles appends the matches in a directory, whose name is empty or ends with a slash.
+func (d *directory) appendFiles(list []Object, dir string, q Query) ([]Object, error) {
+	names, err := d.names(dir, q.Prefix)
+	for _, name := range names {
+		switch isDir := strings.HasSuffix(name, "/"); {
+		case q.Limit > 0 && len(list) >= q.Limit:
+			return list, nil
+		case isDir && !q.Shallow && (name > q.After || strings.HasPrefix(q.After, name)):
+			list, err = d.appendFiles(list, name, q)
+		case name <= q.After:
+		case isDir:
+			list = append(list, Object{Name: name})
+		default:
+			list, err = d.appendFile(list, name)
 		}
-		if err = unlessMissing(err); err != nil || len(list) > MaxObjects {
+		if err != nil || len(list) > MaxObjects {
 			return nil, cmp.Or(err, errTooMany)
 		}
+	}
+	return list, err
+}
+
+// names returns the sorted entries of a directory that have a prefix. It leaves out the directories of file servers, such as
+// .snapshot and @eaDir, which can be closed or endless.
+func (d *directory) names(dir, prefix string) (names []string, _ error) {
+	entries, err := d.fs.ReadDir(d.path(dir))
+	if err != nil {
+		return nil, unlessMissing(err)
+	}
+	for _, e := range entries {
+		switch name := dir + e.Name(); {
+		case !strings.HasPrefix(name, prefix):
+		case !e.IsDir():
+			names = append(names, name)
+		case !strings.ContainsAny(e.Name()[:1], ".@#$~") && e.Name() != "lost+found":
+			names = append(names, name+"/")
+		}
+	}
+	slices.Sort(names)
+	return names, nil
+}
+
+func (d *directory) appendFile(list []Object, name string) ([]Object, error) {
+	info, err := d.fs.Lstat(d.path(name))
+	if err != nil && errors.Is(d.readError(name, err), ErrUnreadable) {
+		if info, err = d.fs.Lstat(d.path(name)); err != nil { // a damaged inode counts as an empty object
+			return append(list, Object{Name: name, Stored: d.now()}), nil
+		}
+	}
+	if err == nil && info.Mode().IsRegular() {
+		list = append(list, Object{Name: name, Size: info.Size(), Stored: info.ModTime()})
 	}
 	return list, unlessMissing(err)
 }
@@ -167,7 +211,19 @@ func unlessMissing(err error) error {
 func (o Object) IsUnfinished() bool { return strings.HasPrefix(filepath.Base(o.Name), ".tmp-") }
 
 func (d *directory) Delete(ctx context.Context, o Object) error {
-	return d.do(ctx, 0, func() error { return unlessMissing(d.fs.Remove(d.path(o.Name))) })
+	if d.bound.Load() != nil {
+		if err := d.Check(ctx); err != nil {
+			return err
+		}
+	}
+	return d.do(ctx, 0, func() error {
+		err := unlessMissing(d.fs.Remove(d.path(o.Name)))
+		// Empty directories go, too. Those of the two upper levels stay, because a Put can be about to use them.
+		for dir := filepath.Dir(o.Name); strings.Count(dir, "/") > 1 && d.fs.Remove(d.path(dir)) == nil; {
+			dir = filepath.Dir(dir)
+		}
+		return err
+	})
 }
 
 func (d *directory) Lock(context.Context, Object, time.Time) error { return errNoLocks }

@@ -4,7 +4,8 @@
 //
 //   - An object is durable when Put returns, and no reader sees a part of it.
 //   - Each call has a time limit. No error contains credentials or the endpoint.
-//   - The S3 client uses only the credentials that it was given.
+//   - The S3 client uses only the source of credentials that it was given.
+//   - The rights to list, get, put and delete are enough for everything but locks.
 package store
 
 import (
@@ -12,19 +13,81 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 	"unicode"
 
+	"mars/internal/sys/lists"
 	"mars/internal/sys/vfs"
 )
 
-// Object is an entry of a listing.
+// Object is an entry of a listing. Name and Size are enough to read, lock or delete it.
 type Object struct {
-	Name     string // relative to the target, with slashes
-	Size     int64
-	Stored   time.Time // by the clock of the store
-	versions []string  // oldest first. Objects never change, so the oldest version is the genuine one
+	Name    string // relative to the target, with slashes
+	Size    int64
+	Stored  time.Time // by the clock of the store
+	Cold    bool      // it is in a storage class that has to be thawed before a read
+	Deleted bool      // a delete marker hides it. It can be read until its version expires
+
+	sole     bool     // its name leads to its only version, so a read needs no right on versions
+	versions []string // oldest first. Objects never change, so the oldest version is the genuine one
+}
+
+// AtRisk returns why new moments must not depend on a listed object: ErrCold, ErrDeleted, or nil.
+func (o Object) AtRisk() error {
+	switch {
+	case o.Cold:
+		return ErrCold
+	case o.Deleted:
+		return ErrDeleted
+	}
+	return nil
+}
+
+// Query chooses a part of a listing.
+type Query struct {
+	Prefix  string // any beginning of the names
+	After   string // only greater names
+	Limit   int    // only the first so many; 0: all
+	Shallow bool   // a directory below Prefix is one entry, whose name ends with a slash
+
+	eachVersion bool // an entry for each version, the newest first
+}
+
+// cut sorts a listing, and applies the limit.
+func (q Query) cut(list []Object) []Object {
+	slices.SortStableFunc(list, func(x, y Object) int { return strings.Compare(x.Name, y.Name) })
+	if q.Limit > 0 && len(list) > q.Limit {
+		return list[:q.Limit]
+	}
+	return list
+}
+
+// OtherVersions returns the other uploads under the name of an object, oldest first. One of them can replace a damaged object.
+func OtherVersions(ctx context.Context, s Store, o Object) []Object {
+	if len(o.versions) == 1 {
+		return nil
+	}
+	list, _, _ := s.Select(ctx, Query{Prefix: o.Name, eachVersion: true}) // after an error the damage stands
+	list = lists.Filter(list, func(v Object) bool { return v.Name == o.Name })
+	if slices.Reverse(list); len(list) < 2 {
+		return nil
+	} else if o.versions == nil { // it was read by its name, which leads to the newest one
+		return list
+	}
+	return list[1:]
+}
+
+// topDirs implements Store.Dirs.
+func topDirs(ctx context.Context, s Store) (names []string, err error) {
+	list, _, err := s.Select(ctx, Query{Shallow: true})
+	for _, o := range list {
+		if dir, _, ok := strings.Cut(o.Name, "/"); ok {
+			names = append(names, dir)
+		}
+	}
+	return slices.Compact(names), err
 }
 
 // Store is a target. It is safe for concurrent use.
@@ -33,15 +96,20 @@ type Store interface {
 	Create(ctx context.Context) error
 	// Check returns an error that wraps ErrNoArchive unless Create has been called for the target.
 	Check(ctx context.Context) error
+	// Bind is Check for a writer, and returns the identity of the target. That has to be among the known ones, if there
+	// are any. Put and Delete fail from then on while another target is in its place.
+	Bind(ctx context.Context, known []string) (string, error)
 	// Put stores an object, and locks it until a time unless that is zero.
 	Put(ctx context.Context, name string, data []byte, lockedUntil time.Time) error
-	// Read fills p from an offset of an object. The error wraps fs.ErrNotExist if the object is gone. After an
-	// error the caller must not use p again.
+	// Read fills p from an offset of an object. The error wraps fs.ErrNotExist if the object is gone, and
+	// ErrUnreadable if only this object fails.
 	Read(ctx context.Context, o Object, p []byte, off int64) error
 	// Dirs returns the directories at the top of the target.
 	Dirs(ctx context.Context) ([]string, error)
 	// List returns all objects below a directory, and the present time by the clock of the store.
 	List(ctx context.Context, dir string) ([]Object, time.Time, error)
+	// Select is List for a Query. Both sort by name.
+	Select(ctx context.Context, q Query) ([]Object, time.Time, error)
 	// Delete deletes an object, or returns ErrLocked.
 	Delete(ctx context.Context, o Object) error
 	// Lock extends the lock of an object.
@@ -49,13 +117,6 @@ type Store interface {
 	// Close closes idle connections.
 	Close()
 }
-
-// Sentinel errors.
-var (
-	ErrNoArchive = errors.New("has no archive")
-	ErrLocked    = errors.New("the object is locked")
-	errTooMany   = fmt.Errorf("a resource has more than %d objects", MaxObjects)
-)
 
 // MaxObjects limits a listing. A busy resource gets 9,000 objects a day, and 65,536 for each TiB.
 const MaxObjects = 4 << 20
