@@ -141,10 +141,14 @@ func (n *Node) Run(ctx context.Context) error {
 	n.forgetHeld()
 	n.inherit()
 	defer n.releaseInherited()
-	stop := ctx.Done()
-	ctx, n.cancel = context.WithCancelCause(ctx)
+	caller, stop := ctx, ctx.Done()
+	ctx, n.cancel = context.WithCancelCause(context.WithoutCancel(caller))
 	defer n.cancel(nil)
-	if err := n.awaitCluster(ctx); err != nil || ctx.Err() != nil {
+	defer context.AfterFunc(caller, func() {
+		n.handOverRoles() // while the node still hears its peers
+		n.cancel(context.Cause(caller))
+	})()
+	if err := n.awaitCluster(ctx); err != nil || ctx.Err() != nil || caller.Err() != nil {
 		n.cancel(err)
 		n.wg.Wait()
 		return err
@@ -225,7 +229,7 @@ func (n *Node) resetStaleStatus() {
 }
 
 // shutdownTimeout bounds a clean stop: once for the resources without, and once for those with block devices. Later
-// workers are stopped without write-back, which the log makes safe. Both together are less than TimeoutStopSec of
+// workers are stopped without write-back, which the log makes safe. Both and handOverRoles take less than TimeoutStopSec of
 // marsd.service.
 const shutdownTimeout = 50 * time.Second
 

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"sync"
 
 	"mars/cluster/internal/admission/trust"
 	"mars/cluster/internal/remote/opener"
@@ -15,6 +16,7 @@ import (
 	"mars/internal/format/schema"
 	"mars/internal/sys/logkey"
 	"mars/internal/sys/vfs"
+	"mars/internal/sys/wait"
 	"mars/logfile"
 	"mars/transport"
 )
@@ -30,6 +32,26 @@ func (w *worker) newRemote(retry local.Backoff) *opener.Part {
 		cfg.MemoryFS, cfg.Memory = w.FS, w.Path(schema.MemberLocalDir)
 	}
 	return opener.New(cfg)
+}
+
+// handOverRoles moves the roles on which applications of other nodes depend, before marsd stops. A reload moves nothing.
+func (n *Node) handOverRoles() {
+	if n.abandoned.Load() || n.HandsOver() {
+		return
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), opener.StopPatience)
+	defer cancel()
+	var wg sync.WaitGroup
+	for _, w := range n.allWorkers() {
+		if done := w.remote.PrepareStop(); done != nil {
+			wg.Go(func() {
+				if wait.For(ctx, done) != nil {
+					w.Log.Warn("marsd stops although its handover has not ended")
+				}
+			})
+		}
+	}
+	wg.Wait()
 }
 
 // ServeDevice passes the requests of a full member of the cluster to the gate, which also demands an opening.

@@ -16,6 +16,10 @@ type OpenDeviceOptions struct {
 	Options
 	// Migrate opens the device beside its present user. The first write here takes the right to write from that user.
 	Migrate bool
+	// Owner names the guest that migrates. Its writes then take nothing, but wait until the present user has ended.
+	Owner string
+	// ReadOnly opens the device beside any users on other nodes. It changes nothing if this node has the device in use.
+	ReadOnly bool
 }
 
 // OpenDevice gives this node the device of a resource, with or without a replica. Its requests go to the primary.
@@ -24,7 +28,7 @@ func (c *Client) OpenDevice(ctx context.Context, res string, o OpenDeviceOptions
 		if err := pastrules.CheckComplete(s.Tree, s.Res); err != nil {
 			return err
 		}
-		return remoteops.Open(ctx, s, o.Migrate)
+		return remoteops.Open(ctx, s, schema.Opening{Migrate: o.Migrate, Owner: o.Owner, ReadOnly: o.ReadOnly})
 	})
 }
 

@@ -47,6 +47,10 @@ type OpeningStatus struct {
 	OpenCount int64  // its users
 	Device    string // as in Status
 	Problem   string // why it is stale, waits or has no device, or why the role does not follow it
+	ReadOnly  bool   // see OpenDeviceOptions
+	Owner     string // likewise
+	Stalled   bool   // a request waits for long, or has failed at its deadline
+	Refuses   bool   // a write of its present users has lacked the right
 }
 
 // Condition is one reason for the state of a resource.

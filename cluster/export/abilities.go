@@ -26,6 +26,10 @@ type (
 	handable interface {
 		HandOver(ctx context.Context) []nbd.Handed
 	}
+	// claimable can prove that it has no hidden user.
+	claimable interface {
+		Claim(ctx context.Context) error
+	}
 	// shareable can take requests from another front end than NBD.
 	shareable interface{ Requests() nbd.Backend }
 	// connServer can serve the connections of a block device, which need no handshake.
@@ -48,6 +52,8 @@ var (
 	} = (*device.Export)(nil)
 	_ reservable  = kernelDevice{}
 	_ reservable  = fuseDevice{}
+	_ claimable   = kernelDevice{}
+	_ claimable   = fuseDevice{}
 	_ handable    = fuseDevice{}
 	_ DeadDevices = fuseDevices{}
 )

@@ -273,6 +273,28 @@ func (d *frontend) Close() (used bool, err error) {
 	return true, nil
 }
 
+// Claim proves that the device has no user at this moment, also none that the count lacks. Otherwise it fails with
+// kernel.ErrInUse.
+func (d *frontend) Claim(ctx context.Context) error {
+	x := d.export()
+	if x == nil {
+		return nil
+	}
+	var top any = x.Exported
+	if b := d.block(); b != nil {
+		top = b.dev
+	}
+	if c, ok := top.(claimable); ok { // a socket has no hidden users
+		if err := c.Claim(ctx); err != nil {
+			return err
+		}
+	}
+	if d.current.OpenCount() > 0 {
+		return kernel.ErrInUse
+	}
+	return nil
+}
+
 // Closed records that there is no device any more.
 func (d *frontend) Closed() {
 	d.current = nil

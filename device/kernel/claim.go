@@ -77,6 +77,37 @@ func (c *claims) claim(ctx context.Context, device string) (release func(), err 
 	return nil, ErrInUse
 }
 
+// Claim opens the device exclusively for a moment. It fails with ErrInUse if the device has a user, also a hidden one.
+func (d *Device) Claim(ctx context.Context) error {
+	index := d.State().Index
+	if index < 0 {
+		return nil
+	}
+	defer d.Refresh()
+	return d.k.claims.try(ctx, deviceName(index))
+}
+
+// Claim is Device.Claim for a device of FUSE.
+func (d *FuseDevice) Claim(ctx context.Context) error {
+	d.mu.Lock()
+	loop := d.loop
+	d.mu.Unlock()
+	if loop == "" || d.f.isGone(loop) {
+		return nil
+	}
+	defer d.Refresh()
+	return d.f.claims.try(ctx, loop)
+}
+
+// try claims a device, and releases it at once.
+func (c *claims) try(ctx context.Context, device string) error {
+	release, err := c.claim(ctx, device)
+	if err == nil {
+		release()
+	}
+	return err
+}
+
 // open opens the device exclusively and writes its cached data. It blocks while no marsd serves the device.
 func (c *claims) open(device string) (release func(), err error) {
 	flush, release, err := c.files.Exclusive(device)

@@ -16,7 +16,7 @@ spec:
       tolerations: [{operator: Exists}] # it has to outlast the pods that use its volumes
       hostNetwork: true # for a lasting address, and for the netlink interface of the NBD driver
       hostPID: true # to find the processes that use a device
-      terminationGracePeriodSeconds: 120
+      terminationGracePeriodSeconds: 150
       initContainers:
         - name: modprobe
           image: mars

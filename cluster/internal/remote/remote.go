@@ -17,6 +17,12 @@ type Opening struct {
 	State schema.OpenedState // zero: its marsd has not seen the order
 }
 
+// NeedsLineTo reports whether the opening would send requests over the network if host were primary.
+func (o Opening) NeedsLineTo(host string) bool {
+	ends := (o.Auto || o.Closing) && o.State.OpenCount == 0
+	return o.Host != host && !o.State.Stale && !ends
+}
+
 // Openings returns the openings of a resource, the oldest first. Only those of full members of the cluster count.
 func Openings(t trust.Tree, r symlinktree.Resource) (list []Opening) {
 	for at := range schema.OpenOrder.Row.In(t.List(r.Dir())) {

@@ -201,6 +201,11 @@ func VersionBefore(link lineage.Link) (value.Version, bool) {
 // HasSwap reports whether the value of a link device-users lists a swap area.
 func HasSwap(users string) bool { return strings.HasPrefix(users, "swap area") }
 
+// HasFileSystem reports whether a value of DeviceUsers names a mounted file system, also one that umount -l has hidden.
+func HasFileSystem(users string) bool {
+	return strings.Contains(users, "mounted on ") || strings.Contains(users, "after umount -l")
+}
+
 // OnlyKernelWrites reports whether the value of a link device-users says that the last user has closed the device, and
 // that the kernel still writes its data.
 func OnlyKernelWrites(users string) bool { return users == "closed, but the kernel still writes" }

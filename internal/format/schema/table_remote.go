@@ -18,15 +18,21 @@ var (
 		"the primary hands its role over to the opener that writes, if that has a replica")
 	Serving = ofMember("resource-R/actual-H/serving", jsonType[ServingState]("JSON object"), marsd, Ours,
 		"which opening may write to the primary H, and the state of its live handover")
-	Forwards = ofHost("actual-H/forwards", text, marsd, Ours, "H can forward requests, and serve those of others, while this link equals `buildtag`")
+	Forwards  = ofHost("actual-H/forwards", text, marsd, Ours, "H can forward requests, and serve those of others, while this link equals `buildtag`")
+	Forwards2 = ofHost("actual-H/forwards-2", text, marsd, Ours,
+		"H knows read-only openings and owners, and tests its line to the next primary, while this link equals `buildtag`")
 )
 
 // Opening is the order to have the device on a node.
 type Opening struct {
 	ID      uint64 `json:"id,string"`         // a successor has a higher one
-	Migrate bool   `json:"migrate,omitempty"` // its first write takes the right to write from an earlier opening
+	Migrate bool   `json:"migrate,omitempty"` // it succeeds the present user, the source, and gets the right to write when that ends
 	Auto    bool   `json:"auto,omitempty"`    // a live handover has made it for the clients of the primary; it ends with them
 	Closing bool   `json:"closing,omitempty"`
+
+	Owner       string `json:"owner,omitempty"`        // the guest that migrates. Without one, the first write also takes the right
+	FromPrimary bool   `json:"from_primary,omitempty"` // the source uses the device of the primary, and has no opening
+	ReadOnly    bool   `json:"read_only,omitempty"`
 }
 
 // OpenedState is the state of an Opening.
@@ -41,6 +47,11 @@ type OpenedState struct {
 	Device     string `json:"device,omitempty"` // of the first volume, once all volumes have a block device
 	OpenCount  int64  `json:"open_count,omitempty"`
 	Users      string `json:"users,omitempty"`
+
+	Stalled   bool        `json:"stalled,omitempty"`   // a request waits for long, or has failed at its deadline
+	Refuses   bool        `json:"refuses,omitempty"`   // a write of its present users has lacked the right
+	Probed    value.Stamp `json:"probed,omitempty"`    // ServingState.Began of the handover for which it has tested its line
+	Unreached bool        `json:"unreached,omitempty"` // that test has failed
 }
 
 // LiveHandover is the order to hand the role over under open devices.
@@ -55,6 +66,7 @@ type LiveHandover struct {
 type ServingState struct {
 	Writer  uint64      `json:"writer,string,omitempty"` // 0: the device of the primary
 	To      string      `json:"to,omitempty"`            // a live handover to this member runs
+	Began   value.Stamp `json:"began,omitempty"`         // when that handover began
 	Handed  value.Stamp `json:"handed,omitempty"`        // of the link primary that a live handover has written
 	Failed  value.Stamp `json:"failed,omitempty"`        // of the order that has failed last
 	Problem string      `json:"problem,omitempty"`       // why the last live handover has failed, or the role does not follow

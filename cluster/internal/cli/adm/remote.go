@@ -7,7 +7,11 @@ import (
 	"mars/cluster/internal/state/setting"
 )
 
-var optMigrate = switchOption(option{name: "migrate", help: "as the successor of the present user"})
+var (
+	optMigrate  = switchOption(option{name: "migrate", help: "as the successor of the present user"})
+	optOwner    = textOption(option{name: "owner", value: "GUEST", help: "with --migrate: writes wait until the present user has ended"})
+	optReadOnly = switchOption(option{name: "read-only", help: "only for reading, beside users on any nodes"})
+)
 
 func remoteVerbs() []verb {
 	return []verb{{
@@ -15,10 +19,11 @@ func remoteVerbs() []verb {
 		help: "have the device on this node, with or without a replica",
 		about: "The device forwards its requests to the primary, and stays while the role moves. " +
 			"One node writes, so the command is refused while another node uses the device. " +
-			"--migrate opens it beside that user, and the first write here takes the right to write. " +
+			"--migrate opens it beside that user, but not beside a mounted file system. The right to write moves here when that " +
+			"user has ended; without --owner, also with the first write here. " +
 			"If a failover loses a flushed write, each request fails until close-device.",
 		example: "marsadm open-device r0",
-		options: uses(optMigrate),
+		options: uses(optMigrate, optOwner, optReadOnly),
 		res:     oneRes, anyResource: true, each: openDevice,
 	}, {
 		name: "close-device", args: "RES",
@@ -30,13 +35,15 @@ func remoteVerbs() []verb {
 	}, setVerb(setting.Follow, setFollow, verb{
 		help: "whether the role follows the node that writes",
 		about: "With on, the primary makes a live handover to the node that writes through open-device, if that has a consistent " +
-			"replica. Requests then no longer cross the network.",
+			"replica. Requests then no longer cross the network. A primary whose device only other nodes use also hands over " +
+			"before its marsd stops.",
 		example: "marsadm set-follow r0 on",
 	})}
 }
 
 func openDevice(ctx context.Context, j *job) error {
-	return errorOf(j.client().OpenDevice(ctx, string(j.Res), admin.OpenDeviceOptions{Options: j.options(), Migrate: optMigrate.of(j)}))
+	return errorOf(j.client().OpenDevice(ctx, string(j.Res), admin.OpenDeviceOptions{Options: j.options(),
+		Migrate: optMigrate.of(j), Owner: optOwner.of(j), ReadOnly: optReadOnly.of(j)}))
 }
 
 func setFollow(ctx context.Context, j *job, on bool) error {

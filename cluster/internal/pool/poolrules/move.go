@@ -15,6 +15,7 @@ import (
 	"mars/cluster/internal/remote/remoterules"
 	"mars/cluster/internal/replica/membership"
 	"mars/cluster/internal/replica/replicarules"
+	"mars/cluster/internal/role/rolerules"
 	"mars/cluster/internal/state/buildtag"
 	"mars/cluster/internal/state/exclusion"
 	"mars/cluster/internal/volumes/growth"
@@ -47,7 +48,7 @@ func CheckLive(t status.Tree, m Move) error {
 	case m.MaxPause != 0 && m.MaxPause < remoterules.MinMaxPause:
 		return refusal.Usage("--max-pause must be at least %v", remoterules.MinMaxPause)
 	}
-	return remoterules.CheckRelease(t)
+	return rolerules.CheckRelease(t, schema.Forwards)
 }
 
 // HasReplica reports whether host is a member, is placed, or is being replaced.

@@ -15,20 +15,20 @@ import (
 
 	"mars/internal/format/volume"
 	"mars/internal/sys/vfs"
-	"mars/internal/sys/wait"
 )
 
 // Config connects a Client with its node.
 type Config struct {
 	Opening  uint64
-	ReadOnly bool          // its users have missed the writes of another opening, so it never gets the right
+	ReadOnly bool          // it never gets the right
+	Again    bool          // an earlier marsd of this node has had the opening
 	Gate     *Gate         // of this node
 	Layout   volume.Layout // until a primary has answered
 	FS       vfs.FS
 	Path     string // of the memory
 	// Connect calls use with a connection to the Gate of another node, and closes it when ctx ends.
 	Connect  func(ctx context.Context, node string, use func(io.ReadWriteCloser) error) error
-	Patience time.Duration // after so long without a primary, requests fail until there is one
+	Patience time.Duration // the deadline of a request; after so long without a primary, all fail until there is one
 	Wake     func()        // State has changed
 }
 
@@ -40,7 +40,11 @@ type State struct {
 	Stale      bool
 	Epoch      int64 // of the last primary
 	HasEpoch   bool  // there was one
-	Problem    error // why it is stale, or has no connection
+	Rebooted   bool  // the opening began in an earlier boot
+	Overdue    bool  // requests fail at once, because there is no primary
+	Stalled    bool  // a request waits for long, or has failed at its deadline
+	Refuses    bool  // a write has lacked the right
+	Problem    error // why it is stale or stalled, or has no connection
 }
 
 // Client is the device of one opening. It is safe for concurrent use.
@@ -63,11 +67,13 @@ type Client struct {
 	tags    uint64
 	writes  int // among calls
 	direct  int // running writes that bypass the link
+	health  health
 }
 
 // call is a request in a frame.
 type call struct {
 	frame
+	since  time.Time           // of the request of a user
 	covers uint64              // of a flush: the last write that was answered before it
 	resent *keptWrite          // of a write that was answered before
 	done   func([]byte, error) // gets the payload of the reply; it must neither block nor keep that
@@ -75,7 +81,7 @@ type call struct {
 
 // NewClient returns a client whose requests wait until Steer names a primary.
 func NewClient(cfg Config) (*Client, error) {
-	file, m, err := openMemory(cfg.FS, cfg.Path, cfg.Opening, BootOf(cfg.Gate.node))
+	file, m, err := openMemory(cfg.FS, cfg.Path, memory{opening: cfg.Opening, boot: BootOf(cfg.Gate.node), rebooted: cfg.Again})
 	if err != nil {
 		return nil, err
 	}
@@ -106,8 +112,10 @@ func (c *Client) Steer(primary string) {
 func (c *Client) State() State {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	stall := c.stall()
 	s := State{Stale: c.ledger.stale, Epoch: c.ledger.epoch, HasEpoch: c.ledger.primaryBoot != 0,
-		Problem: cmp.Or(c.final, c.overdue, c.problem)}
+		Rebooted: c.ledger.rebooted, Overdue: c.overdue != nil, Stalled: stall != nil, Refuses: c.health.refused,
+		Problem: cmp.Or(c.final, c.overdue, c.problem, stall)}
 	if c.link != nil && c.final == nil {
 		s.Primary, s.Writes, s.Superseded = c.link.node, c.shape.Load().Writer == c.cfg.Opening, c.ledger.superseded
 	}
@@ -203,9 +211,8 @@ func (c *Client) post(k *call) {
 	if k.tag, c.calls[c.tags] = c.tags, k; k.kind == kindWrite {
 		c.writes++
 	}
-	if l := c.link; l != nil {
-		l.queue = append(l.queue, k.frame)
-		wait.TrySend(l.kick)
+	if c.watch(k); c.link != nil {
+		c.link.enqueue(k.frame)
 	}
 }
 
@@ -223,6 +230,7 @@ func (c *Client) complete(f *frame) error {
 		return c.remember(f.at)
 	}
 	delete(c.calls, f.tag)
+	c.noteAnswer(k.kind, err)
 	if k.kind == kindWrite {
 		c.writes--
 		c.changed.Broadcast()

@@ -38,8 +38,12 @@ const (
 	kindRead
 	kindFlush
 	kindExtents
-	kindReply // with tag 0 it is the welcome, and after that a heartbeat
+	kindReply   // with tag 0 it is the welcome, and after that a heartbeat
+	kindResumed // the writer has resent its answered writes; off is the epoch from which it has come. It has no reply
 )
+
+// version is that of this protocol. The first one has no number, and lacks kindResumed.
+const version = 2
 
 // frame is a request or its reply.
 type frame struct {
@@ -80,7 +84,7 @@ func readFrame(r *bufio.Reader, buf *[]byte) (f frame, err error) {
 	field := func(i int) int64 { return int64(le.Uint64(h[8*i:])) }
 	f = frame{kind: kind(h[0]), errno: h[1], tag: uint64(field(1)), off: field(2), len: field(3), at: Point{uint64(field(4)), field(5), field(6)}}
 	n := le.Uint32(h[4:])
-	if f.kind < kindHello || f.kind > kindReply || n > maxPayload || f.kind == kindRead && f.len > maxData {
+	if f.kind < kindHello || f.kind > kindResumed || n > maxPayload || f.kind == kindRead && f.len > maxData {
 		return f, fmt.Errorf("%w: kind %d with a payload of %d bytes, for %d bytes", errMalformed, f.kind, n, f.len)
 	}
 	r.Discard(headerSize) // Peek has buffered it
@@ -118,6 +122,13 @@ type hello struct {
 	Opening uint64 `json:"opening,string"`
 	Held    bool   `json:"held"`    // it has had the right to write, and so never takes it again ...
 	Regrant bool   `json:"regrant"` // ... unless a failover has lost the grant
+	Version int    `json:"version"`
+}
+
+// resumption tells that a writer has accepted the history of a primary, and has resent its answered writes.
+type resumption struct {
+	Opening   uint64 `json:"opening,string"`
+	FromEpoch int64  `json:"from_epoch,string"` // its epoch before the present one; the present one if there was none
 }
 
 // welcome is the reply to a hello. When any of it changes, except the end of History, the Gate ends the connection.
@@ -130,6 +141,11 @@ type welcome struct {
 	NoTrim     []string `json:"no_trim"` // volumes
 	MinBlock   uint32   `json:"min_block"`
 	FastZeroes bool     `json:"fast_zeroes"`
+
+	// These fields hold for the moment of the hello.
+	Version      int        `json:"version"`
+	AwaitsWriter bool       `json:"awaits_writer"` // the writer is open, and has not resumed with this primary
+	Resumed      resumption `json:"resumed"`
 }
 
 func writeJSON(w *bufio.Writer, k kind, v any) error {

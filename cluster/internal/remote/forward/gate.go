@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -27,13 +28,17 @@ var errEnded = &deviceError{"the primary has ended the connection", syscall.ESHU
 
 var errNotWriter = &deviceError{"the device is open for writing on another node; see marsadm status", syscall.EPERM}
 
-var errNoGrant = &deviceError{"the primary cannot begin a log for a new writer; see marsadm status", syscall.EIO}
+var errNoGrant = &deviceError{"the device has not got the right to write in time; see marsadm status", syscall.EIO}
+
+// returnPatience is how long a write on the primary waits for an opening to notice that its users have ended.
+const returnPatience = 10 * time.Second
 
 // Gate admits the requests of openings on a primary, and lets one of them write. It is safe for concurrent use.
 type Gate struct {
 	node     string
 	patience time.Duration
 	wake     func()
+	use      atomic.Int32 // see noteUse
 
 	mu       sync.Mutex
 	changed  sync.Cond
@@ -41,6 +46,8 @@ type Gate struct {
 	layout   volume.Layout
 	rights   rights
 	sessions map[string]*session // by node
+	greeted  map[string]bool     // the nodes that have had a session since the gate was closed
+	resumed  resumption          // likewise
 	running  int                 // writes
 	pauses   int
 	rate     float64   // limit of writes in bytes/s; 0: none
@@ -50,7 +57,8 @@ type Gate struct {
 // NewGate returns a closed gate. A write waits at most for patience until its opening gets the right. The gate calls wake
 // when NextWriter may have a new result.
 func NewGate(node string, patience time.Duration, wake func()) *Gate {
-	g := &Gate{node: node, patience: patience, wake: wake, sessions: map[string]*session{}}
+	g := &Gate{node: node, patience: patience, wake: wake, sessions: map[string]*session{}, greeted: map[string]bool{},
+		rights: rights{outdated: true}}
 	g.changed.L = &g.mu
 	return g
 }
@@ -69,11 +77,26 @@ func (g *Gate) Open(p Primary) {
 func (g *Gate) Close() {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	g.primary = nil
+	g.primary, g.resumed = nil, resumption{}
+	clear(g.greeted)
 	g.endSessions()
 }
 
-// SetOpenings replaces the orders, by node. unused: the device of this node has no users.
+// Greeted reports whether a node has reached this primary.
+func (g *Gate) Greeted(node string) bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return g.greeted[node]
+}
+
+// awaitsRight reports whether a write of a session has waited for the right for so long.
+func (g *Gate) awaitsRight(s *session, age time.Duration) bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return s.writing && time.Since(s.writingSince) >= age
+}
+
+// SetOpenings replaces the orders, by node. unused: the device of this node provably has no users that can write.
 func (g *Gate) SetOpenings(orders map[string]schema.Opening, unused bool) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -90,6 +113,7 @@ func (g *Gate) SetOpenings(orders map[string]schema.Opening, unused bool) {
 func (g *Gate) SetWriter(opening uint64) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
+	g.rights.outdated = g.rights.outdated && opening != 0
 	if g.rights.writer != opening {
 		g.rights.writer, g.rights.inherited = opening, false
 		g.endSessions()
@@ -111,6 +135,8 @@ func (g *Gate) Inherit(opening uint64) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.rights.inherited = g.rights.inherited || g.rights.writer == opening
+	g.rights.outdated = g.rights.outdated && !g.rights.inherited
+	g.changed.Broadcast()
 }
 
 // NextWriter returns the opening that the next log has to name; due is false if the writer stays.
@@ -161,23 +187,35 @@ func (g *Gate) broadcast() {
 }
 
 // admit replaces the session of a node. It returns when the previous one can write nothing any more.
-func (g *Gate) admit(s *session) (writer uint64, err error) {
+// The welcome has the fields about the writer.
+func (g *Gate) admit(s *session) (w welcome, err error) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	switch {
 	case g.primary == nil:
-		return 0, fmt.Errorf("%s does not serve the device", g.node)
+		return w, fmt.Errorf("%s does not serve the device", g.node)
 	case s.opening == 0 || g.rights.orders[s.node].ID != s.opening:
-		return 0, fmt.Errorf("%s has no order to open the device on %s", g.node, s.node)
+		return w, fmt.Errorf("%s has no order to open the device on %s", g.node, s.node)
 	}
 	if previous := g.sessions[s.node]; previous != nil {
 		g.end(previous)
 	}
-	s.Primary, g.sessions[s.node] = g.primary, s
+	s.Primary, g.sessions[s.node], g.greeted[s.node] = g.primary, s, true
 	if g.wake(); g.rights.writer == s.opening {
 		err = g.awaitWrites(s.ctx)
 	}
-	return g.rights.writer, err
+	w = welcome{Version: version, Writer: g.rights.writer, Resumed: g.resumed}
+	w.AwaitsWriter = g.resumed.Opening != w.Writer && g.rights.any(func(o schema.Opening) bool { return o.ID == w.Writer })
+	return w, err
+}
+
+// resume notes that the primary has all answered writes of a session, if that is the writer.
+func (g *Gate) resume(s *session, fromEpoch int64) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if s.ctx.Err() == nil && s.opening == g.rights.writer {
+		g.resumed = resumption{s.opening, fromEpoch}
+	}
 }
 
 // end ends a session. mu is held.
@@ -192,6 +230,7 @@ func (g *Gate) endSessions() {
 	for _, s := range g.sessions {
 		g.end(s)
 	}
+	g.changed.Broadcast() // also for a write without a session
 }
 
 // submit passes the writes of a session to an engine. s is nil for a Route without a Client.
@@ -200,7 +239,7 @@ func (g *Gate) submit(s *session, to device.Space, ops []nbd.Op) error {
 		return err
 	}
 	err := to.Submit(ops)
-	if delay := g.leave(ops); delay > 0 {
+	if delay := g.leave(s, ops); delay > 0 {
 		time.Sleep(delay)
 	}
 	return err
@@ -218,10 +257,17 @@ func (g *Gate) enter(s *session) error {
 		case s == nil && g.rights.withPrimary(), s != nil && g.rights.mayWrite(s.claim):
 			g.running++
 			return nil
-		case s == nil || !g.rights.mayTake(s.claim):
+		case s == nil && deadline.IsZero() && g.rights.mayReturn():
+			deadline = time.Now().Add(returnPatience)
+			defer time.AfterFunc(returnPatience, g.broadcast).Stop()
+		case s == nil && time.Now().Before(deadline) && g.rights.mayReturn():
+		case s == nil:
+			g.rights.outdated = true // so that later writes do not wait again
+			return errNotWriter
+		case !g.rights.mayTake(s.claim):
 			return errNotWriter
 		case deadline.IsZero():
-			s.writing, deadline = true, time.Now().Add(g.patience)
+			s.writing, s.writingSince, deadline = true, time.Now(), time.Now().Add(g.patience)
 			defer time.AfterFunc(g.patience, g.broadcast).Stop()
 			g.wake()
 		case !time.Now().Before(deadline):
@@ -235,9 +281,12 @@ func (g *Gate) enter(s *session) error {
 const maxDelay = 250 * time.Millisecond
 
 // leave ends a write, and returns how long Throttle delays its answer.
-func (g *Gate) leave(ops []nbd.Op) (delay time.Duration) {
+func (g *Gate) leave(s *session, ops []nbd.Op) (delay time.Duration) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
+	if s != nil && !s.local {
+		g.noteForeignWrite()
+	}
 	if g.running--; g.running == 0 {
 		g.changed.Broadcast()
 	}

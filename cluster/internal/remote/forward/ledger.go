@@ -42,10 +42,14 @@ type ledger struct {
 	kept      []*keptWrite
 	keptBytes int
 	answered  uint64 // number of the last kept write
+	writer    uint64 // that the last primary has named
+	fromEpoch int64  // see resumption
 }
 
 // restore returns the ledger of a marsd that has started again, and so has no kept writes.
-func restore(m memory) ledger { return ledger{memory: m, seen: []uint64{m.needed.Log, m.newest.Log}} }
+func restore(m memory) ledger {
+	return ledger{memory: m, fromEpoch: m.epoch, seen: []uint64{m.needed.Log, m.newest.Log}}
+}
 
 // summary is the argument for restore.
 func (l *ledger) summary() memory {
@@ -108,12 +112,19 @@ func endsAt(history []Point, p Point) bool {
 	return false
 }
 
+// awaitsWriter reports whether a successor has to wait, because the primary can still lack answered writes of the source.
+func (l *ledger) awaitsWriter(w *welcome) bool {
+	return w.AwaitsWriter && w.Writer < l.opening && !l.held && l.primaryBoot != 0
+}
+
 // continueWith checks a primary. It returns the kept writes that this primary lacks, or why the device is stale.
 func (l *ledger) continueWith(w *welcome) (lacking []*keptWrite, err error) {
 	common, writes := l.common(w), w.Writer == l.opening
 	// A primary can lack the log of the grant. The opening gets the right again if no other device has written meanwhile.
 	unchanged := endsAt(w.History, l.needed)
 	regrant := l.held && !l.superseded && w.Writer < l.opening && unchanged
+	// Only the writer knows all flushed writes, so a successor passes into another epoch only behind the writer.
+	passes := l.held && writes || regrant || !l.held && l.writer != 0 && w.Resumed == resumption{l.writer, l.epoch}
 	switch {
 	case l.needed.after(common):
 		return nil, errors.New("the primary may lack writes that were flushed or answered here")
@@ -121,7 +132,7 @@ func (l *ledger) continueWith(w *welcome) (lacking []*keptWrite, err error) {
 		return nil, errors.New("the primary has lost the writes of the successor")
 	case l.regrant && w.Writer <= l.opening && !unchanged:
 		return nil, errors.New("a failover has lost the right to write, and another device has written since")
-	case l.primaryBoot != 0 && w.Epoch != l.epoch && !(l.held && writes) && !regrant: // only the writer knows all flushed writes
+	case l.primaryBoot != 0 && w.Epoch != l.epoch && !passes:
 		return nil, errors.New("the primary may have lost writes, or was rewound")
 	}
 	for _, k := range l.kept {
@@ -136,7 +147,12 @@ func (l *ledger) continueWith(w *welcome) (lacking []*keptWrite, err error) {
 		}
 		l.seen = append(l.seen, end.Log)
 	}
-	l.superseded, l.regrant = l.held && !writes && !regrant, regrant
+	if l.primaryBoot == 0 {
+		l.fromEpoch = w.Epoch
+	} else if l.epoch != w.Epoch {
+		l.fromEpoch = l.epoch
+	}
+	l.superseded, l.regrant, l.writer = l.held && !writes && !regrant, regrant, w.Writer
 	l.newest, l.held, l.epoch, l.primaryBoot = w.History[0], l.held || writes, w.Epoch, w.Boot
 	return lacking, nil
 }

@@ -28,6 +28,12 @@ type link struct {
 	kick  chan struct{}
 }
 
+// enqueue sends a frame after the earlier ones. Client.mu is held.
+func (l *link) enqueue(f frame) {
+	l.queue = append(l.queue, f)
+	wait.TrySend(l.kick)
+}
+
 // shape describes the device as the last primary has it.
 type shape struct {
 	welcome
@@ -107,19 +113,39 @@ func (c *Client) use(l *link, conn io.ReadWriteCloser) (err error) {
 	return err
 }
 
+// Reaches reports whether the Gate of another node answers. It asks for no opening, so the answer is a refusal.
+func (c *Client) Reaches(ctx context.Context, node string) (answers bool) {
+	_ = c.cfg.Connect(ctx, node, func(conn io.ReadWriteCloser) error {
+		defer conn.Close()
+		err := writeJSON(bufio.NewWriter(conn), kindHello, hello{})
+		if err == nil {
+			_, err = readFrame(bufio.NewReader(conn), new([]byte))
+		}
+		answers = err == nil
+		return err
+	})
+	return answers
+}
+
 func (c *Client) hello() hello {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return hello{c.cfg.Opening, c.ledger.held, c.ledger.regrant}
+	return hello{c.cfg.Opening, c.ledger.held, c.ledger.regrant, version}
 }
 
 // errRegrant ends a connection whose hello has not asked for the lost right to write.
 var errRegrant = errors.New("the device asks for the right to write again")
 
+// ErrAwaitsWriter is the problem of a successor that has reached a new primary before the source.
+var ErrAwaitsWriter = errors.New("the source of the migration has not reached the primary yet")
+
 // resume checks the primary. Then it sends the answered writes that are missing there, and after them all open requests.
 func (c *Client) resume(l *link, sent hello, s *shape) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	if c.ledger.awaitsWriter(&s.welcome) {
+		return ErrAwaitsWriter
+	}
 	lacking, err := c.ledger.continueWith(&s.welcome)
 	if err != nil {
 		c.makeStale(err)
@@ -136,6 +162,9 @@ func (c *Client) resume(l *link, sent hello, s *shape) error {
 	open := c.takeCalls()
 	for _, k := range lacking {
 		c.post(&call{frame: frame{kind: kindWrite, payload: k.payload}, resent: k, done: func([]byte, error) {}})
+	}
+	if s.Version >= version && s.Writer == c.cfg.Opening {
+		l.enqueue(frame{kind: kindResumed, off: c.ledger.fromEpoch})
 	}
 	for _, k := range open {
 		c.post(k)

@@ -24,6 +24,7 @@ type memory struct {
 	stale       bool
 	superseded  bool // a primary has named another writer since it was held
 	regrant     bool // see hello
+	rebooted    bool // the opening began in an earlier boot
 }
 
 // The file has a version, the number of the valid slot, and two slots. So a kill leaves a whole memory.
@@ -48,16 +49,15 @@ func BootOf(node string) uint64 {
 	return sum.Sum64() | 1
 }
 
-// openMemory returns the stored memory of an opening in a boot, or a new one.
-func openMemory(fsys vfs.FS, path string, opening, boot uint64) (*memoryFile, memory, error) {
-	m := memory{opening: opening, boot: boot}
+// openMemory returns the stored memory for the opening and the boot of m. If there is none, it stores m.
+func openMemory(fsys vfs.FS, path string, m memory) (*memoryFile, memory, error) {
 	file, err := fsys.OpenFile(path, os.O_RDWR|os.O_CREATE, 0o600)
 	if err != nil {
 		return nil, m, err
 	}
 	f := &memoryFile{file: file, data: make([]byte, memorySize)}
 	if _, err = file.ReadAt(f.data, 0); err == nil || err == io.EOF {
-		if stored := f.load(); stored.opening == opening && stored.boot == boot {
+		if stored := f.load(); stored.opening == m.opening && stored.boot == m.boot {
 			m = stored
 		}
 		err = f.store(m)
@@ -79,12 +79,12 @@ func (f *memoryFile) load() memory {
 	word := func(i int) uint64 { return le.Uint64(f.slot(f.data[1])[8*i:]) }
 	point := func(i int) Point { return Point{word(i), int64(word(i + 1)), int64(word(i + 2))} }
 	return memory{word(0), word(1), word(2), int64(word(3)), point(4), point(7),
-		word(10)&1 != 0, word(10)&2 != 0 || f.data[0] != memoryVersion, word(10)&4 != 0, word(10)&8 != 0}
+		word(10)&1 != 0, word(10)&2 != 0 || f.data[0] != memoryVersion, word(10)&4 != 0, word(10)&8 != 0, word(10)&16 != 0}
 }
 
 func (f *memoryFile) store(m memory) (err error) {
 	var flags uint64
-	for i, set := range [...]bool{m.held, m.stale, m.superseded, m.regrant} {
+	for i, set := range [...]bool{m.held, m.stale, m.superseded, m.regrant, m.rebooted} {
 		if set {
 			flags |= 1 << i
 		}

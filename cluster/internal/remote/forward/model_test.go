@@ -189,15 +189,27 @@ func (m *model) openSuccessor() *Client {
 	return next
 }
 
-// failOverUnderReader loses a write that a reader has seen, while the writer cannot resend it.
+// failOverUnderReader loses a write that a successor has seen. The successor continues only if the writer resends it.
 func (m *model) failOverUnderReader() {
 	reader := m.openSuccessor()
 	m.writer.Steer("")
-	m.replacePrimary(m.engine.length()-1, m.engine.epoch+1)
+	writerEnds := m.rnd.IntN(2) == 0 || m.needed == m.engine.length()
+	epoch := m.engine.epoch + 1
+	if !writerEnds {
+		epoch -= m.rnd.Int64N(2) // a power cut keeps the epoch
+	}
+	m.replacePrimary(m.engine.length()-1, epoch)
 	reader.Steer(m.primary)
-	m.want(m.read(reader, m.content[:]...), syscall.EIO)
+	if writerEnds {
+		m.close(m.writer)
+		m.want(m.read(reader, m.content[:]...), syscall.EIO)
+		m.close(reader)
+		m.openWriter()
+		return
+	}
+	time.AfterFunc(3*maxRetry, func() { m.writer.Steer(m.primary) })
+	m.want(m.read(reader, m.content[:]...), nil)
 	m.close(reader)
-	m.writer.Steer(m.primary)
 }
 
 // migrate lets a successor take the right. Its predecessor never writes again, even if it stays open for longer.

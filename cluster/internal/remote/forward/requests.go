@@ -80,6 +80,7 @@ func (c *Client) submitHere(ops []nbd.Op) error {
 	at, err := s.write(ops)
 	c.mu.Lock()
 	c.direct--
+	c.noteAnswer(kindWrite, err)
 	if c.changed.Broadcast(); err != nil {
 		return err
 	}

@@ -12,7 +12,8 @@ type rights struct {
 	orders    map[string]schema.Opening // by node
 	writer    uint64                    // as in the current log
 	inherited bool                      // see Gate.Inherit
-	unused    bool                      // the device of the primary has no users
+	unused    bool                      // the device of the primary provably has no users that can write
+	outdated  bool                      // its users may have cached what another node has replaced since, so they never write again
 }
 
 // claim is an opening that is connected to the primary.
@@ -30,13 +31,14 @@ func (r *rights) withPrimary() bool { return r.writer == 0 || r.inherited }
 
 // mayWrite is also true for an opening that continues the device of the primary, before a log names it.
 func (r *rights) mayWrite(c claim) bool {
-	return r.writer == c.opening || r.withPrimary() && c.local && !c.held && !r.orders[c.node].Migrate
+	order := r.orders[c.node]
+	return r.writer == c.opening || r.withPrimary() && c.local && !c.held && !order.Migrate && !order.ReadOnly
 }
 
-// mayTake reports whether an opening gets the right when it writes.
+// mayTake reports whether an opening can get the right, so that its writes wait for that.
 func (r *rights) mayTake(c claim) bool {
 	switch order := r.orders[c.node]; {
-	case c.held && !c.regrant || c.opening == r.writer:
+	case c.held && !c.regrant || c.opening == r.writer || order.ReadOnly:
 		return false
 	case order.Migrate:
 		return c.opening > r.writer
@@ -52,22 +54,44 @@ func (r *rights) next(claims []claim) uint64 {
 	slices.SortFunc(claims, func(a, b claim) int { return cmp.Compare(a.opening, b.opening) })
 	for _, c := range claims {
 		order := r.orders[c.node]
-		precedes := func(o schema.Opening) bool { return o.ID < c.opening }
-		awaitsWrite := order.Closing || order.Migrate && (r.withPrimary() || r.any(precedes))
-		if r.mayTake(c) && (c.writing || !awaitsWrite) {
+		given := !order.Migrate || r.sourceEnded(c)
+		taken := c.writing && (given || order.Owner == "")
+		if r.mayTake(c) && (taken || given && !order.Closing) {
 			return c.opening
 		}
 	}
-	// A user of the primary's device can have cached what the writer has replaced since.
-	if r.inherited || r.unused && !r.any(func(o schema.Opening) bool { return o.ID == r.writer || o.ID > r.writer && !o.Auto }) {
+	if r.inherited || !r.outdated && !r.any(r.keepsFromPrimary) {
 		return 0
 	}
 	return r.writer
 }
 
+// sourceEnded reports whether the source of a migration has returned the right.
+func (r *rights) sourceEnded(c claim) bool {
+	if r.any(func(o schema.Opening) bool {
+		return o.ID < c.opening && (!o.Auto || o.ID == r.writer || r.withPrimary())
+	}) {
+		return false
+	}
+	order := r.orders[c.node]
+	started := order.Owner != "" || order.FromPrimary // otherwise a script can still start the source on the primary
+	return !r.withPrimary() || started && (c.local || r.unused)
+}
+
+// keepsFromPrimary reports whether an opening has the right, or is next in line.
+func (r *rights) keepsFromPrimary(o schema.Opening) bool {
+	return o.ID == r.writer || o.ID > r.writer && !o.Auto
+}
+
+// mayReturn reports whether the device of the primary can get the right without a further command.
+func (r *rights) mayReturn() bool {
+	return !r.outdated && !r.any(func(o schema.Opening) bool { return r.keepsFromPrimary(o) && !o.Auto && !o.Closing })
+}
+
+// any ignores the read-only openings.
 func (r *rights) any(is func(schema.Opening) bool) bool {
 	for _, o := range r.orders {
-		if is(o) {
+		if !o.ReadOnly && is(o) {
 			return true
 		}
 	}

@@ -40,6 +40,7 @@ func (r *Route) moved(from *destination, err error) bool {
 
 // Submit executes ops, if this device may write.
 func (r *Route) Submit(ops []nbd.Op) (err error) {
+	r.Gate.noteUse()
 	d := r.to.Load()
 	if d.engine {
 		err = r.Gate.submit(nil, d.Space, ops)
@@ -54,6 +55,7 @@ func (r *Route) Submit(ops []nbd.Op) (err error) {
 
 // ReadAt fills p from off.
 func (r *Route) ReadAt(p []byte, off int64) error {
+	r.Gate.noteUse()
 	d := r.to.Load()
 	if err := d.ReadAt(p, off); !r.moved(d, err) {
 		return err
@@ -80,14 +82,18 @@ func (r *Route) Sync(done func(error)) {
 // The remaining methods of device.Space are those of the destination.
 
 func (r *Route) Extents(dst []nbd.Extent, off, end int64, limit int) ([]nbd.Extent, error) {
+	r.Gate.noteUse()
 	return r.to.Load().Extents(dst, off, end, limit)
 }
-func (r *Route) TryReadAt(p []byte, off int64) (bool, error) { return r.to.Load().TryReadAt(p, off) }
-func (r *Route) SyncNow() (bool, error)                      { return r.to.Load().SyncNow() }
-func (r *Route) Prefetch(off, length int64) error            { return r.to.Load().Prefetch(off, length) }
-func (r *Route) HoldBack(op *nbd.Op) time.Duration           { return r.to.Load().HoldBack(op) }
-func (r *Route) Layout() volume.Layout                       { return r.to.Load().Layout() }
-func (r *Route) Size() int64                                 { return r.to.Load().Size() }
-func (r *Route) Trims(name string) bool                      { return r.to.Load().Trims(name) }
-func (r *Route) MinBlock() uint32                            { return r.to.Load().MinBlock() }
-func (r *Route) FastZeroes() bool                            { return r.to.Load().FastZeroes() }
+func (r *Route) TryReadAt(p []byte, off int64) (bool, error) {
+	r.Gate.noteUse()
+	return r.to.Load().TryReadAt(p, off)
+}
+func (r *Route) SyncNow() (bool, error)            { return r.to.Load().SyncNow() }
+func (r *Route) Prefetch(off, length int64) error  { return r.to.Load().Prefetch(off, length) }
+func (r *Route) HoldBack(op *nbd.Op) time.Duration { return r.to.Load().HoldBack(op) }
+func (r *Route) Layout() volume.Layout             { return r.to.Load().Layout() }
+func (r *Route) Size() int64                       { return r.to.Load().Size() }
+func (r *Route) Trims(name string) bool            { return r.to.Load().Trims(name) }
+func (r *Route) MinBlock() uint32                  { return r.to.Load().MinBlock() }
+func (r *Route) FastZeroes() bool                  { return r.to.Load().FastZeroes() }

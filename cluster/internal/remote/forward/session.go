@@ -27,10 +27,13 @@ const maxWaiting = 64
 type session struct {
 	Primary
 	claim
+	writingSince time.Time // guarded by Gate.mu, like the claim
+
 	gate    *Gate
 	ctx     context.Context
 	cancel  context.CancelFunc
 	waiting chan struct{}
+	failed  bool   // a write in a frame has failed
 	scratch []byte // for reads that do not wait
 
 	sending wait.Mutex
@@ -86,14 +89,14 @@ func (s *session) greet(r *bufio.Reader, w *bufio.Writer) error {
 		return err
 	}
 	s.opening, s.held, s.regrant = h.Opening, h.Held, h.Regrant
-	writer, err := s.gate.admit(s)
+	answer, err := s.gate.admit(s)
 	if err != nil {
 		refusal := failure(0, err)
 		refusal.write(w)
 		return errors.Join(err, w.Flush())
 	}
 	layout := s.Layout()
-	answer := welcome{Writer: writer, Boot: BootOf(s.gate.node), Layout: layout.String(), MinBlock: s.MinBlock(), FastZeroes: s.FastZeroes()}
+	answer.Boot, answer.Layout, answer.MinBlock, answer.FastZeroes = BootOf(s.gate.node), layout.String(), s.MinBlock(), s.FastZeroes()
 	for _, v := range layout.Volumes() {
 		if !s.Trims(v.Name) {
 			answer.NoTrim = append(answer.NoTrim, v.Name)
@@ -101,6 +104,9 @@ func (s *session) greet(r *bufio.Reader, w *bufio.Writer) error {
 	}
 	if answer.History, answer.Epoch = s.History(); s.ctx.Err() != nil { // the engine may follow another primary by now
 		return errEnded
+	}
+	if h.Version < version {
+		s.gate.resume(s, answer.Epoch)
 	}
 	return writeJSON(w, kindReply, answer)
 }
@@ -127,7 +133,12 @@ func (s *session) execute(f frame) error {
 			hold = max(hold, s.HoldBack(&ops[i]))
 		}
 		time.Sleep(hold)
+		s.failed = s.failed || err != nil
 		s.reply(answer, err)
+	case f.kind == kindResumed:
+		if !s.failed {
+			s.gate.resume(s, f.off)
+		}
 	case f.kind == kindFlush:
 		s.later(answer, s.flush)
 	case f.kind != kindRead && f.kind != kindExtents:

@@ -124,6 +124,7 @@ type world struct {
 	wake    chan struct{}
 
 	request, disk, reply obstacle
+	losesLarge           atomic.Bool // a connection breaks at its first large frame
 
 	mu    sync.Mutex
 	conns []net.Conn
@@ -235,7 +236,12 @@ type farEnd struct {
 
 func (c farEnd) Read(p []byte) (int, error) {
 	defer c.w.request.pass()
-	return c.Conn.Read(p)
+	n, err := c.Conn.Read(p)
+	if n >= 4096 && c.w.losesLarge.Load() {
+		time.Sleep(delay)
+		return 0, io.ErrUnexpectedEOF
+	}
+	return n, err
 }
 
 func (c farEnd) Write(p []byte) (int, error) {

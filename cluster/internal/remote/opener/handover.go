@@ -27,6 +27,7 @@ type handover struct {
 	gate    *forward.Gate
 	engine  *device.Engine
 	began   symlinktree.Stamp
+	since   time.Time // the same moment
 	ctx     context.Context
 	cancel  context.CancelFunc
 	started bool

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"mars/cluster/internal/remote"
-	"mars/cluster/internal/remote/remoterules"
+	"mars/cluster/internal/role/rolerules"
 	"mars/cluster/internal/state/planning"
 	"mars/cluster/local"
 	"mars/device"
@@ -19,15 +19,16 @@ import (
 	"mars/symlinktree"
 )
 
-// followPatience is how long the primary tries to hand its role to the writer.
-const followPatience = 30 * time.Second
-
 // liveState is the state of live handovers on this node.
 type liveState struct {
 	running   *handover           // on the old primary
 	hurry     context.CancelFunc  // on the next one
-	retry     local.Backoff       // of set-follow
+	retry     local.Backoff       // of the handovers without an order
 	published schema.ServingState // without the writer
+
+	designation symlinktree.Stamp // of this node ...
+	since       time.Time         // ... which has known it since then
+	polls       bool              // a decision depends on the time
 }
 
 func (l *liveState) stop() {
@@ -37,38 +38,22 @@ func (l *liveState) stop() {
 	if l.hurry != nil {
 		l.hurry()
 	}
-	l.running, l.hurry, l.published.To = nil, nil, ""
-}
-
-// wish is a live handover that should run.
-type wish struct {
-	schema.LiveHandover
-	order       symlinktree.Stamp // 0: the role follows the writer
-	designation symlinktree.Stamp // of this node
-}
-
-// wish returns the handover that a designated primary should make; zero if there is none.
-func (p *Part) wish(s *symlinktree.Snapshot, list []remote.Opening) wish {
-	designation, order := schema.Primary.Of(p.Res).Read(s).Stamp, schema.LiveOrder.Of(p.Res).Read(s)
-	if order.State == schema.Present && order.Stamp > max(designation, p.live.published.Failed) && order.V.To != p.Node {
-		return wish{order.V, order.Stamp, designation}
-	}
-	for _, o := range list {
-		if o.ID == p.Gate.Writer() && o.Host != p.Node && remoterules.IsFollowed(s, p.Res, o) {
-			return wish{schema.LiveHandover{To: o.Host, MaxPause: remoterules.DefaultMaxPause, Patience: followPatience}, 0, designation}
-		}
-	}
-	return wish{}
+	l.running, l.hurry, l.published.To, l.published.Began = nil, nil, "", 0
 }
 
 // steerLive starts, cancels and completes the handover of a primary.
 func (p *Part) steerLive(s *symlinktree.Snapshot, f *planning.Facts, list []remote.Opening) {
 	l := &p.live
+	if stamp := schema.Primary.Of(p.Res).Read(s).Stamp; stamp != l.designation {
+		l.designation, l.since = stamp, time.Now()
+	}
+	l.polls = p.handedBy(s) != "" && (!p.logging || len(list) > 0) && time.Since(l.since) < returnWindow
 	if !p.logging || !p.designated(s) || f.Closing {
+		p.returnRole(s, f)
 		p.steerNext(s, f)
 		return
 	}
-	w := p.wish(s, list)
+	w := p.wish(s, f, list)
 	if l.running == nil || l.running.wish != w || !schema.OpenOrder.Of(p.Res, p.Node).Exists(s) { // close-device can end that opening
 		l.stop()
 	}
@@ -78,25 +63,36 @@ func (p *Part) steerLive(s *symlinktree.Snapshot, f *planning.Facts, list []remo
 		}
 		return
 	}
-	if w.order == 0 && l.retry.Reason() != "" {
+	if w.repeats() && l.retry.Reason() != "" {
 		return
 	}
-	err := remoterules.CheckLive(s, p.Res, w.To, w.IgnoreSync)
+	attempted, err := l.running != nil, p.check(s, f, w.LiveHandover)
 	switch {
 	case err != nil:
-	case !f.Alive[w.To]:
-		err = fmt.Errorf("%s is silent", w.To)
 	case l.running == nil:
 		err = p.startHandover(w, list)
 	default:
-		if err = p.advanceHandover(f); err != nil && w.order == 0 {
-			l.retry.Fail(err.Error(), p.Wake) // each attempt slows the writer down
-		}
+		err = p.advanceHandover(f, p.awaitsProbes(s, f, list))
 	}
 	if err != nil {
+		if attempted && w.repeats() {
+			l.retry.Fail(err.Error(), p.Wake) // each attempt slows the writer down
+		} else if w.cause == primaryStops {
+			p.stop.failed = append(p.stop.failed, w.To)
+			p.Wake()
+		}
 		l.stop()
 		l.published.Failed, l.published.Problem = max(l.published.Failed, w.order), brief(err)
 	}
+}
+
+// check refuses a handover by the rules that marsadm asks, too.
+func (p *Part) check(s *symlinktree.Snapshot, f *planning.Facts, h schema.LiveHandover) error {
+	err := rolerules.CheckPrimary(s, rolerules.PrimaryInput{Res: p.Res, Host: h.To, IgnoreSync: h.IgnoreSync, Live: true})
+	if err == nil && !p.runs(s, f, h.To) {
+		return fmt.Errorf("%s is silent", h.To)
+	}
+	return err
 }
 
 // startHandover gives the clients of this node an opening, so that they can stay.
@@ -115,18 +111,19 @@ func (p *Part) startHandover(w wish, list []remote.Opening) error {
 			return err
 		}
 	}
-	h := &handover{wish: w, r: p.Local, gate: p.Gate, engine: p.Engine(), began: now, result: make(chan error, 1)}
+	h := &handover{wish: w, r: p.Local, gate: p.Gate, engine: p.Engine(), began: now, since: time.Now(), result: make(chan error, 1)}
 	h.ctx, h.cancel = context.WithTimeout(context.Background(), patience)
-	p.live.running, p.live.published.To, p.live.published.Problem = h, w.To, ""
+	p.live.running, p.live.published.To, p.live.published.Began, p.live.published.Problem = h, w.To, now, ""
 	p.Wake()
 	return nil
 }
 
 // advanceHandover designates the next primary as soon as that has the whole log. The planner does the rest.
-func (p *Part) advanceHandover(f *planning.Facts) error {
+func (p *Part) advanceHandover(f *planning.Facts, awaitsProbes bool) error {
 	h := p.live.running
 	if !h.started {
-		if _, due := p.Gate.NextWriter(); !due && f.Busy == "" && f.Holdoff == "" && p.own != nil && p.own.State().Primary == p.Node {
+		_, due := p.Gate.NextWriter()
+		if !due && !awaitsProbes && f.Busy == "" && f.Holdoff == "" && p.own != nil && p.own.State().Primary == p.Node {
 			h.started = true
 			go h.run()
 		} else if h.ctx.Err() != nil {

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"path/filepath"
+	"slices"
 	"time"
 
 	"mars/cluster/export"
@@ -31,18 +32,21 @@ type opening struct {
 	id      uint64
 	layout  volume.Layout // that the devices have
 	adopted forward.State // the records of the clients have its epoch
+
+	readOnly bool // by its order
+	ending   bool // it ends when its device has no users
 }
 
 var errRevoked = errors.New("a forced command or a failover has closed the device")
 
 // steerOwn sets the route, and tells the client which node is primary.
-func (p *Part) steerOwn(s *symlinktree.Snapshot, f *planning.Facts) {
+func (p *Part) steerOwn(s *symlinktree.Snapshot, f *planning.Facts, unused bool) {
 	order, ordered := remote.OpeningOn(s, p.Res, p.Node)
 	id := order.ID
 	if earlier := schema.Opened.Of(p.Res, p.Node).Get(s).ID; earlier != 0 && (p.Devices.Exists() || !ordered) {
 		id = earlier // the users of a device that marsd has left belong to that opening
 	}
-	if p.own == nil && id != 0 && f.Busy == "" && !f.Closing {
+	if p.own == nil && id != 0 && f.Busy == "" && !f.Closing && !p.awaitsClaim(s, order, unused) {
 		p.problem = p.open(s, id)
 	}
 	if p.own == nil {
@@ -54,17 +58,38 @@ func (p *Part) steerOwn(s *symlinktree.Snapshot, f *planning.Facts) {
 	if order.ID != p.own.id {
 		p.own.Revoke(errRevoked)
 	}
+	if source, _ := remote.Writer(s, p.Res); source.State.Stale && errors.Is(p.own.State().Problem, forward.ErrAwaitsWriter) {
+		p.own.Revoke(fmt.Errorf("the source of the migration on %s is stale", source.Host))
+	}
+	if unused {
+		p.own.ForgetFailures()
+	}
 	if primary, ok := schema.Primary.Of(p.Res).Lookup(s); ok && schema.IsPrimary.Of(p.Res, primary).Get(s) && !trust.IsBackup(s, primary) {
 		p.own.Steer(primary)
 	}
+}
+
+// awaitsClaim reports whether a new opening on the primary would give the right to write to outdated users, or take it
+// from users that have it. It deletes such an order if that is withdrawn.
+func (p *Part) awaitsClaim(s *symlinktree.Snapshot, order remote.Opening, unused bool) bool {
+	if !p.logging || order.Auto || schema.Opened.Of(p.Res, p.Node).Exists(s) {
+		return false
+	}
+	waits := p.Gate.Outdated() || order.ReadOnly && !(unused && p.Gate.Claimed())
+	if waits && order.Closing {
+		p.problem = p.Tree.Delete(schema.OpenOrder.Of(p.Res, p.Node).Path)
+	}
+	return waits
 }
 
 func (p *Part) memoryPath() string { return filepath.Join(p.Memory, "."+string(p.Res)+".opening") }
 
 func (p *Part) open(s *symlinktree.Snapshot, id uint64) error {
 	// From this link the next marsd knows that the devices are not those of a primary.
-	if link := schema.Opened.Of(p.Res, p.Node); link.Get(s).ID != id {
-		if err := p.Tree.Set(link.To(schema.OpenedState{ID: id})); err != nil {
+	link, order := schema.Opened.Of(p.Res, p.Node), schema.OpenOrder.Of(p.Res, p.Node).Get(s)
+	again := link.Get(s).ID == id
+	if !again {
+		if err := cmp.Or(p.Tree.Set(link.To(schema.OpenedState{ID: id})), p.Sync()); err != nil {
 			return err
 		}
 	}
@@ -73,11 +98,11 @@ func (p *Part) open(s *symlinktree.Snapshot, id uint64) error {
 	if p.logging {
 		layout = p.Layout()
 	}
-	readOnly := p.logging && p.Gate.Writer() != 0 && schema.OpenOrder.Of(p.Res, p.Node).Get(s).Auto
+	readOnly := order.ReadOnly || p.logging && p.Gate.Writer() != 0 && order.Auto
 	c, err := forward.NewClient(forward.Config{Opening: id, Gate: p.Gate, Layout: layout, FS: p.MemoryFS, Path: p.memoryPath(),
-		ReadOnly: readOnly, Connect: p.connect, Patience: p.Patience, Wake: p.Wake})
+		ReadOnly: readOnly, Again: again, Connect: p.connect, Patience: p.Patience, Wake: p.Wake})
 	if err == nil {
-		p.own = &opening{c, id, layout, c.State()}
+		p.own = &opening{Client: c, id: id, layout: layout, adopted: c.State(), readOnly: order.ReadOnly}
 		p.Route.UseClient(c)
 	}
 	return err
@@ -96,15 +121,19 @@ func (p *Part) connect(ctx context.Context, node string, use func(io.ReadWriteCl
 }
 
 // ownStep makes the devices of the opening appear, follow the layout and disappear.
-func (p *Part) ownStep(s *symlinktree.Snapshot, f *planning.Facts, unused bool) (name string, step replica.Transition) {
+func (p *Part) ownStep(s *symlinktree.Snapshot, f *planning.Facts, list []remote.Opening, unused bool) (name string, step replica.Transition) {
 	if p.own == nil {
 		return "", nil
 	}
 	order, _ := remote.OpeningOn(s, p.Res, p.Node)
 	state := p.own.State()
 	stepsDown := p.logging && !p.designated(s) // without the opening a new client would prevent that
-	ends := order.ID != p.own.id || !stepsDown && (order.Closing || order.Auto && p.live.running == nil)
-	if order.Closing && !unused {
+	succeeded := !order.Auto && !order.ReadOnly && slices.ContainsFunc(list, func(o remote.Opening) bool {
+		return o.Owner != "" && o.ID > order.ID && !o.Closing
+	})
+	abandoned := order.Migrate && state.Rebooted && state.Primary != "" && !state.Writes // its user has ended with that boot
+	ends := order.ID != p.own.id || !stepsDown && (order.Closing || succeeded || abandoned || order.Auto && p.live.running == nil)
+	if p.own.ending = ends; order.Closing && !unused {
 		p.Devices.Look()
 	}
 	switch {
@@ -113,7 +142,8 @@ func (p *Part) ownStep(s *symlinktree.Snapshot, f *planning.Facts, unused bool) 
 	case !ends || !unused:
 		return "close-volumes", p.serve(state)
 	case p.logging && !state.Stale, !p.Devices.Exists(): // a primary keeps its devices
-		if p.own.Drained() && (!p.logging || state.Primary == p.Node || state.Stale) {
+		// A hidden user passes to the device of the primary only together with the right to write.
+		if p.own.Drained() && (!p.logging || state.Stale || state.Primary == p.Node && (state.Writes || p.Gate.Claimed())) {
 			p.forget()
 		}
 	case f.Holdoff != "":
@@ -133,7 +163,7 @@ func (p *Part) ownStep(s *symlinktree.Snapshot, f *planning.Facts, unused bool) 
 
 // serve exports the volumes of the primary. It returns a transition if that has removed a volume.
 func (p *Part) serve(state forward.State) replica.Transition {
-	if state.Primary == "" && !state.Stale { // the users of a stale device need their errors
+	if fails := state.Stale || state.Overdue && p.Devices.Exists(); state.Primary == "" && !fails { // users need their errors
 		return nil
 	}
 	if p.problem = p.adoptEpoch(state); p.problem != nil {
@@ -157,7 +187,7 @@ func (p *Part) serve(state forward.State) replica.Transition {
 
 // adoptEpoch lets the clients of this node reconnect for as long as the opening continues.
 func (p *Part) adoptEpoch(state forward.State) error {
-	if state.Stale || p.logging && state.Primary != p.Node {
+	if state.Stale || !state.HasEpoch || p.logging && state.Primary != p.Node {
 		return nil
 	}
 	proven := state.Epoch
@@ -238,7 +268,8 @@ func (p *Part) publishOwn(s *symlinktree.Snapshot, msgs message.Set) {
 		problem = errors.New(text)
 	}
 	state.ID, state.Primary, state.Writes, state.Stale, state.Problem = p.own.id, c.Primary, c.Writes, c.Stale, brief(problem)
-	state.Superseded = c.Superseded
+	state.Superseded, state.Stalled, state.Refuses = c.Superseded && !p.own.readOnly, c.Stalled, c.Refuses
+	p.probe.describe(&state)
 	p.Put(link.To(state))
 }
 

@@ -44,10 +44,13 @@ type Part struct {
 	Gate    *forward.Gate
 	Devices *devices.Set // they use Route; the worker sets this before the first round
 
-	own     *opening // nil: this node has none
-	problem error    // why own is missing, or has no device
-	logging bool     // this node is actual primary
-	live    liveState
+	own        *opening // nil: this node has none
+	problem    error    // why own is missing, or has no device
+	logging    bool     // this node is actual primary
+	live       liveState
+	probe      *probe // nil: no live handover runs
+	claimRetry local.Backoff
+	stop       stopState
 
 	publishMu sync.Mutex // held while the link opened-H is changed
 }
@@ -56,6 +59,7 @@ type Part struct {
 func New(cfg Config) *Part {
 	gate := forward.NewGate(cfg.Node, cfg.Patience, cfg.Wake)
 	return &Part{Config: cfg, Gate: gate, Route: &forward.Route{Gate: gate},
+		claimRetry: local.Backoff{Min: 100 * time.Millisecond, Max: 2 * time.Second}, stop: stopState{done: make(chan struct{})},
 		live: liveState{retry: local.Backoff{Min: time.Minute, Max: time.Hour}}}
 }
 
@@ -66,7 +70,9 @@ func (p *Part) IsOpener() bool { return p.own != nil }
 func (p *Part) IsPrimary() bool { return p.logging }
 
 // Busy reports whether the worker has to poll.
-func (p *Part) Busy() bool { return p.own != nil || p.live.hurry != nil }
+func (p *Part) Busy() bool {
+	return p.own != nil || p.live.hurry != nil || p.live.polls || p.Gate.Writer() != 0 && p.logging
+}
 
 // Layout returns the layout of what the devices serve; nil: there is nothing.
 func (p *Part) Layout() volume.Layout {
@@ -83,12 +89,20 @@ func (p *Part) Layout() volume.Layout {
 func (p *Part) Round(s *symlinktree.Snapshot, f *planning.Facts) (name string, step replica.Transition) {
 	p.logging = f.Mode == planning.ModeLogging
 	list, unused := remote.Openings(s, p.Res), f.OpenCount == 0 && !f.HeldInUse && (f.Exported || !p.Clients.AwaitsAny())
+	if f.Busy == "" && unused && !p.Devices.Exists() {
+		_ = p.Gate.Claim(func() error { return nil })
+	}
 	p.steerGate(s, f, list, unused)
-	p.steerOwn(s, f)
+	p.steerOwn(s, f, unused)
 	p.steerLive(s, f, list)
+	p.steerProbe(s)
+	p.steerStop(s, f, list)
 	if f.Busy == "" {
-		if name, step = p.ownStep(s, f, unused); step == nil {
+		if name, step = p.ownStep(s, f, list, unused); step == nil {
 			name, step = "grant", p.grant(f)
+		}
+		if step == nil && unused {
+			name, step = "claim-device", p.claim(s, f, list)
 		}
 	}
 	if p.own != nil {
@@ -125,6 +139,8 @@ func (p *Part) publishServing() {
 func (p *Part) Close() {
 	p.Gate.Close()
 	p.live.stop()
+	p.probe.stop()
+	p.stop.end()
 	if p.own != nil {
 		p.own.Close()
 	}

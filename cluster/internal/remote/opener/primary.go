@@ -3,7 +3,9 @@ package opener
 import (
 	"cmp"
 	"context"
+	"slices"
 
+	"mars/cluster/export"
 	"mars/cluster/internal/remote"
 	"mars/cluster/internal/remote/forward"
 	"mars/cluster/internal/replica"
@@ -63,7 +65,7 @@ func (p *Part) steerGate(s *symlinktree.Snapshot, f *planning.Facts, list []remo
 	for _, o := range list {
 		orders[o.Host] = o.Opening
 	}
-	p.Gate.SetOpenings(orders, unused)
+	p.Gate.SetOpenings(orders, unused && p.Gate.Claimed() || p.own != nil && p.own.readOnly)
 	if f.Busy != "" {
 		return
 	}
@@ -86,6 +88,37 @@ func (p *Part) readWriter(eng *device.Engine, tracker *lineage.Tracker) {
 	p.Gate.SetWriter(uint64(lineage.WriterOf(record)))
 }
 
+// claim returns the transition that proves that the device of the primary has no users; nil if nothing depends on that.
+// A claim makes a mount at the same moment fail, so a device that keeps the right to write gets none.
+func (p *Part) claim(s *symlinktree.Snapshot, f *planning.Facts, list []remote.Opening) replica.Transition {
+	if !p.logging || !p.designated(s) || f.Closing || p.Gate.Claimed() || p.claimRetry.Reason() != "" {
+		return nil
+	}
+	due := p.own != nil && p.own.ending
+	if p.own == nil {
+		due = p.Gate.Writer() != 0 || slices.ContainsFunc(list, func(o remote.Opening) bool {
+			if o.Host == p.Node {
+				return o.ReadOnly
+			}
+			return !o.ReadOnly && !o.Auto && (!o.Migrate || o.Owner != "" || o.FromPrimary)
+		})
+	}
+	if !due {
+		return nil
+	}
+	return func(ctx context.Context) (func(), error) {
+		ctx, cancel := context.WithTimeout(ctx, export.Patience)
+		defer cancel()
+		if err := p.Gate.Claim(func() error { return p.Devices.Claim(ctx) }); err != nil {
+			p.Log.Info("cannot claim the device", logkey.Err, err)
+		}
+		if !p.Gate.Claimed() {
+			return func() { p.claimRetry.Fail("the device is in use", p.Wake) }, nil
+		}
+		return p.claimRetry.OK, nil
+	}
+}
+
 // grant returns the transition that begins a log for the next writer; nil if none is due.
 func (p *Part) grant(f *planning.Facts) replica.Transition {
 	writer, due := p.Gate.NextWriter()
@@ -99,11 +132,15 @@ func (p *Part) grant(f *planning.Facts) replica.Transition {
 		}
 		return nil
 	}
+	claimed := p.Gate.Claimed() && p.own == nil && p.Gate.Writer() == 0
 	return func(ctx context.Context) (func(), error) {
 		ctx, cancel := context.WithTimeout(ctx, p.DiskPatience)
 		defer cancel()
 		resume, err := p.Gate.Pause(ctx)
 		defer resume()
+		if still, _ := p.Gate.NextWriter(); still != writer || claimed && !p.Gate.Claimed() {
+			return nil, nil // a request has come since the decision
+		}
 		if err == nil {
 			defer lineage.SetWriter(tracker, next, lineage.ID(writer))()
 			err = p.Rotate(next)

@@ -41,9 +41,10 @@ func Live(ctx context.Context, s *control.Session, maxPause time.Duration, ignor
 	if ok && o.Host != s.Host && remoterules.IsFollowed(s.Tree, s.Res, o) {
 		return refusal.New(fmt.Sprintf("marsadm set-follow %s off", s.Res), "the role follows the writer on %s", o.Host)
 	}
-	if err := remoterules.CheckLive(s.Tree.Snapshot(), s.Res, s.Host, ignoreSync); err != nil {
+	if err := checkLive(s, ignoreSync); err != nil {
 		return err
 	}
+	operation.WarnServesDefect(s)
 	link := schema.LiveOrder.Of(s.Res)
 	order := schema.LiveHandover{To: s.Host, MaxPause: maxPause, Patience: maxPatience, IgnoreSync: ignoreSync}
 	if err := s.Apply([]change.Op{change.Set(link.To(order))}); err != nil || s.NoWait || s.DryRun {
@@ -60,11 +61,15 @@ func Live(ctx context.Context, s *control.Session, maxPause time.Duration, ignor
 	return awaitHandover(ctx, s, cmp.Or(o.Host, old))
 }
 
+func checkLive(s *control.Session, ignoreSync bool) error {
+	return rolerules.CheckPrimary(s.Tree.Snapshot(), rolerules.PrimaryInput{Res: s.Res, Host: s.Host, IgnoreSync: ignoreSync, Live: true})
+}
+
 // SuggestLive adds a live handover to the hint of a handover that was refused for an open device, if one is possible.
 func SuggestLive(s *control.Session, err error) error {
 	if r, ok := errors.AsType[*refusal.Error](err); ok && r.Code == refusal.InUse {
 		t := s.Tree.Snapshot()
-		if schema.OpenCount.Of(s.Res, schema.Primary.Of(s.Res).Get(t)).Get(t) > 0 && remoterules.CheckLive(t, s.Res, s.Host, true) == nil {
+		if schema.OpenCount.Of(s.Res, schema.Primary.Of(s.Res).Get(t)).Get(t) > 0 && checkLive(s, true) == nil {
 			r.Hint += fmt.Sprintf("; or marsadm primary %s --live moves the role under an open device", s.Res)
 		}
 	}
@@ -94,6 +99,9 @@ func awaitHandover(ctx context.Context, s *control.Session, wrote string) error 
 	if err := roleops.AwaitPrimary(ctx, s); err != nil {
 		return err
 	}
+	if err := awaitOpeners(ctx, s); err != nil {
+		return err
+	}
 	if err := operation.AwaitOpenings(ctx, s); err != nil {
 		return err
 	}
@@ -111,9 +119,29 @@ func awaitHandover(ctx context.Context, s *control.Session, wrote string) error 
 	return awaitReturn(ctx, s, 0)
 }
 
+// awaitOpeners waits until the devices in use have reached the new primary. If one does not, marsd returns the role.
+func awaitOpeners(ctx context.Context, s *control.Session) error {
+	begin := s.Env.Clock()
+	return s.AwaitChecked(ctx, "the open devices have reached "+s.Host, func(t *symlinktree.Snapshot) (bool, string, error) {
+		if err := rolerules.CheckDesignated(t, s.Res, s.Host); err != nil {
+			return false, "", err
+		}
+		for _, o := range remote.Openings(t, s.Res) {
+			switch {
+			case !o.NeedsLineTo(s.Host) || o.State.OpenCount == 0 || o.State.Primary == s.Host || s.Status().Silent(o.Host):
+			case s.Env.Clock().Sub(begin) > 3*remoterules.ReturnAfter:
+				return false, "", refusal.New(fmt.Sprintf("marsadm why %s", s.Res), "the users on %s wait: %s", o.Host, o.State.Problem)
+			default:
+				return false, o.Host + " is connecting", nil
+			}
+		}
+		return true, "", nil
+	})
+}
+
 // SetFollow sets whether the role follows the writer.
 func SetFollow(s *control.Session, on bool) error {
-	if err := remoterules.CheckRelease(s.Tree); err != nil && on {
+	if err := rolerules.CheckRelease(s.Tree, schema.Forwards); err != nil && on {
 		return err
 	}
 	return s.Apply([]change.Op{change.Set(schema.Follow.Of(s.Res).To(on))})

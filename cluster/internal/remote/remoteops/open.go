@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 	"time"
+	"unicode"
 
 	"mars/cluster/internal/admin/change"
 	"mars/cluster/internal/admin/control"
@@ -25,9 +26,19 @@ import (
 // usersPatience is how long a command waits for marsd to notice that the users of a device have ended.
 const usersPatience = 3 * time.Second
 
-// Open gives this node the device. With migrate it is the successor of the present user.
-func Open(ctx context.Context, s *control.Session, migrate bool) error {
-	if s.Host != s.Node {
+// maxOwner is the longest name of the owner of a migration, in bytes.
+const maxOwner = 512
+
+// Open gives this node the device. wanted has the options of the order.
+func Open(ctx context.Context, s *control.Session, wanted schema.Opening) error {
+	switch {
+	case wanted.Migrate && wanted.ReadOnly:
+		return refusal.Usage("--read-only needs no --migrate, because readers can be on many nodes")
+	case wanted.Owner != "" && !wanted.Migrate:
+		return refusal.Usage("--owner needs --migrate")
+	case len(wanted.Owner) > maxOwner || strings.ContainsFunc(wanted.Owner, unicode.IsControl):
+		return refusal.Usage("--owner can have %d bytes, and no control characters", maxOwner)
+	case s.Host != s.Node:
 		return refusal.New("run it on "+s.Host, "a node opens the device only for itself")
 	}
 	dead, err := refresh(ctx, s)
@@ -36,19 +47,30 @@ func Open(ctx context.Context, s *control.Session, migrate bool) error {
 	}
 	link := schema.OpenOrder.Of(s.Res, s.Host)
 	own, exists := remote.OpeningOn(s.Tree, s.Res, s.Host)
+	primary := schema.Primary.Of(s.Res).Get(s.Tree)
+	primaryInUse := schema.OpenCount.Of(s.Res, primary).Get(s.Tree) > 0 && !remote.IsOpener(s.Tree, s.Res, primary)
 	switch state := schema.Opened.Of(s.Res, s.Host).Get(s.Tree); {
+	case wanted.ReadOnly && !state.Stale && (exists && !own.ReadOnly || primary == s.Host && primaryInUse):
+		s.Done("%s is open on %s already, and not only for reading", s.Res, s.Host)
+		return nil
+	case own.ReadOnly && !wanted.ReadOnly:
+		return refusal.InUse.New(fmt.Sprintf("stop its users, then marsadm close-device %s", s.Res), "the device on %s is open read-only", s.Host)
+	case exists && wanted.Owner != "" && own.Owner != wanted.Owner && !state.Writes:
+		return refusal.InUse.New(fmt.Sprintf("finish that migration, or cancel it: marsadm close-device %s", s.Res),
+			"the device on %s is open for another migration", s.Host)
 	case state.Stale, state.Superseded, own.Auto && remote.Serving(s.Tree, s.Res).Writer != own.ID:
 		return refusal.InUse.New(fmt.Sprintf("stop its users, then marsadm close-device %s", s.Res),
 			"the device on %s is still open, and can never write again", s.Host)
 	case !exists:
-		if err := remoterules.CheckOpen(s.Tree.Snapshot(), s.Res, s.Host, migrate); err != nil {
-			if o, ok := remote.Writer(s.Tree, s.Res); ok && slices.Contains(dead, o.Host) {
+		if err := remoterules.CheckOpen(s.Tree.Snapshot(), s.Res, s.Host, wanted); err != nil {
+			if o, ok := remote.Writer(s.Tree, s.Res); ok && !wanted.ReadOnly && slices.Contains(dead, o.Host) {
 				return refusal.InUse.New("start it; or: "+forceHint(s, o.Host), "the device is open on %s, which does not answer", o.Host)
 			}
 			return err
 		}
+		own.Opening = wanted
 		// The Lamport clock is ahead of all orders that this node knows.
-		own.ID, own.Migrate = uint64(s.Tree.Clock().Now()), migrate
+		own.ID, own.FromPrimary = uint64(s.Tree.Clock().Now()), wanted.Migrate && primaryInUse
 	}
 	own.Auto, own.Closing = false, false
 	if err := s.Apply([]change.Op{change.Set(link.To(own.Opening))}); err != nil || s.NoWait || s.DryRun {
@@ -93,18 +115,25 @@ func awaitOpen(ctx context.Context, s *control.Session, order schema.Opening) er
 	if _, err := s.WaitCluster(ctx, string(s.Res), control.ExchangeChanges); err != nil {
 		return err
 	}
+	begin, needsRight := s.Env.Clock(), !order.Migrate && !order.ReadOnly
 	err := s.AwaitChecked(ctx, "the device is present", func(t *symlinktree.Snapshot) (bool, string, error) {
 		own, _ := remote.OpeningOn(t, s.Res, s.Host)
 		writer, written := remote.Writer(t, s.Res)
+		primary := schema.Primary.Of(s.Res).Get(t)
+		// marsd finds a hidden user only when it claims the device for this order.
+		needsClaim := !remote.IsOpener(t, s.Res, primary) && needsRight && remote.Serving(t, s.Res).Writer == 0 && !own.State.Writes ||
+			primary == s.Host && own.State.ID == 0
 		switch {
+		case needsClaim && schema.OpenCount.Of(s.Res, primary).Get(t) > 0 && s.Env.Clock().Sub(begin) > 2*usersPatience:
+			return false, "", rules.CheckUnused(t, s.Res, primary, false)
 		case own.ID != order.ID || own.State.Stale:
 			return false, "", refusal.New("repeat the command", "%s", cmp.Or(own.State.Problem, "the device was closed meanwhile"))
 		case own.State.Primary == "" || own.State.Socket == "":
 			return false, cmp.Or(own.State.Problem, "marsd is connecting to the primary"), nil
-		case written && writer.ID != own.ID && !order.Migrate:
+		case written && writer.ID != own.ID && needsRight:
 			return false, "", refusal.InUse.New("", "%s has opened the device meanwhile", writer.Host)
 		}
-		return own.State.Writes || order.Migrate, "the primary has not granted the right to write; its own device may be in use", nil
+		return own.State.Writes || !needsRight, "the primary has not granted the right to write; its own device may be in use", nil
 	})
 	if err != nil {
 		return err
@@ -191,12 +220,14 @@ func awaitReturn(ctx context.Context, s *control.Session, id uint64) error {
 	if err != nil {
 		return err
 	}
+	begin := s.Env.Clock()
 	return s.AwaitChecked(ctx, "the device of the primary can write", func(t *symlinktree.Snapshot) (bool, string, error) {
 		primary := schema.Primary.Of(s.Res).Get(t)
+		keepsRight := func(o remote.Opening) bool { return !o.ReadOnly || o.Host == primary }
 		switch {
-		case remote.Serving(t, s.Res).Writer == 0 || len(remote.Openings(t, s.Res)) > 0 || slices.Contains(dead, primary):
+		case remote.Serving(t, s.Res).Writer == 0 || slices.ContainsFunc(remote.Openings(t, s.Res), keepsRight) || slices.Contains(dead, primary):
 			return true, "", nil
-		case schema.OpenCount.Of(s.Res, primary).Get(t) > 0:
+		case schema.OpenCount.Of(s.Res, primary).Get(t) > 0 && s.Env.Clock().Sub(begin) > usersPatience:
 			s.Warn("the device of %s on %s refuses writes until its present users have closed it", s.Res, primary)
 			return true, "", nil
 		}

@@ -1,7 +1,8 @@
-// Package remoterules checks the commands about openings, and the live handovers that marsd starts by itself.
+// Package remoterules checks the commands about openings. Package rolerules checks each handover.
 package remoterules
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -12,9 +13,7 @@ import (
 	"mars/cluster/internal/admission/trust"
 	"mars/cluster/internal/remote"
 	"mars/cluster/internal/role/rolerules"
-	"mars/cluster/internal/state/buildtag"
 	"mars/cluster/internal/state/exclusion"
-	"mars/cluster/internal/volumes/volumerules"
 	"mars/cluster/status"
 	"mars/internal/format/schema"
 	"mars/symlinktree"
@@ -26,45 +25,32 @@ const (
 	MinMaxPause     = 500 * time.Millisecond // the change of the role alone can take half of that
 )
 
-// CheckRelease refuses a cluster with an older release, which would let its own device write beside an opening.
-func CheckRelease(t status.Tree) error {
-	for _, host := range symlinktree.Hosts(t) {
-		if schema.Buildtag.Of(host).Exists(t) && trust.StandingOf(t, host) == trust.Member && !buildtag.Supports(t, host, schema.Forwards) {
-			return refusal.New("upgrade marsd on "+host, "%s runs an older release, which cannot forward the requests of a device", host)
-		}
-	}
-	return nil
-}
+// ReturnAfter is the time in which the next primary has to serve all openers. Otherwise it returns the role.
+const ReturnAfter = 20 * time.Second
 
-// checkServed returns the primary, or why it cannot begin a log.
-func checkServed(t status.Tree, r symlinktree.Resource) (primary string, err error) {
-	primary, ok := schema.Primary.Of(r).Lookup(t)
-	switch {
-	case !ok || !schema.IsPrimary.Of(r, primary).Get(t):
-		return "", refusal.New(fmt.Sprintf("marsadm primary %s on a member", r), "it has no primary")
-	case schema.IsEmergency.Of(r, primary).Get(t):
-		return "", refusal.New("free space on "+primary, "its primary %s is in emergency mode", primary)
-	}
-	return primary, CheckRelease(t)
-}
-
-// CheckOpen refuses a new opening on host. A successor is allowed beside one other user.
-func CheckOpen(t status.Tree, r symlinktree.Resource, host string, migrate bool) error {
+// CheckOpen refuses a new opening on host. A successor is allowed beside one other user, and a reader beside any.
+func CheckOpen(t status.Tree, r symlinktree.Resource, host string, order schema.Opening) error {
 	if trust.StandingOf(t, host) != trust.Member {
 		return refusal.New("open it on another node", "%s is no full member of the cluster", host)
 	}
-	primary, err := checkServed(t, r)
+	primary, err := rolerules.CheckForwarding(t, r)
 	if err != nil {
 		return err
 	}
-	list := remote.Openings(t, r)
-	var users []string
-	for _, o := range list {
-		users = append(users, o.Host)
+	if order.ReadOnly {
+		if err := rolerules.CheckRelease(t, schema.Forwards2); err != nil {
+			return err
+		}
+	}
+	var openers, users []string
+	for _, o := range remote.Openings(t, r) {
+		if openers = append(openers, o.Host); !o.ReadOnly {
+			users = append(users, o.Host)
+		}
 	}
 	for _, m := range symlinktree.Members(t, r) {
 		switch {
-		case schema.OpenCount.Of(r, m).Get(t) == 0 || slices.Contains(users, m):
+		case schema.OpenCount.Of(r, m).Get(t) == 0 || slices.Contains(openers, m):
 		case m == host && (m != primary || remote.Serving(t, r).Writer != 0):
 			return refusal.InUse.New("stop these users first", "the users of the device on %s have not seen the writes of other nodes", m)
 		case m == primary && m != host:
@@ -72,36 +58,28 @@ func CheckOpen(t status.Tree, r symlinktree.Resource, host string, migrate bool)
 		}
 	}
 	switch names := strings.Join(users, " and "); {
+	case order.ReadOnly || len(users) == 0:
 	case len(users) > 1:
 		return refusal.InUse.New(fmt.Sprintf("finish that migration, then: marsadm close-device %s on its source", r), "the device is open on %s", names)
-	case len(users) > 0 && !migrate:
+	case !order.Migrate:
 		return refusal.InUse.New(fmt.Sprintf("stop its users, then marsadm close-device %s there; for a live migration: --migrate", r),
 			"the device is open on %s", names)
+	default:
+		if err := checkSource(t, r, users[0]); err != nil {
+			return err
+		}
 	}
 	return rules.CheckRunning(t, r, exclusion.Handover, func(op exclusion.Operation) bool { return op.Kind != exclusion.Rewind })
 }
 
-// CheckLive refuses a live handover to a host.
-func CheckLive(t status.Tree, r symlinktree.Resource, to string, ignoreSync bool) error {
-	primary, err := checkServed(t, r)
-	if err != nil {
-		return err
+// checkSource refuses a migration from a mounted file system, which would lose its writes.
+func checkSource(t status.Tree, r symlinktree.Resource, source string) error {
+	o, _ := remote.OpeningOn(t, r, source)
+	if users := cmp.Or(o.State.Users, schema.DeviceUsers.Of(r, source).Get(t)); schema.HasFileSystem(users) {
+		return refusal.InUse.New(fmt.Sprintf("umount it there, then marsadm open-device %s; to move only the role: marsadm primary %[1]s --live", r),
+			"a file system cannot migrate, and the device on %s is %s", source, users)
 	}
-	if err := rolerules.CheckPrimary(t, rolerules.PrimaryInput{Res: r, Host: to, IgnoreSync: ignoreSync}); err != nil {
-		return err
-	}
-	if _, err := rules.CheckPositions(t, r, primary, to); err != nil {
-		return err
-	}
-	switch missing := volumerules.MissingSize(t, r, to); {
-	case missing != "":
-		return refusal.New(fmt.Sprintf("marsadm why %s", r), "%s", missing)
-	case schema.ReplayDelay.Of(r, to).Get(t) > 0:
-		return refusal.New(fmt.Sprintf("marsadm set-replay-delay %s 0", r), "replay is delayed on %s", to)
-	case rolerules.ServicesMove(t, r):
-		return refusal.New(fmt.Sprintf("marsadm primary %s stops and starts them", r), "its services move with the role")
-	}
-	return rules.CheckRunning(t, r, exclusion.Handover, func(op exclusion.Operation) bool { return op.Kind == exclusion.Sync || op.Host == "" })
+	return nil
 }
 
 // IsFollowed reports whether the role moves to an opening that writes. It does not return to clients that a live handover

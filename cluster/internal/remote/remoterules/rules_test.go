@@ -7,6 +7,7 @@ import (
 
 	"mars/cluster/internal/admin/rules/rulestest"
 	"mars/cluster/internal/remote"
+	"mars/cluster/internal/role/rolerules"
 	"mars/internal/format/schema"
 	"mars/internal/testkit/memtree"
 )
@@ -29,6 +30,10 @@ func wantRefusal(t *testing.T, name string, err error, text string) {
 	}
 }
 
+func checkLive(t memtree.Tree, to string, ignoreSync bool) error {
+	return rolerules.CheckPrimary(t, rolerules.PrimaryInput{Res: "r", Host: to, IgnoreSync: ignoreSync, Live: true})
+}
+
 // Both an opening and a live handover need a primary that logs, and this release on all full members.
 func TestCheckServed(t *testing.T) {
 	for name, c := range map[string]struct {
@@ -43,8 +48,8 @@ func TestCheckServed(t *testing.T) {
 		"downgrade":         {withLinks(served, memtree.Tree{"actual-c/buildtag": "old", "actual-c/forwards": "new"}), "older release"},
 		"older backup node": {withLinks(served, memtree.Tree{"actual-d/buildtag": "old"}), ""},
 	} {
-		wantRefusal(t, name+", open", CheckOpen(c.tree, "r", "b", false), c.want)
-		wantRefusal(t, name+", live", CheckLive(c.tree, "r", "b", false), c.want)
+		wantRefusal(t, name+", open", CheckOpen(c.tree, "r", "b", schema.Opening{}), c.want)
+		wantRefusal(t, name+", live", checkLive(c.tree, "b", false), c.want)
 	}
 }
 
@@ -67,15 +72,27 @@ func TestCheckOpen(t *testing.T) {
 		{"... get an opening", "a", used, "", ""},
 		{"... after another writer", "a", used.With("actual-a/serving", `{"writer":"5"}`), "have not seen", "have not seen"},
 		{"users on a former primary", "b", served.With("actual-b/open-count", "1"), "have not seen", "have not seen"},
+		{"a reader", "c", served.With("open-b", `{"id":"5","read_only":true}`), "", ""},
+		{"... on the primary", "c", used.With("open-a", `{"id":"5","read_only":true}`), "", ""},
+		{"a mount", "c", used.With("actual-a/device-users", "mounted on /srv (ext4)"), "open on a", "cannot migrate"},
+		{"... on an opener", "c", served.With("open-b", order, "opened-b", `{"id":"5","users":"mounted on /srv (xfs)"}`), "open on b", "cannot migrate"},
 		{"during a sync", "b", served.With("syncstatus-b", "0"), "", ""},
 	} {
-		wantRefusal(t, c.name, CheckOpen(c.tree, "r", c.host, false), c.plain)
-		wantRefusal(t, c.name+", migrate", CheckOpen(c.tree, "r", c.host, true), c.migrate)
+		wantRefusal(t, c.name, CheckOpen(c.tree, "r", c.host, schema.Opening{}), c.plain)
+		wantRefusal(t, c.name+", migrate", CheckOpen(c.tree, "r", c.host, schema.Opening{Migrate: true}), c.migrate)
 	}
+}
+
+func TestCheckOpenReadOnly(t *testing.T) {
+	reader, migrates := schema.Opening{ReadOnly: true}, served.With("actual-a/open-count", "1", "open-b", `{"id":"5"}`)
+	wantRefusal(t, "beside a migration", CheckOpen(migrates, "r", "c", reader), "")
+	older := withLinks(served, memtree.Tree{"actual-a/buildtag": "old", "actual-a/forwards": "old"})
+	wantRefusal(t, "older release", CheckOpen(older, "r", "c", reader), "a runs an older release")
 }
 
 func TestCheckLive(t *testing.T) {
 	syncing := rulestest.ThreeMembers.With("syncstatus-c", "0")
+	probed := served.With("open-c", `{"id":"5"}`, "opened-c", `{"id":"5","probed":7,"unreached":true}`)
 	for _, c := range []struct {
 		name, to string
 		tree     memtree.Tree
@@ -86,12 +103,14 @@ func TestCheckLive(t *testing.T) {
 		{"paused", "b", served.With("todo-b/allow-replay", "0"), "replay is paused"},
 		{"delayed", "b", served.With("todo-b/replay-delay", "60"), "60 s old"},
 		{"services", "b", served.With("systemd-start-unit", "db.service", "systemd-want", "a"), "services move"},
+		{"an opener without a line", "b", probed.With("actual-a/serving", `{"to":"b","began":7}`), "cannot reach b"},
+		{"... in an earlier handover", "b", probed.With("actual-a/serving", `{"to":"b","began":8}`), ""},
 		{"own sync", "c", syncing, "not finished"},
 		{"another sync", "b", syncing, "c is still syncing"},
 	} {
-		wantRefusal(t, c.name, CheckLive(c.tree, "r", c.to, false), c.want)
+		wantRefusal(t, c.name, checkLive(c.tree, c.to, false), c.want)
 	}
-	wantRefusal(t, "an ignored sync", CheckLive(syncing, "r", "b", true), "")
+	wantRefusal(t, "an ignored sync", checkLive(syncing, "b", true), "")
 }
 
 func TestIsFollowed(t *testing.T) {

@@ -12,12 +12,12 @@ import (
 
 // Conditions is the part of status.Conditions that this package finds.
 var Conditions = []condition.Row{
-	{"device-waits", condition.Warning, "", "the device on {member} reaches no primary: {cause}",
+	{"device-waits", condition.Warning, "", "the device on {member} gets no answer: {cause}",
 		"its requests wait, and fail after nbd-dead-timeout{hint}", "{command}", "{at}"},
 	{"device-stale", condition.Critical, "", "the device on {member} is stale: {cause}",
 		"each request fails, so that its users never get older data. Stop them, close the device, and open it again",
 		"{command}", "{member}"},
-	{"device-read-only", condition.Warning, "", "the device of the primary {member} is in use, but {cause}",
+	{"device-read-only", condition.Warning, "", "the device on {member} is in use, but {cause}",
 		"its users get errors when they write, and what they have cached is out of date. Stop them", "{command}", "{member}"},
 	{"opener-silent", condition.Warning, "", "the device is open on {member}, which is silent",
 		"it stays reserved for {member}. If that node stays dead: marsadm close-device {res} --host={member} --force",
@@ -42,8 +42,11 @@ func Find(x *condition.Finder, reports []OpeningReport, stopUsers func(host stri
 			}
 			x.Add("device-stale", schema.Opened.Of(x.Res, r.Host).Path, "member", r.Host, "command", command,
 				"cause", r.Problem)
-		case r.Waits:
+		case r.Waits || r.Stalled:
 			findWaiting(x, r)
+		case r.Refuses && r.OpenCount > 0:
+			x.Add("device-read-only", schema.Opened.Of(x.Res, r.Host).Path, "member", r.Host, "command", stopUsers(r.Host),
+				"cause", "it lacks the right to write")
 		case r.Forwarded && refused.Read(x.Tree).State == schema.Present:
 			f := x.Add("clients-refused", refused.Path, "host", r.Host, "member", r.Host, "clients", refused.Get(x.Tree))
 			f.On = cmp.Or(x.Designated(), f.On) // the command needs a member
@@ -60,10 +63,11 @@ func findWaiting(x *condition.Finder, r OpeningReport) {
 	old := func(path string) bool { return x.Stamp(path) == 0 || x.Age(x.Stamp(path)) >= usualWait }
 	// The text of the problem, and so the age of the link, can change with each attempt.
 	fails := r.Problem != "" && x.Is(schema.IsPrimary, primary) && old(schema.IsPrimary.Of(x.Res, primary).Path)
-	if !old(schema.OpenOrder.Of(x.Res, r.Host).Path) || !old(link) && !fails {
+	if !old(schema.OpenOrder.Of(x.Res, r.Host).Path) || !old(link) && !fails && !r.Stalled {
 		return
 	}
 	cause, hint, command, at := cmp.Or(r.Problem, primary+" has not answered"), "", "journalctl -u marsd -n 20", r.Host
+	source, hasSource := remote.Writer(x.Tree, x.Res)
 	switch taker := x.SoundCopy(primary); {
 	case primary == "" && taker != "":
 		cause, command, at = "none is designated", "marsadm primary "+res, taker
@@ -76,6 +80,11 @@ func findWaiting(x *condition.Finder, r OpeningReport) {
 		}
 	case !x.Is(schema.IsPrimary, primary):
 		cause, command, at = primary+" is not ready", "marsadm why "+res, primary
+	case r.Owner != "" && !r.Writes && !r.Waits && (!hasSource || source.Host != r.Host):
+		cause = "the source of its migration on " + cmp.Or(source.Host, primary) + " has not ended"
+		hint, command = ". Stop the guest on one of the two nodes", "marsadm status "+res
+	case r.Stalled:
+		hint = ". If " + primary + " reports no problem, check that large packets reach it (MTU)"
 	}
 	if f := x.Add("device-waits", link, "member", r.Host, "cause", cause, "hint", hint, "command", command, "at", at); r.OpenCount > 0 {
 		f.Worse(condition.Critical)

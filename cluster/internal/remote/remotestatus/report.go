@@ -3,6 +3,7 @@ package remotestatus
 
 import (
 	"cmp"
+	"fmt"
 
 	"mars/cluster/internal/admission/trust"
 	"mars/cluster/internal/remote"
@@ -22,6 +23,10 @@ type OpeningReport struct {
 	OpenCount int64  `json:"open_count"`
 	Device    string `json:"device"`
 	Problem   string `json:"problem"`
+	ReadOnly  bool   `json:"read_only"`
+	Owner     string `json:"owner"`
+	Stalled   bool   `json:"stalled"`
+	Refuses   bool   `json:"refuses"`
 }
 
 // Reports returns the devices that were closed by force and still have users, and then the openings, the oldest first.
@@ -42,7 +47,8 @@ func report(c *condition.View, o remote.Opening) OpeningReport {
 	s, serving := o.State, remote.Serving(c.Tree, c.Res)
 	r := OpeningReport{Host: o.Host, Writes: s.Writes, Forwarded: cmp.Or(s.Primary, c.Designated()) != o.Host, Migrate: o.Migrate,
 		Stale: s.Stale, Waits: s.Primary == "" && !s.Stale, Silent: c.Silent(o.Host), OpenCount: s.OpenCount,
-		Device: cmp.Or(s.Device, s.Socket), Problem: s.Problem}
+		Device: cmp.Or(s.Device, s.Socket), Problem: s.Problem, ReadOnly: o.ReadOnly, Owner: o.Owner,
+		Stalled: s.Stalled && !s.Stale, Refuses: s.Refuses}
 	switch {
 	case r.Stale:
 	case r.Waits || r.Silent: // only the primary knows
@@ -65,6 +71,8 @@ func (r OpeningReport) String() string {
 		return text + ", waits for a primary"
 	case r.Writes:
 		text += ", writes"
+	case r.Owner != "":
+		text += fmt.Sprintf(" for the migration of %q, only reads", r.Owner)
 	default:
 		text += ", only reads"
 	}

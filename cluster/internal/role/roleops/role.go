@@ -12,6 +12,7 @@ import (
 	"mars/cluster/internal/admin/control"
 	"mars/cluster/internal/admin/operation"
 	"mars/cluster/internal/admin/rules"
+	"mars/cluster/internal/remote"
 	"mars/cluster/internal/role/rolerules"
 	"mars/cluster/internal/state/exclusion"
 	"mars/cluster/internal/volumes/growth"
@@ -63,8 +64,7 @@ func takeRole(ctx context.Context, s *control.Session, ignoreSync, failover bool
 		return err
 	}
 	if !s.Force && !failover && old != s.Host {
-		// rules.CheckPrimary has judged the syncs. The next primary takes over an order for pool disks.
-		if err := operation.Admit(ctx, s, exclusion.Handover, func(op exclusion.Operation) bool { return op.Kind == exclusion.Sync || op.Host == "" }); err != nil {
+		if err := operation.Admit(ctx, s, exclusion.Handover, rolerules.AllowsHandover); err != nil {
 			return err
 		}
 	}
@@ -108,7 +108,7 @@ func takeRole(ctx context.Context, s *control.Session, ignoreSync, failover bool
 		return err
 	}
 	if err := AwaitPrimary(ctx, s); err != nil {
-		if failover || slices.Contains(dead, designated) || rules.DiskFails(s.Tree, s.Res, designated) {
+		if failover || slices.Contains(dead, designated) {
 			return err // the old primary is of no use, and marsd goes on here
 		}
 		return errors.Join(err, giveRoleBack(ctx, s, designated, services))
@@ -122,8 +122,7 @@ func giveRoleBack(ctx context.Context, s *control.Session, old, services string)
 	if _, err := s.Tree.Rescan(s.Res.Dir(), schema.StatusDir.Of(s.Res, s.Host).Path); err != nil {
 		return err
 	}
-	waits := schema.Primary.Of(s.Res).Is(s.Tree, s.Host) && !schema.IsPrimary.Of(s.Res, s.Host).Get(s.Tree)
-	if !waits || old == s.Host || !status.IsMember(s.Tree, string(s.Res), old) {
+	if !rolerules.MayReturn(s.Tree, s.Res, s.Host, old) {
 		return nil
 	}
 	s.Warn("the handover of %s has failed: %s is designated again", s.Res, old)
@@ -328,7 +327,11 @@ func Secondary(ctx context.Context, s *control.Session) error {
 				return err
 			}
 		}
-		return s.Apply(rolerules.PlanRelease(s.Tree.Snapshot(), s.Res))
+		t := s.Tree.Snapshot()
+		if p, ok := schema.Primary.Of(s.Res).Lookup(t); ok && p != old && old != "" && remote.HandedOver(t, s.Res, old) {
+			return nil // the role has left meanwhile, and the next primary keeps it
+		}
+		return s.Apply(rolerules.PlanRelease(t, s.Res))
 	})
 	if err != nil {
 		return err

@@ -11,7 +11,6 @@ import (
 	"mars/cluster/internal/admin/refusal"
 	"mars/cluster/internal/admin/rules"
 	"mars/cluster/internal/past/pastrules"
-	"mars/cluster/internal/verify/verifystate"
 	"mars/cluster/internal/volumes/growth"
 	"mars/cluster/internal/volumes/volumerules"
 	"mars/cluster/status"
@@ -132,8 +131,8 @@ func stillPrimary(r symlinktree.Resource, m string) error {
 // CheckRehearsal refuses if a failover to host would be refused, or would serve content that is known to differ. On a
 // backup node or a protected member it checks only the data.
 func CheckRehearsal(t status.Tree, r symlinktree.Resource, host string) error {
-	if verifystate.HasWrongContent(verifystate.Verdicts(t, r, symlinktree.Members(t, r))[host]) {
-		return refusal.New(fmt.Sprintf("marsadm verify --repair %s", r), "verify has found the copy of %s different", host)
+	if err := checkContent(t, r, host); err != nil {
+		return err
 	}
 	if err := pastrules.CheckPosition(t, r, host); err != nil || rules.Serves(t, r, host) {
 		return err

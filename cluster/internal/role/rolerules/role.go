@@ -24,10 +24,30 @@ type PrimaryInput struct {
 	LongAgo           symlinktree.Stamp // a host whose last heartbeat is older does not sync
 	AcceptLack        bool              // the host may lack volumes, as with Force
 	FetchPaused       bool              // check as if fetch were paused
+	Live              bool              // devices stay open
 }
 
-// CheckPrimary checks everything that can be checked before a handover begins.
+// CheckPrimary checks everything that can be checked before a handover begins. Each change of the role asks it,
+// whether marsadm, a cluster manager or marsd starts that.
 func CheckPrimary(t status.Tree, in PrimaryInput) error {
+	if err := checkNextPrimary(t, in); err != nil || !in.Live {
+		return err
+	}
+	return checkOpenDevices(t, in.Res, in.Host)
+}
+
+// AllowsHandover reports whether a handover may run beside an operation. CheckPrimary judges the syncs, and the next
+// primary takes over an order for pool disks.
+func AllowsHandover(op exclusion.Operation) bool { return op.Kind == exclusion.Sync || op.Host == "" }
+
+// MayReturn reports whether the role can return to old, because host is designated and has not become primary.
+func MayReturn(t status.Tree, r symlinktree.Resource, host, old string) bool {
+	waits := schema.Primary.Of(r).Is(t, host) && !schema.IsPrimary.Of(r, host).Get(t)
+	return waits && old != host && status.IsMember(t, string(r), old) && !rules.DiskFails(t, r, old)
+}
+
+// checkNextPrimary refuses a host that cannot take the role.
+func checkNextPrimary(t status.Tree, in PrimaryInput) error {
 	r, h := in.Res, in.Host
 	if err := rules.CheckMayServe(t, r, h); err != nil {
 		return err

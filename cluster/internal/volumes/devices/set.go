@@ -212,6 +212,12 @@ func (s *Set) RemoveLeftover(ctx context.Context) (apply func(), err error) {
 	}, err
 }
 
+// Claim proves that no device has a user, also no hidden one.
+func (s *Set) Claim(ctx context.Context) (err error) {
+	s.each(func(m *member) { err = errors.Join(err, m.Claim(ctx)) })
+	return err
+}
+
 // Close closes all devices. used reports that a process has opened a block device meanwhile, so that this one stays.
 func (s *Set) Close() (used bool, err error) { return closeAll(s.members()) }
 
