@@ -191,7 +191,7 @@ func TestMappedMemory(t *testing.T) {
 	path := filepath.Join(testutil.Tmpfs(t), "memory")
 	stored := memory{opening: 1, boot: 2, primaryBoot: 3, epoch: 4, needed: Point{5, 6, 7}, newest: Point{8, 9, 10}, held: true, regrant: true}
 	for _, want := range []memory{{opening: 1, boot: 2}, stored, {opening: 9, boot: 2}, {opening: 1, boot: 9}} {
-		f, got, err := openMemory(vfs.OS, path, want.opening, want.boot)
+		f, got, err := openMemory(vfs.OS, path, memory{opening: want.opening, boot: want.boot})
 		if err != nil || got != want || !f.mapped || f.store(stored) != nil {
 			t.Fatalf("%+v, %v, want %+v in a mapped file", got, err, want)
 		}

@@ -52,7 +52,7 @@ func TestFrameLimits(t *testing.T) {
 		"largest read":    {ofFrame(frame{kind: kindRead, len: maxData}), nil},
 		"larger read":     {ofFrame(frame{kind: kindRead, len: maxData + 1}), errMalformed},
 		"no kind":         {ofFrame(frame{}), errMalformed},
-		"unknown kind":    {ofFrame(frame{kind: kindReply + 1}), errMalformed},
+		"unknown kind":    {ofFrame(frame{kind: kindResumed + 1}), errMalformed},
 		"last byte":       {ofOps(payloadOf(writeOp(99, 1))), nil},
 		"beyond the end":  {ofOps(payloadOf(writeOp(99, 1, 2))), syscall.EINVAL},
 		"negative offset": {ofOps(payloadOf(writeOp(-1, 1))), syscall.EINVAL},

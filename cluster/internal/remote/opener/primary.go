@@ -61,11 +61,7 @@ func RecordOf(s *symlinktree.Snapshot, r symlinktree.Resource, t *lineage.Tracke
 
 // steerGate opens the gate of a designated primary. The transitions that stop the engine close it.
 func (p *Part) steerGate(s *symlinktree.Snapshot, f *planning.Facts, list []remote.Opening, unused bool) {
-	orders := make(map[string]schema.Opening, len(list))
-	for _, o := range list {
-		orders[o.Host] = o.Opening
-	}
-	p.Gate.SetOpenings(orders, unused && p.Gate.Claimed() || p.own != nil && p.own.readOnly)
+	p.setOpenings(list, unused)
 	if f.Busy != "" {
 		return
 	}
@@ -74,9 +70,24 @@ func (p *Part) steerGate(s *symlinktree.Snapshot, f *planning.Facts, list []remo
 		return
 	}
 	eng, tracker := p.Engine(), p.Lineage()
-	if p.readWriter(eng, tracker); !f.Closing && p.designated(s) {
+	p.readWriter(eng, tracker)
+	p.setOpenings(list, unused) // they depend on the writer
+	if !f.Closing && p.designated(s) {
 		p.Gate.Open(primary{device.SpaceOf(eng), p.Local, eng, tracker})
 	}
+}
+
+// setOpenings tells the gate which openings it admits.
+func (p *Part) setOpenings(list []remote.Opening, unused bool) {
+	orders := make(map[string]schema.Opening, len(list))
+	unproved := p.logging && p.own == nil && p.Gate.Writer() == 0 && unused && !p.Gate.Claimed()
+	for _, o := range list {
+		// A migration begins after the claim, so that its command can refuse a hidden file system.
+		if !(unproved && o.Migrate && o.Host != p.Node && !p.Gate.Greeted(o.Host)) {
+			orders[o.Host] = o.Opening
+		}
+	}
+	p.Gate.SetOpenings(orders, unused && p.Gate.Claimed() || p.own != nil && p.own.readOnly)
 }
 
 func (p *Part) designated(s *symlinktree.Snapshot) bool {
@@ -100,7 +111,7 @@ func (p *Part) claim(s *symlinktree.Snapshot, f *planning.Facts, list []remote.O
 			if o.Host == p.Node {
 				return o.ReadOnly
 			}
-			return !o.ReadOnly && !o.Auto && (!o.Migrate || o.Owner != "" || o.FromPrimary)
+			return !o.ReadOnly && !o.Auto && (!o.Migrate || o.Owner != "" || o.FromPrimary || !p.Gate.Greeted(o.Host))
 		})
 	}
 	if !due {

@@ -135,10 +135,25 @@ func awaitOpen(ctx context.Context, s *control.Session, order schema.Opening) er
 		}
 		return own.State.Writes || !needsRight, "the primary has not granted the right to write; its own device may be in use", nil
 	})
+	if err == nil && order.Migrate && !order.FromPrimary {
+		err = checkClaimed(ctx, s)
+	}
 	if err != nil {
 		return err
 	}
 	return operation.AwaitFuse(ctx, s)
+}
+
+// checkClaimed refuses a migration if the claim of the primary's device has met a hidden file system.
+func checkClaimed(ctx context.Context, s *control.Session) error {
+	primary := schema.Primary.Of(s.Res).Get(s.Tree)
+	if primary == s.Host || remote.Serving(s.Tree, s.Res).Writer != 0 || remote.IsOpener(s.Tree, s.Res, primary) {
+		return nil
+	}
+	if _, err := s.Ask(ctx, []string{primary}, string(s.Res), control.ExchangeChanges); err != nil {
+		return err
+	}
+	return remoterules.CheckSource(s.Tree, s.Res, primary)
 }
 
 // Close ends the opening of the host. With Force it does not wait for that host: its users get errors.

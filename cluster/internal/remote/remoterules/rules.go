@@ -65,15 +65,15 @@ func CheckOpen(t status.Tree, r symlinktree.Resource, host string, order schema.
 		return refusal.InUse.New(fmt.Sprintf("stop its users, then marsadm close-device %s there; for a live migration: --migrate", r),
 			"the device is open on %s", names)
 	default:
-		if err := checkSource(t, r, users[0]); err != nil {
+		if err := CheckSource(t, r, users[0]); err != nil {
 			return err
 		}
 	}
 	return rules.CheckRunning(t, r, exclusion.Handover, func(op exclusion.Operation) bool { return op.Kind != exclusion.Rewind })
 }
 
-// checkSource refuses a migration from a mounted file system, which would lose its writes.
-func checkSource(t status.Tree, r symlinktree.Resource, source string) error {
+// CheckSource refuses a migration from a mounted file system, which would lose its writes.
+func CheckSource(t status.Tree, r symlinktree.Resource, source string) error {
 	o, _ := remote.OpeningOn(t, r, source)
 	if users := cmp.Or(o.State.Users, schema.DeviceUsers.Of(r, source).Get(t)); schema.HasFileSystem(users) {
 		return refusal.InUse.New(fmt.Sprintf("umount it there, then marsadm open-device %s; to move only the role: marsadm primary %[1]s --live", r),
