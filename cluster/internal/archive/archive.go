@@ -21,7 +21,7 @@ type Archive struct {
 	Chains    []*Chain // that were written with the key
 	OtherKeys []string // the names of the other chains
 	Bytes     int64    // of all objects
-	Objects   int      // the number of all objects
+	Objects   int      // the number of listed objects, which leaves out the parts in groups
 
 	store   store.Store
 	key     Key
@@ -79,9 +79,10 @@ func Open(ctx context.Context, s store.Store, dir string, k Key, storedBefore ti
 				c = &Chain{Name: chain, Host: words[0], archive: a, states: make(map[string]*state)}
 				a.Chains = append(a.Chains, c)
 			}
-			c.add(&entry{name, o, c})
+			c.add(c.newEntry(name, o))
 		}
-		a.Bytes += o.Size
+		_, group := name.parsePart()
+		a.Bytes += o.Size + group.Bytes
 	}
 	return a, nil
 }

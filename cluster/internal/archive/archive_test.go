@@ -2,7 +2,6 @@ package archive
 
 import (
 	"bytes"
-	"encoding/json"
 	"errors"
 	"flag"
 	"fmt"
@@ -422,28 +421,4 @@ func FuzzMap(f *testing.F) {
 			t.Fatalf("accepted %+v", o.records)
 		}
 	})
-}
-
-// The header of an image holds as many parts as a target can have.
-func TestHeaderHoldsAllParts(t *testing.T) {
-	ref, _ := json.Marshal(PartRef{End: 1 << 62, Hash: hashOf(nil)})
-	if need := (len(ref)+len(","))*store.MaxObjects + 1<<20; need > maxHeader {
-		t.Errorf("the longest header has %d bytes", need)
-	}
-}
-
-// The header of an image with 20 TiB of data is written and read.
-func TestLargeHeader(t *testing.T) {
-	testutil.Long(t)
-	w := newAuthor(t, 1, 2<<20)
-	parts, hash, n := make([]PartRef, 20<<16), hashOf(nil), w.tip.Name
-	for i := range parts {
-		parts[i] = PartRef{int64(i + 1), hash}
-	}
-	n.Kind = Day
-	w.put(NewBuilder(w.key), n, Header{Parts: parts})
-	o, err := w.open().Chains[0].entries[0].open(t.Context())
-	if must(t, err); !slices.Equal(o.Parts, parts) {
-		t.Errorf("the header has %d parts", len(o.Parts))
-	}
 }

@@ -179,14 +179,17 @@ func (b *Builder) Finish(dir string, n *Name, h Header) (_ []byte, err error) {
 		b.endFrame()
 	}
 	var blobs [][]byte
-	if n.Kind != Note && n.Kind != Notice {
+	if n.Kind.hasData() {
 		b.blobs[0], err = b.key.seal(b.encodeMap())
 		blobs = b.blobs[:1+(b.bytes+frameSize-1)/frameSize]
 	}
 	if err := cmp.Or(b.sealers.Wait(), err); err != nil {
 		return nil, err
 	}
-	h.Version, h.Blobs = formatVersion, make([]blob, len(blobs))
+	h.Version, h.Blobs = firstVersion, make([]blob, len(blobs))
+	if n.Kind == Index || len(h.Covers) > 0 || hasGroups(h.Parts) {
+		h.Version = groupsVersion
+	}
 	for i, p := range blobs {
 		b.sealers.Go(func() error {
 			h.Blobs[i] = blob{int64(len(p)), hashOf(p)}

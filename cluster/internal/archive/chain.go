@@ -3,28 +3,30 @@ package archive
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"slices"
 	"strconv"
 	"strings"
+
+	"mars/internal/sys/lists"
 )
 
 // Chain has the objects of one writer. It needs no other chain.
 type Chain struct {
 	Name, Host string
 
-	archive *Archive
-	entries []*entry // oldest first
-	states  map[string]*state
-	order   []*state // those with a log or an image, oldest first
+	archive   *Archive
+	entries   []*entry // oldest first
+	states    map[string]*state
+	order     []*state          // those with a log or an image, oldest first
+	summaries map[*entry]Header // see summary
 }
 
 // state is one content of the device. A log, an image, or both lead to it.
 type state struct {
 	log, image *entry
-	parts      map[string]*entry // by range and hash
-	parent     *state            // of the log; nil: it has expired or is missing
-	whole      bool              // the image and those below it are listed
+	parts      partSet
+	parent     *state // of the log; nil: it has expired or is missing
+	whole      bool   // the image and those below it are listed
 }
 
 // entry returns the object by which a restore reaches the state.
@@ -44,14 +46,14 @@ func (c *Chain) add(e *entry) {
 		s = new(state)
 		c.states[e.State] = s
 	}
-	if e.Kind != Part && s.entry() == nil {
+	if !e.Kind.isPart() && s.entry() == nil {
 		c.order = append(c.order, s)
 	}
 	switch parent := c.states[e.Parent]; {
-	case e.Kind == Part && s.parts == nil:
-		s.parts = map[string]*entry{e.Parent + e.Hash: e}
-	case e.Kind == Part:
-		s.parts[e.Parent+e.Hash] = e
+	case e.Kind.isPart() && s.parts == nil:
+		s.parts = partSet{e.partKey(): e}
+	case e.Kind.isPart():
+		s.parts[e.partKey()] = e
 	case e.Kind != Log:
 		s.image, s.whole = e, e.Parent == "" || parent != nil && parent.whole
 	case parent != nil && parent.entry() != nil:
@@ -101,75 +103,52 @@ func (c *Chain) path(id string) (list []*entry, err error) {
 	}
 }
 
-// partsOf returns the parts of an image, and then the image itself.
-func (c *Chain) partsOf(image *object) (list []*entry, err error) {
-	start := int64(0)
-	for _, ref := range image.Parts {
-		name := PartName(image.Name, start, ref)
-		part := c.states[image.State].parts[name.Parent+name.Hash]
-		if part == nil {
-			return nil, &ObjectError{c.Dir() + "/" + name.String(), errMissing}
-		}
-		list, start = append(list, part), ref.End
-	}
-	return append(list, image.entry), nil
-}
-
 // recipe has all objects of a state.
 type recipe struct {
-	images []*object // the base first
-	parts  [][]*entry
-	logs   []*entry
+	images   []*object  // the base first
+	parts    [][]*entry // of each image, by their ranges, without those that a later image covers
+	indexes  []*entry   // that are listed
+	logs     []*entry
+	complete bool // each object has an entry, though parts can be lost
 }
 
 func (r *recipe) all() []*entry { return append(slices.Concat(r.parts...), r.logs...) }
 
-// recipe reads the headers of the images of a state, and finds all its objects.
+// recipe reads the headers of the images of a state, and finds all its objects. The error of a complete recipe is that of
+// its first lost part.
 func (c *Chain) recipe(ctx context.Context, id string) (r recipe, err error) {
 	path, err := c.path(id)
 	if err != nil {
 		return r, err
 	}
-	if i := slices.IndexFunc(path, func(e *entry) bool { return e.Kind == Log }); i >= 0 {
-		path, r.logs = path[:i], path[i:]
+	images := lists.Filter(path, func(e *entry) bool { return e.Kind != Log })
+	r, err = c.openImages(ctx, images)
+	r.logs, r.complete = path[len(images):], err == nil
+	return r, cmp.Or(err, firstLoss(r.all()))
+}
+
+// openImages returns the recipe for images that lie on each other.
+func (c *Chain) openImages(ctx context.Context, images []*entry) (r recipe, err error) {
+	var named []*entry
+	var covers Covers
+	err = inOrder(ctx, images, headersAhead, (*entry).open, func(o *object) error {
+		r.images, named, covers = append(r.images, o), append(append(named, c.chainParts(o)...), o.lastPart()), o.Covers
+		return nil
+	})
+	if err != nil {
+		return r, err
 	}
-	err = inOrder(ctx, path, dataAhead, (*entry).open, func(image *object) error {
-		parts, err := c.partsOf(image)
-		r.images, r.parts = append(r.images, image), append(r.parts, parts)
-		return err
+	named = lists.Filter(named, func(e *entry) bool { return !covers.hide(e.Name) })
+	r.indexes = lists.Filter(named, func(e *entry) bool { return e.Kind == Index && e.lost == nil })
+	var parts []*entry
+	err = c.eachPart(ctx, named, func(e *entry) {
+		if e.Kind.isImage() {
+			r.parts, parts = append(r.parts, append(parts, e)), nil
+		} else if !covers.hide(e.Name) {
+			parts = append(parts, e)
+		}
 	})
 	return r, err
-}
-
-// CheckState returns an *ObjectError unless all objects of a state are listed.
-func (c *Chain) CheckState(ctx context.Context, id string) error {
-	_, err := c.recipe(ctx, id)
-	return err
-}
-
-// CheckImage is CheckState for a state on whose image another one is going to lie.
-func (c *Chain) CheckImage(ctx context.Context, id string) error {
-	if s := c.states[id]; s == nil || !s.whole {
-		return c.missing(id)
-	}
-	return c.CheckState(ctx, id)
-}
-
-// StoredParts returns the parts with which an unfinished image begins.
-func (c *Chain) StoredParts(id string) (list []PartRef) {
-	next := make(map[int64]PartRef)
-	for _, e := range c.entries {
-		var start, end int64
-		if e.State == id && e.Kind == Part {
-			if _, err := fmt.Sscanf(e.Parent, "%d-%d", &start, &end); err == nil && end > start {
-				next[start] = PartRef{end, e.Hash}
-			}
-		}
-	}
-	for ref, ok := next[0]; ok; ref, ok = next[ref.End] {
-		list = append(list, ref)
-	}
-	return list
 }
 
 // Missing returns an error for the first log or image that the listing lacks, and a later one needs.
@@ -217,15 +196,37 @@ func (a *Archive) Spans() (list []Span) {
 	return list
 }
 
-// Headers reads the headers of the image with which the span begins, and of its last object.
+// Headers returns the volumes and the gap from the headers of the image with which the span begins, and of its last object.
 func (s Span) Headers(ctx context.Context) (first, last Header, err error) {
-	from, err := s.first.image.open(ctx)
-	if err != nil {
-		return first, last, err
+	if first, err = s.Chain.summary(ctx, s.first.image); err == nil {
+		last, err = s.Chain.summary(ctx, s.Chain.states[s.To.State].entry())
 	}
-	to, err := s.Chain.states[s.To.State].entry().open(ctx)
-	if err != nil {
-		return first, last, err
+	return first, last, err
+}
+
+// summary returns the volumes and the gap of an object. Of backups that are alike, it reads only the newest one.
+func (c *Chain) summary(ctx context.Context, e *entry) (Header, error) {
+	if c.summaries == nil {
+		c.summaries = make(map[*entry]Header)
+		for _, s := range slices.Backward(c.order) {
+			if s.whole && s.image.Kind == Backup {
+				// The span of a faulty backup gets the error when its turn comes.
+				if _, err := c.summary(ctx, s.image); err != nil && !isFault(err) {
+					return Header{}, err
+				}
+			}
+		}
 	}
-	return from.Header, to.Header, nil
+	if h, known := c.summaries[e]; known {
+		return h, nil
+	}
+	o, err := e.open(ctx)
+	if err != nil {
+		return Header{}, err
+	}
+	h := Header{Layout: o.Layout, BlockSizes: o.BlockSizes, Gap: o.Gap}
+	for c.summaries[e] = h; o.Alike != "" && e != nil && e.Kind == Backup && e.State >= o.Alike; e, _ = c.below(e) {
+		c.summaries[e] = h
+	}
+	return h, nil
 }

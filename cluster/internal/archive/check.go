@@ -3,6 +3,8 @@ package archive
 import (
 	"context"
 	"errors"
+
+	"mars/internal/sys/lists"
 )
 
 // Progress gets how many bytes of the stored objects are done.
@@ -28,6 +30,10 @@ func (a *Archive) Check(ctx context.Context, read bool, progress Progress, repor
 		if all = append(all, c.entries...); c.note() == nil && len(c.order) > 0 {
 			report(c.missing("*.note"))
 		}
+		indexes := lists.Filter(c.entries, func(e *entry) bool { return e.Kind == Index })
+		if err := c.eachPart(ctx, indexes, func(e *entry) { all = append(all, e) }); err != nil {
+			return checked, err
+		}
 	}
 	ahead, total := headersAhead, storedBytes(all)
 	if read {
@@ -50,7 +56,7 @@ func (a *Archive) Check(ctx context.Context, read bool, progress Progress, repor
 }
 
 func (e *entry) check(ctx context.Context, read bool) error {
-	open, decrypts := e.open, read && e.chain.archive.key.decrypts() && e.Kind != Note && e.Kind != Notice
+	open, decrypts := e.open, read && e.chain.archive.key.decrypts() && e.Kind.hasData()
 	if decrypts {
 		open = e.openMap
 	}
@@ -64,7 +70,7 @@ func (e *entry) check(ctx context.Context, read bool) error {
 		_, err = e.chain.below(e)
 	}
 	if err == nil && e.Kind.isImage() {
-		_, err = e.chain.partsOf(o)
+		err = firstLoss(e.chain.chainParts(o))
 	}
 	return err
 }

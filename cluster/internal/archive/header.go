@@ -9,8 +9,12 @@ import (
 	"mars/internal/format/volume"
 )
 
-// formatVersion is the version of all objects.
-const formatVersion = 1
+// An object has the lowest version whose readers can restore it.
+const (
+	firstVersion  = 1
+	groupsVersion = 2 // an index, and an image with indexes or covers
+	formatVersion = groupsVersion
+)
 
 // Limits of an object.
 const (
@@ -19,7 +23,7 @@ const (
 	maxRecords = 1 << 16
 	maxMap     = 4 << 20
 	maxObject  = 24 << 20              // without its header
-	maxHeader  = 72 * store.MaxObjects // enough for an image that has all objects as its parts
+	maxHeader  = 72 * store.MaxObjects // enough for an image of version 1 that has all objects as its parts
 )
 
 // Header is the readable beginning of an object.
@@ -28,11 +32,17 @@ type Header struct {
 	Layout     string           `json:"layout,omitempty"`      // a volume.Layout
 	BlockSizes map[string]int64 `json:"block_sizes,omitempty"` // by volume
 	Blobs      []blob           `json:"blobs,omitempty"`       // the map, and then the frames
-	Parts      []PartRef        `json:"parts,omitempty"`       // of an image, which has the last range itself
+	Parts      []PartRef        `json:"parts,omitempty"`       // of an image, which has the last range itself, or of an index
+	Covers     Covers           `json:"covers,omitempty"`      // of an image
+	Outline    []byte           `json:"outline,omitempty"`     // of an image with a parent, and of its parts
+	Alike      string           `json:"alike,omitempty"`       // the backups below this one have its Volumes, from this state on
 	Gap        string           `json:"gap,omitempty"`         // why no log leads to an image
 	Facts      *Facts           `json:"facts,omitempty"`       // of a note
 	Expired    []string         `json:"expired,omitempty"`     // of a notice: STATE.KIND of the objects
 }
+
+// Volumes returns a hash of the layout and the block sizes.
+func (h *Header) Volumes() string { return hashOf(fmt.Append(nil, h.Layout, h.BlockSizes)) }
 
 // blob describes bytes that are compressed and then encrypted.
 type blob struct {
@@ -40,10 +50,12 @@ type blob struct {
 	Hash string `json:"hash"`
 }
 
-// PartRef names a part, whose range begins at the end of the one before.
+// PartRef names a part or an index, whose range begins at the end of the one before.
 type PartRef struct {
-	End  int64  `json:"end"`
-	Hash string `json:"hash"`
+	End   int64  `json:"end"`
+	Hash  string `json:"hash"`
+	Size  int64  `json:"size,omitempty"` // of the object; 0: it is not known
+	Group Amount `json:"group,omitzero"` // the parts of an index
 }
 
 // Policy says how long moments are kept.
@@ -67,8 +79,8 @@ type Facts struct {
 
 // validate returns the layout of a header that a reader can use for an object whose blobs have so many bytes.
 func (h *Header) validate(kind Kind, bytes int64) (volume.Layout, error) {
-	if h.Version != formatVersion {
-		return nil, fmt.Errorf("has the format %d, and this release reads %d", h.Version, formatVersion)
+	if h.Version < firstVersion || h.Version > formatVersion {
+		return nil, fmt.Errorf("has the format %d, and this release reads up to %d", h.Version, formatVersion)
 	}
 	rest := bytes
 	for _, b := range h.Blobs {
@@ -79,19 +91,15 @@ func (h *Header) validate(kind Kind, bytes int64) (volume.Layout, error) {
 	if rest != 0 || bytes > maxObject {
 		return nil, fmt.Errorf("has %d bytes after its header instead of %d", bytes, bytes-rest)
 	}
-	if kind == Notice || kind == Note && h.Facts != nil {
+	if kind == Notice || kind == Index || kind == Note && h.Facts != nil {
 		return nil, nil
 	}
 	layout, err := volume.Parse(h.Layout)
 	if err != nil || kind == Note || layout.Size() <= 0 || len(h.Blobs) == 0 || len(h.Blobs) > 1+maxFrames {
 		return nil, errMalformed
 	}
-	start := int64(0)
-	for _, p := range h.Parts {
-		if p.End <= start || p.End > layout.Size() {
-			return nil, errMalformed
-		}
-		start = p.End
+	if !ascend(h.Parts, 0, layout.Size()) {
+		return nil, errMalformed
 	}
 	return layout, nil
 }
@@ -110,6 +118,7 @@ func (e *ObjectError) Unwrap() error { return e.Err }
 var (
 	errMissing   = errors.New("is missing")
 	errDamaged   = errors.New("is damaged: a checksum is wrong")
+	errResized   = errors.New("is damaged: its size is wrong")
 	errForeign   = errors.New("is foreign or damaged: its signature does not fit its name and the key")
 	errMalformed = errors.New("is malformed, or exceeds a limit of the format")
 )

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"mars/internal/format/extent"
 	"mars/logfile"
 )
 
@@ -24,17 +25,22 @@ const (
 	Day    Kind = "day"
 	Step   Kind = "step"
 	Part   Kind = "part"   // a range of a large image
+	Index  Kind = "index"  // names a group of parts
 	Note   Kind = "note"   // the newest one has the Facts of its chain
 	Notice Kind = "notice" // announces the deletion of objects
 )
 
 func (k Kind) isImage() bool { return k == Backup || k == Day || k == Step }
 
+func (k Kind) isPart() bool { return k == Part || k == Index }
+
+func (k Kind) hasData() bool { return k == Log || k == Part || k.isImage() }
+
 // Name is the name of an object. A listing alone shows which moments exist, and which objects they need.
 type Name struct {
 	State  string // of the device, from NewID
 	Kind   Kind
-	Parent string // a state; "": none. A part has its range here
+	Parent string // a state; "": none. A part or an index has its range here
 	Time   time.Time
 	At     logfile.Position
 	Hash   string // of the header
@@ -80,11 +86,31 @@ func parseName(text string) (n Name, ok bool) {
 	n.At.Log, _ = logfile.ParseName(f[5])
 	n.At.Offset, _ = strconv.ParseInt(f[6], 10, 64)
 	known := slices.Contains([]Kind{Log, Backup, Day, Step, Note, Notice}, n.Kind) && n.Parent < n.State
-	return n, n.String() == text && (known || n.Kind == Part)
+	return n, n.String() == text && (known || n.Kind.isPart())
 }
 
-// PartName returns the name of the part of an image that begins at an address.
+// PartName returns the name of the part or index of an image that begins at an address.
 func PartName(image Name, start int64, p PartRef) Name {
 	image.Kind, image.Parent, image.Hash = Part, fmt.Sprintf("%d-%d", start, p.End), p.Hash
+	if p.Group != (Amount{}) {
+		image.Kind, image.Parent = Index, fmt.Sprintf("%s-%d-%d", image.Parent, p.Group.Objects, p.Group.Bytes)
+	}
 	return image
+}
+
+// Range returns that of a part or an index; an empty one for other kinds.
+func (n Name) Range() extent.Range {
+	span, _ := n.parsePart()
+	return span
+}
+
+// parsePart is the inverse of PartName.
+func (n Name) parsePart() (span extent.Range, group Amount) {
+	var f [4]int64
+	for i, rest := 0, n.Parent; n.Kind.isPart() && i < len(f) && rest != ""; i++ {
+		var digits string
+		digits, rest, _ = strings.Cut(rest, "-")
+		f[i], _ = strconv.ParseInt(digits, 10, 64) // no header refers to a malformed name
+	}
+	return extent.Between(f[0], f[1]), Amount{int(f[2]), f[3]}
 }

@@ -14,6 +14,7 @@ import (
 	"filippo.io/age"
 
 	"mars/cluster/internal/archive/store"
+	"mars/internal/format/extent"
 	"mars/internal/format/volume"
 )
 
@@ -22,11 +23,45 @@ type entry struct {
 	Name
 	stored store.Object
 	chain  *Chain
+
+	span    extent.Range // of a part or an index, and of an image among its parts
+	group   Amount       // of an index
+	lost    error        // the *ObjectError that each read gives; nil: none is known
+	resized bool         // its image names another size
+}
+
+func (c *Chain) newEntry(n Name, o store.Object) *entry {
+	e := &entry{Name: n, stored: o, chain: c}
+	e.span, e.group = n.parsePart()
+	return e
+}
+
+// lostBy returns a copy of the entry that is lost.
+func (e *entry) lostBy(fault error) *entry {
+	e = new(*e)
+	e.lost = fault
+	return e
+}
+
+// risk returns an *ObjectError if it is known without a request that new moments must not need the object.
+func (e *entry) risk() error {
+	switch {
+	case e.lost != nil:
+		return e.lost
+	case e.resized || e.stored.Size == 0:
+		return e.fault(errResized)
+	case e.stored.AtRisk() != nil:
+		return e.fault(e.stored.AtRisk())
+	}
+	return nil
 }
 
 func (e *entry) fault(err error) error { return &ObjectError{e.stored.Name, err} }
 
 func (e *entry) read(ctx context.Context, off, length int64) ([]byte, error) {
+	if e.lost != nil {
+		return nil, e.lost
+	}
 	p := make([]byte, length)
 	switch err := e.chain.archive.store.Read(ctx, e.stored, p, off); {
 	case errors.Is(err, fs.ErrNotExist):
@@ -59,9 +94,21 @@ type object struct {
 const firstRead = 16 << 10
 
 // open reads the header. It checks the signature first, so a foreign object costs one small read.
-func (e *entry) open(ctx context.Context) (*object, error) {
+func (e *entry) open(ctx context.Context) (*object, error) { return e.openWith(ctx, firstRead) }
+
+// openOrLost is open, but gives a faulty object as a lost one with an empty header.
+func (e *entry) openOrLost(ctx context.Context) (*object, error) {
+	o, err := e.open(ctx)
+	if isFault(err) {
+		return &object{entry: e.lostBy(err)}, nil
+	}
+	return o, err
+}
+
+// openWith is open with a first request for so many bytes.
+func (e *entry) openWith(ctx context.Context, first int64) (*object, error) {
 	signature := []byte(e.chain.archive.key.sign(e.stored.Name) + "\n")
-	for n := int64(firstRead); ; n *= 64 {
+	for n := first; ; n *= 16 {
 		head, err := e.read(ctx, 0, min(n, e.stored.Size, maxHeader))
 		if err != nil {
 			return nil, err
@@ -73,7 +120,10 @@ func (e *entry) open(ctx context.Context) (*object, error) {
 		if !complete && n < min(e.stored.Size, maxHeader) {
 			continue
 		}
-		o := &object{entry: e, start: int64(len(head) - len(rest)), ahead: bytes.Clone(rest[:min(len(rest), firstRead)])}
+		o := &object{entry: e, start: int64(len(head) - len(rest)), ahead: rest}
+		if n > first {
+			o.ahead = bytes.Clone(rest[:min(len(rest), firstRead)])
+		}
 		if !complete || hashOf(line) != e.Hash || json.Unmarshal(line, &o.Header) != nil {
 			return nil, e.fault(errDamaged)
 		}
@@ -132,8 +182,13 @@ func (o *object) unseal(dst, sealed []byte) ([]byte, error) {
 }
 
 // openMap is open, and reads the records, too.
-func (e *entry) openMap(ctx context.Context) (*object, error) {
-	o, err := e.open(ctx)
+func (e *entry) openMap(ctx context.Context) (*object, error) { return e.openMapWith(ctx, firstRead) }
+
+// openAll is openMap with one request that serves readData, too.
+func (e *entry) openAll(ctx context.Context) (*object, error) { return e.openMapWith(ctx, maxObject) }
+
+func (e *entry) openMapWith(ctx context.Context, first int64) (*object, error) {
+	o, err := e.openWith(ctx, first)
 	if err != nil {
 		return nil, err
 	}
@@ -191,8 +246,9 @@ func (o *object) readFrames(ctx context.Context, from, to int) ([]byte, error) {
 	return data, nil
 }
 
-// readData returns all data.
+// readData returns all data, and frees the bytes that were read ahead.
 func (o *object) readData(ctx context.Context) ([]byte, error) {
+	defer func() { o.ahead = nil }()
 	return o.readFrames(ctx, 0, len(o.Blobs)-1)
 }
 

@@ -39,6 +39,11 @@ type Amount struct {
 
 func (a *Amount) add(o store.Object) { a.Objects, a.Bytes = a.Objects+1, a.Bytes+o.Size }
 
+// addAll counts an object, and the parts of an index.
+func (a *Amount) addAll(e *entry) {
+	a.Objects, a.Bytes = a.Objects+1+e.group.Objects, a.Bytes+e.stored.Size+e.group.Bytes
+}
+
 // Pruned is the result of Prune.
 type Pruned struct {
 	Deleted   Amount `json:"deleted"`
@@ -89,6 +94,9 @@ type pruner struct {
 	*Chain
 	result *Pruned
 	needed map[*entry]bool
+
+	active map[string]bool  // the states of images that are being stored
+	swept  map[string]error // the results of deleteGroups, by directory
 }
 
 // older reports whether an object is older than a span by the clock of this node and by that of the store.
@@ -149,19 +157,33 @@ func (p *pruner) choose(facts Facts, hasNewest bool) {
 	}
 }
 
-// keepUnfinished keeps the parts of images that are being stored, and the last images, on which those can lie.
-func (p *pruner) keepUnfinished() {
-	active := make(map[string]bool)
-	for _, e := range p.entries {
-		if e.Kind == Part && p.states[e.State].image == nil && !p.older(e, uploadPatience) {
-			active[e.State] = true
+// findActive finds the unfinished images that have a recent part.
+func (p *pruner) findActive(ctx context.Context) error {
+	p.active = make(map[string]bool)
+	for id, s := range p.states {
+		if s.image != nil || s.parts == nil {
+			continue
+		}
+		_, open, err := p.unfinishedParts(ctx, id)
+		if err != nil {
+			return err
+		}
+		for _, set := range []partSet{s.parts, open} {
+			for _, e := range set {
+				p.active[id] = p.active[id] || !p.older(e, uploadPatience)
+			}
 		}
 	}
+	return nil
+}
+
+// keepUnfinished keeps the parts of images that are being stored, and the last images, on which those can lie.
+func (p *pruner) keepUnfinished() {
 	var last *entry
 	for _, e := range p.entries {
 		if e.Kind.isImage() {
 			last = e
-		} else if e.Kind == Part && active[e.State] {
+		} else if e.Kind.isPart() && p.active[e.State] {
 			p.needed[e] = true
 			p.keep(last)
 		}
@@ -173,14 +195,8 @@ func (e *entry) noticeKey() string { return e.State + "." + string(e.Kind) }
 // notices returns when the deletion of objects was announced, by their noticeKey, and the notices themselves.
 func (c *Chain) notices(ctx context.Context) (since map[string]time.Time, list []*object, err error) {
 	since = make(map[string]time.Time)
-	open := func(e *entry, ctx context.Context) (*object, error) {
-		o, err := e.open(ctx)
-		if _, faulty := errors.AsType[*ObjectError](err); faulty { // it announces nothing, so Prune replaces it
-			return &object{entry: e}, nil
-		}
-		return o, err
-	}
-	err = inOrder(ctx, lists.Filter(c.entries, func(e *entry) bool { return e.Kind == Notice }), dataAhead, open,
+	// A faulty notice announces nothing, so Prune replaces it.
+	err = inOrder(ctx, lists.Filter(c.entries, func(e *entry) bool { return e.Kind == Notice }), dataAhead, (*entry).openOrLost,
 		func(o *object) error {
 			for _, key := range o.Expired {
 				since[key] = o.stored.Stored
@@ -199,6 +215,9 @@ func (p *pruner) run(ctx context.Context, facts Facts, hasNewest bool) error {
 	if err != nil {
 		return err
 	}
+	if err := p.findActive(ctx); err != nil {
+		return err
+	}
 	p.choose(facts, hasNewest)
 	var announce []string
 	due := func(e *entry) bool {
@@ -207,7 +226,7 @@ func (p *pruner) run(ctx context.Context, facts Facts, hasNewest bool) error {
 	}
 	expired := lists.Filter(p.entries, func(e *entry) bool { return !p.needed[e] && e.Kind != Notice })
 	// Children go before their parents, so that each object that stays after an interruption has all that it needs.
-	rank := map[Kind]int{Part: 1, Note: 2}
+	rank := map[Kind]int{Index: 1, Part: 2, Note: 3}
 	slices.Reverse(expired)
 	slices.SortStableFunc(expired, func(x, y *entry) int { return rank[x.Kind] - rank[y.Kind] })
 	waiting := make(map[string]bool)
@@ -215,7 +234,7 @@ func (p *pruner) run(ctx context.Context, facts Facts, hasNewest bool) error {
 		amount := &p.result.Announced
 		if due(e) && !p.needed[e] {
 			if err := p.delete(ctx, e); err == nil {
-				p.result.Deleted.add(e.stored)
+				p.result.Deleted.addAll(e)
 				continue
 			} else if amount = &p.result.Locked; !errors.Is(err, store.ErrLocked) {
 				return err
@@ -225,7 +244,7 @@ func (p *pruner) run(ctx context.Context, facts Facts, hasNewest bool) error {
 			announce = append(announce, e.noticeKey())
 		}
 		waiting[e.noticeKey()], p.needed[p.note()] = true, true
-		if amount.add(e.stored); rank[e.Kind] == 0 {
+		if amount.addAll(e); rank[e.Kind] == 0 {
 			p.keep(e)
 		}
 	}
@@ -243,7 +262,38 @@ func (p *pruner) delete(ctx context.Context, e *entry) error {
 	if p.DryRun {
 		return nil
 	}
+	if e.Kind.isPart() {
+		if err := p.deleteGroups(ctx, e); err != nil {
+			return err
+		}
+	}
 	return p.archive.store.Delete(ctx, e.stored)
+}
+
+// deleteGroups deletes the group of an index. For a part in the chain it deletes what is left of all groups of the image,
+// because nothing leads to those afterwards.
+func (p *pruner) deleteGroups(ctx context.Context, e *entry) error {
+	dir := groupsDir(p.Dir(), e.State)
+	if e.Kind == Index {
+		dir = groupDir(p.Dir(), e.State, e.span.Off)
+	}
+	if err, done := p.swept[dir]; done {
+		return err
+	}
+	objects, _, err := p.archive.store.List(ctx, dir)
+	if err != nil {
+		return err
+	} else if p.swept == nil {
+		p.swept = make(map[string]error)
+	}
+	p.swept[dir] = forAll(ctx, lists.Map(objects, func(o store.Object) *entry { return &entry{stored: o} }), p.archive.store.Delete)
+	return p.swept[dir]
+}
+
+// forAll makes a request for each object, several at a time, up to the first error.
+func forAll(ctx context.Context, list []*entry, request func(context.Context, store.Object) error) error {
+	return inOrder(ctx, list, headersAhead, func(e *entry, ctx context.Context) (*entry, error) { return e, request(ctx, e.stored) },
+		func(*entry) error { return nil })
 }
 
 func (p *pruner) announce(ctx context.Context, keys []string) error {
@@ -262,14 +312,19 @@ func (p *pruner) announce(ctx context.Context, keys []string) error {
 func (c *Chain) Lock(ctx context.Context, id, unfinished string, until time.Time) error {
 	note := c.note()
 	list := lists.Filter(c.entries, func(e *entry) bool { return e == note || e.State == unfinished })
-	if id != "" {
-		r, err := c.recipe(ctx, id)
+	if unfinished != "" {
+		grouped, _, err := c.archive.store.List(ctx, groupsDir(c.Dir(), unfinished))
 		if err != nil {
 			return err
 		}
-		list = append(list, r.all()...)
+		list = append(list, lists.Map(grouped, func(o store.Object) *entry { return &entry{stored: o} })...)
 	}
-	return inOrder(ctx, list, headersAhead, func(e *entry, ctx context.Context) (*entry, error) {
-		return e, c.archive.store.Lock(ctx, e.stored, until)
-	}, func(*entry) error { return nil })
+	if id != "" {
+		r, err := c.recipe(ctx, id)
+		if !r.complete {
+			return err
+		}
+		list = slices.Concat(list, r.indexes, lists.Filter(r.all(), func(e *entry) bool { return e.lost == nil }))
+	}
+	return forAll(ctx, list, func(ctx context.Context, o store.Object) error { return c.archive.store.Lock(ctx, o, until) })
 }

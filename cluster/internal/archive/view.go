@@ -70,12 +70,12 @@ func (v *View) ReadAt(ctx context.Context, p []byte, addr int64) (err error) {
 // readImage fills p, which has zeroes, from an image and those below it.
 func (v *View) readImage(ctx context.Context, level int, p []byte, addr int64) error {
 	for level >= 0 && len(p) > 0 {
-		refs, n := v.place.images[level].Parts, int64(len(p))
-		i := sort.Search(len(refs), func(i int) bool { return refs[i].End > addr })
-		if i < len(refs) {
-			n = min(n, refs[i].End-addr)
+		parts, n := v.place.parts[level], int64(len(p))
+		i := sort.Search(len(parts)-1, func(i int) bool { return parts[i].span.End() > addr })
+		part := parts[i]
+		if i < len(parts)-1 {
+			n = min(n, part.span.End()-addr)
 		}
-		part := v.place.parts[level][i]
 		o, err := v.maps.get(part, func() (*object, error) { return part.openMap(ctx) })
 		if err != nil {
 			return err

@@ -39,7 +39,23 @@ type Config struct {
 type Turns chan struct{}
 
 // NewTurns returns the Turns of a node.
-func NewTurns() Turns { return make(Turns, 3) }
+func NewTurns() Turns { return make(Turns, maxUploads+reservedTurns) }
+
+// reservedTurns are left to writers that have no turn, so that one target that hangs does not stop the others.
+const reservedTurns = 2
+
+// takeSpare takes a further turn for a writer, if enough are free.
+func (t Turns) takeSpare() bool {
+	if len(t) >= cap(t)-reservedTurns {
+		return false
+	}
+	select {
+	case t <- struct{}{}:
+		return true
+	default:
+		return false
+	}
+}
 
 // take waits for a turn, which release ends.
 func (t Turns) take(ctx context.Context) error {

@@ -363,5 +363,5 @@ func (w *writer) describe() string {
 		w.meter = progress.Meter{}
 		return "marsd stores the last writes"
 	}
-	return w.meter.Text(w.cfg.Now(), w.stored(), w.Pending.Layout.Size())
+	return w.meter.Text(w.cfg.Now(), w.parts.End(), w.Pending.Layout.Size())
 }

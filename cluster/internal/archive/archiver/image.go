@@ -21,9 +21,6 @@ const (
 	// A step follows after so much time or log, so that a moment opens quickly.
 	stepInterval = time.Hour
 	stepBytes    = 1 << 30
-	// A new base follows after so many days or backups, or when those have as many bytes as their base.
-	maxDepth = 90
-	minAbove = 64 << 20
 )
 
 // Causes of gaps, beside those of the timeline.
@@ -54,13 +51,13 @@ func (w *writer) begin(next image) (full string, err error) {
 		return period != 0 && period <= snapshot.PeriodOf(w.anchor(next.ID)) && leadsTo(below.Layout, next.Layout)
 	}
 	switch next.Kind = cmp.Or(next.Kind, archive.Day); {
-	case next.Kind == archive.Day && !w.older(w.Day.Taken, day) && supports(w.Step):
+	case next.Kind == archive.Day && !w.older(w.Day.Taken, day) && len(w.Again) == 0 && supports(w.Step):
 		next.Kind, next.Below = archive.Step, w.Step.ID
 	case w.Day.ID == "" && w.Base > 0:
 		full = "the target has lost objects of earlier ones: run marsadm archive check"
 	case w.Day.ID == "":
 		full = "the target has no earlier one of this node and key"
-	case w.Depth >= maxDepth || w.Above >= max(w.Base, minAbove):
+	case baseDue(levelsUpTo(w.levels, w.Day.ID)):
 		full = "the changes since the last full one have added up"
 	case supports(w.Day):
 		next.Below = w.Day.ID
@@ -69,10 +66,15 @@ func (w *writer) begin(next image) (full string, err error) {
 	default:
 		full = "the hidden snapshot of the last one has ended"
 	}
+	if w.Outlined = cmp.Or(w.Outlined, next.ID); next.Kind != archive.Step {
+		next.Onto = mergeParent(levelsUpTo(w.levels, next.Below), w.Outlined)
+	}
 	next.Taken = w.cfg.Now()
-	w.Pending, w.parts = next, nil
+	w.setPending(next)
 	return full, w.save()
 }
+
+func (w *writer) setPending(img image) { w.Pending, w.parts, w.unchanged = img, archive.Tiling{}, nil }
 
 // leadsTo reports whether each address of a layout has the same meaning in the next one, or is a hole there.
 func leadsTo(l, next volume.Layout) bool {
@@ -108,52 +110,12 @@ func (w *writer) checkSource(s state) error {
 	return nil
 }
 
-// stored returns the address up to which the pending image is stored.
-func (w *writer) stored() int64 {
-	if len(w.parts) == 0 {
-		return 0
-	}
-	return w.parts[len(w.parts)-1].End
-}
-
-// storePart stores the next object of the pending image.
-func (w *writer) storePart(ctx context.Context) error {
-	if err := w.cfg.Turns.take(ctx); err != nil {
-		return err
-	}
-	defer w.cfg.Turns.release()
-	img, b, start, before := w.Pending, archive.NewBuilder(w.key), w.stored(), w.uploaded
-	end, err := w.readPart(ctx, b, start)
-	if err = cmp.Or(w.checkSource(img.state), err); errors.Is(err, errUnusable) || errors.Is(err, snapshot.ErrEnded) {
-		w.Pending = image{}
-		return errors.Join(err, w.save())
-	} else if err != nil {
-		return err
-	}
-	name, h, last := img.name(img.Kind, img.Below), w.header(img.state), end == img.Layout.Size()
-	if last {
-		h.Parts, h.Gap = w.parts, img.Gap
-	} else {
-		name = archive.PartName(name, start, archive.PartRef{End: end})
-	}
-	if err := w.put(ctx, b, &name, h); err != nil {
-		return err
-	}
-	if w.Pending.Bytes += w.uploaded - before; !last {
-		w.parts = append(w.parts, archive.PartRef{End: end, Hash: name.Hash})
-		return nil
-	}
-	w.complete(w.Pending)
-	return w.save()
-}
-
 // complete notes that an image is stored.
 func (w *writer) complete(img image) {
-	switch w.Step, w.Pending, w.parts = img, (image{}), nil; {
-	case img.Below == "":
-		w.Day, w.Base, w.Above, w.Depth = img, img.Bytes, 0, 0
-	case img.Kind != archive.Step:
-		w.Day, w.Above, w.Depth = img, w.Above+img.Bytes, w.Depth+1
+	w.setPending(image{})
+	w.levels = append(levelsUpTo(w.levels, img.parent()), archive.Level{ID: img.ID, Bytes: img.Bytes})
+	if w.Step, w.Base, w.Listed = img, w.levels[0].Bytes, bytesOf(w.levels); img.Kind != archive.Step {
+		w.Day = img
 	}
 	if img.Gap != "" {
 		w.Tip, w.Cursor, w.From, w.Oldest = img.state, img.Cursor, img.Time, cmp.Or(w.Oldest, img.Time)
@@ -183,8 +145,66 @@ func (w *writer) readPart(ctx context.Context, b *archive.Builder, start int64) 
 		if below == nil {
 			return inVolumes(start, img.Layout.Size()-start)
 		}
-		return snapshot.ChangesBetween(ctx, below, snap, start, inVolumes)
+		return w.withUnchanged(ctx, start, inVolumes, func(visit func(addr, length int64) error) error {
+			return snapshot.ChangesBetween(ctx, below, snap, start, visit)
+		})
 	})
+}
+
+// withUnchanged visits the changes from an address on, and between them the ranges that the pending image stores again
+// or merges.
+func (w *writer) withUnchanged(ctx context.Context, at int64, visit func(addr, length int64) error,
+	changes func(func(addr, length int64) error) error) error {
+	if err := w.loadUnchanged(ctx); err != nil {
+		return err
+	}
+	upTo := func(end int64) error {
+		for at < end {
+			r, err := w.unchanged.Next(ctx, at)
+			if err != nil || r.Len == 0 || r.Off >= end {
+				return err
+			}
+			at = min(r.End(), end)
+			if err := visit(r.Off, at-r.Off); err != nil {
+				return err
+			}
+		}
+		return nil
+	}
+	err := changes(func(addr, length int64) error {
+		if err := upTo(addr); err != nil {
+			return err
+		}
+		at = addr + length
+		return visit(addr, length)
+	})
+	if err != nil {
+		return err
+	}
+	return upTo(w.Pending.Layout.Size())
+}
+
+func (w *writer) loadUnchanged(ctx context.Context) error {
+	if w.unchanged != nil {
+		return nil
+	}
+	ranges := archive.NewUnion(w.Again)
+	if img := w.Pending; img.Onto != "" {
+		if err := w.store.Check(ctx); err != nil {
+			return err
+		}
+		a, err := archive.Open(ctx, w.store, w.Dir, w.key, time.Time{})
+		if err == nil {
+			err = ranges.AddImages(ctx, a.Chain(w.Chain), img.Onto, img.Below)
+		}
+		if _, faulty := errors.AsType[*archive.ObjectError](err); faulty { // it can have had any block
+			ranges = archive.NewUnion(extent.Ranges{{Len: img.Layout.Size()}})
+		} else if err != nil {
+			return err
+		}
+	}
+	w.unchanged = ranges
+	return nil
 }
 
 // content is the part of a snapshot.Snapshot that an image reads.
@@ -198,11 +218,6 @@ type rangeWalk func(visit func(addr, end int64) error) error
 
 // fillPart is readPart for some ranges of a content.
 func (w *writer) fillPart(ctx context.Context, b *archive.Builder, src content, ranges rangeWalk) (at int64, err error) {
-	if len(w.parts) == 0 {
-		if err := w.checkImageRoom(ctx, src, ranges); err != nil {
-			return 0, err
-		}
-	}
 	buf := make([]byte, archive.MaxAdd)
 	err = ranges(func(addr, end int64) error {
 		zeroes := false // the search for holes costs too much to repeat it within data

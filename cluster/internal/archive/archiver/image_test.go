@@ -29,24 +29,21 @@ func (s *sparse) Extent(off, end int64) (int64, bool, error) {
 	return min(end-off, 1<<30), off >= s.data, nil
 }
 
-// An image reads no holes, and reads nothing if the target cannot take all its parts.
+// An image reads no holes, and has no limit of its size.
 func TestFirstPart(t *testing.T) {
 	for name, c := range map[string]struct {
 		size, data int64
-		objects    int
-		read       int64 // 0: the image is refused
+		read       int64
 	}{
-		"sparse, 1 TiB":         {tib, 1 << 20, 0, 1<<20 + archive.MaxAdd},
-		"sparse, 100 TiB":       {100 * tib, 1 << 20, 0, 1<<20 + archive.MaxAdd},
-		"60 TiB of data":        {100 * tib, 60 * tib, 0, 16 << 20},
-		"64 TiB of data":        {100 * tib, 64 * tib, 0, 0},
-		"the seventh of 10 TiB": {10 * tib, 10 * tib, 60 << 16, 0},
+		"sparse, 1 TiB":   {tib, 1 << 20, 1<<20 + archive.MaxAdd},
+		"sparse, 100 TiB": {100 * tib, 1 << 20, 1<<20 + archive.MaxAdd},
+		"64 TiB of data":  {100 * tib, 64 * tib, 16 << 20},
 	} {
-		w, src := &writer{objects: c.objects}, &sparse{data: c.data}
+		w, src := &writer{}, &sparse{data: c.data}
 		w.Pending.Layout = volume.Plain(c.size)
 		_, err := w.fillPart(t.Context(), archive.NewBuilder(archive.Key{}), src,
 			func(visit func(addr, end int64) error) error { return visit(0, c.size) })
-		if src.read != c.read || (err != nil) != (c.read == 0) {
+		if src.read != c.read || err != nil {
 			t.Errorf("%s: %d bytes were read, want %d: %v", name, src.read, c.read, err)
 		}
 	}

@@ -249,7 +249,7 @@ func (a *Archiver) backUp(ctx context.Context, o archive.Order, access archive.A
 		}
 		return err
 	}
-	if len(w.parts) > 0 && !o.Force {
+	if w.parts.End() > 0 && !o.Force {
 		if err := finish(); w.Pending.ID != "" {
 			return result, err
 		}

@@ -1,6 +1,7 @@
 package archiver
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -12,6 +13,7 @@ import (
 	"time"
 
 	"mars/cluster/internal/archive"
+	"mars/internal/format/extent"
 	"mars/internal/format/schema"
 	"mars/internal/format/volume"
 	"mars/internal/sys/lists"
@@ -45,10 +47,14 @@ type target struct {
 
 	Day, Step image  // on which the next images lie
 	Pending   image  // that is being stored
-	Base      int64  // stored bytes of the base below Day ...
-	Above     int64  // ... and of the images above it
-	Depth     int    // number of those images
+	Base      int64  // stored bytes of the last base
 	Gap       string // see schema.ArchiveState
+
+	Listed   int64          // stored bytes of Step and the images below it
+	Samples  int64          // how often those were checked
+	Outlined string         // the first image with an outline
+	Covers   archive.Covers // of Day
+	Again    extent.Ranges  // that the next image has whole
 
 	Oldest, From   time.Time // see schema.ArchiveState
 	Pruned, Locked time.Time // when that was done last
@@ -73,12 +79,18 @@ type cursor struct {
 type image struct {
 	state
 	Kind   archive.Kind
-	Below  string // the ID of the image on which it lies; "": it is a base
+	Below  string // the ID of the image since which it has the changes; "": it is a base
 	Gap    string // why no log leads to it; "": one does
 	Cursor cursor
 	Taken  time.Time
 	Bytes  int64 // that are stored
+
+	Onto           string // it merges the images above this one, up to Below; "": it merges none
+	Volumes, Alike string // see archive.Header
 }
+
+// parent returns the ID of the image on which it lies.
+func (img image) parent() string { return cmp.Or(img.Onto, img.Below) }
 
 // anchorPrefix begins the names of anchors. The chain and the ID of the state follow.
 const anchorPrefix = ".archive-"

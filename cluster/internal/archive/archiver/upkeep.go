@@ -35,7 +35,7 @@ func (f *follower) maintain(ctx context.Context) error {
 		return listErr
 	}
 	if now := f.cfg.Now(); lock {
-		if err := a.Chain(f.Chain).Lock(ctx, f.Tip.ID, f.Pending.ID, f.lockedUntil()); err != nil {
+		if err := a.Chain(f.Chain).Lock(ctx, cmp.Or(f.Tip.ID, f.Step.ID), f.Pending.ID, f.lockedUntil()); err != nil {
 			return err
 		}
 		f.Locked = now

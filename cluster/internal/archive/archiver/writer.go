@@ -11,7 +11,6 @@ import (
 	"mars/cluster/internal/state/progress"
 	"mars/internal/format/schema"
 	"mars/internal/format/volume"
-	"mars/internal/sys/logkey"
 )
 
 // writer writes one chain. It belongs to one goroutine.
@@ -21,13 +20,17 @@ type writer struct {
 	store store.Store
 	key   archive.Key
 
-	parts    []archive.PartRef // of Pending
-	facts    archive.Facts     // of the newest note
-	noted    bool              // the target has that note
-	failed   bool              // an upload has failed, so the target may be another one now
-	objects  int               // in the target: those of the last listing, and the uploads since
-	uploaded int64             // bytes
-	meter    progress.Meter    // of Pending
+	levels    []archive.Level // up to Step
+	parts     archive.Tiling  // of Pending
+	unchanged *archive.Union  // the ranges that Pending has beside its changes; nil: they are not read yet
+	slow      bool            // the last round has taken long
+
+	facts    archive.Facts  // of the newest note
+	noted    bool           // the target has that note
+	failed   bool           // an upload has failed, so the target may be another one now
+	objects  int            // in the target: those of the last listing, and the uploads since
+	uploaded int64          // bytes
+	meter    progress.Meter // of Pending
 }
 
 // newWriter returns the writer for a target. A target that is new, or has another key, gets a new chain.
@@ -57,6 +60,8 @@ func (w *writer) newID() string {
 	return archive.NewID(w.Number)
 }
 
+func (t *target) chainDir() string { return t.Dir + "/" + t.Chain }
+
 // chains returns the chains of this archive. Others of this host can belong to an earlier resource of the same name.
 func (t *target) chains() []string { return append([]string{t.Chain}, t.Former...) }
 
@@ -71,31 +76,22 @@ func (w *writer) list(ctx context.Context) (*archive.Archive, error) {
 	}
 	w.objects = a.Objects
 	c := a.Chain(w.Chain)
-	lost := func(id string, check func(context.Context, string) error) bool {
-		if id == "" || err != nil {
-			return false
-		}
-		err = check(ctx, id)
-		_, faulty := errors.AsType[*archive.ObjectError](err)
-		if faulty {
-			w.r.Log.Warn("the archive has lost an object, and gets its content again", logkey.Err, err)
-			err = nil
-		}
-		return faulty
+	if err := w.forgetLosses(ctx, c); err != nil {
+		return nil, err
 	}
-	if lost(w.Step.ID, c.CheckImage) {
-		w.Day, w.Step, w.Pending = image{}, image{}, image{}
-	}
-	if lost(w.Tip.ID, c.CheckState) {
-		w.Tip, w.Cursor, w.Pending, w.Gap = state{}, cursor{}, image{}, gapLostObject
+	parts, err := c.StoredParts(ctx, w.Pending.ID)
+	if err != nil {
+		return nil, err
+	} else if parts.End() < w.parts.End() {
+		w.unchanged = nil
 	}
 	facts, factsErr := c.Facts(ctx)
 	if w.noted = factsErr == nil; w.noted {
 		w.facts = facts
-	} else if _, faulty := errors.AsType[*archive.ObjectError](factsErr); !faulty && err == nil {
+	} else if _, faulty := errors.AsType[*archive.ObjectError](factsErr); !faulty {
 		err = factsErr
 	}
-	w.Number, w.parts = max(w.Number, c.LastNumber()), c.StoredParts(w.Pending.ID)
+	w.Number, w.parts = max(w.Number, c.LastNumber()), parts
 	w.Oldest, w.From = reach(a.Spans(), w.chains())
 	return a, err
 }
@@ -134,7 +130,7 @@ func (w *writer) put(ctx context.Context, b *archive.Builder, name *archive.Name
 	if err := w.checkRoom(1); err != nil && name.Kind != archive.Note { // the policy in a note can make room
 		return err
 	}
-	dir := w.Dir + "/" + w.Chain
+	dir := w.chainDir()
 	data, err := b.Finish(dir, name, h)
 	if err == nil {
 		err = w.store.Put(ctx, dir+"/"+name.String(), data, w.lockedUntil())
