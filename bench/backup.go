@@ -8,9 +8,12 @@ import (
 	"io"
 	"io/fs"
 	"math/rand/v2"
+	"net/http/httptest"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
+	"strings"
 	"syscall"
 	"time"
 
@@ -18,20 +21,23 @@ import (
 	"mars/internal/sys/wait"
 )
 
-// backupTable measures backup, archive and restore beside restic. Both encrypt the same random image into a directory.
+// backupTable measures backup, archive and restore beside restic. Both encrypt the same random image.
 func backupTable(ctx context.Context, o options, bin string, rep *report) error {
-	t := &table{Title: "Backup and restore of random data, encrypted, in a directory", Head: []string{"what", "marsadm", "restic", "goal"}}
+	t := &table{Title: "Backup and restore of random data", Head: []string{"what", "marsadm", "restic", "goal"}}
 	for _, part := range []struct {
-		name    string
-		size    int64
-		measure func(*backupRun)
+		name       string
+		size, data int64 // the rest of the device is a hole
+		measure    func(*backupRun)
 	}{
-		{"backup-changes", 64 << 20, (*backupRun).changes},
-		{"backup-small", o.backupSize, (*backupRun).wholeImage},
-		{"backup-large", 10 * o.backupSize, (*backupRun).wholeImage},
+		{"backup-changes", 64 << 20, 64 << 20, (*backupRun).changes},
+		{"backup-small", o.backupSize, o.backupSize, (*backupRun).wholeImage},
+		{"backup-large", 10 * o.backupSize, 10 * o.backupSize, (*backupRun).wholeImage},
+		{"backup-target", o.hugeSize, partBytes + 1<<20, (*backupRun).hugeTarget},
+		{"backup-year", yearSize, yearSize, (*backupRun).year},
+		{"backup-delay", 4 * o.backupSize, 4 * o.backupSize, (*backupRun).delayed},
 	} {
 		if o.rows.MatchString(part.name) {
-			r := &backupRun{ctx: ctx, table: t, size: part.size, noise: rand.NewChaCha8([32]byte{})}
+			r := &backupRun{ctx: ctx, table: t, size: part.size, data: part.data, repo: "restic", noise: rand.NewChaCha8([32]byte{})}
 			if err := r.run(o, bin, part.measure); err != nil {
 				return fmt.Errorf("%s: %w", part.name, err)
 			}
@@ -48,10 +54,14 @@ type backupRun struct {
 	ctx   context.Context
 	table *table
 	size  int64
+	data  int64
+	repo  string // of restic
 	noise *rand.ChaCha8
 	node  *marsNode
 	bin   string
 	err   error
+
+	untimed bool // the row only counts, so commands need no sync
 }
 
 func (r *backupRun) run(o options, bin string, measure func(*backupRun)) (err error) {
@@ -68,13 +78,12 @@ func (r *backupRun) run(o options, bin string, measure func(*backupRun)) (err er
 	if err != nil {
 		return err
 	}
-	_, err = io.CopyBuffer(struct{ io.Writer }{f}, io.LimitReader(r.noise, r.size), make([]byte, 1<<20))
-	if err := cmp.Or(err, f.Sync(), f.Close(), r.node.create(r.ctx)); err != nil {
+	_, err = io.CopyBuffer(struct{ io.Writer }{f}, io.LimitReader(r.noise, r.data), make([]byte, 1<<20))
+	if err := cmp.Or(err, f.Truncate(r.size), f.Sync(), f.Close(), r.node.create(r.ctx)); err != nil {
 		return err
 	}
-	defer r.node.stop()
+	defer func() { r.node.stop() }() // a row can restart it
 	r.adm(r.node, "archive", "key", ".")
-	r.restic("init")
 	measure(r)
 	return r.err
 }
@@ -83,6 +92,7 @@ func (r *backupRun) run(o options, bin string, measure func(*backupRun)) (err er
 type cost struct {
 	seconds float64
 	memory  int64 // the peak, in bytes
+	output  string
 }
 
 // command runs a command in the directory of the primary, and syncs what it has written.
@@ -92,12 +102,15 @@ func (r *backupRun) command(cmd *exec.Cmd) cost {
 	}
 	cmd.Dir = r.node.Path(".")
 	begin := time.Now()
-	if out, err := cmd.CombinedOutput(); err != nil {
+	out, err := cmd.CombinedOutput()
+	if err != nil {
 		r.err = fmt.Errorf("%v: %w\n%s", cmd, err, out)
 		return cost{}
 	}
-	syscall.Sync()
-	return cost{time.Since(begin).Seconds(), cmd.ProcessState.SysUsage().(*syscall.Rusage).Maxrss << 10}
+	if !r.untimed {
+		syscall.Sync()
+	}
+	return cost{time.Since(begin).Seconds(), cmd.ProcessState.SysUsage().(*syscall.Rusage).Maxrss << 10, string(out)}
 }
 
 func (r *backupRun) adm(n *marsNode, args ...string) cost {
@@ -105,8 +118,8 @@ func (r *backupRun) adm(n *marsNode, args ...string) cost {
 }
 
 func (r *backupRun) restic(args ...string) cost {
-	cmd := exec.CommandContext(r.ctx, "restic", append([]string{"--repo=restic", "--no-cache", "--quiet"}, args...)...)
-	cmd.Env = append(os.Environ(), "RESTIC_PASSWORD=bench")
+	cmd := exec.CommandContext(r.ctx, "restic", append([]string{"--repo=" + r.repo, "--no-cache", "--quiet"}, args...)...)
+	cmd.Env = slices.Concat(os.Environ(), bucketKeys, []string{"RESTIC_PASSWORD=bench"})
 	return r.command(cmd)
 }
 
@@ -116,6 +129,7 @@ const writerKey, restoreKey = "--key=writer.key", "--key=restore.key"
 
 // wholeImage measures the first backup, and its restore.
 func (r *backupRun) wholeImage() {
+	r.restic("init")
 	backup := r.adm(r.node, "backup", "r0", "target", writerKey)
 	_, backup.memory = rss(r.node.proc.Pid)
 	restore := r.adm(r.node, "restore", "target", "restored", restoreKey)
@@ -126,6 +140,65 @@ func (r *backupRun) wholeImage() {
 	what, goal := fmt.Sprintf(" of %.3g GiB: time, speed, memory", float64(r.size)/(1<<30)), "150 MiB/s, 256 MiB"
 	r.row("backup"+what, text(backup), text(r.restic("backup", "disk")), goal)
 	r.row("restore"+what, text(restore), text(r.restic("restore", "latest", "--target=restored")), goal)
+}
+
+const bucketAccess = "--credentials=credentials"
+
+var bucketKeys = []string{"AWS_ACCESS_KEY_ID=bench", "AWS_SECRET_ACCESS_KEY=bench"}
+
+// startBucket starts a server on loopback, and writes the file of bucketAccess.
+func (r *backupRun) startBucket() (b *bucket, url string, stop func()) {
+	b = &bucket{dir: r.node.Path("bucket")}
+	s := httptest.NewServer(b)
+	text := strings.Join(bucketKeys, "\n") + "\nAWS_ENDPOINT_URL=" + s.URL + "\n"
+	r.err = cmp.Or(r.err, os.WriteFile(r.node.Path("credentials"), []byte(text), 0o600))
+	return b, s.URL, s.Close
+}
+
+// delayed measures the first backup to a bucket and its restore, with and without a delay of each request.
+func (r *backupRun) delayed() {
+	b, url, stop := r.startBucket()
+	defer stop()
+	measure := func(delay time.Duration) []cost {
+		b.delay.Store(int64(delay))
+		target := fmt.Sprintf("s3://%s/%v", bucketName, delay)
+		defer r.command(exec.CommandContext(r.ctx, "sh", "-c", "cmp disk restored && rm -r bucket restored"))
+		backup := r.adm(r.node, "backup", "r0", target, writerKey, bucketAccess)
+		_, backup.memory = rss(r.node.proc.Pid)
+		return []cost{backup, r.adm(r.node, "restore", target, "restored", restoreKey, bucketAccess)}
+	}
+	near, far := measure(0), measure(100*time.Millisecond)
+	r.repo = "s3:" + url + "/" + bucketName + "/restic"
+	r.restic("init")
+	theirs := []cost{r.restic("backup", "disk"), r.restic("restore", "latest", "--target=restored")}
+	text := func(c cost) string {
+		return fmt.Sprintf("%.0f MiB/s, %d MiB", float64(r.size>>20)/c.seconds, c.memory>>20)
+	}
+	for i, what := range []string{"backup", "restore"} {
+		r.row(fmt.Sprintf("%s of %.3g GiB, 100 ms for each request", what, float64(r.size)/(1<<30)),
+			fmt.Sprintf("%s; %.2f of the rate without delay", text(far[i]), near[i].seconds/far[i].seconds), text(theirs[i]), "0.8; faster than restic")
+	}
+}
+
+const yearSize = 16000 * 4096
+
+// year measures the uploads of 365 backups, each after scattered writes to 0.1 % of the device. It fails above its goal.
+func (r *backupRun) year() {
+	r.untimed = true
+	r.adm(r.node, "backup", "r0", "target", writerKey)
+	first, _ := r.files("target")
+	for range 365 {
+		r.scatter(r.size / 1000)
+		r.adm(r.node, "backup", "r0", "target", writerKey)
+	}
+	all, _ := r.files("target")
+	r.adm(r.node, "archive", "prune", "target", "1s", writerKey, "--force")
+	r.adm(r.node, "restore", "target", "restored", restoreKey)
+	r.adm(r.node, "consistent", "r0", "--", "cmp", "disk", "restored")
+	factor := float64(all-first) / float64(365*r.size/1000)
+	if r.row("uploads of 365 backups of 0.1 %", fmt.Sprintf("%.2f times the changes", factor), "-", "2"); r.err == nil && factor > 2 {
+		r.err = fmt.Errorf("%.2f times the changes were uploaded", factor)
+	}
 }
 
 // files returns the bytes and the number of the complete files in a directory. Each file is one upload.
@@ -170,6 +243,7 @@ func (r *backupRun) changes() {
 		return
 	}
 	defer b.stop()
+	r.restic("init")
 	ours, stored := func() { r.adm(b, "backup", "r0", "target", writerKey) }, func() { r.adm(b, "archive", "wait", "r0") }
 	theirs := func() {
 		r.adm(r.node, "consistent", "r0", "--", "true")

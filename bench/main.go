@@ -23,7 +23,7 @@ func main() {
 		"device size of the sync, lag, handover, verify and distance-scattered rows, in bytes; the snapshot rows use half of it")
 	flag.Int64Var(&o.pastSize, "past-size", 1<<30,
 		"bytes of 4 KiB writes after which a moment is opened, and again after ten times as many")
-	flag.Int64Var(&o.backupSize, "backup-size", 1<<30, "bytes that are backed up and restored, and then ten times as many")
+	flag.Int64Var(&o.backupSize, "backup-size", 1<<30, "bytes that are backed up and restored, and then four and ten times as many")
 	flag.Int64Var(&o.sustainedSize, "sustained-size", 2<<30, "device size of the sustained rows, in bytes; a multiple of 1 MiB")
 	flag.DurationVar(&o.sustainedTime, "sustained-time", 6*time.Second, "time of one sustained load; half of it on tmpfs")
 	flag.DurationVar(&o.distanceTime, "distance-time", 25*time.Second, "the distance rows copy as much as their line carries in this time")
