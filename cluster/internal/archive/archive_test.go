@@ -391,19 +391,59 @@ func TestKeys(t *testing.T) {
 
 var writeSample = flag.Bool("write-sample", false, "write testdata/format-N")
 
-// The stored sample of format 1 restores in every later release.
+// The stored samples restore in every later release.
 func TestStoredSample(t *testing.T) {
 	w := newAuthor(t, 1, 4*blockSize)
 	w.days(1)
 	w.note(Facts{Marks: map[string]string{"m": w.moments[1].At.String()}})
+	w.groupedImage()
 	if w.open(); *writeSample {
 		must(t, os.CopyFS(fmt.Sprint("testdata/format-", formatVersion), os.DirFS(w.root)))
 	}
-	w.root, _ = filepath.Abs("testdata/format-1")
-	for _, m := range w.moments {
-		must(t, restore(t, w.open(), timeline.Moment{Time: m.Time}, m.data))
+	for version := firstVersion; version <= formatVersion; version++ {
+		w.root = t.TempDir()
+		must(t, os.CopyFS(w.root, os.DirFS(fmt.Sprint("testdata/format-", version))))
+		for _, m := range w.moments {
+			must(t, restore(t, w.open(), timeline.Moment{Time: m.Time}, m.data))
+		}
+		must(t, restore(t, w.open(), timeline.Moment{Mark: "m"}, w.moments[1].data))
+		must(t, restore(t, w.open(), timeline.Moment{}, w.tip.data))
 	}
-	must(t, restore(t, w.open(), timeline.Moment{Mark: "m"}, w.moments[1].data))
+}
+
+// groupedImage stores the tip as a base with one block in each part.
+func (w *author) groupedImage() {
+	n, dir, h := w.tip.Name, testDir+"/"+w.chain, Header{Layout: volume.Plain(int64(len(w.tip.data))).String()}
+	n.Kind, n.Parent = Day, ""
+	put := func(u Upload, err error) {
+		path := filepath.Join(w.root, u.Name)
+		must(w.t, errors.Join(err, os.MkdirAll(filepath.Dir(path), 0o700), os.WriteFile(path, u.Data, 0o600)))
+	}
+	var parts Tiling
+	for block := range slices.Chunk(w.tip.data, blockSize) {
+		b := NewBuilder(w.key)
+		b.AddBlocks(parts.End(), block)
+		put(parts.AddPart(b, dir, n, parts.End()+blockSize, h))
+	}
+	put(parts.AddIndex(w.key, dir, n))
+	w.put(NewBuilder(w.key), n, Header{Parts: parts.Refs})
+}
+
+// An outline that is accepted has ascending ranges that end with the last block of its object.
+func FuzzOutline(f *testing.F) {
+	b := NewBuilder(Key{})
+	b.AddBlocks(0, []byte("data"))
+	b.AddZeroes(8192, 8192)
+	f.Add(b.Outline())
+	f.Fuzz(func(t *testing.T, p []byte) {
+		end := int64(0)
+		for _, r := range (Key{}).parseOutline(p, extent.Range{Len: 1 << 20}) {
+			if r.Off < end || r.Len < 0 || r.End() > 1<<20+blockSize {
+				t.Fatalf("accepted %+v after %d", r, end)
+			}
+			end = r.End()
+		}
+	})
 }
 
 // A map that is accepted has only records within the device and the frames.

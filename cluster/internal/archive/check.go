@@ -58,7 +58,7 @@ func (a *Archive) Check(ctx context.Context, read bool, progress Progress, repor
 func (e *entry) check(ctx context.Context, read bool) error {
 	open, decrypts := e.open, read && e.chain.archive.key.decrypts() && e.Kind.hasData()
 	if decrypts {
-		open = e.openMap
+		open = e.openAll
 	}
 	o, err := open(ctx)
 	if err == nil && decrypts {

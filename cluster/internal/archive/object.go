@@ -288,5 +288,5 @@ func inOrder[T any](ctx context.Context, list []*entry, ahead int, load func(*en
 // How many objects inOrder loads at a time.
 const (
 	headersAhead = 16
-	dataAhead    = 3
+	dataAhead    = 5
 )

@@ -40,8 +40,11 @@ func (p *Place) Restore(ctx context.Context, disks map[string]Disk, resumed bool
 		return err
 	}
 	done, total := int64(0), storedBytes(p.all())
-	// The parts of one image do not overlap. So only these are compared with the disks while others are written.
-	for _, layer := range append(p.parts[:len(p.parts):len(p.parts)], p.logs) {
+	layers := [][]*entry{p.all()}
+	if resumed { // only the parts of one image, which do not overlap, are compared with the disks while others are written
+		layers = append(p.parts[:len(p.parts):len(p.parts)], p.logs)
+	}
+	for _, layer := range layers {
 		next := layer
 		err := inOrder(ctx, layer, dataAhead, r.fetch, func(o loaded) error {
 			done, next = done+o.stored.Size, next[1:]
@@ -72,7 +75,11 @@ func (p *Place) withNearest(err error, faulty *entry) error {
 }
 
 func (r *restorer) fetch(e *entry, ctx context.Context) (l loaded, err error) {
-	if l.object, err = e.openMap(ctx); err != nil {
+	open := e.openAll
+	if r.resumed && e.Kind != Log {
+		open = e.openMap
+	}
+	if l.object, err = open(ctx); err != nil {
 		return l, err
 	}
 	if l.onDisk = r.resumed && e.Kind != Log && r.hasData(l.object); !l.onDisk {

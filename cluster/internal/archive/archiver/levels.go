@@ -35,10 +35,11 @@ func baseDue(levels []archive.Level) bool {
 }
 
 // mergeParent returns the image on which the next one lies if it merges the upper ones of some levels; else "". Only the
-// images from outlined on can be merged.
+// images from outlined on count, and can be merged. Older releases have left up to 90 before them.
 func mergeParent(levels []archive.Level, outlined string) string {
-	for i := 1; len(levels) > maxDepth && i <= len(levels)-minMerge; i++ {
-		if levels[i].ID >= outlined && (levels[i].Bytes*mergeRatio <= bytesOf(levels[i+1:]) || i == len(levels)-minMerge) {
+	first := slices.IndexFunc(levels, func(l archive.Level) bool { return l.ID >= outlined })
+	for i := max(1, first); first >= 0 && len(levels)-first >= maxDepth && i <= len(levels)-minMerge; i++ {
+		if levels[i].Bytes*mergeRatio <= bytesOf(levels[i+1:]) || i == len(levels)-minMerge {
 			return levels[i-1].ID
 		}
 	}

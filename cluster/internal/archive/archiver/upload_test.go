@@ -376,7 +376,7 @@ func TestLevels(t *testing.T) {
 				kept := levelsUpTo(levels, onto)
 				levels, next.Bytes = kept, c.change+bytesOf(levels[len(kept):])
 			}
-			if levels, uploaded = append(levels, next), uploaded+next.Bytes; len(levels) > maxDepth+1 || bytesOf(levels) > 2*base+c.change {
+			if levels, uploaded = append(levels, next), uploaded+next.Bytes; len(levels) > maxDepth+1+int(c.old) || bytesOf(levels) > 2*base+c.change {
 				t.Fatalf("%+v: %d levels with %d bytes", c, len(levels), bytesOf(levels))
 			}
 		}
