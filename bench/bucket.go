@@ -41,7 +41,7 @@ func (b *bucket) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	case key == "":
 		b.list(w, q)
 	case r.Method == http.MethodPut:
-		err = receive(file, r)
+		err = saveUpload(file, r)
 	case r.Method == http.MethodDelete:
 		if err = os.Remove(file); err == nil {
 			w.WriteHeader(http.StatusNoContent)
@@ -55,8 +55,8 @@ func (b *bucket) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// receive writes the body of an upload to a file.
-func receive(file string, r *http.Request) error {
+// saveUpload writes the body of an upload to a file.
+func saveUpload(file string, r *http.Request) error {
 	if err := os.MkdirAll(filepath.Dir(file), 0o700); err != nil {
 		return err
 	}
