@@ -42,6 +42,7 @@ type modelDevice struct {
 	eng     *device.Engine // as of the last call of model.device
 	clients device.ClientRegistry
 	users   atomic.Int32
+	hidden  atomic.Bool // OpenCount lacks the users
 	closed  atomic.Bool
 	seen    bool // the model has read it since the node became primary
 }
@@ -64,11 +65,20 @@ func (d *modelDevice) UseSpace(route device.Space) {
 	}
 }
 
-func (d *modelDevice) Path() string   { return "sim:" + d.n.name }
-func (d *modelDevice) OpenCount() int { return int(d.users.Load()) }
-func (d *modelDevice) InFlight() int  { return 0 }
+func (d *modelDevice) Path() string  { return "sim:" + d.n.name }
+func (d *modelDevice) InFlight() int { return 0 }
 
-func (d *modelDevice) Stop(context.Context) error {
+func (d *modelDevice) OpenCount() int {
+	if d.hidden.Load() {
+		return 0
+	}
+	return int(d.users.Load())
+}
+
+func (d *modelDevice) Stop(ctx context.Context) error {
+	if err := d.Claim(ctx); err != nil {
+		return err
+	}
 	d.closed.Store(true)
 	return nil
 }

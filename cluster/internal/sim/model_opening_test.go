@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 	"syscall"
@@ -22,13 +23,15 @@ import (
 
 // exposure is what has happened since a node has got its opening or its user.
 type exposure struct {
-	order     schema.Opening
-	rival     bool // another node can have the right to write
-	restarted bool // marsd has lost its copies of unflushed writes
-	powerCut  bool // a primary can have lost unflushed writes
-	takeover  bool // a primary can have another history or epoch
-	fragile   bool // a takeover can end it without the loss of a flushed write: it was on the primary, or has grown
-	excused   bool // its requests may fail
+	order      schema.Opening
+	rival      bool   // another node can have the right to write
+	taker      bool   // a migration without an owner can take that right
+	rebootedIn uint64 // the opening that the node had at its last power cut
+	restarted  bool   // marsd has lost its copies of unflushed writes
+	powerCut   bool   // a primary can have lost unflushed writes
+	takeover   bool   // a primary can have another history or epoch
+	fragile    bool   // a takeover can end it without the loss of a flushed write: it was on the primary, or has grown
+	excused    bool   // its requests may fail
 }
 
 // openings returns the openings that any running node knows, with repetitions.
@@ -82,6 +85,10 @@ func (m *model) expose(n *node, x *exposure) {
 	x.rival = x.rival || x.order.ID == 0 && d != nil && d.route.Gate.Writer() != 0 ||
 		!x.order.Migrate && anyNode(func(o *node) bool { return o != n && m.user(o) != nil }) ||
 		slices.ContainsFunc(m.openings(), func(o remote.Opening) bool { return o.Host != n.name && (o.ID > x.order.ID || !x.order.Migrate) })
+	x.rival = x.rival || x.order.ReadOnly
+	x.taker = x.taker || slices.ContainsFunc(m.openings(), func(o remote.Opening) bool {
+		return o.Host != n.name && o.Migrate && o.Owner == "" && o.ID > x.order.ID
+	})
 	x.fragile = x.fragile || d != nil && d.route.Size() > scenarioSize || anyNode(func(o *node) bool { return o.get(res.PrimaryPath()) == n.name })
 	x.takeover = x.takeover || len(m.heads) > 1 && n.get(res.PrimaryPath()) != m.latest.name || m.pending(func(c *command) bool {
 		return c.takesOver || c.args[0] == "rewind" && n.opened().Primary == "" || c.args[0] == "leave-cluster"
@@ -89,7 +96,7 @@ func (m *model) expose(n *node, x *exposure) {
 	ends := func(c *command) bool {
 		return c.args[0] == "close-device" && c.has("--force") && c.host() == n.name || c.args[0] == "remove-volume" && x.order.ID == 0
 	}
-	x.excused = x.excused || x.powerCut && (x.restarted || x.rival) || m.pending(ends) != nil ||
+	x.excused = x.excused || x.powerCut && (x.restarted || x.taker) || m.pending(ends) != nil ||
 		x.takeover && (x.rival || x.restarted || x.fragile || !m.keepsFlushed(u)) ||
 		anyNode(func(o *node) bool { return m.machines[o].diskFault != "" && m.device(o) != nil })
 }
@@ -102,11 +109,17 @@ func (m *model) keepsFlushed(u *user) bool {
 	})
 }
 
+// passedOn matches the errors whose cause other rules judge: a wait until the deadline, and a stale source.
+var passedOn = regexp.MustCompile(`no primary has answered for|without an answer|right to write in time|source of the migration`)
+
 // checkError: a request fails only for a cause.
 func (m *model) checkError(n *node, err error) {
 	m.w.note("a request on %s fails: %v", n.name, err)
 	x := &m.machines[n].exposure
-	x.excused = x.excused || x.takeover && !m.seesPrimaryOf(n) || strings.Contains(err.Error(), "no primary has answered for")
+	x.excused = x.excused || x.takeover && !m.seesPrimaryOf(n) || passedOn.MatchString(err.Error())
+	if u := m.user(n); u != nil && u.wrote && errors.Is(err, syscall.EPERM) && !x.taker && !x.takeover && !x.excused {
+		m.w.violation("writer", "the user on %s loses the right to write, although it has not ended (%+v)", n.name, *x)
+	}
 	if !x.excused && !(x.rival && errors.Is(err, syscall.EPERM)) {
 		m.w.violation("continue", "a request on %s fails although nothing is lost (%+v): %v", n.name, *x, err)
 	}
@@ -115,6 +128,7 @@ func (m *model) checkError(n *node, err error) {
 // losePower ends the user of a machine, and lets its device lose the unflushed writes. img has its files afterwards.
 func (m *model) losePower(n *node, img *crashfs.FS) {
 	m.release(n)
+	m.machines[n].exposure.rebootedIn = n.opened().ID
 	clear(m.machines[n].retired) // a killed marsd has not flushed them
 	// marsd ignores this file in another boot, but all simulated boots have the same ID.
 	_ = img.Remove(fmt.Sprintf("%s/%s/.%s.opening", root, schema.MemberLocalDir.Of(res, n.name).Path, res))
@@ -154,7 +168,11 @@ func (m *model) breakAt(stages int64, fault string, victim, on *node, args []str
 		}
 	}
 	m.observe()
-	m.breakMachine(fault, victim)
+	if fault == "cut" {
+		m.cutLine(on, victim)
+	} else {
+		m.breakMachine(fault, victim)
+	}
 	m.awaitEnd(c)
 }
 
@@ -172,7 +190,9 @@ func (m *model) closeDevices() {
 		return
 	}
 	healthy := m.await(12*time.Second, func() bool { return m.unhealthy() == "" }) && (len(m.members()) > 1 || !m.flushWaits(m.primary()))
-	for _, u := range m.activeUsers() {
+	users := m.activeUsers()
+	slices.SortStableFunc(users, func(a, b *user) int { return cmp.Compare(a.opening, b.opening) }) // a successor can wait for its source
+	for _, u := range users {
 		n := u.d.n
 		if healthy && !m.machines[n].removed && m.probe(n) == "waits" {
 			m.w.violation("continue", "the user on %s waits in a healthy cluster: %+v", n.name, n.opened())
@@ -218,7 +238,9 @@ func closedDevice(m *model, c *command) {
 
 // remote draws a step about openings.
 func (d drawer) remote() string {
-	switch x := d.rng.IntN(10); {
+	switch x := d.rng.IntN(14); {
+	case x >= 10:
+		return d.guest()
 	case x < 2 || x < 6 && !d.inUse():
 		return drawOpen(d)
 	case x < 4:

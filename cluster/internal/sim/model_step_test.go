@@ -39,6 +39,10 @@ func (m *model) perform(line string) {
 	case "release":
 		m.release(on(1))
 		m.pass(time.Second)
+	case "hide-user":
+		m.hideUser(on(1))
+	case "live-to-rot":
+		m.handOverToRot(on(1), number(2))
 	case "expect":
 		if got := m.probe(on(1)); got != f[2] {
 			m.w.violation("must", "%q: the user %s; its opening is %+v", line, got, on(1).opened())
@@ -46,6 +50,10 @@ func (m *model) perform(line string) {
 	case "role":
 		if !m.await(answerTime, func() bool { return m.device(on(1)) != nil }) {
 			m.w.violation("must", "%s does not become primary", f[1])
+		}
+	case "never-primary":
+		if m.heads[on(1)] != nil || on(1).get(schema.PrevPrimary.Of(res).Path) == f[1] {
+			m.w.violation("must", "%s has been primary", f[1])
 		}
 	case "break-at":
 		m.breakAt(number(1), f[2], on(3), on(4), f[5:])
@@ -135,6 +143,7 @@ func (m *model) perform(line string) {
 	if m.pass(50 * time.Millisecond); m.renewal != nil {
 		return
 	}
+	m.checkMigrations()
 	m.checkRetiredDisks()
 	m.checkAssets()
 	m.checkRightCopy()
@@ -252,6 +261,9 @@ func (m *model) breakMachine(fault string, n *node) {
 	w, x := m.w, m.machines[n]
 	if x.stopped {
 		return
+	}
+	if d := m.export(n); d != nil && fault != "isolate" {
+		d.hidden.Store(false) // a simulated device cannot be left to the next marsd
 	}
 	m.writeOnce()
 	m.disturb()

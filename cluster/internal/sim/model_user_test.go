@@ -18,6 +18,7 @@ type user struct {
 	opening uint64 // 0: it has the device of a primary
 	busy    bool   // it writes by itself
 	budget  int    // of such writes in this step
+	wrote   bool   // it has had the right to write
 	ended   bool
 
 	queue             []*request       // only the first one can have been sent
@@ -86,6 +87,7 @@ func (m *model) release(n *node) {
 	if u := m.user(n); u != nil {
 		u.ended = true
 		u.d.users.Store(0)
+		u.d.hidden.Store(false)
 	}
 }
 
@@ -203,6 +205,8 @@ func (m *model) answered(u *user, err error) {
 	case err != nil:
 		u.forget(r.addr, r.data)
 		u.writeErr, u.queue = err, slices.DeleteFunc(u.queue, func(x *request) bool { return x.kind == writeRequest })
+	case r.kind == writeRequest:
+		u.wrote = true
 	case r.kind == flushRequest && u.writeErr == nil:
 		for _, w := range u.loose {
 			w.flushed, u.flushed = true, w

@@ -332,6 +332,10 @@ func TestProductMutant(t *testing.T) {
 		noticeInFile(t, m.scenario, m.rule)
 		return
 	}
+	if m, ok := handoverMutants[*productMutant]; ok {
+		noticeInFile(t, m.scenario, m.rule)
+		return
+	}
 	// With only the check of the engine left, the first finding is its refusal. Without that, too, it is wrong data.
 	if rule, ok := map[string]string{"names-identify-logs": "P17", "engine-admits-all": "P4"}[*productMutant]; ok {
 		*ignoreFlag = "P5,P7,link-lost" // the two logs of one name are noticed before either is replayed

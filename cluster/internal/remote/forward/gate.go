@@ -45,10 +45,10 @@ type Gate struct {
 	primary  Primary // nil: the gate is closed
 	layout   volume.Layout
 	rights   rights
-	sessions map[string]*session // by node
-	greeted  map[string]bool     // the nodes that have had a session since the gate was closed
-	resumed  resumption          // likewise
-	running  int                 // writes
+	sessions map[string]*session  // by node
+	greeted  map[string]time.Time // the last hello of each node since the gate was closed
+	resumed  resumption           // since the gate was closed
+	running  int                  // writes
 	pauses   int
 	rate     float64   // limit of writes in bytes/s; 0: none
 	due      time.Time // when that rate allows the next write
@@ -57,7 +57,7 @@ type Gate struct {
 // NewGate returns a closed gate. A write waits at most for patience until its opening gets the right. The gate calls wake
 // when NextWriter may have a new result.
 func NewGate(node string, patience time.Duration, wake func()) *Gate {
-	g := &Gate{node: node, patience: patience, wake: wake, sessions: map[string]*session{}, greeted: map[string]bool{},
+	g := &Gate{node: node, patience: patience, wake: wake, sessions: map[string]*session{}, greeted: map[string]time.Time{},
 		rights: rights{outdated: true}}
 	g.changed.L = &g.mu
 	return g
@@ -82,8 +82,8 @@ func (g *Gate) Close() {
 	g.endSessions()
 }
 
-// Greeted reports whether a node has reached this primary.
-func (g *Gate) Greeted(node string) bool {
+// Greeted returns when a node has last connected to this primary; zero if it has not.
+func (g *Gate) Greeted(node string) time.Time {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	return g.greeted[node]
@@ -200,7 +200,7 @@ func (g *Gate) admit(s *session) (w welcome, err error) {
 	if previous := g.sessions[s.node]; previous != nil {
 		g.end(previous)
 	}
-	s.Primary, g.sessions[s.node], g.greeted[s.node] = g.primary, s, true
+	s.Primary, g.sessions[s.node], g.greeted[s.node] = g.primary, s, time.Now()
 	if g.wake(); g.rights.writer == s.opening {
 		err = g.awaitWrites(s.ctx)
 	}

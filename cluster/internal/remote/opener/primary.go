@@ -83,7 +83,7 @@ func (p *Part) setOpenings(list []remote.Opening, unused bool) {
 	unproved := p.logging && p.own == nil && p.Gate.Writer() == 0 && unused && !p.Gate.Claimed()
 	for _, o := range list {
 		// A migration begins after the claim, so that its command can refuse a hidden file system.
-		if !(unproved && o.Migrate && o.Host != p.Node && !p.Gate.Greeted(o.Host)) {
+		if !(unproved && o.Migrate && o.Host != p.Node && p.Gate.Greeted(o.Host).IsZero()) {
 			orders[o.Host] = o.Opening
 		}
 	}
@@ -111,7 +111,7 @@ func (p *Part) claim(s *symlinktree.Snapshot, f *planning.Facts, list []remote.O
 			if o.Host == p.Node {
 				return o.ReadOnly
 			}
-			return !o.ReadOnly && !o.Auto && (!o.Migrate || o.Owner != "" || o.FromPrimary || !p.Gate.Greeted(o.Host))
+			return !o.ReadOnly && !o.Auto && (!o.Migrate || o.Owner != "" || o.FromPrimary || p.Gate.Greeted(o.Host).IsZero())
 		})
 	}
 	if !due {

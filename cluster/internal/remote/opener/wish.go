@@ -54,7 +54,8 @@ func (p *Part) wish(s *symlinktree.Snapshot, f *planning.Facts, list []remote.Op
 		return wish{p.beforeStop(s, f, list), primaryStops, 0, designation}
 	}
 	stranded := func(o remote.Opening) bool {
-		return o.NeedsLineTo(p.Node) && o.State.OpenCount > 0 && o.State.Primary == "" && p.runs(s, f, o.Host) && !p.Gate.Greeted(o.Host)
+		cutOff := o.State.Primary == "" && o.State.Problem != "" && time.Since(p.Gate.Greeted(o.Host)) > remoterules.ReturnAfter/2
+		return cutOff && o.NeedsLineTo(p.Node) && o.State.OpenCount > 0 && p.runs(s, f, o.Host)
 	}
 	if old := p.handedBy(s); old != "" && p.mayReturn() && slices.ContainsFunc(list, stranded) {
 		return wish{urgent(old), openerStranded, 0, designation}

@@ -59,6 +59,7 @@ func TestProductMutants(t *testing.T) {
 		"state-not-kept", "sync-saves-nothing", "state-ends-with-copy", "state-never-released", "overwritten-disk-unknown",
 		"position-not-restored", "history-not-restored", "kept-links-deleted", "restore-not-flushed", "restore-keeps-cursor",
 		"lineage-not-restored", "lost-state-offered", "restore-not-resumed",
+		"wrong-copy-serves", "openers-not-asked", "count-proves-unused", "guest-takes-right", "idle-guest-stays", "migration-outlasts-boot",
 		"older-stamp-wins", "tombstones-lost", "sync-source-by-name", "peers-tell-membership", "peers-tell-position", "lost-log-ignored",
 		"any-disk", "names-identify-logs", "engine-admits-all", "new-part-not-zeroed", "successor-lacks-writes", "old-disk-first",
 		"clone-stays", "old-membership-counts", "wall-clock-stamps", "lag-by-stamps", "delay-by-stamps",
