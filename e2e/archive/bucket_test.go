@@ -1,73 +1,31 @@
 package archive
 
 import (
-	"os"
-	"os/exec"
-	"path/filepath"
 	"strings"
-	"sync"
 	"syscall"
 	"testing"
 	"time"
 
 	"github.com/minio/minio-go/v7"
-	"github.com/minio/minio-go/v7/pkg/credentials"
 
 	"mars/e2e/internal/postgres"
 	"mars/e2e/internal/rig"
-	"mars/internal/testkit/realnode"
+	"mars/internal/testkit/realnode/seaweed"
 	"mars/internal/testkit/testutil"
 )
 
-const accessID, accessSecret = "id-of-the-test", "secret-of-the-test"
-
 // server is SeaweedFS on a loopback address of its own, with the bucket "backups".
 type server struct {
-	*realnode.Process
-	client  *minio.Client
-	address string
-	env     []string // for marsadm
-	file    string   // the option for the same in a file
-}
-
-var installing sync.Mutex
-
-// seaweed returns the path of the server, which it installs once.
-func seaweed(t *testing.T) string {
-	installing.Lock()
-	defer installing.Unlock()
-	cache, _ := os.UserCacheDir()
-	dir := filepath.Join(cache, "mars-s3")
-	if !rig.Exists(dir + "/bin/weed") {
-		if out, err := exec.Command(testutil.Program(t, "micromamba"), "create", "-yq", "-p", dir, "-c", "conda-forge", "seaweedfs=4.18").CombinedOutput(); err != nil {
-			t.Fatalf("install SeaweedFS: %v\n%s", err, out)
-		}
-	}
-	return dir + "/bin/weed"
+	*seaweed.Server
+	env  []string // for marsadm
+	file string   // the option for the same in a file
 }
 
 func startServer(t *testing.T, locks bool) *server {
 	ip, _, _ := strings.Cut(rig.LoopbackAddrs(t, 1)[0], ":")
-	dir, s := rig.WorkDir(t), &server{address: ip + ":8333"}
-	rig.WriteFile(t, dir+"/s3.json", 0o600, `{"identities":[{"name":"test","credentials":[{"accessKey":"`+accessID+`","secretKey":"`+
-		accessSecret+`"}],"actions":["Admin","Read","Write","List"]}]}`)
-	// The server puts sockets into /tmp, so it gets its own.
-	cmd := exec.Command("unshare", "--mount", "sh", "-c", `exec 3<"$1"; shift; mount --bind "$0" /tmp && cd /tmp && exec /proc/self/fd/3 "$@"`, dir, seaweed(t),
-		"server", "-dir=/tmp", "-ip="+ip, "-ip.bind="+ip, "-master.telemetry=false", "-master.volumeSizeLimitMB=64", "-volume.max=100",
-		"-s3", "-s3.config=/tmp/s3.json", "-s3.port.iceberg=0")
-	cmd.Env = []string{"PATH=" + os.Getenv("PATH"), "HOME=/tmp"}
-	var err error
-	if s.Process, err = realnode.Start(cmd, realnode.Log(dir+"/log")); err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(s.Kill)
-	s.client, _ = minio.New(s.address, &minio.Options{Creds: credentials.NewStaticV4(accessID, accessSecret, ""), MaxRetries: 1})
-	if err := s.Await(rig.WaitLimit, "the bucket is made", func() bool {
-		return s.client.MakeBucket(t.Context(), "backups", minio.MakeBucketOptions{ObjectLocking: locks}) == nil
-	}); err != nil {
-		t.Fatal(err)
-	}
-	s.env = []string{"AWS_ENDPOINT_URL=http://" + s.address, "AWS_ACCESS_KEY_ID=" + accessID, "AWS_SECRET_ACCESS_KEY=" + accessSecret}
+	dir := rig.WorkDir(t)
+	s := &server{Server: seaweed.Start(t, ip, dir, locks)}
+	s.env = []string{"AWS_ENDPOINT_URL=http://" + s.Address, "AWS_ACCESS_KEY_ID=" + seaweed.ID, "AWS_SECRET_ACCESS_KEY=" + seaweed.Secret}
 	rig.WriteFile(t, dir+"/credentials", 0o600, strings.Join(s.env, "\n"))
 	s.file = "--credentials=" + dir + "/credentials"
 	return s
@@ -76,7 +34,7 @@ func startServer(t *testing.T, locks bool) *server {
 // keepsSecrets checks that neither the tree nor the log of a node has the endpoint, the credentials or the key.
 func (s *server) keepsSecrets(n *rig.Node) {
 	text := n.Log() + n.Adm("tree") + string(rig.ReadFile(n.T, n.Root()+"/resource-db/local-"+n.Name+"/archives"))
-	for _, secret := range []string{s.address, accessID, accessSecret, "MARS-SIGNING"} {
+	for _, secret := range []string{s.Address, seaweed.ID, seaweed.Secret, "MARS-SIGNING"} {
 		if strings.Contains(text, secret) {
 			n.T.Errorf("%s shows %s", n.Name, secret)
 		}
@@ -156,8 +114,8 @@ func TestObjectLock(t *testing.T) {
 	a.Adm("archive", "wait", "r0")
 	a.Adm("set-archive", "r0", target, "7d", "--lock=30d", "--no-encryption", s.file)
 	a.WaitFor("has extended the lock of the base", func() bool {
-		for o := range s.client.ListObjectsIter(t.Context(), "backups", minio.ListObjectsOptions{Recursive: true, WithVersions: true}) {
-			if _, until, _ := s.client.GetObjectRetention(t.Context(), "backups", o.Key, o.VersionID); strings.Contains(o.Key, ".day.") {
+		for o := range s.Client.ListObjectsIter(t.Context(), "backups", minio.ListObjectsOptions{Recursive: true, WithVersions: true}) {
+			if _, until, _ := s.Client.GetObjectRetention(t.Context(), "backups", o.Key, o.VersionID); strings.Contains(o.Key, ".day.") {
 				return until != nil && time.Until(*until) > 30*24*time.Hour
 			}
 		}
@@ -166,10 +124,10 @@ func TestObjectLock(t *testing.T) {
 	rig.WantSaid(a, 1, "has --lock 30d", "set-archive", "r0", target, "7d", "--no-encryption", s.file)
 	a.Stop()
 	alone(t, s.env, 0, "still locked", "archive", "prune", target, "--force") // the first note
-	for o := range s.client.ListObjectsIter(t.Context(), "backups", minio.ListObjectsOptions{Recursive: true, WithVersions: true}) {
-		s.client.RemoveObject(t.Context(), "backups", o.Key, minio.RemoveObjectOptions{VersionID: o.VersionID})
-		s.client.PutObject(t.Context(), "backups", o.Key, strings.NewReader("ransom"), 6, minio.PutObjectOptions{})
-		if err := s.client.RemoveObject(t.Context(), "backups", o.Key, minio.RemoveObjectOptions{}); err != nil {
+	for o := range s.Client.ListObjectsIter(t.Context(), "backups", minio.ListObjectsOptions{Recursive: true, WithVersions: true}) {
+		s.Client.RemoveObject(t.Context(), "backups", o.Key, minio.RemoveObjectOptions{VersionID: o.VersionID})
+		s.Client.PutObject(t.Context(), "backups", o.Key, strings.NewReader("ransom"), 6, minio.PutObjectOptions{})
+		if err := s.Client.RemoveObject(t.Context(), "backups", o.Key, minio.RemoveObjectOptions{}); err != nil {
 			t.Fatal(err)
 		}
 	}

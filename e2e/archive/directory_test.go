@@ -53,6 +53,9 @@ func TestBackupAndRestore(t *testing.T) {
 	}
 	rig.Tool(t, "mv", target, target+".away")
 	rig.WantSaid(a, 1, "perhaps with a whole mount", "backup", "r0", target)
+	a.Adm("create-resource", "r1", a.Disk("second", rig.MiB))
+	a.Adm("wait-resource", "r1", "is-device")
+	rig.WantSaid(a, 1, "--create", "backup", "r1", target, "--full")
 	rig.Tool(t, "mv", target+".away", target)
 	a.Adm("set-archive", "r0", "off")
 	if left, _ := filepath.Glob(a.Root() + "/resource-r0/local-hosta/snapshot-*"); left != nil {

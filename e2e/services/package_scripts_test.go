@@ -150,6 +150,8 @@ func TestGenerator(t *testing.T) {
 		{name: "slash", fstab: "server:/ /mars/ nfs4 rw 0 0\n", remote: true},
 		{name: "no newline", fstab: "/dev/sdb\t/mars\text4\t_netdev", remote: true},
 		{name: "FUSE", fstab: "server:/v /mars fuse.glusterfs defaults\n", remote: true},
+		{name: "target", fstab: "server:/ /archive nfs rw,x-systemd.before=marsd.service\n", remote: true},
+		{name: "local target", fstab: srv + "/dev/sdc /archive xfs x-systemd.before=marsd.service\n/dev/sdd none swap x-systemd.before=marsd.service\n"},
 		{name: "comment", fstab: "#/dev/sdb /mars ext4 _netdev 0 2\n  # /mars nfs rw\n"},
 		{name: "remote root file system", fstab: "server:/ / nfs rw\n"},
 		{name: "other root", fstab: srv, conf: "root = /srv/mars/ # here\n", remote: true, root: "/srv/mars"},

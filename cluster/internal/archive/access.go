@@ -53,10 +53,18 @@ type Order struct {
 	Interval   time.Duration `json:"interval,omitempty"`
 	Successor  string        `json:"successor,omitempty"`
 	Plain      bool          `json:"plain,omitempty"` // the user has asked for no encryption
-	Force      bool          `json:"force,omitempty"`
+	Force      bool          `json:"force,omitempty"` // all of Choices
+	Choices
 }
 
-// Stored is the result of BackUp and Wait.
+// Choices are the options of the writing commands that --force includes.
+type Choices struct {
+	Full    bool `json:"full,omitempty"`    // store all blocks
+	Create  bool `json:"create,omitempty"`  // begin a target, or accept another one, in the place of a known one
+	Shorten bool `json:"shorten,omitempty"` // accept a shorter span or lock
+}
+
+// Stored is the result of BackUp, Wait and Off.
 type Stored struct {
 	At    string    `json:"at"`
 	Time  time.Time `json:"time"`

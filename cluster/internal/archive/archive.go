@@ -23,6 +23,7 @@ type Archive struct {
 	Bytes     int64    // of all objects
 	Objects   int      // the number of listed objects, which leaves out the parts in groups
 
+	others  []*Chain // those of OtherKeys, of which only the names can be used
 	store   store.Store
 	key     Key
 	listed  time.Time      // by the clock of the store
@@ -70,14 +71,14 @@ func Open(ctx context.Context, s store.Store, dir string, k Key, storedBefore ti
 			continue
 		case !valid || len(words) != 3:
 			a.unknown = append(a.unknown, o)
-		case words[1] != k.ID():
-			if n := len(a.OtherKeys); n == 0 || a.OtherKeys[n-1] != chain {
-				a.OtherKeys = append(a.OtherKeys, chain)
-			}
 		default:
 			if c == nil || c.Name != chain {
 				c = &Chain{Name: chain, Host: words[0], archive: a, states: make(map[string]*state)}
-				a.Chains = append(a.Chains, c)
+				if words[1] == k.ID() {
+					a.Chains = append(a.Chains, c)
+				} else {
+					a.OtherKeys, a.others = append(a.OtherKeys, chain), append(a.others, c)
+				}
 			}
 			c.add(c.newEntry(name, o))
 		}

@@ -68,7 +68,8 @@ func (a *Archive) Prune(ctx context.Context, o Pruning) (result Pruned, err erro
 			return result, err
 		}
 	}
-	for _, n := range a.allFacts(ctx) {
+	notes := a.allFacts(ctx)
+	for _, n := range notes {
 		if o.Chains != nil && !slices.Contains(o.Chains, n.Name) {
 			continue
 		} else if n.err != nil && len(n.order) > 0 { // its marks are not known
@@ -79,6 +80,9 @@ func (a *Archive) Prune(ctx context.Context, o Pruning) (result Pruned, err erro
 		if err := p.run(ctx, n.facts, slices.ContainsFunc(ends, func(end *Place) bool { return end.Chain == n.Chain })); err != nil {
 			return result, err
 		}
+	}
+	if ends != nil {
+		err = cmp.Or(err, a.pruneOtherKeys(ctx, o, notes, &result))
 	}
 	for _, file := range a.unknown {
 		if file.IsUnfinished() && a.listed.Sub(file.Stored) > noticePeriod && !o.DryRun {
@@ -297,7 +301,7 @@ func forAll(ctx context.Context, list []*entry, request func(context.Context, st
 }
 
 func (p *pruner) announce(ctx context.Context, keys []string) error {
-	if keys == nil || p.DryRun {
+	if keys == nil || p.DryRun || slices.Contains(p.archive.others, p.Chain) {
 		return nil
 	}
 	name := Name{State: NewID(0), Kind: Notice, Time: p.Now}

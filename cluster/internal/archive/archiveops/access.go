@@ -22,6 +22,7 @@ type Target struct {
 	KeyFile         string
 	CredentialsFile string // "": the environment has them
 	NoEncryption    bool
+	archive.Choices
 }
 
 // maxSecretFile is the size of the largest file of a key or of credentials.

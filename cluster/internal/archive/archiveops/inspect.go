@@ -3,6 +3,7 @@ package archiveops
 import (
 	"cmp"
 	"context"
+	"errors"
 	"maps"
 	"slices"
 	"time"
@@ -10,6 +11,7 @@ import (
 	"mars/cluster/internal/admin/control"
 	"mars/cluster/internal/admin/refusal"
 	"mars/cluster/internal/archive"
+	"mars/cluster/internal/archive/store"
 	"mars/cluster/status"
 	"mars/internal/format/volume"
 	"mars/internal/sys/lists"
@@ -130,8 +132,17 @@ func Check(ctx context.Context, s *control.Session, src Source, read bool) error
 
 // Prune deletes the moments that have expired by the policies of their writers, or by another one.
 func Prune(ctx context.Context, s *control.Session, src Source, p archive.Policy) error {
-	return src.each(ctx, s, p.Keep > 0, func(a *archive.Archive) error {
-		result, err := a.Prune(ctx, archive.Pruning{Now: s.Env.Now(), Policy: p, AtOnce: s.Force, DryRun: s.DryRun})
+	return src.each(ctx, s, p.Keep > 0 || src.Branch != "", func(a *archive.Archive) error {
+		var chains []string
+		if src.Branch != "" {
+			if chains = []string{src.Branch}; a.Chain(src.Branch).Host == "" && !slices.Contains(a.OtherKeys, src.Branch) {
+				return refusal.NotFound.New("give its whole name", "%s has no branch %s", a.Dir, src.Branch)
+			}
+		}
+		result, err := a.Prune(ctx, archive.Pruning{Now: s.Env.Now(), Chains: chains, Policy: p, AtOnce: s.Force, DryRun: s.DryRun})
+		if errors.Is(err, store.ErrFull) {
+			return refusal.New("--force deletes the expired moments at once", "the deletion cannot be announced: %v", err)
+		}
 		if result.Deleted.Objects > 0 {
 			s.Journal.NoteChange()
 		}

@@ -70,6 +70,8 @@ func (t Target) forWriting(ctx context.Context, s *control.Session) (string, arc
 		err = &refusal.UsageError{Reason: "a bucket needs --key FILE, or --no-encryption", Hint: "marsadm archive key DIR makes a key"}
 	case filepath.IsLocal(below):
 		err = refusal.New("name a directory on another file system", "%s is inside the tree", name)
+	case !t.Create && !s.Force && mountOf(s, name).missing:
+		err = refusal.New("mount it; --create writes there anyway", "%s is in /etc/fstab, and not mounted", mountOf(s, name).dir)
 	default:
 		err = checkHost(ctx, s)
 	}
@@ -86,12 +88,14 @@ func Backup(ctx context.Context, s *control.Session, t Target) error {
 	if err := cmp.Or(err, pastrules.CheckPosition(s.Tree, s.Res, s.Host)); err != nil {
 		return err
 	}
-	stored, err := ask(ctx, s, name+" has the backup", archive.Order{Action: archive.BackUp, Target: name, Plain: t.NoEncryption}, access)
+	stored, err := ask(ctx, s, name+" has the backup", archive.Order{Action: archive.BackUp, Target: name, Plain: t.NoEncryption, Choices: t.Choices}, access)
 	if err != nil {
 		return err
 	}
 	s.Summarize("store a backup of %s in %s", s.Res, name)
-	if stored.Stale != "" {
+	// Without a primary there are no later writes, and a delayed member lags on purpose.
+	lacks := stored.Stale != "" && !s.Force && s.Status().Designated() != "" && schema.ReplayDelay.Of(s.Res, s.Node).Get(s.Tree) == 0
+	if stored.Stale != "" && !lacks {
 		s.Warn("the backup has the position of %s, and can lack later writes: %s", s.Node, stored.Stale)
 	}
 	s.Reached(stored.At)
@@ -100,6 +104,12 @@ func Backup(ctx context.Context, s *control.Session, t Target) error {
 		s.Done("stored %s as a full backup, because %s", status.SizeText(stored.Bytes), stored.Full)
 	} else {
 		s.Done("stored %s of changes", status.SizeText(stored.Bytes))
+	}
+	switch {
+	case lacks:
+		return refusal.New(fmt.Sprintf("marsadm why %s", s.Res), "the backup is stored, but can lack writes of the primary: %s", stored.Stale)
+	case t.Full && stored.Full == "" && !s.DryRun:
+		return refusal.New("systemctl reload marsd, or give --force", "marsd on %s is of a release without --full", s.Node)
 	}
 	return nil
 }
@@ -132,8 +142,8 @@ func Set(ctx context.Context, s *control.Session, t Target, p archive.Policy, in
 	switch shorter := p.Keep < time.Duration(was.Keep)*time.Second || p.Daily < was.Daily; {
 	case p.Lock > 0 && !store.IsS3(name):
 		return refusal.Usage("--lock needs a bucket with object lock; a directory has no such protection")
-	case was.Target == name && shorter && !s.Force:
-		return refusal.WouldLoseData.New("--force sets it anyway; a --daily that is left out is reset", "this deletes moments that the archive keeps now")
+	case was.Target == name && shorter && !s.Force && !t.Shorten:
+		return refusal.WouldLoseData.New("--shorten sets it anyway; a --daily that is left out is reset", "this deletes moments that the archive keeps now")
 	case was.Target == name && shorter:
 		s.WarnOfLoss("this deletes moments of %s in %s, which so far keeps %s", s.Res, name,
 			archivestatus.PolicyText(time.Duration(was.Keep)*time.Second, was.Daily))
@@ -149,7 +159,7 @@ func Set(ctx context.Context, s *control.Session, t Target, p archive.Policy, in
 			return err
 		}
 	}
-	order := archive.Order{Action: archive.Set, Target: name, Policy: p, Interval: interval, Plain: t.NoEncryption}
+	order := archive.Order{Action: archive.Set, Target: name, Policy: p, Interval: interval, Plain: t.NoEncryption, Choices: t.Choices}
 	_, err = ask(ctx, s, "marsd writes to "+name, order, access)
 	if _, refused := errors.AsType[*refusal.Error](err); refused && needsPast {
 		undo := s.Undoing()
@@ -158,6 +168,9 @@ func Set(ctx context.Context, s *control.Session, t Target, p archive.Policy, in
 	} else if err == nil {
 		if was.Keep > 0 && was.Target != name {
 			s.Warn("%s gets no further writes, and nothing expires there any more", was.Target)
+		}
+		if m := mountOf(s, name); m.leavesEarly {
+			s.Warn("a shutdown unmounts %s before the archive has the last writes: give it the option %s in /etc/fstab", m.dir, beforeDaemon)
 		}
 		s.Done("%s archives %s in %s: %s", s.Node, s.Res, name, policyText(p))
 	}
@@ -185,8 +198,11 @@ func Off(ctx context.Context, s *control.Session, target string) (err error) {
 	if slices.ContainsFunc(s.Status().Archives(s.Node), func(a status.ArchiveReport) bool { return target == "" || a.Target == target }) {
 		s.Summarize("stop writing %s from %s to %s; the stored moments stay", s.Res, s.Node, cmp.Or(target, "any target"))
 	}
-	if _, err := ask(ctx, s, "marsd has ended the archive", archive.Order{Action: archive.Off, Target: target}, archive.Access{}); err != nil {
+	stored, err := ask(ctx, s, "marsd has ended the archive", archive.Order{Action: archive.Off, Target: target}, archive.Access{})
+	if err != nil {
 		return err
+	} else if stored.Stale != "" {
+		s.Warn("the archive can lack the last writes; its state was: %s", stored.Stale)
 	}
 	s.Done("%s does not write %s to %s any more; the stored moments stay", s.Node, s.Res, cmp.Or(target, "any target"))
 	if others := archivers(s); len(others) > 0 {

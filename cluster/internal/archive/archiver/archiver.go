@@ -103,7 +103,27 @@ func (a *Archiver) Drain() {
 	if f == nil || !a.r.Member() {
 		return
 	}
-	ctx, cancel := context.WithTimeout(a.ctx, drainLimit)
+	if state := a.drain(a.ctx, f); state != "" {
+		a.r.Log.Warn("the archive can lack the last writes until marsd runs again", "state", state)
+	}
+}
+
+// drainForEnd is Drain for an archive that is switched off. It returns why that lacks writes, if it does. orders is held.
+func (a *Archiver) drainForEnd(ctx context.Context, t target) string {
+	if !a.r.Member() {
+		return ""
+	} else if a.continuous.Load() == nil {
+		a.follow(t)
+	}
+	ctx, cancel := context.WithTimeout(ctx, drainLimit)
+	defer cancel()
+	_, _ = a.cfg.Past.Position(ctx) // the timeline has the writes now; without a position there are no new ones
+	return a.drain(ctx, a.continuous.Load())
+}
+
+// drain returns the state of a follower that has not stored all writes of the timeline in time; else "".
+func (a *Archiver) drain(ctx context.Context, f *follower) string {
+	ctx, cancel := context.WithTimeout(ctx, drainLimit)
 	defer cancel()
 	_, err := a.awaitDemand(ctx, &demand{}, func(string) {
 		if f.progress.Load().hindered {
@@ -111,8 +131,9 @@ func (a *Archiver) Drain() {
 		}
 	})
 	if err != nil {
-		a.r.Log.Warn("the archive can lack the last writes until marsd runs again", "state", f.progress.Load().text)
+		return f.progress.Load().text
 	}
+	return ""
 }
 
 // Close ends all work. No Job may run.

@@ -3,12 +3,14 @@ package archiver
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"sync/atomic"
 	"time"
 
 	"mars/cluster/internal/archive"
+	"mars/cluster/internal/archive/store"
 	"mars/cluster/internal/past/branch"
 	"mars/cluster/internal/state/progress"
 	"mars/device"
@@ -128,13 +130,13 @@ func (f *follower) step(ctx context.Context) (more bool, err error) {
 	d := f.demand.Load()
 	if f.Pending.Gap == "" && (d != f.served || time.Since(f.collected) >= f.interval()) {
 		if more, err = f.advance(ctx, d); err != nil {
-			return false, cmp.Or(err, f.maintain(ctx))
+			return false, cmp.Or(err, f.maintain(ctx, err))
 		}
 	}
 	if f.Pending.ID != "" {
 		more, err = true, f.storePart(ctx)
 	}
-	return more, cmp.Or(err, f.maintain(ctx))
+	return more, cmp.Or(err, f.maintain(ctx, err))
 }
 
 // connect opens and lists the target, unless that has been done.
@@ -150,7 +152,9 @@ func (f *follower) connect(ctx context.Context) error {
 		}
 		f.writer = w
 	}
-	if f.listed && !f.failed {
+	// A target that refuses uploads is listed once, when that has ended. One that throttles needs no listing.
+	refused := store.IsRefusal(f.problem)
+	if f.failed = f.failed && !(refused && store.IsTemporary(f.problem)); f.listed && (!f.failed || refused) {
 		return nil
 	}
 	_, err := f.list(ctx)
@@ -352,6 +356,9 @@ func (f *follower) show() {
 	}
 	if f.problem != nil {
 		s.Problem, p.text = f.problem.Error(), f.problem.Error()
+	}
+	if errors.Is(f.problem, store.ErrFull) {
+		s.Problem += "; " + fullAdvice
 	}
 	f.publish(f.link(), s)
 	f.progress.Store(p)

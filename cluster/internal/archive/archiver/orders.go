@@ -27,7 +27,13 @@ import (
 
 // Job carries out archive.Job.
 func (a *Archiver) Job(ctx context.Context, o archive.Order, r job.Run) (archive.Stored, error) {
+	if o.Force {
+		o.Choices = archive.Choices{Full: true, Create: true, Shorten: true}
+	}
 	result, err := a.carryOut(ctx, o, r.Progress)
+	if errors.Is(err, store.ErrFull) {
+		err = fmt.Errorf("%w; %s", err, fullAdvice)
+	}
 	if strings.HasPrefix(filepath.Base(o.AccessFile), archive.OrderFilePrefix) {
 		a.wg.Go(func() { // marsadm removes it, unless it was killed. After a reload the next marsd needs it
 			if wait.Sleep(a.ctx, time.Minute) == nil {
@@ -66,11 +72,16 @@ func (a *Archiver) carryOut(ctx context.Context, o archive.Order, progress func(
 		return none, fmt.Errorf("%s does not write to %s, only to %s", a.r.Node, o.Target,
 			strings.Join(lists.Map(a.file.all(), func(t target) string { return t.Target }), ", "))
 	case o.Action == archive.Off:
-		return none, a.switchOff(o.Target)
+		var result archive.Stored
+		if set && cmp.Or(o.Target, t.Target) == t.Target {
+			progress("marsd stores the last writes")
+			result.Stale = a.drainForEnd(ctx, t)
+		}
+		return result, a.switchOff(o.Target)
 	case o.Action == archive.Set && set && t.Key != (archive.Key{}).Fingerprint() && file.Key == "" && !o.Plain:
 		return none, errEncrypted(t.Target)
-	case o.Action == archive.Set && o.Policy.Lock < t.Policy.Lock && !o.Force:
-		return none, job.NeedsForce.Errorf("the archive has --lock %s: give that again; --force shortens or ends it for new moments", input.FormatSpan(t.Policy.Lock))
+	case o.Action == archive.Set && o.Policy.Lock < t.Policy.Lock && !o.Shorten:
+		return none, job.NeedsForce.Errorf("the archive has --lock %s: give that again; --shorten shortens or ends it for new moments", input.FormatSpan(t.Policy.Lock))
 	case o.Action == archive.Set:
 		return none, a.set(ctx, settings{Target: o.Target, Policy: o.Policy, Interval: o.Interval}, file.Access, o)
 	case o.Action != archive.BackUp:
@@ -84,27 +95,38 @@ func (a *Archiver) carryOut(ctx context.Context, o archive.Order, progress func(
 	return a.backUp(ctx, o, file.Access, progress)
 }
 
+const fullAdvice = "add space, or delete old moments with marsadm archive prune TARGET SPAN --force"
+
 func errEncrypted(target string) error {
 	return fmt.Errorf("%s is encrypted: give --key FILE, or --no-encryption to go on without it", target)
 }
 
 // open returns a writer that has listed its target. A target that this node has written before has to exist, and each one
 // keeps its encryption, unless the order says otherwise.
-func (a *Archiver) open(ctx context.Context, s settings, access archive.Access, o archive.Order) (*writer, error) {
+func (a *Archiver) open(ctx context.Context, s settings, access archive.Access, o archive.Order, progress func(string)) (*writer, error) {
 	t, known := a.file.find(func(t target) bool { return t.Target == s.Target })
 	if known && !o.Plain && access.Key == "" && t.Key != (archive.Key{}).Fingerprint() {
 		return nil, errEncrypted(s.Target)
 	}
 	if s.Dir == "" {
-		s.Dir, s.Former = t.Dir, t.Former
+		s.Dir, s.Former, s.Identities = t.Dir, t.Former, t.Identities
+	}
+	exists := s.Dir != ""
+	if !exists {
+		s.Identities, exists = a.knownByOthers(s.Target)
 	}
 	t.settings = s
 	w, err := a.newWriter(t, access)
 	if err != nil {
 		return nil, err
 	}
-	if o.Force || !known && s.Dir == "" {
-		err = w.store.Create(ctx)
+	if o.Action == archive.BackUp { // a follower repeats its steps itself
+		w.store = store.Retrying(w.store, store.RetryLimit, progress)
+	}
+	if o.Create || !exists {
+		if err = w.store.Create(ctx); err == nil {
+			err = w.bind(ctx, nil)
+		}
 	}
 	if err == nil {
 		var listed *archive.Archive
@@ -112,8 +134,8 @@ func (a *Archiver) open(ctx context.Context, s settings, access archive.Access, 
 			err = errEncrypted(s.Target)
 		}
 	}
-	if errors.Is(err, store.ErrNoArchive) && known {
-		err = job.NeedsForce.Errorf("%w; --force begins a new one there", err)
+	if errors.Is(err, store.ErrNoArchive) && o.Action != "" {
+		err = job.NeedsForce.Errorf("%w; --create writes there anyway", err)
 	}
 	if err != nil {
 		w.store.Close()
@@ -125,7 +147,7 @@ func (a *Archiver) open(ctx context.Context, s settings, access archive.Access, 
 // set begins or changes the continuous archive. After an error the former one goes on. orders is held.
 func (a *Archiver) set(ctx context.Context, s settings, access archive.Access, o archive.Order) error {
 	a.unfollow()
-	w, err := a.open(ctx, s, access, o)
+	w, err := a.open(ctx, s, access, o, nil)
 	if err != nil {
 		return err
 	}
@@ -139,7 +161,7 @@ func (a *Archiver) set(ctx context.Context, s settings, access archive.Access, o
 			return err
 		}
 	}
-	if o.Force { // the target can have damage that only reading finds
+	if o.Full { // the target can have damage that only reading finds
 		w.Day, w.Step, w.Pending, w.Cursor = image{}, image{}, image{}, cursor{}
 	}
 	w.Pruned, w.Locked, w.Gap = cmp.Or(w.Pruned, a.cfg.Now()), time.Time{}, ""
@@ -236,7 +258,7 @@ const lagPolls = 10
 
 // backUp stores an image of the present. It completes an interrupted one first. orders is held.
 func (a *Archiver) backUp(ctx context.Context, o archive.Order, access archive.Access, progress func(string)) (result archive.Stored, err error) {
-	w, err := a.open(ctx, settings{Target: o.Target}, access, o)
+	w, err := a.open(ctx, settings{Target: o.Target}, access, o, progress)
 	if err != nil {
 		return result, err
 	}
@@ -249,7 +271,7 @@ func (a *Archiver) backUp(ctx context.Context, o archive.Order, access archive.A
 		}
 		return err
 	}
-	if w.parts.End() > 0 && !o.Force {
+	if w.parts.End() > 0 && !o.Full {
 		if err := finish(); w.Pending.ID != "" {
 			return result, err
 		}
@@ -268,7 +290,7 @@ func (a *Archiver) backUp(ctx context.Context, o archive.Order, access archive.A
 	if result.Stale == "" {
 		next.Time = timeline.Later(next.Time, asked.Truncate(time.Microsecond))
 	}
-	if o.Force {
+	if o.Full {
 		w.Day, w.Step = image{}, image{}
 	}
 	if result.Full, err = w.begin(image{state: next, Kind: archive.Backup, Gap: gapBackup}); err == nil {
@@ -277,8 +299,8 @@ func (a *Archiver) backUp(ctx context.Context, o archive.Order, access archive.A
 	if err != nil {
 		return result, err
 	}
-	if result.At, result.Time, result.Bytes = next.At.String(), next.Time, w.uploaded; o.Force {
-		result.Full = "--force asks for it"
+	if result.At, result.Time, result.Bytes = next.At.String(), next.Time, w.uploaded; o.Full {
+		result.Full = "the command asks for it"
 	}
 	a.publish(schema.BackedUp.Of(a.r.Res, a.r.Node),
 		schema.ArchiveState{Target: o.Target, Oldest: stampOf(w.Oldest), From: stampOf(next.Time), To: stampOf(next.Time), At: result.At})

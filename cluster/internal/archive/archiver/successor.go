@@ -42,7 +42,7 @@ func (a *Archiver) ServeSuccessor(peer string, w io.Writer) error {
 	if err != nil {
 		return err
 	}
-	t.Former = t.chains()
+	t.Former, access.Credentials = t.chains(), access.Credentials.Renewed()
 	return json.NewEncoder(w).Encode(handover{t.settings, access})
 }
 
@@ -72,7 +72,10 @@ func (a *Archiver) succeed() error {
 	if json.Unmarshal(answer.Bytes(), &l) != nil || !l.Settings.valid(string(a.r.Res)) {
 		return errors.New("the settings of the archive are not valid")
 	}
-	err := a.set(ctx, l.Settings, l.Access, archive.Order{Plain: true}) // it creates no target
+	var err error
+	if l.Access.Credentials, err = l.Access.Credentials.Adopt(a.cfg.SecretDir); err == nil {
+		err = a.set(ctx, l.Settings, l.Access, archive.Order{Plain: true}) // it creates no target
+	}
 	if err != nil {
 		a.publish(a.link(), schema.ArchiveState{Target: l.Settings.Target, Problem: err.Error()})
 	}

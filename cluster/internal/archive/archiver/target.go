@@ -21,6 +21,7 @@ import (
 	"mars/internal/sys/vfs"
 	"mars/internal/sys/wait"
 	"mars/logfile"
+	"mars/symlinktree"
 )
 
 // settings are what set-archive has ordered for a target. A target of backups has only its name.
@@ -30,6 +31,8 @@ type settings struct {
 	Policy   archive.Policy
 	Interval time.Duration
 	Former   []string // see archive.Facts
+
+	Identities []string `json:",omitempty"` // that are accepted under this name; several for disks that alternate
 }
 
 // target is what this node knows about one target. It is saved after each upload, so the store can be ahead of it by
@@ -135,12 +138,17 @@ func (a *Archiver) filePath() string {
 	return filepath.Join(a.r.Root, schema.Archives.Of(a.r.Res, a.r.Node).Path)
 }
 
-func (a *Archiver) loadTargets() {
-	var stored storedTargets
-	text, err := vfs.ReadFile(a.r.FS, a.filePath(), maxFile)
+// readTargets reads the file of a resource of this node.
+func (a *Archiver) readTargets(res symlinktree.Resource) (stored storedTargets, _ error) {
+	text, err := vfs.ReadFile(a.r.FS, filepath.Join(a.r.Root, schema.Archives.Of(res, a.r.Node).Path), maxFile)
 	if err == nil && (json.Unmarshal(text, &stored) != nil || stored.Version != fileVersion) {
-		stored, err = storedTargets{}, errors.New("it is damaged, or of a later release")
+		return storedTargets{}, errors.New("it is damaged, or of a later release")
 	}
+	return stored, err
+}
+
+func (a *Archiver) loadTargets() {
+	stored, err := a.readTargets(a.r.Res)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		a.r.Log.Error("cannot read the targets of archives", logkey.Path, a.filePath(), logkey.Err, err)
 	}

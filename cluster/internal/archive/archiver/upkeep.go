@@ -5,19 +5,21 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"errors"
 	"maps"
 	"slices"
 	"time"
 
 	"mars/cluster/internal/archive"
+	"mars/cluster/internal/archive/store"
 	"mars/cluster/internal/past/branch"
 	"mars/cluster/internal/verify/verifystate"
 	"mars/internal/format/schema"
 	"mars/internal/format/timeline"
 )
 
-// maintain stores changed facts, extends locks, and prunes, each when it is due.
-func (f *follower) maintain(ctx context.Context) error {
+// maintain stores changed facts, extends locks, and prunes, each when it is due. failure is the error of the step.
+func (f *follower) maintain(ctx context.Context, failure error) error {
 	if f.failed && !f.older(f.Pruned, time.Hour) { // a full store needs the pruning
 		return nil
 	}
@@ -41,7 +43,8 @@ func (f *follower) maintain(ctx context.Context) error {
 		f.Locked = now
 	}
 	if prune {
-		_, f.pruneErr = a.Prune(ctx, archive.Pruning{Now: f.cfg.Now(), Chains: f.chains(), Live: f.Chain})
+		full := errors.Is(errors.Join(failure, err), store.ErrFull) // new writes matter more than a restore of expired ones
+		_, f.pruneErr = a.Prune(ctx, archive.Pruning{Now: f.cfg.Now(), Chains: f.chains(), Live: f.Chain, AtOnce: full})
 		f.Pruned, f.listed = f.cfg.Now(), false
 	}
 	return cmp.Or(err, f.save())

@@ -67,7 +67,7 @@ func (t *target) chains() []string { return append([]string{t.Chain}, t.Former..
 
 // list lists the target, and forgets what that has lost. So the next objects need only objects that exist.
 func (w *writer) list(ctx context.Context) (*archive.Archive, error) {
-	if err := w.store.Check(ctx); err != nil {
+	if err := w.bind(ctx, w.Identities); err != nil {
 		return nil, err
 	}
 	a, err := archive.Open(ctx, w.store, w.Dir, w.key, time.Time{})

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math/rand/v2"
 	"sync"
 	"sync/atomic"
 	"syscall"
@@ -18,7 +17,7 @@ import (
 const RetryLimit = 5 * time.Minute
 
 const (
-	firstPause     = 200 * time.Millisecond
+	firstPause     = 100 * time.Millisecond
 	longestPause   = 10 * time.Second
 	reportInterval = 30 * time.Second
 	// briefRetry is the limit for errors that usually last: EIO, and a target that has never answered, as with a wrong port.
@@ -66,7 +65,7 @@ func (r *retrying) repeat(ctx context.Context, call func() error) error {
 			r.report(fmt.Sprintf("%v; trying again for up to %s", err, input.FormatDuration((limit - time.Since(began)).Round(time.Second))))
 		}
 		r.mu.Unlock()
-		if err := wait.Sleep(ctx, pause/2+rand.N(pause/2)); err != nil {
+		if err := wait.Sleep(ctx, pause); err != nil {
 			return err
 		}
 		err = call()

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"strings"
+	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -41,4 +42,72 @@ func TestHangingDirectory(t *testing.T) {
 			cancel()
 		}
 	})
+}
+
+// outage is a Store whose Check fails until a time.
+type outage struct {
+	Store
+	err   error
+	until time.Time
+}
+
+func (o *outage) Check(context.Context) error {
+	if time.Now().Before(o.until) {
+		return o.err
+	}
+	return nil
+}
+
+func TestRetrying(t *testing.T) {
+	for _, c := range []struct {
+		err          error
+		answered     bool
+		lasts, takes time.Duration
+	}{
+		{serverError{"SlowDown", 503}, false, 4 * time.Minute, 4 * time.Minute},
+		{cause(syscall.ECONNREFUSED), true, time.Hour, RetryLimit},
+		{cause(syscall.ECONNREFUSED), false, time.Hour, briefRetry},
+		{fileError(syscall.ESTALE), true, time.Minute, time.Minute},
+		{serverError{"AccessDenied", 403}, true, time.Hour, 0},
+		{serverError{"XMinioStorageFull", 507}, true, time.Hour, 0},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			o, reports, began := &outage{err: c.err}, 0, time.Now()
+			s := Retrying(o, RetryLimit, func(string) { reports++ })
+			if c.answered {
+				s.Check(t.Context())
+			}
+			o.until = began.Add(c.lasts)
+			err := s.Check(t.Context())
+			if took := time.Since(began); errors.Is(err, c.err) == (c.lasts == c.takes) || took < c.takes || took > c.takes+longestPause ||
+				(reports == 0) != (c.takes == 0) || reports > 11 {
+				t.Errorf("%+v: %v after %v and %d reports", c, err, took, reports)
+			}
+		})
+	}
+}
+
+// The fault of one file is not that of the mount, and a full directory says so.
+func TestFaultsOfDirectory(t *testing.T) {
+	ctx, fsys := t.Context(), crashfs.New(1)
+	s, _ := Open("/a/b", Credentials{}, fsys, time.Now)
+	if err := errors.Join(s.Create(ctx), s.Put(ctx, "r/c/o", []byte("x"), time.Time{}), s.Put(ctx, "r/@eaDir/o", nil, time.Time{})); err != nil {
+		t.Fatal(err)
+	}
+	list, _, err := s.List(ctx, "r")
+	if len(list) != 1 {
+		t.Fatal(list, err)
+	}
+	unmounted, _ := Open("/b", Credentials{}, fsys, time.Now)
+	if err := unmounted.Read(ctx, list[0], make([]byte, 1), 0); !IsTemporary(err) || unlessMissing(err) == nil {
+		t.Errorf("without the mount: %v", err)
+	}
+	fsys.Inject(crashfs.Fault{Ops: crashfs.OpWrite, Err: syscall.EDQUOT})
+	if err := s.Put(ctx, "r/c/p", []byte("x"), time.Time{}); !errors.Is(err, ErrFull) {
+		t.Errorf("above the quota: %v", err)
+	}
+	fsys.Inject(crashfs.Fault{Ops: crashfs.OpOpen, Err: syscall.EIO})
+	if err := s.Read(ctx, list[0], make([]byte, 1), 0); !errors.Is(err, ErrUnreadable) {
+		t.Errorf("a damaged file: %v", err)
+	}
 }

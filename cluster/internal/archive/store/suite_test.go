@@ -18,6 +18,8 @@ import (
 	"mars/cluster/internal/archive/store/storetest"
 	"mars/internal/sys/lists"
 	"mars/internal/sys/vfs"
+	"mars/internal/testkit/realnode/seaweed"
+	"mars/internal/testkit/testutil"
 )
 
 func TestMain(m *testing.M) {
@@ -158,6 +160,21 @@ func TestSuite(t *testing.T) {
 			suite(t, store.Retrying(s.Open(t), store.RetryLimit, func(string) {}))
 		})
 	}
+}
+
+func TestSuiteOnSeaweedFS(t *testing.T) {
+	if testutil.Long(t); os.Geteuid() != 0 {
+		testutil.Skip(t, "needs root")
+	}
+	srv := seaweed.Start(t, testutil.Loopback(), t.TempDir(), false)
+	c := store.Credentials{Endpoint: "http://" + srv.Address, ID: seaweed.ID, Secret: seaweed.Secret}
+	t.Run("names", func(t *testing.T) { suite(t, open(t, "s3://backups/mars", c)) })
+	must(t, srv.Client.MakeBucket(t.Context(), "versions", minio.MakeBucketOptions{ObjectLocking: true}))
+	s := open(t, "s3://versions", c)
+	suite(t, s)
+	versionSuite(t, s, func(name string) {
+		must(t, srv.Client.RemoveObject(t.Context(), "versions", name, minio.RemoveObjectOptions{}))
+	})
 }
 
 func TestRefusalsOfBucket(t *testing.T) {

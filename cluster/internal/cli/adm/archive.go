@@ -28,7 +28,7 @@ var (
 	optKey = textOption(option{name: "key", value: "FILE", nonEmpty: true, strict: true, complete: files,
 		help: "a key that archive key has made"})
 	optCredentials = textOption(option{name: "credentials", value: "FILE", nonEmpty: true, complete: files,
-		help: "the variables AWS_* for a bucket (the environment)"})
+		help: "variables AWS_* or profiles for a bucket (the environment)"})
 	optNoEncryption = switchOption(option{name: "no-encryption", help: "write to a bucket without a key"})
 	optLock         = newOption(0, input.Span, option{name: "lock", value: "SPAN", strict: true, complete: offer("30d"),
 		help: "nobody can delete a moment from the bucket for so long"})
@@ -42,7 +42,10 @@ var (
 	optAs   = textOption(option{name: "as", value: "RES", strict: true, help: "make this new resource in the pools"})
 	optRead = switchOption(option{name: "read", help: "check: read all data"})
 
-	targetOptions = uses(optKey, optCredentials, optNoEncryption)
+	optCreate  = switchOption(option{name: "create", help: "accept an empty or another target in the place of a known one"})
+	optShorten = switchOption(option{name: "shorten", help: "accept a shorter span, --daily or --lock"})
+
+	targetOptions = uses(optKey, optCredentials, optNoEncryption, optFull.withHelp("store all blocks again"), optCreate)
 	sourceOptions = uses(optKey, optCredentials, optResource, optBranch, optStoredBefore, optAt)
 )
 
@@ -51,9 +54,9 @@ func archiveVerbs() []verb {
 		name: "backup", args: "RES TARGET", suggestFor: "send backup-create",
 		help: "store the present content in a directory or s3://BUCKET/PREFIX",
 		about: "It covers all volumes at one moment, while clients go on. The next backup of this host to the same target stores only " +
-			"the changes; --force stores all blocks. For that the host keeps a hidden snapshot, which set-archive RES TARGET off " +
+			"the changes. To find them the host keeps a hidden snapshot, which set-archive RES TARGET off " +
 			"deletes. A bucket needs --key or --no-encryption, and --credentials or the variables AWS_*. " +
-			"Backups stay until archive prune TARGET SPAN.",
+			"Backups stay until archive prune TARGET SPAN. --force means --full and --create, and accepts a host that lags.",
 		example:  "marsadm backup r0 /backup",
 		options:  targetOptions,
 		complete: files,
@@ -62,9 +65,10 @@ func archiveVerbs() []verb {
 		help: "store every write there, and keep it for a span like 7d",
 		about: "This host uploads an image, and then the new writes after each --interval. Choose a secondary. " +
 			"Its past is the queue during an outage of the target, so a host without retention gets one hour. " +
-			"Marks stay beyond the span. --force stores all blocks again. off ends it, and deletes nothing in the target.",
+			"Marks stay beyond the span. --force means --full, --create and --shorten. " +
+			"off stores the last writes, ends the archive, and deletes nothing in the target.",
 		example:  "marsadm set-archive r0 s3://backups/mars 7d --daily 90 --key writer.key",
-		options:  uses(targetOptions, optDaily, optLock, optInterval),
+		options:  uses(targetOptions, optDaily, optLock, optInterval, optShorten),
 		complete: files,
 		json:     true,
 	}), {
@@ -97,7 +101,8 @@ func archiveVerbs() []verb {
 
 // target returns a target to write to, with targetOptions.
 func (s *session) target(name string) archiveops.Target {
-	return archiveops.Target{Name: name, KeyFile: optKey.of(s), CredentialsFile: optCredentials.of(s), NoEncryption: optNoEncryption.of(s)}
+	return archiveops.Target{Name: name, KeyFile: optKey.of(s), CredentialsFile: optCredentials.of(s), NoEncryption: optNoEncryption.of(s),
+		Choices: archive.Choices{Full: optFull.of(s), Create: optCreate.of(s)}}
 }
 
 // source returns a target to read from, with sourceOptions.
@@ -115,7 +120,7 @@ func backup(ctx context.Context, j *job) error {
 
 func setArchive(ctx context.Context, j *job, w setting.ArchiveWish) error {
 	if w.Off {
-		for _, o := range uses(targetOptions, optDaily, optLock, optInterval) {
+		for _, o := range uses(targetOptions, optDaily, optLock, optInterval, optShorten) {
 			if o.given(j) {
 				j.Warn("--%s has no effect on set-archive off", o.name)
 			}
@@ -123,7 +128,9 @@ func setArchive(ctx context.Context, j *job, w setting.ArchiveWish) error {
 		return archiveops.Off(ctx, j.Session, w.Target)
 	}
 	policy := archive.Policy{Keep: w.Keep, Daily: optDaily.of(j), Lock: optLock.of(j)}
-	return archiveops.Set(ctx, j.Session, j.target(w.Target), policy, optInterval.of(j))
+	target := j.target(w.Target)
+	target.Shorten = optShorten.of(j)
+	return archiveops.Set(ctx, j.Session, target, policy, optInterval.of(j))
 }
 
 // onResource runs a function like a verb with a resource, for a command that needs the tree only in some of its forms.
@@ -168,7 +175,7 @@ var archiveForms = []form{
 	{word: "key"},
 	{word: "list", options: uses(optStoredBefore), suggestFor: "backup-list"},
 	{word: "open", options: uses(optAt, optBranch, optWritable, optStoredBefore)},
-	{word: "prune", options: uses(optDaily), suggestFor: "prune forget"},
+	{word: "prune", options: uses(optDaily, optBranch), suggestFor: "prune forget"},
 	{word: "wait"},
 }
 

@@ -1,0 +1,29 @@
+package archive
+
+import (
+	"context"
+	"slices"
+)
+
+// pruneOtherKeys prunes chains of other keys by their names alone: those that a chain of this key has continued, by its
+// policy and marks, and those that the caller names with a span. notes has the newest facts first.
+func (a *Archive) pruneOtherKeys(ctx context.Context, o Pruning, notes []noted, result *Pruned) error {
+	for _, c := range a.others {
+		next := slices.IndexFunc(notes, func(n noted) bool { return slices.Contains(n.facts.Former, c.Name) })
+		named := slices.Contains(o.Chains, c.Name)
+		// Without a key, a note does not prove its origin.
+		continued := next >= 0 && (named || o.Chains == nil && a.key.signer != nil)
+		n := notes[max(next, 0)]
+		if n.err != nil || !continued && (!named || o.Policy.Keep == 0) {
+			continue
+		}
+		p := pruner{Pruning: o, Chain: c, result: result, needed: make(map[*entry]bool)}
+		if !o.AtOnce { // this key cannot sign a notice there, so the objects stay longer instead
+			p.AtOnce, p.Now = true, o.Now.Add(-noticePeriod)
+		}
+		if err := p.run(ctx, n.facts, false); err != nil {
+			return err
+		}
+	}
+	return nil
+}

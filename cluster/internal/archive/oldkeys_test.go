@@ -1,0 +1,47 @@
+package archive
+
+import (
+	"testing"
+	"time"
+
+	"mars/internal/format/timeline"
+)
+
+// A chain of another key expires only in favour of a whole moment, and if its successor or the caller names it.
+func TestOldKeyExpires(t *testing.T) {
+	for _, c := range []struct {
+		name  string
+		age   time.Duration
+		stays bool
+	}{
+		{"continued", 9 * testDay, false}, {"named", 9 * testDay, false}, {"young", 7*testDay + time.Hour, true},
+		{"marked", 9 * testDay, true}, {"unrelated", 9 * testDay, true}, {"no moment", 9 * testDay, true},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			w := newAuthor(t, 1, 8*blockSize)
+			w.key, w.chain = Key{}, NewChainName("a", Key{})
+			w.days(1)
+			w.note(Facts{})
+			old, facts := *w, Facts{Policy: Policy{Keep: 7 * testDay}, Former: []string{w.chain}}
+			w.key, w.chain, w.now = sampleKey(t), NewChainName("a", sampleKey(t)), w.now.Add(c.age)
+			o := Pruning{Now: w.now}
+			switch c.name {
+			case "marked":
+				facts.Marks = map[string]string{"m": old.tip.At.String()}
+			case "named":
+				facts.Former, o.Chains, o.Policy = nil, facts.Former, facts.Policy
+			case "unrelated":
+				facts.Former, o.Policy = nil, facts.Policy
+			}
+			if w.note(facts); c.name != "no moment" {
+				w.image(Day, moment{})
+			}
+			_, err := w.open().Prune(t.Context(), o)
+			if must(t, err); c.stays {
+				must(t, restore(t, old.open(), timeline.Moment{}, old.tip.data))
+			} else if left := w.open().OtherKeys; left != nil {
+				t.Errorf("%q has not expired", left)
+			}
+		})
+	}
+}
