@@ -107,6 +107,29 @@ func (e *entry) openOrLost(ctx context.Context) (*object, error) {
 
 // openWith is open with a first request for so many bytes.
 func (e *entry) openWith(ctx context.Context, first int64) (*object, error) {
+	o, err := anyVersion(ctx, e, func(v *entry) (*object, error) { return v.openVersion(ctx, first) })
+	if err == nil {
+		o.entry = e // locks and deletions need all versions
+	}
+	return o, err
+}
+
+// anyVersion reads an object. After a fault it tries the other uploads that a bucket keeps under its name.
+func anyVersion[T any](ctx context.Context, e *entry, read func(*entry) (T, error)) (T, error) {
+	value, fault := read(e)
+	if isFault(fault) && e.lost == nil {
+		for _, stored := range store.OtherVersions(ctx, e.chain.archive.store, e.stored) {
+			other := *e
+			other.stored = stored
+			if value, err := read(&other); !isFault(err) {
+				return value, err
+			}
+		}
+	}
+	return value, fault
+}
+
+func (e *entry) openVersion(ctx context.Context, first int64) (*object, error) {
 	signature := []byte(e.chain.archive.key.sign(e.stored.Name) + "\n")
 	for n := first; ; n *= 16 {
 		head, err := e.read(ctx, 0, min(n, e.stored.Size, maxHeader))
@@ -135,7 +158,16 @@ func (e *entry) openWith(ctx context.Context, first int64) (*object, error) {
 }
 
 // readBlobs returns the blobs [from, to) as they are stored, after one request and a check of their hashes.
-func (o *object) readBlobs(ctx context.Context, from, to int) (list [][]byte, err error) {
+func (o *object) readBlobs(ctx context.Context, from, to int) ([][]byte, error) {
+	return anyVersion(ctx, o.entry, func(v *entry) ([][]byte, error) {
+		if v == o.entry {
+			return o.readVersion(ctx, from, to)
+		}
+		return (&object{entry: v, Header: o.Header, start: o.start}).readVersion(ctx, from, to)
+	})
+}
+
+func (o *object) readVersion(ctx context.Context, from, to int) (list [][]byte, err error) {
 	var off, end int64
 	for i, b := range o.Blobs[:to] {
 		if end += b.Size; i < from {

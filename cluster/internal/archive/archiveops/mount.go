@@ -1,12 +1,14 @@
 package archiveops
 
 import (
+	"context"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 
 	"mars/cluster/internal/admin/control"
+	"mars/cluster/internal/archive/store"
 	"mars/internal/format/input"
 	"mars/internal/sys/vfs"
 )
@@ -26,11 +28,23 @@ var networkType = input.Pattern(`^(fuse\.)?(ceph|cifs|davfs|glusterfs|lustre|nfs
 // mountOf returns the zero mount for a bucket, for the root file system, and if the tables cannot be read.
 func mountOf(s *control.Session, target string) mount {
 	fstab, _ := vfs.ReadFile(s.Env.FS, "/etc/fstab", 1<<20)
+	if len(fstab) == 0 {
+		return mount{}
+	}
 	mounted, err := os.ReadFile("/proc/self/mounts")
 	if err != nil {
 		return mount{}
 	}
 	return findMount(string(fstab), string(mounted), target)
+}
+
+// belowMissingMount reports whether a command would create a target below a mount point that is not mounted.
+func belowMissingMount(ctx context.Context, s *control.Session, target string) bool {
+	if !mountOf(s, target).missing {
+		return false
+	}
+	dir, err := store.Open(target, store.Credentials{}, s.Env.FS, s.Env.Now)
+	return err == nil && dir.Check(ctx) != nil
 }
 
 func findMount(fstab, mounted, target string) mount {

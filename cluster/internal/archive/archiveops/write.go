@@ -70,7 +70,7 @@ func (t Target) forWriting(ctx context.Context, s *control.Session) (string, arc
 		err = &refusal.UsageError{Reason: "a bucket needs --key FILE, or --no-encryption", Hint: "marsadm archive key DIR makes a key"}
 	case filepath.IsLocal(below):
 		err = refusal.New("name a directory on another file system", "%s is inside the tree", name)
-	case !t.Create && !s.Force && mountOf(s, name).missing:
+	case !t.Create && !s.Force && belowMissingMount(ctx, s, name):
 		err = refusal.New("mount it; --create writes there anyway", "%s is in /etc/fstab, and not mounted", mountOf(s, name).dir)
 	default:
 		err = checkHost(ctx, s)

@@ -154,7 +154,8 @@ func (f *follower) connect(ctx context.Context) error {
 	}
 	// A target that refuses uploads is listed once, when that has ended. One that throttles needs no listing.
 	refused := store.IsRefusal(f.problem)
-	if f.failed = f.failed && !(refused && store.IsTemporary(f.problem)); f.listed && (!f.failed || refused) {
+	f.failed = f.failed && !(refused && store.IsTemporary(f.problem)) || errors.Is(f.problem, store.ErrNoArchive)
+	if f.listed && (!f.failed || refused) {
 		return nil
 	}
 	_, err := f.list(ctx)

@@ -54,6 +54,8 @@ func (s *memoryStore) request() (end func()) {
 
 func (s *memoryStore) Check(context.Context) error { return nil }
 
+func (s *memoryStore) Bind(context.Context, []string) (string, error) { return "", nil }
+
 func (s *memoryStore) Put(_ context.Context, name string, data []byte, until time.Time) error {
 	defer s.request()()
 	if s.refused != nil && s.refused(name) {

@@ -64,17 +64,15 @@ func (q Query) cut(list []Object) []Object {
 	return list
 }
 
-// OtherVersions returns the other uploads under the name of an object, oldest first. One of them can replace a damaged object.
+// OtherVersions returns the later uploads under the name of a listed object, oldest first. One of them can replace a damaged object.
 func OtherVersions(ctx context.Context, s Store, o Object) []Object {
-	if len(o.versions) == 1 {
+	if len(o.versions) < 2 {
 		return nil
 	}
 	list, _, _ := s.Select(ctx, Query{Prefix: o.Name, eachVersion: true}) // after an error the damage stands
 	list = lists.Filter(list, func(v Object) bool { return v.Name == o.Name })
 	if slices.Reverse(list); len(list) < 2 {
 		return nil
-	} else if o.versions == nil { // it was read by its name, which leads to the newest one
-		return list
 	}
 	return list[1:]
 }
