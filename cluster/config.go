@@ -82,6 +82,8 @@ type Config struct {
 	// DiskPatience is how long a role change waits for a disk that completes no writes, and how long a stopping marsd
 	// waits for a slow one. They go on without it: the log has everything.
 	DiskPatience time.Duration
+	// DiskDeadline is how long a disk may give no answer until it counts as failed; 0: the default.
+	DiskDeadline time.Duration
 
 	FS  vfs.FS
 	Now func() time.Time // wall clock; tests make it jump
@@ -178,6 +180,7 @@ func DefaultConfig(root, node string) Config {
 		VerifyRate:    100 << 20,
 		IndexMemory:   128 << 20,
 		DiskPatience:  20 * time.Second,
+		DiskDeadline:  device.DefaultEngineConfig().DiskDeadline,
 
 		NBDDeadTimeout: kernel.DefaultConfig().DeadConn,
 
@@ -246,6 +249,9 @@ func (c *Config) Validate() error {
 	}
 	if err := c.checkSnapshotDir(); err != nil {
 		bad("snapshot directory %q: %w", c.SnapshotDir, err)
+	}
+	if c.DiskDeadline != 0 && c.DiskDeadline < time.Millisecond {
+		bad("disk deadline %v is less than 1ms", c.DiskDeadline)
 	}
 	if c.LogRotateSize < 0 {
 		bad("log rotate size %d is negative", c.LogRotateSize)

@@ -40,7 +40,7 @@ func (w *worker) attach(ctx context.Context) (func(), error) {
 		return nil, err
 	}
 	w.hold.EndStale()
-	disk, err := device.OpenDisk(w.FS, in.Disk)
+	disk, err := w.OpenDisk(in.Disk)
 	if err != nil {
 		return nil, errors.Join(err, w.own.publishClosedEnd(ctx))
 	}
@@ -115,6 +115,7 @@ func (w *worker) attach(ctx context.Context) (func(), error) {
 		WritebackBytes: w.n.writebackBytes(),
 		IndexLimit:     max(minIndex, int(w.cfg.IndexMemory/device.ExtentBytes)),
 		FullSync:       w.cfg.SyncSizes,
+		DiskDeadline:   w.cfg.DiskDeadline,
 		AtMark:         w.atMark,
 		Events:         w.onEngineEvent,
 	}, from, end.Offset)

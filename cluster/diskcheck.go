@@ -72,7 +72,7 @@ func (d *checkedDisk) justDecided(s *symlinktree.Snapshot) bool {
 // checkClosed compares a disk before an incremental sync. The sync copies only the regions that have changed
 // according to the logs, so the rest has to be what this node has written.
 func (d *checkedDisk) checkClosed(in *plan.Intent) error {
-	disk, err := device.OpenDisk(d.FS, in.Disk)
+	disk, err := d.OpenDisk(in.Disk)
 	if err != nil {
 		return err
 	}

@@ -31,7 +31,7 @@ func (w *worker) steerKeptState(s *symlinktree.Snapshot) {
 
 // openWithoutEngine is keptstate.Config.Open.
 func (d *checkedDisk) openWithoutEngine(s *symlinktree.Snapshot, in plan.Intent, l volume.Layout) (disk *device.Disk, replaced bool, err error) {
-	if disk, err = device.OpenDisk(d.FS, in.Disk); err != nil {
+	if disk, err = d.OpenDisk(in.Disk); err != nil {
 		return nil, false, err
 	}
 	if d.DiscardZeroes(in.Disk) {

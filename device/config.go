@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"time"
 
+	"mars/device/internal/disk"
 	"mars/device/internal/report"
 	"mars/internal/format/emptymap"
 	"mars/internal/format/extent"
@@ -129,7 +130,8 @@ type EngineConfig struct {
 	// how long writers wait for StartBypass or StartLogging after a failure of the log, while writeback makes no
 	// progress; 0: they get EIO at once
 	DirectPatience time.Duration
-	FullPatience   time.Duration // how long the disk must be full before writers that wait for it get ENOSPC. Default 10 s
+	FullPatience   time.Duration // how long the disk must be full or give errors until that is a DiskFailure. Default 10 s
+	DiskDeadline   time.Duration // how long it may give no answer until then. Default 30 s
 	FullFails      bool          // writers get ENOSPC at once when the log has no space, because StartBypass will not be called
 	// TRIM and WRITE_ZEROES are logged as zero payloads, and only whole sectors are written, for the original's readers
 	ZeroesAsWrites bool
@@ -160,6 +162,7 @@ func DefaultEngineConfig() EngineConfig {
 		RotateTimeout:  30 * time.Second,
 		CloseTimeout:   time.Minute,
 		HoldPatience:   5 * time.Second,
+		DiskDeadline:   disk.DefaultDeadline,
 		FullPatience:   10 * time.Second,
 	}
 }
@@ -198,7 +201,7 @@ func (c EngineConfig) Validate() error {
 	bad(c.Durability < DurabilityFlush || c.Durability > DurabilityNone, "unknown %v", c.Durability)
 	bad(c.WritebackAge < 0 || c.WritebackBytes < 0 || c.WritebackJobs < 0 || c.SyncInterval < 0 || c.RetryMin < 0 ||
 		c.RetryMax < c.RetryMin || c.RotateTimeout < 0 || c.CloseTimeout < 0 || c.HoldPatience < 0 ||
-		c.DirectPatience < 0 || c.RepairInterval < 0,
+		c.DirectPatience < 0 || c.RepairInterval < 0 || c.DiskDeadline < 0,
 		"negative interval, or RetryMax below RetryMin")
 	return errors.Join(errors.Join(errs...), c.Throttle.Validate())
 }

@@ -1,6 +1,9 @@
 package device
 
 import (
+	"cmp"
+	"time"
+
 	"mars/device/internal/disk"
 	"mars/internal/sys/vfs"
 	"mars/logfile"
@@ -25,6 +28,12 @@ const MinDiskSize = disk.MinSize
 
 // OpenDisk opens path exclusively. It never creates a disk.
 func OpenDisk(fsys vfs.FS, path string) (*Disk, error) { return disk.Open(fsys, path) }
+
+// OpenDiskWithin is OpenDisk with another deadline than the default of EngineConfig.DiskDeadline. It holds for the opening
+// and for each call on the disk. A disk that was closed while a call hung cannot be opened before that call has returned.
+func OpenDiskWithin(fsys vfs.FS, path string, deadline time.Duration) (*Disk, error) {
+	return disk.OpenWithin(fsys, path, cmp.Or(deadline, disk.DefaultDeadline))
+}
 
 // Evidence recognises the disk of a resource when it is opened again, by digests of sampled blocks.
 type Evidence = disk.Evidence

@@ -157,10 +157,8 @@ func TestFullPoolBlocksNoClient(t *testing.T) {
 func TestTrimMakesRoomOnFullDisk(t *testing.T) {
 	e := fullDisk(t, nil)
 	must(t, e.Submit(ops(nbd.Op{Kind: nbd.OpTrim, Off: 8 << 20, Len: 3 << 20})))
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
-	defer cancel()
-	must(t, e.WriteBack(ctx))
-	testutil.WaitFor(t, testutil.Patience, "the disk no longer counts as full", func() bool { return e.Status().DiskErr == nil })
+	awaitSoundDisk(t, e)
+	must(t, e.WriteBack(t.Context()))
 	p := make([]byte, 16<<20)
 	_, err := e.disk.ReadAt(p, 0)
 	must(t, err)
@@ -173,14 +171,13 @@ func TestTrimMakesRoomOnFullDisk(t *testing.T) {
 func TestWritersOfFullDiskGetAnError(t *testing.T) {
 	e := fullDisk(t, func(c *EngineConfig) { c.IndexLimit = 256 })
 	var err error
-	for i := int64(0); err == nil && i < 64; i++ {
-		err = e.Submit(ops(nbd.Op{Off: 12<<20 + i*8192, Data: []byte("more")}))
+	for i := int64(0); err == nil && i < 256; i++ {
+		err = e.Submit(ops(nbd.Op{Off: 12<<20 + i*8, Data: []byte("more")}))
 	}
 	wantErr(t, err, syscall.ENOSPC, "is full")
 	must(t, e.Submit(ops(nbd.Op{Kind: nbd.OpTrim, Off: 8 << 20, Len: 3 << 20})))
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
-	defer cancel()
-	must(t, e.WriteBack(ctx))
+	awaitSoundDisk(t, e)
+	must(t, e.WriteBack(t.Context()))
 	must(t, e.Submit(ops(nbd.Op{Off: 12 << 20, Data: []byte("more")})))
 }
 

@@ -17,7 +17,7 @@ func (e *Engine) Progress() int64 { return e.wb.Progress() }
 
 // DiskSize is the present size of the first disk in bytes, or the last known one if it cannot be read.
 func (e *Engine) DiskSize() int64 {
-	disk.Refresh(e.disk)
+	disk.TryRefresh(e.disk)
 	return disk.FirstSize(e.disk)
 }
 
@@ -62,7 +62,7 @@ func (e *Engine) waitWrittenBack(ctx context.Context, failFast bool) error {
 			return true, nil
 		}
 		_, err := e.replay.State()
-		return err != nil, nil
+		return err != nil, e.rep.FailureErr()
 	}); err != nil {
 		return fmt.Errorf("resource %s: repair of the dirty zone, which needs the log up to %d: %w",
 			e.cfg.Resource, e.wb.DirtyZoneEnd(), err)

@@ -51,6 +51,7 @@ type Engine struct {
 	idx        *extent.Index
 	wb         *writeback.Writeback
 	grow       grower
+	prober     prober
 	diskWriter *disk.Writer
 	rep        *report.Reporter
 
@@ -93,7 +94,7 @@ func openEngine(ctx context.Context, cfg EngineConfig, from logfile.Position, di
 	}
 	e.assemble(from, dirtyEnd, beforeOverwrite)
 	follower{e}.limitLayers()
-	for _, loop := range []func(){e.writes.Run, e.replay.Run, e.wb.Run} {
+	for _, loop := range []func(){e.writes.Run, e.replay.Run, e.wb.Run, e.prober.run} {
 		e.wg.Go(loop)
 	}
 	return e, nil

@@ -41,7 +41,7 @@ func (e *Engine) assemble(from logfile.Position, dirtyEnd int64, beforeOverwrite
 		Report: e.rep, Index: e.idx, Logs: logs, Disk: cfg.Disk, Writer: e.diskWriter, Journal: cfg.Journal, Lineage: cfg.Lineage,
 		Age: cfg.WritebackAge, Jobs: cfg.WritebackJobs, Window: pagecache.Window(cfg.PageCache), RetryMin: cfg.RetryMin,
 		RetryMax:     cfg.RetryMax,
-		HoldPatience: cfg.HoldPatience, FullPatience: cfg.FullPatience,
+		HoldPatience: cfg.HoldPatience, FullPatience: cfg.FullPatience, FailurePatience: cfg.failurePatience(),
 		LogFailed: func(w *logfile.Writer, err error) error { return e.logging.Fail(w, err) },
 		LogFull:   func() bool { full, _ := e.logging.Failure(); return full },
 		Primary:   func() bool { return !e.inMode(Idle, Replaying) },
@@ -74,12 +74,18 @@ func (e *Engine) assemble(from logfile.Position, dirtyEnd int64, beforeOverwrite
 		Host: cfg.Host, Now: cfg.Now, MaxRecord: cfg.MaxRecord, LogFill: cfg.LogFill, ZeroesAsWrites: cfg.ZeroesAsWrites,
 		SyncAlways: cfg.Durability == DurabilityAlways, SyncNever: cfg.Durability == DurabilityNone, SyncInterval: cfg.SyncInterval,
 		RotateTimeout: cfg.RotateTimeout, DirectPatience: cfg.DirectPatience, FullFails: cfg.FullFails, Granule: cfg.FullSync.Fine,
-		Size:       e.Size,
-		CheckRange: e.checkRange,
-		Draining:   func() bool { return e.inMode(Draining) },
-		Started:    func() { e.setMode(Logging) },
-		Failed:     e.setLogFailed,
+		DiskDeadline: cfg.DiskDeadline,
+		Size:         e.Size,
+		CheckRange:   e.checkRange,
+		Draining:     func() bool { return e.inMode(Draining) },
+		Started:      func() { e.setMode(Logging) },
+		Failed:       e.setLogFailed,
 	})
 	e.bypass = logging.NewBypass(e.logging)
 	e.writes = logging.NewRouter(e.logging, e.bypass)
+	e.prober = prober{e: e, suspect: make(chan struct{}, 1)}
+	disk.Watch(cfg.Disk, cfg.DiskDeadline, e.prober.hangChanged)
+	if disk.Hang(cfg.Disk) != nil {
+		e.prober.hangChanged()
+	}
 }

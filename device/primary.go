@@ -91,7 +91,8 @@ func (e *Engine) Rotate(name logfile.Name) error {
 }
 
 // StopLogging ends the primary role: it refuses further writes, writes everything back and publishes the exact
-// position. If ctx ends first, writeback goes on in the background, and another call waits for it again.
+// position. If ctx ends first, writeback goes on in the background, and another call waits for it again. If the disk
+// has failed, the log is closed and complete nevertheless, and the error wraps ErrDiskFailed.
 func (e *Engine) StopLogging(ctx context.Context) error {
 	e.ctl.Lock()
 	defer e.ctl.Unlock()
@@ -143,6 +144,9 @@ func (e *Engine) StartBypass(ctx context.Context, name logfile.Name, announce fu
 		return e.rep.StateErr(op, "engine is "+mode.String())
 	}
 	if err := e.logging.MayWrite(name); err != nil {
+		return fmt.Errorf("%s: %w", op, err)
+	}
+	if err := e.rep.FailureErr(); err != nil {
 		return fmt.Errorf("%s: %w", op, err)
 	}
 	if mode == Logging {

@@ -10,6 +10,7 @@ import (
 	"mars/device/internal/report"
 	"mars/internal/format/extent"
 	"mars/internal/format/position"
+	"mars/internal/sys/wait"
 	"mars/logfile"
 )
 
@@ -26,6 +27,7 @@ func (e *Engine) ReadAt(p []byte, off int64) error {
 		err = e.reader.ReadAt(e.ctx, p, off)
 	}
 	if err != nil {
+		wait.TrySend(e.prober.suspect)
 		e.rep.ReadFailed(e.disk.Path(), e.idx.End(), err)
 		return fmt.Errorf("%w: resource %s: %v", syscall.EIO, e.cfg.Resource, err)
 	}

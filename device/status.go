@@ -58,6 +58,7 @@ type Status struct {
 	LogEnd, LogDurable int64
 
 	Extents    int   // held in the index
+	IndexLimit int   // most extents in the index
 	DirtyBytes int64 // device bytes that the disk lacks (zeroed ranges excluded)
 	LogBacklog int64 // log bytes between Applied and IngestEnd
 
@@ -66,6 +67,8 @@ type Status struct {
 	ReplayErr error // *logfile.TornError or *logfile.CorruptError: replay stopped there
 	DiskErr   error // writeback or a full sync is failing and being retried, or the last read of a client failed
 	LogErr    error // this node's log failed
+	// DiskFailure is set while the disk cannot be used; DiskErr is set then, too.
+	DiskFailure *DiskFailure
 	// LastFault is the last error of the disk since OpenEngine, even if the disk has worked since; nil: none.
 	LastFault  *DiskFault
 	LogFull    bool // LogErr is a lack of space
@@ -85,7 +88,7 @@ func (e *Engine) Counters() Counters { return readCounters(&e.rep.Counters) }
 
 // Status returns a snapshot.
 func (e *Engine) Status() Status {
-	s := Status{Size: e.Size(), Counters: readCounters(&e.rep.Counters)}
+	s := Status{Size: e.Size(), IndexLimit: e.cfg.IndexLimit, Counters: readCounters(&e.rep.Counters)}
 	s.Replay, s.ReplayErr = e.replay.State()
 	s.LastFault = e.rep.LastFault()
 	torn := e.replay.Torn()
@@ -102,6 +105,9 @@ func (e *Engine) Status() Status {
 	e.mu.Unlock()
 	if lost := disk.Truncated(e.disk); lost != nil {
 		s.DiskErr = lost
+	}
+	if s.DiskFailure = e.diskFailure(); s.DiskErr == nil && s.DiskFailure != nil {
+		s.DiskErr = s.DiskFailure.Err
 	}
 	if s.DiskErr == nil {
 		s.DiskErr = e.rep.LastReadError()

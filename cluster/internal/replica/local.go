@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"mars/cluster/local"
+	"mars/device"
 	"mars/internal/format/schema"
 	"mars/internal/sys/logkey"
 	"mars/logfile"
@@ -18,6 +19,7 @@ import (
 type Local struct {
 	*local.Replica
 	DiskPatience  time.Duration          // see cluster.Config
+	DiskDeadline  time.Duration          // see cluster.Config
 	DiscardZeroes func(disk string) bool // see cluster.Config
 	// Confirmed reports whether all members have sent their links or are silent, and the disk still counts as the replica.
 	Confirmed func(*symlinktree.Snapshot) bool
@@ -30,6 +32,11 @@ type Transition = func(ctx context.Context) (apply func(), err error)
 
 // Chain returns the logs; nil while they are closed.
 func (r *Local) Chain() *logfile.Chain { c, _ := r.Storage(); return c }
+
+// OpenDisk opens a disk with the deadline of this node.
+func (r *Local) OpenDisk(path string) (*device.Disk, error) {
+	return device.OpenDiskWithin(r.FS, path, r.DiskDeadline)
+}
 
 // Path returns the path of a file that this node keeps for the resource.
 func (r *Local) Path(row schema.Row2[symlinktree.Resource, string, string]) string {

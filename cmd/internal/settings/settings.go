@@ -158,6 +158,7 @@ func (s *Settings) logFlags(f *pflag.FlagSet) {
 		"KiB a second that large writes of a resource keep when they are slowed down most")
 	f.Var(duration(&c.WritebackAge), "writeback-age",
 		"dirty data older than this goes to the disk; under load a primary waits up to ten times as long")
+	f.Var(duration(&c.DiskDeadline), "disk-deadline", "a disk that gives no answer for so long counts as failed")
 	f.Var(wordList(&c.DiscardZeroes, checkDiskPattern), "discard-zeroes",
 		"disks that read zeroes after a discard although the kernel does not say so, as patterns like /dev/ssd/*; "+
 			"TRIM frees their space. Thin volumes and disks with an efficient command for zeroes need none")

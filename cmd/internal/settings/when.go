@@ -37,6 +37,7 @@ var When = map[string]string{
 	"write-throttle-start-percent": "large writes should become slower before the log space is full",
 	"write-throttle-end-percent":   "with `write-throttle-start-percent`",
 	"write-throttle-ratelimit-kb":  "with `write-throttle-start-percent`",
+	"disk-deadline":                "storage pauses longer, as in a path failover",
 	"writeback-age":                "the disk should be up to date earlier, or get fewer writes",
 	"discard-zeroes":               "TRIM does not free space of the disk",
 	"page-cache": "clients without a cache read what they have just written, " +

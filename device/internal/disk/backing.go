@@ -10,11 +10,13 @@ import (
 	"sync"
 	"sync/atomic"
 	"syscall"
+	"time"
 
 	"golang.org/x/sys/unix"
 
 	"mars/internal/format/volume"
 	"mars/internal/sys/imagelock"
+	"mars/internal/sys/pagecache"
 	"mars/internal/sys/vfs"
 )
 
@@ -31,8 +33,11 @@ var (
 // MinSize is the smallest disk that Open accepts, in bytes.
 const MinSize = 4096
 
-// backing is the disk of one volume: a block device or a regular file, which no other process uses.
+// backing is the disk of one volume: a block device or a regular file, which no other process uses. Its
+// methods named Blocking have no deadline.
 type backing struct {
+	calls
+	key    diskKey
 	name   string // path before links were followed
 	volume string
 	// inUse is held for reading during I/O on a further volume, and for writing once that is removed.
@@ -52,10 +57,11 @@ type backing struct {
 	noWait      atomic.Bool // the kernel does not support RWF_NOWAIT here
 	noSyncRange bool        // nor sync_file_range; openBacking finds out
 	zeroing     zeroing
-	cache       cache
+	account     *pagecache.File // in the budget of the page cache
 	direct      directFile
 	writes      writeGate
 	inMemory    bool   // a file on tmpfs
+	remote      bool   // see isRemote
 	pool        uint64 // device number of the pool of a thin volume, else 0
 
 	// flushMu is held for reading during sync_file_range, which may get the only report of a lost write.
@@ -65,7 +71,7 @@ type backing struct {
 }
 
 // openBacking opens path exclusively.
-func openBacking(fsys vfs.FS, path string) (_ *backing, err error) {
+func openBacking(fsys vfs.FS, path string, deadline time.Duration) (_ *backing, err error) {
 	name, label := path, path
 	var f vfs.File
 	defer func() {
@@ -111,12 +117,16 @@ func openBacking(fsys vfs.FS, path string) (_ *backing, err error) {
 		label += " (" + path + ")"
 	}
 	d := &backing{name: name, path: path, label: label, file: f, fd: -1, block: block, inMemory: vfs.InMemory(f),
-		failedFlushes: new(atomic.Uint64)}
+		failedFlushes: new(atomic.Uint64), key: keyOf(fsys, name)}
+	d.watchCalls(deadline)
 	d.lostFrom.Store(math.MaxInt64)
 	if h, ok := f.(vfs.Fd); ok {
 		d.fd = int(h.Fd())
+		d.remote = !block && isRemote(d.fd)
 		if sys, ok := st.Sys().(*syscall.Stat_t); ok && block {
-			d.uuid = uuidIn(sysfsDir(sys.Rdev))
+			d.uuid, d.stat = uuidIn(sysfsDir(sys.Rdev)), sysfsDir(sys.Rdev)+"stat"
+		} else if ok {
+			d.stat = sysfsDir(sys.Dev) + "stat"
 		}
 		// O_EXCL does not protect regular files, a lock does. Block devices get none: udev locks them while it probes them.
 		if !block {
@@ -138,7 +148,7 @@ func openBacking(fsys vfs.FS, path string) (_ *backing, err error) {
 		err = unix.SyncFileRange(d.fd, 0, 1, unix.SYNC_FILE_RANGE_WRITE)
 		d.noSyncRange = err != nil && !errors.Is(err, unix.EINTR)
 	}
-	if err := d.refresh(); err != nil {
+	if err := d.refreshBlocking(); err != nil {
 		return nil, err
 	}
 	d.probeZeroing()
@@ -172,8 +182,8 @@ func resolve(fsys vfs.FS, path string, hops int) (string, error) {
 	return to, nil
 }
 
-// refresh reads the size again: volumes can grow while they are open.
-func (d *backing) refresh() error {
+// refreshBlocking reads the size again.
+func (d *backing) refreshBlocking() error {
 	n, err := d.file.Size()
 	if err != nil {
 		return d.errorf("size of disk %s: %w", d.label, err)
@@ -185,8 +195,8 @@ func (d *backing) refresh() error {
 // Size is the length in bytes when it was last read.
 func (d *backing) Size() int64 { return d.size.Load() }
 
-// ReadAt fills p or fails.
-func (d *backing) ReadAt(p []byte, off int64) (int, error) {
+// readBlocking fills p or fails.
+func (d *backing) readBlocking(p []byte, off int64) (int, error) {
 	n, err := d.file.ReadAt(p, off)
 	if n == len(p) {
 		return n, nil
@@ -199,14 +209,22 @@ func (d *backing) ReadAt(p []byte, off int64) (int, error) {
 
 // TryReadAt fills p if all of it is in the page cache. Otherwise it returns false without waiting for the disk.
 func (d *backing) TryReadAt(p []byte, off int64) bool {
+	if !d.inMemory {
+		d.account.Keep(off)
+	}
+	return d.readCached(p, off) == len(p)
+}
+
+// readCached fills the start of p as far as the page cache has it, and returns that length.
+func (d *backing) readCached(p []byte, off int64) int {
 	if d.inMemory { // tmpfs lacks RWF_NOWAIT
 		n, _ := d.file.ReadAt(p, off)
-		return n == len(p)
+		return n
 	}
-	if d.fd < 0 || d.noWait.Load() {
-		return false
+	// A miss starts a read ahead, which waits if the queue of the device is full.
+	if d.fd < 0 || d.noWait.Load() || d.reading.Hang() != nil || d.writing.Hang() != nil {
+		return 0
 	}
-	d.cache.account.Keep(off)
 	for {
 		n, err := unix.Preadv2(d.fd, [][]byte{p}, off, unix.RWF_NOWAIT)
 		switch {
@@ -215,24 +233,24 @@ func (d *backing) TryReadAt(p []byte, off int64) bool {
 		case errors.Is(err, unix.EOPNOTSUPP), errors.Is(err, unix.ENOSYS), errors.Is(err, unix.EINVAL):
 			d.noWait.Store(true)
 		}
-		return err == nil && n == len(p)
+		return max(n, 0)
 	}
 }
 
-// WriteAt writes all of p or fails.
-func (d *backing) WriteAt(p []byte, off int64) (int, error) {
+// writeBlocking writes all of p or fails.
+func (d *backing) writeBlocking(p []byte, off int64) (int, error) {
 	if err := d.checkWrite(off, len(p)); err != nil {
 		return 0, err
 	}
 	d.writes.enter(cachedWrite)
 	defer d.writes.leave()
 	n, err := d.file.WriteAt(p, off)
-	d.cache.account.Add(off, int64(n))
+	d.account.Add(off, int64(n))
 	return d.writeResult(n, err, off, len(p))
 }
 
-// WritevAt writes the concatenation of bufs or fails.
-func (d *backing) WritevAt(bufs [][]byte, off int64) (int, error) {
+// writevBlocking writes the concatenation of bufs or fails.
+func (d *backing) writevBlocking(bufs [][]byte, off int64) (int, error) {
 	want := 0
 	for _, b := range bufs {
 		want += len(b)
@@ -243,7 +261,7 @@ func (d *backing) WritevAt(bufs [][]byte, off int64) (int, error) {
 	d.writes.enter(cachedWrite)
 	defer d.writes.leave()
 	n, err := d.file.WritevAt(bufs, off)
-	d.cache.account.Add(off, int64(n))
+	d.account.Add(off, int64(n))
 	return d.writeResult(n, err, off, want)
 }
 
@@ -251,7 +269,7 @@ func (d *backing) WritevAt(bufs [][]byte, off int64) (int, error) {
 // truncated.
 func (d *backing) checkWrite(off int64, n int) error {
 	if d.fd >= 0 && !d.block {
-		if err := d.refresh(); err != nil {
+		if err := d.refreshBlocking(); err != nil {
 			return err
 		}
 	}
@@ -266,6 +284,7 @@ func (d *backing) checkWrite(off int64, n int) error {
 
 // writeResult makes a short write an error.
 func (d *backing) writeResult(n int, err error, off int64, want int) (int, error) {
+	d.answers.Add(1)
 	if err == nil && n != want {
 		err = io.ErrShortWrite
 	}
@@ -276,7 +295,10 @@ func (d *backing) writeResult(n int, err error, off int64, want int) (int, error
 }
 
 // flush makes completed writes durable, and counts a failure.
-func (d *backing) flush() error {
+func (d *backing) flush() error { return d.writing.Run(d.flushBlocking) }
+
+func (d *backing) flushBlocking() error {
+	defer d.answers.Add(1)
 	d.flushMu.Lock()
 	defer d.flushMu.Unlock()
 	if err := d.file.Datasync(); err != nil {
@@ -293,9 +315,14 @@ const (
 )
 
 func (d *backing) fileRange(off, length int64, flags int) error {
+	return d.writing.Run(func() error { return d.fileRangeBlocking(off, length, flags) })
+}
+
+func (d *backing) fileRangeBlocking(off, length int64, flags int) error {
 	if d.fd < 0 || d.noSyncRange {
 		return nil
 	}
+	defer d.answers.Add(1)
 	d.flushMu.RLock()
 	defer d.flushMu.RUnlock()
 	for {
@@ -311,9 +338,8 @@ func (d *backing) fileRange(off, length int64, flags int) error {
 	}
 }
 
-// Close closes the disk without a flush.
-func (d *backing) Close() error {
-	d.cache.close()
+func (d *backing) closeBlocking() error {
+	d.noWait.Store(true) // another file can get the number of the descriptor
 	d.direct.close()
 	if err := d.file.Close(); err != nil {
 		return d.errorf("close disk %s: %w", d.label, err)

@@ -5,11 +5,13 @@ import (
 	"fmt"
 	"iter"
 
+	"mars/internal/format/volume"
 	"mars/logfile"
 )
 
 // Cycle writes the ranges that BeginCycle was called with. Its methods may be called concurrently, for ranges that do
-// not overlap.
+// not overlap. Write, StartWriteOut and WaitWriteOut do not return while the disk hangs, which saves a switch of goroutines
+// for each of them. So the caller runs them in goroutines that it can leave behind.
 type Cycle struct{ w *Writer }
 
 // ExpectWrites removes the ranges that the next cycle fills from the map of empty ranges. It is called before the end of
@@ -46,6 +48,23 @@ func (c Cycle) Write(p []byte, off int64) error {
 	c.w.dev.emptyTracker().writing(off, int64(len(p)))
 	_, err := c.w.dev.write(p, off, (*backing).writeRun)
 	return err
+}
+
+// StartWriteOut is Disk.StartWriteOut.
+func (c Cycle) StartWriteOut(off, length int64) error { return c.fileRange(off, length, startWriteOut) }
+
+// WaitWriteOut is Disk.WaitWriteOut.
+func (c Cycle) WaitWriteOut(off, length int64) error { return c.fileRange(off, length, waitWriteOut) }
+
+func (c Cycle) fileRange(off, length int64, flags int) error {
+	return c.w.dev.eachDisk(off, length, func(b *backing, p volume.Piece) error {
+		call, err := b.writing.Begin()
+		if err != nil {
+			return err
+		}
+		defer b.writing.End(call)
+		return b.fileRangeBlocking(p.Off, p.Len, flags)
+	})
 }
 
 // Zero makes a range read as zeroes. hole: the space need not stay allocated. It calls between after each step of a

@@ -20,6 +20,10 @@ const minDirectWrite = 512 << 10
 
 // readDirect reads with O_DIRECT. Where the file system does not support that, it drops the cached pages first.
 func (d *backing) readDirect(p []byte, off int64) (int, error) {
+	return d.readWithin(p, off, (*backing).readDirectBlocking)
+}
+
+func (d *backing) readDirectBlocking(p []byte, off int64) (int, error) {
 	if f := d.direct.open(d.fd); f != nil {
 		whole := p
 		if len(p)%directAlign != 0 {
@@ -32,21 +36,26 @@ func (d *backing) readDirect(p []byte, off int64) (int, error) {
 		case n >= len(p):
 			return len(p), nil
 		case err == io.EOF:
-			return 0, fmt.Errorf("read disk %s at %d, length %d: %w", d.label, off, len(p), io.ErrUnexpectedEOF)
+			return 0, d.errorf("read disk %s at %d, length %d: %w", d.label, off, len(p), io.ErrUnexpectedEOF)
 		case !errors.Is(err, syscall.EINVAL):
-			return 0, fmt.Errorf("read disk %s at %d, length %d: %w", d.label, off, len(p), err)
+			return 0, d.errorf("read disk %s at %d, length %d: %w", d.label, off, len(p), err)
 		}
 	}
 	if d.fd >= 0 {
 		pagecache.Drop(d.fd, off, int64(len(p)))
 	}
-	return d.ReadAt(p, off)
+	return d.readBlocking(p, off)
 }
 
-// writeRun is WriteAt for writeback. If the page cache is limited, a large run bypasses it.
+// writeRun is writeBlocking for writeback. If the page cache is limited, a large run bypasses it.
 func (d *backing) writeRun(p []byte, off int64) (int, error) {
-	if len(p) < minDirectWrite || (off|int64(len(p)))%directAlign != 0 || d.cache.account == nil || d.inMemory {
-		return d.WriteAt(p, off)
+	call, err := d.writing.Begin()
+	if err != nil {
+		return 0, err
+	}
+	defer d.writing.End(call)
+	if len(p) < minDirectWrite || (off|int64(len(p)))%directAlign != 0 || d.account == nil || d.inMemory {
+		return d.writeBlocking(p, off)
 	}
 	if err := d.checkWrite(off, len(p)); err != nil {
 		return 0, err
@@ -59,7 +68,7 @@ func (d *backing) writeRun(p []byte, off int64) (int, error) {
 			return d.writeResult(n, err, off, len(p))
 		}
 	}
-	return d.WriteAt(p, off)
+	return d.writeBlocking(p, off)
 }
 
 // writeKind says whether a write bypasses the page cache.

@@ -13,6 +13,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"syscall"
+	"time"
 
 	"mars/internal/format/volume"
 	"mars/internal/sys/pagecache"
@@ -27,28 +28,22 @@ type Disk struct {
 	table  atomic.Pointer[table]
 	budget *pagecache.Budget // may be nil
 	empty  atomic.Pointer[emptyTracker]
+
+	refreshing atomic.Bool // TryRefresh has started a call
 }
 
 // Open opens path exclusively. It never creates a disk.
-func Open(fsys vfs.FS, path string) (*Disk, error) {
-	b, err := openBacking(fsys, path)
+func Open(fsys vfs.FS, path string) (*Disk, error) { return OpenWithin(fsys, path, DefaultDeadline) }
+
+// OpenWithin is Open with another deadline for each call on the disk.
+func OpenWithin(fsys vfs.FS, path string, deadline time.Duration) (*Disk, error) {
+	b, err := openWithin(fsys, path, deadline)
 	if err != nil {
 		return nil, err
 	}
 	d := &Disk{first: b}
 	d.table.Store(&table{disks: []*backing{b}})
 	return d, nil
-}
-
-// Refresh reads the sizes again: disks can grow while they are open.
-func Refresh(d *Disk) (err error) {
-	for _, b := range d.disks() {
-		if d.acquire(b) {
-			err = errors.Join(err, b.refresh())
-			d.release(b)
-		}
-	}
-	return err
 }
 
 // Size is the length in bytes when it was last read. With further volumes it is the first address for which the disk of
@@ -111,9 +106,6 @@ func (d *Disk) write(p []byte, off int64, writeAt func(*backing, []byte, int64) 
 
 // WritevAt writes the concatenation of bufs or fails.
 func (d *Disk) WritevAt(bufs [][]byte, off int64) (int, error) {
-	if d.table.Load().layout == nil {
-		return d.first.WritevAt(bufs, off)
-	}
 	return d.WriteAt(bytes.Join(bufs, nil), off)
 }
 

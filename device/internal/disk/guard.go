@@ -91,12 +91,15 @@ func (g *rangeGuard) endWriteback(off, length int64) {
 }
 
 // beginWrite waits until writeback does not write to some ranges of the chunk, and returns their parts that are not
-// marked. endWrite follows.
-func (c *Chunk) beginWrite(ranges extent.Ranges) extent.Ranges {
+// marked. It fails if that write hangs. endWrite follows.
+func (c *Chunk) beginWrite(ranges extent.Ranges) (extent.Ranges, error) {
 	g := &c.w.guard
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	for slices.ContainsFunc(g.writebacks, ranges.Overlaps) {
+		if err := Hang(c.w.dev); err != nil {
+			return nil, err
+		}
 		g.writeEnded.Wait()
 	}
 	for _, r := range ranges {
@@ -106,7 +109,7 @@ func (c *Chunk) beginWrite(ranges extent.Ranges) extent.Ranges {
 			}
 		}
 	}
-	return c.writing
+	return c.writing, nil
 }
 
 func (c *Chunk) endWrite() {

@@ -6,6 +6,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"mars/device/internal/request"
+	"mars/device/internal/watchdog"
 	"mars/internal/format/volume"
 )
 
@@ -65,6 +66,17 @@ func (d *Disk) test(off, end int64, has func(*backing) bool) (length int64, ok b
 }
 
 func (d *backing) state(off, end int64) (length int64, state request.State) {
+	x, err := watchdog.Do(&d.reading, func() (x request.Extent, _ error) {
+		x.Len, x.State = d.stateBlocking(off, end)
+		return x, nil
+	})
+	if err != nil {
+		return end - off, 0
+	}
+	return x.Len, x.State
+}
+
+func (d *backing) stateBlocking(off, end int64) (length int64, state request.State) {
 	data, err := seek(d.fd, off, unix.SEEK_DATA)
 	switch {
 	case errors.Is(err, unix.ENXIO):
@@ -96,7 +108,7 @@ func Prefetch(d *Disk, off, length int64) {
 	// Only a hint: the read reports errors.
 	_ = d.eachDisk(off, length, func(b *backing, p volume.Piece) error {
 		if b.fd >= 0 {
-			unix.Fadvise(b.fd, p.Off, p.Len, unix.FADV_WILLNEED)
+			advise(&b.reading, func() { unix.Fadvise(b.fd, p.Off, p.Len, unix.FADV_WILLNEED) })
 		}
 		return nil
 	})

@@ -51,8 +51,11 @@ func (w *Writer) Synced(from, to int64) error { return w.dev.forgetLoss(from, to
 // Write gives ranges of the chunk the content p, one after the other. nil stands for zeros, which are discarded. Write
 // leaves out the bytes that replay or writeback has touched.
 func (c *Chunk) Write(ranges extent.Ranges, p []byte) error {
-	untouched := c.beginWrite(ranges)
+	untouched, err := c.beginWrite(ranges)
 	defer c.endWrite()
+	if err != nil {
+		return err
+	}
 	if err := c.w.announceAll(ByFullSync, untouched); err != nil {
 		return err
 	}
@@ -91,7 +94,8 @@ func (c *Chunk) FoundZeroes(ranges extent.Ranges) {
 		return
 	}
 	defer c.endWrite()
-	for _, r := range c.beginWrite(ranges) {
+	untouched, _ := c.beginWrite(ranges) // the map may lack empty ranges
+	for _, r := range untouched {
 		empty.zeroed(0, r.Off, r.Len) // after any failed flush, the page cache can show zeroes that the disk lacks
 	}
 }

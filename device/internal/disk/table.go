@@ -86,6 +86,7 @@ func Map(d *Disk, l volume.Layout, size int64, added map[string]*Disk) (closeUnu
 		switch given, had := added[v.Name], old.find(v.Name); {
 		case given != nil:
 			given.first.volume, given.first.failedFlushes = v.Name, d.first.failedFlushes
+			given.first.owner.Store(d.first.owner.Load())
 			next.disks = append(next.disks, given.first)
 		case had != nil && sameStart(old.layout, v):
 			next.disks = append(next.disks, had)
@@ -103,8 +104,7 @@ func Map(d *Disk, l volume.Layout, size int64, added map[string]*Disk) (closeUnu
 	return func() (err error) {
 		for _, b := range old.disks {
 			if !slices.Contains(next.disks, b) {
-				b.inUse.Lock() // for good: acquire fails from now on
-				err = errors.Join(err, b.Close())
+				err = errors.Join(err, b.closeAfter(b.inUse.Lock)) // locked for good: acquire fails from now on
 			}
 		}
 		return err

@@ -1,7 +1,6 @@
 package disk
 
 import (
-	"fmt"
 	"math"
 	"syscall"
 )
@@ -35,7 +34,7 @@ func (d *backing) truncated() error {
 	if at == math.MaxInt64 {
 		return nil
 	}
-	return fmt.Errorf("%w: disk %s was truncated to %d bytes while in use, the device has %d; what was after that is lost",
+	return d.errorf("%w: disk %s was truncated to %d bytes while in use, the device has %d; what was after that is lost",
 		syscall.EIO, d.label, at, d.deviceSize.Load())
 }
 

@@ -52,6 +52,7 @@ type Writer struct {
 	hold     *Hold // while it is set, no cycle begins; guarded by Turn
 	guard    rangeGuard
 	bypassed bypassWrites
+	hangs    wait.Signal
 
 	zeroedWith atomic.Pointer[table] // that of the last ZeroNewPart
 
@@ -66,6 +67,17 @@ func NewWriter(cfg WriterConfig) *Writer {
 	w.guard.writeEnded.L = &w.guard.mu
 	return w
 }
+
+// HangChanged is called when the result of Hang has changed. It wakes the callers that wait for a Cycle.
+func (w *Writer) HangChanged() {
+	w.hangs.Fire()
+	w.guard.mu.Lock()
+	defer w.guard.mu.Unlock()
+	w.guard.writeEnded.Broadcast()
+}
+
+// NextHangChange returns a channel that the next HangChanged closes.
+func (w *Writer) NextHangChange() <-chan struct{} { return w.hangs.Wait() }
 
 // announce calls the hook for one range.
 func (w *Writer) announce(why Cause, off, length int64) error {

@@ -74,11 +74,11 @@ func (d *backing) zero(ctx context.Context, off, length int64, hole bool, betwee
 	return d.inSteps(ctx, off, end, hole, func(off, to int64) error {
 		err := d.zeroStep(off, to, hole)
 		if err == nil {
-			err = d.fileRange(off, to-off, startWriteOut)
+			err = d.fileRangeBlocking(off, to-off, startWriteOut)
 		}
 		// Wait until the device has the step before, so that reads and flushes never wait for many steps.
 		if err == nil && started < off {
-			err = d.fileRange(started, off-started, waitWriteOut)
+			err = d.fileRangeBlocking(started, off-started, waitWriteOut)
 		}
 		started = off
 		return err
@@ -88,7 +88,7 @@ func (d *backing) zero(ctx context.Context, off, length int64, hole bool, betwee
 // free frees the space of the whole granules in a range, as far as the disk can. It writes no data, so it works on a
 // full disk. The caller uses zero for the rest.
 func (d *backing) free(ctx context.Context, off, length int64) {
-	_ = d.inSteps(ctx, off, off+length, true, func(off, to int64) error { // fails only if ctx ends
+	_ = d.inSteps(ctx, off, off+length, true, func(off, to int64) error { // fails only if ctx ends or the disk hangs
 		z := &d.zeroing
 		switch {
 		case d.fd < 0:
@@ -105,7 +105,7 @@ func (d *backing) free(ctx context.Context, off, length int64) {
 	}, nil)
 }
 
-// inSteps calls do for consecutive parts of a range, and between as zero does.
+// inSteps calls do for consecutive parts of a range, each under the deadline, and between as zero does.
 func (d *backing) inSteps(
 	ctx context.Context, off, end int64, hole bool, do func(off, to int64) error, between func(at int64) error,
 ) error {
@@ -118,7 +118,7 @@ func (d *backing) inSteps(
 			to = min(end, d.stepEnd(off, s.length, hole))
 		}
 		begin := time.Now()
-		if err := do(off, to); err != nil {
+		if err := d.writing.Run(func() error { return do(off, to) }); err != nil {
 			return err
 		}
 		s.finished(to-off, time.Since(begin))
@@ -245,9 +245,10 @@ func (d *backing) overwrite(off, end int64, skipZeroes bool) error {
 		p := buf[:min(end-off, MaxRun-off%MaxRun)]
 		// The error of such a flush may have gone to another process. So drop clean pages, and read from the disk.
 		_ = unix.Fadvise(d.fd, off, int64(len(p)), unix.FADV_DONTNEED)
-		if _, err := d.ReadAt(p, off); err != nil {
+		if _, err := d.readBlocking(p, off); err != nil {
 			return d.writeZeros(off, end) // a write often works where a read has failed
 		}
+		d.answers.Add(1)
 		if err := d.clearBlocks(p, off); err != nil {
 			return err
 		}
@@ -285,7 +286,7 @@ func (d *backing) writeZeros(off, end int64) error {
 			bufs = append(bufs, zeros[:k])
 			n += k
 		}
-		if _, err := d.WritevAt(bufs, off); err != nil {
+		if _, err := d.writevBlocking(bufs, off); err != nil {
 			return err
 		}
 		off += n

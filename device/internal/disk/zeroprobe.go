@@ -117,7 +117,7 @@ func DetectFullPool(d *Disk, err error) error {
 	if err == nil || report.NoSpace(err) || !slices.ContainsFunc(d.disks(), (*backing).poolIsFull) {
 		return err
 	}
-	return fmt.Errorf("%w: the thin pool is full: %v", syscall.ENOSPC, err)
+	return fmt.Errorf("%w: the thin pool is full: %w", syscall.ENOSPC, err)
 }
 
 func (d *backing) poolIsFull() bool {

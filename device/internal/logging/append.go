@@ -1,12 +1,15 @@
 package logging
 
 import (
+	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"sync"
 	"syscall"
 	"time"
 
+	"mars/device/internal/report"
 	"mars/device/internal/request"
 	"mars/internal/format/extent"
 	"mars/logfile"
@@ -155,7 +158,7 @@ func (b *batch) onlyDiscards() bool {
 // reserveExtents reserves room for n extents in the index, and slows the writer down when that fills up. With
 // onlyDiscards it may exceed the limit while the disk is full, because the disk needs them to get space.
 func (l *Log) reserveExtents(n int, onlyDiscards bool) error {
-	throttled := l.idx.ThrottleCost(n) > 0
+	throttled := l.idx.ThrottleCost(n) > 0 && l.rep.Failure() == nil
 	if !throttled && l.idx.TryReserve(n) {
 		return nil
 	}
@@ -166,11 +169,31 @@ func (l *Log) reserveExtents(n int, onlyDiscards bool) error {
 	l.rep.Counters.WriterWaits.Add(1)
 	defer func() { l.rep.Counters.WriterWaited.Add(int64(time.Since(start))) }()
 	if throttled {
-		if err := l.idx.Throttle(l.ctx, n, l.wb.HurryOrFail); err != nil {
+		if err := l.idx.Throttle(l.ctx, n, l.wb.HurryOrFail); err != nil && !errors.Is(err, report.ErrDiskFailed) {
 			return err
 		}
 	}
-	return l.idx.Reserve(l.ctx, n, l.wb.HurryOrFail)
+	for {
+		failure := l.idx.Reserve(l.ctx, n, l.wb.HurryOrFail)
+		if !errors.Is(failure, report.ErrDiskFailed) {
+			return failure
+		}
+		if err := l.awaitDisk(start, failure); err != nil {
+			return err
+		}
+	}
+}
+
+// awaitDisk lets a writer that has waited for room since start go on waiting until a failure of the disk ends, at most
+// until the deadline. For a full disk it fails at once, because a client can pause after ENOSPC.
+func (l *Log) awaitDisk(start time.Time, failure error) error {
+	if report.NoSpace(failure) {
+		return l.wb.NoSpaceError()
+	}
+	ctx, cancel := context.WithDeadlineCause(l.ctx, start.Add(l.cfg.DiskDeadline),
+		fmt.Errorf("%w: resource %s: the index has no room for more writes that the disk lacks: %v", syscall.EIO, l.rep.Resource, failure))
+	defer cancel()
+	return l.rep.Await(ctx, func() (bool, error) { return l.rep.Failure() == nil, nil })
 }
 
 // onAppend returns the function that adds records of an own log to the index. The Writer calls it in log order, when

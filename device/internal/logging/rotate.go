@@ -51,13 +51,13 @@ func (l *Log) Rotate(op string, name logfile.Name) error {
 	return nil
 }
 
-// awaitLayers waits until there are fewer than maxLayers.
+// awaitLayers waits until there are fewer than maxLayers, or the disk has failed.
 func (l *Log) awaitLayers(ctx context.Context) error {
 	ctx, cancel := context.WithTimeoutCause(ctx, l.cfg.RotateTimeout,
 		fmt.Errorf("%d parts of the log wait for writeback to %s", maxLayers, l.cfg.Disk.Path()))
 	defer cancel()
 	defer l.wb.Force()()
 	return l.rep.Await(ctx, func() (bool, error) {
-		return l.idx.Stats().Layers < maxLayers, nil
+		return l.idx.Stats().Layers < maxLayers || l.rep.Failure() != nil, nil
 	})
 }

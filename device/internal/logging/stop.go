@@ -27,7 +27,7 @@ func (l *Log) ShrinkBacklog(ctx context.Context) error {
 		done := l.wb.Force()
 		err := l.rep.Await(ctx, func() (bool, error) {
 			at, _ := l.wb.Position()
-			return l.failed.Load() != nil || !extent.After(end, at), nil
+			return l.failed.Load() != nil || !extent.After(end, at), l.rep.FailureErr()
 		})
 		done()
 		if err != nil {

@@ -240,7 +240,7 @@ func (r *recovery) readLog(ctx context.Context) (cut int64, ended bool, err erro
 	opt := r.options(start, size)
 	for err == nil {
 		n := r.PortionSize()
-		if err = r.idx.Reserve(ctx, n, r.wb.HurryAlways); err != nil {
+		if err = r.idx.Reserve(ctx, n, r.wb.HurryOrFail); err != nil {
 			return 0, false, err
 		}
 		err = r.ingest(ctx, size, opt)

@@ -26,6 +26,7 @@ type Reporter struct {
 	readErr   atomic.Pointer[readFailure]
 	syncErr   atomic.Pointer[readFailure]
 	lastFault atomic.Pointer[DiskFault]
+	failures  failures
 }
 
 // New returns the Reporter of an engine that closes the channel closed when it stops. events may be nil.

@@ -45,7 +45,7 @@ func (w *Writeback) RunCycle() (did, ok bool, due time.Duration) {
 		w.idx.JoinTrims(l, w.cfg.Snapshots.Needs)
 	}
 	journal, err := w.writeLayer(l, full)
-	if !journal {
+	if journal = journal && !report.IsHang(err); !journal {
 		err = disk.DetectFullPool(w.cfg.Disk, err)
 	}
 	if w.ctx.Err() != nil {
@@ -65,6 +65,7 @@ func (w *Writeback) RunCycle() (did, ok bool, due time.Duration) {
 			w.diskFullSince = time.Now()
 		}
 	}
+	w.judgeDisk(err)
 	w.mu.Unlock()
 	pos := l.EndPos()
 	switch {
@@ -96,6 +97,9 @@ func (w *Writeback) writeLayer(l *extent.Layer, full bool) (journal bool, err er
 		w.rep.Log.Warn("cannot store which log the disk has; after a restart one log is checked less strictly", "error", err)
 	}
 	if !l.Empty() {
+		if err := w.awaitJobs(); err != nil {
+			return false, err
+		}
 		// The log must not lose data that the disk has.
 		if err := w.makeDurable(l); err != nil {
 			return false, err

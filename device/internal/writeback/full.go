@@ -37,14 +37,19 @@ func (w *Writeback) DiskFullError() error {
 	if !isDiskFull(w.diskErr) || time.Since(w.diskFullSince) < w.cfg.FullPatience {
 		return nil
 	}
+	return w.NoSpaceError()
+}
+
+// NoSpaceError is the error of a writer that needs the full disk.
+func (w *Writeback) NoSpaceError() error {
 	return fmt.Errorf("%w: resource %s: disk %s is full; make room below it", syscall.ENOSPC, w.rep.Resource, w.cfg.Disk.Path())
 }
 
 // HurryOrFail starts a writeback cycle at once, because a writer waits for room in the index. It returns an error if
-// the disk has been full for Config.FullPatience.
+// the disk has failed.
 func (w *Writeback) HurryOrFail() error {
 	w.Hurry()
-	return w.DiskFullError()
+	return w.rep.FailureErr()
 }
 
 // discardFirst frees the discarded ranges of a layer before its data is written. It only makes room: afterwards the

@@ -21,7 +21,7 @@ func (w *Writeback) AtExactPosition(ctx context.Context, allowed func() error, f
 			return false, err
 		}
 		at, dirtyEnd := w.Position()
-		return dirtyEnd == at.Offset && position.Reached(at, end), nil
+		return dirtyEnd == at.Offset && position.Reached(at, end), w.rep.FailureErr()
 	}
 	try := func() (done bool, err error) {
 		w.cfg.Writer.Turn.Lock()

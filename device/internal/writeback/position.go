@@ -60,7 +60,7 @@ func (w *Writeback) Drain(ctx context.Context) error {
 		w.mu.Lock()
 		defer w.mu.Unlock()
 		cause = errors.Join(w.diskErr, w.journalErr)
-		return !extent.After(end, w.applied), nil
+		return w.unlessFailed(!extent.After(end, w.applied))
 	})
 	if err != nil {
 		return errors.Join(fmt.Errorf("resource %s: writeback: %w", w.rep.Resource, err), cause)
@@ -91,7 +91,7 @@ func (w *Writeback) AwaitExact(ctx context.Context, failFast bool) error {
 		if failFast && cause != nil {
 			return false, errors.New("stopped after a failed cycle")
 		}
-		return w.applied == end, nil
+		return w.unlessFailed(w.applied == end)
 	})
 	if err != nil {
 		return errors.Join(fmt.Errorf("resource %s: writeback: %w", w.rep.Resource, err), cause)

@@ -13,7 +13,6 @@ import (
 
 // run is one write to the disk: neighbouring extents that have data, or a range of zeros.
 type run struct {
-	at       extent.Cursor
 	n        int
 	off, len int64
 	kind     extent.Kind
@@ -55,12 +54,7 @@ func (w *Writeback) writeExtents(out disk.Cycle, l *extent.Layer) error {
 	w.idx.BeginWriteback()
 	pace := w.newPacer(l)
 	for part := range l.Parts(min(cmp.Or(w.cfg.Window, maxWindow), maxWindow)) {
-		src := source{l.Log.Name, part.Extents, w.viewOf(l.Log.Name, part)}
-		err := w.writePart(out, src, pace)
-		if src.view != nil {
-			src.view.Close()
-		}
-		if err != nil {
+		if err := w.writePart(out, &source{log: l.Log.Name, extents: part.Extents, view: w.viewOf(l.Log.Name, part)}, pace); err != nil {
 			return err
 		}
 	}
@@ -69,56 +63,88 @@ func (w *Writeback) writeExtents(out disk.Cycle, l *extent.Layer) error {
 
 // source has extents, and the log from which their payloads are read.
 type source struct {
-	log     logfile.Name
-	extents *extent.Map
+	log logfile.Name
+
+	mu      sync.RWMutex  // held for reading while a job uses the rest, never during a call on the disk
+	extents *extent.Map   // nil after close
 	view    *logfile.View // nil: none
 }
 
-// writePart writes extents in device order, several units at a time.
-func (w *Writeback) writePart(out disk.Cycle, src source, pace *pacer) error {
+// close takes the source away from jobs that are left behind.
+func (s *source) close() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.extents = nil; s.view != nil {
+		s.view.Close()
+	}
+}
+
+// unitAt is nextUnit. The unit is empty at the end of the source.
+func (s *source) unitAt(c extent.Cursor) (unit, extent.Cursor) {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	if s.extents == nil || s.extents.At(c) == nil {
+		return unit{}, c
+	}
+	return nextUnit(s.extents, c)
+}
+
+// writePart writes extents in device order, several units at a time, and closes src. If the disk hangs, it leaves its
+// jobs behind.
+func (w *Writeback) writePart(out disk.Cycle, src *source, pace *pacer) error {
+	defer src.close()
 	ctx, cancel := context.WithCancelCause(w.ctx)
 	defer cancel(nil)
-	units := make(chan unit)
+	units, ended := make(chan unit), make(chan struct{})
 	var wg sync.WaitGroup
 	for range w.cfg.Jobs {
 		wg.Go(func() {
-			buf := disk.Buffers.Get().(*[disk.MaxRun]byte)
-			defer disk.Buffers.Put(buf)
-			var last unit
-			for u := range units {
-				if ctx.Err() != nil {
-					continue
-				}
-				err := w.writeUnit(out, src, u, buf[:])
-				if err == nil {
-					err = w.waitUnit(last)
-				}
-				if err != nil {
-					cancel(err)
-				}
-				last = u
-			}
-			if ctx.Err() == nil {
-				if err := w.waitUnit(last); err != nil {
-					cancel(err)
-				}
+			if err := w.writeUnits(ctx, out, src, units); err != nil {
+				cancel(err)
 			}
 		})
 	}
-	m := src.extents
-	for c := m.First(); m.At(c) != nil && ctx.Err() == nil; {
-		var u unit
-		u, c = nextUnit(m, c)
-		pace.pause(ctx)
-		select {
-		case units <- u:
-			pace.done += u.extents
-		case <-ctx.Done():
+	go func(first extent.Cursor) {
+		for u, c := src.unitAt(first); u.runs > 0 && ctx.Err() == nil; u, c = src.unitAt(c) {
+			pace.pause(ctx)
+			select {
+			case units <- u:
+				pace.done += u.extents
+			case <-ctx.Done():
+			}
 		}
+		close(units)
+		wg.Wait()
+		close(ended)
+	}(src.extents.First())
+	w.jobsEnded = ended
+	if err := w.awaitJobs(); err != nil {
+		return err
 	}
-	close(units)
-	wg.Wait()
 	return context.Cause(ctx)
+}
+
+// writeUnits is one job.
+func (w *Writeback) writeUnits(ctx context.Context, out disk.Cycle, src *source, units <-chan unit) error {
+	buf := disk.Buffers.Get().(*[disk.MaxRun]byte)
+	defer disk.Buffers.Put(buf)
+	var last unit
+	for u := range units {
+		if ctx.Err() != nil {
+			break
+		}
+		if err := w.writeUnit(out, src, u, buf[:]); err != nil {
+			return err
+		}
+		if err := w.waitUnit(out, last); err != nil {
+			return err
+		}
+		last = u
+	}
+	if ctx.Err() != nil {
+		return nil
+	}
+	return w.waitUnit(out, last)
 }
 
 // minViewExtents is the number of extents below which they are read faster one by one than through a mapping.
@@ -137,24 +163,27 @@ func (w *Writeback) viewOf(log logfile.Name, p extent.Part) *logfile.View {
 	return view
 }
 
-func (w *Writeback) writeUnit(out disk.Cycle, src source, u unit, buf []byte) error {
+func (w *Writeback) writeUnit(out disk.Cycle, src *source, u unit, buf []byte) error {
 	c := u.at
 	for range u.runs {
-		var r run
-		r, c = nextRun(src.extents, c)
-		if err := w.writeRun(out, src, r, buf); err != nil {
+		r, next, err := w.loadRun(src, c, buf)
+		if err == nil {
+			err = w.writeRun(out, r, buf)
+		}
+		if err != nil {
 			return err
 		}
+		c = next
 	}
-	return w.cfg.Disk.StartWriteOut(u.off, u.end-u.off)
+	return out.StartWriteOut(u.off, u.end-u.off)
 }
 
 // waitUnit waits until the device has a unit. The zero unit is empty.
-func (w *Writeback) waitUnit(u unit) error {
+func (w *Writeback) waitUnit(out disk.Cycle, u unit) error {
 	if u.runs == 0 {
 		return nil
 	}
-	if err := w.cfg.Disk.WaitWriteOut(u.off, u.end-u.off); err != nil {
+	if err := out.WaitWriteOut(u.off, u.end-u.off); err != nil {
 		return err
 	}
 	w.idx.AddWrittenBack(u.extents)
@@ -164,7 +193,7 @@ func (w *Writeback) waitUnit(u unit) error {
 // nextRun returns the run that starts at c and the place after it.
 func nextRun(m *extent.Map, c extent.Cursor) (run, extent.Cursor) {
 	x := m.At(c)
-	r := run{at: c, n: 1, off: x.Off, len: x.Len, kind: x.Kind}
+	r := run{n: 1, off: x.Off, len: x.Len, kind: x.Kind}
 	c = m.Next(c)
 	for y := m.At(c); y != nil && y.Off == r.off+r.len; y = m.At(c) {
 		if x.HasData() != y.HasData() || (!x.HasData() && y.Kind != x.Kind) || (x.HasData() && r.len+y.Len > disk.MaxRun) {
@@ -177,23 +206,29 @@ func nextRun(m *extent.Map, c extent.Cursor) (run, extent.Cursor) {
 	return r, c
 }
 
-func (w *Writeback) writeRun(out disk.Cycle, src source, r run, buf []byte) error {
-	data := r.kind == extent.Plain || r.kind == extent.Packed
-	if data {
-		buf = buf[:r.len]
-		c := r.at
-		for range r.n {
-			x := src.extents.At(c)
-			if err := w.cfg.Logs.Read(w.ctx, buf[x.Off-r.off:x.End()-r.off], src.log, src.view, x); err != nil {
-				return fmt.Errorf("writeback: %w", err)
-			}
-			c = src.extents.Next(c)
+func (r run) hasData() bool { return r.kind == extent.Plain || r.kind == extent.Packed }
+
+// loadRun is nextRun, and reads the data of the run into buf.
+func (w *Writeback) loadRun(src *source, c extent.Cursor, buf []byte) (run, extent.Cursor, error) {
+	src.mu.RLock()
+	defer src.mu.RUnlock()
+	if src.extents == nil {
+		return run{}, c, context.Canceled
+	}
+	r, next := nextRun(src.extents, c)
+	for i := 0; i < r.n && r.hasData(); i, c = i+1, src.extents.Next(c) {
+		x := src.extents.At(c)
+		if err := w.cfg.Logs.Read(w.ctx, buf[x.Off-r.off:x.End()-r.off], src.log, src.view, x); err != nil {
+			return r, next, fmt.Errorf("writeback: %w", err)
 		}
 	}
-	var err error
+	return r, next, nil
+}
+
+func (w *Writeback) writeRun(out disk.Cycle, r run, buf []byte) (err error) {
 	switch {
-	case data:
-		err = out.Write(buf, r.off)
+	case r.hasData():
+		err = out.Write(buf[:r.len], r.off)
 		w.rep.Counters.WritebackBytes.Add(r.len)
 	default:
 		err = out.Zero(w.ctx, r.off, r.len, r.kind == extent.Discard, func(int64) error {

@@ -39,6 +39,7 @@ type Config struct {
 	RetryMin, RetryMax time.Duration
 	HoldPatience       time.Duration
 	FullPatience       time.Duration
+	FailurePatience    time.Duration // how long errors must last to be a failure of the disk
 
 	// LogFailed is called when the sync of a log that is being written has failed. It returns the error of the cycle.
 	LogFailed func(*logfile.Writer, error) error
@@ -78,14 +79,16 @@ type Writeback struct {
 	hurried atomic.Bool  // the next cycle is wanted at once
 
 	// used only by the holder of Writer.Turn.
-	announced    int64     // end of the dirty zone that was published, in the log of applied
-	waitingSince time.Time // since when clients or a control operation have been waiting for a hold; zero: none is
+	announced    int64         // end of the dirty zone that was published, in the log of applied
+	waitingSince time.Time     // since when clients or a control operation have been waiting for a hold; zero: none is
+	jobsEnded    chan struct{} // closed when the latest jobs have ended; nil: there were none
 
 	mu            sync.Mutex
 	applied       logfile.Position
 	dirtyEnd      int64
 	diskErr       error
 	diskFullSince time.Time // since when diskErr is a lack of space
+	failingSince  time.Time // first error of the disk since the last complete cycle; zero: none
 	journalErr    error
 }
 
@@ -146,7 +149,7 @@ func (w *Writeback) Run() {
 			backoff = w.cfg.RetryMin
 			continue
 		}
-		wait.Sleep(w.ctx, backoff)
+		w.pause(backoff)
 		backoff = min(backoff*2, w.cfg.RetryMax)
 	}
 }

@@ -2,7 +2,9 @@ package snapshot
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"os"
 	"slices"
 	"sync/atomic"
 	"syscall"
@@ -187,7 +189,9 @@ func readDisk(read func(p []byte, off int64) error, p []byte, off, size int64) e
 	if clear(p[n:]); n == 0 {
 		return nil
 	}
-	if err := read(p[:n], off); err != nil {
+	if err := read(p[:n], off); errors.Is(err, os.ErrDeadlineExceeded) {
+		return err // the disk hangs, which says nothing about these blocks
+	} else if err != nil {
 		return fmt.Errorf("%w: %v", ErrUnreadable, err)
 	}
 	return nil

@@ -56,7 +56,7 @@ func openVolumeDisk(r *replica.Local, v volume.Volume, path string) (*device.Dis
 	if path == "" {
 		return nil, fmt.Errorf("the link %s names no disk for it", schema.VolumeDisk.Of(r.Res, r.Node, v.Name).Path)
 	}
-	disk, err := device.OpenDisk(r.FS, path)
+	disk, err := r.OpenDisk(path)
 	if err != nil {
 		return nil, err
 	}

@@ -1,0 +1,54 @@
+package disk
+
+import (
+	"errors"
+	"slices"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"mars/internal/sys/wait"
+)
+
+// Refresh reads the sizes again: disks can grow while they are open.
+func Refresh(d *Disk) (err error) {
+	for _, b := range d.disks() {
+		if d.acquire(b) {
+			err = errors.Join(err, b.refresh())
+			d.release(b)
+		}
+	}
+	return err
+}
+
+// refreshPatience is how long TryRefresh waits.
+const refreshPatience = 200 * time.Millisecond
+
+// TryRefresh is Refresh for callers that must not wait for a disk. The last known sizes can stay.
+func TryRefresh(d *Disk) {
+	if !slices.ContainsFunc(d.disks(), func(b *backing) bool { return b.remote }) {
+		_ = Refresh(d)
+	} else if !d.refreshing.Swap(true) {
+		done := make(chan struct{})
+		go func() {
+			_ = Refresh(d)
+			d.refreshing.Store(false)
+			close(done)
+		}()
+		wait.AtMost(refreshPatience, done)
+	}
+}
+
+func (d *backing) refresh() error {
+	if d.remote {
+		return d.reading.Run(d.refreshBlocking)
+	}
+	return d.refreshBlocking()
+}
+
+// isRemote reports whether the kernel may ask a server for the size of a regular file.
+func isRemote(fd int) bool {
+	local := []uint32{unix.EXT4_SUPER_MAGIC, unix.XFS_SUPER_MAGIC, unix.BTRFS_SUPER_MAGIC, unix.TMPFS_MAGIC, unix.OVERLAYFS_SUPER_MAGIC}
+	var st unix.Statfs_t
+	return unix.Fstatfs(fd, &st) != nil || !slices.Contains(local, uint32(st.Type))
+}
