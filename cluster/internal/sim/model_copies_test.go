@@ -21,7 +21,7 @@ func orderedCopies(m *model, c *command) {
 	if !c.undisturbed {
 		return
 	}
-	t, hosts := c.on.snapshot(), map[string]bool{}
+	t, hosts := c.on.storedTree(), map[string]bool{} // marsd may not have read the order yet
 	for _, n := range m.w.nodes {
 		if r, placed := schema.Placed.Of(res).Get(t).On(n.name); placed && !r.Left || schema.Disk.Of(res, n.name).Exists(t) {
 			hosts[n.name] = true

@@ -75,9 +75,14 @@ func (m *model) limit() string {
 	return ""
 }
 
+// hasCommandSnapshot reports whether a node can have the snapshot of a command. That of a killed one expires.
+func (m *model) hasCommandSnapshot(n *node) bool {
+	store := m.store(n)
+	return store == nil || slices.ContainsFunc(store.List(), func(x snapshot.Info) bool { return x.Temporary && !snapshot.IsInternal(x.Name) })
+}
+
 // unfinished describes an order that is not carried out, or not known to all nodes; "" if there is none.
 func (m *model) unfinished() string {
-	ofCommand := func(x snapshot.Info) bool { return x.Temporary && !snapshot.IsInternal(x.Name) }
 	var members []string
 	for _, n := range m.members() {
 		members = append(members, n.name)
@@ -90,7 +95,7 @@ func (m *model) unfinished() string {
 		if known := symlinktree.Members(t, res); !slices.Equal(known, members) || !schema.Primary.Of(res).Is(t, m.primary().name) {
 			return fmt.Sprintf("%s knows the members %v and the primary %s", n.name, known, n.get(res.PrimaryPath()))
 		}
-		if store := m.store(n); store == nil || slices.ContainsFunc(store.List(), ofCommand) {
+		if m.hasCommandSnapshot(n) {
 			return n.name + " has the snapshot of a killed command"
 		}
 		for _, r := range pool.Replicas(t, res) {
@@ -118,6 +123,7 @@ func (m *model) checkSettles() {
 
 // finishOperations completes the operations that wait for their command. Then the cluster has to come to rest.
 func (m *model) finishOperations() {
+	m.await(settleTime, func() bool { return !slices.ContainsFunc(m.members(), m.hasCommandSnapshot) })
 	p := m.primary()
 	for _, op := range exclusion.Running(p.snapshot(), res) {
 		var c *command

@@ -23,7 +23,8 @@ func (m *model) listedMoments(a *archive.Archive, target string) (list []storedM
 			storedMoment{target, s.To.At.String(), s.Chain.Name, m.everyVersion(), to})
 		for _, name := range slices.Sorted(maps.Keys(m.times)) {
 			if at := m.times[name]; from <= at && at <= to {
-				list = append(list, storedMoment{target, name, s.Chain.Name, m.onAnyBranch(name), at})
+				text := m.w.begin.Add(at).Format(time.RFC3339Nano) // the name ends with the resource
+				list = append(list, storedMoment{target, text, s.Chain.Name, m.onAnyBranch(name), at})
 			}
 		}
 	}

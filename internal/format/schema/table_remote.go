@@ -48,10 +48,11 @@ type OpenedState struct {
 	OpenCount  int64  `json:"open_count,omitempty"`
 	Users      string `json:"users,omitempty"`
 
-	Stalled   bool        `json:"stalled,omitempty"`   // a request waits for long, or has failed at its deadline
-	Refuses   bool        `json:"refuses,omitempty"`   // a write of its present users has lacked the right
-	Probed    value.Stamp `json:"probed,omitempty"`    // ServingState.Began of the handover for which it has tested its line
-	Unreached bool        `json:"unreached,omitempty"` // that test has failed
+	Stalled   bool        `json:"stalled,omitempty"`        // a request waits for long, or has failed at its deadline
+	Refuses   bool        `json:"refuses,omitempty"`        // a write of its present users has lacked the right
+	Probed    value.Stamp `json:"probed,omitempty"`         // ServingState.Began of the handover for which it has tested its line
+	Unreached bool        `json:"unreached,omitempty"`      // that test has failed
+	Counted   uint64      `json:"counted,string,omitempty"` // for this successor the users were counted with the hidden ones
 }
 
 // LiveHandover is the order to hand the role over under open devices.
@@ -70,4 +71,7 @@ type ServingState struct {
 	Handed  value.Stamp `json:"handed,omitempty"`        // of the link primary that a live handover has written
 	Failed  value.Stamp `json:"failed,omitempty"`        // of the order that has failed last
 	Problem string      `json:"problem,omitempty"`       // why the last live handover has failed, or the role does not follow
+
+	Counted uint64 `json:"counted,string,omitempty"` // as in OpenedState, for the device of the primary
+	Stops   bool   `json:"stops,omitempty"`          // marsd is about to stop, so it must not get the role
 }

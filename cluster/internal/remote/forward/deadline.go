@@ -84,7 +84,7 @@ func (c *Client) stall() error {
 
 // noteAnswer updates the health after a request. mu is held.
 func (c *Client) noteAnswer(of kind, err error) {
-	if err == nil && of == c.health.expiredKind {
+	if err == nil && (of == c.health.expiredKind || c.health.expiredKind == kindExtents) {
 		c.health.expired = nil
 	}
 	if of == kindWrite {

@@ -263,6 +263,7 @@ func (g *Gate) enter(s *session) error {
 		case s == nil && time.Now().Before(deadline) && g.rights.mayReturn():
 		case s == nil:
 			g.rights.outdated = true // so that later writes do not wait again
+			g.noteUse()              // only a claim ends that state
 			return errNotWriter
 		case !g.rights.mayTake(s.claim):
 			return errNotWriter

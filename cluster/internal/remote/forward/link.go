@@ -156,7 +156,9 @@ func (c *Client) resume(l *link, sent hello, s *shape) error {
 	if c.ledger.regrant && !sent.Regrant {
 		return errRegrant
 	}
-	c.shape.Store(s)
+	if c.shape.Swap(s).Boot != s.Boot || c.overdue != nil {
+		c.health.expired = nil // its cause was the last primary
+	}
 	c.timer.Stop()
 	c.link, c.problem, c.overdue = l, nil, nil
 	open := c.takeCalls()

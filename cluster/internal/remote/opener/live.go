@@ -29,6 +29,7 @@ type liveState struct {
 	designation symlinktree.Stamp // of this node ...
 	since       time.Time         // ... which has known it since then
 	polls       bool              // a decision depends on the time
+	followed    uint64            // the writer that the last handover has followed
 }
 
 func (l *liveState) stop() {
@@ -62,6 +63,10 @@ func (p *Part) steerLive(s *symlinktree.Snapshot, f *planning.Facts, list []remo
 			l.published = schema.ServingState{}
 		}
 		return
+	}
+	if w.cause == writerMoved && l.followed == p.Gate.Writer() {
+		l.followed, l.published.Problem = 0, w.To+" has returned the role"
+		l.retry.Fail(l.published.Problem, p.Wake)
 	}
 	if w.repeats() && l.retry.Reason() != "" {
 		return
@@ -148,7 +153,9 @@ func (p *Part) advanceHandover(f *planning.Facts, awaitsProbes bool) error {
 	if f.Busy = "hand over"; h.ctx.Err() != nil { // the writes have resumed
 		return h.tooSlow()
 	}
-	p.live.published.Handed = h.began
+	if p.live.published.Handed = h.began; h.cause == writerMoved {
+		p.live.followed = p.Gate.Writer()
+	}
 	p.publishServing() // first: this node can be cut off right after the designation
 	// The link gets the stamp of the start of the handover, so a later designation by marsadm overrides it.
 	if err := p.Tree.SetAt(schema.Primary.Of(p.Res).Path, h.To, h.began); err != nil {

@@ -269,6 +269,7 @@ func (p *Part) publishOwn(s *symlinktree.Snapshot, msgs message.Set) {
 	}
 	state.ID, state.Primary, state.Writes, state.Stale, state.Problem = p.own.id, c.Primary, c.Writes, c.Stale, brief(problem)
 	state.Superseded, state.Stalled, state.Refuses = c.Superseded && !p.own.readOnly, c.Stalled, c.Refuses
+	state.Counted = p.claims.counted
 	p.probe.describe(&state)
 	p.Put(link.To(state))
 }

@@ -44,13 +44,13 @@ type Part struct {
 	Gate    *forward.Gate
 	Devices *devices.Set // they use Route; the worker sets this before the first round
 
-	own        *opening // nil: this node has none
-	problem    error    // why own is missing, or has no device
-	logging    bool     // this node is actual primary
-	live       liveState
-	probe      *probe // nil: no live handover runs
-	claimRetry local.Backoff
-	stop       stopState
+	own     *opening // nil: this node has none
+	problem error    // why own is missing, or has no device
+	logging bool     // this node is actual primary
+	live    liveState
+	probe   *probe // nil: no live handover runs
+	claims  claimState
+	stop    stopState
 
 	publishMu sync.Mutex // held while the link opened-H is changed
 }
@@ -59,7 +59,7 @@ type Part struct {
 func New(cfg Config) *Part {
 	gate := forward.NewGate(cfg.Node, cfg.Patience, cfg.Wake)
 	return &Part{Config: cfg, Gate: gate, Route: &forward.Route{Gate: gate},
-		claimRetry: local.Backoff{Min: 100 * time.Millisecond, Max: 2 * time.Second}, stop: stopState{done: make(chan struct{})},
+		claims: claimState{retry: local.Backoff{Min: 100 * time.Millisecond, Max: 2 * time.Second}}, stop: stopState{done: make(chan struct{})},
 		live: liveState{retry: local.Backoff{Min: time.Minute, Max: time.Hour}}}
 }
 
@@ -101,8 +101,8 @@ func (p *Part) Round(s *symlinktree.Snapshot, f *planning.Facts) (name string, s
 		if name, step = p.ownStep(s, f, list, unused); step == nil {
 			name, step = "grant", p.grant(f)
 		}
-		if step == nil && unused {
-			name, step = "claim-device", p.claim(s, f, list)
+		if step == nil {
+			name, step = "claim-device", p.claim(s, f, list, unused)
 		}
 	}
 	if p.own != nil {
@@ -128,8 +128,9 @@ func (p *Part) publishServing() {
 	state := schema.ServingState{Handed: p.live.published.Handed}
 	if p.logging {
 		state = p.live.published
-		state.Writer = p.Gate.Writer()
+		state.Writer, state.Counted = p.Gate.Writer(), p.claims.counted
 	}
+	state.Stops = p.stop.wanted.Load()
 	if link := schema.Serving.Of(p.Res, p.Node); state != link.Get(p.Tree) && p.Member() {
 		p.Put(link.To(state))
 	}

@@ -3,9 +3,7 @@ package opener
 import (
 	"cmp"
 	"context"
-	"slices"
 
-	"mars/cluster/export"
 	"mars/cluster/internal/remote"
 	"mars/cluster/internal/remote/forward"
 	"mars/cluster/internal/replica"
@@ -61,7 +59,12 @@ func RecordOf(s *symlinktree.Snapshot, r symlinktree.Resource, t *lineage.Tracke
 
 // steerGate opens the gate of a designated primary. The transitions that stop the engine close it.
 func (p *Part) steerGate(s *symlinktree.Snapshot, f *planning.Facts, list []remote.Opening, unused bool) {
-	p.setOpenings(list, unused)
+	orders := make(map[string]schema.Opening, len(list))
+	for _, o := range list {
+		orders[o.Host] = o.Opening
+	}
+	p.claims.holds = unused && p.Gate.Claimed()
+	p.Gate.SetOpenings(orders, p.claims.holds || p.own != nil && p.own.readOnly)
 	if f.Busy != "" {
 		return
 	}
@@ -71,23 +74,9 @@ func (p *Part) steerGate(s *symlinktree.Snapshot, f *planning.Facts, list []remo
 	}
 	eng, tracker := p.Engine(), p.Lineage()
 	p.readWriter(eng, tracker)
-	p.setOpenings(list, unused) // they depend on the writer
 	if !f.Closing && p.designated(s) {
 		p.Gate.Open(primary{device.SpaceOf(eng), p.Local, eng, tracker})
 	}
-}
-
-// setOpenings tells the gate which openings it admits.
-func (p *Part) setOpenings(list []remote.Opening, unused bool) {
-	orders := make(map[string]schema.Opening, len(list))
-	unproved := p.logging && p.own == nil && p.Gate.Writer() == 0 && unused && !p.Gate.Claimed()
-	for _, o := range list {
-		// A migration begins after the claim, so that its command can refuse a hidden file system.
-		if !(unproved && o.Migrate && o.Host != p.Node && p.Gate.Greeted(o.Host).IsZero()) {
-			orders[o.Host] = o.Opening
-		}
-	}
-	p.Gate.SetOpenings(orders, unused && p.Gate.Claimed() || p.own != nil && p.own.readOnly)
 }
 
 func (p *Part) designated(s *symlinktree.Snapshot) bool {
@@ -97,37 +86,6 @@ func (p *Part) designated(s *symlinktree.Snapshot) bool {
 func (p *Part) readWriter(eng *device.Engine, tracker *lineage.Tracker) {
 	record, _ := tracker.Record(device.LogEnd(eng).Log)
 	p.Gate.SetWriter(uint64(lineage.WriterOf(record)))
-}
-
-// claim returns the transition that proves that the device of the primary has no users; nil if nothing depends on that.
-// A claim makes a mount at the same moment fail, so a device that keeps the right to write gets none.
-func (p *Part) claim(s *symlinktree.Snapshot, f *planning.Facts, list []remote.Opening) replica.Transition {
-	if !p.logging || !p.designated(s) || f.Closing || p.Gate.Claimed() || p.claimRetry.Reason() != "" {
-		return nil
-	}
-	due := p.own != nil && p.own.ending
-	if p.own == nil {
-		due = p.Gate.Writer() != 0 || slices.ContainsFunc(list, func(o remote.Opening) bool {
-			if o.Host == p.Node {
-				return o.ReadOnly
-			}
-			return !o.ReadOnly && !o.Auto && (!o.Migrate || o.Owner != "" || o.FromPrimary || p.Gate.Greeted(o.Host).IsZero())
-		})
-	}
-	if !due {
-		return nil
-	}
-	return func(ctx context.Context) (func(), error) {
-		ctx, cancel := context.WithTimeout(ctx, export.Patience)
-		defer cancel()
-		if err := p.Gate.Claim(func() error { return p.Devices.Claim(ctx) }); err != nil {
-			p.Log.Info("cannot claim the device", logkey.Err, err)
-		}
-		if !p.Gate.Claimed() {
-			return func() { p.claimRetry.Fail("the device is in use", p.Wake) }, nil
-		}
-		return p.claimRetry.OK, nil
-	}
 }
 
 // grant returns the transition that begins a log for the next writer; nil if none is due.
@@ -143,7 +101,7 @@ func (p *Part) grant(f *planning.Facts) replica.Transition {
 		}
 		return nil
 	}
-	claimed := p.Gate.Claimed() && p.own == nil && p.Gate.Writer() == 0
+	claimed := p.claims.holds && p.own == nil && p.Gate.Writer() == 0
 	return func(ctx context.Context) (func(), error) {
 		ctx, cancel := context.WithTimeout(ctx, p.DiskPatience)
 		defer cancel()

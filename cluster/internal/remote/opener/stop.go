@@ -3,6 +3,7 @@ package opener
 import (
 	"slices"
 	"sync/atomic"
+	"time"
 
 	"mars/cluster/internal/remote"
 	"mars/cluster/internal/state/planning"
@@ -50,10 +51,16 @@ func (p *Part) beforeStop(s *symlinktree.Snapshot, f *planning.Facts, list []rem
 	if f.OpenCount > 0 || len(openers) == 0 {
 		return none
 	}
-	members := symlinktree.Members(s, p.Res)
-	for _, to := range slices.Concat([]string{p.live.published.To}, openers, members) {
-		if to != p.Node && slices.Contains(members, to) && !slices.Contains(p.stop.failed, to) && p.check(s, f, urgent(to)) == nil {
-			return urgent(to)
+	if h := p.live.running; h != nil && h.cause == primaryStops {
+		return h.LiveHandover // until it fails
+	}
+	members := slices.DeleteFunc(slices.Clone(symlinktree.Members(s, p.Res)), func(m string) bool {
+		return m == p.Node || slices.Contains(p.stop.failed, m) || p.check(s, f, urgent(m)) != nil
+	})
+	for _, to := range slices.Concat(openers, members) {
+		if h := urgent(to); slices.Contains(members, to) {
+			h.Patience /= time.Duration(min(2, len(members))) // a member that lags leaves time for another one
+			return h
 		}
 	}
 	return none

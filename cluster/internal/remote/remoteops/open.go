@@ -19,6 +19,7 @@ import (
 	"mars/cluster/internal/remote"
 	"mars/cluster/internal/remote/remoterules"
 	"mars/cluster/internal/role/rolerules"
+	"mars/cluster/internal/state/buildtag"
 	"mars/internal/format/schema"
 	"mars/symlinktree"
 )
@@ -67,6 +68,9 @@ func Open(ctx context.Context, s *control.Session, wanted schema.Opening) error 
 				return refusal.InUse.New("start it; or: "+forceHint(s, o.Host), "the device is open on %s, which does not answer", o.Host)
 			}
 			return err
+		}
+		if wanted.Owner != "" && rolerules.CheckRelease(s.Tree, schema.Forwards2) != nil {
+			s.Warn("a node runs a release without --owner, so the first write here can take the right to write")
 		}
 		own.Opening = wanted
 		// The Lamport clock is ahead of all orders that this node knows.
@@ -135,8 +139,8 @@ func awaitOpen(ctx context.Context, s *control.Session, order schema.Opening) er
 		}
 		return own.State.Writes || !needsRight, "the primary has not granted the right to write; its own device may be in use", nil
 	})
-	if err == nil && order.Migrate && !order.FromPrimary {
-		err = checkClaimed(ctx, s)
+	if err == nil && order.Migrate {
+		err = checkHiddenUsers(ctx, s, order)
 	}
 	if err != nil {
 		return err
@@ -144,16 +148,20 @@ func awaitOpen(ctx context.Context, s *control.Session, order schema.Opening) er
 	return operation.AwaitFuse(ctx, s)
 }
 
-// checkClaimed refuses a migration if the claim of the primary's device has met a hidden file system.
-func checkClaimed(ctx context.Context, s *control.Session) error {
-	primary := schema.Primary.Of(s.Res).Get(s.Tree)
-	if primary == s.Host || remote.Serving(s.Tree, s.Res).Writer != 0 || remote.IsOpener(s.Tree, s.Res, primary) {
-		return nil
-	}
-	if _, err := s.Ask(ctx, []string{primary}, string(s.Res), control.ExchangeChanges); err != nil {
-		return err
-	}
-	return remoterules.CheckSource(s.Tree, s.Res, primary)
+// checkHiddenUsers waits until the source of a migration has claimed its device, and refuses a file system there.
+func checkHiddenUsers(ctx context.Context, s *control.Session, order schema.Opening) error {
+	begin := s.Env.Clock()
+	return s.AwaitChecked(ctx, "the source has counted its users", func(t *symlinktree.Snapshot) (bool, string, error) {
+		source, counted := schema.Primary.Of(s.Res).Get(t), remote.Serving(t, s.Res).Counted
+		if o, ok := remote.Writer(t, s.Res); ok {
+			source, counted = o.Host, o.State.Counted
+		}
+		if source == s.Host || !buildtag.Supports(t, source, schema.Forwards2) {
+			return true, "", nil
+		}
+		done := counted >= order.ID || s.Env.Clock().Sub(begin) > 2*usersPatience // it can be silent
+		return done, source + " is claiming its device", remoterules.CheckSource(t, s.Res, source)
+	})
 }
 
 // Close ends the opening of the host. With Force it does not wait for that host: its users get errors.

@@ -63,6 +63,9 @@ func takeRole(ctx context.Context, s *control.Session, ignoreSync, failover bool
 	if err := rolerules.CheckReachable(s.Tree, s.Res, old, dead); err != nil {
 		return err
 	}
+	if err := rolerules.CheckDesignationAnswered(s.Tree, s.Res, dead); err != nil && !failover {
+		return err
+	}
 	if !s.Force && !failover && old != s.Host {
 		if err := operation.Admit(ctx, s, exclusion.Handover, rolerules.AllowsHandover); err != nil {
 			return err

@@ -64,6 +64,8 @@ func checkOpenDevices(t status.Tree, r symlinktree.Resource, to string) error {
 		return refusal.New(fmt.Sprintf("marsadm why %s", r), "%s", missing)
 	case schema.ReplayDelay.Of(r, to).Get(t) > 0:
 		return refusal.New(fmt.Sprintf("marsadm set-replay-delay %s 0", r), "replay is delayed on %s", to)
+	case schema.Serving.Of(r, to).Get(t).Stops:
+		return refusal.New("repeat the command when it runs again", "marsd on %s stops", to)
 	case ServicesMove(t, r):
 		return refusal.New(fmt.Sprintf("marsadm primary %s stops and starts them", r), "its services move with the role")
 	}

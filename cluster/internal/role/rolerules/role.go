@@ -3,6 +3,7 @@ package rolerules
 
 import (
 	"fmt"
+	"slices"
 
 	"mars/cluster/history"
 	"mars/cluster/internal/admin/change"
@@ -151,6 +152,19 @@ func CheckReachable(t status.Tree, r symlinktree.Resource, old string, dead []st
 		}
 	}
 	return nil
+}
+
+// CheckDesignationAnswered refuses a handover from an unreachable member whose answer to its designation has not
+// arrived. That member can be primary by now.
+func CheckDesignationAnswered(t status.Tree, r symlinktree.Resource, dead []string) error {
+	p := schema.Primary.Of(r).Read(t)
+	if !slices.Contains(dead, p.V) || schema.IsPrimary.Of(r, p.V).Read(t).Stamp >= p.Stamp ||
+		schema.Alive.Of(p.V).Is(t, false) || !schema.Attach.Of(r, p.V).Get(t) {
+		return nil
+	}
+	return refusal.WouldLoseData.New(
+		fmt.Sprintf("restore it or its network; or, if its latest data may be lost: marsadm failover %s", r),
+		"%s is designated and unreachable, and can have become primary", p.V)
 }
 
 // CheckDesignated returns an error if another command has designated a different host than expected. It ends waits for the role.
