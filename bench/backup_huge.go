@@ -6,10 +6,12 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"net/http"
 	"os"
 	"path/filepath"
 	"regexp"
+	"runtime/debug"
 	"slices"
 	"strconv"
 	"strings"
@@ -37,11 +39,16 @@ func (h *hugeImage) name(kind, parent, hash string) string {
 	return strings.Join(slices.Concat([]string{h.part[0], kind, parent}, h.part[3:7], []string{hash}), ".")
 }
 
-// list calls add for the parts that can have a prefix.
-func (h *hugeImage) list(prefix string, add func(key string, size int64)) {
+// list calls add for at least one page of the parts after a name that can have a prefix.
+func (h *hugeImage) list(prefix, after string, add func(key string, size int64)) {
+	starts := make(map[string]int64)
 	for start := int64(partBytes); h != nil && start < h.end; start += groupBytes {
-		dir := fmt.Sprintf("%s/%d/", h.groups, start)
-		for at := start; at < min(h.end, start+groupBytes) && (strings.HasPrefix(dir, prefix) || strings.HasPrefix(prefix, dir)); at += partBytes {
+		if dir := fmt.Sprintf("%s/%d/", h.groups, start); dir+"~" > after && (strings.HasPrefix(dir, prefix) || strings.HasPrefix(prefix, dir)) {
+			starts[dir] = start
+		}
+	}
+	for _, dir := range slices.Sorted(maps.Keys(starts))[:min(3, len(starts))] {
+		for at := starts[dir]; at < min(h.end, starts[dir]+groupBytes); at += partBytes {
 			add(dir+h.name("part", fmt.Sprintf("%d-%d", at, at+partBytes), h.part[7]), int64(len(h.data)))
 		}
 	}
@@ -145,6 +152,8 @@ func (r *backupRun) hugeTarget() {
 	}
 	_, memory := rss(r.node.proc.Pid)
 	row("backup of 4 KiB", most, memory)
+	debug.FreeOSMemory()
+	_ = os.WriteFile("/proc/self/clear_refs", []byte("5"), 0) // else marsadm inherits the peak of this process
 	listed := r.adm(r.node, "archive", "list", "s3://"+bucketName, bucketAccess)
 	row("`archive list`", b.requests.Load(), listed.memory)
 }

@@ -90,7 +90,7 @@ func (b *bucket) list(w io.Writer, q url.Values) {
 		}
 		return nil
 	})
-	b.huge.Load().list(prefix, add)
+	b.huge.Load().list(prefix, after, add)
 	root, next, entry, more := "ListBucketResult", "NextContinuationToken", "Contents", ""
 	if q.Has("versions") {
 		root, next, entry, more = "ListVersionsResult", "NextKeyMarker", "Version", "<VersionId>null</VersionId><IsLatest>true</IsLatest>"
