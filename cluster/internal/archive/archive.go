@@ -29,6 +29,8 @@ type Archive struct {
 	listed  time.Time      // by the clock of the store
 	unknown []store.Object // whose names are not those of objects
 	decoder func() *zstd.Decoder
+
+	decoding sync.Mutex // held while an object that was read whole is decoded
 }
 
 var resourceDir = input.Pattern(`^[^.]+\.[0-9a-f]{8}$`)

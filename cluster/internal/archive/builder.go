@@ -47,7 +47,7 @@ type Builder struct {
 	sealers errgroup.Group
 }
 
-// maxSealers is how many processors one Builder can use. It is set before marsd raises GOMAXPROCS, so it follows the CPU
+// maxSealers is how many processors one object can use. It is set before marsd raises GOMAXPROCS, so it follows the CPU
 // limit of a cgroup.
 var maxSealers = min(4, runtime.GOMAXPROCS(0))
 

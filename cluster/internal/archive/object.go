@@ -10,8 +10,10 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"sync"
 
 	"filippo.io/age"
+	"golang.org/x/sync/errgroup"
 
 	"mars/cluster/internal/archive/store"
 	"mars/internal/format/extent"
@@ -181,13 +183,34 @@ func (o *object) readVersion(ctx context.Context, from, to int) (list [][]byte, 
 		return nil, err
 	}
 	for _, b := range o.Blobs[from:to] {
-		if hashOf(p[:b.Size]) != b.Hash {
-			return nil, o.fault(errDamaged)
-		}
 		list, p = append(list, p[:b.Size]), p[b.Size:]
 	}
-	return list, nil
+	return list, eachBlob(list, func(i int) error {
+		if hashOf(list[i]) != o.Blobs[from+i].Hash {
+			return o.fault(errDamaged)
+		}
+		return nil
+	})
 }
+
+// eachBlob calls work for each index of a list, on several processors.
+func eachBlob(list [][]byte, work func(i int) error) error {
+	var workers errgroup.Group
+	for first := range min(maxSealers, len(list)) {
+		workers.Go(func() (err error) {
+			for i := first; i < len(list) && err == nil; i += maxSealers {
+				err = work(i)
+			}
+			return err
+		})
+	}
+	return workers.Wait()
+}
+
+// scratch is a buffer for one frame, also if it is compressed.
+type scratch [2 * frameSize]byte
+
+var scratches = sync.Pool{New: func() any { return new(scratch) }}
 
 // unseal appends the content of a blob to dst: at most maxMap bytes.
 func (o *object) unseal(dst, sealed []byte) ([]byte, error) {
@@ -197,7 +220,9 @@ func (o *object) unseal(dst, sealed []byte) ([]byte, error) {
 	}
 	if a.key.signer != nil {
 		r, err := age.Decrypt(bytes.NewReader(sealed), a.key.identities...)
-		packed := bytes.NewBuffer(make([]byte, 0, len(sealed)+bytes.MinRead))
+		buf := scratches.Get().(*scratch)
+		defer scratches.Put(buf)
+		packed := bytes.NewBuffer(buf[:0])
 		if err == nil {
 			_, err = io.Copy(packed, r)
 		}
@@ -265,21 +290,28 @@ func (o *object) readFrames(ctx context.Context, from, to int) ([]byte, error) {
 		return nil, err
 	}
 	data := make([]byte, min(int64(to)*frameSize, o.bytes)-int64(from)*frameSize)
-	for i, sealed := range blobs {
-		frame := data[i*frameSize : min((i+1)*frameSize, len(data))]
-		plain, err := o.unseal(frame[:0], sealed)
-		if err != nil {
-			return nil, err
-		} else if len(plain) != len(frame) {
-			return nil, o.fault(errMalformed)
+	err = eachBlob(blobs, func(i int) error {
+		frame, buf := data[i*frameSize:min((i+1)*frameSize, len(data))], scratches.Get().(*scratch)
+		defer scratches.Put(buf)
+		plain, err := o.unseal(buf[:0], blobs[i])
+		if copy(frame, plain); err == nil && len(plain) != len(frame) {
+			return o.fault(errMalformed)
 		}
-		copy(frame, plain) // the decoder need not have used the buffer
+		return err
+	})
+	if err != nil {
+		return nil, err
 	}
 	return data, nil
 }
 
 // readData returns all data, and frees the bytes that were read ahead.
 func (o *object) readData(ctx context.Context) ([]byte, error) {
+	// Objects that share the processors would end together, and then all wait for their next requests.
+	if a := o.chain.archive; o.start+int64(len(o.ahead)) == o.stored.Size {
+		a.decoding.Lock()
+		defer a.decoding.Unlock()
+	}
 	defer func() { o.ahead = nil }()
 	return o.readFrames(ctx, 0, len(o.Blobs)-1)
 }
