@@ -56,6 +56,7 @@ func (v *View) ReadAt(ctx context.Context, p []byte, addr int64) (err error) {
 	clear(p)
 	for _, piece := range v.writes.Lookup(nil, addr, addr+int64(len(p))) {
 		if part := p[piece.Off-addr:][:piece.Len]; piece.Log == nil {
+			v.fetchMaps(ctx, piece.Off)
 			err = v.readImage(ctx, len(v.place.images)-1, part, piece.Off)
 		} else if piece.HasData() {
 			err = v.readData(ctx, v.logs[piece.Pos>>objectShift], part, piece.Pos%(1<<objectShift))
@@ -67,16 +68,38 @@ func (v *View) ReadAt(ctx context.Context, p []byte, addr int64) (err error) {
 	return nil
 }
 
+// partAt returns the part of an image that has an address. The last one has all addresses after the others.
+func partAt(parts []*entry, addr int64) *entry {
+	return parts[sort.Search(len(parts)-1, func(i int) bool { return parts[i].span.End() > addr })]
+}
+
+func (v *View) mapOf(part *entry, ctx context.Context) (*object, error) {
+	return v.maps.get(part, func() (*object, error) { return part.openMap(ctx) })
+}
+
+// fetchMaps loads the maps of all images for an address, several at a time.
+func (v *View) fetchMaps(ctx context.Context, addr int64) {
+	var absent []*entry
+	for _, parts := range v.place.parts[max(0, len(v.place.parts)-cachedMaps):] {
+		if part := partAt(parts, addr); part.lost == nil && !v.maps.has(part) {
+			absent = append(absent, part)
+		}
+	}
+	// Other reads can wait for the same maps, so an error cancels no load. A read that needs a faulty map reports it.
+	load := func(part *entry, _ context.Context) (*object, error) { return v.mapOf(part, ctx) }
+	if len(absent) > 1 {
+		_ = inOrder(ctx, absent, headersAhead, load, func(*object) error { return nil })
+	}
+}
+
 // readImage fills p, which has zeroes, from an image and those below it.
 func (v *View) readImage(ctx context.Context, level int, p []byte, addr int64) error {
 	for level >= 0 && len(p) > 0 {
-		parts, n := v.place.parts[level], int64(len(p))
-		i := sort.Search(len(parts)-1, func(i int) bool { return parts[i].span.End() > addr })
-		part := parts[i]
-		if i < len(parts)-1 {
+		part, n := partAt(v.place.parts[level], addr), int64(len(p))
+		if part.Kind.isPart() {
 			n = min(n, part.span.End()-addr)
 		}
-		o, err := v.maps.get(part, func() (*object, error) { return part.openMap(ctx) })
+		o, err := v.mapOf(part, ctx)
 		if err != nil {
 			return err
 		}
@@ -118,6 +141,12 @@ func (v *View) readData(ctx context.Context, o *object, p []byte, off int64) err
 type cache[K comparable, V any] struct {
 	mu      sync.Mutex
 	entries *simplelru.LRU
+}
+
+func (c *cache[K, V]) has(key K) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.entries.Contains(key)
 }
 
 func (c *cache[K, V]) get(key K, load func() (V, error)) (V, error) {

@@ -216,6 +216,10 @@ func (x *smallParts) wantDisk() time.Duration {
 	took := time.Since(began)
 	view, err := p.View(ctx)
 	x.must(err)
+	began = time.Now()
+	if x.must(view.ReadAt(ctx, viewed[:1], 0)); time.Since(began) > 4*requestTime {
+		x.t.Errorf("the first read takes %v", time.Since(began))
+	}
 	if x.must(view.ReadAt(ctx, viewed, 0)); !bytes.Equal(restored, x.disk) || !bytes.Equal(viewed, x.disk) {
 		x.t.Fatal("the backup has wrong content")
 	}
