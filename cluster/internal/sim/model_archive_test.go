@@ -90,7 +90,7 @@ func noteStored(m *model, c *command) {
 	if c.args[0] == "backup" {
 		s.target = backupTarget
 	}
-	if c.undisturbed && c.hadDevice && len(m.heads) == 1 && c.code == adm.ExitDone && !strings.Contains(c.text, "WARNING") {
+	if c.undisturbed && c.hadDevice && len(m.heads) == 1 && !strings.Contains(c.text, "WARNING") {
 		s.versions = m.seen(c)
 	}
 	m.stored = append(m.stored, s)

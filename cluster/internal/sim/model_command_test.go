@@ -205,8 +205,6 @@ func (m *model) judge(c *command) {
 		}
 	case c.handover != nil && m.faults == c.faults && strings.Contains(c.text, "undone") && m.pending(func(x *command) bool { return x.takesOver }) == nil:
 		m.w.violation("done", "%q has aborted %q: %s", c.handover, c, c.text)
-	case strings.Contains(c.text, "the backup is stored, but"):
-		noteStored(m, c)
 	case c.code == adm.ExitUsage:
 		m.w.violation("scenario", "%q is wrong: %s", c, c.text)
 	case c.code == adm.ExitFailed && clean && !op.inSteps:

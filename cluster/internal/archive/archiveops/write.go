@@ -93,9 +93,7 @@ func Backup(ctx context.Context, s *control.Session, t Target) error {
 		return err
 	}
 	s.Summarize("store a backup of %s in %s", s.Res, name)
-	// Without a primary there are no later writes, and a delayed member lags on purpose.
-	lacks := stored.Stale != "" && !s.Force && s.Status().Designated() != "" && schema.ReplayDelay.Of(s.Res, s.Node).Get(s.Tree) == 0
-	if stored.Stale != "" && !lacks {
+	if stored.Stale != "" {
 		s.Warn("the backup has the position of %s, and can lack later writes: %s", s.Node, stored.Stale)
 	}
 	s.Reached(stored.At)
@@ -105,10 +103,7 @@ func Backup(ctx context.Context, s *control.Session, t Target) error {
 	} else {
 		s.Done("stored %s of changes", status.SizeText(stored.Bytes))
 	}
-	switch {
-	case lacks:
-		return refusal.New(fmt.Sprintf("marsadm why %s", s.Res), "the backup is stored, but can lack writes of the primary: %s", stored.Stale)
-	case t.Full && stored.Full == "" && !s.DryRun:
+	if t.Full && stored.Full == "" && !s.DryRun {
 		return refusal.New("systemctl reload marsd, or give --force", "marsd on %s is of a release without --full", s.Node)
 	}
 	return nil
