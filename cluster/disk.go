@@ -17,6 +17,7 @@ import (
 	"mars/cluster/plan"
 	"mars/device"
 	"mars/device/kernel"
+	"mars/internal/format/replicaread"
 	"mars/internal/format/schema"
 	"mars/internal/format/snapshot"
 	"mars/internal/format/volume"
@@ -116,6 +117,7 @@ func (w *worker) attach(ctx context.Context) (func(), error) {
 		IndexLimit:     max(minIndex, int(w.cfg.IndexMemory/device.ExtentBytes)),
 		FullSync:       w.cfg.SyncSizes,
 		DiskDeadline:   w.cfg.DiskDeadline,
+		Replicas:       replicaread.For(w.replicas),
 		AtMark:         w.atMark,
 		Events:         w.onEngineEvent,
 	}, from, end.Offset)

@@ -16,6 +16,7 @@ import (
 	"mars/cluster/internal/replica"
 	"mars/cluster/internal/replica/jobrunner"
 	"mars/cluster/internal/replica/keptstate"
+	"mars/cluster/internal/rescue"
 	"mars/cluster/internal/role/clients"
 	"mars/cluster/internal/state/message"
 	"mars/cluster/internal/verify/verifier"
@@ -68,6 +69,7 @@ type worker struct {
 	kept      *keptstate.Keeper
 	resizer   *resizer.Resizer
 	verify    *verifier.Verifier
+	replicas  *rescue.Replicas
 }
 
 // resource is what a worker shares with its parts in this package.
@@ -153,6 +155,7 @@ func newWorker(n *Node, r symlinktree.Resource) *worker {
 	w.resizer = &resizer.Resizer{Local: w.Local, Devices: w.device, Syncer: w.sync, Snapshots: w.snapshots.Store, Keeper: w.keeper,
 		Scan: n.cfg.Scan, Retry: retry, DiskRetry: retry}
 	w.verify = w.newVerifier()
+	w.replicas = w.newReplicas()
 	w.jobs = w.newJobRunner()
 	return w
 }
@@ -277,6 +280,7 @@ func (w *worker) round() {
 	w.closeDeviceForRewind(&f)
 	w.ages.noteLogEnd(s, f)
 	w.configureEngine(s) // before a device can appear
+	w.replicas.Round(s)
 	actions := w.decide(s, f)
 	msgs := make(message.Set)
 	w.Mend(s)

@@ -12,6 +12,7 @@ import (
 	"mars/internal/format/emptymap"
 	"mars/internal/format/extent"
 	"mars/internal/format/lineage"
+	"mars/internal/format/replicaread"
 	"mars/internal/format/snapshot"
 	"mars/internal/sys/defaults"
 	"mars/internal/sys/pagecache"
@@ -79,6 +80,7 @@ const (
 	EventReplayError = report.EventReplayError // replay stopped at a torn or damaged record
 	EventCheckpoint  = report.EventCheckpoint  // the replay position has moved
 	EventTornTail    = report.EventTornTail    // recovery has cut a torn tail off the log
+	EventHealed      = report.EventHealed      // bad blocks were logged again with the data of a replica
 )
 
 // EngineConfig has the parts and settings of an Engine. The caller closes Disk and Chain, after Engine.Close.
@@ -89,14 +91,15 @@ type EngineConfig struct {
 	Chain     *logfile.Chain
 	Size      int64 // logical size in bytes, at most that of the disk
 	Journal   Journal
-	Written   *RegionTracker    // regions written, for an incremental sync when logs are gone; nil: not recorded
-	Evidence  *Evidence         // digests that recognise the disk; nil: not collected
-	Empty     emptymap.Config   // for the map of empty ranges of block devices; zero: none is kept
-	Lineage   *lineage.Tracker  // checks and records what each log continues; nil: neither is done
-	Snapshots *snapshot.Store   // keeps the old content of the disk for snapshots; nil: there are none
-	PageCache *pagecache.Budget // limits what writes to Disk leave in the page cache, and sizes the steps of writeback; nil: no limit
-	Transfers *window.Budget    // limits the memory of full syncs, together with other transfers; nil: each has its own limit
-	Now       func() time.Time  // wall clock, for the stamps of records
+	Written   *RegionTracker     // regions written, for an incremental sync when logs are gone; nil: not recorded
+	Evidence  *Evidence          // digests that recognise the disk; nil: not collected
+	Empty     emptymap.Config    // for the map of empty ranges of block devices; zero: none is kept
+	Lineage   *lineage.Tracker   // checks and records what each log continues; nil: neither is done
+	Snapshots *snapshot.Store    // keeps the old content of the disk for snapshots; nil: there are none
+	PageCache *pagecache.Budget  // limits what writes to Disk leave in the page cache, and sizes the steps of writeback; nil: no limit
+	Transfers *window.Budget     // limits the memory of full syncs, together with other transfers; nil: each has its own limit
+	Replicas  replicaread.Config // answer the reads of clients that the disk cannot; zero: these fail
+	Now       func() time.Time   // wall clock, for the stamps of records
 	Log       *slog.Logger
 
 	// RecordAge returns how long ago the record at a position was written, for SetReplayDelay. It must not block. nil: the

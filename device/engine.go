@@ -13,6 +13,7 @@ import (
 	"mars/device/internal/logio"
 	"mars/device/internal/replay"
 	"mars/device/internal/report"
+	"mars/device/internal/rescue"
 	"mars/device/internal/syncer"
 	"mars/device/internal/writeback"
 	"mars/internal/format/extent"
@@ -44,6 +45,7 @@ type Engine struct {
 	bypass     *logging.Bypass
 	confirm    *confirm.Waiter
 	replay     *replay.Replayer
+	rescue     *rescue.Reader // nil: there are no replicas
 	syncer     *syncer.Syncer
 	reader     logio.Reader // for clients
 	syncReader logio.Reader // for a full sync, whose reads must not keep its writes in the page cache
@@ -96,6 +98,9 @@ func openEngine(ctx context.Context, cfg EngineConfig, from logfile.Position, di
 	follower{e}.limitLayers()
 	for _, loop := range []func(){e.writes.Run, e.replay.Run, e.wb.Run, e.prober.run} {
 		e.wg.Go(loop)
+	}
+	if e.rescue != nil {
+		e.wg.Go(e.rescue.Run)
 	}
 	return e, nil
 }

@@ -10,10 +10,12 @@ import (
 	"mars/device/internal/logio"
 	"mars/device/internal/replay"
 	"mars/device/internal/report"
+	"mars/device/internal/rescue"
 	"mars/device/internal/syncer"
 	"mars/device/internal/writeback"
 	"mars/internal/format/emptymap"
 	"mars/internal/format/extent"
+	"mars/internal/format/replicaread"
 	"mars/internal/format/volume"
 	"mars/internal/sys/pagecache"
 	"mars/logfile"
@@ -83,6 +85,20 @@ func (e *Engine) assemble(from logfile.Position, dirtyEnd int64, beforeOverwrite
 	})
 	e.bypass = logging.NewBypass(e.logging)
 	e.writes = logging.NewRouter(e.logging, e.bypass)
+	e.prepareForFailure(logs)
+}
+
+// prepareForFailure creates the parts that notice a failure of the disk, and that read without it.
+func (e *Engine) prepareForFailure(logs logio.Logs) {
+	cfg := &e.cfg
+	if replicas := replicaread.SourceOf(cfg.Replicas); replicas != nil {
+		e.rescue = rescue.New(e.ctx, rescue.Config{
+			Report: e.rep, Index: e.idx, Logs: logs, Disk: cfg.Disk, Lineage: cfg.Lineage, Replicas: replicas,
+			IndexLimit: cfg.IndexLimit, DiskDeadline: cfg.DiskDeadline, Unlogged: e.bypass.On, ReadOwn: e.readOwn, Rewrite: e.Rewrite,
+			Layout:     func() volume.Layout { return LayoutOf(e) },
+			Unreadable: func() bool { return e.prober.failed.Load() && disk.Hang(e.disk) == nil },
+		})
+	}
 	e.prober = prober{e: e, suspect: make(chan struct{}, 1)}
 	disk.Watch(cfg.Disk, cfg.DiskDeadline, e.prober.hangChanged)
 	if disk.Hang(cfg.Disk) != nil {

@@ -17,17 +17,26 @@ import (
 // maxWarmBytes is the most of the end of the current log that is assumed to be in the page cache.
 const maxWarmBytes = 256 << 20
 
-// ReadAt fills p with the newest content of the device.
-func (e *Engine) ReadAt(p []byte, off int64) error {
-	if err := e.checkRange(off, int64(len(p))); err != nil {
-		return err
-	}
+// ReadAt fills p with the newest content of the device, from the logs and the disk of this node.
+func (e *Engine) ReadAt(p []byte, off int64) error { return e.readWith(e.readOwn, p, off) }
+
+func (e *Engine) readOwn(p []byte, off int64) error {
 	err := e.checkLost(off, int64(len(p)))
 	if err == nil {
 		err = e.reader.ReadAt(e.ctx, p, off)
 	}
 	if err != nil {
 		wait.TrySend(e.prober.suspect)
+	}
+	return err
+}
+
+// readWith checks, counts and reports a read.
+func (e *Engine) readWith(read func([]byte, int64) error, p []byte, off int64) error {
+	if err := e.checkRange(off, int64(len(p))); err != nil {
+		return err
+	}
+	if err := read(p, off); err != nil {
 		e.rep.ReadFailed(e.disk.Path(), e.idx.End(), err)
 		return fmt.Errorf("%w: resource %s: %v", syscall.EIO, e.cfg.Resource, err)
 	}
@@ -54,7 +63,7 @@ func (e *Engine) TryReadAt(p []byte, off int64) (done bool, err error) {
 		b := p[pc.Off-off : pc.End()-off]
 		switch {
 		case pc.Log == nil:
-			if pc.End() > disk.LostFrom(e.disk) || !e.disk.TryReadAt(b, pc.Off) {
+			if pc.End() > disk.LostFrom(e.disk) || e.doubts(&pc) || !e.disk.TryReadAt(b, pc.Off) {
 				return false, nil
 			}
 		case !pc.HasData():

@@ -43,6 +43,8 @@ type Counters struct {
 	SyncRepeated, LogSyncs  int64 // chunks that full sync copied again; fdatasyncs of this node's log by the engine
 	WriterWaits             int64 // writers that waited for room in the index
 	WriterWaited            time.Duration
+	ReplicaReads            int64 // reads of clients that a replica has answered
+	HealedBytes             int64 // of bad blocks that were rewritten afterwards
 }
 
 // Status is a snapshot of an Engine.
@@ -136,7 +138,7 @@ func readCounters(c *report.Counters) Counters {
 		WritebackOps: c.WritebackOps.Load(), WritebackBytes: c.WritebackBytes.Load(),
 		Cycles: c.Cycles.Load(), FailedCycles: c.FailedCycles.Load(),
 		SyncSame: c.SyncSame.Load(), SyncDifferent: c.SyncDifferent.Load(), SyncRepeated: c.SyncRepeated.Load(),
-		DirectBytes: c.DirectBytes.Load(),
+		DirectBytes: c.DirectBytes.Load(), ReplicaReads: c.ReplicaReads.Load(), HealedBytes: c.HealedBytes.Load(),
 		WriterWaits: c.WriterWaits.Load(), WriterWaited: time.Duration(c.WriterWaited.Load()),
 	}
 }

@@ -60,7 +60,11 @@ func (f modelFS) ReadDir(name string) ([]fs.DirEntry, error) { return f.of(name)
 func (f modelFS) SyncDir(name string) error                  { return f.of(name).SyncDir(name) }
 
 func (f modelFS) OpenFile(name string, flag int, perm fs.FileMode) (vfs.File, error) {
-	return f.of(name).OpenFile(name, flag, perm)
+	file, err := f.of(name).OpenFile(name, flag, perm)
+	if err == nil && (strings.HasPrefix(name, "/dev/") || strings.HasPrefix(name, poolDir)) {
+		file = modelDisk{file, f.n, name}
+	}
+	return file, err
 }
 
 func drawSetArchive(d drawer) string {

@@ -7,7 +7,6 @@ import (
 	"slices"
 	"strings"
 	"sync/atomic"
-	"syscall"
 	"time"
 
 	"mars/cluster"
@@ -24,8 +23,8 @@ import (
 	"mars/symlinktree"
 )
 
-// This file has the parts of a machine that only scenarios need: devices for the model, a pool, the store of
-// snapshots, and faults of disks that outlast a restart.
+// This file has the parts of a machine that only scenarios need: devices for the model, a pool, and the store of
+// snapshots.
 
 const (
 	poolDir     = "/pool"
@@ -121,7 +120,13 @@ func (m *model) anyExport(n *node) *modelDevice {
 func (d *modelDevice) read() (state, error) {
 	l := device.LayoutOf(d.eng)
 	s := state{l, make([]byte, l.Size())}
-	return s, d.eng.Backend().ReadAt(s.data, 0)
+	m := d.n.w.model
+	m.looking.Store(true)
+	err := d.eng.ReadAt(s.data, 0)
+	if m.looking.Store(false); err != nil && d.eng.Status().DiskFailure != nil { // an earlier read hangs
+		err = d.eng.Backend().ReadAt(s.data, 0)
+	}
+	return s, err
 }
 
 func (d *modelDevice) write(addr int64, p []byte) error {
@@ -218,30 +223,6 @@ func (m *model) wrap(n *node, fs *crashfs.FS) vfs.FS {
 	m.mu.Unlock()
 	m.setDiskFault(n, fault)
 	return modelFS{fs, n}
-}
-
-// diskFaults has the faults of all disks of a node, by the step that begins them.
-var diskFaults = map[string]crashfs.Fault{
-	"fill": {Ops: crashfs.OpWrite, Err: syscall.ENOSPC},
-	"hide": {Ops: crashfs.OpOpen, Err: syscall.ENOENT},
-}
-
-// setDiskFault replaces the fault of the disks of a node; "": none.
-func (m *model) setDiskFault(n *node, name string) {
-	fs := n.files()
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	x := m.machines[n]
-	if x.mendDisk != nil {
-		x.mendDisk()
-	}
-	if x.diskFault, x.mendDisk = name, nil; name == "" {
-		return
-	}
-	plain, pooled := diskFaults[name], diskFaults[name]
-	plain.Path, pooled.Path = "/dev/*", poolDir+"/*/*"
-	endPlain, endPooled := fs.Inject(plain), fs.Inject(pooled)
-	x.mendDisk = func() { endPlain(); endPooled() }
 }
 
 // provideDisks creates the disks that a command names, each with other data.

@@ -98,7 +98,7 @@ func (m *model) expose(n *node, x *exposure) {
 	}
 	x.excused = x.excused || x.powerCut && (x.restarted || x.taker) || m.pending(ends) != nil ||
 		x.takeover && (x.rival || x.restarted || x.fragile || !m.keepsFlushed(u)) ||
-		anyNode(func(o *node) bool { return m.machines[o].diskFault != "" && m.device(o) != nil })
+		anyNode(func(o *node) bool { return m.device(o) != nil && m.lacksData(o) })
 }
 
 // keepsFlushed reports whether a user has flushed a write, and each primary has the last one.

@@ -63,6 +63,8 @@ func (m *model) perform(line string) {
 		}
 	case "write":
 		m.write(f[1], number(2), number(3))
+	case "read":
+		m.readAsClient()
 	case "write-snapshot":
 		m.writeSnapshot(snapshotName{on(1), f[2]}, number(3))
 	case "note":
@@ -133,7 +135,7 @@ func (m *model) perform(line string) {
 		m.repair()
 	case "mend":
 		m.mend()
-	case "crash", "power-cut", "restart", "stop", "halt", "kill", "isolate", "fill", "hide":
+	case "crash", "power-cut", "restart", "stop", "halt", "kill", "isolate", "fill", "hide", "bad-sectors", "fail", "freeze", "hang":
 		m.breakMachine(f[0], on(1))
 	case "boot":
 		m.boot(on(1))
@@ -272,7 +274,7 @@ func (m *model) breakMachine(fault string, n *node) {
 	case "isolate":
 		x.isolated, m.mendNet = true, append(m.mendNet, w.beginFault(event{kind: isolate, node: n.i}))
 		return
-	case "fill":
+	case "fill", "bad-sectors", "fail", "freeze", "hang":
 		m.setDiskFault(n, fault)
 		return
 	case "restart", "hide", "halt":

@@ -6,6 +6,7 @@ import (
 	"math/rand/v2"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"testing/synctest"
 	"time"
 
@@ -43,6 +44,7 @@ type model struct {
 	demanded   map[string]int // successes that the model has insisted on
 
 	mu      sync.Mutex
+	looking atomic.Bool // the model reads a device, so its disks have no fault
 	devices map[*node]*modelDevice
 	stores  map[*node]*snapshot.Store
 }
@@ -74,8 +76,9 @@ func newResourceState() resourceState {
 type machineState struct {
 	stopped, removed bool
 	isolated         bool
-	diskFault        string // the step that has begun it: "fill" or "hide"; "": none. Guarded by model.mu.
-	mendDisk         func() // guarded by model.mu
+	diskFault        string     // the step that has begun it; "": none. Guarded by model.mu.
+	mendDisk         func()     // guarded by model.mu
+	readFault        *readFault // likewise; nil: none
 	stalledUntil     time.Duration
 	missed           []*renewal        // while it was off
 	retired          map[string][]byte // content of the disks of ended replicas, by path

@@ -27,6 +27,8 @@ func (m *model) draw() []string {
 	for {
 		var text string
 		switch x := m.rng.IntN(100); {
+		case m.scenario.drawsDisks() && m.rng.IntN(3) == 0:
+			text = d.failingDisk()
 		case m.scenario.drawsLife() && m.rng.IntN(5) == 0:
 			text = d.life()
 		case m.scenario.drawsOpenings() && m.rng.IntN(3) == 0:

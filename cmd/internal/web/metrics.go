@@ -122,6 +122,8 @@ var (
 
 	readBytes    = counter("device_read_bytes", "Bytes that clients have read.", "resource")
 	writtenBytes = counter("device_written_bytes", "Bytes that clients have written, TRIM and WRITE_ZEROES included.", "resource")
+	replicaReads = counter("replica_reads", "Reads of clients that a replica has answered in place of the disk.", "resource")
+	healedBytes  = counter("healed_bytes", "Bad blocks of the disk that were rewritten with the data of a replica.", "resource")
 	fetchedBytes = counter("fetched_bytes", "Log copied from other nodes.", "resource")
 	replayed     = counter("replayed_bytes", "Data taken from logs by replay.", "resource")
 	diskBytes    = counter("disk_written_bytes", "Bytes written from the log to the disk.", "resource")
@@ -274,6 +276,7 @@ func (o out) load(res string, counts Counts) {
 	}{
 		{readBytes, l.ReadBytes}, {writtenBytes, l.WriteBytes}, {fetchedBytes, l.FetchedBytes}, {replayed, l.ReplayBytes},
 		{diskBytes, l.WritebackBytes}, {syncedBytes, l.SyncSame + l.SyncDifferent},
+		{replicaReads, l.ReplicaReads}, {healedBytes, l.HealedBytes},
 	} {
 		o.put(c.m, float64(c.n), res)
 	}

@@ -1,6 +1,10 @@
 package extent
 
-import "iter"
+import (
+	"iter"
+
+	"mars/internal/format/logrecord"
+)
 
 // Lookup appends the pieces of [off, end) to dst, in order.
 func (x *Index) Lookup(dst []Piece, off, end int64) []Piece {
@@ -8,6 +12,13 @@ func (x *Index) Lookup(dst []Piece, off, end int64) []Piece {
 	dst = x.lookupFrom(dst, len(x.list)-1, off, end)
 	x.mu.RUnlock()
 	return dst
+}
+
+// LookupWithBounds is Lookup, and returns between which positions the records of the index were at that moment.
+func (x *Index) LookupWithBounds(off, end int64) (pieces []Piece, from, to logrecord.Position) {
+	x.mu.RLock()
+	defer x.mu.RUnlock()
+	return x.lookupFrom(nil, len(x.list)-1, off, end), logrecord.Position{Log: x.list[0].Log.Name, Offset: x.list[0].Start}, x.newest().EndPos()
 }
 
 // lookupFrom is Lookup in layer li and the older ones.

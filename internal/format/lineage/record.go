@@ -38,7 +38,8 @@ func (m Mark) String() string { return m.Position.String() + "," + m.ID.String()
 
 func (m Mark) known() bool { return !m.Log.IsZero() }
 
-func parseMark(s string) (m Mark, err error) {
+// ParseMark is the inverse of Mark.String.
+func ParseMark(s string) (m Mark, err error) {
 	i := strings.LastIndexByte(s, ',')
 	if m.Position, err = logrecord.ParsePosition(s[:max(i, 0)]); err == nil {
 		m.ID, err = parseID(s[i+1:])
@@ -70,6 +71,18 @@ func (r Record) base(log logrecord.Name) Mark {
 		return Mark{Position: logrecord.Position{Log: log}}
 	case r.Prev.Offset == 0:
 		return r.Data
+	}
+	return r.Prev
+}
+
+// ContentAt names the content of a disk at a position in the log with the record r. At the start of a log that is what
+// the log continues, so empty logs do not change the name.
+func ContentAt(r Record, at logrecord.Position) Mark {
+	if at.Offset > 0 {
+		return Mark{at, r.ID}
+	}
+	if base := r.base(at.Log); base.known() {
+		return base
 	}
 	return r.Prev
 }
@@ -106,9 +119,9 @@ func parseRecord(log logrecord.Name, s string) (r Record, err error) {
 		case "id":
 			r.ID, err = parseID(value)
 		case "prev":
-			r.Prev, err = parseMark(value)
+			r.Prev, err = ParseMark(value)
 		case "data":
-			r.Data, err = parseMark(value)
+			r.Data, err = ParseMark(value)
 		case "writer":
 			r.writer, err = parseID(value)
 		case "gap":

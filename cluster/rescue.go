@@ -1,0 +1,22 @@
+package cluster
+
+import (
+	"mars/cluster/internal/rescue"
+	"mars/internal/format/extent"
+)
+
+// newReplicas connects the reads from replicas with this node.
+func (w *worker) newReplicas() *rescue.Replicas {
+	return rescue.New(w.Replica, rescue.Config{
+		Peer: w.n.peers.Client, Alive: w.n.peers.Alive, Retry: w.cfg.RetryMin,
+		GivenUp: func() bool { return w.own.lastDiscarded() > 0 },
+	})
+}
+
+func (h *handler) ReadForPrimary(peer, resource string, off, length int64) ([]byte, error) {
+	w, err := h.content(peer, resource)
+	if err != nil {
+		return nil, err
+	}
+	return w.replicas.Answer(extent.Range{Off: off, Len: length})
+}

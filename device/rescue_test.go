@@ -1,0 +1,189 @@
+package device
+
+import (
+	"bytes"
+	"context"
+	"math/rand/v2"
+	"sync/atomic"
+	"syscall"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"mars/internal/format/extent"
+	"mars/internal/format/lineage"
+	"mars/internal/format/replicaread"
+	"mars/internal/testkit/crashfs"
+	"mars/internal/testkit/testutil"
+	"mars/logfile"
+)
+
+// pair is a primary and the replica from which it reads.
+type pair struct {
+	a, b     *world
+	defects  atomic.Pointer[replicaread.Defects]
+	requests atomic.Int64
+	onTheWay func(*replicaread.Answer) // nil: nothing happens while an answer travels
+}
+
+const pairSize = 128 << 10
+
+func newPair(t *testing.T) *pair {
+	p := &pair{}
+	open := func(host string) *world {
+		return newWorld(t, 1, pairSize, bytes.Repeat([]byte{7}, pairSize), func(c *EngineConfig) {
+			c.Lineage = lineage.Open(lineage.Store{FS: crashfs.New(1), Path: "/lineage"}, c.Chain, name(1, "a"), false)
+			c.Lineage.Expect(name(1, "a"), lineage.Link{})
+			c.Host, c.Replicas, c.IndexLimit, c.RetryMax = host, replicaread.For(p), 64, time.Second
+		})
+	}
+	p.a, p.b = open("a"), open("b")
+	p.a.primary()
+	must(t, p.b.e.SetReplay(t.Context(), true))
+	synctest.Wait()
+	return p
+}
+
+func (p *pair) Defects() *replicaread.Defects { return p.defects.Load() }
+
+func (p *pair) Read(_ context.Context, r extent.Range, use func(replicaread.Answer) error) error {
+	p.requests.Add(1)
+	encoded, err := ReadForPrimary(p.b.e, r.Off, r.Len)
+	if err != nil {
+		return err
+	}
+	a, err := replicaread.Decode(encoded, r.Len)
+	if err != nil {
+		return err
+	}
+	if p.onTheWay != nil {
+		p.onTheWay(&a)
+	}
+	return use(a)
+}
+
+// follow lets the replica replay the rest of its log, and enter the next one.
+func (p *pair) follow() {
+	t, at := p.a.t, LogEnd(p.b.e)
+	must(t, p.a.flush())
+	data := p.a.logBytes(at.Log)
+	if end := LogEnd(p.a.e); end.Log == at.Log {
+		data = data[:end.Offset]
+	}
+	if int64(len(data)) > at.Offset {
+		must(t, p.b.chain.AppendRaw(at.Log, at.Offset, data[at.Offset:]))
+		_, err := p.b.chain.SyncRaw(at.Log)
+		must(t, err)
+	}
+	testutil.WaitFor(t, time.Minute, "replay", func() bool { return LogEnd(p.b.e).Offset == int64(len(data)) })
+	if at.Log != LogEnd(p.a.e).Log {
+		must(t, p.b.e.NextLog(name(at.Log.Seq+1, "a")))
+	}
+}
+
+func (p *pair) failReads() (end func()) {
+	return p.a.fs.Inject(crashfs.Fault{Ops: crashfs.OpRead, Path: diskPath, Err: syscall.EIO})
+}
+
+func (p *pair) read(off, length int64) ([]byte, error) {
+	got := make([]byte, length)
+	return got, p.a.e.Backend().ReadAt(got, off)
+}
+
+func (p *pair) wantRead(want []byte) {
+	p.a.t.Helper()
+	got, err := p.read(0, int64(len(want)))
+	must(p.a.t, err)
+	must(p.a.t, diff(got, want))
+}
+
+// One request gives the present content, wherever the replica and the disk of the primary are in the logs.
+func TestReadFromReplica(t *testing.T) {
+	r := rand.New(rand.NewPCG(testutil.Seed(t), 0))
+	synctest.Test(t, func(t *testing.T) {
+		p := newPair(t)
+		want := p.a.content()
+		p.failReads()
+		p.onTheWay = func(*replicaread.Answer) { time.Sleep(time.Duration(r.IntN(2)) * 5 * time.Millisecond) } // for writeback
+		for i := range 600 {
+			switch x := r.IntN(10); {
+			case x == 0:
+				p.a.rotate()
+			case x < 5 && i%300 > 120: // before that, the lag outgrows the index
+				p.follow()
+			default:
+				op := randomOp(r, pairSize, 8192, 512)
+				must(t, p.a.e.Submit(ops(op)))
+				apply(want, &op)
+			}
+			p.wantRead(want)
+		}
+		if n, healed := p.requests.Load(), p.a.e.Counters().HealedBytes; n != 600 || healed != 0 {
+			t.Errorf("%d requests for 600 reads, and %d bytes rewritten on a failed disk", n, healed)
+		}
+	})
+}
+
+func TestReadFromReplicaOfOtherHistory(t *testing.T) {
+	change := func(f func(*replicaread.Answer)) func(*pair) { return func(p *pair) { p.onTheWay = f } }
+	bypass := func(p *pair) {
+		must(p.a.t, p.a.e.StartBypass(context.Background(), name(4, "a"), func() error { return nil }))
+	}
+	for what, prepare := range map[string]func(*pair){
+		"another log of that name": change(func(a *replicaread.Answer) { a.From.ID++ }),
+		"beyond the end of a log":  change(func(a *replicaread.Answer) { a.To.Offset += 1 << 20 }),
+		"a log of another node":    change(func(a *replicaread.Answer) { a.To.Position = logfile.Position{Log: name(2, "c"), Offset: 8} }),
+		"emergency mode":           bypass,
+		"before a gap":             func(p *pair) { bypass(p); must(p.a.t, p.a.e.StartLogging(name(4, "a"))) },
+		"a deleted log":            func(p *pair) { must(p.a.t, p.a.chain.Remove(name(1, "a"))) },
+		"a full sync":              func(p *pair) { must(p.a.t, p.b.e.diskWriter.BeginSync(0)) },
+	} {
+		t.Run(what, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				p := newPair(t)
+				must(t, p.a.e.Submit(ops(write(0, 1, 4096))))
+				p.follow()
+				must(t, p.a.e.Submit(ops(write(0, 2, 4096))))
+				p.a.rotate()
+				must(t, p.a.e.WriteBack(t.Context()))
+				prepare(p)
+				p.failReads()
+				_, err := p.read(0, 4096)
+				wantErr(t, err, syscall.EIO, "no replica has the data")
+			})
+		})
+	}
+}
+
+func TestReadFromReplicaWhileDiskHangs(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := newPair(t)
+		want := p.a.content()
+		p.a.hang(crashfs.OpRead)
+		for _, limit := range []time.Duration{longestRequest, 0} {
+			must(t, within(t, limit, func() error { p.wantRead(want); return nil }))
+		}
+	})
+}
+
+func TestReadFromReplicaHealsWrongBlock(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := newPair(t)
+		want := p.a.content()
+		_, err := p.a.disk.WriteAt([]byte("rot"), 5000)
+		must(t, err)
+		wrong := extent.Ranges{{Len: 64 << 10}}
+		p.defects.Store(&replicaread.Defects{Suspect: wrong, Wrong: wrong})
+		p.onTheWay = func(a *replicaread.Answer) { a.To.Offset = 1 << 20 }
+		_, err = p.read(4096, 4096)
+		wantErr(t, err, syscall.EIO, "verify has found")
+		p.onTheWay = nil
+		p.wantRead(want)
+		time.Sleep(time.Second)
+		p.wantRead(want)
+		must(t, diff(p.a.diskContent(), want))
+		if c := p.a.e.Counters(); c.ReplicaReads != 1 || c.HealedBytes != 4096 {
+			t.Errorf("%d reads from the replica and %d bytes healed, want 1 and 4096", c.ReplicaReads, c.HealedBytes)
+		}
+	})
+}

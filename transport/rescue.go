@@ -1,0 +1,53 @@
+package transport
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/url"
+	"strconv"
+
+	"mars/internal/format/replicaread"
+)
+
+// rescuer is a Handler that also answers reads for a primary. Without it such requests fail with errors.ErrUnsupported.
+type rescuer interface {
+	// ReadForPrimary returns an encoded replicaread.Answer.
+	ReadForPrimary(peer, resource string, off, length int64) ([]byte, error)
+}
+
+// rescue is a request of the class tree, because an application waits for it. It takes no slot of that class: a disk that
+// hangs must not stop the exchange of links.
+func (c *call) rescue() error {
+	resource, off, length, err := c.rangeParams()
+	if err != nil {
+		return err
+	}
+	if length > replicaread.MaxRead {
+		return fmt.Errorf("%w: range of %d bytes, at most %d", ErrRefused, length, replicaread.MaxRead)
+	}
+	h, ok := c.s.h.(rescuer)
+	if !ok {
+		return fmt.Errorf("this node does not read for a primary: %w", errors.ErrUnsupported)
+	}
+	return c.bulk(0, func(context.Context) ([]byte, Position, error) {
+		answer, err := h.ReadForPrimary(c.peer, resource, off, length)
+		return answer, Position{}, err
+	})
+}
+
+// ReadForPrimary returns the answer of a secondary to a read of up to 1 MiB that the disk of this node cannot answer. The
+// error is errors.ErrUnsupported if the version of the peer does not know the request.
+func (p *Peer) ReadForPrimary(ctx context.Context, resource string, off, length int64) (answer []byte, err error) {
+	q := url.Values{"offset": {strconv.FormatInt(off, 10)}, "length": {strconv.FormatInt(length, 10)}}
+	e := Error{Op: "read", Resource: resource, Offset: off}
+	_, err = p.frames(ctx, e, request{method: "GET", path: "/v1/rescue/", query: q}, func(fr *frameReader) (Position, error) {
+		return readReply(fr, 0, func(data []byte) error {
+			if answer = append(answer, data...); int64(len(answer)) > length+replicaread.MaxHeader {
+				return fmt.Errorf("%w: more than the %d bytes asked for", ErrCorrupt, length)
+			}
+			return nil
+		})
+	})
+	return answer, err
+}
