@@ -83,16 +83,26 @@ func (n *Node) publishHeard() {
 // changes. The users of the devices and the sizes of the disks are published before.
 func (n *Node) publishHeartbeat() { n.writeHeartbeat(true) }
 
+// diskSizeLimit is how long a heartbeat waits for the sizes of the disks.
+const diskSizeLimit = 2 * time.Second
+
 // writeHeartbeat is publishHeartbeat, but sends the heartbeat to peers only if shared is set.
 func (n *Node) writeHeartbeat(shared bool) {
-	for _, w := range n.allWorkers() {
+	workers := n.allWorkers()
+	for _, w := range workers {
 		w.device.PublishUse()
 		w.remote.PublishUse()
-		w.resizer.PublishNewDiskSize()
 	}
+	n.guards.diskSizes.Do(diskSizeLimit, func() {
+		for _, w := range workers {
+			w.resizer.PublishNewDiskSize()
+		}
+	})
 	n.publishSilence()
 	n.noteLamportTime()
 	switch err := n.tree.WriteHeartbeat(shared); {
+	case n.guards.rootSync.Stuck():
+		n.peers.NoteTreeFault(treefault.ErrHangs)
 	case err == nil:
 		n.peers.NoteTreeWritable()
 	case treefault.Is(err):
@@ -108,10 +118,7 @@ func (n *Node) runHeartbeats(ctx context.Context) {
 	defer tick.Stop()
 	var clock peers.StepWatch
 	clock.Stepped(n.cfg.Now())
-	for i := 1; ; i++ {
-		if wait.For(ctx, tick.C) != nil {
-			return
-		}
+	beat := func(i int) {
 		uptime := time.Since(start).Truncate(n.cfg.Heartbeat) // the time at which this tick was due
 		if err := n.renewStatusLinks(renewed, uptime); err != nil {
 			n.log.Error("cannot renew signs of life", logkey.Err, err)
@@ -125,6 +132,11 @@ func (n *Node) runHeartbeats(ctx context.Context) {
 		if i%10 == 0 {
 			n.publishNodeStatus()
 			n.peers.ClearOldProblems()
+		}
+	}
+	for i := 1; wait.For(ctx, tick.C) == nil; i++ {
+		if !n.guards.links.Do(heartbeatLimit, func() { beat(i) }) {
+			n.peers.NoteTreeFault(treefault.ErrHangs)
 		}
 	}
 }

@@ -21,12 +21,14 @@ import (
 	"mars/cluster/internal/past/snapshots"
 	"mars/cluster/internal/peers"
 	"mars/cluster/internal/state/elapsed"
+	"mars/cluster/internal/state/treefault"
 	"mars/cluster/internal/verify/verifier"
 	"mars/cluster/local"
 	"mars/cluster/space"
 	"mars/internal/format/schema"
 	"mars/internal/sys/logkey"
 	"mars/internal/sys/pagecache"
+	"mars/internal/sys/stuck"
 	"mars/internal/sys/wait"
 	"mars/internal/sys/window"
 	"mars/symlinktree"
@@ -71,6 +73,7 @@ type Node struct {
 	verifiers    verifier.Shared
 	slots        fullsync.Slots
 	linkAges     *elapsed.Links
+	guards       guards
 
 	snapshotRoom *snapshots.Room
 	archiveTurns archiver.Turns
@@ -130,7 +133,7 @@ func (n *Node) Run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	defer lock.close()
+	defer n.guards.links.Do(heartbeatLimit, lock.close)
 	n.lock = lock
 	if err := n.openTree(); err != nil {
 		return err
@@ -184,6 +187,10 @@ func (n *Node) Run(ctx context.Context) error {
 		}
 	})
 	n.wg.Go(func() { n.runHeartbeats(ctx) })
+	n.wg.Go(func() { n.watchTreeFault(ctx) })
+	if lock.boot != "" {
+		n.wg.Go(func() { n.probeRoot(ctx) })
+	}
 	n.wg.Go(func() { n.proofs.Run(ctx) })
 	if n.secrets != nil {
 		n.wg.Go(func() { n.secrets.Watch(ctx, n.useSecrets) })
@@ -198,7 +205,13 @@ func (n *Node) Run(ctx context.Context) error {
 	n.log.Info("node runs", logkey.Root, n.cfg.Root, logkey.Addr, listener.Addr().String())
 
 	<-ctx.Done()
-	n.shutdown()
+	limit := 2 * (shutdownTimeout + 5*shutdownGrace)
+	if n.guards.rootHangs() {
+		limit = heartbeatLimit
+	}
+	if !new(stuck.Guard).Do(limit, n.shutdown) {
+		return fmt.Errorf("no clean stop in %s: %w", n.cfg.Root, treefault.ErrHangs)
+	}
 	if err := context.Cause(ctx); err != nil && !errors.Is(err, context.Canceled) {
 		if errors.Is(err, transport.ErrDuplicate) { // the service manager restarts it, and each greeting interrupts the machine that stays
 			wait.AtMost(n.cfg.AliveWindow, stop)

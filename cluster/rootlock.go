@@ -75,6 +75,14 @@ func (l *rootLock) close() {
 	l.file.Close()
 }
 
+// sync returns when the disk of the root has answered. Its errors show when links are written.
+func (l *rootLock) sync() {
+	l.mu.Lock()
+	file := l.file
+	l.mu.Unlock()
+	_ = file.Datasync()
+}
+
 // write stores a measurement in the file, for marsadm.
 func (l *rootLock) write(m status.Measured) error {
 	if l.boot == "" {

@@ -32,7 +32,9 @@ var (
 )
 
 func (h *handler) Nudge(_ context.Context, peer string) error {
-	h.n.answerNudge()
+	if !h.n.guards.rootHangs() { // blocked answers would use up the requests of the server
+		h.n.answerNudge()
+	}
 	h.Retry(peer)
 	return nil
 }

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"math"
+	"path/filepath"
 	"time"
 
 	"mars/cluster/fetch"
@@ -119,6 +120,9 @@ func newWorker(n *Node, r symlinktree.Resource) *worker {
 		w.held.HeldMember = held
 	}
 	w.ctx, w.cancel = context.WithCancel(context.Background())
+	if n.cfg.OpenExport == nil { // else there is no directory of sockets
+		w.Fence.KeepIn(filepath.Join(n.cfg.NBDDir, "."+string(r)+".fenced"))
+	}
 	w.clients = n.exports.newRegistry(w.Replica)
 	leftVolumes, leftSnapshots := n.leftDevices(r)
 	maps.DeleteFunc(n.leftover, func(dev symlinktree.Resource, _ int) bool {
@@ -296,6 +300,7 @@ func (w *worker) round() {
 		w.act(a)
 	}
 	w.logs.watchDiscarded(f.Space, msgs)
+	w.steerFence(s, &f, msgs)
 	w.reserveDevice(s)
 	w.publish(s, f, msgs)
 	w.kept.Publish(s)

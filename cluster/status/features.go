@@ -73,7 +73,7 @@ func (c facts) Faulty(host string) bool {
 func (c facts) SoundCopy(except string) (best string) {
 	var rest int64
 	for _, m := range Members(c.Tree, c.Res) {
-		if m == except || trust.IsBackup(c.Tree, m) || !c.Alive(m) || c.Faulty(m) || !c.Consistent(m, true) || c.SplitBrain() {
+		if m == except || trust.IsBackup(c.Tree, m) || !c.Alive(m) || c.Faulty(m) || c.TreeFault(m) != "" || !c.Consistent(m, true) || c.SplitBrain() {
 			continue
 		}
 		if left := c.Amounts(m).WorkRest(); best == "" || left < rest {

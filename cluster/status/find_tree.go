@@ -3,7 +3,9 @@ package status
 import (
 	"cmp"
 	"fmt"
+	"slices"
 
+	"mars/cluster/internal/role/takeover"
 	"mars/cluster/internal/state/condition"
 	"mars/cluster/internal/state/message"
 	"mars/cluster/internal/state/treefault"
@@ -43,10 +45,19 @@ func (c *Context) treeFinding(host, name, member string) *condition.Finding {
 // unwritableMember reports another member that cannot write its tree.
 func (x *finder) unwritableMember(member string) bool {
 	f := x.c.treeFinding(x.Host, "member-tree-unwritable", member)
-	if f != nil {
-		x.Findings = append(x.Findings, *f)
+	if f == nil {
+		return false
 	}
-	return f != nil
+	if sound := x.SoundCopy(member); sound != "" && x.c.designatedOrLast() == member && takeover.CanFence(x.Tree, member) {
+		f.Effect += fmt.Sprintf(". Or stop its device and take over, on %s: marsadm failover %s", sound, x.Res)
+	}
+	x.Findings = append(x.Findings, *f)
+	return true
+}
+
+// actualPrimaries returns the members that serve the resource. A fenced one cannot publish its demotion.
+func (c *Context) actualPrimaries() []string {
+	return slices.DeleteFunc(c.membersThat(schema.IsPrimary), func(m string) bool { return takeover.FenceOf(c.Tree, c.Resource(), m).Order != 0 })
 }
 
 // usedInodes returns the percentage of the inodes that the host of the context uses; nil if it is unknown.

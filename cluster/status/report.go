@@ -169,7 +169,7 @@ func (c *Context) Report(host string) *Report {
 	r := &Report{
 		Resource: c.Res, Host: host, Kind: "none",
 		SizeBytes: c.Size(), Members: emptyNotNil(Members(c.Tree, c.Res)), Guests: emptyNotNil(Guests(c.Tree, c.Res)),
-		ActualPrimaries: emptyNotNil(c.membersThat(schema.IsPrimary)),
+		ActualPrimaries: emptyNotNil(c.actualPrimaries()),
 		DiskState:       c.Diskstate(host), ReplicationState: c.Replstate(host), Flags: c.Flags(host),
 		Role: c.Role(host), WantedRole: c.TodoRole(host),
 		Consistent: c.Consistent(host, true), Orphan: c.Orphan(host), Emergency: c.is(schema.HasEmergency, host),

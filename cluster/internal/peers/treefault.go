@@ -2,7 +2,6 @@ package peers
 
 import (
 	"context"
-	"slices"
 	"sync"
 
 	"mars/cluster/internal/state/message"
@@ -21,10 +20,40 @@ import (
 // unwritten has the links that this node sends to its peers although it cannot write them. The zero value is ready.
 type unwritten struct {
 	mu        sync.Mutex
-	cause     message.Message     // none: the tree can be written
-	message   []symlinktree.Entry // its reason and its text
+	cause     message.Message             // none: the tree can be written
+	messages  map[string]unwrittenMessage // by the path of the text
 	heartbeat symlinktree.Entry
 	sent      chan struct{} // closed at the next heartbeat
+}
+
+// unwrittenMessage is a message with the links of its reason and its text.
+type unwrittenMessage struct {
+	message.Message
+	links []symlinktree.Entry
+}
+
+// say sets a message, or clears it. mu is held.
+func (u *unwritten) say(b message.Board, key string, m message.Message) {
+	if u.messages[b.Link(key)].Message == m {
+		return
+	}
+	text, reason := b.Stamped(b.Now(), m).Values()
+	stamp := b.Tree.Clock().Now()
+	links := []symlinktree.Entry{{Path: b.ReasonLink(key), Value: reason, Stamp: stamp}, {Path: b.Link(key), Value: text, Stamp: stamp}}
+	if m.Text == "" {
+		links = []symlinktree.Entry{{Path: b.Link(key), Value: symlinktree.MessageOK, Stamp: stamp}}
+	}
+	if u.messages == nil {
+		u.messages = make(map[string]unwrittenMessage)
+	}
+	u.messages[b.Link(key)] = unwrittenMessage{m, links}
+}
+
+// SayUnwritten sends a message that has a reason with each heartbeat, until the tree can be written again.
+func (s *Set) SayUnwritten(b message.Board, key string, m message.Message) {
+	s.unwritten.mu.Lock()
+	defer s.unwritten.mu.Unlock()
+	s.unwritten.say(b, key, m)
 }
 
 // TreeFault returns why the tree cannot be written; no message if it can.
@@ -35,13 +64,16 @@ func (s *Set) TreeFault() message.Message {
 }
 
 // entries returns the links, with the heartbeat last.
-func (u *unwritten) entries() []symlinktree.Entry {
+func (u *unwritten) entries() (list []symlinktree.Entry) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	if u.cause.Text == "" {
 		return nil
 	}
-	return append(slices.Clone(u.message), u.heartbeat)
+	for _, m := range u.messages {
+		list = append(list, m.links...)
+	}
+	return append(list, u.heartbeat)
 }
 
 // next returns a channel that is closed when there is a new heartbeat in entries.
@@ -57,17 +89,12 @@ func (u *unwritten) next() <-chan struct{} {
 // NoteTreeFault takes the place of a heartbeat that could not be written.
 func (s *Set) NoteTreeFault(err error) {
 	cause := treefault.Describe(s.cfg.FS, s.tree.Root(), err)
+	cause.Reason = cause.Reason.With(message.Fences, "1")
 	u := &s.unwritten
 	u.mu.Lock()
 	changed := u.cause != cause
-	if changed {
-		u.cause = cause
-		b := s.messages
-		text, reason := b.Stamped(b.Now(), cause).Values()
-		stamp := s.tree.Clock().Now()
-		u.message = []symlinktree.Entry{{Path: b.ReasonLink(message.KeyTree), Value: reason, Stamp: stamp},
-			{Path: b.Link(message.KeyTree), Value: text, Stamp: stamp}}
-	}
+	u.cause = cause
+	u.say(s.messages, message.KeyTree, cause)
 	now := s.tree.Clock().Now()
 	u.heartbeat.Path, u.heartbeat.Value = schema.Time.Of(s.cfg.Node).To(now)
 	u.heartbeat.Stamp = now
@@ -79,6 +106,8 @@ func (s *Set) NoteTreeFault(err error) {
 	if changed {
 		repair, _ := treefault.Advice(cause.Reason)
 		s.log.Error("cannot write the tree: "+cause.Text+". "+repair, logkey.Err, err)
+	}
+	if changed && cause.Reason.Code != message.TreeHangs { // it writes to that file system
 		s.cfg.FaultChanged()
 	}
 }
@@ -88,7 +117,7 @@ func (s *Set) NoteTreeWritable() {
 	u := &s.unwritten
 	u.mu.Lock()
 	repaired := u.cause.Text != ""
-	u.cause = message.Message{}
+	u.cause, u.messages = message.Message{}, nil
 	u.mu.Unlock()
 	if repaired {
 		s.log.Info("the tree can be written again")

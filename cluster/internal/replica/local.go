@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"mars/cluster/internal/role/fence"
 	"mars/cluster/local"
 	"mars/device"
 	"mars/internal/format/schema"
@@ -24,7 +25,11 @@ type Local struct {
 	// Confirmed reports whether all members have sent their links or are silent, and the disk still counts as the replica.
 	Confirmed func(*symlinktree.Snapshot) bool
 	Closing   atomic.Bool // marsd is stopping
+	Fence     fence.Fence
 }
+
+// Space returns an engine as clients and openers use it.
+func (r *Local) Space(e *device.Engine) device.Space { return r.Fence.Around(device.SpaceOf(e)) }
 
 // Transition is a step that waits for the disk or the log. apply runs in the goroutine of the worker, also after an
 // error: it stores what has become true.

@@ -10,6 +10,7 @@ import (
 
 	"mars/cluster/internal/admin/refusal"
 	"mars/cluster/internal/replica/membership"
+	"mars/cluster/internal/role/takeover"
 	"mars/cluster/internal/state/exclusion"
 	"mars/cluster/internal/state/setting"
 	"mars/cluster/internal/volumes/growth"
@@ -151,7 +152,11 @@ func CheckWritable(c *status.Context, hosts ...string) error {
 		repair, command := c.TreeRepair(h)
 		hint := fmt.Sprintf("%s (on %s: %s)", strings.ToLower(repair), h, command)
 		if h != c.Node && c.Res != "" && schema.IsPrimary.Of(c.Resource(), h).Get(c.Tree) {
-			hint += fmt.Sprintf(". If that takes too long, stop the applications and marsd on %s, then: marsadm failover %s", h, c.Res)
+			hint += ". If that takes too long"
+			if !takeover.CanFence(c.Tree, h) {
+				hint += ", stop the applications and marsd on " + h + ", then"
+			}
+			hint += ": marsadm failover " + c.Res
 		}
 		return refusal.New(hint, "%s cannot write its tree: %s", h, cause)
 	}

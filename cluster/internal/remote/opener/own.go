@@ -17,7 +17,6 @@ import (
 	"mars/cluster/internal/replica"
 	"mars/cluster/internal/state/message"
 	"mars/cluster/internal/state/planning"
-	"mars/device"
 	"mars/device/kernel"
 	"mars/internal/format/schema"
 	"mars/internal/format/volume"
@@ -51,7 +50,7 @@ func (p *Part) steerOwn(s *symlinktree.Snapshot, f *planning.Facts, unused bool)
 	}
 	if p.own == nil {
 		if eng := p.Engine(); eng != nil {
-			p.Route.UseEngine(device.SpaceOf(eng))
+			p.Route.UseEngine(p.Space(eng))
 		}
 		return
 	}
@@ -213,7 +212,7 @@ func (p *Part) forget() {
 	}
 	if p.own = nil; p.logging {
 		p.Gate.Inherit(own.id)
-		p.Route.UseEngine(device.SpaceOf(p.Engine()))
+		p.Route.UseEngine(p.Space(p.Engine()))
 	}
 	own.Close()
 	_ = p.MemoryFS.Remove(p.memoryPath()) // another opening ignores it

@@ -68,14 +68,14 @@ func (p *Part) steerGate(s *symlinktree.Snapshot, f *planning.Facts, list []remo
 	if f.Busy != "" {
 		return
 	}
-	if _, incomplete := schema.CloneOf(s, p.Res); !p.logging || (f.Withheld || incomplete) && !f.Exported {
+	if _, incomplete := schema.CloneOf(s, p.Res); !p.logging || p.Fence.Raised() || (f.Withheld || incomplete) && !f.Exported {
 		p.Gate.Close()
 		return
 	}
 	eng, tracker := p.Engine(), p.Lineage()
 	p.readWriter(eng, tracker)
 	if !f.Closing && p.designated(s) {
-		p.Gate.Open(primary{device.SpaceOf(eng), p.Local, eng, tracker})
+		p.Gate.Open(primary{p.Space(eng), p.Local, eng, tracker})
 	}
 }
 

@@ -36,6 +36,10 @@ type Outcome struct {
 
 	s        *control.Session
 	restored *rolerules.KeptState // by this failover; nil: none
+	absent   []string             // as of the plan; see failover.absent
+	released string               // the primary whose designation orderFence has removed
+	fenced   bool                 // the old primary has confirmed its fence
+	hasLog   bool                 // ... and its whole durable log is here
 	ended    bool                 // its last step has run
 }
 
@@ -71,7 +75,7 @@ func Failover(ctx context.Context, s *control.Session, resources []string, o Fai
 		return f.list, nil
 	}
 	f.warnPartial()
-	return f.list, refusal.Join(append(refusal.Split(err), s.Undoing().Apply(f.resumed)))
+	return f.list, refusal.Join(slices.Concat(refusal.Split(err), f.liftFences(), []error{s.Undoing().Apply(f.resumed)}))
 }
 
 // attempt runs the steps of a failover once, each for all resources that are left.
@@ -80,7 +84,9 @@ func (f *failover) attempt(ctx context.Context) (err error) {
 		return err
 	}
 	// All takeovers are ordered before the first wait for a device, so that their replays run side by side.
-	for _, step := range []func(context.Context, *Outcome) error{f.plan, f.orderRestore, f.awaitRestore, f.fetch, f.state, f.order, f.finish} {
+	for _, step := range []func(context.Context, *Outcome) error{
+		f.plan, f.orderFence, f.awaitFence, f.orderRestore, f.awaitRestore, f.fetch, f.state, f.order, f.finish,
+	} {
 		var errs []error
 		for i := range f.list {
 			if x := &f.list[i]; !x.ended {
@@ -97,8 +103,9 @@ func (f *failover) attempt(ctx context.Context) (err error) {
 // plan plans one resource. For a handover it also makes the checks of Primary.
 func (f *failover) plan(ctx context.Context, x *Outcome) (err error) {
 	s, before := x.s, x.Failover
+	x.absent = f.absent(s)
 	x.Failover, err = rolerules.PlanFailover(s.Status(),
-		rolerules.FailoverInput{Silent: f.silent, Force: s.Force, MaxLoss: f.MaxLoss, Restored: x.restored})
+		rolerules.FailoverInput{Silent: x.absent, Force: s.Force, MaxLoss: f.MaxLoss, Restored: x.restored})
 	if err == nil && !s.Force && before.Method == rolerules.Takeover && x.WithSilent > before.WithSilent {
 		return refusal.WouldLoseData.New("bring it back; or repeat the command to go on without them",
 			"%s has become silent, with %s that %s still lacks",
@@ -143,7 +150,7 @@ func (f *failover) fetch(ctx context.Context, x *Outcome) error {
 	}
 	s := watching(x.s, x.Sources, dead)
 	lacks := func(t *symlinktree.Snapshot) (bool, string) {
-		missing := rolerules.NotFetched(t, s.Res, s.Host, x.End, f.silent)
+		missing := rolerules.NotFetched(t, s.Res, s.Host, x.End, x.absent)
 		return missing == "", missing
 	}
 	if done, _ := lacks(s.Tree.Snapshot()); done {
@@ -153,11 +160,7 @@ func (f *failover) fetch(ctx context.Context, x *Outcome) error {
 		s.Inform("%s: %s has %s that %s lacks: fetching them first",
 			s.Res, strings.Join(x.Sources, " or "), status.SizeText(x.Fetch), s.Host)
 	}
-	batch := rolerules.PlanResume(s.Tree, s.Res, s.Host)
-	for _, o := range batch {
-		f.resumed = append(f.resumed, change.Set(o.Path, schema.Off))
-	}
-	if err := s.Apply(batch); err != nil {
+	if err := f.resume(s); err != nil {
 		return err
 	}
 	err := s.WhileSwitched(true, schema.Attach, schema.Connect).Await(ctx, s.Where(),
@@ -171,6 +174,15 @@ func (f *failover) fetch(ctx context.Context, x *Outcome) error {
 		return nil
 	}
 	return errReplan
+}
+
+// resume turns fetch and replay on, until the failover fails.
+func (f *failover) resume(s *control.Session) error {
+	batch := rolerules.PlanResume(s.Tree, s.Res, s.Host)
+	for _, o := range batch {
+		f.resumed = append(f.resumed, change.Set(o.Path, schema.Off))
+	}
+	return s.Apply(batch)
 }
 
 // state tells what the failover of a resource is about to do, and what that loses.
@@ -201,7 +213,9 @@ func (f *failover) state(_ context.Context, x *Outcome) error {
 		operation.WarnLack(s, x.Lacks, f.silent)
 		now := s.Status()
 		for _, m := range status.Members(s.Tree, string(s.Res)) {
-			if now.TreeFault(m) != "" {
+			if m == x.Old && x.hasLog {
+				s.Inform("%s: %s has stopped its device, and its whole durable log is here", s.Res, m)
+			} else if now.TreeFault(m) != "" {
 				s.Warn("%s: %s cannot write its tree, so it can have more writes than are known here", s.Res, m)
 			}
 		}
@@ -240,6 +254,9 @@ func (f *failover) finish(ctx context.Context, x *Outcome) (err error) {
 		}
 	case rolerules.Handover:
 		err = takeRole(ctx, watching(s, []string{x.Old}, ""), true, true)
+		if err != nil && ctx.Err() == nil && cannotHandOver(s, x.Old) && !slices.Contains(x.absent, x.Old) {
+			err = errReplan
+		}
 	default:
 		err = finishTakeover(ctx, s, x)
 	}

@@ -64,10 +64,10 @@ func ReplaceFormerMember(d *planning.Decision) {
 	}
 }
 
-// otherPrimary returns another reachable member that is actual primary, unless a takeover passes over it.
+// otherPrimary returns another reachable member that is actual primary, unless it is fenced or a takeover passes over it.
 func otherPrimary(d *planning.Decision) string {
 	for _, m := range d.Members {
-		if m != d.Facts.Node && d.Facts.Alive[m] && d.IsPrimary(m) && !passesOver(d, m) {
+		if m != d.Facts.Node && d.Facts.Alive[m] && d.IsPrimary(m) && !passesOver(d, m) && takeover.FenceOf(d.Tree, d.Res, m).Order == 0 {
 			return m
 		}
 	}

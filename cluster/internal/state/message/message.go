@@ -15,6 +15,7 @@ const (
 	KeyManyLinks    = "wrn-many-links"
 	KeyProtected    = "wrn-protected"
 	KeyTree         = "err-tree"
+	KeyFenced       = "err-fenced"
 	KeySecret       = "err-secret"
 	KeyOldSecret    = "wrn-old-secret"
 	KeyClock        = "wrn-clock"

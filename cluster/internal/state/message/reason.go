@@ -30,7 +30,9 @@ const (
 
 	NoInodes  Code = "no-inodes"  // the file system of the tree in Path has no free inodes
 	TreeFull  Code = "tree-full"  // it has no free blocks
-	TreeFails Code = "tree-fails" // it is read-only, or has errors; no arguments
+	TreeFails Code = "tree-fails" // it is read-only, or has errors
+	TreeHangs Code = "tree-hangs" // it does not answer
+	Fenced    Code = "fenced"     // a primary answers no request because of the designation Order; End is that of its durable log
 
 	OldSecret   Code = "old-secret"   // Cause keeps the old secret in the file Path
 	BrokenLinks Code = "broken-links" // each argument is the path of a broken link, with the value that stays in force, or ""
@@ -49,6 +51,9 @@ const (
 	Path    = "path"
 	Addr    = "addr"
 	NodeKey = "key"
+	Order   = "order"
+	End     = "end"
+	Fences  = "fences" // of all codes of KeyTree: the node obeys a designation that it cannot store
 )
 
 // maxReason is the room for a reason in a link, after the two stamps.

@@ -10,10 +10,13 @@ import (
 	"mars/internal/sys/vfs"
 )
 
+// ErrHangs stands for the result of a call to the file system of the tree that does not return.
+var ErrHangs = errors.New("the file system does not answer")
+
 // Is reports whether a write to the tree has failed because of its file system, and not because of the link.
 func Is(err error) bool {
 	for _, cause := range []error{syscall.ENOSPC, syscall.EDQUOT, syscall.EROFS, syscall.EIO, syscall.EUCLEAN,
-		syscall.EPERM, syscall.EACCES} {
+		syscall.EPERM, syscall.EACCES, ErrHangs} {
 		if errors.Is(err, cause) {
 			return true
 		}
@@ -27,6 +30,8 @@ func Describe(fsys vfs.FS, root string, err error) message.Message {
 	var errno syscall.Errno
 	errors.As(err, &errno)
 	switch {
+	case errors.Is(err, ErrHangs):
+		return message.Message{Text: root + " does not answer", Reason: message.Reason{Code: message.TreeHangs}}
 	case errno == syscall.EROFS:
 		return message.Message{Text: root + " is read-only", Reason: message.Reason{Code: message.TreeFails}}
 	case errno != syscall.ENOSPC:
@@ -49,6 +54,8 @@ func Advice(r message.Reason) (repair, command string) {
 		return makeRoom, InodeCommand(root)
 	case message.TreeFull:
 		return makeRoom, "du -xahd1 " + root + " | sort -h | tail"
+	case message.TreeHangs:
+		return "Restore the path to the disk of that file system, or thaw it", "dmesg | tail"
 	}
 	return "Make that file system writable; if it has errors, stop marsd and check it", "dmesg | tail"
 }

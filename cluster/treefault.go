@@ -1,0 +1,136 @@
+package cluster
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"mars/cluster/internal/state/message"
+	"mars/cluster/plan"
+	"mars/internal/format/schema"
+	"mars/internal/sys/logkey"
+	"mars/internal/sys/stuck"
+	"mars/internal/sys/wait"
+	"mars/logfile"
+	"mars/symlinktree"
+)
+
+// A node whose /mars fails or hangs can neither store a designation nor publish a demotion. It reads the designations
+// from its peers instead, and fences each resource whose role it has lost. That must need no file of /mars, and no round
+// of a worker.
+
+const (
+	// heartbeatLimit is how long the links of a heartbeat may take. Peers learn of a hang before they take the node for dead.
+	heartbeatLimit = 7 * time.Second
+	// probeInterval is the time between two syncs by probeRoot.
+	probeInterval = 10 * time.Second
+	// fenceFlushLimit is how long a fenced primary tries to make its log durable before it reports the fence.
+	fenceFlushLimit = 2 * time.Second
+)
+
+// guards keep blocked system calls from stopping the heartbeat.
+type guards struct {
+	links, rootSync, diskSizes stuck.Guard
+}
+
+func (g *guards) rootHangs() bool { return g.links.Stuck() || g.rootSync.Stuck() }
+
+// probeRoot syncs a file of the root periodically: the page cache takes links long after the disk has stopped.
+func (n *Node) probeRoot(ctx context.Context) {
+	for wait.Sleep(ctx, probeInterval) == nil {
+		n.guards.rootSync.Do(max(heartbeatLimit, 30*time.Second), n.lock.sync)
+	}
+}
+
+// watchTreeFault obeys the designations of the peers during each fault of the tree.
+func (n *Node) watchTreeFault(ctx context.Context) {
+	awaitFault := func(want bool) bool {
+		for (n.peers.TreeFault().Text != "") != want && wait.Sleep(ctx, n.cfg.Heartbeat) == nil {
+		}
+		return ctx.Err() == nil
+	}
+	for awaitFault(true) {
+		during, repaired := context.WithCancel(ctx)
+		f := &fencer{n: n, before: n.tree.Snapshot(), newest: make(map[symlinktree.Resource]symlinktree.Stamp)}
+		for _, host := range symlinktree.Hosts(f.before) {
+			n.wg.Go(func() { n.peers.WatchDesignations(during, host, f.obey) })
+		}
+		awaitFault(false)
+		repaired()
+	}
+}
+
+// fencer raises and lifts the fences during one fault of the tree.
+type fencer struct {
+	n      *Node
+	before *symlinktree.Snapshot // the tree when the fault began
+
+	mu     sync.Mutex
+	newest map[symlinktree.Resource]symlinktree.Stamp // of the designations that were obeyed
+}
+
+// obey handles the link primary of a peer.
+func (f *fencer) obey(r symlinktree.Resource, order symlinktree.Entry) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	w, link := f.n.worker(r), schema.Primary.Of(r)
+	if w == nil || order.Stamp <= f.newest[r] || order.Stamp < link.Read(w.Tree).Stamp || !schema.IsPrimary.Of(r, w.Node).Get(w.Tree) {
+		return
+	}
+	f.newest[r] = order.Stamp
+	// A primary that was passed over before the fault keeps its clients.
+	passedOver := order.Stamp > link.Read(f.before).Stamp && schema.Disk.Of(r, order.Value).Exists(w.Tree)
+	switch {
+	case order.Value == w.Node:
+		w.liftFence(order.Stamp)
+		w.sendFence()
+	case order.Value == symlinktree.NoHost, passedOver, w.Fence.Raised():
+		w.Log.Warn("this node has lost the primary role, and cannot write its tree: the device gives errors")
+		if err := w.Fence.Raise(order.Stamp); err != nil {
+			w.Log.Error("cannot store the fence for the next marsd", logkey.Err, err)
+		}
+		w.remote.Gate.Close()
+		f.n.wg.Go(func() { w.endFencedLog(order.Stamp) })
+	}
+}
+
+// endFencedLog makes the answered writes durable if /mars allows that, and tells the peers how far they can fetch.
+func (w *worker) endFencedLog(order symlinktree.Stamp) {
+	defer w.sendFence()
+	eng := w.Engine()
+	if eng == nil {
+		return
+	}
+	new(stuck.Guard).Do(2*fenceFlushLimit, func() {
+		flushed := make(chan error, 1)
+		eng.Flush(func(err error) { flushed <- err })
+		wait.AtMost(fenceFlushLimit, flushed)
+		st := eng.Status()
+		w.Fence.NoteEnd(order, logfile.Position{Log: st.Current, Offset: st.LogDurable})
+	})
+}
+
+func (w *worker) sendFence() {
+	w.n.peers.SayUnwritten(w.messages(), message.KeyFenced, w.Fence.State().Message(w.Res, w.Node))
+}
+
+func (w *worker) liftFence(order symlinktree.Stamp) {
+	if err := w.Fence.Lift(order); err != nil {
+		w.Log.Error("cannot remove the file of the fence", logkey.Err, err)
+	}
+	w.Wake()
+}
+
+// steerFence lifts the fence when this node is designated again, or has become an ordinary secondary.
+func (w *worker) steerFence(s *symlinktree.Snapshot, f *plan.Facts, msgs message.Set) {
+	if !w.Fence.Raised() {
+		return
+	}
+	order := schema.Primary.Of(w.Res).Read(s)
+	demoted := f.Mode != plan.ModeLogging && f.Busy == "" && (!w.device.Exists() || w.remote.IsOpener())
+	if order.Stamp >= w.Fence.State().Order && (order.V == w.Node || demoted) {
+		w.liftFence(order.Stamp)
+		return
+	}
+	msgs[message.KeyFenced] = w.Fence.State().Message(w.Res, w.Node)
+}
