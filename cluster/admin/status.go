@@ -33,6 +33,8 @@ type Status struct {
 	BlockSize int64 // logical block size of the device in bytes; 0 if none is stored
 
 	Openings []OpeningStatus // of all nodes, the oldest first
+
+	DiskFailure string // "failing", "full" or "hanging"; empty while the disk works
 }
 
 // OpeningStatus is a device that OpenDevice or a live handover keeps open on a node.
@@ -78,7 +80,7 @@ func statusOf(c *status.Context) Status {
 	st := Status{
 		Resource: r.Resource, Host: r.Host, Size: r.SizeBytes, Members: r.Members, Primary: c.Designated(),
 		Role: r.Role, DiskState: r.DiskState, ReplicationState: r.ReplicationState, Consistent: r.Consistent,
-		Behind: r.Fetch.Rest + r.Replay.Rest, BlockSize: schema.BlockSize.Of(c.Resource()).Get(c.Tree),
+		Behind: r.Fetch.Rest + r.Replay.Rest, BlockSize: schema.BlockSize.Of(c.Resource()).Get(c.Tree), DiskFailure: r.Disk.Failure,
 	}
 	if r.Device.Present {
 		st.Device = r.Device.Path

@@ -101,7 +101,7 @@ var replicationConditions = []condition.Row{
 	{"disk-lost-primary", Critical, "disk", "the primary {host} has lost its disk {disk}; {sound} has a sound copy",
 		"{host} cannot serve {res} after its next restart. After the action replace the disk: " +
 			"leave-resource, then join-resource with the new one",
-		"marsadm primary {res}", "{sound}"},
+		"marsadm primary {res}{live}", "{sound}"},
 	{"primary-without-disk", Critical, "",
 		"no node serves {res}: the designated primary {lost} cannot use its disk{reason}",
 		"applications have no device. {sound} has everything that {lost} had written, or gets the rest from the log there",
@@ -116,18 +116,18 @@ var replicationConditions = []condition.Row{
 		"applications have no device, and no other member has a sound copy. Give {lost} its disk back",
 		"ls -l {lostdisk}", "{lost}"},
 	{"disk-full", Critical, "", "disk {disk}: no space left in its file system or thin pool",
-		"new writes stay in the log. Enlarge the pool, or delete files in the device and run fstrim",
+		"new writes stay in the log{reserve}. Enlarge the pool, or delete files in the device and run fstrim{escape}",
 		"df -h {disks}", "{host}"},
 	{"disk-failed-primary", Critical, "", "disk {disk} of the primary {host} failed: {error}",
-		"the copy of {sound} is sound. After the action replace the disk: " +
+		"the copy of {sound} is sound{reserve}. After the action replace the disk: " +
 			"leave-resource, then join-resource with the new one",
-		"marsadm primary {res}", "{sound}"},
+		"marsadm primary {res}{live}", "{sound}"},
 	{"disk-failed", Critical, "", "disk {disk} of {host} failed: {error}",
 		"{host} cannot take over. Replace the disk: leave-resource, then join-resource with the new one. " +
 			"If it is sound again: marsadm clear-disk-error {res}",
 		"dmesg | tail", "{host}"},
 	{"disk-failed-last", Critical, "", "disk {disk} of {host} failed: {error}. No other member has a sound copy",
-		"a total loss is possible. Let another member join before you replace the disk. If it is sound again: " +
+		"a total loss is possible{reserve}. Let another member join before you replace the disk. If it is sound again: " +
 			"marsadm clear-disk-error {res}",
 		"dmesg | tail", "{host}"},
 	{"disk-exchanged", Critical, "disk",
@@ -255,7 +255,7 @@ var replicationConditions = []condition.Row{
 		"disk {sourcedisk} of the primary {primary} failed: {error}. No other member has a sound copy of these parts",
 		"the full sync of {host} stops there", "dmesg | tail", "{primary}"},
 	{"source-failing", Warning, "", "disk {sourcedisk} of the primary {primary} failed: {error}",
-		"the full sync takes these parts from {sound}, whose copy is sound", "marsadm primary {res}", "{sound}"},
+		"the full sync takes these parts from {sound}, whose copy is sound", "marsadm primary {res}{live}", "{sound}"},
 	{"fetch-paused", Warning, "replication", "fetching is paused on {host}, {left} are known to be missing",
 		"{host} gets no new data", "marsadm resume-fetch {res}", "{host}"},
 	{"fetch-paused-silent", Warning, "replication", "fetching is paused on {host}, {left} are known to be missing, " +
@@ -342,6 +342,7 @@ var coveredBy = map[string][]string{
 	message.KeyRefused:        {"log-refused"},
 	"err-log":                 {"device-failed"},
 	message.KeyDisk:           {"disk-", "not-attached", "primary-without-disk"},
+	message.KeyDiskState:      {"disk-", "not-attached", "primary-without-disk"},
 	message.KeyResize:         {"resize-disk-small"},
 	message.KeyVolumes:        {"volumes-differ", "split-brain", "created-twice"},
 	"wrn-volume-disk":         {"volume-disk-unusable"},

@@ -5,6 +5,7 @@ import (
 
 	"mars/cluster/history"
 	"mars/cluster/internal/admission/trust"
+	"mars/cluster/internal/state/diskstate"
 	"mars/cluster/internal/state/wording"
 	"mars/cluster/internal/volumes/growth"
 	"mars/internal/format/schema"
@@ -48,7 +49,7 @@ func FullestCopy(t Tree, r symlinktree.Resource, lost string) (best string, byte
 			continue
 		}
 		b, w := Lacks(t, r, m, lost)
-		if best == "" || w == "" && (why != "" || b < bytes) {
+		if best == "" || w == "" && (why != "" || b < bytes || b == bytes && diskstate.Fails(t, r, best)) {
 			best, bytes, why = m, b, w
 		}
 	}

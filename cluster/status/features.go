@@ -10,9 +10,9 @@ import (
 	"mars/cluster/internal/remote/remotestatus"
 	"mars/cluster/internal/role/rolestatus"
 	"mars/cluster/internal/state/condition"
+	"mars/cluster/internal/state/diskstate"
 	"mars/cluster/internal/verify/verifystatus"
 	"mars/cluster/internal/volumes/volumestatus"
-	"mars/internal/format/schema"
 	"mars/internal/format/verifyreport"
 )
 
@@ -66,14 +66,14 @@ func (c facts) Synced(host string) bool           { return Unsynced(c.Tree, c.Re
 func (c facts) Unconfirmed(host string) bool      { return Unconfirmed(c.Tree, c.Res, host) }
 
 func (c facts) Faulty(host string) bool {
-	return schema.DiskError.Of(c.Resource(), host).Get(c.Tree) != 0 || DiskFault(c.Tree, c.Resource(), host) != "" ||
+	return diskstate.Fails(c.Tree, c.Resource(), host) || DiskFault(c.Tree, c.Resource(), host) != "" || c.TreeFault(host) != "" ||
 		c.BehindHole(host) != "" || c.refusedLog(host) != "" || c.SplitBrain() && diverged(c.history(), host, c.Designated())
 }
 
 func (c facts) SoundCopy(except string) (best string) {
 	var rest int64
 	for _, m := range Members(c.Tree, c.Res) {
-		if m == except || trust.IsBackup(c.Tree, m) || !c.Alive(m) || c.Faulty(m) || c.TreeFault(m) != "" || !c.Consistent(m, true) || c.SplitBrain() {
+		if m == except || trust.IsBackup(c.Tree, m) || !c.Alive(m) || c.Faulty(m) || !c.Consistent(m, true) || c.SplitBrain() {
 			continue
 		}
 		if left := c.Amounts(m).WorkRest(); best == "" || left < rest {

@@ -5,8 +5,10 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"syscall"
 
+	"mars/cluster/internal/remote"
+	"mars/cluster/internal/state/buildtag"
+	"mars/cluster/internal/state/diskstate"
 	"mars/cluster/internal/state/message"
 	"mars/cluster/internal/state/wording"
 	"mars/cluster/internal/volumes/volumestatus"
@@ -21,15 +23,18 @@ func (x *finder) disk() bool {
 	r := x.r
 	attach := schema.Attach.Of(x.Res, x.Host).Path
 	missing, link := x.missingDisk()
-	switch {
+	switch failure := diskstate.Kind(r.Disk.Failure); {
 	case x.Designated() == r.Host && x.withoutDisk(r.Host):
 	case missing != "" && slices.Contains(r.ActualPrimaries, r.Host) && x.SoundCopy(r.Host) != "":
-		x.Add("disk-lost-primary", link, "disk", missing, "sound", x.SoundCopy(r.Host))
+		x.Add("disk-lost-primary", link, "disk", missing, "sound", x.SoundCopy(r.Host), "live", x.liveOption(r.Host))
 	case missing != "":
 		x.Add("disk-missing", link, "disk", missing)
 	case x.Unconfirmed(r.Host): // replacedMachine reports it
-	case r.Disk.Error == -int64(syscall.ENOSPC):
-		x.Add("disk-full", schema.DiskError.Of(x.Res, x.Host).Path, "disk", x.c.anyDisk(r.Host), "disks", wording.List(x.c.disks(r.Host)))
+	case failure == diskstate.Full:
+		x.Add("disk-full", schema.DiskError.Of(x.Res, x.Host).Path, "disk", x.c.anyDisk(r.Host), "disks", wording.List(x.c.disks(r.Host)),
+			"reserve", x.diskReserve(), "escape", x.escapeFromFullDisk())
+	case failure == diskstate.Hanging:
+		x.diskFailed(x.Source().Link(message.KeyDiskState), "it does not answer")
 	case r.Disk.Error != 0:
 		x.diskFailed(schema.DiskError.Of(x.Res, x.Host).Path, ErrnoText(fmt.Sprint(r.Disk.Error)))
 	case !r.Wanted.Attach && r.Active.Attach:
@@ -75,7 +80,36 @@ func (x *finder) diskFailed(link, fault string) {
 	case slices.Contains(x.r.ActualPrimaries, x.Host):
 		name = "disk-failed-primary"
 	}
-	x.Add(name, link, "disk", x.c.failedDisk(x.Host), "error", fault, "sound", sound)
+	x.Add(name, link, "disk", x.c.failedDisk(x.Host), "error", fault, "sound", sound,
+		"reserve", x.diskReserve(), "live", x.liveOption(x.Host))
+}
+
+// diskReserve returns a sentence on how long the host can take writes without its disk; "" if that is not known.
+func (x *finder) diskReserve() string {
+	if reserve, known := diskstate.ReserveOf(x.Tree, x.Res, x.Host); known {
+		return ". Without the disk " + reserve.String()
+	}
+	return ""
+}
+
+// escapeFromFullDisk returns a sentence with the handover from a primary whose disk stays full; "" if there is none.
+func (x *finder) escapeFromFullDisk() string {
+	if sound := x.SoundCopy(x.Host); sound != "" && slices.Contains(x.r.ActualPrimaries, x.Host) {
+		return fmt.Sprintf(". Or move the role, on %s: marsadm primary %s%s", sound, x.Res, x.liveOption(x.Host))
+	}
+	return ""
+}
+
+// liveOption returns the option with which a handover keeps the users of the device of a primary, if it has users and
+// the option is allowed.
+func (x *finder) liveOption(primary string) string {
+	t, r := x.Tree, x.Res
+	used := schema.OpenCount.Of(r, primary).Get(t) > 0 || len(remote.Openings(t, r)) > 0
+	older := slices.ContainsFunc(x.Members, func(m string) bool { return !buildtag.Supports(t, m, schema.Forwards) })
+	if !used || older || schema.StartUnit.Of(r).Get(t) != "" {
+		return ""
+	}
+	return " --live"
 }
 
 // otherDisk reports that the disk is not the one that its host has written.
@@ -141,7 +175,7 @@ func (x *finder) sourceDiskFaulty() bool {
 	link := message.Of(x.Res, p).Link(message.KeyDisk)
 	disk := x.c.failedDisk(p)
 	if sound := x.SoundCopy(p); sound != "" && sound != x.Host {
-		x.Add("source-failing", link, "sourcedisk", disk, "error", fault, "sound", sound)
+		x.Add("source-failing", link, "sourcedisk", disk, "error", fault, "sound", sound, "live", x.liveOption(p))
 		return false
 	}
 	x.Add("source-unreadable", link, "sourcedisk", disk, "error", fault)

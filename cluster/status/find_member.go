@@ -7,6 +7,7 @@ import (
 
 	"mars/cluster/internal/past/paststatus"
 	"mars/cluster/internal/state/condition"
+	"mars/cluster/internal/state/diskstate"
 	"mars/cluster/internal/state/message"
 	"mars/cluster/internal/state/wording"
 	"mars/cluster/internal/volumes/volumestatus"
@@ -149,7 +150,7 @@ func (x *finder) unusable(member string) {
 	switch disk := schema.DiskError.Of(r, member); {
 	case OtherDisk(x.Tree, x.r.Resource, member):
 		x.Add("replica-unusable", schema.DiskDiffers.Of(r, member).Path, "member", member, "state", x.c.Diskstate(member))
-	case disk.Get(x.Tree) != 0:
+	case diskstate.Fails(x.Tree, r, member):
 		x.Add("replica-unusable", disk.Path, "member", member, "state", x.c.Diskstate(member))
 	case x.c.refusedLog(member) != "":
 		x.Add("replica-unusable", message.Of(r, member).Link(message.KeyRefused), "member", member,

@@ -7,6 +7,7 @@ import (
 	"mars/cluster/internal/admission/trust"
 	"mars/cluster/internal/pool"
 	"mars/cluster/internal/state/condition"
+	"mars/cluster/internal/state/diskstate"
 	"mars/cluster/internal/state/message"
 	"mars/cluster/internal/state/wording"
 	"mars/internal/format/schema"
@@ -40,7 +41,7 @@ func (x *finder) primaryDisk() bool {
 		!x.c.Contact(p).Within(x.c.silenceLimit()) || x.withoutDisk(p) {
 		return false
 	}
-	switch disk := schema.DiskError.Of(x.Res, p).Get(x.Tree) != 0 || x.diskFault(p) != ""; {
+	switch disk := diskstate.Fails(x.Tree, x.Res, p) || x.diskFault(p) != ""; {
 	case slices.Contains(x.r.ActualPrimaries, p) && disk && x.r.Sync.Rest == 0: // sourceDiskFaulty covers the other case
 		y := x.finderFor(p)
 		y.disk()

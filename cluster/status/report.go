@@ -10,6 +10,7 @@ import (
 	"mars/cluster/internal/pool/poolstatus"
 	"mars/cluster/internal/remote/remotestatus"
 	"mars/cluster/internal/role/rolestatus"
+	"mars/cluster/internal/state/diskstate"
 	"mars/cluster/internal/state/exclusion"
 	"mars/cluster/internal/state/message"
 	"mars/cluster/internal/state/setting"
@@ -81,6 +82,9 @@ type DiskReport struct {
 	Present   *bool  `json:"present"`
 	SizeBytes *int64 `json:"size_bytes"`
 	Error     int64  `json:"error_errno"`
+
+	Failure string   `json:"failure,omitempty"`         // failing, full or hanging
+	Reserve *float64 `json:"reserve_seconds,omitempty"` // how long a primary can take writes without it; missing: no limit is known
 }
 
 // DeviceReport describes the device that applications use.
@@ -270,6 +274,10 @@ func appendIfBroken(list []BrokenReport, path, text string) []BrokenReport {
 
 func (r *Report) addIO(c *Context, host string) {
 	r.Disk = DiskReport{Path: schema.Disk.Of(c.Resource(), host).Get(c.Tree), Error: schema.DiskError.Of(c.Resource(), host).Get(c.Tree)}
+	r.Disk.Failure = string(diskstate.Of(c.Tree, c.Resource(), host).Kind)
+	if reserve, known := diskstate.ReserveOf(c.Tree, c.Resource(), host); known && reserve.Least() != diskstate.Unlimited {
+		r.Disk.Reserve = wording.Seconds(reserve.Least())
+	}
 	if p := c.HasDisk(host); p != "" {
 		there := p == "1"
 		r.Disk.Present = &there

@@ -123,18 +123,3 @@ func copiesFact(copies *CopiesReport, wanted int) Fact {
 	}
 	return f
 }
-
-// roughSpan returns a span in one unit, rounded down.
-func roughSpan(seconds float64) string {
-	const minute, hour, day = 60, 3600, 86400
-	switch n := int64(max(0, seconds)); {
-	case n < 2*minute:
-		return fmt.Sprintf("%d s", n)
-	case n < 2*hour:
-		return fmt.Sprintf("%d min", n/minute)
-	case n < 2*day:
-		return fmt.Sprintf("%d h", n/hour)
-	default:
-		return fmt.Sprintf("%d days", n/day)
-	}
-}

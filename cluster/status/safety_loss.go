@@ -124,4 +124,4 @@ func LossText(bytes int64, seconds *float64) string {
 	return lossSpan(*seconds) + ", " + SizeText(bytes)
 }
 
-func lossSpan(seconds float64) string { return roughSpan(max(1, math.Ceil(seconds))) }
+func lossSpan(seconds float64) string { return wording.RoughSpan(max(1, math.Ceil(seconds))) }

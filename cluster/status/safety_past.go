@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"mars/cluster/internal/state/wording"
 	"mars/internal/format/verifyreport"
 )
 
@@ -16,7 +17,7 @@ func (c safetyCheck) pastFact(r ResourceSummary) Fact {
 		switch {
 		case age == nil:
 		case reachable && (f.Seconds == nil || *age > *f.Seconds):
-			f = Fact{FactGood, roughSpan(*age), "the oldest moment is in " + source, age}
+			f = Fact{FactGood, wording.RoughSpan(*age), "the oldest moment is in " + source, age}
 		case f.Seconds == nil:
 			f = unknownFact("the state of " + source + " is unknown")
 		}
@@ -60,7 +61,7 @@ func verifyFact(r *verifyreport.Report) Fact {
 	switch all := len(r.Copies); len(unproven) {
 	case all:
 	case 0:
-		f = Fact{FactGood, roughSpan(oldest) + " ago", "each copy was proven equal then or later", &oldest}
+		f = Fact{FactGood, wording.RoughSpan(oldest) + " ago", "each copy was proven equal then or later", &oldest}
 	default:
 		f = fact(FactNone, fmt.Sprintf("%d of %d", all-len(unproven), all), "never proven equal: "+strings.Join(unproven, ", "))
 	}
@@ -78,7 +79,7 @@ func archiveFact(r ResourceSummary, problems []Finding) Fact {
 	f := fact(FactRisk, "empty", "the archive has no moment yet")
 	for _, a := range r.Archives {
 		if age := a.NewestAge; age != nil && (f.Seconds == nil || *age < *f.Seconds) {
-			f = Fact{FactGood, roughSpan(*age) + " old", "the newest moment is in " + a.Target + ", stored by " + a.Host, age}
+			f = Fact{FactGood, wording.RoughSpan(*age) + " old", "the newest moment is in " + a.Target + ", stored by " + a.Host, age}
 		}
 	}
 	if slices.ContainsFunc(problems, aboutArchive) || slices.ContainsFunc(r.Archives, func(a ArchiveReport) bool { return a.Problem != "" }) {

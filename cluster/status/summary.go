@@ -124,6 +124,11 @@ func (c *Context) MemberSummaries(r *Report) []MemberSummary {
 		if !s.Silent {
 			s.Lag, s.Rest, s.State = m.Lag, m.RestBytes, m.State
 		}
+		if s.State != nil && c.TreeFault(m.Host) != "" { // its links are out of date
+			state := *s.State
+			state.ReplicationState = "TreeUnwritable"
+			s.Lag, s.Rest, s.State = nil, nil, &state
+		}
 		out = append(out, s)
 	}
 	designated := c.Designated()

@@ -174,6 +174,9 @@ func (u *upgrade) watch(ctx context.Context, usr2 <-chan os.Signal, node *cluste
 		if err == nil && !u.exports {
 			err = checkOlderSuccessor(kernel.UblkDevices(u.node), u.devDir)
 		}
+		if err == nil {
+			err = checkThreads(ctx)
+		}
 		if err != nil {
 			log.Error("no upgrade: the new program does not start", "err", err, "hint", "this one goes on; nothing has changed")
 			answerRequest(u.root, err.Error())

@@ -4,8 +4,6 @@ import (
 	"context"
 	"fmt"
 	"os"
-	"path/filepath"
-	"strconv"
 	"strings"
 	"syscall"
 	"testing"
@@ -190,38 +188,6 @@ func TestAdvicePrimaryDisk(t *testing.T) {
 	p.Equal(a, b)
 }
 
-// hang stops the process that serves the disk, so that its requests stay unanswered until resume is called.
-func hang(d *rig.SickDisk) (resume func()) {
-	d.T.Helper()
-	pids, err := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/children", d.Cmd.Process.Pid))
-	if err != nil {
-		d.T.Fatal(err)
-	}
-	var list []int
-	for _, path := range pids {
-		for _, field := range strings.Fields(string(rig.ReadFile(d.T, path))) {
-			pid, err := strconv.Atoi(field)
-			if err == nil {
-				err = syscall.Kill(pid, syscall.SIGSTOP)
-			}
-			if err != nil {
-				d.T.Fatal(err)
-			}
-			list = append(list, pid)
-		}
-	}
-	if len(list) == 0 {
-		d.T.Fatal("nbdfuse has no child that serves the disk")
-	}
-	resume = func() {
-		for _, pid := range list {
-			_ = syscall.Kill(pid, syscall.SIGCONT) // the process may have ended
-		}
-	}
-	d.T.Cleanup(resume)
-	return resume
-}
-
 // TestAdviceFailingDisk follows the advice for disks of the primary and of a secondary that return errors or do not
 // answer.
 func TestAdviceFailingDisk(t *testing.T) {
@@ -279,14 +245,14 @@ func TestAdviceFailingDisk(t *testing.T) {
 			showsProblem(a, "disk-failed-last")
 		}, b, []string{"source-unreadable"}},
 		{"secondary is detached while its disk hangs", func() {
-			c.Cure = hang(sick[b])
+			c.Cure = sick[b].Hang()
 			rig.WriteAt(t, a, 0, 'd')
 			b.Adm("detach", "r0", "--no-wait")
 			c.Verify = back("d")
 		}, b, []string{"detaching"}},
 		{"disk of the primary hangs", func() {
 			forget(a)
-			c.Cure = hang(sick[a])
+			c.Cure = sick[a].Hang()
 			client := a.Client()
 			go func() {
 				_, _ = client.ReadAt(make([]byte, size), 0)

@@ -50,11 +50,7 @@ func TestAdviceTree(t *testing.T) {
 			use(a, 100)
 			rig.WriteAt(t, a, 0, 'I')
 			operator.Finds(b, "member-tree-unwritable", nil)
-			for _, verb := range []string{"failover", "primary"} {
-				if _, errs, code := b.Try(verb, "r0"); code != 1 || !strings.Contains(errs, "has no free inodes") {
-					t.Errorf("%s: exit code %d, want a refusal that names the inodes: %s", verb, code, errs)
-				}
-			}
+			rig.WantSaid(b, 1, "has no free inodes", "primary", "r0")
 			c.Verify = func() { b.Serves("I"); a.Serves("I") }
 		}, a, []string{"tree-unwritable"}},
 		{"no inodes on the secondary", func() {
@@ -63,6 +59,16 @@ func TestAdviceTree(t *testing.T) {
 			c.Verify = func() { b.Serves("S") }
 		}, a, []string{"member-tree-unwritable"}},
 	})
+
+	// A failover gets the writes of which no link tells.
+	a.PauseFetch()
+	use(b, 100)
+	rig.WriteAt(t, b, 0, 'F')
+	operator.Finds(a, "member-tree-unwritable", nil)
+	rig.WantSaid(a, 0, "its whole durable log is here", "failover", "r0")
+	a.Serves("F")
+	c.Cure()
+	operator.IsFine(c)
 }
 
 // TestAdviceOldSecret: a secret file that cannot be replaced, as in a container, does not stop a change of the secret

@@ -44,7 +44,7 @@ const varies = "varies"
 var (
 	placeholder = regexp.MustCompile(`\{\w+\}`)
 	// addition matches a word with the placeholders for optional details after it.
-	addition = regexp.MustCompile(`(\S)(\{(reason|hint|remaining|others|takeover|choice|use|value)\})+`)
+	addition = regexp.MustCompile(`(\S)(\{(reason|hint|remaining|others|takeover|choice|use|value|reserve|escape|live)\})+`)
 )
 
 // placeholders writes {host} as HOST, and omits optional details.

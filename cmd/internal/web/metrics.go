@@ -106,11 +106,13 @@ var (
 		"Whether the disk of this node alone is, or at any moment could be made, a consistent copy.", "resource")
 	emergencyMode = gauge("resource_emergency",
 		"Whether this node is in emergency mode: it logs nothing, and the others get no new data.", "resource")
-	fetchLag   = gauge("fetch_lag_seconds", "Age of the oldest write of the primary that is not in the logs of this node.", "resource")
-	fetchRest  = gauge("fetch_lag_bytes", "Log that is not on this node yet.", "resource")
-	replayLag  = gauge("replay_lag_seconds", "Age of the oldest write of the primary that is not on the disk of this node.", "resource")
-	replayRest = gauge("replay_lag_bytes", "Log that is not on the disk of this node yet.", "resource")
-	replicaLag = gauge("replica_lag_seconds",
+	diskFailure = gauge("disk_failure", "The disk of this node is failing, full or hanging; always 1.", "resource", "kind")
+	diskReserve = gauge("disk_reserve_seconds", "How long this primary can take writes without its disk, at the present rate.", "resource")
+	fetchLag    = gauge("fetch_lag_seconds", "Age of the oldest write of the primary that is not in the logs of this node.", "resource")
+	fetchRest   = gauge("fetch_lag_bytes", "Log that is not on this node yet.", "resource")
+	replayLag   = gauge("replay_lag_seconds", "Age of the oldest write of the primary that is not on the disk of this node.", "resource")
+	replayRest  = gauge("replay_lag_bytes", "Log that is not on the disk of this node yet.", "resource")
+	replicaLag  = gauge("replica_lag_seconds",
 		"Like mars_replay_lag_seconds for another member, as the primary knows it.", "resource", "replica")
 	replicaRest = gauge("replica_lag_bytes", "Like mars_replay_lag_bytes for another member, as the primary knows it.",
 		"resource", "replica")
@@ -248,6 +250,10 @@ func (o out) resource(r *status.Report) {
 	o.putBool(primary, isPrimary, res)
 	o.putBool(consistent, r.Consistent, res)
 	o.putBool(emergencyMode, r.Emergency, res)
+	if r.Disk.Failure != "" {
+		o.put(diskFailure, 1, res, r.Disk.Failure)
+		putIfKnown(o, diskReserve, r.Disk.Reserve, res)
+	}
 	if isPrimary {
 		for _, m := range r.Replicas {
 			putIfKnown(o, replicaLag, m.Lag, res, m.Host)

@@ -7,6 +7,9 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strconv"
+	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -183,4 +186,36 @@ func NewBadSectorDisk(n *Node, size, off int64) (d *SickDisk, spoil func()) {
 			d.trigger["pread"], covers, d.Backing),
 		fmt.Sprintf("pwrite=dd of='%s' bs=1M seek=$4 oflag=seek_bytes conv=notrunc status=none && if %s; then rm -f '%s'; fi", d.Backing, covers, d.trigger["pread"]))
 	return d, func() { d.Fail("pread") }
+}
+
+// Hang stops the process that serves the disk, so that its requests stay unanswered until resume is called.
+func (d *SickDisk) Hang() (resume func()) {
+	d.T.Helper()
+	pids, err := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/children", d.Cmd.Process.Pid))
+	if err != nil {
+		d.T.Fatal(err)
+	}
+	var list []int
+	for _, path := range pids {
+		for _, field := range strings.Fields(string(ReadFile(d.T, path))) {
+			pid, err := strconv.Atoi(field)
+			if err == nil {
+				err = syscall.Kill(pid, syscall.SIGSTOP)
+			}
+			if err != nil {
+				d.T.Fatal(err)
+			}
+			list = append(list, pid)
+		}
+	}
+	if len(list) == 0 {
+		d.T.Fatal("nbdfuse has no child that serves the disk")
+	}
+	resume = func() {
+		for _, pid := range list {
+			_ = syscall.Kill(pid, syscall.SIGCONT) // the process may have ended
+		}
+	}
+	d.T.Cleanup(resume)
+	return resume
 }

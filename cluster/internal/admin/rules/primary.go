@@ -5,6 +5,7 @@ import (
 
 	"mars/cluster/history"
 	"mars/cluster/internal/admin/refusal"
+	"mars/cluster/internal/state/diskstate"
 	"mars/cluster/internal/volumes/growth"
 	"mars/cluster/status"
 	"mars/internal/format/schema"
@@ -96,7 +97,7 @@ func CheckSynced(t status.Tree, r symlinktree.Resource, host string) error {
 
 // DiskFails reports whether a disk of host gives errors, or cannot be opened.
 func DiskFails(t status.Tree, r symlinktree.Resource, host string) bool {
-	return schema.DiskError.Of(r, host).Get(t) < 0 || status.DiskFault(t, r, host) != "" || status.AttachError(t, r, host) != ""
+	return diskstate.Fails(t, r, host) || status.DiskFault(t, r, host) != "" || status.AttachError(t, r, host) != ""
 }
 
 // CheckPositions returns nothing if a handover from old to host loses no write: both are at the same position of the same history.
@@ -167,11 +168,11 @@ func CheckPositions(t status.Tree, r symlinktree.Resource, old, host string) (mi
 }
 
 // handoverPosition returns the replay link that the new primary needs for a handover: that of the old one. If the disk of the old primary
-// is missing or refuses writes, its replay link stays behind, and the end of its log counts instead.
+// is missing, fails or hangs, its replay link stays behind, and the end of its log counts instead.
 func handoverPosition(t status.Tree, r symlinktree.Resource, old string, end logfile.Position) string {
 	at := schema.Replay.Of(r, old).Read(t)
 	missing := !schema.IsAttached.Of(r, old).Get(t) && status.AttachError(t, r, old) != ""
-	if at.State == schema.Present && (missing || schema.DiskError.Of(r, old).Get(t) < 0) {
+	if at.State == schema.Present && (missing || diskstate.Fails(t, r, old)) {
 		return symlinktree.Replay{Seq: end.Log.Seq, Origin: end.Log.Host, Min: end.Offset}.String()
 	}
 	return at.Text

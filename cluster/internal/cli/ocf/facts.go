@@ -7,6 +7,8 @@ import (
 
 	"mars/cluster/history"
 	"mars/cluster/internal/role/rolerules"
+	"mars/cluster/internal/state/diskstate"
+	"mars/cluster/internal/state/treefault"
 	"mars/cluster/internal/volumes/growth"
 	"mars/cluster/status"
 	"mars/internal/format/schema"
@@ -29,6 +31,8 @@ type Facts struct {
 
 	Unusable string // why the disk cannot serve; empty if it can
 	Impaired string // why the replica is only the last choice; empty if it is not
+	DiskDown bool   // marsd goes on without the disk
+	LogsDown bool   // the file system of the logs has failed
 
 	SplitBrain bool // between any two members
 
@@ -75,6 +79,8 @@ func Read(c *status.Context) Facts {
 		Waiting:     min(age(c, schema.Primary.Of(r).Path), age(c, schema.DeviceOn.Of(c.Resource(), node).Path)),
 		Unusable:    unusable(c, h, node, p.Host),
 		Impaired:    impaired(c, h, p.Host),
+		DiskDown:    diskstate.Of(c.Tree, r, node).Lasting,
+		LogsDown:    c.Daemon != nil && treefault.IsBroken(c.Daemon.TreeFault.Reason),
 		SplitBrain:  c.Split().Found,
 		Primary:     p,
 	}
@@ -139,7 +145,9 @@ func unusable(c *status.Context, h *history.History, host, primary string) strin
 		return "the disk is detached"
 	case c.HasDisk(host) != "1", status.AttachError(c.Tree, r, host) != "":
 		return "the disk cannot be opened"
-	case schema.DiskError.Of(c.Resource(), host).Get(c.Tree) < 0, status.DiskFault(c.Tree, r, host) != "":
+	case c.TreeFault(host) != "":
+		return c.TreeFault(host)
+	case diskstate.Fails(c.Tree, r, host), status.DiskFault(c.Tree, r, host) != "":
 		return "the disk fails"
 	case growth.Lacks(c.Tree, r, host) != nil: // a takeover would remove the volume, so an operator decides
 		return "the volume " + growth.Lacks(c.Tree, r, host)[0].Name + " is not copied"

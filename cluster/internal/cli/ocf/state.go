@@ -131,6 +131,8 @@ func failure(f Facts, r Role, order Order) string {
 		return "marsd does not run"
 	case f.Silence > reloadLimit:
 		return "marsd does not answer"
+	case r != roleSecondary && f.LogsDown:
+		return "the primary cannot write its log"
 	case r == roleDesignated && f.Unusable != "":
 		return "the primary has no device: " + f.Unusable
 	case r == roleDesignated && order == Promoted && f.Waiting > reloadLimit && f.Absent != "":
@@ -167,6 +169,8 @@ func primaryScore(f Facts, order Order) (int, string) {
 	switch {
 	case !f.Designated && !f.Primary.Released:
 		return 0, "another node is designated"
+	case f.DiskDown: // it serves until a replica can take the role
+		return scoreLastChoice, "the disk fails"
 	case order != Promoted && f.Alone && !f.InUse: // a fenced node that returns must not displace its successor
 		return scoreLastChoice, "no contact with other members, which may have taken over"
 	}

@@ -28,6 +28,7 @@ import (
 	"mars/internal/format/poolspec"
 	"mars/internal/format/schema"
 	"mars/internal/sys/logkey"
+	"mars/internal/sys/stuck"
 	"mars/internal/sys/wait"
 	"mars/symlinktree"
 )
@@ -51,13 +52,19 @@ type agent struct {
 	stores  map[string]*store.Store
 	started symlinktree.Stamp
 
-	scanSoon  atomic.Bool // the next scan is due after copyScanInterval
-	turnMu    sync.Mutex  // held from counting the replacements until a further one has begun
-	unjoined  sync.Map    // by resource: the schema.PlacedReplica of a replacement with new disks, until it joins
-	publishMu sync.Mutex
-	wg        sync.WaitGroup
-	mu        sync.Mutex
-	running   map[symlinktree.Resource]chan struct{} // wakes the goroutine of a resource with unfinished orders
+	scanSoon atomic.Bool           // the next scan is due after copyScanInterval
+	turnMu   sync.Mutex            // held from counting the replacements until a further one has begun
+	unjoined sync.Map              // by resource: the schema.PlacedReplica of a replacement with new disks, until it joins
+	locks    map[string]*poolLocks // like stores
+	wg       sync.WaitGroup
+	mu       sync.Mutex
+	running  map[symlinktree.Resource]chan struct{} // wakes the goroutine of a resource with unfinished orders
+}
+
+// poolLocks belong to one pool, so that a pool that hangs delays no other.
+type poolLocks struct {
+	scan    stuck.Guard
+	publish sync.Mutex
 }
 
 // Run serves the pools of the node of a tree until ctx ends. It withdraws those that only an earlier marsd had.
@@ -66,9 +73,11 @@ func Run(ctx context.Context, tree *symlinktree.Tree, env control.Env, specs []p
 	a := &agent{
 		tree: tree, env: env, node: tree.Node(), log: log, started: tree.Clock().Now(),
 		stores: make(map[string]*store.Store), running: make(map[symlinktree.Resource]chan struct{}),
+		locks: make(map[string]*poolLocks),
 	}
 	for _, spec := range specs {
 		a.stores[spec.Name] = store.New(env.WithDefaults().FS, spec, a.node, memory{a, spec})
+		a.locks[spec.Name] = new(poolLocks)
 	}
 	defer a.wg.Wait()
 	a.wg.Go(func() { (&replacer{agent: a}).run(ctx) })

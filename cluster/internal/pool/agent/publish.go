@@ -30,9 +30,11 @@ func (a *agent) scan(ctx context.Context) {
 		}
 	}
 	for name, st := range a.stores {
-		st.Scan(ctx)
-		a.publish(ctx, name, true)
-		a.wakeLost(ctx, name)
+		a.locks[name].scan.Do(scanInterval, func() {
+			st.Scan(ctx)
+			a.publish(ctx, name, true)
+			a.wakeLost(ctx, name)
+		})
 	}
 }
 
@@ -52,12 +54,12 @@ func (a *agent) wakeLost(ctx context.Context, name string) {
 // publish writes the status of a pool. Without recount it looks for unused disks only if there were some, and
 // keeps the figures of the real space that depend on all replicas.
 func (a *agent) publish(ctx context.Context, name string, recount bool) {
-	a.publishMu.Lock()
-	defer a.publishMu.Unlock()
 	link, st := schema.Pool.Of(a.node, name), a.stores[name]
 	if st == nil || ctx.Err() != nil { // a cancelled scan says nothing about the pool
 		return
 	}
+	a.locks[name].publish.Lock()
+	defer a.locks[name].publish.Unlock()
 	state := st.State()
 	state.Build, state.Problem = schema.Buildtag.Of(a.node).Get(a.tree), shorten(state.Problem)
 	last := link.Get(a.tree)

@@ -9,6 +9,7 @@ import (
 	"mars/cluster/internal/admin/change"
 	"mars/cluster/internal/pool"
 	"mars/cluster/internal/replica/replicarules"
+	"mars/cluster/internal/state/diskstate"
 	"mars/cluster/internal/verify/verifystate"
 	"mars/cluster/internal/volumes/volumerules"
 	"mars/cluster/status"
@@ -76,7 +77,7 @@ func intactHosts(c *status.Context, census pool.Census) []string {
 	t, r := c.Tree, c.Resource()
 	verdicts := verifystate.Verdicts(t, r, symlinktree.Members(t, r))
 	return lists.Filter(pool.Hosts(census.In(pool.Sound)), func(m string) bool {
-		return verdicts[m].Defect.Kind == "" && schema.DiskError.Of(r, m).Get(t) == 0 && (m == c.Designated() || c.BehindHole(m) == "")
+		return verdicts[m].Defect.Kind == "" && !diskstate.Fails(t, r, m) && (m == c.Designated() || c.BehindHole(m) == "")
 	})
 }
 

@@ -11,6 +11,7 @@ import (
 	"mars/cluster/internal/admin/rules"
 	"mars/cluster/internal/pool"
 	"mars/cluster/internal/replica/replicarules"
+	"mars/cluster/internal/state/diskstate"
 	"mars/cluster/internal/state/loss"
 	"mars/cluster/internal/volumes/growth"
 	"mars/cluster/internal/volumes/volumerules"
@@ -53,7 +54,7 @@ func CheckResync(c *status.Context) error {
 		return errors.New("this is a backup node")
 	case heldBack(t, r, c.Node):
 		return errors.New("it is paused or delayed")
-	case !schema.IsAttached.Of(r, c.Node).Get(t) || schema.DiskError.Of(r, c.Node).Get(t) != 0: // it can be a foreign disk
+	case !schema.IsAttached.Of(r, c.Node).Get(t) || diskstate.Fails(t, r, c.Node): // it can be a foreign disk
 		return errors.New("its disk is not usable")
 	case slices.ContainsFunc(schema.Layout.Of(r).Get(t).Volumes(), tooSmall):
 		return errors.New("its disk is too small")

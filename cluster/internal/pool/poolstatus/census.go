@@ -8,6 +8,9 @@ import (
 	"mars/cluster/internal/admission/trust"
 	"mars/cluster/internal/pool"
 	"mars/cluster/internal/state/condition"
+	"mars/cluster/internal/state/diskstate"
+	"mars/cluster/internal/state/message"
+	"mars/cluster/internal/state/treefault"
 	"mars/cluster/internal/verify/verifystate"
 	"mars/internal/format/input"
 	"mars/internal/format/schema"
@@ -76,6 +79,7 @@ func copyState(c *condition.View, host string, replica schema.PlacedReplica) (po
 	member, attached := schema.Disk.Of(r, host).Exists(t), c.Is(schema.IsAttached, host)
 	report, _ := pool.Report(t, r, replica)
 	poolBroken := schema.Pool.Of(host, replica.Pool).Get(t).Problem != ""
+	tree := message.OfNode(host).Get(t, message.KeyTree)
 	switch {
 	case !member && pool.WasUsed(t, r, replica):
 		return pool.Left, c.Age(schema.Disk.Of(r, host).Read(t).Stamp)
@@ -83,12 +87,14 @@ func copyState(c *condition.View, host string, replica schema.PlacedReplica) (po
 		return pool.Lost, pool.Patience(t, r) + max(0, c.Age(schema.Overdue.Of(r, host).Read(t).Stamp))
 	case c.Silent(host):
 		return pool.Silent, c.Silence(host)
+	case treefault.IsBroken(tree.Reason):
+		return pool.Lost, c.Age(tree.Lamport)
 	case c.Unconfirmed(host):
 		return pool.Lost, c.Age(schema.Unconfirmed.Of(r, host).Read(t).Stamp)
 	case report.Lost || report.Problem != "" && (poolBroken || !member || !attached && c.Is(schema.Attach, host)):
 		return pool.Lost, c.Age(schema.PoolReport.Of(r, host).Read(t).Stamp)
-	case replica.ID != "" && schema.DiskError.Of(r, host).Get(t) != 0:
-		return pool.Lost, c.Age(schema.DiskError.Of(r, host).Read(t).Stamp)
+	case replica.ID != "" && diskstate.Fails(t, r, host):
+		return pool.Lost, c.Age(diskstate.Of(t, r, host).Since)
 	case copyStopped(c, host):
 		return pool.Lost, c.Age(schema.CopyStopped.Of(r, host).Read(t).Stamp)
 	case !member || !attached && !schema.DiskSize.Of(r, host).Exists(t), c.Is(schema.Attach, host) && !c.Synced(host):

@@ -58,7 +58,7 @@ func (l *lab) run(command string) {
 
 func (l *lab) open(spec poolspec.Spec, node string, memory Memory) *Store {
 	s := New(vfs.OS, spec, node, memory)
-	s.backend.(*volumeGroup).devices = l.dir
+	s.backend.backend.(*volumeGroup).devices = l.dir
 	s.Scan(l.t.Context())
 	return s
 }

@@ -66,7 +66,7 @@ type backend interface {
 // Store is a pool on this node. Its methods may be called concurrently for different disks.
 type Store struct {
 	spec    poolspec.Spec
-	backend backend
+	backend *timed
 	memory  Memory
 
 	mu      sync.Mutex
@@ -77,11 +77,12 @@ type Store struct {
 // New returns the store of a node. Call Scan first.
 func New(fsys vfs.FS, spec poolspec.Spec, node string, memory Memory) *Store {
 	if spec.Kind == poolspec.Dir {
-		return &Store{spec: spec, memory: memory, backend: directory{fsys, filepath.Join(spec.Place, "mars."+node)}}
+		dir := directory{fsys, filepath.Join(spec.Place, "mars."+node)}
+		return &Store{spec: spec, memory: memory, backend: &timed{backend: dir, limit: directoryLimit}}
 	}
 	group, thin, _ := strings.Cut(spec.Place, "/")
-	return &Store{spec: spec, memory: memory, backend: &volumeGroup{group: group, thin: thin, tag: "mars.node=" + node,
-		devices: "/dev"}}
+	vg := &volumeGroup{group: group, thin: thin, tag: "mars.node=" + node, devices: "/dev"}
+	return &Store{spec: spec, memory: memory, backend: &timed{backend: vg, limit: 2 * lvmTimeout}}
 }
 
 // Path returns the path of a disk.

@@ -9,6 +9,7 @@ import (
 	"mars/cluster/internal/admin/change"
 	"mars/cluster/internal/admin/refusal"
 	"mars/cluster/internal/admin/rules"
+	"mars/cluster/internal/state/diskstate"
 	"mars/cluster/internal/state/exclusion"
 	"mars/cluster/internal/volumes/volumerules"
 	"mars/cluster/status"
@@ -76,6 +77,9 @@ func checkNextPrimary(t status.Tree, in PrimaryInput) error {
 		return refusal.WouldLoseData.New(fmt.Sprintf("see marsadm view %s for what would be lost; "+
 			"then make a member primary that has it, or discard it: marsadm primary --force %s", r, r),
 			"the log of %s is damaged at %s", h, at)
+	}
+	if disk := diskstate.Of(t, r, h); disk.Lasting && old != h && !in.Force {
+		return refusal.New(fmt.Sprintf("choose another member, or repair the disk: marsadm why %s", r), "the disk of %s is %s", h, disk.Kind)
 	}
 	if old != h {
 		if err := volumerules.CheckUsable(t, r, h, in.Force || in.AcceptLack); err != nil {

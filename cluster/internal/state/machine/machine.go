@@ -18,6 +18,7 @@ import (
 	"mars/cluster/status"
 	"mars/internal/format/schema"
 	"mars/internal/sys/procfd"
+	"mars/internal/sys/stuck"
 	"mars/internal/sys/uptime"
 	"mars/internal/sys/vfs"
 	"mars/logfile"
@@ -124,9 +125,20 @@ func Mounts() []status.Mount {
 	return out
 }
 
-// DiskPresent reports whether path is a block device or a regular file.
+// diskDirs has a *stuck.Guard for each directory with disks.
+var diskDirs sync.Map
+
+// statLimit is how long a report waits for the file system of a disk.
+const statLimit = 2 * time.Second
+
+// DiskPresent reports whether path is a block device or a regular file. A path that does not answer counts as present.
 func DiskPresent(path string) bool {
-	st, err := os.Stat(path)
+	var st fs.FileInfo
+	var err error
+	guard, _ := diskDirs.LoadOrStore(filepath.Dir(path), new(stuck.Guard))
+	if !guard.(*stuck.Guard).Do(statLimit, func() { st, err = os.Stat(path) }) {
+		return true
+	}
 	if err != nil {
 		return false
 	}

@@ -16,6 +16,8 @@
 //	wrn-old-secret            OldSecret (package oldsecret)
 //	err-broken-link           BrokenLinks
 //	err-disk                  DiskError
+//	err-disk-state            DiskDown (package diskstate)
+//	inf-disk-reserve          DiskReserve (likewise)
 //	err-dead-device           DeadDevice
 //	err-emergency             EmergencyLimit, Other; each with Cause
 //	inf-fetch                 EmergencyLimit, NoSpace, NoSource

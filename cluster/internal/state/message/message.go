@@ -22,6 +22,8 @@ const (
 	KeyBroken       = "err-broken-link"
 	KeyRefused      = "err-log-refused"
 	KeyDisk         = "err-disk"
+	KeyDiskState    = "err-disk-state"
+	KeyDiskReserve  = "inf-disk-reserve"
 	KeyDeadDevice   = "err-dead-device"
 	KeyEmergency    = "err-emergency"
 	KeyFetch        = "inf-fetch"

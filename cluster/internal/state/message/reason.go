@@ -37,6 +37,8 @@ const (
 	OldSecret   Code = "old-secret"   // Cause keeps the old secret in the file Path
 	BrokenLinks Code = "broken-links" // each argument is the path of a broken link, with the value that stays in force, or ""
 	DiskError   Code = "disk-error"   // a disk has failed with Cause; Path is empty if it can be any disk
+	DiskDown    Code = "disk-down"    // marsd goes on without a disk, which fails in the way Kind
+	DiskReserve Code = "disk-reserve" // the space for logs lasts for Log seconds, and the index for Index; -1: no limit
 	DeadDevice  Code = "dead-device"  // the device Path of an earlier marsd is still in use
 
 	EmergencyLimit Code = "emergency-limit" // less space is free than the emergency limit of the resource
@@ -51,6 +53,9 @@ const (
 	Path    = "path"
 	Addr    = "addr"
 	NodeKey = "key"
+	Kind    = "kind"
+	Log     = "log"
+	Index   = "index"
 	Order   = "order"
 	End     = "end"
 	Fences  = "fences" // of all codes of KeyTree: the node obeys a designation that it cannot store

@@ -46,6 +46,11 @@ func Describe(fsys vfs.FS, root string, err error) message.Message {
 	return message.Message{Text: root + " is full", Reason: message.TreeFull.With(message.Path, root)}
 }
 
+// IsBroken reports whether a fault is more than a lack of space.
+func IsBroken(r message.Reason) bool {
+	return r.Code == message.TreeFails || r.Code == message.TreeHangs
+}
+
 // Advice returns the repair of a fault, as an imperative sentence, and the command that shows where to begin.
 func Advice(r message.Reason) (repair, command string) {
 	const makeRoom = "Delete files of other programs in that file system, or enlarge it"

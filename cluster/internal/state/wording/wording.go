@@ -110,3 +110,18 @@ func Seconds(d time.Duration) *float64 {
 	s := max(0, math.Round(d.Seconds()*1000)/1000)
 	return &s
 }
+
+// RoughSpan returns a span in one unit, rounded down.
+func RoughSpan(seconds float64) string {
+	const minute, hour, day = 60, 3600, 86400
+	switch n := int64(max(0, seconds)); {
+	case n < 2*minute:
+		return fmt.Sprintf("%d s", n)
+	case n < 2*hour:
+		return fmt.Sprintf("%d min", n/minute)
+	case n < 2*day:
+		return fmt.Sprintf("%d h", n/hour)
+	default:
+		return fmt.Sprintf("%d days", n/day)
+	}
+}

@@ -87,7 +87,8 @@ func (d *Driver) successors(ctx context.Context, volume string) []string {
 	behind := make(map[string]int64)
 	for _, host := range without(st.Members, []string{d.Host}) {
 		node, nodeErr := d.Platform.Node(ctx, kube.NodeName(host))
-		if replica, err := d.Admin.Status(ctx, volume, admin.Options{Host: host}); cmp.Or(nodeErr, err) == nil && node.Stays() && replica.Consistent {
+		replica, err := d.Admin.Status(ctx, volume, admin.Options{Host: host})
+		if cmp.Or(nodeErr, err) == nil && node.Stays() && replica.Consistent && replica.DiskFailure == "" {
 			behind[host] = replica.Behind
 		}
 	}
