@@ -33,6 +33,7 @@ func TestDeleteLogs(t *testing.T) {
 			tree, err := symlinktree.Open(t.TempDir(), symlinktree.Options{Node: "a"})
 			must(err)
 			a := &agent{tree: tree, node: "a", log: slog.New(slog.DiscardHandler)}
+			a.locks = map[string]*poolLocks{"p": {}}
 			spec := poolspec.Spec{Name: "p", Kind: poolspec.Dir, Place: t.TempDir()}
 			a.stores = map[string]*store.Store{"p": store.New(vfs.OS, spec, "a", memory{a, spec})}
 			replica := schema.PlacedReplica{Host: "a", Pool: "p", ID: "abcdefgh"}
