@@ -37,7 +37,7 @@ func (w *worker) transitionFor(a plan.Action) (name string, f replica.Transition
 	case plan.Replay:
 		f = func(ctx context.Context) (func(), error) {
 			err := w.switcher.setReplay(ctx, a.On)
-			return func() { w.step.pausing = !a.On && err != nil }, err
+			return func() { w.step.pausing = !a.On && err != nil }, exceptDiskFailure(err)
 		}
 	case plan.NextLog:
 		f = only(func() error { return w.switcher.nextLog(a.Log) })

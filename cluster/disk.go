@@ -185,7 +185,7 @@ func (w *worker) detach(ctx context.Context) (func(), error) {
 	var err error
 	if w.Member() {
 		ctx, cancel := context.WithTimeout(ctx, w.DiskPatience)
-		err = eng.SetReplay(ctx, false)
+		err = exceptDiskFailure(eng.SetReplay(ctx, false))
 		cancel()
 	} else if plan.HasLeft(w.Links(), w.Res, w.Node) {
 		w.writeBackLast(ctx, eng)
@@ -199,7 +199,7 @@ func (w *worker) detach(ctx context.Context) (func(), error) {
 		}
 	}
 	w.keeper.Detach()
-	err = errors.Join(err, eng.Close(), w.disk.open.Close())
+	err = errors.Join(err, exceptDiskFailure(eng.Close()), exceptDiskFailure(w.disk.open.Close()))
 	// A close that fails has closed, too. Writes that the disk lacks are in the log, after the position in the replay
 	// link.
 	return func() {

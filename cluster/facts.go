@@ -38,6 +38,7 @@ func (w *worker) facts(s *symlinktree.Snapshot) plan.Facts {
 	st := eng.Status()
 	f.Withheld = rewinds || st.RewindMark || w.past.Unfinished() // in the order in which a rewind, the index and the store have its mark
 	w.engineFacts(&f, chain, st)
+	addDiskFailure(&f, st)
 	w.logs.staleFacts(&f, st, w.versions.lineage)
 	f.Unheard, f.Refused = n.peers.PendingMember(members, f.Current.Host), n.peers.RefusedMember(members)
 	if schema.Primary.Of(w.Res).Get(s) == f.Node && f.Mode != plan.ModeLogging {

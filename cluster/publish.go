@@ -97,7 +97,7 @@ func (w *worker) publish(s *symlinktree.Snapshot, f plan.Facts, msgs message.Set
 	} else if schema.DiskDiffers.Of(r, node).Exists(s) {
 		show(w, schema.DiskDiffers, schema.Difference{})
 	}
-	show(w, schema.DiskError, int64(errno(st.DiskErr)))
+	w.publishDiskState(msgs, st)
 	w.publishSyncMode(s, msgs, st)
 	if w.step.name == "" && f.Mode != plan.ModeDetached && !w.n.merger.Unconfirmed(w.Links(), r) {
 		w.versions.publishProgress(f, st, w.own.endsPublished) // a transition publishes its links itself, in its own order

@@ -45,7 +45,11 @@ func (w *worker) demote(ctx context.Context) (apply func(), err error) {
 		}
 		apply = w.device.Closed
 	}
-	if err := w.RetryWhileProgress(ctx, eng.Progress, eng.StopLogging); err != nil && writebackErr == nil {
+	err = w.RetryWhileProgress(ctx, eng.Progress, eng.StopLogging)
+	if eng.Status().Mode == device.Idle {
+		err = exceptDiskFailure(err)
+	}
+	if err != nil && writebackErr == nil {
 		return apply, err
 	}
 	return apply, errors.Join(w.versions.publishLength(eng.Status().Current), w.Sync())

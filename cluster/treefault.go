@@ -1,12 +1,14 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"sync"
 	"time"
 
 	"mars/cluster/internal/state/message"
 	"mars/cluster/plan"
+	"mars/device"
 	"mars/internal/format/schema"
 	"mars/internal/sys/logkey"
 	"mars/internal/sys/stuck"
@@ -38,7 +40,7 @@ func (g *guards) rootHangs() bool { return g.links.Stuck() || g.rootSync.Stuck()
 // probeRoot syncs a file of the root periodically: the page cache takes links long after the disk has stopped.
 func (n *Node) probeRoot(ctx context.Context) {
 	for wait.Sleep(ctx, probeInterval) == nil {
-		n.guards.rootSync.Do(max(heartbeatLimit, 30*time.Second), n.lock.sync)
+		n.guards.rootSync.Do(max(heartbeatLimit, cmp.Or(n.cfg.DiskDeadline, device.DefaultEngineConfig().DiskDeadline)), n.lock.sync)
 	}
 }
 

@@ -48,6 +48,7 @@ type worker struct {
 	schedule    schedule
 	designation designation
 	rates       rates
+	reserve     reserveWatch
 
 	// The parts. Each is given parts before it, and single functions of the worker, but never the worker.
 	clients   *clients.Registry

@@ -2,8 +2,11 @@ package remote
 
 import (
 	"regexp"
+	"slices"
+	"strings"
 	"testing"
 
+	"mars/e2e/internal/operator"
 	"mars/e2e/internal/postgres"
 	"mars/e2e/internal/rig"
 )
@@ -26,18 +29,91 @@ func TestLiveHandoverPostgreSQL(t *testing.T) {
 		rig.WantSaid(next, 0, next.Name+" is primary", "primary", "db", "--live", anyPause)
 		committed = p.Commit(20)
 	})
-	trouble := regexp.MustCompile(`(?i)(warning|error|fatal|panic):`)
-	for _, program := range []string{"postgres", "pgbench"} {
-		if log := rig.ReadFile(t, p.Dir+"/"+program+".log"); trouble.Match(log) {
-			t.Errorf("%s reports an error:\n%s", program, log)
-		}
-	}
+	wantNoTrouble(t, p)
 	p.Abort()
 	a.Adm("close-device", "db")
 	b.Adm("primary", "db")
 	rig.WantSaid(b, rig.VerifyEqual, "", "verify", "db")
 	b.Adm("attach-fuse", "db")
 	if found, damage := p.RecoverOn(b); damage != "" || found < committed {
+		t.Errorf("%d transactions, want at least %d; %s", found, committed, damage)
+	}
+}
+
+func wantNoTrouble(t *testing.T, p *postgres.TwoDisks) {
+	t.Helper()
+	trouble := regexp.MustCompile(`(?i)(warning|error|fatal|panic):`)
+	for _, program := range []string{"postgres", "pgbench"} {
+		if log := rig.ReadFile(t, p.Dir+"/"+program+".log"); trouble.Match(log) {
+			t.Errorf("%s reports an error:\n%s", program, log)
+		}
+	}
+}
+
+// TestPostgreSQLSurvivesDisk: the disk of the primary gives read errors, then hangs, and then fails for good, beside a
+// replica that lags. The role moves, and the disk is replaced. No transaction fails, and the copies are equal.
+func TestPostgreSQLSurvivesDisk(t *testing.T) {
+	c, p := postgres.NewPair(t, "r0", "r0.wal")
+	a, b := c.Nodes[0], c.Nodes[1]
+	a.Stop()
+	a.Args = append(slices.Clone(a.Args), "--disk-deadline=5s")
+	a.Start()
+	disk := rig.NewFlakyDisk(a, postgres.DataSize, "25%")
+	a.CreateResource(disk.Path)
+	a.Adm("add-volume", "r0", "wal", a.Disk("wal", postgres.WALSize))
+	a.Adm("attach-fuse", "r0")
+	p.Create(a)
+	join := func(n *rig.Node) {
+		n.Adm("join-resource", "--watch", "r0", n.Disk("data", postgres.DataSize), "wal="+n.Disk("wal", postgres.WALSize))
+	}
+	join(b)
+	b.Adm("set-replay-delay", "r0", "3")
+	p.StartLoad()
+	lap := rig.Stopwatch(t)
+	uncache := func(path string) {
+		rig.Tool(t, "find", path, "-type", "f", "-size", "+500k", "-exec", "dd", "if={}", "iflag=nocache", "count=0", ";")
+	}
+	works := func(when string) {
+		uncache(p.Data + "/base")
+		p.Run("pg_amcheck", "--heapallindexed", "--table=pgbench_accounts", "postgres")
+		p.Commit(20)
+		lap(when)
+	}
+	advises := func(n *rig.Node, cause, effect string) bool {
+		return slices.ContainsFunc(operator.Problems(n), func(x operator.Advice) bool {
+			return x.Condition == "disk-failed-primary" && strings.Contains(x.Text, cause) && strings.Contains(x.Effect, effect) &&
+				strings.HasSuffix(x.Next, "marsadm primary r0 --live")
+		})
+	}
+
+	disk.Fail("pread")
+	a.WaitFor("has met a bad sector", func() bool {
+		uncache(disk.Path)
+		works("with bad sectors")
+		return advises(a, "input/output error", "")
+	})
+	uncache(disk.Path)
+	disk.Hang()
+	works("with a hanging disk")
+	b.WaitFor("knows the state and the reserve", func() bool { return advises(b, "does not answer", "the log space lasts") })
+	disk.Die()
+	works("with a dead disk")
+
+	b.Adm("set-replay-delay", "r0", "0")
+	b.Adm("primary", "r0", "--live", anyPause)
+	works("after the handover")
+	rig.WantSaid(a, 1, "the disk of hosta is", "primary", "r0", "--live")
+	a.Adm("down", "r0")
+	a.Adm("leave-resource", "r0")
+	join(a)
+	a.Adm("primary", "r0", "--live", anyPause)
+	works("with a new disk")
+
+	committed := p.Commit(1)
+	wantNoTrouble(t, p)
+	p.Abort()
+	rig.WantSaid(a, rig.VerifyEqual, "", "verify", "r0")
+	if found, damage := p.RecoverOn(a); damage != "" || found < committed {
 		t.Errorf("%d transactions, want at least %d; %s", found, committed, damage)
 	}
 }

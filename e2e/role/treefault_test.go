@@ -77,7 +77,7 @@ func TestFailoverFromFailedRoot(t *testing.T) {
 			go func() {
 				defer writer.Close()
 				_, err := writer.WriteAt(make([]byte, 4096), 0)
-				flushed <- errors.Join(err, writer.Flush())
+				flushed <- errors.Join(err, writer.Flush(t.Context()))
 			}()
 			operator.Finds(b, "member-tree-unwritable", func(p operator.Advice) bool { return strings.Contains(p.Effect, "marsadm failover r0") })
 			b.Failover("", "r0")

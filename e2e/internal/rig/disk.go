@@ -39,13 +39,16 @@ type SickDisk struct {
 }
 
 // NewSickDisk creates a disk that works until Fail is called.
-func NewSickDisk(n *Node, size int64) *SickDisk {
+func NewSickDisk(n *Node, size int64) *SickDisk { n.T.Helper(); return NewFlakyDisk(n, size, "100%") }
+
+// NewFlakyDisk is NewSickDisk for a disk on which Fail hits only this share of the requests.
+func NewFlakyDisk(n *Node, size int64, rate string) *SickDisk {
 	n.T.Helper()
 	d := &SickDisk{Backing: n.Disk("backing", size), trigger: map[string]string{}}
 	args := []string{"--filter=error", "file", d.Backing, "error=EIO"}
 	for _, op := range []string{"pread", "pwrite", "zero", "trim"} {
 		d.trigger[op] = n.Path("fail-" + op)
-		args = append(args, "error-"+op+"-rate=100%", "error-"+op+"-file="+d.trigger[op])
+		args = append(args, "error-"+op+"-rate="+rate, "error-"+op+"-file="+d.trigger[op])
 	}
 	d.mount(n, size, args...)
 	return d
@@ -191,31 +194,26 @@ func NewBadSectorDisk(n *Node, size, off int64) (d *SickDisk, spoil func()) {
 // Hang stops the process that serves the disk, so that its requests stay unanswered until resume is called.
 func (d *SickDisk) Hang() (resume func()) {
 	d.T.Helper()
-	pids, err := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/children", d.Cmd.Process.Pid))
-	if err != nil {
-		d.T.Fatal(err)
-	}
-	var list []int
-	for _, path := range pids {
-		for _, field := range strings.Fields(string(ReadFile(d.T, path))) {
-			pid, err := strconv.Atoi(field)
-			if err == nil {
-				err = syscall.Kill(pid, syscall.SIGSTOP)
-			}
-			if err != nil {
-				d.T.Fatal(err)
-			}
-			list = append(list, pid)
-		}
-	}
-	if len(list) == 0 {
+	if !d.signal(syscall.SIGSTOP) {
 		d.T.Fatal("nbdfuse has no child that serves the disk")
 	}
-	resume = func() {
-		for _, pid := range list {
-			_ = syscall.Kill(pid, syscall.SIGCONT) // the process may have ended
-		}
-	}
+	resume = func() { d.signal(syscall.SIGCONT) }
 	d.T.Cleanup(resume)
 	return resume
+}
+
+// Die lets all requests fail for good, also those that hang.
+func (d *SickDisk) Die() { d.signal(syscall.SIGKILL) }
+
+// signal sends a signal to the process that serves the disk, if that runs.
+func (d *SickDisk) signal(s syscall.Signal) (sent bool) {
+	lists, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/children", d.Cmd.Process.Pid))
+	for _, path := range lists {
+		children, _ := os.ReadFile(path) // the thread can have ended
+		for _, field := range strings.Fields(string(children)) {
+			pid, err := strconv.Atoi(field)
+			sent = err == nil && syscall.Kill(pid, s) == nil || sent
+		}
+	}
+	return sent
 }

@@ -2,6 +2,7 @@ package opener
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"sync"
 	"time"
@@ -74,14 +75,29 @@ func (h *handover) pause() bool {
 	return true
 }
 
-// catchUp waits until the disks of both nodes have the present log.
+// catchUp waits until the disks of both nodes have the present log. It does not wait for a failed disk of this node.
 func (h *handover) catchUp(ctx context.Context) error {
 	end := device.LogEnd(h.engine)
 	err := h.engine.WriteBack(ctx)
+	if errors.Is(err, device.ErrDiskFailed) {
+		err = h.syncLog(ctx)
+	}
 	for ; err == nil; err = wait.Sleep(ctx, pollInterval) {
 		if at := position.Start(schema.Replay.Of(h.r.Res, h.To).Get(h.r.Tree)); at.Log.Host == h.r.Node && position.Reached(at, end) {
 			return nil
 		}
 	}
 	return err
+}
+
+// syncLog makes the log durable in place of the writeback, because peers get only durable bytes.
+func (h *handover) syncLog(ctx context.Context) error {
+	synced := make(chan error, 1)
+	h.engine.Flush(func(err error) { synced <- err })
+	select {
+	case err := <-synced:
+		return err
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
 }
