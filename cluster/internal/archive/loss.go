@@ -51,21 +51,6 @@ func (c *Chain) Needed(id string, covers Covers, objects []string) (needed []Nam
 	return needed
 }
 
-// Needs is Needed for one object. It reads the covers.
-func (c *Chain) Needs(ctx context.Context, id, object string) bool {
-	if c.Needed(id, nil, []string{object}) == nil {
-		return false
-	}
-	list, _ := c.path(id)
-	for _, e := range slices.Backward(list) {
-		if e.Kind != Log {
-			o, err := e.open(ctx)
-			return err != nil || c.Needed(id, o.Covers, []string{object}) != nil
-		}
-	}
-	return true
-}
-
 // CheckState returns an *ObjectError unless the listing has the images and logs of a state, and shows no risk for them.
 func (c *Chain) CheckState(id string) error {
 	list, err := c.path(id)
