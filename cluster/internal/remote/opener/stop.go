@@ -19,6 +19,7 @@ const StopPatience = followPatience
 type stopState struct {
 	wanted atomic.Bool
 	failed []string // the members that have not got the role
+	unused bool     // the device had no users at some time. While it closes, its own connections count as users
 	done   chan struct{}
 }
 
@@ -73,10 +74,11 @@ func (p *Part) steerStop(s *symlinktree.Snapshot, f *planning.Facts, list []remo
 	}
 	order, _ := remote.OpeningOn(s, p.Res, p.Node)
 	next := schema.Primary.Of(p.Res).Get(s)
+	p.stop.unused = p.stop.unused || f.OpenCount == 0
 	switch p.live.polls = true; {
 	case p.logging && p.designated(s) && p.wish(s, f, list).To != "":
 	case remote.HandedOver(s, p.Res, p.Node) && p.runs(s, f, next) && !schema.IsPrimary.Of(p.Res, next).Get(s):
-	case (order.Auto || p.own != nil && p.own.ending) && f.OpenCount == 0:
+	case (order.Auto || p.own != nil && p.own.ending) && (p.stop.unused || f.Busy != ""):
 	default:
 		p.stop.end()
 	}
