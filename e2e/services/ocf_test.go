@@ -262,6 +262,35 @@ func TestOCFPlannedMove(t *testing.T) {
 	}
 }
 
+// TestOCFOpenDevice: the role moves only by the agent, and the user of an open device outlasts each action.
+func TestOCFOpenDevice(t *testing.T) {
+	testutil.Long(t)
+	t.Parallel()
+	a, b := newOCFPair(t)
+	b.Adm("open-device", "r0")
+	load := rig.StartLoad(b.Node, b.Content("r0"))
+	if follow := b.Res("defaults/follow"); follow != "0" {
+		t.Errorf("the link follow is %q", follow)
+	}
+	a.want("demote", ocfSuccess)
+	a.want("stop", ocfSuccess)
+	a.want("monitor", ocfNotRunning)
+	load.More(b.Node, 5)
+	b.waitScore([]string{"1000"})
+	b.want("promote", ocfSuccess)
+	b.want("monitor", ocfPromoted)
+
+	a.want("start", ocfSuccess)
+	a.want("promote", ocfSuccess, "MEMBERS=hosta hostb")
+	load.More(b.Node, 5)
+
+	b.PauseFetch() // no member can take the role
+	a.want("demote", ocfSuccess)
+	a.want("promote", ocfSuccess)
+	load.More(b.Node, 5)
+	load.Finish()
+}
+
 // writeUnreplicated writes random data that a slow line cannot compress, then the pattern, and waits until the replica
 // knows that it lacks them.
 func (a ocfAgent) writeUnreplicated(replica ocfAgent, pattern string) {

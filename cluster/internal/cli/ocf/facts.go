@@ -6,12 +6,14 @@ import (
 	"time"
 
 	"mars/cluster/history"
+	"mars/cluster/internal/remote"
 	"mars/cluster/internal/role/rolerules"
 	"mars/cluster/internal/state/diskstate"
 	"mars/cluster/internal/state/treefault"
 	"mars/cluster/internal/volumes/growth"
 	"mars/cluster/status"
 	"mars/internal/format/schema"
+	"mars/internal/sys/lists"
 	"mars/symlinktree"
 )
 
@@ -42,6 +44,10 @@ type Facts struct {
 	// Replicated: another member that answers and has a usable disk has all of the primary's log.
 	// Fetching: such a member fetches the rest of it.
 	Replicated, Fetching bool
+
+	Opened     bool     // open-device or a live handover keeps the device open on a node
+	OwnUsers   bool     // the device of the primary has users without an opening, like a file system that Pacemaker has mounted
+	Successors []string // with Opened, on the designated node: the members that a live handover accepts, the best first
 }
 
 // Primary describes the designated primary, or the last one while none is designated.
@@ -87,6 +93,10 @@ func Read(c *status.Context) Facts {
 	if f.Absent = absentVolume(c); f.Absent != "" { // a new volume gets its device after it was published
 		f.Waiting = min(f.Waiting, age(c, schema.Size.Of(r).Path))
 	}
+	f.OwnUsers = p.Host != "" && schema.OpenCount.Of(r, p.Host).Get(c.Tree) != 0 && !remote.IsOpener(c.Tree, r, p.Host)
+	if f.Opened = len(remote.Openings(c.Tree, r)) > 0; f.Opened && f.Designated {
+		f.Successors = successors(c)
+	}
 	if !p.Local {
 		if f.Lacks = c.Amounts(node).FetchRest(); f.Lacks > 0 { // the time is that which failover compares with --max-loss
 			f.Loss = rolerules.LostTime(c, rolerules.ReachOf(c.Tree, r, node, status.Members(c.Tree, c.Res)))
@@ -100,6 +110,24 @@ func Read(c *status.Context) Facts {
 		f.Fetching = f.Fetching || schema.Connect.Of(c.Resource(), m).Get(c.Tree)
 	}
 	return f
+}
+
+// successors returns Facts.Successors. The node of the newest opening comes first, because a migration ends there.
+func successors(c *status.Context) []string {
+	r := c.Resource()
+	list := lists.Filter(status.Members(c.Tree, c.Res), func(m string) bool {
+		return m != c.Node && !c.Silent(m) && rolerules.CheckPrimary(c.Tree, rolerules.PrimaryInput{Res: r, Host: m, IgnoreSync: true, Live: true}) == nil
+	})
+	opening := func(host string) uint64 {
+		if o, _ := remote.OpeningOn(c.Tree, r, host); !o.ReadOnly {
+			return o.ID
+		}
+		return 0
+	}
+	slices.SortStableFunc(list, func(a, b string) int {
+		return cmp.Or(cmp.Compare(opening(b), opening(a)), cmp.Compare(c.Amounts(a).FetchRest(), c.Amounts(b).FetchRest()))
+	})
+	return list
 }
 
 func readPrimary(c *status.Context) Primary {
@@ -185,6 +213,11 @@ func impaired(c *status.Context, h *history.History, primary string) string {
 		return "the space for logs is used up"
 	case primary != "" && primary != node && h.Relate(node, primary).Kind == history.Unknown:
 		return "the history cannot be compared with that of the primary"
+	}
+	// Without a primary that answers, the promotion is a failover, which needs less.
+	in := rolerules.PrimaryInput{Res: c.Resource(), Host: c.Node, IgnoreSync: true, FetchPaused: true, Force: primary == "" || c.Silent(primary)}
+	if err := cmp.Or(rolerules.CheckPrimary(c.Tree, in), rolerules.CheckContent(c.Tree, in.Res, in.Host)); err != nil {
+		return err.Error()
 	}
 	return ""
 }

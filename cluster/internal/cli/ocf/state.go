@@ -2,6 +2,7 @@ package ocf
 
 import (
 	"fmt"
+	"strings"
 	"time"
 
 	"mars/cluster/status"
@@ -69,13 +70,22 @@ type State struct {
 	// Sending: this node has demoted itself, no replica has all of its log yet, and one is fetching it.
 	Sending bool
 	Reason  string // for the code if that is a failure, else for the score
+
+	// Live: the device is open on a node, and the primary answers, so the role moves by a live handover.
+	Live bool
+	// Successors are the members to which a demotion can make that handover, the best first.
+	Successors []string
 }
 
-// String returns one line KEY=VALUE for each field.
+// String returns one line KEY=VALUE for each field. Live and Successors have lines only with Live.
 func (s State) String() string {
 	digit := map[bool]string{false: "0", true: "1"}
-	return fmt.Sprintf("code=%d\nscore=%d\nrole=%s\nmax_loss=%s\nfence=%s\nresume=%s\nsending=%s\nreason=%s\n",
+	text := fmt.Sprintf("code=%d\nscore=%d\nrole=%s\nmax_loss=%s\nfence=%s\nresume=%s\nsending=%s\nreason=%s\n",
 		s.Code, s.Score, s.Role, s.MaxLoss, s.Fence, digit[s.Resume], digit[s.Sending], s.Reason)
+	if s.Live {
+		text += fmt.Sprintf("live=1\nsuccessors=%s\n", strings.Join(s.Successors, " "))
+	}
+	return text
 }
 
 // Decide returns the state of a resource. maxLoss is the parameter max_loss of the agent: a span, seconds, or empty.
@@ -90,11 +100,15 @@ func Decide(f Facts, order Order, maxLoss string) State {
 	if !f.Primary.Stopped {
 		s.Fence = f.Primary.Host
 	}
+	stepsDown := s.Role != roleSecondary && !f.Designated // a forced demotion would take the role from its successor
+	if p := f.Primary; f.Opened && f.Running && !stepsDown && !f.OwnUsers && !p.Released && !p.Stopped && p.Silence == 0 {
+		s.Live, s.Successors = true, f.Successors
+	}
 	if s.Reason = failure(f, s.Role, order); s.Reason != "" {
 		s.Code = failureCode(s.Role, order)
 		return s
 	}
-	s.Code = code(s.Role, order)
+	s.Code = code(f, s.Role, order)
 	demoted := s.Role == roleSecondary && f.Primary.Released && f.Primary.Local
 	s.Resume = demoted && f.SplitBrain
 	s.Sending = demoted && f.Fetching && !f.Replicated
@@ -155,8 +169,13 @@ func failureCode(r Role, order Order) int {
 
 // code counts a designated node without a device as promoted only if Pacemaker has seen it so, as during a reload.
 // Otherwise Pacemaker would start the users of the device too early.
-func code(r Role, order Order) int {
+//
+// A role that has come with an open device waits for its promotion, which its score causes. Pacemaker would repair an
+// unexpected promotion with a demotion and a stop.
+func code(f Facts, r Role, order Order) int {
 	switch {
+	case f.Opened && f.Designated && order == Started:
+		return codeRunning
 	case r == rolePrimary, r == roleDesignated && order == Promoted:
 		return codePromoted
 	case order == Stopped:

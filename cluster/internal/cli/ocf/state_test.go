@@ -18,6 +18,7 @@ func (f Facts) with(changes ...func(*Facts)) Facts {
 	return f
 }
 
+func opened(f *Facts)         { f.Opened = true }
 func inUse(f *Facts)          { f.InUse = true }
 func blockDevice(f *Facts)    { f.BlockDevice = true }
 func notRunning(f *Facts)     { f.Running = false }
@@ -48,6 +49,7 @@ func TestCode(t *testing.T) {
 		{"unusable replica", replica.with(broken), roleSecondary, [3]int{7, 0, 0}},
 		{"replica without marsd", replica.with(notRunning), roleSecondary, [3]int{7, 1, 1}},
 		{"primary", primary, rolePrimary, [3]int{8, 8, 8}},
+		{"primary after a live handover", primary.with(opened), rolePrimary, [3]int{8, 0, 8}},
 		{"primary that serves from its log", primary.with(broken), rolePrimary, [3]int{8, 8, 8}},
 		{"primary in use after another was designated", primary.with(inUse, replaced), rolePrimary, [3]int{8, 8, 8}},
 		{"primary in a reload or start", primary.with(reloading), roleDesignated, [3]int{7, 0, 8}},
@@ -149,6 +151,25 @@ func TestMove(t *testing.T) {
 	} {
 		if s := Decide(tc.facts, Started, "10"); s.MaxLoss != tc.maxLoss || s.Fence != tc.fence || s.Sending != tc.sending {
 			t.Errorf("%s: %+v, want max_loss %q, fence %q, sending %v", tc.name, s, tc.maxLoss, tc.fence, tc.sending)
+		}
+	}
+}
+
+func TestLive(t *testing.T) {
+	for _, tc := range []struct {
+		name  string
+		facts Facts
+		live  bool
+	}{
+		{"no opening", primary, false},
+		{"an opening", primary.with(opened), true},
+		{"mounted beside a reader", primary.with(opened, func(f *Facts) { f.OwnUsers = true }), false},
+		{"stepping down", primary.with(opened, replaced), false},
+		{"no primary", replica.with(opened, released), false},
+		{"silent primary", replica.with(opened, primarySilent(time.Minute)), false},
+	} {
+		if s := Decide(tc.facts, Started, ""); s.Live != tc.live {
+			t.Errorf("%s: %+v, want live %v", tc.name, s, tc.live)
 		}
 	}
 }

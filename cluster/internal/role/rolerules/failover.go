@@ -131,7 +131,7 @@ func stillPrimary(r symlinktree.Resource, m string) error {
 // CheckRehearsal refuses if a failover to host would be refused, or would serve content that is known to differ. On a
 // backup node or a protected member it checks only the data.
 func CheckRehearsal(t status.Tree, r symlinktree.Resource, host string) error {
-	if err := checkContent(t, r, host); err != nil {
+	if err := CheckContent(t, r, host); err != nil {
 		return err
 	}
 	if err := pastrules.CheckPosition(t, r, host); err != nil || rules.Serves(t, r, host) {

@@ -47,7 +47,7 @@ func checkOpenDevices(t status.Tree, r symlinktree.Resource, to string) error {
 	if err != nil {
 		return err
 	}
-	if err := checkContent(t, r, to); err != nil {
+	if err := CheckContent(t, r, to); err != nil {
 		return err
 	}
 	if _, err := rules.CheckPositions(t, r, primary, to); err != nil {
@@ -72,8 +72,8 @@ func checkOpenDevices(t status.Tree, r symlinktree.Resource, to string) error {
 	return rules.CheckRunning(t, r, exclusion.Handover, AllowsHandover)
 }
 
-// checkContent refuses a copy that verify has found different.
-func checkContent(t status.Tree, r symlinktree.Resource, host string) error {
+// CheckContent refuses a copy that verify has found different.
+func CheckContent(t status.Tree, r symlinktree.Resource, host string) error {
 	if verifystate.HasWrongContent(verifystate.Verdicts(t, r, symlinktree.Members(t, r))[host]) {
 		return refusal.New(fmt.Sprintf("marsadm verify --repair %s", r), "verify has found the copy of %s different", host)
 	}
