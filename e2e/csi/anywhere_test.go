@@ -95,3 +95,28 @@ func TestAnywhere(t *testing.T) {
 	c.c.marsd.start()
 	c.repeat(func() error { return c.c.unmount(v) })
 }
+
+// TestAnywhereWithoutOpening: where marsd can open no device, a member stages the volume as it stages a local one.
+func TestAnywhereWithoutOpening(t *testing.T) {
+	testutil.Long(t)
+	t.Parallel()
+	c := newCluster(t)
+	v := c.a.use(newVolume("raw", "block", mib, "access=anywhere"))
+	must(t, c.a.unmount(v))
+	must(t, errorOf(c.a.admin.Secondary(t.Context(), v.Name, admin.Options{})))
+	must(t, c.a.mount(v))
+	c.a.write(v, "had no primary")
+	must(t, c.a.unmount(v))
+
+	must(t, c.a.marsd.Stop())
+	c.a.Args = append(c.a.Args, "--space-reserve", "900T,900T,900T,900T")
+	c.a.marsd.start()
+	testutil.WaitFor(t, patience, "the primary is in emergency mode", func() bool {
+		return c.a.Link("resource-raw/actual-"+c.a.Name+"/is-emergency") == "1"
+	})
+	must(t, c.a.mount(v))
+	c.a.wantContent(v, "had no primary")
+	c.a.write(v, "without a log")
+	wantRefusal(t, c.b.mount(v), codes.FailedPrecondition, "one node at a time")
+	must(t, c.a.unmount(v))
+}

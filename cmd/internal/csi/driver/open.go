@@ -33,6 +33,12 @@ func openers(st admin.Status) (hosts []string) {
 	return hosts
 }
 
+// otherWriters returns the openers beside this node that are not read-only.
+func (d *Driver) otherWriters(st admin.Status) []string {
+	st.Openings = lists.Filter(st.Openings, func(o admin.OpeningStatus) bool { return o.Host != d.Host && !o.ReadOnly })
+	return openers(st)
+}
+
 // ownOpening returns the opening of this node; zero if there is none.
 func (d *Driver) ownOpening(st admin.Status) (o admin.OpeningStatus) {
 	if i := slices.IndexFunc(st.Openings, func(x admin.OpeningStatus) bool { return x.Host == d.Host }); i >= 0 {
@@ -43,15 +49,12 @@ func (d *Driver) ownOpening(st admin.Status) (o admin.OpeningStatus) {
 
 func nodeNames(hosts []string) string { return strings.Join(lists.Map(hosts, kube.NodeName), " and ") }
 
-// checkUsers refuses a further node beside those that use a volume.
-func checkUsers(volume string, users []string, shared bool) error {
-	switch {
-	case len(users) > 0 && !shared:
-		return refused("%s is in use on %s, and serves one node at a time: stop its pods there", volume, nodeNames(users))
-	case len(users) > 1:
+// inUse is the refusal of a further node, in the terms of Kubernetes.
+func inUse(volume string, users []string) error {
+	if len(users) > 1 {
 		return refused("%s is in use on %s, and serves only the two nodes of one migration", volume, nodeNames(users))
 	}
-	return nil
+	return refused("%s is in use on %s, and serves one node at a time: stop its pods there", volume, nodeNames(users))
 }
 
 // closeDead closes the device by force on the users that are silent, and returns the others. It refuses unless Kubernetes
@@ -71,20 +74,29 @@ func (d *Driver) closeDead(ctx context.Context, volume string, users, silent []s
 	return alive, nil
 }
 
-// open opens the device on this node, with migrate as the successor of its present user.
-func (d *Driver) open(ctx context.Context, st admin.Status, migrate bool) error {
-	volume := st.Resource
+// open opens the device on this node, with shared as the successor of its present user.
+//
+// That migration has no owner, so its first write takes the right to write. An owner would wait until the source has no
+// users, but the kubelet keeps a raw volume open until the old pod is gone.
+func (d *Driver) open(ctx context.Context, st admin.Status, users []string, shared bool) error {
+	volume, migrate := st.Resource, shared && len(users) > 0
 	if !d.ownOpening(st).Writes { // the device of an earlier mount can be stale, superseded or closed by force
 		if _, err := d.Admin.CloseDevice(ctx, volume, admin.Options{}); err != nil {
 			return err
 		}
 	}
-	if _, err := d.Admin.OpenDevice(ctx, volume, admin.OpenDeviceOptions{Migrate: migrate}); err != nil || !migrate {
+	switch _, err := d.Admin.OpenDevice(ctx, volume, admin.OpenDeviceOptions{Migrate: migrate}); {
+	case admin.CodeOf(err) == admin.CodeInUse && len(users) > 0:
+		return inUse(volume, users)
+	case err != nil || !migrate:
 		return err
 	}
 	// Of two successors that open at once, at least one sees the other now.
 	st, _, err := d.currentStatus(ctx, volume)
-	return cmp.Or(err, checkUsers(volume, without(openers(st), []string{d.Host}), true))
+	if users = d.otherWriters(st); len(users) > 1 {
+		return inUse(volume, users)
+	}
+	return err
 }
 
 // checkNotSuperseded returns mounts.ErrStale if the device of this node can never write again. A virtual machine can

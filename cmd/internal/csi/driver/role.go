@@ -14,19 +14,20 @@ import (
 )
 
 // acquire makes this node the primary or an opener of a volume, and returns the block device. It is the only node that
-// stages the volume, or with shared one of two.
+// stages the volume, or with shared one of two. It clears s.Opens if only the role can give it the device.
 //
 // marsd refuses a handover only while the device is open, and a staged device can be closed. So a node records its stage
 // first, and then asks for the records of the other members. Of two nodes that do so at once, at least one is refused.
-func (d *Driver) acquire(ctx context.Context, s stage, loss lossLimit, shared bool) (device string, err error) {
-	if err := stages.put(ctx, d.Admin, stageKey(s.Volume, d.Host), s); err != nil {
+func (d *Driver) acquire(ctx context.Context, s *stage, loss lossLimit, shared bool) (device string, err error) {
+	if err := stages.put(ctx, d.Admin, stageKey(s.Volume, d.Host), *s); err != nil {
 		return "", err
 	}
 	st, silent, err := d.currentStatus(ctx, s.Volume)
 	if err != nil {
 		return "", err
 	}
-	if !s.Opens && !slices.Contains(st.Members, d.Host) {
+	member := slices.Contains(st.Members, d.Host)
+	if !s.Opens && !member {
 		return "", refused("%s has no replica of %s: run the pod on %s, or bring one here: marsadm move %s FROM %s",
 			d.Host, s.Volume, strings.Join(st.Members, " or "), s.Volume, d.Host)
 	}
@@ -37,15 +38,17 @@ func (d *Driver) acquire(ctx context.Context, s stage, loss lossLimit, shared bo
 	if err := d.checkNotStaged(ctx, s.Volume, answering...); err != nil {
 		return "", err
 	}
-	users, err := d.closeDead(ctx, s.Volume, without(openers(st), []string{d.Host}), silent)
-	if err := cmp.Or(err, checkUsers(s.Volume, users, shared)); err != nil {
+	users, err := d.closeDead(ctx, s.Volume, d.otherWriters(st), silent)
+	if err != nil {
 		return "", err
 	}
 	switch {
+	case !s.Opens && len(users) > 0: // on the primary, no command would refuse
+		err = inUse(s.Volume, users)
 	case slices.Equal(answering, []string{st.Primary}):
 		err = d.checkStillPrimary(ctx, st)
-	case s.Opens:
-		err = d.replacePrimary(ctx, s, st, silent)
+	case s.Opens && (st.Primary != "" || !member):
+		err = d.replacePrimary(ctx, *s, st, silent)
 	case st.Primary == d.Host:
 	case len(silent) == 0:
 		err = d.handOver(ctx, s.Volume)
@@ -56,7 +59,13 @@ func (d *Driver) acquire(ctx context.Context, s stage, loss lossLimit, shared bo
 		err = d.checkFlushes(ctx, s.Volume)
 	}
 	if err == nil && s.Opens {
-		err = d.open(ctx, st, len(users) > 0)
+		err = d.open(ctx, st, users, shared)
+		// An opening needs a primary that logs, and no older release. A member can do without, as for a local volume.
+		if admin.CodeOf(err) == admin.CodePrecondition && member && len(users) == 0 && !d.ownOpening(st).Writes {
+			d.Log.Warn("staging the volume as with access local", logkey.Resource, s.Volume, logkey.Err, err)
+			s.Opens = false
+			return d.acquire(ctx, s, loss, shared)
+		}
 	}
 	if err != nil {
 		return "", err
@@ -134,7 +143,7 @@ func (d *Driver) checkNotStaged(ctx context.Context, volume string, hosts ...str
 		case staged && s.Path == "":
 			return refused("%s is being handed over by %s, which is drained", volume, kube.NodeName(host))
 		case staged && !s.Opens:
-			return checkUsers(volume, []string{host}, false)
+			return inUse(volume, []string{host})
 		}
 	}
 	return nil

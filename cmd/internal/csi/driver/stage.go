@@ -126,7 +126,7 @@ func (d *Driver) mount(ctx context.Context, req stageRequest) (*mounts.Mount, er
 	}
 	a, _ := parseAccess(input.Lookup(req.GetVolumeContext(), keyAccess)) // checkCapabilities has accepted it
 	s := stage{Volume: volume, Host: d.Host, Path: path, Opens: a != local, MaxLoss: input.Lookup(req.GetVolumeContext(), keyMaxLoss)}
-	device, err := d.acquire(ctx, s, loss, shared(c))
+	device, err := d.acquire(ctx, &s, loss, shared(c))
 	if err != nil {
 		return nil, err
 	}
