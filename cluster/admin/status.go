@@ -34,7 +34,8 @@ type Status struct {
 
 	Openings []OpeningStatus // of all nodes, the oldest first
 
-	DiskFailure string // "failing", "full" or "hanging"; empty while the disk works
+	DiskFailure string   // "failing", "full" or "hanging"; empty while the disk works
+	GuestHosts  []string // the members on which SetGuests has recorded a guest
 }
 
 // OpeningStatus is a device that OpenDevice or a live handover keeps open on a node.
@@ -86,6 +87,11 @@ func statusOf(c *status.Context) Status {
 		st.Device = r.Device.Path
 		if r.Device.Socket != nil {
 			st.Socket = *r.Device.Socket
+		}
+	}
+	for _, m := range r.Members {
+		if len(schema.Guests.Of(c.Resource(), m).Get(c.Tree).Names) > 0 {
+			st.GuestHosts = append(st.GuestHosts, m)
 		}
 	}
 	for _, o := range r.Openings {

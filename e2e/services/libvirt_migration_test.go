@@ -80,3 +80,40 @@ func TestLibvirtMigration(t *testing.T) {
 	a.counts()
 	a.do("marsadm verify r0 && marsadm view-get-primary r0 | grep hostb")
 }
+
+// countKeys is a boot sector that prints a dot and waits for a key. Then it adds one to byte 512 of both disks, and repeats.
+const countKeys = "\x31\xc0\x8e\xd8\x8e\xc0" + // ds and es are 0
+	"\xba\xf8\x03\xb0.\xee\x30\xe4\xcd\x16" + // idle: mov dx,SERIAL; mov al,'.'; out dx,al; wait for a key
+	"\xbb\x00\x7e\xb9\x02\x00\xba\x80\x00" + // the buffer 0x7e00, sector 2, disk 0x80
+	"\xb8\x01\x02\xcd\x13\xfe\x07\xb8\x01\x03\xcd\x13" + // disk: read; inc byte [bx]; write
+	"\x42\x80\xfa\x82\x72\xee\xeb\xd9" // inc dx; cmp dl,0x82; jb disk; jmp idle
+
+// awaitDots waits until the guest has printed so many dots on this host.
+func (h hypervisor) awaitDots(n int) {
+	h.T.Helper()
+	testutil.WaitFor(h.T, rig.WaitLimit, "the guest is idle on "+h.Name, func() bool {
+		return len(rig.ReadFile(h.T, h.Path("/root/guest.serial"))) >= n
+	})
+}
+
+// TestLibvirtMigrationIdle: a guest that makes no request migrates, and its old host is shut down at once. Then the guest
+// reads and writes both of its disks.
+func TestLibvirtMigrationIdle(t *testing.T) {
+	hosts := newHypervisors(t, 2)
+	a, b := hosts[0], hosts[1]
+	replicate(countKeys, hosts)
+	a.do("marsadm attach-fuse r0 && qemu-io -f raw -c 'write -P 20 512 512' /dev/mars/r0.data && virsh start guest")
+	a.awaitDots(1)
+	a.do("virsh send-key guest KEY_A")
+	a.awaitDots(2)
+
+	a.do(migrateTo(b) + " --live && systemctl stop marsd")
+	b.do("marsadm view-get-primary r0 | grep hostb && ! readlink /mars/resource-r0/open-hosta | grep id")
+	a.Off()
+
+	b.do("virsh send-key guest KEY_A")
+	b.awaitDots(1)
+	b.do("virsh destroy guest")
+	b.do("qemu-io -f raw -c 'read -P 2 512 1' /dev/mars/r0 && qemu-io -f raw -c 'read -P 22 512 1' /dev/mars/r0.data")
+	b.awaitLink("defaults/activation", "0")
+}

@@ -134,13 +134,13 @@ func TestLibvirt(t *testing.T) {
 	a.awaitBoots(data, 1)
 	a.do(migrateTo(b) + " --offline --persistent")
 	b.refuses("virsh start guest", "in use")
-	a.do(migrateTo(b) + " --live")
-	a.refuses("virsh start guest", "in use on hostb") // the idle guest has left the role here
+	a.do("marsadm set-follow r0 off && " + migrateTo(b) + " --live")
+	a.refuses("virsh start guest", "in use on hostb")
 
 	b.do("virsh destroy guest && test ! -L /dev/mars/r0")
 	b.do("marsadm open-device r0") // as after a crash
 	a.refuses("virsh start guest", "marsadm close-device r0 --host=hostb")
-	b.do("virsh start guest")
+	b.do("marsadm set-follow r0 on && virsh start guest")
 	b.awaitBoots(data, 2)
 
 	b.do("virsh save guest /root/memory")
@@ -156,8 +156,15 @@ func TestLibvirt(t *testing.T) {
 	b.do("virsh destroy rehearsal && marsadm snapshot-delete r0 test")
 	a.awaitBoots(data, 2)
 
+	a.do("virsh managedsave guest && virsh start guest && virsh managedsave guest")
+	b.do("virsh start guest")
+	b.awaitBoots(data, 3)
+	b.do("virsh destroy guest")
+	a.refuses("virsh start guest", "virsh start --force-boot guest")
+	a.do("virsh start --force-boot guest --paused")
+
 	a.Off()
 	b.refuses("virsh start guest", "marsadm failover")
 	b.do("marsadm failover r0 && virsh start guest")
-	b.awaitBoots(data, 3)
+	b.awaitBoots(data, 4)
 }

@@ -13,35 +13,107 @@ import (
 var patient = admin.Options{Timeout: 2 * time.Minute}
 
 // acquire returns when the devices of a resource are here. An incoming guest still runs on another host.
-func (h Hook) acquire(ctx context.Context, resource string, incoming bool) error {
-	st, silent, err := h.currentStatus(ctx, resource)
+func (h Hook) acquire(ctx context.Context, u users, incoming bool) error {
+	st, silent, err := h.currentStatus(ctx, u.resource)
 	if err != nil {
 		return err
 	}
-	shared := false // with another user on this host
-	for _, o := range st.Openings {
-		switch {
-		case o.Host != st.Host && incoming:
-		case o.Host != st.Host:
-			return inUse(st, o.Host, slices.Contains(silent, o.Host))
-		case o.OpenCount > 0 && !incoming:
-			shared = true
-		default: // left by a crash; it may have lost the right to write
-			if _, err := h.Admin.CloseDevice(ctx, resource, patient); err != nil {
-				return err
-			}
+	follows, chosen, err := h.Admin.Follow(ctx, u.resource)
+	if err != nil {
+		return err
+	}
+	// A planned handover only warns of a wrong copy, and libvirt shows no warning. The role follows an opening only to a sound one.
+	differs := slices.ContainsFunc(st.Conditions, func(c admin.Condition) bool { return c.Name == "copy-differs" })
+	staysAway := (chosen && !follows || differs) && st.Primary != "" && st.Primary != st.Host
+	s := start{users: u, st: st, silent: silent, incoming: incoming, setsFollow: !chosen,
+		mayPromote: !incoming && !staysAway && slices.Contains(st.Members, st.Host)}
+	if err := s.closeLeftover(ctx); err != nil {
+		return err
+	}
+	if !slices.Contains(resourcesOf(u.guest.written()), u.resource) {
+		// An older release cannot open a device read-only. Then the guest is treated like a writer.
+		if err := s.forReading(ctx); admin.CodeOf(err) != admin.CodePrecondition {
+			return err
 		}
 	}
-	follows, chosen, err := h.Admin.Follow(ctx, resource)
-	if err != nil {
+	return s.forWriting(ctx)
+}
+
+// start is the start of a guest, as it concerns one resource.
+type start struct {
+	users
+	st         admin.Status
+	silent     []string
+	incoming   bool
+	mayPromote bool // this host may take the role by a planned handover
+	setsFollow bool
+}
+
+// closeLeftover closes an opening that a crash has left on this host. It may have lost the right to write.
+func (s *start) closeLeftover(ctx context.Context) error {
+	i := slices.IndexFunc(s.st.Openings, func(o admin.OpeningStatus) bool { return o.Host == s.st.Host && o.OpenCount == 0 })
+	if i < 0 || len(s.others) > 0 {
+		return nil
+	}
+	s.st.Openings = slices.Delete(s.st.Openings, i, i+1)
+	_, err := s.hook.Admin.CloseDevice(ctx, s.resource, patient)
+	return err
+}
+
+// forReading takes the role only from a host that has no use for it.
+func (s *start) forReading(ctx context.Context) error {
+	if s.mayPromote && len(s.st.Openings) == 0 && (s.st.Primary == s.st.Host || !slices.Contains(s.st.GuestHosts, s.st.Primary)) {
+		if err := s.hook.promote(ctx, s.st); admin.CodeOf(err) != admin.CodeInUse {
+			return err
+		}
+	}
+	return s.open(ctx, admin.OpenDeviceOptions{ReadOnly: true})
+}
+
+func (s *start) forWriting(ctx context.Context) error {
+	var own, other admin.OpeningStatus // own has another user on this host
+	for _, o := range s.st.Openings {
+		if o.Host == s.st.Host {
+			own = o
+		} else if !o.ReadOnly {
+			other = o
+		}
+	}
+	silent := slices.Contains(s.silent, other.Host)
+	needsLive := len(s.st.Openings) > 0 && s.st.Primary != "" && s.st.Primary != s.st.Host
+	switch {
+	case own.Host != "" && (s.incoming || own.Migrate && !own.Writes):
+		return fmt.Errorf("%s is in use on %s, and a migration needs it alone: stop its users first", s.resource, own.Host)
+	case s.incoming:
+		return s.migrate(ctx)
+	case silent || own.Host != "" && other.Migrate:
+		return inUse(s.st, other.Host, silent)
+	case s.mayPromote && own.Host == "" && other.Host == "" && !needsLive:
+		return s.hook.promote(ctx, s.st)
+	}
+	err := s.open(ctx, admin.OpenDeviceOptions{}) // waits for the openings that end by themselves
+	if other.Host != "" && admin.CodeOf(err) == admin.CodeInUse {
+		return inUse(s.st, other.Host, false)
+	}
+	return err
+}
+
+// migrate opens the device beside the source. QEMU can write to the header of an image before it ends on the source, and
+// would wait for itself. So only a migration of raw disks has an owner; in any other the first write takes the right.
+func (s *start) migrate(ctx context.Context) error {
+	if !slices.ContainsFunc(s.guest.written(), func(d disk) bool { return d.resource == s.resource && d.format != "raw" }) {
+		return s.open(ctx, admin.OpenDeviceOptions{Migrate: true, Owner: s.guest.owner()})
+	}
+	if err := s.join(ctx); err != nil { // tells OpenDevice which guest migrates; the call "release" follows a failure
 		return err
 	}
-	staysAway := chosen && !follows && st.Primary != "" && st.Primary != st.Host
-	if !incoming && !shared && !staysAway && slices.Contains(st.Members, st.Host) {
-		return h.promote(ctx, st)
-	}
-	if _, err = h.Admin.OpenDevice(ctx, resource, admin.OpenDeviceOptions{Options: patient, Migrate: incoming}); err == nil && !chosen {
-		_, err = h.Admin.SetFollow(ctx, resource, true, patient)
+	return s.open(ctx, admin.OpenDeviceOptions{Migrate: true})
+}
+
+func (s *start) open(ctx context.Context, o admin.OpenDeviceOptions) (err error) {
+	o.Options = patient
+	if _, err = s.hook.Admin.OpenDevice(ctx, s.resource, o); err == nil && s.setsFollow {
+		_, err = s.hook.Admin.SetFollow(ctx, s.resource, true, patient)
 	}
 	return err
 }
@@ -85,10 +157,10 @@ func (h Hook) promote(ctx context.Context, st admin.Status) (err error) {
 }
 
 // release closes the opening of this host, unless it has other users.
-func (h Hook) release(ctx context.Context, resource string) error {
-	st, err := h.Admin.Status(ctx, resource, patient)
-	if slices.ContainsFunc(st.Openings, func(o admin.OpeningStatus) bool { return o.Host == st.Host }) {
-		_, err = h.Admin.CloseDevice(ctx, resource, patient)
+func (h Hook) release(ctx context.Context, u users) error {
+	st, err := h.Admin.Status(ctx, u.resource, patient)
+	if len(u.others) == 0 && slices.ContainsFunc(st.Openings, func(o admin.OpeningStatus) bool { return o.Host == st.Host }) {
+		_, err = h.Admin.CloseDevice(ctx, u.resource, patient)
 	}
 	return err
 }

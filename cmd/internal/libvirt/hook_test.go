@@ -55,6 +55,14 @@ func TestOverlay(t *testing.T) {
 	}
 }
 
+// TestReadOnlyCache: as in libvirt, a read-only disk migrates with any cache mode.
+func TestReadOnlyCache(t *testing.T) {
+	h := Hook{DeviceDir: "/dev/mars", SocketDir: "/run/mars", NoteDir: t.TempDir()}
+	if err := h.Run(t.Context(), "migrate", guestWith(`<source dev='/dev/mars/r0'/><readonly/>`)); err != nil {
+		t.Error(err)
+	}
+}
+
 // TestIncoming: only the start that belongs to a migration may open the disks beside another host.
 func TestIncoming(t *testing.T) {
 	h := Hook{DeviceDir: "/dev/mars", SocketDir: "/run/mars", GuestDir: t.TempDir(), NoteDir: filepath.Join(t.TempDir(), "notes")}
@@ -83,7 +91,7 @@ func TestScriptWithoutMarsd(t *testing.T) {
 	}
 	script := strings.NewReplacer("/usr/sbin/marsd", "/no/marsd", "/etc/mars/marsd.conf", settings).Replace(string(text))
 	check := func(source string, ours bool) {
-		for _, operation := range []string{"prepare", "migrate", "release", "reconnect", "started"} {
+		for _, operation := range []string{"prepare", "migrate", "restore", "release", "reconnect", "started"} {
 			cmd := exec.Command("sh", "-c", script, "hook", "guest", operation)
 			cmd.Stdin = strings.NewReader("<domain><title>not on /dev/mars/r0</title>\n<source " + source + "/></domain>")
 			out, err := cmd.CombinedOutput()

@@ -8,7 +8,7 @@ import (
 )
 
 // libvirt's call "prepare" does not tell a migration from a start, so the call "migrate" before it leaves a note. A start
-// must not use a note that was left over: the new guest would take the disks from the one that runs elsewhere.
+// must not use a note that was left over: the new guest would get the disks when the one that runs elsewhere ends.
 
 // noteLife is how long a note counts. libvirt makes the two calls in one request.
 const noteLife = 10 * time.Second

@@ -191,7 +191,7 @@ func PlanLeaveCluster(t status.Tree, host, node string) []change.Op {
 // clients stay, as those of a member do.
 func planForgetOpenings(t status.Tree, host string) (batch []change.Op) {
 	for _, r := range symlinktree.Resources(t) {
-		batch = append(batch, rules.DeleteAll(t, schema.OpenOrder.Of(r, host).Path, schema.Opened.Of(r, host).Path)...)
+		batch = append(batch, rules.DeleteAll(t, schema.OpenOrder.Of(r, host).Path, schema.Opened.Of(r, host).Path, schema.Guests.Of(r, host).Path)...)
 		for _, e := range t.List(schema.StatusDir.Of(r, host).Path) {
 			if remote.IsDeviceLink(e.Path) && !schema.Client.Row.Matches(e.Path) {
 				batch = append(batch, change.Delete(e.Path))

@@ -77,7 +77,7 @@ func Open(ctx context.Context, s *control.Session, wanted schema.Opening) error 
 		own.ID, own.FromPrimary = uint64(s.Tree.Clock().Now()), wanted.Migrate && primaryInUse
 	}
 	own.Auto, own.Closing = false, false
-	if err := s.Apply([]change.Op{change.Set(link.To(own.Opening))}); err != nil || s.NoWait || s.DryRun {
+	if err := s.Apply(append(planNoActivation(s, wanted), change.Set(link.To(own.Opening)))); err != nil || s.NoWait || s.DryRun {
 		return err
 	}
 	if err := awaitOpen(ctx, s, own.Opening); err != nil {
