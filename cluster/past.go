@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 
 	"mars/cluster/internal/archive/archiver"
+	"mars/cluster/internal/past"
 	"mars/cluster/internal/past/snapshots"
 	"mars/cluster/internal/remote"
 	"mars/cluster/internal/state/buildtag"
@@ -96,6 +97,11 @@ func (c *Config) disownSnapshots(s *symlinktree.Snapshot) error {
 var _ transport.PastSender = (*handler)(nil)
 
 func (h *handler) SendPast(ctx context.Context, peer, resource string, query url.Values, out io.Writer) error {
+	if w, err := h.resource(resource); err == nil && past.AsksPresent(query) {
+		if _, opens := remote.OpeningOn(h.n.tree, w.Res, peer); opens { // it can set a mark without being a member
+			return w.past.Serve(ctx, peer, query, out)
+		}
+	}
 	w, err := h.content(peer, resource)
 	if err != nil {
 		return err

@@ -225,7 +225,8 @@ func (c *Context) TodoRole(host string) string {
 // Device returns the path of the device for applications: the block device, else the NBD socket, else the device of the
 // original's kernel module.
 func (c *Context) Device(host string) string {
-	if s := cmp.Or(c.blockDevice(host), schema.Socket.Of(c.Resource(), host).Get(c.Tree)); s != "" {
+	opened := schema.Opened.Of(c.Resource(), host).Get(c.Tree)
+	if s := cmp.Or(c.blockDevice(host), opened.Device, schema.Socket.Of(c.Resource(), host).Get(c.Tree), opened.Socket); s != "" {
 		return s
 	}
 	if d := schema.Device.Of(c.Resource(), host).Get(c.Tree); d != "" {

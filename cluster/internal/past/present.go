@@ -26,6 +26,9 @@ import (
 // presentKey is the parameter of that question. Its value is the name of a mark, or empty.
 const presentKey = "present"
 
+// AsksPresent reports whether Serve takes a query for that question, whose answer has no content.
+func AsksPresent(query url.Values) bool { return query.Has(presentKey) }
+
 // refusalPrefix begins the answer of a primary that refuses a mark. Any error counts as errNoPrimary.
 const refusalPrefix = "refused: "
 

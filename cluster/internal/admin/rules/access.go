@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"mars/cluster/internal/admin/refusal"
+	"mars/cluster/internal/remote"
 	"mars/cluster/internal/replica/membership"
 	"mars/cluster/internal/role/takeover"
 	"mars/cluster/internal/state/exclusion"
@@ -30,6 +31,7 @@ type Access struct {
 	AnyResource bool // the host need not be a member
 	Placed      bool // the host need not be a member if the resource has replicas in pools
 	Guests      bool // the host may be a guest
+	Openers     bool // the host need not be a member if it has the device open
 	Ends        bool // ends a membership or a resource; succeeds if that has ended before
 	Deletes     bool // with Ends: it ends the resource
 }
@@ -66,7 +68,8 @@ func CheckCluster(t status.Tree, node string, a Access) error {
 
 // CheckMember refuses an operation on a resource if host is no member, or if its disk has become too small.
 func CheckMember(t status.Tree, r symlinktree.Resource, host string, a Access, force bool) error {
-	a.AnyResource = a.AnyResource || a.Placed && schema.Placed.Of(r).Exists(t) || a.Ends && membership.Unfinished(t, r, host)
+	a.AnyResource = a.AnyResource || a.Placed && schema.Placed.Of(r).Exists(t) || a.Ends && membership.Unfinished(t, r, host) ||
+		a.Openers && remote.IsOpener(t, r, host)
 	if OnlyGuest(t, r, host, a) && !(force && a.Ends) {
 		return refusal.New(
 			fmt.Sprintf("marsadm join-resource %s DISK makes it a member, marsadm deactivate-guest %s ends this", r, r),

@@ -51,7 +51,7 @@ func pastVerbs() []verb {
 		undo:    "mark --delete",
 		forms:   []form{{word: "--delete", suggestFor: "unmark"}},
 		options: uses(optDelete),
-		res:     oneRes, min: 1, max: 1, each: mark,
+		res:     oneRes, min: 1, max: 1, openers: true, each: mark,
 	}, bisectVerb(), {
 		name: "rewind", args: "RES --to MOMENT",
 		suggestFor: "rollback roll-back revert undo snapshot-rollback snapshot-revert snapshot-restore lvconvert",

@@ -62,6 +62,7 @@ type verb struct {
 	anyResource bool // the host need not be a member
 	placed      bool // the host need not be a member if the resource has replicas in pools
 	guests      bool // the host may be a guest
+	openers     bool // the host need not be a member if it has the device open
 	ends        bool // ends a membership or resource; succeeds if that has ended before
 	deletes     bool // with ends: it ends the resource
 	json        bool // has a document or keys of its own with --json
@@ -85,7 +86,7 @@ func (v *verb) changes() bool { return !v.readOnly && !v.noTree }
 func (v *verb) access() rules.Access {
 	return rules.Access{
 		ReadOnly: v.readOnly, NoCluster: v.noCluster, Joining: v.joining, Mounted: v.mounted, Placed: v.placed,
-		NewResource: v.newResource, AnyResource: v.anyResource, Guests: v.guests, Ends: v.ends, Deletes: v.deletes,
+		NewResource: v.newResource, AnyResource: v.anyResource, Guests: v.guests, Openers: v.openers, Ends: v.ends, Deletes: v.deletes,
 	}
 }
 

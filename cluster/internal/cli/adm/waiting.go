@@ -26,7 +26,7 @@ func waitVerbs() []verb {
 			"With is- it is what marsd reports, without what is ordered.",
 		example:  "marsadm wait-resource r0 is-device --timeout=60",
 		complete: offerFrom(conditions),
-		res:      oneRes, min: 1, max: 1, each: waitResource,
+		res:      oneRes, min: 1, max: 1, openers: true, each: waitResource,
 	}, {
 		name: "wait-umount", args: "RES",
 		help:    "wait until the device is not in use any more",

@@ -211,7 +211,9 @@ func Mark(ctx context.Context, s *control.Session, name string) error {
 	}
 	primary := schema.Primary.Of(s.Res).Get(s.Tree)
 	if !rules.Serves(s.Tree, s.Res, primary) || s.Status().Silent(primary) {
-		primary = s.Host
+		if primary = s.Host; !schema.Disk.Of(s.Res, s.Host).Exists(s.Tree) {
+			return refusal.New("run it on a member", "no primary answers, and %s has no replica", s.Host)
+		}
 	}
 	if err := pastrules.CheckPosition(s.Tree, s.Res, primary); err != nil {
 		return err

@@ -60,13 +60,19 @@ func WaitResource(ctx context.Context, s *control.Session, condition string) err
 	if err != nil {
 		return err
 	}
-	if p := schema.Primary.Of(s.Res).Get(s.Tree); c.What == "device" && c.Wanted && p != s.Host {
+	if c.What != "device" { // an opener without a replica has nothing else
+		if err := rules.CheckMember(s.Tree, s.Res, s.Host, rules.Access{}, s.Force); err != nil {
+			return err
+		}
+	}
+	needsRole := c.What == "device" && c.Wanted && !remote.IsOpener(s.Tree, s.Res, s.Host)
+	if p := schema.Primary.Of(s.Res).Get(s.Tree); needsRole && p != s.Host {
 		hint := fmt.Sprintf("designate a primary: marsadm primary %s", s.Res)
 		if status.IsMember(s.Tree, string(s.Res), p) {
 			hint = fmt.Sprintf("on %s: marsadm wait-resource %s is-device", p, s.Res)
 		}
 		return refusal.New(hint, "the device appears only on the primary %s, not on %s", rules.OrMissing(p), s.Host)
-	} else if c.What == "device" && c.Wanted {
+	} else if needsRole {
 		s = whileDesignated(s)
 	}
 	met := func(t *symlinktree.Snapshot) (bool, string) { return c.Met(t, s.Res, s.Host) }

@@ -58,6 +58,9 @@ func (c condition) Met(t *symlinktree.Snapshot, r symlinktree.Resource, host str
 		}
 		return primary.Is(t, host) == c.Wanted, rules.Describe(t, primary)
 	}
+	if c.What == "device" && schema.Opened.Of(r, host).Get(t).Socket != "" {
+		return c.Wanted, "the device is open on " + host
+	}
 	rows := map[string]schema.Flag{"attach": schema.Attach, "fetch": schema.Connect, "replay": schema.AllowReplay, "sync": schema.AllowSync}
 	if c.State {
 		rows = map[string]schema.Flag{"attach": schema.IsAttached, "fetch": schema.IsCopying,
