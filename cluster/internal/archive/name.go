@@ -78,7 +78,7 @@ func (n Name) String() string {
 // parseName is the inverse of String. A parent sorts before its child, so no listing has a cycle.
 func parseName(text string) (n Name, ok bool) {
 	f := strings.Split(text, ".")
-	if len(f) != 8 {
+	if len(f) != 8 || strings.Trim(f[7], "0123456789abcdef") != "" { // a copy like NAME~ must not replace its object
 		return n, false
 	}
 	n = Name{State: f[0], Kind: Kind(f[1]), Parent: f[2], Hash: f[7]}

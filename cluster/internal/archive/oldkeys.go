@@ -2,12 +2,14 @@ package archive
 
 import (
 	"context"
+	"fmt"
 	"slices"
 )
 
 // pruneOtherKeys prunes chains of other keys by their names alone: those that a chain of this key has continued, by its
-// policy and marks, and those that the caller names with a span. notes has the newest facts first.
-func (a *Archive) pruneOtherKeys(ctx context.Context, o Pruning, notes []noted, result *Pruned) error {
+// policy and marks, and those that the caller names with a span. notes has the newest facts first, and ends has
+// the newest moments of this key.
+func (a *Archive) pruneOtherKeys(ctx context.Context, o Pruning, notes []noted, ends []*Place, result *Pruned) error {
 	for _, c := range a.others {
 		next := slices.IndexFunc(notes, func(n noted) bool { return slices.Contains(n.facts.Former, c.Name) })
 		named := slices.Contains(o.Chains, c.Name)
@@ -16,6 +18,12 @@ func (a *Archive) pruneOtherKeys(ctx context.Context, o Pruning, notes []noted, 
 		n := notes[max(next, 0)]
 		if n.err != nil || !continued && (!named || o.Policy.Keep == 0) {
 			continue
+		}
+		if c.endsAfter(ends) { // the key of this call can be the old one
+			if continued {
+				continue
+			}
+			return fmt.Errorf("the branch %s has newer moments than this key: give its own key", c.Name)
 		}
 		p := pruner{Pruning: o, Chain: c, result: result, needed: make(map[*entry]bool)}
 		if !o.AtOnce { // this key cannot sign a notice there, so the objects stay longer instead
@@ -26,4 +34,10 @@ func (a *Archive) pruneOtherKeys(ctx context.Context, o Pruning, notes []noted, 
 		}
 	}
 	return nil
+}
+
+// endsAfter reports whether the chain has a later moment than all of some places.
+func (c *Chain) endsAfter(places []*Place) bool {
+	spans := c.Spans()
+	return len(spans) > 0 && !slices.ContainsFunc(places, func(p *Place) bool { return !p.Time.Before(spans[len(spans)-1].To.Time) })
 }

@@ -45,3 +45,20 @@ func TestOldKeyExpires(t *testing.T) {
 		})
 	}
 }
+
+// A command that lacks the new key does not delete the newest backup in favour of an older one.
+func TestOldKeyPrunesNoNewerBranch(t *testing.T) {
+	w := newAuthor(t, 1, 8*blockSize)
+	w.key, w.chain = Key{}, NewChainName("a", Key{})
+	w.note(Facts{})
+	w.image(Backup, moment{})
+	old := *w
+	w.key, w.chain = sampleKey(t), NewChainName("a", sampleKey(t))
+	w.note(Facts{})
+	w.days(1)
+	old.now = w.now.Add(9 * testDay)
+	if _, err := old.open().Prune(t.Context(), Pruning{Now: old.now, Chains: []string{w.chain}, Policy: Policy{Keep: testDay}}); err == nil {
+		t.Error("the call is not refused")
+	}
+	must(t, restore(t, w.open(), timeline.Moment{}, w.tip.data))
+}

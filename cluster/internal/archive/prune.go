@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"maps"
 	"slices"
 	"time"
 
@@ -29,6 +30,8 @@ type Pruning struct {
 	Policy Policy   // if it has a span, it replaces the policies of the chains, and applies to backups, too
 	AtOnce bool     // delete without a notice
 	DryRun bool
+
+	Marks map[string]string // are kept beside those of the notes, because a full target takes no new note
 }
 
 // Amount counts objects.
@@ -82,7 +85,7 @@ func (a *Archive) Prune(ctx context.Context, o Pruning) (result Pruned, err erro
 		}
 	}
 	if ends != nil {
-		err = cmp.Or(err, a.pruneOtherKeys(ctx, o, notes, &result))
+		err = cmp.Or(err, a.pruneOtherKeys(ctx, o, notes, ends, &result))
 	}
 	for _, file := range a.unknown {
 		if file.IsUnfinished() && a.listed.Sub(file.Stored) > noticePeriod && !o.DryRun {
@@ -126,7 +129,7 @@ func (p *pruner) choose(facts Facts, hasNewest bool) {
 		policy.Keep, policy.Daily = p.Policy.Keep, p.Policy.Daily
 	}
 	var marks []logfile.Position
-	for _, text := range facts.Marks {
+	for _, text := range slices.AppendSeq(slices.Collect(maps.Values(facts.Marks)), maps.Values(p.Marks)) {
 		at, _ := logfile.ParsePosition(text) // the zero position keeps nothing
 		marks = append(marks, at)
 	}

@@ -44,7 +44,8 @@ func (f *follower) maintain(ctx context.Context, failure error) error {
 	}
 	if prune {
 		full := errors.Is(errors.Join(failure, err), store.ErrFull) // new writes matter more than a restore of expired ones
-		_, f.pruneErr = a.Prune(ctx, archive.Pruning{Now: f.cfg.Now(), Chains: f.chains(), Live: f.Chain, AtOnce: full})
+		_, f.pruneErr = a.Prune(ctx, archive.Pruning{Now: f.cfg.Now(), Chains: f.chains(), Live: f.Chain, AtOnce: full,
+			Marks: f.presentFacts(ctx).Marks})
 		f.Pruned, f.listed = f.cfg.Now(), false
 	}
 	return cmp.Or(err, f.save())

@@ -2,7 +2,6 @@ package store
 
 import (
 	"cmp"
-	"errors"
 	"fmt"
 	"io/fs"
 	"maps"
@@ -95,13 +94,30 @@ func parseSections(file []byte) (map[string]map[string]string, error) {
 	return sections, err
 }
 
+// onlyProfile returns the section with the keys, and the settings of all sections. Those are nil if the file has several
+// profiles, which shows in a repeated setting or in a second source of keys.
+func onlyProfile(sections map[string]map[string]string) (name string, values map[string]string) {
+	values = make(map[string]string)
+	settings, sources := 0, 0
+	for section, own := range sections {
+		maps.Copy(values, own)
+		if settings += len(own); (profile{values: own}).keys().hasSource() || own["CREDENTIAL_PROCESS"] != "" {
+			name, sources = section, sources+1
+		}
+	}
+	if sources != 1 || settings > len(values) {
+		return "", nil
+	}
+	return name, values
+}
+
 // parseProfile returns a profile of a file, which can be empty. With orOnly, the only profile of a file can have any name.
 func parseProfile(path string, text []byte, name string, orOnly bool) (profile, error) {
 	sections, err := parseSections(text)
 	p := profile{values: make(map[string]string)}
 	maps.Copy(p.values, sections[""])
-	if delete(sections, ""); orOnly && len(sections) == 1 {
-		name = slices.Collect(maps.Keys(sections))[0]
+	if only, values := onlyProfile(sections); orOnly && values != nil {
+		name, p.values = cmp.Or(only, name), values
 	}
 	maps.Copy(p.values, sections[name])
 	maps.Copy(p.values, sections["services "+p.values["SERVICES"]])
@@ -119,13 +135,16 @@ func ownerOf(info fs.FileInfo) uint32 { return info.Sys().(*syscall.Stat_t).Uid 
 // maxProfiles is the size of the largest file of profiles.
 const maxProfiles = 1 << 20
 
-// readProfile is parseProfile for a file that can be missing.
+// readProfile is parseProfile for a file that can be missing, or in the closed home of another user.
 func readProfile(path, name string) (p profile, err error) {
+	if _, err := os.Stat(path); isAny(err, fs.ErrNotExist, fs.ErrPermission, syscall.ENOTDIR) {
+		return p, nil
+	}
 	text, err := vfs.ReadFile(vfs.OS, path, maxProfiles)
 	if err == nil {
 		p, err = parseProfile(path, text, name, false)
 	}
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+	if err != nil {
 		return profile{}, fmt.Errorf("%s: %w", path, err)
 	}
 	return p, nil

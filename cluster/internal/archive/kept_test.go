@@ -1,0 +1,33 @@
+package archive
+
+import (
+	"os"
+	"testing"
+
+	"mars/internal/format/timeline"
+)
+
+func TestPruneKeepsMarkWithoutNote(t *testing.T) {
+	w := newAuthor(t, 1, 8*blockSize)
+	w.note(Facts{Policy: Policy{Keep: testDay}})
+	w.days(1)
+	marked := w.tip
+	w.days(3)
+	marks := map[string]string{"m": marked.At.String()}
+	_, err := w.open().Prune(t.Context(), Pruning{Now: w.now, AtOnce: true, Marks: marks})
+	must(t, err)
+	w.note(Facts{Marks: marks})
+	must(t, restore(t, w.open(), timeline.Moment{Mark: "m"}, marked.data))
+}
+
+// Tools like rsync --backup leave such copies.
+func TestCopyDoesNotReplaceObject(t *testing.T) {
+	w := newAuthor(t, 1, 8*blockSize)
+	w.note(Facts{})
+	w.days(1)
+	file := w.files("*.day.*")[0]
+	must(t, os.Link(file, file+"~"))
+	_, err := w.open().Prune(t.Context(), Pruning{Now: w.now, AtOnce: true})
+	must(t, err)
+	must(t, restore(t, w.open(), timeline.Moment{}, w.tip.data))
+}
