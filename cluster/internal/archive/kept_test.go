@@ -12,6 +12,7 @@ func TestPruneKeepsMarkWithoutNote(t *testing.T) {
 	w.note(Facts{Policy: Policy{Keep: testDay}})
 	w.days(1)
 	marked := w.tip
+	w.log(testDay)
 	w.days(3)
 	marks := map[string]string{"m": marked.At.String()}
 	_, err := w.open().Prune(t.Context(), Pruning{Now: w.now, AtOnce: true, Marks: marks})
