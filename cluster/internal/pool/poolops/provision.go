@@ -93,6 +93,9 @@ func orderPlacement(s *control.Session, q pool.Request, failed []*diskError) err
 	if err := poolrules.CheckSameRequest(s.Tree, s.Res, q); err != nil {
 		return err
 	}
+	if err := replicaops.CancelDeletion(s); err != nil {
+		return err
+	}
 	if schema.Placed.Of(s.Res).Exists(s.Tree) {
 		return s.Apply(poolrules.PlanRepeatedRequest(s.Tree, s.Res, q))
 	}

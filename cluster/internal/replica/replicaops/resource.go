@@ -39,6 +39,9 @@ func CreateResource(ctx context.Context, s *control.Session, a rules.Disk) error
 		}
 		repeated := replicarules.MustStartOver(s.Tree, s.Res, s.Host, schema.CreateCommand)
 		if !s.Force && !repeated && replicarules.ResourceCreated(s.Tree, s.Res, s.Host, a) {
+			if err := CancelDeletion(s); err != nil {
+				return err
+			}
 			s.Done("resource %s exists already, with %s on %s", s.Res, a.Path, s.Host)
 			if _, unfinished := membership.Beginning(s.Tree, s.Res, s.Host); unfinished {
 				return s.Apply(replicarules.PlanOpen(s.Tree, s.Res, s.Host))
@@ -75,6 +78,9 @@ func createWithDisk(ctx context.Context, s *control.Session, a rules.Disk, repea
 	}
 	p, err := replicarules.PlanCreate(s.Tree.Snapshot(), in)
 	if err != nil {
+		return err
+	}
+	if err := CancelDeletion(s); err != nil {
 		return err
 	}
 	if disk := schema.Disk.Of(s.Res, s.Host); disk.Exists(s.Tree) && !disk.Is(s.Tree, a.Path) && !repeated && !s.DryRun {

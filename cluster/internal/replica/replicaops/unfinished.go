@@ -118,14 +118,18 @@ func awaitRelease(ctx context.Context, s *control.Session) error {
 	})
 }
 
-// FinishDeletion prepares the creation of a resource: it completes a deletion that was decided, and cancels one that was
-// only announced.
+// FinishDeletion prepares the creation of a resource: it completes a deletion that was decided.
 func FinishDeletion(s *control.Session) error {
+	return FinishEnds(s, func(e membership.End) bool { return e.Host == "" })
+}
+
+// CancelDeletion cancels a deletion that was only announced. A creation calls it when its checks have passed.
+func CancelDeletion(s *control.Session) error {
 	if end := membership.Deletion(s.Tree, s.Res); end.State == membership.Announced {
 		s.Inform("an unfinished deletion of %s is cancelled", s.Res)
 		return s.Apply(planCancelDeletion(s, end.Ending))
 	}
-	return FinishEnds(s, func(e membership.End) bool { return e.Host == "" })
+	return nil
 }
 
 // FinishMembership prepares the next membership of the host: it completes or cancels the end of the last one.
