@@ -54,6 +54,12 @@ func PlanRestoreSwitches(t status.Tree, r symlinktree.Resource, host string) (ba
 	return back
 }
 
+// repairedByInvalidate has the conditions whose action is invalidate.
+var repairedByInvalidate = []string{
+	"before-gap", "copy-outdated", "copy-sync-refused", "created-twice", "disk-exchanged", "kept-state-failed", "log-damaged",
+	"log-missing", "log-refused", "replay-damaged", "replica-before-gap", "split-brain", "volumes-differ",
+}
+
 // IsSoundSecondary reports whether the host is a secondary without a known fault that invalidate would repair.
 func IsSoundSecondary(c *status.Context) bool {
 	r, primary := c.Report(c.Host), c.Designated()
@@ -61,7 +67,7 @@ func IsSoundSecondary(c *status.Context) bool {
 		return slices.Contains(side, c.Host) && slices.Contains(side, primary)
 	})
 	advised := slices.ContainsFunc(c.Findings(r), func(f status.Finding) bool {
-		return slices.Contains(strings.Split(f.On, ", "), c.Host) && slices.Contains(strings.Fields(f.Action), "invalidate")
+		return slices.Contains(strings.Split(f.On, ", "), c.Host) && slices.Contains(repairedByInvalidate, f.Name)
 	})
 	return primary != c.Host && status.Unsynced(c.Tree, c.Resource(), c.Host) == nil && !losesSplit && !advised
 }
