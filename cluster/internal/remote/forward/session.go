@@ -32,6 +32,7 @@ type session struct {
 	gate    *Gate
 	ctx     context.Context
 	cancel  context.CancelFunc
+	pulse   pulse
 	waiting chan struct{}
 	failed  bool   // a write in a frame has failed
 	scratch []byte // for reads that do not wait
@@ -113,7 +114,8 @@ func (s *session) greet(r *bufio.Reader, w *bufio.Writer) error {
 
 // beat sends heartbeats, from which an idle Client learns of new logs.
 func (s *session) beat() {
-	for wait.Sleep(s.ctx, heartbeat) == nil {
+	defer s.end()
+	for s.pulse.await(s.ctx) {
 		s.reply(frame{kind: kindReply, at: s.End()}, nil)
 		s.send()
 	}
@@ -121,6 +123,9 @@ func (s *session) beat() {
 
 // execute finishes a write before the next request begins. Other requests can overtake each other.
 func (s *session) execute(f frame) error {
+	if s.pulse.missed() {
+		return errEnded
+	}
 	answer := frame{kind: kindReply, tag: f.tag}
 	switch outside := checkRange(f.off, f.len, s.Size()); {
 	case f.kind == kindWrite:
