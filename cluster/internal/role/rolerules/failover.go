@@ -105,12 +105,12 @@ func PlanFailover(c *status.Context, in FailoverInput) (Failover, error) {
 			return f, stillPrimary(r, m)
 		}
 	}
-	if err := checkTakeover(t, r, host); err != nil {
+	if err := checkTakeover(afterSyncEnd(t, r, host, in.Silent), r, host); err != nil {
 		return f, err
 	}
-	if delay := schema.ReplayDelay.Of(r, host).Get(t); delay != 0 && beforeFork(t, r, host, reach.Writer, reach.End) {
+	if delay, goal := schema.ReplayDelay.Of(r, host).Get(t), replayGoal(t, r, host, reach.Writer, reach.End); delay != 0 && goal != "" {
 		return f, refusal.New(fmt.Sprintf("marsadm set-replay-delay %s 0, then again", r),
-			"%s has to replay past the fork of a split brain first, but replays only what is %d s old", host, delay)
+			"%s has to replay past %s first, but replays only what is %d s old", host, goal, delay)
 	}
 	f.Method, f.Reach, f.FetchFirst, f.LostTime = Takeover, reach, written, LostTime(c, reach)
 	f.Lacks = growth.Lacks(t, r, host)
@@ -210,17 +210,36 @@ func PlanForce(t status.Tree, r symlinktree.Resource, host string) []change.Op {
 	return batch
 }
 
-// NotFetched returns what host lacks for a takeover that ends at end, "" if it has all. In a split brain it also has to
-// replay up to that log: as the designated member it would stop at the fork.
+// NotFetched returns what host lacks for a takeover that ends at end, "" if it has all. That includes its replayGoal.
 func NotFetched(t status.Tree, r symlinktree.Resource, host string, end logfile.Position, silent []string) string {
 	x := ReachOf(t, r, host, silent)
 	if position.Passed(end, x.Has) {
 		return fmt.Sprintf("%s are still to be fetched from %s", status.SizeText(x.Fetch), rules.Words(x.Sources))
 	}
-	if beforeFork(t, r, host, x.Writer, end) {
-		return "replay has not passed the fork of a split brain"
+	if goal := replayGoal(t, r, host, x.Writer, end); goal != "" {
+		return "replay has not passed " + goal
 	}
 	return ""
+}
+
+// replayGoal returns what the replay of host has to pass before a takeover designates it; "" if there is nothing. As the
+// designated member it would stop at a fork.
+func replayGoal(t status.Tree, r symlinktree.Resource, host, writer string, end logfile.Position) string {
+	switch {
+	case beforeFork(t, r, host, writer, end):
+		return "the fork of a split brain"
+	case !Usable(t, r, host):
+		return "the end of its sync"
+	}
+	return ""
+}
+
+// afterSyncEnd returns the tree with host as a consistent member, if only replay is missing for that.
+func afterSyncEnd(t status.Tree, r symlinktree.Resource, host string, silent []string) status.Tree {
+	if Usable(t, r, host) || !reachesSyncEnd(t, r, host, silent) {
+		return t
+	}
+	return change.After(t, change.Delete(schema.SyncPos.Of(r, host).Path))
 }
 
 // beforeFork reports whether a branch leaves the history of writer between the position of host and end.
