@@ -5,12 +5,15 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"syscall"
 	"time"
 
 	"mars/cluster/internal/admission/trust"
+	"mars/cluster/internal/role/takeover"
 	"mars/cluster/internal/state/message"
 	"mars/device"
 	"mars/internal/format/schema"
+	"mars/internal/sys/logkey"
 	"mars/logfile"
 	"mars/symlinktree"
 	"mars/transport"
@@ -52,13 +55,53 @@ func (w *worker) configureEngine(s *symlinktree.Snapshot) {
 	if eng == nil {
 		return
 	}
-	m := schema.SyncMode.Of(w.Res).Get(s)
-	w.fetch.Report(m.Members > 0)
+	m := w.keepPromise(s, eng)
+	w.fetch.Report(takeover.AwaitsReports(s, w.Res))
 	if eng.SetConfirm(device.Confirm{Members: m.Members, Patience: m.Patience}) {
 		w.Log.Info("what FLUSH waits for", "mode", m.String())
 	}
 	eng.KeepMembers(symlinktree.Members(s, w.Res))
 	eng.SetReplayDelay(replayDelay(s, w.Res, w.Node))
+}
+
+// promise is what this node has promised its clients in mode sync.
+type promise struct {
+	schema.Promise
+	successor string // the member because of which FLUSH fails; "": none
+}
+
+// keepPromise returns the sync mode of this node. In mode sync it lets each FLUSH fail once the node has a successor. A
+// FLUSH that waited instead would keep the device open for ever. An opener repeats it at the successor.
+func (w *worker) keepPromise(s *symlinktree.Snapshot, eng *device.Engine) symlinktree.SyncMode {
+	mode, next := schema.SyncMode.Of(w.Res).Get(s), promise{}
+	if mode.Members == 0 && w.promise == next {
+		return mode
+	}
+	if w.mayAnswerFlush(s, eng.Status().Current) {
+		mode, next.Promise = takeover.ModeOf(s, w.Res, w.Node, w.promise.Promise)
+	}
+	var refusal error
+	if next.Members > 0 && next.Ended == 0 {
+		next.successor = takeover.Successor(s, w.Res, w.Node)
+	}
+	if next.successor != "" {
+		refusal = fmt.Errorf("resource %s: %s has taken over, and does not get these writes: %w", w.Res, next.successor, syscall.ESHUTDOWN)
+		if w.promise.successor == "" && w.device.Exists() && !w.remote.IsOpener() {
+			w.Log.Warn("another member has taken over: in mode sync each FLUSH fails; close the device", logkey.Peer, next.successor)
+		}
+	}
+	device.RefuseConfirm(eng, refusal)
+	if link := schema.SyncPromise.Of(w.Res, w.Node); link.Get(s) != next.Promise && w.Member() {
+		w.Put(link.To(next.Promise)) // not synced: no device outlasts a power cut
+	}
+	w.promise = next
+	return mode
+}
+
+// mayAnswerFlush reports whether this node is designated, or was primary and does not follow another one yet. After a
+// restart its device can be open while the engine is still in an older log.
+func (w *worker) mayAnswerFlush(s *symlinktree.Snapshot, current logfile.Name) bool {
+	return current.Host == w.Node || schema.Primary.Of(w.Res).Is(s, w.Node) || w.device.Exists() && !w.remote.IsOpener()
 }
 
 func modeOf(c device.Confirm) symlinktree.SyncMode {
@@ -114,6 +157,9 @@ func (w *worker) publishSyncMode(s *symlinktree.Snapshot, msgs message.Set, st d
 	mode := func() { show(w, schema.SyncModeInForce, modeOf(c.Confirm)) }
 	if c.Since.IsZero() {
 		mode()
+		if c.Members > 0 {
+			show(w, schema.SyncMembers, symlinktree.Members(s, w.Res))
+		}
 		show(w, schema.SyncDegraded, 0)
 		return
 	}

@@ -2,12 +2,14 @@ package cluster
 
 import (
 	"context"
+	"errors"
 	"os"
 	"strings"
 	"testing"
 	"time"
 
 	"mars/cluster/export"
+	"mars/internal/format/nbdproto"
 
 	"mars/internal/sys/nbdclient"
 	"mars/internal/testkit/testutil"
@@ -269,6 +271,43 @@ func TestUncheckedCopy(t *testing.T) {
 			}
 			b.put(d0+"todo-b/allow-replay", "1")
 			b.await("all is replayed", func() bool { return settled(a, b, r) })
+		})
+	}
+}
+
+// TestOldPrimaryConfirmsNothing: the mode of a successor does not apply to the old primary, in whichever order the links
+// arrive, and also after a restart. It does when that node gets the role back.
+func TestOldPrimaryConfirmsNothing(t *testing.T) {
+	t.Parallel()
+	for _, steps := range []string{"role mode", "mode shown role", "kill mode role start", "mode shown kill role start"} {
+		t.Run(steps, func(t *testing.T) {
+			t.Parallel()
+			a, b, ka, _ := newKernelPair(t)
+			durable := func() error { return ka.writeWith(nbdproto.CmdFlagFUA, 0, 0, make([]byte, 4096)) }
+			ka.mount(0)
+			defer ka.umount(0)
+			a.put("resource-r0/sync-mode", "sync,1")
+			a.awaitLink(actualA+"sync-mode", "sync,1")
+			b.stop()
+			now := symlinktree.Stamp(time.Now().UnixNano())
+			arrives := func(link, value string, stamp symlinktree.Stamp) {
+				a.edit(func(tr *symlinktree.Tree) error { return tr.SetAt("resource-r0/"+link, value, stamp) })
+			}
+			for step := range strings.FieldsSeq(steps) {
+				map[string]func(){
+					"role":  func() { arrives("todo-b/accept-loss", "log-000000001-a,0", now+1); arrives("primary", "b", now) },
+					"mode":  func() { arrives("sync-mode", "async", now+2) },
+					"shown": func() { a.awaitLink(actualA+"sync-mode", "async") },
+					"kill":  a.kill,
+					"start": a.start,
+				}[step]()
+			}
+			a.awaitLink(actualA+"known-order", now.String())
+			if err := durable(); !errors.Is(err, errDevice) {
+				t.Errorf("a write with FUA beside a successor: error %v", err)
+			}
+			a.put("resource-r0/primary", "a")
+			a.await("confirms again", func() bool { return durable() == nil })
 		})
 	}
 }

@@ -311,6 +311,11 @@ var errDevice = errors.New("input/output error")
 // write is a write of a program that has the device open. It waits while there is no connection, and is repeated when
 // one breaks. It fails if the device is removed, or if marsd answers with an error.
 func (k *fakeKernel) write(index int, off int64, p []byte) error {
+	return k.writeWith(0, index, off, p)
+}
+
+// writeWith is write with flags of the NBD protocol.
+func (k *fakeKernel) writeWith(flags uint16, index int, off int64, p []byte) error {
 	k.mu.Lock()
 	d := k.devices[index]
 	k.mu.Unlock()
@@ -332,7 +337,7 @@ func (k *fakeKernel) write(index int, off int64, p []byte) error {
 		if c == nil {
 			continue
 		}
-		errno, err := c.write(off, p)
+		errno, err := c.write(flags, off, p)
 		if err == nil && errno == 0 {
 			return nil
 		}
@@ -348,10 +353,10 @@ func (k *fakeKernel) write(index int, off int64, p []byte) error {
 	}
 }
 
-func (c *fakeConn) write(off int64, p []byte) (errno uint32, err error) {
+func (c *fakeConn) write(flags uint16, off int64, p []byte) (errno uint32, err error) {
 	c.busy.Lock()
 	defer c.busy.Unlock()
-	head := nbdclient.RequestHeader(protocol.TRANSMISSION_TYPE_REQUEST_WRITE, 0, uint64(off)+1, uint64(off), uint32(len(p)))
+	head := nbdclient.RequestHeader(protocol.TRANSMISSION_TYPE_REQUEST_WRITE, flags, uint64(off)+1, uint64(off), uint32(len(p)))
 	if _, err := c.nc.Write(append(head, p...)); err != nil {
 		return 0, err
 	}

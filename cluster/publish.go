@@ -77,6 +77,9 @@ func (w *worker) publish(s *symlinktree.Snapshot, f plan.Facts, msgs message.Set
 		show(w, schema.KnownOrder, order.Stamp)
 	}
 	ready := !w.device.Incomplete() && !w.device.Attaching() // read first, so that Report publishes all paths
+	if !w.device.Exists() && !st.Current.IsZero() {
+		w.clients.NoteLog(s, st.Current)
+	}
 	w.clients.Report(w.device.Exported())
 	w.device.Report(msgs)
 	w.resizer.PublishVolumes(s, msgs)

@@ -51,6 +51,8 @@ func (w *worker) demote(ctx context.Context) (apply func(), err error) {
 	}
 	if err != nil && writebackErr == nil {
 		return apply, err
+	} else if err == nil {
+		w.clients.Flushed()
 	}
 	return apply, errors.Join(w.versions.publishLength(eng.Status().Current), w.Sync())
 }
@@ -86,6 +88,7 @@ func (w *worker) detachKeepingDevice(ctx context.Context) (apply func(), err err
 	select {
 	case err := <-synced:
 		if failed = err != nil; !failed && chain != nil {
+			w.clients.Flushed()
 			err = errors.Join(w.versions.publishLength(eng.Status().Current), w.Sync())
 		}
 		if err != nil {

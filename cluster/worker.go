@@ -47,6 +47,7 @@ type worker struct {
 	step        step
 	schedule    schedule
 	designation designation
+	promise     promise
 	rates       rates
 	reserve     reserveWatch
 
@@ -120,6 +121,7 @@ func newWorker(n *Node, r symlinktree.Resource) *worker {
 	if held, ok := schema.Held.Of(r, w.Node).Lookup(n.tree); ok {
 		w.held.HeldMember = held
 	}
+	w.promise.Promise = schema.SyncPromise.Of(r, w.Node).Get(n.tree)
 	w.ctx, w.cancel = context.WithCancel(context.Background())
 	if n.cfg.OpenExport == nil { // else there is no directory of sockets
 		w.Fence.KeepIn(filepath.Join(n.cfg.NBDDir, "."+string(r)+".fenced"))

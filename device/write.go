@@ -59,6 +59,10 @@ func (e *Engine) AbandonConfirm() {
 	e.confirm.Close(fmt.Errorf("resource %s: marsd stops, and too few members have the log: %w", e.cfg.Resource, syscall.ESHUTDOWN))
 }
 
+// RefuseConfirm answers with err all FLUSH and FUA requests of a mode that waits for members, also those that are already
+// waiting. nil ends that. It is for a primary whose log no longer continues the history of its resource.
+func RefuseConfirm(e *Engine, err error) { e.confirm.Refuse(err) }
+
 // Received reports that a member has received this node's logs up to pos. Reports may come late, twice and in any order.
 func (e *Engine) Received(member string, pos logfile.Position) error {
 	return e.confirm.Received(member, pos)

@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"mars/cluster/internal/role/takeover"
 	"mars/internal/sys/logkey"
 	"mars/internal/sys/wait"
 )
@@ -64,6 +65,9 @@ func (f *fetcher) report(ctx context.Context, j *job, reported int64) int64 {
 	}
 	// An inconsistent replica could not become primary, so it does not count as a copy.
 	if in := f.r.Intent(); !in.Usable() {
+		return reported
+	}
+	if takeover.Successor(f.r.Links(), f.res, j.fetch.Log.Host) != "" { // the writer may not know that yet
 		return reported
 	}
 	p := f.cfg.Peer(j.fetch.Log.Host)

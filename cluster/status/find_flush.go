@@ -33,10 +33,11 @@ func (x *finder) syncMode() {
 	}
 }
 
-// modeAt returns the sync mode of a primary. While the link is broken, the earlier mode stays in force.
+// modeAt returns the sync mode of a primary. The earlier mode stays in force while the link is broken, and can do so
+// while another member is designated.
 func (x *finder) modeAt(primary string) symlinktree.SyncMode {
 	mode := schema.SyncMode.Of(x.Res).Read(x.Tree)
-	if mode.State == schema.Broken {
+	if mode.State == schema.Broken || mode.V.Members == 0 && primary != x.Designated() {
 		return schema.SyncModeInForce.Of(x.Res, primary).Get(x.Tree)
 	}
 	return mode.V

@@ -43,8 +43,8 @@ func TestIdleClient(t *testing.T) {
 	a.Adm("rewind", "r0", "--to", "m")
 }
 
-// TestClientAfterTakeover: the address of the port moves with a takeover. A client continues if its flushed writes are
-// there, and is refused otherwise. So is a process on the old primary when the role returns.
+// TestClientAfterTakeover: the address of the port moves with a takeover. A client is refused, in mode sync because of
+// its unflushed writes. So is a process on the old primary when the role returns.
 func TestClientAfterTakeover(t *testing.T) {
 	testutil.Long(t)
 	testutil.Program(t, "qemu-io")
@@ -55,7 +55,7 @@ func TestClientAfterTakeover(t *testing.T) {
 			c := rig.NewCluster(t, 2, rig.WithArgs(rig.FastArgs...))
 			a, b := c.Nodes[0], c.Nodes[1]
 			plain := a.Args
-			options := a.ServeAt(a) + map[string]string{"async": "3", "sync": "60", "admit": "60"}[mode]
+			options := a.ServeAt(a) + map[string]string{"async": "3", "sync": "3", "admit": "60"}[mode]
 			rig.Replicate(a, b, rig.MiB)
 			if mode == "sync" {
 				a.Adm("set-sync-mode", "r0", "sync")
@@ -73,12 +73,15 @@ func TestClientAfterTakeover(t *testing.T) {
 				rig.OpenQemuIO(t, options).Works(b, "read 0 4k")
 				return
 			}
-			if _, errs, code := b.Try("failover", "r0"); code != 0 || strings.Contains(errs, "admit-clients") != (mode == "async") {
+			if _, errs, code := b.Try("failover", "r0"); code != 0 || !strings.Contains(errs, "admit-clients") {
 				t.Fatalf("failover: exit code %d, %s", code, errs)
 			}
 			if mode == "sync" {
 				b.Adm("set-sync-mode", "r0", "async")
-				remote.Works(b, "read -P 2 0 4k")
+				remote.IsRefused(b)
+				remote.Quit()
+				b.Adm("admit-clients", "r0")
+				rig.OpenQemuIO(t, options).Works(b, "read -P 2 0 4k")
 				return
 			}
 			remote.IsRefused(b)

@@ -7,6 +7,7 @@ import (
 
 	"mars/cluster/internal/admission/trust"
 	"mars/internal/format/schema"
+	"mars/internal/sys/lists"
 	"mars/symlinktree"
 	"mars/transport"
 )
@@ -24,6 +25,7 @@ func (s *Set) TreeSince(_ context.Context, peer string, epoch, seq uint64) ([]tr
 		return nil, t.Epoch(), t.Seq(), false, nil
 	}
 	list, next, ok := t.Since(seq)
+	list = modesLast(list)
 	// This node's heartbeat comes last, also if the list is sent in several lines: it promises that everything before it has arrived.
 	alive := schema.Time.Of(s.cfg.Node).Path
 	if i := slices.IndexFunc(list, func(e symlinktree.Entry) bool { return e.Path == alive }); i >= 0 {
@@ -31,6 +33,17 @@ func (s *Set) TreeSince(_ context.Context, peer string, epoch, seq uint64) ([]tr
 		list = append(slices.Delete(list, i, i+1), heartbeat)
 	}
 	return s.toWire(peer, append(list, s.unwritten.entries()...)), epoch, next, ok, nil
+}
+
+// modesLast moves the sync modes to the end of a list of changes, so that an old primary knows its successor before it gets
+// the mode that was set for that one. In the list of a directory the names give that order.
+func modesLast(list []symlinktree.Entry) []symlinktree.Entry {
+	isMode := func(e symlinktree.Entry) bool { return schema.SyncMode.Row.Matches(e.Path) }
+	modes := lists.Filter(list, isMode)
+	if len(modes) == 0 {
+		return list
+	}
+	return append(slices.DeleteFunc(list, isMode), modes...)
 }
 
 func (s *Set) TreeWait(ctx context.Context, peer string, epoch, seq uint64) error {

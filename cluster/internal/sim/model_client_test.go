@@ -8,7 +8,8 @@ import (
 	"mars/internal/format/schema"
 )
 
-// remoteClient has flushed one write, and has lost its connection. It tries each device that appears later.
+// remoteClient has made one write, which no member need have confirmed, and has lost its connection.
+// It tries each device that appears later.
 type remoteClient struct {
 	address string
 	on      *node
@@ -34,7 +35,7 @@ func (d *modelDevice) visit(address string) error {
 	return err
 }
 
-// addClient attributes a flushed block to a new client.
+// addClient attributes a written block to a new client.
 func (m *model) addClient(d *modelDevice, block int64) {
 	c := remoteClient{fmt.Sprint("2001:db8::", len(m.versions)), d.n, m.heads[d.n], block}
 	if err := d.visit(c.address); err != nil {
@@ -65,7 +66,7 @@ func (m *model) checkClients(d *modelDevice, now state) {
 		older := slices.Contains(commonBlocks(c.seen.state, now), c.block) && !m.rotten[c.block] && writeNumber(now.block(c.block)) < writeNumber(had)
 		switch err := d.visit(c.address); {
 		case err == nil && older:
-			m.w.violation("P23", "a client has flushed %s, and reads %s on %s", describeBlock(had), describeBlock(now.block(c.block)), d.n.name)
+			m.w.violation("P23", "a client has written %s, and reads %s on %s", describeBlock(had), describeBlock(now.block(c.block)), d.n.name)
 		case err != nil && !m.clients.wentBack:
 			m.w.violation("P23", "%s refuses a client although no write is gone: %v", d.n.name, err)
 		}

@@ -134,6 +134,7 @@ func (m *model) start(n *node, killAt int, args []string) *command {
 	}
 	m.commands = append(m.commands, c)
 	m.clients.begin(c)
+	m.notePromises(c)
 	m.moments.begin(c)
 	n.provideDisks(args)
 	n.doomed.Store(int64(killAt))

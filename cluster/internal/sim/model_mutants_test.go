@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"slices"
 	"strings"
 	"testing"
 
@@ -37,6 +38,15 @@ func TestModelMutants(t *testing.T) {
 				_ = m.server.Rename(backupTarget, serverMount+"/gone") // the test fails if the target stays
 			}
 			return code
+		}
+	}
+	// releasesOldPrimary applies the mode of a successor to a.
+	releasesOldPrimary := func(m *model) {
+		m.misrun = func(line []string, run func(...string) int) int {
+			if slices.Contains(line, "async") {
+				_ = m.w.named("a").life().node.Tree().Set(res.SyncModePath(), "async") // the test fails without it
+			}
+			return run(line...)
 		}
 	}
 	// misreadFrom changes a byte from the n-th read on.
@@ -81,6 +91,7 @@ func TestModelMutants(t *testing.T) {
 		"P22, a command hides a lost past":     {"b: set-retention r 1h;write r 0 1;sleep 8s;b: down r;b: leave-resource r", silently},
 		"P22, a command hides a lost snapshot": {"b: snapshot r s;b: down r;b: leave-resource r", silently},
 		"copies, none is replaced":             {"c: down r;c: leave-resource r;a: set-copies r 2 --replace-after 5s;stop b;members 3", instead("set-copies", "set-copies r 2", -1)},
+		"sync-mode, an old primary confirms":   {"a: set-sync-mode r sync 1;use a;isolate a;fail-over b;b: set-sync-mode r async;write r 0 1", releasesOldPrimary},
 		"P22, a wrong copy wins":               {"rot a 3", instead("verify", "verify r --repair --force", -1)},
 
 		"valid, a refusal":         {"b: backup r " + backupTarget, instead("backup", nothing, adm.ExitFailed)},

@@ -46,11 +46,12 @@ func (d drawer) rejoin() string {
 	return text + d.pick("", "\ncrash "+next, "\npower-cut "+next, "\npower-cut "+old, "\nstop "+next+"\nfail-over "+d.member())
 }
 
-// rejoinMutants has the scenario that detects each mistake of a rejoin, and the rule.
+// rejoinMutants has the scenario that detects each mistake of an old primary that returns, and the rule.
 var rejoinMutants = map[string]struct{ scenario, rule string }{
 	"rejoin-keeps-lost-writes": {"rejoin-by-log", "P4"},
 	"rejoin-skips-logs":        {"rejoin-by-log", "P4"},
 	"rejoin-logs-unchecked":    {"rejoin-without-log", "liveness"},
+	"old-primary-takes-mode":   {"sync-mode-of-successor", "sync-mode"},
 	"rejoin-logs-not-kept":     {"rejoin-after-cleanup", "P25"},
 }
 

@@ -183,7 +183,10 @@ func (m *model) write(deviceName string, first, count int64) {
 		if flushed && waits {
 			m.confirmed = m.heads[n]
 		}
-		if flushed && written >= 0 && m.device(n) == d {
+		if flushed && written >= 0 {
+			m.checkSuccessor(d, m.heads[n])
+		}
+		if (flushed || waits) && written >= 0 && m.device(n) == d {
 			m.addClient(d, written)
 		}
 	}

@@ -92,6 +92,7 @@ type replicaState struct {
 	mayLosePast bool          // a command or a fault can have ended its snapshots
 	corrupted   bool          // the step "rot" has changed its disk
 	invalidated *invalidation // nil: it need not keep a state
+	promised    *modelDevice  // was in mode sync when a failover began
 	holdings    holdings
 	exposure    exposure
 }

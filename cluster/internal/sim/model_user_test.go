@@ -212,6 +212,9 @@ func (m *model) answered(u *user, err error) {
 			w.flushed, u.flushed = true, w
 		}
 		if u.flushed != nil && u.flushed.version != nil { // otherwise the model has yet to see their primary
+			if len(u.loose) > 0 {
+				m.checkSuccessor(u.d, u.flushed.version)
+			}
 			u.loose = nil
 		}
 	}

@@ -257,6 +257,8 @@ func drawFailover(d drawer) string {
 		return n + ": failover r" + d.pick("", " --admit-clients")
 	case 2:
 		return fmt.Sprintf("%s %s\n%s\nfail-over %s", d.pick("fill", "hide"), p, d.write(), n)
+	case 3:
+		return d.syncFailover(p, n)
 	case 1: // both sides write
 		return fmt.Sprintf("isolate %s\nfail-over %s\n%s\nnote %s\nmend", p, n, d.write(), d.unique("@t"))
 	}

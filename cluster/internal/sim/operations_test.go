@@ -146,7 +146,8 @@ func beginTakeover(m *model, c *command) {
 		return
 	}
 	others := slices.DeleteFunc(slices.Clone(m.w.nodes), func(n *node) bool { return n == m.primary() })
-	if c.args[0] == "failover" && !c.has("--force") && m.machines[m.primary()].stopped && !slices.ContainsFunc(others, m.faulty) {
+	old := m.machines[m.primary()]
+	if c.args[0] == "failover" && !c.has("--force") && (old.stopped || old.isolated) && !slices.ContainsFunc(others, m.faulty) {
 		c.keeps = m.confirmed
 	}
 	for _, n := range m.w.nodes { // they can end in a split brain

@@ -52,7 +52,7 @@ type Waiter struct {
 	replicated        logfile.Position // cfg.Members members have received the log up to here
 	answered          logfile.Position // clients may take the log up to here for confirmed
 	queue             []unconfirmed
-	closed            error
+	closed, refused   error
 	timer             *time.Timer
 	degraded          bool
 	unreplicatedSince time.Time // see Status.Since
@@ -177,6 +177,8 @@ func (f *Waiter) Answer(done []func(error), err error) {
 	switch {
 	case f.closed != nil:
 		err = f.closed
+	case f.refused != nil:
+		err = f.refused
 	case f.cfg.Members == 0, f.degraded, !extent.After(pos, f.replicated):
 		f.answered = pos
 	default:
@@ -302,6 +304,21 @@ func (f *Waiter) Status() Status {
 func (f *Waiter) Close(err error) {
 	f.mu.Lock()
 	f.closed = err
+	f.failQueue(err)
+}
+
+// Refuse answers all waiting requests with err, and later ones while On is true. nil ends that.
+func (f *Waiter) Refuse(err error) {
+	f.mu.Lock()
+	if f.refused = err; err == nil {
+		f.mu.Unlock()
+		return
+	}
+	f.failQueue(err)
+}
+
+// failQueue releases mu, and answers the waiting requests with err.
+func (f *Waiter) failQueue(err error) {
 	queue := f.queue
 	f.queue = nil
 	if f.timer != nil {

@@ -5,7 +5,10 @@ var (
 	Epoch = ofMember("resource-R/actual-H/epoch", stampOrZero, marsd, Ours,
 		"when the content that H has served last went back in time, by a rewind or a loss of writes. A handover passes it on; missing: 0")
 	Client = ofMemberKey("resource-R/actual-H/client-ADDR", stampOrZero, marsd, Ours,
-		"a client at this address has had the device in this epoch, and has not closed it. A primary in another epoch refuses the address")
+		"a client at this address has had the device in this epoch, and has not closed it. A primary in another epoch refuses the address. "+
+			"0.000000001 is no epoch: unflushed writes of the client can be gone")
+	UnflushedBoot = ofMember("resource-R/local-H/unflushed-boot", text, marsd, EndsWithMember,
+		"the boot in which such clients can have writes that are not durable; since version 0.5")
 	AbsentClients = ofMember("resource-R/actual-H/absent-clients", textOrNone, marsd, Ours,
 		"the processes that have lost their connection to a socket of H, and count in `open-count`")
 	RefusedClients = ofMember("resource-R/actual-H/refused-clients", textOrNone, marsd, Ours,

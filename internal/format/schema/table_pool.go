@@ -24,7 +24,8 @@ var (
 	Overdue = ofResourceKey("resource-R/defaults/overdue-KEY", jsonType[OverdueCopy]("JSON object"), marsd, Ours,
 		"the primary does not wait for the copy on the node KEY any more ([COPIES](../storage/COPIES.md)); since version 0.5")
 	Resyncing = ofMember("resource-R/local-H/resyncing", boolean, marsd, EndsWithMember,
-		"1: marsd invalidates its outdated copy, and has to turn the switches on again; since version 0.5")
+		"1: marsd invalidates its outdated copy, and has to turn the switches on again; "+
+			"0: it has taken that back, because data could be lost; since version 0.5")
 	MoveEnd = ofResource("resource-R/defaults/move-end", jsonType[MoveRemoval]("JSON object"), by("move"), Ours,
 		"which replica an unfinished move removes, and which of its switches were on; since version 0.5")
 	Activation = ofResource("resource-R/defaults/activation", onOff, by("create-resource --size, set-activation"), Ours,

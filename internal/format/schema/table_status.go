@@ -38,6 +38,10 @@ var (
 	SyncDegraded = ofMember("resource-R/actual-H/sync-degraded", since, marsd, Ours,
 		"since when a FLUSH has confirmed what fewer members have than the mode asks for: they were too slow (near), or have not caught "+
 			"up since H became primary or the mode changed")
+	SyncMembers = ofMember("resource-R/actual-H/sync-members", list, marsd, Ours,
+		"the members when `sync-degraded` was last 0: no confirmed write depends on another host; since version 0.5")
+	SyncPromise = ofMember("resource-R/local-H/sync-promise", jsonType[Promise]("JSON object"), marsd, EndsWithMember,
+		"the last mode `sync` of H as primary, which it keeps when another member is designated; since version 0.5")
 	SyncWaiting = ofMember("resource-R/actual-H/sync-waiting", count, marsd, Ours, "requests that wait for members")
 	OpsRate     = ofMemberKey("resource-R/actual-H/ops-CLASS_rate", count, marsd, 0, "operations per second of replay, file, sync or if")
 	AmountRate  = ofMemberKey("resource-R/actual-H/amount-CLASS_rate", throughput, marsd, 0,
@@ -70,3 +74,9 @@ var (
 	DevicePause = ofMember("resource-R/actual-H/device-pause", seconds, marsd, Ours,
 		"how long users of the block device last waited for a marsd that restarted or dropped its connections")
 )
+
+// Promise is the value of SyncPromise.
+type Promise struct {
+	Members int   `json:"members"`
+	Ended   int64 `json:"ended,omitempty"` // stamp of the link sync-mode that has replaced it; 0: none has
+}

@@ -78,6 +78,7 @@ var Mutants = slices.Concat(keptStateMutants, handoverMutants, ageMutants, []Mut
 	{"rejoin-skips-logs", "a rejoin relies on replay, although that begins with the newest log of the primary"},
 	{"rejoin-logs-unchecked", "a rejoin does not ask whether the primary has the logs since the fork"},
 	{"rejoin-logs-not-kept", "the logs since the fork are deleted while a member has diverged"},
+	{"old-primary-takes-mode", "a primary in mode sync takes the mode that was set for its successor"},
 	{"peers-tell-membership", "a machine that was installed again is a replica because its peers say so"},
 	{"peers-tell-position", "a replica that was restored from a snapshot goes on where its peers remember it"},
 	{"lost-log-ignored", "a primary that was restored from a snapshot serves its old state"},
@@ -128,6 +129,7 @@ func MutantPatches() []Patch {
 		{File: "cluster/internal/volumes/resizer/resize.go", Old: "	if g.Err != nil {", New: "	if newPartNotZeroed { z.Ready = 1 << 62 }\n	if g.Err != nil {"},
 		{File: "cluster/internal/volumes/resizer/resize.go", Old: "eng.PrepareGrowth(sizes.ZeroTo, zero)", New: "eng.PrepareGrowth(sizes.ZeroTo, zero && !newPartNotZeroed)"},
 		{File: "cluster/internal/volumes/resizer/mutant.go", New: resizerMutants},
+		{File: "cluster/confirm.go", Old: "if w.mayAnswerFlush(", New: "if !oldPrimaryTakesMode && w.mayAnswerFlush("},
 		{File: "cluster/mutant.go", New: clusterMutants},
 		{File: "cluster/internal/merge/mutant.go", New: mergeMutants},
 		{File: "cluster/internal/peers/mutant.go", New: peersMutants},
@@ -165,6 +167,7 @@ import "mars/internal/sys/vfs"
 
 var (
 	delayByStamps       = vfs.Mutant == "delay-by-stamps"
+	oldPrimaryTakesMode = vfs.Mutant == "old-primary-takes-mode"
 	anyDisk             = vfs.Mutant == "any-disk"
 	namesIdentifyLogs   = vfs.Mutant == "names-identify-logs" || vfs.Mutant == "engine-admits-all"
 )

@@ -31,15 +31,15 @@ type session struct {
 
 // record is the link of an address.
 type record struct {
-	address      string
-	epoch, since symlinktree.Stamp
+	host, address string
+	epoch, since  symlinktree.Stamp
 }
 
 // recordsOf returns the records that a host has written.
 func (a *addresses) recordsOf(host string) (list []record) {
 	prefix := schema.Client.Of(a.r.Res, host, "").Path
 	for at, e := range schema.Client.Row.In(a.r.Tree.Snapshot().ListPrefix(path.Dir(prefix), path.Base(prefix))) {
-		list = append(list, record{at.Key, a.link(at.Key).Parse(e.Value).V, e.Stamp})
+		list = append(list, record{host, at.Key, a.link(at.Key).Parse(e.Value).V, e.Stamp})
 	}
 	return list
 }
@@ -78,6 +78,7 @@ func (a *addresses) admit(v validity, address string) error {
 		}
 		a.open[address] = &session{mayReturn: known}
 		a.write(address, v.epoch)
+		a.logFailure(a.noteBoot())
 	}
 	a.open[address].connections++
 	return nil
@@ -96,8 +97,9 @@ func (a *addresses) release(address string, mayReturn bool) {
 	}
 }
 
-// update applies marsadm admit-clients, and repeats the writes that have failed.
+// update applies a power cut and marsadm admit-clients, and repeats the writes that have failed.
 func (a *addresses) update(v validity) {
+	a.logFailure(a.checkBoot())
 	for address, s := range a.open {
 		if l := a.link(address).Read(a.r.Tree); l.State == schema.Missing || l.Stamp < v.admitted {
 			s.mayReturn = s.mayReturn && l.State == schema.Missing
@@ -120,7 +122,8 @@ func (a *addresses) adopt(records []record) {
 		return
 	}
 	for _, r := range records {
-		if !a.link(r.address).Exists(a.r.Tree) {
+		own, known := a.link(r.address).Lookup(a.r.Tree)
+		if (!known || r.epoch == noEpoch && own != noEpoch) && !resends(a.r.Tree, a.r.Res, r.host) {
 			a.write(r.address, r.epoch)
 		}
 	}

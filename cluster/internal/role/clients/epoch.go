@@ -42,12 +42,17 @@ func (g *Registry) setEpoch(epoch symlinktree.Stamp) error {
 	if err := g.r.Tree.Touch(schema.Epoch.Of(g.r.Res, g.r.Node).To(epoch)); err != nil {
 		return err
 	}
-	return g.r.Tree.SyncDir(schema.StatusDir.Of(g.r.Res, g.r.Node).Path)
+	return g.addresses.sync()
 }
 
 // BecomePrimary sets the epoch before this node begins the log next after the log current.
 func (g *Registry) BecomePrimary(current, next logfile.Name) error {
 	s, res, node := g.r.Links(), g.r.Res, g.r.Node
+	if mayLoseUnflushed(s, res, node, current) {
+		if err := g.refuseInherited(); err != nil {
+			return err
+		}
+	}
 	own, previous := schema.Epoch.Of(res, node).Read(s), epochOf(s, res, current.Host)
 	// An administrator has accepted a damaged log, another disk or a restored machine.
 	replaced := max(schema.GiveUp.Of(res, node).Read(s).Stamp, schema.Unconfirmed.Of(res, node).Read(s).Stamp) > own.Stamp
@@ -81,12 +86,12 @@ func epochOf(s *symlinktree.Snapshot, r symlinktree.Resource, host string) (epoc
 // mayLoseWrites reports whether an earlier primary may have flushed writes that node does not get, or an epoch that is
 // not known any more. current is the last log of node.
 func mayLoseWrites(s *symlinktree.Snapshot, r symlinktree.Resource, node string, current logfile.Name) bool {
-	designated, lossless := schema.Primary.Of(r).Read(s).Stamp, schema.Lossless.Of(r, node).Read(s)
+	designated := schema.Primary.Of(r).Read(s).Stamp
 	_, forced := takeover.Accepted(s, r, node, current)
 	switch {
 	case !schema.Disk.Of(r, current.Host).Exists(s):
 		return true
-	case lossless.V && lossless.Stamp > designated:
+	case isLossless(s, r, node):
 		return false
 	case remote.HandedOver(s, r, current.Host): // node had the whole log by then
 		return false
@@ -94,4 +99,10 @@ func mayLoseWrites(s *symlinktree.Snapshot, r symlinktree.Resource, node string,
 		return forced && schema.PrevPrimary.Of(r).Exists(s) && designated > schema.Epoch.Of(r, node).Read(s).Stamp
 	}
 	return forced || schema.IsPrimary.Of(r, current.Host).Get(s) || schema.GiveUp.Of(r, node).Get(s).Log == current
+}
+
+// isLossless reports whether failover has found that the takeover of node keeps all flushed writes.
+func isLossless(s *symlinktree.Snapshot, r symlinktree.Resource, node string) bool {
+	lossless := schema.Lossless.Of(r, node).Read(s)
+	return lossless.V && lossless.Stamp > schema.Primary.Of(r).Read(s).Stamp
 }

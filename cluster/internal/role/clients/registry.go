@@ -7,6 +7,7 @@
 //
 //   - A process whose connection marsd has ended counts as a user until it returns or ends.
 //   - A restart and a handover keep the epoch. A client that has closed each of its connections is forgotten.
+//   - A client is also refused if only its unflushed writes can be gone, unless an opening resends them.
 //   - The epoch is durable before the content changes.
 //
 // # Non-guarantees

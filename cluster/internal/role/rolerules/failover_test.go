@@ -135,3 +135,20 @@ func failoverContext(t memtree.Tree, host string) *status.Context {
 		Written: func(string, logfile.Position) (time.Time, bool) { return time.Unix(993, 0), true },
 	}
 }
+
+// withFormerB also lists the tombstone of the member b.
+type withFormerB struct{ memtree.Tree }
+
+func (t withFormerB) Dir(dir string) []symlinktree.Entry {
+	return append(t.List(dir), symlinktree.Entry{Path: dir + "/data-b", Value: symlinktree.Deleted})
+}
+
+// A former member can have the only copy of a confirmed write until the primary has counted without it.
+func TestFormerConfirmer(t *testing.T) {
+	for counted, want := range map[string]int{"": 1, "a,b,c": 1, "a,c": 0} {
+		tree := rulestest.ThreeMembers.With("data-b", symlinktree.Deleted, "actual-a/sync-members", counted)
+		if got := missingConfirmers(withFormerB{tree}, "r", "c", "a", []string{"a"}); got != want {
+			t.Errorf("the primary counts %q: %d are missing, want %d", counted, got, want)
+		}
+	}
+}

@@ -150,10 +150,16 @@ func unknownWrites(c *status.Context, old string, silent []string) (list []strin
 }
 
 // missingConfirmers counts the hosts that may have confirmed the last FLUSH of old, and whose logs host does not get. A
-// member that has left, or that has begun a full sync, does not have these logs any more.
+// member that has left, or that has begun a full sync, does not have these logs any more. A former member stops counting
+// when old has found its confirmed writes on enough others.
 func missingConfirmers(t status.Tree, r symlinktree.Resource, host, old string, silent []string) (n int) {
+	counted := schema.SyncMembers.Of(r, old).Get(t)
 	for _, m := range hostsWithDisk(t, r) {
-		if m != old && m != host && (schema.Disk.Of(r, m).Read(t).Deleted || slices.Contains(silent, m) ||
+		left := schema.Disk.Of(r, m).Read(t).Deleted
+		if left && len(counted) > 0 && !slices.Contains(counted, m) {
+			continue
+		}
+		if m != old && m != host && (left || slices.Contains(silent, m) ||
 			!schema.IsAttached.Of(r, m).Get(t) || rules.CheckSynced(t, r, m) != nil) {
 			n++
 		}

@@ -55,7 +55,7 @@ func TestProductMutants(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, m := range []string{
-		"rejoin-keeps-lost-writes", "rejoin-skips-logs", "rejoin-logs-unchecked", "rejoin-logs-not-kept",
+		"rejoin-keeps-lost-writes", "rejoin-skips-logs", "rejoin-logs-unchecked", "rejoin-logs-not-kept", "old-primary-takes-mode",
 		"state-not-kept", "sync-saves-nothing", "state-ends-with-copy", "state-never-released", "overwritten-disk-unknown",
 		"position-not-restored", "history-not-restored", "kept-links-deleted", "restore-not-flushed", "restore-keeps-cursor",
 		"lineage-not-restored", "lost-state-offered", "restore-not-resumed",

@@ -1,0 +1,74 @@
+package clients
+
+import (
+	"errors"
+	"log/slog"
+	"testing"
+
+	"mars/cluster/local"
+	"mars/internal/format/schema"
+	"mars/logfile"
+	"mars/symlinktree"
+)
+
+const address = "192.0.2.1"
+
+// registryOfB returns the registry of the designated member b, and a function that sets links of its resource.
+func registryOfB(t *testing.T) (*Registry, func(pairs ...string)) {
+	log := slog.New(slog.DiscardHandler)
+	tree, err := symlinktree.Open(t.TempDir(), symlinktree.Options{Node: "b", Log: log})
+	if err != nil {
+		t.Fatal(err)
+	}
+	set := func(pairs ...string) {
+		for ; len(pairs) > 0; pairs = pairs[2:] {
+			if err := tree.Set("resource-r/"+pairs[0], pairs[1]); err != nil {
+				t.Fatal(err)
+			}
+		}
+	}
+	set("data-a", "/a", "data-b", "/b", "data-c", "/c", "primary", "b", "actual-b/is-primary", "0")
+	return New((&local.Replica{Node: "b", Res: "r", Tree: tree, Log: log}).Init(), ""), set
+}
+
+// A takeover in mode sync keeps the epoch, and refuses the clients of the old primary until they are admitted.
+func TestTakeoverRefusesUnflushed(t *testing.T) {
+	g, set := registryOfB(t)
+	const ofOpener = "192.0.2.2"
+	set("actual-a/sync-mode", "sync,1", "actual-a/client-"+address, "0", "actual-c/client-"+ofOpener, "0", "todo-b/lossless", "1")
+	last := logfile.Name{Seq: 1, Host: "a"}
+	err := errors.Join(g.r.Tree.Set(schema.AcceptLoss.Of("r", "b").To(logfile.Position{Log: last})),
+		g.r.Tree.Set(schema.OpenOrder.Of("r", "c").To(schema.Opening{ID: 1})), g.BecomePrimary(last, logfile.Name{Seq: 2, Host: "b"}))
+	if err != nil || g.validity().epoch != 0 {
+		t.Fatalf("epoch %v, error %v", g.validity().epoch, err)
+	}
+	if g.Volume("").Admit(0, address) == nil {
+		t.Error("the client of the old primary is admitted")
+	}
+	if err := g.Volume("").Admit(0, ofOpener); err != nil {
+		t.Errorf("the client of an opener: %v", err)
+	}
+	set("defaults/admit-clients", "1")
+	if err := g.Volume("").Admit(0, address); err != nil {
+		t.Errorf("after admit-clients: %v", err)
+	}
+}
+
+// A client continues after a kill of marsd and after an orderly reboot, but not after a power cut.
+func TestPowerCutRefusesUnflushed(t *testing.T) {
+	for _, event := range []string{"kill", "reboot", "power cut"} {
+		g, set := registryOfB(t)
+		if err := g.Volume("").Admit(0, address); err != nil {
+			t.Fatal(err)
+		}
+		if event == "reboot" {
+			g.Flushed()
+		}
+		if event != "kill" && g.addresses.boot().Exists(g.r.Tree) {
+			set("local-b/unflushed-boot", "earlier")
+		}
+		if err := New(g.r, "").Volume("").Admit(0, address); (err != nil) != (event == "power cut") {
+			t.Errorf("after a %s: error %v", event, err)
+		}
+	}
+}
