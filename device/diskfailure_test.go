@@ -31,6 +31,10 @@ func (w *world) hang(ops crashfs.OpKind) (end func()) {
 	return end
 }
 
+func (w *world) failReads() (end func()) {
+	return w.fs.Inject(crashfs.Fault{Ops: crashfs.OpRead, Path: diskPath, Err: syscall.EIO})
+}
+
 // within returns the result of f, and fails the test if that takes longer than limit.
 func within(t *testing.T, limit time.Duration, f func() error) error {
 	t.Helper()
@@ -185,7 +189,7 @@ func TestSlowDiskHasNotFailed(t *testing.T) {
 func TestUnreadableDiskHasFailed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, 1, failureSize, nil, nil)
-		end := w.fs.Inject(crashfs.Fault{Ops: crashfs.OpRead, Path: diskPath, Err: syscall.EIO})
+		end := w.failReads()
 		wantErr(t, w.e.ReadAt(make([]byte, 512), 0), syscall.EIO, "")
 		time.Sleep(9 * time.Second)
 		must(t, w.e.rep.FailureErr())
@@ -197,21 +201,42 @@ func TestUnreadableDiskHasFailed(t *testing.T) {
 	})
 }
 
-// Writeback gives up a copy for a snapshot that hangs, and the snapshot stays whole.
-func TestSnapshotOutlastsHang(t *testing.T) {
+// Writeback gives up a copy for a snapshot while the disk hangs or fails all reads, and the snapshot stays whole.
+func TestSnapshotOutlastsDiskFailure(t *testing.T) {
+	for _, begin := range []func(*world) func(){(*world).failReads, func(w *world) func() { return w.hang(crashfs.OpRead) }} {
+		synctest.Test(t, func(t *testing.T) {
+			base := bytes.Repeat([]byte{7}, failureSize)
+			w, _ := newSnapshotWorld(t, base)
+			w.primary()
+			snap := w.takeSnapshot("s")
+			synctest.Wait()
+			end := begin(w)
+			must(t, w.e.Submit(ops(write(0, 1, 4096))))
+			wantErr(t, within(t, longestRequest, func() error { return w.e.WriteBack(t.Context()) }), ErrDiskFailed, "")
+			time.Sleep(time.Second)
+			end()
+			awaitSoundDisk(t, w.e)
+			must(t, w.e.WriteBack(t.Context()))
+			must(t, diff(snapshotContent(t, snap), base[:w.size]))
+		})
+	}
+}
+
+// A secondary goes on with replay, can be paused, and catches up when its disk returns.
+func TestDiskFailureOfSecondary(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		base := bytes.Repeat([]byte{7}, failureSize)
-		w, _ := newSnapshotWorld(t, base)
-		w.primary()
-		snap := w.takeSnapshot("s")
-		synctest.Wait()
-		end := w.hang(crashfs.OpRead)
-		must(t, w.e.Submit(ops(write(0, 1, int(w.size)))))
-		wantErr(t, within(t, longestRequest, func() error { return w.e.WriteBack(t.Context()) }), ErrDiskFailed, "")
-		time.Sleep(time.Second)
+		p := newPair(t)
+		end := p.b.hang(crashfs.OpWrite)
+		for value := range byte(3) {
+			must(t, p.a.e.Submit(ops(write(0, value, 4096))))
+			p.a.rotate()
+			p.follow()
+		}
+		wantErr(t, within(t, longestRequest, func() error { return p.b.e.SetReplay(t.Context(), false) }), ErrDiskFailed, "")
+		p.b.wantFailure(DiskHanging)
 		end()
-		awaitSoundDisk(t, w.e)
-		must(t, w.e.WriteBack(t.Context()))
-		must(t, diff(snapshotContent(t, snap), base[:w.size]))
+		awaitSoundDisk(t, p.b.e)
+		p.b.close()
+		must(t, diff(p.b.diskContent(), p.a.content()))
 	})
 }

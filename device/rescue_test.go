@@ -81,10 +81,6 @@ func (p *pair) follow() {
 	}
 }
 
-func (p *pair) failReads() (end func()) {
-	return p.a.fs.Inject(crashfs.Fault{Ops: crashfs.OpRead, Path: diskPath, Err: syscall.EIO})
-}
-
 func (p *pair) read(off, length int64) ([]byte, error) {
 	got := make([]byte, length)
 	return got, p.a.e.Backend().ReadAt(got, off)
@@ -103,7 +99,7 @@ func TestReadFromReplica(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := newPair(t)
 		want := p.a.content()
-		p.failReads()
+		p.a.failReads()
 		p.onTheWay = func(*replicaread.Answer) { time.Sleep(time.Duration(r.IntN(2)) * 5 * time.Millisecond) } // for writeback
 		for i := range 600 {
 			switch x := r.IntN(10); {
@@ -147,7 +143,7 @@ func TestReadFromReplicaOfOtherHistory(t *testing.T) {
 				p.a.rotate()
 				must(t, p.a.e.WriteBack(t.Context()))
 				prepare(p)
-				p.failReads()
+				p.a.failReads()
 				_, err := p.read(0, 4096)
 				wantErr(t, err, syscall.EIO, "no replica has the data")
 			})

@@ -19,8 +19,9 @@ import (
 // seconds is the limit for reporting an error.
 const seconds = 15 * time.Second
 
-// TestDiskError: while the primary's disk rejects writes, clients notice nothing. While it rejects reads, reads that
-// need the disk return EIO. Both nodes report the error, and writeback continues by itself when the disk works again.
+// TestDiskError: while the primary's disk rejects writes, clients notice nothing. While it rejects reads, these come
+// from the replica, or return EIO without one. Both nodes report the error, and writeback continues by itself when the
+// disk works again.
 func TestDiskError(t *testing.T) {
 	t.Parallel()
 	c := rig.NewCluster(t, 2, rig.WithArgs("--writeback-age", "200ms"))
@@ -64,21 +65,23 @@ func TestDiskError(t *testing.T) {
 		sick.Fail("pread")
 		cl := a.Client()
 		p := make([]byte, 65536)
-		failed := false
-		for off := int64(0); off < int64(len(image)) && !failed; off += int64(len(p)) {
-			err := cl.Read(context.Background(), p, off)
-			if failed = err != nil; failed && !errors.Is(err, syscall.EIO) {
-				t.Errorf("read of a failing disk: %v, want EIO", err)
+		for off := 0; off < len(image); off += len(p) {
+			if err := cl.Read(t.Context(), p, int64(off)); err != nil || !bytes.Equal(p, image[off:][:len(p)]) {
+				t.Fatalf("the read at %d of a failing disk has not the data of the replica: %v", off, err)
 			}
 		}
-		if !failed {
-			t.Error("all reads succeeded although the disk rejects them; nothing was tested")
-		} else {
-			a.WaitFor("reports the read error", func() bool { return a.View("disk-error", "r0") == "-5" })
-			if err := cl.Write(context.Background(), image[:4096], 0); err != nil {
-				t.Errorf("write while reads fail: %v", err)
-			}
+		if !strings.Contains(a.Log(), "a replica has answered") {
+			t.Error("marsd has not logged a read from the replica")
 		}
+		b.Adm("down", "r0")
+		if err := cl.Read(t.Context(), p, 0); !errors.Is(err, syscall.EIO) {
+			t.Errorf("read of a failing disk without a replica: %v, want EIO", err)
+		}
+		a.WaitFor("reports the read error", func() bool { return a.View("disk-error", "r0") == "-5" })
+		if err := cl.Write(t.Context(), image[:4096], 0); err != nil {
+			t.Errorf("write while reads fail: %v", err)
+		}
+		b.Adm("up", "r0")
 		sick.Heal()
 		if err := cl.Read(context.Background(), p, 0); err != nil || !bytes.Equal(p, image[:len(p)]) {
 			t.Errorf("read of the repaired disk: %v, right content: %v", err, bytes.Equal(p, image[:len(p)]))
@@ -88,6 +91,32 @@ func TestDiskError(t *testing.T) {
 		t.Logf("the page cache cannot be dropped, reads of a failing disk are not tested: %v", err)
 	}
 	rig.EqualDisks(t, image, a, map[*rig.Node]string{a: sick.Backing, b: b.Path("disk")})
+}
+
+// TestReadFromReleasedReplica: a primary whose disk is lost reads the present from a released version that lags.
+func TestReadFromReleasedReplica(t *testing.T) {
+	testutil.Long(t)
+	for _, version := range rig.Released[1:] { // a secondary of the first release answers no reads
+		t.Run(version, func(t *testing.T) {
+			t.Parallel()
+			c := rig.NewCluster(t, 2, rig.Apart(), rig.WithArgs(rig.FastArgs...))
+			a, old := c.Nodes[0], c.Nodes[1]
+			old.Bin = rig.ReleasedBin(t, version)
+			c.Form()
+			image, disks := rig.Replicate(a, old, 4*rig.MiB)
+			a.QemuWrite(image, 1, rig.MiB)
+			rig.Settle(a, old)
+			old.Adm("pause-replay", "r0")
+			a.Adm("log-rotate", "r0")
+			a.QemuWrite(image, 2, rig.MiB)
+			a.WaitView("replay-rest", "0")
+			cl, got := a.Client(), make([]byte, len(image))
+			defer cl.Close()
+			if err := errors.Join(os.Truncate(disks[a], 0), cl.Read(t.Context(), got, 0)); err != nil || !bytes.Equal(got, image) {
+				t.Errorf("the client does not read the present: %v", err)
+			}
+		})
+	}
 }
 
 // TestLogFull: /mars is full and emergency mode is disabled. Clients get ENOSPC, marsd logs it, no acknowledged write

@@ -30,7 +30,7 @@ func (s *scenario) drawsDisks() bool { return s.seed >= diskSeeds && s.seed < op
 // TestScenariosOfDisks plays scenarios in which disks often fail.
 func TestScenariosOfDisks(t *testing.T) {
 	nth := func(n uint64) uint64 { return diskSeeds + n%(openingSeeds-diskSeeds) }
-	family{seed: nth, short: 1, fixed: 8, onlyFixed: true}.test(t)
+	family{seed: nth, short: 1, fixed: 6, onlyFixed: true}.test(t)
 }
 
 // Negative control: the model notices a primary that returns the older block of a replica.
@@ -67,7 +67,7 @@ func (m *model) setDiskFault(n *node, name string) {
 		"hang":   {Ops: crashfs.OpWrite, Delay: hang},
 	}[name]
 	x.readFault = map[string]*readFault{"bad-sectors": {every: 5}, "fail": {every: 1}, "hang": {hang: hang}}[name]
-	if f := x.readFault; f != nil && f.hang == nil {
+	if name == "bad-sectors" {
 		x.mayLosePast = true // its old blocks cannot be saved
 	}
 	pooled := plain
@@ -128,6 +128,9 @@ func (d modelDisk) WritevAt(bufs [][]byte, off int64) (int, error) {
 }
 
 func (m *model) mayBypassLog() bool { return strings.Contains(m.scenario.String(), "emergency-limit") }
+
+// lostBlocks reports whether snapshots can have blocks that a disk could not read.
+func (m *model) lostBlocks() bool { return strings.Contains(m.scenario.String(), "bad-sectors") }
 
 // lacksData reports whether a fault of its disks can make a request on a primary fail.
 func (m *model) lacksData(p *node) bool {

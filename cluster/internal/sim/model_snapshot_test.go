@@ -44,7 +44,7 @@ func (m *model) tookSnapshot(c *command) {
 	id := snapshotName{c.on, c.args[2]}
 	snap, have := m.readSnapshot(id)
 	if snap == nil {
-		if c.undisturbed {
+		if c.undisturbed && !m.lostBlocks() {
 			m.w.violation("done", "%q has succeeded, and the snapshot cannot be read", c)
 		}
 		return

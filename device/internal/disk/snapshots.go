@@ -2,7 +2,9 @@ package disk
 
 import (
 	"errors"
+	"fmt"
 
+	"mars/device/internal/report"
 	"mars/device/internal/request"
 	"mars/internal/format/snapshot"
 )
@@ -14,6 +16,9 @@ type snapshotDisk struct{ d *Disk }
 
 func (s snapshotDisk) ReadAt(p []byte, off int64) error {
 	_, err := s.d.ReadAt(p, off)
+	if report.IsHang(err) || err != nil && (Refresh(s.d) != nil || Truncated(s.d) == nil && Probe(s.d) != nil) {
+		return fmt.Errorf("%w: %w", snapshot.ErrDiskAway, err)
+	}
 	return errors.Join(err, s.checkLost(off+int64(len(p))))
 }
 
@@ -45,5 +50,8 @@ func (s snapshotDisk) ReadDirect(p []byte, off int64) error {
 		_, err := s.d.read(p, off, (*backing).readDirect)
 		return err
 	})
+	if report.IsHang(err) {
+		return fmt.Errorf("%w: %w", snapshot.ErrDiskAway, err)
+	}
 	return errors.Join(err, s.checkLost(off+int64(len(p))))
 }

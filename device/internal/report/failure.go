@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"os"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -30,7 +29,7 @@ type hangError string
 
 func (e hangError) Error() string { return string(e) }
 
-func (hangError) Unwrap() []error { return []error{ErrDiskFailed, os.ErrDeadlineExceeded} }
+func (hangError) Unwrap() error { return ErrDiskFailed }
 
 // Hanging returns the error of a disk that has not answered.
 func Hanging(path string, deadline time.Duration) error {
@@ -43,7 +42,7 @@ func IsHang(err error) bool { return err != nil && errors.As(err, new(hangError)
 // Finder is a part of the engine that finds a DiskFailure.
 type Finder int
 
-// The finders. If both report a failure, the first one decides its kind.
+// The finders. If both report a failure, that of the first one counts.
 const (
 	ByProbe Finder = iota
 	ByWriteback

@@ -1,6 +1,7 @@
 package writeback
 
 import (
+	"errors"
 	"fmt"
 	"iter"
 	"math/rand/v2"
@@ -10,6 +11,7 @@ import (
 	"mars/device/internal/logio"
 	"mars/device/internal/report"
 	"mars/internal/format/extent"
+	"mars/internal/format/snapshot"
 	"mars/logfile"
 )
 
@@ -45,7 +47,7 @@ func (w *Writeback) RunCycle() (did, ok bool, due time.Duration) {
 		w.idx.JoinTrims(l, w.cfg.Snapshots.Needs)
 	}
 	journal, err := w.writeLayer(l, full)
-	if journal = journal && !report.IsHang(err); !journal {
+	if journal = journal && !errors.Is(err, snapshot.ErrDiskAway); !journal {
 		err = disk.DetectFullPool(w.cfg.Disk, err)
 	}
 	if w.ctx.Err() != nil {

@@ -24,6 +24,8 @@ var (
 	ErrEnded = fmt.Errorf("the snapshot has ended: %w", syscall.EIO)
 	// ErrDetached: the disk is closed.
 	ErrDetached = fmt.Errorf("the disk is detached: %w", syscall.EIO)
+	// ErrDiskAway: the whole disk fails or hangs, so its error says nothing about the range.
+	ErrDiskAway = errors.New("the disk is not available")
 	// ErrUnreadable: the disk cannot read a part of the range.
 	ErrUnreadable = fmt.Errorf("the disk cannot be read: %w", syscall.EIO)
 )

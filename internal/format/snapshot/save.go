@@ -6,7 +6,6 @@ import (
 	"errors"
 	"iter"
 	"math"
-	"os"
 	"syscall"
 
 	"mars/internal/format/timeline"
@@ -20,7 +19,7 @@ const maxUnreadable = 64
 
 // Save keeps the present content of ranges of the disk (offset and length in bytes, in order) for the snapshots. They
 // may be overwritten after it has returned nil. If it cannot keep the content, it ends all snapshots. It fails only if
-// ctx ends, if the disk hangs (os.ErrDeadlineExceeded), or if that end cannot be stored.
+// ctx ends, with ErrDiskAway, or if that end cannot be stored.
 func (s *Store) Save(ctx context.Context, ranges iter.Seq2[int64, int64]) error {
 	defer s.hurry()()
 	if MissingDir(s) != nil {
@@ -75,9 +74,9 @@ func (s *Store) save(ctx context.Context, ranges iter.Seq2[int64, int64], done *
 	}
 	err := w.save(ctx, ranges)
 	more := err == errStepEnded
-	var hang error
-	if errors.Is(err, os.ErrDeadlineExceeded) {
-		hang, err = err, nil
+	var away error
+	if errors.Is(err, ErrDiskAway) {
+		away, err = err, nil
 	}
 	if err == nil || more {
 		err = w.finish() // also if ctx has ended: the next call relies on what the map shows
@@ -91,7 +90,7 @@ func (s *Store) save(ctx context.Context, ranges iter.Seq2[int64, int64], done *
 	for _, off := range w.unreadable {
 		err = cmp.Or(err, s.endUnrestorable(off, blockSize))
 	}
-	if err = errors.Join(err, hang, context.Cause(ctx), s.storeIfStale()); err != nil || !more {
+	if err = errors.Join(err, away, context.Cause(ctx), s.storeIfStale()); err != nil || !more {
 		return err
 	}
 	done.to, done.at = to, w.copiedEnd*blockSize

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"slices"
 	"sync/atomic"
 	"syscall"
@@ -189,8 +188,8 @@ func readDisk(read func(p []byte, off int64) error, p []byte, off, size int64) e
 	if clear(p[n:]); n == 0 {
 		return nil
 	}
-	if err := read(p[:n], off); errors.Is(err, os.ErrDeadlineExceeded) {
-		return err // the disk hangs, which says nothing about these blocks
+	if err := read(p[:n], off); errors.Is(err, ErrDiskAway) {
+		return err
 	} else if err != nil {
 		return fmt.Errorf("%w: %v", ErrUnreadable, err)
 	}

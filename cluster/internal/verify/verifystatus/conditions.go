@@ -10,7 +10,7 @@ import (
 // Conditions is the part of status.Conditions that this package finds.
 var Conditions = []condition.Row{
 	{"copy-differs", condition.Critical, "", "the copy of {member} differs from the majority in {ranges}",
-		"applications read wrong data there while {member} is primary. " +
+		"as primary, {member} needs a replica for right data there. " +
 			"The action writes the content of the majority to these ranges",
 		"marsadm verify --repair {res}", "{host}"},
 	{"copies-differ", condition.Critical, "", "the copies of {members} differ in {ranges}, and no majority tells which one is right",
@@ -18,7 +18,7 @@ var Conditions = []condition.Row{
 			"{primary}. To keep that of another member, add --from HOST",
 		"marsadm verify --repair {res}", "{host}"},
 	{"copy-unreadable", condition.Critical, "", "the copy of {member} {defect}",
-		"applications get I/O errors there while {member} is primary. The action writes these ranges again from " +
+		"as primary, {member} needs a replica to read there. The action writes these ranges again from " +
 			"another copy. If they stay unreadable, replace the disk",
 		"marsadm verify --repair {res}", "{host}"},
 	{"verify-overdue", condition.Warning, "",
