@@ -3,6 +3,7 @@ package cluster
 import (
 	"bytes"
 	"encoding/json"
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
@@ -11,6 +12,7 @@ import (
 
 	"mars/cluster/internal/archive"
 	"mars/internal/format/schema"
+	"mars/internal/format/snapshot"
 	"mars/internal/format/timeline"
 	"mars/internal/sys/vfs"
 	"mars/logfile"
@@ -158,14 +160,24 @@ func TestArchiveAtStop(t *testing.T) {
 	}
 }
 
-// TestArchiveAfterLongOutage: the target is away for longer than the retention. One image of the changes bridges the gap.
+// TestArchiveAfterLongOutage: the target is away for longer than the retention. One image of the changes bridges the gap,
+// and the archive gets the marks within it.
 func TestArchiveAfterLongOutage(t *testing.T) {
 	fakeTime(t, func(t *testing.T) {
 		x := newArchived(t, archive.Policy{Keep: 7 * 24 * time.Hour}, "a")
 		before := x.store(1)
 		os.Rename(x.target, x.target+".away")
+		marks := map[byte]logfile.Position{}
 		for block := byte(2); block < 7; block++ {
-			x.writeBlock(int64(block)*4096, block)
+			if x.writeBlock(int64(block)*4096, block); block < 4 {
+				a, name := x.writer, fmt.Sprint("m", block)
+				marks[block] = a.logEnd()
+				a.put(schema.Mark.Of("r0", name).To(schema.MarkedPosition{Time: a.node.tree.Clock().Now(), At: marks[block]}))
+				a.await("keeps the mark", func() bool {
+					_, kept := snapshot.PastOf(a.node.worker("r0").snapshots.Store).Timeline().Mark(name)
+					return kept
+				})
+			}
 			x.writer.await("reports the outage", func() bool { return x.state().Problem != "" && !x.state().Current })
 			x.pass(29 * time.Minute) // a longer downtime would not count
 		}
@@ -174,6 +186,11 @@ func TestArchiveAfterLongOutage(t *testing.T) {
 		}
 		if after := x.store(7); !x.has(before, 1) || !x.has(after, 7) || x.state().Gap == "" || len(x.objects("day.")) != 1 {
 			t.Errorf("%+v, with the objects\n%s", x.state(), strings.Join(x.objects("*"), "\n"))
+		}
+		for block, at := range marks {
+			if !x.has(at, block) {
+				t.Errorf("the mark after block %d is missing", block)
+			}
 		}
 	})
 }

@@ -54,7 +54,7 @@ func (w *worker) openSnapshots(left map[schema.SnapshotPart]snapshots.Leftover) 
 	})
 	w.archiver = archiver.New(w.Replica, archiver.Config{
 		Store: w.snapshots.Store, Past: w.past, Now: n.cfg.Now, Peer: n.peers.Client, Turns: n.archiveTurns, Poll: n.cfg.Scan,
-		SecretDir: filepath.Dir(n.cfg.SecretFile),
+		SecretDir: filepath.Dir(n.cfg.SecretFile), ReadRate: n.verifiers.Share,
 	})
 	w.keeper = snapshots.New(w.Replica, snapshots.Config{
 		OpenPast: w.past.Open,

@@ -32,7 +32,7 @@ func (c safetyCheck) pastFact(r ResourceSummary) Fact {
 	}
 	for _, a := range r.Archives {
 		if a.Keep == 0 {
-			offer(a.NewestAge, true, "the last backup in "+a.Target)
+			offer(a.NewestAge, a.Problem == "", "the last backup in "+a.Target)
 		} else {
 			offer(a.OldestAge, a.Problem == "", "the archive "+a.Target)
 		}
@@ -88,4 +88,6 @@ func archiveFact(r ResourceSummary, problems []Finding) Fact {
 	return f
 }
 
-func aboutArchive(f Finding) bool { return strings.HasPrefix(f.Name, "archive-") }
+func aboutArchive(f Finding) bool {
+	return strings.HasPrefix(f.Name, "archive-") || f.Name == "backup-damaged" || f.Name == "backup-old"
+}

@@ -1,12 +1,17 @@
 package advice
 
 import (
+	"fmt"
+	"os"
+	"regexp"
 	"testing"
+	"time"
 
 	"mars/e2e/internal/rig"
 )
 
-// TestAdviceArchive follows the advice for a target that is away or has lost objects, and for an archive that cannot begin.
+// TestAdviceArchive follows the advice for a target that is away or has lost objects, for a damaged or old backup, and for
+// an archive that cannot begin.
 func TestAdviceArchive(t *testing.T) {
 	c, a, b := advisedPair(t, 4*rig.MiB)
 	target := b.Path("archive")
@@ -27,6 +32,17 @@ func TestAdviceArchive(t *testing.T) {
 			b.Adm("archive", "wait", "r0")
 			c.Cure = set
 		}, a, []string{"archive-gap"}},
+		{"backup damaged", func() {
+			a.Adm("backup", "r0", a.Path("backup"))
+			a.Hand("truncate -s 9 %s/*/*/*.backup.*", a.Path("backup"))
+			rig.WantSaid(a, 1, "damaged", "archive", "check", a.Path("backup"))
+		}, a, []string{"backup-damaged"}},
+		{"backup old", func() {
+			a.Adm("backup", "r0", a.Path("backup"), "--max-age=1h")
+			link := a.Root() + "/resource-r0/actual-" + a.Name + "/backup"
+			text, _ := os.Readlink(link)
+			a.Adm("set-link", regexp.MustCompile(`"to":\d+`).ReplaceAllString(text, fmt.Sprint(`"to":`, time.Now().Add(-2*time.Hour).UnixNano())), link)
+		}, a, []string{"backup-old"}},
 		{"away before the first image", func() {
 			target += "2"
 			b.Adm("detach", "r0")

@@ -67,6 +67,7 @@ func TestBackupAndRestore(t *testing.T) {
 	rig.FlipBit(t, parts[1], rig.MiB)
 	alone(t, nil, 1, filepath.Base(parts[1])+" is damaged", "archive", "check", target, "--read")
 	alone(t, nil, 1, filepath.Base(parts[1])+" is damaged", "restore", target, out)
+	alone(t, nil, 6, "missing: offset", "restore", target, out+".salvaged", "--salvage")
 	rig.FlipBit(t, parts[1], rig.MiB)
 	rig.Tool(t, "cp", "--backup", parts[0], out) // another file takes the place of the unfinished one
 	alone(t, nil, 1, "--force overwrites it", "restore", target, out)
@@ -78,6 +79,7 @@ func TestBackupAndRestore(t *testing.T) {
 	if info, _ := os.Stat(out); info.Sys().(*syscall.Stat_t).Blocks*512 > 48*rig.MiB {
 		t.Error("the restored file has no holes")
 	}
+	alone(t, nil, 0, "sound headers", "archive", "check", target) // it withdraws the fault
 	_, listed, _ := strings.Cut(alone(t, nil, 0, "DISK: 96", "archive", "list", target), "\nbackup")
 	at := strings.Join(strings.Fields(listed)[:3], " ")
 	alone(t, nil, 1, "--force overwrites it", "restore", target, out, "--at", at)

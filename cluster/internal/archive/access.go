@@ -35,6 +35,7 @@ const (
 	Off      Action = "off" // without a target: all of them
 	Wait     Action = "wait"
 	Drain    Action = "drain"     // Wait for the writes that this member has
+	Learn    Action = "learn"     // list the target, because archive check has stored its result
 	HandOver Action = "hand-over" // the member Successor may fetch the settings and the Access
 )
 
@@ -46,14 +47,15 @@ const Job job.Kind[Order, Stored] = "archive"
 
 // Order has the arguments of Job.
 type Order struct {
-	Action     Action        `json:"action"`
-	Target     string        `json:"target,omitempty"`
-	AccessFile string        `json:"access,omitempty"` // "": the Access is zero
-	Policy     Policy        `json:"policy,omitzero"`
-	Interval   time.Duration `json:"interval,omitempty"`
-	Successor  string        `json:"successor,omitempty"`
-	Plain      bool          `json:"plain,omitempty"` // the user has asked for no encryption
-	Force      bool          `json:"force,omitempty"` // all of Choices
+	Action     Action         `json:"action"`
+	Target     string         `json:"target,omitempty"`
+	AccessFile string         `json:"access,omitempty"` // "": the Access is zero
+	Policy     Policy         `json:"policy,omitzero"`
+	Interval   time.Duration  `json:"interval,omitempty"`
+	MaxAge     *time.Duration `json:"max_age,omitempty"` // of a backup; nil: it stays as it is
+	Successor  string         `json:"successor,omitempty"`
+	Plain      bool           `json:"plain,omitempty"` // the user has asked for no encryption
+	Force      bool           `json:"force,omitempty"` // all of Choices
 	Choices
 }
 
@@ -70,5 +72,6 @@ type Stored struct {
 	Time  time.Time `json:"time"`
 	Bytes int64     `json:"bytes"`           // that the order has uploaded
 	Full  string    `json:"full,omitempty"`  // why a backup has all blocks; "": it has the changes
+	Lost  string    `json:"lost,omitempty"`  // of Learn: what the target has lost
 	Stale string    `json:"stale,omitempty"` // why the moment can lack writes of the primary
 }

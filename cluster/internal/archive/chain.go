@@ -19,6 +19,8 @@ type Chain struct {
 	states    map[string]*state
 	order     []*state          // those with a log or an image, oldest first
 	summaries map[*entry]Header // see summary
+	reported  []string          // the faults that the target names
+	faults    faultSet          // that are known; nil: Faults has not read them yet
 }
 
 // state is one content of the device. A log, an image, or both lead to it.
@@ -38,7 +40,7 @@ func (s *state) entry() *entry {
 }
 
 func (c *Chain) add(e *entry) {
-	if c.entries = append(c.entries, e); e.Kind == Note || e.Kind == Notice {
+	if c.entries = append(c.entries, e); e.Kind == Note || e.Kind == Notice || e.Kind == Faults {
 		return
 	}
 	s := c.states[e.State]

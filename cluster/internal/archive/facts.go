@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"mars/internal/format/extent"
 	"mars/internal/sys/lists"
 	"mars/logfile"
 )
@@ -72,4 +73,20 @@ func (a *Archive) findMark(ctx context.Context, name string, chains []*Chain) (a
 		err = fmt.Errorf("the archive has no mark %s; %s", name, nearest(chains, time.Time{}))
 	}
 	return at, agreeing, err
+}
+
+// MissingMarks returns the marks of continuous archives that no chain leads through. It leaves out those from before the
+// first moment of their archive, and after its last one.
+func (a *Archive) MissingMarks(ctx context.Context) (names []string) {
+	for _, n := range a.allFacts(ctx) {
+		for name, text := range n.facts.Marks {
+			at, _ := logfile.ParsePosition(text) // the zero position lies before all others
+			if n.facts.Policy.Keep > 0 && len(n.order) > 0 && extent.After(at, n.order[0].entry().At) && extent.After(n.order[len(n.order)-1].entry().At, at) &&
+				!slices.ContainsFunc(a.Chains, func(c *Chain) bool { return c.Has(text) }) {
+				names = append(names, name)
+			}
+		}
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
 }

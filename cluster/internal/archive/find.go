@@ -3,7 +3,6 @@ package archive
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -28,6 +27,8 @@ type Place struct {
 	next  *entry // a log after state; nil: none
 	count int    // how many records of that log belong to the moment
 	recipe
+	search *search
+	fault  error // why only Salvage and View can use it; nil: none is known
 }
 
 func (c *Chain) placeOf(s *state) *Place {
@@ -45,60 +46,148 @@ func (p *Place) recordsOf(o *object) []Record {
 	return o.records
 }
 
-// Find returns the place of a moment; with the zero Moment the newest one. branch, unless it is empty, is a chain or the
-// host that has written it. An error names the nearest moments.
+// Query describes the moment that Search looks for.
+type Query struct {
+	timeline.Moment              // zero: the newest one
+	Branch          string       // a chain, or the host that has written it; "": all
+	First           string       // the chain that decides what the moment means; "": all of the branch
+	Earlier         bool         // a time after a backup, or after the end of the archive, means the last moment before it
+	Damaged         bool         // a moment with lost objects counts, if it has no sound source
+	Warn            func(string) // gets what the user of the moment has to know, also during its restore; can be nil
+}
+
+// Find is Search for an exact and complete moment.
 func (a *Archive) Find(ctx context.Context, m timeline.Moment, branch string) (*Place, error) {
-	chains := lists.Filter(a.Chains, func(c *Chain) bool { return len(c.order) > 0 && (branch == "" || branch == c.Name || branch == c.Host) })
-	switch {
-	case !a.key.decrypts():
+	return a.Search(ctx, Query{Moment: m, Branch: branch})
+}
+
+// Search returns the place of a moment. An error names the nearest moments.
+func (a *Archive) Search(ctx context.Context, q Query) (*Place, error) {
+	if !a.key.decrypts() {
 		return nil, ErrWriterKey
-	case len(chains) == 0 && branch != "":
-		return nil, fmt.Errorf("%s has no branch %s", a.Resource(), branch)
-	case len(chains) == 0:
-		return nil, fmt.Errorf("the first image of %s is not complete", a.Resource())
+	}
+	s := &search{Query: q, faults: make(faultSet)}
+	s.chains = lists.Filter(a.Chains, func(c *Chain) bool { return len(c.order) > 0 && onBranch(c.Name, q.Branch) })
+	if err := s.locate(ctx, a); err != nil {
+		return nil, err
+	}
+	p, err := s.choose(ctx)
+	if isFault(err) && q.Damaged {
+		if err = s.found[0].loadRemains(ctx, err); err == nil {
+			p = s.adopt(ctx, s.found[0])
+		}
+	}
+	if err != nil {
+		return nil, s.withNearest(ctx, err, s.found[0].Time)
+	}
+	return p, nil
+}
+
+// locate finds the places that the moment means.
+func (s *search) locate(ctx context.Context, a *Archive) (err error) {
+	m, chains := s.Moment, lists.Filter(s.chains, func(c *Chain) bool { return onBranch(c.Name, s.First) })
+	if len(chains) == 0 {
+		return s.locateParts(a)
+	}
+	if m.Mark != "" {
+		if m.At, chains, err = a.findMark(ctx, m.Mark, chains); err != nil {
+			return err
+		}
 	}
 	var found []*Place
-	var failed error
-	if m.Mark != "" {
-		m.At, chains, failed = a.findMark(ctx, m.Mark, chains)
-	}
+	var unread []unreadLog
 	for _, c := range chains {
-		places, err := c.find(ctx, m)
-		found, failed = append(found, places...), cmp.Or(failed, err)
-	}
-	if failed != nil {
-		return nil, failed // the chain can have another branch
+		places, logs, err := c.find(ctx, m)
+		if found, unread = append(found, places...), append(unread, logs...); err != nil {
+			return err
+		}
 	}
 	if m.IsZero() {
 		found = newest(found)
 	} else if found == nil {
 		found = listedAt(chains, m.Time)
 	}
-	if err := checkUnique(found, m); err != nil {
-		return nil, err
+	for _, log := range unread { // unless another source shows its position, it can be on another branch
+		agrees := func(p *Place) bool {
+			return p.Chain == log.log.chain || log.passes(p.At) || log.parent.entry().At == p.At
+		}
+		if s.faults.add(log.err); !slices.ContainsFunc(found, agrees) {
+			return s.withNearest(ctx, log.err, log.log.Time)
+		}
 	}
-	for _, p := range slices.Backward(found) {
-		err := p.load(ctx)
-		if failed = cmp.Or(failed, err); err == nil {
-			return p, nil
+	if found == nil && s.Earlier {
+		if found = lastBefore(chains, m.Time); found != nil {
+			s.warn("the target has no moment of %s; the last one before it lacks any writes after %s", m.Text(), timeline.ExactText(found[0].Time.Local()))
 		}
 	}
 	if found == nil {
-		failed = fmt.Errorf("the archive does not have %s", m.Text())
+		err = fmt.Errorf("the archive does not have %s", m.Text())
 		if missing := cmp.Or(lists.Map(chains, (*Chain).Missing)...); missing != nil {
-			failed = fmt.Errorf("%v, and %w", failed, missing)
+			err = fmt.Errorf("%v, and %w", err, missing)
+		}
+		return s.withNearest(ctx, err, m.Time)
+	}
+	s.found, err = found, checkUnique(found, m)
+	slices.Reverse(s.found)
+	return err
+}
+
+// locateParts is locate for a branch without any image.
+func (s *search) locateParts(a *Archive) error {
+	branch := cmp.Or(s.First, s.Branch)
+	for _, c := range a.Chains {
+		if p := c.headless(); p != nil && onBranch(c.Name, branch) && (s.IsZero() || s.At == p.At) && s.Damaged {
+			s.found = []*Place{p}
+			return nil
 		}
 	}
-	return nil, fmt.Errorf("%w; %s", failed, nearest(chains, m.Time))
+	if branch != "" {
+		return fmt.Errorf("%s has no branch %s", a.Resource(), branch)
+	}
+	return fmt.Errorf("the first image of %s is not complete; restore --salvage gives its parts", a.Resource())
+}
+
+// lastBefore returns the newest places before a time, if they are backups or the target ends there. In a gap of a continuous
+// archive it returns none, because writes are known to be missing.
+func lastBefore(chains []*Chain, at time.Time) []*Place {
+	var ends []*Place
+	goesOn := false
+	for _, c := range chains {
+		var last *state
+		for _, s := range c.order {
+			if s.entry().Time.After(at) {
+				goesOn = true
+			} else {
+				last = s
+			}
+		}
+		if last != nil {
+			ends = append(ends, c.placeOf(last))
+		}
+	}
+	if ends == nil {
+		return nil
+	}
+	if ends = newest(ends); goesOn && !slices.ContainsFunc(ends, func(p *Place) bool { return p.state.entry().Kind == Backup }) {
+		return nil
+	}
+	return ends
+}
+
+// unreadLog is a state whose log has a moment, and is faulty.
+type unreadLog struct {
+	*state
+	err error
 }
 
 // find returns the places that a moment can mean in the chain.
-func (c *Chain) find(ctx context.Context, m timeline.Moment) (found []*Place, err error) {
+func (c *Chain) find(ctx context.Context, m timeline.Moment) (found []*Place, unread []unreadLog, _ error) {
 	if m.IsZero() {
-		return []*Place{c.placeOf(c.order[len(c.order)-1])}, nil
+		return []*Place{c.placeOf(c.order[len(c.order)-1])}, nil, nil
 	}
 	for _, s := range c.order {
 		var p *Place
+		var err error
 		switch byTime := m.At.Log.IsZero(); {
 		case byTime && s.parent != nil && !s.parent.entry().Time.After(m.Time) && s.log.Time.After(m.Time):
 			p, err = c.walk(ctx, s, func(r Record) bool { return r.Time <= m.Time.UnixMicro() })
@@ -112,12 +201,16 @@ func (c *Chain) find(ctx context.Context, m timeline.Moment) (found []*Place, er
 		default:
 			continue
 		}
-		if err != nil {
-			return nil, err
+		switch {
+		case err == nil:
+			found = append(found, p)
+		case isFault(err):
+			unread = append(unread, unreadLog{s, err})
+		default:
+			return nil, nil, err
 		}
-		found = append(found, p)
 	}
-	return found, nil
+	return found, unread, nil
 }
 
 // Has reports whether the chain leads through a position.
@@ -159,6 +252,11 @@ func listedAt(chains []*Chain, at time.Time) (found []*Place) {
 					found = append(found, c.placeOf(c.states[n.State]))
 					break
 				}
+			}
+		}
+		for _, s := range c.order { // a fault can end a span anywhere
+			if found == nil && s.entry().Time.Equal(at) {
+				found = append(found, c.placeOf(s))
 			}
 		}
 	}
@@ -219,45 +317,4 @@ func nearest(chains []*Chain, at time.Time) string {
 		return fmt.Sprintf("the nearest moment is '%s'", timeline.ExactText(before.Local()))
 	}
 	return fmt.Sprintf("the nearest moments are '%s' and '%s'", timeline.ExactText(before.Local()), timeline.ExactText(after.Local()))
-}
-
-// load finds the objects and the layout of the place.
-func (p *Place) load(ctx context.Context) (err error) {
-	if p.recipe, err = p.Chain.recipe(ctx, p.state.entry().State); err != nil {
-		return err
-	}
-	if p.next != nil {
-		p.logs = append(p.logs, p.next)
-	}
-	last := p.images[len(p.images)-1]
-	if len(p.logs) > 0 {
-		if last, err = p.logs[len(p.logs)-1].open(ctx); err != nil {
-			return err
-		}
-	}
-	p.Layout, p.BlockSizes = last.layout, last.BlockSizes
-	return nil
-}
-
-// Warnings returns what the user of the moment has to know.
-func (p *Place) Warnings(ctx context.Context) (list []string) {
-	facts, factsErr := p.Chain.Facts(ctx)
-	expired, _, err := p.Chain.notices(ctx)
-	if err := errors.Join(factsErr, err); err != nil {
-		list = append(list, err.Error())
-	}
-	for _, span := range facts.Discarded {
-		if p.Time.After(span[0]) && !p.Time.After(span[1]) {
-			list = append(list, "this moment is on a discarded branch: the resource has given up these writes after "+
-				timeline.ExactText(span[0].Local()))
-		}
-	}
-	if !p.Time.After(facts.Differed) {
-		list = append(list, fmt.Sprintf("verify has found the copy of %s different, so moments up to %s can have wrong blocks",
-			p.Chain.Host, timeline.TimeText(facts.Differed.Local())))
-	}
-	if slices.ContainsFunc(p.all(), func(e *entry) bool { return !expired[e.noticeKey()].IsZero() }) {
-		list = append(list, "this moment has expired, and can be deleted at any time")
-	}
-	return list
 }

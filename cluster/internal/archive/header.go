@@ -39,6 +39,7 @@ type Header struct {
 	Gap        string           `json:"gap,omitempty"`         // why no log leads to an image
 	Facts      *Facts           `json:"facts,omitempty"`       // of a note
 	Expired    []string         `json:"expired,omitempty"`     // of a notice: STATE.KIND of the objects
+	Faulty     []string         `json:"faulty,omitempty"`      // of the kind Faults: the names of the objects
 }
 
 // Volumes returns a hash of the layout and the block sizes.
@@ -75,6 +76,14 @@ type Facts struct {
 	Former []string `json:"former,omitempty"`
 	// Differed is the time at which the writer's copy was last known to be wrong. Earlier images can have wrong blocks.
 	Differed time.Time `json:"differed,omitzero"`
+	// Outdated is the ID up to which states can lack a change that the disk has got outside of the log.
+	Outdated string `json:"outdated,omitempty"`
+	// Resource tells the resource from an earlier one of its name, whose positions have other content; 0: it is not known.
+	Resource int64 `json:"resource,omitempty"`
+}
+
+func (f Facts) sameResource(other Facts) bool {
+	return f.Resource == other.Resource || f.Resource == 0 || other.Resource == 0
 }
 
 // validate returns the layout of a header that a reader can use for an object whose blobs have so many bytes.
@@ -91,7 +100,7 @@ func (h *Header) validate(kind Kind, bytes int64) (volume.Layout, error) {
 	if rest != 0 || bytes > maxObject {
 		return nil, fmt.Errorf("has %d bytes after its header instead of %d", bytes, bytes-rest)
 	}
-	if kind == Notice || kind == Index || kind == Note && h.Facts != nil {
+	if kind == Notice || kind == Faults || kind == Index || kind == Note && h.Facts != nil {
 		return nil, nil
 	}
 	layout, err := volume.Parse(h.Layout)

@@ -28,6 +28,7 @@ const (
 	Index  Kind = "index"  // names a group of parts
 	Note   Kind = "note"   // the newest one has the Facts of its chain
 	Notice Kind = "notice" // announces the deletion of objects
+	Faults Kind = "faults" // the newest one names the objects that are missing or damaged
 )
 
 func (k Kind) isImage() bool { return k == Backup || k == Day || k == Step }
@@ -85,7 +86,7 @@ func parseName(text string) (n Name, ok bool) {
 	n.Time, _ = time.Parse(timeLayout, f[3]+"."+f[4]) // the comparison below finds all errors
 	n.At.Log, _ = logfile.ParseName(f[5])
 	n.At.Offset, _ = strconv.ParseInt(f[6], 10, 64)
-	known := slices.Contains([]Kind{Log, Backup, Day, Step, Note, Notice}, n.Kind) && n.Parent < n.State
+	known := slices.Contains([]Kind{Log, Backup, Day, Step, Note, Notice, Faults}, n.Kind) && n.Parent < n.State
 	return n, n.String() == text && (known || n.Kind.isPart())
 }
 

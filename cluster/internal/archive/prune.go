@@ -67,7 +67,9 @@ func (a *Archive) Prune(ctx context.Context, o Pruning) (result Pruned, err erro
 		ends = newest(ends)
 	}
 	for _, end := range ends { // nothing expires in favour of a moment that cannot be restored
-		if err := end.load(ctx); err != nil {
+		id := end.state.entry().State
+		_, err := end.Chain.recipe(ctx, id)
+		if err := cmp.Or(err, end.Chain.CheckSound(ctx, id)); err != nil {
 			return result, err
 		}
 	}
@@ -160,7 +162,7 @@ func (p *pruner) choose(facts Facts, hasNewest bool) {
 	}
 	p.keepUnfinished()
 	if len(p.needed) > 0 || live {
-		p.needed[p.note()] = true
+		p.needed[p.note()], p.needed[p.report()] = true, true
 	}
 }
 
@@ -233,7 +235,7 @@ func (p *pruner) run(ctx context.Context, facts Facts, hasNewest bool) error {
 	}
 	expired := lists.Filter(p.entries, func(e *entry) bool { return !p.needed[e] && e.Kind != Notice })
 	// Children go before their parents, so that each object that stays after an interruption has all that it needs.
-	rank := map[Kind]int{Index: 1, Part: 2, Note: 3}
+	rank := map[Kind]int{Index: 1, Part: 2, Faults: 3, Note: 4}
 	slices.Reverse(expired)
 	slices.SortStableFunc(expired, func(x, y *entry) int { return rank[x.Kind] - rank[y.Kind] })
 	waiting := make(map[string]bool)

@@ -2,11 +2,7 @@ package archive
 
 import (
 	"context"
-	"errors"
-	"fmt"
 	"io"
-
-	"mars/internal/format/timeline"
 )
 
 // Disk gets the content of one volume. Reads can run beside writes.
@@ -32,46 +28,58 @@ type loaded struct {
 }
 
 // Restore writes the moment to the disks of its volumes, whatever they contain. The caller syncs them. With resumed it
-// fetches only the parts of images that the disks lack.
+// fetches only the parts of images that the disks lack. After a faulty object it goes on with another source, if there is one.
 func (p *Place) Restore(ctx context.Context, disks map[string]Disk, resumed bool, progress Progress) error {
-	r := restorer{p, disks, resumed}
-	base := p.images[0].layout.Size()
-	if err := r.write(base, max(0, p.Layout.Size()-base), nil); err != nil { // a device grows by zeroes
-		return err
+	if p.fault != nil {
+		return p.fault
 	}
-	done, total := int64(0), storedBytes(p.all())
-	layers := [][]*entry{p.all()}
-	if resumed { // only the parts of one image, which do not overlap, are compared with the disks while others are written
-		layers = append(p.parts[:len(p.parts):len(p.parts)], p.logs)
+	for r := (restorer{p, disks, resumed}); ; r.resumed = true {
+		fault := r.run(ctx, progress)
+		if !p.search.faults.add(fault) {
+			return fault
+		}
+		next, err := p.search.choose(ctx)
+		if err != nil && !isFault(err) {
+			return err
+		} else if err != nil || !next.Layout.Same(p.Layout) {
+			return p.search.withNearest(ctx, fault, p.Time)
+		}
+		p.search.warn("%v; the restore goes on with other objects", fault)
+		p.Chain, p.state, p.next, p.count, p.recipe = next.Chain, next.state, next.next, next.count, next.recipe
 	}
-	for _, layer := range layers {
-		next := layer
-		err := inOrder(ctx, layer, dataAhead, r.fetch, func(o loaded) error {
-			done, next = done+o.stored.Size, next[1:]
+}
+
+func (r *restorer) run(ctx context.Context, progress Progress) error {
+	layers, done, total := [][]*entry{r.all()}, int64(0), storedBytes(r.all())
+	if r.resumed {
+		layers = layersOf(layers[0])
+	}
+	err := r.zeroGrowth(r.images[0])
+	for i := 0; i < len(layers) && err == nil; i++ {
+		err = inOrder(ctx, layers[i], dataAhead, r.fetch, func(o loaded) error {
+			done += o.stored.Size
 			defer progress(done, total)
 			return r.apply(o)
 		})
-		if _, faulty := errors.AsType[*ObjectError](err); faulty {
-			return p.withNearest(err, next[0])
-		} else if err != nil {
-			return err
-		}
 	}
-	return nil
+	return err
 }
 
-// withNearest adds the last moment that does not need a faulty object to its error.
-func (p *Place) withNearest(err error, faulty *entry) error {
-	var last *entry
-	for _, s := range p.Chain.order {
-		if s.entry().State < faulty.State {
-			last = s.entry()
+// zeroGrowth clears the part by which the device has grown since its base.
+func (r *restorer) zeroGrowth(base *object) error {
+	return r.write(base.layout.Size(), max(0, r.Layout.Size()-base.layout.Size()), nil)
+}
+
+// layersOf splits a list between images. Only the parts of one image, which do not overlap, may be compared with the disks
+// while others are written.
+func layersOf(list []*entry) (layers [][]*entry) {
+	for i, e := range list {
+		if i == 0 || e.Kind != Log && e.State != list[i-1].State {
+			layers = append(layers, nil)
 		}
+		layers[len(layers)-1] = append(layers[len(layers)-1], e)
 	}
-	if last == nil {
-		return err
-	}
-	return fmt.Errorf("%w; the nearest moment before it is %v (%s)", err, last.At, timeline.ExactText(last.Time.Local()))
+	return layers
 }
 
 func (r *restorer) fetch(e *entry, ctx context.Context) (l loaded, err error) {

@@ -31,8 +31,11 @@ type runKey struct {
 	first  int // frame
 }
 
-// View reads the maps of the logs of the moment, and no data yet.
+// View reads the maps of the logs of the moment, and no data yet. A read that needs a lost part fails.
 func (p *Place) View(ctx context.Context) (*View, error) {
+	if !p.complete {
+		return nil, p.fault
+	}
 	v := &View{place: p, writes: extent.NewIndex(p.At, extent.Limits{})}
 	v.maps.entries, _ = simplelru.NewLRU(cachedMaps, nil) // the sizes are positive
 	v.runs.entries, _ = simplelru.NewLRU(cachedRuns, nil)

@@ -69,9 +69,14 @@ func (f modelFS) OpenFile(name string, flag int, perm fs.FileMode) (vfs.File, er
 
 func drawSetArchive(d drawer) string {
 	if n := d.nodeWith((*node).archives); n != "" && d.rng.IntN(4) > 0 {
-		return d.pick("store away", "store full", "store flaky", "store sound", n+": archive wait r") + "\n" + d.write()
+		return d.pick("store away", "store full", "store flaky", "store sound", n+": archive wait r", drawSpoil(d, archiveTarget)) + "\n" + d.write()
 	}
 	return d.member() + ": set-archive r " + d.pick(archiveTarget+" 7d --interval=1s", archiveTarget+" 7d", "off")
+}
+
+func drawBackup(d drawer) string {
+	backup := d.member() + ": backup r " + backupTarget
+	return d.pick(backup, backup, joinSteps(backup, drawSpoil(d, backupTarget), d.write(), backup))
 }
 
 func (n *node) archives() bool { return schema.Archived.Of(res, n.name).Get(n.snapshot()).Keep > 0 }
@@ -87,7 +92,7 @@ var reportedPosition = regexp.MustCompile(`has r (?:at|up to) (log-\S+,\d+),`)
 
 // noteStored: backup and archive wait have stored the present, unless they warn.
 func noteStored(m *model, c *command) {
-	if c.has("prune") {
+	if c.has("prune") || c.has("check") {
 		return
 	}
 	s := storedMoment{archiveTarget, reportedPosition.FindStringSubmatch(c.text)[1], c.on.name, m.versions[c.common:], c.began}
@@ -137,6 +142,9 @@ func (m *model) restore(a *archive.Archive, moment, branch string, versions []*v
 		disks[v.Name] = memoryDisk(bytes.Repeat([]byte{1}, int(v.Size)))
 	}
 	err = p.Restore(context.Background(), disks, false, func(_, _ int64) {})
+	if err != nil && len(m.spoiled) > 0 {
+		return err
+	}
 	have := state{p.Layout, make([]byte, p.Layout.Size())}
 	for piece := range p.Layout.Pieces(0, p.Layout.Size()) {
 		if !piece.Hole {
@@ -186,8 +194,9 @@ func (m *model) checkArchives() {
 		}
 	}
 	for _, target := range []string{archiveTarget, backupTarget} {
+		m.checkOffers(target)
 		a := m.openTarget(target)
-		if a != nil {
+		if a != nil && !slices.Contains(m.spoiled, target) {
 			a.Check(context.Background(), false, func(_, _ int64) {}, func(err error) { m.w.violation("P24", "%v", err) })
 		}
 		promised := slices.DeleteFunc(slices.Clone(m.stored), func(s storedMoment) bool {

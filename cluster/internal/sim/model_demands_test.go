@@ -9,7 +9,7 @@ import (
 )
 
 // momentDemands are the keys of model.demanded that are no commands.
-var momentDemands = []string{"restore", "kept moment", "expired moment", "pruned moment"}
+var momentDemands = []string{"restore", "offered moment", "kept moment", "expired moment", "pruned moment"}
 
 func notDemanded(names []string, demanded map[string]int) []string {
 	return slices.DeleteFunc(slices.Clone(names), func(name string) bool { return demanded[name] > 0 })

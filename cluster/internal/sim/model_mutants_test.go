@@ -106,6 +106,7 @@ func TestModelMutants(t *testing.T) {
 		"moment, an old present":   {"b: set-retention r 1h;a: mark r m;write r 0 1;heal;b: snapshot r s", instead("snapshot", "snapshot r s --at m", -1)},
 		"retention, a time":        {"a: set-retention r 1h;note @t;write r 0 1;a: cron;sleep 8s", instead("cron", "set-retention r 2s --force", -1)},
 		"retention, a mark":        {past + "a: cron", instead("cron", "mark r m1 --delete", -1)},
+		"P24, a blind check":       {"a: backup r /server/backup;spoil /server/backup flip 1", instead("archive", nothing, adm.ExitDone)},
 		"P24, no moment stays":     {backups + "sleep 2s;a: archive prune /server/backup 1s --force", emptiesTarget},
 		"P24, an early expiry":     {backups + "a: archive prune /server/backup 1h --force", instead("archive", "archive prune /server/backup 1s --force", -1)},
 	} {

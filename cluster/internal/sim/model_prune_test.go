@@ -14,7 +14,7 @@ import (
 
 // listedMoments returns the ends of the spans of a target, and the marks and noted times that it lists.
 func (m *model) listedMoments(a *archive.Archive, target string) (list []storedMoment) {
-	if a == nil {
+	if a == nil || slices.Contains(m.spoiled, target) { // checkOffers judges a target with damage
 		return nil
 	}
 	for _, s := range a.Spans() {
@@ -58,7 +58,7 @@ func (m *model) notePruned(c *command) {
 	target, before := c.args[2], len(m.stored)
 	span, _ := time.ParseDuration(c.args[3])
 	m.stored = slices.DeleteFunc(m.stored, func(s storedMoment) bool { return s.target == target && s.at <= m.w.now()-span })
-	if len(m.stored) == before || m.mendServer != nil {
+	if len(m.stored) == before || m.mendServer != nil || slices.Contains(m.spoiled, target) {
 		return
 	}
 	if m.demanded["pruned moment"] += before - len(m.stored); m.listedMoments(m.openTarget(target), target) == nil {

@@ -127,6 +127,8 @@ func (m *model) perform(line string) {
 		m.corrupt(on(1), number(2))
 	case "store":
 		m.setServerFault(f[1])
+	case "spoil":
+		m.spoil(f[1], f[2], number(3))
 	case "restore":
 		m.mustRestore(f[1])
 	case "heal":

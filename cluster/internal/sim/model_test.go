@@ -37,6 +37,7 @@ type model struct {
 	server     *crashfs.FS // has the targets
 	mendServer func()
 	stored     []storedMoment
+	spoiled    []string // targets with a lost or damaged object
 	mendNet    []func()
 	faults     int // that steps have begun
 	counter    int // makes names and data unique

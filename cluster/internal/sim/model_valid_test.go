@@ -154,8 +154,8 @@ func canSetRetention(m *model, c *command) bool {
 }
 
 func canUseArchive(m *model, c *command) bool {
-	if c.has("prune") {
-		return m.openTarget(c.args[2]) != nil
+	if c.has("prune") || c.has("check") {
+		return m.openTarget(c.args[2]) != nil && !slices.Contains(m.spoiled, c.args[2])
 	}
 	return byMember(m, c) && c.on.archives() && !m.differs(c.on)
 }

@@ -76,7 +76,7 @@ func init() { // the functions refer to the table
 		"clone":           {weight: 4, draw: drawClone}, // judge checks it after each exit code
 
 		"set-archive": {weight: 8, draw: drawSetArchive, inSteps: true},
-		"backup":      {weight: 5, draw: func(d drawer) string { return d.member() + ": backup r " + backupTarget }, done: noteStored},
+		"backup":      {weight: 5, draw: drawBackup, done: noteStored},
 		"archive":     {weight: 4, draw: drawPrune, begin: beginPrune, done: noteStored}, // drawSetArchive draws archive wait
 
 		"set-sync-mode": {weight: 2, draw: func(d drawer) string {

@@ -10,6 +10,8 @@ var (
 	Archiving = ofHost("actual-H/archives", text, marsd, Ours, "H can write archives while this link equals `buildtag`")
 	Archives  = ofMember("resource-R/local-H/archives", file, marsd, 0,
 		"the targets of H, and how far each is written ([ARCHIVE-FORMAT](ARCHIVE-FORMAT.md))")
+	ArchivesCompared = ofMember("resource-R/actual-H/archives-compared", jsonType[ArchiveComparison]("JSON object"), marsd, Ours,
+		"whether the archive and the last backup of H equal its disk, after the verify with this token")
 	FeedSupport = ofHost("local-H/can-feed", text, marsd, 0, "the `buildtag` of the last marsd that could take the data of a restore here")
 	Feed        = ofMember("resource-R/actual-H/feed", jsonType[FeedState]("JSON object"), marsd, Ours,
 		"`restore --as` runs on H with this token of `incomplete`, and sends the data to this socket")
@@ -37,5 +39,16 @@ type ArchiveState struct {
 	Current   bool        `json:"current,omitempty"`   // the resource has no later write
 	Gap       string      `json:"gap,omitempty"`       // why moments before From are missing, unless that is usual
 	Successor string      `json:"successor,omitempty"` // the new replica of a move, which may continue the archive
-	Problem   string      `json:"problem,omitempty"`
+	Problem   string      `json:"problem,omitempty"`   // of a backup: why the last one is not sound
+
+	MaxAge     int64 `json:"max_age,omitempty"`    // seconds after which the next backup is overdue; 0: never
+	Comparable bool  `json:"comparable,omitempty"` // the member answers a verify with an ArchiveComparison
+}
+
+// ArchiveComparison tells whether the targets of a member equal its disk.
+type ArchiveComparison struct {
+	Order   VerifyToken   `json:"order"`
+	Running bool          `json:"running,omitempty"`
+	Archive VerifyOutcome `json:"archive,omitempty"`
+	Backup  VerifyOutcome `json:"backup,omitempty"`
 }

@@ -24,6 +24,7 @@ const (
 	WouldLoseData Code = "would-lose-data"
 	Different     Code = "different"
 	Incomplete    Code = "incomplete"
+	Salvaged      Code = "salvaged"
 	NoSpace       Code = "no-space"
 	Invalid       Code = "invalid"
 	Failed        Code = "failed"

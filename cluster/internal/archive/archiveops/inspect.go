@@ -75,7 +75,13 @@ func List(ctx context.Context, s *control.Session, src Source) ([]Listing, error
 				}
 			}
 		}
-		for _, span := range a.Spans() {
+		spans, err := a.SoundSpans(ctx)
+		if err != nil {
+			return err
+		} else if !slices.EqualFunc(spans, a.Spans(), func(x, y archive.Span) bool { return x.From == y.From && x.To == y.To }) {
+			s.Warn("moments of %s with missing or damaged objects are left out; marsadm archive check names the objects", a.Resource())
+		}
+		for _, span := range spans {
 			report, err := reportSpan(ctx, span, facts[span.Chain])
 			l.Spans, failed = append(l.Spans, report), cmp.Or(failed, err)
 		}
@@ -97,37 +103,6 @@ func reportSpan(ctx context.Context, span archive.Span, facts archive.Facts) (Sp
 		}
 	}
 	return r, err
-}
-
-// maxReported is how many faults of one resource Check names.
-const maxReported = 100
-
-// Check returns an error for each object that is missing, damaged or foreign. With read it reads all data.
-func Check(ctx context.Context, s *control.Session, src Source, read bool) error {
-	return src.each(ctx, s, false, func(a *archive.Archive) error {
-		progress, done := s.Progress(a.Resource() + " is checked")
-		var faults []error
-		count := 0
-		checked, err := a.Check(ctx, read, progress, func(fault error) {
-			if count++; count <= maxReported {
-				faults = append(faults, fault)
-			}
-		})
-		switch done(); {
-		case err != nil || count > 0:
-			const hint = "repeat backup or set-archive once with --force, so that new moments need no old object. " +
-				"The faults stay until their moments are pruned"
-			return refusal.Join(append(faults, cmp.Or(err, refusal.New(hint,
-				"%s has %d faults in %d objects", a.Resource(), count, checked.Objects))))
-		case len(a.Spans()) == 0:
-			return refusal.New("", "%s has no complete moment", a.Resource())
-		case read:
-			s.Inform("%s: all %d objects are sound, %s", a.Resource(), checked.Objects, status.SizeText(checked.Bytes))
-		default:
-			s.Inform("%s: all %d objects are present and have sound headers; --read checks their data, too", a.Resource(), checked.Objects)
-		}
-		return nil
-	})
 }
 
 // Prune deletes the moments that have expired by the policies of their writers, or by another one.

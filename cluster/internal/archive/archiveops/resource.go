@@ -48,7 +48,7 @@ func lastingPath(path string) string {
 func (src Source) Continuing(o schema.CloneOrder) Source {
 	if r := o.Restore; src.Order("", "").Source == o.Source &&
 		src == (Source{Target: src.Target, Resource: r.Resource, Branch: r.Branch, At: o.Moment, StoredBefore: r.StoredBefore}) {
-		src.At, src.Branch = r.At, r.Chain
+		src.At, src.chain = r.At, r.Chain
 	}
 	return src
 }
@@ -79,7 +79,7 @@ func (src Source) Unfinished(s *control.Session) (schema.CloneOrder, error) {
 		if schema.OpenCount.Of(s.Res, primary).Get(s.Tree) > 0 || len(remote.Openings(s.Tree, s.Res)) > 0 {
 			return order, refusal.InUse.New("close it, and repeat the command", "the restore of %s is incomplete, and its device is in use", s.Res)
 		}
-		order = src.Order(meant.At, meant.Branch)
+		order = src.Order(meant.At, meant.chain)
 		order.Creator = m.Owner
 		batch := []change.Op{change.Set(schema.SyncMode.Of(s.Res).To(symlinktree.SyncMode{})), change.Set(schema.Incomplete.Of(s.Res).To(order))}
 		if err := s.Apply(batch); err != nil {

@@ -19,6 +19,8 @@ import (
 	"mars/cluster/internal/admin/refusal"
 	"mars/cluster/internal/archive"
 	"mars/cluster/internal/archive/store"
+	"mars/cluster/status"
+	"mars/internal/format/extent"
 	"mars/internal/format/volume"
 	"mars/internal/sys/lists"
 	"mars/internal/sys/vfs"
@@ -51,7 +53,7 @@ func resume(path string, src *Source, destination any) (m marker, resumed bool) 
 	command := fmt.Sprintf("%q %q %q %q %q %q", target, src.Resource, src.At, src.Branch, src.StoredBefore, destination)
 	text, _ := vfs.ReadFile(vfs.OS, path, maxSecretFile) // a marker that cannot be read does not count
 	if info, err := os.Stat(path); err == nil && time.Since(info.ModTime()) < markerLife && json.Unmarshal(text, &m) == nil && m.Command == command {
-		src.At, src.Branch, resumed = m.At, m.Branch, true
+		src.At, src.chain, resumed = m.At, m.Branch, true
 	}
 	return marker{Command: command, Owner: m.Owner, path: path}, resumed
 }
@@ -68,7 +70,8 @@ func (m marker) during(s *control.Session, p *archive.Place, restore func() erro
 	err := restore()
 	stop()
 	if _, faulty := errors.AsType[*archive.ObjectError](err); faulty {
-		return refusal.Failed.New("bring the object back and repeat the command, or restore another moment", "the restore is incomplete: %v", err)
+		return refusal.Failed.New("bring the object back and repeat the command, restore another moment, or get the rest with --salvage",
+			"the restore is incomplete: %v", err)
 	} else if err != nil {
 		return refusal.Failed.New("the same command continues it", "the restore is incomplete: %v", err)
 	}
@@ -146,25 +149,58 @@ func Restore(ctx context.Context, s *control.Session, src Source, words []string
 			}
 		}
 		m.Owner = identities()
-		if err := m.during(s, p, func() error { return writeDisks(ctx, s, p, disks, resumed) }); err != nil {
+		var missing extent.Ranges
+		if err := m.during(s, p, func() (err error) {
+			missing, err = writeDisks(ctx, s, p, disks, resumed, src.Salvage)
+			return err
+		}); err != nil {
 			return err
 		}
-		s.Reached(p.At.String())
-		s.Done("restored %s", Describe(s, p))
-		return nil
+		return reportRestore(s, p, paths, missing)
 	})
 }
 
-// writeDisks writes and syncs the disks, which are in the order of the volumes.
-func writeDisks(ctx context.Context, s *control.Session, p *archive.Place, disks []*disk, resumed bool) error {
+// reportRestore tells what the disks have. It returns an error if ranges are missing.
+func reportRestore(s *control.Session, p *archive.Place, paths map[string]string, missing extent.Ranges) error {
+	if s.Reached(p.At.String()); len(missing) == 0 {
+		s.Done("restored %s", Describe(s, p))
+	}
+	for _, v := range p.Layout.Volumes() {
+		if size := p.BlockSizes[v.Name]; size > DefaultBlockSize {
+			s.Done("%s needs blocks of %d bytes: run marsadm set-block-size %s %[2]d for its new resource",
+				paths[v.Name], size, volume.DeviceName("RES", v.Name))
+		}
+	}
+	if len(missing) == 0 {
+		return nil
+	}
+	for _, r := range missing {
+		for piece := range p.Layout.Pieces(r.Off, r.Len) {
+			s.Done("missing: offset %d, length %d in %s", piece.Off, piece.Len, paths[piece.Volume])
+		}
+	}
+	return refusal.Salvaged.New("these ranges can have zeroes or older data; check the file system before you use it",
+		"salvaged %s, but %s are missing", Describe(s, p), status.SizeText(missing.Bytes()))
+}
+
+// DefaultBlockSize is that of a resource without set-block-size.
+const DefaultBlockSize = 512
+
+// writeDisks writes and syncs the disks, which are in the order of the volumes. It returns the ranges that a salvage lacks.
+func writeDisks(ctx context.Context, s *control.Session, p *archive.Place, disks []*disk, resumed, salvage bool) (missing extent.Ranges, err error) {
 	byVolume := make(map[string]archive.Disk)
 	for i, v := range p.Layout.Volumes() {
 		byVolume[v.Name] = disks[i]
 	}
 	progress, done := s.Progress("the disks have the moment")
 	defer done()
-	if err := p.Restore(ctx, byVolume, resumed, progress); err != nil {
-		return err
+	if salvage {
+		missing, err = p.Salvage(ctx, byVolume, resumed, progress)
+	} else {
+		err = p.Restore(ctx, byVolume, resumed, progress)
 	}
-	return cmp.Or(lists.Map(disks, (*disk).finish)...)
+	if err != nil {
+		return nil, err
+	}
+	return missing, cmp.Or(lists.Map(disks, (*disk).finish)...)
 }

@@ -2,6 +2,7 @@ package archiveops
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"runtime/debug"
 	"strings"
@@ -19,10 +20,18 @@ type Source struct {
 	Target
 	Resource, Branch string
 	At, StoredBefore string
+	Salvage          bool // a moment with lost objects counts, too
+
+	chain string // in which an interrupted restore has found its moment
 }
 
 // each calls visit for each chosen resource. With single there has to be exactly one.
 func (src Source) each(ctx context.Context, s *control.Session, single bool, visit func(*archive.Archive) error) error {
+	return src.eachWithAccess(ctx, s, single, func(a *archive.Archive, _ string, _ archive.Access) error { return visit(a) })
+}
+
+// eachWithAccess is each, and passes the name of the target and the secrets that marsd may get.
+func (src Source) eachWithAccess(ctx context.Context, s *control.Session, single bool, visit func(*archive.Archive, string, archive.Access) error) error {
 	name, credentials, key, err := src.resolve(s)
 	if err != nil {
 		return err
@@ -55,7 +64,7 @@ func (src Source) each(ctx context.Context, s *control.Session, single bool, vis
 		} else if problem != "" {
 			s.Warn("moments are left out: %s", problem)
 		}
-		return visit(a)
+		return visit(a, name, archive.Access{Credentials: credentials, Key: key.WriterText()})
 	}))
 }
 
@@ -75,12 +84,12 @@ func (src Source) WithPlace(ctx context.Context, s *control.Session, use func(*a
 		return err
 	}
 	return src.each(ctx, s, true, func(a *archive.Archive) error {
-		p, err := a.Find(ctx, m, src.Branch)
-		if err != nil {
+		p, err := a.Search(ctx, archive.Query{Moment: m, Branch: src.Branch, First: src.chain, Earlier: true, Damaged: src.Salvage,
+			Warn: func(text string) { s.Warn("%s", text) }})
+		if _, faulty := errors.AsType[*archive.ObjectError](err); faulty && !src.Salvage {
+			return refusal.NotFound.New("--salvage gives what is left of the moment; marsadm archive list shows the other ones", "%v", err)
+		} else if err != nil {
 			return refusal.NotFound.New("marsadm archive list shows the moments; without --at, the newest one is taken", "%v", err)
-		}
-		for _, text := range p.Warnings(ctx) {
-			s.Warn("%s", text)
 		}
 		return use(p)
 	})

@@ -82,13 +82,14 @@ func timeText(s *control.Session, t time.Time) string {
 	return timeline.ExactText(t.In(s.Env.Now().Location()))
 }
 
-// Backup stores the present content of the resource.
-func Backup(ctx context.Context, s *control.Session, t Target) error {
+// Backup stores the present content of the resource. Unless maxAge is nil, it replaces the age at which a backup is overdue.
+func Backup(ctx context.Context, s *control.Session, t Target, maxAge *time.Duration) error {
 	name, access, err := t.forWriting(ctx, s)
 	if err := cmp.Or(err, pastrules.CheckPosition(s.Tree, s.Res, s.Host)); err != nil {
 		return err
 	}
-	stored, err := ask(ctx, s, name+" has the backup", archive.Order{Action: archive.BackUp, Target: name, Plain: t.NoEncryption, Choices: t.Choices}, access)
+	order := archive.Order{Action: archive.BackUp, Target: name, Plain: t.NoEncryption, Choices: t.Choices, MaxAge: maxAge}
+	stored, err := ask(ctx, s, name+" has the backup", order, access)
 	if err != nil {
 		return err
 	}

@@ -32,7 +32,8 @@ type Config struct {
 	Peer      func(name string) *transport.Peer // nil: it is not known
 	Turns     Turns
 	Poll      time.Duration
-	SecretDir string // gets the credentials and the writer key
+	ReadRate  func() int64 // bytes in a second that a comparison may read; 0: no limit
+	SecretDir string       // gets the credentials and the writer key
 }
 
 // Turns limits how many objects a node builds and uploads at a time. Each takes up to 40 MiB.
@@ -83,13 +84,18 @@ type Archiver struct {
 	demands    atomic.Int64
 	ending     atomic.Bool            // see End
 	successor  atomic.Pointer[string] // see archive.HandOver
+
+	comparing       Turns                  // one comparison with the disk runs at a time
+	pinned          atomic.Pointer[string] // the anchor that it reads
+	verifiedAtStart schema.VerifyToken
 }
 
 // New returns the Archiver of a resource. Close has to follow.
 func New(r *local.Replica, cfg Config) *Archiver {
-	a := &Archiver{r: r, cfg: cfg, orders: make(Turns, 1)}
+	a := &Archiver{r: r, cfg: cfg, orders: make(Turns, 1), comparing: make(Turns, 1)}
 	a.ctx, a.stop = context.WithCancel(context.Background())
 	a.loadTargets()
+	a.verifiedAtStart = a.verdict().Order
 	return a
 }
 
@@ -159,6 +165,7 @@ func (a *Archiver) Round() {
 	if f, eng := a.continuous.Load(), a.r.Engine(); f != nil && eng != nil {
 		f.noticeWrites(eng)
 	}
+	a.startComparison()
 	if a.ctx.Err() != nil || !wait.TrySend(a.orders) {
 		return
 	}

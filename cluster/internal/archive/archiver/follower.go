@@ -196,7 +196,7 @@ func (f *follower) storeWrites(ctx context.Context) (*collector, error) {
 		return nil, err
 	}
 	defer f.cfg.Turns.release()
-	c := f.newCollector()
+	c := f.newCollector(ctx)
 	err := cmp.Or(snapshot.MissingDir(f.cfg.Store), c.collect(ctx, func() bool { return f.imageDue(c) }))
 	switch {
 	case err != nil || c.cursor == f.Cursor:
@@ -252,7 +252,7 @@ var usualGaps = []string{gapFirst, timeline.GapRewind.String(), timeline.GapResi
 
 // bridge begins an image at the first usable point after a gap. A new archive begins at the newest point.
 func (f *follower) bridge(ctx context.Context, gap string) error {
-	line := f.timeline()
+	line := f.queue(ctx)
 	eng, err := f.cfg.Past.ConsistentEngine()
 	switch {
 	case line.Policy.Keep == 0:
@@ -338,7 +338,7 @@ func stampOf(t time.Time) symlinktree.Stamp {
 // show publishes the state. An idle archive keeps its link unchanged.
 func (f *follower) show() {
 	s := schema.ArchiveState{Target: f.Target, Keep: int64(f.Policy.Keep / time.Second), Daily: f.Policy.Daily, Lock: int64(f.Policy.Lock / time.Second),
-		Interval: int64(f.Interval / time.Second), Current: f.checkCurrent(), Oldest: stampOf(f.Oldest), To: stampOf(f.complete)}
+		Interval: int64(f.Interval / time.Second), Current: f.checkCurrent(), Oldest: stampOf(f.Oldest), To: stampOf(f.complete), Comparable: true}
 	p := &followerState{served: f.served, tip: f.Tip, text: f.describe(), hindered: f.problem != nil || f.Pending.Gap != ""}
 	if f.Tip.ID != "" {
 		s.From, s.At = stampOf(f.From), f.Cursor.At.String()
@@ -346,7 +346,7 @@ func (f *follower) show() {
 	if s.Current {
 		s.To, p.current = stampOf(f.Tip.Time), f.Cursor.At
 	}
-	if !f.older(f.From, min(day, f.Policy.Keep)) && f.Pending.Gap == "" {
+	if !f.older(timeline.Later(f.From, f.GapFound), min(day, f.Policy.Keep)) && f.Pending.Gap == "" {
 		s.Gap = f.Gap
 	}
 	if to := f.successor.Load(); to != nil {

@@ -112,6 +112,7 @@ func (w *writer) checkSource(s state) error {
 
 // complete notes that an image is stored.
 func (w *writer) complete(img image) {
+	w.completeDigests()
 	w.setPending(image{})
 	w.levels = append(levelsUpTo(w.levels, img.parent()), archive.Level{ID: img.ID, Bytes: img.Bytes})
 	if w.Step, w.Base, w.Listed = img, w.levels[0].Bytes, bytesOf(w.levels); img.Kind != archive.Step {

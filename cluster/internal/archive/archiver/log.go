@@ -33,9 +33,9 @@ type collector struct {
 // clockLead is by how much the clock of a primary may be ahead of this one.
 const clockLead = time.Hour
 
-func (w *writer) newCollector() *collector {
+func (w *writer) newCollector(ctx context.Context) *collector {
 	eng := w.r.Engine()
-	return &collector{line: w.timeline(), builder: archive.NewBuilder(w.key), state: w.Tip, cursor: w.Cursor,
+	return &collector{line: w.queue(ctx), builder: archive.NewBuilder(w.key), state: w.Tip, cursor: w.Cursor,
 		plain: eng != nil && device.LayoutOf(eng).IsPlain(), latest: w.cfg.Now().Add(clockLead)}
 }
 

@@ -1,6 +1,7 @@
 package archiver
 
 import (
+	"cmp"
 	"context"
 	"slices"
 
@@ -28,7 +29,7 @@ func (w *writer) forgetLosses(ctx context.Context, c *archive.Chain) error {
 			continue
 		}
 		losses, err := c.Losses(ctx, checked, w.plannedCovers(), bytesOf(levels) != w.Listed, w.Samples)
-		if err != nil {
+		if err := cmp.Or(err, c.AddFaults(ctx, losses...)); err != nil {
 			return err
 		} else if losses != nil {
 			warn(losses[0])

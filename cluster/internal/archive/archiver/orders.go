@@ -59,6 +59,9 @@ func (a *Archiver) carryOut(ctx context.Context, o archive.Order, progress func(
 	if err != nil {
 		return none, err
 	}
+	if o.Action == archive.Learn {
+		return a.learn(ctx, o.Target, file.Access)
+	}
 	progress("another backup of the resource runs")
 	if err := a.orders.take(ctx); err != nil {
 		return none, err
@@ -185,7 +188,7 @@ func (a *Archiver) switchOff(name string) (err error) {
 	if err := cmp.Or(a.saveTargets(chosen), err); err != nil {
 		return err
 	}
-	for _, link := range []*schema.Link[schema.ArchiveState]{a.link(), schema.BackedUp.Of(a.r.Res, a.r.Node)} {
+	for _, link := range []*schema.Link[schema.ArchiveState]{a.link(), a.backupLink()} {
 		if name == "" || link.Get(a.r.Tree).Target == name {
 			a.publish(link, schema.ArchiveState{})
 		}
@@ -264,6 +267,7 @@ func (a *Archiver) backUp(ctx context.Context, o archive.Order, access archive.A
 	}
 	defer w.store.Close()
 	defer a.dropAnchors(w.anchorName(""))
+	w.showBackup()
 	finish := func() (err error) {
 		for w.Pending.ID != "" && err == nil {
 			progress(w.describe())
@@ -302,8 +306,11 @@ func (a *Archiver) backUp(ctx context.Context, o archive.Order, access archive.A
 	if result.At, result.Time, result.Bytes = next.At.String(), next.Time, w.uploaded; o.Full {
 		result.Full = "the command asks for it"
 	}
-	a.publish(schema.BackedUp.Of(a.r.Res, a.r.Node),
-		schema.ArchiveState{Target: o.Target, Oldest: stampOf(w.Oldest), From: stampOf(next.Time), To: stampOf(next.Time), At: result.At})
+	s := schema.ArchiveState{Target: o.Target, Oldest: stampOf(w.Oldest), From: stampOf(next.Time), To: stampOf(next.Time), At: result.At, Comparable: true}
+	if s.MaxAge = a.backupLink().Get(a.r.Tree).MaxAge; o.MaxAge != nil {
+		s.MaxAge = int64(*o.MaxAge / time.Second)
+	}
+	a.publish(a.backupLink(), s)
 	return result, nil
 }
 

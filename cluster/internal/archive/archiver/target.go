@@ -59,6 +59,15 @@ type target struct {
 	Covers   archive.Covers // of Day
 	Again    extent.Ranges  // that the next image has whole
 
+	Scrubs   int64     // objects that were read back
+	Scrubbed time.Time // when that was done last
+	Faults   int       // that the chain is known to have
+	GapFound time.Time // when the last one was found
+
+	Digests, PendingDigests imageDigests       // of Step and of Pending
+	Verified                schema.VerifyToken // the last verify after which the target was compared
+	Outdated                string             // see archive.Facts
+
 	Oldest, From   time.Time // see schema.ArchiveState
 	Pruned, Locked time.Time // when that was done last
 }
@@ -186,6 +195,9 @@ func (a *Archiver) saveTargets(remove func(target) bool, add ...target) error {
 // dropAnchors deletes the anchors with a prefix that no target needs.
 func (a *Archiver) dropAnchors(prefix string) {
 	for _, info := range a.cfg.Store.List() {
+		if pinned := a.pinned.Load(); pinned != nil && *pinned == info.Name {
+			continue
+		}
 		if _, used := a.file.find(func(t target) bool { return t.uses(info.Name) }); !used && strings.HasPrefix(info.Name, prefix) {
 			if err := a.cfg.Store.Delete(info.Name); err != nil {
 				a.r.Log.Warn("cannot delete an anchor of the archive", logkey.Err, err)

@@ -18,7 +18,7 @@ import (
 	"mars/internal/format/timeline"
 )
 
-// maintain stores changed facts, extends locks, and prunes, each when it is due. failure is the error of the step.
+// maintain stores changed facts, scrubs, extends locks, and prunes, each when it is due. failure is the error of the step.
 func (f *follower) maintain(ctx context.Context, failure error) error {
 	if f.failed && !f.older(f.Pruned, time.Hour) { // a full store needs the pruning
 		return nil
@@ -26,7 +26,7 @@ func (f *follower) maintain(ctx context.Context, failure error) error {
 	prune := (f.failed || f.older(f.Pruned, archive.NoteInterval(f.Policy))) && (f.Pending.ID == "" || f.failed)
 	lock := f.Policy.Lock > 0 && f.older(f.Locked, f.lockMargin()/2)
 	err := f.storeFacts(ctx, prune)
-	if !prune && !lock {
+	if !prune && !lock && !f.older(f.Scrubbed, scrubInterval) {
 		return err
 	}
 	if prune && err == nil && f.checkCurrent() {
@@ -56,7 +56,8 @@ func (w *writer) presentFacts(ctx context.Context) archive.Facts {
 	t, r := w.r.Links(), w.r.Res
 	line := branch.Current(ctx, w.timeline(), t, r, w.r.Node)
 	facts := archive.Facts{Policy: w.Policy, Former: w.Former, Marks: make(map[string]string),
-		Discarded: slices.Clone(w.facts.Discarded), Differed: w.facts.Differed}
+		Discarded: slices.Clone(w.facts.Discarded), Differed: w.facts.Differed, Outdated: max(w.facts.Outdated, w.Outdated),
+		Resource: cmp.Or(w.facts.Resource, int64(schema.ResourceID.Of(r).Get(t)))}
 	// Another node can delete the link of a mark, but not the mark that this member keeps.
 	maps.Copy(facts.Marks, w.facts.Marks)
 	maps.DeleteFunc(facts.Marks, func(name, _ string) bool { return w.r.Member() && !schema.Mark.Of(r, name).Exists(t) })
@@ -73,8 +74,10 @@ func (w *writer) presentFacts(ctx context.Context) archive.Facts {
 			facts.Discarded = append(slices.DeleteFunc(facts.Discarded, func(s [2]time.Time) bool { return s[0].Equal(span[0]) }), span)
 		}
 	}
-	if w.Tip.ID != "" && verifystate.CheckPast(t, r, w.r.Node, w.Tip.At) != nil {
-		facts.Differed = w.Tip.Time.UTC()
+	for _, s := range []state{w.Step.state, w.Tip} {
+		if s.ID != "" && verifystate.CheckPast(t, r, w.r.Node, s.At) != nil {
+			facts.Differed = timeline.Later(facts.Differed, s.Time.UTC())
+		}
 	}
 	return facts
 }

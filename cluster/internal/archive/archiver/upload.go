@@ -22,6 +22,9 @@ const (
 func (w *writer) storePart(ctx context.Context) error {
 	err := w.storeRound(ctx, func(b *archive.Builder, start int64) (int64, error) {
 		end, err := w.readPart(ctx, b, start)
+		if err == nil {
+			err = w.digestUpTo(ctx, end)
+		}
 		return end, cmp.Or(w.checkSource(w.Pending.state), err)
 	}, w.header(w.Pending.state))
 	if errors.Is(err, errUnusable) || errors.Is(err, snapshot.ErrEnded) {

@@ -25,6 +25,7 @@ type writer struct {
 	unchanged *archive.Union  // the ranges that Pending has beside its changes; nil: they are not read yet
 	slow      bool            // the last round has taken long
 
+	sound    *archive.Name  // the newest moment without a known fault, which can be zero; nil: nothing was listed
 	facts    archive.Facts  // of the newest note
 	noted    bool           // the target has that note
 	failed   bool           // an upload has failed, so the target may be another one now
@@ -44,6 +45,7 @@ func (a *Archiver) newWriter(t target, access archive.Access) (w *writer, err er
 			t.Former = t.chains()
 		}
 		w.target = target{settings: t.settings, Secret: t.Secret, Key: w.key.Fingerprint(), Chain: archive.NewChainName(a.r.Node, w.key)}
+		w.Verified, w.Scrubbed = a.verdict().Order, a.cfg.Now()
 	}
 	if w.Dir == "" {
 		w.Dir = archive.ResourceDir(string(a.r.Res), schema.UUID.Get(a.r.Tree))
@@ -78,6 +80,8 @@ func (w *writer) list(ctx context.Context) (*archive.Archive, error) {
 	c := a.Chain(w.Chain)
 	if err := w.forgetLosses(ctx, c); err != nil {
 		return nil, err
+	} else if err := w.avoidFaults(ctx, a, c); err != nil {
+		return nil, err
 	}
 	parts, err := c.StoredParts(ctx, w.Pending.ID)
 	if err != nil {
@@ -92,7 +96,6 @@ func (w *writer) list(ctx context.Context) (*archive.Archive, error) {
 		err = factsErr
 	}
 	w.Number, w.parts = max(w.Number, c.LastNumber()), parts
-	w.Oldest, w.From = reach(a.Spans(), w.chains())
 	return a, err
 }
 

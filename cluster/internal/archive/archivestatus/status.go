@@ -4,12 +4,15 @@ package archivestatus
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"time"
 
 	"mars/cluster/internal/state/condition"
 	"mars/cluster/internal/state/wording"
+	"mars/cluster/internal/verify/verifystate"
 	"mars/internal/format/input"
 	"mars/internal/format/schema"
+	"mars/logfile"
 )
 
 // Conditions is the part of status.Conditions that this package finds.
@@ -24,6 +27,11 @@ var Conditions = []condition.Row{
 		"the moments before and after it can be restored. A longer retention on {member} bridges longer outages. " +
 			"This warning ends after a day, or when you repeat set-archive",
 		"marsadm timeline {res}", "{member}"},
+	{"backup-damaged", condition.Warning, "", "the last backup of {member} in {target} is not sound: {cause}",
+		"its restore can fail, or give wrong blocks. The next backup, with the usual key and credentials, stores these blocks again",
+		"marsadm backup {res} {target}", "{member}"},
+	{"backup-old", condition.Warning, "", "the last backup of {member} in {target} is older than its --max-age of {cause}",
+		"later writes are lost if all members are", "marsadm backup {res} {target}", "{member}"},
 }
 
 // ArchiveReport is a continuous archive, or the last backup of a member. Ages are null while the target has no moment.
@@ -46,7 +54,11 @@ func Reports(c *condition.View, hosts ...string) (list []ArchiveReport) {
 	for _, host := range hosts {
 		for _, link := range []*schema.Link[schema.ArchiveState]{schema.Archived.Of(c.Res, host), schema.BackedUp.Of(c.Res, host)} {
 			s, ok := link.Lookup(c.Tree)
-			if !ok || s.Keep == 0 && s.To == 0 {
+			backup := link.Path == schema.BackedUp.Of(c.Res, host).Path
+			if at, err := logfile.ParsePosition(s.At); backup && err == nil && verifystate.CheckPast(c.Tree, c.Res, host, at) != nil {
+				s.Problem = cmp.Or(s.Problem, "verify has found the copy of "+host+" different")
+			}
+			if !ok || s.Keep == 0 && s.To == 0 && (s.Problem == "" || !backup) {
 				continue
 			}
 			r := ArchiveReport{Host: host, Target: s.Target, Keep: s.Keep, Daily: s.Daily, Interval: s.Interval, Position: s.At, Gap: s.Gap, Problem: s.Problem}
@@ -78,6 +90,8 @@ func PolicyText(keep time.Duration, daily int) string {
 func (r ArchiveReport) String() string {
 	place := fmt.Sprintf("%s, by %s, ", r.Target, r.Host)
 	switch {
+	case r.NewestAge == nil && r.Keep == 0:
+		return "last backup: " + place + "none can be restored"
 	case r.NewestAge == nil:
 		return "archive: " + place + "no moment yet"
 	case r.Keep == 0:
@@ -96,7 +110,7 @@ func (r ArchiveReport) String() string {
 // behindAfter is by how much the newest moment may be older than the interval of the uploads, in seconds.
 const behindAfter = 120
 
-// Find reports archives that are behind, fail, or have a gap.
+// Find reports archives that are behind, fail, or have a gap, and backups that are damaged or old.
 func Find(x *condition.Finder, reports []ArchiveReport) {
 	for _, r := range reports {
 		add := func(name, cause, lacks string) {
@@ -108,6 +122,7 @@ func Find(x *condition.Finder, reports []ArchiveReport) {
 		}
 		switch limit := behindAfter + r.Interval + schema.ReplayDelay.Of(x.Res, r.Host).Get(x.Tree); {
 		case r.Keep == 0:
+			findBackup(x, r, reports)
 		case r.NewestAge == nil && cause != "":
 			add("archive-behind", cause, "has no moment")
 		case r.NewestAge != nil && *r.NewestAge > float64(limit):
@@ -118,5 +133,20 @@ func Find(x *condition.Finder, reports []ArchiveReport) {
 		case r.Gap != "":
 			add("archive-gap", r.Gap, "")
 		}
+	}
+}
+
+// findBackup reports the last backup of a member. Members can take turns, so each one in that target counts for its age.
+func findBackup(x *condition.Finder, r ArchiveReport, all []ArchiveReport) {
+	link := schema.BackedUp.Of(x.Res, r.Host)
+	hasSound := func(within float64) bool {
+		return slices.ContainsFunc(all, func(o ArchiveReport) bool {
+			return o.Target == r.Target && o.Problem == "" && o.NewestAge != nil && *o.NewestAge < within
+		})
+	}
+	if limit := link.Get(x.Tree).MaxAge; r.Problem != "" {
+		x.Add("backup-damaged", link.Path, "member", r.Host, "target", r.Target, "cause", r.Problem)
+	} else if limit > 0 && !hasSound(float64(limit)) {
+		x.Add("backup-old", link.Path, "member", r.Host, "target", r.Target, "cause", input.FormatSpan(time.Duration(limit)*time.Second))
 	}
 }

@@ -39,14 +39,17 @@ var (
 		help: "only this branch, or those of this host"})
 	optStoredBefore = textOption(option{name: "stored-before", value: "TIME", nonEmpty: true, strict: true,
 		help: "ignore later uploads, after a break-in"})
-	optAs   = textOption(option{name: "as", value: "RES", strict: true, help: "make this new resource in the pools"})
-	optRead = switchOption(option{name: "read", help: "check: read all data"})
+	optAs      = textOption(option{name: "as", value: "RES", strict: true, help: "make this new resource in the pools"})
+	optRead    = switchOption(option{name: "read", help: "check: read all data"})
+	optSalvage = switchOption(option{name: "salvage", strict: true, help: "go on without lost objects"})
+	optMaxAge  = newOption(0, input.Span, option{name: "max-age", value: "SPAN", strict: true, complete: offer("26h", "8d"),
+		help: "from now on, warn when the last backup is older; 0: never"})
 
 	optCreate  = switchOption(option{name: "create", help: "accept an empty or another target in the place of a known one"})
 	optShorten = switchOption(option{name: "shorten", help: "accept a shorter span, --daily or --lock"})
 
 	targetOptions = uses(optKey, optCredentials, optNoEncryption, optFull.withHelp("store all blocks again"), optCreate)
-	sourceOptions = uses(optKey, optCredentials, optResource, optBranch, optStoredBefore, optAt)
+	sourceOptions = uses(optKey, optCredentials, optResource, optBranch, optStoredBefore, optAt, optSalvage)
 )
 
 func archiveVerbs() []verb {
@@ -58,7 +61,7 @@ func archiveVerbs() []verb {
 			"deletes. A bucket needs --key or --no-encryption, and --credentials or the variables AWS_*. " +
 			"Backups stay until archive prune TARGET SPAN. --force means --full and --create, and accepts a host that lags.",
 		example:  "marsadm backup r0 /backup",
-		options:  targetOptions,
+		options:  uses(targetOptions, optMaxAge),
 		complete: files,
 		res:      oneRes, min: 1, max: 1, unlimited: true, json: true, each: backup,
 	}, setVerb(setting.Archive, setArchive, verb{
@@ -76,6 +79,7 @@ func archiveVerbs() []verb {
 		help: "write a stored moment to disks, or to a new resource",
 		about: "With disks it needs no marsd and no cluster. Without --at it takes the newest moment. " +
 			"A file that does not exist is created; a disk with data needs --force. " +
+			"--salvage lists the ranges that are lost, with exit code 6. " +
 			"After an interruption the same command continues. --as makes a resource in the pools, with this node as its primary. " +
 			"RES has no device until all its replicas have the data; delete-resource cancels the restore.",
 		example:  "marsadm restore /backup --at 10:42 r0.img",
@@ -109,13 +113,17 @@ func (s *session) target(name string) archiveops.Target {
 func (s *session) source(name string) archiveops.Source {
 	return archiveops.Source{
 		Target:   archiveops.Target{Name: name, KeyFile: optKey.of(s), CredentialsFile: optCredentials.of(s)},
-		Resource: optResource.of(s), Branch: optBranch.of(s), StoredBefore: optStoredBefore.of(s), At: optAt.of(s),
+		Resource: optResource.of(s), Branch: optBranch.of(s), StoredBefore: optStoredBefore.of(s), At: optAt.of(s), Salvage: optSalvage.of(s),
 	}
 }
 
 func backup(ctx context.Context, j *job) error {
 	j.liftTimeout()
-	return archiveops.Backup(ctx, j.Session, j.target(j.args[0]))
+	var maxAge *time.Duration
+	if optMaxAge.given(j) {
+		maxAge = new(optMaxAge.of(j))
+	}
+	return archiveops.Backup(ctx, j.Session, j.target(j.args[0]), maxAge)
 }
 
 func setArchive(ctx context.Context, j *job, w setting.ArchiveWish) error {
@@ -146,6 +154,8 @@ func restore(ctx context.Context, s *session, args []string) error {
 		return refusal.Usage("restore takes either disks, or --as RES")
 	case res == "" && placeOptions.firstGiven(s) != nil:
 		return refusal.Usage("restore: --copies, --pool, --on and --spread need --as")
+	case res != "" && src.Salvage:
+		return refusal.Usage("restore: --salvage needs disks, so that you can check them before they become a resource")
 	case s.NoWait || s.opt.host != "":
 		return refusal.Usage("restore: marsadm writes the data itself, so --no-wait and --host do not apply")
 	case res == "":
@@ -171,10 +181,10 @@ func (j *job) restoreAs(ctx context.Context, src archiveops.Source) error {
 
 // archiveForms has the options of each form of marsadm archive, beside those that name the target.
 var archiveForms = []form{
-	{word: "check", options: uses(optRead, optStoredBefore), suggestFor: "backup-check"},
+	{word: "check", options: uses(optRead, optBranch, optStoredBefore), suggestFor: "backup-check"},
 	{word: "key"},
 	{word: "list", options: uses(optStoredBefore), suggestFor: "backup-list"},
-	{word: "open", options: uses(optAt, optBranch, optWritable, optStoredBefore)},
+	{word: "open", options: uses(optAt, optBranch, optWritable, optStoredBefore, optSalvage)},
 	{word: "prune", options: uses(optDaily, optBranch), suggestFor: "prune forget"},
 	{word: "wait"},
 }
@@ -294,7 +304,11 @@ func (s *session) archiveTable(p *page, l archiveops.Listing) {
 		return
 	}
 	for _, v := range l.Spans[len(l.Spans)-1].Volumes {
-		fmt.Fprintf(&p.b, "  %s: %s\n", strings.TrimPrefix(v.Name+"=DISK", "="), size(v.Size))
+		fmt.Fprintf(&p.b, "  %s: %s", strings.TrimPrefix(v.Name+"=DISK", "="), size(v.Size))
+		if v.BlockSize > archiveops.DefaultBlockSize {
+			fmt.Fprintf(&p.b, ", in blocks of %d bytes", v.BlockSize)
+		}
+		p.b.WriteString("\n")
 	}
 	text := func(seconds float64) string {
 		return timeline.ExactText(s.local(time.UnixMicro(int64(math.Round(seconds * 1e6)))))

@@ -17,6 +17,8 @@ const (
 	// Results of verify.
 	ExitDifferent  = 4
 	ExitIncomplete = 5
+	// ExitSalvaged is that of a restore that has left out lost ranges.
+	ExitSalvaged = 6
 	// ExitPipe is the exit code that shells use for a program killed by SIGPIPE.
 	ExitPipe = 128 + int(syscall.SIGPIPE)
 )
@@ -33,6 +35,8 @@ func exitCode(err error) int {
 		return ExitDifferent
 	case code == refusal.Incomplete:
 		return ExitIncomplete
+	case code == refusal.Salvaged:
+		return ExitSalvaged
 	case code == refusal.Timeout:
 		return ExitTimeout
 	}

@@ -75,7 +75,9 @@ var exitMeanings = []struct {
 	{ExitDone, "Done."}, {ExitFailed, "Refused or failed. The error says why, the hint what to do."},
 	{ExitUsage, "The command line says nothing sensible."},
 	{ExitTimeout, "What was waited for did not come within --timeout. A timeout is never reported as success."},
-	{ExitDifferent, "verify has found a copy that differs or is unreadable."}, {ExitIncomplete, "verify has not compared all copies."},
+	{ExitDifferent, "verify has found a copy that differs or is unreadable."},
+	{ExitIncomplete, "verify has not compared all copies, or archive check has left out a branch."},
+	{ExitSalvaged, "restore --salvage has left out lost ranges."},
 }
 
 func manualEnd(p *roff.Page) {

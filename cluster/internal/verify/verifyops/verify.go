@@ -49,7 +49,11 @@ func Verify(ctx context.Context, s *control.Session, repair bool, from string) (
 	if err := AwaitVerify(ctx, s, order.Token); err != nil || s.DryRun {
 		return nil, err
 	}
-	return reportVerify(s, order)
+	copies, err := reportVerify(s, order)
+	if late := awaitArchives(ctx, s, order.Token); late != nil {
+		return copies, cmp.Or(err, late)
+	}
+	return copies, cmp.Or(err, reportArchives(s, order))
 }
 
 // OrderVerify orders a verify, unless the one that runs does the same, and returns its order.
@@ -78,20 +82,25 @@ func OrderVerify(ctx context.Context, s *control.Session, mode schema.VerifyMode
 	return order, s.Apply([]change.Op{change.Set(schema.Verify.Of(s.Res).To(order))})
 }
 
+// statusDirs returns the directories that change during a verify.
+func statusDirs(s *control.Session) []string {
+	dirs := []string{s.Res.Dir()}
+	for _, m := range status.Members(s.Tree, string(s.Res)) {
+		dirs = append(dirs, schema.StatusDir.Of(s.Res, m).Path, schema.HostStatusDir.Of(m).Path)
+	}
+	return dirs
+}
+
 // verdictGrace is how long the verdicts of a finished verify may take to arrive.
 const verdictGrace = 2 * time.Second
 
 // AwaitVerify waits until the order with that token, or one that has replaced it, is finished. It tolerates a change of
 // the primary that takes less than the window.
 func AwaitVerify(ctx context.Context, s *control.Session, token schema.VerifyToken) error {
-	dirs := []string{s.Res.Dir()}
-	for _, m := range status.Members(s.Tree, string(s.Res)) {
-		dirs = append(dirs, schema.StatusDir.Of(s.Res, m).Path, schema.HostStatusDir.Of(m).Path)
-	}
 	var finished time.Time
 	var failure error
 	led := s.Env.Clock()
-	err := s.Measuring(slowestScan).Await(ctx, s.Where(), "the copies are compared", dirs, func(t *symlinktree.Snapshot) (bool, string) {
+	err := s.Measuring(slowestScan).Await(ctx, s.Where(), "the copies are compared", statusDirs(s), func(t *symlinktree.Snapshot) (bool, string) {
 		c, state, now := s.Status(), verifystate.Read(t, s.Res), s.Env.Clock()
 		report := c.Verify()
 		if report == nil {
@@ -176,7 +185,7 @@ func reportVerify(s *control.Session, order schema.VerifyOrder) ([]verifyreport.
 func StopVerify(ctx context.Context, s *control.Session) error {
 	s.FetchNews(ctx, []string{string(s.Res)})
 	state := verifystate.Read(s.Tree.Snapshot(), s.Res)
-	if !state.Active() {
+	if !state.Active() && len(comparingArchives(s.Status())) == 0 {
 		s.Inform("no verify of %s is running", s.Res)
 		return nil
 	}

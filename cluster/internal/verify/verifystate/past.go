@@ -25,9 +25,15 @@ func Touches(d schema.Defect, s extent.Range) bool {
 	return false
 }
 
+// Links is a tree or a snapshot of one.
+type Links interface {
+	schema.Getter
+	symlinktree.Reader
+}
+
 // CheckPast returns an error if the moment at can have wrong content on a member. A repair corrects only the present,
 // because the member saves what the repair overwrites.
-func CheckPast(s *symlinktree.Snapshot, r symlinktree.Resource, member string, at logfile.Position) error {
+func CheckPast(s Links, r symlinktree.Resource, member string, at logfile.Position) error {
 	if HasWrongContent(Verdicts(s, r, symlinktree.Members(s, r))[member]) {
 		return fmt.Errorf("verify has found the copy of %s different, so its snapshots and its past can have wrong content", member)
 	}

@@ -1,0 +1,65 @@
+package cluster
+
+import (
+	"os"
+	"testing"
+	"time"
+
+	"mars/cluster/internal/archive"
+	"mars/internal/format/schema"
+)
+
+// compared runs a verify that finds the disks equal, and checks the result for the archive and the backup.
+func (x archived) compared(want schema.VerifyOutcome) {
+	x.t.Helper()
+	link, tree := schema.ArchivesCompared.Of("r0", x.writer.name), x.writer.node.worker("r0").Tree
+	before := link.Get(tree).Order
+	x.nodes[0].verify(schema.VerifyCompare, "a equal, b equal")
+	x.writer.await("has compared its targets", func() bool { return link.Get(tree).Order > before && !link.Get(tree).Running })
+	if got := link.Get(tree); got.Archive != want || got.Backup != want {
+		x.t.Fatalf("%+v, want %s", got, want)
+	}
+}
+
+// TestArchiveIsVerified: all disks change outside of the log. Verify finds that in both targets, and the next images have it.
+func TestArchiveIsVerified(t *testing.T) {
+	fakeTime(t, func(t *testing.T) {
+		x := newArchived(t, archive.Policy{Keep: time.Hour}, "a", "b")
+		backup := x
+		backup.target = t.TempDir()
+		order := archive.Order{Action: archive.BackUp, Target: backup.target}
+		x.order(order, "done")
+		for i, value := range []string{"B", "A"} { // the second change takes the first one back
+			for _, n := range x.nodes {
+				f, _ := os.OpenFile(n.disk, os.O_WRONLY, 0)
+				f.WriteAt([]byte(value), 5<<20)
+				f.Close()
+			}
+			x.compared(schema.CopyDifferent)
+			at := x.store(byte(i + 1))
+			x.order(order, "done")
+			if x.compared(schema.CopyEqual); value == "A" && (!x.has(at, 2) || !backup.has(at, 2)) {
+				t.Error("the newest moment is missing")
+			}
+		}
+		if len(x.objects("day.")) != 1 || len(backup.objects("backup.")) != 1 {
+			t.Error("all blocks were stored again")
+		}
+	})
+}
+
+// TestArchiveReadsBack: marsd finds damaged data without any command, and stores it again.
+func TestArchiveReadsBack(t *testing.T) {
+	fakeTime(t, func(t *testing.T) {
+		x := newArchived(t, archive.Policy{Keep: 7 * 24 * time.Hour}, "a")
+		base := x.objects("day")[0]
+		data, _ := os.ReadFile(base)
+		data[len(data)-1]++
+		os.WriteFile(base, data, 0o600)
+		x.pass(time.Hour)
+		x.writer.await("reports the damage", func() bool { return x.state().Gap != "" })
+		if !x.has(x.store(1), 1) {
+			t.Error("the newest moment is missing")
+		}
+	})
+}

@@ -1,0 +1,83 @@
+package archiveops
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"strings"
+
+	"mars/cluster/internal/admin/control"
+	"mars/cluster/internal/admin/refusal"
+	"mars/cluster/internal/admin/rules"
+	"mars/cluster/internal/archive"
+	"mars/cluster/status"
+	"mars/internal/format/schema"
+)
+
+// maxReported is how many faults of one resource Check names.
+const maxReported = 100
+
+// Check returns an error for each object that is missing or damaged, and passes these findings to the writers. With read it
+// reads all data.
+func Check(ctx context.Context, s *control.Session, src Source, read bool) error {
+	return src.eachWithAccess(ctx, s, false, func(a *archive.Archive, target string, access archive.Access) error {
+		if err := a.Choose(src.Branch); err != nil {
+			return refusal.NotFound.New("marsadm archive list shows the branches", "%v", err)
+		}
+		if names := a.Foreign(); names != nil {
+			s.Warn("%d files do not belong to the archive, such as %s", len(names), names[0])
+		}
+		progress, done := s.Progress(a.Resource() + " is checked")
+		var faults []error
+		checked, err := a.Check(ctx, read, progress, func(fault error) { faults = append(faults, fault) })
+		if done(); err == nil && !s.DryRun && src.StoredBefore == "" {
+			if err := a.StoreFaults(ctx, s.Env.Now()); err != nil {
+				s.Warn("the target does not take the result, so marsd does not learn it; backup or set-archive with --full needs no old object: %v", err)
+			}
+			if lost := tellWriter(ctx, s, a, target, access); lost != "" && faults == nil {
+				faults = append(faults, refusal.New("", "%s", lost))
+			}
+		}
+		if marks := a.MissingMarks(ctx); marks != nil {
+			s.Warn("the archive does not have these marks: %s", strings.Join(marks, ", "))
+		}
+		switch {
+		case err != nil || faults != nil:
+			const hint = "the next backup, or the running archive, stores the affected blocks again. " +
+				"Old moments keep their faults until they are pruned; restore --salvage gives the rest of one"
+			total := refusal.New(hint, "%s has %d faults in %d objects", a.Resource(), len(faults), checked.Objects)
+			return refusal.Join(append(faults[:min(len(faults), maxReported)], cmp.Or(err, total)))
+		case len(a.Spans()) == 0:
+			return refusal.New("", "%s has no complete moment", a.Resource())
+		case len(a.OtherKeys) > 0:
+			return refusal.Incomplete.New("check each --branch with its own key",
+				"%d objects have no fault, but these branches were not checked: %s", checked.Objects, strings.Join(a.OtherKeys, ", "))
+		case !read:
+			s.Inform("%s: all %d objects are present and have sound headers; --read checks their data, too", a.Resource(), checked.Objects)
+		case !a.Decrypts():
+			s.Inform("%s: all %d objects have right checksums, %s; only the restore key proves that they can be decrypted",
+				a.Resource(), checked.Objects, status.SizeText(checked.Bytes))
+		default:
+			s.Inform("%s: all %d objects are sound, %s", a.Resource(), checked.Objects, status.SizeText(checked.Bytes))
+		}
+		return nil
+	})
+}
+
+// tellWriter lets marsd look at the target at once, if this node writes to it. It returns a loss that marsd finds: only the
+// writer knows whether the newest objects are missing.
+func tellWriter(ctx context.Context, s *control.Session, a *archive.Archive, target string, access archive.Access) (lost string) {
+	s = s.For(a.Resource())
+	if s.Open(rules.Access{}) != nil || !s.DaemonRuns() { // a check needs no cluster
+		return ""
+	}
+	own := []schema.ArchiveState{schema.Archived.Of(s.Res, s.Node).Get(s.Tree), schema.BackedUp.Of(s.Res, s.Node).Get(s.Tree)}
+	if !slices.ContainsFunc(own, func(state schema.ArchiveState) bool { return state.Target == target }) {
+		return ""
+	}
+	result, err := ask(ctx, s, "marsd has the result", archive.Order{Action: archive.Learn, Target: target}, access)
+	if err != nil {
+		s.Warn("marsd learns the result only when it next lists the target: %v", err)
+	}
+	return result.Lost
+}

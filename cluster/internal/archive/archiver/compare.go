@@ -1,0 +1,148 @@
+package archiver
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"mars/cluster/internal/archive"
+	"mars/cluster/internal/past"
+	"mars/cluster/internal/verify/verifystate"
+	"mars/device"
+	"mars/internal/format/schema"
+	"mars/internal/format/snapshot"
+	"mars/internal/sys/logkey"
+	"mars/internal/sys/wait"
+)
+
+// After a verify has judged the disk of this member, the archiver compares each target with that disk. So a target is one
+// more copy, and has no vote.
+
+func (a *Archiver) verdict() schema.VerifyVerdict {
+	return schema.Verified.Of(a.r.Res, a.r.Node).Get(a.r.Tree)
+}
+
+// startComparison compares the targets in the background, if a verify has ended since their last comparison.
+func (a *Archiver) startComparison() {
+	if !wait.TrySend(a.comparing) {
+		return
+	}
+	v, link := a.verdict(), schema.ArchivesCompared.Of(a.r.Res, a.r.Node)
+	// A target of release 0.4 waits for the next verify, so that an upgrade reads no disk.
+	due := func(t target) bool {
+		return t.Verified < v.Order && (t.Digests.Image != "" || v.Order > a.verifiedAtStart)
+	}
+	if !slices.ContainsFunc(a.file.all(), due) || verifystate.Read(a.r.Tree, a.r.Res).Active() || a.r.Engine() == nil || a.ctx.Err() != nil {
+		if link.Get(a.r.Tree).Running { // of an earlier marsd
+			past.Publish(a.r, link, schema.ArchiveComparison{})
+		}
+		a.comparing.release()
+		return
+	}
+	a.wg.Go(func() {
+		defer a.r.Wake()
+		defer a.comparing.release()
+		result := schema.ArchiveComparison{Order: v.Order}
+		past.Publish(a.r, link, schema.ArchiveComparison{Order: v.Order, Running: true})
+		for _, t := range a.file.all() {
+			outcome, err := a.compare(a.ctx, t.Target, v)
+			if a.report(err); err != nil && wait.Sleep(a.ctx, maxRetry) != nil {
+				return
+			} else if t.Policy.Keep > 0 {
+				result.Archive = outcome
+			} else if t.Target == a.backupLink().Get(a.r.Tree).Target {
+				result.Backup = outcome
+			}
+		}
+		past.Publish(a.r, link, result)
+	})
+}
+
+// compare compares the newest image in a target with the disk, and lets the next image store the regions that differ.
+func (a *Archiver) compare(ctx context.Context, name string, v schema.VerifyVerdict) (outcome schema.VerifyOutcome, err error) {
+	t, unpin := a.pinStep(name)
+	stored := t.stepDigests()
+	difference, readErr := a.differenceToDisk(ctx, t, v)
+	if unpin(); readErr != nil && ctx.Err() == nil {
+		a.r.Log.Info("verify: a target was not compared", logkey.Path, name, logkey.Err, readErr)
+	}
+	outcome = schema.CopySkipped
+	err = a.change(ctx, name, func(w *writer) error {
+		w.Verified = v.Order
+		suspect := verifystate.CheckPast(a.r.Links(), a.r.Res, a.r.Node, t.Step.At) != nil
+		if now := w.stepDigests(); readErr == nil && now.Origin == stored.Origin {
+			now.digests, now.Whole = combine(now.Layout, now.digests, difference), true
+			w.Digests, outcome = now, schema.CopyUnproven
+			if ranges := difference.nonZero(); stored.Whole && ranges != nil {
+				w.noteDifference(ranges, suspect)
+			} else if stored.Whole && !suspect {
+				outcome = schema.CopyEqual
+			}
+		}
+		if t.Step.ID != "" && t.Step.ID <= w.Outdated {
+			outcome = schema.CopyDifferent
+		}
+		if err := w.save(); err != nil || w.Policy.Keep > 0 {
+			return err
+		}
+		// marsd keeps no secrets for backups. A target that needs some gets the verdict with the next backup or check.
+		if w.showBackup(); (suspect || outcome == schema.CopyDifferent) && !w.needsSecrets() {
+			a.report(w.revisit(ctx, archive.Access{}))
+		}
+		return nil
+	})
+	return outcome, err
+}
+
+// pinStep returns a target, and keeps the anchor of its newest image until unpin is called.
+func (a *Archiver) pinStep(name string) (t target, unpin func()) {
+	a.file.mu.Lock()
+	defer a.file.mu.Unlock()
+	t, _ = a.file.find(func(t target) bool { return t.Target == name })
+	anchor := t.anchorName(t.Step.ID)
+	a.pinned.Store(&anchor)
+	return t, func() {
+		if a.pinned.Store(nil); t.Step.ID != "" {
+			a.dropAnchors(anchor)
+		}
+	}
+}
+
+// differenceToDisk reads the anchor of the newest image, which has the present blocks of the disk unless they were
+// overwritten since. It returns the XOR of their digests and the stored ones.
+func (a *Archiver) differenceToDisk(ctx context.Context, t target, v schema.VerifyVerdict) (digests, error) {
+	snap, eng := a.cfg.Store.Get(t.anchorName(t.Step.ID)), a.r.Engine()
+	switch {
+	case v.Outcome == schema.CopySkipped || v.Outcome == schema.CopyUnproven:
+		return digests{}, errors.New("the disk was not compared with another one")
+	case snapshot.PeriodOf(snap) == 0 || eng == nil:
+		return digests{}, errors.New("it has no image with a hidden snapshot")
+	}
+	size := t.Step.Layout.Size()
+	h := newHasher(device.LayoutOf(eng).Cut(size).Pad(size), t.stepDigests().digests) // without volumes that were removed since
+	err := h.add(ctx, pacedReader{snap, func(bytes int, took time.Duration) error {
+		if verifystate.Read(a.r.Tree, a.r.Res).Latest().Token > v.Order {
+			return errors.New("the verify was stopped or repeated")
+		} else if rate := a.cfg.ReadRate(); rate > 0 {
+			return wait.Sleep(ctx, time.Duration(bytes)*time.Second/time.Duration(rate)-took)
+		}
+		return nil
+	}}, 0, size)
+	return h.digests, err
+}
+
+// pacedReader reads past the page cache, as verify does.
+type pacedReader struct {
+	*snapshot.Snapshot
+	pause func(bytes int, took time.Duration) error // follows each read
+}
+
+func (r pacedReader) ReadAt(p []byte, off int64) error {
+	began, read := time.Now(), r.ReadDirect
+	if off%digestBlock != 0 {
+		read = r.Snapshot.ReadAt
+	}
+	return cmp.Or(read(p, off), r.pause(len(p), time.Since(began)))
+}
