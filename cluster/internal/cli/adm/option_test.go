@@ -137,8 +137,8 @@ func TestDeclarationsAreTrue(t *testing.T) {
 			t.Errorf("the name of the option %s must begin with opt, so that this test finds it", object.Name())
 		}
 	}
-	mutant := readSource(t, strings.NewReplacer("optNoEncryption.of(s)", "optFull.of(s)")).untrueDeclarations()
-	for _, want := range []string{`"backup" reads optFull, but does not declare it`, `"backup" declares optNoEncryption, but does not read it`} {
+	mutant := readSource(t, strings.NewReplacer("optNoEncryption.of(s)", "optRepair.of(s)")).untrueDeclarations()
+	for _, want := range []string{`"backup" reads optRepair, but does not declare it`, `"backup" declares optNoEncryption, but does not read it`} {
 		if !slices.Contains(mutant, want) {
 			t.Errorf("the faults of the mutant are %q, want: %s", mutant, want)
 		}
