@@ -84,7 +84,7 @@ func (m *model) checkOffers(target string) {
 		if s.At == "" {
 			continue
 		}
-		m.restoreByCommand(n, target, s.At, m.everyVersion())
+		m.restoreByCommand(n, target, cmp.Or(s.StoredAs, s.At), m.everyVersion())
 		for _, stamp := range slices.Compact([]symlinktree.Stamp{s.Oldest, s.From}) {
 			m.restoreByCommand(n, target, stamp.Time().Format(time.RFC3339Nano), m.everyVersion())
 		}

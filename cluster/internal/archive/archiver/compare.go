@@ -20,6 +20,7 @@ import (
 // After a verify has judged the disk of this member, the archiver compares each target with that disk. So a target is one
 // more copy, and has no vote.
 
+// verdict returns what the last verify has found about this disk.
 func (a *Archiver) verdict() schema.VerifyVerdict {
 	return schema.Verified.Of(a.r.Res, a.r.Node).Get(a.r.Tree)
 }

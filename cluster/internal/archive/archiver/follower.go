@@ -341,7 +341,9 @@ func (f *follower) show() {
 		Interval: int64(f.Interval / time.Second), Current: f.checkCurrent(), Oldest: stampOf(f.Oldest), To: stampOf(f.complete), Comparable: true}
 	p := &followerState{served: f.served, tip: f.Tip, text: f.describe(), hindered: f.problem != nil || f.Pending.Gap != ""}
 	if f.Tip.ID != "" {
-		s.From, s.At = stampOf(f.From), f.Cursor.At.String()
+		if s.From, s.At = stampOf(f.From), f.Cursor.At.String(); f.Tip.At != f.Cursor.At {
+			s.StoredAs = f.Tip.At.String()
+		}
 	}
 	if s.Current {
 		s.To, p.current = stampOf(f.Tip.Time), f.Cursor.At

@@ -61,7 +61,8 @@ func Reports(c *condition.View, hosts ...string) (list []ArchiveReport) {
 			if !ok || s.Keep == 0 && s.To == 0 && (s.Problem == "" || !backup) {
 				continue
 			}
-			r := ArchiveReport{Host: host, Target: s.Target, Keep: s.Keep, Daily: s.Daily, Interval: s.Interval, Position: s.At, Gap: s.Gap, Problem: s.Problem}
+			r := ArchiveReport{Host: host, Target: s.Target, Keep: s.Keep, Daily: s.Daily, Interval: s.Interval,
+				Position: cmp.Or(s.StoredAs, s.At), Gap: s.Gap, Problem: s.Problem}
 			if s.To != 0 {
 				newest := c.Since(s.To, link.Path)
 				if s.Current {
