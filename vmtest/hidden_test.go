@@ -45,7 +45,7 @@ func TestLazyUnmount(t *testing.T) {
 // refusesInUse is marsadm, which must refuse because the device has a user.
 func (n *Node) refusesInUse(args ...string) {
 	n.t.Helper()
-	if r := n.TryAdm(append(args, "--json", "--timeout=60")...); r.Code != 1 || !strings.Contains(r.Stdout, `"in-use"`) {
+	if r := n.TryAdm(append(args, "--json", "--timeout=300")...); r.Code != 1 || !strings.Contains(r.Stdout, `"in-use"`) {
 		n.t.Fatalf("%s: marsadm %q beside a hidden file system: exit code %d\n%s%s", n.name, args, r.Code, r.Stdout, r.Stderr)
 	}
 }

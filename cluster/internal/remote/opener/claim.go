@@ -9,6 +9,7 @@ import (
 	"mars/cluster/internal/replica"
 	"mars/cluster/internal/state/planning"
 	"mars/cluster/local"
+	"mars/internal/format/schema"
 	"mars/internal/sys/logkey"
 	"mars/symlinktree"
 )
@@ -20,6 +21,7 @@ import (
 type claimState struct {
 	holds   bool   // at the start of this round the devices provably had no user
 	counted uint64 // see schema.OpenedState
+	due     uint64 // the successor for which this round has counted the users
 	retry   local.Backoff
 }
 
@@ -51,10 +53,22 @@ func (p *Part) needsClaim(s *symlinktree.Snapshot, list []remote.Opening) bool {
 	})
 }
 
+// finishCount admits the successor unless the reported users can include a file system. A hidden one is reported only for
+// seconds after a claim, so a command that has missed it has to wait for the next claim.
+func (p *Part) finishCount() {
+	if due := p.claims.due; due > p.claims.counted {
+		if users := p.Devices.Summary().Users; !schema.HasFileSystem(users) && !schema.OnlyKernelWrites(users) {
+			p.claims.counted = due
+		}
+	}
+	p.claims.due = 0
+}
+
 // claim returns the transition that claims the devices; nil if none is due.
 func (p *Part) claim(s *symlinktree.Snapshot, f *planning.Facts, list []remote.Opening, unused bool) replica.Transition {
 	if !unused || p.Gate.Claimed() {
-		p.claims.counted = p.successor(list)
+		p.claims.due = p.successor(list)
+		p.claims.counted = min(p.claims.counted, p.claims.due)
 		return nil
 	}
 	if f.Closing || p.claims.retry.Reason() != "" || !p.needsClaim(s, list) {

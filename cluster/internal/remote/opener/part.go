@@ -121,6 +121,7 @@ func (p *Part) Round(s *symlinktree.Snapshot, f *planning.Facts) (name string, s
 // Publish writes the links of the part, after devices.Set.Report has added its messages.
 func (p *Part) Publish(s *symlinktree.Snapshot, msgs message.Set) {
 	p.expireGuests(s)
+	p.finishCount()
 	p.publishOwn(s, msgs)
 	p.publishServing()
 }

@@ -159,7 +159,7 @@ func checkHiddenUsers(ctx context.Context, s *control.Session, order schema.Open
 		if source == s.Host || !buildtag.Supports(t, source, schema.Forwards2) {
 			return true, "", nil
 		}
-		done := counted >= order.ID || s.Env.Clock().Sub(begin) > 2*usersPatience // it can be silent
+		done := counted >= order.ID || s.Env.Clock().Sub(begin) > 2*usersPatience && s.Status().Silent(source)
 		return done, source + " is claiming its device", remoterules.CheckSource(t, s.Res, source)
 	})
 }
