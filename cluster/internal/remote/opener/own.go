@@ -119,6 +119,9 @@ func (p *Part) connect(ctx context.Context, node string, use func(io.ReadWriteCl
 	return err
 }
 
+// closeDevice is the name of the transition that removes the devices of an opening.
+const closeDevice = "close-device"
+
 // ownStep makes the devices of the opening appear, follow the layout and disappear.
 func (p *Part) ownStep(s *symlinktree.Snapshot, f *planning.Facts, list []remote.Opening, unused bool) (name string, step replica.Transition) {
 	if p.own == nil {
@@ -147,9 +150,9 @@ func (p *Part) ownStep(s *symlinktree.Snapshot, f *planning.Facts, list []remote
 		}
 	case f.Holdoff != "":
 	case f.Held:
-		return "close-device", p.Devices.RemoveLeftover
+		return closeDevice, p.Devices.RemoveLeftover
 	case f.Exported:
-		return "close-device", func(context.Context) (func(), error) {
+		return closeDevice, func(context.Context) (func(), error) {
 			used, err := p.Devices.Close()
 			if used {
 				err = errors.Join(err, kernel.ErrInUse)
@@ -269,6 +272,9 @@ func (p *Part) publishOwn(s *symlinktree.Snapshot, msgs message.Set) {
 	state.ID, state.Primary, state.Writes, state.Stale, state.Problem = p.own.id, c.Primary, c.Writes, c.Stale, brief(problem)
 	state.Superseded, state.Stalled, state.Refuses = c.Superseded && !p.own.readOnly, c.Stalled, c.Refuses
 	state.Counted = p.claims.counted
+	if p.closes.Load() { // commands wait for an unused opening that ends, and refuse a used one
+		state.OpenCount, state.Users = 0, ""
+	}
 	p.probe.describe(&state)
 	p.Put(link.To(state))
 }
@@ -278,7 +284,7 @@ func (p *Part) PublishUse() {
 	p.publishMu.Lock()
 	defer p.publishMu.Unlock()
 	link := schema.Opened.Of(p.Res, p.Node)
-	if state, ok := link.Lookup(p.Tree); ok && p.Devices.Published() != nil {
+	if state, ok := link.Lookup(p.Tree); ok && p.Devices.Published() != nil && !p.closes.Load() {
 		state.OpenCount = p.Devices.OpenCount()
 		p.Put(link.To(state))
 	}

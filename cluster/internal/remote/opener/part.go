@@ -4,6 +4,7 @@ package opener
 
 import (
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"mars/cluster/internal/remote"
@@ -52,7 +53,8 @@ type Part struct {
 	claims  claimState
 	stop    stopState
 
-	publishMu sync.Mutex // held while the link opened-H is changed
+	publishMu sync.Mutex  // held while the link opened-H is changed
+	closes    atomic.Bool // the unused devices of own are being closed. Their own connections can count as users meanwhile
 }
 
 // New returns the part of a resource.
@@ -114,6 +116,7 @@ func (p *Part) Round(s *symlinktree.Snapshot, f *planning.Facts) (name string, s
 	if step != nil {
 		f.Busy = name
 	}
+	p.closes.Store(f.Busy == closeDevice)
 	p.Devices.SetForwarded(p.own != nil && !p.logging)
 	return name, step
 }
