@@ -85,7 +85,6 @@ func (f *fencer) obey(r symlinktree.Resource, order symlinktree.Entry) {
 	switch {
 	case order.Value == w.Node:
 		w.liftFence(order.Stamp)
-		w.sendFence()
 	case order.Value == symlinktree.NoHost, passedOver, w.Fence.Raised():
 		w.Log.Warn("this node has lost the primary role, and cannot write its tree: the device gives errors")
 		if err := w.Fence.Raise(order.Stamp); err != nil {
@@ -120,6 +119,7 @@ func (w *worker) liftFence(order symlinktree.Stamp) {
 	if err := w.Fence.Lift(order); err != nil {
 		w.Log.Error("cannot remove the file of the fence", logkey.Err, err)
 	}
+	w.sendFence()
 	w.Wake()
 }
 

@@ -3,6 +3,7 @@ package advice
 import (
 	"fmt"
 	"os"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -62,9 +63,11 @@ func TestAdviceTree(t *testing.T) {
 
 	// A failover gets the writes of which no link tells.
 	a.PauseFetch()
-	use(b, 100)
-	rig.WriteAt(t, b, 0, 'F')
-	operator.Finds(a, "member-tree-unwritable", nil)
+	a.WaitFor("knows the fault", func() bool {
+		use(b, 100) // marsd can free the inode of a temporary link
+		rig.WriteAt(t, b, 0, 'F')
+		return slices.ContainsFunc(operator.Problems(a), func(p operator.Advice) bool { return p.Condition == "member-tree-unwritable" })
+	})
 	rig.WantSaid(a, 0, "its whole durable log is here", "failover", "r0")
 	a.Serves("F")
 	c.Cure()

@@ -49,7 +49,7 @@ func (u *unwritten) say(b message.Board, key string, m message.Message) {
 	u.messages[b.Link(key)] = unwrittenMessage{m, links}
 }
 
-// SayUnwritten sends a message that has a reason with each heartbeat, until the tree can be written again.
+// SayUnwritten sends a message that has a reason with each heartbeat that cannot be written. A zero message clears it.
 func (s *Set) SayUnwritten(b message.Board, key string, m message.Message) {
 	s.unwritten.mu.Lock()
 	defer s.unwritten.mu.Unlock()
@@ -117,7 +117,8 @@ func (s *Set) NoteTreeWritable() {
 	u := &s.unwritten
 	u.mu.Lock()
 	repaired := u.cause.Text != ""
-	u.cause, u.messages = message.Message{}, nil
+	u.cause = message.Message{}
+	delete(u.messages, s.messages.Link(message.KeyTree))
 	u.mu.Unlock()
 	if repaired {
 		s.log.Info("the tree can be written again")

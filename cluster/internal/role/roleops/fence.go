@@ -80,7 +80,8 @@ func (f *failover) awaitFence(ctx context.Context, x *Outcome) error {
 	err := s.AwaitChecked(ctx, x.Old+" has stopped its device", func(t *symlinktree.Snapshot) (bool, string, error) {
 		fence = takeover.FenceOf(t, s.Res, x.Old)
 		gaveUp := s.Force && s.Env.Clock().Sub(began) > deadAfter(s)
-		return fence.Order >= schema.Primary.Of(s.Res).Read(t).Stamp || gaveUp, "no answer from " + x.Old, nil
+		stopped := fence.Order >= schema.Primary.Of(s.Res).Read(t).Stamp || !schema.IsPrimary.Of(s.Res, x.Old).Get(t)
+		return stopped || gaveUp, "no answer from " + x.Old, nil
 	})
 	if err != nil || s.DryRun {
 		return operation.WithHint(err, "switch "+x.Old+" off, then again")
