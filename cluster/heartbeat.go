@@ -134,8 +134,13 @@ func (n *Node) runHeartbeats(ctx context.Context) {
 			n.peers.ClearOldProblems()
 		}
 	}
-	for i := 1; wait.For(ctx, tick.C) == nil; i++ {
-		if !n.guards.links.Do(heartbeatLimit, func() { beat(i) }) {
+	for i, written := 1, start; wait.For(ctx, tick.C) == nil; i++ {
+		switch {
+		case n.guards.links.Do(heartbeatLimit, func() { beat(i) }):
+			written = time.Now()
+		case time.Since(written) < n.rootDeadline() && !n.guards.rootSync.Stuck():
+			n.peers.NoteTreeFault(treefault.ErrSlow)
+		default:
 			n.peers.NoteTreeFault(treefault.ErrHangs)
 		}
 	}

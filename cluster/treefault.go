@@ -37,27 +37,36 @@ type guards struct {
 
 func (g *guards) rootHangs() bool { return g.links.Stuck() || g.rootSync.Stuck() }
 
+// rootDeadline returns after how long without an answer the root hangs, and is not only slow.
+func (n *Node) rootDeadline() time.Duration {
+	return max(heartbeatLimit, cmp.Or(n.cfg.DiskDeadline, device.DefaultEngineConfig().DiskDeadline))
+}
+
 // probeRoot syncs a file of the root periodically: the page cache takes links long after the disk has stopped.
 func (n *Node) probeRoot(ctx context.Context) {
 	for wait.Sleep(ctx, probeInterval) == nil {
-		n.guards.rootSync.Do(max(heartbeatLimit, cmp.Or(n.cfg.DiskDeadline, device.DefaultEngineConfig().DiskDeadline)), n.lock.sync)
+		n.guards.rootSync.Do(n.rootDeadline(), n.lock.sync)
 	}
 }
 
 // watchTreeFault obeys the designations of the peers during each fault of the tree.
 func (n *Node) watchTreeFault(ctx context.Context) {
-	awaitFault := func(want bool) bool {
-		for (n.peers.TreeFault().Text != "") != want && wait.Sleep(ctx, n.cfg.Heartbeat) == nil {
-		}
-		return ctx.Err() == nil
+	fails := func() bool {
+		fault := n.peers.TreeFault()
+		return fault.Text != "" && fault.Reason.Code != message.TreeSlow
 	}
-	for awaitFault(true) {
+	for before := n.tree.Snapshot(); wait.Sleep(ctx, n.cfg.Heartbeat) == nil; {
+		if now := n.tree.Snapshot(); !fails() {
+			before = now
+			continue
+		}
 		during, repaired := context.WithCancel(ctx)
-		f := &fencer{n: n, before: n.tree.Snapshot(), newest: make(map[symlinktree.Resource]symlinktree.Stamp)}
-		for _, host := range symlinktree.Hosts(f.before) {
+		f := &fencer{n: n, before: before, newest: make(map[symlinktree.Resource]symlinktree.Stamp)}
+		for _, host := range symlinktree.Hosts(before) {
 			n.wg.Go(func() { n.peers.WatchDesignations(during, host, f.obey) })
 		}
-		awaitFault(false)
+		for fails() && wait.Sleep(ctx, n.cfg.Heartbeat) == nil {
+		}
 		repaired()
 	}
 }
@@ -65,7 +74,7 @@ func (n *Node) watchTreeFault(ctx context.Context) {
 // fencer raises and lifts the fences during one fault of the tree.
 type fencer struct {
 	n      *Node
-	before *symlinktree.Snapshot // the tree when the fault began
+	before *symlinktree.Snapshot // the tree just before the fault
 
 	mu     sync.Mutex
 	newest map[symlinktree.Resource]symlinktree.Stamp // of the designations that were obeyed
@@ -80,12 +89,12 @@ func (f *fencer) obey(r symlinktree.Resource, order symlinktree.Entry) {
 		return
 	}
 	f.newest[r] = order.Stamp
-	// A primary that was passed over before the fault keeps its clients.
-	passedOver := order.Stamp > link.Read(f.before).Stamp && schema.Disk.Of(r, order.Value).Exists(w.Tree)
+	// A primary that has lost its designation before the fault keeps its clients.
+	passedOver := order.Stamp > link.Read(f.before).Stamp && (order.Value == symlinktree.NoHost || schema.Disk.Of(r, order.Value).Exists(w.Tree))
 	switch {
 	case order.Value == w.Node:
 		w.liftFence(order.Stamp)
-	case order.Value == symlinktree.NoHost, passedOver, w.Fence.Raised():
+	case passedOver, w.Fence.Raised():
 		w.Log.Warn("this node has lost the primary role, and cannot write its tree: the device gives errors")
 		if err := w.Fence.Raise(order.Stamp); err != nil {
 			w.Log.Error("cannot store the fence for the next marsd", logkey.Err, err)

@@ -8,8 +8,10 @@ import (
 	"testing"
 	"time"
 
+	"mars/cluster/internal/role/takeover"
 	"mars/cluster/internal/state/message"
 	"mars/cluster/status"
+	"mars/internal/format/schema"
 	"mars/internal/sys/vfs"
 	"mars/internal/testkit/testutil"
 	"mars/symlinktree"
@@ -114,4 +116,41 @@ func testLongLinksAreFetchedAgain(t *testing.T) {
 	files.errno.Store(0)
 	a.awaitLink("userspace/long", long)
 	a.await("lacks nothing", func() bool { return pending() == "" })
+}
+
+// A primary that cannot write its tree stops its device for a new release of its role, but not for one from before the
+// fault. A new designation lifts the fence.
+func TestFence(t *testing.T) { fakeTime(t, testFence) }
+
+func testFence(t *testing.T) {
+	files := &linklessFS{FS: vfs.OS}
+	a, b := newPair(t, func(a, _ *testNode) { a.cfg.FS = files })
+	a.makeDisk('0')
+	a.create("r0")
+	dev, link := a.device("r0"), schema.Primary.Of("r0").Path
+	defer dev.Close()
+	wantServed := func(want bool) { // dev does not use the route
+		t.Helper()
+		if err := a.node.worker("r0").remote.Route.ReadAt(make([]byte, 4096), 0); (err == nil) != want {
+			t.Fatalf("the result of a read is %v", err)
+		}
+	}
+	fenced := func() bool { return takeover.FenceOf(b.node.tree, "r0", "a").Order != 0 }
+	b.awaitLink(link, "a")
+	b.put(link, symlinktree.NoHost)
+	a.awaitLink(link, symlinktree.NoHost)
+	time.Sleep(time.Second)
+	files.errno.Store(uintptr(syscall.ENOSPC))
+	defer files.errno.Store(0)
+	time.Sleep(time.Second)
+	wantServed(true)
+
+	if err := b.node.tree.Touch(link, symlinktree.NoHost); err != nil {
+		t.Fatal(err)
+	}
+	b.await("knows the fence", fenced)
+	wantServed(false)
+	b.put(link, "a")
+	b.await("knows the end of the fence", func() bool { return !fenced() })
+	wantServed(true)
 }

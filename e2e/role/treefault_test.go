@@ -19,7 +19,7 @@ func primaryOnOwnDisk(t *testing.T) (a, b *rig.Node, disk *rig.SickDisk) {
 	testutil.Long(t)
 	t.Parallel()
 	rig.NeedBlockLayer(t, "fsfreeze")
-	c := rig.NewCluster(t, 2, rig.Apart(), rig.WithArgs(rig.FastArgs...))
+	c := rig.NewCluster(t, 2, rig.Apart(), rig.WithArgs(append([]string{"--disk-deadline=12s"}, rig.FastArgs...)...))
 	a, b = c.Nodes[0], c.Nodes[1]
 	disk = rig.NewSickDisk(a, 128*rig.MiB)
 	rig.Tool(t, "mkfs.ext4", "-q", "-I", "256", disk.Backing)

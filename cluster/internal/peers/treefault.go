@@ -2,6 +2,7 @@ package peers
 
 import (
 	"context"
+	"errors"
 	"sync"
 
 	"mars/cluster/internal/state/message"
@@ -107,7 +108,7 @@ func (s *Set) NoteTreeFault(err error) {
 		repair, _ := treefault.Advice(cause.Reason)
 		s.log.Error("cannot write the tree: "+cause.Text+". "+repair, logkey.Err, err)
 	}
-	if changed && cause.Reason.Code != message.TreeHangs { // it writes to that file system
+	if changed && !errors.Is(err, treefault.ErrHangs) { // it writes to that file system
 		s.cfg.FaultChanged()
 	}
 }

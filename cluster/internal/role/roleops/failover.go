@@ -85,7 +85,7 @@ func (f *failover) attempt(ctx context.Context) (err error) {
 	}
 	// All takeovers are ordered before the first wait for a device, so that their replays run side by side.
 	for _, step := range []func(context.Context, *Outcome) error{
-		f.plan, f.orderFence, f.awaitFence, f.orderRestore, f.awaitRestore, f.fetch, f.state, f.order, f.finish,
+		awaitSlowTree, f.plan, f.orderFence, f.awaitFence, f.orderRestore, f.awaitRestore, f.fetch, f.state, f.order, f.finish,
 	} {
 		var errs []error
 		for i := range f.list {

@@ -25,6 +25,19 @@ func cannotHandOver(s *control.Session, host string) bool {
 	return host != s.Node && takeover.CanFence(s.Tree, host) && !s.Status().Silent(host)
 }
 
+// awaitSlowTree waits until a slow tree of the old primary works again, or hangs.
+func awaitSlowTree(ctx context.Context, x *Outcome) error {
+	s, old := x.s, rules.OldPrimary(x.s.Tree, x.Res)
+	decided := func(t *symlinktree.Snapshot) (bool, string) {
+		fault := message.OfNode(old).Get(t, message.KeyTree)
+		return fault.Reason.Code != message.TreeSlow || !cannotHandOver(s, old), fault.Text
+	}
+	if done, _ := decided(s.Tree.Snapshot()); done {
+		return nil
+	}
+	return s.Await(ctx, s.Where(), "the tree of "+old+" answers, or has passed its deadline", []string{schema.HostStatusDir.Of(old).Path}, decided)
+}
+
 // absent returns the members on which the plan of a resource cannot count: the silent ones, primaries that cannot write
 // their trees, and members whose logs hang.
 func (f *failover) absent(s *control.Session) []string {
@@ -44,17 +57,16 @@ func (x *Outcome) needsFence() bool {
 	return x.Method == rolerules.Takeover && !x.fenced && cannotHandOver(x.s, x.Old) && schema.IsPrimary.Of(x.Res, x.Old).Get(x.s.Tree)
 }
 
-// orderFence removes the designation, which the old primary reads from its peers.
+// orderFence removes the designation, which the old primary reads from its peers. Only a new stamp counts there.
 func (f *failover) orderFence(_ context.Context, x *Outcome) error {
 	s := x.s
 	if !x.needsFence() {
 		return nil
 	}
 	s.Inform("%s: %s cannot write its tree: %s. Its clients get errors from now on", s.Res, x.Old, s.Status().TreeFault(x.Old))
-	if !schema.Primary.Of(s.Res).Is(s.Tree, x.Old) {
-		return f.resume(s)
+	if designated, ok := schema.Primary.Of(s.Res).Lookup(s.Tree); ok {
+		x.released = designated
 	}
-	x.released = x.Old
 	if err := s.Apply(rolerules.PlanRelease(s.Tree.Snapshot(), s.Res)); err != nil {
 		return err
 	}

@@ -11,7 +11,7 @@
 // the codes and their arguments.
 //
 //	needed-connection-with-P  WrongSecret, TimedOut, OtherAddress, OtherNode, Refused, Other; each with Cause
-//	err-tree                  NoInodes, TreeFull, TreeFails, TreeHangs (package treefault)
+//	err-tree                  NoInodes, TreeFull, TreeFails, TreeHangs, TreeSlow (package treefault)
 //	err-fenced                Fenced (package takeover)
 //	wrn-old-secret            OldSecret (package oldsecret)
 //	err-broken-link           BrokenLinks

@@ -31,7 +31,8 @@ const (
 	NoInodes  Code = "no-inodes"  // the file system of the tree in Path has no free inodes
 	TreeFull  Code = "tree-full"  // it has no free blocks
 	TreeFails Code = "tree-fails" // it is read-only, or has errors
-	TreeHangs Code = "tree-hangs" // it does not answer
+	TreeHangs Code = "tree-hangs" // it has not answered within the deadline of disks
+	TreeSlow  Code = "tree-slow"  // it has not answered for some seconds
 	Fenced    Code = "fenced"     // a primary answers no request because of the designation Order; End is that of its durable log
 
 	OldSecret   Code = "old-secret"   // Cause keeps the old secret in the file Path

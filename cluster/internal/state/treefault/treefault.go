@@ -4,14 +4,18 @@ package treefault
 
 import (
 	"errors"
+	"fmt"
 	"syscall"
 
 	"mars/cluster/internal/state/message"
 	"mars/internal/sys/vfs"
 )
 
-// ErrHangs stands for the result of a call to the file system of the tree that does not return.
-var ErrHangs = errors.New("the file system does not answer")
+// These errors stand for the result of a call to the file system of the tree that has not returned.
+var (
+	ErrHangs = errors.New("the file system does not answer") // after the deadline of disks
+	ErrSlow  = fmt.Errorf("%w yet", ErrHangs)                // before it
+)
 
 // Is reports whether a write to the tree has failed because of its file system, and not because of the link.
 func Is(err error) bool {
@@ -30,6 +34,8 @@ func Describe(fsys vfs.FS, root string, err error) message.Message {
 	var errno syscall.Errno
 	errors.As(err, &errno)
 	switch {
+	case errors.Is(err, ErrSlow):
+		return message.Message{Text: root + " is very slow", Reason: message.Reason{Code: message.TreeSlow}}
 	case errors.Is(err, ErrHangs):
 		return message.Message{Text: root + " does not answer", Reason: message.Reason{Code: message.TreeHangs}}
 	case errno == syscall.EROFS:
@@ -46,7 +52,7 @@ func Describe(fsys vfs.FS, root string, err error) message.Message {
 	return message.Message{Text: root + " is full", Reason: message.TreeFull.With(message.Path, root)}
 }
 
-// IsBroken reports whether a fault is more than a lack of space.
+// IsBroken reports whether a fault is more than a lack of space or a delay.
 func IsBroken(r message.Reason) bool {
 	return r.Code == message.TreeFails || r.Code == message.TreeHangs
 }
@@ -59,7 +65,7 @@ func Advice(r message.Reason) (repair, command string) {
 		return makeRoom, InodeCommand(root)
 	case message.TreeFull:
 		return makeRoom, "du -xahd1 " + root + " | sort -h | tail"
-	case message.TreeHangs:
+	case message.TreeHangs, message.TreeSlow:
 		return "Restore the path to the disk of that file system, or thaw it", "dmesg | tail"
 	}
 	return "Make that file system writable; if it has errors, stop marsd and check it", "dmesg | tail"
