@@ -37,6 +37,12 @@ func legacyReason(s Source, key, text string) Reason {
 		if root, ok := strings.CutSuffix(text, " is full"); ok {
 			return TreeFull.With(Path, root)
 		}
+		if strings.HasSuffix(text, " is very slow") {
+			return TreeSlow.With(Fences, "1")
+		}
+		if strings.HasSuffix(text, " does not answer") {
+			return TreeHangs.With(Fences, "1")
+		}
 		return Reason{Code: TreeFails}
 	case KeyOldSecret:
 		if rest, ok := strings.CutPrefix(text, "cannot remove the old cluster secret from "); ok {
