@@ -173,6 +173,9 @@ func TestReadFromReplicaHealsWrongBlock(t *testing.T) {
 		p.onTheWay = func(a *replicaread.Answer) { a.To.Offset = 1 << 20 }
 		_, err = p.read(4096, 4096)
 		wantErr(t, err, syscall.EIO, "verify has found")
+		must(t, p.a.e.Submit(ops(write(0, 7, 4096))))
+		must(t, p.a.e.WriteBack(t.Context()))
+		p.wantRead(want[:4096]) // an overwritten block needs no replica
 		p.onTheWay = nil
 		p.wantRead(want)
 		time.Sleep(time.Second)

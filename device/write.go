@@ -24,7 +24,13 @@ func (b backend) SyncNow() (done bool, err error) { return b.Engine.FlushNow() }
 // and reads see them. After an error none is acknowledged, and each may or may not have happened.
 //
 // In emergency mode they go to the disk instead (StartBypass).
-func (e *Engine) Submit(ops []request.Op) error { return e.writes.Submit(ops) }
+func (e *Engine) Submit(ops []request.Op) error {
+	err := e.writes.Submit(ops)
+	if err == nil && e.rescue != nil {
+		e.rescue.Overwritten(ops)
+	}
+	return err
+}
 
 // minBlock is the size of the smallest request that clients may send, in bytes.
 func (e *Engine) minBlock() uint32 {

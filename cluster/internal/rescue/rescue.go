@@ -31,8 +31,9 @@ type Config struct {
 }
 
 const (
-	nextAfter   = 500 * time.Millisecond // without an answer for so long, the next member is asked, too
-	maxRequests = 32                     // of a resource at a time
+	nextAfter     = 500 * time.Millisecond // without an answer for so long, the next member is asked, too
+	heldBackAfter = 5 * time.Second        // likewise if that one is paused or delayed, because its lag has to be scanned
+	maxRequests   = 32                     // of a resource at a time
 )
 
 // Replicas is the replicaread.Source of a resource, and answers that of other members. It is safe for concurrent use,
@@ -97,8 +98,12 @@ func (x *Replicas) askInTurn(
 				replies <- reply{m, answer, err}
 			})
 		}
+		patience := nextAfter
+		if len(list) > 0 && x.isHeldBack(x.r.Tree, list[0]) {
+			patience = heldBackAfter
+		}
 		select {
-		case <-time.After(nextAfter):
+		case <-time.After(patience):
 		case got := <-replies:
 			if got.err != nil {
 				again = again || isTemporary(got.err) && x.cfg.Alive()[got.member]
@@ -164,7 +169,7 @@ func (x *Replicas) sortSources(t schema.Getter, list []string) {
 		switch {
 		case !alive[m]:
 			return 3
-		case !schema.AllowReplay.Of(x.r.Res, m).Get(t) || !schema.Connect.Of(x.r.Res, m).Get(t) || schema.ReplayDelay.Of(x.r.Res, m).Get(t) > 0:
+		case x.isHeldBack(t, m):
 			return 2
 		case last != m:
 			return 1
@@ -175,4 +180,9 @@ func (x *Replicas) sortSources(t schema.Getter, list []string) {
 		atA, atB := schema.Replay.Of(x.r.Res, a).Get(t), schema.Replay.Of(x.r.Res, b).Get(t)
 		return cmp.Or(rank(a)-rank(b), atB.Seq-atA.Seq, cmp.Compare(atB.Min, atA.Min))
 	})
+}
+
+func (x *Replicas) isHeldBack(t schema.Getter, m string) bool {
+	res := x.r.Res
+	return !schema.AllowReplay.Of(res, m).Get(t) || !schema.Connect.Of(res, m).Get(t) || schema.ReplayDelay.Of(res, m).Get(t) > 0
 }

@@ -222,7 +222,7 @@ func (d *backing) readCached(p []byte, off int64) int {
 		return n
 	}
 	// A miss starts a read ahead, which waits if the queue of the device is full.
-	if d.fd < 0 || d.noWait.Load() || d.reading.Hang() != nil || d.writing.Hang() != nil {
+	if d.fd < 0 || d.noWait.Load() || d.reading.Stalled() || d.writing.Stalled() {
 		return 0
 	}
 	for {

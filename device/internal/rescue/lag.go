@@ -47,6 +47,8 @@ func (x *lagIndex) lookup(ctx context.Context, path []section, r extent.Range, s
 				return nil, err
 			}
 			pieces, rest.start = append(pieces, s.index.Lookup(nil, r.Off, r.End())...), s.end
+			x.mu.Unlock() // the answer of a replica with less lag need not wait for the whole scan
+			x.mu.Lock()
 		}
 	}
 	return pieces, nil

@@ -13,6 +13,7 @@ import (
 	"mars/device/internal/disk"
 	"mars/device/internal/logio"
 	"mars/device/internal/report"
+	"mars/device/internal/request"
 	"mars/internal/format/extent"
 	"mars/internal/format/lineage"
 	"mars/internal/format/replicaread"
@@ -94,7 +95,8 @@ func (r *Reader) read(p []byte, off int64, begin time.Time) error {
 		}
 	}
 	// The copies can have their bad blocks in different places.
-	if half := max((off+span.Len/2)&^(blockSize-1), off|(blockSize-1)+1) - off; errors.Is(err, syscall.EIO) && half < span.Len && ctx.Err() == nil {
+	half := max(off+span.Len/2, off+blockSize)&^(blockSize-1) - off
+	if errors.Is(err, syscall.EIO) && half < span.Len && ctx.Err() == nil {
 		if err := r.read(p[:half], off, begin); err != nil {
 			return err
 		}
@@ -127,9 +129,7 @@ func (r *Reader) Doubts(span extent.Range) (suspect, wrong bool) {
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.findings != found {
-		r.findings, r.sound = found, nil
-	}
+	r.adopt(found)
 	for _, pc := range r.cfg.Index.Lookup(nil, span.Off, span.End()) {
 		for part, sound := range r.sound.Split(extent.Range{Off: pc.Off, Len: pc.Len}) {
 			if pc.Log == nil && !sound {
@@ -138,6 +138,30 @@ func (r *Reader) Doubts(span extent.Range) (suspect, wrong bool) {
 		}
 	}
 	return suspect, wrong
+}
+
+// adopt forgets what was sound under other findings. mu is held.
+func (r *Reader) adopt(found *replicaread.Defects) {
+	if r.findings != found {
+		r.findings, r.sound = found, nil
+	}
+}
+
+// Overwritten notes that a client has replaced ranges, so that the disk is no longer wrong there.
+func (r *Reader) Overwritten(ops []request.Op) {
+	found := r.cfg.Replicas.Defects()
+	if found == nil {
+		return
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.adopt(found)
+	for i := range ops {
+		span := extent.Range{Off: ops[i].Off, Len: ops[i].Len}
+		if ops[i].Kind == request.OpWrite && found.Wrong.Overlaps(span) && len(r.sound) < maxRanges {
+			r.sound.Add(span)
+		}
+	}
 }
 
 // readReplicas fills p without the disk. It asks for all parts at the same time.

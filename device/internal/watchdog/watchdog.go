@@ -23,7 +23,7 @@ type Watchdog struct {
 	// Changed, if not nil, is called after a hang has begun or ended.
 	Changed func()
 
-	hanging atomic.Bool // hang is set; it saves Hang the lock
+	stalled atomic.Bool
 
 	mu       sync.Mutex
 	now      Call         // sum of all ticks
@@ -78,7 +78,9 @@ func (w *Watchdog) End(c Call) {
 	ended := idle && w.hang != nil
 	if ended {
 		w.hang, w.overdue = nil, nil
-		w.hanging.Store(false)
+	}
+	if idle && w.Stalled() {
+		w.stalled.Store(false)
 	}
 	if idle && w.closed {
 		w.idle.Fire()
@@ -120,9 +122,12 @@ func (w *Watchdog) Run(call func() error) error {
 	return err
 }
 
+// Stalled reports whether a call has had no answer for a whole tick. It is true during a hang, and takes no lock.
+func (w *Watchdog) Stalled() bool { return w.stalled.Load() }
+
 // Hang returns the error of the present hang; nil if there is none.
 func (w *Watchdog) Hang() error {
-	if !w.hanging.Load() {
+	if !w.Stalled() {
 		return nil
 	}
 	w.mu.Lock()
@@ -169,9 +174,9 @@ func (w *Watchdog) advance(tick, deadline time.Duration) (again bool, overdue ch
 			w.progress, w.worked = n, w.now
 		}
 	}
-	if time.Duration(w.now-max(oldest, w.worked)) >= deadline {
+	silence := time.Duration(w.now - max(oldest, w.worked))
+	if w.stalled.Store(silence > 0); silence >= deadline {
 		w.hang, overdue = w.Overdue(), w.overdue
-		w.hanging.Store(true)
 	}
 	w.now += Call(tick)
 	w.ticking = len(w.running) > 0 && w.hang == nil
