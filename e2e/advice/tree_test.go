@@ -3,7 +3,6 @@ package advice
 import (
 	"fmt"
 	"os"
-	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -62,12 +61,13 @@ func TestAdviceTree(t *testing.T) {
 	})
 
 	// A failover gets the writes of which no link tells.
+	rig.WriteAt(t, b, 0, 'E') // without inodes, the first writeback of a log would delete a file
+	rig.Settle(b, a)
 	a.PauseFetch()
-	a.WaitFor("knows the fault", func() bool {
-		use(b, 100) // marsd can free the inode of a temporary link
-		rig.WriteAt(t, b, 0, 'F')
-		return slices.ContainsFunc(operator.Problems(a), func(p operator.Advice) bool { return p.Condition == "member-tree-unwritable" })
-	})
+	use(b, 100)
+	rig.WriteAt(t, b, 0, 'F')
+	use(b, 100)
+	operator.Finds(a, "member-tree-unwritable", nil)
 	rig.WantSaid(a, 0, "its whole durable log is here", "failover", "r0")
 	a.Serves("F")
 	c.Cure()
