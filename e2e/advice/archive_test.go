@@ -41,7 +41,7 @@ func TestAdviceArchive(t *testing.T) {
 			a.Adm("backup", "r0", a.Path("backup"), "--max-age=1h")
 			link := a.Root() + "/resource-r0/actual-" + a.Name + "/backup"
 			text, _ := os.Readlink(link)
-			a.Adm("set-link", regexp.MustCompile(`"to":\d+`).ReplaceAllString(text, fmt.Sprint(`"to":`, time.Now().Add(-2*time.Hour).UnixNano())), link)
+			a.Adm("set-link", "--force", regexp.MustCompile(`"to":\d+`).ReplaceAllString(text, fmt.Sprint(`"to":`, time.Now().Add(-2*time.Hour).UnixNano())), link)
 		}, a, []string{"backup-old"}},
 		{"away before the first image", func() {
 			target += "2"
