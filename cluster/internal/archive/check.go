@@ -146,3 +146,21 @@ func (c *Chain) Scrub(ctx context.Context, turn int64) (int64, error) {
 	}
 	return e.stored.Size, err
 }
+
+// Doubt tells why verify has doubted the newest moment; "" if that has a source without a doubt.
+func (a *Archive) Doubt(ctx context.Context) (text string) {
+	var ends []*Place
+	for _, c := range lists.Filter(a.Chains, func(c *Chain) bool { return len(c.order) > 0 }) {
+		ends = append(ends, c.placeOf(c.order[len(c.order)-1]))
+	}
+	if ends == nil {
+		return ""
+	}
+	for _, p := range newest(ends) {
+		facts, _ := p.Chain.Facts(ctx) // Check reports the error
+		if text = p.doubt(facts); text == "" {
+			break
+		}
+	}
+	return text
+}

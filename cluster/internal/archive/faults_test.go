@@ -85,6 +85,9 @@ func TestRestoreTakesSoundSource(t *testing.T) {
 			t.Errorf("with %+v on b, the source is not %s: %v", facts, want, err)
 		}
 	}
+	if a.note(Facts{Differed: a.now}); a.open().Doubt(t.Context()) == "" {
+		t.Error("each source is doubted, and the check does not say so")
+	}
 }
 
 // After a check, each moment of a sound span can be restored. A check of the headers keeps the findings in the data.

@@ -111,6 +111,10 @@ func (s *search) locate(ctx context.Context, a *Archive) (err error) {
 		agrees := func(p *Place) bool {
 			return p.Chain == log.log.chain || log.passes(p.At) || log.parent.entry().At == p.At
 		}
+		if found == nil && s.Damaged {
+			s.warn("%v, so the moment before its writes is taken", log.err)
+			found = append(found, log.log.chain.placeOf(log.parent))
+		}
 		if s.faults.add(log.err); !slices.ContainsFunc(found, agrees) {
 			return s.withNearest(ctx, log.err, log.log.Time)
 		}

@@ -133,6 +133,11 @@ func (p *Place) Salvage(ctx context.Context, disks map[string]Disk, resumed bool
 			}
 		}
 	}
+	for _, other := range p.search.found {
+		if other.Chain != p.Chain && missing != nil {
+			p.search.warn("--branch %s is damaged, too, but can have the missing ranges", other.Chain.Name)
+		}
+	}
 	return missing, nil
 }
 

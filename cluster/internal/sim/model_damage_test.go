@@ -77,7 +77,8 @@ func (m *model) checkOffers(target string) {
 		if link.Get(n.snapshot()).At == "" || m.w.failed() {
 			continue
 		}
-		if c := m.run(n, 0, "archive", "check", target, "--read"); c.code != adm.ExitDone && !slices.Contains(m.spoiled, target) {
+		c := m.run(n, 0, "archive", "check", target, "--read")
+		if c.code != adm.ExitDone && len(m.rotten) == 0 && !slices.Contains(m.spoiled, target) {
 			m.w.violation("P24", "%q fails on a sound target: %s", c, c.text)
 		}
 		s := link.Get(n.snapshot())

@@ -41,7 +41,7 @@ func Check(ctx context.Context, s *control.Session, src Source, read bool) error
 		if marks := a.MissingMarks(ctx); marks != nil {
 			s.Warn("the archive does not have these marks: %s", strings.Join(marks, ", "))
 		}
-		switch {
+		switch doubt := a.Doubt(ctx); {
 		case err != nil || faults != nil:
 			const hint = "the next backup, or the running archive, stores the affected blocks again. " +
 				"Old moments keep their faults until they are pruned; restore --salvage gives the rest of one"
@@ -49,6 +49,8 @@ func Check(ctx context.Context, s *control.Session, src Source, read bool) error
 			return refusal.Join(append(faults[:min(len(faults), maxReported)], cmp.Or(err, total)))
 		case len(a.Spans()) == 0:
 			return refusal.New("", "%s has no complete moment", a.Resource())
+		case doubt != "":
+			return refusal.New("when verify finds the copies equal, run backup or archive wait", "the newest moment is not sound: %s", doubt)
 		case len(a.OtherKeys) > 0:
 			return refusal.Incomplete.New("check each --branch with its own key",
 				"%d objects have no fault, but these branches were not checked: %s", checked.Objects, strings.Join(a.OtherKeys, ", "))

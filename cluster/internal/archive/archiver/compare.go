@@ -74,11 +74,11 @@ func (a *Archiver) compare(ctx context.Context, name string, v schema.VerifyVerd
 		w.Verified = v.Order
 		suspect := verifystate.CheckPast(a.r.Links(), a.r.Res, a.r.Node, t.Step.At) != nil
 		if now := w.stepDigests(); readErr == nil && now.Origin == stored.Origin {
-			now.digests, now.Whole = combine(now.Layout, now.digests, difference), true
+			now.digests, now.Whole, now.Adopted = combine(now.Layout, now.digests, difference), true, now.Adopted || !stored.Whole
 			w.Digests, outcome = now, schema.CopyUnproven
 			if ranges := difference.nonZero(); stored.Whole && ranges != nil {
 				w.noteDifference(ranges, suspect)
-			} else if stored.Whole && !suspect {
+			} else if !now.Adopted && !suspect {
 				outcome = schema.CopyEqual
 			}
 		}

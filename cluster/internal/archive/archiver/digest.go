@@ -119,10 +119,11 @@ func (h *hasher) add(ctx context.Context, src content, from, to int64) error {
 // imageDigests belong to one image.
 type imageDigests struct {
 	digests
-	Image  string // its ID
-	Origin string // the ID of the image from which they were updated step by step
-	Whole  bool   // they include the content of that image, and not only the changes since
-	End    int64  // of a pending image: the address up to which its changes are added
+	Image   string // its ID
+	Origin  string // the ID of the image from which they were updated step by step
+	Whole   bool   // they include the content of that image, and not only the changes since
+	Adopted bool   // that content was taken from the disk later, so they show only the changes after that
+	End     int64  // of a pending image: the address up to which its changes are added
 }
 
 // stepDigests returns the digests of the newest image. An image of release 0.4 has none, so they begin there.
@@ -193,6 +194,7 @@ func (t *target) completeDigests() {
 	d := t.PendingDigests
 	if last := t.stepDigests(); d.Origin == "" {
 		d.digests, d.Origin, d.Whole = combine(d.Layout, d.digests, last.digests), last.Origin, last.Whole
+		d.Adopted = last.Adopted
 	}
 	t.Digests, t.PendingDigests = d, imageDigests{}
 }

@@ -68,9 +68,9 @@ func reportArchives(s *control.Session, order schema.VerifyOrder) (err error) {
 		case verifystate.HasWrongContent(v) || v.Outcome == schema.CopyRepaired:
 			s.Warn("%s was made from a copy that has differed, so its moments before the repair can have wrong blocks", what)
 		case outcome == schema.CopyUnproven:
-			s.Inform("%s: not proven, because it had no digests of a sound copy", what)
+			s.Inform("%s: not proven, because it has no digests of a sound copy; --full gives it some", what)
 		default:
-			s.Inform("%s: not compared", what)
+			s.Warn("%s was not compared; the log of marsd on %s has the cause", what, a.Host)
 		}
 	}
 	return err
