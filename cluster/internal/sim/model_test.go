@@ -227,6 +227,10 @@ func (m *model) adopt(n *node, now state) {
 	} else if takeover.on == n {
 		takeover.takesOver, m.confirmed = false, nil
 	}
+	if len(parents) == 1 && parents[0].layout.Size() < now.layout.Size() && m.difference(parents[0].state, now) != "" {
+		was := parents[0].layout // a rewind has ended, and then the device has grown
+		parents = append(parents, m.addVersion(state{was, now.data[:was.Size()]}, parents[0]))
+	}
 	m.heads[n], m.latest = m.addVersion(now, parents...), n
 }
 

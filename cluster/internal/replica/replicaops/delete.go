@@ -15,8 +15,10 @@ import (
 	"mars/cluster/internal/pool/poolrules"
 	"mars/cluster/internal/replica/membership"
 	"mars/cluster/internal/replica/replicarules"
+	"mars/cluster/internal/volumes/growth"
 	"mars/cluster/status"
 	"mars/internal/format/schema"
+	"mars/internal/format/volume"
 	"mars/internal/sys/lists"
 	"mars/logfile"
 	"mars/symlinktree"
@@ -97,7 +99,7 @@ func CloseForDeletion(ctx context.Context, s *control.Session, checkUnused func(
 	}
 	for _, m := range members {
 		wouldClose := s.DryRun && slices.Contains(running, m) && (schema.IsPrimary.Of(s.Res, m).Get(s.Tree) || follows(s, m))
-		if text := replicarules.UnwrittenLoss(s.Status(), m); text != "" && !pool.IsMember(s.Tree, s.Res, m) && !wouldClose {
+		if text := replicarules.UnwrittenLoss(s.Status(), m); text != "" && keepsDisk(s, m) && !wouldClose {
 			s.WarnOfLoss("%s", text)
 		}
 	}
@@ -197,4 +199,13 @@ func letRelease(ctx context.Context, s *control.Session) {
 	if err := awaitRelease(ctx, s); err != nil {
 		s.Warn("marsd on %s still uses its disk of %s: it writes back and closes it as soon as the device is closed", s.Node, s.Res)
 	}
+}
+
+// keepsDisk reports whether a member has a disk outside of pools, which outlasts the resource.
+func keepsDisk(s *control.Session, member string) bool {
+	return !pool.IsMember(s.Tree, s.Res, member) || slices.ContainsFunc(growth.Layout(s.Tree, s.Res, member).Volumes(), func(v volume.Volume) bool {
+		path := growth.Disk(s.Tree, s.Res, member, v).Path
+		_, inPool := pool.NameOf(path)
+		return path != "" && !inPool
+	})
 }
