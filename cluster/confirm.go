@@ -118,15 +118,18 @@ func replayDelay(s *symlinktree.Snapshot, r symlinktree.Resource, node string) t
 }
 
 // unansweredFlush returns the message about a FLUSH that waits for members.
-func (w *worker) unansweredFlush(members []string, c device.ConfirmStatus) string {
-	missing := slices.DeleteFunc(members, func(m string) bool { return m == w.Node || slices.Contains(c.Have, m) })
+func (w *worker) unansweredFlush(s *symlinktree.Snapshot, c device.ConfirmStatus) string {
+	missing := slices.DeleteFunc(symlinktree.Members(s, w.Res), func(m string) bool { return m == w.Node || slices.Contains(c.Have, m) })
 	cause := "these do not have it: " + strings.Join(missing, ", ")
 	if len(missing) == 0 {
 		cause = "there are too few"
 	}
-	return fmt.Sprintf("FLUSH of %s on %s is not answered until %d of the other members have the log (marsadm "+
-		"set-sync-mode %s async ends that); %s",
-		w.Res, w.Node, c.Members, w.Res, cause)
+	advice := fmt.Sprintf("marsadm set-sync-mode %s async ends that", w.Res)
+	if !schema.Primary.Of(w.Res).Is(s, w.Node) {
+		advice += " once " + w.Node + " is designated again"
+	}
+	return fmt.Sprintf("FLUSH of %s on %s is not answered until %d of the other members have the log (%s); %s",
+		w.Res, w.Node, c.Members, advice, cause)
 }
 
 // publishSyncMode publishes the sync mode in force, and since when members lack confirmed writes. A resource whose sync
@@ -138,7 +141,7 @@ func (w *worker) publishSyncMode(s *symlinktree.Snapshot, msgs message.Set, st d
 	c := st.Confirm
 	show(w, schema.SyncWaiting, int64(c.Waiting))
 	if !c.Oldest.IsZero() && time.Since(c.Oldest) > waitScans*w.cfg.Scan {
-		msgs.Say(msgWaiting, w.unansweredFlush(symlinktree.Members(s, w.Res), c))
+		msgs.Say(msgWaiting, w.unansweredFlush(s, c))
 	}
 	switch {
 	case st.Current.IsZero() || st.Mode != device.Logging && !w.own.endKnown(s):

@@ -12,6 +12,7 @@ import (
 	"mars/internal/format/nbdproto"
 
 	"mars/internal/sys/nbdclient"
+	"mars/internal/sys/uptime"
 	"mars/internal/testkit/testutil"
 	"mars/symlinktree"
 )
@@ -137,6 +138,22 @@ func testStopWhileFlushWaits(t *testing.T) {
 	}
 	if got := a.get("resource-r0/actual-a/is-primary"); got != "0" {
 		t.Errorf("is-primary of the stopped node is %q", got)
+	}
+}
+
+// TestLeaveWithoutMembers: a primary that leaves its device records that its log is durable, also if no member confirms it.
+func TestLeaveWithoutMembers(t *testing.T) {
+	t.Parallel()
+	const boot = "resource-r0/local-a/unflushed-boot"
+	a, k := newKernelNode(t)
+	k.mount(0)
+	a.put("resource-r0/sync-mode", "sync,1")
+	a.awaitLink(actualA+"sync-mode", "sync,1")
+	a.put(boot, uptime.Boot())
+	k.mustWrite(0, "x")
+	a.stop()
+	if got := a.get(boot); got != "" {
+		t.Errorf("writes of the boot %q still count as unflushed", got)
 	}
 }
 

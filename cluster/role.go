@@ -84,17 +84,19 @@ func (w *worker) detachKeepingDevice(ctx context.Context) (apply func(), err err
 	defer cancel()
 	synced := make(chan error, 1)
 	eng.Flush(func(err error) { synced <- err })
-	var failed bool
+	var flushed, failed bool
 	select {
-	case err := <-synced:
-		if failed = err != nil; !failed && chain != nil {
-			w.clients.Flushed()
-			err = errors.Join(w.versions.publishLength(eng.Status().Current), w.Sync())
-		}
-		if err != nil {
-			w.Log.Warn("peers may not know the end of the log yet", logkey.Err, err)
-		}
+	case err = <-synced:
+		flushed, failed = err == nil, err != nil
 	case <-patient.Done():
+	}
+	// In a sync mode the flush also waits for members, which may have stopped first.
+	if st := eng.Status(); chain != nil && (flushed || st.Mode == device.Logging && st.LogDurable >= st.LogEnd) {
+		w.clients.Flushed()
+		err = errors.Join(w.versions.publishLength(st.Current), w.Sync())
+	}
+	if err != nil {
+		w.Log.Warn("peers may not know the end of the log yet", logkey.Err, err)
 	}
 	// In emergency mode no log has the writes, and only one flush reports their loss.
 	if eng.Status().Mode == device.Bypassing && (failed || w.disk.open.Epoch() != failedFlushes) {

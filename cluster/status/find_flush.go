@@ -95,6 +95,9 @@ func (x *finder) flushAdvice(primary string, mode symlinktree.SyncMode, obstacle
 	switch others := len(x.Members) - 1; {
 	case primary != x.Designated() && x.Designated() != "": // it must not confirm writes that the new primary never gets
 		hint, command = ". "+x.Designated()+" is designated instead: end the applications on "+primary, x.closeCommand(primary)
+		if next := x.Designated(); x.Silent(next) && !x.c.is(schema.IsPrimary, next) {
+			hint += ". Or, if " + next + " stays dead, on " + primary + ": marsadm failover " + res + "; " + async
+		}
 	case others < mode.Members:
 		count := "no other member"
 		if others > 0 {

@@ -118,3 +118,11 @@ func TestFlushExplainsHangingRequests(t *testing.T) {
 		t.Errorf("with a waiting FLUSH: %+v", list)
 	}
 }
+
+// A primary that is not designated ignores a change of the mode, so it has to take the role back first.
+func TestFlushAfterFailedHandover(t *testing.T) {
+	f := flushFinding(flushFindings("a", []string{"a 1a100", "b 1a100 dead"}, "sync-mode=sync,1", "primary=b", flushQueued))
+	if want := "on a: marsadm failover r; marsadm set-sync-mode r async"; !strings.HasSuffix(f.Effect, want) {
+		t.Errorf("a finds %+v, want the advice %q", f, want)
+	}
+}

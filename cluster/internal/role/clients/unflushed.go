@@ -24,7 +24,8 @@ func resends(t schema.Getter, r symlinktree.Resource, host string) bool {
 	return schema.OpenOrder.Of(r, host).Exists(t)
 }
 
-// mayLoseUnflushed reports whether node takes over in mode sync. current is its last log.
+// mayLoseUnflushed reports whether node takes over in mode sync. current is its last log. An orderly stop of the old
+// primary proves nothing: it can have started again without contact.
 func mayLoseUnflushed(s *symlinktree.Snapshot, r symlinktree.Resource, node string, current logfile.Name) bool {
 	_, forced := takeover.Accepted(s, r, node, current)
 	return forced && isLossless(s, r, node) && slices.ContainsFunc(symlinktree.Members(s, r), func(m string) bool {
@@ -81,6 +82,15 @@ func (g *Registry) Flushed() {
 	}
 }
 
+// noteConnected records the boot for the addresses that stay connected while this node becomes primary.
+func (g *Registry) noteConnected() {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if a := &g.addresses; len(a.open) > 0 {
+		a.logFailure(a.noteBoot())
+	}
+}
+
 // refuseOwn refuses the addresses that this node has recorded. The records keep their age, so that marsadm admit-clients
 // also applies if it has not arrived yet.
 func (a *addresses) refuseOwn() (err error) {
@@ -94,9 +104,12 @@ func (a *addresses) refuseOwn() (err error) {
 
 func (a *addresses) boot() *schema.Link[string] { return schema.UnflushedBoot.Of(a.r.Res, a.r.Node) }
 
-// noteBoot makes durable that the recorded addresses can write in this boot.
+// noteBoot makes durable that the recorded addresses can write in this boot. An opening on the primary does not protect
+// them, because a power cut ends both.
 func (a *addresses) noteBoot() error {
-	if resends(a.r.Tree, a.r.Res, a.r.Node) || uptime.Boot() == "" {
+	t, r, node := a.r.Tree, a.r.Res, a.r.Node
+	primary := schema.Primary.Of(r).Is(t, node) || schema.IsPrimary.Of(r, node).Get(t)
+	if !primary && resends(t, r, node) || uptime.Boot() == "" {
 		return nil
 	}
 	if err := a.sync(); err != nil || a.boot().Exists(a.r.Tree) {

@@ -72,3 +72,27 @@ func TestPowerCutRefusesUnflushed(t *testing.T) {
 		}
 	}
 }
+
+// A power cut refuses the client of an opening only if its node was primary.
+func TestPowerCutBesideOpening(t *testing.T) {
+	for _, role := range []string{"opener", "primary", "primary again"} {
+		g, set := registryOfB(t)
+		if role == "opener" {
+			set("primary", "a")
+		}
+		err := errors.Join(g.r.Tree.Set(schema.OpenOrder.Of("r", "b").To(schema.Opening{ID: 1})), g.Volume("").Admit(0, address))
+		if role == "primary again" {
+			g.Flushed()
+			err = errors.Join(err, g.BecomePrimary(logfile.Name{Seq: 2, Host: "a"}, logfile.Name{Seq: 3, Host: "b"}))
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+		if g.addresses.boot().Exists(g.r.Tree) {
+			set("local-b/unflushed-boot", "earlier")
+		}
+		if err := New(g.r, "").Volume("").Admit(0, address); (err == nil) != (role == "opener") {
+			t.Errorf("%s: error %v", role, err)
+		}
+	}
+}
