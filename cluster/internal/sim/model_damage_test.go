@@ -51,6 +51,7 @@ func (m *model) spoil(target, how string, number int64) {
 	m.w.note("the file server spoils %s", name)
 	data, err := vfs.ReadFile(m.server, name, 1<<30)
 	switch {
+	case err != nil:
 	case how == "lose" || len(data) == 0:
 		err = m.server.Remove(name)
 	case how == "flip":

@@ -162,6 +162,10 @@ func CheckReachable(t status.Tree, r symlinktree.Resource, old string, dead []st
 // arrived. That member can be primary by now.
 func CheckDesignationAnswered(t status.Tree, r symlinktree.Resource, dead []string) error {
 	p := schema.Primary.Of(r).Read(t)
+	stillServes := func(m string) bool { return !slices.Contains(dead, m) && schema.IsPrimary.Of(r, m).Get(t) }
+	if slices.ContainsFunc(symlinktree.Members(t, r), stillServes) {
+		return nil // the designated member waits for its demotion
+	}
 	if !slices.Contains(dead, p.V) || schema.IsPrimary.Of(r, p.V).Read(t).Stamp >= p.Stamp ||
 		schema.Alive.Of(p.V).Is(t, false) || !schema.Attach.Of(r, p.V).Get(t) {
 		return nil
