@@ -69,14 +69,17 @@ func (f modelFS) OpenFile(name string, flag int, perm fs.FileMode) (vfs.File, er
 
 func drawSetArchive(d drawer) string {
 	if n := d.nodeWith((*node).archives); n != "" && d.rng.IntN(4) > 0 {
-		return d.pick("store away", "store full", "store flaky", "store sound", n+": archive wait r", drawSpoil(d, archiveTarget)) + "\n" + d.write()
+		return d.pick("store away", "store full", "store flaky", "store sound", n+": archive wait r\n"+drawSpoil(d, archiveTarget)) + "\n" + d.write()
 	}
 	return d.member() + ": set-archive r " + d.pick(archiveTarget+" 7d --interval=1s", archiveTarget+" 7d", "off")
 }
 
 func drawBackup(d drawer) string {
 	backup := d.member() + ": backup r " + backupTarget
-	return d.pick(backup, backup, joinSteps(backup, drawSpoil(d, backupTarget), d.write(), backup))
+	if len(d.versions)%3 > 0 {
+		return backup
+	}
+	return joinSteps(backup, drawSpoil(d, backupTarget), backup)
 }
 
 func (n *node) archives() bool { return schema.Archived.Of(res, n.name).Get(n.snapshot()).Keep > 0 }

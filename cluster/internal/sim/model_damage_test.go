@@ -20,8 +20,9 @@ import (
 
 // This file damages targets, and checks that the command restore gives each moment that status offers after a check.
 
+// drawSpoil takes no random number, so that a seed keeps its other steps.
 func drawSpoil(d drawer, target string) string {
-	return fmt.Sprintf("spoil %s %s %d", target, d.pick("lose", "flip", "empty"), d.rng.IntN(100))
+	return fmt.Sprintf("spoil %s %s %d", target, []string{"lose", "flip", "empty"}[d.counter%3], d.counter+len(d.versions))
 }
 
 // objectsBelow returns the objects below a directory of the file server, in the order of their names.
