@@ -8,8 +8,9 @@ import (
 )
 
 var (
-	optMigrate  = switchOption(option{name: "migrate", help: "as the successor of the present user"})
-	optOwner    = textOption(option{name: "owner", value: "GUEST", help: "with --migrate: writes wait until the present user has ended"})
+	optMigrate = switchOption(option{name: "migrate", help: "as the successor of the present user"})
+	optOwner   = textOption(option{name: "owner", value: "GUEST", nonEmpty: true,
+		help: "with --migrate: writes wait until the present user has ended"})
 	optReadOnly = switchOption(option{name: "read-only", help: "only for reading, beside users on any nodes"})
 )
 

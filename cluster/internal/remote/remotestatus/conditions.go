@@ -20,7 +20,7 @@ var Conditions = []condition.Row{
 	{"device-read-only", condition.Warning, "", "the device on {member} is in use, but {cause}",
 		"its users get errors when they write, and what they have cached is out of date. Stop them", "{command}", "{member}"},
 	{"opener-silent", condition.Warning, "", "the device is open on {member}, which is silent",
-		"it stays reserved for {member}. If that node stays dead: marsadm close-device {res} --host={member} --force",
+		"it stays {state} for {member}. If that node stays dead: marsadm close-device {res} --host={member} --force",
 		"systemctl start marsd", "{member}"},
 }
 
@@ -34,7 +34,11 @@ func Find(x *condition.Finder, reports []OpeningReport, stopUsers func(host stri
 		switch refused := schema.RefusedClients.Of(x.Res, r.Host); {
 		case r.Silent && r.Host == x.Designated(): // a failover closes it
 		case r.Silent:
-			x.Add("opener-silent", schema.OpenOrder.Of(x.Res, r.Host).Path, "member", r.Host)
+			state := "reserved"
+			if r.ReadOnly {
+				state = "open read-only"
+			}
+			x.Add("opener-silent", schema.OpenOrder.Of(x.Res, r.Host).Path, "member", r.Host, "state", state)
 		case r.Stale:
 			command := "marsadm close-device " + string(x.Res)
 			if r.OpenCount > 0 {

@@ -122,8 +122,8 @@ func (a *addresses) adopt(records []record) {
 		return
 	}
 	for _, r := range records {
-		own, known := a.link(r.address).Lookup(a.r.Tree)
-		if (!known || r.epoch == noEpoch && own != noEpoch) && !resends(a.r.Tree, a.r.Res, r.host) {
+		own := a.link(r.address)
+		if (!own.Exists(a.r.Tree) || r.epoch == noEpoch && own.Get(a.r.Tree) != noEpoch) && !resends(a.r.Tree, a.r.Res, r.host) {
 			a.write(r.address, r.epoch)
 		}
 	}
