@@ -1,11 +1,14 @@
 package cluster
 
 import (
+	"encoding/json"
 	"os"
+	"strings"
 	"testing"
 	"time"
 
 	"mars/cluster/internal/archive"
+	"mars/cluster/internal/archive/archivestate"
 	"mars/internal/format/schema"
 )
 
@@ -60,6 +63,56 @@ func TestArchiveReadsBack(t *testing.T) {
 		x.writer.await("reports the damage", func() bool { return x.state().Gap != "" })
 		if !x.has(x.store(1), 1) {
 			t.Error("the newest moment is missing")
+		}
+	})
+}
+
+// TestArchiveKeepsEachBackup: each way to find a loss reaches the status, and another target changes nothing about it.
+func TestArchiveKeepsEachBackup(t *testing.T) {
+	fakeTime(t, func(t *testing.T) {
+		x := newArchived(t, archive.Policy{Keep: time.Hour}, "a", "b")
+		x.target = t.TempDir()
+		first := archive.Order{Action: archive.BackUp, Target: x.target, MaxAge: new(time.Hour)}
+		second := archive.Order{Action: archive.BackUp, Target: t.TempDir()}
+		shown := func(o archive.Order) archivestate.Backup {
+			return archivestate.BackupIn(x.writer.node.worker("r0").Tree, "r0", "b", o.Target)
+		}
+		want := func(problem string) {
+			t.Helper()
+			x.order(second, "done")
+			if a, b := shown(first), shown(second); !strings.Contains(a.Problem, problem) || problem == "" && a.Problem != "" ||
+				a.MaxAge != 3600 || b.MaxAge != 0 || b.Problem != "" {
+				t.Fatalf("%+v and %+v, want the problem %q", a, b, problem)
+			}
+		}
+		x.order(first, "done")
+		x.order(first, "done")
+		want("")
+		os.Remove(x.objects("backup.")[0])
+		if x.compared(schema.CopyEqual); shown(first).Compared != schema.CopySkipped {
+			t.Errorf("without its base: %+v", shown(first))
+		}
+		want("lost")
+		x.order(first, "done")
+
+		os.Rename(x.target, x.target+"~")
+		x.order(first, "no,")
+		want("missing")
+		os.Rename(x.target+"~", x.target)
+		learn := archive.Order{Action: archive.Learn, Target: x.target}
+		x.order(learn, "done")
+		want("")
+
+		base := x.objects("backup.")[0]
+		x.writer.cfg.FS = &fullFS{FS: x.writer.cfg.FS, dir: x.target, file: base}
+		x.pass(time.Second)
+		text, _ := json.Marshal(archive.OrderFile{Findings: []string{strings.TrimPrefix(base, x.target+"/")}})
+		learn.AccessFile = t.TempDir() + "/findings"
+		os.WriteFile(learn.AccessFile, text, 0o600)
+		x.order(learn, "done")
+		want("lost")
+		if x.order(archive.Order{Action: archive.Off, Target: x.target}, "done"); shown(first).Target != "" || shown(second).To == 0 {
+			t.Errorf("after off: %+v and %+v", shown(first), shown(second))
 		}
 	})
 }

@@ -35,12 +35,18 @@ const (
 	Off      Action = "off" // without a target: all of them
 	Wait     Action = "wait"
 	Drain    Action = "drain"     // Wait for the writes that this member has
-	Learn    Action = "learn"     // list the target, because archive check has stored its result
+	Learn    Action = "learn"     // list the target, because archive check has a result
 	HandOver Action = "hand-over" // the member Successor may fetch the settings and the Access
 )
 
 // OrderFilePrefix begins the name of an Order.AccessFile.
 const OrderFilePrefix = "archive-order."
+
+// OrderFile is the content of an Order.AccessFile.
+type OrderFile struct {
+	Access
+	Findings []string `json:"findings,omitempty"` // of Learn: the faulty objects that the check could not name in the target
+}
 
 // Job lets the archiver of this node carry out an Order.
 const Job job.Kind[Order, Stored] = "archive"
@@ -49,7 +55,7 @@ const Job job.Kind[Order, Stored] = "archive"
 type Order struct {
 	Action     Action         `json:"action"`
 	Target     string         `json:"target,omitempty"`
-	AccessFile string         `json:"access,omitempty"` // "": the Access is zero
+	AccessFile string         `json:"access,omitempty"` // "": the OrderFile is zero
 	Policy     Policy         `json:"policy,omitzero"`
 	Interval   time.Duration  `json:"interval,omitempty"`
 	MaxAge     *time.Duration `json:"max_age,omitempty"` // of a backup; nil: it stays as it is

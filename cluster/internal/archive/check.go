@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"maps"
 	"math/rand/v2"
 	"slices"
 	"strings"
@@ -51,6 +52,7 @@ func (a *Archive) Foreign() (names []string) {
 
 // Check reads all headers, and calls report for each object that is missing, damaged or at risk. With read it checks all
 // data, too, and decrypts it if the key can. It always does so for the known faults, and replaces these by its findings.
+// A check that ends early adds its findings to them.
 func (a *Archive) Check(ctx context.Context, read bool, progress Progress, report func(error)) (checked Amount, err error) {
 	var all []*entry
 	found := make(map[*Chain]faultSet)
@@ -84,6 +86,8 @@ func (a *Archive) Check(ctx context.Context, read bool, progress Progress, repor
 	for c, faults := range found {
 		if err == nil {
 			c.faults = faults
+		} else {
+			maps.Copy(c.faults, faults)
 		}
 	}
 	return checked, err

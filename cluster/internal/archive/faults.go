@@ -29,6 +29,9 @@ func (set faultSet) add(err error) bool {
 
 var errReported = errors.New("was missing or damaged at the last check")
 
+// Reported returns the fault of an object that a check has named.
+func Reported(name string) *ObjectError { return &ObjectError{name, errReported} }
+
 // report returns the object of the kind Faults that was stored last; nil if there is none.
 func (c *Chain) report() (last *entry) {
 	for _, e := range c.entries {
@@ -51,7 +54,7 @@ func (c *Chain) Faults(ctx context.Context) ([]string, error) {
 		}
 		c.faults = make(faultSet)
 		for _, name := range c.reported {
-			c.faults.add(&ObjectError{name, errReported})
+			c.faults.add(Reported(name))
 		}
 	}
 	return slices.Sorted(maps.Keys(c.faults)), nil
@@ -89,6 +92,29 @@ func (c *Chain) StoreFaults(ctx context.Context, now time.Time) error {
 // StoreFaults stores those of all chains.
 func (a *Archive) StoreFaults(ctx context.Context, now time.Time) error {
 	return cmp.Or(lists.Map(a.Chains, func(c *Chain) error { return c.StoreFaults(ctx, now) })...)
+}
+
+// maxFindings is how many faults of a chain reach its writer without the target.
+const maxFindings = 256
+
+// Findings returns the names of the known faults in the chains of a host. It makes no request.
+func (a *Archive) Findings(host string) (all []string) {
+	for _, c := range lists.Filter(a.Chains, func(c *Chain) bool { return c.Host == host }) {
+		names := slices.Collect(maps.Keys(c.faults))
+		if len(names) > maxFindings {
+			names = lists.Map(names, c.ownerOf)
+		}
+		all = append(all, LimitFindings(names)...)
+	}
+	return all
+}
+
+// LimitFindings sorts the findings in one chain. Of too many it keeps the first and the last ones.
+func LimitFindings(names []string) []string {
+	if names = slices.Compact(slices.Sorted(slices.Values(names))); len(names) > maxFindings {
+		return slices.Delete(names, maxFindings/2, len(names)-maxFindings/2)
+	}
+	return names
 }
 
 // ownerOf returns the name of the image of a part, and any other name as it is.

@@ -13,14 +13,14 @@ import (
 	"mars/internal/testkit/testutil"
 )
 
-// withEachFault runs a test while each of some files is missing, empty or has wrong data.
+// withEachFault runs a test while each of some files is missing, empty, cut or has wrong data.
 func withEachFault(t *testing.T, files []string, test func(file, fault string)) {
 	for _, file := range files {
 		sound, err := os.ReadFile(file)
 		must(t, err)
 		flipped := bytes.Clone(sound)
 		flipped[len(flipped)-1]++
-		for fault, content := range map[string][]byte{"missing": nil, "empty": nil, "flipped": flipped} {
+		for fault, content := range map[string][]byte{"missing": nil, "empty": nil, "flipped": flipped, "cut": sound[:len(sound)-1]} {
 			if must(t, os.WriteFile(file, content, 0o600)); fault == "missing" {
 				must(t, os.Remove(file))
 			}
@@ -39,7 +39,7 @@ func TestSalvage(t *testing.T) {
 			w.log(time.Hour)
 		}
 		withEachFault(t, w.files("*"), func(file, fault string) {
-			if fault != "flipped" && strings.Contains(file, "/"+w.tip.State+".log.") { // the archive ends earlier then
+			if fault != "flipped" && fault != "cut" && strings.Contains(file, "/"+w.tip.State+".log.") { // the archive ends earlier then
 				return
 			}
 			p, err := w.open().Search(t.Context(), Query{Damaged: true})
@@ -53,7 +53,7 @@ func TestSalvage(t *testing.T) {
 				}
 			}
 			limit := int64(2*frameSize + logs*blockSize)
-			if fault == "flipped" {
+			if fault == "flipped" || fault == "cut" {
 				limit = frameSize
 			}
 			if n := missing.Bytes(); !strings.Contains(file, ".log.") && (n == 0 || n > limit) {

@@ -87,7 +87,7 @@ func (f Facts) sameResource(other Facts) bool {
 }
 
 // validate returns the layout of a header that a reader can use for an object whose blobs have so many bytes.
-func (h *Header) validate(kind Kind, bytes int64) (volume.Layout, error) {
+func (h *Header) validate(kind Kind, bytes int64, anySize bool) (volume.Layout, error) {
 	if h.Version < firstVersion || h.Version > formatVersion {
 		return nil, fmt.Errorf("has the format %d, and this release reads up to %d", h.Version, formatVersion)
 	}
@@ -97,7 +97,7 @@ func (h *Header) validate(kind Kind, bytes int64) (volume.Layout, error) {
 			return nil, errMalformed
 		}
 	}
-	if rest != 0 || bytes > maxObject {
+	if rest != 0 && !anySize || bytes-rest > maxObject {
 		return nil, fmt.Errorf("has %d bytes after its header instead of %d", bytes, bytes-rest)
 	}
 	if kind == Notice || kind == Faults || kind == Index || kind == Note && h.Facts != nil {

@@ -30,6 +30,7 @@ type entry struct {
 	group   Amount       // of an index
 	lost    error        // the *ObjectError that each read gives; nil: none is known
 	resized bool         // its image names another size
+	anySize bool         // see ofAnySize
 }
 
 func (c *Chain) newEntry(n Name, o store.Object) *entry {
@@ -42,6 +43,13 @@ func (c *Chain) newEntry(n Name, o store.Object) *entry {
 func (e *entry) lostBy(fault error) *entry {
 	e = new(*e)
 	e.lost = fault
+	return e
+}
+
+// ofAnySize returns a copy of the entry that opens even if the object is cut or extended. Its hashes still prove each blob.
+func (e *entry) ofAnySize() *entry {
+	e = new(*e)
+	e.anySize = true
 	return e
 }
 
@@ -152,7 +160,7 @@ func (e *entry) openVersion(ctx context.Context, first int64) (*object, error) {
 		if !complete || hashOf(line) != e.Hash || json.Unmarshal(line, &o.Header) != nil {
 			return nil, e.fault(errDamaged)
 		}
-		if o.layout, err = o.validate(e.Kind, e.stored.Size-o.start); err != nil {
+		if o.layout, err = o.validate(e.Kind, e.stored.Size-o.start, e.anySize); err != nil {
 			return nil, e.fault(err)
 		}
 		return o, nil
@@ -179,6 +187,8 @@ func (o *object) readVersion(ctx context.Context, from, to int) (list [][]byte, 
 	var p []byte
 	if end <= int64(len(o.ahead)) {
 		p = o.ahead[off:end]
+	} else if o.start+end > o.stored.Size {
+		return nil, o.fault(errResized)
 	} else if p, err = o.read(ctx, o.start+off, end-off); err != nil {
 		return nil, err
 	}

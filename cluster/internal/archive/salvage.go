@@ -36,7 +36,7 @@ func (p *Place) remains(ctx context.Context) (list []*entry, err error) {
 		layers, e = append(layers, layer), below
 	}
 	slices.Reverse(layers)
-	return slices.Concat(layers...), nil
+	return lists.Map(slices.Concat(layers...), (*entry).ofAnySize), nil
 }
 
 // standIn returns a lost entry for a state without a listed object. It lies on the state before it, whose blocks are the
@@ -57,7 +57,7 @@ func (c *Chain) standIn(id string, mayBeLog bool) *entry {
 
 // remainsOfImage returns the parts of an image. Without its header they are found by their names.
 func (c *Chain) remainsOfImage(ctx context.Context, image *entry) ([]*entry, error) {
-	o, err := image.openOrLost(ctx)
+	o, err := image.ofAnySize().openOrLost(ctx)
 	if err != nil {
 		return nil, err
 	} else if o.lost == nil {

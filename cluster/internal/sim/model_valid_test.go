@@ -46,7 +46,9 @@ var contracts = []contract{
 	{"resize", canResize, converging},
 	{"remove-volume", func(m *model, c *command) bool { return byPrimary(m, c) && c.head.layout.SizeOf(c.volume()) > 0 }, converging},
 	{"rewind", canRewind, converging},
-	{"verify", func(m *model, c *command) bool { return byMember(m, c) && len(m.members()) > 1 && len(m.rotten) == 0 }, converging},
+	{"verify", func(m *model, c *command) bool {
+		return byMember(m, c) && len(m.members()) > 1 && len(m.rotten) == 0 && !slices.Contains(m.spoiled, backupTarget)
+	}, converging},
 	{"set-sync-mode", func(m *model, c *command) bool { return byPrimary(m, c) && len(m.members()) > 1 }, converging},
 	{"open-device", func(m *model, c *command) bool { return !c.has("--migrate") }, converging},
 

@@ -11,9 +11,13 @@ var (
 )
 
 func (o out) archives(r *status.Report) {
+	backedUp := make(map[string]bool)
 	for _, a := range r.Archives {
 		if a.Keep == 0 {
-			putIfKnown(o, backupAge, a.NewestAge, r.Resource, a.Host)
+			if !backedUp[a.Host] { // its newest one comes first
+				putIfKnown(o, backupAge, a.NewestAge, r.Resource, a.Host)
+			}
+			backedUp[a.Host] = true
 			continue
 		}
 		putIfKnown(o, archiveNewest, a.NewestAge, r.Resource, a.Host)

@@ -3,8 +3,8 @@ package archiveops
 import (
 	"cmp"
 	"context"
-	"slices"
 	"strings"
+	"time"
 
 	"mars/cluster/internal/admin/control"
 	"mars/cluster/internal/admin/refusal"
@@ -30,11 +30,8 @@ func Check(ctx context.Context, s *control.Session, src Source, read bool) error
 		progress, done := s.Progress(a.Resource() + " is checked")
 		var faults []error
 		checked, err := a.Check(ctx, read, progress, func(fault error) { faults = append(faults, fault) })
-		if done(); err == nil && !s.DryRun && src.StoredBefore == "" {
-			if err := a.StoreFaults(ctx, s.Env.Now()); err != nil {
-				s.Warn("the target does not take the result, so marsd does not learn it; backup or set-archive with --full needs no old object: %v", err)
-			}
-			if lost := tellWriter(ctx, s, a, target, access); lost != "" && faults == nil {
+		if done(); (err == nil || faults != nil) && !s.DryRun && src.StoredBefore == "" {
+			if lost := passOn(ctx, s, a, target, access, err == nil); lost != "" && faults == nil {
 				faults = append(faults, refusal.New("", "%s", lost))
 			}
 		}
@@ -66,20 +63,42 @@ func Check(ctx context.Context, s *control.Session, src Source, read bool) error
 	})
 }
 
+// passOnLimit is how long a check that has ended early waits for marsd.
+const passOnLimit = 15 * time.Second
+
+// passOn stores the findings of a complete check in the target. Otherwise only the writer on this node gets them.
+func passOn(ctx context.Context, s *control.Session, a *archive.Archive, target string, access archive.Access, complete bool) (lost string) {
+	if !complete {
+		limited, cancel := context.WithTimeout(context.WithoutCancel(ctx), passOnLimit)
+		defer cancel()
+		return tellWriter(limited, s, a, target, access, false)
+	}
+	err := a.StoreFaults(ctx, s.Env.Now())
+	if err != nil {
+		s.Warn("the target does not take the result, so a writer learns it only from a check on its own node: %v", err)
+	}
+	return tellWriter(ctx, s, a, target, access, err == nil)
+}
+
 // tellWriter lets marsd look at the target at once, if this node writes to it. It returns a loss that marsd finds: only the
 // writer knows whether the newest objects are missing.
-func tellWriter(ctx context.Context, s *control.Session, a *archive.Archive, target string, access archive.Access) (lost string) {
+func tellWriter(ctx context.Context, s *control.Session, a *archive.Archive, target string, access archive.Access, stored bool) (lost string) {
 	s = s.For(a.Resource())
 	if s.Open(rules.Access{}) != nil || !s.DaemonRuns() { // a check needs no cluster
 		return ""
 	}
-	own := []schema.ArchiveState{schema.Archived.Of(s.Res, s.Node).Get(s.Tree), schema.BackedUp.Of(s.Res, s.Node).Get(s.Tree)}
-	if !slices.ContainsFunc(own, func(state schema.ArchiveState) bool { return state.Target == target }) {
+	if schema.Archived.Of(s.Res, s.Node).Get(s.Tree).Target != target && !schema.BackedUp.Of(s.Res, s.Node).Exists(s.Tree) {
 		return ""
 	}
-	result, err := ask(ctx, s, "marsd has the result", archive.Order{Action: archive.Learn, Target: target}, access)
-	if err != nil {
+	var findings []string
+	if !stored {
+		findings = a.Findings(s.Node)
+	}
+	result, err := ask(ctx, s, "marsd has the result", archive.Order{Action: archive.Learn, Target: target}, access, findings...)
+	if err != nil && stored {
 		s.Warn("marsd learns the result only when it next lists the target: %v", err)
+	} else if err != nil {
+		s.Warn("marsd can lack the result, so repeat the check: %v", err)
 	}
 	return result.Lost
 }

@@ -41,18 +41,18 @@ func checkHost(ctx context.Context, s *control.Session) error {
 	return refusal.New("install the present release, then: systemctl reload marsd", "marsd on %s is of a release without archives", s.Node)
 }
 
-// ask lets marsd carry out an order. The secrets reach it through a file beside the cluster secret.
-func ask(ctx context.Context, s *control.Session, what string, o archive.Order, access archive.Access) (result archive.Stored, err error) {
+// ask lets marsd carry out an order. Secrets and findings reach it through a file beside the cluster secret.
+func ask(ctx context.Context, s *control.Session, what string, o archive.Order, access archive.Access, findings ...string) (result archive.Stored, err error) {
 	if s.DryRun {
 		s.PlanStep("would ask marsd, and wait until %s", what)
 		return result, nil
 	}
-	if o.Force = s.Force; access != (archive.Access{}) {
+	if o.Force = s.Force; access != (archive.Access{}) || findings != nil {
 		secret, _ := admissionops.SecretSource(s)
 		if o.AccessFile, err = filepath.Abs(filepath.Join(filepath.Dir(cmp.Or(secret, control.DefaultSecret)), archive.OrderFilePrefix+rand.Text())); err != nil {
 			return result, err
 		}
-		text, _ := json.Marshal(access) // it has only texts
+		text, _ := json.Marshal(archive.OrderFile{Access: access, Findings: findings}) // it has only texts
 		if err := vfs.WriteFile(s.Env.FS, o.AccessFile, text, false); err != nil {
 			return result, fmt.Errorf("pass the key and the credentials to marsd: %w", err)
 		}

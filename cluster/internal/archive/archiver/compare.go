@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"mars/cluster/internal/archive"
+	"mars/cluster/internal/archive/archivestate"
 	"mars/cluster/internal/past"
 	"mars/cluster/internal/verify/verifystate"
 	"mars/device"
@@ -53,13 +54,17 @@ func (a *Archiver) startComparison() {
 				return
 			} else if t.Policy.Keep > 0 {
 				result.Archive = outcome
-			} else if t.Target == a.backupLink().Get(a.r.Tree).Target {
-				result.Backup = outcome
 			}
+		}
+		if list := archivestate.Backups(a.r.Tree, a.r.Res, a.r.Node); list != nil {
+			result.Backup = list[0].Compared
 		}
 		past.Publish(a.r, link, result)
 	})
 }
+
+// listLimit is how long a comparison waits for a target.
+const listLimit = 5 * time.Minute
 
 // compare compares the newest image in a target with the disk, and lets the next image store the regions that differ.
 func (a *Archiver) compare(ctx context.Context, name string, v schema.VerifyVerdict) (outcome schema.VerifyOutcome, err error) {
@@ -85,14 +90,20 @@ func (a *Archiver) compare(ctx context.Context, name string, v schema.VerifyVerd
 		if t.Step.ID != "" && t.Step.ID <= w.Outdated {
 			outcome = schema.CopyDifferent
 		}
-		if err := w.save(); err != nil || w.Policy.Keep > 0 {
-			return err
-		}
 		// marsd keeps no secrets for backups. A target that needs some gets the verdict with the next backup or check.
-		if w.showBackup(); (suspect || outcome == schema.CopyDifferent) && !w.needsSecrets() {
-			a.report(w.revisit(ctx, archive.Access{}))
+		var listErr error
+		if w.Backup.Unlisted = w.Policy.Keep == 0 && w.needsSecrets(); !w.Backup.Unlisted {
+			limited, cancel := context.WithTimeout(ctx, listLimit)
+			defer cancel()
+			listErr = w.revisit(limited, archive.Access{})
 		}
-		return nil
+		if outcome != schema.CopyDifferent && (listErr != nil || w.hasLostTip()) {
+			a.r.Log.Warn("verify: a target cannot be restored", logkey.Path, name, logkey.Err, cmp.Or(listErr, errors.New(gapLostObject)))
+			outcome = schema.CopySkipped
+		}
+		w.judgeBackup()
+		w.Backup.Compared = outcome
+		return w.save()
 	})
 	return outcome, err
 }

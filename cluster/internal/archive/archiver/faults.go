@@ -13,7 +13,6 @@ import (
 	"mars/cluster/internal/archive/store"
 	"mars/cluster/internal/state/job"
 	"mars/internal/format/extent"
-	"mars/internal/format/schema"
 	"mars/internal/sys/lists"
 	"mars/internal/sys/logkey"
 )
@@ -53,7 +52,7 @@ func (w *writer) scrub(ctx context.Context, c *archive.Chain) error {
 // avoidFaults makes the next objects independent of the faults that a check or this writer has found, and works out which
 // moments can still be restored.
 func (w *writer) avoidFaults(ctx context.Context, a *archive.Archive, c *archive.Chain) error {
-	if err := w.scrub(ctx, c); err != nil {
+	if err := cmp.Or(c.AddFaults(ctx, lists.Map(w.Findings, archive.Reported)...), w.scrub(ctx, c)); err != nil {
 		return err
 	}
 	faults, err := c.Faults(ctx)
@@ -74,6 +73,8 @@ func (w *writer) avoidFaults(ctx context.Context, a *archive.Archive, c *archive
 	}
 	if err := c.StoreFaults(ctx, w.cfg.Now()); err != nil { // a full target has to reach its pruning
 		w.r.Log.Warn("cannot store the list of faulty objects", logkey.Err, err)
+	} else {
+		w.Findings = nil
 	}
 	spans, err := a.SoundSpans(ctx)
 	if err != nil {
@@ -127,16 +128,18 @@ func (a *Archiver) change(ctx context.Context, name string, run func(*writer) er
 }
 
 // learn lists a target after a check. It does not wait for a long backup.
-func (a *Archiver) learn(ctx context.Context, name string, access archive.Access) (result archive.Stored, err error) {
+func (a *Archiver) learn(ctx context.Context, name string, file archive.OrderFile) (result archive.Stored, err error) {
 	limited, cancel := context.WithTimeoutCause(ctx, lagPolls*a.cfg.Poll, job.Busy.Errorf("a backup of %s runs", a.r.Res))
 	defer cancel()
 	err = a.change(limited, name, func(w *writer) (err error) {
-		if w.Policy.Keep > 0 {
-			if access, err = a.accessOf(w.target); err != nil {
+		if own := lists.Filter(file.Findings, func(object string) bool { return strings.Contains(object, "/"+w.Chain+"/") }); len(own) > 0 {
+			// The listing ends this problem if the last backup needs none of them.
+			w.Findings, w.Backup.Problem = archive.LimitFindings(append(own, w.Findings...)), problemFindings
+			if err := w.save(); err != nil {
 				return err
 			}
 		}
-		if err = w.revisit(ctx, access); err == nil && w.Tip.ID == "" && w.Gap == gapLostObject {
+		if err = w.revisit(ctx, file.Access); err == nil && w.hasLostTip() {
 			result.Lost = "the newest moment that " + a.r.Node + " has stored cannot be restored"
 		}
 		return err
@@ -144,12 +147,19 @@ func (a *Archiver) learn(ctx context.Context, name string, access archive.Access
 	return result, err
 }
 
+func (t *target) hasLostTip() bool { return t.Tip.ID == "" && t.Gap == gapLostObject }
+
 func (t *target) needsSecrets() bool {
 	return store.IsS3(t.Target) || t.Key != (archive.Key{}).Fingerprint()
 }
 
-// revisit lists the target of a writer without a store, and stores the present facts there.
-func (w *writer) revisit(ctx context.Context, access archive.Access) error {
+// revisit lists the target of a writer without a store, and stores the present facts there. An archive has its own access.
+func (w *writer) revisit(ctx context.Context, access archive.Access) (err error) {
+	if w.Policy.Keep > 0 {
+		if access, err = w.accessOf(w.target); err != nil {
+			return err
+		}
+	}
 	opened, err := w.newWriter(w.target, access)
 	if err != nil {
 		return err
@@ -159,35 +169,16 @@ func (w *writer) revisit(ctx context.Context, access archive.Access) error {
 		return nil // the access has another key
 	}
 	if _, err := opened.list(ctx); err != nil {
+		if errors.Is(err, store.ErrNoArchive) || !w.needsSecrets() && ctx.Err() == nil {
+			w.Backup.Problem = problemAway
+			w.report(w.save())
+		}
 		return err
 	}
-	err = cmp.Or(opened.storeFacts(ctx, false), opened.save())
+	if err := opened.storeFacts(ctx, false); err != nil {
+		w.r.Log.Warn("cannot store the marks and the verdicts of verify", logkey.Path, w.Target, logkey.Err, err)
+	}
+	opened.judgeBackup()
 	w.target = opened.target
-	opened.showBackup()
-	return err
-}
-
-func (a *Archiver) backupLink() *schema.Link[schema.ArchiveState] {
-	return schema.BackedUp.Of(a.r.Res, a.r.Node)
-}
-
-// showBackup corrects the status of the last backup, if that is in this target and has turned out to be unsound. The status
-// then has the newest backup that can be restored.
-func (w *writer) showBackup() {
-	s := w.backupLink().Get(w.r.Tree)
-	if s.Target != w.Target || w.Policy.Keep > 0 {
-		return
-	}
-	if w.Tip.ID == "" && w.Gap == "" {
-		return // the last backup was made with another key
-	}
-	if s.Oldest = stampOf(w.Oldest); w.Tip.ID == "" {
-		s.Problem = w.Gap
-		if n := w.sound; n != nil && n.State == "" {
-			s.From, s.To, s.At = 0, 0, ""
-		} else if n != nil {
-			s.From, s.To, s.At = stampOf(n.Time), stampOf(n.Time), n.At.String()
-		}
-	}
-	w.publish(w.backupLink(), s)
+	return w.save()
 }

@@ -54,7 +54,7 @@ func (w *writer) begin(next image) (full string, err error) {
 	case next.Kind == archive.Day && !w.older(w.Day.Taken, day) && len(w.Again) == 0 && supports(w.Step):
 		next.Kind, next.Below = archive.Step, w.Step.ID
 	case w.Day.ID == "" && w.Base > 0:
-		full = "the target has lost objects of earlier ones: run marsadm archive check"
+		full = "the target has lost the last one, or an object that it needs"
 	case w.Day.ID == "":
 		full = "the target has no earlier one of this node and key"
 	case baseDue(levelsUpTo(w.levels, w.Day.ID)):

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"mars/cluster/internal/archive"
+	"mars/cluster/internal/archive/archivestate"
 	"mars/cluster/internal/archive/store"
 	"mars/cluster/internal/past/branch"
 	"mars/cluster/internal/state/job"
@@ -60,7 +61,7 @@ func (a *Archiver) carryOut(ctx context.Context, o archive.Order, progress func(
 		return none, err
 	}
 	if o.Action == archive.Learn {
-		return a.learn(ctx, o.Target, file.Access)
+		return a.learn(ctx, o.Target, file.OrderFile)
 	}
 	progress("another backup of the resource runs")
 	if err := a.orders.take(ctx); err != nil {
@@ -138,6 +139,7 @@ func (a *Archiver) open(ctx context.Context, s settings, access archive.Access, 
 		}
 	}
 	if errors.Is(err, store.ErrNoArchive) && o.Action != "" {
+		a.showProblem(s.Target, problemAway)
 		err = job.NeedsForce.Errorf("%w; --create writes there anyway", err)
 	}
 	if err != nil {
@@ -159,7 +161,7 @@ func (a *Archiver) set(ctx context.Context, s settings, access archive.Access, o
 		return err
 	}
 	if w.Secret = access != (archive.Access{}); w.Secret {
-		text, _ := json.Marshal(accessFile{access, w.Target, w.Chain}) // it has only texts
+		text, _ := json.Marshal(accessFile{archive.OrderFile{Access: access}, w.Target, w.Chain}) // it has only texts
 		if err := vfs.WriteFile(a.r.FS, a.accessPath(), text, true); err != nil {
 			return err
 		}
@@ -188,10 +190,11 @@ func (a *Archiver) switchOff(name string) (err error) {
 	if err := cmp.Or(a.saveTargets(chosen), err); err != nil {
 		return err
 	}
-	for _, link := range []*schema.Link[schema.ArchiveState]{a.link(), a.backupLink()} {
-		if name == "" || link.Get(a.r.Tree).Target == name {
-			a.publish(link, schema.ArchiveState{})
-		}
+	if name == "" || a.link().Get(a.r.Tree).Target == name {
+		a.publish(a.link(), schema.ArchiveState{})
+	}
+	if name == "" || archivestate.BackupIn(a.r.Tree, a.r.Res, a.r.Node, name).Target != "" { // the file can have been lost
+		a.publishBackups()
 	}
 	return nil
 }
@@ -267,7 +270,9 @@ func (a *Archiver) backUp(ctx context.Context, o archive.Order, access archive.A
 	}
 	defer w.store.Close()
 	defer a.dropAnchors(w.anchorName(""))
-	w.showBackup()
+	if shown := w.Backup; w.judgeBackup() != shown {
+		a.report(w.save())
+	}
 	finish := func() (err error) {
 		for w.Pending.ID != "" && err == nil {
 			progress(w.describe())
@@ -307,11 +312,11 @@ func (a *Archiver) backUp(ctx context.Context, o archive.Order, access archive.A
 		result.Full = "the command asks for it"
 	}
 	s := schema.ArchiveState{Target: o.Target, Oldest: stampOf(w.Oldest), From: stampOf(next.Time), To: stampOf(next.Time), At: result.At, Comparable: true}
-	if s.MaxAge = a.backupLink().Get(a.r.Tree).MaxAge; o.MaxAge != nil {
+	if s.MaxAge = w.Backup.MaxAge; o.MaxAge != nil {
 		s.MaxAge = int64(*o.MaxAge / time.Second)
 	}
-	a.publish(a.backupLink(), s)
-	return result, nil
+	w.Backup.ArchiveState = s
+	return result, w.save()
 }
 
 // anchorPresent takes an anchor of the present content.

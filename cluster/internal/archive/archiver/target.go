@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"mars/cluster/internal/archive"
+	"mars/cluster/internal/archive/archivestate"
 	"mars/internal/format/extent"
 	"mars/internal/format/schema"
 	"mars/internal/format/volume"
@@ -63,6 +64,9 @@ type target struct {
 	Scrubbed time.Time // when that was done last
 	Faults   int       // that the chain is known to have
 	GapFound time.Time // when the last one was found
+	Findings []string  `json:",omitempty"` // faulty objects that the target does not name yet
+
+	Backup archivestate.Backup `json:",omitzero"` // the status of the last one
 
 	Digests, PendingDigests imageDigests       // of Step and of Pending
 	Verified                schema.VerifyToken // the last verify after which the target was compared
@@ -161,6 +165,11 @@ func (a *Archiver) loadTargets() {
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		a.r.Log.Error("cannot read the targets of archives", logkey.Path, a.filePath(), logkey.Err, err)
 	}
+	for i, t := range stored.Targets {
+		if t.Backup.Target == "" { // release 0.4 has it only in the tree
+			stored.Targets[i].Backup = archivestate.BackupIn(a.r.Tree, a.r.Res, a.r.Node, t.Target)
+		}
+	}
 	a.file.targets.Store(&stored.Targets)
 	a.dropAnchors(anchorPrefix)
 }
@@ -185,7 +194,9 @@ func (a *Archiver) saveTargets(remove func(target) bool, add ...target) error {
 	if err != nil {
 		return err
 	}
-	a.file.targets.Store(&list)
+	if before := a.file.targets.Swap(&list); !slices.Equal(backupsOf(*before), backupsOf(list)) {
+		a.publishBackups()
+	}
 	for _, t := range append(removed, add...) {
 		a.dropAnchors(t.anchorName(""))
 	}
@@ -213,7 +224,7 @@ func (a *Archiver) accessPath() string {
 
 // accessFile is the content of a file with secrets.
 type accessFile struct {
-	archive.Access
+	archive.OrderFile
 	Target, Chain string // to which they belong; empty in that of an order
 }
 

@@ -44,7 +44,7 @@ func (a *Archiver) newWriter(t target, access archive.Access) (w *writer, err er
 		if t.Chain != "" {
 			t.Former = t.chains()
 		}
-		w.target = target{settings: t.settings, Secret: t.Secret, Key: w.key.Fingerprint(), Chain: archive.NewChainName(a.r.Node, w.key)}
+		w.target = target{settings: t.settings, Secret: t.Secret, Backup: t.Backup, Key: w.key.Fingerprint(), Chain: archive.NewChainName(a.r.Node, w.key)}
 		w.Verified, w.Scrubbed = a.verdict().Order, a.cfg.Now()
 	}
 	if w.Dir == "" {

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"mars/cluster/internal/archive/archivestate"
 	"mars/cluster/internal/state/condition"
 	"mars/cluster/internal/state/wording"
 	"mars/cluster/internal/verify/verifystate"
@@ -34,7 +35,7 @@ var Conditions = []condition.Row{
 		"later writes are lost if all members are", "marsadm backup {res} {target}", "{member}"},
 }
 
-// ArchiveReport is a continuous archive, or the last backup of a member. Ages are null while the target has no moment.
+// ArchiveReport is a continuous archive, or the last backup of a member in a target. Ages are null while the target has no moment.
 type ArchiveReport struct {
 	Host      string   `json:"host"`
 	Target    string   `json:"target"`
@@ -52,13 +53,20 @@ type ArchiveReport struct {
 // Reports returns the archives and the last backups of some hosts.
 func Reports(c *condition.View, hosts ...string) (list []ArchiveReport) {
 	for _, host := range hosts {
-		for _, link := range []*schema.Link[schema.ArchiveState]{schema.Archived.Of(c.Res, host), schema.BackedUp.Of(c.Res, host)} {
-			s, ok := link.Lookup(c.Tree)
-			backup := link.Path == schema.BackedUp.Of(c.Res, host).Path
+		states := []schema.ArchiveState{schema.Archived.Of(c.Res, host).Get(c.Tree)}
+		for _, b := range archivestate.Backups(c.Tree, c.Res, host) {
+			b.From = cmp.Or(b.From, b.To)
+			states = append(states, b.ArchiveState)
+		}
+		for i, s := range states {
+			link, backup := schema.Archived.Of(c.Res, host), i > 0
+			if backup {
+				link = schema.BackedUp.Of(c.Res, host)
+			}
 			if at, err := logfile.ParsePosition(s.At); backup && err == nil && verifystate.CheckPast(c.Tree, c.Res, host, at) != nil {
 				s.Problem = cmp.Or(s.Problem, "verify has found the copy of "+host+" different")
 			}
-			if !ok || s.Keep == 0 && s.To == 0 && (s.Problem == "" || !backup) {
+			if s.Keep == 0 && s.To == 0 && (s.Problem == "" || !backup) {
 				continue
 			}
 			r := ArchiveReport{Host: host, Target: s.Target, Keep: s.Keep, Daily: s.Daily, Interval: s.Interval,
@@ -145,7 +153,7 @@ func findBackup(x *condition.Finder, r ArchiveReport, all []ArchiveReport) {
 			return o.Target == r.Target && o.Problem == "" && o.NewestAge != nil && *o.NewestAge < within
 		})
 	}
-	if limit := link.Get(x.Tree).MaxAge; r.Problem != "" {
+	if limit := archivestate.BackupIn(x.Tree, x.Res, r.Host, r.Target).MaxAge; r.Problem != "" {
 		x.Add("backup-damaged", link.Path, "member", r.Host, "target", r.Target, "cause", r.Problem)
 	} else if limit > 0 && !hasSound(float64(limit)) {
 		x.Add("backup-old", link.Path, "member", r.Host, "target", r.Target, "cause", input.FormatSpan(time.Duration(limit)*time.Second))

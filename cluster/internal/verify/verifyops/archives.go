@@ -1,6 +1,7 @@
 package verifyops
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -8,6 +9,7 @@ import (
 
 	"mars/cluster/internal/admin/control"
 	"mars/cluster/internal/admin/refusal"
+	"mars/cluster/internal/archive/archivestate"
 	"mars/cluster/internal/verify/verifystate"
 	"mars/cluster/status"
 	"mars/internal/format/schema"
@@ -42,22 +44,28 @@ func awaitArchives(ctx context.Context, s *control.Session, token schema.VerifyT
 	})
 }
 
-// reportArchives tells the result for the archive and the last backup of each member. It returns an error if one differs,
-// unless a repair was ordered and marsd stores the right content by itself.
+// reportArchives tells the result for each target of each member. It returns an error for an unsound backup, and for a target
+// that differs, unless a repair was ordered and marsd stores the right content by itself.
 func reportArchives(s *control.Session, order schema.VerifyOrder) (err error) {
 	c := s.Status()
 	for _, a := range c.Archives(status.Members(c.Tree, c.Res)...) {
 		result := schema.ArchivesCompared.Of(s.Res, a.Host).Get(c.Tree)
-		if result.Order < order.Token {
-			result = schema.ArchiveComparison{}
+		backup := archivestate.BackupIn(c.Tree, s.Res, a.Host, a.Target)
+		if result.Order < order.Token || result.Running {
+			result, backup = schema.ArchiveComparison{}, archivestate.Backup{}
 		}
 		what, outcome, cure := "archive", result.Archive, fmt.Sprintf("marsadm archive wait %s", s.Res)
 		if a.Keep == 0 {
-			what, outcome, cure = "backup", result.Backup, fmt.Sprintf("marsadm backup %s %s", s.Res, status.Printable(a.Target))
+			what, outcome, cure = "backup", backup.Compared, fmt.Sprintf("marsadm backup %s %s", s.Res, status.Printable(a.Target))
 		}
 		what = fmt.Sprintf("the %s of %s in %s", what, a.Host, status.Printable(a.Target))
 		v := schema.Verified.Of(s.Res, a.Host).Get(c.Tree)
 		switch {
+		case outcome != schema.CopyDifferent && backup.Problem != "":
+			s.Inform("%s: not sound, because %s", what, status.Printable(backup.Problem))
+			err = cmp.Or(err, refusal.Incomplete.New(fmt.Sprintf("on %s: %s", a.Host, cure), "%s is not sound", what))
+		case outcome == schema.CopyEqual && backup.Unlisted:
+			s.Inform("%s: was stored from the same content; only archive check has the secrets to look at its objects", what)
 		case outcome == schema.CopyEqual:
 			s.Inform("%s: equal", what)
 		case outcome == schema.CopyDifferent:

@@ -1,0 +1,23 @@
+package archivestate
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"mars/internal/format/schema"
+	"mars/internal/format/schema/value"
+)
+
+func TestEncodeKeepsWarnings(t *testing.T) {
+	var list []Backup
+	for i := range 8 {
+		list = append(list, Backup{ArchiveState: schema.ArchiveState{Target: fmt.Sprintf("/%0200d", i), To: value.Stamp(i + 1)}})
+	}
+	list[0].Problem, list[1].MaxAge = "lost", 60
+	text := Encode(list)
+	newest := schema.BackedUp.Of("r", "a").Parse(text).V
+	if len(text) > value.MaxLink || newest != list[7].ArchiveState || !strings.Contains(text, "lost") || !strings.Contains(text, "max_age") {
+		t.Error(text)
+	}
+}
