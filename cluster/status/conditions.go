@@ -116,7 +116,7 @@ var replicationConditions = []condition.Row{
 		"applications have no device, and no other member has a sound copy. Give {lost} its disk back",
 		"ls -l {lostdisk}", "{lost}"},
 	{"disk-full", Critical, "", "disk {disk}: no space left in its file system or thin pool",
-		"new writes stay in the log{reserve}. Enlarge the pool, or delete files in the device and run fstrim{escape}",
+		"new writes stay in the log{reserve}. Enlarge that file system or pool, or free space in it{escape}",
 		"df -h {disks}", "{host}"},
 	{"disk-failed-primary", Critical, "", "disk {disk} of the primary {host} failed: {error}",
 		"the copy of {sound} is sound{reserve}. After the action replace the disk: " +

@@ -96,3 +96,16 @@ func TestPowerCutBesideOpening(t *testing.T) {
 		}
 	}
 }
+
+// Each change of a link starts the next round, so a round without news must write none.
+func TestReportComesToRest(t *testing.T) {
+	g, _ := registryOfB(t)
+	if err := g.Volume("").Admit(0, address); err != nil {
+		t.Fatal(err)
+	}
+	g.Report(true)
+	before := g.r.Tree.Seq()
+	if g.Report(true); g.r.Tree.Seq() != before {
+		t.Error("a second report changes the tree")
+	}
+}
