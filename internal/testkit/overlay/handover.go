@@ -28,7 +28,7 @@ func handoverPatches() (list []Patch) {
 		unless("idle-guest-stays", forward+"rights.go", "(c.local || r.unused)"),
 		unless("migration-outlasts-boot", opener+"own.go", "state.Rebooted"),
 		Patch{File: forward + "rights.go", Old: `order.Owner == ""`, New: `order.Owner == "" || handoverMutant == "guest-takes-right"`},
-		Patch{File: opener + "primary.go", Old: "return p.Devices.Claim(ctx)",
+		Patch{File: opener + "claim.go", Old: "return p.Devices.Claim(ctx)",
 			New: `if handoverMutant == "count-proves-unused" { return nil }; return p.Devices.Claim(ctx)`},
 	)
 }
