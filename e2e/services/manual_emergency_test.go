@@ -90,7 +90,7 @@ func TestEmergencyPage(t *testing.T) {
 			rig.WriteAt(t, a, 0, 'D')
 			a.WaitView("disk-error", "-5")
 		},
-			[]typed{{on: b, step: 3}, {on: a, step: 4}, {on: a, step: 6, disk: a.Disk("new", size)}}, nil, b, 'D'},
+			[]typed{{on: b, step: 2}, {on: a, step: 3}, {on: a, step: 5, disk: a.Disk("new", size)}}, nil, b, 'D'},
 		{"A disk of a secondary has failed", func() {
 			b.Stop()
 			if err := os.Remove(diskB); err != nil {
