@@ -8,6 +8,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -168,7 +169,8 @@ func TestReloadKeepsVolumes(t *testing.T) {
 func TestReloadAndRole(t *testing.T) {
 	testutil.Long(t)
 	t.Parallel()
-	c := rig.NewCluster(t, 2, rig.WithArgs(rig.FastArgs...))
+	// The designated member would take a primary for dead whose reload outlasts the alive window.
+	c := rig.NewCluster(t, 2, rig.WithArgs(slices.Concat(rig.FastArgs, []string{"--alive-window", "5m"})...))
 	a, b := c.Nodes[0], c.Nodes[1]
 	rig.Replicate(a, b, 4*rig.MiB)
 	a.Args = append(a.Args, "--dev-dir", a.Path("dev"))

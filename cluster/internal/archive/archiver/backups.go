@@ -5,11 +5,8 @@ import (
 	"mars/internal/format/schema"
 )
 
-// Problems of a backup that end when a listing shows it sound.
-const (
-	problemAway     = "the target is missing, unreadable or another one"
-	problemFindings = "archive check has found faulty objects"
-)
+// problemFindings is a problem of a backup. Like archivestate.Away, it ends when a listing shows the backup sound.
+const problemFindings = "archive check has found faulty objects"
 
 func backupsOf(targets []target) (list []archivestate.Backup) {
 	for _, t := range targets {

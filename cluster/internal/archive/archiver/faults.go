@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"mars/cluster/internal/archive"
+	"mars/cluster/internal/archive/archivestate"
 	"mars/cluster/internal/archive/store"
 	"mars/cluster/internal/state/job"
 	"mars/internal/format/extent"
@@ -170,7 +171,7 @@ func (w *writer) revisit(ctx context.Context, access archive.Access) (err error)
 	}
 	if _, err := opened.list(ctx); err != nil {
 		if errors.Is(err, store.ErrNoArchive) || !w.needsSecrets() && ctx.Err() == nil {
-			w.Backup.Problem = problemAway
+			w.Backup.Problem = archivestate.Away
 			w.report(w.save())
 		}
 		return err

@@ -139,7 +139,7 @@ func (a *Archiver) open(ctx context.Context, s settings, access archive.Access, 
 		}
 	}
 	if errors.Is(err, store.ErrNoArchive) && o.Action != "" {
-		a.showProblem(s.Target, problemAway)
+		a.showProblem(s.Target, archivestate.Away)
 		err = job.NeedsForce.Errorf("%w; --create writes there anyway", err)
 	}
 	if err != nil {

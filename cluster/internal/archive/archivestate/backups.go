@@ -12,6 +12,9 @@ import (
 	"mars/internal/format/schema/value"
 )
 
+// Away is the problem of a backup whose target cannot be listed.
+const Away = "the target is missing, unreadable or another one"
+
 // Backup is the last backup of a member in one target.
 type Backup struct {
 	schema.ArchiveState

@@ -58,7 +58,8 @@ var errSignal = errors.New("signal hangup")
 
 var (
 	someStamp  = regexp.MustCompile(`\b\d{9,}\.?\d{9}\b`) // without the point it is the ID of an opening
-	deletedLog = regexp.MustCompile(`^x .*/log-\d+-`)     // each command deletes logs that no member needs any more
+	statusFlag = regexp.MustCompile(`^. resource-r0/actual-(\w+)/(is-|if-on)`)
+	deletedLog = regexp.MustCompile(`^x .*/log-\d+-`) // each command deletes logs that no member needs any more
 )
 
 // made returns how the tree has changed since the column began, without stamps.
@@ -66,7 +67,12 @@ func (c *column) made() string {
 	c.r.t.Helper()
 	c.r.settle()
 	var out []string
-	for _, line := range strings.Split(withoutBeacons(maps.Clone(c.start), c.r.state()), "\n") {
+	changes := withoutBeacons(maps.Clone(c.start), c.r.state())
+	for _, line := range strings.Split(changes, "\n") {
+		// The fake marsd can publish a flag just after its member was deleted. A real one then deletes that link.
+		if m := statusFlag.FindStringSubmatch(line); m != nil && strings.Contains(changes, "x resource-r0/data-"+m[1]) {
+			continue
+		}
 		if !strings.HasPrefix(line, "^") && !deletedLog.MatchString(line) {
 			out = append(out, strings.TrimSuffix(someStamp.ReplaceAllString(line, "STAMP"), " (weak)"))
 		}

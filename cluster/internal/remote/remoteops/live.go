@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"mars/cluster/internal/admin/change"
@@ -69,7 +70,8 @@ func checkLive(s *control.Session, ignoreSync bool) error {
 func SuggestLive(s *control.Session, err error) error {
 	if r, ok := errors.AsType[*refusal.Error](err); ok && r.Code == refusal.InUse {
 		t := s.Tree.Snapshot()
-		if schema.OpenCount.Of(s.Res, schema.Primary.Of(s.Res).Get(t)).Get(t) > 0 && checkLive(s, true) == nil {
+		reads := slices.ContainsFunc(remote.Openings(t, s.Res), func(o remote.Opening) bool { return o.ReadOnly })
+		if (reads || schema.OpenCount.Of(s.Res, schema.Primary.Of(s.Res).Get(t)).Get(t) > 0) && checkLive(s, true) == nil {
 			r.Hint += fmt.Sprintf("; or marsadm primary %s --live moves the role under an open device", s.Res)
 		}
 	}

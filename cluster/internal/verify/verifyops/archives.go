@@ -61,6 +61,8 @@ func reportArchives(s *control.Session, order schema.VerifyOrder) (err error) {
 		what = fmt.Sprintf("the %s of %s in %s", what, a.Host, status.Printable(a.Target))
 		v := schema.Verified.Of(s.Res, a.Host).Get(c.Tree)
 		switch {
+		case outcome != schema.CopyDifferent && backup.Problem == archivestate.Away: // as a disk that is kept in a safe
+			s.Warn("%s was not compared: %s", what, backup.Problem)
 		case outcome != schema.CopyDifferent && backup.Problem != "":
 			s.Inform("%s: not sound, because %s", what, status.Printable(backup.Problem))
 			err = cmp.Or(err, refusal.Incomplete.New(fmt.Sprintf("on %s: %s", a.Host, cure), "%s is not sound", what))
