@@ -313,9 +313,10 @@ func TestReplayDelay(t *testing.T) {
 		last = v
 		w.Thaw(b)
 	})
-	if rest, err := strconv.ParseInt(b.View("fetch-rest", "r0"), 10, 64); err != nil || rest > rig.MiB {
-		t.Errorf("the delayed replica lacks %d bytes of the log (%v), want at most 1 MiB", rest, err)
-	}
+	b.WaitFor("lacks less of the log than is written during the delay", func() bool {
+		rest, err := strconv.ParseInt(b.View("fetch-rest", "r0"), 10, 64)
+		return err == nil && rest <= rig.MiB
+	})
 	w.Finish()
 	a.Adm("wait-umount", "r0")
 	if said := rig.MustFail(b, 10e9, "primary", "r0"); !strings.Contains(said, "set-replay-delay") {

@@ -94,7 +94,7 @@ func newHasher(l volume.Layout, begun digests) *hasher {
 // add adds the content from the border of a block up to an address. Adding it again takes it out.
 func (h *hasher) add(ctx context.Context, src content, from, to int64) error {
 	for i := regionAfter(h.regions, from); i < len(h.regions) && h.regions[i].Off < to; i++ {
-		zeroes := false // the search for holes costs too much to repeat it within data
+		zeroes := to-from > digestRead // the search for holes costs too much for a small change, or within data
 		for at, end := max(from, h.regions[i].Off), min(to, h.regions[i].End()); at < end && ctx.Err() == nil; {
 			if zeroes {
 				if n, hole, err := src.Extent(at, end); err == nil && hole && n >= digestBlock {
