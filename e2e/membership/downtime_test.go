@@ -33,8 +33,9 @@ func TestDowntimeIsNoSilence(t *testing.T) {
 			restart(c.down, c.stop)
 			began := time.Now()
 			_, errs, code := b.Try(command...)
-			lateStart := c.down != b && time.Since(began) >= grace // on a busy machine the peer really has not answered
-			if silent := strings.Contains(errs, "does not answer"); silent && !lateStart || !silent && code != 0 {
+			lateStart := time.Since(began) >= grace // on a busy machine that marsd really has not answered
+			silent := c.down != b && strings.Contains(errs, "does not answer") || c.down == b && strings.Contains(errs, "marsd is not running")
+			if silent && !lateStart || !silent && (code != 0 || strings.Contains(errs, "does not answer")) {
 				t.Errorf("%v on %s at the start of %s: exit code %d: %s", command, b.Name, c.down.Name, code, errs)
 			}
 			operator.IsFine(cl)

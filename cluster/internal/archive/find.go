@@ -119,6 +119,9 @@ func (s *search) locate(ctx context.Context, a *Archive) (err error) {
 			return s.withNearest(ctx, log.err, log.log.Time)
 		}
 	}
+	if found == nil {
+		found = idleAt(chains, m.Time)
+	}
 	if found == nil && s.Earlier {
 		if found = lastBefore(chains, m.Time); found != nil {
 			s.warn("the target has no moment of %s; the last one before it lacks any writes after %s", m.Text(), timeline.ExactText(found[0].Time.Local()))
@@ -149,6 +152,25 @@ func (s *search) locateParts(a *Archive) error {
 		return fmt.Errorf("%s has no branch %s", a.Resource(), branch)
 	}
 	return fmt.Errorf("the first image of %s is not complete; restore --salvage gives its parts", a.Resource())
+}
+
+// idleAt returns the end of a span before a time, if a span after that time begins at the same position. No write lies
+// between them, so status offers that time.
+func idleAt(chains []*Chain, at time.Time) []*Place {
+	var spans []Span
+	for _, c := range chains {
+		spans = append(spans, c.Spans()...)
+	}
+	resumes := make(map[logfile.Position]bool)
+	for _, s := range spans {
+		resumes[s.From.At] = resumes[s.From.At] || s.From.Time.After(at)
+	}
+	for _, s := range slices.Backward(spans) {
+		if resumes[s.To.At] && !s.To.Time.After(at) {
+			return []*Place{s.Chain.placeOf(s.Chain.states[s.To.State])}
+		}
+	}
+	return nil
 }
 
 // lastBefore returns the newest places before a time, if they are backups or the target ends there. In a gap of a continuous
