@@ -57,8 +57,10 @@ func (p *Part) steerOwn(s *symlinktree.Snapshot, f *planning.Facts, unused bool)
 	if order.ID != p.own.id {
 		p.own.Revoke(errRevoked)
 	}
-	if source, _ := remote.Writer(s, p.Res); source.State.Stale && errors.Is(p.own.State().Problem, forward.ErrAwaitsWriter) {
-		p.own.Revoke(fmt.Errorf("the source of the migration on %s is stale", source.Host))
+	if errors.Is(p.own.State().Problem, forward.ErrAwaitsWriter) {
+		if source, _ := remote.Writer(s, p.Res); source.State.Stale {
+			p.own.Revoke(fmt.Errorf("the source of the migration on %s is stale", source.Host))
+		}
 	}
 	if unused {
 		p.own.ForgetFailures()

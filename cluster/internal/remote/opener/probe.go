@@ -39,6 +39,9 @@ func (x *probe) describe(state *schema.OpenedState) {
 
 // steerProbe starts one probe for each handover that the primary announces.
 func (p *Part) steerProbe(s *symlinktree.Snapshot) {
+	if p.own == nil && p.probe == nil {
+		return
+	}
 	serving := remote.Serving(s, p.Res)
 	if p.probe != nil && p.probe.handover == serving.Began {
 		return
