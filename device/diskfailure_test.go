@@ -57,7 +57,7 @@ func smallIndex(c *EngineConfig) {
 	c.IndexLimit, c.RetryMax, c.RotateTimeout = 256, time.Second, time.Minute
 }
 
-// A primary takes writes until its index is full, gives up its role without the disk, and the disk catches up later.
+// A primary takes writes until its index is full, is demoted without the disk, and the disk catches up later.
 func TestDiskFailure(t *testing.T) {
 	fail := func(err error) func(*world) func() {
 		return func(w *world) func() {
@@ -201,7 +201,7 @@ func TestUnreadableDiskHasFailed(t *testing.T) {
 	})
 }
 
-// Writeback gives up a copy for a snapshot while the disk hangs or fails all reads, and the snapshot stays whole.
+// Writeback aborts a copy for a snapshot while the disk hangs or fails all reads, and the snapshot stays whole.
 func TestSnapshotOutlastsDiskFailure(t *testing.T) {
 	for _, begin := range []func(*world) func(){(*world).failReads, func(w *world) func() { return w.hang(crashfs.OpRead) }} {
 		synctest.Test(t, func(t *testing.T) {

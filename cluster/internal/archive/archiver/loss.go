@@ -79,7 +79,7 @@ func (w *writer) storeAgain(ranges ...extent.Range) {
 	}
 }
 
-// dropImage gives up an image and those above it. The next one lies on the last day, or is a base.
+// dropImage discards an image and those built on it. The next image builds on the last daily image, or is a base.
 func (w *writer) dropImage(id string) {
 	if w.dropTip(); id <= w.Day.ID {
 		w.Day, w.Covers, w.Again = image{}, nil, nil
@@ -87,7 +87,7 @@ func (w *writer) dropImage(id string) {
 	w.Step = w.Day
 }
 
-// dropTip gives up the newest state, so that an image has to come before further logs.
+// dropTip discards the newest state, so that the writer stores an image before further logs.
 func (w *writer) dropTip() {
 	w.Tip, w.Cursor, w.Gap = state{}, cursor{}, gapLostObject
 	w.setPending(image{})

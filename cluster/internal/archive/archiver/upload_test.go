@@ -336,7 +336,7 @@ func TestMerge(t *testing.T) {
 	})
 }
 
-// Locks and pruning reach the groups, also those of an image that was given up before its first index.
+// Locks and pruning reach the groups, also those of an image whose upload ended before its first index.
 func TestLockAndPruneGroups(t *testing.T) {
 	withSmallParts(t, 16, false, func(x *smallParts) {
 		x.must(x.backUp(""))

@@ -22,7 +22,7 @@ type Backup struct {
 	Unlisted bool                 `json:"unlisted,omitempty"` // that verify had no secrets to look at the target
 }
 
-// record is the text of schema.BackedUp. Those who read it as a schema.ArchiveState get the newest backup.
+// record is the text of schema.BackedUp. Code that parses it as a schema.ArchiveState gets the newest backup.
 type record struct {
 	Backup
 	Others []Backup `json:"others,omitempty"`

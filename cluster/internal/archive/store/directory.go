@@ -25,7 +25,7 @@ type directory struct {
 	fs      vfs.FS
 	root    string
 	now     func() time.Time
-	stuck   atomic.Int32           // calls that were given up, and still hold a thread
+	stuck   atomic.Int32           // calls that have timed out, and still hold a thread
 	bound   atomic.Pointer[string] // see Bind
 	writing sync.Map               // the names of the running calls of Put
 }

@@ -123,7 +123,7 @@ func (l *ledger) continueWith(w *welcome) (lacking []*keptWrite, err error) {
 	// A primary can lack the log of the grant. The opening gets the right again if no other device has written meanwhile.
 	unchanged := endsAt(w.History, l.needed)
 	regrant := l.held && !l.superseded && w.Writer < l.opening && unchanged
-	// Only the writer knows all flushed writes, so a successor passes into another epoch only behind the writer.
+	// Only the writer knows all flushed writes, so a successor accepts a new epoch only after the writer has accepted it.
 	passes := l.held && writes || regrant || !l.held && l.writer != 0 && w.Resumed == resumption{l.writer, l.epoch}
 	switch {
 	case l.needed.after(common):

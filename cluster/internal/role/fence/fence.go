@@ -90,7 +90,7 @@ func (f *Fence) Lift(order symlinktree.Stamp) error {
 	return nil
 }
 
-// Around returns s behind the fence. The results for equal arguments are equal.
+// Around wraps s so that its requests fail while the fence is raised. Two wrappers of one s compare equal.
 func (f *Fence) Around(s device.Space) device.Space { return space{s, f} }
 
 type space struct {
