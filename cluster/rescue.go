@@ -18,5 +18,5 @@ func (h *handler) ReadForPrimary(peer, resource string, off, length int64) ([]by
 	if err != nil {
 		return nil, err
 	}
-	return w.replicas.Answer(extent.Range{Off: off, Len: length})
+	return w.replicas.Answer(peer, extent.Range{Off: off, Len: length})
 }

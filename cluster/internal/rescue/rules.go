@@ -1,6 +1,7 @@
 package rescue
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"math"
@@ -59,16 +60,27 @@ func checkOlder(s *symlinktree.Snapshot, h *history.History, res symlinktree.Res
 }
 
 // Answer answers the read of a primary.
-func (x *Replicas) Answer(r extent.Range) ([]byte, error) {
+func (x *Replicas) Answer(primary string, r extent.Range) ([]byte, error) {
 	eng := x.r.Engine()
 	if err := x.checkOwn(eng, r); err != nil {
 		return nil, err
 	}
-	answer, err := device.ReadForPrimary(eng, r.Off, r.Len)
-	if changed := x.checkOwn(eng, r); changed != nil {
-		return nil, changed
+	own := device.LayoutOf(eng)
+	old := extent.Between(min(r.Off, own.Size()), min(r.End(), own.Size()))
+	added := extent.Between(r.Off+old.Len, r.End())
+	if added.Len > 0 {
+		if err := checkNewPart(x.r.Links(), x.r.Res, x.r.Node, primary, own, added); err != nil {
+			return nil, err
+		}
 	}
-	return answer, err
+	answer, err := device.ReadForPrimary(eng, old.Off, old.Len)
+	if err = cmp.Or(x.checkOwn(eng, r), err); err != nil {
+		return nil, err
+	}
+	if added.Len > 0 && eng.Size() != own.Size() { // the position can be after writes to the new part
+		return nil, fmt.Errorf("resource %s has just grown on %s: %w", x.r.Res, x.r.Node, transport.ErrBusy)
+	}
+	return append(answer, make([]byte, added.Len)...), nil
 }
 
 // checkOwn fails unless the disk of eng has the content of its position in a range.

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	growlinks "mars/cluster/internal/volumes/growth"
 	"mars/device"
 	"mars/internal/format/schema"
 	"mars/internal/sys/vfs"
@@ -30,7 +31,7 @@ func (s *scenario) drawsDisks() bool { return s.seed >= diskSeeds && s.seed < op
 // TestScenariosOfDisks plays scenarios in which disks often fail.
 func TestScenariosOfDisks(t *testing.T) {
 	nth := func(n uint64) uint64 { return diskSeeds + n%(openingSeeds-diskSeeds) }
-	family{seed: nth, short: 1, fixed: 6, onlyFixed: true}.test(t)
+	family{seed: nth, short: 1, fixed: 6, faulty: []uint64{348280872}, onlyFixed: true}.test(t)
 }
 
 // Negative control: the model notices a primary that returns the older block of a replica.
@@ -149,7 +150,8 @@ func (m *model) supplies(n, p *node) bool {
 	x, t, d := m.machines[n], n.snapshot(), m.device(p)
 	otherSectors := x.diskFault == "bad-sectors" && m.machines[p].diskFault == "bad-sectors"
 	return n != p && t != nil && d != nil && x.sound && (!m.faulty(n) || otherSectors) && len(m.mendNet) == 0 && len(m.heads) == 1 &&
-		len(m.rotten) == 0 && schema.IsAttached.Of(res, n.name).Get(t) && n.layout().Same(device.LayoutOf(d.eng))
+		len(m.rotten) == 0 && schema.IsAttached.Of(res, n.name).Get(t) && n.layout().Same(device.LayoutOf(d.eng)) &&
+		len(growlinks.Lacks(t, res, n.name)) == 0
 }
 
 // readAsClient reads the primary, through its users if it has any.
