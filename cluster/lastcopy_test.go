@@ -220,7 +220,7 @@ func TestRewindKeepsItsTarget(t *testing.T) {
 func TestLastCopyMutants(t *testing.T) {
 	testutil.Soak(t)
 	for test, p := range map[string]overlay.Patch{
-		"TestRepairByLog":         {File: "cluster/internal/lastwrite/lastwrite.go", Old: "copy(p[at:], sector)", New: ""},
+		"TestRepairByLog":         {File: "cluster/internal/state/lastwrite/lastwrite.go", Old: "copy(p[at:], sector)", New: ""},
 		"TestKeptLogDecides":      {File: "cluster/internal/verify/verifier/logged.go", Old: "maps.Copy(sums, kept)", New: "maps.Copy(kept, sums)"},
 		"TestCopyIsNoSecondVote":  {File: "cluster/internal/verify/verifier/judge.go", Old: "stays && verifystate", New: "!stays && verifystate"},
 		"TestRewindAsksWitnesses": {File: "cluster/internal/past/witness.go", Old: "sum.Write(then[at:end])", New: ""},

@@ -13,8 +13,8 @@ import (
 	"net/url"
 	"slices"
 
-	"mars/cluster/internal/lastwrite"
 	"mars/cluster/internal/state/job"
+	"mars/cluster/internal/state/lastwrite"
 	"mars/internal/format/extent"
 	"mars/internal/format/snapshot"
 	"mars/internal/sys/logkey"

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"mars/cluster/internal/lastwrite"
+	"mars/cluster/internal/state/lastwrite"
 	"mars/cluster/internal/verify"
 	"mars/internal/format/extent"
 	"mars/internal/format/schema"

@@ -7,7 +7,7 @@ import (
 	"slices"
 
 	"mars/cluster/history"
-	"mars/cluster/internal/lastwrite"
+	"mars/cluster/internal/state/lastwrite"
 	"mars/internal/format/extent"
 	"mars/internal/format/schema"
 	"mars/internal/sys/logkey"

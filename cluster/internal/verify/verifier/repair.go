@@ -10,7 +10,7 @@ import (
 	"sync"
 	"time"
 
-	"mars/cluster/internal/lastwrite"
+	"mars/cluster/internal/state/lastwrite"
 	"mars/cluster/internal/verify"
 	"mars/device"
 	"mars/internal/format/extent"

@@ -6,8 +6,8 @@ import (
 	"strings"
 	"time"
 
-	"mars/cluster/internal/lastwrite"
 	"mars/cluster/internal/state/condition"
+	"mars/cluster/internal/state/lastwrite"
 	"mars/cluster/internal/state/wording"
 	"mars/cluster/internal/verify/verifystate"
 	"mars/internal/format/schema"
