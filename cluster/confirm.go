@@ -55,9 +55,12 @@ func (w *worker) configureEngine(s *symlinktree.Snapshot) {
 	if eng == nil {
 		return
 	}
-	m := w.keepPromise(s, eng)
-	w.fetch.Report(takeover.AwaitsReports(s, w.Res))
-	if eng.SetConfirm(device.Confirm{Members: m.Members, Patience: m.Patience}) {
+	m, guarded := w.keepPromise(s, eng), w.auto.Confirms()
+	if guarded {
+		m = symlinktree.SyncMode{}
+	}
+	w.fetch.Report(!guarded && takeover.AwaitsReports(s, w.Res))
+	if eng.SetConfirm(device.Confirm{Members: m.Members, Patience: m.Patience}) && !guarded {
 		w.Log.Info("what FLUSH waits for", "mode", m.String())
 	}
 	eng.KeepMembers(symlinktree.Members(s, w.Res))
@@ -139,6 +142,9 @@ func (w *worker) publishSyncMode(s *symlinktree.Snapshot, msgs message.Set, st d
 		return
 	}
 	c := st.Confirm
+	if w.auto.Confirms() {
+		c = w.auto.ConfirmStatus()
+	}
 	show(w, schema.SyncWaiting, int64(c.Waiting))
 	if !c.Oldest.IsZero() && time.Since(c.Oldest) > waitScans*w.cfg.Scan {
 		msgs.Say(msgWaiting, w.unansweredFlush(s, c))

@@ -42,6 +42,7 @@ func (n *Node) dispatch(ctx context.Context, seq uint64) {
 		seq = next
 		if !ok {
 			n.merger.NoteMemberships()
+			n.auto.VotersChanged()
 			n.peers.ApplyTraffic()
 			n.peers.Refresh(ctx)
 			n.refreshWorkers(nil)
@@ -76,6 +77,10 @@ func (n *Node) dispatchChanges(ctx context.Context, list []symlinktree.Entry, sy
 		switch {
 		case at.Row == schema.Address.Row && own:
 			n.peers.GreetAll(ctx) // peers cannot reach this node at the old address
+		case at.Row == schema.Voters.Row:
+			n.auto.VotersChanged()
+		case at.Row == schema.FailsOver.Row && schema.Voters.Exists(n.tree):
+			n.wakeAll()
 		case at.Row == schema.Time.Row:
 			n.peers.NoteHeartbeat(at.Host)
 		case at.Dir == schema.HostDefaultsDir.Row && own:
@@ -150,9 +155,9 @@ func (n *Node) wakeAll() {
 	}
 }
 
-// stopPeers closes the connections to the peers. An opener needs them until its last requests are answered.
+// stopPeers closes the connections to the peers. Openings and leases need them until the last requests are answered.
 func (n *Node) stopPeers() {
-	if slices.ContainsFunc(n.allWorkers(), func(w *worker) bool { return remote.IsOpener(n.tree, w.Res, w.Node) }) {
+	if slices.ContainsFunc(n.allWorkers(), func(w *worker) bool { return w.auto.Active() || remote.IsOpener(n.tree, w.Res, w.Node) }) {
 		<-n.workersEnded
 	}
 	n.peers.Stop()

@@ -164,6 +164,7 @@ func (n *Node) publishNodeStatus() {
 		n.put(schema.LogsLayouts.Of(node).To(tag))
 		n.put(schema.Forwards.Of(node).To(tag))
 		n.put(schema.Forwards2.Of(node).To(tag))
+		n.put(schema.FailsOver.Of(node).To(tag))
 		n.put(schema.Archiving.Of(node).To(tag))
 		n.put(schema.CopiesSnapshots.Of(node).To(tag))
 		n.put(schema.KeepsState.Of(node).To(tag))

@@ -83,7 +83,7 @@ func (w *worker) polledInputs() (now polledInputs) {
 // report, and nothing runs that only time changes. before are the inputs at the beginning of the round.
 func (w *worker) noteIdle(before polledInputs, f *plan.Facts, actions []plan.Action, msgs message.Set) {
 	nothingToDo := w.quiet() && w.logs.listed && len(actions) == 0 && len(msgs) == 0
-	waits := w.step.name != "" || w.sync.Running() || w.verify.Busy() || w.remote.Busy() || f.Held || f.Awaited != nil ||
+	waits := w.step.name != "" || w.sync.Running() || w.verify.Busy() || w.remote.Busy() || w.auto.Busy() || f.Held || f.Awaited != nil ||
 		before.inFlight > 0 || w.rates.pending || f.Exported && w.clients.NeedsPolling()
 	space := f.Space.Level > 0 || f.Space.Near || f.Space.Emergency
 	if nothingToDo && !waits && !space && !before.dirModTime.IsZero() && time.Since(before.dirModTime).Abs() >= modTimeAge {

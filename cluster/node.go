@@ -16,6 +16,7 @@ import (
 	"mars/cluster/internal/admission/proof"
 	"mars/cluster/internal/admission/secrets"
 	"mars/cluster/internal/archive/archiver"
+	"mars/cluster/internal/auto/autorole"
 	"mars/cluster/internal/inherited"
 	"mars/cluster/internal/merge"
 	"mars/cluster/internal/past/snapshots"
@@ -67,6 +68,7 @@ type Node struct {
 	merger       *merge.Merger
 	proofs       *proof.Keeper
 	gate         *gate.Gate
+	auto         *autorole.Service
 	space        *space.Watch
 	pageCache    *pagecache.Budget
 	transfers    *window.Budget // memory of full syncs, repairs, rewinds and moves
@@ -149,6 +151,9 @@ func (n *Node) Run(ctx context.Context) error {
 	defer n.cancel(nil)
 	defer context.AfterFunc(caller, func() {
 		n.handOverRoles() // while the node still hears its peers
+		if !n.abandoned.Load() {
+			n.auto.AnnounceRestart()
+		}
 		n.cancel(context.Cause(caller))
 	})()
 	if err := n.awaitCluster(ctx); err != nil || ctx.Err() != nil || caller.Err() != nil {
@@ -195,6 +200,7 @@ func (n *Node) Run(ctx context.Context) error {
 	if n.secrets != nil {
 		n.wg.Go(func() { n.secrets.Watch(ctx, n.useSecrets) })
 	}
+	n.wg.Go(func() { n.runAutoService(ctx) })
 	n.wg.Go(func() { n.watchSpace(ctx) })
 	n.wg.Go(func() { n.watchPeers(ctx) })
 	if n.cfg.Gossip {
@@ -340,6 +346,7 @@ func (n *Node) openTree() error {
 	n.gate = &gate.Gate{Node: n.cfg.Node, Tree: tree, Now: n.cfg.Now, Log: n.log, Secrets: n.cfg.secrets}
 	n.merger = merge.New(n.mergeConfig())
 	n.peers.Attach(tree, n.merger, n.proofs, n.gate)
+	n.auto = n.newAutoService()
 	n.openedTree.Store(tree)
 	return nil
 }

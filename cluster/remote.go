@@ -56,8 +56,8 @@ func (n *Node) handOverRoles() {
 
 // ServeDevice passes the requests of a full member of the cluster to the gate, which also demands an opening.
 func (h *handler) ServeDevice(_ context.Context, peer, resource string) (func(io.ReadWriteCloser), error) {
-	if trust.StandingOf(h.n.tree, peer) != trust.Member || peer == h.n.cfg.Node {
-		return nil, fmt.Errorf("%s does not know %s as another full member of the cluster: %w", h.n.cfg.Node, peer, fs.ErrPermission)
+	if err := h.checkFullMember(peer); err != nil {
+		return nil, err
 	}
 	w, err := h.resource(resource)
 	if err != nil {
@@ -66,4 +66,11 @@ func (h *handler) ServeDevice(_ context.Context, peer, resource string) (func(io
 	return func(conn io.ReadWriteCloser) {
 		w.Log.Debug("the connection of an opener has ended", logkey.Peer, peer, logkey.Err, w.remote.Gate.Serve(peer, conn))
 	}, nil
+}
+
+func (h *handler) checkFullMember(peer string) error {
+	if trust.StandingOf(h.n.tree, peer) != trust.Member || peer == h.n.cfg.Node {
+		return fmt.Errorf("%s does not know %s as another full member of the cluster: %w", h.n.cfg.Node, peer, fs.ErrPermission)
+	}
+	return nil
 }

@@ -61,7 +61,7 @@ func (w *worker) demote(ctx context.Context) (apply func(), err error) {
 // without a limit, so it fails if marsd is stopping.
 func (w *worker) closeDevice(eng *device.Engine) (used bool, err error) {
 	if w.Closing.Load() {
-		defer time.AfterFunc(export.LeavePatience, eng.AbandonConfirm).Stop()
+		defer time.AfterFunc(export.LeavePatience, func() { eng.AbandonConfirm(); w.Guard.Abandon() }).Stop()
 	}
 	return w.device.Close()
 }

@@ -49,14 +49,16 @@ func (n *Node) probeRoot(ctx context.Context) {
 	}
 }
 
+// treeFails reports whether the root fails or hangs, and is not only slow.
+func (n *Node) treeFails() bool {
+	fault := n.peers.TreeFault()
+	return fault.Text != "" && fault.Reason.Code != message.TreeSlow
+}
+
 // watchTreeFault obeys the designations of the peers during each fault of the tree.
 func (n *Node) watchTreeFault(ctx context.Context) {
-	fails := func() bool {
-		fault := n.peers.TreeFault()
-		return fault.Text != "" && fault.Reason.Code != message.TreeSlow
-	}
 	for before := n.tree.Snapshot(); wait.Sleep(ctx, n.cfg.Heartbeat) == nil; {
-		if now := n.tree.Snapshot(); !fails() {
+		if now := n.tree.Snapshot(); !n.treeFails() {
 			before = now
 			continue
 		}
@@ -65,7 +67,7 @@ func (n *Node) watchTreeFault(ctx context.Context) {
 		for _, host := range symlinktree.Hosts(before) {
 			n.wg.Go(func() { n.peers.WatchDesignations(during, host, f.obey) })
 		}
-		for fails() && wait.Sleep(ctx, n.cfg.Heartbeat) == nil {
+		for n.treeFails() && wait.Sleep(ctx, n.cfg.Heartbeat) == nil {
 		}
 		repaired()
 	}

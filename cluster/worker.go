@@ -11,6 +11,7 @@ import (
 	"mars/cluster/fetch"
 	"mars/cluster/fullsync"
 	"mars/cluster/internal/archive/archiver"
+	"mars/cluster/internal/auto/autorole"
 	"mars/cluster/internal/past"
 	"mars/cluster/internal/past/snapshots"
 	"mars/cluster/internal/remote/opener"
@@ -55,6 +56,7 @@ type worker struct {
 	clients   *clients.Registry
 	remote    *opener.Part
 	device    *devices.Set
+	auto      *autorole.Part
 	snapshots *snapshots.Storage
 	past      *past.Past
 	archiver  *archiver.Archiver
@@ -135,11 +137,13 @@ func newWorker(n *Node, r symlinktree.Resource) *worker {
 	w.remote = w.newRemote(retry)
 	w.device = n.newDevices(w, leftVolumes)
 	w.remote.Devices = w.device
+	w.auto = w.newAutoPart()
 	w.openSnapshots(leftSnapshots)
 	w.hold = &past.Holder{Replica: w.Replica}
 	w.fetch = fetch.New(w.ctx, w.Replica, fetch.Config{
 		RetryMin: n.cfg.RetryMin, RetryMax: n.cfg.RetryMax, Scan: n.cfg.Scan,
 		Peer: n.peers.Client, Alive: n.peers.Alive, Back: n.peers.ReconnectedSince, Room: n.mayFetch, Later: w.callLater, Cut: w.cutCopy,
+		Watcher: w.auto,
 	})
 	w.logs = &logFiles{resource: res, fetch: w.fetch, pageCache: n.pageCache, room: n.snapshotRoom, rewriteRetry: retry}
 	w.ages = &logAges{resource: res, peers: n.peers}
@@ -174,6 +178,7 @@ func (w *worker) run() (removable bool) {
 	defer w.closeSnapshots()
 	defer w.verify.Close()
 	defer w.remote.Close()
+	defer w.auto.Close()
 	defer w.cancel()
 	look := time.NewTimer(w.cfg.Scan)
 	defer look.Stop()
@@ -275,6 +280,7 @@ func (w *worker) round() {
 	w.resizer.PrepareGrowth(s) // before the facts: a record of the new part is no damage
 	w.steerKeptState(s)
 	f := w.facts(s)
+	w.auto.Prepare(s, w.held.Resource, &f, autorole.Step{Promotes: w.step.becomingPrimary, Bypasses: w.step.bypassing, Failed: w.step.failed != ""})
 	if name, step := w.remote.Round(s, &f); step != nil {
 		w.begin(name, step)
 	}
@@ -288,7 +294,7 @@ func (w *worker) round() {
 	w.ages.noteLogEnd(s, f)
 	w.configureEngine(s) // before a device can appear
 	w.replicas.Round(s)
-	actions := w.decide(s, f)
+	actions := w.auto.Permit(s, w.decide(s, f))
 	msgs := make(message.Set)
 	w.Mend(s)
 	if m := w.BrokenLinks(); m.Text != "" {
@@ -309,9 +315,10 @@ func (w *worker) round() {
 	w.kept.Publish(s)
 	w.remote.Publish(s, msgs)
 	w.keeper.Wake()
-	primary := f.Mode == plan.ModeLogging && !f.Closing && schema.Primary.Of(w.Res).Get(s) == w.Node // actual and designated
+	primary := f.Mode == plan.ModeLogging && !f.Closing && !f.Deposed && schema.Primary.Of(w.Res).Get(s) == w.Node // actual and designated
 	w.verify.Round(s, primary)
-	w.past.Round(past.Device{Primary: primary, Log: f.Current, Hidden: primary && f.Withheld && w.step.name == "" && !w.device.Exists()})
+	hidden := primary && f.Withheld && w.step.name == "" && !w.device.Exists() && w.auto.Alone()
+	w.past.Round(past.Device{Primary: primary, Log: f.Current, Hidden: hidden})
 	w.archiver.Round()
 	w.fetch.Looked()
 	w.noteIdle(before, &f, actions, msgs)

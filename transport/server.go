@@ -235,6 +235,7 @@ func (s *Server) routes() http.Handler {
 	handle("GET /v1/verify/{resource}", ClassSync, true, (*call).digestFile)
 	handle("GET /v1/past/{resource}", ClassSync, true, (*call).past)
 	handle("POST /v1/device/{resource}", ClassLog, false, (*call).device)
+	handle("POST /v1/channel/{resource}", ClassLog, false, (*call).channel)
 	return mux
 }
 

@@ -38,6 +38,14 @@ type Config struct {
 	Room  func(bytes, level int) error            // returns ErrSpace if the bytes would exceed that level of the file system
 	Later func(func())                            // calls a function in the run goroutine
 	Cut   func(log logfile.Name, at int64)        // truncates a damaged copy there
+
+	Watcher watcher // nil: none
+}
+
+// watcher learns how far the copies are valid, while it is active. Its methods do not block.
+type watcher interface {
+	Active() bool
+	Stored(logfile.Position)
 }
 
 // fetcher copies the logs of one resource, one at a time. Its methods are for the run goroutine of the resource, unless

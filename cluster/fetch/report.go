@@ -9,6 +9,7 @@ import (
 	"mars/cluster/internal/role/takeover"
 	"mars/internal/sys/logkey"
 	"mars/internal/sys/wait"
+	"mars/logfile"
 )
 
 // Report switches reports on or off. They are on while the primary waits for what this node receives (sync-mode).
@@ -56,6 +57,9 @@ func (f *fetcher) reportProgress(ctx context.Context, j *job) {
 // report sends the verified length of the copy to the writer of the log, if reports are on and the length has changed
 // since reported. It returns the length that the writer knows afterwards.
 func (f *fetcher) report(ctx context.Context, j *job, reported int64) int64 {
+	if w := f.cfg.Watcher; w != nil && w.Active() && j.answered.Load() && f.earlierVerified(j.fetch.Log) {
+		w.Stored(logfile.Position{Log: j.fetch.Log, Offset: f.verifiedBytes(j)})
+	}
 	if !f.reportsOn.Load() {
 		return reported
 	}

@@ -35,7 +35,8 @@ var kinds = []kind{
 	{"ops", "*/*ops admin/control admin/operation", "shared status rules"},
 	{"caller", "cli/* cluster/admin cluster/cli pool/agent", "shared status rules ops"},
 	{"daemon", `cluster/export cluster/fetch cluster/fullsync cluster/local inherited merge owned peers
-		admission/gate admission/proof admission/secrets archive/archiver past past/snapshots remote/forward remote/opener
+		admission/gate admission/proof admission/secrets archive/archiver auto/arbiter auto/autorole auto/beacon auto/guard
+		past past/snapshots remote/forward remote/opener
 		replica replica/jobrunner replica/keptstate rescue role/clients verify/verifier volumes/devices volumes/resizer`,
 		"shared status plan rules"},
 	{"node", "cluster", "shared status plan rules ops daemon"},

@@ -44,8 +44,10 @@ func (p *Part) steerOwn(s *symlinktree.Snapshot, f *planning.Facts, unused bool)
 	id := order.ID
 	if earlier := schema.Opened.Of(p.Res, p.Node).Get(s).ID; earlier != 0 && (p.Devices.Exists() || !ordered) {
 		id = earlier // the users of a device that marsd has left belong to that opening
+	} else if f.Deposed && p.Devices.Exists() {
+		id = uint64(p.Tree.Clock().Now()) // an opening without an order is stale, and its users do not keep the role here
 	}
-	if p.own == nil && id != 0 && f.Busy == "" && !f.Closing && !p.awaitsClaim(s, order, unused) {
+	if p.own == nil && id != 0 && f.Busy == "" && !f.Closing && (f.Deposed || !p.awaitsClaim(s, order, unused)) {
 		p.problem = p.open(s, id)
 	}
 	if p.own == nil {
@@ -231,7 +233,7 @@ func (p *Part) leave() replica.Transition {
 	}
 	return func(ctx context.Context) (apply func(), err error) {
 		if !stays {
-			unanswered := time.AfterFunc(export.LeavePatience, func() { p.Devices.Cut(); own.Close() })
+			unanswered := time.AfterFunc(export.LeavePatience, func() { p.Devices.Cut(); own.Close(); p.Guard.Abandon() })
 			stays, err = p.Devices.Close()
 			unanswered.Stop()
 		}

@@ -42,6 +42,8 @@ func passesOver(d *planning.Decision, m string) bool {
 // node if it is the only actual primary, else no member.
 func Designated(d *planning.Decision) string {
 	switch p := d.Intent.Primary; {
+	case d.Facts.Deposed:
+		return ""
 	case p == "" || !planning.HasLeft(d.Tree, d.Res, p) && !trust.IsBackup(d.Tree, p):
 		return p
 	case d.Facts.Mode == planning.ModeLogging && d.Intent.Member && !d.Expelled && !d.Facts.Closing && otherPrimary(d) == "":
@@ -53,7 +55,7 @@ func Designated(d *planning.Decision) string {
 // ReplaceFormerMember handles a primary link that names a former member.
 func ReplaceFormerMember(d *planning.Decision) {
 	switch {
-	case d.Primary == d.Intent.Primary:
+	case d.Primary == d.Intent.Primary, d.Facts.Deposed:
 	case d.Primary != "":
 		d.Emit(planning.Redesignate{})
 	case d.Intent.Member && trust.IsBackup(d.Tree, d.Intent.Primary):

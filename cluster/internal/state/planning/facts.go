@@ -134,6 +134,7 @@ type Facts struct {
 	Alive   map[string]bool // reachable peers
 	Awaited map[string]bool // peers that have to confirm the designation of this node
 	Closing bool            // marsd is stopping
+	Deposed bool            // this node has lost the role record, and has to stop serving whatever the link primary says
 
 	RotateSize int64 // bytes at which a log is rotated; 0: only on demand
 

@@ -1,0 +1,88 @@
+// Package auto reads the links of automatic failover, and has its constants. DESIGN.md describes the protocol.
+package auto
+
+import (
+	"cmp"
+	"time"
+
+	"mars/internal/format/schema"
+	"mars/internal/sys/lists"
+	"mars/symlinktree"
+)
+
+// Limits and defaults of the settings.
+const (
+	DefaultAfter = 5 * time.Second
+	MinAfter     = 3 * time.Second
+	MinMaxLoss   = 2 * time.Second
+)
+
+const (
+	// RestartGrace is how long the standbys wait for a marsd that has stopped in order.
+	RestartGrace = time.Minute
+	// ClaimLife is how long the link claim-role counts.
+	ClaimLife = time.Minute
+	// FlapCount takeovers within FlapWindow pause automatic failover.
+	FlapCount  = 3
+	FlapWindow = time.Hour
+)
+
+// Limits returns the limits that follow from the settings of a resource.
+func Limits(t schema.Getter, r symlinktree.Resource) schema.RoleLimits {
+	set := schema.AutoFailover.Of(r).Get(t)
+	l := schema.RoleLimits{After: max(MinAfter, cmp.Or(set.After, DefaultAfter))}
+	if mode := schema.SyncMode.Of(r).Get(t); mode.Members > 0 && mode.Patience == 0 {
+		l.Sync, l.MinCopies = mode.Members, set.MinCopies
+	} else if set.MaxLoss >= MinMaxLoss {
+		l.MaxLoss = set.MaxLoss
+	}
+	return l
+}
+
+// WithMargin shortens a span that another node relies on, so that each clock can be 5 % too fast or too slow.
+func WithMargin(span time.Duration) time.Duration { return span / 10 * 9 }
+
+// DropAfter returns the silence after which the holder drops a standby. That is before the standby would claim, so the
+// holder keeps the role if only their line has failed.
+func DropAfter(l schema.RoleLimits) time.Duration { return l.After / 5 * 2 }
+
+// MaxLag returns the lag at which the holder drops a standby.
+func MaxLag(l schema.RoleLimits) time.Duration {
+	if l.Sync > 0 {
+		return DropAfter(l)
+	}
+	return l.MaxLoss / 2
+}
+
+// Names returns the nodes of a list of standbys.
+func Names(list []schema.Standby) []string {
+	return lists.Map(list, func(s schema.Standby) string { return s.Node })
+}
+
+// TakeoverOf returns the automatic takeover that has begun the term of a record.
+func TakeoverOf(r schema.RoleRecord) (last schema.Takeover, ok bool) {
+	if len(r.Takeovers) == 0 {
+		return last, false
+	}
+	last = r.Takeovers[len(r.Takeovers)-1]
+	return last, last.Term == r.Term
+}
+
+// Record returns the newest role record that one of the members has published; zero if there is none.
+func Record(t schema.Getter, r symlinktree.Resource, members []string) (newest schema.RoleRecord) {
+	group := schema.Voters.Get(t).ID
+	if group == 0 {
+		return newest
+	}
+	for _, m := range members {
+		if record := schema.Role.Of(r, m).Get(t); record.Group == group && record.Version > newest.Version {
+			newest = record
+		}
+	}
+	return newest
+}
+
+// Applies reports whether a member needs the role record to become primary.
+func Applies(t schema.Getter, r symlinktree.Resource, members []string) bool {
+	return len(schema.Voters.Get(t).Nodes) > 0 && (schema.AutoFailover.Of(r).Get(t).Enabled() || Record(t, r, members).Active())
+}

@@ -1,0 +1,127 @@
+package autoplan
+
+import (
+	"slices"
+	"time"
+
+	"mars/cluster/internal/auto"
+	"mars/internal/format/position"
+	"mars/internal/format/schema"
+	"mars/symlinktree"
+)
+
+const (
+	// rankDelay is the head start of the standby with most log.
+	rankDelay = time.Second
+	// keptTakeovers is the number of takeovers that a record lists.
+	keptTakeovers = 5
+)
+
+// claim decides for a member that does not hold the role.
+func claim(f *Facts) Plan {
+	old := f.Record
+	next := schema.RoleRecord{Holder: f.Node, Phase: schema.RoleHeld, Term: old.Term + 1, Limits: old.Limits,
+		Designation: f.Designation, Settings: old.Settings, Claim: max(old.Claim, f.ClaimStamp), Takeovers: old.Takeovers}
+	ordered := f.ClaimStamp > old.Claim
+	designated := f.Primary == f.Node && f.Designation >= old.Designation
+	switch {
+	case !old.Active():
+		if !f.Settings.Enabled() || f.SettingsStamp <= old.Settings || !ordered && !(designated && (f.Promotes || f.Logging)) {
+			return Plan{}
+		}
+		next.Limits, next.Settings = f.Limits, f.SettingsStamp
+	case old.Phase != schema.RoleReleased:
+		next.Phase, next.Former = schema.RoleClaimed, old.Holder
+		return succeed(f, next, ordered, designated && f.Promotes)
+	case ordered, designated && f.Promotes && f.continuesRelease():
+	case f.SettingsStamp > old.Settings && !f.Settings.Enabled():
+		next = old
+		next.Phase, next.Settings = schema.RoleOff, f.SettingsStamp
+	case f.takesBack():
+		next.Designation = f.Designation + 1
+		return Plan{Next: &next, Suspects: true}
+	default:
+		return Plan{}
+	}
+	return Plan{Next: &next}
+}
+
+// continuesRelease reports whether this member is on the branch of the holder that has released the role.
+func (f *Facts) continuesRelease() bool {
+	old, writer := f.Record, f.Replayed.Log.Host
+	return old.Writer == "" || writer == old.Writer || writer == old.Holder || old.Holder == f.Node || f.LossAccepted || f.HolderLeft
+}
+
+// takesBack reports whether this member has released the role for one that cannot take it.
+func (f *Facts) takesBack() bool {
+	target, isMember := f.member(f.Primary)
+	gone := isMember && f.automatic() && f.Designation >= f.Record.Designation && target.Unheard >= f.patience(target)
+	return f.Record.Holder == f.Node && f.Instance != 0 && (f.refusesDesignation() || gone && f.Unfit == "")
+}
+
+// succeed decides whether this member takes the role from a holder that has not released it.
+func succeed(f *Facts, next schema.RoleRecord, ordered, promotes bool) Plan {
+	old := f.Record
+	holder, _ := f.member(old.Holder)
+	standby := f.Unfit == "" && slices.Contains(old.Standbys, schema.Standby{Node: f.Node, Instance: f.Instance})
+	switch cause := f.cause(holder); {
+	case ordered && f.Claim.Force && !(standby && f.hasConfirmed()), promotes && f.HolderLeft:
+		next.Forced = true
+		return Plan{Next: &next}
+	case !standby:
+		return Plan{}
+	case ordered:
+	case cause != "":
+		next.Designation = max(f.Now, f.Designation+1, old.Designation+1)
+		event := schema.Takeover{Term: next.Term, From: old.Holder, To: f.Node, At: next.Designation, Cause: cause,
+			End: f.Replayed.String(), MaxLoss: old.Limits.MaxLoss}
+		next.Takeovers = append(slices.Clone(old.Takeovers[max(0, len(old.Takeovers)-keptTakeovers+1):]), event)
+	case !promotes || holder.Unheard < old.Limits.After: // otherwise a handover from a stopped marsd
+		return Plan{}
+	}
+	if !f.hasConfirmed() {
+		return Plan{Claims: true, Suspects: true}
+	}
+	return Plan{Next: &next, Claims: true, Suspects: true}
+}
+
+// hasConfirmed reports whether replay has read all that this member has confirmed, which proves that it is durable and valid.
+func (f *Facts) hasConfirmed() bool {
+	end := f.Replayed
+	end.Offset = max(end.Offset, f.Torn)
+	return end.Log.Host == f.Record.Holder && position.Reached(end, f.Confirmed)
+}
+
+// automatic reports whether the role may move without a command. After an outage of the voters the peers get time to
+// connect again, because the cause can have been the line of this node.
+func (f *Facts) automatic() bool {
+	return f.Settings.Switch == schema.FailoverOn && f.SettingsStamp >= f.Record.Settings && f.QuorumAge >= f.Record.Limits.After
+}
+
+// patience returns after which silence a member has failed.
+func (f *Facts) patience(m Member) time.Duration {
+	if m.Restarts {
+		return max(f.Record.Limits.After, auto.RestartGrace)
+	}
+	return f.Record.Limits.After
+}
+
+// cause returns why this standby has to take over now; "" if it must not.
+func (f *Facts) cause(holder Member) schema.TakeoverCause {
+	patience := f.patience(holder)
+	if slices.ContainsFunc(f.Members, f.precedes) {
+		patience += rankDelay
+	}
+	switch {
+	case !f.automatic() || f.Primary == symlinktree.NoHost:
+		return ""
+	case holder.Failure == "" && holder.Unheard >= patience:
+		return schema.CauseSilence
+	}
+	return holder.Failure
+}
+
+// precedes reports whether m is a standby with more log than this one.
+func (f *Facts) precedes(m Member) bool {
+	return slices.Contains(f.Record.Standbys, m.Standby) && m.Unfit == "" && m.Unheard < f.Record.Limits.After && position.Passed(m.Has, f.Confirmed)
+}

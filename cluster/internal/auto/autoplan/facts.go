@@ -1,0 +1,97 @@
+// Package autoplan decides how a member changes the role record of a resource. It has no I/O and no clock.
+package autoplan
+
+import (
+	"time"
+
+	"mars/internal/format/schema"
+	"mars/logfile"
+	"mars/symlinktree"
+)
+
+// Facts is all that Decide knows.
+type Facts struct {
+	Node   string
+	Record schema.RoleRecord
+	Intent
+	Replica
+	Members []Member // the other ones
+
+	Confirmed  logfile.Position // this member has confirmed the logs of the holder up to here
+	Waited     bool             // the lease of the predecessor has ended
+	Failed     bool             // this member asks for a takeover
+	QuorumAge  time.Duration    // for so long the voters have not failed to answer
+	Candidates []schema.Standby // of the last Plan
+}
+
+// Intent is what the tree tells.
+type Intent struct {
+	Now           symlinktree.Stamp
+	Settings      schema.FailoverSettings
+	SettingsStamp symlinktree.Stamp
+	Limits        schema.RoleLimits
+	Primary       string
+	Designation   symlinktree.Stamp // of the link primary
+	LossAccepted  bool              // an administrator has forced that designation
+	OtherBranch   bool              // the designated member has diverged from this one
+	Claim         schema.Claim
+	ClaimStamp    symlinktree.Stamp // 0: there is no order
+	HolderLeft    bool              // the holder is no member any more
+}
+
+// Replica is the state of this member.
+type Replica struct {
+	Instance   uint64
+	Unfit      string           // why it could not take over
+	Replayed   logfile.Position // its engine has read or written the log up to here
+	Torn       int64            // the length of that log, if it ends inside the next record
+	Logging    bool
+	MayServe   bool // it logs, begins to, or has users from an earlier marsd
+	Promotes   bool // the planner would make it primary now
+	NeedsAlone bool // it is about to change the content in a way that no standby may continue
+	Remembers  bool // its next marsd will know that the resource has a role record
+}
+
+// Member is what this node knows of another member.
+type Member struct {
+	schema.Standby
+	Unfit    string
+	Has      logfile.Position
+	Unheard  time.Duration        // since its last beacon
+	Restarts bool                 // by that beacon
+	Failure  schema.TakeoverCause // of a holder
+	Silence  time.Duration        // since the beacon of its last promise
+	Reported bool                 // it has sent a report
+	Lag      time.Duration        // behind the durable log of this holder
+	CaughtUp bool                 // it has all writes from before it became a candidate
+	HeldOff  bool                 // it was dropped a short time ago
+}
+
+func (f *Facts) member(node string) (Member, bool) {
+	for _, m := range f.Members {
+		if m.Node == node {
+			return m, true
+		}
+	}
+	return Member{}, false
+}
+
+// Plan is what a member has to do now.
+type Plan struct {
+	Next *schema.RoleRecord // to swap in; nil: the record stays
+	// Suspects is set if Next rests on what this node has heard from its peers. The voters must have answered just before.
+	Suspects bool
+	// Claims is set while the member is about to take over. It confirms no further writes.
+	Claims bool
+	// Candidates are the members for which the holder waits as for standbys, so that they can be enrolled.
+	Candidates []schema.Standby
+	Excluded   map[string]string // why each other member is neither a standby nor a candidate
+}
+
+// Decide compares the role record with the intent and the facts.
+func Decide(f *Facts) Plan {
+	if f.Record.HeldBy(f.Node) {
+		return hold(f)
+	}
+	return claim(f)
+}

@@ -1,0 +1,110 @@
+package autoplan
+
+import (
+	"cmp"
+	"slices"
+
+	"mars/cluster/internal/auto"
+	"mars/internal/format/schema"
+)
+
+// hold decides for the holder.
+func hold(f *Facts) Plan {
+	next := f.Record
+	stays := f.Primary == f.Node || f.MayServe || f.ClaimStamp != 0 || f.Designation < next.Designation
+	switch {
+	case f.ClaimStamp > next.Claim: // proves to the command that this node still holds the role
+		next.Claim = f.ClaimStamp
+	case next.Phase == schema.RoleClaimed:
+		if !f.Waited || stays && !f.Logging {
+			return Plan{}
+		}
+		next.Phase, next.Former, next.Forced = schema.RoleHeld, "", false
+	case f.SettingsStamp > next.Settings && !f.Settings.Enabled():
+		next.Phase, next.Standbys, next.Settings = schema.RoleOff, nil, f.SettingsStamp
+	case f.refusesDesignation():
+		next.Designation = f.Designation + 1
+	case !stays:
+		next.Phase, next.Standbys, next.Writer, next.Designation = schema.RoleReleased, nil, f.Replayed.Log.Host, f.Designation
+	case f.SettingsStamp >= next.Settings && f.Limits != next.Limits:
+		next.Standbys, next.Limits, next.Settings = nil, f.Limits, f.SettingsStamp
+	case f.SettingsStamp > next.Settings:
+		next.Settings = f.SettingsStamp
+	default:
+		return chooseStandbys(f)
+	}
+	return Plan{Next: &next}
+}
+
+// refusesDesignation reports whether the link primary names a member whose branch has lost, without an accepted loss.
+func (f *Facts) refusesDesignation() bool {
+	return f.OtherBranch && !f.LossAccepted && f.Designation >= f.Record.Designation
+}
+
+// chooseStandbys drops and enrols standbys. A member is a candidate first, until it has caught up.
+func chooseStandbys(f *Facts) (p Plan) {
+	rank := func(m Member) int {
+		return slices.Index([]bool{slices.Contains(f.Record.Standbys, m.Standby), slices.Contains(f.Candidates, m.Standby), true}, true)
+	}
+	members := slices.Clone(f.Members)
+	slices.SortStableFunc(members, func(a, b Member) int { return cmp.Or(rank(a)-rank(b), cmp.Compare(a.Lag, b.Lag)) })
+	var standbys []schema.Standby
+	chosen := 0
+	for _, m := range members {
+		enrolled, candidate := slices.Contains(f.Record.Standbys, m.Standby), slices.Contains(f.Candidates, m.Standby)
+		why := f.exclusion(m, enrolled, candidate)
+		if n := f.Record.Limits.Sync; why == "" && n > 0 && chosen == n {
+			why = "the sync mode needs no further standby"
+		}
+		if why != "" {
+			if p.Excluded == nil {
+				p.Excluded = map[string]string{}
+			}
+			p.Excluded[m.Node] = why
+			continue
+		}
+		if chosen++; !enrolled {
+			p.Candidates = append(p.Candidates, m.Standby)
+		}
+		if enrolled || candidate && m.CaughtUp && f.Remembers {
+			standbys = append(standbys, m.Standby)
+		}
+	}
+	byNode := func(a, b schema.Standby) int { return cmp.Compare(a.Node, b.Node) }
+	slices.SortFunc(standbys, byNode)
+	slices.SortFunc(p.Candidates, byNode)
+	if !slices.Equal(standbys, f.Record.Standbys) {
+		next := f.Record
+		next.Standbys = standbys
+		p.Next, p.Suspects = &next, true
+	}
+	return p
+}
+
+// exclusion returns why a member cannot be a standby; "" if it can.
+func (f *Facts) exclusion(m Member, enrolled, candidate bool) string {
+	limits := f.Record.Limits
+	maxLag := auto.MaxLag(limits)
+	if !enrolled && !candidate {
+		maxLag -= maxLag / 4
+	}
+	switch {
+	case limits.Sync == 0 && limits.MaxLoss == 0:
+		return "this sync mode needs --max-loss"
+	case len(f.Settings.To) > 0 && !slices.Contains(f.Settings.To, m.Node):
+		return "--to does not name it"
+	case f.NeedsAlone:
+		return "the primary rewinds the device, or writes without a log"
+	case m.Unfit != "":
+		return m.Unfit
+	case m.Silence > auto.DropAfter(limits), !enrolled && !m.Reported:
+		return "it does not answer"
+	case !enrolled && !f.Logging:
+		return "the primary does not serve"
+	case m.Lag > maxLag && !(enrolled && f.Failed): // a standby stops confirming before it takes over
+		return "it lags too much"
+	case !enrolled && m.HeldOff:
+		return "it has failed a short time ago"
+	}
+	return ""
+}

@@ -1,0 +1,155 @@
+package autorole
+
+import (
+	"cmp"
+	"fmt"
+	"math/rand/v2"
+	"time"
+
+	"mars/cluster/history"
+	"mars/cluster/internal/admission/trust"
+	"mars/cluster/internal/auto"
+	"mars/cluster/internal/auto/autoplan"
+	"mars/cluster/internal/logstate"
+	"mars/cluster/internal/role/rolerules"
+	"mars/cluster/internal/role/takeover"
+	"mars/cluster/internal/state/buildtag"
+	"mars/cluster/internal/state/planning"
+	"mars/device"
+	"mars/internal/format/position"
+	"mars/internal/format/schema"
+	"mars/logfile"
+	"mars/symlinktree"
+)
+
+// observation is what a round of the worker has read from the tree and the engine.
+type observation struct {
+	autoplan.Intent
+	autoplan.Replica
+	group   int64 // the newest one that the tree names
+	members []member
+	usable  bool // the replica counts as a copy
+	trouble trouble
+	engine  *device.Engine   // to which Instance belongs
+	durable logfile.Position // the end of the durable log of a primary
+}
+
+// member is another member of the resource.
+type member struct {
+	node  string
+	unfit string // why it gets no beacons
+}
+
+// trouble keeps a designated member from serving properly. It becomes a failure after DiskPatience.
+type trouble struct {
+	cause schema.TakeoverCause // "": there is none
+	at    logfile.Position     // at which the sync of the log stands still
+	since time.Time
+}
+
+// Step describes the transitions of the worker.
+type Step struct {
+	Promotes bool // the running one makes this node primary
+	Bypasses bool // the running one begins emergency mode
+	Failed   bool // the last one has failed
+}
+
+// observe reads the facts of a round. The goroutine of the worker is the only one that changes p.seen, so it needs no lock.
+func (p *Part) observe(s *symlinktree.Snapshot, f *planning.Facts, step Step, r schema.RoleRecord) observation {
+	last, own := &p.seen, schema.Role.Of(p.Res, p.Node).Get(s)
+	o := observation{Intent: p.readIntent(s, r), group: max(schema.Voters.Get(s).ID, own.Group), engine: p.Engine()}
+	var st device.Status
+	if o.Replayed = position.Start(schema.Replay.Of(p.Res, p.Node).Get(s)); f.Unconfirmed {
+		o.Replayed = logfile.Position{}
+	}
+	if o.engine != nil {
+		if st, o.Instance = o.engine.Status(), last.Instance; o.engine != last.engine {
+			o.Instance = rand.Uint64() | 1
+		}
+		o.Replayed, o.Torn = logfile.Position{Log: f.Current, Offset: f.Ingested}, min(f.TornAt, f.SizeOf(f.Current))
+		o.durable = logfile.Position{Log: st.Current, Offset: st.LogDurable}
+	}
+	o.Logging = f.Mode == planning.ModeLogging
+	o.MayServe = o.Logging || step.Promotes || f.HeldInUse && !schema.Opened.Of(p.Res, p.Node).Exists(s)
+	o.NeedsAlone = step.Bypasses || o.Logging && (f.Withheld || f.LogState == logstate.Bypassed)
+	o.Remembers = own.Active() && own.Group == r.Group
+	o.usable = !o.Logging && rolerules.Usable(s, p.Res, p.Node)
+	o.Unfit = p.checkFit(s, f, o.usable, r.Holder)
+	if o.Primary == p.Node && !f.Closing && schema.Attach.Of(p.Res, p.Node).Get(s) {
+		o.trouble = troubleOf(f, step, &st)
+	}
+	if o.trouble.since = last.trouble.since; o.trouble != last.trouble {
+		o.trouble.since = p.service.now()
+	}
+	for _, node := range symlinktree.Members(s, p.Res) {
+		switch {
+		case node == p.Node:
+		case trust.IsBackup(s, node):
+			o.members = append(o.members, member{node, "it is a backup node"})
+		case !schema.FailsOver.Of(node).Exists(s) || buildtag.IsOlder(s, node): // the tags differ for a moment during an upgrade
+			o.members = append(o.members, member{node, "it runs an older release"})
+		default:
+			o.members = append(o.members, member{node: node})
+		}
+	}
+	return o
+}
+
+func (p *Part) readIntent(s *symlinktree.Snapshot, r schema.RoleRecord) autoplan.Intent {
+	settings, primary := schema.AutoFailover.Of(p.Res).Read(s), schema.Primary.Of(p.Res).Read(s)
+	in := autoplan.Intent{Now: p.Tree.Clock().Now(), Settings: settings.V, SettingsStamp: settings.Stamp, Limits: auto.Limits(s, p.Res),
+		Primary: primary.V, Designation: primary.Stamp, HolderLeft: r.Active() && r.Holder != "" && planning.HasLeft(s, p.Res, r.Holder)}
+	if primary.State == schema.Present {
+		_, in.LossAccepted = takeover.Accepted(s, p.Res, primary.V, position.Log(schema.Replay.Of(p.Res, primary.V).Get(s)))
+		in.OtherBranch = r.Holder == p.Node && primary.V != p.Node && history.Read(s, p.Res).Relate(primary.V, p.Node).Kind == history.Diverged
+	}
+	if order := schema.ClaimOrder.Of(p.Res, p.Node).Read(s); order.State == schema.Present && time.Duration(in.Now-order.Stamp) < auto.ClaimLife {
+		in.Claim, in.ClaimStamp = order.V, order.Stamp
+	}
+	return in
+}
+
+// maxReason is the length at which the reason of a refusal is cut, in characters.
+const maxReason = 160
+
+// checkFit returns why this member could not take over from the holder; "" if it could.
+func (p *Part) checkFit(s *symlinktree.Snapshot, f *planning.Facts, usable bool, holder string) string {
+	switch {
+	case f.Closing:
+		return "its marsd stops"
+	case f.Mode == planning.ModeDetached || f.Unconfirmed:
+		return "its disk is closed"
+	case f.Mode == planning.ModeLogging:
+		return "it is still primary"
+	case !usable:
+		return "it is not consistent"
+	case schema.ReplayDelay.Of(p.Res, p.Node).Get(s) > 0:
+		return "its replay is delayed"
+	case f.Damaged != "" || f.Damage != nil || f.Tainted || !f.RefusedLog.IsZero() || !f.Unsynced.IsZero():
+		return "its replay has stopped with an error"
+	}
+	if kind := history.Read(s, p.Res).Relate(p.Node, cmp.Or(holder, p.Node)).Kind; kind == history.Diverged || !f.OtherLog.IsZero() {
+		return "it is on another branch"
+	} else if kind == history.BeforeGap {
+		return "it needs a full sync"
+	}
+	err := rolerules.CheckPrimary(s, rolerules.PrimaryInput{Res: p.Res, Host: p.Node, IgnoreSync: true})
+	if err = cmp.Or(err, rolerules.CheckContent(s, p.Res, p.Node)); err != nil {
+		return fmt.Sprintf("%.*s", maxReason, err)
+	}
+	return ""
+}
+
+// troubleOf returns the trouble of a designated member, without its time.
+func troubleOf(f *planning.Facts, step Step, st *device.Status) trouble {
+	logging := f.Mode == planning.ModeLogging
+	switch {
+	case st.DiskFailure != nil, f.Unconfirmed, f.Mode == planning.ModeDetached && step.Failed:
+		return trouble{cause: schema.CauseDisk}
+	case st.Mode == device.LogFailed, f.LogState == logstate.Lost, !logging && (step.Failed || f.Damage != nil):
+		return trouble{cause: schema.CauseLog}
+	case st.Mode == device.Logging && st.LogDurable < st.LogEnd:
+		return trouble{cause: schema.CauseLog, at: logfile.Position{Log: st.Current, Offset: st.LogDurable}}
+	}
+	return trouble{}
+}

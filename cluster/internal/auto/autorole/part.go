@@ -1,0 +1,235 @@
+package autorole
+
+import (
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"mars/cluster/internal/admin/change"
+	"mars/cluster/internal/admission/trust"
+	"mars/cluster/internal/auto"
+	"mars/cluster/internal/auto/beacon"
+	"mars/cluster/internal/replica"
+	"mars/cluster/internal/role/rolerules"
+	"mars/cluster/internal/state/message"
+	"mars/cluster/internal/state/planning"
+	"mars/device"
+	"mars/internal/format/schema"
+	"mars/logfile"
+	"mars/symlinktree"
+)
+
+// PartConfig connects a Part with the worker of its resource.
+type PartConfig struct {
+	*replica.Local
+	HasDevice func() bool             // there is a device that belongs to the role, and not to an opening
+	Apply     func([]change.Op) error // changes links durably
+}
+
+// Part is used by the goroutine of the worker, unless a method says otherwise.
+type Part struct {
+	PartConfig
+	service *Service
+	key     string      // of the role record; "": the resource needs none. Changed under Service.mu
+	since   time.Time   // when key was set
+	active  atomic.Bool // key is set
+	shared
+
+	designated uint64    // the last term for whose takeover this marsd has written the links
+	moved      time.Time // the start of the last trouble for which it has ordered a handover
+	alone      time.Time // since when mode sync has had too few standbys
+}
+
+// NewPart returns the part of a resource.
+func (s *Service) NewPart(cfg PartConfig) *Part {
+	cfg.Guard.Now = s.now
+	return &Part{PartConfig: cfg, service: s}
+}
+
+// Active reports whether the resource has automatic failover. It can be called from any goroutine.
+func (p *Part) Active() bool { return p.active.Load() }
+
+// Busy reports whether the worker has to poll.
+func (p *Part) Busy() bool { return p.seen.ClaimStamp != 0 }
+
+// Prepare runs before the openings and the planner, and tells them what follows from the role record. id is that of the resource.
+func (p *Part) Prepare(s *symlinktree.Snapshot, id int64, f *planning.Facts, step Step) {
+	if p.key == "" && !schema.Voters.Exists(s) && !schema.Role.Of(p.Res, p.Node).Exists(s) {
+		return
+	}
+	serves := f.Mode == planning.ModeLogging || step.Promotes || p.HasDevice()
+	r := p.follow(s, keyOf(p.Res, id), serves)
+	if p.key == "" {
+		return
+	}
+	seen := p.observe(s, f, step, r)
+	if _, automatic := auto.TakeoverOf(r); automatic && r.Holder == p.Node && r.Phase == schema.RoleClaimed && !seen.Logging {
+		f.Heard, f.Unheard, f.Alive, f.Awaited = true, "", nil, nil // the record proves that no other member serves
+	}
+	published := auto.Record(s, p.Res, symlinktree.Members(s, p.Res))
+	services := rolerules.ServicesMove(s, p.Res)
+
+	p.service.mu.Lock()
+	defer p.service.mu.Unlock()
+	p.take(seen)
+	p.expectVersion(published.Version)
+	// Services can hold an address, so they must stop even if this node cannot learn of its successor.
+	if deposed := serves && (p.rules.Deposed || services && p.outcome.expired); deposed != p.deposed {
+		p.deposed = deposed
+		p.enforce()
+	}
+	f.Deposed = p.deposed
+}
+
+// follow registers the part with the service while the resource needs a role record, and returns that record.
+func (p *Part) follow(s *symlinktree.Snapshot, key string, serves bool) schema.RoleRecord {
+	voters, own := schema.Voters.Get(s), schema.Role.Of(p.Res, p.Node).Get(s)
+	wanted := len(voters.Nodes) > 0 && schema.AutoFailover.Of(p.Res).Get(s).Enabled()
+	remembered := own.Active() && own.Group >= voters.ID
+	isMember := schema.Disk.Of(p.Res, p.Node).Exists(s) && !trust.IsBackup(s, p.Node)
+
+	p.service.mu.Lock()
+	defer p.service.mu.Unlock()
+	r := p.service.group.known[key].RoleRecord
+	needed := wanted || remembered || r.Active() || p.deposed || p.proposed != nil
+	if !needed || !isMember && (!serves || p.key == "" || isDeleted(s, key)) {
+		key = ""
+	}
+	if key != p.key {
+		p.unregister()
+		if p.key, p.since = key, p.service.now(); key != "" {
+			p.service.parts[key] = p
+		}
+		p.active.Store(key != "")
+		p.shared = shared{}
+		p.enforce()
+	}
+	if key != "" && serves && own.HeldBy(p.Node) && own.Group == r.Group && r.Term > own.Term && r.Holder != p.Node {
+		p.deposed = true // while no marsd ran. The successor can have turned automatic failover off since
+		p.enforce()
+	}
+	return r
+}
+
+// unregister tells the peers that this member has no state any more. mu is held.
+func (p *Part) unregister() {
+	if p.service.parts[p.key] == p {
+		delete(p.service.parts, p.key)
+		p.service.group.send(p.key, beacon.Report{}, func(string) bool { return true })
+	}
+}
+
+// take stores the observation of a round. mu is held.
+func (p *Part) take(seen observation) {
+	last, now := p.seen, p.service.now()
+	if p.seen = seen; seen.Instance != last.Instance {
+		p.term.stored, p.term.confirmed = logfile.Position{}, logfile.Position{}
+	}
+	if seen.engine != nil {
+		p.store(seen.Replayed)
+	}
+	if !seen.Logging {
+		return
+	}
+	p.term.durable.Add(seen.durable, now)
+	p.term.durable.Merge(now.Add(-auto.MaxLag(p.record().Limits)))
+	if !last.Logging && len(p.enrolled()) > 0 {
+		p.Guard.Inherit(device.LogEnd(seen.engine))
+	}
+}
+
+// Stored confirms that this member has a valid copy of the logs up to a position. It can be called from any goroutine.
+func (p *Part) Stored(at logfile.Position) {
+	p.service.mu.Lock()
+	defer p.service.mu.Unlock()
+	if p.key != "" {
+		p.store(at)
+		p.report(p.service.now())
+	}
+}
+
+// Permit proposes the change of the role record that the actions of the planner need, and returns those that may run now.
+func (p *Part) Permit(s *symlinktree.Snapshot, actions []planning.Action) []planning.Action {
+	if p.key == "" {
+		return actions
+	}
+	promotes := func(a planning.Action) bool {
+		_, starts := a.(planning.StartLogging)
+		return !p.seen.Logging && (starts || leavesGap(a))
+	}
+	p.service.mu.Lock()
+	p.seen.Promotes = slices.ContainsFunc(actions, promotes)
+	p.seen.NeedsAlone = p.seen.NeedsAlone || slices.ContainsFunc(actions, leavesGap)
+	now := p.service.now()
+	p.act(p.decide(now), now, func() logfile.Position { return device.LogEnd(p.seen.engine) })
+	r, o, alone, ready := p.record().RoleRecord, p.outcome, len(p.enrolled()) == 0, p.service.group.ready()
+	p.service.mu.Unlock()
+
+	if ready {
+		p.publishRecord(s, r)
+	}
+	p.publishStatus(s, o.status)
+	if outdated := p.writeIntent(s, r); outdated {
+		o.permitted = false
+	}
+	if o.expired && p.seen.Logging && rolerules.ServicesMove(s, p.Res) {
+		p.Wake() // for Prepare
+	}
+	if p.seen.Promotes && !o.permitted {
+		actions = append(slices.DeleteFunc(actions, promotes), planning.Say{Key: message.KeyPrimary, Text: p.whyWaiting(r, o)})
+	}
+	if !alone {
+		actions = slices.DeleteFunc(actions, leavesGap)
+	}
+	return actions
+}
+
+// leavesGap reports whether the disk gets content by an action that no log has.
+func leavesGap(a planning.Action) bool {
+	switch a.(type) {
+	case planning.BypassLog, planning.SkipGap:
+		return true
+	}
+	return false
+}
+
+// Alone reports whether no member can take over by itself.
+func (p *Part) Alone() bool {
+	p.service.mu.Lock()
+	defer p.service.mu.Unlock()
+	return len(p.enrolled()) == 0
+}
+
+// Confirms reports whether the guard enforces mode sync in place of the engine.
+func (p *Part) Confirms() bool {
+	if p.key == "" || !p.seen.Settings.Enabled() || p.seen.Limits.Sync == 0 {
+		return false
+	}
+	p.service.mu.Lock()
+	defer p.service.mu.Unlock()
+	r := p.record()
+	return r.Active() && r.Limits == p.seen.Limits
+}
+
+// ConfirmStatus replaces that of the engine while Confirms is true.
+func (p *Part) ConfirmStatus() (c device.ConfirmStatus) {
+	p.service.mu.Lock()
+	defer p.service.mu.Unlock()
+	r := p.record()
+	if !r.HeldBy(p.Node) || len(r.Standbys) >= r.Limits.Sync {
+		p.alone = time.Time{}
+	} else if p.alone.IsZero() {
+		p.alone = time.Now()
+	}
+	c.Members, c.Since, c.Degraded = r.Limits.Sync, p.alone, !p.alone.IsZero() && !p.rules.Sync
+	c.Waiting, c.Oldest = p.Guard.Waiting()
+	return c
+}
+
+// Close ends the part with its worker.
+func (p *Part) Close() {
+	p.Guard.Abandon()
+	p.service.mu.Lock()
+	defer p.service.mu.Unlock()
+	p.unregister()
+}

@@ -1,0 +1,70 @@
+package guard
+
+import (
+	"mars/device"
+	"mars/device/nbd"
+	"mars/logfile"
+)
+
+// Log is the log to which a device.Space writes.
+type Log interface {
+	// End returns a position that is not before any write whose Submit has returned. It does not block.
+	End() logfile.Position
+}
+
+// Around wraps s so that its requests obey the rules. Two wrappers of the same arguments compare equal.
+func (g *Guard) Around(s device.Space, log Log) device.Space { return space{s, log, g} }
+
+type space struct {
+	device.Space
+	log   Log
+	guard *Guard
+}
+
+func (s space) Submit(ops []nbd.Op) error {
+	began, err := s.guard.admit(true)
+	if err == nil {
+		err = s.Space.Submit(ops)
+		s.guard.noteWrite(s.log, began)
+	}
+	return err
+}
+
+func (s space) ReadAt(p []byte, off int64) error {
+	if _, err := s.guard.admit(false); err != nil {
+		return err
+	}
+	return s.Space.ReadAt(p, off)
+}
+
+func (s space) Extents(dst []nbd.Extent, off, end int64, limit int) ([]nbd.Extent, error) {
+	if _, err := s.guard.admit(false); err != nil {
+		return dst, err
+	}
+	return s.Space.Extents(dst, off, end, limit)
+}
+
+func (s space) TryReadAt(p []byte, off int64) (done bool, err error) {
+	if r := s.guard.rules.Load(); r != nil && (r.Deposed || !r.Leased(s.guard.Now())) {
+		return false, nil
+	}
+	return s.Space.TryReadAt(p, off)
+}
+
+func (s space) Sync(done func(error)) {
+	end := s.log.End()
+	s.Space.Sync(func(err error) {
+		if err != nil {
+			done(err)
+		} else {
+			s.guard.answerFlush(end, done)
+		}
+	})
+}
+
+func (s space) SyncNow() (done bool, err error) {
+	if r := s.guard.rules.Load(); r != nil && (r.Deposed || r.Sync || !r.Leased(s.guard.Now())) {
+		return false, nil
+	}
+	return s.Space.SyncNow()
+}
