@@ -81,6 +81,17 @@ func chooseStandbys(f *Facts) (p Plan) {
 	return p
 }
 
+// The exclusions that have made the application wait.
+const (
+	isSilent = "it does not answer"
+	lags     = "it lags too much"
+)
+
+// HasFailed reports whether a member is excluded for a cause that can return at any time.
+func (p *Plan) HasFailed(node string) bool {
+	return p.Excluded[node] == isSilent || p.Excluded[node] == lags
+}
+
 // exclusion returns why a member cannot be a standby; "" if it can.
 func (f *Facts) exclusion(m Member, enrolled, candidate bool) string {
 	limits := f.Record.Limits
@@ -98,11 +109,11 @@ func (f *Facts) exclusion(m Member, enrolled, candidate bool) string {
 	case m.Unfit != "":
 		return m.Unfit
 	case m.Silence > auto.DropAfter(limits), !enrolled && !m.Reported:
-		return "it does not answer"
+		return isSilent
 	case !enrolled && !f.Logging:
 		return "the primary does not serve"
 	case m.Lag > maxLag && !(enrolled && f.Failed): // a standby stops confirming before it takes over
-		return "it lags too much"
+		return lags
 	case !enrolled && m.HeldOff:
 		return "it has failed a short time ago"
 	}

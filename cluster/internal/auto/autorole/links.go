@@ -43,6 +43,16 @@ func (p *Part) publishStatus(s *symlinktree.Snapshot, status schema.FailoverStat
 	}
 }
 
+// withdrawLinks deletes the links that are void without automatic failover. The last record tells the peers of its end.
+func (p *Part) withdrawLinks(s *symlinktree.Snapshot) {
+	if link := schema.FailoverState.Of(p.Res, p.Node); link.Exists(s) {
+		p.Delete(link.Path)
+	}
+	if link := schema.Role.Of(p.Res, p.Node); link.Get(s).Active() && schema.Disk.Of(p.Res, p.Node).Exists(s) {
+		p.Delete(link.Path)
+	}
+}
+
 // writeIntent writes the links by which the planners carry out the decision of a holder. It reports whether the plan of this
 // round rests on outdated links.
 func (p *Part) writeIntent(s *symlinktree.Snapshot, r schema.RoleRecord) (outdated bool) {

@@ -60,6 +60,7 @@ func (p *Part) Prepare(s *symlinktree.Snapshot, id int64, f *planning.Facts, ste
 	serves := f.Mode == planning.ModeLogging || step.Promotes || p.HasDevice()
 	r := p.follow(s, keyOf(p.Res, id), serves)
 	if p.key == "" {
+		p.withdrawLinks(s)
 		return
 	}
 	seen := p.observe(s, f, step, r)
@@ -90,8 +91,10 @@ func (p *Part) follow(s *symlinktree.Snapshot, key string, serves bool) schema.R
 
 	p.service.mu.Lock()
 	defer p.service.mu.Unlock()
-	r := p.service.group.known[key].RoleRecord
-	needed := wanted || remembered || r.Active() || p.deposed || p.proposed != nil
+	g := p.service.group
+	r := g.known[key].RoleRecord
+	missing := g.ready() && g.id == own.Group && r.Phase == ""
+	needed := wanted || remembered && !missing || r.Active() || p.deposed || p.proposed != nil
 	if !needed || !isMember && (!serves || p.key == "" || isDeleted(s, key)) {
 		key = ""
 	}

@@ -90,8 +90,8 @@ func (p *Part) recordChanged(old schema.RoleRecord) {
 		p.term, p.deposed = term{}, p.deposed || old.HeldBy(p.Node)
 	} else {
 		for _, s := range old.Standbys {
-			if f := p.term.follower(s.Node); !slices.Contains(r.Standbys, s) {
-				f.holdOff(now)
+			if !slices.Contains(r.Standbys, s) && p.outcome.HasFailed(s.Node) {
+				p.term.follower(s.Node).holdOff(now)
 			}
 		}
 	}
@@ -347,7 +347,7 @@ func (p *Part) act(o outcome, now time.Time, logEnd func() logfile.Position) {
 		}
 	}
 	for _, c := range before {
-		if o.Excluded[c.Node] != "" {
+		if o.HasFailed(c.Node) {
 			p.term.follower(c.Node).holdOff(now)
 		}
 	}
