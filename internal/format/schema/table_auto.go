@@ -80,7 +80,7 @@ type RoleRecord struct {
 
 	Former string `json:"former,omitempty"` // RoleClaimed: the predecessor
 	Forced bool   `json:"forced,omitempty"` // RoleClaimed: the holder was no standby
-	Writer string `json:"writer,omitempty"` // RoleReleased: the writer of the last log of the holder; "": unknown
+	End    string `json:"end,omitempty"`    // RoleReleased: the position of the holder; "": unknown
 
 	Designation value.Stamp `json:"designation,omitempty"` // an older link primary is outdated
 	Settings    value.Stamp `json:"settings,omitempty"`    // of the link auto-failover that the holder has applied

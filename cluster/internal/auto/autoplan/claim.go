@@ -7,6 +7,7 @@ import (
 	"mars/cluster/internal/auto"
 	"mars/internal/format/position"
 	"mars/internal/format/schema"
+	"mars/logfile"
 	"mars/symlinktree"
 )
 
@@ -33,7 +34,7 @@ func claim(f *Facts) Plan {
 	case old.Phase != schema.RoleReleased:
 		next.Phase, next.Former = schema.RoleClaimed, old.Holder
 		return succeed(f, next, ordered, designated && f.Promotes)
-	case ordered, designated && f.Promotes && f.continuesRelease():
+	case ordered && f.Claim.Force, (ordered || designated && f.Promotes) && f.continuesRelease():
 	case f.SettingsStamp > old.Settings && !f.Settings.Enabled():
 		next = old
 		next.Phase, next.Settings = schema.RoleOff, f.SettingsStamp
@@ -46,10 +47,13 @@ func claim(f *Facts) Plan {
 	return Plan{Next: &next}
 }
 
-// continuesRelease reports whether this member is on the branch of the holder that has released the role.
+// continuesRelease reports whether this member has the writes of the holder that has released the role. Its tree can be
+// too old to tell that.
 func (f *Facts) continuesRelease() bool {
 	old, writer := f.Record, f.Replayed.Log.Host
-	return old.Writer == "" || writer == old.Writer || writer == old.Holder || old.Holder == f.Node || f.LossAccepted || f.HolderLeft
+	end, err := logfile.ParsePosition(old.End)
+	hasAll := (writer == end.Log.Host || writer == old.Holder) && position.Reached(f.Replayed, end)
+	return hasAll || err != nil || old.Holder == f.Node || f.HolderLeft
 }
 
 // takesBack reports whether this member has released the role for one that cannot take it.

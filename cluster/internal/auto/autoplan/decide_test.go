@@ -51,10 +51,12 @@ var changes = map[string]func(*Facts){
 	"c-has-more": func(f *Facts) {
 		f.Members[1].Has.Offset, f.Record.Standbys = 200, append(f.Record.Standbys, standby("c"))
 	},
-	"no-standbys":      func(f *Facts) { f.Record.Standbys = nil },
-	"no-record":        func(f *Facts) { f.Record = schema.RoleRecord{} },
-	"record-off":       func(f *Facts) { f.Record.Phase, f.Record.Standbys = schema.RoleOff, nil },
-	"released":         func(f *Facts) { f.Record.Phase, f.Record.Standbys, f.Record.Writer = schema.RoleReleased, nil, "a" },
+	"no-standbys": func(f *Facts) { f.Record.Standbys = nil },
+	"no-record":   func(f *Facts) { f.Record = schema.RoleRecord{} },
+	"record-off":  func(f *Facts) { f.Record.Phase, f.Record.Standbys = schema.RoleOff, nil },
+	"released": func(f *Facts) {
+		f.Record.Phase, f.Record.Standbys, f.Record.End = schema.RoleReleased, nil, at("a", 100).String()
+	},
 	"claimed":          func(f *Facts) { f.Record.Phase, f.Record.Standbys = schema.RoleClaimed, nil },
 	"waited":           func(f *Facts) { f.Waited = true },
 	"set-async":        func(f *Facts) { f.Limits.Sync, f.Limits.MaxLoss = 0, 10*time.Second },
@@ -163,6 +165,9 @@ func TestDecide(t *testing.T) {
 		{"b", "designate-b released promotes", "held b 2 []"},
 		{"b", "designate-b released promotes diverged", ""},
 		{"b", "designate-b released promotes old-designation", ""},
+		{"b", "designate-b released promotes replay-behind", ""},
+		{"b", "released ordered replay-behind", ""},
+		{"b", "released forced replay-behind", "held b 2 []"},
 		{"b", "ordered", "claimed b 2 []"},
 		{"c", "ordered", ""},
 		{"c", "forced", "claimed c 2 [], forced"},

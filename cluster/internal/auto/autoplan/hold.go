@@ -25,7 +25,10 @@ func hold(f *Facts) Plan {
 	case f.refusesDesignation():
 		next.Designation = f.Designation + 1
 	case !stays:
-		next.Phase, next.Standbys, next.Writer, next.Designation = schema.RoleReleased, nil, f.Replayed.Log.Host, f.Designation
+		next.Phase, next.Standbys, next.Designation = schema.RoleReleased, nil, f.Designation
+		if !f.Replayed.Log.IsZero() {
+			next.End = f.Replayed.String()
+		}
 	case f.SettingsStamp >= next.Settings && f.Limits != next.Limits:
 		next.Standbys, next.Limits, next.Settings = nil, f.Limits, f.SettingsStamp
 	case f.SettingsStamp > next.Settings:
@@ -98,6 +101,8 @@ func (f *Facts) exclusion(m Member, enrolled, candidate bool) string {
 	maxLag := auto.MaxLag(limits)
 	if !enrolled && !candidate {
 		maxLag -= maxLag / 4
+	} else if enrolled && f.Failed && f.Settings.Switch == schema.FailoverOn {
+		maxLag += auto.RestartGrace // a standby stops confirming before it takes over
 	}
 	switch {
 	case limits.Sync == 0 && limits.MaxLoss == 0:
@@ -105,14 +110,14 @@ func (f *Facts) exclusion(m Member, enrolled, candidate bool) string {
 	case len(f.Settings.To) > 0 && !slices.Contains(f.Settings.To, m.Node):
 		return "--to does not name it"
 	case f.NeedsAlone:
-		return "the primary rewinds the device, or writes without a log"
+		return "the primary fills or rewinds the device, or writes without a log"
 	case m.Unfit != "":
 		return m.Unfit
 	case m.Silence > auto.DropAfter(limits), !enrolled && !m.Reported:
 		return isSilent
 	case !enrolled && !f.Logging:
 		return "the primary does not serve"
-	case m.Lag > maxLag && !(enrolled && f.Failed): // a standby stops confirming before it takes over
+	case m.Lag > maxLag:
 		return lags
 	case !enrolled && m.HeldOff:
 		return "it has failed a short time ago"

@@ -27,6 +27,7 @@ type observation struct {
 	autoplan.Intent
 	autoplan.Replica
 	group   int64 // the newest one that the tree names
+	at      time.Time
 	members []member
 	usable  bool // the replica counts as a copy
 	trouble trouble
@@ -43,7 +44,7 @@ type member struct {
 // trouble keeps a designated member from serving properly. It becomes a failure after DiskPatience.
 type trouble struct {
 	cause schema.TakeoverCause // "": there is none
-	at    logfile.Position     // at which the sync of the log stands still
+	at    logfile.Position     // at which the recovery or the sync of the log stands still
 	since time.Time
 }
 
@@ -57,7 +58,7 @@ type Step struct {
 // observe reads the facts of a round. The goroutine of the worker is the only one that changes p.seen, so it needs no lock.
 func (p *Part) observe(s *symlinktree.Snapshot, f *planning.Facts, step Step, r schema.RoleRecord) observation {
 	last, own := &p.seen, schema.Role.Of(p.Res, p.Node).Get(s)
-	o := observation{Intent: p.readIntent(s, r), group: max(schema.Voters.Get(s).ID, own.Group), engine: p.Engine()}
+	o := observation{Intent: p.readIntent(s, r), group: max(schema.Voters.Get(s).ID, own.Group), at: p.service.now(), engine: p.Engine()}
 	var st device.Status
 	if o.Replayed = position.Start(schema.Replay.Of(p.Res, p.Node).Get(s)); f.Unconfirmed {
 		o.Replayed = logfile.Position{}
@@ -71,15 +72,16 @@ func (p *Part) observe(s *symlinktree.Snapshot, f *planning.Facts, step Step, r 
 	}
 	o.Logging = f.Mode == planning.ModeLogging
 	o.MayServe = o.Logging || step.Promotes || f.HeldInUse && !schema.Opened.Of(p.Res, p.Node).Exists(s)
-	o.NeedsAlone = step.Bypasses || o.Logging && (f.Withheld || f.LogState == logstate.Bypassed)
+	_, incomplete := schema.CloneOf(s, p.Res)
+	o.NeedsAlone = step.Bypasses || o.Logging && (f.Withheld || incomplete || f.LogState == logstate.Bypassed)
 	o.Remembers = own.Active() && own.Group == r.Group
 	o.usable = !o.Logging && rolerules.Usable(s, p.Res, p.Node)
 	o.Unfit = p.checkFit(s, f, o.usable, r.Holder)
 	if o.Primary == p.Node && !f.Closing && schema.Attach.Of(p.Res, p.Node).Get(s) {
-		o.trouble = troubleOf(f, step, &st)
+		o.trouble = troubleOf(f, step, &st, o.usable)
 	}
 	if o.trouble.since = last.trouble.since; o.trouble != last.trouble {
-		o.trouble.since = p.service.now()
+		o.trouble.since = o.at
 	}
 	for _, node := range symlinktree.Members(s, p.Res) {
 		switch {
@@ -141,13 +143,15 @@ func (p *Part) checkFit(s *symlinktree.Snapshot, f *planning.Facts, usable bool,
 }
 
 // troubleOf returns the trouble of a designated member, without its time.
-func troubleOf(f *planning.Facts, step Step, st *device.Status) trouble {
+func troubleOf(f *planning.Facts, step Step, st *device.Status, usable bool) trouble {
 	logging := f.Mode == planning.ModeLogging
 	switch {
-	case st.DiskFailure != nil, f.Unconfirmed, f.Mode == planning.ModeDetached && step.Failed:
+	case st.DiskFailure != nil, f.Unconfirmed, f.Mode == planning.ModeDetached && step.Failed, !logging && !usable && f.Busy == "":
 		return trouble{cause: schema.CauseDisk}
-	case st.Mode == device.LogFailed, f.LogState == logstate.Lost, !logging && (step.Failed || f.Damage != nil):
+	case st.Mode == device.LogFailed, f.LogState == logstate.Lost, f.Damage != nil:
 		return trouble{cause: schema.CauseLog}
+	case !logging && step.Failed:
+		return trouble{cause: schema.CauseLog, at: st.IngestEnd}
 	case st.Mode == device.Logging && st.LogDurable < st.LogEnd:
 		return trouble{cause: schema.CauseLog, at: logfile.Position{Log: st.Current, Offset: st.LogDurable}}
 	}

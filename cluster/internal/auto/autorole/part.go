@@ -9,6 +9,7 @@ import (
 	"mars/cluster/internal/admission/trust"
 	"mars/cluster/internal/auto"
 	"mars/cluster/internal/auto/beacon"
+	"mars/cluster/internal/auto/guard"
 	"mars/cluster/internal/replica"
 	"mars/cluster/internal/role/rolerules"
 	"mars/cluster/internal/state/message"
@@ -33,11 +34,13 @@ type Part struct {
 	key     string      // of the role record; "": the resource needs none. Changed under Service.mu
 	since   time.Time   // when key was set
 	active  atomic.Bool // key is set
+	seen    observation // of the last round. Changed under Service.mu
 	shared
 
-	designated uint64    // the last term for whose takeover this marsd has written the links
-	moved      time.Time // the start of the last trouble for which it has ordered a handover
-	alone      time.Time // since when mode sync has had too few standbys
+	replacesEngine bool      // the result of Confirms in this round
+	designated     uint64    // the last term for whose takeover this marsd has written the links
+	moved          time.Time // the start of the last trouble for which it has ordered a handover
+	alone          time.Time // since when mode sync has had too few standbys
 }
 
 // NewPart returns the part of a resource.
@@ -50,7 +53,7 @@ func (s *Service) NewPart(cfg PartConfig) *Part {
 func (p *Part) Active() bool { return p.active.Load() }
 
 // Busy reports whether the worker has to poll.
-func (p *Part) Busy() bool { return p.seen.ClaimStamp != 0 }
+func (p *Part) Busy() bool { return p.seen.ClaimStamp != 0 || p.seen.trouble.cause != "" }
 
 // Prepare runs before the openings and the planner, and tells them what follows from the role record. id is that of the resource.
 func (p *Part) Prepare(s *symlinktree.Snapshot, id int64, f *planning.Facts, step Step) {
@@ -75,11 +78,12 @@ func (p *Part) Prepare(s *symlinktree.Snapshot, id int64, f *planning.Facts, ste
 	p.take(seen)
 	p.expectVersion(published.Version)
 	// Services can hold an address, so they must stop even if this node cannot learn of its successor.
-	if deposed := serves && (p.rules.Deposed || services && p.outcome.expired); deposed != p.deposed {
+	if deposed := serves && (p.deposed || p.rules.Deposed && p.record().Active() || services && p.outcome.expired); deposed != p.deposed {
 		p.deposed = deposed
 		p.enforce()
 	}
-	f.Deposed = p.deposed
+	r = p.record().RoleRecord
+	f.Deposed, p.replacesEngine = p.deposed, seen.Settings.Enabled() && seen.Limits.Sync > 0 && r.Active() && r.Limits == seen.Limits
 }
 
 // follow registers the part with the service while the resource needs a role record, and returns that record.
@@ -94,7 +98,7 @@ func (p *Part) follow(s *symlinktree.Snapshot, key string, serves bool) schema.R
 	g := p.service.group
 	r := g.known[key].RoleRecord
 	missing := g.ready() && g.id == own.Group && r.Phase == ""
-	needed := wanted || remembered && !missing || r.Active() || p.deposed || p.proposed != nil
+	needed := wanted || remembered && !missing || r.Active() || p.deposed || p.proposed != nil || p.rules != guard.Rules{}
 	if !needed || !isMember && (!serves || p.key == "" || isDeleted(s, key)) {
 		key = ""
 	}
@@ -104,7 +108,7 @@ func (p *Part) follow(s *symlinktree.Snapshot, key string, serves bool) schema.R
 			p.service.parts[key] = p
 		}
 		p.active.Store(key != "")
-		p.shared = shared{}
+		p.seen, p.shared = observation{}, shared{}
 		p.enforce()
 	}
 	if key != "" && serves && own.HeldBy(p.Node) && own.Group == r.Group && r.Term > own.Term && r.Holder != p.Node {
@@ -147,7 +151,7 @@ func (p *Part) Stored(at logfile.Position) {
 	defer p.service.mu.Unlock()
 	if p.key != "" {
 		p.store(at)
-		p.report(p.service.now())
+		p.report()
 	}
 }
 
@@ -161,6 +165,7 @@ func (p *Part) Permit(s *symlinktree.Snapshot, actions []planning.Action) []plan
 		return !p.seen.Logging && (starts || leavesGap(a))
 	}
 	p.service.mu.Lock()
+	p.liftRules()
 	p.seen.Promotes = slices.ContainsFunc(actions, promotes)
 	p.seen.NeedsAlone = p.seen.NeedsAlone || slices.ContainsFunc(actions, leavesGap)
 	now := p.service.now()
@@ -204,15 +209,7 @@ func (p *Part) Alone() bool {
 }
 
 // Confirms reports whether the guard enforces mode sync in place of the engine.
-func (p *Part) Confirms() bool {
-	if p.key == "" || !p.seen.Settings.Enabled() || p.seen.Limits.Sync == 0 {
-		return false
-	}
-	p.service.mu.Lock()
-	defer p.service.mu.Unlock()
-	r := p.record()
-	return r.Active() && r.Limits == p.seen.Limits
-}
+func (p *Part) Confirms() bool { return p.key != "" && p.replacesEngine }
 
 // ConfirmStatus replaces that of the engine while Confirms is true.
 func (p *Part) ConfirmStatus() (c device.ConfirmStatus) {

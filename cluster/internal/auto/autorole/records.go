@@ -22,6 +22,8 @@ const (
 	slowSwap = 3 * time.Second
 	// freshAnswer is how long an answer of the voters proves that this node receives messages.
 	freshAnswer = time.Second
+	// rereadInterval is how often a member that waits for the role reads the record.
+	rereadInterval = 3 * time.Second
 )
 
 // records is what a node knows from the voters.

@@ -55,6 +55,7 @@ type Guard struct {
 
 	rules     atomic.Pointer[Rules] // nil stands for the zero value; changed under mu
 	abandoned atomic.Bool
+	repeats   atomic.Int64 // calls of RepeatFlushes
 	changed   wait.Signal
 
 	mu      sync.Mutex
@@ -91,6 +92,9 @@ func (g *Guard) Inherit(end logfile.Position) {
 	g.writes = Ages{}
 	g.writes.Add(end, time.Time{})
 }
+
+// RepeatFlushes passes each unanswered FLUSH to the engine once more, because that now waits for the members itself.
+func (g *Guard) RepeatFlushes() { g.repeats.Add(1) }
 
 // Abandon fails all requests that wait, now and later, because marsd stops.
 func (g *Guard) Abandon() {

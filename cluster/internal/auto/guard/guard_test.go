@@ -21,14 +21,15 @@ func at(offset int64) logfile.Position {
 // engine answers at once. Each write adds one byte to its log.
 type engine struct {
 	device.Space
-	length atomic.Int64
+	length  atomic.Int64
+	refusal error // of Sync
 }
 
 func (e *engine) End() logfile.Position               { return at(e.length.Load()) }
 func (e *engine) Submit([]nbd.Op) error               { e.length.Add(1); return nil }
 func (*engine) ReadAt([]byte, int64) error            { return nil }
 func (*engine) TryReadAt([]byte, int64) (bool, error) { return true, nil }
-func (*engine) Sync(done func(error))                 { done(nil) }
+func (e *engine) Sync(done func(error))               { done(e.refusal) }
 func (*engine) SyncNow() (bool, error)                { return true, nil }
 
 // requests has a read, a write and a FLUSH, as a front end sends them.
@@ -122,6 +123,19 @@ func TestInheritedWritesCountAsTooOld(t *testing.T) {
 		before := r.states()
 		if g.Abandon(); before != "awa" || r.states() != "afa" {
 			t.Errorf("read, write and FLUSH: %s, and %s when marsd stops", before, r.states())
+		}
+	})
+}
+
+func TestEngineJudgesWaitingFlushAfterTheRules(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		g, e := &Guard{Now: time.Now}, new(engine)
+		g.Set(Rules{Sync: true})
+		r := send(g.Around(e, e))
+		e.refusal = syscall.ESHUTDOWN
+		g.RepeatFlushes()
+		if g.Set(Rules{}); r.states() != "aaf" {
+			t.Errorf("read, write and FLUSH: %s", r.states())
 		}
 	})
 }

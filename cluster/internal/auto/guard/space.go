@@ -27,6 +27,9 @@ func (s space) Submit(ops []nbd.Op) error {
 		err = s.Space.Submit(ops)
 		s.guard.noteWrite(s.log, began)
 	}
+	if r := s.guard.rules.Load(); r != nil && r.Deposed {
+		return errDeposed // the log has stalled for longer than the takeover
+	}
 	return err
 }
 
@@ -52,19 +55,33 @@ func (s space) TryReadAt(p []byte, off int64) (done bool, err error) {
 }
 
 func (s space) Sync(done func(error)) {
-	end := s.log.End()
+	end, repeats := s.log.End(), s.guard.repeats.Load()
 	s.Space.Sync(func(err error) {
 		if err != nil {
 			done(err)
-		} else {
-			s.guard.answerFlush(end, done)
+			return
 		}
+		s.guard.answerFlush(end, func(err error) {
+			if err == nil && s.guard.repeats.Load() != repeats {
+				s.Sync(done)
+			} else {
+				done(err)
+			}
+		})
 	})
 }
 
 func (s space) SyncNow() (done bool, err error) {
-	if r := s.guard.rules.Load(); r != nil && (r.Deposed || r.Sync || !r.Leased(s.guard.Now())) {
+	if s.delaysFlush() {
 		return false, nil
 	}
-	return s.Space.SyncNow()
+	if done, err = s.Space.SyncNow(); err == nil && s.delaysFlush() {
+		return false, nil
+	}
+	return done, err
+}
+
+func (s space) delaysFlush() bool {
+	r := s.guard.rules.Load()
+	return r != nil && (r.Deposed || r.Sync || !r.Leased(s.guard.Now()))
 }
