@@ -1,0 +1,249 @@
+package arbiter
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"go.etcd.io/raft/v3"
+	pb "go.etcd.io/raft/v3/raftpb"
+
+	"mars/cluster/internal/auto"
+	"mars/internal/sys/logkey"
+	"mars/internal/sys/wait"
+)
+
+const (
+	tick                          = 100 * time.Millisecond
+	heartbeatTicks, electionTicks = 3, 10
+	// callLife is how long a voter passes a call on to new leaders.
+	callLife = 2 * time.Second
+)
+
+// errOutdated means that the store has forgotten votes or entries, so that its Raft ID must not be used again.
+var errOutdated = errors.New("the store of this voter is outdated")
+
+// voter connects a replica with the other nodes. One goroutine runs it and waits for its disk, so a leader whose disk
+// hangs sends no heartbeats.
+type voter struct {
+	replica
+	a       *Arbiter
+	started time.Time
+	peers   map[string]peer
+	heard   map[uint64]time.Time // by Raft ID, the last message of Raft
+	waiting map[string]waiter    // by node
+	shown   view
+
+	// Of the present term:
+	proposed   map[string]session // by node, its last call in the log
+	nextChange uint64             // the index from which on the members may change again
+}
+
+// waiter is an undecided call.
+type waiter struct {
+	delivery
+	arrived time.Time
+}
+
+// view has all that changes the published state.
+type view struct {
+	id, term, leader, change uint64
+	founded                  bool
+}
+
+// vote runs a voter whenever the node is named as one, or still has its store.
+func (a *Arbiter) vote() {
+	named := func() bool { return slices.Contains(a.voters().Nodes, a.cfg.Node) }
+	for outdated := false; a.ctx.Err() == nil; {
+		kept, err := removeStores(a.cfg, a.cfg.Group-1)
+		switch {
+		case len(a.voters().Nodes) == 0:
+			return
+		case err != nil:
+		case kept > a.cfg.Group:
+			err = fmt.Errorf("this node has the store of the later group %d", kept)
+		case kept == a.cfg.Group || named():
+			if err = a.runVoter(&outdated); err == nil {
+				_, err = removeStores(a.cfg, a.cfg.Group)
+			}
+		}
+		switch {
+		case a.ctx.Err() != nil:
+		case err == nil:
+			a.show(auto.VoterState{})
+			for !named() && wait.Sleep(a.ctx, poll) == nil {
+			}
+		case errors.Is(err, errOutdated) && !outdated:
+			a.cfg.Log.Warn("this voter joins its group again", logkey.Err, err)
+			outdated = true
+		default:
+			problem := fmt.Sprintf("%.200s", err)
+			if old := a.state.Load(); old == nil || old.Problem == "" {
+				a.cfg.Log.Error("this node cannot vote", logkey.Err, err)
+			}
+			a.show(auto.VoterState{Group: a.cfg.Group, Problem: problem})
+			_ = wait.Sleep(a.ctx, poll)
+		}
+	}
+}
+
+// runVoter returns nil when the group does not need this node any more. It replaces an outdated store first.
+func (a *Arbiter) runVoter(outdated *bool) (err error) {
+	v := &voter{replica: replica{store: &store{}, serials: map[uint64]uint64{}}, a: a, peers: map[string]peer{},
+		heard: map[uint64]time.Time{}, waiting: map[string]waiter{}, proposed: map[string]session{}}
+	defer v.store.close()
+	defer func() {
+		a.greeting.Store(nil)
+		if cause := recover(); cause != nil { // Raft panics if its log contradicts that of the leader
+			err = fmt.Errorf("%w: %v", errOutdated, cause)
+		}
+	}()
+	frames, err := v.store.open(a.cfg)
+	switch err = errors.Join(err, a.ctx.Err()); {
+	case err != nil:
+	case *outdated || len(frames) == 0:
+		err = v.reset(newID(), &pb.Message{})
+	default:
+		err = v.load(frames...)
+	}
+	if err != nil {
+		return err
+	}
+	for len(a.inbox) > 0 {
+		<-a.inbox
+	}
+	*outdated, v.started = false, time.Now()
+	a.greeting.Store(v.greeting())
+	for _, node := range a.voters().Nodes {
+		offer(a.queueTo(node), frame{})
+	}
+	return v.run()
+}
+
+func (v *voter) run() error {
+	ticker := time.NewTicker(tick)
+	defer ticker.Stop()
+	for ticks := 0; v.a.ctx.Err() == nil; {
+		err := v.advance()
+		if err != nil {
+			return err
+		}
+		select {
+		case <-v.a.ctx.Done():
+		case d := <-v.a.inbox:
+			err = v.receive(d)
+			for n := len(v.a.inbox); n > 0 && err == nil; n-- { // one sync serves all
+				err = v.receive(<-v.a.inbox)
+			}
+		case <-ticker.C:
+			v.node.Tick()
+			if ticks++; v.table.Origin == 0 {
+				err = v.found()
+			}
+			if ticks%regroupTicks == 0 {
+				wanted := v.a.voters().Nodes
+				if v.isDismissed(wanted) {
+					return nil
+				}
+				v.regroup(wanted)
+			}
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return v.a.ctx.Err()
+}
+
+func (v *voter) receive(d delivery) error {
+	if err := v.meet(d); err != nil {
+		return err
+	}
+	if m := d.raft; m.GetTo() == v.id && m.GetFrom() == d.ID && !v.isForeign(d.greeting) && !v.abstains(m) {
+		v.heard[d.ID] = time.Now()
+		_ = v.node.Step(m) // it refuses the messages of removed voters
+	}
+	if c := d.Call; c != nil {
+		direct := c.Node == d.from
+		if decided := v.table.answer(c); decided == nil {
+			if direct {
+				v.waiting[c.Node] = waiter{d, time.Now()}
+			}
+			v.propose(c, direct)
+		} else if direct {
+			offer(d.reply, frame{Answer: decided})
+		}
+	}
+	return nil
+}
+
+// propose adds a call to the log, once for all the voters that forward it.
+func (v *voter) propose(c *call, forward bool) {
+	switch leader, last := v.node.BasicStatus().Lead, v.proposed[c.Node]; {
+	case leader != v.id:
+		if forward {
+			offer(v.a.queueTo(v.nodeOf(leader)), frame{Call: c})
+		}
+	case last.Start != c.Start || last.Number < c.Number:
+		if data, _ := json.Marshal(c); v.node.Propose(data) == nil {
+			v.proposed[c.Node] = session{Start: c.Start, Number: c.Number}
+		}
+	}
+}
+
+// advance does the work that Raft has ready.
+func (v *voter) advance() error {
+	for v.observe(); v.node.HasReady() && v.a.ctx.Err() == nil; v.observe() {
+		ready, serial := v.node.Ready(), v.store.serial
+		if err := v.save(ready); err != nil {
+			return err
+		}
+		if v.store.serial != serial {
+			v.a.greeting.Store(v.greeting())
+		}
+		v.node.Advance(ready)
+		for _, m := range ready.Messages {
+			if !v.abstains(m) {
+				offer(v.a.queueTo(v.nodeOf(m.GetTo())), frame{raft: m})
+			}
+			if m.GetType() == pb.MsgSnap { // if it is lost, the receiver rejects the next entry
+				v.node.ReportSnapshot(m.GetTo(), raft.SnapshotFinish)
+			}
+		}
+		for node, w := range v.waiting {
+			if decided := v.table.answer(w.Call); decided != nil {
+				offer(w.reply, frame{Answer: decided})
+				delete(v.waiting, node)
+			}
+		}
+	}
+	return nil
+}
+
+// observe publishes a changed state, and passes the waiting calls on to a new leader.
+func (v *voter) observe() {
+	status, old := v.node.BasicStatus(), v.shown
+	if v.shown = (view{v.id, status.GetTerm(), status.Lead, v.table.Change, v.table.Index > firstIndex}); v.shown == old {
+		return
+	}
+	s := auto.VoterState{Group: v.a.cfg.Group, Founded: v.shown.founded, Votes: slices.Contains(v.conf.Voters, v.id),
+		Leader: v.nodeOf(status.Lead), Change: v.table.Change}
+	for _, id := range v.conf.Voters {
+		s.Members = append(s.Members, v.table.Nodes[id])
+	}
+	slices.Sort(s.Members)
+	v.a.show(s)
+	if v.shown.term != old.term {
+		clear(v.proposed)
+		v.nextChange = 0
+	}
+	for node, w := range v.waiting {
+		if time.Since(w.arrived) > callLife {
+			delete(v.waiting, node)
+		} else {
+			v.propose(w.Call, true)
+		}
+	}
+}

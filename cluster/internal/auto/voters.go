@@ -1,0 +1,62 @@
+package auto
+
+import (
+	"encoding/json"
+	"slices"
+
+	"mars/internal/format/schema"
+	"mars/internal/sys/lists"
+)
+
+// VoterState is the value of the link schema.Voter.
+type VoterState struct {
+	Group   int64    `json:"group,string"`
+	Founded bool     `json:"founded,omitempty"` // the group has worked once, so it is never founded again
+	Votes   bool     `json:"votes,omitempty"`   // false while the node joins
+	Leader  string   `json:"leader,omitempty"`
+	Members []string `json:"members,omitempty"` // the nodes whose votes count, sorted
+	Change  uint64   `json:"change,omitempty"`  // grows with each change of the members
+	Problem string   `json:"problem,omitempty"` // why the node cannot use its store
+}
+
+// VoterOf returns what a node has published for the present group; zero if there is nothing.
+func VoterOf(t schema.Getter, node string) (s VoterState) {
+	if json.Unmarshal([]byte(schema.Voter.Of(node).Get(t)), &s) != nil || s.Group != schema.Voters.Get(t).ID {
+		return VoterState{}
+	}
+	return s
+}
+
+// Quorum is the state of the voters, as far as the tree tells. It is zero without voters.
+type Quorum struct {
+	Voters  []string // whose votes count. During a change they differ from the link voters
+	Missing []string // those of Voters and of the link that are silent, cannot vote, or do not hear the leader
+	Exists  bool     // a majority follows Leader
+	Leader  string
+	Settled bool // the nodes of the link are the voters, and each one knows that and follows Leader
+}
+
+// QuorumOf judges the voters. The links of a silent node do not count.
+func QuorumOf(t schema.Getter, silent func(node string) bool) Quorum {
+	wanted := slices.Sorted(slices.Values(schema.Voters.Get(t).Nodes))
+	newest := VoterState{Members: wanted}
+	for _, node := range wanted {
+		if s := VoterOf(t, node); s.Change > newest.Change {
+			newest = s
+		}
+	}
+	q := Quorum{Voters: newest.Members}
+	able, followers, known := map[string]VoterState{}, map[string]int{}, true
+	for _, node := range q.Voters {
+		if s := VoterOf(t, node); s.Votes && !silent(node) {
+			able[node], known = s, known && s.Change == newest.Change
+			if followers[s.Leader]++; s.Leader != "" && followers[s.Leader] > len(q.Voters)/2 {
+				q.Exists, q.Leader = true, s.Leader
+			}
+		}
+	}
+	all := slices.Compact(slices.Sorted(slices.Values(slices.Concat(wanted, q.Voters))))
+	q.Missing = lists.Filter(all, func(node string) bool { return !able[node].Votes || q.Exists && able[node].Leader != q.Leader })
+	q.Settled = q.Exists && known && len(q.Missing) == 0 && slices.Equal(wanted, q.Voters)
+	return q
+}
