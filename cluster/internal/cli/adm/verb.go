@@ -125,7 +125,7 @@ func (g group) withAliases() group {
 
 func declaredGroups() []group {
 	return []group{
-		{"Cluster", slices.Concat(clusterVerbs(), admissionVerbs(), secretVerbs(), mergeVerbs())},
+		{"Cluster", slices.Concat(clusterVerbs(), admissionVerbs(), secretVerbs(), mergeVerbs(), voterVerbs())},
 		{"Resources", slices.Concat(resourceVerbs(), volumeVerbs(), poolVerbs(), cloneVerbs(), guestVerbs())},
 		{"Switches", switchVerbs()},
 		{"Roles", slices.Concat(failoverVerbs(), roleVerbs(), remoteVerbs(), clientVerbs())},

@@ -148,6 +148,11 @@ var (
 		Scope: OfCluster, Default: "secret", Fates: untouched,
 		Links: []Link{{schema.TokenRequired.Row, asAdmission}},
 	})
+	Voters = add(parseVoters, Row{
+		Key: "voters", Command: "set-voters", Syntax: Syntax{"HOST...|none", 1, -1},
+		Scope: OfCluster, Default: "none", Fates: untouched,
+		Links: []Link{{schema.Voters.Row, asVoters}},
+	})
 	DefaultExport = add(parseOptional, Row{
 		Key: "nbd-default-export", Command: "set-global-nbd-default-export", Syntax: Syntax{"[RES|(none)]", 0, 1},
 		Scope: OfCluster, Default: Unset, Fates: untouched,
