@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"mars/cluster/internal/auto"
 	"mars/cluster/internal/state/condition"
 	"mars/cluster/internal/state/message"
 	"mars/internal/format/schema"
@@ -39,6 +40,9 @@ func (x *finder) modeAt(primary string) symlinktree.SyncMode {
 	mode := schema.SyncMode.Of(x.Res).Read(x.Tree)
 	if mode.State == schema.Broken || mode.V.Members == 0 && primary != x.Designated() {
 		return schema.SyncModeInForce.Of(x.Res, primary).Get(x.Tree)
+	}
+	if limits := auto.Limits(x.Tree, x.Res); limits.Sync > 0 && auto.Enabled(x.Tree, x.Res) {
+		mode.V.Members = max(0, limits.MinCopies-1) // the primary drops the standbys that fail
 	}
 	return mode.V
 }
@@ -89,7 +93,7 @@ func (x *finder) flush(primary string, mode symlinktree.SyncMode) {
 func (x *finder) flushAdvice(primary string, mode symlinktree.SyncMode, obstacles []obstacle) []string {
 	res := x.r.Resource
 	causes := lists.Map(obstacles, func(o obstacle) string { return o.text })
-	async := "marsadm set-sync-mode " + res + " async"
+	async := auto.AloneCommand(x.Tree, x.Res)
 	hint, command, at := ". The action lets "+primary+" answer alone. To keep the mode, ", async, primary
 	repair := slices.IndexFunc(obstacles, func(o obstacle) bool { return o.command != "" })
 	switch others := len(x.Members) - 1; {

@@ -104,6 +104,7 @@ var notDrawn = map[string]string{
 	`invite|set-(key|backup|admission)|rotate-secret`:                                                           "all simulated nodes have fixed keys",
 	`fake-sync|set-replay|set-link|delete-file`:                                                                 "an expert overrules the checks, so no result is promised",
 	`consistent|rehearse|bisect|set-activation|set-systemd-.*|systemd-.*|(at|de)tach-fuse`:                      "it needs other programs or the kernel",
+	`set-auto-failover`:               "it needs voters",
 	`reset-pool`:                      "a simulated node keeps its storage",
 	`timeline|wait-.*|update-cluster`: "it only asks marsd for a fresh answer",
 	`(set-)?emergency-limit`:          "writes of emergency mode have no order; the seeds of TestSim cover that mode",

@@ -65,10 +65,7 @@ func failover(ctx context.Context, s *session, args []string) error {
 	if err := hooks("pre", list...); err != nil {
 		return err
 	}
-	o := admin.FailoverOptions{Options: s.options(), AdmitClients: optAdmitClients.of(s)}
-	if optMaxLoss.given(s) {
-		o.MaxLoss = new(optMaxLoss.of(s))
-	}
+	o := admin.FailoverOptions{Options: s.options(), AdmitClients: optAdmitClients.of(s), MaxLoss: optMaxLoss.ifGiven(s)}
 	result, err := s.client().Failover(ctx, list, o)
 	if s.result != nil {
 		s.result.Failover = failoverJSON(result.Resources)

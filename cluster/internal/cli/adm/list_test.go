@@ -13,6 +13,7 @@ import (
 // node, it writes the link instead.
 var settingCases = map[string]struct{ args, link, want string }{
 	"set-activation":                      {args: "r0 off", want: "off"},
+	"set-auto-failover":                   {args: "r0 off --max-loss=2.5 --to=hostb", want: "off --max-loss 2.5s --to hostb"},
 	"set-block-size":                      {args: "r0 4096", want: "4096"},
 	"set-check-limits":                    {args: "r0 lag=60:600", want: "lag=60:600"},
 	"set-connect-pref-list":               {args: "r0 hostb", want: "hostb"},

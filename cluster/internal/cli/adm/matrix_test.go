@@ -186,6 +186,8 @@ err-purge-all r0                                                   | R n D D D D
 link-purge-all r0                                                  | R n n n n n n n n n n n n n
 set-emergency-limit,emergency-limit r0 80                          | R R D D D D D D D D D D D D
 set-sync-mode r0 near 1 50                                         | R R D D D D D D D D D D D D
+set-auto-failover r0 on                                            | R R R R R R R R R R R R R R
+get-auto-failover r0                                               | R n n n n n n n n n n n n n
 set-traffic-limit log 1000                                         | R D D D D D D D D D D D D D
 set-resource-traffic-limit r0 sync 1000                            | R R D D D D D D D D D D D D
 get-traffic-limit                                                  | n n n n n n n n n n n n n n

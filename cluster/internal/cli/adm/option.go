@@ -90,6 +90,14 @@ func (o *typedOption[T]) of(s valueSource) T {
 	return o.standard
 }
 
+// ifGiven returns the value of the option; nil if the command line does not have it.
+func (o *typedOption[T]) ifGiven(s valueSource) *T {
+	if !o.given(s) {
+		return nil
+	}
+	return new(o.of(s))
+}
+
 // given reports whether the command line has the option.
 func (o *option) given(s valueSource) bool {
 	_, ok := s.values()[o.name]

@@ -45,7 +45,7 @@ func TestDryRunChangesNothing(t *testing.T) {
 		"move": {"r0", "hostb"}, "evacuate": {"hostb"}, "set-copies": {"r0", "2"}, "set-activation": {"r0", "on"}, "reset-pool": {"fast"},
 		"add-volume": {"r0", "wal", "$DIR/new"}, "remove-volume": {"r0", "wal"},
 		"backup": {"r0", "$DIR/backup"}, "set-archive": {"r0", "$DIR/backup", "7d"}, "set-follow": {"r0", "on"},
-		"clone": {"r0", "r1"}, "list": {"settings"},
+		"clone": {"r0", "r1"}, "list": {"settings"}, "set-auto-failover": {"r0", "off"},
 		"set-verify-interval": {"r0", "7d"},
 		"log-dump":            {"$ROOT/resource-r0/log-000000001-hosta"}, "log-verify": {"$ROOT/resource-r0/log-000000001-hosta"},
 	}

@@ -43,6 +43,7 @@ var own = []string{"rotate-secret", "set-disk", "set-global-nbd-default-export",
 	"open-device", "close-device", "set-follow",
 	"backup", "set-archive", "restore", "archive",
 	"list", "clone", "move", "evacuate", "set-copies", "set-activation", "reset-pool",
+	"set-auto-failover", "get-auto-failover",
 	"snapshot", "snapshot-list", "snapshot-delete", "rehearse", "set-retention", "timeline", "mark", "bisect", "rewind",
 	"add-volume", "remove-volume", "verify-stop", "set-verify-interval", "get-verify-interval",
 	"failover", "admit-clients", "consistent", "clear-disk-error", "why", "history", "top", "check", "tree", "dump-macros", "dump-all-macros", "prettyprint-NAME", "completion"}

@@ -128,7 +128,7 @@ func declaredGroups() []group {
 		{"Cluster", slices.Concat(clusterVerbs(), admissionVerbs(), secretVerbs(), mergeVerbs(), voterVerbs())},
 		{"Resources", slices.Concat(resourceVerbs(), volumeVerbs(), poolVerbs(), cloneVerbs(), guestVerbs())},
 		{"Switches", switchVerbs()},
-		{"Roles", slices.Concat(failoverVerbs(), roleVerbs(), remoteVerbs(), clientVerbs())},
+		{"Roles", slices.Concat(failoverVerbs(), roleVerbs(), autoFailoverVerbs(), remoteVerbs(), clientVerbs())},
 		{"Consistency and size", slices.Concat(dataVerbs(), verifyVerbs(), consistentVerbs(), diskErrorVerbs())},
 		{"Snapshots", snapshotVerbs()},
 		{"The past", pastVerbs()},

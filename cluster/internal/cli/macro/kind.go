@@ -41,7 +41,7 @@ var kinds = []struct {
 	{"global-sync-limit-value", "", KindCount}, {"get-emergency-limit", "", KindPercent},
 	{"", "-pos", KindBytes}, {"", "-size", KindBytes}, {"", "-rest", KindBytes},
 	{"", "-peers", KindList}, {"", "-members", KindList}, {"", "-resources", KindList}, {"", "-guests", KindList},
-	{"", "-msg", KindList},
+	{"", "-msg", KindList}, {"standbys", "", KindList},
 }
 
 // KindOf returns the kind of the macro called name.

@@ -3,6 +3,7 @@ package macro
 import (
 	"fmt"
 
+	"mars/cluster/internal/auto"
 	"mars/cluster/status"
 	"mars/symlinktree"
 )
@@ -39,6 +40,10 @@ func syncModeMacros() []Macro {
 		}),
 		prim("nr-sync-waiting", "", "requests of the primary that wait for members", func(c *Context, _ Args) string {
 			return itoa(c.SyncMode().Waiting)
+		}),
+		prim("standbys", "", "the members that may take over now (set-auto-failover), one a line", func(c *Context, _ Args) string {
+			record := auto.Record(c.Tree, c.Resource(), status.Members(c.Tree, c.Res))
+			return lines(auto.Standbys(c.Tree, c.Resource(), record))
 		}),
 		prim("sync-mode-line", "", "line about the sync mode, nothing where it is async",
 			func(c *Context, _ Args) string { return c.syncModeLine() }),

@@ -35,6 +35,7 @@ type Outcome struct {
 	FlushBlocks bool // too few members are left for the sync mode
 
 	s        *control.Session
+	claim    claim
 	restored *rolerules.KeptState // by this failover; nil: none
 	absent   []string             // as of the plan; see failover.absent
 	released string               // the primary whose designation orderFence has removed
@@ -70,6 +71,9 @@ func Failover(ctx context.Context, s *control.Session, resources []string, o Fai
 	for errors.Is(err, errReplan) {
 		err = f.attempt(ctx)
 	}
+	for _, x := range f.list {
+		x.claim.withdraw(x.s)
+	}
 	if err == nil {
 		f.warnSeparate()
 		return f.list, nil
@@ -85,7 +89,7 @@ func (f *failover) attempt(ctx context.Context) (err error) {
 	}
 	// All takeovers are ordered before the first wait for a device, so that their replays run side by side.
 	for _, step := range []func(context.Context, *Outcome) error{
-		awaitSlowTree, f.plan, f.orderFence, f.awaitFence, f.orderRestore, f.awaitRestore, f.fetch, f.state, f.order, f.finish,
+		awaitSlowTree, f.plan, f.orderFence, f.awaitFence, f.orderRestore, f.awaitRestore, f.fetch, f.state, orderClaim, f.order, f.finish,
 	} {
 		var errs []error
 		for i := range f.list {
@@ -224,10 +228,25 @@ func (f *failover) state(_ context.Context, x *Outcome) error {
 	return nil
 }
 
-// order designates the host for a takeover, and accepts its loss.
-func (f *failover) order(_ context.Context, x *Outcome) error {
+// orderClaim is a step of its own, so that marsd claims the role records of all resources side by side.
+func orderClaim(_ context.Context, x *Outcome) error {
 	if x.Method != rolerules.Takeover {
 		return nil
+	}
+	return x.claim.order(x.s)
+}
+
+// order designates the host for a takeover, and accepts its loss.
+func (f *failover) order(ctx context.Context, x *Outcome) error {
+	if x.Method != rolerules.Takeover {
+		return nil
+	}
+	record, err := x.claim.await(ctx, x.s)
+	if err != nil {
+		return err
+	}
+	if !x.s.DryRun && x.WithdrawBound(record) {
+		x.s.Warn("%s: %s has not got the role as a standby, so the loss has no bound, and can include flushed writes", x.Res, x.s.Host)
 	}
 	f.resumed = nil
 	t, s := x.s.Tree.Snapshot(), x.s

@@ -60,6 +60,9 @@ func takeRole(ctx context.Context, s *control.Session, ignoreSync, failover bool
 	if status.LostPrimary(s.Tree, s.Res) == old && old != "" && !s.Force {
 		return replaceLostPrimary(ctx, s, old)
 	}
+	if err := rolerules.CheckRecord(s.Tree, s.Res, s.Host, dead); err != nil && !s.Force {
+		return err
+	}
 	if err := rolerules.CheckReachable(s.Tree, s.Res, old, dead); err != nil {
 		return err
 	}
@@ -80,32 +83,13 @@ func takeRole(ctx context.Context, s *control.Session, ignoreSync, failover bool
 		s.Warn("the designated primary %q is no member of %s: overwritten", designated, s.Res)
 		designated = old // designated again if this fails
 	}
-	switch {
-	case s.Force:
-		if !s.DryRun {
-			operation.WarnForced(s, old)
-		}
-		WarnFlushWaits(s, s.Host, rolerules.AsPrimary(s.Tree, s.Res, s.Host))
-		if err := awaitFetchStopped(ctx, s); err != nil {
-			return err
-		}
-		// This comes last, because marsd cannot undo it if the command fails later.
-		if err := giveUpDamage(s); err != nil {
-			return err
-		}
-	case designated != s.Host:
+	if s.Force {
+		return forceRole(ctx, s, old, in.FetchPaused)
+	}
+	if designated != s.Host {
 		if err := handoverWithServices(ctx, s, old, designated); err != nil {
 			return err
 		}
-	}
-	if t := status.Tree(s.Tree.Snapshot()); s.Force {
-		if in.FetchPaused { // in a dry run
-			t = change.After(t, change.Set(schema.Connect.Of(s.Res, s.Host).To(false)))
-		}
-		if err := s.Apply(rolerules.PlanForce(t, s.Res, s.Host)); err != nil {
-			return err
-		}
-		return takeOverWithServices(ctx, s)
 	}
 	if err := s.Apply(rolerules.PlanDesignate(s.Tree.Snapshot(), s.Res, s.Host)); err != nil {
 		return err
@@ -117,6 +101,37 @@ func takeRole(ctx context.Context, s *control.Session, ignoreSync, failover bool
 		return errors.Join(err, giveRoleBack(ctx, s, designated, services))
 	}
 	return startServices(ctx, s)
+}
+
+// forceRole makes the host primary with the logs that it has. With asPaused, a dry run plans as if fetch were paused.
+func forceRole(ctx context.Context, s *control.Session, old string, asPaused bool) error {
+	if !s.DryRun {
+		operation.WarnForced(s, old)
+	}
+	WarnFlushWaits(s, s.Host, rolerules.AsPrimary(s.Tree, s.Res, s.Host))
+	if err := awaitFetchStopped(ctx, s); err != nil {
+		return err
+	}
+	var c claim
+	defer c.withdraw(s)
+	if err := c.order(s); err != nil {
+		return err
+	}
+	if _, err := c.await(ctx, s); err != nil {
+		return err
+	}
+	// This comes last, because marsd cannot undo it if the command fails later.
+	if err := giveUpDamage(s); err != nil {
+		return err
+	}
+	t := status.Tree(s.Tree.Snapshot())
+	if asPaused {
+		t = change.After(t, change.Set(schema.Connect.Of(s.Res, s.Host).To(false)))
+	}
+	if err := s.Apply(rolerules.PlanForce(t, s.Res, s.Host)); err != nil {
+		return err
+	}
+	return takeOverWithServices(ctx, s)
 }
 
 // giveRoleBack designates the old primary again after this host was designated and has not become primary. services is

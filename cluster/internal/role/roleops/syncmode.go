@@ -1,9 +1,12 @@
 package roleops
 
 import (
+	"fmt"
+
 	"mars/cluster/internal/admin/change"
 	"mars/cluster/internal/admin/control"
 	"mars/cluster/internal/admin/refusal"
+	"mars/cluster/internal/auto"
 	"mars/internal/format/schema"
 	"mars/symlinktree"
 )
@@ -18,8 +21,8 @@ func WarnFlushWaits(s *control.Session, primary string, batch []change.Op) (warn
 	c.Tree, c.Host = change.After(c.Tree, batch...), primary
 	for _, f := range c.Findings(c.Report(primary)) {
 		if f.Name == "flush-will-wait" || f.Name == "flush-waits" {
-			s.Warn("%s: afterwards no FLUSH is answered, and applications block: %s. To let %s answer alone: "+
-				"marsadm set-sync-mode %s async", s.Res, f.Problem, primary, s.Res)
+			s.Warn("%s: afterwards no FLUSH is answered, and applications block: %s. To let %s answer alone: %s",
+				s.Res, f.Problem, primary, auto.AloneCommand(c.Tree, s.Res))
 			return true
 		}
 	}
@@ -37,7 +40,9 @@ func WarnStopsConfirming(s *control.Session, batch []change.Op) {
 func SetSyncMode(s *control.Session, m symlinktree.SyncMode) error {
 	if others := len(symlinktree.Members(s.Tree, s.Res)) - 1; m.Members > others {
 		what := "every FLUSH will wait the whole time without gaining a copy"
-		if m.Patience == 0 {
+		if m.Patience == 0 && auto.Enabled(s.Tree, s.Res) {
+			what = "a FLUSH will be answered with fewer copies"
+		} else if m.Patience == 0 {
 			what = "no FLUSH will be answered"
 		}
 		if !s.Force {
@@ -46,5 +51,27 @@ func SetSyncMode(s *control.Session, m symlinktree.SyncMode) error {
 		}
 		s.Warn("it has %d members beside the primary, %d are asked for: %s", others, m.Members, what)
 	}
-	return s.Apply([]change.Op{change.Set(schema.SyncMode.Of(s.Res).To(m))})
+	batch := []change.Op{change.Set(schema.SyncMode.Of(s.Res).To(m))}
+	if err := checkBound(s, auto.Limits(change.After(s.Tree, batch...), s.Res)); err != nil {
+		return err
+	}
+	return s.Apply(batch)
+}
+
+// checkBound refuses, unless forced, a mode in which automatic failover has no bound for its loss.
+func checkBound(s *control.Session, next schema.RoleLimits) error {
+	const unbounded = "in this mode automatic failover needs --max-loss: without it no member is a standby"
+	hint := fmt.Sprintf("marsadm set-auto-failover %s %s --max-loss=5s", s.Res, schema.AutoFailover.Of(s.Res).Get(s.Tree).Switch)
+	switch {
+	case !auto.Enabled(s.Tree, s.Res):
+	case next.MaxLoss > 0:
+		s.Inform("%s: an automatic takeover can lose the writes of %s, also flushed ones", s.Res, next.MaxLoss)
+	case next.Sync == 0 && !s.Force:
+		return refusal.New("first: "+hint, unbounded)
+	case next.Sync == 0:
+		s.Warn("%s; %s", unbounded, hint)
+	case next.MinCopies < 2:
+		s.Inform("%s: with automatic failover, mode sync continues alone while it has no standby", s.Res)
+	}
+	return nil
 }

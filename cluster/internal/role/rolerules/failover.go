@@ -66,15 +66,16 @@ type Failover struct {
 	unwitnessed bool
 	// neverHeard is set if the tree has no heartbeat of the old primary, so that the age of its links is unknown.
 	neverHeard bool
-	backupHint string   // see backupHint
-	openings   []string // see describeOpenings
+	standbyOf  schema.RoleRecord // the record whose limits bound the loss; zero if the host is no standby
+	backupHint string            // see backupHint
+	openings   []string          // see describeOpenings
 }
 
 // PlanFailover decides how the host of c becomes primary, or refuses. For a handover the checks of CheckPrimary and
 // CheckPositions remain to be made. The plan of a takeover is also valid with the refusal of its loss.
 func PlanFailover(c *status.Context, in FailoverInput) (Failover, error) {
 	t, r, host := c.Tree, c.Resource(), c.Host
-	f := Failover{Old: rules.OldPrimary(t, r)}
+	f := Failover{Old: cmp.Or(silentHolder(t, r, in.Silent), rules.OldPrimary(t, r))}
 	if rules.Serves(t, r, host) {
 		f.Method = Unchanged
 		return f, nil
@@ -108,6 +109,9 @@ func PlanFailover(c *status.Context, in FailoverInput) (Failover, error) {
 	if err := checkTakeover(afterSyncEnd(t, r, host, in.Silent), r, host); err != nil {
 		return f, err
 	}
+	if err := CheckStandby(t, r, host); err != nil && !in.Force {
+		return f, err
+	}
 	if delay, goal := schema.ReplayDelay.Of(r, host).Get(t), replayGoal(t, r, host, reach.Writer, reach.End); delay != 0 && goal != "" {
 		return f, refusal.New(fmt.Sprintf("marsadm set-replay-delay %s 0, then again", r),
 			"%s has to replay past %s first, but replays only what is %d s old", host, goal, delay)
@@ -118,6 +122,9 @@ func PlanFailover(c *status.Context, in FailoverInput) (Failover, error) {
 	f.describeOpenings(c)
 	if err := cmp.Or(checkLack(t, r, host, f, in), checkLeastLoss(t, r, host, f, in)); err != nil {
 		return f, err
+	}
+	if bound := f.standbyOf.Limits.MaxLoss; bound > 0 && in.MaxLoss != nil && bound <= *in.MaxLoss && !in.Force {
+		return f, nil // the claim fails unless the host is still a standby
 	}
 	return f, checkLoss(r, f, in.MaxLoss)
 }

@@ -35,6 +35,7 @@ func (f *Failover) describeUnknown(c *status.Context, silent []string) {
 	f.SyncMode = ok && mode.Members > 0 && mode.Patience == 0
 	f.KeepsConfirmed = f.SyncMode && degraded == 0 && f.Fuller == "" && !f.Unlogged && len(f.Lacks) == 0 &&
 		missingConfirmers(t, r, c.Host, f.Old, silent) < mode.Members
+	f.boundByRecord(t, r, c.Host)
 	if f.KeepsConfirmed || SteppedDown(t, r, f.Old) {
 		return
 	}
@@ -228,6 +229,8 @@ func (f Failover) Statement() []string {
 	}
 	if f.KeepsConfirmed {
 		lines = append(lines, "mode sync: no write is lost that a FLUSH has confirmed")
+	} else if bound := f.standbyOf.Limits.MaxLoss; bound > 0 {
+		lines = append(lines, fmt.Sprintf("this node is a standby: all lost writes, also unknown ones, span at most %s", bound))
 	} else if f.SyncMode {
 		lines = append(lines, "mode sync: writes that a FLUSH has confirmed can be lost, because a member that confirms is missing")
 	}

@@ -223,7 +223,7 @@ func (f *Failover) describeKeptLoss(c *status.Context, silent []string) {
 		f.LostTime = f.Kept.Age
 	}
 	f.describeUnknown(c, silent)
-	f.KeepsConfirmed, f.WithSilent, f.backupHint = false, 0, ""
+	f.KeepsConfirmed, f.WithSilent, f.backupHint, f.standbyOf = false, 0, "", schema.RoleRecord{}
 	if rel.Kind == history.Unknown {
 		f.Unknown = append(f.Unknown, "how much was written after that state")
 	}

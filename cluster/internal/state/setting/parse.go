@@ -50,6 +50,18 @@ func parseSwitch(command string) func([]string) (bool, error) {
 	}
 }
 
+func parseFailoverSwitch(words []string) (schema.FailoverSwitch, error) {
+	switch on, err := input.Switch(words[0]); {
+	case strings.EqualFold(words[0], string(schema.FailoverPause)):
+		return schema.FailoverPause, nil
+	case err != nil:
+		return "", refusal.Usage("set-auto-failover: %q is not on, pause or off", words[0])
+	case on:
+		return schema.FailoverOn, nil
+	}
+	return schema.FailoverOff, nil
+}
+
 func parsePercent(words []string) (Text, error) {
 	n, err := input.Count(strings.TrimSuffix(words[0], "%"))
 	if err != nil || n > 100 {

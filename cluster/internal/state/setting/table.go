@@ -79,6 +79,11 @@ var (
 		Scope: OfResourceByGuest, Default: "async", Fates: withResource,
 		Links: []Link{{schema.SyncMode.Row, asFields}},
 	})
+	AutoFailover = add(parseFailoverSwitch, Row{
+		Key: "auto-failover", Command: "set-auto-failover", Syntax: oneWord("on|pause|off"),
+		Scope: OfResourceByAnyNode, Default: "off", Fates: withResource,
+		Links: []Link{{schema.AutoFailover.Row, asFailover}},
+	})
 	VerifyInterval = add(parseInterval, Row{
 		Key: "verify-interval", Command: "set-verify-interval", Syntax: oneWord("INTERVAL"),
 		Scope: OfResource, Default: "0", Fates: withResource,

@@ -45,6 +45,13 @@ func asArchive(_ Value, decoded any) string {
 		option("interval", a.Interval, span(a.Interval)) + option("lock", a.Lock, span(a.Lock))
 }
 
+func asFailover(_ Value, decoded any) string {
+	s := decoded.(schema.FailoverSettings)
+	to := strings.Join(s.To, ",")
+	return either(s.Enabled(), string(s.Switch), "off") + option("max-loss", s.MaxLoss, input.FormatDuration(s.MaxLoss)) +
+		option("after", s.After, input.FormatDuration(s.After)) + option("to", to, to) + option("min-copies", s.MinCopies, s.MinCopies)
+}
+
 func asCopies(_ Value, decoded any) string {
 	w := decoded.(schema.CopyWish)
 	return fmt.Sprint(w.Copies) + option("pool", w.Pool, w.Pool) + option("spread", w.Spread, w.Spread) +

@@ -1,0 +1,41 @@
+package auto
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+
+	"mars/internal/format/schema"
+	"mars/internal/sys/lists"
+	"mars/symlinktree"
+)
+
+// QuorumHint is the way out of a lost quorum.
+const QuorumHint = "bring a majority of the voters back; if they are lost for good, switch them off, then: marsadm set-voters --force none"
+
+// WhyNoStandby returns why a member may not take over from the holder of a record; "" if it may.
+func WhyNoStandby(t schema.Getter, r symlinktree.Resource, record schema.RoleRecord, member string) string {
+	unfit := schema.FailoverState.Of(r, member).Get(t).Unfit
+	if slices.Contains(Names(record.Standbys), member) {
+		return unfit
+	}
+	return cmp.Or(schema.FailoverState.Of(r, record.Holder).Get(t).Excluded[member], unfit, "the primary has not enrolled it")
+}
+
+// Standbys returns the members that may take over from the holder of a record.
+func Standbys(t schema.Getter, r symlinktree.Resource, record schema.RoleRecord) []string {
+	return lists.Filter(Names(record.Standbys), func(m string) bool { return WhyNoStandby(t, r, record, m) == "" })
+}
+
+// Enabled reports whether the settings ask for a role record.
+func Enabled(t schema.Getter, r symlinktree.Resource) bool {
+	return schema.AutoFailover.Of(r).Get(t).Enabled() && len(schema.Voters.Get(t).Nodes) > 0
+}
+
+// AloneCommand returns the command after which a primary in mode sync answers a FLUSH without the missing members.
+func AloneCommand(t schema.Getter, r symlinktree.Resource) string {
+	if Enabled(t, r) {
+		return fmt.Sprintf("marsadm set-auto-failover %s %s --min-copies=1", r, schema.AutoFailover.Of(r).Get(t).Switch)
+	}
+	return fmt.Sprintf("marsadm set-sync-mode %s async", r)
+}

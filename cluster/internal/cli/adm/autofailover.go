@@ -1,0 +1,55 @@
+package adm
+
+import (
+	"cmp"
+	"context"
+	"time"
+
+	"mars/cluster/admin"
+	"mars/cluster/internal/state/setting"
+	"mars/internal/format/input"
+	"mars/internal/format/schema"
+)
+
+var (
+	optAfter = spanOption(0, time.Second, option{name: "after", value: "SECONDS", strict: true, complete: offer("5s", "30s"),
+		help: "silence of the primary before a takeover (5)"})
+	optStandbys = textOption(option{name: "to", value: "HOST,...", nonEmpty: true, strict: true, complete: hostNames,
+		help: "the members that may take over (all)"})
+	optMinCopies = newOption(0, input.Count, option{name: "min-copies", value: "N", strict: true, complete: offer("1", "2"),
+		help: "in mode sync a FLUSH waits for N copies, with that of the primary (1)"})
+)
+
+func autoFailoverVerbs() []verb {
+	return []verb{setVerb(setting.AutoFailover, setAutoFailover, verb{
+		suggestFor: "auto-failover auto-promote",
+		help:       "let a standby take over from a failed primary",
+		about: "It needs set-voters. Mode sync loses no flushed write, but continues alone while it has no standby. A primary that " +
+			"reaches neither its standbys nor the voters stops answering. pause keeps that fence, and starts no takeover. " +
+			"Options that you leave out keep their values. view-standbys lists the members that may take over now.",
+		example:  "marsadm set-auto-failover r0 on --max-loss=5s",
+		complete: offer("on", "pause", "off"),
+		options: uses(optMaxLoss.withHelp("span of the writes that a takeover may lose; the modes async and near need it"),
+			optAfter, optStandbys, optMinCopies),
+	}), getVerb(setting.AutoFailover.Row, verb{
+		help:        "print it, with its options",
+		example:     "marsadm get-auto-failover r0",
+		anyResource: true,
+		each: func(_ context.Context, j *job) error {
+			v, _ := inForce(j.Status(), schema.AutoFailover.Of(j.Res).Path)
+			j.print("%s\n", cmp.Or(v.Words, setting.AutoFailover.Row.Default))
+			return nil
+		},
+	})}
+}
+
+func setAutoFailover(ctx context.Context, j *job, sw schema.FailoverSwitch) error {
+	o := admin.AutoFailoverOptions{Options: j.options(), Switch: string(sw),
+		MaxLoss: optMaxLoss.ifGiven(j), After: optAfter.ifGiven(j), MinCopies: optMinCopies.ifGiven(j)}
+	if optStandbys.of(j) == "all" {
+		o.To = []string{}
+	} else if optStandbys.given(j) {
+		o.To = input.List(optStandbys.of(j))
+	}
+	return errorOf(j.client().SetAutoFailover(ctx, string(j.Res), o))
+}

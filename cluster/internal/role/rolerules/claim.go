@@ -1,0 +1,86 @@
+package rolerules
+
+import (
+	"fmt"
+	"slices"
+
+	"mars/cluster/internal/admin/refusal"
+	"mars/cluster/internal/auto"
+	"mars/cluster/status"
+	"mars/internal/format/schema"
+	"mars/symlinktree"
+)
+
+// This file has the rules for a change by hand of a resource with automatic failover.
+
+func roleRecord(t status.Tree, r symlinktree.Resource) schema.RoleRecord {
+	return auto.Record(t, r, status.Members(t, string(r)))
+}
+
+// silentHolder returns the one of the silent members that holds the role record; "" if none does.
+func silentHolder(t status.Tree, r symlinktree.Resource, silent []string) string {
+	if record := roleRecord(t, r); slices.ContainsFunc(silent, record.HeldBy) && status.IsMember(t, string(r), record.Holder) {
+		return record.Holder
+	}
+	return ""
+}
+
+// CheckStandby refuses a host that needs force to claim the role record.
+func CheckStandby(t status.Tree, r symlinktree.Resource, host string) error {
+	record := roleRecord(t, r)
+	why := auto.WhyNoStandby(t, r, record, host)
+	if why == "" || record.Holder == host || !record.HeldBy(record.Holder) {
+		return nil
+	}
+	hint := "bring " + record.Holder + " back"
+	if standbys := auto.Standbys(t, r, record); len(standbys) > 0 {
+		hint = fmt.Sprintf("on %s: marsadm failover %s", standbys[0], r)
+	}
+	return refusal.WouldLoseData.New(
+		fmt.Sprintf("%s; or switch %s off, and accept a loss without a bound: marsadm failover --force %s", hint, record.Holder, r),
+		"%s has not released the role, and can have continued without %s, which is no standby (last reason: %s)", record.Holder, host, why)
+}
+
+// CheckQuorum refuses a host that cannot reach the voters.
+func CheckQuorum(t status.Tree, r symlinktree.Resource, host string) error {
+	if auto.Applies(t, r, status.Members(t, string(r))) && schema.FailoverState.Of(r, host).Get(t).NoQuorum {
+		return refusal.New(auto.QuorumHint, "a change of the role needs the voters, and they do not answer %s", host)
+	}
+	return nil
+}
+
+// CheckRecord refuses a handover for which host would not get the role record.
+func CheckRecord(t status.Tree, r symlinktree.Resource, host string, silent []string) error {
+	if roleRecord(t, r).HeldBy(host) {
+		return nil
+	}
+	if err := CheckQuorum(t, r, host); err != nil || silentHolder(t, r, silent) == "" {
+		return err
+	}
+	return CheckStandby(t, r, host)
+}
+
+// boundByRecord replaces what the sync mode promises, because a holder continues without each member that is no standby.
+// The last record of the old primary counts also after its voters were replaced.
+func (f *Failover) boundByRecord(t status.Tree, r symlinktree.Resource, host string) {
+	if !auto.Applies(t, r, status.Members(t, string(r))) && !schema.Role.Of(r, f.Old).Get(t).Active() {
+		return
+	}
+	record := roleRecord(t, r)
+	f.KeepsConfirmed = false
+	if record.HeldBy(f.Old) && auto.WhyNoStandby(t, r, record, host) == "" && !f.Unlogged && len(f.Lacks) == 0 {
+		f.KeepsConfirmed, f.standbyOf = record.Limits.Sync > 0, record
+	}
+}
+
+// WithdrawBound withdraws the bound of the loss, unless the claimed record proves that the host was still a standby. The
+// links of the plan can have been outdated. It reports whether the plan has changed.
+func (f *Failover) WithdrawBound(claimed schema.RoleRecord) bool {
+	_, automatic := auto.TakeoverOf(claimed)
+	asStandby := automatic || claimed.Phase == schema.RoleClaimed && !claimed.Forced
+	if !f.standbyOf.Active() || asStandby && claimed.Term == f.standbyOf.Term+1 && claimed.Limits == f.standbyOf.Limits {
+		return false
+	}
+	f.KeepsConfirmed, f.standbyOf = false, schema.RoleRecord{}
+	return true
+}
