@@ -1,11 +1,9 @@
 package cluster
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"path/filepath"
 	"slices"
 
@@ -14,6 +12,7 @@ import (
 	"mars/cluster/space"
 	"mars/device"
 	"mars/internal/format/lineage"
+	"mars/internal/format/schema"
 	"mars/internal/format/timeline"
 	"mars/internal/sys/logkey"
 	"mars/logfile"
@@ -26,13 +25,15 @@ func (ls *logFiles) discard(logs plan.Discard) error {
 	for _, log := range logs {
 		if i, ok := chain.Look(log); ok && i.Size > 0 {
 			link, _ := ls.History().Lineage(log)
-			d := lineage.DiscardedLog{Log: log, At: ls.cfg.Now(), Stale: lineage.ReadFirst(chain, log).Contradicts(link)}
-			to := filepath.Join(ls.Dir(), d.FileName())
-			if err := ls.FS.Rename(filepath.Join(ls.Dir(), log.String()), to); err != nil {
-				return err
+			d, saved := discardedName(ls.FS, ls.Dir(), i, 0, ls.cfg.Now())
+			if !saved {
+				d.Stale = lineage.ReadFirst(chain, log).Contradicts(link)
+				if err := ls.FS.Rename(filepath.Join(ls.Dir(), log.String()), filepath.Join(ls.Dir(), d.FileName())); err != nil {
+					return err
+				}
 			}
 			ls.Log.Warn("moved a log of a discarded branch aside; marsadm cron deletes it after --keep-backup-hours",
-				logkey.Log, log.String(), logkey.Path, to, "bytes", i.Size)
+				logkey.Log, log.String(), logkey.Path, filepath.Join(ls.Dir(), d.FileName()), "bytes", i.Size)
 		}
 		if err := chain.Remove(log); err != nil {
 			return err
@@ -47,45 +48,19 @@ func (ls *logFiles) discard(logs plan.Discard) error {
 }
 
 // keepDiscardedEnds copies the writes after a fork from the last log that both branches have, before a full sync
-// overwrites them on the disk. marsadm cron deletes that log as soon as all members have left it.
-func (ls *logFiles) keepDiscardedEnds(ctx context.Context, chain *logfile.Chain, surviving timeline.Branch) {
+// overwrites them on the disk. marsadm cron deletes that log as soon as all members have left it. An error does not
+// stop the sync: either an administrator has ordered the loss, or a rejoin has saved the writes already.
+func (w *worker) keepDiscardedEnds(ctx context.Context, chain *logfile.Chain, surviving timeline.Branch) {
 	logs, err := chain.List()
 	for _, l := range logs {
 		if end := surviving(l.Name); end != timeline.NotOnBranch && end != timeline.WholeLog && end < l.Size {
-			err = errors.Join(err, ls.keepEnd(ctx, chain, l, end))
+			_, saveErr := w.n.saveLog(ctx, w.Res, l, end)
+			err = errors.Join(err, saveErr)
 		}
 	}
 	if err != nil {
-		ls.Log.Error("cannot keep the writes of a discarded branch", logkey.Err, err)
+		w.Log.Error("cannot keep the writes of a discarded branch", logkey.Err, err)
 	}
-}
-
-// keepEnd copies a log from an offset on to a discarded log, unless an earlier call has done so.
-func (ls *logFiles) keepEnd(ctx context.Context, chain *logfile.Chain, l logfile.Info, from int64) error {
-	kept, _ := lineage.ListDiscarded(ls.FS, ls.Dir()) // a second copy does no harm
-	for _, d := range kept {
-		if info, err := ls.FS.Lstat(filepath.Join(ls.Dir(), d.FileName())); err == nil && d.Log == l.Name && info.Size() == l.Size-from {
-			return nil
-		}
-	}
-	if err := ls.room.Check(ls.Dir(), l.Size-from); err != nil {
-		return err
-	}
-	path := filepath.Join(ls.Dir(), lineage.DiscardedLog{Log: l.Name, At: ls.cfg.Now()}.FileName())
-	f, err := ls.FS.OpenFile(path, os.O_WRONLY|os.O_CREATE, 0o600)
-	if err != nil {
-		return err
-	}
-	buf := make([]byte, min(1<<20, l.Size-from))
-	for off := from; off < l.Size && err == nil; off += int64(len(buf)) {
-		buf = buf[:min(int64(len(buf)), l.Size-off)]
-		if _, err = chain.ReadAt(l.Name, buf, off); err == nil {
-			_, err = f.WriteAt(buf, off-from)
-		}
-		err = cmp.Or(err, context.Cause(ctx))
-	}
-	ls.Log.Warn("keeping the discarded end of a log; marsadm cron deletes it after --keep-backup-hours", logkey.Path, path, "bytes", l.Size-from)
-	return errors.Join(err, f.Datasync(), f.Close(), ls.FS.SyncDir(ls.Dir()))
 }
 
 // discardedLogs is what the worker knows about the files that discard has made.
@@ -95,13 +70,15 @@ type discardedLogs struct {
 }
 
 // watchDiscarded reports stale copies as long as they exist: a restored writer has lost their writes. While space is
-// low it deletes all discarded logs, because replication needs the space.
+// low it deletes discarded logs, because replication needs the space. Those of the last rejoin stay: nobody has ordered their loss.
 func (ls *logFiles) watchDiscarded(sp space.State, msgs message.Set) {
 	if ls.listed && !ls.discarded.none {
 		list, err := lineage.ListDiscarded(ls.FS, ls.Dir())
 		ls.discarded = discardedLogs{none: len(list) == 0 && err == nil}
+		low := sp.Level >= space.LevelWarn || sp.Near || sp.Emergency
 		for _, d := range list {
-			if sp.Level >= space.LevelWarn || sp.Near || sp.Emergency {
+			if low && !schema.Resyncing.Of(ls.Res, ls.Node).Get(ls.Tree) &&
+				!slices.Contains(schema.Rejoin.Of(ls.Res, ls.Node).Get(ls.Tree).Files, d.FileName()) {
 				ls.Log.Warn("deleting a log of a discarded branch, because space is low", logkey.Path, d.FileName())
 				err = errors.Join(err, ls.Remove(filepath.Join(ls.Dir(), d.FileName())))
 			} else if d.Stale {

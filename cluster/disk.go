@@ -66,7 +66,7 @@ func (w *worker) attach(ctx context.Context) (func(), error) {
 		return nil, errors.Join(err, chain.Close(), disk.Close())
 	}
 	if schema.SyncStatus.Of(w.Res, w.Node).Is(s, 0) {
-		w.logs.keepDiscardedEnds(ctx, chain, branch.Of(s, w.Res, in.DiskPosition().Log))
+		w.keepDiscardedEnds(ctx, chain, branch.Of(s, w.Res, in.DiskPosition().Log))
 	}
 	w.kept.Vouch(in, disk)
 	changed := w.disk.changedBeforeSync(in, disk, snapshot.PastOf(w.snapshots.Store)) // before check discards the evidence

@@ -9,7 +9,6 @@ import (
 
 	"mars/cluster/fetch"
 	"mars/cluster/internal/logstate"
-	"mars/cluster/internal/past/snapshots"
 	"mars/cluster/local"
 	"mars/cluster/plan"
 	"mars/device"
@@ -25,7 +24,6 @@ type logFiles struct {
 	resource
 	fetch     *fetch.Fetcher
 	pageCache *pagecache.Budget
-	room      *snapshots.Room
 
 	listing
 	discarded    discardedLogs

@@ -145,7 +145,7 @@ func newWorker(n *Node, r symlinktree.Resource) *worker {
 		Peer: n.peers.Client, Alive: n.peers.Alive, Back: n.peers.ReconnectedSince, Room: n.mayFetch, Later: w.callLater, Cut: w.cutCopy,
 		Watcher: w.auto,
 	})
-	w.logs = &logFiles{resource: res, fetch: w.fetch, pageCache: n.pageCache, room: n.snapshotRoom, rewriteRetry: retry}
+	w.logs = &logFiles{resource: res, fetch: w.fetch, pageCache: n.pageCache, rewriteRetry: retry}
 	w.ages = &logAges{resource: res, peers: n.peers}
 	w.versions = &versionLinks{resource: res, fetch: w.fetch}
 	w.own = &ownLogs{resource: res, versions: w.versions}

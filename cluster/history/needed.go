@@ -57,12 +57,17 @@ func (h *History) Needs() Needs {
 				continue
 			}
 			need.To = rel.Gap.Log.Seq
-		} else if rel.Kind == Diverged && !rel.Common.Log.IsZero() && !h.isPrimary[m] {
+		} else if rel.Kind == Diverged && !rel.Common.Log.IsZero() && (!h.isPrimary[m] || h.failsOver(m)) {
 			need.From = min(need.From, h.firstAfter(rel.Common))
 		}
 		n.List = append(n.List, need)
 	}
 	return n
+}
+
+// failsOver reports whether a member has automatic failover. If it has died as primary, it saves its lost writes at its return.
+func (h *History) failsOver(member string) bool {
+	return h.tree != nil && schema.Role.Of(h.r, member).Get(h.tree).Active()
 }
 
 // firstAfter returns the number of the first log that can have writes after a fork.

@@ -1,6 +1,6 @@
 // Package agent is the part of marsd that carries out the orders about pools. It publishes the pools of its node, makes
 // and enlarges disks, makes the node a member with them, and deletes released disks. On a primary it orders
-// replicas for the copies that are missing, and gives up those that stay away. On a secondary it syncs an outdated copy.
+// replicas for the copies that are missing, and gives up those that stay away.
 //
 // # Guarantees
 //
@@ -81,7 +81,6 @@ func Run(ctx context.Context, tree *symlinktree.Tree, env control.Env, specs []p
 	}
 	defer a.wg.Wait()
 	a.wg.Go(func() { (&replacer{agent: a}).run(ctx) })
-	a.wg.Go(func() { (&resyncer{agent: a, refused: make(map[symlinktree.Resource]string)}).run(ctx) })
 	if a.scan(ctx); len(specs) == 0 {
 		return
 	}

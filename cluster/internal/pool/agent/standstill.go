@@ -33,6 +33,3 @@ func (s *standstills) of(r symlinktree.Resource) poolrules.Unchanged {
 		return time.Since(x.since)
 	}
 }
-
-// restart begins the measurement of a copy again.
-func (s *standstills) restart(r symlinktree.Resource, host string) { delete(s.now, copyKey{r, host}) }

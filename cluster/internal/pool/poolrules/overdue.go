@@ -92,7 +92,7 @@ func OverdueHosts(t status.Tree, r symlinktree.Resource) (hosts []string) {
 // standsStill reports whether a replacement has made no progress for the time of the wish, although nothing holds it back.
 func standsStill(c *status.Context, replica schema.PlacedReplica, unchanged Unchanged) bool {
 	t, r, host := c.Tree, c.Resource(), replica.Host
-	if !replica.Queued || pool.WasUsed(t, r, replica) && heldBack(t, r, host) || c.Rate(host, "sync") > 0 {
+	if !replica.Queued || pool.WasUsed(t, r, replica) && replicarules.HeldBack(t, r, host) || c.Rate(host, "sync") > 0 {
 		return false
 	}
 	limit, progress := max(pool.Patience(t, r), minStandstill), pool.Progress(t, r, replica)
@@ -115,12 +115,6 @@ func syncedElsewhere(t status.Tree, r symlinktree.Resource, host string) (bytes 
 		bytes += schema.SyncStatus.Of(other, host).Get(t)
 	}
 	return bytes
-}
-
-// heldBack reports whether a switch or a delay keeps the copy of a member behind.
-func heldBack(t status.Tree, r symlinktree.Resource, host string) bool {
-	return schema.ReplayDelay.Of(r, host).Get(t) > 0 ||
-		slices.ContainsFunc(replicarules.CloseOrder, func(sw schema.Flag) bool { return !sw.Of(r, host).Get(t) })
 }
 
 // lacksLog reports whether the primary does not have the log any more in which the replay of host stands.

@@ -1,7 +1,6 @@
 package poolrules
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -11,14 +10,10 @@ import (
 	"mars/cluster/internal/admin/rules"
 	"mars/cluster/internal/pool"
 	"mars/cluster/internal/replica/replicarules"
-	"mars/cluster/internal/state/diskstate"
-	"mars/cluster/internal/state/loss"
 	"mars/cluster/internal/volumes/growth"
-	"mars/cluster/internal/volumes/volumerules"
 	"mars/cluster/status"
 	"mars/internal/format/position"
 	"mars/internal/format/schema"
-	"mars/internal/format/volume"
 	"mars/symlinktree"
 )
 
@@ -38,30 +33,14 @@ func ResyncDue(c *status.Context, unchanged Unchanged) bool {
 // CheckResync returns why marsd leaves the invalidation of the copy of this node to the administrator.
 func CheckResync(c *status.Context) error {
 	t, r, primary, census := c.Tree, c.Resource(), c.Designated(), CensusOf(c)
-	if err := cmp.Or(replicarules.CheckInvalidate(t, r, c.Node, false), rules.CheckUnprotected(t, r, c.Node, "sync by itself")); err != nil {
+	if err := replicarules.CheckUnattended(c, withoutAway(c, census)); err != nil {
 		return err
 	}
-	step := loss.Step{Hosts: []string{c.Node}, Destroys: loss.Content}
-	if !growth.Layout(t, r, c.Node).Reads(schema.Layout.Of(r).Get(t)) {
-		step.Destroys |= loss.Snapshots | loss.Past
-	}
-	tooSmall := func(v volume.Volume) bool {
-		size := volumerules.DiskSizeOf(t, r, c.Node, v.Name)
-		return growth.Disk(t, r, c.Node, v).Path != "" && size > 0 && size < v.Size
-	}
-	switch kind, lost := history.Read(t, r).Relate(c.Node, primary).Kind, loss.Of(withoutAway(c, census), r, step, c.Real); {
+	switch kind := history.Read(t, r).Relate(c.Node, primary).Kind; {
 	case !slices.Contains(pool.Hosts(census.List), c.Node):
 		return errors.New("this is a backup node")
-	case heldBack(t, r, c.Node):
-		return errors.New("it is paused or delayed")
-	case !schema.IsAttached.Of(r, c.Node).Get(t) || diskstate.Fails(t, r, c.Node): // it can be a foreign disk
-		return errors.New("its disk is not usable")
-	case slices.ContainsFunc(schema.Layout.Of(r).Get(t).Volumes(), tooSmall):
-		return errors.New("its disk is too small")
 	case kind != history.Behind && kind != history.BeforeGap:
 		return fmt.Errorf("it can have writes that %s lacks", primary)
-	case len(lost) > 0:
-		return fmt.Errorf("it would lose %v", lost)
 	case !rules.Serves(t, r, primary) || !slices.Contains(intactHosts(c, census), primary):
 		return fmt.Errorf("the copy on the primary %s is not sound", primary)
 	}
@@ -95,20 +74,4 @@ func ResyncBasis(c *status.Context) string {
 		}
 	}
 	return fmt.Sprint(position.Start(schema.Replay.Of(r, c.Node).Get(t)), snapshots, HasOtherSecondary(c))
-}
-
-// PlanResume turns on the switches that the invalidation by marsd has turned off, with the stamp of the link resyncing.
-// paused is true if an administrator has turned one off since.
-func PlanResume(t status.Tree, r symlinktree.Resource, host string) (batch []change.Op, paused bool) {
-	begun := schema.Resyncing.Of(r, host).Read(t).Stamp
-	for _, sw := range replicarules.CloseOrder {
-		switch now := sw.Of(r, host).Read(t); {
-		case now.V:
-		case now.Stamp > begun:
-			paused = true
-		default:
-			batch = append(batch, change.Set(sw.Of(r, host).To(true)))
-		}
-	}
-	return batch, paused
 }

@@ -38,6 +38,30 @@ func ConfirmSound(s *control.Session) bool {
 type Unattended struct {
 	Stamp     symlinktree.Stamp // of the switches that it turns off, which tells them from those of an administrator
 	NeedsKept func() bool       // reports whether it is a loss if the replica cannot keep its state
+	// SaveLost is set for a rejoin. It saves the writes that the primary lacks, right before the replica is discarded.
+	SaveLost func(context.Context) error
+}
+
+// ask fetches the latest links of the members, and returns the dead ones. A rejoin asks only the primary, and only before it
+// discards the replica: all members keep the logs from a fork on, and each question wakes all their resources.
+func (u Unattended) ask(ctx context.Context, s *control.Session, discards bool) (dead []string, err error) {
+	switch {
+	case u.SaveLost == nil:
+		return s.WaitCluster(ctx, string(s.Res), control.ExchangeChanges)
+	case discards:
+		return s.Ask(ctx, []string{schema.Primary.Of(s.Res).Get(s.Tree)}, string(s.Res), control.ExchangeChanges)
+	}
+	_, err = s.Tree.Rescan(s.Res.Dir())
+	return nil, err
+}
+
+// resync is askResync, unless an interrupted invalidation has discarded the position. Then the map of that one counts.
+func (u Unattended) resync(ctx context.Context, s *control.Session, full, lacks bool) (resync, error) {
+	token := schema.Resync.Of(s.Res, s.Host).Read(s.Tree)
+	if u.Stamp != 0 && !full && token.State == schema.Present && token.Stamp > u.Stamp {
+		return resync{ResyncOffer: schema.ResyncOffer{Token: token.Text}}, nil
+	}
+	return askResync(ctx, s, full, lacks)
 }
 
 // Invalidate discards the replica and copies what differs.
@@ -55,7 +79,7 @@ func invalidate(ctx context.Context, s *control.Session, full bool, u Unattended
 	if err := cmp.Or(pastops.CheckOrderable(s), replicarules.CheckInvalidate(s.Tree, s.Res, s.Host, s.Force)); err != nil {
 		return err
 	}
-	if err := confirmSource(ctx, s); err != nil {
+	if err := u.confirmSource(ctx, s, false); err != nil {
 		return err
 	}
 	if !s.Force {
@@ -75,9 +99,11 @@ func invalidate(ctx context.Context, s *control.Session, full bool, u Unattended
 		return err
 	}
 	operation.WarnLoss(s, operation.LossOn(s, loss.RightBlocks|loss.TiedBlocks, s.Host))
-	operation.WarnOnlyHere(s, rules.OthersOf(s.Tree, s.Res, s.Host), "")
+	if u.SaveLost == nil {
+		operation.WarnOnlyHere(s, rules.OthersOf(s.Tree, s.Res, s.Host), "")
+		roleops.WarnStopsConfirming(s, []change.Op{change.Set(schema.SyncStatus.Of(s.Res, s.Host).To(0))})
+	}
 	operation.WarnCopiesDefect(s)
-	roleops.WarnStopsConfirming(s, []change.Op{change.Set(schema.SyncStatus.Of(s.Res, s.Host).To(0))})
 	until := []schema.Flag{schema.IsSyncing, schema.IsCopying, schema.IsReplaying, schema.IsAttached}
 	if s.Force {
 		// a running sync would publish how much it has copied, and replay its position
@@ -87,12 +113,15 @@ func invalidate(ctx context.Context, s *control.Session, full bool, u Unattended
 	if err := closeDiskAt(ctx, s, u.Stamp, until); err != nil {
 		return err
 	}
-	x, err := askResync(ctx, s, full || volumesDiffer, replicarules.LacksLog(now))
+	x, err := u.resync(ctx, s, full || volumesDiffer, replicarules.LacksLog(now))
 	if err == nil {
 		err = keepState(ctx, s, u.NeedsKept)
 	}
 	if err == nil && !s.Force && !s.DryRun {
-		err = confirmSameSource(ctx, s, src.Host)
+		err = u.confirmSameSource(ctx, s, src.Host)
+	}
+	if err == nil && u.SaveLost != nil {
+		err = u.SaveLost(ctx)
 	}
 	if err != nil {
 		return errors.Join(err, s.Apply(before)) // the replica is still intact
@@ -103,7 +132,7 @@ func invalidate(ctx context.Context, s *control.Session, full bool, u Unattended
 	s.Summarize("discard the replica of %s on %s, and copy what differs from %s", s.Res, s.Host, src.Host)
 	x.printAmounts(s, volumerules.DataSize(s.Tree, s.Res))
 	for range joinRounds {
-		again, err := invalidateOnce(ctx, s, x)
+		again, err := u.invalidateOnce(ctx, s, x)
 		if err != nil || !again {
 			return err
 		}
@@ -113,8 +142,8 @@ func invalidate(ctx context.Context, s *control.Session, full bool, u Unattended
 
 // confirmSource asks the members for their latest links, and refuses if the replica cannot be copied again from the primary. With
 // --force a silent primary causes only a warning.
-func confirmSource(ctx context.Context, s *control.Session) error {
-	dead, err := s.WaitCluster(ctx, string(s.Res), control.ExchangeChanges)
+func (u Unattended) confirmSource(ctx context.Context, s *control.Session, discards bool) error {
+	dead, err := u.ask(ctx, s, discards)
 	if err != nil {
 		return err
 	}
@@ -134,8 +163,8 @@ func confirmSource(ctx context.Context, s *control.Session) error {
 
 // confirmSameSource repeats confirmSource right before the replica is discarded: closeDisk and askResync can take minutes. It also
 // refuses if another host has become primary, because that host may lack writes of the replica.
-func confirmSameSource(ctx context.Context, s *control.Session, source string) error {
-	if err := confirmSource(ctx, s); err != nil {
+func (u Unattended) confirmSameSource(ctx context.Context, s *control.Session, source string) error {
+	if err := u.confirmSource(ctx, s, true); err != nil {
 		return err
 	}
 	if p := schema.Primary.Of(s.Res).Get(s.Tree.Snapshot()); p != source {
@@ -153,7 +182,7 @@ func CloseDisk(ctx context.Context, s *control.Session, until ...schema.Flag) er
 
 // closeDiskAt is CloseDisk with a stamp for the switches; 0 stands for a fresh one.
 func closeDiskAt(ctx context.Context, s *control.Session, stamp symlinktree.Stamp, until []schema.Flag) error {
-	if s.HostRuns() {
+	if stamp == 0 && s.HostRuns() { // marsd closes only the disk of a secondary, which no device needs
 		if err := operation.AwaitFree(ctx, s, s.Host, false); err != nil {
 			return err // --force does not apply here: the device has users
 		}
@@ -184,7 +213,7 @@ func closeDiskAt(ctx context.Context, s *control.Session, stamp symlinktree.Stam
 
 // invalidateOnce discards the replica and starts a new copy at the fork, or at the present log of the primary. again is true if that
 // log was deleted meanwhile.
-func invalidateOnce(ctx context.Context, s *control.Session, x resync) (again bool, err error) {
+func (u Unattended) invalidateOnce(ctx context.Context, s *control.Session, x resync) (again bool, err error) {
 	src, err := replicarules.FindSource(s.Tree, s.Res, s.Host)
 	if err != nil {
 		return false, err
@@ -205,7 +234,7 @@ func invalidateOnce(ctx context.Context, s *control.Session, x resync) (again bo
 	if err := s.Apply(start); err != nil {
 		return false, err
 	}
-	_, late := s.WaitCluster(ctx, string(s.Res), control.ExchangeChanges)
+	_, late := u.ask(ctx, s, false)
 	if late == nil && checkRace(s) != nil {
 		return true, nil
 	}
