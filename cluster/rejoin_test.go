@@ -1,0 +1,215 @@
+package cluster
+
+import (
+	"bytes"
+	"fmt"
+	"io/fs"
+	"net"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"syscall"
+	"testing"
+	"time"
+
+	"mars/cluster/internal/auto"
+	"mars/internal/format/schema"
+	"mars/internal/sys/lists"
+	"mars/internal/sys/nbdclient"
+	"mars/internal/sys/vfs"
+	"mars/internal/testkit/eventfs"
+	"mars/internal/testkit/faultnet"
+	"mars/internal/testkit/testutil"
+)
+
+// rejoinFS can refuse to save logs, and can stop all changes of names in the middle of a rejoin, as a kill does.
+type rejoinFS struct {
+	*eventfs.FS
+	full, dead atomic.Bool
+}
+
+func (f *rejoinFS) OpenFile(name string, flag int, perm fs.FileMode) (vfs.File, error) {
+	if filepath.Base(name) == savingFile && (f.full.Load() || f.dead.Load()) {
+		return nil, syscall.ENOSPC
+	}
+	return f.FS.OpenFile(name, flag, perm)
+}
+
+func (f *rejoinFS) Symlink(target, name string, mtime time.Time) error {
+	if f.dead.Load() {
+		return syscall.EINVAL
+	}
+	return f.FS.Symlink(target, name, mtime)
+}
+
+var rejoinStep = regexp.MustCompile(`/(todo-a/\w.*|resyncing|rejoin|discarded-.*|(resync|syncstatus|replay|skip-check)-a)$`)
+
+// dieAfter stops the changes after a number of steps of the rejoin of a.
+func (f *rejoinFS) dieAfter(steps int) {
+	done := 0
+	f.Notify(func(name string) {
+		if rejoinStep.MatchString(name) && (done > 0 || filepath.Base(name) == "resyncing") {
+			if done++; done == steps {
+				f.dead.Store(true)
+			}
+		}
+	})
+}
+
+// votingTrio has three voters. a is primary of r0, and b its standby.
+type votingTrio struct {
+	a, b, c *testNode
+	files   *rejoinFS // of a
+	network *faultnet.Network
+}
+
+func newVotingTrio(t *testing.T, prepare func(*testNode)) votingTrio {
+	names := []string{"a", "b", "c"}
+	nodes := newTestNodes(t, names...)
+	network, _ := networks.Load(t)
+	x := votingTrio{nodes["a"], nodes["b"], nodes["c"], &rejoinFS{FS: nodes["a"].files.(*eventfs.FS)}, network.(*faultnet.Network)}
+	x.a.cfg.FS = x.files
+	for _, name := range names {
+		n := nodes[name]
+		n.cfg.Heartbeat, n.cfg.Scan, n.cfg.TreePoll = 500*time.Millisecond, time.Second, time.Second
+		if n.makeDisk('d'); prepare != nil {
+			prepare(n)
+		}
+		n.start()
+	}
+	x.a.create("r0")
+	x.b.join("r0", "a")
+	x.a.put(schema.Voters.To(schema.VoterGroup{Nodes: names, Founders: names, ID: 1}))
+	x.allow("a", "b")
+	x.a.awaitStandby(x.b)
+	return x
+}
+
+func (x votingTrio) allow(standbys ...string) {
+	x.a.put(schema.AutoFailover.Of("r0").To(schema.FailoverSettings{Switch: schema.FailoverOn, MaxLoss: time.Minute, To: standbys}))
+}
+
+func (x votingTrio) cut(n *testNode, from ...*testNode) {
+	ip := func(n *testNode) string { host, _, _ := net.SplitHostPort(n.cfg.Bind); return host }
+	x.network.Cut([]string{ip(n)}, lists.Map(from, ip))
+}
+
+// loseWrites cuts a off, lets it write 'L' and 'M' to two logs, and returns its client when b has taken over.
+func (x votingTrio) loseWrites() *nbdclient.Client {
+	client := x.a.device("r0")
+	x.a.t.Cleanup(func() { client.Close() })
+	x.cut(x.a, x.b, x.c)
+	x.a.flushBlock(client, 'L')
+	x.a.rotateLog(2)
+	x.a.flushBlock(client, 'M')
+	x.b.writeAsSuccessor('N')
+	return client
+}
+
+func (n *testNode) flushBlock(c *nbdclient.Client, fill byte) {
+	n.t.Helper()
+	write(n.t, c, int64(fill)<<16, pattern(fill))
+	if err := c.Flush(n.t.Context()); err != nil {
+		n.t.Fatal(err)
+	}
+}
+
+func (n *testNode) writeAsSuccessor(fill byte) {
+	n.t.Helper()
+	c := n.device("r0")
+	defer c.Close()
+	n.flushBlock(c, fill)
+}
+
+func (n *testNode) awaitStandby(standby *testNode) {
+	n.t.Helper()
+	n.await("has the standby "+standby.name, func() bool {
+		record := schema.Role.Of("r0", n.name).Get(n.node.tree)
+		return record.HeldBy(n.name) && slices.Contains(auto.Names(record.Standbys), standby.name)
+	})
+}
+
+func (n *testNode) rejoinState() schema.RejoinState {
+	return schema.Rejoin.Of("r0", n.name).Get(n.node.tree)
+}
+
+// awaitRejoin checks that the node gets the disk of the holder, and has saved each lost block once.
+func (n *testNode) awaitRejoin(holder *testNode, lost string) {
+	n.t.Helper()
+	n.await("has rejoined", func() bool {
+		return settled(holder, n, "r0") && n.get(schema.Resyncing.Of("r0", n.name).Path) == "" && n.diskSum() == holder.diskSum()
+	})
+	state := n.rejoinState()
+	var saved []byte
+	for _, file := range state.Files {
+		data, _ := os.ReadFile(filepath.Join(n.cfg.Root, d0, file))
+		saved = append(saved, data...)
+	}
+	for _, fill := range []byte(lost) {
+		if bytes.Count(saved, pattern(fill)) != 1 {
+			n.t.Errorf("%v do not have the lost block %c once", state.Files, fill)
+		}
+	}
+	if state.Bytes != int64(len(saved)) || state.Problem != "" || len(n.discardedLogs()) != len(state.Files) {
+		n.t.Errorf("the link rejoin is %+v, with %d bytes in %v", state, len(saved), n.discardedLogs())
+	}
+}
+
+func (n *testNode) awaitRejoinProblem(text string) {
+	n.t.Helper()
+	n.await("does not rejoin: "+text, func() bool { return strings.Contains(n.rejoinState().Problem, text) })
+	if n.byteAt('L'<<16) != 'L' || n.get(d0+"syncstatus-"+n.name) != fmt.Sprint(size) {
+		n.t.Fatal("the replica is discarded")
+	}
+}
+
+// A deposed primary rejoins under its clients, but only when it has saved its lost writes.
+func TestRejoinAfterTakeover(t *testing.T) { fakeTime(t, testRejoinAfterTakeover) }
+
+func testRejoinAfterTakeover(t *testing.T) {
+	x := newVotingTrio(t, nil)
+	a, client := x.a, x.loseWrites()
+	x.files.full.Store(true)
+	a.put(d0+"todo-a/sync", "0")
+	x.network.Heal()
+	a.awaitRejoinProblem("paused")
+	a.put(d0+"todo-a/sync", "1")
+	a.awaitRejoinProblem("no space left")
+	x.files.full.Store(false)
+	a.awaitRejoin(x.b, "LM")
+	x.b.awaitStandby(a)
+	if err := client.Read(t.Context(), make([]byte, 4096), 0); err == nil {
+		t.Error("an old client can read")
+	}
+	for _, file := range a.discardedLogs() {
+		if err := os.Remove(file); err != nil {
+			t.Fatal(err)
+		}
+	}
+	a.awaitLink(d0+"actual-a/rejoin", "")
+}
+
+// The old primary is killed with writes that only its logs have, and again during its rejoin.
+func TestRejoinAcrossKill(t *testing.T) {
+	for steps := 1; steps <= 20; steps++ {
+		runInFakeTime(t, fmt.Sprint(steps), func(t *testing.T) {
+			if steps%7 != 0 {
+				testutil.Long(t)
+			}
+			x := newVotingTrio(t, func(n *testNode) { n.cfg.WritebackAge = 10 * time.Second })
+			x.loseWrites()
+			x.a.kill()
+			x.network.Heal()
+			x.files.dieAfter(steps)
+			x.a.start()
+			x.a.await("reaches the step", x.files.dead.Load)
+			x.a.kill()
+			x.files.dead.Store(false)
+			x.a.start()
+			x.a.awaitRejoin(x.b, "LM")
+		})
+	}
+}
