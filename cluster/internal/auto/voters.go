@@ -2,6 +2,7 @@ package auto
 
 import (
 	"encoding/json"
+	"errors"
 	"slices"
 
 	"mars/internal/format/schema"
@@ -59,4 +60,17 @@ func QuorumOf(t schema.Getter, silent func(node string) bool) Quorum {
 	q.Missing = lists.Filter(all, func(node string) bool { return !able[node].Votes || q.Exists && able[node].Leader != q.Leader })
 	q.Settled = q.Exists && known && len(q.Missing) == 0 && slices.Equal(wanted, q.Voters)
 	return q
+}
+
+// ErrMergeEndsVoters is the result of a probe of another cluster for which MergeEndsVoters holds.
+var ErrMergeEndsVoters = errors.New("the merge would end the voters of one cluster, because the other one has set its own later")
+
+// MergeEndsVoters reports whether a merge of two clusters replaces a group that has nodes.
+func MergeEndsVoters(a, b schema.VoterGroup) bool {
+	return a.ID < b.ID && len(a.Nodes) > 0 || b.ID < a.ID && len(b.Nodes) > 0
+}
+
+// IsVoter reports whether a node is named as a voter, or is not replaced yet.
+func IsVoter(t schema.Getter, node string) bool {
+	return slices.Contains(schema.Voters.Get(t).Nodes, node) || slices.Contains(QuorumOf(t, func(string) bool { return false }).Voters, node)
 }

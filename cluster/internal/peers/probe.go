@@ -2,10 +2,13 @@ package peers
 
 import (
 	"context"
+	"encoding/json"
 	"fmt"
+	"path"
 	"strings"
 	"time"
 
+	"mars/cluster/internal/auto"
 	"mars/internal/format/schema"
 	"mars/internal/sys/logkey"
 	"mars/symlinktree"
@@ -70,11 +73,16 @@ func (s *Set) probeInto(ctx context.Context, peer, addr string, put func(path, v
 			}
 		}
 	}
-	ips, err := c.TreeDirs(ctx, []string{schema.AddressDir.Path})
+	links, err := c.TreeDirs(ctx, []string{schema.AddressDir.Path, path.Dir(schema.Voters.Path)})
 	if err != nil {
 		return err
 	}
-	for _, e := range ips {
+	for _, e := range links {
+		var theirs schema.VoterGroup
+		if e.Path == schema.Voters.Path && hello.UUID != schema.UUID.Get(s.tree) && json.Unmarshal([]byte(e.Value), &theirs) == nil &&
+			auto.MergeEndsVoters(schema.Voters.Get(s.tree), theirs) {
+			return auto.ErrMergeEndsVoters
+		}
 		if at, ok := schema.Address.Row.Match(e.Path); ok && e.Value != symlinktree.Deleted {
 			put(schema.ProbedAddress.Of(s.cfg.Node, at.Host).To(e.Value))
 		}

@@ -51,6 +51,7 @@ var (
 		"device:TestSyncOverLongLine", "device:TestSyncFlushError",
 		"cluster:TestArchiveAtStop", "cluster:TestArchiveOfWrongCopy", "cluster:TestFillClone", "cluster:TestRepairByLog",
 		"cluster/fetch", "cluster/fullsync", "cluster/export", "cluster/internal/pool/...", "device/kernel",
+		"cluster/internal/auto/arbiter:TestRandomFaults",
 		sim + ":TestSnapshots", sim + ":TestLiveHandoverFaults",
 	}
 

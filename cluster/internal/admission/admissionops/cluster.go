@@ -14,6 +14,7 @@ import (
 	"mars/cluster/internal/admin/rules"
 	"mars/cluster/internal/admission/admissionrules"
 	"mars/cluster/internal/admission/trust"
+	"mars/cluster/internal/auto"
 	"mars/cluster/internal/replica/replicaops"
 	"mars/cluster/internal/replica/replicarules"
 	"mars/cluster/internal/state/message"
@@ -265,6 +266,9 @@ func LeaveCluster(ctx context.Context, s *control.Session) error {
 		if err := replicaops.CheckSilent(s.For(r), begun); err != nil {
 			return err
 		}
+	}
+	if auto.IsVoter(s.Tree, s.Host) {
+		s.Warn("%s is a voter, and its vote is missing until marsadm set-voters replaces it", s.Host)
 	}
 	if s.Host != s.Node { // first, so that the host cannot set its links again
 		if err := s.Apply(admissionrules.PlanRevoke(s.Tree, s.Host)); err != nil {

@@ -16,6 +16,7 @@ import (
 	"mars/cluster/internal/admin/refusal"
 	"mars/cluster/internal/admin/rules"
 	"mars/cluster/internal/admission/admissionrules"
+	"mars/cluster/internal/auto"
 	"mars/internal/format/schema"
 	"mars/internal/sys/lists"
 	"mars/internal/sys/wait"
@@ -93,6 +94,10 @@ func probeCluster(ctx context.Context, s *control.Session, peer, addr string) (a
 	}
 	if err != nil {
 		return admissionrules.OtherCluster{}, err
+	}
+	if failed.Is(s.Tree, auto.ErrMergeEndsVoters.Error()) {
+		return admissionrules.OtherCluster{}, refusal.InUse.New("marsadm set-voters none in both clusters, and set them again after the merge",
+			"%v", auto.ErrMergeEndsVoters)
 	}
 	if why, ok := failed.Lookup(s.Tree); ok {
 		return admissionrules.OtherCluster{}, refusal.New(

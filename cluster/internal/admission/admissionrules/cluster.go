@@ -11,6 +11,7 @@ import (
 	"mars/cluster/internal/admin/refusal"
 	"mars/cluster/internal/admin/rules"
 	"mars/cluster/internal/admission/trust"
+	"mars/cluster/internal/auto"
 	"mars/cluster/internal/remote"
 	"mars/cluster/internal/state/message"
 	"mars/cluster/status"
@@ -148,7 +149,7 @@ func PlanJoinCluster(t status.Tree, in JoinInput) []change.Op {
 	return batch
 }
 
-// CheckLeaveCluster refuses to leave the cluster while host is a member of resources or has a device open, unless forced.
+// CheckLeaveCluster refuses to leave the cluster while host is a member of resources, has a device open or votes, unless forced.
 func CheckLeaveCluster(t status.Tree, host string, force bool) error {
 	mine := lists.Filter(status.Resources(t), func(r string) bool {
 		return schema.Disk.Of(symlinktree.Resource(r), host).Exists(t)
@@ -159,6 +160,9 @@ func CheckLeaveCluster(t status.Tree, host string, force bool) error {
 	open := lists.Filter(status.Resources(t), func(r string) bool { return schema.OpenOrder.Of(symlinktree.Resource(r), host).Exists(t) })
 	if len(open) > 0 && !force {
 		return refusal.InUse.New("marsadm close-device first, or --force", "%s has devices open: %s", host, rules.Words(open))
+	}
+	if auto.IsVoter(t, host) && !force {
+		return refusal.InUse.New("marsadm set-voters without it first, or --force", "%s is a voter", host)
 	}
 	if !schema.Address.Of(host).Exists(t) && !force {
 		return refusal.NotFound.New("", "%s is not a member of the cluster", host)

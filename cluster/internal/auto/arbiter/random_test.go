@@ -13,6 +13,7 @@ import (
 	"mars/internal/sys/wait"
 	"mars/internal/testkit/crashfs"
 	"mars/internal/testkit/faultnet"
+	"mars/internal/testkit/overlay"
 	"mars/internal/testkit/testutil"
 )
 
@@ -189,9 +190,12 @@ func TestOracleFindsLostChanges(t *testing.T) {
 		for _, n := range w.nodes {
 			backups[n] = n.disk.KillState()
 		}
-		for range 5 {
-			o.recover(w)
-		}
+		w.start(w.names...)
+		w.await("a change has succeeded", func() bool {
+			o.mu.Lock()
+			defer o.mu.Unlock()
+			return len(o.newest) > 0
+		})
 		w.stop(w.names...)
 		for n, backup := range backups {
 			n.disk = backup
@@ -200,5 +204,21 @@ func TestOracleFindsLostChanges(t *testing.T) {
 	})
 	if len(o.faults) == 0 {
 		t.Error("the oracle accepts lost changes")
+	}
+}
+
+func TestMutants(t *testing.T) {
+	testutil.Long(t)
+	const dir = "cluster/internal/auto/arbiter/"
+	for name, m := range map[string]overlay.Patch{
+		"no comparison":  {File: dir + "table.go", Old: "t.Entries[e.Key].Version != e.Version", New: "false"},
+		"late calls":     {File: dir + "table.go", Old: " || c.Number <= s.Number", New: ""},
+		"earlier starts": {File: dir + "table.go", Old: " && s.Index == c.Session", New: ""},
+		"no sync":        {File: dir + "store.go", Old: "s.files[file].Datasync()", New: "nil"},
+		"restored store": {File: dir + "members.go", Old: "d.Serials[v.id] > v.store.serial", New: "false"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			testutil.Detects(t, m, "-run=^Test(RandomFaults|Forgetful)", "-count=20", "-failfast")
+		})
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"runtime"
 	"slices"
 	"time"
 
@@ -29,12 +30,13 @@ var errOutdated = errors.New("the store of this voter is outdated")
 // hangs sends no heartbeats.
 type voter struct {
 	replica
-	a       *Arbiter
-	started time.Time
-	peers   map[string]peer
-	heard   map[uint64]time.Time // by Raft ID, the last message of Raft
-	waiting map[string]waiter    // by node
-	shown   view
+	a          *Arbiter
+	started    time.Time
+	campaigned time.Time // the last request for pre-votes
+	peers      map[string]peer
+	heard      map[uint64]time.Time // by Raft ID, the last message of Raft
+	waiting    map[string]waiter    // by node
+	shown      view
 
 	// Of the present term:
 	proposed   map[string]session // by node, its last call in the log
@@ -96,7 +98,11 @@ func (a *Arbiter) runVoter(outdated *bool) (err error) {
 	defer v.store.close()
 	defer func() {
 		a.greeting.Store(nil)
-		if cause := recover(); cause != nil { // Raft panics if its log contradicts that of the leader
+		switch cause := recover().(type) {
+		case nil:
+		case runtime.Error: // all voters can have this fault, so the store stays
+			err = cause
+		default: // Raft panics if its log contradicts that of the leader
 			err = fmt.Errorf("%w: %v", errOutdated, cause)
 		}
 	}()
@@ -163,7 +169,11 @@ func (v *voter) receive(d delivery) error {
 	}
 	if m := d.raft; m.GetTo() == v.id && m.GetFrom() == d.ID && !v.isForeign(d.greeting) && !v.abstains(m) {
 		v.heard[d.ID] = time.Now()
-		_ = v.node.Step(m) // it refuses the messages of removed voters
+		if v.winsTie(m) {
+			_ = v.node.Campaign() // the rival can have ignored the first request
+		} else {
+			_ = v.node.Step(m) // it refuses the messages of removed voters
+		}
 	}
 	if c := d.Call; c != nil {
 		direct := c.Node == d.from
@@ -177,6 +187,13 @@ func (v *voter) receive(d delivery) error {
 		}
 	}
 	return nil
+}
+
+// winsTie reports whether m has crossed an equal request of this voter, which has the higher ID. On a long line, each
+// would otherwise grant the pre-vote of the other, and then vote for itself.
+func (v *voter) winsTie(m *pb.Message) bool {
+	return m.GetType() == pb.MsgPreVote && m.GetFrom() < v.id && m.GetIndex() == v.lastIndex() &&
+		time.Since(v.campaigned) < heartbeatTicks*tick && v.node.BasicStatus().RaftState == raft.StatePreCandidate
 }
 
 // propose adds a call to the log, once for all the voters that forward it.
@@ -208,7 +225,10 @@ func (v *voter) advance() error {
 			if !v.abstains(m) {
 				offer(v.a.queueTo(v.nodeOf(m.GetTo())), frame{raft: m})
 			}
-			if m.GetType() == pb.MsgSnap { // if it is lost, the receiver rejects the next entry
+			switch m.GetType() {
+			case pb.MsgPreVote:
+				v.campaigned = time.Now()
+			case pb.MsgSnap: // if it is lost, the receiver rejects the next entry
 				v.node.ReportSnapshot(m.GetTo(), raft.SnapshotFinish)
 			}
 		}

@@ -100,8 +100,7 @@ func (w *world) run(name string, n *node) {
 	wg.Go(func() { a.Run(ctx) })
 	wg.Go(func() {
 		for conn, err := listener.Accept(); err == nil; conn, err = listener.Accept() {
-			from := conn
-			wg.Go(func() { a.Serve(w.names[from.RemoteAddr().String()[len("192.0.2.")]-'1'], from) })
+			wg.Go(func() { a.Serve(w.names[conn.RemoteAddr().String()[len("192.0.2.")]-'1'], conn) })
 		}
 	})
 	if w.client != nil {

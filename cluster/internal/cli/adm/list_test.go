@@ -33,6 +33,7 @@ var settingCases = map[string]struct{ args, link, want string }{
 	"set-traffic-limit":                   {args: "log 1024 hostb", want: "log 1M hostb"},
 	"set-verify-interval":                 {args: "r0 7d", want: "7d"},
 
+	"set-voters":       {link: `defaults/voters -> {"nodes":["a","b","c"],"id":"1"}`, want: "a b c"},
 	"set-admission":    {link: "todo-global/token-required -> 1", want: "token"},
 	"set-archive":      {link: `resource-r0/actual-hostb/archive -> {"target":"/b","keep":604800,"lock":172800}`, want: "/b 7d --lock 2d"},
 	"set-backup":       {link: "todo-global/backup-hostb -> r0", want: "r0"},

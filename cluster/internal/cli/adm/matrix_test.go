@@ -176,6 +176,7 @@ rotate-secret                                                      | R R R R R R
 invite hostx --backup r0                                           | R R R R R R R R R R R R R R
 set-key hostb none                                                 | R R R R R R R R R R R R R R
 set-backup hostb r0                                                | R R R R R R R R R R R R R R
+set-voters hosta hostb hostc                                       | R R R R R R R R R R R R R R
 set-admission token                                                | R R R R R R R R R R R R R R
 set-protection r0 on                                               | R R R R R R R R R R R R R R
 cron                                                               | R D D D D D D D D D D D D D
