@@ -48,6 +48,21 @@ func testMergeByLinks(t *testing.T) {
 	b.awaitLink("userspace/word", "from-c")
 }
 
+func TestProbeFindsOtherVoters(t *testing.T) { fakeTime(t, testProbeFindsOtherVoters) }
+
+func testProbeFindsOtherVoters(t *testing.T) {
+	nodes := newTestNodes(t, "a", "b")
+	a, b := nodes["a"], nodes["b"]
+	b.edit(func(tr *symlinktree.Tree) error { return tr.Unlink("ips/ip-a") })
+	b.put("uuid", "other_2.000000000", "defaults/voters", `{"nodes":["x","y","z"],"id":"1"}`)
+	a.start()
+	b.start()
+	a.put("local-a/probe", "b "+b.cfg.Bind+" first")
+	a.awaitLink("probe-a/got-b", "first")
+	a.put("defaults/voters", `{"nodes":[],"id":"2"}`, "local-a/probe", "b "+b.cfg.Bind+" second")
+	a.await("the probe fails", func() bool { return strings.Contains(a.get("probe-a/error-b"), "would end the voters") })
+}
+
 // A failed probe stores the reason.
 func TestProbeFails(t *testing.T) { fakeTime(t, testProbeFails) }
 

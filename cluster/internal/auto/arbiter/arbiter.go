@@ -20,7 +20,7 @@ import (
 )
 
 const (
-	// poll is how often an arbiter reads the link voters, and tries a failed store again.
+	// poll is how often a node without a voter tries to start one.
 	poll = time.Second
 	// A call is sent again after resend, and resendPerChange for each of its changes.
 	resend, resendPerChange = 400 * time.Millisecond, 4 * time.Millisecond
@@ -56,7 +56,7 @@ type Arbiter struct {
 	cancel context.CancelFunc
 
 	turn    chan struct{} // held during Swap
-	last    call          // guarded by turn
+	last    call          // only Swap uses it
 	answers chan frame
 
 	inbox    chan delivery                   // of the voter
@@ -95,7 +95,7 @@ func (a *Arbiter) Run(ctx context.Context) {
 		a.vote()
 		wg.Wait()
 	}()
-	for ; ctx.Err() == nil && len(a.voters().Nodes) > 0; _ = wait.Sleep(ctx, poll) {
+	for ; ctx.Err() == nil && len(a.voters().Nodes) > 0; _ = wait.Sleep(ctx, untilBeat()) {
 		for _, node := range a.voters().Nodes {
 			a.queueTo(node)
 		}

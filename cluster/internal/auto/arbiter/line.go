@@ -156,8 +156,14 @@ func (a *Arbiter) write(ctx context.Context, conn io.Writer, queue <-chan frame)
 		if _, err := conn.Write(f.encode()); err != nil {
 			return
 		}
-		idle.Reset(keepAlive)
+		idle.Reset(untilBeat())
 	}
+}
+
+// untilBeat returns about keepAlive. All such waits end together, so that they need one wake-up.
+func untilBeat() time.Duration {
+	now := time.Now()
+	return now.Add(keepAlive).Round(keepAlive).Sub(now)
 }
 
 // watchedReader restarts a timer with each read, so that a long frame is no silence.

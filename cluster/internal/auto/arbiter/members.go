@@ -15,8 +15,8 @@ import (
 const (
 	// firstIndex is index and term of the snapshot with which a group begins.
 	firstIndex uint64 = 1
-	// regroupTicks is the time between two changes of the members.
-	regroupTicks = 5
+	// regroupPause is the time between two changes of the members.
+	regroupPause = 500 * time.Millisecond
 	// probation is how long a started voter waits for the greetings that could prove its store outdated.
 	probation = 1500 * time.Millisecond
 )

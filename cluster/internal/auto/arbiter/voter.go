@@ -37,6 +37,7 @@ type voter struct {
 	heard      map[uint64]time.Time // by Raft ID, the last message of Raft
 	waiting    map[string]waiter    // by node
 	shown      view
+	led        bool // the leader has just restarted the time-out of the election
 
 	// Of the present term:
 	proposed   map[string]session // by node, its last call in the log
@@ -129,12 +130,25 @@ func (a *Arbiter) runVoter(outdated *bool) (err error) {
 }
 
 func (v *voter) run() error {
-	ticker := time.NewTicker(tick)
-	defer ticker.Stop()
-	for ticks := 0; v.a.ctx.Err() == nil; {
+	timer := time.NewTimer(tick)
+	defer timer.Stop()
+	for ticks, regrouped := 0, time.Now(); v.a.ctx.Err() == nil; {
+		if time.Since(regrouped) >= regroupPause {
+			wanted := v.a.voters().Nodes
+			if regrouped = time.Now(); v.isDismissed(wanted) {
+				return nil
+			}
+			v.regroup(wanted)
+		}
+		leader := v.shown.leader
 		err := v.advance()
 		if err != nil {
 			return err
+		}
+		if ticks == 0 || v.led || v.shown.leader != leader {
+			ticks = v.quietTicks()
+			v.led = false
+			timer.Reset(time.Duration(ticks) * tick)
 		}
 		select {
 		case <-v.a.ctx.Done():
@@ -143,17 +157,12 @@ func (v *voter) run() error {
 			for n := len(v.a.inbox); n > 0 && err == nil; n-- { // one sync serves all
 				err = v.receive(<-v.a.inbox)
 			}
-		case <-ticker.C:
-			v.node.Tick()
-			if ticks++; v.table.Origin == 0 {
-				err = v.found()
+		case <-timer.C:
+			for ; ticks > 0; ticks-- {
+				v.node.Tick()
 			}
-			if ticks%regroupTicks == 0 {
-				wanted := v.a.voters().Nodes
-				if v.isDismissed(wanted) {
-					return nil
-				}
-				v.regroup(wanted)
+			if v.table.Origin == 0 {
+				err = v.found()
 			}
 		}
 		if err != nil {
@@ -163,12 +172,24 @@ func (v *voter) run() error {
 	return v.a.ctx.Err()
 }
 
+// quietTicks returns after how many ticks Raft can have work. Wake-ups are most of the cost of an idle voter.
+func (v *voter) quietTicks() int {
+	switch {
+	case v.shown.leader == v.id:
+		return heartbeatTicks
+	case v.led:
+		return electionTicks
+	}
+	return 1
+}
+
 func (v *voter) receive(d delivery) error {
 	if err := v.meet(d); err != nil {
 		return err
 	}
 	if m := d.raft; m.GetTo() == v.id && m.GetFrom() == d.ID && !v.isForeign(d.greeting) && !v.abstains(m) {
 		v.heard[d.ID] = time.Now()
+		v.led = v.led || d.ID == v.shown.leader && (m.GetType() == pb.MsgHeartbeat || m.GetType() == pb.MsgApp)
 		if v.winsTie(m) {
 			_ = v.node.Campaign() // the rival can have ignored the first request
 		} else {

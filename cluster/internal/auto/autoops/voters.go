@@ -52,7 +52,7 @@ func SetVoters(ctx context.Context, s *control.Session, nodes []string) error {
 		return err
 	}
 	replaced := func(t schema.Getter) bool { return !slices.Equal(schema.Voters.Get(t).Nodes, nodes) }
-	err = s.Await(ctx, s.Where(), "all voters follow one leader", voterDirs(s), func(t *symlinktree.Snapshot) (bool, string) {
+	err = s.Await(ctx, s.Command+" on "+s.Node, "all voters follow one leader", voterDirs(s), func(t *symlinktree.Snapshot) (bool, string) {
 		q := auto.QuorumOf(t, s.Status().Silent)
 		return q.Settled || replaced(t), describeVoters(t, q)
 	})
@@ -94,7 +94,7 @@ func planVoters(ctx context.Context, s *control.Session, nodes, silent []string)
 	}
 	short, cancel := s.Within(ctx, electionPatience)
 	defer cancel()
-	err := s.Await(short, s.Where(), "the voters have a quorum", voterDirs(s), func(t *symlinktree.Snapshot) (bool, string) {
+	err := s.Await(short, s.Command+" on "+s.Node, "the voters have a quorum", voterDirs(s), func(t *symlinktree.Snapshot) (bool, string) {
 		return judge(t).Exists, ""
 	})
 	switch q, old := judge(s.Tree), schema.Voters.Read(s.Tree); {
