@@ -181,6 +181,32 @@ func TestRandomFaults(t *testing.T) {
 	}
 }
 
+// A lost change arrives after a later success, at a leader that has seen neither.
+func TestDelayedCall(t *testing.T) {
+	for _, restart := range []bool{false, true} {
+		inWorld(t, 1, 4, nil, func(w *world) {
+			o := newOracle()
+			read := func(number int) { o.check("d", number, w.swap("d", time.Minute), map[string]uint64{}, nil) }
+			read(1)
+			w.net.SetAll(faultnet.Link{Silent: true})
+			_, _ = w.try("d", tick, Entry{Key: "d", Value: []byte("2 0")})
+			if restart {
+				w.stop("d")
+			}
+			w.net.Heal()
+			w.start("d")
+			read(3)
+			w.stop(w.group.Nodes...)
+			w.start(w.group.Nodes...)
+			w.settle()
+			w.repeatCalls(w.quorum().Leader, 300)
+			if read(4); len(o.faults) > 0 {
+				w.Errorf("restart %v: %s", restart, o.faults[0])
+			}
+		})
+	}
+}
+
 // Nobody can detect that all voters were restored together, so the oracle must.
 func TestOracleFindsLostChanges(t *testing.T) {
 	o := newOracle()
@@ -218,7 +244,7 @@ func TestMutants(t *testing.T) {
 		"restored store": {File: dir + "members.go", Old: "d.Serials[v.id] > v.store.serial", New: "false"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			testutil.Detects(t, m, "-run=^Test(RandomFaults|Forgetful)", "-count=20", "-failfast")
+			testutil.Detects(t, m, "-run=^Test(RandomFaults|Forgetful|Delayed|LateCalls)", "-count=3", "-failfast")
 		})
 	}
 }

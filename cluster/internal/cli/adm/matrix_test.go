@@ -211,6 +211,7 @@ set-global-enabled-net-compressions COMPRESS_LZ4                   | R D D D D D
 set-global-disabled-log-digests CHKSUM_MD5                         | R D D D D D D D D D D D D D
 set-global-disabled-net-digests CHKSUM_MD5                         | R D D D D D D D D D D D D D
 get-global-enabled-log-compressions,get-global-enabled-net-compressions | n n n n n n n n n n n n n n
+get-voters                                                         | n n n n n n n n n n n n n n
 get-global-disabled-log-digests,get-global-disabled-net-digests    | n n n n n n n n n n n n n n
 set-disabled-digests r0 CHKSUM_MD5                                 | R R D D D D D D D D D D D D
 set-connect-pref-list r0 hosta                                     | R R D D D D D D D D D D D D
