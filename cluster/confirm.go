@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"mars/cluster/internal/admission/trust"
+	"mars/cluster/internal/auto"
 	"mars/cluster/internal/role/takeover"
 	"mars/cluster/internal/state/message"
 	"mars/device"
@@ -128,7 +129,9 @@ func (w *worker) unansweredFlush(s *symlinktree.Snapshot, c device.ConfirmStatus
 		cause = "there are too few"
 	}
 	advice := fmt.Sprintf("marsadm set-sync-mode %s async ends that", w.Res)
-	if !schema.Primary.Of(w.Res).Is(s, w.Node) {
+	if auto.Enabled(s, w.Res) {
+		advice = fmt.Sprintf("marsadm why %s tells how to end that", w.Res)
+	} else if !schema.Primary.Of(w.Res).Is(s, w.Node) {
 		advice += " once " + w.Node + " is designated again"
 	}
 	return fmt.Sprintf("FLUSH of %s on %s is not answered until %d of the other members have the log (%s); %s",

@@ -5,6 +5,7 @@ import (
 
 	"mars/cluster/internal/admission/admissionstatus"
 	"mars/cluster/internal/archive/archivestatus"
+	"mars/cluster/internal/auto/autostatus"
 	"mars/cluster/internal/past/paststatus"
 	"mars/cluster/internal/pool/poolstatus"
 	"mars/cluster/internal/remote/remotestatus"
@@ -19,7 +20,7 @@ import (
 // Conditions is the table of all conditions. docs/reference/CONDITIONS.md is generated from it.
 var Conditions, byName = joinTables(replicationConditions, rolestatus.Conditions, volumestatus.Conditions,
 	paststatus.Conditions, archivestatus.Conditions, verifystatus.Conditions, poolstatus.Conditions, admissionstatus.Conditions,
-	remotestatus.Conditions, replicastatus.Conditions)
+	remotestatus.Conditions, replicastatus.Conditions, autostatus.Conditions)
 
 func joinTables(tables ...[]condition.Row) ([]Condition, map[string]*condition.Row) {
 	rows := slices.Concat(tables...)
@@ -361,6 +362,7 @@ var coveredBy = map[string][]string{
 	"wrn-sync-stalled":        {"sync-", "source-", "volume-copy"},
 	message.KeyFetchStalled: {"fetch-", "primary-silent", "secret-differs", "not-connected", "log-missing",
 		"replay-damaged"},
-	"wrn-device-slow": {"device-hangs", "flush-waits"},
-	waitingMessage:    {"flush-waits"},
+	"wrn-device-slow":   {"device-hangs", "flush-waits", "fenced"},
+	waitingMessage:      {"flush-waits", "fenced"},
+	"wrn-sync-degraded": {"no-standby"},
 }

@@ -5,6 +5,7 @@ import (
 
 	"mars/cluster/internal/admission/trust"
 	"mars/cluster/internal/archive/archivestatus"
+	"mars/cluster/internal/auto/autostatus"
 	"mars/cluster/internal/past/paststatus"
 	"mars/cluster/internal/pool/poolstatus"
 	"mars/cluster/internal/remote/remotestatus"
@@ -26,6 +27,10 @@ type (
 	KeptStateReport      = rolestatus.KeptStateReport
 	ArchiveReport        = archivestatus.ArchiveReport
 	OpeningReport        = remotestatus.OpeningReport
+	AutoFailoverReport   = autostatus.FailoverReport
+	TakeoverReport       = autostatus.TakeoverReport
+	SavedWrites          = autostatus.SavedWrites
+	VotersReport         = autostatus.VotersReport
 	PoolReport           = poolstatus.PoolReport
 	CopiesReport         = poolstatus.CopiesReport
 	CopyReport           = poolstatus.CopyReport

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"mars/cluster/internal/archive/archivestatus"
+	"mars/cluster/internal/auto/autostatus"
 	"mars/cluster/internal/past/paststatus"
 	"mars/cluster/internal/pool/poolstatus"
 	"mars/cluster/internal/remote"
@@ -39,6 +40,7 @@ func newFinder(c *Context, r *Report) *finder {
 func (c *Context) Findings(r *Report) []Finding {
 	x := newFinder(c, r)
 	x.find()
+	autostatus.ReviseAdvice(x.Finder, r.AutoFailover)
 	return publicFindings(c.Res, x.Findings...)
 }
 
@@ -70,6 +72,7 @@ func (x *finder) find() {
 	x.device()
 	x.replicas()
 	x.syncMode()
+	autostatus.Find(x.Finder, r.AutoFailover)
 	volumestatus.OfferPartialCopy(x.Finder, x.c.designatedOrLast(), x.partialSuccessor)
 	x.historyUnknown() // after the silence of a member that could explain it
 	x.messages(r.Messages, x.isCovered)
@@ -87,6 +90,7 @@ func (x *finder) find() {
 	if len(x.Findings) == 0 {
 		x.noProblem()
 	}
+	autostatus.FindTakeovers(x.Finder, r.AutoFailover)
 	condition.Sort(x.Findings)
 }
 

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"mars/cluster/internal/admission/admissionstatus"
+	"mars/cluster/internal/auto/autostatus"
 	"mars/cluster/internal/past/paststatus"
 	"mars/cluster/internal/pool/poolstatus"
 	"mars/cluster/internal/replica/replicastatus"
@@ -24,6 +25,7 @@ func (c *Context) NodeFindings(n *NodeReport) []Finding {
 		x.inodes(n)
 		poolstatus.FindOnNode(x.Finder)
 		replicastatus.FindOnNode(x.Finder)
+		autostatus.FindVoters(x.Finder, n.Voters)
 	}
 	for _, h := range n.Hosts { // a wrong clock and an old secret concern all nodes
 		admissionstatus.FindOldSecret(x.Finder, h)

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"mars/cluster/internal/auto/autostatus"
 	"mars/cluster/internal/remote"
 	"mars/cluster/internal/state/condition"
 	"mars/cluster/internal/state/wording"
@@ -44,6 +45,7 @@ func (x *finder) split() bool {
 		x.addSplit("split-brain-empty", r, reachable, silent)
 	case x.r.Split.CreatedTwice:
 		x.addSplit("created-twice", r, reachable, silent)
+	case autostatus.FindRejoins(x.Finder, reachable):
 	case len(reachable) == 0:
 		x.silentSides(r)
 	default:
@@ -67,7 +69,7 @@ func (x *finder) reachable(member string) bool { return member == x.Node || !x.S
 func (x *finder) resolve(sides []side) resolution {
 	h := x.c.history()
 	keep, taker, most := 0, "", writes{}
-	for i := 1; i < len(sides) && !x.r.Split.CreatedTwice; i++ {
+	for i := 1; i < len(sides) && !x.r.Split.CreatedTwice && !autostatus.KeepsDesignated(x.Finder); i++ {
 		m := x.takerOn(sides[i])
 		if m == "" || !writesBeyond(h, sides[0].tip(), m).none() {
 			continue
@@ -146,7 +148,7 @@ func (x *finder) addSplit(name string, r resolution, reachable, silent []string)
 	}
 	hint := x.silenceHint(r, reachable, silent)
 	if name == "split-brain" {
-		hint += x.otherChoice(r)
+		hint += x.otherChoice(r) + autostatus.RejoinHint(x.Finder)
 	}
 	x.Add(name, link, "reason", x.r.Split.Reason, "sides", text, "keep", r.keep.String(), "lose", first.String(), "taker", r.taker,
 		"loses", x.discarded(r), "losers", hostList(losers), "hint", hint, "others", hostList(x.opponents()),

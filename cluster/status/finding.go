@@ -60,11 +60,11 @@ var (
 	daemonConditions = []string{"daemon-awaited", "daemon-never", "daemon-stopped", "daemon-silent", "tree-unwritable"}
 	// a node does not answer; the action brings it back
 	contactConditions = []string{"daemon-never", "daemon-stopped", "daemon-silent", "primary-silent", "primary-silent-partial",
-		"primary-silent-last", "primary-unheard", "old-primary-silent", "replica-silent", "replica-stopped", "replica-unheard"}
+		"primary-silent-last", "primary-unheard", "old-primary-silent", "replica-silent", "replica-stopped", "replica-unheard", "voter-missing"}
 	// effects of the silence of the node that they are about, if it is silent
 	absenceConditions = []string{"split-brain-silent", "opener-silent", "archive-behind"}
 	// too few members work
-	shortageConditions = []string{"copies-missing", "no-living-copy", "flush-waits", "flush-will-wait"}
+	shortageConditions = []string{"copies-missing", "no-living-copy", "flush-waits", "flush-will-wait", "no-standby"}
 )
 
 func (f *Finding) in(group []string) bool { return slices.Contains(group, f.Name) }

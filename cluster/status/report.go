@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"mars/cluster/internal/auto/autostatus"
 	"mars/cluster/internal/past/paststatus"
 	"mars/cluster/internal/pool"
 	"mars/cluster/internal/pool/poolstatus"
@@ -74,6 +75,8 @@ type Report struct {
 	Verify     *verifyreport.Report `json:"verify,omitempty"`     // missing before the first verify
 	Operations []OperationReport    `json:"operations,omitempty"` // that have begun and not ended
 	Copies     *CopiesReport        `json:"copies,omitempty"`     // missing if no number was asked for
+
+	AutoFailover *AutoFailoverReport `json:"auto_failover,omitempty"` // missing while it is off
 }
 
 // DiskReport describes the backing disk.
@@ -222,6 +225,7 @@ func (c *Context) Report(host string) *Report {
 		r.Log.LocalBytes, r.Log.FreeableSize = c.LogBytes(false), c.LogBytes(true)
 	}
 	r.addSplit(c)
+	r.AutoFailover = autostatus.Report(c.view(), r.Members)
 	r.KeptStates = rolestatus.KeptStates(c.view(), r.Members)
 	r.Snapshots, r.Rehearsals = c.Snapshots(r.Members...), paststatus.Rehearsals(c.view(), r.Members)
 	r.Timelines, r.Archives = c.Timelines(r.Members...), c.Archives(r.Members...)
@@ -389,6 +393,7 @@ type NodeReport struct {
 	Messages    []MessageReport `json:"messages"`
 	Broken      []BrokenReport  `json:"broken_links"`
 	Pools       []PoolReport    `json:"pools,omitempty"`
+	Voters      *VotersReport   `json:"voters,omitempty"`
 	SentBytes   int64           `json:"sent_bytes,omitempty"` // of logs and syncs since marsd started
 	LineBytes   int64           `json:"line_bytes,omitempty"` // the same after compression
 
@@ -408,6 +413,9 @@ func (c *Context) NodeReport() *NodeReport {
 				r.Messages = append(r.Messages, m) // a duplicate node concerns all nodes
 			}
 		}
+	}
+	if schema.Voters.Exists(c.Tree) {
+		r.Voters = autostatus.Voters(c.view())
 	}
 	sent := schema.Sent.Of(c.Host).Get(c.Tree)
 	r.SentBytes, r.LineBytes = sent.Content, sent.Line

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"mars/cluster/internal/admission/trust"
+	"mars/cluster/internal/auto/autostatus"
 	"mars/cluster/internal/pool/poolstatus"
 	"mars/cluster/internal/remote/remotestatus"
 	"mars/cluster/internal/state/buildtag"
@@ -22,6 +23,7 @@ type Summary struct {
 	Problems  []Problem         `json:"problems"`
 	Nodes     []NodeSummary     `json:"nodes"`
 	Pools     []PoolReport      `json:"pools,omitempty"`
+	Voters    *VotersReport     `json:"voters,omitempty"`
 	Resources []ResourceSummary `json:"resources"`
 	Notes     []string          `json:"notes,omitempty"` // about the rights of nodes; they are no problems
 
@@ -83,6 +85,8 @@ type ResourceSummary struct {
 	Verify     *verifyreport.Report `json:"verify,omitempty"`     // missing before the first verify
 	Operations []OperationReport    `json:"operations,omitempty"` // that have begun and not ended
 	Copies     *CopiesReport        `json:"copies,omitempty"`     // missing if no number was asked for
+
+	AutoFailover *AutoFailoverReport `json:"auto_failover,omitempty"` // missing while it is off
 }
 
 // Severity returns the severity of the worst problem of the resource.
@@ -175,7 +179,7 @@ func (c *Context) Summary(resources []string) *Summary {
 		list := slices.DeleteFunc(Problems(Causes(one.Findings(r))), func(f Finding) bool { return f.AboutDaemon() })
 		sum := ResourceSummary{Resource: res, SizeBytes: r.SizeBytes, Primary: r.DesignatedPrimary,
 			Members: one.MemberSummaries(r), Split: []string{}}
-		sum.KeptStates = r.KeptStates
+		sum.KeptStates, sum.AutoFailover = r.KeptStates, r.AutoFailover
 		sum.Snapshots, sum.Rehearsals, sum.Timelines, sum.Verify = r.Snapshots, r.Rehearsals, r.Timelines, r.Verify
 		sum.Archives, sum.Openings = r.Archives, r.Openings
 		sum.Volumes, sum.Operations, sum.Copies = one.volumesOf(sum.Members), r.Operations, r.Copies
@@ -194,6 +198,7 @@ func (c *Context) Summary(resources []string) *Summary {
 		s.Resources, found = append(s.Resources, sum), append(found, list...)
 	}
 	s.addKeepers(c)
+	s.Voters = autostatus.Voters(c.view())
 	own := s.addNodes(c, found)
 	found = append(own, Besides(own, found)...)
 	s.Problems = group(found, len(Resources(c.Tree)))
@@ -204,12 +209,12 @@ func (c *Context) Summary(resources []string) *Summary {
 }
 
 // Causes removes findings that only say that a replica is behind, if there are other problems. Those of verify, of archives,
-// of openings and of the number of copies do not explain a lag.
+// of openings, of automatic failover and of the number of copies do not explain a lag.
 func Causes(list []Finding) []Finding {
 	told := slices.DeleteFunc(slices.Clone(list), func(f Finding) bool { return f.in(lagConditions) })
 	if slices.ContainsFunc(Problems(told), func(f Finding) bool {
 		return !verifystatus.Finds(f.Name) && !aboutArchive(f) && !f.in(poolstatus.CopyConditions) &&
-			!remotestatus.Finds(f.Name)
+			!remotestatus.Finds(f.Name) && !autostatus.Finds(f.Name)
 	}) {
 		return told
 	}
@@ -261,9 +266,11 @@ func (s *Summary) addNodes(c *Context, found []Finding) []Finding {
 			out = append(out, Problems(node.NodeFindings(r))...)
 		}
 		if f := node.DaemonFinding(); f != nil && f.Severity > Info && !told {
-			f.outage = node.outageOf(*f)
 			out = append(out, *f)
 		}
+	}
+	for i, f := range out {
+		out[i].outage = c.about("", f.Host).outageOf(f)
 	}
 	return out
 }

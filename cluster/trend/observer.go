@@ -60,16 +60,20 @@ type observer struct {
 	pending        map[problem]time.Time // unconfirmed conditions, with the time at which they were first seen
 	primary        map[string]string     // primary by resource
 	withoutPrimary map[string]time.Time  // resources without a primary, with the time since when
+	failedOver     map[string]int64      // Unix time of the last recorded takeover, by resource
 	last           map[Series]Sample
 }
 
 // newObserver continues from the recorded state.
 func newObserver(t *Trend) *observer {
 	o := &observer{open: openProblems(t.events), pending: make(map[problem]time.Time), primary: make(map[string]string),
-		withoutPrimary: make(map[string]time.Time), last: make(map[Series]Sample)}
+		withoutPrimary: make(map[string]time.Time), failedOver: make(map[string]int64), last: make(map[Series]Sample)}
 	for _, e := range t.events {
-		if e.Kind == RoleChanged {
+		switch e.Kind {
+		case RoleChanged:
 			o.primary[e.Resource] = e.Host
+		case FailedOver:
+			o.failedOver[e.Resource] = e.Time.Unix()
 		}
 	}
 	for s, c := range t.series {
@@ -88,7 +92,7 @@ func (o *observer) observe(
 	r *status.Report, members []status.MemberSummary, findings []status.Finding, now time.Time,
 ) (map[Series]Sample, []Event) {
 	current := samples(members, r.Resource, now)
-	events := o.role(r, now)
+	events := append(o.takeovers(r), o.role(r, now)...)
 	for s, c := range current {
 		if !c.Known {
 			continue
@@ -105,6 +109,20 @@ func (o *observer) observe(
 		o.last[s] = c
 	}
 	return current, append(events, o.problems(r.Resource, findings, now)...)
+}
+
+// takeovers returns the automatic takeovers that are not recorded yet, also those during which this node was down.
+func (o *observer) takeovers(r *status.Report) (events []Event) {
+	if r.AutoFailover == nil {
+		return nil
+	}
+	for _, t := range r.AutoFailover.Takeovers {
+		if t.Time.Unix() > o.failedOver[r.Resource] {
+			o.failedOver[r.Resource] = t.Time.Unix()
+			events = append(events, Event{Time: t.Time, Resource: r.Resource, Host: t.To, Kind: FailedOver, Text: t.Event()})
+		}
+	}
+	return events
 }
 
 func (o *observer) role(r *status.Report, now time.Time) []Event {

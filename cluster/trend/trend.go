@@ -48,6 +48,7 @@ type Kind string
 // The kinds of events. ProblemFound and ProblemGone stand for all conditions that have no kind of their own.
 const (
 	RoleChanged    Kind = "role-changed"
+	FailedOver     Kind = "failed-over"
 	FellBehind     Kind = "fell-behind"
 	CaughtUp       Kind = "caught-up"
 	PeerLost       Kind = "peer-lost"

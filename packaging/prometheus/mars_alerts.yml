@@ -54,6 +54,15 @@ groups:
             {{ .Labels.replica }} {{ humanizeDuration .Value }} ago.{{ else }} none.{{ end }}
             On {{ $labels.node }}: marsadm why {{ $labels.resource }}
 
+      # A takeover can be over before a condition has lasted long enough for an alert.
+      - alert: MarsFailedOver
+        expr: (mars_takeover_age_seconds < 3600) * on (job, instance) group_left (node) max by (job, instance, node) (mars_node_info)
+        labels:
+          severity: warning
+        annotations:
+          summary: '{{ $labels.resource }} has failed over; cause: {{ $labels.cause }}'
+          description: 'On {{ $labels.node }}, marsadm why {{ $labels.resource }} names the loss and the saved writes.'
+
       - alert: MarsDown # names the newest node of the instance, which may have been renamed
         expr: (up == 0) * on (job, instance) group_left (node) (0 * topk by (job, instance) (1, max by (job, instance, node) (max_over_time(timestamp(mars_node_info)[2d:1m]))) + 1)
         for: 2m

@@ -190,6 +190,7 @@ func (c *collector) Collect(to chan<- prometheus.Metric) {
 	o.put(nodeInfo, 1, n.Host, build.Version())
 	o.conditions("", c.Findings)
 	o.pools(n.Pools)
+	o.voters(n.Voters)
 	for _, f := range c.Unserved {
 		o.put(condition, float64(f.Severity), f.Resource, f.Name)
 	}
@@ -216,6 +217,7 @@ func (c *collector) Collect(to chan<- prometheus.Metric) {
 		if r.Kind == "member" {
 			o.resource(r.Report)
 			o.copies(r.Report)
+			o.autoFailover(r.Resource, r.AutoFailover)
 			o.volumes(r.Report)
 			o.snapshots(r.Report)
 			o.timeline(r.Report)

@@ -104,14 +104,17 @@ func TestMetrics(t *testing.T) {
 		return list
 	}
 	o := &status.Overview{
-		Node:     &status.NodeReport{Host: "hosta", Emergency: 1, RestSpace: bytes(3 << 30), TotalSpace: bytes(9 << 30), UsedInodes: bytes(12)},
+		Node: &status.NodeReport{Host: "hosta", Emergency: 1, RestSpace: bytes(3 << 30), TotalSpace: bytes(9 << 30), UsedInodes: bytes(12),
+			Voters: &status.VotersReport{Quorum: true, Missing: []string{"hostc"}}},
 		Findings: find("emergency-level"),
 		Peers:    []status.PeerOverview{{Host: "hostb", Alive: true, NewsAge: number(0.5)}, {Host: "odd\"\n\xff{}"}},
 		Resources: []status.ResourceOverview{
 			{Report: &status.Report{Resource: "r0", Kind: "member", SizeBytes: 1 << 30, Role: "Primary", DiskState: "UpToDate", ReplicationState: "Replicating", Consistent: true,
 				Device: status.DeviceReport{Present: true, OpenCount: 1, InFlight: 2}, Log: status.LogReport{LocalBytes: 4096, FreeableSize: 512},
-				Archives:   []status.ArchiveReport{{Host: "hosta", NewestAge: new(7200.0)}, {Host: "hostb", Keep: 86400, NewestAge: new(4.0), OldestAge: new(90000.0)}},
-				Timelines:  []status.TimelineReport{{Host: "hosta", Keep: 86400, OldestAge: new(90000.0), ExactAge: new(3600.0), Growing: true, UsedBytes: 1 << 30}, {Host: "hostb", Keep: 60}},
+				Archives:  []status.ArchiveReport{{Host: "hosta", NewestAge: new(7200.0)}, {Host: "hostb", Keep: 86400, NewestAge: new(4.0), OldestAge: new(90000.0)}},
+				Timelines: []status.TimelineReport{{Host: "hosta", Keep: 86400, OldestAge: new(90000.0), ExactAge: new(3600.0), Growing: true, UsedBytes: 1 << 30}, {Host: "hostb", Keep: 60}},
+				AutoFailover: &status.AutoFailoverReport{Standbys: []string{"hostb"},
+					Takeovers: []status.TakeoverReport{{Age: 60, Cause: "silent", Saved: []status.SavedWrites{{Host: "hostb", Bytes: 4096}}}}},
 				KeptStates: []status.KeptStateReport{{Host: "hostb", State: "kept", Age: 600, UsedBytes: 1 << 20}},
 				Host:       "hosta", Rehearsals: []status.RehearsalReport{{Host: "hostb", Passed: true, Age: 90000, Duration: 14}},
 				Snapshots: []status.SnapshotReport{{Host: "hosta", EndCause: "space"}, {Host: "hosta", Age: 70, UsedBytes: 4096}, {Host: "hosta", Age: 10, UsedBytes: 8192}, {Host: "hostb", Age: 5, UsedBytes: 1}},

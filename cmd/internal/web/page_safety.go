@@ -111,3 +111,36 @@ func lastCopyTable(sum *status.Summary) *table {
 	}
 	return t
 }
+
+// failoverTable tells whether each resource with automatic failover would fail over now.
+func failoverTable(sum *status.Summary) *table {
+	t := newTable("Automatic failover", "Resource", "If the primary fails now", "Last takeover")
+	for _, r := range sum.Resources {
+		if a := r.AutoFailover; a != nil {
+			m := warning
+			if a.Ready {
+				m = fine
+			}
+			last := strings.Join(lists.Map(a.Notable(), status.TakeoverReport.String), ". ")
+			t.add(rowOf(r.Resource, m), plain(a.String()), plain(cmp.Or(last, "none within a day")))
+		}
+	}
+	return t
+}
+
+func voterTable(v *status.VotersReport) *table {
+	t := newTable("Voters", "Node", "State")
+	if v == nil {
+		return t
+	}
+	for _, node := range v.Nodes {
+		m, state := fine, "votes"
+		if slices.Contains(v.Missing, node) {
+			m, state = warning, "missing"
+		} else if !v.Quorum {
+			m, state = critical, "has no quorum"
+		}
+		t.add(row{Name: node, Mark: m}, plain(state))
+	}
+	return t
+}

@@ -426,6 +426,20 @@ func TestPageOpenings(t *testing.T) {
 	}
 }
 
+func TestPageAutoFailover(t *testing.T) {
+	r := resource("r0", member("hosta", isPrimary))
+	r.AutoFailover = &status.AutoFailoverReport{Ready: true, Standbys: []string{"hostb"}, After: 5,
+		Takeovers: []status.TakeoverReport{{From: "hostb", To: "hosta", Cause: "log"}}}
+	sum := clusterOf(r)
+	sum.Voters = &status.VotersReport{Nodes: []string{"hosta", "hostc"}, Missing: []string{"hostc"}, Quorum: true}
+	got := words(pageOf(t, sum).get("/").Body.String())
+	for _, want := range []string{"would fail over to hostb after 5 s", "from hostb, whose log had failed", "hosta votes", "hostc missing"} {
+		if !strings.Contains(got, want) {
+			t.Errorf("the page lacks %q: %s", want, got)
+		}
+	}
+}
+
 // The timeline shows gaps and marks, and offers only moments that can be opened.
 func TestPastOnPage(t *testing.T) {
 	begin := time.Date(2026, 12, 24, 10, 0, 0, 0, time.UTC)

@@ -121,12 +121,12 @@ func newView(node, resource string, sum *status.Summary, t *trend.Trend, now tim
 	}
 	sum = withoutFormerMembers(sum, node)
 	v.Resources, v.Verdict = resourceTable(sum, m), verdict(sum.Resources)
-	shared := []*table{backupTable(sum, m), deviceTable(sum), snapshotTable(sum), rehearsalTable(sum)}
+	shared := []*table{voterTable(sum.Voters), backupTable(sum, m), deviceTable(sum), snapshotTable(sum), rehearsalTable(sum)}
 	if resource == "" {
-		v.Upper = []*table{lastCopyTable(sum), operationTable(sum)}
+		v.Upper = []*table{lastCopyTable(sum), failoverTable(sum), operationTable(sum)}
 		v.Lower = append([]*table{poolTable(sum)}, shared...)
 	} else if v.known() {
-		v.Upper = []*table{factTable(sum.Resources[0].Safety), operationTable(sum)}
+		v.Upper = []*table{factTable(sum.Resources[0].Safety), failoverTable(sum), operationTable(sum)}
 		v.Lower = append(shared, keptTable(sum, sum.Resources[0]))
 		v.Volumes = newVolumeRows(sum.Resources[0].Volumes)
 		v.Verified = newVerified(sum.Resources[0].Verify)
@@ -151,7 +151,7 @@ func withoutFormerMembers(sum *status.Summary, node string) *status.Summary {
 			r.Snapshots = lists.Filter(r.Snapshots, func(s status.SnapshotReport) bool { return s.Host == node })
 			r.Timelines = lists.Filter(r.Timelines, func(t status.TimelineReport) bool { return t.Host == node })
 			r.Volumes = lists.Filter(r.Volumes, func(v status.VolumeReport) bool { return v.Host == node })
-			r.Operations, r.Openings = nil, nil
+			r.Operations, r.Openings, r.AutoFailover = nil, nil, nil
 		}
 	}
 	return &out
@@ -406,6 +406,7 @@ var eventMarks = map[trend.Kind]mark{
 	trend.RoleChanged: busy, trend.SyncBegun: busy, trend.SyncEnded: fine, trend.CaughtUp: fine,
 	trend.PeerReturned: fine, trend.EmergencyEnded: fine, trend.ProblemGone: fine,
 	trend.FellBehind: warning, trend.PeerLost: warning, trend.ProblemFound: warning, trend.EmergencyBegun: critical,
+	trend.FailedOver: warning,
 }
 
 // volumeRow is a volume of the only resource on one member.

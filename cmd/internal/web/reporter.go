@@ -73,7 +73,11 @@ func (r *Reporter) forget(c *status.Context, changed []symlinktree.Entry, all bo
 	}
 	r.alive = alive
 	for _, e := range changed {
-		delete(r.quiet, string(schema.Find(e.Path).Res))
+		at := schema.Find(e.Path)
+		delete(r.quiet, string(at.Res))
+		if at.Row == schema.Voter.Row || at.Row == schema.Voters.Row { // they decide whether a resource would fail over
+			clear(r.quiet)
+		}
 	}
 	for res, q := range r.quiet {
 		if left := q.until.Sub(c.Real); left <= 0 || left > quietAge { // the clock can have been set

@@ -4,8 +4,10 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strings"
 
 	"mars/cluster/status"
+	"mars/internal/sys/lists"
 )
 
 var factColours = map[string]string{status.FactRisk: yellow, status.FactUnknown: yellow}
@@ -103,3 +105,30 @@ func (r *safetyRow) addLoss(s status.Safety) {
 
 // exceeds reports whether both numbers are known, and a is the larger one.
 func exceeds[T cmp.Ordered](a, b *T) bool { return a != nil && b != nil && *a > *b }
+
+// autoFailover writes the voters, and whether each resource would fail over now. Equal answers share a line.
+func (p *page) autoFailover(sum *status.Summary) {
+	var lines, answers, takeovers []string
+	if sum.Voters != nil {
+		lines = append(lines, "voters: "+sum.Voters.String())
+	}
+	resources := make(map[string][]string)
+	for _, r := range sum.Resources {
+		if r.AutoFailover == nil {
+			continue
+		}
+		answer := r.AutoFailover.String()
+		if resources[answer] = append(resources[answer], r.Resource); len(resources[answer]) == 1 {
+			answers = append(answers, answer)
+		}
+		for _, t := range r.AutoFailover.Notable() {
+			takeovers = append(takeovers, r.Resource+": "+t.String())
+		}
+	}
+	for _, answer := range answers {
+		lines = append(lines, p.problemText(status.Problem{Resources: resources[answer], Text: answer}))
+	}
+	p.resourceLines(lists.Map(append(lines, takeovers...), func(line string) string {
+		return strings.TrimSuffix(wrapAt("", printable(line), "  ", p.columns()), "\n")
+	}))
+}

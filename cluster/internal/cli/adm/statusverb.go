@@ -145,6 +145,7 @@ func (p *page) render(sum *status.Summary) string {
 	}
 	p.safety(sum.Resources)
 	p.resources(sum.Resources)
+	p.autoFailover(sum)
 	p.openings(sum.Resources)
 	p.operations(sum.Resources)
 	p.protection(sum.Resources)

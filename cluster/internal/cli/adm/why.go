@@ -80,6 +80,8 @@ type whyDocument struct {
 	DiskState        string   `json:"disk_state"`
 	ReplicationState string   `json:"replication_state"`
 	Reasons          []reason `json:"reasons"`
+
+	AutoFailover *status.AutoFailoverReport `json:"auto_failover,omitempty"`
 }
 
 func whyVerb(_ context.Context, j *job) error {
@@ -88,7 +90,7 @@ func whyVerb(_ context.Context, j *job) error {
 	r := c.Report(j.Host)
 	if j.opt.json {
 		list := reasons(c, findingsByNode(causes(c, r)))
-		return j.printJSON(j.out.write, whyDocument{j.jsonHead(), r.Resource, r.Host, r.Role, r.DiskState, r.ReplicationState, list})
+		return j.printJSON(j.out.write, whyDocument{j.jsonHead(), r.Resource, r.Host, r.Role, r.DiskState, r.ReplicationState, list, r.AutoFailover})
 	}
 	j.print("%s", whyText(r, reasons(c, causes(c, r))))
 	return nil
@@ -98,6 +100,9 @@ func whyVerb(_ context.Context, j *job) error {
 func whyText(r *status.Report, list []reason) string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "%s on %s is %s: disk %s, replication %s\n", r.Resource, r.Host, r.Role, r.DiskState, r.ReplicationState)
+	if r.AutoFailover != nil {
+		fmt.Fprintf(&b, "it %s\n", printable(r.AutoFailover.String()))
+	}
 	for _, o := range r.Openings {
 		fmt.Fprintf(&b, "the device is %s\n", printable(o.String()))
 	}

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"mars/cluster/internal/admin/control"
-	"mars/cluster/internal/auto/rejoinrules"
+	"mars/cluster/internal/auto/rejoin"
 	"mars/cluster/internal/pool/poolrules"
 	"mars/cluster/internal/replica/replicaops"
 	"mars/cluster/internal/replica/replicarules"
@@ -39,7 +39,7 @@ func (x *resyncer) rejoinStep(c *status.Context) step {
 	if schema.Resyncing.Of(x.res, x.node).Get(c.Tree) {
 		return nil
 	}
-	fork, due := rejoinrules.Due(c.Tree, x.res, x.node)
+	fork, due := rejoin.Due(c.Tree, x.res, x.node)
 	if x.forked = due; !due {
 		x.retry = retry{}
 		if state := schema.Rejoin.Of(x.res, x.node).Get(c.Tree); state.Problem != "" {
@@ -72,7 +72,7 @@ func (x *resyncer) rejoin(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if _, due := rejoinrules.Due(s.Tree, x.res, x.node); !due || replicarules.HeldBack(s.Tree, x.res, x.node) {
+	if _, due := rejoin.Due(s.Tree, x.res, x.node); !due || replicarules.HeldBack(s.Tree, x.res, x.node) {
 		return nil // while it has waited for its turn
 	}
 	x.Log.Warn("rejoining after a takeover", logkey.Resource, string(x.res))
@@ -83,7 +83,7 @@ func (x *resyncer) rejoin(ctx context.Context) error {
 // saveLost saves the lost writes of the closed replica, and publishes where they are.
 func (x *resyncer) saveLost(ctx context.Context, s *control.Session) error {
 	t := s.Tree.Snapshot()
-	fork, due := rejoinrules.Due(t, x.res, x.node)
+	fork, due := rejoin.Due(t, x.res, x.node)
 	if !due {
 		return errors.New("the role or the history has changed meanwhile")
 	}
@@ -119,7 +119,7 @@ func (x *resyncer) saveLost(ctx context.Context, s *control.Session) error {
 	return x.Tree.SetDurable(schema.Rejoin.Of(x.res, x.node).To(state))
 }
 
-func (x *resyncer) publishProblem(fork rejoinrules.Fork, problem error) {
+func (x *resyncer) publishProblem(fork rejoin.Fork, problem error) {
 	state := schema.Rejoin.Of(x.res, x.node).Get(x.Tree)
 	if state.Term != fork.Term || len(state.Files) == 0 {
 		state = schema.RejoinState{Term: fork.Term}

@@ -1,6 +1,7 @@
 package roleops
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"time"
@@ -12,6 +13,7 @@ import (
 	"mars/cluster/internal/role/rolerules"
 	"mars/cluster/status"
 	"mars/internal/format/schema"
+	"mars/internal/sys/lists"
 	"mars/symlinktree"
 )
 
@@ -47,7 +49,7 @@ func (c *claim) await(ctx context.Context, s *control.Session) (record schema.Ro
 		case record.HeldBy(s.Host) && record.Claim >= c.stamp, !auto.Applies(t, s.Res, members):
 			return true, "", nil
 		case waited > auto.ClaimLife:
-			err = refusal.New(fmt.Sprintf("marsadm why %s; then repeat the command", s.Res),
+			err = refusal.New(fmt.Sprintf("marsadm why %s; then repeat the command, with --force if its replay cannot continue", s.Res),
 				"%s has not got the role record in time; it first has to replay all that it has confirmed", s.Host)
 		case waited > status.FreshAge: // an earlier failure can be outdated
 			err = rolerules.CheckQuorum(t, s.Res, s.Host)
@@ -72,4 +74,20 @@ func (c *claim) withdraw(s *control.Session) {
 	if err := s.Undoing().Quietly().Apply([]change.Op{change.Delete(link.Path)}); err != nil {
 		s.Warn("%s cannot be deleted, and counts for up to a minute: %v", link.Path, err)
 	}
+}
+
+// awaitVoters refuses a handover if the voters lack a quorum for longer than an election takes.
+func awaitVoters(ctx context.Context, s *control.Session) error {
+	refused := rolerules.CheckVoters(s.Tree, s.Res, s.Host)
+	if refused == nil || s.Force { // a claim asks the voters themselves
+		return nil
+	}
+	began := s.Env.Clock()
+	dirs := lists.Map(schema.Voters.Get(s.Tree).Nodes, func(node string) string { return schema.HostStatusDir.Of(node).Path })
+	err := s.Await(ctx, s.Where(), "the voters have a quorum", append(dirs, schema.StatusDir.Of(s.Res, s.Host).Path),
+		func(t *symlinktree.Snapshot) (bool, string) {
+			refused = rolerules.CheckVoters(t, s.Res, s.Host)
+			return refused == nil || s.Env.Clock().Sub(began) > status.FreshAge, ""
+		})
+	return cmp.Or(err, refused)
 }

@@ -60,7 +60,7 @@ func takeRole(ctx context.Context, s *control.Session, ignoreSync, failover bool
 	if status.LostPrimary(s.Tree, s.Res) == old && old != "" && !s.Force {
 		return replaceLostPrimary(ctx, s, old)
 	}
-	if err := rolerules.CheckRecord(s.Tree, s.Res, s.Host, dead); err != nil && !s.Force {
+	if err := cmp.Or(awaitVoters(ctx, s), rolerules.CheckSilentHolder(s.Tree, s.Res, s.Host, dead)); err != nil {
 		return err
 	}
 	if err := rolerules.CheckReachable(s.Tree, s.Res, old, dead); err != nil {

@@ -3,11 +3,14 @@ package rolerules
 import (
 	"fmt"
 	"slices"
+	"time"
 
 	"mars/cluster/internal/admin/refusal"
 	"mars/cluster/internal/auto"
 	"mars/cluster/status"
+	"mars/internal/format/position"
 	"mars/internal/format/schema"
+	"mars/logfile"
 	"mars/symlinktree"
 )
 
@@ -44,18 +47,45 @@ func CheckStandby(t status.Tree, r symlinktree.Resource, host string) error {
 // CheckQuorum refuses a host that cannot reach the voters.
 func CheckQuorum(t status.Tree, r symlinktree.Resource, host string) error {
 	if auto.Applies(t, r, status.Members(t, string(r))) && schema.FailoverState.Of(r, host).Get(t).NoQuorum {
-		return refusal.New(auto.QuorumHint, "a change of the role needs the voters, and they do not answer %s", host)
+		return noQuorum(host)
 	}
 	return nil
 }
 
-// CheckRecord refuses a handover for which host would not get the role record.
-func CheckRecord(t status.Tree, r symlinktree.Resource, host string, silent []string) error {
-	if roleRecord(t, r).HeldBy(host) {
+// CheckVoters refuses a handover without a quorum, because that would leave no primary. marsd asks the voters only when it
+// needs them, so their links count, too.
+func CheckVoters(t status.Tree, r symlinktree.Resource, host string) error {
+	if !auto.Applies(t, r, status.Members(t, string(r))) || roleRecord(t, r).HeldBy(host) {
 		return nil
 	}
-	if err := CheckQuorum(t, r, host); err != nil || silentHolder(t, r, silent) == "" {
-		return err
+	silent := func(node string) bool {
+		return schema.Alive.Of(node).Is(t, false) || time.Duration(schema.Time.Of(host).Get(t)-schema.Time.Of(node).Get(t)) > 2*status.FreshAge
+	}
+	if own := auto.VoterOf(t, host); own.Votes && own.Leader == "" || !auto.QuorumOf(t, silent).Exists {
+		return noQuorum(host)
+	}
+	return CheckQuorum(t, r, host)
+}
+
+func noQuorum(host string) error {
+	return refusal.New(auto.QuorumHint, "a change of the role needs the voters, and they do not answer %s", host)
+}
+
+// CheckSilentHolder refuses a handover from a silent holder, unless host is its standby.
+func CheckSilentHolder(t status.Tree, r symlinktree.Resource, host string, silent []string) error {
+	if silentHolder(t, r, silent) == "" {
+		return nil
+	}
+	return CheckStandby(t, r, host)
+}
+
+// checkClaim refuses a takeover that ends at end, if its claim needs force.
+func checkClaim(t status.Tree, r symlinktree.Resource, host string, end logfile.Position) error {
+	record := roleRecord(t, r)
+	released, err := logfile.ParsePosition(record.End)
+	if err == nil && record.Phase == schema.RoleReleased && record.Holder != host && position.Passed(released, end) {
+		return refusal.WouldLoseData.New(fmt.Sprintf("bring %s back, or accept the loss: marsadm failover --force %s", record.Holder, r),
+			"%s has released the role at %s, but the reachable logs end at %s", record.Holder, released, end)
 	}
 	return CheckStandby(t, r, host)
 }

@@ -67,6 +67,7 @@ type Failover struct {
 	// neverHeard is set if the tree has no heartbeat of the old primary, so that the age of its links is unknown.
 	neverHeard bool
 	standbyOf  schema.RoleRecord // the record whose limits bound the loss; zero if the host is no standby
+	forced     bool              // the claim also succeeds if standbyOf is outdated
 	backupHint string            // see backupHint
 	openings   []string          // see describeOpenings
 }
@@ -109,7 +110,7 @@ func PlanFailover(c *status.Context, in FailoverInput) (Failover, error) {
 	if err := checkTakeover(afterSyncEnd(t, r, host, in.Silent), r, host); err != nil {
 		return f, err
 	}
-	if err := CheckStandby(t, r, host); err != nil && !in.Force {
+	if err := checkClaim(t, r, host, reach.End); err != nil && !in.Force {
 		return f, err
 	}
 	if delay, goal := schema.ReplayDelay.Of(r, host).Get(t), replayGoal(t, r, host, reach.Writer, reach.End); delay != 0 && goal != "" {
@@ -117,7 +118,7 @@ func PlanFailover(c *status.Context, in FailoverInput) (Failover, error) {
 			"%s has to replay past %s first, but replays only what is %d s old", host, goal, delay)
 	}
 	f.Method, f.Reach, f.FetchFirst, f.LostTime = Takeover, reach, written, LostTime(c, reach)
-	f.Lacks = growth.Lacks(t, r, host)
+	f.Lacks, f.forced = growth.Lacks(t, r, host), in.Force
 	f.describeUnknown(c, in.Silent)
 	f.describeOpenings(c)
 	if err := cmp.Or(checkLack(t, r, host, f, in), checkLeastLoss(t, r, host, f, in)); err != nil {

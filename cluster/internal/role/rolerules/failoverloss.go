@@ -234,5 +234,8 @@ func (f Failover) Statement() []string {
 	} else if f.SyncMode {
 		lines = append(lines, "mode sync: writes that a FLUSH has confirmed can be lost, because a member that confirms is missing")
 	}
+	if f.forced && f.standbyOf.Active() {
+		lines = append(lines, "that holds only if the voters still list this node as a standby; without --force they check that first")
+	}
 	return append(lines, f.openings...)
 }

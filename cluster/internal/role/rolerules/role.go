@@ -2,6 +2,7 @@
 package rolerules
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 
@@ -35,7 +36,7 @@ func CheckPrimary(t status.Tree, in PrimaryInput) error {
 	if err := checkNextPrimary(t, in); err != nil || !in.Live {
 		return err
 	}
-	return checkOpenDevices(t, in.Res, in.Host)
+	return cmp.Or(CheckVoters(t, in.Res, in.Host), checkOpenDevices(t, in.Res, in.Host))
 }
 
 // AllowsHandover reports whether a handover may run beside an operation. CheckPrimary judges the syncs, and the next

@@ -1,14 +1,12 @@
-// Package rejoinrules decides when marsd discards the writes that an automatic takeover has lost.
-package rejoinrules
+// Package rejoin decides when marsd discards the writes that an automatic takeover has lost.
+package rejoin
 
 import (
 	"slices"
 
 	"mars/cluster/history"
-	"mars/cluster/internal/admin/rules"
 	"mars/cluster/internal/admission/trust"
 	"mars/cluster/internal/auto"
-	"mars/cluster/status"
 	"mars/internal/format/position"
 	"mars/internal/format/schema"
 	"mars/logfile"
@@ -23,11 +21,12 @@ type Fork struct {
 }
 
 // Due returns the fork that a member has to leave. It is false for each other split brain, and until the holder serves.
-func Due(t status.Tree, r symlinktree.Resource, node string) (Fork, bool) {
+func Due(t trust.Tree, r symlinktree.Resource, node string) (Fork, bool) {
 	full := slices.DeleteFunc(symlinktree.Members(t, r), func(m string) bool { return trust.IsBackup(t, m) })
 	record := auto.Record(t, r, full)
 	holder := record.Holder
-	if len(record.Takeovers) == 0 || holder == node || !record.HeldBy(holder) || !rules.Serves(t, r, holder) ||
+	serves := schema.IsPrimary.Of(r, holder).Get(t) && schema.Primary.Of(r).Is(t, holder)
+	if len(record.Takeovers) == 0 || holder == node || !record.HeldBy(holder) || !serves ||
 		schema.IsPrimary.Of(r, node).Get(t) || schema.SyncStatus.Of(r, node).Get(t) == 0 {
 		return Fork{}, false
 	}

@@ -1,0 +1,35 @@
+package web
+
+import "mars/cluster/status"
+
+// The metrics of automatic failover. They are missing without voters, and for a resource without that option.
+var (
+	votersQuorum     = gauge("voters_quorum", "Whether this node sees a majority of the voters with a leader.")
+	votersMissing    = gauge("voters_missing", "Voters that are silent, or cannot vote.")
+	failoverReady    = gauge("failover_ready", "Whether a standby would take over if the primary failed now.", "resource")
+	failoverStandbys = gauge("failover_standbys", "Members that may take over.", "resource")
+	takeoverAge      = gauge("takeover_age_seconds", "Time since the last automatic takeover.", "resource", "cause")
+	takeoverSaved    = gauge("takeover_saved_bytes", "Log that this takeover has lost, and that a member has saved.", "resource", "replica")
+)
+
+func (o out) voters(v *status.VotersReport) {
+	if v != nil {
+		o.putBool(votersQuorum, v.Quorum)
+		o.put(votersMissing, float64(len(v.Missing)))
+	}
+}
+
+func (o out) autoFailover(res string, r *status.AutoFailoverReport) {
+	if r == nil {
+		return
+	}
+	o.putBool(failoverReady, r.Ready, res)
+	o.put(failoverStandbys, float64(len(r.Standbys)), res)
+	if n := len(r.Takeovers); n > 0 {
+		last := r.Takeovers[n-1]
+		o.put(takeoverAge, last.Age, res, last.Cause)
+		for _, s := range last.Saved {
+			o.put(takeoverSaved, float64(s.Bytes), res, s.Host)
+		}
+	}
+}
