@@ -27,6 +27,16 @@ func Standbys(t schema.Getter, r symlinktree.Resource, record schema.RoleRecord)
 	return lists.Filter(Names(record.Standbys), func(m string) bool { return WhyNoStandby(t, r, record, m) == "" })
 }
 
+// StandbyHint advises to turn to an enrolled member that cannot take over at present; "" if the record has none.
+func StandbyHint(t schema.Getter, r symlinktree.Resource, record schema.RoleRecord) string {
+	if len(record.Standbys) == 0 {
+		return ""
+	}
+	node := record.Standbys[0].Node
+	return fmt.Sprintf("the primary has waited for %s, so a takeover there loses least: see marsadm why %s on it (%s)",
+		node, r, cmp.Or(WhyNoStandby(t, r, record, node), "it does not answer"))
+}
+
 // Enabled reports whether the settings ask for a role record.
 func Enabled(t schema.Getter, r symlinktree.Resource) bool {
 	return schema.AutoFailover.Of(r).Get(t).Enabled() && len(schema.Voters.Get(t).Nodes) > 0

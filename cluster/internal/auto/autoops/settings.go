@@ -44,7 +44,7 @@ func SetAutoFailover(ctx context.Context, s *control.Session, c Change) error {
 	batch := []change.Op{change.Set(link.To(set))}
 	limits := auto.Limits(change.After(s.Tree, batch...), s.Res)
 	if set.Enabled() {
-		if err := checkEnabling(s); err != nil {
+		if err := checkEnabling(ctx, s); err != nil {
 			return err
 		}
 		if err := c.checkLimits(s, limits); err != nil {
@@ -90,7 +90,7 @@ func (c Change) applyTo(set schema.FailoverSettings) (schema.FailoverSettings, e
 }
 
 // checkEnabling refuses to give a resource a role record that one of its members would not obey.
-func checkEnabling(s *control.Session) error {
+func checkEnabling(ctx context.Context, s *control.Session) error {
 	c := s.Status()
 	if auto.Enabled(c.Tree, s.Res) {
 		return nil
@@ -98,6 +98,11 @@ func checkEnabling(s *control.Session) error {
 	if len(schema.Voters.Get(c.Tree).Nodes) == 0 {
 		return refusal.New("marsadm set-voters NODE NODE NODE; one of them needs no disks", "the cluster has no voters")
 	}
+	silent, err := s.WaitCluster(ctx, string(s.Res), control.ExchangeChanges)
+	if err != nil {
+		return err
+	}
+	c = s.Status()
 	if split := status.DetectSplit(c.Tree, c.Res); split.Found {
 		return refusal.New("marsadm why "+c.Res, "there is a split brain between %s and %s", split.Host1, split.Host2)
 	}
@@ -106,7 +111,7 @@ func checkEnabling(s *control.Session) error {
 		case trust.IsBackup(c.Tree, m):
 		case !buildtag.Supports(c.Tree, m, schema.FailsOver):
 			return refusal.New("upgrade and start marsd on "+m, "the release on %s has no automatic failover", m)
-		case c.Silent(m) && !s.Force:
+		case (c.Silent(m) || slices.Contains(silent, m)) && !s.Force:
 			return refusal.New("bring it back; or use --force, and do not make it primary before it has contact again",
 				"%s is silent, so it would not learn of the setting", m)
 		}

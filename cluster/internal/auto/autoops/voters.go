@@ -38,7 +38,7 @@ func SetVoters(ctx context.Context, s *control.Session, nodes []string) error {
 		return err
 	}
 	if len(nodes) == 0 {
-		return endVoters(s)
+		return endVoters(s, silent)
 	}
 	if err := checkVoters(s, nodes, silent); err != nil {
 		return err
@@ -120,7 +120,7 @@ func planGroup(s *control.Session, nodes []string) []change.Op {
 	return []change.Op{change.SetAt(link, text, now)}
 }
 
-func endVoters(s *control.Session) error {
+func endVoters(s *control.Session, silent []string) error {
 	t := s.Tree.Snapshot()
 	for _, r := range symlinktree.Resources(t) {
 		if !auto.Applies(t, r, symlinktree.Members(t, r)) {
@@ -134,6 +134,9 @@ func endVoters(s *control.Session) error {
 		break
 	}
 	if len(schema.Voters.Get(t).Nodes) > 0 {
+		if len(silent) > 0 && !s.Force {
+			return refusal.New("bring them back, or use --force", "no answer from %s, so a resource can have got automatic failover meanwhile", rules.Words(silent))
+		}
 		if err := s.Apply(planGroup(s, []string{})); err != nil {
 			return err
 		}

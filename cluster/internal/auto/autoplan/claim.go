@@ -35,6 +35,9 @@ func claim(f *Facts) Plan {
 		next.Phase, next.Former = schema.RoleClaimed, old.Holder
 		return succeed(f, next, ordered, designated && f.Promotes)
 	case ordered && f.Claim.Force, (ordered || designated && f.Promotes) && f.continuesRelease():
+		if f.HolderDiskFails && !ordered && old.Holder != f.Node && f.Settings.Switch == schema.FailoverOn {
+			next.Takeovers = f.withTakeover(schema.CauseDisk, 0)
+		}
 	case f.SettingsStamp > old.Settings && !f.Settings.Enabled():
 		next = old
 		next.Phase, next.Settings = schema.RoleOff, f.SettingsStamp
@@ -77,9 +80,7 @@ func succeed(f *Facts, next schema.RoleRecord, ordered, promotes bool) Plan {
 	case ordered:
 	case cause != "":
 		next.Designation = max(f.Now, f.Designation+1, old.Designation+1)
-		event := schema.Takeover{Term: next.Term, From: old.Holder, To: f.Node, At: next.Designation, Cause: cause,
-			End: f.Replayed.String(), MaxLoss: old.Limits.MaxLoss}
-		next.Takeovers = append(slices.Clone(old.Takeovers[max(0, len(old.Takeovers)-keptTakeovers+1):]), event)
+		next.Takeovers = f.withTakeover(cause, old.Limits.MaxLoss)
 	case !promotes || holder.Unheard < old.Limits.After: // otherwise a handover from a stopped marsd
 		return Plan{}
 	}
@@ -87,6 +88,13 @@ func succeed(f *Facts, next schema.RoleRecord, ordered, promotes bool) Plan {
 		return Plan{Claims: true, Suspects: true}
 	}
 	return Plan{Next: &next, Claims: true, Suspects: true}
+}
+
+// withTakeover returns the takeovers of the record, and that of this member after them.
+func (f *Facts) withTakeover(cause schema.TakeoverCause, maxLoss time.Duration) []schema.Takeover {
+	old := f.Record
+	return append(slices.Clone(old.Takeovers[max(0, len(old.Takeovers)-keptTakeovers+1):]),
+		schema.Takeover{Term: old.Term + 1, From: old.Holder, To: f.Node, At: f.Now, Cause: cause, End: f.Replayed.String(), MaxLoss: maxLoss})
 }
 
 // hasConfirmed reports whether replay has read all that this member has confirmed, which proves that it is durable and valid.

@@ -58,6 +58,7 @@ var changes = map[string]func(*Facts){
 		f.Record.Phase, f.Record.Standbys, f.Record.End = schema.RoleReleased, nil, at("a", 100).String()
 	},
 	"claimed":          func(f *Facts) { f.Record.Phase, f.Record.Standbys = schema.RoleClaimed, nil },
+	"for-its-disk":     func(f *Facts) { f.HolderDiskFails = true },
 	"waited":           func(f *Facts) { f.Waited = true },
 	"set-async":        func(f *Facts) { f.Limits.Sync, f.Limits.MaxLoss = 0, 10*time.Second },
 	"no-bound":         func(f *Facts) { f.Limits.Sync = 0 },
@@ -168,6 +169,7 @@ func TestDecide(t *testing.T) {
 		{"b", "designate-b released promotes replay-behind", ""},
 		{"b", "released ordered replay-behind", ""},
 		{"b", "released forced replay-behind", "held b 2 []"},
+		{"b", "designate-b released for-its-disk promotes", "held b 2 [], disk"},
 		{"b", "ordered", "claimed b 2 []"},
 		{"c", "ordered", ""},
 		{"c", "forced", "claimed c 2 [], forced"},

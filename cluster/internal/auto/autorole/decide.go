@@ -78,8 +78,8 @@ func (p *Part) decide(now time.Time) (o outcome) {
 	o.status.Failure, o.status.Excluded = p.failure(), o.Excluded
 	if i := slices.Index(auto.Names(r.Standbys), p.Node); i >= 0 && r.Standbys[i].Instance != f.Instance {
 		o.status.Unfit = "it has restarted or reopened its disk since it became a standby"
-	} else if o.Claims && o.Next == nil && p.proposed == nil {
-		o.status.Unfit = "it takes over when it has replayed its logs"
+	} else if o.Claims && p.seen.awaitsLayout {
+		o.status.Unfit = "its replay waits before a change of size or volumes"
 	} else if !holds {
 		o.status.Unfit = f.Unfit
 	}

@@ -11,9 +11,11 @@ import (
 	"mars/cluster/internal/auto"
 	"mars/cluster/internal/auto/autoplan"
 	"mars/cluster/internal/logstate"
+	"mars/cluster/internal/remote"
 	"mars/cluster/internal/role/rolerules"
 	"mars/cluster/internal/role/takeover"
 	"mars/cluster/internal/state/buildtag"
+	"mars/cluster/internal/state/diskstate"
 	"mars/cluster/internal/state/planning"
 	"mars/device"
 	"mars/internal/format/position"
@@ -26,13 +28,14 @@ import (
 type observation struct {
 	autoplan.Intent
 	autoplan.Replica
-	group   int64 // the newest one that the tree names
-	at      time.Time
-	members []member
-	usable  bool // the replica counts as a copy
-	trouble trouble
-	engine  *device.Engine   // to which Instance belongs
-	durable logfile.Position // the end of the durable log of a primary
+	group        int64 // the newest one that the tree names
+	at           time.Time
+	members      []member
+	usable       bool // the replica counts as a copy
+	awaitsLayout bool // replay waits before a layout record
+	trouble      trouble
+	engine       *device.Engine   // to which Instance belongs
+	durable      logfile.Position // the end of the durable log of a primary
 }
 
 // member is another member of the resource.
@@ -76,6 +79,7 @@ func (p *Part) observe(s *symlinktree.Snapshot, f *planning.Facts, step Step, r 
 	o.NeedsAlone = step.Bypasses || o.Logging && (f.Withheld || incomplete || f.LogState == logstate.Bypassed)
 	o.Remembers = own.Active() && own.Group == r.Group
 	o.usable = !o.Logging && rolerules.Usable(s, p.Res, p.Node)
+	o.awaitsLayout = f.LayoutRecord != nil
 	o.Unfit = p.checkFit(s, f, o.usable, r.Holder)
 	if o.Primary == p.Node && !f.Closing && schema.Attach.Of(p.Res, p.Node).Get(s) {
 		o.trouble = troubleOf(f, step, &st, o.usable)
@@ -101,6 +105,7 @@ func (p *Part) readIntent(s *symlinktree.Snapshot, r schema.RoleRecord) autoplan
 	settings, primary := schema.AutoFailover.Of(p.Res).Read(s), schema.Primary.Of(p.Res).Read(s)
 	in := autoplan.Intent{Now: p.Tree.Clock().Now(), Settings: settings.V, SettingsStamp: settings.Stamp, Limits: auto.Limits(s, p.Res),
 		Primary: primary.V, Designation: primary.Stamp, HolderLeft: r.Active() && r.Holder != "" && planning.HasLeft(s, p.Res, r.Holder)}
+	in.HolderDiskFails = r.Phase == schema.RoleReleased && diskstate.Of(s, p.Res, r.Holder).Lasting && remote.HandedOver(s, p.Res, r.Holder)
 	if primary.State == schema.Present {
 		_, in.LossAccepted = takeover.Accepted(s, p.Res, primary.V, position.Log(schema.Replay.Of(p.Res, primary.V).Get(s)))
 		in.OtherBranch = r.Holder == p.Node && primary.V != p.Node && history.Read(s, p.Res).Relate(primary.V, p.Node).Kind == history.Diverged

@@ -58,6 +58,9 @@ func takeoverAdvice(x *condition.Finder, r *FailoverReport) string {
 	case len(r.Standbys) > 0:
 		return fmt.Sprintf("%s. If %s stays dead, take over on %s: marsadm failover %s", r.Obstacle, r.Holder, r.Standbys[0], x.Res)
 	}
+	if hint := auto.StandbyHint(x.Tree, x.Res, auto.Record(x.Tree, x.Res, x.Members)); hint != "" {
+		return fmt.Sprintf("%s. Otherwise switch %s off, and accept a loss without a bound: marsadm failover --force %s", hint, r.Holder, x.Res)
+	}
 	return fmt.Sprintf("no member is a standby, so %s can have continued alone. If it stays dead, switch it off, "+
 		"and accept a loss without a bound: marsadm failover --force %s", r.Holder, x.Res)
 }
@@ -67,7 +70,7 @@ func wasDeposed(x *condition.Finder, member string) bool {
 	record := auto.Record(x.Tree, x.Res, x.Members)
 	for i, t := range slices.Backward(record.Takeovers) {
 		if t.From == member {
-			return record.Holder != member && record.Term-t.Term == uint64(len(record.Takeovers)-1-i)
+			return record.Active() && record.Holder != member && record.Term-t.Term == uint64(len(record.Takeovers)-1-i)
 		}
 	}
 	return false
@@ -101,6 +104,7 @@ func RejoinHint(x *condition.Finder) (hint string) {
 
 // KeepsDesignated reports whether the branch of the designated member has to survive, even if it has no writes yet.
 func KeepsDesignated(x *condition.Finder) bool {
-	last, automatic := auto.TakeoverOf(auto.Record(x.Tree, x.Res, x.Members))
-	return automatic && last.To == x.Designated()
+	record := auto.Record(x.Tree, x.Res, x.Members)
+	last, automatic := auto.TakeoverOf(record)
+	return record.Active() && automatic && last.To == x.Designated()
 }

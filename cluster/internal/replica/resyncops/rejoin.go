@@ -76,7 +76,8 @@ func (x *resyncer) rejoin(ctx context.Context) error {
 		return nil // while it has waited for its turn
 	}
 	x.Log.Warn("rejoining after a takeover", logkey.Resource, string(x.res))
-	_, err = x.begin(ctx, s, replicaops.Unattended{SaveLost: func(ctx context.Context) error { return x.saveLost(ctx, s) }})
+	_, err = x.begin(ctx, s, replicaops.Unattended{NeedsKept: x.needsKept(s),
+		SaveLost: func(ctx context.Context) error { return x.saveLost(ctx, s) }})
 	return err
 }
 
@@ -122,7 +123,7 @@ func (x *resyncer) saveLost(ctx context.Context, s *control.Session) error {
 func (x *resyncer) publishProblem(fork rejoin.Fork, problem error) {
 	state := schema.Rejoin.Of(x.res, x.node).Get(x.Tree)
 	if state.Term != fork.Term || len(state.Files) == 0 {
-		state = schema.RejoinState{Term: fork.Term}
+		state = schema.RejoinState{Term: fork.Term, Files: state.Files} // low space must not delete those of an earlier takeover
 		for _, part := range fork.Lost {
 			state.Bytes += part.To - part.From
 		}

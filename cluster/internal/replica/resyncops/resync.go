@@ -32,9 +32,7 @@ func (x *resyncer) resync(ctx context.Context) error {
 	}
 	x.Log.Warn("syncing an outdated copy again", logkey.Resource, string(r))
 	basis := poolrules.ResyncBasis(s.Status())
-	consistent := status.Unsynced(s.Tree, r, x.node) == nil || growth.ConsistentSize(s.Tree, r, x.node) > 0
-	needsKept := func() bool { return consistent && !poolrules.HasOtherSecondary(x.session(r).Status()) }
-	loses, err := x.begin(ctx, s, replicaops.Unattended{NeedsKept: needsKept})
+	loses, err := x.begin(ctx, s, replicaops.Unattended{NeedsKept: x.needsKept(s)})
 	if loses {
 		x.refused = basis
 	}
@@ -115,3 +113,9 @@ func (g *lossGuard) Notify(s *control.Session, kind control.Kind, text string) {
 }
 
 func (g *lossGuard) Confirm([]string) error { return g.loss }
+
+// needsKept is replicaops.Unattended.NeedsKept: the replica is the only consistent one beside the primary.
+func (x *resyncer) needsKept(s *control.Session) func() bool {
+	consistent := status.Unsynced(s.Tree, x.res, x.node) == nil || growth.ConsistentSize(s.Tree, x.res, x.node) > 0
+	return func() bool { return consistent && !poolrules.HasOtherSecondary(x.session(x.res).Status()) }
+}

@@ -76,9 +76,9 @@ func (c *claim) withdraw(s *control.Session) {
 	}
 }
 
-// awaitVoters refuses a handover if the voters lack a quorum for longer than an election takes.
-func awaitVoters(ctx context.Context, s *control.Session) error {
-	refused := rolerules.CheckVoters(s.Tree, s.Res, s.Host)
+// awaitVoters returns the refusal of check if the voters lack a quorum for longer than an election takes.
+func awaitVoters(ctx context.Context, s *control.Session, check func(status.Tree, symlinktree.Resource, string) error) error {
+	refused := check(s.Tree, s.Res, s.Host)
 	if refused == nil || s.Force { // a claim asks the voters themselves
 		return nil
 	}
@@ -86,7 +86,7 @@ func awaitVoters(ctx context.Context, s *control.Session) error {
 	dirs := lists.Map(schema.Voters.Get(s.Tree).Nodes, func(node string) string { return schema.HostStatusDir.Of(node).Path })
 	err := s.Await(ctx, s.Where(), "the voters have a quorum", append(dirs, schema.StatusDir.Of(s.Res, s.Host).Path),
 		func(t *symlinktree.Snapshot) (bool, string) {
-			refused = rolerules.CheckVoters(t, s.Res, s.Host)
+			refused = check(t, s.Res, s.Host)
 			return refused == nil || s.Env.Clock().Sub(began) > status.FreshAge, ""
 		})
 	return cmp.Or(err, refused)

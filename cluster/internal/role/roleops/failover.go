@@ -122,7 +122,7 @@ func (f *failover) plan(ctx context.Context, x *Outcome) (err error) {
 	if err := rolerules.CheckPrimary(s.Tree, primaryInput(s, true)); err != nil || x.Old == s.Host {
 		return err
 	}
-	if err := awaitVoters(ctx, s); err != nil {
+	if err := awaitVoters(ctx, s, rolerules.CheckVoters); err != nil {
 		return err
 	}
 	if err := awaitOldUnused(ctx, s, x.Old); err != nil {

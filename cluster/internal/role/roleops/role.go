@@ -60,7 +60,7 @@ func takeRole(ctx context.Context, s *control.Session, ignoreSync, failover bool
 	if status.LostPrimary(s.Tree, s.Res) == old && old != "" && !s.Force {
 		return replaceLostPrimary(ctx, s, old)
 	}
-	if err := cmp.Or(awaitVoters(ctx, s), rolerules.CheckSilentHolder(s.Tree, s.Res, s.Host, dead)); err != nil {
+	if err := cmp.Or(awaitVoters(ctx, s, rolerules.CheckVoters), rolerules.CheckSilentHolder(s.Tree, s.Res, s.Host, dead)); err != nil {
 		return err
 	}
 	if err := rolerules.CheckReachable(s.Tree, s.Res, old, dead); err != nil {
@@ -336,6 +336,9 @@ func AwaitPrimary(ctx context.Context, s *control.Session) error {
 func Secondary(ctx context.Context, s *control.Session) error {
 	if p := schema.Primary.Of(s.Res).Get(s.Tree); p != s.Host && p != symlinktree.NoHost && p != "" && !s.HostNamed && !s.Force {
 		return staySecondary(ctx, s, p)
+	}
+	if err := awaitVoters(ctx, s, rolerules.CheckDemotion); err != nil {
+		return err
 	}
 	old := rules.OldPrimary(s.Tree, s.Res)
 	before := schema.SystemdWant.Of(s.Res).Get(s.Tree)

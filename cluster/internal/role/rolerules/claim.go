@@ -38,6 +38,8 @@ func CheckStandby(t status.Tree, r symlinktree.Resource, host string) error {
 	hint := "bring " + record.Holder + " back"
 	if standbys := auto.Standbys(t, r, record); len(standbys) > 0 {
 		hint = fmt.Sprintf("on %s: marsadm failover %s", standbys[0], r)
+	} else if enrolled := auto.StandbyHint(t, r, record); enrolled != "" {
+		hint = enrolled + "; or " + hint
 	}
 	return refusal.WouldLoseData.New(
 		fmt.Sprintf("%s; or switch %s off, and accept a loss without a bound: marsadm failover --force %s", hint, record.Holder, r),
@@ -55,7 +57,15 @@ func CheckQuorum(t status.Tree, r symlinktree.Resource, host string) error {
 // CheckVoters refuses a handover without a quorum, because that would leave no primary. marsd asks the voters only when it
 // needs them, so their links count, too.
 func CheckVoters(t status.Tree, r symlinktree.Resource, host string) error {
-	if !auto.Applies(t, r, status.Members(t, string(r))) || roleRecord(t, r).HeldBy(host) {
+	if roleRecord(t, r).HeldBy(host) {
+		return nil
+	}
+	return CheckDemotion(t, r, host)
+}
+
+// CheckDemotion refuses to demote the primary without a quorum, because not even that node could take the role again.
+func CheckDemotion(t status.Tree, r symlinktree.Resource, host string) error {
+	if !auto.Applies(t, r, status.Members(t, string(r))) {
 		return nil
 	}
 	silent := func(node string) bool {
