@@ -33,8 +33,8 @@ func StandbyHint(t schema.Getter, r symlinktree.Resource, record schema.RoleReco
 		return ""
 	}
 	node := record.Standbys[0].Node
-	return fmt.Sprintf("the primary has waited for %s, so a takeover there loses least: see marsadm why %s on it (%s)",
-		node, r, cmp.Or(WhyNoStandby(t, r, record, node), "it does not answer"))
+	return fmt.Sprintf("the primary has waited for %s, so a takeover there loses least, and needs no force if you can end its obstacle (%s)",
+		node, cmp.Or(WhyNoStandby(t, r, record, node), "it does not answer"))
 }
 
 // Enabled reports whether the settings ask for a role record.
