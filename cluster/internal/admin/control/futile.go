@@ -6,6 +6,8 @@ import (
 
 	"mars/cluster/internal/admin/refusal"
 	"mars/cluster/internal/admin/rules"
+	"mars/cluster/internal/state/message"
+	"mars/cluster/status"
 	"mars/internal/format/schema"
 )
 
@@ -54,8 +56,21 @@ func (s *Session) WhileWritable(host string) *Session {
 	}
 	return s.Watching(func() error {
 		s.rescan(schema.HostStatusDir.Of(host).Path)
-		return rules.CheckWritable(s.Status(), host)
+		c := s.Status()
+		if treeIsSlow(c, host) {
+			return nil
+		}
+		return rules.CheckWritable(c, host)
 	})
+}
+
+// treeIsSlow reports whether the tree of host has not answered for a while, but has not passed its deadline.
+func treeIsSlow(c *status.Context, host string) bool {
+	fault := message.OfNode(host).Get(c.Tree, message.KeyTree).Message
+	if host == c.Node && c.Daemon != nil && c.Daemon.Locked {
+		fault = c.Daemon.TreeFault
+	}
+	return fault.Reason.Code == message.TreeSlow
 }
 
 // whileUseful adds the causes that end each wait: this node or the host cannot write its tree, or the host is no longer

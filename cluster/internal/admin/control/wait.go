@@ -121,7 +121,7 @@ func (s *Session) Await(ctx context.Context, where, what string, dirs []string, 
 		if err := futile(); err != nil {
 			return err
 		}
-		if k := s.Contact(snap, s.Node); k.Heard && k.Silence > maxSilence {
+		if k := s.Contact(snap, s.Node); k.Heard && k.Silence > maxSilence && !treeIsSlow(s.Status(), s.Node) {
 			return s.notRunning()
 		}
 		now := s.Env.Clock()
