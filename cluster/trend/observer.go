@@ -126,7 +126,8 @@ func (o *observer) takeovers(r *status.Report) (events []Event) {
 }
 
 func (o *observer) role(r *status.Report, now time.Time) []Event {
-	primary, before := strings.Join(r.ActualPrimaries, " "), o.primary[r.Resource]
+	primaries := withoutDeposed(r.ActualPrimaries, r.AutoFailover)
+	primary, before := strings.Join(primaries, " "), o.primary[r.Resource]
 	since, vacant := o.withoutPrimary[r.Resource]
 	switch {
 	case primary == before:
@@ -146,7 +147,7 @@ func (o *observer) role(r *status.Report, now time.Time) []Event {
 	switch {
 	case primary == "":
 		e.Text = "no node is primary"
-	case len(r.ActualPrimaries) > 1:
+	case len(primaries) > 1:
 		e.Text = primary + " are primary"
 	}
 	if before != "" {
@@ -227,4 +228,13 @@ func shortText(f status.Finding) string {
 		s = strings.ToValidUTF8(s[:textLimit-3], "") + "..."
 	}
 	return s
+}
+
+// withoutDeposed drops the primary that the last takeover has fenced. Its links stay until it returns.
+func withoutDeposed(primaries []string, r *status.FailoverReport) []string {
+	if r == nil || len(r.Takeovers) == 0 || len(primaries) < 2 {
+		return primaries
+	}
+	last := r.Takeovers[len(r.Takeovers)-1]
+	return slices.DeleteFunc(slices.Clone(primaries), func(p string) bool { return p == last.From && r.Holder == last.To })
 }

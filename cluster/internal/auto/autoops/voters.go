@@ -127,7 +127,8 @@ func endVoters(s *control.Session, silent []string) error {
 			continue
 		}
 		if !s.Force {
-			return refusal.InUse.New(fmt.Sprintf("marsadm set-auto-failover %s off; --force if the quorum is lost for good", r),
+			return refusal.InUse.New(
+				fmt.Sprintf("marsadm set-auto-failover %s off, which needs a quorum; if that is lost for good: marsadm set-voters --force none", r),
 				"%s has automatic failover", r)
 		}
 		warnOfVoidRecords(s)

@@ -66,6 +66,9 @@ func checkBound(s *control.Session, next schema.RoleLimits) error {
 	case !auto.Enabled(s.Tree, s.Res):
 	case next.MaxLoss > 0:
 		s.Inform("%s: an automatic takeover can lose the writes of %s, also flushed ones", s.Res, next.MaxLoss)
+		if schema.AutoFailover.Of(s.Res).Get(s.Tree).MinCopies > 1 {
+			s.Warn("--min-copies of %s counts only in mode sync", s.Res)
+		}
 	case next.Sync == 0 && !s.Force:
 		return refusal.New("first: "+hint, unbounded)
 	case next.Sync == 0:

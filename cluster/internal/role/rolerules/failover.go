@@ -111,7 +111,7 @@ func PlanFailover(c *status.Context, in FailoverInput) (Failover, error) {
 		return f, err
 	}
 	if err := checkClaim(t, r, host, reach.End); err != nil && !in.Force {
-		return f, err
+		return f, cmp.Or(CheckVoters(t, r, host), err) // force would not help without a quorum
 	}
 	if delay, goal := schema.ReplayDelay.Of(r, host).Get(t), replayGoal(t, r, host, reach.Writer, reach.End); delay != 0 && goal != "" {
 		return f, refusal.New(fmt.Sprintf("marsadm set-replay-delay %s 0, then again", r),
