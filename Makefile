@@ -123,7 +123,7 @@ lint:
 	GOGC=400 $(GO) run ./internal/testkit/lint ./...
 	$(GO) mod tidy -diff
 
-bench: MORE = postgresql
+bench: MORE = postgresql strace
 BENCHFLAGS ?= -json bench.json
 bench: deps ## the tables of docs/reference/BENCHMARKS.md, side by side with the peers, in more than half an hour; BENCHFLAGS='-rows fua -rounds 2' for a part
 	$(GO) run ./bench $(BENCHFLAGS)

@@ -51,43 +51,12 @@ func idleOnce(ctx context.Context, o options, bin string, resources int) (rows [
 		return nil, err
 	}
 	defer os.RemoveAll(dir)
-	secret := filepath.Join(dir, "secret")
-	if err := transport.WriteSecret(secret, transport.NewSecret()); err != nil {
+	nodes, err := startPlanted(ctx, o, bin, dir, resources)
+	if err != nil {
 		return nil, err
 	}
-	var nodes []*marsNode
-	for i, name := range []string{"nodea", "nodeb"} {
-		n, err := newMarsNode(bin, filepath.Join(dir, name), name, fmt.Sprintf("127.0.0.%d", 66+i), secret)
-		if err != nil {
-			return nil, err
-		}
-		nodes = append(nodes, n)
-	}
 	for _, n := range nodes {
-		if err := plant(n, nodes, resources); err != nil {
-			return nil, err
-		}
-		if o.profile != "" {
-			n.pprof = filepath.Join(dir, n.Name+".pprof")
-		}
-		if err := n.daemon(ctx); err != nil {
-			return nil, err
-		}
 		defer n.stop()
-	}
-	end := time.Now().Add(10 * time.Minute)
-	for i := range resources {
-		for _, link := range []string{
-			filepath.Join(nodes[0].Root(), idleResource(i).ActualPath("nodea", "if-on")),
-			filepath.Join(nodes[1].Root(), idleResource(i).ActualPath("nodeb", "is-copying")),
-		} {
-			for v, _ := os.Readlink(link); v != "1"; v, _ = os.Readlink(link) {
-				if time.Now().After(end) || ctx.Err() != nil {
-					return nil, fmt.Errorf("%s does not become 1", link)
-				}
-				time.Sleep(50 * time.Millisecond)
-			}
-		}
 	}
 	time.Sleep(startTime)
 	var before []float64
@@ -114,6 +83,47 @@ func idleOnce(ctx context.Context, o options, bin string, resources int) (rows [
 			fmt.Sprint(now >> 20), fmt.Sprint(entries(pid, "task")), fmt.Sprint(entries(pid, "fd"))})
 	}
 	return rows, nil
+}
+
+// startPlanted starts a primary and a secondary of small resources. After an error, the end of ctx kills them.
+func startPlanted(ctx context.Context, o options, bin, dir string, resources int) (nodes []*marsNode, err error) {
+	secret := filepath.Join(dir, "secret")
+	if err := transport.WriteSecret(secret, transport.NewSecret()); err != nil {
+		return nil, err
+	}
+	for i, name := range []string{"nodea", "nodeb"} {
+		n, err := newMarsNode(bin, filepath.Join(dir, name), name, fmt.Sprintf("127.0.0.%d", 66+i), secret)
+		if err != nil {
+			return nil, err
+		}
+		nodes = append(nodes, n)
+	}
+	for _, n := range nodes {
+		if err := plant(n, nodes, resources); err != nil {
+			return nil, err
+		}
+		if o.profile != "" {
+			n.pprof = filepath.Join(dir, n.Name+".pprof")
+		}
+		if err := n.daemon(ctx); err != nil {
+			return nil, err
+		}
+	}
+	end := time.Now().Add(10 * time.Minute)
+	for i := range resources {
+		for _, link := range []string{
+			filepath.Join(nodes[0].Root(), idleResource(i).ActualPath("nodea", "if-on")),
+			filepath.Join(nodes[1].Root(), idleResource(i).ActualPath("nodeb", "is-copying")),
+		} {
+			for v, _ := os.Readlink(link); v != "1"; v, _ = os.Readlink(link) {
+				if time.Now().After(end) || ctx.Err() != nil {
+					return nil, fmt.Errorf("%s does not become 1", link)
+				}
+				time.Sleep(50 * time.Millisecond)
+			}
+		}
+	}
+	return nodes, nil
 }
 
 func entries(pid int, what string) int {

@@ -142,6 +142,7 @@ func run(ctx context.Context, o options) error {
 		func() error { return syncTable(ctx, o, bin, rep) },
 		func() error { return distanceTable(ctx, o, bin, rep) },
 		func() error { return failoverTable(ctx, o, bin, rep) },
+		func() error { return autoTables(ctx, o, bin, rep) },
 		func() error { return remoteTables(ctx, o, bin, rep) },
 		func() error { return volumeTable(ctx, o, bin, rep) },
 		func() error { return snapshotTable(ctx, o, bin, rep) },

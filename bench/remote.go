@@ -148,7 +148,7 @@ func liveTable(ctx context.Context, o options, bin string, rep *report) error {
 		if err := errors.Join(r.from.writeBack(ctx), r.to.view(ctx, "work-rest", "0")); err != nil {
 			return err
 		}
-		longest, err := longestInHandover(ctx, o, &a.server, r.load, r.to)
+		longest, err := longestDuring(ctx, o, &a.server, r.load, r.to.command("primary", "r0", "--live"))
 		if err != nil {
 			return err
 		}
@@ -156,14 +156,19 @@ func liveTable(ctx context.Context, o options, bin string, rep *report) error {
 	}
 	t := &table{Title: "The longest request during a live handover", Head: []string{"random writes of 4 KiB", "median s", "worst s", "goal"}}
 	for _, r := range rows {
-		t.Rows = append(t.Rows, []string{r.name, figures(2, median(r.longest)), figures(2, quantile(r.longest, 1)), r.goal})
+		t.Rows = append(t.Rows, secondsRow(r.name, r.longest, r.goal))
 	}
 	rep.add(t)
 	return nil
 }
 
-// longestInHandover runs a load for o.runtime, and then until a node has become primary.
-func longestInHandover(ctx context.Context, o options, s *server, l load, to *marsNode) (time.Duration, error) {
+// secondsRow shows the median and the worst time of the rounds.
+func secondsRow(name string, seconds []float64, goal string) []string {
+	return []string{name, figures(2, median(seconds)), figures(2, quantile(seconds, 1)), goal}
+}
+
+// longestDuring runs a load for o.runtime, and returns its longest request during the event that follows.
+func longestDuring(ctx context.Context, o options, s *server, l load, event step) (time.Duration, error) {
 	g, err := dialGenerator(ctx, s, l, 0)
 	if err != nil {
 		return 0, err
@@ -173,7 +178,7 @@ func longestInHandover(ctx context.Context, o options, s *server, l load, to *ma
 	result := make(chan error, 1)
 	go func() { result <- g.run() }()
 	time.Sleep(o.runtime)
-	if _, err := to.adm(ctx, "primary", "r0", "--live"); err != nil {
+	if err := event(ctx); err != nil {
 		return 0, err
 	}
 	time.Sleep(warmUp)

@@ -21,7 +21,7 @@
 //	released     trees, logs and nodes of the released versions
 //	remote       the device on any node, and live handovers
 //	replication  the life of a resource, also on long, slow, cut and faulty lines
-//	role         handovers, failovers and split brains
+//	role         handovers, failovers by hand and automatic ones, and split brains
 //	services     packages, systemd, Pacemaker, libvirt, reloads and the examples of the manual
 //	status       status, the page and metrics
 //	storage      devices and their clients, disks, logs, full syncs and a full /mars

@@ -1,7 +1,6 @@
 package remote
 
 import (
-	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -29,7 +28,7 @@ func TestLiveHandoverPostgreSQL(t *testing.T) {
 		rig.WantSaid(next, 0, next.Name+" is primary", "primary", "db", "--live", anyPause)
 		committed = p.Commit(20)
 	})
-	wantNoTrouble(t, p)
+	p.WantNoTrouble()
 	p.Abort()
 	a.Adm("close-device", "db")
 	b.Adm("primary", "db")
@@ -37,16 +36,6 @@ func TestLiveHandoverPostgreSQL(t *testing.T) {
 	b.Adm("attach-fuse", "db")
 	if found, damage := p.RecoverOn(b); damage != "" || found < committed {
 		t.Errorf("%d transactions, want at least %d; %s", found, committed, damage)
-	}
-}
-
-func wantNoTrouble(t *testing.T, p *postgres.TwoDisks) {
-	t.Helper()
-	trouble := regexp.MustCompile(`(?i)(warning|error|fatal|panic):`)
-	for _, program := range []string{"postgres", "pgbench"} {
-		if log := rig.ReadFile(t, p.Dir+"/"+program+".log"); trouble.Match(log) {
-			t.Errorf("%s reports an error:\n%s", program, log)
-		}
 	}
 }
 
@@ -110,7 +99,7 @@ func TestPostgreSQLSurvivesDisk(t *testing.T) {
 	works("with a new disk")
 
 	committed := p.Commit(1)
-	wantNoTrouble(t, p)
+	p.WantNoTrouble()
 	p.Abort()
 	rig.WantSaid(a, rig.VerifyEqual, "", "verify", "r0")
 	if found, damage := p.RecoverOn(a); damage != "" || found < committed {

@@ -14,12 +14,13 @@ import (
 	"mars/internal/testkit/testutil"
 )
 
-// primaryOnOwnDisk returns a primary whose /mars is a file system on a disk of its own, and a secondary.
-func primaryOnOwnDisk(t *testing.T) (a, b *rig.Node, disk *rig.SickDisk) {
+// primaryOnOwnDisk returns a primary whose /mars is a file system on a disk of its own, and a secondary. size is that
+// of r0, and args are those of marsd.
+func primaryOnOwnDisk(t *testing.T, nodes, size int, args ...string) (a, b *rig.Node, disk *rig.SickDisk) {
 	testutil.Long(t)
 	t.Parallel()
 	rig.NeedBlockLayer(t, "fsfreeze")
-	c := rig.NewCluster(t, 2, rig.Apart(), rig.WithArgs(append([]string{"--disk-deadline=12s"}, rig.FastArgs...)...))
+	c := rig.NewCluster(t, nodes, rig.Apart(), rig.WithArgs("--disk-deadline=12s"), rig.WithArgs(args...))
 	a, b = c.Nodes[0], c.Nodes[1]
 	disk = rig.NewSickDisk(a, 128*rig.MiB)
 	rig.Tool(t, "mkfs.ext4", "-q", "-I", "256", disk.Backing)
@@ -29,7 +30,7 @@ func primaryOnOwnDisk(t *testing.T) (a, b *rig.Node, disk *rig.SickDisk) {
 		_ = syscall.Unmount(a.Root(), syscall.MNT_DETACH)
 	})
 	c.Form()
-	rig.Replicate(a, b, rig.MiB)
+	rig.Replicate(a, b, size)
 	return a, b, disk
 }
 
@@ -61,7 +62,7 @@ var rootFaults = map[string]func(*rig.Node, *rig.SickDisk) (repair func()){
 func TestFailoverFromFailedRoot(t *testing.T) {
 	for name, fault := range rootFaults {
 		t.Run(name, func(t *testing.T) {
-			a, b, disk := primaryOnOwnDisk(t)
+			a, b, disk := primaryOnOwnDisk(t, 2, rig.MiB, rig.FastArgs...)
 			rig.WriteAt(t, a, 0, 'A')
 			rig.Settle(a, b)
 			client := a.Client()

@@ -4,6 +4,7 @@ import (
 	"os"
 	"os/exec"
 	"os/user"
+	"regexp"
 	"strconv"
 	"strings"
 	"syscall"
@@ -23,6 +24,7 @@ const (
 type TwoDisks struct {
 	Server
 	Dir     string    // has the mount points
+	Rate    int       // transactions a second of the next StartLoad
 	devices [2]string // names, in the order of pgMounts
 	owner   *syscall.Credential
 
@@ -49,8 +51,13 @@ func (x *pgProcess) ended() bool {
 	}
 }
 
-// NewPair returns two nodes, and a server for these devices.
-func NewPair(t *testing.T, data, wal string, options ...rig.Option) (c *rig.Cluster, p *TwoDisks) {
+// NewPair is NewCluster for two nodes with rig.FastArgs.
+func NewPair(t *testing.T, data, wal string, options ...rig.Option) (*rig.Cluster, *TwoDisks) {
+	return NewCluster(t, 2, data, wal, append(options, rig.WithArgs(rig.FastArgs...))...)
+}
+
+// NewCluster starts a long test. It returns the nodes, and a server for these devices.
+func NewCluster(t *testing.T, nodes int, data, wal string, options ...rig.Option) (c *rig.Cluster, p *TwoDisks) {
 	testutil.Long(t)
 	t.Parallel()
 	rig.NeedBlockLayer(t, "runuser", "pg_config")
@@ -61,14 +68,14 @@ func NewPair(t *testing.T, data, wal string, options ...rig.Option) (c *rig.Clus
 	}
 	uid, _ := strconv.Atoi(account.Uid)
 	gid, _ := strconv.Atoi(account.Gid)
-	c = rig.NewCluster(t, 2, append(options, rig.WithArgs(rig.FastArgs...))...)
+	c = rig.NewCluster(t, nodes, options...)
 	for _, n := range c.Nodes {
 		n.RestartWithDevices()
 	}
 	dir := rig.WorkDir(t) // the user postgres cannot enter the directory of a node
 	p = &TwoDisks{
 		Server: Server{T: t, Bin: bin, Data: dir + "/data/pg", Sockets: dir + "/sockets"},
-		Dir:    dir, devices: [2]string{data, wal}, owner: &syscall.Credential{Uid: uint32(uid), Gid: uint32(gid)},
+		Dir:    dir, Rate: 200, devices: [2]string{data, wal}, owner: &syscall.Credential{Uid: uint32(uid), Gid: uint32(gid)},
 	}
 	rig.Tool(t, "install", "-d", "-o", "postgres", dir, p.Sockets, dir+"/data", dir+"/wal")
 	rig.WriteFile(t, dir+"/checkpoint.sql", 0o644, "checkpoint;\n")
@@ -152,7 +159,8 @@ func (p *TwoDisks) serverLog() string { return string(rig.ReadFile(p.T, p.server
 
 // StartLoad runs pgbench until Abort. Its checkpoints make the data depend on recent parts of the WAL.
 func (p *TwoDisks) StartLoad() {
-	p.load = p.spawn("pgbench", "--no-vacuum", "--client=4", "--time=3600", "--rate=200", "--builtin=tpcb-like@50", "--file="+p.Dir+"/checkpoint.sql@1")
+	p.load = p.spawn("pgbench", "--no-vacuum", "--client=4", "--time=3600", "--rate="+strconv.Itoa(p.Rate),
+		"--builtin=tpcb-like@50", "--file="+p.Dir+"/checkpoint.sql@1")
 }
 
 // Commit waits until the load has committed n more transactions, and returns the number of all.
@@ -169,6 +177,17 @@ func (p *TwoDisks) Commit(n int) (count int) {
 		return count >= first+n
 	})
 	return count
+}
+
+// WantNoTrouble fails the test if the server or pgbench has logged a warning or an error.
+func (p *TwoDisks) WantNoTrouble() {
+	p.T.Helper()
+	trouble := regexp.MustCompile(`(?i)(warning|error|fatal|panic):`)
+	for _, program := range []string{"postgres", "pgbench"} {
+		if log := rig.ReadFile(p.T, p.Dir+"/"+program+".log"); trouble.Match(log) {
+			p.T.Errorf("%s reports an error:\n%s", program, log)
+		}
+	}
 }
 
 // Abort ends the load and the server without a checkpoint, and unmounts the devices.

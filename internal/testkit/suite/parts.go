@@ -67,6 +67,8 @@ var (
 	releasedManuals = []string{"e2e/released/manual_*"}
 	// distance has the tests of real programs over a long line.
 	distance = []string{"e2e/replication/distance_*"}
+	// auto has the tests of real programs with automatic failover.
+	auto = []string{"e2e/role/auto_*"}
 
 	// year has the tests of a year on a shifted clock.
 	year = []string{"e2e/past/year_*"}
@@ -96,7 +98,8 @@ var e2eGroups = []part{
 	{name: "services", budget: 4 * minute, tests: []string{"e2e/services"}},
 	{name: "advice", budget: 5 * minute, tests: []string{"e2e/advice"}},
 	{name: "cluster", budget: 5 * minute, tests: []string{"e2e/cli", "e2e/membership", "e2e/internal/rig"}},
-	{name: "roles", budget: 5 * minute, tests: []string{"e2e/role", "e2e/replication"}, except: distance},
+	{name: "roles", budget: 5 * minute, tests: []string{"e2e/role", "e2e/replication"}, except: slices.Concat(distance, auto)},
+	{name: "auto", budget: 2 * minute, tests: auto},
 	{name: "storage", budget: 4 * minute, tests: []string{"e2e/storage"}},
 	{name: "past", budget: 4 * minute, tests: []string{"e2e/past", "e2e/verify"}},
 	{name: "volumes", budget: 4 * minute, tests: []string{"e2e/pools", "e2e/volumes"}},
@@ -179,6 +182,10 @@ var soakParts = slices.Concat([]part{
 	{name: "kills", about: "real programs under load, which are killed and cut off again and again", scenarios: 2, waits: true,
 		tests: []string{"e2e/power:TestPrimaryKilled", "e2e/power:TestSecondaryKilled", "e2e/replication:TestCutAndHeal"}},
 
+	{name: "takeovers", about: "automatic failover: PostgreSQL in 28 outages, 12 losses over a long line, restarts", budget: 10 * minute,
+		tests: auto, except: []string{"e2e/role:TestAutoStaysUnderLoad"}, waits: true},
+	{name: "no-takeover", about: "automatic failover: 20 minutes of full load beside four busy processes", budget: 22 * minute,
+		tests: []string{"e2e/role:TestAutoStaysUnderLoad"}, env: []string{"MARS_SOAK=20m"}, alone: true},
 	{name: "year", about: "a year of XFS with marks, backups and fstrim, on a shifted clock", budget: 20 * minute,
 		tests: []string{"e2e/past:TestYear"}, waits: true},
 	{name: "year-mutants", about: "mistakes that the year must find", budget: 10 * minute,
