@@ -231,7 +231,7 @@ func shortText(f status.Finding) string {
 }
 
 // withoutDeposed drops the primary that the last takeover has fenced. Its links stay until it returns.
-func withoutDeposed(primaries []string, r *status.FailoverReport) []string {
+func withoutDeposed(primaries []string, r *status.AutoFailoverReport) []string {
 	if r == nil || len(r.Takeovers) == 0 || len(primaries) < 2 {
 		return primaries
 	}
