@@ -17,6 +17,7 @@ import (
 	"mars/internal/format/snapshot/blockindex"
 	"mars/internal/sys/vfs"
 	"mars/internal/sys/vfs/timedfs"
+	"mars/internal/sys/wait"
 )
 
 // Config has the parts and settings of a Store.
@@ -54,7 +55,7 @@ type Store struct {
 	syncSaver syncSaver
 	later     error // see keepLaterVersion; only Open sets it
 
-	change   sync.Mutex // held by everything that writes periods or the catalog; guards the fields below
+	change   wait.Mutex // held by everything that writes periods or the catalog; guards the fields below
 	lastID   uint64
 	format   int  // of new periods
 	stale    bool // the catalog may name snapshots that have ended
