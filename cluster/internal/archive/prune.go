@@ -97,6 +97,14 @@ func (a *Archive) Prune(ctx context.Context, o Pruning) (result Pruned, err erro
 	return result, err
 }
 
+// Expired reports whether a chain that has ended at a time is as Prune leaves it: it has no state, and another chain has a
+// later one.
+func (c *Chain) Expired(end time.Time) bool {
+	return len(c.states) == 0 && slices.ContainsFunc(c.archive.Chains, func(other *Chain) bool {
+		return slices.ContainsFunc(other.Spans(), func(s Span) bool { return s.To.Time.After(end) })
+	})
+}
+
 // pruner prunes one chain.
 type pruner struct {
 	Pruning

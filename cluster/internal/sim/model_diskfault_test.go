@@ -31,7 +31,7 @@ func (s *scenario) drawsDisks() bool { return s.seed >= diskSeeds && s.seed < op
 // TestScenariosOfDisks plays scenarios in which disks often fail.
 func TestScenariosOfDisks(t *testing.T) {
 	nth := func(n uint64) uint64 { return diskSeeds + n%(openingSeeds-diskSeeds) }
-	family{seed: nth, short: 1, fixed: 6, faulty: []uint64{348280872}, onlyFixed: true}.test(t)
+	family{seed: nth, short: 1, fixed: 6, faulty: []uint64{345267701, 348280872}, onlyFixed: true}.test(t)
 }
 
 // Negative control: the model notices a primary that returns the older block of a replica.

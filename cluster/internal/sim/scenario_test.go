@@ -129,7 +129,8 @@ func TestScenarios(t *testing.T) {
 		}
 		return scenarioSeeds + (n-n/3)%(openingSeeds-scenarioSeeds)
 	}
-	family{seed: nth, short: 5, fixed: 30, faulty: []uint64{327146389, 327146477, 312033368, 349532423, 350000135, 350000154}, onlyFixed: true}.test(t)
+	faulty := []uint64{301389558, 327146389, 327146477, 312033368, 349532423, 350000135, 350000154}
+	family{seed: nth, short: 5, fixed: 30, faulty: faulty, onlyFixed: true}.test(t)
 }
 
 // TestScenariosOfLife plays scenarios in which replicas and resources also end and begin again.

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"mars/cluster/internal/archive"
+	"mars/cluster/internal/archive/archivestate"
 	"mars/internal/format/extent"
 	"mars/internal/sys/lists"
 	"mars/internal/sys/logkey"
@@ -19,6 +20,10 @@ const maxCovers = 512
 func (w *writer) forgetLosses(ctx context.Context, c *archive.Chain) error {
 	warn := func(err error) {
 		w.r.Log.Warn("the archive has lost an object, and gets its content again", logkey.Err, err)
+	}
+	if w.Policy.Keep == 0 && w.Tip.ID != "" && c.Expired(w.Tip.Time) { // another node makes the backups now
+		w.dropImage(w.Day.ID)
+		w.Gap, w.Backup = "", archivestate.Backup{}
 	}
 	for checked := ""; w.Step.ID != "" && w.Step.ID != checked; {
 		checked = w.Step.ID
