@@ -9,6 +9,7 @@ import (
 	"mars/cluster/internal/state/condition"
 	"mars/cluster/internal/state/message"
 	"mars/cluster/internal/state/wording"
+	"mars/cluster/internal/verify/verifystatus"
 	"mars/cluster/internal/volumes/volumestatus"
 	"mars/internal/format/schema"
 )
@@ -55,7 +56,8 @@ func (x *finder) sync() {
 	}
 }
 
-// advisePrimaryFirst postpones the actions that begin or resume a sync, because marsadm refuses them without a primary.
+// advisePrimaryFirst postpones the actions that verify, or begin or resume a sync, because marsadm refuses them without a
+// primary.
 func (x *finder) advisePrimaryFirst() {
 	if x.Designated() != "" {
 		return
@@ -64,17 +66,21 @@ func (x *finder) advisePrimaryFirst() {
 	for i := range x.Findings {
 		f := &x.Findings[i]
 		resumes := f.Action == "marsadm resume-sync"+res || f.Action == "marsadm up"+res && f.Name == "detached" && x.c.SyncRest(f.On) > 0
-		if !resumes && (f.Action != "marsadm invalidate"+res || x.SplitBrain()) {
+		verifies := verifystatus.Finds(f.Name)
+		if !resumes && !verifies && (f.Action != "marsadm invalidate"+res || x.SplitBrain()) {
 			continue
 		}
-		source := last
-		if last == f.On || !slices.Contains(x.Members, last) {
-			source = x.SoundCopy(f.On)
+		work, source, unfit := "sync", last, f.On
+		if verifies {
+			work, unfit = "verify", ""
+		}
+		if last == unfit || !slices.Contains(x.Members, last) {
+			source = x.SoundCopy(unfit)
 		}
 		if source == "" {
 			continue
 		}
-		f.Effect += fmt.Sprintf(". A sync needs a primary. Afterwards run on %s: %s", f.On, f.Action)
+		f.Effect += fmt.Sprintf(". A %s needs a primary. Afterwards run on %s: %s", work, f.On, f.Action)
 		if f.Action, f.On = "marsadm primary"+res, source; x.c.isOff(schema.Attach, source) {
 			f.Action = "marsadm up" + res + "; " + f.Action
 		}

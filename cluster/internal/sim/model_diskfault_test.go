@@ -31,7 +31,7 @@ func (s *scenario) drawsDisks() bool { return s.seed >= diskSeeds && s.seed < op
 // TestScenariosOfDisks plays scenarios in which disks often fail.
 func TestScenariosOfDisks(t *testing.T) {
 	nth := func(n uint64) uint64 { return diskSeeds + n%(openingSeeds-diskSeeds) }
-	family{seed: nth, short: 1, fixed: 6, faulty: []uint64{345267701, 348280872}, onlyFixed: true}.test(t)
+	family{seed: nth, short: 1, fixed: 6, faulty: []uint64{345267701, 346975979, 348280872}, onlyFixed: true}.test(t)
 }
 
 // Negative control: the model notices a primary that returns the older block of a replica.
@@ -166,6 +166,8 @@ func (m *model) readAsClient() {
 	}
 	eng, want, begin := m.device(p).eng, m.heads[p].state, m.w.now()
 	got := state{want.layout, make([]byte, want.layout.Size())}
+	// A disk that still counts as failed is healed only by a later read.
+	heals := m.machines[p].diskFault == "bad-sectors" && !m.anyOtherFault(p) && eng.Status().DiskFailure == nil
 	switch err := eng.Backend().ReadAt(got.data, 0); {
 	case err == nil && m.difference(want, got) != "":
 		m.w.violation("read", "a client on %s does not read the present: %s", p.name, m.difference(want, got))
@@ -174,7 +176,7 @@ func (m *model) readAsClient() {
 	case m.lacksData(p):
 	case err != nil || m.w.now()-begin > diskDeadline+2*time.Second:
 		m.w.violation("P26", "the log and a replica have the data, and a read on %s returns %v after %v", p.name, err, m.w.now()-begin)
-	case m.machines[p].diskFault == "bad-sectors" && !m.anyOtherFault(p) && !m.await(answerTime, func() bool { return eng.ReadAt(got.data, 0) == nil }):
+	case heals && !m.await(answerTime, func() bool { return eng.ReadAt(got.data, 0) == nil }):
 		m.w.violation("P26", "%s does not rewrite the bad sectors that a client has read", p.name)
 	}
 }

@@ -156,8 +156,8 @@ func canSetRetention(m *model, c *command) bool {
 }
 
 func canUseArchive(m *model, c *command) bool {
-	if c.has("prune") || c.has("check") {
-		return m.openTarget(c.args[2]) != nil && !slices.Contains(m.spoiled, c.args[2])
+	if c.has("prune") || c.has("check") { // both fail if the newest moment comes from a copy that has differed
+		return m.openTarget(c.args[2]) != nil && !slices.Contains(m.spoiled, c.args[2]) && len(m.rotten) == 0
 	}
 	return byMember(m, c) && c.on.archives() && !m.differs(c.on)
 }

@@ -129,14 +129,15 @@ func TestScenarios(t *testing.T) {
 		}
 		return scenarioSeeds + (n-n/3)%(openingSeeds-scenarioSeeds)
 	}
-	faulty := []uint64{301389558, 327146389, 327146477, 312033368, 349532423, 350000135, 350000154}
+	faulty := []uint64{301389558, 311770703, 327146389, 327146477, 312033368, 349532423, 350000135, 350000154}
 	family{seed: nth, short: 5, fixed: 30, faulty: faulty, onlyFixed: true}.test(t)
 }
 
 // TestScenariosOfLife plays scenarios in which replicas and resources also end and begin again.
 func TestScenariosOfLife(t *testing.T) {
 	nth := func(n uint64) uint64 { return lifeSeeds + n%(volumeSeeds-lifeSeeds) }
-	family{seed: nth, short: 1, fixed: 12, faulty: []uint64{nth(33), nth(55), nth(61), nth(1144), 396103075, 388720575, 388720634, 395035292}, onlyFixed: true}.test(t)
+	faulty := []uint64{nth(33), nth(55), nth(61), nth(1144), 376901110, 396103075, 388720575, 388720634, 395035292}
+	family{seed: nth, short: 1, fixed: 12, faulty: faulty, onlyFixed: true}.test(t)
 }
 
 // TestScenarioFiles plays the scenarios that have found a fault, and in the long tiers the failures under an opening.
