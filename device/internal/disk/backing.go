@@ -59,6 +59,7 @@ type backing struct {
 	zeroing     zeroing
 	account     *pagecache.File // in the budget of the page cache
 	direct      directFile
+	poller      poller
 	writes      writeGate
 	inMemory    bool   // a file on tmpfs
 	remote      bool   // see isRemote
@@ -212,7 +213,11 @@ func (d *backing) TryReadAt(p []byte, off int64) bool {
 	if !d.inMemory {
 		d.account.Keep(off)
 	}
-	return d.readCached(p, off) == len(p)
+	if d.readCached(p, off) < len(p) {
+		d.poller.pause() // the caller has further requests
+		return false
+	}
+	return true
 }
 
 // readCached fills the start of p as far as the page cache has it, and returns that length.

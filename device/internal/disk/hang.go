@@ -122,7 +122,7 @@ func (d *backing) readWithin(p []byte, off int64, read func(*backing, []byte, in
 
 // ReadAt fills p or fails.
 func (d *backing) ReadAt(p []byte, off int64) (int, error) {
-	cached := d.readCached(p, off)
+	cached := d.readSoon(p, off)
 	n, err := d.readWithin(p[cached:], off+int64(cached), (*backing).readBlocking)
 	return cached + n, err
 }
