@@ -39,9 +39,10 @@ func Command() *cobra.Command {
 		Use:   "demo",
 		Short: "a cluster of three nodes on this machine, driven and explained step by step",
 		Long: `Starts three nodes on 127.0.0.11 to 127.0.0.13 in a temporary directory, replicates
-a block device with an ext4 filesystem on it from one to the two others, kills one
-node, hands over under a running writer, compares the new primary with what was
-written, destroys the filesystem and brings it back. Exit code 0: everything was as it should be.`,
+a block device with an ext4 filesystem on it from one to the two others, kills a
+replica, hands over under a running writer, kills the primary, compares its automatic
+successor with what was written, destroys the filesystem and brings it back.
+Exit code 0: everything was as it should be.`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			o.Terminal = isTerminal(os.Stdout) && os.Getenv("TERM") != "dumb"

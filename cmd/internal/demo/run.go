@@ -93,7 +93,8 @@ func (s *scenario) play(ctx context.Context) error {
 		{"An ext4 filesystem is written onto the device, through NBD", s.writeImage},
 		{"beta and gamma become replicas, while an application keeps writing", s.joinResource},
 		{"gamma is killed, the application does not notice, gamma comes back", s.killAndRecover},
-		{"Live handover: beta becomes primary, while the application on alpha keeps writing", s.handover},
+		{"Live handover: gamma becomes primary, while the application on alpha keeps writing", s.handover},
+		{"Automatic failover: the primary gamma is killed, beta takes over, gamma rejoins", s.failOver},
 		{"Everything is read back on beta and compared", s.readBack},
 		{"The filesystem is destroyed; gamma finds the write that did it, and beta rewinds", s.destroyAndRewind},
 		{"The three disks are compared, byte by byte", s.compareDisks},
@@ -298,6 +299,14 @@ func (s *scenario) startDaemon(ctx context.Context, n *node) error {
 	return s.until(ctx, "marsd of "+n.name+" gives a sign of life", func() (bool, string) {
 		return n.get(symlinktree.ActualPath(n.name, "time")) != "", "no time link"
 	})
+}
+
+// kill ends marsd by SIGKILL, and begins new statistics of the application.
+func (s *scenario) kill(n *node) {
+	s.app.resetStats()
+	s.ui.command(n.name, fmt.Sprintf("kill -9 %d", n.pid()))
+	n.kill()
+	n.cmd = nil // until reports daemons that have ended, but not this one
 }
 
 func (s *scenario) export(n *node) nbdclient.Options {

@@ -171,17 +171,8 @@ func number(v string) int64 { return symlinktree.LeadingInt(v) }
 
 func (s *scenario) killAndRecover(ctx context.Context) error {
 	g := s.gamma()
-	s.app.resetStats()
-	pid := g.pid()
-	s.ui.command(g.name, fmt.Sprintf("kill -9 %d", pid))
-	g.kill()
-	g.cmd = nil // until reports daemons that have ended, but not this one
-	const enough = 1500
-	err := s.until(ctx, "the application has gone on writing", func() (bool, string) {
-		n := s.app.written()
-		return n >= enough, fmt.Sprintf("%d writes", n)
-	})
-	if err != nil {
+	s.kill(g)
+	if err := s.awaitWrites(ctx, 3*someWrites); err != nil {
 		return err
 	}
 	writes, slowest := s.app.resetStats()
@@ -192,7 +183,7 @@ func (s *scenario) killAndRecover(ctx context.Context) error {
 	}
 	target := s.alpha().get(res("version-000000001-alpha"))
 	begin := time.Now()
-	err = s.until(ctx, "gamma has caught up", func() (bool, string) {
+	err := s.until(ctx, "gamma has caught up", func() (bool, string) {
 		if g.get(symlinktree.ActualPath(g.name, "alive")) != "1" {
 			return false, "not up yet"
 		}
@@ -225,31 +216,32 @@ func (s *scenario) reached(n *node, version string) bool {
 
 // handover moves the role under the application, which keeps its connection to alpha.
 func (s *scenario) handover(ctx context.Context) error {
-	b := s.beta()
+	g := s.gamma()
 	s.app.resetStats()
 	begin := time.Now()
-	if err := s.marsadm(ctx, b, "primary", resource, "--live"); err != nil {
+	if err := s.marsadm(ctx, g, "primary", resource, "--live"); err != nil {
 		return err
 	}
-	s.ui.check("beta is primary after %s", seconds(time.Since(begin)))
-	s.ui.links(b.links(res("primary"), res("actual-alpha/is-primary"), res("actual-beta/is-primary"), res("replay-beta")))
-	if err := s.finishApplication(ctx); err != nil {
+	s.ui.check("gamma is primary after %s", seconds(time.Since(begin)))
+	s.ui.links(g.links(res("primary"), res("actual-alpha/is-primary"), res("actual-gamma/is-primary"), res("replay-gamma")))
+	if err := s.awaitWrites(ctx, someWrites); err != nil {
 		return err
 	}
 	writes, slowest := s.app.resetStats()
 	s.ui.check("%d writes on alpha during and after the handover, no error, the slowest answer took %s", writes, millis(slowest))
-	s.ui.say("The application on alpha ends: its last FLUSH has been answered, the device is closed.")
-	return s.marsadm(ctx, s.alpha(), "close-device", resource)
+	return nil
 }
 
-// finishApplication lets the application make some more writes, and ends it.
-func (s *scenario) finishApplication(ctx context.Context) error {
-	enough := s.app.written() + 500
-	err := s.until(ctx, "the application writes to beta", func() (bool, string) {
+// someWrites is the number of writes that shows that the application works.
+const someWrites = 500
+
+// awaitWrites waits until the application has made further writes.
+func (s *scenario) awaitWrites(ctx context.Context, count int64) error {
+	enough := s.app.written() + count
+	return s.until(ctx, "the application has gone on writing", func() (bool, string) {
 		n := s.app.written()
 		return n >= enough, fmt.Sprintf("%d writes", n)
 	})
-	return errors.Join(err, s.app.finish())
 }
 
 // readBack compares the device of the new primary with what has been written.
@@ -281,7 +273,7 @@ func (s *scenario) readBack(ctx context.Context) error {
 		return err
 	}
 	s.app.resetStats()
-	if err := s.finishApplication(ctx); err != nil {
+	if err := errors.Join(s.awaitWrites(ctx, someWrites), s.app.finish()); err != nil {
 		return err
 	}
 	writes, slowest := s.app.resetStats()

@@ -193,7 +193,7 @@ func (u *ui) result(ok bool, text string) {
 		width = max(width, utf8.RuneCountInString(s.title))
 	}
 	for i, s := range u.times {
-		u.line("   %d  %s %8s", i+1, u.paint(dim, pad(s.title, width)), seconds(s.took))
+		u.line("  %2d  %s %8s", i+1, u.paint(dim, pad(s.title, width)), seconds(s.took))
 	}
 	mark := u.paint(bold+";"+green, "PASSED")
 	if !ok {

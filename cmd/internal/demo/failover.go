@@ -1,0 +1,57 @@
+package demo
+
+import (
+	"context"
+	"slices"
+	"strings"
+	"time"
+
+	"mars/internal/format/schema"
+)
+
+// failOver kills the primary gamma under the application on alpha. The takeover and the rejoin need no command.
+func (s *scenario) failOver(ctx context.Context) error {
+	b, g := s.beta(), s.gamma()
+	for _, args := range [][]string{
+		{"set-voters", "alpha", "beta", "gamma"},
+		{"set-sync-mode", resource, "sync"},
+		{"set-auto-failover", resource, "on", "--to=beta,gamma"},
+	} {
+		if err := s.marsadm(ctx, g, args...); err != nil {
+			return err
+		}
+	}
+	if err := s.awaitStandby(ctx, g, b); err != nil {
+		return err
+	}
+	s.kill(g)
+	s.ui.say("No command follows. beta waits until the lease of gamma has ended.")
+	if err := s.awaitWrites(ctx, someWrites); err != nil {
+		return err
+	}
+	_, slowest := s.app.resetStats()
+	s.ui.check("%s has taken over. The application paused for %s, and got no error", b.get(res("primary")), seconds(slowest))
+	s.ui.links(b.links(res("primary"), res("actual-beta/is-primary")))
+
+	begin := time.Now()
+	if err := s.startDaemon(ctx, g); err != nil {
+		return err
+	}
+	if err := s.awaitStandby(ctx, b, g); err != nil {
+		return err
+	}
+	s.ui.check("gamma has rejoined by itself in %s, and is the standby of beta", seconds(time.Since(begin)))
+	if err := s.app.finish(); err != nil {
+		return err
+	}
+	s.ui.say("The application on alpha ends: its last FLUSH has been answered, the device is closed.")
+	return s.marsadm(ctx, s.alpha(), "close-device", resource)
+}
+
+// awaitStandby waits until a node may take over from the primary.
+func (s *scenario) awaitStandby(ctx context.Context, primary, n *node) error {
+	return s.until(ctx, n.name+" is a standby", func() (bool, string) {
+		list, _, _ := primary.marsadm(ctx, "view-standbys", resource)
+		return slices.Contains(strings.Fields(string(list)), n.name), primary.get(schema.FailoverState.Of(resource, primary.name).Path)
+	})
+}
