@@ -162,6 +162,28 @@ func TestOCFWithoutResource(t *testing.T) {
 	absent()
 }
 
+// TestOCFAutoFailover: the agent neither starts nor promotes a resource with automatic failover, but stops it.
+func TestOCFAutoFailover(t *testing.T) {
+	testutil.Long(t)
+	t.Parallel()
+	nodes := rig.NewCluster(t, 3).Nodes
+	rig.Replicate(nodes[0], nodes[1], rig.MiB)
+	a := newOCFAgent(nodes[0])
+	a.Adm("set-voters", a.Name, nodes[1].Name, nodes[2].Name)
+	a.Adm("set-auto-failover", "r0", "on", "--max-loss=1m", "--after=1m")
+	a.want("monitor", ocfPromoted)
+	for _, action := range []string{"validate-all", "start", "promote"} {
+		if out := a.want(action, ocfNotConfigured); !strings.Contains(out, "marsadm set-auto-failover r0 off") {
+			t.Errorf("%s does not name the cause: %s", action, out)
+		}
+	}
+	a.want("stop", ocfSuccess)
+	a.want("monitor", ocfNotRunning)
+	a.Adm("set-auto-failover", "r0", "off")
+	a.want("start", ocfSuccess)
+	a.want("promote", ocfSuccess)
+}
+
 // TestOCFReload: monitor reports the role and the score through a reload of marsd.
 func TestOCFReload(t *testing.T) {
 	t.Parallel()

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"mars/cluster/history"
+	"mars/cluster/internal/auto"
 	"mars/cluster/internal/remote"
 	"mars/cluster/internal/role/rolerules"
 	"mars/cluster/internal/state/diskstate"
@@ -36,7 +37,8 @@ type Facts struct {
 	DiskDown bool   // marsd goes on without the disk
 	LogsDown bool   // the file system of the logs has failed
 
-	SplitBrain bool // between any two members
+	SplitBrain   bool // between any two members
+	AutoFailover bool // marsd moves the role by itself
 
 	Primary Primary
 	Lacks   int64         // bytes of the primary's log that are not here
@@ -93,6 +95,7 @@ func Read(c *status.Context) Facts {
 	if f.Absent = absentVolume(c); f.Absent != "" { // a new volume gets its device after it was published
 		f.Waiting = min(f.Waiting, age(c, schema.Size.Of(r).Path))
 	}
+	f.AutoFailover = auto.Applies(c.Tree, r, status.Members(c.Tree, c.Res))
 	f.OwnUsers = p.Host != "" && schema.OpenCount.Of(r, p.Host).Get(c.Tree) != 0 && !remote.IsOpener(c.Tree, r, p.Host)
 	if f.Opened = len(remote.Openings(c.Tree, r)) > 0; f.Opened && f.Designated {
 		f.Successors = successors(c)

@@ -75,15 +75,22 @@ type State struct {
 	Live bool
 	// Successors are the members to which a demotion can make that handover, the best first.
 	Successors []string
+
+	// AutoFailover: marsd moves the role by itself, so the agent refuses to start or to promote the resource.
+	AutoFailover bool
 }
 
-// String returns one line KEY=VALUE for each field. Live and Successors have lines only with Live.
+// String returns one line KEY=VALUE for each field. Live and Successors have lines only with Live, and AutoFailover
+// only if it is set.
 func (s State) String() string {
 	digit := map[bool]string{false: "0", true: "1"}
 	text := fmt.Sprintf("code=%d\nscore=%d\nrole=%s\nmax_loss=%s\nfence=%s\nresume=%s\nsending=%s\nreason=%s\n",
 		s.Code, s.Score, s.Role, s.MaxLoss, s.Fence, digit[s.Resume], digit[s.Sending], s.Reason)
 	if s.Live {
 		text += fmt.Sprintf("live=1\nsuccessors=%s\n", strings.Join(s.Successors, " "))
+	}
+	if s.AutoFailover {
+		text += "auto_failover=1\n"
 	}
 	return text
 }
@@ -93,7 +100,7 @@ func Decide(f Facts, order Order, maxLoss string) State {
 	if !f.Member {
 		return State{Code: codeNotRunning, Role: roleNone, Reason: "this node is no member of the resource"}
 	}
-	s := State{Role: role(f), MaxLoss: maxLoss}
+	s := State{Role: role(f), MaxLoss: maxLoss, AutoFailover: f.AutoFailover}
 	if leftInOrder(f.Primary, maxLoss) {
 		s.MaxLoss = "0"
 	}
