@@ -65,12 +65,15 @@ func (c *Client) Cron(ctx context.Context, o CronOptions) (Result, error) {
 type NodeStatus struct {
 	Joined  bool // it has created a cluster, or has finished joining one
 	Running bool // its marsd runs
+
+	HasVoters bool // its cluster has the voters that SetAutoFailover needs
 }
 
 // NodeStatus returns the state of this node. It changes nothing, and needs neither a cluster nor marsd.
 func (c *Client) NodeStatus(ctx context.Context) (st NodeStatus, err error) {
 	_, err = c.onCluster(ctx, "status", rules.Access{ReadOnly: true}, Options{}, func(_ context.Context, s *control.Session) error {
 		st = NodeStatus{Joined: schema.UUID.Exists(s.Tree) && !admissionrules.JoinPending(s.Tree), Running: s.DaemonRuns()}
+		st.HasVoters = len(schema.Voters.Get(s.Tree).Nodes) > 0
 		return nil
 	})
 	return st, err

@@ -6,6 +6,7 @@ import (
 
 	"mars/cluster/internal/admin/control"
 	"mars/cluster/internal/admin/rules"
+	"mars/cluster/internal/auto"
 	"mars/cluster/status"
 	"mars/internal/format/schema"
 )
@@ -36,6 +37,9 @@ type Status struct {
 
 	DiskFailure string   // "failing", "full" or "hanging"; empty while the disk works
 	GuestHosts  []string // the members on which SetGuests has recorded a guest
+
+	AutoFailover bool   // automatic failover is on or paused
+	Holder       string // with AutoFailover, the only member that the voters allow to serve; empty while the role moves
 }
 
 // OpeningStatus is a device that OpenDevice or a live handover keeps open on a node.
@@ -82,6 +86,10 @@ func statusOf(c *status.Context) Status {
 		Resource: r.Resource, Host: r.Host, Size: r.SizeBytes, Members: r.Members, Primary: c.Designated(),
 		Role: r.Role, DiskState: r.DiskState, ReplicationState: r.ReplicationState, Consistent: r.Consistent,
 		Behind: r.Fetch.Rest + r.Replay.Rest, BlockSize: schema.BlockSize.Of(c.Resource()).Get(c.Tree), DiskFailure: r.Disk.Failure,
+	}
+	st.AutoFailover = auto.Applies(c.Tree, c.Resource(), r.Members)
+	if record := auto.Record(c.Tree, c.Resource(), r.Members); record.Phase == schema.RoleHeld {
+		st.Holder = record.Holder
 	}
 	if r.Device.Present {
 		st.Device = r.Device.Path

@@ -21,7 +21,9 @@ func (o *options) service(name, help string, serve func(*driver.Driver, context.
 		if err != nil {
 			return err
 		}
-		d := &driver.Driver{Host: kube.MarsName(o.node), Pod: os.Getenv("POD_NAME"), Admin: o.client(), Platform: api, Log: slog.Default()}
+		d := &driver.Driver{
+			Host: kube.MarsName(o.node), Pod: os.Getenv("POD_NAME"), Admin: o.client(), Platform: api, Workloads: api, Log: slog.Default(),
+		}
 		return serve(d, cmd.Context(), *socket)
 	}
 	return cmd

@@ -2,8 +2,10 @@
 package csi_test
 
 import (
+	"cmp"
 	"encoding/pem"
 	"fmt"
+	"io"
 	"io/fs"
 	"net"
 	"net/http"
@@ -92,7 +94,8 @@ type cluster struct {
 	dir        string
 	a, b, c    *node
 	controller *process
-	objects    sync.Map // the answers of the Kubernetes API, by the name of the object
+	objects    sync.Map     // the answers of the Kubernetes API, by the name of the object or the selector of the list
+	changes    testutil.Log // its other requests, as lines METHOD NAME BODY
 	env        []string
 }
 
@@ -133,7 +136,11 @@ func newCluster(t testing.TB) *cluster {
 
 func (c *cluster) startAPI() {
 	api := httptest.NewTLSServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if object, ok := c.objects.Load(path.Base(r.URL.Path)); ok {
+		if r.Method != http.MethodGet {
+			body, _ := io.ReadAll(r.Body)
+			fmt.Fprintf(&c.changes, "%s %s %s\n", r.Method, path.Base(r.URL.Path), body)
+			fmt.Fprint(w, "{}")
+		} else if object, ok := c.objects.Load(cmp.Or(r.URL.Query().Get("fieldSelector"), path.Base(r.URL.Path))); ok {
 			fmt.Fprint(w, object)
 		} else {
 			http.NotFound(w, r)

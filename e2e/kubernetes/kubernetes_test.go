@@ -42,6 +42,11 @@ func pod(name, claim, node string) string {
 	return fmt.Sprintf("{apiVersion: v1, kind: Pod, metadata: {name: %s}, spec: %s}", name, podSpec(claim, node))
 }
 
+func statefulSet(name, spec string) string {
+	return fmt.Sprintf(`{apiVersion: apps/v1, kind: StatefulSet, metadata: {name: %[1]s}, spec: {selector: {matchLabels: {app: %[1]s}},
+  template: {metadata: {labels: {app: %[1]s}}, spec: %s}}}`, name, spec)
+}
+
 func (l *lab) awaitPod(name, node string) {
 	l.t.Helper()
 	l.await("kubectl wait --for=condition=Ready --timeout=20s -o jsonpath={.spec.nodeName} pod/"+name, node)
@@ -73,7 +78,7 @@ func (l *lab) volumeOf(claim string) string {
 // TestKubernetes follows volumes from the installation to their deletion. Each step needs the ones before it.
 func TestKubernetes(t *testing.T) {
 	testutil.Soak(t)
-	l := newLab(t)
+	l := newLab(t, a, b)
 	for _, step := range []struct {
 		name string
 		run  func()
@@ -95,9 +100,10 @@ func (l *lab) install() {
 	l.run("kubectl -n mars get secret mars-cluster -o jsonpath={.data.secret} | base64 -d | grep -qFf - " + b + "/lib/mars/etc/secret")
 }
 
-// awaitCapacity waits until the scheduler knows that both nodes have room in both classes.
+// awaitCapacity waits until the scheduler knows that all nodes have room in both classes.
 func (l *lab) awaitCapacity() {
-	l.await("kubectl -n mars get csistoragecapacities -o jsonpath='{range .items[*]}{.capacity}{\"\\n\"}{end}' | grep -cv ^0", "4")
+	l.await("kubectl -n mars get csistoragecapacities -o jsonpath='{range .items[*]}{.capacity}{\"\\n\"}{end}' | grep -cv ^0",
+		strconv.Itoa(2*len(l.nodes)))
 }
 
 func (l *lab) move() {
@@ -134,8 +140,7 @@ func (l *lab) restartMarsd() {
 	spec := strings.NewReplacer("volumeMounts:", "volumeDevices: [{name: raw, devicePath: /raw}], volumeMounts:",
 		"volumes: [", "volumes: [{name: raw, persistentVolumeClaim: {claimName: raw}}, ").Replace(podSpec("files", a))
 	l.apply(claim("files", "storageClassName: mars"), claim("raw", "storageClassName: mars, volumeMode: Block"),
-		`{apiVersion: apps/v1, kind: StatefulSet, metadata: {name: both}, spec: {selector: {matchLabels: {app: both}},
-  template: {metadata: {labels: {app: both}}, spec: `+spec+"}}}")
+		statefulSet("both", spec))
 	l.awaitPod("both-0", a)
 	l.writeBoth("first")
 	l.await(marsadm(a)+"view-device-opened "+l.volumeOf("raw")+" | grep -x 1", "") // the loop device of the kubelet
@@ -185,8 +190,7 @@ func (l *lab) grow() {
 	l.run(`kubectl patch pvc db -p '{"spec": {"resources": {"requests": {"storage": "2Gi"}}}}'`)
 	l.await("kubectl get -o jsonpath={.spec.capacity.storage} pv/"+l.volumeOf("db"), "2Gi")
 	l.run("kubectl delete pod db")
-	l.apply(`{apiVersion: apps/v1, kind: StatefulSet, metadata: {name: db}, spec: {selector: {matchLabels: {app: db}},
-  template: {metadata: {labels: {app: db}}, spec: ` + podSpec("db", a) + "}}}")
+	l.apply(statefulSet("db", podSpec("db", a)))
 	l.wantContent("db-0", a, "monday")
 	l.await("kubectl get -o jsonpath={.status.capacity.storage} pvc/db", "2Gi")
 	if mib, _ := strconv.Atoi(l.run("kubectl exec db-0 -- df -Pm /data | awk 'END {print $2}'")); mib < 1900 {
@@ -245,6 +249,10 @@ func (l *lab) deleteAll() {
 	l.run("kubectl delete --timeout=4m statefulset/db pvc/db")
 	l.await("kubectl get pv,volumesnapshotcontents", "No resources found")
 	l.await(files, "<>")
+	l.wantRights()
+}
+
+func (l *lab) wantRights() {
 	if denied, _ := l.try("grep -h 'is forbidden' */log/pods/mars_*/*/*.log | head -n 5"); denied != "" {
 		l.t.Errorf("the manifests lack a right:\n%s", denied)
 	}

@@ -19,16 +19,17 @@ import (
 const patience = 4 * time.Minute
 
 // The nodes. Kubernetes allows dots in their names, and MARS does not.
-const a, b = "a.lab", "b.lab"
+const a, b, c = "a.lab", "b.lab", "c.lab"
 
 type lab struct {
 	t     *testing.T
 	dir   string
+	nodes []string
 	env   []string
 	enter []string // runs a command in the namespaces of the cluster, once they exist
 }
 
-func newLab(t *testing.T) *lab {
+func newLab(t *testing.T, nodes ...string) *lab {
 	if os.Geteuid() != 0 {
 		testutil.Skip(t, "Kubernetes needs root")
 	}
@@ -50,7 +51,7 @@ func newLab(t *testing.T) *lab {
 		}
 	})
 	path := fmt.Sprintf("PATH=%[1]s/kubernetes/bin:%[1]s/debian/usr/bin:%[1]s/debian/usr/sbin:%s", cache, os.Getenv("PATH"))
-	l := &lab{t: t, dir: dir}
+	l := &lab{t: t, dir: dir, nodes: nodes}
 	l.env = append(os.Environ(), path, "CACHE="+cache, "LAB="+dir, "KUBECONFIG="+dir+"/admin.conf", "KUBECACHEDIR="+dir+"/cache")
 	l.run(`testdata/fetch.sh $CACHE
 		make -C ../.. image BIN=$LAB/bin IMAGE_BASE=$CACHE/image-base.tar IMAGE_FILE=$LAB/images/mars.tar
@@ -59,9 +60,10 @@ func newLab(t *testing.T) *lab {
 		cp testdata/lab.sh $LAB; cp testdata/kustomization.yaml $LAB/overlay
 		sed 's/^kernel-nbd = on/kernel-nbd = off/' $LAB/manifests/marsd.conf >$LAB/overlay/marsd.conf`)
 	l.startControlPlane()
-	l.boot(a)
-	l.boot(b)
-	l.await("kubectl wait --for=condition=Ready --timeout=10s node/"+a+" node/"+b, "")
+	for _, node := range nodes {
+		l.boot(node)
+	}
+	l.await("kubectl wait --for=condition=Ready --timeout=10s nodes "+strings.Join(nodes, " "), "")
 	return l
 }
 
@@ -100,13 +102,14 @@ func (l *lab) startControlPlane() {
 				tail -n 8 */log/pods/mars_*/*/*.log`)
 			l.t.Log(out)
 		}
-		l.kill(a)
-		l.kill(b)
+		for _, node := range l.nodes {
+			l.kill(node)
+		}
 	})
 }
 
 func (l *lab) boot(node string) {
-	l.run("./lab.sh node " + node + " " + map[string]string{a: "11", b: "12"}[node])
+	l.run("./lab.sh node " + node + " " + map[string]string{a: "11", b: "12", c: "13"}[node])
 }
 func (l *lab) kill(node string) { l.run("./lab.sh kill " + node) }
 

@@ -2,7 +2,7 @@ apiVersion: apps/v1
 kind: Deployment
 metadata: {name: mars-controller}
 spec:
-  replicas: 1 # mounts and failovers do not need it
+  replicas: 1 # mounts and takeovers do not need it
   strategy: {type: Recreate}
   selector:
     matchLabels: {app.kubernetes.io/name: mars-controller}
@@ -12,6 +12,9 @@ spec:
     spec:
       serviceAccountName: mars-controller
       priorityClassName: system-cluster-critical
+      tolerations: # it moves the pods of a failed node, so it must not wait there for the usual five minutes
+        - {key: node.kubernetes.io/unreachable, operator: Exists, effect: NoExecute, tolerationSeconds: 0}
+        - {key: node.kubernetes.io/not-ready, operator: Exists, effect: NoExecute, tolerationSeconds: 0}
       securityContext:
         seccompProfile: {type: RuntimeDefault}
       affinity:

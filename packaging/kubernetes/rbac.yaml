@@ -69,7 +69,7 @@ kind: ValidatingAdmissionPolicyBinding
 metadata: {name: mars-node}
 spec: {policyName: mars-node, validationActions: [Deny]}
 ---
-# The controller reads claims, nodes and pending pods to place volumes. The other rights are for the sidecars.
+# The controller reads claims, nodes and pods to place volumes and to move pods. The other rights are for the sidecars.
 apiVersion: v1
 kind: ServiceAccount
 metadata: {name: mars-controller}
@@ -82,7 +82,7 @@ rules:
   - {apiGroups: [""], resources: [persistentvolumeclaims], verbs: [get, list, watch, update]}
   - {apiGroups: [""], resources: [persistentvolumeclaims/status], verbs: [patch]}
   - {apiGroups: [""], resources: [nodes], verbs: [get, list, watch]}
-  - {apiGroups: [""], resources: [pods], verbs: [list]}
+  - {apiGroups: [""], resources: [pods], verbs: [list, delete]} # only the parameter autoFailover needs delete
   - {apiGroups: [""], resources: [events], verbs: [create, patch]}
   - {apiGroups: [storage.k8s.io], resources: [storageclasses, csinodes, volumeattributesclasses], verbs: [get, list, watch]}
 ---

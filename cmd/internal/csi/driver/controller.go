@@ -136,7 +136,7 @@ func (c *controller) checkUnused(ctx context.Context, volume string) error {
 		if st, silent, err = c.currentStatus(ctx, volume); err != nil {
 			return err
 		}
-		if users, err := c.closeDead(ctx, volume, openers(st), silent); err != nil || len(users) > 0 {
+		if users, err := c.closeDead(ctx, st, openers(st), silent); err != nil || len(users) > 0 {
 			return cmp.Or(err, refused("%s is in use on %s", volume, nodeNames(users)))
 		}
 	}
@@ -196,6 +196,7 @@ func (c *controller) remove(ctx context.Context, volume string) error {
 		formats.delete(ctx, c.Admin, volume),
 		tasks.deleteAll(ctx, c.Admin, nodeTask+volume+"."),
 		results.deleteAll(ctx, c.Admin, volume+"."),
+		targets.deleteAll(ctx, c.Admin, volume+"."),
 		restages.deleteAll(ctx, c.Admin, volume+"."),
 		stages.deleteAll(ctx, c.Admin, volume+"."))
 	if err != nil {

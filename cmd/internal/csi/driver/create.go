@@ -3,6 +3,7 @@ package driver
 import (
 	"cmp"
 	"context"
+	"time"
 
 	"github.com/container-storage-interface/spec/lib/go/csi"
 	"google.golang.org/grpc/codes"
@@ -104,6 +105,9 @@ func (c *controller) record(ctx context.Context, id string, req *csi.CreateVolum
 	if _, err := c.status(ctx, id); admin.CodeOf(err) != admin.CodeNotFound {
 		return v, cmp.Or(err, status.Errorf(codes.AlreadyExists, "there is a resource %s that the driver has not made", id))
 	}
+	if err := c.checkVoters(ctx, params); err != nil {
+		return v, err
+	}
 	if from.At, err = c.moment(ctx, req); err != nil {
 		return v, err
 	}
@@ -119,6 +123,17 @@ func (c *controller) record(ctx context.Context, id string, req *csi.CreateVolum
 		return v, err
 	}
 	return v, volumes.put(ctx, c.Admin, id, v)
+}
+
+// checkVoters refuses automatic failover in a cluster without voters.
+func (c *controller) checkVoters(ctx context.Context, p parameters) error {
+	if !p.AutoFailover {
+		return nil
+	}
+	if node, err := c.Admin.NodeStatus(ctx); err != nil || node.HasVoters {
+		return err
+	}
+	return refused("autoFailover needs three or five nodes as voters. In a marsd pod, run marsadm set-voters NODE NODE NODE")
 }
 
 // claimOf returns the claim of a request. It is empty if the request names none.
@@ -209,15 +224,21 @@ func (c *controller) fill(ctx context.Context, id string, copies int, t task) er
 	return formats.put(ctx, c.Admin, id, format)
 }
 
-// configure sets the sync mode, set-follow and the retention. Each member keeps the past, because the role moves.
+// configure sets the sync mode, set-follow, automatic failover and the retention. Each member keeps the past, because
+// the role moves.
 func (c *controller) configure(ctx context.Context, id string, p parameters) error {
 	placement, err := c.Admin.Placement(ctx, id)
-	if err == nil && p.Access != local {
+	if err == nil && (p.Access != local || p.AutoFailover) {
 		_, err = c.Admin.SetFollow(ctx, id, true, admin.Options{})
 	}
 	if err == nil && p.SyncMode.Members > 0 {
 		_, err = c.Admin.SetSyncMode(ctx, id, admin.SyncModeOptions{
 			Options: admin.Options{Host: placement.Nodes[0]}, Members: p.SyncMode.Members, Patience: p.SyncMode.Patience,
+		})
+	}
+	if err == nil && p.AutoFailover {
+		_, err = c.Admin.SetAutoFailover(ctx, id, admin.AutoFailoverOptions{
+			Switch: "on", MaxLoss: unlessZero(p.failoverLoss()), After: unlessZero(p.FailoverAfter), MinCopies: unlessZero(p.MinCopies),
 		})
 	}
 	for _, host := range placement.Nodes {
@@ -227,4 +248,11 @@ func (c *controller) configure(ctx context.Context, id string, p parameters) err
 		}
 	}
 	return err
+}
+
+func unlessZero[T int | time.Duration](v T) *T {
+	if v == 0 {
+		return nil
+	}
+	return &v
 }

@@ -11,6 +11,8 @@
 //     Kubernetes has marked out of service, and only within the loss that the parameters allow.
 //   - A volume whose access is not local is opened instead, for a migration on two nodes (open.go). The driver closes
 //     it by force only on a node that is silent and out of service.
+//   - With automatic failover marsd takes over, and a node that is not ready counts as out of service for an opening.
+//     The driver deletes a pod by force only if its node is silent and not ready, and all its volumes are fenced (move.go).
 //   - A volume with a source cannot be staged before all replicas have its content.
 //   - A pod gets only a working mount of the present device of its volume. A failed call leaves no mount (stage.go).
 //   - Only an empty volume is formatted, and never one that has had a file system (format.go).

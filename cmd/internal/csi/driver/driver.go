@@ -43,36 +43,38 @@ type Platform interface {
 
 // Driver has what all services need.
 type Driver struct {
-	Host     string // the name of this node in the MARS cluster
-	Pod      string // the name of the pod of the driver; "": it does not guard last copies
-	Admin    *admin.Client
-	Platform Platform
-	Log      *slog.Logger
+	Host      string // the name of this node in the MARS cluster
+	Pod       string // the name of the pod of the driver; "": it does not guard last copies
+	Admin     *admin.Client
+	Platform  Platform
+	Workloads Workloads
+	Log       *slog.Logger
 
 	busy sync.Map // the volumes and snapshots that a call works on
 }
 
-// ServeController serves the controller service on a unix socket until ctx ends.
+// ServeController serves the controller service on a unix socket, and moves pods, until ctx ends.
 func (d *Driver) ServeController(ctx context.Context, socket string) error {
-	return d.serve(ctx, socket, &csi.Controller_ServiceDesc, &controller{Driver: d})
+	return d.serve(ctx, socket, &csi.Controller_ServiceDesc, &controller{Driver: d}, (&mover{Driver: d}).run)
 }
 
 // ServeNode serves the node service on a unix socket, and carries out the tasks of this node, until ctx ends.
 func (d *Driver) ServeNode(ctx context.Context, socket string) error {
+	loops := []func(context.Context){(&agent{Driver: d}).run, d.watchDrain, d.watchPrimaries, d.watchTargets}
+	if d.Pod != "" {
+		loops = append(loops, d.guardLastCopies)
+	}
+	return d.serve(ctx, socket, &csi.Node_ServiceDesc, &node{Driver: d}, loops...)
+}
+
+func (d *Driver) serve(ctx context.Context, socket string, desc *grpc.ServiceDesc, service any, loops ...func(context.Context)) error {
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	wg.Go(func() { (&agent{Driver: d}).run(ctx) })
-	wg.Go(func() { d.watchDrain(ctx) })
-	wg.Go(func() { d.watchPrimaries(ctx) })
-	if d.Pod != "" {
-		wg.Go(func() { d.guardLastCopies(ctx) })
+	for _, loop := range loops {
+		wg.Go(func() { loop(ctx) })
 	}
-	return d.serve(ctx, socket, &csi.Node_ServiceDesc, &node{Driver: d})
-}
-
-func (d *Driver) serve(ctx context.Context, socket string, desc *grpc.ServiceDesc, service any) error {
 	if info, err := os.Lstat(socket); err == nil && info.Mode()&fs.ModeSocket != 0 { // of a killed driver
 		if err := os.Remove(socket); err != nil {
 			return err

@@ -34,6 +34,9 @@ func TestParameters(t *testing.T) {
 	for _, bad := range []string{
 		"copies=0", "copies=two", "replicas=2", "syncMode=C", "syncMode=sync copies=1", "syncMode=sync,2",
 		"retention=long", "retentionSize=1G", "maxLoss=-1s", "maxLoss=10M", "access=all",
+		"autoFailover=maybe", "autoFailover=on", "autoFailover=on syncMode=near maxLoss=1s", "autoFailover=on maxLoss=any",
+		"autoFailover=on maxLoss=5s copies=1", "autoFailover=on syncMode=sync maxLoss=manual", "failoverAfter=5s", "minCopies=2",
+		"failoverAfter=1s autoFailover=on maxLoss=5s", "minCopies=2 autoFailover=on maxLoss=5s", "minCopies=3 autoFailover=on syncMode=sync",
 	} {
 		key, _, _ := strings.Cut(bad, "=")
 		if _, err := parse(bad); status.Code(err) != codes.InvalidArgument || !strings.Contains(err.Error(), key) {

@@ -94,6 +94,9 @@ func (n *node) NodePublishVolume(ctx context.Context, req *csi.NodePublishVolume
 	if err != nil {
 		return nil, err
 	}
+	if err := n.recordTarget(ctx, target{Volume: req.VolumeId, Host: n.Host, Path: req.TargetPath}); err != nil {
+		return nil, err
+	}
 	switch m, err := mounts.At(req.TargetPath); {
 	case err != nil:
 		return nil, err

@@ -58,20 +58,27 @@ func inUse(volume string, users []string) error {
 }
 
 // closeDead closes the device by force on the users that are silent, and returns the others. It refuses unless Kubernetes
-// states that they are switched off.
-func (d *Driver) closeDead(ctx context.Context, volume string, users, silent []string) (alive []string, err error) {
-	alive = without(users, silent)
+// states that they are switched off. With automatic failover it is enough that they have failed.
+func (d *Driver) closeDead(ctx context.Context, st admin.Status, users, silent []string) (alive []string, err error) {
+	volume, alive := st.Resource, without(users, silent)
 	for _, host := range without(users, alive) {
-		if name := kube.NodeName(host); !d.outOfService(ctx, host) {
+		if name := kube.NodeName(host); !d.outOfService(ctx, host) && !(fences(st, silent) && d.failed(ctx, host)) {
 			return nil, refused("%s is in use on %s, which does not answer. If it is switched off: %s. "+
 				"If its Node is deleted: marsadm close-device %s --host=%s --force", volume, name, taintCommand(name), volume, host)
 		}
 		if _, err := d.Admin.CloseDevice(ctx, volume, admin.Options{Host: host, Force: true}); err != nil {
 			return nil, err
 		}
-		d.Log.Warn("closed the device on a node that is out of service", logkey.Resource, volume, logkey.Peer, host)
+		d.Log.Warn("closed the device on a silent node", logkey.Resource, volume, logkey.Peer, host)
 	}
 	return alive, nil
+}
+
+// failed reports whether a host is not ready, or has no Node any more.
+func (d *Driver) failed(ctx context.Context, host string) bool {
+	node, err := d.Platform.Node(ctx, kube.NodeName(host))
+	_, failed := node.FailedSince()
+	return failed || errors.Is(err, kube.ErrNotAvailable)
 }
 
 // open opens the device on this node, with shared as the successor of its present user.
@@ -145,7 +152,7 @@ const primaryPoll = 5 * time.Second
 // running, so Kubernetes makes no call.
 func (d *Driver) watchPrimaries(ctx context.Context) {
 	for wait.Sleep(ctx, primaryPoll) == nil {
-		own, _ := stages.listFunc(ctx, d.Admin, func(key string) bool { return strings.HasSuffix(key, "."+d.Host) }) // the agent logs it
+		own, _ := stages.listFunc(ctx, d.Admin, d.ownKey) // the agent logs it
 		var wg sync.WaitGroup
 		for _, s := range own {
 			if !s.Opens || !s.Done {

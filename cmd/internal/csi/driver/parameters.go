@@ -29,6 +29,10 @@ type parameters struct {
 
 	ReplaceAfter time.Duration `json:",omitzero"`
 	Access       access        `json:",omitzero"`
+
+	AutoFailover  bool          `json:",omitzero"`
+	FailoverAfter time.Duration `json:",omitzero"`
+	MinCopies     int           `json:",omitzero"`
 }
 
 // access tells on which nodes the pods of a volume can run.
@@ -83,7 +87,40 @@ func parseParameters(given map[string]string) (parameters, error) {
 	case p.Retention.Keep == 0 && p.Retention.MaxSize != 0:
 		return p, invalid("the parameter retentionSize needs a retention")
 	}
-	return p, nil
+	return p, p.checkFailover()
+}
+
+// synchronous reports whether the sync mode is sync.
+func (p parameters) synchronous() bool { return p.SyncMode.Members > 0 && p.SyncMode.Patience == 0 }
+
+// failoverLoss returns the loss that automatic failover may cause; 0 in mode sync, or if maxLoss is no span.
+func (p parameters) failoverLoss() time.Duration {
+	if loss, _ := parseMaxLoss(p.MaxLoss); loss.limit != nil && !p.synchronous() {
+		return *loss.limit
+	}
+	return 0
+}
+
+// The lowest values that set-auto-failover takes. The driver checks them before it makes disks.
+const minFailoverLoss, minFailoverAfter = 2 * time.Second, 3 * time.Second
+
+func (p parameters) checkFailover() error {
+	switch {
+	case !p.AutoFailover && (p.FailoverAfter != 0 || p.MinCopies != 0):
+		return invalid("the parameters failoverAfter and minCopies need autoFailover")
+	case !p.AutoFailover:
+	case p.Copies < 2:
+		return invalid("autoFailover needs at least 2 copies")
+	case p.MaxLoss == "manual":
+		return invalid("maxLoss manual forbids autoFailover")
+	case !p.synchronous() && p.failoverLoss() < minFailoverLoss:
+		return invalid("autoFailover needs syncMode sync, or a span of at least %v as maxLoss", minFailoverLoss)
+	case p.FailoverAfter != 0 && p.FailoverAfter < minFailoverAfter:
+		return invalid("failoverAfter must be at least %v", minFailoverAfter)
+	case p.MinCopies > 1 && (!p.synchronous() || p.MinCopies > p.SyncMode.Members+1):
+		return invalid("minCopies %d needs syncMode sync,%d", p.MinCopies, p.MinCopies-1)
+	}
+	return nil
 }
 
 func (p *parameters) set(key, text string) (err error) {
@@ -108,9 +145,16 @@ func (p *parameters) set(key, text string) (err error) {
 		p.Access, err = parseAccess(text)
 	case "maxloss":
 		p.MaxLoss, err = storedMaxLoss(text)
+	case "autofailover":
+		p.AutoFailover, err = input.Switch(text)
+	case "failoverafter":
+		p.FailoverAfter, err = input.Span(text)
+	case "mincopies":
+		p.MinCopies, err = input.Count(text)
 	default:
 		if !strings.HasPrefix(key, sidecarPrefix) {
-			return errors.New("unknown; there are copies, pool, spread, replaceAfter, syncMode, retention, retentionSize, maxLoss and access")
+			return errors.New("unknown; there are copies, pool, spread, replaceAfter, syncMode, retention, retentionSize, maxLoss, access, " +
+				"autoFailover, failoverAfter and minCopies")
 		}
 	}
 	return err

@@ -21,6 +21,7 @@ const (
 	tasks   table[task]         = "csi-task-"   // by the name of the task; the controller or a node writes them
 	results table[result]       = "csi-result-" // by the token of the task; its node writes them
 	stages  table[stage]        = "csi-stage-"  // by volume and node; that node writes them
+	targets table[target]       = "csi-target-" // by volume, path and node; that node writes them
 	formats table[string]       = "csi-format-" // by volume: its file system, or a state from format.go
 
 	// By volume and node: a path that the kubelet regards as staged, although the driver has removed a failed mount there.
@@ -82,6 +83,13 @@ type stage struct {
 	Done               bool   `json:",omitzero"` // the steps after the mount have succeeded
 	Opens              bool   `json:",omitzero"` // the node opens the device, and need not be the primary
 	MaxLoss            string `json:",omitzero"` // from the context of the volume
+}
+
+// target says that a node has given a pod a volume with automatic failover.
+type target struct {
+	Volume, Host string
+	Path         string // the kubelet makes the UID of the pod one of its elements
+	Stale        bool   `json:",omitzero"` // the mount has failed
 }
 
 func stageKey(volume, host string) string { return volume + "." + host }

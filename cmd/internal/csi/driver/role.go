@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 
+	"google.golang.org/grpc/status"
+
 	"mars/cluster/admin"
 	"mars/cmd/internal/csi/kube"
 	"mars/cmd/internal/csi/mounts"
@@ -38,7 +40,7 @@ func (d *Driver) acquire(ctx context.Context, s *stage, loss lossLimit, shared b
 	if err := d.checkNotStaged(ctx, s.Volume, answering...); err != nil {
 		return "", err
 	}
-	users, err := d.closeDead(ctx, s.Volume, d.otherWriters(st), silent)
+	users, err := d.closeDead(ctx, st, d.otherWriters(st), silent)
 	if err != nil {
 		return "", err
 	}
@@ -86,10 +88,11 @@ func without(hosts, others []string) []string {
 }
 
 // checkStillPrimary refuses a primary if this node has heard no other member since it started, because one of them can
-// have taken over meanwhile. The administrator accepts that by marking them out of service.
+// have taken over meanwhile. The administrator accepts that by marking them out of service. With automatic failover
+// marsd asks the voters instead.
 func (d *Driver) checkStillPrimary(ctx context.Context, st admin.Status) error {
 	unheard := without(st.Unheard, []string{st.Primary})
-	if len(unheard) < len(st.Members)-1 {
+	if st.AutoFailover || len(unheard) < len(st.Members)-1 {
 		return nil
 	}
 	for _, host := range unheard {
@@ -111,11 +114,21 @@ func taintCommand(node string) string {
 	return fmt.Sprintf("kubectl taint node %s %s=nodeshutdown:NoExecute", node, kube.OutOfServiceTaint)
 }
 
+// divergedError is the refusal of a handover that would lose writes, as in a split brain.
+type divergedError struct{ error }
+
+func (e divergedError) GRPCStatus() *status.Status { return status.Convert(e.error) }
+
 // handOver moves the role to this node without a loss.
 func (d *Driver) handOver(ctx context.Context, volume string) error {
 	_, err := d.Admin.Primary(ctx, volume, admin.PrimaryOptions{IgnoreSync: true})
+	return explainDivergence(volume, err)
+}
+
+// explainDivergence converts the refusal of a handover that would lose writes.
+func explainDivergence(volume string, err error) error {
 	if admin.CodeOf(err) == admin.CodeWouldLoseData { // its hint is a takeover, which a pod does not need
-		return refused("%v. In a marsd pod, marsadm why %s shows the repair", err, volume)
+		return divergedError{refused("%v. In a marsd pod, marsadm why %s shows the repair", err, volume)}
 	}
 	return err
 }
@@ -152,7 +165,9 @@ func (d *Driver) checkNotStaged(ctx context.Context, volume string, hosts ...str
 // failOver moves the role to this node while a member is silent.
 func (d *Driver) failOver(ctx context.Context, volume string, loss lossLimit) error {
 	plan, err := d.Admin.Failover(ctx, []string{volume}, admin.FailoverOptions{Options: admin.Options{DryRun: true}})
-	if err != nil {
+	if err != nil && len(plan.Resources) > 0 && plan.Resources[0].Method == admin.MethodHandover {
+		return explainDivergence(volume, err)
+	} else if err != nil {
 		return err
 	}
 	old := plan.Resources[0].OldPrimary

@@ -127,6 +127,12 @@ func (d *Driver) mount(ctx context.Context, req stageRequest) (*mounts.Mount, er
 	a, _ := parseAccess(input.Lookup(req.GetVolumeContext(), keyAccess)) // checkCapabilities has accepted it
 	s := stage{Volume: volume, Host: d.Host, Path: path, Opens: a != local, MaxLoss: input.Lookup(req.GetVolumeContext(), keyMaxLoss)}
 	device, err := d.acquire(ctx, &s, loss, shared(c))
+	if errors.As(err, new(divergedError)) && !s.Opens {
+		// After an automatic takeover the role may be unable to follow the pod until the old primary has rejoined.
+		if s.Opens, _ = d.failsOver(ctx, volume); s.Opens {
+			device, err = d.acquire(ctx, &s, loss, shared(c))
+		}
+	}
 	if err != nil {
 		return nil, err
 	}

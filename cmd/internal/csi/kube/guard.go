@@ -2,7 +2,6 @@ package kube
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"net/http"
 )
@@ -31,8 +30,7 @@ func (c *Client) GuardNode(ctx context.Context, ownPod, node, reason string) err
 	if err := errors.Join(err, c.do(ctx, http.MethodGet, namespaced(c.namespace, "pods", ownPod), nil, &own)); err != nil {
 		return err
 	}
-	type object = map[string]any
-	body, err := json.Marshal(object{
+	return c.send(ctx, http.MethodPost, "namespaces/"+c.namespace+"/pods", object{
 		"metadata": object{
 			"name": name, "labels": object{"app.kubernetes.io/name": guardName}, "annotations": object{"csi.mars/last-copy-of": reason},
 			"ownerReferences": []object{{"apiVersion": "v1", "kind": "Node", "name": node, "uid": owner.Metadata.UID, "controller": true}},
@@ -45,8 +43,4 @@ func (c *Client) GuardNode(ctx context.Context, ownPod, node, reason string) err
 			}},
 		},
 	})
-	if err != nil {
-		return err
-	}
-	return c.do(ctx, http.MethodPost, "namespaces/"+c.namespace+"/pods", body, new(any))
 }

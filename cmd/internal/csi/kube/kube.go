@@ -91,6 +91,17 @@ func (c *Client) do(ctx context.Context, method, path string, body []byte, answe
 	return json.NewDecoder(resp.Body).Decode(answer)
 }
 
+type object = map[string]any
+
+// send makes a request with a JSON body, and ignores the answer.
+func (c *Client) send(ctx context.Context, method, path string, content any) error {
+	body, err := json.Marshal(content)
+	if err != nil {
+		return err
+	}
+	return c.do(ctx, method, path, body, new(any))
+}
+
 func namespaced(namespace, kind, name string) string {
 	return "namespaces/" + url.PathEscape(namespace) + "/" + kind + "/" + url.PathEscape(name)
 }
@@ -135,9 +146,5 @@ func (c *Client) Secret(ctx context.Context, name string) (s Secret, err error) 
 
 // UpdateSecret writes the data of a Secret. It fails if the Secret has changed since it was read.
 func (c *Client) UpdateSecret(ctx context.Context, s Secret) error {
-	patch, err := json.Marshal(s)
-	if err != nil {
-		return err
-	}
-	return c.do(ctx, http.MethodPatch, namespaced(c.namespace, "secrets", s.Metadata.Name), patch, new(Secret))
+	return c.send(ctx, http.MethodPatch, namespaced(c.namespace, "secrets", s.Metadata.Name), s)
 }

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 )
 
 // OutOfServiceTaint states that a node is switched off.
@@ -18,7 +19,12 @@ const OutOfServiceTaint = "node.kubernetes.io/out-of-service"
 type Metadata struct {
 	Name, Namespace, UID string
 	Labels, Annotations  map[string]string
+	OwnerReferences      []owner
+
+	CreationTimestamp, DeletionTimestamp time.Time
 }
+
+type owner struct{ Controller bool }
 
 // Taint keeps pods away from a node.
 type Taint struct{ Key, Value, Effect string }
@@ -32,7 +38,26 @@ type Node struct {
 		Unschedulable bool
 		Taints        []Taint
 	}
-	Status struct{ Conditions []condition }
+	Status struct{ Conditions []nodeCondition }
+}
+
+type nodeCondition struct {
+	condition
+	LastTransitionTime time.Time
+}
+
+func (n Node) ready() (c nodeCondition) {
+	if i := slices.IndexFunc(n.Status.Conditions, func(c nodeCondition) bool { return c.Type == "Ready" }); i >= 0 {
+		c = n.Status.Conditions[i]
+	}
+	return c
+}
+
+// FailedSince returns since when the node is not ready. That counts only once a taint keeps new pods away from the node.
+func (n Node) FailedSince() (since time.Time, failed bool) {
+	c := n.ready()
+	tainted := n.hasTaint("node.kubernetes.io/unreachable", "node.kubernetes.io/not-ready")
+	return c.LastTransitionTime, tainted && (c.Status == "False" || c.Status == "Unknown")
 }
 
 // OutOfService reports whether the node has OutOfServiceTaint.
@@ -41,13 +66,12 @@ func (n Node) OutOfService() bool { return n.hasTaint(OutOfServiceTaint) }
 // Leaving reports whether the node may be switched off soon: it is cordoned, an autoscaler drains it, or its kubelet says
 // that it is not ready, as during a shutdown.
 func (n Node) Leaving() bool {
-	return n.Spec.Unschedulable || n.hasTaint("ToBeDeletedByClusterAutoscaler", "karpenter.sh/disrupted") ||
-		slices.Contains(n.Status.Conditions, condition{"Ready", "False"})
+	return n.Spec.Unschedulable || n.hasTaint("ToBeDeletedByClusterAutoscaler", "karpenter.sh/disrupted") || n.ready().Status == "False"
 }
 
 // Stays reports whether the node is neither leaving nor gone.
 func (n Node) Stays() bool {
-	return !n.Leaving() && !n.OutOfService() && !slices.Contains(n.Status.Conditions, condition{"Ready", "Unknown"})
+	return !n.Leaving() && !n.OutOfService() && n.ready().Status != "Unknown"
 }
 
 func (n Node) hasTaint(keys ...string) bool {
@@ -112,40 +136,20 @@ func (c *Client) Claim(ctx context.Context, namespace, name string) (claim Claim
 	return claim, err
 }
 
-// Pod is a pod with its volumes.
-type Pod struct {
-	Metadata Metadata
-	Spec     struct {
-		NodeSelector map[string]string
-		Volumes      []struct {
-			Name                  string
-			Ephemeral             *struct{}
-			PersistentVolumeClaim *struct{ ClaimName string }
+// VolumeID returns the ID that a CSI driver has for the volume of a claim; "" if the claim has no volume of that driver.
+func (c *Client) VolumeID(ctx context.Context, driver, namespace, name string) (string, error) {
+	claim, err := c.Claim(ctx, namespace, name)
+	if claim.Spec.VolumeName == "" {
+		return "", err
+	}
+	var volume struct {
+		Spec struct {
+			CSI struct{ Driver, VolumeHandle string }
 		}
 	}
-}
-
-// Claims returns the names of the claims of the pod.
-func (p Pod) Claims() (names []string) {
-	for _, v := range p.Spec.Volumes {
-		if v.PersistentVolumeClaim != nil {
-			names = append(names, v.PersistentVolumeClaim.ClaimName)
-		} else if v.Ephemeral != nil {
-			names = append(names, p.Metadata.Name+"-"+v.Name)
-		}
+	err = c.do(ctx, http.MethodGet, "persistentvolumes/"+url.PathEscape(claim.Spec.VolumeName), nil, &volume)
+	if err != nil || volume.Spec.CSI.Driver != driver {
+		return "", err
 	}
-	return names
-}
-
-// WaitingPod returns a pending pod that uses a claim. It is empty if there is none.
-func (c *Client) WaitingPod(ctx context.Context, claim Claim) (Pod, error) {
-	var list struct{ Items []Pod }
-	path := "namespaces/" + url.PathEscape(claim.Metadata.Namespace) + "/pods?fieldSelector=status.phase%3DPending"
-	err := c.do(ctx, http.MethodGet, path, nil, &list)
-	for _, p := range list.Items {
-		if slices.Contains(p.Claims(), claim.Metadata.Name) {
-			return p, err
-		}
-	}
-	return Pod{}, err
+	return volume.Spec.CSI.VolumeHandle, nil
 }

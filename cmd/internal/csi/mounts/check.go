@@ -47,6 +47,9 @@ func (m *Mount) Check(ctx context.Context, device string) error {
 	}
 }
 
+// Failed reports whether the mount returns errors, whichever device it has. It waits as Check does.
+func (m *Mount) Failed(ctx context.Context) bool { return errors.Is(m.Check(ctx, m.Path), ErrStale) }
+
 // deadDevice has the errors of a device that has failed or was removed.
 var deadDevice = []error{unix.EIO, unix.ENXIO, unix.ENODEV, unix.ENOENT, io.EOF}
 
