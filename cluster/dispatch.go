@@ -18,7 +18,7 @@ func (n *Node) dispatch(ctx context.Context, seq uint64) {
 	wake, stop := n.tree.Subscribe()
 	defer stop()
 	defer n.stopPeers()
-	systemd := &triggers{&n.cfg, n.log, n.tree, make(map[symlinktree.Resource]*time.Timer)}
+	systemd := &triggers{&n.cfg, n.log, n.tree, make(map[symlinktree.Resource]*time.Timer), make(map[symlinktree.Resource]bool)}
 	defer systemd.stop()
 	n.reportBrokenLinks()
 	n.peers.ApplyTraffic()

@@ -54,7 +54,7 @@ func (w *worker) publish(s *symlinktree.Snapshot, f plan.Facts, msgs message.Set
 	exported := w.device.Exists()
 	if f.Mode != plan.ModeLogging && schema.Opened.Of(r, node).Exists(w.Tree) { // the device does not depend on the role
 		restarts := schema.Primary.Of(r).Is(s, node) && schema.Attach.Of(r, node).Get(s) && schema.DeviceOn.Of(r, node).Get(s) && f.Holdoff == ""
-		exported = exported && (restarts || w.step.name == plan.Demote{}.String())
+		exported = exported && (restarts && !w.remote.IsStale() || w.step.name == plan.Demote{}.String())
 	}
 	w.publishUnconfirmed(s, f.Unconfirmed)
 	if f.Protected || schema.Protected.Of(r, node).Exists(s) {

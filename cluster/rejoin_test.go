@@ -15,6 +15,7 @@ import (
 	"testing"
 	"time"
 
+	"mars/cluster/fullsync"
 	"mars/cluster/internal/auto"
 	"mars/internal/format/schema"
 	"mars/internal/sys/lists"
@@ -23,6 +24,7 @@ import (
 	"mars/internal/testkit/eventfs"
 	"mars/internal/testkit/faultnet"
 	"mars/internal/testkit/testutil"
+	"mars/symlinktree"
 )
 
 // rejoinFS can refuse to save logs, and can stop all changes of names in the middle of a rejoin, as a kill does.
@@ -75,6 +77,7 @@ func newVotingTrio(t *testing.T, prepare func(*testNode)) votingTrio {
 	for _, name := range names {
 		n := nodes[name]
 		n.cfg.Heartbeat, n.cfg.Scan, n.cfg.TreePoll = 500*time.Millisecond, time.Second, time.Second
+		small(n)
 		if n.makeDisk('d'); prepare != nil {
 			prepare(n)
 		}
@@ -105,7 +108,7 @@ func (x votingTrio) loseWrites() *nbdclient.Client {
 	x.a.flushBlock(client, 'L')
 	x.a.rotateLog(2)
 	x.a.flushBlock(client, 'M')
-	x.b.writeAsSuccessor('N')
+	x.b.writeAsPrimary('N')
 	return client
 }
 
@@ -117,7 +120,7 @@ func (n *testNode) flushBlock(c *nbdclient.Client, fill byte) {
 	}
 }
 
-func (n *testNode) writeAsSuccessor(fill byte) {
+func (n *testNode) writeAsPrimary(fill byte) {
 	n.t.Helper()
 	c := n.device("r0")
 	defer c.Close()
@@ -142,6 +145,10 @@ func (n *testNode) awaitRejoin(holder *testNode, lost string) {
 	n.await("has rejoined", func() bool {
 		return settled(holder, n, "r0") && n.get(schema.Resyncing.Of("r0", n.name).Path) == "" && n.diskSum() == holder.diskSum()
 	})
+	same, different, _ := strings.Cut(n.get(d0+"verifystatus-"+n.name), ",")
+	if compared := (symlinktree.LeadingInt(same) + symlinktree.LeadingInt(different)) * fullsync.VerifyUnit; compared > size/8 {
+		n.t.Errorf("%s has compared %d bytes", n.name, compared)
+	}
 	state := n.rejoinState()
 	var saved []byte
 	for _, file := range state.Files {
@@ -171,6 +178,7 @@ func TestRejoinAfterTakeover(t *testing.T) { fakeTime(t, testRejoinAfterTakeover
 
 func testRejoinAfterTakeover(t *testing.T) {
 	x := newVotingTrio(t, nil)
+	x.a.order("take,s,ro", "taken,")
 	a, client := x.a, x.loseWrites()
 	x.files.full.Store(true)
 	a.put(d0+"todo-a/sync", "0")
@@ -184,6 +192,9 @@ func testRejoinAfterTakeover(t *testing.T) {
 	if err := client.Read(t.Context(), make([]byte, 4096), 0); err == nil {
 		t.Error("an old client can read")
 	}
+	if s := a.snapshotOf("a", "s"); s.Ended != "" || a.get(schema.Snapshot.Of("r0", "a", "s").Path) == "" {
+		t.Errorf("the snapshot has ended: %+v", s)
+	}
 	for _, file := range a.discardedLogs() {
 		if err := os.Remove(file); err != nil {
 			t.Fatal(err)
@@ -194,11 +205,8 @@ func testRejoinAfterTakeover(t *testing.T) {
 
 // The old primary is killed with writes that only its logs have, and again during its rejoin.
 func TestRejoinAcrossKill(t *testing.T) {
-	for steps := 1; steps <= 20; steps++ {
+	for steps := 20; steps > 0; steps -= testutil.ByTier(7, 1, 1) {
 		runInFakeTime(t, fmt.Sprint(steps), func(t *testing.T) {
-			if steps%7 != 0 {
-				testutil.Long(t)
-			}
 			x := newVotingTrio(t, func(n *testNode) { n.cfg.WritebackAge = 10 * time.Second })
 			x.loseWrites()
 			x.a.kill()
@@ -210,6 +218,98 @@ func TestRejoinAcrossKill(t *testing.T) {
 			x.files.dead.Store(false)
 			x.a.start()
 			x.a.awaitRejoin(x.b, "LM")
+		})
+	}
+}
+
+func TestRejoinAfterTwoTakeovers(t *testing.T) { fakeTime(t, testRejoinAfterTwoTakeovers) }
+
+func testRejoinAfterTwoTakeovers(t *testing.T) {
+	x := newVotingTrio(t, nil)
+	a, b, c := x.a, x.b, x.c
+	x.loseWrites()
+	a.put(d0+"todo-a/sync", "0") // it only votes
+	x.network.Heal()
+	c.join("r0", "b")
+	x.allow()
+	b.awaitStandby(c)
+	x.cut(b, a, c)
+	b.writeAsPrimary('O')
+	c.writeAsPrimary('P')
+	a.put(d0+"todo-a/sync", "1")
+	a.awaitRejoin(c, "LM")
+	x.network.Heal()
+	b.awaitRejoin(c, "O")
+}
+
+// A member that is no standby has more of the old log than the successor.
+func TestRejoinOfThirdMember(t *testing.T) { fakeTime(t, testRejoinOfThirdMember) }
+
+func testRejoinOfThirdMember(t *testing.T) {
+	x := newVotingTrio(t, nil)
+	a, b, c := x.a, x.b, x.c
+	c.join("r0", "a")
+	c.await("is in sync", func() bool { return settled(a, c, "r0") })
+	x.cut(b, a, c)
+	a.writeAsPrimary('L')
+	c.await("has the write", func() bool { return c.byteAt('L'<<16) == 'L' })
+	a.kill()
+	c.stop()
+	log := filepath.Join(c.cfg.Root, d0, "log-000000001-a")
+	files := &unreadableFS{FS: c.files.(*eventfs.FS), name: log} // so that b cannot fetch the write
+	c.cfg.FS = files
+	x.network.Heal()
+	c.start()
+	b.writeAsPrimary('N')
+	files.repaired.Store(true)
+	c.awaitRejoin(b, "L")
+}
+
+// unreadableFS cannot open one file until it is repaired.
+type unreadableFS struct {
+	*eventfs.FS
+	name     string
+	repaired atomic.Bool
+}
+
+func (f *unreadableFS) OpenFile(name string, flag int, perm fs.FileMode) (vfs.File, error) {
+	if name == f.name && !f.repaired.Load() {
+		return nil, syscall.EMFILE
+	}
+	return f.FS.OpenFile(name, flag, perm)
+}
+
+// A primary with services that is cut off has to stop them, also if its marsd restarts. It keeps the role, because no takeover starts.
+func TestServicesOfCutOffPrimary(t *testing.T) {
+	for _, kind := range []string{"in use", "unused", "restarted"} {
+		runInFakeTime(t, kind, func(t *testing.T) {
+			x := newVotingTrio(t, nil)
+			a := x.a
+			deposed := func() bool { return auto.Deposed(a.node.tree.Snapshot(), "r0", "a") }
+			a.put(d0+"systemd-start-unit", "app.service", d0+"systemd-want", "a")
+			client := a.device("r0")
+			if kind != "in use" {
+				client.Close()
+			}
+			x.cut(a, x.b, x.c)
+			x.b.kill()
+			if kind == "restarted" {
+				a.kill()
+				a.start()
+			}
+			a.awaitLink(actualA+"is-primary", "0")
+			a.await("stops its services", deposed)
+			x.network.Heal()
+			if kind == "in use" {
+				if a.awaitLink(actualA+"is-primary", "1"); !deposed() {
+					t.Error("the services may run on the stale device")
+				}
+				client.Close()
+			}
+			a.await("starts its services", func() bool {
+				return !deposed() && a.get(actualA+"if-on") == "1" && a.node.worker("r0").device.Published() != nil
+			})
+			a.writeAsPrimary('N')
 		})
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"mars/cluster/internal/auto"
 	"mars/internal/format/schema"
 	"mars/internal/sys/logkey"
 	"mars/symlinktree"
@@ -15,23 +16,31 @@ import (
 
 // triggers tell systemd of changes that concern the services of resources. Only dispatch calls its methods.
 type triggers struct {
-	cfg   *Config
-	log   *slog.Logger
-	tree  *symlinktree.Tree
-	again map[symlinktree.Resource]*time.Timer
+	cfg     *Config
+	log     *slog.Logger
+	tree    *symlinktree.Tree
+	again   map[symlinktree.Resource]*time.Timer
+	deposed map[symlinktree.Resource]bool // the last result of auto.Deposed
 }
 
 // noteChange touches the trigger if a changed link concerns the services of a resource that is stored here and has
 // systemd units.
 func (t *triggers) noteChange(at schema.Place, value string) {
-	if wakesServices(at, value, t.cfg.Node) && schema.StartUnit.Of(at.Res).Exists(t.tree) &&
-		schema.Disk.Of(at.Res, t.cfg.Node).Exists(t.tree) {
+	if !schema.StartUnit.Of(at.Res).Exists(t.tree) || !schema.Disk.Of(at.Res, t.cfg.Node).Exists(t.tree) {
+		return
+	}
+	deposed := t.deposed[at.Res]
+	switch at.Row {
+	case schema.Opened.Row, schema.FailoverState.Row, schema.Role.Row, schema.DeviceOn.Row:
+		t.deposed[at.Res] = auto.Deposed(t.tree.Snapshot(), at.Res, t.cfg.Node)
+	}
+	if deposed != t.deposed[at.Res] || wakesServices(at, value, t.cfg.Node) {
 		t.touch(at.Res)
 	}
 }
 
 // touch rewrites the regular file resource-R/systemd-trigger. It is called when the designated primary or a
-// systemd link has changed, and when the device has appeared, which the services need. A systemd .path unit that
+// systemd link has changed, when the device has appeared, and when this node is deposed. A systemd .path unit that
 // watches the file then runs `marsadm systemd-trigger-extern R`, so that services move on every node, wherever the
 // command was given.
 //

@@ -16,10 +16,14 @@ var watchTemplates = map[string]string{
 	"mars-@{res}-trigger.path": `# WATCH_START
 # ALWAYS_START
 # ALSO=mars-@{res}-trigger.service
+[Unit]
+StartLimitIntervalSec=0
 [Path]
 PathModified=@{resdir}/systemd-trigger
 `,
-	"mars-@{res}-trigger.service": `[Service]
+	"mars-@{res}-trigger.service": `[Unit]
+StartLimitIntervalSec=0
+[Service]
 Type=oneshot
 ExecStart=@{marsadm} --root=@{mars} --node=@{node} systemd-trigger-extern @{res}
 `,

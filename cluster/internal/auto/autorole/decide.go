@@ -55,6 +55,11 @@ func (p *Part) decide(now time.Time) (o outcome) {
 	g, r := p.service.group, p.record()
 	o.status.NoQuorum = g.failed
 	if !g.ready() || p.seen.group > g.id {
+		last := p.seen.published // a holder that has started while it is cut off knows no other record
+		o.expired = g.failed && last.HeldBy(p.Node) && slices.ContainsFunc(last.Standbys, func(s schema.Standby) bool {
+			return now.Sub(later(g.peer(s.Node).answered, later(g.awake, p.since))) >= last.Limits.After
+		})
+		o.status.Fenced = o.expired
 		return o
 	}
 	f := p.facts(now)
@@ -71,7 +76,7 @@ func (p *Part) decide(now time.Time) (o outcome) {
 	if (f.Promotes || f.ClaimStamp != 0) && !holds && now.Sub(g.answered) > rereadInterval {
 		wait.TrySend(g.ask) // the holder can have failed before it has told of its release
 	}
-	o.status.Fenced = holds && !p.rules.Leased(now) && (f.Logging || g.failed)
+	o.status.Fenced = holds && (!p.rules.Leased(now) && (f.Logging || g.failed || p.outcome.expired) || p.deposed && p.outcome.expired)
 	o.expired = o.status.Fenced && slices.ContainsFunc(f.Members, func(m autoplan.Member) bool {
 		return m.Silence >= r.Limits.After && slices.Contains(auto.Names(p.enrolled()), m.Node)
 	})

@@ -34,8 +34,9 @@ type observation struct {
 	usable       bool // the replica counts as a copy
 	awaitsLayout bool // replay waits before a layout record
 	trouble      trouble
-	engine       *device.Engine   // to which Instance belongs
-	durable      logfile.Position // the end of the durable log of a primary
+	engine       *device.Engine    // to which Instance belongs
+	durable      logfile.Position  // the end of the durable log of a primary
+	published    schema.RoleRecord // by this node, also before its start
 }
 
 // member is another member of the resource.
@@ -61,7 +62,7 @@ type Step struct {
 // observe reads the facts of a round. The goroutine of the worker is the only one that changes p.seen, so it needs no lock.
 func (p *Part) observe(s *symlinktree.Snapshot, f *planning.Facts, step Step, r schema.RoleRecord) observation {
 	last, own := &p.seen, schema.Role.Of(p.Res, p.Node).Get(s)
-	o := observation{Intent: p.readIntent(s, r), group: max(schema.Voters.Get(s).ID, own.Group), at: p.service.now(), engine: p.Engine()}
+	o := observation{Intent: p.readIntent(s, r), group: max(schema.Voters.Get(s).ID, own.Group), at: p.service.now(), published: own, engine: p.Engine()}
 	var st device.Status
 	if o.Replayed = position.Start(schema.Replay.Of(p.Res, p.Node).Get(s)); f.Unconfirmed {
 		o.Replayed = logfile.Position{}

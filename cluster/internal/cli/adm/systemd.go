@@ -16,6 +16,7 @@ import (
 	"mars/cluster/internal/admin/control"
 	"mars/cluster/internal/admin/refusal"
 	"mars/cluster/internal/admin/rules"
+	"mars/cluster/internal/auto"
 	"mars/cluster/internal/cli/systemd"
 	"mars/cluster/internal/role/rolerules"
 	"mars/cluster/internal/state/setting"
@@ -306,7 +307,7 @@ func serviceAction(t status.Tree, r symlinktree.Resource, host string) (verb, un
 	start, stop := rolerules.Units(t, r)
 	want := schema.SystemdWant.Of(r).Get(t)
 	primary := schema.Primary.Of(r).Get(t)
-	if want != host || primary != host {
+	if want != host || primary != host || auto.Deposed(t, r, host) {
 		return "stop", stop
 	}
 	if !schema.DeviceOn.Of(r, host).Get(t) {
@@ -346,6 +347,9 @@ func (j *job) updateServices(ctx context.Context) error {
 	verb, unit := serviceAction(j.Tree.Snapshot(), j.Res, j.Host)
 	if unit == "" {
 		return nil // another command has removed the units
+	}
+	if verb == "start" && schema.Role.Of(j.Res, j.Host).Get(j.Tree).Active() && !j.DaemonExists() {
+		verb = "" // the links are from before a crash, and a standby can have taken over
 	}
 	var refused error
 	if _, err = j.generate(ctx); err == nil && verb != "" {

@@ -40,20 +40,22 @@ func (x *resyncer) rejoinStep(c *status.Context) step {
 		return nil
 	}
 	fork, due := rejoin.Due(c.Tree, x.res, x.node)
-	if x.forked = due; !due {
-		x.retry = retry{}
+	if x.forked = cmp.Or(x.forked, time.Now()); !due {
+		x.forked, x.retry = time.Time{}, retry{}
 		if state := schema.Rejoin.Of(x.res, x.node).Get(c.Tree); state.Problem != "" {
 			state.Problem = ""
 			x.publish(state)
 		}
 		return nil
 	}
-	if err := replicarules.CheckUnattended(c, c.Tree); err != nil {
-		x.publishProblem(fork, err)
+	if err := x.checkRejoin(c); err != nil {
+		if time.Since(x.forked) >= scanInterval { // a starting marsd first opens its disk, and recovers its log
+			x.publishProblem(fork, err)
+		}
 		return nil
 	}
 	pauses := time.Since(x.retry.failed) < x.retry.pause && x.retry.basis == poolrules.ResyncBasis(c)
-	if pauses || c.Silent(fork.Holder) || !schema.LogRecovered.Of(x.res, x.node).Get(c.Tree) {
+	if pauses || c.Silent(fork.Holder) {
 		return nil
 	}
 	return func(ctx context.Context) error {
@@ -65,6 +67,15 @@ func (x *resyncer) rejoinStep(c *status.Context) step {
 		}
 		return err
 	}
+}
+
+// checkRejoin returns why a rejoin that is due cannot begin.
+func (x *resyncer) checkRejoin(c *status.Context) error {
+	err := replicarules.CheckUnattended(c, c.Tree)
+	if err == nil && !schema.LogRecovered.Of(x.res, x.node).Get(c.Tree) {
+		return errors.New("it has not recovered its own log")
+	}
+	return err
 }
 
 func (x *resyncer) rejoin(ctx context.Context) error {

@@ -56,7 +56,7 @@ type resyncer struct {
 
 	refused    string // the poolrules.ResyncBasis of an attempt that would have lost data
 	standstill standstill
-	forked     bool // a rejoin was due in the last round
+	forked     time.Time // since when a rejoin is due; zero: it is not
 	retry      retry
 }
 
@@ -128,7 +128,7 @@ func (n *runner) round(ctx context.Context, scans bool) {
 		if scans {
 			do = x.scan(&one, running < poolrules.MaxReplacements)
 		}
-		if do == nil && (n.changed[r] || x.forked && scans) {
+		if do == nil && (n.changed[r] || scans && !x.forked.IsZero()) {
 			delete(n.changed, r)
 			do = x.rejoinStep(&one)
 		}
