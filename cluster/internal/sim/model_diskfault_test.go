@@ -31,7 +31,7 @@ func (s *scenario) drawsDisks() bool { return s.seed >= diskSeeds && s.seed < op
 // TestScenariosOfDisks plays scenarios in which disks often fail.
 func TestScenariosOfDisks(t *testing.T) {
 	nth := func(n uint64) uint64 { return diskSeeds + n%(openingSeeds-diskSeeds) }
-	family{seed: nth, short: 1, fixed: 6, faulty: []uint64{345267701, 346975979, 348280872}, onlyFixed: true}.test(t)
+	family{seed: nth, short: 1, fixed: 6, faulty: []uint64{345267701, 345708714, 346975979, 348280872}, onlyFixed: true}.test(t)
 }
 
 // Negative control: the model notices a primary that returns the older block of a replica.
@@ -132,6 +132,12 @@ func (m *model) mayBypassLog() bool { return strings.Contains(m.scenario.String(
 
 // lostBlocks reports whether snapshots can have blocks that a disk could not read.
 func (m *model) lostBlocks() bool { return strings.Contains(m.scenario.String(), "bad-sectors") }
+
+// needsLostBlock reports whether a command has failed at such a block, in a moment from before the end of the faults.
+func (m *model) needsLostBlock(c *command) bool {
+	return m.lostBlocks() && strings.Contains(c.text, "unreadable when it was overwritten") &&
+		slices.ContainsFunc(c.targets, func(v *version) bool { return v.from <= m.health.faultAt })
+}
 
 // lacksData reports whether a fault of its disks can make a request on a primary fail.
 func (m *model) lacksData(p *node) bool {

@@ -105,6 +105,7 @@ func (m *model) checkValid(c *command) {
 			m.owe(c.args[2])
 		}
 	case c.killed, c.moment() != "" && !m.hasMoment(c): // the moment has expired meanwhile, or checkMoments misses it
+	case m.needsLostBlock(c):
 	default:
 		m.w.violation("valid", "%q is valid, and fails in a healthy cluster: %s", c, c.text)
 	}

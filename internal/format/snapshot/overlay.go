@@ -199,6 +199,13 @@ func (o *logIndex) close() {
 	o.index, o.files = nil, nil
 }
 
+// replaces reports whether apply leaves nothing of the content of p, as after the healing of a bad sector.
+func (o *logIndex) replaces(p []byte, off, base int64) bool {
+	return !slices.ContainsFunc(o.index.Lookup(nil, off, off+int64(len(p))), func(piece extent.Piece) bool {
+		return o.files[piece.Log] == nil && piece.Off < base
+	})
+}
+
 // apply puts the logged writes over p, which has the content of the start of the period at off. The device had base
 // bytes then, and has grown by zeroes. Store.view is held.
 func (o *logIndex) apply(p []byte, off, base int64) error {

@@ -171,7 +171,8 @@ func (snap *Snapshot) readViewed(p []byte, off int64, read diskReader) error {
 			} else {
 				err = readSaved(part, first, run)
 			}
-			if err == nil && snap.overlaid() && (snap.scratch == nil || run[0].file != snap.scratch.file) {
+			logged := snap.overlaid() && (snap.scratch == nil || run[0].file != snap.scratch.file)
+			if logged && (err == nil || errors.Is(err, ErrUnreadable) && snap.overlay.replaces(part, first*blockSize, snap.period.Size)) {
 				err = snap.overlay.apply(part, first*blockSize, snap.period.Size)
 			}
 			if err != nil {
