@@ -28,8 +28,12 @@ type switcher struct {
 	clients  *clients.Registry
 	space    *space.Watch
 
-	removed removedLog
+	removed  removedLog
+	replaced time.Time // when a failed log was last replaced
 }
+
+// replacePause is the least time between two replacements of a failed log, because the next one can fail at once, too.
+const replacePause = 200 * time.Millisecond
 
 func (sw *switcher) setReplay(ctx context.Context, on bool) error {
 	eng := sw.Engine()
@@ -89,6 +93,10 @@ func (sw *switcher) startLogging(next logfile.Name) (apply func(), err error) {
 	eng := sw.Engine()
 	st := eng.Status()
 	cur := st.Current
+	if st.Mode == device.LogFailed && !st.LogFull {
+		time.Sleep(time.Until(sw.replaced.Add(replacePause)))
+		sw.replaced = time.Now()
+	}
 	if err := sw.clients.BecomePrimary(cur, next); err != nil {
 		return nil, err
 	}

@@ -34,6 +34,7 @@ type observation struct {
 	usable       bool // the replica counts as a copy
 	awaitsLayout bool // replay waits before a layout record
 	trouble      trouble
+	logFailed    time.Time         // when a round has last found the log failed
 	engine       *device.Engine    // to which Instance belongs
 	durable      logfile.Position  // the end of the durable log of a primary
 	published    schema.RoleRecord // by this node, also before its start
@@ -82,6 +83,11 @@ func (p *Part) observe(s *symlinktree.Snapshot, f *planning.Facts, step Step, r 
 	o.usable = !o.Logging && rolerules.Usable(s, p.Res, p.Node)
 	o.awaitsLayout = f.LayoutRecord != nil
 	o.Unfit = p.checkFit(s, f, o.usable, r.Holder)
+	if o.logFailed = last.logFailed; st.Mode == device.LogFailed {
+		o.logFailed = o.at
+	} else if o.Logging && st.LogDurable == 0 && o.at.Sub(o.logFailed) < p.DiskPatience/2 {
+		st.Mode = device.LogFailed // the log that replaces it has yet to take a write
+	}
 	if o.Primary == p.Node && !f.Closing && schema.Attach.Of(p.Res, p.Node).Get(s) {
 		o.trouble = troubleOf(f, step, &st, o.usable)
 	}
