@@ -52,7 +52,6 @@ func (f modelFS) of(name string) vfs.FS {
 	return f.FS
 }
 
-func (f modelFS) Rename(from, to string) error               { return f.of(from).Rename(from, to) }
 func (f modelFS) Remove(name string) error                   { return f.of(name).Remove(name) }
 func (f modelFS) Mkdir(name string, perm fs.FileMode) error  { return f.of(name).Mkdir(name, perm) }
 func (f modelFS) Lstat(name string) (fs.FileInfo, error)     { return f.of(name).Lstat(name) }

@@ -135,6 +135,7 @@ func (m *model) start(n *node, killAt int, args []string) *command {
 	m.commands = append(m.commands, c)
 	m.clients.begin(c)
 	m.notePromises(c)
+	m.noteOverruling(c)
 	m.moments.begin(c)
 	n.provideDisks(args)
 	n.doomed.Store(int64(killAt))
@@ -235,7 +236,7 @@ func (m *model) checkUnchanged(c *command) {
 }
 
 // hintForm matches a hint that begins with a complete command. The rest of the hint can name alternatives.
-var hintForm = regexp.MustCompile(`HINT: (?:on ([a-e]): )?marsadm ([a-z-]+ r(?: (?:[a-e]|wal|index|[0-9]+h?|off|--[a-z]+)\b)*)(?:$|[;,]| [a-z(])`)
+var hintForm = regexp.MustCompile(`HINT: (?:on ([a-e]): )?marsadm ([a-z-]+ r(?: (?:[a-e]|wal|index|[0-9]+h?|off|sync|--[a-z]+)\b)*)(?:$|[;,]| [a-z(])`)
 
 // placeholder matches the words of a hint that the administrator has to replace.
 var placeholder = regexp.MustCompile(`DISK|NODE`)

@@ -52,7 +52,7 @@ func (m *model) mustKeepState(n *node) bool {
 // fallBack runs marsadm failover --force on a member that is being copied. The fault "crash" or "power-cut" hits that
 // member before its ops-th file operation of the restore, and the command is repeated; 0: there is no fault.
 func (m *model) fallBack(n *node, ops int64, fault string) {
-	must := m.mustKeepState(n) && status.Unsynced(n.snapshot(), res, n.name) != nil
+	must := m.mustKeepState(n) && !m.lacksQuorum(n) && status.Unsynced(n.snapshot(), res, n.name) != nil
 	args := []string{"failover", string(res), "--force"}
 	if ops > 0 && !m.faulty(n) {
 		m.interruptRestore(n, ops, fault)

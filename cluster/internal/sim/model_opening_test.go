@@ -93,6 +93,7 @@ func (m *model) expose(n *node, x *exposure) {
 	x.takeover = x.takeover || len(m.heads) > 1 && n.get(res.PrimaryPath()) != m.latest.name || m.pending(func(c *command) bool {
 		return c.takesOver || c.args[0] == "rewind" && n.opened().Primary == "" || c.args[0] == "leave-cluster"
 	}) != nil
+	x.takeover = x.takeover || m.hasVoters && n != m.latest && m.device(n) != nil // it is going to be deposed
 	ends := func(c *command) bool {
 		return c.args[0] == "close-device" && c.has("--force") && c.host() == n.name || c.args[0] == "remove-volume" && x.order.ID == 0
 	}

@@ -24,6 +24,7 @@ func (m *model) heal() {
 	m.await(10*scenarioTimeout, func() bool { return m.running() == 0 })
 	m.liftLimits()
 	m.closeDevices()
+	m.checkRejoined()
 	for advised := 0; !m.await(12*time.Second, func() bool { return m.unhealthy() == "" }) && !m.w.failed(); advised++ {
 		if advised == maxAdvice {
 			m.w.violation("liveness", "the advice does not lead to health: %s", m.unhealthy())

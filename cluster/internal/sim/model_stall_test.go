@@ -7,6 +7,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"mars/internal/format/schema"
 )
 
 // This file lets marsd miss the states between commands: it is stalled or stopped while its machine runs them.
@@ -32,6 +34,15 @@ func (f modelFS) Notify(changed func(name string)) (stop func()) {
 			e.watcher = nil
 		}
 	}
+}
+
+// Rename reports the links of an invalidation that marsd runs itself, because it writes them as marsadm does.
+func (f modelFS) Rename(from, to string) error {
+	resyncing := root + "/" + schema.Resyncing.Of(res, f.n.name).Path
+	if text, _ := f.FS.Readlink(resyncing); to == resyncing || text == "1" && strings.HasPrefix(to, root+"/") {
+		defer f.n.events.report(to)
+	}
+	return f.of(from).Rename(from, to)
 }
 
 func (e *linkEvents) report(name string) {

@@ -139,6 +139,8 @@ func (m *model) perform(line string) {
 		m.mend()
 	case "crash", "power-cut", "restart", "stop", "halt", "kill", "isolate", "fill", "hide", "bad-sectors", "fail", "freeze", "hang":
 		m.breakMachine(f[0], on(1))
+	case "clock", "work", "standbys", "lose-primary", "keep-primary", "deafen", "mute", "power-off", "slow-log":
+		m.performAuto(f)
 	case "boot":
 		m.boot(on(1))
 	default:
@@ -154,6 +156,7 @@ func (m *model) perform(line string) {
 	m.checkKeptSnapshots()
 	m.noteSound()
 	m.noteHealth()
+	m.arm()
 }
 
 // write writes blocks of a volume through each user, and on each primary without a user or an opening.
@@ -176,7 +179,7 @@ func (m *model) write(deviceName string, first, count int64) {
 		}
 		waits, written := m.flushWaits(n), int64(-1)
 		for addr, data := range m.writesOf(m.heads[n].layout, name, first, count) {
-			if head := m.heads[n]; d.write(addr, data) == nil {
+			if head := m.heads[n]; m.writeDirectly(d, addr, data) {
 				m.heads[n], written = m.addVersion(head.with(addr, data), head), addr
 				m.overwritten(nil, addr, data)
 			}
@@ -186,6 +189,7 @@ func (m *model) write(deviceName string, first, count int64) {
 			m.confirmed = m.heads[n]
 		}
 		if flushed && written >= 0 {
+			m.noteFlushed(m.heads[n])
 			m.checkSuccessor(d, m.heads[n])
 		}
 		if (flushed || waits) && written >= 0 && m.device(n) == d {
@@ -218,7 +222,7 @@ const maxWrite = logfile.MaxPayload / blockSize * blockSize
 // flushWaits reports whether a FLUSH on a node waits for a member.
 func (m *model) flushWaits(n *node) bool {
 	d := m.device(n)
-	return d != nil && m.steady() && strings.HasPrefix(n.get(res.SyncModePath()), "sync") && d.eng.Status().Confirm.Members > 0
+	return d != nil && m.steady() && n.inModeSync() && (d.eng.Status().Confirm.Members > 0 || n.roleRecord().Limits.MinCopies > 1)
 }
 
 // noteTime gives the present time a name, unless the model could not tell which version that time has.
@@ -263,7 +267,7 @@ func (m *model) faulty(n *node) bool {
 	return !x.removed && (x.stopped || x.isolated || m.stalled(n) || x.diskFault != "" || n.snapshot() == nil)
 }
 
-// breakMachine begins a fault. A machine starts again at once, except after "stop", "halt" and "kill".
+// breakMachine begins a fault. A machine starts again at once, except after "stop", "power-off", "halt" and "kill".
 func (m *model) breakMachine(fault string, n *node) {
 	w, x := m.w, m.machines[n]
 	if x.stopped {
@@ -286,8 +290,8 @@ func (m *model) breakMachine(fault string, n *node) {
 		w.halt(n)
 	default:
 		inc := n.life()
-		img := inc.fs.KillState()
-		if fault == "power-cut" {
+		img, power := inc.fs.KillState(), strings.HasPrefix(fault, "power-")
+		if power {
 			policy := crashfs.Policies[len(m.versions)%len(crashfs.Policies)]
 			if len(m.activeUsers()) > 0 && m.faults%2 == 1 { // most policies would keep a single unflushed write
 				policy = crashfs.LoseAll
@@ -297,7 +301,7 @@ func (m *model) breakMachine(fault string, n *node) {
 		}
 		inc.claim()
 		inc.fs.PowerCut()
-		inc.die(fault == "power-cut")
+		inc.die(power)
 		inc.node.Abandon()
 		inc.cancel()
 		n.live(nil, img)
@@ -307,7 +311,7 @@ func (m *model) breakMachine(fault string, n *node) {
 	}
 	if x.stopped, x.exposure.restarted = true, true; fault == "halt" || fault == "kill" {
 		n.runWithoutDaemon()
-	} else if fault != "stop" {
+	} else if fault != "stop" && fault != "power-off" {
 		m.pass(200 * time.Millisecond)
 		m.boot(n)
 	}
@@ -348,7 +352,7 @@ func (m *model) mend() {
 func (m *model) failOver(n *node) {
 	p := m.w.named(n.get(res.PrimaryPath()))
 	must := p != nil && (m.machines[p].stopped || m.machines[p].diskFault != "") && !m.machines[p].isolated && m.machines[n].sound && !m.faulty(n) && m.running() == 0 &&
-		!schema.Protect.Of(res, n.name).Get(n.snapshot())
+		!schema.Protect.Of(res, n.name).Get(n.snapshot()) && !m.lacksQuorum(n)
 	if must && m.inUse() { // a primary that answers keeps its role while the device is open
 		must = m.machines[p].stopped && m.device(m.primary()) == nil
 	}

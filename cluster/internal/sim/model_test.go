@@ -39,8 +39,9 @@ type model struct {
 	stored     []storedMoment
 	spoiled    []string // targets with a lost or damaged object
 	mendNet    []func()
-	faults     int // that steps have begun
-	counter    int // makes names and data unique
+	hasVoters  bool // set-voters has run
+	faults     int  // that steps have begun
+	counter    int  // makes names and data unique
 	succeeded  map[string]int
 	demanded   map[string]int // successes that the model has insisted on
 
@@ -53,6 +54,7 @@ type model struct {
 // resourceState is the part of the model that ends with the deletion of the resource.
 type resourceState struct {
 	health     health
+	auto       autoModel
 	moments    momentModel
 	versions   []*version
 	heads      map[*node]*version // of each branch that can continue, by the node that has served it last
@@ -81,6 +83,7 @@ type machineState struct {
 	mendDisk         func()     // guarded by model.mu
 	readFault        *readFault // likewise; nil: none
 	stalledUntil     time.Duration
+	faultAt          time.Duration     // when it or the network had a fault last; only with voters
 	missed           []*renewal        // while it was off
 	retired          map[string][]byte // content of the disks of ended replicas, by path
 	obsolete         []string          // files that have to vanish
@@ -94,6 +97,7 @@ type replicaState struct {
 	corrupted   bool          // the step "rot" has changed its disk
 	invalidated *invalidation // nil: it need not keep a state
 	promised    *modelDevice  // was in mode sync when a failover began
+	succeeded   *modelDevice  // has lost the role record to a newer device
 	holdings    holdings
 	exposure    exposure
 }
@@ -154,11 +158,13 @@ func (m *model) pass(d time.Duration) { m.await(d, func() bool { return false })
 // observe compares the devices with the model, and judges the commands that have ended.
 func (m *model) observe() {
 	synctest.Wait()
+	m.observeTakeovers()
 	for _, n := range m.w.nodes {
 		if d := m.device(n); d != nil && !m.w.failed() {
 			m.observeDevice(d)
 		}
 	}
+	m.checkFence()
 	m.observeOpenings()
 	for _, c := range slices.Clone(m.commands) {
 		if c.ended.Load() && !c.judged && !m.w.failed() {
@@ -175,7 +181,9 @@ func (m *model) observeDevice(d *modelDevice) {
 	}
 	if !d.seen {
 		d.seen = true
+		old, head := m.latest, m.heads[m.latest]
 		m.adopt(d.n, now)
+		m.noteSuccession(d.n, old, head)
 		m.checkClients(d, now)
 		return
 	}

@@ -19,6 +19,7 @@ type user struct {
 	busy    bool   // it writes by itself
 	budget  int    // of such writes in this step
 	wrote   bool   // it has had the right to write
+	brief   bool   // it ends with its last request
 	ended   bool
 
 	queue             []*request       // only the first one can have been sent
@@ -43,6 +44,7 @@ type request struct {
 	addr   int64
 	state             // a write has only data
 	result chan error // nil: it has not been sent
+	doomed bool       // it was sent to a primary that has a successor
 
 	version *version // of a write: the last one that it has made
 	flushed bool
@@ -78,7 +80,7 @@ func (m *model) use(n *node, busy bool) {
 		m.pass(time.Second) // marsd publishes its users with each heartbeat
 	}
 	if u := m.user(n); u != nil {
-		u.busy = busy
+		u.busy, u.brief = busy, false
 	}
 }
 
@@ -137,6 +139,9 @@ func (m *model) runUsers() {
 				break
 			}
 		}
+		if u.brief && u.idle() {
+			m.release(u.d.n)
+		}
 	}
 }
 
@@ -172,6 +177,7 @@ func (n *node) opened() (state schema.OpenedState) {
 
 func (m *model) send(u *user, r *request) {
 	d, result := u.d, make(chan error, 1)
+	r.doomed = m.hasSuccessor(d.n) && !d.n.isOpener()
 	switch r.result = result; r.kind {
 	case flushRequest:
 		go d.route.Sync(func(err error) { result <- err })
@@ -194,6 +200,7 @@ func (m *model) send(u *user, r *request) {
 // answered ends the first request of a user.
 func (m *model) answered(u *user, err error) {
 	r := u.queue[0]
+	m.checkAnswer(r, u.d.n, err)
 	if u.queue = u.queue[1:]; err != nil {
 		m.checkError(u.d.n, err)
 	}
@@ -213,6 +220,7 @@ func (m *model) answered(u *user, err error) {
 		}
 		if u.flushed != nil && u.flushed.version != nil { // otherwise the model has yet to see their primary
 			if len(u.loose) > 0 {
+				m.noteFlushed(u.flushed.version)
 				m.checkSuccessor(u.d, u.flushed.version)
 			}
 			u.loose = nil
@@ -293,7 +301,7 @@ func (m *model) absorb(v *version, now state) *version {
 
 // writers returns the user of each write on the branch of v, the last one first.
 func (v *version) writers() (list []*user) {
-	for ; len(v.parents) > 0; v = v.parents[len(v.parents)-1] {
+	for ; len(v.parents) > 0; v = v.parent() {
 		if v.write != nil {
 			list = append(list, v.write.by)
 		}

@@ -50,6 +50,8 @@ var contracts = []contract{
 		return byMember(m, c) && len(m.members()) > 1 && len(m.rotten) == 0 && !slices.Contains(m.spoiled, backupTarget)
 	}, converging},
 	{"set-sync-mode", func(m *model, c *command) bool { return byPrimary(m, c) && len(m.members()) > 1 }, converging},
+	{"set-voters", canSetVoters, converging},
+	{"set-auto-failover", canSetAutoFailover, converging},
 	{"open-device", func(m *model, c *command) bool { return !c.has("--migrate") }, converging},
 
 	{"add-volume", canAddVolume, troubled}, // members can lack a disk
@@ -75,7 +77,7 @@ func (m *model) noteValid(c *command) {
 	case m.continues(h.last, c):
 		c.valid, c.leaves = true, min(x.leaves, converging)
 	case h.condition == healthy && (!m.inUse() || x.leaves == healthy):
-		c.valid = (c.has(string(res)) || slices.Contains([]string{"cron", "evacuate", "archive", "resize"}, c.args[0])) && x.valid(m, c)
+		c.valid = (c.has(string(res)) || slices.Contains([]string{"cron", "evacuate", "archive", "resize", "set-voters"}, c.args[0])) && x.valid(m, c)
 	}
 	h.last, h.condition, c.common = c, troubled, h.common
 }
@@ -218,6 +220,17 @@ func canResize(m *model, c *command) bool {
 // canAddVolume: the primary gets the disk from its pool exactly if it has its replica there.
 func canAddVolume(m *model, c *command) bool {
 	return byPrimary(m, c) && c.head.layout.SizeOf(c.volume()) == 0 && c.has("--size") == pool.IsMember(c.on.snapshot(), res, c.on.name)
+}
+
+// canSetVoters: no voter is gone for good, and the group ends only without automatic failover.
+func canSetVoters(m *model, c *command) bool { return !m.anyRemoved() && !c.has("none") }
+
+func canSetAutoFailover(m *model, c *command) bool {
+	return byMember(m, c) && len(c.on.voters().Nodes) > 0 && !m.anyRemoved() && !c.has("--min-copies=2")
+}
+
+func (m *model) anyRemoved() bool {
+	return slices.ContainsFunc(m.w.nodes, func(n *node) bool { return m.machines[n].removed })
 }
 
 // storedOn is allOn for the file system. The watcher of marsd can lack the last links of a command that has just ended.

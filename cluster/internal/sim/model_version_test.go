@@ -93,6 +93,8 @@ type version struct {
 	from    time.Duration // when the model has seen it first
 	parents []*version    // several if the content does not tell which one a takeover has continued
 	write   *request      // of a user, if that has made it
+	// flushed is set if a FLUSH of it was answered, and confirmed if that was in mode sync with voters.
+	flushed, confirmed bool
 	// fallbacks are the earlier versions to which a power cut can have taken it back.
 	fallbacks []*version
 }

@@ -328,13 +328,11 @@ func TestProductMutant(t *testing.T) {
 		noticeClockMutant(t)
 		return
 	}
-	if m, ok := rejoinMutants[*productMutant]; ok {
-		noticeInFile(t, m.scenario, m.rule)
-		return
-	}
-	if m, ok := handoverMutants[*productMutant]; ok {
-		noticeInFile(t, m.scenario, m.rule)
-		return
+	for _, table := range []map[string]struct{ scenario, rule string }{rejoinMutants, handoverMutants, autoMutants} {
+		if m, ok := table[*productMutant]; ok {
+			noticeInFile(t, m.scenario, m.rule)
+			return
+		}
 	}
 	// With only the check of the engine left, the first finding is its refusal. Without that, too, it is wrong data.
 	if rule, ok := map[string]string{"names-identify-logs": "P17", "engine-admits-all": "P4"}[*productMutant]; ok {

@@ -27,6 +27,8 @@ func (m *model) draw() []string {
 	for {
 		var text string
 		switch x := m.rng.IntN(100); {
+		case m.scenario.drawsAuto() && m.rng.IntN(3) == 0:
+			text = d.autoSteps()
 		case m.scenario.drawsDisks() && m.rng.IntN(3) == 0:
 			text = d.failingDisk()
 		case m.scenario.drawsLife() && m.rng.IntN(5) == 0:
@@ -78,6 +80,9 @@ func (d drawer) life() string {
 func (d drawer) opening() (text string) {
 	if d.scenario.seed%4 == 1 {
 		text = "line 150ms\n"
+	}
+	if d.scenario.drawsAuto() {
+		text += d.autoOpening()
 	}
 	for _, n := range d.members() {
 		if d.rng.IntN(3) > 0 {

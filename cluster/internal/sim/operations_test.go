@@ -49,6 +49,9 @@ func init() { // the functions refer to the table
 		// drawer.remote draws these, and primary --live.
 		"open-device": {done: openedDevice, inSteps: true}, "close-device": {done: closedDevice, inSteps: true}, "set-follow": {},
 
+		// drawer.autoSteps draws these.
+		"set-voters": {}, "set-auto-failover": {inSteps: true},
+
 		// drawer.renewalSteps draws these.
 		"create-resource": {inSteps: true}, "delete-resource": {},
 
@@ -104,7 +107,6 @@ var notDrawn = map[string]string{
 	`invite|set-(key|backup|admission)|rotate-secret`:                                                           "all simulated nodes have fixed keys",
 	`fake-sync|set-replay|set-link|delete-file`:                                                                 "an expert overrules the checks, so no result is promised",
 	`consistent|rehearse|bisect|set-activation|set-systemd-.*|systemd-.*|(at|de)tach-fuse`:                      "it needs other programs or the kernel",
-	`set-auto-failover`:               "it needs voters",
 	`reset-pool`:                      "a simulated node keeps its storage",
 	`timeline|wait-.*|update-cluster`: "it only asks marsd for a fresh answer",
 	`(set-)?emergency-limit`:          "writes of emergency mode have no order; the seeds of TestSim cover that mode",

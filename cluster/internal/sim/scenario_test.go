@@ -38,14 +38,14 @@ type scenario struct {
 	allValid       bool // each command would succeed if it were not killed
 }
 
-func isScenario(seed uint64) bool { return seed >= scenarioSeeds && seed < volumeSeeds }
+func isScenario(seed uint64) bool { return seed >= autoSeeds && seed < volumeSeeds }
 
-func (s *scenario) drawsLife() bool { return s.seed >= lifeSeeds }
+func (s *scenario) drawsLife() bool { return s.seed >= lifeSeeds || s.drawsAuto() && s.seed%7 == 0 }
 
 func (w *world) drawsLife() bool { return w.model != nil && w.model.scenario.drawsLife() }
 
 func (s *scenario) drawsOpenings() bool {
-	return s.seed >= openingSeeds && (!s.drawsLife() || s.seed%8 < 2)
+	return s.seed >= openingSeeds && (!s.drawsLife() || s.seed%8 < 2) || s.drawsAuto() && s.seed%3 == 0
 }
 
 func newScenario(seed uint64) *scenario {
@@ -153,7 +153,7 @@ func TestScenarioFiles(t *testing.T) {
 		name := strings.TrimSuffix(filepath.Base(file), ".txt")
 		t.Run(name, func(t *testing.T) {
 			once(t)
-			if strings.HasPrefix(name, "opening-") && *scenarioFlag == "" {
+			if (strings.HasPrefix(name, "opening-") || name == "auto-storage-fails") && *scenarioFlag == "" {
 				testutil.Long(t)
 			}
 			t.Parallel()

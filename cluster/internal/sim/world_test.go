@@ -240,6 +240,8 @@ type node struct {
 	doomed   atomic.Int64  // the next command is killed at this step; 0: it is not killed
 	kills    atomic.Int64  // of commands
 	events   linkEvents
+	// leaseClock measures leases and promises. Unlike clock it can drift in a scenario, whose moments are times.
+	leaseClock *clock
 	// idle is the machine while it runs commands without marsd.
 	idle atomic.Pointer[incarnation]
 	// startedAt is the time of the last start of marsd, and commandAt that of the end of the last command.
@@ -303,7 +305,7 @@ func (w *world) build() {
 	for i := range w.s.nodes {
 		n := &node{w: w, i: i, name: names[i], ip: fmt.Sprintf("10.0.0.%d", i+1), clock: newClock(w.s.clocks[i]), admin: make(chan struct{}, 1)}
 		if w.model != nil {
-			n.admin = make(chan struct{}, maxCommands)
+			n.admin, n.leaseClock = make(chan struct{}, maxCommands), newClock(0)
 		}
 		n.fs = w.machine(n, w.firstDisk(n))
 		if err := n.fs.Mkdir(root+"/"+res.Dir(), 0o700); err != nil {

@@ -20,7 +20,7 @@ import (
 )
 
 // ClockOf returns the clock by which a node measures leases and promises. A simulation replaces it.
-var ClockOf = func(node string) func() time.Time { return time.Now }
+var ClockOf = func(Config) func() time.Time { return time.Now }
 
 const (
 	// tick is how often the service checks whether time alone has changed a decision.
@@ -74,7 +74,7 @@ type group struct {
 
 // New returns the service of a node.
 func New(cfg Config) *Service {
-	return &Service{cfg: cfg, now: ClockOf(cfg.Node), regroup: make(chan struct{}, 1), group: &group{}, parts: map[string]*Part{}}
+	return &Service{cfg: cfg, now: ClockOf(cfg), regroup: make(chan struct{}, 1), group: &group{}, parts: map[string]*Part{}}
 }
 
 // VotersChanged tells Run that the link voters can have another value.

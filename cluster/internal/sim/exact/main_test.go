@@ -63,6 +63,8 @@ func TestProductMutants(t *testing.T) {
 		"older-stamp-wins", "tombstones-lost", "sync-source-by-name", "peers-tell-membership", "peers-tell-position", "lost-log-ignored",
 		"any-disk", "names-identify-logs", "engine-admits-all", "new-part-not-zeroed", "successor-lacks-writes", "old-disk-first",
 		"clone-stays", "old-membership-counts", "wall-clock-stamps", "lag-by-stamps", "delay-by-stamps",
+		"lease-too-long", "loss-unbounded", "flush-unconfirmed", "drop-without-voters", "any-member-claims", "standby-outlasts-boot",
+		"start-without-voters", "bypass-keeps-standbys", "tail-not-saved",
 	} {
 		t.Run(m, func(t *testing.T) {
 			cmd := exec.Command(binary, "-test.run=^TestProductMutant$", "-test.v", "-sim.share=0/1", "-sim.mutant="+m)

@@ -1,0 +1,266 @@
+package sim
+
+import (
+	"reflect"
+	"slices"
+	"strings"
+	"testing/synctest"
+	"time"
+
+	"mars/cluster/internal/auto"
+	"mars/cluster/internal/replica"
+	"mars/cluster/status"
+	"mars/device"
+	"mars/internal/format/schema"
+	"mars/symlinktree"
+)
+
+// This file checks P27 at each look of the model: at most one node answers, and a takeover loses no more than was allowed.
+
+// autoMutants has the scenario and the rule that notice each mistake of overlay.Mutants about automatic failover.
+var autoMutants = map[string]struct{ scenario, rule string }{
+	"lease-too-long":        {"auto-partition", "P27-fence"},        // invariant 1
+	"loss-unbounded":        {"auto-partition", "P27-loss"},         // 2
+	"flush-unconfirmed":     {"auto-partition-sync", "P27-loss"},    // 2
+	"drop-without-voters":   {"auto-partition", "P27-fence"},        // 3
+	"any-member-claims":     {"auto-dropped-standby", "P27-loss"},   // 4
+	"standby-outlasts-boot": {"auto-standby-reboots", "P27-loss"},   // 5
+	"start-without-voters":  {"auto-old-primary-starts", "present"}, // 6
+	"bypass-keeps-standbys": {"auto-emergency", "rejoin"},           // 7
+	"tail-not-saved":        {"auto-partition", "tail"},             // 8
+}
+
+// autoModel is what the model knows about the automatic failover of the resource.
+type autoModel struct {
+	armed    bool              // all members have known the role record, and no command has overruled it since
+	manual   bool              // a command has taken over since then, so a split brain can need an administrator
+	maxLoss  time.Duration     // the highest limit that was set since then
+	last     symlinktree.Stamp // of the newest takeover
+	takeover *schema.Takeover  // whose device has not appeared yet
+	tail     tail
+}
+
+// tail has the writes that the last takeover has lost, the newest one first.
+type tail struct {
+	of      *node
+	writes  []*version
+	maxLoss time.Duration // 0: none of them may be flushed
+}
+
+// readOn returns the value of a link on a node; zero if marsd does not run.
+func readOn[T any](n *node, get func(schema.Getter) T) (value T) {
+	if t := n.snapshot(); t != nil {
+		value = get(t)
+	}
+	return value
+}
+
+func (n *node) roleRecord() schema.RoleRecord { return readOn(n, schema.Role.Of(res, n.name).Get) }
+func (n *node) voters() schema.VoterGroup     { return readOn(n, schema.Voters.Get) }
+func (n *node) failoverSettings() schema.FailoverSettings {
+	return readOn(n, schema.AutoFailover.Of(res).Get)
+}
+
+func (n *node) inModeSync() bool { return strings.HasPrefix(n.get(res.SyncModePath()), "sync") }
+
+// lacksQuorum reports whether a node needs voters, of which no majority is free of faults.
+func (m *model) lacksQuorum(n *node) bool {
+	voters := n.voters().Nodes
+	left := slices.DeleteFunc(slices.Clone(voters), func(name string) bool {
+		v := m.w.named(name)
+		return v.snapshot() == nil || m.machines[v].isolated || m.stalled(v)
+	})
+	return len(voters) > 0 && (n.failoverSettings().Enabled() || n.roleRecord().Active()) && 2*len(left) <= len(voters)
+}
+
+// overrules reports whether a command ends the fence, or passes over it.
+func overrules(c *command) bool {
+	switch c.args[0] {
+	case "set-auto-failover":
+		return c.has("off")
+	case "set-voters", "leave-cluster":
+		return c.has("--force")
+	}
+	return c.takesOver && c.has("--force")
+}
+
+// noteOverruling notes at the start of a command which checks it suspends.
+func (m *model) noteOverruling(c *command) {
+	m.hasVoters = m.hasVoters || c.args[0] == "set-voters"
+	m.auto.armed, m.auto.manual = m.auto.armed && !overrules(c), m.auto.manual || c.takesOver
+	if c.args[0] == "set-voters" && overrules(c) {
+		m.auto.takeover = nil
+		for _, x := range m.machines {
+			x.succeeded = nil
+		}
+	}
+}
+
+// arm puts all checks in force if the members agree on the role record and its settings.
+func (m *model) arm() {
+	if !m.hasVoters || m.anyFault() || !m.steady() || m.pending(func(c *command) bool { return c.takesOver }) != nil {
+		return
+	}
+	p := m.primary()
+	settings := schema.AutoFailover.Of(res).Read(p.snapshot())
+	for _, n := range m.members() {
+		t, r := n.snapshot(), n.roleRecord()
+		if !r.HeldBy(p.name) || r.Group != n.voters().ID || r.Group != p.voters().ID || r.Settings != settings.Stamp ||
+			schema.AutoFailover.Of(res).Read(t).Stamp != settings.Stamp || n.get(res.PrimaryPath()) != p.name || status.DetectSplit(t, string(res)).Found {
+			return
+		}
+	}
+	m.auto.armed, m.auto.manual, m.auto.maxLoss = true, false, settings.V.MaxLoss
+}
+
+// observeTakeovers notes the takeovers that the role records list.
+func (m *model) observeTakeovers() {
+	if !m.hasVoters || m.renewal != nil {
+		return
+	}
+	for _, n := range m.w.nodes {
+		if m.faulty(n) || len(m.mendNet) > 0 {
+			m.machines[n].faultAt = m.w.now()
+		}
+		m.auto.maxLoss = max(m.auto.maxLoss, n.failoverSettings().MaxLoss)
+		for _, event := range n.roleRecord().Takeovers {
+			if event.At > m.auto.last && len(m.machines[n].missed) == 0 {
+				m.noteTakeover(event)
+			}
+		}
+	}
+}
+
+// noteTakeover: a takeover has a cause. For all other rules it counts as marsadm failover.
+func (m *model) noteTakeover(event schema.Takeover) {
+	m.w.note("TAKEOVER %+v", event)
+	x := m.machines[m.w.named(event.From)]
+	if event.At.Time().After(m.w.begin.Add(x.faultAt+reconnectTime)) && !x.corrupted && !x.removed {
+		m.w.violation("needless", "%s takes over from %s, which has no fault", event.To, event.From)
+	}
+	c := &command{on: m.w.named(event.To), args: []string{"failover", string(res)}, takesOver: true, judged: true}
+	c.ended.Store(true)
+	m.disturb()
+	for _, other := range m.commands {
+		other.alone = other.alone && other.judged
+	}
+	for n, x := range m.machines {
+		x.sound, x.exposure.takeover = x.sound && n == c.on, true
+	}
+	m.faults++
+	m.succeeded["takeover"]++
+	m.clients.begin(c)
+	m.commands, m.auto.last, m.auto.takeover = append(m.commands, c), event.At, &event
+}
+
+// noteSuccession follows the appearance of a device on n. The device before it was on old, and had the version head.
+func (m *model) noteSuccession(n, old *node, head *version) {
+	event, maxLoss := m.auto.takeover, m.auto.maxLoss
+	m.auto.takeover, m.machines[n].succeeded = nil, nil
+	automatic := event != nil && event.From == old.name && event.To == n.name
+	if n == old || !m.auto.armed && !automatic {
+		return
+	} else if automatic {
+		maxLoss = min(maxLoss, event.MaxLoss)
+	}
+	m.machines[old].succeeded = m.device(old)
+	lost := tail{of: old, maxLoss: maxLoss}
+	for v := head; v != nil && len(v.parents) > 0 && !v.leadsTo(m.heads[n]); v = v.parent() {
+		if m.difference(v.parent().state, v.state) != "" {
+			lost.writes = append(lost.writes, v)
+		}
+	}
+	if m.auto.tail = lost; len(lost.writes) > 0 && maxLoss > 0 {
+		m.demanded["bounded loss"]++
+		if first, last := lost.writes[len(lost.writes)-1], lost.writes[0]; last.from-first.from > maxLoss+observeEvery {
+			m.w.violation("P27-loss", "%s lacks the writes from %v to %v, and --max-loss is %v", n.name, first, last, maxLoss)
+		}
+	}
+}
+
+func (v *version) parent() *version { return v.parents[len(v.parents)-1] }
+
+// checkFence: a primary that has a successor admits no request, and has answered no FLUSH in mode sync that is lost.
+func (m *model) checkFence() {
+	for _, v := range m.auto.tail.writes {
+		if v.confirmed || v.flushed && m.auto.tail.maxLoss == 0 {
+			m.w.violation("P27-loss", "the successor of %s lacks %v, which was flushed in mode sync", m.auto.tail.of.name, v)
+		}
+	}
+	for _, n := range m.w.nodes {
+		if m.hasSuccessor(n) && m.device(n).admits() {
+			m.w.violation("P27-fence", "%s admits requests, and %s has become primary", n.name, m.latest.name)
+		} else if m.auto.armed && n != m.latest && m.device(n) == nil {
+			delete(m.heads, n) // only force can continue its branch
+		}
+	}
+}
+
+// hasSuccessor reports whether a node is still primary, although it has lost the role record.
+func (m *model) hasSuccessor(n *node) bool {
+	d := m.machines[n].succeeded
+	return d != nil && d == m.device(n) && d.seen
+}
+
+// noteFlushed notes the answer to a FLUSH.
+func (m *model) noteFlushed(v *version) {
+	otherMode := func(n *node) bool { return !n.inModeSync() }
+	settled := m.pending(func(c *command) bool { return c.args[0] == "set-sync-mode" }) == nil
+	v.flushed, v.confirmed = true, v.confirmed || m.hasVoters && settled && !slices.ContainsFunc(m.members(), otherMode)
+}
+
+// willingSpace answers each read at once.
+type willingSpace struct{ device.Space }
+
+func (willingSpace) TryReadAt([]byte, int64) (bool, error) { return true, nil }
+
+// admits reports whether a read could begin on a primary. It asks the guard, because a real read would count as a use.
+func (d *modelDevice) admits() bool {
+	worker := reflect.ValueOf(d.inc.node).Elem().FieldByName("workers").MapIndex(reflect.ValueOf(res))
+	local := (*replica.Local)(worker.Elem().FieldByName("Local").UnsafePointer())
+	done, _ := local.Guard.Around(willingSpace{}, nil).TryReadAt(nil, 0)
+	return done
+}
+
+// writeDirectly writes to a primary without a user, and reports success. A write that waits for a lease or a standby gets
+// a user, which ends with it.
+func (m *model) writeDirectly(d *modelDevice, addr int64, data []byte) bool {
+	if !m.hasVoters {
+		return d.write(addr, data) == nil
+	} else if m.user(d.n) != nil {
+		return false
+	}
+	u := &user{d: d, brief: true, expected: map[int64]string{}}
+	u.write(addr, data)
+	r := u.queue[0]
+	m.send(u, r)
+	if synctest.Wait(); len(r.result) == 0 {
+		u.ask(flushRequest)
+		d.users.Store(1)
+		m.users = append(m.users, u)
+		m.disturb()
+		return false
+	}
+	err := <-r.result
+	m.checkAnswer(r, d.n, err)
+	return err == nil
+}
+
+// checkAnswer: a request that was sent to a primary with a successor does not succeed.
+func (m *model) checkAnswer(r *request, n *node, err error) {
+	if r.doomed && err == nil && m.hasSuccessor(n) {
+		m.w.violation("P27-fence", "%s answers a request, and %s has become primary", n.name, m.latest.name)
+	}
+}
+
+// checkRejoined: in a cluster without faults and limits, a split brain that no command has caused ends by itself.
+func (m *model) checkRejoined() {
+	split := func(n *node) bool { return status.DetectSplit(n.snapshot(), string(res)).Found }
+	if m.auto.armed && !m.auto.manual && m.device(m.latest) != nil && len(m.rotten) == 0 &&
+		!m.await(replacementTime, func() bool { return !slices.ContainsFunc(m.members(), split) }) && !m.w.failed() {
+		m.w.violation("rejoin", "the split brain after a takeover stays: %+v", m.latest.why().Reasons)
+	}
+}
+
+// standbys returns the members that the primary has enrolled.
+func (m *model) standbys() []string { return auto.Names(m.primary().roleRecord().Standbys) }
