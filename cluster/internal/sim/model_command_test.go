@@ -114,7 +114,7 @@ func (m *model) start(n *node, killAt int, args []string) *command {
 	if t := n.snapshot(); t != nil {
 		c.copies = copies(t)
 	}
-	c.undisturbed = c.alone && !m.anyFault()
+	c.undisturbed = c.alone && !m.anyFault() && !m.anyDiskFailure()
 	line := slices.Clone(args)
 	if moment := c.moment(); moment != "" {
 		if at, noted := m.times[moment]; noted {

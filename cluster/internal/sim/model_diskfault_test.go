@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"mars/cluster/internal/state/diskstate"
 	growlinks "mars/cluster/internal/volumes/growth"
 	"mars/device"
 	"mars/internal/format/schema"
@@ -31,7 +32,7 @@ func (s *scenario) drawsDisks() bool { return s.seed >= diskSeeds && s.seed < op
 // TestScenariosOfDisks plays scenarios in which disks often fail.
 func TestScenariosOfDisks(t *testing.T) {
 	nth := func(n uint64) uint64 { return diskSeeds + n%(openingSeeds-diskSeeds) }
-	family{seed: nth, short: 1, fixed: 6, faulty: []uint64{345267701, 345708714, 346975979, 348280872}, onlyFixed: true}.test(t)
+	family{seed: nth, short: 1, fixed: 6, faulty: []uint64{345267701, 345708714, 345780458, 346975979, 348280872}, onlyFixed: true}.test(t)
 }
 
 // Negative control: the model notices a primary that returns the older block of a replica.
@@ -189,6 +190,11 @@ func (m *model) readAsClient() {
 
 // outvoted reports whether a corrupted block has a majority against it.
 func (m *model) outvoted() bool { return m.corruption != nil && len(m.rightCopies()) >= 2 }
+
+// anyDiskFailure reports whether a disk counts as failed. That outlasts its fault until writeback tries again.
+func (m *model) anyDiskFailure() bool {
+	return slices.ContainsFunc(m.members(), func(n *node) bool { return diskstate.Fails(n.snapshot(), res, n.name) })
+}
 
 func (m *model) anyOtherFault(p *node) bool {
 	return slices.ContainsFunc(m.w.nodes, func(n *node) bool { return n != p && m.faulty(n) })
