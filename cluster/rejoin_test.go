@@ -71,9 +71,11 @@ type votingTrio struct {
 func newVotingTrio(t *testing.T, prepare func(*testNode)) votingTrio {
 	names := []string{"a", "b", "c"}
 	nodes := newTestNodes(t, names...)
-	network, _ := networks.Load(t)
-	x := votingTrio{nodes["a"], nodes["b"], nodes["c"], &rejoinFS{FS: nodes["a"].files.(*eventfs.FS)}, network.(*faultnet.Network)}
-	x.a.cfg.FS = x.files
+	x := votingTrio{a: nodes["a"], b: nodes["b"], c: nodes["c"]}
+	if network, inFakeTime := networks.Load(t); inFakeTime {
+		x.files, x.network = &rejoinFS{FS: x.a.files.(*eventfs.FS)}, network.(*faultnet.Network)
+		x.a.cfg.FS = x.files
+	}
 	for _, name := range names {
 		n := nodes[name]
 		n.cfg.Heartbeat, n.cfg.Scan, n.cfg.TreePoll = 500*time.Millisecond, time.Second, time.Second
@@ -312,4 +314,35 @@ func TestServicesOfCutOffPrimary(t *testing.T) {
 			a.writeAsPrimary('N')
 		})
 	}
+}
+
+// marsd is killed under a mounted device, and starts after the takeover.
+func TestDeposedLeftoverDevice(t *testing.T) {
+	testutil.Long(t)
+	t.Parallel()
+	k := newFakeKernel(t)
+	x := newVotingTrio(t, func(n *testNode) {
+		if n.cfg.DiskPatience = time.Minute; n.name == "a" {
+			n.cfg.BlockDevices = k.devicesOf(n)
+		}
+	})
+	x.a.await("has a block device", func() bool { return k.name("r0") == "/dev/nbd0" })
+	k.mount(0)
+	k.mustWrite(0, "K")
+	x.a.kill()
+	x.b.writeAsPrimary('N')
+	waiting := k.startWrite(0, "L")
+	x.a.start()
+	x.a.await("answers the write", func() bool { return len(waiting) > 0 })
+	if <-waiting == nil {
+		t.Error("the old primary has accepted a write")
+	}
+	if x.b.awaitStandby(x.a); !k.has(0) {
+		t.Error("the mounted device is gone")
+	}
+	k.umount(0)
+	x.a.await("removes the device", func() bool { return !k.has(0) })
+	x.a.put(d0+"primary", "a")
+	x.a.await("has a new block device", func() bool { return k.name("r0") == "/dev/nbd0" })
+	k.mustWrite(0, "O")
 }
