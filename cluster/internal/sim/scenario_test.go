@@ -136,7 +136,7 @@ func TestScenarios(t *testing.T) {
 // TestScenariosOfLife plays scenarios in which replicas and resources also end and begin again.
 func TestScenariosOfLife(t *testing.T) {
 	nth := func(n uint64) uint64 { return lifeSeeds + n%(volumeSeeds-lifeSeeds) }
-	faulty := []uint64{nth(33), nth(55), nth(61), nth(1144), 376901110, 396103075, 388720575, 388720634, 395035292}
+	faulty := []uint64{nth(33), nth(55), nth(61), nth(1144), 376901110, 393912357, 396103075, 388720575, 388720634, 395035292}
 	family{seed: nth, short: 1, fixed: 12, faulty: faulty, onlyFixed: true}.test(t)
 }
 

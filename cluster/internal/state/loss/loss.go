@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"mars/cluster/history"
 	"mars/cluster/internal/admission/trust"
 	"mars/cluster/internal/state/buildtag"
 	"mars/cluster/internal/verify/verifystate"
@@ -23,7 +24,7 @@ import (
 // Tree is the part of the symlink tree that is read here.
 type Tree interface {
 	growth.Tree
-	symlinktree.Reader
+	history.Tree
 }
 
 // Kind is a kind of data. Kinds can be combined with |.
@@ -208,7 +209,8 @@ func (x *counter) past(m string) {
 	oldest := timeline.Later(own.Oldest.Time(), exactSince.AddDate(0, 0, -own.Daily))
 	covers := func(other string) bool {
 		t := x.timeline(other)
-		return t.Growing && !t.From.Time().After(exact) && !t.Oldest.Time().After(oldest)
+		return t.Growing && !t.From.Time().After(exact) && !t.Oldest.Time().After(oldest) &&
+			history.Read(x.t, x.r).Relate(m, other).Kind != history.Diverged
 	}
 	inArchive := func(a schema.ArchiveState) bool {
 		return a.Keep > 0 && !a.From.Time().After(exact) && !a.Oldest.Time().After(oldest) && x.hasAllWrites(a)
