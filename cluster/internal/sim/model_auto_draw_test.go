@@ -54,10 +54,11 @@ func (r electionRand) Read(p []byte) (int, error) {
 // autoOpening sets the rates of the clocks, the voters, the sync mode and automatic failover.
 func (d drawer) autoOpening() string {
 	var steps []string
+	allSync := fmt.Sprint("sync ", d.scenario.members-1)
 	for _, n := range d.w.nodes {
 		steps = append(steps, d.clockRate(n.name))
 	}
-	steps = append(steps, "must a: set-voters "+d.voters(), "must a: set-sync-mode r "+d.pick("sync 1", "sync 1", "near 1 200", "async", "async"),
+	steps = append(steps, "must a: set-voters "+d.voters(), "must a: set-sync-mode r "+d.pick("sync 1", allSync, "near 1 200", "async", "async"),
 		"must a: set-auto-failover r on"+d.failoverLimits(), "sleep 2s")
 	d.scenario.length += len(steps)
 	return joinSteps(steps...) + "\n"
@@ -85,7 +86,7 @@ func (d drawer) failoverLimits() string {
 // autoSteps draws steps about automatic failover.
 func (d drawer) autoSteps() string {
 	p := d.primary()
-	switch x := d.rng.IntN(16); {
+	switch x := d.rng.IntN(20); {
 	case len(p.voters().Nodes) == 0 && p.snapshot() != nil, x == 0:
 		return d.vary(d.member() + ": set-voters " + d.pick(d.voters(), d.voters(), d.voters(), d.voters()+" --force", "none"))
 	case p.failoverSettings().Switch != schema.FailoverOn && x < 10, x == 1:
@@ -99,6 +100,11 @@ func (d drawer) autoSteps() string {
 		return d.whenHealthy("lose-primary " + d.pick("stop", "power-off", "isolate", "isolate", "isolate", "deafen", "mute", "fail", "fail-log"))
 	case x < 11:
 		return d.whenHealthy("keep-primary " + d.pick("witnesses", "witnesses", "restart", "crash", "cut", "to-standby", "from-standby", "stop", "power-cut"))
+	case x < 13:
+		return fmt.Sprintf("break-at %d %s %s %s: primary r\n%s", 1+d.rng.IntN(6), d.pick("crash", "power-cut", "stop", "isolate"),
+			d.member(), d.secondary(), d.write()) + d.pick("", "\nmend")
+	case x < 16:
+		return d.commandInOutage()
 	}
 	return d.overlappingOutages()
 }
@@ -114,17 +120,37 @@ func (d drawer) whenHealthy(step string) string {
 	return step
 }
 
-// overlappingOutages lets the primary fail under load, and adds a fault or a command in some stage of the takeover.
-func (d drawer) overlappingOutages() string {
-	outage := func(n string) string {
-		if other := d.nodeWith(func(o *node) bool { return o.name != n }); other != "" && d.rng.IntN(4) == 0 {
-			return d.pick("cut ", "one-way ") + d.pick(n+" "+other, other+" "+n)
-		}
-		return d.pick("isolate ", "isolate ", "stop ", "power-off ", "deafen ", "mute ", "crash ", "power-cut ", "restart ") + n
+// outage draws a fault of a node or of one of its lines.
+func (d drawer) outage(n string) string {
+	if other := d.nodeWith(func(o *node) bool { return o.name != n }); other != "" && d.rng.IntN(4) == 0 {
+		return d.pick("cut ", "one-way ") + d.pick(n+" "+other, other+" "+n)
 	}
-	work := func() string { return fmt.Sprintf("work %dms", 100*d.rng.IntN(80)) }
-	p, user := d.primary().name, d.involved()
-	return joinSteps("load "+user, d.pick("", "", outage(d.secondary()), d.command()), outage(p), work(),
-		d.pick(outage(d.secondary()), outage(d.w.nodes[d.rng.IntN(len(d.w.nodes))].name), d.command(), "boot "+p, "mend"),
-		work(), d.write(), d.pick("", "mend", "mend"), "release "+user)
+	return d.pick("isolate ", "isolate ", "stop ", "power-off ", "deafen ", "mute ", "crash ", "power-cut ", "restart ") + n
+}
+
+// workSpan often ends near the moment of a takeover.
+func (d drawer) workSpan() string {
+	return "work " + d.pick(fmt.Sprint(100*d.rng.IntN(90), "ms"), fmt.Sprint(4400+100*d.rng.IntN(15), "ms"))
+}
+
+func (d drawer) anyNode() string { return names[d.rng.IntN(len(d.w.nodes))] }
+
+// commandInOutage lets the primary fail under load, and adds a command in some stage of the takeover.
+func (d drawer) commandInOutage() string {
+	user := d.involved()
+	return joinSteps("load "+user, d.pick("", d.outage(d.anyNode()), d.command()), d.outage(d.primary().name), d.workSpan(),
+		d.pick(d.command(), d.command(), d.member()+": "+d.pick("failover r", "primary r", "set-auto-failover r off", "set-voters none --force")),
+		d.workSpan(), d.write(), d.pick("", "mend", "mend"), "release "+user)
+}
+
+// overlappingOutages lets several faults begin and end without a command. They count as few steps.
+func (d drawer) overlappingOutages() string {
+	user := d.involved()
+	steps := []string{d.whenHealthy("unattended"), "load " + user, d.outage(d.primary().name)}
+	for range 1 + d.rng.IntN(4) {
+		steps = append(steps, d.workSpan(), d.write(), d.pick(d.outage(d.secondary()), d.outage(d.anyNode()), "boot "+d.member(),
+			"reconnect\nsleep "+d.pick("0s", "200ms", "1s")+"\n"+d.outage(d.member())))
+	}
+	d.scenario.length += len(steps) / 2
+	return joinSteps(append(steps, d.workSpan(), "recovers", "release "+user)...)
 }

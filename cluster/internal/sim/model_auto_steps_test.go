@@ -38,6 +38,12 @@ func (m *model) performAuto(f []string) {
 		}
 	case "slow-log":
 		m.w.named(f[1]).files().Inject(crashfs.Fault{Ops: crashfs.OpDatasync, Path: "log-*", Delay: func(crashfs.Op) { time.Sleep(time.Second) }})
+	case "unattended":
+		m.auto.unattended = m.awaitStandby()
+	case "recovers":
+		if m.mend(); m.auto.unattended {
+			m.checkRecovers()
+		}
 	case "lose-primary":
 		m.losePrimary(f[1])
 	case "keep-primary":
@@ -138,11 +144,17 @@ func (m *model) losePrimary(fault string) {
 		end()
 		return // an administrator has to declare a disk repaired
 	}
-	if !m.await(replacementTime, func() bool { return m.unhealthy() == "" }) && !m.w.failed() {
-		m.w.violation("rejoin", "after the takeover from %s, %s: %+v", old.name, m.unhealthy(), old.why().Reasons)
-	}
+	m.checkRecovers()
 	end()
 	m.checkTailSaved()
+}
+
+// checkRecovers: a cluster whose faults have ended becomes healthy by itself.
+func (m *model) checkRecovers() {
+	m.auto.unattended = false
+	if m.demanded["recovery"]++; !m.await(replacementTime, func() bool { return m.unhealthy() == "" }) && !m.w.failed() {
+		m.w.violation("rejoin", "all faults have ended, and %s: %+v", m.unhealthy(), m.latest.why().Reasons)
+	}
 }
 
 // checkTailSaved: the files that the old primary names have each flushed write that the takeover has lost.

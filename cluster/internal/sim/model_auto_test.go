@@ -32,12 +32,13 @@ var autoMutants = map[string]struct{ scenario, rule string }{
 
 // autoModel is what the model knows about the automatic failover of the resource.
 type autoModel struct {
-	armed    bool              // all members have known the role record, and no command has overruled it since
-	manual   bool              // a command has taken over since then, so a split brain can need an administrator
-	maxLoss  time.Duration     // the highest limit that was set since then
-	last     symlinktree.Stamp // of the newest takeover
-	takeover *schema.Takeover  // whose device has not appeared yet
-	tail     tail
+	armed      bool              // all members have known the role record, and no command has overruled it since
+	manual     bool              // a command has taken over since then, so a split brain can need an administrator
+	unattended bool              // no command has run since the step "unattended" has found the cluster healthy
+	maxLoss    time.Duration     // the highest limit that was set since then
+	last       symlinktree.Stamp // of the newest takeover
+	takeover   *schema.Takeover  // whose device has not appeared yet
+	tail       tail
 }
 
 // tail has the writes that the last takeover has lost, the newest one first.
@@ -86,7 +87,7 @@ func overrules(c *command) bool {
 
 // noteOverruling notes at the start of a command which checks it suspends.
 func (m *model) noteOverruling(c *command) {
-	m.hasVoters = m.hasVoters || c.args[0] == "set-voters"
+	m.hasVoters, m.auto.unattended = m.hasVoters || c.args[0] == "set-voters", false
 	m.auto.armed, m.auto.manual = m.auto.armed && !overrules(c), m.auto.manual || c.takesOver
 	if c.args[0] == "set-voters" && overrules(c) {
 		m.auto.takeover = nil

@@ -117,6 +117,10 @@ var passedOn = regexp.MustCompile(`no primary has answered for|without an answer
 func (m *model) checkError(n *node, err error) {
 	m.w.note("a request on %s fails: %v", n.name, err)
 	x := &m.machines[n].exposure
+	if m.hasVoters && !x.excused && errors.Is(err, syscall.ESHUTDOWN) { // the guard knows a role record before the tree has it
+		time.Sleep(50 * time.Millisecond)
+		m.observe()
+	}
 	x.excused = x.excused || x.takeover && !m.seesPrimaryOf(n) || passedOn.MatchString(err.Error())
 	if u := m.user(n); u != nil && u.wrote && errors.Is(err, syscall.EPERM) && !x.taker && !x.takeover && !x.excused {
 		m.w.violation("writer", "the user on %s loses the right to write, although it has not ended (%+v)", n.name, *x)

@@ -135,11 +135,13 @@ func (m *model) perform(line string) {
 		m.heal()
 	case "repair":
 		m.repair()
+	case "reconnect":
+		m.reconnect()
 	case "mend":
 		m.mend()
 	case "crash", "power-cut", "restart", "stop", "halt", "kill", "isolate", "fill", "hide", "bad-sectors", "fail", "freeze", "hang":
 		m.breakMachine(f[0], on(1))
-	case "clock", "work", "standbys", "lose-primary", "keep-primary", "deafen", "mute", "power-off", "slow-log":
+	case "clock", "work", "standbys", "lose-primary", "keep-primary", "deafen", "mute", "power-off", "slow-log", "unattended", "recovers":
 		m.performAuto(f)
 	case "boot":
 		m.boot(on(1))
@@ -327,15 +329,20 @@ func (m *model) boot(n *node) {
 	}
 }
 
+// reconnect ends the faults of the network. The nodes count as isolated until mend has given them time.
+func (m *model) reconnect() {
+	for _, end := range m.mendNet {
+		end()
+	}
+	m.mendNet = nil
+}
+
 // mend ends all faults.
 func (m *model) mend() {
 	if !m.anyFault() {
 		return
 	}
-	for _, end := range m.mendNet {
-		end()
-	}
-	m.mendNet = nil
+	m.reconnect()
 	for slices.ContainsFunc(m.w.nodes, m.stalled) && !m.w.failed() {
 		m.pass(observeEvery)
 	}
