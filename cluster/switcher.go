@@ -33,7 +33,7 @@ type switcher struct {
 }
 
 // replacePause is the least time between two replacements of a failed log, because the next one can fail at once, too.
-const replacePause = 200 * time.Millisecond
+const replacePause = 500 * time.Millisecond
 
 func (sw *switcher) setReplay(ctx context.Context, on bool) error {
 	eng := sw.Engine()

@@ -138,7 +138,9 @@ func (p *Part) take(seen observation) {
 	if !seen.Logging {
 		return
 	}
-	p.term.durable.Add(seen.durable, now)
+	if seen.durable.Offset > 0 || seen.trouble.cause == "" { // failed logs are empty, and can begin faster than a member follows
+		p.term.durable.Add(seen.durable, now)
+	}
 	p.term.durable.Merge(now.Add(-auto.MaxLag(p.record().Limits)))
 	if !last.Logging && len(p.enrolled()) > 0 {
 		p.Guard.Inherit(device.LogEnd(seen.engine))
