@@ -73,8 +73,8 @@ func (p *Part) Prepare(s *symlinktree.Snapshot, id int64, f *planning.Facts, ste
 	published := auto.Record(s, p.Res, symlinktree.Members(s, p.Res))
 	services := rolerules.ServicesMove(s, p.Res)
 
-	p.service.mu.Lock()
-	defer p.service.mu.Unlock()
+	p.service.enter()
+	defer p.service.leave()
 	p.take(seen)
 	p.expectVersion(published.Version)
 	// Services can hold an address, so they must stop even if this node cannot learn of its successor.
@@ -93,8 +93,8 @@ func (p *Part) follow(s *symlinktree.Snapshot, key string, serves bool) schema.R
 	remembered := own.Active() && own.Group >= voters.ID
 	isMember := schema.Disk.Of(p.Res, p.Node).Exists(s) && !trust.IsBackup(s, p.Node)
 
-	p.service.mu.Lock()
-	defer p.service.mu.Unlock()
+	p.service.enter()
+	defer p.service.leave()
 	g := p.service.group
 	r := g.known[key].RoleRecord
 	missing := g.ready() && g.id == own.Group && r.Phase == ""
@@ -149,8 +149,8 @@ func (p *Part) take(seen observation) {
 
 // Stored confirms that this member has a valid copy of the logs up to a position. It can be called from any goroutine.
 func (p *Part) Stored(at logfile.Position) {
-	p.service.mu.Lock()
-	defer p.service.mu.Unlock()
+	p.service.enter()
+	defer p.service.leave()
 	if p.key != "" {
 		p.store(at)
 		p.report()
@@ -166,14 +166,14 @@ func (p *Part) Permit(s *symlinktree.Snapshot, actions []planning.Action) []plan
 		_, starts := a.(planning.StartLogging)
 		return !p.seen.Logging && (starts || leavesGap(a))
 	}
-	p.service.mu.Lock()
+	p.service.enter()
 	p.liftRules()
 	p.seen.Promotes = slices.ContainsFunc(actions, promotes)
 	p.seen.NeedsAlone = p.seen.NeedsAlone || slices.ContainsFunc(actions, leavesGap)
 	now := p.service.now()
 	p.act(p.decide(now), now, func() logfile.Position { return device.LogEnd(p.seen.engine) })
 	r, o, alone, ready := p.record().RoleRecord, p.outcome, len(p.enrolled()) == 0, p.service.group.ready()
-	p.service.mu.Unlock()
+	p.service.leave()
 
 	if ready {
 		p.publishRecord(s, r)
@@ -205,8 +205,8 @@ func leavesGap(a planning.Action) bool {
 
 // Alone reports whether no member can take over by itself.
 func (p *Part) Alone() bool {
-	p.service.mu.Lock()
-	defer p.service.mu.Unlock()
+	p.service.enter()
+	defer p.service.leave()
 	return len(p.enrolled()) == 0
 }
 
@@ -215,8 +215,8 @@ func (p *Part) Confirms() bool { return p.key != "" && p.replacesEngine }
 
 // ConfirmStatus replaces that of the engine while Confirms is true.
 func (p *Part) ConfirmStatus() (c device.ConfirmStatus) {
-	p.service.mu.Lock()
-	defer p.service.mu.Unlock()
+	p.service.enter()
+	defer p.service.leave()
 	r := p.record()
 	if !r.HeldBy(p.Node) || len(r.Standbys) >= r.Limits.Sync {
 		p.alone = time.Time{}
@@ -231,7 +231,7 @@ func (p *Part) ConfirmStatus() (c device.ConfirmStatus) {
 // Close ends the part with its worker.
 func (p *Part) Close() {
 	p.Guard.Abandon()
-	p.service.mu.Lock()
-	defer p.service.mu.Unlock()
+	p.service.enter()
+	defer p.service.leave()
 	p.unregister()
 }

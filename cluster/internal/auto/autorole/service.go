@@ -52,6 +52,7 @@ type Service struct {
 	now     func() time.Time
 	regroup chan struct{}
 
+	queue     sync.Mutex // see enter
 	mu        sync.Mutex // also guards the shared fields of the parts. It is never held during I/O
 	group     *group
 	parts     map[string]*Part // by key
@@ -75,6 +76,17 @@ type group struct {
 // New returns the service of a node.
 func New(cfg Config) *Service {
 	return &Service{cfg: cfg, now: ClockOf(cfg), regroup: make(chan struct{}, 1), group: &group{}, parts: map[string]*Part{}}
+}
+
+// enter takes mu for a part. The parts queue before it, so that a beacon never waits behind hundreds of busy workers.
+func (s *Service) enter() {
+	s.queue.Lock()
+	s.mu.Lock()
+}
+
+func (s *Service) leave() {
+	s.mu.Unlock()
+	s.queue.Unlock()
 }
 
 // VotersChanged tells Run that the link voters can have another value.
