@@ -13,16 +13,13 @@ import (
 	"mars/internal/sys/nbdclient"
 )
 
-// autoResources is the number of resources of the large cluster with automatic failover.
-const autoResources = 200
-
 // autoTables measures automatic failover with two replicas and a witness.
 func autoTables(ctx context.Context, o options, bin string, rep *report) (err error) {
 	for _, row := range []struct {
 		name    string
 		measure func(context.Context, options, string) (*table, error)
 	}{
-		{"auto-takeover-1", takeoverTable(1, "6.5")}, {fmt.Sprint("auto-takeover-", autoResources), takeoverTable(autoResources, "15")},
+		{"auto-takeover-1", takeoverTable(1, "6.5")}, {"auto-takeover-many", takeoverTable(o.autoResources, "15")},
 		{"auto-pause", pauseTable}, {"auto-requests", guardTable}, {"auto-idle", autoIdleTable},
 	} {
 		if !o.rows.MatchString(row.name) {
@@ -84,8 +81,13 @@ func (c *trio) addWitness(ctx context.Context) (err error) {
 	return inOrder(ctx, c.witness.daemon, c.witness.command("join-cluster", a.Name, a.Addr, "--ip="+c.witness.Addr), a.command("wait-cluster"))
 }
 
-func (c *trio) setVoters(ctx context.Context) error {
-	return c.primary.command("set-voters", c.primary.Name, c.standby.Name, c.witness.Name)(ctx)
+// setVoters repeats the command, which is refused while a starting node is too busy to answer.
+func (c *trio) setVoters(ctx context.Context) (last error) {
+	err := c.primary.proc.Await(time.Minute, "has voters", func() bool {
+		_, last = c.primary.adm(ctx, "set-voters", c.primary.Name, c.standby.Name, c.witness.Name)
+		return last == nil
+	})
+	return errors.Join(err, last)
 }
 
 // switchOn resets the count of takeovers, and returns when each resource has a standby.

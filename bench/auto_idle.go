@@ -25,7 +25,7 @@ func autoIdleTable(ctx context.Context, o options, bin string) (*table, error) {
 	var clusters []*trio
 	var steps []step
 	costs := map[*marsNode]*idleCost{}
-	for i, resources := range []int{1, 1, autoResources, autoResources} {
+	for i, resources := range []int{1, 1, o.autoResources, o.autoResources} {
 		c, err := startTrio(ctx, o, bin, resources, i%2 == 0)
 		if err != nil {
 			return nil, err

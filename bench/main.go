@@ -35,6 +35,7 @@ func main() {
 	flag.BoolVar(&o.hugeFiles, "huge-files", false, "the huge rows use sparse files instead of block devices")
 	flag.StringVar(&o.tmpfs, "tmpfs", "/dev/shm", "directory on a tmpfs, in which the sustained loads are measured again, and for the replica of some rows")
 	flag.IntVar(&o.transactions, "transactions", 20000, "transactions of one run of pgbench")
+	flag.IntVar(&o.autoResources, "auto-resources", 200, "resources of the rows auto-takeover-many and auto-idle")
 	flag.StringVar(&o.programs, "programs", "", "directory with the marsd and marsadm to measure (default: they are built)")
 	flag.StringVar(&o.json, "json", "", "file for all figures of all rounds")
 	flag.StringVar(&o.profile, "profile", "", "directory for CPU, mutex, block and allocation profiles of marsd, one set per row")
@@ -51,8 +52,8 @@ func main() {
 	if o.rows, err = regexp.Compile(*rows); err == nil && flag.NArg() > 0 {
 		err = fmt.Errorf("surplus argument %q", flag.Arg(0))
 	}
-	if o.distanceMbit < 1 || o.distanceWrites < 1 {
-		err = errors.New("-distance-mbit and -distance-writes must be positive")
+	if o.distanceMbit < 1 || o.distanceWrites < 1 || o.autoResources < 1 {
+		err = errors.New("-distance-mbit, -distance-writes and -auto-resources must be positive")
 	}
 	if o.hugeSize < 10<<30 || o.hugePeriods < 1 || o.hugeWrites < 1 {
 		err = errors.New("-huge-size must be at least 10 GiB, and -huge-periods and -huge-writes positive")
@@ -86,6 +87,7 @@ type options struct {
 	oneDisk       bool // all servers use the same prepared disk
 	replicaApart  bool // the files of a replica are in tmpfs
 	transactions  int
+	autoResources int
 	programs      string
 	marsdArgs     []string // of the primary
 
