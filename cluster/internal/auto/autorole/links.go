@@ -14,6 +14,9 @@ import (
 	"mars/symlinktree"
 )
 
+// handoverPatience is how long a holder with a failed disk tries a live handover. It serves from a replica meanwhile.
+const handoverPatience = 2 * time.Minute
+
 // publishRecord writes the link role-record. From it the next marsd knows that it has to ask the voters.
 func (p *Part) publishRecord(s *symlinktree.Snapshot, r schema.RoleRecord) {
 	link := schema.Role.Of(p.Res, p.Node)
@@ -74,7 +77,7 @@ func (p *Part) writeIntent(s *symlinktree.Snapshot, r schema.RoleRecord) (outdat
 		}
 	case t.cause == schema.CauseDisk && t.since != p.moved && p.seen.Logging && len(r.Standbys) > 0 && p.seen.Settings.Switch == schema.FailoverOn:
 		// The log has all writes, so the role can move without a loss and under the application.
-		order := schema.LiveHandover{To: r.Standbys[0].Node, MaxPause: p.DiskPatience / 2, Patience: p.DiskPatience, IgnoreSync: true}
+		order := schema.LiveHandover{To: r.Standbys[0].Node, MaxPause: handoverPatience / 4, Patience: handoverPatience, IgnoreSync: true}
 		p.Log.Warn("the disk has failed: handing the role over", logkey.Peer, order.To)
 		p.moved, batch = t.since, []change.Op{change.Set(schema.LiveOrder.Of(p.Res).To(order))}
 	default:

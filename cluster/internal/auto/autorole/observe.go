@@ -32,6 +32,7 @@ type observation struct {
 	at           time.Time
 	members      []member
 	usable       bool // the replica counts as a copy
+	handsOver    bool // a live handover runs
 	awaitsLayout bool // replay waits before a layout record
 	trouble      trouble
 	logFailed    time.Time         // when a round has last found the log failed
@@ -81,7 +82,7 @@ func (p *Part) observe(s *symlinktree.Snapshot, f *planning.Facts, step Step, r 
 	o.NeedsAlone = step.Bypasses || o.Logging && (f.Withheld || incomplete || f.LogState == logstate.Bypassed)
 	o.Remembers = own.Active() && own.Group == r.Group
 	o.usable = !o.Logging && rolerules.Usable(s, p.Res, p.Node)
-	o.awaitsLayout = f.LayoutRecord != nil
+	o.awaitsLayout, o.handsOver = f.LayoutRecord != nil, o.Logging && schema.Serving.Of(p.Res, p.Node).Get(s).To != ""
 	o.Unfit = p.checkFit(s, f, o.usable, r.Holder)
 	if o.logFailed = last.logFailed; st.Mode == device.LogFailed {
 		o.logFailed = o.at

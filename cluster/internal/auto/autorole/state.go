@@ -158,6 +158,8 @@ func (p *Part) failure() schema.TakeoverCause {
 		return ""
 	case p.service.treeFails:
 		return schema.CauseLog
+	case t.cause == schema.CauseDisk && p.seen.handsOver: // a takeover would stop the users on this node
+		return ""
 	case p.seen.at.Sub(later(t.since, p.service.group.awake)) >= p.DiskPatience:
 		return t.cause
 	}
