@@ -91,6 +91,9 @@ func (p *Part) follow(s *symlinktree.Snapshot, key string, serves bool) schema.R
 	voters, own := schema.Voters.Get(s), schema.Role.Of(p.Res, p.Node).Get(s)
 	wanted := len(voters.Nodes) > 0 && schema.AutoFailover.Of(p.Res).Get(s).Enabled()
 	remembered := own.Active() && own.Group >= voters.ID
+	// A successor can have turned automatic failover off before its designation has arrived here.
+	primary := schema.Primary.Of(p.Res).Read(s)
+	outdated := primary.V == p.Node && own.Holder != p.Node && own.Group == voters.ID && primary.Stamp < own.Designation
 	isMember := schema.Disk.Of(p.Res, p.Node).Exists(s) && !trust.IsBackup(s, p.Node)
 
 	p.service.enter()
@@ -98,7 +101,7 @@ func (p *Part) follow(s *symlinktree.Snapshot, key string, serves bool) schema.R
 	g := p.service.group
 	r := g.known[key].RoleRecord
 	missing := g.ready() && g.id == own.Group && r.Phase == ""
-	needed := wanted || remembered && !missing || r.Active() || p.deposed || p.proposed != nil || p.rules != guard.Rules{}
+	needed := wanted || (remembered || outdated) && !missing || r.Active() || p.deposed || p.proposed != nil || p.rules != guard.Rules{}
 	if !needed || !isMember && (!serves || p.key == "" || isDeleted(s, key)) {
 		key = ""
 	}
