@@ -140,10 +140,7 @@ func (m *model) losePrimary(fault string) {
 	}
 	m.demanded["takeover"]++
 	m.write(string(res), int64(m.counter), 1)
-	if m.mend(); fault == "fail" {
-		end()
-		return // an administrator has to declare a disk repaired
-	}
+	m.mend()
 	m.checkRecovers()
 	end()
 	m.checkTailSaved()

@@ -132,11 +132,18 @@ func (m *model) observeTakeovers() {
 	}
 }
 
+// diskRetryTime is the longest pause after which writeback finds that a disk works again.
+const diskRetryTime = 10 * time.Second
+
 // noteTakeover: a takeover has a cause. For all other rules it counts as marsadm failover.
 func (m *model) noteTakeover(event schema.Takeover) {
 	m.w.note("TAKEOVER %+v", event)
 	x := m.machines[m.w.named(event.From)]
-	if event.At.Time().After(m.w.begin.Add(x.faultAt+reconnectTime)) && !x.corrupted && !x.removed {
+	noticed := x.faultAt + reconnectTime
+	if event.Cause == schema.CauseDisk {
+		noticed += diskRetryTime
+	}
+	if event.At.Time().After(m.w.begin.Add(noticed)) && !x.corrupted && !x.removed {
 		m.w.violation("needless", "%s takes over from %s, which has no fault", event.To, event.From)
 	}
 	c := &command{on: m.w.named(event.To), args: []string{"failover", string(res)}, takesOver: true, judged: true}
