@@ -129,7 +129,7 @@ func TestScenarios(t *testing.T) {
 		}
 		return scenarioSeeds + (n-n/3)%(openingSeeds-scenarioSeeds)
 	}
-	faulty := []uint64{301389558, 311770703, 327146389, 327146477, 312033368, 349532423, 350000135, 350000154}
+	faulty := []uint64{301389558, 311770703, 327146389, 327146477, 312033368, 345405724, 349532423, 350000135, 350000154}
 	family{seed: nth, short: 5, fixed: 30, faulty: faulty, onlyFixed: true}.test(t)
 }
 

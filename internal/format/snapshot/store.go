@@ -69,7 +69,7 @@ type Store struct {
 
 	// view is held for reading from a lookup to the end of its read. It is held for writing, together with change, to
 	// write map entries and to change the fields below.
-	view    sync.RWMutex
+	view    wait.RWMutex
 	periods []*period     // oldest first
 	tables  []tablePeriod // those of them that the index lacks
 	disk    Disk          // nil: detached
