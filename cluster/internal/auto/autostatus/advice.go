@@ -38,7 +38,6 @@ func ReviseAdvice(x *condition.Finder, r *FailoverReport) {
 			if wasDeposed(x, f.About) && !schema.OpenOrder.Of(x.Res, f.About).Exists(x.Tree) {
 				f.Problem = "the device on " + f.About + " is stale: " + r.Holder + " has taken over"
 				f.Effect = "each request fails. Stop its users, and start the application on " + r.Holder + ". The rejoin does not wait for that"
-				f.Action = strings.TrimSuffix(f.Action, "; marsadm close-device "+string(x.Res)) // it ends with its last user
 			}
 		}
 	}

@@ -41,7 +41,9 @@ func Find(x *condition.Finder, reports []OpeningReport, stopUsers func(host stri
 			x.Add("opener-silent", schema.OpenOrder.Of(x.Res, r.Host).Path, "member", r.Host, "state", state)
 		case r.Stale:
 			command := "marsadm close-device " + string(x.Res)
-			if r.OpenCount > 0 {
+			if r.OpenCount > 0 && schema.Role.Of(x.Res, r.Host).Exists(x.Tree) && !schema.OpenOrder.Of(x.Res, r.Host).Exists(x.Tree) {
+				command = stopUsers(r.Host) // the device of a deposed primary ends with its last user
+			} else if r.OpenCount > 0 {
 				command = stopUsers(r.Host) + "; " + command
 			}
 			x.Add("device-stale", schema.Opened.Of(x.Res, r.Host).Path, "member", r.Host, "command", command,
