@@ -150,6 +150,7 @@ func TestLeaveWithoutMembers(t *testing.T) {
 	a.put("resource-r0/sync-mode", "sync,1")
 	a.awaitLink(actualA+"sync-mode", "sync,1")
 	a.put(boot, uptime.Boot())
+	a.await("has read the link", func() bool { _, ok := a.node.tree.Get(boot); return ok })
 	k.mustWrite(0, "x")
 	a.stop()
 	if got := a.get(boot); got != "" {

@@ -29,6 +29,9 @@ func TestLazyUnmount(t *testing.T) {
 			t.Fatalf("the hidden user on %s cannot write: %s", from.name, r.Stderr)
 		}
 		from.Adm("close-device", "r0")
+		from.WaitFor(patience, "the hidden user, which counts for seconds after a claim, is forgotten", func() bool {
+			return from.Sh("readlink /mars/resource-r0/actual-"+from.name+"/open-count || echo 0") == "0\n"
+		})
 		to.Adm("open-device", "r0")
 		to.WaitDevice()
 		to.Mount("ext4")
