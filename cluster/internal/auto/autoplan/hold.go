@@ -47,7 +47,13 @@ func (f *Facts) refusesDesignation() bool {
 // chooseStandbys drops and enrols standbys. A member is a candidate first, until it has caught up.
 func chooseStandbys(f *Facts) (p Plan) {
 	rank := func(m Member) int {
-		return slices.Index([]bool{slices.Contains(f.Record.Standbys, m.Standby), slices.Contains(f.Candidates, m.Standby), true}, true)
+		switch {
+		case slices.Contains(f.Record.Standbys, m.Standby):
+			return 0
+		case slices.Contains(f.Candidates, m.Standby):
+			return 1
+		}
+		return 2
 	}
 	members := slices.Clone(f.Members)
 	slices.SortStableFunc(members, func(a, b Member) int { return cmp.Or(rank(a)-rank(b), cmp.Compare(a.Lag, b.Lag)) })

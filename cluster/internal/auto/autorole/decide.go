@@ -8,10 +8,10 @@ import (
 
 	"mars/cluster/internal/auto"
 	"mars/cluster/internal/auto/autoplan"
+	"mars/device"
 	"mars/internal/format/position"
 	"mars/internal/format/schema"
 	"mars/internal/sys/wait"
-	"mars/logfile"
 )
 
 // This file calls package autoplan, and carries out its plan. Service.mu is held in all its functions.
@@ -125,8 +125,8 @@ func (p *Part) facts(now time.Time) autoplan.Facts {
 	return f
 }
 
-// act carries out a decision of the worker. logEnd returns the end of the log of a primary.
-func (p *Part) act(o outcome, now time.Time, logEnd func() logfile.Position) {
+// act carries out a decision of the worker.
+func (p *Part) act(o outcome, now time.Time) {
 	before := p.term.candidates
 	if o.Next != nil {
 		o.Next.Group, o.Next.Version = p.service.group.id, p.record().Version
@@ -137,7 +137,7 @@ func (p *Part) act(o outcome, now time.Time, logEnd func() logfile.Position) {
 	p.enforce()
 	for _, c := range o.Candidates {
 		if !slices.Contains(before, c) {
-			p.term.other(c.Node).goal = logEnd() // after enforce, so that the guard covers all later writes
+			p.term.other(c.Node).goal = device.LogEnd(p.seen.engine) // after enforce, so that the guard covers all later writes
 		}
 	}
 	for _, c := range before {

@@ -89,7 +89,7 @@ func (p *Part) Prepare(s *symlinktree.Snapshot, id int64, f *planning.Facts, ste
 // follow registers the part with the service while the resource needs a role record, and returns that record.
 func (p *Part) follow(s *symlinktree.Snapshot, key string, serves bool) schema.RoleRecord {
 	voters, own := schema.Voters.Get(s), schema.Role.Of(p.Res, p.Node).Get(s)
-	wanted := len(voters.Nodes) > 0 && schema.AutoFailover.Of(p.Res).Get(s).Enabled()
+	wanted := auto.Enabled(s, p.Res)
 	remembered := own.Active() && own.Group >= voters.ID
 	// A successor can have turned automatic failover off before its designation has arrived here.
 	primary := schema.Primary.Of(p.Res).Read(s)
@@ -174,7 +174,7 @@ func (p *Part) Permit(s *symlinktree.Snapshot, actions []planning.Action) []plan
 	p.seen.Promotes = slices.ContainsFunc(actions, promotes)
 	p.seen.NeedsAlone = p.seen.NeedsAlone || slices.ContainsFunc(actions, leavesGap)
 	now := p.service.now()
-	p.act(p.decide(now), now, func() logfile.Position { return device.LogEnd(p.seen.engine) })
+	p.act(p.decide(now), now)
 	r, o, alone, ready := p.record().RoleRecord, p.outcome, len(p.enrolled()) == 0, p.service.group.ready()
 	p.service.leave()
 
