@@ -70,7 +70,8 @@ type discardedLogs struct {
 }
 
 // watchDiscarded reports stale copies as long as they exist: a restored writer has lost their writes. While space is
-// low it deletes discarded logs, because replication needs the space. Those of the last rejoin stay: nobody has ordered their loss.
+// low it deletes discarded logs, because replication needs the space. It keeps those of the last rejoin, because no
+// administrator has ordered their loss.
 func (ls *logFiles) watchDiscarded(sp space.State, msgs message.Set) {
 	if ls.listed && !ls.discarded.none {
 		list, err := lineage.ListDiscarded(ls.FS, ls.Dir())

@@ -26,7 +26,7 @@ type poller struct {
 // pause notes that reads are concurrent. Polling would take the processor from the others.
 func (p *poller) pause() { p.left.Store(maxPollSkip) }
 
-// await calls done until that returns true, or gives up.
+// await calls done until done returns true, for at most pollTime. During a pause it returns at once.
 func (p *poller) await(done func() bool) {
 	if p.left.Load() > 0 {
 		p.left.Add(-1)

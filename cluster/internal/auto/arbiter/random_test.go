@@ -207,7 +207,7 @@ func TestDelayedCall(t *testing.T) {
 	}
 }
 
-// Nobody can detect that all voters were restored together, so the oracle must.
+// The voters cannot detect that all of them were restored together. The oracle has to report the lost changes.
 func TestOracleFindsLostChanges(t *testing.T) {
 	o := newOracle()
 	inWorld(t, 1, 3, o.client, func(w *world) {

@@ -64,7 +64,7 @@ type Member struct {
 	Failure  schema.TakeoverCause // of a holder
 	Silence  time.Duration        // since the beacon of its last promise
 	Reported bool                 // it has sent a report
-	Lag      time.Duration        // behind the durable log of this holder
+	Lag      time.Duration        // the age of the oldest durable write that the member lacks
 	CaughtUp bool                 // it has all writes from before it became a candidate
 	HeldOff  bool                 // it was dropped a short time ago
 }

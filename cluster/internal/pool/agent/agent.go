@@ -1,6 +1,6 @@
 // Package agent is the part of marsd that carries out the orders about pools. It publishes the pools of its node, makes
 // and enlarges disks, makes the node a member with them, and deletes released disks. On a primary it orders
-// replicas for the copies that are missing, and gives up those that stay away.
+// replicas for the copies that are missing, and removes the members that stay silent.
 //
 // # Guarantees
 //
