@@ -6,9 +6,9 @@ import (
 	"slices"
 
 	"mars/cluster/export"
-	"mars/cluster/internal/inherited"
 	"mars/cluster/internal/past/snapshots"
 	"mars/cluster/internal/remote"
+	"mars/cluster/internal/state/inherited"
 	"mars/cluster/internal/state/message"
 	"mars/cluster/internal/volumes/devices"
 	"mars/cluster/internal/volumes/growth"

@@ -7,8 +7,8 @@ import (
 	"os"
 	"sync/atomic"
 
-	"mars/cluster/internal/inherited"
 	"mars/cluster/internal/role/clients"
+	"mars/cluster/internal/state/inherited"
 	"mars/cluster/local"
 	"mars/device"
 	"mars/device/nbd"

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"mars/cluster/fetch"
-	"mars/cluster/internal/logstate"
+	"mars/cluster/internal/state/logstate"
 	"mars/cluster/local"
 	"mars/cluster/plan"
 	"mars/device"

@@ -1,9 +1,9 @@
 package cluster
 
 import (
-	"mars/cluster/internal/inherited"
 	"mars/cluster/internal/past/snapshots"
 	"mars/cluster/internal/remote"
+	"mars/cluster/internal/state/inherited"
 	"mars/device/kernel"
 	"mars/device/nbd"
 	"mars/internal/format/handover"

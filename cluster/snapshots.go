@@ -9,10 +9,10 @@ import (
 	"time"
 
 	"mars/cluster/internal/archive/archiver"
-	"mars/cluster/internal/inherited"
 	"mars/cluster/internal/past"
 	"mars/cluster/internal/past/snapshots"
 	"mars/cluster/internal/role/clients"
+	"mars/cluster/internal/state/inherited"
 	"mars/cluster/plan"
 	"mars/device"
 	"mars/device/nbd"

@@ -15,8 +15,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"mars/cluster/internal/inherited"
-	"mars/cluster/internal/owned"
+	"mars/cluster/internal/state/inherited"
+	"mars/cluster/internal/state/owned"
 	"mars/cluster/internal/volumes/growth"
 	"mars/cluster/local"
 	"mars/cluster/plan"

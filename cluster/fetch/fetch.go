@@ -16,7 +16,7 @@ import (
 	"time"
 
 	"mars/cluster/internal/admission/trust"
-	"mars/cluster/internal/owned"
+	"mars/cluster/internal/state/owned"
 	"mars/cluster/local"
 	"mars/cluster/plan"
 	"mars/cluster/space"

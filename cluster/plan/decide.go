@@ -4,9 +4,9 @@ import (
 	"fmt"
 
 	"mars/cluster/history"
-	"mars/cluster/internal/logstate"
 	"mars/cluster/internal/past/pastplan"
 	"mars/cluster/internal/role/roleplan"
+	"mars/cluster/internal/state/logstate"
 	"mars/cluster/internal/state/planning"
 	"mars/cluster/internal/volumes/volumeplan"
 	"mars/internal/format/schema"

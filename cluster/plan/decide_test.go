@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"mars/cluster/internal/logstate"
+	"mars/cluster/internal/state/logstate"
 	"mars/logfile"
 	"mars/symlinktree"
 )

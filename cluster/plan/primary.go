@@ -2,7 +2,7 @@ package plan
 
 import (
 	"mars/cluster/history"
-	"mars/cluster/internal/logstate"
+	"mars/cluster/internal/state/logstate"
 	"mars/cluster/internal/volumes/volumeplan"
 	"mars/internal/format/schema"
 	"mars/logfile"

@@ -3,7 +3,7 @@ package plan
 import (
 	"strings"
 
-	"mars/cluster/internal/logstate"
+	"mars/cluster/internal/state/logstate"
 	"mars/logfile"
 )
 

@@ -3,7 +3,7 @@ package plan
 import (
 	"testing"
 
-	"mars/cluster/internal/logstate"
+	"mars/cluster/internal/state/logstate"
 )
 
 // Programs for a released version describe the log with the deprecated fields.

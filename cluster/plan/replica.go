@@ -6,8 +6,8 @@ import (
 	"strings"
 
 	"mars/cluster/history"
-	"mars/cluster/internal/logstate"
 	"mars/cluster/internal/past/pastplan"
+	"mars/cluster/internal/state/logstate"
 	"mars/cluster/internal/volumes/volumeplan"
 	"mars/internal/format/schema"
 	"mars/logfile"

@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"mars/cluster/history"
-	"mars/cluster/internal/logstate"
+	"mars/cluster/internal/state/logstate"
 	"mars/cluster/internal/state/message"
 	"mars/cluster/space"
 	"mars/cluster/status"

@@ -10,8 +10,8 @@ import (
 	"sync"
 	"time"
 
-	"mars/cluster/internal/owned"
 	"mars/cluster/internal/state/loss"
+	"mars/cluster/internal/state/owned"
 	"mars/cluster/internal/state/progress"
 	"mars/cluster/internal/state/setting"
 	"mars/cluster/internal/verify/verifystate"

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"mars/cluster/export"
-	"mars/cluster/internal/inherited"
+	"mars/cluster/internal/state/inherited"
 	"mars/cluster/internal/state/progress"
 	"mars/cluster/local"
 	"mars/cluster/plan"

@@ -6,7 +6,7 @@ import (
 	"sync"
 	"time"
 
-	"mars/cluster/internal/inherited"
+	"mars/cluster/internal/state/inherited"
 	"mars/cluster/plan"
 	"mars/device"
 	"mars/internal/format/schema"

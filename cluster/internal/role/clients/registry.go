@@ -23,7 +23,7 @@ import (
 	"strings"
 	"sync"
 
-	"mars/cluster/internal/owned"
+	"mars/cluster/internal/state/owned"
 	"mars/cluster/local"
 	"mars/device"
 	"mars/internal/format/schema"

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"mars/cluster/internal/logstate"
+	"mars/cluster/internal/state/logstate"
 	"mars/cluster/internal/state/message"
 	"mars/cluster/internal/state/planning"
 	"mars/cluster/internal/volumes/volumeplan"

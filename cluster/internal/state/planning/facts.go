@@ -1,7 +1,7 @@
 package planning
 
 import (
-	"mars/cluster/internal/logstate"
+	"mars/cluster/internal/state/logstate"
 	"mars/cluster/space"
 	"mars/internal/format/schema"
 	"mars/internal/format/volume"

@@ -17,8 +17,8 @@ import (
 	"slices"
 
 	"mars/cluster/internal/admission/trust"
-	"mars/cluster/internal/owned"
 	"mars/cluster/internal/state/lastwrite"
+	"mars/cluster/internal/state/owned"
 	"mars/cluster/internal/verify/verifystate"
 	"mars/device"
 	"mars/internal/format/extent"

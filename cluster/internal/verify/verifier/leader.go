@@ -6,8 +6,8 @@ import (
 	"math"
 	"time"
 
-	"mars/cluster/internal/owned"
 	"mars/cluster/internal/state/exclusion"
+	"mars/cluster/internal/state/owned"
 	"mars/cluster/internal/verify/verifystate"
 	"mars/cluster/local"
 	"mars/device"

@@ -9,7 +9,7 @@ import (
 	"maps"
 	"slices"
 
-	"mars/cluster/internal/owned"
+	"mars/cluster/internal/state/owned"
 	"mars/cluster/internal/verify"
 	"mars/cluster/internal/verify/verifystate"
 	"mars/internal/format/extent"

@@ -9,8 +9,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"mars/cluster/internal/owned"
 	"mars/cluster/internal/state/lastwrite"
+	"mars/cluster/internal/state/owned"
 	"mars/cluster/internal/verify"
 	"mars/cluster/internal/verify/verifystate"
 	"mars/cluster/local"

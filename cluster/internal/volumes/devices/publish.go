@@ -4,8 +4,8 @@ import (
 	"strings"
 	"sync"
 
-	"mars/cluster/internal/owned"
 	"mars/cluster/internal/state/message"
+	"mars/cluster/internal/state/owned"
 	"mars/internal/format/schema"
 	"mars/symlinktree"
 )

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"mars/cluster/export"
-	"mars/cluster/internal/owned"
+	"mars/cluster/internal/state/owned"
 	"mars/cluster/local"
 	"mars/cluster/plan"
 	"mars/device/kernel"

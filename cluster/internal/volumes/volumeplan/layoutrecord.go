@@ -4,8 +4,8 @@ import (
 	"slices"
 
 	"mars/cluster/history"
-	"mars/cluster/internal/logstate"
 	"mars/cluster/internal/role/takeover"
+	"mars/cluster/internal/state/logstate"
 	"mars/cluster/internal/state/planning"
 	"mars/cluster/internal/volumes/growth"
 	"mars/internal/format/extent"

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"strings"
 
-	"mars/cluster/internal/logstate"
+	"mars/cluster/internal/state/logstate"
 	"mars/cluster/internal/state/message"
 	"mars/cluster/internal/state/planning"
 	"mars/cluster/internal/volumes/growth"
