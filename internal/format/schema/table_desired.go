@@ -1,0 +1,9 @@
+package schema
+
+// The desired state.
+var (
+	NewResources = single("defaults/new-resources", jsonType[map[string]string]("JSON object"), by("apply, restore --all"), Ours,
+		"the settings that a new resource gets, by KEY or KEY.OPTION of the file for `apply`. Unknown keys are ignored")
+	Unconfigured = ofResource("resource-R/defaults/unconfigured", text, by("create-resource, apply, restore --all"), Ours,
+		"this command has made R, and has not given it all its settings yet. A repetition does that")
+)
