@@ -41,6 +41,7 @@ type ArchiveState struct {
 	Successor string      `json:"successor,omitempty"` // the new replica of a move, which may continue the archive
 	Problem   string      `json:"problem,omitempty"`   // of a backup: why the last one is not sound
 
+	Name       string `json:"name,omitempty"`       // of Target, if set-target has given it one
 	StoredAs   string `json:"stored_as,omitempty"`  // the position by which the target knows At, if only empty logs lie between them
 	MaxAge     int64  `json:"max_age,omitempty"`    // seconds after which the next backup is overdue; 0: never
 	Comparable bool   `json:"comparable,omitempty"` // the member answers a verify with an ArchiveComparison

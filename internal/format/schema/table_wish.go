@@ -1,0 +1,67 @@
+package schema
+
+import "mars/internal/format/schema/value"
+
+// Retention and archive as wishes of a resource. For a wish marsd begins or lengthens them, and never does the opposite.
+var (
+	WantedRetention = ofResource("resource-R/defaults/retention", retention, by("set-retention-wish"), Ours,
+		"one member has to keep this past")
+	WantedArchive = ofResource("resource-R/defaults/archive", jsonType[ArchiveWish]("JSON object"), by("set-archive-wish"), Ours,
+		"one member has to write this archive, in its target of that name")
+	MeetsWishes = ofHost("actual-H/meets-wishes", text, marsd, Ours,
+		"H meets such wishes, and answers `archive-wait`, while this link equals `buildtag`")
+	Target = ofHostKey("actual-H/target-NAME", jsonType[TargetState]("JSON object"), marsdAnd("set-target"), Ours,
+		"H has the file of the target NAME. Only that file decides where H writes")
+	Wishes = ofMember("resource-R/actual-H/wishes", jsonType[WishState]("JSON object"), marsd, Ours,
+		"which retention and archive H has because of a wish, and why it cannot meet one")
+
+	EndedRetention = ofResource("resource-R/defaults/ended-retention", endedSetting, marsdAnd("leave-resource"), Ours,
+		"the only retention has ended with its member")
+	EndedArchive = ofResource("resource-R/defaults/ended-archive", endedSetting, marsdAnd("leave-resource"), Ours,
+		"an archive has ended with its member")
+
+	ArchiveWait = ofMember("resource-R/todo-H/archive-wait", stamp, by("archive wait"), Ours,
+		"another node waits until the archive of H has all writes")
+	ArchiveWaited = ofMember("resource-R/actual-H/archive-waited", jsonType[ArchiveAnswer]("JSON object"), marsd, Ours,
+		"the answer to `archive-wait`")
+)
+
+var endedSetting = jsonType[EndedSetting]("JSON object")
+
+// ArchiveWish is the archive that a resource has to have. The zero value asks for none.
+type ArchiveWish struct {
+	Target   string `json:"target"` // a name of set-target
+	Keep     int64  `json:"keep"`   // seconds
+	Daily    int    `json:"daily,omitempty"`
+	Interval int64  `json:"interval,omitempty"` // seconds; 0: the default
+	Lock     int64  `json:"lock,omitempty"`     // seconds
+}
+
+// TargetState is what a node publishes about a named target.
+type TargetState struct {
+	Address  string `json:"address"`
+	Revision string `json:"revision"` // random; it changes with the file
+}
+
+// WishState has the settings that a member has taken from wishes. A setting with another value was typed there.
+type WishState struct {
+	Retention RetentionPolicy `json:"retention,omitzero"`
+	Archive   ArchiveWish     `json:"archive,omitzero"`
+	Problem   string          `json:"problem,omitempty"` // why the archive cannot begin or change
+}
+
+// EndedSetting is the retention or the archive of a former member.
+type EndedSetting struct {
+	Host   string `json:"host"`
+	Words  string `json:"words"`            // as its command takes them
+	Target string `json:"target,omitempty"` // the address of an archive
+}
+
+// ArchiveAnswer tells which moment an archive has reached for an ArchiveWait.
+type ArchiveAnswer struct {
+	Asked   value.Stamp `json:"asked"`
+	At      string      `json:"at,omitempty"`
+	Time    value.Stamp `json:"time,omitempty"`
+	Stale   string      `json:"stale,omitempty"` // why the moment can lack writes of the primary
+	Problem string      `json:"problem,omitempty"`
+}
