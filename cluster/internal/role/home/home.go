@@ -1,0 +1,25 @@
+// Package home reads from the tree which nodes are drained, and to which member failback returns a role.
+package home
+
+import (
+	"slices"
+
+	"mars/cluster/internal/volumes/growth"
+	"mars/internal/format/schema"
+	"mars/symlinktree"
+)
+
+// Drained reports whether a node is drained. That lasts until its failback.
+func Drained(t schema.Getter, node string) bool { return schema.Drained.Of(node).Get(t) }
+
+// Of returns the member from which a takeover or a drain has taken the role; "" if no failback is due.
+func Of(t schema.Getter, r symlinktree.Resource) string {
+	h, ok := schema.Home.Of(r).Lookup(t)
+	if !ok {
+		return ""
+	}
+	if holder := growth.LastPrimary(t, r); holder == h.Node || !slices.Contains(h.Holders, holder) || !schema.Disk.Of(r, h.Node).Exists(t) {
+		return ""
+	}
+	return h.Node
+}

@@ -1,0 +1,48 @@
+package schema
+
+import (
+	"time"
+
+	"mars/internal/format/schema/value"
+)
+
+// Commands for a node or a site. No path of an order names a host, so a backup node can give none.
+var (
+	Drained = ofHost("defaults-H/drained", onOff, by("drain, failback"), Ours,
+		"H may be switched off: it gets no new replica, and its copies are not replaced")
+	Home = ofResource("resource-R/defaults/home", jsonType[RoleHome]("JSON object"), marsdAnd("failover, drain, failback, primary"), Ours,
+		"the member to which `failback` returns the role")
+	RejoinOrder = ofResourceKey("resource-R/defaults/rejoin-KEY", jsonType[OrderedRejoin]("JSON object"), by("failback"), Ours,
+		"the node KEY saves the writes that the primary lacks, and invalidates its replica. It counts while the command renews it")
+	RejoinRefused = ofMember("resource-R/actual-H/rejoin-refused", jsonType[RefusedRejoin]("JSON object"), marsd, Ours,
+		"why H has not carried out `rejoin-KEY`")
+	Rejoins  = ofHost("actual-H/rejoins", text, marsd, Ours, "H obeys `rejoin-KEY` and `drained` while this link equals `buildtag`")
+	LostTime = ofMember("resource-R/actual-H/lost-time", jsonType[MeasuredLoss]("JSON object"), marsd, Ours,
+		"within which time a silent primary has written the log that H lacks")
+)
+
+// RoleHome is the member from which a takeover or a drain has taken the role.
+type RoleHome struct {
+	Node    string   `json:"node"`
+	Holders []string `json:"holders"` // the link counts while one of them was designated last
+}
+
+// OrderedRejoin names the branch that a member has to leave.
+type OrderedRejoin struct {
+	ID      value.Stamp `json:"id"`
+	Primary string      `json:"primary"`
+	Bytes   int64       `json:"bytes,omitempty"` // the most log that it may discard
+}
+
+// RefusedRejoin is the answer to an OrderedRejoin that has failed.
+type RefusedRejoin struct {
+	ID      value.Stamp `json:"id"`
+	Problem string      `json:"problem"`
+}
+
+// MeasuredLoss is an upper limit for the time in which the log after a position was written.
+type MeasuredLoss struct {
+	From  string        `json:"from"`
+	Until value.Stamp   `json:"until"` // of the last length that the writer has published
+	Span  time.Duration `json:"span"`
+}
