@@ -10,7 +10,7 @@ var (
 
 // Requests of marsadm to the marsd of the same node, and the answers.
 var (
-	Trigger = ofHost("local-H/trigger", text, marsadm, Request, "publish the time now, nudge every peer, and pull from them")
+	Trigger = ofHost("local-H/trigger", text, marsadm, Request, "publish the time now, nudge every peer, pull from them, and wake all resources")
 	Pull    = ofHost("local-H/pull", text, by("update-cluster, join-resource"), Request, "exchange the whole tree with this host")
 	Merge   = ofHost("local-H/merge", text, by("merge-cluster"), Request,
 		"admit this host and its cluster, as long as the link exists")
@@ -30,6 +30,13 @@ var (
 	ProbedResource = ofHostResource("probe-H/resource-R", text, marsd, 0, "the size of its resource R")
 	ProbeDone      = ofHostKey("probe-H/got-P", text, marsd, 0, "the token of the request: the answer of P is complete")
 	ProbeError     = ofHostKey("probe-H/error-P", text, marsd, 0, "why P has not answered")
+)
+
+// The requests that replace Trigger in a command about single resources.
+var (
+	AskRequest  = ofHost("local-H/ask", text, marsadm, Request, "as `trigger`, but wake no resource")
+	WakeRequest = ofHostResource("local-H/wake-R", text, marsadm, Request, "check the links and files of R now")
+	WakeSupport = ofHost("local-H/can-wake", text, marsd, 0, "the `buildtag` of the last marsd that knew `ask` and `wake-R`")
 )
 
 // What a node keeps for itself.

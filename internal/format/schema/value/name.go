@@ -28,10 +28,13 @@ type Resource string
 // Dir is the directory of the resource.
 func (r Resource) Dir() string { return "resource-" + string(r) }
 
-// reserved lists words with a meaning in marsadm, which cannot be names of hosts or resources.
-var reserved = map[string]bool{
-	"none": true, "all": true, "any": true, "full": true, "empty": true,
-	"undefined": true, "remote": true, "local": true, "localhost": true,
+// isReserved reports whether a word has a meaning in marsadm, and so cannot be the name of a host or resource.
+func isReserved(word string) bool {
+	switch word {
+	case "none", "all", "any", "full", "empty", "undefined", "remote", "local", "localhost":
+		return true
+	}
+	return false
 }
 
 // ValidName returns nil if s can be the name of a host or a resource, else the reason.
@@ -41,7 +44,7 @@ func ValidName(s string) error {
 		return fmt.Errorf("%w: empty", ErrName)
 	case len(s) > MaxName:
 		return fmt.Errorf("%w %q: %d bytes, at most %d are allowed", ErrName, s[:16]+"...", len(s), MaxName)
-	case reserved[s]:
+	case isReserved(s):
 		return fmt.Errorf("%w %q: reserved word", ErrName, s)
 	case s[0] == '-':
 		return fmt.Errorf("%w %q: starts with a dash", ErrName, s)
