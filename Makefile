@@ -24,12 +24,14 @@ INSTALL := install -D -m 644
 DOCDIR   = $(DESTDIR)$(PREFIX)/share/doc/mars
 # The manual, and the sources to which it links. They keep their paths, so that the links work.
 MANUAL   = README.md CHANGELOG.md docs/*.md docs/*/*.md docs/*.png \
-           cluster/internal/*/DESIGN.md internal/format/snapshot/DESIGN.md cluster/admin/doc.go cluster/admin/example_test.go
+           cluster/internal/*/DESIGN.md internal/format/snapshot/DESIGN.md cluster/admin/doc.go cluster/admin/example_test.go \
+           cluster/internal/cli/adm/differences.md
 
 install-doc: ## the manual and its examples
 	$(INSTALL) LICENSE $(DOCDIR)/copyright
 	set -e; for file in $(MANUAL); do $(INSTALL) $$file $(DOCDIR)/$$file; done
 	install -D -t $(DOCDIR)/examples packaging/examples/postgresql-snapshot
+	$(if $(wildcard packaging/examples/cluster.yaml),$(INSTALL) -t $(DOCDIR)/examples packaging/examples/cluster.yaml)
 	$(INSTALL) -t $(DOCDIR)/examples/systemd-templates packaging/examples/systemd-templates/*
 
 install: build install-doc ## programs, manuals, completion, units, settings, alerts, dashboard

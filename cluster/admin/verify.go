@@ -31,7 +31,7 @@ type VerifyResult struct {
 type Copy struct {
 	Host string
 	// Outcome is "equal", "repaired", "different", "unproven" or "skipped". Reason is a code for the last three. Later
-	// releases can add values; docs/protect/VERIFY.md lists them.
+	// releases can add values; docs/reference/CLI-JSON.md lists them.
 	Outcome, Reason string
 	Text            string // both in words
 	// Different is the number of bytes that are known to differ or to be unreadable. Ranges has the first of them.

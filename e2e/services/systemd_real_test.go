@@ -162,7 +162,7 @@ func (m *machine) off() {
 	container.RemoveCgroup(m.n.T, m.cgroup)
 }
 
-// stackTemplates are the unit templates of docs/integrate/SERVICES.md: the device as a file, a file system on it, and a program
+// stackTemplates are the unit templates of released manuals: the device as a file, a file system on it, and a program
 // that uses the file system.
 var stackTemplates = map[string]string{
 	"nbd-@{res}.service": `[Unit]
@@ -194,8 +194,7 @@ ExecStop=sh -c 'echo down @{host} >> /run/srv/@{res}/diary'
 `,
 }
 
-// TestSystemdReal: a file system and a program on it follow the primary under a real systemd on each node, with the
-// units that the documentation describes.
+// TestSystemdReal: a file system and a program on it follow the primary under a real systemd on each node.
 func TestSystemdReal(t *testing.T) {
 	testutil.Long(t)
 	t.Parallel()

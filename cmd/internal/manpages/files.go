@@ -38,7 +38,7 @@ func write(root string) error {
 
 // generate returns the generated files by their names.
 func generate(root string) (map[string]string, error) {
-	manual, reference, differences := cli.Manual()
+	manual, reference, _ := cli.Manual()
 	files := map[string]string{"docs/man/marsadm.8": manual, "docs/man/mars.5": tree(), "docs/reference/CONDITIONS.md": conditions()}
 	files["docs/reference/COMMANDS.md"] = commandsPage(reference)
 	maps.Copy(files, redirects())
@@ -52,26 +52,18 @@ func generate(root string) (map[string]string, error) {
 	files["docs/man/marsd.8"] = daemon(settingsFlags())
 	files["packaging/marsd.conf"] = settingsFile(settingsFlags())
 	files["docs/reference/SETTINGS.md"] = settingsPage(settingsFlags())
-	for _, part := range []struct{ page, begin, text string }{{migrationPage, begin, differences},
-		{schemaPage, schemaBegin, schemaTables()}} {
-		doc, err := os.ReadFile(filepath.Join(root, part.page))
-		if err == nil {
-			files[part.page], err = splice(string(doc), part.begin, part.text)
-		}
-		if err != nil {
-			return nil, fmt.Errorf("%s: %w", part.page, err)
-		}
+	doc, err := os.ReadFile(filepath.Join(root, schemaPage))
+	if err == nil {
+		files[schemaPage], err = splice(string(doc), schemaBegin, schemaTables())
+	}
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", schemaPage, err)
 	}
 	return files, nil
 }
 
-// migrationPage has a copy of the differences from the original, between two lines.
-const (
-	migrationPage = "docs/start/MIGRATION.md"
-
-	begin = "<!-- begin: cluster/internal/cli/adm/differences.md"
-	end   = "<!-- end -->"
-)
+// end is the line after a generated block.
+const end = "<!-- end -->"
 
 // splice puts text between the line that starts with begin and the line end.
 func splice(doc, begin, text string) (string, error) {

@@ -22,8 +22,8 @@ func TestCurrent(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if len(files) != 19 {
-		t.Errorf("%d files, want 19", len(files))
+	if len(files) != 18 {
+		t.Errorf("%d files, want 18", len(files))
 	}
 	for name, want := range files {
 		got, err := os.ReadFile(filepath.Join(root, name))
@@ -113,6 +113,7 @@ func TestSettingsFile(t *testing.T) {
 }
 
 func TestSplice(t *testing.T) {
+	const begin = schemaBegin
 	doc := "a\n" + begin + " x -->\nold\n" + end + "\nb\n"
 	got, err := splice(doc, begin, "new\n")
 	if want := "a\n" + begin + " x -->\n\nnew\n\n" + end + "\nb\n"; err != nil || got != want {

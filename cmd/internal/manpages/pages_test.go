@@ -140,6 +140,22 @@ func TestProseWraps(t *testing.T) {
 	}
 }
 
+// TestGuidesLength limits README, the index, EMERGENCY and the guides, with all that wc -w counts in their files.
+func TestGuidesLength(t *testing.T) {
+	const maxGuides = 38000
+	total := 0
+	for _, page := range pages(t, root) {
+		name := strings.TrimPrefix(page, root+"/")
+		if dir := filepath.Dir(name); dir != "docs/reference" && dir != "docs/internals" && !slices.Contains(releasedPaths, name) {
+			total += len(strings.Fields(readPage(t, page)))
+		}
+	}
+	t.Logf("%d words", total)
+	if total >= maxGuides {
+		t.Errorf("the guides have %d words, want fewer than %d", total, maxGuides)
+	}
+}
+
 // TestLength limits the written words of the manual, counted as by wc -w. Generated pages and blocks are free.
 func TestLength(t *testing.T) {
 	const maxManual, maxBenchmarks = 68120, 2120

@@ -82,7 +82,7 @@ func counter(name, help string, labels ...string) metric {
 	return metric{prometheus.NewDesc("mars_"+name+"_total", help, labels, nil), prometheus.CounterValue}
 }
 
-// The metrics. docs/operate/MONITORING.md explains them.
+// The metrics. Their help texts are their reference.
 var (
 	nodeInfo  = gauge("node_info", "Name of the node and version of marsd; always 1.", "node", "version")
 	condition = gauge("condition", "A condition of docs/reference/CONDITIONS.md that is true now: "+

@@ -10,7 +10,7 @@ import (
 	"mars/internal/sys/lists"
 )
 
-// Differences lists the deliberate differences from the original, in Markdown. It is part of marsadm(8) and of docs/start/MIGRATION.md.
+// Differences lists the deliberate differences from the original, in Markdown. It is part of marsadm(8).
 //
 //go:embed differences.md
 var Differences string
