@@ -24,48 +24,40 @@ type Link struct {
 	Mtime time.Time
 }
 
-// clockTick is longer than the resolution of the times that the kernel sets for directories.
-const clockTick = 20 * time.Millisecond
+// ChangeTime returns the earliest ctime that the kernel gives to a file that changes from now on.
+func ChangeTime() time.Time {
+	var now unix.Timespec
+	_ = unix.ClockGettime(unix.CLOCK_REALTIME_COARSE, &now) // zero is early enough
+	return time.Unix(now.Unix())
+}
 
 func (osFS) ReadLinks(dir string) (list []Link, ok bool, err error) {
-	f, err := os.Open(dir)
-	if err != nil {
-		return nil, false, err
+	fd, err := unix.Open(dir, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_CLOEXEC, 0) // os.Open makes five more system calls
+	if err == unix.EINTR {
+		return nil, false, nil
+	} else if err != nil {
+		return nil, false, &fs.PathError{Op: "open", Path: dir, Err: err}
 	}
+	f := os.NewFile(uintptr(fd), dir)
 	defer f.Close()
-	conn, err := f.SyscallConn()
-	if err != nil {
-		return nil, false, err
-	}
+	// Programs replace a link by renaming a new one over it, which changes the ctime of the directory.
 	var before, after unix.Stat_t
-	begin := time.Now()
-	if cerr := conn.Control(func(fd uintptr) { err = unix.Fstat(int(fd), &before) }); cerr != nil || err != nil {
-		return nil, false, firstError(cerr, err)
+	if begin := ChangeTime(); unix.Fstat(fd, &before) != nil || !time.Unix(before.Ctim.Unix()).Before(begin) {
+		return nil, false, nil
 	}
 	entries, err := f.ReadDir(-1)
 	if err != nil {
 		return nil, false, err
 	}
-	list = make([]Link, 0, len(entries))
-	cerr := conn.Control(func(fd uintptr) {
-		text := make([]byte, unix.PathMax)
-		for _, e := range entries {
-			l := Link{Name: e.Name(), Type: e.Type()}
-			if l.Type == fs.ModeSymlink {
-				if err = l.read(int(fd), text); err != nil {
-					return
-				}
-			}
-			list = append(list, l)
+	list = make([]Link, len(entries))
+	text := make([]byte, unix.PathMax)
+	for i, e := range entries {
+		list[i] = Link{Name: e.Name(), Type: e.Type()}
+		if e.Type() == fs.ModeSymlink && list[i].read(fd, text) != nil {
+			return nil, false, nil
 		}
-		err = unix.Fstat(int(fd), &after)
-	})
-	if cerr != nil {
-		return nil, false, cerr
 	}
-	// Programs replace a link by renaming a new one over it, which changes the ctime of the directory.
-	changed := time.Unix(after.Ctim.Unix())
-	if err != nil || before.Ctim != after.Ctim || begin.Sub(changed) < clockTick {
+	if unix.Fstat(fd, &after) != nil || before.Ctim != after.Ctim {
 		return nil, false, nil
 	}
 	return list, true, nil
@@ -82,14 +74,5 @@ func (l *Link) read(dir int, buf []byte) error {
 		return err
 	}
 	l.Text, l.Mtime = string(buf[:n]), time.Unix(st.Mtim.Unix())
-	return nil
-}
-
-func firstError(list ...error) error {
-	for _, err := range list {
-		if err != nil {
-			return err
-		}
-	}
 	return nil
 }
