@@ -6,8 +6,10 @@ import (
 	"maps"
 	"strings"
 	"sync"
+	"time"
 
 	"mars/internal/format/schema"
+	"mars/internal/sys/vfs"
 	"mars/symlinktree/internal/sorted"
 )
 
@@ -56,10 +58,14 @@ func (n *node) isUnread() bool {
 	return n.lazy.node == nil
 }
 
-func (n *node) hasSingleLinks() bool {
+// isUntouched reports whether no link of the directory has been read.
+func (n *node) isUntouched() bool {
+	if n.lazy == nil {
+		return false
+	}
 	n.lazy.mu.Lock()
 	defer n.lazy.mu.Unlock()
-	return n.lazy.singleLinks != nil
+	return n.lazy.node == nil && n.lazy.singleLinks == nil
 }
 
 // readAll reads the directory if necessary. The caller holds mu.
@@ -165,7 +171,7 @@ func (t *Tree) Err() error {
 // resetDir makes the next access read the directory, if it is new or only single links of it were read.
 func (t *Tree) resetDir(dir string) error {
 	known := t.top.Load().lookup(dir)
-	if known != nil && !known.hasSingleLinks() {
+	if known != nil && known.isUntouched() {
 		return nil
 	}
 	t.mu.Lock()
@@ -173,11 +179,42 @@ func (t *Tree) resetDir(dir string) error {
 	if there, err := t.disk.isDir(dir); err != nil || !there {
 		return errors.Join(err, t.markLost(dir))
 	}
-	if known != nil {
-		t.forgetDir(dir)
+	if known == nil {
+		t.addDir(dir)
+		return nil
 	}
-	t.addDir(dir)
+	t.memMu.Lock()
+	defer t.memMu.Unlock()
+	t.top.Store(t.top.Load().update(dir, func(*node) *node { return t.newDir(dir) }))
+	t.notifySubscribers()
 	return nil
+}
+
+// comparison is the last rescan of a directory in a lazy tree.
+type comparison struct {
+	state dirState
+	at    time.Time
+	subs  []string
+}
+
+// comparisonLife limits how late a lazy tree notices a link of which only the time has changed.
+const comparisonLife = time.Second
+
+// rescanIfChanged is rescanDir. A lazy tree skips a directory that has not changed since its last rescan, because
+// commands poll.
+func (t *Tree) rescanIfChanged(dir string, deferDeletes bool) (out outcome, subs []string, err error) {
+	if _, ofKernel := t.disk.fs.(vfs.LinkReader); !t.opt.Lazy || !ofKernel {
+		return t.rescanDir(dir, deferDeletes)
+	}
+	now, state := time.Now(), t.disk.stateBefore(dir, vfs.ChangeTime())
+	if last, ok := t.compared.get(dir); ok && last.state == state && now.Sub(last.at) < comparisonLife {
+		return out, last.subs, nil
+	}
+	out, subs, err = t.rescanDir(dir, deferDeletes)
+	if err == nil && len(out.missing) == 0 && state.changed.Nanosecond() != 0 { // else it is unreliable, or rounded to seconds
+		t.compared.set(dir, comparison{state, now, subs})
+	}
+	return out, subs, err
 }
 
 // newestStamps returns the stamps that a lazy tree must observe at the start: those of the links in the root, of the
@@ -198,5 +235,6 @@ func (t *Tree) newestStamps(top *node) []Stamp {
 		}
 	}
 	add(schema.Trigger.Of(t.node).Path)
+	add(schema.AskRequest.Of(t.node).Path)
 	return out
 }

@@ -3,7 +3,6 @@ package symlinktree
 import (
 	"errors"
 	"fmt"
-	"io/fs"
 	"slices"
 	"strings"
 	"time"
@@ -139,7 +138,7 @@ func (t *Tree) rescanDir(dir string, deferDeletes bool) (out outcome, subs []str
 
 // changedPaths reads the directory without a lock and returns the paths that differ from memory, and the sub-directories.
 func (t *Tree) changedPaths(dir string) (paths, subs []string, err error) {
-	list, err := t.disk.fs.ReadDir(t.disk.abs(dir))
+	list, err := t.disk.list(dir)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -149,7 +148,7 @@ func (t *Tree) changedPaths(dir string) (paths, subs []string, err error) {
 	}
 	met := 0
 	for _, de := range list {
-		name := de.Name()
+		name := de.name
 		if checkComponent(name) != nil {
 			continue
 		}
@@ -166,9 +165,11 @@ func (t *Tree) changedPaths(dir string) (paths, subs []string, err error) {
 		if known {
 			met++
 		}
-		d, err := t.disk.quickProbe(t.disk.abs(path))
-		if err != nil {
-			return nil, nil, err
+		d := de.diskEntry
+		if !de.known {
+			if d, err = t.disk.quickProbe(t.disk.abs(path)); err != nil {
+				return nil, nil, err
+			}
 		}
 		same := known && t.renewed.asInMemory(path, d) == (diskEntry{kind: link, value: e.Value, stamp: e.Stamp})
 		if !same && (known || d.kind == link) {
@@ -180,7 +181,7 @@ func (t *Tree) changedPaths(dir string) (paths, subs []string, err error) {
 	}
 	names := make(map[string]bool, len(list))
 	for _, de := range list {
-		names[joinPath(dir, de.Name())] = true
+		names[joinPath(dir, de.name)] = true
 	}
 	for e := range sorted.All(n.links) {
 		if !names[e.Path] {
@@ -191,8 +192,8 @@ func (t *Tree) changedPaths(dir string) (paths, subs []string, err error) {
 }
 
 // listedDir reports whether an entry of a directory is a directory. Some file systems do not list the type.
-func (r *rootDir) listedDir(de fs.DirEntry, path string) (bool, error) {
-	if de.IsDir() {
+func (r *rootDir) listedDir(de dirEntry, path string) (bool, error) {
+	if de.dir {
 		return true, nil
 	}
 	return r.isDir(path)
@@ -288,23 +289,6 @@ func (t *Tree) Rescan(dirs ...string) (changed []Entry, err error) {
 	return append(out.changed, more.changed...), errors.Join(err, serr)
 }
 
-// CatchUp accepts changes that other processes have made less than age ago and that Watch has not seen yet, for a
-// caller that must have an up-to-date tree now. It reads only directories whose modification time is that recent, or
-// unknown.
-func (t *Tree) CatchUp(age time.Duration) error {
-	var dirs []string
-	for _, dir := range t.Snapshot().AllDirs() {
-		if st, err := t.disk.fs.Lstat(t.disk.abs(dir)); err != nil || st.ModTime().IsZero() || time.Since(st.ModTime()) < age {
-			dirs = append(dirs, dir)
-		}
-	}
-	if len(dirs) == 0 {
-		return nil
-	}
-	_, err := t.rescan(dirs, scanOptions{deferDeletes: true})
-	return err
-}
-
 type scanOptions struct {
 	deferDeletes bool             // report names that look temporary, instead of accepting them
 	deep         bool             // enter all sub-directories, not just new ones
@@ -325,13 +309,13 @@ type dirState struct {
 // stateAge is the least age of a change for the state to be reliable, because file systems round times.
 const stateAge = 2 * time.Second
 
-// stateOf returns the state of a directory, or the zero value if it is not reliable.
-func (r *rootDir) stateOf(dir string) dirState {
+// stateBefore returns the state of a directory if it has last changed before limit, else the zero value.
+func (r *rootDir) stateBefore(dir string, limit time.Time) dirState {
 	st, err := r.fs.Lstat(r.abs(dir))
 	if err != nil || !st.IsDir() {
 		return dirState{}
 	}
-	if s := (dirState{identify(st), createdAt(st)}); s.id.known && s.changed.Unix() > 0 && time.Since(s.changed) >= stateAge {
+	if s := (dirState{identify(st), createdAt(st)}); s.id.known && s.changed.Unix() > 0 && s.changed.Before(limit) {
 		return s
 	}
 	return dirState{}
@@ -357,7 +341,7 @@ func (t *Tree) rescan(dirs []string, opt scanOptions) (out outcome, err error) {
 		}
 		var state dirState
 		if opt.now != nil {
-			state = t.disk.stateOf(dir)
+			state = t.disk.stateBefore(dir, time.Now().Add(-stateAge))
 		}
 		if state != (dirState{}) && before != nil && opt.last[dir] == state && !t.isLost(dir) {
 			opt.now[dir] = state
@@ -369,7 +353,7 @@ func (t *Tree) rescan(dirs []string, opt scanOptions) (out outcome, err error) {
 		if opt.visit != nil {
 			opt.visit(dir)
 		}
-		more, subs, err := t.rescanDir(dir, opt.deferDeletes)
+		more, subs, err := t.rescanIfChanged(dir, opt.deferDeletes)
 		if opt.now != nil && err == nil && len(more.changed)+len(more.missing) == 0 {
 			opt.now[dir] = state
 		}

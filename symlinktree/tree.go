@@ -33,7 +33,7 @@ type Options struct {
 	// ReadOnly prevents all writes. It implies Passive.
 	ReadOnly bool
 	// Lazy reads a directory only when one of its links is needed, for commands that use a small part of the tree. It
-	// implies Passive. Err returns read errors.
+	// implies Passive. Err returns read errors. Rescan can notice a second late that only the time of a link has changed.
 	Lazy bool
 
 	// RescanInterval is the time between rescans by Watch, which find changes without an event. Default 60 s. A rescan
@@ -74,6 +74,8 @@ type Tree struct {
 	wins         func(a, b Entry) bool // newer, except in tests
 	testNotifier notifier              // replaces inotify in tests
 	readErr      atomic.Pointer[error]
+	compared     pathMap[comparison]
+	watcher      atomic.Pointer[watcher] // set while the kernel reports all changes
 
 	// mu serialises everything that changes the disk.
 	mu               sync.Mutex

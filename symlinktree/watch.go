@@ -58,6 +58,7 @@ func (t *Tree) Watch(ctx context.Context) error {
 		dirty:     make(map[string]map[string]bool),
 		transient: make(map[string]time.Time),
 		wakeup:    make(chan struct{}, 1),
+		ended:     ctx.Done(),
 	}
 	n, err := t.newNotifier()
 	if err != nil {
@@ -81,12 +82,17 @@ type watcher struct {
 	polling bool                // events are incomplete or missing: rescan often
 	states  map[string]dirState // states of directories that were equal to memory
 	wakeup  chan struct{}
+	ended   <-chan struct{}
+
+	barriers pathMap[chan struct{}] // of CatchUp, by the names of their links
 
 	transient map[string]time.Time // paths whose state looks temporary, with the time of the next check
 	missing   missingLinks
 
 	mu         sync.Mutex
 	dirty      map[string]map[string]bool // names of changed links by directory; nil: the whole directory
+	dirtyDirs  []string                   // directories that were made, changed or removed
+	reached    []chan struct{}            // barriers to close when the changes before them are processed
 	eventsLost bool                       // events were lost: rescan everything
 }
 
@@ -101,7 +107,7 @@ func (w *watcher) collect(done <-chan struct{}) {
 			if !ok {
 				return
 			}
-			if w.markDirty(ev) {
+			if w.noteBarrier(ev.Name) || w.markDirty(ev) {
 				w.wake()
 			}
 		case err, ok := <-errs:
@@ -140,6 +146,8 @@ func (w *watcher) markDirty(ev fsnotify.Event) bool {
 	defer w.mu.Unlock()
 	names, known := w.dirty[dir]
 	switch {
+	case childClass(dir, name) != classUnknown:
+		w.dirtyDirs = append(w.dirtyDirs, path)
 	case name == "" || len(names) >= maxNames:
 		w.dirty[dir] = nil
 	case !known:
@@ -152,6 +160,10 @@ func (w *watcher) markDirty(ev fsnotify.Event) bool {
 
 func (w *watcher) run(ctx context.Context) error {
 	w.rescanAll()
+	if _, ordered := w.n.(inotify); ordered && !w.polling {
+		w.t.watcher.Store(w)
+		defer w.t.watcher.Store(nil)
+	}
 	interval := w.interval()
 	full := time.NewTimer(interval)
 	defer full.Stop()
@@ -197,6 +209,7 @@ func (w *watcher) interval() time.Duration {
 func (w *watcher) startPolling(err error) {
 	if !w.polling {
 		w.polling = true
+		w.t.watcher.Store(nil)
 		w.t.log.Warn("no events for part of the tree, polling instead", keyError, err)
 	}
 }
@@ -204,12 +217,24 @@ func (w *watcher) startPolling(err error) {
 // processDirty reconciles all links and directories that have changed.
 func (w *watcher) processDirty() {
 	w.mu.Lock()
-	dirty, lost := w.dirty, w.eventsLost
-	w.dirty, w.eventsLost = make(map[string]map[string]bool), false
+	dirty, dirs, reached, lost := w.dirty, w.dirtyDirs, w.reached, w.eventsLost
+	w.dirty, w.dirtyDirs, w.reached, w.eventsLost = make(map[string]map[string]bool), nil, nil, false
 	w.mu.Unlock()
+	for _, barrier := range reached {
+		defer close(barrier)
+	}
 	if lost {
 		w.rescanAll()
 		return
+	}
+	slices.Sort(dirs)
+	for _, dir := range slices.Compact(dirs) {
+		if there, _ := w.t.disk.isDir(dir); there {
+			w.rescan(dir, true) // a new directory can already contain links and directories
+		} else {
+			parent, _ := splitPath(dir)
+			dirty[parent] = nil
+		}
 	}
 	for dir, names := range dirty {
 		if names == nil {
@@ -218,14 +243,7 @@ func (w *watcher) processDirty() {
 		}
 		var links []string
 		for name := range names {
-			path := joinPath(dir, name)
-			if childClass(dir, name) == classUnknown {
-				links = append(links, path)
-			} else if there, _ := w.t.disk.isDir(path); there {
-				w.rescan(path, true) // a new directory can already contain links and directories
-			} else {
-				w.rescan(dir, false)
-			}
+			links = append(links, joinPath(dir, name))
 		}
 		// Most of these changes were made by this process. mu is released between the parts, because other writers wait
 		// for it.
