@@ -109,16 +109,21 @@ func (n *Node) refreshWorkers(touched map[symlinktree.Resource]bool) {
 	s := n.tree.Snapshot()
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	for _, r := range symlinktree.Resources(s) {
-		if touched != nil && !touched[r] {
-			continue
-		}
+	for _, r := range touchedResources(s, touched) {
 		if w := n.workers[r]; w != nil {
 			w.Wake()
 		} else if !n.stopping && (n.needsWorker(s, r) || n.cfg.hasLeftSnapshots(s, r)) {
 			n.startWorker(r)
 		}
 	}
+}
+
+// touchedResources returns the touched resources by name; all if touched is nil.
+func touchedResources(s symlinktree.Reader, touched map[symlinktree.Resource]bool) []symlinktree.Resource {
+	if touched == nil {
+		return symlinktree.Resources(s)
+	}
+	return slices.Sorted(maps.Keys(touched))
 }
 
 // startWorker starts the worker of a resource that has none. The caller holds mu.

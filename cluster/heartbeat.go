@@ -30,15 +30,24 @@ var features = symlinktree.Features{Version: 4, Strategy: 5, Mask: featureMask}
 // treeEventTimeout is how long the kernel may take to report a changed directory.
 const treeEventTimeout = 10 * time.Second
 
-// answerNudge publishes the present state of this node for a peer that has asked for changes. The tree is read and the
-// users of the devices are counted after the question.
-func (n *Node) answerNudge() {
-	n.answerMu.Lock()
-	defer n.answerMu.Unlock()
-	asked := n.tree.Clock().Now()
+// catchUp returns when the tree has all links that other processes have written before.
+func (n *Node) catchUp() {
 	if err := n.tree.CatchUp(treeEventTimeout); err != nil {
 		n.log.Warn("cannot read the tree", logkey.Err, err)
 	}
+}
+
+// answerNudge publishes the present state of this node for a peer that has asked for changes. The tree is read and the
+// users of the devices are counted after the question. Questions that arrive during an answer share the next one.
+func (n *Node) answerNudge() {
+	begun := n.answers.Load()
+	n.answerMu.Lock()
+	defer n.answerMu.Unlock()
+	if !n.answers.CompareAndSwap(begun, begun+1) {
+		return
+	}
+	asked := n.tree.Clock().Now()
+	n.catchUp()
 	if n.cfg.BlockDevices != nil {
 		n.cfg.BlockDevices.Look()
 	} else if n.cfg.FuseDevices != nil {
@@ -172,6 +181,7 @@ func (n *Node) publishNodeStatus() {
 		n.put(schema.Buildtag.Of(node).To(tag))
 	}
 	if tag, ok := schema.Buildtag.Of(node).Lookup(n.tree); ok {
+		n.put(schema.WakeSupport.Of(node).To(tag))
 		n.put(schema.RunsJobs.Of(node).To(tag))
 		n.put(schema.SnapshotSupport.Of(node).To(tag))
 		n.put(schema.FeedSupport.Of(node).To(tag))

@@ -31,6 +31,8 @@ type schedule struct {
 	lastRound time.Time
 	lastWoken time.Time            // by anything but polling
 	idle      atomic.Pointer[idle] // nil: there is something to do
+	rounds    atomic.Uint64        // how many have begun
+	needsTurn atomic.Bool          // it needs a full sync, and their number is limited
 }
 
 // quiet reports whether nothing has woken the worker for quietAfter.
@@ -84,7 +86,7 @@ func (w *worker) polledInputs() (now polledInputs) {
 func (w *worker) noteIdle(before polledInputs, f *plan.Facts, actions []plan.Action, msgs message.Set) {
 	nothingToDo := w.quiet() && w.logs.listed && len(actions) == 0 && len(msgs) == 0
 	waits := w.step.name != "" || w.sync.Running() || w.verify.Busy() || w.remote.Busy() || w.auto.Busy() || f.Held || f.Awaited != nil ||
-		before.inFlight > 0 || w.rates.pending || f.Exported && w.clients.NeedsPolling()
+		f.SyncQueued || before.inFlight > 0 || w.rates.pending || f.Exported && w.clients.NeedsPolling()
 	space := f.Space.Level > 0 || f.Space.Near || f.Space.Emergency
 	if nothingToDo && !waits && !space && !before.dirModTime.IsZero() && time.Since(before.dirModTime).Abs() >= modTimeAge {
 		w.schedule.idle.Store(&idle{before, w.logs.copies})

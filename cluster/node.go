@@ -49,9 +49,10 @@ type Node struct {
 	id              *transport.Identity
 	server          *transport.Server
 	exports         *exports
-	defaultExportMu sync.Mutex // held by chooseDefaultExport
-	answerMu        sync.Mutex // held by answerNudge, so that the link has the time of the last question
-	lastAlive       time.Time  // last sign of life of the marsd before this one
+	defaultExportMu sync.Mutex    // held by chooseDefaultExport
+	answerMu        sync.Mutex    // held by answerNudge, so that the link has the time of the last question
+	answers         atomic.Uint64 // how many answerNudge has begun
+	lastAlive       time.Time     // last sign of life of the marsd before this one
 	// handsOver: Run ends for the next marsd, which takes the devices over.
 	handsOver atomic.Bool
 	handed    Handed                                     // guarded by mu

@@ -5,19 +5,27 @@ import (
 
 	"mars/internal/format/schema"
 	"mars/internal/sys/logkey"
+	"mars/symlinktree"
 )
 
 // handleRequests carries out the requests of marsadm in the node's own directory, which is not replicated, and removes
 // their links.
 func (n *Node) handleRequests(ctx context.Context) {
+	var woken []symlinktree.Resource
+	caughtUp := false
 	for _, e := range n.tree.List(schema.LocalDir.Of(n.cfg.Node).Path) {
 		switch at := schema.Find(e.Path); at.Row {
 		case schema.Trigger.Row:
-			n.removeRequest(e.Path) // first, so that a trigger that is written during the answer stays
-			// Peers first: their answers travel while we publish ours.
-			n.peers.NudgeAll(ctx)
-			n.answerNudge()
+			n.answerRequest(ctx, e.Path)
 			n.wakeAll()
+			continue
+		case schema.AskRequest.Row:
+			n.answerRequest(ctx, e.Path)
+			caughtUp = true
+			continue
+		case schema.WakeRequest.Row:
+			n.removeRequest(e.Path)
+			woken = append(woken, at.Res)
 			continue
 		case schema.Pull.Row:
 			if !n.peers.Visit(ctx, e.Value) {
@@ -51,6 +59,21 @@ func (n *Node) handleRequests(ctx context.Context) {
 		}
 		n.removeRequest(e.Path)
 	}
+	if len(woken) > 0 && !caughtUp {
+		n.catchUp() // the round needs the links that the command has written before its request
+	}
+	for _, r := range woken {
+		if w := n.worker(r); w != nil {
+			w.Wake()
+		}
+	}
+}
+
+// answerRequest makes this node and its peers publish their present state.
+func (n *Node) answerRequest(ctx context.Context, path string) {
+	n.removeRequest(path) // first, so that a request that is written during the answer stays
+	n.peers.NudgeAll(ctx) // their answers travel while this node publishes its own
+	n.answerNudge()
 }
 
 func (n *Node) removeRequest(path string) {

@@ -69,13 +69,23 @@ func (n *Node) syncLimit() (limit int, prefer []string) {
 	return int(schema.SyncLimit.Of(n.cfg.Node).Get(s)), schema.SyncOrder.Of(n.cfg.Node).Get(s)
 }
 
+// wakeQueuedSyncs wakes the resources that may wait for the turn of their sync.
+func (n *Node) wakeQueuedSyncs() {
+	for _, w := range n.allWorkers() {
+		if w.schedule.needsTurn.Load() {
+			w.Wake()
+		}
+	}
+}
+
 // syncTurn reports whether the sync of w may run now.
 func (w *worker) syncTurn(s *symlinktree.Snapshot, alive map[string]bool) bool {
-	if in := plan.ReadIntent(s, w.Res, w.Node); in.Synced >= in.Size {
-		return true
+	var limit int
+	var prefer []string
+	if in := plan.ReadIntent(s, w.Res, w.Node); in.Synced < in.Size {
+		limit, prefer = w.n.syncLimit()
 	}
-	limit, prefer := w.n.syncLimit()
-	if limit <= 0 {
+	if w.schedule.needsTurn.Store(limit > 0); limit <= 0 {
 		return true
 	}
 	var wishes []fullsync.Wish

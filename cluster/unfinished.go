@@ -19,8 +19,8 @@ const finishDelay = 2 * time.Second
 // finishEnds completes the delete-resource and leave-resource commands of this node that were killed, in the resources
 // that were touched (nil = all).
 func (n *Node) finishEnds(ctx context.Context, touched map[symlinktree.Resource]bool) {
-	for _, r := range symlinktree.Resources(n.tree) {
-		if touched != nil && !touched[r] || !n.hasEndToFinish(r) {
+	for _, r := range touchedResources(n.tree, touched) {
+		if !n.hasEndToFinish(r) {
 			continue
 		}
 		if _, runs := n.finishing.LoadOrStore(r, true); runs {

@@ -156,7 +156,7 @@ func newWorker(n *Node, r symlinktree.Resource) *worker {
 		RetryMin: n.cfg.RetryMin, RetryMax: n.cfg.RetryMax, Publish: n.cfg.Publish, Sizes: n.cfg.SyncSizes,
 		Peer: n.peers.Client, Alive: n.peers.Alive, Later: w.callLater, Run: w.inRun, Idle: func() bool {
 			return w.step.name == ""
-		}, Next: n.wakeAll,
+		}, Next: n.wakeQueuedSyncs,
 		CheckDisk: w.disk.checkClosed, GivenUp: func() bool { return w.own.lastDiscarded() > 0 }, ForgetDoubts: w.forgetOldContent,
 	})
 	w.kept = keptstate.New(w.Local, keptstate.Config{
@@ -260,6 +260,7 @@ func (w *worker) round() {
 		w.Log.Error("cannot open the logfiles", logkey.Path, w.Dir(), logkey.Err, err)
 		return
 	}
+	w.schedule.rounds.Add(1)
 	w.schedule.idle.Store(nil)
 	var before polledInputs
 	if w.quiet() {

@@ -62,7 +62,7 @@ func (s *Session) Apply(batch []change.Op) error {
 	if err := s.syncDirs(batch); err != nil || s.quiet {
 		return err
 	}
-	return s.Trigger(code)
+	return s.triggerFor(code, batch)
 }
 
 // order makes another node set links of its own, and waits until they have come back from there. A batch must not
@@ -182,21 +182,6 @@ func (s *Session) makeLog(rel, abs string) error {
 		return err
 	}
 	return s.Env.FS.SyncDir(filepath.Dir(abs))
-}
-
-// Codes of the link trigger, which are those of the original.
-const (
-	ExchangeChanges = 3 // with all peers
-	ExchangeTrees   = 8 // fetch the whole trees of all peers
-)
-
-// Trigger asks marsd to read the tree now, to publish its time and to exchange links with all peers.
-func (s *Session) Trigger(code int) error {
-	if s.DryRun {
-		s.PlanStep("would execute trigger '%d'", code)
-		return nil
-	}
-	return s.explainWrite(s.Tree.Touch(schema.Trigger.Of(s.Node).To(fmt.Sprint(code))))
 }
 
 // Pull asks marsd for a complete exchange of trees with a host.

@@ -141,7 +141,7 @@ func (s *Session) askAll(ctx context.Context, peersIn func(status.Tree) []string
 		before[p] = newsOf(s.Tree, p)
 		dirs = append(dirs, schema.HostStatusDir.Of(p).Path)
 	}
-	if err := s.Trigger(code); err != nil {
+	if err := s.triggerOnly(code, s.Res); err != nil {
 		return nil, err
 	}
 	again := s.Env.Clock().Add(time.Second)
@@ -171,7 +171,7 @@ func (s *Session) askAll(ctx context.Context, peersIn func(status.Tree) []string
 		if len(unknown) > 0 && s.Env.Clock().After(again) {
 			again = s.Env.Clock().Add(time.Second)
 			// After a failure the trigger is repeated a second later.
-			_ = s.Trigger(code)
+			_ = s.triggerOnly(code)
 		}
 		return len(unknown) == 0, "no answer from " + strings.Join(unknown, " ")
 	})

@@ -99,7 +99,7 @@ func (s *Session) On(host string) *Session {
 }
 
 // Quietly returns a copy of the session whose batches do not trigger marsd, which notices them by itself. A trigger
-// makes all nodes look at all resources.
+// costs a request to each peer.
 func (s *Session) Quietly() *Session {
 	sub := *s
 	sub.quiet = true

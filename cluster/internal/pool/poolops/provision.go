@@ -27,7 +27,7 @@ func Provision(ctx context.Context, s *control.Session, q pool.Request) error {
 		return err
 	}
 	s, q.Names = s.Quietly(), []string{string(s.Res)}
-	// Asking makes each node look at all its resources, so it is left out if the known links are current and suffice.
+	// Asking waits for each node, so it is left out if the known links are current and suffice.
 	_, err := pool.Choose(poolrules.Offers(s.Status()), q)
 	if err != nil || !s.Follows(s.RunningPeers()) || rules.Exists(s.Tree, string(s.Res)) {
 		s.AskRunning(ctx)

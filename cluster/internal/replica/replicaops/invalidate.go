@@ -43,7 +43,7 @@ type Unattended struct {
 }
 
 // ask fetches the latest links of the members, and returns the dead ones. A rejoin asks only the primary, and only before it
-// discards the replica: all members keep the logs from a fork on, and each question wakes all their resources.
+// discards the replica: all members keep the logs from a fork on.
 func (u Unattended) ask(ctx context.Context, s *control.Session, discards bool) (dead []string, err error) {
 	switch {
 	case u.SaveLost == nil:
