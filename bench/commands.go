@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"strings"
 
@@ -80,5 +81,10 @@ func (n *marsNode) commandTime(ctx context.Context, args []string) (float64, err
 	if out, err := cmd.CombinedOutput(); err != nil {
 		return 0, fmt.Errorf("marsadm %s: %w\n%s", strings.Join(args, " "), err, out)
 	}
-	return float64((cmd.ProcessState.UserTime() + cmd.ProcessState.SystemTime()).Microseconds()) / 1000, nil
+	return processorMS(cmd), nil
+}
+
+// processorMS returns the processor time of a command that has ended.
+func processorMS(cmd *exec.Cmd) float64 {
+	return float64((cmd.ProcessState.UserTime() + cmd.ProcessState.SystemTime()).Microseconds()) / 1000
 }

@@ -4,8 +4,6 @@ import (
 	"context"
 	"fmt"
 	"time"
-
-	"mars/internal/sys/nbdclient"
 )
 
 // failoverTable measures takeovers from a primary that was just killed, each in a new cluster.
@@ -46,12 +44,7 @@ func (n *marsNode) timePromotion(ctx context.Context, command ...string) (float6
 	if _, err := n.adm(ctx, command...); err != nil {
 		return 0, err
 	}
-	c, err := nbdclient.Dial(ctx, nbdclient.Options{Network: "unix", Address: n.socket, Export: "r0"})
-	if err != nil {
-		return 0, err
-	}
-	defer c.Close()
-	err = c.Read(ctx, make([]byte, 4096), 0)
+	err := n.readOnce(ctx, "r0")
 	return time.Since(begin).Seconds(), err
 }
 

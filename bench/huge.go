@@ -114,15 +114,6 @@ func buildWithClock(o options) (string, error) {
 	return bin, realnode.BuildWith(tc.Go, bin, []string{flag}, realnode.Marsd, realnode.Marsadm)
 }
 
-// row adds a result, whose goal is an upper limit.
-func (r *hugeRun) row(what string, result, goal float64, measured string) {
-	verdict := fmt.Sprint(goal)
-	if !(result <= goal) {
-		verdict += ", **missed**"
-	}
-	r.Rows = append(r.Rows, []string{what, fmt.Sprintf("%.2f", result), verdict, measured})
-}
-
 // ratioRow adds the largest ratio of processor time, bytes and calls.
 func (r *hugeRun) ratioRow(what string, w, ref realnode.Work) {
 	ratio := max(w.Time.Seconds()/ref.Time.Seconds(), float64(w.Read+w.Written)/float64(ref.Read+ref.Written),

@@ -154,6 +154,7 @@ func run(ctx context.Context, o options) error {
 		func() error { return verifyTable(ctx, o, bin, rep) },
 		func() error { return idleTable(ctx, o, bin, rep) },
 		func() error { return commandTable(ctx, o, bin, rep) },
+		func() error { return manyTable(ctx, o, bin, rep) },
 		func() error { return convergeTable(ctx, o, rep) },
 	} {
 		if err := step(); err != nil {

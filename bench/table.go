@@ -49,6 +49,15 @@ type table struct {
 	Rows  [][]string
 }
 
+// row adds a result, whose goal is an upper limit.
+func (t *table) row(what string, result, goal float64, measured string) {
+	verdict := fmt.Sprint(goal)
+	if !(result <= goal) {
+		verdict += ", **missed**"
+	}
+	t.Rows = append(t.Rows, []string{what, fmt.Sprintf("%.2f", result), verdict, measured})
+}
+
 func (t *table) print() {
 	fmt.Printf("\n## %s\n\n| %s |\n|%s\n", t.Title, strings.Join(t.Head, " | "), strings.Repeat("---|", len(t.Head)))
 	for _, r := range t.Rows {
