@@ -20,6 +20,7 @@ type peer struct {
 	beacon   beacon.Beacon // the last one
 	answered time.Time     // when this node has sent the last beacon that the peer has answered
 	reports  beacon.Reports
+	reported time.Time // when a report has last changed
 	hurry    chan struct{}
 	cancel   context.CancelFunc // ends the beacons to the peer; nil: there are none
 }
@@ -30,6 +31,16 @@ func (g *group) peer(node string) *peer {
 		g.peers[node] = &peer{heard: g.started, hurry: make(chan struct{}, 1)}
 	}
 	return g.peers[node]
+}
+
+// steady reports whether all needed peers send and answer beacons, and have reported no recent change. mu is held.
+func (g *group) steady(now time.Time) bool {
+	for _, p := range g.peers {
+		if p.cancel != nil && (max(now.Sub(p.heard), now.Sub(p.answered)) > maxTickGap || now.Sub(p.reported) < idleAfter) {
+			return false
+		}
+	}
+	return true
 }
 
 // keepConnections sends beacons to exactly the needed nodes. mu is held.
@@ -77,6 +88,9 @@ func (s *Service) nextBeacon() (beacon.Beacon, time.Time) {
 
 // takeReply is beacon.Sender.Take. mu is held.
 func (s *Service) takeReply(node string, from *peer, changed beacon.Reports, sent time.Time) {
+	if len(changed) > 0 {
+		from.reported = s.now()
+	}
 	for key, report := range changed {
 		if from.reports[key] = report; report == (beacon.Report{}) {
 			delete(from.reports, key)

@@ -27,6 +27,8 @@ const (
 	tick = 200 * time.Millisecond
 	// maxTickGap is the delay of a tick from which on this node has stood still, so that it cannot judge its peers.
 	maxTickGap = time.Second
+	// idleTick replaces tick for a resource that has had no round for idleAfter, as long as the peers are steady.
+	idleTick, idleAfter = 2 * time.Second, 5 * time.Second
 )
 
 // The channels of the transport.
@@ -159,17 +161,23 @@ func (s *Service) ServeChannel(peer, channel string) (func(io.ReadWriteCloser), 
 func (s *Service) watch(g *group) {
 	ticker := time.NewTicker(tick)
 	defer ticker.Stop()
-	for last := s.now(); wait.For(g.ctx, ticker.C) == nil; {
+	for last, checkedAll := s.now(), s.now(); wait.For(g.ctx, ticker.C) == nil; {
 		fails := s.cfg.TreeFails()
 		s.mu.Lock()
 		now := s.now()
 		if now.Sub(last) > maxTickGap {
 			g.awake = now
 		}
+		all := fails != s.treeFails || now.Sub(checkedAll) >= idleTick || !g.steady(now)
+		if all {
+			checkedAll = now
+		}
 		last, s.treeFails = now, fails
 		needed := map[string]bool{}
 		for _, p := range s.parts {
-			p.poll(now)
+			if all || now.Sub(p.seen.at) < idleAfter {
+				p.poll(now)
+			}
 			for _, m := range p.seen.members {
 				needed[m.node] = needed[m.node] || m.unfit == ""
 			}
