@@ -77,6 +77,7 @@ func TestAutoWithoutQuorum(t *testing.T) {
 
 	b.Kill()
 	a.WaitFor("is fenced, and misses the quorum", func() bool { return statusOf(a).Fenced && statusOf(a).NoQuorum })
+	rig.WantSaid(a, 1, "is fenced", "mark", "r0", "doomed")
 	b.Start()
 	a.Adm("set-voters", "--force", a.Name, b.Name, witness.Name)
 	writer.continues(0)

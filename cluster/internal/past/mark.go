@@ -37,6 +37,9 @@ func (p *Past) markLog(ctx context.Context, eng *device.Engine, name string) (lo
 	if rewinds() {
 		return logfile.Position{}, p.errUnfinished()
 	}
+	if p.cfg.Fenced() {
+		return logfile.Position{}, job.Busy.Errorf("%s is fenced, so another member can have taken %s over", p.r.Node, p.r.Res)
+	}
 	at, err := eng.Mark(ctx, markPrefix+name)
 	if err == nil && rewinds() {
 		err = p.errUnfinished()

@@ -46,6 +46,8 @@ type Config struct {
 	ListenFeed func() (net.Listener, error)
 	// Ends reports whether marsd is stopping.
 	Ends func() bool
+	// Fenced reports whether automatic failover forbids this node to answer as the primary.
+	Fenced func() bool
 
 	// Transfers bounds the memory of all transfers of the node.
 	Transfers *window.Budget

@@ -104,6 +104,12 @@ func (g *Guard) Abandon() {
 	g.resume()
 }
 
+// Fenced reports whether this node may answer no request now.
+func (g *Guard) Fenced() bool {
+	r := g.rules.Load()
+	return r != nil && (r.Deposed || !r.Leased(g.Now()))
+}
+
 // Waiting returns the number of FLUSH requests that wait, and since when the first one does.
 func (g *Guard) Waiting() (count int, since time.Time) {
 	g.mu.Lock()

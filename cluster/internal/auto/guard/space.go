@@ -48,7 +48,7 @@ func (s space) Extents(dst []nbd.Extent, off, end int64, limit int) ([]nbd.Exten
 }
 
 func (s space) TryReadAt(p []byte, off int64) (done bool, err error) {
-	if r := s.guard.rules.Load(); r != nil && (r.Deposed || !r.Leased(s.guard.Now())) {
+	if s.guard.Fenced() {
 		return false, nil
 	}
 	return s.Space.TryReadAt(p, off)
@@ -83,5 +83,5 @@ func (s space) SyncNow() (done bool, err error) {
 
 func (s space) delaysFlush() bool {
 	r := s.guard.rules.Load()
-	return r != nil && (r.Deposed || r.Sync || !r.Leased(s.guard.Now()))
+	return r != nil && (r.Sync || s.guard.Fenced())
 }
