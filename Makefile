@@ -2,12 +2,12 @@
 SHELL := /bin/bash
 GO    ?= go
 
-.PHONY: all build install install-doc packages image test test-all parts compile lint vmtest soak bench demo deps fuzz man clean
+.PHONY: all build install install-doc packages release interfaces image test test-all parts compile lint vmtest soak bench demo deps fuzz man clean
 
 all: build
 
 BIN     ?= bin
-VERSION ?= $(shell git describe --tags --always --dirty 2>/dev/null || echo unknown)
+VERSION ?= $(shell git describe --tags --always --abbrev=8 --dirty 2>/dev/null || echo unknown)
 RELEASE := $(shell sed -n 's/^const release = "\(.*\)"/\1/p' internal/sys/build/version.go)
 BUILD    = CGO_ENABLED=0 $(GO) build -trimpath -ldflags '-s -w -X mars/internal/sys/build.version=$(VERSION)' -o $(BIN)/
 
@@ -23,7 +23,7 @@ INSTALL := install -D -m 644
 
 DOCDIR   = $(DESTDIR)$(PREFIX)/share/doc/mars
 # The manual, and the sources to which it links. They keep their paths, so that the links work.
-MANUAL   = README.md CHANGELOG.md docs/*.md docs/*/*.md docs/*.png \
+MANUAL   = README.md CHANGELOG.md CONTRIBUTING.md docs/*.md docs/*/*.md docs/*.png \
            cluster/internal/*/DESIGN.md internal/format/snapshot/DESIGN.md cluster/admin/doc.go cluster/admin/example_test.go \
            cluster/internal/cli/adm/differences.md
 
@@ -69,6 +69,22 @@ packages: ## dist/*.deb, *.rpm and *.tar.gz for amd64 and arm64; the same source
 	    tar) tar -C $$stage --sort=name --owner=0 --group=0 --numeric-owner --mtime=@$$SOURCE_DATE_EPOCH -c . | gzip -9n >dist/mars-$$version-linux-$$arch.tar.gz;; \
 	    *) ARCH=$$arch VERSION=$$version STAGE=$$stage $(NFPM) package -f packaging/nfpm.yaml -p $$format -t dist;; esac; done; \
 	  rm -rf $$stage dist/bin; done; ls -l dist
+
+release: ## the packages of a tagged commit with dist/SHA256SUMS, and its interfaces; see CONTRIBUTING.md
+	@test -z "$$(git status --porcelain)" || { echo "commit or remove the changes that git status shows" >&2; exit 1; }
+	@[[ $$(git describe --tags --exact-match 2>/dev/null) =~ ^v?"$(RELEASE)"(\.[0-9]+)?$$ ]] || \
+	  { echo "this commit has no tag of release $(RELEASE); run: git tag v$(RELEASE)" >&2; exit 1; }
+	@$(MAKE) --no-print-directory packages
+	cd dist && export LC_ALL=C && sha256sum mars* >SHA256SUMS
+	@$(MAKE) --no-print-directory interfaces
+
+COMMIT = $(shell git rev-parse HEAD | cut -c1-7)
+
+interfaces: ## records the Go API, commands, options, views and JSON keys of this commit, which later versions must keep
+	$(GO) test ./internal/testkit/released -run '^TestAPI$$' -write-api=testdata/$(COMMIT).zip
+	$(GO) test ./cluster/internal/cli/adm -run '^TestReleasedInterface$$' -write-interface=testdata/released/$(COMMIT).txt
+	$(GO) test ./cmd/marsd -run '^TestReleasedFlags$$' -write-flags=testdata/released/$(COMMIT).txt
+	sed -i '/^#/!d' internal/testkit/released/testdata/allowed.txt
 
 IMAGE      ?= localhost/mars:latest
 IMAGE_FILE ?= dist/mars-image.tar

@@ -13,6 +13,8 @@ description: |
   secondaries, over any distance. The application never waits for the network.
 license: Apache-2.0
 recommends: [kmod]
+rpm:
+  buildhost: localhost # the name of the machine would change the checksum
 contents:
   - {src: "${STAGE}/usr", dst: /usr, type: tree, expand: true}
   - {src: "${STAGE}/etc/mars/marsd.conf", dst: /etc/mars/marsd.conf, type: "config|noreplace", expand: true}

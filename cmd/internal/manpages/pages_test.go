@@ -131,7 +131,7 @@ func anchors(text string) (names []string) {
 // The prose of the manual wraps at 120 columns. Tables, examples and comments may be wider.
 func TestProseWraps(t *testing.T) {
 	notProse := regexp.MustCompile("(?ms)^ *```.*?^ *```$|^<!--.*?-->$|^( *\\||    )[^\n]*|^`[^`]*`.?$")
-	for _, page := range append(pages(t, root), filepath.Join(root, "CHANGELOG.md")) {
+	for _, page := range append(pages(t, root), filepath.Join(root, "CHANGELOG.md"), filepath.Join(root, "CONTRIBUTING.md")) {
 		for line := range strings.SplitSeq(notProse.ReplaceAllString(readPage(t, page), ""), "\n") {
 			if utf8.RuneCountInString(line) > 120 {
 				t.Errorf("%s has a long line: %s", page, line)

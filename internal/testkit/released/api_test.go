@@ -6,6 +6,7 @@ import (
 	"flag"
 	"go/token"
 	"go/types"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -152,10 +153,11 @@ func write(t *testing.T, file string) {
 	}
 	defer f.Close()
 	z := zip.NewWriter(f)
-	for path, p := range currentAPI(t) {
+	api := currentAPI(t)
+	for _, path := range slices.Sorted(maps.Keys(api)) {
 		w, err := z.Create(path + ".x")
 		if err == nil {
-			err = gcexportdata.Write(w, fset, p)
+			err = gcexportdata.Write(w, fset, api[path])
 		}
 		if err != nil {
 			t.Fatalf("%s: %v", path, err)
