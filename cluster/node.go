@@ -80,6 +80,7 @@ type Node struct {
 
 	snapshotRoom *snapshots.Room
 	archiveTurns archiver.Turns
+	firstImages  archiver.Turns
 	finishing    sync.Map // has the resources for which finishEnds waits or works
 
 	filter  local.Filter // for the links of the cluster
@@ -113,7 +114,7 @@ func NewNode(cfg Config) (*Node, error) {
 	n.peers = peers.New(n.peersConfig())
 	n.pageCache = pagecache.New(cfg.PageCache)
 	n.transfers = window.NewBudget(window.NodeBytes)
-	n.archiveTurns = archiver.NewTurns()
+	n.archiveTurns, n.firstImages = archiver.NewTurns(), archiver.NewFirstImages()
 	n.snapshotRoom = &snapshots.Room{FS: cfg.roomFS(), Root: cfg.Root, Reserve: n.space.SnapshotReserve}
 	n.rotateSize.Store(cfg.LogRotateSize)
 	n.verifiers.SetRate(cfg.VerifyRate)

@@ -150,7 +150,7 @@ func (w *worker) endPast(s *symlinktree.Snapshot, resourceEnded bool) (done bool
 			w.unlink(link.Path)
 		}
 	}
-	return w.archiver.End()
+	return w.archiver.End(resourceEnded)
 }
 
 // removable reports whether the worker is not needed any more: the next membership needs a new one, or this node has no

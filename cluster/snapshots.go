@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"mars/cluster/internal/archive/archiver"
+	"mars/cluster/internal/desired/wisher"
 	"mars/cluster/internal/past"
 	"mars/cluster/internal/past/snapshots"
 	"mars/cluster/internal/role/clients"
@@ -54,8 +55,9 @@ func (w *worker) openSnapshots(left map[schema.SnapshotPart]snapshots.Leftover) 
 	})
 	w.archiver = archiver.New(w.Replica, archiver.Config{
 		Store: w.snapshots.Store, Past: w.past, Now: n.cfg.Now, Peer: n.peers.Client, Turns: n.archiveTurns, Poll: n.cfg.Scan,
-		SecretDir: filepath.Dir(n.cfg.SecretFile), ReadRate: n.verifiers.Share,
+		SecretDir: filepath.Dir(n.cfg.SecretFile), ReadRate: n.verifiers.Share, FirstImages: n.firstImages,
 	})
+	w.wisher = &wisher.Wisher{Local: w.Local, Storage: w.snapshots, Archiver: w.archiver, Silences: n.peers.Silences, Scan: n.cfg.Scan}
 	w.keeper = snapshots.New(w.Replica, snapshots.Config{
 		OpenPast: w.past.Open,
 		Store:    w.snapshots.Store, Changed: changed, Open: n.exports.snapshotOpener(w.clients), Block: n.cfg.BlockDevices, Fuse: n.cfg.FuseDevices,

@@ -12,6 +12,7 @@ import (
 	"mars/cluster/fullsync"
 	"mars/cluster/internal/archive/archiver"
 	"mars/cluster/internal/auto/autorole"
+	"mars/cluster/internal/desired/wisher"
 	"mars/cluster/internal/past"
 	"mars/cluster/internal/past/snapshots"
 	"mars/cluster/internal/remote/opener"
@@ -60,6 +61,7 @@ type worker struct {
 	snapshots *snapshots.Storage
 	past      *past.Past
 	archiver  *archiver.Archiver
+	wisher    *wisher.Wisher
 	keeper    *snapshots.Keeper // of the snapshots of users
 	jobs      *jobrunner.Runner
 	hold      *past.Holder
@@ -319,6 +321,7 @@ func (w *worker) round() {
 	primary := f.Mode == plan.ModeLogging && !f.Closing && !f.Deposed && schema.Primary.Of(w.Res).Get(s) == w.Node // actual and designated
 	w.verify.Round(s, primary)
 	hidden := primary && f.Withheld && w.step.name == "" && !w.device.Exists() && w.auto.Alone()
+	w.wisher.Round(s)
 	w.past.Round(past.Device{Primary: primary, Log: f.Current, Hidden: hidden})
 	w.archiver.Round()
 	w.fetch.Looked()

@@ -6,6 +6,7 @@ import (
 	"mars/cluster/internal/admission/admissionstatus"
 	"mars/cluster/internal/archive/archivestatus"
 	"mars/cluster/internal/auto/autostatus"
+	"mars/cluster/internal/desired/wishstatus"
 	"mars/cluster/internal/past/paststatus"
 	"mars/cluster/internal/pool/poolstatus"
 	"mars/cluster/internal/remote/remotestatus"
@@ -19,7 +20,8 @@ import (
 
 // Conditions is the table of all conditions. docs/reference/CONDITIONS.md is generated from it.
 var Conditions, byName = joinTables(replicationConditions, rolestatus.Conditions, volumestatus.Conditions,
-	paststatus.Conditions, archivestatus.Conditions, verifystatus.Conditions, poolstatus.Conditions, admissionstatus.Conditions,
+	paststatus.Conditions, archivestatus.Conditions, wishstatus.Conditions,
+	verifystatus.Conditions, poolstatus.Conditions, admissionstatus.Conditions,
 	remotestatus.Conditions, replicastatus.Conditions, autostatus.Conditions)
 
 func joinTables(tables ...[]condition.Row) ([]Condition, map[string]*condition.Row) {

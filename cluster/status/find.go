@@ -9,6 +9,7 @@ import (
 
 	"mars/cluster/internal/archive/archivestatus"
 	"mars/cluster/internal/auto/autostatus"
+	"mars/cluster/internal/desired/wishstatus"
 	"mars/cluster/internal/past/paststatus"
 	"mars/cluster/internal/pool/poolstatus"
 	"mars/cluster/internal/remote"
@@ -81,6 +82,7 @@ func (x *finder) find() {
 	paststatus.FindSnapshots(x.Finder, r.Snapshots, r.Rehearsals)
 	paststatus.FindTimelines(x.Finder, r.Timelines)
 	archivestatus.Find(x.Finder, r.Archives)
+	wishstatus.Find(x.Finder)
 	verifystatus.Find(x.Finder, r.Verify)
 	poolstatus.FindCopies(x.Finder)
 	x.unserved()

@@ -55,6 +55,7 @@ const Job job.Kind[Order, Stored] = "archive"
 type Order struct {
 	Action     Action         `json:"action"`
 	Target     string         `json:"target,omitempty"`
+	Name       string         `json:"name,omitempty"`   // of Target, if the command has taken all from its file
 	AccessFile string         `json:"access,omitempty"` // "": the OrderFile is zero
 	Policy     Policy         `json:"policy,omitzero"`
 	Interval   time.Duration  `json:"interval,omitempty"`

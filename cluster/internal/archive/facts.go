@@ -90,3 +90,14 @@ func (a *Archive) MissingMarks(ctx context.Context) (names []string) {
 	slices.Sort(names)
 	return slices.Compact(names)
 }
+
+// Abandoned returns the chains of the continuous archives of a resource whose writers give no sign of life any more. Prune
+// applies their own policies and marks to them, so that no later writer shortens them.
+func (a *Archive) Abandoned(ctx context.Context, resource int64) (chains []string) {
+	for _, n := range a.allFacts(ctx) {
+		if p := n.facts.Policy; n.note() != nil && p.Keep > 0 && n.facts.Resource == resource && a.listed.Sub(n.note().stored.Stored) > 2*NoteInterval(p) {
+			chains = append(append(chains, n.Name), n.facts.Former...)
+		}
+	}
+	return chains
+}

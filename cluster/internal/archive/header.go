@@ -80,6 +80,9 @@ type Facts struct {
 	Outdated string `json:"outdated,omitempty"`
 	// Resource tells the resource from an earlier one of its name, whose positions have other content; 0: it is not known.
 	Resource int64 `json:"resource,omitempty"`
+
+	Settings Sealed `json:"settings,omitzero"` // of the resource and its cluster
+	End      End    `json:"end,omitempty"`
 }
 
 func (f Facts) sameResource(other Facts) bool {

@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"mars/cluster/internal/desired/wish"
 	"mars/cluster/internal/state/loss"
 	"mars/cluster/internal/state/owned"
 	"mars/cluster/internal/state/progress"
@@ -191,13 +192,7 @@ func (m *mover) adoptRetention(ctx context.Context, from string) error {
 	if want.Keep == 0 {
 		return nil
 	}
-	if own := link.Get(m.r.Tree); own.Keep > 0 {
-		unlimited := own.MaxSize == 0 || want.MaxSize == 0
-		want = schema.RetentionPolicy{Keep: max(own.Keep, want.Keep), Daily: max(own.Daily, want.Daily), MaxSize: max(own.MaxSize, want.MaxSize)}
-		if unlimited {
-			want.MaxSize = 0
-		}
-	}
+	want = wish.LongerRetention(link.Get(m.r.Tree), want)
 	m.r.Put(link.To(want))
 	m.r.Wake()
 	for end := time.Now().Add(m.patience()); time.Now().Before(end) && ctx.Err() == nil; wait.Sleep(ctx, m.cfg.Poll/minPause) {

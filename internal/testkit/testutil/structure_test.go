@@ -36,7 +36,7 @@ var kinds = []kind{
 	{"caller", "cli/* cluster/admin cluster/cli pool/agent", "shared status rules ops"},
 	{"daemon", `cluster/export cluster/fetch cluster/fullsync cluster/local inherited merge owned peers
 		admission/gate admission/proof admission/secrets archive/archiver auto/arbiter auto/autorole auto/beacon auto/guard
-		past past/snapshots remote/forward remote/opener
+		desired/wisher past past/snapshots remote/forward remote/opener
 		replica replica/jobrunner replica/keptstate rescue role/clients verify/verifier volumes/devices volumes/resizer`,
 		"shared status plan rules"},
 	{"node", "cluster", "shared status plan rules ops daemon"},

@@ -79,7 +79,13 @@ func CheckMember(t status.Tree, r symlinktree.Resource, host string, a Access, f
 		return nil
 	}
 	if !schema.Disk.Of(r, host).Exists(t) && !schema.Device.Of(r, host).Exists(t) {
-		return refusal.NotFound.New("members: "+Words(status.Members(t, string(r)))+
+		members := slices.Clone(status.Members(t, string(r)))
+		for i, m := range members {
+			if schema.Retained.Of(r, m).Exists(t) {
+				members[i] += " (keeps the past)"
+			}
+		}
+		return refusal.NotFound.New("members: "+Words(members)+
 			fmt.Sprintf("; run it on one of them, or join with marsadm join-resource %s DISK", r),
 			"%s is not a member of it", host)
 	}

@@ -47,29 +47,35 @@ func readSecret[T any](option, path string, parse func([]byte) (T, error)) (valu
 	return value, nil
 }
 
-// resolve returns the name of the target, its credentials and its key.
-func (t Target) resolve(s *control.Session) (name string, c store.Credentials, k archive.Key, err error) {
-	if name, err = store.ParseTarget(t.Name); err != nil {
-		return "", c, k, refusal.Usage("%v", err)
+// resolve returns the address of the target with its credentials, and its key. Options replace the parts of a named
+// target, which then has no Revision.
+func (t Target) resolve(s *control.Session) (n archive.Named, k archive.Key, err error) {
+	if n, err = lookUp(s, t.Name); err != nil {
+		return n, k, err
 	}
-	switch bucket := store.IsS3(name); {
+	switch bucket := store.IsS3(n.Address); {
 	case t.KeyFile != "" && t.NoEncryption:
 		err = refusal.Usage("give either --key or --no-encryption")
 	case !bucket && t.CredentialsFile != "":
-		err = refusal.Usage("--credentials is for s3://BUCKET/PREFIX, and %s is a directory", name)
+		err = refusal.Usage("--credentials is for s3://BUCKET/PREFIX, and %s is a directory", n.Address)
 	case t.CredentialsFile != "":
-		c, err = readSecret("--credentials", t.CredentialsFile, func(text []byte) (store.Credentials, error) {
+		n.Credentials, err = readSecret("--credentials", t.CredentialsFile, func(text []byte) (store.Credentials, error) {
 			return store.FromFile(t.CredentialsFile, text, s.Env.Getenv)
 		})
-	case bucket:
-		if c, err = store.FromVariables(s.Env.Getenv); err != nil {
+	case bucket && n.Revision == "":
+		if n.Credentials, err = store.FromVariables(s.Env.Getenv); err != nil {
 			err = refusal.New("set them, and AWS_ENDPOINT_URL unless the server is Amazon's; or give --credentials FILE", "%v", err)
 		}
 	}
 	if err == nil && t.KeyFile != "" {
 		k, err = readSecret("--key", t.KeyFile, archive.ParseKey)
+	} else if err == nil && n.Key != "" && !t.NoEncryption {
+		k, err = archive.ParseKey([]byte(n.Key))
 	}
-	return name, c, k, err
+	if k.WriterText() != n.Key || t.CredentialsFile != "" {
+		n.Revision = ""
+	}
+	return n, k, err
 }
 
 // MakeKey writes a new restore key and its writer key into a directory. It replaces no file.

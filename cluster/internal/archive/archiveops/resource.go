@@ -11,7 +11,6 @@ import (
 	"mars/cluster/internal/admin/control"
 	"mars/cluster/internal/admin/refusal"
 	"mars/cluster/internal/archive"
-	"mars/cluster/internal/archive/store"
 	"mars/cluster/internal/past/feed"
 	"mars/cluster/internal/past/pastops"
 	"mars/cluster/internal/remote"
@@ -20,9 +19,8 @@ import (
 )
 
 // Order returns the record of a restore of the source as a resource. at and chain are what the source has meant.
-func (src Source) Order(at, chain string) schema.CloneOrder {
-	target, _ := store.ParseTarget(src.Name) // the restore reports the error
-	return schema.CloneOrder{Source: target, Moment: src.At, Restore: schema.RestoreOrder{
+func (src Source) Order(s *control.Session, at, chain string) schema.CloneOrder {
+	return schema.CloneOrder{Source: src.address(s), Moment: src.At, Restore: schema.RestoreOrder{
 		At: at, Chain: chain, Resource: src.Resource, Branch: src.Branch, StoredBefore: src.StoredBefore,
 		KeyFile: lastingPath(src.KeyFile), CredentialsFile: lastingPath(src.CredentialsFile),
 	}}
@@ -45,8 +43,8 @@ func lastingPath(path string) string {
 
 // Continuing returns the source with the moment of an order, if it was typed like that of the order. The target can have
 // got newer moments since.
-func (src Source) Continuing(o schema.CloneOrder) Source {
-	if r := o.Restore; src.Order("", "").Source == o.Source &&
+func (src Source) Continuing(s *control.Session, o schema.CloneOrder) Source {
+	if r := o.Restore; src.address(s) == o.Source &&
 		src == (Source{Target: src.Target, Resource: r.Resource, Branch: r.Branch, At: o.Moment, StoredBefore: r.StoredBefore}) {
 		src.At, src.chain = r.At, r.Chain
 	}
@@ -70,7 +68,7 @@ func Content(p *archive.Place, resumed bool) pastops.Content {
 func (src Source) Unfinished(s *control.Session) (schema.CloneOrder, error) {
 	order, recorded := schema.CloneOf(s.Tree, s.Res)
 	meant := src
-	m, marked := resume(cachePath(s.Tree.Root()+"/"+string(s.Res)), &meant, schema.UUID.Get(s.Tree))
+	m, marked := resume(cachePath(s.Tree.Root()+"/"+string(s.Res)), src.address(s), &meant, schema.UUID.Get(s.Tree))
 	if !marked || m.Owner != schema.Placed.Of(s.Res).Get(s.Tree).Creator {
 		return order, nil
 	}
@@ -79,7 +77,7 @@ func (src Source) Unfinished(s *control.Session) (schema.CloneOrder, error) {
 		if schema.OpenCount.Of(s.Res, primary).Get(s.Tree) > 0 || len(remote.Openings(s.Tree, s.Res)) > 0 {
 			return order, refusal.InUse.New("close it, and repeat the command", "the restore of %s is incomplete, and its device is in use", s.Res)
 		}
-		order = src.Order(meant.At, meant.chain)
+		order = src.Order(s, meant.At, meant.chain)
 		order.Creator = m.Owner
 		batch := []change.Op{change.Set(schema.SyncMode.Of(s.Res).To(symlinktree.SyncMode{})), change.Set(schema.Incomplete.Of(s.Res).To(order))}
 		if err := s.Apply(batch); err != nil {

@@ -18,7 +18,6 @@ import (
 	"mars/cluster/internal/admin/control"
 	"mars/cluster/internal/admin/refusal"
 	"mars/cluster/internal/archive"
-	"mars/cluster/internal/archive/store"
 	"mars/cluster/status"
 	"mars/internal/format/extent"
 	"mars/internal/format/volume"
@@ -48,8 +47,7 @@ func cachePath(name string) string {
 const markerSuffix = ".restoring"
 
 // resume returns the marker of a restore to a destination. If that was interrupted, it sets the moment of src.
-func resume(path string, src *Source, destination any) (m marker, resumed bool) {
-	target, _ := store.ParseTarget(src.Name) // the restore reports the error
+func resume(path, target string, src *Source, destination any) (m marker, resumed bool) {
 	command := fmt.Sprintf("%q %q %q %q %q %q", target, src.Resource, src.At, src.Branch, src.StoredBefore, destination)
 	text, _ := vfs.ReadFile(vfs.OS, path, maxSecretFile) // a marker that cannot be read does not count
 	if info, err := os.Stat(path); err == nil && time.Since(info.ModTime()) < markerLife && json.Unmarshal(text, &m) == nil && m.Command == command {
@@ -122,7 +120,7 @@ func Restore(ctx context.Context, s *control.Session, src Source, words []string
 		markerPath = cachePath(paths[volume.First])
 	}
 	typed := src
-	m, resumed := resume(markerPath, &src, paths)
+	m, resumed := resume(markerPath, src.address(s), &src, paths)
 	identities := func() string { return strings.Join(lists.Map(slices.Sorted(maps.Values(paths)), identityOf), ",") }
 	if resumed = resumed && m.Owner == identities(); s.Force || !resumed { // the user starts over
 		src = typed

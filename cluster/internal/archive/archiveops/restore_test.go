@@ -14,7 +14,7 @@ import (
 func TestLongRestoreResumes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		path := t.TempDir() + "/marker"
-		m, _ := resume(path, &Source{}, "disk")
+		m, _ := resume(path, "", &Source{}, "disk")
 		place := new(archive.Place)
 		place.Chain = new(archive.Chain)
 		m.during(nil, place, func() error {
@@ -23,7 +23,7 @@ func TestLongRestoreResumes(t *testing.T) {
 			return errors.New("interrupted")
 		})
 		for _, want := range []bool{true, false} {
-			if _, resumed := resume(path, &Source{}, "disk"); resumed != want {
+			if _, resumed := resume(path, "", &Source{}, "disk"); resumed != want {
 				t.Errorf("resumed: %v, want %v", resumed, want)
 			}
 			time.Sleep(markerLife)

@@ -32,10 +32,18 @@ func (src Source) each(ctx context.Context, s *control.Session, single bool, vis
 
 // eachWithAccess is each, and passes the name of the target and the secrets that marsd may get.
 func (src Source) eachWithAccess(ctx context.Context, s *control.Session, single bool, visit func(*archive.Archive, string, archive.Access) error) error {
-	name, credentials, key, err := src.resolve(s)
+	return src.walk(ctx, s, single, visit, func(_ string, err error) error { return err })
+}
+
+// walk is eachWithAccess, and passes a directory that cannot be opened to failed.
+func (src Source) walk(ctx context.Context, s *control.Session, single bool, visit func(*archive.Archive, string, archive.Access) error,
+	failed func(dir string, err error) error,
+) error {
+	n, key, err := src.resolve(s)
 	if err != nil {
 		return err
 	}
+	name, credentials := n.Address, n.Credentials
 	before, err := parseMoment(s, src.StoredBefore)
 	if err != nil || before.Time.IsZero() && !before.IsZero() {
 		return refusal.Usage("--stored-before takes a time, like '2026-12-24 10:42'")
@@ -57,10 +65,10 @@ func (src Source) eachWithAccess(ctx context.Context, s *control.Session, single
 	return refusal.Join(lists.Map(dirs, func(dir string) error {
 		a, err := archive.Open(ctx, st, dir, key, before.Time)
 		if err != nil {
-			return err
+			return failed(dir, err)
 		}
 		if problem := a.KeyProblem(); problem != "" && len(a.Chains) == 0 {
-			return refusal.New("", "%s", problem)
+			return failed(dir, refusal.New("", "%s", problem))
 		} else if problem != "" {
 			s.Warn("moments are left out: %s", problem)
 		}

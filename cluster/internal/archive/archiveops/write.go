@@ -14,10 +14,11 @@ import (
 	"mars/cluster/internal/admin/control"
 	"mars/cluster/internal/admin/refusal"
 	"mars/cluster/internal/admin/rules"
-	"mars/cluster/internal/admission/admissionops"
 	"mars/cluster/internal/archive"
 	"mars/cluster/internal/archive/archivestatus"
 	"mars/cluster/internal/archive/store"
+	"mars/cluster/internal/desired/wish"
+	"mars/cluster/internal/desired/wishrules"
 	"mars/cluster/internal/past/pastops"
 	"mars/cluster/internal/past/pastrules"
 	"mars/cluster/internal/state/buildtag"
@@ -48,8 +49,7 @@ func ask(ctx context.Context, s *control.Session, what string, o archive.Order, 
 		return result, nil
 	}
 	if o.Force = s.Force; access != (archive.Access{}) || findings != nil {
-		secret, _ := admissionops.SecretSource(s)
-		if o.AccessFile, err = filepath.Abs(filepath.Join(filepath.Dir(cmp.Or(secret, control.DefaultSecret)), archive.OrderFilePrefix+rand.Text())); err != nil {
+		if o.AccessFile, err = filepath.Abs(filepath.Join(targetsOf(s).Dir, archive.OrderFilePrefix+rand.Text())); err != nil {
 			return result, err
 		}
 		text, _ := json.Marshal(archive.OrderFile{Access: access, Findings: findings}) // it has only texts
@@ -61,21 +61,31 @@ func ask(ctx context.Context, s *control.Session, what string, o archive.Order, 
 	return control.RunJob(ctx, s, what, archive.Job, o, nil)
 }
 
-// forWriting returns the name of the target, and the secrets that marsd gets.
-func (t Target) forWriting(ctx context.Context, s *control.Session) (string, archive.Access, error) {
-	name, credentials, key, err := t.resolve(s)
+// writable is Named, and refuses a place that is not fit for an archive.
+func (t Target) writable(ctx context.Context, s *control.Session) (archive.Named, error) {
+	n, err := t.Named(s)
+	name := n.Address
 	switch below, _ := filepath.Rel(s.Tree.Root(), name); {
 	case err != nil:
-	case store.IsS3(name) && t.KeyFile == "" && !t.NoEncryption:
-		err = &refusal.UsageError{Reason: "a bucket needs --key FILE, or --no-encryption", Hint: "marsadm archive key DIR makes a key"}
 	case filepath.IsLocal(below):
 		err = refusal.New("name a directory on another file system", "%s is inside the tree", name)
 	case !t.Create && !s.Force && belowMissingMount(ctx, s, name):
 		err = refusal.New("mount it; --create writes there anyway", "%s is in /etc/fstab, and not mounted", mountOf(s, name).dir)
-	default:
+	}
+	return n, err
+}
+
+// forWriting returns an order for the target, and the secrets that marsd gets.
+func (t Target) forWriting(ctx context.Context, s *control.Session, a archive.Action) (archive.Order, archive.Access, error) {
+	n, err := t.writable(ctx, s)
+	if err == nil {
 		err = checkHost(ctx, s)
 	}
-	return name, archive.Access{Credentials: credentials, Key: key.WriterText()}, err
+	o := archive.Order{Action: a, Target: n.Address, Plain: t.NoEncryption, Choices: t.Choices}
+	if n.Revision != "" && buildtag.Supports(s.Tree, s.Node, schema.MeetsWishes) {
+		o.Name = t.Name
+	}
+	return o, n.Access, err
 }
 
 func timeText(s *control.Session, t time.Time) string {
@@ -84,11 +94,12 @@ func timeText(s *control.Session, t time.Time) string {
 
 // Backup stores the present content of the resource. Unless maxAge is nil, it replaces the age at which a backup is overdue.
 func Backup(ctx context.Context, s *control.Session, t Target, maxAge *time.Duration) error {
-	name, access, err := t.forWriting(ctx, s)
+	order, access, err := t.forWriting(ctx, s, archive.BackUp)
 	if err := cmp.Or(err, pastrules.CheckPosition(s.Tree, s.Res, s.Host)); err != nil {
 		return err
 	}
-	order := archive.Order{Action: archive.BackUp, Target: name, Plain: t.NoEncryption, Choices: t.Choices, MaxAge: maxAge}
+	name := order.Target
+	order.MaxAge = maxAge
 	stored, err := ask(ctx, s, name+" has the backup", order, access)
 	if err != nil {
 		return err
@@ -110,52 +121,36 @@ func Backup(ctx context.Context, s *control.Session, t Target, maxAge *time.Dura
 	return nil
 }
 
-// DefaultInterval is the time between two uploads of new writes.
-const DefaultInterval = 10 * time.Second
-
-// queueRetention is the retention of a member that had none. It is the longest outage of a store without a gap.
-const queueRetention = time.Hour
-
 // Set begins or changes the continuous archive of this member.
 func Set(ctx context.Context, s *control.Session, t Target, p archive.Policy, interval time.Duration) error {
-	switch {
-	case p.Keep < time.Hour || p.Keep > schema.MaxKeep:
-		return refusal.Usage("an archive keeps from one hour to ten years, as in 7d; %s is outside of that", input.FormatSpan(p.Keep))
-	case p.Daily < 0 || p.Daily > schema.MaxDaily:
-		return refusal.Usage("--daily takes 0 to %d days", schema.MaxDaily)
-	case p.Lock != 0 && (p.Lock < time.Hour || p.Lock > schema.MaxKeep):
-		return refusal.Usage("--lock takes from one hour to ten years, as in 30d")
-	case interval < time.Second || interval > queueRetention/4:
-		return refusal.Usage("--interval takes from 1s to 15m")
-	case p.Keep/interval > store.MaxObjects/2:
-		return refusal.Usage("that can be more than %d objects: give a longer --interval, or use --daily", store.MaxObjects/2)
+	if err := wish.CheckSpans(p.Keep, p.Daily, p.Lock, interval); err != nil {
+		return err
 	}
-	name, access, err := t.forWriting(ctx, s)
+	order, access, err := t.forWriting(ctx, s, archive.Set)
 	if err != nil {
 		return err
 	}
-	was := schema.Archived.Of(s.Res, s.Node).Get(s.Tree)
+	name, was := order.Target, schema.Archived.Of(s.Res, s.Node).Get(s.Tree)
 	switch shorter := p.Keep < time.Duration(was.Keep)*time.Second || p.Daily < was.Daily; {
 	case p.Lock > 0 && !store.IsS3(name):
-		return refusal.Usage("--lock needs a bucket with object lock; a directory has no such protection")
+		return wish.ErrLockedDirectory
 	case was.Target == name && shorter && !s.Force && !t.Shorten:
 		return refusal.WouldLoseData.New("--shorten sets it anyway; a --daily that is left out is reset", "this deletes moments that the archive keeps now")
 	case was.Target == name && shorter:
 		s.WarnOfLoss("this deletes moments of %s in %s, which so far keeps %s", s.Res, name,
 			archivestatus.PolicyText(time.Duration(was.Keep)*time.Second, was.Daily))
 	}
-	seconds := func(d time.Duration) int64 { return int64(d / time.Second) }
-	if was.Target != name || was.Keep != seconds(p.Keep) || was.Daily != p.Daily || was.Lock != seconds(p.Lock) || was.Interval != seconds(interval) {
+	if was.Target != name || was.Keep != wish.Seconds(p.Keep) || was.Daily != p.Daily || was.Lock != wish.Seconds(p.Lock) || was.Interval != wish.Seconds(interval) {
 		s.Summarize("let %s archive %s in %s: %s", s.Node, s.Res, name, policyText(p))
 	}
 	needsPast := setting.Retention.InForce(s.Tree, s.Res, s.Node).Keep == 0
 	if needsPast {
-		s.Summarize("set retention of %s on %s to %s, which the archive needs", s.Res, s.Node, input.FormatSpan(queueRetention))
-		if err := pastops.SetRetention(ctx, s, schema.RetentionPolicy{Keep: queueRetention}); err != nil {
+		s.Summarize("set retention of %s on %s to %s, which the archive needs", s.Res, s.Node, input.FormatSpan(wish.Queue.Keep))
+		if err := pastops.SetRetention(ctx, s, wish.Queue); err != nil {
 			return err
 		}
 	}
-	order := archive.Order{Action: archive.Set, Target: name, Policy: p, Interval: interval, Plain: t.NoEncryption, Choices: t.Choices}
+	order.Policy, order.Interval = p, interval
 	_, err = ask(ctx, s, "marsd writes to "+name, order, access)
 	if _, refused := errors.AsType[*refusal.Error](err); refused && needsPast {
 		undo := s.Undoing()
@@ -165,12 +160,26 @@ func Set(ctx context.Context, s *control.Session, t Target, p archive.Policy, in
 		if was.Keep > 0 && was.Target != name {
 			s.Warn("%s gets no further writes, and nothing expires there any more", was.Target)
 		}
-		if m := mountOf(s, name); m.leavesEarly {
-			s.Warn("a shutdown unmounts %s before the archive has the last writes: give it the option %s in /etc/fstab", m.dir, beforeDaemon)
-		}
+		warnEarlyUnmount(s, name)
 		s.Done("%s archives %s in %s: %s", s.Node, s.Res, name, policyText(p))
+		err = noteTyped(s)
 	}
 	return err
+}
+
+// noteTyped applies wishrules.PlanTyped, and reads what marsd has published for an order.
+func noteTyped(s *control.Session) error {
+	_, err := s.Tree.Rescan(schema.StatusDir.Of(s.Res, s.Node).Path)
+	if batch := wishrules.PlanTyped(s.Tree, s.Res, s.Node, wish.Archive); err == nil && len(batch) > 0 {
+		err = s.Apply(batch)
+	}
+	return err
+}
+
+func warnEarlyUnmount(s *control.Session, target string) {
+	if m := mountOf(s, target); m.leavesEarly {
+		s.Warn("a shutdown unmounts %s before the archive has the last writes: give it the option %s in /etc/fstab", m.dir, beforeDaemon)
+	}
 }
 
 func policyText(p archive.Policy) string {
@@ -184,9 +193,18 @@ func policyText(p archive.Policy) string {
 // Off lets this member forget a target; with "" all of them.
 func Off(ctx context.Context, s *control.Session, target string) (err error) {
 	if target != "" {
-		if target, err = store.ParseTarget(target); err != nil {
-			return refusal.Usage("%v", err)
+		n, err := lookUp(s, target)
+		if target = n.Address; err != nil {
+			return err
 		}
+	}
+	own := schema.Archived.Of(s.Res, s.Node).Get(s.Tree).Target
+	continuous := target == "" || target == own
+	if ended := schema.EndedArchive.Of(s.Res); !continuous && target == ended.Get(s.Tree).Target {
+		s.Done("no member archives %s in %s; the stored moments stay", s.Res, target)
+		return s.Apply(rules.DeleteAll(s.Tree, ended.Path))
+	} else if err := wishrules.CheckOff(s.Status(), wish.Archive); err != nil && continuous {
+		return err
 	}
 	if err := checkHost(ctx, s); err != nil {
 		return err
@@ -201,36 +219,17 @@ func Off(ctx context.Context, s *control.Session, target string) (err error) {
 		s.Warn("the archive can lack the last writes; its state was: %s", stored.Stale)
 	}
 	s.Done("%s does not write %s to %s any more; the stored moments stay", s.Node, s.Res, cmp.Or(target, "any target"))
+	if continuous {
+		err = noteTyped(s)
+	}
 	if others := archivers(s); len(others) > 0 {
 		s.Done("an archive goes on on %s", rules.Words(others))
 	}
-	return nil
+	return err
 }
 
 func archivers(s *control.Session) []string {
 	return slices.DeleteFunc(symlinktree.Members(s.Tree, s.Res), func(m string) bool { return schema.Archived.Of(s.Res, m).Get(s.Tree).Keep == 0 })
-}
-
-// Wait waits until the continuous archive of this member has all writes up to now.
-func Wait(ctx context.Context, s *control.Session) error {
-	if hosts := archivers(s); len(hosts) == 0 {
-		return refusal.NotFound.New(fmt.Sprintf("marsadm set-archive %s TARGET 7d", s.Res), "no member archives %s", s.Res)
-	} else if !slices.Contains(hosts, s.Node) {
-		return refusal.NotFound.New("run it on "+rules.Words(hosts), "%s does not archive %s", s.Node, s.Res)
-	}
-	if err := checkHost(ctx, s); err != nil {
-		return err
-	}
-	stored, err := ask(ctx, s, "the archive has all writes", archive.Order{Action: archive.Wait}, archive.Access{})
-	if err != nil {
-		return err
-	}
-	s.Reached(stored.At)
-	s.Done("the archive has %s up to %s, %s", s.Res, stored.At, timeText(s, stored.Time))
-	if stored.Stale != "" && (s.Status().Designated() != "" || !schema.Archived.Of(s.Res, s.Node).Get(s.Tree).Current) {
-		return refusal.New(fmt.Sprintf("marsadm why %s", s.Res), "the archive has all writes of %s, but can lack later ones: %s", s.Node, stored.Stale)
-	}
-	return nil
 }
 
 // CheckHandOver refuses to move the replica of another node that writes an archive. Only that node can pass its

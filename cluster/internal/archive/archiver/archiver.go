@@ -26,14 +26,15 @@ import (
 
 // Config connects an Archiver with its node.
 type Config struct {
-	Store     *snapshot.Store
-	Past      *past.Past
-	Now       func() time.Time
-	Peer      func(name string) *transport.Peer // nil: it is not known
-	Turns     Turns
-	Poll      time.Duration
-	ReadRate  func() int64 // bytes in a second that a comparison may read; 0: no limit
-	SecretDir string       // gets the credentials and the writer key
+	Store       *snapshot.Store
+	Past        *past.Past
+	Now         func() time.Time
+	Peer        func(name string) *transport.Peer // nil: it is not known
+	Turns       Turns
+	FirstImages Turns
+	Poll        time.Duration
+	ReadRate    func() int64 // bytes in a second that a comparison may read; 0: no limit
+	SecretDir   string       // gets the credentials and the writer key
 }
 
 // Turns limits how many objects a node builds and uploads at a time. Each takes up to 40 MiB.
@@ -83,7 +84,10 @@ type Archiver struct {
 	continuous atomic.Pointer[follower]
 	demands    atomic.Int64
 	ending     atomic.Bool            // see End
+	deleted    atomic.Bool            // likewise
 	successor  atomic.Pointer[string] // see archive.HandOver
+	answering  atomic.Bool            // see answerWait
+	wished     wished
 
 	comparing       Turns                  // one comparison with the disk runs at a time
 	pinned          atomic.Pointer[string] // the anchor that it reads
@@ -152,7 +156,8 @@ func (a *Archiver) Close() {
 
 // End lets Round switch off all targets, because this node has neither a replica nor a past any more. It reports whether
 // that is done.
-func (a *Archiver) End() (done bool) {
+func (a *Archiver) End(resourceDeleted bool) (done bool) {
+	a.deleted.Store(resourceDeleted)
 	done = len(a.file.all()) == 0
 	a.ending.Store(!done)
 	return done
@@ -166,6 +171,7 @@ func (a *Archiver) Round() {
 		f.noticeWrites(eng)
 	}
 	a.startComparison()
+	a.answerWait()
 	if a.ctx.Err() != nil || !wait.TrySend(a.orders) {
 		return
 	}
@@ -177,6 +183,8 @@ func (a *Archiver) Round() {
 		a.follow(t)
 	case !set && a.predecessor() != "":
 		work = a.succeed
+	case a.wantsChange(t):
+		work = a.dueChange(t)
 	case !set:
 		a.publishLoss()
 	}
@@ -221,10 +229,16 @@ func (a *Archiver) timeline() timeline.Timeline { return snapshot.PastOf(a.cfg.S
 
 // publish sets a status link, or deletes it if the value is zero. A former member publishes nothing.
 func (a *Archiver) publish(link *schema.Link[schema.ArchiveState], s schema.ArchiveState) {
-	if text := []rune(s.Problem); len(text) > maxProblem {
-		s.Problem = "..." + string(text[len(text)-maxProblem:]) // the cause is at its end
-	}
+	s.Problem = shortened(s.Problem)
 	past.Publish(a.r, link, s)
+}
+
+// shortened returns the end of a long problem, which has its cause.
+func shortened(problem string) string {
+	if text := []rune(problem); len(text) > maxProblem {
+		return "..." + string(text[len(text)-maxProblem:])
+	}
+	return problem
 }
 
 // maxProblem leaves room for the other fields in a link.

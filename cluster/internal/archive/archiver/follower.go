@@ -14,7 +14,6 @@ import (
 	"mars/cluster/internal/past/branch"
 	"mars/cluster/internal/state/progress"
 	"mars/device"
-	"mars/internal/format/schema"
 	"mars/internal/format/snapshot"
 	"mars/internal/format/timeline"
 	"mars/internal/sys/logkey"
@@ -42,6 +41,8 @@ type follower struct {
 	doubtful  uint64 // the points up to this one can be older than the last of these removals
 	problem   error
 	pruneErr  error
+
+	hasFirstTurn bool // of Config.FirstImages
 }
 
 // demand asks for all writes that the timeline has.
@@ -89,10 +90,14 @@ const maxRetry = 30 * time.Second
 
 func (f *follower) run(ctx context.Context) {
 	defer close(f.done)
+	defer f.releaseFirstImage()
 	for retry := f.cfg.Poll; ; {
 		more, err := f.step(ctx)
 		if ctx.Err() != nil {
 			break
+		}
+		if err != nil || f.Pending.ID == "" {
+			f.releaseFirstImage()
 		}
 		if err != nil && f.problem == nil {
 			f.r.Log.Warn("the archive waits", logkey.Err, err)
@@ -127,6 +132,9 @@ func (f *follower) step(ctx context.Context) (more bool, err error) {
 	if err := f.connect(ctx); err != nil {
 		return false, err
 	}
+	if err := f.queueFirstImage(ctx); err != nil {
+		return false, err
+	}
 	d := f.demand.Load()
 	if f.Pending.Gap == "" && (d != f.served || time.Since(f.collected) >= f.interval()) {
 		if more, err = f.advance(ctx, d); err != nil {
@@ -139,18 +147,25 @@ func (f *follower) step(ctx context.Context) (more bool, err error) {
 	return more, cmp.Or(err, f.maintain(ctx, err))
 }
 
+// openStore gives the follower a new writer.
+func (f *follower) openStore() error {
+	access, err := f.accessOf(f.target)
+	if err != nil {
+		return err
+	}
+	w, err := f.newWriter(f.target, access)
+	if err == nil {
+		f.writer = w
+	}
+	return err
+}
+
 // connect opens and lists the target, unless that has been done.
 func (f *follower) connect(ctx context.Context) error {
 	if f.store == nil {
-		access, err := f.accessOf(f.target)
-		if err != nil {
+		if err := f.openStore(); err != nil {
 			return err
 		}
-		w, err := f.newWriter(f.target, access)
-		if err != nil {
-			return err
-		}
-		f.writer = w
 	}
 	// A target that refuses uploads is listed once, when that has ended. One that throttles needs no listing.
 	refused := store.IsRefusal(f.problem)
@@ -337,9 +352,10 @@ func stampOf(t time.Time) symlinktree.Stamp {
 
 // show publishes the state. An idle archive keeps its link unchanged.
 func (f *follower) show() {
-	s := schema.ArchiveState{Target: f.Target, Keep: int64(f.Policy.Keep / time.Second), Daily: f.Policy.Daily, Lock: int64(f.Policy.Lock / time.Second),
-		Interval: int64(f.Interval / time.Second), Current: f.checkCurrent(), Oldest: stampOf(f.Oldest), To: stampOf(f.complete), Comparable: true}
-	p := &followerState{served: f.served, tip: f.Tip, text: f.describe(), hindered: f.problem != nil || f.Pending.Gap != ""}
+	s := f.state()
+	s.Current = f.checkCurrent()
+	s.Oldest, s.To, s.Comparable = stampOf(f.Oldest), stampOf(f.complete), true
+	p := &followerState{served: f.served, tip: f.Tip, text: f.describe(), hindered: f.problem != nil || f.Pending.Gap != "" || f.needsFirstTurn()}
 	if f.Tip.ID != "" {
 		if s.From, s.At = stampOf(f.From), f.Cursor.At.String(); f.Tip.At != f.Cursor.At {
 			s.StoredAs = f.Tip.At.String()

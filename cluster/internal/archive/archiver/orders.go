@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -87,7 +88,13 @@ func (a *Archiver) carryOut(ctx context.Context, o archive.Order, progress func(
 	case o.Action == archive.Set && o.Policy.Lock < t.Policy.Lock && !o.Shorten:
 		return none, job.NeedsForce.Errorf("the archive has --lock %s: give that again; --shorten shortens or ends it for new moments", input.FormatSpan(t.Policy.Lock))
 	case o.Action == archive.Set:
-		return none, a.set(ctx, settings{Target: o.Target, Policy: o.Policy, Interval: o.Interval}, file.Access, o)
+		s := settings{Target: o.Target, Name: o.Name, Policy: o.Policy, Interval: o.Interval}
+		if s.Name != "" {
+			if file.Access, err = a.resolve(&s); err != nil {
+				return none, err
+			}
+		}
+		return none, a.set(ctx, s, file.Access, o)
 	case o.Action != archive.BackUp:
 		return none, job.Unsupported.Errorf("marsd does not know the order %q", o.Action)
 	case set && t.Target == o.Target:
@@ -113,9 +120,10 @@ func (a *Archiver) open(ctx context.Context, s settings, access archive.Access, 
 		return nil, errEncrypted(s.Target)
 	}
 	if s.Dir == "" {
-		s.Dir, s.Former, s.Identities = t.Dir, t.Former, t.Identities
+		added := lists.Filter(s.Identities, func(id string) bool { return !slices.Contains(t.Identities, id) })
+		s.Dir, s.Former, s.Identities = t.Dir, t.Former, slices.Concat(t.Identities, added)
 	}
-	exists := s.Dir != ""
+	exists := s.Dir != "" || s.Name != ""
 	if !exists {
 		s.Identities, exists = a.knownByOthers(s.Target)
 	}
@@ -183,7 +191,11 @@ func (a *Archiver) set(ctx context.Context, s settings, access archive.Access, o
 func (a *Archiver) switchOff(name string) (err error) {
 	chosen := func(t target) bool { return name == "" || t.Target == name }
 	if t, set := a.file.continuous(); set && chosen(t) {
-		if a.unfollow(); t.Secret {
+		f := a.continuous.Load()
+		if a.unfollow(); f != nil {
+			a.report(f.storeEnd())
+		}
+		if t.Secret {
 			err = a.r.Remove(a.accessPath())
 		}
 	}
@@ -264,7 +276,8 @@ const lagPolls = 10
 
 // backUp stores an image of the present. It completes an interrupted one first. orders is held.
 func (a *Archiver) backUp(ctx context.Context, o archive.Order, access archive.Access, progress func(string)) (result archive.Stored, err error) {
-	w, err := a.open(ctx, settings{Target: o.Target}, access, o, progress)
+	n, _ := a.named().Read(o.Name) // an address has no file
+	w, err := a.open(ctx, settings{Target: o.Target, Name: o.Name, Identities: n.Identities}, access, o, progress)
 	if err != nil {
 		return result, err
 	}

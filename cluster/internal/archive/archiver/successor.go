@@ -72,6 +72,10 @@ func (a *Archiver) succeed() error {
 	if json.Unmarshal(answer.Bytes(), &l) != nil || !l.Settings.valid(string(a.r.Res)) {
 		return errors.New("the settings of the archive are not valid")
 	}
+	// The old node chooses which chains expire, so it must not gain the key or the credentials of this one.
+	if own, _ := a.named().Read(l.Settings.Name); own.Address != l.Settings.Target || own.Key != l.Access.Key {
+		l.Settings.Name = ""
+	}
 	var err error
 	if l.Access.Credentials, err = l.Access.Credentials.Adopt(a.cfg.SecretDir); err == nil {
 		err = a.set(ctx, l.Settings, l.Access, archive.Order{Plain: true}) // it creates no target

@@ -34,6 +34,10 @@ type settings struct {
 	Former   []string // see archive.Facts
 
 	Identities []string `json:",omitempty"` // that are accepted under this name; several for disks that alternate
+
+	Name     string `json:",omitempty"` // of the named target whose file the archive follows
+	Revision string `json:",omitempty"` // of that file
+	Wished   bool   `json:",omitempty"` // see IsWished
 }
 
 // target is what this node knows about one target. It is saved after each upload, so the store can be ahead of it by

@@ -12,10 +12,14 @@ import (
 
 	"mars/cluster/internal/archive"
 	"mars/cluster/internal/archive/store"
+	"mars/cluster/internal/desired"
+	"mars/cluster/internal/desired/wish"
 	"mars/cluster/internal/past/branch"
 	"mars/cluster/internal/verify/verifystate"
 	"mars/internal/format/schema"
 	"mars/internal/format/timeline"
+	"mars/internal/sys/lists"
+	"mars/symlinktree"
 )
 
 // maintain stores changed facts, scrubs, extends locks, and prunes, each when it is due. failure is the error of the step.
@@ -44,7 +48,11 @@ func (f *follower) maintain(ctx context.Context, failure error) error {
 	}
 	if prune {
 		full := errors.Is(errors.Join(failure, err), store.ErrFull) // new writes matter more than a restore of expired ones
-		_, f.pruneErr = a.Prune(ctx, archive.Pruning{Now: f.cfg.Now(), Chains: f.chains(), Live: f.Chain, AtOnce: full,
+		chains := f.chains()
+		if f.Name != "" || f.Wished {
+			chains = append(chains, a.Abandoned(ctx, f.facts.Resource)...)
+		}
+		_, f.pruneErr = a.Prune(ctx, archive.Pruning{Now: f.cfg.Now(), Chains: chains, Live: f.Chain, AtOnce: full,
 			Marks: f.presentFacts(ctx).Marks})
 		f.Pruned, f.listed = f.cfg.Now(), false
 	}
@@ -85,10 +93,56 @@ func (w *writer) presentFacts(ctx context.Context) archive.Facts {
 // storeFacts stores a note if the facts have changed. always: it shows that the writer lives.
 func (w *writer) storeFacts(ctx context.Context, always bool) error {
 	facts := w.presentFacts(ctx)
+	var err error
+	if facts.Settings, err = w.presentSettings(); err != nil {
+		return err
+	}
 	now, _ := json.Marshal(facts) // they have only texts, numbers and times
 	if before, _ := json.Marshal(w.facts); !always && w.noted && bytes.Equal(now, before) {
 		return nil
 	}
+	return w.storeNote(ctx, facts)
+}
+
+// presentSettings returns the document that the next note has. The deletion of the resource does not empty it.
+func (w *writer) presentSettings() (archive.Sealed, error) {
+	t := w.r.Links()
+	if !w.r.Member() || schema.Deleting.Of(w.r.Res).Exists(t) || !schema.Size.Of(w.r.Res).Exists(t) {
+		return w.facts.Settings, nil
+	}
+	return w.key.Seal(desired.Document(t, w.r.Res), w.facts.Settings)
+}
+
+// endLimit is how long the end of an archive waits for its last note.
+const endLimit = 3 * time.Second
+
+// storeEnd notes that the resource was deleted, or that no member archives it there any more. The follower has ended.
+func (f *follower) storeEnd() error {
+	facts, t, r := f.facts, f.r.Tree, f.r.Res
+	others := lists.Filter(symlinktree.Members(t, r), func(m string) bool { return m != f.r.Node })
+	switch {
+	case !f.noted:
+		return nil
+	case f.ending.Load() && f.deleted.Load():
+		facts.End = archive.Deleted
+	case !f.r.Member() || wish.Continues(t, r, wish.Archive, schema.EndedSetting{Target: f.Target}, others...):
+		return nil
+	default:
+		facts.End = archive.SwitchedOff
+	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(f.ctx), endLimit) // the worker of a deleted resource ends at once
+	defer cancel()
+	if err := f.openStore(); err != nil {
+		return err
+	}
+	defer f.store.Close()
+	if err := f.bind(ctx, f.Identities); err != nil {
+		return err
+	}
+	return f.storeNote(ctx, facts)
+}
+
+func (w *writer) storeNote(ctx context.Context, facts archive.Facts) error {
 	name := archive.Name{State: w.newID(), Kind: archive.Note, Time: w.cfg.Now()}
 	err := w.put(ctx, archive.NewBuilder(w.key), &name, archive.Header{Facts: &facts})
 	if err == nil {

@@ -15,6 +15,7 @@ import (
 	"mars/cluster/internal/admin/refusal"
 	"mars/cluster/internal/archive"
 	"mars/cluster/internal/archive/archiveops"
+	"mars/cluster/internal/desired/wish"
 	"mars/cluster/internal/pool"
 	"mars/cluster/internal/pool/poolops"
 	"mars/cluster/internal/state/setting"
@@ -32,7 +33,7 @@ var (
 	optNoEncryption = switchOption(option{name: "no-encryption", help: "write to a bucket without a key"})
 	optLock         = newOption(0, input.Span, option{name: "lock", value: "SPAN", strict: true, complete: offer("30d"),
 		help: "nobody can delete a moment from the bucket for so long"})
-	optInterval = newOption(archiveops.DefaultInterval, input.Span, option{name: "interval", value: "SPAN", complete: offer("10s", "1m"),
+	optInterval = newOption(wish.DefaultInterval, input.Span, option{name: "interval", value: "SPAN", complete: offer("10s", "1m"),
 		help: "time between two uploads (10s)"})
 	optResource = textOption(option{name: "resource", value: "NAME", nonEmpty: true, strict: true, help: "one of several in the target"})
 	optBranch   = textOption(option{name: "branch", value: "NAME", nonEmpty: true, strict: true,
@@ -92,7 +93,7 @@ func archiveVerbs() []verb {
 		about: "list shows the moments. check looks for missing and damaged objects, with --read in all data. prune TARGET [SPAN] " +
 			"announces the deletion of expired moments, and deletes those that it has announced a day ago, with --force at once; " +
 			"SPAN and --daily also let backups expire. open TARGET [-- COMMAND] gives a device that fetches its blocks on demand, " +
-			"with the environment of snapshot. wait returns when the archive of this host has all writes up to now. " +
+			"with the environment of snapshot. wait returns when the archive has all writes up to now. " +
 			"key writes restore.key and writer.key.",
 		example: "marsadm archive list /backup",
 		forms:   archiveForms,
@@ -221,7 +222,7 @@ func archiveVerb(ctx context.Context, s *session, args []string) (err error) {
 		return archiveops.MakeKey(s.Session, args[1])
 	}
 	s.liftTimeout()
-	return s.onResource(ctx, verb{anyResource: true, unlimited: true, each: expert(archiveops.Wait)}, args[1])
+	return s.onResource(ctx, verb{anyResource: true, unlimited: true, all: archiveops.Archived, each: expert(archiveops.Wait)}, args[1])
 }
 
 // openedReport is a volume in `archive open --json`.

@@ -164,6 +164,9 @@ bisect r0 -- true                                                  | R R R R R R
 backup r0 /backup                                                  | R R R R R R R R R R R R R R
 restore $DIR/none $DIR/restored                                    | R R R R R R R R R R R R R R
 archive wait r0                                                    | R R R R R R R R R R R R R R
+set-target t $ROOT/backup                                          | R R R R R R R R R R R R R R
+set-archive-wish r0 t 7d                                           | R R R R R R R R R R R R R R
+set-retention-wish r0 24h                                          | R D D D D D D D D D D D D D
 set-archive r0 /backup 7d                                          | R R R R R R R R R R R R R R
 rewind r0 --to 15m                                                 | R R R R R R R R R R R R R R
 clone r0 r1                                                        | R R R R R R R R R R R R R R

@@ -74,12 +74,21 @@ func setProtection(ctx context.Context, j *job, on bool) error {
 	return pastops.SetProtection(ctx, j.Session, on)
 }
 
-func setRetention(ctx context.Context, j *job, p schema.RetentionPolicy) (err error) {
-	r := admin.Retention{Keep: p.Keep, Daily: optDaily.of(j)}
+// retention adds the options to a span.
+func (j *job) retention(p schema.RetentionPolicy) (r admin.Retention, err error) {
+	r = admin.Retention{Keep: p.Keep, Daily: optDaily.of(j)}
 	if optMaxSize.given(j) {
 		if r.MaxSize, err = input.Size(optMaxSize.of(j), input.BinaryAndDecimal); err != nil {
-			return refusal.Usage("--max-size: %v", err)
+			return r, refusal.Usage("--max-size: %v", err)
 		}
+	}
+	return r, nil
+}
+
+func setRetention(ctx context.Context, j *job, p schema.RetentionPolicy) error {
+	r, err := j.retention(p)
+	if err != nil {
+		return err
 	}
 	if err := j.checkRetentionReadings(schema.RetentionPolicy{Keep: r.Keep, Daily: r.Daily, MaxSize: r.MaxSize}); err != nil {
 		return err

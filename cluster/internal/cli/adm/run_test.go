@@ -45,6 +45,7 @@ func TestDryRunChangesNothing(t *testing.T) {
 		"invite":     {"hostc"}, "set-key": {"hostb", strings.Repeat("a", 52)}, "set-backup": {"hostb", "r0"}, "set-admission": {"secret"}, "set-protection": {"r0", "off"},
 		"move": {"r0", "hostb"}, "evacuate": {"hostb"}, "set-copies": {"r0", "2"}, "set-activation": {"r0", "on"}, "reset-pool": {"fast"},
 		"add-volume": {"r0", "wal", "$DIR/new"}, "remove-volume": {"r0", "wal"},
+		"set-target": {"offsite", "$DIR/backup"}, "set-archive-wish": {"r0", "offsite", "7d"}, "set-retention-wish": {"r0", "1h"},
 		"backup": {"r0", "$DIR/backup"}, "set-archive": {"r0", "$DIR/backup", "7d"}, "set-follow": {"r0", "on"},
 		"clone": {"r0", "r1"}, "list": {"settings"}, "set-auto-failover": {"r0", "off"},
 		"set-verify-interval": {"r0", "7d"},

@@ -99,6 +99,11 @@ func (s *session) context(res string) *macro.Context {
 // resources expands the RES word of a command: a name, a comma list, or all.
 func (s *session) resources(ctx context.Context, v *verb, word string) ([]string, error) {
 	if word == "all" {
+		if v.all != nil {
+			if list := v.all(s.Session); len(list) > 0 {
+				return list, nil
+			}
+		}
 		list := s.AllResources(v.access())
 		if len(list) == 0 {
 			s.Warn("resource qualifier 'all' does not match any resource or guest names")

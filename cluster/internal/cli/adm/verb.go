@@ -8,6 +8,7 @@ import (
 	"slices"
 	"sync"
 
+	"mars/cluster/internal/admin/control"
 	"mars/cluster/internal/admin/refusal"
 	"mars/cluster/internal/admin/rules"
 	"mars/cluster/internal/state/setting"
@@ -69,6 +70,7 @@ type verb struct {
 	explains    bool // reports a split brain itself, so no warning is needed
 
 	check func(s *session, args []string) error // runs before the tree is opened
+	all   func(s *control.Session) []string     // the resources that "all" means, if it returns any
 	run   func(ctx context.Context, s *session, args []string) error
 	each  func(ctx context.Context, j *job) error
 }
@@ -132,7 +134,7 @@ func declaredGroups() []group {
 		{"Consistency and size", slices.Concat(dataVerbs(), verifyVerbs(), consistentVerbs(), diskErrorVerbs())},
 		{"Snapshots", snapshotVerbs()},
 		{"The past", pastVerbs()},
-		{"Backup and restore", archiveVerbs()},
+		{"Backup and restore", append(archiveVerbs(), wishVerbs()...)},
 		{"Waiting", waitVerbs()},
 		{"Logs and housekeeping", maintenanceVerbs()},
 		{"Services", systemdVerbs()},

@@ -12,6 +12,8 @@ import (
 	"mars/cluster/internal/admin/control"
 	"mars/cluster/internal/admin/refusal"
 	"mars/cluster/internal/admin/rules"
+	"mars/cluster/internal/desired/wish"
+	"mars/cluster/internal/desired/wishrules"
 	"mars/cluster/internal/past/pastrules"
 	"mars/cluster/internal/state/job"
 	"mars/cluster/status"
@@ -24,16 +26,9 @@ import (
 // SetRetention sets how much of the past this node keeps, and waits until its timeline has begun. Without Force it
 // refuses a policy that deletes a part of the past.
 func SetRetention(ctx context.Context, s *control.Session, p schema.RetentionPolicy) error {
-	switch {
-	case p.Keep < 0 || p.Keep > schema.MaxKeep || p.Keep%time.Second != 0:
-		return refusal.Usage("the retention has to be whole seconds, and at most ten years")
-	case p.Daily < 0 || p.Daily > schema.MaxDaily:
-		return refusal.Usage("--daily takes 0 to %d days", schema.MaxDaily)
-	case p.MaxSize != 0 && p.MaxSize < schema.MinMaxSize:
-		return refusal.Usage("--max-size has to be at least %s; write a unit, as in 200G", status.SizeText(schema.MinMaxSize))
-	case p.Keep == 0 && p != schema.RetentionPolicy{}:
-		return refusal.Usage("0 switches retention off, so --daily and --max-size do not apply")
-	case s.Host != s.Node:
+	if err := wish.CheckRetention(p); err != nil {
+		return err
+	} else if s.Host != s.Node {
 		return refusal.New("run it on "+s.Host, "only %s itself can set its retention", s.Host)
 	}
 	if err := pastrules.CheckSnapshotSupport(s.Tree, s.Node); err != nil {
@@ -41,6 +36,9 @@ func SetRetention(ctx context.Context, s *control.Session, p schema.RetentionPol
 	}
 	if p.Keep == 0 && schema.Archived.Of(s.Res, s.Host).Get(s.Tree).Keep > 0 {
 		return refusal.InUse.New(fmt.Sprintf("marsadm set-archive %s off", s.Res), "the archive of %s reads its past", s.Host)
+	}
+	if err := wishrules.CheckOff(s.Status(), wish.Retention); err != nil && p.Keep == 0 {
+		return err
 	}
 	if p.Keep == 0 || p.MaxSize != 0 {
 		if err := rules.CheckUnprotected(s.Tree, s.Res, s.Host, "end or limit its retention"); err != nil {
@@ -54,7 +52,8 @@ func SetRetention(ctx context.Context, s *control.Session, p schema.RetentionPol
 		}
 		s.WarnOfLoss("this retention of %s deletes %s", s.Res, lost)
 	}
-	if err := s.Apply(append(change.Mkdirs(schema.MemberLocalDir.Of(s.Res, s.Host)), change.Set(schema.Retention.Of(s.Res, s.Host).To(p)))); err != nil {
+	batch := append(change.Mkdirs(schema.MemberLocalDir.Of(s.Res, s.Host)), change.Set(schema.Retention.Of(s.Res, s.Host).To(p)))
+	if err := s.Apply(append(batch, wishrules.PlanTyped(s.Tree, s.Res, s.Host, wish.Retention)...)); err != nil {
 		return err
 	}
 	if !s.NoWait && !s.DryRun && s.DaemonRuns() {

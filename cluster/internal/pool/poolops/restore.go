@@ -35,8 +35,8 @@ func RestoreAs(ctx context.Context, s *control.Session, src archiveops.Source, q
 	if err := cmp.Or(err, checkClonePrimary(s, begun)); err != nil {
 		return err
 	}
-	return src.Continuing(begun).WithPlace(ctx, s, func(p *archive.Place) error {
-		q.Clone = src.Order(p.At.String(), p.Chain.Name)
+	return src.Continuing(s, begun).WithPlace(ctx, s, func(p *archive.Place) error {
+		q.Clone = src.Order(s, p.At.String(), p.Chain.Name)
 		if begun.IsRestore() && !q.Clone.Continues(begun) {
 			return refusal.Exists.New(fmt.Sprintf("marsadm why %s shows the command that continues it; or choose another name", s.Res),
 				"%s is an incomplete restore of another moment", s.Res)

@@ -11,6 +11,7 @@ import (
 	"mars/cluster/internal/admin/operation"
 	"mars/cluster/internal/admin/refusal"
 	"mars/cluster/internal/admin/rules"
+	"mars/cluster/internal/desired/wishrules"
 	"mars/cluster/internal/pool/poolrules"
 	"mars/cluster/internal/replica/membership"
 	"mars/cluster/internal/replica/replicarules"
@@ -87,7 +88,7 @@ func RemoveMember(ctx context.Context, s *control.Session) error {
 	warnEndsKeptState(s)
 	roleops.WarnStopsConfirming(s, planLeave(s))
 	end := schema.Ending{ID: schema.MemberID.Of(s.Res, s.Host).Get(s.Tree).ID, Node: s.Node}
-	if err := s.Quietly().Apply([]change.Op{change.Set(schema.Leaving.Of(s.Res, s.Host).To(end))}); err != nil {
+	if err := s.Quietly().Apply(append(wishrules.PlanEnded(s.Status(), s.Host), change.Set(schema.Leaving.Of(s.Res, s.Host).To(end)))); err != nil {
 		return err
 	}
 	writeBackOwnLog(ctx, s)

@@ -167,6 +167,14 @@ func parseArchive(words []string) (w ArchiveWish, err error) {
 	return w, usage("set-archive: %v", err)
 }
 
+// parseTarget returns a name and its address, which is empty for none.
+func parseTarget(words []string) (Pair[string], error) {
+	if words[1] == "" {
+		return Pair[string]{}, refusal.Usage("the target is empty")
+	}
+	return Pair[string]{words[0], either(strings.EqualFold(words[1], "none") || strings.EqualFold(words[1], "off"), "", words[1])}, nil
+}
+
 func parseHosts(words []string) ([]string, error)   { return barList(strings.Join(words, ",")), nil }
 func parseOptional(words []string) (Text, error)    { return Text{Stored: strings.Join(words, "")}, nil }
 func parseUnits(words []string) (Units, error)      { return Units{words[0], words[len(words)-1]}, nil }

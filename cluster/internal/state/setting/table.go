@@ -119,6 +119,16 @@ var (
 		Scope: OfResourceByAnyNode, Default: Unset, Fates: fromCreation,
 		Links: []Link{{schema.WantedCopies.Row, asCopies}},
 	})
+	WantedRetention = add(parseRetention, Row{
+		Key: "retention-wish", Command: "set-retention-wish", Syntax: oneWord("SPAN"),
+		Scope: OfResourceByAnyNode, Default: "0", Fates: withResource,
+		Links: []Link{{schema.WantedRetention.Row, asRetention}},
+	})
+	WantedArchive = add(parseArchive, Row{
+		Key: "archive-wish", Command: "set-archive-wish", Syntax: Syntax{"NAME SPAN | RES off", 1, 2},
+		Scope: OfResourceByAnyNode, Default: "off", Fates: withResource,
+		Links: []Link{{schema.WantedArchive.Row, asArchiveWish}},
+	})
 	Activation = add(parseSwitch("set-activation"), Row{
 		Key: "activation", Command: "set-activation", Syntax: oneWord("on|off"),
 		Scope: OfResourceByAnyNode, Default: "on", Fates: fromCreation,
@@ -147,6 +157,11 @@ var (
 		Key: "backup", Command: "set-backup", Syntax: Syntax{"NODE RES,...|none", 2, 2},
 		Scope: OfNode, Default: Unset, Fates: untouched,
 		Links: []Link{{schema.Backup.Row, asStored}},
+	})
+	Target = add(parseTarget, Row{
+		Key: "target", Command: "set-target", Syntax: Syntax{"NAME ADDRESS|none", 2, 2},
+		Scope: OfNode, Default: Unset, Fates: untouched,
+		Links: []Link{{schema.Target.Row, asTarget}},
 	})
 	Admission = add(parseAdmission, Row{
 		Key: "admission", Command: "set-admission", Syntax: oneWord("token|secret"),

@@ -60,7 +60,7 @@ func Describe(t schema.Getter, e symlinktree.Entry) (Value, bool) {
 func ClusterValues(t Tree) []Value {
 	dirs := []string{schema.DefaultsDir.Path, schema.OrdersDir.Path, schema.UserspaceDir.Path}
 	for _, host := range symlinktree.Hosts(t) {
-		dirs = append(dirs, schema.HostDefaultsDir.Of(host).Path)
+		dirs = append(dirs, schema.HostDefaultsDir.Of(host).Path, schema.HostStatusDir.Of(host).Path)
 	}
 	return ValuesIn(t, dirs...)
 }

@@ -1,6 +1,7 @@
 package setting
 
 import (
+	"cmp"
 	"fmt"
 	"strings"
 	"time"
@@ -34,13 +35,22 @@ func asTraffic(v Value, kib any) string {
 	return strings.TrimSpace(v.At.Key + " " + input.FormatSize(kib.(int64)<<10) + " " + v.At.Peer)
 }
 
-func asRetention(_ Value, decoded any) string {
-	p := decoded.(schema.RetentionPolicy)
+func asTarget(v Value, t any) string      { return v.At.Key + " " + t.(schema.TargetState).Address }
+func asArchiveWish(_ Value, w any) string { return ArchiveWords(w.(schema.ArchiveWish)) }
+func asRetention(_ Value, p any) string   { return RetentionWords(p.(schema.RetentionPolicy)) }
+
+// RetentionWords returns a retention as its commands take it.
+func RetentionWords(p schema.RetentionPolicy) string {
 	return input.FormatSpan(p.Keep) + option("daily", p.Daily, p.Daily) + option("max-size", p.MaxSize, input.FormatSize(p.MaxSize))
 }
 
 func asArchive(_ Value, decoded any) string {
 	a := decoded.(schema.ArchiveState)
+	return ArchiveWords(schema.ArchiveWish{Target: cmp.Or(a.Name, a.Target), Keep: a.Keep, Daily: a.Daily, Interval: a.Interval, Lock: a.Lock})
+}
+
+// ArchiveWords returns an archive as its commands take it.
+func ArchiveWords(a schema.ArchiveWish) string {
 	return a.Target + " " + span(a.Keep) + option("daily", a.Daily, a.Daily) +
 		option("interval", a.Interval, span(a.Interval)) + option("lock", a.Lock, span(a.Lock))
 }

@@ -1,0 +1,57 @@
+package admin
+
+import (
+	"context"
+	"time"
+
+	"mars/cluster/internal/admin/control"
+	"mars/cluster/internal/archive"
+	"mars/cluster/internal/archive/archiveops"
+	"mars/cluster/internal/desired/wish"
+	"mars/cluster/internal/desired/wishops"
+	"mars/cluster/internal/state/setting"
+	"mars/internal/format/schema"
+)
+
+// SetRetentionWish sets how much of the past one member has to keep; marsd chooses it. A shorter wish needs Force, and
+// shortens only the past of this node.
+func (c *Client) SetRetentionWish(ctx context.Context, res string, r Retention, o Options) (Result, error) {
+	return c.set(ctx, setting.WantedRetention.Row, res, o, func(ctx context.Context, s *control.Session) error {
+		return wishops.SetRetention(ctx, s, schema.RetentionPolicy(r))
+	})
+}
+
+// ArchiveWish is the archive that a resource has to have. The zero value asks for none. Spans count in whole seconds.
+type ArchiveWish struct {
+	Target   string        // a name of SetTarget
+	Keep     time.Duration // every write of so long
+	Daily    int           // one moment of each of so many days
+	Lock     time.Duration // the bucket refuses to delete a moment for so long
+	Interval time.Duration // between two uploads; 0: ten seconds
+}
+
+// SetArchiveWish is SetRetentionWish for the archive.
+func (c *Client) SetArchiveWish(ctx context.Context, res string, w ArchiveWish, o Options) (Result, error) {
+	return c.set(ctx, setting.WantedArchive.Row, res, o, func(ctx context.Context, s *control.Session) error {
+		return wishops.SetArchive(ctx, s, schema.ArchiveWish{Target: w.Target, Keep: wish.Seconds(w.Keep), Daily: w.Daily,
+			Lock: wish.Seconds(w.Lock), Interval: wish.Seconds(w.Interval)})
+	})
+}
+
+// TargetOptions are the options of SetTarget.
+type TargetOptions struct {
+	Options
+	KeyFile         string // only its writer key is stored
+	CredentialsFile string // of a bucket; "": the environment has them
+	NoEncryption    bool
+	Create          bool // accept an empty or another directory in the place of the known one
+}
+
+// SetTarget gives a directory or s3://BUCKET/PREFIX a name on this node. An empty address removes the name. Another
+// address or key for running archives needs Force.
+func (c *Client) SetTarget(ctx context.Context, name, address string, o TargetOptions) (Result, error) {
+	return c.set(ctx, setting.Target.Row, "", o.Options, func(ctx context.Context, s *control.Session) error {
+		return archiveops.SetTarget(ctx, s, name, archiveops.Target{Name: address, KeyFile: o.KeyFile, CredentialsFile: o.CredentialsFile,
+			NoEncryption: o.NoEncryption, Choices: archive.Choices{Create: o.Create}})
+	})
+}

@@ -1,0 +1,56 @@
+package adm
+
+import (
+	"context"
+
+	"mars/cluster/admin"
+	"mars/cluster/internal/admin/refusal"
+	"mars/cluster/internal/state/setting"
+	"mars/internal/format/schema"
+)
+
+func wishVerbs() []verb {
+	return []verb{setVerb(setting.Target, setTarget, verb{
+		help: "give a directory or bucket a name on this host",
+		about: "The name then stands for the address, the writer key and the credentials, which stay in a file beside the cluster secret. " +
+			"Running archives follow a change; another address or key needs --force.",
+		example:  "marsadm set-target offsite s3://backups/mars --key writer.key",
+		options:  uses(optKey, optCredentials, optNoEncryption, optCreate),
+		complete: files,
+	}), setVerb(setting.WantedArchive, setArchiveWish, verb{
+		help: "let marsd choose a member that archives in a named target",
+		about: "It prefers a secondary, and chooses again when that has left, or has been silent for 30 minutes. " +
+			"A shorter wish, or another target, needs --force on that member.",
+		example: "marsadm set-archive-wish r0 offsite 7d --daily 90",
+		options: uses(optDaily, optLock, optInterval),
+	}), setVerb(setting.WantedRetention, setRetentionWish, verb{
+		help:    "let marsd choose a member that keeps the past; 0 = off",
+		about:   "It chooses as for set-archive-wish. A shorter wish needs --force on that member.",
+		example: "marsadm set-retention-wish r0 24h --daily 30",
+		options: uses(optDaily, optMaxSize),
+	})}
+}
+
+func setTarget(ctx context.Context, j *job, t setting.Pair[string]) error {
+	return errorOf(j.client().SetTarget(ctx, t.Name, t.Value, admin.TargetOptions{Options: j.options(), KeyFile: optKey.of(j),
+		CredentialsFile: optCredentials.of(j), NoEncryption: optNoEncryption.of(j), Create: optCreate.of(j)}))
+}
+
+func setArchiveWish(ctx context.Context, j *job, typed setting.ArchiveWish) error {
+	if typed.Off && typed.Target != "" {
+		return refusal.Usage("set-archive-wish: off takes no target")
+	}
+	w := admin.ArchiveWish{Target: typed.Target, Keep: typed.Keep, Daily: optDaily.of(j), Lock: optLock.of(j)}
+	if optInterval.given(j) {
+		w.Interval = optInterval.of(j)
+	}
+	return errorOf(j.client().SetArchiveWish(ctx, string(j.Res), w, j.options()))
+}
+
+func setRetentionWish(ctx context.Context, j *job, p schema.RetentionPolicy) error {
+	r, err := j.retention(p)
+	if err != nil {
+		return err
+	}
+	return errorOf(j.client().SetRetentionWish(ctx, string(j.Res), r, j.options()))
+}

@@ -1,0 +1,180 @@
+// Package wish chooses the members that keep the past and write the archive of a resource. Its functions are pure.
+//
+// # Guarantees
+//
+//   - A member that has a setting stays its keeper through handovers, restarts and drains.
+//   - No result ends, shortens or redirects a setting, or changes a typed or protected one: each node can write a wish.
+//
+// # Non-guarantees
+//
+//   - Members that cannot reach each other can both begin. Only a command on one of them ends its part.
+package wish
+
+import (
+	"cmp"
+	"crypto/sha256"
+	"slices"
+	"time"
+
+	"mars/internal/format/schema"
+	"mars/internal/sys/lists"
+)
+
+// Kind is the subject of a wish. Its text is part of the names of commands and conditions.
+type Kind string
+
+// The kinds.
+const (
+	Retention Kind = "retention"
+	Archive   Kind = "archive"
+)
+
+// Limits for the silence of a member.
+const (
+	beginPatience   = time.Minute      // then it is not chosen
+	keeperPatience  = 30 * time.Minute // then it is replaced, which costs a full image
+	drainedPatience = 24 * time.Hour   // the same for a drained node
+)
+
+// Settings are a retention and an archive. A zero one is off.
+type Settings struct {
+	Retention schema.RetentionPolicy
+	Archive   schema.ArchiveWish // with an interval. A target without a name has its address here
+}
+
+// Has reports whether a setting is on.
+func (s Settings) Has(k Kind) bool {
+	return k == Retention && s.Retention.Keep > 0 || k == Archive && s.Archive.Keep > 0
+}
+
+func (s Settings) equals(k Kind, other Settings) bool {
+	return k == Retention && s.Retention == other.Retention || k == Archive && s.Archive == other.Archive
+}
+
+// Covers reports whether a setting keeps all that another one keeps.
+func (s Settings) Covers(k Kind, other Settings) bool {
+	return k == Retention && !ShortensRetention(other.Retention, s.Retention) || k == Archive && !ShortensArchive(other.Archive, s.Archive)
+}
+
+// Member is a member, or a placed replica that is about to join.
+type Member struct {
+	Host     string
+	Settings          // in force
+	Taken    Settings // from wishes
+	Silence  time.Duration
+
+	Able      bool // its release meets wishes, and it is no backup node
+	HasTarget bool
+	Hindered  bool // it is switched off, delayed, or being moved
+	Primary   bool
+	Drained   bool
+	Protected bool
+}
+
+func (m Member) patience() time.Duration {
+	if m.Drained {
+		return drainedPatience
+	}
+	return keeperPatience
+}
+
+// Resource has the inputs of the choice.
+type Resource struct {
+	Name    string
+	Wanted  Settings
+	Members []Member
+}
+
+// Member returns the member on a host; a zero one if there is none.
+func (r Resource) Member(host string) *Member {
+	if i := slices.IndexFunc(r.Members, func(m Member) bool { return m.Host == host }); i >= 0 {
+		return &r.Members[i]
+	}
+	return new(Member)
+}
+
+// Follows reports whether a setting of a member has the value of a present or former wish. Any other one was typed there.
+func (r Resource) Follows(k Kind, m Member) bool {
+	return m.Has(k) && (m.equals(k, m.Taken) || m.equals(k, r.Wanted))
+}
+
+// onlyQueues reports whether a member has its retention only because of an archive.
+func (r Resource) onlyQueues(m Member) bool {
+	return m.Retention == Queue && (m.Has(Archive) || m.Taken.Retention == Queue && r.Wanted.Has(Archive))
+}
+
+// holds reports whether a setting of a member stands for the wish, so that no further member begins.
+func (r Resource) holds(k Kind, m Member) bool {
+	if k == Retention {
+		return m.Has(k) && (!r.onlyQueues(m) || m.Covers(k, r.Wanted))
+	}
+	return m.Has(k) && (m.Archive.Target == r.Wanted.Archive.Target || r.Follows(k, m))
+}
+
+// Keepers returns the members whose setting stands for the wish, apart from those that have been silent for long.
+func (r Resource) Keepers(k Kind) []Member {
+	return lists.Filter(r.Members, func(m Member) bool { return r.holds(k, m) && m.Silence < m.patience() })
+}
+
+// Choose returns the member that has to begin with a setting; "" if none has to, or none can.
+func (r Resource) Choose(k Kind) string {
+	able := lists.Filter(r.Members, func(m Member) bool {
+		return m.Able && m.Silence < beginPatience && (k == Retention && !m.Protected || k == Archive && m.HasTarget && !m.Has(k))
+	})
+	// A member that hears no primary gets no writes, and can be the one that is cut off.
+	cutOff := slices.ContainsFunc(r.Members, func(m Member) bool { return m.Primary && m.Silence >= beginPatience })
+	if !r.Wanted.Has(k) || len(r.Keepers(k)) > 0 || len(able) == 0 || cutOff {
+		return ""
+	}
+	rank := func(m Member) (key []byte) {
+		// An archive reads the past, so one member should have both.
+		hasOther := m.Has(Retention) || k == Retention && r.Choose(Archive) == m.Host
+		for _, worse := range []bool{m.Hindered, m.Primary, m.Drained, !hasOther} {
+			if key = append(key, 0); worse {
+				key[len(key)-1] = 1
+			}
+		}
+		spread := sha256.Sum256([]byte(r.Name + "/" + m.Host))
+		return append(key, spread[:]...)
+	}
+	return slices.MinFunc(able, func(x, y Member) int { return slices.Compare(rank(x), rank(y)) }).Host
+}
+
+// Next returns the settings that marsd gives a member.
+func (r Resource) Next(m Member) Settings {
+	next := m.Settings
+	takes := func(k Kind) bool {
+		return m.Able && r.Wanted.Has(k) && (r.holds(k, m) && r.Follows(k, m) || r.Choose(k) == m.Host)
+	}
+	if takes(Archive) {
+		next.Archive = LongerArchive(m.Archive, r.Wanted.Archive)
+	}
+	if takes(Retention) && !m.Protected { // a protected replica stands still when its past lacks space
+		next.Retention = LongerRetention(m.Retention, r.Wanted.Retention)
+	}
+	if takes(Archive) {
+		next.Retention = cmp.Or(next.Retention, Queue)
+	}
+	return next
+}
+
+// Differing returns the members that only a command on their node can bring to the wish: those with more of a former
+// wish, and those with less while no keeper meets it.
+func (r Resource) Differing(k Kind) []Member {
+	met := slices.ContainsFunc(r.Keepers(k), func(m Member) bool { return r.Next(m).Covers(k, r.Wanted) })
+	return lists.Filter(r.Keepers(k), func(m Member) bool {
+		return !met || r.Follows(k, m) && !r.Next(m).equals(k, r.Wanted) && (k == Archive || !r.onlyQueues(m))
+	})
+}
+
+// NextChange returns the time after which further silence can change the choice; 0: it cannot.
+func (r Resource) NextChange() (after time.Duration) {
+	for _, m := range r.Members {
+		for _, limit := range []time.Duration{beginPatience, m.patience()} {
+			if rest := limit - m.Silence; m.Silence > 0 && rest > 0 {
+				after = min(cmp.Or(after, rest), rest)
+			}
+		}
+	}
+	return after
+}
