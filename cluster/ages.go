@@ -2,13 +2,16 @@ package cluster
 
 import (
 	"cmp"
+	"context"
 	"path/filepath"
 	"slices"
 	"sync/atomic"
 	"time"
 
 	"mars/cluster/history"
+	"mars/cluster/internal/admin/control"
 	"mars/cluster/internal/peers"
+	"mars/cluster/internal/role/roleops"
 	"mars/cluster/internal/state/elapsed"
 	"mars/cluster/plan"
 	"mars/internal/format/schema"
@@ -114,4 +117,9 @@ func (a *logAges) recordAge(at logfile.Position, stamp time.Time) time.Duration 
 		return max(least, now.Sub(stamp))
 	}
 	return least
+}
+
+// publishLostTimes tells other nodes the age of the log that this one lacks of a silent primary.
+func (n *Node) publishLostTimes(ctx context.Context) {
+	roleops.PublishLostTimes(ctx, control.InDaemon("failover", n.tree, control.Env{FS: n.cfg.FS, Now: n.cfg.Now}, n.log))
 }

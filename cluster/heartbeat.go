@@ -175,6 +175,7 @@ func (n *Node) publishNodeStatus() {
 		n.put(schema.Forwards.Of(node).To(tag))
 		n.put(schema.Forwards2.Of(node).To(tag))
 		n.put(schema.FailsOver.Of(node).To(tag))
+		n.put(schema.Rejoins.Of(node).To(tag))
 		n.put(schema.Archiving.Of(node).To(tag))
 		n.put(schema.MeetsWishes.Of(node).To(tag))
 		n.put(schema.CopiesSnapshots.Of(node).To(tag))

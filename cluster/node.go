@@ -204,6 +204,7 @@ func (n *Node) Run(ctx context.Context) error {
 	}
 	n.wg.Go(func() { n.runAutoService(ctx) })
 	n.wg.Go(func() { n.runResyncs(ctx) })
+	n.wg.Go(func() { n.publishLostTimes(ctx) })
 	n.wg.Go(func() { n.watchSpace(ctx) })
 	n.wg.Go(func() { n.watchPeers(ctx) })
 	if n.cfg.Gossip {

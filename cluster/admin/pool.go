@@ -29,7 +29,9 @@ type Pool struct {
 func (c *Client) Pools(ctx context.Context) (pools []Pool, err error) {
 	read := func(_ context.Context, s *control.Session) error {
 		for _, o := range poolrules.Offers(s.Status()) {
-			if o.Evacuated {
+			if o.Drained {
+				o.Problem = cmp.Or(o.Problem, pool.DrainedText)
+			} else if o.Evacuated {
 				o.Problem = cmp.Or(o.Problem, pool.EvacuatedText)
 			}
 			pools = append(pools, Pool{o.Host, o.Name, o.Kind, o.Labels, o.Limit, o.Free, o.Problem})

@@ -27,9 +27,9 @@ type PrimaryOptions struct {
 func (c *Client) Primary(ctx context.Context, res string, o PrimaryOptions) (Result, error) {
 	return c.onResource(ctx, "primary", res, rules.Access{}, o.Options, func(ctx context.Context, s *control.Session) error {
 		if o.Live {
-			return remoteops.Live(ctx, s, o.MaxPause, o.IgnoreSync)
+			return roleops.ForgetHome(s, remoteops.Live(ctx, s, o.MaxPause, o.IgnoreSync))
 		}
-		return remoteops.SuggestLive(s, roleops.Primary(ctx, s, o.IgnoreSync))
+		return roleops.ForgetHome(s, remoteops.SuggestLive(s, roleops.Primary(ctx, s, o.IgnoreSync)))
 	})
 }
 

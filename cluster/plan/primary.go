@@ -31,8 +31,8 @@ func (d *decision) AwaitEndOfHistory() (reached bool) {
 			d.Transition(NextLog{Log: own})
 			return false
 		}
-		if parted := way.Relation.Common.Log; d.lossAccepted() || cur.Host == d.Facts.Node && !parted.IsZero() && parted != cur {
-			return true // this node was primary at the fork and is still designated
+		if parted := way.Relation.Common.Log; d.lossAccepted() || d.leadsBranch() && !parted.IsZero() && parted != cur {
+			return true // the fork is in the past
 		}
 		d.reportSplitBrain(&way)
 	default:
@@ -53,6 +53,13 @@ func (d *decision) AwaitEndOfHistory() (reached bool) {
 		d.CatchUp()
 	}
 	return false
+}
+
+// leadsBranch reports whether this node has written its current log, or gets the role by a handover from that writer.
+func (d *decision) leadsBranch() bool {
+	writer := d.Facts.Current.Host
+	return writer == d.Facts.Node ||
+		schema.PrevPrimary.Of(d.Res).Is(d.Tree, writer) && !d.IsPrimary(writer) && d.History.Relate(d.Facts.Node, writer).Kind == history.Equal
 }
 
 // ownContinuation returns the log with writes that this node began at its position, before a crash kept the position

@@ -87,14 +87,19 @@ func (q Request) concerns(o Offer) bool {
 
 func (q Request) avoids(o Offer) bool { return o.Evacuated && !slices.Contains(q.Nodes, o.Host) }
 
-// EvacuatedText is why a pool of an evacuated node is not chosen.
-const EvacuatedText = "the node is evacuated"
+// The reasons why no pool of a node is chosen.
+const (
+	EvacuatedText = "the node is evacuated"
+	DrainedText   = "the node is drained"
+)
 
 // obstacle returns why a pool cannot get a replica; "" if it can.
 func (q Request) obstacle(o Offer) string {
 	switch value := input.Lookup(o.Labels, q.Spread); {
 	case o.Problem != "":
 		return o.Problem
+	case o.Drained:
+		return DrainedText
 	case o.Free < q.Size:
 		return input.FormatSize(o.Free>>20<<20) + " free"
 	case o.Room() < q.Data:

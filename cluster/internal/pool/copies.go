@@ -29,6 +29,8 @@ type Copy struct {
 	State CopyState
 	For   time.Duration // how long it has been Silent, Lost or Left
 	Label string        // its value of the label of the spread; "" if there is none
+
+	Drained bool // its node is expected back, so its silence causes no replacement
 }
 
 // Away reports whether the state is one in which the copy is replaced.
@@ -52,7 +54,7 @@ func (c Census) In(states ...CopyState) []Copy {
 
 // Counted returns the copies that need no replacement. A copy needs one when it has been away for patience.
 func (c Census) Counted(patience time.Duration) []Copy {
-	return slices.DeleteFunc(slices.Clone(c.List), func(x Copy) bool { return x.Away() && x.For >= patience })
+	return slices.DeleteFunc(slices.Clone(c.List), func(x Copy) bool { return x.Away() && x.For >= patience && !(x.Drained && x.State == Silent) })
 }
 
 // Missing returns how many replicas have to be added for the number and the spread.

@@ -13,6 +13,7 @@ type Offer struct {
 	Host, Name string
 	schema.PoolState
 	Evacuated bool // see schema.Evacuated
+	Drained   bool // see schema.Drained
 }
 
 // Room returns the real space that is left for the data of a further replica, in bytes.
@@ -40,7 +41,7 @@ func OffersOf(t trust.Tree, host string) (list []Offer) {
 func OfferOf(t trust.Tree, host, name string) (Offer, bool) {
 	state, ok := schema.Pool.Of(host, name).Lookup(t)
 	ok = ok && schema.Buildtag.Of(host).Is(t, state.Build) && trust.StandingOf(t, host) == trust.Member
-	return Offer{host, name, state, schema.Evacuated.Of(host).Get(t)}, ok
+	return Offer{host, name, state, schema.Evacuated.Of(host).Get(t), schema.Drained.Of(host).Get(t)}, ok
 }
 
 // Joined reports whether the host of a replica is a member with the disk of that replica.

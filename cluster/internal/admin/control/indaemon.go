@@ -26,6 +26,14 @@ func (s *Session) Reopen() (*Session, error) {
 	return &sub, sub.Open(rules.Access{})
 }
 
+// Fork is Reopen for one of many parts of a command that run side by side: each one reads only its own directories again.
+// The time that the command has waited for silent peers counts for all of them.
+func (s *Session) Fork() (*Session, error) {
+	sub, err := s.Reopen()
+	sub.begin = s.begin
+	return sub, err
+}
+
 // logObserver writes the messages of a session to the log of marsd.
 type logObserver struct{ log *slog.Logger }
 

@@ -42,7 +42,7 @@ const file = "file"
 var (
 	// records are links that commands keep up to date beside their work.
 	records = []*schema.Row{schema.AdmVersion.Row, schema.DiskSize.Row, schema.LastPrimary.Row, schema.PrevPrimary.Row,
-		schema.UnitStatus.Row, schema.SystemdGlobalTrigger.Row}
+		schema.Home.Row, schema.UnitStatus.Row, schema.SystemdGlobalTrigger.Row}
 	// stamped are orders that a new stamp gives again.
 	stamped = []*schema.Row{schema.AdmitClients.Row, schema.DiskErrorSeen.Row}
 )

@@ -70,6 +70,7 @@ var wordings = map[*schema.Row]struct{ on, off string }{
 	schema.Mark.Row:           {"set the mark {key} of {res}", "delete the mark {key} of {res}"},
 	schema.Address.Row:        {"give {host} the address {value}", "take {host} out of the cluster"},
 	schema.Evacuated.Row:      {"keep new replicas away from {host}", "allow new replicas on {host}"},
+	schema.Drained.Row:        {"mark {host} as drained", "end the drain of {host}"},
 	schema.UUID.Row:           {on: "give the cluster the identity {value}"},
 	schema.KnownPool.Row:      {on: "accept the present storage of the pool {key} on {host}"},
 	schema.AdmitClients.Row:   {on: "admit all NBD clients of {res}"},

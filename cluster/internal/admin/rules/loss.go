@@ -81,9 +81,13 @@ func OnlyUnpublished(c *status.Context, l Loss, host string) bool {
 
 // AwaitedSplit is status.DetectSplit without the copies that are given up, such as a former primary that stays dead.
 func AwaitedSplit(t status.Tree, r symlinktree.Resource) status.Split {
+	return splitWithout(t, r, func(m string) bool { return schema.GivenUp(t, r, m) })
+}
+
+func splitWithout(t status.Tree, r symlinktree.Resource, ignored func(member string) bool) status.Split {
 	var without []change.Op
 	for _, m := range symlinktree.Members(t, r) {
-		if schema.GivenUp(t, r, m) {
+		if ignored(m) {
 			without = append(without, change.Delete(schema.Replay.Of(r, m).Path))
 		}
 	}

@@ -2,9 +2,11 @@ package rules
 
 import (
 	"fmt"
+	"time"
 
 	"mars/cluster/history"
 	"mars/cluster/internal/admin/refusal"
+	"mars/cluster/internal/state/buildtag"
 	"mars/cluster/internal/state/diskstate"
 	"mars/cluster/internal/volumes/growth"
 	"mars/cluster/status"
@@ -100,13 +102,29 @@ func DiskFails(t status.Tree, r symlinktree.Resource, host string) bool {
 	return diskstate.Fails(t, r, host) || status.DiskFault(t, r, host) != "" || status.AttachError(t, r, host) != ""
 }
 
+// SilentBeside reports whether the marsd of node has stopped, or has sent no heartbeat during the last ten of witness.
+func SilentBeside(t status.Tree, node, witness string) bool {
+	return schema.Alive.Of(node).Is(t, false) || time.Duration(schema.Time.Of(witness).Get(t)-schema.Time.Of(node).Get(t)) > 2*status.FreshAge
+}
+
+// handoverSplit returns the split brain that forbids a handover. The branch of a silent third member does not: it cannot
+// be ended now, and the handover only continues the branch that the old primary has written. An older marsd
+// would not take the role.
+func handoverSplit(t status.Tree, r symlinktree.Resource, old, host string) status.Split {
+	s := status.DetectSplit(t, string(r))
+	if !s.Found || old == "" || schema.Replay.Of(r, old).Get(t).Origin != old || !buildtag.Supports(t, host, schema.Rejoins) {
+		return s
+	}
+	return splitWithout(t, r, func(m string) bool { return m != old && m != host && SilentBeside(t, m, host) })
+}
+
 // CheckPositions returns nothing if a handover from old to host loses no write: both are at the same position of the same history.
 // missing is what the wait still needs; err is a reason that does not go away by waiting.
 func CheckPositions(t status.Tree, r symlinktree.Resource, old, host string) (missing string, err error) {
 	if schema.HasEmergency.Of(r, host).Get(t) {
 		return "", refusal.New("free space there, and wait until that is over", "the space for logs on %s is used up", host)
 	}
-	if s := status.DetectSplit(t, string(r)); s.Found {
+	if s := handoverSplit(t, r, old, host); s.Found {
 		return "", refusal.WouldLoseData.New(
 			fmt.Sprintf("decide for one side: marsadm primary --force %s there, marsadm invalidate %s on the others", r, r),
 			"split brain between %s and %s: %s", s.Host1, s.Host2, s.Reason)

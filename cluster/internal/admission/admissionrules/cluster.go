@@ -187,7 +187,7 @@ func PlanLeaveCluster(t status.Tree, host, node string) []change.Op {
 			batch = append(batch, change.Delete(e.Path))
 		}
 	}
-	batch = append(batch, rules.DeleteAll(t, schema.Evacuated.Of(host).Path)...)
+	batch = append(batch, rules.DeleteAll(t, schema.Evacuated.Of(host).Path, schema.Drained.Of(host).Path)...)
 	return append(append(batch, PlanRevoke(t, host)...), change.Delete(schema.Address.Of(host).Path))
 }
 

@@ -14,6 +14,8 @@ import (
 const (
 	// rankDelay is the head start of the standby with most log.
 	rankDelay = time.Second
+	// drainedDelay is the head start of the standbys that are not drained.
+	drainedDelay = 5 * time.Second
 	// keptTakeovers is the number of takeovers that a record lists.
 	keptTakeovers = 5
 )
@@ -124,8 +126,12 @@ func (f *Facts) cause(holder Member) schema.TakeoverCause {
 	if slices.ContainsFunc(f.Members, f.precedes) {
 		patience += rankDelay
 	}
+	yields := f.drained(f.Node) && slices.ContainsFunc(f.Members, func(m Member) bool { return f.canClaim(m) && !f.drained(m.Node) })
+	if yields {
+		patience += drainedDelay
+	}
 	switch {
-	case !f.automatic() || f.Primary == symlinktree.NoHost:
+	case !f.automatic() || f.Primary == symlinktree.NoHost, yields && holder.Unheard < patience:
 		return ""
 	case holder.Failure == "" && holder.Unheard >= patience:
 		return schema.CauseSilence
@@ -135,5 +141,12 @@ func (f *Facts) cause(holder Member) schema.TakeoverCause {
 
 // precedes reports whether m is a standby with more log than this one.
 func (f *Facts) precedes(m Member) bool {
-	return slices.Contains(f.Record.Standbys, m.Standby) && m.Unfit == "" && m.Unheard < f.Record.Limits.After && position.Passed(m.Has, f.Confirmed)
+	return f.canClaim(m) && position.Passed(m.Has, f.Confirmed)
 }
+
+// canClaim reports whether m is a standby that runs.
+func (f *Facts) canClaim(m Member) bool {
+	return slices.Contains(f.Record.Standbys, m.Standby) && m.Unfit == "" && m.Unheard < f.Record.Limits.After
+}
+
+func (f *Facts) drained(node string) bool { return slices.Contains(f.Drained, node) }

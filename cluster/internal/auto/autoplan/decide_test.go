@@ -51,6 +51,8 @@ var changes = map[string]func(*Facts){
 	"c-has-more": func(f *Facts) {
 		f.Members[1].Has.Offset, f.Record.Standbys = 200, append(f.Record.Standbys, standby("c"))
 	},
+	"b-drained":   func(f *Facts) { f.Drained = []string{"b"} },
+	"c-standby":   func(f *Facts) { f.Record.Standbys = append(f.Record.Standbys, standby("c")) },
 	"no-standbys": func(f *Facts) { f.Record.Standbys = nil },
 	"no-record":   func(f *Facts) { f.Record = schema.RoleRecord{} },
 	"record-off":  func(f *Facts) { f.Record.Phase, f.Record.Standbys = schema.RoleOff, nil },
@@ -150,6 +152,10 @@ func TestDecide(t *testing.T) {
 		{"b", "peer-silent-5s peer-restarts", ""},
 		{"b", "peer-silent-1m peer-restarts", takeover},
 		{"b", "peer-silent-5s c-has-more", ""},
+		{"b", "peer-silent-5s b-drained", takeover},
+		{"b", "peer-silent-5s b-drained c-standby", ""},
+		{"b", "peer-disk-fails b-drained c-standby", ""},
+		{"b", "peer-silent-1m b-drained c-standby", takeover},
 		{"b", "peer-silent-1m c-has-more", takeover},
 		{"b", "peer-silent-1m reopened", ""},
 		{"b", "peer-silent-1m unfit", ""},

@@ -37,6 +37,7 @@ type Intent struct {
 	Claim         schema.Claim
 	ClaimStamp    symlinktree.Stamp // 0: there is no order
 	HolderLeft    bool              // the holder is no member any more
+	Drained       []string          // the members that may be switched off
 
 	HolderDiskFails bool // the holder has released the role in a live handover, and its disk has failed
 }

@@ -2,6 +2,7 @@ package autorole
 
 import (
 	"fmt"
+	"slices"
 	"time"
 
 	"mars/cluster/internal/admin/change"
@@ -77,9 +78,10 @@ func (p *Part) writeIntent(s *symlinktree.Snapshot, r schema.RoleRecord) (outdat
 		}
 	case t.cause == schema.CauseDisk && t.since != p.moved && p.seen.Logging && len(r.Standbys) > 0 && p.seen.Settings.Switch == schema.FailoverOn:
 		// The log has all writes, so the role can move without a loss and under the application.
-		order := schema.LiveHandover{To: r.Standbys[0].Node, MaxPause: handoverPatience / 4, Patience: handoverPatience, IgnoreSync: true}
+		stays := slices.IndexFunc(r.Standbys, func(x schema.Standby) bool { return !slices.Contains(p.seen.Drained, x.Node) })
+		order := schema.LiveHandover{To: r.Standbys[max(0, stays)].Node, MaxPause: handoverPatience / 4, Patience: handoverPatience, IgnoreSync: true}
 		p.Log.Warn("the disk has failed: handing the role over", logkey.Peer, order.To)
-		p.moved, batch = t.since, []change.Op{change.Set(schema.LiveOrder.Of(p.Res).To(order))}
+		p.moved, batch = t.since, append(rolerules.PlanHome(s, p.Res, order.To), change.Set(schema.LiveOrder.Of(p.Res).To(order)))
 	default:
 		return false
 	}

@@ -11,6 +11,7 @@ import (
 	"mars/cluster/internal/auto"
 	"mars/cluster/internal/auto/autoplan"
 	"mars/cluster/internal/remote"
+	"mars/cluster/internal/role/home"
 	"mars/cluster/internal/role/rolerules"
 	"mars/cluster/internal/role/takeover"
 	"mars/cluster/internal/state/buildtag"
@@ -20,6 +21,7 @@ import (
 	"mars/device"
 	"mars/internal/format/position"
 	"mars/internal/format/schema"
+	"mars/internal/sys/lists"
 	"mars/logfile"
 	"mars/symlinktree"
 )
@@ -113,6 +115,7 @@ func (p *Part) readIntent(s *symlinktree.Snapshot, r schema.RoleRecord) autoplan
 	settings, primary := schema.AutoFailover.Of(p.Res).Read(s), schema.Primary.Of(p.Res).Read(s)
 	in := autoplan.Intent{Now: p.Tree.Clock().Now(), Settings: settings.V, SettingsStamp: settings.Stamp, Limits: auto.Limits(s, p.Res),
 		Primary: primary.V, Designation: primary.Stamp, HolderLeft: r.Active() && r.Holder != "" && planning.HasLeft(s, p.Res, r.Holder)}
+	in.Drained = lists.Filter(symlinktree.Members(s, p.Res), func(m string) bool { return home.Drained(s, m) })
 	in.HolderDiskFails = r.Phase == schema.RoleReleased && diskstate.Of(s, p.Res, r.Holder).Lasting && remote.HandedOver(s, p.Res, r.Holder)
 	if primary.State == schema.Present {
 		_, in.LossAccepted = takeover.Accepted(s, p.Res, primary.V, position.Log(schema.Replay.Of(p.Res, primary.V).Get(s)))

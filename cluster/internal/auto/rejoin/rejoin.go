@@ -1,4 +1,4 @@
-// Package rejoin decides when marsd discards the writes that an automatic takeover has lost.
+// Package rejoin decides when marsd discards the writes that a takeover has lost: after an automatic one, or for a failback.
 package rejoin
 
 import (
@@ -13,11 +13,14 @@ import (
 	"mars/symlinktree"
 )
 
-// Fork is the branch on which an automatic takeover has left a member.
+// Fork is the branch on which a takeover has left a member.
 type Fork struct {
-	Term   uint64            // that the takeover has begun
+	Term   uint64            // that an automatic takeover has begun; else 0
 	Holder string            // serves the surviving branch
 	Lost   []history.Stretch // oldest first; each has its end
+
+	Unlogged bool                 // Lost does not have all lost writes
+	Order    schema.OrderedRejoin // of a failback
 }
 
 // Due returns the fork that a member has to leave. It is false for each other split brain, and until the holder serves.
@@ -42,7 +45,7 @@ func Due(t trust.Tree, r symlinktree.Resource, node string) (Fork, bool) {
 	for i, event := range slices.Backward(record.Takeovers) {
 		onlyTakeovers := record.Term-event.Term == uint64(len(record.Takeovers)-1-i)
 		if surviving[1].Log.Host == event.To && endsInOldTerm(h, node, rel.Common, event, onlyTakeovers) {
-			return Fork{event.Term, holder, logsSince(h, node, rel.Common)}, true
+			return Fork{Term: event.Term, Holder: holder, Lost: logsSince(h, node, rel.Common)}, true
 		}
 	}
 	return Fork{}, false

@@ -2,12 +2,15 @@ package adm
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
 	"mars/cluster/admin"
 	"mars/cluster/internal/admin/refusal"
+	"mars/cluster/status"
 	"mars/internal/sys/lists"
 )
 
@@ -20,7 +23,7 @@ var (
 
 func failoverVerbs() []verb {
 	return []verb{{
-		name: "failover", args: "RES", suggestFor: "takeover take-over promote fail-over failback switchover handover",
+		name: "failover", args: "RES", suggestFor: "takeover take-over promote fail-over switchover handover",
 		help: "make this node primary with the least loss, whether the old primary answers or not",
 		about: "If the old primary answers, directly or through another member, this is a planned handover, or a refusal. If it has " +
 			"been silent for 10 seconds, this node first fetches all that the other members have, states the loss, and takes over; " +
@@ -30,14 +33,18 @@ func failoverVerbs() []verb {
 			"--force passes over a primary that answers; during a sync it returns to the state before invalidate. " +
 			"NBD clients of the old primary are refused if writes can be lost; if you have stopped them, add --admit-clients. " +
 			"Separate resources have no common write order: see add-volume. Volumes that this node lacks leave the resource; " +
-			"that is refused with --max-loss, and needs --force if a member that answers has them.",
+			"that is refused with --max-loss, and needs --force if a member that answers has them. " +
+			"With --from, on any node, the best copies take over all roles of silent nodes. One failure does not stop the others, and no hooks run.",
 		example: "marsadm failover r0 --max-loss=10s",
-		options: uses(optMaxLoss, optAdmitClients),
-		res:     oneRes, json: true, check: checkFailoverWords, run: failover,
+		options: uses(optFromNodes, optMaxLoss, optAdmitClients), noResWith: uses(optFromNodes),
+		res: oneRes, json: true, check: checkFailoverWords, run: failover,
 	}}
 }
 
 func checkFailoverWords(s *session, args []string) error {
+	if len(args) > 0 && optFromNodes.given(s) {
+		return refusal.Usage("%s takes either resources or --from", s.Command)
+	}
 	if len(args) > 1 {
 		return &refusal.UsageError{Reason: fmt.Sprintf("%s: surplus word %q", s.Command, args[1]),
 			Hint: "several resources are a comma list: " + strings.Join(args, ",")}
@@ -47,6 +54,9 @@ func checkFailoverWords(s *session, args []string) error {
 
 // failover runs the hooks of all resources around one operation, because that checks them together.
 func failover(ctx context.Context, s *session, args []string) error {
+	if optFromNodes.given(s) {
+		return failoverFrom(ctx, s)
+	}
 	list, err := s.resources(ctx, findVerb(s.Command), args[0])
 	if err != nil || len(list) == 0 {
 		return err
@@ -70,6 +80,9 @@ func failover(ctx context.Context, s *session, args []string) error {
 	if s.result != nil {
 		s.result.Failover = failoverJSON(result.Resources)
 	}
+	if err != nil && args[0] == "all" {
+		suggestFrom(s, result.Resources, err)
+	}
 	if err != nil {
 		return err
 	}
@@ -77,6 +90,20 @@ func failover(ctx context.Context, s *session, args []string) error {
 		return err
 	}
 	return hooks("all-post", together...)
+}
+
+// suggestFrom replaces the hints about resources whose primaries answer, if the primaries of others are silent.
+func suggestFrom(s *session, reports []admin.FailoverReport, err error) {
+	c := s.Status()
+	silent := lists.Filter(status.Hosts(c.Tree), func(node string) bool {
+		return c.Silent(node) && slices.ContainsFunc(reports, func(r admin.FailoverReport) bool { return r.OldPrimary == node })
+	})
+	for _, one := range refusal.Split(err) {
+		refused, ok := errors.AsType[*refusal.Error](one)
+		if ok && len(silent) > 0 && !slices.Contains(silent, s.For(refused.Resource).Status().Designated()) {
+			refused.Hint = "to move only the roles of silent nodes: marsadm failover --from " + strings.Join(silent, ",")
+		}
+	}
 }
 
 // failoverReport is admin.FailoverReport as `failover --json` shows it.

@@ -49,7 +49,7 @@ func poolVerbs() []verb {
 		complete: hostNames,
 		res:      oneRes, min: 1, max: 2, anyResource: true, unlimited: true, each: move,
 	}, {
-		name: "evacuate", args: "HOST", suggestFor: "drain",
+		name: "evacuate", args: "HOST",
 		help: "move all replicas of a node to pools of other nodes",
 		about: "Runs marsadm move for each resource with a replica on HOST, also with --live, and goes on after a failure. " +
 			"From then on, also after a failure, HOST gets a new replica only from a command that names it; --lift ends that. " +

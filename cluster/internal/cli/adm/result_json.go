@@ -21,6 +21,7 @@ type resultDocument struct {
 	Results     []*resourceResult      `json:"results,omitempty"`
 	CommandExit *int                   `json:"command_exit_code,omitempty"`
 	Failover    []failoverReport       `json:"failover,omitempty"`
+	Roles       []roleReport           `json:"roles,omitempty"`
 	Snapshot    *status.SnapshotReport `json:"snapshot,omitempty"`
 	Rewind      *rewindReport          `json:"rewind,omitempty"`
 	Verify      []verifyReport         `json:"verify,omitempty"`

@@ -38,9 +38,16 @@ func roleVerbs() []verb {
 	}}
 }
 
-func primary(ctx context.Context, j *job) error {
-	if optMaxPause.of(j) != 0 && !optLive.of(j) {
+func checkMaxPause(s *session, _ []string) error {
+	if optMaxPause.of(s) != 0 && !optLive.of(s) {
 		return refusal.Usage("--max-pause needs --live")
+	}
+	return nil
+}
+
+func primary(ctx context.Context, j *job) error {
+	if err := checkMaxPause(j.session, nil); err != nil {
+		return err
 	}
 	o := admin.PrimaryOptions{Options: j.options(), IgnoreSync: optIgnoreSync.of(j), Live: optLive.of(j), MaxPause: optMaxPause.of(j)}
 	return errorOf(j.client().Primary(ctx, string(j.Res), o))

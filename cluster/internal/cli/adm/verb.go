@@ -44,6 +44,7 @@ type verb struct {
 
 	options     optionList // all that the action reads, beside the global ones
 	noWordsWith optionList // with one of these, min does not apply
+	noResWith   optionList // one of these replaces RES
 	res         resMode
 	min, max    int // number of words after RES
 	offers      resOffer
@@ -130,7 +131,7 @@ func declaredGroups() []group {
 		{"Cluster", slices.Concat(clusterVerbs(), admissionVerbs(), secretVerbs(), mergeVerbs(), voterVerbs())},
 		{"Resources", slices.Concat(resourceVerbs(), volumeVerbs(), poolVerbs(), cloneVerbs(), guestVerbs())},
 		{"Switches", switchVerbs()},
-		{"Roles", slices.Concat(failoverVerbs(), roleVerbs(), autoFailoverVerbs(), remoteVerbs(), clientVerbs())},
+		{"Roles", slices.Concat(failoverVerbs(), nodeVerbs(), roleVerbs(), autoFailoverVerbs(), remoteVerbs(), clientVerbs())},
 		{"Consistency and size", slices.Concat(dataVerbs(), verifyVerbs(), consistentVerbs(), diskErrorVerbs())},
 		{"Snapshots", snapshotVerbs()},
 		{"The past", pastVerbs()},
@@ -308,6 +309,7 @@ func (s *session) start(ctx context.Context, v *verb, args []string) error {
 			if res == "" {
 				return refusal.Usage("%s: the resource name is empty", s.Command)
 			}
+		case v.noResWith.firstGiven(s) != nil:
 		case v.res == oneRes:
 			return &refusal.UsageError{Reason: fmt.Sprintf("%s needs a resource: marsadm %s %s",
 				s.Command, s.Command, v.args), Hint: "a name, a comma list, or all"}

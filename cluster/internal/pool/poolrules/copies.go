@@ -26,7 +26,8 @@ const MaxReplacements = 2
 func CensusOf(c *status.Context) pool.Census {
 	census := pool.Census{CopyWish: pool.WishOf(c.Tree, c.Resource())}
 	for _, x := range c.Copies().Replicas {
-		census.List = append(census.List, pool.Copy{Host: x.Host, State: pool.CopyState(x.State), For: x.For, Label: x.Label})
+		census.List = append(census.List, pool.Copy{Host: x.Host, State: pool.CopyState(x.State), For: x.For, Label: x.Label,
+			Drained: schema.Drained.Of(x.Host).Get(c.Tree)})
 	}
 	return census
 }

@@ -60,6 +60,8 @@ func TestPlanReplacement(t *testing.T) {
 		"the primary is silent":     {silent: "a", node: "b"},
 		"a disk is lost":            {link: "resource-r/pooled-b", value: `{"id":"bbbbbbbb","problem":"x","lost":true}`, want: "c"},
 		"a disk gives errors":       {link: "resource-r/actual-b/disk-error", value: "-5", want: "c"},
+		"the silent one is drained": {silent: "b", link: "defaults-b/drained", value: "1"},
+		"a spare node is drained":   {silent: "b", link: "defaults-c/drained", value: "1", want: "d"},
 		"evacuated nodes are off":   {silent: "b c d", link: "defaults-c/evacuated", value: "1", want: "e"},
 		"the best node has left":    {silent: "b", link: placement, value: withC + `"left":true}]}`, want: "d"},
 		"both nodes of a move die":  {silent: "b c", link: placement, value: withC + `"replaces":"b"}]}`, want: "d"},

@@ -58,7 +58,7 @@ func takeCensus(c *condition.View) pool.Census {
 			continue
 		}
 		replica, _ := placement.On(host)
-		x := pool.Copy{Host: host}
+		x := pool.Copy{Host: host, Drained: schema.Drained.Of(host).Get(t)}
 		x.State, x.For = copyState(c, host, replica)
 		if census.Spread != "" {
 			x.Label = input.Lookup(schema.Pool.Of(host, replica.Pool).Get(t).Labels, census.Spread)

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"mars/cluster/internal/admin/control"
+	"mars/cluster/internal/admin/rules"
 	"mars/cluster/internal/auto/rejoin"
 	"mars/cluster/internal/pool/poolrules"
 	"mars/cluster/internal/replica/replicaops"
@@ -34,12 +35,22 @@ type retry struct {
 	pause  time.Duration
 }
 
+// due returns the fork that the replica has to leave, after an automatic takeover or for a failback.
+func (x *resyncer) due(c *status.Context) (rejoin.Fork, bool) {
+	fork, due := rejoin.Due(c.Tree, x.res, x.node)
+	if ordered, ok := rejoin.Ordered(c.Tree, x.res, x.node, c.Age); ok {
+		ordered.Term = fork.Term
+		return ordered, true
+	}
+	return fork, due
+}
+
 // rejoinStep returns the rejoin if it can begin, and otherwise publishes its obstacle.
 func (x *resyncer) rejoinStep(c *status.Context) step {
 	if schema.Resyncing.Of(x.res, x.node).Get(c.Tree) {
 		return nil
 	}
-	fork, due := rejoin.Due(c.Tree, x.res, x.node)
+	fork, due := x.due(c)
 	if x.forked = cmp.Or(x.forked, time.Now()); !due {
 		x.forked, x.retry = time.Time{}, retry{}
 		if state := schema.Rejoin.Of(x.res, x.node).Get(c.Tree); state.Problem != "" {
@@ -83,7 +94,7 @@ func (x *resyncer) rejoin(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if _, due := rejoin.Due(s.Tree, x.res, x.node); !due || replicarules.HeldBack(s.Tree, x.res, x.node) {
+	if _, due := x.due(s.Status()); !due || replicarules.HeldBack(s.Tree, x.res, x.node) {
 		return nil // while it has waited for its turn
 	}
 	x.Log.Warn("rejoining after a takeover", logkey.Resource, string(x.res))
@@ -94,9 +105,12 @@ func (x *resyncer) rejoin(ctx context.Context) error {
 
 // saveLost saves the lost writes of the closed replica, and publishes where they are.
 func (x *resyncer) saveLost(ctx context.Context, s *control.Session) error {
+	if _, err := s.Tree.Rescan(rules.ResourceDirs(s.Tree, x.res)...); err != nil { // a failback can have withdrawn its order
+		return err
+	}
 	t := s.Tree.Snapshot()
-	fork, due := rejoin.Due(t, x.res, x.node)
-	if !due {
+	fork, due := x.due(s.Status())
+	if !due || fork.Exceeds() {
 		return errors.New("the role or the history has changed meanwhile")
 	}
 	logs, err := logfile.List(x.FS, x.path(""))
@@ -132,19 +146,24 @@ func (x *resyncer) saveLost(ctx context.Context, s *control.Session) error {
 }
 
 func (x *resyncer) publishProblem(fork rejoin.Fork, problem error) {
+	if fork.Order.ID != 0 {
+		link := schema.RejoinRefused.Of(x.res, x.node)
+		x.logWrite(link.Path, x.Tree.Set(link.To(schema.RefusedRejoin{ID: fork.Order.ID, Problem: fmt.Sprintf("%.*s", maxProblem, problem)})))
+		return
+	}
 	state := schema.Rejoin.Of(x.res, x.node).Get(x.Tree)
 	if state.Term != fork.Term || len(state.Files) == 0 {
-		state = schema.RejoinState{Term: fork.Term, Files: state.Files} // low space must not delete those of an earlier takeover
-		for _, part := range fork.Lost {
-			state.Bytes += part.To - part.From
-		}
+		state = schema.RejoinState{Term: fork.Term, Bytes: fork.Bytes(), Files: state.Files} // low space must not delete those of an earlier takeover
 	}
 	state.Problem = fmt.Sprintf("%.*s", maxProblem, problem)
 	x.publish(state)
 }
 
-// expireRejoin takes the deleted files out of the link rejoin.
+// expireRejoin takes the deleted files out of the link rejoin, and deletes the answer to a withdrawn order.
 func (x *resyncer) expireRejoin() {
+	if link := schema.RejoinRefused.Of(x.res, x.node); link.Exists(x.Tree) && !schema.RejoinOrder.Of(x.res, x.node).Exists(x.Tree) {
+		x.logWrite(link.Path, x.Tree.Delete(link.Path))
+	}
 	state, exists := schema.Rejoin.Of(x.res, x.node).Lookup(x.Tree)
 	left := lists.Filter(state.Files, func(file string) bool {
 		_, err := x.FS.Lstat(x.path(file))
@@ -165,8 +184,12 @@ func (x *resyncer) publish(state schema.RejoinState) {
 	} else if link.Exists(x.Tree) {
 		err = x.Tree.Delete(link.Path)
 	}
+	x.logWrite(link.Path, err)
+}
+
+func (x *resyncer) logWrite(path string, err error) {
 	if err != nil {
-		x.Log.Error("cannot write link", logkey.Path, link.Path, logkey.Err, err)
+		x.Log.Error("cannot write link", logkey.Path, path, logkey.Err, err)
 	}
 }
 

@@ -1,5 +1,5 @@
 // Package resyncops is the part of marsd that invalidates replicas of its node without a command: an outdated copy of a
-// pool, and a replica that an automatic takeover has left on another branch.
+// pool, and a replica that an automatic takeover has left on another branch. It also carries out the rejoins of a failback.
 //
 // # Guarantees
 //
@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"mars/cluster/internal/admin/control"
+	"mars/cluster/internal/auto/rejoin"
 	"mars/cluster/internal/pool"
 	"mars/cluster/internal/pool/poolrules"
 	"mars/cluster/status"
@@ -32,7 +33,7 @@ import (
 
 const (
 	scanInterval   = 3 * time.Second        // between two rounds over all resources
-	rejoinInterval = 500 * time.Millisecond // between two rounds over the changed ones, if there are voters
+	rejoinInterval = 500 * time.Millisecond // between two rounds over the changed ones, if there are voters or orders
 	pollInterval   = 100 * time.Millisecond // of an invalidation that waits
 	maxSteps       = 32                     // at the same time
 )
@@ -67,6 +68,7 @@ type runner struct {
 	Config
 	resyncers map[symlinktree.Resource]*resyncer
 	changed   map[symlinktree.Resource]bool // since their last round
+	ordered   time.Time                     // when a round has last found the order of a failback
 	steps     sync.WaitGroup
 	turns     chan struct{}
 }
@@ -78,7 +80,7 @@ func Run(ctx context.Context, cfg Config) {
 	defer n.steps.Wait()
 	var scanned time.Time
 	for seq, pause := cfg.Tree.Seq(), rejoinInterval; wait.Sleep(ctx, pause) == nil; {
-		if pause = scanInterval; schema.Voters.Exists(cfg.Tree) {
+		if pause = scanInterval; schema.Voters.Exists(cfg.Tree) || time.Since(n.ordered) < rejoin.OrderLife {
 			pause, seq = rejoinInterval, n.noteChanges(seq)
 		}
 		scans := time.Since(scanned) >= scanInterval
@@ -124,6 +126,9 @@ func (n *runner) round(ctx context.Context, scans bool) {
 			continue
 		}
 		one.Res, one.Tree = string(r), n.Tree.Snapshot()
+		if _, ordered := rejoin.Ordered(one.Tree, r, c.Node, c.Age); ordered {
+			n.ordered, n.changed[r] = time.Now(), true
+		}
 		var do step
 		if scans {
 			do = x.scan(&one, running < poolrules.MaxReplacements)

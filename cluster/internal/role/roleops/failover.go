@@ -51,6 +51,8 @@ type failover struct {
 	list    []Outcome
 	silent  []string
 	resumed []change.Op // restores the switches that were turned on to fetch
+	forNode bool        // see TakeOver
+	asked   bool        // silent is up to date for the next attempt
 }
 
 // errReplan ends a step whose plan is out of date: it has fetched logs, a member has become silent, or the old primary
@@ -67,6 +69,22 @@ func Failover(ctx context.Context, s *control.Session, resources []string, o Fai
 	for _, res := range resources {
 		f.list = append(f.list, Outcome{Res: symlinktree.Resource(res), s: s.For(res)})
 	}
+	return f.list, f.run(ctx)
+}
+
+// TakeOver is Failover for the resource of the session, as a part of a command for nodes. It refuses a primary that
+// answers. silent is the result of FindSilent for all nodes. The host can be another node: it has answered, and has passed
+// on each heartbeat that it has received.
+func TakeOver(ctx context.Context, s *control.Session, silent []string, o FailoverOptions) (Outcome, error) {
+	f := &failover{FailoverOptions: o, s: s, list: []Outcome{{Res: s.Res, s: s}}, silent: silent, forNode: true}
+	c := s.Status()
+	f.asked = !slices.ContainsFunc(symlinktree.Members(c.Tree, s.Res), func(m string) bool { return c.Silent(m) != slices.Contains(silent, m) })
+	err := f.run(ctx)
+	return f.list[0], err
+}
+
+// run repeats attempt until its plan holds, and takes back what a failed one has prepared.
+func (f *failover) run(ctx context.Context) error {
 	err := f.attempt(ctx)
 	for errors.Is(err, errReplan) {
 		err = f.attempt(ctx)
@@ -76,16 +94,21 @@ func Failover(ctx context.Context, s *control.Session, resources []string, o Fai
 	}
 	if err == nil {
 		f.warnSeparate()
-		return f.list, nil
+		return nil
 	}
 	f.warnPartial()
-	return f.list, refusal.Join(slices.Concat(refusal.Split(err), f.liftFences(), []error{s.Undoing().Apply(f.resumed)}))
+	return refusal.Join(slices.Concat(refusal.Split(err), f.liftFences(), []error{f.s.Undoing().Apply(f.resumed)}))
 }
 
 // attempt runs the steps of a failover once, each for all resources that are left.
 func (f *failover) attempt(ctx context.Context) (err error) {
-	if f.silent, err = findSilent(ctx, f.s, f.list); err != nil {
-		return err
+	if !f.asked {
+		if f.silent, err = findSilent(ctx, f.s, f.list); err != nil {
+			return err
+		}
+	}
+	if f.asked = false; f.forNode && slices.Contains(f.silent, f.s.Host) {
+		return refusal.New("repeat the command", "%s does not answer any more", f.s.Host)
 	}
 	// All takeovers are ordered before the first wait for a device, so that their replays run side by side.
 	for _, step := range []func(context.Context, *Outcome) error{
@@ -109,7 +132,7 @@ func (f *failover) plan(ctx context.Context, x *Outcome) (err error) {
 	s, before := x.s, x.Failover
 	x.absent = f.absent(s)
 	x.Failover, err = rolerules.PlanFailover(s.Status(),
-		rolerules.FailoverInput{Silent: x.absent, Force: s.Force, MaxLoss: f.MaxLoss, Restored: x.restored})
+		rolerules.FailoverInput{Silent: x.absent, Force: s.Force, MaxLoss: f.MaxLoss, Restored: x.restored, SparesPrimary: f.forNode})
 	if err == nil && !s.Force && before.Method == rolerules.Takeover && x.WithSilent > before.WithSilent {
 		return refusal.WouldLoseData.New("bring it back; or repeat the command to go on without them",
 			"%s has become silent, with %s that %s still lacks",
@@ -278,6 +301,8 @@ func (f *failover) finish(ctx context.Context, x *Outcome) (err error) {
 		err = takeRole(ctx, watching(s, []string{x.Old}, ""), true, true)
 		if err != nil && ctx.Err() == nil && cannotHandOver(s, x.Old) && !slices.Contains(x.absent, x.Old) {
 			err = errReplan
+		} else if x.Old != s.Host {
+			err = ForgetHome(s, err)
 		}
 	default:
 		err = finishTakeover(ctx, s, x)

@@ -28,6 +28,14 @@ func Primary(ctx context.Context, s *control.Session, ignoreSync bool) error {
 	return takeRole(ctx, s, ignoreSync, false)
 }
 
+// ForgetHome follows a deliberate change of the role, whose result is err. After a success no failback is due any more.
+func ForgetHome(s *control.Session, err error) error {
+	if err != nil {
+		return err
+	}
+	return s.Quietly().Apply(rules.DeleteAll(s.Tree, schema.Home.Of(s.Res).Path))
+}
+
 // takeRole is Primary. With failover no running operation keeps the handover from starting.
 func takeRole(ctx context.Context, s *control.Session, ignoreSync, failover bool) error {
 	if err := s.NeedDaemon(ctx); err != nil {
@@ -354,7 +362,7 @@ func Secondary(ctx context.Context, s *control.Session) error {
 		}
 		return s.Apply(rolerules.PlanRelease(t, s.Res))
 	})
-	if err != nil {
+	if err := ForgetHome(s, err); err != nil {
 		return err
 	}
 	if s.NoWait {

@@ -26,9 +26,6 @@ func deadAfter(s *control.Session) time.Duration {
 
 // findSilent gets the latest links of the members of the resources, and returns the members that do not answer.
 func findSilent(ctx context.Context, s *control.Session, list []Outcome) (silent []string, err error) {
-	limit := deadAfter(s)
-	s = s.For("")
-	s.Window = 2 * limit
 	var members, names []string
 	for _, x := range list {
 		if !rules.Serves(s.Tree, x.Res, s.Host) {
@@ -38,17 +35,27 @@ func findSilent(ctx context.Context, s *control.Session, list []Outcome) (silent
 	}
 	slices.Sort(members)
 	members = slices.DeleteFunc(slices.Compact(members), func(m string) bool { return m == s.Node })
+	return FindSilent(ctx, s, members, strings.Join(names, ","), names)
+}
+
+// FindSilent asks other nodes for their latest links about a comma list of resources ("": all), and returns those that do
+// not answer. The primaries of the resources in failing get the time for a restart.
+func FindSilent(ctx context.Context, s *control.Session, members []string, about string, failing []string) (silent []string, err error) {
+	limit := deadAfter(s)
+	s = s.For("")
+	s.Window = 2 * limit
 	if s.DryRun {
 		return listen(ctx, s, members, limit)
 	}
 	for {
-		if silent, err = s.Ask(ctx, append(members, s.Node), strings.Join(names, ","), control.ExchangeChanges); err != nil {
+		if silent, err = s.Ask(ctx, append(members, s.Node), about, control.ExchangeChanges); err != nil {
 			return nil, err
 		}
 		// Ask does not wait long for a marsd that has stopped in order. A primary may only be restarting.
 		var active []string // silent primaries that have not stepped down
-		for _, x := range list {
-			if old := rules.OldPrimary(s.Tree, x.Res); slices.Contains(silent, old) && !rolerules.SteppedDown(s.Tree, x.Res, old) {
+		for _, res := range failing {
+			r := symlinktree.Resource(res)
+			if old := rules.OldPrimary(s.Tree, r); slices.Contains(silent, old) && !slices.Contains(active, old) && !rolerules.SteppedDown(s.Tree, r, old) {
 				active = append(active, old)
 			}
 		}

@@ -7,26 +7,19 @@ import (
 	"mars/cluster/internal/admin/control"
 	"mars/cluster/internal/admin/refusal"
 	"mars/cluster/internal/auto"
+	"mars/cluster/internal/role/rolerules"
 	"mars/internal/format/schema"
 	"mars/symlinktree"
 )
 
-// WarnFlushWaits warns if too few members can confirm a FLUSH on primary once batch has been applied. It asks the
-// conditions of package status about that future tree, so the warning agrees with what why will show.
+// WarnFlushWaits warns if too few members can confirm a FLUSH on primary once batch has been applied.
 func WarnFlushWaits(s *control.Session, primary string, batch []change.Op) (warned bool) {
-	c := s.Status()
-	if primary == "" || !schema.SyncMode.Of(s.Res).Exists(c.Tree) {
-		return false
+	why := rolerules.WhyFlushWaits(*s.Status(), primary, batch)
+	if why != "" {
+		s.Warn("%s: afterwards no FLUSH is answered, and applications block: %s. To let %s answer alone: %s",
+			s.Res, why, primary, auto.AloneCommand(s.Tree, s.Res))
 	}
-	c.Tree, c.Host = change.After(c.Tree, batch...), primary
-	for _, f := range c.Findings(c.Report(primary)) {
-		if f.Name == "flush-will-wait" || f.Name == "flush-waits" {
-			s.Warn("%s: afterwards no FLUSH is answered, and applications block: %s. To let %s answer alone: %s",
-				s.Res, f.Problem, primary, auto.AloneCommand(c.Tree, s.Res))
-			return true
-		}
-	}
-	return false
+	return why != ""
 }
 
 // WarnStopsConfirming is warnFlushWaits for a batch after which the session's host confirms no FLUSH of another primary.

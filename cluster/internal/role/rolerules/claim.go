@@ -3,9 +3,9 @@ package rolerules
 import (
 	"fmt"
 	"slices"
-	"time"
 
 	"mars/cluster/internal/admin/refusal"
+	"mars/cluster/internal/admin/rules"
 	"mars/cluster/internal/auto"
 	"mars/cluster/status"
 	"mars/internal/format/position"
@@ -68,9 +68,7 @@ func CheckDemotion(t status.Tree, r symlinktree.Resource, host string) error {
 	if !auto.Applies(t, r, status.Members(t, string(r))) {
 		return nil
 	}
-	silent := func(node string) bool {
-		return schema.Alive.Of(node).Is(t, false) || time.Duration(schema.Time.Of(host).Get(t)-schema.Time.Of(node).Get(t)) > 2*status.FreshAge
-	}
+	silent := func(node string) bool { return rules.SilentBeside(t, node, host) }
 	if own := auto.VoterOf(t, host); own.Votes && own.Leader == "" || !auto.QuorumOf(t, silent).Exists {
 		return noQuorum(host)
 	}

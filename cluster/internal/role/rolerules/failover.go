@@ -11,6 +11,7 @@ import (
 	"mars/cluster/internal/admin/refusal"
 	"mars/cluster/internal/admin/rules"
 	"mars/cluster/internal/past/pastrules"
+	"mars/cluster/internal/role/home"
 	"mars/cluster/internal/volumes/growth"
 	"mars/cluster/internal/volumes/volumerules"
 	"mars/cluster/status"
@@ -37,6 +38,8 @@ type FailoverInput struct {
 	Force    bool           // pass over a primary that answers, and over writes that a member cannot send
 	MaxLoss  *time.Duration // nil: no limit
 	Restored *KeptState     // by an earlier step of this failover; nil: none
+	// SparesPrimary refuses to take the role from a primary that answers, by a handover or by force.
+	SparesPrimary bool
 }
 
 // Failover is the plan for the failover of one resource. Only a takeover has the fields after Old.
@@ -96,6 +99,9 @@ func PlanFailover(c *status.Context, in FailoverInput) (Failover, error) {
 		if err := checkBranch(t, r, host, f.Old); err != nil {
 			return f, err
 		}
+	}
+	if in.SparesPrimary && f.Old != host && answers(f.Old) {
+		return f, refusal.New("marsadm drain "+f.Old+" hands its roles over", "its primary %s answers", f.Old)
 	}
 	// No handover is possible in a split brain, but the last primary can go on with its own branch.
 	if f.Old == host && !status.DetectSplit(t, string(r)).Found || f.Old != host && answers(f.Old) && !in.Force {
@@ -160,6 +166,21 @@ func AsPrimary(t status.Tree, r symlinktree.Resource, host string) []change.Op {
 	return batch
 }
 
+// WhyFlushWaits returns why too few members can confirm a FLUSH on primary once batch has been applied; "" if enough can.
+// It asks the conditions of package status about that future tree, so it agrees with what why will show.
+func WhyFlushWaits(c status.Context, primary string, batch []change.Op) string {
+	if primary == "" || !schema.SyncMode.Of(c.Resource()).Exists(c.Tree) {
+		return ""
+	}
+	c.Tree, c.Host = change.After(c.Tree, batch...), primary
+	for _, f := range c.Findings(c.Report(primary)) {
+		if f.Name == "flush-will-wait" || f.Name == "flush-waits" {
+			return f.Problem
+		}
+	}
+	return ""
+}
+
 // checkBranch refuses a replica on a branch that has lost an earlier failover. No force overrides this.
 func checkBranch(t status.Tree, r symlinktree.Resource, host, old string) error {
 	rel := history.Read(t, r).Relate(host, old)
@@ -197,7 +218,7 @@ func PlanResume(t status.Tree, r symlinktree.Resource, host string) []change.Op 
 
 // PlanTakeover designates host, accepts the loss of all writes after the end of f, and lets the services follow.
 func PlanTakeover(t status.Tree, r symlinktree.Resource, host string, f Failover) []change.Op {
-	batch := append(planRevoke(t, r, host), PlanDesignate(t, r, host)...)
+	batch := slices.Concat(PlanHome(t, r, host), planRevoke(t, r, host), PlanDesignate(t, r, host))
 	if f.KeepsFlushed() {
 		batch = append(batch, change.Set(schema.Lossless.Of(r, host).To(true)))
 	}
@@ -206,6 +227,15 @@ func PlanTakeover(t status.Tree, r symlinktree.Resource, host string, f Failover
 		batch = append(batch, change.Set(schema.SystemdWant.Of(r).To(host)))
 	}
 	return batch
+}
+
+// PlanHome stores where the role belongs, before a takeover or a drain moves it to host. An earlier home stays.
+func PlanHome(t status.Tree, r symlinktree.Resource, host string) []change.Op {
+	old := rules.OldPrimary(t, r)
+	if old == "" || old == host {
+		return nil
+	}
+	return []change.Op{change.Set(schema.Home.Of(r).To(schema.RoleHome{Node: cmp.Or(home.Of(t, r), old), Holders: []string{old, host}}))}
 }
 
 // PlanForce is the batch of primary --force. With fetch paused it accepts the loss of all logs that are not here. With

@@ -126,6 +126,9 @@ func LostTime(c *status.Context, x Reach) time.Duration {
 	if until == 0 || x.Unlogged {
 		return -1
 	}
+	if spans := publishedSpans(c, x.Has, until); c.Host != c.Node && len(spans) > 0 {
+		return slices.Min(spans)
+	}
 	least, most := measuredAge(c, x.Has)
 	end := c.Age(until)
 	limit := most - end + status.FreshAge // marsd does not notice a shorter delay of changes
@@ -138,6 +141,29 @@ func LostTime(c *status.Context, x Reach) time.Duration {
 		return max(time.Millisecond, limit)
 	}
 	return -1
+}
+
+// MeasureLoss returns the value of the link lost-time of this node; false unless it lacks log of a silent primary.
+func MeasureLoss(c *status.Context) (loss schema.MeasuredLoss, ok bool) {
+	t, r := c.Tree, c.Resource()
+	if !schema.IsAttached.Of(r, c.Node).Get(t) || !schema.Disk.Of(r, c.Node).Exists(t) || !c.Silent(rules.OldPrimary(t, r)) {
+		return loss, false
+	}
+	x := ReachOf(t, r, c.Node, symlinktree.Members(t, r))
+	loss = schema.MeasuredLoss{From: x.Has.String(), Until: c.StampOf(x.Writer, "fetch"), Span: LostTime(c, x)}
+	return loss, loss.Span > 0
+}
+
+// publishedSpans returns the lost times that members have measured, and that include all writes after has.
+func publishedSpans(c *status.Context, has logfile.Position, until symlinktree.Stamp) (spans []time.Duration) {
+	for _, m := range symlinktree.Members(c.Tree, c.Resource()) {
+		loss := schema.LostTime.Of(c.Resource(), m).Get(c.Tree)
+		from, err := logfile.ParsePosition(loss.From)
+		if err == nil && from.Log == has.Log && from.Offset <= has.Offset && loss.Until == until && !trust.IsBackup(c.Tree, m) {
+			spans = append(spans, loss.Span)
+		}
+	}
+	return spans
 }
 
 // measuredAge returns the limits that marsd has measured for the age of the first record from a position on.

@@ -3,12 +3,11 @@ package driver
 import (
 	"cmp"
 	"context"
-	"maps"
-	"slices"
 	"time"
 
 	"mars/cluster/admin"
 	"mars/cmd/internal/csi/kube"
+	"mars/internal/sys/lists"
 	"mars/internal/sys/logkey"
 	"mars/internal/sys/wait"
 )
@@ -60,7 +59,8 @@ func (d *Driver) passIdleRole(ctx context.Context, volume string) error {
 	if err := cmp.Or(volumeErr, formatErr, err); err != nil || staged || made && !v.Ready || !made && !used {
 		return err
 	}
-	if len(d.successors(ctx, volume)) == 0 {
+	st, err := d.Admin.Status(ctx, volume, admin.Options{})
+	if err != nil || st.Primary != d.Host || d.passRoleTo(ctx, st, st.Members, admin.Options{DryRun: true}) != nil {
 		return nil
 	}
 	unlock, busy := d.lock(volume) // only now, because the lock makes calls fail
@@ -78,49 +78,30 @@ func (d *Driver) passIdleRole(ctx context.Context, volume string) error {
 	return stages.delete(context.WithoutCancel(ctx), d.Admin, key)
 }
 
-// successors returns the members that can get the role of a volume from this node, the most current one first.
-func (d *Driver) successors(ctx context.Context, volume string) []string {
-	st, err := d.Admin.Status(ctx, volume, admin.Options{})
-	if err != nil || st.Primary != d.Host {
-		return nil
-	}
-	behind := make(map[string]int64)
-	for _, host := range without(st.Members, []string{d.Host}) {
-		node, nodeErr := d.Platform.Node(ctx, kube.NodeName(host))
-		replica, err := d.Admin.Status(ctx, volume, admin.Options{Host: host})
-		if cmp.Or(nodeErr, err) == nil && node.Stays() && replica.Consistent && replica.DiskFailure == "" {
-			behind[host] = replica.Behind
-		}
-	}
-	return slices.SortedFunc(maps.Keys(behind), func(a, b string) int { return cmp.Or(cmp.Compare(behind[a], behind[b]), cmp.Compare(a, b)) })
-}
-
 // passRole hands the role of a volume to a member that stays. This node has recorded a stage, so that no other node
 // moves the role meanwhile; see acquire. After a failure watchDrain tries again.
 func (d *Driver) passRole(ctx context.Context, volume string) {
-	for _, host := range d.successors(ctx, volume) {
-		err := d.passRoleTo(ctx, volume, host)
-		if err == nil {
-			return
-		}
-		d.Log.Warn("this drained node is still primary", logkey.Resource, volume, logkey.Peer, host, logkey.Err, err)
+	ctx, cancel := context.WithTimeout(ctx, passRoleTime)
+	defer cancel()
+	if st, err := d.Admin.Status(ctx, volume, admin.Options{}); err != nil || st.Primary != d.Host {
+		return
+	}
+	st, silent, err := d.currentStatus(ctx, volume)
+	answering := without(st.Members, silent)
+	if err = cmp.Or(err, d.checkNotStaged(ctx, volume, answering...)); err == nil {
+		err = d.passRoleTo(ctx, st, answering, admin.Options{})
+	}
+	if err != nil {
+		d.Log.Warn("this drained node is still primary", logkey.Resource, volume, logkey.Err, err)
 	}
 }
 
-func (d *Driver) passRoleTo(ctx context.Context, volume, host string) error {
-	ctx, cancel := context.WithTimeout(ctx, passRoleTime)
-	defer cancel()
-	silent, err := d.Admin.WaitCluster(ctx, admin.WaitClusterOptions{Resources: []string{volume}})
-	if err != nil || slices.Contains(silent, host) {
-		return cmp.Or(err, refused("%s does not answer", host))
-	}
-	st, err := d.Admin.Status(ctx, volume, admin.Options{})
-	if err != nil || st.Primary != d.Host {
-		return err
-	}
-	if err := d.checkNotStaged(ctx, volume, without(st.Members, silent)...); err != nil {
-		return err
-	}
-	_, err = d.Admin.Primary(ctx, volume, admin.PrimaryOptions{Options: admin.Options{Host: host}, IgnoreSync: true, Live: len(st.Openings) > 0})
+// passRoleTo offers the role to those of the members whose nodes stay.
+func (d *Driver) passRoleTo(ctx context.Context, st admin.Status, members []string, o admin.Options) error {
+	staying := lists.Filter(without(members, []string{d.Host}), func(host string) bool {
+		node, err := d.Platform.Node(ctx, kube.NodeName(host))
+		return err == nil && node.Stays()
+	})
+	_, err := d.Admin.PassRole(ctx, st.Resource, staying, admin.NodeOptions{Options: o, Live: len(st.Openings) > 0})
 	return err
 }

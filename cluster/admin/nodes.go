@@ -1,0 +1,103 @@
+package admin
+
+import (
+	"context"
+	"time"
+
+	"mars/cluster/internal/admin/control"
+	"mars/cluster/internal/admin/refusal"
+	"mars/cluster/internal/admin/rules"
+	"mars/cluster/internal/role/nodeops"
+	"mars/cluster/internal/role/roleops"
+	"mars/cluster/internal/volumes/volumerules"
+)
+
+// NodeOptions are the options of FailoverFrom, Drain and Failback. Timeout is for all resources together.
+type NodeOptions struct {
+	Options
+	Live         bool           // for Drain and Failback, as in PrimaryOptions
+	MaxPause     time.Duration  // likewise
+	MaxLoss      *time.Duration // for FailoverFrom, as in FailoverOptions
+	AdmitClients bool           // likewise
+}
+
+// NodeResult is the result of an operation on nodes. It is also valid with an error.
+type NodeResult struct {
+	Result
+	Nodes     []string
+	Resources []NodeReport // those that the operation changes, or that are in its way
+}
+
+// NodeReport is the result for one resource. The fields about the loss are those of FailoverReport; for a Failback they
+// describe the discarded writes.
+type NodeReport struct {
+	Resource       string
+	From, Target   string // Target is empty if the role stays
+	Method         Method // empty if the loss is not known
+	Done           bool   // the role has moved, and the replicas have rejoined; Err can still forbid to stop a node
+	Rejoined       []string
+	LostBytes      int64
+	LostTime       time.Duration
+	LostVolumes    []string
+	Unknown        []string
+	KeepsConfirmed bool
+	Err            error
+}
+
+// FailoverFrom lets other members take over all roles of silent nodes, each with the least loss. nodes is a comma list
+// of names, or of labels of pools such as site=east. Not even Force passes over a primary that answers.
+//
+// Like Drain and Failback, it runs on any node, spreads the roles over the best copies, and continues after the failure
+// of a resource. A repetition does the rest.
+func (c *Client) FailoverFrom(ctx context.Context, nodes string, o NodeOptions) (NodeResult, error) {
+	return c.onNodes(ctx, "failover", nodes, o, (*nodeops.Run).Failover)
+}
+
+// Drain hands over all roles of nodes, and returns an error unless they may be switched off. Until Failback, also after
+// an error, they get no new replica, and their copies are not replaced.
+func (c *Client) Drain(ctx context.Context, nodes string, o NodeOptions) (NodeResult, error) {
+	return c.onNodes(ctx, "drain", nodes, o, (*nodeops.Run).Drain)
+}
+
+// Failback ends the drain of nodes, rejoins their replicas that cannot follow the primary, and returns the roles that a
+// takeover or a drain has taken from them. Only Force discards the writes that a takeover has lost; marsd saves them first.
+func (c *Client) Failback(ctx context.Context, nodes string, o NodeOptions) (NodeResult, error) {
+	return c.onNodes(ctx, "failback", nodes, o, (*nodeops.Run).Failback)
+}
+
+// PassRole hands the role of this node, if it has it, to the one of the targets that Drain would choose. It is for a
+// cluster manager that decides by itself which nodes stay, so it does not drain the node, and no Failback becomes due.
+func (c *Client) PassRole(ctx context.Context, res string, targets []string, o NodeOptions) (Result, error) {
+	return c.onResource(ctx, "drain", res, rules.Access{}, o.Options, func(ctx context.Context, s *control.Session) error {
+		return roleops.ForgetHome(s, nodeops.PassRole(ctx, s, targets, nodeops.Options{Live: o.Live, MaxPause: o.MaxPause}))
+	})
+}
+
+func (c *Client) onNodes(ctx context.Context, name, nodes string, o NodeOptions, do func(*nodeops.Run, context.Context) error) (
+	result NodeResult, err error,
+) {
+	result.Result, err = c.onCluster(ctx, name, rules.Access{}, o.Options, func(ctx context.Context, s *control.Session) error {
+		if o.MaxLoss != nil && *o.MaxLoss < 0 {
+			return refusal.Usage("%s: MaxLoss is negative", name)
+		}
+		run, err := nodeops.Begin(ctx, s, nodes, nodeops.Options{Live: o.Live, MaxPause: o.MaxPause,
+			FailoverOptions: roleops.FailoverOptions{MaxLoss: o.MaxLoss, AdmitClients: o.AdmitClients}})
+		if err != nil {
+			return err
+		}
+		err = do(run, ctx)
+		result.Nodes = run.Nodes
+		for _, x := range run.Rows {
+			if x.Method == "" {
+				x.LostTime = -1
+			}
+			result.Resources = append(result.Resources, NodeReport{
+				Resource: string(x.Res), From: x.Old, Target: x.Target, Method: Method(x.Method), Done: x.Done, Rejoined: x.Rejoin,
+				LostBytes: x.Lost, LostTime: x.LostTime, LostVolumes: volumerules.VolumeNames(x.Lacks), Unknown: x.Unknown,
+				KeepsConfirmed: x.KeepsConfirmed, Err: publicError(x.Err),
+			})
+		}
+		return err
+	})
+	return result, err
+}

@@ -1,0 +1,88 @@
+package noderules
+
+import (
+	"fmt"
+	"slices"
+
+	"mars/cluster/history"
+	"mars/cluster/internal/admin/change"
+	"mars/cluster/internal/admin/refusal"
+	"mars/cluster/internal/admin/rules"
+	"mars/cluster/internal/auto"
+	"mars/cluster/internal/pool"
+	"mars/cluster/internal/pool/poolrules"
+	"mars/cluster/internal/role/home"
+	"mars/cluster/internal/role/rolerules"
+	"mars/cluster/status"
+	"mars/internal/format/schema"
+	"mars/internal/sys/lists"
+	"mars/symlinktree"
+)
+
+// off reports whether a node is off, or may be switched off at any time.
+func (in Input) off(t status.Tree, node string) bool {
+	return in.names(node) || in.silent(node) || home.Drained(t, node)
+}
+
+// CheckQuorum refuses to stop voters without which the others have no majority.
+func CheckQuorum(t status.Tree, in Input) error {
+	q := auto.QuorumOf(t, func(node string) bool { return in.off(t, node) })
+	left := lists.Filter(q.Voters, func(node string) bool { return !slices.Contains(q.Missing, node) })
+	if 2*len(left) > len(q.Voters) || !slices.ContainsFunc(q.Voters, in.names) {
+		return nil
+	}
+	return refusal.New("bring the other voters back, and end their drain with marsadm failback; or choose others with marsadm set-voters",
+		"the voters have no quorum without %s", rules.Words(q.Missing))
+}
+
+// CheckStop returns why the resource of c needs one of the nodes.
+func CheckStop(c *status.Context, in Input) error {
+	t, r := c.Tree, c.Resource()
+	for _, node := range in.Nodes {
+		if schema.Primary.Of(r).Is(t, node) {
+			return refusal.New("repeat the command", "%s still has the role", node)
+		}
+		if in.silent(node) {
+			continue
+		}
+		if schema.OpenCount.Of(r, node).Get(t)+schema.Opened.Of(r, node).Get(t).OpenCount > 0 {
+			return refusal.InUse.New("stop its users there, or migrate them; then repeat the command", "the device is still in use on %s", node)
+		}
+		if _, users := rules.LiveSnapshots(t, r, node); users != "" {
+			return refusal.InUse.New("stop its users; then repeat the command", "a snapshot is in use on %s: %s", node, users)
+		}
+		if schema.Disk.Of(r, node).Exists(t) && rolerules.Usable(t, r, node) && !hasOtherCopy(c, in, node) {
+			return refusal.New("marsadm why "+c.Res, "no node that stays has a sound copy with all writes of %s", node)
+		}
+	}
+	return checkFlush(c, in)
+}
+
+func hasOtherCopy(c *status.Context, in Input, node string) bool {
+	t, r := c.Tree, c.Resource()
+	return slices.ContainsFunc(pool.Hosts(poolrules.CensusOf(c).In(pool.Sound)), func(m string) bool {
+		return !in.off(t, m) && (rules.Serves(t, r, m) ||
+			slices.Contains([]history.Kind{history.Equal, history.Ahead, history.AfterGap}, history.Read(t, r).Relate(m, node).Kind))
+	})
+}
+
+// checkFlush refuses to stop members that the sync mode needs.
+func checkFlush(c *status.Context, in Input) error {
+	t, r := c.Tree, c.Resource()
+	off := lists.Filter(symlinktree.Members(t, r), func(m string) bool { return in.off(t, m) })
+	paused := lists.Map(off, func(m string) change.Op { return change.Set(schema.Connect.Of(r, m).To(false)) })
+	if !slices.ContainsFunc(off, in.names) || rolerules.WhyFlushWaits(*c, c.Designated(), paused) == "" {
+		return nil
+	}
+	return refusal.New(fmt.Sprintf("add a copy; or, until the failback: %s", auto.AloneCommand(t, r)),
+		"in its sync mode no FLUSH is answered without %s", rules.Words(off))
+}
+
+// AfterHandover returns the tree as it will be after a step of a drain.
+func AfterHandover(t status.Tree, s Step) status.Tree {
+	batch := rolerules.AsPrimary(t, s.Res, s.Target)
+	if rolerules.ServicesMove(t, s.Res) {
+		batch = append(batch, change.Set(schema.OpenCount.Of(s.Res, s.Old).To(0)))
+	}
+	return change.After(t, batch...)
+}
