@@ -6,6 +6,7 @@ import (
 
 	"mars/cluster/internal/admin/control"
 	"mars/cluster/internal/auto/autoops"
+	"mars/cluster/internal/auto/autorules"
 	"mars/cluster/internal/state/setting"
 )
 
@@ -27,6 +28,6 @@ func (c *Client) SetAutoFailover(ctx context.Context, res string, o AutoFailover
 		if err != nil {
 			return err
 		}
-		return autoops.SetAutoFailover(ctx, s, autoops.Change{Switch: sw, MaxLoss: o.MaxLoss, After: o.After, To: o.To, MinCopies: o.MinCopies})
+		return autoops.SetAutoFailover(ctx, s, autorules.Change{Switch: sw, MaxLoss: o.MaxLoss, After: o.After, To: o.To, MinCopies: o.MinCopies})
 	})
 }

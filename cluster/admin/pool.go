@@ -9,6 +9,8 @@ import (
 	"mars/cluster/internal/admin/control"
 	"mars/cluster/internal/admin/refusal"
 	"mars/cluster/internal/admin/rules"
+	"mars/cluster/internal/desired"
+	"mars/cluster/internal/desired/desiredops"
 	"mars/cluster/internal/pool"
 	"mars/cluster/internal/pool/poolops"
 	"mars/cluster/internal/pool/poolrules"
@@ -55,6 +57,10 @@ type ProvisionOptions struct {
 	BlockSize int64    // logical block size of the device in bytes; default: that of its first disk
 
 	ReplaceAfter time.Duration // see CopiesOptions
+
+	// NoDefaults ignores the defaults of the cluster (see Apply). Otherwise they replace the zero values above, and give the
+	// resource its settings, also with NoWait. "off" as Pool or Spread, and a negative ReplaceAfter, refuse one of them.
+	NoDefaults bool
 }
 
 // Provision makes a new resource of new disks in pools. It runs on any member of the cluster, and returns when all
@@ -62,10 +68,15 @@ type ProvisionOptions struct {
 // the pools with most space. After CodeTimeout the nodes go on; DeleteResource cancels that.
 func (c *Client) Provision(ctx context.Context, res string, o ProvisionOptions) (Result, error) {
 	q := pool.Request{
-		Size: o.Size, Copies: cmp.Or(o.Copies, len(o.Nodes), 2), Pool: o.Pool, Spread: o.Spread,
+		Size: o.Size, Copies: o.Copies, Pool: o.Pool, Spread: o.Spread,
 		Nodes: o.Nodes, Preferred: o.Preferred, Allowed: o.Allowed, Block: o.BlockSize, ReplaceAfter: wholeSeconds(o.ReplaceAfter),
 	}
-	run := func(ctx context.Context, s *control.Session) error { return poolops.Provision(ctx, s, q) }
+	run := func(ctx context.Context, s *control.Session) error {
+		if o.NoDefaults {
+			return desiredops.Provision(ctx, s, q, nil)
+		}
+		return desiredops.Provision(ctx, s, q, desired.Defaults(s.Tree))
+	}
 	return c.onResource(ctx, "create-resource", res, rules.Access{NewResource: true, Mounted: true}, o.Options, run)
 }
 

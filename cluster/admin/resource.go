@@ -8,6 +8,7 @@ import (
 	"mars/cluster/internal/admin/control"
 	"mars/cluster/internal/admin/refusal"
 	"mars/cluster/internal/admin/rules"
+	"mars/cluster/internal/desired/desiredops"
 	"mars/cluster/internal/pool/poolops"
 	"mars/cluster/internal/replica/replicaops"
 	"mars/cluster/internal/role/roleops"
@@ -52,9 +53,9 @@ func (c *Client) withDisk(ctx context.Context, name, res string, o DiskOptions,
 }
 
 // CreateResource makes a new resource of a disk, with its present content. This node becomes the primary. The device
-// appears a moment later: see Wait.
+// appears a moment later: see Wait. The resource gets the defaults of the cluster that one copy allows: see Apply.
 func (c *Client) CreateResource(ctx context.Context, res string, o DiskOptions) (Result, error) {
-	return c.withDisk(ctx, "create-resource", res, o, replicaops.CreateResource)
+	return c.withDisk(ctx, "create-resource", res, o, desiredops.CreateResource)
 }
 
 // JoinResource makes a disk of this node a replica. The content of the disk is lost. It returns when the full sync has

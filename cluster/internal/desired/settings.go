@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"mars/cluster/internal/desired/wish"
 	"mars/cluster/internal/pool"
 	"mars/cluster/internal/state/setting"
 	"mars/internal/format/schema"
@@ -47,6 +48,9 @@ func SpecOf(t schema.Getter, r symlinktree.Resource) Spec {
 	return s
 }
 
+// Synchronous reports whether the sync mode is sync.
+func (s Spec) Synchronous() bool { return s.SyncMode.Members > 0 && s.SyncMode.Patience == 0 }
+
 // Settings has the texts of some keys, by Key.Path. An option that is missing beside its key is unset.
 type Settings map[string]string
 
@@ -69,6 +73,9 @@ func (s Spec) With(settings Settings) Spec {
 
 // Settings returns the texts of keys.
 func (s Spec) Settings(keys ...*Key) Settings {
+	if wish.Span(s.Archive.Interval) == wish.DefaultInterval {
+		s.Archive.Interval = 0
+	}
 	texts := Settings{}
 	for _, k := range keys {
 		for i, f := range k.Fields {

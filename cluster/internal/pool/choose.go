@@ -33,6 +33,7 @@ type Request struct {
 
 	ReplaceAfter int64             // see schema.CopyWish
 	Clone        schema.CloneOrder // if it has a source, the resource begins as an incomplete clone
+	Unconfigured string            // the value of schema.Unconfigured, if the caller has settings for the resource
 }
 
 // Choose returns a pool on another host for each copy: first on the required hosts, then on the preferred ones, then

@@ -5,7 +5,6 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"time"
 
 	"mars/cluster/internal/admin/change"
 	"mars/cluster/internal/admin/control"
@@ -13,41 +12,38 @@ import (
 	"mars/cluster/internal/admin/rules"
 	"mars/cluster/internal/admission/trust"
 	"mars/cluster/internal/auto"
-	"mars/cluster/internal/state/buildtag"
+	"mars/cluster/internal/auto/autorules"
 	"mars/cluster/status"
 	"mars/internal/format/schema"
 	"mars/symlinktree"
 )
 
-// Upper limits of the settings.
-const (
-	maxAfter   = 10 * time.Minute
-	maxMaxLoss = 24 * time.Hour
-)
-
-// Change has the arguments of set-auto-failover. A nil value keeps the present one.
-type Change struct {
-	Switch         schema.FailoverSwitch
-	MaxLoss, After *time.Duration
-	To             []string // empty, but not nil: all members
-	MinCopies      *int
-}
-
 // SetAutoFailover changes the settings of a resource, and waits until the holder of the role has applied them. It always
 // writes the link, because only later takeovers count as flapping.
-func SetAutoFailover(ctx context.Context, s *control.Session, c Change) error {
+func SetAutoFailover(ctx context.Context, s *control.Session, c autorules.Change) error {
+	return store(ctx, s, c, schema.AutoFailover.Of(s.Res).Get(s.Tree), func() ([]string, error) {
+		return s.WaitCluster(ctx, string(s.Res), control.ExchangeChanges)
+	})
+}
+
+// Replace is SetAutoFailover for all options, and for a caller that has just heard all nodes but the silent ones.
+func Replace(ctx context.Context, s *control.Session, set schema.FailoverSettings, silent []string) error {
+	return store(ctx, s, autorules.ChangeTo(set), schema.FailoverSettings{}, func() ([]string, error) { return silent, nil })
+}
+
+func store(ctx context.Context, s *control.Session, c autorules.Change, old schema.FailoverSettings, findSilent func() ([]string, error)) error {
 	link := schema.AutoFailover.Of(s.Res)
-	set, err := c.applyTo(link.Get(s.Tree))
+	set, err := c.ApplyTo(old)
 	if err != nil {
 		return err
 	}
 	batch := []change.Op{change.Set(link.To(set))}
 	limits := auto.Limits(change.After(s.Tree, batch...), s.Res)
 	if set.Enabled() {
-		if err := checkEnabling(ctx, s); err != nil {
+		if err := checkEnabling(s, findSilent); err != nil {
 			return err
 		}
-		if err := c.checkLimits(s, limits); err != nil {
+		if err := checkLimits(s, c, limits); err != nil {
 			return err
 		}
 	}
@@ -63,34 +59,7 @@ func SetAutoFailover(ctx context.Context, s *control.Session, c Change) error {
 	return nil
 }
 
-// applyTo returns the changed settings, or refuses a value that is out of range.
-func (c Change) applyTo(set schema.FailoverSettings) (schema.FailoverSettings, error) {
-	set.Switch, set.Flapped = c.Switch, false
-	if c.MaxLoss != nil {
-		if set.MaxLoss = *c.MaxLoss; set.MaxLoss < auto.MinMaxLoss || set.MaxLoss > maxMaxLoss {
-			return set, refusal.Usage("--max-loss must be from %s to %.0fh; mode sync loses no flushed write", auto.MinMaxLoss, maxMaxLoss.Hours())
-		}
-	}
-	if c.After != nil {
-		if set.After = *c.After; set.After < auto.MinAfter || set.After > maxAfter {
-			return set, refusal.Usage("--after must be from %s to %.0fm", auto.MinAfter, maxAfter.Minutes())
-		}
-	}
-	if c.MinCopies != nil {
-		if set.MinCopies = *c.MinCopies; set.MinCopies < 1 {
-			return set, refusal.Usage("--min-copies counts the primary, so it must be at least 1")
-		} else if set.MinCopies == 1 {
-			set.MinCopies = 0 // one form of the default, because the holder drops its standbys for new limits
-		}
-	}
-	if c.To != nil {
-		set.To = slices.Compact(slices.Sorted(slices.Values(c.To)))
-	}
-	return set, nil
-}
-
-// checkEnabling refuses to give a resource a role record that one of its members would not obey.
-func checkEnabling(ctx context.Context, s *control.Session) error {
+func checkEnabling(s *control.Session, findSilent func() ([]string, error)) error {
 	c := s.Status()
 	if auto.Enabled(c.Tree, s.Res) {
 		return nil
@@ -98,29 +67,15 @@ func checkEnabling(ctx context.Context, s *control.Session) error {
 	if len(schema.Voters.Get(c.Tree).Nodes) == 0 {
 		return refusal.New("marsadm set-voters NODE NODE NODE; one of them needs no disks", "the cluster has no voters")
 	}
-	silent, err := s.WaitCluster(ctx, string(s.Res), control.ExchangeChanges)
+	silent, err := findSilent()
 	if err != nil {
 		return err
 	}
-	c = s.Status()
-	if split := status.DetectSplit(c.Tree, c.Res); split.Found {
-		return refusal.New("marsadm why "+c.Res, "there is a split brain between %s and %s", split.Host1, split.Host2)
-	}
-	for _, m := range status.Members(c.Tree, c.Res) {
-		switch {
-		case trust.IsBackup(c.Tree, m):
-		case !buildtag.Supports(c.Tree, m, schema.FailsOver):
-			return refusal.New("upgrade and start marsd on "+m, "the release on %s has no automatic failover", m)
-		case (c.Silent(m) || slices.Contains(silent, m)) && !s.Force:
-			return refusal.New("bring it back; or use --force, and do not make it primary before it has contact again",
-				"%s is silent, so it would not learn of the setting", m)
-		}
-	}
-	return nil
+	return autorules.CheckMembers(s.Status(), symlinktree.Members(s.Tree, s.Res), silent, s.Force)
 }
 
 // checkLimits refuses options that do not fit the members or the sync mode.
-func (c Change) checkLimits(s *control.Session, l schema.RoleLimits) error {
+func checkLimits(s *control.Session, c autorules.Change, l schema.RoleLimits) error {
 	members := slices.DeleteFunc(symlinktree.Members(s.Tree, s.Res), func(m string) bool { return trust.IsBackup(s.Tree, m) })
 	for _, m := range c.To {
 		if !slices.Contains(members, m) {

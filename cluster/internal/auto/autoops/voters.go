@@ -1,7 +1,6 @@
 package autoops
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"path"
@@ -15,8 +14,7 @@ import (
 	"mars/cluster/internal/admin/rules"
 	"mars/cluster/internal/admission/trust"
 	"mars/cluster/internal/auto"
-	"mars/cluster/internal/pool"
-	"mars/cluster/internal/state/buildtag"
+	"mars/cluster/internal/auto/autorules"
 	"mars/internal/format/schema"
 	"mars/internal/sys/lists"
 	"mars/symlinktree"
@@ -40,7 +38,7 @@ func SetVoters(ctx context.Context, s *control.Session, nodes []string) error {
 	if len(nodes) == 0 {
 		return endVoters(s, silent)
 	}
-	if err := checkVoters(s, nodes, silent); err != nil {
+	if err := autorules.CheckVoters(s.Tree, nodes, silent); err != nil {
 		return err
 	}
 	batch, err := planVoters(ctx, s, nodes, silent)
@@ -63,20 +61,6 @@ func SetVoters(ctx context.Context, s *control.Session, nodes []string) error {
 		return refusal.New("marsadm get-voters", "another command has changed the voters")
 	}
 	s.Done("the voters are %s", rules.Words(nodes))
-	return nil
-}
-
-func checkVoters(s *control.Session, nodes, silent []string) error {
-	for _, node := range nodes {
-		switch {
-		case trust.StandingOf(s.Tree, node) != trust.Member:
-			return refusal.NotFound.New("marsadm view-cluster-members; a backup node cannot vote", "%s is not a full member of the cluster", node)
-		case slices.Contains(silent, node):
-			return refusal.New("start marsd there, or name another node", "%s does not answer", node)
-		case !buildtag.Supports(s.Tree, node, schema.FailsOver):
-			return refusal.New("upgrade marsd there, and start it", "marsd on %s cannot vote", node)
-		}
-	}
 	return nil
 }
 
@@ -176,8 +160,7 @@ func describeVoters(t schema.Getter, q auto.Quorum) string {
 func warnOfSite(s *control.Session, nodes []string) {
 	count := map[string]int{}
 	for _, node := range nodes {
-		sites := lists.Map(pool.OffersOf(s.Tree, node), func(o pool.Offer) string { return o.Labels["site"] })
-		site := cmp.Or(sites...)
+		site := autorules.SiteOf(s.Tree, node)
 		if count[site]++; site != "" && count[site] == len(nodes)/2+1 {
 			s.Warn("site %s has the majority of the voters, so nothing fails over if that site is lost", site)
 		}

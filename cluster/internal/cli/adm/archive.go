@@ -76,15 +76,16 @@ func archiveVerbs() []verb {
 		complete: files,
 		json:     true,
 	}), {
-		name: "restore", args: "TARGET DISK [NAME=DISK ...] | TARGET --as RES", suggestFor: "receive recv recover backup-restore",
+		name: "restore", args: "TARGET DISK [NAME=DISK ...] | TARGET --as RES|--all", suggestFor: "receive recv recover backup-restore",
 		help: "write a stored moment to disks, or to a new resource",
 		about: "With disks it needs no marsd and no cluster. Without --at it takes the newest moment. " +
 			"A file that does not exist is created; a disk with data needs --force. " +
 			"--salvage lists the ranges that are lost, with exit code 6. " +
 			"After an interruption the same command continues. --as makes a resource in the pools, with this node as its primary. " +
-			"RES has no device until all its replicas have the data; delete-resource cancels the restore.",
+			"RES has no device until all its replicas have the data; delete-resource cancels the restore. " +
+			"--all does that for each resource that the cluster lacks, with its settings.",
 		example:  "marsadm restore /backup --at 10:42 r0.img",
-		options:  uses(sourceOptions, optAs, placeOptions),
+		options:  uses(sourceOptions, optAs, optAll, placeOptions),
 		complete: files,
 		min:      1, max: -1, noTree: true, writesFiles: true, run: restore,
 	}, {
@@ -151,8 +152,10 @@ func (s *session) onResource(ctx context.Context, v verb, res string) error {
 func restore(ctx context.Context, s *session, args []string) error {
 	src, res := s.source(args[0]), optAs.of(s)
 	switch {
+	case optAll.of(s):
+		return restoreAll(ctx, s, args)
 	case (res == "") == (len(args) == 1):
-		return refusal.Usage("restore takes either disks, or --as RES")
+		return refusal.Usage("restore takes either disks, or --as RES, or --all")
 	case res == "" && placeOptions.firstGiven(s) != nil:
 		return refusal.Usage("restore: --copies, --pool, --on and --spread need --as")
 	case res != "" && src.Salvage:

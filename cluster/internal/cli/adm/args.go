@@ -6,7 +6,6 @@ import (
 	"strings"
 
 	"mars/cluster/internal/admin/refusal"
-	"mars/cluster/internal/cli/macro"
 	"mars/internal/format/input"
 )
 
@@ -133,7 +132,7 @@ func unknownOption(name string) error {
 	word := strings.TrimLeft(name, "-")
 	best, least := "", min(4, max(2, len(word)/2)) // a short word is similar to many others
 	for _, o := range allOptions() {
-		if d := macro.Distance(word, o.name); d < least {
+		if d := input.Distance(word, o.name); d < least {
 			best, least = o.name, d
 		}
 	}

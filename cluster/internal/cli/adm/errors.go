@@ -29,7 +29,7 @@ func exitCode(err error) int {
 	switch code := refusal.CodeOf(err); {
 	case err == nil:
 		return ExitDone
-	case code == refusal.Invalid && len(refusal.Split(err)) == 1:
+	case code == refusal.Invalid && (len(refusal.Split(err)) == 1 || errors.As(err, new(fileError))):
 		return ExitUsage
 	case slices.ContainsFunc(refusal.Split(err), func(e error) bool { return refusal.CodeOf(e) == refusal.Different }):
 		return ExitDifferent

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"path/filepath"
+	"time"
 
 	"mars/cluster/admin"
 	"mars/cluster/internal/admin/refusal"
@@ -21,7 +22,7 @@ func resourceVerbs() []verb {
 			"The size is that of the disk unless given (suffixes k m g t for thousands, K M G T for 1024s; a multiple of 4096). " +
 			"DEVICE is the name of the device, RES if left out. Does not wait: see wait-resource. With --size instead of DISK, " +
 			"--copies nodes make disks of zeroes in their pools, and the command waits for all replicas: marsadm create-resource " +
-			"r0 --size 20G --copies 2. --pool, --on and --spread choose the pools. " +
+			"r0 --size 20G --copies 2. --pool, --on and --spread choose the pools. It gets the defaults of apply. " +
 			"It asks about an image such as qcow2, a SIZE that cuts a file system off, and a sparse file beside pools; a script gets a warning.",
 		example:     "marsadm create-resource r0 /dev/vg/r0 && marsadm wait-resource r0 is-device",
 		options:     uses(optSize, placeOptions, optReplaceAfter),
@@ -86,6 +87,8 @@ func createResource(ctx context.Context, j *job) (err error) {
 	}
 	if o.ReplaceAfter, err = j.patience(); err != nil {
 		return err
+	} else if o.ReplaceAfter == 0 && optReplaceAfter.given(j) {
+		o.ReplaceAfter = -time.Second // refuses the default
 	}
 	if o.Size, err = parseWantedSize(optSize.of(j)); err != nil {
 		return err

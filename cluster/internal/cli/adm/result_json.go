@@ -26,6 +26,7 @@ type resultDocument struct {
 	Rewind      *rewindReport          `json:"rewind,omitempty"`
 	Verify      []verifyReport         `json:"verify,omitempty"`
 	Log         *logReport             `json:"log,omitempty"`
+	Differences []differenceReport     `json:"differences,omitempty"`
 	Opened      []openedReport         `json:"opened,omitempty"`
 	Version     *versionReport         `json:"version,omitempty"`
 

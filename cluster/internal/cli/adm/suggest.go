@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"mars/cluster/internal/admin/refusal"
-	"mars/cluster/internal/cli/macro"
+	"mars/internal/format/input"
 	"mars/internal/sys/lists"
 )
 
@@ -112,7 +112,7 @@ func typos(a, b string) int {
 			return 1
 		}
 	}
-	return macro.Distance(a, b)
+	return input.Distance(a, b)
 }
 
 func didYouMean(commands []string) string {

@@ -67,7 +67,8 @@ func Provision(ctx context.Context, s *control.Session, q pool.Request) error {
 
 // withdrawPlacement takes back the order for a resource that no node has created, and waits until its disks are deleted.
 func withdrawPlacement(ctx context.Context, s *control.Session) error {
-	settings := rules.DeleteAll(s.Tree, schema.WantedCopies.Of(s.Res).Path, schema.Activation.Of(s.Res).Path, schema.Incomplete.Of(s.Res).Path)
+	settings := rules.DeleteAll(s.Tree, schema.WantedCopies.Of(s.Res).Path, schema.Activation.Of(s.Res).Path, schema.Incomplete.Of(s.Res).Path,
+		schema.Unconfigured.Of(s.Res).Path)
 	if err := s.Undoing().Apply(poolrules.PlanUnplace(s.Tree, s.Res, settings)); err != nil {
 		return err
 	}
@@ -122,7 +123,10 @@ func orderPlacement(s *control.Session, q pool.Request, failed []*diskError) err
 	warnEvacuated(s, replicas...)
 	s.Summarize("create the resource %s of %s on %s", s.Res, status.SizeText(q.Size), describeReplicas(replicas))
 	wish := schema.CopyWish{Copies: q.Copies, Pool: q.Pool, Spread: q.Spread, ReplaceAfter: q.ReplaceAfter, Exact: q.ReplaceAfter > 0}
-	var batch []change.Op
+	batch := rules.DeleteAll(s.Tree, schema.Unconfigured.Of(s.Res).Path)
+	if q.Unconfigured != "" {
+		batch = []change.Op{change.Set(schema.Unconfigured.Of(s.Res).To(q.Unconfigured))}
+	}
 	if q.Clone.Creator = p.Creator; q.Clone.Source != "" {
 		batch = append(batch, change.Set(schema.Incomplete.Of(s.Res).To(q.Clone)))
 	}

@@ -55,7 +55,7 @@ func restorePlace(ctx context.Context, s *control.Session, p *archive.Place, q p
 		if err == nil {
 			s.Journal.NoteChange()
 			s.Plan("would restore %s", archiveops.Describe(s, p))
-			tellUnrestored(s)
+			tellUnrestored(s, q)
 		}
 		return err
 	}
@@ -73,7 +73,7 @@ func restorePlace(ctx context.Context, s *control.Session, p *archive.Place, q p
 	if err == nil {
 		s.Reached(p.At.String())
 		s.Done("restored %s, as the resource %s", archiveops.Describe(s, p), s.Res)
-		tellUnrestored(s)
+		tellUnrestored(s, q)
 		return nil
 	}
 	warnIncomplete(s)

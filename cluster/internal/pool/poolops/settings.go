@@ -6,6 +6,7 @@ import (
 
 	"mars/cluster/internal/admin/change"
 	"mars/cluster/internal/admin/control"
+	"mars/cluster/internal/pool"
 	"mars/cluster/internal/pool/poolrules"
 	"mars/cluster/internal/state/setting"
 	"mars/internal/format/schema"
@@ -50,8 +51,11 @@ func tellUncloned(s *control.Session, clone symlinktree.Resource) {
 	}
 }
 
-// tellUnrestored names the settings that an archive does not store.
-func tellUnrestored(s *control.Session) {
+// tellUnrestored names the settings that a restore leaves out, unless the caller sets them.
+func tellUnrestored(s *control.Session, q pool.Request) {
+	if q.Unconfigured != "" {
+		return
+	}
 	var keys []string
 	for _, row := range setting.Rows() {
 		if row.Fates.Restore == setting.Named {

@@ -26,7 +26,7 @@ func hostsOf(list []*csi.Topology) (hosts []string) {
 }
 
 func (c *controller) GetCapacity(ctx context.Context, req *csi.GetCapacityRequest) (*csi.GetCapacityResponse, error) {
-	p, err := parseParameters(req.Parameters)
+	p, err := c.parameters(ctx, req.Parameters)
 	if err != nil {
 		return nil, err
 	}

@@ -79,7 +79,7 @@ func (c *controller) abandon(ctx context.Context, id string, cause error) error 
 
 // record returns the record of a volume, which it writes unless an earlier call has done so.
 func (c *controller) record(ctx context.Context, id string, req *csi.CreateVolumeRequest) (volumeRecord, error) {
-	params, err := parseParameters(req.Parameters)
+	params, err := c.parameters(ctx, req.Parameters)
 	if err != nil {
 		return volumeRecord{}, err
 	}
@@ -97,7 +97,8 @@ func (c *controller) record(ctx context.Context, id string, req *csi.CreateVolum
 	if found {
 		from.At = v.Source.At
 		r := req.CapacityRange
-		if v.Parameters != params || v.Source != from || v.Size < r.GetRequiredBytes() || v.Size > cmp.Or(r.GetLimitBytes(), v.Size) {
+		sameClass := v.Parameters == params || v.Class == classID(req.Parameters) // the defaults can have changed
+		if !sameClass || v.Source != from || v.Size < r.GetRequiredBytes() || v.Size > cmp.Or(r.GetLimitBytes(), v.Size) {
 			return v, status.Errorf(codes.AlreadyExists, "%s exists with another size, another source or other parameters", id)
 		}
 		return v, nil
@@ -118,7 +119,7 @@ func (c *controller) record(ctx context.Context, id string, req *csi.CreateVolum
 	for _, capability := range req.VolumeCapabilities {
 		least = max(least, minSizes[fsType(capability)])
 	}
-	v = volumeRecord{Parameters: params, Source: from}
+	v = volumeRecord{Parameters: params, Class: classID(req.Parameters), Source: from}
 	if v.Size, err = sizeIn(req.CapacityRange, least); err != nil {
 		return v, err
 	}
@@ -197,6 +198,9 @@ func (c *controller) create(ctx context.Context, id string, v volumeRecord, req 
 		}
 	}
 	if err := c.configure(ctx, id, v.Parameters); err != nil {
+		return err
+	}
+	if _, err := c.Admin.ApplyDefaults(ctx, id, decidedByClass(req.Parameters, v.Parameters), admin.Options{}); err != nil {
 		return err
 	}
 	v.Ready = true

@@ -28,6 +28,7 @@ type parameters struct {
 	MaxLoss   string          // see parseMaxLoss
 
 	ReplaceAfter time.Duration `json:",omitzero"`
+	BlockSize    int64         `json:",omitzero"` // only from the defaults
 	Access       access        `json:",omitzero"`
 
 	AutoFailover  bool          `json:",omitzero"`

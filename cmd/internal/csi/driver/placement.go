@@ -19,7 +19,8 @@ import (
 // provision makes the resource. If content is the task of a snapshot, the node of that becomes the primary.
 func (c *controller) provision(ctx context.Context, id string, v volumeRecord, content task, req *csi.CreateVolumeRequest) error {
 	p := v.Parameters
-	o := admin.ProvisionOptions{Size: v.Size, Copies: p.Copies, Pool: p.Pool, Spread: p.Spread, ReplaceAfter: p.ReplaceAfter}
+	o := admin.ProvisionOptions{Size: v.Size, Copies: p.Copies, Pool: p.Pool, Spread: p.Spread, ReplaceAfter: p.ReplaceAfter,
+		BlockSize: p.BlockSize, NoDefaults: true}
 	if _, err := c.Admin.Placement(ctx, id); err != nil { // else an earlier call has chosen the nodes
 		s, err := c.survey(ctx, v, req)
 		if err != nil {

@@ -32,6 +32,7 @@ const (
 type volumeRecord struct {
 	Size       int64 // at the creation
 	Parameters parameters
+	Class      string `json:",omitzero"` // see classID
 	Source     source `json:",omitzero"`
 	Ready      bool   // the creation has finished
 }

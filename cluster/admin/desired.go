@@ -1,0 +1,98 @@
+package admin
+
+import (
+	"context"
+
+	"mars/cluster/internal/admin/control"
+	"mars/cluster/internal/admin/rules"
+	"mars/cluster/internal/archive/archiveops"
+	"mars/cluster/internal/desired"
+	"mars/cluster/internal/desired/desiredops"
+)
+
+// ApplyResult is the result of Apply and RestoreAll. It is also valid with an error.
+type ApplyResult struct {
+	Result
+	Differences []Difference
+}
+
+// Difference is a key of the file that has another value in the cluster.
+type Difference struct {
+	Resource string // empty for the voters and the defaults
+	Key      string // like size, volumes.wal or defaults.copies; content for a restore
+	From, To string // empty: no value
+	Failed   bool   // the resource has had an error, so the difference can remain
+}
+
+// Apply creates, enlarges and sets what a file in YAML describes: voters, defaults and resources. It runs on any node, checks
+// the whole file first, and deletes nothing. Force only allows a shorter retention or archive. The timeout counts for each
+// resource, and a failure of one does not stop the others. Several goroutines call the observer, one at a time.
+func (c *Client) Apply(ctx context.Context, file []byte, o Options) (ApplyResult, error) {
+	return c.converge(ctx, "apply", o, func(s *control.Session) ([]desiredops.Outcome, error) { return desiredops.Apply(ctx, s, file) })
+}
+
+// Export returns the file for which Apply changes nothing. marsd need not run.
+func (c *Client) Export(ctx context.Context) (file []byte, err error) {
+	_, err = c.onCluster(ctx, "export", rules.Access{ReadOnly: true}, Options{}, func(_ context.Context, s *control.Session) error {
+		if err := rules.CheckCluster(s.Tree, s.Node, rules.Access{}); err != nil {
+			return err
+		}
+		file = desiredops.Export(s)
+		return nil
+	})
+	return file, err
+}
+
+// Defaults returns the defaults that Apply has stored, by KEY or KEY.OPTION.
+func (c *Client) Defaults(ctx context.Context) (defaults map[string]string, err error) {
+	_, err = c.onCluster(ctx, "export", rules.Access{ReadOnly: true}, Options{}, func(_ context.Context, s *control.Session) error {
+		defaults = desired.Defaults(s.Tree)
+		return nil
+	})
+	return defaults, err
+}
+
+// ApplyDefaults gives a resource the defaults that concern no disk, except for some keys. It is for a caller that has used
+// ProvisionOptions.NoDefaults.
+func (c *Client) ApplyDefaults(ctx context.Context, res string, except []string, o Options) (Result, error) {
+	return c.onResource(ctx, "apply", res, rules.Access{AnyResource: true}, o, func(ctx context.Context, s *control.Session) error {
+		return desiredops.GiveDefaults(ctx, s, except)
+	})
+}
+
+// RestoreAllOptions are the options of RestoreAll. The timeout counts for each wait, but not for the copy.
+type RestoreAllOptions struct {
+	Options
+	KeyFile         string // the restore key of an encrypted target
+	CredentialsFile string // for a bucket; default: those of the named target, or the environment
+	Resource        string // only this resource or directory of the target, even if it was deleted
+	At              string // a time or a mark; default: the newest moment
+	StoredBefore    string // a time after which uploads are ignored
+}
+
+// RestoreAll makes each resource of a target that the cluster lacks, with its settings and a replica on this node.
+// It leaves out those that were deleted. A cluster that has never had defaults or voters also gets these. Failures and the
+// observer are as for Apply.
+func (c *Client) RestoreAll(ctx context.Context, target string, o RestoreAllOptions) (ApplyResult, error) {
+	src := archiveops.Source{Target: archiveops.Target{Name: target, KeyFile: o.KeyFile, CredentialsFile: o.CredentialsFile},
+		Resource: o.Resource, At: o.At, StoredBefore: o.StoredBefore}
+	return c.converge(ctx, "restore", o.Options, func(s *control.Session) ([]desiredops.Outcome, error) {
+		return desiredops.RestoreAll(ctx, s, src)
+	})
+}
+
+// converge runs an operation on many resources, without a timeout for the whole.
+func (c *Client) converge(ctx context.Context, name string, o Options, run func(*control.Session) ([]desiredops.Outcome, error)) (
+	r ApplyResult, err error,
+) {
+	r.Result, err = c.onCluster(ctx, name, rules.Access{Mounted: true}, o, func(_ context.Context, s *control.Session) error {
+		outcomes, err := run(s)
+		for _, one := range outcomes {
+			for _, d := range one.Differences {
+				r.Differences = append(r.Differences, Difference{one.Resource, d.Key, d.From, d.To, one.Err != nil})
+			}
+		}
+		return err
+	})
+	return r, err
+}

@@ -1,0 +1,105 @@
+package adm
+
+import (
+	"context"
+	"io"
+	"os"
+
+	"mars/cluster/admin"
+	"mars/cluster/internal/admin/refusal"
+	"mars/cluster/internal/desired/desiredfile"
+)
+
+var optAll = switchOption(option{name: "all", strict: true, help: "make all resources of the target, with their settings"})
+
+func desiredVerbs() []verb {
+	return []verb{{
+		name: "apply", args: "FILE|-", suggestFor: "import diff",
+		help: "create, enlarge and set what a file in YAML describes",
+		about: "It checks the whole file first; --dry-run shows the difference. A key that neither a resource nor the defaults have " +
+			"stays as it is. It deletes nothing, and shortens a retention or an archive only with --force. A repetition does the rest.",
+		example:  "marsadm apply cluster.yaml",
+		complete: files,
+		min:      1, max: 1, mounted: true, unlimited: true, run: apply,
+	}, {
+		name:     "export",
+		help:     "print the file for apply: voters, defaults and resources",
+		example:  "marsadm export",
+		readOnly: true, run: export,
+	}}
+}
+
+// fileError has the errors of apply. Several mistakes in a file have the exit code of one.
+type fileError struct{ error }
+
+func (e fileError) Unwrap() error { return e.error }
+
+func apply(ctx context.Context, s *session, args []string) error {
+	from := s.env.Stdin
+	if args[0] != "-" {
+		f, err := os.Open(args[0])
+		if err != nil {
+			return refusal.NotFound.New("marsadm export prints such a file", "%v", err)
+		}
+		defer f.Close()
+		from = f
+	}
+	var file []byte
+	read := make(chan error, 1)
+	go func() { // a signal does not end the read of a terminal
+		var err error
+		file, err = io.ReadAll(io.LimitReader(from, desiredfile.MaxSize+1))
+		read <- err
+	}()
+	select {
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	case err := <-read:
+		if err != nil {
+			return err
+		}
+	}
+	if err := s.recordDifferences(s.client().Apply(ctx, file, s.options())); err != nil {
+		return fileError{err}
+	}
+	return nil
+}
+
+func export(ctx context.Context, s *session, _ []string) error {
+	file, err := s.client().Export(ctx)
+	if err == nil {
+		s.print("%s", file)
+	}
+	return err
+}
+
+func restoreAll(ctx context.Context, s *session, args []string) error {
+	if o := uses(optAs, optBranch, optSalvage, placeOptions).firstGiven(s); o != nil {
+		return refusal.Usage("restore: --%s is for one resource, and does not go with --all", o.name)
+	}
+	s.Host = s.opt.host
+	s.liftTimeout()
+	return s.start(ctx, &verb{name: s.Command, max: 1, mounted: true, unlimited: true, run: func(ctx context.Context, s *session, _ []string) error {
+		return s.recordDifferences(s.client().RestoreAll(ctx, args[0], admin.RestoreAllOptions{Options: s.options(), KeyFile: optKey.of(s),
+			CredentialsFile: optCredentials.of(s), Resource: optResource.of(s), At: optAt.of(s), StoredBefore: optStoredBefore.of(s)}))
+	}}, args)
+}
+
+// differenceReport is an admin.Difference in a resultDocument.
+type differenceReport struct {
+	Resource string `json:"resource"`
+	Key      string `json:"key"`
+	From     string `json:"from"`
+	To       string `json:"to"`
+	Failed   bool   `json:"failed"`
+}
+
+func (s *session) recordDifferences(result admin.ApplyResult, err error) error {
+	s.record(func(d *resultDocument) {
+		for _, x := range result.Differences {
+			r := d.of(x.Resource)
+			d.Differences, r.OK, r.Changed = append(d.Differences, differenceReport(x)), !x.Failed, !x.Failed
+		}
+	})
+	return err
+}

@@ -1,0 +1,40 @@
+package desiredops
+
+import (
+	"io"
+	"slices"
+	"testing"
+	"time"
+
+	"mars/cluster/internal/archive/archiveops"
+	"mars/cluster/internal/desired"
+)
+
+func TestLatestDirectory(t *testing.T) {
+	between := func(from, to int64) archiveops.Stored {
+		return archiveops.Stored{Dir: "other", Oldest: time.Unix(from, 0), Newest: time.Unix(to, 0)}
+	}
+	first := between(10, 20)
+	first.Dir = "first"
+	for name, tt := range map[string]struct {
+		other archiveops.Stored
+		want  string // empty: a person has to choose
+	}{
+		"a restored cluster":  {between(21, 30), "other"},
+		"... without moments": {archiveops.Stored{Dir: "other"}, "first"},
+		"... not readable":    {archiveops.Stored{Dir: "other", Err: io.EOF}, ""},
+		"a rehearsal":         {between(15, 30), ""},
+	} {
+		if got := latest([]archiveops.Stored{first, tt.other}); (got.Err != nil) != (tt.want == "") || got.Err == nil && got.Dir != tt.want {
+			t.Errorf("%s: %s, %v", name, got.Dir, got.Err)
+		}
+	}
+}
+
+func TestEachKeyIsSet(t *testing.T) {
+	for _, k := range desired.Keys {
+		if !isOfDisks(k) && !slices.Contains(order(desired.Spec{}, desired.Spec{}), k) {
+			t.Errorf("configure leaves out %s", k.Name)
+		}
+	}
+}

@@ -1,0 +1,70 @@
+package desiredrules
+
+import (
+	"cmp"
+	"slices"
+
+	"mars/cluster/internal/admin/refusal"
+	"mars/cluster/internal/auto/autorules"
+	"mars/cluster/internal/desired"
+	"mars/cluster/internal/state/setting"
+	"mars/cluster/status"
+	"mars/internal/format/schema"
+	"mars/internal/sys/lists"
+	"mars/symlinktree"
+)
+
+// ChooseVoters returns count nodes that can vote: first the preferred ones, and then those of the sites with the fewest
+// voters.
+func ChooseVoters(t status.Tree, count int, preferred, silent []string) (chosen []string, err error) {
+	able := lists.Filter(symlinktree.Hosts(t), func(node string) bool { return autorules.CheckVoters(t, []string{node}, silent) == nil })
+	if len(able) < count {
+		return nil, refusal.New("add or start nodes; a voter needs no pool", "%d nodes have to vote, but only %d can", count, len(able))
+	}
+	atSite := map[string]int{}
+	rank := func(node string) int {
+		if slices.Contains(preferred, node) {
+			return atSite[autorules.SiteOf(t, node)] - count
+		}
+		return atSite[autorules.SiteOf(t, node)]
+	}
+	for range count {
+		slices.SortFunc(able, func(a, b string) int { return cmp.Or(rank(a)-rank(b), cmp.Compare(a, b)) })
+		atSite[autorules.SiteOf(t, able[0])]++
+		chosen, able = append(chosen, able[0]), able[1:]
+	}
+	slices.Sort(chosen)
+	return chosen, nil
+}
+
+func (p *planner) planVoters(plan *Plan) {
+	old, want := schema.Voters.Get(p.Tree), p.file.Voters
+	if p.hasVoters = len(old.Nodes) > 0; want == nil {
+		return
+	}
+	if want.Count > 0 && want.Count == len(old.Nodes) || want.Count == 0 && slices.Equal(want.Nodes, old.Nodes) {
+		return
+	}
+	nodes, err := want.Nodes, autorules.CheckVoters(p.Tree, want.Nodes, p.silent)
+	if want.Count > 0 {
+		nodes, err = ChooseVoters(p.Tree, want.Count, old.Nodes, p.silent)
+	}
+	if p.hasVoters = true; p.check("", "voters", err) { // checkKeepsVoters is for their end
+		plan.SetVoters(old.Nodes, nodes)
+	}
+}
+
+// SetVoters adds a change of the voters.
+func (plan *Plan) SetVoters(old, next []string) {
+	names := func(nodes []string) string { return setting.VoterNames(schema.VoterGroup{Nodes: nodes}) }
+	plan.Voters, plan.Cluster = &desired.Voters{Nodes: next}, append(plan.Cluster, Difference{"voters", names(old), names(next)})
+}
+
+// EndsVoters reports whether the cluster loses its voters.
+func (plan Plan) EndsVoters() bool { return plan.Voters != nil && len(plan.Voters.Nodes) == 0 }
+
+func (p *planner) checkKeepsVoters(plan Plan, r symlinktree.Resource, want desired.Spec) {
+	if plan.EndsVoters() && want.Failover.Enabled() {
+		p.check("", "voters", refusal.InUse.New("give it auto-failover: off", "%s has automatic failover", r))
+	}
+}

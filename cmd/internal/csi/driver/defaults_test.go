@@ -1,0 +1,24 @@
+package driver
+
+import (
+	"strings"
+	"testing"
+)
+
+func TestClassWinsOverDefaults(t *testing.T) {
+	defaults := map[string]string{"copies": "3", "spread": "site", "pool": "off", "sync-mode": "near 1 50",
+		"auto-failover": "on", "auto-failover.max-loss": "5s"}
+	for class, same := range map[string]string{
+		"access=local":     "copies=3 spread=site syncMode=near,1,50 autoFailover=on maxLoss=5s",
+		"spread=":          "copies=3 syncMode=near,1,50 autoFailover=on maxLoss=5s",
+		"autoFailover=off": "copies=3 spread=site syncMode=near,1,50",
+		"maxLoss=manual":   "copies=3 spread=site syncMode=near,1,50 maxLoss=manual",
+		"Copies=1":         "copies=1 spread=site",
+	} {
+		key, text, _ := strings.Cut(class, "=")
+		got, err := withDefaults(map[string]string{key: text}, defaults)
+		if want, _ := parse(same); got != want || err != nil {
+			t.Errorf("%s: %+v, %v; want %s", class, got, err, same)
+		}
+	}
+}
