@@ -31,7 +31,7 @@ install-doc: ## the manual and its examples
 	$(INSTALL) LICENSE $(DOCDIR)/copyright
 	set -e; for file in $(MANUAL); do $(INSTALL) $$file $(DOCDIR)/$$file; done
 	install -D -t $(DOCDIR)/examples packaging/examples/postgresql-snapshot
-	$(if $(wildcard packaging/examples/cluster.yaml),$(INSTALL) -t $(DOCDIR)/examples packaging/examples/cluster.yaml)
+	$(INSTALL) -t $(DOCDIR)/examples packaging/examples/cluster.yaml
 	$(INSTALL) -t $(DOCDIR)/examples/systemd-templates packaging/examples/systemd-templates/*
 
 install: build install-doc ## programs, manuals, completion, units, settings, alerts, dashboard
