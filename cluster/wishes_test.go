@@ -63,8 +63,9 @@ func TestWishOnlyLengthens(t *testing.T) {
 		} {
 			change()
 			time.Sleep(20 * b.cfg.Scan)
-			if at := x.store(byte(i + 1)); !x.hasHours(72) || !x.has(at, byte(i+1)) || len(x.objects("day.")) != 1 {
-				t.Fatalf("after change %d: %+v, with the full images %q", i, x.state(), x.objects("day."))
+			at := x.store(byte(i + 1))
+			if bases, _ := filepath.Glob(x.target + "/*/b.*/*.day..*"); !x.hasHours(72) || !x.has(at, byte(i+1)) || len(bases) != 1 {
+				t.Fatalf("after change %d: %+v, with the full images %q", i, x.state(), bases)
 			}
 		}
 		x.order(archive.Order{Action: archive.Off}, "done")

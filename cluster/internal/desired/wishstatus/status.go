@@ -21,7 +21,7 @@ var Conditions = []condition.Row{
 	{"archive-unmet", condition.Warning, "", "no member writes the wished archive {wish}: {cause}",
 		"writes can be lost if all members are. marsd tries again", "marsadm archive wait {res}", "{on}"},
 	{"target-missing", condition.Warning, "", "no member that could write the wished archive has the target {name}",
-		"writes are lost if all members are. Add the usual --key and --credentials to the command",
+		"writes are lost if all members are. Check the address, and add the usual --key and --credentials",
 		"marsadm set-target {name} {address}", "{on}"},
 	{"wish-differs", condition.Warning, "", "{member} has the {kind} {own}, but the wish is {wish}",
 		"only a command on {member} changes that, and it can delete moments. If you did not set this wish, set the right one instead",
@@ -33,7 +33,8 @@ var Conditions = []condition.Row{
 		"no member keeps the past. To accept that: marsadm set-retention {res} off",
 		"marsadm set-retention {res} {own}", "{on}"},
 	{"archive-ended", condition.Warning, "", "the archive in {address} has ended with the replica on {former}",
-		"it gets no further writes. Add the usual --key and --credentials to the command. To accept the end: marsadm set-archive {res} {address} off",
+		"it gets no further writes. Check the address, and add the usual --key and --credentials. " +
+			"To accept the end: marsadm set-archive {res} {address} off",
 		"marsadm set-archive {res} {own}", "{on}"},
 }
 
