@@ -227,12 +227,15 @@ func TestManual(t *testing.T) {
 // manualHosts lists the machines of the manual. Their addresses are 10.0.0.1, 10.0.0.2 and so on.
 var manualHosts = []string{"hosta", "hostb", "hostc", "hostx", "vmhost7"}
 
-// typePage runs the commands of a page. All pages except docs/start/INSTALL.md start with the cluster that INSTALL.md
-// creates.
+var manualEnv = []string{"HOME=/root", "GORACE=atexit_sleep_ms=0", "PATH=/usr/local/sbin:/usr/sbin:/usr/bin:/sbin:/bin"}
+
+// typePage runs the commands of a page. All other pages start with the cluster that INSTALL.md creates by hand.
 func typePage(t *testing.T, file string) {
 	list, _ := manualPage(t, file, "")
-	if file != "docs/start/INSTALL.md" {
-		first, _ := manualPage(t, "docs/start/INSTALL.md", "First cluster")
+	if file == installPage {
+		list = list[len(setupSteps(t)):] // TestManualInstall types those
+	} else {
+		first, _ := manualPage(t, installPage, "A cluster by hand")
 		list = append(first, list...)
 	}
 	w := rig.NewNetwork(t, len(manualHosts))
@@ -245,7 +248,7 @@ func typePage(t *testing.T, file string) {
 		if machines[host] == nil {
 			c := container.Boot(t, host, w.Nodes[i], container.InstallBuilt+standIns)
 			machines[host] = c
-			terminals[host] = container.NewTerminal(t, []string{"HOME=/root", "GORACE=atexit_sleep_ms=0", "PATH=/usr/local/sbin:/usr/sbin:/usr/bin:/sbin:/bin"}, c.Enter()...)
+			terminals[host] = container.NewTerminal(t, manualEnv, c.Enter()...)
 		}
 		return machines[host]
 	}

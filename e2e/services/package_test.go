@@ -99,6 +99,12 @@ func (r *cleanRoot) daemon(env, line string) {
 // buildPackages builds packages for this machine from a clone of the repository, as a packager would.
 func buildPackages(t testing.TB, version string, formats ...string) []string {
 	t.Helper()
+	return buildPackagesWith(t, nil, version, formats...)
+}
+
+// buildPackagesWith is buildPackages with further variables for make.
+func buildPackagesWith(t testing.TB, variables []string, version string, formats ...string) []string {
+	t.Helper()
 	dir := filepath.Join(rig.WorkDir(t), "source")
 	arch, err := exec.Command("dpkg", "--print-architecture").Output()
 	if err != nil {
@@ -106,7 +112,7 @@ func buildPackages(t testing.TB, version string, formats ...string) []string {
 	}
 	for _, cmd := range []*exec.Cmd{
 		exec.Command("git", "clone", "--quiet", "../..", dir),
-		exec.Command("make", "-C", dir, "packages", "FORMATS="+strings.Join(formats, " "), "ARCHES="+strings.TrimSpace(string(arch)), "VERSION="+version),
+		exec.Command("make", append(variables, "-C", dir, "packages", "FORMATS="+strings.Join(formats, " "), "ARCHES="+strings.TrimSpace(string(arch)), "VERSION="+version)...),
 	} {
 		if out, err := cmd.CombinedOutput(); err != nil {
 			t.Fatalf("%s: %v: %s", cmd, err, out)

@@ -33,7 +33,7 @@ var kinds = []kind{
 	{"plan", "*/*plan", "shared status"},
 	{"rules", "*/*rules admin/change admin/effect", "shared status"},
 	{"ops", "*/*ops admin/control admin/operation", "shared status rules"},
-	{"caller", "cli/* cluster/admin cluster/cli pool/agent", "shared status rules ops"},
+	{"caller", "cli/* cluster/admin cluster/cli pool/agent setup", "shared status rules ops"},
 	{"daemon", `cluster/export cluster/fetch cluster/fullsync cluster/local inherited merge owned peers
 		admission/gate admission/proof admission/secrets archive/archiver auto/arbiter auto/autorole auto/beacon auto/guard
 		desired/wisher past past/snapshots remote/forward remote/opener

@@ -26,6 +26,14 @@ const (
 	maxValidity     = 24 * time.Hour
 )
 
+// CheckValidity refuses a time for which no invitation can be valid.
+func CheckValidity(span time.Duration) error {
+	if span < time.Second || span > maxValidity {
+		return refusal.Usage("--valid takes a time from 1s to 24h")
+	}
+	return nil
+}
+
 // InviteOptions are the options of Invite.
 type InviteOptions struct {
 	Valid     time.Duration
@@ -38,9 +46,10 @@ func Invite(ctx context.Context, s *control.Session, host string, o InviteOption
 	if err := symlinktree.ValidName(host); err != nil {
 		return "", refusal.Usage("NODE %q: %v", host, err)
 	}
+	if err := CheckValidity(o.Valid); err != nil {
+		return "", err
+	}
 	switch standing := trust.StandingOf(s.Tree, host); {
-	case o.Valid < time.Second || o.Valid > maxValidity:
-		return "", refusal.Usage("--valid takes a time from 1s to 24h")
 	case trust.StandingOf(s.Tree, s.Node) != trust.Member || s.Host != s.Node:
 		return "", refusal.New("run it on a member", "only a member can invite a node, and only in its own name")
 	case len(strings.Join(o.Resources, `","`)) > maxBackupList:

@@ -89,7 +89,7 @@ func SetTarget(ctx context.Context, s *control.Session, name string, t Target) e
 		return removeTarget(s, name, users)
 	}
 	old, _ := targetsOf(s).Read(name) // a damaged file is replaced
-	n, err := t.writable(ctx, s)
+	n, err := t.Writable(ctx, s)
 	switch {
 	case err != nil:
 		return err
@@ -108,8 +108,13 @@ func SetTarget(ctx context.Context, s *control.Session, name string, t Target) e
 	} else if err := s.Announce("store the target " + name); err != nil {
 		return err
 	}
+	return StoreTarget(ctx, s, name, n, "--create writes there anyway")
+}
+
+// StoreTarget stores and publishes a named target. hint is the advice if the address has none of its identities.
+func StoreTarget(ctx context.Context, s *control.Session, name string, n archive.Named, hint string) (err error) {
 	if n, err = targetsOf(s).Store(ctx, name, n, s.Env.Now); errors.Is(err, store.ErrNoArchive) {
-		return refusal.New("--create writes there anyway", "%v", err)
+		return refusal.New(hint, "%v", err)
 	} else if err != nil {
 		return err
 	}

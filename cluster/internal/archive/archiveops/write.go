@@ -61,8 +61,8 @@ func ask(ctx context.Context, s *control.Session, what string, o archive.Order, 
 	return control.RunJob(ctx, s, what, archive.Job, o, nil)
 }
 
-// writable is Named, and refuses a place that is not fit for an archive.
-func (t Target) writable(ctx context.Context, s *control.Session) (archive.Named, error) {
+// Writable is Named, and refuses a place that is not fit for an archive.
+func (t Target) Writable(ctx context.Context, s *control.Session) (archive.Named, error) {
 	n, err := t.Named(s)
 	name := n.Address
 	switch below, _ := filepath.Rel(s.Tree.Root(), name); {
@@ -77,7 +77,7 @@ func (t Target) writable(ctx context.Context, s *control.Session) (archive.Named
 
 // forWriting returns an order for the target, and the secrets that marsd gets.
 func (t Target) forWriting(ctx context.Context, s *control.Session, a archive.Action) (archive.Order, archive.Access, error) {
-	n, err := t.writable(ctx, s)
+	n, err := t.Writable(ctx, s)
 	if err == nil {
 		err = checkHost(ctx, s)
 	}

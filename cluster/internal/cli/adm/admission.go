@@ -2,6 +2,7 @@ package adm
 
 import (
 	"context"
+	"time"
 
 	"mars/cluster/internal/admin/refusal"
 	"mars/cluster/internal/admission/admissionops"
@@ -43,13 +44,22 @@ func admissionVerbs() []verb {
 	})}
 }
 
+// validity returns the value of --valid.
+func (s *session) validity(standard time.Duration) (time.Duration, error) {
+	if !optValid.given(s) {
+		return standard, nil
+	}
+	span, err := input.Span(optValid.of(s))
+	if err != nil {
+		return 0, refusal.Usage("--valid: %v", err)
+	}
+	return span, nil
+}
+
 func invite(ctx context.Context, s *session, args []string) (err error) {
-	o := admissionops.InviteOptions{Valid: admissionops.DefaultValidity, Backup: optBackup.given(s),
-		Resources: setting.ResourceList(optBackup.of(s))}
-	if optValid.given(s) {
-		if o.Valid, err = input.Span(optValid.of(s)); err != nil {
-			return refusal.Usage("--valid: %v", err)
-		}
+	o := admissionops.InviteOptions{Backup: optBackup.given(s), Resources: setting.ResourceList(optBackup.of(s))}
+	if o.Valid, err = s.validity(admissionops.DefaultValidity); err != nil {
+		return err
 	}
 	token, err := admissionops.Invite(ctx, s.Session, args[0], o)
 	if err == nil && !s.DryRun {

@@ -182,7 +182,7 @@ func TestEveryVerbIsGolden(t *testing.T) {
 	for _, g := range groups() {
 		for _, v := range g.verbs {
 			runs := good
-			if v.name == "top" { // needs a terminal: see TestTop
+			if v.name == "top" || v.name == "setup" { // they need a terminal or systemd: see TestTop and package setup
 				runs = bad
 			}
 			for _, r := range retired {

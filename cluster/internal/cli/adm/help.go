@@ -127,7 +127,7 @@ const overview = `marsadm [options] COMMAND [RESOURCE | RESOURCE,RESOURCE | all]
   resize, clone, move, evacuate, set-copies, delete-resource
   create-resource RES DISK, join-resource RES DISK, leave-resource RES
   up RES, down RES               start or stop replication on this node
-  create-cluster, invite NODE, join-cluster PEER, leave-cluster
+  setup, create-cluster, invite NODE, join-cluster PEER, leave-cluster
 
 Options: --dry-run, --json, --timeout=SECONDS, --force
 Exit codes: 0 done, 1 refused or failed, 2 usage, 3 timed out

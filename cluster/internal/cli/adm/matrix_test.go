@@ -175,6 +175,7 @@ snapshot-delete r0 s                                               | R R n n n n
 snapshot-list r0                                                   | R n n n n n n n n n n n n n
 consistent r0 -- true                                              | R R n n n n n n n n R n n n
 wait-umount r0                                                     | R n n n n T n n n n n n T n
+setup --vg vg0                                                     | R R R R R R R R R R R R R R
 rotate-secret                                                      | R R R R R R R R R R R R R R
 invite hostx --backup r0                                           | R R R R R R R R R R R R R R
 set-key hostb none                                                 | R R R R R R R R R R R R R R

@@ -39,7 +39,7 @@ var original = map[string]string{
 // own has the commands that the original does not have.
 var own = []string{"rotate-secret", "set-disk", "set-global-nbd-default-export", "get-global-nbd-default-export", "attach-fuse", "detach-fuse", "set-traffic-limit", "set-resource-traffic-limit", "get-traffic-limit", "set-sync-mode", "get-sync-mode", "set-block-size", "get-block-size", "set-replay-delay", "set-check-limits", "get-check-limits", "get-replay-delay", "log-dump", "log-verify", "view-NAME", "get-disabled-digests",
 	"get-global-enabled-log-compressions", "get-global-enabled-net-compressions", "get-global-disabled-log-digests", "get-global-disabled-net-digests",
-	"invite", "set-key", "set-backup", "set-admission", "set-voters", "get-voters", "apply", "export", "set-protection",
+	"setup", "invite", "set-key", "set-backup", "set-admission", "set-voters", "get-voters", "apply", "export", "set-protection",
 	"open-device", "close-device", "set-follow",
 	"backup", "set-archive", "set-target", "set-archive-wish", "set-retention-wish", "restore", "archive",
 	"list", "clone", "move", "evacuate", "drain", "failback", "set-copies", "set-activation", "reset-pool",

@@ -128,7 +128,7 @@ func (g group) withAliases() group {
 
 func declaredGroups() []group {
 	return []group{
-		{"Cluster", slices.Concat(clusterVerbs(), admissionVerbs(), secretVerbs(), mergeVerbs(), voterVerbs(), desiredVerbs())},
+		{"Cluster", slices.Concat(setupVerbs(), clusterVerbs(), admissionVerbs(), secretVerbs(), mergeVerbs(), voterVerbs(), desiredVerbs())},
 		{"Resources", slices.Concat(resourceVerbs(), volumeVerbs(), poolVerbs(), cloneVerbs(), guestVerbs())},
 		{"Switches", switchVerbs()},
 		{"Roles", slices.Concat(failoverVerbs(), nodeVerbs(), roleVerbs(), autoFailoverVerbs(), remoteVerbs(), clientVerbs())},

@@ -1,0 +1,58 @@
+package adm
+
+import (
+	"context"
+	"time"
+
+	"mars/cluster/internal/admin/refusal"
+	"mars/cluster/internal/archive/archiveops"
+	"mars/cluster/internal/setup"
+	"mars/internal/format/input"
+)
+
+var (
+	optVG = textOption(option{name: "vg", value: "GROUP[/THINPOOL]", nonEmpty: true, strict: true,
+		help: "volume group for /mars and the disks"})
+	optDir = textOption(option{name: "dir", value: "DIR", nonEmpty: true, strict: true, complete: directories,
+		help: "directory for /mars and the disks"})
+	optLogSize = newOption(0, func(text string) (int64, error) { return input.Size(text, input.Binary) },
+		option{name: "log-size", value: "SIZE", strict: true, complete: offer("20G", "100G"), help: "of a new /mars (a tenth of the free space)"})
+	optSite    = textOption(option{name: "site", value: "NAME", nonEmpty: true, strict: true, help: "label of the pool (the name of the node)"})
+	optArchive = textOption(option{name: "archive", value: "[NAME=]ADDRESS", nonEmpty: true, strict: true,
+		help: "a directory or bucket, as the target NAME (offsite)"})
+	optInvite = textOption(option{name: "invite", value: "NODE[=SITE],...", repeated: addsUp, nonEmpty: true, strict: true,
+		help: "print the command for each further node"})
+	optJoin = textOption(option{name: "join", value: "TOKEN", nonEmpty: true, strict: true, help: "as --invite has printed it"})
+)
+
+func setupVerbs() []verb {
+	return []verb{{
+		name: "setup", suggestFor: "init bootstrap",
+		help: "make this machine a node with a pool, and create or join a cluster",
+		about: "It shows its plan, makes and mounts the file system for /mars unless there is one, starts marsd, and checks ports, " +
+			"clocks and the driver. It formats only what it has created. After a failure, repeat it. " +
+			"The commands of --invite bring all targets of this node along, with their writer keys and credentials; " +
+			"they replace earlier invitations. --force asks no question, and invites a machine that replaces a node.",
+		example: "marsadm setup --vg vg0 --site east --invite hostb=west,hostc=north",
+		options: uses(optVG, optDir, optLogSize, optSite, optIP, optArchive, optKey, optCredentials, optNoEncryption, optInvite,
+			optValid.withHelp("how long an invitation is valid (1h)"), optJoin),
+		noTree: true, writesFiles: true, run: setUp,
+	}}
+}
+
+func setUp(ctx context.Context, s *session, _ []string) (err error) {
+	o := setup.Options{Group: optVG.of(s), Dir: optDir.of(s), LogSize: optLogSize.of(s), Site: optSite.of(s), Address: optIP.of(s),
+		Join: optJoin.of(s), Invite: input.List(optInvite.of(s)),
+		Archive: archiveops.Target{Name: optArchive.of(s), KeyFile: optKey.of(s), CredentialsFile: optCredentials.of(s),
+			NoEncryption: optNoEncryption.of(s)}}
+	if o.Valid, err = s.validity(time.Hour); err != nil {
+		return err
+	}
+	if optHost.given(s) {
+		return refusal.Usage("setup works only on this machine, so it takes no --host")
+	}
+	if !optTimeout.given(s) {
+		s.Timeout = 2 * time.Minute // of each wait, which shows no progress
+	}
+	return setup.Run(ctx, s.Session, o)
+}
