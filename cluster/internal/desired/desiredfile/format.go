@@ -33,13 +33,12 @@ func Format(st desired.State) []byte {
 	b.WriteString("resources:\n")
 	for _, r := range st.Resources {
 		fmt.Fprintf(&b, "  %s:\n    size: %s\n", quoteName(string(r.Name)), input.FormatSize(r.Sizes[volume.First]))
-		if len(r.Sizes) > 1 {
+		further := lists.Filter(slices.Sorted(maps.Keys(r.Sizes)), func(name string) bool { return name != volume.First })
+		if len(further) > 0 {
 			b.WriteString("    volumes:\n")
 		}
-		for _, name := range slices.Sorted(maps.Keys(r.Sizes)) {
-			if name != volume.First {
-				fmt.Fprintf(&b, "      %s: %s\n", quoteName(name), input.FormatSize(r.Sizes[name]))
-			}
+		for _, name := range further {
+			fmt.Fprintf(&b, "      %s: %s\n", quoteName(name), input.FormatSize(r.Sizes[name]))
 		}
 		settings("    ", r.Settings)
 	}

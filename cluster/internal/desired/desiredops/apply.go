@@ -89,28 +89,11 @@ func (w worker) setCluster(ctx context.Context, plan desiredrules.Plan) error {
 	return w.Apply([]change.Op{change.Set(schema.NewResources.To(plan.Defaults))})
 }
 
-// reach creates or changes one resource.
+// reach creates or changes one resource, and reports that.
 func (w worker) reach(ctx context.Context, g desiredrules.Goal) error {
 	unconfigured := desiredrules.IsUnconfigured(w.Tree, w.Res)
-	if !w.DryRun {
-		ctx, cancel := w.Within(ctx, w.Timeout)
-		defer cancel()
-		err := context.Cause(ctx)
-		if err == nil && g.Request != nil {
-			g.Request.Unconfigured = w.Command
-			err = poolops.Provision(ctx, w.Session, *g.Request)
-		}
-		if err != nil {
-			return err
-		}
-		if err := refusal.Join([]error{w.grow(ctx, g.Sizes), w.configure(ctx, g.Settings)}); err != nil {
-			return err
-		}
-		if desiredrules.IsUnconfigured(w.Tree, w.Res) {
-			if err := w.markConfigured(); err != nil {
-				return err
-			}
-		}
+	if err := w.carryOut(ctx, g); err != nil {
+		return err
 	}
 	switch {
 	case unconfigured:
@@ -123,6 +106,27 @@ func (w worker) reach(ctx context.Context, g desiredrules.Goal) error {
 		w.tell("change", string(w.Res), g.Differences)
 	}
 	return nil
+}
+
+func (w worker) carryOut(ctx context.Context, g desiredrules.Goal) error {
+	if w.DryRun && g.Request == nil && len(g.Differences) == 0 {
+		return w.configure(ctx, g.Settings) // it states what --force would shorten on this member
+	} else if w.DryRun || ctx.Err() != nil {
+		return context.Cause(ctx)
+	}
+	ctx, cancel := w.Within(ctx, w.Timeout)
+	defer cancel()
+	if g.Request != nil {
+		g.Request.Unconfigured = w.Command
+		if err := poolops.Provision(ctx, w.Session, *g.Request); err != nil {
+			return err
+		}
+	}
+	err := refusal.Join([]error{w.grow(ctx, g.Sizes), w.configure(ctx, g.Settings)})
+	if err != nil || !desiredrules.IsUnconfigured(w.Tree, w.Res) {
+		return err
+	}
+	return w.markConfigured()
 }
 
 // Export returns the file for the cluster. It warns of a retention or an archive that the file cannot have.

@@ -2,6 +2,7 @@ package desiredops
 
 import (
 	"context"
+	"fmt"
 	"maps"
 	"slices"
 	"time"
@@ -103,11 +104,13 @@ func (w worker) set(ctx context.Context, k *desired.Key, want desired.Spec) erro
 		return wishops.SetArchive(ctx, s, want.Archive)
 	case desired.Activation:
 		return s.Apply([]change.Op{change.Set(schema.Activation.Of(w.Res).To(want.Activation))})
+	case desired.CheckLimits:
+		if want.CheckLimits.Stored == "" {
+			return s.Apply(rules.DeleteAll(s.Tree, schema.CheckLimits.Of(w.Res).Path))
+		}
+		return s.Apply([]change.Op{change.Set(schema.CheckLimits.Of(w.Res).To(want.CheckLimits.Stored))})
 	}
-	if want.CheckLimits.Stored == "" {
-		return s.Apply(rules.DeleteAll(s.Tree, schema.CheckLimits.Of(w.Res).Path))
-	}
-	return s.Apply([]change.Op{change.Set(schema.CheckLimits.Of(w.Res).To(want.CheckLimits.Stored))})
+	return fmt.Errorf("no operation sets %s", k.Name)
 }
 
 // awaitCopies waits for the full sync of new copies. Otherwise each FLUSH could wait for it.

@@ -28,7 +28,7 @@ type worker struct {
 func newWorker(s *control.Session) worker {
 	mu, inner, command := new(sync.Mutex), *s, *s
 	inner.Observer, inner.Force, inner.NoWait, inner.Script = observer{s.Observer, mu, true}, false, false, false
-	command.Observer = observer{s.Observer, mu, false}
+	command.Observer, command.Script = observer{s.Observer, mu, false}, false // a script would get evacuated nodes
 	return worker{Session: &inner, command: &command, told: new(atomic.Bool)}
 }
 
@@ -46,7 +46,7 @@ func begin(ctx context.Context, s *control.Session) (w worker, err error) {
 
 // end passes the changes to the other nodes.
 func (w worker) end(ctx context.Context, err error) {
-	if w.told.Load() {
+	if w.told.Load() || w.Journal != nil && w.Journal.Changed(true) {
 		w.AskRunning(ctx)
 	} else if err == nil {
 		w.command.Done("nothing differs")
