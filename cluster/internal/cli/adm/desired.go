@@ -79,10 +79,13 @@ func restoreAll(ctx context.Context, s *session, args []string) error {
 	}
 	s.Host = s.opt.host
 	s.liftTimeout()
-	return s.start(ctx, &verb{name: s.Command, max: 1, mounted: true, unlimited: true, run: func(ctx context.Context, s *session, _ []string) error {
-		return s.recordDifferences(s.client().RestoreAll(ctx, args[0], admin.RestoreAllOptions{Options: s.options(), KeyFile: optKey.of(s),
-			CredentialsFile: optCredentials.of(s), Resource: optResource.of(s), At: optAt.of(s), StoredBefore: optStoredBefore.of(s)}))
-	}}, args)
+	o := admin.RestoreAllOptions{Options: s.options(), KeyFile: optKey.of(s), CredentialsFile: optCredentials.of(s),
+		Resource: optResource.of(s), At: optAt.of(s), StoredBefore: optStoredBefore.of(s)}
+	v := verb{max: 1, mounted: true, unlimited: true, run: func(ctx context.Context, s *session, _ []string) error {
+		return s.recordDifferences(s.client().RestoreAll(ctx, args[0], o))
+	}}
+	v.name = s.Command
+	return s.start(ctx, &v, args)
 }
 
 // differenceReport is an admin.Difference in a resultDocument.

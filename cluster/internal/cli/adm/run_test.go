@@ -43,7 +43,7 @@ func TestDryRunChangesNothing(t *testing.T) {
 		"set-global-sync-limit-value": {"1"}, "set-global-nbd-default-export": {"r0"}, "set-link": {"x", "userspace/a"}, "get-link": {"uuid"}, "delete-file": {"userspace/b"},
 		"set-voters": {"none"},
 		"invite":     {"hostc"}, "set-key": {"hostb", strings.Repeat("a", 52)}, "set-backup": {"hostb", "r0"}, "set-admission": {"secret"}, "set-protection": {"r0", "off"},
-		"apply": {"-"}, "drain": {"hostb"}, "failback": {"hostb"},
+		"apply": {"testdata/desired.yaml"}, "drain": {"hostb"}, "failback": {"hostb"},
 		"move": {"r0", "hostb"}, "evacuate": {"hostb"}, "set-copies": {"r0", "2"}, "set-activation": {"r0", "on"}, "reset-pool": {"fast"},
 		"add-volume": {"r0", "wal", "$DIR/new"}, "remove-volume": {"r0", "wal"},
 		"set-target": {"offsite", "$DIR/backup"}, "set-archive-wish": {"r0", "offsite", "7d"}, "set-retention-wish": {"r0", "1h"},

@@ -1,0 +1,3 @@
+defaults: {verify-interval: 7d}
+resources:
+  r0: {activation: off, retention: 2h}
