@@ -2,10 +2,12 @@ package status
 
 import (
 	"net"
+	"slices"
 	"strings"
 
 	"mars/cluster/internal/state/message"
 	"mars/cluster/internal/state/wording"
+	"mars/internal/format/input"
 	"mars/internal/format/schema"
 )
 
@@ -13,6 +15,8 @@ import (
 type connection struct {
 	broken                       bool   // interrupted for longer than a restart takes
 	running                      bool   // marsd runs on the other host, even if it has published that it stops
+	refused                      bool   // the machine answers, but no marsd listens
+	rejected                     bool   // one of the two does not accept the key of the other
 	wrongSecret                  string // if the cluster secrets differ: the host whose secret is wrong
 	addr, reason                 string
 	hint                         string // the probable cause
@@ -21,6 +25,9 @@ type connection struct {
 
 // AnswersAt separates, in the message about a missing connection, the address at which the peer does answer.
 const AnswersAt = "; it answers at "
+
+// dialSteps matches what package net and its callers put before the cause of a failed dial.
+var dialSteps = input.Pattern(`^.*\bdial tcp\S*( \S+)?: (connect: )?`)
 
 // checkConnection evaluates what host from has published about its connection to host to.
 func (c *Context) checkConnection(from, to string) connection {
@@ -46,7 +53,8 @@ func (c *Context) checkConnection(from, to string) connection {
 	}
 	since := c.Since(m.Real, l.source)
 	started := c.Age(c.view().Stamp(schema.Alive.Of(to).Path))
-	l.broken, l.reason = since >= minOutage && (started < 0 || started >= minOutage), ": "+m.Reason.Arg(message.Cause)
+	l.broken, l.reason = since >= minOutage && (started < 0 || started >= minOutage), ": "+dialSteps().ReplaceAllString(m.Reason.Arg(message.Cause), "")
+	l.rejected = slices.Contains([]message.Code{message.OtherKey, message.KeyRejected, message.NotInvited}, m.Reason.Code)
 	k := c.Contact(to)
 	heardSince := k.Heard && !k.Ended && k.Silence+FreshAge < since
 	switch code := m.Reason.Code; {
@@ -67,6 +75,7 @@ func (c *Context) checkConnection(from, to string) connection {
 			" ADDR"
 		l.command, l.commandHost = "ip -brief address", to
 	case code == message.Refused:
+		l.refused = true
 		l.hint = ". The machine at this address is on, but marsd does not run there, or a firewall refuses the port"
 		l.command, l.commandHost = "systemctl start marsd", to
 	default:

@@ -42,7 +42,7 @@ func (c *Context) Findings(r *Report) []Finding {
 	x := newFinder(c, r)
 	x.find()
 	autostatus.ReviseAdvice(x.Finder, r.AutoFailover)
-	return publicFindings(c.Res, x.Findings...)
+	return c.excuseDrained(publicFindings(c.Res, x.Findings...))
 }
 
 func (x *finder) find() {
@@ -71,6 +71,7 @@ func (x *finder) find() {
 	}
 	volumestatus.FindDisks(x.Finder, r.Host, x.c.severalVolumes(r.Host))
 	x.device()
+	x.lostPrimary()
 	x.replicas()
 	x.syncMode()
 	autostatus.Find(x.Finder, r.AutoFailover)
@@ -183,7 +184,7 @@ func (c *Context) daemonFinding(host string) *condition.Finding {
 	case k.Ended:
 		return c.view().Finding(host, "daemon-stopped", schema.Alive.Of(host).Path)
 	case own && k.Silence > FreshAge || k.Silence >= c.Window:
-		return c.view().Finding(host, "daemon-silent", link, "age", HumanSeconds(k.Silence.Seconds())).
+		return c.view().Finding(host, "daemon-silent", link, "age", AgeText(k.Silence.Seconds())).
 			Worse(c.ResourceLimits().Silent.Rising(k.Silence.Seconds()))
 	}
 	return nil
@@ -205,7 +206,7 @@ func (x *finder) device() {
 	}
 	if d.InFlight > 0 && d.CompletionAge != nil && *d.CompletionAge >= min(x.c.Window, longRequest).Seconds() {
 		x.Add("device-hangs", schema.SlowRequest.Of(x.Res, x.Host).Path, "device", d.Path,
-			"count", fmt.Sprint(d.InFlight), "age", HumanSeconds(*d.CompletionAge)).
+			"count", fmt.Sprint(d.InFlight), "age", AgeText(*d.CompletionAge)).
 			Worse(x.c.ResourceLimits().Silent.Rising(*d.CompletionAge))
 	}
 }
@@ -282,7 +283,7 @@ func remaining(p ProgressReport) string {
 	if p.Remaining == nil {
 		return ", no progress at the moment"
 	}
-	text := ", about " + HumanSeconds(*p.Remaining)
+	text := ", about " + AgeText(*p.Remaining)
 	if p.Rate > 0 {
 		text += " at " + wording.Bytes(p.Rate) + "/s"
 	}

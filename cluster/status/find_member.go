@@ -121,7 +121,7 @@ func (x *finder) paused(m string) *condition.Finding {
 
 // behind reports a member whose disk is old. Writes in its log are not lost.
 func (x *finder) behind(m ReplicaReport) *condition.Finding {
-	link, age := schema.Replay.Of(x.Res, m.Host).Path, HumanSeconds(*m.Lag)
+	link, age := schema.Replay.Of(x.Res, m.Host).Path, AgeText(*m.Lag)
 	lacks, log := x.missingLogAge(m.Host, x.c.Amounts(m.Host).FetchRest())
 	if lacks {
 		return x.Add("replica-behind", link, "member", m.Host, "age", age)

@@ -39,7 +39,7 @@ func (c *Context) NodeFindings(n *NodeReport) []Finding {
 	x.messages(n.Messages, func(key string) bool {
 		return key == message.KeyBroken && len(n.Broken) > 0 || key == message.KeyClock || key == message.KeyTree || admissionstatus.Covers(key)
 	})
-	return publicFindings("", x.Findings...)
+	return node.excuseDrained(publicFindings("", x.Findings...))
 }
 
 // notes explains the rights and duties of the host. They are no problems.
@@ -57,7 +57,7 @@ func (c *Context) notes() (list []string) {
 // DaemonFinding returns the condition of marsd on the host; nil if it is alive.
 func (c *Context) DaemonFinding() *Finding {
 	if f := c.about("", c.Host).daemonFinding(c.Host); f != nil {
-		return &publicFindings("", *f)[0]
+		return &c.about("", c.Host).excuseDrained(publicFindings("", *f))[0]
 	}
 	return nil
 }

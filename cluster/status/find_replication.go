@@ -97,7 +97,7 @@ func (x *finder) syncWaiting(left string) {
 	if k := x.c.Contact(p); l.reason == "" && p != "" && !k.Within(x.c.silenceLimit()) {
 		l.reason = ": no contact with the primary " + p
 		if k.Heard {
-			l.reason += " for " + HumanSeconds(k.Silence.Seconds())
+			l.reason += " for " + AgeText(k.Silence.Seconds())
 		}
 	}
 	begun := x.Stamp(schema.AllowSync.Of(x.Res, x.Host).Path)
@@ -157,7 +157,7 @@ func (x *finder) fetchPaused(host, left string) *condition.Finding {
 	l := x.c.checkConnection(x.Node, p)
 	x.reported[p] = true
 	return x.Add("fetch-paused-silent", link, "host", host, "member", host, "left", left,
-		"age", HumanSeconds(k.Silence.Seconds()), "hint", l.hint, "command", l.command, "at", l.commandHost).
+		"age", AgeText(k.Silence.Seconds()), "hint", l.hint, "command", l.command, "at", l.commandHost).
 		Worse(x.c.ResourceLimits().Silent.Rising(k.Silence.Seconds()))
 }
 
@@ -213,9 +213,9 @@ func (x *finder) amounts() {
 	limits, link := x.c.ResourceLimits(), schema.Replay.Of(x.Res, x.Host).Path
 	if s := limits.Lag.Rising(x.r.BehindSeconds() - x.c.replayDelay(x.Host)); s > Info {
 		if lacks, log := x.missingLogAge(x.Host, x.r.Fetch.Rest); lacks {
-			x.Add("behind", link, "age", HumanSeconds(x.r.BehindSeconds())).Worse(s)
+			x.Add("behind", link, "age", AgeText(x.r.BehindSeconds())).Worse(s)
 		} else {
-			x.Add("not-replayed", link, "age", HumanSeconds(x.r.BehindSeconds()), "log", log).Worse(s)
+			x.Add("not-replayed", link, "age", AgeText(x.r.BehindSeconds()), "log", log).Worse(s)
 		}
 	}
 	rest := float64(x.r.Fetch.Rest + x.r.Replay.Rest)
@@ -234,7 +234,7 @@ func (x *finder) missingLogAge(host string, rest int64) (lacks bool, text string
 	if !known || x.c.ResourceLimits().Lag.Rising(age) > Info {
 		return true, ""
 	}
-	return false, "complete but for the last " + HumanSeconds(age)
+	return false, "complete but for the last " + AgeText(age)
 }
 
 // replayDelay returns how many seconds host has to stay behind (set-replay-delay).

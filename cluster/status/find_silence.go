@@ -2,10 +2,12 @@ package status
 
 import (
 	"cmp"
+	"slices"
 	"time"
 
 	"mars/cluster/history"
 	"mars/cluster/internal/admission/trust"
+	"mars/cluster/internal/role/home"
 	"mars/cluster/internal/state/condition"
 	"mars/cluster/internal/state/wording"
 	"mars/internal/format/schema"
@@ -39,6 +41,58 @@ func (x *finder) primarySilent() bool {
 	return x.silentMember(p, "primary-unheard", "primary-silent", "taker", taker)
 }
 
+// lostPrimaryLimit is the default limit for the silence of a primary, in seconds. It leaves monitoring half a minute
+// to raise its alert within the first one.
+var lostPrimaryLimit = Limit{10, 30}
+
+// lostPrimary rates the silence of the primary while no other member serves the resource. It also reports that silence on
+// a member whose own warning has hidden it.
+func (x *finder) lostPrimary() {
+	p := x.Designated()
+	if !slices.Contains(x.Members, p) || !x.Silent(p) || x.c.isNew(p) || x.c.measured().awaitsFirstContact(p) ||
+		slices.ContainsFunc(x.r.ActualPrimaries, func(m string) bool { return !x.Silent(m) }) {
+		return
+	}
+	if !slices.ContainsFunc(x.Findings, func(f condition.Finding) bool { return f.Severity == Critical }) {
+		x.primarySilent()
+	}
+	k, limit := x.c.Contact(p), x.c.ResourceLimits().Silent
+	if limit == DefaultLimits().Silent {
+		if limit = lostPrimaryLimit; k.Ended {
+			limit.Crit = limit.Warn
+		}
+	}
+	if m := x.c.measured(); !k.Heard && m != nil {
+		k.Silence = m.Silent[p].For
+	}
+	for i, f := range x.Findings {
+		if slices.Contains(lostPrimaryConditions, f.Name) {
+			x.Findings[i].Worse(limit.Rising(k.Silence.Seconds()))
+		}
+	}
+}
+
+// archivePause is how long a drained node can be off until its archives are reported as behind.
+const archivePause = time.Hour
+
+// excuseDrained turns the expected effects of a drained node that is off into explanations, which come last.
+func (c *Context) excuseDrained(list []Finding) []Finding {
+	var excused []Finding
+	list = slices.DeleteFunc(list, func(f Finding) bool {
+		if !f.in(drainConditions) && (f.Name != "archive-behind" || c.Contact(f.About).Silence > archivePause) {
+			return false
+		}
+		node := c.outageOf(f)
+		if node == "" || node == c.Node || !home.Drained(c.Tree, node) || c.Res != "" && node == c.Designated() {
+			return false
+		}
+		f.Severity, f.Problem = Info, f.Problem+"; "+node+" is drained"
+		excused = append(excused, f)
+		return true
+	})
+	return append(list, excused...)
+}
+
 // oldPrimarySilent reports, to the designated primary, that another actual primary is unreachable.
 func (x *finder) oldPrimarySilent(other string) bool {
 	if x.secretDiffers(other) || x.reported[other] {
@@ -46,7 +100,7 @@ func (x *finder) oldPrimarySilent(other string) bool {
 	}
 	if k := x.c.Contact(other); !k.Within(FreshAge+time.Second) || x.c.checkConnection(x.Node, other).reason != "" {
 		x.reported[other] = true
-		x.addUnreachable("old-primary-silent", other, "age", HumanSeconds(k.Silence.Seconds())).Worse(
+		x.addUnreachable("old-primary-silent", other, "age", AgeText(k.Silence.Seconds())).Worse(
 			x.c.ResourceLimits().Silent.Rising(k.Silence.Seconds()))
 	}
 	return x.reported[other]
@@ -98,7 +152,7 @@ func (x *finder) silentMember(member, never, silent string, values ...string) bo
 	case !k.Heard, x.c.measured().awaitsFirstContact(member):
 		x.addUnreachable(never, member)
 	default:
-		f := x.addUnreachable(silent, member, append(values, "age", HumanSeconds(k.Silence.Seconds()))...)
+		f := x.addUnreachable(silent, member, append(values, "age", AgeText(k.Silence.Seconds()))...)
 		if f.Severity = limit; l.broken {
 			f.Worse(Warning)
 		}

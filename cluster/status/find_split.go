@@ -234,7 +234,7 @@ func (x *finder) silentSides(r resolution) {
 	for _, s := range r.lose {
 		silence := x.c.Contact(s.writer).Silence.Seconds()
 		x.Add("split-brain-silent", schema.Replay.Of(x.Res, s.writer).Path, "member", s.writer, "keep", r.keep.writer, "lose", s.String(),
-			"loses", writesBeyond(x.c.history(), s.tip(), r.keep.tip()).String(), "age", HumanSeconds(silence)).Worse(
+			"loses", writesBeyond(x.c.history(), s.tip(), r.keep.tip()).String(), "age", AgeText(silence)).Worse(
 			x.c.ResourceLimits().Silent.Rising(silence))
 		x.reported[s.writer] = true
 	}

@@ -33,19 +33,14 @@ type FoldedProblem struct {
 	Problem
 	// Parts are the problems that one silent node causes, the worst first. They do not repeat the command of the whole.
 	Parts []Problem
+	// Incident is set if the whole is one. Then Parts are only details, with commands of their own.
+	Incident *Incident
 }
 
 // FoldProblems joins the entries of a summary that are one problem for people. An entry for each node that has to act becomes one
 // that lists the nodes in On: "b, c". Several entries with the same SilentNode become the parts of one problem.
 func FoldProblems(problems []Problem) (out []FoldedProblem) {
-	var joined []Problem
-	for _, p := range problems {
-		if last := len(joined) - 1; last >= 0 && differOnlyInNode(joined[last], p) {
-			joined[last].On += ", " + p.On
-		} else {
-			joined = append(joined, p)
-		}
-	}
+	joined := joinNodes(problems)
 	causedBy := make(map[string][]Problem)
 	for _, p := range joined {
 		if p.SilentNode != "" {
@@ -61,6 +56,17 @@ func FoldProblems(problems []Problem) (out []FoldedProblem) {
 		}
 	}
 	return out
+}
+
+func joinNodes(problems []Problem) (joined []Problem) {
+	for _, p := range problems {
+		if last := len(joined) - 1; last >= 0 && differOnlyInNode(joined[last], p) {
+			joined[last].On += ", " + p.On
+		} else {
+			joined = append(joined, p)
+		}
+	}
+	return joined
 }
 
 func differOnlyInNode(a, b Problem) bool {
@@ -84,5 +90,5 @@ func foldOutage(parts []Problem) FoldedProblem {
 	slices.Sort(whole.Resources)
 	whole.Resources = slices.Compact(whole.Resources)
 	slices.SortStableFunc(whole.Resources, NaturalCompare)
-	return FoldedProblem{whole, parts}
+	return FoldedProblem{Problem: whole, Parts: parts}
 }

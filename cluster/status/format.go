@@ -104,3 +104,11 @@ func SizeText(n int64) string { return wording.SizeText(n) }
 
 // SpanText formats a duration like HumanSeconds, a short one in seconds.
 func SpanText(seconds float64) string { return wording.SpanText(seconds) }
+
+// AgeText formats a duration in one unit, as problems and tables show it: "2.5 s", "50 min".
+func AgeText(seconds float64) string {
+	if seconds < 10 {
+		return SpanText(seconds)
+	}
+	return wording.RoughSpan(seconds)
+}

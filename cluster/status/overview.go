@@ -1,5 +1,7 @@
 package status
 
+import "mars/cluster/internal/role/home"
+
 // Overview is the state of a node and of its resources at one moment.
 type Overview struct {
 	Node      *NodeReport
@@ -14,6 +16,7 @@ type PeerOverview struct {
 	Host    string
 	Alive   bool     // it runs and is not Silent
 	NewsAge *float64 // seconds since its last heartbeat; nil if there was never one
+	Drained bool
 }
 
 // ResourceOverview is a resource with its findings.
@@ -32,7 +35,7 @@ func (c *Context) Overview(resources []string) *Overview {
 	o.Findings = append(o.Findings, node.NodeFindings(o.Node)...)
 	for _, h := range o.Node.Hosts {
 		if k := c.Contact(h); h != c.Host && c.TreeFault(c.Node) == "" {
-			o.Peers = append(o.Peers, PeerOverview{h, !c.Silent(h), k.seconds()})
+			o.Peers = append(o.Peers, PeerOverview{h, !c.Silent(h), k.seconds(), home.Drained(c.Tree, h)})
 		}
 	}
 	for _, res := range resources {

@@ -10,6 +10,7 @@ import (
 	"mars/cluster/internal/auto/autostatus"
 	"mars/cluster/internal/pool/poolstatus"
 	"mars/cluster/internal/remote/remotestatus"
+	"mars/cluster/internal/role/home"
 	"mars/cluster/internal/state/buildtag"
 	"mars/cluster/internal/verify/verifystatus"
 	"mars/internal/format/schema"
@@ -21,6 +22,7 @@ import (
 type Summary struct {
 	Level     string            `json:"level"` // level of the worst problem; OK if there is none
 	Problems  []Problem         `json:"problems"`
+	Incidents []Incident        `json:"incidents,omitempty"` // only in a summary of all resources
 	Nodes     []NodeSummary     `json:"nodes"`
 	Pools     []PoolReport      `json:"pools,omitempty"`
 	Voters    *VotersReport     `json:"voters,omitempty"`
@@ -63,6 +65,7 @@ type NodeSummary struct {
 	Version    *string  `json:"version"`              // of marsd; "older" for releases that do not publish it
 	SentBytes  int64    `json:"sent_bytes,omitempty"` // of logs and syncs since marsd started
 	LineBytes  int64    `json:"line_bytes,omitempty"` // the same after compression
+	Drained    bool     `json:"drained,omitempty"`
 }
 
 // ResourceSummary is one resource with all its members.
@@ -201,7 +204,9 @@ func (c *Context) Summary(resources []string) *Summary {
 	s.Voters = autostatus.Voters(c.view())
 	own := s.addNodes(c, found)
 	found = append(own, Besides(own, found)...)
-	s.Problems = group(found, len(Resources(c.Tree)))
+	all := Resources(c.Tree)
+	s.Problems = group(found, len(all))
+	s.addIncidents(c, all)
 	if len(s.Problems) > 0 {
 		s.Level = s.Problems[0].Level
 	}
@@ -234,7 +239,7 @@ func (s *Summary) addNodes(c *Context, found []Finding) []Finding {
 		node := c.about("", h)
 		r, k := node.NodeReport(), c.Contact(h)
 		n := NodeSummary{Host: h, Address: schema.Address.Of(h).Get(c.Tree), State: "alive", NewsAge: r.NewsAge,
-			Emergency: r.Emergency, SentBytes: r.SentBytes, LineBytes: r.LineBytes}
+			Emergency: r.Emergency, SentBytes: r.SentBytes, LineBytes: r.LineBytes, Drained: home.Drained(c.Tree, h)}
 		s.Pools = append(s.Pools, r.Pools...)
 		if tag, ok := schema.Buildtag.Of(h).Lookup(c.Tree); ok {
 			version := buildtag.Version(tag)

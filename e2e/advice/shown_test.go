@@ -90,7 +90,7 @@ func showsProblem(n *rig.Node, conditions ...string) (scrape, text string) {
 			return false
 		}
 		text = alike(list[i].Text)
-		if out, _, _ := n.Try("status"); !strings.Contains(alike(out), text) {
+		if out, _, _ := n.Try("status", "--verbose"); !strings.Contains(alike(out), text) {
 			missing = "status: " + text + "\n" + alike(out)
 			return false
 		}

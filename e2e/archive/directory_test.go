@@ -47,7 +47,7 @@ func TestBackupAndRestore(t *testing.T) {
 	a.Start()
 	a.Adm("wait-resource", "r0", "is-device")
 	rig.WantSaid(a, 0, "of changes", "backup", "r0", target)
-	rig.WantSaid(a, 0, "last backup: "+target, "status")
+	rig.WantSaid(a, 0, "last backup: "+target, "status", "r0")
 	if n := len(rig.ReadFile(t, objects(target, "backup")[1])); n > 4096 {
 		t.Errorf("the second backup has %d bytes", n)
 	}

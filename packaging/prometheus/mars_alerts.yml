@@ -6,7 +6,7 @@ groups:
   - name: mars
     rules:
       - alert: MarsCritical
-        expr: (mars_condition{condition!~"not-consistent|replay-refetch"} >= 2) * on (job, instance) group_left (node) max by (job, instance, node) (mars_node_info)
+        expr: (mars_condition{condition!~"not-consistent|replay-refetch|primary-silent.*|primary-unheard|fetch-paused-silent|no-living-copy"} >= 2) * on (job, instance) group_left (node) max by (job, instance, node) (mars_node_info)
         for: 1m
         labels:
           severity: critical
@@ -64,10 +64,23 @@ groups:
           description: 'On {{ $labels.node }}, marsadm why {{ $labels.resource }} names the loss and the saved writes.'
 
       - alert: MarsDown # names the newest node of the instance, which may have been renamed
-        expr: (up == 0) * on (job, instance) group_left (node) (0 * topk by (job, instance) (1, max by (job, instance, node) (max_over_time(timestamp(mars_node_info)[2d:1m]))) + 1)
+        expr: (up == 0) * on (job, instance) group_left (node) (0 * topk by (job, instance) (1, max by (job, instance, node) (max_over_time(timestamp(mars_node_info)[2d:1m]))) + 1) unless on (job, node) label_replace(mars_peer_drained, "node", "$1", "peer", "(.*)")
         for: 2m
         labels:
           severity: critical
         annotations:
           summary: 'marsd on {{ $labels.node }} does not answer'
           description: 'Its replicas get no new data, and its devices may be gone. On {{ $labels.node }}: systemctl status marsd'
+
+  # With a scrape every 15 seconds, this fires within a minute after the death of a primary.
+  - name: mars-urgent
+    interval: 5s
+    rules:
+      - alert: MarsNotServed
+        expr: (mars_condition{condition=~"primary-silent.*|primary-unheard|fetch-paused-silent|no-living-copy"} >= 2) * on (job, instance) group_left (node) max by (job, instance, node) (mars_node_info)
+        for: 10s
+        labels:
+          severity: critical
+        annotations:
+          summary: '{{ $labels.node }} sees no node that serves {{ $labels.resource }}'
+          description: 'On {{ $labels.node }}, marsadm status names what is down, the loss of a failover, and the command.'

@@ -89,14 +89,15 @@ var (
 		"0 is a state, 1 a warning, 2 critical. Without resource it concerns the node.", "resource", "condition")
 	emergencyLevel = gauge("emergency_level", "How short the space for logs is, from 0 to 4. "+
 		"From 3 on secondaries stop fetching, at 4 primaries enter emergency mode.")
-	spaceFree  = gauge("space_free_bytes", "Free space in the file system of the tree and the logs.")
-	spaceSize  = gauge("space_size_bytes", "Size of the file system of the tree and the logs.")
-	inodesUsed = gauge("space_inodes_used_ratio", "Part of the inodes that is in use in the file system of the tree, from 0 to 1.")
-	peerUp     = gauge("peer_up", "Whether marsd on another node is heard.", "peer")
-	peerSilent = gauge("peer_silence_seconds", "Time since the last sign of life of another node.", "peer")
-	clockAhead = gauge("peer_clock_offset_seconds", "How far the clock of another node was ahead when it was last connected.", "peer")
-	sentBytes  = counter("sent_bytes", "Logs and syncs that this node has sent, before compression.")
-	lineBytes  = counter("line_bytes", "The same after compression.")
+	spaceFree   = gauge("space_free_bytes", "Free space in the file system of the tree and the logs.")
+	spaceSize   = gauge("space_size_bytes", "Size of the file system of the tree and the logs.")
+	inodesUsed  = gauge("space_inodes_used_ratio", "Part of the inodes that is in use in the file system of the tree, from 0 to 1.")
+	peerUp      = gauge("peer_up", "Whether marsd on another node is heard.", "peer")
+	peerSilent  = gauge("peer_silence_seconds", "Time since the last sign of life of another node.", "peer")
+	peerDrained = gauge("peer_drained", "Another node is drained, and may be off; always 1.", "peer")
+	clockAhead  = gauge("peer_clock_offset_seconds", "How far the clock of another node was ahead when it was last connected.", "peer")
+	sentBytes   = counter("sent_bytes", "Logs and syncs that this node has sent, before compression.")
+	lineBytes   = counter("line_bytes", "The same after compression.")
 
 	resourceInfo = gauge("resource_info", "State of a resource on this node, in the words of marsadm view; always 1.",
 		"resource", "role", "disk", "replication")
@@ -205,6 +206,9 @@ func (c *collector) Collect(to chan<- prometheus.Metric) {
 	for _, p := range c.Peers {
 		o.putBool(peerUp, p.Alive, p.Host)
 		putIfKnown(o, peerSilent, p.NewsAge, p.Host)
+		if p.Drained {
+			o.put(peerDrained, 1, p.Host)
+		}
 	}
 	for peer, ahead := range c.counts.ClockOffsets() {
 		o.put(clockAhead, ahead.Seconds(), peer)

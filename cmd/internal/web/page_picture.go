@@ -262,6 +262,8 @@ func (r *role) text(alive bool) string {
 		return "was primary"
 	case r.secondary == 0:
 		return "primary"
+	case !alive:
+		return "was primary of " + plural(r.primary, "resource")
 	}
 	return "primary of " + plural(r.primary, "resource")
 }
@@ -272,7 +274,10 @@ func newBox(n status.NodeSummary, r *role, m marks) box {
 	if !alive {
 		b.State, b.Away, b.Mark = n.State, true, worst(b.Mark, warning)
 		if n.NewsAge != nil {
-			b.State += " for " + status.SpanText(*n.NewsAge)
+			b.State += " for " + status.AgeText(*n.NewsAge)
+		}
+		if n.Drained && !b.Primary {
+			b.State, b.Mark = "drained, "+b.State, absent
 		}
 		return b
 	}

@@ -84,7 +84,7 @@ func verdict(list []status.ResourceSummary) string {
 	for _, x := range []struct {
 		n    int
 		text string
-	}{{count[critical] + count[warning], "with a problem or risk"}, {count[unknown], "unknown"}, {count[fine], "with a copy that can take over"}} {
+	}{{count[critical] + count[warning], "with a problem or risk"}, {count[unknown], "unknown"}, {count[fine], "fine"}} {
 		if x.n > 0 {
 			parts = append(parts, fmt.Sprintf("%d %s", x.n, x.text))
 		}

@@ -120,7 +120,8 @@ func TestDeadNodeIsOneProblem(t *testing.T) {
 		if len(sum.Problems) != 2 {
 			t.Errorf("%s has %+v, want an entry for each condition", node, sum.Problems)
 		}
-		wantWords(t, sum, "/", "1 problem 2 resources", "r0, r1 : the node hosta does not answer action on "+node+" : ping 10.9.0.1",
+		wantWords(t, sum, "/", "1 problem 2 resources", "hosta has been silent for 16 min: 2 resources are not served loss none known",
+			"action marsadm failover --from hosta Details",
 			"marsadm failover r0,r1", "r0 has 2 of 3 sound copies")
 		wantWords(t, summaryOn(node, links+ofR0(`defaults/copies -> {"copies":4}`)), "/", "2 problems")
 	}

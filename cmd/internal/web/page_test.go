@@ -191,9 +191,9 @@ func TestPicture(t *testing.T) {
 		want string
 	}{
 		{"healthy", clusterOf(resource("r0", member("a", isPrimary), behind, member("c"))), "a (primary) --->[fine 2.5 s behind 1.0 MiB/s] b (secondary); --->[fine up to date ] c (secondary);\n"},
-		{"syncing", clusterOf(resource("r0", member("a", isPrimary), member("b", isSyncing))), "a (primary) --->[busy full sync 43 %, 00:01:05 left 1.0 MiB/s] b (secondary);\n"},
+		{"syncing", clusterOf(resource("r0", member("a", isPrimary), member("b", isSyncing))), "a (primary) --->[busy full sync 43 %, 65 s left 1.0 MiB/s] b (secondary);\n"},
 		{"split brain", clusterOf(split), "a (primary) -x->[critical split brain ] b (secondary);\n"},
-		{"silent secondary", clusterOf(resource("r0", member("a", isPrimary), member("b", isSilent))), "a (primary) -x->[warning no connection ] b (secondarysilent for 00:01:30);\n"},
+		{"silent secondary", clusterOf(resource("r0", member("a", isPrimary), member("b", isSilent))), "a (primary) -x->[warning no connection ] b (secondarysilent for 90 s);\n"},
 		{"silent primary", clusterOf(resource("r0", member("a", isPrimary, isSilent), member("b", func(m *status.MemberSummary) { m.State.ReplicationState = "PrimaryUnreachable" }))),
 			"a (was primary) -x->[warning no connection to the primary ] b (secondary);\n"},
 		{"... which the secondary has not reported yet", clusterOf(resource("r0", member("a", isPrimary, isSilent), member("b"))),
@@ -236,7 +236,7 @@ func TestPageProblems(t *testing.T) {
 	if want := "1 problem 60 resources on 2 nodes"; !strings.Contains(text, want) {
 		t.Errorf("no %q in %s", want, text[:200])
 	}
-	if want := "vm41, vm42, vm43 and 2 more : replay stopped for 00:01:15 effect b gets no new data action on b, c : marsadm invalidate vm41,vm42,vm43,vm44,vm45 affects 5 resources vm41 vm42 vm43 vm44 vm45 Resources"; !strings.Contains(text, want) {
+	if want := "vm41, vm42, vm43 and 2 more : replay stopped for 75 s effect b gets no new data action on b, c : marsadm invalidate vm41,vm42,vm43,vm44,vm45 affects 5 resources vm41 vm42 vm43 vm44 vm45 Resources"; !strings.Contains(text, want) {
 		t.Errorf("no %q in %s", want, text[:400])
 	}
 	if _, list, found := strings.Cut(html, `<tr id="row-0">`); !found || !strings.HasPrefix(words(list), "vm41 ") {

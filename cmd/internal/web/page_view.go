@@ -84,6 +84,8 @@ type problem struct {
 	Text, Effect, Action, On, Since string
 	All                             []resourceLink // its resources, if Resources does not name all
 	Parts                           []problem      // that one silent node causes
+	Incident                        bool           // its parts are folded up
+	Loss                            string
 }
 
 // resourceLink leads to the page of a resource. Link is not changed to be printable.
@@ -113,8 +115,12 @@ func newView(node, resource string, sum *status.Summary, t *trend.Trend, now tim
 		v.Live += "?resource=" + url.QueryEscape(resource)
 	}
 	m := newMarks(sum.Problems)
-	for _, p := range status.FoldProblems(sum.Problems) {
-		v.Problems = append(v.Problems, newProblem(p.Problem, p.Parts...))
+	for _, p := range sum.Fold() {
+		shown := newProblem(p.Problem, p.Parts...)
+		if p.Incident != nil {
+			shown.Incident, shown.Loss = true, status.Printable(p.Incident.Loss)
+		}
+		v.Problems = append(v.Problems, shown)
 	}
 	if n := len(v.Problems); n > maxOpenProblems+1 {
 		v.Problems, v.More = v.Problems[:maxOpenProblems], v.Problems[maxOpenProblems:]
@@ -158,12 +164,13 @@ func withoutFormerMembers(sum *status.Summary, node string) *status.Summary {
 }
 
 func (v *view) headline(sum *status.Summary) {
-	switch n := len(v.Problems) + len(v.More); {
+	problems := lists.Filter(slices.Concat(v.Problems, v.More), func(p problem) bool { return p.Mark != fine })
+	switch n := len(problems); {
 	case len(sum.Nodes) == 0:
 		v.Headline, v.Mark = "No cluster yet", warning
 	case n == 0:
 		v.Headline = "No problems"
-		if slices.ContainsFunc(sum.Nodes, func(n status.NodeSummary) bool { return n.State != "alive" }) {
+		if slices.ContainsFunc(sum.Nodes, func(n status.NodeSummary) bool { return n.State != "alive" && !n.Drained }) {
 			v.Headline, v.Mark = "No known problems", unknown
 		}
 	default:
@@ -234,7 +241,7 @@ func newProblem(p status.Problem, parts ...status.Problem) problem {
 		out.All = lists.Map(p.Resources, func(res string) resourceLink { return resourceLink{status.Printable(res), res} })
 	}
 	if p.Since != nil {
-		out.Since = status.SpanText(*p.Since)
+		out.Since = status.AgeText(*p.Since)
 	}
 	return out
 }
@@ -259,7 +266,7 @@ func newReplica(r status.ResourceSummary, member status.MemberSummary, m marks) 
 		out.State, out.Mark = "never heard", worst(out.Mark, warning)
 		return out
 	case member.Silent || st == nil:
-		out.State, out.Mark = "silent for "+status.SpanText(*member.NewsAge), worst(out.Mark, warning)
+		out.State, out.Mark = "silent for "+status.AgeText(*member.NewsAge), worst(out.Mark, warning)
 		return out
 	}
 	var rates []string
@@ -297,7 +304,7 @@ func stateText(m status.MemberSummary) string {
 	case st.Syncs():
 		words = append(words, fmt.Sprintf("full sync %.0f %%", 100*st.Sync.Progress()))
 		if st.Sync.Remaining != nil {
-			words = append(words, status.SpanText(*st.Sync.Remaining)+" left")
+			words = append(words, status.AgeText(*st.Sync.Remaining)+" left")
 		}
 		return strings.Join(words, ", ")
 	case plainState(st.ReplicationState) != "":
@@ -311,7 +318,7 @@ func stateText(m status.MemberSummary) string {
 	if m.Rest != nil && *m.Rest > 0 {
 		behind := status.SizeText(*m.Rest)
 		if m.Lag != nil && *m.Lag >= 0.1 {
-			behind = status.SpanText(*m.Lag)
+			behind = status.AgeText(*m.Lag)
 		}
 		words = append(words, behind+" behind")
 	}

@@ -33,6 +33,9 @@ func For(node, resource, condition string, severity int) (a Alert, ok bool) {
 		a.Name = "MarsNotVerified"
 	case condition == "archive-behind":
 		a.Name = "MarsArchiveBehind"
+	case severity > 1 && (strings.HasPrefix(condition, "primary-silent") ||
+		slices.Contains([]string{"primary-unheard", "fetch-paused-silent", "no-living-copy"}, condition)):
+		a.Name, a.Severity = "MarsNotServed", "critical"
 	case severity > 1:
 		a.Name, a.Severity = "MarsCritical", "critical"
 	}

@@ -2,7 +2,7 @@ package alerttest
 
 import "testing"
 
-// TestMarsDown: the alert names each node that does not answer, also if one instance has had two names.
+// TestMarsDown: the alert names each node that does not answer and is not drained, also if one instance has had two names.
 func TestMarsDown(t *testing.T) {
 	alert := func(instance, node string) dict {
 		return dict{"value": 1, "labels": `ALERTS{alertname="MarsDown",alertstate="firing",severity="critical",job="mars",instance="` + instance + `",node="` + node + `"}`}
@@ -16,6 +16,9 @@ func TestMarsDown(t *testing.T) {
 		`mars_node_info{job="mars",instance="other",node="b"}`:     "1x20 stale",
 		`up{job="mars",instance="runs"}`:                           "1x40",
 		`mars_node_info{job="mars",instance="runs",node="c"}`:      "1x40",
+		`up{job="mars",instance="drained"}`:                        "1x20 0x20",
+		`mars_node_info{job="mars",instance="drained",node="d"}`:   "1x20 stale",
+		`mars_peer_drained{job="mars",instance="runs",peer="d"}`:   "1x40",
 		`up{job="web",instance="foreign"}`:                         "0x40",
 	} {
 		series = append(series, dict{"series": name, "values": values})

@@ -135,7 +135,7 @@ func Find(x *condition.Finder, reports []ArchiveReport) {
 		case r.NewestAge == nil && cause != "":
 			add("archive-behind", cause, "has no moment")
 		case r.NewestAge != nil && *r.NewestAge > float64(limit):
-			add("archive-behind", cmp.Or(cause, "the member lags, or the upload is slower than the writes"), "ends "+wording.SpanText(*r.NewestAge)+" ago")
+			add("archive-behind", cmp.Or(cause, "the member lags, or the upload is slower than the writes"), "ends "+wording.RoughSpan(*r.NewestAge)+" ago")
 		case x.Silent(r.Host):
 		case cause != "":
 			add("archive-failing", cause, "")

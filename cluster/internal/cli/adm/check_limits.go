@@ -9,7 +9,7 @@ import (
 var (
 	optCheckLag    = limitOption("lag", status.DefaultLimits().Lag, "seconds that a secondary may be behind (300:3600)")
 	optCheckRest   = limitOption("rest", status.DefaultLimits().Rest, "bytes of log that may wait for replay (1G:10G)")
-	optCheckSilent = limitOption("silent", status.DefaultLimits().Silent, "seconds without contact with a host (60:300)")
+	optCheckSilent = limitOption("silent", status.DefaultLimits().Silent, "seconds without contact with a host (60:300; a primary 10:30)")
 	optCheckUsed   = limitOption("used", status.DefaultLimits().Used, "fill level of the tree's filesystem in percent (70:85)")
 	optCheckFree   = limitOption("free", status.DefaultLimits().Free, "bytes left there (8G:4G, at most 10%:5% of it)")
 

@@ -242,14 +242,6 @@ func (p *page) snapshotLines(list []status.ResourceSummary) {
 			lines = append(lines, printable(r.Resource+": "+line))
 		}
 	}
-	p.resourceLines(lines)
-}
-
-// resourceLines writes a paragraph of lines, and leaves some out if there are many.
-func (p *page) resourceLines(lines []string) {
-	if rest := len(lines) - manyResources; rest > 1 && !p.all {
-		lines = append(lines[:manyResources], fmt.Sprintf("marsadm status --verbose has %d more such lines.", rest))
-	}
 	if len(lines) > 0 {
 		p.b.WriteString("\n" + strings.Join(lines, "\n") + "\n")
 	}

@@ -1,28 +1,27 @@
 package adm
 
 import (
+	"fmt"
 	"strings"
 
 	"mars/cluster/internal/state/exclusion"
 	"mars/cluster/status"
 )
 
-// operations writes the running operations. The tables of members and of verify show the other kinds.
+// operations writes the running operations. The table shows the syncs.
 func (p *page) operations(list []status.ResourceSummary) {
-	t := table{page: p, head: []string{"RESOURCE", "RUNNING", "ON", "PROGRESS"}}
-	count := 0
+	var lines []string
 	for _, r := range list {
 		for _, op := range r.Operations {
 			if k := exclusion.Kind(op.Kind); k != exclusion.Sync && k != exclusion.Verify && k != exclusion.Repair {
-				count++
-				t.add(cell{r.Resource, ""}, cell{strings.TrimSpace(op.Kind + " " + op.Volume), ""}, cell{op.Host, ""}, cell{op.Progress, ""})
+				lines = append(lines, strings.TrimSuffix(r.Resource+": "+op.Text+": "+op.Progress, ": "))
 			}
 		}
+		if r.Verify != nil && r.Verify.Progress != "" {
+			lines = append(lines, "verify of "+r.Resource+": "+r.Verify.Progress)
+		}
 	}
-	if count > 0 {
-		p.b.WriteString("\n")
-		t.write()
-	}
+	p.resourceLines(lines)
 }
 
 // openings writes on which nodes the devices are open.
@@ -30,8 +29,22 @@ func (p *page) openings(list []status.ResourceSummary) {
 	var lines []string
 	for _, r := range list {
 		for _, o := range r.Openings {
-			lines = append(lines, strings.TrimSuffix(wrapAt("", printable(r.Resource+": "+o.String()), "  ", p.columns()), "\n"))
+			lines = append(lines, r.Resource+": "+o.String())
 		}
 	}
 	p.resourceLines(lines)
+}
+
+// resourceLines writes a paragraph of sentences, or its beginning.
+func (p *page) resourceLines(lines []string) {
+	const most = 4
+	if rest := len(lines) - most; rest > 1 && !p.all {
+		lines = append(lines[:most], fmt.Sprintf("marsadm status --verbose has %d more such lines.", rest))
+	}
+	if len(lines) > 0 {
+		p.b.WriteString("\n")
+	}
+	for _, line := range lines {
+		p.b.WriteString(wrapAt("", printable(line), "  ", p.columns()))
+	}
 }

@@ -8,12 +8,21 @@ import (
 )
 
 // hasSpan matches texts that contain a duration.
-var hasSpan = input.Pattern(`\b[0-9]+:[0-9]{2}:[0-9]{2}\b`)
+var hasSpan = input.Pattern(`\b[0-9]+(:[0-9]{2}:[0-9]{2}| s| min| h| days)\b`)
 
 // problem writes a problem and its parts, and with full their effects and actions, too.
 func (p *page) problem(x status.FoldedProblem, full bool) {
+	if x.Level == status.Info.String() {
+		x.Level = "NOTE"
+	}
 	head := wrapAt("", x.Level+" "+p.problemText(x.Problem), "  ", p.columns())
 	p.b.WriteString(p.paint(levelColours[x.Level], x.Level) + strings.TrimPrefix(head, x.Level))
+	if x.Incident != nil && x.Incident.Loss != "" {
+		p.b.WriteString(wrapAt("  loss:   ", printable(x.Incident.Loss), "          ", p.columns()))
+	}
+	if x.Incident != nil && !p.all {
+		x.Parts = nil
+	}
 	if full {
 		p.effectAndAction(x.Problem, "  ")
 	}
@@ -32,7 +41,7 @@ func (p *page) problem(x status.FoldedProblem, full bool) {
 func (p *page) problemText(x status.Problem) string {
 	text, most := x.Text, 3
 	if x.Since != nil && !hasSpan().MatchString(text) {
-		text += ", for " + span(*x.Since)
+		text += ", for " + ageText(*x.Since)
 	}
 	if p.all {
 		most = len(x.Resources)

@@ -3,6 +3,7 @@ package adm
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -15,20 +16,32 @@ var factColours = map[string]string{status.FactRisk: yellow, status.FactUnknown:
 // safetyRow is the safety of a resource, or the worst values of several that are alike.
 type safetyRow struct {
 	status.ResourceSummary
-	others int
+	others   int
+	replicas map[cell][]string // hosts by their state, which is empty if it is the usual one
 }
 
-// safety writes how well each resource is protected: those with problems first, then those with risks.
-func (p *page) safety(list []status.ResourceSummary) {
+// resources writes the table of resources: those with problems first, then those with risks.
+func (p *page) resources(list []status.ResourceSummary, short bool) {
 	if len(list) == 0 {
+		p.b.WriteString("no resources: marsadm create-resource RES DISK\n")
 		return
 	}
-	rows := safetyRows(list, !p.all && len(list) > manyResources)
+	rows := p.safetyRows(list, short)
 	rank := map[string]int{status.FactUnknown: 1, status.FactRisk: 2}
 	slices.SortStableFunc(rows, func(a, b *safetyRow) int {
 		return cmp.Or(cmp.Compare(b.Severity(), a.Severity()), cmp.Compare(rank[b.Safety.State()], rank[a.Safety.State()]))
 	})
-	t := table{page: p, head: []string{"RESOURCE", "RUNS ON", "COPIES", "WOULD LOSE", "PAST", "VERIFIED", "ARCHIVE"}, optional: []int{1}}
+	t := table{page: p, head: []string{"RESOURCE", "RUNS ON", "COPIES", "WOULD LOSE", "PAST", "VERIFIED", "ARCHIVE"}}
+	for _, column := range []int{5, 4, 6} { // features that no resource uses
+		if !slices.ContainsFunc(rows, func(r *safetyRow) bool { return r.Safety.Facts()[column-1].State != status.FactNone }) {
+			t.optional = append(t.optional, column)
+		}
+	}
+	if p.all { // the table of replicas follows, with the primaries
+		t.optional = []int{1}
+	} else {
+		t.head, t.optional = append(t.head, "REPLICAS"), append(t.optional, len(t.head))
+	}
 	for _, r := range rows {
 		cells := []cell{{r.Resource, levelColours[r.Level]}}
 		if r.others > 0 {
@@ -37,23 +50,59 @@ func (p *page) safety(list []status.ResourceSummary) {
 		for _, f := range r.Safety.Facts() {
 			cells = append(cells, cell{f.Text, factColours[f.State]})
 		}
-		t.add(cells...)
+		t.add(append(cells, r.replicaCell())...)
 	}
 	t.write()
-	p.b.WriteString("\n")
+	if len(rows) < len(list) {
+		p.b.WriteString("marsadm status --verbose lists all resources.\n")
+	}
 }
 
-// safetyRows returns a row for each resource. With short, resources that differ only in amounts and ages share one.
-func safetyRows(list []status.ResourceSummary, short bool) (rows []*safetyRow) {
+// replicaCell names the replicas, those with an unusual state last.
+func (r *safetyRow) replicaCell() (c cell) {
+	var parts []string
+	for _, state := range slices.SortedFunc(maps.Keys(r.replicas), func(a, b cell) int { return strings.Compare(a.text, b.text) }) {
+		hosts := slices.Compact(slices.Sorted(slices.Values(r.replicas[state])))
+		parts, c.colour = append(parts, strings.TrimSuffix(manyNames(hosts, 2)+": "+state.text, ": ")), state.colour
+	}
+	c.text = cmp.Or(strings.Join(parts, "; "), "none")
+	return c
+}
+
+// briefState returns the state of a replica without its lag; empty if the replica itself is as usual.
+func (p *page) briefState(r status.ResourceSummary, m status.MemberSummary) cell {
+	m.Rest = nil
+	c := p.replicaState(r, m)
+	switch {
+	case c.text == upToDate, c.text == primaryUnreachable:
+		return cell{}
+	case m.Silent && m.NewsAge != nil && !p.noNews:
+		c.text = "silent"
+	case m.State != nil && m.State.Syncs():
+		c.text, _, _ = strings.Cut(c.text, ",")
+	}
+	c.text = strings.NewReplacer(upToDate+" ", "", "(", "", ")", "").Replace(c.text)
+	return c
+}
+
+// safetyRows returns a row for each resource. With short, resources share one if they differ only in amounts, ages and
+// the hosts of their replicas.
+func (p *page) safetyRows(list []status.ResourceSummary, short bool) (rows []*safetyRow) {
 	alike := make(map[string]*safetyRow)
 	for _, r := range list {
-		key := safetyKey(r)
-		if row := alike[key]; short && row != nil {
+		replicas := lists.Filter(r.Members, func(m status.MemberSummary) bool { return !m.Primary })
+		states := lists.Map(replicas, func(m status.MemberSummary) cell { return p.briefState(r, m) })
+		key := safetyKey(r) + fmt.Sprint(slices.Sorted(slices.Values(lists.Map(states, func(c cell) string { return c.text }))))
+		row := alike[key]
+		if short && row != nil {
 			row.add(r.Safety)
-			continue
+		} else {
+			row = &safetyRow{ResourceSummary: r, replicas: make(map[cell][]string)}
+			alike[key], rows = row, append(rows, row)
 		}
-		alike[key] = &safetyRow{ResourceSummary: r}
-		rows = append(rows, alike[key])
+		for i, m := range replicas {
+			row.replicas[states[i]] = append(row.replicas[states[i]], m.Host)
+		}
 	}
 	return rows
 }
@@ -128,7 +177,5 @@ func (p *page) autoFailover(sum *status.Summary) {
 	for _, answer := range answers {
 		lines = append(lines, p.problemText(status.Problem{Resources: resources[answer], Text: answer}))
 	}
-	p.resourceLines(lists.Map(append(lines, takeovers...), func(line string) string {
-		return strings.TrimSuffix(wrapAt("", printable(line), "  ", p.columns()), "\n")
-	}))
+	p.resourceLines(append(lines, takeovers...))
 }

@@ -44,7 +44,7 @@ func TestSafetyRowsKeepWorst(t *testing.T) {
 		s.Loss.Seconds = new(60 / age)
 		list = append(list, status.ResourceSummary{Safety: s})
 	}
-	rows := safetyRows(list, true)
+	rows := new(page).safetyRows(list, true)
 	if s := rows[0].Safety; len(rows) != 1 || s.Loss.Text != "60 s, 3.0 MiB" || s.Past.Text+s.Verify.Text+s.Archive.Text != "133" {
 		t.Errorf("%d rows, the first with %+v", len(rows), s)
 	}
@@ -69,60 +69,13 @@ CRITICAL r0, r1: the node b does not answer
 	}
 }
 
-// TestStatusFitsScreen: with 60 resources, everything important fits on 24 lines of 80 columns.
-func TestStatusFitsScreen(t *testing.T) {
-	rest, lag, age := int64(3<<20), 2.5, 3000.0
-	fine := status.ReplicaState{DiskState: "OutDated[R]", ReplicationState: "Replaying", WriteRate: 1 << 20}
-	syncing := fine
-	syncing.Sync = status.ProgressReport{Size: 100, Rest: 25, Remaining: &lag}
-	sum := &status.Summary{Nodes: []status.NodeSummary{{Host: "hosta", State: "alive"}, {Host: "hostb", State: "alive"}, {Host: "hostc", State: "silent", NewsAge: &age}},
-		Problems: []status.Problem{{Level: "CRITICAL", Text: "no contact with the replica on hostc", Effect: "it gets no new data", Command: "marsadm why all"}}}
-	for i := range 60 {
-		r := status.ResourceSummary{Resource: fmt.Sprintf("r%d", i), Level: "CRITICAL", SizeBytes: 64 << 20, Members: []status.MemberSummary{{Host: "hosta", Primary: true, State: &fine},
-			{Host: "hostb", Lag: &lag, Rest: &rest, State: &fine}, {Host: "hostc", Silent: true, NewsAge: &age}}}
-		r.Safety = safetyOf("2 of 3", "3.0 MiB", "none", "never", "none")
-		if i == 7 {
-			r.Safety = safetyOf("1 of 3", "unknown", "none", "never", "none")
-			r.Members[1].State = &syncing
-		}
-		sum.Resources, sum.Problems[0].Resources = append(sum.Resources, r), append(sum.Problems[0].Resources, r.Resource)
-	}
-	p := page{node: "hosta"}
-	const want = `3 nodes, 60 resources: 1 critical problem
-
-CRITICAL r0, r1, r2 and 57 more: no contact with the replica on hostc
-  effect: it gets no new data
-  action: marsadm why all
-
-NODE   STATE                PRIMARY  DISKS  SPACE FOR LOGS  VERSION
-hosta  alive                      0      0  -               -
-hostb  alive                      0      0  -               -
-hostc  silent for 00:50:00        0      0  -               -
-
-RESOURCE        RUNS ON  COPIES  WOULD LOSE  PAST  VERIFIED  ARCHIVE
-r0 and 58 more  hosta    2 of 3  3.0 MiB     none  never     none
-r7              hosta    1 of 3  unknown     none  never     none
-
-RESOURCE      SIZE  PRIMARY     WRITES  REPLICA  STATE
-r7          64 MiB  hosta    1.0 MiB/s  hostb    sync 75 %, 2.5 s left
-                                        hostc    silent for 00:50:00
-59 others  3.7 GiB  hosta     59 MiB/s  hostb    2.5 s, 177 MiB behind
-                                        hostc    silent for 00:50:00
-
-marsadm status --verbose lists all resources.
-`
-	if got := p.render(sum); got != want {
-		t.Errorf("got:\n%s\nwant:\n%s", got, want)
-	}
-}
-
 // TestLongNames: the least important columns are left out to make room for long names.
 func TestLongNames(t *testing.T) {
 	rest, lag := int64(3<<20), 2.5
 	fine := status.ReplicaState{DiskState: "OutDated[R]", ReplicationState: "Replaying", WriteRate: 1 << 20}
 	sum := &status.Summary{Resources: []status.ResourceSummary{{Resource: "vm-mail-production-0815", Level: "OK", SizeBytes: 64 << 20, Members: []status.MemberSummary{
 		{Host: "datacenter1-07", Primary: true, State: &fine}, {Host: "datacenter2-07", Lag: &lag, Rest: &rest, State: &fine}}}}}
-	got := (&page{}).render(sum)
+	got := (&page{all: true}).render(sum)
 	const want = `
 RESOURCE                 PRIMARY         REPLICA         STATE
 vm-mail-production-0815  datacenter1-07  datacenter2-07  2.5 s, 3.0 MiB behind
@@ -132,7 +85,7 @@ vm-mail-production-0815  datacenter1-07  datacenter2-07  2.5 s, 3.0 MiB behind
 	}
 }
 
-// TestStatusOfManyResources is TestStatusFitsScreen with a tree and the command.
+// TestStatusOfManyResources: 60 resources fit on 24 lines of 80 columns.
 func TestStatusOfManyResources(t *testing.T) {
 	testutil.Long(t)
 	r := newRig(t, "hosta")
@@ -144,9 +97,8 @@ actual-hostc/time -> $NOW-3000`)
 	res := r.run("status")
 	t.Log("\n" + res.out)
 	lines := strings.Split(strings.TrimSuffix(res.out, "\n"), "\n")
-	first, _, _ := strings.Cut(res.out, "REPLICA")
-	if n := strings.Count(first, "\n"); res.code != ExitDone || n > 24 || len(lines) > 28 {
-		t.Errorf("exit %d, %d lines, %d of them above the replicas, want at most 28 and 24", res.code, len(lines), n)
+	if res.code != ExitDone || len(lines) > 24 {
+		t.Errorf("exit %d, %d lines, want at most 24", res.code, len(lines))
 	}
 	for _, l := range lines {
 		if utf8.RuneCountInString(l) > pageWidth {
@@ -170,11 +122,11 @@ func TestStatusOfManual(t *testing.T) {
 	}
 	resource := func(name string, size, writes, rest int64, lag float64, sync status.ProgressReport) status.ResourceSummary {
 		return status.ResourceSummary{Resource: name, Level: "OK", SizeBytes: size << 30, Members: []status.MemberSummary{
-			{Host: "hosta", Primary: true, State: &status.ReplicaState{WriteRate: writes}}, {Host: "hostb", Lag: &lag, Rest: &rest, State: &status.ReplicaState{Sync: sync}}}}
+			{Host: "hosta", Primary: true, State: &status.ReplicaState{WriteRate: writes}}, {Host: "hostb", Lag: &lag, Rest: &rest, State: &status.ReplicaState{Sync: sync, DiskState: "UpToDate", ReplicationState: "Replaying"}}}}
 	}
 	left := 200.0
 	sum := &status.Summary{Level: "WARNING", Nodes: []status.NodeSummary{node("hosta", 3, 76, "0.4.0"), node("hostb", 0, 71, "older")},
-		Problems: []status.Problem{{Level: "WARNING", Resources: []string{"r2"}, Text: "the full sync of hostb is running, 12.500 GiB left, about 00:03:20 at 64.000 MiB/s",
+		Problems: []status.Problem{{Level: "WARNING", Resources: []string{"r2"}, Text: "the full sync of hostb is running, 12.500 GiB left, about 3 min at 64.000 MiB/s",
 			Effect: "hostb cannot take over until then", Command: "marsadm view --watch r2", On: "hostb"}},
 		Resources: []status.ResourceSummary{
 			resource("r2", 20, 0, 0, 0, status.ProgressReport{Size: 200, Rest: 124, Remaining: &left}),
@@ -184,8 +136,18 @@ func TestStatusOfManual(t *testing.T) {
 	sum.Resources[0].Safety = safetyOf("1 of 2", "no standby", "none", "never", "none")
 	sum.Resources[1].Safety = safetyOf("2 of 2", "1 s, 2.0 MiB", "7 days", "8 h ago", "6 s old")
 	sum.Resources[2].Safety = safetyOf("2 of 2", "none known", "24 h", "8 h ago", "none")
-	p := page{node: "hosta"}
+	p := page{node: "hosta", width: 100}
 	if got := p.render(sum); got != want {
 		t.Errorf("got:\n%s\nwant:\n%s", got, want)
+	}
+}
+
+func TestStatusHasEachAction(t *testing.T) {
+	sum := &status.Summary{}
+	for i := range 2 * manyProblems {
+		sum.Problems = append(sum.Problems, status.Problem{Level: "WARNING", Command: fmt.Sprint("marsadm up r", i)})
+	}
+	if got := new(page).render(sum); strings.Count(got, "action: ") != len(sum.Problems) {
+		t.Errorf("actions are missing:\n%s", got)
 	}
 }

@@ -16,11 +16,11 @@ import (
 func statusVerbs() []verb {
 	return []verb{{
 		name: "status", args: "[RES]", suggestFor: "health info overview",
-		help: "the whole cluster on one page: problems, nodes, resources with lag and syncs",
+		help: "the whole cluster on one page: problems, nodes and resources",
 		about: "Problems come first, each with its effect and the command that ends it. " +
 			"WOULD LOSE is what the best other copy lacks if the primary dies now. " +
-			"PAST is the age of the oldest moment that can be restored. Lag is how old the oldest write is that is not on the disk " +
-			"of a replica. Resources without problems are summed up if there are many; --verbose lists all. " +
+			"PAST is the age of the oldest moment that can be restored. Similar resources share a row if there are many. " +
+			"RES or --verbose adds replicas, volumes, verify results, snapshots and archives. " +
 			"--watch[=SECONDS] shows it again and again, --json is for programs.",
 		example: "marsadm status --watch",
 		options: uses(optWatch, limitOptions),
@@ -89,10 +89,10 @@ func (s *session) summary(ctx context.Context, word string) (*status.Summary, er
 // pageWidth is the line length of output that is not for a terminal.
 const pageWidth = 80
 
-// manyResources is the number of resources above which those without problems are summed up.
-const manyResources = 20
+// manyResources is the number of resources above which similar ones share a row.
+const manyResources = 8
 
-// manyProblems is the number of problems up to which each is shown with its effect and action.
+// manyProblems is the number of problems that are shown with their effects. Each one has its action.
 const manyProblems = 5
 
 // page renders a summary as text.
@@ -130,36 +130,40 @@ func (p *page) render(sum *status.Summary) string {
 	p.noNews = slices.ContainsFunc(sum.Problems, func(x status.Problem) bool {
 		return x.Condition == "tree-unwritable" && x.Host == p.node
 	})
-	problems := status.FoldProblems(sum.Problems)
 	p.headline(sum)
-	for _, x := range problems {
-		p.problem(x, len(problems) <= manyProblems)
-	}
-	if len(problems) > manyProblems {
-		p.b.WriteString("marsadm why RES tells effects and actions.\n\n")
+	for i, x := range sum.Fold() {
+		if i >= manyProblems && !p.all && x.Level != status.Critical.String() { // the action of a critical one can discard data
+			x.Effect = ""
+		}
+		p.problem(x, true)
 	}
 	p.nodes(sum.Nodes)
-	p.pools(sum.Pools)
+	short := !p.all && len(sum.Resources) > manyResources
+	if !short || len(sum.Incidents) == 0 || len(sum.Problems) == 0 { // else the incident needs the room
+		p.pools(sum.Pools)
+	}
 	for _, note := range sum.Notes {
 		p.b.WriteString(wrapAt("", "Note: "+printable(note)+".", "  ", p.columns()) + "\n")
 	}
-	p.safety(sum.Resources)
-	p.resources(sum.Resources)
+	p.resources(sum.Resources, short)
 	p.autoFailover(sum)
 	p.openings(sum.Resources)
 	p.operations(sum.Resources)
 	p.protection(sum.Resources)
-	p.volumes(sum.Resources)
-	p.verified(sum.Resources)
-	p.snapshotLines(sum.Resources)
-	p.compression(sum.Nodes)
+	if p.all {
+		p.replicas(sum.Resources)
+		p.volumes(sum.Resources)
+		p.verified(sum.Resources)
+		p.snapshotLines(sum.Resources)
+		p.compression(sum.Nodes)
+	}
 	return p.b.String()
 }
 
 // headline writes the numbers of nodes, resources and problems.
 func (p *page) headline(sum *status.Summary) {
 	count := make(map[string]int)
-	for _, x := range status.FoldProblems(sum.Problems) {
+	for _, x := range sum.Fold() {
 		count[x.Level]++
 	}
 	verdict := p.paint(green, "no problems")
@@ -180,16 +184,6 @@ func (p *page) headline(sum *status.Summary) {
 func (p *page) nodes(list []status.NodeSummary) {
 	t := table{page: p, head: []string{"NODE", "STATE", ">PRIMARY", ">DISKS", "SPACE FOR LOGS", "VERSION"}, optional: []int{3, 2, 5}}
 	for _, n := range list {
-		state, colour := n.State, green
-		if n.State != "alive" {
-			colour = red
-			if n.State == "unknown" {
-				colour = yellow
-			}
-			if n.NewsAge != nil {
-				state += " for " + span(*n.NewsAge)
-			}
-		}
 		space, full := "-", ""
 		switch {
 		case n.RestSpace == nil || n.TotalSpace == nil:
@@ -206,11 +200,23 @@ func (p *page) nodes(list []status.NodeSummary) {
 		if n.Version != nil {
 			version = shortVersion(*n.Version)
 		}
-		t.add(cell{n.Host, ""}, cell{state, colour}, cell{fmt.Sprint(n.Primary), ""}, cell{fmt.Sprint(n.Resources), ""},
+		t.add(cell{n.Host, ""}, nodeState(n), cell{fmt.Sprint(n.Primary), ""}, cell{fmt.Sprint(n.Resources), ""},
 			cell{space, full}, cell{version, ""})
 	}
 	t.write()
 	p.b.WriteString("\n")
+}
+
+// nodeState describes a node in a few words.
+func nodeState(n status.NodeSummary) cell {
+	c := cell{n.State, cmp.Or(map[string]string{"alive": green, "unknown": yellow}[n.State], red)}
+	if n.State != "alive" && n.NewsAge != nil {
+		c.text += " for " + ageText(*n.NewsAge)
+	}
+	if n.Drained {
+		return cell{"drained, " + c.text, cyan}
+	}
+	return c
 }
 
 // shortVersion shortens a version for a table.
@@ -223,91 +229,15 @@ func shortVersion(version string) string {
 	return string(r)
 }
 
-// resources writes the table of resources, those with problems first.
-func (p *page) resources(list []status.ResourceSummary) {
-	list = slices.Clone(list)
-	slices.SortStableFunc(list, func(a, b status.ResourceSummary) int { return cmp.Compare(b.Severity(), a.Severity()) })
+// replicas writes the state of each replica.
+func (p *page) replicas(list []status.ResourceSummary) {
 	t := table{page: p, head: []string{"RESOURCE", ">SIZE", "PRIMARY", ">WRITES", "REPLICA", "STATE"}, optional: []int{1, 3}}
-	if len(list) == 0 {
-		p.b.WriteString("no resources: marsadm create-resource RES DISK\n")
-		return
-	}
-	short := !p.all && len(list) > manyResources
-	sums := make(map[string]*placement)
-	var order []string
 	for _, r := range list {
-		key, common := placementOf(r)
-		switch {
-		case !short || !common:
-			p.resource(&t, r, r.Resource)
-		case sums[key] == nil:
-			sums[key] = newPlacement(r)
-			order = append(order, key)
-		default:
-			sums[key].add(r)
-		}
+		p.resource(&t, r)
 	}
-	for _, key := range order {
-		sum := sums[key]
-		name := sum.Resource
-		if sum.count > 1 {
-			name = fmt.Sprintf("%d others", sum.count)
-		}
-		p.resource(&t, sum.ResourceSummary, name)
-	}
-	t.write()
-	if short && len(order) > 0 {
-		p.b.WriteString("\nmarsadm status --verbose lists all resources.\n")
-	}
-}
-
-// placement sums up resources that have the same primary and replicas.
-type placement struct {
-	status.ResourceSummary
-	count int
-}
-
-// placementOf returns a key that is the same for resources with the same members in the same roles. common is set if the resource can be
-// summed up with others: it has no problem, or only silent members.
-func placementOf(r status.ResourceSummary) (key string, common bool) {
-	key, silent := r.Level, false
-	common = len(r.Members) > 0 && len(r.Split) == 0
-	for _, m := range r.Members {
-		silent = silent || m.Silent
-		common = common && (m.Silent || m.State != nil && normal(m) && delayOf(m) == 0)
-		key += fmt.Sprintln(m.Host, m.Primary, m.Silent)
-	}
-	return key, common && (r.Severity() == status.Info || silent)
-}
-
-func newPlacement(r status.ResourceSummary) *placement {
-	sum := &placement{ResourceSummary: r, count: 1}
-	sum.Members = slices.Clone(r.Members)
-	for i := range sum.Members {
-		if st := sum.Members[i].State; st != nil {
-			state := *st
-			sum.Members[i].State = &state
-		}
-	}
-	return sum
-}
-
-// add adds the amounts and rates of a resource, and keeps the largest lag.
-func (sum *placement) add(r status.ResourceSummary) {
-	sum.count++
-	sum.SizeBytes += r.SizeBytes
-	for i, m := range r.Members {
-		to := &sum.Members[i]
-		if to.State != nil && m.State != nil {
-			to.State.WriteRate += m.State.WriteRate
-		}
-		if m.Rest != nil && to.Rest != nil {
-			rest := *to.Rest + *m.Rest
-			to.Rest = &rest
-		}
-		if m.Lag != nil && (to.Lag == nil || *m.Lag > *to.Lag) {
-			to.Lag = m.Lag
-		}
+	if len(list) > 0 {
+		p.b.WriteString("\n")
+		t.write()
 	}
 }
 
@@ -327,7 +257,7 @@ func delayOf(m status.MemberSummary) float64 {
 }
 
 // resource adds a line for each replica of a resource.
-func (p *page) resource(t *table, r status.ResourceSummary, name string) {
+func (p *page) resource(t *table, r status.ResourceSummary) {
 	var primaries []string
 	var writes int64
 	var replicas []status.MemberSummary
@@ -348,22 +278,38 @@ func (p *page) resource(t *table, r status.ResourceSummary, name string) {
 	case len(primaries) > 1:
 		primary.colour = red
 	}
-	first := []cell{{name, levelColours[r.Level]}, {size(r.SizeBytes), ""}, primary, {rate(writes), ""}}
+	first := []cell{{r.Resource, levelColours[r.Level]}, {size(r.SizeBytes), ""}, primary, {rate(writes), ""}}
 	if len(replicas) == 0 {
 		t.add(append(first, cell{"none", yellow}, cell{})...)
 	}
 	for _, m := range replicas {
-		text, colour := memberState(m, r.Severity())
-		if slices.Contains(r.Split, m.Host) && !m.Silent {
-			text, colour = "split brain", red
-		}
-		if p.noNews {
-			text, colour = "unknown", yellow
-		}
-		t.add(append(first, cell{m.Host, ""}, cell{text, colour})...)
+		t.add(append(first, cell{m.Host, ""}, p.replicaState(r, m))...)
 		first = make([]cell, 4)
 	}
 }
+
+// replicaState is memberState, unless a split brain or the lack of news matters more.
+func (p *page) replicaState(r status.ResourceSummary, m status.MemberSummary) cell {
+	switch {
+	case p.noNews:
+		return cell{"unknown", yellow}
+	case slices.Contains(r.Split, m.Host) && !m.Silent:
+		return cell{"split brain", red}
+	}
+	text, colour := memberState(m, r.Severity())
+	if text == upToDate && slices.ContainsFunc(r.Members, func(x status.MemberSummary) bool { return x.Primary && x.Silent }) {
+		return cell{primaryUnreachable, yellow}
+	}
+	if m.Silent && r.Severity() == status.Info {
+		colour = ""
+	}
+	return cell{text, colour}
+}
+
+const (
+	upToDate           = "up to date"
+	primaryUnreachable = "PrimaryUnreachable"
+)
 
 // memberState describes the state of a replica in a few words.
 func memberState(m status.MemberSummary, worst status.Severity) (text, colour string) {
@@ -374,7 +320,7 @@ func memberState(m status.MemberSummary, worst status.Severity) (text, colour st
 	case m.Silent && m.NewsAge == nil:
 		return "never heard", red
 	case m.Silent || st == nil:
-		return "silent for " + span(*m.NewsAge), red
+		return "silent for " + ageText(*m.NewsAge), red
 	case st.Syncs() && st.Lacks != "":
 		return "copies " + st.Lacks + ", " + size(st.Sync.Rest) + " left", cyan
 	case st.Syncs():
@@ -382,7 +328,7 @@ func memberState(m status.MemberSummary, worst status.Severity) (text, colour st
 		if st.Sync.Remaining == nil {
 			return text + ", no progress", yellow
 		}
-		return text + ", " + span(*st.Sync.Remaining) + " left", cyan
+		return text + ", " + ageText(*st.Sync.Remaining) + " left", cyan
 	}
 	colour = green
 	if worst > status.Info {
@@ -404,13 +350,13 @@ func memberState(m status.MemberSummary, worst status.Severity) (text, colour st
 	}
 	if m.Rest != nil && *m.Rest > 0 {
 		if m.Lag != nil {
-			words = append(words, span(*m.Lag))
+			words = append(words, ageText(*m.Lag))
 		}
 		words = append(words, size(*m.Rest)+" behind")
 	}
-	text = cmp.Or(strings.Join(words, ", "), "up to date")
+	text = cmp.Or(strings.Join(words, ", "), upToDate)
 	if delay := delayOf(m); delay > 0 {
-		text += " (delay " + span(delay) + ")"
+		text += " (delay " + ageText(delay) + ")"
 	}
 	return text, colour
 }

@@ -1,20 +1,23 @@
 package adm
 
 import (
-	"fmt"
 	"slices"
 	"strings"
 	"unicode/utf8"
 
+	"mars/cluster/internal/state/wording"
 	"mars/cluster/status"
 	"mars/internal/format/input"
 )
 
-// Functions of package status for texts.
+// Functions for texts.
 var (
 	printable = status.Printable
 	size      = status.SizeText
 	span      = status.SpanText
+	ageText   = status.AgeText
+	countOf   = wording.Count
+	manyNames = wording.Names
 )
 
 // wrapAt breaks a text into lines. The first one is indented by first, the others by rest.
@@ -42,22 +45,6 @@ func rate(n int64) string {
 		return "-"
 	}
 	return size(n) + "/s"
-}
-
-// countOf returns a number with a noun in singular or plural.
-func countOf(n int, one, more string) string {
-	if n == 1 {
-		more = one
-	}
-	return fmt.Sprintf("%d %s", n, more)
-}
-
-// manyNames lists the names, or the first ones and the number of the others.
-func manyNames(list []string, most int) string {
-	if len(list) <= most+1 {
-		return strings.Join(list, ", ")
-	}
-	return fmt.Sprintf("%s and %d more", strings.Join(list[:most], ", "), len(list)-most)
 }
 
 // cell is a cell of a table.

@@ -3,7 +3,6 @@ package adm
 import (
 	"cmp"
 	"fmt"
-	"slices"
 	"strings"
 	"time"
 
@@ -67,28 +66,27 @@ func (m *top) render() string {
 func (m *top) nodes(p *page) string {
 	var out []string
 	for _, n := range m.data.sum.Nodes {
-		text := printable(n.Host) + " " + n.State
-		if n.State != "alive" && n.NewsAge != nil {
-			text += " for " + span(*n.NewsAge)
-		}
+		state := nodeState(n)
 		if n.Emergency > 0 {
-			text += fmt.Sprintf(", emergency level %d", n.Emergency)
+			state = cell{fmt.Sprintf("%s, emergency level %d", state.text, n.Emergency), red}
 		}
-		colour := green
-		if n.State != "alive" || n.Emergency > 0 {
-			colour = red
-		}
-		out = append(out, p.paint(colour, text))
+		out = append(out, p.paint(state.colour, printable(n.Host)+" "+state.text))
 	}
 	return strings.Join(out, "   ")
 }
 
-// problems returns the worst problems, a line each.
+// problems returns the worst problems, a line each. An incident also has its loss and its action.
 func (m *top) problems(width, most int) (lines []string) {
-	list := status.FoldProblems(m.data.sum.Problems)
+	list := m.data.sum.Fold()
 	for i, x := range list {
 		if i == most && len(list) > most+1 {
 			return append(lines, fmt.Sprintf("and %d more", len(list)-most))
+		}
+		if x.Incident != nil {
+			p := page{colour: m.page.colour, node: m.page.node, width: width}
+			p.problem(x, true)
+			lines = append(lines, strings.Split(strings.TrimSpace(p.b.String()), "\n")...)
+			continue
 		}
 		text := printable(x.Text)
 		if len(x.Resources) > 0 {
@@ -112,7 +110,7 @@ func (m *top) table(width int) (lines []string, first, last int) {
 	draw := func(marks int) []string {
 		p := m.page
 		p.width = width
-		t := table{page: &p, head: []string{"RESOURCE", "PRIMARY", ">WRITES", "PAST", "REPLICA", "LAG", "STATE"}, optional: []int{1}}
+		t := table{page: &p, head: []string{"RESOURCE", "PRIMARY", ">WRITES", "TREND", "REPLICA", "LAG", "STATE"}, optional: []int{1}}
 		for _, r := range list {
 			if r.Resource == chosen {
 				first = len(t.rows) + 1
@@ -163,15 +161,11 @@ func (m *top) resource(t *table, r status.ResourceSummary, marks int, chosen boo
 			continue
 		}
 		replicas++
-		text, colour := memberState(x, r.Severity())
-		if slices.Contains(r.Split, x.Host) && !x.Silent {
-			text, colour = "split brain", red
-		}
 		lag := cell{}
 		if x.Lag != nil {
 			lag = curve(x.Host, *x.Lag, func(s trend.Sample) float64 { return s.Lag })
 		}
-		t.add(append(first, cell{x.Host, ""}, lag, cell{text, colour})...)
+		t.add(append(first, cell{x.Host, ""}, lag, m.page.replicaState(r, x))...)
 		first = make([]cell, 4)
 	}
 	if replicas == 0 {

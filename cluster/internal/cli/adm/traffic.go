@@ -51,14 +51,11 @@ func getTrafficLimit(_ context.Context, s *session, _ []string) error {
 	return nil
 }
 
-// notableSaving is how many bytes compression has to have saved on a node before status mentions it without --verbose.
-const notableSaving = 128 << 20
-
 // compression writes a line for each node on which compression has saved at least a tenth.
 func (p *page) compression(nodes []status.NodeSummary) {
 	before := "\n"
 	for _, n := range nodes {
-		if saved := n.SentBytes - n.LineBytes; saved > n.SentBytes/10 && (p.all || saved >= notableSaving) {
+		if saved := n.SentBytes - n.LineBytes; saved > n.SentBytes/10 {
 			fmt.Fprintf(&p.b, "%s%s has sent %s as %s on the line (ratio %.2f).\n", before, n.Host, size(n.SentBytes),
 				size(n.LineBytes), float64(n.LineBytes)/float64(n.SentBytes))
 			before = ""

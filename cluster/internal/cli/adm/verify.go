@@ -2,8 +2,6 @@ package adm
 
 import (
 	"context"
-	"fmt"
-	"strings"
 	"time"
 
 	"mars/cluster/admin"
@@ -104,51 +102,23 @@ func setVerifyInterval(ctx context.Context, j *job, interval time.Duration) erro
 	return errorOf(j.client().SetVerifyInterval(ctx, string(j.Res), interval, j.options()))
 }
 
-// verified writes when each copy was last proven equal. Of many resources it lists only those that need attention.
+// verified writes when each copy was last proven equal.
 func (p *page) verified(list []status.ResourceSummary) {
 	t := table{page: p, head: []string{"RESOURCE", "COPY", "PROVEN EQUAL", "LAST VERIFY"}}
-	var running []string
-	listed, others, oldest := 0, 0, 0.0
 	for _, r := range list {
 		if r.Verify == nil {
 			continue
 		}
-		if r.Verify.Progress != "" {
-			running = append(running, wrapAt("", printable("verify of "+r.Resource+": "+r.Verify.Progress), "  ", p.columns()))
-		}
-		if age, sound := oldestProof(r.Verify); sound && !p.all && len(list) > manyResources {
-			others, oldest = others+1, max(oldest, age)
-			continue
-		}
-		listed++
 		name := r.Resource
 		for _, c := range r.Verify.Copies {
 			t.add(cell{name, ""}, cell{c.Host, ""}, proofCell(c), outcomeCell(c))
 			name = ""
 		}
 	}
-	if listed+others > 0 {
+	if len(t.rows) > 0 {
 		p.b.WriteString("\n")
-	}
-	if listed > 0 {
 		t.write()
 	}
-	if others > 0 {
-		fmt.Fprintf(&p.b, "All copies of %s were proven equal within %s.\n",
-			countOf(others, "resource", "resources"), verifyreport.Days(oldest, span))
-	}
-	p.b.WriteString(strings.Join(running, ""))
-}
-
-// oldestProof returns the age of the oldest proof. sound is false unless the last verify has proven each copy equal.
-func oldestProof(r *verifyreport.Report) (age float64, sound bool) {
-	for _, c := range r.Copies {
-		if c.EqualAge == nil || c.Overdue || c.Defect != nil || c.Reason != "" {
-			return 0, false
-		}
-		age = max(age, *c.EqualAge)
-	}
-	return age, true
 }
 
 func proofCell(c verifyreport.Copy) cell {

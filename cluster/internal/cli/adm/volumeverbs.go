@@ -135,14 +135,10 @@ func (c *completer) volumes(res, before, after string) (words []string) {
 	return words
 }
 
-// volumes writes the table of the volumes of resources that have several. Of many resources it has only those with
-// problems.
+// volumes writes the table of the volumes of resources that have several.
 func (p *page) volumes(list []status.ResourceSummary) {
 	t := table{page: p, head: []string{"VOLUME", ">SIZE", "HOST", "DISK", "STATE"}, optional: []int{3, 1}}
 	for _, r := range list {
-		if !p.all && len(list) > manyResources && r.Severity() == status.Info {
-			continue
-		}
 		for i, v := range r.Volumes {
 			first := []cell{{v.DeviceName, ""}, {size(v.SizeBytes), ""}}
 			if i > 0 && r.Volumes[i-1].Name == v.Name {

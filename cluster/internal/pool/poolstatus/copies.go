@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"mars/cluster/internal/pool"
+	"mars/cluster/internal/role/home"
 	"mars/cluster/internal/state/buildtag"
 	"mars/cluster/internal/state/condition"
 	"mars/cluster/internal/state/exclusion"
@@ -19,7 +20,7 @@ import (
 // CopyConditions compare the copies with the wish. They do not explain why a replica is behind.
 var CopyConditions = []string{"copies-missing", "copies-not-spread", "copies-surplus"}
 
-// FindCopies reports a number or a spread of sound copies that differs from the wish.
+// FindCopies reports a number or a spread of sound copies that differs from the wish. A drained node may be off.
 func FindCopies(x *condition.Finder) {
 	if pool.WishOf(x.Tree, x.Res).Copies <= 0 || beingCreated(x) {
 		return
@@ -28,10 +29,11 @@ func FindCopies(x *condition.Finder) {
 	findOverdue(x, census)
 	sound := census.In(pool.Sound)
 	values := []string{"sound", fmt.Sprint(len(sound)), "wanted", fmt.Sprint(census.Copies), "label", census.Spread}
+	expected := slices.Concat(sound, lists.Filter(census.In(pool.Silent), func(c pool.Copy) bool { return home.Drained(x.Tree, c.Host) }))
 	switch {
-	case len(sound) < census.Copies:
+	case len(expected) < census.Copies:
 		x.Add("copies-missing", link, append(values, howToAdd(x, census)...)...)
-	case pool.Domains(sound) < census.Copies:
+	case pool.Domains(expected) < census.Copies:
 		x.Add("copies-not-spread", link, append(values, howToAdd(x, census)...)...)
 	case len(sound) > census.Copies && census.Exact && !slices.ContainsFunc(exclusion.Running(x.Tree, x.Res), isMove):
 		host, command := surplus(x, census), "marsadm down "+string(x.Res)+"; marsadm leave-resource "+string(x.Res)

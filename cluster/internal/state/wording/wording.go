@@ -125,3 +125,19 @@ func RoughSpan(seconds float64) string {
 		return fmt.Sprintf("%d days", n/day)
 	}
 }
+
+// Count returns a number with a noun in singular or plural.
+func Count(n int, one, more string) string {
+	if n == 1 {
+		more = one
+	}
+	return fmt.Sprintf("%d %s", n, more)
+}
+
+// Names lists the names, or the first ones and the number of the others.
+func Names(list []string, most int) string {
+	if len(list) <= most+1 {
+		return strings.Join(list, ", ")
+	}
+	return fmt.Sprintf("%s and %d more", strings.Join(list[:most], ", "), len(list)-most)
+}

@@ -1,0 +1,194 @@
+package status
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"mars/cluster/internal/state/wording"
+	"mars/internal/format/schema"
+	"mars/internal/sys/lists"
+)
+
+// down returns the incident of the nodes that do not answer; nil until that has caused a problem.
+func (x incidentFinder) down() *Incident {
+	nodes := lists.Map(lists.Filter(x.Nodes, x.isDown), func(n NodeSummary) string { return n.Host })
+	if len(nodes) == 0 {
+		return nil
+	}
+	roles := x.lostRoles(nodes)
+	in := x.newIncident("down", nodes, func(p Problem) bool {
+		return x.lacksOnly(p, nodes) || slices.Contains(nodes, p.SilentNode) && !slices.Contains(applicationConditions, p.Condition) ||
+			p.Condition == "no-living-copy" && p.within(roles.stranded) ||
+			(p.Condition == "retention-unmet" || p.Condition == "archive-unmet") && p.within(roles.manual)
+	})
+	if len(in.problems) == 0 {
+		return nil
+	}
+	silence := slices.Max(lists.Map(nodes, facts{x.c}.Silence))
+	in.Text = x.nodesText(nodes, " has", " have") + " been silent for " + AgeText(silence.Seconds())
+	if !slices.ContainsFunc(nodes, func(h string) bool { return !x.c.Contact(h).Ended }) {
+		in.Text = "marsd is stopped on " + x.nodesText(nodes, "", "")
+	}
+	first := x.c.checkConnection(x.c.Node, nodes[0])
+	if in.Command, in.on = first.command, first.commandHost; in.on != x.c.Node {
+		in.on = strings.Join(lists.Filter(nodes, func(h string) bool { return x.c.checkConnection(x.c.Node, h).command == in.Command }), ", ")
+	}
+	if roles.count == 0 {
+		in.Effect = x.effectWithoutRoles(in)
+		return in
+	}
+	in.Text += ": " + wording.Count(roles.count, "resource is", "resources are") + " not served"
+	in.Level = max(severityOf(in.Level), roles.worst).String()
+	effects := roles.exceptions()
+	if len(roles.manual) > 0 {
+		in.Loss = roles.lossText(silence)
+		effects = slices.Insert(effects, 0, x.adviseFailover(in))
+	} else if len(roles.automatic) == roles.count {
+		in.Command, in.on = "marsadm status --watch", ""
+	}
+	in.Effect = strings.Join(effects, "; ")
+	return in
+}
+
+// isDown is false for a node that is known to run, or that may be off.
+func (x incidentFinder) isDown(n NodeSummary) bool {
+	if n.State != "silent" && n.State != "stopped" || x.c.measured().awaitsFirstContact(n.Host) {
+		return false
+	}
+	l := x.c.checkConnection(x.c.Node, n.Host)
+	return !l.running && !l.rejected && (!n.Drained || len(x.designatedOn(n.Host)) > 0)
+}
+
+// designatedOn returns the resources whose designated primary is one of the nodes.
+func (x incidentFinder) designatedOn(nodes ...string) []ResourceSummary {
+	return lists.Filter(x.Resources, func(r ResourceSummary) bool { return r.Primary != nil && slices.Contains(nodes, *r.Primary) })
+}
+
+// adviseFailover sets the command, and returns what to check before it. Silence does not tell which side of a cut has failed.
+func (x incidentFinder) adviseFailover(in *Incident) string {
+	word := x.nodesWord(in.Nodes)
+	failover := "marsadm failover --from " + word
+	heard := len(lists.Filter(x.Nodes, func(n NodeSummary) bool { return n.State == "alive" }))
+	check := "if only the network has failed, " + word + " still serves: check that first"
+	switch {
+	case !slices.ContainsFunc(in.Nodes, func(h string) bool { return !x.c.Contact(h).Ended }):
+		check = "to lose nothing, start marsd there instead"
+	case !slices.ContainsFunc(in.Nodes, func(h string) bool { return !x.c.checkConnection(x.c.Node, h).refused }):
+		check = "connections are refused: rule out a firewall, or start marsd instead"
+	case heard == 1 && len(in.Nodes) > 1 && x.label(in.Nodes) == "":
+		in.Text = x.c.Node + " hears no other node, and may be cut off itself"
+		return "the other nodes can still serve. Only if they are dead: " + failover
+	case heard < len(in.Nodes):
+		check = x.c.Node + " is in the minority, and may be cut off itself: check first that " + word + " is dead"
+	}
+	in.Command, in.on = failover, ""
+	return check
+}
+
+// sideEffects has the conditions that an incident mentions if no resource is down.
+var sideEffects = map[string]string{"voter-missing": "a voter is missing", "no-standby": "automatic failover lacks a standby",
+	"archive-behind": "archives are behind", "split-brain-silent": "a failover has left writes there"}
+
+// effectWithoutRoles is the effect of silent nodes that have no role.
+func (x incidentFinder) effectWithoutRoles(in *Incident) string {
+	nodes, copies, failback := in.Nodes, 0, ""
+	for _, r := range x.Resources {
+		if slices.ContainsFunc(r.Members, func(m MemberSummary) bool { return slices.Contains(nodes, m.Host) }) {
+			copies++
+		}
+		if slices.Contains(nodes, x.homeOf(r)) {
+			failback = ". After the return: marsadm failback " + x.nodesWord(nodes)
+		}
+	}
+	effects := []string{"no resource has a copy there"}
+	if copies > 0 {
+		effects[0] = wording.Count(copies, "resource lacks", "resources lack") + " a copy, and logs can pile up"
+	}
+	for _, i := range in.problems {
+		if text := sideEffects[x.Problems[i].Condition]; text != "" && !slices.Contains(effects, text) {
+			effects = append(effects, text)
+		}
+	}
+	return strings.Join(effects, "; ") + failback
+}
+
+// lostRoles sorts the resources of silent primaries by the way in which they get a new one.
+type lostRoles struct {
+	count                                int
+	worst                                Severity
+	manual, automatic, blocked, stranded []string
+
+	// The loss of the manual ones.
+	lacking, unmeasured []string
+	bytes               int64
+	span                time.Duration // the longest one
+	spanUnknown         bool
+}
+
+func (x incidentFinder) lostRoles(nodes []string) (l lostRoles) {
+	for _, r := range x.designatedOn(nodes...) {
+		if len(runningPrimaries(r)) > 0 || slices.Contains(x.LastCopies[x.c.Node], r.Resource) {
+			continue
+		}
+		l.count, l.worst = l.count+1, max(l.worst, r.Severity())
+		c := x.c.about(r.Resource, x.c.Node)
+		running := lists.Map(lists.Filter(r.Members, func(m MemberSummary) bool { return !m.Silent }),
+			func(m MemberSummary) string { return m.Host })
+		switch a := r.AutoFailover; {
+		case len(running) == 0 || newFinder(c, &Report{Host: running[0], Members: running}).successor(*r.Primary) == "":
+			l.stranded = append(l.stranded, r.Resource)
+		case a != nil && a.Ready:
+			l.automatic = append(l.automatic, r.Resource)
+		case a != nil && a.Holder != "" && (len(a.Standbys) == 0 || x.Voters != nil && !x.Voters.Quorum):
+			l.blocked = append(l.blocked, r.Resource)
+		default:
+			l.manual = append(l.manual, r.Resource)
+			l.addLoss(c, *r.Primary)
+		}
+	}
+	return l
+}
+
+// addLoss adds the log that the best copy of a resource is known to lack.
+func (l *lostRoles) addLoss(c *Context, primary string) {
+	switch best, _ := (safetyCheck{c}).bestStandby(primary, c.Copies()); {
+	case best.host == "" || c.is(schema.HasEmergency, primary) || c.history().HasUnlogged(primary, best.host):
+		l.unmeasured = append(l.unmeasured, c.Res)
+	case best.lacks > 0:
+		l.lacking, l.bytes = append(l.lacking, c.Res), l.bytes+best.lacks
+		m := schema.LostTime.Of(c.Resource(), best.host).Get(c.Tree)
+		l.span, l.spanUnknown = max(l.span, m.Span), l.spanUnknown || m.Span <= 0 || m.Until != c.StampOf(primary, "fetch")
+	}
+}
+
+func (l *lostRoles) lossText(silence time.Duration) string {
+	var known []string
+	if l.bytes > 0 {
+		amount := SizeText(l.bytes)
+		if !l.spanUnknown {
+			amount += " (up to " + lossSpan(l.span.Seconds()) + ")"
+		}
+		known = append(known, amount+" of "+wording.Names(l.lacking, maxNamed))
+	}
+	if len(l.unmeasured) > 0 {
+		known = append(known, "an unknown amount of "+wording.Names(l.unmeasured, maxNamed))
+	}
+	return fmt.Sprintf("%s; writes since about %s ago are unknown here", cmp.Or(strings.Join(known, "; "), "none known"), AgeText(silence.Seconds()))
+}
+
+// exceptions describes the resources that need no failover command, or for which it is not enough.
+func (l *lostRoles) exceptions() (list []string) {
+	if len(l.automatic) > 0 {
+		list = append(list, subject(l.automatic, " fails over by itself", " fail over by themselves"))
+	}
+	if len(l.blocked) > 0 {
+		list = append(list, subject(l.blocked, " lacks", " lack")+" a standby or a quorum: see marsadm status "+l.blocked[0])
+	}
+	if len(l.stranded) > 0 {
+		list = append(list, subject(l.stranded, " has", " have")+" no complete copy on a running node")
+	}
+	return list
+}

@@ -1,0 +1,104 @@
+package status
+
+import (
+	"slices"
+
+	"mars/cluster/internal/role/home"
+	"mars/cluster/internal/state/wording"
+	"mars/internal/format/schema"
+	"mars/internal/sys/lists"
+	"mars/symlinktree"
+)
+
+func (x incidentFinder) homeOf(r ResourceSummary) string {
+	return home.Of(x.c.Tree, symlinktree.Resource(r.Resource))
+}
+
+// failback is what that command would do for the nodes that answer again.
+type failback struct {
+	nodes    []string
+	roles    int
+	split    []string // resources with writes that it discards
+	lost     int64    // bytes of log
+	disputed []string // resources whose split brain needs a decision of its own
+}
+
+// returned returns the incident of the nodes that have lost roles by a failover, and answer again.
+func (x incidentFinder) returned() *Incident {
+	var f failback
+	for _, r := range x.Resources {
+		if node := x.homeOf(r); node != "" && !x.c.Silent(node) && !home.Drained(x.c.Tree, node) &&
+			r.Primary != nil && !x.c.Silent(*r.Primary) {
+			f.nodes, f.roles = append(f.nodes, node), f.roles+1
+		}
+	}
+	if f.roles == 0 {
+		return nil
+	}
+	f.nodes = sortedSet(f.nodes)
+	for _, r := range x.Resources {
+		x.addSplit(&f, r)
+	}
+	in := x.newIncident("returned", f.nodes, func(p Problem) bool {
+		if p.Condition == "split-brain" {
+			return slices.Contains(f.nodes, p.On) && p.within(f.split)
+		}
+		return x.lacksOnly(p, f.nodes) && p.within(slices.Concat(f.split, f.disputed))
+	})
+	in.Text = x.nodesText(f.nodes, " is", " are") + " back: " + wording.Count(f.roles, "role", "roles") + " can return"
+	in.Command = "marsadm failback " + x.nodesWord(f.nodes)
+	if len(f.split) > 0 {
+		in.Text += ", and " + wording.Count(len(f.split), "resource has", "resources have") + " a split brain"
+	}
+	if f.lost > 0 {
+		in.Loss = "--force discards " + SizeText(f.lost) + " of " + wording.Names(f.split, maxNamed) +
+			", which the failover has left behind. It saves their logs first"
+	}
+	switch {
+	case len(f.disputed) > 0:
+		in.Effect = "before you add --force, end the split brain of " + wording.Names(f.disputed, maxNamed) + " by its own action"
+	case f.lost > 0:
+		in.Command += " --force"
+	}
+	return in
+}
+
+// addSplit notes the writes that the nodes of a failback have, and the primary lacks. Discarding them is not advised while
+// they are the only new writes, are in no log, or an application adds to them.
+func (x incidentFinder) addSplit(f *failback, r ResourceSummary) {
+	if len(r.Split) == 0 || r.Primary == nil {
+		return
+	}
+	c := x.c.about(r.Resource, x.c.Node)
+	losers := lists.Filter(f.nodes, func(h string) bool { return slices.Contains(r.Split, h) && diverged(c.history(), h, *r.Primary) })
+	has := func(condition string) bool {
+		return slices.ContainsFunc(x.Problems, func(p Problem) bool { return p.Condition == condition && slices.Contains(p.Resources, r.Resource) })
+	}
+	cannotSave := func(h string) bool {
+		return c.history().HasUnlogged(h, *r.Primary) || c.is(schema.IsPrimary, h) && schema.OpenCount.Of(c.Resource(), h).Get(c.Tree) != 0
+	}
+	switch {
+	case len(losers) == 0, has("split-brain-rejoins"):
+	case !has("split-brain") || x.homeOf(r) == "" || slices.ContainsFunc(losers, cannotSave):
+		f.disputed = append(f.disputed, r.Resource)
+	default:
+		f.split = append(f.split, r.Resource)
+		f.lost += slices.Max(lists.Map(losers, func(h string) int64 { return c.history().WrittenBeyond(h, *r.Primary) }))
+	}
+}
+
+// drained returns the notice about drained nodes.
+func (x incidentFinder) drained() *Incident {
+	nodes := lists.Map(lists.Filter(x.Nodes, func(n NodeSummary) bool { return n.Drained && !x.isDown(n) }),
+		func(n NodeSummary) string { return n.Host })
+	if len(nodes) == 0 {
+		return nil
+	}
+	in := &Incident{Kind: "drained", Level: Info.String(), Nodes: nodes, Text: x.nodesText(nodes, " is", " are") + " drained",
+		Effect: "copies there are not replaced. Run the action after the maintenance", Command: "marsadm failback " + x.nodesWord(nodes)}
+	if left := len(x.designatedOn(nodes...)); left > 0 {
+		in.Text += ", but still primary of " + wording.Count(left, "resource", "resources")
+		in.Effect, in.Command = "repeat the drain before you switch off, or end it: "+in.Command, "marsadm drain "+x.nodesWord(nodes)
+	}
+	return in
+}
