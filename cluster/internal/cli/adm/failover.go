@@ -34,7 +34,7 @@ func failoverVerbs() []verb {
 			"NBD clients of the old primary are refused if writes can be lost; if you have stopped them, add --admit-clients. " +
 			"Separate resources have no common write order: see add-volume. Volumes that this node lacks leave the resource; " +
 			"that is refused with --max-loss, and needs --force if a member that answers has them. " +
-			"With --from, on any node, the best copies take over all roles of silent nodes. One failure does not stop the others, and no hooks run.",
+			"--from runs on any node, and chooses the best copies.",
 		example: "marsadm failover r0 --max-loss=10s",
 		options: uses(optFromNodes, optMaxLoss, optAdmitClients), noResWith: uses(optFromNodes),
 		res: oneRes, json: true, check: checkFailoverWords, run: failover,

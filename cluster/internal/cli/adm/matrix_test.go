@@ -104,6 +104,8 @@ set-disk r0 $DIR/new --force                                       | R R D D D R
 add-volume r0 wal $DIR/new                                         | R R R R R R R R R R R R R R
 remove-volume r0 wal                                               | R R R R R R R R R R R R R R
 move r0 hosta hostx                                                | R R R R R R R R R R R R R R
+drain hostx                                                        | R R R R R R R R R R R R R R
+failback hostx                                                     | R R R R R R R R R R R R R R
 evacuate hostx                                                     | R R R R R R R R R R R R R R
 set-copies r0 4                                                    | R R R R R R R R R R R R R R
 set-activation r0 off                                              | R D D D D D D D D D D D D D

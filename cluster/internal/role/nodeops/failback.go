@@ -1,10 +1,12 @@
 package nodeops
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"math"
 	"slices"
+	"time"
 
 	"mars/cluster/internal/admin/change"
 	"mars/cluster/internal/admin/control"
@@ -16,21 +18,28 @@ import (
 	"mars/cluster/internal/role/roleops"
 	"mars/internal/format/schema"
 	"mars/internal/sys/lists"
+	"mars/internal/sys/wait"
 	"mars/symlinktree"
 )
 
+// startGrace is how long a failback waits for a node whose marsd may just have been started.
+const startGrace = 15 * time.Second
+
 // Failback ends the drain of the nodes, rejoins their replicas that need it, and returns their roles.
 func (r *Run) Failback(ctx context.Context) error {
-	if err := r.ask(ctx, nil); err != nil {
+	silent := func(node string) bool { return slices.Contains(r.Silent, node) }
+	end := r.s.Env.Clock().Add(min(startGrace, r.s.Timeout/2))
+	err := r.ask(ctx, nil)
+	for err == nil && !r.s.DryRun && slices.ContainsFunc(r.Nodes, silent) && r.s.Env.Clock().Before(end) {
+		err = cmp.Or(wait.Sleep(ctx, 10*r.s.Env.Poll), r.ask(ctx, nil))
+	}
+	if err != nil {
 		return err
 	}
-	var errs []error
-	r.Nodes = slices.DeleteFunc(r.Nodes, func(node string) bool {
-		if slices.Contains(r.Silent, node) {
-			errs = append(errs, refusal.New("start marsd there, then repeat the command", "%s does not answer", node))
-		}
-		return slices.Contains(r.Silent, node)
+	errs := lists.Map(lists.Filter(r.Nodes, silent), func(node string) error {
+		return refusal.New("start marsd there, then repeat the command", "%s does not answer", node)
 	})
+	r.Nodes = slices.DeleteFunc(r.Nodes, silent)
 	marks := lists.Map(r.Nodes, func(node string) string { return schema.Drained.Of(node).Path })
 	if err := r.s.Apply(rules.DeleteAll(r.s.Tree, marks...)); err != nil {
 		return err
@@ -40,6 +49,7 @@ func (r *Run) Failback(ctx context.Context) error {
 }
 
 func (r *Run) failBack(ctx context.Context, s *control.Session, step *noderules.Step) error {
+	s = whileHeard(s, lists.Filter(symlinktree.Members(s.Tree, s.Res), func(m string) bool { return slices.Contains(r.Nodes, m) })...)
 	if err := r.awaitSettled(ctx, s); err != nil {
 		return err
 	}
@@ -53,13 +63,13 @@ func (r *Run) failBack(ctx context.Context, s *control.Session, step *noderules.
 		return nil
 	}
 	for _, node := range step.Rejoin {
-		if err := r.rejoin(ctx, whileHeard(s.On(node)), step.Old); err != nil {
+		if err := r.rejoin(ctx, whileHeard(s.On(node), step.Old), step.Old); err != nil {
 			return err
 		}
 	}
 	for _, node := range r.Nodes {
 		if node == step.Target || slices.Contains(step.Rejoin, node) {
-			if err := r.awaitConsistent(ctx, whileHeard(s.On(node))); err != nil {
+			if err := r.awaitConsistent(ctx, whileHeard(s.On(node), step.Old)); err != nil {
 				return err
 			}
 		}
@@ -72,7 +82,7 @@ func (r *Run) failBack(ctx context.Context, s *control.Session, step *noderules.
 
 // awaitSettled waits while the marsd of one of the nodes starts, or rejoins.
 func (r *Run) awaitSettled(ctx context.Context, s *control.Session) error {
-	return whileHeard(s).Await(ctx, s.Where(), "the replicas are open", rules.ResourceDirs(s.Tree, s.Res), func(*symlinktree.Snapshot) (bool, string) {
+	return s.Await(ctx, s.Where(), "the replicas are open", rules.ResourceDirs(s.Tree, s.Res), func(*symlinktree.Snapshot) (bool, string) {
 		missing := noderules.Unsettled(s.Status(), r.Input)
 		return missing == "", missing
 	})

@@ -28,7 +28,7 @@ func (r *Run) Failover(ctx context.Context) error {
 }
 
 func (r *Run) takeOver(ctx context.Context, s *control.Session, step *noderules.Step) error {
-	x, err := roleops.TakeOver(ctx, whileHeard(s), r.Silent, r.options.FailoverOptions)
+	x, err := roleops.TakeOver(ctx, whileHeard(s, s.Host), r.Silent, r.options.FailoverOptions)
 	p := schema.Primary.Of(s.Res).Get(s.Tree)
 	if err != nil && p != s.Host && !slices.Contains(r.Nodes, p) && rules.Serves(s.Tree, s.Res, p) && !s.Status().Silent(p) {
 		step.Target, step.Failover = p, rolerules.Failover{Old: step.Old} // automatic failover or another command was faster
@@ -38,16 +38,6 @@ func (r *Run) takeOver(ctx context.Context, s *control.Session, step *noderules.
 		step.Failover = x.Failover
 	}
 	return err
-}
-
-// whileHeard returns a copy of the session whose waits end when its host has failed.
-func whileHeard(s *control.Session) *control.Session {
-	return s.Watching(func() error {
-		if s.Contact(s.Tree.Snapshot(), s.Host).Silence < s.Window/2 {
-			return nil
-		}
-		return refusal.New("marsadm status", "%s does not answer any more", s.Host)
-	})
 }
 
 // Drain marks the nodes as drained, hands their roles over, and returns an error unless they may be switched off.
@@ -102,9 +92,9 @@ func (r *Run) checkStop() {
 // handOver moves the role to the host. The sync of a third member does not prevent that.
 func handOver(ctx context.Context, s *control.Session, o Options) error {
 	if o.Live && noderules.NeedsLive(s.Tree, s.Res) {
-		return remoteops.Live(ctx, whileHeard(s), o.MaxPause, true)
+		return remoteops.Live(ctx, whileHeard(s, s.Host), o.MaxPause, true)
 	}
-	return suggestLive(s, roleops.Primary(ctx, whileHeard(s), true))
+	return suggestLive(s, roleops.Primary(ctx, whileHeard(s, s.Host), true))
 }
 
 func suggestLive(s *control.Session, err error) error {

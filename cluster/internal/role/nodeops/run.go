@@ -8,6 +8,7 @@
 package nodeops
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -20,6 +21,7 @@ import (
 	"mars/cluster/internal/role/noderules"
 	"mars/cluster/internal/role/roleops"
 	"mars/cluster/status"
+	"mars/internal/format/schema"
 	"mars/internal/sys/lists"
 )
 
@@ -123,6 +125,22 @@ func (r *Run) runStep(ctx context.Context, n *notes, step *noderules.Step, do ac
 		s = s.On(step.Target)
 	}
 	return do(ctx, s, step)
+}
+
+// whileHeard returns a copy of the session whose waits end when one of the nodes has failed.
+func whileHeard(s *control.Session, nodes ...string) *control.Session {
+	return s.Watching(func() error {
+		for _, node := range nodes {
+			failed := func() bool { return s.Contact(s.Tree.Snapshot(), node).Silence >= s.Window/2 }
+			if !failed() {
+				continue
+			}
+			if _, err := s.Tree.Rescan(schema.HostStatusDir.Of(node).Path); err != nil || failed() {
+				return cmp.Or(err, refusal.New("marsadm status", "%s does not answer any more", node))
+			}
+		}
+		return nil
+	})
 }
 
 // end sorts the rows, and returns their errors together with those about the nodes.
