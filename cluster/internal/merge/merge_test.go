@@ -62,6 +62,7 @@ func newMerger(t testing.TB, s *situation) *Merger {
 	for path, value := range map[string]string{
 		"uuid": "a_1", "ips/ip-a": "10.0.0.1", "ips/ip-b": "10.0.0.2", r0 + "size": "4096", r0 + "primary": "b", r0 + "todo-a/attach": "1",
 		r0 + "data-a": "/a", r0 + "data-b": "/b", r0 + "replay-a": ownReplay, r0 + "replay-b": ownReplay, r0 + "syncstatus-a": "4096",
+		r0 + "todo-a/claim-role": "{}",
 	} {
 		if err := s.tree.Set(path, value); err != nil {
 			t.Fatal(err)
@@ -118,6 +119,7 @@ var policy = []struct {
 	{situation{primary: true}, []string{r0 + "size", gone}, "", "4096"},
 	{situation{primary: true}, []string{r0 + "primary", gone}, "", "b"},
 	{situation{primary: true}, []string{r0 + "todo-a/attach", gone}, "", "1"},
+	{situation{primary: true}, []string{r0 + "todo-a/claim-role", gone}, "", ""},
 
 	{situation{}, []string{r0 + "replay-a", later}, "", ownReplay},
 	{situation{closed: true}, []string{r0 + "replay-a", later}, "", later},

@@ -83,7 +83,7 @@ func (m *Merger) keepName(link *incoming) bool {
 
 // keepUsedLink refuses a tombstone for a link that this node uses.
 func (m *Merger) keepUsedLink(link *incoming) bool {
-	if !link.IsDeleted() {
+	if !link.IsDeleted() || link.at.Row == schema.ClaimOrder.Row { // a command on another node withdraws its claim
 		return true
 	}
 	own, _ := m.tree.Entry(link.Path)
