@@ -34,7 +34,7 @@ var kinds = []kind{
 	{"rules", "*/*rules admin/change admin/effect", "shared status"},
 	{"ops", "*/*ops admin/control admin/operation", "shared status rules"},
 	{"caller", "cli/* cluster/admin cluster/cli pool/agent setup", "shared status rules ops"},
-	{"daemon", `cluster/export cluster/fetch cluster/fullsync cluster/local inherited merge owned peers
+	{"daemon", `cluster/export cluster/fetch cluster/fullsync cluster/local state/inherited merge state/owned peers
 		admission/gate admission/proof admission/secrets archive/archiver auto/arbiter auto/autorole auto/beacon auto/guard
 		desired/wisher past past/snapshots remote/forward remote/opener
 		replica replica/jobrunner replica/keptstate rescue role/clients verify/verifier volumes/devices volumes/resizer`,
