@@ -21,14 +21,14 @@ func TestDefaults(t *testing.T) {
 		return result.Changes
 	}
 	v := newVolume("v", "block", mib, "syncMode=near")
-	for _, defaults := range []string{"{copies: 3, sync-mode: sync, verify-interval: 7d, retention: 2h}", "{}"} {
+	for _, defaults := range []string{"{replace-after: 1h, sync-mode: sync, verify-interval: 7d, retention: 2h}", "{}"} {
 		apply("defaults: " + defaults)
 		if err := c.create(v); err != nil {
 			t.Fatal(err)
 		}
 	}
 	file := c.a.marsadm("export")
-	if !strings.HasSuffix(strings.Join(strings.Fields(file), " "), "copies: 3 sync-mode: near 1 100 verify-interval: 7d retention: 2h") {
+	if !strings.HasSuffix(strings.Join(strings.Fields(file), " "), "replace-after: 1h sync-mode: near 1 100 verify-interval: 7d retention: 2h") {
 		t.Errorf("the export is\n%s", file)
 	}
 	if changes := apply(file); len(changes) > 0 {
