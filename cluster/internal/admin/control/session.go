@@ -162,6 +162,15 @@ func (s *Session) Status() *status.Context {
 	}
 }
 
+// StatusOf is Status for one of many resources in a report. It takes the limits and the facts of the node from base.
+// Each result can have a goroutine of its own.
+func (s *Session) StatusOf(res string, base *status.Context) *status.Context {
+	c := *base
+	c.Res, c.Tree, c.Now, c.Real = res, s.Tree.Snapshot(), s.Tree.Clock().Now(), s.Env.Now()
+	c.Logs, c.LogAge = s.Logs().Once(), s.ages().OfRecord
+	return &c
+}
+
 // Logs reads the logfiles on this node.
 func (s *Session) Logs() machine.Logs {
 	return machine.Logs{FS: s.Env.FS, Root: s.Tree.Root(), Node: s.Node, Failed: func(res string, err error) {

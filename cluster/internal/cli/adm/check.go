@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"mars/cluster/internal/admin/refusal"
+	"mars/cluster/internal/cli/macro"
 	"mars/cluster/internal/remote/remotestatus"
 	"mars/cluster/status"
 )
@@ -181,9 +182,12 @@ func checkVerb(ctx context.Context, s *session, args []string) error {
 		return refusal.New("marsadm create-cluster or marsadm join-cluster", "%s belongs to no cluster", s.Node)
 	}
 	k.node(&s.withLimits("").Context)
-	for _, r := range list {
-		s.recheckSplit(r)
-		k.resource(&s.withLimits(r).Context)
+	for _, one := range survey(s, s.withLimits(""), list, func(c *macro.Context) checker {
+		one := checker{nodeFindings: k.nodeFindings, limits: k.limits}
+		one.resource(&c.Context)
+		return one
+	}) {
+		k.problems, k.measures = append(k.problems, one.problems...), append(k.measures, one.measures...)
 	}
 	if word == "all" {
 		k.addFindings(s.withLimits("").Unserved(list), nil)

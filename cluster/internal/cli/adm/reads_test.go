@@ -6,10 +6,12 @@ import (
 	"path/filepath"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"testing"
 
 	"mars/cluster/internal/cli/macro"
+	"mars/cluster/status"
 	"mars/internal/sys/vfs"
 	"mars/internal/testkit/testutil"
 )
@@ -101,5 +103,23 @@ func TestUnreadable(t *testing.T) {
 	}
 	if diff := changes(before, r.state()); diff != "" {
 		t.Errorf("commands that could not read the tree have changed it:\n%s", diff)
+	}
+}
+
+// A report of all resources reads the mount table once, and looks for each disk once.
+func TestSurveyReadsMachineOnce(t *testing.T) {
+	const others = 10
+	r := newRig(t, "hosta")
+	r.use("pair")
+	for i := range others {
+		r.put(fmt.Sprintf("resource-x%d/data-hosta -> /dev/x%[1]d\nresource-x%[1]d/size -> 4096", i))
+	}
+	for _, command := range []string{"view", "check"} {
+		var mounts, disks atomic.Int64
+		r.env.Mounts = func() []status.Mount { mounts.Add(1); return nil }
+		r.env.DiskPresent = func(string) bool { disks.Add(1); return true }
+		if r.run(command, "all"); mounts.Load() > 1 || disks.Load() != others+1 {
+			t.Errorf("%s has read the mount table %d times, and has looked for %d disks", command, mounts.Load(), disks.Load())
+		}
 	}
 }

@@ -7,11 +7,8 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"runtime"
 	"slices"
 	"strings"
-	"sync"
-	"sync/atomic"
 	"time"
 
 	"mars/cluster/internal/admin/refusal"
@@ -22,6 +19,7 @@ import (
 	"mars/cluster/internal/state/setting"
 	"mars/cluster/status"
 	"mars/internal/format/schema"
+	"mars/internal/sys/lists"
 	"mars/internal/sys/wait"
 	"mars/symlinktree"
 )
@@ -205,32 +203,41 @@ func (v *viewer) list(ctx context.Context) ([]string, error) {
 	}
 	waits := v.program != nil && strings.HasPrefix(v.name, "wait-") // the condition never holds on a guest
 	list, err := v.s.resources(ctx, &verb{name: v.s.Command, anyResource: !waits}, v.res)
-	v.readAhead(list)
-	for _, r := range list {
-		v.s.recheckSplit(r)
+	if !v.surveys(list) {
+		inParallel(len(list), func(i int) { v.s.recheckSplit(list[i]) })
 	}
 	return list, err
 }
 
-// readAhead reads the directories that most views need, of several resources, in parallel.
-func (v *viewer) readAhead(list []string) {
-	if len(list) < 2 {
-		return
+// surveys reports whether the resources are evaluated in parallel. Other views than the compiled-in default can write or wait.
+func (v *viewer) surveys(list []string) bool {
+	return len(list) > 1 && v.name == "default" && v.program == nil && len(v.lib.Files()) == 0 && !v.s.opt.json
+}
+
+// showEach shows the view of each resource below its heading.
+func (v *viewer) showEach(ctx context.Context, list []string) (failed refusal.List) {
+	type section struct {
+		heading, text string
+		err           error
 	}
-	var wg sync.WaitGroup
-	var next atomic.Int64
-	tree := v.s.Tree.Snapshot()
-	for range runtime.GOMAXPROCS(0) {
-		wg.Go(func() {
-			for i := next.Add(1) - 1; i < int64(len(list)); i = next.Add(1) - 1 {
-				r := symlinktree.Resource(list[i])
-				for _, dir := range []string{r.Dir(), schema.StatusDir.Of(r, v.s.Host).Path, schema.TodoDir.Of(r, v.s.Host).Path} {
-					tree.Dirs(dir)
-				}
-			}
-		})
+	look := func(c *macro.Context) section {
+		heading := c.ResourceHeading()
+		text, err := v.evaluate(ctx, c)
+		return section{heading, text, err}
 	}
-	wg.Wait()
+	var sections []section
+	if v.surveys(list) {
+		sections = survey(v.s, v.context(""), list, look)
+	} else {
+		sections = lists.Map(list, func(r string) section { return look(v.context(r)) })
+	}
+	for i, x := range sections {
+		v.buf.WriteString(x.heading)
+		if v.print(x.text); x.err != nil {
+			failed = append(failed, refusal.Named(x.err, v.s.Command, list[i], v.s.Host))
+		}
+	}
+	return failed
 }
 
 // render writes the view to the buffer.
@@ -243,20 +250,14 @@ func (v *viewer) render(ctx context.Context) error {
 	case err != nil:
 		return err
 	case v.res == "":
-		return v.show(ctx, v.name, "")
+		return v.show(ctx, "")
 	case v.res != "all" && len(list) == 1:
-		return v.show(ctx, v.name, list[0])
+		return v.show(ctx, list[0])
 	}
 	if err := v.showOptional(ctx, "-header"); err != nil {
 		return err
 	}
-	var failed refusal.List
-	for _, r := range list {
-		v.buf.WriteString(v.context(r).ResourceHeading())
-		if err := v.show(ctx, v.name, r); err != nil {
-			failed = append(failed, refusal.Named(err, v.s.Command, r, v.s.Host))
-		}
-	}
+	failed := v.showEach(ctx, list)
 	if err := errors.Join(v.showOptional(ctx, "-global"), v.showOptional(ctx, "-footer")); err != nil {
 		failed = append(failed, err)
 	}
@@ -271,23 +272,23 @@ func (v *viewer) showOptional(ctx context.Context, suffix string) error {
 	if v.program != nil || !v.lib.Knows(v.name+suffix) {
 		return nil
 	}
-	return v.showMacro(ctx, v.name+suffix, "", nil)
+	text, err := v.context("").EvalContext(ctx, v.name+suffix)
+	v.print(text)
+	return err
 }
 
 // show shows the view of a resource.
-func (v *viewer) show(ctx context.Context, name, res string) error {
-	if v.program == nil {
-		return v.showMacro(ctx, name, res, v.args)
-	}
-	text, err := v.context(res).Run(ctx, v.program, v.args...)
+func (v *viewer) show(ctx context.Context, res string) error {
+	text, err := v.evaluate(ctx, v.context(res))
 	v.print(text)
 	return err
 }
 
-func (v *viewer) showMacro(ctx context.Context, name, res string, args []string) error {
-	text, err := v.context(res).EvalContext(ctx, name, args...)
-	v.print(text)
-	return err
+func (v *viewer) evaluate(ctx context.Context, c *macro.Context) (string, error) {
+	if v.program != nil {
+		return c.Run(ctx, v.program, v.args...)
+	}
+	return c.EvalContext(ctx, v.name, v.args...)
 }
 
 // print adds text to the output, with a newline at its end. Empty text adds nothing.

@@ -64,13 +64,7 @@ func (v *viewer) renderJSON(ctx context.Context) error {
 	}
 	values := []map[string]any{}
 	for _, r := range list {
-		c := v.context(r)
-		var text string
-		if v.program != nil {
-			text, err = c.Run(ctx, v.program, v.args...)
-		} else {
-			text, err = c.EvalContext(ctx, v.name, v.args...)
-		}
+		text, err := v.evaluate(ctx, v.context(r))
 		if err != nil {
 			return refusal.Named(err, v.s.Command, r, v.s.Host)
 		}
