@@ -82,7 +82,8 @@ func (s *Session) NeedDaemon(ctx context.Context) error {
 			break
 		}
 		waited := s.Env.Clock().Sub(s.begin)
-		if waited > min(StartGrace, s.Timeout) && !s.daemonLocks() || waited > min(openGrace, s.Timeout) {
+		busy := s.Contact(s.Tree.Snapshot(), s.Node).Within(min(waited, maxSilence)) // it was heard during this command
+		if waited > min(StartGrace, s.Timeout) && !s.daemonLocks() || waited > min(openGrace, s.Timeout) && !busy {
 			return s.notRunning()
 		}
 		if err := wait.Sleep(ctx, 20*time.Millisecond); errors.Is(err, ErrDeadline) {
