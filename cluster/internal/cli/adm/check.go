@@ -181,8 +181,9 @@ func checkVerb(ctx context.Context, s *session, args []string) error {
 	if _, ok := s.Tree.Get("uuid"); !ok {
 		return refusal.New("marsadm create-cluster or marsadm join-cluster", "%s belongs to no cluster", s.Node)
 	}
-	k.node(&s.withLimits("").Context)
-	for _, one := range survey(s, s.withLimits(""), list, func(c *macro.Context) checker {
+	base := s.withLimits("")
+	k.node(&base.Context)
+	for _, one := range survey(s, base, list, func(c *macro.Context) checker {
 		one := checker{nodeFindings: k.nodeFindings, limits: k.limits}
 		one.resource(&c.Context)
 		return one
