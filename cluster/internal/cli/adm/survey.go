@@ -17,15 +17,13 @@ func survey[T any](s *session, base *macro.Context, list []string, look func(*ma
 	results, warnings := make([]T, len(list)), make([][]string, len(list))
 	inParallel(len(list), func(i int) {
 		c := *base
-		read := func() {
-			c.Context = *s.StatusOf(list[i], &base.Context).InForce()
-			c.Mounts, c.DiskPresent, c.Resolve = mounts, remembering(base.DiskPresent), remembering(base.Resolve)
-		}
-		s.Tree.Dirs(symlinktree.Resource(list[i]).Dir()) // at once, instead of link by link
-		read()
+		s.Tree.Dirs(symlinktree.Resource(list[i]).Dir()) // reads it at once, instead of link by link
+		c.Context = *s.StatusOf(list[i], &base.Context).InForce()
+		c.Mounts, c.DiskPresent, c.Resolve = mounts, remembering(base.DiskPresent), remembering(base.Resolve)
 		if split := c.Split(); split.Found || split.Unknown {
 			s.recheckSplit(list[i])
-			read()
+			c.Tree = s.Tree.Snapshot()
+			c.InForce()
 		}
 		c.Warn = func(line string) { warnings[i] = append(warnings[i], line) }
 		results[i] = look(&c)
