@@ -158,7 +158,7 @@ func TestGuidesLength(t *testing.T) {
 
 // TestLength limits the written words of the manual, counted as by wc -w. Generated pages and blocks are free.
 func TestLength(t *testing.T) {
-	const maxManual, maxBenchmarks = 68120, 2120
+	const maxManual, maxBenchmarks = 65000, 2120
 	generated := regexp.MustCompile(`(?ms)^<!-- (begin:|table) .*?^` + end)
 	total := 0
 	for _, page := range pages(t, root) {
