@@ -45,6 +45,8 @@ type TargetOptions struct {
 	CredentialsFile string // of a bucket; "": the environment has them
 	NoEncryption    bool
 	Create          bool // accept an empty or another directory in the place of the known one
+
+	MaxLock *time.Duration // the longest lock that a wish can set; nil: it stays, and is 0 for a new address
 }
 
 // SetTarget gives a directory or s3://BUCKET/PREFIX a name on this node. An empty address removes the name. Another
@@ -52,6 +54,6 @@ type TargetOptions struct {
 func (c *Client) SetTarget(ctx context.Context, name, address string, o TargetOptions) (Result, error) {
 	return c.set(ctx, setting.Target.Row, "", o.Options, func(ctx context.Context, s *control.Session) error {
 		return archiveops.SetTarget(ctx, s, name, archiveops.Target{Name: address, KeyFile: o.KeyFile, CredentialsFile: o.CredentialsFile,
-			NoEncryption: o.NoEncryption, Choices: archive.Choices{Create: o.Create}})
+			NoEncryption: o.NoEncryption, MaxLock: o.MaxLock, Choices: archive.Choices{Create: o.Create}})
 	})
 }

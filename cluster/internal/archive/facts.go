@@ -101,3 +101,16 @@ func (a *Archive) Abandoned(ctx context.Context, resource int64) (chains []strin
 	}
 	return chains
 }
+
+// Inherit returns the policy and the Former of the chain that continues the one that a host names as its own. Both come
+// from the note of that chain, so the host passes on only what it could store itself.
+func (a *Archive) Inherit(ctx context.Context, host, chain string, resource int64) (Policy, []string, error) {
+	c := a.Chain(chain)
+	facts, err := c.Facts(ctx)
+	if err != nil {
+		return Policy{}, nil, fmt.Errorf("%w: repeat set-archive on %s", err, host)
+	} else if c.Host != host || facts.Policy.Keep <= 0 || !facts.sameResource(Facts{Resource: resource}) {
+		return Policy{}, nil, fmt.Errorf("%s is not the archive that %s writes of this resource", c.Dir(), host)
+	}
+	return facts.Policy, append([]string{chain}, facts.Former...), nil
+}

@@ -24,6 +24,8 @@ type Named struct {
 	Access              // with the writer key
 	Identities []string `json:"identities,omitempty"` // that set-target has found there
 	Revision   string   `json:"revision"`
+
+	MaxLock time.Duration `json:"max_lock,omitempty"` // the longest lock that a wish can set
 }
 
 const (

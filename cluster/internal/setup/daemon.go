@@ -123,8 +123,8 @@ func (r *run) inspectPool(ctx context.Context) (string, error) {
 		return "", nil
 	}
 	if r.pool.Kind == poolspec.Thin {
-		if err := r.call(ctx, "lvm", "lvs", r.pool.Place); err != nil {
-			return "", refusal.NotFound.New("lvcreate --thinpool makes a thin pool", "%v", err)
+		if kind, err := r.output(ctx, "lvm", "lvs", "--noheadings", "-o", "segtype", r.pool.Place); kind != "thin-pool" {
+			return "", refusal.NotFound.New("lvcreate --thinpool makes one", "%s is no thin pool: %v", r.pool.Place, cmp.Or[any](err, kind))
 		}
 	}
 	return fmt.Sprintf(`add "pools = %s" to %s`, r.pool, r.settings.file), nil

@@ -34,6 +34,8 @@ type host struct {
 
 	volume           []string // the name and the tags of the logical volume
 	hasFS, hasData   bool
+	signature        string        // of its content
+	ahead            time.Duration // of the clock of marsd
 	mounted, enabled bool
 	timerRuns        bool
 	stop             func() // nil: marsd does not run
@@ -144,7 +146,13 @@ func (h *host) output(_ context.Context, line ...string) (string, error) {
 	switch command := line[0] + " " + line[1]; command {
 	case "lvm vgs":
 		return "107374182400", succeedsIf(slices.Contains(line, "vg0"))
+	case "wipefs --no-act":
+		return h.signature, nil
 	case "lvm lvs":
+		if slices.Contains(line, "segtype") {
+			kind, exists := map[string]string{"vg0/thin": "thin-pool", "vg0/home": "linear"}[line[len(line)-1]]
+			return kind, succeedsIf(exists)
+		}
 		return "home,\n  " + strings.Join(h.volume, ","), nil
 	case "modprobe --dry-run":
 		return "", succeedsIf(false)
@@ -176,7 +184,7 @@ func (h *host) change(line []string) error {
 	case "lvm lvchange":
 		h.volume = slices.DeleteFunc(h.volume, func(tag string) bool { return line[2] == "--deltag="+tag })
 	case "mkfs.ext4 -q":
-		if h.hasFS = true; h.hasData {
+		if h.hasFS, h.signature = true, "ext4 "+mark; h.hasData {
 			h.t.Errorf("%s has data, and is formatted", last)
 		}
 		if strings.HasPrefix(last, h.dir) {
@@ -210,11 +218,12 @@ func (h *host) stopDaemon() {
 // startDaemon gives the node a directory in the place of its volume group.
 func (h *host) startDaemon() {
 	_, text, _ := strings.Cut(h.read("marsd.conf"), "\npools = ")
-	pools, err := poolspec.Append(nil, strings.Replace(text, "lvm=vg0", "dir="+h.dir, 1))
+	pools, err := poolspec.Append(nil, strings.NewReplacer("lvm=vg0", "dir="+h.dir, poolspec.Thin+"=vg0/thin", "dir="+h.dir).Replace(text))
 	must(h.t, err)
 	c := cluster.DefaultConfig(h.path("mars"), h.name)
 	c.Bind, c.SecretFile, c.NBDDir, c.Log = h.address, h.path("secret"), h.path("run"), slog.New(slog.DiscardHandler)
 	c.Scan, c.Heartbeat, c.RetryMin, c.RetryMax = 50*time.Millisecond, 100*time.Millisecond, 20*time.Millisecond, 200*time.Millisecond
+	c.Now = func() time.Time { return time.Now().Add(h.ahead) }
 	node, err := cluster.NewNode(c)
 	must(h.t, err)
 	ctx, cancel := context.WithCancel(context.Background())

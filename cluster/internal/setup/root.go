@@ -88,7 +88,7 @@ func (r *run) inspectVolume(ctx context.Context) (string, error) {
 		return "", refusal.Exists.New(fmt.Sprintf("rename it, or give %s a file system in %s yourself", r.root, r.fstab)+thenRepeat,
 			"%s exists, and setup has not created it", path)
 	case state == unformatted:
-		return "format " + path + ", which an earlier setup has created", nil
+		return "format " + path + ", which an earlier setup has created, if it is empty", nil
 	case size > free || size < minRootSize:
 		return "", refusal.NoSpace.New("make room, or give another --log-size of at least 64M",
 			"%s cannot have %s: %s are free", path, status.SizeText(size), status.SizeText(free))
@@ -114,11 +114,14 @@ func (r *run) inspectFstab(context.Context) (string, error) {
 	return fmt.Sprintf("add %s to %s", r.volume.path(), r.fstab), nil
 }
 
-// addToFstab lets the machine boot also without the volume. The unit of marsd requires the mount.
+// addToFstab lets the machine boot also without the volume. The unit of marsd waits only for /mars by itself.
 func (r *run) addToFstab(ctx context.Context) error {
 	fields, err := r.volume.prepare(ctx)
 	if err != nil {
 		return err
+	}
+	if r.root != "/mars" {
+		fields = "x-systemd.before=" + unit + "," + fields
 	}
 	escape := strings.NewReplacer(" ", `\040`, "\t", `\011`, `\`, `\134`).Replace
 	return appendLine(r.fstab, fmt.Sprintf("%s %s ext4 %s", escape(r.volume.path()), escape(r.root), fields))

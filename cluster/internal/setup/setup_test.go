@@ -143,6 +143,9 @@ func TestRefusalsChangeNothing(t *testing.T) {
 		"a mount would hide":     func(h *host, _ *Options) { h.write("mars/notes", "x") },
 		"and not mounted":        func(h *host, o *Options) { inDir(h, o); h.write("fstab", "/dev/sdb "+h.dir+"/ xfs\n") },
 		"vgs lists":              func(_ *host, o *Options) { o.Group = "vg1" },
+		"vg0/home is no thin":    func(_ *host, o *Options) { o.Group = "vg0/home" },
+		"vg0/none is no thin":    func(_ *host, o *Options) { o.Group = "vg0/none" },
+		"is for a bucket":        func(h *host, o *Options) { o.Archive = archiveops.Target{Name: h.path("t"), MaxLock: new(time.Hour)} },
 		"are free":               func(_ *host, o *Options) { o.LogSize = 1 << 40 },
 		"one place":              func(_ *host, o *Options) { o.Group = "" },
 		"must be outside":        func(h *host, o *Options) { o.Group, o.Dir = "", h.path("mars/pool") },
@@ -199,6 +202,37 @@ func TestFileSystemOfTheAdministrator(t *testing.T) {
 	b.refuses(Options{}, "secret is missing")
 }
 
+func TestVolumeFinishedByHand(t *testing.T) {
+	t.Parallel()
+	h := newHost(t, "hosta")
+	h.volume, h.hasFS, h.hasData, h.signature = []string{"mars", mark, unformattedTag}, true, true, "xfs"
+	h.refuses(Options{Group: "vg0"}, "not from setup: xfs")
+	h.signature = "ext4  " + mark
+	must(t, h.setup(Options{Group: "vg0"}))
+}
+
+// The logs get a thick volume, which a full thin pool cannot stop.
+func TestSetupWithThinPool(t *testing.T) {
+	t.Parallel()
+	h := newHost(t, "hosta")
+	must(t, h.setup(Options{Group: "vg0/thin", Invite: []string{"hostb"}}))
+	got := fmt.Sprint(h.said, h.read("fstab"), h.read("marsd.conf"))
+	for _, want := range []string{"--vg vg0/thin ", "thin=vg0/thin site=hosta\n", "/dev/vg0/mars " + h.path("mars") + " ext4 x-systemd.before=" + unit + ",nofail"} {
+		if !strings.Contains(got, want) {
+			t.Errorf("%q is missing in\n%s", want, got)
+		}
+	}
+	h.checkDone(Options{Group: "vg0/thin"})
+}
+
+func TestSetupNamesFastClock(t *testing.T) {
+	_, b, join := invited(t)
+	b.ahead, b.env.Now = 10*time.Minute, func() time.Time { return time.Now().Add(b.ahead) }
+	testutil.WaitFor(t, time.Minute, "setup names the clock", func() bool {
+		return b.setup(join) == nil && strings.Contains(fmt.Sprint(b.said), "ahead of that of hosta: on the node with the wrong clock, run "+setClock)
+	})
+}
+
 func TestNodeThatPeersCannotReach(t *testing.T) {
 	a, b, join := invited(t)
 	must(t, a.setup(Options{Invite: []string{"hostc"}}))
@@ -244,7 +278,7 @@ func TestInvitationBringsTheTarget(t *testing.T) {
 	a.write("s3", fmt.Sprintf("AWS_ENDPOINT_URL=%s\nAWS_ACCESS_KEY_ID=%s\nAWS_SECRET_ACCESS_KEY=%s\n", c.Endpoint, c.ID, c.Secret))
 	dir := a.path("it's$HOME")
 	must(t, a.setup(Options{Dir: dir, LogSize: minRootSize, Invite: []string{"hostb=west"},
-		Archive: archiveops.Target{Name: bucket, KeyFile: a.path("restore.key"), CredentialsFile: a.path("s3")}}))
+		Archive: archiveops.Target{Name: bucket, KeyFile: a.path("restore.key"), CredentialsFile: a.path("s3"), MaxLock: new(time.Hour)}}))
 	words, err := exec.Command("sh", "-c", "echo "+a.said[len(a.said)-1]).Output()
 	if want := "marsadm setup --dir " + dir + " --log-size 64M --site west --join " + a.token() + "\n"; err != nil || string(words) != want {
 		t.Errorf("a shell reads %q (%v), want %q", words, err, want)
@@ -255,7 +289,8 @@ func TestInvitationBringsTheTarget(t *testing.T) {
 	}
 	must(t, b.setup(Options{Group: "vg0", Join: a.token()}))
 	got := b.target()
-	if got.Address != bucket || got.Credentials.Secret != c.Secret || got.Key == "" || got.Key != a.target().Key || strings.Contains(got.Key, "AGE-SECRET") {
+	if got.Address != bucket || got.MaxLock != time.Hour ||
+		got.Credentials.Secret != c.Secret || got.Key == "" || got.Key != a.target().Key || strings.Contains(got.Key, "AGE-SECRET") {
 		t.Errorf("hostb has the target %+v", got)
 	}
 }
@@ -273,6 +308,6 @@ func FuzzInvitation(f *testing.F) {
 // Negative control: the model notices that a volume with data is formatted.
 func TestMutantFormatsAgain(t *testing.T) {
 	testutil.Long(t)
-	testutil.Detects(t, overlay.Patch{File: "cluster/internal/setup/volume.go", Old: "slices.Contains(words, unformattedTag)", New: "true"},
-		"-run=TestRepeatAfterEachFailure")
+	testutil.Detects(t, overlay.Patch{File: "cluster/internal/setup/volume.go", Old: `case content == "":`, New: "case true:"},
+		"-run=TestVolumeFinishedByHand")
 }

@@ -36,7 +36,7 @@ func (r *run) readArchive(ctx context.Context) (_ string, err error) {
 	if t == (archiveops.Target{}) {
 		return "", nil
 	} else if t.Name == "" {
-		return "", refusal.Usage("--key, --credentials and --no-encryption need --archive ADDRESS")
+		return "", refusal.Usage("--key, --credentials, --max-lock and --no-encryption need --archive ADDRESS")
 	}
 	r.targetName = defaultTarget
 	if name, address, named := strings.Cut(t.Name, "="); named && !strings.Contains(name, "/") {
@@ -63,8 +63,9 @@ func (r *run) missingTargets() (map[string]string, error) {
 		case errors.Is(err, fs.ErrNotExist):
 		case err != nil:
 			return nil, err
-		case name == r.targetName && (have.Address != r.target.Address || have.Key != r.target.Key):
-			return nil, refusal.Exists.New("marsadm set-target changes it", "the target %s exists with another address or key", name)
+		case name == r.targetName && (have.Address != r.target.Address || have.Key != r.target.Key ||
+			r.Archive.MaxLock != nil && have.MaxLock != r.target.MaxLock):
+			return nil, refusal.Exists.New("marsadm set-target changes it", "the target %s exists with another address, key or --max-lock", name)
 		case schema.Target.Of(r.node, name).Exists(r.s.Tree):
 			delete(wanted, name)
 		}

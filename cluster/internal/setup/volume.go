@@ -54,7 +54,7 @@ type logicalVolume struct {
 	group string
 }
 
-// unformattedTag is removed before the first mount, so a volume with data never has it.
+// unformattedTag is removed before setup mounts the volume. It stays if a person has finished a failed setup by hand.
 const unformattedTag = mark + ".unformatted"
 
 func (v logicalVolume) path() string { return "/dev/" + v.group + "/mars" }
@@ -84,16 +84,21 @@ func (v logicalVolume) inspect(ctx context.Context) (volumeState, int64, error) 
 }
 
 func (v logicalVolume) create(ctx context.Context, state volumeState, size int64) (err error) {
+	var content string
 	if state == missing {
 		err = v.call(ctx, "lvm", "lvcreate", "--yes", "--name=mars", "--addtag="+mark, "--addtag="+unformattedTag,
 			fmt.Sprintf("--size=%db", size), v.group)
-	} else {
-		_, err = v.prepare(ctx) // an interrupted lvcreate leaves an inactive volume
+	} else if _, err = v.prepare(ctx); err == nil { // an interrupted lvcreate leaves an inactive volume
+		content, err = v.output(ctx, "wipefs", "--no-act", "--noheadings", "--output=TYPE,LABEL", v.path())
+	}
+	switch content = strings.Join(strings.Fields(content), " "); {
+	case err != nil, content == "ext4 "+mark: // mkfs writes the label last
+	case content == "":
+		err = v.format(ctx, v.path())
+	default:
+		err = refusal.Exists.New("add it to "+v.fstab+" yourself, or rename it"+thenRepeat, "%s has content that is not from setup: %s", v.path(), content)
 	}
 	if err != nil {
-		return err
-	}
-	if err := v.format(ctx, v.path()); err != nil {
 		return err
 	}
 	return v.call(ctx, "lvm", "lvchange", "--deltag="+unformattedTag, v.group+"/mars")

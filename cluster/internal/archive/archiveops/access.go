@@ -8,6 +8,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"time"
 
 	"mars/cluster/internal/admin/control"
 	"mars/cluster/internal/admin/refusal"
@@ -22,6 +23,7 @@ type Target struct {
 	KeyFile         string
 	CredentialsFile string // "": the environment has them
 	NoEncryption    bool
+	MaxLock         *time.Duration // of a named target; nil: it stays
 	archive.Choices
 }
 

@@ -8,6 +8,7 @@ import (
 	"io/fs"
 	"path/filepath"
 	"slices"
+	"time"
 
 	"mars/cluster/internal/admin/change"
 	"mars/cluster/internal/admin/control"
@@ -62,6 +63,11 @@ func (t Target) Named(s *control.Session) (archive.Named, error) {
 	if n.Key = key.WriterText(); err == nil && store.IsS3(n.Address) && n.Key == "" && n.Revision == "" && !t.NoEncryption {
 		err = &refusal.UsageError{Reason: "a bucket needs --key FILE, or --no-encryption", Hint: "marsadm archive key DIR makes a key"}
 	}
+	if err == nil && t.MaxLock != nil {
+		if n.MaxLock = *t.MaxLock; n.MaxLock != 0 && (n.MaxLock < time.Hour || n.MaxLock > schema.MaxKeep || !store.IsS3(n.Address)) {
+			err = refusal.Usage("--max-lock is for a bucket, and takes from one hour to ten years, or 0")
+		}
+	}
 	return n, err
 }
 
@@ -100,7 +106,10 @@ func SetTarget(ctx context.Context, s *control.Session, name string, t Target) e
 	case n.Address == old.Address && !t.Create && !s.Force:
 		n.Identities = old.Identities
 	}
-	if n.Address != old.Address || n.Access != old.Access {
+	if t.MaxLock == nil && n.Address == old.Address {
+		n.MaxLock = old.MaxLock
+	}
+	if n.Address != old.Address || n.Access != old.Access || n.MaxLock != old.MaxLock {
 		s.Summarize("let the target %s of %s be %s", name, s.Node, n.Address)
 	}
 	if s.DryRun {

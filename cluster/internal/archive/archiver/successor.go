@@ -58,7 +58,8 @@ func (a *Archiver) predecessor() string {
 
 // succeed continues the archive of the predecessor. orders is held.
 func (a *Archiver) succeed() error {
-	peer := a.cfg.Peer(a.predecessor())
+	from := a.predecessor()
+	peer := a.cfg.Peer(from)
 	if peer == nil {
 		return errors.New("the old replica is not connected")
 	}
@@ -72,12 +73,15 @@ func (a *Archiver) succeed() error {
 	if json.Unmarshal(answer.Bytes(), &l) != nil || !l.Settings.valid(string(a.r.Res)) {
 		return errors.New("the settings of the archive are not valid")
 	}
-	// The old node chooses which chains expire, so it must not gain the key or the credentials of this one.
+	// A name of this node counts only if it means the same target and key.
 	if own, _ := a.named().Read(l.Settings.Name); own.Address != l.Settings.Target || own.Key != l.Access.Key {
 		l.Settings.Name = ""
 	}
 	var err error
 	if l.Access.Credentials, err = l.Access.Credentials.Adopt(a.cfg.SecretDir); err == nil {
+		err = a.confirm(ctx, from, &l)
+	}
+	if err == nil {
 		err = a.set(ctx, l.Settings, l.Access, archive.Order{Plain: true}) // it creates no target
 	}
 	if err != nil {
@@ -86,9 +90,28 @@ func (a *Archiver) succeed() error {
 	return err
 }
 
+// confirm takes the policy and the former chains from the target. Otherwise the old node could use the rights of this one
+// to expire the chains of other writers, or to set a lock.
+func (a *Archiver) confirm(ctx context.Context, from string, l *handover) error {
+	s := &l.Settings
+	st, key, err := l.Access.Open(s.Target, a.r.FS, a.cfg.Now)
+	if err != nil {
+		return err
+	}
+	defer st.Close()
+	if _, err := st.Bind(ctx, s.Identities); err != nil {
+		return err
+	}
+	listed, err := archive.Open(ctx, st, s.Dir, key, time.Time{})
+	if err == nil {
+		s.Policy, s.Former, err = listed.Inherit(ctx, from, s.Former[0], int64(schema.ResourceID.Of(a.r.Res).Get(a.r.Tree)))
+	}
+	return err
+}
+
 // valid reports whether settings of another node are those of a continuous archive of a resource.
 func (s settings) valid(resource string) bool {
 	target, _ := store.ParseTarget(s.Target)
-	return target != "" && target == s.Target && s.Policy.Keep > 0 && s.Interval >= time.Second &&
+	return target != "" && target == s.Target && len(s.Former) > 0 && s.Interval >= time.Second &&
 		strings.HasPrefix(s.Dir, resource+".") && !strings.Contains(s.Dir, "/")
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -11,6 +12,7 @@ import (
 	"mars/cluster/internal/archive"
 	"mars/cluster/internal/archive/store"
 	"mars/cluster/internal/desired/wish"
+	"mars/internal/format/input"
 	"mars/internal/format/schema"
 )
 
@@ -119,8 +121,26 @@ func (a *Archiver) applyWish(w schema.ArchiveWish) error {
 	} else if s.Policy.Lock > 0 && !store.IsS3(s.Target) {
 		return errors.New("a lock needs a bucket")
 	}
+	unmet := a.limitLock(&s, cmp.Or(s.Name, w.Target), t.Policy.Lock)
+	if unmet != nil && s.state() == t.state() && s.Revision == t.Revision {
+		return unmet
+	}
 	// The file decides about the encryption of its running archive, and set-target guards that.
-	return a.set(a.ctx, s, access, archive.Order{Plain: set})
+	return cmp.Or(a.set(a.ctx, s, access, archive.Order{Plain: set}), unmet)
+}
+
+// limitLock reduces a wished lock to the present one, or to what the file of the target allows, and then returns an error.
+// Each node can write a wish, and nobody can undo a lock.
+func (a *Archiver) limitLock(s *settings, name string, present time.Duration) error {
+	wanted, limit := s.Policy.Lock, present
+	if n, _ := a.named().Read(name); n.Address == s.Target { // a file that cannot be read allows nothing
+		limit = max(limit, n.MaxLock)
+	}
+	if wanted <= limit {
+		return nil
+	}
+	s.Policy.Lock = limit
+	return fmt.Errorf("it lacks the wished lock: to allow that, repeat set-target %s on %s with --max-lock %s", name, a.r.Node, input.FormatSpan(wanted))
 }
 
 // resolve completes settings from the file of their named target.

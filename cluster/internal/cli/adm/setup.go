@@ -34,7 +34,7 @@ func setupVerbs() []verb {
 			"The commands of --invite bring all targets of this node along, with their writer keys and credentials; " +
 			"they replace earlier invitations. --force asks no question, and invites a machine that replaces a node.",
 		example: "marsadm setup --vg vg0 --site east --invite hostb=west,hostc=north",
-		options: uses(optVG, optDir, optLogSize, optSite, optIP, optArchive, optKey, optCredentials, optNoEncryption, optInvite,
+		options: uses(optVG, optDir, optLogSize, optSite, optIP, optArchive, optKey, optCredentials, optNoEncryption, optMaxLock, optInvite,
 			optValid.withHelp("how long an invitation is valid (1h)"), optJoin),
 		noTree: true, writesFiles: true, run: setUp,
 	}}
@@ -44,7 +44,7 @@ func setUp(ctx context.Context, s *session, _ []string) (err error) {
 	o := setup.Options{Group: optVG.of(s), Dir: optDir.of(s), LogSize: optLogSize.of(s), Site: optSite.of(s), Address: optIP.of(s),
 		Join: optJoin.of(s), Invite: input.List(optInvite.of(s)),
 		Archive: archiveops.Target{Name: optArchive.of(s), KeyFile: optKey.of(s), CredentialsFile: optCredentials.of(s),
-			NoEncryption: optNoEncryption.of(s)}}
+			NoEncryption: optNoEncryption.of(s), MaxLock: maxLock(s)}}
 	if o.Valid, err = s.validity(time.Hour); err != nil {
 		return err
 	}

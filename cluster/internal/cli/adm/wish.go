@@ -2,12 +2,25 @@ package adm
 
 import (
 	"context"
+	"time"
 
 	"mars/cluster/admin"
 	"mars/cluster/internal/admin/refusal"
 	"mars/cluster/internal/state/setting"
+	"mars/internal/format/input"
 	"mars/internal/format/schema"
 )
+
+var optMaxLock = newOption(0, input.Span, option{name: "max-lock", value: "SPAN", strict: true, complete: offer("30d"),
+	help: "the longest lock that a wish can set in the bucket (0 at first)"})
+
+// maxLock returns nil without the option.
+func maxLock(s valueSource) *time.Duration {
+	if !optMaxLock.given(s) {
+		return nil
+	}
+	return new(optMaxLock.of(s))
+}
 
 func wishVerbs() []verb {
 	return []verb{setVerb(setting.Target, setTarget, verb{
@@ -15,7 +28,7 @@ func wishVerbs() []verb {
 		about: "The name then stands for the address, the writer key and the credentials, which stay in a file beside the cluster secret. " +
 			"Running archives follow a change; another address or key needs --force.",
 		example:  "marsadm set-target offsite s3://backups/mars --key writer.key",
-		options:  uses(optKey, optCredentials, optNoEncryption, optCreate),
+		options:  uses(optKey, optCredentials, optNoEncryption, optMaxLock, optCreate),
 		complete: files,
 	}), setVerb(setting.WantedArchive, setArchiveWish, verb{
 		help: "let marsd choose a member that archives in a named target",
@@ -33,7 +46,7 @@ func wishVerbs() []verb {
 
 func setTarget(ctx context.Context, j *job, t setting.Pair[string]) error {
 	return errorOf(j.client().SetTarget(ctx, t.Name, t.Value, admin.TargetOptions{Options: j.options(), KeyFile: optKey.of(j),
-		CredentialsFile: optCredentials.of(j), NoEncryption: optNoEncryption.of(j), Create: optCreate.of(j)}))
+		CredentialsFile: optCredentials.of(j), NoEncryption: optNoEncryption.of(j), MaxLock: maxLock(j), Create: optCreate.of(j)}))
 }
 
 func setArchiveWish(ctx context.Context, j *job, typed setting.ArchiveWish) error {
