@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"maps"
 	"reflect"
 	"slices"
 	"strings"
@@ -38,6 +39,7 @@ type autoModel struct {
 	maxLoss    time.Duration     // the highest limit that was set since then
 	last       symlinktree.Stamp // of the newest takeover
 	takeover   *schema.Takeover  // whose device has not appeared yet
+	group      int64             // the voters that have agreed to it
 	tail       tail
 }
 
@@ -89,12 +91,6 @@ func overrules(c *command) bool {
 func (m *model) noteOverruling(c *command) {
 	m.hasVoters, m.auto.unattended = m.hasVoters || c.args[0] == "set-voters", false
 	m.auto.armed, m.auto.manual = m.auto.armed && !overrules(c), m.auto.manual || c.takesOver
-	if c.args[0] == "set-voters" && overrules(c) {
-		m.auto.takeover = nil
-		for _, x := range m.machines {
-			x.succeeded = nil
-		}
-	}
 }
 
 // arm puts all checks in force if the members agree on the role record and its settings.
@@ -114,8 +110,19 @@ func (m *model) arm() {
 	m.auto.armed, m.auto.manual, m.auto.maxLoss = true, false, settings.V.MaxLoss
 }
 
+// notePublished keeps a role record for the next look of the model, before which the end of the voters can delete it.
+func (m *model) notePublished(n *node, r schema.RoleRecord) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.published[n] = append(m.published[n], r)
+}
+
 // observeTakeovers notes the takeovers that the role records list.
 func (m *model) observeTakeovers() {
+	m.mu.Lock()
+	published := maps.Clone(m.published)
+	clear(m.published)
+	m.mu.Unlock()
 	if !m.hasVoters || m.renewal != nil {
 		return
 	}
@@ -124,9 +131,12 @@ func (m *model) observeTakeovers() {
 			m.machines[n].faultAt = m.w.now()
 		}
 		m.auto.maxLoss = max(m.auto.maxLoss, n.failoverSettings().MaxLoss)
-		for _, event := range n.roleRecord().Takeovers {
-			if event.At > m.auto.last && len(m.machines[n].missed) == 0 {
-				m.noteTakeover(event)
+		for _, r := range append(published[n], n.roleRecord()) {
+			for _, event := range r.Takeovers {
+				if event.At > m.auto.last && len(m.machines[n].missed) == 0 {
+					m.auto.group = r.Group
+					m.noteTakeover(event)
+				}
 			}
 		}
 	}
@@ -171,7 +181,9 @@ func (m *model) noteSuccession(n, old *node, head *version) {
 	} else if automatic {
 		maxLoss = min(maxLoss, event.MaxLoss)
 	}
-	m.machines[old].succeeded = m.device(old)
+	if group := n.voters().ID; !automatic || group == m.auto.group {
+		m.machines[old].succeeded, m.machines[old].fencedBy = m.device(old), group
+	}
 	lost := tail{of: old, maxLoss: maxLoss}
 	for v := head; v != nil && len(v.parents) > 0 && !v.leadsTo(m.heads[n]); v = v.parent() {
 		if m.difference(v.parent().state, v.state) != "" {
@@ -204,10 +216,11 @@ func (m *model) checkFence() {
 	}
 }
 
-// hasSuccessor reports whether a node is still primary, although it has lost the role record.
+// hasSuccessor reports whether a node is still primary, although it has lost the role record. That record is void
+// once the node knows a later group of voters.
 func (m *model) hasSuccessor(n *node) bool {
 	d := m.machines[n].succeeded
-	return d != nil && d == m.device(n) && d.seen
+	return d != nil && d == m.device(n) && d.seen && n.voters().ID <= m.machines[n].fencedBy
 }
 
 // noteFlushed notes the answer to a FLUSH.

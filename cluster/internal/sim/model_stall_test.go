@@ -42,6 +42,10 @@ func (f modelFS) Rename(from, to string) error {
 	if text, _ := f.FS.Readlink(resyncing); to == resyncing || text == "1" && strings.HasPrefix(to, root+"/") {
 		defer f.n.events.report(to)
 	}
+	if link := schema.Role.Of(res, f.n.name); to == root+"/"+link.Path {
+		text, _ := f.FS.Readlink(from) // without it, the rename fails
+		f.n.w.model.notePublished(f.n, link.Parse(text).V)
+	}
 	return f.of(from).Rename(from, to)
 }
 

@@ -45,10 +45,11 @@ type model struct {
 	succeeded  map[string]int
 	demanded   map[string]int // successes that the model has insisted on
 
-	mu      sync.Mutex
-	looking atomic.Bool // the model reads a device, so its disks have no fault
-	devices map[*node]*modelDevice
-	stores  map[*node]*snapshot.Store
+	mu        sync.Mutex
+	looking   atomic.Bool // the model reads a device, so its disks have no fault
+	devices   map[*node]*modelDevice
+	stores    map[*node]*snapshot.Store
+	published map[*node][]schema.RoleRecord // since the last look
 }
 
 // resourceState is the part of the model that ends with the deletion of the resource.
@@ -98,6 +99,7 @@ type replicaState struct {
 	invalidated *invalidation // nil: it need not keep a state
 	promised    *modelDevice  // was in mode sync when a failover began
 	succeeded   *modelDevice  // has lost the role record to a newer device
+	fencedBy    int64         // the group of voters that has this record
 	holdings    holdings
 	exposure    exposure
 }
@@ -105,7 +107,8 @@ type replicaState struct {
 func newModel(s *scenario) *model {
 	return &model{scenario: s, rng: rand.New(rand.NewPCG(s.seed, 0x6d6f646c)), resourceState: newResourceState(),
 		rotten: map[int64]bool{}, machines: map[*node]*machineState{}, succeeded: map[string]int{},
-		devices: map[*node]*modelDevice{}, stores: map[*node]*snapshot.Store{}, demanded: map[string]int{}}
+		devices: map[*node]*modelDevice{}, stores: map[*node]*snapshot.Store{}, demanded: map[string]int{},
+		published: map[*node][]schema.RoleRecord{}}
 }
 
 // play performs the steps of the scenario, and then lets the cluster recover.
