@@ -241,6 +241,7 @@ func (m *model) adopt(n *node, now state) {
 	if len(parents) == 1 && parents[0].layout.Size() < now.layout.Size() && m.difference(parents[0].state, now) != "" {
 		was := parents[0].layout // a rewind has ended, and then the device has grown
 		parents = append(parents, m.addVersion(state{was, now.data[:was.Size()]}, parents[0]))
+		parents[1].otherOrder = &version{state: now.rewoundTo(parents[0].state), id: parents[1].id, from: m.w.now()}
 	}
 	m.heads[n], m.latest = m.addVersion(now, parents...), n
 }
@@ -316,6 +317,9 @@ func (m *model) difference(want, have state) string {
 func (m *model) mismatch(have state, candidates []*version) string {
 	wrong, otherLayout := "no version is allowed", ""
 	for _, v := range candidates {
+		if v.otherOrder != nil && m.mismatch(have, []*version{v.otherOrder}) == "" {
+			return ""
+		}
 		switch d := m.difference(v.state, have); {
 		case d != "" && len(candidates) > 3:
 			wrong = "it has the content of no version"

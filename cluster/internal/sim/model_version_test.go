@@ -97,6 +97,8 @@ type version struct {
 	flushed, confirmed bool
 	// fallbacks are the earlier versions to which a power cut can have taken it back.
 	fallbacks []*version
+	// otherOrder has existed instead if a growth has preceded the rewind. The model has seen only the result of both.
+	otherOrder *version
 }
 
 func (v *version) String() string { return fmt.Sprintf("version %d of %v", v.id, v.from) }
