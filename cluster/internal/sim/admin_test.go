@@ -1,7 +1,6 @@
 package sim
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -9,6 +8,7 @@ import (
 	"io/fs"
 	"os"
 	"path"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -18,10 +18,11 @@ import (
 	"mars/cluster/status"
 	"mars/device"
 	"mars/internal/sys/vfs"
+	"mars/internal/testkit/testutil"
 	"mars/symlinktree"
 )
 
-// marsadm runs the real command on a node, like another process on that machine.
+// marsadm runs the real command on a node, like another process on that machine. The words after "<" are its input.
 func (n *node) marsadm(timeout time.Duration, args ...string) (code int, text string) {
 	return n.marsadmWatched(timeout, func(string, string) {}, args...)
 }
@@ -62,7 +63,10 @@ func (n *node) marsadmWatched(timeout time.Duration, watch func(link, output str
 	}
 	env := adm.Env{Env: n.environment(afs)}
 	env.Dial = inc.host.Dial
-	var out, errs bytes.Buffer
+	if i := slices.Index(args, "<"); i >= 0 {
+		args, env.Stdin = args[:i], strings.NewReader(strings.Join(args[i+1:], " "))
+	}
+	var out, errs testutil.Log
 	afs.watch = func(link string) { watch(link, out.String()+errs.String()) }
 	began := w.now()
 	code = adm.Run(ctx, append([]string{fmt.Sprintf("--timeout=%g", timeout.Seconds()), "--window=10"}, args...), &out, &errs, env)

@@ -18,7 +18,9 @@ import (
 // autoSeeds is the first seed with automatic failover. The range ends at scenarioSeeds.
 const autoSeeds = 290_000_000
 
-func (s *scenario) drawsAuto() bool { return s.seed >= autoSeeds && s.seed < scenarioSeeds }
+func (s *scenario) drawsAuto() bool {
+	return s.seed >= autoSeeds && s.seed < scenarioSeeds || s.drawsCluster() && s.seed%5 < 2
+}
 
 // TestScenariosOfAutoFailover plays scenarios with voters and automatic failover.
 func TestScenariosOfAutoFailover(t *testing.T) {

@@ -226,7 +226,7 @@ func (m *model) hasSuccessor(n *node) bool {
 // noteFlushed notes the answer to a FLUSH.
 func (m *model) noteFlushed(v *version) {
 	otherMode := func(n *node) bool { return !n.inModeSync() }
-	settled := m.pending(func(c *command) bool { return c.args[0] == "set-sync-mode" }) == nil
+	settled := m.pending((*command).setsSyncMode) == nil
 	v.flushed, v.confirmed = true, v.confirmed || m.hasVoters && settled && !slices.ContainsFunc(m.members(), otherMode)
 }
 

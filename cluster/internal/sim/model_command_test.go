@@ -5,6 +5,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -38,6 +39,7 @@ type command struct {
 	handover    *command   // of a rewind: a handover that has begun while it was writing
 	takesOver   bool       // a device can lose writes by it, and has not appeared yet
 	keeps       *version   // the takeover must not lose it
+	scope
 
 	ended   atomic.Bool // code, text and changed are set
 	code    int
@@ -141,8 +143,11 @@ func (m *model) start(n *node, killAt int, args []string) *command {
 	n.doomed.Store(int64(killAt))
 	m.w.work.Go(func() {
 		defer c.ended.Store(true)
+		var watching sync.Mutex // a command can work on several resources at a time
 		run := func(line ...string) (code int) {
 			code, c.text = n.marsadmWatched(scenarioTimeout, func(link, _ string) {
+				watching.Lock()
+				defer watching.Unlock()
 				if _, known := c.changed[link]; !known {
 					c.changed[link], _ = n.files().Readlink(root + "/" + link)
 				}
@@ -196,9 +201,14 @@ func (m *model) judge(c *command) {
 		m.checkClone(c)
 	} else if c.has("prune") {
 		m.notePruned(c)
-	} else if c.args[0] == "restore" {
+	} else if c.args[0] == "restore" && !c.has("--all") {
 		m.checkRestore(c)
+	} else if c.failsOverNodes() {
+		op.inSteps, c.takesOver = true, c.takesOver && len(c.changesOf(res)) > 0
 	}
+	m.checkSpared(c)
+	m.checkLostWrites(c)
+	m.checkKeeping()
 	switch {
 	case c.code == adm.ExitDone:
 		m.succeeded[c.args[0]]++

@@ -46,7 +46,7 @@ func (m *model) lacksCopy() bool {
 	t := m.primary().snapshot()
 	wish := schema.WantedCopies.Of(res).Get(t)
 	return wish.ReplaceAfter > 0 && len(m.members()) < wish.Copies && slices.ContainsFunc(m.w.nodes, func(n *node) bool {
-		return !m.machines[n].removed && !n.isMember() && !schema.Evacuated.Of(n.name).Get(t)
+		return !m.machines[n].removed && !n.isMember() && !m.drained(n) && !schema.Evacuated.Of(n.name).Get(t)
 	})
 }
 

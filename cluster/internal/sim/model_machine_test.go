@@ -175,6 +175,9 @@ func (inc *incarnation) servePool(ctx context.Context) {
 		return
 	}
 	spec := poolspec.Spec{Name: "default", Kind: poolspec.Dir, Place: poolDir, Limit: 64 << 20}
+	if inc.n.w.model.scenario.drawsCluster() {
+		spec.Labels = map[string]string{"site": inc.n.site()}
+	}
 	agent.Run(ctx, inc.node.Tree(), inc.n.environment(poolFS{inc.fs, &inc.n.events}), []poolspec.Spec{spec}, inc.n.w.logger(inc.n))
 }
 
@@ -216,7 +219,7 @@ func (m *model) wrap(n *node, fs *crashfs.FS) vfs.FS {
 	}
 	m.mu.Lock()
 	if m.machines[n] == nil {
-		m.machines[n] = &machineState{retired: map[string][]byte{}}
+		m.machines[n] = &machineState{retired: map[string][]byte{}, designated: map[symlinktree.Resource]bool{}}
 	}
 	fault := m.machines[n].diskFault
 	delete(m.stores, n)

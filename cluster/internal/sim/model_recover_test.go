@@ -35,6 +35,7 @@ func (m *model) heal() {
 		m.liftLimits() // without a primary, up has left the sync paused
 		m.checkClosed()
 		m.finishOperations()
+		m.checkWishes()
 	}
 }
 

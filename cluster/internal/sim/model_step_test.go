@@ -143,6 +143,12 @@ func (m *model) perform(line string) {
 		m.breakMachine(f[0], on(1))
 	case "clock", "work", "standbys", "lose-primary", "keep-primary", "deafen", "mute", "power-off", "slow-log", "unattended", "recovers":
 		m.performAuto(f)
+	case "switch-off":
+		m.switchOffDrained()
+	case "reapply":
+		m.reapply(on(1), on(2))
+	case "restore-all":
+		m.restoreAll(on(1), int(number(2)))
 	case "boot":
 		m.boot(on(1))
 	default:
@@ -153,6 +159,7 @@ func (m *model) perform(line string) {
 	}
 	m.checkMigrations()
 	m.checkRetiredDisks()
+	m.checkKeeping()
 	m.checkAssets()
 	m.checkRightCopy()
 	m.checkKeptSnapshots()

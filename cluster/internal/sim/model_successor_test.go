@@ -15,7 +15,7 @@ func (m *model) notePromises(c *command) {
 	}
 	for _, n := range m.w.nodes {
 		switch x, d := m.machines[n], m.device(n); {
-		case d == nil, c.args[0] == "primary", c.args[0] == "failover" && c.on == n, c.args[0] == "set-sync-mode" && c.on.get(res.PrimaryPath()) == n.name:
+		case d == nil, c.args[0] == "primary", c.args[0] == "failover" && c.on == n, c.setsSyncMode() && c.on.get(res.PrimaryPath()) == n.name:
 			x.promised = nil
 		case c.args[0] == "failover" && m.running() <= 1 && !slices.ContainsFunc(m.w.nodes, otherMode) && d.eng.Status().Confirm.Members > 0:
 			x.promised = d

@@ -14,6 +14,7 @@ import (
 	"mars/internal/format/snapshot"
 	"mars/internal/format/volume"
 	"mars/internal/testkit/crashfs"
+	"mars/symlinktree"
 )
 
 // model knows the bytes and the layout of the present, of each mark, snapshot and noted time of a scenario. Only the
@@ -84,10 +85,11 @@ type machineState struct {
 	mendDisk         func()     // guarded by model.mu
 	readFault        *readFault // likewise; nil: none
 	stalledUntil     time.Duration
-	faultAt          time.Duration     // when it or the network had a fault last; only with voters
-	missed           []*renewal        // while it was off
-	retired          map[string][]byte // content of the disks of ended replicas, by path
-	obsolete         []string          // files that have to vanish
+	faultAt          time.Duration                 // when it or the network had a fault last; only with voters
+	missed           []*renewal                    // while it was off
+	retired          map[string][]byte             // content of the disks of ended replicas, by path
+	obsolete         []string                      // files that have to vanish
+	designated       map[symlinktree.Resource]bool // it has had these roles
 	replicaState
 }
 
@@ -101,6 +103,7 @@ type replicaState struct {
 	succeeded   *modelDevice  // has lost the role record to a newer device
 	fencedBy    int64         // the group of voters that has this record
 	holdings    holdings
+	keeping     keeping
 	exposure    exposure
 }
 
@@ -162,6 +165,7 @@ func (m *model) pass(d time.Duration) { m.await(d, func() bool { return false })
 func (m *model) observe() {
 	synctest.Wait()
 	m.observeTakeovers()
+	m.observeDesignations()
 	for _, n := range m.w.nodes {
 		if d := m.device(n); d != nil && !m.w.failed() {
 			m.observeDevice(d)
@@ -235,7 +239,7 @@ func (m *model) adopt(n *node, now state) {
 				delete(m.heads, x)
 			}
 		}
-	} else if takeover.on == n {
+	} else if takeover.on == n || takeover.failsOverNodes() && !slices.Contains(takeover.nodes, n) {
 		takeover.takesOver, m.confirmed = false, nil
 	}
 	if len(parents) == 1 && parents[0].layout.Size() < now.layout.Size() && m.difference(parents[0].state, now) != "" {
@@ -281,7 +285,9 @@ func (m *model) unexplainedAfterRewind(was, now state, takeover bool) string {
 // unexplained describes a difference between two states of a device that no command explains; "" if there is none.
 func (m *model) unexplained(was, now state, takeover bool) string {
 	ordered := func(verb, name string) bool {
-		return m.pending(func(c *command) bool { return c.args[0] == verb && c.volume() == name }) != nil
+		return m.pending(func(c *command) bool {
+			return c.args[0] == verb && c.volume() == name || verb == "resize" && name == volume.First && c.applies("size")
+		}) != nil
 	}
 	for _, v := range was.layout.Volumes() {
 		if !now.has(v) && !takeover && !ordered("remove-volume", v.Name) {

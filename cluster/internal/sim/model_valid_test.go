@@ -34,10 +34,13 @@ var contracts = []contract{
 	}, healthy},
 	{"clone", canClone, healthy},
 	{"set-retention", canSetRetention, healthy},
-	{"set-archive", byMember, healthy},
+	{"set-archive", func(m *model, c *command) bool { return byMember(m, c) && (!c.has("off") || !c.on.knowsWish()) }, healthy},
+	{"set-retention-wish set-archive-wish", canWish, healthy},
 	{"archive", canUseArchive, healthy},
 
 	{"primary failover", func(m *model, c *command) bool { return byMember(m, c) && !c.has("--force") }, converging},
+	{"drain", canDrain, converging},
+	{"failback", canMoveRoles, converging},
 	{"invalidate", bySecondary, converging},
 	{"join-resource", canJoin, converging},
 	{"move", canMove, converging},
@@ -77,7 +80,7 @@ func (m *model) noteValid(c *command) {
 	case m.continues(h.last, c):
 		c.valid, c.leaves = true, min(x.leaves, converging)
 	case h.condition == healthy && (!m.inUse() || x.leaves == healthy):
-		c.valid = (c.has(string(res)) || slices.Contains([]string{"cron", "evacuate", "archive", "resize", "set-voters"}, c.args[0])) && x.valid(m, c)
+		c.valid = (c.has(string(res)) || slices.Contains([]string{"cron", "evacuate", "archive", "resize", "set-voters", "drain", "failback"}, c.args[0])) && x.valid(m, c)
 	}
 	h.last, h.condition, c.common = c, troubled, h.common
 }
@@ -138,7 +141,7 @@ func canRewind(m *model, c *command) bool {
 // withPool returns the nodes that can get new replicas.
 func (m *model) withPool() []*node {
 	return slices.DeleteFunc(slices.Clone(m.w.nodes), func(n *node) bool {
-		return m.machines[n].removed || slices.ContainsFunc(m.w.nodes, func(o *node) bool {
+		return m.machines[n].removed || m.drained(n) || slices.ContainsFunc(m.w.nodes, func(o *node) bool {
 			return o.snapshot() != nil && schema.Evacuated.Of(n.name).Get(o.snapshot())
 		})
 	})
@@ -153,9 +156,9 @@ func canClone(m *model, c *command) bool {
 	return byMember(m, c) && m.hasMoment(c) && !exists && slices.Contains(nodes, c.on) && (len(nodes) > 1 || c.has("--copies=1"))
 }
 
-// canSetRetention: an archive needs the past, and a shorter span needs --force.
+// canSetRetention: an archive or a wish needs the past, and a shorter span needs --force.
 func canSetRetention(m *model, c *command) bool {
-	return byMember(m, c) && (c.args[2] != "0" || !c.on.archives()) && (c.has("--force") || c.args[2] == "1h")
+	return byMember(m, c) && (c.args[2] != "0" || !c.on.archives() && !c.on.knowsWish()) && (c.has("--force") || c.args[2] == "1h")
 }
 
 func canUseArchive(m *model, c *command) bool {

@@ -27,6 +27,8 @@ func (m *model) draw() []string {
 	for {
 		var text string
 		switch x := m.rng.IntN(100); {
+		case m.scenario.drawsCluster() && m.rng.IntN(3) == 0:
+			text = d.clusterSteps()
 		case m.scenario.drawsAuto() && m.rng.IntN(3) == 0:
 			text = d.autoSteps()
 		case m.scenario.drawsDisks() && m.rng.IntN(3) == 0:
@@ -81,11 +83,14 @@ func (d drawer) opening() (text string) {
 	if d.scenario.seed%4 == 1 {
 		text = "line 150ms\n"
 	}
+	if d.scenario.drawsCluster() {
+		text += d.clusterOpening()
+	}
 	if d.scenario.drawsAuto() {
 		text += d.autoOpening()
 	}
 	for _, n := range d.members() {
-		if d.rng.IntN(3) > 0 {
+		if d.rng.IntN(3) > 0 && (!d.scenario.drawsCluster() || d.rng.IntN(3) == 0) { // a wish needs members without one
 			text += n.name + ": set-retention r " + d.pick("1h", "1h", "1h", "20s") + "\n"
 		}
 	}

@@ -52,6 +52,11 @@ func init() { // the functions refer to the table
 		// drawer.autoSteps draws these.
 		"set-voters": {}, "set-auto-failover": {inSteps: true},
 
+		// drawer.clusterSteps draws these, and failover --from.
+		"drain": {begin: beginForNodes, done: leftNodes, inSteps: true}, "failback": {begin: beginFailback, done: failedBack, inSteps: true},
+		"apply": {begin: beginApply, inSteps: true}, "set-target": {begin: provideSecretDir},
+		"set-retention-wish": {}, "set-archive-wish": {inSteps: true},
+
 		// drawer.renewalSteps draws these.
 		"create-resource": {inSteps: true}, "delete-resource": {},
 
@@ -148,18 +153,23 @@ func beginTakeover(m *model, c *command) {
 		}
 		return
 	}
+	if c.failsOverNodes() {
+		beginForNodes(m, c)
+	}
 	others := slices.DeleteFunc(slices.Clone(m.w.nodes), func(n *node) bool { return n == m.primary() })
 	old := m.machines[m.primary()]
 	if c.args[0] == "failover" && !c.has("--force") && (old.stopped || old.isolated) && !slices.ContainsFunc(others, m.faulty) {
 		c.keeps = m.confirmed
 	}
 	for _, n := range m.w.nodes { // they can end in a split brain
-		m.machines[n].sound = m.machines[n].sound && n == c.on
+		m.machines[n].sound = m.machines[n].sound && n == c.on && !c.failsOverNodes()
 	}
 }
 
 func hasDevice(m *model, c *command) {
-	if c.alone && !m.faulty(c.on) && m.latest != c.on && m.device(c.on) == nil && !m.follows(c.on) {
+	if c.failsOverNodes() {
+		leftNodes(m, c)
+	} else if c.alone && !m.faulty(c.on) && m.latest != c.on && m.device(c.on) == nil && !m.follows(c.on) {
 		m.w.violation("done", "%q has succeeded, and %s has no device", c, c.on.name)
 	}
 }

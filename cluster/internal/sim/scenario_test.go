@@ -38,14 +38,17 @@ type scenario struct {
 	allValid       bool // each command would succeed if it were not killed
 }
 
-func isScenario(seed uint64) bool { return seed >= autoSeeds && seed < volumeSeeds }
+func isScenario(seed uint64) bool { return seed >= clusterSeeds && seed < volumeSeeds }
 
-func (s *scenario) drawsLife() bool { return s.seed >= lifeSeeds || s.drawsAuto() && s.seed%7 == 0 }
+// mixesAll reports whether some seeds of the range also draw openings, and the life of replicas.
+func (s *scenario) mixesAll() bool { return s.drawsAuto() || s.drawsCluster() }
+
+func (s *scenario) drawsLife() bool { return s.seed >= lifeSeeds || s.mixesAll() && s.seed%7 == 0 }
 
 func (w *world) drawsLife() bool { return w.model != nil && w.model.scenario.drawsLife() }
 
 func (s *scenario) drawsOpenings() bool {
-	return s.seed >= openingSeeds && (!s.drawsLife() || s.seed%8 < 2) || s.drawsAuto() && s.seed%3 == 0
+	return s.seed >= openingSeeds && (!s.drawsLife() || s.seed%8 < 2) || s.mixesAll() && s.seed%3 == 0
 }
 
 func newScenario(seed uint64) *scenario {
@@ -140,7 +143,7 @@ func TestScenariosOfLife(t *testing.T) {
 	family{seed: nth, short: 1, fixed: 12, faulty: faulty, onlyFixed: true}.test(t)
 }
 
-// TestScenarioFiles plays the scenarios that have found a fault, and in the long tiers the failures under an opening.
+// TestScenarioFiles plays the scenarios that have found a fault, and in the long tiers those about openings and the cluster.
 func TestScenarioFiles(t *testing.T) {
 	files, _ := filepath.Glob("testdata/scenarios/*.txt")
 	if *scenarioFlag != "" {
@@ -153,7 +156,7 @@ func TestScenarioFiles(t *testing.T) {
 		name := strings.TrimSuffix(filepath.Base(file), ".txt")
 		t.Run(name, func(t *testing.T) {
 			once(t)
-			if (strings.HasPrefix(name, "opening-") || name == "auto-storage-fails") && *scenarioFlag == "" {
+			if (strings.HasPrefix(name, "opening-") || strings.HasPrefix(name, "cluster-") || name == "auto-storage-fails") && *scenarioFlag == "" {
 				testutil.Long(t)
 			}
 			t.Parallel()

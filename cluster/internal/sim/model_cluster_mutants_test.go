@@ -1,0 +1,95 @@
+package sim
+
+import (
+	"strings"
+	"testing"
+
+	"mars/cluster/internal/cli/adm"
+	"mars/internal/format/schema"
+	"mars/internal/testkit/testutil"
+)
+
+// Negative control: each rule about nodes, the desired state and wishes finds a mistake, and none without it.
+func TestClusterMutants(t *testing.T) {
+	testutil.Long(t)
+	// also runs a further command after each one with a verb, and reports success. "b: " lets it run on that node.
+	also := func(verb, other string) func(*model) {
+		return func(m *model) {
+			m.misrun = func(line []string, run func(...string) int) int {
+				if code := run(line...); line[0] != verb {
+					return code
+				} else if on, rest, ok := strings.Cut(other, ": "); ok {
+					m.w.named(on).marsadm(scenarioTimeout, strings.Fields(rest)...)
+				} else {
+					run(strings.Fields(other)...)
+				}
+				return adm.ExitDone
+			}
+		}
+	}
+	// afterwards changes each node after a command with a verb.
+	afterwards := func(verb string, change func(*node)) func(*model) {
+		return func(m *model) {
+			m.misrun = func(line []string, run func(...string) int) int {
+				code := run(line...)
+				for _, n := range m.w.nodes {
+					if line[0] == verb {
+						change(n)
+					}
+				}
+				return code
+			}
+		}
+	}
+	// The test fails if one of these changes does.
+	ignoreWishes := func(n *node) { _ = n.life().node.Tree().Delete(schema.MeetsWishes.Of(n.name).Path) }
+	removeSaved := func(n *node) {
+		for _, name := range n.list(root + "/" + res.Dir()) {
+			if strings.Contains(name, "discarded-log-") {
+				_ = n.files().Remove(name)
+			}
+		}
+	}
+	const (
+		web     = "must b: create-resource web --size 72K --on b,c;sleep 2s;"
+		split   = "isolate a;write r 0 1;must c: failover --from a;mend;"
+		past    = "must a: set-retention-wish r 1h;sleep 8s;must b: set-protection r on;"
+		archive = "must b: set-target offsite /server/archive;sleep 1s;must a: set-archive-wish r offsite 7d;sleep 8s;"
+	)
+	for name, c := range map[string]struct {
+		steps  string
+		mutate func(*model)
+	}{
+		"spared, by drain":         {web + "c: drain a", also("drain", "primary web")},
+		"spared, by failover":      {web + "stop a;c: failover --from a", also("failover", "primary web")},
+		"spared, by failback":      {web + "c: failback c", also("failback", "primary web")},
+		"spared, by apply":         {web + "b: apply - < {resources: {r: {retention: 1h}}}", also("apply", "set-retention-wish web 1h")},
+		"done, a role stays":       {"use a;c: drain a", also("drain", "view r")},
+		"done, a branch stays":     {split + "c: failback a", also("failback", "view r")},
+		"drain, a user ends":       {"use a;c: drain a --live;switch-off", also("drain", "view r")},
+		"drain, a FLUSH waits":     {"a: set-sync-mode r sync 1;c: drain b;switch-off", also("drain", "view r")},
+		"failback, without force":  {split + "c: failback a", also("failback", "failback a --force")},
+		"failback, nothing saved":  {split + "must c: failback a --force", afterwards("failback", removeSaved)},
+		"export":                   {"reapply b a", also("apply", "set-retention-wish r 1h")},
+		"restore-all, the content": {"heal;restore-all c 0", func(m *model) { m.misrestore = func(s *state) { s.data[100]++ } }},
+		"restore-all, a setting":   {"heal;restore-all c 9", also("restore", "set-retention-wish k1 3h")},
+		"wish":                     {"must c: set-retention-wish r 1h", afterwards("set-retention-wish", ignoreWishes)},
+		"shortened, a past":        {past + "a: set-retention-wish r 20s --force", also("set-retention-wish", "b: set-retention r 20s --force")},
+		"shortened, an archive":    {archive + "a: set-archive-wish r off --force", also("set-archive-wish", "b: set-archive r off")},
+	} {
+		rule, _, _ := strings.Cut(name, ",")
+		t.Run(name, func(t *testing.T) {
+			once(t)
+			t.Parallel()
+			s := &scenario{seed: clusterSeeds + 2, nodes: 3, members: 2, steps: strings.Split(c.steps, ";")}
+			if r := s.play(t, options{}); len(r.found) > 0 {
+				t.Fatalf("without the mistake: %.1200v", r.found[0])
+			}
+			m := newModel(s)
+			c.mutate(m)
+			if r := s.play(t, options{model: m}); !r.has(rule) {
+				t.Errorf("findings %.600v, want %s", r.found, rule)
+			}
+		})
+	}
+}
