@@ -25,7 +25,7 @@ func (s *scenario) drawsAuto() bool {
 // TestScenariosOfAutoFailover plays scenarios with voters and automatic failover.
 func TestScenariosOfAutoFailover(t *testing.T) {
 	nth := func(n uint64) uint64 { return autoSeeds + n%(scenarioSeeds-autoSeeds) }
-	family{seed: nth, short: 2, fixed: 8, faulty: []uint64{nth(225), nth(277), nth(1071), nth(1155), nth(2029)}, onlyFixed: true}.test(t)
+	family{seed: nth, short: 2, fixed: 8, faulty: []uint64{nth(225), nth(277), nth(1071), nth(1155), nth(2029), nth(3025)}, onlyFixed: true}.test(t)
 }
 
 func init() {

@@ -89,7 +89,9 @@ func (m *model) beginOutage(fault string, n *node) {
 
 // awaitStandby reports whether the cluster is healthy, and has a standby and all its voters. A fit member has to become a standby.
 func (m *model) awaitStandby() bool {
-	m.allowWrites(0)
+	if m.allowWrites(0); slices.ContainsFunc(m.w.nodes, m.follows) && !m.follows(m.primary()) {
+		m.pass(time.Second) // set-follow has not reached all nodes yet
+	}
 	if m.anyFault() || m.limit() != "" || len(m.rotten) > 0 || !m.await(2*reconnectTime, func() bool { return m.noteHealth() == "" }) {
 		return false
 	}
