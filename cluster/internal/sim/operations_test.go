@@ -115,7 +115,7 @@ var notDrawn = map[string]string{
 	`reset-pool`:                      "a simulated node keeps its storage",
 	`timeline|wait-.*|update-cluster`: "it only asks marsd for a fresh answer",
 	`(set-)?emergency-limit`:          "writes of emergency mode have no order; the seeds of TestSim cover that mode",
-	`set-disk|(de)?activate-guest|set-(global-.*|sync-limit-value|.*digests|block-size|check-limits|traffic-limit|verify-interval|target|.*-wish)`: "it changes neither the content nor the order of events",
+	`set-disk|(de)?activate-guest|set-(global-.*|sync-limit-value|.*digests|block-size|check-limits|traffic-limit|verify-interval)`: "it changes neither the content nor the order of events",
 }
 
 // TestAllCommandsAreDrawn: each command that can change something is drawn, or has a reason why it is not.
