@@ -1,22 +1,22 @@
 package sim
 
 import (
+	"slices"
 	"strings"
 	"testing"
 
 	"mars/cluster/internal/cli/adm"
-	"mars/internal/format/schema"
 	"mars/internal/testkit/testutil"
 )
 
 // Negative control: each rule about nodes, the desired state and wishes finds a mistake, and none without it.
 func TestClusterMutants(t *testing.T) {
 	testutil.Long(t)
-	// also runs a further command after each one with a verb, and reports success. "b: " lets it run on that node.
-	also := func(verb, other string) func(*model) {
+	// also runs a further command after each one with a word, and reports success. "b: " lets it run on that node.
+	also := func(word, other string) func(*model) {
 		return func(m *model) {
 			m.misrun = func(line []string, run func(...string) int) int {
-				if code := run(line...); line[0] != verb {
+				if code := run(line...); !slices.Contains(line, word) {
 					return code
 				} else if on, rest, ok := strings.Cut(other, ": "); ok {
 					m.w.named(on).marsadm(scenarioTimeout, strings.Fields(rest)...)
@@ -41,8 +41,8 @@ func TestClusterMutants(t *testing.T) {
 			}
 		}
 	}
-	// The test fails if one of these changes does.
-	ignoreWishes := func(n *node) { _ = n.life().node.Tree().Delete(schema.MeetsWishes.Of(n.name).Path) }
+	// The test fails if these files stay.
+	forgetTarget := func(n *node) { _ = n.files().Remove("/etc/mars/target.offsite." + n.name) }
 	removeSaved := func(n *node) {
 		for _, name := range n.list(root + "/" + res.Dir()) {
 			if strings.Contains(name, "discarded-log-") {
@@ -73,9 +73,9 @@ func TestClusterMutants(t *testing.T) {
 		"export":                   {"reapply b a", also("apply", "set-retention-wish r 1h")},
 		"restore-all, the content": {"heal;restore-all c 0", func(m *model) { m.misrestore = func(s *state) { s.data[100]++ } }},
 		"restore-all, a setting":   {"heal;restore-all c 9", also("restore", "set-retention-wish k1 3h")},
-		"wish":                     {"must c: set-retention-wish r 1h", afterwards("set-retention-wish", ignoreWishes)},
-		"shortened, a past":        {past + "a: set-retention-wish r 20s --force", also("set-retention-wish", "b: set-retention r 20s --force")},
-		"shortened, an archive":    {archive + "a: set-archive-wish r off --force", also("set-archive-wish", "b: set-archive r off")},
+		"wish":                     {archive + "heal", afterwards("set-target", forgetTarget)},
+		"shortened, a past":        {past + "a: set-retention-wish r 20s --force", also("20s", "b: set-retention r 20s --force")},
+		"shortened, an archive":    {archive + "a: set-archive-wish r off --force", also("off", "b: set-archive r off")},
 	} {
 		rule, _, _ := strings.Cut(name, ",")
 		t.Run(name, func(t *testing.T) {
