@@ -94,7 +94,7 @@ var reportedPosition = regexp.MustCompile(`has r (?:at|up to) (log-\S+,\d+),`)
 
 // noteStored: backup and archive wait have stored the present, unless they warn.
 func noteStored(m *model, c *command) {
-	if c.has("prune") || c.has("check") {
+	if !c.has(string(res)) { // prune, check, or another resource
 		return
 	}
 	s := storedMoment{archiveTarget, reportedPosition.FindStringSubmatch(c.text)[1], c.on.name, m.versions[c.common:], c.began}

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"mars/cluster/internal/cli/adm"
 	"mars/internal/testkit/testutil"
@@ -19,6 +20,7 @@ func TestClusterMutants(t *testing.T) {
 				if code := run(line...); !slices.Contains(line, word) {
 					return code
 				} else if on, rest, ok := strings.Cut(other, ": "); ok {
+					time.Sleep(time.Second) // the links arrive
 					m.w.named(on).marsadm(scenarioTimeout, strings.Fields(rest)...)
 				} else {
 					run(strings.Fields(other)...)
@@ -42,7 +44,7 @@ func TestClusterMutants(t *testing.T) {
 		}
 	}
 	// The test fails if these files stay.
-	forgetTarget := func(n *node) { _ = n.files().Remove("/etc/mars/target.offsite." + n.name) }
+	hideTarget := func(n *node) { _ = n.w.model.server.Rename(archiveTarget, serverMount+"/gone") }
 	removeSaved := func(n *node) {
 		for _, name := range n.list(root + "/" + res.Dir()) {
 			if strings.Contains(name, "discarded-log-") {
@@ -73,7 +75,7 @@ func TestClusterMutants(t *testing.T) {
 		"export":                   {"reapply b a", also("apply", "set-retention-wish r 1h")},
 		"restore-all, the content": {"heal;restore-all c 0", func(m *model) { m.misrestore = func(s *state) { s.data[100]++ } }},
 		"restore-all, a setting":   {"heal;restore-all c 9", also("restore", "set-retention-wish k1 3h")},
-		"wish":                     {archive + "heal", afterwards("set-target", forgetTarget)},
+		"wish":                     {archive + "heal", afterwards("set-target", hideTarget)},
 		"shortened, a past":        {past + "a: set-retention-wish r 20s --force", also("20s", "b: set-retention r 20s --force")},
 		"shortened, an archive":    {archive + "a: set-archive-wish r off --force", also("off", "b: set-archive r off")},
 	} {
