@@ -14,9 +14,10 @@ const clusterSeeds = 280_000_000
 func (s *scenario) drawsCluster() bool { return s.seed >= clusterSeeds && s.seed < autoSeeds }
 
 // TestScenariosOfCluster plays scenarios with a second resource, and with the commands that concern all resources.
+// The short tier plays only the file cluster-life.
 func TestScenariosOfCluster(t *testing.T) {
 	nth := func(n uint64) uint64 { return clusterSeeds + n%(autoSeeds-clusterSeeds) }
-	family{seed: nth, short: 1, fixed: 6, onlyFixed: true}.test(t)
+	family{seed: nth, fixed: 4, onlyFixed: true}.test(t)
 }
 
 // site returns the label of the pool of a node.

@@ -101,7 +101,7 @@ func (m *model) checkOffers(target string) {
 
 // restoreByCommand lets marsadm restore a moment to files, and compares these with some versions.
 func (m *model) restoreByCommand(n *node, target, moment string, versions []*version) {
-	dir, err := os.MkdirTemp("", "mars-restore-")
+	dir, err := os.MkdirTemp("", fmt.Sprintf("mars-restore-%d-%p-", os.Getpid(), m)) // exact runs draw equal names
 	if err != nil {
 		panic(err)
 	}

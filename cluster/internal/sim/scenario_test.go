@@ -143,7 +143,7 @@ func TestScenariosOfLife(t *testing.T) {
 	family{seed: nth, short: 1, fixed: 12, faulty: faulty, onlyFixed: true}.test(t)
 }
 
-// TestScenarioFiles plays the scenarios that have found a fault, and in the long tiers those about openings and the cluster.
+// TestScenarioFiles plays the scenarios that have found a fault, and in the long tiers the failures under an opening.
 func TestScenarioFiles(t *testing.T) {
 	files, _ := filepath.Glob("testdata/scenarios/*.txt")
 	if *scenarioFlag != "" {
@@ -156,7 +156,7 @@ func TestScenarioFiles(t *testing.T) {
 		name := strings.TrimSuffix(filepath.Base(file), ".txt")
 		t.Run(name, func(t *testing.T) {
 			once(t)
-			if (strings.HasPrefix(name, "opening-") || strings.HasPrefix(name, "cluster-") || name == "auto-storage-fails") && *scenarioFlag == "" {
+			if (strings.HasPrefix(name, "opening-") || name == "auto-storage-fails") && *scenarioFlag == "" {
 				testutil.Long(t)
 			}
 			t.Parallel()
