@@ -3,6 +3,7 @@ package symlinktree
 import (
 	"fmt"
 	"os"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -72,4 +73,20 @@ func TestCatchUpFollowsEvents(t *testing.T) {
 			t.Fatalf("the change in %s is missing after CatchUp", dir)
 		}
 	}
+}
+
+// With a turn in the queue of the writers for each directory, the watcher of a busy marsd misses commands for a minute.
+func TestWatcherQueuesOnlyForForeignChanges(t *testing.T) {
+	daemon := open(t, t.TempDir(), Options{})
+	must(t, daemon.Set("resource-r/size", "1"))
+	w := &watcher{t: daemon, dirty: map[string]map[string]bool{"resource-r": {"size": true}}}
+	daemon.mu.Lock()
+	defer daemon.mu.Unlock()
+	var done atomic.Bool
+	go func() {
+		w.processDirty()
+		w.rescanAll()
+		done.Store(true)
+	}()
+	testutil.WaitFor(t, testutil.Patience, "the watcher has compared the tree", done.Load)
 }

@@ -124,12 +124,12 @@ func (t *Tree) markLost(dir string) error {
 		t.forgetDir(dir)
 		return nil
 	}
-	if !t.lostDirs[dir] {
+	if !t.isLost(dir) {
 		t.log.Warn("directory has vanished; its links stay valid in memory", keyDir, dir)
 	}
 	n.walk(func(n *node) {
 		t.durableDirs.delete(n.path)
-		t.lostDirs[n.path] = true
+		t.lostDirs.set(n.path, true)
 	})
 	return fmt.Errorf("%w: %s; its links stay valid and come back with the next write or with the directory", ErrVanished, t.disk.abs(dir))
 }

@@ -218,10 +218,14 @@ func (r *rootDir) quickProbe(name string) (diskEntry, error) {
 
 // reconcileDir reconciles the given paths of dir, and the known sub-directories with those on the disk.
 func (t *Tree) reconcileDir(dir string, paths, subs []string, deferDeletes bool) (out outcome, err error) {
+	slices.Sort(subs)
+	if len(paths) == 0 && !t.isLost(dir) && t.top.Load().lookup(dir) != nil && len(t.unlistedDirs(dir, subs)) == 0 {
+		return out, nil // without mu, for which many writers can queue
+	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	var errs errorList
-	if t.lostDirs[dir] {
+	if t.isLost(dir) {
 		if err := t.restoreDir(dir); err != nil {
 			return out, fmt.Errorf("restore the links of %s: %w", t.disk.abs(dir), err)
 		}
@@ -236,15 +240,22 @@ func (t *Tree) reconcileDir(dir string, paths, subs []string, deferDeletes bool)
 			break
 		}
 	}
-	slices.Sort(subs)
+	for _, sub := range t.unlistedDirs(dir, subs) {
+		errs.add(t.checkMissingDir(sub))
+	}
+	return out, errs.join()
+}
+
+// unlistedDirs returns the known sub-directories of dir that the sorted list lacks.
+func (t *Tree) unlistedDirs(dir string, listed []string) (missing []string) {
 	if n := t.top.Load().find(dir); n != nil {
 		for s := range sorted.All(n.subs) {
-			if _, ok := slices.BinarySearch(subs, s.path); !ok {
-				errs.add(t.checkMissingDir(s.path))
+			if _, ok := slices.BinarySearch(listed, s.path); !ok {
+				missing = append(missing, s.path)
 			}
 		}
 	}
-	return out, errs.join()
+	return missing
 }
 
 // checkMissingDir marks a known directory as lost if it is missing on the disk.
@@ -376,9 +387,8 @@ func (t *Tree) rescan(dirs []string, opt scanOptions) (out outcome, err error) {
 }
 
 func (t *Tree) isLost(dir string) bool {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	return t.lostDirs[dir]
+	lost, _ := t.lostDirs.get(dir)
+	return lost
 }
 
 // RemoveTemp removes temporary links older than age, which a crash has left, in all directories of the tree. It returns

@@ -85,7 +85,7 @@ func (t *Tree) ensureDir(dir string) (changed bool, err error) {
 	if err := t.disk.checkRoot(); err != nil || dir == "" {
 		return false, err
 	}
-	if !t.recheckDirs && !t.lostDirs[dir] && t.top.Load().lookup(dir) != nil {
+	if !t.recheckDirs && !t.isLost(dir) && t.top.Load().lookup(dir) != nil {
 		return false, nil // if it is missing, the write fails and sets recheckDirs
 	}
 	t.recheckDirs = false
@@ -100,7 +100,7 @@ func (t *Tree) ensureDir(dir string) (changed bool, err error) {
 		if t.top.Load().lookup(at) == nil {
 			t.addDir(at)
 		}
-		if made || t.lostDirs[at] {
+		if made || t.isLost(at) {
 			changed = true
 			if err := t.restoreDir(at); err != nil {
 				return false, err
@@ -116,7 +116,7 @@ func (t *Tree) ensureDir(dir string) (changed bool, err error) {
 func (t *Tree) restoreDir(dir string) error {
 	n := t.top.Load().find(dir)
 	if n == nil || t.passive {
-		delete(t.lostDirs, dir)
+		t.lostDirs.delete(dir)
 		return nil
 	}
 	for e := range sorted.All(n.links) {
@@ -132,7 +132,7 @@ func (t *Tree) restoreDir(dir string) error {
 			return err
 		}
 	}
-	delete(t.lostDirs, dir)
+	t.lostDirs.delete(dir)
 	if sorted.Len(n.links) > 0 {
 		t.log.Warn("a directory had vanished; its links are restored", keyDir, dir, keyCount, sorted.Len(n.links))
 	}

@@ -79,7 +79,7 @@ type Tree struct {
 
 	// mu serialises everything that changes the disk.
 	mu               sync.Mutex
-	lostDirs         map[string]bool   // missing directories with live links in memory
+	lostDirs         pathMap[bool]     // missing directories with live links in memory
 	durableDirs      pathMap[struct{}] // directories whose names in their parents are durable
 	renewed          renewals
 	keepsNanoseconds bool // the file system is known to keep nanoseconds
@@ -114,8 +114,7 @@ func Open(root string, opt Options) (*Tree, error) {
 	t := &Tree{
 		disk: rootDir{root: abs, fs: opt.FS, log: opt.Log, readOnly: opt.ReadOnly, pid: strconv.Itoa(os.Getpid())},
 		node: opt.Node, clock: opt.Clock, log: opt.Log, opt: opt, passive: opt.Passive, epoch: rand.Uint64() | 1, wins: newer,
-		lostDirs: make(map[string]bool),
-		ring:     newRing(ringLimit),
+		ring: newRing(ringLimit),
 	}
 	t.disk.exchanger, _ = t.disk.fs.(vfs.Exchanger)
 	t.restore.log, t.restore.purged = t.log, &t.purged

@@ -236,21 +236,26 @@ func (w *watcher) processDirty() {
 			dirty[parent] = nil
 		}
 	}
+	var links []string
 	for dir, names := range dirty {
 		if names == nil {
 			w.rescan(dir, false)
-			continue
 		}
-		var links []string
 		for name := range names {
 			links = append(links, joinPath(dir, name))
 		}
-		// Most of these changes were made by this process. mu is released between the parts, because other writers wait
-		// for it.
-		for some := range slices.Chunk(links, mergeChunk) {
-			w.reconcile(true, some...)
-		}
 	}
+	// Most of these changes were made by this process. Its writers queue for mu, so the watcher takes it seldom, and briefly.
+	for some := range slices.Chunk(slices.DeleteFunc(links, w.t.equalsDisk), mergeChunk) {
+		w.reconcile(true, some...)
+	}
+}
+
+// equalsDisk reports whether a link exists, and needs no reconciliation. It takes no lock.
+func (t *Tree) equalsDisk(path string) bool {
+	d, err := t.disk.quickProbe(t.disk.abs(path))
+	e, known := t.top.Load().entry(path)
+	return err == nil && known && d == diskEntry{kind: link, value: e.Value, stamp: e.Stamp} && !t.clock.inFarFuture(e.Stamp)
 }
 
 // rescanAll compares the whole tree.

@@ -403,7 +403,7 @@ func (t *Tree) RemoveDir(dir string) error {
 	if err := t.disk.fs.Remove(t.disk.abs(dir)); err != nil && !notThere(err) {
 		return fmt.Errorf("remove directory: %w", err)
 	}
-	delete(t.lostDirs, dir)
+	t.lostDirs.delete(dir)
 	t.durableDirs.delete(dir)
 	t.forgetDir(dir)
 	return nil
