@@ -300,8 +300,11 @@ func (f *follower) bridge(ctx context.Context, gap string) error {
 	if err := f.checkSource(stateOf(eng.Status().Applied, eng.Size())); err != nil {
 		return err
 	}
-	if !line.Growing() {
-		return fmt.Errorf("the past of %s is interrupted: %s", f.r.Node, cmp.Or(line.Loss.Detail, gap))
+	if why := cmp.Or(line.Loss.Detail, gap); !line.Growing() {
+		if why == gapFirst {
+			return fmt.Errorf("%s has not begun to keep the past yet", f.r.Node)
+		}
+		return fmt.Errorf("the past of %s is interrupted: %s", f.r.Node, why)
 	}
 	err = f.cfg.Past.TakePoint(ctx)
 	return cmp.Or(err, wait.Sleep(ctx, f.cfg.Poll/10))

@@ -2,6 +2,7 @@ package desiredrules
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -76,7 +77,8 @@ func (p *planner) place(g *Goal, want desired.Spec) (members []string) {
 	for _, first := range slices.SortedStableFunc(slices.Values(symlinktree.Hosts(p.Tree)), fewerRoles) {
 		var err error
 		q.Preferred = []string{first}
-		if replicas, err = poolrules.ChooseReplicas(offers, q, pool.NewID); !p.check(g.Name, desired.Copies.Name, err) {
+		if replicas, err = poolrules.ChooseReplicas(offers, q, pool.NewID); err != nil {
+			p.check(g.Name, desired.Copies.Name, suggestNoSpread(offers, q, err))
 			return nil
 		}
 		if members = poolrules.HostsOf(replicas); slices.Contains(members, first) {
@@ -91,6 +93,17 @@ func (p *planner) place(g *Goal, want desired.Spec) (members []string) {
 	}
 	g.Request = &q
 	return members
+}
+
+// suggestNoSpread replaces the hint of a refused placement if only the spread prevents it.
+func suggestNoSpread(offers []pool.Offer, q pool.Request, err error) error {
+	if refused, ok := errors.AsType[*refusal.Error](err); ok {
+		q.Spread = ""
+		if _, err := pool.Choose(offers, q); err == nil {
+			refused.Hint = "give this resource fewer copies, or spread: off"
+		}
+	}
+	return err
 }
 
 // extend checks the space for larger volumes and further copies, and returns the members with these.
