@@ -67,6 +67,7 @@ func (c *Client) Failback(ctx context.Context, nodes string, o NodeOptions) (Nod
 
 // PassRole hands the role of this node, if it has it, to the one of the targets that Drain would choose. It is for a
 // cluster manager that decides by itself which nodes stay, so it does not drain the node, and no Failback becomes due.
+// After a failure it tries the next target. Each gets an equal share of Timeout.
 func (c *Client) PassRole(ctx context.Context, res string, targets []string, o NodeOptions) (Result, error) {
 	return c.onResource(ctx, "drain", res, rules.Access{}, o.Options, func(ctx context.Context, s *control.Session) error {
 		return roleops.ForgetHome(s, nodeops.PassRole(ctx, s, targets, nodeops.Options{Live: o.Live, MaxPause: o.MaxPause}))

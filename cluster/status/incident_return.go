@@ -96,6 +96,9 @@ func (x incidentFinder) drained() *Incident {
 	}
 	in := &Incident{Kind: "drained", Level: Info.String(), Nodes: nodes, Text: x.nodesText(nodes, " is", " are") + " drained",
 		Effect: "copies there are not replaced. Run the action after the maintenance", Command: "marsadm failback " + x.nodesWord(nodes)}
+	if running := lists.Filter(nodes, func(h string) bool { return !x.c.Silent(h) }); len(running) > 0 {
+		in.Effect = "switch off only after marsadm drain " + x.nodesWord(running) + " has succeeded; " + in.Effect
+	}
 	if left := len(x.designatedOn(nodes...)); left > 0 {
 		in.Text += ", but still primary of " + wording.Count(left, "resource", "resources")
 		in.Effect, in.Command = "repeat the drain before you switch off, or end it: "+in.Command, "marsadm drain "+x.nodesWord(nodes)

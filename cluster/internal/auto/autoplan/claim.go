@@ -131,7 +131,7 @@ func (f *Facts) cause(holder Member) schema.TakeoverCause {
 		patience += drainedDelay
 	}
 	switch {
-	case !f.automatic() || f.Primary == symlinktree.NoHost, yields && holder.Unheard < patience:
+	case !f.automatic() || f.Primary == symlinktree.NoHost, yields && holder.Unheard < patience && holder.Failing < drainedDelay:
 		return ""
 	case holder.Failure == "" && holder.Unheard >= patience:
 		return schema.CauseSilence

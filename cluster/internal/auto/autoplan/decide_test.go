@@ -51,6 +51,7 @@ var changes = map[string]func(*Facts){
 	"c-has-more": func(f *Facts) {
 		f.Members[1].Has.Offset, f.Record.Standbys = 200, append(f.Record.Standbys, standby("c"))
 	},
+	"for-5s":      func(f *Facts) { f.Members[0].Failing = 5 * time.Second },
 	"b-drained":   func(f *Facts) { f.Drained = []string{"b"} },
 	"c-standby":   func(f *Facts) { f.Record.Standbys = append(f.Record.Standbys, standby("c")) },
 	"no-standbys": func(f *Facts) { f.Record.Standbys = nil },
@@ -155,6 +156,7 @@ func TestDecide(t *testing.T) {
 		{"b", "peer-silent-5s b-drained", takeover},
 		{"b", "peer-silent-5s b-drained c-standby", ""},
 		{"b", "peer-disk-fails b-drained c-standby", ""},
+		{"b", "peer-disk-fails for-5s b-drained c-standby", "claimed b 2 [], disk, designates"},
 		{"b", "peer-silent-1m b-drained c-standby", takeover},
 		{"b", "peer-silent-1m c-has-more", takeover},
 		{"b", "peer-silent-1m reopened", ""},

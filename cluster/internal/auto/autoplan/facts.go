@@ -63,6 +63,7 @@ type Member struct {
 	Unheard  time.Duration        // since its last beacon
 	Restarts bool                 // by that beacon
 	Failure  schema.TakeoverCause // of a holder
+	Failing  time.Duration        // since when it has had a Failure
 	Silence  time.Duration        // since the beacon of its last promise
 	Reported bool                 // it has sent a report
 	Lag      time.Duration        // the age of the oldest durable write that the member lacks

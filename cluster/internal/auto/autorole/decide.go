@@ -115,6 +115,12 @@ func (p *Part) facts(now time.Time) autoplan.Facts {
 		} else if notes.missed = cmp.Or(notes.missed, now); now.Sub(notes.missed) > auto.RestartGrace {
 			m.Failure = schema.CauseLog // its marsd answers, but cannot start the resource
 		}
+		if m.Failure == "" {
+			notes.failed = time.Time{}
+		} else {
+			notes.failed = cmp.Or(notes.failed, now)
+			m.Failing = now.Sub(notes.failed)
+		}
 		if i := slices.Index(auto.Names(r.Standbys), node); i >= 0 && r.Holder == p.Node {
 			if m.Silence = now.Sub(later(notes.promised, watching)); !reported {
 				m.Standby = r.Standbys[i] // this node has just started

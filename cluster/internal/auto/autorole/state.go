@@ -50,6 +50,7 @@ type other struct {
 	promised time.Time        // when the beacon of that promise was sent
 	goal     logfile.Position // the end of the log when the member became a candidate
 	missed   time.Time        // since when its replies have no report
+	failed   time.Time        // since then it has had a failure
 	dropped  time.Time
 	holdoff  time.Duration
 }

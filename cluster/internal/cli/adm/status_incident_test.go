@@ -95,6 +95,7 @@ func TestStatusOfIncidents(t *testing.T) {
 			"before you add --force"},
 		{"drained and dead", drained + westTookOver(0) + silentFor(3000, "hosta"), 0, "no problems NOTE hosta is drained|failback hosta"},
 		{"drained and stopped", drained + westTookOver(0) + "actual-hosta/alive -> 0", 0, "no problems|drained, stopped"},
+		{"drained, perhaps refused", drained + westTookOver(0), 0, "only after marsadm drain hosta has succeeded"},
 		{"drained in part", drained, 0, "still primary of 1 resource|action: marsadm drain hosta"},
 		{"drained in part and dead", drained + silentFor(30, "hosta"), 2, "failover --from hosta NODE"},
 	} {

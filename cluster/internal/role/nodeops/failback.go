@@ -45,6 +45,7 @@ func (r *Run) Failback(ctx context.Context) error {
 		return err
 	}
 	r.run(ctx, noderules.PlanFailback(r.s.Status(), r.Input), r.failBack)
+	noderules.AdviseForce(lists.Map(r.Rows, func(row Row) noderules.Step { return row.Step }), r.Input)
 	return r.end(errs...)
 }
 
@@ -82,6 +83,8 @@ func (r *Run) failBack(ctx context.Context, s *control.Session, step *noderules.
 
 // awaitSettled waits while the marsd of one of the nodes starts, or rejoins.
 func (r *Run) awaitSettled(ctx context.Context, s *control.Session) error {
+	s, resume := r.yielding(s)
+	defer resume()
 	return s.Await(ctx, s.Where(), "the replicas are open", rules.ResourceDirs(s.Tree, s.Res), func(*symlinktree.Snapshot) (bool, string) {
 		missing := noderules.Unsettled(s.Status(), r.Input)
 		return missing == "", missing
@@ -117,6 +120,8 @@ func (r *Run) awaitConsistent(ctx context.Context, s *control.Session) error {
 	if err := r.awaitSettled(ctx, s); err != nil {
 		return err
 	}
+	s, resume := r.yielding(s)
+	defer resume()
 	return s.AwaitChecked(ctx, "the replica is consistent", func(t *symlinktree.Snapshot) (bool, string, error) {
 		unsynced := rules.CheckSynced(t, s.Res, s.Host)
 		if unsynced == nil {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"time"
 
 	"mars/cluster/internal/admin/change"
 	"mars/cluster/internal/admin/control"
@@ -66,7 +67,7 @@ func (r *Run) Drain(ctx context.Context) error {
 		}
 	}
 	r.checkStop()
-	return r.end(noderules.CheckQuorum(r.s.Tree, r.Input))
+	return r.end(noderules.CheckHeard(r.s.Status(), r.Input), noderules.CheckQuorum(r.s.Tree, r.Input))
 }
 
 // checkStop gives an error to each resource that still needs one of the nodes.
@@ -89,8 +90,13 @@ func (r *Run) checkStop() {
 	}
 }
 
-// handOver moves the role to the host. The sync of a third member does not prevent that.
+// handOver moves the role to the host, unless that is drained meanwhile. The sync of a third member does not prevent that.
 func handOver(ctx context.Context, s *control.Session, o Options) error {
+	mark, t := schema.Drained.Of(s.Host), s.Tree
+	s = s.Unless(mark.Path, func(string) bool { return mark.Get(t) && !schema.Primary.Of(s.Res).Is(t, s.Host) })
+	if err := s.Watch(); err != nil && !s.DryRun { // a dry run of failback leaves the mark
+		return err
+	}
 	if o.Live && noderules.NeedsLive(s.Tree, s.Res) {
 		return remoteops.Live(ctx, whileHeard(s, s.Host), o.MaxPause, true)
 	}
@@ -105,6 +111,7 @@ func suggestLive(s *control.Session, err error) error {
 }
 
 // PassRole is the step of Drain for one resource, with a choice of targets. After a failure it tries the next one.
+// Each target gets an equal share of the timeout.
 func PassRole(ctx context.Context, s *control.Session, targets []string, o Options) (err error) {
 	others := lists.Filter(symlinktree.Members(s.Tree, s.Res), func(m string) bool { return !slices.Contains(targets, m) })
 	for in := (noderules.Input{Nodes: others}); rules.OldPrimary(s.Tree, s.Res) == s.Host; {
@@ -112,7 +119,9 @@ func PassRole(ctx context.Context, s *control.Session, targets []string, o Optio
 		if step.Err != nil {
 			return errors.Join(err, step.Err)
 		}
-		if err = handOver(ctx, s.On(step.Target), o); err == nil || ctx.Err() != nil {
+		attempt, cancel := s.Within(ctx, s.Timeout/time.Duration(max(1, len(targets))))
+		err = handOver(attempt, s.On(step.Target), o)
+		if cancel(); err == nil || ctx.Err() != nil {
 			break
 		}
 		in.Nodes = append(in.Nodes, step.Target)

@@ -51,6 +51,7 @@ type Run struct {
 
 	s       *control.Session
 	options Options
+	turns   chan struct{} // has an element for each step that works
 }
 
 // Begin returns a command for a list of nodes; see noderules.Nodes.
@@ -80,16 +81,18 @@ type action func(context.Context, *control.Session, *noderules.Step) error
 // run carries out the steps that are not refused. Only this goroutine sends messages to the observer.
 func (r *Run) run(ctx context.Context, steps []noderules.Step, do action) {
 	r.Rows = lists.Map(steps, func(step noderules.Step) Row { return Row{Step: step} })
-	ended, turns := make(chan *notes), make(chan struct{}, maxParallel)
+	r.turns = make(chan struct{}, maxParallel)
+	ended := make(chan *notes)
 	for i := range r.Rows {
 		go func() {
 			n := &notes{Observer: r.s.Observer}
-			turns <- struct{}{}
+			r.turns <- struct{}{}
 			if row := &r.Rows[i]; row.Err == nil {
 				row.Err = r.runStep(ctx, n, &row.Step, do)
 				row.Done = row.Err == nil && !r.s.DryRun
+				row.Err = cmp.Or(row.Err, row.Skipped)
 			}
-			<-turns
+			<-r.turns
 			ended <- n
 		}()
 	}
@@ -125,6 +128,25 @@ func (r *Run) runStep(ctx context.Context, n *notes, step *noderules.Step, do ac
 		s = s.On(step.Target)
 	}
 	return do(ctx, s, step)
+}
+
+// yielding returns a copy of the session that gives the turn of its step away as soon as it has to wait. resume waits
+// for a new turn.
+func (r *Run) yielding(s *control.Session) (_ *control.Session, resume func()) {
+	yielded := false
+	s = s.Watching(func() error {
+		if !yielded {
+			yielded = true
+			<-r.turns
+		}
+		return nil
+	})
+	s.Env.Poll *= time.Duration(1 + len(r.Rows)/maxParallel) // all steps can wait at once
+	return s, func() {
+		if yielded {
+			r.turns <- struct{}{}
+		}
+	}
 }
 
 // whileHeard returns a copy of the session whose waits end when one of the nodes has failed.

@@ -2,11 +2,13 @@ package noderules
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
 	"time"
 
+	"mars/cluster/history"
 	"mars/cluster/internal/admin/refusal"
 	"mars/cluster/internal/admin/rules"
 	"mars/cluster/internal/auto/rejoin"
@@ -87,11 +89,17 @@ func PlanReturn(c *status.Context, in Input) Step {
 		s.Target, s.Method = node, rolerules.Handover
 	}
 	for _, node := range in.secondaries(t, r) {
-		s.Err = cmp.Or(s.Err, checkReplica(t, r, node))
-		if fork, needed := rejoin.Needed(t, r, node); needed {
+		if err := checkReplica(t, r, node); err != nil {
+			if s.Skipped = cmp.Or(s.Skipped, err); node == s.Target {
+				s.Target, s.Method = "", rolerules.Unchanged
+			}
+		} else if fork, needed := rejoin.Needed(t, r, node); needed {
 			s.Rejoin, s.Lost = append(s.Rejoin, node), max(s.Lost, fork.Bytes())
-			s.Err = cmp.Or(s.Err, checkRejoin(t, r, node, fork, in))
+			s.Err = cmp.Or(s.Err, s.checkRejoin(t, node, fork, in))
 		}
+	}
+	if s.IsEmpty() {
+		s.Err = s.Skipped
 	}
 	if s.Lost > 0 {
 		s.LostTime = -1
@@ -102,7 +110,9 @@ func PlanReturn(c *status.Context, in Input) Step {
 	return s
 }
 
-func checkRejoin(t status.Tree, r symlinktree.Resource, node string, fork rejoin.Fork, in Input) error {
+// checkRejoin returns why node must not leave its branch, and notes what AdviseForce needs.
+func (s *Step) checkRejoin(t status.Tree, node string, fork rejoin.Fork, in Input) error {
+	r := s.Res
 	_, accepted := rejoin.Due(t, r, node) // with the limits of automatic failover
 	switch {
 	case !rules.Serves(t, r, fork.Holder) || in.silent(fork.Holder):
@@ -112,10 +122,28 @@ func checkRejoin(t status.Tree, r symlinktree.Resource, node string, fork rejoin
 	case !buildtag.Supports(t, node, schema.Rejoins):
 		return refusal.New(InvalidateHint(r, node), "%s runs an older release, which rejoins only by a command on that node", node)
 	case fork.Bytes() > 0 && !in.Force && !accepted:
-		return refusal.WouldLoseData.New(fmt.Sprintf("marsadm failback --force %s saves them as a log, and discards them", strings.Join(in.Nodes, ",")),
+		h := history.Read(t, r)
+		onlyNew := h.WrittenBeyond(fork.Holder, node) == 0 && !h.HasUnlogged(fork.Holder, node)
+		err := refusal.WouldLoseData.New(fmt.Sprintf("marsadm why %s", r),
 			"%s has %s of writes that %s lacks", node, status.SizeText(fork.Bytes()), fork.Holder)
+		s.needsForce, s.disputed = cmp.Or(s.needsForce, err), s.disputed || onlyNew || home.Of(t, r) == ""
+		return err
 	}
 	return nil
+}
+
+// AdviseForce sets the hints of the steps that need force. Force counts for all resources, so it is not advised while it
+// would discard the only new writes of one, or decide a split brain that no failover has caused.
+func AdviseForce(steps []Step, in Input) {
+	hint := fmt.Sprintf("marsadm failback --force %s saves them as a log, and discards them", strings.Join(in.Nodes, ","))
+	if i := slices.IndexFunc(steps, func(s Step) bool { return s.disputed }); i >= 0 {
+		hint = fmt.Sprintf("first choose the side to keep: marsadm why %s. Then repeat the command", steps[i].Res)
+	}
+	for _, s := range steps {
+		if refused, ok := errors.AsType[*refusal.Error](s.needsForce); ok {
+			refused.Hint = hint
+		}
+	}
 }
 
 // InvalidateHint tells how to rejoin a replica by hand.

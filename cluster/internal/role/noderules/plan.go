@@ -37,6 +37,10 @@ type Step struct {
 	Forced             bool     // the takeover needs force
 	Rejoin             []string // the members that have to leave their branch first
 	Err                error    // why the step is refused, or has failed
+	Skipped            error    // why a failback goes on without one of the replicas
+
+	needsForce error // the refusal to discard writes
+	disputed   bool  // these writes may be the ones to keep
 }
 
 // Nodes returns the nodes of a list of names and of labels of pools, such as "a,site=east".

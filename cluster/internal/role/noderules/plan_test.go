@@ -1,6 +1,7 @@
 package noderules
 
 import (
+	"errors"
 	"fmt"
 	"maps"
 	"strings"
@@ -59,7 +60,7 @@ func describe(steps []Step) string {
 	if s.Err != nil {
 		return fmt.Sprintf("%s: %v", refusal.CodeOf(s.Err), s.Err)
 	}
-	return fmt.Sprintf("%s to %q, loses %d, rejoins %v, forced %v", s.Method, s.Target, s.Lost, s.Rejoin, s.Forced)
+	return fmt.Sprintf("%s to %q, loses %d, rejoins %v, forced %v, skips %v", s.Method, s.Target, s.Lost, s.Rejoin, s.Forced, s.Skipped != nil)
 }
 
 func TestPlans(t *testing.T) {
@@ -110,6 +111,9 @@ func TestPlans(t *testing.T) {
 		{"lost writes", PlanFailback, forked, a, "would-lose-data: a has 300 B"},
 		{"lost writes by force", PlanFailback, forked, forced, `handover to "a", loses 300, rejoins [a]`},
 		{"a rejoin without a role", PlanFailback, forked.With("defaults/home", "{}"), forced, `none to "", loses 300, rejoins [a]`},
+		{"another replica is of no use", PlanFailback,
+			forked.With("actual-c/is-primary", "1", "actual-c/open-count", "1", "actual-c/known-order", "1000.000000000"),
+			Input{Nodes: []string{"a", "c"}, Force: true}, `"a", loses 300, rejoins [a], forced false, skips true`},
 		{"no source", PlanFailback, forked, Input{Nodes: onlyA, Silent: []string{"b"}, Force: true}, "no primary answers"},
 		{"an older release", PlanFailback, withLinks(forked, "actual-a/rejoins", "other"), forced, "older release"},
 		{"the old primary has users", PlanFailback, forked.With("actual-a/is-primary", "1", "actual-a/open-count", "1", "actual-a/known-order", "1000.000000000"), forced, "in-use"},
@@ -167,6 +171,8 @@ func TestCheckStop(t *testing.T) {
 		"a role":               {three, "still has the role"},
 		"users after --live":   {drained.With("opened-a", `{"id":"1","open_count":1}`), "still in use"},
 		"the newest copy":      {three.With("primary", symlinktree.NoHost, "actual-a/is-primary", "0"), "all writes of a"},
+		"a drained primary":    {withLinks(drained, "defaults-b/drained", "1"), "b is drained, too"},
+		"a running failback":   {drained.With("primary", symlinktree.NoHost), "moving to a"},
 		"mode sync":            {drained.With("sync-mode", "sync,2"), "no FLUSH"},
 		"sync, another drain":  {withLinks(drained.With("sync-mode", "sync,1"), "defaults-c/drained", "1"), "no FLUSH"},
 		"voter, another drain": {withLinks(voters, "defaults-c/drained", "1"), "no quorum"},
@@ -174,6 +180,42 @@ func TestCheckStop(t *testing.T) {
 		in := Input{Nodes: onlyA}
 		if got := fmt.Sprint(CheckStop(onD(c.tree), in), CheckQuorum(c.tree, in)); !strings.Contains(got, c.want) {
 			t.Errorf("%s: %s, want %s", name, got, c.want)
+		}
+	}
+}
+
+func TestCheckHeard(t *testing.T) {
+	for name, c := range map[string]struct {
+		tree        memtree.Tree
+		force, safe bool
+	}{
+		"cut off":  {drained, false, false},
+		"by force": {drained, true, true},
+		"stopped":  {withLinks(drained, "actual-a/alive", "0"), false, true},
+	} {
+		if err := CheckHeard(onD(c.tree), Input{Nodes: onlyA, Silent: onlyA, Force: c.force}); (err == nil) != c.safe {
+			t.Errorf("%s: %v", name, err)
+		}
+	}
+}
+
+// The hint for one resource depends on the split brain of another.
+func TestAdviseForce(t *testing.T) {
+	for name, c := range map[string]struct {
+		other memtree.Tree
+		want  string
+	}{
+		"both sides have written": {forked, "--force"},
+		"the only new writes":     {forked.With(rulestest.StandsAt("b", 2, "b", 0, rulestest.Holding("b", 1, "a", 600, "")[1])...), "marsadm why"},
+		"no failover":             {forked.With("defaults/home", "{}"), "marsadm why"},
+	} {
+		in := Input{Nodes: onlyA}
+		steps := []Step{PlanReturn(onD(forked), in), PlanReturn(onD(c.other), in)}
+		AdviseForce(steps, in)
+		for _, s := range steps {
+			if refused, ok := errors.AsType[*refusal.Error](s.Err); !ok || !strings.Contains(refused.Hint, c.want) {
+				t.Errorf("%s: %#v, want the hint %s", name, s.Err, c.want)
+			}
 		}
 	}
 }

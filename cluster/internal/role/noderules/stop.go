@@ -35,6 +35,32 @@ func CheckQuorum(t status.Tree, in Input) error {
 		"the voters have no quorum without %s", rules.Words(q.Missing))
 }
 
+// CheckHeard refuses silent nodes that may still run: their links can be outdated.
+func CheckHeard(c *status.Context, in Input) error {
+	unknown := lists.Filter(in.Nodes, func(node string) bool { return in.silent(node) && !c.Contact(node).Ended })
+	if len(unknown) == 0 || in.Force {
+		return nil
+	}
+	return refusal.New("restore the connection; or add --force for a node that is off already",
+		"no answer from %s, so the roles and users there are unknown", rules.Words(unknown))
+}
+
+// checkArrival refuses a member to which another drain or a failback may be moving the role.
+func checkArrival(c *status.Context, in Input, node string) error {
+	t, r := c.Tree, c.Resource()
+	p, live := schema.Primary.Of(r).Read(t), schema.LiveOrder.Of(r).Read(t)
+	switch {
+	case !schema.Disk.Of(r, node).Exists(t):
+	case home.Drained(t, p.V) && !in.names(p.V):
+		return refusal.New(fmt.Sprintf("complete marsadm drain %s, or cancel it with marsadm failback %[1]s", p.V),
+			"its primary %s is drained, too", p.V)
+	case p.V == symlinktree.NoHost && slices.Contains(schema.Home.Of(r).Get(t).Holders, node),
+		live.V.To == node && live.Stamp > p.Stamp && c.Age(live.Stamp) < live.V.Patience:
+		return refusal.New("repeat the command when the handover has ended: marsadm why "+c.Res, "the role may be moving to %s", node)
+	}
+	return nil
+}
+
 // CheckStop returns why the resource of c needs one of the nodes.
 func CheckStop(c *status.Context, in Input) error {
 	t, r := c.Tree, c.Resource()
@@ -44,6 +70,9 @@ func CheckStop(c *status.Context, in Input) error {
 		}
 		if in.silent(node) {
 			continue
+		}
+		if err := checkArrival(c, in, node); err != nil {
+			return err
 		}
 		if schema.OpenCount.Of(r, node).Get(t)+schema.Opened.Of(r, node).Get(t).OpenCount > 0 {
 			return refusal.InUse.New("stop its users there, or migrate them; then repeat the command", "the device is still in use on %s", node)

@@ -81,14 +81,14 @@ func (d *Driver) passIdleRole(ctx context.Context, volume string) error {
 // passRole hands the role of a volume to a member that stays. This node has recorded a stage, so that no other node
 // moves the role meanwhile; see acquire. After a failure watchDrain tries again.
 func (d *Driver) passRole(ctx context.Context, volume string) {
-	ctx, cancel := context.WithTimeout(ctx, passRoleTime)
+	checks, cancel := context.WithTimeout(ctx, passRoleTime)
 	defer cancel()
-	if st, err := d.Admin.Status(ctx, volume, admin.Options{}); err != nil || st.Primary != d.Host {
+	if st, err := d.Admin.Status(checks, volume, admin.Options{}); err != nil || st.Primary != d.Host {
 		return
 	}
-	st, silent, err := d.currentStatus(ctx, volume)
+	st, silent, err := d.currentStatus(checks, volume)
 	answering := without(st.Members, silent)
-	if err = cmp.Or(err, d.checkNotStaged(ctx, volume, answering...)); err == nil {
+	if err = cmp.Or(err, d.checkNotStaged(checks, volume, answering...)); err == nil {
 		err = d.passRoleTo(ctx, st, answering, admin.Options{})
 	}
 	if err != nil {
@@ -98,10 +98,13 @@ func (d *Driver) passRole(ctx context.Context, volume string) {
 
 // passRoleTo offers the role to those of the members whose nodes stay.
 func (d *Driver) passRoleTo(ctx context.Context, st admin.Status, members []string, o admin.Options) error {
+	ctx, cancel := context.WithTimeout(ctx, passRoleTime*time.Duration(len(members)))
+	defer cancel()
 	staying := lists.Filter(without(members, []string{d.Host}), func(host string) bool {
 		node, err := d.Platform.Node(ctx, kube.NodeName(host))
 		return err == nil && node.Stays()
 	})
+	o.Timeout = passRoleTime * time.Duration(len(staying))
 	_, err := d.Admin.PassRole(ctx, st.Resource, staying, admin.NodeOptions{Options: o, Live: len(st.Openings) > 0})
 	return err
 }
