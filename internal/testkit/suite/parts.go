@@ -69,6 +69,8 @@ var (
 	distance = []string{"e2e/replication/distance_*"}
 	// auto has the tests of real programs with automatic failover.
 	auto = []string{"e2e/role/auto_*"}
+	// sites has the life of a cluster with two sites.
+	sites = []string{"e2e/role/sites_*"}
 
 	// year has the tests of a year on a shifted clock.
 	year = []string{"e2e/past/year_*"}
@@ -98,7 +100,8 @@ var e2eGroups = []part{
 	{name: "services", budget: 4 * minute, tests: []string{"e2e/services"}},
 	{name: "advice", budget: 5 * minute, tests: []string{"e2e/advice"}},
 	{name: "cluster", budget: 5 * minute, tests: []string{"e2e/cli", "e2e/membership", "e2e/internal/rig"}},
-	{name: "roles", budget: 5 * minute, tests: []string{"e2e/role", "e2e/replication"}, except: slices.Concat(distance, auto)},
+	{name: "roles", budget: 5 * minute, tests: []string{"e2e/role", "e2e/replication"}, except: slices.Concat(distance, auto, sites)},
+	{name: "sites", budget: 3 * minute, tests: sites},
 	{name: "auto", budget: 2 * minute, tests: auto},
 	{name: "storage", budget: 4 * minute, tests: []string{"e2e/storage"}},
 	{name: "past", budget: 4 * minute, tests: []string{"e2e/past", "e2e/verify"}},
@@ -184,6 +187,8 @@ var soakParts = slices.Concat([]part{
 
 	{name: "takeovers", about: "automatic failover: PostgreSQL in 28 outages, 12 losses over a long line, restarts", budget: 10 * minute,
 		tests: auto, except: []string{"e2e/role:TestAutoStaysUnderLoad"}, waits: true},
+	{name: "sites", about: "two sites with 20 busy resources are patched, fail over and back, and are restored", budget: 6 * minute,
+		tests: sites, alone: true},
 	{name: "no-takeover", about: "automatic failover: 20 minutes of full load beside four busy processes", budget: 22 * minute,
 		tests: []string{"e2e/role:TestAutoStaysUnderLoad"}, env: []string{"MARS_SOAK=20m"}, alone: true},
 	{name: "year", about: "a year of XFS with marks, backups and fstrim, on a shifted clock", budget: 20 * minute,

@@ -38,6 +38,14 @@ var sequences atomic.Uint64
 // startSequence returns when the first writes are flushed. After an error the client stays connected, like a file system.
 func startSequence(n *rig.Node, device string, pause time.Duration) *sequence {
 	n.T.Helper()
+	s := beginSequence(n, device, pause)
+	s.continues(0)
+	return s
+}
+
+// beginSequence is startSequence without the wait.
+func beginSequence(n *rig.Node, device string, pause time.Duration) *sequence {
+	n.T.Helper()
 	s, client := &sequence{node: n, device: device, id: sequences.Add(1)}, n.Dial(device)
 	ctx, cancel := context.WithCancel(n.T.Context())
 	end := rig.Often(n.T, pause, func() {
@@ -52,7 +60,6 @@ func startSequence(n *rig.Node, device string, pause time.Duration) *sequence {
 		}
 	})
 	s.stop = func() { cancel(); client.Close(); end() }
-	s.continues(0)
 	return s
 }
 
