@@ -17,6 +17,7 @@ import (
 	"mars/cluster/internal/cli/adm"
 	"mars/cluster/status"
 	"mars/device"
+	"mars/internal/format/schema"
 	"mars/internal/sys/vfs"
 	"mars/internal/testkit/testutil"
 	"mars/symlinktree"
@@ -224,6 +225,9 @@ var errKilled = errors.New("the command has been killed")
 func (a *adminFS) step(what, name string) error {
 	a.mu.Lock()
 	defer a.mu.Unlock()
+	if !a.dead && schema.Find(strings.TrimPrefix(name, root+"/")).Row == schema.WakeRequest.Row {
+		return nil // recorded scenarios count one step for it and the request that follows
+	}
 	if a.left--; a.left == 0 {
 		a.dead = true
 		a.inc.n.kills.Add(1)
