@@ -44,7 +44,7 @@ type background struct {
 func begin(n *rig.Node, script string) *background {
 	n.T.Helper()
 	// marsadm requests an update from marsd with this link, which marsd removes immediately.
-	request := filepath.Join(n.Root(), "local-"+n.Name, "trigger")
+	request := filepath.Join(n.Root(), "local-"+n.Name, "ask")
 	n.WaitFor("has handled earlier requests", func() bool { _, err := os.Lstat(request); return os.IsNotExist(err) })
 	links, err := fsnotify.NewWatcher()
 	if err == nil {
