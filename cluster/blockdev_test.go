@@ -15,6 +15,7 @@ import (
 	"mars/cluster/export"
 	"mars/cluster/internal/replica"
 	"mars/device/kernel"
+	"mars/internal/format/schema"
 	"mars/internal/sys/vfs"
 	"mars/internal/testkit/testutil"
 	"mars/symlinktree"
@@ -532,18 +533,21 @@ type fakeFuse struct {
 	mu      sync.Mutex
 	cleaned int
 	device  *fakeFuseDevice
+	slow    bool // new devices are pending
 }
 
 type fakeFuseDevice struct {
 	mu             sync.Mutex
 	users          kernel.Users
 	detached, left bool
+	pending        bool // it is not made yet
+	changed        func()
 }
 
-func (f *fakeFuse) Attach(kernel.Spec) BlockDevice {
+func (f *fakeFuse) Attach(spec kernel.Spec) BlockDevice {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.device = &fakeFuseDevice{}
+	f.device = &fakeFuseDevice{pending: f.slow, changed: spec.Changed}
 	return f.device
 }
 
@@ -555,7 +559,12 @@ func (f *fakeFuse) get() *fakeFuseDevice {
 }
 
 func (d *fakeFuseDevice) State() kernel.State {
-	return kernel.State{Index: -1, Path: "/dev/loop9", Link: "/dev/mars/r0", Users: d.Refresh()}
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.pending {
+		return kernel.State{Index: -1}
+	}
+	return kernel.State{Index: -1, Path: "/dev/loop9", Link: "/dev/mars/r0", Users: d.users}
 }
 func (d *fakeFuseDevice) Refresh() kernel.Users { d.mu.Lock(); defer d.mu.Unlock(); return d.users }
 func (d *fakeFuseDevice) InFlight() int         { return 0 }
@@ -609,10 +618,31 @@ func TestFuseDevice(t *testing.T) {
 		t.Errorf("detached %v, want true; left to the kernel %v, want false", detached, left)
 	}
 
-	// A change of the role leaves the device to its users.
+	// Commands on other nodes wait for if-on, so a new primary sets that only when the device exists.
+	a.put("resource-r0/primary", symlinktree.NoHost)
+	a.awaitLink(actualA+"if-on", "0")
+	f.mu.Lock()
+	f.slow = true
+	f.mu.Unlock()
 	a.put("resource-r0/local-a/attach-fuse", "1")
+	a.put("resource-r0/primary", "a")
 	a.await("has another one", func() bool { return f.get() != d })
 	d = f.get()
+	for range 2 { // the second answer proves that the round of the first one is published
+		known := a.get(schema.KnownOrder.Of("r0", "a").Path)
+		a.put("resource-r0/primary", "a")
+		a.await("knows the order", func() bool { return a.get(schema.KnownOrder.Of("r0", "a").Path) != known })
+	}
+	if a.get(actualA+"if-on") != "0" {
+		t.Error("if-on is set before the device exists")
+	}
+	d.mu.Lock()
+	d.pending = false
+	d.mu.Unlock()
+	d.changed()
+	a.awaitLink(actualA+"if-on", "1")
+
+	// A change of the role leaves the device to its users.
 	d.use(mounted)
 	a.put("resource-r0/primary", symlinktree.NoHost)
 	a.await("remains primary", func() bool { return strings.Contains(a.get(actualA+"msg-inf-primary"), "remains") })

@@ -133,10 +133,10 @@ func (d *frontend) Facts(to *plan.Facts) {
 	}
 }
 
-// Attaching reports whether the first attempt to create a block device with a driver of the kernel still runs.
+// Attaching reports whether the first attempt to create a block device still runs.
 func (d *frontend) Attaching() bool {
 	b := d.block()
-	if b == nil || b.adopted || d.cfg.Block == nil {
+	if b == nil || b.adopted {
 		return false
 	}
 	s := b.dev.State()
