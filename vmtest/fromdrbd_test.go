@@ -26,15 +26,15 @@ func TestFromDRBD(t *testing.T) {
 	const content = 16 * mib
 	a, b := NewCluster(t, 64*mib)
 	for _, n := range []*Node{a, b} {
-		n.Sh(`mkdir -p /dev/vg /etc/drbd.d /srv; ln -s $(readlink -f /dev/disk/data) /dev/vg/r0
+		n.Sh(`mkdir -p /dev/vg /etc/drbd.d /srv/r0; ln -s $(readlink -f /dev/disk/data) /dev/vg/r0
 echo 'global { usage-count no; } include "drbd.d/*.res";' > /etc/drbd.conf`)
 		n.Write("/etc/drbd.d/r0.res", []byte(drbdResource), 0o644)
 		n.Sh("modprobe drbd; drbdadm -- --force create-md r0; drbdadm up r0")
 	}
 	a.promoteDRBD()
-	long(a, `mkfs.ext4 -q -E nodiscard /dev/drbd0; mount /dev/drbd0 /srv
-head -c `+strconv.Itoa(content)+` /dev/urandom > /srv/old; sync`)
-	sum := a.Sh("md5sum /srv/old")
+	long(a, `mkfs.ext4 -q -E nodiscard /dev/drbd0; mount /dev/drbd0 /srv/r0
+head -c `+strconv.Itoa(content)+` /dev/urandom > /srv/r0/old; sync`)
+	sum := a.Sh("md5sum /srv/r0/old")
 	before := b.received()
 	if before < content {
 		t.Fatalf("DRBD has sent only %d bytes: the counter is wrong", before)
@@ -46,7 +46,7 @@ head -c `+strconv.Itoa(content)+` /dev/urandom > /srv/old; sync`)
 			t.Fatalf("%s prints %q, want %q", m[2], got, m[3])
 		}
 		if strings.HasPrefix(m[2], "mount") { // the application runs before the second node joins
-			sum += a.Sh("date > /srv/new; sync; md5sum /srv/new")
+			sum += a.Sh("date > /srv/r0/new; sync; md5sum /srv/r0/new")
 		}
 	}
 	sent := b.received() - before
@@ -54,11 +54,11 @@ head -c `+strconv.Itoa(content)+` /dev/urandom > /srv/old; sync`)
 		t.Error("the disk was copied")
 	}
 
-	a.Sh("umount /srv")
+	a.Sh("umount /srv/r0")
 	b.Adm("primary", "r0")
 	b.WaitDevice()
 	b.CheckFS("ext4")
-	if got := b.Sh("mount " + device + " /srv; md5sum /srv/old /srv/new"); got != sum {
+	if got := b.Sh("mount " + device + " /srv/r0; md5sum /srv/r0/old /srv/r0/new"); got != sum {
 		t.Errorf("hostb has the files\n%swant\n%s", got, sum)
 	}
 }

@@ -142,12 +142,12 @@ func TestInstalled(t *testing.T) {
 	n.shutdown(false)
 
 	// The documented line for /etc/fstab mounts the file system as soon as marsd has created the device.
-	line := regexp.MustCompile(`(?m)^/dev/mars/r0  /srv .*\n`).FindString(packaged(t, "docs/storage/DEVICES.md"))
+	line := regexp.MustCompile(`(?m)^/dev/mars/r0  /srv/r0 .*\n`).FindString(packaged(t, "docs/storage/DEVICES.md"))
 	if line == "" {
 		t.Fatal("no line for /etc/fstab")
 	}
 	n.install()
-	n.Write("/etc/fstab", []byte(strings.Replace(line, "/srv", "/mnt", 1)), 0o644)
+	n.Write("/etc/fstab", []byte(strings.Replace(line, "/srv/r0", "/mnt", 1)), 0o644)
 	n.Systemd()
 	w.Verify()
 

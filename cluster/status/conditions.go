@@ -102,8 +102,8 @@ var replicationConditions = []condition.Row{
 	{"disk-missing", Critical, "disk", "the disk {disk} is not there, or is neither a block device nor a regular file",
 		"{host} has no replica", "ls -l {disk}", "{host}"},
 	{"disk-lost-primary", Critical, "disk", "the primary {host} has lost its disk {disk}; {sound} has a sound copy",
-		"{host} cannot serve {res} after its next restart. After the action replace the disk: " +
-			"leave-resource, then join-resource with the new one",
+		"{host} cannot serve {res} after its next restart. If a mount only hides the disk, unmount that instead. " +
+			"After the action replace the disk: leave-resource, then join-resource with the new one",
 		"marsadm primary {res}{live}", "{sound}"},
 	{"primary-without-disk", Critical, "",
 		"no node serves {res}: the designated primary {lost} cannot use its disk{reason}",

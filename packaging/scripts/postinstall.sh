@@ -27,12 +27,12 @@ esac
 if [ -z "$DPKG_ROOT" ] && [ -d /run/systemd/system ]; then
 	systemctl daemon-reload
 	systemd-tmpfiles --create mars.conf || true
-	udevadm control --reload || true
+	! command -v udevadm >/dev/null || udevadm control --reload || true
 	if systemctl is-active --quiet marsd.service; then
 		$invoke reload marsd.service || echo "mars: marsd still runs the previous program; see: journalctl -u marsd" >&2
 	fi
 	if [ -e "$installing" ]; then
-		modprobe -q nbd || true
+		! command -v modprobe >/dev/null || modprobe -q nbd || true
 		for unit in $units; do
 			systemctl is-enabled --quiet "$unit" || continue
 			$invoke start "$unit" || echo "mars: $unit does not start; see: journalctl -u $unit" >&2

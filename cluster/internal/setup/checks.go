@@ -52,7 +52,8 @@ func (r *run) checkDriver(ctx context.Context) (string, error) {
 		return err == nil
 	})
 	if !loaded && cmp.Or(r.settings.values["block-device"], "auto") == "auto" && r.call(ctx, "modprobe", "--dry-run", "nbd") != nil {
-		r.warn("the kernel has no driver for /dev/mars/RES: install its module nbd and restart marsd, or use marsadm attach-fuse RES")
+		r.warn("the kernel has no driver for /dev/mars/RES: install its module nbd and restart marsd, " +
+			"or run marsadm attach-fuse RES on each member of a resource")
 	}
 	return "", nil
 }

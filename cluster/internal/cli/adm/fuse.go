@@ -10,6 +10,7 @@ import (
 	"mars/cluster/internal/past/pastops"
 	"mars/cluster/internal/remote"
 	"mars/internal/format/schema"
+	"mars/symlinktree"
 )
 
 func fuseVerbs() []verb {
@@ -17,6 +18,7 @@ func fuseVerbs() []verb {
 		name: "attach-fuse", args: "RES",
 		help: "have a block device by way of FUSE where the kernel has no NBD driver",
 		about: "The device exists whenever this host is primary, until detach-fuse. Each snapshot on this host gets one, too. " +
+			"Run it on each member that can become primary. " +
 			"It needs nbdfuse and loop devices, and is slower than a device of the NBD driver. It survives a reload; " +
 			"umount it before you stop marsd.",
 		example: "marsadm attach-fuse r0 && mount /dev/mars/r0 /mnt",
@@ -43,11 +45,16 @@ func attachFuse(ctx context.Context, j *job) error {
 	if err := checkHere(j); err != nil {
 		return err
 	}
-	if err := j.Apply([]change.Op{change.Set(schema.AttachFuse.Of(j.Res, j.Host).To(true))}); err != nil {
+	wanted := schema.AttachFuse.Of(j.Res, j.Host)
+	repeated := wanted.Get(j.snap())
+	if err := j.Apply([]change.Op{change.Set(wanted.To(true))}); err != nil {
 		return err
 	}
 	if j.DryRun {
 		return nil
+	}
+	if !repeated && len(symlinktree.Members(j.snap(), j.Res)) > 1 { // the link is local, so that of the others is unknown
+		j.err.write(fmt.Sprintf("NOTE: each other member without an NBD driver needs marsadm attach-fuse %s, too\n", j.Res))
 	}
 	if err := pastops.AwaitSnapshotDevices(ctx, j.Session); err != nil {
 		return err

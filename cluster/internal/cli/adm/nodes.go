@@ -48,7 +48,9 @@ func failoverFrom(ctx context.Context, s *session) error {
 	if slices.ContainsFunc(result.Resources, func(r admin.NodeReport) bool { return len(r.Unknown) > 0 && !r.KeepsConfirmed }) {
 		s.Inform("LOSS is the known part: the last writes of a silent node can be unknown")
 	}
-	if err == nil {
+	if err == nil && s.DryRun && len(result.Resources) == 0 {
+		s.Inform("there is no role on %s", strings.Join(result.Nodes, ", "))
+	} else if err == nil {
 		s.Done("no role is left on %s; after the repair: marsadm failback %s", strings.Join(result.Nodes, ", "), optFromNodes.of(s))
 	}
 	return err

@@ -44,7 +44,9 @@ func (d directory) fileSystem(path string) uint64 {
 }
 
 func (d directory) scan(context.Context, string) (c content, err error) {
-	if c.free, c.total, err = d.fs.FreeSpace(d.parent()); err != nil {
+	if c.free, c.total, err = d.fs.FreeSpace(d.parent()); errors.Is(err, fs.ErrNotExist) {
+		return content{}, fmt.Errorf("%w; it is missing, or a mount hides it", err)
+	} else if err != nil {
 		return content{}, err
 	}
 	entries, err := d.fs.ReadDir(d.name)
