@@ -630,7 +630,7 @@ func TestFuseDevice(t *testing.T) {
 	d = f.get()
 	for range 2 { // the second answer proves that the round of the first one is published
 		known := a.get(schema.KnownOrder.Of("r0", "a").Path)
-		a.put("resource-r0/primary", "a")
+		a.edit(func(tr *symlinktree.Tree) error { return tr.Touch(schema.Primary.Of("r0").To("a")) })
 		a.await("knows the order", func() bool { return a.get(schema.KnownOrder.Of("r0", "a").Path) != known })
 	}
 	if a.get(actualA+"if-on") != "0" {
