@@ -131,7 +131,9 @@ func TestCommandTwice(t *testing.T) {
 		}
 		twice := rig.Intent(k.n)
 		diff := rig.ChangedLinks(once, twice)
-		diff = slices.DeleteFunc(diff, func(s string) bool { return strings.Contains(s, "local-") })
+		diff = slices.DeleteFunc(diff, func(s string) bool {
+			return strings.Contains(s, "local-") || strings.HasSuffix(s, `".deleted", then ""`) // a tombstone expires at any time
+		})
 		if len(diff) > 0 {
 			t.Errorf("%s on %s, the second time, has changed %v", k.args, k.n.Name, diff)
 		}

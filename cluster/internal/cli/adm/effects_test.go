@@ -11,10 +11,10 @@ import (
 
 var aboutLinks = regexp.MustCompile(`symlink|trigger '|write links|%!`)
 
-// checkSentences demands that a dry run has printed a few sentences, and no links.
+// checkSentences demands that a dry run has printed a few sentences or a table of roles, and no links.
 func checkSentences(t testing.TB, args []string, out string) {
 	t.Helper()
-	if n := strings.Count(out, "DRY_RUN"); n < 1 || n > 6 || aboutLinks.MatchString(out) {
+	if n := strings.Count(out, "DRY_RUN") + strings.Count(out, `"roles": [`); n < 1 || n > 6 || aboutLinks.MatchString(out) {
 		t.Errorf("%v prints:\n%s", args, out)
 	}
 }

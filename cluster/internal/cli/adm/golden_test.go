@@ -30,6 +30,7 @@ var update = flag.Bool("update", false, "rewrite the expected parts of testdata/
 //	secret          gives the node a copy of the cluster secret
 //	peers           hosts of other clusters that marsd can ask: "HOST NAME=VALUE...",
 //	                see rig.probed
+//	text FILE       a file with these lines
 //	log FILE N      an intact logfile of N records
 //	past            the files of a timeline, see rig.makePast
 //	damage FILE AT  changes one byte of a file
@@ -92,6 +93,8 @@ func golden(t *testing.T, file string, instead func(r *rig, words []string, want
 				}
 			}
 			r.probed(know)
+		case "text":
+			must(t, os.WriteFile(r.Expand(args), []byte(p.Body), 0o600))
 		case "log":
 			path, n, _ := strings.Cut(r.Expand(args), " ")
 			records, err := strconv.Atoi(n)
