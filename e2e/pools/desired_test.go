@@ -152,3 +152,15 @@ resources:
 	a.Adm("restore", "offsite", key, "--resource="+filepath.Base(old[0]), a.Path("db.img"), "wal="+a.Path("wal.img"))
 	rig.Same(t, "the moment of the first cluster", rig.ReadFile(t, a.Path("wal.img")), first)
 }
+
+func TestApplyGivesAdoptedVolumeTheDefaults(t *testing.T) {
+	testutil.Long(t)
+	t.Parallel()
+	a := threeSites(t, filepath.Join(rig.WorkDir(t), "target")).Nodes[0]
+	const file = "voters: 3\ndefaults: {copies: 2, spread: site, replace-after: 1h, auto-failover: {max-loss: 5s}}\n"
+	converge(a, file)
+	a.CreateResource(a.Disk("own", rig.MiB))
+	a.Adm("set-copies", "r0", "2")
+	converge(a, file+"resources: {r0: {}}")
+	wantExported(a, "r0: size: 1M activation: on .")
+}

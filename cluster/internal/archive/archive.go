@@ -112,7 +112,7 @@ func (a *Archive) KeyProblem() string {
 	subject := a.Dir + "/" + a.OtherKeys[0]
 	switch {
 	case a.key.ID() == unencrypted:
-		return subject + " is encrypted: give --key FILE"
+		return subject + " is encrypted: give --key FILE; the data needs restore.key"
 	case strings.Contains(subject, "."+unencrypted+"."):
 		return subject + " is not encrypted, so the key cannot prove its origin: leave out --key to read it"
 	}

@@ -72,7 +72,7 @@ func giveDefaults(ctx context.Context, s *control.Session, members int, except [
 	}
 	if members <= want.SyncMode.Members || want.Failover.Enabled() && members < max(2, want.Failover.MinCopies) {
 		needsCopies := func(k *desired.Key) bool { return k == desired.SyncMode || k == desired.AutoFailover }
-		s.Warn("%s has too few copies for these defaults, so set them later: %s", s.Res, describe(lists.Filter(defaults.Keys(), needsCopies)))
+		s.Warn("%s has too few copies for these defaults, so add it to the file of marsadm apply later: %s", s.Res, describe(lists.Filter(defaults.Keys(), needsCopies)))
 		defaults = defaults.Without(needsCopies)
 	}
 	if len(defaults) > 0 && s.DryRun {
