@@ -68,7 +68,7 @@ func staysGone(c *rig.Cluster, res, host string) {
 		n.Stop()
 	}
 	for _, n := range c.Nodes {
-		n.StartNoWait()
+		n.Start()
 	}
 	for _, n := range c.Nodes {
 		n.Adm("wait-cluster")
@@ -167,7 +167,7 @@ func TestLeaveWhileLagging(t *testing.T) {
 	w.Start(a)
 	for range 3 {
 		w.More(a, 20)
-		a.Adm("log-rotate", "r0")
+		a.Rotate()
 	}
 	w.More(a, 20)
 	w.Finish()
