@@ -177,6 +177,8 @@ snapshot-delete r0 s                                               | R R n n n n
 snapshot-list r0                                                   | R n n n n n n n n n n n n n
 consistent r0 -- true                                              | R R n n n n n n n n R n n n
 wait-umount r0                                                     | R n n n n T n n n n n n T n
+apply $ROOT/missing                                                | R R R R R R R R R R R R R R
+export                                                             | R n n n n n n n n n n n n n
 setup --vg vg0                                                     | R R R R R R R R R R R R R R
 rotate-secret                                                      | R R R R R R R R R R R R R R
 invite hostx --backup r0                                           | R R R R R R R R R R R R R R

@@ -18,6 +18,9 @@ import (
 	"mars/symlinktree"
 )
 
+// DefaultsKey is the key of the defaults in a file.
+const DefaultsKey = "defaults"
+
 // Parse reads a file. It returns a usage error for each mistake, with its line.
 func Parse(file []byte) (desired.State, error) {
 	st := desired.State{Lines: map[string]int{}}
@@ -33,7 +36,7 @@ func Parse(file []byte) (desired.State, error) {
 				st.Voters, err = parseVoters(text)
 				return err
 			})
-		case e.name == "defaults":
+		case e.name == DefaultsKey:
 			st.Defaults = desired.Settings{}
 			for _, e := range r.entries(e, input.Key) {
 				r.setting(e, st.Defaults)
@@ -41,7 +44,7 @@ func Parse(file []byte) (desired.State, error) {
 		case e.name == "resources":
 			st.Resources = lists.Map(r.entries(e, strings.Clone), r.resource)
 		case !strings.HasPrefix(e.name, "x-"): // a place for anchors
-			r.unknown(e, []string{"voters", "defaults", "resources"})
+			r.unknown(e, []string{"voters", DefaultsKey, "resources"})
 		}
 	}
 	if r.values > maxValues {

@@ -11,6 +11,7 @@ import (
 	"mars/cluster/internal/admin/change"
 	"mars/cluster/internal/admin/refusal"
 	"mars/cluster/internal/desired"
+	"mars/cluster/internal/desired/desiredfile"
 	"mars/cluster/internal/pool"
 	"mars/cluster/status"
 	"mars/internal/format/input"
@@ -150,7 +151,7 @@ func (p *planner) planDefaults(plan *Plan) {
 		p.check("", "defaults.auto-failover.to", refusal.Usage("it names members, so it belongs to a resource"))
 	}
 	if _, text := schema.NewResources.To(next); len(text) > symlinktree.MaxNewValue {
-		p.check("", "defaults", refusal.Usage("they need more than %d bytes", symlinktree.MaxNewValue))
+		p.check("", desiredfile.DefaultsKey, refusal.Usage("they need more than %d bytes", symlinktree.MaxNewValue))
 	}
 }
 
