@@ -78,7 +78,7 @@ type RoleRecord struct {
 	Group   int64  `json:"group,string"` // VoterGroup.ID
 	Version uint64 `json:"version"`      // each change raises it
 
-	Former string `json:"former,omitempty"` // RoleClaimed: the predecessor
+	Former string `json:"former,omitempty"` // RoleClaimed, or released without a write: the predecessor
 	Forced bool   `json:"forced,omitempty"` // RoleClaimed: the holder was no standby
 	End    string `json:"end,omitempty"`    // RoleReleased: the position of the holder; "": unknown
 

@@ -58,7 +58,7 @@ func (f *Facts) continuesRelease() bool {
 	old, writer := f.Record, f.Replayed.Log.Host
 	end, err := logfile.ParsePosition(old.End)
 	hasAll := (writer == end.Log.Host || writer == old.Holder) && position.Reached(f.Replayed, end)
-	return hasAll || err != nil || old.Holder == f.Node || f.HolderLeft
+	return hasAll || err != nil || old.Holder == f.Node || old.Former == f.Node || f.HolderLeft
 }
 
 // takesBack reports whether this member has released the role for one that cannot take it.

@@ -19,16 +19,17 @@ func hold(f *Facts) Plan {
 		if !f.Waited || stays && !f.Logging {
 			return Plan{}
 		}
-		next.Phase, next.Former, next.Forced = schema.RoleHeld, "", false
+		if !stays && f.abandonsForce() {
+			next = f.released() // with Former
+		} else {
+			next.Phase, next.Former, next.Forced = schema.RoleHeld, "", false
+		}
 	case f.SettingsStamp > next.Settings && !f.Settings.Enabled():
 		next.Phase, next.Standbys, next.Settings = schema.RoleOff, nil, f.SettingsStamp
 	case f.refusesDesignation():
 		next.Designation = f.Designation + 1
 	case !stays:
-		next.Phase, next.Standbys, next.Designation = schema.RoleReleased, nil, f.Designation
-		if !f.Replayed.Log.IsZero() {
-			next.End = f.Replayed.String()
-		}
+		next = f.released()
 	case f.SettingsStamp >= next.Settings && f.Limits != next.Limits:
 		next.Standbys, next.Limits, next.Settings = nil, f.Limits, f.SettingsStamp
 	case f.SettingsStamp > next.Settings:
@@ -37,6 +38,24 @@ func hold(f *Facts) Plan {
 		return chooseStandbys(f)
 	}
 	return Plan{Next: &next}
+}
+
+// released returns the record by which the holder gives up the role.
+func (f *Facts) released() schema.RoleRecord {
+	next := f.Record
+	next.Phase, next.Standbys, next.Designation, next.Forced = schema.RoleReleased, nil, f.Designation, false
+	if !f.Replayed.Log.IsZero() {
+		next.End = f.Replayed.String()
+	}
+	return next
+}
+
+// abandonsForce reports whether a member that is not designated has claimed by force, and has written nothing since.
+// It can be many logs behind, so its position does not prove that its predecessor may continue.
+func (f *Facts) abandonsForce() bool {
+	end := f.Replayed.Log
+	unused := f.Designation == f.Record.Designation || !end.IsZero() && end.Host != f.Node
+	return f.Record.Forced && unused && !f.refusesDesignation()
 }
 
 // refusesDesignation reports whether the link primary names a member whose branch has lost, without an accepted loss.
