@@ -183,6 +183,7 @@ func (m *model) noteSuccession(n, old *node, head *version) {
 	}
 	if group := n.voters().ID; !automatic || group == m.auto.group {
 		m.machines[old].succeeded, m.machines[old].fencedBy = m.device(old), group
+		m.machines[old].lostTerm = old.roleRecord().Term
 	}
 	lost := tail{of: old, maxLoss: maxLoss}
 	for v := head; v != nil && len(v.parents) > 0 && !v.leadsTo(m.heads[n]); v = v.parent() {
@@ -221,6 +222,16 @@ func (m *model) checkFence() {
 func (m *model) hasSuccessor(n *node) bool {
 	d := m.machines[n].succeeded
 	return d != nil && d == m.device(n) && d.seen && n.voters().ID <= m.machines[n].fencedBy
+}
+
+// inheritFence: a primary that has not learned of its successor can replace its device, as when a stale opening ends.
+// That is no promotion, and the new device must admit no request either.
+func (m *model) inheritFence(d *modelDevice) {
+	x, r := m.machines[d.n], d.n.roleRecord()
+	if old := x.succeeded; old != nil && old != d && old.seen && old.eng == d.eng && m.heads[d.n] != nil &&
+		r.HeldBy(d.n.name) && r.Group == x.fencedBy && r.Term == x.lostTerm {
+		x.succeeded, d.seen = d, true
+	}
 }
 
 // noteFlushed notes the answer to a FLUSH.

@@ -102,6 +102,7 @@ type replicaState struct {
 	promised    *modelDevice  // was in mode sync when a failover began
 	succeeded   *modelDevice  // has lost the role record to a newer device
 	fencedBy    int64         // the group of voters that has this record
+	lostTerm    uint64        // in which it has served
 	holdings    holdings
 	keeping     keeping
 	exposure    exposure
@@ -186,7 +187,7 @@ func (m *model) observeDevice(d *modelDevice) {
 	if err != nil {
 		return
 	}
-	if !d.seen {
+	if m.inheritFence(d); !d.seen {
 		d.seen = true
 		old, head := m.latest, m.heads[m.latest]
 		m.adopt(d.n, now)

@@ -145,6 +145,7 @@ func TestScenariosOfLife(t *testing.T) {
 
 // TestScenarioFiles plays the scenarios that have found a fault, and in the long tiers the failures under an opening.
 func TestScenarioFiles(t *testing.T) {
+	slow := []string{"auto-storage-fails", "auto-fenced-device-replaced", "auto-force-abandoned"}
 	files, _ := filepath.Glob("testdata/scenarios/*.txt")
 	if *scenarioFlag != "" {
 		files = strings.Split(*scenarioFlag, ",")
@@ -156,7 +157,7 @@ func TestScenarioFiles(t *testing.T) {
 		name := strings.TrimSuffix(filepath.Base(file), ".txt")
 		t.Run(name, func(t *testing.T) {
 			once(t)
-			if (strings.HasPrefix(name, "opening-") || name == "auto-storage-fails") && *scenarioFlag == "" {
+			if (strings.HasPrefix(name, "opening-") || slices.Contains(slow, name)) && *scenarioFlag == "" {
 				testutil.Long(t)
 			}
 			t.Parallel()
