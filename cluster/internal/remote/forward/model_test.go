@@ -31,18 +31,23 @@ type model struct {
 func TestModel(t *testing.T) {
 	seed := testutil.Seed(t)
 	for run := range testutil.ByTier[uint64](5, 200, 2000) {
-		inWorld(t, func(w *world) {
-			m := &model{world: w, rnd: rand.New(rand.NewPCG(seed, run))}
-			defer func() {
-				if w.t.Failed() {
-					w.t.Logf("run %d:\n%s", run, strings.Join(m.events, "\n"))
-				}
-			}()
-			for m.openWriter(); m.engine.End().Seq < MaxHistory/2; {
-				m.step()
-			}
-		})
+		runModel(t, seed, run)
 	}
+	runModel(t, 1798791190606972338, 135) // a FLUSH before a repeated grant
+}
+
+func runModel(t *testing.T, seed, run uint64) {
+	inWorld(t, func(w *world) {
+		m := &model{world: w, rnd: rand.New(rand.NewPCG(seed, run))}
+		defer func() {
+			if w.t.Failed() {
+				w.t.Logf("run %d:\n%s", run, strings.Join(m.events, "\n"))
+			}
+		}()
+		for m.openWriter(); m.engine.End().Seq < MaxHistory/2; {
+			m.step()
+		}
+	})
 }
 
 func (m *model) note(words ...any) {
@@ -115,8 +120,9 @@ func (m *model) needIfLocal() {
 func (m *model) flushWriter() {
 	m.note("flush")
 	m.want(m.flush(m.writer), nil)
-	if m.need(); m.engine.flushed.Load() != int64(m.needed) {
-		m.t.Fatal("the primary has not synced")
+	isWrite := func(r record) bool { return r.ops != nil } // a repeated grant can begin a log after the FLUSH
+	if m.need(); slices.ContainsFunc(m.engine.list()[m.engine.flushed.Load():], isWrite) {
+		m.t.Fatalf("the primary has synced %d of %d records", m.engine.flushed.Load(), m.needed)
 	}
 }
 
