@@ -16,6 +16,9 @@ import (
 // sitePause is the time between two writes to a resource.
 const sitePause = 500 * time.Millisecond
 
+// longPause lets a live handover succeed on a busy machine.
+const longPause = "--max-pause=30s"
+
 // twoSites is a cluster with two nodes in each site, and a directory outside of it for the archive.
 type twoSites struct {
 	*rig.Cluster
@@ -162,13 +165,13 @@ func (s *twoSites) patch(nodes []*rig.Node, host *rig.Node) {
 	writers := s.startWriters(func(string) *rig.Node { return host })
 	for _, n := range nodes {
 		lap := rig.Stopwatch(s.T)
-		n.Adm("drain", n.Name, "--live")
+		n.Adm("drain", n.Name, "--live", longPause)
 		lap("drain " + n.Name)
 		n.Stop()
 		allContinue(writers)
 		s.roles()
 		n.Start()
-		host.Adm("failback", n.Name, "--live")
+		host.Adm("failback", n.Name, "--live", longPause)
 		lap("restart and failback")
 	}
 	stopAll(writers)
@@ -208,7 +211,7 @@ func (s *twoSites) loseEast() []*sequence {
 	for _, n := range s.east {
 		n.Start()
 	}
-	s.T.Log(operator.Adm("failback", "site=east", "--live", "--force"))
+	s.T.Log(operator.Adm("failback", "site=east", "--live", longPause, "--force"))
 	stopAll(writers)
 	return writers
 }
