@@ -29,6 +29,8 @@ type links struct {
 	// purged: tombstones were deleted on all nodes, so that older links can return.
 	purged bool
 	rogue  *node // its tree is not checked
+
+	forgedEnds map[string]bool // see noteForgedEnd
 }
 
 // ignore ends the checks of the tree of a node.
@@ -93,7 +95,7 @@ func (l *links) look(n *node, s *symlinktree.Snapshot, when string) {
 			continue
 		}
 		for _, e := range last.Dir(dir) {
-			if symlinktree.Replicated(e.Path) && !here[e.Path] && (l.purged && e.IsDeleted() || l.inherited[n][e]) {
+			if symlinktree.Replicated(e.Path) && !here[e.Path] && (l.mayVanish(e) || l.inherited[n][e]) {
 				delete(seen, e.Path)
 			} else if symlinktree.Replicated(e.Path) && !here[e.Path] {
 				l.w.violation("link-lost", "%s, %s: %s -> %q @%v has disappeared", n.name, when, e.Path, e.Value, e.Stamp)
@@ -101,6 +103,21 @@ func (l *links) look(n *node, s *symlinktree.Snapshot, when string) {
 		}
 	}
 	l.last[n] = s
+}
+
+// noteForgedEnd records that a rogue node has deleted a log. A member that needs the log fetches it over the tombstone.
+func (l *links) noteForgedEnd(path string) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.forgedEnds == nil {
+		l.forgedEnds = map[string]bool{}
+	}
+	l.forgedEnds[path] = true
+}
+
+// mayVanish reports whether e is a tombstone that no node has to keep.
+func (l *links) mayVanish(e symlinktree.Entry) bool {
+	return e.IsDeleted() && (l.purged || l.forgedEnds[e.Path])
 }
 
 // inherit notes the links of other nodes that n has after a start.
@@ -156,7 +173,7 @@ func (l *links) difference() string {
 	best := map[string]symlinktree.Entry{}
 	for _, seen := range l.seen {
 		for p, e := range seen {
-			if b, ok := best[p]; !volatile(p) && (!ok || newer(e, b)) && !(l.purged && e.IsDeleted()) {
+			if b, ok := best[p]; !volatile(p) && (!ok || newer(e, b)) && !l.mayVanish(e) {
 				best[p] = e
 			}
 		}

@@ -57,6 +57,7 @@ func (r *rogue) forge() {
 		set(res.ReplayPath(m.name), first.get(res.ReplayPath(first.name)))
 	}
 	for log := range logs(first.files()) {
+		r.w.links.noteForgedEnd(res.LogPath(log.Seq, log.Host))
 		if err := tree.Delete(res.LogPath(log.Seq, log.Host)); err != nil {
 			r.w.violation("story", "%v", err)
 		}
