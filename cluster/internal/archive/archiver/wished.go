@@ -130,7 +130,7 @@ func (a *Archiver) applyWish(w schema.ArchiveWish) error {
 }
 
 // limitLock reduces a wished lock to the present one, or to what the file of the target allows, and then returns an error.
-// Each node can write a wish, and nobody can undo a lock.
+// The limit is local, because each node can write a wish, and a bucket never shortens a lock.
 func (a *Archiver) limitLock(s *settings, name string, present time.Duration) error {
 	wanted, limit := s.Policy.Lock, present
 	if n, _ := a.named().Read(name); n.Address == s.Target { // a file that cannot be read allows nothing

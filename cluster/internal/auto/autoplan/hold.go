@@ -40,7 +40,7 @@ func hold(f *Facts) Plan {
 	return Plan{Next: &next}
 }
 
-// released returns the record by which the holder gives up the role.
+// released returns the role record in the phase RoleReleased, with the position of the holder.
 func (f *Facts) released() schema.RoleRecord {
 	next := f.Record
 	next.Phase, next.Standbys, next.Designation, next.Forced = schema.RoleReleased, nil, f.Designation, false

@@ -54,20 +54,25 @@ func (w worker) isOwn(c archiveops.Stored) bool {
 	return c.Dir == archive.ResourceDir(c.Resource, schema.UUID.Get(w.Tree))
 }
 
+// isRestoring reports whether a resource has an unfinished restore.
+func (w worker) isRestoring(name string) bool {
+	return schema.Unconfigured.Of(symlinktree.Resource(name)).Is(w.Tree, desiredrules.Restoring)
+}
+
 // choose returns one directory for each resource that has to be restored, and names the other resources.
 func (w worker) choose(all []archiveops.Stored, named bool) (due []archiveops.Stored) {
 	byName := map[string][]archiveops.Stored{}
 	for _, c := range all {
-		begun := schema.Unconfigured.Of(symlinktree.Resource(c.Resource)).Is(w.Tree, desiredrules.Restoring)
-		alone := !slices.ContainsFunc(all, func(x archiveops.Stored) bool { return x.Resource == c.Resource && x.Dir != c.Dir })
-		if !begun || alone || !w.isOwn(c) { // the own one has only a part of the settings
+		isOtherDir := func(x archiveops.Stored) bool { return x.Resource == c.Resource && x.Dir != c.Dir }
+		// During a restore, the directory of this cluster has only a part of the settings.
+		if !w.isRestoring(c.Resource) || !w.isOwn(c) || !slices.ContainsFunc(all, isOtherDir) {
 			byName[c.Resource] = append(byName[c.Resource], c)
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(byName)) {
 		c := latest(byName[name])
 		switch exists := rules.Exists(w.Tree, name); {
-		case exists && !schema.Unconfigured.Of(symlinktree.Resource(name)).Is(w.Tree, desiredrules.Restoring):
+		case exists && !w.isRestoring(name):
 			w.command.Inform("%s exists, and stays as it is", name)
 		case !exists && !named && c.Err == nil && (c.Deleted || c.Off):
 			w.Warn("%s is left out, because it was deleted or its archive was ended; --resource %s restores it", name, c.Dir)
