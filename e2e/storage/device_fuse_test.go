@@ -84,7 +84,6 @@ func TestAttachFuse(t *testing.T) {
 	if code != 0 || !strings.Contains(said, again) {
 		t.Errorf("resize: exit code %d, want 0 and the advice to attach the device again: %s", code, said)
 	}
-	a.WaitView("device-opened", "0") // a busy marsd publishes the end of the mount late
 	a.Adm("detach-fuse", "r0")
 	a.Adm("attach-fuse", "r0")
 	if _, said, code = a.Try("resize", "r0"); code != 0 || strings.Contains(said, again) {

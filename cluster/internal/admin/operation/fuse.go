@@ -135,12 +135,16 @@ func DetachFuse(ctx context.Context, s *control.Session) error {
 	if s.DryRun || !s.DaemonRuns() || !hasFuse(s, s.Tree.Snapshot()) {
 		return nil
 	}
-	// marsd publishes the users periodically: wait until that is current.
+	if blockUsers(s, s.Tree.Snapshot()) != "" { // a busy marsd publishes the end of a mount late
+		if _, err := s.Ask(ctx, []string{s.Host}, string(s.Res), control.ExchangeChanges); err != nil {
+			return err
+		}
+	}
 	users, begin := "", s.Env.Clock()
 	err := s.Await(ctx, s.Where(), "the block device is gone", []string{s.Res.Dir(), schema.StatusDir.Of(s.Res, s.Host).Path},
 		func(t *symlinktree.Snapshot) (bool, string) {
 			users = blockUsers(s, t)
-			return !hasFuse(s, t) || users != "" && s.Env.Clock().Sub(begin) > maxUsersAge, DeviceProblem(s, t)
+			return !hasFuse(s, t) || users != "" && s.Env.Clock().Sub(begin) > userPatience, DeviceProblem(s, t)
 		})
 	if err != nil || !hasFuse(s, s.Tree.Snapshot()) {
 		return err
@@ -156,8 +160,8 @@ func DetachFuse(ctx context.Context, s *control.Session) error {
 	return refusal.InUse.New("umount it", "the block device is in use on %s: %s", s.Host, users)
 }
 
-// maxUsersAge is an upper limit for the age of the published users of a device.
-const maxUsersAge = 2 * time.Second
+// userPatience is how long detach-fuse waits for brief users of a device, such as udev.
+const userPatience = 2 * time.Second
 
 // blockUsers returns the users of the block device, "" if there are none.
 func blockUsers(s *control.Session, t *symlinktree.Snapshot) string {

@@ -1,10 +1,14 @@
 package adm
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"mars/cluster/internal/admin/control"
+	"mars/internal/format/schema"
 )
 
 // marsd notices a new user of a device only at its next check. Then detach-fuse fails, requests the device again, and a
@@ -22,6 +26,19 @@ func TestDetachFuseInUse(t *testing.T) {
 		if v, _ := r.tree().Get("resource-r0/local-hosta/attach-fuse"); v != "1" {
 			t.Errorf("attach-fuse is %q after the refusal", v)
 		}
+	}
+}
+
+// The links can still name a mount that has ended: detach-fuse asks marsd before it refuses.
+func TestDetachFuseAfterUmount(t *testing.T) {
+	r := newRig(t, "hosta")
+	r.use("pair")
+	r.put(`resource-r0/local-hosta/attach-fuse -> 1
+		resource-r0/actual-hosta/block-device -> /dev/mars/r0
+		resource-r0/actual-hosta/device-users -> mounted on /srv (ext4)`)
+	r.startDaemon(fmt.Sprintf("%s=%d => resource-r0/actual-hosta/block-device=(none)", schema.Trigger.Of("hosta").Path, control.ExchangeChanges))
+	if res := r.run("detach-fuse", "r0"); res.code != ExitDone {
+		t.Errorf("exit %d, want success: %s", res.code, res.err)
 	}
 }
 
