@@ -295,6 +295,25 @@ func TestInvitationBringsTheTarget(t *testing.T) {
 	}
 }
 
+// A machine can have a target from an earlier cluster.
+func TestInvitationLeavesAnOwnTarget(t *testing.T) {
+	t.Parallel()
+	a, b := newHost(t, "hosta"), newHost(t, "hostb")
+	restore, _, err := archive.NewKey()
+	must(t, err)
+	a.write("restore.key", restore)
+	must(t, a.setup(Options{Group: "vg0", Invite: []string{"hostb"},
+		Archive: archiveops.Target{Name: a.path("archive"), KeyFile: a.path("restore.key")}}))
+	own := a.target()
+	own.Key = ""
+	_, err = archive.Targets{FS: vfs.OS, Dir: b.dir, Node: b.name}.Store(t.Context(), defaultTarget, own, time.Now)
+	must(t, err)
+	must(t, b.setup(Options{Group: "vg0", Join: a.token()}))
+	if said := fmt.Sprint(b.said); b.target().Key != "" || strings.Contains(said, "as the target") || !strings.Contains(said, "another address or key") {
+		t.Errorf("hostb has the target %+v after %s", b.target(), said)
+	}
+}
+
 func FuzzInvitation(f *testing.F) {
 	f.Add([]byte(`{"peer":"hosta","address":"[::1]:80","token":"t"}` + "\nsealed"))
 	f.Fuzz(func(t *testing.T, body []byte) {
