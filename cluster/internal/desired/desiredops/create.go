@@ -13,6 +13,7 @@ import (
 	"mars/cluster/internal/desired/desiredrules"
 	"mars/cluster/internal/pool"
 	"mars/cluster/internal/pool/poolops"
+	"mars/cluster/internal/replica/membership"
 	"mars/cluster/internal/replica/replicaops"
 	"mars/internal/format/schema"
 	"mars/internal/sys/lists"
@@ -47,7 +48,9 @@ func Provision(ctx context.Context, s *control.Session, q pool.Request, defaults
 
 // CreateResource is replicaops.CreateResource with the defaults.
 func CreateResource(ctx context.Context, s *control.Session, disk rules.Disk) error {
-	due := !schema.Size.Of(s.Res).Exists(s.Tree) || desiredrules.IsUnconfigured(s.Tree, s.Res)
+	begun, _ := membership.Beginning(s.Tree, s.Res, s.Host)
+	interrupted := begun.Command == schema.CreateCommand && !s.Force // with force the resource can be an old one
+	due := !schema.Size.Of(s.Res).Exists(s.Tree) || interrupted || desiredrules.IsUnconfigured(s.Tree, s.Res)
 	if err := replicaops.CreateResource(ctx, s, disk); err != nil || !due || len(desired.Defaults(s.Tree).Without(isOfDisks)) == 0 {
 		return err
 	}
