@@ -149,6 +149,9 @@ func (w worker) restore(ctx context.Context, src archiveops.Source, c archiveops
 	} else {
 		w.tell("continue", "the restore of "+c.Resource, nil)
 	}
+	if want.Archive.Target == "" {
+		w.Warn("%s has no wish for an archive, so its archive does not continue: marsadm set-archive-wish %[1]s NAME SPAN", w.Res)
+	}
 	if w.DryRun {
 		return nil
 	}

@@ -3,6 +3,7 @@ package desiredops
 import (
 	"io"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -35,6 +36,20 @@ func TestEachKeyIsSet(t *testing.T) {
 	for _, k := range desired.Keys {
 		if !isOfDisks(k) && !slices.Contains(order(desired.Spec{}, desired.Spec{}), k) {
 			t.Errorf("configure leaves out %s", k.Name)
+		}
+	}
+}
+
+// The stored settings lack an archive that was typed on a member.
+func TestRestoreNamesEndedArchive(t *testing.T) {
+	for settings, want := range map[string]bool{`{"archive":"off"}`: true, `{"archive":"t","archive.keep":"7d"}`: false} {
+		said := new(transcript)
+		s, _ := halfCreated(t, said)
+		s.DryRun = true
+		stored := archiveops.Stored{Resource: "r", Settings: []byte(`{"version":1,"settings":` + settings + "}")}
+		err := newWorker(s).restore(t.Context(), archiveops.Source{}, stored, nil)
+		if err != nil || strings.Contains(said.text, "set-archive-wish") != want {
+			t.Errorf("%s: %v, after\n%s", settings, err, said.text)
 		}
 	}
 }
