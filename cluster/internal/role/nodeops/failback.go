@@ -69,7 +69,7 @@ func (r *Run) failBack(ctx context.Context, s *control.Session, step *noderules.
 		}
 	}
 	for _, node := range r.Nodes {
-		if node == step.Target || slices.Contains(step.Rejoin, node) {
+		if node == step.Target || slices.Contains(step.Rejoin, node) || slices.Contains(step.Syncing, node) {
 			if err := r.awaitConsistent(ctx, whileHeard(s.On(node), step.Old)); err != nil {
 				return err
 			}

@@ -40,7 +40,7 @@ func PlanFailback(c *status.Context, in Input) (steps []Step) {
 }
 
 // IsEmpty reports whether a step has nothing to do, and nothing to tell.
-func (s Step) IsEmpty() bool { return s.Target == "" && s.Rejoin == nil && s.Err == nil }
+func (s Step) IsEmpty() bool { return s.Target == "" && s.Rejoin == nil && s.Syncing == nil && s.Err == nil }
 
 // secondaries returns the nodes that have a replica of the resource, but not its role.
 func (in Input) secondaries(t status.Tree, r symlinktree.Resource) []string {
@@ -96,6 +96,8 @@ func PlanReturn(c *status.Context, in Input) Step {
 		} else if fork, needed := rejoin.Needed(t, r, node); needed {
 			s.Rejoin, s.Lost = append(s.Rejoin, node), max(s.Lost, fork.Bytes())
 			s.Err = cmp.Or(s.Err, s.checkRejoin(t, node, fork, in))
+		} else if status.Unsynced(t, r, node) != nil && !replicarules.HeldBack(t, r, node) && rules.Serves(t, r, s.Old) && !in.silent(s.Old) {
+			s.Syncing = append(s.Syncing, node)
 		}
 	}
 	if s.IsEmpty() {

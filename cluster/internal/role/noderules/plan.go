@@ -36,6 +36,7 @@ type Step struct {
 	Target             string   // gets the role; "": it stays
 	Forced             bool     // the takeover needs force
 	Rejoin             []string // the members that have to leave their branch first
+	Syncing            []string // the members whose running sync a failback waits for
 	Err                error    // why the step is refused, or has failed
 	Skipped            error    // why a failback goes on without one of the replicas
 

@@ -63,6 +63,26 @@ func describe(steps []Step) string {
 	return fmt.Sprintf("%s to %q, loses %d, rejoins %v, forced %v, skips %v", s.Method, s.Target, s.Lost, s.Rejoin, s.Forced, s.Skipped != nil)
 }
 
+// A failback that has timed out in the sync after a rejoin must not succeed in its repetition before that sync has ended.
+func TestFailbackAwaitsSync(t *testing.T) {
+	syncing := three.With("syncstatus-c", "0")
+	for name, c := range map[string]struct {
+		tree   memtree.Tree
+		silent []string
+		want   bool
+	}{
+		"a running sync":   {syncing, nil, true},
+		"no sync":          {three, nil, false},
+		"a paused sync":    {syncing.With("todo-c/sync", "0"), nil, false},
+		"a silent primary": {syncing, onlyA, false},
+	} {
+		step := PlanReturn(onD(c.tree), Input{Nodes: []string{"c"}, Silent: c.silent})
+		if waits := step.Syncing != nil; waits != c.want || step.IsEmpty() == waits {
+			t.Errorf("%s: the step is %+v, want a wait: %v", name, step, c.want)
+		}
+	}
+}
+
 func TestPlans(t *testing.T) {
 	drain := func(c *status.Context, in Input) []Step { return PlanDrain(c, in, Served(c.Tree, in)) }
 	a, dead := Input{Nodes: onlyA}, Input{Nodes: onlyA, Silent: onlyA}
