@@ -76,6 +76,11 @@ func (w worker) choose(all []archiveops.Stored, named bool) (due []archiveops.St
 			w.command.Inform("%s exists, and stays as it is", name)
 		case !exists && !named && c.Err == nil && (c.Deleted || c.Off):
 			w.Warn("%s is left out, because it was deleted or its archive was ended; --resource %s restores it", name, c.Dir)
+			for _, older := range byName[name] {
+				if older.Dir != c.Dir {
+					w.Warn("an earlier cluster had another %s; --resource %s restores that one", name, older.Dir)
+				}
+			}
 		default:
 			due = append(due, c)
 		}

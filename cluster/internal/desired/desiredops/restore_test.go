@@ -53,3 +53,16 @@ func TestRestoreNamesEndedArchive(t *testing.T) {
 		}
 	}
 }
+
+// An apply before the restore has made an empty resource, which was deleted again. The data is in the older directory.
+func TestRestoreNamesOlderDirectory(t *testing.T) {
+	said := new(transcript)
+	s, _ := halfCreated(t, said)
+	due := newWorker(s).choose([]archiveops.Stored{
+		{Resource: "db", Dir: "db.old", Oldest: time.Unix(1, 0), Newest: time.Unix(2, 0)},
+		{Resource: "db", Dir: "db.new", Oldest: time.Unix(3, 0), Newest: time.Unix(4, 0), Deleted: true},
+	}, false)
+	if len(due) > 0 || !strings.Contains(said.text, "--resource db.old") {
+		t.Errorf("restores %v, after\n%s", due, said.text)
+	}
+}
