@@ -45,8 +45,7 @@ func Read(t trust.Tree, r symlinktree.Resource, silence func(host string) time.D
 		isOff := func(f schema.Flag) bool { return f.Of(r, h).Is(t, false) }
 		res.Members = append(res.Members, Member{
 			Host: h, Silence: silence(h), Taken: Settings{taken.Retention, taken.Archive},
-			Settings: Settings{schema.Retained.Of(r, h).Get(t).Policy(),
-				ArchiveOf(t, schema.Archived.Of(r, h).Get(t), res.Wanted.Archive.Target, taken.Archive.Target)},
+			Settings:  inForce(t, r, h, res.Wanted.Archive.Target, taken.Archive.Target),
 			Able:      buildtag.Supports(t, h, schema.MeetsWishes) && trust.StandingOf(t, h) == trust.Member,
 			HasTarget: schema.Target.Of(h, res.Wanted.Archive.Target).Exists(t),
 			Hindered:  moves || isOff(schema.Attach) || schema.ReplayDelay.Of(r, h).Get(t) > 0,
@@ -56,6 +55,17 @@ func Read(t trust.Tree, r symlinktree.Resource, silence func(host string) time.D
 		})
 	}
 	return res
+}
+
+// inForce returns the settings of a member. One that went back to a release without a past or archives still has their links.
+func inForce(t trust.Tree, r symlinktree.Resource, host string, targets ...string) (s Settings) {
+	if !buildtag.IsOlder(t, host) {
+		s.Retention = schema.Retained.Of(r, host).Get(t).Policy()
+	}
+	if !schema.Archiving.Of(host).Exists(t) || buildtag.Supports(t, host, schema.Archiving) {
+		s.Archive = ArchiveOf(t, schema.Archived.Of(r, host).Get(t), targets...)
+	}
+	return s
 }
 
 // ArchiveOf returns the setting of an archive. One that was typed with an address gets the first of the names that a node

@@ -76,7 +76,8 @@ func findUnmet(x *condition.Finder, res wish.Resource, k wish.Kind, link string)
 		x.Add("wish-differs", link, "member", m.Host, "kind", string(k), "own", m.Words(k), "wish", words)
 	}
 	for _, m := range x.Members {
-		if problem := schema.Wishes.Of(x.Res, m).Get(x.Tree).Problem; k == wish.Archive && problem != "" && !x.Silent(m) {
+		problem := schema.Wishes.Of(x.Res, m).Get(x.Tree).Problem // an older release leaves this link as it was
+		if k == wish.Archive && problem != "" && res.Member(m).Able && !x.Silent(m) {
 			if res.Member(m).Has(k) {
 				x.Add("archive-failing", link, "member", m, "target", schema.Archived.Of(x.Res, m).Get(x.Tree).Target, "cause", problem)
 			} else {
