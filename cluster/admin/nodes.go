@@ -2,6 +2,7 @@ package admin
 
 import (
 	"context"
+	"strings"
 	"time"
 
 	"mars/cluster/internal/admin/control"
@@ -50,7 +51,7 @@ type NodeReport struct {
 // Like Drain and Failback, it runs on any node, spreads the roles over the best copies, and continues after the failure
 // of a resource. A repetition does the rest.
 func (c *Client) FailoverFrom(ctx context.Context, nodes string, o NodeOptions) (NodeResult, error) {
-	return c.onNodes(ctx, "failover", nodes, o, (*nodeops.Run).Failover)
+	return c.onNodes(ctx, "failover --from", nodes, o, (*nodeops.Run).Failover)
 }
 
 // Drain hands over all roles of nodes, and returns an error unless they may be switched off. Until Failback, also after
@@ -67,21 +68,24 @@ func (c *Client) Failback(ctx context.Context, nodes string, o NodeOptions) (Nod
 
 // PassRole hands the role of this node, if it has it, to the one of the targets that Drain would choose. It is for a
 // cluster manager that decides by itself which nodes stay, so it does not drain the node, and no Failback becomes due.
-// After a failure it tries the next target. Each gets an equal share of Timeout.
+// After a failure it tries the next target. Each gets an equal share of Timeout, or of the time that ctx has left if
+// that is less.
 func (c *Client) PassRole(ctx context.Context, res string, targets []string, o NodeOptions) (Result, error) {
 	return c.onResource(ctx, "drain", res, rules.Access{}, o.Options, func(ctx context.Context, s *control.Session) error {
 		return roleops.ForgetHome(s, nodeops.PassRole(ctx, s, targets, nodeops.Options{Live: o.Live, MaxPause: o.MaxPause}))
 	})
 }
 
-func (c *Client) onNodes(ctx context.Context, name, nodes string, o NodeOptions, do func(*nodeops.Run, context.Context) error) (
+func (c *Client) onNodes(ctx context.Context, command, nodes string, o NodeOptions, do func(*nodeops.Run, context.Context) error) (
 	result NodeResult, err error,
 ) {
+	name, _, _ := strings.Cut(command, " ")
+	title := command + " " + nodes
 	result.Result, err = c.onCluster(ctx, name, rules.Access{}, o.Options, func(ctx context.Context, s *control.Session) error {
 		if o.MaxLoss != nil && *o.MaxLoss < 0 {
 			return refusal.Usage("%s: MaxLoss is negative", name)
 		}
-		run, err := nodeops.Begin(ctx, s, nodes, nodeops.Options{Live: o.Live, MaxPause: o.MaxPause,
+		run, err := nodeops.Begin(ctx, s, title, nodes, nodeops.Options{Live: o.Live, MaxPause: o.MaxPause,
 			FailoverOptions: roleops.FailoverOptions{MaxLoss: o.MaxLoss, AdmitClients: o.AdmitClients}})
 		if err != nil {
 			return err
@@ -100,5 +104,5 @@ func (c *Client) onNodes(ctx context.Context, name, nodes string, o NodeOptions,
 		}
 		return err
 	})
-	return result, err
+	return result, refusal.Titled(err, title)
 }

@@ -29,6 +29,26 @@ func Named(err error, command, res, host string) error {
 	return &failure{Error{Command: command, Resource: res, Host: host}, err}
 }
 
+// Titled lets the errors in err begin with title instead of command, resource and host, unless they have a title. It is
+// for a command whose subject is not the host that acts.
+func Titled(err error, title string) error {
+	for _, one := range Split(err) {
+		if r, ok := as[*Error](one); ok {
+			r.title = cmp.Or(r.title, title)
+		}
+		if f, ok := as[*failure](one); ok {
+			f.about.title = cmp.Or(f.about.title, title)
+		}
+		if t, ok := as[*TimeoutError](one); ok {
+			t.title = cmp.Or(t.title, title)
+		}
+		if i, ok := as[*InterruptedError](one); ok {
+			i.title = cmp.Or(i.title, title)
+		}
+	}
+	return err
+}
+
 // CodeOf returns the code of an error. Of a List it returns the first code other than Timeout, if there is one.
 func CodeOf(err error) Code {
 	if list, ok := as[List](err); ok {

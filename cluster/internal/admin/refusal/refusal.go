@@ -3,6 +3,7 @@
 package refusal
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"strings"
@@ -36,6 +37,8 @@ type Error struct {
 	Command, Resource, Host string
 	Reason                  string
 	Hint                    string // what to do next
+
+	title string // see Titled
 }
 
 // New returns a refusal with the code Precondition. Named adds command, resource and host.
@@ -53,13 +56,13 @@ func (e *Error) Error() string {
 	return e.Reason
 }
 
-// about returns "COMMAND RESOURCE on HOST", without unknown parts.
+// about returns the title, or "COMMAND RESOURCE on HOST", without unknown parts.
 func (e *Error) about() string {
 	words := lists.Filter([]string{e.Command, e.Resource}, func(w string) bool { return w != "" })
 	if e.Host != "" {
 		words = append(words, "on", e.Host)
 	}
-	return strings.Join(words, " ")
+	return cmp.Or(e.title, strings.Join(words, " "))
 }
 
 // UsageError is the error of a wrong argument.
@@ -99,6 +102,8 @@ func (l List) Error() string { return errors.Join(l...).Error() }
 
 // TimeoutError is the error of a wait that has reached its time-out.
 type TimeoutError struct {
+	title string // replaces Where
+
 	Where    string // command, resource and host
 	Resource string
 	What     string // the condition of the wait
@@ -108,7 +113,7 @@ type TimeoutError struct {
 }
 
 func (e *TimeoutError) Error() string {
-	s := fmt.Sprintf("%s: not reached within %s: %s", e.Where, e.After.Round(time.Millisecond), e.What)
+	s := fmt.Sprintf("%s: not reached within %s: %s", cmp.Or(e.title, e.Where), e.After.Round(time.Millisecond), e.What)
 	if e.Last != "" {
 		s += " (" + e.Last + ")"
 	}
@@ -117,12 +122,14 @@ func (e *TimeoutError) Error() string {
 
 // InterruptedError is the error of a wait whose context was cancelled.
 type InterruptedError struct {
+	title string // replaces Where
+
 	Where, What string
 	Cause       error
 }
 
 func (e *InterruptedError) Error() string {
-	return fmt.Sprintf("%s: interrupted while waiting until %s: %v", e.Where, e.What, e.Cause)
+	return fmt.Sprintf("%s: interrupted while waiting until %s: %v", cmp.Or(e.title, e.Where), e.What, e.Cause)
 }
 
 // Unwrap returns the cause of the context.

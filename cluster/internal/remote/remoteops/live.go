@@ -31,6 +31,7 @@ func Live(ctx context.Context, s *control.Session, maxPause time.Duration, ignor
 	case maxPause < remoterules.MinMaxPause:
 		return refusal.Usage("--max-pause must be at least %v", remoterules.MinMaxPause)
 	}
+	s = roleops.UntilDrained(s)
 	if _, err := refresh(ctx, s); err != nil {
 		return err
 	}
@@ -42,7 +43,7 @@ func Live(ctx context.Context, s *control.Session, maxPause time.Duration, ignor
 	if ok && o.Host != s.Host && remoterules.IsFollowed(s.Tree, s.Res, o) {
 		return refusal.New(fmt.Sprintf("marsadm set-follow %s off", s.Res), "the role follows the writer on %s", o.Host)
 	}
-	if err := checkLive(s, ignoreSync); err != nil {
+	if err := cmp.Or(checkLive(s, ignoreSync), s.Watch()); err != nil {
 		return err
 	}
 	operation.WarnServesDefect(s)

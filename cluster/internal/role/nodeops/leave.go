@@ -92,10 +92,9 @@ func (r *Run) checkStop() {
 
 // handOver moves the role to the host, unless that is drained meanwhile. The sync of a third member does not prevent that.
 func handOver(ctx context.Context, s *control.Session, o Options) error {
-	mark, t := schema.Drained.Of(s.Host), s.Tree
-	s = s.Unless(mark.Path, func(string) bool { return mark.Get(t) && !schema.Primary.Of(s.Res).Is(t, s.Host) })
-	if err := s.Watch(); err != nil && !s.DryRun { // a dry run of failback leaves the mark
-		return err
+	// A dry run of failback leaves the mark.
+	if schema.Drained.Of(s.Host).Get(s.Tree) && !schema.Primary.Of(s.Res).Is(s.Tree, s.Host) && !s.DryRun {
+		return refusal.New("repeat the command if it is still wanted", "%s has been drained meanwhile", s.Host)
 	}
 	if o.Live && noderules.NeedsLive(s.Tree, s.Res) {
 		return remoteops.Live(ctx, whileHeard(s, s.Host), o.MaxPause, true)
@@ -111,16 +110,20 @@ func suggestLive(s *control.Session, err error) error {
 }
 
 // PassRole is the step of Drain for one resource, with a choice of targets. After a failure it tries the next one.
-// Each target gets an equal share of the timeout.
+// Each target gets an equal share of the timeout, or of the time until the deadline of ctx if that is less.
 func PassRole(ctx context.Context, s *control.Session, targets []string, o Options) (err error) {
+	total := s.Timeout
+	if end, ok := ctx.Deadline(); ok {
+		total = min(total, time.Until(end))
+	}
 	others := lists.Filter(symlinktree.Members(s.Tree, s.Res), func(m string) bool { return !slices.Contains(targets, m) })
 	for in := (noderules.Input{Nodes: others}); rules.OldPrimary(s.Tree, s.Res) == s.Host; {
 		step := noderules.PlanDrain(s.Status(), in, []string{string(s.Res)})[0]
 		if step.Err != nil {
 			return errors.Join(err, step.Err)
 		}
-		attempt, cancel := s.Within(ctx, s.Timeout/time.Duration(max(1, len(targets))))
-		err = handOver(attempt, s.On(step.Target), o)
+		attempt, cancel := s.Within(ctx, total/time.Duration(max(1, len(targets))))
+		err = refusal.Titled(handOver(attempt, s.On(step.Target), o), titleOf(s.Command+" "+s.Host, step))
 		if cancel(); err == nil || ctx.Err() != nil {
 			break
 		}

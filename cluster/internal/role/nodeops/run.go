@@ -50,12 +50,13 @@ type Run struct {
 	Rows []Row
 
 	s       *control.Session
+	title   string // the command with its nodes, for errors
 	options Options
 	turns   chan struct{} // has an element for each step that works
 }
 
-// Begin returns a command for a list of nodes; see noderules.Nodes.
-func Begin(ctx context.Context, s *control.Session, nodes string, o Options) (*Run, error) {
+// Begin returns a command for a list of nodes; see noderules.Nodes. title begins the errors of its resources.
+func Begin(ctx context.Context, s *control.Session, title, nodes string, o Options) (*Run, error) {
 	if s.Host != s.Node || s.NoWait {
 		return nil, refusal.Usage("%s chooses the targets and waits for them, so it takes neither --host nor --no-wait", s.Command)
 	}
@@ -66,7 +67,7 @@ func Begin(ctx context.Context, s *control.Session, nodes string, o Options) (*R
 	if err != nil {
 		return nil, err
 	}
-	return &Run{Input: noderules.Input{Nodes: list, Force: s.Force, MaxLoss: o.MaxLoss}, s: s, options: o}, s.NeedDaemon(ctx)
+	return &Run{Input: noderules.Input{Nodes: list, Force: s.Force, MaxLoss: o.MaxLoss}, s: s, title: title, options: o}, s.NeedDaemon(ctx)
 }
 
 // ask gets the latest links of all nodes. The primaries of the given resources get the time for a restart.
@@ -171,13 +172,22 @@ func (r *Run) end(errs ...error) error {
 	r.Rows = slices.DeleteFunc(r.Rows, Row.IsEmpty)
 	slices.SortFunc(r.Rows, func(a, b Row) int { return status.NaturalCompare(string(a.Res), string(b.Res)) })
 	for _, row := range r.Rows {
-		errs = append(errs, refusal.Named(row.Err, r.s.Command, string(row.Res), row.Target))
+		err := refusal.Named(row.Err, r.s.Command, string(row.Res), row.Target)
+		errs = append(errs, refusal.Titled(err, titleOf(r.title, row.Step)))
 	}
 	if len(r.Rows) > 0 {
 		r.s.Journal.NoteChange()
 		r.s.Journal.NoteStatement()
 	}
 	return refusal.Join(errs)
+}
+
+// titleOf returns the beginning of an error of a step, such as "drain hosta: db to hostb".
+func titleOf(command string, step noderules.Step) string {
+	if step.Target == "" {
+		return fmt.Sprintf("%s: %s", command, step.Res)
+	}
+	return fmt.Sprintf("%s: %s to %s", command, step.Res, step.Target)
 }
 
 // notes holds the messages of a step back until it has ended. Its row replaces those about the result.

@@ -25,7 +25,17 @@ import (
 
 // Primary makes the host primary: by a handover, or by force.
 func Primary(ctx context.Context, s *control.Session, ignoreSync bool) error {
-	return takeRole(ctx, s, ignoreSync, false)
+	return takeRole(ctx, UntilDrained(s), ignoreSync, false)
+}
+
+// UntilDrained returns a copy of the session whose waits end when a drain of the host begins before that is designated.
+// Such a drain finds no role there, and allows to switch the host off.
+func UntilDrained(s *control.Session) *control.Session {
+	mark := schema.Drained.Of(s.Host)
+	before := mark.Get(s.Tree)
+	return s.Unless(mark.Path, func(string) bool {
+		return !s.Force && !before && mark.Get(s.Tree) && !schema.Primary.Of(s.Res).Is(s.Tree, s.Host)
+	})
 }
 
 // ForgetHome follows a deliberate change of the role, whose result is err. After a success no failback is due any more.
@@ -274,6 +284,9 @@ func releaseOldPrimary(ctx context.Context, s *control.Session, old, designated 
 	if err == nil {
 		// Check again with the latest links of all members.
 		err = s.AwaitChecked(ctx, "everything is replayed here", passed)
+	}
+	if err == nil && !s.DryRun {
+		err = s.Watch() // a wait skips this in its last round
 	}
 	if err != nil && designated != symlinktree.NoHost && designated != "" {
 		return errors.Join(err, redesignate(s, designated))
