@@ -152,6 +152,9 @@ func (m *model) killAndCancel(n *node, at int, pause time.Duration, args []strin
 		m.require(n, "up", r)
 		m.expectReplica(n, true, c)
 	case args[0] == "move":
+		if target := m.w.named(args[3]); target.archives() { // only that node can hand the archive back
+			n = target
+		}
 		m.require(n, slices.Concat([]string{"move", r, args[3], args[2]}, args[4:])...)
 		m.expectReplica(m.w.named(args[3]), false, c)
 		m.expectReplica(m.w.named(args[2]), true, c)
