@@ -50,6 +50,8 @@ func (n *Node) answerNudge() {
 	n.catchUp()
 	if n.cfg.BlockDevices != nil {
 		n.cfg.BlockDevices.Look()
+	} else if all, ok := n.cfg.FuseDevices.(interface{ Look() }); ok {
+		all.Look()
 	} else if n.cfg.FuseDevices != nil {
 		for _, w := range n.allWorkers() {
 			w.device.Look()

@@ -30,6 +30,7 @@ type Fuse struct {
 	made   *sync.Map // diskseq of each loop device that makeLoop has made, also before a reload
 
 	adopted *sync.Map // resources whose device was taken over at a reload
+	search  *fuseSearch
 }
 
 // OpenFuse returns a Fuse with its mount points below dir. It does not check for nbdfuse and loop devices; Attach
@@ -44,7 +45,7 @@ func OpenFuse(cfg Config, dir string) (*Fuse, error) {
 		cfg.Files = f
 	}
 	return &Fuse{cfg: cfg, dir: dir, files: f, claims: newClaims(cfg.Files),
-		dead: &deadLoops{list: make(map[string][]deadLoop)}, made: new(sync.Map), adopted: new(sync.Map)}, nil
+		dead: &deadLoops{list: make(map[string][]deadLoop)}, made: new(sync.Map), adopted: new(sync.Map), search: new(fuseSearch)}, nil
 }
 
 func (f *Fuse) mountPoint(resource string) string { return filepath.Join(f.dir, resource) }
@@ -175,7 +176,8 @@ type FuseDevice struct {
 	loop  string // loopN
 	pid   int    // process of nbdfuse
 
-	reserved bool // Reserve has removed its link
+	reserved bool      // Reserve has removed its link
+	searched time.Time // start of the search that has found state.Users
 }
 
 // Attach begins to make the device of a resource, or takes over the one in Spec.Inherited. It returns at once. Without
@@ -184,7 +186,9 @@ func (f *Fuse) Attach(spec Spec) *FuseDevice {
 	ctx, stop := context.WithCancel(context.Background())
 	d := &FuseDevice{f: f, spec: spec, log: f.cfg.Log.With(keyResource, spec.Resource), stop: stop, done: make(chan struct{}),
 		state: State{Index: -1, Since: time.Now()}}
-	go d.run(ctx, d.adopt())
+	ended := d.adopt()
+	f.search.devices.Store(d, nil)
+	go d.run(ctx, ended)
 	return d
 }
 
@@ -200,25 +204,6 @@ func (d *FuseDevice) PID() int {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return d.pid
-}
-
-// Refresh determines the users of the device now.
-func (d *FuseDevice) Refresh() Users {
-	d.mu.Lock()
-	loop := d.loop
-	d.mu.Unlock()
-	var u Users
-	if loop != "" {
-		u = d.f.claims.users([]string{loop})[loop]
-	}
-	d.mu.Lock()
-	same := d.state.Users.String() == u.String()
-	d.state.Users = u
-	d.mu.Unlock()
-	if !same && d.spec.Changed != nil {
-		d.spec.Changed()
-	}
-	return u
 }
 
 // InFlight returns the number of requests that the block layer waits for.
@@ -282,7 +267,7 @@ func (d *FuseDevice) watch(ctx context.Context, ended <-chan struct{}) error {
 			if d.spec.Socket != "" {
 				d.setLink()
 			}
-			d.Refresh()
+			d.f.lookIfDue()
 		}
 	}
 }
@@ -505,6 +490,7 @@ func (d *FuseDevice) Detach(ctx context.Context) error {
 func (d *FuseDevice) Leave() error {
 	d.stop()
 	<-d.done
+	d.f.search.devices.Delete(d)
 	return d.takeAway()
 }
 
