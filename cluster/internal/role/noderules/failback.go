@@ -40,7 +40,9 @@ func PlanFailback(c *status.Context, in Input) (steps []Step) {
 }
 
 // IsEmpty reports whether a step has nothing to do, and nothing to tell.
-func (s Step) IsEmpty() bool { return s.Target == "" && s.Rejoin == nil && s.Syncing == nil && s.Err == nil }
+func (s Step) IsEmpty() bool {
+	return s.Target == "" && s.Rejoin == nil && s.Syncing == nil && s.Err == nil
+}
 
 // secondaries returns the nodes that have a replica of the resource, but not its role.
 func (in Input) secondaries(t status.Tree, r symlinktree.Resource) []string {
