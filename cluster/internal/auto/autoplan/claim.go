@@ -77,8 +77,8 @@ func succeed(f *Facts, next schema.RoleRecord, ordered, promotes bool) Plan {
 	case ordered && f.Claim.Force && !(standby && f.hasConfirmed()), promotes && f.HolderLeft:
 		next.Forced = true
 		return Plan{Next: &next}
-	case !standby:
-		return Plan{}
+	case !standby: // the holder can have enrolled this member, and failed before it has told of that
+		return Plan{Suspects: cause != "" && f.Unfit == ""}
 	case ordered:
 	case cause != "":
 		next.Designation = max(f.Now, f.Designation+1, old.Designation+1)

@@ -198,3 +198,16 @@ func TestDecide(t *testing.T) {
 		}
 	}
 }
+
+// The record of a member can lack its own enrolment, so it asks the voters when the holder has failed.
+func TestMemberAsksForItsEnrolment(t *testing.T) {
+	for situation, want := range map[string]bool{"peer-silent-5s": true, "peer-silent-3s": false, "peer-silent-5s unfit": false} {
+		f := healthy("c")
+		for word := range strings.FieldsSeq(situation) {
+			changes[word](f)
+		}
+		if p := Decide(f); p.Suspects != want || p.Next != nil || p.Claims {
+			t.Errorf("%s: the plan is %+v, want no claim, and a question: %v", situation, p, want)
+		}
+	}
+}

@@ -83,7 +83,7 @@ func (f *Facts) member(node string) (Member, bool) {
 // Plan is what a member has to do now.
 type Plan struct {
 	Next *schema.RoleRecord // to swap in; nil: the record stays
-	// Suspects is set if Next rests on what this node has heard from its peers. The voters must have answered just before.
+	// Suspects is set if the plan rests on what this node has heard from its peers. The voters must have answered just before.
 	Suspects bool
 	// Claims is set while the member is about to take over. It confirms no further writes.
 	Claims bool
