@@ -232,13 +232,19 @@ func (m *model) judge(c *command) {
 	}
 }
 
+// isIntent reports whether a link that a command has written declares a state of a resource.
+func isIntent(link, resource string) bool {
+	at := schema.Find(link)
+	return string(at.Res) == resource && at.Row != schema.DiskSize.Row && at.Row != schema.WakeRequest.Row && !strings.Contains(link, "/local-")
+}
+
 // checkUnchanged: a refusal has changed no intent.
 func (m *model) checkUnchanged(c *command) {
 	value := func(text string) string { return strings.TrimPrefix(text, ".deleted") }
 	for link, was := range c.changed {
 		now, _ := c.on.files().Readlink(root + "/" + link)
 		at := schema.Find(link)
-		if value(now) != value(was) && at.Res == res && !strings.Contains(link, "/local-") && at.Row != schema.DiskSize.Row &&
+		if value(now) != value(was) && isIntent(link, string(res)) &&
 			(at.Row != schema.LiveOrder.Row || value(now) != "") { // it can withdraw the order of a killed command
 			m.w.violation("refusal", "%q was refused, and has changed %s from %q to %q: %s", c, link, was, now, c.text)
 		}

@@ -49,7 +49,7 @@ func (d drawer) killSome(text string) string {
 // accepted reports whether a command has passed its checks, and has changed its resource.
 func (c *command) accepted() bool {
 	for link := range c.changed {
-		if at := schema.Find(link); string(at.Res) == c.args[1] && at.Row != schema.DiskSize.Row && !strings.Contains(link, "/local-") {
+		if isIntent(link, c.args[1]) {
 			return true
 		}
 	}
