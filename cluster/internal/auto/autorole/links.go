@@ -67,7 +67,7 @@ func (p *Part) writeIntent(s *symlinktree.Snapshot, r schema.RoleRecord) (outdat
 	overruled := p.seen.Designation < r.Designation
 	var batch []change.Op
 	switch t := p.seen.trouble; {
-	case automatic && r.Phase == schema.RoleClaimed && p.designated != r.Term && (overruled || p.seen.Primary == p.Node):
+	case automatic && r.Phase == schema.RoleClaimed && p.designated != event && (overruled || p.seen.Primary == p.Node):
 		p.Log.Warn("taking over", logkey.Peer, event.From, "cause", event.Cause, logkey.Pos, event.End)
 		batch = p.planTakeover(s, r, event)
 	case overruled:
@@ -90,7 +90,7 @@ func (p *Part) writeIntent(s *symlinktree.Snapshot, r schema.RoleRecord) (outdat
 		p.Log.Error("cannot write the links of automatic failover", logkey.Err, err)
 		return true
 	}
-	p.designated = r.Term
+	p.designated = event
 	p.Wake()
 	return true
 }

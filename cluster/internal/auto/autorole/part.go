@@ -37,10 +37,10 @@ type Part struct {
 	seen    observation // of the last round. Changed under Service.mu
 	shared
 
-	replacesEngine bool      // the result of Confirms in this round
-	designated     uint64    // the last term for whose takeover this marsd has written the links
-	moved          time.Time // the start of the last trouble for which it has ordered a handover
-	alone          time.Time // since when mode sync has had too few standbys
+	replacesEngine bool            // the result of Confirms in this round
+	designated     schema.Takeover // the last one for which this marsd has written the links. New voters repeat the terms
+	moved          time.Time       // the start of the last trouble for which it has ordered a handover
+	alone          time.Time       // since when mode sync has had too few standbys
 }
 
 // NewPart returns the part of a resource.

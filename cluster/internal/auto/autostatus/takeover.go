@@ -38,7 +38,8 @@ func takeovers(v *condition.View, record schema.RoleRecord, members []string) []
 		t := TakeoverReport{From: e.From, To: e.To, Time: e.At.Time().UTC(), Age: *wording.Seconds(max(0, v.Age(e.At))),
 			Cause: string(e.Cause), MaxLoss: e.MaxLoss.Seconds()}
 		for _, m := range members {
-			if s := schema.Rejoin.Of(v.Res, m).Get(v.Tree); s.Term == e.Term && len(s.Files) > 0 {
+			link := schema.Rejoin.Of(v.Res, m).Read(v.Tree)
+			if s := link.V; s.Term == e.Term && link.Stamp >= e.At && len(s.Files) > 0 { // earlier voters had the same terms
 				files := lists.Map(s.Files, func(name string) string { return path.Join(v.Res.Dir(), name) })
 				t.Saved = append(t.Saved, SavedWrites{m, s.Bytes, *wording.Seconds(s.Span), files})
 			}

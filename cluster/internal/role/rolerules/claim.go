@@ -116,7 +116,8 @@ func (f *Failover) boundByRecord(t status.Tree, r symlinktree.Resource, host str
 func (f *Failover) WithdrawBound(claimed schema.RoleRecord) bool {
 	_, automatic := auto.TakeoverOf(claimed)
 	asStandby := automatic || claimed.Phase == schema.RoleClaimed && !claimed.Forced
-	if !f.standbyOf.Active() || asStandby && claimed.Term == f.standbyOf.Term+1 && claimed.Limits == f.standbyOf.Limits {
+	isNext := claimed.Group == f.standbyOf.Group && claimed.Term == f.standbyOf.Term+1
+	if !f.standbyOf.Active() || asStandby && isNext && claimed.Limits == f.standbyOf.Limits {
 		return false
 	}
 	f.KeepsConfirmed, f.standbyOf = false, schema.RoleRecord{}
