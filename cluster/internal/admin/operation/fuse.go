@@ -135,12 +135,10 @@ func DetachFuse(ctx context.Context, s *control.Session) error {
 	if s.DryRun || !s.DaemonRuns() || !hasFuse(s, s.Tree.Snapshot()) {
 		return nil
 	}
-	if blockUsers(s, s.Tree.Snapshot()) != "" { // a busy marsd publishes the end of a mount late
-		if _, err := s.Ask(ctx, []string{s.Host}, string(s.Res), control.ExchangeChanges); err != nil {
-			return err
-		}
+	users, begin := blockUsers(s, s.Tree.Snapshot()), s.Env.Clock()
+	if users != "" { // a busy marsd publishes the end of a mount late
+		_, _ = s.Ask(ctx, []string{s.Host}, string(s.Res), control.ExchangeChanges) // without an answer the published users count
 	}
-	users, begin := "", s.Env.Clock()
 	err := s.Await(ctx, s.Where(), "the block device is gone", []string{s.Res.Dir(), schema.StatusDir.Of(s.Res, s.Host).Path},
 		func(t *symlinktree.Snapshot) (bool, string) {
 			users = blockUsers(s, t)
