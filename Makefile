@@ -103,7 +103,7 @@ PARTS ?=
 TIME  ?= 1h
 SUITE := $(GO) run ./internal/testkit/suite
 
-test: deps compile ## for every change, in 8 minutes, with the same answer each time
+test: deps compile ## for every change, in 11 minutes, with the same answer each time
 	@$(SUITE) -parts '$(PARTS)' short
 
 test-all soak: MORE = chromium btrfs-progs postgresql libvirt-daemon libvirt-clients qemu-system-x86 openssl procps strace
