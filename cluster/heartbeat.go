@@ -52,7 +52,7 @@ func (n *Node) answerNudge() {
 		n.cfg.BlockDevices.Look()
 	} else if all, ok := n.cfg.FuseDevices.(interface{ Look() }); ok {
 		all.Look()
-	} else if n.cfg.FuseDevices != nil {
+	} else if n.cfg.FuseDevices != nil { // the released interface FuseMaker has no Look
 		for _, w := range n.allWorkers() {
 			w.device.Look()
 		}

@@ -267,18 +267,23 @@ func TestFindAddress(t *testing.T) {
 	}
 }
 
+// newRestoreKey stores a new restore key, and returns its path.
+func (h *host) newRestoreKey() string {
+	key, _, err := archive.NewKey()
+	must(h.t, err)
+	h.write("restore.key", key)
+	return h.path("restore.key")
+}
+
 // The line passes a shell, and brings a bucket along. It has no restore key, even if the user has given that.
 func TestInvitationBringsTheTarget(t *testing.T) {
 	t.Parallel()
 	a, b := newHost(t, "hosta"), newHost(t, "hostb")
-	restore, _, err := archive.NewKey()
-	must(t, err)
-	a.write("restore.key", restore)
 	bucket, c := storetest.Target, storetest.NewServer(t).Credentials()
 	a.write("s3", fmt.Sprintf("AWS_ENDPOINT_URL=%s\nAWS_ACCESS_KEY_ID=%s\nAWS_SECRET_ACCESS_KEY=%s\n", c.Endpoint, c.ID, c.Secret))
 	dir := a.path("it's$HOME")
 	must(t, a.setup(Options{Dir: dir, LogSize: minRootSize, Invite: []string{"hostb=west"},
-		Archive: archiveops.Target{Name: bucket, KeyFile: a.path("restore.key"), CredentialsFile: a.path("s3"), MaxLock: new(time.Hour)}}))
+		Archive: archiveops.Target{Name: bucket, KeyFile: a.newRestoreKey(), CredentialsFile: a.path("s3"), MaxLock: new(time.Hour)}}))
 	words, err := exec.Command("sh", "-c", "echo "+a.said[len(a.said)-1]).Output()
 	if want := "marsadm setup --dir " + dir + " --log-size 64M --site west --join " + a.token() + "\n"; err != nil || string(words) != want {
 		t.Errorf("a shell reads %q (%v), want %q", words, err, want)
@@ -299,14 +304,11 @@ func TestInvitationBringsTheTarget(t *testing.T) {
 func TestInvitationLeavesAnOwnTarget(t *testing.T) {
 	t.Parallel()
 	a, b := newHost(t, "hosta"), newHost(t, "hostb")
-	restore, _, err := archive.NewKey()
-	must(t, err)
-	a.write("restore.key", restore)
 	must(t, a.setup(Options{Group: "vg0", Invite: []string{"hostb"},
-		Archive: archiveops.Target{Name: a.path("archive"), KeyFile: a.path("restore.key")}}))
+		Archive: archiveops.Target{Name: a.path("archive"), KeyFile: a.newRestoreKey()}}))
 	own := a.target()
 	own.Key = ""
-	_, err = archive.Targets{FS: vfs.OS, Dir: b.dir, Node: b.name}.Store(t.Context(), defaultTarget, own, time.Now)
+	_, err := archive.Targets{FS: vfs.OS, Dir: b.dir, Node: b.name}.Store(t.Context(), defaultTarget, own, time.Now)
 	must(t, err)
 	must(t, b.setup(Options{Group: "vg0", Join: a.token()}))
 	if said := fmt.Sprint(b.said); b.target().Key != "" || strings.Contains(said, "as the target") || !strings.Contains(said, "another address or key") {

@@ -93,7 +93,7 @@ func (r *Run) checkStop() {
 // handOver moves the role to the host, unless that is drained meanwhile. The sync of a third member does not prevent that.
 func handOver(ctx context.Context, s *control.Session, o Options) error {
 	// A dry run of failback leaves the mark.
-	if schema.Drained.Of(s.Host).Get(s.Tree) && !schema.Primary.Of(s.Res).Is(s.Tree, s.Host) && !s.DryRun {
+	if roleops.DrainedWithoutRole(s) && !s.DryRun {
 		return refusal.New("repeat the command if it is still wanted", "%s has been drained meanwhile", s.Host)
 	}
 	if o.Live && noderules.NeedsLive(s.Tree, s.Res) {

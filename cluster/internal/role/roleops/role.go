@@ -33,9 +33,12 @@ func Primary(ctx context.Context, s *control.Session, ignoreSync bool) error {
 func UntilDrained(s *control.Session) *control.Session {
 	mark := schema.Drained.Of(s.Host)
 	before := mark.Get(s.Tree)
-	return s.Unless(mark.Path, func(string) bool {
-		return !s.Force && !before && mark.Get(s.Tree) && !schema.Primary.Of(s.Res).Is(s.Tree, s.Host)
-	})
+	return s.Unless(mark.Path, func(string) bool { return !s.Force && !before && DrainedWithoutRole(s) })
+}
+
+// DrainedWithoutRole reports whether the host is drained, and is not the designated primary.
+func DrainedWithoutRole(s *control.Session) bool {
+	return schema.Drained.Of(s.Host).Get(s.Tree) && !schema.Primary.Of(s.Res).Is(s.Tree, s.Host)
 }
 
 // ForgetHome follows a deliberate change of the role, whose result is err. After a success no failback is due any more.
