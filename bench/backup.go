@@ -196,7 +196,8 @@ func (r *backupRun) year() {
 	r.adm(r.node, "restore", "target", "restored", restoreKey)
 	r.adm(r.node, "consistent", "r0", "--", "cmp", "disk", "restored")
 	factor := float64(all-first) / float64(365*r.size/1000)
-	if r.row("uploads of 365 backups of 0.1 %", fmt.Sprintf("%.2f times the changes", factor), "-", "2"); r.err == nil && factor > 2 {
+	r.row("uploads of 365 backups of 0.1 %", fmt.Sprintf("%.2f times the changes", factor), "-", "2")
+	if r.err == nil && factor > 2 {
 		r.err = fmt.Errorf("%.2f times the changes were uploaded", factor)
 	}
 }

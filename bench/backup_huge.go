@@ -131,7 +131,8 @@ func (r *backupRun) hugeTarget() {
 	b, _, stop := r.startBucket()
 	defer stop()
 	backup := []string{"backup", "r0", "s3://" + bucketName, bucketAccess, "--no-encryption"}
-	if r.adm(r.node, backup...); r.err == nil {
+	r.adm(r.node, backup...)
+	if r.err == nil {
 		r.err = r.inflate(b)
 	}
 	row := func(what string, requests, memory int64) {

@@ -74,7 +74,9 @@ func saveUpload(file string, r *http.Request) error {
 
 // list writes one page of a listing.
 func (b *bucket) list(w io.Writer, q url.Values) {
-	prefix, after, sizes := q.Get("prefix"), max(q.Get("key-marker"), q.Get("start-after"), q.Get("continuation-token")), make(map[string]int64)
+	prefix := q.Get("prefix")
+	after := max(q.Get("key-marker"), q.Get("start-after"), q.Get("continuation-token"))
+	sizes := make(map[string]int64)
 	add := func(key string, size int64) {
 		rest, ok := strings.CutPrefix(key, prefix)
 		if dir, _, deeper := strings.Cut(rest, "/"); deeper && q.Get("delimiter") != "" {
@@ -91,9 +93,15 @@ func (b *bucket) list(w io.Writer, q url.Values) {
 		return nil
 	})
 	b.huge.Load().list(prefix, after, add)
-	root, next, entry, more := "ListBucketResult", "NextContinuationToken", "Contents", ""
+	root := "ListBucketResult"
+	next := "NextContinuationToken"
+	entry := "Contents"
+	more := ""
 	if q.Has("versions") {
-		root, next, entry, more = "ListVersionsResult", "NextKeyMarker", "Version", "<VersionId>null</VersionId><IsLatest>true</IsLatest>"
+		root = "ListVersionsResult"
+		next = "NextKeyMarker"
+		entry = "Version"
+		more = "<VersionId>null</VersionId><IsLatest>true</IsLatest>"
 	}
 	fmt.Fprintf(w, "<%s>", root)
 	keys := slices.Sorted(maps.Keys(sizes))

@@ -111,7 +111,9 @@ func (g *generator) queue(i int, now time.Time) {
 	h := protocol.TransmissionRequestHeader{RequestMagic: protocol.TRANSMISSION_MAGIC_REQUEST, Handle: uint64(i)}
 	if g.l.flush > 0 && s.since >= g.l.flush {
 		// The latency of a write that is followed by a FLUSH includes the FLUSH.
-		h.Type, s.cmd, s.since = nbdproto.CmdFlush, nbdproto.CmdFlush, 0
+		h.Type = nbdproto.CmdFlush
+		s.cmd = nbdproto.CmdFlush
+		s.since = 0
 	} else {
 		s.began, s.cmd = now, nbdproto.CmdWrite
 		if g.rnd.IntN(100) < g.l.reads {
@@ -122,7 +124,8 @@ func (g *generator) queue(i int, now time.Time) {
 		h.Type, h.Length = s.cmd, uint32(g.l.block)
 		if g.l.seq {
 			h.Offset = uint64(g.next)
-			if g.next += g.l.block; g.next+g.l.block > g.size {
+			g.next += g.l.block
+			if g.next+g.l.block > g.size {
 				g.next = 0
 			}
 		} else {

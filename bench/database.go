@@ -92,7 +92,9 @@ func startDatabase(ctx context.Context, s *server) (_ *database, err error) {
 }
 
 func (db *database) start(ctx context.Context) error {
-	fuse, mount, ready := db.dir+"/fuse", db.dir+"/mount", db.dir+"/nbdfuse.pid"
+	fuse := db.dir + "/fuse"
+	mount := db.dir + "/mount"
+	ready := db.dir + "/nbdfuse.pid"
 	if _, err := output(ctx, "install", "-d", "-o", "postgres", db.dir, fuse, mount); err != nil {
 		return err
 	}

@@ -47,7 +47,8 @@ func distanceTable(ctx context.Context, o options, bin string, rep *report) erro
 		if err == nil {
 			ours, ref, err = row.measure(p, ctx)
 		}
-		if p.stop(); err != nil {
+		p.stop()
+		if err != nil {
 			return fmt.Errorf("%s: %w", row.name, err)
 		}
 		mb := func(bytes int64) string { return figures(1, float64(bytes)/1e6) }

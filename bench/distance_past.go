@@ -13,7 +13,9 @@ const changedBlock = 64 << 10
 
 // rewind measures a rewind on a to a moment that only b has. Half of the device has changed since, in scattered blocks.
 func (p *distantPair) rewind(ctx context.Context) (ours, line transfer, err error) {
-	a, b, changed := p.a, p.b, p.amount()
+	a := p.a
+	b := p.b
+	changed := p.amount()
 	err = inOrder(ctx, a.noisyDisk(2*changed, 1), b.noisyDisk(2*changed, 1), p.create, p.join,
 		b.keepPast, a.command("mark", "r0", "good"), a.writeScattered(int(changed/changedBlock), changedBlock, 1), b.reaches(a),
 		a.command("wait-cluster"), p.profiled(p.timed(&ours, a.command("rewind", "r0", "--to=good"))))
@@ -23,7 +25,9 @@ func (p *distantPair) rewind(ctx context.Context) (ours, line transfer, err erro
 // move measures the move of the only replica with its past, in which a quarter of the device has changed. The new node
 // needs the device, the old data of the changed blocks, and the log of their writes.
 func (p *distantPair) move(ctx context.Context) (ours, line transfer, err error) {
-	a, b, blocks := p.a, p.b, p.amount()/6/changedBlock
+	a := p.a
+	b := p.b
+	blocks := p.amount() / 6 / changedBlock
 	changed := blocks * changedBlock
 	err = inOrder(ctx, a.noisyDisk(4*changed, 1), p.create,
 		a.keepPast, a.command("mark", "r0", "good"), a.writeScattered(int(blocks), changedBlock, 1),

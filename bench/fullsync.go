@@ -178,7 +178,9 @@ func (p *pair) syncs(ctx context.Context, o options, rep *report) error {
 					return err
 				}
 				if bytes >= 0 {
-					rs, rsSent, rRatio = append(rs, took), append(rsSent, bytes), append(rRatio, took/s)
+					rs = append(rs, took)
+					rsSent = append(rsSent, bytes)
+					rRatio = append(rRatio, took/s)
 				} else {
 					nc, nRatio = append(nc, took), append(nRatio, took/s)
 				}

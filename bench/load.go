@@ -56,7 +56,7 @@ func loads() []load {
 		for _, kind := range kinds {
 			each(func(depth, conns int) {
 				// More connections with large requests would measure the memory for the queue.
-				if conns > 1 && (size.block == 1<<20 || size.block > 4096 && depth == 1) {
+				if conns > 1 && (size.block == 1<<20 || (size.block > 4096 && depth == 1)) {
 					return
 				}
 				list = append(list, load{name: fmt.Sprintf("%s %s qd%d x%d", kind.name, size.name, depth, conns),
@@ -68,7 +68,9 @@ func loads() []load {
 		each(func(depth, conns int) {
 			l := d
 			l.name = fmt.Sprintf("write 4k %s qd%d x%d", d.name, depth, conns)
-			l.block, l.depth, l.conns = 4096, depth, conns
+			l.block = 4096
+			l.depth = depth
+			l.conns = conns
 			list = append(list, l)
 		})
 	}

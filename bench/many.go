@@ -82,7 +82,9 @@ func measureNodeFailover(ctx context.Context, o options, nodes []*marsNode, t *t
 	a, b := nodes[0], nodes[1]
 	profile := startProfile(o, &b.server, "many-takeover", goal)
 	a.proc.Kill()
-	cmd, begin, before := b.Marsadm(ctx, "failover", "--from", a.Name, "--max-loss=60s"), time.Now(), cpu(b.proc.Pid)
+	cmd := b.Marsadm(ctx, "failover", "--from", a.Name, "--max-loss=60s")
+	begin := time.Now()
+	before := cpu(b.proc.Pid)
 	if out, err := cmd.CombinedOutput(); err != nil {
 		return fmt.Errorf("marsadm failover: %w\n%s", err, out)
 	}

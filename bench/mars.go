@@ -109,7 +109,8 @@ func (n *marsNode) view(ctx context.Context, macro, want string) error {
 		if err != nil {
 			return err
 		}
-		if last = v; v == want {
+		last = v
+		if v == want {
 			return nil
 		}
 	}

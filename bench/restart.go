@@ -48,7 +48,9 @@ func restartTable(ctx context.Context, o options, rep *report) error {
 		if err != nil {
 			return err
 		}
-		scan, read, ratio = append(scan, a), append(read, b), append(ratio, a/b)
+		scan = append(scan, a)
+		read = append(read, b)
+		ratio = append(ratio, a/b)
 	}
 	lo, hi := bounds(ratio)
 	t := &table{Title: "Restart with 1 GiB of log that is not written back (log in the page cache)",
@@ -103,7 +105,12 @@ func restartOnce(ctx context.Context, dir string, size int64) (gbs float64, err 
 	}
 	defer chain.Close()
 	cfg := device.DefaultEngineConfig()
-	cfg.Resource, cfg.Host, cfg.Disk, cfg.Chain, cfg.Size, cfg.Journal = "r", "a", disk, chain, size, noJournal{}
+	cfg.Resource = "r"
+	cfg.Host = "a"
+	cfg.Disk = disk
+	cfg.Chain = chain
+	cfg.Size = size
+	cfg.Journal = noJournal{}
 	cfg.Log = slog.New(slog.DiscardHandler)
 	cfg.WritebackAge, cfg.WritebackBytes = time.Hour, 1<<40 // no writeback during the measurement
 	cfg.CloseTimeout = time.Millisecond
@@ -128,7 +135,9 @@ func readOnce(path string) (gbs float64, err error) {
 		return 0, err
 	}
 	defer f.Close()
-	begin, total, p := time.Now(), int64(0), make([]byte, 1<<20)
+	begin := time.Now()
+	total := int64(0)
+	p := make([]byte, 1<<20)
 	for {
 		n, err := f.Read(p)
 		total += int64(n)

@@ -14,7 +14,9 @@ func snapshotTable(ctx context.Context, o options, bin string, rep *report) erro
 	if !o.rows.MatchString("snapshot") {
 		return nil
 	}
-	o.size, o.rounds, o.runtime = o.syncSize/2, min(o.rounds, 3), max(o.runtime, time.Second)
+	o.size = o.syncSize / 2
+	o.rounds = min(o.rounds, 3)
+	o.runtime = max(o.runtime, time.Second)
 	t := &table{Title: fmt.Sprintf("Snapshots: reads and writes on %d MiB, with a replica", o.size>>20),
 		Head: []string{"what", "with a snapshot", "without", "ratio", "goal"}}
 	for _, measure := range []func(context.Context, options, string, string) ([][]string, error){hugeSnapshotRows, pairSnapshotRows} {

@@ -65,7 +65,9 @@ func sustainedTables(ctx context.Context, o options, bin string, rep *report) er
 	if !o.rows.MatchString("sustained") {
 		return nil
 	}
-	o.size, o.runtime, o.oneDisk = o.sustainedSize, o.sustainedTime, true
+	o.size = o.sustainedSize
+	o.runtime = o.sustainedTime
+	o.oneDisk = true
 	places := []*place{{name: "disk"}, {name: "tmpfs", tmpfs: true}}
 	for _, p := range places {
 		if p.tmpfs {

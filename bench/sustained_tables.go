@@ -93,10 +93,12 @@ func goalTable(places []*place) *table {
 	t := &table{Title: "Goals of sustained loads", Head: []string{"load", "on", "figure", "goal", "marsd", "bare limit", "result"}}
 	for _, g := range sustainedGoals() {
 		for _, p := range places {
-			if p.results == nil || p.tmpfs && !g.tmpfs || !p.tmpfs && !g.disk {
+			if p.results == nil || (p.tmpfs && !g.tmpfs) || (!p.tmpfs && !g.disk) {
 				continue
 			}
-			m, c, bound := g.measure, p.results[g.load], "at least"
+			m := g.measure
+			c := p.results[g.load]
+			bound := "at least"
 			if m.cost {
 				bound = "at most"
 			}

@@ -26,7 +26,9 @@ type cell struct {
 
 func (c *cell) add(r result) {
 	c.IOPS = append(c.IOPS, r.iops)
-	c.P50us, c.P99us, c.P999us = append(c.P50us, r.p50), append(c.P99us, r.p99), append(c.P999us, r.p999)
+	c.P50us = append(c.P50us, r.p50)
+	c.P99us = append(c.P99us, r.p99)
+	c.P999us = append(c.P999us, r.p999)
 	if r.rss > 0 {
 		c.CPUPerGB, c.RSSMiB = append(c.CPUPerGB, r.cpuPerGB), append(c.RSSMiB, r.rss/(1<<20))
 	}
@@ -137,7 +139,7 @@ func (l load) compare(ctx context.Context, o options, list []starter, rounds int
 	for round := range rounds {
 		for k := range list {
 			i := (k + round) % len(list) // the first server changes with each round
-			if cells[i].Note != "" || list[i].foreign && l.fua {
+			if cells[i].Note != "" || (list[i].foreign && l.fua) {
 				continue
 			}
 			r, err := once(ctx, o, list[i], l)

@@ -48,7 +48,9 @@ func verifyTable(ctx context.Context, o options, bin string, rep *report) error 
 				return err
 			}
 			took := time.Since(begin).Seconds()
-			ours, plain, ratio = append(ours, took), append(plain, read), append(ratio, read/took)
+			ours = append(ours, took)
+			plain = append(plain, read)
+			ratio = append(ratio, read/took)
 			wire = append(wire, 100*float64(loopback()-before)/float64(o.syncSize))
 		}
 		lo, hi := bounds(ratio)

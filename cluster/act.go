@@ -47,7 +47,8 @@ func (w *worker) transitionFor(a plan.Action) (name string, f replica.Transition
 		w.step.becomingPrimary = true
 		f = func(context.Context) (func(), error) { return w.switcher.startLogging(a.Log) }
 	case plan.Demote:
-		if f = w.demote; w.device.Leaves() {
+		f = w.demote
+		if w.device.Leaves() {
 			name, f = "leave", w.detachKeepingDevice
 		}
 	case plan.Rotate:

@@ -41,7 +41,8 @@ func TestArchiveIsVerified(t *testing.T) {
 			x.compared(schema.CopyDifferent)
 			at := x.store(byte(i + 1))
 			x.order(order, "done")
-			if x.compared(schema.CopyEqual); value == "A" && (!x.has(at, 2) || !backup.has(at, 2)) {
+			x.compared(schema.CopyEqual)
+			if value == "A" && (!x.has(at, 2) || !backup.has(at, 2)) {
 				t.Error("the newest moment is missing")
 			}
 		}
@@ -80,7 +81,7 @@ func TestArchiveKeepsEachBackup(t *testing.T) {
 		want := func(problem string) {
 			t.Helper()
 			x.order(second, "done")
-			if a, b := shown(first), shown(second); !strings.Contains(a.Problem, problem) || problem == "" && a.Problem != "" ||
+			if a, b := shown(first), shown(second); !strings.Contains(a.Problem, problem) || (problem == "" && a.Problem != "") ||
 				a.MaxAge != 3600 || b.MaxAge != 0 || b.Problem != "" {
 				t.Fatalf("%+v and %+v, want the problem %q", a, b, problem)
 			}
@@ -89,7 +90,8 @@ func TestArchiveKeepsEachBackup(t *testing.T) {
 		x.order(first, "done")
 		want("")
 		os.Remove(x.objects("backup.")[0])
-		if x.compared(schema.CopyEqual); shown(first).Compared != schema.CopySkipped {
+		x.compared(schema.CopyEqual)
+		if shown(first).Compared != schema.CopySkipped {
 			t.Errorf("without its base: %+v", shown(first))
 		}
 		want("lost")
@@ -111,7 +113,8 @@ func TestArchiveKeepsEachBackup(t *testing.T) {
 		os.WriteFile(learn.AccessFile, text, 0o600)
 		x.order(learn, "done")
 		want("lost")
-		if x.order(archive.Order{Action: archive.Off, Target: x.target}, "done"); shown(first).Target != "" || shown(second).To == 0 {
+		x.order(archive.Order{Action: archive.Off, Target: x.target}, "done")
+		if shown(first).Target != "" || shown(second).To == 0 {
 			t.Errorf("after off: %+v and %+v", shown(first), shown(second))
 		}
 	})

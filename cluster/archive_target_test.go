@@ -31,7 +31,8 @@ func TestArchiveKnowsItsTarget(t *testing.T) {
 		x.writer.await("refuses the target", func() bool { return strings.Contains(x.state().Problem, "another target") })
 		x.pass(time.Second)
 		set := archive.Order{Action: archive.Set, Target: x.target, Policy: policy, Interval: time.Second, Choices: archive.Choices{Full: true, Shorten: true}}
-		if x.order(set, "no,"); x.objects("*") != nil {
+		x.order(set, "no,")
+		if x.objects("*") != nil {
 			t.Fatal("the other target has", x.objects("*"))
 		}
 		set.Choices = archive.Choices{Create: true}
@@ -79,10 +80,12 @@ func TestArchiveInFullTarget(t *testing.T) {
 		x.writeBlock(2*4096, 2)
 		x.writer.await("reports the full target", func() bool { return strings.Contains(x.state().Problem, "archive prune") })
 		full.listings.Store(0)
-		if time.Sleep(20 * time.Second); full.listings.Load() > 2 {
+		time.Sleep(20 * time.Second)
+		if full.listings.Load() > 2 {
 			t.Errorf("%d listings", full.listings.Load())
 		}
-		if x.pass(25 * time.Hour); !x.has(x.store(3), 3) {
+		x.pass(25 * time.Hour)
+		if !x.has(x.store(3), 3) {
 			t.Error("the archive lacks the last write")
 		}
 	})
@@ -95,7 +98,8 @@ func TestArchiveOffStoresLastWrites(t *testing.T) {
 		x.order(archive.Order{Action: archive.Set, Target: x.target, Policy: policy, Interval: 10 * time.Minute}, "done")
 		x.store(1)
 		x.writeBlock(2*4096, 2)
-		if x.order(archive.Order{Action: archive.Off}, "done"); !x.has(x.writer.logEnd(), 2) {
+		x.order(archive.Order{Action: archive.Off}, "done")
+		if !x.has(x.writer.logEnd(), 2) {
 			t.Error("the archive lacks the last write")
 		}
 	})

@@ -124,7 +124,7 @@ func TestArchiveOverDays(t *testing.T) {
 			moments = append(moments, x.store(byte(len(moments)+1)))
 		}
 		for i, at := range moments {
-			if kept := x.has(at, byte(i+1)); !kept && i >= len(moments)-3 || kept && i == 0 {
+			if kept := x.has(at, byte(i+1)); (!kept && i >= len(moments)-3) || (kept && i == 0) {
 				t.Errorf("write %d of %d is kept: %v", i+1, len(moments), kept)
 			}
 		}
@@ -153,7 +153,8 @@ func TestArchiveAtStop(t *testing.T) {
 			if x.has(end, 2) {
 				t.Fatal("the write was stored before the interval has passed")
 			}
-			if x.writer.stop(); !x.has(end, 2) {
+			x.writer.stop()
+			if !x.has(end, 2) {
 				t.Error("the archive lacks the last write")
 			}
 		})
@@ -169,7 +170,8 @@ func TestArchiveAfterLongOutage(t *testing.T) {
 		os.Rename(x.target, x.target+".away")
 		marks := map[byte]logfile.Position{}
 		for block := byte(2); block < 7; block++ {
-			if x.writeBlock(int64(block)*4096, block); block < 4 {
+			x.writeBlock(int64(block)*4096, block)
+			if block < 4 {
 				a, name := x.writer, fmt.Sprint("m", block)
 				marks[block] = a.logEnd()
 				a.put(schema.Mark.Of("r0", name).To(schema.MarkedPosition{Time: a.node.tree.Clock().Now(), At: marks[block]}))
@@ -205,12 +207,14 @@ func TestArchiveOfWrongCopy(t *testing.T) {
 		x.writer.flip(5 << 20)
 		x.nodes[0].verify(schema.VerifyCompare, "a equal, b equal, c different odd")
 		at := x.store(1)
-		if x.order(order, "no,the image cannot be stored"); !x.has(at, 1) {
+		x.order(order, "no,the image cannot be stored")
+		if !x.has(at, 1) {
 			t.Error("the archive lacks a write")
 		}
 		x.nodes[0].verify(schema.VerifyRepair, "a equal, b equal, c repaired")
 		at = x.store(2)
-		if x.order(order, "done"); !x.has(at, 2) || !backup.has(at, 2) {
+		x.order(order, "done")
+		if !x.has(at, 2) || !backup.has(at, 2) {
 			t.Error("a moment after the repair is missing")
 		}
 	})

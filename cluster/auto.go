@@ -22,7 +22,8 @@ func (n *Node) newAutoService() *autorole.Service {
 func (n *Node) runAutoService(ctx context.Context) {
 	running, cancel := context.WithCancel(context.Background())
 	n.wg.Go(func() { n.auto.Run(running) })
-	if <-ctx.Done(); !n.abandoned.Load() {
+	<-ctx.Done()
+	if !n.abandoned.Load() {
 		<-n.workersEnded
 	}
 	cancel()

@@ -166,7 +166,7 @@ func TestLinkFilter(t *testing.T) {
 		if got != want {
 			t.Errorf("%s: %s is %q, want %q", what, path, got, want)
 		}
-		if c := v.Message().Text; complaint == "" && c != "" || !strings.Contains(c, complaint) {
+		if c := v.Message().Text; (complaint == "" && c != "") || !strings.Contains(c, complaint) {
 			t.Errorf("%s: complaint %q, want %q", what, c, complaint)
 		}
 	}

@@ -105,7 +105,7 @@ func (w *worker) keepPromise(s *symlinktree.Snapshot, eng *device.Engine) symlin
 // mayAnswerFlush reports whether this node is designated, or was primary and does not follow another one yet. After a
 // restart its device can be open while the engine is still in an older log.
 func (w *worker) mayAnswerFlush(s *symlinktree.Snapshot, current logfile.Name) bool {
-	return current.Host == w.Node || schema.Primary.Of(w.Res).Is(s, w.Node) || w.device.Exists() && !w.remote.IsOpener()
+	return current.Host == w.Node || schema.Primary.Of(w.Res).Is(s, w.Node) || (w.device.Exists() && !w.remote.IsOpener())
 }
 
 func modeOf(c device.Confirm) symlinktree.SyncMode {
@@ -153,7 +153,7 @@ func (w *worker) publishSyncMode(s *symlinktree.Snapshot, msgs message.Set, st d
 		msgs.Say(msgWaiting, w.unansweredFlush(s, c))
 	}
 	switch {
-	case st.Current.IsZero() || st.Mode != device.Logging && !w.own.endKnown(s):
+	case st.Current.IsZero() || (st.Mode != device.Logging && !w.own.endKnown(s)):
 		// The state is unknown, so an earlier warning stays.
 		if m := w.messages().Current(msgDegraded); m.Text != "" {
 			msgs[msgDegraded] = m.Message

@@ -27,7 +27,8 @@ func (n *Node) chooseDefaultExport() (string, error) {
 		if chosen {
 			return "", errors.New("the NBD port has no default export")
 		}
-		if name = onlyResource(s); name == "" {
+		name = onlyResource(s)
+		if name == "" {
 			return "", errors.New("the NBD port has no default export, and this cluster has no resource or several")
 		}
 	}

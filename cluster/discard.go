@@ -103,13 +103,13 @@ func (ls *logFiles) watchDiscarded(sp space.State, msgs message.Set) {
 func (ls *logFiles) staleFacts(f *plan.Facts, st device.Status, onDisk *lineage.Tracker) {
 	h := ls.History()
 	recorded := func(log logfile.Name) lineage.Link { link, _ := h.Lineage(log); return link }
-	started := st.IngestEnd.Offset > 0 || st.Applied.Log == st.Current && st.DirtyEnd > 0 // the disk has writes of the current log
+	started := st.IngestEnd.Offset > 0 || (st.Applied.Log == st.Current && st.DirtyEnd > 0) // the disk has writes of the current log
 	if f.Current.Host != ls.Node && onDisk.Contradicts(f.Current, recorded(f.Current), started) {
 		f.OtherLog = f.Current
 		ls.fetch.SetOtherLog(f.Current)
 	}
 	for _, l := range f.Logs {
-		ahead := l.Name.Seq > f.Current.Seq || l.Name == f.Current && !started
+		ahead := l.Name.Seq > f.Current.Seq || (l.Name == f.Current && !started)
 		if ahead && ls.firsts[l.Name].Contradicts(recorded(l.Name)) {
 			f.Stale = append(f.Stale, l.Name)
 		}

@@ -194,7 +194,8 @@ func (w *worker) detach(ctx context.Context) (func(), error) {
 	deviceStays := w.remote.IsOpener()
 	if !deviceStays {
 		used, closeErr := w.device.Close()
-		if err = errors.Join(err, closeErr); used {
+		err = errors.Join(err, closeErr)
+		if used {
 			return nil, errors.Join(err, fmt.Errorf("detach %s: %w", w.Res, kernel.ErrInUse))
 		}
 	}

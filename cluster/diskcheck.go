@@ -65,7 +65,7 @@ func (d *checkedDisk) justDecided(s *symlinktree.Snapshot) bool {
 		return false
 	}
 	in := plan.ReadIntent(s, d.Res, d.Node)
-	o.Decided = d.contentReplaced(s, in) || in.Primary == d.Node && in.GiveUp == o.At.String()
+	o.Decided = d.contentReplaced(s, in) || (in.Primary == d.Node && in.GiveUp == o.At.String())
 	return o.Decided
 }
 

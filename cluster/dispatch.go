@@ -81,7 +81,7 @@ func (n *Node) dispatchChanges(ctx context.Context, list []symlinktree.Entry, sy
 			n.auto.VotersChanged()
 		case at.Row == schema.FailsOver.Row && schema.Voters.Exists(n.tree):
 			n.wakeAll()
-		case at.Row == schema.Target.Row || at.Row == schema.MeetsWishes.Row || at.Row == schema.Drained.Row && !own:
+		case at.Row == schema.Target.Row || at.Row == schema.MeetsWishes.Row || (at.Row == schema.Drained.Row && !own):
 			n.wakeWishes()
 		case at.Row == schema.Time.Row:
 			n.peers.NoteHeartbeat(at.Host)

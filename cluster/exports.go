@@ -146,7 +146,9 @@ func (x *exports) open(cfg device.ExportConfig, waiting *inherited.Device) (Expo
 
 // serve opens an NBD export on the socket that waits, or on a new one.
 func (x *exports) serve(cfg device.ExportConfig, waiting *inherited.Device) (*device.Export, error) {
-	cfg.Dir, cfg.Group, cfg.Server = x.dir, x.group, x.server
+	cfg.Dir = x.dir
+	cfg.Group = x.group
+	cfg.Server = x.server
 	cfg.Listener = waiting.Listener(device.SocketPath(x.dir, cfg.Resource))
 	return device.OpenExport(cfg)
 }

@@ -23,7 +23,8 @@ func (w *worker) facts(s *symlinktree.Snapshot) plan.Facts {
 		OtherLog: w.fetch.OtherLog(s), RotateSize: n.rotateSize.Load(), Space: n.space.State(string(w.Res), w.emergencyLimit()),
 	}
 	f.SyncQueued = !w.syncTurn(s, f.Alive)
-	if f.Protected = w.snapshots.Protected(); f.Protected {
+	f.Protected = w.snapshots.Protected()
+	if f.Protected {
 		f.PastLacksRoom = w.snapshots.LacksRoom()
 	}
 	chain, eng := w.Storage()

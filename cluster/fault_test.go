@@ -70,7 +70,7 @@ func (b *brokenFS) Rename(from, to string) error {
 }
 
 func (f *brokenFile) err() error {
-	if f.base == "disk" || strings.HasPrefix(f.base, "log-") && !f.fs.logsGoOn.Load() {
+	if f.base == "disk" || (strings.HasPrefix(f.base, "log-") && !f.fs.logsGoOn.Load()) {
 		if gate := f.fs.stuck.Load(); gate != nil {
 			<-*gate
 		}

@@ -66,7 +66,8 @@ func newBubble(t *testing.T, network *faultnet.Network, members, joining, resour
 		}
 		stamp := symlinktree.Stamp(time.Now().Add(-time.Hour).UnixNano())
 		set := func(path, value string) {
-			if stamp++; err == nil {
+			stamp++
+			if err == nil {
 				err = tree.SetAt(path, value, stamp)
 			}
 		}

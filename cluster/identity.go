@@ -26,7 +26,8 @@ func (n *Node) watchSecret(before string) (problem string) {
 }
 
 func (n *Node) openIdentity() error {
-	if n.id = n.cfg.Identity; n.id != nil {
+	n.id = n.cfg.Identity
+	if n.id != nil {
 		return nil
 	}
 	secret, err := n.cfg.secret()

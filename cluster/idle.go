@@ -86,7 +86,7 @@ func (w *worker) polledInputs() (now polledInputs) {
 func (w *worker) noteIdle(before polledInputs, f *plan.Facts, actions []plan.Action, msgs message.Set) {
 	nothingToDo := w.quiet() && w.logs.listed && len(actions) == 0 && len(msgs) == 0
 	waits := w.step.name != "" || w.sync.Running() || w.verify.Busy() || w.remote.Busy() || w.auto.Busy() || f.Held || f.Awaited != nil ||
-		f.SyncQueued || before.inFlight > 0 || w.rates.pending || f.Exported && w.clients.NeedsPolling()
+		f.SyncQueued || before.inFlight > 0 || w.rates.pending || (f.Exported && w.clients.NeedsPolling())
 	space := f.Space.Level > 0 || f.Space.Near || f.Space.Emergency
 	if nothingToDo && !waits && !space && !before.dirModTime.IsZero() && time.Since(before.dirModTime).Abs() >= modTimeAge {
 		w.schedule.idle.Store(&idle{before, w.logs.copies})

@@ -43,7 +43,8 @@ func (d *checkedDisk) openWithoutEngine(s *symlinktree.Snapshot, in plan.Intent,
 	if !l.IsPlain() {
 		err = resizer.OpenAllVolumes(d.Local, s, disk, l)
 	}
-	switch replaced = d.contentReplaced(s, in); {
+	replaced = d.contentReplaced(s, in)
+	switch {
 	case err != nil:
 	case disk.Size() < l.Size():
 		err = fmt.Errorf("%s has %d of %d bytes", in.Disk, disk.Size(), l.Size())

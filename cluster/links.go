@@ -38,7 +38,9 @@ func (c *Config) maxLinks() int { return cmp.Or(c.MaxLinks, defaultMaxLinks) }
 
 // warnOfManyLinks publishes a warning from a fifth of the limit on, which by default is the supported size of a tree.
 func (n *Node) warnOfManyLinks() {
-	s, limit, text := n.tree.Snapshot(), n.cfg.maxLinks(), ""
+	s := n.tree.Snapshot()
+	limit := n.cfg.maxLinks()
+	text := ""
 	if count, step := s.Total(), max(1, limit/100); count > limit/5 {
 		fullest := slices.MaxFunc(s.AllDirs(), func(a, b string) int { return s.Len(a) - s.Len(b) })
 		text = fmt.Sprintf("the tree of %s has about %d links, most of them in %s",

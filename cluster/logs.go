@@ -54,7 +54,8 @@ type firstRecord struct {
 // addFacts adds the logfiles to the facts. Copies that another program has changed are read or fetched again.
 func (ls *logFiles) addFacts(f *plan.Facts, chain *logfile.Chain) {
 	l := &ls.listing
-	if l.listed = chain != l.chain || time.Since(l.listedAt) >= ls.cfg.Scan; chain == nil {
+	l.listed = chain != l.chain || time.Since(l.listedAt) >= ls.cfg.Scan
+	if chain == nil {
 		*l = listing{listed: true}
 		return
 	}
@@ -67,7 +68,8 @@ func (ls *logFiles) addFacts(f *plan.Facts, chain *logfile.Chain) {
 			copies = append(copies, i)
 		}
 		if i.Name.Host != ls.Node && i.Name.Seq >= from {
-			if l.firsts[i.Name] = known[i.Name]; known[i.Name].file != i {
+			l.firsts[i.Name] = known[i.Name]
+			if known[i.Name].file != i {
 				l.firsts[i.Name] = firstRecord{i, lineage.ReadFirst(chain, i.Name)}
 			}
 		}

@@ -56,7 +56,8 @@ func (w *worker) leaveDeleted() {
 		return disk, known && !disk.IsDeleted() && membership.OfDeleted(s, w.Res, w.Node)
 	}
 	if disk, deleted := ofDeleted(); deleted && w.rescan() {
-		if _, deleted = ofDeleted(); deleted {
+		_, deleted = ofDeleted()
+		if deleted {
 			w.deleteUnchanged(disk)
 		}
 	}

@@ -182,8 +182,8 @@ func (o *ownLogs) passed() (own []logfile.Name) {
 // its version links can be too short.
 func (o *ownLogs) endKnown(s *symlinktree.Snapshot) bool {
 	in := plan.ReadIntent(s, o.Res, o.Node)
-	return o.recovered.Load() && o.endsPublished ||
-		in.Pos.Origin != o.Node && history.Read(s, o.Res).Newest(o.Node).Log.Seq <= in.Pos.Seq
+	return (o.recovered.Load() && o.endsPublished) ||
+		(in.Pos.Origin != o.Node && history.Read(s, o.Res).Newest(o.Node).Log.Seq <= in.Pos.Seq)
 }
 
 // allPublished reports whether this node's logs end where the version links say. That is all that a node without its disk

@@ -40,7 +40,8 @@ func TestPacedLog(t *testing.T) {
 				t.Errorf("%s: the pauses take %v, want %v", name, took, c.want)
 			}
 			c.urgent, began = false, time.Now()
-			if l.Wait(t.Context(), 0); time.Since(began) > paceInterval {
+			l.Wait(t.Context(), 0)
+			if time.Since(began) > paceInterval {
 				t.Errorf("%s: the next piece waits for %v", name, time.Since(began))
 			}
 		})

@@ -31,7 +31,8 @@ func (w *worker) closeDeviceForRewind(f *plan.Facts) {
 	}
 	w.device.Reserve(rewindReason)
 	var now plan.Facts // counted again, because no client can connect any more
-	if w.device.Facts(&now); now.OpenCount > 0 || len(remote.Openings(w.Links(), w.Res)) > 0 {
+	w.device.Facts(&now)
+	if now.OpenCount > 0 || len(remote.Openings(w.Links(), w.Res)) > 0 {
 		w.past.DeviceInUse()
 		return
 	}

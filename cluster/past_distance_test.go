@@ -35,7 +35,8 @@ func (v verified) linkAll(l faultnet.Link) {
 func (v verified) wantTrips(begin time.Time, limit int) {
 	v.t.Helper()
 	trips := int(time.Since(begin) / faultnet.Distant)
-	if v.t.Logf("%d round trips", trips); trips > limit {
+	v.t.Logf("%d round trips", trips)
+	if trips > limit {
 		v.t.Errorf("want at most %d round trips", limit)
 	}
 }
@@ -84,7 +85,8 @@ func TestRewindContinues(t *testing.T) {
 				r.awaitWaiting(o)
 				end()
 				o.await(rewindTo(r.old), "done,")
-				if r.allHave(r.oldSum, r.nodes...); !strings.Contains(o.answer(), fmt.Sprintf(`"written":%d`, size)) {
+				r.allHave(r.oldSum, r.nodes...)
+				if !strings.Contains(o.answer(), fmt.Sprintf(`"written":%d`, size)) {
 					t.Errorf("the answer is %s, want each block written once", o.answer())
 				}
 			})

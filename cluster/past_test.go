@@ -87,7 +87,8 @@ func TestPastIsExact(t *testing.T) {
 					off = len(image) - length - 512*rng.IntN(200) // blocks that are overwritten often, also in a new part
 				}
 				part, err := image[off:off+length], error(nil)
-				if clear(part); rng.IntN(5) == 0 {
+				clear(part)
+				if rng.IntN(5) == 0 {
 					err = client.Trim(t.Context(), int64(off), int64(length))
 				} else {
 					copy(part, bytes.Repeat([]byte(fmt.Sprint(len(moments), " ")), length))
@@ -271,14 +272,17 @@ func TestRewindAfterRepair(t *testing.T) {
 		repaired := writeMoment()
 		a.verify(schema.VerifyCompare, "a equal, b equal, c equal")
 		a.order(rewindTo(onlyOnB), refused)
-		if a.order(rewindTo(onBoth), "done,"); a.byteAt(off) != 'A' {
+		a.order(rewindTo(onBoth), "done,")
+		if a.byteAt(off) != 'A' {
 			t.Fatal("the rewind has taken the wrong bit of b, although c has the moment")
 		}
 		c.stop()
-		if a.order(rewindTo(repaired), "done,"); a.byteAt(off) != 'A' {
+		a.order(rewindTo(repaired), "done,")
+		if a.byteAt(off) != 'A' {
 			t.Fatal("a moment of b after the repair has the wrong bit")
 		}
-		if a.order("force-rewind,-,ro,at="+onlyOnB.String(), "done,"); a.byteAt(off) == 'A' {
+		a.order("force-rewind,-,ro,at="+onlyOnB.String(), "done,")
+		if a.byteAt(off) == 'A' {
 			t.Fatal("the past of b lacks the wrong bit, so this test proves nothing")
 		}
 	})

@@ -25,7 +25,7 @@ func show[T any](w *worker, row schema.Row2[symlinktree.Resource, string, T], v 
 // clears only values that s has, because the merger may have set new values since the round has read its facts.
 func (w *worker) publishUnconfirmed(s *symlinktree.Snapshot, unconfirmed bool) {
 	link := schema.Unconfirmed.Of(w.Res, w.Node)
-	if unconfirmed || link.Exists(s) && !link.Is(s, false) {
+	if unconfirmed || (link.Exists(s) && !link.Is(s, false)) {
 		show(w, schema.Unconfirmed, unconfirmed)
 	}
 	if _, restored := schema.RestoredAt.Of(w.Res, w.Node).Lookup(s); restored && !unconfirmed {
@@ -54,7 +54,7 @@ func (w *worker) publish(s *symlinktree.Snapshot, f plan.Facts, msgs message.Set
 	exported := w.device.Exists()
 	if f.Mode != plan.ModeLogging && schema.Opened.Of(r, node).Exists(w.Tree) { // the device does not depend on the role
 		restarts := schema.Primary.Of(r).Is(s, node) && schema.Attach.Of(r, node).Get(s) && schema.DeviceOn.Of(r, node).Get(s) && f.Holdoff == ""
-		exported = exported && (restarts && !w.remote.IsStale() || w.step.name == plan.Demote{}.String())
+		exported = exported && ((restarts && !w.remote.IsStale()) || w.step.name == plan.Demote{}.String())
 	}
 	w.publishUnconfirmed(s, f.Unconfirmed)
 	if f.Protected || schema.Protected.Of(r, node).Exists(s) {

@@ -51,7 +51,10 @@ func (w *worker) publishRates(st device.Status) {
 	for k, v := range kib {
 		w.Put(schema.AmountRate.Of(w.Res, w.Node, k).To(v))
 	}
-	r.at, r.last, r.fetch, r.pending = now, c, fetched, moves || kib["sync"] > 0
+	r.at = now
+	r.last = c
+	r.fetch = fetched
+	r.pending = moves || kib["sync"] > 0
 }
 
 // stepRate is the rate of work that advances in steps, which can be many seconds apart on a slow line.
@@ -62,7 +65,8 @@ type stepRate struct {
 
 // add counts the bytes of an interval, and returns bytes/s. The rate of a step holds until the next one is overdue.
 func (r *stepRate) add(bytes int64, interval time.Duration) int64 {
-	if r.since += interval; bytes > 0 {
+	r.since += interval
+	if bytes > 0 {
 		*r = stepRate{bytes: bytes, took: r.since}
 	}
 	if r.since > 2*r.took {

@@ -54,7 +54,8 @@ func (f *rejoinFS) dieAfter(steps int) {
 	done := 0
 	f.Notify(func(name string) {
 		if rejoinStep.MatchString(name) && (done > 0 || filepath.Base(name) == "resyncing") {
-			if done++; done == steps {
+			done++
+			if done == steps {
 				f.dead.Store(true)
 			}
 		}
@@ -80,7 +81,8 @@ func newVotingTrio(t *testing.T, prepare func(*testNode)) votingTrio {
 		n := nodes[name]
 		n.cfg.Heartbeat, n.cfg.Scan, n.cfg.TreePoll = 500*time.Millisecond, time.Second, time.Second
 		small(n)
-		if n.makeDisk('d'); prepare != nil {
+		n.makeDisk('d')
+		if prepare != nil {
 			prepare(n)
 		}
 		n.start()
@@ -303,7 +305,8 @@ func TestServicesOfCutOffPrimary(t *testing.T) {
 			a.await("stops its services", deposed)
 			x.network.Heal()
 			if kind == "in use" {
-				if a.awaitLink(actualA+"is-primary", "1"); !deposed() {
+				a.awaitLink(actualA+"is-primary", "1")
+				if !deposed() {
 					t.Error("the services may run on the stale device")
 				}
 				client.Close()
@@ -322,7 +325,8 @@ func TestDeposedLeftoverDevice(t *testing.T) {
 	t.Parallel()
 	k := newFakeKernel(t)
 	x := newVotingTrio(t, func(n *testNode) {
-		if n.cfg.DiskPatience = time.Minute; n.name == "a" {
+		n.cfg.DiskPatience = time.Minute
+		if n.name == "a" {
 			n.cfg.BlockDevices = k.devicesOf(n)
 		}
 	})
@@ -337,7 +341,8 @@ func TestDeposedLeftoverDevice(t *testing.T) {
 	if <-waiting == nil {
 		t.Error("the old primary has accepted a write")
 	}
-	if x.b.awaitStandby(x.a); !k.has(0) {
+	x.b.awaitStandby(x.a)
+	if !k.has(0) {
 		t.Error("the mounted device is gone")
 	}
 	k.umount(0)

@@ -54,7 +54,8 @@ func (sw *switcher) replaceRemoved(ctx context.Context, next logfile.Name) (appl
 	if err != nil {
 		return nil, err
 	}
-	if removed.lost = logfile.ErrTruncated; !cut {
+	removed.lost = logfile.ErrTruncated
+	if !cut {
 		removed.lost = sw.putBack(removed.name, size)
 	}
 	if removed.lost != nil {

@@ -23,13 +23,13 @@ import (
 func (w *worker) cleanUp(f *plan.Facts) {
 	s := w.Tree.Snapshot()
 	w.held.succeeded = schema.Disk.Of(w.Res, w.Node).Exists(s)
-	if w.held.Phase == schema.HeldActive || w.held.Phase == "" && !plan.HasLeft(s, w.Res, w.Node) {
+	if w.held.Phase == schema.HeldActive || (w.held.Phase == "" && !plan.HasLeft(s, w.Res, w.Node)) {
 		return // the next round follows the membership, if it has changed
 	}
 	if w.held.Phase == "" {
 		w.held.Resource = schema.ResourceID.Of(w.Res).Get(s)
 	}
-	deleted := membership.ResourceDeleted(s, w.Res, w.held.Resource) || w.held.deleted && w.held.ending()
+	deleted := membership.ResourceDeleted(s, w.Res, w.held.Resource) || (w.held.deleted && w.held.ending())
 	w.held.deleted = deleted
 	if err := w.snapshots.DeleteAll(); err != nil {
 		w.Log.Error("cannot delete the snapshots", logkey.Err, err)
@@ -122,7 +122,7 @@ func (w *worker) deleteLogs(s *symlinktree.Snapshot, f *plan.Facts) {
 	begun, needed := membership.Begun(w.Tree, w.Res, w.Node), history.Read(s, w.Res).Logs()
 	var logs []logfile.Name
 	for _, l := range f.Logs {
-		if !needed[l.Name] && (l.Size > 0 || !begun && int64(l.Name.Seq) <= schema.MaxNr.Of(w.Res).Get(s)) {
+		if !needed[l.Name] && (l.Size > 0 || (!begun && int64(l.Name.Seq) <= schema.MaxNr.Of(w.Res).Get(s))) {
 			logs = append(logs, l.Name)
 		}
 	}

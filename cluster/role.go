@@ -91,7 +91,7 @@ func (w *worker) detachKeepingDevice(ctx context.Context) (apply func(), err err
 	case <-patient.Done():
 	}
 	// In a sync mode the flush also waits for members, which may have stopped first.
-	if st := eng.Status(); chain != nil && (flushed || st.Mode == device.Logging && st.LogDurable >= st.LogEnd) {
+	if st := eng.Status(); chain != nil && (flushed || (st.Mode == device.Logging && st.LogDurable >= st.LogEnd)) {
 		w.clients.Flushed()
 		err = errors.Join(w.versions.publishLength(st.Current), w.Sync())
 	}
@@ -111,7 +111,7 @@ func (w *worker) detachKeepingDevice(ctx context.Context) (apply func(), err err
 func (w *worker) redesignate() error {
 	s, link := w.Tree.Snapshot(), schema.Primary.Of(w.Res)
 	former := link.Read(s)
-	if former.State != schema.Present || !plan.HasLeft(s, w.Res, former.V) && !trust.IsBackup(s, former.V) {
+	if former.State != schema.Present || (!plan.HasLeft(s, w.Res, former.V) && !trust.IsBackup(s, former.V)) {
 		return nil // the link has changed since the decision
 	}
 	w.Log.Warn("the designated primary is no member any more: this node, which is actual primary, is designated again",

@@ -22,7 +22,9 @@ func (w *worker) startOver(ctx context.Context, a plan.StartOver) (func(), error
 		return closed, err
 	}
 	w.Log.Warn("the sync begins after a gap in the log of its source", logkey.Peer, a.Source, logkey.Log, a.At.String())
-	t, r, node := w.Tree, w.Res, w.Node
+	t := w.Tree
+	r := w.Res
+	node := w.Node
 	remove := func(path string) error {
 		if _, ok := t.Get(path); !ok {
 			return nil
@@ -85,7 +87,8 @@ func (w *worker) syncTurn(s *symlinktree.Snapshot, alive map[string]bool) bool {
 	if in := plan.ReadIntent(s, w.Res, w.Node); in.Synced < in.Size {
 		limit, prefer = w.n.syncLimit()
 	}
-	if w.schedule.needsTurn.Store(limit > 0); limit <= 0 {
+	w.schedule.needsTurn.Store(limit > 0)
+	if limit <= 0 {
 		return true
 	}
 	var wishes []fullsync.Wish

@@ -32,7 +32,8 @@ func (vs *versionLinks) publishDerived(log logfile.Name, pos int64) error {
 	before, prev := vs.predecessorSeq(log), ""
 	if before > 0 {
 		earlier := vs.link(before)
-		if prev = earlier.Text(vs.Links()); prev == "" {
+		prev = earlier.Text(vs.Links())
+		if prev == "" {
 			vs.relinkBefore(log)
 			prev = earlier.Text(vs.Links())
 		}
@@ -69,7 +70,8 @@ func (vs *versionLinks) publishDerived(log logfile.Name, pos int64) error {
 func versionFromMembers(links map[string]symlinktree.Version, computed symlinktree.Version) (link symlinktree.Version, ok bool) {
 	known := false
 	for _, l := range links {
-		if known = known || l.Prev != ""; l.Prev != "" && l.Pos == computed.Pos {
+		known = known || l.Prev != ""
+		if l.Prev != "" && l.Pos == computed.Pos {
 			return l, true
 		}
 	}

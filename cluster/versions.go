@@ -85,7 +85,7 @@ func (vs *versionLinks) publishableLength(log logfile.Name, size int64) int64 {
 func (vs *versionLinks) publishProgress(f plan.Facts, st device.Status, ownEndKnown bool) {
 	cur := st.Current
 	if cur.IsZero() || st.Mode == device.Bypassing || st.Mode == device.Draining ||
-		cur.Host == vs.Node && f.Mode != plan.ModeLogging && !ownEndKnown {
+		(cur.Host == vs.Node && f.Mode != plan.ModeLogging && !ownEndKnown) {
 		return
 	}
 	size, ok := f.FindLog(cur)
@@ -125,7 +125,8 @@ func (vs *versionLinks) fetchedEnd(f plan.Facts) (end logfile.Position) {
 		if !ok || part.Log == f.OtherLog {
 			break
 		}
-		if end = (logfile.Position{Log: part.Log, Offset: vs.publishableLength(part.Log, file.Size)}); end.Offset < part.End {
+		end = (logfile.Position{Log: part.Log, Offset: vs.publishableLength(part.Log, file.Size)})
+		if end.Offset < part.End {
 			break
 		}
 	}
@@ -147,7 +148,9 @@ func (p *versionPace) due(log logfile.Name, pos int64, every time.Duration, wake
 		time.AfterFunc(wait, wake)
 		return false
 	}
-	p.log, p.pos, p.at = log, pos, time.Now()
+	p.log = log
+	p.pos = pos
+	p.at = time.Now()
 	return true
 }
 

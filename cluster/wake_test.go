@@ -46,14 +46,16 @@ func testCommandWakesOneResource(t *testing.T) {
 	} {
 		onA, onB := rounds(a, "r0"), rounds(b, "r0")
 		run(step.on, step.command)
-		if onA, onB = rounds(a, "r0")-onA, rounds(b, "r0")-onB; onA+onB > 0 {
+		onA, onB = rounds(a, "r0")-onA, rounds(b, "r0")-onB
+		if onA+onB > 0 {
 			t.Errorf("%s: r0 has had %d rounds on a, and %d on b", step.command, onA, onB)
 		}
 	}
 
 	// No replicated link tells of these changes.
 	before := rounds(b, "r0")
-	if run(b, "set-retention r0 1h"); rounds(b, "r0") == before {
+	run(b, "set-retention r0 1h")
+	if rounds(b, "r0") == before {
 		t.Error("a local setting has not woken its resource")
 	}
 	before = rounds(a, "r0")

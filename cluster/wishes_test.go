@@ -92,7 +92,8 @@ func TestWishOutlastsMember(t *testing.T) {
 		b.stop()
 		x.writer, x.nodes = a, x.nodes[:1]
 		x.wish("t", 1)
-		if time.Sleep(29 * time.Minute); x.state().Keep != 0 {
+		time.Sleep(29 * time.Minute)
+		if x.state().Keep != 0 {
 			t.Fatal("a has begun during a short outage of b")
 		}
 		time.Sleep(time.Minute)

@@ -215,7 +215,8 @@ func (w *worker) run() (removable bool) {
 		case <-look.C:
 			woken = false
 		case <-w.engineChanged():
-			if pause = progressRound; w.device.Exported() && w.remote.IsPrimary() {
+			pause = progressRound
+			if w.device.Exported() && w.remote.IsPrimary() {
 				pause = max(pause, w.cfg.Publish) // more rounds would publish nothing
 			}
 		case c := <-w.step.ready:
@@ -379,7 +380,11 @@ func (w *worker) begin(name string, f replica.Transition) {
 }
 
 func (w *worker) complete(c completion) {
-	w.step.name, w.step.failed, w.step.err, w.step.becomingPrimary, w.step.bypassing = "", "", c.err, false, false
+	w.step.name = ""
+	w.step.failed = ""
+	w.step.err = c.err
+	w.step.becomingPrimary = false
+	w.step.bypassing = false
 	if c.apply != nil {
 		c.apply() // also after an error
 	}

@@ -78,7 +78,7 @@ func scanPart(ctx context.Context, chain *logfile.Chain, m *DirtyBitmap, p LogPa
 	}
 	size, err := chain.Size(p.Name)
 	switch {
-	case errors.Is(err, fs.ErrNotExist) || err == nil && !open && size < p.To:
+	case errors.Is(err, fs.ErrNotExist) || (err == nil && !open && size < p.To):
 		return fmt.Errorf("%w: %v is not here up to %d", errLogLost, p.Name, p.To)
 	case err != nil:
 		return err

@@ -91,7 +91,7 @@ func TestIncrementalSync(t *testing.T) {
 			if equal := diff(target.diskContent(), p.content()) == nil; equal != c.equal {
 				t.Errorf("disks are equal: %v, want %v", equal, c.equal)
 			}
-			if n := s.digested.Load() + s.read.Load(); n > only.Bytes()*4 || c.equal && n == 0 {
+			if n := s.digested.Load() + s.read.Load(); n > only.Bytes()*4 || (c.equal && n == 0) {
 				t.Errorf("%d bytes of the source were read, but only %d are marked as changed", n, only.Bytes())
 			}
 		})

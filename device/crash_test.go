@@ -87,7 +87,8 @@ func crashRun(t testing.TB, seed uint64, m *mutant, cuts, ops int) ([]crashState
 		}
 		p := crashfs.Policies[cr.IntN(len(crashfs.Policies))]
 		s := crashState{jour: w.jour.clone(), safe: h.safe.Load(), policy: fmt.Sprintf("%v before %v %s", p, c.Op.Kind, c.Op.Path)}
-		if s.known = (logfile.Position{Log: name(1, "a")}); h.known.Load() != nil {
+		s.known = (logfile.Position{Log: name(1, "a")})
+		if h.known.Load() != nil {
 			s.known = *h.known.Load()
 		}
 		s.fs = c.Crash(p, cr)

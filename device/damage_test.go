@@ -128,7 +128,7 @@ func TestDamagedReplay(t *testing.T) {
 				must(t, w.e.NextLog(name(i+2, "a")))
 			}
 			silent := c.Class == logdamage.Missing // the log is only shorter: no error is reported
-			w.until("verdict", func(s Status) bool { return s.ReplayErr != nil || silent && s.IngestEnd == bad })
+			w.until("verdict", func(s Status) bool { return s.ReplayErr != nil || (silent && s.IngestEnd == bad) })
 			s := w.e.Status()
 			if s.IngestEnd != bad {
 				t.Fatalf("taken in up to %v, the first bad record is at %v (%v)", s.IngestEnd, bad, s.ReplayErr)
@@ -314,7 +314,7 @@ func TestDamageMatrixDetects(t *testing.T) {
 			}
 		}
 		t.Logf("%s: %d of %d cases pass", what, missed, n)
-		if missed > n*3/4 || what == "always forced" && missed > n/10 {
+		if missed > n*3/4 || (what == "always forced" && missed > n/10) {
 			t.Errorf("%s: only %d of %d cases fail", what, n-missed, n)
 		}
 	}

@@ -478,7 +478,8 @@ func directRun(t testing.TB, seed uint64, m *mutant, cuts int) ([]directCut, *di
 		p := crashfs.Policies[cr.IntN(len(crashfs.Policies))]
 		s := directCut{gapAnnounced: gapAnnounced.Load(), safe: h.safe.Load(), policy: fmt.Sprintf("%v before %v %s", p, c.Op.Kind, c.Op.Path)}
 		s.jour = w.jour.clone()
-		if s.known = (logfile.Position{Log: name(1, "a")}); h.known.Load() != nil {
+		s.known = (logfile.Position{Log: name(1, "a")})
+		if h.known.Load() != nil {
 			s.known = *h.known.Load()
 		}
 		s.fs = c.Crash(p, cr)

@@ -168,7 +168,8 @@ func TestOpenOfHangingDisk(t *testing.T) {
 			wantErr(t, within(t, limit, func() error { _, err := OpenDisk(w.fs, diskPath); return err }), ErrDiskFailed, "")
 		}
 		end()
-		if synctest.Wait(); w.fs.OpenCount(diskPath) != 0 {
+		synctest.Wait()
+		if w.fs.OpenCount(diskPath) != 0 {
 			t.Error("the disk stays open")
 		}
 	})

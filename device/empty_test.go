@@ -90,7 +90,8 @@ func TestSecondTrimZeroesOnlyWrittenBlocks(t *testing.T) {
 	var written atomic.Int64
 	w.fs.Inject(crashfs.Fault{Ops: crashfs.OpWrite, Path: diskPath, Delay: func(op crashfs.Op) { written.Add(int64(op.Len)) }})
 	w.writeBack(nbd.Op{Kind: nbd.OpTrim, Len: trimmedSize})
-	if w.wantEmpty(trimmedSize); written.Load() != 3*4096 {
+	w.wantEmpty(trimmedSize)
+	if written.Load() != 3*4096 {
 		t.Errorf("the TRIM has written %d bytes, want three blocks", written.Load())
 	}
 }

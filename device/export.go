@@ -108,7 +108,8 @@ func OpenExport(cfg ExportConfig) (*Export, error) {
 		s.l.Close()
 		return nil, fmt.Errorf("export %s: %w", x.name, err)
 	}
-	if x.socket = s; cfg.Listener == nil {
+	x.socket = s
+	if cfg.Listener == nil {
 		x.serve(s)
 	}
 	return x, nil
@@ -120,7 +121,7 @@ func (cfg *ExportConfig) served() (nbd.Export, error) {
 	if cfg.Space == nil && cfg.Engine != nil {
 		cfg.Space = SpaceOf(cfg.Engine)
 	}
-	if cfg.Space == nil && cfg.Snapshot == nil || name == "" || name != filepath.Base(name) || name[0] == '.' {
+	if (cfg.Space == nil && cfg.Snapshot == nil) || name == "" || name != filepath.Base(name) || name[0] == '.' {
 		return nbd.Export{}, fmt.Errorf("%w: an engine and a plain resource name are needed", syscall.EINVAL)
 	}
 	e := nbd.Export{Name: name, NoDefault: cfg.Volume != volume.First}

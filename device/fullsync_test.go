@@ -179,7 +179,7 @@ func syncRace(t testing.TB, seed uint64) error {
 		if r.IntN(2) == 0 {
 			testutil.WaitFor(t, testutil.Patience, "overtaking write on the disk", func() bool {
 				applied, _ := w.e.wb.Position()
-				return applied == end || w.e.idx.End() == end && r.IntN(3) == 0
+				return applied == end || (w.e.idx.End() == end && r.IntN(3) == 0)
 			})
 		}
 	}
@@ -232,7 +232,8 @@ func syncHotBlock(t *testing.T, prepare func(target *world)) (src, w *world, err
 	requests := 0
 	s := &engineSource{e: src.e}
 	s.hook = func(int64) {
-		if requests++; requests > maxRequests {
+		requests++
+		if requests > maxRequests {
 			t.Errorf("the sync has not ended after %d requests", maxRequests)
 			return
 		}
@@ -245,7 +246,8 @@ func syncHotBlock(t *testing.T, prepare func(target *world)) (src, w *world, err
 		_, err = src.chain.ReadAt(log, p, fetched)
 		must(t, err)
 		w.feed(log, fetched, p)
-		if fetched = durable; s.read.Load() == size { // the request for the data
+		fetched = durable
+		if s.read.Load() == size { // the request for the data
 			overtaken = durable
 		}
 		synctest.Wait() // replay has taken the record

@@ -88,12 +88,16 @@ func (e *Engine) PrepareGrowth(size int64, zero bool) {
 	if size == g.target {
 		return
 	}
-	if g.cancelRun(); size == 0 {
+	g.cancelRun()
+	if size == 0 {
 		return
 	}
 	ctx, cancel := context.WithCancel(e.ctx)
 	previous, done := g.done, make(chan struct{})
-	g.target, g.cancel, g.done, g.status.Since = size, cancel, done, time.Now()
+	g.target = size
+	g.cancel = cancel
+	g.done = done
+	g.status.Since = time.Now()
 	go func() {
 		defer close(done)
 		if previous != nil {
@@ -108,11 +112,13 @@ func (e *Engine) zeroUntilReady(ctx context.Context, size int64) {
 	for pause := e.cfg.RetryMin; ctx.Err() == nil; pause = min(2*pause, e.cfg.RetryMax) {
 		err := e.zeroNewPart(ctx, size)
 		e.grow.update(ctx, func(s *GrowthStatus) {
-			if s.Err = err; err == nil {
+			s.Err = err
+			if err == nil {
 				s.Ready, s.Since = size, time.Time{}
 			}
 		})
-		if e.rep.Notify(); err == nil {
+		e.rep.Notify()
+		if err == nil {
 			return
 		}
 		wait.Sleep(ctx, pause)

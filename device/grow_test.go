@@ -115,7 +115,8 @@ func TestGrowthOfImageFile(t *testing.T) {
 	must(t, err)
 	must(t, diff(got, append(bytes.Repeat([]byte{0xee}, smallDevice), make([]byte, size-smallDevice)...)))
 	var st syscall.Stat_t
-	if must(t, syscall.Stat(path, &st)); st.Blocks*512 > 2*largeDevice {
+	must(t, syscall.Stat(path, &st))
+	if st.Blocks*512 > 2*largeDevice {
 		t.Errorf("the file takes %d bytes, it took %d", st.Blocks*512, largeDevice)
 	}
 }

@@ -54,7 +54,7 @@ func hotLoad(t testing.TB, b nbd.Backend, conns, clients, rounds int, between fu
 		for k := i; k < clients; k += conns {
 			load.Go(func() {
 				rnd := rand.New(rand.NewPCG(seed, uint64(k)))
-				for i := 0; i < rounds || turns.Load() < minTurns && ctx.Err() == nil; i++ {
+				for i := 0; i < rounds || (turns.Load() < minTurns && ctx.Err() == nil); i++ {
 					n := 1 + rnd.IntN(8)
 					first := rnd.IntN(hotSectors - n + 1)
 					p := make([]byte, n*sector)

@@ -117,7 +117,8 @@ func TestMarkOnAllMembers(t *testing.T) {
 	r := rand.New(rand.NewPCG(seed, 9))
 	for i := range 8 {
 		w.writeSome(r, r.IntN(3))
-		if w.mark(all); i%3 == 0 {
+		w.mark(all)
+		if i%3 == 0 {
 			w.rotate()
 		}
 	}
@@ -335,7 +336,7 @@ func TestVerifyMutants(t *testing.T) {
 		"snapshot one record late": {File: extent + "mark.go", Old: "\tif token == \"\" {\n\t\treturn false\n\t}\n\tl := x.newest()\n\tl.Mark = token\n",
 			New: "\tl := x.newest()\n\tif token != \"\" || l.Mark == \"\" {\n\t\tl.Mark = token\n\t\treturn false\n\t}\n"},
 		"snapshot in a dirty zone":    {File: "device/internal/writeback/cycle.go", Old: "l.EndPos(), l.End == w.announced)", New: "l.EndPos(), true)"},
-		"joined layers keep the mark": {File: extent + "index.go", Old: "y.FrozenAt, y.Mark", New: "y.FrozenAt, l.Mark"},
+		"joined layers keep the mark": {File: extent + "index.go", Old: "l.Mark = y.Mark", New: ""},
 		"restart forgets marks":       {File: "device/internal/logio/read.go", Old: "extent.MarkOf(rec)", New: `""`},
 		"delay forgets marks":         {File: "device/internal/replay/loop.go", Old: "y.x, y.mark)", New: `y.x, "")`},
 		"rewrite ignores clients":     {File: logging + "append.go", Old: "l.watches.note(placed)", New: ""},

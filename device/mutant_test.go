@@ -85,7 +85,8 @@ func (f *mutantFile) WriteAt(p []byte, off int64) (int, error) {
 	f.m.mu.Lock()
 	defer f.m.mu.Unlock()
 	if f.name == f.m.second {
-		if f.m.writes++; f.m.writes%2 == 0 {
+		f.m.writes++
+		if f.m.writes%2 == 0 {
 			return len(p), nil
 		}
 	}

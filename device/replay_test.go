@@ -194,7 +194,7 @@ func TestReplayStopsAtDamage(t *testing.T) {
 			w.until("written back", func(s Status) bool { return s.Applied == s.IngestEnd })
 			pos := w.e.Status().Applied
 			at := pos.Offset
-			if damage.torn && at != torn.Offset || !damage.torn && at != bad.Offset {
+			if (damage.torn && at != torn.Offset) || (!damage.torn && at != bad.Offset) {
 				t.Fatalf("replay stopped at %v, but the error is %v", pos, err)
 			}
 			if err := diff(w.diskContent(), logOracle(t, w.fs, base, start, pos)); err != nil {

@@ -53,7 +53,8 @@ func TestRewriteRepairs(t *testing.T) {
 		base := make([]byte, size)
 		fill(r, base[:size/2])
 		w := newWorld(t, seed, size, base, func(c *EngineConfig) {
-			if c.ZeroesAsWrites = kernelFormat; kernelFormat {
+			c.ZeroesAsWrites = kernelFormat
+			if kernelFormat {
 				c.MaxRecord = 4096
 			}
 		})

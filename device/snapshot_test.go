@@ -176,7 +176,8 @@ func TestSnapshotReadsPastTheCache(t *testing.T) {
 	must(t, errors.Join(err, below.Sync(), below.Close()))
 	p := snapshot.AlignedBuffer(size)
 	must(t, snap.ReadDirect(p, 0))
-	if cached[size-1] = 1; diff(p, cached) != nil {
+	cached[size-1] = 1
+	if diff(p, cached) != nil {
 		t.Errorf("a direct read does not show the change below the page cache: %v", diff(p, cached))
 	}
 }

@@ -24,7 +24,8 @@ func (e *Engine) Extents(dst []request.Extent, off, end int64, limit int) ([]req
 		switch {
 		case p.Log == nil:
 			x.Len, x.State = disk.State(e.disk, off, p.End())
-			if p.Len = x.Len; p.End() > disk.LostFrom(e.disk) || e.doubts(&p) {
+			p.Len = x.Len
+			if p.End() > disk.LostFrom(e.disk) || e.doubts(&p) {
 				x.State = 0 // a hole can be the damage
 			}
 		case p.Kind == extent.Discard:

@@ -100,15 +100,23 @@ func (e *Engine) Status() Status {
 	s.LogFull, s.LogErr = e.logging.Failure()
 	w := e.logging.Writer()
 	x := e.idx.Stats()
-	s.IngestEnd, s.Extents, s.DirtyBytes, s.LogBacklog = x.End, x.Extents, x.DataBytes, x.LogBytes
+	s.IngestEnd = x.End
+	s.Extents = x.Extents
+	s.DirtyBytes = x.DataBytes
+	s.LogBacklog = x.LogBytes
 	e.mu.Lock()
 	wb := e.wb.State() // under mu, so that it belongs to the mode
-	s.Mode, s.Applied, s.DirtyEnd, s.DiskErr, s.JournalErr = e.mode, wb.Applied, wb.DirtyEnd, wb.DiskErr, wb.JournalErr
+	s.Mode = e.mode
+	s.Applied = wb.Applied
+	s.DirtyEnd = wb.DirtyEnd
+	s.DiskErr = wb.DiskErr
+	s.JournalErr = wb.JournalErr
 	e.mu.Unlock()
 	if lost := disk.Truncated(e.disk); lost != nil {
 		s.DiskErr = lost
 	}
-	if s.DiskFailure = e.diskFailure(); s.DiskErr == nil && s.DiskFailure != nil {
+	s.DiskFailure = e.diskFailure()
+	if s.DiskErr == nil && s.DiskFailure != nil {
 		s.DiskErr = s.DiskFailure.Err
 	}
 	if s.DiskErr == nil {

@@ -49,11 +49,13 @@ func Reshape(e *Engine, l volume.Layout, disks map[string]*Disk) error {
 // whether l continues the present layout. If l differs from that of the last call, zeroing begins again.
 func PrepareLayout(e *Engine, l volume.Layout) (continues bool) {
 	fits := func() bool { return l.Cut(e.Size()).Same(LayoutOf(e)) }
-	if continues = fits(); !continues || disk.Layout(e.disk, l.Size()).Same(l) {
+	continues = fits()
+	if !continues || disk.Layout(e.disk, l.Size()).Same(l) {
 		return continues
 	}
 	e.grow.stopAnd(func(int64) {
-		if continues = fits(); continues { // Reshape may have run meanwhile
+		continues = fits()
+		if continues { // Reshape may have run meanwhile
 			_, err := disk.Map(e.disk, l, e.Size(), nil)
 			continues = err == nil
 		}

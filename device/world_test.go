@@ -345,7 +345,8 @@ func diff(got, want []byte) error {
 	n, first := 0, -1
 	for i := range got {
 		if got[i] != want[i] {
-			if n++; first < 0 {
+			n++
+			if first < 0 {
 				first = i
 			}
 		}

@@ -217,7 +217,7 @@ func TestDiscardedDataIsNoted(t *testing.T) {
 		noted := false
 		for _, f := range list {
 			log, ok := logfile.ParseSetAside(f.Name())
-			noted = noted || ok && log == name(1, "a")
+			noted = noted || (ok && log == name(1, "a"))
 		}
 		if noted != (zone > 0) {
 			t.Errorf("dirty zone up to %d: discarded data noted: %v, want %v", zone, noted, zone > 0)

@@ -29,7 +29,8 @@ func checkAllocateAhead(t *testing.T, dir string) {
 	// surplus returns the bytes that are allocated after the log, and the size of a page.
 	surplus := func() (n, page int64) {
 		var st syscall.Stat_t
-		if must(syscall.Stat(filepath.Join(dir, name.String()), &st)); st.Size != w.End() {
+		must(syscall.Stat(filepath.Join(dir, name.String()), &st))
+		if st.Size != w.End() {
 			t.Errorf("the file has %d bytes, the log %d", st.Size, w.End())
 		}
 		return st.Blocks*512 - st.Size, int64(st.Blksize)
@@ -37,7 +38,7 @@ func checkAllocateAhead(t *testing.T, dir string) {
 	_, err = w.Append([]Entry{{Code: CodeWrite, Data: bytes.Repeat([]byte{1}, 4096)}})
 	must(err)
 	n, page := surplus()
-	if inMemory := vfs.InMemory(w.file); inMemory && n >= page || !inMemory && n < minPrealloc {
+	if inMemory := vfs.InMemory(w.file); (inMemory && n >= page) || (!inMemory && n < minPrealloc) {
 		t.Errorf("%d bytes are allocated ahead; on tmpfs: %v", n, inMemory)
 	}
 	must(w.Close())

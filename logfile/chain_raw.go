@@ -331,7 +331,8 @@ func (c *Chain) ForgetGivenUp() error {
 			continue
 		}
 		info, ierr := e.Info()
-		if err = errors.Join(err, ierr); ierr == nil && info.Size() == 0 {
+		err = errors.Join(err, ierr)
+		if ierr == nil && info.Size() == 0 {
 			err = errors.Join(err, c.fs.Remove(filepath.Join(c.dir, e.Name())))
 			removed = true
 		}
@@ -387,8 +388,8 @@ func (c *Chain) cutExcess(pos Position) error {
 	}
 	there, followed := false, false
 	for _, l := range list {
-		there = there || l.Name == pos.Log && l.Size >= pos.Offset // also if it has been cut already: maybe not durably
-		followed = followed || l.Name.Host == pos.Log.Host && l.Name.Seq > pos.Log.Seq && l.Size > 0
+		there = there || (l.Name == pos.Log && l.Size >= pos.Offset) // also if it has been cut already: maybe not durably
+		followed = followed || (l.Name.Host == pos.Log.Host && l.Name.Seq > pos.Log.Seq && l.Size > 0)
 	}
 	if !there || !followed {
 		return nil

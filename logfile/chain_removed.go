@@ -59,7 +59,7 @@ func (c *Chain) Truncated(name Name) bool {
 	}
 	var magic [8]byte
 	n, err := f.file.ReadAt(magic[:], 0)
-	return n < len(magic) && errors.Is(err, io.EOF) || err == nil && magic == [8]byte{}
+	return (n < len(magic) && errors.Is(err, io.EOF)) || (err == nil && magic == [8]byte{})
 }
 
 // Lost reports whether zeroes that were read at pos stand for data that another program has truncated away: then they
@@ -77,7 +77,7 @@ func (c *Chain) Lost(name Name, pos int64) bool {
 		return c.Truncated(name)
 	}
 	data, err := unix.Seek(int(fd.Fd()), pos, unix.SEEK_DATA)
-	return errors.Is(err, unix.ENXIO) || err == nil && data > pos
+	return errors.Is(err, unix.ENXIO) || (err == nil && data > pos)
 }
 
 // zfsMagic is the type of ZFS in statfs(2).

@@ -619,7 +619,7 @@ func TestChainConcurrent(t *testing.T) {
 				}
 				off := size / 2
 				n, err := c.ReadAt(testName, buf, off)
-				if err != nil && err != io.EOF || !bytes.Equal(buf[:n], log[off:off+int64(n)]) {
+				if (err != nil && err != io.EOF) || !bytes.Equal(buf[:n], log[off:off+int64(n)]) {
 					t.Errorf("read at %d: %d bytes, %v", off, n, err)
 					return
 				}

@@ -121,7 +121,7 @@ func checkCrash(t *testing.T, state string, after *crashfs.FS, j *journal) {
 		end := r.Offset()
 		r.Close()
 		var torn *TornError
-		if end < j.durable || known && err != io.EOF && !errors.As(err, &torn) {
+		if end < j.durable || (known && err != io.EOF && !errors.As(err, &torn)) {
 			t.Fatalf("%s (durable known %v): stopped at %d, durable %d: %v", state, known, end, j.durable, err)
 		}
 	}

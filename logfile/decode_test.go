@@ -312,7 +312,7 @@ func TestEveryTruncation(t *testing.T) {
 				t.Fatalf("%v, %d bytes: %d records, want %d", mode, cut, len(got), whole)
 			}
 			var torn *TornError
-			if border != (err == io.EOF) || !border && !errors.As(err, &torn) {
+			if border != (err == io.EOF) || (!border && !errors.As(err, &torn)) {
 				t.Fatalf("%v, %d bytes (border %v): %v", mode, cut, border, err)
 			}
 			// The file has its full length, but the rest was never written and reads as zeros.
@@ -479,7 +479,7 @@ func FuzzDecode(f *testing.F) {
 				}
 				off = r.End()
 			}
-			if (err == io.EOF) != (off == int64(len(log))) || err != io.EOF && !isDefect(err) {
+			if (err == io.EOF) != (off == int64(len(log))) || (err != io.EOF && !isDefect(err)) {
 				t.Fatalf("%v: stopped at %d of %d with %v", mode, off, len(log), err)
 			}
 		}

@@ -78,10 +78,13 @@ func (w *Writer) noteSync(end int64) {
 	if f.opt.Syncs == 0 || end == 0 { // an empty log stays an empty file
 		return
 	}
-	if f.syncs++; f.syncs >= f.opt.Syncs {
+	f.syncs++
+	if f.syncs >= f.opt.Syncs {
 		now := time.Now()
 		f.frequent = now.Sub(f.windowStart) <= f.opt.Window && end-f.windowOffset <= f.opt.PerSync*int64(f.syncs)
-		f.syncs, f.windowStart, f.windowOffset = 0, now, end
+		f.syncs = 0
+		f.windowStart = now
+		f.windowOffset = end
 	}
 	if !f.frequent || !f.mu.TryLock() { // locked: the file is growing, and the next sync comes soon
 		return
@@ -120,7 +123,8 @@ func (w *Writer) fillTo(end int64, done chan struct{}) {
 	}
 	for unsynced := int64(0); ; {
 		n := f.writeNext(file, end)
-		if unsynced += n; sync && (unsynced >= maxUnsyncedFill || n == 0 && unsynced > 0) {
+		unsynced += n
+		if sync && (unsynced >= maxUnsyncedFill || (n == 0 && unsynced > 0)) {
 			if file.Datasync() != nil {
 				f.stop() // if records are concerned, the next sync of the log fails, too
 				return
@@ -185,7 +189,8 @@ func (w *Writer) stopFill() (cut bool, err error) {
 	f := &w.fill
 	f.mu.Lock()
 	f.stopped = true
-	if cut = f.fileSize > f.logEnd; cut {
+	cut = f.fileSize > f.logEnd
+	if cut {
 		if err = w.file.Truncate(f.logEnd); err == nil {
 			f.fileSize, w.prealloc.allocated = f.logEnd, f.logEnd
 		}

@@ -96,7 +96,7 @@ func TestReaderExtend(t *testing.T) {
 				continue
 			}
 			var torn *TornError
-			if err == io.EOF && r.Offset() != int64(len(f.b)) || err != io.EOF && !errors.As(err, &torn) {
+			if (err == io.EOF && r.Offset() != int64(len(f.b))) || (err != io.EOF && !errors.As(err, &torn)) {
 				t.Fatalf("stopped at %d of %d bytes: %v", r.Offset(), len(f.b), err)
 			}
 			break

@@ -218,7 +218,9 @@ func (w *Writer) call(entries []Entry) *appendCall {
 	if !ok {
 		c = &appendCall{wake: make(chan struct{}, 1)}
 	}
-	c.entries, c.err, c.lead = entries, nil, false
+	c.entries = entries
+	c.err = nil
+	c.lead = false
 	return c
 }
 

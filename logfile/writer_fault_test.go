@@ -66,7 +66,7 @@ func TestAppendFailures(t *testing.T) {
 			}
 			recs, err := readAll(t, log, ReaderOptions{Mode: Strict, End: -1})
 			var torn *TornError
-			if len(recs) != 1 || err != io.EOF && !errors.As(err, &torn) {
+			if len(recs) != 1 || (err != io.EOF && !errors.As(err, &torn)) {
 				t.Errorf("%d records, %v; want the one before the failure", len(recs), err)
 			}
 		})

@@ -94,7 +94,7 @@ func TestAppendLayout(t *testing.T) {
 				if r.Pos != p.Pos || r.Code != p.Code || r.End() != p.End || r.DataOffset != p.DataOffset {
 					t.Errorf("record %d is %+v, placed %+v", i, r, p)
 				}
-				if n, err := r.Length(); err != nil || n != 0 && n != p.Len {
+				if n, err := r.Length(); err != nil || (n != 0 && n != p.Len) {
 					t.Errorf("record %d covers %d bytes (%v), placed %d", i, n, err, p.Len)
 				}
 			}
@@ -297,7 +297,7 @@ func TestAppendOrder(t *testing.T) {
 		if placed[i].End != r.End() || placed[i].Pos != r.Pos {
 			t.Fatalf("record %d is not at the place that OnAppend has reported", i)
 		}
-		if r.Stamp.Nanosecond() != 5 || i > 0 && r.Stamp.Before(recs[i-1].Stamp) {
+		if r.Stamp.Nanosecond() != 5 || (i > 0 && r.Stamp.Before(recs[i-1].Stamp)) {
 			t.Fatalf("record %d has stamp %v", i, r.Stamp)
 		}
 		c := r.Data[0]
@@ -373,7 +373,8 @@ func TestAppendLeaderChanges(t *testing.T) {
 	// During each write another caller joins the queue, so there is always a next batch.
 	fsys.set(func() {
 		fsys.write = func(_ int64, n int) (int, error) {
-			if left--; left == 0 && !first.Load() {
+			left--
+			if left == 0 && !first.Load() {
 				t.Error("the first caller still writes for the others")
 			}
 			if left > 0 {

@@ -46,7 +46,7 @@ type edit struct {
 // recordEdit records a change that may turn out to be part of a restore.
 func (r *restoreDetector) recordEdit(was, now Entry, found Stamp) {
 	at := time.Now()
-	for len(r.edits) > 0 && at.Sub(r.edits[0].at) > restoreTime || len(r.edits) >= maxEdits {
+	for (len(r.edits) > 0 && at.Sub(r.edits[0].at) > restoreTime) || len(r.edits) >= maxEdits {
 		r.edits = r.edits[1:]
 	}
 	if e, ok := r.takeFirstStep(was, now.Value); ok {

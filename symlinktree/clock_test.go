@@ -95,7 +95,7 @@ func TestClockIsStrict(t *testing.T) {
 	seen := make(map[Stamp]bool)
 	for _, l := range lists {
 		for i, s := range l {
-			if seen[s] || i > 0 && s <= l[i-1] {
+			if seen[s] || (i > 0 && s <= l[i-1]) {
 				t.Fatalf("timestamp %v was returned twice or out of order", s)
 			}
 			seen[s] = true

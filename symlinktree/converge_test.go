@@ -249,7 +249,7 @@ func TestConvergenceDetectsWrongRules(t *testing.T) {
 		"the last arrival wins":           func(a, b Entry) bool { return a != b },
 		"tombstones lose":                 func(a, b Entry) bool { return newer(a, b) && !a.IsDeleted() },
 		"stamps count in seconds only":    func(a, b Entry) bool { return a.Stamp/1e9 > b.Stamp/1e9 },
-		"ties are decided the wrong way ": func(a, b Entry) bool { return a.Stamp > b.Stamp || a.Stamp == b.Stamp && a.Value < b.Value },
+		"ties are decided the wrong way ": func(a, b Entry) bool { return a.Stamp > b.Stamp || (a.Stamp == b.Stamp && a.Value < b.Value) },
 	} {
 		caught := false
 		for seed := uint64(1); seed <= 3 && !caught; seed++ {

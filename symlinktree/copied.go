@@ -40,7 +40,8 @@ func (t *Tree) restoreTimes(top *node) (changed bool, err error) {
 		_, v, err := t.store(e.Path, func(now diskEntry) (writeDecision, error) {
 			return writeDecision{write: now == diskEntry{kind: link, value: e.Value, stamp: e.Stamp}, value: e.Value, stamp: last}, nil
 		})
-		if errs.add(err); v.write {
+		errs.add(err)
+		if v.write {
 			count++
 		}
 	}

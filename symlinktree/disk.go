@@ -128,7 +128,7 @@ func sameFile(a, b fs.FileInfo) bool {
 	}
 	x, ok1 := a.Sys().(*syscall.Stat_t)
 	y, ok2 := b.Sys().(*syscall.Stat_t)
-	return !ok1 || !ok2 || x.Dev == y.Dev && x.Ino == y.Ino && x.Ctim == y.Ctim
+	return !ok1 || !ok2 || (x.Dev == y.Dev && x.Ino == y.Ino && x.Ctim == y.Ctim)
 }
 
 // notThere reports whether err means that a file, or a directory above it, does not exist.

@@ -49,7 +49,8 @@ type MergeError struct {
 }
 
 func (e *MergeError) add(path string, err error) {
-	if e.Total++; len(e.Refused) < maxRefusals {
+	e.Total++
+	if len(e.Refused) < maxRefusals {
 		e.Refused = append(e.Refused, Refusal{Path: path, Err: err})
 	}
 }

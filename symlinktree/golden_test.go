@@ -31,7 +31,7 @@ func readList(t *testing.T, name string) []listed {
 	for _, line := range strings.Split(strings.TrimSpace(string(text)), "\n") {
 		left, value, ok := strings.Cut(line, " ->")
 		f := strings.Fields(left)
-		if !ok || len(f) == 1 && strings.HasSuffix(name, ".list") {
+		if !ok || (len(f) == 1 && strings.HasSuffix(name, ".list")) {
 			t.Fatalf("%s: bad line %q", name, line)
 		}
 		l := listed{kind: "l", path: f[len(f)-1], value: strings.TrimPrefix(value, " "), stamp: untimed}
@@ -101,7 +101,7 @@ func TestKernelTrees(t *testing.T) {
 			tr := open(t, root, Options{Node: "nodea", Clock: NewClock(real.now), Log: textLog(&log)})
 			for _, l := range list {
 				e, ok := tr.Entry(l.path)
-				if want := l.kind == "l"; ok != want || ok && (e.Value != l.value || e.Stamp != l.stamp) {
+				if want := l.kind == "l"; ok != want || (ok && (e.Value != l.value || e.Stamp != l.stamp)) {
 					t.Errorf("%s: read as %+v, %v; want %q at %v", l.path, e, ok, l.value, l.stamp)
 				}
 			}

@@ -100,7 +100,7 @@ func (l *lazyDir) entry(path string) (Entry, bool) {
 	defer l.mu.Unlock()
 	e, known := l.singleLinks[path]
 	switch {
-	case l.node != nil || !known && len(l.singleLinks) >= maxSingle && !l.isKeyed() || strings.Contains(l.path, "/"):
+	case l.node != nil || (!known && len(l.singleLinks) >= maxSingle && !l.isKeyed()) || strings.Contains(l.path, "/"):
 		return sorted.Get(l.readAll().links, path)
 	case !known:
 		if l.singleLinks == nil {
@@ -131,7 +131,8 @@ func (l *lazyDir) withUnread(changes []change) *node {
 	links := make(map[string]*Entry)
 	maps.Copy(links, l.singleLinks)
 	for _, c := range changes {
-		if links[c.Path] = &c.Entry; c.forget {
+		links[c.Path] = &c.Entry
+		if c.forget {
 			links[c.Path] = nil
 		}
 	}

@@ -107,7 +107,7 @@ func (t *Tree) mergeOne(e Entry) (changed []Entry, err error) {
 			// Another process has just written something newer.
 			out, err := t.reconcile(e.Path, false)
 			return append(changed, out.changed...), err
-		case err != nil || !v.write && was.kind == absent:
+		case err != nil || (!v.write && was.kind == absent):
 			return changed, err
 		}
 		got := e

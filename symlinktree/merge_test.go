@@ -279,7 +279,7 @@ func TestRaceWithAnotherProcess(t *testing.T) {
 				t.Fatal(err)
 			}
 			e, _ := tr.Entry(p)
-			if e.Value != tc.want || tc.at > 0 && e.Stamp != tc.at || tc.at == 0 && e.Stamp <= testNow+1 {
+			if e.Value != tc.want || (tc.at > 0 && e.Stamp != tc.at) || (tc.at == 0 && e.Stamp <= testNow+1) {
 				t.Errorf("the link is %+v, want %s at %v", e, tc.want, tc.at)
 			}
 			if tc.name == "set, edit newer" && e.Stamp <= testNow+Stamp(time.Hour) {

@@ -94,7 +94,8 @@ func checkPathText(path string) error {
 	for rest, more := path, true; more; {
 		var name string
 		name, rest, more = strings.Cut(rest, "/")
-		if depth++; depth > MaxDepth {
+		depth++
+		if depth > MaxDepth {
 			return fmt.Errorf("%w %.80q: more than %d components", ErrPath, path, MaxDepth)
 		}
 		if err := checkComponent(name); err != nil {

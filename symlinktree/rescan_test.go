@@ -82,7 +82,7 @@ func TestRescanRules(t *testing.T) {
 					t.Errorf("changed: %v; want one change to %+v", changed, e)
 				}
 			}
-			if e.Value != tc.want || tc.at != 0 && e.Stamp != tc.at {
+			if e.Value != tc.want || (tc.at != 0 && e.Stamp != tc.at) {
 				t.Errorf("the link is %+v, want %s at %v", e, tc.want, tc.at)
 			}
 			if tc.at == 0 && (e.Stamp <= testNow || e.Stamp > testNow+1000) {
@@ -121,7 +121,7 @@ func TestRescanPassive(t *testing.T) {
 				t.Errorf("a read-only tree has written:\n%s", d)
 			}
 			got, ok := tr.Get(editPath)
-			if want := tc.want; ok != (!tc.gone && want != Deleted) || ok && got != want {
+			if want := tc.want; ok != (!tc.gone && want != Deleted) || (ok && got != want) {
 				t.Errorf("Get returns %q, %v; want %q", got, ok, want)
 			}
 		})

@@ -236,7 +236,8 @@ func (t *Tree) reconcileDir(dir string, paths, subs []string, deferDeletes bool)
 	for _, path := range paths {
 		more, err := t.reconcile(path, deferDeletes)
 		out.add(more)
-		if errs.add(err); errors.Is(err, ErrVanished) {
+		errs.add(err)
+		if errors.Is(err, ErrVanished) {
 			break
 		}
 	}
@@ -369,7 +370,8 @@ func (t *Tree) rescan(dirs []string, opt scanOptions) (out outcome, err error) {
 			opt.now[dir] = state
 		}
 		out.add(more)
-		if errs.add(err); errors.Is(err, ErrRootGone) {
+		errs.add(err)
+		if errors.Is(err, ErrRootGone) {
 			break
 		}
 		for _, s := range subs {

@@ -13,7 +13,7 @@ import (
 // newer is the rule for merging: the greater stamp wins, and then the greater value, so that all nodes choose the same
 // entry in whatever order entries arrive.
 func newer(a, b Entry) bool {
-	return a.Stamp > b.Stamp || a.Stamp == b.Stamp && a.Value > b.Value
+	return a.Stamp > b.Stamp || (a.Stamp == b.Stamp && a.Value > b.Value)
 }
 
 // node is a directory in memory. It is immutable: a change copies the nodes from the root to the directory and shares
@@ -39,7 +39,8 @@ type digest struct {
 
 // find returns the directory with its links; nil if it is not known.
 func (n *node) find(dir string) *node {
-	if n = n.lookup(dir); n == nil {
+	n = n.lookup(dir)
+	if n == nil {
 		return nil
 	}
 	return n.read()
@@ -314,7 +315,7 @@ func (s *Snapshot) Changed(other *Snapshot, dir string) (now, before []Entry) {
 // returns false, they may still be equal.
 func (s *Snapshot) Same(other *Snapshot, dir string) bool {
 	a, b := s.top.find(dir), other.top.find(dir)
-	return a == b || a != nil && b != nil && sorted.Same(a.links, b.links)
+	return a == b || (a != nil && b != nil && sorted.Same(a.links, b.links))
 }
 
 // With returns a snapshot with the entries of put, and without the links of hide. The tree is not changed.

@@ -146,7 +146,7 @@ func TestSmallValues(t *testing.T) {
 		{"port 70000", true, func() (string, error) { return ParseAddr("10.0.0.1:70000", 7777) }, ""},
 	} {
 		got, err := tc.got()
-		if tc.bad != (err != nil) || !tc.bad && got != tc.want {
+		if tc.bad != (err != nil) || (!tc.bad && got != tc.want) {
 			t.Errorf("%s: %q, %v; want %q, error %v", tc.name, got, err, tc.want, tc.bad)
 		}
 		if err != nil && !errors.Is(err, ErrValue) {

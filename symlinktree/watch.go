@@ -134,12 +134,12 @@ func (w *watcher) markDirty(ev fsnotify.Event) bool {
 		return false
 	}
 	rel, ok := strings.CutPrefix(ev.Name, w.t.disk.root)
-	if !ok || rel != "" && rel[0] != '/' {
+	if !ok || (rel != "" && rel[0] != '/') {
 		return false
 	}
 	path := strings.TrimPrefix(rel, "/")
 	dir, name := splitPath(path)
-	if strings.HasPrefix(name, ".") || dirClass(dir) == classUnknown || ev.Op == fsnotify.Chmod && w.t.isRenewed(path) {
+	if strings.HasPrefix(name, ".") || dirClass(dir) == classUnknown || (ev.Op == fsnotify.Chmod && w.t.isRenewed(path)) {
 		return false
 	}
 	w.mu.Lock()
@@ -217,8 +217,14 @@ func (w *watcher) startPolling(err error) {
 // processDirty reconciles all links and directories that have changed.
 func (w *watcher) processDirty() {
 	w.mu.Lock()
-	dirty, dirs, reached, lost := w.dirty, w.dirtyDirs, w.reached, w.eventsLost
-	w.dirty, w.dirtyDirs, w.reached, w.eventsLost = make(map[string]map[string]bool), nil, nil, false
+	dirty := w.dirty
+	dirs := w.dirtyDirs
+	reached := w.reached
+	lost := w.eventsLost
+	w.dirty = make(map[string]map[string]bool)
+	w.dirtyDirs = nil
+	w.reached = nil
+	w.eventsLost = false
 	w.mu.Unlock()
 	for _, barrier := range reached {
 		defer close(barrier)

@@ -143,7 +143,8 @@ func (t *Tree) Replace(old Entry, value string) (now Entry, err error) {
 	}
 	known, _ := t.top.Load().entry(old.Path)
 	err = t.storeAndPublish(old.Path, known, setOptions{}, func(d diskEntry) (writeDecision, error) {
-		if now = old; d.kind > link || d.value != old.Value || d.stamp != old.Stamp {
+		now = old
+		if d.kind > link || d.value != old.Value || d.stamp != old.Stamp {
 			return writeDecision{}, ErrStale
 		}
 		if value == old.Value {
@@ -258,7 +259,7 @@ func (t *Tree) isKnownOrNewer(d diskEntry, known Entry) bool {
 	if t.clock.inFarFuture(d.stamp) {
 		return false
 	}
-	return d.stamp > known.Stamp || d.stamp == known.Stamp && d.value == known.Value
+	return d.stamp > known.Stamp || (d.stamp == known.Stamp && d.value == known.Value)
 }
 
 // checkNanoseconds returns an error if the file system rounds mtimes, because the order of values would be lost. It

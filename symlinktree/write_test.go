@@ -388,7 +388,7 @@ func TestOpen(t *testing.T) {
 	_, merr := ro.Merge("p", nil)
 	_, terr := ro.RemoveTemp(0)
 	for i, err := range []error{ro.Set("uuid", "x"), ro.SetAt("uuid", "x", 1), ro.Unlink("uuid"), merr, terr, ro.RemoveDir("ips")} {
-		if !errors.Is(err, ErrReadOnly) && i != 5 || err == nil {
+		if (!errors.Is(err, ErrReadOnly) && i != 5) || err == nil {
 			t.Errorf("read-only %d: %v", i, err)
 		}
 	}

@@ -249,7 +249,8 @@ func (s *Server) unregister(conn *timeoutConn) {
 		return
 	}
 	s.authenticated--
-	if s.perPeer[peer]--; s.perPeer[peer] == 0 {
+	s.perPeer[peer]--
+	if s.perPeer[peer] == 0 {
 		delete(s.perPeer, peer)
 	}
 }

@@ -151,7 +151,8 @@ func (fw *frameWriter) compressZstd(dst, raw []byte) ([]byte, error) {
 	out, err := e.append(dst, raw)
 	shrunk := len(out)-len(dst) <= len(raw)-len(raw)/8
 	fw.compressor.recordAttempt(&fw.compressor.zstdRate, len(raw), time.Since(begin), shrunk)
-	if fw.history.wanted = shrunk && fw.c.class == ClassLog; !shrunk && fw.history.encoder == nil {
+	fw.history.wanted = shrunk && fw.c.class == ClassLog
+	if !shrunk && fw.history.encoder == nil {
 		return nil, err
 	}
 	return out, err

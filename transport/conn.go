@@ -78,7 +78,8 @@ func (c *timeoutConn) Read(p []byte) (int, error) {
 		// The next read returns the error again.
 	}
 	n := copy(p, in.unread)
-	if in.unread = in.unread[n:]; len(in.unread) == 0 {
+	in.unread = in.unread[n:]
+	if len(in.unread) == 0 {
 		in.drop()
 	}
 	return n, nil
@@ -86,7 +87,9 @@ func (c *timeoutConn) Read(p []byte) (int, error) {
 
 func (in *inBuffer) drop() {
 	putBuffer(in.buf)
-	in.buf, in.unread, in.more = nil, nil, in.filled
+	in.buf = nil
+	in.unread = nil
+	in.more = in.filled
 	in.filled = false
 }
 
@@ -96,7 +99,8 @@ func (c *timeoutConn) read(p []byte) (int, error) {
 			return 0, err
 		}
 		before := d
-		if d = c.readTimeout.Load(); d == before {
+		d = c.readTimeout.Load()
+		if d == before {
 			break // otherwise expire has set an earlier deadline, which this one has replaced
 		}
 	}
@@ -126,7 +130,8 @@ func (c *timeoutConn) Write(p []byte) (int, error) {
 		}
 		m := copy((*o.buf)[o.n:ioSize], p[n:])
 		n += m
-		if o.n += m; o.n == ioSize {
+		o.n += m
+		if o.n == ioSize {
 			if err := c.flush(); err != nil {
 				return n, err
 			}

@@ -193,8 +193,12 @@ func (c *GossipConfig) advertise() (netip.AddrPort, error) {
 func (g *Gossip) memberlistConfig(quiet *quietlog.Logger) *memberlist.Config {
 	c := &g.cfg
 	mc := c.memberlist()
-	mc.ProbeInterval, mc.ProbeTimeout, mc.GossipInterval = c.ProbeInterval, c.ProbeTimeout, c.GossipInterval
-	mc.PushPullInterval, mc.GossipToTheDeadTime, mc.TCPTimeout = c.PushPullInterval, c.DeadTime, c.StreamTimeout
+	mc.ProbeInterval = c.ProbeInterval
+	mc.ProbeTimeout = c.ProbeTimeout
+	mc.GossipInterval = c.GossipInterval
+	mc.PushPullInterval = c.PushPullInterval
+	mc.GossipToTheDeadTime = c.DeadTime
+	mc.TCPTimeout = c.StreamTimeout
 	mc.Name = c.Node
 	mc.Label = c.Label
 	keys := c.Identity.gossipKeys()
@@ -205,7 +209,9 @@ func (g *Gossip) memberlistConfig(quiet *quietlog.Logger) *memberlist.Config {
 	mc.Transport = g.net
 	mc.Delegate = g.hints
 	events := gossipEvents{g}
-	mc.Events, mc.Alive, mc.Conflict = events, events, events
+	mc.Events = events
+	mc.Alive = events
+	mc.Conflict = events
 	mc.Logger = log.New(&gossipLog{g.log, quiet}, "", 0)
 	return mc
 }

@@ -146,7 +146,7 @@ func (t *hintTable) accept(w wireHint) {
 		return
 	}
 	name, member := t.members[w.node]
-	if old, ok := t.latest[w.node]; !member || ok && old.stamp >= w.stamp {
+	if old, ok := t.latest[w.node]; !member || (ok && old.stamp >= w.stamp) {
 		t.mu.Unlock()
 		return
 	}

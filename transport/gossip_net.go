@@ -199,7 +199,7 @@ func (s *gossipStream) Close() error {
 func (g *gossipNet) track(c net.Conn, inbound bool) *gossipStream {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if g.closed || inbound && g.inbound >= maxGossipStreams {
+	if g.closed || (inbound && g.inbound >= maxGossipStreams) {
 		c.Close()
 		return nil
 	}

@@ -30,7 +30,7 @@ func SplitAddr(value string) (gossip, data string, err error) {
 		port = int(n)
 	}
 	if host == "" || strings.ContainsAny(host, " /[]") ||
-		strings.Contains(host, ":") && !strings.Contains(host, "::") && strings.Count(host, ":") < 7 {
+		(strings.Contains(host, ":") && !strings.Contains(host, "::") && strings.Count(host, ":") < 7) {
 		return "", "", &net.AddrError{Err: "want ADDR or ADDR:PORT", Addr: value}
 	}
 	return net.JoinHostPort(host, strconv.Itoa(port)), net.JoinHostPort(host, strconv.Itoa(port+1)), nil
@@ -132,7 +132,7 @@ func (g *Gossip) deadPeers() map[string]bool {
 		if !named {
 			addr = p
 		}
-		if named && names[name] || !named && addrs[addr] {
+		if (named && names[name]) || (!named && addrs[addr]) {
 			continue
 		}
 		todo[p] = true

@@ -141,7 +141,7 @@ func TestGossipPartitionHeals(t *testing.T) {
 			}
 			split := func() bool {
 				for i, n := range nodes {
-					if i < 2 && !n.sees(names[:2]...) || i >= 2 && !n.sees(names[2:]...) {
+					if (i < 2 && !n.sees(names[:2]...)) || (i >= 2 && !n.sees(names[2:]...)) {
 						return false
 					}
 				}

@@ -158,7 +158,9 @@ func signLeaf(tmpl *x509.Certificate, key ed25519.PrivateKey, ca *x509.Certifica
 		return tls.Certificate{}, err
 	}
 	tmpl.SerialNumber = serial.Add(serial, big.NewInt(2))
-	tmpl.NotBefore, tmpl.NotAfter, tmpl.BasicConstraintsValid = notBefore, notAfter, true
+	tmpl.NotBefore = notBefore
+	tmpl.NotAfter = notAfter
+	tmpl.BasicConstraintsValid = true
 	der, err := x509.CreateCertificate(rand.Reader, tmpl, ca, key.Public(), authority)
 	if err != nil {
 		return tls.Certificate{}, err
@@ -328,7 +330,7 @@ func checkName(what, s string) error {
 		return fmt.Errorf("%s %q has %d characters, want 1 to 63", what, s, len(s))
 	}
 	for i, r := range s {
-		ok := r == '_' || '0' <= r && r <= '9' || 'a' <= r && r <= 'z' || 'A' <= r && r <= 'Z' || r == '-' && i > 0
+		ok := r == '_' || ('0' <= r && r <= '9') || ('a' <= r && r <= 'z') || ('A' <= r && r <= 'Z') || (r == '-' && i > 0)
 		if !ok {
 			return fmt.Errorf("%s %q has a bad character at %d, want letters, digits, '_' and '-'", what, s, i)
 		}

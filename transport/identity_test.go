@@ -194,7 +194,7 @@ func TestParseSecret(t *testing.T) {
 		{good, true}, {" " + good + "\n", true}, {"", false}, {good[:62], false}, {good + "00", false}, {good[:63] + "x", false}, {good[:32] + "\n" + good[32:], false},
 	} {
 		s, err := ParseSecret(c.text)
-		if (err == nil) != c.ok || c.ok && len(s) != SecretSize {
+		if (err == nil) != c.ok || (c.ok && len(s) != SecretSize) {
 			t.Errorf("%q: %v, want accepted: %v", c.text, err, c.ok)
 		}
 		if err != nil && len(c.text) > 10 && strings.Contains(err.Error(), c.text[:8]) {

@@ -60,7 +60,8 @@ func (s *Server) hasTreeStream(peer string) bool {
 func (ls *logStream) idleHeartbeat() error {
 	ls.reviewHistory()
 	ls.idle.beats++
-	if ls.idle.announced = ls.idle.intervals > 0 && ls.idle.beats >= idleAfter && ls.c.s.hasTreeStream(ls.c.peer); ls.idle.announced {
+	ls.idle.announced = ls.idle.intervals > 0 && ls.idle.beats >= idleAfter && ls.c.s.hasTreeStream(ls.c.peer)
+	if ls.idle.announced {
 		ls.nextHeartbeat.flags = flagIdle
 	}
 	return ls.heartbeat()
@@ -75,7 +76,8 @@ func (p *Peer) setIdle(x *exchange, idle bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	intervals := 1
-	if delete(p.idle, x.conn); idle {
+	delete(p.idle, x.conn)
+	if idle {
 		p.idle[x.conn], intervals = true, idleIntervals
 	}
 	x.setReadTimeout(time.Duration(silentHeartbeats*intervals) * p.cfg.HeartbeatInterval)

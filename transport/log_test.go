@@ -200,7 +200,8 @@ func TestLogCutAtEveryFrameBorder(t *testing.T) {
 			if n != want {
 				t.Errorf("cut at %d: %d bytes were accepted, want %d", cut, n, want)
 			}
-			if truncated(err, "x"); !errors.Is(truncated(err, "x"), ErrTruncated) {
+			truncated(err, "x")
+			if !errors.Is(truncated(err, "x"), ErrTruncated) {
 				t.Errorf("cut at %d: %v, want ErrTruncated", cut, err)
 			}
 		}
@@ -264,7 +265,7 @@ func TestLogSourceFails(t *testing.T) {
 			l.change(func() { c.do(l) })
 			err := <-done
 			var remote *RemoteError
-			if !errors.As(err, &remote) || c.is != nil && !errors.Is(err, c.is) || !strings.Contains(err.Error(), c.text) {
+			if !errors.As(err, &remote) || (c.is != nil && !errors.Is(err, c.is)) || !strings.Contains(err.Error(), c.text) {
 				t.Errorf("%s: %v, want a RemoteError with %v and %q", c.name, err, c.is, c.text)
 			}
 			w.closeNow()
@@ -273,7 +274,7 @@ func TestLogSourceFails(t *testing.T) {
 	w := newWorld(t, testConfig())
 	for _, name := range []string{"nosuchlog", "../../etc/passwd", "a b", ""} {
 		err := w.peer.Log(t.Context(), "r", name, 0, nil)
-		if err == nil || name == "nosuchlog" && !errors.Is(err, fs.ErrNotExist) || name != "nosuchlog" && !errors.Is(err, ErrRefused) {
+		if err == nil || (name == "nosuchlog" && !errors.Is(err, fs.ErrNotExist)) || (name != "nosuchlog" && !errors.Is(err, ErrRefused)) {
 			t.Errorf("log %q: %v, want ErrNotExist or ErrRefused", name, err)
 		}
 	}
@@ -424,7 +425,7 @@ func TestLogFrameChecks(t *testing.T) {
 		{"heartbeat", frame{flags: flagHeartbeat, offset: 10, durable: 12}, true},
 		{"heartbeat with data", frame{flags: flagHeartbeat, offset: 10, durable: 15, payload: []byte("hello")}, false},
 	} {
-		if err := checkLogFrame(c.f, 10, 12, stripe{}); (err == nil) != c.ok || err != nil && !errors.Is(err, ErrCorrupt) {
+		if err := checkLogFrame(c.f, 10, 12, stripe{}); (err == nil) != c.ok || (err != nil && !errors.Is(err, ErrCorrupt)) {
 			t.Errorf("%s: %v, want accepted: %v", c.name, err, c.ok)
 		}
 	}

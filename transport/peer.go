@@ -330,7 +330,9 @@ func (p *Peer) wrapError(ctx context.Context, e Error, err error) error {
 	if p.ctx.Err() != nil {
 		return ErrClosed
 	}
-	e.Peer, e.Addr, e.Err = p.name, p.addr, err
+	e.Peer = p.name
+	e.Addr = p.addr
+	e.Err = err
 	var netErr *net.OpError
 	var recErr tls.RecordHeaderError
 	switch {

@@ -127,7 +127,8 @@ func (p *Peer) TreeStream(ctx context.Context, epoch, seq uint64, f func(entries
 		if err := f(l.entries, l.line.Epoch, l.line.Seq, l.line.Type == lineResync); err != nil {
 			return err
 		}
-		if l = next; l == nil {
+		l = next
+		if l == nil {
 			l = <-feed
 		}
 	}

@@ -27,7 +27,8 @@ func (p *logPriority) recordLogSend(bytes int, took time.Duration) {
 	if took > quickSend {
 		p.congestedUntil = time.Now().Add(min(4*took, 2*time.Second))
 	}
-	if p.credit = min(p.credit+bytes/logShare, minPiece); p.credit > 0 {
+	p.credit = min(p.credit+bytes/logShare, minPiece)
+	if p.credit > 0 {
 		p.credited.Fire()
 	}
 }

@@ -55,7 +55,8 @@ func (p *Peer) Query(ctx context.Context, resource string, valid syncquery.Valid
 	room := syncquery.MaxAnswer
 	return p.frames(ctx, e, request{method: "POST", path: "/v1/query/", query: url.Values{}, body: q}, func(fr *frameReader) (Position, error) {
 		return readReply(fr, 0, func(data []byte) error {
-			if room -= len(data); room < 0 {
+			room -= len(data)
+			if room < 0 {
 				return fmt.Errorf("%w: answer of more than %d bytes", ErrCorrupt, syncquery.MaxAnswer)
 			}
 			take(data)

@@ -43,7 +43,8 @@ func (p *Peer) ReadForPrimary(ctx context.Context, resource string, off, length 
 	e := Error{Op: "read", Resource: resource, Offset: off}
 	_, err = p.frames(ctx, e, request{method: "GET", path: "/v1/rescue/", query: q}, func(fr *frameReader) (Position, error) {
 		return readReply(fr, 0, func(data []byte) error {
-			if answer = append(answer, data...); int64(len(answer)) > length+replicaread.MaxHeader {
+			answer = append(answer, data...)
+			if int64(len(answer)) > length+replicaread.MaxHeader {
 				return fmt.Errorf("%w: more than the %d bytes asked for", ErrCorrupt, length)
 			}
 			return nil

@@ -77,7 +77,7 @@ func LoadSecrets(path string) ([]Secret, error) {
 		return nil, fmt.Errorf("read %s: %w", path, err)
 	}
 	lines := strings.Fields(text)
-	if len(lines) == 0 || len(lines) > maxSecrets || len(lines) > 1 && len(lines[0]) != 2*SecretSize {
+	if len(lines) == 0 || len(lines) > maxSecrets || (len(lines) > 1 && len(lines[0]) != 2*SecretSize) {
 		lines = []string{text} // ParseSecret then reports the length
 	}
 	var list []Secret

@@ -354,7 +354,8 @@ func (c *call) subscribe(key string, part stripe) (context.Context, func()) {
 		cancel(nil)
 		c.s.mu.Lock()
 		list := slices.DeleteFunc(c.s.streams[key], func(s *stream) bool { return s == current })
-		if c.s.streams[key] = list; len(list) == 0 {
+		c.s.streams[key] = list
+		if len(list) == 0 {
 			delete(c.s.streams, key)
 		}
 		c.s.mu.Unlock()

@@ -110,7 +110,8 @@ func (c *call) newFrameWriter(ctx context.Context) *frameWriter {
 	fw := &frameWriter{c: c, ctx: ctx, rc: http.NewResponseController(c.w), conn: c.conn, piece: 64 << 10}
 	fw.compressor, fw.history.pool = &c.peerSend.compressors[c.class], c.s.sending.histories
 	if accept := strings.Split(c.r.URL.Query().Get("accept"), ","); slices.Contains(accept, acceptLZ4) {
-		if fw.accepted = withLZ4; slices.Contains(accept, acceptZstd) {
+		fw.accepted = withLZ4
+		if slices.Contains(accept, acceptZstd) {
 			fw.accepted = withZstd
 		}
 	}
@@ -165,7 +166,9 @@ func (fw *frameWriter) sendData(buf []byte, f frame) error {
 		if err != nil {
 			return err
 		}
-		if buf, f.flags = packed, f.flags|flag; flag != 0 {
+		buf = packed
+		f.flags = f.flags | flag
+		if flag != 0 {
 			fw.c.s.sending.compression.used.Add(1)
 		}
 	}
@@ -259,7 +262,8 @@ func (ls *logStream) run() error {
 		switch {
 		case ls.off < ls.durable:
 			var last bool
-			if last, err = ls.send(); last {
+			last, err = ls.send()
+			if last {
 				return err
 			}
 		case ls.sealed:
@@ -290,7 +294,8 @@ func (ls *logStream) send() (last bool, err error) {
 	}
 	f := frame{offset: ls.off, durable: ls.durable}
 	end := ls.off + int64(n)
-	if last = ls.sealed && end == ls.durable; last {
+	last = ls.sealed && end == ls.durable
+	if last {
 		f.flags = flagSealed
 	}
 	ls.off = ls.part.next(end)

@@ -35,7 +35,7 @@ func TestRangeAndDigests(t *testing.T) {
 	for _, r := range [][2]int{{0, 1}, {0, 4096}, {4095, 2}, {1000, 3 << 20}, {0, 5 << 20}, {0, 0}} {
 		got := make([]byte, r[1])
 		pos, err := w.peer.ReadRange(ctx, "r", int64(r[0]), got)
-		if err != nil || !bytes.Equal(got, w.h.device[r[0]:r[0]+r[1]]) || r[1] > 0 && pos != w.h.end {
+		if err != nil || !bytes.Equal(got, w.h.device[r[0]:r[0]+r[1]]) || (r[1] > 0 && pos != w.h.end) {
 			t.Errorf("range %v: %v %v", r, pos, err)
 		}
 	}

@@ -214,7 +214,9 @@ func (lw *lineWriter) entries(entries []TreeEntry, oldEpoch, oldSeq, epoch, seq 
 }
 
 func (lw *lineWriter) follow(epoch, seq uint64) error {
-	h, peer, every := lw.c.s.h, lw.c.peer, lw.c.s.cfg.HeartbeatInterval
+	h := lw.c.s.h
+	peer := lw.c.peer
+	every := lw.c.s.cfg.HeartbeatInterval
 	for first := true; ; first = false {
 		entries, newEpoch, newSeq, ok, err := h.TreeSince(lw.ctx, peer, epoch, seq)
 		if err != nil {

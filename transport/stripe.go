@@ -97,7 +97,10 @@ func (p *Peer) logStriped(ctx context.Context, e Error, deliver func(off int64, 
 		case f = <-reader.frames:
 		case <-sub.Done():
 			if failed, ok := context.Cause(sub).(*Error); ok {
-				e.Peer, e.Addr, e.Err, e.Hint = failed.Peer, failed.Addr, failed.Err, failed.Hint
+				e.Peer = failed.Peer
+				e.Addr = failed.Addr
+				e.Err = failed.Err
+				e.Hint = failed.Hint
 				return &e
 			}
 			return context.Cause(sub)

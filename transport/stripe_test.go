@@ -29,7 +29,7 @@ func TestStripes(t *testing.T) {
 				off = s.next(off + s.room(off))
 			}
 			for _, off := range []int64{0, 1, stripeSize - 1, stripeSize, 7*stripeSize + 5} {
-				if next := s.next(off); next < off || next/stripeSize%n != i || next != off && next%stripeSize != 0 {
+				if next := s.next(off); next < off || next/stripeSize%n != i || (next != off && next%stripeSize != 0) {
 					t.Errorf("%v: next(%d) is %d", s, off, next)
 				}
 			}
@@ -199,7 +199,8 @@ func TestStripesResume(t *testing.T) {
 					break
 				}
 				var e *Error
-				if failed++; failed > 1000 || !errors.As(err, &e) || e.Offset != int64(got.len()) {
+				failed++
+				if failed > 1000 || !errors.As(err, &e) || e.Offset != int64(got.len()) {
 					t.Fatalf("%s: after %d bytes: %v", name, got.len(), err)
 				}
 			}

@@ -344,7 +344,7 @@ func TestTreeLinesAreBounded(t *testing.T) {
 		}
 		total += len(line.Entries)
 		last := i == len(lines)-1
-		if last != (line.Epoch == 2 && line.Seq == 20) || !last && (line.Epoch != 1 || line.Seq != 10) {
+		if last != (line.Epoch == 2 && line.Seq == 20) || (!last && (line.Epoch != 1 || line.Seq != 10)) {
 			t.Errorf("line %d of %d has position %d,%d", i, len(lines), line.Epoch, line.Seq)
 		}
 	}

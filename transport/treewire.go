@@ -103,7 +103,8 @@ func checkPath(path string) error {
 	}
 	depth := 0
 	for part := range strings.SplitSeq(path, "/") {
-		if depth++; depth > maxDepth {
+		depth++
+		if depth > maxDepth {
 			return fmt.Errorf("%w: link path %q is deeper than %d", ErrRefused, path, maxDepth)
 		}
 		if part == "" || part == "." || part == ".." || len(part) > 255 {
@@ -148,7 +149,8 @@ func treeLines(entries []TreeEntry, oldEpoch, oldSeq, epoch, seq uint64) []treeL
 func (line *treeLine) add(e TreeEntry) (size int) {
 	w := toWire(e)
 	if e.Proof != nil {
-		if w.Proof = slices.Index(line.Proofs, e.Proof) + 1; w.Proof == 0 {
+		w.Proof = slices.Index(line.Proofs, e.Proof) + 1
+		if w.Proof == 0 {
 			line.Proofs = append(line.Proofs, e.Proof)
 			w.Proof, size = len(line.Proofs), e.Proof.wireSize()
 		}

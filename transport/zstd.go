@@ -129,7 +129,7 @@ func (h *history) review(term time.Duration) {
 	if h.encoder == nil || time.Since(h.began) < term {
 		return
 	}
-	if h.bytes == 0 || h.bytes < historyWindow && h.pool.refused.Load() != h.refused {
+	if h.bytes == 0 || (h.bytes < historyWindow && h.pool.refused.Load() != h.refused) {
 		h.end()
 	}
 	h.beginTerm()

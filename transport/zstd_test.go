@@ -95,10 +95,12 @@ func TestHistoryYieldsToOthers(t *testing.T) {
 		bytes        int
 		other, keeps bool
 	}{{1, false, true}, {historyWindow, true, true}, {1, true, false}} {
-		if a.use(term.bytes); term.other && b.use(1) != nil {
+		a.use(term.bytes)
+		if term.other && b.use(1) != nil {
 			t.Fatal("two encoders from a pool of one")
 		}
-		if a.review(0); (a.flag() != 0) != term.keeps {
+		a.review(0)
+		if (a.flag() != 0) != term.keeps {
 			t.Fatalf("%+v: flag %d", term, a.flag())
 		}
 	}
@@ -167,7 +169,7 @@ func TestZstdRefuses(t *testing.T) {
 func FuzzZstdFrame(f *testing.F) {
 	f.Add(zstdPayload(f, frameWindow, text(1000)))
 	f.Fuzz(func(t *testing.T, payload []byte) {
-		if got, err := readZstd(flagZstd, payload); err != nil && !errors.Is(err, ErrCorrupt) || len(got.payload) > MaxFrame {
+		if got, err := readZstd(flagZstd, payload); (err != nil && !errors.Is(err, ErrCorrupt)) || len(got.payload) > MaxFrame {
 			t.Fatalf("%v with %d bytes", err, len(got.payload))
 		}
 	})

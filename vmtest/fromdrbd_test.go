@@ -50,7 +50,8 @@ head -c `+strconv.Itoa(content)+` /dev/urandom > /srv/r0/old; sync`)
 		}
 	}
 	sent := b.received() - before
-	if t.Logf("hostb has received %d KiB for %d KiB of files", sent>>10, content>>10); sent > content/4 {
+	t.Logf("hostb has received %d KiB for %d KiB of files", sent>>10, content>>10)
+	if sent > content/4 {
 		t.Error("the disk was copied")
 	}
 

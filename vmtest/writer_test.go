@@ -94,7 +94,8 @@ func (w *Writer) Stop() {
 // verify looks for the first acked records, also on a machine that has booted since.
 func (w *Writer) verify(acked uint64) agent.Result {
 	w.n.t.Helper()
-	if w.mu.Lock(); w.bad != "" {
+	w.mu.Lock()
+	if w.bad != "" {
 		w.n.t.Errorf("the writer said %q", w.bad)
 	}
 	w.mu.Unlock()

@@ -108,7 +108,8 @@ func (c *conn) request() bool {
 	}
 	switch h.Type {
 	case nbdproto.CmdWrite:
-		if p = c.take(int(x.len)); p == nil {
+		p = c.take(int(x.len))
+		if p == nil {
 			return false
 		}
 		if x == x.blocks() {
@@ -150,7 +151,8 @@ var readBuffers = sync.Pool{New: func() any { return new(readBuffer) }}
 // read answers a small read of cached data in the batch, and other reads concurrently.
 func (c *conn) read(handle uint64, x extent) {
 	if at := len(c.out); x.len <= maxInlineRead && x == x.blocks() {
-		if c.reply(handle, x.len); c.s.read(c.out[at+nbdproto.SimpleReplySize:], x.off, false) {
+		c.reply(handle, x.len)
+		if c.s.read(c.out[at+nbdproto.SimpleReplySize:], x.off, false) {
 			return
 		}
 		c.out = c.out[:at]

@@ -94,7 +94,8 @@ func openStore(disk, log string, cache int64) *store {
 		window: pagecache.Window(b), syncDue: make(signal, 1), writebackDue: make(signal, 1)}
 	s.index = make([]atomic.Int64, must(s.disk.Stat()).Size()/blockSize)
 	var fs unix.Statfs_t
-	if check(unix.Fstatfs(s.log.fd, &fs)); fs.Type == unix.TMPFS_MAGIC {
+	check(unix.Fstatfs(s.log.fd, &fs))
+	if fs.Type == unix.TMPFS_MAGIC {
 		s.allocated = math.MaxInt64 // there it would only cost time
 	}
 	return s
@@ -165,7 +166,7 @@ func (s *store) read(p []byte, off int64, wait bool) bool {
 		block := off / blockSize
 		first, n := s.index[block].Load(), int64(blockSize)
 		for ; n < int64(len(p)); n += blockSize {
-			if next := s.index[block+n/blockSize].Load(); first == 0 && next != 0 || first != 0 && next != first+n {
+			if next := s.index[block+n/blockSize].Load(); (first == 0 && next != 0) || (first != 0 && next != first+n) {
 				break
 			}
 		}

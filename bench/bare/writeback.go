@@ -63,7 +63,8 @@ func (s *store) writePart(from, to int64) {
 		parts, n = nextRun(parts[:0], rest, view, start)
 		off, length := rest[0].block*blockSize, int64(n)*blockSize
 		s.disk.write(parts, off, length)
-		if unsent += length; unsent >= writeOutStep {
+		unsent += length
+		if unsent >= writeOutStep {
 			check(unix.SyncFileRange(s.disk.fd, sentTo, off+length-sentTo, unix.SYNC_FILE_RANGE_WRITE))
 			unsent, sentTo = 0, off+length
 		}

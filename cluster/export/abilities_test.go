@@ -20,7 +20,8 @@ func (x *onlyReserves) Reserve(reason string) { x.reason = reason }
 func TestMissingAbilitiesAreLogged(t *testing.T) {
 	var out strings.Builder
 	log := slog.New(slog.NewTextHandler(&out, nil))
-	if newSocketExport(&device.Export{}, log); out.Len() > 0 {
+	newSocketExport(&device.Export{}, log)
+	if out.Len() > 0 {
 		t.Errorf("the export of the product lacks an ability: %s", &out)
 	}
 	partial := &onlyReserves{}

@@ -119,13 +119,14 @@ func (d *frontend) OldestRequest() time.Duration {
 
 // Outlives reports whether there is a device that can be left to the next marsd. It can be called from any goroutine.
 func (d *frontend) Outlives() bool {
-	return d.canLeave.Load() || d.cfg.HandOver() && d.Published() != nil
+	return d.canLeave.Load() || (d.cfg.HandOver() && d.Published() != nil)
 }
 
 // Facts sets the facts about the device.
 func (d *frontend) Facts(to *plan.Facts) {
 	d.closeWaiting()
-	if to.Held = d.hasLeftover() && d.retry.Reason() == ""; to.Held {
+	to.Held = d.hasLeftover() && d.retry.Reason() == ""
+	if to.Held {
 		to.HeldInUse = d.leftoverInUse()
 	}
 	if d.current != nil {
@@ -306,7 +307,7 @@ func (d *frontend) Closed() {
 // over, or clients have a block device open that outlives marsd.
 func (d *frontend) Leaves() bool {
 	b := d.block()
-	return d.cfg.Ends() && (d.handsOver() || b != nil && b.dev.Outlives() && (d.cfg.HandOver() || b.dev.Refresh().Count() > 0))
+	return d.cfg.Ends() && (d.handsOver() || (b != nil && b.dev.Outlives() && (d.cfg.HandOver() || b.dev.Refresh().Count() > 0)))
 }
 
 // LeavePatience limits the work for peers while no marsd serves the device.
@@ -369,7 +370,7 @@ func (d *frontend) storeBlockSize(b *blockExport, block int64) {
 		return
 	}
 	b.blockSizeStored = true
-	if now := d.blockSize(); now == 0 || now == b.wantedBlockSize && !b.adopted {
+	if now := d.blockSize(); now == 0 || (now == b.wantedBlockSize && !b.adopted) {
 		d.own.blockSize.Put(block)
 	}
 }

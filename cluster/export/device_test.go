@@ -20,7 +20,8 @@ func TestCutLeavesKernelDevice(t *testing.T) {
 	for _, outlives := range []bool{true, false} {
 		d, dev := New(&local.Replica{Node: "a", Res: "r0"}, Config{Left: -1}), &leavable{outlives: outlives}
 		d.current = &blockExport{socketExport: &socketExport{}, dev: dev}
-		if d.Cut(); dev.left != outlives {
+		d.Cut()
+		if dev.left != outlives {
 			t.Errorf("a device that outlives marsd (%v) was left: %v", outlives, dev.left)
 		}
 	}

@@ -129,7 +129,8 @@ func (d *frontend) publishUsers(count func() int, anyway bool) (changed bool) {
 	d.users.mu.Lock()
 	defer d.users.mu.Unlock()
 	now := count()
-	if changed = now != d.users.said; changed || anyway {
+	changed = now != d.users.said
+	if changed || anyway {
 		d.own.openCount.Put(int64(now))
 		d.users.said = now
 	}

@@ -43,7 +43,10 @@ func New(r *local.Replica, cfg Config) *Device {
 	}
 	name := volume.First
 	if v := cfg.Volume; v != nil {
-		name, own.openCount, own.block, own.users = v.Name, v.OpenCount, v.Block, v.Users
+		name = v.Name
+		own.openCount = v.OpenCount
+		own.block = v.Block
+		own.users = v.Users
 	}
 	if name != volume.First {
 		own.blockSize = owned.By(r, schema.VolumeBlockSize.Of(r.Res, name))

@@ -39,7 +39,7 @@ func (c *Copies) earlierVerified(log logfile.Name) bool {
 		return false
 	}
 	st := eng.Status()
-	return st.IngestEnd.Log.Seq >= log.Seq || st.ReplayErr == nil && len(c.unverified(log, false)) == 0
+	return st.IngestEnd.Log.Seq >= log.Seq || (st.ReplayErr == nil && len(c.unverified(log, false)) == 0)
 }
 
 // unverified returns the copies between the log of the replay position and log (with: including log) that are from an
@@ -54,7 +54,7 @@ func (c *Copies) unverified(log logfile.Name, with bool) (list []logfile.Name) {
 	all := maps.Clone(c.inherited)
 	c.mu.Unlock()
 	for l, size := range all {
-		if size > 0 && from.Seq <= l.Seq && (l.Seq < log.Seq || with && l == log) && c.Vouched(l, size) < size {
+		if size > 0 && from.Seq <= l.Seq && (l.Seq < log.Seq || (with && l == log)) && c.Vouched(l, size) < size {
 			list = append(list, l)
 		}
 	}
@@ -84,7 +84,8 @@ func (c *Copies) verifyAll(ctx context.Context, list []logfile.Name) {
 		to, err := c.verifyRecords(ctx, chain, l, from, size)
 		c.mu.Lock()
 		if c.inherited[l] == size { // no call of Doubt meanwhile
-			if c.verified[l] = to; to >= size {
+			c.verified[l] = to
+			if to >= size {
 				c.inherited[l] = 0
 			}
 		}
@@ -154,7 +155,7 @@ type copyState struct {
 // nothing counts.
 func (c copyState) verifiedLength() int64 {
 	passed := c.replayed.Log.Seq > c.log.Seq
-	if passed || !c.damaged && (c.published >= c.inherited || c.replayed.Log == c.log && c.replayed.Offset >= c.inherited) {
+	if passed || (!c.damaged && (c.published >= c.inherited || (c.replayed.Log == c.log && c.replayed.Offset >= c.inherited))) {
 		return c.size
 	}
 	var n int64

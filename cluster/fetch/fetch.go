@@ -105,7 +105,7 @@ const maxDoublings = 3
 func (f *fetcher) Start(what plan.FetchFact) {
 	client := f.cfg.Peer(what.Peer)
 	chain, _ := f.r.Storage()
-	if client == nil || chain == nil || f.completed.applies(what.Log, chain) && f.r.History().Length(what.Log) <= f.completed.at {
+	if client == nil || chain == nil || (f.completed.applies(what.Log, chain) && f.r.History().Length(what.Log) <= f.completed.at) {
 		return
 	}
 	ctx, cancel := context.WithCancelCause(f.ctx)
@@ -162,7 +162,7 @@ func (f *fetcher) finished(j *job, err error) {
 		f.unanswered++
 	}
 	long := time.Since(j.started) > f.cfg.RetryMax
-	if j.pos.Load() > j.start || j.answered.Load() && long {
+	if j.pos.Load() > j.start || (j.answered.Load() && long) {
 		f.sources.succeeded(peer)
 	}
 	if err == nil || errors.Is(err, context.Canceled) || errors.Is(err, errLimit) || errors.Is(err, ErrSpace) {

@@ -129,7 +129,7 @@ func (f *fetcher) OtherLog(s *symlinktree.Snapshot) logfile.Name {
 // DropOtherLog removes the copy of OtherLog when the replica starts over, or has continued without it.
 func (f *fetcher) DropOtherLog(s *symlinktree.Snapshot, in plan.Intent, chain *logfile.Chain) error {
 	log := f.OtherLog(s)
-	if log.IsZero() || in.Synced >= in.Size && in.Pos.Seq == log.Seq && in.Pos.Origin == log.Host {
+	if log.IsZero() || (in.Synced >= in.Size && in.Pos.Seq == log.Seq && in.Pos.Origin == log.Host) {
 		return nil
 	}
 	if err := chain.Truncate(log, 0); err != nil && !errors.Is(err, fs.ErrNotExist) {

@@ -86,9 +86,12 @@ func (r *refetches) count(log logfile.Name, at int64, now sourceState, t time.Ti
 
 // add records an attempt.
 func (r *refetches) add(log logfile.Name, at int64, now sourceState, t time.Time) {
-	another := r.log != log || r.at != at || r.n >= plan.MaxRefetches && (now.final != r.source.final || now.pos < r.source.pos)
+	another := r.log != log || r.at != at || (r.n >= plan.MaxRefetches && (now.final != r.source.final || now.pos < r.source.pos))
 	if another {
-		r.log, r.at, r.n, r.pause = log, at, 0, 0
+		r.log = log
+		r.at = at
+		r.n = 0
+		r.pause = 0
 	}
 	r.n++
 	r.last, r.source = t, now

@@ -32,7 +32,8 @@ func (f *fetcher) reportProgress(ctx context.Context, j *job) {
 		if now := time.Now(); !now.Before(next) && !reading.Load() {
 			next = now.Add(f.cfg.Scan)
 			list := f.unverified(j.fetch.Log, true)
-			if pending = len(list) > 0; pending {
+			pending = len(list) > 0
+			if pending {
 				reading.Store(true)
 				reader.Go(func() {
 					defer reading.Store(false)

@@ -25,11 +25,11 @@ func (h *History) Ahead(host string, primary bool) (list []Part) {
 	head, _ := h.leader()
 	most := int64(-1)
 	for _, other := range h.Hosts() {
-		if primary || head != "" && head != host && head != other {
+		if primary || (head != "" && head != host && head != other) {
 			continue
 		}
 		r := h.Relate(host, other)
-		if lacks := r.Kind == Behind || r.Kind == BeforeGap || r.Kind == Diverged && other == head; lacks && r.ExtraB > most {
+		if lacks := r.Kind == Behind || r.Kind == BeforeGap || (r.Kind == Diverged && other == head); lacks && r.ExtraB > most {
 			path, most = h.ancestry(other), r.ExtraB
 		}
 	}
@@ -48,7 +48,8 @@ func (h *History) Ahead(host string, primary bool) (list []Part) {
 		if i == 0 {
 			p.End = -1
 		}
-		if list = append(list, p); i > 0 && path.sections[i-1].afterGap {
+		list = append(list, p)
+		if i > 0 && path.sections[i-1].afterGap {
 			break
 		}
 	}

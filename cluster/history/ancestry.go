@@ -72,7 +72,8 @@ func (h *History) recordedBefore(host string, link lineage.Link, l *ancestry) (b
 	if now, _ := h.Lineage(before.log); now.ID.Differs(link.Prev.ID) {
 		before.log.Host += aliasSuffix(link.Prev.ID.String()) // a restored writer has given the name to another log
 	}
-	if at.afterGap = link.Gap; !link.Gap {
+	at.afterGap = link.Gap
+	if !link.Gap {
 		before.digest = lineage.VersionDigest(link)
 	}
 	return before, true

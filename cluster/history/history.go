@@ -79,7 +79,8 @@ func Read(t Tree, r symlinktree.Resource) *History {
 		}
 		return ""
 	}
-	if h.primary = member(schema.Primary.Of(r)); h.primary == "" {
+	h.primary = member(schema.Primary.Of(r))
+	if h.primary == "" {
 		h.lastPrimary = member(schema.LastPrimary.Of(r))
 	}
 	return h

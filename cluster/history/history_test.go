@@ -87,7 +87,7 @@ func checkRelate(t *testing.T, seed uint64) {
 					t.Fatalf("seed %d: unlogged writes between %s and %s: %v, want %v\n%+v\n%s\n%s", seed, a, b, unlogged, truth.Gap, got, strings.Join(c.Events, "\n"), dump(c.Tree))
 				}
 				known := got.Common.Log.Seq > 0 && !truth.Gap
-				if got.Kind != want(truth) || known && (got.Common != truth.Common || got.ExtraA != truth.ExtraA || got.ExtraB != truth.ExtraB) {
+				if got.Kind != want(truth) || (known && (got.Common != truth.Common || got.ExtraA != truth.ExtraA || got.ExtraB != truth.ExtraB)) {
 					t.Fatalf("seed %d: %s is %v to %s, want %v\n%+v\n%+v\n%s\n%s", seed, a, got.Kind, b, want(truth), got, truth, strings.Join(c.Events, "\n"), dump(c.Tree))
 				}
 			}

@@ -88,7 +88,7 @@ func (h *History) Highest(writer string) (seq int) {
 		}
 	}
 	for _, v := range h.rawLinks.descending() {
-		if writer == "" || v.Origin == writer && v.Pos > 0 {
+		if writer == "" || (v.Origin == writer && v.Pos > 0) {
 			return max(seq, v.Seq)
 		}
 	}

@@ -33,7 +33,8 @@ func (h *History) Logs() map[logfile.Name]bool {
 	held := prev.from(append(theirs, stands...))
 	ahead := make(edges)
 	for log, list := range next {
-		if ahead[log] = slices.DeleteFunc(slices.Clone(list), func(l logfile.Name) bool { return !held[l] }); len(ahead[log]) == 0 {
+		ahead[log] = slices.DeleteFunc(slices.Clone(list), func(l logfile.Name) bool { return !held[l] })
+		if len(ahead[log]) == 0 {
 			ahead[log] = list
 		}
 	}

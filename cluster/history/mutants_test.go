@@ -25,7 +25,7 @@ func TestMutants(t *testing.T) {
 		{"at a fork any branch is followed", "sharedway.go", "log.End, fork = min(log.End, s.end), true", "log.End, fork = min(log.End, s.end), false"},
 		{"without a designated primary replay continues after a fork", "sharedway.go", "first.End = from.Offset", "first.End = -1"},
 		{"the lineage is ignored", "ancestry.go", "link, recorded := h.Lineage(at.log); recorded {", "link, recorded := h.Lineage(at.log); recorded && false {"},
-		{"a recorded gap is ignored", "ancestry.go", "at.afterGap = link.Gap;", "at.afterGap = false;"},
+		{"a recorded gap is ignored", "ancestry.go", "at.afterGap = link.Gap", "at.afterGap = false"},
 		{"a log in the history of a member is discarded", "discarded.go", "h.ancestry(m).without(logs)", "logs"},
 		{"version links of the common log are enough", "needed.go", "a.sections[min(i+1, len(a.sections)-1)]", "a.sections[i]"},
 	} {

@@ -87,7 +87,7 @@ func (h *History) relate(a, b ancestry) Relation {
 	case b.gapSeq > a.sections[0].log.Seq:
 		r.Kind, r.Gap.Log.Seq = BeforeGap, b.gapSeq
 	default:
-		if a.missing == "" || b.missing != "" && b.oldest().Seq > a.oldest().Seq {
+		if a.missing == "" || (b.missing != "" && b.oldest().Seq > a.oldest().Seq) {
 			r.setMissing(b.missing)
 		} else {
 			r.setMissing(a.missing)
@@ -114,7 +114,9 @@ func (h *History) relateInLog(a, b ancestry, i, j int) Relation {
 	switch {
 	case sa.end == sb.end && !sa.atLeast && !sb.atLeast && sa.digest != sb.digest && h.digestIsComplete(sa) && h.digestIsComplete(sb):
 		r.Kind, r.Reason = Diverged, fmt.Sprintf("the histories before %s differ", r.Common)
-		r.Common, r.ExtraA, r.ExtraB = logfile.Position{}, r.ExtraA+end, r.ExtraB+end
+		r.Common = logfile.Position{}
+		r.ExtraA = r.ExtraA + end
+		r.ExtraB = r.ExtraB + end
 	case i > 0 && j > 0:
 		r.Kind = Diverged
 	case i > 0:

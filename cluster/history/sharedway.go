@@ -36,7 +36,8 @@ func (h *History) sharedWay(r Replica, w *Way) {
 			if from.Log.IsZero() && l.find(r.At.Log) >= 0 {
 				from = r.At // same position, different history
 			}
-			if parted = rel; from.Log == r.At.Log && (first.End < 0 || from.Offset < first.End) {
+			parted = rel
+			if from.Log == r.At.Log && (first.End < 0 || from.Offset < first.End) {
 				first.End = from.Offset
 			}
 		}
@@ -69,7 +70,8 @@ func sharedPath(ahead []walk, first Part) (path []Part, fork bool) {
 				log.End, fork = min(log.End, s.end), true
 			}
 		}
-		if path = append(path, log); log.End < 0 || fork || next.afterGap {
+		path = append(path, log)
+		if log.End < 0 || fork || next.afterGap {
 			return path, fork
 		}
 		ahead = slices.DeleteFunc(ahead, func(w walk) bool { return w.i == 0 || w.sections[w.i].atLeast })
@@ -134,7 +136,7 @@ func (h *History) forkedAfterLeaving(host string, here []logfile.Name) bool {
 	}
 	for _, m := range members {
 		rel := h.relate(h.ancestry(m), l)
-		if rel.Kind == Diverged || rel.Kind == Unknown || h.isPrimary[m] && h.ancestry(m).sections[0].log.Host == m {
+		if rel.Kind == Diverged || rel.Kind == Unknown || (h.isPrimary[m] && h.ancestry(m).sections[0].log.Host == m) {
 			return true
 		}
 	}

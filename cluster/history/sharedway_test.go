@@ -50,7 +50,7 @@ func checkSharedWay(t *testing.T, seed uint64) {
 			for _, s := range ways {
 				one = one && s == ways[0]
 				goesOn := !got.Next.IsZero()
-				if goesOn && (got.Next != s.Next || got.End != s.End || s.Gap) || got.End > s.End || got.End < 0 && !c.Lost() {
+				if (goesOn && (got.Next != s.Next || got.End != s.End || s.Gap)) || got.End > s.End || (got.End < 0 && !c.Lost()) {
 					t.Fatalf("seed %d: %s at %v has the way %+v, and another member %+v\n%s\n%s", seed, m, c.At(m), got, s, strings.Join(c.Events, "\n"), dump(c.Tree))
 				}
 			}

@@ -45,7 +45,8 @@ func (h *History) Since(host string, current logfile.Name, base logfile.Position
 		}
 		part := Stretch{Log: real(s.log), To: end}
 		if i+1 < len(l.sections) {
-			if end = l.sections[i+1].end; s.afterGap {
+			end = l.sections[i+1].end
+			if s.afterGap {
 				part.Gap = l.sections[i+1].log.Seq
 			}
 		}
@@ -127,7 +128,8 @@ func (h *History) Own(host string) (list []logfile.Position) {
 		if s.log.Host != host || s.atLeast {
 			break
 		}
-		if list = append(list, logfile.Position{Log: s.log, Offset: s.end}); s.afterGap {
+		list = append(list, logfile.Position{Log: s.log, Offset: s.end})
+		if s.afterGap {
 			break
 		}
 	}

@@ -29,7 +29,7 @@ func (h *History) derivedBefore(host string, l *ancestry) (before section, ok bo
 	}
 	// Only the writer of the gap knows its history before the gap, and only until it is copied from another member.
 	_, published := h.links.get(prev.Seq, prev.Origin)
-	if now, stands := h.positions[prev.Origin]; !published || stands && now.Seq < prev.Seq {
+	if now, stands := h.positions[prev.Origin]; !published || (stands && now.Seq < prev.Seq) {
 		l.missing = schema.Version.Of(h.r, prev.Seq, prev.Origin).Path
 		return before, false
 	}
@@ -62,7 +62,7 @@ func (h *History) predecessor(host string, s section) (prev symlinktree.Version,
 	prevIn := func(by string) (prev symlinktree.Version, ok bool) {
 		for i := range row {
 			v := &row[i]
-			if v.host != by || nameOf(v.Version) != s.log || s.digest != "" && v.Pos == s.end && v.Digest != s.digest {
+			if v.host != by || nameOf(v.Version) != s.log || (s.digest != "" && v.Pos == s.end && v.Digest != s.digest) {
 				continue // another log, or a different history
 			}
 			return v.prev, v.hasPrev && v.prev.Seq < s.log.Seq

@@ -101,7 +101,8 @@ func (h *History) Way(r Replica) Way {
 		h.sharedWay(r, &w)
 		return w
 	}
-	if w.Tip = (logfile.Position{Log: tip.log, Offset: tip.end}); tip.log.Host == host {
+	w.Tip = (logfile.Position{Log: tip.log, Offset: tip.end})
+	if tip.log.Host == host {
 		w.Tip.Offset = math.MaxInt64
 	}
 	if h.toHead(r.At, tip, &w) {
@@ -109,7 +110,11 @@ func (h *History) Way(r Replica) Way {
 	}
 	rel := h.relate(h.traceBack(r.Node, h.sectionAt(r.Node, r.At)), h.ancestry(host))
 	h.sharedWay(r, &w)
-	w.End, w.Next, w.Left, w.Fork, w.Relation = r.At.Offset, logfile.Name{}, false, false, rel
+	w.End = r.At.Offset
+	w.Next = logfile.Name{}
+	w.Left = false
+	w.Fork = false
+	w.Relation = rel
 	switch rel.Kind {
 	case Equal, Ahead: // the head itself is not further
 		w.State, w.Path = Follow, w.Path[:1]
@@ -152,7 +157,8 @@ func (l ancestry) pathFrom(i int) (list []Part) {
 		if i == 0 || s.atLeast {
 			return append(list, Part{s.log, -1})
 		}
-		if list = append(list, Part{s.log, s.end}); l.sections[i-1].afterGap {
+		list = append(list, Part{s.log, s.end})
+		if l.sections[i-1].afterGap {
 			break
 		}
 	}

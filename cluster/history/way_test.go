@@ -64,7 +64,7 @@ func checkLateWay(t *testing.T, seed uint64) {
 		for _, m := range c.Members() {
 			at := c.At(m)
 			got := h.Way(Replica{Node: m, At: at})
-			if got.State != Follow || got.End == at.Offset && got.Next.IsZero() {
+			if got.State != Follow || (got.End == at.Offset && got.Next.IsZero()) {
 				continue // it stays where it is
 			}
 			want, on := c.Way(m, got.Head)
@@ -118,12 +118,12 @@ func checkNeeded(t *testing.T, seed uint64) {
 			for _, m := range c.Members() {
 				rel := c.Compare(m, c.Primary())
 				before := !rel.Has && rel.Gap
-				want = want || !before && seq >= c.Disk(m).Log.Seq || before && c.CanReplay(m, c.Primary(), seq)
+				want = want || (!before && seq >= c.Disk(m).Log.Seq) || (before && c.CanReplay(m, c.Primary(), seq))
 				if fork := h.Relate(m, c.Primary()); fork.Kind == Diverged && !fork.Common.Log.IsZero() && !h.isPrimary[m] {
 					want = want || seq >= h.firstAfter(fork.Common) // for its rejoin
 				}
 			}
-			if got := needs.Has(seq); want && !got || got && !want && !c.Lost() || links > c.Foot() {
+			if got := needs.Has(seq); (want && !got) || (got && !want && !c.Lost()) || links > c.Foot() {
 				t.Fatalf("seed %d: log %d is needed: %v, want %v, links from %d on, want %d\n%s\n%s", seed, seq, got, want, links, c.Foot(), strings.Join(c.Events, "\n"), dump(c.Tree))
 			}
 		}

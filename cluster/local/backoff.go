@@ -28,7 +28,11 @@ func (b *Backoff) Fail(text string, wake func()) {
 }
 
 // OK records a success and ends the pause.
-func (b *Backoff) OK() { b.Pause, b.text, b.until = 0, "", time.Time{} }
+func (b *Backoff) OK() {
+	b.Pause = 0
+	b.text = ""
+	b.until = time.Time{}
+}
 
 // Reason returns the text of the last failure during the pause, else "".
 func (b *Backoff) Reason() string {

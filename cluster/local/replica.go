@@ -92,7 +92,8 @@ func (r *Replica) Links() *symlinktree.Snapshot {
 	for _, d := range s.Dirs(dirs[0]) {
 		dirs = append(dirs, dirs[0]+"/"+d)
 	}
-	if s = r.filter.Clean(s, dirs); membership.HoldsEnded(s, r.Res, r.Node) {
+	s = r.filter.Clean(s, dirs)
+	if membership.HoldsEnded(s, r.Res, r.Node) {
 		return membership.AsFormer(s, r.Res, r.Node)
 	}
 	return s

@@ -64,7 +64,9 @@ func newDecision(s *symlinktree.Snapshot, r symlinktree.Resource, f Facts) *deci
 	}
 	if end := d.finalEnd(f.Current); f.TornAt > 0 && f.TornAt == end && f.SizeOf(f.Current) == end {
 		// After a power failure the copy has its full length, but a part of its data is lost.
-		d.TornAt, d.Damaged, d.DamagedAt = 0, "it ends inside a record, although its writer has left it", f.Ingested
+		d.TornAt = 0
+		d.Damaged = "it ends inside a record, although its writer has left it"
+		d.DamagedAt = f.Ingested
 	}
 	d.Primary = roleplan.Designated(d.Decision)
 	d.Forced = roleplan.TakesOver(d.Decision)
@@ -123,7 +125,7 @@ func (d *decision) run() {
 		d.StopFetch()
 		d.StopSync()
 	}
-	if wanted && (volumeplan.ReleaseWithdrawnDisk(d.Decision) || d.Facts.Mode != ModeDetached && volumeplan.Resize(d.Decision)) {
+	if wanted && (volumeplan.ReleaseWithdrawnDisk(d.Decision) || (d.Facts.Mode != ModeDetached && volumeplan.Resize(d.Decision))) {
 		return
 	}
 	if d.Facts.Held && !d.Facts.HeldInUse && !shouldBePrimary && d.Facts.Mode != ModeLogging && !d.Facts.Closing &&

@@ -35,7 +35,8 @@ func (d *decision) discard() (done bool) {
 			logs = append(logs, l.Name)
 		}
 	}
-	if logs = d.History.Discarded(logs); len(logs) > 0 && d.ownLogsKnown() {
+	logs = d.History.Discarded(logs)
+	if len(logs) > 0 && d.ownLogsKnown() {
 		d.Emit(Discard(logs))
 	}
 	return false

@@ -135,7 +135,7 @@ func TestIdlePrimaryShowsFork(t *testing.T) {
 		}, nil)
 		f := caughtUpFacts()
 		f.Mode, f.Exported, f.Fetch, f.Current, f.Logs = ModeLogging, true, nil, log(1, "b"), []LogFact{{Name: log(1, "b"), Size: 100}}
-		if got := decide(s, "r0", f); len(got) != c.want || c.want > 0 && got[0] != Action(Rotate{Log: log(2, "b")}) {
+		if got := decide(s, "r0", f); len(got) != c.want || (c.want > 0 && got[0] != Action(Rotate{Log: log(2, "b")})) {
 			t.Errorf("%s: got %v, want %d rotations", c.name, got, c.want)
 		}
 	}

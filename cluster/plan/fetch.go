@@ -100,7 +100,7 @@ func (d *decision) fetchTarget() *FetchFact {
 			return &FetchFact{Log: log, Peer: peer, Limit: final}
 		}
 		next, state := d.next(log, final)
-		if state != nextFound && state != nextWait || here > final && d.way.State != history.Follow {
+		if (state != nextFound && state != nextWait) || (here > final && d.way.State != history.Follow) {
 			return nil
 		}
 		log = next

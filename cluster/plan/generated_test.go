@@ -96,7 +96,7 @@ func TestDecideOnGeneratedHistories(t *testing.T) {
 			case Say:
 				truth := c.Compare(f.Node, c.Primary())
 				before, diverged := truth.Gap && !truth.Has, truth.Has && truth.Lacks
-				if a.Key == ReasonHole && !before || a.Key == ReasonSplitBrain && !diverged {
+				if (a.Key == ReasonHole && !before) || (a.Key == ReasonSplitBrain && !diverged) {
 					return fmt.Errorf("marsd reports %s, but %+v", a.Text, truth)
 				}
 			}
@@ -168,7 +168,8 @@ func (d *decision) ahead() (n int64) {
 		if p.End >= 0 {
 			end = min(end, p.End)
 		}
-		if n += end; i == 0 {
+		n += end
+		if i == 0 {
 			n -= d.Facts.Ingested
 		}
 	}

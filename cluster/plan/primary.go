@@ -31,7 +31,7 @@ func (d *decision) AwaitEndOfHistory() (reached bool) {
 			d.Transition(NextLog{Log: own})
 			return false
 		}
-		if parted := way.Relation.Common.Log; d.lossAccepted() || d.leadsBranch() && !parted.IsZero() && parted != cur {
+		if parted := way.Relation.Common.Log; d.lossAccepted() || (d.leadsBranch() && !parted.IsZero() && parted != cur) {
 			return true // the fork is in the past
 		}
 		d.reportSplitBrain(&way)
@@ -59,7 +59,7 @@ func (d *decision) AwaitEndOfHistory() (reached bool) {
 func (d *decision) leadsBranch() bool {
 	writer := d.Facts.Current.Host
 	return writer == d.Facts.Node ||
-		schema.PrevPrimary.Of(d.Res).Is(d.Tree, writer) && !d.IsPrimary(writer) && d.History.Relate(d.Facts.Node, writer).Kind == history.Equal
+		(schema.PrevPrimary.Of(d.Res).Is(d.Tree, writer) && !d.IsPrimary(writer) && d.History.Relate(d.Facts.Node, writer).Kind == history.Equal)
 }
 
 // ownContinuation returns the log with writes that this node began at its position, before a crash kept the position
@@ -110,7 +110,7 @@ func (d *decision) unusedLog() logfile.Name {
 // or this node is designated and the link give-up names the present position.
 func (d *decision) lossAccepted() bool {
 	here := logfile.Position{Log: d.Facts.Current, Offset: d.Facts.Ingested}
-	return d.Forced || d.Primary == d.Facts.Node && d.Intent.GiveUp == here.String()
+	return d.Forced || (d.Primary == d.Facts.Node && d.Intent.GiveUp == here.String())
 }
 
 // Serve handles an actual primary that is designated or whose device is open.
@@ -170,7 +170,7 @@ func (d *decision) hidesFork() bool {
 			continue
 		}
 		parts, _ := d.History.Since(m, tip.Log, logfile.Position{Log: d.Facts.Current, Offset: d.Facts.Ingested}) // none if the fork shows already
-		if len(parts) < 2 || d.History.Relate(m, d.Facts.Node).ExtraA == 0 && !history.HasGap(parts) {
+		if len(parts) < 2 || (d.History.Relate(m, d.Facts.Node).ExtraA == 0 && !history.HasGap(parts)) {
 			continue
 		}
 		if first, ok := d.History.Lineage(parts[len(parts)-2].Log); ok && first.Stamp.Before(order.Stamp.Time()) {

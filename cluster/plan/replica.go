@@ -21,7 +21,7 @@ func (d *decision) follow() {
 		return
 	}
 	d.fetch()
-	if d.Primary != "" && d.Primary != symlinktree.NoHost || d.Facts.Syncing != "" {
+	if (d.Primary != "" && d.Primary != symlinktree.NoHost) || d.Facts.Syncing != "" {
 		d.sync()
 	}
 	d.replay(d.ReplayOn || pastplan.FinishesRewind(d.Decision))

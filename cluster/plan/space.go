@@ -101,7 +101,7 @@ func (d *decision) logAfterGap() logfile.Name {
 func (d *decision) purge() {
 	sp := d.Facts.Space
 	primary := d.Facts.Mode == ModeLogging
-	if sp.Level < space.LevelWarn && !sp.Near && !sp.Emergency && !d.isFilled() || !primary && sp.Level < space.LevelPurge {
+	if (sp.Level < space.LevelWarn && !sp.Near && !sp.Emergency && !d.isFilled()) || (!primary && sp.Level < space.LevelPurge) {
 		return
 	}
 	needs := d.History.Needs()
@@ -136,7 +136,7 @@ func (d *decision) makeRoom() bool {
 	sp := d.Facts.Space
 	short := sp.Level >= space.LevelWarn || sp.Near
 	if d.isFilled() {
-		return d.Facts.LogSize >= cloneRotate || short && d.Facts.LogSize >= minRotate
+		return d.Facts.LogSize >= cloneRotate || (short && d.Facts.LogSize >= minRotate)
 	}
 	if !short || d.Facts.LogSize < max(minRotate, sp.Free/8) {
 		return false
@@ -171,7 +171,7 @@ func (d *decision) laterGap() (host string, found bool) {
 // reportGap reports that replay cannot cross a gap: only a full sync helps.
 func (d *decision) reportGap() (found bool) {
 	h, found := d.laterGap()
-	if !found || d.Intent.Synced < d.Intent.Size && d.ConsistentSize == 0 && h == d.Primary {
+	if !found || (d.Intent.Synced < d.Intent.Size && d.ConsistentSize == 0 && h == d.Primary) {
 		return found // its full sync starts over: see startOver
 	}
 	next := fmt.Sprintf("marsadm invalidate %s copies everything again", d.Res)

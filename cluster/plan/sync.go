@@ -30,7 +30,8 @@ func (d *decision) sync() {
 	}
 	if d.History.Relate(d.Facts.Node, src).Kind == history.BeforeGap {
 		// Writes of emergency mode are in no log, so replay could not reach the sync end.
-		if d.StopSync(); d.ConsistentSize > 0 {
+		d.StopSync()
+		if d.ConsistentSize > 0 {
 			return // like a consistent replica, it stays as it is
 		}
 		if d.Intent.Synced > 0 && d.Facts.Syncing == "" {
@@ -77,7 +78,7 @@ func (d *decision) sync() {
 func (d *decision) startOver() (done bool) {
 	src := d.Primary
 	rel := d.History.Relate(d.Facts.Node, src)
-	incomplete := d.Intent.Synced < d.Intent.Size || planning.AwaitingSyncEnd(&d.Intent) && d.Intent.SyncPos.Seq > rel.Gap.Log.Seq
+	incomplete := d.Intent.Synced < d.Intent.Size || (planning.AwaitingSyncEnd(&d.Intent) && d.Intent.SyncPos.Seq > rel.Gap.Log.Seq)
 	if rel.Kind != history.BeforeGap || !incomplete || d.ConsistentSize > 0 || d.syncObstacle() != "" {
 		return false
 	}
@@ -93,7 +94,9 @@ func (d *decision) startOver() (done bool) {
 // copyOrigin returns a position in the history from which this disk was copied. At a fork before it, replay
 // follows that history. diverged: the history of the primary does not contain all that was copied.
 func (d *decision) copyOrigin() (place logfile.Position, diverged bool) {
-	consistent, end, p := d.Intent.Consistent(), planning.SyncEnd(&d.Intent), d.Intent.Primary
+	consistent := d.Intent.Consistent()
+	end := planning.SyncEnd(&d.Intent)
+	p := d.Intent.Primary
 	isPrimary := p != d.Facts.Node && d.IsPrimary(p)
 	diverged = d.Intent.SyncPosOK && isPrimary && d.History.HasLeft(p, end)
 	if d.Intent.SyncPosOK && (consistent || !diverged) {

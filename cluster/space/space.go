@@ -138,7 +138,7 @@ func (r Reserves) String() string {
 // Validate refuses a level without a reserve.
 func (r Reserves) Validate() error {
 	for i, a := range r {
-		if a.Bytes < 0 || a.Percent < 0 || a.Percent > 100 || a.Bytes == 0 && a.Percent == 0 {
+		if a.Bytes < 0 || a.Percent < 0 || a.Percent > 100 || (a.Bytes == 0 && a.Percent == 0) {
 			return fmt.Errorf("reserve of level %d is %s, want more than nothing", i+1, a)
 		}
 	}

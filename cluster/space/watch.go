@@ -39,7 +39,9 @@ func (w *Watch) Inherit(level int, free, total int64) {
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.level, w.free, w.total = level, free, total
+	w.level = level
+	w.free = free
+	w.total = total
 }
 
 // Open adds a resource. was tells whether it was in emergency mode before a restart: then it stays so until there is
@@ -76,11 +78,13 @@ func (w *Watch) Look(free, total int64, now time.Time) (level, was int, changed 
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	was = w.level
-	w.level, w.free, w.total = w.reserves.nextLevel(was, free, total), free, total
+	w.level = w.reserves.nextLevel(was, free, total)
+	w.free = free
+	w.total = total
 	rest, all := w.reserves.Rest(free, total)
 	near := false // all resources delete logs if one is near its limit
 	for _, r := range w.resources {
-		near = near || r.limit > 0 && isBelow(r.limit+nearLimit, rest, all)
+		near = near || (r.limit > 0 && isBelow(r.limit+nearLimit, rest, all))
 	}
 	for name, r := range w.resources {
 		emergency := inEmergency(r.emergency, w.level, r.limit, rest, all) || now.Before(r.holdUntil)
@@ -135,7 +139,8 @@ const checkBytes = 1 << 20
 func (w *Watch) Fetched(bytes int) (level int, look bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if w.fetched += int64(bytes); w.fetched >= checkBytes {
+	w.fetched += int64(bytes)
+	if w.fetched >= checkBytes {
 		w.fetched, look = 0, true
 	}
 	return w.level, look

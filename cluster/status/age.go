@@ -92,9 +92,13 @@ func (c *Context) Lag(host, what string) (seconds float64, known bool) {
 		return -1, false
 	}
 	if a.ok && host != p && what != "alive" {
-		rest, nr, off := a.WorkRest(), a.ReplayNr, a.ReplayOff
+		rest := a.WorkRest()
+		nr := a.ReplayNr
+		off := a.ReplayOff
 		if what == "fetch" {
-			rest, nr, off = a.FetchRest(), a.FetchNr, a.FetchOff
+			rest = a.FetchRest()
+			nr = a.FetchNr
+			off = a.FetchOff
 		}
 		if rest == 0 {
 			return c.longestSilence(p, host)

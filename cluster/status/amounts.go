@@ -89,7 +89,9 @@ func (c *Context) countLogs(host string) Amounts {
 		}
 		if n, ok := size(here); fetched && ok {
 			a.FetchPos += n
-			if a.FetchNr, a.FetchOff = p.Log.Seq, n; i == 0 {
+			a.FetchNr = p.Log.Seq
+			a.FetchOff = n
+			if i == 0 {
 				a.FetchOff += rep.Min
 			}
 		} else {
@@ -119,7 +121,8 @@ func (c *Context) SyncAmounts(host string) (pos, size int64) {
 
 // syncAddresses returns the address up to which host is synced, and the one that it has to reach.
 func (c *Context) syncAddresses(host string) (pos, size int64) {
-	if size = c.Size(); size > 0 {
+	size = c.Size()
+	if size > 0 {
 		size = growth.Read(c.Tree, c.Resource(), host).Replica
 	}
 	return schema.SyncStatus.Of(c.Resource(), host).Get(c.Tree), size
@@ -149,7 +152,7 @@ func (c *Context) Consistent(host string, strict bool) bool {
 		}
 	}
 	end := schema.SyncPos.Of(c.Resource(), host).Read(c.Tree)
-	return end.State == schema.Missing || end.State == schema.Present && symlinktree.CompareReplay(rep, syncEnd(end.V)) >= 0
+	return end.State == schema.Missing || (end.State == schema.Present && symlinktree.CompareReplay(rep, syncEnd(end.V)) >= 0)
 }
 
 // syncEnd returns the position that replay has to reach after a full sync with this link syncpos.

@@ -16,14 +16,17 @@ func TestHistoryIsEvaluatedOnce(t *testing.T) {
 	first := c.evaluation()
 	c.Split()
 	c.Amounts("a")
-	if c.BehindHole("a"); c.evaluation() != first || first.split == nil || len(first.amounts) != 1 {
+	c.BehindHole("a")
+	if c.evaluation() != first || first.split == nil || len(first.amounts) != 1 {
 		t.Error("the same links are evaluated again")
 	}
-	if c.Tree = tree.Snapshot(); c.evaluation() == first {
+	c.Tree = tree.Snapshot()
+	if c.evaluation() == first {
 		t.Error("changed links are not evaluated")
 	}
 	second := c.evaluation()
-	if c.Res = "q"; c.evaluation() == second {
+	c.Res = "q"
+	if c.evaluation() == second {
 		t.Error("another resource is not evaluated")
 	}
 }

@@ -49,8 +49,10 @@ func FullestCopy(t Tree, r symlinktree.Resource, lost string) (best string, byte
 			continue
 		}
 		b, w := Lacks(t, r, m, lost)
-		if best == "" || w == "" && (why != "" || b < bytes || b == bytes && diskstate.Fails(t, r, best)) {
-			best, bytes, why = m, b, w
+		if best == "" || (w == "" && (why != "" || b < bytes || (b == bytes && diskstate.Fails(t, r, best)))) {
+			best = m
+			bytes = b
+			why = w
 		}
 	}
 	return best, bytes, why

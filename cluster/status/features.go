@@ -72,7 +72,7 @@ func (c facts) Unconfirmed(host string) bool      { return Unconfirmed(c.Tree, c
 
 func (c facts) Faulty(host string) bool {
 	return diskstate.Fails(c.Tree, c.Resource(), host) || DiskFault(c.Tree, c.Resource(), host) != "" || c.TreeFault(host) != "" ||
-		c.BehindHole(host) != "" || c.refusedLog(host) != "" || c.SplitBrain() && diverged(c.history(), host, c.Designated())
+		c.BehindHole(host) != "" || c.refusedLog(host) != "" || (c.SplitBrain() && diverged(c.history(), host, c.Designated()))
 }
 
 func (c facts) SoundCopy(except string) (best string) {
@@ -89,7 +89,8 @@ func (c facts) SoundCopy(except string) (best string) {
 }
 
 func (c facts) BestCopy(except string) (best string) {
-	if best = c.SoundCopy(except); best == "" {
+	best = c.SoundCopy(except)
+	if best == "" {
 		best, _, _ = FullestCopy(c.Tree, c.Resource(), except)
 	}
 	return best

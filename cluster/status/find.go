@@ -183,7 +183,7 @@ func (c *Context) daemonFinding(host string) *condition.Finding {
 		return c.view().Finding(host, "daemon-never", link)
 	case k.Ended:
 		return c.view().Finding(host, "daemon-stopped", schema.Alive.Of(host).Path)
-	case own && k.Silence > FreshAge || k.Silence >= c.Window:
+	case (own && k.Silence > FreshAge) || k.Silence >= c.Window:
 		return c.view().Finding(host, "daemon-silent", link, "age", AgeText(k.Silence.Seconds())).
 			Worse(c.ResourceLimits().Silent.Rising(k.Silence.Seconds()))
 	}
@@ -230,7 +230,7 @@ func (x *finder) isCovered(key string) bool {
 	if strings.HasSuffix(key, "-space-low") && schema.SpaceLevel.Of(x.Host).Get(x.Tree) > 0 {
 		return true // NodeFindings has emergency-level
 	}
-	return key == message.KeyDisk && x.diskFault(x.Host) != "" || slices.ContainsFunc(x.Findings, func(f condition.Finding) bool {
+	return (key == message.KeyDisk && x.diskFault(x.Host) != "") || slices.ContainsFunc(x.Findings, func(f condition.Finding) bool {
 		return slices.ContainsFunc(coveredBy[key], func(name string) bool { return strings.HasPrefix(f.Name, name) })
 	})
 }

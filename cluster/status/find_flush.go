@@ -38,7 +38,7 @@ func (x *finder) syncMode() {
 // while another member is designated.
 func (x *finder) modeAt(primary string) symlinktree.SyncMode {
 	mode := schema.SyncMode.Of(x.Res).Read(x.Tree)
-	if mode.State == schema.Broken || mode.V.Members == 0 && primary != x.Designated() {
+	if mode.State == schema.Broken || (mode.V.Members == 0 && primary != x.Designated()) {
 		return schema.SyncModeInForce.Of(x.Res, primary).Get(x.Tree)
 	}
 	if limits := auto.Limits(x.Tree, x.Res); limits.Sync > 0 && auto.Enabled(x.Tree, x.Res) {
@@ -94,7 +94,9 @@ func (x *finder) flushAdvice(primary string, mode symlinktree.SyncMode, obstacle
 	res := x.r.Resource
 	causes := lists.Map(obstacles, func(o obstacle) string { return o.text })
 	async := auto.AloneCommand(x.Tree, x.Res)
-	hint, command, at := ". The action lets "+primary+" answer alone. To keep the mode, ", async, primary
+	hint := ". The action lets " + primary + " answer alone. To keep the mode, "
+	command := async
+	at := primary
 	repair := slices.IndexFunc(obstacles, func(o obstacle) bool { return o.command != "" })
 	switch others := len(x.Members) - 1; {
 	case primary != x.Designated() && x.Designated() != "": // it must not confirm writes that the new primary never gets
@@ -110,7 +112,9 @@ func (x *finder) flushAdvice(primary string, mode symlinktree.SyncMode, obstacle
 		causes = slices.Insert(causes, 0, "the resource has "+count)
 		hint += "run on another node: marsadm join-resource " + res + " DISK"
 	case repair >= 0:
-		hint, command, at = ". To let "+primary+" answer alone instead: "+async, obstacles[repair].command, obstacles[repair].at
+		hint = ". To let " + primary + " answer alone instead: " + async
+		command = obstacles[repair].command
+		at = obstacles[repair].at
 	case slices.ContainsFunc(obstacles, func(o obstacle) bool { return o.passes }):
 		hint, command = ". That should end by itself. To let "+primary+" answer alone instead: "+async, "marsadm view --watch "+res
 	default:

@@ -37,7 +37,7 @@ func (x *finder) beforeGap() bool {
 func (x *finder) emergency() bool {
 	reported := slices.ContainsFunc(x.Findings, func(f condition.Finding) bool { return f.Name == "emergency" })
 	p := cmp.Or(x.Designated(), x.Host)
-	return reported || x.Is(schema.HasEmergency, p) && x.emergencyOn(p)
+	return reported || (x.Is(schema.HasEmergency, p) && x.emergencyOn(p))
 }
 
 // LogStopLevel is the level of actual-H/emergency at which primaries go into emergency mode.
@@ -52,7 +52,11 @@ func EmergencyMessage(res, host, cause string) string {
 // emergencyOn reports why host is in emergency mode, and how to end it.
 func (x *finder) emergencyOn(host string) bool {
 	reason := message.Of(x.Res, host).Get(x.Tree, message.KeyEmergency).Reason
-	cause, use, command, at, full := reason.Arg(message.Cause), "", "marsadm why "+x.r.Resource, host, false
+	cause := reason.Arg(message.Cause)
+	use := ""
+	command := "marsadm why " + x.r.Resource
+	at := host
+	full := false
 	limit, level := schema.EmergencyLimit.Of(x.Res, host).Get(x.Tree), schema.SpaceLevel.Of(host).Get(x.Tree)
 	switch {
 	case level < LogStopLevel && limit > 0 && (cause == "" || reason.Code == message.EmergencyLimit):
@@ -62,7 +66,8 @@ func (x *finder) emergencyOn(host string) bool {
 		command = "marsadm view --watch " + x.r.Resource
 	default:
 		cause = cmp.Or(cause, "its file system of the logs is full")
-		if full = host == x.Host; host == x.Node {
+		full = host == x.Host
+		if host == x.Node {
 			use, command, at = x.c.spaceUse(host)
 		}
 	}
@@ -75,8 +80,8 @@ func (x *finder) emergencyOn(host string) bool {
 func (x *finder) logDamage() bool {
 	r := x.r
 	p, lost := x.Designated(), LostPrimary(x.Tree, x.Res)
-	if lost != "" && lost != r.Host || p != r.Host && r.DesignatedPrimary != nil && (!slices.Contains(r.Members, p) ||
-		OtherDisk(x.Tree, r.Resource, p)) {
+	if (lost != "" && lost != r.Host) || (p != r.Host && r.DesignatedPrimary != nil && (!slices.Contains(r.Members, p) ||
+		OtherDisk(x.Tree, r.Resource, p))) {
 		return false // there is no disk to copy: another finding has the advice about the primary
 	}
 	switch refused := x.c.refusedLog(r.Host); {
@@ -110,14 +115,16 @@ func (x *finder) logLost() bool {
 		return true
 	}
 	return schema.Log.Of(x.Res, rep.Seq, rep.Origin).Read(x.Tree).Deleted ||
-		x.Alive(x.Designated()) && x.Message(message.KeyFetch).Reason.Code == message.NoSource
+		(x.Alive(x.Designated()) && x.Message(message.KeyFetch).Reason.Code == message.NoSource)
 }
 
 // copyDamage reports that replay has failed at a damaged place in a copy of a log.
 func (x *finder) copyDamage() {
 	r, p := x.r, x.Designated()
 	at := schema.Replay.Of(x.Res, r.Host).Get(x.Tree)
-	name, where, best := "replay-damaged", "", ""
+	name := "replay-damaged"
+	where := ""
+	best := ""
 	l := connection{command: "marsadm view --watch " + r.Resource, commandHost: r.Host}
 	switch number := *r.Log.ReplayCode; {
 	case x.Message("wrn-log-refetch").Text != "":
@@ -138,7 +145,8 @@ func (x *finder) copyDamage() {
 			break
 		}
 		l = x.c.checkConnection(r.Host, at.Origin)
-		if l.hint = ", as soon as " + at.Origin + " is back"; p == r.Host {
+		l.hint = ", as soon as " + at.Origin + " is back"
+		if p == r.Host {
 			l.hint += ". If it stays away, discard what is after the damage: " + condition.ForcedTakeoverOf(r.Resource)
 		}
 	}
@@ -147,7 +155,8 @@ func (x *finder) copyDamage() {
 		name = "replay-damaged-paused"
 	case p == r.Host && name != "replay-refetch":
 		name = "replay-damaged-primary"
-		if best = x.SoundCopy(p); best != "" && x.c.history().Relate(best, p).Kind == history.Ahead {
+		best = x.SoundCopy(p)
+		if best != "" && x.c.history().Relate(best, p).Kind == history.Ahead {
 			name = "replay-damaged-elsewhere"
 		}
 	}
@@ -198,7 +207,8 @@ func (x *finder) repairCommand(path, value string) (command, at string) {
 		schema.Connect.Of(res, host).Path: "resume-fetch", schema.AllowReplay.Of(res, host).Path: "resume-replay",
 		schema.AllowSync.Of(res, host).Path: "resume-sync"}
 	if verb, ok := verbs[path]; ok {
-		if at = x.Host; verb == "primary" && len(x.r.ActualPrimaries) == 1 {
+		at = x.Host
+		if verb == "primary" && len(x.r.ActualPrimaries) == 1 {
 			at = x.r.ActualPrimaries[0]
 		}
 		return "marsadm " + verb + " " + x.r.Resource, at
@@ -257,7 +267,7 @@ func (x *finder) replacement() (best string) {
 		if m == x.Host || !slices.Contains(x.Members, m) || !x.c.canTakeOver(m) {
 			continue
 		}
-		if best == "" || x.reachable(m) && !x.reachable(best) || x.reachable(m) == x.reachable(best) && isAhead(h, m, best) {
+		if best == "" || (x.reachable(m) && !x.reachable(best)) || (x.reachable(m) == x.reachable(best) && isAhead(h, m, best)) {
 			best = m
 		}
 	}

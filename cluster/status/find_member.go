@@ -91,7 +91,8 @@ func (x *finder) syncing(member string) bool {
 		return true
 	}
 	y := x.finderFor(member)
-	if y.sync(); len(y.Findings) > 0 && slices.Contains(sourceConditions, y.Findings[0].Name) {
+	y.sync()
+	if len(y.Findings) > 0 && slices.Contains(sourceConditions, y.Findings[0].Name) {
 		y.Findings = y.Findings[1:] // the findings about the primary cover it
 	}
 	x.adopt(y.Findings, Warning)

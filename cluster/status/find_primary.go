@@ -88,14 +88,16 @@ func (x *finder) withoutDisk(p string) bool {
 	if !other {
 		reason = AttachError(t, r, p)
 	}
-	sound, name, lacks := x.SoundCopy(p), "primary-without-disk", ""
+	sound := x.SoundCopy(p)
+	name := "primary-without-disk"
+	lacks := ""
 	bytes, why := Lacks(t, r, sound, p)
 	recovered, known := schema.LogRecovered.Of(r, p).Lookup(t)
 	complete := recovered || !known // the other member can fetch what it lacks
 	switch {
 	case sound == "":
 		name = "primary-without-disk-alone"
-	case bytes > 0 && !complete || why != "":
+	case (bytes > 0 && !complete) || why != "":
 		name, lacks = "primary-without-disk-ahead", sound+" lacks "+MissingText(bytes, why)+" that "+p+" had written"
 	case !other && !complete:
 		name, lacks = "primary-without-disk-ahead", sound+" has everything that "+p+" had published, but can lack its last writes"
@@ -139,12 +141,12 @@ func (c *Context) unservedFinding() *condition.Finding {
 	t, r := c.Tree, c.Resource()
 	members := slices.DeleteFunc(Members(t, c.Res), func(m string) bool { return trust.IsBackup(t, m) })
 	serves := func(m string) bool {
-		complete := hasUsableDisk(t, r, m) && AttachError(t, r, m) == "" || c.Lacking(m) != nil
-		return c.measured().awaitsFirstContact(m) || c.isNew(m) || !c.Silent(m) && (complete || c.is(schema.DeviceOn, m))
+		complete := (hasUsableDisk(t, r, m) && AttachError(t, r, m) == "") || c.Lacking(m) != nil
+		return c.measured().awaitsFirstContact(m) || c.isNew(m) || (!c.Silent(m) && (complete || c.is(schema.DeviceOn, m)))
 	}
 	removed := len(pool.Replicas(t, r)) == 0 && pool.WishOf(t, r).Copies > 0
 	blind := c.Silent(c.Node) || c.TreeFault(c.Node) != ""
-	if blind || !schema.Size.Of(r).Exists(t) || slices.ContainsFunc(members, serves) || len(members) == 0 && !removed {
+	if blind || !schema.Size.Of(r).Exists(t) || slices.ContainsFunc(members, serves) || (len(members) == 0 && !removed) {
 		return nil
 	}
 	return c.view().Finding(c.Node, "no-living-copy", schema.Primary.Of(r).Path, "members", wording.List(members))

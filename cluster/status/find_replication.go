@@ -65,12 +65,14 @@ func (x *finder) advisePrimaryFirst() {
 	res, last := " "+string(x.Res), schema.LastPrimary.Of(x.Res).Get(x.Tree)
 	for i := range x.Findings {
 		f := &x.Findings[i]
-		resumes := f.Action == "marsadm resume-sync"+res || f.Action == "marsadm up"+res && f.Name == "detached" && x.c.SyncRest(f.On) > 0
+		resumes := f.Action == "marsadm resume-sync"+res || (f.Action == "marsadm up"+res && f.Name == "detached" && x.c.SyncRest(f.On) > 0)
 		verifies := verifystatus.Finds(f.Name)
 		if !resumes && !verifies && (f.Action != "marsadm invalidate"+res || x.SplitBrain()) {
 			continue
 		}
-		work, source, unfit := "sync", last, f.On
+		work := "sync"
+		source := last
+		unfit := f.On
 		if verifies {
 			work, unfit = "verify", ""
 		}
@@ -81,7 +83,9 @@ func (x *finder) advisePrimaryFirst() {
 			continue
 		}
 		f.Effect += fmt.Sprintf(". A %s needs a primary. Afterwards run on %s: %s", work, f.On, f.Action)
-		if f.Action, f.On = "marsadm primary"+res, source; x.c.isOff(schema.Attach, source) {
+		f.Action = "marsadm primary" + res
+		f.On = source
+		if x.c.isOff(schema.Attach, source) {
 			f.Action = "marsadm up" + res + "; " + f.Action
 		}
 	}
@@ -163,21 +167,29 @@ func (x *finder) fetchPaused(host, left string) *condition.Finding {
 
 func (x *finder) fetchStalled(left string) {
 	p := x.Designated()
-	l, m, full := x.c.checkConnection(x.Host, p), x.Message(message.KeyFetch, message.KeyFetchStalled), false
+	l := x.c.checkConnection(x.Host, p)
+	m := x.Message(message.KeyFetch, message.KeyFetchStalled)
+	full := false
 	switch code := m.Reason.Code; {
 	case l.reason != "":
 		x.reported[p] = true
 	case code == message.EmergencyLimit:
-		l.hint, l.command, l.commandHost = "", "marsadm set-emergency-limit "+x.r.Resource+" 0", x.Host
+		l.hint = ""
+		l.command = "marsadm set-emergency-limit " + x.r.Resource + " 0"
+		l.commandHost = x.Host
 	case code == message.NoSpace, m.Text == "" && schema.SpaceLevel.Of(x.Host).Get(x.Tree) >= fetchStopLevel: // the message may not have been written
 		full = true
 		l.hint, l.command, l.commandHost = x.c.spaceUse(x.Host)
 	case code == message.TimedOut:
 		l.hint, l.command = mtuHint, fullSizePing(l.command)
 	case m.Text == "":
-		l.hint, l.command, l.commandHost = "", "marsadm view --watch "+x.r.Resource, x.Host
+		l.hint = ""
+		l.command = "marsadm view --watch " + x.r.Resource
+		l.commandHost = x.Host
 	default:
-		l.hint, l.command, l.commandHost = "", "journalctl -u marsd -n 20", x.Host
+		l.hint = ""
+		l.command = "journalctl -u marsd -n 20"
+		l.commandHost = x.Host
 	}
 	l.reason = cmp.Or(l.reason, condition.Quote(m))
 	x.Add("fetch-stalled", schema.IsCopying.Of(x.Res, x.Host).Path, "left", left, "reason", l.reason,

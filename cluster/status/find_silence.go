@@ -58,7 +58,8 @@ func (x *finder) lostPrimary() {
 	}
 	k, limit := x.c.Contact(p), x.c.ResourceLimits().Silent
 	if limit == DefaultLimits().Silent {
-		if limit = lostPrimaryLimit; k.Ended {
+		limit = lostPrimaryLimit
+		if k.Ended {
 			limit.Crit = limit.Warn
 		}
 	}
@@ -83,7 +84,7 @@ func (c *Context) excuseDrained(list []Finding) []Finding {
 			return false
 		}
 		node := c.outageOf(f)
-		if node == "" || node == c.Node || !home.Drained(c.Tree, node) || c.Res != "" && node == c.Designated() {
+		if node == "" || node == c.Node || !home.Drained(c.Tree, node) || (c.Res != "" && node == c.Designated()) {
 			return false
 		}
 		f.Severity, f.Problem = Info, f.Problem+"; "+node+" is drained"
@@ -123,13 +124,13 @@ func (x *finder) partialSuccessor(dead string) string {
 func (x *finder) successorAmong(dead string, consistent func(member string) bool) (best string) {
 	h := x.c.history()
 	for _, m := range append([]string{x.Host}, x.Members...) {
-		if m == dead || m != x.Host && !x.c.Contact(m).Within(x.c.silenceLimit()) ||
+		if m == dead || (m != x.Host && !x.c.Contact(m).Within(x.c.silenceLimit())) ||
 			x.Unconfirmed(m) || !consistent(m) || x.c.refusedLog(m) != "" ||
 			x.c.TreeFault(m) != "" || trust.IsBackup(x.Tree, m) {
 			continue
 		}
-		if best == "" || h.Relate(m, best).Kind == history.Ahead || diverged(h, m, best) && diverged(h, best, dead) &&
-			!diverged(h, m, dead) {
+		if best == "" || h.Relate(m, best).Kind == history.Ahead || (diverged(h, m, best) && diverged(h, best, dead) &&
+			!diverged(h, m, dead)) {
 			best = m
 		}
 	}
@@ -153,7 +154,8 @@ func (x *finder) silentMember(member, never, silent string, values ...string) bo
 		x.addUnreachable(never, member)
 	default:
 		f := x.addUnreachable(silent, member, append(values, "age", AgeText(k.Silence.Seconds()))...)
-		if f.Severity = limit; l.broken {
+		f.Severity = limit
+		if l.broken {
 			f.Worse(Warning)
 		}
 	}

@@ -29,7 +29,9 @@ func (n *NodeReport) Space() (used, left float64, known bool) {
 func (x *finder) space(n *NodeReport) {
 	limits, link := x.c.ResourceLimits(), schema.RestSpace.Of(n.Host).Path
 	used, left, known := n.Space()
-	fill, name, worst := "filling up", "", Info
+	fill := "filling up"
+	name := ""
+	worst := Info
 	if known {
 		fill = fmt.Sprintf("%.0f %% full, with %s left", used, HumanNumber(left))
 		if s := limits.FreeOf(float64(*n.TotalSpace)).Falling(left); s > Info {

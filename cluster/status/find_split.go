@@ -68,14 +68,18 @@ func (x *finder) reachable(member string) bool { return member == x.Node || !x.S
 // another side has all its writes and more. Of several such sides the one with the most writes is kept.
 func (x *finder) resolve(sides []side) resolution {
 	h := x.c.history()
-	keep, taker, most := 0, "", writes{}
+	keep := 0
+	taker := ""
+	most := writes{}
 	for i := 1; i < len(sides) && !x.r.Split.CreatedTwice && !autostatus.KeepsDesignated(x.Finder); i++ {
 		m := x.takerOn(sides[i])
 		if m == "" || !writesBeyond(h, sides[0].tip(), m).none() {
 			continue
 		}
 		if more := writesBeyond(h, m, sides[0].tip()); more.compare(most) > 0 {
-			keep, taker, most = i, m, more
+			keep = i
+			taker = m
+			most = more
 		}
 	}
 	if taker == "" && x.Designated() == "" { // invalidate needs a primary as its source
@@ -109,7 +113,7 @@ func (x *finder) takerOn(s side) string {
 // primary.
 func (x *finder) overtaken(r resolution) (list []string) {
 	h := x.c.history()
-	if r.taker == "" || r.taker == r.keep.writer && lastWriter(h, r.taker) == r.taker {
+	if r.taker == "" || (r.taker == r.keep.writer && lastWriter(h, r.taker) == r.taker) {
 		return nil
 	}
 	return slices.DeleteFunc(slices.Clone(r.keep.members), func(m string) bool { return !isAhead(h, m, r.taker) })

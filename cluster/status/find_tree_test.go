@@ -73,7 +73,7 @@ func TestNewPeer(t *testing.T) {
 		{name: "never measured, for lack of an address", more: links{"ips/ip-b": "no address"}, alarm: true},
 	} {
 		got := conditionsOf(twoNodes(&Daemon{Locked: true, Measured: &Measured{Silent: c.silent}}, c.more).Summary(nil))
-		if slices.Contains(got, "daemon-never") != c.alarm || !c.alarm && len(got) > 0 {
+		if slices.Contains(got, "daemon-never") != c.alarm || (!c.alarm && len(got) > 0) {
 			t.Errorf("%s: problems %v, want an alarm: %v", c.name, got, c.alarm)
 		}
 	}

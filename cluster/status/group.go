@@ -34,7 +34,7 @@ func group(found []Finding, total int) []Problem {
 		k := keyOf(f)
 		i := slices.IndexFunc(byKey[k], func(g int) bool {
 			first := groups[g][0]
-			return count[k] > maxSimilar && f.Resource != "" && first.Resource != "" ||
+			return (count[k] > maxSimilar && f.Resource != "" && first.Resource != "") ||
 				sameText(first.Problem, first.Resource, f.Problem, f.Resource)
 		})
 		if i < 0 {
@@ -59,7 +59,7 @@ func group(found []Finding, total int) []Problem {
 // It compares word by word, because a resource can have a name like "data" or "a".
 func sameText(a, resA, b, resB string) bool {
 	return slices.EqualFunc(strings.Fields(a), strings.Fields(b), func(x, y string) bool {
-		return x == y || resA != "" && strings.ReplaceAll(x, resA, resB) == y
+		return x == y || (resA != "" && strings.ReplaceAll(x, resA, resB) == y)
 	})
 }
 
@@ -75,7 +75,8 @@ func merge(list []Finding, total int) Problem {
 		}
 		worst = max(worst, f.Severity)
 	}
-	if p.Level = worst.String(); len(p.Resources) < 2 {
+	p.Level = worst.String()
+	if len(p.Resources) < 2 {
 		return p
 	}
 	p.Command = mergeActions(list, total)

@@ -20,9 +20,9 @@ func (x incidentFinder) down() *Incident {
 	}
 	roles := x.lostRoles(nodes)
 	in := x.newIncident("down", nodes, func(p Problem) bool {
-		return x.lacksOnly(p, nodes) || slices.Contains(nodes, p.SilentNode) && !slices.Contains(applicationConditions, p.Condition) ||
-			p.Condition == "no-living-copy" && p.within(roles.stranded) ||
-			(p.Condition == "retention-unmet" || p.Condition == "archive-unmet") && p.within(roles.manual)
+		return x.lacksOnly(p, nodes) || (slices.Contains(nodes, p.SilentNode) && !slices.Contains(applicationConditions, p.Condition)) ||
+			(p.Condition == "no-living-copy" && p.within(roles.stranded)) ||
+			((p.Condition == "retention-unmet" || p.Condition == "archive-unmet") && p.within(roles.manual))
 	})
 	if len(in.problems) == 0 {
 		return nil
@@ -33,7 +33,9 @@ func (x incidentFinder) down() *Incident {
 		in.Text = "marsd is stopped on " + x.nodesText(nodes, "", "")
 	}
 	first := x.c.checkConnection(x.c.Node, nodes[0])
-	if in.Command, in.on = first.command, first.commandHost; in.on != x.c.Node {
+	in.Command = first.command
+	in.on = first.commandHost
+	if in.on != x.c.Node {
 		in.on = strings.Join(lists.Filter(nodes, func(h string) bool { return x.c.checkConnection(x.c.Node, h).command == in.Command }), ", ")
 	}
 	if roles.count == 0 {
@@ -55,7 +57,7 @@ func (x incidentFinder) down() *Incident {
 
 // isDown is false for a node that is known to run, or that may be off.
 func (x incidentFinder) isDown(n NodeSummary) bool {
-	if n.State != "silent" && n.State != "stopped" || x.c.measured().awaitsFirstContact(n.Host) {
+	if (n.State != "silent" && n.State != "stopped") || x.c.measured().awaitsFirstContact(n.Host) {
 		return false
 	}
 	l := x.c.checkConnection(x.c.Node, n.Host)
@@ -94,7 +96,9 @@ var sideEffects = map[string]string{"voter-missing": "a voter is missing", "no-s
 
 // effectWithoutRoles is the effect of silent nodes that have no role.
 func (x incidentFinder) effectWithoutRoles(in *Incident) string {
-	nodes, copies, failback := in.Nodes, 0, ""
+	nodes := in.Nodes
+	copies := 0
+	failback := ""
 	for _, r := range x.Resources {
 		if slices.ContainsFunc(r.Members, func(m MemberSummary) bool { return slices.Contains(nodes, m.Host) }) {
 			copies++
@@ -142,7 +146,7 @@ func (x incidentFinder) lostRoles(nodes []string) (l lostRoles) {
 			l.stranded = append(l.stranded, r.Resource)
 		case a != nil && a.Ready:
 			l.automatic = append(l.automatic, r.Resource)
-		case a != nil && a.Holder != "" && (len(a.Standbys) == 0 || x.Voters != nil && !x.Voters.Quorum):
+		case a != nil && a.Holder != "" && (len(a.Standbys) == 0 || (x.Voters != nil && !x.Voters.Quorum)):
 			l.blocked = append(l.blocked, r.Resource)
 		default:
 			l.manual = append(l.manual, r.Resource)

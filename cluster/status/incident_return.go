@@ -75,7 +75,7 @@ func (x incidentFinder) addSplit(f *failback, r ResourceSummary) {
 		return slices.ContainsFunc(x.Problems, func(p Problem) bool { return p.Condition == condition && slices.Contains(p.Resources, r.Resource) })
 	}
 	cannotSave := func(h string) bool {
-		return c.history().HasUnlogged(h, *r.Primary) || c.is(schema.IsPrimary, h) && schema.OpenCount.Of(c.Resource(), h).Get(c.Tree) != 0
+		return c.history().HasUnlogged(h, *r.Primary) || (c.is(schema.IsPrimary, h) && schema.OpenCount.Of(c.Resource(), h).Get(c.Tree) != 0)
 	}
 	switch {
 	case len(losers) == 0, has("split-brain-rejoins"):

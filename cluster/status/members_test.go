@@ -14,7 +14,7 @@ type fullLinks struct{ links }
 
 func (l fullLinks) List(dir string) (out []symlinktree.Entry) {
 	for path, v := range l.links {
-		if in, name, ok := strings.Cut(path, "/"); ok && in == dir && !strings.Contains(name, "/") || !ok && dir == "" {
+		if in, name, ok := strings.Cut(path, "/"); (ok && in == dir && !strings.Contains(name, "/")) || (!ok && dir == "") {
 			out = append(out, symlinktree.Entry{Path: path, Value: v, Stamp: 1})
 		}
 	}

@@ -422,7 +422,9 @@ func (c *Context) NodeReport() *NodeReport {
 	r.NewsAge, r.UsedInodes, r.Pools = c.Contact(c.Host).seconds(), c.usedInodes(), poolstatus.Pools(c.view(), c.Host)
 	if c.Host == c.Node && c.FreeSpace != nil {
 		if free, total, err := c.FreeSpace(); err == nil {
-			r.RestSpace, r.TotalSpace, r.exactSpace = &free, &total, true
+			r.RestSpace = &free
+			r.TotalSpace = &total
+			r.exactSpace = true
 			return r
 		}
 	}

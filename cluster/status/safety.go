@@ -69,7 +69,12 @@ func (c safetyCheck) safety(r ResourceSummary, problems []Finding) Safety {
 	switch {
 	case c.Silent(c.Node) || c.TreeFault(c.Node) != "":
 		f := unknownFact(c.Node + " has no current state of the cluster")
-		s.Runs, s.Copies, s.Loss, s.Past, s.Verify, s.Archive = f, f, f, f, f, f
+		s.Runs = f
+		s.Copies = f
+		s.Loss = f
+		s.Past = f
+		s.Verify = f
+		s.Archive = f
 	case trust.KeepsDeleted(c.Tree, c.Resource(), c.Node): // the links of the other members are out of date
 		own := ResourceSummary{Snapshots: c.Snapshots(c.Node), Timelines: c.Timelines(c.Node), Archives: c.Archives(c.Node)}
 		s.Runs = fact(FactNone, "deleted", "the other nodes have deleted the resource")

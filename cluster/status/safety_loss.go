@@ -60,7 +60,7 @@ func (c safetyCheck) bestStandby(primary string, copies *CopiesReport) (best sta
 			doubt = "the histories of " + m + " and " + primary + " cannot be compared"
 		case kind == history.Equal, kind == history.Behind, kind == history.Ahead:
 			if s := c.standby(m); best.host == "" || s.lacks < best.lacks ||
-				s.lacks == best.lacks && c.Context.obstacleOf(primary, best.host).text != "" && c.Context.obstacleOf(primary, m).text == "" {
+				(s.lacks == best.lacks && c.Context.obstacleOf(primary, best.host).text != "" && c.Context.obstacleOf(primary, m).text == "") {
 				best = s
 			}
 		}

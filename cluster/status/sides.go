@@ -63,7 +63,8 @@ func groupSides(h *history.History, hosts []string, primary string) (sides []sid
 		}
 	}
 	for i, s := range sides {
-		if sides[i].writer = lastWriter(h, s.tip()); !slices.Contains(s.members, sides[i].writer) {
+		sides[i].writer = lastWriter(h, s.tip())
+		if !slices.Contains(s.members, sides[i].writer) {
 			sides[i].writer = s.tip()
 		}
 	}
@@ -121,8 +122,11 @@ func keepSide(h *history.History, sides []side, i int) []side {
 		for _, m := range s.members {
 			if !diverged(h, m, sides[i].tip()) {
 				out[0].members = append(out[0].members, m)
-			} else if rest.members = append(rest.members, m); m == s.writer {
-				rest.writer = m
+			} else {
+				rest.members = append(rest.members, m)
+				if m == s.writer {
+					rest.writer = m
+				}
 			}
 		}
 		out = append(out, rest)

@@ -129,12 +129,16 @@ func (c *Context) MemberSummaries(r *Report) []MemberSummary {
 	for _, m := range r.Replicas {
 		s := MemberSummary{Host: m.Host, Silent: c.Silent(m.Host) || m.Silent(c.Window.Seconds()), NewsAge: m.NewsAge}
 		if !s.Silent {
-			s.Lag, s.Rest, s.State = m.Lag, m.RestBytes, m.State
+			s.Lag = m.Lag
+			s.Rest = m.RestBytes
+			s.State = m.State
 		}
 		if s.State != nil && c.TreeFault(m.Host) != "" { // its links are out of date
 			state := *s.State
 			state.ReplicationState = "TreeUnwritable"
-			s.Lag, s.Rest, s.State = nil, nil, &state
+			s.Lag = nil
+			s.Rest = nil
+			s.State = &state
 		}
 		out = append(out, s)
 	}
@@ -143,7 +147,9 @@ func (c *Context) MemberSummaries(r *Report) []MemberSummary {
 		m := &out[i]
 		replaced := m.Silent && designated != "" && designated != m.Host
 		if slices.Contains(r.ActualPrimaries, m.Host) && !replaced {
-			m.Primary, m.Lag, m.Rest = true, nil, nil
+			m.Primary = true
+			m.Lag = nil
+			m.Rest = nil
 		}
 	}
 	slices.SortStableFunc(out, func(a, b MemberSummary) int {
@@ -183,9 +189,14 @@ func (c *Context) Summary(resources []string) *Summary {
 		sum := ResourceSummary{Resource: res, SizeBytes: r.SizeBytes, Primary: r.DesignatedPrimary,
 			Members: one.MemberSummaries(r), Split: []string{}}
 		sum.KeptStates, sum.AutoFailover = r.KeptStates, r.AutoFailover
-		sum.Snapshots, sum.Rehearsals, sum.Timelines, sum.Verify = r.Snapshots, r.Rehearsals, r.Timelines, r.Verify
+		sum.Snapshots = r.Snapshots
+		sum.Rehearsals = r.Rehearsals
+		sum.Timelines = r.Timelines
+		sum.Verify = r.Verify
 		sum.Archives, sum.Openings = r.Archives, r.Openings
-		sum.Volumes, sum.Operations, sum.Copies = one.volumesOf(sum.Members), r.Operations, r.Copies
+		sum.Volumes = one.volumesOf(sum.Members)
+		sum.Operations = r.Operations
+		sum.Copies = r.Copies
 		for i, members := range one.SplitSides() {
 			if i == 0 {
 				members = members[:1] // the others follow the primary, and have no problem

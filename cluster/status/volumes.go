@@ -35,7 +35,9 @@ func withoutHoles(l volume.Layout, addr int64) int64 {
 
 // Volumes returns all volumes of the resource as host has them, in the order in which they were added.
 func (c *Context) Volumes(host string) (list []VolumeReport) {
-	t, r, l := c.Tree, c.Resource(), volumestatus.Layout(c.view())
+	t := c.Tree
+	r := c.Resource()
+	l := volumestatus.Layout(c.view())
 	synced, wanted := c.syncAddresses(host)
 	consistent, blocked := growth.ConsistentSize(t, r, host), false
 	complete := Unsynced(t, r, host) == nil
@@ -92,7 +94,9 @@ func (c *Context) volumeOn(host string, v volume.Volume) VolumeReport {
 		report.Present = cmp.Or(s.Device, s.Socket) != "" && c.is(schema.IsPrimary, host) && !c.killed(host)
 		report.BlockSize = unlessZero(schema.VolumeBlockSize.Of(r, v.Name).Get(t))
 	}
-	report.DiskSize, report.Problem, report.OpenCount = unlessZero(s.DiskSize), s.Problem, s.OpenCount
+	report.DiskSize = unlessZero(s.DiskSize)
+	report.Problem = s.Problem
+	report.OpenCount = s.OpenCount
 	report.Socket, report.Block, report.Users = unlessZero(s.Socket), unlessZero(s.Device), unlessZero(s.Users)
 	if m, ok := c.mountOf(host, report.Device); ok {
 		report.MountPoint = m.Point

@@ -263,7 +263,7 @@ func (c *Context) mountOf(host, dev string) (Mount, bool) {
 		real = c.Resolve(dev) // the mount table has the target of the link
 	}
 	for _, m := range c.Mounts() {
-		if m.Device == dev || m.Device == real && real != "" {
+		if m.Device == dev || (m.Device == real && real != "") {
 			return m, true
 		}
 	}

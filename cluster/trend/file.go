@@ -143,7 +143,8 @@ func (w *Writer) begin(sound int, order []Series) error {
 	for i, s := range order {
 		w.enc.numbers[s] = uint64(i)
 	}
-	if w.size = int64(sound); sound > 0 {
+	w.size = int64(sound)
+	if sound > 0 {
 		return w.file.Truncate(w.size)
 	}
 	if err := w.file.Truncate(0); err != nil {

@@ -90,7 +90,8 @@ func (r *Recorder) Run(ctx context.Context, failed func(error)) {
 		}
 		text := ""
 		if err := r.Step(); err != nil {
-			if text = err.Error(); text != reported {
+			text = err.Error()
+			if text != reported {
 				failed(err)
 			}
 		}
@@ -174,7 +175,8 @@ func (r *Recorder) check(c *status.Context, res string, l *schedule) (map[Series
 	c.Res = res
 	c.InForce()
 	defer func() {
-		if l.confirmAt = r.o.nextConfirmation(res); !l.confirmAt.IsZero() && l.confirmAt.Before(l.next) {
+		l.confirmAt = r.o.nextConfirmation(res)
+		if !l.confirmAt.IsZero() && l.confirmAt.Before(l.next) {
 			l.next = l.confirmAt
 		}
 	}()

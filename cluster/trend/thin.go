@@ -60,7 +60,8 @@ func (c curve) thin(now, coarser int64) curve {
 	for i := 0; i < len(c) && c[i].at <= now; {
 		p := c[i]
 		if p.at < from { // older than all retention: keep only the last state
-			if i++; c.end(i-1, now) > from {
+			i++
+			if c.end(i-1, now) > from {
 				p.at = from
 				add(p)
 			}
@@ -68,7 +69,7 @@ func (c curve) thin(now, coarser int64) curve {
 		}
 		width := stepAt(now-p.at, coarser)
 		start := p.at - p.at%width
-		if width == int64(Step/time.Second) || len(out) > 0 && start < out[len(out)-1].at {
+		if width == int64(Step/time.Second) || (len(out) > 0 && start < out[len(out)-1].at) {
 			add(p)
 			i++
 			continue
@@ -78,7 +79,8 @@ func (c curve) thin(now, coarser int64) curve {
 			p = c[i]
 		}
 		if i == len(c) || c[i].at >= start+2*width { // the values after the step
-			if p.at = start + width; p.at <= now {
+			p.at = start + width
+			if p.at <= now {
 				add(p)
 			}
 		}
@@ -108,9 +110,10 @@ func (t *Trend) thinEvents(now int64, coarser int) []Event {
 	each := make(map[string]int)
 	var out []Event
 	for _, e := range slices.Backward(t.events) {
-		state := open[problemOf(e)].Time.Equal(e.Time) || e.Kind == RoleChanged && last[e.Resource].Equal(e.Time)
-		if each[e.Resource]++; e.Time.Unix() <= now &&
-			(state && coarser < 64 || each[e.Resource] <= eventsEach/coarser && len(out) < eventsAll/coarser) {
+		state := open[problemOf(e)].Time.Equal(e.Time) || (e.Kind == RoleChanged && last[e.Resource].Equal(e.Time))
+		each[e.Resource]++
+		if e.Time.Unix() <= now &&
+			((state && coarser < 64) || (each[e.Resource] <= eventsEach/coarser && len(out) < eventsAll/coarser)) {
 			out = append(out, e)
 		}
 	}

@@ -178,7 +178,8 @@ func (t *Trend) Usual(s Series, since time.Time) Usual {
 		}
 		slices.SortFunc(list, func(a, b weighted) int { return cmp.Compare(a.value, b.value) })
 		for _, w := range list {
-			if all -= 2 * w.seconds; all <= 0 {
+			all -= 2 * w.seconds
+			if all <= 0 {
 				return w.value
 			}
 		}

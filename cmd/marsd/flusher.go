@@ -31,7 +31,8 @@ func becomeFlusher() error {
 	}
 	_, _, errno := syscall.AllThreadsSyscall6(syscall.SYS_PRCTL, prSetIOFlusher, 1, 0, 0, 0, 0)
 	if errno == syscall.ENOTSUP { // linked with cgo; see execAsFlusher
-		if errno = flusherError(); errno == 0 {
+		errno = flusherError()
+		if errno == 0 {
 			return fmt.Errorf("%w: this program is linked with cgo, and could not execute itself again", syscall.ENOTSUP)
 		}
 	}

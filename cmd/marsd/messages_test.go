@@ -26,11 +26,13 @@ func TestReaderOfMessagesHangs(t *testing.T) {
 		}
 		lines := bufio.NewScanner(r)
 		for i := range kept {
-			if lines.Scan(); lines.Text() != fmt.Sprint(i) {
+			lines.Scan()
+			if lines.Text() != fmt.Sprint(i) {
 				t.Fatalf("line %d is %q", i, lines.Text())
 			}
 		}
-		if lines.Scan(); !strings.HasSuffix(lines.Text(), fmt.Sprint("count=", lost)) {
+		lines.Scan()
+		if !strings.HasSuffix(lines.Text(), fmt.Sprint("count=", lost)) {
 			t.Errorf("the last line is %q, want the number of lost ones", lines.Text())
 		}
 		if err := lines.Err(); err != nil {
@@ -46,7 +48,8 @@ type failing struct {
 }
 
 func (f *failing) Write(p []byte) (int, error) {
-	if f.failures--; f.failures >= 0 {
+	f.failures--
+	if f.failures >= 0 {
 		return 0, syscall.EPIPE
 	}
 	return f.Builder.Write(p)

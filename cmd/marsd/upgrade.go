@@ -182,7 +182,8 @@ func (u *upgrade) watch(ctx context.Context, usr2 <-chan os.Signal, node *cluste
 			answerRequest(u.root, err.Error())
 			continue
 		}
-		if u.args = args; !u.exports {
+		u.args = args
+		if !u.exports {
 			log.Warn("upgrade: the new program is an older release: clients of the sockets are disconnected, devices of attach-fuse fail")
 		}
 		log.Info("upgrade: making room for the new program", "path", u.program)
@@ -242,7 +243,7 @@ func (u *upgrade) exec(devices cluster.Handed) error {
 	for r, list := range devices {
 		ofSnapshot := strings.Contains(string(r), "@")
 		for _, d := range list {
-			if d.Kind != parts.Kernel && !u.exports || ofSnapshot && !u.snapshots {
+			if (d.Kind != parts.Kernel && !u.exports) || (ofSnapshot && !u.snapshots) {
 				continue // exec closes it
 			}
 			s := deviceSocket{Received: d.Received}

@@ -97,7 +97,7 @@ func (c Content) String() string { return fmt.Sprintf("%s with blocks of %d byte
 
 // UsableWith reports whether the content can be used on a device with this logical block size.
 func (c Content) UsableWith(block int64) bool {
-	return c.What == "" || block == c.Unit || block < c.Unit && !c.Table
+	return c.What == "" || block == c.Unit || (block < c.Unit && !c.Table)
 }
 
 // ContentOf recognises the content of a device of size bytes that starts with head (ProbeSize bytes, or the whole

@@ -121,7 +121,7 @@ func FuzzBlockSize(f *testing.F) {
 	f.Add([]byte("XFSB"), int64(4096))
 	f.Add(make([]byte, 512), int64(512))
 	f.Fuzz(func(t *testing.T, head []byte, size int64) {
-		if b, why := BlockSize(head, size); b != LargeBlock && b != SmallBlock || why == "" || size%LargeBlock != 0 && b != SmallBlock {
+		if b, why := BlockSize(head, size); (b != LargeBlock && b != SmallBlock) || why == "" || (size%LargeBlock != 0 && b != SmallBlock) {
 			t.Errorf("%d because of %q", b, why)
 		}
 	})

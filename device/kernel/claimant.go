@@ -164,7 +164,8 @@ func (f *files) Exclusive(name string) (flush func() error, release func(), err 
 	answers := bufio.NewReader(out)
 	answer := func() error {
 		s, err := answers.ReadString('\n')
-		switch s = strings.TrimSpace(s); {
+		s = strings.TrimSpace(s)
+		switch {
 		case err != nil:
 			return fmt.Errorf("claim %s: %w", name, err)
 		case s == claimBusy:

@@ -247,7 +247,9 @@ func (d *Device) complete() bool {
 // attach takes one step towards the Spec: it connects a new device, or gives an existing one connections, size or name.
 func (d *Device) attach() error {
 	d.mu.Lock()
-	index, missing, size := d.state.Index, d.missingConns(), d.size
+	index := d.state.Index
+	missing := d.missingConns()
+	size := d.size
 	d.mu.Unlock()
 	connected := false
 	if index >= 0 {
@@ -301,7 +303,8 @@ func (d *Device) Detach(ctx context.Context) error {
 	s := d.State()
 	if s.Index < 0 {
 		d.end(errDetached)
-		if s = d.State(); s.Index < 0 { // otherwise the last step has created it
+		s = d.State()
+		if s.Index < 0 { // otherwise the last step has created it
 			return nil
 		}
 	}

@@ -54,7 +54,7 @@ func WaitsWithoutLimit(index int) bool { return index >= firstUblk }
 
 // driverFor returns the driver of a device. An existing device keeps its driver.
 func (k *Kernel) driverFor(d *Device) driver {
-	if d.spec.Index >= firstUblk || d.spec.Index < 0 && k.prefersUblk {
+	if d.spec.Index >= firstUblk || (d.spec.Index < 0 && k.prefersUblk) {
 		return &ublkDriver{Device: d}
 	}
 	return nbdDriver{d}
@@ -65,7 +65,7 @@ func (k *Kernel) findDrivers() error {
 	choice := k.cfg.Driver
 	var err error
 	if choice != "" {
-		k.ublk, err = k.openUblk(choice == driverUblk || choice == driverAuto && !kernelFiles().olderThan(7, 0))
+		k.ublk, err = k.openUblk(choice == driverUblk || (choice == driverAuto && !kernelFiles().olderThan(7, 0)))
 	}
 	if err != nil && choice == driverUblk {
 		return err
@@ -76,7 +76,7 @@ func (k *Kernel) findDrivers() error {
 		}
 		k.log.Debug("no ublk driver", keyErr, err)
 	}
-	k.prefersUblk = k.ublk != nil && (choice == driverUblk || choice == driverAuto && k.ublk.Complete())
+	k.prefersUblk = k.ublk != nil && (choice == driverUblk || (choice == driverAuto && k.ublk.Complete()))
 	if k.cfg.Netlink != nil {
 		return nil
 	}

@@ -110,7 +110,8 @@ func (f *Fuse) remove(resource, loop string) error {
 	if loop != "" {
 		dead := deadLoop{loop, f.files.Get(loop, "diskseq")}
 		gone, err := f.freeLoop(loop)
-		if errs = append(errs, err); !gone {
+		errs = append(errs, err)
+		if !gone {
 			f.dead.add(resource, dead)
 		}
 	}
@@ -381,7 +382,9 @@ func (d *FuseDevice) setLink() {
 	} else if have, _ := os.Readlink(link); have == node {
 		err = os.Remove(link)
 	}
-	if d.state.Link, d.state.Err = link, nil; d.reserved || err != nil {
+	d.state.Link = link
+	d.state.Err = nil
+	if d.reserved || err != nil {
 		d.state.Link = node
 	}
 	if err != nil {

@@ -56,7 +56,10 @@ func (d *FuseDevice) adopt() (ended chan struct{}) {
 	if h.Link != link {
 		os.Remove(h.Link) // --dev-dir has changed
 	}
-	d.f, d.loop, d.pid, d.spec.BlockSize = &f, h.Loop, h.PID, h.BlockSize
+	d.f = &f
+	d.loop = h.Loop
+	d.pid = h.PID
+	d.spec.BlockSize = h.BlockSize
 	d.state = State{Index: -1, Since: time.Now(), Path: f.files.Node(h.Loop), Link: link, BlockSize: h.BlockSize}
 	ended = make(chan struct{})
 	go func() {

@@ -52,7 +52,8 @@ func TestSlowSearchHidesNoUser(t *testing.T) {
 		files.swap = true
 		devices[1].Refresh()
 	}
-	if f.Look(); !devices[1].State().Users.Swap {
+	f.Look()
+	if !devices[1].State().Users.Swap {
 		t.Error("the older search has replaced the result of the newer one")
 	}
 }

@@ -255,7 +255,7 @@ func (k *Kernel) Held(remembered map[string]SavedIndex) (map[string]int, error) 
 func (k *Kernel) Users(index int) Users {
 	name := deviceName(index)
 	u := k.claims.users([]string{name})[name]
-	u.Writing = u.Writing || u.Count() == 0 && k.claims.unwritten(name)
+	u.Writing = u.Writing || (u.Count() == 0 && k.claims.unwritten(name))
 	return u
 }
 
@@ -304,7 +304,7 @@ func (k *Kernel) Sweep(held map[string]int) {
 			continue
 		}
 		index, ok := deviceIndex(filepath.Base(target))
-		if have, mine := held[e.Name()]; !ok || mine && have == index {
+		if have, mine := held[e.Name()]; !ok || (mine && have == index) {
 			continue
 		}
 		if mark := marks[index]; mark != "" && !strings.HasPrefix(mark, k.cfg.Node+"/") {

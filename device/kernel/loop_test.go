@@ -53,7 +53,7 @@ func TestConfigureLoop(t *testing.T) {
 					t.Fatal(err)
 				}
 				defer unix.IoctlSetInt(int(dev.Fd()), unix.LOOP_CLR_FD, 0)
-				if got, ro := f.Get(loop, "queue/logical_block_size"), f.Get(loop, "ro"); got != "4096" || name == "one step" && ro != "0" {
+				if got, ro := f.Get(loop, "queue/logical_block_size"), f.Get(loop, "ro"); got != "4096" || (name == "one step" && ro != "0") {
 					t.Errorf("block size %s, read-only %s; want 4096, 0", got, ro)
 				}
 				if got, err := DiskBlockSize(f.Node(loop)); got != 4096 || err != nil {

@@ -46,7 +46,7 @@ type activity struct {
 func (a *activity) needsSearch(counters string, known Users) bool {
 	was := a.busy
 	a.counters, a.busy = counters, counters != a.counters
-	return a.busy != was || a.busy && known.Count() == 0 || known.Writing || known.Hidden ||
+	return a.busy != was || (a.busy && known.Count() == 0) || known.Writing || known.Hidden ||
 		slices.ContainsFunc(known.Openers, hasEnded)
 }
 

@@ -243,8 +243,8 @@ func (f *files) swaps(disks []disk, out map[string]*Users) {
 // stores reports whether a device or file lies on a disk, directly or through holders such as LVM and LUKS volumes.
 func (f *files) stores(d disk, path string) bool {
 	var st unix.Stat_t
-	if f.diskOf(path, []disk{d}) != nil || unix.Stat(path, &st) == nil && st.Mode&unix.S_IFMT == unix.S_IFREG &&
-		byNumber(st.Dev, []disk{d}) != nil {
+	if f.diskOf(path, []disk{d}) != nil || (unix.Stat(path, &st) == nil && st.Mode&unix.S_IFMT == unix.S_IFREG &&
+		byNumber(st.Dev, []disk{d}) != nil) {
 		return true
 	}
 	return slices.ContainsFunc(f.holders(d), func(name string) bool {
@@ -422,7 +422,7 @@ func olderThan(release string, major, minor int) bool {
 	if n, _ := fmt.Sscanf(release, "%d.%d", &a, &b); n != 2 {
 		return false
 	}
-	return a < major || a == major && b < minor
+	return a < major || (a == major && b < minor)
 }
 
 // Boot returns the kernel's boot ID.

@@ -363,7 +363,7 @@ func FuzzMountinfo(f *testing.F) {
 func TestDeviceNumber(t *testing.T) {
 	for name, want := range map[string]int{"nbd0": 0, "nbd15": 15, "nbd": -1, "nbd01": -1, "nbd-1": -1, "nbd0p1": -1, "loop1": -1} {
 		got, ok := nbdIndex(name)
-		if ok != (want >= 0) || ok && got != want {
+		if ok != (want >= 0) || (ok && got != want) {
 			t.Errorf("%s: device number %d, %v; want %d (-1: none)", name, got, ok, want)
 		}
 	}

@@ -36,7 +36,10 @@ func (b *batch) len() int {
 
 func (b *batch) reset() {
 	b.queue.Reset()
-	b.reads, b.trivial, b.refused, b.disc = b.reads[:0], b.trivial[:0], b.refused[:0], false
+	b.reads = b.reads[:0]
+	b.trivial = b.trivial[:0]
+	b.refused = b.refused[:0]
+	b.disc = false
 }
 
 func (b *batch) refuse(r command, reason *refusal) {

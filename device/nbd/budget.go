@@ -188,7 +188,8 @@ const smallReceiveBuffer = 64 << 10
 // receiveBuffer returns the memory for receiver.buf.
 func (s *Server) receiveBuffer(b *budget) []byte {
 	size := s.cfg.ReceiveBuffer
-	if b = b.root(); b != nil {
+	b = b.root()
+	if b != nil {
 		if b.buffers.Load()+int64(size) > b.max/2 {
 			size = min(size, smallReceiveBuffer)
 		}
@@ -204,7 +205,8 @@ func (s *Server) receiveBuffer(b *budget) []byte {
 }
 
 func (s *Server) releaseReceiveBuffer(b *budget, p []byte) {
-	if b = b.root(); b != nil {
+	b = b.root()
+	if b != nil {
 		b.buffers.Add(-int64(len(p)))
 	}
 	if len(p) == s.cfg.ReceiveBuffer {

@@ -98,7 +98,9 @@ func (c *conn) run() {
 	c.nc.SetDeadline(time.Now().Add(c.srv.cfg.HandshakeTimeout))
 	ses, err := negotiate(c.nc, c, c.listener)
 	if ses.exp != nil {
-		c.exp, c.structured, c.contexts = ses.exp, ses.structured, ses.contexts
+		c.exp = ses.exp
+		c.structured = ses.structured
+		c.contexts = ses.contexts
 		defer func() {
 			c.nc.Close() // OpenCount falls only after the socket is closed
 			c.srv.detach(c, c.exp)

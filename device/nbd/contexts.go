@@ -117,7 +117,7 @@ func (h *handshake) metaContext(id uint32, data []byte) {
 	}
 	var chosen contexts
 	for _, name := range exp.offeredContexts() {
-		if !set && len(queries) == 0 || slices.ContainsFunc(queries, func(q string) bool { return matchesContext(q, name, set) }) {
+		if (!set && len(queries) == 0) || slices.ContainsFunc(queries, func(q string) bool { return matchesContext(q, name, set) }) {
 			chosen.add(name)
 		}
 	}
@@ -136,7 +136,7 @@ func (h *handshake) metaContext(id uint32, data []byte) {
 // matchesContext reports whether a query asks for the meta context name. Only LIST accepts a start of names, which ends
 // with a colon: "base:", "qemu:" or "qemu:dirty-bitmap:".
 func matchesContext(query, name string, set bool) bool {
-	return query == name || !set && strings.HasSuffix(query, ":") && strings.HasPrefix(name, query)
+	return query == name || (!set && strings.HasSuffix(query, ":") && strings.HasPrefix(name, query))
 }
 
 // offeredContexts returns the names of the meta contexts that clients can choose now.

@@ -121,7 +121,8 @@ func TestFlushCheckDetectsLostWrites(t *testing.T) {
 		"forgets the youngest": func(n, _ int) int { return max(n-1, 0) },
 		"syncs half of it":     func(n, durable int) int { return durable + (n-durable)/2 },
 		"every fifth sync does nothing": func(n, durable int) int {
-			if syncs++; syncs%5 == 0 {
+			syncs++
+			if syncs%5 == 0 {
 				return durable
 			}
 			return n

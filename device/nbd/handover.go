@@ -145,7 +145,10 @@ func (s *Server) resume(l *listener, h Handed) error {
 		return fmt.Errorf("resume a client of %q: %w", *l.only, err)
 	}
 	return s.serveNegotiated(nc, l, func(c *conn) {
-		c.structured, c.contexts, c.flushFailed, c.received = ses.structured, ses.contexts, flushFailed, h.Received
+		c.structured = ses.structured
+		c.contexts = ses.contexts
+		c.flushFailed = flushFailed
+		c.received = h.Received
 		c.exp.dev.Adopt(&c.user)
 	})
 }

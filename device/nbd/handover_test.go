@@ -55,7 +55,8 @@ func TestHandOverInsideWrite(t *testing.T) {
 		reply(t, r, 42, 0)
 		inStep(t, r)
 		got := make([]byte, len(data))
-		if check(t, m.ReadAt(got, 0)); !bytes.Equal(got, data) {
+		check(t, m.ReadAt(got, 0))
+		if !bytes.Equal(got, data) {
 			t.Errorf("handed over after %d bytes: the device has other data", sent)
 		}
 	}

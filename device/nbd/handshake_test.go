@@ -138,7 +138,8 @@ func TestExportName(t *testing.T) {
 		}
 		reply(t, r, 5, 0)
 		var b [1]byte
-		if readFull(r, b[:]); b[0] != 7 {
+		readFull(r, b[:])
+		if b[0] != 7 {
 			t.Errorf("read %d, want 7", b[0])
 		}
 	}

@@ -156,7 +156,7 @@ func closed(t testing.TB, r *nbdclient.Raw) {
 	var p [1]byte
 	n, err := r.Conn.Read(p[:])
 	var timeout net.Error
-	if err == nil || errors.As(err, &timeout) && timeout.Timeout() {
+	if err == nil || (errors.As(err, &timeout) && timeout.Timeout()) {
 		t.Fatalf("read %d bytes, %v; want a closed connection", n, err)
 	}
 }

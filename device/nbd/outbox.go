@@ -193,7 +193,8 @@ const maxBatch = 1 << 20
 // nextBatch returns how many buffers of the queue are sent together, at least one. The caller holds o.mu.
 func (o *outbox) nextBatch() (n int) {
 	for size := 0; n < min(len(o.queue), maxVec); n++ {
-		if size += o.queue[n].n; n > 0 && size > maxBatch {
+		size += o.queue[n].n
+		if n > 0 && size > maxBatch {
 			break
 		}
 	}
@@ -320,7 +321,10 @@ func (o *outbox) withdrawSyncs(timeout time.Duration) (handles []uint64) {
 	for _, s := range o.syncWaits {
 		handles = append(handles, s.Tags...)
 	}
-	o.withdrawn, o.syncWaits, o.waiting, o.syncs = true, nil, 0, 0
+	o.withdrawn = true
+	o.syncWaits = nil
+	o.waiting = 0
+	o.syncs = 0
 	return handles
 }
 

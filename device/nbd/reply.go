@@ -143,5 +143,7 @@ func (c *conn) flushReplies() {
 		c.out.send(q.list[:k])
 	}
 	clear(q.list)
-	q.list, q.bytes, q.mark = q.list[:0], 0, 0
+	q.list = q.list[:0]
+	q.bytes = 0
+	q.mark = 0
 }

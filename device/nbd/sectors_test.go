@@ -60,7 +60,8 @@ func TestStatusInSectors(t *testing.T) {
 				if !slices.Contains(m.states[off:next], mixed) {
 					want = m.states[off]
 				}
-				if off = next; next > stop || x.State != want {
+				off = next
+				if next > stop || x.State != want {
 					t.Fatalf("%s, %+v: %v is wrong in the sector before %d", context, r, list, next)
 				}
 			}

@@ -23,7 +23,7 @@ func TestSpinner(t *testing.T) {
 			t.Fatal(err)
 		}
 		n, ok := s.receive(fds[0], buf, 2)
-		if ok != want || ok && n != len(buf) {
+		if ok != want || (ok && n != len(buf)) {
 			t.Errorf("after %d quick waits: %d bytes received by polling, %v; want %v", s.quick, n, ok, want)
 		}
 		if !ok {

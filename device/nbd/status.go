@@ -60,7 +60,9 @@ func (e *export) sectorExtents(context string, r command) (list []Extent, err er
 	if strings.HasPrefix(context, nbdproto.ContextDirtyBitmap) {
 		mixed = request.StateDirty
 	}
-	sector, done, end := max(statusSector, int64(e.MinBlock)), int64(r.off), int64(r.off)+int64(r.length)
+	sector := max(statusSector, int64(e.MinBlock))
+	done := int64(r.off)
+	end := int64(r.off) + int64(r.length)
 	extend := func(to int64, state State) {
 		if k := len(list); to > done && k > 0 && list[k-1].State == state {
 			list[k-1].Len += to - done
@@ -71,7 +73,8 @@ func (e *export) sectorExtents(context string, r command) (list []Extent, err er
 	}
 	boundary := done
 	for _, x := range exact {
-		if boundary += x.Len; boundary == end {
+		boundary += x.Len
+		if boundary == end {
 			extend(end, x.State)
 		} else {
 			extend(boundary/sector*sector, x.State)

@@ -101,7 +101,7 @@ func TestMetaContexts(t *testing.T) {
 			r := ready(t, ts.raw())
 			final(t, r, nbdproto.OptStructuredReply, nil, nbdproto.RepAck)
 			list := final(t, r, tc.opt, tc.data, tc.want)
-			if offered := list[0].Type == nbdproto.RepMeta; offered != tc.offered || offered && (len(list) != 2 || string(list[0].Data[4:]) != alloc) {
+			if offered := list[0].Type == nbdproto.RepMeta; offered != tc.offered || (offered && (len(list) != 2 || string(list[0].Data[4:]) != alloc)) {
 				t.Errorf("answered with %+v, want the context offered: %v", list, tc.offered)
 			}
 			// Only a successful SET negotiates the context.
@@ -184,7 +184,7 @@ func TestBlockStatus(t *testing.T) {
 				}
 				off += uint64(x.Len)
 			}
-			if off == 4000*memoryPage && data != 2000 || n > 20 {
+			if (off == 4000*memoryPage && data != 2000) || n > 20 {
 				t.Fatalf("%d extents of data after %d requests, want 2000 after at most 20", data, n)
 			}
 		}

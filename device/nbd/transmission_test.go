@@ -183,7 +183,7 @@ func TestBackendErrors(t *testing.T) {
 				var ne *nbdclient.Error
 				if !errors.As(err, &ne) || ne.Errno != tc.want {
 					t.Errorf("%v: %s: %v, want %v", tc.err, name, err, tc.want)
-				} else if !simple && !strings.HasPrefix(tc.err.Error(), ne.Text) || !simple && ne.Text == "" {
+				} else if (!simple && !strings.HasPrefix(tc.err.Error(), ne.Text)) || (!simple && ne.Text == "") {
 					t.Errorf("%s: text %q", name, ne.Text)
 				}
 			}
@@ -386,7 +386,7 @@ func TestDisconnectAnswersEverything(t *testing.T) {
 	reply(t, r, 1, 0)
 	close(gate)
 	reply(t, r, 2, 0)
-	if rest, err := io.ReadAll(r.Conn); len(rest) != 1 || err != nil && !errors.Is(err, syscall.ECONNRESET) {
+	if rest, err := io.ReadAll(r.Conn); len(rest) != 1 || (err != nil && !errors.Is(err, syscall.ECONNRESET)) {
 		t.Errorf("after the replies: % x, %v; want the data of the read and a closed connection", rest, err)
 	}
 	ts.waitOpen("disk", 0)

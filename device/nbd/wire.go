@@ -183,7 +183,8 @@ func (w *sockWire) read(p []byte, atRequest bool) (int, error) {
 		}
 		if len(w.unread) > 0 {
 			n := copy(p, w.unread)
-			if w.unread = w.unread[n:]; len(w.unread) == 0 {
+			w.unread = w.unread[n:]
+			if len(w.unread) == 0 {
 				w.unread = nil // frees a large payload
 			}
 			return n, nil
@@ -234,7 +235,7 @@ func (w *sockWire) waitIdle() {
 		// The function has to poll first: the runtime does not report an event that came before the wait began.
 		raw.Read(func(fd uintptr) bool {
 			n, err := unix.Poll([]unix.PollFd{{Fd: int32(fd), Events: unix.POLLIN}}, 0)
-			return n > 0 || err != nil && !errors.Is(err, unix.EINTR) || w.stopped.Load() || w.released.Load()
+			return n > 0 || (err != nil && !errors.Is(err, unix.EINTR)) || w.stopped.Load() || w.released.Load()
 		})
 	}
 	unix.SetNonblock(w.fd, false)
@@ -328,7 +329,7 @@ func (w *sockWire) Shutdown() { w.shut(unix.SHUT_RDWR) }
 func (w *sockWire) HungUp() bool { return hungUp(w.fd, !w.isUnix) }
 
 // hungUp implements wire.HungUp for a socket.
-func hungUp(fd int, mayBeTCP bool) bool { return pollHungUp(fd) || mayBeTCP && peerClosedTCP(fd) }
+func hungUp(fd int, mayBeTCP bool) bool { return pollHungUp(fd) || (mayBeTCP && peerClosedTCP(fd)) }
 
 // pollHungUp reports whether the connection has ended in both directions. StopReading alone does not count.
 func pollHungUp(fd int) bool {

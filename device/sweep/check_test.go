@@ -61,7 +61,8 @@ func (r *run) cut(parked []*parkedOp) {
 	if r.keep == nil {
 		return
 	}
-	if r.cuts++; r.every > 1 && (uint64(r.cuts)+r.seed)%r.every != 0 {
+	r.cuts++
+	if r.every > 1 && (uint64(r.cuts)+r.seed)%r.every != 0 {
 		return
 	}
 	next := "nothing"
@@ -188,7 +189,7 @@ func (c *checker) matches(s *state, n *node, what string, p []byte, pos logfile.
 }
 
 func before(a, b logfile.Position) bool {
-	return a.Log.Seq < b.Log.Seq || a.Log.Seq == b.Log.Seq && a.Offset < b.Offset
+	return a.Log.Seq < b.Log.Seq || (a.Log.Seq == b.Log.Seq && a.Offset < b.Offset)
 }
 
 // check recovers the state in each possible way and returns what is wrong.

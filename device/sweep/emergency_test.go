@@ -185,7 +185,8 @@ func TestSweepOfEmergency(t *testing.T) {
 				for round := range uint64(testutil.ByTier(0, 3, 20)) {
 					g.execute(seed+1+round, []crashfs.Metadata{crashfs.Journaled, crashfs.Unordered}[round%2])
 				}
-				if t.Logf("%d points: %v", g.points, g.found); (g.found == nil) != (m == sound) {
+				t.Logf("%d points: %v", g.points, g.found)
+				if (g.found == nil) != (m == sound) {
 					t.Error("want a finding for each mutant, and none without one")
 				}
 			})

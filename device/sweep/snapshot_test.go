@@ -30,7 +30,7 @@ func newSnapshotRun(seed uint64, w *workload, meta crashfs.Metadata) *run {
 // drawSnapshot draws a task that takes a snapshot: always the first one, and up to two more. The tests of package
 // snapshot cut the power while snapshots are deleted and merged.
 func (r *run) drawSnapshot() []func() bool {
-	if !r.snapshots || r.wanted > 0 && (r.wanted == 3 || !r.chance(15)) {
+	if !r.snapshots || (r.wanted > 0 && (r.wanted == 3 || !r.chance(15))) {
 		return nil
 	}
 	name := fmt.Sprint(r.wanted)

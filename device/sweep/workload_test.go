@@ -241,7 +241,8 @@ func (r *run) drive(t testing.TB, next func() (begin func() bool)) {
 		if begin == nil && !r.s.anyRunning() {
 			return
 		}
-		if idle++; idle > 1000 {
+		idle++
+		if idle > 1000 {
 			if r.mutant != nil {
 				return // a faulty node may deadlock
 			}
@@ -261,7 +262,7 @@ func createsLog(p *parkedOp) bool {
 }
 
 func (r *run) mayWrite() bool {
-	return !r.s.running("rotate") || r.w.indexLimit == 0 && slices.ContainsFunc(r.s.settle(), createsLog)
+	return !r.s.running("rotate") || (r.w.indexLimit == 0 && slices.ContainsFunc(r.s.settle(), createsLog))
 }
 
 // drivePrimary is the script of a primary.

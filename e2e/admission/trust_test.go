@@ -311,7 +311,8 @@ func TestProtectedPastWithoutSpace(t *testing.T) {
 	b.Adm("pause-replay", "r0") // afterwards writeback gets more records at once than the reserve can take
 	var last []byte
 	for i := range byte(14) {
-		if last = a.OverwriteAll(size, 'a'+i); i == 6 {
+		last = a.OverwriteAll(size, 'a'+i)
+		if i == 6 {
 			b.Adm("wait-cluster")
 			b.WaitView("fetch-rest", "0")
 			b.Adm("resume-replay", "r0", "--no-wait")

@@ -47,7 +47,8 @@ func damageFile(t testing.TB, path string, at int64) {
 	if _, err := f.ReadAt(p, at); err != nil {
 		t.Fatal(err)
 	}
-	if p[0] ^= 4; err == nil {
+	p[0] ^= 4
+	if err == nil {
 		_, err = f.WriteAt(p, at)
 	}
 	if err != nil {

@@ -81,7 +81,8 @@ func TestAdviceReplicas(t *testing.T) {
 			socket := a.Socket("r0")
 			a.Freeze() // marsd would create the socket again in between
 			err := errors.Join(os.Remove(socket), os.MkdirAll(socket+"/other", 0o700))
-			if a.Thaw(); err != nil {
+			a.Thaw()
+			if err != nil {
 				t.Fatal(err)
 			}
 			c.Cure = func() {

@@ -28,7 +28,7 @@ func limitInodes(n *rig.Node, percent uint64) {
 			return false
 		}
 		// A temporary link can have been counted.
-		return percent < 100 || strings.Contains(n.Log(), "has no free inodes") && os.Symlink("x", n.Root()+"/.probe") != nil
+		return percent < 100 || (strings.Contains(n.Log(), "has no free inodes") && os.Symlink("x", n.Root()+"/.probe") != nil)
 	})
 }
 

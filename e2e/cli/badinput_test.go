@@ -35,7 +35,7 @@ func restless(path string) bool {
 			return true
 		}
 	}
-	return path == ".marsd.lock" || strings.HasPrefix(path, "local-") || strings.HasPrefix(path, "actual-") && (base == "time" || base == "heard" || base == "sent" || base == symlinktree.AnsweredLink)
+	return path == ".marsd.lock" || strings.HasPrefix(path, "local-") || (strings.HasPrefix(path, "actual-") && (base == "time" || base == "heard" || base == "sent" || base == symlinktree.AnsweredLink))
 }
 
 // tree returns the content of /mars on a node, one line each: links with their values, files with their sizes.

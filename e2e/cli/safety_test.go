@@ -262,7 +262,7 @@ func TestCommandFailsInPart(t *testing.T) {
 	// The device of r0 is in use. The other two resources change their primary.
 	busy := a.Client() // opens r0
 	out, errs, code := b.Try("primary", "all", "--timeout=60")
-	if code == 0 || !strings.Contains(errs, "primary r0") || !strings.Contains(errs, "in use") && !strings.Contains(errs, "open-count 1") || strings.Contains(errs, "ERROR: primary r1") {
+	if code == 0 || !strings.Contains(errs, "primary r0") || (!strings.Contains(errs, "in use") && !strings.Contains(errs, "open-count 1")) || strings.Contains(errs, "ERROR: primary r1") {
 		t.Errorf("primary all while r0 is in use: exit code %d, want an error for r0 only: %s%s", code, out, errs)
 	}
 	want := map[string]string{"r0": a.Name, "r1": b.Name, "r2": b.Name}

@@ -28,7 +28,7 @@ func shell(n *rig.Node, script string) string {
 	cmd.Env = append(n.Environ(), "PATH="+n.Bin+":"+os.Getenv("PATH"), "DIR="+n.Dir)
 	out, err := cmd.CombinedOutput()
 	var exit *exec.ExitError
-	if ctx.Err() != nil || err != nil && !errors.As(err, &exit) {
+	if ctx.Err() != nil || (err != nil && !errors.As(err, &exit)) {
 		n.T.Fatalf("%s on %s: %v\n%s", script, n.Name, err, out)
 	}
 	return string(out)
@@ -156,7 +156,8 @@ func TestScripts(t *testing.T) {
 		}
 		won := a
 		testutil.WaitFor(t, rig.WaitLimit, "both nodes have the same designated primary", func() bool {
-			if won = a; b.Res("primary") == b.Name {
+			won = a
+			if b.Res("primary") == b.Name {
 				won = b
 			}
 			return a.Res("primary") == b.Res("primary") && a.Res("primary") == won.Name

@@ -25,7 +25,8 @@ func TestMigration(t *testing.T) {
 	t.Parallel()
 	c, v := newCluster(t), newVolume("vm", "block", mib, "access=migratable")
 	v.VolumeCapabilities[0].AccessMode.Mode = csi.VolumeCapability_AccessMode_MULTI_NODE_MULTI_WRITER
-	if c.c.use(v); v.made.AccessibleTopology != nil {
+	c.c.use(v)
+	if v.made.AccessibleTopology != nil {
 		t.Errorf("the volume is bound to %v", v.made.AccessibleTopology)
 	}
 	wantRefusal(t, c.delete(v), codes.FailedPrecondition, "in use on c.test")

@@ -90,7 +90,8 @@ func (c *cluster) wantDeleted(options string, pods ...string) {
 	}
 	got := regexp.MustCompile("DELETE .*").FindAllString(c.changes.String(), -1)
 	slices.Sort(got)
-	if slices.Sort(want); !slices.Equal(slices.Compact(got), want) {
+	slices.Sort(want)
+	if !slices.Equal(slices.Compact(got), want) {
 		c.t.Fatalf("got %q, want %q", got, want)
 	}
 }

@@ -82,7 +82,8 @@ func (l *lab) startControlPlane() {
 	l.t.Cleanup(func() {
 		_ = cmd.Process.Kill()
 		<-ended
-		if l.enter = nil; l.run(settings) != before {
+		l.enter = nil
+		if l.run(settings) != before {
 			l.t.Error("the lab has changed settings of the machine")
 		}
 	})

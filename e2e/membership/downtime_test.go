@@ -34,8 +34,8 @@ func TestDowntimeIsNoSilence(t *testing.T) {
 			began := time.Now()
 			_, errs, code := b.Try(command...)
 			lateStart := time.Since(began) >= grace // on a busy machine that marsd really has not answered
-			silent := c.down != b && strings.Contains(errs, "does not answer") || c.down == b && strings.Contains(errs, "marsd is not running")
-			if silent && !lateStart || !silent && (code != 0 || strings.Contains(errs, "does not answer")) {
+			silent := (c.down != b && strings.Contains(errs, "does not answer")) || (c.down == b && strings.Contains(errs, "marsd is not running"))
+			if (silent && !lateStart) || (!silent && (code != 0 || strings.Contains(errs, "does not answer"))) {
 				t.Errorf("%v on %s at the start of %s: exit code %d: %s", command, b.Name, c.down.Name, code, errs)
 			}
 			operator.IsFine(cl)

@@ -35,7 +35,7 @@ func TestSecondaryRebuilt(t *testing.T) {
 		t.Errorf("primary on the empty disk: exit code %d, want an error that names join-resource r0: %s", code, said)
 	}
 	for _, n := range c.Nodes {
-		if out, _, code := n.Try("check"); code != 2 || !strings.Contains(out, "hostb") && n == a {
+		if out, _, code := n.Try("check"); code != 2 || (!strings.Contains(out, "hostb") && n == a) {
 			t.Errorf("%s: check does not report the new disk: exit code %d, want 2: %s", n.Name, code, out)
 		}
 	}

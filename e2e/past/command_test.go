@@ -81,7 +81,7 @@ func TestSnapshotCommandInterrupted(t *testing.T) {
 			t.Errorf("%s: snapshots during the command: %+v", name, list)
 		}
 		interrupt(h)
-		if code, said := h.End(); code == 0 || strings.HasPrefix(name, "marsd") && (code != 1 || !strings.Contains(said, "has ended")) {
+		if code, said := h.End(); code == 0 || (strings.HasPrefix(name, "marsd") && (code != 1 || !strings.Contains(said, "has ended"))) {
 			t.Errorf("%s: exit code %d, want an error: %s", name, code, said)
 		}
 		hasNoSnapshots(a)

@@ -36,7 +36,8 @@ func TestFstrimOnBlockDevices(t *testing.T) {
 		for i, n := range cl.Nodes {
 			n.Adm("consistent", "r0", "--", "true")
 			got := bytesRead(t, disks[i]) - before[i]
-			if t.Logf("%s: %s has read %d KiB", what, n.Name, got>>10); got > limit {
+			t.Logf("%s: %s has read %d KiB", what, n.Name, got>>10)
+			if got > limit {
 				t.Errorf("want at most %d KiB", limit>>10)
 			}
 		}

@@ -79,7 +79,8 @@ resources:
   r0: {size: 2M, volumes: {v: 1M, w: 1M}, copies: 2, sync-mode: sync, auto-failover: {min-copies: 2}, retention: 2h, check-limits: "lag=1m:2m"}`)
 	converge(c, "resources: {r0: {volumes: {v: 2M}, sync-mode: async, auto-failover: {max-loss: 9s}, follow: on, check-limits: default}}")
 	before, shorter := c.Adm("export"), "voters: none\nresources:\n  r0: {auto-failover: off, retention: off}"
-	if rig.WantSaid(c, 1, "line 3: retention", "apply", fileOn(c, shorter)); c.Adm("export") != before {
+	rig.WantSaid(c, 1, "line 3: retention", "apply", fileOn(c, shorter))
+	if c.Adm("export") != before {
 		t.Error("a refused file has changed the cluster")
 	}
 	converge(c, shorter, "--force")

@@ -157,7 +157,8 @@ func TestPoolSparesProtected(t *testing.T) {
 	cl := rig.FirstNodes(t, 2, 3)
 	a, b, backup := cl.Nodes[0], cl.Nodes[1], cl.Nodes[2]
 	for _, n := range cl.Nodes {
-		if n.OfferPool("limit=8M"); n.Running() {
+		n.OfferPool("limit=8M")
+		if n.Running() {
 			n.Stop()
 		}
 		n.Start()

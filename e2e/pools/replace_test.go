@@ -62,7 +62,7 @@ func (w *ringWriter) check(n *rig.Node, keptBefore time.Time) []byte {
 		copy(want[off:], data)
 	}
 	rig.Same(n.T, w.res+" on "+n.Name, have, want)
-	if last == 0 || last < len(w.flushed) && w.flushed[last].Before(keptBefore) {
+	if last == 0 || (last < len(w.flushed) && w.flushed[last].Before(keptBefore)) {
 		n.T.Fatalf("%s has %d writes, and lacks one from before %v: %v", w.res, last, keptBefore, w.flushed[last:])
 	}
 	w.flushed = append(w.flushed, time.Now())[:last]

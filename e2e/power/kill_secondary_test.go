@@ -57,7 +57,7 @@ func TestSecondaryKilled(t *testing.T) {
 		b.Start()
 		w.More(a, 30)
 		img, pos := w.Freeze(b)
-		if pos.Log < stable.Log || pos.Log == stable.Log && pos.Offset < stable.Offset {
+		if pos.Log < stable.Log || (pos.Log == stable.Log && pos.Offset < stable.Offset) {
 			t.Errorf("round %d, %s: the replay position went back from %v to %v", i, p.name, stable, pos)
 		}
 		asOf := w.Journal.Tick()

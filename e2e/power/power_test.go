@@ -136,7 +136,8 @@ func (p *power) end() *crashdisk.History {
 	close(p.unwatch)
 	p.watching.Wait()
 	p.n.Kill()
-	if p.n.Bin = rig.Bin; testutil.SoakTime(p.t) == 0 {
+	p.n.Bin = rig.Bin
+	if testutil.SoakTime(p.t) == 0 {
 		p.n.Bin = rig.PlainBin(p.t)
 	}
 	p.mars.Umount()

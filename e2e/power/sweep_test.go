@@ -189,7 +189,8 @@ func TestPowerCutOfPrimary(t *testing.T) {
 					if err != nil {
 						t.Fatalf("%s: %v", what, err)
 					}
-					if count++; v.Lag > 0 {
+					count++
+					if v.Lag > 0 {
 						lost++
 					}
 					t.Logf("%s: %s", what, v.Summary())
@@ -222,7 +223,8 @@ func TestPowerCutMutants(t *testing.T) {
 			if err == nil {
 				return true
 			}
-			if found = fmt.Errorf("%s: %w", what, err); !strings.Contains(err.Error(), "undurable") && !strings.Contains(err.Error(), "is damaged") {
+			found = fmt.Errorf("%s: %w", what, err)
+			if !strings.Contains(err.Error(), "undurable") && !strings.Contains(err.Error(), "is damaged") {
 				t.Errorf("the cut was detected, but neither by a lost write nor by a damaged log: %v", found)
 			}
 			return false

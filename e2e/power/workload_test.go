@@ -190,7 +190,7 @@ func (w *hashed) check(dir string, asOf uint64) (int, error) {
 	n := w.before(asOf)
 	for step := range n {
 		name := hashName(w.content(step))
-		if !there[name] || step%4 == 3 && !there[name+".link"] {
+		if !there[name] || (step%4 == 3 && !there[name+".link"]) {
 			return 0, fmt.Errorf("%s of step %d is missing, of %d steps that fsync had confirmed", name, step, n)
 		}
 	}

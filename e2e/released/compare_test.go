@@ -84,7 +84,7 @@ var (
 func compareValues(before, today, after values) (list []difference) {
 	for _, path := range slices.Sorted(maps.Keys(today)) {
 		text, _ := today[path].(string)
-		if strings.ContainsAny(text, " ,") && hostKey.MatchString(path) || strings.HasSuffix(path, ".next_command") && hostList.MatchString(text) {
+		if (strings.ContainsAny(text, " ,") && hostKey.MatchString(path)) || (strings.HasSuffix(path, ".next_command") && hostList.MatchString(text)) {
 			list = append(list, difference{path, noNode, before[path], text})
 		}
 	}

@@ -65,7 +65,8 @@ func compareLines(t *testing.T, version string, s situation, lines []string) {
 			if d != "" && d != last {
 				t.Logf("%s: %s", line, d)
 			}
-			if last = d; d != "" && stateless.MatchString(line) {
+			last = d
+			if d != "" && stateless.MatchString(line) {
 				want, got = old.run(s.node, line), today.run(s.node, line)
 			}
 			return d == ""

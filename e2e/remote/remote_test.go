@@ -48,7 +48,8 @@ func TestOpenDevice(t *testing.T) {
 	wal.Works(c, "write -P 98 4k 4k")
 	wal.Quit()
 
-	if c.Adm("close-device", "r0"); rig.Exists(c.Socket("r0")) || rig.Exists(c.Socket("r0.wal")) {
+	c.Adm("close-device", "r0")
+	if rig.Exists(c.Socket("r0")) || rig.Exists(c.Socket("r0.wal")) {
 		t.Error("a socket has stayed after close-device")
 	}
 	rig.WriteAt(t, b, 8192, 'C')
@@ -142,7 +143,8 @@ func TestOlderReleaseIsNamed(t *testing.T) {
 	for command, link := range map[string]string{
 		"open-device r0": "open-hostb", "primary r0 --live": "live-handover", "set-follow r0 on": "defaults/follow",
 	} {
-		if rig.WantSaid(b, 1, "hosta runs an older release", strings.Fields(command)...); b.Res(link) != "" {
+		rig.WantSaid(b, 1, "hosta runs an older release", strings.Fields(command)...)
+		if b.Res(link) != "" {
 			t.Errorf("%s has left the link %s", command, link)
 		}
 	}

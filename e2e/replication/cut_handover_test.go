@@ -58,7 +58,8 @@ func TestCutAndHeal(t *testing.T) {
 		w.NoSplitBrain()
 	})
 	scenario.NotSlower(t, "behind a cut", func(trouble bool) time.Duration {
-		if c.Heal(); trouble {
+		c.Heal()
+		if trouble {
 			c.Isolate(b)
 		}
 		return w.P99(a)
@@ -80,7 +81,8 @@ func TestNotSlower(t *testing.T) {
 			if trouble {
 				took += wait
 			}
-			if phase++; phase%3 == 0 {
+			phase++
+			if phase%3 == 0 {
 				took *= 10
 			}
 			return took

@@ -255,7 +255,8 @@ func TestHostileNetwork(t *testing.T) {
 				img, _ := w.Freeze(b)
 				asOf := w.Journal.Tick()
 				v := w.Judge("frozen in "+x.name, img, oracle.Options{AsOf: asOf})
-				if frozen++; frozen == 1 {
+				frozen++
+				if frozen == 1 {
 					w.MustCatch(img, v, asOf)
 				}
 				w.Thaw(b)
@@ -270,7 +271,7 @@ func TestHostileNetwork(t *testing.T) {
 	mark("another address")
 	h.nothingPasses(w)
 	mark("nothing passes")
-	breaking := slices.DeleteFunc(slices.Clone(list), func(x netFault) bool { return !x.breaks || x.last > time.Second && testutil.SoakTime(t) == 0 })
+	breaking := slices.DeleteFunc(slices.Clone(list), func(x netFault) bool { return !x.breaks || (x.last > time.Second && testutil.SoakTime(t) == 0) })
 	for within, syncs := 0, 0; within < 2; syncs++ { // a sync can end during its first fault
 		if syncs == 5 {
 			t.Fatalf("only %d faults happened during %d syncs, want at least 2", within, syncs)
@@ -281,7 +282,8 @@ func TestHostileNetwork(t *testing.T) {
 	w.Slowest("behind a hostile network")
 	turn := 0
 	scenario.NotSlower(t, "behind a hostile network", func(trouble bool) time.Duration {
-		if h.net.Heal(); trouble {
+		h.net.Heal()
+		if trouble {
 			x := list[turn%len(list)]
 			h.net.SetLink(a.Addr, b.Addr, x.down)
 			h.net.SetLink(b.Addr, a.Addr, x.up)

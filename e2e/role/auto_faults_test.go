@@ -85,7 +85,8 @@ func TestAutoWithoutQuorum(t *testing.T) {
 		n.WaitFor("has a record of the new voters", func() bool { return recordOf(n, "r0").Group > p.record.Group })
 	}
 	p.awaitStandby()
-	if a.Kill(); !p.awaitTakeover() {
+	a.Kill()
+	if !p.awaitTakeover() {
 		t.Fatal("the primary has dropped its standby")
 	}
 	writer.finish()

@@ -40,7 +40,8 @@ func TestAutoBoundsLoss(t *testing.T) {
 	p.primary.WaitFor("drops the standby", func() bool { return len(recordOf(p.primary, "r0").Standbys) == 0 })
 	c.Isolate(p.primary)
 	c.Rate(p.standby, "")
-	if writer.continues(takeoverTime); p.awaitTakeover() {
+	writer.continues(takeoverTime)
+	if p.awaitTakeover() {
 		t.Fatal("a dropped standby has taken over")
 	}
 	p.primary.Kill()

@@ -42,7 +42,8 @@ func TestAutoPostgreSQL(t *testing.T) {
 	}
 	survives := func(o outage, victim *rig.Node) {
 		writer.continues(time.Duration(rnd.Int64N(int64(time.Second))))
-		if o.begin(victim); victim == p.standby || p.awaitTakeover() {
+		o.begin(victim)
+		if victim == p.standby || p.awaitTakeover() {
 			writer.continues(0)
 			db.Commit(5)
 		}

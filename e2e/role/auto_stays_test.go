@@ -50,7 +50,8 @@ func TestAutoStaysUnderLoad(t *testing.T) {
 	for _, p := range busy {
 		p.Kill()
 	}
-	if stopDeleting(); load.Wait() != nil {
+	stopDeleting()
+	if load.Wait() != nil {
 		t.Errorf("fio has failed:\n%s", load.Log.Text())
 	}
 	for _, check := range checks {
@@ -66,7 +67,8 @@ func watchRecord(primary *rig.Node, res string) (check func()) {
 	var drops, samples, alone int
 	stop := rig.Often(t, 200*time.Millisecond, func() {
 		has := enrolled()
-		if samples++; !has {
+		samples++
+		if !has {
 			alone++
 		}
 		if had && !has {

@@ -72,7 +72,7 @@ func (p *autoPair) awaitTakeover() (moved bool) {
 	p.standby.WaitFor("takes over, or knows that it was dropped", func() bool {
 		r := recordOf(p.standby, "r0")
 		moved = isPrimary(p.standby)
-		return moved || r.HeldBy(p.primary.Name) && len(r.Standbys) == 0
+		return moved || (r.HeldBy(p.primary.Name) && len(r.Standbys) == 0)
 	})
 	return moved
 }
@@ -81,7 +81,8 @@ func (p *autoPair) awaitTakeover() (moved bool) {
 func (p *autoPair) wantSameTerm(event string) {
 	p.T.Helper()
 	before := p.record.Term
-	if p.awaitStandby(); p.record.Term != before {
+	p.awaitStandby()
+	if p.record.Term != before {
 		p.T.Fatalf("%s has moved the role: %+v", event, p.record)
 	}
 }

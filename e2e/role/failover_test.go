@@ -188,7 +188,8 @@ func TestFailoverWhileMembersDie(t *testing.T) {
 	run := func(x *rig.Trio, text string, then func(), args ...string) (output string, err error) {
 		cmd := x.C.Marsadm(context.Background(), append([]string{"failover", "r0"}, args...)...)
 		out, err := cmd.StdoutPipe()
-		if cmd.Stderr = cmd.Stdout; err != nil || cmd.Start() != nil {
+		cmd.Stderr = cmd.Stdout
+		if err != nil || cmd.Start() != nil {
 			x.T.Fatal("cannot start marsadm", err)
 		}
 		for lines := bufio.NewScanner(out); lines.Scan(); {

@@ -65,7 +65,8 @@ func kernelImage(t testing.TB, log []byte, name string, clean, dirty int64) []by
 	img := make([]byte, kernelSize)
 	i := 0
 	err := logoracle.Parse(bytes.NewReader(log), name, dirty, logoracle.Options{Original: true, Size: kernelSize}, func(r *logoracle.Record) error {
-		if i++; r.End <= clean || i%2 == 0 {
+		i++
+		if r.End <= clean || i%2 == 0 {
 			copy(img[r.Pos:], r.Data)
 		}
 		return nil

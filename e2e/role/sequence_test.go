@@ -67,7 +67,8 @@ func beginSequence(n *rig.Node, device string, pause time.Duration) *sequence {
 func (s *sequence) note(err error, succeeded func()) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.err = err; err == nil {
+	s.err = err
+	if err == nil {
 		succeeded()
 	}
 }

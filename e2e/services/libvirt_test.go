@@ -106,7 +106,8 @@ func (h hypervisor) do(command string) {
 func (h hypervisor) refuses(command, reason string) {
 	h.T.Helper()
 	out, code := h.shell.Run(command)
-	if h.T.Logf("%s# %s\n%s", h.Name, command, out); code == 0 || !strings.Contains(out, reason) {
+	h.T.Logf("%s# %s\n%s", h.Name, command, out)
+	if code == 0 || !strings.Contains(out, reason) {
 		h.T.Fatalf("want a refusal with %q", reason)
 	}
 }

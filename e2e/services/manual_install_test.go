@@ -53,7 +53,8 @@ func TestManualInstall(t *testing.T) {
 			command = regexp.MustCompile(`(?m)^` + regexp.QuoteMeta(begin) + `.*`).FindString(said)
 		}
 		out, status := on[host].Run(command)
-		if said += out; status != 0 {
+		said += out
+		if status != 0 {
 			t.Fatalf("%s# %s: exit status %d\n%s", host, command, status, said)
 		}
 		return out, status

@@ -188,11 +188,12 @@ func typeSteps(t testing.TB, list []step, run func(host, command string) (output
 		began := time.Now()
 		out, status := run(s.host, s.command)
 		t.Logf("%s: %s# %s (%.1f s)", s.place, s.host, s.command, time.Since(began).Seconds())
-		if said.WriteString(out); s.want != nil && s.tutorial {
+		said.WriteString(out)
+		if s.want != nil && s.tutorial {
 			out = said.String()
 		}
 		match := func() bool {
-			return s.any || s.tutorial && s.want == nil || pattern(s.want).MatchString(trimOutput(out))
+			return s.any || (s.tutorial && s.want == nil) || pattern(s.want).MatchString(trimOutput(out))
 		}
 		// A command that shows a state is repeated for up to a minute, until its output matches.
 		for end := time.Now().Add(time.Minute); !match() && status == 0 && reads.MatchString(s.command) && time.Now().Before(end); {

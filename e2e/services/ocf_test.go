@@ -200,7 +200,8 @@ func TestOCFReload(t *testing.T) {
 	done := make(chan error, 1)
 	go func() { done <- reload.Run() }()
 	a.WaitFor("the reload has ended and the device is back", func() bool {
-		if a.want("monitor", ocfPromoted); a.score() != "1000" {
+		a.want("monitor", ocfPromoted)
+		if a.score() != "1000" {
 			t.Fatalf("the score is %q during a reload", a.score())
 		}
 		return len(done) > 0 && a.View("is-primary", "r0") == "1"
@@ -225,7 +226,8 @@ func TestOCFSlowReload(t *testing.T) {
 		t.Fatalf("reload: %v: %s", err, out)
 	}
 	a.WaitFor("the device is back", func() bool {
-		if a.want("monitor", ocfPromoted); a.score() != "1000" {
+		a.want("monitor", ocfPromoted)
+		if a.score() != "1000" {
 			t.Fatalf("the score is %q after a reload", a.score())
 		}
 		return a.View("is-primary", "r0") == "1"

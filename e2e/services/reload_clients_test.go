@@ -79,7 +79,7 @@ func TestReloadKeepsClients(t *testing.T) {
 	for range 2 {
 		a.WaitFor("fio has connected", func() bool {
 			log := a.Log()
-			return t.Failed() || strings.LastIndex(log, "client connected") > strings.LastIndex(log, "client gone") && strings.Contains(log, "open=2")
+			return t.Failed() || (strings.LastIndex(log, "client connected") > strings.LastIndex(log, "client gone") && strings.Contains(log, "open=2"))
 		})
 		a.Reload()
 	}

@@ -62,7 +62,8 @@ func TestReload(t *testing.T) {
 	for running := true; running; {
 		select {
 		case err := <-done:
-			if running = false; err != nil {
+			running = false
+			if err != nil {
 				t.Fatalf("reload under SIGHUP: %v\n%s", err, a.LogFile().Tail(20))
 			}
 		case <-time.After(time.Millisecond):

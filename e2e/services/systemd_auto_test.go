@@ -37,7 +37,7 @@ func TestSystemdAutoFailover(t *testing.T) {
 		testutil.WaitFor(t, serviceLimit, n.Name+" "+what, func() bool {
 			states, _ := on[n].run("systemctl", "is-active", "app-r0", "address-r0", "run-srv-r0.mount", "nbd-r0")
 			count := strings.Count("\n"+states, "\nactive")
-			return active && count == 4 || !active && count == 0
+			return (active && count == 4) || (!active && count == 0)
 		})
 	}
 	arm := func(primary, standby *rig.Node, setting string) {

@@ -109,7 +109,8 @@ func (f *files) check(root string) {
 			err = fmt.Errorf("%s: the content differs from what fsync has confirmed", name)
 		}
 		if err != nil {
-			if bad++; bad <= 5 {
+			bad++
+			if bad <= 5 {
 				f.t.Error(err)
 			}
 		}

@@ -189,12 +189,14 @@ func TestFuseFollowsRole(t *testing.T) {
 	a.CreateResource(a.Disk("disk", rig.MiB))
 	a.Adm("attach-fuse", "r0")
 	there := func() bool { _, err := os.Stat(a.Path("dev/r0")); return err == nil }
-	if a.Adm("secondary", "r0"); there() {
+	a.Adm("secondary", "r0")
+	if there() {
 		t.Error("the secondary has a device")
 	}
 	a.Stop()
 	a.Start()
-	if a.Primary(); !there() {
+	a.Primary()
+	if !there() {
 		t.Error("marsadm primary has returned before the device is there")
 	}
 	a.Stop()

@@ -58,7 +58,8 @@ func TestPageCacheInFullSync(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			c := rig.NewCluster(t, 2, rig.Apart(), rig.WithArgs("--page-cache", "64M"))
 			a, b := c.Nodes[0], c.Nodes[1]
-			if a.Bin, b.Bin = rig.PlainBin(t), rig.PlainBin(t); !limited {
+			a.Bin, b.Bin = rig.PlainBin(t), rig.PlainBin(t)
+			if !limited {
 				b.UseVariant(overlay.Select("sync-reads-stay-cached"))
 			}
 			c.Form()

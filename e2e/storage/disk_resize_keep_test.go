@@ -54,7 +54,7 @@ func (f *floor) see(status, size string) {
 	if err != nil || at < f.mark {
 		f.fell, f.below = true, status
 	}
-	f.between = f.between || err == nil && status != size && at >= f.mark
+	f.between = f.between || (err == nil && status != size && at >= f.mark)
 }
 
 func (f *floor) end() {

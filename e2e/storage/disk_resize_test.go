@@ -83,7 +83,8 @@ func TestResizeWithReleasedMember(t *testing.T) {
 				programs := on.Bin
 				on.Bin = rig.Bin // today's marsadm
 				_, said, code := on.Try("resize", "r0")
-				if on.Bin = programs; code != 0 || !strings.Contains(said, want) {
+				on.Bin = programs
+				if code != 0 || !strings.Contains(said, want) {
 					t.Fatalf("resize: exit code %d, want 0 and a warning with %q: %s", code, want, said)
 				}
 			}

@@ -186,7 +186,7 @@ func cutDamage(w *scenario.World, a, b *rig.Node, d copyDamage) {
 	if !d.quiet {
 		b.WaitFor("diskstate reports the damage", func() bool {
 			s, code := b.View("diskstate", "r0"), b.View("replay-code", "r0")
-			return strings.HasSuffix(s, "Log]") || strings.HasPrefix(code, "-") && strings.Contains(s, code[:3])
+			return strings.HasSuffix(s, "Log]") || (strings.HasPrefix(code, "-") && strings.Contains(s, code[:3]))
 		})
 	}
 	b.Adm("detach", "r0")

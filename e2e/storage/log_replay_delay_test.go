@@ -90,7 +90,7 @@ func inWindow(w *scenario.World, raw []byte, logsOf *rig.Node, from logoracle.Po
 				return nil
 			}
 			_, err := want.WriteAt(r.Data, r.Pos)
-			if name > from.Log || name == from.Log && r.Offset >= from.Offset {
+			if name > from.Log || (name == from.Log && r.Offset >= from.Offset) {
 				_, err2 := got.WriteAt(r.Data, r.Pos)
 				err = errors.Join(err, err2)
 			}
@@ -186,7 +186,7 @@ func TestReplayDelayedByPause(t *testing.T) {
 			if inside {
 				middle++
 			}
-			if len(grabs) < 5 || inside && middle == 1 {
+			if len(grabs) < 5 || (inside && middle == 1) {
 				grabs = append(grabs, grab{raw, from})
 			}
 			if i%4 == 0 && stops < 10 { // each stop reads the whole log again

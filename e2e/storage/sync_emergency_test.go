@@ -48,7 +48,8 @@ func TestSyncAfterEmergencyOfTerabytes(t *testing.T) {
 			b.WaitFor("reports the gap", func() bool { return strings.Contains(b.View("diskstate", "r0"), "[H]") })
 
 			said := b.Adm("invalidate", "r0")
-			if t.Log(said); !strings.Contains(said, "each write counts as 512") {
+			t.Log(said)
+			if !strings.Contains(said, "each write counts as 512") {
 				t.Error("invalidate does not name the granule")
 			}
 			b.WaitView("is-consistent", "1")

@@ -126,7 +126,8 @@ func notBefore(s *sampling.Sampler, phase string) {
 		if !x.After.Behind {
 			continue
 		}
-		if behind++; x.Values["is-consistent"] != "0" {
+		behind++
+		if x.Values["is-consistent"] != "0" {
 			s.T.Errorf("%s: is-consistent is %s before the sync end: %v", x.After.At.Format("05.000"), x.Values["is-consistent"], x.Values)
 		}
 	}
@@ -144,7 +145,8 @@ func TestEarlySyncEndIsSeen(t *testing.T) {
 			s.Samples = append(s.Samples, &sampling.Sample{Phase: "sync", After: sampling.Observation{Behind: true}, Values: map[string]string{"is-consistent": "0"}})
 		}
 		s.Samples[7].Values["is-consistent"] = consistent
-		if notBefore(s, "sync"); (probe.N > 0) != bad {
+		notBefore(s, "sync")
+		if (probe.N > 0) != bad {
 			t.Errorf("is-consistent=%s during a sync: notBefore reports %d errors", consistent, probe.N)
 		}
 	}

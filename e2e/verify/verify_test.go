@@ -130,7 +130,8 @@ func TestVerifyFlippedBit(t *testing.T) {
 	c := rig.NewCluster(t, 3, rig.WithArgs(rig.FastArgs...))
 	a, disks := c.Nodes[0], map[*rig.Node]string{}
 	for i, n := range c.Nodes {
-		if disks[n] = devices[i]; n == a {
+		disks[n] = devices[i]
+		if n == a {
 			n.CreateResource(devices[i])
 		} else {
 			n.JoinResource(devices[i])

@@ -57,7 +57,7 @@ func TestRun(t *testing.T) {
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			got, err := c.Do(ctx, Request{Op: OpRun, Args: tc.args})
-			if tc.err == "" && err != nil || tc.err != "" && (err == nil || !strings.Contains(err.Error(), tc.err)) {
+			if (tc.err == "" && err != nil) || (tc.err != "" && (err == nil || !strings.Contains(err.Error(), tc.err))) {
 				t.Fatalf("error %v, want %q", err, tc.err)
 			}
 			if got != tc.want {
@@ -160,7 +160,7 @@ func TestMalformed(t *testing.T) {
 			io.Reader
 			io.Writer
 		}{strings.NewReader(in), &out})
-		if want == "" && err != nil || want != "" && (err == nil || !strings.Contains(err.Error(), want)) {
+		if (want == "" && err != nil) || (want != "" && (err == nil || !strings.Contains(err.Error(), want))) {
 			t.Errorf("%q: %v, want %q", in, err, want)
 		}
 	}

@@ -59,7 +59,8 @@ func load(device string, size, depth uint64, read bool, flushAfter uint64) error
 	for ending := false; !ending || done < sent; ending = ctx.Err() != nil {
 		if ending || sent-done == depth {
 			n, err := awaitEvents(aio, events, size)
-			if done += n; err != nil {
+			done += n
+			if err != nil {
 				return err
 			}
 			continue
@@ -71,7 +72,8 @@ func load(device string, size, depth uint64, read bool, flushAfter uint64) error
 		if _, _, errno := unix.RawSyscall(unix.SYS_IO_SUBMIT, aio, 1, uintptr(unsafe.Pointer(&r))); errno != 0 {
 			return os.NewSyscallError("io_submit", errno)
 		}
-		if sent++; flushAfter > 0 && sent%flushAfter == 0 {
+		sent++
+		if flushAfter > 0 && sent%flushAfter == 0 {
 			if _, _, errno := unix.RawSyscall(unix.SYS_FSYNC, uintptr(fd), 0, 0); errno != 0 {
 				return os.NewSyscallError("fsync", errno)
 			}

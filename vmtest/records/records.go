@@ -150,7 +150,8 @@ const maxDetails = 8
 func Verify(f io.ReaderAt, run, slots, acked, written uint64) (Report, error) {
 	rep := Report{Newest: -1}
 	note := func(count *uint64, slot uint64, format string, a ...any) {
-		if *count++; len(rep.Details) < maxDetails {
+		*count++
+		if len(rep.Details) < maxDetails {
 			rep.Details = append(rep.Details, fmt.Sprintf("slot %d: ", slot)+fmt.Sprintf(format, a...))
 		}
 	}

@@ -89,7 +89,8 @@ func TestVerify(t *testing.T) {
 type failing struct{ n int }
 
 func (f *failing) step() error {
-	if f.n--; f.n < 0 {
+	f.n--
+	if f.n < 0 {
 		return syscall.EIO
 	}
 	return nil

@@ -501,7 +501,9 @@ func (c *Cluster) Compare(a, b string) (t Truth) {
 		return n
 	}
 	t.ExtraA, t.ExtraB = bytes(wa), bytes(wb)
-	t.Equal, t.Has, t.Lacks = wa == wb, wa != common, wb != common
+	t.Equal = wa == wb
+	t.Has = wa != common
+	t.Lacks = wb != common
 	return t
 }
 
@@ -545,7 +547,8 @@ func (c *Cluster) Way(name, head string) (s Step, on bool) {
 	if !to.at.has(m.at) {
 		return s, false
 	}
-	if s.End = -1; to.at.log == m.at.log && to.name == m.at.log.Host {
+	s.End = -1
+	if to.at.log == m.at.log && to.name == m.at.log.Host {
 		return s, true
 	}
 	var next *write
@@ -594,7 +597,8 @@ func (c *Cluster) Wanted() map[logfile.Name]bool {
 	}
 	for _, m := range c.members {
 		logs[m.disk.log] = true
-		if upTo(m.at, m.disk); c.head().has(m.at) {
+		upTo(m.at, m.disk)
+		if c.head().has(m.at) {
 			upTo(c.head(), m.at)
 		}
 	}

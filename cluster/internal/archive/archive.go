@@ -38,7 +38,8 @@ var resourceDir = input.Pattern(`^[^.]+\.[0-9a-f]{8}$`)
 // Resources returns the directories of a target that belong to a resource; with "" those of all resources.
 func Resources(ctx context.Context, s store.Store, resource string) ([]string, error) {
 	dirs, err := s.Dirs(ctx)
-	if dirs = lists.Filter(dirs, resourceDir().MatchString); len(dirs) == 0 {
+	dirs = lists.Filter(dirs, resourceDir().MatchString)
+	if len(dirs) == 0 {
 		if missing := s.Check(ctx); missing != nil {
 			return nil, missing
 		}

@@ -113,7 +113,8 @@ func (w *author) log(span time.Duration) {
 		off := w.rng.IntN(len(w.tip.data))
 		p := w.tip.data[off:min(len(w.tip.data), off+1+w.rng.IntN(20000))]
 		r := extent.Range{Off: int64(off), Len: int64(len(p))}
-		if w.fill(p); w.rng.IntN(4) == 0 {
+		w.fill(p)
+		if w.rng.IntN(4) == 0 {
 			clear(p)
 			p = nil
 		}
@@ -287,8 +288,8 @@ func TestPrune(t *testing.T) {
 	a := w.open()
 	for _, m := range w.moments {
 		age := end.Sub(m.Time)
-		wanted := age <= testDay || age <= 4*testDay && age%testDay == 0 || m.At == marked.At
-		if err := restore(t, a, timeline.Moment{At: m.At}, m.data); wanted && err != nil || age > 10*testDay && err == nil {
+		wanted := age <= testDay || (age <= 4*testDay && age%testDay == 0) || m.At == marked.At
+		if err := restore(t, a, timeline.Moment{At: m.At}, m.data); (wanted && err != nil) || (age > 10*testDay && err == nil) {
 			t.Errorf("a moment of %v ago: %v", age, err)
 		}
 	}
@@ -375,11 +376,13 @@ func TestKeys(t *testing.T) {
 	w.note(Facts{})
 	writer, err := ParseKey([]byte("\ufeff" + strings.ReplaceAll(w.key.WriterText(), "\n", " \r\n")))
 	must(t, err)
-	if w.key = writer; faults(t, w.open()) != "" || restore(t, w.open(), timeline.Moment{}, nil) != ErrWriterKey {
+	w.key = writer
+	if faults(t, w.open()) != "" || restore(t, w.open(), timeline.Moment{}, nil) != ErrWriterKey {
 		t.Error("the writer key has to check, and must not restore")
 	}
 	text, _, _ := NewKey()
-	if w.key, _ = ParseKey([]byte(text)); !strings.Contains(w.open().KeyProblem(), "another key") {
+	w.key, _ = ParseKey([]byte(text))
+	if !strings.Contains(w.open().KeyProblem(), "another key") {
 		t.Errorf("another key: %q", w.open().KeyProblem())
 	}
 	for _, bad := range []string{"", "hunter2", text[:len(text)-3], text + text} {
@@ -397,7 +400,8 @@ func TestStoredSample(t *testing.T) {
 	w.days(1)
 	w.note(Facts{Marks: map[string]string{"m": w.moments[1].At.String()}})
 	w.groupedImage()
-	if w.open(); *writeSample {
+	w.open()
+	if *writeSample {
 		must(t, os.CopyFS(fmt.Sprint("testdata/format-", formatVersion), os.DirFS(w.root)))
 	}
 	for version := firstVersion; version <= formatVersion; version++ {
@@ -455,7 +459,7 @@ func FuzzMap(f *testing.F) {
 	f.Fuzz(func(t *testing.T, p []byte) {
 		o := &object{entry: &entry{Name: Name{Kind: Log}}, Header: Header{Blobs: make([]blob, 2)}, layout: volume.Plain(1 << 20)}
 		outside := func(r Record) bool {
-			return r.Off < 0 || r.End() < r.Off || r.End() > 1<<20 || !r.Zero && r.data+r.Len > frameSize
+			return r.Off < 0 || r.End() < r.Off || r.End() > 1<<20 || (!r.Zero && r.data+r.Len > frameSize)
 		}
 		if o.parseMap(p) && slices.ContainsFunc(o.records, outside) {
 			t.Fatalf("accepted %+v", o.records)

@@ -89,7 +89,8 @@ func (b *Builder) AddBlocks(addr int64, p []byte) {
 	for len(p) > 0 {
 		block := p[:min(int64(len(p)), blockSize-addr%blockSize)]
 		zero := extent.AllZero(block)
-		if b.addRange(addr, int64(len(block)), zero); !zero {
+		b.addRange(addr, int64(len(block)), zero)
+		if !zero {
 			b.addData(block)
 		}
 		addr, p = addr+int64(len(block)), p[len(block):]
@@ -115,7 +116,9 @@ func (b *Builder) addData(p []byte) {
 			b.frame = frames.Get().(*[frameSize]byte)
 		}
 		n := copy(b.frame[b.bytes%frameSize:], p)
-		if b.bytes, p = b.bytes+int64(n), p[n:]; b.bytes%frameSize == 0 {
+		b.bytes = b.bytes + int64(n)
+		p = p[n:]
+		if b.bytes%frameSize == 0 {
 			b.endFrame()
 		}
 	}

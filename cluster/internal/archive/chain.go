@@ -40,7 +40,8 @@ func (s *state) entry() *entry {
 }
 
 func (c *Chain) add(e *entry) {
-	if c.entries = append(c.entries, e); e.Kind == Note || e.Kind == Notice || e.Kind == Faults {
+	c.entries = append(c.entries, e)
+	if e.Kind == Note || e.Kind == Notice || e.Kind == Faults {
 		return
 	}
 	s := c.states[e.State]
@@ -57,7 +58,7 @@ func (c *Chain) add(e *entry) {
 	case e.Kind.isPart():
 		s.parts[e.partKey()] = e
 	case e.Kind != Log:
-		s.image, s.whole = e, e.Parent == "" || parent != nil && parent.whole
+		s.image, s.whole = e, e.Parent == "" || (parent != nil && parent.whole)
 	case parent != nil && parent.entry() != nil:
 		s.log, s.parent = e, parent
 	default:
@@ -98,7 +99,8 @@ func (c *Chain) missing(id string) error { return &ObjectError{c.Dir() + "/" + i
 // path returns the images and logs that give a state, in the order in which they are applied.
 func (c *Chain) path(id string) (list []*entry, err error) {
 	for e := (&entry{Name: Name{Kind: Log, Parent: id}}); ; list = append(list, e) {
-		if e, err = c.below(e); e == nil {
+		e, err = c.below(e)
+		if e == nil {
 			slices.Reverse(list)
 			return list, err
 		}
@@ -174,7 +176,8 @@ type Span struct {
 func (c *Chain) Spans() (list []Span) {
 	first, continued := make(map[*state]*state), make(map[*state]*state)
 	for _, s := range c.order {
-		if first[s] = first[s.parent]; first[s] != nil {
+		first[s] = first[s.parent]
+		if first[s] != nil {
 			continued[s.parent] = s
 		} else if s.whole {
 			first[s] = s

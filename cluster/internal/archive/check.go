@@ -57,7 +57,8 @@ func (a *Archive) Check(ctx context.Context, read bool, progress Progress, repor
 	var all []*entry
 	found := make(map[*Chain]faultSet)
 	for _, c := range a.Chains {
-		if found[c] = make(faultSet); c.note() == nil && len(c.order) > 0 {
+		found[c] = make(faultSet)
+		if c.note() == nil && len(c.order) > 0 {
 			report(c.missing("*.note"))
 		}
 		all = append(all, c.entries...)
@@ -127,7 +128,8 @@ func (c *Chain) Scrub(ctx context.Context, turn int64) (int64, error) {
 		total := int64(0)
 		for _, e := range list {
 			weight := 1 + e.stored.Size + e.group.Bytes
-			if total += weight; rng.Int64N(total) < weight {
+			total += weight
+			if rng.Int64N(total) < weight {
 				chosen = e
 			}
 		}
@@ -162,7 +164,8 @@ func (a *Archive) Doubt(ctx context.Context) (text string) {
 	}
 	for _, p := range newest(ends) {
 		facts, _ := p.Chain.Facts(ctx) // Check reports the error
-		if text = p.doubt(facts); text == "" {
+		text = p.doubt(facts)
+		if text == "" {
 			break
 		}
 	}

@@ -111,7 +111,8 @@ func (a *Archive) Findings(host string) (all []string) {
 
 // LimitFindings sorts the findings in one chain. Of too many it keeps the first and the last ones.
 func LimitFindings(names []string) []string {
-	if names = slices.Compact(slices.Sorted(slices.Values(names))); len(names) > maxFindings {
+	names = slices.Compact(slices.Sorted(slices.Values(names)))
+	if len(names) > maxFindings {
 		return slices.Delete(names, maxFindings/2, len(names)-maxFindings/2)
 	}
 	return names
@@ -145,7 +146,8 @@ func (c *Chain) brokenImages(ctx context.Context, faults faultSet) (map[*state]e
 	images := lists.Filter(c.order, func(s *state) bool { return s.whole })
 	base, top := make(map[*state]*state), make(map[*state]*state)
 	for _, s := range images {
-		if base[s] = cmp.Or(base[c.states[s.image.Parent]], s); faults[s.image.stored.Name] == nil {
+		base[s] = cmp.Or(base[c.states[s.image.Parent]], s)
+		if faults[s.image.stored.Name] == nil {
 			top[base[s]] = s
 		}
 	}
@@ -160,7 +162,8 @@ func (c *Chain) brokenImages(ctx context.Context, faults faultSet) (map[*state]e
 			covers[base[s]] = o.Covers
 		}
 		earlier := Covers(lists.Filter(covers[base[s]], func(c Cover) bool { return c.State <= s.image.State }))
-		if needed[s] = slices.DeleteFunc(list, func(f fault) bool { return earlier.hide(f.Name) }); len(needed[s]) > 0 {
+		needed[s] = slices.DeleteFunc(list, func(f fault) bool { return earlier.hide(f.Name) })
+		if len(needed[s]) > 0 {
 			broken[s] = needed[s][0].err
 		}
 	}

@@ -21,7 +21,8 @@ func withEachFault(t *testing.T, files []string, test func(file, fault string)) 
 		flipped := bytes.Clone(sound)
 		flipped[len(flipped)-1]++
 		for fault, content := range map[string][]byte{"missing": nil, "empty": nil, "flipped": flipped, "cut": sound[:len(sound)-1]} {
-			if must(t, os.WriteFile(file, content, 0o600)); fault == "missing" {
+			must(t, os.WriteFile(file, content, 0o600))
+			if fault == "missing" {
 				must(t, os.Remove(file))
 			}
 			test(file, fault)
@@ -85,7 +86,8 @@ func TestRestoreTakesSoundSource(t *testing.T) {
 			t.Errorf("with %+v on b, the source is not %s: %v", facts, want, err)
 		}
 	}
-	if a.note(Facts{Differed: a.now}); a.open().Doubt(t.Context()) == "" {
+	a.note(Facts{Differed: a.now})
+	if a.open().Doubt(t.Context()) == "" {
 		t.Error("each source is doubted, and the check does not say so")
 	}
 }
@@ -140,7 +142,7 @@ func TestWarningsAboutTime(t *testing.T) {
 		if _, err := w.open().Search(t.Context(), q); err != nil {
 			said = err.Error()
 		}
-		if !strings.Contains(said, text) || text == "" && said != "" {
+		if !strings.Contains(said, text) || (text == "" && said != "") {
 			t.Errorf("after %v: %q, want %q", after, said, text)
 		}
 	}

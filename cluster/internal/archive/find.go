@@ -98,7 +98,9 @@ func (s *search) locate(ctx context.Context, a *Archive) (err error) {
 	var unread []unreadLog
 	for _, c := range chains {
 		places, logs, err := c.find(ctx, m)
-		if found, unread = append(found, places...), append(unread, logs...); err != nil {
+		found = append(found, places...)
+		unread = append(unread, logs...)
+		if err != nil {
 			return err
 		}
 	}
@@ -115,7 +117,8 @@ func (s *search) locate(ctx context.Context, a *Archive) (err error) {
 			s.warn("%v, so the moment before its writes is taken", log.err)
 			found = append(found, log.log.chain.placeOf(log.parent))
 		}
-		if s.faults.add(log.err); !slices.ContainsFunc(found, agrees) {
+		s.faults.add(log.err)
+		if !slices.ContainsFunc(found, agrees) {
 			return s.withNearest(ctx, log.err, log.log.Time)
 		}
 	}
@@ -123,7 +126,8 @@ func (s *search) locate(ctx context.Context, a *Archive) (err error) {
 		found = idleAt(chains, m.Time)
 	}
 	if found == nil && s.Earlier {
-		if found = lastBefore(chains, m.Time); found != nil {
+		found = lastBefore(chains, m.Time)
+		if found != nil {
 			s.warn("the target has no moment of %s; the last one before it lacks any writes after %s", m.Text(), timeline.ExactText(found[0].Time.Local()))
 		}
 	}
@@ -194,7 +198,8 @@ func lastBefore(chains []*Chain, at time.Time) []*Place {
 	if ends == nil {
 		return nil
 	}
-	if ends = newest(ends); goesOn && !slices.ContainsFunc(ends, func(p *Place) bool { return p.state.entry().Kind == Backup }) {
+	ends = newest(ends)
+	if goesOn && !slices.ContainsFunc(ends, func(p *Place) bool { return p.state.entry().Kind == Backup }) {
 		return nil
 	}
 	return ends
@@ -301,7 +306,7 @@ func newest(ends []*Place) []*Place {
 	return lists.Filter(ends, func(p *Place) bool {
 		// Clocks of different nodes differ, but not by as much as the life of a resource that was created again.
 		sameHistory := p.Time.Sub(last.Time) < clockTolerance && last.Chain.Has(p.At.String())
-		return p.At == last.At || p.Time.After(last.Time) && !sameHistory
+		return p.At == last.At || (p.Time.After(last.Time) && !sameHistory)
 	})
 }
 

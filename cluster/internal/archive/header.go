@@ -96,14 +96,15 @@ func (h *Header) validate(kind Kind, bytes int64, anySize bool) (volume.Layout, 
 	}
 	rest := bytes
 	for _, b := range h.Blobs {
-		if rest -= b.Size; b.Size <= 0 || b.Size > maxObject {
+		rest -= b.Size
+		if b.Size <= 0 || b.Size > maxObject {
 			return nil, errMalformed
 		}
 	}
-	if rest != 0 && !anySize || bytes-rest > maxObject {
+	if (rest != 0 && !anySize) || bytes-rest > maxObject {
 		return nil, fmt.Errorf("has %d bytes after its header instead of %d", bytes, bytes-rest)
 	}
-	if kind == Notice || kind == Faults || kind == Index || kind == Note && h.Facts != nil {
+	if kind == Notice || kind == Faults || kind == Index || (kind == Note && h.Facts != nil) {
 		return nil, nil
 	}
 	layout, err := volume.Parse(h.Layout)

@@ -44,7 +44,7 @@ func (c *Chain) Needed(id string, covers Covers, objects []string) (needed []Nam
 	for _, object := range objects {
 		n, ok := parseName(path.Base(object))
 		i, found := slices.BinarySearchFunc(list, n.State, func(e *entry, id string) int { return strings.Compare(e.State, id) })
-		if ok && found && (list[i].stored.Name == object || n.Kind.isPart() && list[i].Kind != Log && !covers.hide(n)) {
+		if ok && found && (list[i].stored.Name == object || (n.Kind.isPart() && list[i].Kind != Log && !covers.hide(n))) {
 			needed = append(needed, n)
 		}
 	}
@@ -111,7 +111,8 @@ func (c *Chain) Losses(ctx context.Context, id string, covers Covers, thorough b
 	var indexes []*entry
 	noteAll := func(list []*entry) {
 		for _, e := range list {
-			if note(e); e.Kind == Index && !covers.hide(e.Name) {
+			note(e)
+			if e.Kind == Index && !covers.hide(e.Name) {
 				indexes = append(indexes, e)
 			}
 		}

@@ -97,7 +97,9 @@ func (t Targets) Store(ctx context.Context, name string, n Named, now func() tim
 	if !slices.Contains(n.Identities, id) {
 		n.Identities = append(slices.Clip(n.Identities), id)
 	}
-	if n.Version, n.Revision = namedVersion, old.Revision; reflect.DeepEqual(n, old) {
+	n.Version = namedVersion
+	n.Revision = old.Revision
+	if reflect.DeepEqual(n, old) {
 		return n, nil
 	}
 	n.Revision = rand.Text()

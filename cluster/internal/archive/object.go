@@ -180,7 +180,8 @@ func (o *object) readBlobs(ctx context.Context, from, to int) ([][]byte, error) 
 func (o *object) readVersion(ctx context.Context, from, to int) (list [][]byte, err error) {
 	var off, end int64
 	for i, b := range o.Blobs[:to] {
-		if end += b.Size; i < from {
+		end += b.Size
+		if i < from {
 			off = end
 		}
 	}
@@ -278,13 +279,19 @@ func (o *object) parseMap(p []byte) bool {
 		var f [4]int64
 		for i := range f {
 			var used int
-			if f[i], used = binary.Varint(p[n:]); used <= 0 {
+			f[i], used = binary.Varint(p[n:])
+			if used <= 0 {
 				return false
 			}
 			n += used
 		}
-		r.Off, r.Len, r.Zero, r.Time, r.Offset, r.data = r.End()+f[0], max(f[1], -f[1]), f[1] <= 0, r.Time+f[2], r.Offset+f[3], o.bytes
-		if r.Off < 0 || r.Len < 0 || r.Len > size-r.Off || f[0] < 0 && o.Kind != Log || len(o.records) == maxRecords ||
+		r.Off = r.End() + f[0]
+		r.Len = max(f[1], -f[1])
+		r.Zero = f[1] <= 0
+		r.Time = r.Time + f[2]
+		r.Offset = r.Offset + f[3]
+		r.data = o.bytes
+		if r.Off < 0 || r.Len < 0 || r.Len > size-r.Off || (f[0] < 0 && o.Kind != Log) || len(o.records) == maxRecords ||
 			f[1] > maxFrames*frameSize {
 			return false
 		}
@@ -304,7 +311,8 @@ func (o *object) readFrames(ctx context.Context, from, to int) ([]byte, error) {
 		frame, buf := data[i*frameSize:min((i+1)*frameSize, len(data))], scratches.Get().(*scratch)
 		defer scratches.Put(buf)
 		plain, err := o.unseal(buf[:0], blobs[i])
-		if copy(frame, plain); err == nil && len(plain) != len(frame) {
+		copy(frame, plain)
+		if err == nil && len(plain) != len(frame) {
 			return o.fault(errMalformed)
 		}
 		return err
@@ -349,7 +357,8 @@ func inOrder[T any](ctx context.Context, list []*entry, ahead int, load func(*en
 			}()
 		}
 		r := <-running[0]
-		if running = running[1:]; r.err == nil {
+		running = running[1:]
+		if r.err == nil {
 			r.err = use(r.value)
 		}
 		if r.err != nil {

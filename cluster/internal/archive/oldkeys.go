@@ -14,9 +14,9 @@ func (a *Archive) pruneOtherKeys(ctx context.Context, o Pruning, notes []noted, 
 		next := slices.IndexFunc(notes, func(n noted) bool { return slices.Contains(n.facts.Former, c.Name) })
 		named := slices.Contains(o.Chains, c.Name)
 		// Without a key, a note does not prove its origin.
-		continued := next >= 0 && (named || o.Chains == nil && a.key.signer != nil)
+		continued := next >= 0 && (named || (o.Chains == nil && a.key.signer != nil))
 		n := notes[max(next, 0)]
-		if n.err != nil || !continued && (!named || o.Policy.Keep == 0) {
+		if n.err != nil || (!continued && (!named || o.Policy.Keep == 0)) {
 			continue
 		}
 		if c.endsAfter(ends) { // the key of this call can be the old one

@@ -33,11 +33,13 @@ func TestOldKeyExpires(t *testing.T) {
 			case "unrelated":
 				facts.Former, o.Policy = nil, facts.Policy
 			}
-			if w.note(facts); c.name != "no moment" {
+			w.note(facts)
+			if c.name != "no moment" {
 				w.image(Day, moment{})
 			}
 			_, err := w.open().Prune(t.Context(), o)
-			if must(t, err); c.stays {
+			must(t, err)
+			if c.stays {
 				must(t, restore(t, old.open(), timeline.Moment{}, old.tip.data))
 			} else if left := w.open().OtherKeys; left != nil {
 				t.Errorf("%q has not expired", left)

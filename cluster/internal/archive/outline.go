@@ -31,7 +31,8 @@ func (b *Builder) Outline() []byte {
 	}
 	out, end := binary.AppendUvarint(nil, uint64(len(blocks))), int64(0)
 	for _, r := range blocks {
-		if out, end = binary.AppendUvarint(out, uint64(2*(r.Off-end)+min(r.Len-1, 1))), r.End(); r.Len > 1 {
+		out, end = binary.AppendUvarint(out, uint64(2*(r.Off-end)+min(r.Len-1, 1))), r.End()
+		if r.Len > 1 {
 			out = binary.AppendUvarint(out, uint64(r.Len))
 		}
 	}

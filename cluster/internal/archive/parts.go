@@ -63,7 +63,9 @@ type Upload struct {
 
 // AddPart finishes the part of an image up to an address.
 func (t *Tiling) AddPart(b *Builder, chainDir string, image Name, end int64, h Header) (Upload, error) {
-	name, dir, refs := PartName(image, t.End(), PartRef{End: end}), chainDir, &t.Refs
+	name := PartName(image, t.End(), PartRef{End: end})
+	dir := chainDir
+	refs := &t.Refs
 	if len(t.Refs) >= ChainParts {
 		dir, refs = groupDir(chainDir, image.State, endOf(t.Refs)), &t.group
 	}
@@ -74,7 +76,7 @@ func (t *Tiling) AddPart(b *Builder, chainDir string, image Name, end int64, h H
 
 // NeedsIndex reports whether AddIndex has to come before the next object, which can be the last one of the image.
 func (t Tiling) NeedsIndex(last bool) bool {
-	return len(t.group) >= groupParts || last && len(t.group) > 0
+	return len(t.group) >= groupParts || (last && len(t.group) > 0)
 }
 
 // AddIndex finishes the index of a group whose parts are stored.

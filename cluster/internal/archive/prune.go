@@ -124,7 +124,8 @@ func (p *pruner) older(e *entry, span time.Duration) bool {
 // keep keeps a log or an image with all objects below it.
 func (p *pruner) keep(e *entry) {
 	for ; e != nil && !p.needed[e]; e, _ = p.below(e) {
-		if p.needed[e] = true; e.Kind != Log {
+		p.needed[e] = true
+		if e.Kind != Log {
 			for _, part := range p.states[e.State].parts {
 				p.needed[part] = true
 			}
@@ -157,14 +158,15 @@ func (p *pruner) choose(facts Facts, hasNewest bool) {
 		if e := s.image; e != nil {
 			day := e.Time.UTC().Format(time.DateOnly)
 			daily := e.Kind != Step && !days[day] && policy.Daily > 0 && !p.older(e, time.Duration(policy.Daily)*24*time.Hour)
-			if days[day] = days[day] || daily; young(e) || daily || e.Kind == Backup && p.Policy.Keep == 0 {
+			days[day] = days[day] || daily
+			if young(e) || daily || (e.Kind == Backup && p.Policy.Keep == 0) {
 				p.keep(e)
 			}
 		}
 	}
 	// The writer of a chain with a recent note can continue its last state, however short the span of this call is.
 	live := p.Name == p.Live || young(p.note()) ||
-		p.note() != nil && facts.Policy.Keep > 0 && !p.older(p.note(), 2*NoteInterval(facts.Policy))
+		(p.note() != nil && facts.Policy.Keep > 0 && !p.older(p.note(), 2*NoteInterval(facts.Policy)))
 	if spans := p.Spans(); len(spans) > 0 && (hasNewest || live) {
 		p.keep(p.states[spans[len(spans)-1].To.State].entry())
 	}
@@ -239,7 +241,7 @@ func (p *pruner) run(ctx context.Context, facts Facts, hasNewest bool) error {
 	var announce []string
 	due := func(e *entry) bool {
 		at, announced := since[e.noticeKey()]
-		return p.AtOnce || announced && p.archive.listed.Sub(at) >= noticePeriod
+		return p.AtOnce || (announced && p.archive.listed.Sub(at) >= noticePeriod)
 	}
 	expired := lists.Filter(p.entries, func(e *entry) bool { return !p.needed[e] && e.Kind != Notice })
 	// Children go before their parents, so that each object that stays after an interruption has all that it needs.
@@ -253,15 +255,19 @@ func (p *pruner) run(ctx context.Context, facts Facts, hasNewest bool) error {
 			if err := p.delete(ctx, e); err == nil {
 				p.result.Deleted.addAll(e)
 				continue
-			} else if amount = &p.result.Locked; !errors.Is(err, store.ErrLocked) {
-				return err
+			} else {
+				amount = &p.result.Locked
+				if !errors.Is(err, store.ErrLocked) {
+					return err
+				}
 			}
 		}
 		if _, announced := since[e.noticeKey()]; !announced && !waiting[e.noticeKey()] && len(announce) < maxNotice {
 			announce = append(announce, e.noticeKey())
 		}
 		waiting[e.noticeKey()], p.needed[p.note()] = true, true
-		if amount.addAll(e); rank[e.Kind] == 0 {
+		amount.addAll(e)
+		if rank[e.Kind] == 0 {
 			p.keep(e)
 		}
 	}

@@ -45,12 +45,18 @@ func (p *Place) Restore(ctx context.Context, disks map[string]Disk, resumed bool
 			return p.search.withNearest(ctx, fault, p.Time)
 		}
 		p.search.warn("%v; the restore goes on with other objects", fault)
-		p.Chain, p.state, p.next, p.count, p.recipe = next.Chain, next.state, next.next, next.count, next.recipe
+		p.Chain = next.Chain
+		p.state = next.state
+		p.next = next.next
+		p.count = next.count
+		p.recipe = next.recipe
 	}
 }
 
 func (r *restorer) run(ctx context.Context, progress Progress) error {
-	layers, done, total := [][]*entry{r.all()}, int64(0), storedBytes(r.all())
+	layers := [][]*entry{r.all()}
+	done := int64(0)
+	total := storedBytes(r.all())
 	if r.resumed {
 		layers = layersOf(layers[0])
 	}
@@ -74,7 +80,7 @@ func (r *restorer) zeroGrowth(base *object) error {
 // while others are written.
 func layersOf(list []*entry) (layers [][]*entry) {
 	for i, e := range list {
-		if i == 0 || e.Kind != Log && e.State != list[i-1].State {
+		if i == 0 || (e.Kind != Log && e.State != list[i-1].State) {
 			layers = append(layers, nil)
 		}
 		layers[len(layers)-1] = append(layers[len(layers)-1], e)
@@ -90,7 +96,8 @@ func (r *restorer) fetch(e *entry, ctx context.Context) (l loaded, err error) {
 	if l.object, err = open(ctx); err != nil {
 		return l, err
 	}
-	if l.onDisk = r.resumed && e.Kind != Log && r.hasData(l.object); !l.onDisk {
+	l.onDisk = r.resumed && e.Kind != Log && r.hasData(l.object)
+	if !l.onDisk {
 		l.data, err = l.readData(ctx)
 	}
 	return l, err

@@ -88,7 +88,8 @@ func (p *Place) loadRemains(ctx context.Context, fault error) error {
 		return err
 	}
 	p.fault = fault
-	if p.recipe, _ = p.Chain.recipe(ctx, p.state.entry().State); p.next != nil { // View needs a complete one
+	p.recipe, _ = p.Chain.recipe(ctx, p.state.entry().State)
+	if p.next != nil { // View needs a complete one
 		p.logs = append(p.logs, p.next)
 	}
 	for _, e := range slices.Backward(list) {
@@ -115,7 +116,9 @@ func (p *Place) Salvage(ctx context.Context, disks map[string]Disk, resumed bool
 	if err != nil {
 		return nil, err
 	}
-	s, done, total := salvager{restorer: restorer{p, disks, resumed}}, int64(0), storedBytes(list)
+	s := salvager{restorer: restorer{p, disks, resumed}}
+	done := int64(0)
+	total := storedBytes(list)
 	for _, layer := range layersOf(list) {
 		if err := inOrder(ctx, layer, dataAhead, s.fetch, func(o salvaged) error {
 			done += o.stored.Size
@@ -157,7 +160,8 @@ type salvaged struct {
 }
 
 func (s *salvager) fetch(e *entry, ctx context.Context) (o salvaged, err error) {
-	if o.loaded, o.fault = s.restorer.fetch(e, ctx); !isFault(o.fault) {
+	o.loaded, o.fault = s.restorer.fetch(e, ctx)
+	if !isFault(o.fault) {
 		return o, o.fault
 	}
 	if o.object, err = e.openMap(ctx); isFault(err) {
@@ -171,7 +175,8 @@ func (s *salvager) fetch(e *entry, ctx context.Context) (o salvaged, err error) 
 	o.data = make([]byte, o.bytes)
 	for i := range len(o.Blobs) - 1 {
 		frame, err := o.readFrames(ctx, i, i+1)
-		if copy(o.data[i*frameSize:], frame); isFault(err) {
+		copy(o.data[i*frameSize:], frame)
+		if isFault(err) {
 			o.damaged.Add(extent.Range{Off: int64(i) * frameSize, Len: frameSize})
 		} else if err != nil {
 			return o, err

@@ -34,7 +34,8 @@ func (k Key) Seal(document []byte, old Sealed) (Sealed, error) {
 func (a *Archive) Settings(ctx context.Context) (document []byte, end End, err error) {
 	notes := a.allFacts(ctx)
 	for _, n := range notes {
-		switch end = notes[0].facts.End; {
+		end = notes[0].facts.End
+		switch {
 		case n.err != nil && len(n.order) > 0:
 			return nil, end, n.err
 		case n.facts.Settings.Blob != nil && n.facts.sameResource(notes[0].facts):

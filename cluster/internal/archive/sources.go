@@ -75,7 +75,8 @@ func (s *search) choose(ctx context.Context) (_ *Place, failed error) {
 				maps.Copy(avoid, s.faults)
 			}
 			err := p.load(ctx, avoid)
-			if failed = cmp.Or(failed, err); err == nil {
+			failed = cmp.Or(failed, err)
+			if err == nil {
 				return s.adopt(ctx, &p), nil
 			} else if !isFault(err) {
 				return nil, err
@@ -87,7 +88,8 @@ func (s *search) choose(ctx context.Context) (_ *Place, failed error) {
 
 // adopt makes a place the result, and tells what its user has to know.
 func (s *search) adopt(ctx context.Context, p *Place) *Place {
-	if p.search = s; p.Chain != s.found[0].Chain {
+	p.search = s
+	if p.Chain != s.found[0].Chain {
 		s.warn("the branch %s is not sound at this position, so %s is read instead", s.found[0].Chain.Name, p.Chain.Name)
 	}
 	for _, text := range p.warnings(ctx, s.Time) {
@@ -105,15 +107,19 @@ func (p *Place) load(ctx context.Context, avoid faultSet) error {
 		if n := len(logs); n > 0 && avoid[logs[n-1].stored.Name] != nil {
 			return cmp.Or(failed, avoid[logs[n-1].stored.Name])
 		}
-		if failed = cmp.Or(failed, broken[s]); s.whole && broken[s] == nil {
+		failed = cmp.Or(failed, broken[s])
+		if s.whole && broken[s] == nil {
 			if p.recipe, err = c.recipe(ctx, s.image.State); err == nil {
 				slices.Reverse(logs)
 				p.logs = logs
 				err = p.loadLayout(ctx)
 				avoid.add(err)
 				return err
-			} else if failed = cmp.Or(failed, err); avoid.add(err) {
-				broken, err = c.brokenImages(ctx, avoid)
+			} else {
+				failed = cmp.Or(failed, err)
+				if avoid.add(err) {
+					broken, err = c.brokenImages(ctx, avoid)
+				}
 			}
 		}
 		if s.parent == nil {

@@ -44,7 +44,8 @@ func (p *Place) View(ctx context.Context) (*View, error) {
 	return v, inOrder(ctx, p.logs, headersAhead, (*entry).openMap, func(o *object) error {
 		for _, r := range p.recordsOf(o) {
 			x := extent.Extent{Off: r.Off, Len: r.Len, Pos: int64(len(v.logs))<<objectShift + r.data}
-			if count++; r.Zero {
+			count++
+			if r.Zero {
 				x.Kind = extent.Discard
 			}
 			v.writes.Add(x, "", count)
@@ -113,8 +114,11 @@ func (v *View) readImage(ctx context.Context, level int, p []byte, addr int64) e
 		if r.Off > addr {
 			n = min(n, r.Off-addr)
 			err = v.readImage(ctx, level-1, p[:n], addr)
-		} else if n = min(n, r.End()-addr); !r.Zero {
-			err = v.readData(ctx, o, p[:n], r.data+addr-r.Off)
+		} else {
+			n = min(n, r.End()-addr)
+			if !r.Zero {
+				err = v.readData(ctx, o, p[:n], r.data+addr-r.Off)
+			}
 		}
 		if err != nil {
 			return err

@@ -47,17 +47,20 @@ func QuorumOf(t schema.Getter, silent func(node string) bool) Quorum {
 		}
 	}
 	q := Quorum{Voters: newest.Members}
-	able, followers, known := map[string]VoterState{}, map[string]int{}, true
+	able := map[string]VoterState{}
+	followers := map[string]int{}
+	known := true
 	for _, node := range q.Voters {
 		if s := VoterOf(t, node); s.Votes && !silent(node) {
 			able[node], known = s, known && s.Change == newest.Change
-			if followers[s.Leader]++; s.Leader != "" && followers[s.Leader] > len(q.Voters)/2 {
+			followers[s.Leader]++
+			if s.Leader != "" && followers[s.Leader] > len(q.Voters)/2 {
 				q.Exists, q.Leader = true, s.Leader
 			}
 		}
 	}
 	all := slices.Compact(slices.Sorted(slices.Values(slices.Concat(wanted, q.Voters))))
-	q.Missing = lists.Filter(all, func(node string) bool { return !able[node].Votes || q.Exists && able[node].Leader != q.Leader })
+	q.Missing = lists.Filter(all, func(node string) bool { return !able[node].Votes || (q.Exists && able[node].Leader != q.Leader) })
 	q.Settled = q.Exists && known && len(q.Missing) == 0 && slices.Equal(wanted, q.Voters)
 	return q
 }
@@ -67,7 +70,7 @@ var ErrMergeEndsVoters = errors.New("the merge would end the voters of one clust
 
 // MergeEndsVoters reports whether a merge of two clusters replaces a group that has nodes.
 func MergeEndsVoters(a, b schema.VoterGroup) bool {
-	return a.ID < b.ID && len(a.Nodes) > 0 || b.ID < a.ID && len(b.Nodes) > 0
+	return (a.ID < b.ID && len(a.Nodes) > 0) || (b.ID < a.ID && len(b.Nodes) > 0)
 }
 
 // IsVoter reports whether a node is named as a voter, or is not replaced yet.

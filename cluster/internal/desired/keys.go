@@ -111,7 +111,7 @@ func field[T any](name string, at func(*Spec) *T, parse func(string) (T, error),
 func optional[T comparable](name, none string, at func(*Spec) *T, parse func(string) (T, error), format func(T) string) Field {
 	var zero T
 	return field(name, at, func(text string) (T, error) {
-		if word := input.Key(text); word == none || word == "false" && none == Off {
+		if word := input.Key(text); word == none || (word == "false" && none == Off) {
 			return zero, nil
 		}
 		return parse(text)

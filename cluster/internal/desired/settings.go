@@ -60,7 +60,7 @@ func (s Spec) With(settings Settings) Spec {
 	for _, k := range settings.Keys() {
 		for i, f := range k.Fields {
 			text, given := settings[k.Path(f)]
-			if !given || i > 0 && k.Fields[0].format(&s) == Off {
+			if !given || (i > 0 && k.Fields[0].format(&s) == Off) {
 				text = f.format(new(Spec))
 			}
 			if next := s; f.parse(&next, text) == nil {
@@ -79,7 +79,7 @@ func (s Spec) Settings(keys ...*Key) Settings {
 	texts := Settings{}
 	for _, k := range keys {
 		for i, f := range k.Fields {
-			if text := f.format(&s); i == 0 || texts[k.Name] != Off && text != f.format(new(Spec)) {
+			if text := f.format(&s); i == 0 || (texts[k.Name] != Off && text != f.format(new(Spec))) {
 				texts[k.Path(f)] = text
 			}
 		}

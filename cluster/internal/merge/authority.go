@@ -81,7 +81,7 @@ func (a *authority) correct() (err error) {
 	for _, right := range a.outdated {
 		wrong, _ := a.m.tree.Entry(right.Path)
 		proven := a.m.cfg.Proofs.Newest(right.Path)
-		current := proven == right || right.IsDeleted() && proven.Stamp < right.Stamp // a tombstone has no proof
+		current := proven == right || (right.IsDeleted() && proven.Stamp < right.Stamp) // a tombstone has no proof
 		if wrong.Stamp > right.Stamp && !wrong.IsDeleted() && current && a.strict() {
 			a.m.log.Warn("a link of another node was changed here; its value is restored",
 				logkey.Peer, a.sender, logkey.Path, right.Path, "wrong", wrong.Value)

@@ -75,7 +75,7 @@ func (p *pinned) takes(sender string, e transport.TreeEntry) bool {
 	got, err := p.Merge(p.Context(), p.batch(sender, e))
 	have, _ := p.tree.Entry(e.Path)
 	taken := have == proof.EntryOf(e)
-	if err != nil || taken && len(got.Refused) > 0 {
+	if err != nil || (taken && len(got.Refused) > 0) {
 		p.Errorf("%s from %s: %v, refused %v", e.Path, sender, err, got.Refused)
 	}
 	return taken
@@ -182,7 +182,8 @@ func TestOrderedLinks(t *testing.T) {
 		p := newPinned(t)
 		p.set(schema.Protect.Of("r0", "a").To(c.protected))
 		path, value := schema.LinkOrder.Of("r0", "a").To([]schema.LinkValue{{Path: c.path, Value: c.value}})
-		if p.takes("b", p.entry("", path, value)); (p.get(c.path) == c.value) != c.want {
+		p.takes("b", p.entry("", path, value))
+		if (p.get(c.path) == c.value) != c.want {
 			t.Errorf("%+v: the link is %q", c, p.get(c.path))
 		}
 	}

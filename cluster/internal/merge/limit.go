@@ -41,7 +41,7 @@ func (l *limit) allows(link *incoming) bool {
 		return true
 	}
 	freeName, backup := link.at.Row == nil || link.at.Key != "", trust.IsBackup(tree, l.sender)
-	if !freeName || link.at.Row != nil && link.at.Traits.Has(schema.Authored) && !backup {
+	if !freeName || (link.at.Row != nil && link.at.Traits.Has(schema.Authored) && !backup) {
 		most *= 2
 	}
 	fits := l.total()+l.added < most

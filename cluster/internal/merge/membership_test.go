@@ -26,7 +26,7 @@ func TestUnconfirmedIsDurableFirst(t *testing.T) {
 	s, disk, inTime := &situation{closed: true}, schema.Disk.Of("r0", "a"), false
 	s.fs = syncWatcher{vfs.OS, func(dir string) {
 		if strings.HasSuffix(dir, r0+"actual-a") {
-			inTime = inTime || schema.Unconfirmed.Of("r0", "a").Get(s.tree) && disk.Get(s.tree) == "/a"
+			inTime = inTime || (schema.Unconfirmed.Of("r0", "a").Get(s.tree) && disk.Get(s.tree) == "/a")
 		}
 	}}
 	m := newMerger(t, s)

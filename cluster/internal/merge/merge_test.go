@@ -197,7 +197,8 @@ func TestEveryRuleCounts(t *testing.T) {
 	defer func() { rules = all }()
 	for i, r := range all {
 		handled |= r.traits
-		if rules = slices.Delete(slices.Clone(all), i, i+1); len(violations(t)) == 0 {
+		rules = slices.Delete(slices.Clone(all), i, i+1)
+		if len(violations(t)) == 0 {
 			t.Errorf("no case needs rule %d", i)
 		}
 	}

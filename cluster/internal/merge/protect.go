@@ -35,7 +35,7 @@ func (m *Merger) isProtected(at schema.Place) bool {
 // effect when the protection has ended.
 func (m *Merger) keepProtected(link *incoming) bool {
 	_, live := m.tree.Get(link.Path)
-	harms := link.IsDeleted() && live || !link.IsDeleted() && link.at.Row == schema.Deleted.Row
+	harms := (link.IsDeleted() && live) || (!link.IsDeleted() && link.at.Row == schema.Deleted.Row)
 	if !harms || !m.isProtected(link.at) {
 		return true
 	}

@@ -42,7 +42,8 @@ func (p *Past) fill(ctx context.Context, token string, report func(string)) (at 
 	if err = f.copyVolumes(ctx); err == nil {
 		at, err = writeBack(ctx, eng)
 	}
-	if p.rewinder.finish(); err != nil {
+	p.rewinder.finish()
+	if err != nil {
 		return at, err
 	}
 	return at, awaitConfirmed(ctx, eng, "the copy")
@@ -98,7 +99,8 @@ func (f *filler) copyVolumes(ctx context.Context) error {
 	}
 	from, to := device.LayoutOf(eng).Cut(f.from.Size()), device.LayoutOf(f.to.eng)
 	for _, v := range from.Volumes() {
-		if f.total += v.Size; to.SizeOf(v.Name) < v.Size {
+		f.total += v.Size
+		if to.SizeOf(v.Name) < v.Size {
 			return fmt.Errorf("%s is missing, or has fewer than %d bytes", volume.DeviceName(f.r.Res, v.Name), v.Size)
 		}
 	}

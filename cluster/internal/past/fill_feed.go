@@ -43,7 +43,8 @@ func (f *filler) receiveVolumes(ctx context.Context) error {
 	defer context.AfterFunc(ctx, func() { end(context.Cause(ctx)) })()
 	late := time.AfterFunc(f.cfg.Patience, func() { end(errNoFeed) })
 	conn, err := acceptFeed(open, l, f.token)
-	if late.Stop(); err == nil {
+	late.Stop()
+	if err == nil {
 		err = feed.Serve(conn, feedTarget{f, open})
 	}
 	if err != nil {

@@ -58,7 +58,8 @@ func (p *Past) serveWrites(ctx context.Context, text string, since logfile.Posit
 	}
 	left := int64(lastwrite.MaxBytes)
 	for _, r := range ranges {
-		if left -= r.Len; r.Len <= 0 || left < 0 {
+		left -= r.Len
+		if r.Len <= 0 || left < 0 {
 			return fmt.Errorf("the ranges have more than %d bytes", lastwrite.MaxBytes)
 		}
 	}
@@ -92,7 +93,9 @@ func (p *Past) checkByLog(ctx context.Context, snap *snapshot.Snapshot, ranges [
 	}
 	const group = 64 * lastwrite.SectorSize
 	wrong := make(map[int64]uint64) // a bit for each sector, by the offset of its group
-	block, blockOff, unread := make([]byte, blockSize), int64(-1), error(nil)
+	block := make([]byte, blockSize)
+	blockOff := int64(-1)
+	unread := error(nil)
 	compare := func(off int64, content []byte) {
 		if start := off - off%blockSize; start != blockOff {
 			blockOff, unread = start, snap.ReadAt(block[:min(blockSize, snap.Size()-start)], start)
@@ -100,8 +103,11 @@ func (p *Past) checkByLog(ctx context.Context, snap *snapshot.Snapshot, ranges [
 		key, bit := off-off%group, uint64(1)<<(off%group/lastwrite.SectorSize)
 		if unread == nil && !bytes.HasPrefix(block[off-blockOff:], content) {
 			wrong[key] |= bit
-		} else if wrong[key] &^= bit; wrong[key] == 0 {
-			delete(wrong, key)
+		} else {
+			wrong[key] &^= bit
+			if wrong[key] == 0 {
+				delete(wrong, key)
+			}
 		}
 	}
 	err := line.Records(ctx, place, checkedLog, func(rec *logfile.Record) error { return lastwrite.Sectors(rec, ranges, compare) })

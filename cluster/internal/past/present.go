@@ -116,7 +116,7 @@ func (p *Past) checkComplete(ctx context.Context, eng *device.Engine, at time.Ti
 	patience := p.patience()
 	if present, err := p.AskPrimary(ctx, ""); err == nil || p.cfg.Now().Sub(at) < patience {
 		for end := time.Now().Add(patience); time.Now().Before(end) && ctx.Err() == nil; wait.Sleep(ctx, p.cfg.Poll/minPause) {
-			if complete() || err == nil && !extent.After(present, eng.Status().Applied) {
+			if complete() || (err == nil && !extent.After(present, eng.Status().Applied)) {
 				return nil
 			}
 		}

@@ -44,13 +44,16 @@ func (r *receiver) readList(ctx context.Context) (more bool, err error) {
 	values.Set(fromKey, fmt.Sprint(from))
 	ask := func(ctx context.Context, w io.Writer) error { return r.source.askPeer(ctx, r.source.name, values, w) }
 	more, err = readStream(ctx, r.to.eng.Size(), ask, func(f frame, data []byte) error {
-		if r.source.answered(); f.Off+f.Len <= r.next {
+		r.source.answered()
+		if f.Off+f.Len <= r.next {
 			return nil
 		}
-		if r.next = f.Off + f.Len; f.Kind == kindData {
+		r.next = f.Off + f.Len
+		if f.Kind == kindData {
 			return r.enqueueData(ctx, f, data)
 		}
-		if r.listed = append(r.listed, f); len(r.listed) > 2*maxListed {
+		r.listed = append(r.listed, f)
+		if len(r.listed) > 2*maxListed {
 			return r.enqueueListed(ctx)
 		}
 		return nil

@@ -44,11 +44,12 @@ func (t *retainer) stateLink() *schema.Link[schema.TimelineState] {
 
 // needed reports whether the goroutine has work.
 func (t *retainer) needed() bool {
-	return t.ctx.Err() == nil && (t.store.On() || t.r.Member() && (t.link().Get(t.r.Tree).Keep > 0 || t.stateLink().Exists(t.r.Tree)))
+	return t.ctx.Err() == nil && (t.store.On() || (t.r.Member() && (t.link().Get(t.r.Tree).Keep > 0 || t.stateLink().Exists(t.r.Tree))))
 }
 
 func (t *retainer) round() {
-	if wait.TrySend(t.wake); t.needed() && !t.running.Swap(true) {
+	wait.TrySend(t.wake)
+	if t.needed() && !t.running.Swap(true) {
 		t.wg.Go(t.run)
 	}
 }
@@ -67,7 +68,8 @@ func (t *retainer) run() {
 		case <-t.wake:
 		case <-timer.C:
 		}
-		if timer.Stop(); t.ctx.Err() != nil {
+		timer.Stop()
+		if t.ctx.Err() != nil {
 			return
 		}
 	}
@@ -88,7 +90,7 @@ func (t *retainer) step() time.Duration {
 		t.r.Log.Error("cannot apply the retention", logkey.Err, err)
 	}
 	line := t.store.Timeline()
-	if current := t.publish(line); !current || !line.Growing() && t.r.Engine() != nil {
+	if current := t.publish(line); !current || (!line.Growing() && t.r.Engine() != nil) {
 		return t.cfg.Poll
 	}
 	if len(t.refused) > 0 {
@@ -123,7 +125,7 @@ func (t *retainer) takePoint() {
 		return
 	}
 	_, err := t.ConsistentEngine()
-	if err != nil || t.store.Rewinding() != nil || t.problem != nil && time.Since(t.tried) < t.cfg.Poll {
+	if err != nil || t.store.Rewinding() != nil || (t.problem != nil && time.Since(t.tried) < t.cfg.Poll) {
 		return
 	}
 	ctx, cancel := context.WithTimeout(t.ctx, t.cfg.Patience)
@@ -161,7 +163,9 @@ func (t *retainer) publish(line timeline.Timeline) bool {
 		state.Unkept = t.unkept()
 	}
 	grown := was
-	grown.To, grown.Bytes, grown.Why = state.To, state.Bytes, state.Why
+	grown.To = state.To
+	grown.Bytes = state.Bytes
+	grown.Why = state.Why
 	if state != was && state == grown && time.Since(t.published) < publishPolls*t.cfg.Poll {
 		return false
 	}

@@ -27,7 +27,8 @@ type refusedMark struct {
 // or deleted, also after its position has expired.
 func (t *retainer) pinMarks() (err error) {
 	line, before := t.store.Timeline(), t.refused
-	if t.refused = make(map[markKey]refusedMark); line.Policy.Keep == 0 {
+	t.refused = make(map[markKey]refusedMark)
+	if line.Policy.Keep == 0 {
 		return nil
 	}
 	if u := t.stateLink().Get(t.r.Tree).Unkept; before == nil && timeline.CheckMarkName(u.Name) == nil { // marsd has restarted
@@ -69,7 +70,8 @@ func (t *retainer) pin(key markKey, set time.Time) error {
 // unkept sums up the refused marks.
 func (t *retainer) unkept() (u schema.UnkeptMarks) {
 	for key, r := range t.refused {
-		if u.Count++; u.Name == "" || key.name < u.Name {
+		u.Count++
+		if u.Name == "" || key.name < u.Name {
 			u.Name, u.Why = key.name, r.why
 		}
 	}

@@ -70,7 +70,8 @@ func (w *rewinder) update(change func(*rewinder)) {
 func (w *rewinder) round(d Device) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if w.device = d; !d.Primary && w.abort != nil {
+	w.device = d
+	if !d.Primary && w.abort != nil {
 		w.abort(errNotPrimary)
 	}
 	state, open := w.state, w.store.Rewinding()
@@ -101,7 +102,8 @@ var errNotPrimary = job.NotPrimary.Errorf("this node has stopped logging as the 
 func (w *rewinder) whilePrimary(ctx context.Context) (context.Context, context.CancelCauseFunc) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if ctx, w.abort = context.WithCancelCause(ctx); !w.device.Primary {
+	ctx, w.abort = context.WithCancelCause(ctx)
+	if !w.device.Primary {
 		w.abort(errNotPrimary)
 	}
 	return ctx, w.abort
@@ -110,7 +112,9 @@ func (w *rewinder) whilePrimary(ctx context.Context) (context.Context, context.C
 // finish ends a turn.
 func (w *rewinder) finish() {
 	w.mu.Lock()
-	w.closing, w.state, w.device.Hidden = false, schema.RewindState{}, false
+	w.closing = false
+	w.state = schema.RewindState{}
+	w.device.Hidden = false
 	w.mu.Unlock()
 	<-w.turn
 	w.r.Wake()
@@ -170,7 +174,8 @@ func (w *rewinder) run(ctx context.Context, args job.RewindArgs, r job.Run) (sch
 	if kept, ok := w.keptFor(r.Token); err != nil && ok && kept.Ended == "" {
 		err = fmt.Errorf("%w; the snapshot %s has the content from before this command", err, kept.Name)
 	}
-	if w.finish(); err != nil || args.Measure {
+	w.finish()
+	if err != nil || args.Measure {
 		return result, err
 	}
 	r.Progress("the rewind is complete here, and marsd waits until members confirm it, as for a FLUSH")
@@ -278,7 +283,10 @@ const usersPatience = time.Second
 // closeDevice returns when the worker has removed the device.
 func (w *rewinder) closeDevice(ctx context.Context) error {
 	w.update(func(w *rewinder) {
-		w.closing, w.inUse, w.device.Hidden, w.state = true, false, false, schema.RewindState{Phase: schema.RewindRunning,
+		w.closing = true
+		w.inUse = false
+		w.device.Hidden = false
+		w.state = schema.RewindState{Phase: schema.RewindRunning,
 			Text: "it begins"}
 	})
 	begin := time.Now()

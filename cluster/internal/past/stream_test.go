@@ -17,7 +17,7 @@ func FuzzReadStream(f *testing.F) {
 	f.Fuzz(func(t *testing.T, stream []byte) {
 		produce := func(_ context.Context, w io.Writer) error { _, err := w.Write(stream); return err }
 		_, _ = readStream(t.Context(), size, produce, func(x frame, _ []byte) error {
-			if x.Off < 0 || x.Len <= 0 || x.Len > size-x.Off || x.Kind != kindZeroes && x.Len > pieceSize {
+			if x.Off < 0 || x.Len <= 0 || x.Len > size-x.Off || (x.Kind != kindZeroes && x.Len > pieceSize) {
 				t.Errorf("%+v is accepted", x)
 			}
 			return nil

@@ -143,7 +143,9 @@ func parseRanges(text string) (frames []frame, err error) {
 		if r[0] < end || r[0] > 1<<62 || r[1] <= 0 || r[1] > left || len(frames) == maxRanges {
 			return nil, fmt.Errorf("a request has up to %d ascending ranges of at most %d bytes together", maxRanges, pieceSize)
 		}
-		end, left, frames = r[0]+r[1], left-r[1], append(frames, frame{kindData, r[0], r[1]})
+		end = r[0] + r[1]
+		left = left - r[1]
+		frames = append(frames, frame{kindData, r[0], r[1]})
 	}
 	return frames, nil
 }

@@ -120,7 +120,8 @@ func (m *mover) receive(ctx context.Context, order schema.PlacedReplica) {
 	}
 	for attempt := 1; ctx.Err() == nil; attempt++ {
 		err := m.attempt(ctx, order, report)
-		switch m.end(); {
+		m.end()
+		switch {
 		case ctx.Err() != nil:
 		case err == nil:
 			report(schema.TransferDone, "")

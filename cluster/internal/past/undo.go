@@ -25,7 +25,8 @@ func (w *rewinder) keepPresent(
 	ctx context.Context, eng *device.Engine, request string, args job.RewindArgs, result *schema.RewindResult,
 ) (taken string, err error) {
 	if kept, ok := w.keptFor(request); ok { // by an earlier marsd, which can have changed the content
-		if result.Before = ""; kept.Ended == "" {
+		result.Before = ""
+		if kept.Ended == "" {
 			result.Undo = kept.Name
 			return "", nil
 		}
@@ -73,7 +74,7 @@ func (w *rewinder) keptFor(request string) (snapshot.Info, bool) {
 // dropPresent deletes the new snapshot of keepPresent after a failure. It stays if the next marsd continues the request,
 // or if nothing else can undo the writes.
 func (w *rewinder) dropPresent(name string) error {
-	if open := w.store.Rewinding(); name == "" || w.cfg.Ends() || open != nil && open.Info().Ended != "" {
+	if open := w.store.Rewinding(); name == "" || w.cfg.Ends() || (open != nil && open.Info().Ended != "") {
 		return nil
 	}
 	return w.cfg.Store.Delete(name)
@@ -87,7 +88,8 @@ func (w *rewinder) undo() {
 		w.r.Log.Error("cannot undo the rewind", logkey.Err, err)
 	}
 	w.update(func(w *rewinder) {
-		if w.failed = err; err != nil {
+		w.failed = err
+		if err != nil {
 			w.failedAt = time.Now()
 			time.AfterFunc(w.cfg.Poll, w.r.Wake)
 		}

@@ -32,7 +32,9 @@ const witnessPolls = 3
 // digestOf returns a digest of the blocks in which a snapshot differs from the device. It does not depend on when the
 // member has taken its points.
 func digestOf(ctx context.Context, eng *device.Engine, snap *snapshot.Snapshot) (string, error) {
-	sum, then, now := sha256.New(), make([]byte, pieceSize), make([]byte, pieceSize)
+	sum := sha256.New()
+	then := make([]byte, pieceSize)
+	now := make([]byte, pieceSize)
 	add := func(off, length int64) error {
 		if err := cmp.Or(snap.ReadAt(then[:length], off), eng.ReadAt(now[:length], off)); err != nil {
 			return err
@@ -116,7 +118,8 @@ func chooseSource(planned schema.RewindResult, answers []schema.RewindResult) (s
 			continue
 		}
 		votes[a.Digest]++
-		if names = append(names, a.Source); a.Source == planned.Source {
+		names = append(names, a.Source)
+		if a.Source == planned.Source {
 			own = a.Digest
 		}
 	}

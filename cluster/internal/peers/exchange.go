@@ -64,7 +64,8 @@ func (p *peer) exchange(ctx context.Context, gap bool) (epoch, seq uint64, err e
 	wanted, again := s.merger.DirsToRecheck(p.name, gap)
 	before := s.tree.Snapshot()
 	fetch := p.differences.dirsToFetch(s, gap, root, dirs)
-	if wanted = append(wanted, fetch...); len(wanted) > 0 {
+	wanted = append(wanted, fetch...)
+	if len(wanted) > 0 {
 		if err := in.fetch(ctx, wanted); err != nil {
 			s.merger.Recheck(p.name, again...)
 			p.differences.forget()
@@ -133,7 +134,7 @@ func (in *intake) merge(ctx context.Context) error {
 	if err != nil && ctx.Err() != nil {
 		return err
 	}
-	in.entries, in.failed = in.entries[:0], in.failed || err != nil && !errors.Is(err, merge.ErrLimit)
+	in.entries, in.failed = in.entries[:0], in.failed || (err != nil && !errors.Is(err, merge.ErrLimit))
 	in.result.Ahead = max(in.result.Ahead, got.Ahead)
 	if len(in.result.Refused) < batchSize {
 		in.result.Refused = append(in.result.Refused, got.Refused...)

@@ -30,7 +30,8 @@ func TestShortFailureOfRelayIsNotPublished(t *testing.T) {
 	if !published(relay) {
 		t.Error("a lasting failure of the relay is not published")
 	}
-	if relay.noteConnected(); published(relay) {
+	relay.noteConnected()
+	if published(relay) {
 		t.Error("the next failure of the relay is published at once")
 	}
 }

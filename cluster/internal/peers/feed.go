@@ -59,7 +59,8 @@ func (s *Set) TreeWait(ctx context.Context, peer string, epoch, seq uint64) erro
 		if !ok || slices.ContainsFunc(list, s.urgent) {
 			return nil
 		}
-		if seen = next; idle == nil && seen > seq {
+		seen = next
+		if idle == nil && seen > seq {
 			idle = time.After(s.cfg.Heartbeat / beatBatches)
 		}
 		select {
@@ -113,7 +114,7 @@ func (s *Set) toWire(peer string, list []symlinktree.Entry) []transport.TreeEntr
 	if backup, revoked := trust.IsBackup(links, node), schema.Key.Of(peer).Get(links).Revoked; backup || revoked {
 		list = slices.DeleteFunc(list, func(e symlinktree.Entry) bool {
 			at := schema.Find(e.Path)
-			return backup && !trust.MaySend(links, node, trust.Backup, e, at) || revoked && !trust.RevokedMaySee(node, peer, e, at)
+			return (backup && !trust.MaySend(links, node, trust.Backup, e, at)) || (revoked && !trust.RevokedMaySee(node, peer, e, at))
 		})
 	}
 	return s.proofs.Attach(s.id, list)

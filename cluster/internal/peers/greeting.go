@@ -103,7 +103,7 @@ func (s *Set) learnAddress(caller transport.Credential, in transport.Hello) erro
 	path := schema.Address.Of(in.Node).Path
 	e, known := s.tree.Entry(path)
 	switch {
-	case in.Addr != "" && (!known || e.IsDeleted() && in.UUID == symlinktree.AnyUUID):
+	case in.Addr != "" && (!known || (e.IsDeleted() && in.UUID == symlinktree.AnyUUID)):
 		if _, err := DataAddr(in.Addr); err != nil {
 			return fmt.Errorf("address of node %s: %w", in.Node, err)
 		}

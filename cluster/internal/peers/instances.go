@@ -61,7 +61,8 @@ func (l *instances) greet(in instance, c contact, now time.Time, patience time.D
 	case l.refused[in.epoch]:
 		return instanceRefused
 	case !slices.ContainsFunc(l.known, func(k instance) bool { return k.epoch == in.epoch }):
-		if l.known = append(l.known, in); len(l.known) > maxInstances {
+		l.known = append(l.known, in)
+		if len(l.known) > maxInstances {
 			l.known = l.known[1:]
 		}
 	}
@@ -77,7 +78,9 @@ func (l *instances) greet(in instance, c contact, now time.Time, patience time.D
 		l.waiting, l.since = in.epoch, now
 		return instanceWaits
 	case in.epoch != l.waiting && c.answers != 0 && c.answers != in.epoch && (l.admitted == 0 || l.admitted == c.answers):
-		l.admitted, l.waiting, l.since = c.answers, in.epoch, now
+		l.admitted = c.answers
+		l.waiting = in.epoch
+		l.since = now
 		return instanceWaits
 	case in.epoch == l.waiting && c.follows && c.since.After(l.since):
 		return l.choose(in.epoch, c)
@@ -92,7 +95,7 @@ func (l *instances) greet(in instance, c contact, now time.Time, patience time.D
 // the cluster later, as a replacement does; else the admitted one.
 func (l *instances) choose(waiting uint64, c contact) admission {
 	stays := l.admitted
-	if c.copied && c.reached == waiting || !c.copied && l.joined(waiting) > l.joined(l.admitted) {
+	if (c.copied && c.reached == waiting) || (!c.copied && l.joined(waiting) > l.joined(l.admitted)) {
 		stays = waiting
 	}
 	goes := l.admitted + waiting - stays
@@ -137,7 +140,7 @@ func (m *instancesByNode) greet(node string, in instance, c contact, patience ti
 	}
 	was := l.admitted
 	got = l.greet(in, c, time.Now(), patience)
-	return got, got == instanceRefused || was != 0 && l.refused[was]
+	return got, got == instanceRefused || (was != 0 && l.refused[was])
 }
 
 // wasRefused reports whether an instance of a node was refused.
@@ -169,7 +172,7 @@ func (s *Set) admit(peer string, in transport.Hello) error {
 		joined = s.tree.Clock().Now() // it is joining now
 	}
 	got, refused := s.instances.greet(peer, instance{in.Epoch, joined}, c, patience)
-	if got == instanceWaits || refused && got == instanceAdmitted {
+	if got == instanceWaits || (refused && got == instanceAdmitted) {
 		s.followers.endStream(peer) // if it still runs, it greets again
 	}
 	if refused {

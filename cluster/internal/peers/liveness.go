@@ -86,7 +86,7 @@ func (s *Set) FirstContactDone(members []string) bool {
 			continue
 		}
 		p.mu.Lock()
-		waits := !p.exchanged && (!late || !p.answered.IsZero() && time.Since(p.answered) < s.cfg.AliveWindow)
+		waits := !p.exchanged && (!late || (!p.answered.IsZero() && time.Since(p.answered) < s.cfg.AliveWindow))
 		p.mu.Unlock()
 		if waits {
 			return false
@@ -117,7 +117,7 @@ func (s *Set) PendingMember(members []string, last string) string {
 			continue
 		}
 		p.mu.Lock()
-		known := p.caughtUp() || m != last && time.Since(p.firstGreeted) > s.cfg.FirstContact
+		known := p.caughtUp() || (m != last && time.Since(p.firstGreeted) > s.cfg.FirstContact)
 		lost := p.unstored > 0 && p.problem == "" && p.wanted.Load()
 		p.mu.Unlock()
 		if !known || lost {

@@ -273,5 +273,5 @@ func (p *peer) setSeen(at feedPos) {
 
 // caughtUp reports whether everything is here that the peer knew when it last greeted; mu is held.
 func (p *peer) caughtUp() bool {
-	return p.greeted == feedPos{} || p.seen.epoch == p.greeted.epoch && p.seen.seq >= p.greeted.seq
+	return p.greeted == feedPos{} || (p.seen.epoch == p.greeted.epoch && p.seen.seq >= p.greeted.seq)
 }

@@ -84,7 +84,10 @@ func New(cfg Config) *Set {
 // Attach sets the tree of the node, the merger through which the links of peers get into it, their proofs, and the gate
 // that admits peers.
 func (s *Set) Attach(tree *symlinktree.Tree, merger *merge.Merger, proofs *proof.Keeper, g *gate.Gate) {
-	s.tree, s.merger, s.proofs, s.gate = tree, merger, proofs, g
+	s.tree = tree
+	s.merger = merger
+	s.proofs = proofs
+	s.gate = g
 	s.messages = message.Board{Source: message.OfNode(s.cfg.Node), Tree: tree, Log: s.log, Now: s.cfg.Now}
 }
 

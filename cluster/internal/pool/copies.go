@@ -91,7 +91,7 @@ func (c Census) Spare(host string) bool {
 // is out of service, and does not count.
 func HearsHalf(t trust.Tree, silent func(host string) bool) bool {
 	hosts := slices.DeleteFunc(slices.Clone(symlinktree.Hosts(t)), func(h string) bool {
-		return trust.StandingOf(t, h) != trust.Member || schema.Evacuated.Of(h).Get(t) && silent(h)
+		return trust.StandingOf(t, h) != trust.Member || (schema.Evacuated.Of(h).Get(t) && silent(h))
 	})
 	return len(hosts) <= 2*len(slices.DeleteFunc(slices.Clone(hosts), silent))
 }

@@ -103,7 +103,7 @@ func TestChooseByState(t *testing.T) {
 		}
 		q := Request{Copies: 1, Size: 10, Data: 5, Names: []string{"web_cdata"}}
 		tt.change(&offers[0], &q)
-		if list, err := Choose(offers, q); (err != nil) != (tt.want == "") || err == nil && list[0].Host != tt.want {
+		if list, err := Choose(offers, q); (err != nil) != (tt.want == "") || (err == nil && list[0].Host != tt.want) {
 			t.Errorf("%s: %v, %v, want %q", name, list, err, tt.want)
 		}
 	}

@@ -121,7 +121,8 @@ func WishOf(t schema.Getter, r symlinktree.Resource) schema.CopyWish {
 	var present, all int
 	for _, replica := range p.Replicas {
 		if p.Creator != "" && replica.Replaces == "" {
-			if all++; !replica.Left {
+			all++
+			if !replica.Left {
 				present++
 			}
 		}

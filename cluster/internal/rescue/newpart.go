@@ -20,7 +20,7 @@ func checkNewPart(t growth.Tree, res symlinktree.Resource, node, primary string,
 		return fmt.Errorf("the new size of %s has not reached %s: %w", res, node, transport.ErrBusy)
 	}
 	last := growth.LastPrimary(t, res)
-	if !own.LeadsTo(published) || !published.Reads(theirs) || last != primary && schema.IsPrimary.Of(res, last).Get(t) {
+	if !own.LeadsTo(published) || !published.Reads(theirs) || (last != primary && schema.IsPrimary.Of(res, last).Get(t)) {
 		return fmt.Errorf("%s has the size of %s from another primary", node, res)
 	}
 	zeroed := schema.GrownByZeroes.Of(res).Get(t)
@@ -28,10 +28,10 @@ func checkNewPart(t growth.Tree, res symlinktree.Resource, node, primary string,
 		v, _ := published.Find(p.Volume)
 		disk := growth.Disk(t, res, node, v)
 		name, inPool := pool.NameOf(disk.Path)
-		grown := v.Start < zeroed.From && zeroed.From <= p.Addr && p.Addr+p.Len <= zeroed.To ||
-			v.Start < own.Size() && !own.IsPlain() // further volumes allow no other growth
+		grown := (v.Start < zeroed.From && zeroed.From <= p.Addr && p.Addr+p.Len <= zeroed.To) ||
+			(v.Start < own.Size() && !own.IsPlain()) // further volumes allow no other growth
 		created := disk.Equal && inPool && name.Res == res && name.Volume == v.Name
-		if p.Hole || !grown && !created {
+		if p.Hole || (!grown && !created) {
 			return fmt.Errorf("%s has not copied the new part of %s", node, res)
 		}
 	}

@@ -106,7 +106,7 @@ func (x *Replicas) askInTurn(
 		case <-time.After(patience):
 		case got := <-replies:
 			if got.err != nil {
-				again = again || isTemporary(got.err) && x.cfg.Alive()[got.member]
+				again = again || (isTemporary(got.err) && x.cfg.Alive()[got.member])
 			} else {
 				free() // use can scan logs for long
 				got.err = use(got.answer)
@@ -124,7 +124,7 @@ func (x *Replicas) askInTurn(
 // isTemporary reports whether a request has failed at the network, or at a marsd that starts or stops.
 func isTemporary(err error) bool {
 	return errors.Is(err, transport.ErrBusy) || errors.Is(err, transport.ErrClosing) ||
-		errors.As(err, new(*transport.Error)) && !errors.As(err, new(*transport.RemoteError))
+		(errors.As(err, new(*transport.Error)) && !errors.As(err, new(*transport.RemoteError)))
 }
 
 // ask makes one request.

@@ -85,9 +85,11 @@ func (x *Replicas) Answer(primary string, r extent.Range) ([]byte, error) {
 
 // checkOwn fails unless the disk of eng has the content of its position in a range.
 func (x *Replicas) checkOwn(eng *device.Engine, r extent.Range) error {
-	s, res, node := x.r.Links(), x.r.Res, x.r.Node
+	s := x.r.Links()
+	res := x.r.Res
+	node := x.r.Node
 	switch in := plan.ReadIntent(s, res, node); {
-	case !in.Usable() || !in.Consistent() && r.End() > growth.ConsistentSize(s, res, node) || in.OtherDisk || x.cfg.GivenUp():
+	case !in.Usable() || (!in.Consistent() && r.End() > growth.ConsistentSize(s, res, node)) || in.OtherDisk || x.cfg.GivenUp():
 		return fmt.Errorf("%s has no consistent replica of %s", node, res)
 	case eng == nil && !in.Attach:
 		return fmt.Errorf("resource %s is detached on %s", res, node)

@@ -154,7 +154,8 @@ func (r *run) checkPeer(ctx context.Context, peer string) error {
 	address := schema.Address.Of(peer).Get(r.s.Tree)
 	alive := r.alive(peer) // the tree becomes older during the attempt
 	if _, err := r.dial(ctx, dataPort(endpoint(address))); err != nil {
-		if err = closedPort(r.node, peer, address, err); alive {
+		err = closedPort(r.node, peer, address, err)
+		if alive {
 			return err
 		}
 		r.out.Warn("%v. Unless that node is down, %s", err, refusal.Hint(err))

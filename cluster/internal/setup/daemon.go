@@ -42,7 +42,8 @@ func (r *run) readSettings() error {
 		return refusal.New("install the package, and run setup as root", "read the settings of marsd: %v", err)
 	}
 	for _, l := range lines {
-		if r.settings.values[l.Name] = l.Value; l.Err == nil && l.Name == "pools" {
+		r.settings.values[l.Name] = l.Value
+		if l.Err == nil && l.Name == "pools" {
 			r.settings.pools, l.Err = poolspec.Append(r.settings.pools, l.Value)
 		}
 		if l.Err != nil {
@@ -90,7 +91,7 @@ func (r *run) choosePool() (err error) {
 		r.pool = known[i]
 	}
 	for _, p := range known {
-		if p.Name == r.pool.Name && (!r.samePlace(p) || r.Site != "" && input.Lookup(p.Labels, "site") != r.Site) {
+		if p.Name == r.pool.Name && (!r.samePlace(p) || (r.Site != "" && input.Lookup(p.Labels, "site") != r.Site)) {
 			return refusal.Exists.New("give its place and site, or edit that line", "%s has the pool %q already", r.settings.file, p)
 		}
 	}

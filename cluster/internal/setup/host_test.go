@@ -161,7 +161,7 @@ func (h *host) output(_ context.Context, line ...string) (string, error) {
 	case "systemctl is-enabled":
 		return "", succeedsIf(h.enabled)
 	case "systemctl is-active":
-		return "", succeedsIf(line[2] == unit && h.stop != nil || line[2] == timer && h.timerRuns)
+		return "", succeedsIf((line[2] == unit && h.stop != nil) || (line[2] == timer && h.timerRuns))
 	case "lvm lvchange":
 		return "", h.failing(line[2], func() error { return h.change(line) })
 	default:
@@ -184,7 +184,8 @@ func (h *host) change(line []string) error {
 	case "lvm lvchange":
 		h.volume = slices.DeleteFunc(h.volume, func(tag string) bool { return line[2] == "--deltag="+tag })
 	case "mkfs.ext4 -q":
-		if h.hasFS, h.signature = true, "ext4 "+mark; h.hasData {
+		h.hasFS, h.signature = true, "ext4 "+mark
+		if h.hasData {
 			h.t.Errorf("%s has data, and is formatted", last)
 		}
 		if strings.HasPrefix(last, h.dir) {

@@ -172,7 +172,8 @@ func TestRefusalsChangeNothing(t *testing.T) {
 		h, o := newHost(t, "hostb"), join
 		prepare(h, &o)
 		files := h.read("fstab") + h.read("marsd.conf")
-		if h.refuses(o, want); h.changes > 0 || files != h.read("fstab")+h.read("marsd.conf") {
+		h.refuses(o, want)
+		if h.changes > 0 || files != h.read("fstab")+h.read("marsd.conf") {
 			t.Errorf("%s: the machine has changed", want)
 		}
 	}
@@ -194,7 +195,8 @@ func TestFileSystemOfTheAdministrator(t *testing.T) {
 	fstab := "LABEL=logs\t" + b.path("mars") + "/ xfs defaults\n"
 	b.write("fstab", fstab)
 	b.volume, b.hasFS, b.hasData = []string{"mars"}, true, true
-	if must(t, b.setup(Options{Group: "vg0"})); !b.mounted || b.read("fstab") != fstab {
+	must(t, b.setup(Options{Group: "vg0"}))
+	if !b.mounted || b.read("fstab") != fstab {
 		t.Errorf("mounted: %v, with\n%s", b.mounted, b.read("fstab"))
 	}
 	b.refuses(join, "another cluster")
@@ -261,7 +263,7 @@ func TestFindAddress(t *testing.T) {
 		r, err := h.newRun(Options{Group: "vg0"})
 		must(t, err)
 		must(t, r.open(rules.Access{ReadOnly: true}))
-		if got, err := r.findAddress(t.Context()); got != c.want || got == "" && !names(err, "--ip") {
+		if got, err := r.findAddress(t.Context()); got != c.want || (got == "" && !names(err, "--ip")) {
 			t.Errorf("%+v: got %q, %v", c, got, err)
 		}
 	}

@@ -64,7 +64,7 @@ func (r *run) missingTargets() (map[string]string, error) {
 		case err != nil:
 			return nil, err
 		case name == r.targetName && (have.Address != r.target.Address || have.Key != r.target.Key ||
-			r.Archive.MaxLock != nil && have.MaxLock != r.target.MaxLock):
+			(r.Archive.MaxLock != nil && have.MaxLock != r.target.MaxLock)):
 			return nil, refusal.Exists.New("marsadm set-target changes it", "the target %s exists with another address, key or --max-lock", name)
 		case name != r.targetName:
 			r.compareWithInvited(name, have)
@@ -78,7 +78,7 @@ func (r *run) missingTargets() (map[string]string, error) {
 
 // compareWithInvited warns of a target that differs from that of the invitation, whose key is readable only after the join.
 func (r *run) compareWithInvited(name string, have archive.Named) {
-	if invited, err := r.unsealTarget(name); have.Address != r.invitation.Targets[name] || err == nil && have.Key != invited.Key {
+	if invited, err := r.unsealTarget(name); have.Address != r.invitation.Targets[name] || (err == nil && have.Key != invited.Key) {
 		r.warn("%s keeps its target %s, which has another address or key than that of %s: marsadm set-target changes it", r.node, name, r.invitation.Peer)
 	}
 }

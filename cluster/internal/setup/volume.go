@@ -91,7 +91,8 @@ func (v logicalVolume) create(ctx context.Context, state volumeState, size int64
 	} else if _, err = v.prepare(ctx); err == nil { // an interrupted lvcreate leaves an inactive volume
 		content, err = v.output(ctx, "wipefs", "--no-act", "--noheadings", "--output=TYPE,LABEL", v.path())
 	}
-	switch content = strings.Join(strings.Fields(content), " "); {
+	content = strings.Join(strings.Fields(content), " ")
+	switch {
 	case err != nil, content == "ext4 "+mark: // mkfs writes the label last
 	case content == "":
 		err = v.format(ctx, v.path())

@@ -133,7 +133,7 @@ func (n *node) takeForce() bool {
 
 // failover makes n primary by pause-fetch and primary --force. marsadm failover is in failover_test.go.
 func (n *node) failover(timeout time.Duration) bool {
-	if s := n.snapshot(); n.foreign.Load() || s != nil && status.Unconfirmed(s, string(res), n.name) {
+	if s := n.snapshot(); n.foreign.Load() || (s != nil && status.Unconfirmed(s, string(res), n.name)) {
 		n.w.note("the disk of %s is not a replica: no forced failover", n.name)
 		return false
 	}
@@ -228,7 +228,8 @@ func (a *adminFS) step(what, name string) error {
 	if !a.dead && schema.Find(strings.TrimPrefix(name, root+"/")).Row == schema.WakeRequest.Row {
 		return nil // recorded scenarios count one step for it and the request that follows
 	}
-	if a.left--; a.left == 0 {
+	a.left--
+	if a.left == 0 {
 		a.dead = true
 		a.inc.n.kills.Add(1)
 		a.inc.n.w.note("%s: marsadm is killed before it can %s %s", a.inc.n.name, what, name)

@@ -145,7 +145,7 @@ func (w *world) designated() *history {
 	list, reclaimed := slices.Clone(w.sessions), w.reclaimed
 	w.mu.Unlock()
 	for _, x := range slices.Backward(list) {
-		if reclaimed == nil && w.newest(x.hist) || reclaimed != nil && !divided(x.hist, reclaimed) {
+		if (reclaimed == nil && w.newest(x.hist)) || (reclaimed != nil && !divided(x.hist, reclaimed)) {
 			return x.hist
 		}
 	}
@@ -242,7 +242,7 @@ func (w *world) loses(s step) string {
 	if !discards && !((s.verb() == "primary" || s.verb() == "failover") && s.force()) {
 		return ""
 	}
-	if p := w.primary(); p != nil && (discards && p != s.on || !discards && p == s.on) {
+	if p := w.primary(); p != nil && ((discards && p != s.on) || (!discards && p == s.on)) {
 		return ""
 	}
 	h := w.designated()

@@ -301,7 +301,7 @@ func (w *world) checkFalseSplit(n *node, s *symlinktree.Snapshot, when string) {
 		return
 	}
 	recovering := slices.ContainsFunc(w.histories(), func(h *history) bool { return h.power.Load() })
-	if x := status.DetectSplit(s, string(res)); x.Found || x.Unknown && !recovering {
+	if x := status.DetectSplit(s, string(res)); x.Found || (x.Unknown && !recovering) {
 		w.violation("P9", "%s, %s: it reports a split brain between %s and %s (%s), but there was no forced failover", n.name, when, x.Host1, x.Host2, x.Reason)
 	}
 }
@@ -387,7 +387,7 @@ func (w *world) seen(n *node, s *symlinktree.Snapshot, old, now *node) {
 	w.note("%s reports a split brain between %s and %s after %s: %d and %d bytes", n.name, x.Host1, x.Host2, x.After, x.Amount1, x.Amount2)
 	for i, host := range []string{x.Host1, x.Host2} {
 		m := w.nodes[strings.Index("abcd", host)]
-		if m != old && m != now || m.serving() != nil && !w.calm {
+		if (m != old && m != now) || (m.serving() != nil && !w.calm) {
 			continue
 		}
 		want, ok := beyond(m, s, x.After)

@@ -136,7 +136,8 @@ func (s *session) leave() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.active = s.w.now()
-	if s.flying--; s.flying == 0 && s.closed {
+	s.flying--
+	if s.flying == 0 && s.closed {
 		close(s.idle)
 	}
 }

@@ -139,7 +139,7 @@ func (w *world) checkConfirmed(n *node, h, f *history) {
 	w.mu.Lock()
 	number, at, lost := h.confirmed, h.confirmedAt, n.lostAt
 	w.mu.Unlock()
-	if number == 0 || lost >= at && lost > 0 {
+	if number == 0 || (lost >= at && lost > 0) {
 		return
 	}
 	w.stat(func(s *stats) { s.forced++ })

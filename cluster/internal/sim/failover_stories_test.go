@@ -98,7 +98,7 @@ func TestFailoverMutants(t *testing.T) {
 		{"it does not fetch confirmed writes", "P18-sync", laggingInSync, byForce},
 		{"it passes over a primary that answers", "P18-primary", indirectPrimary, func(f *failoverRun) bool { return f.command("failover", "--force") }},
 		{"it accepts a diverged replica", "P18-loss", returnedLoser, func(f *failoverRun) bool {
-			return f.command("failover") || strings.Contains(f.text, "another branch") && byForce(f)
+			return f.command("failover") || (strings.Contains(f.text, "another branch") && byForce(f))
 		}},
 		{"it leaves replay paused on another member", "P18-follow", laggingTaker, func(f *failoverRun) bool {
 			return f.command("--host=c", "pause-replay") && f.command("failover")

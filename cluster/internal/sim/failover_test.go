@@ -95,7 +95,7 @@ func (f *failoverRun) command(args ...string) bool {
 	n := f.n
 	code, text := n.marsadmWatched(failoverTime, func(link, output string) {
 		handover := strings.Contains(output, "planned handover") || strings.Contains(output, "had the role last")
-		if f.ordered || link != res.TodoPath(n.name, "accept-loss") && (link != res.PrimaryPath() || handover) {
+		if f.ordered || (link != res.TodoPath(n.name, "accept-loss") && (link != res.PrimaryPath() || handover)) {
 			return
 		}
 		f.ordered = true
@@ -140,7 +140,7 @@ func (f *failoverRun) connected(a, b *node) bool {
 
 // absent reports whether m has been down or isolated all the time.
 func (f *failoverRun) absent(m *node) bool {
-	return f.lives[m] == nil && time.Duration(m.startedAt.Load()) < f.began || slices.ContainsFunc(f.faults(), func(x fault) bool {
+	return (f.lives[m] == nil && time.Duration(m.startedAt.Load()) < f.began) || slices.ContainsFunc(f.faults(), func(x fault) bool {
 		return x.e.kind == isolate && x.e.node == m.i && x.from <= f.began && !x.gone
 	})
 }
@@ -231,7 +231,7 @@ func (f *failoverRun) checkFollowers(device *session) {
 	undisturbed := func() bool {
 		return device.serves() && !w.stopped() && !w.failed() && !device.hist.bypassed.Load() && !slices.ContainsFunc(w.nodes, func(m *node) bool {
 			at := time.Duration(m.commandAt.Load())
-			return len(m.admin) > 0 || at > ended || at > f.began && m != f.n || !f.absent(m) && !f.connected(f.n, m)
+			return len(m.admin) > 0 || at > ended || (at > f.began && m != f.n) || (!f.absent(m) && !f.connected(f.n, m))
 		})
 	}
 	for _, m := range f.witnesses() {

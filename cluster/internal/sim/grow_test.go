@@ -58,7 +58,8 @@ func (w *world) resize(n *node, bytes int64) bool {
 		return false
 	}
 	if !w.s.zeroes {
-		if args = append(args, "--keep-content"); s != nil {
+		args = append(args, "--keep-content")
+		if s != nil {
 			w.resetTail(s)
 		}
 	}
@@ -131,7 +132,8 @@ func missesResize(w *world) {
 	w.fail(a, kill, 0)
 	repair()
 	w.until(w.now() + settling)
-	if b.mustFailOver(); !w.failed() {
+	b.mustFailOver()
+	if !w.failed() {
 		w.expect(b.serving().eng.Size() == size+growth, "the device on b has %d bytes", b.serving().eng.Size())
 		w.awaitFollower(w.nodes[2], b)
 	}

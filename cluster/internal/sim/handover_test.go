@@ -83,7 +83,8 @@ func (w *world) dieAt(n *node, b interruption) (died func() bool) {
 		if c.Op.Kind != crashfs.OpRename || !isProgressLink(c.Op.Path) || dead.Load() {
 			return
 		}
-		if left--; left > 0 || !inc.claim() {
+		left--
+		if left > 0 || !inc.claim() {
 			return
 		}
 		dead.Store(true)
@@ -108,7 +109,8 @@ func (b interruption) steps(t *testing.T, stride int, everySide bool) {
 	sides := names[:b.nodes]
 	for b.step = 1; ; b.step += stride {
 		for i, again := range sides {
-			if b.again = again; !everySide && i != b.step/stride%len(sides) {
+			b.again = again
+			if !everySide && i != b.step/stride%len(sides) {
 				continue
 			}
 			r, died := b.play(t)

@@ -55,7 +55,7 @@ func newLinks(w *world) *links {
 
 // newer repeats the order of the merge: by stamp, then by value.
 func newer(a, b symlinktree.Entry) bool {
-	return a.Stamp > b.Stamp || a.Stamp == b.Stamp && a.Value > b.Value
+	return a.Stamp > b.Stamp || (a.Stamp == b.Stamp && a.Value > b.Value)
 }
 
 // look compares the tree of a running node with its earlier links.
@@ -159,7 +159,7 @@ func mayLack(n *node, e symlinktree.Entry, none bool) bool {
 	if !e.IsDeleted() || !strings.Contains(e.Path, "/log-") {
 		return e.IsDeleted() && none
 	}
-	if st, err := n.files().Lstat(root + "/" + e.Path); errors.Is(err, fs.ErrNotExist) || err == nil && !st.Mode().IsRegular() {
+	if st, err := n.files().Lstat(root + "/" + e.Path); errors.Is(err, fs.ErrNotExist) || (err == nil && !st.Mode().IsRegular()) {
 		return true // the logfile is gone, by whichever tombstone
 	}
 	// A log with a later number is kept until replay has passed it, although it may belong to an abandoned branch.

@@ -86,7 +86,7 @@ func (w *world) lose(n *node, h *history) {
 			if err != nil || v.Origin != n.name || e.Path != res.VersionPath(v.Seq, n.name) {
 				continue
 			}
-			if v.Seq > p.log.Seq || v.Seq == p.log.Seq && v.Pos > p.end {
+			if v.Seq > p.log.Seq || (v.Seq == p.log.Seq && v.Pos > p.end) {
 				p.log, p.end = logfile.Name{Seq: v.Seq, Host: n.name}, v.Pos
 			}
 		}
@@ -175,7 +175,7 @@ func (w *world) rebuild(n *node, e event) {
 		return
 	}
 	for range 5 {
-		if w.stopped() || n.get(res.DataPath(n.name)) != "" && n.joinAgain(commandTime) {
+		if w.stopped() || (n.get(res.DataPath(n.name)) != "" && n.joinAgain(commandTime)) {
 			return
 		}
 		time.Sleep(time.Second)

@@ -19,7 +19,7 @@ import (
 const autoSeeds = 290_000_000
 
 func (s *scenario) drawsAuto() bool {
-	return s.seed >= autoSeeds && s.seed < scenarioSeeds || s.drawsCluster() && s.seed%5 < 2
+	return (s.seed >= autoSeeds && s.seed < scenarioSeeds) || (s.drawsCluster() && s.seed%5 < 2)
 }
 
 // TestScenariosOfAutoFailover plays scenarios with voters and automatic failover.

@@ -41,7 +41,8 @@ func (m *model) performAuto(f []string) {
 	case "unattended":
 		m.auto.unattended = m.awaitStandby()
 	case "recovers":
-		if m.mend(); m.auto.unattended {
+		m.mend()
+		if m.auto.unattended {
 			m.checkRecovers()
 		}
 	case "lose-primary":
@@ -89,7 +90,8 @@ func (m *model) beginOutage(fault string, n *node) {
 
 // awaitStandby reports whether the cluster is healthy, and has a standby and all its voters. A fit member has to become a standby.
 func (m *model) awaitStandby() bool {
-	if m.allowWrites(0); slices.ContainsFunc(m.w.nodes, m.follows) && !m.follows(m.primary()) {
+	m.allowWrites(0)
+	if slices.ContainsFunc(m.w.nodes, m.follows) && !m.follows(m.primary()) {
 		m.pass(time.Second) // set-follow has not reached all nodes yet
 	}
 	if m.anyFault() || m.limit() != "" || len(m.rotten) > 0 || !m.await(2*reconnectTime, func() bool { return m.noteHealth() == "" }) {
@@ -98,7 +100,7 @@ func (m *model) awaitStandby() bool {
 	p := m.primary()
 	set := p.failoverSettings()
 	named := func(n *node) bool { return n != p && (len(set.To) == 0 || slices.Contains(set.To, n.name)) }
-	if len(p.voters().Nodes) == 0 || set.Switch != schema.FailoverOn || set.MaxLoss == 0 && !p.inModeSync() ||
+	if len(p.voters().Nodes) == 0 || set.Switch != schema.FailoverOn || (set.MaxLoss == 0 && !p.inModeSync()) ||
 		!slices.ContainsFunc(m.members(), named) || m.anyRemoved() {
 		return false
 	}
@@ -151,7 +153,8 @@ func (m *model) losePrimary(fault string) {
 // checkRecovers: a cluster whose faults have ended becomes healthy by itself.
 func (m *model) checkRecovers() {
 	m.auto.unattended = false
-	if m.demanded["recovery"]++; !m.await(replacementTime, func() bool { return m.unhealthy() == "" }) && !m.w.failed() {
+	m.demanded["recovery"]++
+	if !m.await(replacementTime, func() bool { return m.unhealthy() == "" }) && !m.w.failed() {
 		m.w.violation("rejoin", "all faults have ended, and %s: %+v", m.unhealthy(), m.latest.why().Reasons)
 	}
 }
@@ -201,7 +204,8 @@ func (m *model) keepPrimary(fault string) {
 	m.mend()
 	end()
 	handsOver := fault == "restart" && !wasFree // for its openers
-	if m.demanded["kept role"]++; m.latest != p && !handsOver {
+	m.demanded["kept role"]++
+	if m.latest != p && !handsOver {
 		m.w.violation("needless", "%q has moved the role from %s to %s", fault, p.name, m.latest.name)
 	}
 }

@@ -176,7 +176,7 @@ func (m *model) noteSuccession(n, old *node, head *version) {
 	event, maxLoss := m.auto.takeover, m.auto.maxLoss
 	m.auto.takeover, m.machines[n].succeeded = nil, nil
 	automatic := event != nil && event.From == old.name && event.To == n.name
-	if n == old || !m.auto.armed && !automatic {
+	if n == old || (!m.auto.armed && !automatic) {
 		return
 	} else if automatic {
 		maxLoss = min(maxLoss, event.MaxLoss)
@@ -191,7 +191,8 @@ func (m *model) noteSuccession(n, old *node, head *version) {
 			lost.writes = append(lost.writes, v)
 		}
 	}
-	if m.auto.tail = lost; len(lost.writes) > 0 && maxLoss > 0 {
+	m.auto.tail = lost
+	if len(lost.writes) > 0 && maxLoss > 0 {
 		m.demanded["bounded loss"]++
 		if first, last := lost.writes[len(lost.writes)-1], lost.writes[0]; last.from-first.from > maxLoss+observeEvery {
 			m.w.violation("P27-loss", "%s lacks the writes from %v to %v, and --max-loss is %v", n.name, first, last, maxLoss)
@@ -204,7 +205,7 @@ func (v *version) parent() *version { return v.parents[len(v.parents)-1] }
 // checkFence: a primary that has a successor admits no request, and has answered no FLUSH in mode sync that is lost.
 func (m *model) checkFence() {
 	for _, v := range m.auto.tail.writes {
-		if v.confirmed || v.flushed && m.auto.tail.maxLoss == 0 {
+		if v.confirmed || (v.flushed && m.auto.tail.maxLoss == 0) {
 			m.w.violation("P27-loss", "the successor of %s lacks %v, which was flushed in mode sync", m.auto.tail.of.name, v)
 		}
 	}
@@ -238,7 +239,7 @@ func (m *model) inheritFence(d *modelDevice) {
 func (m *model) noteFlushed(v *version) {
 	otherMode := func(n *node) bool { return !n.inModeSync() }
 	settled := m.pending((*command).setsSyncMode) == nil
-	v.flushed, v.confirmed = true, v.confirmed || m.hasVoters && settled && !slices.ContainsFunc(m.members(), otherMode)
+	v.flushed, v.confirmed = true, v.confirmed || (m.hasVoters && settled && !slices.ContainsFunc(m.members(), otherMode))
 }
 
 // willingSpace answers each read at once.
@@ -266,7 +267,8 @@ func (m *model) writeDirectly(d *modelDevice, addr int64, data []byte) bool {
 	u.write(addr, data)
 	r := u.queue[0]
 	m.send(u, r)
-	if synctest.Wait(); len(r.result) == 0 {
+	synctest.Wait()
+	if len(r.result) == 0 {
 		u.ask(flushRequest)
 		d.users.Store(1)
 		m.users = append(m.users, u)

@@ -59,7 +59,7 @@ func (x *clientModel) begin(c *command) {
 // checkClients: a new device refuses a client whose write it lacks, and no client unless writes can be gone.
 func (m *model) checkClients(d *modelDevice, now state) {
 	for _, c := range m.clients.list {
-		if t := d.n.snapshot(); t == nil || d.n != c.on && !schema.Client.Of(res, c.on.name, c.address).Exists(t) {
+		if t := d.n.snapshot(); t == nil || (d.n != c.on && !schema.Client.Of(res, c.on.name, c.address).Exists(t)) {
 			continue // its record has not arrived
 		}
 		had := c.seen.block(c.block)

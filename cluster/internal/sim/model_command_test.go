@@ -188,13 +188,15 @@ func (m *model) awaitEnd(c *command) *command {
 func (m *model) judge(c *command) {
 	c.judged = true
 	op, clean := operations[c.args[0]], c.undisturbed && !c.killed
-	if m.hint = ""; c.code == adm.ExitFailed && clean && c.args[0] != "open-device" && !m.inUse() {
+	m.hint = ""
+	if c.code == adm.ExitFailed && clean && c.args[0] != "open-device" && !m.inUse() {
 		m.hint = hintOf(c)
 	}
 	if strings.Contains(c.text, "ends the past and the snapshots on "+c.on.name) { // the command has named the loss
 		m.machines[c.on].mayLosePast = true
 	}
-	if m.noteNamedLosses(c); namesLostBlocks.MatchString(c.text) {
+	m.noteNamedLosses(c)
+	if namesLostBlocks.MatchString(c.text) {
 		m.corruption = nil
 	}
 	if c.args[0] == "clone" {
@@ -224,7 +226,7 @@ func (m *model) judge(c *command) {
 	}
 	m.checkValid(c)
 	// After a fault, a timeout or a kill, marsd can carry out an order later.
-	if clean && !c.takesOver && c.code != adm.ExitTimeout && !c.has("--keep-content") || c.code == adm.ExitFailed && len(c.changed) == 0 {
+	if (clean && !c.takesOver && c.code != adm.ExitTimeout && !c.has("--keep-content")) || (c.code == adm.ExitFailed && len(c.changed) == 0) {
 		m.commands = slices.DeleteFunc(m.commands, func(x *command) bool { return x == c })
 	}
 	if c.args[0] == "mark" && c.code != adm.ExitDone && !c.has("--delete") {

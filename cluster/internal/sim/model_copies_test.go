@@ -23,12 +23,12 @@ func orderedCopies(m *model, c *command) {
 	}
 	t, hosts := c.on.storedTree(), map[string]bool{} // marsd may not have read the order yet
 	for _, n := range m.w.nodes {
-		if r, placed := schema.Placed.Of(res).Get(t).On(n.name); placed && !r.Left || schema.Disk.Of(res, n.name).Exists(t) {
+		if r, placed := schema.Placed.Of(res).Get(t).On(n.name); (placed && !r.Left) || schema.Disk.Of(res, n.name).Exists(t) {
 			hosts[n.name] = true
 		}
 	}
 	want, _ := strconv.Atoi(c.args[2])
-	if len(hosts) < c.copies || len(hosts) < want && !strings.Contains(c.text, "still lacks a copy") {
+	if len(hosts) < c.copies || (len(hosts) < want && !strings.Contains(c.text, "still lacks a copy")) {
 		m.w.violation("copies", "%q has succeeded with %d copies, and the replicas are %v", c, c.copies, hosts)
 	}
 }

@@ -54,7 +54,8 @@ func (m *model) reapply(from, to *node) {
 	intents := slices.DeleteFunc(slices.Sorted(maps.Keys(c.changed)), func(link string) bool {
 		return schema.Find(link).Res == "" && link != schema.Voters.Path && link != schema.NewResources.Path
 	})
-	if m.demanded["applied export"]++; c.alone && (c.code != adm.ExitDone || len(intents) > 0 || to.exportFile() != file) {
+	m.demanded["applied export"]++
+	if c.alone && (c.code != adm.ExitDone || len(intents) > 0 || to.exportFile() != file) {
 		m.w.violation("export", "%q ends with %d, and has written %q: %s", c, c.code, intents, c.text)
 	}
 }
@@ -73,11 +74,13 @@ func (m *model) restoreAll(n *node, killAt int) {
 	m.require(p, "backup", name, target)
 	file := p.exportFile()
 	m.require(p, "delete-resource", name, "--force")
-	if m.pass(reconnectTime); killAt > 0 {
+	m.pass(reconnectTime)
+	if killAt > 0 {
 		m.run(n, killAt, "restore", target, "--all")
 	}
 	c := m.require(n, "restore", target, "--all")
-	if m.demanded["restored cluster"]++; n.exportFile() != file || len(c.changesOf(res)) > 0 {
+	m.demanded["restored cluster"]++
+	if n.exportFile() != file || len(c.changesOf(res)) > 0 {
 		m.w.violation("restore-all", "%q has written %q, and the export is\n%s\ninstead of\n%s", c, c.changesOf(res), n.exportFile(), file)
 	}
 	for _, host := range symlinktree.Members(n.snapshot(), r) {

@@ -51,7 +51,8 @@ func (m *model) setDiskFault(n *node, name string) {
 	if x.mendDisk != nil {
 		x.mendDisk()
 	}
-	if x.diskFault, x.mendDisk, x.readFault = name, nil, nil; name == "" {
+	x.diskFault, x.mendDisk, x.readFault = name, nil, nil
+	if name == "" {
 		return
 	}
 	mended := make(chan struct{})
@@ -168,7 +169,8 @@ func (m *model) readAsClient() {
 		m.await(answerTime, u.idle)
 	}
 	p := m.primary()
-	if m.observe(); !m.steady() || m.inUse() {
+	m.observe()
+	if !m.steady() || m.inUse() {
 		return
 	}
 	eng, want, begin := m.device(p).eng, m.heads[p].state, m.w.now()

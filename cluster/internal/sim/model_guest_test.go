@@ -56,7 +56,7 @@ func (m *model) checkMigrations() {
 		x := &m.machines[n].exposure
 		stuck := func() bool {
 			sourceRuns := slices.ContainsFunc(m.activeUsers(), func(u *user) bool { return u.d.n != n })
-			ended := x.order.ID == x.rebootedIn || x.order.Owner != "" && !sourceRuns && !x.rival
+			ended := x.order.ID == x.rebootedIn || (x.order.Owner != "" && !sourceRuns && !x.rival)
 			return ended && n.awaitsSource() && !m.anyFault() && !m.machines[n].removed && m.running() == 0 && m.unhealthy() == "" &&
 				(len(m.members()) > 1 || !m.flushWaits(m.primary()))
 		}
@@ -72,7 +72,8 @@ func (m *model) handOverToRot(n *node, block int64) {
 	if m.corruption != nil || n == p {
 		return
 	}
-	if m.corrupt(n, block); m.corruption == nil {
+	m.corrupt(n, block)
+	if m.corruption == nil {
 		return
 	}
 	if c := m.run(n, 0, "primary", string(res), "--live"); m.device(n) != nil {

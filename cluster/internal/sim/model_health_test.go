@@ -116,7 +116,8 @@ func (m *model) awaitRest() bool {
 
 // checkSettles: after valid commands alone, the cluster needs no administrator.
 func (m *model) checkSettles() {
-	if m.noteHealth(); m.health.condition != troubled && m.running() == 0 && !m.inUse() && !m.awaitRest() && !m.w.failed() {
+	m.noteHealth()
+	if m.health.condition != troubled && m.running() == 0 && !m.inUse() && !m.awaitRest() && !m.w.failed() {
 		m.w.violation("settle", "the cluster was healthy, and does not come to rest after %q: %s", m.health.last, m.noteHealth())
 	}
 }

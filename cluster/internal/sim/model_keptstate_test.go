@@ -29,7 +29,8 @@ type invalidation struct {
 
 func beginInvalidate(m *model, c *command) {
 	x, t := m.machines[c.on], c.on.snapshot()
-	if m.discard(c.on); t == nil || status.Unsynced(t, res, c.on.name) != nil {
+	m.discard(c.on)
+	if t == nil || status.Unsynced(t, res, c.on.name) != nil {
 		return // it keeps what it has kept before
 	}
 	x.invalidated = nil
@@ -90,10 +91,12 @@ func (m *model) interruptRestore(n *node, ops int64, fault string) {
 		if ordered = ordered || strings.HasSuffix(c.Op.Path, schema.KeptStateOrder.Of(res, n.name).Path); !ordered || c.Op.N == 0 {
 			return
 		}
-		if ops--; ops != 0 || !inc.claim() {
+		ops--
+		if ops != 0 || !inc.claim() {
 			return
 		}
-		if image.Store(c.KillState()); fault == "power-cut" {
+		image.Store(c.KillState())
+		if fault == "power-cut" {
 			image.Store(c.Crash(policy, rng))
 		}
 		c.PowerCut()
@@ -103,10 +106,12 @@ func (m *model) interruptRestore(n *node, ops int64, fault string) {
 	c := m.start(n, 0, []string{"failover", string(res), "--force"})
 	c.alone, c.undisturbed = false, false
 	m.await(10*scenarioTimeout, func() bool { return c.judged || image.Load() != nil })
-	if inc.fs.OnOp(nil); image.Load() == nil {
+	inc.fs.OnOp(nil)
+	if image.Load() == nil {
 		return
 	}
-	if m.faults++; fault == "power-cut" {
+	m.faults++
+	if fault == "power-cut" {
 		m.losePower(n, image.Load())
 	}
 	inc.node.Abandon()
@@ -122,12 +127,14 @@ func (m *model) syncHalf(n *node) {
 	killed := make(chan struct{})
 	m.run(n, 0, "down", string(res))
 	n.files().Inject(crashfs.Fault{Ops: crashfs.OpWrite, Path: "/dev/*", Delay: func(op crashfs.Op) {
-		if time.Sleep(time.Second); op.Off >= scenarioSize/2 { // a quicker sync would not publish its cursor
+		time.Sleep(time.Second)
+		if op.Off >= scenarioSize/2 { // a quicker sync would not publish its cursor
 			<-killed
 		}
 	}})
 	m.run(n, 0, "invalidate", string(res))
-	if m.pass(4 * time.Second); schema.SyncStatus.Of(res, n.name).Is(n.snapshot(), 0) {
+	m.pass(4 * time.Second)
+	if schema.SyncStatus.Of(res, n.name).Is(n.snapshot(), 0) {
 		m.w.violation("must", "the sync of %s has made no progress", n.name)
 	}
 	m.breakMachine("stop", n)
@@ -154,7 +161,8 @@ func (m *model) exchangeDisk(n *node) {
 		_, err = f.WriteAt(slices.Repeat([]byte{0xee}, scenarioSize), 0)
 		err = errors.Join(err, f.Datasync(), f.Close())
 	}
-	if m.machines[n].mayLosePast = true; err != nil {
+	m.machines[n].mayLosePast = true
+	if err != nil {
 		m.w.violation("scenario", "%v", err)
 	}
 }

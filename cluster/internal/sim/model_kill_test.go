@@ -88,7 +88,8 @@ func (m *model) kill(n *node, at int, pause time.Duration, args []string) (c *co
 		binding = m.unhindered()
 	}
 	kills := n.kills.Load()
-	if c = m.order(n, at, args...); n.kills.Load() == kills {
+	c = m.order(n, at, args...)
+	if n.kills.Load() == kills {
 		return nil, false
 	}
 	m.pass(pause)
@@ -169,7 +170,7 @@ func (m *model) expectReplica(n *node, want bool, killed *command) {
 			return n.isMember() && allOn(n) && schema.IsAttached.Of(res, n.name).Get(t)
 		}
 		replaced := schema.WantedCopies.Of(res).Get(t).ReplaceAfter > 0 // marsd can choose the same node
-		return replaced || !n.isMember() && !schema.Replay.Of(res, n.name).Exists(t) && !schema.IsAttached.Of(res, n.name).Get(t)
+		return replaced || (!n.isMember() && !schema.Replay.Of(res, n.name).Exists(t) && !schema.IsAttached.Of(res, n.name).Get(t))
 	}
 	if !m.w.failed() && !m.await(answerTime, reached) {
 		m.w.violation("unfinished", "%q was killed, and the next command has left the replica on %s half done: %+v", killed, n.name, n.why().Reasons)

@@ -108,17 +108,17 @@ func (m *model) takeInventory() {
 				state.holders = append(state.holders, n)
 			}
 		}
-		state.expired = state.expired || a.snapshot == "" && slices.ContainsFunc(state.holders, func(n *node) bool {
+		state.expired = state.expired || (a.snapshot == "" && slices.ContainsFunc(state.holders, func(n *node) bool {
 			keep := m.machines[n].holdings.line.Policy.Keep
 			return keep > 0 && time.Since(state.written) >= keep
-		})
+		}))
 	}
 }
 
 // excuse lets the assets of a node vanish that match accepts.
 func (m *model) excuse(n *node, match func(asset) bool) {
 	for a, state := range m.assets {
-		state.excused = state.excused || slices.Contains(state.holders, n) && match(a)
+		state.excused = state.excused || (slices.Contains(state.holders, n) && match(a))
 	}
 }
 
@@ -133,14 +133,14 @@ func (m *model) noteNamedLosses(c *command) {
 		m.excuse(n, func(a asset) bool {
 			if a.snapshot == "" {
 				return says("loses the past on "+n.name) || says("loses the discarded branch in the past on "+n.name) ||
-					says("loses the marks") && slices.Contains(strings.Fields(c.text), m.assets[a].mark) ||
-					n == c.on && (c.args[0] == "set-retention" && c.has("0") || c.forcesWish() && (c.has("off") || c.has("off,")))
+					(says("loses the marks") && slices.Contains(strings.Fields(c.text), m.assets[a].mark)) ||
+					(n == c.on && ((c.args[0] == "set-retention" && c.has("0")) || (c.forcesWish() && (c.has("off") || c.has("off,")))))
 			}
 			if c.args[0] == "rewind" && c.code != adm.ExitDone && strings.HasPrefix(a.snapshot, "before-rewind-") && m.assets[a].seen >= c.began {
 				return true // marsd undoes the rewind after the command has ended, so the device has that content again
 			}
-			return says(" "+a.snapshot) && (says("loses the snapshots on "+n.name) || n == c.on && says("end with the replica")) ||
-				c.args[0] == "snapshot-delete" && c.has(a.snapshot)
+			return (says(" "+a.snapshot) && (says("loses the snapshots on "+n.name) || (n == c.on && says("end with the replica")))) ||
+				(c.args[0] == "snapshot-delete" && c.has(a.snapshot))
 		})
 	}
 }
@@ -163,7 +163,7 @@ func (m *model) checkAssets() {
 			continue
 		}
 		delete(m.assets, a)
-		if state.expired && state.mark == "" || slices.Contains(m.moments.unmarked, state.mark) {
+		if (state.expired && state.mark == "") || slices.Contains(m.moments.unmarked, state.mark) {
 			continue
 		}
 		hit := slices.ContainsFunc(before, func(n *node) bool { return m.machines[n].corrupted })
@@ -180,8 +180,8 @@ func (m *model) archived(a asset) bool {
 		return false
 	}
 	target := m.openTarget(archiveTarget)
-	return target == nil && m.mendServer != nil ||
-		target != nil && slices.ContainsFunc(target.Chains, func(c *archive.Chain) bool { return c.Has(a.at.String()) })
+	return (target == nil && m.mendServer != nil) ||
+		(target != nil && slices.ContainsFunc(target.Chains, func(c *archive.Chain) bool { return c.Has(a.at.String()) }))
 }
 
 // followMovedSnapshots lets the checks of a snapshot go on where a move has taken it.

@@ -123,7 +123,8 @@ func (d *modelDevice) read() (state, error) {
 	m := d.n.w.model
 	m.looking.Store(true)
 	err := d.eng.ReadAt(s.data, 0)
-	if m.looking.Store(false); err != nil && d.eng.Status().DiskFailure != nil { // an earlier read hangs
+	m.looking.Store(false)
+	if err != nil && d.eng.Status().DiskFailure != nil { // an earlier read hangs
 		err = d.eng.Backend().ReadAt(s.data, 0)
 	}
 	return s, err

@@ -93,7 +93,7 @@ func (x *momentModel) begin(c *command) {
 func (m *model) releaseMoments() {
 	m.moments.owed = slices.DeleteFunc(m.moments.owed, func(o *owedMoment) bool {
 		x := m.machines[o.on]
-		if !o.firm && m.health.condition != healthy || x.mayLosePast || x.removed || slices.Contains(m.moments.unmarked, o.name) {
+		if (!o.firm && m.health.condition != healthy) || x.mayLosePast || x.removed || slices.Contains(m.moments.unmarked, o.name) {
 			return true
 		} else if o.on.snapshot() == nil || m.store(o.on) == nil {
 			return false
@@ -104,7 +104,7 @@ func (m *model) releaseMoments() {
 		} else {
 			o.firm = o.firm || m.lists(o.on, o.name)
 		}
-		return !o.on.isMember() || o.keep == 0 || isTime && m.w.now() >= noted+o.keep
+		return !o.on.isMember() || o.keep == 0 || (isTime && m.w.now() >= noted+o.keep)
 	})
 }
 

@@ -53,7 +53,8 @@ func TestModelMutants(t *testing.T) {
 	misreadFrom := func(n int) func(*model) {
 		return func(m *model) {
 			m.misread = func(s *state) {
-				if n--; n <= 0 {
+				n--
+				if n <= 0 {
 					s.data[100]++
 				}
 			}

@@ -76,7 +76,7 @@ func beginForNodes(m *model, c *command) {
 	c.nodes, c.served = m.namedNodes(c), m.servers()
 	for r, p := range c.served {
 		if !slices.ContainsFunc(c.nodes, func(n *node) bool {
-			return n == p || c.args[0] == "failback" && (m.machines[n].designated[r] || schema.Disk.Of(r, n.name).Exists(p.snapshot()) && !n.isLevel(r, p))
+			return n == p || (c.args[0] == "failback" && (m.machines[n].designated[r] || (schema.Disk.Of(r, n.name).Exists(p.snapshot()) && !n.isLevel(r, p))))
 		}) {
 			c.spared = append(c.spared, r)
 		}
@@ -113,7 +113,8 @@ func (m *model) checkSpared(c *command) {
 		if !c.alone || m.follows(c.on) {
 			return
 		}
-		if m.demanded["spared resource"]++; len(c.changesOf(r)) > 0 {
+		m.demanded["spared resource"]++
+		if len(c.changesOf(r)) > 0 {
 			m.w.violation("spared", "%q does not concern %s, and has written %q: %s", c, r, c.changesOf(r), c.text)
 		}
 	}
@@ -127,7 +128,7 @@ func leftNodes(m *model, c *command) {
 	t := c.on.storedTree()
 	for _, r := range symlinktree.Resources(t) {
 		p := m.w.named(schema.Primary.Of(r).Get(t))
-		if _, moved := c.changed[r.PrimaryPath()]; slices.Contains(c.nodes, p) || moved && (p == nil || !schema.IsPrimary.Of(r, p.name).Get(t)) {
+		if _, moved := c.changed[r.PrimaryPath()]; slices.Contains(c.nodes, p) || (moved && (p == nil || !schema.IsPrimary.Of(r, p.name).Get(t))) {
 			m.w.violation("done", "%q has succeeded, and no other node serves %s: %s", c, r, c.text)
 		}
 	}
@@ -240,7 +241,7 @@ func (n *node) discardedLogs() (saved []byte) {
 // failedBack: no node is drained any more, and none is left on another branch.
 func failedBack(m *model, c *command) {
 	for _, n := range c.nodes {
-		if c.undisturbed && (schema.Drained.Of(n.name).Get(c.on.storedTree()) || len(c.lost[n]) > 0 && len(m.lostWrites(n)) > 0) {
+		if c.undisturbed && (schema.Drained.Of(n.name).Get(c.on.storedTree()) || (len(c.lost[n]) > 0 && len(m.lostWrites(n)) > 0)) {
 			m.w.violation("done", "%q has succeeded, and %s is drained or on another branch: %s", c, n.name, c.text)
 		}
 	}
@@ -251,7 +252,9 @@ func canMoveRoles(m *model, c *command) bool {
 	t, served := c.on.snapshot(), m.servers()
 	for _, r := range symlinktree.Resources(t) {
 		members := symlinktree.Members(t, r)
-		lags := func(name string) bool { return served[r] == nil || r != res && !m.w.named(name).isLevel(r, served[r]) }
+		lags := func(name string) bool {
+			return served[r] == nil || (r != res && !m.w.named(name).isLevel(r, served[r]))
+		}
 		if len(members) == 1 || slices.ContainsFunc(members, lags) {
 			return false
 		}

@@ -64,7 +64,7 @@ func (m *model) observeOpenings() {
 		x, t := &m.machines[n].exposure, n.snapshot()
 		switch {
 		case t == nil && x.order.ID != 0:
-		case t == nil || !n.isOpener() && m.user(n) == nil:
+		case t == nil || (!n.isOpener() && m.user(n) == nil):
 			*x = exposure{}
 			continue
 		default:
@@ -82,23 +82,23 @@ func (m *model) observeOpenings() {
 func (m *model) expose(n *node, x *exposure) {
 	anyNode := func(is func(*node) bool) bool { return slices.ContainsFunc(m.w.nodes, is) }
 	d, u := m.export(n), m.user(n)
-	x.rival = x.rival || x.order.ID == 0 && d != nil && d.route.Gate.Writer() != 0 ||
-		!x.order.Migrate && anyNode(func(o *node) bool { return o != n && m.user(o) != nil }) ||
+	x.rival = x.rival || (x.order.ID == 0 && d != nil && d.route.Gate.Writer() != 0) ||
+		(!x.order.Migrate && anyNode(func(o *node) bool { return o != n && m.user(o) != nil })) ||
 		slices.ContainsFunc(m.openings(), func(o remote.Opening) bool { return o.Host != n.name && (o.ID > x.order.ID || !x.order.Migrate) })
 	x.rival = x.rival || x.order.ReadOnly
 	x.taker = x.taker || slices.ContainsFunc(m.openings(), func(o remote.Opening) bool {
 		return o.Host != n.name && o.Migrate && o.Owner == "" && o.ID > x.order.ID
 	})
-	x.fragile = x.fragile || d != nil && d.route.Size() > scenarioSize || anyNode(func(o *node) bool { return o.get(res.PrimaryPath()) == n.name })
-	x.takeover = x.takeover || len(m.heads) > 1 && n.get(res.PrimaryPath()) != m.latest.name || m.pending(func(c *command) bool {
-		return c.takesOver || c.args[0] == "rewind" && n.opened().Primary == "" || c.args[0] == "leave-cluster"
+	x.fragile = x.fragile || (d != nil && d.route.Size() > scenarioSize) || anyNode(func(o *node) bool { return o.get(res.PrimaryPath()) == n.name })
+	x.takeover = x.takeover || (len(m.heads) > 1 && n.get(res.PrimaryPath()) != m.latest.name) || m.pending(func(c *command) bool {
+		return c.takesOver || (c.args[0] == "rewind" && n.opened().Primary == "") || c.args[0] == "leave-cluster"
 	}) != nil
-	x.takeover = x.takeover || m.hasVoters && n != m.latest && m.device(n) != nil // it is going to be deposed
+	x.takeover = x.takeover || (m.hasVoters && n != m.latest && m.device(n) != nil) // it is going to be deposed
 	ends := func(c *command) bool {
-		return c.args[0] == "close-device" && c.has("--force") && c.host() == n.name || c.args[0] == "remove-volume" && x.order.ID == 0
+		return (c.args[0] == "close-device" && c.has("--force") && c.host() == n.name) || (c.args[0] == "remove-volume" && x.order.ID == 0)
 	}
-	x.excused = x.excused || x.powerCut && (x.restarted || x.taker) || m.pending(ends) != nil ||
-		x.takeover && (x.rival || x.restarted || x.fragile || !m.keepsFlushed(u)) ||
+	x.excused = x.excused || (x.powerCut && (x.restarted || x.taker)) || m.pending(ends) != nil ||
+		(x.takeover && (x.rival || x.restarted || x.fragile || !m.keepsFlushed(u))) ||
 		anyNode(func(o *node) bool { return m.device(o) != nil && m.lacksData(o) })
 }
 
@@ -121,7 +121,7 @@ func (m *model) checkError(n *node, err error) {
 		time.Sleep(50 * time.Millisecond)
 		m.observe()
 	}
-	x.excused = x.excused || x.takeover && !m.seesPrimaryOf(n) || passedOn.MatchString(err.Error())
+	x.excused = x.excused || (x.takeover && !m.seesPrimaryOf(n)) || passedOn.MatchString(err.Error())
 	if u := m.user(n); u != nil && u.wrote && errors.Is(err, syscall.EPERM) && !x.taker && !x.takeover && !x.excused {
 		m.w.violation("writer", "the user on %s loses the right to write, although it has not ended (%+v)", n.name, *x)
 	}
@@ -191,7 +191,8 @@ func (m *model) writeOnce() {
 
 // closeDevices ends all users and openings. In a healthy cluster each user gets its answers, and no close needs force.
 func (m *model) closeDevices() {
-	if m.allowWrites(0); !m.inUse() {
+	m.allowWrites(0)
+	if !m.inUse() {
 		return
 	}
 	healthy := m.await(12*time.Second, func() bool { return m.unhealthy() == "" }) && (len(m.members()) > 1 || !m.flushWaits(m.primary()))
@@ -246,7 +247,7 @@ func (d drawer) remote() string {
 	switch x := d.rng.IntN(14); {
 	case x >= 10:
 		return d.guest()
-	case x < 2 || x < 6 && !d.inUse():
+	case x < 2 || (x < 6 && !d.inUse()):
 		return drawOpen(d)
 	case x < 4:
 		return drawClose(d)

@@ -61,7 +61,8 @@ func (m *model) notePruned(c *command) {
 	if len(m.stored) == before || m.mendServer != nil || slices.Contains(m.spoiled, target) {
 		return
 	}
-	if m.demanded["pruned moment"] += before - len(m.stored); m.listedMoments(m.openTarget(target), target) == nil {
+	m.demanded["pruned moment"] += before - len(m.stored)
+	if m.listedMoments(m.openTarget(target), target) == nil {
 		m.w.violation("P24", "%q has deleted the newest moment", c)
 	}
 }
@@ -69,7 +70,7 @@ func (m *model) notePruned(c *command) {
 // drawPrune prunes a target that has moments. No backup runs meanwhile, because --force gives it no time to end.
 func drawPrune(d drawer) string {
 	target := d.pick(archiveTarget, backupTarget)
-	if d.running() > 0 || d.mendServer != nil || target == archiveTarget && d.openTarget(target) == nil {
+	if d.running() > 0 || d.mendServer != nil || (target == archiveTarget && d.openTarget(target) == nil) {
 		return ""
 	}
 	line := fmt.Sprintf("%s: archive prune %s %s%s", d.member(), target, d.pick("2s", "2s", "10s"), d.pick("", " --force", " --force"))

@@ -42,7 +42,8 @@ func (m *model) heal() {
 // recover heals the cluster. Then it opens the moments, and hands the role over.
 func (m *model) recover() {
 	m.w.note("STEP recover")
-	if m.heal(); m.w.failed() {
+	m.heal()
+	if m.w.failed() {
 		return
 	}
 	m.checkStatesReleased()

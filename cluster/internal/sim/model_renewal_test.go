@@ -89,7 +89,8 @@ func (m *model) deleteResource(n *node, remove func() *command) *command {
 	m.renewal = r
 	c := remove()
 	_, decided := c.changed[schema.Deleted.Of(res).Path]
-	if r.deletion = c; c.code != adm.ExitDone && !decided {
+	r.deletion = c
+	if c.code != adm.ExitDone && !decided {
 		for _, u := range r.clients {
 			u.ended = false
 		}
@@ -141,7 +142,7 @@ func (m *model) prepareDeletion(n *node) {
 func (m *model) flushedState(disks map[string]string) *flushedState {
 	p := m.latest
 	changes := func(c *command) bool { return c.args[0] == "rewind" || c.args[0] == "invalidate" || c.takesOver }
-	if len(m.heads) != 1 || m.heads[p] == nil || m.device(p) == nil && m.pending(changes) != nil {
+	if len(m.heads) != 1 || m.heads[p] == nil || (m.device(p) == nil && m.pending(changes) != nil) {
 		return nil
 	}
 	f := &flushedState{state: m.heads[p].state, on: p, disks: disks}
@@ -175,7 +176,8 @@ func (m *model) create(n *node, killAt int, args []string) *command {
 		return nil
 	}
 	if r.creation == nil {
-		if m.finishDeletion(); n != r.deletion.on {
+		m.finishDeletion()
+		if n != r.deletion.on {
 			if m.faulty(n) || m.faulty(r.deletion.on) {
 				m.mend()
 			}
@@ -185,7 +187,8 @@ func (m *model) create(n *node, killAt int, args []string) *command {
 			m.mend()
 		}
 		n.provideDisks(args)
-		if r.initial = make([]byte, scenarioSize); !slices.Contains(args, "--size") {
+		r.initial = make([]byte, scenarioSize)
+		if !slices.Contains(args, "--size") {
 			r.initial, _ = n.files().ReadFile(args[2])
 		}
 	}

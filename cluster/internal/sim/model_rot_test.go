@@ -62,7 +62,8 @@ func (m *model) checkRightCopy() {
 // repair runs a repair. If that chooses the wrong copy, the command that it prints has to bring the right one back.
 func (m *model) repair() {
 	m.await(20*time.Second, func() bool { return m.corruption == nil || m.unhealthy() == "" })
-	if m.checkRightCopy(); m.corruption == nil || m.w.failed() {
+	m.checkRightCopy()
+	if m.corruption == nil || m.w.failed() {
 		return
 	}
 	right := m.rightCopies()[0]

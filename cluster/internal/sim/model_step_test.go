@@ -18,7 +18,8 @@ import (
 // perform carries out one line of a scenario. DESIGN.md lists the steps.
 func (m *model) perform(line string) {
 	if !partOfRenewal.MatchString(line) {
-		if m.renew(); m.w.failed() {
+		m.renew()
+		if m.w.failed() {
 			return
 		}
 	}
@@ -30,7 +31,8 @@ func (m *model) perform(line string) {
 	if f[0] != "follow-hint" {
 		m.hint = ""
 	}
-	if m.allowWrites(writesPerStep); slices.Contains(f, "--live") {
+	m.allowWrites(writesPerStep)
+	if slices.Contains(f, "--live") {
 		m.allowWrites(liveStages)
 	}
 	switch f[0] {
@@ -154,7 +156,8 @@ func (m *model) perform(line string) {
 	default:
 		m.order(on(0), 0, f[1:]...)
 	}
-	if m.pass(50 * time.Millisecond); m.renewal != nil {
+	m.pass(50 * time.Millisecond)
+	if m.renewal != nil {
 		return
 	}
 	m.checkMigrations()
@@ -239,7 +242,8 @@ func (m *model) noteTime(name string) {
 	m.pass(200 * time.Millisecond)
 	versions, devices, now := len(m.versions), m.quiet(), m.w.now()
 	mayResend := slices.ContainsFunc(m.users, func(u *user) bool { return len(u.loose) > 0 }) && m.inUse() // with a later time
-	if m.pass(200 * time.Millisecond); devices > 0 && !mayResend && m.quiet() == devices && versions == len(m.versions) {
+	m.pass(200 * time.Millisecond)
+	if devices > 0 && !mayResend && m.quiet() == devices && versions == len(m.versions) {
 		m.times[name] = now + time.Microsecond // a whole second can also mean a range that begins in it
 		m.owe(name)
 	}
@@ -318,7 +322,8 @@ func (m *model) breakMachine(fault string, n *node) {
 	if fault == "hide" {
 		m.setDiskFault(n, fault)
 	}
-	if x.stopped, x.exposure.restarted = true, true; fault == "halt" || fault == "kill" {
+	x.stopped, x.exposure.restarted = true, true
+	if fault == "halt" || fault == "kill" {
 		n.runWithoutDaemon()
 	} else if fault != "stop" && fault != "power-off" {
 		m.pass(200 * time.Millisecond)
@@ -379,7 +384,7 @@ func (m *model) failOver(n *node) {
 	if c.code != adm.ExitDone && must && (m.machines[p].stopped || strings.Contains(c.text, "--force")) {
 		c = m.run(n, 0, "failover", string(res), "--force")
 	}
-	if must && !m.await(10*time.Second, func() bool { return m.device(n) != nil || m.follows(n) && m.steady() }) {
+	if must && !m.await(10*time.Second, func() bool { return m.device(n) != nil || (m.follows(n) && m.steady()) }) {
 		m.w.violation("failover", "%s has a consistent replica, and gets no device: %s", n.name, c.text)
 	}
 }

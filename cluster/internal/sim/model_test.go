@@ -151,7 +151,8 @@ const observeEvery = 200 * time.Millisecond
 func (m *model) await(limit time.Duration, done func() bool) bool {
 	for end, pause := m.w.now()+limit, 25*time.Millisecond; ; pause = min(2*pause, observeEvery) {
 		m.observe()
-		if m.runUsers(); done() {
+		m.runUsers()
+		if done() {
 			return true
 		} else if m.w.now() >= end || m.w.failed() {
 			return false
@@ -187,7 +188,8 @@ func (m *model) observeDevice(d *modelDevice) {
 	if err != nil {
 		return
 	}
-	if m.inheritFence(d); !d.seen {
+	m.inheritFence(d)
+	if !d.seen {
 		d.seen = true
 		old, head := m.latest, m.heads[m.latest]
 		m.adopt(d.n, now)
@@ -221,7 +223,7 @@ func (m *model) adopt(n *node, now state) {
 	}
 	continued := parents
 	for _, v := range slices.Backward(m.versions) { // waiting requests reach a new primary before the model looks at it
-		if parents != nil || takeover == nil && !m.isHead(v) {
+		if parents != nil || (takeover == nil && !m.isHead(v)) {
 			continue
 		}
 		if _, with := m.arrivals(v.state, now); m.unexplained(with, now, takeover != nil) == "" {
@@ -240,7 +242,7 @@ func (m *model) adopt(n *node, now state) {
 				delete(m.heads, x)
 			}
 		}
-	} else if takeover.on == n || takeover.failsOverNodes() && !slices.Contains(takeover.nodes, n) {
+	} else if takeover.on == n || (takeover.failsOverNodes() && !slices.Contains(takeover.nodes, n)) {
 		takeover.takesOver, m.confirmed = false, nil
 	}
 	if len(parents) == 1 && parents[0].layout.Size() < now.layout.Size() && m.difference(parents[0].state, now) != "" {
@@ -287,7 +289,7 @@ func (m *model) unexplainedAfterRewind(was, now state, takeover bool) string {
 func (m *model) unexplained(was, now state, takeover bool) string {
 	ordered := func(verb, name string) bool {
 		return m.pending(func(c *command) bool {
-			return c.args[0] == verb && c.volume() == name || verb == "resize" && name == volume.First && c.applies("size")
+			return (c.args[0] == verb && c.volume() == name) || (verb == "resize" && name == volume.First && c.applies("size"))
 		}) != nil
 	}
 	for _, v := range was.layout.Volumes() {
@@ -300,7 +302,7 @@ func (m *model) unexplained(was, now state, takeover bool) string {
 		case !was.has(v) && !ordered("add-volume", v.Name) && !takeover:
 			return fmt.Sprintf("the volume %s has appeared", v.Name)
 		case !was.has(v):
-		case v.Size < old || v.Size > old && !ordered("resize", v.Name) && !takeover:
+		case v.Size < old || (v.Size > old && !ordered("resize", v.Name) && !takeover):
 			return fmt.Sprintf("%s has %d bytes instead of %d", volume.DeviceName(res, v.Name), v.Size, old)
 		case !now.zeroFrom(v, old) && m.pending(func(c *command) bool { return c.args[0] == "resize" && c.has("--keep-content") }) == nil:
 			return fmt.Sprintf("the new part of %s is not zeroed", volume.DeviceName(res, v.Name))

@@ -123,7 +123,8 @@ func (m *model) writeBlock(u *user) {
 func (m *model) runUsers() {
 	for _, u := range m.activeUsers() {
 		if u.busy && u.budget > 0 && u.idle() {
-			if u.budget--; len(u.loose) >= 3 {
+			u.budget--
+			if len(u.loose) >= 3 {
 				u.ask(flushRequest)
 			}
 			m.writeBlock(u)
@@ -151,7 +152,7 @@ func (m *model) connect(u *user) bool {
 	d, opened := m.export(n), n.opened()
 	switch {
 	case d == u.d:
-	case u.opening == 0 || n.snapshot() != nil && opened.ID != u.opening:
+	case u.opening == 0 || (n.snapshot() != nil && opened.ID != u.opening):
 		u.ended = true
 		return false
 	case d == nil:
@@ -178,7 +179,8 @@ func (n *node) opened() (state schema.OpenedState) {
 func (m *model) send(u *user, r *request) {
 	d, result := u.d, make(chan error, 1)
 	r.doomed = m.hasSuccessor(d.n) && !d.n.isOpener()
-	switch r.result = result; r.kind {
+	r.result = result
+	switch r.kind {
 	case flushRequest:
 		go d.route.Sync(func(err error) { result <- err })
 	case writeRequest:
@@ -201,12 +203,14 @@ func (m *model) send(u *user, r *request) {
 func (m *model) answered(u *user, err error) {
 	r := u.queue[0]
 	m.checkAnswer(r, u.d.n, err)
-	if u.queue = u.queue[1:]; err != nil {
+	u.queue = u.queue[1:]
+	if err != nil {
 		m.checkError(u.d.n, err)
 	}
 	switch {
 	case r.kind == readRequest:
-		if u.readErr = err; err == nil {
+		u.readErr = err
+		if err == nil {
 			m.checkRead(u, r)
 		}
 	case err != nil:

@@ -75,7 +75,8 @@ func contractOf(verb string) contract {
 func (m *model) noteValid(c *command) {
 	m.noteHealth()
 	h, x := &m.health, contractOf(c.args[0])
-	switch c.leaves = x.leaves; {
+	c.leaves = x.leaves
+	switch {
 	case !c.undisturbed || c.on.snapshot() == nil:
 	case m.continues(h.last, c):
 		c.valid, c.leaves = true, min(x.leaves, converging)
@@ -158,7 +159,7 @@ func canClone(m *model, c *command) bool {
 
 // canSetRetention: an archive or a wish needs the past, and a shorter span needs --force.
 func canSetRetention(m *model, c *command) bool {
-	return byMember(m, c) && (c.args[2] != "0" || !c.on.archives() && !c.on.knowsWish()) && (c.has("--force") || c.args[2] == "1h")
+	return byMember(m, c) && (c.args[2] != "0" || (!c.on.archives() && !c.on.knowsWish())) && (c.has("--force") || c.args[2] == "1h")
 }
 
 func canUseArchive(m *model, c *command) bool {
@@ -180,7 +181,7 @@ func canJoin(m *model, c *command) bool {
 	}
 	volumes := c.head.layout.Volumes()
 	for i, v := range volumes {
-		if len(c.args) != 2+len(volumes) || v.Size > scenarioDisk || i > 0 && !strings.HasPrefix(c.args[2+i], v.Name+"=") {
+		if len(c.args) != 2+len(volumes) || v.Size > scenarioDisk || (i > 0 && !strings.HasPrefix(c.args[2+i], v.Name+"=")) {
 			return false
 		}
 	}
@@ -199,7 +200,7 @@ func canMove(m *model, c *command) bool {
 
 // canEvacuate leaves out a cluster that still has a clone.
 func canEvacuate(m *model, c *command) bool {
-	return c.has("--lift") || canMoveFrom(m, c) && len(m.spareNodes()) > 0 && len(rules.Known(c.on.snapshot())) == 1
+	return c.has("--lift") || (canMoveFrom(m, c) && len(m.spareNodes()) > 0 && len(rules.Known(c.on.snapshot())) == 1)
 }
 
 func canSetCopies(m *model, c *command) bool {
@@ -217,7 +218,7 @@ func canResize(m *model, c *command) bool {
 		}
 	}
 	return byPrimary(m, c) && exists && want >= v.Size &&
-		(!c.has("--keep-content") || c.head.layout.IsPlain() && !schema.Placed.Of(res).Exists(c.on.snapshot()))
+		(!c.has("--keep-content") || (c.head.layout.IsPlain() && !schema.Placed.Of(res).Exists(c.on.snapshot())))
 }
 
 // canAddVolume: the primary gets the disk from its pool exactly if it has its replica there.
@@ -246,7 +247,7 @@ func storedOn(n *node) bool {
 
 // joined: the node is a member, and all its switches are on. checkSettles demands the data.
 func joined(m *model, c *command) {
-	if c.undisturbed && (!c.on.isMember() || c.valid && !storedOn(c.on)) {
+	if c.undisturbed && (!c.on.isMember() || (c.valid && !storedOn(c.on))) {
 		m.w.violation("done", "%q has succeeded, and %s is no member, or is switched off", c, c.on.name)
 	}
 }
@@ -259,7 +260,7 @@ func invalidated(m *model, c *command) {
 	n, t := m.w.named(c.host()), c.on.snapshot()
 	synced := schema.SyncStatus.Of(res, n.name).Read(t).Stamp.Time()
 	switchedOff := n == c.on && !storedOn(n) // another host gets its switches later
-	if switchedOff || status.Unsynced(t, res, n.name) == nil && synced.Before(m.w.begin.Add(c.began)) {
+	if switchedOff || (status.Unsynced(t, res, n.name) == nil && synced.Before(m.w.begin.Add(c.began))) {
 		m.w.violation("done", "%q has succeeded, and %s has begun no sync, or is switched off", c, n.name)
 	}
 }

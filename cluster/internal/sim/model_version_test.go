@@ -135,7 +135,8 @@ func (v *version) walk(seen map[*version]bool, visit func(*version) bool) {
 	if seen[v] {
 		return
 	}
-	if seen[v] = true; visit(v) {
+	seen[v] = true
+	if visit(v) {
 		for _, p := range v.parents {
 			p.walk(seen, visit)
 		}

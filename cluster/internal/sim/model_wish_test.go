@@ -42,14 +42,14 @@ func (c *command) mayShorten(n *node) bool {
 func (m *model) checkKeeping() {
 	for _, n := range m.w.nodes {
 		x, t := m.machines[n], n.snapshot()
-		if t != nil && !n.isMember() || m.pending(func(c *command) bool { return c.mayShorten(n) }) != nil {
+		if (t != nil && !n.isMember()) || m.pending(func(c *command) bool { return c.mayShorten(n) }) != nil {
 			x.keeping = keeping{}
 			continue
 		} else if t == nil || m.renewal != nil || len(x.missed) > 0 || m.stalled(n) || !m.scenario.drawsCluster() {
 			continue
 		}
 		was, now := x.keeping, keeping{n.retention(), schema.Archived.Of(res, n.name).Get(t)}
-		if now.retention < was.retention || now.archive.Keep < was.archive.Keep || was.archive.Name != "" && now.archive.Name != was.archive.Name {
+		if now.retention < was.retention || now.archive.Keep < was.archive.Keep || (was.archive.Name != "" && now.archive.Name != was.archive.Name) {
 			m.w.violation("shortened", "without a command on %s, it keeps %+v instead of %+v", n.name, now, was)
 		}
 		x.keeping = now
@@ -80,7 +80,7 @@ func (m *model) checkWishes() {
 func (m *model) checkWish(kind string, meets func(*node) bool, hindered bool) {
 	conceals := func(n *node) bool {
 		for _, r := range n.why().Reasons {
-			if slices.Contains([]string{kind + "-unmet", "wish-differs"}, r.Condition) || kind == "archive" && r.Condition == "target-missing" {
+			if slices.Contains([]string{kind + "-unmet", "wish-differs"}, r.Condition) || (kind == "archive" && r.Condition == "target-missing") {
 				return false
 			}
 		}
@@ -88,7 +88,7 @@ func (m *model) checkWish(kind string, meets func(*node) bool, hindered bool) {
 	}
 	m.demanded["wish"]++
 	for end := m.w.now() + wishTime; !m.w.failed(); m.pass(3 * time.Second) {
-		if slices.ContainsFunc(m.members(), meets) || hindered && !slices.ContainsFunc(m.members(), conceals) {
+		if slices.ContainsFunc(m.members(), meets) || (hindered && !slices.ContainsFunc(m.members(), conceals)) {
 			return
 		} else if m.w.now() > end {
 			m.w.violation("wish", "no member meets the wish for the %s, and the conditions are %+v", kind, m.primary().why().Reasons)

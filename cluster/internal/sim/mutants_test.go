@@ -88,7 +88,7 @@ type mutantFile struct {
 func (f *mutantFile) isLog() bool { return strings.HasPrefix(path.Base(f.name), "log-") }
 
 func (f *mutantFile) Datasync() error {
-	if f.noSync || f.emergency && f.n.inEmergency() {
+	if f.noSync || (f.emergency && f.n.inEmergency()) {
 		return nil
 	}
 	if f.slow && f.synced.Add(1)%16 == 0 {
@@ -98,7 +98,7 @@ func (f *mutantFile) Datasync() error {
 }
 
 func (f *mutantFile) WritevAt(bufs [][]byte, off int64) (int, error) {
-	if f.small && off >= size || f.frozen || f.keeps && f.n.hasGivenUp() {
+	if (f.small && off >= size) || f.frozen || (f.keeps && f.n.hasGivenUp()) {
 		return len(slices.Concat(bufs...)), nil
 	}
 	if !f.late {

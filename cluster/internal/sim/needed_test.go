@@ -48,7 +48,7 @@ func (w *world) checkNeeded(x *session, when string) {
 			continue
 		}
 		for l, end := range ends {
-			if l.Seq < rep.Seq || l.Seq == rep.Seq && rep.Min >= end || there[l] || end == 0 {
+			if l.Seq < rep.Seq || (l.Seq == rep.Seq && rep.Min >= end) || there[l] || end == 0 {
 				continue
 			}
 			w.violation("P8", "%s, %s: it is at %v and needs %s (%d bytes), which no node has any more", n.name, when, rep, l, end)

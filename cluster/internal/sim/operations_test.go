@@ -267,7 +267,7 @@ func marked(m *model, c *command) {
 	case c.has("--delete"):
 	case local && c.undisturbed && c.hadDevice && len(m.heads) == 1 && m.machines[c.on].sound:
 		m.w.violation("done", "%q has not asked the primary: %s", c, c.text)
-	case local || len(m.heads) > 1 && !c.undisturbed:
+	case local || (len(m.heads) > 1 && !c.undisturbed):
 		m.marks[name] = append(m.marks[name], m.versions...)
 	default:
 		m.marks[name] = append(m.marks[name], m.seen(c)...)

@@ -36,7 +36,7 @@ func (w *world) perform() {
 		w.happen(e)
 		synctest.Wait()
 	}
-	for ; next <= w.began+w.s.length || w.outages.Load() > 0 && !w.failed(); next += checkEvery {
+	for ; next <= w.began+w.s.length || (w.outages.Load() > 0 && !w.failed()); next += checkEvery {
 		w.until(next)
 		w.check("on the way")
 	}
@@ -219,7 +219,8 @@ func (w *world) powerCut(n *node, e event) {
 	policy := crashfs.Policies[int(e.arg>>20)%len(crashfs.Policies)]
 	end := make(chan *crashfs.FS, 1)
 	inc.fs.OnOp(func(c *crashfs.Cut) {
-		if left--; left >= 0 || !inc.claim() {
+		left--
+		if left >= 0 || !inc.claim() {
 			return
 		}
 		img := c.Crash(policy, rng)
@@ -430,7 +431,8 @@ func (w *world) order(n, to *node, e event) {
 		n.scramble(e.arg)
 		for range 3 {
 			code, _ := n.marsadm(commandTime, n.joinArgs()...)
-			if n.halfDone(code == 0); code == 0 || w.stopped() {
+			n.halfDone(code == 0)
+			if code == 0 || w.stopped() {
 				break
 			}
 			time.Sleep(time.Second)

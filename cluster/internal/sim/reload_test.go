@@ -23,7 +23,8 @@ func (s *schedule) addReloads() {
 	}
 	for range 1 + r.IntN(2) {
 		e := s.draw(r)
-		if e.kind = reload; r.IntN(2) == 0 {
+		e.kind = reload
+		if r.IntN(2) == 0 {
 			e.node = 0
 		}
 		s.events = append(s.events, e)

@@ -42,7 +42,7 @@ func (m *model) checkRestore(c *command) {
 		restored := func(s storedMoment) bool {
 			return slices.ContainsFunc(s.versions, func(v *version) bool { return m.isCloneOf(have, v.state) })
 		}
-		if err != nil && c.undisturbed || err == nil && !slices.ContainsFunc(m.stored, restored) {
+		if (err != nil && c.undisturbed) || (err == nil && !slices.ContainsFunc(m.stored, restored)) {
 			m.w.violation("moment", "after %q the replica on %s has no stored moment: %v", c, host, err)
 		}
 	}

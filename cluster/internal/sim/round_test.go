@@ -94,7 +94,7 @@ func (w *world) unfinished() string {
 		switch {
 		case w.crowded(n):
 			return n.name + " had little space a moment ago"
-		case n.isMember() && (!allOn(n) || delay != "" && delay != "0"):
+		case n.isMember() && (!allOn(n) || (delay != "" && delay != "0")):
 			return n.name + " is paused or delays its replay"
 		}
 	}

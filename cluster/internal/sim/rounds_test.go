@@ -145,7 +145,8 @@ func (d *roundDrawer) drawFaults() {
 	case 3:
 		e.at, e.kind = d.s.length/4+e.at/2, drawIdentityKind(d.r)
 	case 4, 5, 6, 7:
-		if e.kind = grow; d.s.disk == size {
+		e.kind = grow
+		if d.s.disk == size {
 			return
 		}
 	default:

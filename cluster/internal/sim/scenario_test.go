@@ -43,12 +43,12 @@ func isScenario(seed uint64) bool { return seed >= clusterSeeds && seed < volume
 // mixesAll reports whether some seeds of the range also draw openings, and the life of replicas.
 func (s *scenario) mixesAll() bool { return s.drawsAuto() || s.drawsCluster() }
 
-func (s *scenario) drawsLife() bool { return s.seed >= lifeSeeds || s.mixesAll() && s.seed%7 == 0 }
+func (s *scenario) drawsLife() bool { return s.seed >= lifeSeeds || (s.mixesAll() && s.seed%7 == 0) }
 
 func (w *world) drawsLife() bool { return w.model != nil && w.model.scenario.drawsLife() }
 
 func (s *scenario) drawsOpenings() bool {
-	return s.seed >= openingSeeds && (!s.drawsLife() || s.seed%8 < 2) || s.mixesAll() && s.seed%3 == 0
+	return (s.seed >= openingSeeds && (!s.drawsLife() || s.seed%8 < 2)) || (s.mixesAll() && s.seed%3 == 0)
 }
 
 func newScenario(seed uint64) *scenario {

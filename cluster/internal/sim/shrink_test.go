@@ -33,7 +33,8 @@ func shrink(t *testing.T, s *schedule, opt options, rule string) (*schedule, *re
 	left := shrinkRuns
 	events := minimize(s.events, func(events []event) bool {
 		for range 2 {
-			if left--; left < 0 {
+			left--
+			if left < 0 {
 				return false
 			}
 			if r := run(t, s.with(events), opt); r.has(rule) {

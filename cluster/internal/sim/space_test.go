@@ -74,7 +74,8 @@ func (w *world) writeDisksAt(fs *crashfs.FS, p []byte, addr int64, sync bool) er
 		if err != nil {
 			return err
 		}
-		if _, err = f.WriteAt(p[piece.Addr-addr:][:piece.Len], piece.Off); sync {
+		_, err = f.WriteAt(p[piece.Addr-addr:][:piece.Len], piece.Off)
+		if sync {
 			err = errors.Join(err, f.Datasync())
 		}
 		if err := errors.Join(err, f.Close()); err != nil {

@@ -64,7 +64,8 @@ func (w *world) verifyAtEnd() {
 		}
 		// It has joined a verify that began during the faults, or the last events have not ended yet.
 		w.until(w.now() + 2*time.Second)
-		if w.operate(0); w.missing() != "" {
+		w.operate(0)
+		if w.missing() != "" {
 			w.heal()
 		}
 	}

@@ -194,7 +194,8 @@ func volumeGrows(w *world) {
 	a.mustGrow(growth)
 	w.awaitWritesTo(a, "wal")
 	w.handover(b)
-	if b.expectVolumes("wal", "index"); !w.failed() {
+	b.expectVolumes("wal", "index")
+	if !w.failed() {
 		w.expect(device.LayoutOf(b.serving().eng).Same(oneByOne), "the device on b has the layout %v", device.LayoutOf(b.serving().eng))
 		w.awaitWritesTo(b, "wal")
 	}

@@ -69,7 +69,7 @@ func (s *session) uses(name string) bool {
 	s.w.mu.Unlock()
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return name == volume.First || s.volumes[name] && !released
+	return name == volume.First || (s.volumes[name] && !released)
 }
 
 // withinVolume cuts a range at the end of its segment, as an export does. It returns false if the application does not

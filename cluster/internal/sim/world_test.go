@@ -498,7 +498,8 @@ func (n *node) life() *incarnation {
 func (n *node) live(inc *incarnation, fs *crashfs.FS) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if n.inc = inc; fs != nil {
+	n.inc = inc
+	if fs != nil {
 		n.fs = fs
 	}
 }

@@ -144,10 +144,11 @@ func countVotes(members []Member, chunks []entry, r extent.Range) (votes map[ent
 		if m.Vote != nil {
 			g.vote = m.Vote(r)
 		}
-		if chunks[i].unreadable || g.vote != Independent && counted[g] {
+		if chunks[i].unreadable || (g.vote != Independent && counted[g]) {
 			continue
 		}
-		if counted[g] = true; g.vote == Suspect {
+		counted[g] = true
+		if g.vote == Suspect {
 			weight = 1
 		}
 		votes[g.content] += weight

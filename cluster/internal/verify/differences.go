@@ -74,7 +74,8 @@ func (l *differenceList) finish() Differences {
 			off := end + next()*l.chunk
 			end = min(off+next()*l.chunk, l.size)
 			d := l.kinds[next()]
-			if d.Range = extent.Between(off, end); !yield(d) {
+			d.Range = extent.Between(off, end)
+			if !yield(d) {
 				return
 			}
 		}

@@ -139,7 +139,10 @@ func (w *fileWriter) resume() error {
 		var entries []entry
 		if entries, err = r.next(); err == nil {
 			w.count(entries)
-			w.scanned, w.framed, w.end, w.durable = r.done, r.done, r.read, r.read
+			w.scanned = r.done
+			w.framed = r.done
+			w.end = r.read
+			w.durable = r.read
 		}
 	}
 	if err != nil && !errors.Is(err, ErrDamaged) {

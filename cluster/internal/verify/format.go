@@ -180,7 +180,7 @@ func (f *frameReader) next() ([]entry, error) {
 	}
 	end, n := int64(le.Uint64(b)), le.Uint32(b[8:])
 	damaged := fmt.Errorf("%w: wrong frame at byte %d", ErrDamaged, f.read)
-	if end <= f.done || end > f.size || end < f.size && end%f.chunk != 0 || n > maxFrameEntries {
+	if end <= f.done || end > f.size || (end < f.size && end%f.chunk != 0) || n > maxFrameEntries {
 		return nil, damaged
 	}
 	b = append(b, make([]byte, n*entrySize+crcSize)...)

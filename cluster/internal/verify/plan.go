@@ -88,7 +88,8 @@ func (l *limiter) wait(ctx context.Context, n int64) error {
 	for l.rate != nil {
 		rate, now := float64(l.rate()), time.Now()
 		l.credit = min(l.credit+rate*now.Sub(l.last).Seconds(), float64(n)+rate*maxBurst.Seconds())
-		if l.last = now; rate <= 0 || l.credit >= float64(n) {
+		l.last = now
+		if rate <= 0 || l.credit >= float64(n) {
 			l.credit = max(l.credit-float64(n), 0)
 			break
 		}

@@ -62,7 +62,8 @@ func scan(ctx context.Context, job Job, src source, at logfile.Position, size in
 		h.scope, src = derive("ranges", fmt.Sprint(scope, job.Holes)), masked{src, job.Holes}
 	}
 	if f, err := openComplete(job.FS, job.File, job.Token); err == nil {
-		if f.Close(); f.header == h {
+		f.Close()
+		if f.header == h {
 			return summarize(h, f.trailer), nil
 		}
 	}
@@ -147,7 +148,8 @@ func (s *scanner) run(ctx context.Context, scope []extent.Range) error {
 	s.progress(from)
 	lastSync := time.Now()
 	for st := range inOrder {
-		if <-st.done; st.err != nil {
+		<-st.done
+		if st.err != nil {
 			return errors.Join(st.err, s.sync())
 		}
 		if err := s.out.add(st.entries, st.End()); err != nil {

@@ -126,7 +126,8 @@ func (r *replica) Release(before int64) {
 
 // scan runs a job with the file and, unless it has one, the token of the tests.
 func (r *replica) scan(ctx context.Context, job Job) (Summary, error) {
-	if job.FS, job.File = r.fs, testFile; job.Token == "" {
+	job.FS, job.File = r.fs, testFile
+	if job.Token == "" {
 		job.Token = testToken
 	}
 	return scan(ctx, job, r, r.at, r.size)

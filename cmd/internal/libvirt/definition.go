@@ -76,7 +76,9 @@ func (h Hook) parse(text io.Reader) (guest, error) {
 		written, replicated := h.diskOf(top)
 		for i := &top; i != nil; i = i.Backing {
 			if d, ok := h.diskOf(*i); ok {
-				if d.cache, d.readOnly = top.Driver.Cache, top.ReadOnly != nil; !replicated {
+				d.cache = top.Driver.Cache
+				d.readOnly = top.ReadOnly != nil
+				if !replicated {
 					d.overlay = cmp.Or(written.path, "above "+d.path)
 				}
 				g.disks = append(g.disks, d)

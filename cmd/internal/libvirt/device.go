@@ -24,7 +24,7 @@ func (h Hook) acquire(ctx context.Context, u users, incoming bool) error {
 	}
 	// A planned handover only warns of a wrong copy, and libvirt shows no warning. The role follows an opening only to a sound one.
 	differs := slices.ContainsFunc(st.Conditions, func(c admin.Condition) bool { return c.Name == "copy-differs" })
-	staysAway := (chosen && !follows || differs) && st.Primary != "" && st.Primary != st.Host
+	staysAway := ((chosen && !follows) || differs) && st.Primary != "" && st.Primary != st.Host
 	s := start{users: u, st: st, silent: silent, incoming: incoming, setsFollow: !chosen,
 		mayPromote: !incoming && !staysAway && slices.Contains(st.Members, st.Host)}
 	if err := s.closeLeftover(ctx); err != nil {
@@ -82,11 +82,11 @@ func (s *start) forWriting(ctx context.Context) error {
 	silent := slices.Contains(s.silent, other.Host)
 	needsLive := len(s.st.Openings) > 0 && s.st.Primary != "" && s.st.Primary != s.st.Host
 	switch {
-	case own.Host != "" && (s.incoming || own.Migrate && !own.Writes):
+	case own.Host != "" && (s.incoming || (own.Migrate && !own.Writes)):
 		return fmt.Errorf("%s is in use on %s, and a migration needs it alone: stop its users first", s.resource, own.Host)
 	case s.incoming:
 		return s.migrate(ctx)
-	case silent || own.Host != "" && other.Migrate:
+	case silent || (own.Host != "" && other.Migrate):
 		return inUse(s.st, other.Host, silent)
 	case s.mayPromote && own.Host == "" && other.Host == "" && !needsLive:
 		return s.hook.promote(ctx, s.st)

@@ -33,7 +33,7 @@ func TestDisks(t *testing.T) {
 	} {
 		for operation, refusal := range map[string]string{"prepare": " " + resource + " ", "migrate": "cache='none'", "release": " " + resource + " ", "started": ""} {
 			err := h.Run(t.Context(), operation, guestWith(source))
-			if refuses := resource != "" && refusal != ""; refuses != (err != nil) || refuses && !strings.Contains(err.Error(), refusal) {
+			if refuses := resource != "" && refusal != ""; refuses != (err != nil) || (refuses && !strings.Contains(err.Error(), refusal)) {
 				t.Errorf("%s with %s: %v", operation, source, err)
 			}
 		}
@@ -49,7 +49,7 @@ func TestOverlay(t *testing.T) {
 	h := Hook{DeviceDir: "/dev/mars", SocketDir: "/run/mars", NoteDir: t.TempDir()}
 	for base, refused := range map[string]bool{"/dev/mars/r0": true, "/dev/mars/r0@base": false, "/dev/vg/base": false} {
 		err := h.Run(t.Context(), "prepare", guestWith(fmt.Sprintf(chain, base)))
-		if refused != (err != nil) || refused && !strings.Contains(err.Error(), "overlay /vm/top") {
+		if refused != (err != nil) || (refused && !strings.Contains(err.Error(), "overlay /vm/top")) {
 			t.Errorf("%s: %v", base, err)
 		}
 	}

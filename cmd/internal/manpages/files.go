@@ -82,7 +82,10 @@ func splice(doc, begin, text string) (string, error) {
 // settingsFlags returns the settings of marsd with the defaults of a machine without a MARS environment.
 func settingsFlags() *pflag.FlagSet {
 	s := settings.New()
-	s.Node.Root, s.Node.Node, s.Node.SecretFile, s.Node.Secret = "/mars", "", "/etc/mars/secret", ""
+	s.Node.Root = "/mars"
+	s.Node.Node = ""
+	s.Node.SecretFile = "/etc/mars/secret"
+	s.Node.Secret = ""
 	f := pflag.NewFlagSet("marsd", pflag.ContinueOnError)
 	s.Flags(f)
 	return f

@@ -43,7 +43,8 @@ func duration(to *time.Duration) pflag.Value {
 
 func (v *spanValue) parse(s string) (time.Duration, error) {
 	span, refused := input.Span(s)
-	if v.warning = ""; refused == nil {
+	v.warning = ""
+	if refused == nil {
 		return span, nil
 	}
 	span, err := input.Span(strings.ToLower(s))

@@ -179,7 +179,8 @@ func (o out) histogram(d *prometheus.Desc, c latency.Counts, labels ...string) {
 		sum += c.Ranges[i]
 		buckets[bound.Seconds()] = sum
 	}
-	if sum += c.Ranges[len(latency.Bounds)]; sum == 0 {
+	sum += c.Ranges[len(latency.Bounds)]
+	if sum == 0 {
 		return // hundreds of devices may be idle
 	}
 	o <- prometheus.MustNewConstHistogram(d, sum, c.Sum.Seconds(), buckets, labels...)

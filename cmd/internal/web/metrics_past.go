@@ -19,7 +19,8 @@ func (o out) timeline(r *status.Report) {
 		}
 		exact := 0.0
 		if t.ExactAge != nil {
-			if o.put(timelineOldest, *t.OldestAge, r.Resource); t.Growing {
+			o.put(timelineOldest, *t.OldestAge, r.Resource)
+			if t.Growing {
 				exact = *t.ExactAge
 			}
 		}

@@ -14,7 +14,8 @@ var (
 
 func (o out) pools(list []status.PoolReport) {
 	for _, p := range list {
-		if o.putBool(poolUp, p.Problem == "", p.Name); p.Problem != "" {
+		o.putBool(poolUp, p.Problem == "", p.Name)
+		if p.Problem != "" {
 			continue
 		}
 		o.put(poolLimit, float64(p.LimitBytes), p.Name)

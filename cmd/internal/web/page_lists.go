@@ -74,7 +74,8 @@ func backupTable(sum *status.Summary, m marks) *table {
 				rep = newReplica(r, r.Members[i], m)
 			}
 			if i := slices.IndexFunc(r.Timelines, func(x status.TimelineReport) bool { return x.Host == host }); i >= 0 {
-				if retention = plain(r.Timelines[i].Wanted()); !r.Timelines[i].Protected {
+				retention = plain(r.Timelines[i].Wanted())
+				if !r.Timelines[i].Protected {
 					retention.Note = "not protected"
 				}
 			}

@@ -55,7 +55,7 @@ func newPast(resource string, line timeline.Timeline, now time.Time) *past {
 			}
 		}
 		for _, m := range line.Marks {
-			c.Marked = c.Marked || !m.Time.Before(b.From) && m.Time.Before(b.To)
+			c.Marked = c.Marked || (!m.Time.Before(b.From) && m.Time.Before(b.To))
 		}
 		p.Columns = append(p.Columns, c)
 	}

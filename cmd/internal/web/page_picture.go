@@ -181,13 +181,13 @@ func addEdges(edges map[edge]*streams, r status.ResourceSummary, m marks) {
 			edges[e] = s
 		}
 		rep := newReplica(r, member, m)
-		if member.Silent || source.Silent && rep.State == upToDate {
+		if member.Silent || (source.Silent && rep.State == upToDate) {
 			rep.State = "no connection" // the box of the silent node tells for how long
 		}
 		s.replicas = append(s.replicas, rep)
 		split := rep.State == splitBrain
 		if split || !source.Primary || source.Silent || inEmergency(source) || member.Silent || member.Primary ||
-			member.State != nil && slices.Contains(noFlow, member.State.ReplicationState) {
+			(member.State != nil && slices.Contains(noFlow, member.State.ReplicationState)) {
 			s.broken++
 		}
 		if st := member.State; st != nil && !member.Silent {
@@ -207,9 +207,12 @@ func (s *streams) arrow(back bool) arrow {
 	for _, r := range s.replicas {
 		switch {
 		case a.Text == "" || worst(a.Mark, r.Mark) != a.Mark:
-			a.Mark, a.Text, alike = r.Mark, r.State, 1
+			a.Mark = r.Mark
+			a.Text = r.State
+			alike = 1
 		case r.Mark == a.Mark:
-			if alike++; a.Text == upToDate {
+			alike++
+			if a.Text == upToDate {
 				a.Text = r.State
 			}
 		}

@@ -157,7 +157,9 @@ func withoutFormerMembers(sum *status.Summary, node string) *status.Summary {
 			r.Snapshots = lists.Filter(r.Snapshots, func(s status.SnapshotReport) bool { return s.Host == node })
 			r.Timelines = lists.Filter(r.Timelines, func(t status.TimelineReport) bool { return t.Host == node })
 			r.Volumes = lists.Filter(r.Volumes, func(v status.VolumeReport) bool { return v.Host == node })
-			r.Operations, r.Openings, r.AutoFailover = nil, nil, nil
+			r.Operations = nil
+			r.Openings = nil
+			r.AutoFailover = nil
 		}
 	}
 	return &out

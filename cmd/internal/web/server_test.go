@@ -130,7 +130,8 @@ func TestPortInUse(t *testing.T) {
 		tries := 0
 		free := newPipeListener()
 		s := Start(t.Context(), Config{Log: slog.New(slog.DiscardHandler), Listen: func(string, string) (net.Listener, error) {
-			if tries++; tries < 3 {
+			tries++
+			if tries < 3 {
 				return nil, errors.New("address in use")
 			}
 			return free, nil

@@ -63,7 +63,7 @@ func newVerified(r *verifyreport.Report) *verified {
 		switch {
 		case c.Defect != nil:
 			p.Mark = critical
-		case c.Overdue || c.Outcome != schema.CopyEqual && c.Outcome != schema.CopyRepaired:
+		case c.Overdue || (c.Outcome != schema.CopyEqual && c.Outcome != schema.CopyRepaired):
 			p.Mark = warning
 		}
 		v.Copies = append(v.Copies, p)

@@ -310,7 +310,8 @@ func (f *Waiter) Close(err error) {
 // Refuse answers all waiting requests with err, and later ones while On is true. nil ends that.
 func (f *Waiter) Refuse(err error) {
 	f.mu.Lock()
-	if f.refused = err; err == nil {
+	f.refused = err
+	if err == nil {
 		f.mu.Unlock()
 		return
 	}

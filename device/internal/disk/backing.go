@@ -114,7 +114,8 @@ func openBacking(fsys vfs.FS, path string, deadline time.Duration) (_ *backing, 
 	if err != nil {
 		return nil, fmt.Errorf("open disk: %w", err)
 	}
-	if f = opened; label != path {
+	f = opened
+	if label != path {
 		label += " (" + path + ")"
 	}
 	d := &backing{name: name, path: path, label: label, file: f, fd: -1, block: block, inMemory: vfs.InMemory(f),

@@ -84,7 +84,7 @@ func TestBypassWrites(t *testing.T) {
 		d.add(int64(i)*granule, 512)
 	}
 	for after, want := range map[int]bool{9: false, 19: false, 20: true, 64: true} {
-		if n, known := asked(1<<20, after); known != want || known && n != 5*granule {
+		if n, known := asked(1<<20, after); known != want || (known && n != 5*granule) {
 			t.Errorf("gaps since log %d: %d bytes marked, known: %v; want known: %v", after, n, known, want)
 		}
 	}

@@ -65,7 +65,9 @@ func decodeBitmapFile(b []byte) (*DirtyBitmap, error) {
 		return nil, errors.New("damaged in sector 0")
 	}
 	field := func(i int) int64 { return int64(binary.LittleEndian.Uint64(b[8*i:])) }
-	version, size, unit := field(0), field(1), field(2)
+	version := field(0)
+	size := field(1)
+	unit := field(2)
 	switch {
 	case version != bitmapVersion:
 		return nil, fmt.Errorf("version %d, not %d", version, bitmapVersion)
@@ -112,7 +114,9 @@ func (f *bitmapFile) fits(size, granule int64) bool {
 
 // store makes m the content of the file, durably. If the file fits, that needs no space.
 func (f *bitmapFile) store(m *DirtyBitmap) error {
-	f.granule, f.ahead, f.order = m.granule, map[int64]uint64{}, nil
+	f.granule = m.granule
+	f.ahead = map[int64]uint64{}
+	f.order = nil
 	b := encodeBitmapFile(m)
 	if !f.fits(m.size, m.granule) {
 		return vfs.WriteFile(f.fs, f.path, b, true)
@@ -197,7 +201,8 @@ func (e *bitmapEdit) locate(word int64) (b []byte, n int) {
 		e.handle, e.err = e.file.fs.OpenFile(e.file.path, os.O_RDWR, 0)
 	}
 	n = 1 + int(word/sectorWords)
-	if b = e.sectors[n]; b == nil {
+	b = e.sectors[n]
+	if b == nil {
 		b = make([]byte, sectorSize)
 		e.sectors[n] = b
 		if e.err == nil {

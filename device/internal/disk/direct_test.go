@@ -104,7 +104,8 @@ func TestWriteGate(t *testing.T) {
 			for i := 0; i < 200 && !t.Failed(); i++ {
 				g.enter(kind)
 				running[kind].Add(1)
-				if runtime.Gosched(); running[!kind].Load() > 0 {
+				runtime.Gosched()
+				if running[!kind].Load() > 0 {
 					t.Error("both kinds run")
 				}
 				running[kind].Add(-1)

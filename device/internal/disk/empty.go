@@ -123,7 +123,8 @@ func (t *emptyTracker) changesFor(ranges extent.Ranges) iter.Seq[emptymap.Change
 	var changes []emptymap.Change
 	for _, r := range ranges {
 		c := emptymap.Change{Off: r.Off, Len: r.Len}
-		if t.note(c); t.known.MayBeEmpty(r.Off, r.Len) {
+		t.note(c)
+		if t.known.MayBeEmpty(r.Off, r.Len) {
 			changes = append(changes, c)
 		}
 	}
@@ -193,11 +194,13 @@ func (t *emptyTracker) learn(flush func() error) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	flushed, later := t.unflushed[:t.flushing], t.unflushed[t.flushing:]
-	if t.dropUnflushed(); err != nil || t.dev.Epoch() != t.epoch {
+	t.dropUnflushed()
+	if err != nil || t.dev.Epoch() != t.epoch {
 		return err
 	}
 	for _, c := range later {
-		if t.note(c); !c.Empty {
+		t.note(c)
+		if !c.Empty {
 			flushed = append(flushed, c)
 		}
 	}
@@ -246,7 +249,8 @@ func (t *emptyTracker) checkRead(p []byte, off int64, read func() error) error {
 			return err
 		}
 		before := additions
-		if additions = t.known.Additions(); additions == before { // else the range can have been zeroed after the read
+		additions = t.known.Additions()
+		if additions == before { // else the range can have been zeroed after the read
 			break
 		}
 	}

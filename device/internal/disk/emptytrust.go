@@ -60,7 +60,7 @@ func (t *emptyTracker) doubt(stored emptymap.Label, size int64) error {
 			return err
 		}
 		counted = now.Devices == was.Devices && now.Devices != emptymap.Digest{}
-		if now.Heads != was.Heads || counted && now.Writes != was.Writes {
+		if now.Heads != was.Heads || (counted && now.Writes != was.Writes) {
 			return errors.New("another program has written to the disk")
 		}
 	}
@@ -161,9 +161,12 @@ func sealOf(d *Disk) (s emptymap.Seal, err error) {
 			return s, err
 		}
 		device, count := b.countedWrites()
-		heads, devices, writes = append(heads, string(head)), append(devices, device), append(writes, count)
+		heads = append(heads, string(head))
+		devices = append(devices, device)
+		writes = append(writes, count)
 	}
-	if s.Heads = digestOf(heads...); !slices.Contains(devices, "") {
+	s.Heads = digestOf(heads...)
+	if !slices.Contains(devices, "") {
 		s.Devices, s.Writes = digestOf(devices...), digestOf(writes...)
 	}
 	return s, nil

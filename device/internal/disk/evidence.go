@@ -105,7 +105,7 @@ func OpenEvidence(fsys vfs.FS, path string, at logfile.Position, dirtyEnd int64)
 	for i := range 2 {
 		if s, ok := readSlot(f, i); ok && s.Number > v.number {
 			v.number, v.nextSlot, v.otherPosition = s.Number, 1-i, !slices.Contains(s.At[:], here) ||
-				dirtyEnd > at.Offset && s.Dirty != dirty
+				(dirtyEnd > at.Offset && s.Dirty != dirty)
 			v.samples, v.wideCount = s.Samples[:s.Count], int(s.Wide)
 		}
 	}
@@ -168,7 +168,9 @@ func (v *Evidence) save(durable bool) error {
 
 // dropAll removes all samples durably.
 func (v *Evidence) dropAll() error {
-	v.samples, v.wideCount, v.wideTaken = nil, 0, time.Time{}
+	v.samples = nil
+	v.wideCount = 0
+	v.wideTaken = time.Time{}
 	if !v.fileExists {
 		return nil
 	}
@@ -201,7 +203,8 @@ func (v *Evidence) dropFrom(off int64) error {
 	}
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	if v.drop(func(s sample) bool { return s.Off+sampleSize > off }); len(v.samples) == 0 {
+	v.drop(func(s sample) bool { return s.Off+sampleSize > off })
+	if len(v.samples) == 0 {
 		return v.dropAll()
 	}
 	v.wideTaken = time.Time{}
@@ -321,7 +324,9 @@ func (v *Evidence) collectWide(d *Disk, size int64, quiet func() bool) {
 	}
 	was := v.wideCount
 	if l := d.table.Load().layout; l != nil {
-		v.samples, v.wideCount, was = v.samples[was:], 0, -1 // the shares of the volumes may have changed
+		v.samples = v.samples[was:]
+		v.wideCount = 0
+		was = -1 // the shares of the volumes may have changed
 		offsets = spreadOffsets(l.Cut(size))
 	}
 	for _, off := range offsets {

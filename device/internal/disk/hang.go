@@ -104,7 +104,8 @@ func inBuffers(p []byte, off int64, move func(part, buf []byte, off int64) (int,
 			buf = &fresh
 		}
 		n, err := move(part, (*buf)[:len(part)], off+int64(done))
-		if done += n; err != nil {
+		done += n
+		if err != nil {
 			return done, err
 		}
 		spareBuffers[class].Put(buf)
@@ -179,7 +180,8 @@ func openWithin(fsys vfs.FS, path string, deadline time.Duration) (*backing, err
 	})
 	if report.IsHang(err) {
 		key.finishLater(err, func() {
-			if w.Close(); opened != nil {
+			w.Close()
+			if opened != nil {
 				_ = opened.Close() // nothing was written
 			}
 		})

@@ -13,7 +13,8 @@ func Probe(d *Disk) error {
 			continue
 		}
 		err := b.probe()
-		if d.release(b); err != nil {
+		d.release(b)
+		if err != nil {
 			return err
 		}
 	}
@@ -31,7 +32,8 @@ func (d *backing) probe() (err error) {
 			}
 		}
 		off -= off % directAlign
-		if next = off + directAlign; next > size {
+		next = off + directAlign
+		if next > size {
 			break
 		}
 		if _, err = d.readDirect(block, off); err == nil {

@@ -284,7 +284,9 @@ func (w *RegionTracker) update(f func(*writtenTable) (sectors []int)) error {
 // invalidate drops the table. mu is held.
 func (w *RegionTracker) invalidate(why error) {
 	if w.invalidReason == nil {
-		w.invalidReason, w.mustDelete, w.table = why, true, nil
+		w.invalidReason = why
+		w.mustDelete = true
+		w.table = nil
 	}
 }
 

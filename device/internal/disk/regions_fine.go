@@ -93,7 +93,7 @@ func (t *writtenTable) endFine() (sectors []int) {
 // loadFine returns the bitmap if it has all writes for AddSince, and nil otherwise.
 func (w *RegionTracker) loadFine(how, seq int) *DirtyBitmap {
 	t := w.table
-	if t.FineLogs == 0 || how == InLog && seq < t.FineLogs || how == InGap && seq < t.FineGaps {
+	if t.FineLogs == 0 || (how == InLog && seq < t.FineLogs) || (how == InGap && seq < t.FineGaps) {
 		return nil
 	}
 	m, err := w.fine.load()

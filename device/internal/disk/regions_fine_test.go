@@ -53,7 +53,8 @@ func (g *gapRecord) want(fs *crashfs.FS, how, seq int, surplus int64) {
 	m := NewDirtyBitmap(g.written.size, 0)
 	must(g.t, AddSince(ReadRegionTracker(fs, writtenPath, m.size, name(10, "a")), how, seq, m))
 	n, least := m.Bytes(), g.written.Bytes()
-	if m.addAll(g.written); m.Bytes() != n || n > least+surplus {
+	m.addAll(g.written)
+	if m.Bytes() != n || n > least+surplus {
 		g.t.Errorf("%d bytes are marked and %d are missing; want %d and at most %d more", n, m.Bytes()-n, least, surplus)
 	}
 }
@@ -79,7 +80,8 @@ func TestFineRecordOfTerabytes(t *testing.T) {
 			offsets[i] = r.Int64N(size/4096) * 4096
 		}
 		crashed = nil
-		if g.put(offsets...); len(crashed) != 1 {
+		g.put(offsets...)
+		if len(crashed) != 1 {
 			t.Fatalf("%d syncs for one batch, want 1", len(crashed))
 		}
 		before.want(crashed[0], InGap, 2, 16<<30)
@@ -113,7 +115,8 @@ func TestFineRecordSyncs(t *testing.T) {
 func TestFineRecordFileSize(t *testing.T) {
 	for size, most := range map[int64]int64{1 << 20: 1 << 10, 1 << 30: 3 << 10, 1 << 50: 4200 << 10} {
 		info, err := newGapRecord(t, size).files.Lstat(finePath)
-		if must(t, err); info.Size() > most {
+		must(t, err)
+		if info.Size() > most {
 			t.Errorf("a device of %d bytes reserves %d, want at most %d", size, info.Size(), most)
 		}
 	}
@@ -192,7 +195,8 @@ func TestGoldenFineRecord(t *testing.T) {
 		must(t, os.WriteFile(golden, got, 0o644))
 	}
 	want, err := os.ReadFile(golden)
-	if must(t, err); !bytes.Equal(got, want) {
+	must(t, err)
+	if !bytes.Equal(got, want) {
 		t.Errorf("the file differs from %s; a new format needs a new version number", golden)
 	}
 }
@@ -206,7 +210,8 @@ func FuzzBitmapFile(f *testing.F) {
 		for _, b := range [][]byte{rest, append(encodeBitmapHead(size, granule), rest...)} {
 			if m, err := decodeBitmapFile(b); err == nil {
 				back, err := decodeBitmapFile(encodeBitmapFile(m))
-				if must(t, err); !bytes.Equal(back.bits, m.bits) {
+				must(t, err)
+				if !bytes.Equal(back.bits, m.bits) {
 					t.Error("the bitmap has changed")
 				}
 			}

@@ -16,7 +16,7 @@ type snapshotDisk struct{ d *Disk }
 
 func (s snapshotDisk) ReadAt(p []byte, off int64) error {
 	_, err := s.d.ReadAt(p, off)
-	if report.IsHang(err) || err != nil && (Refresh(s.d) != nil || Truncated(s.d) == nil && Probe(s.d) != nil) {
+	if report.IsHang(err) || (err != nil && (Refresh(s.d) != nil || (Truncated(s.d) == nil && Probe(s.d) != nil))) {
 		return fmt.Errorf("%w: %w", snapshot.ErrDiskAway, err)
 	}
 	return errors.Join(err, s.checkLost(off+int64(len(p))))
@@ -33,7 +33,8 @@ func (s snapshotDisk) checkLost(end int64) error {
 
 func (s snapshotDisk) Extent(off, end int64) (length int64, hole bool) {
 	length, state := State(s.d, off, end)
-	if hole = state&request.StateZero != 0; hole && (Refresh(s.d) != nil || s.checkLost(off+length) != nil) {
+	hole = state&request.StateZero != 0
+	if hole && (Refresh(s.d) != nil || s.checkLost(off+length) != nil) {
 		return length, false // the lost part of a truncated disk looks empty, too
 	}
 	return length, hole

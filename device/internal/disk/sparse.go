@@ -24,13 +24,15 @@ func ShownState(d *Disk, off, end int64) (length int64, state request.State) {
 func (d *Disk) state(t *emptyTracker, off, end int64) (length int64, state request.State) {
 	length = end - off
 	_ = d.each(off, length, func(b *backing, p volume.Piece) error { // it fails beyond the end, and so does a read
-		switch length = p.Len; {
+		length = p.Len
+		switch {
 		case p.Hole:
 			state = request.StateHole | request.StateZero
 		case b == nil:
 		case b.hidesHoles():
 			var empty bool
-			if length, empty = t.extent(b, off, off+p.Len); empty {
+			length, empty = t.extent(b, off, off+p.Len)
+			if empty {
 				state = request.StateHole | request.StateZero
 			}
 		default:

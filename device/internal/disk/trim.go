@@ -56,16 +56,18 @@ func (t trimmer) zeroUnknown(ctx context.Context, r extent.Range, freeable bool)
 	for at := r.Off; at < r.End() && ctx.Err() == nil; {
 		n, empty := t.empty.extent(t.disk, t.shift+at, t.shift+r.End())
 		from, to := at, at+n
-		if at += n; freeable {
+		at += n
+		if freeable {
 			from, to = t.disk.freeablePart(from, to)
 		}
-		if !empty || freeable && to-from < minSkippedDiscard {
+		if !empty || (freeable && to-from < minSkippedDiscard) {
 			continue
 		}
 		if err := t.zero(ctx, done, from); err != nil {
 			return err
 		}
-		if done = to; from > r.Off {
+		done = to
+		if from > r.Off {
 			if err := t.step(done); err != nil {
 				return err
 			}

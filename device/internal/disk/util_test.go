@@ -46,7 +46,7 @@ func must(t testing.TB, err error) {
 
 func wantErr(t testing.TB, err, target error, text string) {
 	t.Helper()
-	if err == nil || target != nil && !errors.Is(err, target) || !strings.Contains(err.Error(), text) {
+	if err == nil || (target != nil && !errors.Is(err, target)) || !strings.Contains(err.Error(), text) {
 		t.Fatalf("got error %v, want %v with %q", err, target, text)
 	}
 }

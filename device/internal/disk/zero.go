@@ -24,7 +24,7 @@ type zeroing struct {
 // canTrim is Disk.CanTrim.
 func (d *backing) canTrim() bool {
 	z := &d.zeroing
-	return z.punches && !z.noPunch.Load() || z.granule > 0 && !z.noDiscard.Load()
+	return (z.punches && !z.noPunch.Load()) || (z.granule > 0 && !z.noDiscard.Load())
 }
 
 // zeroAlign is the alignment of punched holes on block devices, in bytes.
@@ -48,7 +48,7 @@ type stepper struct {
 // finished finds the length of the next step after one of n bytes. If that was slow the next one is shorter, unless the
 // duration does not depend on the length: a thin pool takes about as long to free a block as to free a thousand.
 func (s *stepper) finished(n int64, took time.Duration) {
-	fixed := n == s.last || n > s.last && took < s.took*14/10 || n < s.last && took > s.took*10/14
+	fixed := n == s.last || (n > s.last && took < s.took*14/10) || (n < s.last && took > s.took*10/14)
 	switch {
 	case took < zeroStepTime/2:
 		s.length = min(2*s.length, maxZeroStep)
@@ -122,7 +122,8 @@ func (d *backing) inSteps(
 			return err
 		}
 		s.finished(to-off, time.Since(begin))
-		if off = to; off < end && between != nil {
+		off = to
+		if off < end && between != nil {
 			if err := between(off); err != nil {
 				return err
 			}
@@ -139,7 +140,8 @@ func (d *backing) stepEnd(off, step int64, hole bool) int64 {
 		granule, first = z.granule, z.granuleStart
 	}
 	to := off + step
-	if to -= (to - first) % granule; to <= off {
+	to -= (to - first) % granule
+	if to <= off {
 		to += granule
 	}
 	return to
@@ -270,7 +272,8 @@ func (d *backing) clearBlocks(p []byte, off int64) error {
 			}
 			from = -1
 		}
-		if at = next; at == end && from >= 0 {
+		at = next
+		if at == end && from >= 0 {
 			return d.writeZeros(from, end)
 		}
 	}

@@ -118,7 +118,8 @@ func TestZeroingPauses(t *testing.T) {
 	ctx, cancel := context.WithCancelCause(context.Background())
 	stop, pauses := errors.New("closed"), 0
 	err = d.zero(ctx, 0, size, true, func(int64) error {
-		if pauses++; pauses == 2 {
+		pauses++
+		if pauses == 2 {
 			cancel(stop)
 		}
 		return nil

@@ -41,7 +41,8 @@ func (d *backing) probeBlockDevice() {
 	d.zeroing.writesZeroes = sysfsNumber(queueDir(dir)+"write_zeroes_max_bytes") > 0
 	d.zeroing.punches = discards && d.zeroing.writesZeroes
 	pool, zeroes := thinPool(st.Rdev)
-	if d.pool = pool; zeroes {
+	d.pool = pool
+	if zeroes {
 		d.trustDiscard()
 	}
 }

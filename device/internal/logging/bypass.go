@@ -209,7 +209,8 @@ func (d *Bypass) submit(ops []request.Op) (left []request.Op, err error) {
 		}
 	}
 	err = d.cfg.Writer.RecordBypass(ops)
-	if d.WarnOfRecord(); err != nil {
+	d.WarnOfRecord()
+	if err != nil {
 		return ops, fmt.Errorf("%w: %v", errUnrecorded, err)
 	}
 	for i := range ops {
@@ -253,8 +254,9 @@ func (d *Bypass) apply(op *request.Op) (at int64, err error) {
 	epoch := d.epoch.Load()
 	err = d.cfg.Writer.Bypass(d.ctx, op, func(next int64) error {
 		d.Switch.RUnlock()
-		d.Switch.RLock()                        // lets a StartLogging that waits for it go first
-		if at = next; d.epoch.Load() != epoch { // another gap needs another record
+		d.Switch.RLock() // lets a StartLogging that waits for it go first
+		at = next
+		if d.epoch.Load() != epoch { // another gap needs another record
 			stop = errLogSuspended // StartLogging has flushed everything before next
 		} else {
 			stop = current()

@@ -185,7 +185,9 @@ func (l *Log) open(ref *extent.Log, begin func(*logfile.Writer) error) error {
 func (l *Log) install(ref *extent.Log) {
 	l.mu.Lock()
 	l.idx.ContinueIn(ref)
-	l.writer, l.ref, l.noWriterErr = logio.WriterOf(ref), ref, nil
+	l.writer = logio.WriterOf(ref)
+	l.ref = ref
+	l.noWriterErr = nil
 	l.starts++
 	l.failed.Store(nil)
 	l.cfg.Confirm.Begin(logfile.Position{Log: ref.Name})

@@ -121,7 +121,8 @@ func (r *rewrite) blocks(piece extent.Range, data []byte) (list []block) {
 	for s := range split(piece, rewriteBlock) {
 		b := block{s, logfile.CodeWrite, data[s.Off-piece.Off : s.End()-piece.Off]}
 		if extent.AllZero(b.data) {
-			if b.code = logfile.CodeZeroes; r.src.IsHole(s.Off, s.Len) {
+			b.code = logfile.CodeZeroes
+			if r.src.IsHole(s.Off, s.Len) {
 				b.code = logfile.CodeDiscard
 			}
 		}

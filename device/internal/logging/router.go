@@ -86,7 +86,9 @@ func (r *Router) Run() {
 	timer := time.NewTimer(time.Hour)
 	defer timer.Stop()
 	due := false
-	pace, interval, covered := syncPace{minInterval: r.cfg.SyncInterval}, r.cfg.SyncInterval, int64(0)
+	pace := syncPace{minInterval: r.cfg.SyncInterval}
+	interval := r.cfg.SyncInterval
+	covered := int64(0)
 	for {
 		waiting, armed := s.take(due)
 		if len(waiting) > 0 || (due && armed) {
@@ -143,7 +145,7 @@ func (r *Router) syncAll(clientWaits bool) error {
 // isTemporary reports whether a request that failed with err can be repeated soon, in another log or in emergency mode.
 func (r *Router) isTemporary(err error) bool {
 	var failed report.LogError
-	return errors.Is(err, errLogSuspended) || r.cfg.DirectPatience > 0 && errors.As(err, &failed) && !(failed.Full && r.cfg.FullFails)
+	return errors.Is(err, errLogSuspended) || (r.cfg.DirectPatience > 0 && errors.As(err, &failed) && !(failed.Full && r.cfg.FullFails))
 }
 
 // suspendPatience is how long requests wait for emergency mode or another log if DirectPatience is 0.
@@ -162,7 +164,8 @@ func (r *Router) retryUntilWritable(err error, toDisk func() (bool, error), toLo
 		if done, err := toDisk(); done {
 			return err
 		} else if errors.Is(err, errUnrecorded) {
-			if wait.Sleep(r.ctx, recordPause); r.ctx.Err() != nil || time.Now().After(deadline) {
+			wait.Sleep(r.ctx, recordPause)
+			if r.ctx.Err() != nil || time.Now().After(deadline) {
 				return fmt.Errorf("%w: resource %s: %v", syscall.EIO, r.rep.Resource, err)
 			}
 			continue

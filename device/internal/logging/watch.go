@@ -72,7 +72,8 @@ func (ws *watches) change(f func([]*watch) []*watch) {
 	if old := ws.list.Load(); old != nil {
 		list = slices.Clone(*old)
 	}
-	if list = f(list); len(list) == 0 {
+	list = f(list)
+	if len(list) == 0 {
 		ws.list.Store(nil)
 	} else {
 		ws.list.Store(&list)

@@ -71,7 +71,7 @@ func (s Logs) Read(ctx context.Context, p []byte, log logfile.Name, view *logfil
 	case extent.Plain:
 		n, err := s.readPayload(p, log, view, x.Pos)
 		zeroes := n == len(p) && bytes.Equal(p[:min(len(p), 8)], make([]byte, min(len(p), 8)))
-		if n < len(p) && s.Chain.Truncated(log) || zeroes && s.Chain.Lost(log, x.Pos) {
+		if (n < len(p) && s.Chain.Truncated(log)) || (zeroes && s.Chain.Lost(log, x.Pos)) {
 			return fmt.Errorf("read %s at %d: %w", log, x.Pos, logfile.ErrTruncated)
 		}
 		if n < len(p) {

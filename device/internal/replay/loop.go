@@ -146,12 +146,16 @@ func (r *Replayer) ingest(ctx context.Context, limit int64, opt logfile.ReaderOp
 				return err
 			}
 		}
-		opt.Start, opt.End, opt.MaxPos = pos.Offset, limit, maxPos
+		opt.Start = pos.Offset
+		opt.End = limit
+		opt.MaxPos = maxPos
 		rd, err := r.chain.NewReader(pos.Log, opt)
 		if err != nil {
 			return err
 		}
-		r.reader, r.name, r.maxPos = rd, pos.Log, maxPos
+		r.reader = rd
+		r.name = pos.Log
+		r.maxPos = maxPos
 	}
 	r.reader.Extend(limit)
 	r.upTo = limit

@@ -225,7 +225,8 @@ func (r *Replayer) NextLog(name logfile.Name) error {
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
-	if size = r.limited(cur.Log, size); cur.Offset < size {
+	size = r.limited(cur.Log, size)
+	if cur.Offset < size {
 		return r.rep.StateErr("next log "+name.String(), fmt.Sprintf("%v has not been applied to its end at %d", cur, size))
 	}
 	if err := r.cfg.Lineage.Continue(cur, name); err != nil {

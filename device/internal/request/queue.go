@@ -46,7 +46,9 @@ func (d *Device) NewQueue(c Client) *Queue {
 // Reset empties the batch.
 func (q *Queue) Reset() {
 	clear(q.ops) // drops references to payloads
-	q.ops, q.tags, q.flushes = q.ops[:0], q.tags[:0], q.flushes[:0]
+	q.ops = q.ops[:0]
+	q.tags = q.tags[:0]
+	q.flushes = q.flushes[:0]
 }
 
 // Add puts op into the batch, and sets its Current. Its Data must stay valid until Submit returns.

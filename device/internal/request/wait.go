@@ -27,12 +27,17 @@ func (q *Queue) newWait() *Wait {
 		w = &Wait{}
 		w.fn = w.done
 	}
-	w.q, w.began, w.slot, w.took = q, q.began, q.slot, &q.dev.flushes
+	w.q = q
+	w.began = q.began
+	w.slot = q.slot
+	w.took = &q.dev.flushes
 	return w
 }
 
 func (w *Wait) free() {
-	w.q, w.took, w.Tags = nil, nil, w.Tags[:0]
+	w.q = nil
+	w.took = nil
+	w.Tags = w.Tags[:0]
 	waits.Put(w)
 }
 

@@ -60,7 +60,8 @@ func (x *lagIndex) segmentAt(ctx context.Context, want section, size int64) (*se
 	held, most := 0, x.limit/minSegments
 	for _, s := range x.segments {
 		extents := s.index.Stats().Extents
-		switch held += extents; {
+		held += extents
+		switch {
 		case s.log != want.log:
 		case s.start <= want.start && want.start < s.end:
 			return s, nil
@@ -90,7 +91,8 @@ func (x *lagIndex) extend(ctx context.Context, s *segment, end int64, most int, 
 			return err
 		}
 		s.end = rec.End()
-		if s.index.Add(ext, "", s.end); s.index.Stats().Extents >= most {
+		s.index.Add(ext, "", s.end)
+		if s.index.Stats().Extents >= most {
 			return errSegmentFull
 		}
 		return nil

@@ -76,7 +76,8 @@ func (r *Reader) read(p []byte, off int64, begin time.Time) error {
 	suspect, wrong := r.Doubts(span)
 	var own error
 	if !suspect && !(r.cfg.Unreadable() && r.needsDisk(span)) { // an error can take a disk many seconds
-		if own = r.cfg.ReadOwn(p, off); own == nil {
+		own = r.cfg.ReadOwn(p, off)
+		if own == nil {
 			return nil
 		}
 	}
@@ -90,7 +91,8 @@ func (r *Reader) read(p []byte, off int64, begin time.Time) error {
 	case wrong:
 		own = errWrong
 	case own == nil || report.IsHang(own): // the disk may be back
-		if own = r.cfg.ReadOwn(p, off); own == nil {
+		own = r.cfg.ReadOwn(p, off)
+		if own == nil {
 			return nil
 		}
 	}

@@ -95,7 +95,8 @@ func (r *run) comparePieces(ctx context.Context, ranges extent.Ranges, piece int
 		}
 		switch want := syncquery.Sum(remote); {
 		case want == syncquery.Sum(local) && !lost:
-			if same += x.Len; want == (syncquery.Sum{}) {
+			same += x.Len
+			if want == (syncquery.Sum{}) {
 				bothZero.Add(x)
 			}
 		case want == syncquery.Sum{}:

@@ -42,7 +42,8 @@ func (r *run) copyRanges(ctx context.Context, ranges extent.Ranges) error {
 	chunk := r.Writer.BeginChunk(ranges)
 	defer chunk.End()
 	data, err := r.ask(ctx, syncquery.Query{Kind: syncquery.Read, Ranges: ranges}, buf[:0])
-	if ranges = firstBytes(ranges, int64(len(data))); ranges == nil {
+	ranges = firstBytes(ranges, int64(len(data)))
+	if ranges == nil {
 		return err
 	}
 	if err := chunk.Write(ranges, data); err != nil {

@@ -37,7 +37,8 @@ func (s *Syncer) settleUnflushed(from int64) int64 {
 		}
 		s.lost, s.epoch = u, s.Disk.Epoch()
 	}
-	if s.unflushed = (extent.Range{}); s.lost.Len > 0 {
+	s.unflushed = (extent.Range{})
+	if s.lost.Len > 0 {
 		return min(from, s.lost.Off)
 	}
 	return from
@@ -47,7 +48,7 @@ func (s *Syncer) settleUnflushed(from int64) int64 {
 func (f *flusher) follow(ctx context.Context) (err error) {
 	for last := time.Now(); err == nil; {
 		advanced, done := f.advanced.Wait(), f.present().Done
-		if due := done-f.flushed >= f.Step || done > f.flushed && time.Since(last) >= slowStep; !due || done == f.size {
+		if due := done-f.flushed >= f.Step || (done > f.flushed && time.Since(last) >= slowStep); !due || done == f.size {
 			err = wait.For(ctx, advanced)
 		} else if err = f.report(ctx, done); err == nil {
 			last, err = time.Now(), wait.Sleep(ctx, flushPause)

@@ -16,7 +16,7 @@ func (p *pipeline) plan(ctx context.Context, from int64) error {
 		off = marked.End()
 		var err error
 		// Extents save no round trip for a short range, and no comparison on a disk that shows no holes.
-		if n, hides := disk.HidesHoles(p.Disk, marked.Off, off); marked.Len <= compareJobs*p.Window || hides && n == marked.Len {
+		if n, hides := disk.HidesHoles(p.Disk, marked.Off, off); marked.Len <= compareJobs*p.Window || (hides && n == marked.Len) {
 			err = b.add(marked)
 		} else {
 			err = p.addExtents(ctx, &b, marked)
@@ -97,7 +97,9 @@ func (b *batcher) add(r extent.Range) error {
 // close emits the ranges that were collected.
 func (b *batcher) close() error {
 	ranges := b.ranges
-	if b.ranges, b.bytes = nil, 0; ranges == nil {
+	b.ranges = nil
+	b.bytes = 0
+	if ranges == nil {
 		return nil
 	}
 	return b.emit(ranges)

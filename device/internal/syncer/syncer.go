@@ -76,7 +76,8 @@ func (s *Syncer) Run(
 	r := &run{Syncer: s, only: only, size: size, progress: progress, key: make([]byte, syncquery.KeyLen), maxRanges: maxRanges,
 		reading: make(chan struct{}, localReaders)}
 	rand.Read(r.key)
-	if r.src, _ = src.(syncquery.Source); r.src == nil {
+	r.src, _ = src.(syncquery.Source)
+	if r.src == nil {
 		r.src, r.maxRanges = &syncquery.ByRange{RangeSource: src}, 1
 	}
 	if !s.begun {

@@ -70,7 +70,9 @@ func (s Spec) params() *params {
 		return p
 	}
 	p.types, p.attrs = paramsBasic|paramsDiscard, attrVolatileCache|attrFUA
-	p.discardGranularity, p.maxDiscardSegments, p.maxZeroesSectors = uint32(s.BlockSize), 1, maxRange/sectorSize
+	p.discardGranularity = uint32(s.BlockSize)
+	p.maxDiscardSegments = 1
+	p.maxZeroesSectors = maxRange / sectorSize
 	if !s.NoTrim {
 		p.maxDiscardSectors = maxRange / sectorSize
 	}

@@ -76,7 +76,9 @@ func (b *Backend) Submit(ops []request.Op) error {
 		op := &ops[i]
 		if err := b.each(op.Off, op.Len, func(p volume.Piece) (bool, error) {
 			part := *op
-			if part.Off, part.Len = p.Addr, p.Len; op.Data != nil {
+			part.Off = p.Addr
+			part.Len = p.Len
+			if op.Data != nil {
 				part.Data = op.Data[p.Off-op.Off:][:p.Len]
 			}
 			*batch = append(*batch, part)

@@ -58,7 +58,9 @@ func (w *Watchdog) begin() (c Call, overdue <-chan struct{}, err error) {
 	}
 	start := err == nil && !w.ticking
 	if err == nil {
-		c, overdue, w.ticking = w.now, w.overdue, true
+		c = w.now
+		overdue = w.overdue
+		w.ticking = true
 		w.running[c]++
 	}
 	w.mu.Unlock()
@@ -71,7 +73,8 @@ func (w *Watchdog) begin() (c Call, overdue <-chan struct{}, err error) {
 // End notes that a call has returned.
 func (w *Watchdog) End(c Call) {
 	w.mu.Lock()
-	if w.running[c]--; w.running[c] == 0 {
+	w.running[c]--
+	if w.running[c] == 0 {
 		delete(w.running, c)
 	}
 	idle := len(w.running) == 0
@@ -175,7 +178,8 @@ func (w *Watchdog) advance(tick, deadline time.Duration) (again bool, overdue ch
 		}
 	}
 	silence := time.Duration(w.now - max(oldest, w.worked))
-	if w.stalled.Store(silence > 0); silence >= deadline {
+	w.stalled.Store(silence > 0)
+	if silence >= deadline {
 		w.hang, overdue = w.Overdue(), w.overdue
 	}
 	w.now += Call(tick)

@@ -47,7 +47,8 @@ func (w *Writeback) RunCycle() (did, ok bool, due time.Duration) {
 		w.idx.JoinTrims(l, w.cfg.Snapshots.Needs)
 	}
 	journal, err := w.writeLayer(l, full)
-	if journal = journal && !errors.Is(err, snapshot.ErrDiskAway); !journal {
+	journal = journal && !errors.Is(err, snapshot.ErrDiskAway)
+	if !journal {
 		err = disk.DetectFullPool(w.cfg.Disk, err)
 	}
 	if w.ctx.Err() != nil {
@@ -160,7 +161,8 @@ func filledRanges(l *extent.Layer) iter.Seq2[int64, int64] {
 	return func(yield func(int64, int64) bool) {
 		for c := l.Extents.First(); l.Extents.At(c) != nil; {
 			var r run
-			if r, c = nextRun(&l.Extents, c); r.kind != extent.Discard && !yield(r.off, r.len) {
+			r, c = nextRun(&l.Extents, c)
+			if r.kind != extent.Discard && !yield(r.off, r.len) {
 				return
 			}
 		}

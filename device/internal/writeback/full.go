@@ -57,7 +57,8 @@ func (w *Writeback) HurryOrFail() error {
 func (w *Writeback) discardFirst(out disk.Cycle, l *extent.Layer) {
 	for c := l.Extents.First(); l.Extents.At(c) != nil; {
 		var r run
-		if r, c = nextRun(&l.Extents, c); r.kind == extent.Discard {
+		r, c = nextRun(&l.Extents, c)
+		if r.kind == extent.Discard {
 			out.Free(w.ctx, r.off, r.len)
 		}
 	}

@@ -74,7 +74,8 @@ type source struct {
 func (s *source) close() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.extents = nil; s.view != nil {
+	s.extents = nil
+	if s.view != nil {
 		s.view.Close()
 	}
 }

@@ -24,10 +24,12 @@ func TestReplicaDoesNotWait(t *testing.T) {
 // Progress is 0 while writeback fails.
 func TestNoProgressWithError(t *testing.T) {
 	w := &Writeback{idx: extent.NewIndex(logfile.Position{}, extent.Limits{})}
-	if w.idx.AddWrittenBack(1); w.Progress() == 0 {
+	w.idx.AddWrittenBack(1)
+	if w.Progress() == 0 {
 		t.Error("no progress after an extent was written")
 	}
-	if w.diskErr = errors.New("broken"); w.Progress() != 0 {
+	w.diskErr = errors.New("broken")
+	if w.Progress() != 0 {
 		t.Errorf("progress %d with a disk error, want 0", w.Progress())
 	}
 }

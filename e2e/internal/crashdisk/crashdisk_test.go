@@ -245,7 +245,8 @@ func TestImage(t *testing.T) {
 		}
 		k = rnd.IntN(len(images))
 		p := make([]byte, n)
-		if images[k].read(p, off); !bytes.Equal(p, plain[k][off:off+n]) {
+		images[k].read(p, off)
+		if !bytes.Equal(p, plain[k][off:off+n]) {
 			t.Fatalf("image %d: [%d+%d] differs", k, off, n)
 		}
 	}

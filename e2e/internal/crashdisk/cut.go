@@ -144,7 +144,8 @@ func (c *Cutter) survive(img *image, list []int, p Policy, rng *rand.Rand) (whol
 		case Newest:
 			keep = last
 		case Torn:
-			if keep = !last; last {
+			keep = !last
+			if last {
 				e.tear(img, rng)
 			}
 		}

@@ -101,7 +101,8 @@ func Follow(n *rig.Node, wanted ...string) {
 	}()
 	done := ""
 	testutil.WaitFor(n.T, rig.WaitLimit, "the advice on "+n.Name+" ends all problems", func() bool {
-		if list = Problems(n); len(list) == 0 {
+		list = Problems(n)
+		if len(list) == 0 {
 			return true
 		}
 		if p := askThere(n.Cluster, list[0]); p.Next != done {

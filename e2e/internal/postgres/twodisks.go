@@ -124,7 +124,10 @@ func (p *TwoDisks) spawn(program string, args ...string) *pgProcess {
 		p.T.Fatal(err)
 	}
 	defer log.Close()
-	x.cmd.Dir, x.cmd.Env, x.cmd.Stdout, x.cmd.Stderr = "/", []string{"PGDATA=" + p.Data, "PGHOST=" + p.Sockets}, log, log
+	x.cmd.Dir = "/"
+	x.cmd.Env = []string{"PGDATA=" + p.Data, "PGHOST=" + p.Sockets}
+	x.cmd.Stdout = log
+	x.cmd.Stderr = log
 	x.cmd.SysProcAttr = &syscall.SysProcAttr{Credential: p.owner}
 	if err := x.cmd.Start(); err != nil {
 		p.T.Fatal(err)
@@ -171,7 +174,8 @@ func (p *TwoDisks) Commit(n int) (count int) {
 		if p.load.ended() {
 			p.T.Fatalf("pgbench has ended:\n%s%s", rig.ReadFile(p.T, p.load.log), p.serverLog())
 		}
-		if count = Transactions(p.T, p.Query("select 'transactions ' || count(*) from pgbench_history")); first < 0 {
+		count = Transactions(p.T, p.Query("select 'transactions ' || count(*) from pgbench_history"))
+		if first < 0 {
 			first = count
 		}
 		return count >= first+n
@@ -202,14 +206,17 @@ func (p *TwoDisks) Abort() {
 	for _, point := range p.mounted {
 		testutil.Unmount(p.T, point)
 	}
-	p.load, p.server, p.mounted = nil, nil, nil
+	p.load = nil
+	p.server = nil
+	p.mounted = nil
 }
 
 // RecoverOn starts the server on the new primary n, and checks the database. It returns the number of transactions, or
 // what is wrong.
 func (p *TwoDisks) RecoverOn(n *rig.Node) (count int, damage string) {
 	p.T.Helper()
-	if p.mount(n); !p.serve() {
+	p.mount(n)
+	if !p.serve() {
 		return 0, "PostgreSQL does not start:\n" + p.serverLog()
 	}
 	if !strings.Contains(p.serverLog(), "automatic recovery in progress") {

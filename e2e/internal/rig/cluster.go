@@ -21,7 +21,9 @@ func AdvisedThree(t *testing.T) (cl *Cluster, a, b, c *Node) {
 	testutil.Long(t)
 	t.Parallel()
 	cl = NewCluster(t, 3, WithArgs(FastArgs...))
-	a, b, c = cl.Nodes[0], cl.Nodes[1], cl.Nodes[2]
+	a = cl.Nodes[0]
+	b = cl.Nodes[1]
+	c = cl.Nodes[2]
 	Replicate(a, b, 4*MiB)
 	c.JoinResource(c.Disk("disk", 4*MiB))
 	WriteAt(t, a, 0, 'A')
@@ -132,7 +134,8 @@ func LoopbackAddrs(t testing.TB, n int) (list []string) {
 	for range 254 {
 		addr := testutil.Loopback()
 		if portsFree(addr) {
-			if list = append(list, addr); len(list) == n {
+			list = append(list, addr)
+			if len(list) == n {
 				return list
 			}
 		}

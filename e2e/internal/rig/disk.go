@@ -212,7 +212,7 @@ func (d *SickDisk) signal(s syscall.Signal) (sent bool) {
 		children, _ := os.ReadFile(path) // the thread can have ended
 		for _, field := range strings.Fields(string(children)) {
 			pid, err := strconv.Atoi(field)
-			sent = err == nil && syscall.Kill(pid, s) == nil || sent
+			sent = (err == nil && syscall.Kill(pid, s) == nil) || sent
 		}
 	}
 	return sent

@@ -111,7 +111,8 @@ func Readdress(nodes ...*Node) {
 func (c *Cluster) RunVersion(version string) {
 	c.T.Helper()
 	for _, n := range c.Nodes {
-		if n.Bin = Bin; version != "" {
+		n.Bin = Bin
+		if version != "" {
 			n.Bin = ReleasedBin(c.T, version)
 		}
 		n.Start()

@@ -131,7 +131,7 @@ func (m *Mount) gone() {
 	backing := "/sys/block/" + filepath.Base(m.Loop) + "/loop/backing_file"
 	testutil.WaitFor(m.T, WaitLimit, m.Loop+" is free", func() bool {
 		b, err := os.ReadFile(backing)
-		return errors.Is(err, os.ErrNotExist) || err == nil && !strings.Contains(string(b), m.Fuse)
+		return errors.Is(err, os.ErrNotExist) || (err == nil && !strings.Contains(string(b), m.Fuse))
 	})
 	m.Loop = ""
 }

@@ -25,7 +25,9 @@ func OpenQemuIO(t testing.TB, options string) *QemuIO {
 	t.Helper()
 	q := &QemuIO{t: t, out: &testutil.Log{}}
 	cmd := exec.Command("/usr/bin/qemu-io", "--image-opts", "driver=raw,file.driver=nbd,"+options)
-	q.Cmd, cmd.Stdout, cmd.Stderr = cmd, q.out, q.out
+	q.Cmd = cmd
+	cmd.Stdout = q.out
+	cmd.Stderr = q.out
 	var err error
 	if q.In, err = cmd.StdinPipe(); err == nil {
 		err = realnode.Spawn(cmd)

@@ -18,7 +18,9 @@ type Trio struct {
 // NewTrio starts three nodes that replicate r0, with A as the primary.
 func NewTrio(t *testing.T, opts ...Option) *Trio {
 	x := &Trio{Cluster: NewCluster(t, 3, opts...)}
-	x.A, x.B, x.C = x.Nodes[0], x.Nodes[1], x.Nodes[2]
+	x.A = x.Nodes[0]
+	x.B = x.Nodes[1]
+	x.C = x.Nodes[2]
 	x.Image, x.Disks = Replicate(x.A, x.B, 4*MiB)
 	x.Disks[x.C] = x.C.Disk("disk", 4*MiB)
 	x.C.JoinResource(x.Disks[x.C])

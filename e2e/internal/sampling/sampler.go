@@ -196,7 +196,8 @@ func (s *Sampler) Judge() {
 	}
 	bad := map[string]int{}
 	complain := func(x *Sample, what, format string, args ...any) {
-		if bad[what]++; bad[what] <= 3 {
+		bad[what]++
+		if bad[what] <= 3 {
 			s.T.Errorf("%s, %s at %s: %s: %s\n%v", s.N.Name, x.Phase, x.After.At.Format("05.000"), what, fmt.Sprintf(format, args...), x.Values)
 		}
 	}

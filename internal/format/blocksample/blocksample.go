@@ -44,7 +44,8 @@ func Compare(samples []Sample, read func(block []byte, off int64) bool) (places,
 				}
 				now := Of(s.Off, block)
 				mu.Lock()
-				if places++; !bytes.Equal(now.Sum[:Compared], s.Sum[:Compared]) {
+				places++
+				if !bytes.Equal(now.Sum[:Compared], s.Sum[:Compared]) {
 					differ++
 				}
 				mu.Unlock()

@@ -129,7 +129,8 @@ func (m *Map) extent(off, end int64) (length int64, empty bool, err error) {
 			break
 		}
 		var stop int64
-		if stop, m.readErr = m.table.runEnd(from, to, empty); stop > from {
+		stop, m.readErr = m.table.runEnd(from, to, empty)
+		if stop > from {
 			return min(stop*BlockSize, end) - off, empty, nil
 		}
 	}
@@ -156,7 +157,8 @@ func (m *Map) apply(changes iter.Seq[Change]) (records []byte, err error) {
 			break
 		}
 		var changed bool
-		if changed, m.readErr = m.table.apply(c.span()); !changed {
+		changed, m.readErr = m.table.apply(c.span())
+		if !changed {
 			continue
 		}
 		if c.Empty {
@@ -187,7 +189,8 @@ func (m *Map) Update(label Label, changes iter.Seq[Change]) error {
 // UpdateInMemory is Update for a full file system. The file has the zero Label until the next Update, and does not grow.
 func (m *Map) UpdateInMemory(changes iter.Seq[Change]) error {
 	records, err := m.apply(changes)
-	switch m.unsaved += len(records) / spanSize; {
+	m.unsaved += len(records) / spanSize
+	switch {
 	case err != nil:
 	case m.unsaved > maxRecords:
 		err = fmt.Errorf("more than %d writes to empty ranges could not be stored", maxRecords)
@@ -199,7 +202,7 @@ func (m *Map) UpdateInMemory(changes iter.Seq[Change]) error {
 
 // commit appends records to the journal. They count when the header has their length.
 func (m *Map) commit(label Label, records []byte) error {
-	if m.file == nil || len(records) == 0 && label == m.head.Label {
+	if m.file == nil || (len(records) == 0 && label == m.head.Label) {
 		return nil
 	}
 	if len(records) > 0 {

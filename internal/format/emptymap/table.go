@@ -98,7 +98,8 @@ func (t *table) edit(n int64, e edit) (changed bool, err error) {
 		c.bits.set(from, to, e.empty)
 		return changed, nil
 	}
-	if c.edits = append(c.edits, e); len(c.edits) == maxEdits {
+	c.edits = append(c.edits, e)
+	if len(c.edits) == maxEdits {
 		b := new(bitmap)
 		err = c.read(t.file, b)
 		*c = chunk{bits: b}
@@ -145,7 +146,8 @@ func (t *table) bitmapOf(c *chunk) (*bitmap, error) {
 	}
 	d := &t.recent[t.nextRecent]
 	t.nextRecent = (t.nextRecent + 1) % len(t.recent)
-	if d.of = nil; d.bits == nil {
+	d.of = nil
+	if d.bits == nil {
 		d.bits = new(bitmap)
 	}
 	if err := c.read(t.file, d.bits); err != nil {

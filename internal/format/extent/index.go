@@ -116,7 +116,8 @@ func (x *Index) Idle() time.Duration {
 // add puts a record that ends at end into the newest layer, and reports whether to wake writeback. mu is held.
 func (x *Index) add(e Extent, end int64) (wake bool) {
 	l := x.newest()
-	if wake = l.Empty(); wake {
+	wake = l.Empty()
+	if wake {
 		l.DirtySince = time.Now()
 	}
 	wasLarge := x.Large(l)
@@ -126,7 +127,7 @@ func (x *Index) add(e Extent, end int64) (wake bool) {
 		l.Extents.insert(e)
 		x.count.Add(int64(l.Extents.Count - before))
 	}
-	return wake || !wasLarge && x.Large(l)
+	return wake || (!wasLarge && x.Large(l))
 }
 
 // freeze ends the newest layer and starts another one at offset start of log. mu is held.
@@ -199,7 +200,9 @@ func (x *Index) JoinTrims(l *Layer, stays func(mark string) bool) {
 			l.Extents.insert(*y.Extents.At(c))
 		}
 		x.count.Add(int64(l.Extents.Count - before))
-		l.End, l.FrozenAt, l.Mark = y.End, y.FrozenAt, y.Mark
+		l.End = y.End
+		l.FrozenAt = y.FrozenAt
+		l.Mark = y.Mark
 		y.Extents.reset()
 	}
 	x.list = append([]*Layer{l}, x.list[n:]...)
@@ -255,7 +258,7 @@ func (x *Index) AddPlaced(placed []logrecord.Placed) (logged int64, wake bool) {
 		}
 	}
 	to := x.newest().End
-	wake = len(x.list) < servedLayers && x.endIfLong() || wake
+	wake = (len(x.list) < servedLayers && x.endIfLong()) || wake
 	x.mu.Unlock()
 	x.NoteAdd()
 	return to - from, wake
@@ -336,5 +339,5 @@ func (x *Index) Stats() Stats {
 
 // After reports whether a is after b in one history, in which each log has another number.
 func After(a, b logrecord.Position) bool {
-	return a.Log.Seq > b.Log.Seq || a.Log.Seq == b.Log.Seq && a.Offset > b.Offset
+	return a.Log.Seq > b.Log.Seq || (a.Log.Seq == b.Log.Seq && a.Offset > b.Offset)
 }

@@ -143,7 +143,8 @@ func TestExtentCut(t *testing.T) {
 		{Extent{Off: 0, Len: 100, Pos: 1000, Kind: Discard}, Extent{Off: 40, Len: 60, Pos: 1000, Kind: Discard}},
 	} {
 		x := c.in
-		if x.cutFront(40); x != c.want {
+		x.cutFront(40)
+		if x != c.want {
 			t.Errorf("cut %+v: got %+v, want %+v", c.in, x, c.want)
 		}
 	}

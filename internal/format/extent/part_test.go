@@ -14,7 +14,8 @@ func TestParts(t *testing.T) {
 	x, end := NewIndex(logrecord.Position{Offset: 500}, Limits{}), int64(500)
 	for i := range 1000 {
 		e := Extent{Off: r.Int64N(1 << 20), Len: 1 + r.Int64N(5000), Pos: end + 52}
-		if end += e.Len + 100; i%10 == 0 {
+		end += e.Len + 100
+		if i%10 == 0 {
 			e.Kind, e.Pos = Discard, -1
 		}
 		x.Add(e, "", end)
@@ -25,7 +26,8 @@ func TestParts(t *testing.T) {
 		for p := range l.Parts(window) {
 			for c := p.Extents.First(); p.Extents.At(c) != nil; c = p.Extents.Next(c) {
 				e := *p.Extents.At(c)
-				if seen[e]++; p.End-p.Start > window || e.HasData() && (e.Pos < p.Start || e.Pos >= p.End) {
+				seen[e]++
+				if p.End-p.Start > window || (e.HasData() && (e.Pos < p.Start || e.Pos >= p.End)) {
 					t.Fatalf("window %d: %+v is in the part %d to %d", window, e, p.Start, p.End)
 				}
 			}

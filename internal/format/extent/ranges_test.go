@@ -22,7 +22,7 @@ func TestRanges(t *testing.T) {
 		r := Range{rng.Int64N(40), 1 + rng.Int64N(40)}
 		var got []bool
 		for part, covered := range l.Split(r) {
-			if part.Off != r.Off+int64(len(got)) || len(got) > 0 && got[len(got)-1] == covered {
+			if part.Off != r.Off+int64(len(got)) || (len(got) > 0 && got[len(got)-1] == covered) {
 				t.Fatalf("%v: the part %v of %v does not follow the one before", l, part, r)
 			}
 			got = append(got, slices.Repeat([]bool{covered}, int(part.Len))...)

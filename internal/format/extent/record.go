@@ -17,7 +17,9 @@ func FromRecord(rec *logrecord.Record, log logrecord.Name) (Extent, error) {
 		if rec.DataOffset >= 0 {
 			break
 		}
-		if x.Kind, x.Pos = Packed, rec.Offset; AllZero(rec.Data) {
+		x.Kind = Packed
+		x.Pos = rec.Offset
+		if AllZero(rec.Data) {
 			x.Kind = Discard
 		}
 	case logrecord.CodeDiscard, logrecord.CodeZeroes:

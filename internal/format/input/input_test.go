@@ -43,7 +43,7 @@ func TestSize(t *testing.T) {
 	} {
 		for units, want := range map[Units]int64{Binary: want.binary, BinaryAndDecimal: want.both} {
 			got, err := Size(in, units)
-			if want == refused && err == nil || want != refused && (err != nil || got != want) {
+			if (want == refused && err == nil) || (want != refused && (err != nil || got != want)) {
 				t.Errorf("Size(%q, %d) = %d, %v, want %d (%d = refused)", in, units, got, err, want, refused)
 			}
 		}

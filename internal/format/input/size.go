@@ -32,7 +32,9 @@ func Size(s string, units Units) (int64, error) {
 		}
 		return 0, fmt.Errorf("%q is not a size in bytes: write a number and %s%s", s, units.letters(), hint)
 	}
-	number, letter, rest := m[1], m[2], m[3]
+	number := m[1]
+	letter := m[2]
+	rest := m[3]
 	base := int64(1024)
 	if letter != "" && letter >= "a" {
 		if units == Binary || rest != "" {

@@ -53,7 +53,9 @@ func Open(store Store, chain Logs, log logrecord.Name, started bool) *Tracker {
 		r.ID = 0
 	} else if r.ID == 0 {
 		if first := ReadFirst(chain, log); first.ID != 0 {
-			r, known, t.unsaved = first.Record, true, true
+			r = first.Record
+			known = true
+			t.unsaved = true
 		}
 	}
 	if known {
@@ -98,7 +100,7 @@ func (t *Tracker) Expect(log logrecord.Name, link Link) {
 // started: the disk has writes of that log. An empty log is another one only if it continues something else.
 func (t *Tracker) Contradicts(log logrecord.Name, link Link, started bool) bool {
 	have, known := t.Record(log)
-	return known && link.ID != 0 && (started && have.ID.Differs(link.ID) || checkBase(log, have, link.Record) != nil)
+	return known && link.ID != 0 && ((started && have.ID.Differs(link.ID)) || checkBase(log, have, link.Record) != nil)
 }
 
 // Payload returns the first record of a log that the engine writes now; nil if the log gets none.

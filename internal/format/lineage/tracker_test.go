@@ -53,7 +53,7 @@ func (r *replica) put(log logrecord.Name, rec Record) {
 func wantRefusal(t *testing.T, err error, cause string) {
 	t.Helper()
 	var refused *RefusedError
-	if cause == "" && err != nil || cause != "" && (!errors.As(err, &refused) || !strings.Contains(err.Error(), cause)) {
+	if (cause == "" && err != nil) || (cause != "" && (!errors.As(err, &refused) || !strings.Contains(err.Error(), cause))) {
 		t.Errorf("got %v, want a refusal with %q", err, cause)
 	}
 }

@@ -135,7 +135,9 @@ func (d *decoder) decode(b []byte, avail int64, rec *Record) *fault {
 	if f := d.checkTarget(rec); f != nil {
 		return f
 	}
-	d.lastSeq, d.first, d.sealed = t.seq, false, d.sealed || rec.Sealed
+	d.lastSeq = t.seq
+	d.first = false
+	d.sealed = d.sealed || rec.Sealed
 	return nil
 }
 
@@ -183,7 +185,7 @@ func (d *decoder) checkTrailer(t *trailer) *fault {
 		return bad(errnoEBADMSG, marsIncomplete, "valid flag of the end part is %d", t.valid)
 	}
 	expected := d.lastSeq + 1
-	wantsSeq := d.mode == Strict || t.marker == sealMarker && d.mode != Lenient // writers of sealed records count from 1
+	wantsSeq := d.mode == Strict || (t.marker == sealMarker && d.mode != Lenient) // writers of sealed records count from 1
 	if d.lastSeq == 0 {
 		if wantsSeq && d.first && t.seq != 1 {
 			return bad(errnoEBADMSG, MarsSeqForward, "first record has sequence number %d, want 1", t.seq)
@@ -191,7 +193,7 @@ func (d *decoder) checkTrailer(t *trailer) *fault {
 		return nil
 	}
 	switch {
-	case (wantsSeq || d.sealed && d.mode != Lenient) && t.seq < expected:
+	case (wantsSeq || (d.sealed && d.mode != Lenient)) && t.seq < expected:
 		return bad(errnoEBADMSG, marsSeqBackward, "sequence number %d, expected %d", t.seq, expected)
 	case t.seq > expected:
 		return bad(errnoEBADMSG, MarsSeqForward, "sequence number %d, expected %d: records are missing", t.seq, expected)
@@ -214,7 +216,8 @@ func (d *decoder) checkSeal(b []byte, h *header, t *trailer) *fault {
 		return nil
 	}
 	var crc uint32
-	if crc, d.areaSum = recordCRC(b); crc != h.seal {
+	crc, d.areaSum = recordCRC(b)
+	if crc != h.seal {
 		return bad(errnoEBADMSG, marsCRCMismatch, "record checksum is %08x, computed %08x", h.seal, crc)
 	}
 	return nil

@@ -74,7 +74,8 @@ func CRC32CParts(parts [][]byte, total int) (sum [32]byte) {
 			}
 			crc = crc32.Update(crc, Castagnoli, s)
 			want -= len(s)
-			if off += len(s); off == len(parts[part]) {
+			off += len(s)
+			if off == len(parts[part]) {
 				part, off = part+1, 0
 			}
 		}

@@ -129,7 +129,9 @@ type Batch struct {
 const keepArena = 256 << 10
 
 func (b *Batch) Reset(end int64, seq uint32) {
-	b.End, b.Seq, b.flushed = end, seq, 0
+	b.End = end
+	b.Seq = seq
+	b.flushed = 0
 	if cap(b.Arena) > keepArena {
 		b.Arena = nil
 	}
@@ -211,10 +213,17 @@ func (b *Batch) split(e *Entry, maxRecord int, stamp time.Time) {
 // record encodes one record. total is the length of all parts.
 func (b *Batch) record(pos int64, code Code, parts [][]byte, total int, z *packed, stamp time.Time) {
 	b.parts = parts
-	stored, raw, area, flags := total, 0, total, DigestCRC32C
+	stored := total
+	raw := 0
+	area := total
+	flags := DigestCRC32C
 	var digest [16]byte
 	if z != nil {
-		stored, raw, area, flags, digest = z.length, total, len(z.stored), flags|CompressZlib, z.digest
+		stored = z.length
+		raw = total
+		area = len(z.stored)
+		flags = flags | CompressZlib
+		digest = z.digest
 		parts = append(parts[:0], z.stored)
 	}
 	areaSum := CRC32CParts(parts, area)

@@ -239,7 +239,9 @@ func (r *Reader) releaseChunk() {
 	if r.small != nil {
 		smallChunks.Put(r.small)
 	}
-	r.big, r.small, r.chunk = nil, nil, nil
+	r.big = nil
+	r.small = nil
+	r.chunk = nil
 }
 
 // torn reports whether a fault is a torn tail, left by an unfinished write.

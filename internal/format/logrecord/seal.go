@@ -51,8 +51,14 @@ func shiftByte(v uint32) uint32 { return Castagnoli[byte(v)] ^ v>>8 }
 func multiplyCRC(a, b uint32) uint32 {
 	// Each integer product takes only every fourth bit, so its carries stay in the bits between, which the masks remove.
 	const m0, m1, m2, m3 = 0x1111111111111111, 0x2222222222222222, 0x4444444444444444, 0x8888888888888888
-	a0, a1, a2, a3 := uint64(a)&m0, uint64(a)&m1, uint64(a)&m2, uint64(a)&m3
-	b0, b1, b2, b3 := uint64(b)&m0, uint64(b)&m1, uint64(b)&m2, uint64(b)&m3
+	a0 := uint64(a) & m0
+	a1 := uint64(a) & m1
+	a2 := uint64(a) & m2
+	a3 := uint64(a) & m3
+	b0 := uint64(b) & m0
+	b1 := uint64(b) & m1
+	b2 := uint64(b) & m2
+	b3 := uint64(b) & m3
 	product := (a0*b0^a1*b3^a2*b2^a3*b1)&m0 |
 		(a0*b1^a1*b0^a2*b3^a3*b2)&m1 |
 		(a0*b2^a1*b1^a2*b0^a3*b3)&m2 |

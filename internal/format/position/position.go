@@ -18,7 +18,7 @@ func End(r value.Replay) logrecord.Position { return logrecord.Position{Log: Log
 
 // Reached reports whether at is goal or a later position. Another log of the same number never reaches it.
 func Reached(at, goal logrecord.Position) bool {
-	return at.Log.Seq > goal.Log.Seq || at.Log == goal.Log && at.Offset >= goal.Offset
+	return at.Log.Seq > goal.Log.Seq || (at.Log == goal.Log && at.Offset >= goal.Offset)
 }
 
 // Passed is Reached without goal itself.

@@ -55,7 +55,8 @@ func FuzzInline(f *testing.F) {
 		}
 		for i := 0; i < len(got); i++ {
 			if got[i] == '\\' {
-				if i++; i == len(got) || !strings.ContainsRune("e-f&", rune(got[i])) {
+				i++
+				if i == len(got) || !strings.ContainsRune("e-f&", rune(got[i])) {
 					t.Errorf("%q became %q", s, got)
 				}
 			}

@@ -33,7 +33,7 @@ func parseRetention(v string) (p RetentionPolicy, err error) {
 	_, err = fmt.Sscanf(v, "%d,%d,%d", &seconds, &p.Daily, &p.MaxSize)
 	p.Keep = time.Duration(seconds) * time.Second
 	if err != nil || p.String() != v || p.Keep < 0 || p.Keep > MaxKeep || p.Daily < 0 || p.Daily > MaxDaily ||
-		p.MaxSize != 0 && p.MaxSize < MinMaxSize {
+		(p.MaxSize != 0 && p.MaxSize < MinMaxSize) {
 		return RetentionPolicy{}, want(false, "%.80q is not SECONDS,DAYS,BYTES", v)
 	}
 	return p, nil

@@ -129,7 +129,9 @@ func splitPattern(pattern string) (texts, words []string) {
 			return append(texts, pattern), words
 		}
 		rest := strings.TrimLeftFunc(pattern[start:], isCapital)
-		texts, words, pattern = append(texts, pattern[:start]), append(words, pattern[start:len(pattern)-len(rest)]), rest
+		texts = append(texts, pattern[:start])
+		words = append(words, pattern[start:len(pattern)-len(rest)])
+		pattern = rest
 	}
 }
 
@@ -247,7 +249,8 @@ func FindDir(dir string) (*Row, Names) { return firstMatch(indexed().dirs, dir) 
 // Find returns the place of a link or file.
 func Find(path string) (p Place) {
 	x, leaf := indexed(), leafOf(path)
-	if p.Dir, p.Names = FindDir(strings.TrimSuffix(path[:len(path)-len(leaf)], "/")); p.Dir != nil {
+	p.Dir, p.Names = FindDir(strings.TrimSuffix(path[:len(path)-len(leaf)], "/"))
+	if p.Dir != nil {
 		p.Traits = p.Dir.Traits
 	}
 	row, at := firstMatch(x.byName[leaf], path)
@@ -255,7 +258,9 @@ func Find(path string) (p Place) {
 		row, at = firstMatch(x.patterns, path)
 	}
 	if row != nil {
-		p.Row, p.Names, p.Traits = row, at, p.Traits|row.Traits
+		p.Row = row
+		p.Names = at
+		p.Traits = p.Traits | row.Traits
 	}
 	return p
 }

@@ -163,7 +163,8 @@ func TestStates(t *testing.T) {
 		if (got.Err != nil) != (want.State == schema.Broken) {
 			t.Errorf("%q: error %v", text, got.Err)
 		}
-		if got.Err = nil; !reflect.DeepEqual(got, want) {
+		got.Err = nil
+		if !reflect.DeepEqual(got, want) {
 			t.Errorf("%q: got %+v, want %+v", text, got, want)
 		}
 		if v, ok := link.Lookup(tree); v != want.V || ok != (want.State == schema.Present) || link.Exists(tree) != (want.State != schema.Missing) {

@@ -70,7 +70,8 @@ func testLateMount(t *testing.T, mountAfter time.Duration) {
 	must(t, w.Close())
 	w.open()
 	defer time.AfterFunc(mountAfter, func() { hidden.Store(false) }).Stop()
-	if w.writeSome(3); mountAfter > mountPatience {
+	w.writeSome(3)
+	if mountAfter > mountPatience {
 		w.wantEnded("kept", ByFileError)
 		return
 	}
@@ -99,7 +100,8 @@ func TestSpareCatalog(t *testing.T) {
 	w.overwrite(8, 8)
 	replace(spareName, outdated)
 	replace(catalogName, nil)
-	if w.reopen(); len(w.List()) > 0 {
+	w.reopen()
+	if len(w.List()) > 0 {
 		t.Errorf("an outdated copy gives %v", w.List())
 	}
 }
@@ -129,7 +131,7 @@ func testMergeOfDamagedBlocks(t *testing.T, format int) {
 	got := make([]byte, blockSize)
 	for block := range int64(30) {
 		err := older.ReadAt(got, block*blockSize)
-		if damaged := block == 3 || block == 20 && format == tableFormat; damaged != (err != nil) || !damaged && !bytes.Equal(got, want[block*blockSize:][:blockSize]) {
+		if damaged := block == 3 || (block == 20 && format == tableFormat); damaged != (err != nil) || (!damaged && !bytes.Equal(got, want[block*blockSize:][:blockSize])) {
 			t.Errorf("block %d: error %v, or wrong data", block, err)
 		}
 	}
@@ -188,7 +190,8 @@ func TestExpiryByElapsedTime(t *testing.T) {
 			t.Errorf("%s: %v", name, err)
 		}
 		elapse(w, 61*time.Minute)
-		if w.pass(0); !errors.Is(w.opens(w.order[1]), timeline.ErrOutside) {
+		w.pass(0)
+		if !errors.Is(w.opens(w.order[1]), timeline.ErrOutside) {
 			t.Errorf("%s: the moment does not expire afterwards", name)
 		}
 	}
@@ -204,7 +207,8 @@ func TestEmergencyLeavesGap(t *testing.T) {
 		w.nextLog()
 		w.point()
 		w.writeSome(3)
-		if must(t, w.checkTimeline(3)); len(w.past.Timeline().Ranges()) != ranges {
+		must(t, w.checkTimeline(3))
+		if len(w.past.Timeline().Ranges()) != ranges {
 			t.Errorf("in %q the timeline has the ranges %v", dir, w.past.Timeline().Ranges())
 		}
 	}
@@ -243,8 +247,11 @@ func TestDirectoryHangs(t *testing.T) {
 			}
 			if waiter != "writeback" {
 				must(t, w.opens(w.order[1]))
-			} else if w.wantEnded("kept", ByFileError); time.Since(begin) != mountPatience {
-				t.Errorf("writeback has waited for %v", time.Since(begin))
+			} else {
+				w.wantEnded("kept", ByFileError)
+				if time.Since(begin) != mountPatience {
+					t.Errorf("writeback has waited for %v", time.Since(begin))
+				}
 			}
 		})
 	}
@@ -258,7 +265,8 @@ type filling struct {
 }
 
 func (f *filling) FreeSpace(string) (free, total int64, err error) {
-	if f.n--; f.n == 0 {
+	f.n--
+	if f.n == 0 {
 		f.until = time.Now().Add(time.Minute)
 	}
 	if time.Now().Before(f.until) {
@@ -276,7 +284,8 @@ func TestProtectedPastWaitsForSpace(t *testing.T) {
 			})
 			begin := time.Now()
 			w.writeSome(5)
-			if must(t, errors.Join(w.opens(w.order[0]), w.opens(w.at))); time.Since(begin) < time.Minute {
+			must(t, errors.Join(w.opens(w.order[0]), w.opens(w.at)))
+			if time.Since(begin) < time.Minute {
 				t.Errorf("step %d has not waited", n)
 			}
 		})

@@ -136,13 +136,15 @@ func (s *Store) catalog() catalog {
 		c.Version, c.Clock = pastVersion, s.past.clock.wall
 	}
 	for _, p := range s.periods {
-		if c.Periods = append(c.Periods, *p); p.Format == listFormat {
+		c.Periods = append(c.Periods, *p)
+		if p.Format == listFormat {
 			c.Version = listVersion
 		}
 	}
 	for _, snap := range s.all() {
 		r := record{Info: *snap.info.Load(), Released: snap.released, Mixture: snap.insideRewind, pastFields: snap.past}
-		if r.Position = r.At.String(); snap.period != nil {
+		r.Position = r.At.String()
+		if snap.period != nil {
 			r.Period = snap.period.ID
 		}
 		if snap.overlaid() {
@@ -209,7 +211,7 @@ func readCatalog(fsys vfs.FS, dir string) (catalog, error) {
 	}
 	if _, gone := fsys.Lstat(filepath.Join(dir, positionName)); err != nil || gone == nil { // else version 0.3 has left the spare copy
 		spare, spareErr := readCatalogFile(fsys, filepath.Join(dir, spareName))
-		if spare.Version != 0 && spare.namesAllPeriods(fsys, dir) || err != nil && errors.Is(spareErr, errVersion) {
+		if (spare.Version != 0 && spare.namesAllPeriods(fsys, dir)) || (err != nil && errors.Is(spareErr, errVersion)) {
 			return spare, spareErr
 		}
 	}
@@ -267,7 +269,7 @@ func (c *catalog) check() (err error) {
 		return fmt.Errorf("%w %d, this marsd knows %d to %d", errVersion, c.Version, firstVersion, listVersion)
 	}
 	for i, p := range c.Periods {
-		if p.ID == 0 || p.Size <= 0 || i > 0 && (p.ID <= c.Periods[i-1].ID || p.Size < c.Periods[i-1].Size) {
+		if p.ID == 0 || p.Size <= 0 || (i > 0 && (p.ID <= c.Periods[i-1].ID || p.Size < c.Periods[i-1].Size)) {
 			return fmt.Errorf("period %d does not follow the one before it", p.ID)
 		}
 	}
@@ -282,7 +284,7 @@ func (c *catalog) check() (err error) {
 		}
 		k, found := slices.BinarySearchFunc(c.Periods, r.Period, func(p period, id uint64) int { return cmp.Compare(p.ID, id) })
 		if shares := r.ID != 0; !found || r.Period < last || r.Size < c.Periods[k].Size ||
-			!shares && (r.Period == last || r.Size != c.Periods[k].Size) {
+			(!shares && (r.Period == last || r.Size != c.Periods[k].Size)) {
 			return fmt.Errorf("snapshot %q has no period", r.Name)
 		}
 		last = r.Period

@@ -53,8 +53,11 @@ func (p *Past) checkSegment(seg *timeline.Segment, grows bool) *timeline.DamageE
 	f, err := p.files().Open(*seg, os.O_RDWR)
 	if known, ok := errors.AsType[*timeline.DamageError](err); ok {
 		return known
-	} else if damage.Err = err; err != nil {
-		return damage
+	} else {
+		damage.Err = err
+		if err != nil {
+			return damage
+		}
 	}
 	defer f.Close()
 	if grows {
@@ -80,7 +83,9 @@ func (p *Past) cutAt(damage *timeline.DamageError, snap *Snapshot) {
 		p.noteLoss([]*Snapshot{snap}, ByFileError, damage.Error())
 		snap.past.Log, snap.past.Gap = slices.Clone(snap.past.Log[:i+1]), timeline.GapFile
 		seg := &snap.past.Log[i]
-		if seg.End, seg.Last = damage.Offset, damage.Before; seg.End == seg.Start {
+		seg.End = damage.Offset
+		seg.Last = damage.Before
+		if seg.End == seg.Start {
 			seg.ID = 0
 		}
 	default:

@@ -44,7 +44,7 @@ func (s *Store) makeRoomFor(p *period, bytes int64) error {
 		if short != nil && s.index.CancelMerges() {
 			short = s.cfg.Room(s.dir(p), bytes)
 		}
-		if short == nil || s.cfg.Protected() && s.live()[0] != s.keptState() { // protection does not cover the kept state
+		if short == nil || (s.cfg.Protected() && s.live()[0] != s.keptState()) { // protection does not cover the kept state
 			return nil
 		}
 		_ = s.end(s.live()[:1], BySpace, short.Error()) // after an error the catalog is stale, and Save stores it again
@@ -66,7 +66,8 @@ func (s *Store) markEnded(snaps []*Snapshot, why Cause, detail string) []*blockF
 	for _, snap := range snaps {
 		info := *snap.info.Load()
 		info.Ended, info.Detail = why, detail
-		if snap.info.Store(&info); !snap.retained() {
+		snap.info.Store(&info)
+		if !snap.retained() {
 			s.cfg.Log.Warn("snapshot has ended", "snapshot", info.Name, "cause", string(why), "reason", detail)
 		}
 	}
@@ -92,7 +93,8 @@ func (s *Store) release(snaps []*Snapshot) (unused []*blockFile) {
 	for len(s.periods) > 0 && (len(live) == 0 || s.periods[0] != live[0].period) {
 		unused, s.periods = append(unused, s.periods[0].file), s.periods[1:]
 	}
-	if s.setPeriods(s.periods); len(s.periods) == 0 {
+	s.setPeriods(s.periods)
+	if len(s.periods) == 0 {
 		s.buf = nil
 		s.missing.Store(nil)
 	}

@@ -152,7 +152,8 @@ func (l *entryList) Entries(from, to int64) (list []blockindex.Entry, next int64
 		if err = l.file.readAt(records, off); err == nil {
 			list, off, err = l.decode(list, records, off)
 		}
-		if next = off - listStart; next > to {
+		next = off - listStart
+		if next > to {
 			err = l.lost(off)
 		}
 	}
@@ -166,7 +167,9 @@ func (l *entryList) decode(list []blockindex.Entry, b []byte, off int64) ([]bloc
 		if len(b) < recordSize || le.Uint32(b[recordSize-4:]) != recordSum(b, off) {
 			return nil, off, l.lost(off)
 		}
-		first, n, slot := le.Uint64(b), le.Uint64(b[8:]), le.Uint32(b[16:])
+		first := le.Uint64(b)
+		n := le.Uint64(b[8:])
+		slot := le.Uint32(b[16:])
 		switch last := (off+recordSize)%blockSize == 0; {
 		case last && slot >= slotFirst && l.file.slotOffset(slot) > off:
 			return list, l.file.slotOffset(slot) + pageStart, nil

@@ -42,7 +42,8 @@ func (x *zeroRun) scan(snap *Snapshot) error {
 	}
 	if snap.overlaid() {
 		first := snap.overlay.index.First(x.off, x.end)
-		if x.end = first.End(); first.Log != nil {
+		x.end = first.End()
+		if first.Log != nil {
 			x.extend(x.end, !first.HasData() && snap.scratch == nil)
 			return nil
 		}

@@ -73,7 +73,7 @@ func (p *Past) keep(r Records) error {
 // knowsSize reports whether the log of a point explains the content of a device of that size.
 func (p *Past) knowsSize(point *Snapshot, size int64) bool {
 	known, zeroed := point.past.Log[len(point.past.Log)-1].Size, p.zeroed.Load()
-	return size <= known || zeroed != nil && zeroed[0] <= known && size <= zeroed[1]
+	return size <= known || (zeroed != nil && zeroed[0] <= known && size <= zeroed[1])
 }
 
 // append adds records to the log of the newest point.
@@ -130,11 +130,14 @@ func (p *Past) openSegment(seg timeline.Segment, beside *period, size int64) (er
 	if p.open != nil && p.open.ID == seg.ID {
 		return nil
 	}
-	if p.closeSegment(); seg.ID != 0 {
+	p.closeSegment()
+	if seg.ID != 0 {
 		p.open, err = p.files().Open(seg, os.O_RDWR)
 		return err
 	}
-	seg.ID, seg.Dir, seg.Size = p.s.newID(), beside.Dir, size
+	seg.ID = p.s.newID()
+	seg.Dir = beside.Dir
+	seg.Size = size
 	if p.open, err = p.files().Create(seg); err == nil {
 		p.segmentFiles[p.files().Path(seg)] = true // stored removes it unless the catalog names it
 	}
@@ -164,7 +167,8 @@ func (p *Past) enterLog(log logrecord.Name) error {
 	if left.Log == log {
 		return nil
 	}
-	if p.followed = (logrecord.Position{Log: log}); point == nil {
+	p.followed = (logrecord.Position{Log: log})
+	if point == nil {
 		return nil
 	}
 	switch last := point.past.Log[len(point.past.Log)-1]; {

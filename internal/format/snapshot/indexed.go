@@ -43,7 +43,8 @@ func (x *indexed) locate(first int64, places []place) error {
 func (x *indexed) stretch(blocks span) (n int64, has content, err error) {
 	parts := 0
 	err = x.lookup(blocks, func(hit blockindex.Hit) bool {
-		if parts++; n > 0 && contentOf(hit.Slot) != has {
+		parts++
+		if n > 0 && contentOf(hit.Slot) != has {
 			return false
 		}
 		n, has = hit.End-blocks.first, contentOf(hit.Slot)

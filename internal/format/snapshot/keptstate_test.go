@@ -87,10 +87,12 @@ func TestKeptStateRecognisesDisk(t *testing.T) {
 			w.sync(0, 40) // all samples but one
 			w.fs = w.fs.KillState()
 			must(t, w.Close())
-			if w.Store = openStore(w.fs, nil); exchange != nil {
+			w.Store = openStore(w.fs, nil)
+			if exchange != nil {
 				exchange(w)
 			}
-			if w.attachForSync(); exchange != nil {
+			w.attachForSync()
+			if exchange != nil {
 				w.wantEnded(KeptStateName, ByOtherDisk)
 			} else {
 				must(t, hasContent(w.Get(KeptStateName), want))
@@ -124,7 +126,8 @@ func TestKeptStateNeedsProof(t *testing.T) {
 			must(t, w.Close())
 			w.Store = openStore(w.fs, nil)
 			w.past.Vouch(proof == "evidence" || proof == "older period")
-			if w.attachForSync(); proof == "none" {
+			w.attachForSync()
+			if proof == "none" {
 				w.wantEnded(KeptStateName, ByOtherDisk)
 			} else {
 				must(t, hasContent(w.Get(KeptStateName), want))
@@ -166,7 +169,8 @@ func TestSyncSharesSaves(t *testing.T) {
 			all.Go(func() { w.announce(block, 1) })
 			data[block*blockSize]++
 		}
-		if all.Wait(); syncs.Load() > 4 {
+		all.Wait()
+		if syncs.Load() > 4 {
 			t.Errorf("%d syncs for %d concurrent pieces", syncs.Load(), regionBlocks)
 		}
 		w.disk.set(data)

@@ -25,7 +25,8 @@ func (s *Store) keepLaterVersion(c catalog, err error) (catalog, error) {
 		s.later = fmt.Errorf("%w; the files stay, and the later release opens them until the disk gets a new log position; "+
 			"to give them up, remove that file and reload marsd", err)
 		s.cfg.Log.Error("cannot open the snapshots; their files stay", "error", s.later)
-		if c, err = readCatalogFile(s.cfg.FS, interim); c.Version == 0 {
+		c, err = readCatalogFile(s.cfg.FS, interim)
+		if c.Version == 0 {
 			c.adoptRewind(s.readLeniently(path))
 		}
 		return c, err
@@ -34,7 +35,8 @@ func (s *Store) keepLaterVersion(c catalog, err error) (catalog, error) {
 	if meanwhile.Version == 0 || err != nil {
 		return c, err
 	}
-	if c.adoptRewind(meanwhile); c.Version == 0 { // the user has removed the catalog of the later release
+	c.adoptRewind(meanwhile)
+	if c.Version == 0 { // the user has removed the catalog of the later release
 		c = meanwhile
 	}
 	if s.writeCatalogAs(c, spareName, catalogName) == nil {

@@ -54,7 +54,8 @@ func TestStoreOfLaterRelease(t *testing.T) {
 			w.wantEnded("a", ByOtherDisk)
 		default:
 			must(t, w.fs.Remove(filepath.Join(stateDir, catalogName)))
-			if w.reopen(); len(w.files()) != 3 || w.past.Rewinding() == nil {
+			w.reopen()
+			if len(w.files()) != 3 || w.past.Rewinding() == nil {
 				t.Errorf("files are left, or the rewind is missing: %v", w.files())
 			}
 			w.take(Spec{Name: "b"})
@@ -71,7 +72,8 @@ func TestRewindAcrossReleases(t *testing.T) {
 		for i, change := range [][2]string{{today, later}, {later, today}} {
 			must(t, w.past.AtRewindMark(marks[i], w.at, w.size(), nil))
 			w.replaceInCatalog(change[0], change[1])
-			if w.reopen(); (w.past.Rewinding() != nil) != (marks[i] == BeginRewind) {
+			w.reopen()
+			if (w.past.Rewinding() != nil) != (marks[i] == BeginRewind) {
 				t.Errorf("after %s the catalog with %s gives %v", marks[i], change[1], w.List())
 			}
 		}

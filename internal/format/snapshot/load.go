@@ -31,7 +31,9 @@ func (s *Store) load() error {
 			return err
 		}
 	}
-	s.past.policy, s.past.loss, s.past.samples = c.Retention, c.Loss, c.Samples
+	s.past.policy = c.Retention
+	s.past.loss = c.Loss
+	s.past.samples = c.Samples
 	s.past.clock = clockReading{wall: c.Clock, stored: true}
 	periods, list := s.buildLists(c)
 	s.setPeriods(periods)
@@ -60,10 +62,12 @@ func (s *Store) buildLists(c catalog) (periods []*period, list []*Snapshot) {
 	for _, r := range c.Snapshots {
 		snap := &Snapshot{store: s, id: r.fileID(), released: r.Released, past: r.pastFields, insideRewind: r.Mixture}
 		snap.info.Store(&r.Info)
-		if list = append(list, snap); r.Ended != "" {
+		list = append(list, snap)
+		if r.Ended != "" {
 			continue
 		}
-		if snap.period = byID[r.Period]; r.ID == 0 {
+		snap.period = byID[r.Period]
+		if r.ID == 0 {
 			snap.own = snap.period.file
 		} else {
 			snap.overlay = new(logIndex)
@@ -120,7 +124,9 @@ func (s *Store) openBlockFiles() map[*Snapshot]error {
 	var lists []*blockindex.Period
 	for _, p := range s.periods {
 		if err := p.file.open(s.cfg.FS); err != nil {
-			bad, cause, lists = p.ID, err, nil
+			bad = p.ID
+			cause = err
+			lists = nil
 		} else if p.file.list != nil {
 			lists = append(lists, &p.file.list.period)
 		}

@@ -51,14 +51,16 @@ func (s *Store) mergeStep() bool {
 	s.change.Lock()
 	defer s.change.Unlock()
 	i := s.unowned()
-	if s.merging = i > 0 && !s.closed && !Transfers(s); !s.merging {
+	s.merging = i > 0 && !s.closed && !Transfers(s)
+	if !s.merging {
 		return false
 	}
 	from, to := s.periods[i], s.periods[i-1]
 	if from.merge.into != to {
 		from.merge = merge{into: to}
 	}
-	if s.merging = s.prepareRoom(from, to); !s.merging {
+	s.merging = s.prepareRoom(from, to)
+	if !s.merging {
 		return false // MakeRoom tries again
 	}
 	err := s.copyStep(from, to)
@@ -118,7 +120,8 @@ func (p *period) free(merged []span) {
 // copyStep copies the next blocks that from has and to lacks, durably.
 func (s *Store) copyStep(from, to *period) error {
 	m, limit := merger{batch: s.newBatch(to), from: from, merge: from.merge}, int64(batchUpdates)
-	if m.todo = slices.Clone(m.todo); from.shrinks {
+	m.todo = slices.Clone(m.todo)
+	if from.shrinks {
 		limit = regionBlocks
 	}
 	if len(m.todo) == 0 { // not later, because lookups do not find the blocks of the batch
@@ -135,7 +138,8 @@ func (s *Store) copyStep(from, to *period) error {
 	if err := m.finish(); err != nil {
 		return err
 	}
-	if from.merge = m.merge; from.shrinks {
+	from.merge = m.merge
+	if from.shrinks {
 		from.free(m.passed)
 	}
 	return nil
@@ -153,7 +157,9 @@ type merger struct {
 // readList fills todo with the next blocks of the merged period. Without a sound list, any block can be among them.
 func (m *merger) readList() {
 	all, list := spanOf(0, m.to.Size), m.from.file.list
-	if m.todo, m.listed = []span{all}, true; list == nil {
+	m.todo = []span{all}
+	m.listed = true
+	if list == nil {
 		return
 	}
 	entries, next, err := list.Entries(m.next, list.end)
@@ -161,7 +167,9 @@ func (m *merger) readList() {
 		m.store.past.noteDamage(err)
 		return
 	}
-	m.todo, m.next, m.listed = nil, next, next == list.end
+	m.todo = nil
+	m.next = next
+	m.listed = next == list.end
 	for _, e := range entries {
 		switch n, last := min(e.End, all.n)-e.First, len(m.todo)-1; {
 		case n <= 0:
@@ -193,7 +201,9 @@ func (m *merger) copyStart(blocks *span) error {
 
 // copy adds those blocks of one region to the batch that only the merged period has.
 func (m *merger) copy(blocks span) error {
-	from, to, places := m.from, m.to, make([]place, blocks.n)
+	from := m.from
+	to := m.to
+	places := make([]place, blocks.n)
 	if err := (chain{to.file.blockMap(), from.file.blockMap()}).locate(blocks.first, places); err != nil {
 		return m.copyAroundDamage(blocks, err)
 	}
@@ -206,7 +216,8 @@ func (m *merger) copy(blocks span) error {
 		default:
 			var unread error
 			err = m.add(part, func(p []byte) error { unread = readSaved(p, part.first, run); return unread })
-			if m.copied += part.n; unread != nil {
+			m.copied += part.n
+			if unread != nil {
 				err = m.copyAroundDamage(part, unread)
 			}
 		}

@@ -34,7 +34,8 @@ type model struct {
 func (m *model) expect(name string, x *expected) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if m.snaps = maps.Clone(m.snaps); x == nil {
+	m.snaps = maps.Clone(m.snaps)
+	if x == nil {
 		delete(m.snaps, name)
 	} else {
 		m.snaps[name] = *x
@@ -55,7 +56,7 @@ func (m *model) step() {
 	names := slices.Sorted(maps.Keys(m.snaps))
 	SetIndexMemory(m.Store, 4)
 	switch k := m.rng.IntN(20); {
-	case k < 3 && len(names) < 4 || len(names) == 0:
+	case (k < 3 && len(names) < 4) || len(names) == 0:
 		m.taken++
 		m.format = min(tableFormat+m.rng.IntN(4), listFormat) // upgrades and transfers mix the formats
 		name := fmt.Sprint("s", m.taken)
@@ -126,12 +127,14 @@ func (m *model) check() {
 		must(m.t, hasContent(snap, want))
 		off, length := m.drawRange(0, snap.Size())
 		p := make([]byte, length)
-		if must(m.t, snap.ReadAt(p, off)); !bytes.Equal(p, want[off:off+length]) {
+		must(m.t, snap.ReadAt(p, off))
+		if !bytes.Equal(p, want[off:off+length]) {
 			m.t.Fatalf("snapshot %s has wrong data in %d+%d", name, off, length)
 		}
 		for at := off; at < snap.Size(); {
 			n, zero, err := snap.Extent(at, snap.Size())
-			if must(m.t, err); n <= 0 || zero && !allZero(want[at:at+n]) {
+			must(m.t, err)
+			if n <= 0 || (zero && !allZero(want[at:at+n])) {
 				m.t.Fatalf("snapshot %s: extent %d+%d is empty, or called zero and has data", name, at, n)
 			}
 			at += n
@@ -147,7 +150,8 @@ func (m *model) check() {
 			before := m.snaps[older.Info().Name].images[0]
 			for at := off; at < snap.Size(); {
 				n, changed, err := snap.ChangedSince(older, at, snap.Size())
-				if must(m.t, err); n <= 0 || !changed && !bytes.Equal(before[at:at+n], want[at:at+n]) {
+				must(m.t, err)
+				if n <= 0 || (!changed && !bytes.Equal(before[at:at+n], want[at:at+n])) {
 					m.t.Fatalf("snapshot %s: range %d+%d is empty, or called unchanged since %s and differs", name, at, n, older.Info().Name)
 				}
 				at += n
@@ -227,7 +231,8 @@ func TestModel(t *testing.T) {
 		}
 		m.fs.OnOp(nil)
 		m.awaitMerge()
-		if m.check(); len(m.periods) != len(m.snaps) {
+		m.check()
+		if len(m.periods) != len(m.snaps) {
 			t.Fatalf("%d periods for %d snapshots after the merge", len(m.periods), len(m.snaps))
 		}
 		for name := range m.snaps {

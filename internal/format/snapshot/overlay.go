@@ -104,7 +104,8 @@ func (p *Past) insert(spec Spec, place timeline.Place) (*Snapshot, error) {
 	after := 0
 	for i, other := range s.all() {
 		if other.period != nil && other.period.ID == place.Point {
-			if after = i + 1; other.retained() &&
+			after = i + 1
+			if other.retained() &&
 				(timeline.Point{Log: other.past.Log}).Length() >= (timeline.Point{Log: place.Log}).Length() {
 				snap.period = other.period
 			}
@@ -148,7 +149,9 @@ func (snap *Snapshot) loadOverlay(ctx context.Context) error {
 	}
 	s.view.Lock()
 	defer s.view.Unlock()
-	if o.index, o.files = built.index, built.files; snap.period == nil {
+	o.index = built.index
+	o.files = built.files
+	if snap.period == nil {
 		o.close()
 	}
 	o.loaded.Store(true)
@@ -179,7 +182,8 @@ func (o *logIndex) add(ctx context.Context, files timeline.Files, seg timeline.S
 	before := read.Load()
 	err = f.Scan(ctx, seg.End, func(rec *logrecord.Record) bool {
 		var x extent.Extent
-		if x, refused = extent.FromRecord(rec, seg.Log); refused == nil {
+		x, refused = extent.FromRecord(rec, seg.Log)
+		if refused == nil {
 			o.index.Add(x, "", rec.End())
 		}
 		read.Store(before + rec.End() - seg.Start)

@@ -257,7 +257,8 @@ func TestPastModel(t *testing.T) {
 			w.awaitMerge()
 			armed.Store(false)
 			for i, left := range append(crashes, w) {
-				if left.order = w.order; left != w {
+				left.order = w.order
+				if left != w {
 					left.open()
 				}
 				line := left.past.Timeline()
@@ -449,7 +450,8 @@ func (w *pastWorld) edit(path string, off int64, data []byte) error {
 	if err != nil {
 		return err
 	}
-	if _, err = f.WriteAt(data, off); data == nil {
+	_, err = f.WriteAt(data, off)
+	if data == nil {
 		err = f.Truncate(off)
 	}
 	return errors.Join(err, f.Close())
@@ -489,7 +491,7 @@ func TestPastAndFullSync(t *testing.T) {
 			w.writeSome(5)
 			must(t, w.checkTimeline(5))
 			line := w.past.Timeline()
-			if err := w.opens(branch); c.kept && (err != nil || line.Points[0].Gap != timeline.GapFullSync) || !c.kept && (err == nil || line.Loss.Cause != string(ByOtherDisk)) {
+			if err := w.opens(branch); (c.kept && (err != nil || line.Points[0].Gap != timeline.GapFullSync)) || (!c.kept && (err == nil || line.Loss.Cause != string(ByOtherDisk))) {
 				t.Errorf("the discarded branch: %v\n%+v", err, line)
 			}
 		})
@@ -549,7 +551,7 @@ func TestLogLimit(t *testing.T) {
 	var line timeline.Timeline
 	for kept := int64(0); kept < 8<<40; {
 		limit := logLimit(line)
-		if kept <= 100<<30 && limit > 2*usualLog || limit > longLog || len(line.Points) > maxPoints {
+		if (kept <= 100<<30 && limit > 2*usualLog) || limit > longLog || len(line.Points) > maxPoints {
 			t.Fatalf("%d bytes in %d points: the next one gets %d", kept, len(line.Points), limit)
 		}
 		line.Points, kept = append(line.Points, timeline.Point{Log: []timeline.Segment{{End: limit}}}), kept+limit

@@ -91,7 +91,7 @@ func (s *Store) Attach(d Disk, at Zone) error {
 			unknown, detail = s.live(), "an older release has used the disk, or "+err.Error()
 		case err != nil:
 			unknown, detail = s.live(), err.Error()
-		case (s.past.syncs || s.keptState() != nil && s.past.samples != nil && MissingDir(s) == nil) && !s.past.recognises(d):
+		case (s.past.syncs || (s.keptState() != nil && s.past.samples != nil && MissingDir(s) == nil)) && !s.past.recognises(d):
 			unknown, detail = s.live(), otherDisk
 		case !s.past.syncs && !bytes.HasPrefix(stored, positionSum(at)) && !bytes.HasSuffix(stored, positionSum(at)):
 			unknown = s.live()

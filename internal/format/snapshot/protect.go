@@ -32,13 +32,15 @@ func (s *Store) withRoom(ctx context.Context, step func() error) error {
 	for {
 		s.change.Lock()
 		err := step()
-		if s.change.Unlock(); err != errNoRoom {
+		s.change.Unlock()
+		if err != errNoRoom {
 			return err
 		}
 		if !s.full.Swap(true) {
 			s.cfg.Changed()
 		}
-		if wait.Sleep(ctx, mountPoll); ctx.Err() != nil {
+		wait.Sleep(ctx, mountPoll)
+		if ctx.Err() != nil {
 			return context.Cause(ctx)
 		}
 	}

@@ -148,7 +148,9 @@ func (s *Store) overwritten(sample blocksample.Sample) bool {
 
 // writtenBack reports whether the disk has the saved content of a block, as it does in a restore. change is held.
 func (s *Store) writtenBack(off int64, read func([]byte, int64) bool) bool {
-	at, saved, block := s.savedAt(off), AlignedBuffer(blockSize), make([]byte, blockSize)
+	at := s.savedAt(off)
+	saved := AlignedBuffer(blockSize)
+	block := make([]byte, blockSize)
 	return at.file != nil && readSaved(saved, off/blockSize, []place{at}) == nil && read(block, off) && slices.Equal(saved, block)
 }
 
@@ -197,7 +199,8 @@ func (p *Past) ExpectSync(at logrecord.Position, changed bool) error {
 			return err
 		}
 	}
-	switch p.syncs = p.outlastsSync() && !changed; {
+	p.syncs = p.outlastsSync() && !changed
+	switch {
 	case p.syncs:
 		return p.interrupt(timeline.GapFullSync)
 	case p.outlastsSync():
@@ -218,7 +221,8 @@ func (p *Past) ExpectFakeSync() error {
 	s := p.s
 	s.change.Lock()
 	defer s.change.Unlock()
-	if p.syncs = p.outlastsSync(); p.syncs {
+	p.syncs = p.outlastsSync()
+	if p.syncs {
 		return p.interrupt(timeline.GapFullSync)
 	}
 	return s.end(s.live(), ByOtherDisk, "fake-sync has accepted the disk without a comparison")

@@ -110,7 +110,7 @@ func Deletes(policy timeline.Policy, t timeline.Timeline, bytes int64, now time.
 	for i, p := range slices.Backward(t.Points) {
 		point, log := needs(policy, t.Points, i, now)
 		oldPoint, oldLog := needs(t.Policy, t.Points, i, now)
-		if point.Before(now) && oldPoint.After(now) || log.Before(now) && oldLog.After(now) {
+		if (point.Before(now) && oldPoint.After(now)) || (log.Before(now) && oldLog.After(now)) {
 			return "moments up to " + timeline.TimeText(p.End().Time.In(now.Location()))
 		}
 	}
@@ -158,7 +158,9 @@ func (p *Past) expire() error {
 		case point.Before(now):
 			expired, changed = append(expired, snap), true
 		case log.Before(now) && snap.past.Log != nil:
-			snap.past.Log, snap.past.Gap, changed = nil, timeline.GapDaily, true
+			snap.past.Log = nil
+			snap.past.Gap = timeline.GapDaily
+			changed = true
 		case !log.Before(now): // a log must lead to the point after it, so no later one may expire first
 			return p.applyLimits(changed, expired)
 		}

@@ -68,7 +68,8 @@ func (p *Past) AtRewindMark(token string, at logrecord.Position, size int64, unu
 		unusable = errors.New("the disk was copied after the rewind had begun")
 	}
 	if unusable == nil {
-		if unusable = s.take(s.newSnapshot(info)); unusable == nil {
+		unusable = s.take(s.newSnapshot(info))
+		if unusable == nil {
 			return nil
 		}
 	}

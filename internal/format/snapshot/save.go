@@ -35,7 +35,8 @@ func (s *Store) Save(ctx context.Context, ranges iter.Seq2[int64, int64]) error 
 		if err := s.withRoom(ctx, func() error { return s.save(ctx, ranges, &done) }); err != errStepEnded {
 			return err
 		}
-		if done.steps++; done.steps%noticeSteps == 0 {
+		done.steps++
+		if done.steps%noticeSteps == 0 {
 			s.cfg.Log.Warn("writeback waits while old data is read for the snapshots, as in the first TRIM of a block device; "+
 				"wait, or delete the snapshots and switch the retention off", "read_bytes", done.steps*stepBlocks*blockSize, "offset", done.at)
 		}
@@ -190,7 +191,9 @@ func (w *saver) saveStart(blocks *span) error {
 	}
 	part := blocks.cut(min(n, blocks.inRegion().n))
 	w.disk.Prefetch(part.first*blockSize, part.n*blockSize)
-	if w.missing, w.pending = append(w.missing, part), w.pending+part.n; w.pending < prefetchBlocks {
+	w.missing = append(w.missing, part)
+	w.pending = w.pending + part.n
+	if w.pending < prefetchBlocks {
 		return nil
 	}
 	w.copied, w.copiedEnd = w.copied+w.pending, part.end()
@@ -204,7 +207,8 @@ func (w *saver) saveStart(blocks *span) error {
 func (w *saver) onDisk(blocks span) (n int64, hole bool) {
 	if off := blocks.first * blockSize; blocks.first < w.known.first || blocks.first >= w.known.end() {
 		length, hole := w.disk.Extent(off, w.to.Size) // a file system seeks the end of the data in any case
-		if w.hole = hole && length >= blockSize; !w.hole {
+		w.hole = hole && length >= blockSize
+		if !w.hole {
 			length = roundUp(length)
 		}
 		w.known = span{blocks.first, max(1, length/blockSize)}

@@ -120,7 +120,8 @@ func (s *largeStore) scatter(periods, blocks int) map[int64]uint64 {
 func (s *largeStore) checkOldest(first map[int64]uint64) {
 	snap, p := s.Get("1"), make([]byte, blockSize)
 	for off, period := range first {
-		if must(s.t, snap.ReadAt(p, off)); binary.LittleEndian.Uint64(p) != uint64(off)+period {
+		must(s.t, snap.ReadAt(p, off))
+		if binary.LittleEndian.Uint64(p) != uint64(off)+period {
 			s.t.Fatalf("the block at %d is not that of period %d", off, period)
 		}
 	}
@@ -131,7 +132,8 @@ func (s *largeStore) within(what string, limit int, do func()) {
 	s.t.Helper()
 	s.reads.Store(0)
 	s.readBytes.Store(0)
-	if do(); s.reads.Load() > int64(limit) || s.readBytes.Load() > int64(limit)*blockSize {
+	do()
+	if s.reads.Load() > int64(limit) || s.readBytes.Load() > int64(limit)*blockSize {
 		s.t.Errorf("%s: %d reads of %d bytes, want at most %d", what, s.reads.Load(), s.readBytes.Load(), limit)
 	}
 }
@@ -180,7 +182,8 @@ func TestStartWithLargeTables(t *testing.T) {
 	first := s.scatter(4, 10)
 	must(t, s.Close())
 	s.within("start", 12, s.open)
-	if s.checkOldest(first); s.Get("1").Info().Bytes < 20*blockSize {
+	s.checkOldest(first)
+	if s.Get("1").Info().Bytes < 20*blockSize {
 		t.Errorf("10 blocks and their pages of the map count as %d bytes", s.Get("1").Info().Bytes)
 	}
 }
@@ -229,7 +232,8 @@ func TestLongSaveCanBeGivenUp(t *testing.T) {
 		must(t, s.Delete("1"))
 	})
 	must(t, s.Save(t.Context(), maps.All(map[int64]int64{0: 256 << 30})))
-	if deleting.Wait(); s.diskBytes.Load() == 256<<30 {
+	deleting.Wait()
+	if s.diskBytes.Load() == 256<<30 {
 		t.Error("the deletion has waited for the whole TRIM")
 	}
 }

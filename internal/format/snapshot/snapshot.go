@@ -59,7 +59,8 @@ func (snap *Snapshot) Release(before int64) {
 	s := snap.store
 	s.change.Lock()
 	defer s.change.Unlock()
-	if before -= before % blockSize; snap.period == nil || before <= snap.released {
+	before -= before % blockSize
+	if snap.period == nil || before <= snap.released {
 		return
 	}
 	s.view.Lock()
@@ -102,7 +103,7 @@ func (snap *Snapshot) lockAndRead(p []byte, off int64, read diskReader) error {
 func (snap *Snapshot) check(off, length int64) error {
 	info := snap.info.Load()
 	switch {
-	case snap.period == nil || snap.scratch != nil && snap.scratch.closed:
+	case snap.period == nil || (snap.scratch != nil && snap.scratch.closed):
 		return fmt.Errorf("snapshot %s: %w", info.Name, ErrEnded)
 	case snap.store.disk == nil:
 		return fmt.Errorf("snapshot %s: %w", info.Name, ErrDetached)
@@ -119,7 +120,8 @@ func (snap *Snapshot) viewed(ctx context.Context, look func() error) error {
 	for s := snap.store; ; {
 		s.view.RLock()
 		err, p := look(), snap.period
-		if s.view.RUnlock(); err == blockindex.ErrBehind {
+		s.view.RUnlock()
+		if err == blockindex.ErrBehind {
 			if err = s.index.CatchUp(ctx, periodsFrom(p)); err == nil {
 				continue
 			}
@@ -172,7 +174,7 @@ func (snap *Snapshot) readViewed(p []byte, off int64, read diskReader) error {
 				err = readSaved(part, first, run)
 			}
 			logged := snap.overlaid() && (snap.scratch == nil || run[0].file != snap.scratch.file)
-			if logged && (err == nil || errors.Is(err, ErrUnreadable) && snap.overlay.replaces(part, first*blockSize, snap.period.Size)) {
+			if logged && (err == nil || (errors.Is(err, ErrUnreadable) && snap.overlay.replaces(part, first*blockSize, snap.period.Size))) {
 				err = snap.overlay.apply(part, first*blockSize, snap.period.Size)
 			}
 			if err != nil {
@@ -186,7 +188,8 @@ func (snap *Snapshot) readViewed(p []byte, off int64, read diskReader) error {
 // readDisk fills p with whole blocks of a device of size bytes. What lies beyond its end reads as zeroes.
 func readDisk(read func(p []byte, off int64) error, p []byte, off, size int64) error {
 	n := min(int64(len(p)), max(0, size-off))
-	if clear(p[n:]); n == 0 {
+	clear(p[n:])
+	if n == 0 {
 		return nil
 	}
 	if err := read(p[:n], off); errors.Is(err, ErrDiskAway) {

@@ -154,7 +154,7 @@ func TestFailingFiles(t *testing.T) {
 			hit = calls > after
 			for range 2 {
 				for name, want := range map[string][]byte{"a": wantA, "b": wantB, "c": wantC} {
-					if snap := w.Get(name); snap != nil && snap.Info().Ended == "" || !hit && name != "b" {
+					if snap := w.Get(name); (snap != nil && snap.Info().Ended == "") || (!hit && name != "b") {
 						if err := hasContent(snap, want); err != nil {
 							t.Fatalf("%d failures after %d calls: %v", count, after, err)
 						}
@@ -192,7 +192,7 @@ func TestUnreadableDisk(t *testing.T) {
 	check := func(when string) {
 		for block, p := int64(0), AlignedBuffer(blockSize); block < 10; block++ {
 			err := a.ReadDirect(p, block*blockSize)
-			if block == 3 && !errors.Is(err, ErrUnreadable) || block != 3 && (err != nil || string(p) != string(want[block*blockSize:][:blockSize])) {
+			if (block == 3 && !errors.Is(err, ErrUnreadable)) || (block != 3 && (err != nil || string(p) != string(want[block*blockSize:][:blockSize]))) {
 				t.Errorf("%s: block %d gives %v or wrong data; only block 3 is unreadable", when, block, err)
 			}
 		}
@@ -305,7 +305,8 @@ func TestUnreadableCatalog(t *testing.T) {
 	for _, bad := range []string{"", "{", "{}", `{"version": 2}`, strings.Replace(string(good), `"period": 1`, `"period": 7`, 1)} {
 		must(t, vfs.WriteFile(w.fs, path, []byte(bad), true))
 		must(t, vfs.WriteFile(w.fs, filepath.Join(stateDir, spareName), []byte(bad), true))
-		if w.reopen(); len(w.List()) > 0 {
+		w.reopen()
+		if len(w.List()) > 0 {
 			t.Errorf("catalog %q gives %v", bad, w.List())
 		}
 	}
@@ -381,7 +382,8 @@ func TestDeletionSurvivesKillAndPowerCut(t *testing.T) {
 	cut := w.fs.Crash(crashfs.LoseAll, w.rng)
 	must(t, w.Close())
 	w.fs = cut
-	if w.open(); len(w.List()) > 0 {
+	w.open()
+	if len(w.List()) > 0 {
 		t.Errorf("it is back: %+v", w.List())
 	}
 }

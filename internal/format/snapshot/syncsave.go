@@ -60,7 +60,8 @@ func (s *Store) covers(ranges iter.Seq2[int64, int64]) bool {
 func (q *syncSaver) join(ranges iter.Seq2[int64, int64]) (g *syncGroup, leads bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if leads = q.next == nil; leads {
+	leads = q.next == nil
+	if leads {
 		q.next = &syncGroup{done: make(chan struct{})}
 	}
 	for off, length := range ranges {

@@ -98,7 +98,10 @@ func inRequests(ranges []byteRange) iter.Seq[[]byteRange] {
 		for _, r := range ranges {
 			for off, end := r[0], r[0]+r[1]; off < end; {
 				n := min(end-off, room)
-				if list, off, room = append(list, byteRange{off, n}), off+n, room-n; room > 0 && len(list) < maxRanges {
+				list = append(list, byteRange{off, n})
+				off = off + n
+				room = room - n
+				if room > 0 && len(list) < maxRanges {
 					continue
 				}
 				if !yield(list) {

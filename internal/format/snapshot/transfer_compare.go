@@ -130,7 +130,8 @@ func (d *digester) addRegion(blocks span) error {
 			d.digests, off = append(d.digests, make([]byte, n/blockSize*digestSize)...), off+n-n%blockSize
 			continue
 		}
-		if n = min(max(roundUp(n), shortestRead), digestBuffer, end-off); int64(len(d.buf)) < n {
+		n = min(max(roundUp(n), shortestRead), digestBuffer, end-off)
+		if int64(len(d.buf)) < n {
 			d.buf = AlignedBuffer(int(n))
 		}
 		if d.digests, err = appendDigests(d.digests, d.snap, d.buf[:n], off); err != nil {

@@ -134,7 +134,8 @@ func (c *copier) fetch(r request, write func(data []byte, off int64) error, flus
 			for rest := ranges; len(rest) > 0 && err == nil; rest = rest[1:] {
 				err, data = write(data[:rest[0][1]], rest[0][0]), data[rest[0][1]:]
 			}
-			if c.dirty += length; err != nil || c.dirty < flushBytes {
+			c.dirty += length
+			if err != nil || c.dirty < flushBytes {
 				return err
 			}
 			return c.startFlush(flush)

@@ -87,7 +87,7 @@ func (x *farTransfer) ask(ctx context.Context, text string) ([]byte, error) {
 	if err := errors.Join(json.Unmarshal([]byte(text), &r), wait.Sleep(ctx, farRoundTrip), x.fault()); err != nil {
 		return nil, err
 	}
-	if x.released && (r.Kind == askRegions || r.Kind == askDigests && len(r.Ranges) > 1) {
+	if x.released && (r.Kind == askRegions || (r.Kind == askDigests && len(r.Ranges) > 1)) {
 		return nil, errors.ErrUnsupported
 	}
 	answer, err := AnswerTransfer(ctx, x.from, text)
@@ -115,7 +115,8 @@ func (x *farTransfer) check() {
 	got, want := make([]byte, x.own.length), make([]byte, x.own.length)
 	for base := int64(0); base < x.size; base += x.own.step {
 		for _, off := range []int64{base + x.theirs.start, base + x.own.start} {
-			if must(x.t, errors.Join(x.to.Get("s").ReadAt(got, off), x.theirs.ReadAt(want, off))); !bytes.Equal(got, want) {
+			must(x.t, errors.Join(x.to.Get("s").ReadAt(got, off), x.theirs.ReadAt(want, off)))
+			if !bytes.Equal(got, want) {
 				x.t.Fatalf("the copy differs at %d", off)
 			}
 		}
@@ -144,7 +145,8 @@ func TestTransferRoundTrips(t *testing.T) {
 				must(t, x.run(t.Context()))
 				trips := int64(time.Since(begin) / farRoundTrip)
 				t.Logf("%d round trips, %d requests, %d bytes", trips, x.requests.Load(), x.bytes.Load())
-				if x.check(); trips > c.trips || x.requests.Load() > c.requests {
+				x.check()
+				if trips > c.trips || x.requests.Load() > c.requests {
 					t.Errorf("want at most %d round trips and %d requests", c.trips, c.requests)
 				}
 			})
@@ -175,7 +177,8 @@ func TestTransferOutage(t *testing.T) {
 			begin = time.Now()
 			x.bytes.Store(0)
 			must(t, x.run(t.Context()))
-			if x.check(); x.bytes.Load() >= 10<<20 {
+			x.check()
+			if x.bytes.Load() >= 10<<20 {
 				t.Errorf("%d bytes were sent for 9 MiB", x.bytes.Load())
 			}
 		})

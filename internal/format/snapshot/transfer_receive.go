@@ -146,7 +146,7 @@ func (t *transfer) commit(periods []*period, list []*Snapshot) error {
 	s.change.Lock()
 	defer s.change.Unlock()
 	points := s.past.points()
-	if s.closed || len(s.periods) == 0 || s.periods[0].ID != t.oldest || len(points) == 0 && slices.ContainsFunc(list, (*Snapshot).retained) {
+	if s.closed || len(s.periods) == 0 || s.periods[0].ID != t.oldest || (len(points) == 0 && slices.ContainsFunc(list, (*Snapshot).retained)) {
 		return errChanged
 	}
 	var replaced []*Snapshot

@@ -97,7 +97,9 @@ func pointsBefore(t timeline.Timeline, first timeline.Point) (before []timeline.
 		case joins && p.ID == cut.Point && p.At == first.At && !p.Time.Before(first.Time):
 			return before, i
 		case joins && p.ID == cut.Point:
-			if p.Log, p.Gap = cut.Log, ""; len(p.Log) == 0 {
+			p.Log = cut.Log
+			p.Gap = ""
+			if len(p.Log) == 0 {
 				p.Log = []timeline.Segment{{Log: p.At.Log, Start: p.At.Offset, End: p.At.Offset, Size: p.Size}}
 			}
 			return append(before, p), i
@@ -122,7 +124,7 @@ func coversEnd(t timeline.Timeline, p timeline.Point) bool {
 	}
 	_, hasWrite := t.Cut(end)
 	_, hasEnd := t.Cut(p.End().At)
-	return hasWrite || hasEnd || t.Growing() && p.Discarded.IsZero() && extent.After(p.End().At, t.Points[len(t.Points)-1].End().At)
+	return hasWrite || hasEnd || (t.Growing() && p.Discarded.IsZero() && extent.After(p.End().At, t.Points[len(t.Points)-1].End().At))
 }
 
 // hasGapIn reports whether a gap of a timeline leaves out writes of a point of another member.
@@ -180,7 +182,8 @@ func (c *catalog) renumber(limit uint64, dir string) (map[uint64]uint64, error) 
 			r.Name = fmt.Sprint(pointPrefix, r.Period-1) // as in takePoint
 		}
 		for k, seg := range r.Log {
-			if r.Log[k].ID, r.Log[k].Dir = next[seg.ID], dir; seg.Length() == 0 {
+			r.Log[k].ID, r.Log[k].Dir = next[seg.ID], dir
+			if seg.Length() == 0 {
 				r.Log[k] = timeline.Segment{Log: seg.Log, Start: seg.Start, End: seg.End, Size: seg.Size}
 			}
 		}

@@ -79,7 +79,8 @@ func (s *Store) offer(format int) ([]byte, error) {
 	for name, f := range s.blockFiles() {
 		o.Lengths[name] = f.length()
 	}
-	if o.catalog = s.catalog(); format < listFormat {
+	o.catalog = s.catalog()
+	if format < listFormat {
 		o.showTables()
 	}
 	return json.Marshal(o)

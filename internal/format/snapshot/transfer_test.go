@@ -82,7 +82,8 @@ func (m *moved) hasAll(w *pastWorld) (err error) {
 	}
 	for i, at := range w.order { // one write a second
 		place, _ := line.Find(context.Background(), timeline.Moment{Time: line.Points[0].Time.Add(time.Duration(i) * time.Second)})
-		if err = errors.Join(err, w.opens(at)); place.At != at {
+		err = errors.Join(err, w.opens(at))
+		if place.At != at {
 			return fmt.Errorf("second %d gives %v, want %v", i, place.At, at)
 		}
 	}
@@ -144,7 +145,8 @@ func TestTransferPowerCuts(t *testing.T) {
 		m.to.fs = state
 		m.to.open()
 		arrived := len(m.to.List()) > 1
-		if outcomes[arrived]++; !arrived && outcomes[false]%10 == 0 {
+		outcomes[arrived]++
+		if !arrived && outcomes[false]%10 == 0 {
 			must(t, m.run())
 		} else if !arrived {
 			must(t, cmp.Or(hasContent(m.to.Get("own"), m.snapshots["own"]), m.to.checkTimeline(0)))
@@ -162,7 +164,8 @@ func TestTransferFails(t *testing.T) {
 	// at calls do before the n-th request.
 	at := func(m *moved, n int, do func() error) {
 		m.asked = func() error {
-			if n--; n == 0 {
+			n--
+			if n == 0 {
 				return do()
 			}
 			return nil

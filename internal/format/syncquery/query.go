@@ -56,7 +56,7 @@ func (q Query) validate() error {
 	switch n := len(q.Ranges); {
 	case q.Kind != Read && q.Kind != Digests && q.Kind != Extents:
 		return fmt.Errorf("unknown kind of query %.40q", q.Kind)
-	case n < 1 || n > MaxRanges || q.Kind == Extents && n > 1:
+	case n < 1 || n > MaxRanges || (q.Kind == Extents && n > 1):
 		return fmt.Errorf("query of the kind %s with %d ranges", q.Kind, n)
 	case q.Kind == Digests && (q.Piece < 1 || q.Piece > MaxAnswer):
 		return fmt.Errorf("pieces of %d bytes, want 1 to %d", q.Piece, MaxAnswer)

@@ -176,7 +176,8 @@ func (b *bisection) narrow(known []stop) (Boundary, error) {
 			return Boundary{}, err
 		}
 		v, err := b.test(at.Place, max(0, b.runs(known[0], known[len(known)-1])-1))
-		switch known = slices.Insert(known, widest+1, at); {
+		known = slices.Insert(known, widest+1, at)
+		switch {
 		case err != nil:
 			return Boundary{Good: known[0].Place, Bad: known[len(known)-1].Place}, err
 		case v == Good:

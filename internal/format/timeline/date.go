@@ -67,7 +67,8 @@ func cutClock(text string, local *time.Location) (c wallClock, date string, ok b
 	shown, err := time.Parse(layout, m[1]+cmp.Or(m[2], ":00")+m[3])
 	c = wallClock{shown: shown, zone: local}
 	if z := zoneForm().FindStringSubmatch(after); z != nil {
-		switch after = after[len(z[0]):]; z[3] {
+		after = after[len(z[0]):]
+		switch z[3] {
 		case "":
 			offset, _ := time.ParseDuration(z[1] + "h0" + z[2] + "m") // the pattern admits numbers only
 			c.zone = time.FixedZone("", int(offset.Seconds()))

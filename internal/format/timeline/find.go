@@ -130,7 +130,8 @@ func (t Timeline) walk(ctx context.Context, p Point, pass func(Write) bool) (pla
 		if err = errors.Join(err, f.Close()); err != nil {
 			return Place{}, Write{}, err
 		}
-		if before += s.Length(); next.distance > 0 {
+		before += s.Length()
+		if next.distance > 0 {
 			break
 		}
 	}

@@ -55,7 +55,7 @@ func (s *Segment) UnmarshalJSON(b []byte) (err error) {
 		return err
 	}
 	*s = Segment(stored.segmentFields)
-	if s.Start < 0 || s.End < s.Start || s.ID == 0 && s.End > s.Start {
+	if s.Start < 0 || s.End < s.Start || (s.ID == 0 && s.End > s.Start) {
 		return fmt.Errorf("segment %d of %s has the range %d..%d", s.ID, stored.Name, s.Start, s.End)
 	}
 	s.Log, err = logrecord.ParseName(stored.Name)
@@ -179,7 +179,9 @@ func (f *SegmentFile) Records(from, to int64) *logrecord.Reader {
 
 // Scan calls visit for the records before an offset, until it returns false.
 func (f *SegmentFile) Scan(ctx context.Context, to int64, visit func(*logrecord.Record) bool) error {
-	r, at, before := f.Records(f.Start, to), f.Start, time.Time{}
+	r := f.Records(f.Start, to)
+	at := f.Start
+	before := time.Time{}
 	defer r.Close()
 	for {
 		rec, err := r.Next(ctx)

@@ -206,7 +206,9 @@ func (t Timeline) Cut(at logrecord.Position) (Place, bool) {
 		}
 		for i, s := range p.Log {
 			if s.Log == at.Log && s.Start <= at.Offset && at.Offset <= s.End {
-				place.Log, place.At, place.Size = cutLog(p.Log, i, at.Offset), at, s.Size
+				place.Log = cutLog(p.Log, i, at.Offset)
+				place.At = at
+				place.Size = s.Size
 				return place, true
 			}
 		}

@@ -81,7 +81,8 @@ func newSample(t *testing.T, writes int, gaps ...Gap) *sample {
 func (s *sample) bisect(t *testing.T, test func(state int) Verdict) (b Boundary, runs int, err error) {
 	b, err = s.Bisect(t.Context(), s.Points[0].Start(), s.Points[len(s.Points)-1].End(), func(at Place, _ int) (Verdict, error) {
 		state, ok := s.index[at.At]
-		if runs++; !ok {
+		runs++
+		if !ok {
 			t.Fatalf("%v is no position of the timeline", at.At)
 		}
 		return test(state), nil
@@ -197,7 +198,7 @@ func TestDamagedSegment(t *testing.T) {
 	sound, err := os.ReadFile(path)
 	must(t, err)
 	for at := range sound {
-		if at >= len(encodeHeader(header{})) && at < headerSpace || at > headerSpace+100 && at < len(sound)-100 && at%97 != 0 {
+		if (at >= len(encodeHeader(header{})) && at < headerSpace) || (at > headerSpace+100 && at < len(sound)-100 && at%97 != 0) {
 			continue
 		}
 		damaged := slices.Clone(sound)

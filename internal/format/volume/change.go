@@ -61,10 +61,12 @@ func Overlaps(a, b Layout) (list []Overlap) {
 		o, n := Overlap{addr, a[0], b[0]}, min(a[0].Len, b[0].Len)
 		o.A.Len, o.B.Len = n, n
 		list, addr = append(list, o), addr+n
-		if a[0].Len -= n; a[0].Len == 0 {
+		a[0].Len -= n
+		if a[0].Len == 0 {
 			a = a[1:]
 		}
-		if b[0].Len -= n; b[0].Len == 0 {
+		b[0].Len -= n
+		if b[0].Len == 0 {
 			b = b[1:]
 		}
 	}
@@ -107,13 +109,16 @@ func (l Layout) dated(published Layout, now logrecord.Name, needed func(addr, le
 // removed volume while needed returns true for it and for the log of its removal. It cannot do so if the additions have a
 // hole, which may be a part of that volume, or use its name again: then awaited is the last of these logs.
 func (l Layout) Follow(next Layout, needed func(v Volume, removed logrecord.Name) bool) (now Layout, awaited logrecord.Name) {
-	overlaps, stays, possible := Overlaps(l.Pad(next.Size()), next), make(map[string]bool), true
+	overlaps := Overlaps(l.Pad(next.Size()), next)
+	stays := make(map[string]bool)
+	possible := true
 	for _, o := range overlaps {
 		switch v, _ := l.Find(o.A.Volume); {
 		case o.Addr >= l.Size():
 			possible = possible && !o.B.Hole && !stays[o.B.Volume]
 		case !o.A.Hole && o.B.Hole && needed(v, o.B.Removed):
-			if stays[v.Name] = true; o.B.Removed.Seq > awaited.Seq {
+			stays[v.Name] = true
+			if o.B.Removed.Seq > awaited.Seq {
 				awaited = o.B.Removed
 			}
 		}

@@ -131,7 +131,8 @@ func (l Layout) Pieces(addr, length int64) iter.Seq[Piece] {
 					return
 				}
 			}
-			if start += s.Len; start >= addr+length {
+			start += s.Len
+			if start >= addr+length {
 				return
 			}
 		}
@@ -148,7 +149,8 @@ func (l Layout) PiecesOf(name string, off, length int64) iter.Seq[Piece] {
 				if from < to && !yield(Piece{Volume: name, Addr: addr + from - start, Off: from, Len: to - from}) {
 					return
 				}
-				if start += s.Len; start >= off+length {
+				start += s.Len
+				if start >= off+length {
 					return
 				}
 			}

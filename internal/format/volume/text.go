@@ -57,7 +57,7 @@ func Parse(text string) (Layout, error) {
 	var last logrecord.Name
 	for part := range strings.SplitSeq(segments, "+") {
 		s, err := parseSegment(part, last)
-		if err != nil || s.Len > math.MaxInt64/2-l.Size() || len(l) == 0 && (s.Hole || s.Volume != First) {
+		if err != nil || s.Len > math.MaxInt64/2-l.Size() || (len(l) == 0 && (s.Hole || s.Volume != First)) {
 			return nil, fmt.Errorf("%w: %.80q is no segment of a volume here", value.ErrValue, part)
 		}
 		l, last = l.with(s), cmp.Or(s.Removed, last)

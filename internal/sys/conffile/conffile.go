@@ -73,7 +73,8 @@ func parseValue(s string) (string, error) {
 			continue
 		}
 		value, rest, closed := strings.Cut(s[1:], quote)
-		if rest = strings.TrimSpace(rest); !closed || rest != "" && rest[0] != '#' {
+		rest = strings.TrimSpace(rest)
+		if !closed || (rest != "" && rest[0] != '#') {
 			return "", fmt.Errorf("%s: the quotes do not enclose the value", s)
 		}
 		return strings.TrimSpace(value), nil

@@ -81,7 +81,7 @@ func (c *Crowd[M]) resized(h *host, before int) {
 		}
 		c.sizes[now][h] = struct{}{}
 	}
-	if now > c.most || before == c.most && len(c.sizes[before]) == 0 {
+	if now > c.most || (before == c.most && len(c.sizes[before]) == 0) {
 		c.most = now
 	}
 }

@@ -154,7 +154,8 @@ func (c *Client) split(length, limit int64, f func(done, n int64) error) error {
 		if err := f(done, n); err != nil {
 			return err
 		}
-		if done += n; done >= length {
+		done += n
+		if done >= length {
 			return nil
 		}
 	}

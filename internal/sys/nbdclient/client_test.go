@@ -327,7 +327,7 @@ func TestFragmentedRead(t *testing.T) {
 			c := dial(t, nbdclient.Options{Network: "unix", Address: l.Addr().String()})
 			p := make([]byte, 8)
 			err := c.Read(context.Background(), p, 100)
-			if (err != nil) != tc.fails || tc.errno != 0 && !errors.Is(err, tc.errno) || err == nil && string(p) != tc.want {
+			if (err != nil) != tc.fails || (tc.errno != 0 && !errors.Is(err, tc.errno)) || (err == nil && string(p) != tc.want) {
 				t.Errorf("Read returned %q, %v; want %q, an error: %v", p, err, tc.want, tc.fails)
 			}
 			c.Close()

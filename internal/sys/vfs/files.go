@@ -56,7 +56,7 @@ func ReadFile(fsys FS, file string, limit int64) ([]byte, error) {
 		n, err = f.ReadAt(b, 0)
 		b = b[:n]
 	}
-	if cerr := f.Close(); err != nil && !errors.Is(err, io.EOF) || cerr != nil {
+	if cerr := f.Close(); (err != nil && !errors.Is(err, io.EOF)) || cerr != nil {
 		return nil, errors.Join(err, cerr)
 	}
 	return b, nil

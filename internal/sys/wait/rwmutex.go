@@ -23,7 +23,8 @@ func (m *RWMutex) RLock() {
 	} else {
 		m.waiting++
 	}
-	if m.mu.Unlock(); written != nil {
+	m.mu.Unlock()
+	if written != nil {
 		<-written
 	}
 }
@@ -32,7 +33,8 @@ func (m *RWMutex) RLock() {
 func (m *RWMutex) RUnlock() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if m.readers--; m.readers == 0 && m.drained != nil {
+	m.readers--
+	if m.readers == 0 && m.drained != nil {
 		close(m.drained)
 		m.drained = nil
 	}
@@ -42,11 +44,13 @@ func (m *RWMutex) RUnlock() {
 func (m *RWMutex) Lock() {
 	m.writer.Lock()
 	m.mu.Lock()
-	if m.written = make(chan struct{}); m.readers > 0 {
+	m.written = make(chan struct{})
+	if m.readers > 0 {
 		m.drained = make(chan struct{})
 	}
 	drained := m.drained
-	if m.mu.Unlock(); drained != nil {
+	m.mu.Unlock()
+	if drained != nil {
 		<-drained
 	}
 }
@@ -55,7 +59,9 @@ func (m *RWMutex) Lock() {
 func (m *RWMutex) Unlock() {
 	m.mu.Lock()
 	close(m.written)
-	m.readers, m.waiting, m.written = m.waiting, 0, nil
+	m.readers = m.waiting
+	m.waiting = 0
+	m.written = nil
 	m.mu.Unlock()
 	m.writer.Unlock()
 }

@@ -20,7 +20,8 @@ func TestQueueContinues(t *testing.T) {
 		budget, pauses, next := NewBudget(NodeBytes), 0, 0
 		var fetches atomic.Int64
 		pause := func(_ context.Context, err error) error {
-			if pauses++; err != errOutage || budget.free != NodeBytes {
+			pauses++
+			if err != errOutage || budget.free != NodeBytes {
 				t.Errorf("the pause gets %v, with %d free bytes", err, budget.free)
 			}
 			return nil
@@ -29,13 +30,15 @@ func TestQueueContinues(t *testing.T) {
 			for i := 0; i < count && err == nil; i++ {
 				fails := i == 0 || i == count/2 || i == count-1
 				err = q.Go(Request{Bytes: 1 << 20, Fetch: func(ctx context.Context) ([]byte, error) {
-					if fetches.Add(1); fails {
+					fetches.Add(1)
+					if fails {
 						fails = false
 						return nil, errOutage
 					}
 					return []byte{byte(i)}, wait.Sleep(ctx, time.Duration(1+i%3)*time.Millisecond)
 				}, Commit: func(answer []byte) error {
-					if next++; int(answer[0]) != next-1 {
+					next++
+					if int(answer[0]) != next-1 {
 						t.Errorf("commit %d has the answer %d", next-1, answer[0])
 					}
 					return nil

@@ -127,7 +127,7 @@ func (w *Window) admit(bytes int64) (t ticket, ok bool) {
 	if w.hasFreeJob {
 		t.charge = max(bytes, minCharge)
 	}
-	if w.open >= w.depth || w.running >= MaxJobs || t.charge > b.free || w.running > 0 && w.runningBytes >= w.allowedBytes {
+	if w.open >= w.depth || w.running >= MaxJobs || t.charge > b.free || (w.running > 0 && w.runningBytes >= w.allowedBytes) {
 		return t, false
 	}
 	b.free -= t.charge
@@ -156,7 +156,8 @@ func (w *Window) run(j Job, t ticket, previous <-chan struct{}) {
 		w.fail(j.Commit())
 	}
 	w.budget.change(func() {
-		if w.open--; !j.FreesEarly {
+		w.open--
+		if !j.FreesEarly {
 			w.refund(t)
 		}
 	})

@@ -256,7 +256,9 @@ func (f *FS) crashLocked(p Policy, r *rand.Rand) *FS {
 // stay behind.
 func (f *FS) sibling(seed uint64) *FS {
 	n := New(seed)
-	n.now, n.metadata, n.capacity = f.now, f.metadata, f.capacity
+	n.now = f.now
+	n.metadata = f.metadata
+	n.capacity = f.capacity
 	n.nextIno, n.seq = f.nextIno, f.seq
 	n.inodes = make(map[uint64]*inode, len(f.inodes))
 	return n

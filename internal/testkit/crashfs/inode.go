@@ -37,7 +37,8 @@ func (d *dirMap) clone() dirMap {
 
 func (d *dirMap) set(name string, e entry) {
 	if !d.owned {
-		if d.m = maps.Clone(d.m); d.m == nil {
+		d.m = maps.Clone(d.m)
+		if d.m == nil {
 			d.m = map[string]entry{}
 		}
 		d.owned = true

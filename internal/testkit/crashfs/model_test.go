@@ -270,7 +270,7 @@ func TestTornAndReordered(t *testing.T) {
 	wanted := []string{"........", "aaaabbbb", "aaaa....", "....bbbb", "aaaab...", "aaaabb..", "aaaa.b.b", "a.a....."}
 	lacks := func(state string) bool { return !seen[state] }
 	r := rnd(seed)
-	for i := 0; i < 6000 || i < 600000 && slices.ContainsFunc(wanted, lacks); i++ { // some states are rare
+	for i := 0; i < 6000 || (i < 600000 && slices.ContainsFunc(wanted, lacks)); i++ { // some states are rare
 		p, err := f.Crash([]Policy{Subset, Policies[i%len(Policies)]}[i%2], r).ReadFile("/disk")
 		must(t, err)
 		sig := make([]byte, n)

@@ -256,7 +256,8 @@ func (w *wrapped) Read(p []byte) (int, error) {
 		w.until(due)
 		if broken {
 			w.Close()
-			if err = errReset("read"); l.Ends {
+			err = errReset("read")
+			if l.Ends {
 				err = io.EOF
 			}
 		}

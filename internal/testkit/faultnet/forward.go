@@ -195,7 +195,7 @@ func (f *Forwarder) connect() (*net.TCPConn, error) {
 				return nil, f.ctx.Err()
 			}
 		}
-		if out.Refuse || out.Loss > 0 && f.n.dice.float() < out.Loss {
+		if out.Refuse || (out.Loss > 0 && f.n.dice.float() < out.Loss) {
 			return nil, syscall.ECONNREFUSED
 		}
 		d := time.NewTimer(time.Duration(f.n.dice.upTo(int64(out.Jitter))))

@@ -171,7 +171,7 @@ func TestForwardBreaks(t *testing.T) {
 			defer far.Close()
 			far.SetReadDeadline(time.Now().Add(10 * time.Second))
 			got, err := io.ReadAll(far)
-			if !errors.Is(err, c.want) || c.size > 0 && len(got) != c.size || len(got) > 1000 {
+			if !errors.Is(err, c.want) || (c.size > 0 && len(got) != c.size) || len(got) > 1000 {
 				t.Errorf("the receiver got %d bytes and %v, want %d and %v", len(got), err, c.size, c.want)
 			}
 		})

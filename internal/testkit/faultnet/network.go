@@ -88,7 +88,7 @@ func (n *Network) Reset(a, b string) {
 	var list []*conn
 	for _, c := range n.open() {
 		x, y := hostOf(c.local), hostOf(c.remote)
-		if x == a && y == b || x == b && y == a {
+		if (x == a && y == b) || (x == b && y == a) {
 			list = append(list, c)
 		}
 	}
@@ -229,7 +229,7 @@ func (h *Host) Dial(ctx context.Context, _, address string) (net.Conn, error) {
 		}
 		out, back := n.link(h.ip, to), n.link(to, h.ip)
 		if !out.Hold && !back.Hold {
-			if out.Refuse || out.Loss > 0 && n.dice.float() < out.Loss {
+			if out.Refuse || (out.Loss > 0 && n.dice.float() < out.Loss) {
 				return fail(syscall.ECONNREFUSED)
 			}
 			if d := out.Delay + back.Delay; d > 0 {
@@ -401,7 +401,7 @@ func (p *packetConn) WriteTo(b []byte, to net.Addr) (int, error) {
 
 // packet sends a copy of one packet, or two, or none.
 func (n *Network) packet(l Link, shared *line, b []byte, deliver func([]byte)) {
-	if l.Hold || l.Silent || l.Loss > 0 && n.dice.float() < l.Loss {
+	if l.Hold || l.Silent || (l.Loss > 0 && n.dice.float() < l.Loss) {
 		return
 	}
 	copies := 1

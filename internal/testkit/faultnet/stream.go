@@ -103,7 +103,8 @@ func (h *half) take(p []byte) int {
 		s := &h.queue[0]
 		m := copy(p[n:], s.data)
 		n += m
-		if s.data = s.data[m:]; len(s.data) == 0 {
+		s.data = s.data[m:]
+		if len(s.data) == 0 {
 			h.queue = h.queue[1:]
 		}
 	}
@@ -227,7 +228,11 @@ func (c *conn) Close() error {
 	c.once.Do(func() {
 		err = nil
 		c.out.change(func() { c.out.closed = true })
-		c.in.change(func() { c.in.gone, c.in.queue, c.in.size = true, nil, 0 })
+		c.in.change(func() {
+			c.in.gone = true
+			c.in.queue = nil
+			c.in.size = 0
+		})
 		if c.onClose != nil {
 			c.onClose()
 		}

@@ -247,7 +247,9 @@ func Cases(seed uint64, logs [][]byte, foreign []byte, size int64) []Case {
 					continue
 				}
 				c := newCase(fmt.Sprintf("%s, %s record, %s", v.name, which, p.name), series, p.file, Log{Data: data})
-				c.Offset, c.Class, c.Repeated = at[i], v.class, v.repeated
+				c.Offset = at[i]
+				c.Class = v.class
+				c.Repeated = v.repeated
 				if v.shift {
 					c.Offset, c.AfterEnd = at[i+1], h.last
 				}
@@ -263,7 +265,9 @@ func whole(place string, series [][]byte, file int, rng *rand.Rand) []Case {
 	n := int64(len(series[file]))
 	add := func(name string, log Log, at int64, class Class, afterEnd bool) Case {
 		c := newCase(name+", "+place, series, file, log)
-		c.Offset, c.Class, c.AfterEnd = at, class, afterEnd
+		c.Offset = at
+		c.Class = class
+		c.AfterEnd = afterEnd
 		return c
 	}
 	withTail := func(tail []byte) Log { return Log{Data: append(append([]byte(nil), series[file]...), tail...)} }

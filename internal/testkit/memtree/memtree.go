@@ -63,7 +63,8 @@ func (m Tree) With(pairs ...string) Tree {
 		out[p] = v
 	}
 	for i := 0; i < len(pairs); i += 2 {
-		if out["resource-r/"+pairs[i]] = pairs[i+1]; pairs[i+1] == "" {
+		out["resource-r/"+pairs[i]] = pairs[i+1]
+		if pairs[i+1] == "" {
 			delete(out, "resource-r/"+pairs[i])
 		}
 	}

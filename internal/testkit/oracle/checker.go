@@ -96,7 +96,8 @@ func NewChecker(j *Journal) *Checker {
 		}
 		w := want{number: r.Number, complete: r.Complete, first: r.Off / SectorSize, length: r.Len / SectorSize,
 			kind: r.Kind, branch: r.Branch, void: r.Void}
-		if w.n = w.length; r.Kept > 0 {
+		w.n = w.length
+		if r.Kept > 0 {
 			w.n = r.Kept / SectorSize
 		}
 		if w.complete != 0 && !w.void {

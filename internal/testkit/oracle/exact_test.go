@@ -80,7 +80,7 @@ func (w *world) choices(i int) []uint64 {
 	r := &w.reqs[i]
 	n := r.Len / SectorSize
 	list := []uint64{0, full(r)}
-	if w.opt.Unordered || w.opt.Torn && !w.acked(r) {
+	if w.opt.Unordered || (w.opt.Torn && !w.acked(r)) {
 		for m := uint64(1); m < full(r); m++ {
 			list = append(list, m)
 		}
@@ -114,7 +114,7 @@ func (w *world) legalAlone(s int, img []content, flushes []Request) bool {
 			if set&(1<<i) != 0 {
 				parts[i] = full(&w.reqs[i])
 			}
-			lost = lost || parts[i] == 0 && w.demanded(&w.reqs[i], flushes)
+			lost = lost || (parts[i] == 0 && w.demanded(&w.reqs[i], flushes))
 		}
 		if !lost && matches(w.rebuild(parts)[s:s+1], img[s:s+1]) {
 			return true

@@ -87,7 +87,8 @@ func TestLoadJournalRefusesInvalidText(t *testing.T) {
 type brokenFile struct{ left int }
 
 func (b *brokenFile) Write(p []byte) (int, error) {
-	if b.left--; b.left < 0 {
+	b.left--
+	if b.left < 0 {
 		return 0, errors.New("disk full")
 	}
 	return len(p), nil

@@ -182,7 +182,8 @@ func TestUnansweredRangesAreNotReused(t *testing.T) {
 	w.fail = func(Kind) error {
 		w.mu.Lock()
 		defer w.mu.Unlock()
-		if left--; left < 0 {
+		left--
+		if left < 0 {
 			return errLost
 		}
 		return nil

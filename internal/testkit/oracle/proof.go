@@ -50,7 +50,9 @@ type reason struct {
 
 func (p *proof) run() {
 	n := len(p.c.reqs)
-	p.need, p.reason, p.visible = make([]int64, n), make([]reason, n), make([]int32, n)
+	p.need = make([]int64, n)
+	p.reason = make([]reason, n)
+	p.visible = make([]int32, n)
 	p.lost = map[int32]bool{}
 	p.witness = none
 	p.findings()

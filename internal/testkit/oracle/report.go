@@ -43,7 +43,8 @@ func (p *proof) maxPresent() []int64 {
 		horizon := uint64(math.MaxUint64) // the first acknowledgement of a missing request
 		for i := int32(q.live) - 1; i >= 0; i-- {
 			w := &p.c.reqs[i]
-			if sectors[i] = q.absent(i); w.void || sectors[i] == w.n {
+			sectors[i] = q.absent(i)
+			if w.void || sectors[i] == w.n {
 				continue
 			}
 			if !p.opt.mayCut(w) {

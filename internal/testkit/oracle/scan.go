@@ -160,7 +160,8 @@ func (sc *scanner) request(sector int64, st Stamp) (int32, Rule) {
 	c := sc.c
 	i := sc.last
 	if i == none || c.reqs[i].number != st.Write {
-		if i = c.byNumber(st.Write); i == none {
+		i = c.byNumber(st.Write)
+		if i == none {
 			if st.Branch != c.cfg.Branch {
 				return none, RuleBranch
 			}

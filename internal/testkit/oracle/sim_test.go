@@ -45,7 +45,8 @@ func (d *simLog) put(off int64, data []byte, length int64) error {
 	d.mu.Lock()
 	dead := d.dead
 	if d.fail > 0 {
-		if d.fail--; d.fail == 0 {
+		d.fail--
+		if d.fail == 0 {
 			d.dead = true
 		}
 	}

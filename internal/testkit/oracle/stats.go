@@ -52,7 +52,8 @@ func bucket(d time.Duration) int {
 func (s *Stats) Quantile(q float64) time.Duration {
 	rank := int(q * float64(s.total))
 	for b, n := range s.hist {
-		if rank -= n; rank < 0 {
+		rank -= n
+		if rank < 0 {
 			e := b / 4
 			return min(s.Max, time.Duration(1)<<e+time.Duration(b%4+1)<<(e-2))
 		}

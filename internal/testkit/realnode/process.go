@@ -112,7 +112,7 @@ func (p *Process) Await(limit time.Duration, what string, cond func() bool) erro
 	reached := false
 	err := testutil.Poll(limit, what, func() bool {
 		reached = cond()
-		return reached || p != nil && !p.Running()
+		return reached || (p != nil && !p.Running())
 	})
 	if err == nil && !reached {
 		return fmt.Errorf("the process ended (%v) while waiting for: %s\n%s", p.Wait(), what, p.Log.Tail(30))

@@ -140,7 +140,7 @@ func TestMoved(t *testing.T) {
 	} {
 		today := typeCheck(t, "m/p", `package p; import "m/q"; type (T = q.U; I = q.I); func F(T) {}`, typeCheck(t, "m/q", "package q; "+c.moved, nil))
 		got := incompatible(map[string]*types.Package{"m/p": old}, map[string]*types.Package{"m/p": today})
-		if c.lacks == "" && len(got) > 0 || c.lacks != "" && (len(got) != 1 || !strings.Contains(got[0], c.lacks)) {
+		if (c.lacks == "" && len(got) > 0) || (c.lacks != "" && (len(got) != 1 || !strings.Contains(got[0], c.lacks))) {
 			t.Errorf("%s: %q, want %q", c.moved, got, c.lacks)
 		}
 	}

@@ -89,7 +89,7 @@ func TestCheckNames(t *testing.T) {
 		{"repeated line", "p.New q q", "q follows q"},
 	} {
 		got := checkNames(today, released, strings.Fields(c.allowed))
-		if c.want == "" && len(got) > 0 || c.want != "" && (len(got) != 1 || !strings.HasSuffix(got[0], c.want)) {
+		if (c.want == "" && len(got) > 0) || (c.want != "" && (len(got) != 1 || !strings.HasSuffix(got[0], c.want))) {
 			t.Errorf("%s: %q, want %q", c.name, got, c.want)
 		}
 	}

@@ -22,7 +22,8 @@ func TestUnknown(t *testing.T) {
 	}
 	got, err := unknown(root)
 	want := []string{"other/", "resource-r/defaults-b", "resource-r/gone", "resource-r/todo-a/typo"}
-	if slices.Sort(got); err != nil || !slices.Equal(got, want) {
+	slices.Sort(got)
+	if err != nil || !slices.Equal(got, want) {
 		t.Errorf("got %v, %v, want %v", got, err, want)
 	}
 }

@@ -83,7 +83,10 @@ func (s *suite) runCommands(p *part, scenario time.Duration) (processor time.Dur
 	}
 	for _, line := range lines {
 		cmd := exec.Command(line[0], line[1:]...)
-		cmd.Dir, cmd.Env, cmd.Stdout, cmd.Stderr = s.root, env, log, log
+		cmd.Dir = s.root
+		cmd.Env = env
+		cmd.Stdout = log
+		cmd.Stderr = log
 		if failed := cmd.Run(); failed != nil {
 			err = errors.Join(err, failed)
 		}

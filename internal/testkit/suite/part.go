@@ -65,7 +65,7 @@ func (p *part) sharesLoad() bool { return p.waits && p.scenarios == 0 && len(p.t
 // selects reports whether the part runs a test.
 func (p *part) selects(t test) bool {
 	return slices.Contains(p.tests, t.String()) ||
-		slices.ContainsFunc(p.tests, t.matches) && !slices.ContainsFunc(p.except, t.matches)
+		(slices.ContainsFunc(p.tests, t.matches) && !slices.ContainsFunc(p.except, t.matches))
 }
 
 // matches reports whether an entry of part.tests names the test.

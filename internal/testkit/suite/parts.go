@@ -213,7 +213,9 @@ var soakParts = slices.Concat([]part{
 		tests: []string{"..."}, except: slices.Concat(special, []string{sim + "/exact", "device:TestMemoryBound", "bench/spindle"})},
 }, e2eParts(func(p *part) {
 	p.about += ", in their long forms and with the race detector"
-	p.budget, p.race, p.env = 6*p.budget, true, []string{"MARS_SOAK=1m"}
+	p.budget = 6 * p.budget
+	p.race = true
+	p.env = []string{"MARS_SOAK=1m"}
 	p.name += "-race"
 	p.except = slices.Concat(p.except, year)
 }))

@@ -49,7 +49,8 @@ func readResults(from io.Reader) (results, error) {
 			for _, key := range slices.SortedFunc(maps.Keys(running), func(a, b [2]string) int { return slices.Compare(a[:], b[:]) }) {
 				failures.WriteString(strings.Join(running[key], ""))
 			}
-			if r.failures = failures.String(); err == io.EOF {
+			r.failures = failures.String()
+			if err == io.EOF {
 				err = nil
 			}
 			return r, err

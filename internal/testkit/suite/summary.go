@@ -30,7 +30,9 @@ func minutes(d time.Duration) string {
 // add keeps the report of a part and prints its row, after the output of its failures.
 func (s *suite) add(r report) {
 	s.reports = append(s.reports, r)
-	p, result, tests := r.part, "ok", len(r.passed)+len(r.failed)
+	p := r.part
+	result := "ok"
+	tests := len(r.passed) + len(r.failed)
 	if r.allSkipped() {
 		result = "skip"
 	}
@@ -42,7 +44,9 @@ func (s *suite) add(r report) {
 		result = "FAIL"
 		fmt.Fprintf(s.out, "\n%s%s: %v\n\n", r.failures, p.name, r.err)
 	}
-	used, budget, note := r.processor, minutes(p.budget), ""
+	used := r.processor
+	budget := minutes(p.budget)
+	note := ""
 	if p.tier == testutil.TierSoak {
 		used = r.elapsed
 	}
@@ -62,7 +66,9 @@ func (s *suite) summarise() error {
 	var failed int
 	var lacking, failedParts []string
 	for _, r := range s.reports {
-		processor, passed, failed = processor+r.processor, append(passed, r.passed...), failed+len(r.failed)
+		processor = processor + r.processor
+		passed = append(passed, r.passed...)
+		failed = failed + len(r.failed)
 		for _, o := range r.skipped {
 			if _, why, ok := strings.Cut(o.output, testutil.SkipLacks); ok {
 				why, _, _ = strings.Cut(why, "\n")
@@ -75,7 +81,8 @@ func (s *suite) summarise() error {
 	}
 	fmt.Fprintf(s.out, row, "all", "", len(passed)+failed, minutes(processor), minutes(time.Since(s.began)), "", "")
 	s.printSlowest(passed)
-	if lacking = slices.Compact(slices.Sorted(slices.Values(lacking))); len(lacking) > 0 {
+	lacking = slices.Compact(slices.Sorted(slices.Values(lacking)))
+	if len(lacking) > 0 {
 		fmt.Fprintf(s.out, "\nSkipped on this machine:\n%s", strings.Join(lacking, ""))
 	}
 	s.printFailed()

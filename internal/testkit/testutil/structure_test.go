@@ -76,7 +76,8 @@ func structureFaults(t *testing.T, root fs.FS) (faults []string) {
 		case d.IsDir() && (d.Name()[0] == '.' || name == "dist"):
 			return fs.SkipDir
 		case d.IsDir():
-			if counts[path.Dir(name)]++; counts[path.Dir(name)] == maxSubdirectories+1 {
+			counts[path.Dir(name)]++
+			if counts[path.Dir(name)] == maxSubdirectories+1 {
 				faults = append(faults, fmt.Sprintf("more than %d directories in %s", maxSubdirectories, path.Dir(name)))
 			}
 		}

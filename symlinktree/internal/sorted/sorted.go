@@ -204,8 +204,11 @@ func remove[T Item](b *branch[T], key string) *branch[T] {
 	var below []*branch[T]
 	if c := remove(b.children[i], key); c != nil {
 		below = splice(b.children, i, true, c)
-	} else if below = splice(b.children, i, true); len(below) == 0 {
-		return nil
+	} else {
+		below = splice(b.children, i, true)
+		if len(below) == 0 {
+			return nil
+		}
 	}
 	return &branch[T]{first: below[0].first, children: below}
 }

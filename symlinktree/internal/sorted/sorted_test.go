@@ -41,7 +41,7 @@ func TestList(t *testing.T) {
 		t.Fatalf("%d items, count %d, want %d", len(items), Len(list), len(want))
 	}
 	for i, e := range items {
-		if e.Value != want[e.Path] || i > 0 && items[i-1].Path >= e.Path {
+		if e.Value != want[e.Path] || (i > 0 && items[i-1].Path >= e.Path) {
 			t.Errorf("item %d is %v after %v, want value %q", i, e, items[max(0, i-1)], want[e.Path])
 		}
 	}

@@ -31,7 +31,9 @@ type changed struct {
 func (c changed) Entry(path string) (symlinktree.Entry, bool) {
 	e, ok := c.Tree.Entry(path)
 	if v, changed := c.values[path]; changed {
-		e.Path, e.Value, ok = path, v, true
+		e.Path = path
+		e.Value = v
+		ok = true
 	}
 	return e, ok
 }

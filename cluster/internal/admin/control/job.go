@@ -29,7 +29,8 @@ func RunJob[A, R any](ctx context.Context, s *Session, what string, kind job.Kin
 	if err != nil {
 		return result, err
 	}
-	if result, err = kind.Result(a); a.State != schema.JobDone {
+	result, err = kind.Result(a)
+	if a.State != schema.JobDone {
 		return result, refuse(err)
 	}
 	return result, err
@@ -43,7 +44,8 @@ func (s *Session) awaitJob(ctx context.Context, what string, call job.Call) (a s
 	}
 	defer r.Withdraw()
 	err = r.AwaitWorker(ctx, what, func(t *symlinktree.Snapshot) (bool, string) {
-		if a = call.Reply.Get(t); a.Final() {
+		a = call.Reply.Get(t)
+		if a.Final() {
 			return true, ""
 		}
 		return false, a.Text

@@ -81,7 +81,8 @@ func (s *Session) Summarize(format string, args ...any) {
 
 // Caution warns of a probable mistake, and refuses if a person does not answer the question with yes. A script goes on.
 func (s *Session) Caution(question, format string, args ...any) error {
-	if s.Warn(format, args...); s.Consent == nil || s.Force || s.DryRun || s.Consent(question) {
+	s.Warn(format, args...)
+	if s.Consent == nil || s.Force || s.DryRun || s.Consent(question) {
 		return nil
 	}
 	return refusal.New("answer yes to go on", "the command was not confirmed")

@@ -19,7 +19,7 @@ import (
 // FetchNews waits until the peers have exchanged their links with this node: a resource that is not known here may be new. Without marsd,
 // and in a dry run, it does nothing.
 func (s *Session) FetchNews(ctx context.Context, resources []string) {
-	if s.DryRun || !s.DaemonRuns() && !s.daemonLocks() {
+	if s.DryRun || (!s.DaemonRuns() && !s.daemonLocks()) {
 		return
 	}
 	ctx, cancel := s.Within(ctx, min(firstNewsTimeout, s.Timeout))
@@ -71,7 +71,9 @@ type peerNews struct {
 func newsOf(t status.Tree, host string) peerNews {
 	s := peerNews{beat: schema.Time.Of(host).Get(t)}
 	if answered := schema.Answered.Of(host).Read(t); answered.State != schema.Missing {
-		s.answers, s.answered, s.answerStamp = true, answered.V, answered.Stamp
+		s.answers = true
+		s.answered = answered.V
+		s.answerStamp = answered.Stamp
 	}
 	return s
 }

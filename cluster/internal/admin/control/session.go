@@ -137,7 +137,8 @@ func (s *Session) Open(a rules.Access) error {
 	if err != nil {
 		return err
 	}
-	if s.HostNamed = s.Host != ""; s.HostNamed {
+	s.HostNamed = s.Host != ""
+	if s.HostNamed {
 		if err := rules.CheckHost(s.Tree, s.Host, s.Force); err != nil {
 			return err
 		}

@@ -35,7 +35,8 @@ func (s *Session) AwaitChecked(ctx context.Context, what string, cond func(t *sy
 	}
 	err := s.Await(ctx, s.Where(), what, dirs, func(t *symlinktree.Snapshot) (bool, string) {
 		done, missing, err := cond(t)
-		if final = err; err == nil {
+		final = err
+		if err == nil {
 			since = time.Time{}
 			return done, missing
 		}

@@ -101,7 +101,7 @@ func (j *Journal) Summarize(res symlinktree.Resource, text string) {
 
 // Changed reports whether a command that has ended has changed something.
 func (j *Journal) Changed(succeeded bool) bool {
-	return j.noted && succeeded || len(j.changes(succeeded)) > 0
+	return (j.noted && succeeded) || len(j.changes(succeeded)) > 0
 }
 
 func (j *Journal) changes(succeeded bool) []*edit {
@@ -111,6 +111,6 @@ func (j *Journal) changes(succeeded bool) []*edit {
 		}
 	}
 	return lists.Filter(j.edits, func(e *edit) bool {
-		return e.before != e.after && !slices.Contains(records, e.Row) || e.after != "" && slices.Contains(stamped, e.Row)
+		return (e.before != e.after && !slices.Contains(records, e.Row)) || (e.after != "" && slices.Contains(stamped, e.Row))
 	})
 }

@@ -31,7 +31,7 @@ func AwaitUnused(ctx context.Context, s *control.Session, host string) error {
 // AwaitFree is awaitUnused with its own force, because in some commands --force does not remove a device that is in use.
 func AwaitFree(ctx context.Context, s *control.Session, host string, force bool) error {
 	err := rules.CheckUnused(s.Tree, s.Res, host, force)
-	if s.DryRun || force || err == nil && !mayHaveNewUsers(s, host) {
+	if s.DryRun || force || (err == nil && !mayHaveNewUsers(s, host)) {
 		return err
 	}
 	if _, silent := s.Ask(ctx, []string{host}, string(s.Res), control.ExchangeChanges); silent != nil {
@@ -61,8 +61,8 @@ func AwaitOpenings(ctx context.Context, s *control.Session) error {
 			return (o.Auto || o.Closing) && o.State.OpenCount == 0 && !s.Status().Silent(o.Host)
 		})
 		moving := len(list) > 0 && primary.State == schema.Present && !s.Status().Silent(primary.V) &&
-			(remote.Serving(t, s.Res).To != "" || !schema.DeviceOn.Of(s.Res, primary.V).Get(t) && s.Age(primary.Stamp) < openingPatience)
-		return !ending && !moving || s.Env.Clock().Sub(begin) > openingPatience, "marsd is working on it", nil
+			(remote.Serving(t, s.Res).To != "" || (!schema.DeviceOn.Of(s.Res, primary.V).Get(t) && s.Age(primary.Stamp) < openingPatience))
+		return (!ending && !moving) || s.Env.Clock().Sub(begin) > openingPatience, "marsd is working on it", nil
 	}
 	if done, _, _ := settled(s.Tree.Snapshot()); done {
 		return nil

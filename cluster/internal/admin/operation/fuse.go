@@ -142,7 +142,7 @@ func DetachFuse(ctx context.Context, s *control.Session) error {
 	err := s.Await(ctx, s.Where(), "the block device is gone", []string{s.Res.Dir(), schema.StatusDir.Of(s.Res, s.Host).Path},
 		func(t *symlinktree.Snapshot) (bool, string) {
 			users = blockUsers(s, t)
-			return !hasFuse(s, t) || users != "" && s.Env.Clock().Sub(begin) > userPatience, DeviceProblem(s, t)
+			return !hasFuse(s, t) || (users != "" && s.Env.Clock().Sub(begin) > userPatience), DeviceProblem(s, t)
 		})
 	if err != nil || !hasFuse(s, s.Tree.Snapshot()) {
 		return err

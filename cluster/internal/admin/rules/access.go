@@ -68,14 +68,14 @@ func CheckCluster(t status.Tree, node string, a Access) error {
 
 // CheckMember refuses an operation on a resource if host is no member, or if its disk has become too small.
 func CheckMember(t status.Tree, r symlinktree.Resource, host string, a Access, force bool) error {
-	a.AnyResource = a.AnyResource || a.Placed && schema.Placed.Of(r).Exists(t) || a.Ends && membership.Unfinished(t, r, host) ||
-		a.Openers && remote.IsOpener(t, r, host)
+	a.AnyResource = a.AnyResource || (a.Placed && schema.Placed.Of(r).Exists(t)) || (a.Ends && membership.Unfinished(t, r, host)) ||
+		(a.Openers && remote.IsOpener(t, r, host))
 	if OnlyGuest(t, r, host, a) && !(force && a.Ends) {
 		return refusal.New(
 			fmt.Sprintf("marsadm join-resource %s DISK makes it a member, marsadm deactivate-guest %s ends this", r, r),
 			"%s is only a guest of it", host)
 	}
-	if a.AnyResource || a.NewResource || force && (a.Ends || hasLinksOf(t, r, host)) {
+	if a.AnyResource || a.NewResource || (force && (a.Ends || hasLinksOf(t, r, host))) {
 		return nil
 	}
 	if !schema.Disk.Of(r, host).Exists(t) && !schema.Device.Of(r, host).Exists(t) {

@@ -65,7 +65,7 @@ func OrderFor(t status.Tree, node string, batch []change.Op) (order Order) {
 	for _, o := range batch {
 		at := schema.Find(o.Path)
 		if otherAuthor(t, node, o) == "" || !at.Traits.Has(schema.Orderable) ||
-			order.Links != nil && (at.Res != order.Res || at.Host != order.Host) {
+			(order.Links != nil && (at.Res != order.Res || at.Host != order.Host)) {
 			break
 		}
 		longer := Order{at.Res, at.Host, append(order.Links, schema.LinkValue{Path: o.Path, Value: o.Value})}
@@ -108,7 +108,7 @@ func PlanDeparted(snap *symlinktree.Snapshot, node string, limit symlinktree.Sta
 				batch = append(batch, change.Rmdir(dir))
 			}
 			for _, l := range snap.List(dir) {
-				if key, _, _ := message.KeyOf(l.Path); own || schema.HostStatusDir.Row.Matches(dir) && key == message.KeyConnection+host {
+				if key, _, _ := message.KeyOf(l.Path); own || (schema.HostStatusDir.Row.Matches(dir) && key == message.KeyConnection+host) {
 					batch = append(batch, change.Delete(l.Path))
 				}
 			}

@@ -43,7 +43,8 @@ func TestPlanDeparted(t *testing.T) {
 			default:
 				t.Errorf("unexpected step %+v", o)
 			}
-			if paths = append(paths, o.Path); err != nil {
+			paths = append(paths, o.Path)
+			if err != nil {
 				t.Fatal(err)
 			}
 		}

@@ -138,7 +138,7 @@ func PlanJoinCluster(t status.Tree, in JoinInput) []change.Op {
 		change.SetAt(schema.AdmVersion.Of(in.Host).Path, Version, Preliminary),
 	} {
 		old, known := t.Get(o.Path)
-		if o.Value == "" || known && (old == o.Value || !JoinPending(t)) {
+		if o.Value == "" || (known && (old == o.Value || !JoinPending(t))) {
 			continue
 		}
 		if e, was := t.Entry(o.Path); was {

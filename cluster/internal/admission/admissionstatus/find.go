@@ -27,7 +27,10 @@ func FindNotes(x *condition.Finder) {
 
 // FindRefusals reports the nodes whose keys or links the host refuses, and its own key if that is refused.
 func FindRefusals(x *condition.Finder, hosts []string) {
-	t, host, source, root := x.Tree, x.Host, x.Source(), cmp.Or(x.Root, "/mars")
+	t := x.Tree
+	host := x.Host
+	source := x.Source()
+	root := cmp.Or(x.Root, "/mars")
 	others := func(but string) []string {
 		return slices.DeleteFunc(slices.Clone(hosts), func(h string) bool { return h == but })
 	}

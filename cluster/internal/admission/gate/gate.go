@@ -36,7 +36,7 @@ var ErrTokenRequired = fmt.Errorf("%w: this cluster admits only invited nodes; o
 // Knows reports whether the key of a node is pinned, or the node is invited.
 func (g *Gate) Knows(c transport.Credential) bool {
 	_, invited := g.invitation(c.Node)
-	return invited || schema.Key.Of(c.Node).Get(g.Tree).Key == c.Key && g.needsNoSecret(c.Node)
+	return invited || (schema.Key.Of(c.Node).Get(g.Tree).Key == c.Key && g.needsNoSecret(c.Node))
 }
 
 // needsNoSecret reports whether one side of a connection with peer is a backup node.

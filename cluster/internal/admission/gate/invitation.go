@@ -33,11 +33,12 @@ func (g *Gate) Redeem(c transport.Credential, password string) (out transport.Ad
 	repeated := in.Key == c.Key && schema.Key.Of(c.Node).Is(g.Tree, pinned)
 	unused := in.Key == "" && in.Replaces == schema.Key.Of(c.Node).Text(g.Tree)
 	right := subtle.ConstantTimeCompare([]byte(in.Digest), []byte(trust.Digest(password))) == 1
-	if !valid || !right || !unused && !repeated {
+	if !valid || !right || (!unused && !repeated) {
 		g.Log.Warn("refused a token", logkey.Peer, c.Node)
 		return out, errToken
 	}
-	if out.Resources = in.Resources; !in.Backup {
+	out.Resources = in.Resources
+	if !in.Backup {
 		if out.Secrets, err = g.Secrets(); err != nil {
 			return out, err
 		}

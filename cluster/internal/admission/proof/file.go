@@ -88,7 +88,8 @@ func (k *Keeper) load() {
 // enqueue makes Run store a proof; mu is held. Without the links of a log or a membership, a third node cannot follow a
 // history whose writer is dead, so their proofs do not wait.
 func (k *Keeper) enqueue(p provenEntry) {
-	if k.queue = append(k.queue, p); len(k.queue) > maxQueue {
+	k.queue = append(k.queue, p)
+	if len(k.queue) > maxQueue {
 		k.queue, k.file.overrun = nil, true
 	}
 	wait.TrySend(k.file.queued)
@@ -107,7 +108,8 @@ func (k *Keeper) Run(ctx context.Context) {
 		if err != nil && !failed {
 			k.cfg.Log.Warn("cannot store the proofs of links", logkey.Path, k.path(), logkey.Err, err)
 		}
-		if failed = err != nil; failed {
+		failed = err != nil
+		if failed {
 			wait.TrySend(k.file.queued)
 		}
 		select {
@@ -137,7 +139,7 @@ func (k *Keeper) store() (err error) {
 	k.queue, k.file.overrun = nil, false
 	k.mu.Unlock()
 	switch {
-	case rewrite || len(list) > 0 && k.file.size == 0:
+	case rewrite || (len(list) > 0 && k.file.size == 0):
 		err = k.rewrite()
 	case len(list) > 0:
 		err = k.appendToFile(encode(list))
@@ -173,7 +175,7 @@ func (k *Keeper) rewrite() error {
 			k.file.lacking[path] = p.Stamp
 			return false
 		}
-		return !known || e.IsDeleted() && int64(e.Stamp) >= p.Stamp
+		return !known || (e.IsDeleted() && int64(e.Stamp) >= p.Stamp)
 	})
 	list := slices.Collect(maps.Values(k.proven))
 	k.mu.Unlock()

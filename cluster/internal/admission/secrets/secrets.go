@@ -113,7 +113,9 @@ func (k *Keeper) choose() error {
 		if err != nil {
 			return err
 		}
-		k.file, k.secrets, k.marks = st, list, nil
+		k.file = st
+		k.secrets = list
+		k.marks = nil
 		for _, s := range list {
 			k.marks = append(k.marks, s.Mark())
 		}

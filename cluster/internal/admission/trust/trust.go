@@ -52,7 +52,7 @@ type Tree interface {
 func Unpinned(t Tree) []string {
 	return slices.DeleteFunc(symlinktree.Hosts(t), func(h string) bool {
 		key := schema.Key.Of(h).Get(t)
-		return key.Revoked || IsBackup(t, h) || key.Key != "" && !buildtag.IsOlder(t, h)
+		return key.Revoked || IsBackup(t, h) || (key.Key != "" && !buildtag.IsOlder(t, h))
 	})
 }
 
@@ -72,7 +72,7 @@ func CanProve(t schema.Getter, host string) bool {
 // MayRead reports whether a host gets logs and data of a resource.
 func MayRead(t Tree, r symlinktree.Resource, host string) bool {
 	s := StandingOf(t, host)
-	return schema.Disk.Of(r, host).Exists(t) && (s == Member || s == Backup && wasGiven(t, r, host))
+	return schema.Disk.Of(r, host).Exists(t) && (s == Member || (s == Backup && wasGiven(t, r, host)))
 }
 
 // MaySupply reports whether other nodes copy logs and data of a resource from a host. A backup node could change them
@@ -129,7 +129,7 @@ func backupMayWrite(t Tree, e symlinktree.Entry, at schema.Place) bool {
 		}
 	}
 	_, known := t.Entry(e.Path)
-	return at.Res == "" || wasGiven(t, at.Res, at.Host) || known && e.IsDeleted()
+	return at.Res == "" || wasGiven(t, at.Res, at.Host) || (known && e.IsDeleted())
 }
 
 // RevokedMaySee reports whether node shows an entry to a peer whose key is revoked: that the peer is out, and that node

@@ -30,7 +30,8 @@ func Check(ctx context.Context, s *control.Session, src Source, read bool) error
 		progress, done := s.Progress(a.Resource() + " is checked")
 		var faults []error
 		checked, err := a.Check(ctx, read, progress, func(fault error) { faults = append(faults, fault) })
-		if done(); (err == nil || faults != nil) && !s.DryRun && src.StoredBefore == "" {
+		done()
+		if (err == nil || faults != nil) && !s.DryRun && src.StoredBefore == "" {
 			if lost := passOn(ctx, s, a, target, access, err == nil); lost != "" && faults == nil {
 				faults = append(faults, refusal.New("", "%s", lost))
 			}

@@ -26,7 +26,8 @@ func Contents(ctx context.Context, s *control.Session, src Source) (list []Store
 		settings, end, err := a.Settings(ctx)
 		c := Stored{Resource: a.Resource(), Dir: a.Dir, Settings: settings, Deleted: end == archive.Deleted, Off: end == archive.SwitchedOff, Err: err}
 		for i, span := range a.Spans() {
-			if c.Newest = timeline.Later(c.Newest, span.To.Time); i == 0 {
+			c.Newest = timeline.Later(c.Newest, span.To.Time)
+			if i == 0 {
 				c.Oldest = span.From.Time
 			}
 		}

@@ -66,7 +66,8 @@ func List(ctx context.Context, s *control.Session, src Source) ([]Listing, error
 		facts := make(map[*archive.Chain]archive.Facts)
 		for _, c := range a.Chains {
 			f, err := c.Facts(ctx)
-			if facts[c], failed = f, cmp.Or(failed, c.Missing()); c.Spans() != nil {
+			facts[c], failed = f, cmp.Or(failed, c.Missing())
+			if c.Spans() != nil {
 				failed = cmp.Or(failed, err)
 			}
 			for _, name := range slices.Sorted(maps.Keys(f.Marks)) {
@@ -110,7 +111,8 @@ func Prune(ctx context.Context, s *control.Session, src Source, p archive.Policy
 	return src.each(ctx, s, p.Keep > 0 || src.Branch != "", func(a *archive.Archive) error {
 		var chains []string
 		if src.Branch != "" {
-			if chains = []string{src.Branch}; a.Chain(src.Branch).Host == "" && !slices.Contains(a.OtherKeys, src.Branch) {
+			chains = []string{src.Branch}
+			if a.Chain(src.Branch).Host == "" && !slices.Contains(a.OtherKeys, src.Branch) {
 				return refusal.NotFound.New("give its whole name", "%s has no branch %s", a.Dir, src.Branch)
 			}
 		}

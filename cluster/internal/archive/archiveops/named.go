@@ -60,11 +60,13 @@ func errNoTarget(s *control.Session, name string) error {
 // Named returns the address of a target, and the secrets that marsd gets for writing. It needs no tree.
 func (t Target) Named(s *control.Session) (archive.Named, error) {
 	n, key, err := t.resolve(s)
-	if n.Key = key.WriterText(); err == nil && store.IsS3(n.Address) && n.Key == "" && n.Revision == "" && !t.NoEncryption {
+	n.Key = key.WriterText()
+	if err == nil && store.IsS3(n.Address) && n.Key == "" && n.Revision == "" && !t.NoEncryption {
 		err = &refusal.UsageError{Reason: "a bucket needs --key FILE, or --no-encryption", Hint: "marsadm archive key DIR makes a key"}
 	}
 	if err == nil && t.MaxLock != nil {
-		if n.MaxLock = *t.MaxLock; n.MaxLock != 0 && (n.MaxLock < time.Hour || n.MaxLock > schema.MaxKeep || !store.IsS3(n.Address)) {
+		n.MaxLock = *t.MaxLock
+		if n.MaxLock != 0 && (n.MaxLock < time.Hour || n.MaxLock > schema.MaxKeep || !store.IsS3(n.Address)) {
 			err = refusal.Usage("--max-lock is for a bucket, and takes from one hour to ten years, or 0")
 		}
 	}

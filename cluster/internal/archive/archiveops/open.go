@@ -66,7 +66,8 @@ func Open(ctx context.Context, s *control.Session, p *archive.Place, writable bo
 		st := dev.State()
 		for ; st.Link == "" && st.Err == nil && wait.Sleep(ctx, 10*time.Millisecond) == nil; st = dev.State() {
 		}
-		if o.Device = st.Path; st.Err != nil {
+		o.Device = st.Path
+		if st.Err != nil {
 			s.Warn("there is only a socket for NBD clients, and no block device: %v", st.Err)
 		}
 		list = append(list, o)

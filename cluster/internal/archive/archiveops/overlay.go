@@ -35,7 +35,8 @@ func (o *overlay) readAt(p []byte, addr int64) (err error) {
 		for n < int64(len(p)) && o.has(addr+n) == written {
 			n += sectorSize
 		}
-		if n = min(n, int64(len(p))); written {
+		n = min(n, int64(len(p)))
+		if written {
 			_, err = o.file.ReadAt(p[:n], addr)
 		} else if err = o.read(p[:n], addr); err != nil {
 			if o.failure.CompareAndSwap(nil, new(err)) {

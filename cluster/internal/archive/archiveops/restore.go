@@ -51,7 +51,9 @@ func resume(path, target string, src *Source, destination any) (m marker, resume
 	command := fmt.Sprintf("%q %q %q %q %q %q", target, src.Resource, src.At, src.Branch, src.StoredBefore, destination)
 	text, _ := vfs.ReadFile(vfs.OS, path, maxSecretFile) // a marker that cannot be read does not count
 	if info, err := os.Stat(path); err == nil && time.Since(info.ModTime()) < markerLife && json.Unmarshal(text, &m) == nil && m.Command == command {
-		src.At, src.chain, resumed = m.At, m.Branch, true
+		src.At = m.At
+		src.chain = m.Branch
+		resumed = true
 	}
 	return marker{Command: command, Owner: m.Owner, path: path}, resumed
 }
@@ -122,7 +124,8 @@ func Restore(ctx context.Context, s *control.Session, src Source, words []string
 	typed := src
 	m, resumed := resume(markerPath, src.address(s), &src, paths)
 	identities := func() string { return strings.Join(lists.Map(slices.Sorted(maps.Values(paths)), identityOf), ",") }
-	if resumed = resumed && m.Owner == identities(); s.Force || !resumed { // the user starts over
+	resumed = resumed && m.Owner == identities()
+	if s.Force || !resumed { // the user starts over
 		src = typed
 	}
 	return src.WithPlace(ctx, s, func(p *archive.Place) error {
@@ -160,7 +163,8 @@ func Restore(ctx context.Context, s *control.Session, src Source, words []string
 
 // reportRestore tells what the disks have. It returns an error if ranges are missing.
 func reportRestore(s *control.Session, p *archive.Place, paths map[string]string, missing extent.Ranges) error {
-	if s.Reached(p.At.String()); len(missing) == 0 {
+	s.Reached(p.At.String())
+	if len(missing) == 0 {
 		s.Done("restored %s", Describe(s, p))
 	}
 	for _, v := range p.Layout.Volumes() {

@@ -45,7 +45,7 @@ func (src Source) walk(ctx context.Context, s *control.Session, single bool, vis
 	}
 	name, credentials := n.Address, n.Credentials
 	before, err := parseMoment(s, src.StoredBefore)
-	if err != nil || before.Time.IsZero() && !before.IsZero() {
+	if err != nil || (before.Time.IsZero() && !before.IsZero()) {
 		return refusal.Usage("--stored-before takes a time, like '2026-12-24 10:42'")
 	}
 	st, err := store.Open(name, credentials, s.Env.FS, s.Env.Now)

@@ -48,7 +48,8 @@ func ask(ctx context.Context, s *control.Session, what string, o archive.Order, 
 		s.PlanStep("would ask marsd, and wait until %s", what)
 		return result, nil
 	}
-	if o.Force = s.Force; access != (archive.Access{}) || findings != nil {
+	o.Force = s.Force
+	if access != (archive.Access{}) || findings != nil {
 		if o.AccessFile, err = filepath.Abs(filepath.Join(targetsOf(s).Dir, archive.OrderFilePrefix+rand.Text())); err != nil {
 			return result, err
 		}
@@ -194,7 +195,8 @@ func policyText(p archive.Policy) string {
 func Off(ctx context.Context, s *control.Session, target string) (err error) {
 	if target != "" {
 		n, err := lookUp(s, target)
-		if target = n.Address; err != nil {
+		target = n.Address
+		if err != nil {
 			return err
 		}
 	}

@@ -27,7 +27,8 @@ func (a *Archiver) answerWait() {
 		defer cancel()
 		answer, began := schema.ArchiveAnswer{Asked: asked}, time.Now()
 		stored, err := a.await(ctx, true, func(text string) {
-			if answer.Problem = shortened(text); time.Since(began) > supersededPolls*a.cfg.Poll && order.Get(a.r.Tree) != asked {
+			answer.Problem = shortened(text)
+			if time.Since(began) > supersededPolls*a.cfg.Poll && order.Get(a.r.Tree) != asked {
 				cancel()
 			}
 		})

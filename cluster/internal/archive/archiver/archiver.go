@@ -149,7 +149,8 @@ func (a *Archiver) drain(ctx context.Context, f *follower) string {
 // Close ends all work. No Job may run.
 func (a *Archiver) Close() {
 	a.stop()
-	if a.wg.Wait(); a.hasEnded() {
+	a.wg.Wait()
+	if a.hasEnded() {
 		a.report(a.switchOff(""))
 	}
 }
@@ -194,7 +195,8 @@ func (a *Archiver) Round() {
 	}
 	a.wg.Go(func() {
 		err := work()
-		if a.report(err); err != nil {
+		a.report(err)
+		if err != nil {
 			wait.Sleep(a.ctx, a.cfg.Poll)
 		}
 		a.orders.release()

@@ -40,14 +40,18 @@ func (a *Archiver) showProblem(name, problem string) {
 // can be restored.
 func (w *writer) judgeBackup() archivestate.Backup {
 	b := &w.Backup
-	if b.Target == "" || w.Tip.ID == "" && w.Gap == "" { // there is none with this key
+	if b.Target == "" || (w.Tip.ID == "" && w.Gap == "") { // there is none with this key
 		return *b
 	}
-	if b.Oldest = stampOf(w.Oldest); w.Tip.ID == "" {
+	b.Oldest = stampOf(w.Oldest)
+	if w.Tip.ID == "" {
 		b.Problem = w.Gap
 	}
 	if n := w.sound; n != nil && b.Problem != "" {
-		if b.From, b.To, b.At = 0, 0, ""; n.State != "" {
+		b.From = 0
+		b.To = 0
+		b.At = ""
+		if n.State != "" {
 			b.From, b.To, b.At = stampOf(n.Time), stampOf(n.Time), n.At.String()
 		}
 		if w.Tip.ID != "" {

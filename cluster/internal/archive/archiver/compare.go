@@ -50,7 +50,8 @@ func (a *Archiver) startComparison() {
 		past.Publish(a.r, link, schema.ArchiveComparison{Order: v.Order, Running: true})
 		for _, t := range a.file.all() {
 			outcome, err := a.compare(a.ctx, t.Target, v)
-			if a.report(err); err != nil && wait.Sleep(a.ctx, maxRetry) != nil {
+			a.report(err)
+			if err != nil && wait.Sleep(a.ctx, maxRetry) != nil {
 				return
 			} else if t.Policy.Keep > 0 {
 				result.Archive = outcome
@@ -71,7 +72,8 @@ func (a *Archiver) compare(ctx context.Context, name string, v schema.VerifyVerd
 	t, unpin := a.pinStep(name)
 	stored := t.stepDigests()
 	difference, readErr := a.differenceToDisk(ctx, t, v)
-	if unpin(); readErr != nil && ctx.Err() == nil {
+	unpin()
+	if readErr != nil && ctx.Err() == nil {
 		a.r.Log.Info("verify: a target was not compared", logkey.Path, name, logkey.Err, readErr)
 	}
 	outcome = schema.CopySkipped
@@ -92,7 +94,8 @@ func (a *Archiver) compare(ctx context.Context, name string, v schema.VerifyVerd
 		}
 		// marsd keeps no secrets for backups. A target that needs some gets the verdict with the next backup or check.
 		var listErr error
-		if w.Backup.Unlisted = w.Policy.Keep == 0 && w.needsSecrets(); !w.Backup.Unlisted {
+		w.Backup.Unlisted = w.Policy.Keep == 0 && w.needsSecrets()
+		if !w.Backup.Unlisted {
 			limited, cancel := context.WithTimeout(ctx, listLimit)
 			defer cancel()
 			listErr = w.revisit(limited, archive.Access{})
@@ -116,7 +119,8 @@ func (a *Archiver) pinStep(name string) (t target, unpin func()) {
 	anchor := t.anchorName(t.Step.ID)
 	a.pinned.Store(&anchor)
 	return t, func() {
-		if a.pinned.Store(nil); t.Step.ID != "" {
+		a.pinned.Store(nil)
+		if t.Step.ID != "" {
 			a.dropAnchors(anchor)
 		}
 	}

@@ -164,7 +164,8 @@ func (w *writer) digestUpTo(ctx context.Context, end int64) (err error) {
 	const saveBytes = 1 << 30 // at most so much is read again after an interruption
 	due := end/saveBytes > d.End/saveBytes
 	d.digests, d.End = h.digests, end
-	if w.PendingDigests = d; due {
+	w.PendingDigests = d
+	if due {
 		return w.save()
 	}
 	return nil
@@ -193,7 +194,9 @@ func (h *hasher) addChanges(ctx context.Context, old, next *snapshot.Snapshot, f
 func (t *target) completeDigests() {
 	d := t.PendingDigests
 	if last := t.stepDigests(); d.Origin == "" {
-		d.digests, d.Origin, d.Whole = combine(d.Layout, d.digests, last.digests), last.Origin, last.Whole
+		d.digests = combine(d.Layout, d.digests, last.digests)
+		d.Origin = last.Origin
+		d.Whole = last.Whole
 		d.Adopted = last.Adopted
 	}
 	t.Digests, t.PendingDigests = d, imageDigests{}

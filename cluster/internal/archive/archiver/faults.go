@@ -31,7 +31,8 @@ const gapDifferent = "verify has found that it differs from the disks"
 func (w *writer) scrub(ctx context.Context, c *archive.Chain) error {
 	count := 1
 	if w.Policy.Keep > 0 {
-		if count = scrubObjects; !w.older(w.Scrubbed, scrubInterval) {
+		count = scrubObjects
+		if !w.older(w.Scrubbed, scrubInterval) {
 			return nil
 		}
 	}
@@ -43,7 +44,8 @@ func (w *writer) scrub(ctx context.Context, c *archive.Chain) error {
 	for total := int64(0); count > 0 && total < scrubBytes; count-- {
 		w.Scrubs++
 		n, err := c.Scrub(ctx, w.Scrubs)
-		if total += n; err != nil {
+		total += n
+		if err != nil {
 			return err
 		}
 	}
@@ -170,7 +172,7 @@ func (w *writer) revisit(ctx context.Context, access archive.Access) (err error)
 		return nil // the access has another key
 	}
 	if _, err := opened.list(ctx); err != nil {
-		if errors.Is(err, store.ErrNoArchive) || !w.needsSecrets() && ctx.Err() == nil {
+		if errors.Is(err, store.ErrNoArchive) || (!w.needsSecrets() && ctx.Err() == nil) {
 			w.Backup.Problem = archivestate.Away
 			w.report(w.save())
 		}

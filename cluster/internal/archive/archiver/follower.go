@@ -103,7 +103,8 @@ func (f *follower) run(ctx context.Context) {
 			f.r.Log.Warn("the archive waits", logkey.Err, err)
 		}
 		pause := min(f.interval()-time.Since(f.collected), idlePolls*f.cfg.Poll)
-		switch f.problem = err; {
+		f.problem = err
+		switch {
 		case err != nil:
 			pause, retry = retry, min(2*retry, maxRetry, max(f.Interval, f.cfg.Poll))
 		case more:
@@ -169,7 +170,7 @@ func (f *follower) connect(ctx context.Context) error {
 	}
 	// A target that refuses uploads is listed once, when that has ended. One that throttles needs no listing.
 	refused := store.IsRefusal(f.problem)
-	f.failed = f.failed && !(refused && store.IsTemporary(f.problem)) || errors.Is(f.problem, store.ErrNoArchive)
+	f.failed = (f.failed && !(refused && store.IsTemporary(f.problem))) || errors.Is(f.problem, store.ErrNoArchive)
 	if f.listed && (!f.failed || refused) {
 		return nil
 	}
@@ -192,7 +193,8 @@ func (f *follower) advance(ctx context.Context, d *demand) (more bool, err error
 	case !c.atEnd:
 		return true, nil
 	}
-	if f.collected = began; d != f.served {
+	f.collected = began
+	if d != f.served {
 		if _, err := f.list(ctx); err != nil || f.Tip.ID == "" {
 			return true, err
 		}
@@ -226,15 +228,16 @@ func (f *follower) storeWrites(ctx context.Context) (*collector, error) {
 // imageDue reports whether the state that a collector has reached gets an image.
 func (f *follower) imageDue(c *collector) bool {
 	written := f.LogBytes > 0 || !c.builder.Empty()
-	due := f.LogBytes+c.builder.Bytes() >= stepBytes || written && f.older(f.Step.Taken, min(stepInterval, f.Policy.Keep)) ||
-		f.older(f.Day.Taken, day) && (written || f.Step.ID != f.Day.ID)
+	due := f.LogBytes+c.builder.Bytes() >= stepBytes || (written && f.older(f.Step.Taken, min(stepInterval, f.Policy.Keep))) ||
+		(f.older(f.Day.Taken, day) && (written || f.Step.ID != f.Day.ID))
 	return due && f.Pending.ID == "" && c.state.ID != f.Step.ID && c.cursor.Point != f.tried && f.checkSource(c.state) == nil
 }
 
 // storeIdleTime stores that the tip was still the content of the device at a time.
 func (f *follower) storeIdleTime(ctx context.Context, until time.Time) error {
 	next := f.Tip
-	if next.Time = until.Truncate(time.Microsecond); next.ID == "" || f.Pending.Gap != "" || !next.Time.After(f.Tip.Time) {
+	next.Time = until.Truncate(time.Microsecond)
+	if next.ID == "" || f.Pending.Gap != "" || !next.Time.After(f.Tip.Time) {
 		return nil
 	}
 	return f.storeLog(ctx, archive.NewBuilder(f.key), next, f.Cursor)
@@ -242,7 +245,7 @@ func (f *follower) storeIdleTime(ctx context.Context, until time.Time) error {
 
 // beginAt begins the image of a point.
 func (f *follower) beginAt(ctx context.Context, p timeline.Point, next image) error {
-	if _, err := f.list(ctx); err != nil || next.Gap == "" && f.Tip.ID == "" {
+	if _, err := f.list(ctx); err != nil || (next.Gap == "" && f.Tip.ID == "") {
 		return err
 	}
 	// Each image gets a new state, so that it cannot take the parts of an abandoned one for its own.
@@ -289,10 +292,12 @@ func (f *follower) bridge(ctx context.Context, gap string) error {
 		} else if p.ID <= f.doubtful && removedBytes(s.Layout) > removedBytes(f.Tip.Layout) {
 			continue // its image could lack a volume
 		}
-		if s.Time = p.Time.Truncate(time.Microsecond); p.Length() == 0 {
+		s.Time = p.Time.Truncate(time.Microsecond)
+		if p.Length() == 0 {
 			s.Time = f.timeOf(p.At, p.Time) // a member that lags has taken the point later
 		}
-		if f.Gap = gap; slices.Contains(usualGaps, gap) {
+		f.Gap = gap
+		if slices.Contains(usualGaps, gap) {
 			f.Gap = ""
 		}
 		return f.beginAt(ctx, p, image{state: s, Gap: gap})
@@ -329,7 +334,8 @@ func (f *follower) checkCurrent() bool {
 	if f.Tip.ID == "" {
 		f.complete = time.Time{}
 	}
-	if f.complete = timeline.Later(f.complete, f.Tip.Time); eng == nil || f.Tip.ID == "" || !f.timeline().Growing() {
+	f.complete = timeline.Later(f.complete, f.Tip.Time)
+	if eng == nil || f.Tip.ID == "" || !f.timeline().Growing() {
 		return false
 	}
 	switch st := eng.Status(); {
@@ -360,7 +366,8 @@ func (f *follower) show() {
 	s.Oldest, s.To, s.Comparable = stampOf(f.Oldest), stampOf(f.complete), true
 	p := &followerState{served: f.served, tip: f.Tip, text: f.describe(), hindered: f.problem != nil || f.Pending.Gap != "" || f.needsFirstTurn()}
 	if f.Tip.ID != "" {
-		if s.From, s.At = stampOf(f.From), f.Cursor.At.String(); f.Tip.At != f.Cursor.At {
+		s.From, s.At = stampOf(f.From), f.Cursor.At.String()
+		if f.Tip.At != f.Cursor.At {
 			s.StoredAs = f.Tip.At.String()
 		}
 	}

@@ -50,7 +50,8 @@ func (w *writer) begin(next image) (full string, err error) {
 		period := snapshot.PeriodOf(w.anchor(below.ID))
 		return period != 0 && period <= snapshot.PeriodOf(w.anchor(next.ID)) && leadsTo(below.Layout, next.Layout)
 	}
-	switch next.Kind = cmp.Or(next.Kind, archive.Day); {
+	next.Kind = cmp.Or(next.Kind, archive.Day)
+	switch {
 	case next.Kind == archive.Day && !w.older(w.Day.Taken, day) && len(w.Again) == 0 && supports(w.Step):
 		next.Kind, next.Below = archive.Step, w.Step.ID
 	case w.Day.ID == "" && w.Base > 0:
@@ -66,7 +67,8 @@ func (w *writer) begin(next image) (full string, err error) {
 	default:
 		full = "the hidden snapshot of the last one has ended"
 	}
-	if w.Outlined = cmp.Or(w.Outlined, next.ID); next.Kind != archive.Step {
+	w.Outlined = cmp.Or(w.Outlined, next.ID)
+	if next.Kind != archive.Step {
 		next.Onto = mergeParent(levelsUpTo(w.levels, next.Below), w.Outlined)
 	}
 	next.Taken = w.cfg.Now()
@@ -74,7 +76,11 @@ func (w *writer) begin(next image) (full string, err error) {
 	return full, w.save()
 }
 
-func (w *writer) setPending(img image) { w.Pending, w.parts, w.unchanged = img, archive.Tiling{}, nil }
+func (w *writer) setPending(img image) {
+	w.Pending = img
+	w.parts = archive.Tiling{}
+	w.unchanged = nil
+}
 
 // leadsTo reports whether each address of a layout has the same meaning in the next one, or is a hole there.
 func leadsTo(l, next volume.Layout) bool {
@@ -115,7 +121,8 @@ func (w *writer) complete(img image) {
 	w.completeDigests()
 	w.setPending(image{})
 	w.levels = append(levelsUpTo(w.levels, img.parent()), archive.Level{ID: img.ID, Bytes: img.Bytes})
-	if w.Step, w.Base, w.Listed = img, w.levels[0].Bytes, bytesOf(w.levels); img.Kind != archive.Step {
+	w.Step, w.Base, w.Listed = img, w.levels[0].Bytes, bytesOf(w.levels)
+	if img.Kind != archive.Step {
 		w.Day = img
 	}
 	if img.Gap != "" {
@@ -127,8 +134,10 @@ var errFull = errors.New("the object is full")
 
 // readPart adds the blocks of the pending image from an address on, and returns the address at which the object ends.
 func (w *writer) readPart(ctx context.Context, b *archive.Builder, start int64) (end int64, err error) {
-	img, snap, below := w.Pending, w.anchor(w.Pending.ID), w.anchor(w.Pending.Below)
-	if snap == nil || below == nil && img.Below != "" {
+	img := w.Pending
+	snap := w.anchor(w.Pending.ID)
+	below := w.anchor(w.Pending.Below)
+	if snap == nil || (below == nil && img.Below != "") {
 		return 0, fmt.Errorf("%w: its hidden snapshot has ended, as snapshots do when space is short", errUnusable)
 	}
 	return w.fillPart(ctx, b, snap, func(visit func(addr, end int64) error) error {

@@ -13,7 +13,8 @@ const tib = 1 << 40
 type sparse struct{ data, read int64 }
 
 func (s *sparse) ReadAt(p []byte, off int64) error {
-	if clear(p); off < s.data {
+	clear(p)
+	if off < s.data {
 		for i := range p {
 			p[i] = 1
 		}

@@ -107,7 +107,8 @@ func (c *collector) read(ctx context.Context, s timeline.Segment) error {
 // add adds a record, unless it belongs to another object or follows a gap.
 func (c *collector) add(rec *logfile.Record, s timeline.Segment) bool {
 	var written extent.Range
-	if written.Len, _ = rec.Length(); written.Len > 0 { // the reader has checked it
+	written.Len, _ = rec.Length()
+	if written.Len > 0 { // the reader has checked it
 		written.Off = rec.Pos
 	}
 	layout := c.state.Layout
@@ -143,7 +144,9 @@ func (w *writer) storeLog(ctx context.Context, b *archive.Builder, next state, a
 	if err := w.put(ctx, b, new(next.name(archive.Log, w.Tip.ID)), w.header(next)); err != nil {
 		return err
 	}
-	if w.Tip, w.Cursor = next, at; !b.Empty() {
+	w.Tip = next
+	w.Cursor = at
+	if !b.Empty() {
 		w.LogBytes += max(1, b.Bytes())
 	}
 	return w.save()

@@ -79,21 +79,27 @@ func (w *writer) storeAgain(ranges ...extent.Range) {
 		return
 	}
 	w.dropTip()
-	if w.Again = again; len(w.Covers)+len(again) > maxCovers || again.Bytes() > w.Day.Layout.Size()/2 {
+	w.Again = again
+	if len(w.Covers)+len(again) > maxCovers || again.Bytes() > w.Day.Layout.Size()/2 {
 		w.dropImage(w.Day.ID)
 	}
 }
 
 // dropImage discards an image and those built on it. The next image builds on the last daily image, or is a base.
 func (w *writer) dropImage(id string) {
-	if w.dropTip(); id <= w.Day.ID {
-		w.Day, w.Covers, w.Again = image{}, nil, nil
+	w.dropTip()
+	if id <= w.Day.ID {
+		w.Day = image{}
+		w.Covers = nil
+		w.Again = nil
 	}
 	w.Step = w.Day
 }
 
 // dropTip discards the newest state, so that the writer stores an image before further logs.
 func (w *writer) dropTip() {
-	w.Tip, w.Cursor, w.Gap = state{}, cursor{}, gapLostObject
+	w.Tip = state{}
+	w.Cursor = cursor{}
+	w.Gap = gapLostObject
 	w.setPending(image{})
 }

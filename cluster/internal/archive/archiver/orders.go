@@ -168,20 +168,27 @@ func (a *Archiver) set(ctx context.Context, s settings, access archive.Access, o
 	if err := w.storeFacts(ctx, true); err != nil { // it proves the right to write, and the lock
 		return err
 	}
-	if w.Secret = access != (archive.Access{}); w.Secret {
+	w.Secret = access != (archive.Access{})
+	if w.Secret {
 		text, _ := json.Marshal(accessFile{archive.OrderFile{Access: access}, w.Target, w.Chain}) // it has only texts
 		if err := vfs.WriteFile(a.r.FS, a.accessPath(), text, true); err != nil {
 			return err
 		}
 	}
 	if o.Full { // the target can have damage that only reading finds
-		w.Day, w.Step, w.Pending, w.Cursor = image{}, image{}, image{}, cursor{}
+		w.Day = image{}
+		w.Step = image{}
+		w.Pending = image{}
+		w.Cursor = cursor{}
 	}
-	w.Pruned, w.Locked, w.Gap = cmp.Or(w.Pruned, a.cfg.Now()), time.Time{}, ""
+	w.Pruned = cmp.Or(w.Pruned, a.cfg.Now())
+	w.Locked = time.Time{}
+	w.Gap = ""
 	if err := a.saveTargets(func(t target) bool { return t.Target == s.Target || t.Policy.Keep > 0 }, w.target); err != nil {
 		return err
 	}
-	if a.follow(w.target); !w.Secret {
+	a.follow(w.target)
+	if !w.Secret {
 		_ = a.r.Remove(a.accessPath()) // that of a former target, if any
 	}
 	return nil
@@ -192,7 +199,8 @@ func (a *Archiver) switchOff(name string) (err error) {
 	chosen := func(t target) bool { return name == "" || t.Target == name }
 	if t, set := a.file.continuous(); set && chosen(t) {
 		f := a.continuous.Load()
-		if a.unfollow(); f != nil {
+		a.unfollow()
+		if f != nil {
 			a.report(f.storeEnd())
 		}
 		if t.Secret {
@@ -225,7 +233,8 @@ func (a *Archiver) catchUp(ctx context.Context, progress func(string), patient f
 			return "", nil
 		}
 		lags := a.r.Node + " has not replayed all writes of the primary"
-		if progress(lags); !patient() || wait.Sleep(ctx, a.cfg.Poll/10) != nil {
+		progress(lags)
+		if !patient() || wait.Sleep(ctx, a.cfg.Poll/10) != nil {
 			return lags, context.Cause(ctx)
 		}
 	}
@@ -234,7 +243,8 @@ func (a *Archiver) catchUp(ctx context.Context, progress func(string), patient f
 // await waits until the continuous archive has all writes up to now.
 func (a *Archiver) await(ctx context.Context, awaitReplay bool, progress func(string)) (result archive.Stored, err error) {
 	d := &demand{until: a.cfg.Now()}
-	if result.Stale, err = a.catchUp(ctx, progress, func() bool { return awaitReplay }); result.Stale != "" {
+	result.Stale, err = a.catchUp(ctx, progress, func() bool { return awaitReplay })
+	if result.Stale != "" {
 		d.until = time.Time{}
 	}
 	if err == nil {
@@ -264,7 +274,8 @@ func (a *Archiver) awaitDemand(ctx context.Context, d *demand, progress func(str
 			wait.TrySend(f.wake)
 		}
 		p := f.progress.Load()
-		if progress(p.text); p.served != nil && p.served.number >= d.number {
+		progress(p.text)
+		if p.served != nil && p.served.number >= d.number {
 			return p.tip, nil
 		}
 	}
@@ -321,11 +332,15 @@ func (a *Archiver) backUp(ctx context.Context, o archive.Order, access archive.A
 	if err != nil {
 		return result, err
 	}
-	if result.At, result.Time, result.Bytes = next.At.String(), next.Time, w.uploaded; o.Full {
+	result.At = next.At.String()
+	result.Time = next.Time
+	result.Bytes = w.uploaded
+	if o.Full {
 		result.Full = "the command asks for it"
 	}
 	s := schema.ArchiveState{Target: o.Target, Oldest: stampOf(w.Oldest), From: stampOf(next.Time), To: stampOf(next.Time), At: result.At, Comparable: true}
-	if s.MaxAge = w.Backup.MaxAge; o.MaxAge != nil {
+	s.MaxAge = w.Backup.MaxAge
+	if o.MaxAge != nil {
 		s.MaxAge = int64(*o.MaxAge / time.Second)
 	}
 	w.Backup.ArchiveState = s

@@ -44,7 +44,7 @@ func TestTargetConfirmsHandover(t *testing.T) {
 	for _, first := range []string{own, other, archive.NewChainName("b", archive.Key{})} {
 		l := handover{Settings: settings{Target: root, Dir: dir, Policy: archive.Policy{Keep: time.Hour, Lock: day}, Former: []string{first, other}}}
 		err := a.confirm(t.Context(), "b", &l)
-		if s := l.Settings; (err == nil) != (first == own) || err == nil && (s.Policy != policy || !slices.Equal(s.Former, []string{own, earlier})) {
+		if s := l.Settings; (err == nil) != (first == own) || (err == nil && (s.Policy != policy || !slices.Equal(s.Former, []string{own, earlier}))) {
 			t.Errorf("b names %s: %+v, %v", first, s, err)
 		}
 	}

@@ -118,7 +118,9 @@ const endLimit = 3 * time.Second
 
 // storeEnd notes that the resource was deleted, or that no member archives it there any more. The follower has ended.
 func (f *follower) storeEnd() error {
-	facts, t, r := f.facts, f.r.Tree, f.r.Res
+	facts := f.facts
+	t := f.r.Tree
+	r := f.r.Res
 	others := lists.Filter(symlinktree.Members(t, r), func(m string) bool { return m != f.r.Node })
 	switch {
 	case !f.noted:

@@ -46,7 +46,9 @@ func (w *writer) storeRound(ctx context.Context, read partReader, h archive.Head
 	} else if err := w.cfg.Turns.take(ctx); err != nil {
 		return err
 	}
-	img, began, r := w.Pending, time.Now(), round{writer: w, turns: 1}
+	img := w.Pending
+	began := time.Now()
+	r := round{writer: w, turns: 1}
 	defer func() {
 		if err = cmp.Or(err, r.await(0)); err != nil {
 			w.unchanged = nil // it can be ahead of the stored parts
@@ -134,17 +136,22 @@ func (r *round) finish(ctx context.Context, b *archive.Builder, name archive.Nam
 		return err
 	}
 	img, before := r.Pending, r.uploaded
-	if h.Parts, h.Gap = r.parts.Refs, img.Gap; img.Below != "" {
+	h.Parts = r.parts.Refs
+	h.Gap = img.Gap
+	if img.Below != "" {
 		h.Covers = r.Covers.With(img.ID, r.Again)
 	}
-	if img.Volumes = h.Volumes(); img.Kind == archive.Backup && img.Below == r.Step.ID && img.Volumes == r.Step.Volumes {
+	img.Volumes = h.Volumes()
+	if img.Kind == archive.Backup && img.Below == r.Step.ID && img.Volumes == r.Step.Volumes {
 		img.Alike = cmp.Or(r.Step.Alike, r.Step.ID)
 	}
 	h.Alike = img.Alike
 	if err := r.put(ctx, b, &name, h); err != nil {
 		return err
 	}
-	img.Bytes, r.Covers, r.Again = r.parts.Bytes()+r.uploaded-before, h.Covers, nil
+	img.Bytes = r.parts.Bytes() + r.uploaded - before
+	r.Covers = h.Covers
+	r.Again = nil
 	r.complete(img)
 	return nil
 }

@@ -129,7 +129,8 @@ func withSmallParts(t *testing.T, blocks int, encrypted bool, test func(*smallPa
 		x := &smallParts{t: t, bucket: &memoryStore{objects: make(map[string]*memoryObject)}, rng: rand.New(rand.NewPCG(seed, 0)),
 			disk: make([]byte, blocks*testBlock)}
 		x.writer = &writer{store: x.bucket, Archiver: &Archiver{r: new(local.Replica), cfg: Config{Now: time.Now, Turns: NewTurns()}}}
-		if x.r.Log = slog.New(slog.DiscardHandler); encrypted {
+		x.r.Log = slog.New(slog.DiscardHandler)
+		if encrypted {
 			restore, write, _ := archive.NewKey()
 			x.restoreKey, _ = archive.ParseKey([]byte(restore))
 			x.key, _ = archive.ParseKey([]byte(write))
@@ -185,7 +186,8 @@ func (x *smallParts) read(b *archive.Builder, start int64) (end int64, err error
 func (x *smallParts) backUp(onto string) error {
 	_, err := x.list(x.t.Context())
 	layout := volume.Plain(int64(len(x.disk)))
-	if x.must(err); x.Pending.ID == "" {
+	x.must(err)
+	if x.Pending.ID == "" {
 		at := logfile.Position{Log: logfile.Name{Seq: 1, Host: "a"}, Offset: x.Number}
 		x.setPending(image{state: state{ID: x.newID(), At: at, Time: time.Now(), Layout: layout}, Kind: archive.Backup, Gap: gapBackup,
 			Below: x.Day.ID, Onto: onto})
@@ -217,10 +219,12 @@ func (x *smallParts) wantDisk() time.Duration {
 	view, err := p.View(ctx)
 	x.must(err)
 	began = time.Now()
-	if x.must(view.ReadAt(ctx, viewed[:1], 0)); time.Since(began) > 4*requestTime {
+	x.must(view.ReadAt(ctx, viewed[:1], 0))
+	if time.Since(began) > 4*requestTime {
 		x.t.Errorf("the first read takes %v", time.Since(began))
 	}
-	if x.must(view.ReadAt(ctx, viewed, 0)); !bytes.Equal(restored, x.disk) || !bytes.Equal(viewed, x.disk) {
+	x.must(view.ReadAt(ctx, viewed, 0))
+	if !bytes.Equal(restored, x.disk) || !bytes.Equal(viewed, x.disk) {
 		x.t.Fatal("the backup has wrong content")
 	}
 	return took
@@ -238,13 +242,15 @@ func TestRequests(t *testing.T) {
 	const parts = 4100
 	withSmallParts(t, parts, false, func(x *smallParts) {
 		began := time.Now()
-		if x.must(x.backUp("")); time.Since(began) > parts*requestTime/3 {
+		x.must(x.backUp(""))
+		if time.Since(began) > parts*requestTime/3 {
 			x.t.Errorf("the first backup takes %v", time.Since(began))
 		}
 		for range 20 {
 			x.change(1)
 			x.bucket.requests = 0
-			if x.must(x.backUp("")); x.bucket.requests > 14 {
+			x.must(x.backUp(""))
+			if x.bucket.requests > 14 {
 				x.t.Fatalf("a small backup takes %d requests", x.bucket.requests)
 			}
 		}
@@ -284,17 +290,21 @@ func TestLostObjects(t *testing.T) {
 				withSmallParts(t, 16, true, func(x *smallParts) {
 					x.must(x.backUp(""))
 					base, name := x.Day.ID, x.bucket.names(kind)[0]
-					if spoil(x.bucket, x.bucket.objects[name]); fault == "unreadable" && kind != ".backup." { // only a check finds that
+					spoil(x.bucket, x.bucket.objects[name])
+					if fault == "unreadable" && kind != ".backup." { // only a check finds that
 						x.replace(x.listing().Chain(x.Chain), name)
 					}
-					if x.must(x.backUp("")); len(x.bucket.names("/"+x.Day.ID+".")) != uploads {
+					x.must(x.backUp(""))
+					if len(x.bucket.names("/"+x.Day.ID+".")) != uploads {
 						x.t.Errorf("the backup has %v", x.bucket.names(x.Day.ID))
 					}
 					x.wantDisk()
-					if x.replace(x.listing().Chain(x.Chain), name); x.Tip.ID == "" {
+					x.replace(x.listing().Chain(x.Chain), name)
+					if x.Tip.ID == "" {
 						x.t.Error("the object is replaced twice")
 					}
-					if x.change(3); uploads == 1 {
+					x.change(3)
+					if uploads == 1 {
 						x.must(x.backUp(base))
 						x.prune()
 						x.wantDisk()
@@ -355,11 +365,13 @@ func TestLockAndPruneGroups(t *testing.T) {
 		x.dropTip()
 		x.bucket.refused = nil
 		x.must(x.backUp(""))
-		if time.Sleep(20 * day); x.prune().Deleted.Objects > 0 {
+		time.Sleep(20 * day)
+		if x.prune().Deleted.Objects > 0 {
 			x.t.Error("objects of locked images were deleted")
 		}
 		time.Sleep(20 * day)
-		if x.prune(); len(x.bucket.objects) != len(x.bucket.names(x.Day.ID))+1 {
+		x.prune()
+		if len(x.bucket.objects) != len(x.bucket.names(x.Day.ID))+1 {
 			x.t.Errorf("left: %v", x.bucket.names(""))
 		}
 		x.wantDisk()
@@ -382,7 +394,8 @@ func TestLevels(t *testing.T) {
 				kept := levelsUpTo(levels, onto)
 				levels, next.Bytes = kept, c.change+bytesOf(levels[len(kept):])
 			}
-			if levels, uploaded = append(levels, next), uploaded+next.Bytes; len(levels) > maxDepth+1+int(c.old) || bytesOf(levels) > 2*base+c.change {
+			levels, uploaded = append(levels, next), uploaded+next.Bytes
+			if len(levels) > maxDepth+1+int(c.old) || bytesOf(levels) > 2*base+c.change {
 				t.Fatalf("%+v: %d levels with %d bytes", c, len(levels), bytesOf(levels))
 			}
 		}

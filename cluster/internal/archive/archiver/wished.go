@@ -74,12 +74,14 @@ func (a *Archiver) revisionOf(name string) string {
 }
 
 func (a *Archiver) wantsChange(t target) bool {
-	return a.wished.order.Keep > 0 || t.Name != "" && cmp.Or(a.revisionOf(t.Name), t.Revision) != t.Revision && a.r.Member()
+	return a.wished.order.Keep > 0 || (t.Name != "" && cmp.Or(a.revisionOf(t.Name), t.Revision) != t.Revision && a.r.Member())
 }
 
 // dueChange returns the next attempt; nil during a pause. orders is held.
 func (a *Archiver) dueChange(t target) func() error {
-	x, order, limit := &a.wished, a.wished.order, maxChangePolls*a.cfg.Poll
+	x := &a.wished
+	order := a.wished.order
+	limit := maxChangePolls * a.cfg.Poll
 	if t.Policy.Keep == 0 {
 		limit = maxBeginPolls * a.cfg.Poll
 	}

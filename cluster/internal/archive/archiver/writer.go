@@ -90,7 +90,8 @@ func (w *writer) list(ctx context.Context) (*archive.Archive, error) {
 		w.unchanged = nil
 	}
 	facts, factsErr := c.Facts(ctx)
-	if w.noted = factsErr == nil; w.noted {
+	w.noted = factsErr == nil
+	if w.noted {
 		w.facts = facts
 	} else if _, faulty := errors.AsType[*archive.ObjectError](factsErr); !faulty {
 		err = factsErr
@@ -138,7 +139,8 @@ func (w *writer) put(ctx context.Context, b *archive.Builder, name *archive.Name
 	if err == nil {
 		err = w.store.Put(ctx, dir+"/"+name.String(), data, w.lockedUntil())
 	}
-	if w.failed = w.failed || err != nil; err == nil {
+	w.failed = w.failed || err != nil
+	if err == nil {
 		w.uploaded += int64(len(data))
 		w.objects++
 	}

@@ -74,7 +74,8 @@ func Reports(c *condition.View, hosts ...string) (list []ArchiveReport) {
 			if s.To != 0 {
 				newest := c.Since(s.To, link.Path)
 				if s.Current {
-					if newest = 0; c.Silent(host) {
+					newest = 0
+					if c.Silent(host) {
 						newest = c.Silence(host)
 					}
 				}

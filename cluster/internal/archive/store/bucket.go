@@ -52,7 +52,8 @@ func openBucket(target string, c Credentials) (Store, error) {
 		return nil, err
 	}
 	b.transport.MaxIdleConnsPerHost = b.transport.MaxIdleConns
-	if b.transport.ResponseHeaderTimeout = patience; c.CABundle != "" {
+	b.transport.ResponseHeaderTimeout = patience
+	if c.CABundle != "" {
 		b.transport.TLSClientConfig.RootCAs = x509.NewCertPool()
 		if pem, err := vfs.ReadFile(vfs.OS, c.CABundle, maxBundle); !b.transport.TLSClientConfig.RootCAs.AppendCertsFromPEM(pem) {
 			return nil, fmt.Errorf("AWS_CA_BUNDLE: %w", cmp.Or(err, errors.New("the file has no certificate in PEM format")))
@@ -185,7 +186,8 @@ func (b *bucket) download(ctx context.Context, name, version string, p []byte, o
 				return err
 			}
 			n, err := io.ReadFull(body, p)
-			if body.Close(); err != nil && int64(n) == info.Size {
+			body.Close()
+			if err != nil && int64(n) == info.Size {
 				return errShort
 			} else if n == 0 {
 				return err

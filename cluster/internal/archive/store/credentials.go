@@ -70,7 +70,8 @@ func resolve(list []profile, name string, anyKeys bool, files ...string) (c Cred
 			if err != nil {
 				return c, err
 			}
-			if list = append(list, p); anyKeys && !c.hasSource() {
+			list = append(list, p)
+			if anyKeys && !c.hasSource() {
 				c = p.keys()
 			}
 		}
@@ -150,7 +151,7 @@ func (c Credentials) server() (*url.URL, error) {
 		endpoint = "https://" + endpoint
 	}
 	u, err := url.Parse(endpoint)
-	if err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Host == "" || strings.Trim(u.Path, "/") != "" {
+	if err != nil || (u.Scheme != "http" && u.Scheme != "https") || u.Host == "" || strings.Trim(u.Path, "/") != "" {
 		return nil, errEndpoint
 	}
 	return u, nil
@@ -161,7 +162,7 @@ func (c Credentials) uploadOptions() (o minio.PutObjectOptions, err error) {
 	switch sse := strings.ToLower(c.SSE); {
 	case slices.Contains(coldClasses, c.StorageClass):
 		err = fmt.Errorf("AWS_STORAGE_CLASS: objects in %s cannot be read at once; choose a class like STANDARD_IA", c.StorageClass)
-	case sse == "aws:kms" || sse == "" && c.KMSKey != "":
+	case sse == "aws:kms" || (sse == "" && c.KMSKey != ""):
 		o.ServerSideEncryption, err = encrypt.NewSSEKMS(c.KMSKey, nil)
 	case sse == "aes256" && c.KMSKey == "":
 		o.ServerSideEncryption = encrypt.NewSSE()
@@ -179,7 +180,9 @@ func (c Credentials) Renewed() Credentials {
 	}
 	p, _ := readProfile(c.Origin.File, c.Origin.Profile) // empty after an error
 	if k := p.keys(); k.ID != "" && k.Secret != "" && cmp.Or(p.endpoint(), c.Endpoint) == c.Endpoint {
-		c.ID, c.Secret, c.Token = k.ID, k.Secret, k.Token
+		c.ID = k.ID
+		c.Secret = k.Secret
+		c.Token = k.Token
 	}
 	return c
 }
@@ -190,7 +193,11 @@ func (c Credentials) Adopt(dir string) (Credentials, error) {
 	if below, _ := filepath.Rel(dir, c.Origin.File); filepath.IsLocal(below) {
 		p, _ := readProfile(filepath.Join(dir, below), c.Origin.Profile) // empty after an error
 		if own, err := resolve([]profile{p}, c.Origin.Profile, false); err == nil && own.Endpoint == c.Endpoint {
-			c.ID, c.Secret, c.Token, c.Origin, c.Issuer = own.ID, own.Secret, own.Token, own.Origin, own.Issuer
+			c.ID = own.ID
+			c.Secret = own.Secret
+			c.Token = own.Token
+			c.Origin = own.Origin
+			c.Issuer = own.Issuer
 			return c, nil
 		}
 	}

@@ -79,8 +79,8 @@ func TestCredentials(t *testing.T) {
 		if c.file != "" {
 			got, err = store.FromFile("/dev/stdin", []byte(c.file), env(c.env))
 		}
-		if err != nil && (c.want != "" || strings.Contains(err.Error(), "hunter2")) ||
-			err == nil && (strings.TrimSpace(got.ID+" "+got.Endpoint+" "+got.Region) != c.want || got.Secret != "hunter2#=") {
+		if (err != nil && (c.want != "" || strings.Contains(err.Error(), "hunter2"))) ||
+			(err == nil && (strings.TrimSpace(got.ID+" "+got.Endpoint+" "+got.Region) != c.want || got.Secret != "hunter2#=")) {
 			t.Errorf("%q: %+v, %v", c, got, err)
 		}
 	}
@@ -136,7 +136,7 @@ func TestIssuers(t *testing.T) {
 		"credential_process = cat " + dir + "/keys",
 	} {
 		c := fromFile(t, "[profile p]\nendpoint_url = "+srv.Credentials().Endpoint+"\n"+source)
-		if c.Endpoint != srv.Credentials().Endpoint || c.Issuer.Endpoint != issuer.URL && c.Issuer.Kind != "credential_process" {
+		if c.Endpoint != srv.Credentials().Endpoint || (c.Issuer.Endpoint != issuer.URL && c.Issuer.Kind != "credential_process") {
 			t.Fatalf("the requests would not go to the mocks: %+v", c)
 		}
 		s := open(t, storetest.Target, c)

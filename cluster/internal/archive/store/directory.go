@@ -108,7 +108,8 @@ func (d *directory) Read(ctx context.Context, o Object, p []byte, off int64) err
 			if n, err := f.ReadAt(buffer[:len(part)], off); n < len(part) {
 				return d.readError(o.Name, err)
 			}
-			if mu.Lock(); !returned {
+			mu.Lock()
+			if !returned {
 				copy(part, buffer)
 			}
 			mu.Unlock()

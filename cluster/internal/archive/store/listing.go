@@ -54,10 +54,12 @@ func (b *bucket) collect(ctx context.Context, q Query, versions bool) (list []Ob
 				return o.Err
 			}
 			o.Key, o.IsLatest = strings.TrimPrefix(o.Key, b.prefix), o.IsLatest || !versions || strings.HasSuffix(o.Key, "/")
-			if o.IsDeleteMarker || o.Key <= q.After || strings.HasSuffix(o.Key, "/") && (!q.Shallow || o.Key == q.Prefix) {
+			if o.IsDeleteMarker || o.Key <= q.After || (strings.HasSuffix(o.Key, "/") && (!q.Shallow || o.Key == q.Prefix)) {
 				continue
 			}
-			if list, count = appendVersion(list, o, !q.eachVersion), count+1; len(list) > limit || count > MaxObjects {
+			list = appendVersion(list, o, !q.eachVersion)
+			count = count + 1
+			if len(list) > limit || count > MaxObjects {
 				return nil
 			}
 		}
@@ -83,7 +85,9 @@ func appendVersion(list []Object, v minio.ObjectInfo, merge bool) []Object {
 	o := Object{Name: v.Key, Size: v.Size, Stored: v.LastModified, Cold: slices.Contains(coldClasses, v.StorageClass),
 		Deleted: !v.IsLatest, sole: v.IsLatest, versions: []string{v.VersionID}}
 	if last := len(list) - 1; merge && last >= 0 && list[last].Name == o.Name {
-		o.versions, o.Deleted, o.sole = append(o.versions, list[last].versions...), o.Deleted && list[last].Deleted, false
+		o.versions = append(o.versions, list[last].versions...)
+		o.Deleted = o.Deleted && list[last].Deleted
+		o.sole = false
 		list = list[:last]
 	} else if v.VersionID == "null" && v.IsLatest { // some servers refuse that name in a bucket without versions
 		o.versions[0] = ""

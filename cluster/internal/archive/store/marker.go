@@ -71,7 +71,8 @@ func (d *directory) identify(ctx context.Context, known []string) (string, error
 	if err != nil || !slices.Contains(names, markerName) {
 		return "", cmp.Or(err, fmt.Errorf("%s %w: the file %s is missing, perhaps with a whole mount", d.root, ErrNoArchive, markerName))
 	}
-	if names = slices.DeleteFunc(names, func(name string) bool { return !strings.HasPrefix(name, identityPrefix) }); len(names) == 0 {
+	names = slices.DeleteFunc(names, func(name string) bool { return !strings.HasPrefix(name, identityPrefix) })
+	if len(names) == 0 {
 		names = []string{markerName}
 	}
 	for _, id := range names {

@@ -65,7 +65,9 @@ func (p profile) strayEndpoint() string {
 func parseSections(file []byte) (map[string]map[string]string, error) {
 	text, err := input.Text(file)
 	sections := make(map[string]map[string]string)
-	section, service, depth := "", "", 0
+	section := ""
+	service := ""
+	depth := 0
 	for i, raw := range strings.Split(text, "\n") {
 		line := strings.TrimSpace(raw)
 		if line == "" || line[0] == '#' || line[0] == ';' {
@@ -79,8 +81,12 @@ func parseSections(file []byte) (map[string]map[string]string, error) {
 		name = strings.TrimPrefix(strings.ToUpper(strings.ReplaceAll(strings.TrimSpace(name), "-", "_")), "AWS_")
 		if indent := strings.Index(raw, line); service != "" && indent > depth { // as endpoint_url below "s3 ="
 			name += "_" + service
-		} else if service, depth = "", indent; value == "" && section != "" {
-			service = name
+		} else {
+			service = ""
+			depth = indent
+			if value == "" && section != "" {
+				service = name
+			}
 		}
 		if _, repeated := sections[section][name]; !ok || repeated {
 			return nil, fmt.Errorf("line %d is not NAME=VALUE, or repeats a name", i+1)
@@ -101,7 +107,8 @@ func onlyProfile(sections map[string]map[string]string) (name string, values map
 	settings, sources := 0, 0
 	for section, own := range sections {
 		maps.Copy(values, own)
-		if settings += len(own); (profile{values: own}).keys().hasSource() || own["CREDENTIAL_PROCESS"] != "" {
+		settings += len(own)
+		if (profile{values: own}).keys().hasSource() || own["CREDENTIAL_PROCESS"] != "" {
 			name, sources = section, sources+1
 		}
 	}

@@ -122,7 +122,8 @@ func (p *issuedKeys) RetrieveWithCredContext(cc *credentials.CredContext) (crede
 func (p *issuedKeys) ask(cc credentials.CredContext) issued {
 	ctx, cancel := context.WithTimeout(context.Background(), patience)
 	defer cancel()
-	if cc.Context = ctx; p.c.Issuer.Kind == process && !p.c.Origin.trusted() {
+	cc.Context = ctx
+	if p.c.Issuer.Kind == process && !p.c.Origin.trusted() {
 		return issued{err: p.failure(errors.New("its profile is missing, or has another owner"))}
 	}
 	keys, err := p.Provider.RetrieveWithCredContext(&cc)

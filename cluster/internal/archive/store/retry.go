@@ -60,7 +60,8 @@ func (r *retrying) repeat(ctx context.Context, call func() error) error {
 		} else if time.Since(began) >= limit {
 			return fmt.Errorf("%w (tried for %s)", err, input.FormatDuration(limit))
 		}
-		if r.mu.Lock(); time.Since(r.reported) >= reportInterval {
+		r.mu.Lock()
+		if time.Since(r.reported) >= reportInterval {
 			r.reported = time.Now()
 			r.report(fmt.Sprintf("%v; trying again for up to %s", err, input.FormatDuration((limit - time.Since(began)).Round(time.Second))))
 		}

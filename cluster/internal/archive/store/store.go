@@ -71,7 +71,8 @@ func OtherVersions(ctx context.Context, s Store, o Object) []Object {
 	}
 	list, _, _ := s.Select(ctx, Query{Prefix: o.Name, eachVersion: true}) // after an error the damage stands
 	list = lists.Filter(list, func(v Object) bool { return v.Name == o.Name })
-	if slices.Reverse(list); len(list) < 2 {
+	slices.Reverse(list)
+	if len(list) < 2 {
 		return nil
 	}
 	return list[1:]

@@ -17,7 +17,7 @@ func TestParseTarget(t *testing.T) {
 		"/backup/": "/backup", "file:///my backup": "/my backup", "S3://b//p/": "s3://b/p", "s3://b": "s3://b",
 		"": "", "s3://": "", "s3://id:hunter2@b": "", "https://host/b": "", "s3:/b": "", "host:/dir": "", "/a\nb": "", "/" + strings.Repeat("x", 300): "",
 	} {
-		if got, err := ParseTarget(typed); got != want || (err == nil) != (want != "") || err != nil && strings.Contains(err.Error(), "hunter2") {
+		if got, err := ParseTarget(typed); got != want || (err == nil) != (want != "") || (err != nil && strings.Contains(err.Error(), "hunter2")) {
 			t.Errorf("%q: %q, %v; want %q", typed, got, err, want)
 		}
 	}

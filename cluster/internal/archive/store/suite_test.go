@@ -69,7 +69,8 @@ func selected(t *testing.T, s store.Store, q store.Query) []store.Object {
 func wantData(t *testing.T, s store.Store, o store.Object, off int64, want []byte) {
 	t.Helper()
 	got := make([]byte, len(want))
-	if must(t, s.Read(t.Context(), o, got, off)); !bytes.Equal(got, want) {
+	must(t, s.Read(t.Context(), o, got, off))
+	if !bytes.Equal(got, want) {
 		t.Fatalf("%s has other bytes at %d", o.Name, off)
 	}
 }
@@ -150,7 +151,8 @@ func TestSuite(t *testing.T) {
 			t.Parallel()
 			suite(t, server(t, storetest.Behaviour{Dialect: dialect}).Open(t))
 			s := server(t, storetest.Behaviour{Dialect: dialect, Versions: true, Page: 2})
-			if suite(t, s.Open(t)); dialect == "" || dialect == storetest.Tenant {
+			suite(t, s.Open(t))
+			if dialect == "" || dialect == storetest.Tenant {
 				versionSuite(t, s.Open(t), s.Expire)
 			}
 		})
@@ -163,7 +165,8 @@ func TestSuite(t *testing.T) {
 }
 
 func TestSuiteOnSeaweedFS(t *testing.T) {
-	if testutil.Long(t); os.Geteuid() != 0 {
+	testutil.Long(t)
+	if os.Geteuid() != 0 {
 		testutil.Skip(t, "needs root")
 	}
 	srv := seaweed.Start(t, testutil.Loopback(), t.TempDir(), false)

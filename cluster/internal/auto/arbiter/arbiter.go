@@ -163,7 +163,8 @@ func (a *Arbiter) Swap(ctx context.Context, changes []Entry) ([]Entry, error) {
 		if err != nil {
 			return nil, err
 		}
-		if a.last.Session = got.Session; !got.Refused {
+		a.last.Session = got.Session
+		if !got.Refused {
 			a.last.Since = got.Index
 			return got.Entries, nil
 		}

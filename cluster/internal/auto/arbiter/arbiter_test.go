@@ -74,7 +74,8 @@ func TestCallFollowsAnElection(t *testing.T) {
 			}()
 			w.await("another voter leads", func() bool { q := w.quorum(); return q.Exists && q.Leader != old })
 			w.Log("election after", time.Since(began))
-			if w.pass(prompt); len(done) == 0 {
+			w.pass(prompt)
+			if len(done) == 0 {
 				w.Fatal("the call still waits")
 			}
 			w.must(<-done)
@@ -131,7 +132,8 @@ func TestFullDisks(t *testing.T) {
 		limit(2 * minReserve)
 		e := Entry{Key: "k", Value: make([]byte, 8<<10)}
 		for i := range 60 {
-			if e = w.swap("a", time.Minute, e)[0]; i%25 == 0 {
+			e = w.swap("a", time.Minute, e)[0]
+			if i%25 == 0 {
 				w.stop(w.names...)
 				w.start(w.names...)
 			}
@@ -160,7 +162,8 @@ func TestForgetfulFounderDoesNotVote(t *testing.T) {
 			w.swap("c", time.Minute, someEntry)
 			w.stop(w.names...)
 			repair()
-			if w.install("a"); restored {
+			w.install("a")
+			if restored {
 				w.nodes["a"].disk = backup
 			}
 			w.start("a", "c")

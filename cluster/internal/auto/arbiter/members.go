@@ -32,7 +32,7 @@ func (v *voter) meet(d delivery) error {
 	if d.ID == 0 {
 		return nil
 	}
-	if d.Serials[v.id] > v.store.serial || v.isForeign(d.greeting) && v.table.Index == firstIndex && d.raft.GetCommit() > firstIndex {
+	if d.Serials[v.id] > v.store.serial || (v.isForeign(d.greeting) && v.table.Index == firstIndex && d.raft.GetCommit() > firstIndex) {
 		return errOutdated
 	}
 	v.peers[d.from] = peer{d.greeting, time.Now()}
@@ -88,7 +88,9 @@ func (v *voter) found() error {
 		return nil
 	}
 	t := newTable()
-	t.Origin, t.Index, t.Change = v.id, firstIndex, firstIndex
+	t.Origin = v.id
+	t.Index = firstIndex
+	t.Change = firstIndex
 	for _, node := range founders {
 		id := v.idOf(node)
 		if id == 0 || v.peers[node].Origin != 0 {

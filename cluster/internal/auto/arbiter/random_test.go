@@ -51,7 +51,8 @@ func (o *oracle) client(ctx context.Context, a *Arbiter) {
 		}
 		short, cancel := context.WithTimeout(ctx, time.Second)
 		got, err := a.Swap(short, changes)
-		if cancel(); err != nil {
+		cancel()
+		if err != nil {
 			reads = 6
 			continue
 		}
@@ -169,7 +170,8 @@ func TestRandomFaults(t *testing.T) {
 				}
 				o.recover(w)
 				w.stop(victim)
-				if w.install(victim); w.rand.IntN(2) == 0 {
+				w.install(victim)
+				if w.rand.IntN(2) == 0 {
 					w.nodes[victim].disk = backup
 				}
 				o.recover(w)
@@ -200,7 +202,8 @@ func TestDelayedCall(t *testing.T) {
 			w.start(w.group.Nodes...)
 			w.settle()
 			w.repeatCalls(w.quorum().Leader, 300)
-			if read(4); len(o.faults) > 0 {
+			read(4)
+			if len(o.faults) > 0 {
 				w.Errorf("restart %v: %s", restart, o.faults[0])
 			}
 		})

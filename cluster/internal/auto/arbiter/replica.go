@@ -100,7 +100,8 @@ func (r *replica) apply(e *pb.Entry) error {
 			return err
 		}
 		r.conf, r.table.Change = r.node.ApplyConfChange(change), e.GetIndex()
-		if r.table.Nodes[change.GetNodeId()] = string(change.Context); change.GetType() == pb.ConfChangeRemoveNode {
+		r.table.Nodes[change.GetNodeId()] = string(change.Context)
+		if change.GetType() == pb.ConfChangeRemoveNode {
 			delete(r.table.Nodes, change.GetNodeId())
 		}
 	case len(e.Data) > 0:

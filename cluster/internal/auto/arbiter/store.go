@@ -80,8 +80,13 @@ func (s *store) open(cfg Config) (frames []frame, err error) {
 		if err != nil {
 			return nil, fmt.Errorf("read %s: %w", name, err)
 		}
-		if s.sizes[i] = int64(len(content)); highest > s.serial {
-			frames, used, s.active, s.end, s.serial = chain, content[:min(end, s.sizes[i])], i, end, highest
+		s.sizes[i] = int64(len(content))
+		if highest > s.serial {
+			frames = chain
+			used = content[:min(end, s.sizes[i])]
+			s.active = i
+			s.end = end
+			s.serial = highest
 		}
 	}
 	// After a crash or a failed sync, the last frame can be in the page cache only.
@@ -99,7 +104,7 @@ func scan(content []byte) (chain []frame, end int64, highest uint64, err error) 
 			at += sector
 			continue
 		}
-		if at == 0 || at == end && f.serial() == highest+1 {
+		if at == 0 || (at == end && f.serial() == highest+1) {
 			chain, end = append(chain, f), at+aligned(size)
 		} else if f.serial() > highest {
 			chain, end = nil, 0

@@ -135,7 +135,8 @@ func (v *voter) run() error {
 	for ticks, regrouped := 0, time.Now(); v.a.ctx.Err() == nil; {
 		if time.Since(regrouped) >= regroupPause {
 			wanted := v.a.voters().Nodes
-			if regrouped = time.Now(); v.isDismissed(wanted) {
+			regrouped = time.Now()
+			if v.isDismissed(wanted) {
 				return nil
 			}
 			v.regroup(wanted)
@@ -189,7 +190,7 @@ func (v *voter) receive(d delivery) error {
 	}
 	if m := d.raft; m.GetTo() == v.id && m.GetFrom() == d.ID && !v.isForeign(d.greeting) && !v.abstains(m) {
 		v.heard[d.ID] = time.Now()
-		v.led = v.led || d.ID == v.shown.leader && (m.GetType() == pb.MsgHeartbeat || m.GetType() == pb.MsgApp)
+		v.led = v.led || (d.ID == v.shown.leader && (m.GetType() == pb.MsgHeartbeat || m.GetType() == pb.MsgApp))
 		if v.winsTie(m) {
 			_ = v.node.Campaign() // the rival can have ignored the first request
 		} else {
@@ -266,7 +267,8 @@ func (v *voter) advance() error {
 // observe publishes a changed state, and passes the waiting calls on to a new leader.
 func (v *voter) observe() {
 	status, old := v.node.BasicStatus(), v.shown
-	if v.shown = (view{v.id, status.GetTerm(), status.Lead, v.table.Change, v.table.Index > firstIndex}); v.shown == old {
+	v.shown = (view{v.id, status.GetTerm(), status.Lead, v.table.Change, v.table.Index > firstIndex})
+	if v.shown == old {
 		return
 	}
 	s := auto.VoterState{Group: v.a.cfg.Group, Founded: v.shown.founded, Votes: slices.Contains(v.conf.Voters, v.id),

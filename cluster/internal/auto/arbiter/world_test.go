@@ -60,7 +60,8 @@ func inWorld(t *testing.T, seed uint64, nodes int, client func(context.Context, 
 }
 
 func (w *world) must(err error) {
-	if w.Helper(); err != nil {
+	w.Helper()
+	if err != nil {
 		w.Fatal(err)
 	}
 }

@@ -161,7 +161,8 @@ func warnOfSite(s *control.Session, nodes []string) {
 	count := map[string]int{}
 	for _, node := range nodes {
 		site := autorules.SiteOf(s.Tree, node)
-		if count[site]++; site != "" && count[site] == len(nodes)/2+1 {
+		count[site]++
+		if site != "" && count[site] == len(nodes)/2+1 {
 			s.Warn("site %s has the majority of the voters, so nothing fails over if that site is lost", site)
 		}
 	}

@@ -29,14 +29,14 @@ func claim(f *Facts) Plan {
 	designated := f.Primary == f.Node && f.Designation >= old.Designation
 	switch {
 	case !old.Active():
-		if !f.Settings.Enabled() || f.SettingsStamp <= old.Settings || !ordered && !(designated && (f.Promotes || f.Logging)) {
+		if !f.Settings.Enabled() || f.SettingsStamp <= old.Settings || (!ordered && !(designated && (f.Promotes || f.Logging))) {
 			return Plan{}
 		}
 		next.Limits, next.Settings = f.Limits, f.SettingsStamp
 	case old.Phase != schema.RoleReleased:
 		next.Phase, next.Former = schema.RoleClaimed, old.Holder
 		return succeed(f, next, ordered, designated && f.Promotes)
-	case ordered && f.Claim.Force, (ordered || designated && f.Promotes) && f.continuesRelease():
+	case ordered && f.Claim.Force, (ordered || (designated && f.Promotes)) && f.continuesRelease():
 		if f.HolderDiskFails && !ordered && old.Holder != f.Node && f.Settings.Switch == schema.FailoverOn {
 			next.Takeovers = f.withTakeover(schema.CauseDisk, 0)
 		}
@@ -65,7 +65,7 @@ func (f *Facts) continuesRelease() bool {
 func (f *Facts) takesBack() bool {
 	target, isMember := f.member(f.Primary)
 	gone := isMember && f.automatic() && f.Designation >= f.Record.Designation && target.Unheard >= f.patience(target)
-	return f.Record.Holder == f.Node && f.Instance != 0 && (f.refusesDesignation() || gone && f.Unfit == "")
+	return f.Record.Holder == f.Node && f.Instance != 0 && (f.refusesDesignation() || (gone && f.Unfit == ""))
 }
 
 // succeed decides whether this member takes the role from a holder that has not released it.

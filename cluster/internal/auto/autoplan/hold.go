@@ -16,22 +16,28 @@ func hold(f *Facts) Plan {
 	case f.ClaimStamp > next.Claim: // proves to the command that this node still holds the role
 		next.Claim = f.ClaimStamp
 	case next.Phase == schema.RoleClaimed:
-		if !f.Waited || stays && !f.Logging {
+		if !f.Waited || (stays && !f.Logging) {
 			return Plan{}
 		}
 		if !stays && f.abandonsForce() {
 			next = f.released() // with Former
 		} else {
-			next.Phase, next.Former, next.Forced = schema.RoleHeld, "", false
+			next.Phase = schema.RoleHeld
+			next.Former = ""
+			next.Forced = false
 		}
 	case f.SettingsStamp > next.Settings && !f.Settings.Enabled():
-		next.Phase, next.Standbys, next.Settings = schema.RoleOff, nil, f.SettingsStamp
+		next.Phase = schema.RoleOff
+		next.Standbys = nil
+		next.Settings = f.SettingsStamp
 	case f.refusesDesignation():
 		next.Designation = f.Designation + 1
 	case !stays:
 		next = f.released()
 	case f.SettingsStamp >= next.Settings && f.Limits != next.Limits:
-		next.Standbys, next.Limits, next.Settings = nil, f.Limits, f.SettingsStamp
+		next.Standbys = nil
+		next.Limits = f.Limits
+		next.Settings = f.SettingsStamp
 	case f.SettingsStamp > next.Settings:
 		next.Settings = f.SettingsStamp
 	default:
@@ -43,7 +49,10 @@ func hold(f *Facts) Plan {
 // released returns the role record in the phase RoleReleased, with the position of the holder.
 func (f *Facts) released() schema.RoleRecord {
 	next := f.Record
-	next.Phase, next.Standbys, next.Designation, next.Forced = schema.RoleReleased, nil, f.Designation, false
+	next.Phase = schema.RoleReleased
+	next.Standbys = nil
+	next.Designation = f.Designation
+	next.Forced = false
 	if !f.Replayed.Log.IsZero() {
 		next.End = f.Replayed.String()
 	}
@@ -54,7 +63,7 @@ func (f *Facts) released() schema.RoleRecord {
 // It can be many logs behind, so its position does not prove that its predecessor may continue.
 func (f *Facts) abandonsForce() bool {
 	end := f.Replayed.Log
-	unused := f.Designation == f.Record.Designation || !end.IsZero() && end.Host != f.Node
+	unused := f.Designation == f.Record.Designation || (!end.IsZero() && end.Host != f.Node)
 	return f.Record.Forced && unused && !f.refusesDesignation()
 }
 
@@ -91,10 +100,11 @@ func chooseStandbys(f *Facts) (p Plan) {
 			p.Excluded[m.Node] = why
 			continue
 		}
-		if chosen++; !enrolled {
+		chosen++
+		if !enrolled {
 			p.Candidates = append(p.Candidates, m.Standby)
 		}
-		if enrolled || candidate && m.CaughtUp && f.Remembers {
+		if enrolled || (candidate && m.CaughtUp && f.Remembers) {
 			standbys = append(standbys, m.Standby)
 		}
 	}

@@ -68,7 +68,7 @@ func (p *Part) decide(now time.Time) (o outcome) {
 		wait.TrySend(g.ask)
 		o.Next, o.Claims = nil, o.Claims && p.term.claims && !g.failed
 	}
-	if p.proposed != nil || g.failed || p.deposed && !r.HeldBy(p.Node) {
+	if p.proposed != nil || g.failed || (p.deposed && !r.HeldBy(p.Node)) {
 		o.Next = nil
 	}
 	holds := r.HeldBy(p.Node) && (p.proposed == nil || p.proposed.HeldBy(p.Node))
@@ -76,7 +76,7 @@ func (p *Part) decide(now time.Time) (o outcome) {
 	if (f.Promotes || f.ClaimStamp != 0) && !holds && now.Sub(g.answered) > rereadInterval {
 		wait.TrySend(g.ask) // the holder can have failed before it has told of its release
 	}
-	o.status.Fenced = holds && (!p.rules.Leased(now) && (f.Logging || g.failed || p.outcome.expired) || p.deposed && p.outcome.expired)
+	o.status.Fenced = holds && ((!p.rules.Leased(now) && (f.Logging || g.failed || p.outcome.expired)) || (p.deposed && p.outcome.expired))
 	o.expired = o.status.Fenced && slices.ContainsFunc(f.Members, func(m autoplan.Member) bool {
 		return m.Silence >= r.Limits.After && slices.Contains(auto.Names(p.enrolled()), m.Node)
 	})
@@ -112,8 +112,11 @@ func (p *Part) facts(now time.Time) autoplan.Facts {
 		}
 		if reported || m.Silence > auto.DropAfter(r.Limits) {
 			notes.missed = time.Time{}
-		} else if notes.missed = cmp.Or(notes.missed, now); now.Sub(notes.missed) > auto.RestartGrace {
-			m.Failure = schema.CauseLog // its marsd answers, but cannot start the resource
+		} else {
+			notes.missed = cmp.Or(notes.missed, now)
+			if now.Sub(notes.missed) > auto.RestartGrace {
+				m.Failure = schema.CauseLog // its marsd answers, but cannot start the resource
+			}
 		}
 		if m.Failure == "" {
 			notes.failed = time.Time{}
@@ -122,7 +125,8 @@ func (p *Part) facts(now time.Time) autoplan.Facts {
 			m.Failing = now.Sub(notes.failed)
 		}
 		if i := slices.Index(auto.Names(r.Standbys), node); i >= 0 && r.Holder == p.Node {
-			if m.Silence = now.Sub(later(notes.promised, watching)); !reported {
+			m.Silence = now.Sub(later(notes.promised, watching))
+			if !reported {
 				m.Standby = r.Standbys[i] // this node has just started
 			}
 		}
@@ -139,7 +143,9 @@ func (p *Part) act(o outcome, now time.Time) {
 		p.proposed, o.permitted = o.Next, o.permitted && o.Next.HeldBy(p.Node)
 		wait.TrySend(p.service.group.ask)
 	}
-	p.outcome, p.term.claims, p.term.candidates = o, o.Claims, o.Candidates
+	p.outcome = o
+	p.term.claims = o.Claims
+	p.term.candidates = o.Candidates
 	p.enforce()
 	for _, c := range o.Candidates {
 		if !slices.Contains(before, c) {

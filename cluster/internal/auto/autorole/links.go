@@ -23,7 +23,7 @@ func (p *Part) publishRecord(s *symlinktree.Snapshot, r schema.RoleRecord) {
 	link := schema.Role.Of(p.Res, p.Node)
 	last := link.Get(s)
 	switch {
-	case r.Group < p.seen.group || r.Group == last.Group && r.Version == last.Version || !p.Member():
+	case r.Group < p.seen.group || (r.Group == last.Group && r.Version == last.Version) || !p.Member():
 		return
 	case last.Active() && last.Group == r.Group:
 		p.Put(link.To(r))

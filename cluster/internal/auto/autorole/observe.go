@@ -68,25 +68,29 @@ func (p *Part) observe(s *symlinktree.Snapshot, f *planning.Facts, step Step, r 
 	last, own := &p.seen, schema.Role.Of(p.Res, p.Node).Get(s)
 	o := observation{Intent: p.readIntent(s, r), group: max(schema.Voters.Get(s).ID, own.Group), at: p.service.now(), published: own, engine: p.Engine()}
 	var st device.Status
-	if o.Replayed = position.Start(schema.Replay.Of(p.Res, p.Node).Get(s)); f.Unconfirmed {
+	o.Replayed = position.Start(schema.Replay.Of(p.Res, p.Node).Get(s))
+	if f.Unconfirmed {
 		o.Replayed = logfile.Position{}
 	}
 	if o.engine != nil {
-		if st, o.Instance = o.engine.Status(), last.Instance; o.engine != last.engine {
+		st = o.engine.Status()
+		o.Instance = last.Instance
+		if o.engine != last.engine {
 			o.Instance = rand.Uint64() | 1
 		}
 		o.Replayed, o.Torn = logfile.Position{Log: f.Current, Offset: f.Ingested}, min(f.TornAt, f.SizeOf(f.Current))
 		o.durable = logfile.Position{Log: st.Current, Offset: st.LogDurable}
 	}
 	o.Logging = f.Mode == planning.ModeLogging
-	o.MayServe = o.Logging || step.Promotes || f.HeldInUse && !schema.Opened.Of(p.Res, p.Node).Exists(s)
+	o.MayServe = o.Logging || step.Promotes || (f.HeldInUse && !schema.Opened.Of(p.Res, p.Node).Exists(s))
 	_, incomplete := schema.CloneOf(s, p.Res)
-	o.NeedsAlone = step.Bypasses || o.Logging && (f.Withheld || incomplete || f.LogState == logstate.Bypassed)
+	o.NeedsAlone = step.Bypasses || (o.Logging && (f.Withheld || incomplete || f.LogState == logstate.Bypassed))
 	o.Remembers = own.Active() && own.Group == r.Group
 	o.usable = !o.Logging && rolerules.Usable(s, p.Res, p.Node)
 	o.awaitsLayout, o.handsOver = f.LayoutRecord != nil, o.Logging && schema.Serving.Of(p.Res, p.Node).Get(s).To != ""
 	o.Unfit = p.checkFit(s, f, o.usable, r.Holder)
-	if o.logFailed = last.logFailed; st.Mode == device.LogFailed {
+	o.logFailed = last.logFailed
+	if st.Mode == device.LogFailed {
 		o.logFailed = o.at
 	} else if o.Logging && st.LogDurable == 0 && o.at.Sub(o.logFailed) < p.DiskPatience/2 {
 		st.Mode = device.LogFailed // the log that replaces it has yet to take a write
@@ -94,7 +98,8 @@ func (p *Part) observe(s *symlinktree.Snapshot, f *planning.Facts, step Step, r 
 	if o.Primary == p.Node && !f.Closing && schema.Attach.Of(p.Res, p.Node).Get(s) {
 		o.trouble = troubleOf(f, step, &st, o.usable)
 	}
-	if o.trouble.since = last.trouble.since; o.trouble != last.trouble {
+	o.trouble.since = last.trouble.since
+	if o.trouble != last.trouble {
 		o.trouble.since = o.at
 	}
 	for _, node := range symlinktree.Members(s, p.Res) {

@@ -68,7 +68,10 @@ func (p *Part) Prepare(s *symlinktree.Snapshot, id int64, f *planning.Facts, ste
 	}
 	seen := p.observe(s, f, step, r)
 	if _, automatic := auto.TakeoverOf(r); automatic && r.Holder == p.Node && r.Phase == schema.RoleClaimed && !seen.Logging {
-		f.Heard, f.Unheard, f.Alive, f.Awaited = true, "", nil, nil // the record proves that no other member serves
+		f.Heard = true
+		f.Unheard = ""
+		f.Alive = nil
+		f.Awaited = nil // the record proves that no other member serves
 	}
 	published := auto.Record(s, p.Res, symlinktree.Members(s, p.Res))
 	services := rolerules.ServicesMove(s, p.Res)
@@ -78,7 +81,7 @@ func (p *Part) Prepare(s *symlinktree.Snapshot, id int64, f *planning.Facts, ste
 	p.take(seen)
 	p.expectVersion(published.Version)
 	// Services can hold an address, so they must stop even if this node cannot learn of its successor.
-	if deposed := serves && (p.deposed || p.rules.Deposed && p.record().Active() || services && p.outcome.expired); deposed != p.deposed {
+	if deposed := serves && (p.deposed || (p.rules.Deposed && p.record().Active()) || (services && p.outcome.expired)); deposed != p.deposed {
 		p.deposed = deposed
 		p.enforce()
 	}
@@ -101,13 +104,14 @@ func (p *Part) follow(s *symlinktree.Snapshot, key string, serves bool) schema.R
 	g := p.service.group
 	r := g.known[key].RoleRecord
 	missing := g.ready() && g.id == own.Group && r.Phase == ""
-	needed := wanted || (remembered || outdated) && !missing || r.Active() || p.deposed || p.proposed != nil || p.rules != guard.Rules{}
-	if !needed || !isMember && (!serves || p.key == "" || isDeleted(s, key)) {
+	needed := wanted || ((remembered || outdated) && !missing) || r.Active() || p.deposed || p.proposed != nil || p.rules != guard.Rules{}
+	if !needed || (!isMember && (!serves || p.key == "" || isDeleted(s, key))) {
 		key = ""
 	}
 	if key != p.key {
 		p.unregister()
-		if p.key, p.since = key, p.service.now(); key != "" {
+		p.key, p.since = key, p.service.now()
+		if key != "" {
 			p.service.parts[key] = p
 		}
 		p.active.Store(key != "")
@@ -132,7 +136,8 @@ func (p *Part) unregister() {
 // take stores the observation of a round. mu is held.
 func (p *Part) take(seen observation) {
 	last, now := p.seen, p.service.now()
-	if p.seen = seen; seen.Instance != last.Instance {
+	p.seen = seen
+	if seen.Instance != last.Instance {
 		p.term.stored, p.term.confirmed = logfile.Position{}, logfile.Position{}
 	}
 	if seen.engine != nil {
@@ -175,7 +180,10 @@ func (p *Part) Permit(s *symlinktree.Snapshot, actions []planning.Action) []plan
 	p.seen.NeedsAlone = p.seen.NeedsAlone || slices.ContainsFunc(actions, leavesGap)
 	now := p.service.now()
 	p.act(p.decide(now), now)
-	r, o, alone, ready := p.record().RoleRecord, p.outcome, len(p.enrolled()) == 0, p.service.group.ready()
+	r := p.record().RoleRecord
+	o := p.outcome
+	alone := len(p.enrolled()) == 0
+	ready := p.service.group.ready()
 	p.service.leave()
 
 	if ready {

@@ -68,7 +68,8 @@ func (s *Service) sendBeacons(ctx context.Context, node string, p *peer) {
 		sender := beacon.Sender{Next: s.nextBeacon, Hurry: p.hurry, Take: func(changed beacon.Reports, sent time.Time) {
 			s.mu.Lock()
 			defer s.mu.Unlock()
-			if connecting.Stop(); ctx.Err() == nil {
+			connecting.Stop()
+			if ctx.Err() == nil {
 				p.reports = reports
 				s.takeReply(node, p, changed, sent)
 			}
@@ -92,7 +93,8 @@ func (s *Service) takeReply(node string, from *peer, changed beacon.Reports, sen
 		from.reported = s.now()
 	}
 	for key, report := range changed {
-		if from.reports[key] = report; report == (beacon.Report{}) {
+		from.reports[key] = report
+		if report == (beacon.Report{}) {
 			delete(from.reports, key)
 		}
 		if p := s.parts[key]; p != nil {
@@ -156,7 +158,8 @@ func (s *Service) promise(g *group, node string, conn io.ReadWriteCloser) {
 // send passes a report to all peers, and at once to those for which it is urgent. mu is held.
 func (g *group) send(key string, report beacon.Report, urgent func(node string) bool) {
 	for l := range g.listeners {
-		if l.changed[key] = report; urgent(l.node) {
+		l.changed[key] = report
+		if urgent(l.node) {
 			wait.TrySend(l.hurry)
 		} else if !l.delayed {
 			l.delayed = true

@@ -71,14 +71,17 @@ func (s *Service) swap(g *group) {
 		slow := s.now().Sub(began) > slowSwap
 		s.mu.Lock()
 		first, outage := !g.ready(), g.failed
-		if g.failed = err != nil; err == nil {
-			if g.answered = s.now(); outage || slow && !wasSlow {
+		g.failed = err != nil
+		if err == nil {
+			g.answered = s.now()
+			if outage || (slow && !wasSlow) {
 				g.returned = g.answered
 			}
 			s.learn(g, changed, sent)
 		}
 		s.mu.Unlock()
-		if wasSlow = slow; err != nil {
+		wasSlow = slow
+		if err != nil {
 			if !outage {
 				s.cfg.Log.Warn("the voters do not answer", logkey.Err, err)
 			}

@@ -24,7 +24,7 @@ func (p *Part) enrolled() []schema.Standby {
 // enforce passes the rules that follow from the record on to the guard.
 func (p *Part) enforce() {
 	switch r := p.record(); {
-	case p.deposed || r.Active() && !r.HeldBy(p.Node):
+	case p.deposed || (r.Active() && !r.HeldBy(p.Node)):
 		p.rules = guard.Rules{Deposed: true}
 	case r.Active():
 		p.rules = p.holderRules(r.Limits)
@@ -79,7 +79,8 @@ func (p *Part) confirmedBy(n int) logfile.Position {
 		report, _ := p.reportOf(m.node)
 		all = append(all, report.Has)
 	}
-	if slices.SortFunc(all, compare); n > len(all) {
+	slices.SortFunc(all, compare)
+	if n > len(all) {
 		return logfile.Position{}
 	}
 	return all[len(all)-n]

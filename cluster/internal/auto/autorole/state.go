@@ -117,7 +117,8 @@ func (p *Part) takePromise(node string, report beacon.Report, sent time.Time) {
 
 // reportOf returns the report of a member. It confirms nothing unless it is of the present term.
 func (p *Part) reportOf(node string) (report beacon.Report, ok bool) {
-	if report, ok = p.service.group.peer(node).reports[p.key]; report.Term != p.record().Term {
+	report, ok = p.service.group.peer(node).reports[p.key]
+	if report.Term != p.record().Term {
 		report.Has, report.Failure = logfile.Position{}, ""
 	}
 	return report, ok
@@ -141,7 +142,7 @@ func (p *Part) report() {
 		Unfit: p.unfit(), Failure: p.failure()}
 	if p.reported != last {
 		last.Has = p.reported.Has
-		p.service.group.send(p.key, p.reported, func(node string) bool { return p.reported != last || node == r.Holder && r.Limits.Sync > 0 })
+		p.service.group.send(p.key, p.reported, func(node string) bool { return p.reported != last || (node == r.Holder && r.Limits.Sync > 0) })
 	}
 }
 

@@ -46,17 +46,20 @@ func unlessZero[T int | time.Duration](v T) *T {
 func (c Change) ApplyTo(set schema.FailoverSettings) (schema.FailoverSettings, error) {
 	set.Switch, set.Flapped = c.Switch, false
 	if c.MaxLoss != nil {
-		if set.MaxLoss = *c.MaxLoss; set.MaxLoss < auto.MinMaxLoss || set.MaxLoss > maxMaxLoss {
+		set.MaxLoss = *c.MaxLoss
+		if set.MaxLoss < auto.MinMaxLoss || set.MaxLoss > maxMaxLoss {
 			return set, refusal.Usage("--max-loss must be from %s to %.0fh; mode sync loses no flushed write", auto.MinMaxLoss, maxMaxLoss.Hours())
 		}
 	}
 	if c.After != nil {
-		if set.After = *c.After; set.After < auto.MinAfter || set.After > maxAfter {
+		set.After = *c.After
+		if set.After < auto.MinAfter || set.After > maxAfter {
 			return set, refusal.Usage("--after must be from %s to %.0fm", auto.MinAfter, maxAfter.Minutes())
 		}
 	}
 	if c.MinCopies != nil {
-		if set.MinCopies = *c.MinCopies; set.MinCopies < 1 {
+		set.MinCopies = *c.MinCopies
+		if set.MinCopies < 1 {
 			return set, refusal.Usage("--min-copies counts the primary, so it must be at least 1")
 		} else if set.MinCopies == 1 {
 			set.MinCopies = 0 // one form of the default, because the holder drops its standbys for new limits

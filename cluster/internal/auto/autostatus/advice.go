@@ -21,7 +21,8 @@ func ReviseAdvice(x *condition.Finder, r *FailoverReport) {
 	for i := range x.Findings {
 		switch f := &x.Findings[i]; f.Name {
 		case "primary-silent", "primary-silent-partial":
-			if f.Effect = takeoverAdvice(x, r); !r.Ready && x.Silent(r.Holder) {
+			f.Effect = takeoverAdvice(x, r)
+			if !r.Ready && x.Silent(r.Holder) {
 				f.Worse(condition.Critical) // the operator relies on a takeover
 			}
 		case "fetch-paused-silent":
@@ -80,7 +81,7 @@ func FindRejoins(x *condition.Finder, losers []string) bool {
 	needsCommand := func(m string) bool {
 		_, due := rejoin.Due(x.Tree, x.Res, m)
 		demotes := x.Is(schema.IsPrimary, m) && wasDeposed(x, m)
-		return !due && !demotes || schema.Rejoin.Of(x.Res, m).Get(x.Tree).Problem != ""
+		return (!due && !demotes) || schema.Rejoin.Of(x.Res, m).Get(x.Tree).Problem != ""
 	}
 	if len(losers) == 0 || slices.ContainsFunc(losers, needsCommand) {
 		return false

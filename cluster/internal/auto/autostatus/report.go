@@ -123,7 +123,7 @@ const recent = 24 * time.Hour
 // Notable returns the last takeover if it is recent, and each one whose lost writes are still saved.
 func (r *FailoverReport) Notable() (list []TakeoverReport) {
 	for i, t := range r.Takeovers {
-		if len(t.Saved) > 0 || i == len(r.Takeovers)-1 && t.Age < recent.Seconds() {
+		if len(t.Saved) > 0 || (i == len(r.Takeovers)-1 && t.Age < recent.Seconds()) {
 			list = append(list, t)
 		}
 	}

@@ -62,7 +62,9 @@ type Sender struct {
 // Run sends beacons until the connection fails, and closes it. Each beacon waits for the answer to the last one, so a node
 // that receives nothing also falls silent.
 func (s Sender) Run(conn io.ReadWriteCloser) error {
-	open, answered, ended := make(chan time.Time, 1), make(chan struct{}, 1), make(chan struct{})
+	open := make(chan time.Time, 1)
+	answered := make(chan struct{}, 1)
+	ended := make(chan struct{})
 	var writer sync.WaitGroup
 	defer writer.Wait()
 	defer close(ended)
@@ -72,7 +74,8 @@ func (s Sender) Run(conn io.ReadWriteCloser) error {
 		for out := json.NewEncoder(conn); ; {
 			b, now := s.Next()
 			due := time.After(Interval)
-			if open <- now; out.Encode(b) != nil {
+			open <- now
+			if out.Encode(b) != nil {
 				return
 			}
 			select {
@@ -138,7 +141,8 @@ func (r Responder) Run(conn io.ReadWriteCloser) (err error) {
 		case <-ended:
 			return err
 		}
-		if next.Reports = r.Changed(); (next.Promise || len(next.Reports) > 0) && out.Encode(next) != nil {
+		next.Reports = r.Changed()
+		if (next.Promise || len(next.Reports) > 0) && out.Encode(next) != nil {
 			conn.Close()
 		}
 	}

@@ -20,7 +20,8 @@ func TestPromise(t *testing.T) {
 		go Responder{
 			Hear: func(Beacon) error {
 				time.Sleep(time.Second)
-				if heard++; heard > 3 {
+				heard++
+				if heard > 3 {
 					return errors.New("other voters")
 				}
 				return nil
@@ -28,7 +29,8 @@ func TestPromise(t *testing.T) {
 			Changed: func() Reports { return Reports{"r": {Term: heard}} },
 		}.Run(far)
 		_ = Sender{Next: next, Take: func(changed Reports, sent time.Time) {
-			if promises++; time.Since(sent) != time.Second || changed["r"].Term != promises {
+			promises++
+			if time.Since(sent) != time.Second || changed["r"].Term != promises {
 				t.Errorf("promise %d is %v old, with %v", promises, time.Since(sent), changed)
 			}
 		}}.Run(near)

@@ -41,7 +41,7 @@ type Rules struct {
 
 // Leased reports whether the lease lasts. The wall clock can end it, too, because the monotonic one stops in a suspended machine.
 func (r *Rules) Leased(now time.Time) bool {
-	return !r.NeedsLease || now.Before(r.LeaseEnd) && now.UnixNano() < r.LeaseEnd.UnixNano()
+	return !r.NeedsLease || (now.Before(r.LeaseEnd) && now.UnixNano() < r.LeaseEnd.UnixNano())
 }
 
 // confirms reports whether a FLUSH of the log up to end may be answered.
@@ -163,7 +163,8 @@ func (g *Guard) admit(write bool) (now time.Time, err error) {
 		if r == nil {
 			return now, nil
 		}
-		switch now = g.Now(); {
+		now = g.Now()
+		switch {
 		case r.Deposed:
 			return now, errDeposed
 		case r.Leased(now) && (!write || g.withinBound(r, now)):

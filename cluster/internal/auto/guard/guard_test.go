@@ -62,7 +62,8 @@ func (r requests) states() (text string) {
 			continue
 		}
 		err := <-result
-		if result <- err; err == nil {
+		result <- err
+		if err == nil {
 			text += "a"
 		} else if errors.Is(err, syscall.ESHUTDOWN) {
 			text += "f"
@@ -106,7 +107,8 @@ func TestRules(t *testing.T) {
 				time.Sleep(3 * time.Second)
 				r := send(g.Around(e, e))
 				before := r.states()
-				if g.Set(c.then); before != c.before || r.states() != c.after {
+				g.Set(c.then)
+				if before != c.before || r.states() != c.after {
 					t.Errorf("read, write and FLUSH: %s and then %s, want %s and %s", before, r.states(), c.before, c.after)
 				}
 			})
@@ -121,7 +123,8 @@ func TestInheritedWritesCountAsTooOld(t *testing.T) {
 		g.Inherit(at(5))
 		r := send(g.Around(e, e))
 		before := r.states()
-		if g.Abandon(); before != "awa" || r.states() != "afa" {
+		g.Abandon()
+		if before != "awa" || r.states() != "afa" {
 			t.Errorf("read, write and FLUSH: %s, and %s when marsd stops", before, r.states())
 		}
 	})
@@ -134,7 +137,8 @@ func TestEngineJudgesWaitingFlushAfterTheRules(t *testing.T) {
 		r := send(g.Around(e, e))
 		e.refusal = syscall.ESHUTDOWN
 		g.RepeatFlushes()
-		if g.Set(Rules{}); r.states() != "aaf" {
+		g.Set(Rules{})
+		if r.states() != "aaf" {
 			t.Errorf("read, write and FLUSH: %s", r.states())
 		}
 	})
@@ -153,7 +157,7 @@ func TestAges(t *testing.T) {
 		ages.Merge(now.Add(-limit))
 		has := max(0, len(written)-1-random.IntN(400))
 		got, want := ages.Lag(at(int64(has)), now), now.Sub(written[has])
-		if got < want || want < limit-grain && got > want+grain || len(ages.list) > int(limit/grain)+2 {
+		if got < want || (want < limit-grain && got > want+grain) || len(ages.list) > int(limit/grain)+2 {
 			t.Fatalf("seed %d: a lag of %v instead of %v, with %d entries", seed, got, want, len(ages.list))
 		}
 	}

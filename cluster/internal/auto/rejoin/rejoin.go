@@ -69,7 +69,7 @@ func endsInOldTerm(h *history.History, node string, fork logfile.Position, event
 	}
 	return !slices.ContainsFunc(logs[1:], func(s history.Stretch) bool {
 		begun, recorded := h.Lineage(s.Log)
-		return s.Log.Host != event.From || !recorded || !onlyTakeovers && begun.Stamp.After(event.At.Time())
+		return s.Log.Host != event.From || !recorded || (!onlyTakeovers && begun.Stamp.After(event.At.Time()))
 	})
 }
 

@@ -24,7 +24,8 @@ func TestHeartbeatIsNoAnswer(t *testing.T) {
 		must(t, err)
 		if trigger := symlinktree.LocalPath("hostb", "trigger"); hasLink(tree, trigger) {
 			must(t, tree.Unlink(trigger))
-			if asked++; asked > 1 {
+			asked++
+			if asked > 1 {
 				must(t, tree.Set("resource-new/size", "1048576"))
 				must(t, tree.Set("resource-new/data-hosta", "/dev/new"))
 				touch("actual-hosta/answered")

@@ -145,7 +145,9 @@ func setArchive(ctx context.Context, j *job, w setting.ArchiveWish) error {
 
 // onResource runs a function like a verb with a resource, for a command that needs the tree only in some of its forms.
 func (s *session) onResource(ctx context.Context, v verb, res string) error {
-	s.Host, v.name, v.res = s.opt.host, s.Command, oneRes
+	s.Host = s.opt.host
+	v.name = s.Command
+	v.res = oneRes
 	return s.start(ctx, &v, []string{res})
 }
 
@@ -175,7 +177,8 @@ func (j *job) restoreAs(ctx context.Context, src archiveops.Source) error {
 	q := pool.Request{Pool: optPool.of(j), Spread: optSpread.of(j), Nodes: []string{j.Node}, Copies: cmp.Or(optCopies.of(j), 2)}
 	if optOn.of(j) != "" {
 		q.Nodes = input.List(optOn.of(j))
-		if q.Copies = cmp.Or(optCopies.of(j), len(q.Nodes)); q.Nodes[0] != j.Node {
+		q.Copies = cmp.Or(optCopies.of(j), len(q.Nodes))
+		if q.Nodes[0] != j.Node {
 			return refusal.Usage("restore: --on has to begin with this node, which writes the data")
 		}
 	}
@@ -194,7 +197,9 @@ var archiveForms = []form{
 }
 
 func archiveVerb(ctx context.Context, s *session, args []string) (err error) {
-	word, src, rest := args[0], s.source(args[1]), args[2:]
+	word := args[0]
+	src := s.source(args[1])
+	rest := args[2:]
 	if !slices.ContainsFunc(archiveForms, func(f form) bool { return f.word == word }) {
 		return refusal.Usage("archive: unknown word %q", word)
 	}
@@ -213,7 +218,7 @@ func archiveVerb(ctx context.Context, s *session, args []string) (err error) {
 		return (&job{s, rest}).openArchive(ctx, src)
 	case len(rest) > 0:
 		return refusal.Usage("archive %s: surplus word %q", word, rest[0])
-	case policy.Daily < 0 || policy.Daily > schema.MaxDaily || policy.Daily > 0 && policy.Keep == 0:
+	case policy.Daily < 0 || policy.Daily > schema.MaxDaily || (policy.Daily > 0 && policy.Keep == 0):
 		return refusal.Usage("archive prune: --daily takes 0 to %d days, and needs a span", schema.MaxDaily)
 	case word == "list":
 		return s.listArchive(ctx, src)
@@ -245,7 +250,8 @@ func (j *job) openArchive(ctx context.Context, src archiveops.Source) (err error
 		}
 	}
 	return src.WithPlace(ctx, j.Session, func(p *archive.Place) error {
-		if j.err.write(printable(archiveops.Describe(j.Session, p)) + "\n"); j.DryRun { // the standard output belongs to the command
+		j.err.write(printable(archiveops.Describe(j.Session, p)) + "\n")
+		if j.DryRun { // the standard output belongs to the command
 			return nil
 		}
 		return archiveops.Open(ctx, j.Session, p, optWritable.of(j), func(list []archiveops.Opened) error {
@@ -327,7 +333,8 @@ func (s *session) archiveTable(p *page, l archiveops.Listing) {
 		} else if span.Gap != "" && span.Kind != archive.Backup {
 			t.add(cell{"gap", yellow}, cell{span.Gap, yellow}, cell{})
 		}
-		if branch = span.Branch; span.From == span.To {
+		branch = span.Branch
+		if span.From == span.To {
 			add(string(span.Kind), span.From)
 		} else {
 			add("from", span.From)

@@ -46,7 +46,8 @@ func normalise(argv []string) (normalised, error) {
 			continue // --ip-PEER
 		}
 		if opt.needsValue() && !hasValue {
-			if i++; i >= len(argv) {
+			i++
+			if i >= len(argv) {
 				return normalised{}, refusal.Usage("option --%s needs a value: --%s=%s", opt.name, opt.name, opt.value)
 			}
 			value, hasValue = strings.TrimSpace(argv[i]), true

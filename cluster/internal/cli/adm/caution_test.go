@@ -44,7 +44,7 @@ func TestCautions(t *testing.T) {
 					t.Errorf("want the warning %q: %+v", c.warning, res)
 				}
 				stops, changed := asked && answer == "no", changes(before, r.state())
-				if stops == strings.Contains(changed, "resource-") || !stops && res.code != ExitDone {
+				if stops == strings.Contains(changed, "resource-") || (!stops && res.code != ExitDone) {
 					t.Errorf("%+v has changed:\n%s", res, changed)
 				}
 			})

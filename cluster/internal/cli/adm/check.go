@@ -207,5 +207,5 @@ func checkVerb(ctx context.Context, s *session, args []string) error {
 
 // isCheck reports whether a command line is a check. One that could not be parsed counts if it has the word check.
 func isCheck(n normalised, args []string) bool {
-	return n.command == "check" || n.command == "" && slices.Contains(args, "check")
+	return n.command == "check" || (n.command == "" && slices.Contains(args, "check"))
 }

@@ -151,7 +151,9 @@ func (c *completer) words(v *verb, args []string, begun string) ([]string, cobra
 		if v.max >= 0 && place >= v.max {
 			return nil, noFiles
 		}
-		c.args, c.place, c.begun = args, place, begun
+		c.args = args
+		c.place = place
+		c.begun = begun
 		return v.complete.run(c)
 	}
 	if v.offers == noResources {
@@ -201,7 +203,8 @@ func (c *completer) commands(typed string) *cobra.Command {
 		cmd.ValidArgsFunction = func(_ *cobra.Command, args []string, begun string) ([]string, cobra.ShellCompDirective) {
 			return c.words(v, args, begun)
 		}
-		if root.AddCommand(cmd); v.name == typed {
+		root.AddCommand(cmd)
+		if v.name == typed {
 			c.addFlags(cmd, uses(v.ownOptions(), globalOptions))
 		}
 	}

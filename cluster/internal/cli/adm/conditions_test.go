@@ -115,7 +115,7 @@ func TestConditionsAreFound(t *testing.T) {
 			if e.Level != status.Info.String() && !slices.ContainsFunc(all.Problems, func(p status.Problem) bool { return p.Condition == e.Condition }) {
 				t.Errorf("%s: status does not report %s: %s", file, e.Condition, e.Text)
 			}
-			if e.Level != status.Info.String() && e.Next == "" || strings.ContainsAny(e.Text+e.Effect+e.Next, "{}") {
+			if (e.Level != status.Info.String() && e.Next == "") || strings.ContainsAny(e.Text+e.Effect+e.Next, "{}") {
 				t.Errorf("%s: the next step is missing, or a placeholder is left: %+v", file, e)
 			}
 		}

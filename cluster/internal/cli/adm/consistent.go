@@ -97,7 +97,8 @@ func awaitHold(ctx context.Context, j *job, request *control.Request, token stri
 	ctx, cancel := j.Within(ctx, j.Timeout)
 	defer cancel()
 	err = request.Await(ctx, j.Where(), "the disk is at one log position", func(t *symlinktree.Snapshot) (bool, string) {
-		if answer = schema.HoldAnswer.Of(j.Node, j.Res).Read(t); answer.V.Token != token {
+		answer = schema.HoldAnswer.Of(j.Node, j.Res).Read(t)
+		if answer.V.Token != token {
 			return false, ""
 		}
 		return answer.V.Verdict != schema.HoldWaits, answer.V.Text
@@ -134,7 +135,8 @@ func (j *job) runCommand(ctx context.Context, name string, env ...string) (code 
 	cmd := exec.CommandContext(ctx, name, j.args[1:]...)
 	cmd.Args[0] = j.args[0]
 	cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGTERM) }
-	if cmd.Env = append(os.Environ(), env...); j.Tree != nil {
+	cmd.Env = append(os.Environ(), env...)
+	if j.Tree != nil {
 		cmd.Env = append(cmd.Env, "MARS_ROOT="+j.Tree.Root(), "MARS_NODE="+j.Node, "MARS_RESOURCE="+string(j.Res))
 	}
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = j.env.Stdin, j.childOutput(), j.err.w

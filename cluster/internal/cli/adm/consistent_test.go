@@ -32,7 +32,7 @@ func TestConsistentExitCode(t *testing.T) {
 		{"$DIR/lose 9", 1, "exit code 9"},
 	} {
 		res := r.run(append([]string{"consistent", "r0", "--"}, strings.Fields(c.command)...)...)
-		if res.code != c.code || !strings.Contains(res.err, c.says) || c.says == "" && res.err != "" {
+		if res.code != c.code || !strings.Contains(res.err, c.says) || (c.says == "" && res.err != "") {
 			t.Errorf("%s: exit %d, want %d: %s", c.command, res.code, c.code, res.err)
 		}
 		if hasLink(r.tree(), request) {

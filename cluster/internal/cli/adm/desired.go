@@ -101,7 +101,9 @@ func (s *session) recordDifferences(result admin.ApplyResult, err error) error {
 	s.record(func(d *resultDocument) {
 		for _, x := range result.Differences {
 			r := d.of(x.Resource)
-			d.Differences, r.OK, r.Changed = append(d.Differences, differenceReport(x)), !x.Failed, !x.Failed
+			d.Differences = append(d.Differences, differenceReport(x))
+			r.OK = !x.Failed
+			r.Changed = !x.Failed
 		}
 	})
 	return err

@@ -19,7 +19,8 @@ func (s *session) withEffects(v *verb, run func() error) error {
 	}
 	changed := s.Journal.Changed(err == nil)
 	s.record(func(d *resultDocument) {
-		if d.Changed = d.Changed || changed; s.Res != "" {
+		d.Changed = d.Changed || changed
+		if s.Res != "" {
 			d.of(string(s.Res)).Changed = changed
 		}
 	})

@@ -77,7 +77,7 @@ func TestResizeBesideFuse(t *testing.T) {
 	}{{64 << 20, "marsadm detach-fuse r0; marsadm attach-fuse r0"}, {96 << 20, ""}} {
 		must(t, os.WriteFile(dev, nil, 0o600))
 		must(t, os.Truncate(dev, c.size))
-		if res := r.run("resize", "r0"); res.code != ExitDone || !strings.Contains(res.err, c.said) || c.said == "" && res.err != "" {
+		if res := r.run("resize", "r0"); res.code != ExitDone || !strings.Contains(res.err, c.said) || (c.said == "" && res.err != "") {
 			t.Errorf("device of %d bytes: exit %d, %s", c.size, res.code, res.err)
 		}
 	}

@@ -172,7 +172,7 @@ func ranIn(runs [][]string, v verb) bool {
 	return slices.ContainsFunc(runs, func(words []string) bool {
 		i := slices.IndexFunc(words, func(w string) bool { return !strings.HasPrefix(w, "-") })
 		prefix, macros := strings.CutSuffix(v.name, "NAME")
-		return i >= 0 && (words[i] == v.name || macros && strings.HasPrefix(words[i], prefix))
+		return i >= 0 && (words[i] == v.name || (macros && strings.HasPrefix(words[i], prefix)))
 	})
 }
 
@@ -229,7 +229,7 @@ func (r *rig) step(args []string, long string) string {
 	for _, state := range []map[string]entry{before, after} {
 		for p := range state {
 			host, rest, _ := strings.Cut(strings.TrimPrefix(p, "actual-"), "/")
-			if strings.HasPrefix(p, "probe-") || strings.HasPrefix(p, "actual-") && (rest == "time" || rest == "" && host != r.node) {
+			if strings.HasPrefix(p, "probe-") || (strings.HasPrefix(p, "actual-") && (rest == "time" || (rest == "" && host != r.node))) {
 				delete(before, p)
 				delete(after, p)
 			}

@@ -186,7 +186,7 @@ func TestLostOutput(t *testing.T) {
 	for _, row := range matrixRows(t) {
 		for _, command := range row.commands() {
 			v := findVerb(command[0])
-			if v != nil && v.changes() || strings.HasPrefix(command[0], "wait-") {
+			if (v != nil && v.changes()) || strings.HasPrefix(command[0], "wait-") {
 				continue
 			}
 			var out bytes.Buffer

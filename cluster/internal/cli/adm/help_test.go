@@ -19,7 +19,7 @@ func TestHelpFitsAScreen(t *testing.T) {
 				t.Errorf("help %s has %d lines before its options, want at most 23", v.name, n)
 			}
 			for _, l := range lines {
-				if len(l) > 110 || len(l) > 80 && !strings.HasPrefix(l, "  marsadm") && !strings.HasPrefix(l, "marsadm [options]") {
+				if len(l) > 110 || (len(l) > 80 && !strings.HasPrefix(l, "  marsadm") && !strings.HasPrefix(l, "marsadm [options]")) {
 					t.Errorf("help %s has a line of %d characters: %s", v.name, len(l), l)
 				}
 			}
@@ -59,10 +59,10 @@ func TestExamplesParse(t *testing.T) {
 				t.Errorf("%s: %q: %v, %q", name, line, err, warnings)
 			}
 			words := len(n.words)
-			if v.res == oneRes || v.res == optRes && words > 0 {
+			if v.res == oneRes || (v.res == optRes && words > 0) {
 				words--
 			}
-			if words < v.min || v.max >= 0 && words > v.max {
+			if words < v.min || (v.max >= 0 && words > v.max) {
 				t.Errorf("%s: %q has a wrong number of words", name, line)
 			}
 		}

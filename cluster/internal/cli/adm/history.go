@@ -140,7 +140,9 @@ func (p *page) history(t *trend.Trend, res string, sum *status.Summary, now time
 	tab := table{page: p, head: []string{"HOST", "", "LAST HOUR", "LAST DAY", ">USUAL", ">MOST"}}
 	for _, host := range t.Hosts(res) {
 		s := trend.Series{Resource: res, Host: host}
-		hour, day, u := t.Curve(s, now, hourStep, hourMarks), t.Curve(s, now, dayStep, dayMarks), t.Usual(s, time.Time{})
+		hour := t.Curve(s, now, hourStep, hourMarks)
+		day := t.Curve(s, now, dayStep, dayMarks)
+		u := t.Usual(s, time.Time{})
 		row := func(what, usual, most string, value func(trend.Sample) float64) {
 			top := highest(value, hour, day)
 			tab.add(cell{host, ""}, cell{what, ""}, cell{p.curve(hour, value, top), cyan},

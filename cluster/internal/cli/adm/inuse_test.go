@@ -46,7 +46,7 @@ local-` + c.node + `/trigger=3 => resource-r0/actual-hosta/if-flying=0
 			}
 			r.startDaemon(rules)
 			res := r.run(c.command, "r0", "--timeout=2")
-			if ends && res.code != 0 || !ends && (res.code != ExitTimeout || !strings.Contains(res.err, "the kernel on hosta has written")) {
+			if (ends && res.code != 0) || (!ends && (res.code != ExitTimeout || !strings.Contains(res.err, "the kernel on hosta has written"))) {
 				t.Errorf("%s, the kernel finishes: %v: exit %d, %s", c.command, ends, res.code, res.err)
 			}
 		}

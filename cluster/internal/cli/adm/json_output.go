@@ -47,7 +47,7 @@ func (o *jsonOutput) capture(s *session, v *verb) {
 	s.result, s.out = o, newLineWriter(o).onTerminal(o.stream.terminal)
 	o.DryRun = s.DryRun && (v.changes() || v.writesFiles)
 	o.toChild = v.bare != ""
-	o.streams = v.noTree && v.bare != "" || v.readOnly && s.opt.watch > 0
+	o.streams = (v.noTree && v.bare != "") || (v.readOnly && s.opt.watch > 0)
 }
 
 func (o *jsonOutput) Write(p []byte) (int, error) {
@@ -106,7 +106,7 @@ func (s *session) printJSON(update func(string), doc any) error {
 
 // finish prints the document of a command that has ended with err, and returns err. Only its first call prints.
 func (o *jsonOutput) finish(head jsonHead, err error) error {
-	if o.settled || o.streams && err == nil {
+	if o.settled || (o.streams && err == nil) {
 		return err
 	}
 	o.settled, o.jsonHead = true, head
@@ -137,7 +137,8 @@ func (o *jsonOutput) document() extendedObject {
 	doc := extendedObject{o.resultDocument, map[string]any{}}
 	switch {
 	case len(own) == 1:
-		if doc.object = own[0]; len(o.Errors) > 0 {
+		doc.object = own[0]
+		if len(o.Errors) > 0 {
 			doc.keys["errors"] = o.Errors
 		}
 	case o.Command == "check":

@@ -68,7 +68,7 @@ func runWithJSON(r *rig, words []string, want string) {
 	v := cmp.Or(findVerb(n.command), &verb{})
 	bare := v.bare != "" && !slices.Contains(n.args, "--dry-run") && (n.command != "snapshot" || n.afterDashes > 0)
 	switch {
-	case bare && (res.code == ExitDone || n.command == "cat" && strings.Contains(want, "\n| ")):
+	case bare && (res.code == ExitDone || (n.command == "cat" && strings.Contains(want, "\n| "))):
 		if strings.Contains(res.out, `"lamport_time_seconds"`) || (res.out != "") != strings.Contains(want, "\n| ") {
 			r.t.Errorf("%q: want its bare output, got %q", words, res.out)
 		}

@@ -156,12 +156,15 @@ func (l *lister) concerns(uses func(res string) bool) bool {
 func (l *lister) listResources() error {
 	l.doc.Resources, l.table.head = []listedResource{}, []string{"RESOURCE", ">SIZE", "PRIMARY", "MEMBERS", "STATE"}
 	for _, sum := range l.s.withLimits("").Summary(l.resources).Resources {
-		t, res, state := l.s.Tree, symlinktree.Resource(sum.Resource), sum.Level
+		t := l.s.Tree
+		res := symlinktree.Resource(sum.Resource)
+		state := sum.Level
 		r := listedResource{Resource: sum.Resource, Primary: sum.Primary, Members: append([]string{}, status.Members(t, sum.Resource)...), Level: sum.Level}
 		for _, v := range schema.Layout.Of(res).Get(t).Volumes() {
 			r.SizeBytes += v.Size
 		}
-		if _, r.Incomplete = schema.CloneOf(t, res); r.Incomplete {
+		_, r.Incomplete = schema.CloneOf(t, res)
+		if r.Incomplete {
 			state = "incomplete"
 		}
 		l.doc.Resources = append(l.doc.Resources, r)

@@ -72,7 +72,8 @@ func TestListHasEverySetting(t *testing.T) {
 				return values
 			}
 			before := shown()
-			if r.put(c.link); c.args != "" {
+			r.put(c.link)
+			if c.args != "" {
 				r.ok(strings.Fields(v.name + " " + c.args)...)
 			}
 			if after := shown(); slices.Contains(before, c.want) || !slices.Contains(after, c.want) {
@@ -90,7 +91,7 @@ func TestListDocuments(t *testing.T) {
 		var doc map[string]any
 		must(t, json.Unmarshal([]byte(r.ok(strings.Fields("list --json "+words)...).out), &doc))
 		for _, kind := range listWords() {
-			if list, has := doc[kind].([]any); has != strings.HasPrefix(words, kind) || has && len(list) != want {
+			if list, has := doc[kind].([]any); has != strings.HasPrefix(words, kind) || (has && len(list) != want) {
 				t.Errorf("list %s has the %s %v", words, kind, doc[kind])
 			}
 		}

@@ -54,7 +54,8 @@ func TestCommandsAwaitStart(t *testing.T) {
 		}
 		begin, looks := time.Now(), 0
 		r.env.Clock = func() time.Time {
-			if looks++; looks == 5 {
+			looks++
+			if looks == 5 {
 				r.put("actual-hosta/time -> $NOW")
 			}
 			return begin.Add(time.Duration(looks) * control.StartGrace / 2)
@@ -80,7 +81,7 @@ func TestSilentDaemon(t *testing.T) {
 			}
 			return res
 		}
-		if res := run(); (res.code == ExitDone) == needs || strings.Contains(res.err, silent) || needs && !strings.Contains(res.err, stopped) {
+		if res := run(); (res.code == ExitDone) == needs || strings.Contains(res.err, silent) || (needs && !strings.Contains(res.err, stopped)) {
 			t.Errorf("%s without marsd: exit code %d:\n%s%s", command, res.code, res.out, res.err)
 		}
 		must(t, unix.Flock(int(lock.Fd()), unix.LOCK_EX))
@@ -136,7 +137,8 @@ func TestOneWaitForMarsd(t *testing.T) {
 	}
 	var begin, end time.Time
 	r.env.Clock = func() time.Time {
-		if end = time.Now(); begin.IsZero() {
+		end = time.Now()
+		if begin.IsZero() {
 			begin = end
 		}
 		return end

@@ -57,12 +57,13 @@ func TestDrainOfTarget(t *testing.T) {
 				s := r.writingSession(name, 5*time.Second)
 				waits = 0
 				s.Observer = afterWait{s.Observer, func() {
-					if waits++; waits == at {
+					waits++
+					if waits == at {
 						mayStop = r.run("drain", "hostb").code == ExitDone
 					}
 				}}
 				err := handOver(t.Context(), s)
-				if p := r.designated(); mayStop && p == "hostb" || p == "(none)" {
+				if p := r.designated(); (mayStop && p == "hostb") || p == "(none)" {
 					t.Errorf("after a drain of hostb at wait %d the primary is %s; the handover returns %v", at, p, err)
 				} else if waits < at && (err != nil || p != "hostb") {
 					t.Errorf("without a drain the primary is %s: %v", p, err)

@@ -82,7 +82,7 @@ func (s *source) untrueDeclarations() (faults []string) {
 	for _, file := range s.files {
 		for node := range ast.Preorder(file) {
 			fields := fieldsOf(node)
-			if fields["name"] == nil || fields["run"] == nil && fields["each"] == nil {
+			if fields["name"] == nil || (fields["run"] == nil && fields["each"] == nil) {
 				continue
 			}
 			name := types.ExprString(fields["name"].(ast.Expr))
@@ -185,7 +185,7 @@ func TestListedOptionsAreEffective(t *testing.T) {
 					return strings.Contains(text, before+"--"+o.name+end)
 				})
 			}
-			if has(help, "\n  ") != effective || has(offered, "") != effective || v.aliasOf == "" && has(reference.String(), "\n- `") != effective {
+			if has(help, "\n  ") != effective || has(offered, "") != effective || (v.aliasOf == "" && has(reference.String(), "\n- `") != effective) {
 				t.Errorf("%s --%s: effective is %v, unlike in one of these:\n%s\n%s\n%s", v.name, o.name, effective, help, offered, &reference)
 			}
 		}
@@ -208,7 +208,7 @@ func TestOptionWithoutEffect(t *testing.T) {
 		{"--keep-backups=5 view-role r0", "", ExitDone},
 	} {
 		got := r.run(strings.Fields(c.line)...)
-		if got.code != c.code || !strings.HasPrefix(got.err, c.says) || c.says == "" && got.err != "" {
+		if got.code != c.code || !strings.HasPrefix(got.err, c.says) || (c.says == "" && got.err != "") {
 			t.Errorf("%s gives %+v, want exit code %d and %q", c.line, got, c.code, c.says)
 		}
 	}

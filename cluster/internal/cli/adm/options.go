@@ -79,8 +79,14 @@ func newOptions(v optionValues) *options {
 // common returns the options that all operations have.
 func (o *options) common() control.Options {
 	c := defaults
-	c.Root, c.Node, c.Host, c.Secret = o.root, o.node, o.host, o.secret
-	c.Force, c.DryRun, c.NoWait, c.NoServices = o.force > 0, o.dryRun, o.noWait, o.systemd == 0
+	c.Root = o.root
+	c.Node = o.node
+	c.Host = o.host
+	c.Secret = o.secret
+	c.Force = o.force > 0
+	c.DryRun = o.dryRun
+	c.NoWait = o.noWait
+	c.NoServices = o.systemd == 0
 	c.Timeout, c.Window = o.timeout, o.window
 	return c
 }

@@ -16,7 +16,7 @@ func TestOrdersForSilentHost(t *testing.T) {
 			before := r.state()["resource-r0/syncstatus-hostb"]
 			res := r.run(append(strings.Fields(line), "--host=hostb", "--timeout=1")...)
 			refused := strings.Contains(res.err, "marsd on hostb does not run")
-			if refused != (alive == "0") || refused && (res.code != ExitFailed || r.state()["resource-r0/syncstatus-hostb"] != before) {
+			if refused != (alive == "0") || (refused && (res.code != ExitFailed || r.state()["resource-r0/syncstatus-hostb"] != before)) {
 				t.Errorf("%s, alive %s: exit %d, %s", line, alive, res.code, res.err)
 			}
 		}

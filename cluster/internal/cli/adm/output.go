@@ -31,7 +31,8 @@ func (s *sink) Write(p []byte) (int, error) {
 		b.draw("")
 	}
 	n, err := s.w.Write(p)
-	if s.err = err; err != nil && s.onFail != nil {
+	s.err = err
+	if err != nil && s.onFail != nil {
 		s.onFail()
 	}
 	return n, err

@@ -38,11 +38,13 @@ func (s *session) newProgress(what string, measure control.Measure) *waitProgres
 }
 
 func (p *waitProgress) update(missing string) {
-	now, every, board := p.now(), time.Second, p.s.err.board
+	now := p.now()
+	every := time.Second
+	board := p.s.err.board
 	if board == nil {
 		every = max(p.s.followInterval, minWatch)
 	}
-	if now.Sub(p.begin) < time.Second || board == nil && p.s.followInterval == 0 {
+	if now.Sub(p.begin) < time.Second || (board == nil && p.s.followInterval == 0) {
 		return
 	}
 	if now.Sub(p.looked) >= every {
@@ -70,8 +72,11 @@ func (p *waitProgress) line(now time.Time, missing string, width int) string {
 	text := head + cmp.Or(p.state, missing)
 	if long := head + "waiting until " + p.what; p.state == "" && missing == "" {
 		text = long
-	} else if long += ": " + missing; p.state == "" && len(long) <= width {
-		text = long
+	} else {
+		long += ": " + missing
+		if p.state == "" && len(long) <= width {
+			text = long
+		}
 	}
 	runes := []rune(printable(text))
 	return string(runes[:min(len(runes), width)])
@@ -94,7 +99,8 @@ func (p *waitProgress) activity(now time.Time) string {
 	}
 	if w := measure(c); w.Name != "" {
 		meter := cmp.Or(p.meters[w.Name], new(progress.Meter))
-		if p.meters[w.Name] = meter; w.Total == 0 {
+		p.meters[w.Name] = meter
+		if w.Total == 0 {
 			return w.Name + ": " + meter.Backlog(now, w.Rest)
 		}
 		return w.Name + ": " + meter.Text(now, w.Total-w.Rest, w.Total)

@@ -29,7 +29,8 @@ func TestProgress(t *testing.T) {
 		r.put("resource-r0/syncstatus-hostb -> 25165824 @-1\nresource-r0/actual-hostb/is-syncing -> 1")
 		var out bytes.Buffer
 		j := r.session("wait-resource", "hostb", &out, &out).job("r0", nil)
-		if j.followInterval = c.follow; c.terminal {
+		j.followInterval = c.follow
+		if c.terminal {
 			j.err.board = &board{w: &out}
 		}
 		p := j.newProgress("it ends", c.measure)
@@ -43,7 +44,8 @@ func TestProgress(t *testing.T) {
 		r.put("resource-r0/syncstatus-hostb -> 46137344 @0")
 		j.Tree = r.tree()
 		after(4 * time.Second)
-		if p.done(); out.String() != c.want {
+		p.done()
+		if out.String() != c.want {
 			t.Errorf("%s: %q, want %q", c.name, out.String(), c.want)
 		}
 	}

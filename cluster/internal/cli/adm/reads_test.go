@@ -118,7 +118,8 @@ func TestSurveyReadsMachineOnce(t *testing.T) {
 		var mounts, disks atomic.Int64
 		r.env.Mounts = func() []status.Mount { mounts.Add(1); return nil }
 		r.env.DiskPresent = func(string) bool { disks.Add(1); return true }
-		if r.run(command, "all"); mounts.Load() > 1 || disks.Load() != others+1 {
+		r.run(command, "all")
+		if mounts.Load() > 1 || disks.Load() != others+1 {
 			t.Errorf("%s has read the mount table %d times, and has looked for %d disks", command, mounts.Load(), disks.Load())
 		}
 	}

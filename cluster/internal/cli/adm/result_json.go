@@ -88,14 +88,15 @@ func (s *session) record(add func(*resultDocument)) {
 // value, or the state after a change.
 func (s *session) recorded(v *verb, run func() error) error {
 	printsValue := v.readOnly && !v.json
-	if s.result == nil || s.Res == "" && !printsValue {
+	if s.result == nil || (s.Res == "" && !printsValue) {
 		return s.withEffects(v, run)
 	}
 	var text strings.Builder
 	if out := s.out; printsValue {
 		s.out = newLineWriter(&text)
 		defer func() {
-			if s.out = out; text.Len() > 0 {
+			s.out = out
+			if text.Len() > 0 {
 				out.write(text.String())
 			}
 		}()
@@ -103,7 +104,8 @@ func (s *session) recorded(v *verb, run func() error) error {
 	err := s.withEffects(v, run)
 	s.record(func(d *resultDocument) {
 		r, value := d.of(string(s.Res)), strings.TrimSuffix(text.String(), "\n")
-		if r.OK = err == nil; r.OK && printsValue {
+		r.OK = err == nil
+		if r.OK && printsValue {
 			r.Value = &value
 		}
 	})

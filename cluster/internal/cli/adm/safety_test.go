@@ -85,7 +85,7 @@ func TestTimeouts(t *testing.T) {
 			if took := time.Since(begin); took > c.limit+testSlack {
 				t.Errorf("%s %s took %s, want at most %s", c.args, command, took, c.limit+testSlack)
 			}
-			if res.code == ExitDone && command != "cron" && command != "wait-cluster" || res.code == ExitUsage {
+			if (res.code == ExitDone && command != "cron" && command != "wait-cluster") || res.code == ExitUsage {
 				t.Errorf("%s %s: exit %d: %s", c.args, command, res.code, res.err)
 			}
 			d.stop()

@@ -116,10 +116,10 @@ func (j *job) checkRetentionReadings(p schema.RetentionPolicy) error {
 		return nil
 	}
 	shortens := func(was schema.RetentionPolicy) bool {
-		return p.Keep < was.Keep || p.Daily < was.Daily || p.MaxSize > 0 && was.Keep > 0 && (was.MaxSize == 0 || p.MaxSize < was.MaxSize)
+		return p.Keep < was.Keep || p.Daily < was.Daily || (p.MaxSize > 0 && was.Keep > 0 && (was.MaxSize == 0 || p.MaxSize < was.MaxSize))
 	}
 	wanted, applied := schema.Retention.Of(j.Res, j.Host).Get(j.Tree), schema.Retained.Of(j.Res, j.Host).Get(j.Tree).Policy()
-	if lost, err := pastops.RetentionLoss(j.Session, p); lost != "" || err != nil && (shortens(wanted) || shortens(applied)) {
+	if lost, err := pastops.RetentionLoss(j.Session, p); lost != "" || (err != nil && (shortens(wanted) || shortens(applied))) {
 		return j.refuseAmbiguous()
 	}
 	return nil

@@ -15,7 +15,10 @@ import (
 // setVerb returns the command of a setting. v has its help and options; set gets the parsed value.
 func setVerb[T any](s setting.Setting[T], set func(context.Context, *job, T) error, v verb) verb {
 	row, access := s.Row, rules.AccessFor(s.Row)
-	v.name, v.args, v.min, v.max = row.Command, row.Syntax.Usage, row.Syntax.Min, row.Syntax.Max
+	v.name = row.Command
+	v.args = row.Syntax.Usage
+	v.min = row.Syntax.Min
+	v.max = row.Syntax.Max
 	v.guests, v.anyResource = access.Guests, access.AnyResource
 	v.each = func(ctx context.Context, j *job) error {
 		value, err := s.Parse(j.args)

@@ -203,7 +203,9 @@ func (p *page) snapshotTable(list []status.SnapshotReport) {
 	t := table{page: p, head: []string{"RESOURCE", "NAME", "HOST", ">AGE", ">USED", "MODE", "STATE", "DEVICE"}}
 	notes := ""
 	for _, s := range list {
-		mode, state, note := "ro", cell{s.State, yellow}, s.Problem
+		mode := "ro"
+		state := cell{s.State, yellow}
+		note := s.Problem
 		if s.Writable {
 			mode = "rw"
 		}

@@ -26,7 +26,8 @@ func answerSnapshots(tree *symlinktree.Tree, e symlinktree.Entry) (acted bool) {
 	case r.Order == schema.OrderTake || r.Order == schema.OrderBorrow:
 		name := string(to.Res) + "@" + r.Name
 		position := "log-000000001-hosta,4096"
-		if answer.Verdict = schema.SnapshotTaken; strings.HasPrefix(r.Moment, "log-") {
+		answer.Verdict = schema.SnapshotTaken
+		if strings.HasPrefix(r.Moment, "log-") {
 			position = r.Moment
 		}
 		for _, v := range schema.Layout.Of(to.Res).Get(tree).Volumes() {
@@ -74,11 +75,11 @@ func TestSnapshotCommand(t *testing.T) {
 		{"rehearse r0 -- $DIR/env rw", 0, "", 0},
 	} {
 		res := r.run(strings.Fields(c.line)...)
-		if res.code != c.code || !strings.Contains(res.err, c.says) || c.says == "" && res.err != "" {
+		if res.code != c.code || !strings.Contains(res.err, c.says) || (c.says == "" && res.err != "") {
 			t.Errorf("%s: exit %d, want %d: %s", c.line, res.code, c.code, res.err)
 		}
 		tree := r.tree()
-		if last, ok := schema.Rehearsed.Of("r0", "hostb").Lookup(tree); ok != (c.recorded >= 0) || ok && last.Code != c.recorded {
+		if last, ok := schema.Rehearsed.Of("r0", "hostb").Lookup(tree); ok != (c.recorded >= 0) || (ok && last.Code != c.recorded) {
 			t.Errorf("%s: the last rehearsal is %v, want exit code %d", c.line, last, c.recorded)
 		}
 		for _, e := range schema.SnapshotAsk.Row.In(tree.List("local-hostb")) {

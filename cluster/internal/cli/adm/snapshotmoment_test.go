@@ -26,7 +26,7 @@ func TestSnapshotAsMoment(t *testing.T) {
 		"rewind r0 --to=lost":         "has ended",
 		"rewind r0 --to=r0@none":      "no member has the snapshot",
 	} {
-		if got := r.run(strings.Fields(words + " --dry-run")...).err; !strings.Contains(got, want) || want == "" && got != "" {
+		if got := r.run(strings.Fields(words + " --dry-run")...).err; !strings.Contains(got, want) || (want == "" && got != "") {
 			t.Errorf("%s says %q, want %q", words, got, want)
 		}
 	}

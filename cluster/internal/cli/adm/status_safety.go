@@ -167,7 +167,8 @@ func (p *page) autoFailover(sum *status.Summary) {
 			continue
 		}
 		answer := r.AutoFailover.String()
-		if resources[answer] = append(resources[answer], r.Resource); len(resources[answer]) == 1 {
+		resources[answer] = append(resources[answer], r.Resource)
+		if len(resources[answer]) == 1 {
 			answers = append(answers, answer)
 		}
 		for _, t := range r.AutoFailover.Notable() {

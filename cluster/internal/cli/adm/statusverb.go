@@ -245,7 +245,7 @@ func (p *page) replicas(list []status.ResourceSummary) {
 func normal(m status.MemberSummary) bool {
 	disk, _, _ := strings.Cut(m.State.DiskState, "[")
 	return !m.Silent && m.State.Sync.Rest == 0 &&
-		(m.Primary || m.State.ReplicationState == "Replaying" && (disk == "UpToDate" || disk == "OutDated"))
+		(m.Primary || (m.State.ReplicationState == "Replaying" && (disk == "UpToDate" || disk == "OutDated")))
 }
 
 // delayOf returns by how many seconds a member stays behind on purpose.

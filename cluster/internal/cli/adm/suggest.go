@@ -93,7 +93,7 @@ func suggest(name string, words []string) []string {
 		}
 	}
 	found := commandsWhere(func(s spelling) bool {
-		if len(name) < 3 || !strings.HasPrefix(s.name, name) && !strings.HasSuffix(s.name, "-"+name) {
+		if len(name) < 3 || (!strings.HasPrefix(s.name, name) && !strings.HasSuffix(s.name, "-"+name)) {
 			return false
 		}
 		v := findVerb(s.name)
@@ -132,7 +132,7 @@ func addHint(err error, v *verb, words []string) {
 	usage, wrong := errors.AsType[*refusal.UsageError](err)
 	refused, _ := errors.AsType[*refusal.Error](err)
 	for _, word := range words[:min(2, len(words))] {
-		if word == "" || !wrong && (refused == nil || refused.Code != refusal.NotFound || refused.Resource != word) {
+		if word == "" || (!wrong && (refused == nil || refused.Code != refusal.NotFound || refused.Resource != word)) {
 			continue
 		}
 		typed := v.name + " " + word

@@ -178,7 +178,8 @@ func (j *job) rangeTable(p *page, ranges []timeline.Range) {
 		if !r.Discarded.IsZero() {
 			t.add(cell{"fork", yellow}, cell{timeline.TimeText(j.local(r.Discarded)), yellow}, cell{"then a discarded branch", yellow})
 		}
-		if add("to", r.To); r.Gap != "" {
+		add("to", r.To)
+		if r.Gap != "" {
 			t.add(cell{"gap", yellow}, cell{r.Gap.String(), yellow}, cell{"", ""})
 		}
 	}
@@ -189,7 +190,7 @@ func (j *job) rangeTable(p *page, ranges []timeline.Range) {
 // completeness says up to when this node has every write, unless it follows a primary that answers.
 func (j *job) completeness(p *page, line timeline.Timeline) {
 	c := j.Status()
-	if primary := c.Designated(); !line.Growing() || primary == j.Node || primary != "" && !c.Silent(primary) {
+	if primary := c.Designated(); !line.Growing() || primary == j.Node || (primary != "" && !c.Silent(primary)) {
 		return
 	}
 	until := timeline.Later(line.LastWrite(), branch.CompleteUntil(j.Tree.Snapshot(), j.Res, j.Node))

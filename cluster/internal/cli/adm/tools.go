@@ -124,7 +124,8 @@ func logVerify(ctx context.Context, s *session, args []string) error {
 	defer f.Close()
 	report, end := s.Progress("the log is checked")
 	res, err := logfile.Verify(&countingReader{ReaderAt: f, ctx: ctx, size: size, report: report}, size, name, logfile.Compat)
-	if end(); err != nil {
+	end()
+	if err != nil {
 		return err
 	}
 	s.record(func(d *resultDocument) {

@@ -79,7 +79,8 @@ func TestOverview(t *testing.T) {
 		if usages, ok := strings.CutPrefix(line, "  "); ok {
 			usages, _, _ = strings.Cut(usages, "  ")
 			for usage := range strings.SplitSeq(usages, ", ") {
-				if named++; findVerb(strings.Fields(usage)[0]) == nil {
+				named++
+				if findVerb(strings.Fields(usage)[0]) == nil {
 					t.Errorf("no such command: %s", usage)
 				}
 			}

@@ -119,7 +119,9 @@ func (g group) withAliases() group {
 		for _, name := range v.aliases {
 			alias := v
 			alias.name, alias.aliasOf, alias.help, alias.hidden = name, v.name, "= "+v.name, true
-			alias.aliases, alias.suggestFor, alias.topic = nil, "", nil
+			alias.aliases = nil
+			alias.suggestFor = ""
+			alias.topic = nil
 			all = append(all, alias)
 		}
 	}

@@ -61,7 +61,7 @@ func TestVerifyResults(t *testing.T) {
 		var doc resultDocument
 		res := r.run("verify", "r0", "--json")
 		must(t, json.Unmarshal([]byte(res.out), &doc))
-		if res.code != c.exit || len(doc.Verify) != 1 || len(doc.Verify[0].Copies) != 3 || c.code != "" && (len(doc.Errors) != 1 || string(doc.Errors[0].Code) != c.code) {
+		if res.code != c.exit || len(doc.Verify) != 1 || len(doc.Verify[0].Copies) != 3 || (c.code != "" && (len(doc.Errors) != 1 || string(doc.Errors[0].Code) != c.code)) {
 			t.Fatalf("want exit %d, the code %q and three copies, got %+v", c.exit, c.code, res)
 		}
 		if got := doc.Verify[0].Copies[2]; got.Outcome != string(c.c.Outcome) || got.Different != c.c.Defect.Bytes || len(got.Ranges) != len(c.c.Defect.Spans) {
@@ -131,7 +131,7 @@ func TestVerifyInterval(t *testing.T) {
 	r := verifyRig(t, nil)
 	for word, want := range map[string]string{"7d": "604800", "12h": "43200", "90": "90", "0": "0", "d": "", "1.5d": "129600", "4000d": "", "1ms": "", "weekly": ""} {
 		set, get := r.run("set-verify-interval", "r0", word), r.run("get-verify-interval", "r0")
-		if want == "" && set.code != ExitUsage || want != "" && get.out != want+"\n" {
+		if (want == "" && set.code != ExitUsage) || (want != "" && get.out != want+"\n") {
 			t.Errorf("%s: want %q, got %+v and %+v", word, want, set, get)
 		}
 	}

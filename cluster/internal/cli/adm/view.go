@@ -233,7 +233,8 @@ func (v *viewer) showEach(ctx context.Context, list []string) (failed refusal.Li
 	}
 	for i, x := range sections {
 		v.buf.WriteString(x.heading)
-		if v.print(x.text); x.err != nil {
+		v.print(x.text)
+		if x.err != nil {
 			failed = append(failed, refusal.Named(x.err, v.s.Command, list[i], v.s.Host))
 		}
 	}
@@ -339,7 +340,12 @@ func (v *viewer) context(res string) *macro.Context {
 			s.Detail("look at the tree: %v", err)
 		}
 		now := s.Status()
-		c.Tree, c.Now, c.Real, c.Logs, c.LinkAge, c.LogAge = now.Tree, now.Now, now.Real, now.Logs, now.LinkAge, now.LogAge
+		c.Tree = now.Tree
+		c.Now = now.Now
+		c.Real = now.Real
+		c.Logs = now.Logs
+		c.LinkAge = now.LinkAge
+		c.LogAge = now.LogAge
 		c.InForce()
 	}
 	c.Sleep = func(ctx context.Context, d time.Duration) error {

@@ -70,7 +70,7 @@ func TestTextStaysText(t *testing.T) {
 	r.env.OutTerminal = true
 	r.vars["NO_COLOR"] = "1"
 	for _, command := range []string{"view", "why", "status", "history"} {
-		if got := r.run(command, "r0").out; strings.ContainsAny(got, "\x1b\a") || command != "history" && !strings.Contains(got, `a \x1b]0;title\a \x1b[2J text`) {
+		if got := r.run(command, "r0").out; strings.ContainsAny(got, "\x1b\a") || (command != "history" && !strings.Contains(got, `a \x1b]0;title\a \x1b[2J text`)) {
 			t.Errorf("%s prints control characters, or not the text: %q", command, got)
 		}
 	}

@@ -82,7 +82,8 @@ func cutVolumeDisks(res string, words []string) (rest []string, disks []admin.Vo
 
 func addVolume(ctx context.Context, j *job) (err error) {
 	o := admin.VolumeOptions{Options: j.options(), FromResource: optFromResource.of(j)}
-	switch o.Name = j.args[0]; {
+	o.Name = j.args[0]
+	switch {
 	case optFromResource.given(j) && o.FromResource == "":
 		return refusal.Usage("add-volume: --from-resource is empty")
 	case optSize.given(j) && len(j.args) > 1:

@@ -280,7 +280,8 @@ func (m *machine) loop(cond func() (bool, error), body, step func() error) error
 func (m *machine) each(name string, list []string, n *node, body int, o *out) error {
 	i := -1
 	return m.loop(func() (bool, error) {
-		if i++; i >= len(list) {
+		i++
+		if i >= len(list) {
 			return false, nil
 		}
 		return true, m.assign(name, list[i])

@@ -82,7 +82,8 @@ func prettyStamps(s string, loc *time.Location, nanoseconds bool) string {
 		sec, frac, ok := strings.Cut(w, ".")
 		if ok && len(sec) >= 9 && len(sec) <= maxSecondsDigits && len(frac) == 9 && status.Digits(sec) == len(sec) &&
 			status.Digits(frac) == 9 {
-			if words[i] = time.Unix(Number(sec), 0).In(loc).Format("2006-01-02 15:04:05"); nanoseconds {
+			words[i] = time.Unix(Number(sec), 0).In(loc).Format("2006-01-02 15:04:05")
+			if nanoseconds {
 				words[i] += "." + frac
 			}
 		}

@@ -118,7 +118,8 @@ func braces(p string, depth int) ([]string, error) {
 			parts = append(parts, p[start:i])
 			start = i + 1
 		case p[i] == '}':
-			if level--; level > 0 {
+			level--
+			if level > 0 {
 				continue
 			}
 			parts = append(parts, p[start:i])
@@ -128,7 +129,8 @@ func braces(p string, depth int) ([]string, error) {
 				if err != nil {
 					return nil, err
 				}
-				if out = append(out, list...); len(out) > maxPatterns {
+				out = append(out, list...)
+				if len(out) > maxPatterns {
 					return nil, fmt.Errorf("braces stand for more than %d patterns", maxPatterns)
 				}
 			}

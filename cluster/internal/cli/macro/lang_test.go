@@ -259,7 +259,7 @@ func FuzzLanguage(f *testing.F) {
 		}
 		var e *Error
 		var fl flow
-		if err != nil && (!errors.As(err, &e) && !errors.As(err, &fl) || e != nil && (e.Line < 1 || e.Col < 1)) {
+		if err != nil && ((!errors.As(err, &e) && !errors.As(err, &fl)) || (e != nil && (e.Line < 1 || e.Col < 1))) {
 			t.Fatalf("%T %v has no position", err, err)
 		}
 	})

@@ -66,7 +66,8 @@ func (o *out) add(s string) error {
 
 // charge takes n bytes off what the evaluation may still use.
 func (m *machine) charge(n int) error {
-	if m.bytes -= n; m.bytes < 0 {
+	m.bytes -= n
+	if m.bytes < 0 {
 		return fmt.Errorf("more than %d bytes of text were made on the way: the macro does not come to an end", maxBytes)
 	}
 	return nil
@@ -139,10 +140,16 @@ func (m *machine) call(p *Program, args []string, shared *scope, o *out) error {
 	}
 	old := vars.args
 	vars.args = append([]string{p.name}, args...)
-	m.vars, m.src, m.loops, m.stack = vars, text.src, 0, append(m.stack, p.name)
+	m.vars = vars
+	m.src = text.src
+	m.loops = 0
+	m.stack = append(m.stack, p.name)
 	err = m.eval(text.nodes, o)
 	vars.args = old
-	m.vars, m.src, m.loops, m.stack = saved.vars, saved.src, saved.loops, saved.stack
+	m.vars = saved.vars
+	m.src = saved.src
+	m.loops = saved.loops
+	m.stack = saved.stack
 	if f, ok := errors.AsType[flow](err); ok && f != flowAbort {
 		return nil
 	}
@@ -218,7 +225,8 @@ func (m *machine) builtin(b builtin, n *node, o *out) error {
 	if len(n.args) < b.min {
 		return &expectedError{fmt.Sprintf("%d arguments are too few", len(n.args)), "%" + n.name + b.args}
 	}
-	if m.nesting++; m.nesting > 10*maxDepth {
+	m.nesting++
+	if m.nesting > 10*maxDepth {
 		return fmt.Errorf("more than %d evaluations inside each other", 10*maxDepth)
 	}
 	defer func() { m.nesting-- }()
@@ -353,7 +361,8 @@ func (m *machine) regexp(pattern, opts string) (re *regexp.Regexp, global bool, 
 	if flags != "" {
 		pattern = "(?" + flags + ")" + pattern
 	}
-	if re = m.regexps[pattern]; re != nil {
+	re = m.regexps[pattern]
+	if re != nil {
 		return re, global, nil
 	}
 	if err := m.charge(100 * len(pattern)); err != nil {

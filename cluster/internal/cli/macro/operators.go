@@ -143,7 +143,7 @@ var numberBuiltins = map[string]builtin{
 		func(a, b float64) (float64, error) { return a - b, nil }),
 	"*": fold(func(a, b int64) (int64, bool) {
 		c := a * b
-		return c, a == 0 || c/a == b && (a != -1 || b != math.MinInt64)
+		return c, a == 0 || (c/a == b && (a != -1 || b != math.MinInt64))
 	}, func(a, b float64) (float64, error) { return a * b, nil }),
 	"/": fold(nil, func(a, b float64) (float64, error) {
 		if b == 0 {

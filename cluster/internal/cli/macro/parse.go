@@ -189,7 +189,8 @@ func (p *parser) closing(i, to int) int {
 		case '{':
 			depth++
 		case '}':
-			if depth--; depth == 0 {
+			depth--
+			if depth == 0 {
 				return j
 			}
 		}

@@ -51,7 +51,8 @@ func random(rng *rand.Rand) *world {
 		m.isAttached = m.attach != coin(.1)
 		m.isRep = m.isAttached && h != w.primary && m.rep
 		m.replayed = first + rng.Int64N(end-first+1)
-		if m.fetched = m.replayed; coin(.7) {
+		m.fetched = m.replayed
+		if coin(.7) {
 			m.fetched += rng.Int64N(end - m.replayed + 1)
 		}
 		if h == w.primary {
@@ -69,7 +70,8 @@ func random(rng *rand.Rand) *world {
 			m.syncEnd = first + rng.Int64N(end-first+1)
 		}
 		for _, r := range []string{"if", "sync", "file", "replay"} {
-			if m.rates[r] = 0; coin(.6) {
+			m.rates[r] = 0
+			if coin(.6) {
 				m.rates[r] = rng.Int64N(1 << 20)
 			}
 		}
@@ -169,7 +171,7 @@ func (w *world) isPrefix(m *memberWorld) bool {
 	if m.synced < w.size || m.replayed < m.syncEnd {
 		return false
 	}
-	return m.dirty == 0 || m.isAttached && m.isRep && w.now-m.heard < 60
+	return m.dirty == 0 || (m.isAttached && m.isRep && w.now-m.heard < 60)
 }
 
 // expected returns the values of primitives, computed from the true state alone.

@@ -92,7 +92,8 @@ func expand(template, text string, at []int) string {
 				group = 0
 			}
 			if group >= 0 {
-				if i++; 2*group+1 < len(at) && at[2*group] >= 0 {
+				i++
+				if 2*group+1 < len(at) && at[2*group] >= 0 {
 					b.WriteString(text[at[2*group]:at[2*group+1]])
 				}
 				continue
@@ -127,7 +128,7 @@ func sprintf(raw string, args []string) (string, error) {
 		}
 		flags := format[i+1 : j]
 		num := j
-		for j < len(format) && (format[j] >= '0' && format[j] <= '9' || format[j] == '.') {
+		for j < len(format) && ((format[j] >= '0' && format[j] <= '9') || format[j] == '.') {
 			j++
 		}
 		width := format[num:j]

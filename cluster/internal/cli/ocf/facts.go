@@ -77,7 +77,7 @@ func Read(c *status.Context) Facts {
 	f := Facts{
 		Member: true,
 		// A released marsd publishes its end also before a reload, so the lock counts, too.
-		Running:     c.DaemonRuns() || c.Daemon != nil && c.Daemon.Locked,
+		Running:     c.DaemonRuns() || (c.Daemon != nil && c.Daemon.Locked),
 		Silence:     c.Contact(node).Silence,
 		Alone:       alone(c),
 		Designated:  c.Designated() == node,
@@ -92,16 +92,19 @@ func Read(c *status.Context) Facts {
 		SplitBrain:  c.Split().Found,
 		Primary:     p,
 	}
-	if f.Absent = absentVolume(c); f.Absent != "" { // a new volume gets its device after it was published
+	f.Absent = absentVolume(c)
+	if f.Absent != "" { // a new volume gets its device after it was published
 		f.Waiting = min(f.Waiting, age(c, schema.Size.Of(r).Path))
 	}
 	f.AutoFailover = auto.Applies(c.Tree, r, status.Members(c.Tree, c.Res))
 	f.OwnUsers = p.Host != "" && schema.OpenCount.Of(r, p.Host).Get(c.Tree) != 0 && !remote.IsOpener(c.Tree, r, p.Host)
-	if f.Opened = len(remote.Openings(c.Tree, r)) > 0; f.Opened && f.Designated {
+	f.Opened = len(remote.Openings(c.Tree, r)) > 0
+	if f.Opened && f.Designated {
 		f.Successors = successors(c)
 	}
 	if !p.Local {
-		if f.Lacks = c.Amounts(node).FetchRest(); f.Lacks > 0 { // the time is that which failover compares with --max-loss
+		f.Lacks = c.Amounts(node).FetchRest()
+		if f.Lacks > 0 { // the time is that which failover compares with --max-loss
 			f.Loss = rolerules.LostTime(c, rolerules.ReachOf(c.Tree, r, node, status.Members(c.Tree, c.Res)))
 		}
 	}
@@ -245,7 +248,7 @@ func absentVolume(c *status.Context) string {
 	}
 	// The first volume comes last, because it counts as present only with all others.
 	for _, v := range slices.Concat(list[1:], list[:1]) {
-		if !v.Present || blocks && (v.Block == nil || !exists(c, *v.Block)) {
+		if !v.Present || (blocks && (v.Block == nil || !exists(c, *v.Block))) {
 			return v.DeviceName
 		}
 	}

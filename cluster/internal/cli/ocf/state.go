@@ -111,7 +111,8 @@ func Decide(f Facts, order Order, maxLoss string) State {
 	if p := f.Primary; f.Opened && f.Running && !stepsDown && !f.OwnUsers && !p.Released && !p.Stopped && p.Silence == 0 {
 		s.Live, s.Successors = true, f.Successors
 	}
-	if s.Reason = failure(f, s.Role, order); s.Reason != "" {
+	s.Reason = failure(f, s.Role, order)
+	if s.Reason != "" {
 		s.Code = failureCode(s.Role, order)
 		return s
 	}
@@ -129,7 +130,7 @@ func Decide(f Facts, order Order, maxLoss string) State {
 
 // leftInOrder reports whether the primary has demoted itself, or its marsd was stopped, for example for a restart. That
 // is no failure: it still has its writes, and none may be lost. For a stopped marsd, max_loss can allow a loss.
-func leftInOrder(p Primary, maxLoss string) bool { return p.Released || p.Stopped && maxLoss == "" }
+func leftInOrder(p Primary, maxLoss string) bool { return p.Released || (p.Stopped && maxLoss == "") }
 
 func role(f Facts) Role {
 	switch {

@@ -107,7 +107,8 @@ func (e *Engine) expandAll(units []string, vars Vars) (list []expanded, err erro
 		if name == "" || seen[name] {
 			continue
 		}
-		if seen[name] = true; len(seen) > maxUnits {
+		seen[name] = true
+		if len(seen) > maxUnits {
 			return nil, fmt.Errorf("the templates need more than %d units", maxUnits)
 		}
 		t, text, refs, err := e.instance(templates, name, vars)
@@ -204,11 +205,15 @@ func (e *Engine) references(text string) []string {
 			continue
 		}
 		if comment, is := strings.CutPrefix(key, "#"); is {
-			if key = strings.TrimSpace(comment); key != "ALSO" {
+			key = strings.TrimSpace(comment)
+			if key != "ALSO" {
 				continue
 			}
-		} else if key = strings.TrimSpace(key); !slices.Contains(e.cfg.Dependencies, key) {
-			continue
+		} else {
+			key = strings.TrimSpace(key)
+			if !slices.Contains(e.cfg.Dependencies, key) {
+				continue
+			}
 		}
 		for _, name := range strings.Fields(value) {
 			if validUnit(name) == nil && !slices.Contains(out, name) {
@@ -225,7 +230,7 @@ func isUnit(name string) bool { return filepath.Ext(name) != scriptSuffix }
 // validUnit returns an error unless name is the plain file name of a unit or script.
 func validUnit(name string) error {
 	if name == "" || len(name) > 255 || strings.ContainsAny(name, "/\n\x00 \t") || name[0] == '.' ||
-		name[0] == '-' && filepath.Ext(name) == "" {
+		(name[0] == '-' && filepath.Ext(name) == "") {
 		return fmt.Errorf("%q is not the name of a unit", name)
 	}
 	if !slices.Contains(suffixes, filepath.Ext(name)) {
@@ -244,7 +249,9 @@ func (e *Engine) place(unit string) (path string, mode fs.FileMode) {
 
 // write writes the file of a unit, unless it has this text already.
 func (e *Engine) write(u expanded, vars Vars) (changed bool, err error) {
-	t, unit, text := u.template, u.name, u.text
+	t := u.template
+	unit := u.name
+	text := u.text
 	path, mode := e.place(unit)
 	var head strings.Builder
 	fmt.Fprintf(&head, "%sFROM %s\n%sNAME %s\n%sTO %s\n%sROOT %s\n%sRESOURCE %s\n### TEMPLATE MTIME %s\n",
@@ -288,7 +295,7 @@ func (e *Engine) write(u expanded, vars Vars) (changed bool, err error) {
 }
 
 func isGenerated(text string) bool {
-	return strings.HasPrefix(text, generatedMark) || strings.HasPrefix(text, "#!") && strings.Contains(text, "\n"+generatedMark)
+	return strings.HasPrefix(text, generatedMark) || (strings.HasPrefix(text, "#!") && strings.Contains(text, "\n"+generatedMark))
 }
 
 // existing is a generated file.
@@ -314,7 +321,8 @@ func (e *Engine) existing(root string) []existing {
 			}
 			x := existing{name: entry.Name(), path: filepath.Join(dir, entry.Name())}
 			text, err := os.ReadFile(x.path)
-			if x.text = string(text); err == nil && isGenerated(x.text) && x.header("ROOT") == root {
+			x.text = string(text)
+			if err == nil && isGenerated(x.text) && x.header("ROOT") == root {
 				out = append(out, x)
 			}
 		}

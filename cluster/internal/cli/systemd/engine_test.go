@@ -167,7 +167,7 @@ func TestResolve(t *testing.T) {
 		{"OTHER", "START", ""}, {"WILD", "START", ""}, {"", "START", ""}, {"nosuffix", "START", ""}, {"../x.service", "STOP", ""}, {"@{gone}.service", "STOP", ""},
 	} {
 		got, err := e.Resolve(c.word, c.phase, vars)
-		if got != c.want && c.want != "" || (err == nil) != (c.want != "") {
+		if (got != c.want && c.want != "") || (err == nil) != (c.want != "") {
 			t.Errorf("%s %s: %q, %v; want %q", c.word, c.phase, got, err, c.want)
 		}
 	}

@@ -27,7 +27,8 @@ type expander struct {
 // expand replaces all placeholders. An escape character without a placeholder stays as it is: names of instances (getty@tty1.service)
 // have one.
 func (x *expander) expand(text string) (string, error) {
-	if x.depth++; x.depth > maxDepth {
+	x.depth++
+	if x.depth > maxDepth {
 		return "", fmt.Errorf("placeholders are nested more than %d deep", maxDepth)
 	}
 	defer func() { x.depth-- }()

@@ -40,7 +40,8 @@ resources:
 // usual returns a file as export would print it.
 func usual(file string) (string, error) {
 	st, err := Parse([]byte(file))
-	if st.Defaults = st.Defaults.Over(nil); st.Voters == nil {
+	st.Defaults = st.Defaults.Over(nil)
+	if st.Voters == nil {
 		st.Voters = new(desired.Voters)
 	}
 	for i, r := range st.Resources {

@@ -98,7 +98,8 @@ func (r *reader) check(e entry, err error) {
 
 // resolve follows an alias. After too many values it returns empty ones, which ends the walk.
 func (r *reader) resolve(n *yaml.Node) *yaml.Node {
-	if r.values++; r.values > maxValues {
+	r.values++
+	if r.values > maxValues {
 		return &yaml.Node{Kind: yaml.ScalarNode, Tag: "!!null"}
 	} else if n.Kind == yaml.AliasNode {
 		return n.Alias
@@ -165,7 +166,8 @@ func (r *reader) text(e entry, parse func(string) error) {
 			text += " " + input.Unquote(n.Value)
 		}
 	}
-	if text = strings.Join(strings.Fields(text), " "); text == "" {
+	text = strings.Join(strings.Fields(text), " ")
+	if text == "" {
 		r.fail(e, "leave the key out, or give it a value", "the value is missing")
 		return
 	}

@@ -46,7 +46,8 @@ func Apply(ctx context.Context, s *control.Session, text []byte) (outcomes []Out
 	}
 	if len(plan.Cluster) > 0 {
 		err := w.setCluster(ctx, plan)
-		if outcomes = []Outcome{{"", plan.Cluster, err}}; err != nil {
+		outcomes = []Outcome{{"", plan.Cluster, err}}
+		if err != nil {
 			return outcomes, err
 		}
 	}
@@ -54,7 +55,8 @@ func Apply(ctx context.Context, s *control.Session, text []byte) (outcomes []Out
 		one := w.on(g.Name)
 		return Outcome{string(g.Name), g.Differences, one.failure(one.reach(ctx, g))}
 	})...)
-	if err = errorOf(outcomes); plan.EndsVoters() && !s.DryRun {
+	err = errorOf(outcomes)
+	if plan.EndsVoters() && !s.DryRun {
 		if err == nil {
 			err = autoops.SetVoters(ctx, w.Session, nil)
 		}

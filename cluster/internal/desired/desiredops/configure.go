@@ -34,7 +34,7 @@ func (w worker) grow(ctx context.Context, wanted map[string]int64) (err error) {
 		err, sizes[order.Volume] = poolops.AddPoolVolume(ctx, w.Session, order.Volume, order.Size), order.Size
 	}
 	for _, name := range names {
-		if err == nil && sizes[name] > 0 && (sizes[name] < wanted[name] || order.Start == 0 && ordered(name)) {
+		if err == nil && sizes[name] > 0 && (sizes[name] < wanted[name] || (order.Start == 0 && ordered(name))) {
 			err = poolops.Resize(ctx, w.On(schema.Primary.Of(w.Res).Get(w.Tree)), name, wanted[name], false)
 		}
 	}
@@ -80,7 +80,7 @@ func order(now, want desired.Spec) []*desired.Key {
 // set calls the operation of a key.
 func (w worker) set(ctx context.Context, k *desired.Key, want desired.Spec) error {
 	s := w.Quietly()
-	if k == desired.SyncMode && want.SyncMode.Members > 0 || k == desired.AutoFailover && (len(want.Failover.To) > 0 || want.Failover.MinCopies > 1) {
+	if (k == desired.SyncMode && want.SyncMode.Members > 0) || (k == desired.AutoFailover && (len(want.Failover.To) > 0 || want.Failover.MinCopies > 1)) {
 		if err := w.awaitCopies(ctx); err != nil {
 			return err
 		}

@@ -26,7 +26,7 @@ func TestLatestDirectory(t *testing.T) {
 		"... not readable":    {archiveops.Stored{Dir: "other", Err: io.EOF}, ""},
 		"a rehearsal":         {between(15, 30), ""},
 	} {
-		if got := latest([]archiveops.Stored{first, tt.other}); (got.Err != nil) != (tt.want == "") || got.Err == nil && got.Dir != tt.want {
+		if got := latest([]archiveops.Stored{first, tt.other}); (got.Err != nil) != (tt.want == "") || (got.Err == nil && got.Dir != tt.want) {
 			t.Errorf("%s: %s, %v", name, got.Dir, got.Err)
 		}
 	}

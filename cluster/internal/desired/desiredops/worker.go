@@ -26,8 +26,13 @@ type worker struct {
 }
 
 func newWorker(s *control.Session) worker {
-	mu, inner, command := new(sync.Mutex), *s, *s
-	inner.Observer, inner.Force, inner.NoWait, inner.Script = observer{s.Observer, mu, true}, false, false, false
+	mu := new(sync.Mutex)
+	inner := *s
+	command := *s
+	inner.Observer = observer{s.Observer, mu, true}
+	inner.Force = false
+	inner.NoWait = false
+	inner.Script = false
 	command.Observer, command.Script = observer{s.Observer, mu, false}, false // a script would get evacuated nodes
 	return worker{Session: &inner, command: &command, told: new(atomic.Bool)}
 }
@@ -38,7 +43,8 @@ func begin(ctx context.Context, s *control.Session) (w worker, err error) {
 		return w, refusal.Usage("%s takes all steps itself, so --no-wait and --host do not apply", s.Command)
 	}
 	w = newWorker(s)
-	if w.silent, err = s.WaitCluster(ctx, "", control.ExchangeChanges); s.DryRun {
+	w.silent, err = s.WaitCluster(ctx, "", control.ExchangeChanges)
+	if s.DryRun {
 		w.silent = lists.Filter(rules.PeersOf(s.Tree, "", s.Node), s.Status().Silent)
 	}
 	return w, err
@@ -46,7 +52,7 @@ func begin(ctx context.Context, s *control.Session) (w worker, err error) {
 
 // end passes the changes to the other nodes.
 func (w worker) end(ctx context.Context, err error) {
-	if w.told.Load() || w.Journal != nil && w.Journal.Changed(true) {
+	if w.told.Load() || (w.Journal != nil && w.Journal.Changed(true)) {
 		w.AskRunning(ctx)
 	} else if err == nil {
 		w.command.Done("nothing differs")
@@ -64,7 +70,8 @@ func (w worker) tell(verb, what string, differences []desiredrules.Difference) {
 		what += ": " + strings.Join(lists.Map(differences, desiredrules.Difference.String), ", ")
 	}
 	w.told.Store(true)
-	if w.Journal.NoteChange(); w.DryRun {
+	w.Journal.NoteChange()
+	if w.DryRun {
 		w.command.Plan("would %s %s", verb, what)
 	}
 	w.command.Done("%sd %s", verb, what)

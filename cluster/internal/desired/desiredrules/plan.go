@@ -68,7 +68,8 @@ type planner struct {
 func NewPlan(c *status.Context, file desired.State, silent []string, force bool) (plan Plan, err error) {
 	p := &planner{Context: *c, base: c.Tree, pools: map[string]change.Op{}, primaries: map[string]int{}, file: file, silent: silent, force: force}
 	p.planVoters(&plan)
-	if p.planDefaults(&plan); len(p.mistakes) > 0 { // each resource would repeat them
+	p.planDefaults(&plan)
+	if len(p.mistakes) > 0 { // each resource would repeat them
 		return plan, refusal.Join(p.mistakes)
 	}
 	var unlisted []string
@@ -94,7 +95,8 @@ func NewPlan(c *status.Context, file desired.State, silent []string, force bool)
 			}
 		}
 	}
-	if slices.Sort(unlisted); len(unlisted) > maxNamed {
+	slices.Sort(unlisted)
+	if len(unlisted) > maxNamed {
 		unlisted = append(unlisted[:maxNamed], fmt.Sprintf("and %d more", len(unlisted)-maxNamed))
 	}
 	plan.Unlisted = strings.Join(unlisted, ", ")
@@ -140,7 +142,8 @@ func (p *planner) planDefaults(plan *Plan) {
 	if p.file.Defaults == nil {
 		want = desired.Initial().With(old)
 	}
-	if p.checkKeepsVoters(*plan, "each new resource", want); p.file.Defaults == nil || maps.Equal(old, next) {
+	p.checkKeepsVoters(*plan, "each new resource", want)
+	if p.file.Defaults == nil || maps.Equal(old, next) {
 		return
 	}
 	plan.SetDefaults(old, next)
@@ -182,7 +185,8 @@ func (p *planner) planResource(g *Goal) {
 	r, before := g.Name, len(p.mistakes)
 	sizes, now := desired.SizesOf(p.Tree, r), desired.SpecOf(p.Tree, r)
 	isNew, unconfigured := len(sizes) == 0, IsUnconfigured(p.Tree, r)
-	if p.Res, g.Settings = string(r), g.Settings.Over(p.defaultsOf(isNew, unconfigured)); isNew {
+	p.Res, g.Settings = string(r), g.Settings.Over(p.defaultsOf(isNew, unconfigured))
+	if isNew {
 		now = desired.Initial()
 	}
 	want := Wanted(now, g.Settings)
@@ -193,14 +197,15 @@ func (p *planner) planResource(g *Goal) {
 			d.From = now.Text(k)
 			p.check(r, k.Name, p.checkChange(k, now, want))
 		}
-		if g.Differences = append(g.Differences, d); k.Link == desired.Copies.Link {
+		g.Differences = append(g.Differences, d)
+		if k.Link == desired.Copies.Link {
 			p.check(r, k.Name, p.checkValue(k, want, 0))
 		}
 	}
 	if order, incomplete := schema.CloneOf(p.Tree, r); incomplete && len(g.Differences) > 0 {
 		p.check(r, g.Differences[0].Key, refusal.New("marsadm why "+p.Res, "%s is %s", r, order.Describe()))
 	}
-	if len(p.mistakes) > before || len(g.Differences) == 0 && !unconfigured {
+	if len(p.mistakes) > before || (len(g.Differences) == 0 && !unconfigured) {
 		return
 	}
 	var members []string

@@ -81,14 +81,17 @@ func (p *planner) place(g *Goal, want desired.Spec) (members []string) {
 			p.check(g.Name, desired.Copies.Name, suggestNoSpread(offers, q, err))
 			return nil
 		}
-		if members = poolrules.HostsOf(replicas); slices.Contains(members, first) {
+		members = poolrules.HostsOf(replicas)
+		if slices.Contains(members, first) {
 			break
 		}
 	}
 	slices.SortStableFunc(members, fewerRoles)
 	p.primaries[members[0]]++
 	p.reserve(replicas, q.Size)
-	if q.Size, q.Preferred = g.Sizes[volume.First], members; len(q.Nodes) > 0 {
+	q.Size = g.Sizes[volume.First]
+	q.Preferred = members
+	if len(q.Nodes) > 0 {
 		q.Nodes = members
 	}
 	g.Request = &q

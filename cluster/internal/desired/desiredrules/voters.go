@@ -39,17 +39,19 @@ func ChooseVoters(t status.Tree, count int, preferred, silent []string) (chosen 
 
 func (p *planner) planVoters(plan *Plan) {
 	old, want := schema.Voters.Get(p.Tree), p.file.Voters
-	if p.hasVoters = len(old.Nodes) > 0; want == nil {
+	p.hasVoters = len(old.Nodes) > 0
+	if want == nil {
 		return
 	}
-	if want.Count > 0 && want.Count == len(old.Nodes) || want.Count == 0 && slices.Equal(want.Nodes, old.Nodes) {
+	if (want.Count > 0 && want.Count == len(old.Nodes)) || (want.Count == 0 && slices.Equal(want.Nodes, old.Nodes)) {
 		return
 	}
 	nodes, err := want.Nodes, autorules.CheckVoters(p.Tree, want.Nodes, p.silent)
 	if want.Count > 0 {
 		nodes, err = ChooseVoters(p.Tree, want.Count, old.Nodes, p.silent)
 	}
-	if p.hasVoters = true; p.check("", "voters", err) { // checkKeepsVoters is for their end
+	p.hasVoters = true
+	if p.check("", "voters", err) { // checkKeepsVoters is for their end
 		plan.SetVoters(old.Nodes, nodes)
 	}
 }

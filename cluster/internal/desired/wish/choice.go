@@ -44,16 +44,16 @@ type Settings struct {
 
 // Has reports whether a setting is on.
 func (s Settings) Has(k Kind) bool {
-	return k == Retention && s.Retention.Keep > 0 || k == Archive && s.Archive.Keep > 0
+	return (k == Retention && s.Retention.Keep > 0) || (k == Archive && s.Archive.Keep > 0)
 }
 
 func (s Settings) equals(k Kind, other Settings) bool {
-	return k == Retention && s.Retention == other.Retention || k == Archive && s.Archive == other.Archive
+	return (k == Retention && s.Retention == other.Retention) || (k == Archive && s.Archive == other.Archive)
 }
 
 // Covers reports whether a setting keeps all that another one keeps.
 func (s Settings) Covers(k Kind, other Settings) bool {
-	return k == Retention && !ShortensRetention(other.Retention, s.Retention) || k == Archive && !ShortensArchive(other.Archive, s.Archive)
+	return (k == Retention && !ShortensRetention(other.Retention, s.Retention)) || (k == Archive && !ShortensArchive(other.Archive, s.Archive))
 }
 
 // Member is a member, or a placed replica that is about to join.
@@ -100,7 +100,7 @@ func (r Resource) Follows(k Kind, m Member) bool {
 
 // onlyQueues reports whether a member has its retention only because of an archive.
 func (r Resource) onlyQueues(m Member) bool {
-	return m.Retention == Queue && (m.Has(Archive) || m.Taken.Retention == Queue && r.Wanted.Has(Archive))
+	return m.Retention == Queue && (m.Has(Archive) || (m.Taken.Retention == Queue && r.Wanted.Has(Archive)))
 }
 
 // holds reports whether a setting of a member stands for the wish, so that no further member begins.
@@ -119,7 +119,7 @@ func (r Resource) Keepers(k Kind) []Member {
 // Choose returns the member that has to begin with a setting; "" if none has to, or none can.
 func (r Resource) Choose(k Kind) string {
 	able := lists.Filter(r.Members, func(m Member) bool {
-		return m.Able && m.Silence < beginPatience && (k == Retention && !m.Protected || k == Archive && m.HasTarget && !m.Has(k))
+		return m.Able && m.Silence < beginPatience && ((k == Retention && !m.Protected) || (k == Archive && m.HasTarget && !m.Has(k)))
 	})
 	// A member that hears no primary gets no writes, and can be the one that is cut off.
 	cutOff := slices.ContainsFunc(r.Members, func(m Member) bool { return m.Primary && m.Silence >= beginPatience })
@@ -128,9 +128,10 @@ func (r Resource) Choose(k Kind) string {
 	}
 	rank := func(m Member) (key []byte) {
 		// An archive reads the past, so one member should have both.
-		hasOther := m.Has(Retention) || k == Retention && r.Choose(Archive) == m.Host
+		hasOther := m.Has(Retention) || (k == Retention && r.Choose(Archive) == m.Host)
 		for _, worse := range []bool{m.Hindered, m.Primary, m.Drained, !hasOther} {
-			if key = append(key, 0); worse {
+			key = append(key, 0)
+			if worse {
 				key[len(key)-1] = 1
 			}
 		}
@@ -144,7 +145,7 @@ func (r Resource) Choose(k Kind) string {
 func (r Resource) Next(m Member) Settings {
 	next := m.Settings
 	takes := func(k Kind) bool {
-		return m.Able && r.Wanted.Has(k) && (r.holds(k, m) && r.Follows(k, m) || r.Choose(k) == m.Host)
+		return m.Able && r.Wanted.Has(k) && ((r.holds(k, m) && r.Follows(k, m)) || r.Choose(k) == m.Host)
 	}
 	if takes(Archive) {
 		next.Archive = LongerArchive(m.Archive, r.Wanted.Archive)
@@ -163,7 +164,7 @@ func (r Resource) Next(m Member) Settings {
 func (r Resource) Differing(k Kind) []Member {
 	met := slices.ContainsFunc(r.Keepers(k), func(m Member) bool { return r.Next(m).Covers(k, r.Wanted) })
 	return lists.Filter(r.Keepers(k), func(m Member) bool {
-		return !met || r.Follows(k, m) && !r.Next(m).equals(k, r.Wanted) && (k == Archive || !r.onlyQueues(m))
+		return !met || (r.Follows(k, m) && !r.Next(m).equals(k, r.Wanted) && (k == Archive || !r.onlyQueues(m)))
 	})
 }
 

@@ -119,13 +119,14 @@ func findLoss(seed uint64, next func(Resource, Member) Settings) string {
 	for range 5000 {
 		r := resourceOf([]string{",", "wished,keeps", "protected,dead", "primary,more"}[random.IntN(4)])
 		m := r.Member("a")
-		if r.Wanted, m.Settings = draw(), draw(); random.IntN(2) == 0 {
+		r.Wanted, m.Settings = draw(), draw()
+		if random.IntN(2) == 0 {
 			m.Taken = m.Settings
 		}
 		n := next(r, *m)
 		p, q, a, b := m.Retention, n.Retention, m.Archive, n.Archive
-		if p.Keep > 0 && (q.Keep < p.Keep || q.Daily < p.Daily || uint64(q.MaxSize-1) < uint64(p.MaxSize-1) || m.Protected && p != q) ||
-			a.Keep > 0 && (b.Target != a.Target || b.Keep < a.Keep || b.Daily < a.Daily || b.Lock < a.Lock) {
+		if (p.Keep > 0 && (q.Keep < p.Keep || q.Daily < p.Daily || uint64(q.MaxSize-1) < uint64(p.MaxSize-1) || (m.Protected && p != q))) ||
+			(a.Keep > 0 && (b.Target != a.Target || b.Keep < a.Keep || b.Daily < a.Daily || b.Lock < a.Lock)) {
 			return fmt.Sprintf("%+v gives %+v", r, n)
 		}
 	}

@@ -76,7 +76,7 @@ func (w *Wisher) meet(s *symlinktree.Snapshot) (state schema.WishState, order sc
 func (w *Wisher) settled(s *symlinktree.Snapshot, res wish.Resource) bool {
 	_, incomplete := schema.CloneOf(s, w.Res)
 	var rest time.Duration
-	if incomplete || res.Choose(wish.Retention) != w.Node && res.Choose(wish.Archive) != w.Node {
+	if incomplete || (res.Choose(wish.Retention) != w.Node && res.Choose(wish.Archive) != w.Node) {
 		w.chosen = time.Time{}
 	} else {
 		if w.chosen.IsZero() || !w.Confirmed(s) {

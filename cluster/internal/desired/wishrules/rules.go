@@ -25,7 +25,8 @@ func CheckOff(c *status.Context, k wish.Kind) error {
 	res := Read(c)
 	own := res.Member(c.Node)
 	had := own.Has(k)
-	if own.Archive = (schema.ArchiveWish{}); k == wish.Retention {
+	own.Archive = (schema.ArchiveWish{})
+	if k == wish.Retention {
 		own.Retention = schema.RetentionPolicy{}
 	}
 	if !had || !res.Next(*own).Has(k) {
@@ -54,7 +55,9 @@ func PlanTyped(t status.Tree, r symlinktree.Resource, host string, k wish.Kind) 
 
 // PlanEnded records the typed settings that end when a member leaves, and that neither a member nor a wish continues.
 func PlanEnded(c *status.Context, host string) (batch []change.Op) {
-	t, r, res := c.Tree, c.Resource(), Read(c)
+	t := c.Tree
+	r := c.Resource()
+	res := Read(c)
 	m, others := *res.Member(host), lists.Filter(symlinktree.Members(t, r), func(m string) bool { return m != host })
 	record := func(k wish.Kind, target string) {
 		ended := schema.EndedSetting{Host: host, Words: m.Words(k), Target: target}

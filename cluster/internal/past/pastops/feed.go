@@ -33,7 +33,8 @@ func WithFeed(ctx context.Context, s *control.Session, token string, content Con
 	})
 	err := fill(ctx)
 	cancel()
-	if feeding.Wait(); failed != nil {
+	feeding.Wait()
+	if failed != nil {
 		return failed
 	}
 	return err

@@ -85,7 +85,8 @@ func awaitRetention(ctx context.Context, s *control.Session, p schema.RetentionP
 	var obstacle error
 	err := s.Await(ctx, s.Where(), "marsd applies the retention", []string{schema.StatusDir.Of(s.Res, s.Host).Path},
 		func(t *symlinktree.Snapshot) (bool, string) {
-			if state, obstacle = schema.Retained.Of(s.Res, s.Host).Get(t), pastrules.CheckPosition(t, s.Res, s.Host); state.Policy() != p {
+			state, obstacle = schema.Retained.Of(s.Res, s.Host).Get(t), pastrules.CheckPosition(t, s.Res, s.Host)
+			if state.Policy() != p {
 				return false, "marsd has not answered yet"
 			}
 			return p.Keep == 0 || state.Growing || state.Short != "" || obstacle != nil, "marsd takes the first point"
@@ -210,7 +211,8 @@ func Mark(ctx context.Context, s *control.Session, name string) error {
 	}
 	primary := schema.Primary.Of(s.Res).Get(s.Tree)
 	if !rules.Serves(s.Tree, s.Res, primary) || s.Status().Silent(primary) {
-		if primary = s.Host; !schema.Disk.Of(s.Res, s.Host).Exists(s.Tree) {
+		primary = s.Host
+		if !schema.Disk.Of(s.Res, s.Host).Exists(s.Tree) {
 			return refusal.New("run it on a member", "no primary answers, and %s has no replica", s.Host)
 		}
 	}
@@ -243,7 +245,7 @@ func markTime(s *control.Session, m job.MarkResult) time.Time {
 	now := s.Env.Now()
 	const local = "no primary has given its position, so the mark has the position of %s, "
 	switch {
-	case !m.Local || m.At.Log.Host == s.Host && rules.Serves(s.Tree, s.Res, s.Host): // an older marsd does not tell
+	case !m.Local || (m.At.Log.Host == s.Host && rules.Serves(s.Tree, s.Res, s.Host)): // an older marsd does not tell
 	case m.Until.IsZero():
 		s.Warn(local+"which can lag by an unknown time", s.Host)
 	default:

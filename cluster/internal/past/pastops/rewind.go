@@ -68,7 +68,7 @@ func Rewind(ctx context.Context, s *control.Session, to string) (result schema.R
 	if result, err = control.RunJob(ctx, s, "the rewind is complete", job.Rewind, args, jobAdvice(s)); err != nil {
 		return result, err
 	}
-	if result.Risk != "" && (risk == "" || result.Risk != risk && result.Before == "") {
+	if result.Risk != "" && (risk == "" || (result.Risk != risk && result.Before == "")) {
 		s.Warn("%s", result.Risk)
 	}
 	if result.Source != planned {
@@ -183,7 +183,7 @@ func awaitRewound(ctx context.Context, s *control.Session) error {
 	err := s.Await(ctx, s.Where(), "the device is ready", []string{schema.StatusDir.Of(s.Res, s.Host).Path},
 		func(t *symlinktree.Snapshot) (bool, string) {
 			on := schema.DeviceOn.Of(s.Res, s.Host)
-			return on.Get(t) && !schema.Rewinding.Of(s.Res, s.Host).Exists(t) || schema.Primary.Of(s.Res).Get(t) != s.Host,
+			return (on.Get(t) && !schema.Rewinding.Of(s.Res, s.Host).Exists(t)) || schema.Primary.Of(s.Res).Get(t) != s.Host,
 				rules.Describe(t, on)
 		})
 	if err != nil {

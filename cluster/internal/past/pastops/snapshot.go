@@ -43,7 +43,8 @@ func TakeSnapshot(ctx context.Context, s *control.Session, name string, o Snapsh
 	if taken.Problem != "" {
 		s.Warn("snapshot %s lacks its socket or its block device: %s", name, taken.Problem)
 	}
-	if s.Done("took snapshot %s of %s on %s at %s", name, s.Res, s.Host, taken.Position); o.At != "" {
+	s.Done("took snapshot %s of %s on %s at %s", name, s.Res, s.Host, taken.Position)
+	if o.At != "" {
 		s.Inform("it has the writes up to %s", timeline.ExactText(taken.Exact.In(s.Env.Now().Location())))
 	}
 	return taken, nil
@@ -77,7 +78,8 @@ func takeSnapshot(
 	if order.Order == schema.OrderBorrow {
 		what = "take a temporary snapshot"
 	}
-	if r, err = requestSnapshot(s, fmt.Sprintf("%s of %s on %s", what, s.Res, s.Host), order); r == nil {
+	r, err = requestSnapshot(s, fmt.Sprintf("%s of %s on %s", what, s.Res, s.Host), order)
+	if r == nil {
 		return nil, taken, err
 	}
 	lacked := growth.LacksAtPosition(s.Tree, s.Res, s.Host)

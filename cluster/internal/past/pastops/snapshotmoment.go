@@ -22,7 +22,7 @@ import (
 func namedSnapshots(s *control.Session, text string) ([]status.SnapshotReport, error) {
 	rest, explicit := strings.CutPrefix(strings.TrimSpace(text), string(s.Res)+"@")
 	list := lists.Filter(s.Status().Snapshots(status.Members(s.Tree, string(s.Res))...), func(x status.SnapshotReport) bool {
-		return x.Name == rest || explicit && x.Name+"@"+x.Host == rest
+		return x.Name == rest || (explicit && x.Name+"@"+x.Host == rest)
 	})
 	if explicit && len(list) == 0 {
 		return nil, refusal.NotFound.New(fmt.Sprintf("marsadm list snapshots %s", s.Res), "no member has the snapshot %q", rest)
@@ -99,7 +99,7 @@ func ownMoment(s *control.Session, text string) (string, error) {
 // anyMoment returns a typed moment that any member can have, for a request.
 func anyMoment(ctx context.Context, s *control.Session, text string) (string, error) {
 	m, unreadable := parseMoment(s, text)
-	if (unreadable != nil || m.Mark != "" && !isMark(s, m.Mark)) && !s.DryRun && s.DaemonRuns() {
+	if (unreadable != nil || (m.Mark != "" && !isMark(s, m.Mark))) && !s.DryRun && s.DaemonRuns() {
 		s.AskRunning(ctx) // another member can just have taken or replaced the snapshot
 		if _, err := s.Tree.Rescan(rules.ResourceDirs(s.Tree, s.Res)...); err != nil {
 			return "", err

@@ -58,7 +58,8 @@ func (r *SnapshotRequest) write(order schema.SnapshotOrder) error {
 func (r *SnapshotRequest) Await(ctx context.Context, what string, earlier schema.SnapshotVerdict) (a schema.SnapshotAnswer, err error) {
 	link := schema.SnapshotReply.Of(r.s.Node, string(r.s.Res), r.token)
 	err = r.AwaitWorker(ctx, what, func(t *symlinktree.Snapshot) (bool, string) {
-		if a = link.Get(t); a.Verdict == schema.SnapshotWaits {
+		a = link.Get(t)
+		if a.Verdict == schema.SnapshotWaits {
 			return false, a.Text
 		}
 		return a.Final() && a.Verdict != earlier, ""

@@ -65,13 +65,18 @@ func snapshotReport(c *condition.View, host, name, link string, s schema.Snapsho
 	}
 	switch {
 	case s.Ended != "":
-		r.State, r.EndCause, r.Problem = "ended", s.Ended, s.Why
+		r.State = "ended"
+		r.EndCause = s.Ended
+		r.Problem = s.Why
 	case s.Detached:
 		r.State = "detached"
 	case c.Silent(host):
 		r.State = "unknown"
 	default:
-		r.Device, r.Socket, r.Users, r.Problem = s.Device, s.Socket, s.Users, s.Problem
+		r.Device = s.Device
+		r.Socket = s.Socket
+		r.Users = s.Users
+		r.Problem = s.Problem
 	}
 	r.URI, r.Volumes = snapshotURI(c, schema.SnapshotPart{Snapshot: name}, r.Socket), snapshotVolumes(c, r)
 	return r

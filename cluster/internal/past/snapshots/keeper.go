@@ -217,7 +217,8 @@ func (k *Keeper) list() []snapshot.Info {
 }
 
 func (k *Keeper) facts(list []snapshot.Info, eng *device.Engine, in func() plan.Intent) (f facts) {
-	if f.Requests, f.Orphans = k.readRequests(); len(f.Requests) > 0 {
+	f.Requests, f.Orphans = k.readRequests()
+	if len(f.Requests) > 0 {
 		_, f.Refusal = k.extent(in())
 	}
 	if k.taking != nil {
@@ -285,7 +286,7 @@ func (k *Keeper) beginTake(a take, eng *device.Engine) {
 		a.Spec = snapshot.EndingAt(a.Spec, end)
 		_, err := eng.TakeSnapshot(ctx, a.Spec)
 		if err == nil && ctx.Err() == nil {
-			if limit, why := k.extent(k.r.Intent()); why != "" || limit != 0 && limit != end { // a full sync can have begun meanwhile
+			if limit, why := k.extent(k.r.Intent()); why != "" || (limit != 0 && limit != end) { // a full sync can have begun meanwhile
 				err = errors.Join(errors.New(cmp.Or(why, "the volumes have changed meanwhile")), k.cfg.Store.Delete(a.Name))
 			}
 		}
@@ -316,7 +317,8 @@ func (k *Keeper) remove(a remove) {
 	lost := ""
 	if x := k.exports[a.Name]; x != nil {
 		var closed bool
-		if lost, closed = x.close(a.Force); !closed {
+		lost, closed = x.close(a.Force)
+		if !closed {
 			verdict := schema.SnapshotInUse
 			if time.Since(k.leases[a.Token].since) < requestGrace {
 				verdict = schema.SnapshotWaits

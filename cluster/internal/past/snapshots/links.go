@@ -31,7 +31,9 @@ func (k *Keeper) answerLink(token string) *schema.Link[schema.SnapshotAnswer] {
 
 // readRequests returns the requests about the resource, and the tokens of answers without a request.
 func (k *Keeper) readRequests() (list []request, orphans []string) {
-	now, dir, former := time.Now(), schema.LocalDir.Of(k.r.Node).Path, k.leases
+	now := time.Now()
+	dir := schema.LocalDir.Of(k.r.Node).Path
+	former := k.leases
 	for _, l := range former {
 		if l.Expired(now, k.cfg.Lease) { // after a stall of marsd the tree in memory can lack the renewals
 			if _, err := k.r.Tree.Rescan(dir); err != nil {

@@ -195,7 +195,7 @@ func (d *decision) delete(r request) {
 	switch {
 	case s == nil:
 		d.emit(answer{r.Token, schema.SnapshotDeleted, ""})
-	case force || s.Users == "" && !s.Temporary:
+	case force || (s.Users == "" && !s.Temporary):
 		if s.Temporary {
 			d.emit(answer{s.Token, schema.SnapshotEnded, "marsadm snapshot-delete has deleted it"})
 		}

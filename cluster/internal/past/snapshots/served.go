@@ -268,7 +268,7 @@ func (x *served) stop() (flushed bool) {
 // the connections and the device of FUSE, too.
 func (x *served) leave() {
 	k, reload := x.k, x.k.cfg.HandOver()
-	if x.export == nil || !reload && (x.dev == nil || !x.dev.Outlives() || x.dev.Refresh().Count() == 0) {
+	if x.export == nil || (!reload && (x.dev == nil || !x.dev.Outlives() || x.dev.Refresh().Count() == 0)) {
 		x.close()
 		return
 	}

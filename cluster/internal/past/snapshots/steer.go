@@ -84,7 +84,8 @@ func (k *Keeper) closeExports(live map[string]snapshot.Info, eng *device.Engine)
 	defer wg.Wait()
 	for name, x := range k.exports {
 		s, alive := live[name]
-		if alive = alive && s.Token == x.info.Token; alive && eng != nil {
+		alive = alive && s.Token == x.info.Token
+		if alive && eng != nil {
 			x.closeRemoved(device.LayoutOf(eng))
 			continue
 		}
@@ -110,7 +111,7 @@ func (k *Keeper) checkLeftovers(live map[string]snapshot.Info, eng *device.Engin
 		s, alive := live[part.Snapshot]
 		alive = alive && (eng == nil || device.LayoutOf(eng).Cut(s.Size).SizeOf(part.Volume) > 0)
 		saved, known := k.deviceLink(part).Lookup(k.r.Tree)
-		same := left.Index < 0 || known && saved.Index == left.Index && (saved.Flushed || !s.Writable)
+		same := left.Index < 0 || (known && saved.Index == left.Index && (saved.Flushed || !s.Writable))
 		if !alive || !same || !in().Member || !in().Attach || time.Since(k.started) >= leftoverPatience {
 			k.dropLeftover(part)
 		}

@@ -27,7 +27,10 @@ type Storage struct {
 // OpenStorage opens the store. It completes cfg with what follows from r and room.
 func OpenStorage(r *local.Replica, room *Room, cfg snapshot.Config) *Storage {
 	st := &Storage{r: r, dir: cfg.DataDir, room: room}
-	cfg.FS, cfg.Log, cfg.Room, cfg.Protected = r.FS, r.Log, room.Check, st.Protected
+	cfg.FS = r.FS
+	cfg.Log = r.Log
+	cfg.Room = room.Check
+	cfg.Protected = st.Protected
 	st.Store = snapshot.Open(cfg)
 	return st
 }

@@ -36,7 +36,8 @@ func (k *Keeper) extent(in plan.Intent) (limit int64, refusal string) {
 		return 0, err.Error()
 	}
 	if in.Member && in.Attach && !in.OtherDisk && !in.Consistent() && in.Usable() {
-		if limit = growth.ConsistentSize(k.r.Links(), k.r.Res, k.r.Node); limit > 0 {
+		limit = growth.ConsistentSize(k.r.Links(), k.r.Res, k.r.Node)
+		if limit > 0 {
 			return limit, ""
 		}
 	}
@@ -98,7 +99,8 @@ func (e *exported) join(about func(i int, x *served) string) string {
 // it ends no export. With force it returns only users that stay: mounts and other devices.
 func (e *exported) close(force bool) (users string, closed bool) {
 	if !force { // steer creates the devices again that were removed in vain
-		if users = e.join(func(_ int, x *served) string { return x.detachUnused() }); users != "" {
+		users = e.join(func(_ int, x *served) string { return x.detachUnused() })
+		if users != "" {
 			return users, false
 		}
 	}
@@ -122,9 +124,12 @@ func (e *exported) describe(s *schema.SnapshotState, info snapshot.Info, l volum
 		s.Problem = e.join(func(_ int, x *served) string { return states[x.part.Key()].Problem })
 	}
 	if first, ok := states[info.Name]; ok {
-		s.Size, s.Socket, s.Device = first.Size, first.Socket, first.Device
+		s.Size = first.Size
+		s.Socket = first.Socket
+		s.Device = first.Device
 	}
-	if delete(states, info.Name); info.Ended != "" {
+	delete(states, info.Name)
+	if info.Ended != "" {
 		return nil
 	}
 	return states

@@ -81,7 +81,8 @@ func Run(ctx context.Context, tree *symlinktree.Tree, env control.Env, specs []p
 	}
 	defer a.wg.Wait()
 	a.wg.Go(func() { (&replacer{agent: a}).run(ctx) })
-	if a.scan(ctx); len(specs) == 0 {
+	a.scan(ctx)
+	if len(specs) == 0 {
 		return
 	}
 	a.wg.Go(func() {

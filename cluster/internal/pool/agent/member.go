@@ -46,7 +46,7 @@ func (r *replica) becomeMember(ctx context.Context) error {
 	if membership.InUse(r.tree, res, r.node) {
 		return errors.New("a client still has the device of the former replica open")
 	}
-	if !r.isDue() || r.placed.Queued && !r.hasTurn() {
+	if !r.isDue() || (r.placed.Queued && !r.hasTurn()) {
 		return errWaiting
 	}
 	if err := r.catchUp(ctx, placement.Stamp); err != nil {

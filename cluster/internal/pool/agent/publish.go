@@ -63,7 +63,9 @@ func (a *agent) publish(ctx context.Context, name string, recount bool) {
 	state := st.State()
 	state.Build, state.Problem = schema.Buildtag.Of(a.node).Get(a.tree), shorten(state.Problem)
 	last := link.Get(a.tree)
-	if state.Reserve, state.Arriving = last.Reserve, last.Arriving; recount {
+	state.Reserve = last.Reserve
+	state.Arriving = last.Arriving
+	if recount {
 		state.Reserve, state.Arriving = a.account(st)
 	}
 	if recount || last.Unused > 0 {
@@ -83,7 +85,7 @@ func (a *agent) account(st *store.Store) (reserve, arriving int64) {
 		bytes, here := allocated[replica.ID]
 		switch joined := pool.Joined(t, r, replica); {
 		case !here:
-		case replica.Added && (joined && rules.NeedsSync(t, r, a.node) || poolrules.AwaitsJoin(t, r, replica)):
+		case replica.Added && ((joined && rules.NeedsSync(t, r, a.node)) || poolrules.AwaitsJoin(t, r, replica)):
 			newIDs, arriving = append(newIDs, replica.ID), arriving+max(0, pool.DataOf(t, r)-bytes)
 			if schema.IsSyncing.Of(r, a.node).Get(t) && !schema.CopyStopped.Of(r, a.node).Get(t) {
 				a.scanSoon.Store(true)

@@ -29,7 +29,7 @@ func (a *agent) release(ctx context.Context, s *control.Session, order pool.Rele
 	switch {
 	case err == nil:
 		return a.withdraw(link.Path)
-	case errors.Is(err, errWaiting) || errors.Is(err, device.ErrInUse) && s.Age(link.Read(a.tree).Stamp) < retryMax:
+	case errors.Is(err, errWaiting) || (errors.Is(err, device.ErrInUse) && s.Age(link.Read(a.tree).Stamp) < retryMax):
 		return err // marsd closes the disk soon
 	case ctx.Err() != nil || order.Problem == shorten(err.Error()):
 		return err
@@ -55,7 +55,7 @@ func (a *agent) deleteDisks(ctx context.Context, s *control.Session, order pool.
 		return err
 	}
 	for _, n := range names {
-		if n.Res != s.Res || n.ID != order.Key && n.Key() != order.Key {
+		if n.Res != s.Res || (n.ID != order.Key && n.Key() != order.Key) {
 			continue
 		}
 		if order.Only != "" && n.Token != "" && !slices.Contains(strings.Fields(order.Only), n.Token) {

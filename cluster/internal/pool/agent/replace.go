@@ -35,7 +35,7 @@ func (x *replacer) round(ctx context.Context) {
 	t := x.tree.Snapshot()
 	own := slices.DeleteFunc(symlinktree.Resources(t), func(r symlinktree.Resource) bool {
 		mayGiveUp := func(m string) bool { return pool.MayGiveUp(t, r, m) }
-		return !rules.Serves(t, r, x.node) || !slices.ContainsFunc(symlinktree.Members(t, r), mayGiveUp) && poolrules.OverdueHosts(t, r) == nil
+		return !rules.Serves(t, r, x.node) || (!slices.ContainsFunc(symlinktree.Members(t, r), mayGiveUp) && poolrules.OverdueHosts(t, r) == nil)
 	})
 	c := x.session("").Status()
 	if !pool.HearsHalf(c.Tree, c.Silent) {
@@ -52,7 +52,8 @@ func (x *replacer) round(ctx context.Context) {
 			continue // the condition copies-missing tells why none is possible
 		}
 		ordered, err := x.replace(ctx, r, free)
-		if free -= ordered; err != nil && ctx.Err() == nil {
+		free -= ordered
+		if err != nil && ctx.Err() == nil {
 			x.log.Warn("cannot order a replica", logkey.Resource, string(r), logkey.Err, err)
 		}
 	}
@@ -87,7 +88,8 @@ func (x *replacer) replace(ctx context.Context, r symlinktree.Resource, limit in
 	s.AskRunning(ctx)
 	err = s.Alone(ctx, func() error {
 		p, added, err := poolrules.PlanReplacement(s.Status(), time.Since(x.halfSince), limit, pool.NewID)
-		if ordered = len(added); ordered == 0 {
+		ordered = len(added)
+		if ordered == 0 {
 			return err
 		}
 		for _, replica := range added {

@@ -38,13 +38,15 @@ func Clone(ctx context.Context, s *control.Session, name, at string, q pool.Requ
 	err := pastops.WithSnapshot(ctx, s, pastops.SnapshotOptions{At: at}, func(snap status.SnapshotReport) {
 		q.Size, q.Clone.Snapshot, q.Clone.Moment = snap.SizeBytes, snap.Name, repeatable(s, at, snap)
 		warnOmitted(s, snap)
-		if failed = provisionClone(ctx, whileReplicasLive(target), q, furtherVolumes(snap)); failed == nil {
+		failed = provisionClone(ctx, whileReplicasLive(target), q, furtherVolumes(snap))
+		if failed == nil {
 			failed = target.Quietly().Apply(poolrules.PlanClonedSettings(s.Status(), target.Res).Batch)
 		}
 		if failed == nil {
 			failed = copySnapshot(ctx, target, q.Clone, false)
 		}
-		if complete = failed == nil; complete {
+		complete = failed == nil
+		if complete {
 			s.Done("%s has the content of %s on %s at %s", name, s.Res, s.Node, snap.Position)
 			tellUncloned(s, target.Res)
 		}
@@ -130,7 +132,8 @@ func repeatable(s *control.Session, at string, snap status.SnapshotReport) strin
 
 // planClone ends a dry run, which has no snapshot, with the present size of the source.
 func planClone(ctx context.Context, s, target *control.Session, q pool.Request) error {
-	if q.Size = schema.Layout.Of(s.Res).Get(s.Tree).SizeOf(volume.First); !schema.Placed.Of(target.Res).Exists(s.Tree) {
+	q.Size = schema.Layout.Of(s.Res).Get(s.Tree).SizeOf(volume.First)
+	if !schema.Placed.Of(target.Res).Exists(s.Tree) {
 		if err := Provision(ctx, target, q); err != nil {
 			return err
 		}

@@ -48,7 +48,8 @@ func SetCopies(ctx context.Context, s *control.Session, edit func(*schema.CopyWi
 		if err := s.Apply(batch); err != nil {
 			return err
 		}
-		if s.Done("copies wanted of %s: %d", s.Res, wish.Copies); len(added) > 0 {
+		s.Done("copies wanted of %s: %d", s.Res, wish.Copies)
+		if len(added) > 0 {
 			s.Done("new replicas are ordered on %s; marsadm status %s shows the progress", describeReplicas(added), s.Res)
 		}
 		switch have := poolrules.CensusOf(c).Counted(0); {
@@ -68,7 +69,7 @@ func SetCopies(ctx context.Context, s *control.Session, edit func(*schema.CopyWi
 func dropReplaced(ctx context.Context, s *control.Session, host string, silent bool) (done bool, err error) {
 	member := schema.Disk.Of(s.Res, host).Exists(s.Tree)
 	moves := slices.ContainsFunc(schema.Placed.Of(s.Res).Get(s.Tree).Replicas, func(x schema.PlacedReplica) bool { return x.Replaces != "" })
-	if census := poolrules.CensusOf(s.Status()); member && !silent || moves || !census.Exact || !census.Spare(host) {
+	if census := poolrules.CensusOf(s.Status()); (member && !silent) || moves || !census.Exact || !census.Spare(host) {
 		return false, nil
 	}
 	old, placed := schema.Placed.Of(s.Res).Get(s.Tree).On(host)
@@ -85,7 +86,8 @@ func dropReplaced(ctx context.Context, s *control.Session, host string, silent b
 	if err := s.Alone(ctx, func() error { return s.Apply(poolrules.PlanEndMove(s.Tree, s.Res, host, neverUsed)) }); err != nil {
 		return true, err
 	}
-	if s.Done("%s has no replica of %s any more; the other copies suffice", host, s.Res); placed && !neverUsed {
+	s.Done("%s has no replica of %s any more; the other copies suffice", host, s.Res)
+	if placed && !neverUsed {
 		tellUnused(s, old)
 	}
 	return true, nil

@@ -244,7 +244,7 @@ func endMove(ctx context.Context, s *control.Session, host string, silent bool) 
 			return false, err
 		}
 	}
-	released = !member && !pool.WasUsed(s.Tree, s.Res, old) || schema.Release.Of(s.Res, old.ID).Exists(s.Tree)
+	released = (!member && !pool.WasUsed(s.Tree, s.Res, old)) || schema.Release.Of(s.Res, old.ID).Exists(s.Tree)
 	if err := s.Alone(ctx, func() error { return s.Apply(poolrules.PlanEndMove(s.Tree, s.Res, host, released)) }); err != nil {
 		return false, err
 	}

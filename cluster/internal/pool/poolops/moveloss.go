@@ -135,7 +135,7 @@ func awaitTransfer(ctx context.Context, s *control.Session, to schema.PlacedRepl
 	err = awaitReplicas(ctx, s.Measuring(control.InWords), what, []schema.PlacedReplica{to}, func(schema.PlacedReplica) string {
 		now, _ := schema.Placed.Of(s.Res).Get(s.Tree).On(to.Host) // another command can have ordered a transfer, or ended the move
 		report = schema.TransferTo(s.Tree, s.Res, now)
-		if report.Ended() || now.Replaces == "" || report.Phase == schema.TransferWaits && skipsWait {
+		if report.Ended() || now.Replaces == "" || (report.Phase == schema.TransferWaits && skipsWait) {
 			return ""
 		}
 		return cmp.Or(report.Text, to.Host+" has not begun")
@@ -145,7 +145,7 @@ func awaitTransfer(ctx context.Context, s *control.Session, to schema.PlacedRepl
 
 // passProtection ends the protection of the old replica, which is on this node, and orders that of the new one.
 func passProtection(ctx context.Context, s *control.Session, m poolrules.Move) error {
-	if m.From != s.Node || !setting.Protection.InForce(s.Tree, s.Res, s.Node) && !schema.Protected.Of(s.Res, s.Node).Get(s.Tree) {
+	if m.From != s.Node || (!setting.Protection.InForce(s.Tree, s.Res, s.Node) && !schema.Protected.Of(s.Res, s.Node).Get(s.Tree)) {
 		return nil
 	}
 	if !poolrules.IsCancellation(s.Tree, s.Res, m) {

@@ -71,7 +71,8 @@ func awaitDisks(ctx context.Context, s *control.Session, replicas []schema.Place
 		if token == "" && pool.Joined(s.Tree, s.Res, r) {
 			return report, true
 		}
-		if report, _ = pool.Report(s.Tree, s.Res, r); report.Token != token {
+		report, _ = pool.Report(s.Tree, s.Res, r)
+		if report.Token != token {
 			return schema.DiskReport{}, false
 		}
 		return report, token != "" && report.Problem == ""

@@ -127,7 +127,8 @@ func orderPlacement(s *control.Session, q pool.Request, failed []*diskError) err
 	if q.Unconfigured != "" {
 		batch = []change.Op{change.Set(schema.Unconfigured.Of(s.Res).To(q.Unconfigured))}
 	}
-	if q.Clone.Creator = p.Creator; q.Clone.Source != "" {
+	q.Clone.Creator = p.Creator
+	if q.Clone.Source != "" {
 		batch = append(batch, change.Set(schema.Incomplete.Of(s.Res).To(q.Clone)))
 	}
 	return s.Apply(append(batch,

@@ -48,7 +48,9 @@ func RestoreAs(ctx context.Context, s *control.Session, src archiveops.Source, q
 // restorePlace carries out the order q.Clone.
 func restorePlace(ctx context.Context, s *control.Session, p *archive.Place, q pool.Request, begun bool) (err error) {
 	volumes := lists.Map(p.Layout.Volumes(), func(v volume.Volume) cloneVolume { return cloneVolume{v.Name, v.Size, p.BlockSizes[v.Name]} })
-	if q.Size, q.Block = volumes[0].size, volumes[0].block; s.DryRun {
+	q.Size = volumes[0].size
+	q.Block = volumes[0].block
+	if s.DryRun {
 		if !begun {
 			err = Provision(ctx, s, q)
 		}

@@ -134,7 +134,7 @@ func Replacements(c *status.Context) (hosts []string) {
 	t, r := c.Tree, c.Resource()
 	for _, x := range pool.Replicas(t, r) {
 		joined := pool.Joined(t, r, x)
-		if !x.Queued || joined && (!rules.NeedsSync(t, r, x.Host) || !schema.AllowSync.Of(r, x.Host).Get(t)) || c.Silent(c.Designated()) {
+		if !x.Queued || (joined && (!rules.NeedsSync(t, r, x.Host) || !schema.AllowSync.Of(r, x.Host).Get(t))) || c.Silent(c.Designated()) {
 			continue
 		}
 		if slices.Contains(pool.Hosts(CensusOf(c).In(pool.Arriving)), x.Host) {

@@ -75,7 +75,8 @@ func TestPlanReplacement(t *testing.T) {
 		for host := range strings.FieldsSeq(tt.silent) {
 			tree[schema.Time.Of(host).Path] = "1900.000000000"
 		}
-		if c.Node = cmp.Or(tt.node, c.Node); tt.link != "" {
+		c.Node = cmp.Or(tt.node, c.Node)
+		if tt.link != "" {
 			tree[tt.link] = tt.value
 		}
 		p, added, err := PlanReplacement(c, cmp.Or(tt.heardHalf, time.Hour), MaxReplacements, pool.NewID)

@@ -116,7 +116,8 @@ func PlanMove(t status.Tree, r symlinktree.Resource, offers []pool.Offer, m Move
 	}
 	taken := append(status.Peers(t, string(r)), m.From)
 	for _, x := range pool.Replicas(t, r) {
-		if taken = append(taken, x.Host); x.Host != m.From {
+		taken = append(taken, x.Host)
+		if x.Host != m.From {
 			q.Taken = append(q.Taken, input.Lookup(schema.Pool.Of(x.Host, x.Pool).Get(t).Labels, q.Spread))
 		}
 	}
@@ -156,7 +157,10 @@ func addReplica(t status.Tree, r symlinktree.Resource, offers []pool.Offer, q po
 	if err != nil {
 		return p, err
 	}
-	added.Host, added.Pool, added.ID, added.Added = chosen[0].Host, chosen[0].Pool, chosen[0].ID, true
+	added.Host = chosen[0].Host
+	added.Pool = chosen[0].Pool
+	added.ID = chosen[0].ID
+	added.Added = true
 	p.Replicas = append(withoutHost(p.Replicas, added.Host), added)
 	return p, CheckPlacementText(r, p)
 }
@@ -224,12 +228,12 @@ func IsCancellation(t status.Tree, r symlinktree.Resource, m Move) bool {
 // NeedsComparison reports whether a move would delete pool disks with a complete copy that the new replica was not
 // compared with. If the two differ, a majority has to have confirmed the new one.
 func NeedsComparison(t status.Tree, r symlinktree.Resource, m Move) bool {
-	if !pool.IsMember(t, r, m.From) || IsCancellation(t, r, m) || rules.NeedsSync(t, r, m.From) && growth.ConsistentSize(t, r, m.From) == 0 {
+	if !pool.IsMember(t, r, m.From) || IsCancellation(t, r, m) || (rules.NeedsSync(t, r, m.From) && growth.ConsistentSize(t, r, m.From) == 0) {
 		return false
 	}
 	from, to := schema.Verified.Of(r, m.From).Get(t), schema.Verified.Of(r, m.To).Get(t)
 	outvoted := from.Order == to.Order && from.Outcome == schema.CopyDifferent && to.Outcome == schema.CopyEqual
-	return to.Equal == 0 || to.Defect.Kind != "" || from.Equal != to.Equal && !outvoted
+	return to.Equal == 0 || to.Defect.Kind != "" || (from.Equal != to.Equal && !outvoted)
 }
 
 // PlanChangeReplica changes the entry of a host in the placement, if it has one.
@@ -264,8 +268,8 @@ func PlanKeepMoved(t status.Tree, r symlinktree.Resource, host string) []change.
 // whatever state the other members are in.
 func CancelsUnusable(t status.Tree, r symlinktree.Resource, m Move) bool {
 	from, _ := schema.Placed.Of(r).Get(t).On(m.From)
-	unusable := !schema.Disk.Of(r, m.From).Exists(t) && !pool.WasUsed(t, r, from) ||
-		schema.Disk.Of(r, m.From).Exists(t) && rules.NeedsSync(t, r, m.From) && growth.ConsistentSize(t, r, m.From) == 0
+	unusable := (!schema.Disk.Of(r, m.From).Exists(t) && !pool.WasUsed(t, r, from)) ||
+		(schema.Disk.Of(r, m.From).Exists(t) && rules.NeedsSync(t, r, m.From) && growth.ConsistentSize(t, r, m.From) == 0)
 	return IsCancellation(t, r, m) && unusable && rules.OldPrimary(t, r) != m.From
 }
 

@@ -35,7 +35,9 @@ type Unchanged func(host, progress string) time.Duration
 
 // PlanOverdue returns the changes of the verdicts on the copies of a resource of which this node is the primary.
 func PlanOverdue(c *status.Context, heardHalfFor time.Duration, unchanged Unchanged) (batch []change.Op) {
-	t, r, census := c.Tree, c.Resource(), CensusOf(c)
+	t := c.Tree
+	r := c.Resource()
+	census := CensusOf(c)
 	patience, decides := pool.Patience(t, r), mayReplace(c, heardHalfFor)
 	supplies := slices.Contains(pool.Hosts(census.In(pool.Sound)), c.Node) && !schema.HasEmergency.Of(r, c.Node).Get(t)
 	span := cmp.Or(patience, minStandstill)
@@ -48,19 +50,21 @@ func PlanOverdue(c *status.Context, heardHalfFor time.Duration, unchanged Unchan
 		link := schema.Overdue.Of(r, x.Host)
 		old, next := link.Get(t), schema.OverdueCopy{}
 		replica, _ := schema.Placed.Of(r).Get(t).On(x.Host)
-		if patience > 0 && pool.Stalled(t, r, replica) || decides && supplies && x.State == pool.Arriving && standsStill(c, replica, unchanged) {
+		if (patience > 0 && pool.Stalled(t, r, replica)) || (decides && supplies && x.State == pool.Arriving && standsStill(c, replica, unchanged)) {
 			next.Stalled = pool.Progress(t, r, replica)
 		}
 		dispensable := remains && x.Away() && pool.MayGiveUp(t, r, x.Host)
 		due := dispensable && givesUp && x.For >= span && (census.Spare(x.Host) || spaceIsShort(c))
 		stays := dispensable && schema.GivenUp(t, r, x.Host)
-		if next.Outdated = lacksLog(c, x.Host, old.GivenUp); due || stays || next.Outdated {
+		next.Outdated = lacksLog(c, x.Host, old.GivenUp)
+		if due || stays || next.Outdated {
 			next.GivenUp, next.Log = true, schema.Replay.Of(r, x.Host).Get(t).Seq
 		}
 		if next == (schema.OverdueCopy{}) {
 			continue
 		}
-		if overdue = append(overdue, x.Host); next != old {
+		overdue = append(overdue, x.Host)
+		if next != old {
 			batch = append(batch, change.Set(link.To(next)))
 		}
 	}
@@ -91,8 +95,10 @@ func OverdueHosts(t status.Tree, r symlinktree.Resource) (hosts []string) {
 
 // standsStill reports whether a replacement has made no progress for the time of the wish, although nothing holds it back.
 func standsStill(c *status.Context, replica schema.PlacedReplica, unchanged Unchanged) bool {
-	t, r, host := c.Tree, c.Resource(), replica.Host
-	if !replica.Queued || pool.WasUsed(t, r, replica) && replicarules.HeldBack(t, r, host) || c.Rate(host, "sync") > 0 {
+	t := c.Tree
+	r := c.Resource()
+	host := replica.Host
+	if !replica.Queued || (pool.WasUsed(t, r, replica) && replicarules.HeldBack(t, r, host)) || c.Rate(host, "sync") > 0 {
 		return false
 	}
 	limit, progress := max(pool.Patience(t, r), minStandstill), pool.Progress(t, r, replica)

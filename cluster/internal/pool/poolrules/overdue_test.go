@@ -115,7 +115,7 @@ func TestCheckResync(t *testing.T) {
 	} {
 		c := replacedByC("", behind+links, 1, 100)
 		c.Node = "c"
-		if err := CheckResync(c); (err == nil) != (want == "") || err != nil && !strings.Contains(err.Error(), want) {
+		if err := CheckResync(c); (err == nil) != (want == "") || (err != nil && !strings.Contains(err.Error(), want)) {
 			t.Errorf("with %q: %v, want %q", links, err, want)
 		}
 	}

@@ -79,7 +79,8 @@ func ChooseReplicas(offers []pool.Offer, q pool.Request, newID func() string) (l
 func NewPlacement(t status.Tree, r symlinktree.Resource, q pool.Request,
 	replicas []schema.PlacedReplica) (schema.Placement, error) {
 	p := schema.Placement{Size: q.Size, Block: q.Block, Creator: replicas[0].ID, Pool: q.Pool, Spread: q.Spread, Replicas: replicas}
-	if p.FirstLog = replicarules.FirstLog(schema.MaxNr.Of(r).Get(t)); p.FirstLog == 0 {
+	p.FirstLog = replicarules.FirstLog(schema.MaxNr.Of(r).Get(t))
+	if p.FirstLog == 0 {
 		return p, refusal.New("use another name", "its log numbers are used up")
 	}
 	return p, nil
@@ -131,7 +132,7 @@ func CheckDeletePlaced(t status.Tree, r symlinktree.Resource) error {
 		if err := rules.CheckUnprotected(t, r, host, "delete its replica"); err != nil {
 			return err
 		}
-		if replica, placed := p.On(host); !placed || schema.Disk.Of(r, host).Exists(t) && !pool.Joined(t, r, replica) {
+		if replica, placed := p.On(host); !placed || (schema.Disk.Of(r, host).Exists(t) && !pool.Joined(t, r, replica)) {
 			hint := fmt.Sprintf("on %s: marsadm down %s; marsadm leave-resource %[2]s; or --force", host, r)
 			if !schema.Disk.Of(r, host).Exists(t) {
 				hint = fmt.Sprintf("on %s: marsadm deactivate-guest %s; or --force", host, r)

@@ -29,7 +29,7 @@ func AwaitsJoin(t status.Tree, r symlinktree.Resource, replica schema.PlacedRepl
 		return disk.Stamp < schema.Placed.Of(r).Read(t).Stamp // else it was taken out since
 	}
 	member := schema.MemberID.Of(r, h).Get(t)
-	finished := member.ID > 0 && member.Command == "" || schema.Attach.Of(r, h).Get(t) || schema.DiskSize.Of(r, h).Exists(t)
+	finished := (member.ID > 0 && member.Command == "") || schema.Attach.Of(r, h).Get(t) || schema.DiskSize.Of(r, h).Exists(t)
 	return pool.Joined(t, r, replica) && !finished && !status.Unconfirmed(t, string(r), h)
 }
 

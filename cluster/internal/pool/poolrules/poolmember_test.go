@@ -38,7 +38,8 @@ func TestLeavingOpener(t *testing.T) {
 		for _, op := range append(replicarules.PlanLeave(tree, "r", "a"), PlanForgetSettings(tree, "r", "a")...) {
 			removed = append(removed, path.Base(op.Path))
 		}
-		if slices.Sort(removed); strings.Join(removed, " ") != want {
+		slices.Sort(removed)
+		if strings.Join(removed, " ") != want {
 			t.Errorf("removed %v, want %s", removed, want)
 		}
 	}

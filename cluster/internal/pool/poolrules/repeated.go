@@ -75,6 +75,8 @@ func PlanRepeatedRequest(t status.Tree, r symlinktree.Resource, q pool.Request) 
 	if q.ReplaceAfter == 0 || q.ReplaceAfter == wish.ReplaceAfter {
 		return nil
 	}
-	wish.Copies, wish.ReplaceAfter, wish.Exact = max(wish.Copies, q.Copies), q.ReplaceAfter, true
+	wish.Copies = max(wish.Copies, q.Copies)
+	wish.ReplaceAfter = q.ReplaceAfter
+	wish.Exact = true
 	return []change.Op{change.Set(schema.WantedCopies.Of(r).To(wish))}
 }

@@ -26,13 +26,16 @@ func ResyncDue(c *status.Context, unchanged Unchanged) bool {
 	}
 	// An inconsistent replica before a gap starts over without an invalidation.
 	usable := status.Unsynced(t, r, c.Node) == nil || growth.ConsistentSize(t, r, c.Node) > 0
-	return (pool.Outdated(t, r, c.Node) || usable && c.BehindHole(c.Node) != "") &&
+	return (pool.Outdated(t, r, c.Node) || (usable && c.BehindHole(c.Node) != "")) &&
 		unchanged(c.Node, schema.Replay.Of(r, c.Node).Text(t)) >= max(patience, minStandstill)
 }
 
 // CheckResync returns why marsd leaves the invalidation of the copy of this node to the administrator.
 func CheckResync(c *status.Context) error {
-	t, r, primary, census := c.Tree, c.Resource(), c.Designated(), CensusOf(c)
+	t := c.Tree
+	r := c.Resource()
+	primary := c.Designated()
+	census := CensusOf(c)
 	if err := replicarules.CheckUnattended(c, withoutAway(c, census)); err != nil {
 		return err
 	}
@@ -49,7 +52,9 @@ func CheckResync(c *status.Context) error {
 
 // withoutAway returns the tree without the other members that are away or given up: they may never return.
 func withoutAway(c *status.Context, census pool.Census) status.Tree {
-	t, r, lost := c.Tree, c.Resource(), pool.Hosts(census.In(pool.Lost))
+	t := c.Tree
+	r := c.Resource()
+	lost := pool.Hosts(census.In(pool.Lost))
 	var gone []change.Op
 	for _, m := range symlinktree.Members(t, r) {
 		if m != c.Node && m != c.Designated() && (c.Silent(m) || slices.Contains(lost, m) || schema.GivenUp(t, r, m)) {

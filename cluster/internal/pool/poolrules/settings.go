@@ -79,7 +79,8 @@ func replicaValues(t status.Tree, r symlinktree.Resource, host string) []setting
 
 // copyTo returns the link of a replica for another host. Its value is empty if nothing remains of it.
 func copyTo(v setting.Value, host string) change.Op {
-	if v.At.Host = host; v.Row == setting.PreferredSources.Row { // no node is its own source
+	v.At.Host = host
+	if v.Row == setting.PreferredSources.Row { // no node is its own source
 		v.Stored = strings.Join(slices.DeleteFunc(input.Words(v.Stored), func(h string) bool { return h == host }), ",")
 	}
 	return change.Set(v.At.Row.Path(v.At.Names), v.Stored)

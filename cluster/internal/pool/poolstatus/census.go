@@ -47,7 +47,9 @@ func Copies(c *condition.View) *CopiesReport {
 
 func takeCensus(c *condition.View) pool.Census {
 	t, r := c.Tree, c.Res
-	census, placement, hosts := pool.Census{CopyWish: pool.WishOf(t, r)}, schema.Placed.Of(r).Get(t), symlinktree.Members(t, c.Res)
+	census := pool.Census{CopyWish: pool.WishOf(t, r)}
+	placement := schema.Placed.Of(r).Get(t)
+	hosts := symlinktree.Members(t, c.Res)
 	for _, replica := range placement.Replicas {
 		if !slices.Contains(hosts, replica.Host) && schema.Address.Of(replica.Host).Exists(t) {
 			hosts = append(hosts, replica.Host)
@@ -91,13 +93,13 @@ func copyState(c *condition.View, host string, replica schema.PlacedReplica) (po
 		return pool.Lost, c.Age(tree.Lamport)
 	case c.Unconfirmed(host):
 		return pool.Lost, c.Age(schema.Unconfirmed.Of(r, host).Read(t).Stamp)
-	case report.Lost || report.Problem != "" && (poolBroken || !member || !attached && c.Is(schema.Attach, host)):
+	case report.Lost || (report.Problem != "" && (poolBroken || !member || (!attached && c.Is(schema.Attach, host)))):
 		return pool.Lost, c.Age(schema.PoolReport.Of(r, host).Read(t).Stamp)
 	case replica.ID != "" && diskstate.Fails(t, r, host):
 		return pool.Lost, c.Age(diskstate.Of(t, r, host).Since)
 	case copyStopped(c, host):
 		return pool.Lost, c.Age(schema.CopyStopped.Of(r, host).Read(t).Stamp)
-	case !member || !attached && !schema.DiskSize.Of(r, host).Exists(t), c.Is(schema.Attach, host) && !c.Synced(host):
+	case !member || (!attached && !schema.DiskSize.Of(r, host).Exists(t)), c.Is(schema.Attach, host) && !c.Synced(host):
 		return pool.Arriving, 0
 	case !attached || !c.Synced(host) || c.Faulty(host) || c.Lacking(host) != nil || pool.Outdated(t, r, host),
 		verifystate.HasWrongContent(verifystate.Verdicts(t, r, symlinktree.Members(t, r))[host]):

@@ -114,7 +114,9 @@ func howToAdd(x *condition.Finder, census pool.Census) []string {
 // surplus returns the secondary with the oldest replica that can leave without a loss; "" if there is none. After a
 // replacement that is the member that has returned.
 func surplus(x *condition.Finder, census pool.Census) string {
-	t, r, sound := x.Tree, x.Res, census.In(pool.Sound)
+	t := x.Tree
+	r := x.Res
+	sound := census.In(pool.Sound)
 	placed := schema.Placed.Of(r).Get(t).Replicas
 	age := func(c pool.Copy) int {
 		return slices.IndexFunc(placed, func(p schema.PlacedReplica) bool { return p.Host == c.Host })

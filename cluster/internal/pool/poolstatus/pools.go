@@ -87,7 +87,8 @@ func FindPlacement(x *condition.Finder) (found bool) {
 			unfinishedMove(x, replica)
 		}
 	}
-	if findClone(x); len(x.Findings) == before {
+	findClone(x)
+	if len(x.Findings) == before {
 		diskOrder(x)
 	}
 	condition.Sort(x.Findings[before:])

@@ -60,7 +60,8 @@ func lvmStorage(t *testing.T, kind, place string) storage {
 		l.show(l.first)
 	}
 	for range 2 {
-		if l.run("vgcreate marstest " + l.first); kind == poolspec.Thin {
+		l.run("vgcreate marstest " + l.first)
+		if kind == poolspec.Thin {
 			l.run("lvcreate --yes --size=32m --zero=y --thin " + place)
 		}
 		exchange()
@@ -93,7 +94,8 @@ func TestKinds(t *testing.T) {
 
 func wantUsed(t *testing.T, s *Store, bytes int64) {
 	t.Helper()
-	if s.Scan(t.Context()); s.State().Used != bytes || s.State().Free != poolLimit-bytes {
+	s.Scan(t.Context())
+	if s.State().Used != bytes || s.State().Free != poolLimit-bytes {
 		t.Errorf("%+v, want %d used bytes", s.State(), bytes)
 	}
 }

@@ -138,7 +138,7 @@ func (g *volumeGroup) disks(volumes []row) map[pool.Name]disk {
 	for _, r := range volumes {
 		tags := strings.Split(r["lv_tags"], ",")
 		n, ok := pool.NameOf(r["lv_name"])
-		here := r["pool_lv"] == g.thin || g.thin == "" && r["segtype"] != "thin" // a cached volume has a pool, too
+		here := r["pool_lv"] == g.thin || (g.thin == "" && r["segtype"] != "thin") // a cached volume has a pool, too
 		if !ok || !here || !slices.Contains(tags, g.tag) {
 			continue
 		}

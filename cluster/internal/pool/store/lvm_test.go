@@ -72,7 +72,8 @@ func TestDevicesOfVolumeGroup(t *testing.T) {
 	s := l.open(groupSpec, "a", memory)
 	want := func(when string, s *Store, free int64, problem string) {
 		t.Helper()
-		if s.Scan(t.Context()); s.State().Free != free || !strings.Contains(s.State().Problem, problem) {
+		s.Scan(t.Context())
+		if s.State().Free != free || !strings.Contains(s.State().Problem, problem) {
 			t.Errorf("%s: %+v", when, s.State())
 		}
 	}

@@ -47,7 +47,8 @@ func (g *volumeGroup) findDevices(ctx context.Context, id string) error {
 	var named, known []string
 	for _, r := range volumes {
 		if r["vg_name"] == g.group && filepath.IsAbs(r["pv_name"]) {
-			if named = append(named, r["pv_name"]); r["vg_uuid"] == id {
+			named = append(named, r["pv_name"])
+			if r["vg_uuid"] == id {
 				known = append(known, r["pv_name"])
 			}
 		}
@@ -55,7 +56,8 @@ func (g *volumeGroup) findDevices(ctx context.Context, id string) error {
 	if known == nil {
 		known = named
 	}
-	if g.physical.Store(&known); known == nil {
+	g.physical.Store(&known)
+	if known == nil {
 		return fmt.Errorf("the volume group %s is not found", g.group)
 	}
 	return nil

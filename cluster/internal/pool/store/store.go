@@ -167,7 +167,7 @@ func (s *Store) state() schema.PoolState {
 		st.Used, allocated = st.Used+d.size, allocated+min(d.size, d.allocated)
 	}
 	st.Disks, st.Backing, st.Limit = len(c.disks), c.free, cmp.Or(st.Limit, c.free+allocated)
-	st.Low = c.low || c.free < c.total/100*lowPercent && c.free < st.Used-allocated
+	st.Low = c.low || (c.free < c.total/100*lowPercent && c.free < st.Used-allocated)
 	if !st.Low {
 		st.Free = max(0, st.Limit-st.Used)
 	}

@@ -208,10 +208,12 @@ func (c *Client) post(k *call) {
 		return
 	}
 	c.tags++
-	if k.tag, c.calls[c.tags] = c.tags, k; k.kind == kindWrite {
+	k.tag, c.calls[c.tags] = c.tags, k
+	if k.kind == kindWrite {
 		c.writes++
 	}
-	if c.watch(k); c.link != nil {
+	c.watch(k)
+	if c.link != nil {
 		c.link.enqueue(k.frame)
 	}
 }

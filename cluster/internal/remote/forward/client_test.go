@@ -33,7 +33,8 @@ func TestKeptLimit(t *testing.T) {
 		if c.Drained() {
 			w.t.Error("drained with an unflushed write")
 		}
-		if synctest.Wait(); !c.Drained() || c.ledger.keptBytes != 0 {
+		synctest.Wait()
+		if !c.Drained() || c.ledger.keptBytes != 0 {
 			w.t.Errorf("%d bytes are kept after a flush", c.ledger.keptBytes)
 		}
 	})
@@ -100,7 +101,8 @@ func TestRevoke(t *testing.T) {
 		w.want(w.submit(c, writeOp(0, 1)), nil)
 		w.gate().SetOpenings(nil, false)
 		result := beginSubmit(c, writeOp(0, 2))
-		if w.idle(); !strings.Contains(fmt.Sprint(c.State().Problem), "no order") {
+		w.idle()
+		if !strings.Contains(fmt.Sprint(c.State().Problem), "no order") {
 			w.t.Errorf("state %+v", c.State())
 		}
 		c.Revoke(errors.New("by force"))
@@ -218,14 +220,16 @@ func TestLostGrant(t *testing.T) {
 			c.Steer("b")
 			time.Sleep(maxRetry) // the world grants nothing meanwhile
 			writeIf("before the new grant")
-			if w.idle(); foreign == "" {
+			w.idle()
+			if foreign == "" {
 				w.want(w.submit(c, writeOp(1, 3)), nil)
 				w.want(w.read(c, 2, 3), nil)
 				return
 			}
 			w.want(w.submit(c, writeOp(1, 3)), syscall.EIO)
 			got := make([]byte, 2)
-			if w.want(w.engine.ReadAt(got, 0), nil); got[0] != 9 || got[1] != 1 {
+			w.want(w.engine.ReadAt(got, 0), nil)
+			if got[0] != 9 || got[1] != 1 {
 				w.t.Errorf("a write of another device %s: the primary has %v, want [9 1]", foreign, got)
 			}
 		})

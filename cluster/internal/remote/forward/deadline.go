@@ -57,14 +57,16 @@ func (c *Client) checkAges() {
 	if wasSlow != (h.slow != nil) {
 		c.cfg.Wake()
 	}
-	if h.watching = len(c.calls) > 0; h.watching {
+	h.watching = len(c.calls) > 0
+	if h.watching {
 		time.AfterFunc(ageInterval, c.checkAges)
 	}
 }
 
 // expire fails a call, and ends the connection on which it may be stuck. mu is held.
 func (c *Client) expire(k *call) {
-	if delete(c.calls, k.tag); k.kind == kindWrite {
+	delete(c.calls, k.tag)
+	if k.kind == kindWrite {
 		c.writes--
 		c.changed.Broadcast()
 	}

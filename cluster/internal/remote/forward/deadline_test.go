@@ -13,7 +13,8 @@ func TestDeadline(t *testing.T) {
 		w.want(w.submit(c, writeOp(0, 1)), nil)
 		w.losesLarge.Store(true)
 		since, result := time.Now(), beginSubmit(c, large)
-		if time.Sleep(slowAge + 2*ageInterval); !c.State().Stalled {
+		time.Sleep(slowAge + 2*ageInterval)
+		if !c.State().Stalled {
 			w.t.Errorf("while the write waits: %+v", c.State())
 		}
 		w.want(w.await(result), syscall.EIO)
@@ -21,11 +22,13 @@ func TestDeadline(t *testing.T) {
 			w.t.Errorf("the write has failed after %v", took)
 		}
 		w.want(w.read(c, 1), nil)
-		if w.idle(); !c.State().Stalled {
+		w.idle()
+		if !c.State().Stalled {
 			w.t.Error("a read ends the report of a failed write")
 		}
 		w.losesLarge.Store(false)
-		if w.want(w.submit(c, large), nil); c.State().Stalled {
+		w.want(w.submit(c, large), nil)
+		if c.State().Stalled {
 			w.t.Errorf("after the repair: %+v", c.State())
 		}
 	})

@@ -84,7 +84,7 @@ func readFrame(r *bufio.Reader, buf *[]byte) (f frame, err error) {
 	field := func(i int) int64 { return int64(le.Uint64(h[8*i:])) }
 	f = frame{kind: kind(h[0]), errno: h[1], tag: uint64(field(1)), off: field(2), len: field(3), at: Point{uint64(field(4)), field(5), field(6)}}
 	n := le.Uint32(h[4:])
-	if f.kind < kindHello || f.kind > kindResumed || n > maxPayload || f.kind == kindRead && f.len > maxData {
+	if f.kind < kindHello || f.kind > kindResumed || n > maxPayload || (f.kind == kindRead && f.len > maxData) {
 		return f, fmt.Errorf("%w: kind %d with a payload of %d bytes, for %d bytes", errMalformed, f.kind, n, f.len)
 	}
 	r.Discard(headerSize) // Peek has buffered it
@@ -172,7 +172,9 @@ func encodeOps(ops []nbd.Op) iter.Seq[[]byte] {
 		}
 		for _, op := range ops {
 			for op.Len > 0 {
-				n, data, noHole := op.Len, op.Data, byte(0)
+				n := op.Len
+				data := op.Data
+				noHole := byte(0)
 				if len(data) > maxData {
 					n = maxData - op.Off%4096 // no block is split
 					data, rest = data[:n], rest+opSize
@@ -188,7 +190,9 @@ func encodeOps(ops []nbd.Op) iter.Seq[[]byte] {
 				}
 				p = le.AppendUint64(le.AppendUint64(append(p, byte(op.Kind), noHole), uint64(op.Off)), uint64(n))
 				p, rest = append(p, data...), rest-opSize-len(data)
-				op.Off, op.Len, op.Data = op.Off+n, op.Len-n, op.Data[len(data):]
+				op.Off = op.Off + n
+				op.Len = op.Len - n
+				op.Data = op.Data[len(data):]
 			}
 		}
 		if p != nil {
@@ -204,7 +208,8 @@ func decodeOps(ops []nbd.Op, p []byte, size int64) ([]nbd.Op, error) {
 		if err := checkRange(op.Off, op.Len, size); err != nil {
 			return nil, err
 		}
-		if p = p[opSize:]; op.Kind > nbd.OpZeroes || op.Kind == nbd.OpWrite && op.Len > int64(len(p)) {
+		p = p[opSize:]
+		if op.Kind > nbd.OpZeroes || (op.Kind == nbd.OpWrite && op.Len > int64(len(p))) {
 			return nil, errMalformed
 		}
 		if op.Kind == nbd.OpWrite {

@@ -93,7 +93,7 @@ func checkFrame(t *testing.T, p []byte) {
 	}
 	ops, _ := decodeOps(nil, f.payload, maxData)
 	for _, op := range ops {
-		if op.Off < 0 || op.Len <= 0 || op.Off > maxData-op.Len || op.Kind == nbd.OpWrite && int64(len(op.Data)) != op.Len {
+		if op.Off < 0 || op.Len <= 0 || op.Off > maxData-op.Len || (op.Kind == nbd.OpWrite && int64(len(op.Data)) != op.Len) {
 			t.Fatalf("%x gives %+v", p, op)
 		}
 	}

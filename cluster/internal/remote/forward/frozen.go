@@ -18,7 +18,8 @@ type pulse struct {
 // await waits for the time of the next heartbeat. It returns false if the session has to end.
 func (p *pulse) await(ctx context.Context) bool {
 	due := time.Now().Add(heartbeat)
-	if p.due.Store(&due); wait.Sleep(ctx, heartbeat) != nil || p.missed() {
+	p.due.Store(&due)
+	if wait.Sleep(ctx, heartbeat) != nil || p.missed() {
 		return false
 	}
 	p.due.Store(nil)

@@ -201,7 +201,8 @@ func (g *Gate) admit(s *session) (w welcome, err error) {
 		g.end(previous)
 	}
 	s.Primary, g.sessions[s.node], g.greeted[s.node] = g.primary, s, time.Now()
-	if g.wake(); g.rights.writer == s.opening {
+	g.wake()
+	if g.rights.writer == s.opening {
 		err = g.awaitWrites(s.ctx)
 	}
 	w = welcome{Version: version, Writer: g.rights.writer, Resumed: g.resumed}
@@ -220,7 +221,8 @@ func (g *Gate) resume(s *session, fromEpoch int64) {
 
 // end ends a session. mu is held.
 func (g *Gate) end(s *session) {
-	if s.cancel(); g.sessions[s.node] == s {
+	s.cancel()
+	if g.sessions[s.node] == s {
 		delete(g.sessions, s.node)
 	}
 	g.changed.Broadcast()
@@ -288,7 +290,8 @@ func (g *Gate) leave(s *session, ops []nbd.Op) (delay time.Duration) {
 	if s != nil && !s.local {
 		g.noteForeignWrite()
 	}
-	if g.running--; g.running == 0 {
+	g.running--
+	if g.running == 0 {
 		g.changed.Broadcast()
 	}
 	if g.rate == 0 {

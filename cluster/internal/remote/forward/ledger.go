@@ -14,7 +14,7 @@ type Point struct {
 }
 
 // after compares two points of one history.
-func (p Point) after(q Point) bool { return p.Seq > q.Seq || p.Seq == q.Seq && p.Offset > q.Offset }
+func (p Point) after(q Point) bool { return p.Seq > q.Seq || (p.Seq == q.Seq && p.Offset > q.Offset) }
 
 // nowhere is the point of a write that no history has.
 var nowhere = Point{Seq: math.MaxInt64}
@@ -62,7 +62,7 @@ func (l *ledger) summary() memory {
 
 // see notes a point of the present primary.
 func (l *ledger) see(at Point) {
-	if at.Seq > l.newest.Seq || at.Seq == l.newest.Seq && l.newest.Log == 0 && at.Log != 0 {
+	if at.Seq > l.newest.Seq || (at.Seq == l.newest.Seq && l.newest.Log == 0 && at.Log != 0) {
 		l.newest, l.seen = at, append(l.seen[max(0, len(l.seen)-MaxHistory):], at.Log)
 	}
 }
@@ -95,7 +95,7 @@ func (l *ledger) common(w *welcome) Point {
 		}
 	}
 	oldest := w.History[len(w.History)-1]
-	afterGap := oldest.Seq > l.newest.Seq || oldest.Seq == l.newest.Seq && l.newest.Log == 0
+	afterGap := oldest.Seq > l.newest.Seq || (oldest.Seq == l.newest.Seq && l.newest.Log == 0)
 	if afterGap && w.Boot == l.primaryBoot && w.Epoch == l.epoch && l.needed != nowhere {
 		return l.needed // no log leads across emergency mode, but this primary has lost nothing
 	}
@@ -124,7 +124,7 @@ func (l *ledger) continueWith(w *welcome) (lacking []*keptWrite, err error) {
 	unchanged := endsAt(w.History, l.needed)
 	regrant := l.held && !l.superseded && w.Writer < l.opening && unchanged
 	// Only the writer knows all flushed writes, so a successor accepts a new epoch only after the writer has accepted it.
-	passes := l.held && writes || regrant || !l.held && l.writer != 0 && w.Resumed == resumption{l.writer, l.epoch}
+	passes := (l.held && writes) || regrant || (!l.held && l.writer != 0 && w.Resumed == resumption{l.writer, l.epoch})
 	switch {
 	case l.needed.after(common):
 		return nil, errors.New("the primary may lack writes that were flushed or answered here")
@@ -152,7 +152,12 @@ func (l *ledger) continueWith(w *welcome) (lacking []*keptWrite, err error) {
 	} else if l.epoch != w.Epoch {
 		l.fromEpoch = l.epoch
 	}
-	l.superseded, l.regrant, l.writer = l.held && !writes && !regrant, regrant, w.Writer
-	l.newest, l.held, l.epoch, l.primaryBoot = w.History[0], l.held || writes, w.Epoch, w.Boot
+	l.superseded = l.held && !writes && !regrant
+	l.regrant = regrant
+	l.writer = w.Writer
+	l.newest = w.History[0]
+	l.held = l.held || writes
+	l.epoch = w.Epoch
+	l.primaryBoot = w.Boot
 	return lacking, nil
 }

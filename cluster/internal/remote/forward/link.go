@@ -160,7 +160,9 @@ func (c *Client) resume(l *link, sent hello, s *shape) error {
 		c.health.expired = nil // its cause was the last primary
 	}
 	c.timer.Stop()
-	c.link, c.problem, c.overdue = l, nil, nil
+	c.link = l
+	c.problem = nil
+	c.overdue = nil
 	open := c.takeCalls()
 	for _, k := range lacking {
 		c.post(&call{frame: frame{kind: kindWrite, payload: k.payload}, resent: k, done: func([]byte, error) {}})
@@ -187,7 +189,8 @@ func (c *Client) send(l *link, w *bufio.Writer) {
 		for i := range batch {
 			batch[i].write(w)
 		}
-		if clear(batch); w.Flush() != nil {
+		clear(batch)
+		if w.Flush() != nil {
 			return
 		}
 	}
@@ -204,7 +207,8 @@ func (c *Client) unlink(cause error) (wasLinked bool) {
 		return false
 	}
 	close(c.link.kick)
-	if c.link = nil; c.final == nil {
+	c.link = nil
+	if c.final == nil {
 		c.timer.Reset(c.cfg.Patience)
 	}
 	c.cfg.Wake()

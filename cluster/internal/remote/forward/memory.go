@@ -94,7 +94,8 @@ func (f *memoryFile) store(m memory) (err error) {
 		uint64(m.needed.Offset), m.newest.Log, uint64(m.newest.Seq), uint64(m.newest.Offset), flags} {
 		le.PutUint64(f.slot(next)[8*i:], word)
 	}
-	if f.data[0], f.data[1] = memoryVersion, next; !f.mapped {
+	f.data[0], f.data[1] = memoryVersion, next
+	if !f.mapped {
 		_, err = f.file.WriteAt(f.data, 0)
 	}
 	return err

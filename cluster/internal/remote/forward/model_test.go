@@ -76,7 +76,8 @@ func (m *model) step() {
 	if err == nil {
 		err = m.read(m.writer, m.content[:]...)
 	}
-	if m.lacking = false; !m.mayFail {
+	m.lacking = false
+	if !m.mayFail {
 		m.want(err, nil)
 		return
 	}
@@ -92,7 +93,8 @@ func (m *model) step() {
 func (m *model) openWriter() {
 	m.writer, m.mayFail = m.open(m.anyNode(), false), false
 	m.note("open on", nodeOf(m.writer))
-	if m.idle(); !m.writer.State().Writes {
+	m.idle()
+	if !m.writer.State().Writes {
 		m.t.Fatalf("the only opening does not write: %+v", m.writer.State())
 	}
 	m.want(m.engine.ReadAt(m.content[:], 0), nil)
@@ -121,7 +123,8 @@ func (m *model) flushWriter() {
 	m.note("flush")
 	m.want(m.flush(m.writer), nil)
 	isWrite := func(r record) bool { return r.ops != nil } // a repeated grant can begin a log after the FLUSH
-	if m.need(); slices.ContainsFunc(m.engine.list()[m.engine.flushed.Load():], isWrite) {
+	m.need()
+	if slices.ContainsFunc(m.engine.list()[m.engine.flushed.Load():], isWrite) {
 		m.t.Fatalf("the primary has synced %d of %d records", m.engine.flushed.Load(), m.needed)
 	}
 }
@@ -140,7 +143,8 @@ func (m *model) writeDuringFaults() error {
 	if err == errEnded && m.writer != first { // the kernel repeats it for the next marsd
 		err = m.submit(m.writer, op)
 	}
-	if m.needIfLocal(); err == nil && m.rnd.IntN(2) == 0 {
+	m.needIfLocal()
+	if err == nil && m.rnd.IntN(2) == 0 {
 		err = m.write(op.Off)
 		m.idle()
 	}
@@ -232,7 +236,8 @@ func (m *model) migrate() {
 	}
 	m.want(m.submit(old, writeOp(0, 0)), syscall.EPERM)
 	m.want(m.flush(old), nil)
-	if m.close(old); outlives {
+	m.close(old)
+	if outlives {
 		m.openWriter()
 	}
 }

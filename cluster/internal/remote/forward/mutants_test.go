@@ -29,7 +29,7 @@ func TestMutants(t *testing.T) {
 		{"a running write is overtaken", "gate.go", "err = g.awaitWrites(s.ctx)", "if !ON { OLD }"},
 		{"a successor needs no write", "rights.go", "r.sourceEnded(c)", "ON || OLD"},
 		{"a predecessor still writes", "rights.go", "r.writer == c.opening", "ON && c.held || OLD"},
-		{"a lost right returns", "rights.go", "case c.held", "OLD && !ON"},
+		{"a lost right returns", "rights.go", "case (c.held", "OLD && !ON"},
 		{"a lost grant is not repeated", "rights.go", "!c.regrant", "(ON || OLD)"},
 	}
 	patches := []overlay.Patch{{File: dir + "mutant.go", New: `package forward; import "os"; var mutant = os.Getenv("MARS_MUTANT")`}}

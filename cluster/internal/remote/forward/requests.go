@@ -81,7 +81,8 @@ func (c *Client) submitHere(ops []nbd.Op) error {
 	c.mu.Lock()
 	c.direct--
 	c.noteAnswer(kindWrite, err)
-	if c.changed.Broadcast(); err != nil {
+	c.changed.Broadcast()
+	if err != nil {
 		return err
 	}
 	c.ledger.release(c.ledger.answered)

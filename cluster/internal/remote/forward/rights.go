@@ -32,18 +32,18 @@ func (r *rights) withPrimary() bool { return r.writer == 0 || r.inherited }
 // mayWrite is also true for an opening that continues the device of the primary, before a log names it.
 func (r *rights) mayWrite(c claim) bool {
 	order := r.orders[c.node]
-	return r.writer == c.opening || r.withPrimary() && c.local && !c.held && !order.Migrate && !order.ReadOnly
+	return r.writer == c.opening || (r.withPrimary() && c.local && !c.held && !order.Migrate && !order.ReadOnly)
 }
 
 // mayTake reports whether an opening can get the right, so that its writes wait for that.
 func (r *rights) mayTake(c claim) bool {
 	switch order := r.orders[c.node]; {
-	case c.held && !c.regrant || c.opening == r.writer || order.ReadOnly:
+	case (c.held && !c.regrant) || c.opening == r.writer || order.ReadOnly:
 		return false
 	case order.Migrate:
 		return c.opening > r.writer
 	case r.withPrimary():
-		return c.local || r.unused && !order.Auto
+		return c.local || (r.unused && !order.Auto)
 	default:
 		return !order.Auto && !r.any(func(o schema.Opening) bool { return o.ID == r.writer })
 	}
@@ -56,11 +56,11 @@ func (r *rights) next(claims []claim) uint64 {
 		order := r.orders[c.node]
 		given := !order.Migrate || r.sourceEnded(c)
 		taken := c.writing && (given || order.Owner == "")
-		if r.mayTake(c) && (taken || given && !order.Closing) {
+		if r.mayTake(c) && (taken || (given && !order.Closing)) {
 			return c.opening
 		}
 	}
-	if r.inherited || !r.outdated && !r.any(r.keepsFromPrimary) {
+	if r.inherited || (!r.outdated && !r.any(r.keepsFromPrimary)) {
 		return 0
 	}
 	return r.writer
@@ -75,12 +75,12 @@ func (r *rights) sourceEnded(c claim) bool {
 	}
 	order := r.orders[c.node]
 	started := order.Owner != "" || order.FromPrimary // otherwise a script can still start the source on the primary
-	return !r.withPrimary() || started && (c.local || r.unused)
+	return !r.withPrimary() || (started && (c.local || r.unused))
 }
 
 // keepsFromPrimary reports whether an opening has the right, or is next in line.
 func (r *rights) keepsFromPrimary(o schema.Opening) bool {
-	return o.ID == r.writer || o.ID > r.writer && !o.Auto
+	return o.ID == r.writer || (o.ID > r.writer && !o.Auto)
 }
 
 // mayReturn reports whether the device of the primary can get the right without a further command.

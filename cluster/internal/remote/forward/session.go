@@ -89,7 +89,9 @@ func (s *session) greet(r *bufio.Reader, w *bufio.Writer) error {
 	if err := readJSON(r, kindHello, &h); err != nil {
 		return err
 	}
-	s.opening, s.held, s.regrant = h.Opening, h.Held, h.Regrant
+	s.opening = h.Opening
+	s.held = h.Held
+	s.regrant = h.Regrant
 	answer, err := s.gate.admit(s)
 	if err != nil {
 		refusal := failure(0, err)
@@ -103,7 +105,8 @@ func (s *session) greet(r *bufio.Reader, w *bufio.Writer) error {
 			answer.NoTrim = append(answer.NoTrim, v.Name)
 		}
 	}
-	if answer.History, answer.Epoch = s.History(); s.ctx.Err() != nil { // the engine may follow another primary by now
+	answer.History, answer.Epoch = s.History()
+	if s.ctx.Err() != nil { // the engine may follow another primary by now
 		return errEnded
 	}
 	if h.Version < version {
@@ -202,7 +205,7 @@ func (s *session) later(answer frame, result func() ([]byte, error)) {
 
 // outcome replaces the result of a request with errEnded if the session has ended, or if the engine stops.
 func (s *session) outcome(err error) error {
-	if s.ctx.Err() != nil || err != nil && errors.Is(err, syscall.ESHUTDOWN) {
+	if s.ctx.Err() != nil || (err != nil && errors.Is(err, syscall.ESHUTDOWN)) {
 		s.end()
 		return errEnded
 	}

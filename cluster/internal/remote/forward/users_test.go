@@ -23,7 +23,8 @@ func TestReturnOfTheRight(t *testing.T) {
 				route, writer := &Route{Gate: w.gate()}, w.open("b", false)
 				route.UseEngine(w.engine)
 				w.want(w.submit(writer, writeOp(0, 1)), nil)
-				if w.want(w.read(route, 1), nil); c.prove != nil {
+				w.want(w.read(route, 1), nil)
+				if c.prove != nil {
 					_ = w.gate().Claim(func() error { return c.prove(w, route) })
 				}
 				w.want(w.submit(writer, writeOp(0, 2)), nil)

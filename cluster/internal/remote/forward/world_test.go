@@ -104,7 +104,7 @@ func (e *engine) Sync(done func(error)) {
 
 func (e *engine) History() (ends []Point, epoch int64) {
 	for _, r := range slices.Backward(e.list()) {
-		if n := len(ends); n == 0 || n < MaxHistory && ends[n-1].Log != r.end.Log {
+		if n := len(ends); n == 0 || (n < MaxHistory && ends[n-1].Log != r.end.Log) {
 			ends = append(ends, r.end)
 		}
 	}

@@ -39,7 +39,10 @@ func (l *liveState) stop() {
 	if l.hurry != nil {
 		l.hurry()
 	}
-	l.running, l.hurry, l.published.To, l.published.Began = nil, nil, "", 0
+	l.running = nil
+	l.hurry = nil
+	l.published.To = ""
+	l.published.Began = 0
 }
 
 // steerLive starts, cancels and completes the handover of a primary.
@@ -59,7 +62,8 @@ func (p *Part) steerLive(s *symlinktree.Snapshot, f *planning.Facts, list []remo
 		l.stop()
 	}
 	if w.To == "" {
-		if l.retry.OK(); !schema.LiveOrder.Of(p.Res).Exists(s) {
+		l.retry.OK()
+		if !schema.LiveOrder.Of(p.Res).Exists(s) {
 			l.published = schema.ServingState{}
 		}
 		return
@@ -118,7 +122,10 @@ func (p *Part) startHandover(w wish, list []remote.Opening) error {
 	}
 	h := &handover{wish: w, r: p.Local, gate: p.Gate, engine: p.Engine(), began: now, since: time.Now(), result: make(chan error, 1)}
 	h.ctx, h.cancel = context.WithTimeout(context.Background(), patience)
-	p.live.running, p.live.published.To, p.live.published.Began, p.live.published.Problem = h, w.To, now, ""
+	p.live.running = h
+	p.live.published.To = w.To
+	p.live.published.Began = now
+	p.live.published.Problem = ""
 	p.Wake()
 	return nil
 }
@@ -150,10 +157,12 @@ func (p *Part) advanceHandover(f *planning.Facts, awaitsProbes bool) error {
 	p.Gate.Close()
 	defer p.Wake() // after an error the next round opens the gate again
 	defer p.live.stop()
-	if f.Busy = "hand over"; h.ctx.Err() != nil { // the writes have resumed
+	f.Busy = "hand over"
+	if h.ctx.Err() != nil { // the writes have resumed
 		return h.tooSlow()
 	}
-	if p.live.published.Handed = h.began; h.cause == writerMoved {
+	p.live.published.Handed = h.began
+	if h.cause == writerMoved {
 		p.live.followed = p.Gate.Writer()
 	}
 	p.publishServing() // first: this node can be cut off right after the designation
@@ -173,7 +182,8 @@ func (p *Part) steerNext(s *symlinktree.Snapshot, f *planning.Facts) {
 	if next && p.live.hurry != nil {
 		return
 	}
-	if p.live.stop(); !next {
+	p.live.stop()
+	if !next {
 		return
 	}
 	ctx, cancel := context.WithCancel(context.Background())

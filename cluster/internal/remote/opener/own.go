@@ -78,7 +78,7 @@ func (p *Part) awaitsClaim(s *symlinktree.Snapshot, order remote.Opening, unused
 	if !p.logging || order.Auto || schema.Opened.Of(p.Res, p.Node).Exists(s) {
 		return false
 	}
-	waits := p.Gate.Outdated() || order.ReadOnly && !(unused && p.Gate.Claimed())
+	waits := p.Gate.Outdated() || (order.ReadOnly && !(unused && p.Gate.Claimed()))
 	if waits && order.Closing {
 		p.problem = p.Tree.Delete(schema.OpenOrder.Of(p.Res, p.Node).Path)
 	}
@@ -101,7 +101,7 @@ func (p *Part) open(s *symlinktree.Snapshot, id uint64) error {
 	if p.logging {
 		layout = p.Layout()
 	}
-	readOnly := order.ReadOnly || p.logging && p.Gate.Writer() != 0 && order.Auto
+	readOnly := order.ReadOnly || (p.logging && p.Gate.Writer() != 0 && order.Auto)
 	c, err := forward.NewClient(forward.Config{Opening: id, Gate: p.Gate, Layout: layout, FS: p.MemoryFS, Path: p.memoryPath(),
 		ReadOnly: readOnly, Again: again, Connect: p.connect, Patience: p.Patience, Wake: p.Wake})
 	if err == nil {
@@ -138,8 +138,9 @@ func (p *Part) ownStep(s *symlinktree.Snapshot, f *planning.Facts, list []remote
 		return o.Owner != "" && o.ID > order.ID && !o.Closing
 	})
 	abandoned := order.Migrate && state.Rebooted && state.Primary != "" && !state.Writes // its user has ended with that boot
-	ends := order.ID != p.own.id || !stepsDown && (order.Closing || succeeded || abandoned || order.Auto && p.live.running == nil)
-	if p.own.ending = ends; order.Closing && !unused {
+	ends := order.ID != p.own.id || (!stepsDown && (order.Closing || succeeded || abandoned || (order.Auto && p.live.running == nil)))
+	p.own.ending = ends
+	if order.Closing && !unused {
 		p.Devices.Look()
 	}
 	switch {
@@ -149,7 +150,7 @@ func (p *Part) ownStep(s *symlinktree.Snapshot, f *planning.Facts, list []remote
 		return "close-volumes", p.serve(state)
 	case p.logging && !state.Stale, !p.Devices.Exists(): // a primary keeps its devices
 		// A hidden user passes to the device of the primary only together with the right to write.
-		if p.own.Drained() && (!p.logging || state.Stale || state.Primary == p.Node && (state.Writes || p.Gate.Claimed())) {
+		if p.own.Drained() && (!p.logging || state.Stale || (state.Primary == p.Node && (state.Writes || p.Gate.Claimed()))) {
 			p.forget()
 		}
 	case f.Holdoff != "":
@@ -169,10 +170,11 @@ func (p *Part) ownStep(s *symlinktree.Snapshot, f *planning.Facts, list []remote
 
 // serve exports the volumes of the primary. It returns a transition if that has removed a volume.
 func (p *Part) serve(state forward.State) replica.Transition {
-	if fails := state.Stale || state.Overdue && p.Devices.Exists(); state.Primary == "" && !fails { // users need their errors
+	if fails := state.Stale || (state.Overdue && p.Devices.Exists()); state.Primary == "" && !fails { // users need their errors
 		return nil
 	}
-	if p.problem = p.adoptEpoch(state); p.problem != nil {
+	p.problem = p.adoptEpoch(state)
+	if p.problem != nil {
 		return nil
 	}
 	p.Devices.Update()
@@ -193,7 +195,7 @@ func (p *Part) serve(state forward.State) replica.Transition {
 
 // adoptEpoch lets the clients of this node reconnect for as long as the opening continues.
 func (p *Part) adoptEpoch(state forward.State) error {
-	if state.Stale || !state.HasEpoch || p.logging && state.Primary != p.Node {
+	if state.Stale || !state.HasEpoch || (p.logging && state.Primary != p.Node) {
 		return nil
 	}
 	proven := state.Epoch
@@ -210,14 +212,17 @@ func (p *Part) forget() {
 	defer p.publishMu.Unlock()
 	own, order := p.own, schema.OpenOrder.Of(p.Res, p.Node)
 	if order.Get(p.Tree).ID == own.id {
-		if p.problem = p.Tree.Delete(order.Path); p.problem != nil {
+		p.problem = p.Tree.Delete(order.Path)
+		if p.problem != nil {
 			return
 		}
 	}
-	if p.problem = p.Tree.Delete(schema.Opened.Of(p.Res, p.Node).Path); p.problem != nil {
+	p.problem = p.Tree.Delete(schema.Opened.Of(p.Res, p.Node).Path)
+	if p.problem != nil {
 		return
 	}
-	if p.own = nil; p.logging {
+	p.own = nil
+	if p.logging {
 		p.Gate.Inherit(own.id)
 		p.Route.UseEngine(p.Space(p.Engine()))
 	}
@@ -228,7 +233,7 @@ func (p *Part) forget() {
 // leave returns the transition that closes the devices, or leaves them to the next marsd; nil if that has to wait.
 func (p *Part) leave() replica.Transition {
 	own, stays := p.own, p.Devices.Leaves()
-	if !p.Devices.Exported() || stays && p.Engine() != nil { // the planner detaches the disk first, or leaves the devices itself
+	if !p.Devices.Exported() || (stays && p.Engine() != nil) { // the planner detaches the disk first, or leaves the devices itself
 		return nil
 	}
 	return func(ctx context.Context) (apply func(), err error) {
@@ -237,7 +242,8 @@ func (p *Part) leave() replica.Transition {
 			stays, err = p.Devices.Close()
 			unanswered.Stop()
 		}
-		if apply = p.Devices.Closed; stays {
+		apply = p.Devices.Closed
+		if stays {
 			p.Devices.Leave(ctx)
 			apply = p.Devices.HasLeft
 		}
@@ -274,7 +280,9 @@ func (p *Part) publishOwn(s *symlinktree.Snapshot, msgs message.Set) {
 		problem = errors.New(text)
 	}
 	state.ID, state.Primary, state.Writes, state.Stale, state.Problem = p.own.id, c.Primary, c.Writes, c.Stale, brief(problem)
-	state.Superseded, state.Stalled, state.Refuses = c.Superseded && !p.own.readOnly, c.Stalled, c.Refuses
+	state.Superseded = c.Superseded && !p.own.readOnly
+	state.Stalled = c.Stalled
+	state.Refuses = c.Refuses
 	state.Counted = p.claims.counted
 	if p.closes.Load() { // commands wait for an unused opening that ends, and refuse a used one
 		state.OpenCount, state.Users = 0, ""

@@ -76,7 +76,7 @@ func (p *Part) IsPrimary() bool { return p.logging }
 
 // Busy reports whether the worker has to poll.
 func (p *Part) Busy() bool {
-	return p.own != nil || p.live.hurry != nil || p.live.polls || p.Gate.Writer() != 0 && p.logging
+	return p.own != nil || p.live.hurry != nil || p.live.polls || (p.Gate.Writer() != 0 && p.logging)
 }
 
 // Layout returns the layout of what the devices serve; nil: there is nothing.
@@ -103,7 +103,8 @@ func (p *Part) Round(s *symlinktree.Snapshot, f *planning.Facts) (name string, s
 	p.steerProbe(s)
 	p.steerStop(s, f, list)
 	if f.Busy == "" {
-		if name, step = p.ownStep(s, f, list, unused); step == nil {
+		name, step = p.ownStep(s, f, list, unused)
+		if step == nil {
 			name, step = "grant", p.grant(f)
 		}
 		if step == nil {

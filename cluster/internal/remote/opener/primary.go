@@ -64,11 +64,11 @@ func (p *Part) steerGate(s *symlinktree.Snapshot, f *planning.Facts, list []remo
 		orders[o.Host] = o.Opening
 	}
 	p.claims.holds = unused && p.Gate.Claimed()
-	p.Gate.SetOpenings(orders, p.claims.holds || p.own != nil && p.own.readOnly)
+	p.Gate.SetOpenings(orders, p.claims.holds || (p.own != nil && p.own.readOnly))
 	if f.Busy != "" {
 		return
 	}
-	if _, incomplete := schema.CloneOf(s, p.Res); !p.logging || f.Deposed || p.Fence.Raised() || (f.Withheld || incomplete) && !f.Exported {
+	if _, incomplete := schema.CloneOf(s, p.Res); !p.logging || f.Deposed || p.Fence.Raised() || ((f.Withheld || incomplete) && !f.Exported) {
 		p.Gate.Close()
 		return
 	}
@@ -94,7 +94,9 @@ func (p *Part) grant(f *planning.Facts) replica.Transition {
 	if !due || f.Closing {
 		return nil
 	}
-	eng, tracker, next := p.Engine(), p.Lineage(), logfile.Name{Seq: f.Current.Seq + 1, Host: p.Node}
+	eng := p.Engine()
+	tracker := p.Lineage()
+	next := logfile.Name{Seq: f.Current.Seq + 1, Host: p.Node}
 	if eng.Status().Mode != device.Logging || next.Seq > logfile.MaxRotated || p.Retry.Reason() != "" {
 		if writer == 0 {
 			p.Gate.Inherit(p.Gate.Writer()) // a lack of space must not keep the primary from writing
@@ -107,7 +109,7 @@ func (p *Part) grant(f *planning.Facts) replica.Transition {
 		defer cancel()
 		resume, err := p.Gate.Pause(ctx)
 		defer resume()
-		if still, _ := p.Gate.NextWriter(); still != writer || claimed && !p.Gate.Claimed() {
+		if still, _ := p.Gate.NextWriter(); still != writer || (claimed && !p.Gate.Claimed()) {
 			return nil, nil // a request has come since the decision
 		}
 		if err == nil {

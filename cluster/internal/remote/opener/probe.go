@@ -47,7 +47,8 @@ func (p *Part) steerProbe(s *symlinktree.Snapshot) {
 		return
 	}
 	p.probe.stop()
-	if p.probe = nil; p.own == nil || serving.Began == 0 || serving.To == p.Node {
+	p.probe = nil
+	if p.own == nil || serving.Began == 0 || serving.To == p.Node {
 		return
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), forward.Silence)
@@ -77,5 +78,5 @@ func (p *Part) awaitsProbes(s *symlinktree.Snapshot, f *planning.Facts, list []r
 
 // runs reports whether marsd on a host was heard lately, and has not stopped since.
 func (p *Part) runs(s *symlinktree.Snapshot, f *planning.Facts, host string) bool {
-	return host == p.Node || f.Alive[host] && !schema.Alive.Of(host).Is(s, false)
+	return host == p.Node || (f.Alive[host] && !schema.Alive.Of(host).Is(s, false))
 }

@@ -75,10 +75,11 @@ func (p *Part) steerStop(s *symlinktree.Snapshot, f *planning.Facts, list []remo
 	order, _ := remote.OpeningOn(s, p.Res, p.Node)
 	next := schema.Primary.Of(p.Res).Get(s)
 	p.stop.unused = p.stop.unused || f.OpenCount == 0
-	switch p.live.polls = true; {
+	p.live.polls = true
+	switch {
 	case p.logging && p.designated(s) && p.wish(s, f, list).To != "":
 	case remote.HandedOver(s, p.Res, p.Node) && p.runs(s, f, next) && !schema.IsPrimary.Of(p.Res, next).Get(s):
-	case (order.Auto || p.own != nil && p.own.ending) && (p.stop.unused || f.Busy != ""):
+	case (order.Auto || (p.own != nil && p.own.ending)) && (p.stop.unused || f.Busy != ""):
 	default:
 		p.stop.end()
 	}

@@ -19,7 +19,8 @@ func SetGuests(s *control.Session, names []string) error {
 	if old.Boot != uptime.Boot() {
 		old.Names = nil
 	}
-	if names = names[:min(len(names), maxGuests)]; slices.Equal(names, old.Names) {
+	names = names[:min(len(names), maxGuests)]
+	if slices.Equal(names, old.Names) {
 		return nil
 	}
 	return s.Quietly().Apply([]change.Op{change.Set(link.To(schema.GuestList{Names: names, Boot: uptime.Boot(), Changed: s.Tree.Clock().Now()}))})

@@ -25,7 +25,8 @@ const maxPatience = 2 * time.Minute
 
 // Live makes the host primary while the device stays open. A maxPause of 0 is the default.
 func Live(ctx context.Context, s *control.Session, maxPause time.Duration, ignoreSync bool) error {
-	switch maxPause = cmp.Or(maxPause, remoterules.DefaultMaxPause); {
+	maxPause = cmp.Or(maxPause, remoterules.DefaultMaxPause)
+	switch {
 	case s.Force:
 		return refusal.Usage("--live needs the old primary, so it cannot be combined with --force")
 	case maxPause < remoterules.MinMaxPause:

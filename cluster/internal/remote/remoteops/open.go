@@ -51,7 +51,7 @@ func Open(ctx context.Context, s *control.Session, wanted schema.Opening) error 
 	primary := schema.Primary.Of(s.Res).Get(s.Tree)
 	primaryInUse := schema.OpenCount.Of(s.Res, primary).Get(s.Tree) > 0 && !remote.IsOpener(s.Tree, s.Res, primary)
 	switch state := schema.Opened.Of(s.Res, s.Host).Get(s.Tree); {
-	case wanted.ReadOnly && !state.Stale && (exists && !own.ReadOnly || primary == s.Host && primaryInUse):
+	case wanted.ReadOnly && !state.Stale && ((exists && !own.ReadOnly) || (primary == s.Host && primaryInUse)):
 		s.Done("%s is open on %s already, and not only for reading", s.Res, s.Host)
 		return nil
 	case own.ReadOnly && !wanted.ReadOnly:
@@ -81,7 +81,8 @@ func Open(ctx context.Context, s *control.Session, wanted schema.Opening) error 
 		return err
 	}
 	if err := awaitOpen(ctx, s, own.Opening); err != nil {
-		if own.Closing = true; !exists && link.Get(s.Tree).ID == own.ID {
+		own.Closing = true
+		if !exists && link.Get(s.Tree).ID == own.ID {
 			err = errors.Join(err, s.Undoing().Apply([]change.Op{change.Set(link.To(own.Opening))}))
 		}
 		return err
@@ -125,8 +126,8 @@ func awaitOpen(ctx context.Context, s *control.Session, order schema.Opening) er
 		writer, written := remote.Writer(t, s.Res)
 		primary := schema.Primary.Of(s.Res).Get(t)
 		// marsd finds a hidden user only when it claims the device for this order.
-		needsClaim := !remote.IsOpener(t, s.Res, primary) && needsRight && remote.Serving(t, s.Res).Writer == 0 && !own.State.Writes ||
-			primary == s.Host && own.State.ID == 0
+		needsClaim := (!remote.IsOpener(t, s.Res, primary) && needsRight && remote.Serving(t, s.Res).Writer == 0 && !own.State.Writes) ||
+			(primary == s.Host && own.State.ID == 0)
 		switch {
 		case needsClaim && schema.OpenCount.Of(s.Res, primary).Get(t) > 0 && s.Env.Clock().Sub(begin) > 2*usersPatience:
 			return false, "", rules.CheckUnused(t, s.Res, primary, false)
@@ -159,7 +160,7 @@ func checkHiddenUsers(ctx context.Context, s *control.Session, order schema.Open
 		if source == s.Host || !buildtag.Supports(t, source, schema.Forwards2) {
 			return true, "", nil
 		}
-		done := counted >= order.ID || s.Env.Clock().Sub(begin) > 2*usersPatience && s.Status().Silent(source)
+		done := counted >= order.ID || (s.Env.Clock().Sub(begin) > 2*usersPatience && s.Status().Silent(source))
 		return done, source + " is claiming its device", remoterules.CheckSource(t, s.Res, source)
 	})
 }
@@ -211,7 +212,8 @@ func closeUnused(ctx context.Context, s *control.Session, id uint64) error {
 	link := schema.OpenOrder.Of(s.Res, s.Host)
 	setClosing := func(s *control.Session, closing bool) error {
 		order := link.Get(s.Tree)
-		if order.Closing = closing; order.ID != id || order.Auto { // marsd may be deleting such an order
+		order.Closing = closing
+		if order.ID != id || order.Auto { // marsd may be deleting such an order
 			return nil
 		}
 		return s.Apply([]change.Op{change.Set(link.To(order))})
@@ -222,7 +224,8 @@ func closeUnused(ctx context.Context, s *control.Session, id uint64) error {
 	begin, used := s.Env.Clock(), false
 	err = s.AwaitChecked(ctx, "the device is closed", func(t *symlinktree.Snapshot) (bool, string, error) {
 		state := schema.Opened.Of(s.Res, s.Host).Get(t)
-		if used = state.ID == id && state.OpenCount > 0; used && s.Env.Clock().Sub(begin) > usersPatience {
+		used = state.ID == id && state.OpenCount > 0
+		if used && s.Env.Clock().Sub(begin) > usersPatience {
 			return false, "", refusal.InUse.New("umount it and disconnect its clients; or: "+force, "%s",
 				strings.TrimSuffix(fmt.Sprintf("device is in use on %s (open-count %d): %s", s.Host, state.OpenCount, state.Users), ": "))
 		}
@@ -236,7 +239,7 @@ func closeUnused(ctx context.Context, s *control.Session, id uint64) error {
 
 // awaitReturn waits until the primary has taken the right to write back from a closed opening. id is 0 if it is unknown.
 func awaitReturn(ctx context.Context, s *control.Session, id uint64) error {
-	if s.NoWait || s.DryRun || !s.DaemonRuns() || id == 0 && remote.Serving(s.Tree, s.Res).Writer == 0 {
+	if s.NoWait || s.DryRun || !s.DaemonRuns() || (id == 0 && remote.Serving(s.Tree, s.Res).Writer == 0) {
 		return nil
 	}
 	dead, err := s.WaitCluster(ctx, string(s.Res), control.ExchangeChanges)

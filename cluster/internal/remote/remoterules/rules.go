@@ -44,7 +44,8 @@ func CheckOpen(t status.Tree, r symlinktree.Resource, host string, order schema.
 	}
 	var openers, users []string
 	for _, o := range remote.Openings(t, r) {
-		if openers = append(openers, o.Host); !o.ReadOnly {
+		openers = append(openers, o.Host)
+		if !o.ReadOnly {
 			users = append(users, o.Host)
 		}
 	}

@@ -25,7 +25,7 @@ func withLinks(t, links memtree.Tree) memtree.Tree {
 // wantRefusal checks that err contains text; "" stands for no error.
 func wantRefusal(t *testing.T, name string, err error, text string) {
 	t.Helper()
-	if (err == nil) != (text == "") || err != nil && !strings.Contains(err.Error(), text) {
+	if (err == nil) != (text == "") || (err != nil && !strings.Contains(err.Error(), text)) {
 		t.Errorf("%s: %v, want %q", name, err, text)
 	}
 }

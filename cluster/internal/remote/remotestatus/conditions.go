@@ -65,27 +65,38 @@ func Find(x *condition.Finder, reports []OpeningReport, stopUsers func(host stri
 const usualWait = 5 * time.Second
 
 func findWaiting(x *condition.Finder, r OpeningReport) {
-	link, primary, res := schema.Opened.Of(x.Res, r.Host).Path, x.Designated(), string(x.Res)
+	link := schema.Opened.Of(x.Res, r.Host).Path
+	primary := x.Designated()
+	res := string(x.Res)
 	old := func(path string) bool { return x.Stamp(path) == 0 || x.Age(x.Stamp(path)) >= usualWait }
 	// The text of the problem, and so the age of the link, can change with each attempt.
 	fails := r.Problem != "" && x.Is(schema.IsPrimary, primary) && old(schema.IsPrimary.Of(x.Res, primary).Path)
-	if !old(schema.OpenOrder.Of(x.Res, r.Host).Path) || !old(link) && !fails && !r.Stalled {
+	if !old(schema.OpenOrder.Of(x.Res, r.Host).Path) || (!old(link) && !fails && !r.Stalled) {
 		return
 	}
-	cause, hint, command, at := cmp.Or(r.Problem, primary+" has not answered"), "", "journalctl -u marsd -n 20", r.Host
+	cause := cmp.Or(r.Problem, primary+" has not answered")
+	hint := ""
+	command := "journalctl -u marsd -n 20"
+	at := r.Host
 	source, hasSource := remote.Writer(x.Tree, x.Res)
 	switch taker := x.SoundCopy(primary); {
 	case primary == "" && taker != "":
-		cause, command, at = "none is designated", "marsadm primary "+res, taker
+		cause = "none is designated"
+		command = "marsadm primary " + res
+		at = taker
 	case primary == "":
 		cause, command = "none is designated", "marsadm status "+res
 	case x.Silent(primary):
-		cause, command, at = primary+" is silent", "systemctl start marsd", primary
+		cause = primary + " is silent"
+		command = "systemctl start marsd"
+		at = primary
 		if taker != "" {
 			hint = ". If " + primary + " stays dead, take over on " + taker + ": marsadm failover " + res
 		}
 	case !x.Is(schema.IsPrimary, primary):
-		cause, command, at = primary+" is not ready", "marsadm why "+res, primary
+		cause = primary + " is not ready"
+		command = "marsadm why " + res
+		at = primary
 	case r.Owner != "" && !r.Writes && !r.Waits && (!hasSource || source.Host != r.Host):
 		cause = "the source of its migration on " + cmp.Or(source.Host, primary) + " has not ended"
 		hint, command = ". Stop the guest on one of the two nodes", "marsadm status "+res

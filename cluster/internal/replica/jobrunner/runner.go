@@ -141,7 +141,7 @@ func (x *Runner) readRequests(now time.Time, first bool) map[string]bool {
 			q = &request{Call: c, lease: lease.Begin(e.Stamp, now)}
 			x.requests[e.Path] = q
 		}
-		wanted := q.lease.Observe(e.Stamp, now) || !known && !first
+		wanted := q.lease.Observe(e.Stamp, now) || (!known && !first)
 		if wanted && q.cancel == nil && !q.Reply.Get(x.r.Tree).Final() {
 			x.start(q)
 		}

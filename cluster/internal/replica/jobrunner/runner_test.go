@@ -106,7 +106,8 @@ var stories = map[string]func(r *rig){
 			r.want(1, 1, "wait")
 		}
 		time.Sleep(r.cfg.Lease)
-		if r.want(1, 0, ""); len(r.tree.List("local-a")) > 0 {
+		r.want(1, 0, "")
+		if len(r.tree.List("local-a")) > 0 {
 			r.t.Error("the request stays")
 		}
 	},

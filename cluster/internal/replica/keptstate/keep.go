@@ -32,7 +32,11 @@ func (k *Keeper) keepStep(s *symlinktree.Snapshot, order symlinktree.Entry) repl
 			n.Why = err.Error()
 			k.r.Log.Warn("cannot keep the state of the replica during its sync", logkey.Err, errors.Join(err, k.storeNote(n)))
 		}
-		return func() { k.note, k.done, k.failure = &n, order, "" }, nil
+		return func() {
+			k.note = &n
+			k.done = order
+			k.failure = ""
+		}, nil
 	}
 }
 
@@ -52,7 +56,11 @@ func (k *Keeper) keepAgainStep(s *symlinktree.Snapshot, order symlinktree.Entry)
 		if err := errors.Join(err, k.storeNote(n)); err != nil {
 			k.r.Log.Warn("cannot check the kept state", logkey.Err, err)
 		}
-		return func() { k.note, k.done, k.failure = &n, order, "" }, nil
+		return func() {
+			k.note = &n
+			k.done = order
+			k.failure = ""
+		}, nil
 	}
 }
 
@@ -106,7 +114,9 @@ func zoneOf(in plan.Intent) snapshot.Zone {
 
 // describe returns the note for the present state of the replica.
 func (k *Keeper) describe(s *symlinktree.Snapshot, in plan.Intent) note {
-	r, node, h := k.r.Res, k.r.Node, history.Read(s, k.r.Res)
+	r := k.r.Res
+	node := k.r.Node
+	h := history.Read(s, k.r.Res)
 	n := note{
 		at: in.DiskPosition(), layout: volume.Plain(in.Size), Size: k.consistentSize(s),
 		FirstLog: plan.FirstSeq(s, r, node), Links: make(map[string]string),

@@ -61,7 +61,8 @@ func (k *Keeper) UsesDisk() bool { return k.restoring }
 
 // content returns the snapshot of the state, or why there is none.
 func (k *Keeper) content() (snap *snapshot.Snapshot, why string) {
-	switch snap = k.cfg.Storage.Get(snapshot.KeptStateName); {
+	snap = k.cfg.Storage.Get(snapshot.KeptStateName)
+	switch {
 	case k.note == nil:
 		return nil, ""
 	case snap == nil || snap.Info().Token != k.note.Token:
@@ -94,14 +95,14 @@ func (k *Keeper) Next(s *symlinktree.Snapshot) (name string, step replica.Transi
 	}
 	order, ok := s.Entry(schema.KeptStateOrder.Of(k.r.Res, k.r.Node).Path)
 	ordered := ok && !order.IsDeleted() && order.Stamp != k.done.Stamp
-	if !ordered && (k.note == nil || !k.note.Restored) || !k.r.Member() || k.r.Closing.Load() || !k.r.Confirmed(s) {
+	if (!ordered && (k.note == nil || !k.note.Restored)) || !k.r.Member() || k.r.Closing.Load() || !k.r.Confirmed(s) {
 		return "", nil, false
 	}
 	attach, open := schema.Attach.Of(k.r.Res, k.r.Node).Read(s), k.r.Engine() != nil
 	snap, _ := k.content()
 	keep := ordered && order.Value == schema.KeepState && (snap != nil || k.superseded(s))
 	// A sync cannot go on from the links of an unfinished restore. So each up and each start of marsd repeats that restore.
-	wanted := ordered && order.Value == schema.RestoreState || !ordered && attach.Stamp != k.tried
+	wanted := (ordered && order.Value == schema.RestoreState) || (!ordered && attach.Stamp != k.tried)
 	restore := wanted && snap != nil && !k.superseded(s) && !k.cfg.Storage.Protected()
 	if !ordered {
 		order = k.done
@@ -159,7 +160,9 @@ func (k *Keeper) checkVolumes(s *symlinktree.Snapshot, eng *device.Engine) error
 	if snap, _ := k.content(); snap == nil {
 		return nil
 	}
-	store, now, size := k.cfg.Storage.Store, device.LayoutOf(eng), k.note.Size
+	store := k.cfg.Storage.Store
+	now := device.LayoutOf(eng)
+	size := k.note.Size
 	switch zeroed := schema.GrownByZeroes.Of(k.r.Res).Get(s); {
 	case !now.Cut(size).Same(k.note.layout.Cut(size)):
 		return snapshot.EndKeptState(store, snapshot.ByFullSync, "the volumes have changed")
@@ -200,7 +203,9 @@ func (k *Keeper) status(s *symlinktree.Snapshot) schema.Kept {
 	case k.note.Restored && k.superseded(s):
 		v.Phase = schema.StateRestored
 	case snap == nil:
-		v.Phase, v.Links, v.Why = schema.StateLost, 0, why
+		v.Phase = schema.StateLost
+		v.Links = 0
+		v.Why = why
 	default:
 		v.Phase, v.Bytes, v.Why = schema.StateKept, rough(snap.Info().Bytes), k.failure
 	}

@@ -39,7 +39,8 @@ func (k *Keeper) restoreStep(snap *snapshot.Snapshot, order symlinktree.Entry) r
 			if marked {
 				k.note = &n
 			}
-			switch k.restoring = false; {
+			k.restoring = false
+			switch {
 			case err == nil:
 				k.done = order
 			case !errors.Is(err, errStopping):
@@ -110,7 +111,8 @@ func (k *Keeper) discardSync() error {
 }
 
 func (k *Keeper) noteProgress(bytes int64) error {
-	if bytes = rough(bytes); k.restored.Swap(bytes) != bytes {
+	bytes = rough(bytes)
+	if k.restored.Swap(bytes) != bytes {
 		k.r.Wake()
 	}
 	return k.interruption()
@@ -129,7 +131,9 @@ func (k *Keeper) interruption() error {
 
 // restoreLinks publishes the history and the position of the state, and then that the replica is consistent.
 func (k *Keeper) restoreLinks(n note) error {
-	t, r, node := k.r.Tree, k.r.Res, k.r.Node
+	t := k.r.Tree
+	r := k.r.Res
+	node := k.r.Node
 	err := errors.Join(k.restoreHistory(n),
 		t.SetDurable(schema.Replay.Of(r, node).To(symlinktree.Replay{Seq: n.at.Log.Seq, Origin: n.at.Log.Host, Min: n.at.Offset})),
 		t.Touch(schema.SkipCheck.Of(r, node).To(schema.FirstLog{Seq: max(1, n.FirstLog)})),

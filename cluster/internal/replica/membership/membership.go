@@ -24,7 +24,7 @@ func Beginning(t Tree, r symlinktree.Resource, host string) (m schema.Member, un
 	}
 	disk, opened := schema.Disk.Of(r, host).Read(t), schema.DiskSize.Of(r, host).Read(t)
 	// An older marsd opens the disk without a change of the link.
-	if disk.Deleted && disk.Stamp > link.Stamp || opened.State == schema.Present && opened.Stamp > link.Stamp {
+	if (disk.Deleted && disk.Stamp > link.Stamp) || (opened.State == schema.Present && opened.Stamp > link.Stamp) {
 		return m, false
 	}
 	return link.V, true
@@ -55,7 +55,7 @@ func Overtaken(t Tree, r symlinktree.Resource, host string) bool {
 func Begun(t Tree, r symlinktree.Resource, host string) bool {
 	_, begins := Beginning(t, r, host)
 	disk, device := schema.Disk.Of(r, host).Read(t), schema.Device.Of(r, host).Read(t)
-	return begins || disk.State != schema.Missing || device.State != schema.Missing && device.Stamp > disk.Stamp
+	return begins || disk.State != schema.Missing || (device.State != schema.Missing && device.Stamp > disk.Stamp)
 }
 
 // OfDeleted reports whether the membership of host names a resource that was deleted. The command need not have known host.
@@ -79,7 +79,7 @@ func ResourceDeleted(t Tree, r symlinktree.Resource, id int64) bool {
 // Ended reports whether a membership that marsd of node holds has ended. A missing link does not prove that.
 func Ended(t Tree, r symlinktree.Resource, node string, held schema.HeldMember) bool {
 	now, known := schema.MemberID.Of(r, node).Lookup(t)
-	return held.Phase != schema.HeldActive || schema.Disk.Of(r, node).Read(t).Deleted || known && now.ID != held.ID
+	return held.Phase != schema.HeldActive || schema.Disk.Of(r, node).Read(t).Deleted || (known && now.ID != held.ID)
 }
 
 // HoldsEnded reports whether the worker of node belongs to a membership that has ended. Only the tree of node shows that.

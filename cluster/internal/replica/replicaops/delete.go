@@ -77,8 +77,8 @@ func CloseForDeletion(ctx context.Context, s *control.Session, checkUnused func(
 	running := lists.Filter(members, func(m string) bool { return s.DaemonRuns() && !s.Status().Silent(m) })
 	earlier := membership.Deletion(s.Tree, s.Res)
 	end := schema.Ending{ID: schema.ResourceID.Of(s.Res).Get(s.Tree), Node: s.Node, Detached: lists.Filter(members, func(m string) bool {
-		return slices.Contains(running, m) && schema.Attach.Of(s.Res, m).Get(s.Tree) ||
-			earlier.State == membership.Announced && slices.Contains(earlier.Detached, m)
+		return (slices.Contains(running, m) && schema.Attach.Of(s.Res, m).Get(s.Tree)) ||
+			(earlier.State == membership.Announced && slices.Contains(earlier.Detached, m))
 	})}
 	if err := s.Quietly().Apply([]change.Op{change.Set(schema.Deleting.Of(s.Res).To(end))}); err != nil {
 		return err

@@ -202,7 +202,7 @@ func closeDiskAt(ctx context.Context, s *control.Session, stamp symlinktree.Stam
 			off = append(off, change.Set(path, value))
 		}
 	}
-	if err := s.Apply(off); err != nil || s.Force && !s.DryRun && !s.HostRuns() {
+	if err := s.Apply(off); err != nil || (s.Force && !s.DryRun && !s.HostRuns()) {
 		return err
 	}
 	if err := awaitOff(ctx, s, until...); err != nil {

@@ -28,7 +28,7 @@ func keepState(ctx context.Context, s *control.Session, needed func() bool) erro
 		}
 	}
 	state := buildtag.KeptState(s.Tree, s.Res, s.Host)
-	kept := able && (state.Restorable() || s.DryRun && status.Unsynced(s.Tree, s.Res, s.Host) == nil)
+	kept := able && (state.Restorable() || (s.DryRun && status.Unsynced(s.Tree, s.Res, s.Host) == nil))
 	own, next := schema.ReplicaLayout.Of(s.Res, s.Host).Get(s.Tree), schema.Layout.Of(s.Res).Get(s.Tree)
 	const unusable = "%s cannot take over until its sync has ended, because it cannot keep its state: %s"
 	switch fits := kept && next.Cut(own.Size()).Same(own); {

@@ -98,7 +98,9 @@ func RemoveMember(ctx context.Context, s *control.Session) error {
 // writeBackOwnLog closes the disk of a primary that leaves by force, unless the device is open. It warns unless the host
 // confirms the writeback.
 func writeBackOwnLog(ctx context.Context, s *control.Session) {
-	t, r, h := s.Tree, s.Res, s.Host
+	t := s.Tree
+	r := s.Res
+	h := s.Host
 	wasPrimary := schema.IsPrimary.Of(r, h).Get(t)
 	if wasPrimary && h == s.Node && s.DaemonRuns() && replicarules.CheckDeviceClosed(t, r, false) == nil {
 		err := detach(ctx, s, []string{h})
@@ -108,7 +110,7 @@ func writeBackOwnLog(ctx context.Context, s *control.Session) {
 			return
 		}
 	}
-	if schema.LogRecovered.Of(r, h).Is(t, false) || schema.IsPrimary.Of(r, h).Get(t) || wasPrimary && s.Status().Amounts(h).ReplayRest() > 0 {
+	if schema.LogRecovered.Of(r, h).Is(t, false) || schema.IsPrimary.Of(r, h).Get(t) || (wasPrimary && s.Status().Amounts(h).ReplayRest() > 0) {
 		s.WarnOfLoss("the disk of %s can lack the last writes, because %[1]s has not confirmed their writeback", h)
 	}
 }
@@ -121,7 +123,8 @@ func deleteMember(ctx context.Context, s *control.Session) error {
 	if err := s.Apply(append([]change.Op{decide}, rest...)); err != nil {
 		return err
 	}
-	if letRelease(ctx, s); writesBack(s) {
+	letRelease(ctx, s)
+	if writesBack(s) {
 		return nil
 	}
 	if err := purgeLogs(s, false); err != nil {

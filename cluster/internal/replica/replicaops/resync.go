@@ -27,7 +27,8 @@ func askResync(ctx context.Context, s *control.Session, full, lacks bool) (x res
 	if err != nil {
 		return x, err
 	}
-	if x.base, x.Why = replicarules.PlanResync(s.Tree, s.Res, s.Host, src, full, lacks); x.base == "" {
+	x.base, x.Why = replicarules.PlanResync(s.Tree, s.Res, s.Host, src, full, lacks)
+	if x.base == "" {
 		return x, nil
 	}
 	if s.Host != s.Node {
@@ -52,7 +53,8 @@ func askResync(ctx context.Context, s *control.Session, full, lacks bool) (x res
 	if err != nil {
 		return x, fmt.Errorf("%w; the replica is unchanged: marsd reads its logs, which can need a longer --timeout", err)
 	}
-	if x.ResyncOffer = offer.V; offer.State == schema.Broken {
+	x.ResyncOffer = offer.V
+	if offer.State == schema.Broken {
 		x.Why = "marsd answered " + strconv.Quote(offer.Text)
 	}
 	return x, s.Tree.Unlink(answer.Path)

@@ -117,7 +117,9 @@ func compareSamples(s *control.Session, t *symlinktree.Snapshot, a rules.Disk) (
 	}
 	file := filepath.Join(s.Tree.Root(), schema.SamplesFile.Of(s.Res, s.Host).Path)
 	pos := position.Start(at)
-	samples, layout, path := device.OpenEvidence(s.Env.FS, file, pos, at.End()), growth.Layout(t, s.Res, s.Host), a.Path
+	samples := device.OpenEvidence(s.Env.FS, file, pos, at.End())
+	layout := growth.Layout(t, s.Res, s.Host)
+	path := a.Path
 	if a.Volume != volume.First {
 		path = schema.Disk.Of(s.Res, s.Host).Get(t)
 	}
@@ -131,7 +133,8 @@ func compareSamples(s *control.Session, t *symlinktree.Snapshot, a rules.Disk) (
 			return c, err
 		}
 	}
-	if c = samples.Check(first); a.Volume == volume.First {
+	c = samples.Check(first)
+	if a.Volume == volume.First {
 		return c, nil
 	}
 	// A further disk can only be read together with the first one, whose samples do not count.

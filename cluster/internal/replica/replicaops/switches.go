@@ -66,7 +66,8 @@ func awaitPaused(ctx context.Context, s *control.Session, global bool) error {
 		func(t *symlinktree.Snapshot) (bool, string) {
 			position := schema.Replay.Of(s.Res, s.Host).Text(t)
 			promoted = schema.IsPrimary.Of(s.Res, s.Host).Get(t)
-			if resumed = todo.Get(t); resumed || promoted {
+			resumed = todo.Get(t)
+			if resumed || promoted {
 				return true, position
 			}
 			if replicarules.CheckDetached(t, s.Res, s.Host) == nil {

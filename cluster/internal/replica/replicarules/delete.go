@@ -83,7 +83,9 @@ func UnwrittenLoss(c *status.Context, host string) string {
 // does not write its status again.
 func PlanDelete(t status.Tree, r symlinktree.Resource, logs []logfile.Info) []change.Op {
 	var first, batch []change.Op
-	id, deleted, announced := schema.ResourceID.Of(r), schema.Deleted.Of(r), schema.Deleting.Of(r)
+	id := schema.ResourceID.Of(r)
+	deleted := schema.Deleted.Of(r)
+	announced := schema.Deleting.Of(r)
 	if len(symlinktree.Members(t, r)) > 0 || announced.Exists(t) {
 		first = append(first, change.Set(deleted.To(max(id.Get(t), deleted.Get(t), schema.DeletedWithoutID))))
 	}

@@ -27,7 +27,8 @@ func newResourceID(t status.Tree, r symlinktree.Resource, now symlinktree.Stamp)
 // command, keeps its ID.
 func identify(t status.Tree, r symlinktree.Resource, host string, m schema.Member, disk rules.Disk, now symlinktree.Stamp) schema.Member {
 	link := schema.MemberID.Of(r, host)
-	if m.ID = link.Get(t).ID; !schema.Disk.Of(r, host).Exists(t) {
+	m.ID = link.Get(t).ID
+	if !schema.Disk.Of(r, host).Exists(t) {
 		m.ID = max(int64(now), m.ID+1, schema.Held.Of(r, host).Get(t).ID+1)
 	} else if !link.Exists(t) {
 		m.ID = schema.Held.Of(r, host).Get(t).ID

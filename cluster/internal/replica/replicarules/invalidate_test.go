@@ -15,7 +15,8 @@ func TestRepairedByInvalidate(t *testing.T) {
 			want = append(want, c.Name)
 		}
 	}
-	if slices.Sort(want); !slices.Equal(repairedByInvalidate, want) {
+	slices.Sort(want)
+	if !slices.Equal(repairedByInvalidate, want) {
 		t.Errorf("repairedByInvalidate is %q, want %q", repairedByInvalidate, want)
 	}
 }

@@ -158,7 +158,7 @@ func PlanJoin(t status.Tree, in JoinResourceInput) ([]change.Op, error) {
 	batch = append(batch, rules.DeleteAll(t, schema.Resync.Of(r, h).Path, schema.SyncPos.Of(r, h).Path, schema.SyncSource.Of(r, h).Path)...)
 	batch = append(batch, planJoinVolumes(t, in)...)
 	batch = append(batch, memberLinks(r, h, in.Path, in.Device)...)
-	if status.Unconfirmed(t, string(r), h) || MustStartOver(t, r, h, schema.JoinCommand) && schema.Disk.Of(r, h).Exists(t) {
+	if status.Unconfirmed(t, string(r), h) || (MustStartOver(t, r, h, schema.JoinCommand) && schema.Disk.Of(r, h).Exists(t)) {
 		for at, e := range schema.Version.Row.In(t.List(r.Dir())) {
 			if at.Host == h {
 				batch = append(batch, change.Delete(e.Path))

@@ -97,7 +97,8 @@ func TestDeleteNeverNeeded(t *testing.T) {
 			batch, _ := PlanLogDelete(tree, DeleteInput{Res: "r", Logs: logs, Now: now, Settled: symlinktree.Stamp(now.Add(-2 * time.Minute).UnixNano()), Window: time.Minute, Force: force})
 			deleted := map[string]bool{}
 			for _, o := range batch {
-				if deleted[o.Path] = true; o.Kind != change.KindDelete {
+				deleted[o.Path] = true
+				if o.Kind != change.KindDelete {
 					t.Fatalf("unexpected step %+v", o)
 				}
 			}

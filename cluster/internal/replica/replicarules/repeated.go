@@ -81,5 +81,5 @@ func CreatedCluster(t status.Tree, host, ip string) bool {
 // LeftCluster reports whether leave-cluster has been carried out for host.
 func LeftCluster(t status.Tree, host, node string) bool {
 	e, known := t.Entry(schema.Address.Of(host).Path)
-	return (!known && host == node || e.IsDeleted()) && len(status.ResourcesOf(t, host)) == 0
+	return ((!known && host == node) || e.IsDeleted()) && len(status.ResourcesOf(t, host)) == 0
 }

@@ -68,7 +68,8 @@ func PlanCreate(t status.Tree, in CreateInput) (CreatePlan, error) {
 	}
 	old := schema.MaxNr.Of(r).Get(t)
 	begun, _ := membership.Beginning(t, r, h)
-	if p.First = cmp.Or(in.First, begun.FirstLog, FirstLog(old)); p.First <= 0 {
+	p.First = cmp.Or(in.First, begun.FirstLog, FirstLog(old))
+	if p.First <= 0 {
 		return p, refusal.New("use another name", "its log numbers are used up (maxnr %d)", old)
 	}
 	n := p.First

@@ -56,7 +56,8 @@ func PlanResync(t status.Tree, r symlinktree.Resource, host string, src Source, 
 			return "", "two logs have the name " + log.String() + ", so the names of earlier logs do not tell what is common"
 		}
 	}
-	if base = status.CommonPast(t, string(r), host, src.Host); base != "" {
+	base = status.CommonPast(t, string(r), host, src.Host)
+	if base != "" {
 		return base, ""
 	}
 	if !lacks {
@@ -86,5 +87,5 @@ func FromFork(t status.Tree, r symlinktree.Resource, src Source, offer schema.Re
 // comparison.
 func comparedSince(t status.Tree, r symlinktree.Resource, host, fakedBy string, at symlinktree.Stamp) bool {
 	e, _ := t.Entry(schema.SyncStatus.Of(r, host).Path)
-	return host == fakedBy || e.Stamp > at && !rules.NeedsSync(t, r, host)
+	return host == fakedBy || (e.Stamp > at && !rules.NeedsSync(t, r, host))
 }

@@ -53,7 +53,7 @@ func Find(x *condition.Finder) (explained bool) {
 			return true
 		default:
 			findLeave(x, end)
-			explained = explained || end.Host == x.Host && end.State == membership.Decided
+			explained = explained || (end.Host == x.Host && end.State == membership.Decided)
 		}
 	}
 	for _, host := range membership.Beginners(x.Tree, x.Res) {
@@ -101,7 +101,9 @@ func diskWords(x *condition.Finder, args []string) string {
 // findDeletion advises the command that loses nothing.
 func findDeletion(x *condition.Finder, end membership.End) {
 	res := string(x.Res)
-	hint, command, on := "it cannot be cancelled any more. marsd on "+end.Node+" completes it, and so does the action", "delete-resource", end.Node
+	hint := "it cannot be cancelled any more. marsd on " + end.Node + " completes it, and so does the action"
+	command := "delete-resource"
+	on := end.Node
 	if members := symlinktree.Members(x.Tree, x.Res); end.State == membership.Announced && len(members) > 0 {
 		hint = "nothing is deleted yet, but disks can be closed. The action cancels it; the repeated delete-resource completes it"
 		command, on = "up", cmp.Or(strings.Join(end.Detached, ", "), members[0])

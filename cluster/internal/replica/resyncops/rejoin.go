@@ -51,7 +51,8 @@ func (x *resyncer) rejoinStep(c *status.Context) step {
 		return nil
 	}
 	fork, due := x.due(c)
-	if x.forked = cmp.Or(x.forked, time.Now()); !due {
+	x.forked = cmp.Or(x.forked, time.Now())
+	if !due {
 		x.forked, x.retry = time.Time{}, retry{}
 		if state := schema.Rejoin.Of(x.res, x.node).Get(c.Tree); state.Problem != "" {
 			state.Problem = ""

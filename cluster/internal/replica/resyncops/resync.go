@@ -47,7 +47,8 @@ func (x *resyncer) begin(ctx context.Context, s *control.Session, u replicaops.U
 	}
 	guard := &lossGuard{Observer: s.Observer}
 	x.refused, s.Observer = "", guard
-	if err = x.invalidate(ctx, s, u); guard.loss != nil {
+	err = x.invalidate(ctx, s, u)
+	if guard.loss != nil {
 		return true, guard.loss
 	}
 	return false, err

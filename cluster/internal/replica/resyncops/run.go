@@ -80,7 +80,8 @@ func Run(ctx context.Context, cfg Config) {
 	defer n.steps.Wait()
 	var scanned time.Time
 	for seq, pause := cfg.Tree.Seq(), rejoinInterval; wait.Sleep(ctx, pause) == nil; {
-		if pause = scanInterval; schema.Voters.Exists(cfg.Tree) || time.Since(n.ordered) < rejoin.OrderLife {
+		pause = scanInterval
+		if schema.Voters.Exists(cfg.Tree) || time.Since(n.ordered) < rejoin.OrderLife {
 			pause, seq = rejoinInterval, n.noteChanges(seq)
 		}
 		scans := time.Since(scanned) >= scanInterval
@@ -115,7 +116,7 @@ func (n *runner) round(ctx context.Context, scans bool) {
 	maps.DeleteFunc(n.resyncers, func(r symlinktree.Resource, x *resyncer) bool { return !x.busy.Load() && !slices.Contains(all, r) })
 	maps.DeleteFunc(n.changed, func(r symlinktree.Resource, _ bool) bool { return n.resyncers[r] == nil })
 	running := len(lists.Filter(all, func(r symlinktree.Resource) bool {
-		return schema.IsSyncing.Of(r, c.Node).Get(c.Tree) || n.resyncers[r] != nil && n.resyncers[r].busy.Load()
+		return schema.IsSyncing.Of(r, c.Node).Get(c.Tree) || (n.resyncers[r] != nil && n.resyncers[r].busy.Load())
 	}))
 	for _, r := range all {
 		if n.resyncers[r] == nil {
@@ -133,7 +134,7 @@ func (n *runner) round(ctx context.Context, scans bool) {
 		if scans {
 			do = x.scan(&one, running < poolrules.MaxReplacements)
 		}
-		if do == nil && (n.changed[r] || scans && !x.forked.IsZero()) {
+		if do == nil && (n.changed[r] || (scans && !x.forked.IsZero())) {
 			delete(n.changed, r)
 			do = x.rejoinStep(&one)
 		}
@@ -165,7 +166,8 @@ func (x *resyncer) scan(c *status.Context, maySync bool) step {
 	last := x.standstill
 	x.standstill = standstill{}
 	unchanged := func(_, position string) time.Duration {
-		if x.standstill = last; last.since.IsZero() || last.position != position {
+		x.standstill = last
+		if last.since.IsZero() || last.position != position {
 			x.standstill = standstill{position, time.Now()}
 		}
 		return time.Since(x.standstill.since)

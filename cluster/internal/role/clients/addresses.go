@@ -67,7 +67,8 @@ func staleAddresses(v validity, records []record) (list []string) {
 }
 
 func (a *addresses) admit(v validity, address string) error {
-	if a.update(v); slices.Contains(staleAddresses(v, a.records(v)), address) {
+	a.update(v)
+	if slices.Contains(staleAddresses(v, a.records(v)), address) {
 		return fmt.Errorf("a client at %s may have seen writes that are gone. Stop the old clients, then: marsadm admit-clients %s",
 			address, a.r.Res)
 	}
@@ -90,8 +91,10 @@ func (a *addresses) release(address string, mayReturn bool) {
 		return
 	}
 	s.mayReturn = s.mayReturn || mayReturn
-	if s.connections--; s.connections == 0 {
-		if delete(a.open, address); !s.mayReturn {
+	s.connections--
+	if s.connections == 0 {
+		delete(a.open, address)
+		if !s.mayReturn {
 			a.forget(address)
 		}
 	}
@@ -123,7 +126,7 @@ func (a *addresses) adopt(records []record) {
 	}
 	for _, r := range records {
 		own := a.link(r.address)
-		if (!own.Exists(a.r.Tree) || r.epoch == noEpoch && own.Get(a.r.Tree) != noEpoch) && !resends(a.r.Tree, a.r.Res, r.host) {
+		if (!own.Exists(a.r.Tree) || (r.epoch == noEpoch && own.Get(a.r.Tree) != noEpoch)) && !resends(a.r.Tree, a.r.Res, r.host) {
 			a.write(r.address, r.epoch)
 		}
 	}

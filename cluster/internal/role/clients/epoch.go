@@ -47,7 +47,9 @@ func (g *Registry) setEpoch(epoch symlinktree.Stamp) error {
 
 // BecomePrimary sets the epoch before this node begins the log next after the log current.
 func (g *Registry) BecomePrimary(current, next logfile.Name) error {
-	s, res, node := g.r.Links(), g.r.Res, g.r.Node
+	s := g.r.Links()
+	res := g.r.Res
+	node := g.r.Node
 	g.noteConnected()
 	if mayLoseUnflushed(s, res, node, current) {
 		if err := g.refuseInherited(); err != nil {

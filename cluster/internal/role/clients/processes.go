@@ -113,7 +113,8 @@ func (l *processes) release(pid int, volume string, mayReturn bool) {
 	}
 	p := l.list[i]
 	p.mayReturn = p.mayReturn || mayReturn
-	if p.open = max(0, p.open-1); p.open == 0 && !p.mayReturn {
+	p.open = max(0, p.open-1)
+	if p.open == 0 && !p.mayReturn {
 		l.list = slices.Delete(l.list, i, i+1)
 		l.save()
 	}

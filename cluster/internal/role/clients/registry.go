@@ -77,7 +77,8 @@ const maxNamed = 8
 
 func publish(link owned.Link[string], names []string) {
 	slices.Sort(names)
-	if names = slices.Compact(names); len(names) > maxNamed {
+	names = slices.Compact(names)
+	if len(names) > maxNamed {
 		names = append(names[:maxNamed], fmt.Sprintf("and %d more", len(names)-maxNamed))
 	}
 	if len(names) == 0 {

@@ -107,9 +107,11 @@ func (a *addresses) boot() *schema.Link[string] { return schema.UnflushedBoot.Of
 // noteBoot makes durable that the recorded addresses can write in this boot. An opening on the primary does not protect
 // them, because a power cut ends both.
 func (a *addresses) noteBoot() error {
-	t, r, node := a.r.Tree, a.r.Res, a.r.Node
+	t := a.r.Tree
+	r := a.r.Res
+	node := a.r.Node
 	primary := schema.Primary.Of(r).Is(t, node) || schema.IsPrimary.Of(r, node).Get(t)
-	if !primary && resends(t, r, node) || uptime.Boot() == "" {
+	if (!primary && resends(t, r, node)) || uptime.Boot() == "" {
 		return nil
 	}
 	if err := a.sync(); err != nil || a.boot().Exists(a.r.Tree) {

@@ -105,7 +105,8 @@ func TestReportComesToRest(t *testing.T) {
 	}
 	g.Report(true)
 	before := g.r.Tree.Seq()
-	if g.Report(true); g.r.Tree.Seq() != before {
+	g.Report(true)
+	if g.r.Tree.Seq() != before {
 		t.Error("a second report changes the tree")
 	}
 }

@@ -61,7 +61,8 @@ func (f *Fence) State() (none takeover.Fenced) {
 func (f *Fence) Raise(order symlinktree.Stamp) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if f.state.Store(&takeover.Fenced{Order: order}); f.file == "" {
+	f.state.Store(&takeover.Fenced{Order: order})
+	if f.file == "" {
 		return nil
 	}
 	return os.WriteFile(f.file, strconv.AppendInt(nil, int64(order), 10), 0o600)

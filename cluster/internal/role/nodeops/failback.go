@@ -54,7 +54,8 @@ func (r *Run) failBack(ctx context.Context, s *control.Session, step *noderules.
 	if err := r.awaitSettled(ctx, s); err != nil {
 		return err
 	}
-	if *step = noderules.PlanReturn(s.Status(), r.Input); step.Err != nil {
+	*step = noderules.PlanReturn(s.Status(), r.Input)
+	if step.Err != nil {
 		return step.Err
 	}
 	if s.DryRun && step.Rejoin != nil { // the checks of a handover would refuse the present replica

@@ -124,7 +124,8 @@ func PassRole(ctx context.Context, s *control.Session, targets []string, o Optio
 		}
 		attempt, cancel := s.Within(ctx, total/time.Duration(max(1, len(targets))))
 		err = refusal.Titled(handOver(attempt, s.On(step.Target), o), titleOf(s.Command+" "+s.Host, step))
-		if cancel(); err == nil || ctx.Err() != nil {
+		cancel()
+		if err == nil || ctx.Err() != nil {
 			break
 		}
 		in.Nodes = append(in.Nodes, step.Target)

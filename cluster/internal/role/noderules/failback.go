@@ -61,7 +61,7 @@ func Unsettled(c *status.Context, in Input) string {
 		case checkReplica(t, r, node) != nil:
 		case attaches && (!schema.IsAttached.Of(r, node).Get(t) || schema.LogRecovered.Of(r, node).Is(t, false)):
 			return node + " has not opened its disk and its logs yet"
-		case attaches && (schema.IsPrimary.Of(r, node).Get(t) || follows && known < schema.Primary.Of(r).Read(t).Stamp):
+		case attaches && (schema.IsPrimary.Of(r, node).Get(t) || (follows && known < schema.Primary.Of(r).Read(t).Stamp)):
 			return node + " does not follow the primary yet"
 		case byItself && schema.Rejoin.Of(r, node).Get(t).Problem == "",
 			synced.V == 0 && c.Age(synced.Stamp) < reopenTime && replicarules.HeldBack(t, r, node):
@@ -92,7 +92,8 @@ func PlanReturn(c *status.Context, in Input) Step {
 	}
 	for _, node := range in.secondaries(t, r) {
 		if err := checkReplica(t, r, node); err != nil {
-			if s.Skipped = cmp.Or(s.Skipped, err); node == s.Target {
+			s.Skipped = cmp.Or(s.Skipped, err)
+			if node == s.Target {
 				s.Target, s.Method = "", rolerules.Unchanged
 			}
 		} else if fork, needed := rejoin.Needed(t, r, node); needed {

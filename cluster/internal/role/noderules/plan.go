@@ -49,7 +49,7 @@ func Nodes(t status.Tree, list string) (nodes []string, err error) {
 	for _, item := range input.List(list) {
 		label, value, isLabel := strings.Cut(item, "=")
 		switch {
-		case label == "" || isLabel && value == "":
+		case label == "" || (isLabel && value == ""):
 			return nil, refusal.Usage("%q is no list of nodes like a,b or site=east", list)
 		case isLabel:
 			offers := lists.Filter(pool.Offers(t), func(o pool.Offer) bool { return input.Lookup(o.Labels, label) == value })

@@ -46,7 +46,8 @@ func spread(c *status.Context, in Input, resources []string, plan planner) (step
 	slices.SortStableFunc(choices, func(a, b []Step) int { return len(a) - len(b) }) // the later ones even the counts out
 	for _, best := range choices {
 		step := slices.MinFunc(best, func(a, b Step) int { return roles[a.Target] - roles[b.Target] })
-		if steps = append(steps, step); step.Err == nil {
+		steps = append(steps, step)
+		if step.Err == nil {
 			roles[step.Target]++
 		}
 	}

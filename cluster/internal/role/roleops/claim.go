@@ -45,7 +45,8 @@ func (c *claim) await(ctx context.Context, s *control.Session) (record schema.Ro
 	}
 	err = s.AwaitChecked(ctx, "the voters have given the role to "+s.Host, func(t *symlinktree.Snapshot) (done bool, _ string, err error) {
 		members, waited := symlinktree.Members(t, s.Res), s.Env.Clock().Sub(c.began)
-		switch record = auto.Record(t, s.Res, members); {
+		record = auto.Record(t, s.Res, members)
+		switch {
 		case record.HeldBy(s.Host) && record.Claim >= c.stamp, !auto.Applies(t, s.Res, members):
 			return true, "", nil
 		case waited > auto.ClaimLife:

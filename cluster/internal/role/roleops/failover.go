@@ -107,7 +107,8 @@ func (f *failover) attempt(ctx context.Context) (err error) {
 			return err
 		}
 	}
-	if f.asked = false; f.forNode && slices.Contains(f.silent, f.s.Host) {
+	f.asked = false
+	if f.forNode && slices.Contains(f.silent, f.s.Host) {
 		return refusal.New("repeat the command", "%s does not answer any more", f.s.Host)
 	}
 	// All takeovers are ordered before the first wait for a device, so that their replays run side by side.
@@ -308,7 +309,7 @@ func (f *failover) finish(ctx context.Context, x *Outcome) (err error) {
 		err = finishTakeover(ctx, s, x)
 	}
 	x.ended = err == nil
-	x.Done = x.ended && (x.Method == rolerules.Unchanged || !s.DryRun && !s.NoWait)
+	x.Done = x.ended && (x.Method == rolerules.Unchanged || (!s.DryRun && !s.NoWait))
 	return err
 }
 

@@ -34,7 +34,8 @@ func PublishLostTimes(ctx context.Context, s *control.Session) {
 			case !ok && exists:
 				err = s.Tree.Delete(link.Path)
 			}
-			if published = published || exists; err != nil {
+			published = published || exists
+			if err != nil {
 				s.Detail("write %s: %v", link.Path, err)
 			}
 		}

@@ -45,7 +45,8 @@ func awaitClosed(ctx context.Context, s *control.Session, holder string) error {
 	s = s.Unless(order.Path, func(want string) bool { return want == holder && want != order.Value }).WhileWritable(holder)
 	err := s.Await(ctx, s.Where(), what, []string{s.Res.Dir(), schema.StatusDir.Of(s.Res, holder).Path,
 		path.Dir(status.Path)}, func(t *symlinktree.Snapshot) (bool, string) {
-		if failed = nil; open.Get(t) == 0 {
+		failed = nil
+		if open.Get(t) == 0 {
 			return true, ""
 		}
 		if code := status.Read(t); code.State != schema.Missing && code.Stamp > order.Stamp && !status.Is(t, 0) {

@@ -43,7 +43,8 @@ func BecomePrimary(d *planning.Decision, logs Logs) {
 			d.Facts.Unheard, d.Res, d.Facts.Node)
 		return
 	}
-	if d.StopSync(); volumeplan.TailUnmarked(d) {
+	d.StopSync()
+	if volumeplan.TailUnmarked(d) {
 		d.Emit(planning.MarkTailSynced{Size: d.Intent.Size})
 		return
 	}
@@ -58,7 +59,8 @@ func BecomePrimary(d *planning.Decision, logs Logs) {
 			logs.CatchUp()
 			return
 		}
-		if logs.CatchUp(); !caughtUp(d) {
+		logs.CatchUp()
+		if !caughtUp(d) {
 			return
 		}
 		d.Say(message.KeyInconsistent, "%s cannot become primary of %s: its replay stands at %s but its full sync needs %s",
@@ -88,7 +90,7 @@ func BecomePrimary(d *planning.Decision, logs Logs) {
 		logs.CatchUp()
 		return
 	}
-	if !own && d.Forced && d.Facts.SizeOf(cur) > d.Facts.Ingested && (d.TornAt > 0 || d.Damaged != "" && d.DamagedAt >= 0 ||
+	if !own && d.Forced && d.Facts.SizeOf(cur) > d.Facts.Ingested && (d.TornAt > 0 || (d.Damaged != "" && d.DamagedAt >= 0) ||
 		d.Facts.RefusedLog == cur) {
 		d.StopFetch()
 		d.Transition(planning.GiveUpTail{Log: cur, At: d.Facts.Ingested}) // the administrator accepts the loss of the rest

@@ -28,7 +28,7 @@ func TakesOver(d *planning.Decision) bool {
 		return false
 	}
 	// The old primary may have died inside a record. That part is of no use, and this node cuts it off.
-	torn := d.TornAt > 0 && d.Facts.SizeOf(from.Log) >= from.Offset || d.Facts.TailCutAt.Log == from.Log && d.Facts.TailCutAt.Offset == d.Facts.Ingested
+	torn := (d.TornAt > 0 && d.Facts.SizeOf(from.Log) >= from.Offset) || (d.Facts.TailCutAt.Log == from.Log && d.Facts.TailCutAt.Offset == d.Facts.Ingested)
 	return d.Facts.Ingested >= from.Offset || torn
 }
 
@@ -44,7 +44,7 @@ func Designated(d *planning.Decision) string {
 	switch p := d.Intent.Primary; {
 	case d.Facts.Deposed:
 		return ""
-	case p == "" || !planning.HasLeft(d.Tree, d.Res, p) && !trust.IsBackup(d.Tree, p):
+	case p == "" || (!planning.HasLeft(d.Tree, d.Res, p) && !trust.IsBackup(d.Tree, p)):
 		return p
 	case d.Facts.Mode == planning.ModeLogging && d.Intent.Member && !d.Expelled && !d.Facts.Closing && otherPrimary(d) == "":
 		return d.Facts.Node

@@ -69,7 +69,7 @@ func CheckDemotion(t status.Tree, r symlinktree.Resource, host string) error {
 		return nil
 	}
 	silent := func(node string) bool { return rules.SilentBeside(t, node, host) }
-	if own := auto.VoterOf(t, host); own.Votes && own.Leader == "" || !auto.QuorumOf(t, silent).Exists {
+	if own := auto.VoterOf(t, host); (own.Votes && own.Leader == "") || !auto.QuorumOf(t, silent).Exists {
 		return noQuorum(host)
 	}
 	return CheckQuorum(t, r, host)
@@ -115,9 +115,9 @@ func (f *Failover) boundByRecord(t status.Tree, r symlinktree.Resource, host str
 // links of the plan can have been outdated. It reports whether the plan has changed.
 func (f *Failover) WithdrawBound(claimed schema.RoleRecord) bool {
 	_, automatic := auto.TakeoverOf(claimed)
-	asStandby := automatic || claimed.Phase == schema.RoleClaimed && !claimed.Forced
+	asStandby := automatic || (claimed.Phase == schema.RoleClaimed && !claimed.Forced)
 	isNext := claimed.Group == f.standbyOf.Group && claimed.Term == f.standbyOf.Term+1
-	if !f.standbyOf.Active() || asStandby && isNext && claimed.Limits == f.standbyOf.Limits {
+	if !f.standbyOf.Active() || (asStandby && isNext && claimed.Limits == f.standbyOf.Limits) {
 		return false
 	}
 	f.KeepsConfirmed, f.standbyOf = false, schema.RoleRecord{}

@@ -78,7 +78,9 @@ type Failover struct {
 // PlanFailover decides how the host of c becomes primary, or refuses. For a handover the checks of CheckPrimary and
 // CheckPositions remain to be made. The plan of a takeover is also valid with the refusal of its loss.
 func PlanFailover(c *status.Context, in FailoverInput) (Failover, error) {
-	t, r, host := c.Tree, c.Resource(), c.Host
+	t := c.Tree
+	r := c.Resource()
+	host := c.Host
 	f := Failover{Old: cmp.Or(silentHolder(t, r, in.Silent), rules.OldPrimary(t, r))}
 	if rules.Serves(t, r, host) {
 		f.Method = Unchanged
@@ -104,7 +106,7 @@ func PlanFailover(c *status.Context, in FailoverInput) (Failover, error) {
 		return f, refusal.New("marsadm drain "+f.Old+" hands its roles over", "its primary %s answers", f.Old)
 	}
 	// No handover is possible in a split brain, but the last primary can go on with its own branch.
-	if f.Old == host && !status.DetectSplit(t, string(r)).Found || f.Old != host && answers(f.Old) && !in.Force {
+	if (f.Old == host && !status.DetectSplit(t, string(r)).Found) || (f.Old != host && answers(f.Old) && !in.Force) {
 		f.Method = Handover
 		return f, nil
 	}

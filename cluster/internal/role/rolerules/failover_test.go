@@ -75,7 +75,7 @@ func TestPlanFailover(t *testing.T) {
 			got += ", keeps confirmed"
 		}
 		code, text, refused := strings.Cut(c.want, ": ")
-		if refused && (err == nil || string(refusal.CodeOf(err)) != code || !strings.Contains(err.Error(), text)) || !refused && (err != nil || got != c.want) {
+		if (refused && (err == nil || string(refusal.CodeOf(err)) != code || !strings.Contains(err.Error(), text))) || (!refused && (err != nil || got != c.want)) {
 			t.Errorf("%s:\n got %s, error %v\nwant %s", c.name, got, err, c.want)
 		}
 	}
@@ -109,7 +109,7 @@ func TestLimitNeedsWitness(t *testing.T) {
 	for wasOff, want := range map[bool]refusal.Code{true: refusal.WouldLoseData, false: ""} {
 		c := failoverContext(rulestest.ThreeMembers.With(rulestest.Holding("b", 1, "a", 900, "")...), "b")
 		c.Daemon = &status.Daemon{Locked: true, Measured: &status.Measured{Silent: map[string]status.Silence{"a": {For: 30 * time.Second, AtLeast: wasOff}}}}
-		if _, err := PlanFailover(c, FailoverInput{Silent: []string{"a"}, MaxLoss: &limit}); (err != nil) != wasOff || wasOff && refusal.CodeOf(err) != want {
+		if _, err := PlanFailover(c, FailoverInput{Silent: []string{"a"}, MaxLoss: &limit}); (err != nil) != wasOff || (wasOff && refusal.CodeOf(err) != want) {
 			t.Errorf("marsd was off: %v: error %v, want the code %q", wasOff, err, want)
 		}
 	}

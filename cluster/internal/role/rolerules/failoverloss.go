@@ -114,7 +114,7 @@ func checkLoss(r symlinktree.Resource, f Failover, limit *time.Duration) error {
 		return refusal.WouldLoseData.New(hint,
 			"the loss cannot be measured: the last contact with %s was %s ago, and marsd did not run here all that time",
 			f.Old, f.Silence.Round(time.Second))
-	case f.LostTime < 0 || f.LostTime > *limit && (*limit == 0 || !f.timePending()):
+	case f.LostTime < 0 || (f.LostTime > *limit && (*limit == 0 || !f.timePending())):
 		return refusal.WouldLoseData.New(hint, "it would lose %s, and the limit is %s", f.lossText(), *limit)
 	}
 	return nil
@@ -184,7 +184,7 @@ func hostsWithDisk(t status.Tree, r symlinktree.Resource) (hosts []string) {
 
 // KeepsFlushed reports whether a takeover certainly keeps each write that a FLUSH has confirmed.
 func (f Failover) KeepsFlushed() bool {
-	return f.KeepsConfirmed || f.Kept == nil && f.Silence > 0 && f.lossText() == "" && len(f.Unknown) == 0
+	return f.KeepsConfirmed || (f.Kept == nil && f.Silence > 0 && f.lossText() == "" && len(f.Unknown) == 0)
 }
 
 // lossText describes the known loss.

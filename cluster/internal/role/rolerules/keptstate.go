@@ -51,7 +51,7 @@ func keptStateOf(c *status.Context, host string) (k *KeptState, restore bool) {
 	v := buildtag.KeptState(c.Tree, c.Resource(), host)
 	at, err := logfile.ParsePosition(v.At)
 	restore = !Usable(c.Tree, c.Resource(), host)
-	if err != nil || restore && !v.Restorable() || !restore && v.Phase != schema.StateRestored {
+	if err != nil || (restore && !v.Restorable()) || (!restore && v.Phase != schema.StateRestored) {
 		return nil, false
 	}
 	discarded := !rolestatus.OnBranch(history.Read(c.Tree, c.Resource()), rules.OldPrimary(c.Tree, c.Resource()), at)
@@ -65,7 +65,9 @@ func Usable(t status.Tree, r symlinktree.Resource, host string) bool {
 
 // planKeptState plans a takeover with the kept state. applies is false if the ordinary rules decide.
 func planKeptState(c *status.Context, in FailoverInput) (f Failover, applies bool, err error) {
-	t, r, host := c.Tree, c.Resource(), c.Host
+	t := c.Tree
+	r := c.Resource()
+	host := c.Host
 	f.Old = rules.OldPrimary(t, r)
 	kept, restore := keptStateOf(c, host)
 	if !restore {
@@ -74,7 +76,7 @@ func planKeptState(c *status.Context, in FailoverInput) (f Failover, applies boo
 	if err := checkStateLost(t, r, host, in.Silent); err != nil {
 		return f, true, err
 	}
-	if kept == nil || restore && reachesSyncEnd(t, r, host, in.Silent) {
+	if kept == nil || (restore && reachesSyncEnd(t, r, host, in.Silent)) {
 		return f, false, nil
 	}
 	better, has := betterCopy(t, r, host, *kept, in.Silent), "has a consistent replica"
@@ -97,7 +99,9 @@ func planKeptState(c *status.Context, in FailoverInput) (f Failover, applies boo
 	if err := cmp.Or(rules.CheckMayServe(t, r, host), rules.CheckConfirmed(t, r, host), checkNoPrimaryAnswers(t, r, host, in.Silent)); err != nil {
 		return f, true, err
 	}
-	f.Method, f.Kept, f.Restore = Takeover, kept, restore
+	f.Method = Takeover
+	f.Kept = kept
+	f.Restore = restore
 	f.describeKeptLoss(c, in.Silent)
 	if in.MaxLoss != nil && kept.Age > *in.MaxLoss && in.Restored == nil {
 		return f, true, refusal.WouldLoseData.New(
@@ -131,7 +135,7 @@ func otherCandidates(t status.Tree, r symlinktree.Resource, host string, silent 
 			continue
 		}
 		if schema.IsPrimary.Of(r, m).Get(t) ||
-			rules.CheckMayServe(t, r, m) == nil && !rules.DiskFails(t, r, m) && !status.OtherDisk(t, string(r), m) {
+			(rules.CheckMayServe(t, r, m) == nil && !rules.DiskFails(t, r, m) && !status.OtherDisk(t, string(r), m)) {
 			list = append(list, m)
 		}
 	}
@@ -183,7 +187,7 @@ func beatsKept(t status.Tree, r symlinktree.Resource, m string, kept KeptState, 
 		end = ReachOf(t, r, m, silent).End
 	}
 	return !rolestatus.OnBranch(h, old, kept.At) || !position.Passed(kept.At, end) ||
-		kept.Wrong && !verifystate.HasWrongContent(verifystate.Verdicts(t, r, symlinktree.Members(t, r))[m])
+		(kept.Wrong && !verifystate.HasWrongContent(verifystate.Verdicts(t, r, symlinktree.Members(t, r))[m]))
 }
 
 // checkNoPrimaryAnswers refuses if another member is primary and answers.
@@ -199,7 +203,9 @@ func checkNoPrimaryAnswers(t status.Tree, r symlinktree.Resource, host string, s
 // describeKeptLoss fills in what the takeover loses. Before the restore that is all after the kept state. Afterwards the
 // logs count that are here or can be fetched, because marsd replays them before it becomes primary.
 func (f *Failover) describeKeptLoss(c *status.Context, silent []string) {
-	t, r, host := c.Tree, c.Resource(), c.Host
+	t := c.Tree
+	r := c.Resource()
+	host := c.Host
 	if at := f.Kept.At; f.Restore {
 		t = change.After(t, change.Set(schema.Replay.Of(r, host).To(symlinktree.Replay{Seq: at.Log.Seq, Origin: at.Log.Host, Min: at.Offset})))
 	} else {
@@ -223,7 +229,10 @@ func (f *Failover) describeKeptLoss(c *status.Context, silent []string) {
 		f.LostTime = f.Kept.Age
 	}
 	f.describeUnknown(c, silent)
-	f.KeepsConfirmed, f.WithSilent, f.backupHint, f.standbyOf = false, 0, "", schema.RoleRecord{}
+	f.KeepsConfirmed = false
+	f.WithSilent = 0
+	f.backupHint = ""
+	f.standbyOf = schema.RoleRecord{}
 	if rel.Kind == history.Unknown {
 		f.Unknown = append(f.Unknown, "how much was written after that state")
 	}

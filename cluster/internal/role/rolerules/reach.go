@@ -68,10 +68,12 @@ func ReachOf(t status.Tree, r symlinktree.Resource, host string, silent []string
 				}
 			}
 		}
-		if hasAll = hasAll && here >= 0; hasAll {
+		hasAll = hasAll && here >= 0
+		if hasAll {
 			x.Has = logfile.Position{Log: p.Log, Offset: here}
 		}
-		if getsAll = getsAll && most >= 0; getsAll {
+		getsAll = getsAll && most >= 0
+		if getsAll {
 			x.End = logfile.Position{Log: p.Log, Offset: most}
 			x.Fetch += most - max(here, 0)
 			x.Lost += max(0, length-most)
@@ -79,11 +81,13 @@ func ReachOf(t status.Tree, r symlinktree.Resource, host string, silent []string
 			x.Lost += length
 		}
 		for _, m := range answering {
-			if n := holds(m, p); n > most || !getsAll && n > 0 {
+			if n := holds(m, p); n > most || (!getsAll && n > 0) {
 				x.Fuller = m
 			}
 		}
-		hasAll, getsAll, x.Writer = hasAll && here >= length, getsAll && most >= length, p.Log.Host
+		hasAll = hasAll && here >= length
+		getsAll = getsAll && most >= length
+		x.Writer = p.Log.Host
 	}
 	if old := rules.OldPrimary(t, r); old != "" {
 		x.Unlogged = h.HasUnlogged(old, host) || h.GapBehind(host) != ""

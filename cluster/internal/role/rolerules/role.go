@@ -120,7 +120,7 @@ func checkOthersSynced(t status.Tree, in PrimaryInput, old string) error {
 	// A sync has no source if no primary is designated, or if that has to be copied itself, for example because the device has grown
 	// meanwhile. Then no sync continues before another host is primary.
 	if schema.Primary.Of(in.Res).Is(t, symlinktree.NoHost) ||
-		old != "" && !schema.IsPrimary.Of(in.Res, old).Get(t) && rules.NeedsSync(t, in.Res, old) {
+		(old != "" && !schema.IsPrimary.Of(in.Res, old).Get(t) && rules.NeedsSync(t, in.Res, old)) {
 		return nil
 	}
 	return rules.CheckRunning(t, in.Res, exclusion.Handover, func(op exclusion.Operation) bool {
@@ -188,7 +188,8 @@ func CheckDesignated(t status.Tree, r symlinktree.Resource, expected string) err
 // Units returns the units of a resource. Without a stop unit the start unit is stopped.
 func Units(t status.Tree, r symlinktree.Resource) (start, stop string) {
 	start = schema.StartUnit.Of(r).Get(t)
-	if stop = schema.StopUnit.Of(r).Get(t); stop == "" {
+	stop = schema.StopUnit.Of(r).Get(t)
+	if stop == "" {
 		stop = start
 	}
 	return start, stop

@@ -19,7 +19,7 @@ func TestGateOnGeneratedHistories(t *testing.T) {
 			missing, err := rules.CheckPositions(c.Tree, historytest.Resource, p, m)
 			here, _ := c.Tree.Get(historytest.Resource.ReplayPath(m))
 			there, _ := c.Tree.Get(historytest.Resource.ReplayPath(p))
-			if allowed, equal := missing == "" && err == nil, c.Compare(m, p).Equal; allowed && !equal || equal && here == there && missing != "" {
+			if allowed, equal := missing == "" && err == nil, c.Compare(m, p).Equal; (allowed && !equal) || (equal && here == there && missing != "") {
 				t.Errorf("handover from %s to %s: missing %q, %v; equal: %v", p, m, missing, err, equal)
 			}
 		}
@@ -32,7 +32,7 @@ func TestLossOnGeneratedHistories(t *testing.T) {
 		for _, m := range c.Members() {
 			only := c.At(m).Offset > 0
 			for _, o := range c.Members() {
-				only = only && (o == m || c.Compare(m, o).ExtraA > 0 && !c.Has(o, c.At(m)))
+				only = only && (o == m || (c.Compare(m, o).ExtraA > 0 && !c.Has(o, c.At(m))))
 			}
 			if l := rules.LogsOnlyAt(c.Tree, historytest.Resource, m); only && l.Bytes == 0 {
 				t.Errorf("%s at %s has writes that no other member has, but no loss is reported: %+v", m, c.At(m), l)

@@ -117,7 +117,9 @@ func (x *Finder) NotYetPrimary() {
 		return
 	}
 	if x.SyncRest > 0 {
-		hint, command, at := "", "marsadm primary "+string(x.Res), x.BestCopy(x.Host)
+		hint := ""
+		command := "marsadm primary " + string(x.Res)
+		at := x.BestCopy(x.Host)
 		if at == "" {
 			hint = ". No member has a complete copy. If none will come back, marsadm fake-sync " + string(x.Res) +
 				" accepts this one without what it lacks"

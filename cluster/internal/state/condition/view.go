@@ -72,7 +72,7 @@ func (v *View) Finding(host, name, link string, values ...string) *Finding {
 	pairs := []string{"{host}", host, "{res}", string(v.Res), "{disk}", schema.Disk.Of(v.Res, host).Get(v.Tree),
 		"{primary}", cmp.Or(v.Designated(), "(none)")}
 	for i := 0; i+1 < len(values); i += 2 {
-		if values[i] == "member" || name == "emergency" && values[i] == "writer" {
+		if values[i] == "member" || (name == "emergency" && values[i] == "writer") {
 			f.About = values[i+1]
 		}
 		pairs = append([]string{"{" + values[i] + "}", values[i+1]}, pairs...)

@@ -79,7 +79,8 @@ func TestRecordAges(t *testing.T) {
 		log.Note(position(1, "a", 0), Unknown)
 		var written []time.Time
 		for i := range int64(10000) {
-			if time.Sleep(time.Second); i%4000 == 0 {
+			time.Sleep(time.Second)
+			if i%4000 == 0 {
 				time.Sleep(time.Hour)
 			}
 			written = append(written, time.Now())
@@ -94,7 +95,8 @@ func TestRecordAges(t *testing.T) {
 		if len(log.spans) > 700 {
 			t.Errorf("%d spans", len(log.spans))
 		}
-		if log.Forget(position(1, "a", 10000)); len(log.spans) > 2 {
+		log.Forget(position(1, "a", 10000))
+		if len(log.spans) > 2 {
 			t.Errorf("%d spans although all members have everything", len(log.spans))
 		}
 	})
@@ -173,7 +175,8 @@ func TestDamagedFile(t *testing.T) {
 	for i := range data {
 		data[i] ^= 0x80
 		wrong := usable(data)
-		if data[i] ^= 0x80; wrong || usable(data[:i]) {
+		data[i] ^= 0x80
+		if wrong || usable(data[:i]) {
 			t.Errorf("damage at byte %d is not noticed", i)
 		}
 	}

@@ -101,7 +101,8 @@ func (f File) read() (t timeline, downtime time.Duration) {
 		if err != nil {
 			break
 		}
-		if t, downtime = decode(data, present(f.Now())); t != nil {
+		t, downtime = decode(data, present(f.Now()))
+		if t != nil {
 			break
 		}
 	}

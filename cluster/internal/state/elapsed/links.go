@@ -33,7 +33,8 @@ func (l *Links) Note(stamp symlinktree.Stamp) error {
 	defer l.mu.Unlock()
 	now, m := uptime.Now(), mark{minor: int64(stamp)}
 	from := now - Unknown
-	if l.spans = l.spans.cut(mark{minor: m.minor - 1}); len(l.spans) > 0 {
+	l.spans = l.spans.cut(mark{minor: m.minor - 1})
+	if len(l.spans) > 0 {
 		from = l.spans.last().to
 	}
 	l.spans = append(l.spans, span{m, from, now}).thin(now, keptPace)

@@ -45,7 +45,9 @@ func (l *Log) Follow(logs []logfile.Name) {
 // cut drops the notes about the records after m. mu is held.
 func (l *Log) cut(m mark) {
 	if len(l.spans) > 0 && m.compare(l.spans.last().end) < 0 {
-		l.spans, l.cutBack, l.changed = l.spans.cut(m), true, true
+		l.spans = l.spans.cut(m)
+		l.cutBack = true
+		l.changed = true
 	}
 }
 

@@ -51,7 +51,7 @@ func (t timeline) last() span { return t[len(t)-1] }
 // cut removes the values after m.
 func (t timeline) cut(m mark) timeline {
 	i := t.find(m)
-	if i == len(t) || i > 0 && t[i-1].end == m {
+	if i == len(t) || (i > 0 && t[i-1].end == m) {
 		return t[:i]
 	}
 	t[i].end = m
@@ -70,7 +70,7 @@ func (t timeline) thin(now time.Duration, exact func(start mark, s span) bool) t
 		if n > 0 && joined.from < kept[n-1].to-resolution && (s.from-kept[n].from).Abs() <= limit {
 			short = short || joined.to-kept[n-1].to <= limit // both begin in the same time without contact
 		}
-		if short || exact != nil && n > 0 && exact(kept[n-1].end, kept[n]) && exact(kept[n-1].end, joined) {
+		if short || (exact != nil && n > 0 && exact(kept[n-1].end, kept[n]) && exact(kept[n-1].end, joined)) {
 			kept[n] = joined
 		} else {
 			kept = append(kept, s)

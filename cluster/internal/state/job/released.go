@@ -63,7 +63,8 @@ func orderOf(r schema.JobRequest) (o schema.SnapshotRequest, ok bool) {
 		o.Moment = r.Args
 	}
 	for order, meaning := range orders {
-		if o.Order = order; meaning(o.Name, o.Moment) == r {
+		o.Order = order
+		if meaning(o.Name, o.Moment) == r {
 			return o, true
 		}
 	}

@@ -54,7 +54,8 @@ func checksum(sector []byte) uint64 { return crc64.Checksum(sector, crc64.MakeTa
 func (s Sums) Collector(ranges []extent.Range) func(*logfile.Record) error {
 	return func(rec *logfile.Record) error {
 		return Sectors(rec, ranges, func(off int64, content []byte) {
-			if s[off] = checksum(content); content == nil {
+			s[off] = checksum(content)
+			if content == nil {
 				delete(s, off)
 			}
 		})

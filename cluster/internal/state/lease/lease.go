@@ -22,7 +22,8 @@ func Begin(stamp symlinktree.Stamp, now time.Time) Lease { return Lease{stamp, n
 
 // Observe notes the stamp that the link has now, and reports whether marsadm has renewed the request.
 func (l *Lease) Observe(stamp symlinktree.Stamp, now time.Time) (renewed bool) {
-	if renewed = stamp != l.stamp; renewed {
+	renewed = stamp != l.stamp
+	if renewed {
 		*l = Begin(stamp, now)
 	}
 	return renewed

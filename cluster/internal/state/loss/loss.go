@@ -142,7 +142,7 @@ func (x *counter) onlyGone(has func(member string) bool) bool {
 // hasCopied reports whether a member has copied the resource beyond an address.
 func (x *counter) hasCopied(m string, addr int64) bool {
 	synced := schema.SyncStatus.Of(x.r, m).Get(x.t)
-	return synced > addr && synced >= growth.Read(x.t, x.r, m).Replica || growth.ConsistentSize(x.t, x.r, m) > addr
+	return (synced > addr && synced >= growth.Read(x.t, x.r, m).Replica) || growth.ConsistentSize(x.t, x.r, m) > addr
 }
 
 func (x *counter) volumes() {

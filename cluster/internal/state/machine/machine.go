@@ -143,7 +143,7 @@ func DiskPresent(path string) bool {
 		return false
 	}
 	m := st.Mode()
-	return m.IsRegular() || m&fs.ModeDevice != 0 && m&fs.ModeCharDevice == 0
+	return m.IsRegular() || (m&fs.ModeDevice != 0 && m&fs.ModeCharDevice == 0)
 }
 
 // SameFile reports whether two paths name the same file or block device.
@@ -155,7 +155,7 @@ func SameFile(a, b string) bool {
 	}
 	s, ok := x.Sys().(*syscall.Stat_t)
 	u, uok := y.Sys().(*syscall.Stat_t)
-	return os.SameFile(x, y) || ok && uok && x.Mode()&y.Mode()&os.ModeDevice != 0 && s.Rdev == u.Rdev
+	return os.SameFile(x, y) || (ok && uok && x.Mode()&y.Mode()&os.ModeDevice != 0 && s.Rdev == u.Rdev)
 }
 
 // Ages reads what marsd has noted about the ages of links and records. It reads each file once, when it is needed.

@@ -33,7 +33,8 @@ func (b Board) SetSince(since time.Time, key string, m Message) {
 	old := b.Read(b.Tree, key)
 	text, reason := symlinktree.MessageOK, ""
 	if m.Text != "" {
-		if text, reason = (Published{m, old.V.Real, old.V.Lamport}).Values(); text != old.Text {
+		text, reason = (Published{m, old.V.Real, old.V.Lamport}).Values()
+		if text != old.Text {
 			text, reason = b.Stamped(since, m).Values()
 		}
 	}

@@ -61,7 +61,8 @@ func ReadIntent(s *symlinktree.Snapshot, r symlinktree.Resource, node string) In
 		Expelled: schema.Address.Of(node).Read(s).Deleted, // a missing link is no proof
 	}
 	in.Member, in.Size = in.Disk != "", in.more.Sizes.Replica
-	if in.more.HasVolumes = growth.HasVolumes(s, r, node); in.more.HasVolumes {
+	in.more.HasVolumes = growth.HasVolumes(s, r, node)
+	if in.more.HasVolumes {
 		in.more.ConsistentSize = growth.ConsistentSize(s, r, node)
 		in.more.otherVolumes = !growth.Layout(s, r, node).Reads(schema.Layout.Of(r).Get(s))
 	}

@@ -51,7 +51,8 @@ func (f Flags) parse(words []string) (Text, error) {
 func (f Flags) bits(word string) (uint32, error) {
 	var all uint32
 	for _, x := range f {
-		if all |= x.bit; strings.EqualFold(word, x.name) {
+		all |= x.bit
+		if strings.EqualFold(word, x.name) {
 			return x.bit, nil
 		}
 	}

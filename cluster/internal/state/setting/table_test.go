@@ -55,7 +55,7 @@ func TestFatesArePossible(t *testing.T) {
 	for _, r := range Rows() {
 		f := r.Fates
 		for op, fate := range map[string]Fate{"move": f.Move, "replacement": f.Replacement, "clone": f.Clone, "restore": f.Restore} {
-			concerned := r.Scope == OfReplica || r.Scope == OfPath || r.Scope.NamesResource() && (op == "clone" || op == "restore")
+			concerned := r.Scope == OfReplica || r.Scope == OfPath || (r.Scope.NamesResource() && (op == "clone" || op == "restore"))
 			switch {
 			case concerned == (fate == Stays):
 				t.Errorf("%s, %s: %q does not fit the scope", r.Key, op, fate)

@@ -46,7 +46,8 @@ func Describe(t schema.Getter, e symlinktree.Entry) (Value, bool) {
 	}
 	v := Value{Row: row, At: at, Path: e.Path, Stored: e.Value, Words: e.Value}
 	decoded, err := at.Decode(e.Value)
-	if v.Broken = err != nil; v.Broken {
+	v.Broken = err != nil
+	if v.Broken {
 		return v, true
 	}
 	if n, numeric := decoded.(int64); numeric { // marsd ignores the text after a number

@@ -26,9 +26,13 @@ func judge(run schema.VerifyRun, c census, diffs verify.Differences, before verd
 		case defect.Kind != "":
 			v.Outcome, v.Defect = schema.CopyDifferent, keepOdd(defect, before[m].Defect, c)
 		case !compared || oneSided:
-			v.Outcome, v.Defect, v.Reason = schema.CopyUnproven, before[m].Defect, schema.ReasonAlone
+			v.Outcome = schema.CopyUnproven
+			v.Defect = before[m].Defect
+			v.Reason = schema.ReasonAlone
 		default:
-			v.Outcome, v.Equal, proven = schema.CopyEqual, run.Began, true
+			v.Outcome = schema.CopyEqual
+			v.Equal = run.Began
+			proven = true
 		}
 		after[m] = v
 	}
@@ -114,11 +118,13 @@ func defectOf(m string, participants []string, diffs verify.Differences, mark sc
 		d.Kind = strength[max(slices.Index(strength, d.Kind), slices.Index(strength, kind))]
 		d.Found, d.Bytes = mark, d.Bytes+diff.Len
 		if diff.Off != end {
-			if d.Count++; d.Count <= schema.MaxDefectSpans {
+			d.Count++
+			if d.Count <= schema.MaxDefectSpans {
 				d.Spans = append(d.Spans, extent.Range{Off: diff.Off})
 			}
 		}
-		if end = diff.Off + diff.Len; d.Count <= schema.MaxDefectSpans {
+		end = diff.Off + diff.Len
+		if d.Count <= schema.MaxDefectSpans {
 			d.Spans[d.Count-1].Len += diff.Len
 		}
 	}
@@ -193,7 +199,7 @@ func inherited(all verdicts, node, source string) (schema.VerifyVerdict, bool) {
 	from := all[source]
 	stays := from.Defect.Kind != schema.DefectTie
 	for m, v := range all {
-		stays = stays || m != node && m != source && v.Defect.Kind != ""
+		stays = stays || (m != node && m != source && v.Defect.Kind != "")
 	}
 	return schema.VerifyVerdict{Order: from.Order, Outcome: schema.CopyUnproven, Defect: from.Defect, Reason: schema.ReasonCopied},
 		stays && verifystate.HasWrongContent(from)

@@ -146,14 +146,15 @@ func TestRepairOfManyRanges(t *testing.T) {
 	var ties []extent.Range
 	for i := range int64(count) {
 		d := verify.Difference{Range: extent.Range{Off: i << 30, Len: length}, Good: letters([]string{"ab", "bc", ""}[i%3])}
-		if diffs = append(diffs, d); len(d.Good) == 0 {
+		diffs = append(diffs, d)
+		if len(d.Good) == 0 {
 			ties = append(ties, d.Range)
 		}
 	}
 	c := census{participants: []participant{{name: "a"}, {name: "b"}, {name: "c"}}}
 	pieces := planRepair(schema.VerifyOrder{Mode: schema.VerifyRepair, Host: "a"}, "a", nil, c, slices.Values(diffs))
 	if !slices.EqualFunc(slices.Collect(pieces), diffs, func(p piece, d verify.Difference) bool {
-		return p.Range == d.Range && (slices.Equal(p.from, d.Good) || len(d.Good) == 0 && len(p.rivals) == 2)
+		return p.Range == d.Range && (slices.Equal(p.from, d.Good) || (len(d.Good) == 0 && len(p.rivals) == 2))
 	}) {
 		t.Error("the pieces are not the differences")
 	}

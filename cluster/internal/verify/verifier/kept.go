@@ -143,7 +143,9 @@ func (v *Verifier) RestoreKept(ctx context.Context, order, member string) (strin
 			damaged++
 		} else if k.Copies[member] != nil {
 			n, err := k.restore(ctx, eng, member)
-			if kept, restored = kept+len(k.Offsets), restored+n; err != nil {
+			kept = kept + len(k.Offsets)
+			restored = restored + n
+			if err != nil {
 				return "", err
 			}
 		}
@@ -193,7 +195,7 @@ func hasDiffered(m string, order schema.VerifyOrder, before, after verdicts) boo
 	wrong := func(m string) bool {
 		return verifystate.HasWrongContent(before[m]) || verifystate.HasWrongContent(after[m])
 	}
-	return wrong(m) || order.Mode == schema.VerifyForce && wrong(order.Host)
+	return wrong(m) || (order.Mode == schema.VerifyForce && wrong(order.Host))
 }
 
 // recordDiffered publishes that the moments of m before a position can have wrong content. The link never goes back.
@@ -208,7 +210,8 @@ func (e *env) recordDiffered(m string, until logfile.Position) error {
 func (e *env) afterOwnPast() (after logfile.Position) {
 	for _, p := range snapshot.PastOf(e.cfg.Snapshots).Timeline().Points {
 		end := p.End().At
-		if end.Offset++; extent.After(end, after) {
+		end.Offset++
+		if extent.After(end, after) {
 			after = end
 		}
 	}

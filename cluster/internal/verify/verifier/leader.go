@@ -41,7 +41,8 @@ type watch struct {
 }
 
 func (l *leader) round(s *symlinktree.Snapshot, state verifystate.State, primary bool) {
-	if l.busy = l.job != nil; l.busy {
+	l.busy = l.job != nil
+	if l.busy {
 		if !primary || state.Latest().Token != l.jobOrder {
 			l.job.cancel()
 		}
@@ -156,7 +157,8 @@ func (l *leader) setAlarm(d time.Duration) {
 	if l.alarm != nil {
 		l.alarm.Stop()
 	}
-	if l.alarm = nil; d > 0 {
+	l.alarm = nil
+	if d > 0 {
 		l.alarm = time.AfterFunc(d, l.r.Wake)
 	}
 }

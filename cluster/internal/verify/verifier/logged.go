@@ -44,7 +44,7 @@ func (r *repairer) lastWrites(ctx context.Context, members []string, ranges []ex
 		wanted += s.Len / lastwrite.SectorSize
 	}
 	for _, m := range members {
-		if int64(len(sums)) >= wanted || !schema.Retained.Of(r.r.Res, m).Exists(r.r.Tree) || m != r.r.Node && r.checkSource(m, r.mark) != nil {
+		if int64(len(sums)) >= wanted || !schema.Retained.Of(r.r.Res, m).Exists(r.r.Tree) || (m != r.r.Node && r.checkSource(m, r.mark) != nil) {
 			continue
 		}
 		kept, err := r.cfg.KeptWrites(ctx, m, ranges, r.eng.Status().IngestEnd)

@@ -189,7 +189,8 @@ func (f leadFacts) exclusion(m member) (reason schema.VerifyReason, detail strin
 func (f leadFacts) commonSize(done []member) (size int64) {
 	votes := make(map[int64]int)
 	for _, m := range done {
-		if votes[m.scan.Size] += 2; m.name == f.node {
+		votes[m.scan.Size] += 2
+		if m.name == f.node {
 			votes[m.scan.Size]++
 		}
 		if votes[m.scan.Size] > votes[size] {

@@ -71,7 +71,8 @@ func describe(p leadPlan) string {
 		words = append(words, p.run.Order.Token, p.run.Phase)
 	}
 	for _, m := range p.participants {
-		if words = append(words, m.name); !p.agreed() {
+		words = append(words, m.name)
+		if !p.agreed() {
 			words = append(words, "<"+m.source)
 		}
 	}

@@ -46,7 +46,8 @@ func planRepair(order schema.VerifyOrder, node string, l volume.Layout, c census
 			}
 			for _, s := range withoutHoles(l, d.Range) { // a member can still have a disk there
 				for off := s.Off; off < s.End(); off += repairPiece {
-					if p.Range = extent.Between(off, min(off+repairPiece, s.End())); !yield(p) {
+					p.Range = extent.Between(off, min(off+repairPiece, s.End()))
+					if !yield(p) {
 						return
 					}
 				}
@@ -64,7 +65,8 @@ func contested(pieces iter.Seq[piece]) iter.Seq[[]extent.Range] {
 			if len(p.rivals) == 0 {
 				continue
 			}
-			if bytes += p.Len; bytes > lastwrite.MaxBytes {
+			bytes += p.Len
+			if bytes > lastwrite.MaxBytes {
 				if !yield(group) {
 					return
 				}

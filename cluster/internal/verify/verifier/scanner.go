@@ -57,7 +57,10 @@ const maxFailures = 3
 
 func (c *scanner) round(s *symlinktree.Snapshot, state verifystate.State) {
 	if c.mark != state.Run.Mark {
-		c.mark, c.passed, c.failures, c.failure = state.Run.Mark, stopwatch{}, 0, ""
+		c.mark = state.Run.Mark
+		c.passed = stopwatch{}
+		c.failures = 0
+		c.failure = ""
 	}
 	c.collect()
 	f := c.facts(s, state)
@@ -80,13 +83,14 @@ func (c *scanner) round(s *symlinktree.Snapshot, state verifystate.State) {
 	}
 	own := c.link.Read().V
 	finished := own.Mark == c.mark && (own.State == schema.ScanDone || own.State == schema.ScanFailed)
-	c.busy = c.reading != nil || len(f.snapshots) > 0 || state.Running() && !finished
+	c.busy = c.reading != nil || len(f.snapshots) > 0 || (state.Running() && !finished)
 }
 
 // leave removes everything, because this node is not a member any more.
 func (c *scanner) leave() {
 	if c.reading != nil {
-		if c.reading.cancel(); c.reading.ended() {
+		c.reading.cancel()
+		if c.reading.ended() {
 			c.reading = nil
 		}
 	}
@@ -99,10 +103,13 @@ func (c *scanner) leave() {
 func (c *scanner) facts(s *symlinktree.Snapshot, state verifystate.State) scanFacts {
 	f := scanFacts{State: state, limits: c.limits(), own: c.link.Read().V, failure: c.failure}
 	if state.Running() {
-		in, eng, at := plan.ReadIntent(s, c.r.Res, c.r.Node), c.r.Engine(), state.Run.At
+		in := plan.ReadIntent(s, c.r.Res, c.r.Node)
+		eng := c.r.Engine()
+		at := state.Run.At
 		syncEnd := position.End(in.SyncPos)
 		f.complete = in.Synced >= in.Size && (!in.SyncPosOK || reached(at, syncEnd))
-		if f.attached = eng != nil; f.attached {
+		f.attached = eng != nil
+		if f.attached {
 			st := eng.Status()
 			// A primary whose disk is in its own log has written everything that it will ever get of other nodes.
 			tookOver := st.Mode == device.Logging && st.Applied.Log.Host == c.r.Node && at.Log.Host != c.r.Node
@@ -190,7 +197,8 @@ func (c *scanner) collect() {
 		return // the next round sees the cause
 	}
 	c.r.Log.Warn("verify: cannot read the disk", logkey.Err, err)
-	if c.failures++; c.failures >= maxFailures {
+	c.failures++
+	if c.failures >= maxFailures {
 		c.failure = err.Error()
 	}
 }
@@ -199,7 +207,7 @@ func (c *scanner) collect() {
 func (c *scanner) removeSnapshots(marks []schema.VerifyToken) {
 	// A reading is cancelled, and wakes the resource when it has ended.
 	marks = slices.DeleteFunc(marks, func(mark schema.VerifyToken) bool { return c.reading != nil && c.reading.mark == mark })
-	if len(marks) == 0 || c.removing != nil && !c.removing.ended() {
+	if len(marks) == 0 || (c.removing != nil && !c.removing.ended()) {
 		return
 	}
 	c.removing = c.start(func(ctx context.Context) error {
@@ -223,7 +231,8 @@ func (c *scanner) removeDigests() {
 		return
 	}
 	err := c.r.Remove(c.digestFile())
-	if c.noFile = err == nil; err != nil {
+	c.noFile = err == nil
+	if err != nil {
 		c.r.Log.Error("verify: cannot remove a file", logkey.Path, c.digestFile(), logkey.Err, err)
 	}
 }

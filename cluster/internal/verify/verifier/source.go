@@ -46,7 +46,7 @@ func (r *repairer) failure(m string) error {
 // readMember reads from a member that has replayed the log up to since. It tries for Patience, because the member can lag
 // and the network can fail. It tries for Grace if the member has another obstacle, or if a spare one has none.
 func (r *repairer) readMember(ctx context.Context, m string, spare []string, p []byte, off int64, since logfile.Position) error {
-	usable := func(m string) bool { return m == r.r.Node || r.failure(m) == nil && r.checkSource(m, r.mark) == nil }
+	usable := func(m string) bool { return m == r.r.Node || (r.failure(m) == nil && r.checkSource(m, r.mark) == nil) }
 	var blocked stopwatch
 	for begin, first := time.Now(), true; ; first = false {
 		err := r.checkSource(m, r.mark)
@@ -72,7 +72,8 @@ func (r *repairer) readMember(ctx context.Context, m string, spare []string, p [
 func (r *repairer) countWaiting(m string, change int) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.waiting[m] += change; r.waiting[m] == 0 {
+	r.waiting[m] += change
+	if r.waiting[m] == 0 {
 		delete(r.waiting, m)
 	}
 	r.publishWaiting(strings.Join(slices.Sorted(maps.Keys(r.waiting)), ", "))
@@ -116,7 +117,7 @@ func (e *env) readReplica(ctx context.Context, m string, p []byte, off int64, si
 	if err != nil {
 		return err
 	}
-	if log, err := logfile.ParseName(end.Log); err != nil || log != since.Log && log.Host != e.r.Node {
+	if log, err := logfile.ParseName(end.Log); err != nil || (log != since.Log && log.Host != e.r.Node) {
 		return fmt.Errorf("it replays %s, which is not a log of this primary", end.Log)
 	}
 	return nil

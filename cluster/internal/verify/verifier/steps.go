@@ -79,7 +79,8 @@ func (e *env) mark(ctx context.Context, run schema.VerifyRun) (_ schema.VerifyRu
 	defer cancel()
 	now := e.r.Tree.Clock().Now()
 	run.Mark = verifystate.Read(e.r.Tree, e.r.Res).NextToken(now)
-	if run.Tries++; run.Phase == schema.PhaseCompare {
+	run.Tries++
+	if run.Phase == schema.PhaseCompare {
 		run.Began = schema.VerifyToken(now)
 	}
 	if run.At, err = eng.Mark(ctx, run.Mark.String()); err != nil {

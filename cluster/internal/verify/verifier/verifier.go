@@ -169,8 +169,11 @@ func (v *Verifier) Forget() error {
 func (v *Verifier) Doubt(accepted symlinktree.Stamp) (err error) {
 	link := schema.Verified.Of(v.r.Res, v.r.Node)
 	if old := link.Read(v.r.Tree); old.Stamp < accepted && old.V.Equal != 0 {
-		if old.V.Equal = 0; old.V.Outcome == schema.CopyEqual || old.V.Outcome == schema.CopyRepaired {
-			old.V.Outcome, old.V.Reason, old.V.Repaired = schema.CopyUnproven, schema.ReasonReplaced, 0
+		old.V.Equal = 0
+		if old.V.Outcome == schema.CopyEqual || old.V.Outcome == schema.CopyRepaired {
+			old.V.Outcome = schema.CopyUnproven
+			old.V.Reason = schema.ReasonReplaced
+			old.V.Repaired = 0
 		}
 		err = v.r.Tree.Set(link.To(old.V))
 	}

@@ -38,7 +38,7 @@ func awaitArchives(ctx context.Context, s *control.Session, token schema.VerifyT
 	return s.Await(ctx, s.Where(), "the archives and backups are compared", statusDirs(s), func(t *symlinktree.Snapshot) (bool, string) {
 		running := comparingArchives(s.Status())
 		open := lists.Filter(writers, func(m string) bool {
-			return slices.Contains(running, m) || schema.ArchivesCompared.Of(s.Res, m).Get(t).Order < token && s.Env.Clock().Sub(began) < s.Window
+			return slices.Contains(running, m) || (schema.ArchivesCompared.Of(s.Res, m).Get(t).Order < token && s.Env.Clock().Sub(began) < s.Window)
 		})
 		return len(open) == 0, "those of " + strings.Join(open, ", ")
 	})
@@ -54,7 +54,9 @@ func reportArchives(s *control.Session, order schema.VerifyOrder) (err error) {
 		if result.Order < order.Token || result.Running {
 			result, backup = schema.ArchiveComparison{}, archivestate.Backup{}
 		}
-		what, outcome, cure := "archive", result.Archive, fmt.Sprintf("marsadm archive wait %s", s.Res)
+		what := "archive"
+		outcome := result.Archive
+		cure := fmt.Sprintf("marsadm archive wait %s", s.Res)
 		if a.Keep == 0 {
 			what, outcome, cure = "backup", backup.Compared, fmt.Sprintf("marsadm backup %s %s", s.Res, status.Printable(a.Target))
 		}

@@ -101,7 +101,9 @@ func AwaitVerify(ctx context.Context, s *control.Session, token schema.VerifyTok
 	var failure error
 	led := s.Env.Clock()
 	err := s.Measuring(slowestScan).Await(ctx, s.Where(), "the copies are compared", statusDirs(s), func(t *symlinktree.Snapshot) (bool, string) {
-		c, state, now := s.Status(), verifystate.Read(t, s.Res), s.Env.Clock()
+		c := s.Status()
+		state := verifystate.Read(t, s.Res)
+		now := s.Env.Clock()
 		report := c.Verify()
 		if report == nil {
 			failure = refusal.NotFound.New("marsadm status", "the order was deleted meanwhile")
@@ -148,12 +150,15 @@ func reportVerify(s *control.Session, order schema.VerifyOrder) ([]verifyreport.
 	for i := range copies {
 		one := &copies[i]
 		if one.Order < int64(order.Token) {
-			one.Outcome, one.Reason, one.Repaired, one.Text = schema.CopySkipped, schema.ReasonInconsistent, 0, "not compared: it has joined or begun a full sync meanwhile"
+			one.Outcome = schema.CopySkipped
+			one.Reason = schema.ReasonInconsistent
+			one.Repaired = 0
+			one.Text = "not compared: it has joined or begun a full sync meanwhile"
 		}
 		switch one.Outcome {
 		case schema.CopyEqual, schema.CopyRepaired:
 		case schema.CopyDifferent:
-			different, tie = append(different, one.Host), tie || one.Defect != nil && one.Defect.Kind == schema.DefectTie
+			different, tie = append(different, one.Host), tie || (one.Defect != nil && one.Defect.Kind == schema.DefectTie)
 		default:
 			open = append(open, one.Host)
 		}

@@ -63,7 +63,8 @@ func Verdicts(t schema.Getter, r symlinktree.Resource, members []string) map[str
 	var defective []string
 	for _, m := range members {
 		if v, ok := schema.Verified.Of(r, m).Lookup(t); ok {
-			if all[m] = v; v.Defect.Kind != "" {
+			all[m] = v
+			if v.Defect.Kind != "" {
 				defective = append(defective, m)
 			}
 		}

@@ -51,7 +51,8 @@ func (s *Set) Report(msgs message.Set) {
 	defer s.publishMu.Unlock()
 	s.each(func(m *member) { m.Report(msgs) })
 	if s.forwarded {
-		if s.counted = 0; s.r.Member() {
+		s.counted = 0
+		if s.r.Member() {
 			s.openCount.Put(0)
 			s.block.Clear()
 			s.users.Clear()
@@ -68,7 +69,8 @@ func (s *Set) PublishUse() {
 	s.publishMu.Lock()
 	defer s.publishMu.Unlock()
 	if s.Published() != nil {
-		if s.each((*member).PublishUse); s.forwarded {
+		s.each((*member).PublishUse)
+		if s.forwarded {
 			return
 		}
 		s.publishUsers()

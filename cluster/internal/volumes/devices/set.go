@@ -120,11 +120,16 @@ func (s *Set) unexported() []*member {
 
 // Facts sets the facts about the devices.
 func (s *Set) Facts(to *plan.Facts) {
-	to.Held, to.HeldInUse, to.Exported, to.OpenCount = false, false, false, 0
+	to.Held = false
+	to.HeldInUse = false
+	to.Exported = false
+	to.OpenCount = 0
 	s.each(func(m *member) {
 		var f plan.Facts
 		m.Facts(&f)
-		to.Held, to.HeldInUse, to.Exported = to.Held || f.Held, to.HeldInUse || f.HeldInUse, to.Exported || f.Exported
+		to.Held = to.Held || f.Held
+		to.HeldInUse = to.HeldInUse || f.HeldInUse
+		to.Exported = to.Exported || f.Exported
 		to.OpenCount += f.OpenCount
 	})
 	to.Unexported = s.Incomplete()
@@ -242,7 +247,8 @@ func (s *Set) CloseRemoved(next volume.Layout) func() error {
 	list := slices.DeleteFunc(slices.Clone(s.members()), func(m *member) bool { return next.SizeOf(m.name) > 0 })
 	for _, m := range list {
 		var f plan.Facts
-		if m.Facts(&f); f.OpenCount > 0 {
+		m.Facts(&f)
+		if f.OpenCount > 0 {
 			return func() error { return fmt.Errorf("remove %s: %w", volume.DeviceName(s.r.Res, m.name), kernel.ErrInUse) }
 		}
 	}

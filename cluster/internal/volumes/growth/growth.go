@@ -62,7 +62,9 @@ func LastPrimary(t schema.Getter, r symlinktree.Resource) string {
 
 // Read returns the sizes for host.
 func Read(t Tree, r symlinktree.Resource, host string) Sizes {
-	device, opened, has := schema.Size.Of(r).Get(t), ReplicaSize(t, r, host), schema.SyncStatus.Of(r, host).Get(t)
+	device := schema.Size.Of(r).Get(t)
+	opened := ReplicaSize(t, r, host)
+	has := schema.SyncStatus.Of(r, host).Get(t)
 	s := Sizes{Device: device, Replica: device}
 	if opened == 0 || device <= 0 {
 		return s

@@ -43,7 +43,8 @@ func ConsistentSize(t Tree, r symlinktree.Resource, host string) int64 {
 	size := synced
 	if SyncUnfinished(t, r, host) {
 		before := schema.ConsistentSize.Of(r, host).Read(t)
-		if size = before.V; size > synced || schema.SkipCheck.Of(r, host).Read(t).Stamp > before.Stamp {
+		size = before.V
+		if size > synced || schema.SkipCheck.Of(r, host).Read(t).Stamp > before.Stamp {
 			return 0
 		}
 	}
@@ -60,7 +61,7 @@ func SyncUnfinished(t Tree, r symlinktree.Resource, host string) bool {
 	end.Min, end.Len = end.End(), 0
 	// A crash after the last step of a sync can leave its source behind, and so does fake-sync.
 	copies := schema.SyncSource.Of(r, host).Exists(t) && schema.SyncStatus.Of(r, host).Get(t) < Layout(t, r, host).Size()
-	return !known || copies || ends && value.CompareReplay(at, end) < 0
+	return !known || copies || (ends && value.CompareReplay(at, end) < 0)
 }
 
 // Lacks returns the volumes that host has no consistent copy of, although it has the earlier ones. These include a

@@ -94,7 +94,8 @@ func openVolumes(r *replica.Local, s *symlinktree.Snapshot, first *device.Disk, 
 
 // NoteProblems stores the result of opening disks. The next attempt follows after a pause.
 func (rs *Resizer) NoteProblems(problems map[string]string) {
-	if rs.problems = problems; len(problems) == 0 {
+	rs.problems = problems
+	if len(problems) == 0 {
 		rs.DiskRetry.OK()
 	} else {
 		rs.DiskRetry.Fail("a disk cannot be opened", rs.Wake)

@@ -84,7 +84,7 @@ func AddVolume(ctx context.Context, s *control.Session, a rules.Disk) error {
 			return undo(giveDisk(ctx, s, v, a))
 		}
 		next := exclusion.OrderedLayout(s.Tree, s.Res, s.Host)
-		if v, ok := next.Find(a.Volume); !ok || growth.Disk(s.Tree, s.Res, s.Host, v).Path != a.Path || a.Size != 0 && a.Size != v.Size {
+		if v, ok := next.Find(a.Volume); !ok || growth.Disk(s.Tree, s.Res, s.Host, v).Path != a.Path || (a.Size != 0 && a.Size != v.Size) {
 			if next, err = prepareVolume(ctx, s, in, a); err != nil {
 				return undo(err)
 			}

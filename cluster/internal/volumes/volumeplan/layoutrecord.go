@@ -55,7 +55,8 @@ func announcedZeroes(d *planning.Decision) int64 {
 
 // markZeroed adds the zeroed part up to size to the replica, and reports whether the disk is ready for that.
 func markZeroed(d *planning.Decision, size int64) (ready bool) {
-	if ready = size > 0 && d.Facts.Zeroing.Ready >= size; ready {
+	ready = size > 0 && d.Facts.Zeroing.Ready >= size
+	if ready {
 		d.Emit(planning.MarkZeroed{Size: size})
 	}
 	return ready
@@ -116,5 +117,5 @@ func awaitsRecord(d *planning.Decision, m string, own volume.Layout) bool {
 	}
 	at, logged := schema.Replay.Of(d.Res, m).Get(d.Tree), d.Facts.LayoutLogged
 	passed := at.Origin == d.Facts.Node && !extent.After(logged, position.Start(at))
-	return logged.Log.IsZero() || passed && d.History.Relate(m, d.Facts.Node).Kind == history.Equal
+	return logged.Log.IsZero() || (passed && d.History.Relate(m, d.Facts.Node).Kind == history.Equal)
 }

@@ -19,7 +19,7 @@ func Resize(d *planning.Decision) (done bool) {
 	if passLayoutRecord(d) {
 		return true
 	}
-	if d.HasVolumes || d.Intent.Size == d.Facts.Size && sizes.Replica == sizes.Device && orderedLayout(d) != nil {
+	if d.HasVolumes || (d.Intent.Size == d.Facts.Size && sizes.Replica == sizes.Device && orderedLayout(d) != nil) {
 		if reshape(d) {
 			return true
 		}
@@ -33,7 +33,7 @@ func Resize(d *planning.Decision) (done bool) {
 	}
 	// A record for the new part proves that the old primary had enlarged the device, even if its links have not arrived.
 	enlarges := d.Primary == d.Facts.Node &&
-		(d.Facts.Mode == planning.ModeLogging && !d.Facts.Withheld || z.ReplayWaits || d.Facts.LayoutRecord.Size() > d.Facts.Size)
+		((d.Facts.Mode == planning.ModeLogging && !d.Facts.Withheld) || z.ReplayWaits || d.Facts.LayoutRecord.Size() > d.Facts.Size)
 	switch zeroed := announcedZeroes(d); {
 	case sizes.Replica > sizes.Device && d.HasVolumes: // see reshape
 	case sizes.Replica > sizes.Device:
@@ -73,7 +73,7 @@ func AwaitsSize(d *planning.Decision) bool {
 // come from a node that was primary until this one took over. A log of its own proves that this node was complete when
 // it began the log. A running full sync has a source in its link.
 func TailUnmarked(d *planning.Decision) bool {
-	complete := d.Facts.Mode == planning.ModeLogging || d.Facts.Recovered && d.Facts.Current.Host == d.Facts.Node
+	complete := d.Facts.Mode == planning.ModeLogging || (d.Facts.Recovered && d.Facts.Current.Host == d.Facts.Node)
 	return complete && d.Intent.Synced > 0 && d.Intent.Synced < d.Intent.Size && d.Copied.From == "" && d.Facts.Size >= d.Intent.Size &&
 		!slices.ContainsFunc(d.Facts.Layout.Volumes(), func(v volume.Volume) bool { return v.Start >= d.Intent.Synced }) // it lacks that volume
 }

@@ -34,7 +34,8 @@ func reshape(d *planning.Decision) (done bool) {
 
 // layouts returns the layout of the engine and that of the resource.
 func layouts(d *planning.Decision) (own, published volume.Layout) {
-	if own = d.Facts.Layout; own == nil {
+	own = d.Facts.Layout
+	if own == nil {
 		own = volume.Plain(d.Facts.Size)
 	}
 	return own, schema.Layout.Of(d.Res).Get(d.Tree)

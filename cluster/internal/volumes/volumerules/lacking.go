@@ -60,7 +60,7 @@ func VolumesDiffer(t status.Tree, r symlinktree.Resource, host, primary string) 
 	l, synced := schema.Layout.Of(r).Get(t), schema.SyncStatus.Of(r, host).Get(t)
 	return !growth.Layout(t, r, host).LeadsTo(l) || slices.ContainsFunc(l.Volumes(), func(v volume.Volume) bool {
 		own := growth.Disk(t, r, host, v)
-		return own.Path == "" && synced > v.Start || own.Equal && growth.Disk(t, r, primary, v).Equal
+		return (own.Path == "" && synced > v.Start) || (own.Equal && growth.Disk(t, r, primary, v).Equal)
 	})
 }
 

@@ -39,7 +39,7 @@ func withRoot(t memtree.Tree, path, value string) memtree.Tree {
 // wantRefusal checks that err contains a text; "" stands for no error.
 func wantRefusal(t *testing.T, name string, err error, want string) {
 	t.Helper()
-	if (err == nil) != (want == "") || err != nil && !strings.Contains(err.Error(), want) {
+	if (err == nil) != (want == "") || (err != nil && !strings.Contains(err.Error(), want)) {
 		t.Errorf("%s: %v, want %q", name, err, want)
 	}
 }

@@ -119,7 +119,8 @@ func (n *Node) createOrJoin(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if peers = slices.DeleteFunc(peers, func(h kube.Host) bool { return h.Name == n.Name }); len(peers) > 0 {
+	peers = slices.DeleteFunc(peers, func(h kube.Host) bool { return h.Name == n.Name })
+	if len(peers) > 0 {
 		return n.join(ctx, shared, peers[rand.N(len(peers))])
 	}
 	own, err := n.ownSecret()

@@ -130,7 +130,7 @@ func (a *agent) carryOut(ctx context.Context, t task) (err error) {
 }
 
 func (a *agent) cleanUp(ctx context.Context, t task) error {
-	if r, found, err := results.get(ctx, a.Admin, t.Token); err != nil || found && r.Task.Host != a.Host {
+	if r, found, err := results.get(ctx, a.Admin, t.Token); err != nil || (found && r.Task.Host != a.Host) {
 		return err // the snapshot has moved
 	}
 	if t.Action == keepSnapshot {

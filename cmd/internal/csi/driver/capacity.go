@@ -45,7 +45,7 @@ func largestVolume(pools []admin.Pool, p parameters, host string) (size int64) {
 		return pool.Node
 	}
 	pools = slices.DeleteFunc(slices.Clone(pools), func(pool admin.Pool) bool {
-		return pool.Problem != "" || p.Pool != "" && pool.Name != p.Pool || domain(pool) == ""
+		return pool.Problem != "" || (p.Pool != "" && pool.Name != p.Pool) || domain(pool) == ""
 	})
 	for _, first := range pools {
 		if host != "" && first.Node != host && p.Access == local {

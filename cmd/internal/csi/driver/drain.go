@@ -56,7 +56,7 @@ func (d *Driver) passIdleRole(ctx context.Context, volume string) error {
 	v, made, volumeErr := volumes.get(ctx, d.Admin, volume)
 	_, used, formatErr := formats.get(ctx, d.Admin, volume)
 	_, staged, err := stages.get(ctx, d.Admin, key)
-	if err := cmp.Or(volumeErr, formatErr, err); err != nil || staged || made && !v.Ready || !made && !used {
+	if err := cmp.Or(volumeErr, formatErr, err); err != nil || staged || (made && !v.Ready) || (!made && !used) {
 		return err
 	}
 	st, err := d.Admin.Status(ctx, volume, admin.Options{})

@@ -42,7 +42,8 @@ func (d *Driver) mountFileSystem(ctx context.Context, volume, device, dir string
 	format, _, err := formats.get(ctx, d.Admin, volume)
 	if err == nil && (format == "" || format == usedRaw) {
 		var empty bool
-		if empty, err = d.isEmpty(ctx, volume, device, format == ""); empty {
+		empty, err = d.isEmpty(ctx, volume, device, format == "")
+		if empty {
 			format, err = formatting, formats.put(ctx, d.Admin, volume, formatting)
 		}
 	}

@@ -172,7 +172,8 @@ func (m *mover) deletePod(ctx context.Context, p kube.Pod, force bool, cause str
 // warn logs a text and makes it an event of the pod, unless the last round has done so.
 func (m *mover) warn(ctx context.Context, p kube.Pod, reason, text string) {
 	key := p.Metadata.UID + reason
-	if m.warnings[key] = text; m.earlier[key] != text {
+	m.warnings[key] = text
+	if m.earlier[key] != text {
 		m.Log.Warn(text, "pod", p.Metadata.Namespace+"/"+p.Metadata.Name)
 		_ = m.Workloads.Warn(ctx, p, reason, text) // the log has it
 	}

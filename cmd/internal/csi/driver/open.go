@@ -100,7 +100,8 @@ func (d *Driver) open(ctx context.Context, st admin.Status, users []string, shar
 	}
 	// Of two successors that open at once, at least one sees the other now.
 	st, _, err := d.currentStatus(ctx, volume)
-	if users = d.otherWriters(st); len(users) > 1 {
+	users = d.otherWriters(st)
+	if len(users) > 1 {
 		return inUse(volume, users)
 	}
 	return err
@@ -138,7 +139,8 @@ func (d *Driver) replacePrimary(ctx context.Context, s stage, st admin.Status, s
 			_, _, err = d.currentStatus(ctx, s.Volume) // the result can arrive before the links of the role
 			return err
 		}
-		if refusal = cmp.Or(refusal, err); statusOf(err).Code() != codes.FailedPrecondition {
+		refusal = cmp.Or(refusal, err)
+		if statusOf(err).Code() != codes.FailedPrecondition {
 			return err
 		}
 	}

@@ -114,14 +114,17 @@ func (c *controller) optional(err error) error {
 
 // choose sets the required and the preferred nodes. holder has the content of the volume; "": it begins empty.
 func (s *survey) choose(o *admin.ProvisionOptions, holder string) error {
-	if s.access != local && (s.free[s.selected] < o.Size || holder != "" && o.Copies == 1) {
+	if s.access != local && (s.free[s.selected] < o.Size || (holder != "" && o.Copies == 1)) {
 		s.selected = "" // the pod runs there without a replica
 	}
 	required := []string{holder, s.selected}
 	if len(s.requisite) < o.Copies { // CSI then asks for all of them, and for any further nodes
 		required = append(required, s.requisite...)
-	} else if o.Allowed = s.requisite; holder != "" && !slices.Contains(o.Allowed, holder) {
-		return status.Errorf(codes.ResourceExhausted, "the source is on %s, which the StorageClass does not allow", holder)
+	} else {
+		o.Allowed = s.requisite
+		if holder != "" && !slices.Contains(o.Allowed, holder) {
+			return status.Errorf(codes.ResourceExhausted, "the source is on %s, which the StorageClass does not allow", holder)
+		}
 	}
 	for _, host := range required {
 		if host != "" && !slices.Contains(o.Nodes, host) && len(o.Nodes) < o.Copies {

@@ -71,7 +71,8 @@ func TestChooseAnywhere(t *testing.T) {
 func TestClaimSize(t *testing.T) {
 	for text, want := range map[string]int64{"1536Mi": 1536 << 20, "2G": 2e9, "5k": 5000, "4096": 4096, "1e9": 1e9, "1500m": 0, "": 0} {
 		var c kube.Claim
-		if c.Spec.Resources.Requests.Storage = text; c.Size() != want {
+		c.Spec.Resources.Requests.Storage = text
+		if c.Size() != want {
 			t.Errorf("%q: %d, want %d", text, c.Size(), want)
 		}
 	}

@@ -33,7 +33,7 @@ func (d *Driver) acquire(ctx context.Context, s *stage, loss lossLimit, shared b
 		return "", refused("%s has no replica of %s: run the pod on %s, or bring one here: marsadm move %s FROM %s",
 			d.Host, s.Volume, strings.Join(st.Members, " or "), s.Volume, d.Host)
 	}
-	if v, found, err := volumes.get(ctx, d.Admin, s.Volume); err != nil || found && !v.Ready && v.Source != (source{}) {
+	if v, found, err := volumes.get(ctx, d.Admin, s.Volume); err != nil || (found && !v.Ready && v.Source != (source{})) {
 		return "", cmp.Or(err, refused("the content of %s is still being copied", s.Volume))
 	}
 	answering := without(st.Members, silent)

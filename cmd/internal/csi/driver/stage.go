@@ -119,7 +119,9 @@ func (d *Driver) stage(ctx context.Context, req stageRequest) (*mounts.Mount, er
 
 // mount acquires a volume and mounts it.
 func (d *Driver) mount(ctx context.Context, req stageRequest) (*mounts.Mount, error) {
-	volume, path, c := req.GetVolumeId(), stagedPath(req), req.GetVolumeCapability()
+	volume := req.GetVolumeId()
+	path := stagedPath(req)
+	c := req.GetVolumeCapability()
 	loss, err := parseMaxLoss(input.Lookup(req.GetVolumeContext(), keyMaxLoss))
 	if err != nil {
 		return nil, invalid("%s: %v", keyMaxLoss, err)
@@ -129,7 +131,8 @@ func (d *Driver) mount(ctx context.Context, req stageRequest) (*mounts.Mount, er
 	device, err := d.acquire(ctx, &s, loss, shared(c))
 	if errors.As(err, new(divergedError)) && !s.Opens {
 		// After an automatic takeover the role may be unable to follow the pod until the old primary has rejoined.
-		if s.Opens, _ = d.failsOver(ctx, volume); s.Opens {
+		s.Opens, _ = d.failsOver(ctx, volume)
+		if s.Opens {
 			device, err = d.acquire(ctx, &s, loss, shared(c))
 		}
 	}

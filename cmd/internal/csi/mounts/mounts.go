@@ -49,7 +49,8 @@ func At(path string) (*Mount, error) {
 	path = filepath.Join(dir, filepath.Base(path))
 	list, err := mount.ParseMountInfo("/proc/self/mountinfo")
 	for _, info := range slices.Backward(list) {
-		if info.MountPoint = procfd.UnescapeMountPath(info.MountPoint); info.MountPoint == path {
+		info.MountPoint = procfd.UnescapeMountPath(info.MountPoint)
+		if info.MountPoint == path {
 			return newMount(info), nil
 		}
 	}
@@ -68,7 +69,7 @@ func newMount(info mount.MountInfo) *Mount {
 		}
 	}
 	m.failed = slices.ContainsFunc(info.SuperOptions, func(o string) bool {
-		return o == "ro" && !m.ReadOnly || o == "emergency_ro" || o == "shutdown"
+		return (o == "ro" && !m.ReadOnly) || o == "emergency_ro" || o == "shutdown"
 	})
 	return m
 }

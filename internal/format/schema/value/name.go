@@ -95,7 +95,7 @@ func ParseSeq(s string) (int, error) {
 		return 0, fmt.Errorf("%w: logfile number %q has fewer than 9 digits", ErrValue, s)
 	}
 	n, err := strconv.ParseUint(s, 10, 31)
-	if err != nil || len(s) > 9 && s[0] == '0' {
+	if err != nil || (len(s) > 9 && s[0] == '0') {
 		return 0, fmt.Errorf("%w: logfile number %q", ErrValue, s)
 	}
 	return int(n), nil

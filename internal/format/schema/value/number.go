@@ -9,7 +9,7 @@ import (
 // ParseInt parses a non-negative decimal number without sign, leading zeros or blanks.
 func ParseInt(s string) (int64, error) {
 	n, err := strconv.ParseUint(s, 10, 63)
-	if err != nil || len(s) > 1 && s[0] == '0' {
+	if err != nil || (len(s) > 1 && s[0] == '0') {
 		return 0, fmt.Errorf("%w: %.40q is not a non-negative decimal number", ErrValue, s)
 	}
 	return int64(n), nil

@@ -48,13 +48,18 @@ func (b *builder) finishPage(level int) item {
 	bounds := p.item(0)
 	for i := range p.count() {
 		it := p.item(i)
-		bounds.End, bounds.minRow, bounds.maxRow = max(bounds.End, it.End), min(bounds.minRow, it.minRow), max(bounds.maxRow, it.maxRow)
+		bounds.End = max(bounds.End, it.End)
+		bounds.minRow = min(bounds.minRow, it.minRow)
+		bounds.maxRow = max(bounds.maxRow, it.maxRow)
 	}
-	if bounds.Slot, bounds.Sum = r.root, 0; r.inMemory() {
+	bounds.Slot = r.root
+	bounds.Sum = 0
+	if r.inMemory() {
 		r.pages = append(r.pages, new(*p))
 	} else {
 		le.PutUint32(p[sumAt:], r.checksum(r.root, p))
-		if b.buf = append(b.buf, p[:]...); len(b.buf) >= writeBytes {
+		b.buf = append(b.buf, p[:]...)
+		if len(b.buf) >= writeBytes {
 			b.write()
 		}
 	}
@@ -83,7 +88,8 @@ func (b *builder) finish() error {
 	}
 	rows := r.encodeRows()
 	b.buf = append(b.buf, rows...)
-	if b.write(); b.err == nil {
+	b.write()
+	if b.err == nil {
 		b.err = r.file.Datasync()
 	}
 	if b.err == nil {

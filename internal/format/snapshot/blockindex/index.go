@@ -177,7 +177,8 @@ func (x *Index) readList(p *Period) error {
 	}
 	slices.SortFunc(entries, func(a, b Entry) int { return cmp.Compare(a.First, b.First) })
 	x.addToMemory(newMemoryRun(row{period: p, id: p.ID, from: p.indexed, to: next, entries: int64(len(entries))}, entries))
-	if p.indexed = next; next == p.End {
+	p.indexed = next
+	if next == p.End {
 		x.setBehind(p, false)
 	}
 	return nil
@@ -208,7 +209,8 @@ func (x *Index) setRuns(runs []*run, behind []*Period) {
 
 // remove deletes the file of a run, if it has one. The next Open deletes a file that stays.
 func (x *Index) remove(r *run) {
-	if r.close(); r.inMemory() {
+	r.close()
+	if r.inMemory() {
 		return
 	}
 	if err := x.cfg.FS.Remove(r.path); err != nil && !errors.Is(err, fs.ErrNotExist) {

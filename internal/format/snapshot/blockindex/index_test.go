@@ -135,7 +135,8 @@ func (m *model) step() {
 func (m *model) growWithPowerCut() {
 	state, calls, rng := m.fs.KillState(), m.rng.IntN(12), rand.New(rand.NewPCG(m.rng.Uint64(), 2))
 	m.fs.OnOp(func(c *crashfs.Cut) {
-		if calls--; calls == 0 {
+		calls--
+		if calls == 0 {
 			state = c.Crash(crashfs.Policies[rng.IntN(len(crashfs.Policies))], rng)
 		}
 	})
@@ -164,7 +165,8 @@ func (m *model) check(periods Range, at, end int64) {
 	for ; err == ErrBehind; err = m.Lookup(periods, at, end, visit) {
 		m.must(m.CatchUp(m.t.Context(), periods))
 	}
-	if m.must(err); at != end {
+	m.must(err)
+	if at != end {
 		m.t.Fatalf("the lookup ends at %d instead of %d", at, end)
 	}
 }
@@ -196,7 +198,8 @@ func TestModel(t *testing.T) {
 func TestSteadyState(t *testing.T) {
 	m := newModel(t, testutil.Seed(t))
 	for i := range 400 {
-		if m.grow(m.add(), 100); len(m.live) > 60 {
+		m.grow(m.add(), 100)
+		if len(m.live) > 60 {
 			m.Drop(m.live[0])
 			m.live = m.live[1:]
 		}

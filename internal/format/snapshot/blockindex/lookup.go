@@ -49,7 +49,8 @@ func (x *Index) lookup(periods Range, at, end int64, visit func(Hit) bool) error
 		if len(covering) > 0 {
 			part = covering[0]
 		}
-		if part.First, part.End = at, min(part.End, end, s.next()); !visit(part) {
+		part.First, part.End = at, min(part.End, end, s.next())
+		if !visit(part) {
 			break
 		}
 		at = part.End

@@ -34,7 +34,8 @@ func dueFrom(runs []*run, floor int64, fits func(entries int64) bool) int {
 		n := runs[i].liveEntries()
 		small := i < len(runs)-1 && n < ratio*max(later, floor)
 		mostlyDropped := int64(runs[i].root)*pageItems > 2*(n+ratio*pageItems)
-		if later += n; (small || mostlyDropped) && fits(later) {
+		later += n
+		if (small || mostlyDropped) && fits(later) {
 			from = i
 		}
 	}
@@ -69,7 +70,7 @@ func (x *Index) limitMemory() error {
 		return nil
 	}
 	from := dueFrom(x.runs, x.memoryLimit, func(n int64) bool {
-		return n <= ratio*x.memoryLimit || (n <= quickMerge*x.memoryLimit || len(x.merges) == maxMerges) && x.hasRoom(n)
+		return n <= ratio*x.memoryLimit || ((n <= quickMerge*x.memoryLimit || len(x.merges) == maxMerges) && x.hasRoom(n))
 	})
 	parts := x.runs[min(from, files):]
 	merged, err := x.writeFile(x.ctx, x.dir(), parts)
@@ -132,7 +133,8 @@ func (x *Index) startMerge() {
 		for _, r := range parts {
 			r.merging = false
 		}
-		if x.merges = slices.DeleteFunc(x.merges, func(other *merge) bool { return other == m }); err == nil {
+		x.merges = slices.DeleteFunc(x.merges, func(other *merge) bool { return other == m })
+		if err == nil {
 			x.replace(parts, merged)
 		} else if ctx.Err() == nil && !x.discardDamaged(err) { // the next new file starts another attempt
 			x.cfg.Log.Warn("cannot merge files of the index of the snapshots", "error", err)

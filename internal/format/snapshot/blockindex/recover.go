@@ -88,7 +88,8 @@ func (x *Index) discardDamaged(err error) bool {
 	if !ok || !slices.Contains(x.runs, damage.run) {
 		return ok
 	}
-	if x.discards++; x.discards > maxDiscards {
+	x.discards++
+	if x.discards > maxDiscards {
 		return false
 	}
 	x.cfg.Log.Warn("a file of the index of the snapshots is damaged; building it again", "error", err)

@@ -38,10 +38,14 @@ func (c *cursor) advance() bool {
 				return false
 			case it.maxRow < c.minRow || it.minRow >= c.endRow:
 			case p.level() > 0:
-				c.head, c.period, f.next = it, nil, i+1
+				c.head = it
+				c.period = nil
+				f.next = i + 1
 				return true
 			case c.run.rows[it.minRow].live():
-				c.head, c.period, f.next = it, c.run.rows[it.minRow].period, i+1
+				c.head = it
+				c.period = c.run.rows[it.minRow].period
+				f.next = i + 1
 				return true
 			}
 		}
@@ -73,8 +77,15 @@ func newScanner(runs []*run, periods Range, first, end int64) scanner {
 	for _, r := range runs {
 		if from, to := r.rowOf(periods.From), r.rowOf(periods.Before); from < to && r.root > 0 {
 			c := cursors.Get().(*cursor)
-			c.run, c.first, c.end, c.minRow, c.endRow = r, first, end, from, to
-			c.head, c.period, c.path, c.leaf = item{Entry: Entry{Slot: r.root}}, nil, c.path[:0], nil
+			c.run = r
+			c.first = first
+			c.end = end
+			c.minRow = from
+			c.endRow = to
+			c.head = item{Entry: Entry{Slot: r.root}}
+			c.period = nil
+			c.path = c.path[:0]
+			c.leaf = nil
 			s.open, s.least = append(s.open, c), c
 		}
 	}
@@ -98,7 +109,9 @@ func (s *scanner) next() int64 {
 // step returns the next entry, or reads a page. least is not nil.
 func (s *scanner) step() (hit Hit, ok bool) {
 	c := s.least
-	if hit, ok = (Hit{c.head.Entry, c.period}), c.period != nil; !ok {
+	hit = (Hit{c.head.Entry, c.period})
+	ok = c.period != nil
+	if !ok {
 		p, err := c.run.read(c.head.Slot, c.leaf)
 		if err != nil {
 			s.least, s.err = nil, err

@@ -116,7 +116,8 @@ func Parse(file io.ReaderAt, name string, to int64, opt Options, f func(*Record)
 			return bad(off, "%s (with %d bytes left before %d)", reason, to-off, to)
 		}
 		r := &Record{Offset: off, End: off + int64(total)}
-		if reason = r.decode(rest[:total], opt); reason != "" {
+		reason = r.decode(rest[:total], opt)
+		if reason != "" {
 			return bad(off, "%s", reason)
 		}
 		if r.Seq != 0 {
@@ -126,7 +127,8 @@ func Parse(file io.ReaderAt, name string, to int64, opt Options, f func(*Record)
 		}
 		seq++
 		if opt.Original {
-			if reason = r.original(rest[:total]); reason != "" {
+			reason = r.original(rest[:total])
+			if reason != "" {
 				return bad(off, "not for a kernel MARS: %s", reason)
 			}
 		}

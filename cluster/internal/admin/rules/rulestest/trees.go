@@ -44,7 +44,8 @@ func Played(t *testing.T, check func(t *testing.T, seed uint64, c *historytest.C
 		c := historytest.New(seed)
 		for range 60 {
 			c.Step(false)
-			if check(t, seed, c); t.Failed() {
+			check(t, seed, c)
+			if t.Failed() {
 				t.Fatalf("seed %d\n%s\n%v", seed, strings.Join(c.Events, "\n"), c.Tree.List(historytest.Resource.Dir()))
 			}
 		}

@@ -112,7 +112,9 @@ func (s *Server) Requests() (n int) {
 }
 
 func (s *Server) add(key string, v version) {
-	if v.id, v.stored = fmt.Sprintf("%d-%d", s.requests, len(s.objects[key])), time.Now(); !s.how.Versions {
+	v.id = fmt.Sprintf("%d-%d", s.requests, len(s.objects[key]))
+	v.stored = time.Now()
+	if !s.how.Versions {
 		v.id, s.objects[key] = "null", nil
 	}
 	if s.how.Versions || !v.marker {
@@ -133,7 +135,8 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 	answer, fault := httptest.NewRecorder(), ""
 	s.mu.Lock()
-	if s.requests++; s.how.FailEvery > 0 && s.requests%s.how.FailEvery == 0 {
+	s.requests++
+	if s.how.FailEvery > 0 && s.requests%s.how.FailEvery == 0 {
 		fault = []string{"throttle", "cut", "fail", "lose"}[s.requests/s.how.FailEvery%4]
 	}
 	if fault != "throttle" {
@@ -141,7 +144,8 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 	delay := s.how.Delay
 	s.mu.Unlock()
-	switch time.Sleep(delay); fault {
+	time.Sleep(delay)
+	switch fault {
 	case "throttle":
 		refuse(w, http.StatusServiceUnavailable, "SlowDown")
 		return
@@ -152,7 +156,8 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		panic(http.ErrAbortHandler)
 	}
 	maps.Copy(w.Header(), answer.Header())
-	if w.Header().Set("Content-Length", strconv.Itoa(answer.Body.Len())); fault == "cut" {
+	w.Header().Set("Content-Length", strconv.Itoa(answer.Body.Len()))
+	if fault == "cut" {
 		answer.Body.Truncate(answer.Body.Len() / 2)
 	}
 	w.WriteHeader(answer.Code)
@@ -166,7 +171,9 @@ func (s *Server) serve(w http.ResponseWriter, r *http.Request, body []byte) {
 			return
 		}
 	}
-	q, key, dialect := r.URL.Query(), strings.TrimPrefix(r.URL.Path, "/backups/"), s.how.Dialect
+	q := r.URL.Query()
+	key := strings.TrimPrefix(r.URL.Path, "/backups/")
+	dialect := s.how.Dialect
 	chosen := func(v version) bool { return !q.Has("versionId") || v.id == q.Get("versionId") }
 	switch i := slices.IndexFunc(s.objects[key], chosen); {
 	case dialect == FourRights && q.Has("versions"), (dialect == FourRights || dialect == ListRight) && (q.Has("versionId") || q.Has("location")):
@@ -216,11 +223,16 @@ func (s *Server) keys(q url.Values) []string {
 }
 
 func (s *Server) list(w io.Writer, q url.Values) {
-	root, next, entry := "ListBucketResult", "NextContinuationToken", "Contents"
+	root := "ListBucketResult"
+	next := "NextContinuationToken"
+	entry := "Contents"
 	if q.Has("versions") {
-		root, next, entry = "ListVersionsResult", "NextKeyMarker", "Version"
+		root = "ListVersionsResult"
+		next = "NextKeyMarker"
+		entry = "Version"
 	}
-	if fmt.Fprintf(w, "<%s>", root); s.how.Dialect == Tenant {
+	fmt.Fprintf(w, "<%s>", root)
+	if s.how.Dialect == Tenant {
 		fmt.Fprint(w, "<Tenant>site</Tenant>")
 	}
 	keys := s.keys(q)
