@@ -93,7 +93,8 @@ func (b *Builder) AddBlocks(addr int64, p []byte) {
 		if !zero {
 			b.addData(block)
 		}
-		addr, p = addr+int64(len(block)), p[len(block):]
+		addr += int64(len(block))
+		p = p[len(block):]
 	}
 }
 
@@ -111,12 +112,13 @@ func (b *Builder) addRange(addr, length int64, zero bool) {
 var frames = sync.Pool{New: func() any { return new([frameSize]byte) }}
 
 func (b *Builder) addData(p []byte) {
-	for b.sum.add(p); len(p) > 0; {
+	b.sum.add(p)
+	for len(p) > 0 {
 		if b.frame == nil {
 			b.frame = frames.Get().(*[frameSize]byte)
 		}
 		n := copy(b.frame[b.bytes%frameSize:], p)
-		b.bytes = b.bytes + int64(n)
+		b.bytes += int64(n)
 		p = p[n:]
 		if b.bytes%frameSize == 0 {
 			b.endFrame()
@@ -155,8 +157,9 @@ func (k Key) seal(plain []byte) (_ []byte, err error) {
 	defer encoders.Put(e)
 	e.Reset(to)
 	_, err = e.Write(plain)
-	err = cmp.Or(err, e.Close(), finish())
-	return sealed.Bytes(), err
+	closeErr := e.Close()
+	finishErr := finish()
+	return sealed.Bytes(), cmp.Or(err, closeErr, finishErr)
 }
 
 // encodeMap returns the checksum and the records. Most numbers are differences to the record before.
@@ -186,10 +189,12 @@ func (b *Builder) Finish(dir string, n *Name, h Header) (_ []byte, err error) {
 		b.blobs[0], err = b.key.seal(b.encodeMap())
 		blobs = b.blobs[:1+(b.bytes+frameSize-1)/frameSize]
 	}
-	if err := cmp.Or(b.sealers.Wait(), err); err != nil {
+	framesErr := b.sealers.Wait()
+	if err := cmp.Or(framesErr, err); err != nil {
 		return nil, err
 	}
-	h.Version, h.Blobs = firstVersion, make([]blob, len(blobs))
+	h.Version = firstVersion
+	h.Blobs = make([]blob, len(blobs))
 	if n.Kind == Index || len(h.Covers) > 0 || hasGroups(h.Parts) {
 		h.Version = groupsVersion
 	}

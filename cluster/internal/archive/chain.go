@@ -58,7 +58,8 @@ func (c *Chain) add(e *entry) {
 	case e.Kind.isPart():
 		s.parts[e.partKey()] = e
 	case e.Kind != Log:
-		s.image, s.whole = e, e.Parent == "" || (parent != nil && parent.whole)
+		s.image = e
+		s.whole = e.Parent == "" || (parent != nil && parent.whole)
 	case parent != nil && parent.entry() != nil:
 		s.log, s.parent = e, parent
 	default:
@@ -83,12 +84,18 @@ func (c *Chain) LastNumber() (last int64) {
 
 // below returns the object on which a log or an image lies; nil for a base.
 func (c *Chain) below(e *entry) (*entry, error) {
-	switch s := c.states[e.Parent]; {
-	case e.Parent == "" && e.Kind != Log:
+	if e.Parent == "" && e.Kind != Log {
 		return nil, nil
-	case s != nil && e.Kind == Log && s.entry() != nil && (s.whole || s.parent != nil || s.image == nil):
+	}
+	s := c.states[e.Parent]
+	if s == nil {
+		return nil, c.missing(e.Parent)
+	}
+	onlyBrokenImage := s.image != nil && !s.whole && s.parent == nil
+	switch {
+	case e.Kind == Log && s.entry() != nil && !onlyBrokenImage:
 		return s.entry(), nil
-	case s != nil && s.image != nil:
+	case s.image != nil:
 		return s.image, nil
 	}
 	return nil, c.missing(e.Parent)
@@ -98,12 +105,14 @@ func (c *Chain) missing(id string) error { return &ObjectError{c.Dir() + "/" + i
 
 // path returns the images and logs that give a state, in the order in which they are applied.
 func (c *Chain) path(id string) (list []*entry, err error) {
-	for e := (&entry{Name: Name{Kind: Log, Parent: id}}); ; list = append(list, e) {
+	e := &entry{Name: Name{Kind: Log, Parent: id}}
+	for {
 		e, err = c.below(e)
 		if e == nil {
 			slices.Reverse(list)
 			return list, err
 		}
+		list = append(list, e)
 	}
 }
 
@@ -127,8 +136,12 @@ func (c *Chain) recipe(ctx context.Context, id string) (r recipe, err error) {
 	}
 	images := lists.Filter(path, func(e *entry) bool { return e.Kind != Log })
 	r, err = c.openImages(ctx, images)
-	r.logs, r.complete = path[len(images):], err == nil
-	return r, cmp.Or(err, firstLoss(r.all()))
+	r.logs = path[len(images):]
+	r.complete = err == nil
+	if err != nil {
+		return r, err
+	}
+	return r, firstLoss(r.all())
 }
 
 // openImages returns the recipe for images that lie on each other.
@@ -136,7 +149,10 @@ func (c *Chain) openImages(ctx context.Context, images []*entry) (r recipe, err 
 	var named []*entry
 	var covers Covers
 	err = inOrder(ctx, images, headersAhead, (*entry).open, func(o *object) error {
-		r.images, named, covers = append(r.images, o), append(append(named, c.chainParts(o)...), o.lastPart()), o.Covers
+		r.images = append(r.images, o)
+		named = append(named, c.chainParts(o)...)
+		named = append(named, o.lastPart())
+		covers = o.Covers
 		return nil
 	})
 	if err != nil {
@@ -185,7 +201,8 @@ func (c *Chain) Spans() (list []Span) {
 	}
 	for _, s := range c.order {
 		// A log whose upload seemed to fail is followed by another one with the same parent.
-		if repeated := first[s] != s && continued[s.parent] != s; first[s] != nil && continued[s] == nil && !repeated {
+		repeated := first[s] != s && continued[s.parent] != s
+		if first[s] != nil && continued[s] == nil && !repeated {
 			list = append(list, Span{c, first[s].image.Name, s.entry().Name, first[s]})
 		}
 	}
@@ -230,8 +247,13 @@ func (c *Chain) summary(ctx context.Context, e *entry) (Header, error) {
 		return Header{}, err
 	}
 	h := Header{Layout: o.Layout, BlockSizes: o.BlockSizes, Gap: o.Gap}
-	for c.summaries[e] = h; o.Alike != "" && e != nil && e.Kind == Backup && e.State >= o.Alike; e, _ = c.below(e) {
+	c.summaries[e] = h
+	if o.SameLayoutSince == "" {
+		return h, nil
+	}
+	for e != nil && e.Kind == Backup && e.State >= o.SameLayoutSince {
 		c.summaries[e] = h
+		e, _ = c.below(e)
 	}
 	return h, nil
 }

@@ -63,7 +63,9 @@ func (a *Archive) Check(ctx context.Context, read bool, progress Progress, repor
 		}
 		all = append(all, c.entries...)
 		indexes := lists.Filter(c.entries, func(e *entry) bool { return e.Kind == Index })
-		if err := cmp.Or(c.AddFaults(ctx), c.eachPart(ctx, indexes, func(e *entry) { all = append(all, e) })); err != nil {
+		faultsErr := c.AddFaults(ctx)
+		partsErr := c.eachPart(ctx, indexes, func(e *entry) { all = append(all, e) })
+		if err := cmp.Or(faultsErr, partsErr); err != nil {
 			return checked, err
 		}
 	}
@@ -72,7 +74,9 @@ func (a *Archive) Check(ctx context.Context, read bool, progress Progress, repor
 		ahead = dataAhead
 	}
 	err = inOrder(ctx, all, ahead, func(e *entry, ctx context.Context) ([]error, error) {
-		return e.check(ctx, read || cmp.Or(e.chain.faults[e.stored.Name], e.chain.faults[e.chain.ownerOf(e.stored.Name)]) != nil)
+		known, name := e.chain.faults, e.stored.Name
+		withData := read || known[name] != nil || known[e.chain.ownerOf(name)] != nil
+		return e.check(ctx, withData)
 	}, func(faults []error) error {
 		e := all[checked.Objects]
 		for _, fault := range faults {

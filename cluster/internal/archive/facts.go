@@ -51,7 +51,9 @@ func (a *Archive) allFacts(ctx context.Context) []noted {
 	slices.SortStableFunc(list, func(x, y noted) int { return y.time.Compare(x.time) })
 	for i, n := range list {
 		if next := slices.IndexFunc(list[:i], func(later noted) bool { return slices.Contains(later.facts.Former, n.Name) }); next >= 0 {
-			list[i].facts.Policy, list[i].facts.Marks, list[i].err = list[next].facts.Policy, list[next].facts.Marks, nil
+			list[i].facts.Policy = list[next].facts.Policy
+			list[i].facts.Marks = list[next].facts.Marks
+			list[i].err = nil
 		}
 	}
 	return list
@@ -79,10 +81,14 @@ func (a *Archive) findMark(ctx context.Context, name string, chains []*Chain) (a
 // first moment of their archive, and after its last one.
 func (a *Archive) MissingMarks(ctx context.Context) (names []string) {
 	for _, n := range a.allFacts(ctx) {
+		if n.facts.Policy.Keep <= 0 || len(n.order) == 0 {
+			continue
+		}
+		first, last := n.order[0].entry(), n.order[len(n.order)-1].entry()
 		for name, text := range n.facts.Marks {
 			at, _ := logfile.ParsePosition(text) // the zero position lies before all others
-			if n.facts.Policy.Keep > 0 && len(n.order) > 0 && extent.After(at, n.order[0].entry().At) && extent.After(n.order[len(n.order)-1].entry().At, at) &&
-				!slices.ContainsFunc(a.Chains, func(c *Chain) bool { return c.Has(text) }) {
+			inside := extent.After(at, first.At) && extent.After(last.At, at)
+			if inside && !slices.ContainsFunc(a.Chains, func(c *Chain) bool { return c.Has(text) }) {
 				names = append(names, name)
 			}
 		}
@@ -109,7 +115,8 @@ func (a *Archive) Inherit(ctx context.Context, host, chain string, resource int6
 	facts, err := c.Facts(ctx)
 	if err != nil {
 		return Policy{}, nil, fmt.Errorf("%w: repeat set-archive on %s", err, host)
-	} else if c.Host != host || facts.Policy.Keep <= 0 || !facts.sameResource(Facts{Resource: resource}) {
+	}
+	if c.Host != host || facts.Policy.Keep <= 0 || !facts.sameResource(Facts{Resource: resource}) {
 		return Policy{}, nil, fmt.Errorf("%s is not the archive that %s writes of this resource", c.Dir(), host)
 	}
 	return facts.Policy, append([]string{chain}, facts.Former...), nil

@@ -89,9 +89,14 @@ func (c *Chain) StoreFaults(ctx context.Context, now time.Time) error {
 	return err
 }
 
-// StoreFaults stores those of all chains.
+// StoreFaults stores the faults of all chains, also after an error. It returns the first error.
 func (a *Archive) StoreFaults(ctx context.Context, now time.Time) error {
-	return cmp.Or(lists.Map(a.Chains, func(c *Chain) error { return c.StoreFaults(ctx, now) })...)
+	var first error
+	for _, c := range a.Chains {
+		err := c.StoreFaults(ctx, now)
+		first = cmp.Or(first, err)
+	}
+	return first
 }
 
 // maxFindings is how many faults of a chain reach its writer without the target.
@@ -210,11 +215,20 @@ func (c *Chain) CheckSound(ctx context.Context, id string) error {
 		return err
 	}
 	list, err := c.path(id)
+	if err != nil {
+		return err
+	}
 	for _, e := range slices.Backward(list) {
-		if err = cmp.Or(err, c.faults[e.stored.Name]); err == nil && e.Kind != Log {
+		if fault := c.faults[e.stored.Name]; fault != nil {
+			return fault
+		}
+		if e.Kind != Log {
 			broken, err := c.brokenImages(ctx, c.faults)
-			return cmp.Or(err, broken[c.states[e.State]])
+			if err != nil {
+				return err
+			}
+			return broken[c.states[e.State]]
 		}
 	}
-	return err
+	return nil
 }

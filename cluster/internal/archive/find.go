@@ -85,7 +85,8 @@ func (a *Archive) Search(ctx context.Context, q Query) (*Place, error) {
 
 // locate finds the places that the moment means.
 func (s *search) locate(ctx context.Context, a *Archive) (err error) {
-	m, chains := s.Moment, lists.Filter(s.chains, func(c *Chain) bool { return onBranch(c.Name, s.First) })
+	m := s.Moment
+	chains := lists.Filter(s.chains, func(c *Chain) bool { return onBranch(c.Name, s.First) })
 	if len(chains) == 0 {
 		return s.locateParts(a)
 	}
@@ -98,11 +99,11 @@ func (s *search) locate(ctx context.Context, a *Archive) (err error) {
 	var unread []unreadLog
 	for _, c := range chains {
 		places, logs, err := c.find(ctx, m)
-		found = append(found, places...)
-		unread = append(unread, logs...)
 		if err != nil {
 			return err
 		}
+		found = append(found, places...)
+		unread = append(unread, logs...)
 	}
 	if m.IsZero() {
 		found = newest(found)
@@ -138,7 +139,8 @@ func (s *search) locate(ctx context.Context, a *Archive) (err error) {
 		}
 		return s.withNearest(ctx, err, m.Time)
 	}
-	s.found, err = found, checkUnique(found, m)
+	err = checkUnique(found, m)
+	s.found = found
 	slices.Reverse(s.found)
 	return err
 }
@@ -147,7 +149,11 @@ func (s *search) locate(ctx context.Context, a *Archive) (err error) {
 func (s *search) locateParts(a *Archive) error {
 	branch := cmp.Or(s.First, s.Branch)
 	for _, c := range a.Chains {
-		if p := c.headless(); p != nil && onBranch(c.Name, branch) && (s.IsZero() || s.At == p.At) && s.Damaged {
+		p := c.headless()
+		if p == nil || !onBranch(c.Name, branch) {
+			continue
+		}
+		if s.Damaged && (s.IsZero() || s.At == p.At) {
 			s.found = []*Place{p}
 			return nil
 		}
@@ -268,7 +274,9 @@ func (c *Chain) walk(ctx context.Context, s *state, pass func(Record) bool) (*Pl
 	p := c.placeOf(s.parent)
 	for ; p.count < len(o.records) && pass(o.records[p.count]); p.count++ {
 		r := o.records[p.count]
-		p.next, p.At, p.Time = s.log, logfile.Position{Log: o.At.Log, Offset: r.Offset}, time.UnixMicro(r.Time)
+		p.next = s.log
+		p.At = logfile.Position{Log: o.At.Log, Offset: r.Offset}
+		p.Time = time.UnixMicro(r.Time)
 	}
 	return p, nil
 }
@@ -319,7 +327,8 @@ func checkUnique(found []*Place, m timeline.Moment) error {
 		return begin.At.Offset == 0 && begin.At.Log.Seq > end.At.Log.Seq && begin.At.Log.Host == end.At.Log.Host
 	}
 	slices.SortStableFunc(found, func(x, y *Place) int { return x.Time.Compare(y.Time) })
-	if !slices.ContainsFunc(found, func(p *Place) bool { return p.At != found[0].At && !adjacent(p, found[0]) && !adjacent(found[0], p) }) {
+	differs := func(p *Place) bool { return p.At != found[0].At && !adjacent(p, found[0]) && !adjacent(found[0], p) }
+	if !slices.ContainsFunc(found, differs) {
 		return nil
 	}
 	choices := lists.Map(found, func(p *Place) string {

@@ -35,11 +35,15 @@ type Header struct {
 	Parts      []PartRef        `json:"parts,omitempty"`       // of an image, which has the last range itself, or of an index
 	Covers     Covers           `json:"covers,omitempty"`      // of an image
 	Outline    []byte           `json:"outline,omitempty"`     // of an image with a parent, and of its parts
-	Alike      string           `json:"alike,omitempty"`       // the backups below this one have its Volumes, from this state on
-	Gap        string           `json:"gap,omitempty"`         // why no log leads to an image
-	Facts      *Facts           `json:"facts,omitempty"`       // of a note
-	Expired    []string         `json:"expired,omitempty"`     // of a notice: STATE.KIND of the objects
-	Faulty     []string         `json:"faulty,omitempty"`      // of the kind Faults: the names of the objects
+
+	// SameLayoutSince is the ID of the oldest backup in this chain from which on all backups up to this one have the
+	// same layout and block sizes.
+	SameLayoutSince string `json:"alike,omitempty"`
+
+	Gap     string   `json:"gap,omitempty"`     // why no log leads to an image
+	Facts   *Facts   `json:"facts,omitempty"`   // of a note
+	Expired []string `json:"expired,omitempty"` // of a notice: STATE.KIND of the objects
+	Faulty  []string `json:"faulty,omitempty"`  // of the kind Faults: the names of the objects
 }
 
 // Volumes returns a hash of the layout and the block sizes.
@@ -104,11 +108,20 @@ func (h *Header) validate(kind Kind, bytes int64, anySize bool) (volume.Layout, 
 	if (rest != 0 && !anySize) || bytes-rest > maxObject {
 		return nil, fmt.Errorf("has %d bytes after its header instead of %d", bytes, bytes-rest)
 	}
-	if kind == Notice || kind == Faults || kind == Index || (kind == Note && h.Facts != nil) {
+	switch kind {
+	case Notice, Faults, Index:
+		return nil, nil
+	case Note:
+		if h.Facts == nil {
+			return nil, errMalformed
+		}
 		return nil, nil
 	}
 	layout, err := volume.Parse(h.Layout)
-	if err != nil || kind == Note || layout.Size() <= 0 || len(h.Blobs) == 0 || len(h.Blobs) > 1+maxFrames {
+	if err != nil || layout.Size() <= 0 {
+		return nil, errMalformed
+	}
+	if len(h.Blobs) == 0 || len(h.Blobs) > 1+maxFrames {
 		return nil, errMalformed
 	}
 	if !ascend(h.Parts, 0, layout.Size()) {

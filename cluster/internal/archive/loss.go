@@ -44,7 +44,11 @@ func (c *Chain) Needed(id string, covers Covers, objects []string) (needed []Nam
 	for _, object := range objects {
 		n, ok := parseName(path.Base(object))
 		i, found := slices.BinarySearchFunc(list, n.State, func(e *entry, id string) int { return strings.Compare(e.State, id) })
-		if ok && found && (list[i].stored.Name == object || (n.Kind.isPart() && list[i].Kind != Log && !covers.hide(n))) {
+		if !ok || !found {
+			continue
+		}
+		visiblePart := n.Kind.isPart() && list[i].Kind != Log && !covers.hide(n)
+		if list[i].stored.Name == object || visiblePart {
 			needed = append(needed, n)
 		}
 	}

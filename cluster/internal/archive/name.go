@@ -92,7 +92,9 @@ func parseName(text string) (n Name, ok bool) {
 
 // PartName returns the name of the part or index of an image that begins at an address.
 func PartName(image Name, start int64, p PartRef) Name {
-	image.Kind, image.Parent, image.Hash = Part, fmt.Sprintf("%d-%d", start, p.End), p.Hash
+	image.Kind = Part
+	image.Parent = fmt.Sprintf("%d-%d", start, p.End)
+	image.Hash = p.Hash
 	if p.Group != (Amount{}) {
 		image.Kind, image.Parent = Index, fmt.Sprintf("%s-%d-%d", image.Parent, p.Group.Objects, p.Group.Bytes)
 	}

@@ -275,7 +275,8 @@ func (e *entry) openMapWith(ctx context.Context, first int64) (*object, error) {
 func (o *object) parseMap(p []byte) bool {
 	n, err := binary.Decode(p, binary.LittleEndian, &o.sum)
 	var r Record
-	for size := o.layout.Size(); err == nil && n < len(p); o.records = append(o.records, r) {
+	size := o.layout.Size()
+	for err == nil && n < len(p) {
 		var f [4]int64
 		for i := range f {
 			var used int
@@ -285,17 +286,21 @@ func (o *object) parseMap(p []byte) bool {
 			}
 			n += used
 		}
-		r.Off = r.End() + f[0]
-		r.Len = max(f[1], -f[1])
-		r.Zero = f[1] <= 0
-		r.Time = r.Time + f[2]
-		r.Offset = r.Offset + f[3]
+		distance, length := f[0], f[1] // a negative length stands for zeroes
+		r.Off = r.End() + distance
+		r.Len = max(length, -length)
+		r.Zero = length <= 0
+		r.Time += f[2]
+		r.Offset += f[3]
 		r.data = o.bytes
-		if r.Off < 0 || r.Len < 0 || r.Len > size-r.Off || (f[0] < 0 && o.Kind != Log) || len(o.records) == maxRecords ||
-			f[1] > maxFrames*frameSize {
+		outside := r.Off < 0 || r.Len < 0 || r.Len > size-r.Off
+		unsorted := distance < 0 && o.Kind != Log
+		tooLarge := len(o.records) == maxRecords || length > maxFrames*frameSize
+		if outside || unsorted || tooLarge {
 			return false
 		}
-		o.bytes += max(f[1], 0)
+		o.bytes += max(length, 0)
+		o.records = append(o.records, r)
 	}
 	return err == nil && int64(len(o.Blobs)) == 1+(o.bytes+frameSize-1)/frameSize
 }
@@ -308,7 +313,8 @@ func (o *object) readFrames(ctx context.Context, from, to int) ([]byte, error) {
 	}
 	data := make([]byte, min(int64(to)*frameSize, o.bytes)-int64(from)*frameSize)
 	err = eachBlob(blobs, func(i int) error {
-		frame, buf := data[i*frameSize:min((i+1)*frameSize, len(data))], scratches.Get().(*scratch)
+		frame := data[i*frameSize : min((i+1)*frameSize, len(data))]
+		buf := scratches.Get().(*scratch)
 		defer scratches.Put(buf)
 		plain, err := o.unseal(buf[:0], blobs[i])
 		copy(frame, plain)
@@ -343,13 +349,15 @@ func inOrder[T any](ctx context.Context, list []*entry, ahead int, load func(*en
 	ctx, cancel := context.WithCancel(ctx)
 	var running []chan result
 	defer func() {
-		for cancel(); len(running) > 0; running = running[1:] {
-			<-running[0]
+		cancel()
+		for _, done := range running {
+			<-done
 		}
 	}()
 	for len(list)+len(running) > 0 {
 		for ; len(list) > 0 && len(running) < ahead; list = list[1:] {
-			e, done := list[0], make(chan result, 1)
+			e := list[0]
+			done := make(chan result, 1)
 			running = append(running, done)
 			go func() {
 				value, err := load(e, ctx)
@@ -358,11 +366,11 @@ func inOrder[T any](ctx context.Context, list []*entry, ahead int, load func(*en
 		}
 		r := <-running[0]
 		running = running[1:]
-		if r.err == nil {
-			r.err = use(r.value)
-		}
 		if r.err != nil {
 			return r.err
+		}
+		if err := use(r.value); err != nil {
+			return err
 		}
 	}
 	return nil

@@ -16,7 +16,8 @@ func (a *Archive) pruneOtherKeys(ctx context.Context, o Pruning, notes []noted, 
 		// Without a key, a note does not prove its origin.
 		continued := next >= 0 && (named || (o.Chains == nil && a.key.signer != nil))
 		n := notes[max(next, 0)]
-		if n.err != nil || (!continued && (!named || o.Policy.Keep == 0)) {
+		chosen := continued || (named && o.Policy.Keep != 0)
+		if n.err != nil || !chosen {
 			continue
 		}
 		if c.endsAfter(ends) { // the key of this call can be the old one

@@ -29,9 +29,13 @@ func (b *Builder) Outline() []byte {
 	for _, r := range b.records {
 		blocks.Add(extent.Between(r.Off/blockSize, (r.End()+blockSize-1)/blockSize))
 	}
-	out, end := binary.AppendUvarint(nil, uint64(len(blocks))), int64(0)
+	out := binary.AppendUvarint(nil, uint64(len(blocks)))
+	end := int64(0)
 	for _, r := range blocks {
-		out, end = binary.AppendUvarint(out, uint64(2*(r.Off-end)+min(r.Len-1, 1))), r.End()
+		distance := r.Off - end
+		lengthFollows := min(r.Len-1, 1) // the lowest bit
+		out = binary.AppendUvarint(out, uint64(2*distance+lengthFollows))
+		end = r.End()
 		if r.Len > 1 {
 			out = binary.AppendUvarint(out, uint64(r.Len))
 		}
@@ -102,7 +106,8 @@ func (u *Union) Next(ctx context.Context, at int64) (extent.Range, error) {
 		}
 		if len(u.known) > 0 && (len(u.unread) == 0 || u.known[0].Off <= u.unread[0].span.Off) {
 			return extent.Between(max(at, u.known[0].Off), u.known[0].End()), nil
-		} else if len(u.unread) == 0 {
+		}
+		if len(u.unread) == 0 {
 			return extent.Range{}, nil
 		}
 		if err := u.readMore(ctx, at); err != nil {

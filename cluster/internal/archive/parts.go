@@ -1,7 +1,6 @@
 package archive
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -12,7 +11,6 @@ import (
 
 	"mars/cluster/internal/archive/store"
 	"mars/internal/format/extent"
-	"mars/internal/sys/lists"
 )
 
 // The first parts of an image lie in its chain. The others lie in groups outside of the directory of the resource, and the
@@ -202,7 +200,12 @@ func (o *object) lastPart() *entry {
 
 // firstLoss returns the error of the first lost entry.
 func firstLoss(list []*entry) error {
-	return cmp.Or(lists.Map(list, func(e *entry) error { return e.lost })...)
+	for _, e := range list {
+		if e.lost != nil {
+			return e.lost
+		}
+	}
+	return nil
 }
 
 // StoredParts returns the parts with which an unfinished image begins.

@@ -69,7 +69,8 @@ func (a *Archive) Prune(ctx context.Context, o Pruning) (result Pruned, err erro
 	for _, end := range ends { // nothing expires in favour of a moment that cannot be restored
 		id := end.state.entry().State
 		_, err := end.Chain.recipe(ctx, id)
-		if err := cmp.Or(err, end.Chain.CheckSound(ctx, id)); err != nil {
+		soundErr := end.Chain.CheckSound(ctx, id)
+		if err := cmp.Or(err, soundErr); err != nil {
 			return result, err
 		}
 	}
@@ -77,21 +78,25 @@ func (a *Archive) Prune(ctx context.Context, o Pruning) (result Pruned, err erro
 	for _, n := range notes {
 		if o.Chains != nil && !slices.Contains(o.Chains, n.Name) {
 			continue
-		} else if n.err != nil && len(n.order) > 0 { // its marks are not known
+		}
+		if n.err != nil && len(n.order) > 0 { // its marks are not known
 			err = cmp.Or(err, n.err)
 			continue
 		}
 		p := pruner{Pruning: o, Chain: n.Chain, result: &result, needed: make(map[*entry]bool)}
-		if err := p.run(ctx, n.facts, slices.ContainsFunc(ends, func(end *Place) bool { return end.Chain == n.Chain })); err != nil {
+		hasNewest := slices.ContainsFunc(ends, func(end *Place) bool { return end.Chain == n.Chain })
+		if err := p.run(ctx, n.facts, hasNewest); err != nil {
 			return result, err
 		}
 	}
 	if ends != nil {
-		err = cmp.Or(err, a.pruneOtherKeys(ctx, o, notes, ends, &result))
+		othersErr := a.pruneOtherKeys(ctx, o, notes, ends, &result)
+		err = cmp.Or(err, othersErr)
 	}
 	for _, file := range a.unknown {
 		if file.IsUnfinished() && a.listed.Sub(file.Stored) > noticePeriod && !o.DryRun {
-			err = cmp.Or(err, a.store.Delete(ctx, file))
+			deleteErr := a.store.Delete(ctx, file)
+			err = cmp.Or(err, deleteErr)
 		}
 	}
 	return result, err
@@ -144,35 +149,49 @@ func (p *pruner) choose(facts Facts, hasNewest bool) {
 		at, _ := logfile.ParsePosition(text) // the zero position keeps nothing
 		marks = append(marks, at)
 	}
-	young := func(e *entry) bool {
-		return e != nil && (policy.Keep == 0 || !p.older(e, max(policy.Keep, policy.Lock)))
-	}
-	days := make(map[string]bool)
-	for _, s := range p.order {
-		if young(s.log) || slices.ContainsFunc(marks, s.passes) {
-			p.keep(s.log)
-		}
-		if slices.Contains(marks, s.entry().At) {
-			p.keep(s.entry())
-		}
-		if e := s.image; e != nil {
-			day := e.Time.UTC().Format(time.DateOnly)
-			daily := e.Kind != Step && !days[day] && policy.Daily > 0 && !p.older(e, time.Duration(policy.Daily)*24*time.Hour)
-			days[day] = days[day] || daily
-			if young(e) || daily || (e.Kind == Backup && p.Policy.Keep == 0) {
-				p.keep(e)
-			}
-		}
-	}
+	p.keepMoments(policy, marks)
 	// The writer of a chain with a recent note can continue its last state, however short the span of this call is.
-	live := p.Name == p.Live || young(p.note()) ||
-		(p.note() != nil && facts.Policy.Keep > 0 && !p.older(p.note(), 2*NoteInterval(facts.Policy)))
+	note := p.note()
+	recentNote := note != nil && facts.Policy.Keep > 0 && !p.older(note, 2*NoteInterval(facts.Policy))
+	live := p.Name == p.Live || p.young(note, policy) || recentNote
 	if spans := p.Spans(); len(spans) > 0 && (hasNewest || live) {
 		p.keep(p.states[spans[len(spans)-1].To.State].entry())
 	}
 	p.keepUnfinished()
 	if len(p.needed) > 0 || live {
 		p.needed[p.note()], p.needed[p.report()] = true, true
+	}
+}
+
+// young reports whether an object exists, and a policy keeps it because of its age.
+func (p *pruner) young(e *entry, policy Policy) bool {
+	return e != nil && (policy.Keep == 0 || !p.older(e, max(policy.Keep, policy.Lock)))
+}
+
+// keepMoments keeps the logs and images that a policy or a mark needs.
+func (p *pruner) keepMoments(policy Policy, marks []logfile.Position) {
+	dailySpan := time.Duration(policy.Daily) * 24 * time.Hour
+	days := make(map[string]bool) // those that have their daily image
+	for _, s := range p.order {
+		if p.young(s.log, policy) || slices.ContainsFunc(marks, s.passes) {
+			p.keep(s.log)
+		}
+		if slices.Contains(marks, s.entry().At) {
+			p.keep(s.entry())
+		}
+		e := s.image
+		if e == nil {
+			continue
+		}
+		day := e.Time.UTC().Format(time.DateOnly)
+		daily := e.Kind != Step && !days[day] && policy.Daily > 0 && !p.older(e, dailySpan)
+		if daily {
+			days[day] = true
+		}
+		keptBackup := e.Kind == Backup && p.Policy.Keep == 0
+		if p.young(e, policy) || daily || keptBackup {
+			p.keep(e)
+		}
 	}
 }
 
@@ -252,20 +271,21 @@ func (p *pruner) run(ctx context.Context, facts Facts, hasNewest bool) error {
 	for _, e := range expired {
 		amount := &p.result.Announced
 		if due(e) && !p.needed[e] {
-			if err := p.delete(ctx, e); err == nil {
+			err := p.delete(ctx, e)
+			if err == nil {
 				p.result.Deleted.addAll(e)
 				continue
-			} else {
-				amount = &p.result.Locked
-				if !errors.Is(err, store.ErrLocked) {
-					return err
-				}
 			}
+			if !errors.Is(err, store.ErrLocked) {
+				return err
+			}
+			amount = &p.result.Locked
 		}
 		if _, announced := since[e.noticeKey()]; !announced && !waiting[e.noticeKey()] && len(announce) < maxNotice {
 			announce = append(announce, e.noticeKey())
 		}
-		waiting[e.noticeKey()], p.needed[p.note()] = true, true
+		waiting[e.noticeKey()] = true
+		p.needed[p.note()] = true
 		amount.addAll(e)
 		if rank[e.Kind] == 0 {
 			p.keep(e)
@@ -306,7 +326,8 @@ func (p *pruner) deleteGroups(ctx context.Context, e *entry) error {
 	objects, _, err := p.archive.store.List(ctx, dir)
 	if err != nil {
 		return err
-	} else if p.swept == nil {
+	}
+	if p.swept == nil {
 		p.swept = make(map[string]error)
 	}
 	p.swept[dir] = forAll(ctx, lists.Map(objects, func(o store.Object) *entry { return &entry{stored: o} }), p.archive.store.Delete)

@@ -33,7 +33,8 @@ func (p *Place) Restore(ctx context.Context, disks map[string]Disk, resumed bool
 	if p.fault != nil {
 		return p.fault
 	}
-	for r := (restorer{p, disks, resumed}); ; r.resumed = true {
+	r := restorer{p, disks, resumed}
+	for {
 		fault := r.run(ctx, progress)
 		if !p.search.faults.add(fault) {
 			return fault
@@ -41,7 +42,8 @@ func (p *Place) Restore(ctx context.Context, disks map[string]Disk, resumed bool
 		next, err := p.search.choose(ctx)
 		if err != nil && !isFault(err) {
 			return err
-		} else if err != nil || !next.Layout.Same(p.Layout) {
+		}
+		if err != nil || !next.Layout.Same(p.Layout) {
 			return p.search.withNearest(ctx, fault, p.Time)
 		}
 		p.search.warn("%v; the restore goes on with other objects", fault)
@@ -50,6 +52,7 @@ func (p *Place) Restore(ctx context.Context, disks map[string]Disk, resumed bool
 		p.next = next.next
 		p.count = next.count
 		p.recipe = next.recipe
+		r.resumed = true
 	}
 }
 
@@ -111,7 +114,8 @@ func (r *restorer) hasData(o *object) bool {
 		for piece := range r.Layout.Pieces(rec.Off, rec.Len) {
 			if rec.Zero {
 				break
-			} else if piece.Hole {
+			}
+			if piece.Hole {
 				return false
 			}
 			n, _ := r.disks[piece.Volume].ReadAt(buf[:piece.Len], piece.Off) // after an error the sum differs

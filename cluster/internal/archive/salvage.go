@@ -60,7 +60,8 @@ func (c *Chain) remainsOfImage(ctx context.Context, image *entry) ([]*entry, err
 	o, err := image.ofAnySize().openOrLost(ctx)
 	if err != nil {
 		return nil, err
-	} else if o.lost == nil {
+	}
+	if o.lost == nil {
 		return c.partsOf(ctx, o)
 	}
 	list := []*entry{o.entry}
@@ -88,8 +89,8 @@ func (p *Place) loadRemains(ctx context.Context, fault error) error {
 		return err
 	}
 	p.fault = fault
-	p.recipe, _ = p.Chain.recipe(ctx, p.state.entry().State)
-	if p.next != nil { // View needs a complete one
+	p.recipe, _ = p.Chain.recipe(ctx, p.state.entry().State) // View needs a complete one
+	if p.next != nil {
 		p.logs = append(p.logs, p.next)
 	}
 	for _, e := range slices.Backward(list) {
@@ -169,7 +170,8 @@ func (s *salvager) fetch(e *entry, ctx context.Context) (o salvaged, err error) 
 			o.unknown = e.chain.archive.key.parseOutline(o.Outline, cmp.Or(e.span, everywhere))
 		}
 		return o, err
-	} else if err != nil {
+	}
+	if err != nil {
 		return o, err
 	}
 	o.data = make([]byte, o.bytes)

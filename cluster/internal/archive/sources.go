@@ -78,7 +78,8 @@ func (s *search) choose(ctx context.Context) (_ *Place, failed error) {
 			failed = cmp.Or(failed, err)
 			if err == nil {
 				return s.adopt(ctx, &p), nil
-			} else if !isFault(err) {
+			}
+			if !isFault(err) {
 				return nil, err
 			}
 		}
@@ -100,7 +101,8 @@ func (s *search) adopt(ctx context.Context, p *Place) *Place {
 
 // load finds the objects and the layout of the place, without some objects. It adds the faults that it meets to these.
 func (p *Place) load(ctx context.Context, avoid faultSet) error {
-	c, logs := p.Chain, lists.Filter([]*entry{p.next}, func(e *entry) bool { return e != nil })
+	c := p.Chain
+	logs := lists.Filter([]*entry{p.next}, func(e *entry) bool { return e != nil })
 	_, failed := c.path(p.state.entry().State)
 	broken, err := c.brokenImages(ctx, avoid)
 	for s := p.state; err == nil; s, logs = s.parent, append(logs, s.log) {
@@ -115,11 +117,10 @@ func (p *Place) load(ctx context.Context, avoid faultSet) error {
 				err = p.loadLayout(ctx)
 				avoid.add(err)
 				return err
-			} else {
-				failed = cmp.Or(failed, err)
-				if avoid.add(err) {
-					broken, err = c.brokenImages(ctx, avoid)
-				}
+			}
+			failed = cmp.Or(failed, err)
+			if avoid.add(err) {
+				broken, err = c.brokenImages(ctx, avoid)
 			}
 		}
 		if s.parent == nil {
@@ -193,8 +194,12 @@ func (p *Place) warnings(ctx context.Context, asked time.Time) (list []string) {
 func (c *Chain) postdated(at time.Time) (closest *entry) {
 	const longestInterval = 15 * time.Minute // between a write and its upload
 	for _, e := range c.entries {
-		if stored := e.stored.Stored; e.Kind == Log && e.Time.After(at) && e.Time.Sub(stored) > clockTolerance && stored.Sub(at) < longestInterval &&
-			(closest == nil || stored.Sub(at).Abs() < closest.stored.Stored.Sub(at).Abs()) {
+		stored := e.stored.Stored
+		claimsLater := e.Time.After(at) && e.Time.Sub(stored) > clockTolerance
+		if e.Kind != Log || !claimsLater || stored.Sub(at) >= longestInterval {
+			continue
+		}
+		if closest == nil || stored.Sub(at).Abs() < closest.stored.Stored.Sub(at).Abs() {
 			closest = e
 		}
 	}

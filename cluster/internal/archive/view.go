@@ -50,7 +50,8 @@ func (p *Place) View(ctx context.Context) (*View, error) {
 			}
 			v.writes.Add(x, "", count)
 		}
-		o.records, v.logs = nil, append(v.logs, o)
+		o.records = nil
+		v.logs = append(v.logs, o)
 		return nil
 	})
 }
@@ -99,7 +100,8 @@ func (v *View) fetchMaps(ctx context.Context, addr int64) {
 // readImage fills p, which has zeroes, from an image and those below it.
 func (v *View) readImage(ctx context.Context, level int, p []byte, addr int64) error {
 	for level >= 0 && len(p) > 0 {
-		part, n := partAt(v.place.parts[level], addr), int64(len(p))
+		part := partAt(v.place.parts[level], addr)
+		n := int64(len(p))
 		if part.Kind.isPart() {
 			n = min(n, part.span.End()-addr)
 		}

@@ -19,13 +19,18 @@ func (a *Archiver) answerWait() {
 	link := schema.ArchiveWaited.Of(a.r.Res, a.r.Node)
 	order := schema.ArchiveWait.Of(a.r.Res, a.r.Node)
 	asked := order.Get(a.r.Tree)
-	if asked == 0 || asked == link.Get(a.r.Tree).Asked || a.ctx.Err() != nil || !a.r.Member() || a.answering.Swap(true) {
+	unanswered := asked != 0 && asked != link.Get(a.r.Tree).Asked
+	if !unanswered || a.ctx.Err() != nil || !a.r.Member() {
+		return
+	}
+	if a.answering.Swap(true) {
 		return
 	}
 	a.wg.Go(func() {
 		ctx, cancel := context.WithTimeout(a.ctx, answerPolls*a.cfg.Poll)
 		defer cancel()
-		answer, began := schema.ArchiveAnswer{Asked: asked}, time.Now()
+		answer := schema.ArchiveAnswer{Asked: asked}
+		began := time.Now()
 		stored, err := a.await(ctx, true, func(text string) {
 			answer.Problem = shortened(text)
 			if time.Since(began) > supersededPolls*a.cfg.Poll && order.Get(a.r.Tree) != asked {

@@ -122,7 +122,8 @@ func (a *Archiver) Drain() {
 func (a *Archiver) drainForEnd(ctx context.Context, t target) string {
 	if !a.r.Member() {
 		return ""
-	} else if a.continuous.Load() == nil {
+	}
+	if a.continuous.Load() == nil {
 		a.follow(t)
 	}
 	ctx, cancel := context.WithTimeout(ctx, drainLimit)

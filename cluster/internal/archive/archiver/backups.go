@@ -52,7 +52,9 @@ func (w *writer) judgeBackup() archivestate.Backup {
 		b.To = 0
 		b.At = ""
 		if n.State != "" {
-			b.From, b.To, b.At = stampOf(n.Time), stampOf(n.Time), n.At.String()
+			b.From = stampOf(n.Time)
+			b.To = stampOf(n.Time)
+			b.At = n.At.String()
 		}
 		if w.Tip.ID != "" {
 			b.Problem = ""

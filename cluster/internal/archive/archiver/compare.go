@@ -31,12 +31,14 @@ func (a *Archiver) startComparison() {
 	if !wait.TrySend(a.comparing) {
 		return
 	}
-	v, link := a.verdict(), schema.ArchivesCompared.Of(a.r.Res, a.r.Node)
+	v := a.verdict()
+	link := schema.ArchivesCompared.Of(a.r.Res, a.r.Node)
 	// A target of release 0.4 waits for the next verify, so that an upgrade reads no disk.
 	due := func(t target) bool {
 		return t.Verified < v.Order && (t.Digests.Image != "" || v.Order > a.verifiedAtStart)
 	}
-	if !slices.ContainsFunc(a.file.all(), due) || verifystate.Read(a.r.Tree, a.r.Res).Active() || a.r.Engine() == nil || a.ctx.Err() != nil {
+	wanted := slices.ContainsFunc(a.file.all(), due) && !verifystate.Read(a.r.Tree, a.r.Res).Active()
+	if !wanted || a.r.Engine() == nil || a.ctx.Err() != nil {
 		if link.Get(a.r.Tree).Running { // of an earlier marsd
 			past.Publish(a.r, link, schema.ArchiveComparison{})
 		}
@@ -53,7 +55,8 @@ func (a *Archiver) startComparison() {
 			a.report(err)
 			if err != nil && wait.Sleep(a.ctx, maxRetry) != nil {
 				return
-			} else if t.Policy.Keep > 0 {
+			}
+			if t.Policy.Keep > 0 {
 				result.Archive = outcome
 			}
 		}
@@ -81,8 +84,11 @@ func (a *Archiver) compare(ctx context.Context, name string, v schema.VerifyVerd
 		w.Verified = v.Order
 		suspect := verifystate.CheckPast(a.r.Links(), a.r.Res, a.r.Node, t.Step.At) != nil
 		if now := w.stepDigests(); readErr == nil && now.Origin == stored.Origin {
-			now.digests, now.Whole, now.Adopted = combine(now.Layout, now.digests, difference), true, now.Adopted || !stored.Whole
-			w.Digests, outcome = now, schema.CopyUnproven
+			now.digests = combine(now.Layout, now.digests, difference)
+			now.Whole = true
+			now.Adopted = now.Adopted || !stored.Whole
+			w.Digests = now
+			outcome = schema.CopyUnproven
 			if ranges := difference.nonZero(); stored.Whole && ranges != nil {
 				w.noteDifference(ranges, suspect)
 			} else if !now.Adopted && !suspect {
@@ -141,7 +147,8 @@ func (a *Archiver) differenceToDisk(ctx context.Context, t target, v schema.Veri
 	err := h.add(ctx, pacedReader{snap, func(bytes int, took time.Duration) error {
 		if verifystate.Read(a.r.Tree, a.r.Res).Latest().Token > v.Order {
 			return errors.New("the verify was stopped or repeated")
-		} else if rate := a.cfg.ReadRate(); rate > 0 {
+		}
+		if rate := a.cfg.ReadRate(); rate > 0 {
 			return wait.Sleep(ctx, time.Duration(bytes)*time.Second/time.Duration(rate)-took)
 		}
 		return nil
@@ -156,9 +163,13 @@ type pacedReader struct {
 }
 
 func (r pacedReader) ReadAt(p []byte, off int64) error {
-	began, read := time.Now(), r.ReadDirect
+	began := time.Now()
+	read := r.ReadDirect
 	if off%digestBlock != 0 {
 		read = r.Snapshot.ReadAt
 	}
-	return cmp.Or(read(p, off), r.pause(len(p), time.Since(began)))
+	if err := read(p, off); err != nil {
+		return err
+	}
+	return r.pause(len(p), time.Since(began))
 }

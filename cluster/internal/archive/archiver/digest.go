@@ -106,7 +106,8 @@ func (h *hasher) add(ctx context.Context, src content, from, to int64) error {
 			if err := src.ReadAt(p, at); err != nil {
 				return err
 			}
-			for zeroes = extent.AllZero(p); len(p) > 0; {
+			zeroes = extent.AllZero(p)
+			for len(p) > 0 {
 				n := min(int64(len(p)), digestBlock-at%digestBlock)
 				h.Sums[i] ^= hashBlock(at, p[:n])
 				at, p = at+n, p[n:]
@@ -152,7 +153,9 @@ func (w *writer) digestUpTo(ctx context.Context, end int64) (err error) {
 	case end <= d.End:
 		return nil
 	case img.Below == "":
-		d.Origin, d.Whole, err = img.ID, true, h.add(ctx, snap, d.End, end)
+		d.Origin = img.ID
+		d.Whole = true
+		err = h.add(ctx, snap, d.End, end)
 	case last == nil || snapshot.PeriodOf(last) > snapshot.PeriodOf(snap) || !leadsTo(w.Step.Layout, img.Layout):
 		d.Origin = img.ID
 	case d.Origin == "" && h.addChanges(ctx, last, snap, d.End, end) != nil:
@@ -163,7 +166,8 @@ func (w *writer) digestUpTo(ctx context.Context, end int64) (err error) {
 	}
 	const saveBytes = 1 << 30 // at most so much is read again after an interruption
 	due := end/saveBytes > d.End/saveBytes
-	d.digests, d.End = h.digests, end
+	d.digests = h.digests
+	d.End = end
 	w.PendingDigests = d
 	if due {
 		return w.save()
@@ -193,7 +197,8 @@ func (h *hasher) addChanges(ctx context.Context, old, next *snapshot.Snapshot, f
 // completeDigests makes the digests of the pending image those of the target, before that image becomes the step.
 func (t *target) completeDigests() {
 	d := t.PendingDigests
-	if last := t.stepDigests(); d.Origin == "" {
+	last := t.stepDigests()
+	if d.Origin == "" {
 		d.digests = combine(d.Layout, d.digests, last.digests)
 		d.Origin = last.Origin
 		d.Whole = last.Whole

@@ -31,10 +31,10 @@ const gapDifferent = "verify has found that it differs from the disks"
 func (w *writer) scrub(ctx context.Context, c *archive.Chain) error {
 	count := 1
 	if w.Policy.Keep > 0 {
-		count = scrubObjects
 		if !w.older(w.Scrubbed, scrubInterval) {
 			return nil
 		}
+		count = scrubObjects
 	}
 	if err := w.cfg.Turns.take(ctx); err != nil {
 		return err
@@ -55,7 +55,9 @@ func (w *writer) scrub(ctx context.Context, c *archive.Chain) error {
 // avoidFaults makes the next objects independent of the faults that a check or this writer has found, and works out which
 // moments can still be restored.
 func (w *writer) avoidFaults(ctx context.Context, a *archive.Archive, c *archive.Chain) error {
-	if err := cmp.Or(c.AddFaults(ctx, lists.Map(w.Findings, archive.Reported)...), w.scrub(ctx, c)); err != nil {
+	addErr := c.AddFaults(ctx, lists.Map(w.Findings, archive.Reported)...)
+	scrubErr := w.scrub(ctx, c)
+	if err := cmp.Or(addErr, scrubErr); err != nil {
 		return err
 	}
 	faults, err := c.Faults(ctx)
@@ -87,7 +89,8 @@ func (w *writer) avoidFaults(ctx context.Context, a *archive.Archive, c *archive
 	if len(faults) > w.Faults {
 		w.Gap, w.GapFound = gapLostObject, w.cfg.Now()
 	}
-	w.Faults, w.sound = len(faults), new(archive.Name)
+	w.Faults = len(faults)
+	w.sound = new(archive.Name)
 	for _, s := range lists.Filter(spans, func(s archive.Span) bool { return s.Chain.Name == w.Chain }) {
 		*w.sound = s.To
 	}

@@ -139,13 +139,16 @@ func (f *follower) step(ctx context.Context) (more bool, err error) {
 	d := f.demand.Load()
 	if f.Pending.Gap == "" && (d != f.served || time.Since(f.collected) >= f.interval()) {
 		if more, err = f.advance(ctx, d); err != nil {
-			return false, cmp.Or(err, f.maintain(ctx, err))
+			_ = f.maintain(ctx, err) // a full target needs its pruning; the step reports its own error
+			return false, err
 		}
 	}
 	if f.Pending.ID != "" {
-		more, err = true, f.storePart(ctx)
+		more = true
+		err = f.storePart(ctx)
 	}
-	return more, cmp.Or(err, f.maintain(ctx, err))
+	maintainErr := f.maintain(ctx, err)
+	return more, cmp.Or(err, maintainErr)
 }
 
 // openStore gives the follower a new writer.
@@ -170,12 +173,14 @@ func (f *follower) connect(ctx context.Context) error {
 	}
 	// A target that refuses uploads is listed once, when that has ended. One that throttles needs no listing.
 	refused := store.IsRefusal(f.problem)
-	f.failed = (f.failed && !(refused && store.IsTemporary(f.problem))) || errors.Is(f.problem, store.ErrNoArchive)
+	throttled := refused && store.IsTemporary(f.problem)
+	f.failed = (f.failed && !throttled) || errors.Is(f.problem, store.ErrNoArchive)
 	if f.listed && (!f.failed || refused) {
 		return nil
 	}
 	_, err := f.list(ctx)
-	f.listed, f.failed = err == nil, false
+	f.listed = err == nil
+	f.failed = false
 	return err
 }
 
@@ -198,7 +203,9 @@ func (f *follower) advance(ctx context.Context, d *demand) (more bool, err error
 		if _, err := f.list(ctx); err != nil || f.Tip.ID == "" {
 			return true, err
 		}
-		if err := cmp.Or(f.storeIdleTime(ctx, d.until), f.storeFacts(ctx, false)); err != nil {
+		idleErr := f.storeIdleTime(ctx, d.until)
+		factsErr := f.storeFacts(ctx, false)
+		if err := cmp.Or(idleErr, factsErr); err != nil {
 			return false, err
 		}
 		f.served = d
@@ -214,7 +221,9 @@ func (f *follower) storeWrites(ctx context.Context) (*collector, error) {
 	}
 	defer f.cfg.Turns.release()
 	c := f.newCollector(ctx)
-	err := cmp.Or(snapshot.MissingDir(f.cfg.Store), c.collect(ctx, func() bool { return f.imageDue(c) }))
+	dirErr := snapshot.MissingDir(f.cfg.Store)
+	collectErr := c.collect(ctx, func() bool { return f.imageDue(c) })
+	err := cmp.Or(dirErr, collectErr)
 	switch {
 	case err != nil || c.cursor == f.Cursor:
 		return c, err
@@ -228,9 +237,14 @@ func (f *follower) storeWrites(ctx context.Context) (*collector, error) {
 // imageDue reports whether the state that a collector has reached gets an image.
 func (f *follower) imageDue(c *collector) bool {
 	written := f.LogBytes > 0 || !c.builder.Empty()
-	due := f.LogBytes+c.builder.Bytes() >= stepBytes || (written && f.older(f.Step.Taken, min(stepInterval, f.Policy.Keep))) ||
-		(f.older(f.Day.Taken, day) && (written || f.Step.ID != f.Day.ID))
-	return due && f.Pending.ID == "" && c.state.ID != f.Step.ID && c.cursor.Point != f.tried && f.checkSource(c.state) == nil
+	logsLarge := f.LogBytes+c.builder.Bytes() >= stepBytes
+	stepDue := written && f.older(f.Step.Taken, min(stepInterval, f.Policy.Keep))
+	dayDue := f.older(f.Day.Taken, day) && (written || f.Step.ID != f.Day.ID)
+	if !logsLarge && !stepDue && !dayDue {
+		return false
+	}
+	untried := c.state.ID != f.Step.ID && c.cursor.Point != f.tried
+	return f.Pending.ID == "" && untried && f.checkSource(c.state) == nil
 }
 
 // storeIdleTime stores that the tip was still the content of the device at a time.
@@ -251,16 +265,18 @@ func (f *follower) beginAt(ctx context.Context, p timeline.Point, next image) er
 	// Each image gets a new state, so that it cannot take the parts of an abandoned one for its own.
 	if next.Gap != "" {
 		next.ID = f.newID()
-	} else if err := f.storeLog(ctx, archive.NewBuilder(f.key), f.Tip, f.Cursor); err != nil {
-		return err
 	} else {
+		if err := f.storeLog(ctx, archive.NewBuilder(f.key), f.Tip, f.Cursor); err != nil {
+			return err
+		}
 		next.state = f.Tip
 	}
 	f.tried = p.ID
 	if _, err := snapshot.Anchor(f.cfg.Store, f.anchorName(next.ID), p); err != nil {
 		return fmt.Errorf("keep a point of the past for an image: %w", err)
 	}
-	next.Cursor, f.LogBytes = startOf(p), 0
+	next.Cursor = startOf(p)
+	f.LogBytes = 0
 	_, err := f.begin(next)
 	return err
 }
@@ -278,7 +294,8 @@ func (f *follower) bridge(ctx context.Context, gap string) error {
 	case err != nil:
 		return err
 	case f.Cursor == cursor{}:
-		gap, line.Points = cmp.Or(f.Gap, gapFirst), line.Points[max(0, len(line.Points)-1):]
+		gap = cmp.Or(f.Gap, gapFirst)
+		line.Points = line.Points[max(0, len(line.Points)-1):]
 	}
 	layout := device.LayoutOf(eng)
 	stateOf := func(at logfile.Position, size int64) state { return state{At: at, Layout: layout.Pad(size).Cut(size)} }
@@ -287,9 +304,11 @@ func (f *follower) bridge(ctx context.Context, gap string) error {
 	}
 	for _, p := range line.Points {
 		s := stateOf(p.At, p.Size)
-		if p.ID <= f.Cursor.Point || p.ID < snapshot.PeriodOf(f.anchor(f.Step.ID)) || len(p.Log) == 0 || f.checkSource(s) != nil {
+		passed := p.ID <= f.Cursor.Point || p.ID < snapshot.PeriodOf(f.anchor(f.Step.ID))
+		if passed || len(p.Log) == 0 || f.checkSource(s) != nil {
 			continue
-		} else if p.ID <= f.doubtful && removedBytes(s.Layout) > removedBytes(f.Tip.Layout) {
+		}
+		if p.ID <= f.doubtful && removedBytes(s.Layout) > removedBytes(f.Tip.Layout) {
 			continue // its image could lack a volume
 		}
 		s.Time = p.Time.Truncate(time.Microsecond)
@@ -305,14 +324,16 @@ func (f *follower) bridge(ctx context.Context, gap string) error {
 	if err := f.checkSource(stateOf(eng.Status().Applied, eng.Size())); err != nil {
 		return err
 	}
-	if why := cmp.Or(line.Loss.Detail, gap); !line.Growing() {
+	if !line.Growing() {
+		why := cmp.Or(line.Loss.Detail, gap)
 		if why == gapFirst {
 			return fmt.Errorf("%s has not begun to keep the past yet", f.r.Node)
 		}
 		return fmt.Errorf("the past of %s is interrupted: %s", f.r.Node, why)
 	}
 	err = f.cfg.Past.TakePoint(ctx)
-	return cmp.Or(err, wait.Sleep(ctx, f.cfg.Poll/10))
+	sleepErr := wait.Sleep(ctx, f.cfg.Poll/10)
+	return cmp.Or(err, sleepErr)
 }
 
 // timeOf returns a time up to taken at which the device had the content of a position.
@@ -330,7 +351,8 @@ const currentWithin = 15 * time.Second
 
 // checkCurrent updates complete, and reports whether the archive has all writes of the resource.
 func (f *follower) checkCurrent() bool {
-	eng, now := f.r.Engine(), f.cfg.Now()
+	eng := f.r.Engine()
+	now := f.cfg.Now()
 	if f.Tip.ID == "" {
 		f.complete = time.Time{}
 	}
@@ -363,16 +385,25 @@ func stampOf(t time.Time) symlinktree.Stamp {
 func (f *follower) show() {
 	s := f.state()
 	s.Current = f.checkCurrent()
-	s.Oldest, s.To, s.Comparable = stampOf(f.Oldest), stampOf(f.complete), true
-	p := &followerState{served: f.served, tip: f.Tip, text: f.describe(), hindered: f.problem != nil || f.Pending.Gap != "" || f.needsFirstTurn()}
+	s.Oldest = stampOf(f.Oldest)
+	s.To = stampOf(f.complete)
+	s.Comparable = true
+	p := &followerState{
+		served:   f.served,
+		tip:      f.Tip,
+		text:     f.describe(),
+		hindered: f.problem != nil || f.Pending.Gap != "" || f.needsFirstTurn(),
+	}
 	if f.Tip.ID != "" {
-		s.From, s.At = stampOf(f.From), f.Cursor.At.String()
+		s.From = stampOf(f.From)
+		s.At = f.Cursor.At.String()
 		if f.Tip.At != f.Cursor.At {
 			s.StoredAs = f.Tip.At.String()
 		}
 	}
 	if s.Current {
-		s.To, p.current = stampOf(f.Tip.Time), f.Cursor.At
+		s.To = stampOf(f.Tip.Time)
+		p.current = f.Cursor.At
 	}
 	if !f.older(timeline.Later(f.From, f.GapFound), min(day, f.Policy.Keep)) && f.Pending.Gap == "" {
 		s.Gap = f.Gap

@@ -121,12 +121,17 @@ func (w *writer) complete(img image) {
 	w.completeDigests()
 	w.setPending(image{})
 	w.levels = append(levelsUpTo(w.levels, img.parent()), archive.Level{ID: img.ID, Bytes: img.Bytes})
-	w.Step, w.Base, w.Listed = img, w.levels[0].Bytes, bytesOf(w.levels)
+	w.Step = img
+	w.Base = w.levels[0].Bytes
+	w.Listed = bytesOf(w.levels)
 	if img.Kind != archive.Step {
 		w.Day = img
 	}
 	if img.Gap != "" {
-		w.Tip, w.Cursor, w.From, w.Oldest = img.state, img.Cursor, img.Time, cmp.Or(w.Oldest, img.Time)
+		w.Tip = img.state
+		w.Cursor = img.Cursor
+		w.From = img.Time
+		w.Oldest = cmp.Or(w.Oldest, img.Time)
 	}
 }
 
@@ -135,8 +140,8 @@ var errFull = errors.New("the object is full")
 // readPart adds the blocks of the pending image from an address on, and returns the address at which the object ends.
 func (w *writer) readPart(ctx context.Context, b *archive.Builder, start int64) (end int64, err error) {
 	img := w.Pending
-	snap := w.anchor(w.Pending.ID)
-	below := w.anchor(w.Pending.Below)
+	snap := w.anchor(img.ID)
+	below := w.anchor(img.Below)
 	if snap == nil || (below == nil && img.Below != "") {
 		return 0, fmt.Errorf("%w: its hidden snapshot has ended, as snapshots do when space is short", errUnusable)
 	}
@@ -232,8 +237,11 @@ func (w *writer) fillPart(ctx context.Context, b *archive.Builder, src content, 
 	err = ranges(func(addr, end int64) error {
 		zeroes := false // the search for holes costs too much to repeat it within data
 		for at = addr; at < end; {
-			if b.Full() || ctx.Err() != nil {
-				return cmp.Or(context.Cause(ctx), errFull)
+			if ctx.Err() != nil {
+				return context.Cause(ctx)
+			}
+			if b.Full() {
+				return errFull
 			}
 			if zeroes {
 				if n, hole, err := src.Extent(at, end); err == nil && hole {
@@ -247,7 +255,8 @@ func (w *writer) fillPart(ctx context.Context, b *archive.Builder, src content, 
 				return err
 			}
 			b.AddBlocks(at, p)
-			at, zeroes = at+int64(len(p)), extent.AllZero(p)
+			at += int64(len(p))
+			zeroes = extent.AllZero(p)
 		}
 		return nil
 	})

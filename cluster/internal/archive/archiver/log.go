@@ -107,8 +107,8 @@ func (c *collector) read(ctx context.Context, s timeline.Segment) error {
 // add adds a record, unless it belongs to another object or follows a gap.
 func (c *collector) add(rec *logfile.Record, s timeline.Segment) bool {
 	var written extent.Range
-	written.Len, _ = rec.Length()
-	if written.Len > 0 { // the reader has checked it
+	written.Len, _ = rec.Length() // the reader has checked it
+	if written.Len > 0 {
 		written.Off = rec.Pos
 	}
 	layout := c.state.Layout
@@ -125,7 +125,8 @@ func (c *collector) add(rec *logfile.Record, s timeline.Segment) bool {
 	if !c.builder.Empty() && (s.Log != c.state.At.Log || !slices.Equal(layout, c.state.Layout)) {
 		return false
 	}
-	stamp, data := rec.Stamp.Truncate(time.Microsecond), rec.Data
+	stamp := rec.Stamp.Truncate(time.Microsecond)
+	data := rec.Data
 	if rec.Code != logfile.CodeWrite {
 		data = nil
 	}

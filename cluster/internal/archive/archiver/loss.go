@@ -34,12 +34,16 @@ func (w *writer) forgetLosses(ctx context.Context, c *archive.Chain) error {
 			continue
 		}
 		losses, err := c.Losses(ctx, checked, w.plannedCovers(), bytesOf(levels) != w.Listed, w.Samples)
-		if err := cmp.Or(err, c.AddFaults(ctx, losses...)); err != nil {
+		addErr := c.AddFaults(ctx, losses...)
+		if err := cmp.Or(err, addErr); err != nil {
 			return err
-		} else if losses != nil {
+		}
+		if losses != nil {
 			warn(losses[0])
 		}
-		w.levels, w.Listed, w.Samples = levels, bytesOf(levels), w.Samples+1
+		w.levels = levels
+		w.Listed = bytesOf(levels)
+		w.Samples++
 		w.replace(c, lists.Map(losses, func(e *archive.ObjectError) string { return e.Name })...)
 	}
 	if err := c.CheckState(w.Tip.ID); err != nil && w.Tip.ID != "" {

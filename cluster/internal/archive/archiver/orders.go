@@ -71,39 +71,66 @@ func (a *Archiver) carryOut(ctx context.Context, o archive.Order, progress func(
 	defer a.r.Wake()
 	defer a.orders.release()
 	progress("marsd opens the target")
-	_, known := a.file.find(func(t target) bool { return t.Target == o.Target })
+	switch o.Action {
+	case archive.Off:
+		return a.carryOutOff(ctx, o.Target, progress)
+	case archive.Set:
+		return none, a.carryOutSet(ctx, o, file.Access)
+	case archive.BackUp:
+		return a.carryOutBackup(ctx, o, file.Access, progress)
+	}
+	return none, job.Unsupported.Errorf("marsd does not know the order %q", o.Action)
+}
+
+// carryOutOff stores the last writes and forgets a target, or with "" all of them. orders is held.
+func (a *Archiver) carryOutOff(ctx context.Context, name string, progress func(string)) (archive.Stored, error) {
+	var result archive.Stored
+	_, known := a.file.find(func(t target) bool { return t.Target == name })
+	if name != "" && !known && len(a.file.all()) > 0 {
+		names := lists.Map(a.file.all(), func(t target) string { return t.Target })
+		return result, fmt.Errorf("%s does not write to %s, only to %s", a.r.Node, name, strings.Join(names, ", "))
+	}
+	if t, set := a.file.continuous(); set && (name == "" || name == t.Target) {
+		progress("marsd stores the last writes")
+		result.Stale = a.drainForEnd(ctx, t)
+	}
+	return result, a.switchOff(name)
+}
+
+// carryOutSet begins or changes the continuous archive. It ends the encryption or shortens the lock only if the order
+// says so. orders is held.
+func (a *Archiver) carryOutSet(ctx context.Context, o archive.Order, access archive.Access) (err error) {
+	t, set := a.file.continuous()
+	encrypted := set && t.Key != (archive.Key{}).Fingerprint()
+	if encrypted && access.Key == "" && !o.Plain {
+		return errEncrypted(t.Target)
+	}
+	if o.Policy.Lock < t.Policy.Lock && !o.Shorten {
+		return job.NeedsForce.Errorf(
+			"the archive has --lock %s: give that again; --shorten shortens or ends it for new moments",
+			input.FormatSpan(t.Policy.Lock))
+	}
+	s := settings{Target: o.Target, Name: o.Name, Policy: o.Policy, Interval: o.Interval}
+	if s.Name != "" {
+		if access, err = a.resolve(&s); err != nil {
+			return err
+		}
+	}
+	return a.set(ctx, s, access, o)
+}
+
+// carryOutBackup stores a backup, unless its target has the continuous archive. orders is held.
+func (a *Archiver) carryOutBackup(
+	ctx context.Context, o archive.Order, access archive.Access, progress func(string),
+) (none archive.Stored, err error) {
 	switch t, set := a.file.continuous(); {
-	case o.Action == archive.Off && o.Target != "" && !known && len(a.file.all()) > 0:
-		return none, fmt.Errorf("%s does not write to %s, only to %s", a.r.Node, o.Target,
-			strings.Join(lists.Map(a.file.all(), func(t target) string { return t.Target }), ", "))
-	case o.Action == archive.Off:
-		var result archive.Stored
-		if set && cmp.Or(o.Target, t.Target) == t.Target {
-			progress("marsd stores the last writes")
-			result.Stale = a.drainForEnd(ctx, t)
-		}
-		return result, a.switchOff(o.Target)
-	case o.Action == archive.Set && set && t.Key != (archive.Key{}).Fingerprint() && file.Key == "" && !o.Plain:
-		return none, errEncrypted(t.Target)
-	case o.Action == archive.Set && o.Policy.Lock < t.Policy.Lock && !o.Shorten:
-		return none, job.NeedsForce.Errorf("the archive has --lock %s: give that again; --shorten shortens or ends it for new moments", input.FormatSpan(t.Policy.Lock))
-	case o.Action == archive.Set:
-		s := settings{Target: o.Target, Name: o.Name, Policy: o.Policy, Interval: o.Interval}
-		if s.Name != "" {
-			if file.Access, err = a.resolve(&s); err != nil {
-				return none, err
-			}
-		}
-		return none, a.set(ctx, s, file.Access, o)
-	case o.Action != archive.BackUp:
-		return none, job.Unsupported.Errorf("marsd does not know the order %q", o.Action)
 	case set && t.Target == o.Target:
 		return none, fmt.Errorf("%s has the continuous archive: marsadm archive wait %s stores all writes, and marsadm mark keeps a moment",
 			o.Target, a.r.Res)
 	case set && a.continuous.Load() == nil:
 		a.follow(t) // Round cannot start it during the backup
 	}
-	return a.backUp(ctx, o, file.Access, progress)
+	return a.backUp(ctx, o, access, progress)
 }
 
 const fullAdvice = "add space, or delete old moments with marsadm archive prune TARGET SPAN --force"
@@ -116,12 +143,15 @@ func errEncrypted(target string) error {
 // keeps its encryption, unless the order says otherwise.
 func (a *Archiver) open(ctx context.Context, s settings, access archive.Access, o archive.Order, progress func(string)) (*writer, error) {
 	t, known := a.file.find(func(t target) bool { return t.Target == s.Target })
-	if known && !o.Plain && access.Key == "" && t.Key != (archive.Key{}).Fingerprint() {
+	keyOmitted := access.Key == "" && !o.Plain
+	if known && keyOmitted && t.Key != (archive.Key{}).Fingerprint() {
 		return nil, errEncrypted(s.Target)
 	}
 	if s.Dir == "" {
 		added := lists.Filter(s.Identities, func(id string) bool { return !slices.Contains(t.Identities, id) })
-		s.Dir, s.Former, s.Identities = t.Dir, t.Former, slices.Concat(t.Identities, added)
+		s.Dir = t.Dir
+		s.Former = t.Former
+		s.Identities = slices.Concat(t.Identities, added)
 	}
 	exists := s.Dir != "" || s.Name != ""
 	if !exists {
@@ -142,7 +172,8 @@ func (a *Archiver) open(ctx context.Context, s settings, access archive.Access, 
 	}
 	if err == nil {
 		var listed *archive.Archive
-		if listed, err = w.list(ctx); err == nil && !known && !o.Plain && access.Key == "" && len(listed.OtherKeys) > 0 {
+		listed, err = w.list(ctx)
+		if err == nil && !known && keyOmitted && len(listed.OtherKeys) > 0 {
 			err = errEncrypted(s.Target)
 		}
 	}
@@ -207,7 +238,10 @@ func (a *Archiver) switchOff(name string) (err error) {
 			err = a.r.Remove(a.accessPath())
 		}
 	}
-	if err := cmp.Or(a.saveTargets(chosen), err); err != nil {
+	if err := a.saveTargets(chosen); err != nil {
+		return err
+	}
+	if err != nil {
 		return err
 	}
 	if name == "" || a.link().Get(a.r.Tree).Target == name {
@@ -262,7 +296,8 @@ func (a *Archiver) await(ctx context.Context, awaitReplay bool, progress func(st
 
 // awaitDemand passes a demand to the follower, and returns the newest stored state when the follower has fulfilled it.
 func (a *Archiver) awaitDemand(ctx context.Context, d *demand, progress func(string)) (tip state, err error) {
-	for d.number = a.demands.Add(1); err == nil; err = wait.Sleep(ctx, a.cfg.Poll/10) {
+	d.number = a.demands.Add(1)
+	for ; err == nil; err = wait.Sleep(ctx, a.cfg.Poll/10) {
 		if _, set := a.file.continuous(); !set {
 			return tip, fmt.Errorf("%s has no archive of %s", a.r.Node, a.r.Res)
 		}
@@ -305,12 +340,14 @@ func (a *Archiver) backUp(ctx context.Context, o archive.Order, access archive.A
 		return err
 	}
 	if w.parts.End() > 0 && !o.Full {
-		if err := finish(); w.Pending.ID != "" {
+		err := finish()
+		if w.Pending.ID != "" {
 			return result, err
 		}
 	}
 	asked, began := a.cfg.Now(), time.Now()
-	if result.Stale, err = a.catchUp(ctx, progress, func() bool { return time.Since(began) < lagPolls*a.cfg.Poll }); err != nil {
+	patient := func() bool { return time.Since(began) < lagPolls*a.cfg.Poll }
+	if result.Stale, err = a.catchUp(ctx, progress, patient); err != nil {
 		return result, err
 	}
 	if err := w.storeFacts(ctx, false); err != nil {
@@ -326,10 +363,11 @@ func (a *Archiver) backUp(ctx context.Context, o archive.Order, access archive.A
 	if o.Full {
 		w.Day, w.Step = image{}, image{}
 	}
-	if result.Full, err = w.begin(image{state: next, Kind: archive.Backup, Gap: gapBackup}); err == nil {
-		err = finish()
-	}
+	result.Full, err = w.begin(image{state: next, Kind: archive.Backup, Gap: gapBackup})
 	if err != nil {
+		return result, err
+	}
+	if err := finish(); err != nil {
 		return result, err
 	}
 	result.At = next.At.String()
@@ -338,8 +376,15 @@ func (a *Archiver) backUp(ctx context.Context, o archive.Order, access archive.A
 	if o.Full {
 		result.Full = "the command asks for it"
 	}
-	s := schema.ArchiveState{Target: o.Target, Oldest: stampOf(w.Oldest), From: stampOf(next.Time), To: stampOf(next.Time), At: result.At, Comparable: true}
-	s.MaxAge = w.Backup.MaxAge
+	s := schema.ArchiveState{
+		Target:     o.Target,
+		Oldest:     stampOf(w.Oldest),
+		From:       stampOf(next.Time),
+		To:         stampOf(next.Time),
+		At:         result.At,
+		Comparable: true,
+		MaxAge:     w.Backup.MaxAge,
+	}
 	if o.MaxAge != nil {
 		s.MaxAge = int64(*o.MaxAge / time.Second)
 	}
@@ -358,14 +403,21 @@ func (w *writer) anchorPresent(ctx context.Context) (s state, err error) {
 		snap, err := eng.TakeSnapshot(ctx, snapshot.Spec{Name: w.anchorName(s.ID)})
 		if errors.Is(err, device.ErrState) && wait.Sleep(ctx, w.cfg.Poll/10) == nil {
 			continue
-		} else if err != nil {
+		}
+		if err != nil {
 			return s, err
-		} else if snapshot.InsideRewind(snap) {
+		}
+		if snapshot.InsideRewind(snap) {
 			return s, job.Busy.Errorf("a rewind of %s is unfinished", w.r.Res)
 		}
 		info := snap.Info()
-		s.At, s.Time, s.Layout = info.At, w.timeOf(info.At, info.Time), device.LayoutOf(eng).Cut(info.Size)
+		s.At = info.At
+		s.Time = w.timeOf(info.At, info.Time)
+		s.Layout = device.LayoutOf(eng).Cut(info.Size)
 		_, err = w.cfg.Past.ConsistentEngine() // the device can have grown by a part that is not copied yet
-		return s, cmp.Or(err, w.checkSource(s))
+		if err != nil {
+			return s, err
+		}
+		return s, w.checkSource(s)
 	}
 }

@@ -112,6 +112,7 @@ func (a *Archiver) confirm(ctx context.Context, from string, l *handover) error 
 // valid reports whether settings of another node are those of a continuous archive of a resource.
 func (s settings) valid(resource string) bool {
 	target, _ := store.ParseTarget(s.Target)
-	return target != "" && target == s.Target && len(s.Former) > 0 && s.Interval >= time.Second &&
-		strings.HasPrefix(s.Dir, resource+".") && !strings.Contains(s.Dir, "/")
+	validTarget := target != "" && target == s.Target
+	validDir := strings.HasPrefix(s.Dir, resource+".") && !strings.Contains(s.Dir, "/")
+	return validTarget && validDir && len(s.Former) > 0 && s.Interval >= time.Second
 }

@@ -105,8 +105,10 @@ type image struct {
 	Taken  time.Time
 	Bytes  int64 // that are stored
 
-	Onto           string // it merges the images above this one, up to Below; "": it merges none
-	Volumes, Alike string // see archive.Header
+	Onto    string // it merges the images above this one, up to Below; "": it merges none
+	Volumes string // see archive.Header
+
+	SameLayoutSince string `json:"Alike"` // see archive.Header
 }
 
 // parent returns the ID of the image on which it lies.

@@ -27,7 +27,7 @@ func (f *follower) maintain(ctx context.Context, failure error) error {
 	if f.failed && !f.older(f.Pruned, time.Hour) { // a full store needs the pruning
 		return nil
 	}
-	prune := (f.failed || f.older(f.Pruned, archive.NoteInterval(f.Policy))) && (f.Pending.ID == "" || f.failed)
+	prune := f.failed || (f.older(f.Pruned, archive.NoteInterval(f.Policy)) && f.Pending.ID == "")
 	lock := f.Policy.Lock > 0 && f.older(f.Locked, f.lockMargin()/2)
 	err := f.storeFacts(ctx, prune)
 	if !prune && !lock && !f.older(f.Scrubbed, scrubInterval) {
@@ -40,7 +40,8 @@ func (f *follower) maintain(ctx context.Context, failure error) error {
 	if listErr != nil {
 		return listErr
 	}
-	if now := f.cfg.Now(); lock {
+	if lock {
+		now := f.cfg.Now()
 		if err := a.Chain(f.Chain).Lock(ctx, cmp.Or(f.Tip.ID, f.Step.ID), f.Pending.ID, f.lockedUntil()); err != nil {
 			return err
 		}
@@ -54,9 +55,11 @@ func (f *follower) maintain(ctx context.Context, failure error) error {
 		}
 		_, f.pruneErr = a.Prune(ctx, archive.Pruning{Now: f.cfg.Now(), Chains: chains, Live: f.Chain, AtOnce: full,
 			Marks: f.presentFacts(ctx).Marks})
-		f.Pruned, f.listed = f.cfg.Now(), false
+		f.Pruned = f.cfg.Now()
+		f.listed = false
 	}
-	return cmp.Or(err, f.save())
+	saveErr := f.save()
+	return cmp.Or(err, saveErr)
 }
 
 // presentFacts returns the facts that the next note has.
@@ -78,7 +81,8 @@ func (w *writer) presentFacts(ctx context.Context) archive.Facts {
 		facts.Marks[m.Name] = m.At.String()
 	}
 	for _, part := range line.Ranges() {
-		if span := [2]time.Time{part.Discarded.UTC(), part.To.Time.UTC()}; !part.Discarded.IsZero() {
+		if !part.Discarded.IsZero() {
+			span := [2]time.Time{part.Discarded.UTC(), part.To.Time.UTC()}
 			facts.Discarded = append(slices.DeleteFunc(facts.Discarded, func(s [2]time.Time) bool { return s[0].Equal(span[0]) }), span)
 		}
 	}

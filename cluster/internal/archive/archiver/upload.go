@@ -25,7 +25,10 @@ func (w *writer) storePart(ctx context.Context) error {
 		if err == nil {
 			err = w.digestUpTo(ctx, end)
 		}
-		return end, cmp.Or(w.checkSource(w.Pending.state), err)
+		if err := w.checkSource(w.Pending.state); err != nil {
+			return end, err
+		}
+		return end, err
 	}, w.header(w.Pending.state))
 	if errors.Is(err, errUnusable) || errors.Is(err, snapshot.ErrEnded) {
 		w.setPending(image{})
@@ -50,7 +53,9 @@ func (w *writer) storeRound(ctx context.Context, read partReader, h archive.Head
 	began := time.Now()
 	r := round{writer: w, turns: 1}
 	defer func() {
-		if err = cmp.Or(err, r.await(0)); err != nil {
+		uploadErr := r.await(0)
+		err = cmp.Or(err, uploadErr)
+		if err != nil {
 			w.unchanged = nil // it can be ahead of the stored parts
 		}
 		for range r.turns {
@@ -64,13 +69,15 @@ func (w *writer) storeRound(ctx context.Context, read partReader, h archive.Head
 		end, err := read(b, parts.End())
 		if err != nil {
 			return err
-		} else if img.Below != "" {
+		}
+		if img.Below != "" {
 			h.Outline = b.Outline()
 		}
 		last := end == img.Layout.Size()
 		if parts.NeedsIndex(last) {
 			index, err := parts.AddIndex(w.key, w.chainDir(), name)
-			if err := cmp.Or(err, r.await(0)); err != nil {
+			uploadErr := r.await(0)
+			if err := cmp.Or(err, uploadErr); err != nil {
 				return err
 			}
 			r.start(ctx, index, parts)
@@ -112,12 +119,15 @@ func (r *round) start(ctx context.Context, o archive.Upload, parts archive.Tilin
 func (r *round) await(n int) error {
 	for ; len(r.running) > n; r.running = r.running[1:] {
 		u := r.running[0]
-		if r.err = cmp.Or(r.err, <-u.done); r.err != nil {
+		uploadErr := <-u.done
+		r.err = cmp.Or(r.err, uploadErr)
+		if r.err != nil {
 			r.failed = true
 			continue
 		}
 		r.objects += len(u.parts.Refs) - len(r.parts.Refs)
-		r.parts, r.uploaded = u.parts, r.uploaded+u.bytes
+		r.parts = u.parts
+		r.uploaded += u.bytes
 	}
 	return r.err
 }
@@ -135,7 +145,8 @@ func (r *round) finish(ctx context.Context, b *archive.Builder, name archive.Nam
 	if err := r.await(0); err != nil {
 		return err
 	}
-	img, before := r.Pending, r.uploaded
+	img := r.Pending
+	before := r.uploaded
 	h.Parts = r.parts.Refs
 	h.Gap = img.Gap
 	if img.Below != "" {
@@ -143,9 +154,9 @@ func (r *round) finish(ctx context.Context, b *archive.Builder, name archive.Nam
 	}
 	img.Volumes = h.Volumes()
 	if img.Kind == archive.Backup && img.Below == r.Step.ID && img.Volumes == r.Step.Volumes {
-		img.Alike = cmp.Or(r.Step.Alike, r.Step.ID)
+		img.SameLayoutSince = cmp.Or(r.Step.SameLayoutSince, r.Step.ID)
 	}
-	h.Alike = img.Alike
+	h.SameLayoutSince = img.SameLayoutSince
 	if err := r.put(ctx, b, &name, h); err != nil {
 		return err
 	}

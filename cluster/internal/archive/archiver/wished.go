@@ -74,7 +74,14 @@ func (a *Archiver) revisionOf(name string) string {
 }
 
 func (a *Archiver) wantsChange(t target) bool {
-	return a.wished.order.Keep > 0 || (t.Name != "" && cmp.Or(a.revisionOf(t.Name), t.Revision) != t.Revision && a.r.Member())
+	if a.wished.order.Keep > 0 {
+		return true
+	}
+	if t.Name == "" {
+		return false
+	}
+	revision := a.revisionOf(t.Name)
+	return revision != "" && revision != t.Revision && a.r.Member()
 }
 
 // dueChange returns the next attempt; nil during a pause. orders is held.
@@ -85,7 +92,9 @@ func (a *Archiver) dueChange(t target) func() error {
 	if t.Policy.Keep == 0 {
 		limit = maxBeginPolls * a.cfg.Poll
 	}
-	if revision := cmp.Or(a.revisionOf(cmp.Or(t.Name, order.Target)), x.revision); revision != x.revision || time.Since(x.tried) > 2*limit {
+	name := cmp.Or(t.Name, order.Target)
+	revision := cmp.Or(a.revisionOf(name), x.revision)
+	if revision != x.revision || time.Since(x.tried) > 2*limit {
 		x.revision, x.pause = revision, 0
 	}
 	if time.Since(x.tried) < x.pause {
@@ -96,7 +105,8 @@ func (a *Archiver) dueChange(t target) func() error {
 		if err != nil {
 			x.problem.Store(new(shortened(err.Error())))
 		}
-		x.tried, x.pause = time.Now(), min(max(2*x.pause, a.cfg.Poll), limit)
+		x.tried = time.Now()
+		x.pause = min(max(2*x.pause, a.cfg.Poll), limit)
 		time.AfterFunc(x.pause, a.r.Wake)
 		return err
 	}
@@ -120,7 +130,8 @@ func (a *Archiver) applyWish(w schema.ArchiveWish) error {
 	}
 	if err != nil {
 		return err
-	} else if s.Policy.Lock > 0 && !store.IsS3(s.Target) {
+	}
+	if s.Policy.Lock > 0 && !store.IsS3(s.Target) {
 		return errors.New("a lock needs a bucket")
 	}
 	unmet := a.limitLock(&s, cmp.Or(s.Name, w.Target), t.Policy.Lock)
@@ -128,7 +139,10 @@ func (a *Archiver) applyWish(w schema.ArchiveWish) error {
 		return unmet
 	}
 	// The file decides about the encryption of its running archive, and set-target guards that.
-	return cmp.Or(a.set(a.ctx, s, access, archive.Order{Plain: set}), unmet)
+	if err := a.set(a.ctx, s, access, archive.Order{Plain: set}); err != nil {
+		return err
+	}
+	return unmet
 }
 
 // limitLock reduces a wished lock to the present one, or to what the file of the target allows, and then returns an error.
@@ -148,7 +162,9 @@ func (a *Archiver) limitLock(s *settings, name string, present time.Duration) er
 // resolve completes settings from the file of their named target.
 func (a *Archiver) resolve(s *settings) (archive.Access, error) {
 	n, err := a.named().Read(s.Name)
-	s.Target, s.Revision, s.Identities = n.Address, n.Revision, slices.Clone(n.Identities)
+	s.Target = n.Address
+	s.Revision = n.Revision
+	s.Identities = slices.Clone(n.Identities)
 	return n.Access, err
 }
 

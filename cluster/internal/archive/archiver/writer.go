@@ -86,7 +86,8 @@ func (w *writer) list(ctx context.Context) (*archive.Archive, error) {
 	parts, err := c.StoredParts(ctx, w.Pending.ID)
 	if err != nil {
 		return nil, err
-	} else if parts.End() < w.parts.End() {
+	}
+	if parts.End() < w.parts.End() {
 		w.unchanged = nil
 	}
 	facts, factsErr := c.Facts(ctx)
@@ -96,7 +97,8 @@ func (w *writer) list(ctx context.Context) (*archive.Archive, error) {
 	} else if _, faulty := errors.AsType[*archive.ObjectError](factsErr); !faulty {
 		err = factsErr
 	}
-	w.Number, w.parts = max(w.Number, c.LastNumber()), parts
+	w.Number = max(w.Number, c.LastNumber())
+	w.parts = parts
 	return a, err
 }
 
@@ -139,12 +141,13 @@ func (w *writer) put(ctx context.Context, b *archive.Builder, name *archive.Name
 	if err == nil {
 		err = w.store.Put(ctx, dir+"/"+name.String(), data, w.lockedUntil())
 	}
-	w.failed = w.failed || err != nil
-	if err == nil {
-		w.uploaded += int64(len(data))
-		w.objects++
+	if err != nil {
+		w.failed = true
+		return err
 	}
-	return err
+	w.uploaded += int64(len(data))
+	w.objects++
+	return nil
 }
 
 func (s state) name(kind archive.Kind, parent string) archive.Name {
