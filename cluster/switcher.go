@@ -141,7 +141,7 @@ func (sw *switcher) rotate(next logfile.Name) error {
 	return sw.versions.announce(next)
 }
 
-// forgetGaps ends the fine record of emergency mode if no member needs it for a sync.
+// forgetGaps ends the emergency bitmap if no member needs it for a sync.
 func (sw *switcher) forgetGaps() {
 	s, h := sw.Links(), sw.History()
 	for _, host := range symlinktree.Members(s, sw.Res) {

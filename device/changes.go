@@ -140,7 +140,7 @@ func (e *Engine) Changes(ctx context.Context, m *DirtyBitmap, parts []LogPart) e
 	if e.bypass.On() {
 		return fmt.Errorf("resource %s: %w", e.cfg.Resource, ErrDirect)
 	}
-	defer e.bypass.WarnOfRecord()
+	defer e.bypass.WarnOfBitmapError()
 	applied, _ := e.wb.Position()
 	parts = slices.Clone(parts)
 	for i := range parts {

@@ -172,7 +172,9 @@ func DefaultEngineConfig() EngineConfig {
 
 func (c EngineConfig) withDefaults() EngineConfig {
 	d := DefaultEngineConfig()
-	d.LogFill, d.Now, d.Log = logfile.DefaultFill(), time.Now, slog.Default()
+	d.LogFill = logfile.DefaultFill()
+	d.Now = time.Now
+	d.Log = slog.Default()
 	c.FullSync = c.FullSync.withDefaults()
 	return defaults.Fill(c, d)
 }
@@ -202,10 +204,10 @@ func (c EngineConfig) Validate() error {
 	bad(!c.FullSync.valid(), "sizes of a full sync %+v do not fit together", c.FullSync)
 	bad(c.IndexLimit < 64, "IndexLimit %d is less than 64", c.IndexLimit)
 	bad(c.Durability < DurabilityFlush || c.Durability > DurabilityNone, "unknown %v", c.Durability)
-	bad(c.WritebackAge < 0 || c.WritebackBytes < 0 || c.WritebackJobs < 0 || c.SyncInterval < 0 || c.RetryMin < 0 ||
-		c.RetryMax < c.RetryMin || c.RotateTimeout < 0 || c.CloseTimeout < 0 || c.HoldPatience < 0 ||
-		c.DirectPatience < 0 || c.RepairInterval < 0 || c.DiskDeadline < 0,
-		"negative interval, or RetryMax below RetryMin")
+	shortest := min(c.WritebackAge, c.SyncInterval, c.RetryMin, c.RotateTimeout, c.CloseTimeout, c.HoldPatience,
+		c.DirectPatience, c.RepairInterval, c.DiskDeadline)
+	negative := shortest < 0 || c.WritebackBytes < 0 || c.WritebackJobs < 0
+	bad(negative || c.RetryMax < c.RetryMin, "negative interval, or RetryMax below RetryMin")
 	return errors.Join(errors.Join(errs...), c.Throttle.Validate())
 }
 

@@ -121,7 +121,9 @@ func (cfg *ExportConfig) served() (nbd.Export, error) {
 	if cfg.Space == nil && cfg.Engine != nil {
 		cfg.Space = SpaceOf(cfg.Engine)
 	}
-	if (cfg.Space == nil && cfg.Snapshot == nil) || name == "" || name != filepath.Base(name) || name[0] == '.' {
+	hasContent := cfg.Space != nil || cfg.Snapshot != nil
+	plainName := name != "" && name == filepath.Base(name) && name[0] != '.'
+	if !hasContent || !plainName {
 		return nbd.Export{}, fmt.Errorf("%w: an engine and a plain resource name are needed", syscall.EINVAL)
 	}
 	e := nbd.Export{Name: name, NoDefault: cfg.Volume != volume.First}
@@ -133,7 +135,8 @@ func (cfg *ExportConfig) served() (nbd.Export, error) {
 		return nbd.Export{}, fmt.Errorf("%w: there is no volume %q", syscall.ENXIO, cfg.Volume)
 	}
 	if cfg.Snapshot == nil {
-		e.Description, e.NoTrim = "MARS resource "+name, !cfg.Space.Trims(cfg.Volume)
+		e.Description = "MARS resource " + name
+		e.NoTrim = !cfg.Space.Trims(cfg.Volume)
 		e.Backend = voldev.Paced{Backend: voldev.New(cfg.Space, cfg.Volume, layout), Pace: cfg.Space.HoldBack}
 		return e, nil
 	}
@@ -141,8 +144,10 @@ func (cfg *ExportConfig) served() (nbd.Export, error) {
 		return nbd.Export{}, fmt.Errorf("%w: the export of a snapshot needs a name RESOURCE@NAME", syscall.EINVAL)
 	}
 	b := snapdev.New(cfg.Snapshot)
-	e.Description, e.Backend, e.ReadOnly, e.NoDefault = "MARS snapshot "+name, voldev.WithBitmaps(b, cfg.Volume,
-		layout), !b.Writable(), true
+	e.Description = "MARS snapshot " + name
+	e.Backend = voldev.WithBitmaps(b, cfg.Volume, layout)
+	e.ReadOnly = !b.Writable()
+	e.NoDefault = true
 	return e, nil
 }
 

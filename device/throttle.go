@@ -30,7 +30,11 @@ const (
 
 // Validate returns an error if the settings do not fit together.
 func (t Throttle) Validate() error {
-	if t.StartPercent != 0 && (t.StartPercent < 0 || t.EndPercent <= t.StartPercent || t.EndPercent > 100 || t.RateKB <= 0) {
+	if t.StartPercent == 0 {
+		return nil
+	}
+	ordered := 0 < t.StartPercent && t.StartPercent < t.EndPercent && t.EndPercent <= 100
+	if !ordered || t.RateKB <= 0 {
 		return errors.New("write throttle: want 0 < start < end <= 100 percent, and a rate above 0; or start 0, which is off")
 	}
 	return nil

@@ -54,8 +54,8 @@ func PrepareLayout(e *Engine, l volume.Layout) (continues bool) {
 		return continues
 	}
 	e.grow.stopAnd(func(int64) {
-		continues = fits()
-		if continues { // Reshape may have run meanwhile
+		continues = fits() // Reshape may have run meanwhile
+		if continues {
 			_, err := disk.Map(e.disk, l, e.Size(), nil)
 			continues = err == nil
 		}

@@ -116,8 +116,9 @@ func (h *handshake) metaContext(id uint32, data []byte) {
 		return
 	}
 	var chosen contexts
+	listsAll := !set && len(queries) == 0
 	for _, name := range exp.offeredContexts() {
-		if (!set && len(queries) == 0) || slices.ContainsFunc(queries, func(q string) bool { return matchesContext(q, name, set) }) {
+		if listsAll || slices.ContainsFunc(queries, func(q string) bool { return matchesContext(q, name, set) }) {
 			chosen.add(name)
 		}
 	}

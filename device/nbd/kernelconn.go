@@ -22,7 +22,10 @@ func (k *KernelConn) Err() error { return k.c.err }
 func (s *Server) ServeKernel(nc net.Conn, name string, received []byte) (*KernelConn, error) {
 	kc := &KernelConn{}
 	err := s.serveNegotiated(nc, &listener{only: &name, local: true}, func(c *conn) {
-		kc.c, c.kernelConn, c.peer, c.received = c, kc, "kernel", received
+		kc.c = c
+		c.kernelConn = kc
+		c.peer = "kernel"
+		c.received = received
 	})
 	if err != nil {
 		return nil, err

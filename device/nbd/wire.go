@@ -235,7 +235,8 @@ func (w *sockWire) waitIdle() {
 		// The function has to poll first: the runtime does not report an event that came before the wait began.
 		raw.Read(func(fd uintptr) bool {
 			n, err := unix.Poll([]unix.PollFd{{Fd: int32(fd), Events: unix.POLLIN}}, 0)
-			return n > 0 || (err != nil && !errors.Is(err, unix.EINTR)) || w.stopped.Load() || w.released.Load()
+			failed := err != nil && !errors.Is(err, unix.EINTR)
+			return n > 0 || failed || w.stopped.Load() || w.released.Load()
 		})
 	}
 	unix.SetNonblock(w.fd, false)

@@ -35,7 +35,7 @@ type gapRun struct {
 	found  error
 }
 
-const gapDiskSize = 512 << 10 // the fine record has three sectors of bits
+const gapDiskSize = 512 << 10 // the emergency bitmap has three sectors of bits
 
 // check reads the record of writes as marsd does after a crash.
 func (g *gapRun) check(fs *crashfs.FS) error {
@@ -47,7 +47,7 @@ func (g *gapRun) check(fs *crashfs.FS) error {
 	written := device.ReadRegionTracker(fs, resDir+"/local-"+host+"/written", g.size, n.told.pos.Log)
 	m := device.NewDirtyBitmap(g.size, 512)
 	image, err := fs.ReadFile(diskPath)
-	for _, how := range []int{disk.InGap, disk.InLog} {
+	for _, how := range []disk.WriteKind{disk.InGap, disk.InLog} {
 		err = errors.Join(err, disk.AddSince(written, how, g.replicaLog+gapStep, m))
 	}
 	for off := int64(0); off < g.size && err == nil; off += 512 {

@@ -73,7 +73,7 @@ type backing struct {
 
 // openBacking opens path exclusively.
 func openBacking(fsys vfs.FS, path string, deadline time.Duration) (_ *backing, err error) {
-	name, label := path, path
+	name := path
 	var f vfs.File
 	defer func() {
 		if err != nil {
@@ -83,14 +83,7 @@ func openBacking(fsys vfs.FS, path string, deadline time.Duration) (_ *backing, 
 			}
 		}
 	}()
-	st, err := fsys.Lstat(path)
-	for hops := 0; err == nil && st.Mode()&fs.ModeSymlink != 0; hops++ { // /dev/VG/LV is a link
-		var real string
-		if real, err = resolve(fsys, path, hops); err == nil {
-			path = real
-			st, err = fsys.Lstat(path)
-		}
-	}
+	path, st, err := followLinks(fsys, name)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
 		return nil, fmt.Errorf("open disk %s: %w; create the volume or file first, it is never created here", path, err)
@@ -115,7 +108,8 @@ func openBacking(fsys vfs.FS, path string, deadline time.Duration) (_ *backing, 
 		return nil, fmt.Errorf("open disk: %w", err)
 	}
 	f = opened
-	if label != path {
+	label := name
+	if name != path {
 		label += " (" + path + ")"
 	}
 	d := &backing{name: name, path: path, label: label, file: f, fd: -1, block: block, inMemory: vfs.InMemory(f),
@@ -126,25 +120,13 @@ func openBacking(fsys vfs.FS, path string, deadline time.Duration) (_ *backing, 
 		d.fd = int(h.Fd())
 		d.remote = !block && isRemote(d.fd)
 		if sys, ok := st.Sys().(*syscall.Stat_t); ok && block {
-			d.uuid, d.stat = uuidIn(sysfsDir(sys.Rdev)), sysfsDir(sys.Rdev)+"stat"
+			d.uuid = uuidIn(sysfsDir(sys.Rdev))
+			d.stat = sysfsDir(sys.Rdev) + "stat"
 		} else if ok {
 			d.stat = sysfsDir(sys.Dev) + "stat"
 		}
-		// O_EXCL does not protect regular files, a lock does. Block devices get none: udev locks them while it probes them.
-		if !block {
-			err = unix.Flock(d.fd, unix.LOCK_EX|unix.LOCK_NB)
-		}
-		if errors.Is(err, unix.EWOULDBLOCK) {
-			return nil, fmt.Errorf("open disk %s: %w by another process, which holds a lock on it", path, ErrInUse)
-		}
-		if err != nil {
-			return nil, fmt.Errorf("lock disk %s: %w", path, err)
-		}
-		if err := imagelock.Take(d.fd); err != nil {
-			return nil, fmt.Errorf("open disk %s: %w: %w", path, ErrInUse, err)
-		}
-		if err := checkDiskUse(d.fd, block); err != nil {
-			return nil, fmt.Errorf("open disk %s: %w", path, err)
+		if err := d.claim(); err != nil {
+			return nil, err
 		}
 		// Tried before the first write: later the same error could report a lost one.
 		err = unix.SyncFileRange(d.fd, 0, 1, unix.SYNC_FILE_RANGE_WRITE)
@@ -158,6 +140,43 @@ func openBacking(fsys vfs.FS, path string, deadline time.Duration) (_ *backing, 
 		return nil, fmt.Errorf("open disk %s: %w: %d bytes, need at least %d", path, ErrTooSmall, n, MinSize)
 	}
 	return d, nil
+}
+
+// followLinks returns the file that a path leads to: /dev/VG/LV is a link. After an error it returns the last path that
+// it has reached.
+func followLinks(fsys vfs.FS, path string) (string, fs.FileInfo, error) {
+	for hops := 0; ; hops++ {
+		st, err := fsys.Lstat(path)
+		if err != nil || st.Mode()&fs.ModeSymlink == 0 {
+			return path, st, err
+		}
+		next, err := resolve(fsys, path, hops)
+		if err != nil {
+			return path, nil, err
+		}
+		path = next
+	}
+}
+
+// claim locks a disk that has a descriptor, and refuses one that another program uses.
+func (d *backing) claim() error {
+	// O_EXCL does not protect regular files, a lock does. Block devices get none: udev locks them while it probes them.
+	if !d.block {
+		err := unix.Flock(d.fd, unix.LOCK_EX|unix.LOCK_NB)
+		if errors.Is(err, unix.EWOULDBLOCK) {
+			return fmt.Errorf("open disk %s: %w by another process, which holds a lock on it", d.path, ErrInUse)
+		}
+		if err != nil {
+			return fmt.Errorf("lock disk %s: %w", d.path, err)
+		}
+	}
+	if err := imagelock.Take(d.fd); err != nil {
+		return fmt.Errorf("open disk %s: %w: %w", d.path, ErrInUse, err)
+	}
+	if err := checkDiskUse(d.fd, d.block); err != nil {
+		return fmt.Errorf("open disk %s: %w", d.path, err)
+	}
+	return nil
 }
 
 // errorf returns an error that concerns this disk.

@@ -148,7 +148,9 @@ func (f *bitmapFile) mark(ranges iter.Seq2[int64, int64], ahead bool) error {
 				continue
 			}
 			if ahead && bits != math.MaxUint64 {
-				f.ahead[word], f.order, bits = bits, append(f.order, word), math.MaxUint64
+				f.ahead[word] = bits
+				f.order = append(f.order, word)
+				bits = math.MaxUint64
 			}
 			e.set(word, bits)
 		}

@@ -23,21 +23,21 @@ func (w *Writer) BeginBypass(left, next int, granule int64) error {
 }
 
 // RecordBypass stores durably that ops are going to bypass the log in the present gap. Concurrent calls share a sync.
-// RecordBypass invalidates a record that it cannot write. If the invalidation fails, it returns an error, and the caller
-// must not execute ops.
+// RecordBypass invalidates a record that it cannot write. If the invalidation fails, it returns an error, and the
+// caller must not execute ops.
 func (w *Writer) RecordBypass(ops []request.Op) error {
 	for i := range ops {
 		w.bypassed.add(ops[i].Off, ops[i].Len)
 	}
 	w.bypassed.storing.Lock()
 	defer w.bypassed.storing.Unlock()
-	return w.cfg.Regions.markFine(InGap, offsetsAndLengths(w.bypassed.takePending()))
+	return w.cfg.Regions.markBitmap(InGap, offsetsAndLengths(w.bypassed.takePending()))
 }
 
-// FineRecordError returns, once, why the fine record could not be written or read.
-func (w *Writer) FineRecordError() error {
+// BitmapError returns, once, why the emergency bitmap could not be written or read.
+func (w *Writer) BitmapError() error {
 	if r := w.cfg.Regions; r != nil {
-		if err := r.fineErr.Swap(nil); err != nil {
+		if err := r.bitmapErr.Swap(nil); err != nil {
 			return *err
 		}
 	}
@@ -77,11 +77,11 @@ func (w *Writer) EndBypass(next int) error {
 	return w.cfg.Regions.endLogGap(next, past.ranges())
 }
 
-// ForgetGaps ends the fine record, so that the next gap starts an empty one. The marks of the regions stay. Emergency
-// mode is off.
+// ForgetGaps ends the emergency bitmap, so that the next gap starts an empty one. The marks of the regions stay.
+// Emergency mode is off.
 func (w *Writer) ForgetGaps() error {
 	w.bypassed.forget()
-	return w.cfg.Regions.update((*writtenTable).endFine)
+	return w.cfg.Regions.update((*writtenTable).endBitmap)
 }
 
 // AddBypassed marks in m all writes in emergency mode since the log of number after. It reports whether the Writer
@@ -89,8 +89,8 @@ func (w *Writer) ForgetGaps() error {
 func (w *Writer) AddBypassed(m *DirtyBitmap, after int) bool { return w.bypassed.addTo(m, after) }
 
 // bypassWrites records in memory which parts of the device were written in emergency mode, so that they are known even
-// if the files of the RegionTracker fail. One bitmap serves all gaps until ForgetGaps: a sync that needs only the latest
-// gap compares too much, but the number of gaps costs no memory.
+// if the files of the RegionTracker fail. One bitmap serves all gaps until ForgetGaps: a sync that needs only the
+// latest gap compares too much, but the number of gaps costs no memory.
 type bypassWrites struct {
 	storing wait.Mutex // held from takePending until these ranges are durable
 

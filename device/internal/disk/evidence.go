@@ -104,8 +104,10 @@ func OpenEvidence(fsys vfs.FS, path string, at logfile.Position, dirtyEnd int64)
 	v.fileExists = true
 	for i := range 2 {
 		if s, ok := readSlot(f, i); ok && s.Number > v.number {
-			v.number, v.nextSlot, v.otherPosition = s.Number, 1-i, !slices.Contains(s.At[:], here) ||
-				(dirtyEnd > at.Offset && s.Dirty != dirty)
+			v.number = s.Number
+			v.nextSlot = 1 - i
+			otherDirtyZone := dirtyEnd > at.Offset && s.Dirty != dirty
+			v.otherPosition = !slices.Contains(s.At[:], here) || otherDirtyZone
 			v.samples, v.wideCount = s.Samples[:s.Count], int(s.Wide)
 		}
 	}
@@ -125,8 +127,11 @@ func readSlot(f vfs.File, i int) (s evidenceSlot, ok bool) {
 	if crc32.Checksum(body, castagnoli) != binary.LittleEndian.Uint32(sum) {
 		return s, false
 	}
-	_, err := binary.Decode(body, binary.LittleEndian, &s)
-	return s, err == nil && s.Magic == evidenceMagic && s.Version == evidenceVersion && s.Wide <= s.Count && s.Count <= maxSamples
+	if _, err := binary.Decode(body, binary.LittleEndian, &s); err != nil {
+		return s, false
+	}
+	knownFormat := s.Magic == evidenceMagic && s.Version == evidenceVersion
+	return s, knownFormat && s.Wide <= s.Count && s.Count <= maxSamples
 }
 
 // save writes the samples. durable: it also syncs them, because the disk is written next.
@@ -324,9 +329,10 @@ func (v *Evidence) collectWide(d *Disk, size int64, quiet func() bool) {
 	}
 	was := v.wideCount
 	if l := d.table.Load().layout; l != nil {
+		// The shares of the volumes may have changed.
 		v.samples = v.samples[was:]
 		v.wideCount = 0
-		was = -1 // the shares of the volumes may have changed
+		was = -1
 		offsets = spreadOffsets(l.Cut(size))
 	}
 	for _, off := range offsets {

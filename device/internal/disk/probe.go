@@ -22,7 +22,8 @@ func Probe(d *Disk) error {
 }
 
 func (d *backing) probe() (err error) {
-	block, size := make([]byte, directAlign), d.Size()
+	block := make([]byte, directAlign)
+	size := d.Size()
 	failed, next := 0, int64(0)
 	for i := range int64(probePlaces) {
 		off := max(next, size/probePlaces*i)

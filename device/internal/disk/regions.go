@@ -29,7 +29,8 @@ var ErrChangesUnknown = errors.New("not known what has changed")
 // mode). An incremental sync needs it for logs that are gone, and for gaps. It may name too many regions, never too
 // few. A region is marked durably before a record of a log is written there; later records of the same log need no
 // other mark. Writes of emergency mode are marked when that ends. That a gap is not marked yet is stored before
-// emergency mode begins. From then on a second file has each write more exactly, also after a crash (regions_fine.go).
+// emergency mode begins. From then on a second file has each write more exactly, also after a crash
+// (regions_bitmap.go).
 //
 // A file that cannot be written is removed, and then nothing is known. Only if that fails, too, an error is returned,
 // and the disk must not be written. A nil *RegionTracker knows nothing. All methods are safe for concurrent use.
@@ -48,9 +49,9 @@ type RegionTracker struct {
 	preexisting   bool          // the file was made by an earlier engine
 	initialGap    int           // UnmarkedGap when the file was opened
 
-	fine    bitmapFile
-	minFine int64                 // smallest granule of fine, in bytes
-	fineErr atomic.Pointer[error] // of fine, until it is reported
+	bitmap     bitmapFile
+	minGranule int64                 // smallest granule of bitmap, in bytes
+	bitmapErr  atomic.Pointer[error] // of bitmap, until it is reported
 }
 
 // writtenTable is the content of the file.
@@ -68,18 +69,21 @@ type writtenHead struct {
 	UnmarkedGap int       `json:"around"` // number of the log after the last gap that is not marked; 0: all are
 	Why         string    `json:"why"`    // why nothing is known about older logs
 
-	FineLogs int `json:"fine,omitempty"` // number of the first log that the fine record has; 0: it is not in use
-	FineGaps int `json:"gaps,omitempty"` // it has the gap before the log of this number, and all later ones
+	BitmapLogs int `json:"fine,omitempty"` // number of the first log that the emergency bitmap has; 0: it is not in use
+	BitmapGaps int `json:"gaps,omitempty"` // it has the gap before the log of this number, and all later ones
 }
 
 // mark has two log numbers of a region: that of the last log with a record for it, and that of the log after the last
 // gap in which it was written. 0: none.
 type mark [2]uint32
 
-// Indices of a mark.
+// WriteKind tells how a range was written. It is an index of a mark.
+type WriteKind int
+
+// The kinds of writes.
 const (
-	InLog = iota // written by a record
-	InGap        // written in emergency mode
+	InLog WriteKind = iota // written by a record
+	InGap                  // written in emergency mode
 )
 
 const (
@@ -95,7 +99,7 @@ const (
 // ReadRegionTracker reads the file of a device of size bytes that is not attached. Its position is in log at. If the
 // file cannot be used, nothing is known.
 func ReadRegionTracker(fsys vfs.FS, path string, size int64, at logfile.Name) *RegionTracker {
-	w := &RegionTracker{fs: fsys, path: path, fine: bitmapFile{fs: fsys, path: path + fineSuffix}}
+	w := &RegionTracker{fs: fsys, path: path, bitmap: bitmapFile{fs: fsys, path: path + bitmapSuffix}}
 	t, err := readWritten(fsys, path)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
@@ -118,7 +122,7 @@ func ReadRegionTracker(fsys vfs.FS, path string, size int64, at logfile.Name) *R
 func OpenRegionTracker(fsys vfs.FS, path string, size, region int64, end logfile.Position, distrust error) *RegionTracker {
 	w := ReadRegionTracker(fsys, path, size, end.Log)
 	region = cmp.Or(region, granule.MinRegion)
-	w.minFine = max(1, region/(granule.MinRegion/granule.MinFine))
+	w.minGranule = max(1, region/(granule.MinRegion/granule.MinFine))
 	if distrust != nil {
 		w.invalidReason = distrust
 	}
@@ -169,7 +173,7 @@ func (w *RegionTracker) resize(size int64) {
 		_ = w.remove()
 		return
 	}
-	_ = w.openFine()
+	_ = w.openBitmap()
 }
 
 // growTable replaces the table and its file if the device is larger. mu is held.
@@ -198,19 +202,19 @@ func (w *RegionTracker) growTable(size int64) error {
 
 // mark stores durably that ranges of the device (offset and length in bytes, in order) are going to be written from log
 // seq (InLog), or were written in the gap before it (InGap).
-func (w *RegionTracker) mark(how, seq int, ranges iter.Seq2[int64, int64]) error {
-	if how == InLog {
-		if err := w.markFine(InLog, ranges); err != nil {
+func (w *RegionTracker) mark(kind WriteKind, seq int, ranges iter.Seq2[int64, int64]) error {
+	if kind == InLog {
+		if err := w.markBitmap(InLog, ranges); err != nil {
 			return err
 		}
 	}
 	return w.update(func(t *writtenTable) (sectors []int) {
 		for off, length := range ranges {
 			for r := off / t.Region; r*t.Region < off+length; r++ {
-				if t.marks[r][how] >= uint32(seq) {
+				if t.marks[r][kind] >= uint32(seq) {
 					continue
 				}
-				t.marks[r][how] = uint32(seq)
+				t.marks[r][kind] = uint32(seq)
 				if n := 1 + int(r)/sectorMarks; len(sectors) == 0 || sectors[len(sectors)-1] != n {
 					sectors = append(sectors, n)
 				}
@@ -225,17 +229,17 @@ func (w *RegionTracker) setLog(from, to logfile.Name) error {
 	return w.update(func(t *writtenTable) []int {
 		t.Logs = [2]string{from.String(), to.String()}
 		if to.Host != from.Host {
-			t.endFine() // members sync from the new primary
+			t.endBitmap() // members sync from the new primary
 		}
 		return []int{0}
 	})
 }
 
-// beginLogGap stores durably that emergency mode begins. Until endLogGap, only the fine record has the writes in the
-// gap before log seq.
+// beginLogGap stores durably that emergency mode begins. Until endLogGap, only the emergency bitmap has the writes in
+// the gap before log seq.
 func (w *RegionTracker) beginLogGap(seq int) error {
 	return w.update(func(t *writtenTable) []int {
-		w.beginFine(seq)
+		w.beginBitmap(seq)
 		t.UnmarkedGap = seq
 		return []int{0}
 	})
@@ -243,7 +247,7 @@ func (w *RegionTracker) beginLogGap(seq int) error {
 
 // endLogGap marks what was written in that gap. ranges has at least these writes.
 func (w *RegionTracker) endLogGap(seq int, ranges iter.Seq2[int64, int64]) error {
-	if err := w.updateFine(func() error { return w.fine.dropAhead() }); err != nil {
+	if err := w.updateBitmap(func() error { return w.bitmap.dropAhead() }); err != nil {
 		return err
 	}
 	if err := w.mark(InGap, seq, ranges); err != nil {
@@ -304,7 +308,7 @@ func (w *RegionTracker) remove() error {
 
 // AddSince marks in m everything that w knows as written in log seq (InLog), or in the gap before it (InGap), or
 // later. ErrChangesUnknown: that is not known.
-func AddSince(w *RegionTracker, how, seq int, m *DirtyBitmap) error {
+func AddSince(w *RegionTracker, kind WriteKind, seq int, m *DirtyBitmap) error {
 	if w == nil {
 		return fmt.Errorf("%w: there is no record of older writes", ErrChangesUnknown)
 	}
@@ -317,22 +321,23 @@ func AddSince(w *RegionTracker, how, seq int, m *DirtyBitmap) error {
 	case seq < t.From:
 		return fmt.Errorf("%w: before log %d nothing is known (%s)", ErrChangesUnknown, t.From, t.Why)
 	}
-	fine, unmarked := w.loadFine(how, seq), how == InGap && seq <= t.UnmarkedGap
+	bitmap := w.loadBitmap(kind, seq)
+	unmarked := kind == InGap && seq <= t.UnmarkedGap
 	switch {
-	case unmarked && fine == nil:
+	case unmarked && bitmap == nil:
 		return fmt.Errorf("%w: emergency mode before log %d has not ended, or marsd was killed in it, and %s lacks its writes",
-			ErrChangesUnknown, t.UnmarkedGap, filepath.Base(w.fine.path))
+			ErrChangesUnknown, t.UnmarkedGap, filepath.Base(w.bitmap.path))
 	case unmarked:
-		m.addAll(fine)
+		m.addAll(bitmap)
 		return nil
 	}
 	for r, k := range t.marks {
-		if k[how] < uint32(seq) {
+		if k[kind] < uint32(seq) {
 			continue
 		}
 		for off, end := int64(r)*t.Region, int64(r+1)*t.Region; off < end; {
-			start := NextMarked(fine, off, end)
-			off = NextUnmarked(fine, start, end)
+			start := NextMarked(bitmap, off, end)
+			off = NextUnmarked(bitmap, start, end)
 			m.Add(start, off-start)
 		}
 	}

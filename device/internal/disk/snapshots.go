@@ -16,10 +16,18 @@ type snapshotDisk struct{ d *Disk }
 
 func (s snapshotDisk) ReadAt(p []byte, off int64) error {
 	_, err := s.d.ReadAt(p, off)
-	if report.IsHang(err) || (err != nil && (Refresh(s.d) != nil || (Truncated(s.d) == nil && Probe(s.d) != nil))) {
+	if err != nil && s.isAway(err) {
 		return fmt.Errorf("%w: %w", snapshot.ErrDiskAway, err)
 	}
 	return errors.Join(err, s.checkLost(off+int64(len(p))))
+}
+
+// isAway reports whether a read has failed because of the whole disk, and not because of bad sectors or a truncation.
+func (s snapshotDisk) isAway(readErr error) bool {
+	if report.IsHang(readErr) || Refresh(s.d) != nil {
+		return true
+	}
+	return Truncated(s.d) == nil && Probe(s.d) != nil
 }
 
 // checkLost fails if the disk has lost data before end by truncation. Such a part reads as zeroes once the file has grown

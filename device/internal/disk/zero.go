@@ -24,7 +24,9 @@ type zeroing struct {
 // canTrim is Disk.CanTrim.
 func (d *backing) canTrim() bool {
 	z := &d.zeroing
-	return (z.punches && !z.noPunch.Load()) || (z.granule > 0 && !z.noDiscard.Load())
+	punches := z.punches && !z.noPunch.Load()
+	discards := z.granule > 0 && !z.noDiscard.Load()
+	return punches || discards
 }
 
 // zeroAlign is the alignment of punched holes on block devices, in bytes.
@@ -48,7 +50,9 @@ type stepper struct {
 // finished finds the length of the next step after one of n bytes. If that was slow the next one is shorter, unless the
 // duration does not depend on the length: a thin pool takes about as long to free a block as to free a thousand.
 func (s *stepper) finished(n int64, took time.Duration) {
-	fixed := n == s.last || (n > s.last && took < s.took*14/10) || (n < s.last && took > s.took*10/14)
+	longerButNoSlower := n > s.last && took < s.took*14/10
+	shorterButNoFaster := n < s.last && took > s.took*10/14
+	fixed := n == s.last || longerButNoSlower || shorterButNoFaster
 	switch {
 	case took < zeroStepTime/2:
 		s.length = min(2*s.length, maxZeroStep)

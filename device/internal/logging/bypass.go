@@ -126,9 +126,9 @@ func (d *Bypass) persist() {
 	}
 }
 
-// WarnOfRecord logs a new error of the fine record.
-func (d *Bypass) WarnOfRecord() {
-	if err := d.cfg.Writer.FineRecordError(); err != nil {
+// WarnOfBitmapError logs a new error of the emergency bitmap.
+func (d *Bypass) WarnOfBitmapError() {
+	if err := d.cfg.Writer.BitmapError(); err != nil {
 		d.rep.Log.Warn("the fine record of emergency mode is lost, so the next sync may compare much more; check the file system", "error", err)
 	}
 }
@@ -209,7 +209,7 @@ func (d *Bypass) submit(ops []request.Op) (left []request.Op, err error) {
 		}
 	}
 	err = d.cfg.Writer.RecordBypass(ops)
-	d.WarnOfRecord()
+	d.WarnOfBitmapError()
 	if err != nil {
 		return ops, fmt.Errorf("%w: %v", errUnrecorded, err)
 	}

@@ -93,7 +93,8 @@ func (r *Router) Run() {
 		waiting, armed := s.take(due)
 		if len(waiting) > 0 || (due && armed) {
 			due = false
-			start, logged := time.Now(), r.rep.Counters.LogBytes.Load()
+			start := time.Now()
+			logged := r.rep.Counters.LogBytes.Load()
 			err := r.syncAll(len(waiting) > 0)
 			interval = pace.next(time.Since(start), logged-covered)
 			covered = logged
@@ -144,8 +145,14 @@ func (r *Router) syncAll(clientWaits bool) error {
 
 // isTemporary reports whether a request that failed with err can be repeated soon, in another log or in emergency mode.
 func (r *Router) isTemporary(err error) bool {
+	if errors.Is(err, errLogSuspended) {
+		return true
+	}
 	var failed report.LogError
-	return errors.Is(err, errLogSuspended) || (r.cfg.DirectPatience > 0 && errors.As(err, &failed) && !(failed.Full && r.cfg.FullFails))
+	if r.cfg.DirectPatience <= 0 || !errors.As(err, &failed) {
+		return false
+	}
+	return !failed.Full || !r.cfg.FullFails
 }
 
 // suspendPatience is how long requests wait for emergency mode or another log if DirectPatience is 0.
@@ -159,7 +166,8 @@ const recordPause = 100 * time.Millisecond
 // whole log, so no request fails while writeback makes progress.
 func (r *Router) retryUntilWritable(err error, toDisk func() (bool, error), toLog func() error) error {
 	patience := cmp.Or(r.cfg.DirectPatience, suspendPatience)
-	written, deadline := r.wb.Progress(), time.Now().Add(patience)
+	written := r.wb.Progress()
+	deadline := time.Now().Add(patience)
 	for {
 		if done, err := toDisk(); done {
 			return err

@@ -71,7 +71,9 @@ func (s *syncer) wake() {
 func (s *syncer) take(disarm bool) (waiting []func(error), armed bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	waiting, s.waiting, s.spare = s.waiting, s.spare[:0], nil
+	waiting = s.waiting
+	s.waiting = s.spare[:0]
+	s.spare = nil
 	armed = s.armed
 	if disarm {
 		s.armed = false

@@ -139,7 +139,8 @@ func (r *Replayer) ingest(ctx context.Context, limit int64, opt logfile.ReaderOp
 		return io.EOF
 	}
 	maxPos := max(r.cfg.Size(), r.announced.Load())
-	if r.reader == nil || r.name != pos.Log || r.next() != pos.Offset || r.upTo > limit || r.maxPos != maxPos {
+	continues := r.reader != nil && r.name == pos.Log && r.next() == pos.Offset
+	if !continues || r.upTo > limit || r.maxPos != maxPos {
 		r.closeReader()
 		if pos.Offset > 0 {
 			if err := r.cfg.Lineage.Resume(pos.Log); err != nil {

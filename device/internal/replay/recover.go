@@ -145,7 +145,8 @@ func (r *recovery) damageError(pos logfile.Position, cause error) error {
 	}
 	if list, err := r.chain.List(); err == nil {
 		for _, f := range list {
-			if f.Name == pos.Log || (f.Name.Host == r.cfg.Host && f.Name.Seq > pos.Log.Seq) {
+			laterOwn := f.Name.Host == r.cfg.Host && f.Name.Seq > pos.Log.Seq
+			if f.Name == pos.Log || laterOwn {
 				lengths[f.Name] = max(lengths[f.Name], f.Size)
 			}
 		}
@@ -224,7 +225,9 @@ func (r *recovery) readLog(ctx context.Context) (cut int64, ended bool, err erro
 		return 0, false, err
 	}
 	size, err := r.chain.SyncRaw(start.Log)
-	if gone := errors.Is(err, fs.ErrNotExist); gone || (err == nil && size < start.Offset) {
+	gone := errors.Is(err, fs.ErrNotExist)
+	shortened := err == nil && size < start.Offset
+	if gone || shortened {
 		if gone && start.Offset == 0 && r.confirmedLength(start.Log) <= 0 {
 			return 0, false, nil // the log was never created
 		}

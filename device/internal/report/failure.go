@@ -72,7 +72,8 @@ func (r *Reporter) SetFailure(by Finder, err error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.found[by] = err
-	was, now := r.Failure(), DiskFailure{Since: time.Now(), Err: cmp.Or(f.found[:]...)}
+	was := r.Failure()
+	now := DiskFailure{Since: time.Now(), Err: cmp.Or(f.found[:]...)}
 	switch {
 	case was == nil && now.Err == nil:
 		return

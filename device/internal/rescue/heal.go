@@ -112,7 +112,8 @@ func (r *Reader) badBlocks(span extent.Range, right []byte) (bad extent.Ranges, 
 	buf := make([]byte, blockSize)
 	for block := range (extent.Ranges{span}).Pieces(blockSize) {
 		own := buf[:block.Len]
-		if r.cfg.ReadOwn(own, block.Off) != nil || (right != nil && !bytes.Equal(own, right[block.Off-span.Off:][:block.Len])) {
+		unreadable := r.cfg.ReadOwn(own, block.Off) != nil
+		if unreadable || (right != nil && !bytes.Equal(own, right[block.Off-span.Off:][:block.Len])) {
 			bad.Add(block)
 		}
 		if r.ctx.Err() != nil {

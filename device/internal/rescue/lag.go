@@ -57,7 +57,8 @@ func (x *lagIndex) lookup(ctx context.Context, path []section, r extent.Range, s
 // segmentAt returns a segment that has the first record of want.
 func (x *lagIndex) segmentAt(ctx context.Context, want section, size int64) (*segment, error) {
 	var open *segment
-	held, most := 0, x.limit/minSegments
+	held := 0
+	most := x.limit / minSegments
 	for _, s := range x.segments {
 		extents := s.index.Stats().Extents
 		held += extents

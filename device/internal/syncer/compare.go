@@ -83,7 +83,8 @@ func (r *run) comparePieces(ctx context.Context, ranges extent.Ranges, piece int
 	local, err := r.Local.Answer(ctx, q, make([]byte, 0, len(remote)))
 	if ctx.Err() != nil {
 		return nil, context.Cause(ctx)
-	} else if err != nil {
+	}
+	if err != nil {
 		return nil, r.noteDiskError(err)
 	}
 	var zeros, bothZero extent.Ranges

@@ -35,9 +35,10 @@ func (s *Syncer) settleUnflushed(from int64) int64 {
 		if s.lost.Len > 0 {
 			u = extent.Between(min(u.Off, s.lost.Off), max(u.End(), s.lost.End()))
 		}
-		s.lost, s.epoch = u, s.Disk.Epoch()
+		s.lost = u
+		s.epoch = s.Disk.Epoch()
 	}
-	s.unflushed = (extent.Range{})
+	s.unflushed = extent.Range{}
 	if s.lost.Len > 0 {
 		return min(from, s.lost.Off)
 	}
@@ -45,16 +46,27 @@ func (s *Syncer) settleUnflushed(from int64) int64 {
 }
 
 // follow reports each step that the copy has written, except the last one. It ends with an error or with ctx.
-func (f *flusher) follow(ctx context.Context) (err error) {
-	for last := time.Now(); err == nil; {
-		advanced, done := f.advanced.Wait(), f.present().Done
-		if due := done-f.flushed >= f.Step || (done > f.flushed && time.Since(last) >= slowStep); !due || done == f.size {
-			err = wait.For(ctx, advanced)
-		} else if err = f.report(ctx, done); err == nil {
-			last, err = time.Now(), wait.Sleep(ctx, flushPause)
+func (f *flusher) follow(ctx context.Context) error {
+	last := time.Now()
+	for {
+		advanced := f.advanced.Wait()
+		done := f.present().Done
+		slow := done > f.flushed && time.Since(last) >= slowStep
+		due := done-f.flushed >= f.Step || slow
+		if !due || done == f.size {
+			if err := wait.For(ctx, advanced); err != nil {
+				return err
+			}
+			continue
+		}
+		if err := f.report(ctx, done); err != nil {
+			return err
+		}
+		last = time.Now()
+		if err := wait.Sleep(ctx, flushPause); err != nil {
+			return err
 		}
 	}
-	return err
 }
 
 // finish reports the last step after the stages have ended with err. If the source has failed, it reports as much as is
@@ -64,7 +76,8 @@ func (f *flusher) finish(ctx context.Context, err error) error {
 		return f.report(ctx, f.size)
 	}
 	_, ofDisk := errors.AsType[diskError](err)
-	if now := f.present(); now.Done > f.flushed && !ofDisk && !errors.Is(err, errFlush) && ctx.Err() == nil && f.endCoversReplay() {
+	sourceFailed := !ofDisk && !errors.Is(err, errFlush) && ctx.Err() == nil
+	if now := f.present(); sourceFailed && now.Done > f.flushed && f.endCoversReplay() {
 		return errors.Join(err, f.flush(now.Done))
 	}
 	return err

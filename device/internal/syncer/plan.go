@@ -16,7 +16,10 @@ func (p *pipeline) plan(ctx context.Context, from int64) error {
 		off = marked.End()
 		var err error
 		// Extents save no round trip for a short range, and no comparison on a disk that shows no holes.
-		if n, hides := disk.HidesHoles(p.Disk, marked.Off, off); marked.Len <= compareJobs*p.Window || (hides && n == marked.Len) {
+		n, hides := disk.HidesHoles(p.Disk, marked.Off, off)
+		short := marked.Len <= compareJobs*p.Window
+		showsNoHoles := hides && n == marked.Len
+		if short || showsNoHoles {
 			err = b.add(marked)
 		} else {
 			err = p.addExtents(ctx, &b, marked)

@@ -78,11 +78,14 @@ func (s *Syncer) Run(
 	rand.Read(r.key)
 	r.src, _ = src.(syncquery.Source)
 	if r.src == nil {
-		r.src, r.maxRanges = &syncquery.ByRange{RangeSource: src}, 1
+		r.src = &syncquery.ByRange{RangeSource: src}
+		r.maxRanges = 1
 	}
 	if !s.begun {
 		// An earlier marsd can have been killed before its last flush, so what looks right can be in the page cache only.
-		s.begun, s.epoch, s.unflushed = true, s.Disk.Epoch(), extent.Between(from, size)
+		s.begun = true
+		s.epoch = s.Disk.Epoch()
+		s.unflushed = extent.Between(from, size)
 	}
 	if only == nil {
 		if err := s.Writer.ForgetEmpty(extent.Between(from, size)); err != nil {

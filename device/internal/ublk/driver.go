@@ -69,7 +69,8 @@ func (s Spec) params() *params {
 	if s.ReadOnly {
 		return p
 	}
-	p.types, p.attrs = paramsBasic|paramsDiscard, attrVolatileCache|attrFUA
+	p.types = paramsBasic | paramsDiscard
+	p.attrs = attrVolatileCache | attrFUA
 	p.discardGranularity = uint32(s.BlockSize)
 	p.maxDiscardSegments = 1
 	p.maxZeroesSectors = maxRange / sectorSize

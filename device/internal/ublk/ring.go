@@ -74,7 +74,10 @@ func newRing(entries int) (*ring, error) {
 		return nil, os.NewSyscallError("mmap of an io_uring", err)
 	}
 	word := func(at uint32) *atomic.Uint32 { return &view[atomic.Uint32](r.rings[at:], 1)[0] }
-	r.sqHead, r.sqTail, r.cqHead, r.cqTail = word(p.sq.head), word(p.sq.tail), word(p.cq.head), word(p.cq.tail)
+	r.sqHead = word(p.sq.head)
+	r.sqTail = word(p.sq.tail)
+	r.cqHead = word(p.cq.head)
+	r.cqTail = word(p.cq.tail)
 	r.submissions = view[submission](r.entries, int(p.sqEntries))
 	r.completions = view[completion](r.rings[p.cq.entries:], int(p.cqEntries))
 	for i := range p.sqEntries {
@@ -140,7 +143,10 @@ func (r *ring) close() {
 // addCommand adds a command for the driver of fd.
 func addCommand[T controlCommand | queueCommand](r *ring, fd int, command uint32, userData uint64, payload T) {
 	s := r.add()
-	s.opcode, s.fd, s.command, s.userData = ringOpCommand, int32(fd), command, userData
+	s.opcode = ringOpCommand
+	s.fd = int32(fd)
+	s.command = command
+	s.userData = userData
 	*(*T)(unsafe.Pointer(&s.payload)) = payload
 }
 

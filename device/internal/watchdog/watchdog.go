@@ -54,7 +54,8 @@ func (w *Watchdog) begin() (c Call, overdue <-chan struct{}, err error) {
 	case w.closed:
 		err = fs.ErrClosed
 	case w.overdue == nil:
-		w.running, w.overdue = map[Call]int{}, make(chan struct{})
+		w.running = map[Call]int{}
+		w.overdue = make(chan struct{})
 	}
 	start := err == nil && !w.ticking
 	if err == nil {
@@ -180,7 +181,8 @@ func (w *Watchdog) advance(tick, deadline time.Duration) (again bool, overdue ch
 	silence := time.Duration(w.now - max(oldest, w.worked))
 	w.stalled.Store(silence > 0)
 	if silence >= deadline {
-		w.hang, overdue = w.Overdue(), w.overdue
+		w.hang = w.Overdue()
+		overdue = w.overdue
 	}
 	w.now += Call(tick)
 	w.ticking = len(w.running) > 0 && w.hang == nil

@@ -197,7 +197,13 @@ func nextRun(m *extent.Map, c extent.Cursor) (run, extent.Cursor) {
 	r := run{n: 1, off: x.Off, len: x.Len, kind: x.Kind}
 	c = m.Next(c)
 	for y := m.At(c); y != nil && y.Off == r.off+r.len; y = m.At(c) {
-		if x.HasData() != y.HasData() || (!x.HasData() && y.Kind != x.Kind) || (x.HasData() && r.len+y.Len > disk.MaxRun) {
+		var joins bool
+		if x.HasData() {
+			joins = y.HasData() && r.len+y.Len <= disk.MaxRun
+		} else {
+			joins = y.Kind == x.Kind
+		}
+		if !joins {
 			break
 		}
 		r.n++

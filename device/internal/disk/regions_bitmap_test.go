@@ -12,7 +12,7 @@ import (
 	"mars/logfile"
 )
 
-const finePath = writtenPath + fineSuffix
+const bitmapPath = writtenPath + bitmapSuffix
 
 // gapRecord is a RegionTracker in the gap between logs 1 and 10.
 type gapRecord struct {
@@ -37,7 +37,7 @@ func (g *gapRecord) put(offsets ...int64) {
 	for _, off := range offsets {
 		list = append(list, off, 4096)
 	}
-	must(g.t, g.markFine(InGap, ranges(list...)))
+	must(g.t, g.markBitmap(InGap, ranges(list...)))
 	for _, off := range offsets {
 		g.written.Add(off, 4096)
 	}
@@ -48,10 +48,10 @@ func (g *gapRecord) reopen() {
 }
 
 // want checks that the files in fs cover the model, and at most surplus bytes more.
-func (g *gapRecord) want(fs *crashfs.FS, how, seq int, surplus int64) {
+func (g *gapRecord) want(fs *crashfs.FS, kind WriteKind, seq int, surplus int64) {
 	g.t.Helper()
 	m := NewDirtyBitmap(g.written.size, 0)
-	must(g.t, AddSince(ReadRegionTracker(fs, writtenPath, m.size, name(10, "a")), how, seq, m))
+	must(g.t, AddSince(ReadRegionTracker(fs, writtenPath, m.size, name(10, "a")), kind, seq, m))
 	n, least := m.Bytes(), g.written.Bytes()
 	m.addAll(g.written)
 	if m.Bytes() != n || n > least+surplus {
@@ -114,7 +114,7 @@ func TestFineRecordSyncs(t *testing.T) {
 
 func TestFineRecordFileSize(t *testing.T) {
 	for size, most := range map[int64]int64{1 << 20: 1 << 10, 1 << 30: 3 << 10, 1 << 50: 4200 << 10} {
-		info, err := newGapRecord(t, size).files.Lstat(finePath)
+		info, err := newGapRecord(t, size).files.Lstat(bitmapPath)
 		must(t, err)
 		if info.Size() > most {
 			t.Errorf("a device of %d bytes reserves %d, want at most %d", size, info.Size(), most)
@@ -144,7 +144,7 @@ func TestFineRecordEnds(t *testing.T) {
 	must(t, g.mark(InLog, 10, ranges(0, 1<<20)))
 	g.written.Add(0, 1<<20)
 	g.want(g.files, InLog, 10, 0)
-	must(t, g.update((*writtenTable).endFine))
+	must(t, g.update((*writtenTable).endBitmap))
 	must(t, g.beginLogGap(20))
 	g.want(g.files, InLog, 10, 3<<20)
 	g.written = NewDirtyBitmap(1<<30, 0)
@@ -156,10 +156,10 @@ func TestFineRecordEnds(t *testing.T) {
 // A bitmap that can lack writes is not used: a gap that has ended counts in whole regions, and another one is unknown.
 func TestFineRecordIsLost(t *testing.T) {
 	for cause, lose := range map[string]func(*gapRecord){
-		"version 0.4 has opened the disk": func(g *gapRecord) { must(g.t, g.update((*writtenTable).endFine)) },
-		"removed":                         func(g *gapRecord) { must(g.t, g.files.Remove(finePath)) },
+		"version 0.4 has opened the disk": func(g *gapRecord) { must(g.t, g.update((*writtenTable).endBitmap)) },
+		"removed":                         func(g *gapRecord) { must(g.t, g.files.Remove(bitmapPath)) },
 		"damaged": func(g *gapRecord) {
-			f, err := g.files.OpenFile(finePath, os.O_RDWR, 0)
+			f, err := g.files.OpenFile(bitmapPath, os.O_RDWR, 0)
 			must(g.t, err)
 			f.WriteAt([]byte{0}, sectorSize)
 		},
@@ -187,8 +187,8 @@ func TestFineRecordIsLost(t *testing.T) {
 func TestGoldenFineRecord(t *testing.T) {
 	g := newGapRecord(t, 300<<20)
 	g.put(64<<10, 299<<20)
-	must(t, g.fine.dropAhead())
-	got, err := g.files.ReadFile(finePath)
+	must(t, g.bitmap.dropAhead())
+	got, err := g.files.ReadFile(bitmapPath)
 	must(t, err)
 	const golden = "testdata/written-fine"
 	if *update {

@@ -1,0 +1,109 @@
+package disk
+
+import (
+	"iter"
+
+	"mars/internal/format/granule"
+)
+
+// The emergency bitmap of a RegionTracker is a bitmapFile with all writes from the start of emergency mode until every
+// member has them. That includes the logs after the gap, because they are not kept for a member before it.
+//
+// The bitmap counts only while writtenHead.BitmapLogs is set. Version 0.4 does not maintain it, and drops that field
+// when it opens the disk. Unless a method takes mu itself, mu is held and the table is valid.
+
+// bitmapSuffix follows the path of the table in that of the bitmap.
+const bitmapSuffix = "-fine"
+
+func (w *RegionTracker) bitmapGranule() int64 { return granule.Fine(w.table.Size, w.minGranule) }
+
+// openBitmap adapts the bitmap to the size of the device. If it is in use, its marks become durable: after a kill of
+// marsd they may be in the page cache only. Otherwise only its space is reserved.
+func (w *RegionTracker) openBitmap() error {
+	size, unit := w.table.Size, w.bitmapGranule()
+	if w.table.BitmapLogs == 0 {
+		if !w.bitmap.fits(size, unit) {
+			_ = w.bitmap.store(NewDirtyBitmap(size, unit)) // beginBitmap tries again
+		}
+		return nil
+	}
+	m, err := w.bitmap.load()
+	if err == nil {
+		err = w.bitmap.store(m.resized(size, unit))
+	}
+	return w.dropBitmapAfter(err)
+}
+
+// beginBitmap starts the emergency bitmap with the gap before log seq, unless it is in use. The caller writes the head.
+func (w *RegionTracker) beginBitmap(seq int) {
+	t := w.table
+	if t.BitmapLogs > 0 {
+		return
+	}
+	if err := w.bitmap.store(NewDirtyBitmap(t.Size, w.bitmapGranule())); err != nil {
+		w.reportBitmapError(err)
+		return
+	}
+	lastGap := t.UnmarkedGap
+	for _, m := range t.marks {
+		lastGap = max(lastGap, int(m[InGap]))
+	}
+	t.BitmapGaps, t.BitmapLogs = lastGap+1, seq
+}
+
+// updateBitmap takes mu, and calls change if the emergency bitmap is in use. After an error the disk must not be
+// written.
+func (w *RegionTracker) updateBitmap(change func() error) error {
+	if w == nil {
+		return nil
+	}
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	switch {
+	case w.invalidReason != nil:
+		return w.remove()
+	case w.table.BitmapLogs == 0:
+		return nil
+	}
+	return w.dropBitmapAfter(change())
+}
+
+// markBitmap takes mu, and stores durably that ranges are going to be written.
+func (w *RegionTracker) markBitmap(kind WriteKind, ranges iter.Seq2[int64, int64]) error {
+	return w.updateBitmap(func() error { return w.bitmap.mark(ranges, kind == InGap) })
+}
+
+// dropBitmapAfter ends the emergency bitmap durably if err is not nil.
+func (w *RegionTracker) dropBitmapAfter(err error) error {
+	if err == nil {
+		return nil
+	}
+	w.reportBitmapError(err)
+	return w.write(0, w.table.endBitmap())
+}
+
+// endBitmap marks the bitmap as unused, and returns the sectors to write.
+func (t *writtenTable) endBitmap() (sectors []int) {
+	if t.BitmapLogs == 0 {
+		return nil
+	}
+	t.BitmapGaps, t.BitmapLogs = 0, 0
+	return []int{0}
+}
+
+// loadBitmap returns the bitmap if it has all writes for AddSince, and nil otherwise.
+func (w *RegionTracker) loadBitmap(kind WriteKind, seq int) *DirtyBitmap {
+	t := w.table
+	beganLater := (kind == InLog && seq < t.BitmapLogs) || (kind == InGap && seq < t.BitmapGaps)
+	if t.BitmapLogs == 0 || beganLater {
+		return nil
+	}
+	m, err := w.bitmap.load()
+	if err != nil {
+		w.reportBitmapError(err)
+	}
+	return m
+}
+
+// reportBitmapError stores an error of the bitmap for Writer.BitmapError.
+func (w *RegionTracker) reportBitmapError(err error) { w.bitmapErr.Store(&err) }
