@@ -210,7 +210,8 @@ func (m *Map) commit(label Label, records []byte) error {
 			return err
 		}
 	}
-	m.head.Journal, m.head.Label = m.head.Journal.extended(records), label
+	m.head.Journal = m.head.Journal.extended(records)
+	m.head.Label = label
 	return m.head.write(m.file)
 }
 

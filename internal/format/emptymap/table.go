@@ -93,7 +93,8 @@ func (t *table) edit(n int64, e edit) (changed bool, err error) {
 		c = &chunk{base: t.kinds[n]}
 		t.chunks[n], t.kinds[n] = c, mixed
 	}
-	if from, to := int(e.from), int(e.to); c.bits != nil {
+	if c.bits != nil {
+		from, to := int(e.from), int(e.to)
 		changed = c.bits.runEnd(from, to, e.empty) < to
 		c.bits.set(from, to, e.empty)
 		return changed, nil

@@ -258,7 +258,9 @@ func (x *Index) AddPlaced(placed []logrecord.Placed) (logged int64, wake bool) {
 		}
 	}
 	to := x.newest().End
-	wake = (len(x.list) < servedLayers && x.endIfLong()) || wake
+	if len(x.list) < servedLayers {
+		wake = x.endIfLong() || wake
+	}
 	x.mu.Unlock()
 	x.NoteAdd()
 	return to - from, wake

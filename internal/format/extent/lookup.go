@@ -98,7 +98,11 @@ func (l *Layer) Parts(window int64) iter.Seq[Part] {
 			m.reset()
 			for c := l.Extents.First(); l.Extents.At(c) != nil; c = l.Extents.Next(c) {
 				x := l.Extents.At(c)
-				if (x.HasData() && x.Pos >= start && x.Pos < start+window) || (!x.HasData() && start == l.Start) {
+				inPart := start == l.Start
+				if x.HasData() {
+					inPart = x.Pos >= start && x.Pos < start+window
+				}
+				if inPart {
 					m.insert(*x)
 				}
 			}

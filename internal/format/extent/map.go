@@ -197,8 +197,11 @@ func (m *Map) put(c Cursor, x Extent) Cursor {
 	if len(m.leaf) == 0 {
 		m.addLeaf(0)
 	}
-	if c.i == 0 && c.li > 0 && (m.leaf[c.li-1].n < leafCap || c.li == len(m.leaf) || m.leaf[c.li].n == leafCap) {
-		c = Cursor{c.li - 1, m.leaf[c.li-1].n} // sequential writes fill leaves
+	if c.i == 0 && c.li > 0 {
+		previous := m.leaf[c.li-1]
+		if previous.n < leafCap || c.li == len(m.leaf) || m.leaf[c.li].n == leafCap {
+			c = Cursor{c.li - 1, previous.n} // sequential writes fill leaves
+		}
 	}
 	l := m.leaf[c.li]
 	if l.n == leafCap {

@@ -15,8 +15,9 @@ const maxToken = 128
 
 // MarkEntry returns the log entry of a mark. The token has printable ASCII characters and no blank.
 func MarkEntry(token string) (logrecord.Entry, error) {
-	if token == "" || (len(token) > maxToken && volume.ParseRecord(token) == nil) ||
-		strings.ContainsFunc(token, func(r rune) bool { return r <= ' ' || r > '~' }) {
+	tooLong := len(token) > maxToken && volume.ParseRecord(token) == nil
+	unprintable := strings.ContainsFunc(token, func(r rune) bool { return r <= ' ' || r > '~' })
+	if token == "" || tooLong || unprintable {
 		return logrecord.Entry{}, fmt.Errorf("%w: token %q: want 1 to %d printable ASCII characters without blanks",
 			syscall.EINVAL, token, maxToken)
 	}

@@ -100,7 +100,11 @@ func (t *Tracker) Expect(log logrecord.Name, link Link) {
 // started: the disk has writes of that log. An empty log is another one only if it continues something else.
 func (t *Tracker) Contradicts(log logrecord.Name, link Link, started bool) bool {
 	have, known := t.Record(log)
-	return known && link.ID != 0 && ((started && have.ID.Differs(link.ID)) || checkBase(log, have, link.Record) != nil)
+	if !known || link.ID == 0 {
+		return false
+	}
+	otherID := started && have.ID.Differs(link.ID)
+	return otherID || checkBase(log, have, link.Record) != nil
 }
 
 // Payload returns the first record of a log that the engine writes now; nil if the log gets none.

@@ -222,7 +222,7 @@ func (b *Batch) record(pos int64, code Code, parts [][]byte, total int, z *packe
 		stored = z.length
 		raw = total
 		area = len(z.stored)
-		flags = flags | CompressZlib
+		flags |= CompressZlib
 		digest = z.digest
 		parts = append(parts[:0], z.stored)
 	}

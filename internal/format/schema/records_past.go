@@ -32,8 +32,11 @@ func parseRetention(v string) (p RetentionPolicy, err error) {
 	var seconds int64
 	_, err = fmt.Sscanf(v, "%d,%d,%d", &seconds, &p.Daily, &p.MaxSize)
 	p.Keep = time.Duration(seconds) * time.Second
-	if err != nil || p.String() != v || p.Keep < 0 || p.Keep > MaxKeep || p.Daily < 0 || p.Daily > MaxDaily ||
-		(p.MaxSize != 0 && p.MaxSize < MinMaxSize) {
+	canonical := err == nil && p.String() == v
+	validKeep := 0 <= p.Keep && p.Keep <= MaxKeep
+	validDaily := 0 <= p.Daily && p.Daily <= MaxDaily
+	validSize := p.MaxSize == 0 || p.MaxSize >= MinMaxSize
+	if !canonical || !validKeep || !validDaily || !validSize {
 		return RetentionPolicy{}, want(false, "%.80q is not SECONDS,DAYS,BYTES", v)
 	}
 	return p, nil

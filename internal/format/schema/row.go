@@ -260,7 +260,7 @@ func Find(path string) (p Place) {
 	if row != nil {
 		p.Row = row
 		p.Names = at
-		p.Traits = p.Traits | row.Traits
+		p.Traits |= row.Traits
 	}
 	return p
 }

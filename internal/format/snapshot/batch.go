@@ -2,7 +2,6 @@ package snapshot
 
 import (
 	"bytes"
-	"cmp"
 	"errors"
 
 	"mars/internal/sys/pagecache"
@@ -97,7 +96,10 @@ func (b *batch) writeBuffer() error {
 	}
 	if len(b.buf) > 0 && b.store.checkLastRoom(b.to, int64(len(b.buf))+mapBytes) != nil {
 		b.buf, b.updates = b.buf[:0], b.updates[:b.placed] // the next attempt finds the blocks that have their slots
-		return cmp.Or(b.finish(), errNoRoom)
+		if err := b.finish(); err != nil {
+			return err
+		}
+		return errNoRoom
 	}
 	slot, err := f.appendSlots(b.buf)
 	if err != nil {
@@ -128,7 +130,10 @@ func (b *batch) commit() error {
 	if h, ok := f.file.(vfs.Fd); ok && dataEnd > b.cached { // old data is seldom read
 		pagecache.Drop(int(h.Fd()), f.dataStart+b.cached*blockSize, (dataEnd-b.cached)*blockSize)
 	}
-	b.updates, b.placed, b.cached, b.changed = b.updates[:0], 0, f.slots.Load(), true
+	b.updates = b.updates[:0]
+	b.placed = 0
+	b.cached = f.slots.Load()
+	b.changed = true
 	return err
 }
 

@@ -133,7 +133,8 @@ func (s *Store) storeIfStale() error {
 func (s *Store) catalog() catalog {
 	c := catalog{Version: firstVersion, Retention: s.past.policy, Loss: s.past.loss, Samples: s.past.samples}
 	if c.Retention.Keep > 0 {
-		c.Version, c.Clock = pastVersion, s.past.clock.wall
+		c.Version = pastVersion
+		c.Clock = s.past.clock.wall
 	}
 	for _, p := range s.periods {
 		c.Periods = append(c.Periods, *p)
@@ -148,7 +149,8 @@ func (s *Store) catalog() catalog {
 			r.Period = snap.period.ID
 		}
 		if snap.overlaid() {
-			r.ID, c.Version = snap.id, max(c.Version, pastVersion)
+			r.ID = snap.id
+			c.Version = max(c.Version, pastVersion)
 		}
 		c.Snapshots = append(c.Snapshots, r)
 	}
@@ -209,11 +211,15 @@ func readCatalog(fsys vfs.FS, dir string) (catalog, error) {
 	if c.Version != 0 || errors.Is(err, errVersion) {
 		return c, err
 	}
-	if _, gone := fsys.Lstat(filepath.Join(dir, positionName)); err != nil || gone == nil { // else version 0.3 has left the spare copy
-		spare, spareErr := readCatalogFile(fsys, filepath.Join(dir, spareName))
-		if (spare.Version != 0 && spare.namesAllPeriods(fsys, dir)) || (err != nil && errors.Is(spareErr, errVersion)) {
-			return spare, spareErr
-		}
+	_, positionErr := fsys.Lstat(filepath.Join(dir, positionName))
+	if err == nil && positionErr != nil {
+		return c, nil // if there is a spare copy, version 0.3 has left it
+	}
+	spare, spareErr := readCatalogFile(fsys, filepath.Join(dir, spareName))
+	usable := spare.Version != 0 && spare.namesAllPeriods(fsys, dir)
+	ofLaterRelease := err != nil && errors.Is(spareErr, errVersion)
+	if usable || ofLaterRelease {
+		return spare, spareErr
 	}
 	return c, err
 }
@@ -265,11 +271,13 @@ func readCatalogFile(fsys vfs.FS, path string) (c catalog, err error) {
 func (c *catalog) check() (err error) {
 	if c.Version < firstVersion {
 		return errors.New("it has no version")
-	} else if c.Version > listVersion {
+	}
+	if c.Version > listVersion {
 		return fmt.Errorf("%w %d, this marsd knows %d to %d", errVersion, c.Version, firstVersion, listVersion)
 	}
 	for i, p := range c.Periods {
-		if p.ID == 0 || p.Size <= 0 || (i > 0 && (p.ID <= c.Periods[i-1].ID || p.Size < c.Periods[i-1].Size)) {
+		follows := i == 0 || (p.ID > c.Periods[i-1].ID && p.Size >= c.Periods[i-1].Size)
+		if p.ID == 0 || p.Size <= 0 || !follows {
 			return fmt.Errorf("period %d does not follow the one before it", p.ID)
 		}
 	}
@@ -283,8 +291,11 @@ func (c *catalog) check() (err error) {
 			continue
 		}
 		k, found := slices.BinarySearchFunc(c.Periods, r.Period, func(p period, id uint64) int { return cmp.Compare(p.ID, id) })
-		if shares := r.ID != 0; !found || r.Period < last || r.Size < c.Periods[k].Size ||
-			(!shares && (r.Period == last || r.Size != c.Periods[k].Size)) {
+		fits := found && r.Period >= last && r.Size >= c.Periods[k].Size
+		if fits && r.ID == 0 { // it does not share the period of another snapshot
+			fits = r.Period != last && r.Size == c.Periods[k].Size
+		}
+		if !fits {
 			return fmt.Errorf("snapshot %q has no period", r.Name)
 		}
 		last = r.Period

@@ -35,11 +35,13 @@ func changes(ctx context.Context, snap, until *Snapshot, from int64, visit func(
 			found, from, err = snap.appendChanges(found, until, from)
 			return err
 		})
-		for err = cmp.Or(context.Cause(ctx), err); err == nil && len(found) > 0; found = found[1:] {
-			err = visit(found[0][0], found[0][1])
-		}
-		if err != nil {
+		if err := cmp.Or(context.Cause(ctx), err); err != nil {
 			return err
+		}
+		for _, r := range found {
+			if err := visit(r[0], r[1]); err != nil {
+				return err
+			}
 		}
 	}
 	return nil
@@ -72,7 +74,8 @@ func (snap *Snapshot) appendChanges(found []byteRange, until *Snapshot, at int64
 		to, has, err := layers.stretchEnd(at, end)
 		if err != nil {
 			return found, at, err
-		} else if has != absent {
+		}
+		if has != absent {
 			found = appendRange(found, at, to-at)
 		}
 		at = to

@@ -53,11 +53,10 @@ func (p *Past) checkSegment(seg *timeline.Segment, grows bool) *timeline.DamageE
 	f, err := p.files().Open(*seg, os.O_RDWR)
 	if known, ok := errors.AsType[*timeline.DamageError](err); ok {
 		return known
-	} else {
+	}
+	if err != nil {
 		damage.Err = err
-		if err != nil {
-			return damage
-		}
+		return damage
 	}
 	defer f.Close()
 	if grows {
@@ -81,7 +80,8 @@ func (p *Past) cutAt(damage *timeline.DamageError, snap *Snapshot) {
 	case i < 0:
 	case snap.isPoint():
 		p.noteLoss([]*Snapshot{snap}, ByFileError, damage.Error())
-		snap.past.Log, snap.past.Gap = slices.Clone(snap.past.Log[:i+1]), timeline.GapFile
+		snap.past.Log = slices.Clone(snap.past.Log[:i+1])
+		snap.past.Gap = timeline.GapFile
 		seg := &snap.past.Log[i]
 		seg.End = damage.Offset
 		seg.Last = damage.Before

@@ -44,7 +44,10 @@ func (s *Store) makeRoomFor(p *period, bytes int64) error {
 		if short != nil && s.index.CancelMerges() {
 			short = s.cfg.Room(s.dir(p), bytes)
 		}
-		if short == nil || (s.cfg.Protected() && s.live()[0] != s.keptState()) { // protection does not cover the kept state
+		if short == nil {
+			return nil
+		}
+		if s.cfg.Protected() && s.live()[0] != s.keptState() { // protection does not cover the kept state
 			return nil
 		}
 		_ = s.end(s.live()[:1], BySpace, short.Error()) // after an error the catalog is stale, and Save stores it again

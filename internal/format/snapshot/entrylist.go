@@ -97,7 +97,8 @@ func (l *entryList) append(updates []update) error {
 	f, b := l.file, make([]byte, 0, blockSize)
 	for len(updates) > 0 {
 		off := listStart + l.end
-		for b = b[:0]; len(updates) > 0 && (off+int64(len(b))+recordSize)%blockSize != 0; updates = updates[1:] {
+		b = b[:0]
+		for ; len(updates) > 0 && (off+int64(len(b))+recordSize)%blockSize != 0; updates = updates[1:] {
 			b = appendRecord(b, off, updates[0])
 		}
 		next := off + int64(len(b))
@@ -162,7 +163,8 @@ func (l *entryList) Entries(from, to int64) (list []blockindex.Entry, next int64
 
 // decode appends the entries of the records of one page, which lie at an offset. It returns the offset of the next one.
 func (l *entryList) decode(list []blockindex.Entry, b []byte, off int64) ([]blockindex.Entry, int64, error) {
-	le, blocks := binary.LittleEndian, uint64(roundUp(l.file.size)/blockSize)
+	le := binary.LittleEndian
+	blocks := uint64(roundUp(l.file.size) / blockSize)
 	for ; len(b) > 0; b, off = b[recordSize:], off+recordSize {
 		if len(b) < recordSize || le.Uint32(b[recordSize-4:]) != recordSum(b, off) {
 			return nil, off, l.lost(off)

@@ -1,7 +1,6 @@
 package snapshot
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -81,9 +80,15 @@ func (snap *Snapshot) ChangedSince(older *Snapshot, off, end int64) (length int6
 	defer lockScratch(older, snap)()
 	x := stateRun{off: off, at: off, end: min(end, older.Size())}
 	err = older.viewed(context.Background(), func() error {
-		if err := cmp.Or(snap.check(off, end-off), older.check(min(off, x.end), 0)); err != nil || off >= x.end {
-			x.extend(end, true)
+		if err := snap.check(off, end-off); err != nil {
 			return err
+		}
+		if err := older.check(min(off, x.end), 0); err != nil {
+			return err
+		}
+		if off >= x.end {
+			x.extend(end, true)
+			return nil
 		}
 		between := snap.store.chainOf(blockindex.Range{From: older.period.ID, Before: snap.period.ID}, true)
 		return x.follow(snap.over(older.over(between)), func(to int64, has content) bool { return x.extend(to, has != absent) })

@@ -163,11 +163,12 @@ func endsAt(point *Snapshot, at logrecord.Position) bool {
 
 // enterLog continues the newest point in the log that the disk is in, if that is another one. change is held.
 func (p *Past) enterLog(log logrecord.Name) error {
-	left, point := p.followed, p.growing()
+	left := p.followed
+	point := p.growing()
 	if left.Log == log {
 		return nil
 	}
-	p.followed = (logrecord.Position{Log: log})
+	p.followed = logrecord.Position{Log: log}
 	if point == nil {
 		return nil
 	}

@@ -78,14 +78,18 @@ func Restore(ctx context.Context, snap *Snapshot, disk Target, progress func(byt
 		for end := off + length; off < end && err == nil; off += regionSize {
 			p := buf[:min(regionSize, end-off)]
 			written += int64(len(p))
-			err = cmp.Or(snap.restorePart(ctx, disk, p, off), progress(written))
+			restoreErr := snap.restorePart(ctx, disk, p, off)
+			progressErr := progress(written)
+			err = cmp.Or(restoreErr, progressErr)
 			if err == nil && written-flushed >= restoreFlushBytes {
-				err, flushed = disk.Flush(), written
+				err = disk.Flush()
+				flushed = written
 			}
 		}
 		return err
 	})
-	if err := cmp.Or(err, disk.Flush()); err != nil {
+	flushErr := disk.Flush()
+	if err := cmp.Or(err, flushErr); err != nil {
 		return err
 	}
 	if err := snap.store.Delete(rewindName); err != nil { // replay has met that rewind after the snapshot
@@ -99,7 +103,10 @@ func Restore(ctx context.Context, snap *Snapshot, disk Target, progress func(byt
 func (snap *Snapshot) restorePart(ctx context.Context, disk Target, p []byte, off int64) error {
 	s, length := snap.store, int64(len(p))
 	part := func(yield func(int64, int64) bool) { yield(off, length) }
-	if err := cmp.Or(s.past.Interrupt(timeline.GapFullSync), s.Save(ctx, part), snap.ReadAt(p, off)); err != nil {
+	interruptErr := s.past.Interrupt(timeline.GapFullSync)
+	saveErr := s.Save(ctx, part)
+	readErr := snap.ReadAt(p, off)
+	if err := cmp.Or(interruptErr, saveErr, readErr); err != nil {
 		return err
 	}
 	if extent.AllZero(p) {

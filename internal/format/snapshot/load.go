@@ -56,7 +56,8 @@ func (s *Store) load() error {
 func (s *Store) buildLists(c catalog) (periods []*period, list []*Snapshot) {
 	byID := make(map[uint64]*period)
 	for _, p := range c.Periods {
-		periods, byID[p.ID] = append(periods, &p), &p
+		periods = append(periods, &p)
+		byID[p.ID] = &p
 		p.file = s.fileOf(&p)
 	}
 	for _, r := range c.Snapshots {

@@ -23,7 +23,10 @@ func (m merge) done() bool { return m.listed && len(m.todo) == 0 }
 
 // startMerging merges the periods of deleted snapshots in the background, unless that runs already. change is held.
 func (s *Store) startMerging() {
-	if s.merging || s.closed || MissingDir(s) != nil || Transfers(s) || s.unowned() < 0 {
+	if s.merging || s.closed {
+		return
+	}
+	if MissingDir(s) != nil || Transfers(s) || s.unowned() < 0 {
 		return
 	}
 	s.merging = true
@@ -119,7 +122,8 @@ func (p *period) free(merged []span) {
 
 // copyStep copies the next blocks that from has and to lacks, durably.
 func (s *Store) copyStep(from, to *period) error {
-	m, limit := merger{batch: s.newBatch(to), from: from, merge: from.merge}, int64(batchUpdates)
+	m := merger{batch: s.newBatch(to), from: from, merge: from.merge}
+	limit := int64(batchUpdates)
 	m.todo = slices.Clone(m.todo)
 	if from.shrinks {
 		limit = regionBlocks
@@ -156,7 +160,8 @@ type merger struct {
 
 // readList fills todo with the next blocks of the merged period. Without a sound list, any block can be among them.
 func (m *merger) readList() {
-	all, list := spanOf(0, m.to.Size), m.from.file.list
+	all := spanOf(0, m.to.Size)
+	list := m.from.file.list
 	m.todo = []span{all}
 	m.listed = true
 	if list == nil {
@@ -215,7 +220,10 @@ func (m *merger) copy(blocks span) error {
 			err = m.addEmpty(part, run[0].slot)
 		default:
 			var unread error
-			err = m.add(part, func(p []byte) error { unread = readSaved(p, part.first, run); return unread })
+			err = m.add(part, func(p []byte) error {
+				unread = readSaved(p, part.first, run)
+				return unread
+			})
 			m.copied += part.n
 			if unread != nil {
 				err = m.copyAroundDamage(part, unread)

@@ -73,7 +73,10 @@ func (p *Past) insertAfter(spec Spec, from *Snapshot) (*Snapshot, error) {
 		return nil, fmt.Errorf("snapshot %s: %w", info.Name, ErrEnded)
 	}
 	snap := s.newSnapshot(Info{Spec: spec, At: info.At, Time: info.Time, Size: info.Size})
-	snap.overlay, snap.past.Log, snap.period, snap.insideRewind = new(logIndex), slices.Clone(from.past.Log), from.period, from.insideRewind
+	snap.overlay = new(logIndex)
+	snap.past.Log = slices.Clone(from.past.Log)
+	snap.period = from.period
+	snap.insideRewind = from.insideRewind
 	if err := s.admit(snap); err != nil {
 		return nil, fmt.Errorf("take snapshot %s: %w", spec.Name, err)
 	}
@@ -97,7 +100,8 @@ func (p *Past) find(ctx context.Context, m timeline.Moment) (timeline.Place, err
 func (p *Past) insert(spec Spec, place timeline.Place) (*Snapshot, error) {
 	s := p.s
 	snap := s.newSnapshot(Info{Spec: spec, At: place.At, Time: place.Time, Size: place.Size})
-	snap.overlay, snap.past.Log = new(logIndex), place.Log
+	snap.overlay = new(logIndex)
+	snap.past.Log = place.Log
 	if err := s.admit(snap); err != nil {
 		return nil, err
 	}
@@ -105,8 +109,8 @@ func (p *Past) insert(spec Spec, place timeline.Place) (*Snapshot, error) {
 	for i, other := range s.all() {
 		if other.period != nil && other.period.ID == place.Point {
 			after = i + 1
-			if other.retained() &&
-				(timeline.Point{Log: other.past.Log}).Length() >= (timeline.Point{Log: place.Log}).Length() {
+			reachesPlace := timeline.Point{Log: other.past.Log}.Length() >= timeline.Point{Log: place.Log}.Length()
+			if other.retained() && reachesPlace {
 				snap.period = other.period
 			}
 		}

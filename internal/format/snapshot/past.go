@@ -71,7 +71,8 @@ func (p *Past) growing() *Snapshot {
 	for _, snap := range slices.Backward(p.s.all()) {
 		if snap.isPoint() && snap.period != nil && snap.past.Gap == "" {
 			return snap
-		} else if snap.isPoint() {
+		}
+		if snap.isPoint() {
 			break
 		}
 	}

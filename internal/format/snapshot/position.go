@@ -86,18 +86,21 @@ func (s *Store) Attach(d Disk, at Zone) error {
 	var unknown []*Snapshot
 	detail := fmt.Sprintf("the disk is at %v, and has got there without saving old data", at)
 	if len(s.periods) > 0 {
+		sampledKeptState := s.keptState() != nil && s.past.samples != nil && MissingDir(s) == nil
 		switch stored, err := vfs.ReadFile(s.cfg.FS, s.positionPath(), 2*sha256.Size); {
 		case errors.Is(err, fs.ErrNotExist):
 			unknown, detail = s.live(), "an older release has used the disk, or "+err.Error()
 		case err != nil:
 			unknown, detail = s.live(), err.Error()
-		case (s.past.syncs || (s.keptState() != nil && s.past.samples != nil && MissingDir(s) == nil)) && !s.past.recognises(d):
+		case (s.past.syncs || sampledKeptState) && !s.past.recognises(d):
 			unknown, detail = s.live(), otherDisk
 		case !s.past.syncs && !bytes.HasPrefix(stored, positionSum(at)) && !bytes.HasSuffix(stored, positionSum(at)):
 			unknown = s.live()
 		}
 	}
-	if err := cmp.Or(s.end(unknown, ByOtherDisk, detail), s.past.attached(at)); err != nil {
+	endErr := s.end(unknown, ByOtherDisk, detail)
+	pastErr := s.past.attached(at)
+	if err := cmp.Or(endErr, pastErr); err != nil {
 		return err
 	}
 	if err := s.recordPosition(); err != nil { // a killed process may not have synced the file
@@ -161,5 +164,6 @@ func Disown(fsys vfs.FS, stateDir string) error {
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
-	return cmp.Or(err, fsys.SyncDir(stateDir))
+	syncErr := fsys.SyncDir(stateDir)
+	return cmp.Or(err, syncErr)
 }

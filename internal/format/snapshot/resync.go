@@ -134,8 +134,13 @@ func (p *Past) recognisesOverwritten(d Disk, size int64, list []blocksample.Samp
 // savedAt returns where a block was saved since the kept state, or since the oldest snapshot if that state has ended.
 // change is held.
 func (s *Store) savedAt(off int64) place {
+	live := s.live()
+	if len(live) == 0 {
+		return place{}
+	}
+	since := cmp.Or(s.keptState(), live[0])
 	var at [1]place
-	if live := s.live(); len(live) == 0 || s.chainFrom(cmp.Or(s.keptState(), live[0]).period).locate(off/blockSize, at[:]) != nil {
+	if s.chainFrom(since.period).locate(off/blockSize, at[:]) != nil {
 		return place{}
 	}
 	return at[0]
@@ -151,7 +156,10 @@ func (s *Store) writtenBack(off int64, read func([]byte, int64) bool) bool {
 	at := s.savedAt(off)
 	saved := AlignedBuffer(blockSize)
 	block := make([]byte, blockSize)
-	return at.file != nil && readSaved(saved, off/blockSize, []place{at}) == nil && read(block, off) && slices.Equal(saved, block)
+	if at.file == nil || readSaved(saved, off/blockSize, []place{at}) != nil {
+		return false
+	}
+	return read(block, off) && slices.Equal(saved, block)
 }
 
 // allSaved reports whether no snapshot reads from the disk. change is held.
@@ -178,7 +186,10 @@ func (p *Past) DetachedAt() (at Zone, known bool) {
 // attached notes that the disk is going to change. change is held.
 func (p *Past) attached(at Zone) error {
 	was, syncs := p.samples, p.syncs
-	p.samples, p.syncs, p.vouched, p.followed = nil, false, false, at.start()
+	p.samples = nil
+	p.syncs = false
+	p.vouched = false
+	p.followed = at.start()
 	if was == nil {
 		return nil
 	}
@@ -234,5 +245,7 @@ const otherDisk = "the disk was exchanged or changed before its sync"
 func (p *Past) BeforeSync() error {
 	p.s.change.Lock()
 	defer p.s.change.Unlock()
-	return cmp.Or(p.loseUndo(ByFullSync, "a full sync has overwritten the disk"), p.interrupt(timeline.GapFullSync))
+	undoErr := p.loseUndo(ByFullSync, "a full sync has overwritten the disk")
+	interruptErr := p.interrupt(timeline.GapFullSync)
+	return cmp.Or(undoErr, interruptErr)
 }

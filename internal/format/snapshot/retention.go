@@ -80,9 +80,9 @@ func WantsPoint(t timeline.Timeline, now time.Time) bool {
 	return newest.Length() > 0 && now.Sub(newest.Taken).Abs() >= Interval(t.Policy)
 }
 
-// needs says until when a policy wants point i, and until when its log. Only the clock of this member counts, so that no
-// primary can make the past expire.
-func needs(policy timeline.Policy, points []timeline.Point, i int, now time.Time) (point, log time.Time) {
+// expiry returns when point i and its log may be deleted. Only the clock of this member counts, so that no primary can
+// make the past expire.
+func expiry(policy timeline.Policy, points []timeline.Point, i int, now time.Time) (point, log time.Time) {
 	p := points[i]
 	if i == len(points)-1 {
 		return now.Add(policy.Keep), now.Add(policy.Keep)
@@ -108,9 +108,11 @@ func Deletes(policy timeline.Policy, t timeline.Timeline, bytes int64, now time.
 		return "the oldest part of the past, which is larger than --max-size"
 	}
 	for i, p := range slices.Backward(t.Points) {
-		point, log := needs(policy, t.Points, i, now)
-		oldPoint, oldLog := needs(t.Policy, t.Points, i, now)
-		if (point.Before(now) && oldPoint.After(now)) || (log.Before(now) && oldLog.After(now)) {
+		point, log := expiry(policy, t.Points, i, now)
+		oldPoint, oldLog := expiry(t.Policy, t.Points, i, now)
+		losesPoint := point.Before(now) && oldPoint.After(now)
+		losesLog := log.Before(now) && oldLog.After(now)
+		if losesPoint || losesLog {
 			return "moments up to " + timeline.TimeText(p.End().Time.In(now.Location()))
 		}
 	}
@@ -151,12 +153,14 @@ func (p *Past) expire() error {
 	now := p.expiryTime()
 	p.publish()
 	var expired []*Snapshot
-	points, changed := p.timeline.Load().Points, false
+	points := p.timeline.Load().Points
+	changed := false
 	for i, snap := range p.points() {
-		point, log := needs(p.policy, points, i, now)
+		point, log := expiry(p.policy, points, i, now)
 		switch {
 		case point.Before(now):
-			expired, changed = append(expired, snap), true
+			expired = append(expired, snap)
+			changed = true
 		case log.Before(now) && snap.past.Log != nil:
 			snap.past.Log = nil
 			snap.past.Gap = timeline.GapDaily
@@ -177,12 +181,15 @@ func (p *Past) applyLimits(changed bool, expired []*Snapshot) (err error) {
 	for err == nil {
 		t, live := p.timeline.Load(), s.live()
 		oldest := slices.IndexFunc(live, (*Snapshot).retained)
-		switch {
-		case oldest < 0:
+		if oldest < 0 {
 			return nil
+		}
+		tooLarge := p.policy.MaxSize > 0 && t.Bytes > p.policy.MaxSize
+		onlyEmptyPoint := len(t.Points) == 1 && len(t.Marks) == 0 && t.Points[0].Length() <= 0
+		switch {
 		case len(t.Points) > maxPoints:
 			err = s.end(p.points()[:1], ByLimit, fmt.Sprintf("a timeline has at most %d points", maxPoints))
-		case p.policy.MaxSize > 0 && t.Bytes > p.policy.MaxSize && (len(t.Points) != 1 || len(t.Marks) > 0 || t.Points[0].Length() > 0):
+		case tooLarge && !onlyEmptyPoint:
 			err = s.end(live[oldest:oldest+1], ByMaxSize, "it has reached its --max-size")
 		default:
 			return nil
@@ -215,7 +222,7 @@ func (p *Past) noteLoss(snaps []*Snapshot, why Cause, detail string) {
 	var until time.Time
 	for _, snap := range snaps {
 		if i := slices.IndexFunc(t.Points, func(x timeline.Point) bool { return x.ID == snap.id }); i >= 0 {
-			wanted, _ := needs(p.policy, t.Points, i, now)
+			wanted, _ := expiry(p.policy, t.Points, i, now)
 			until = timeline.Later(until, wanted)
 		} else if snap.isMark() {
 			until = timeline.Later(until, now.Add(p.policy.Keep))

@@ -62,7 +62,8 @@ func (s *Store) save(ctx context.Context, ranges iter.Seq2[int64, int64], done *
 	owned := s.live()
 	if len(owned) == 0 && isEmpty(ranges) {
 		return s.storeIfStale()
-	} else if len(owned) == 0 {
+	}
+	if len(owned) == 0 {
 		return s.beforeUnsavedWrite()
 	}
 	to := owned[len(owned)-1].period
@@ -89,7 +90,8 @@ func (s *Store) save(ctx context.Context, ranges iter.Seq2[int64, int64], done *
 		return s.end(s.live(), causeOf(err), err.Error())
 	}
 	for _, off := range w.unreadable {
-		err = cmp.Or(err, s.endUnrestorable(off, blockSize))
+		endErr := s.endUnrestorable(off, blockSize)
+		err = cmp.Or(err, endErr)
 	}
 	if err = errors.Join(err, away, context.Cause(ctx), s.storeIfStale()); err != nil || !more {
 		return err
@@ -108,9 +110,10 @@ func (p *Past) SaveUnlogged(ctx context.Context, ranges iter.Seq2[int64, int64])
 		return s.EndAll(ByEmergency, why)
 	}
 	s.change.Lock()
-	err := cmp.Or(p.loseUndo(ByEmergency, why), p.interrupt(timeline.GapEmergency))
+	undoErr := p.loseUndo(ByEmergency, why)
+	interruptErr := p.interrupt(timeline.GapEmergency)
 	s.change.Unlock()
-	if err != nil {
+	if err := cmp.Or(undoErr, interruptErr); err != nil {
 		return err
 	}
 	return s.Save(ctx, ranges)
@@ -192,11 +195,12 @@ func (w *saver) saveStart(blocks *span) error {
 	part := blocks.cut(min(n, blocks.inRegion().n))
 	w.disk.Prefetch(part.first*blockSize, part.n*blockSize)
 	w.missing = append(w.missing, part)
-	w.pending = w.pending + part.n
+	w.pending += part.n
 	if w.pending < prefetchBlocks {
 		return nil
 	}
-	w.copied, w.copiedEnd = w.copied+w.pending, part.end()
+	w.copied += w.pending
+	w.copiedEnd = part.end()
 	if err := w.copyMissing(); err != nil || w.copied < stepBlocks {
 		return err
 	}
@@ -205,7 +209,8 @@ func (w *saver) saveStart(blocks *span) error {
 
 // onDisk returns whether the first of the blocks is known to be a hole, and for how many blocks that stays so.
 func (w *saver) onDisk(blocks span) (n int64, hole bool) {
-	if off := blocks.first * blockSize; blocks.first < w.known.first || blocks.first >= w.known.end() {
+	if blocks.first < w.known.first || blocks.first >= w.known.end() {
+		off := blocks.first * blockSize
 		length, hole := w.disk.Extent(off, w.to.Size) // a file system seeks the end of the data in any case
 		w.hole = hole && length >= blockSize
 		if !w.hole {

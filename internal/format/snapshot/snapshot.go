@@ -117,9 +117,11 @@ func (snap *Snapshot) check(off, length int64) error {
 // viewed calls look with Store.view held. If the index lacks periods of the snapshot, it waits for them without that
 // lock, so that writeback goes on, and calls look again.
 func (snap *Snapshot) viewed(ctx context.Context, look func() error) error {
-	for s := snap.store; ; {
+	s := snap.store
+	for {
 		s.view.RLock()
-		err, p := look(), snap.period
+		err := look()
+		p := snap.period
 		s.view.RUnlock()
 		if err == blockindex.ErrBehind {
 			if err = s.index.CatchUp(ctx, periodsFrom(p)); err == nil {
@@ -158,7 +160,8 @@ func (snap *Snapshot) readViewed(p []byte, off int64, read diskReader) error {
 		whole = AlignedBuffer(int(roundUp(off+int64(len(p))) - start))
 		defer func() { copy(p, whole[off-start:]) }()
 	}
-	layers, buf := snap.layers(), make([]place, min(len(whole)/blockSize, regionBlocks))
+	layers := snap.layers()
+	buf := make([]place, min(len(whole)/blockSize, regionBlocks))
 	fromDisk := func(p []byte, off int64) error { return read(snap.store.disk, p, off) }
 	for blocks := range regionSpans(start, start+int64(len(whole))) {
 		places, err := placesOf(layers, blocks, buf)
@@ -174,7 +177,11 @@ func (snap *Snapshot) readViewed(p []byte, off int64, read diskReader) error {
 				err = readSaved(part, first, run)
 			}
 			logged := snap.overlaid() && (snap.scratch == nil || run[0].file != snap.scratch.file)
-			if logged && (err == nil || (errors.Is(err, ErrUnreadable) && snap.overlay.replaces(part, first*blockSize, snap.period.Size))) {
+			unreadable := errors.Is(err, ErrUnreadable)
+			if logged && unreadable && snap.overlay.replaces(part, first*blockSize, snap.period.Size) {
+				err = nil
+			}
+			if logged && err == nil {
 				err = snap.overlay.apply(part, first*blockSize, snap.period.Size)
 			}
 			if err != nil {

@@ -221,12 +221,14 @@ func (s *Store) newSnapshot(info Info) *Snapshot {
 
 // admit returns why a new snapshot cannot join the list.
 func (s *Store) admit(snap *Snapshot) error {
-	switch name := snap.Info().Name; {
+	name := snap.Info().Name
+	reserved := name == rewindName || name == transferName || name == KeptStateName
+	switch {
 	case s.disk == nil || s.closed:
 		return ErrDetached
 	case s.Get(name) != nil:
 		return ErrExists
-	case !snap.retained() && name != rewindName && name != transferName && name != KeptStateName && len(s.List()) >= MaxSnapshots:
+	case !snap.retained() && !reserved && len(s.List()) >= MaxSnapshots:
 		return ErrLimit
 	}
 	return cmp.Or(s.later, MissingDir(s))
@@ -264,7 +266,9 @@ func (s *Store) insert(snap *Snapshot, index int) error {
 // createFiles creates the files of a new snapshot and records the position of the disk, durably.
 func (s *Store) createFiles(snap *Snapshot) error {
 	p, dir := snap.period, s.dir(snap.period)
-	if err := cmp.Or(s.makeDir(s.cfg.StateDir), s.makeDir(dir)); err != nil {
+	stateErr := s.makeDir(s.cfg.StateDir)
+	dataErr := s.makeDir(dir)
+	if err := cmp.Or(stateErr, dataErr); err != nil {
 		return err
 	}
 	if err := s.cfg.Room(dir, batchBuffer); err != nil {

@@ -38,7 +38,9 @@ func (p *Past) SaveForSync(ctx context.Context, ranges iter.Seq2[int64, int64]) 
 	if leads {
 		q.turn.Lock()
 		q.closeGroup()
-		g.err = cmp.Or(p.BeforeSync(), s.Save(ctx, g.ranges))
+		pastErr := p.BeforeSync()
+		saveErr := s.Save(ctx, g.ranges)
+		g.err = cmp.Or(pastErr, saveErr)
 		q.turn.Unlock()
 		close(g.done)
 	}

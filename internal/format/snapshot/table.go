@@ -98,7 +98,8 @@ func (f table) commit(updates []update, readers sync.Locker) error {
 	readers.Lock()
 	err := f.writeEntries(inRegions)
 	readers.Unlock()
-	return cmp.Or(err, f.file.Datasync())
+	syncErr := f.file.Datasync()
+	return cmp.Or(err, syncErr)
 }
 
 // markZero sets regionZero for whole regions.

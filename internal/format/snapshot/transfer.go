@@ -99,8 +99,8 @@ func inRequests(ranges []byteRange) iter.Seq[[]byteRange] {
 			for off, end := r[0], r[0]+r[1]; off < end; {
 				n := min(end-off, room)
 				list = append(list, byteRange{off, n})
-				off = off + n
-				room = room - n
+				off += n
+				room -= n
 				if room > 0 && len(list) < maxRanges {
 					continue
 				}

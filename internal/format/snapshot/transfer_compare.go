@@ -2,7 +2,6 @@ package snapshot
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"crypto/sha256"
 	"errors"
@@ -91,7 +90,10 @@ func (s *Store) digestsAt(ctx context.Context, id uint64, ranges []byteRange) ([
 		d.snap = start
 		for _, r := range ranges {
 			for blocks := range regionSpans(r[0], r[0]+r[1]) {
-				if err := cmp.Or(context.Cause(ctx), d.addRegion(blocks)); err != nil {
+				if err := context.Cause(ctx); err != nil {
+					return err
+				}
+				if err := d.addRegion(blocks); err != nil {
 					return err
 				}
 			}
@@ -123,11 +125,13 @@ func (d *digester) addRegion(blocks span) error {
 		if zero && n == end-start {
 			d.digests = append(d.digests, zeroRegion)
 			return nil
-		} else if off == start {
+		}
+		if off == start {
 			d.digests = append(d.digests, dataRegion)
 		}
 		if zero && n >= blockSize {
-			d.digests, off = append(d.digests, make([]byte, n/blockSize*digestSize)...), off+n-n%blockSize
+			d.digests = append(d.digests, make([]byte, n/blockSize*digestSize)...)
+			off += n - n%blockSize
 			continue
 		}
 		n = min(max(roundUp(n), shortestRead), digestBuffer, end-off)
@@ -137,7 +141,8 @@ func (d *digester) addRegion(blocks span) error {
 		if d.digests, err = appendDigests(d.digests, d.snap, d.buf[:n], off); err != nil {
 			return err
 		}
-		off, d.read = off+n, d.read+n
+		off += n
+		d.read += n
 	}
 	return nil
 }

@@ -41,7 +41,11 @@ func (t *transfer) connect(ctx context.Context, f *blockFile, theirs uint64) err
 			return err
 		}
 		t.advance(f.size - c.compared)
-		return c.finish(func() error { return cmp.Or(f.list.seal(), t.complete(ctx, f)) })
+		return c.finish(func() error {
+			sealErr := f.list.seal()
+			completeErr := t.complete(ctx, f)
+			return cmp.Or(sealErr, completeErr)
+		})
 	})
 }
 
@@ -82,7 +86,10 @@ func (c *connector) nextRegions(ctx context.Context, r byteRange) (regions []int
 		text, err = c.ask(ctx, request{Kind: askRegions, ID: c.theirs, Ranges: []byteRange{r}})
 		return err
 	})
-	if err := cmp.Or(err, json.Unmarshal(text, &regions)); err != nil {
+	if err != nil {
+		return nil, err
+	}
+	if err := json.Unmarshal(text, &regions); err != nil {
 		return nil, err
 	}
 	if slices.ContainsFunc(regions, func(region int64) bool { return region < first || region >= c.to.regions() }) {
@@ -171,8 +178,10 @@ func (c *connector) addBlocks(data []byte, off int64) error {
 		return err
 	}
 	var updates []update
-	for block := off / blockSize; len(data) > 0; block, slot, data = block+1, slot+1, data[blockSize:] {
+	for block := off / blockSize; len(data) > 0; block++ {
 		updates = append(updates, update{span{block, 1}, entry{slot, c.to.checksum(block, slot, data[:blockSize])}})
+		slot++
+		data = data[blockSize:]
 	}
 	return c.to.list.append(updates)
 }

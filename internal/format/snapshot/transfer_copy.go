@@ -112,11 +112,11 @@ func (t *transfer) withCopier(ctx context.Context, produce func(*copier) error) 
 		c.requests = q
 		return produce(c)
 	})
-	err = cmp.Or(err, c.flushes.Wait())
+	flushErr := c.flushes.Wait()
 	for f := range c.logs.Range {
 		_ = f.(*timeline.SegmentFile).Close() // the transfer has failed
 	}
-	return err
+	return cmp.Or(err, flushErr)
 }
 
 // fetch asks for any number of ranges. Later it passes them to write in order, and calls flush after each flushBytes.
@@ -132,7 +132,9 @@ func (c *copier) fetch(r request, write func(data []byte, off int64) error, flus
 			}
 			err := c.checkRoom(length)
 			for rest := ranges; len(rest) > 0 && err == nil; rest = rest[1:] {
-				err, data = write(data[:rest[0][1]], rest[0][0]), data[rest[0][1]:]
+				off, n := rest[0][0], rest[0][1]
+				err = write(data[:n], off)
+				data = data[n:]
 			}
 			c.dirty += length
 			if err != nil || c.dirty < flushBytes {
@@ -228,6 +230,9 @@ func (c *copier) copySegment(seg timeline.Segment, list []*Snapshot) error {
 			}
 		}
 		c.logs.Delete(f)
-		return cmp.Or(f.Flush(), f.Extend(f, seg.End), f.Close())
+		flushErr := f.Flush()
+		extendErr := f.Extend(f, seg.End)
+		closeErr := f.Close()
+		return cmp.Or(flushErr, extendErr, closeErr)
 	})
 }

@@ -75,7 +75,9 @@ func (t *transfer) plan(ctx context.Context) (c catalog, err error) {
 	}
 	var own offer
 	own.Scratch, err = s.scratchDigests()
-	if err := cmp.Or(err, json.Unmarshal(text, &t.offer), t.offer.check()); err != nil {
+	decodeErr := json.Unmarshal(text, &t.offer)
+	checkErr := t.offer.check()
+	if err := cmp.Or(err, decodeErr, checkErr); err != nil {
 		return c, err
 	}
 	s.change.Lock()
@@ -93,7 +95,8 @@ func (t *transfer) plan(ctx context.Context) (c catalog, err error) {
 	case c.Periods[len(c.Periods)-1].Size > own.Periods[0].Size:
 		return c, errors.New("a snapshot is larger than the resource was when the move began; cancel the move, and begin it again")
 	}
-	t.oldest, t.dir = own.Periods[0].ID, cmp.Or(s.cfg.DataDir, s.cfg.StateDir)
+	t.oldest = own.Periods[0].ID
+	t.dir = cmp.Or(s.cfg.DataDir, s.cfg.StateDir)
 	t.former, err = c.renumber(t.oldest, s.cfg.DataDir)
 	return c, err
 }
@@ -146,7 +149,9 @@ func (t *transfer) commit(periods []*period, list []*Snapshot) error {
 	s.change.Lock()
 	defer s.change.Unlock()
 	points := s.past.points()
-	if s.closed || len(s.periods) == 0 || s.periods[0].ID != t.oldest || (len(points) == 0 && slices.ContainsFunc(list, (*Snapshot).retained)) {
+	sameOldest := len(s.periods) > 0 && s.periods[0].ID == t.oldest
+	pastEnded := len(points) == 0 && slices.ContainsFunc(list, (*Snapshot).retained)
+	if s.closed || !sameOldest || pastEnded {
 		return errChanged
 	}
 	var replaced []*Snapshot

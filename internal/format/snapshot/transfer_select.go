@@ -73,12 +73,13 @@ func lackingPoints(theirs, own timeline.Timeline, now time.Time) ([]timeline.Poi
 		return nil, fmt.Errorf("the old replica has not reached %v, where the past of the new one begins", own.Points[0].At)
 	}
 	for i, p := range theirs.Points[later:] {
-		if _, until := needs(own.Policy, theirs.Points, later+i, now); until.After(now) && (!coversEnd(own, p) || hasGapIn(own, p)) {
+		_, until := expiry(own.Policy, theirs.Points, later+i, now)
+		if until.After(now) && (!coversEnd(own, p) || hasGapIn(own, p)) {
 			return nil, fmt.Errorf("the past of the new replica has a gap at %v; cancel the move, and begin it again", p.End().At)
 		}
 	}
 	for all := slices.Concat(before, own.Points); len(before) > 0; all, before = all[1:], before[1:] {
-		if until, _ := needs(own.Policy, all, 0, now); until.After(now) && !isFull(own.Loss, now) {
+		if until, _ := expiry(own.Policy, all, 0, now); until.After(now) && !isFull(own.Loss, now) {
 			break
 		}
 	}
@@ -124,7 +125,10 @@ func coversEnd(t timeline.Timeline, p timeline.Point) bool {
 	}
 	_, hasWrite := t.Cut(end)
 	_, hasEnd := t.Cut(p.End().At)
-	return hasWrite || hasEnd || (t.Growing() && p.Discarded.IsZero() && extent.After(p.End().At, t.Points[len(t.Points)-1].End().At))
+	if hasWrite || hasEnd {
+		return true
+	}
+	return t.Growing() && p.Discarded.IsZero() && extent.After(p.End().At, t.Points[len(t.Points)-1].End().At)
 }
 
 // hasGapIn reports whether a gap of a timeline leaves out writes of a point of another member.
@@ -177,12 +181,15 @@ func (c *catalog) renumber(limit uint64, dir string) (map[uint64]uint64, error) 
 	}
 	for i := range c.Snapshots {
 		r := &c.Snapshots[i]
-		r.Period, r.ID, r.Log = next[r.Period], next[r.ID], slices.Clone(r.Log)
+		r.Period = next[r.Period]
+		r.ID = next[r.ID]
+		r.Log = slices.Clone(r.Log)
 		if strings.HasPrefix(r.Name, pointPrefix) {
 			r.Name = fmt.Sprint(pointPrefix, r.Period-1) // as in takePoint
 		}
 		for k, seg := range r.Log {
-			r.Log[k].ID, r.Log[k].Dir = next[seg.ID], dir
+			r.Log[k].ID = next[seg.ID]
+			r.Log[k].Dir = dir
 			if seg.Length() == 0 {
 				r.Log[k] = timeline.Segment{Log: seg.Log, Start: seg.Start, End: seg.End, Size: seg.Size}
 			}

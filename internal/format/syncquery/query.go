@@ -82,7 +82,8 @@ func AppendExtent(answer []byte, r extent.Range) []byte {
 // DecodeExtents reads the answer about a range. It describes that range up to end, the end of its last extent, which
 // can be empty. All other bytes before end are zero.
 func DecodeExtents(answer []byte, asked extent.Range) (data extent.Ranges, end int64, err error) {
-	for end = asked.Off; len(answer) >= extentLen; answer = answer[extentLen:] {
+	end = asked.Off
+	for ; len(answer) >= extentLen; answer = answer[extentLen:] {
 		r := extent.Range{Off: int64(binary.LittleEndian.Uint64(answer)), Len: int64(binary.LittleEndian.Uint64(answer[8:]))}
 		if r.Off < end || r.Len < 0 || r.Len > asked.End()-r.Off {
 			return nil, 0, fmt.Errorf("the extent of %d bytes at %d is out of order, or was not asked for", r.Len, r.Off)

@@ -75,7 +75,8 @@ func (t Timeline) distanceOf(place Place) (distance int64) {
 	for _, p := range t.Points {
 		if p.ID == place.Point {
 			return distance + min(Point{Log: place.Log}.Length(), p.Length())
-		} else if p.ID < place.Point {
+		}
+		if p.ID < place.Point {
 			distance += p.span()
 		}
 	}

@@ -124,7 +124,10 @@ func (t Timeline) walk(ctx context.Context, p Point, pass func(Write) bool) (pla
 				next = w
 				return false
 			}
-			last, place.At, place.Size, place.Time = i, w.End, s.Size, Later(place.Time, w.Time)
+			last = i
+			place.At = w.End
+			place.Size = s.Size
+			place.Time = Later(place.Time, w.Time)
 			return true
 		})
 		if err = errors.Join(err, f.Close()); err != nil {
@@ -162,8 +165,12 @@ func (t Timeline) Records(ctx context.Context, to Place, limit int64, visit func
 			return err
 		}
 		var refused error
-		err = f.Scan(ctx, s.End, func(rec *logrecord.Record) bool { refused = visit(rec); return refused == nil })
-		if err := cmp.Or(err, refused, f.Close()); err != nil {
+		err = f.Scan(ctx, s.End, func(rec *logrecord.Record) bool {
+			refused = visit(rec)
+			return refused == nil
+		})
+		closeErr := f.Close()
+		if err := cmp.Or(err, refused, closeErr); err != nil {
 			return err
 		}
 	}

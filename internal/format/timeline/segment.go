@@ -123,7 +123,8 @@ func (f Files) Open(s Segment, flag int) (*SegmentFile, error) {
 	file, err := f.FS.OpenFile(f.Path(s), flag, 0)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, &DamageError{ID: s.ID, Offset: s.Start, Path: f.Path(s), Err: fs.ErrNotExist}
-	} else if err != nil {
+	}
+	if err != nil {
 		return nil, err
 	}
 	sf := &SegmentFile{s, f.Path(s), file}

@@ -102,7 +102,9 @@ func (p Point) Start() Place { return Place{Point: p.ID, At: p.At, Time: p.Time,
 func (p Point) End() Place {
 	end := p.Start()
 	for _, s := range p.Log {
-		end.At, end.Size, end.Time = logrecord.Position{Log: s.Log, Offset: s.End}, s.Size, Later(end.Time, s.Last)
+		end.At = logrecord.Position{Log: s.Log, Offset: s.End}
+		end.Size = s.Size
+		end.Time = Later(end.Time, s.Last)
 	}
 	end.Log = p.Log
 	return end
@@ -154,7 +156,9 @@ func (t Timeline) Ranges() (list []Range) {
 			list = append(list, Range{From: p.Start()})
 		}
 		r := &list[len(list)-1]
-		r.To, r.Written, r.Gap = p.End(), r.Written+p.Length(), p.Gap
+		r.To = p.End()
+		r.Written += p.Length()
+		r.Gap = p.Gap
 		if r.Discarded.IsZero() {
 			r.Discarded = p.Discarded
 		}

@@ -58,9 +58,11 @@ type Overlap struct {
 func Overlaps(a, b Layout) (list []Overlap) {
 	a, b = slices.Clone(a), slices.Clone(b)
 	for addr := int64(0); len(a) > 0 && len(b) > 0; {
-		o, n := Overlap{addr, a[0], b[0]}, min(a[0].Len, b[0].Len)
+		o := Overlap{addr, a[0], b[0]}
+		n := min(a[0].Len, b[0].Len)
 		o.A.Len, o.B.Len = n, n
-		list, addr = append(list, o), addr+n
+		list = append(list, o)
+		addr += n
 		a[0].Len -= n
 		if a[0].Len == 0 {
 			a = a[1:]

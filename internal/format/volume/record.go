@@ -42,7 +42,9 @@ func AfterRecord(l Layout, record Layout) (next Layout) {
 	for p := range longer.Pieces(next.Size(), longer.Size()) {
 		// A volume that is removed has no later part either.
 		own, _ := next.Find(p.Volume)
-		if v, _ := longer.Find(p.Volume); p.Hole || (v.Start < p.Addr && (own.Size == 0 || own.Start != v.Start)) {
+		v, _ := longer.Find(p.Volume)
+		removed := v.Start < p.Addr && (own.Size == 0 || own.Start != v.Start)
+		if p.Hole || removed {
 			next = next.Pad(p.Addr + p.Len)
 		} else {
 			next = next.with(Segment{Volume: p.Volume, Len: p.Len})

@@ -57,10 +57,13 @@ func Parse(text string) (Layout, error) {
 	var last logrecord.Name
 	for part := range strings.SplitSeq(segments, "+") {
 		s, err := parseSegment(part, last)
-		if err != nil || s.Len > math.MaxInt64/2-l.Size() || (len(l) == 0 && (s.Hole || s.Volume != First)) {
+		tooLarge := s.Len > math.MaxInt64/2-l.Size()
+		wrongStart := len(l) == 0 && (s.Hole || s.Volume != First)
+		if err != nil || tooLarge || wrongStart {
 			return nil, fmt.Errorf("%w: %.80q is no segment of a volume here", value.ErrValue, part)
 		}
-		l, last = l.with(s), cmp.Or(s.Removed, last)
+		l = l.with(s)
+		last = cmp.Or(s.Removed, last)
 	}
 	return l, nil
 }

@@ -156,10 +156,7 @@ func InfoData(name string, wants ...uint16) []byte {
 
 // ParseInfo decodes the replies to INFO or GO. An error reply is an *OptionError.
 func ParseInfo(list []OptionReply) (ExportInfo, error) {
-	var info ExportInfo
-	info.MaxBlock = nbdproto.MaxPayload
-	info.MinBlock = 1
-	info.PreferredBlock = 4096
+	info := ExportInfo{MinBlock: 1, PreferredBlock: 4096, MaxBlock: nbdproto.MaxPayload}
 	seen := false
 	for _, rep := range list {
 		if rep.Type&nbdproto.RepErr != 0 {

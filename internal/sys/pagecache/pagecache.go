@@ -119,11 +119,14 @@ func (f *File) Add(off, length int64) {
 		c := f.chunks[index]
 		if c == nil {
 			c = &chunk{file: f, from: from, to: to}
-			f.chunks[index], q.chunks = c, append(q.chunks, c)
+			f.chunks[index] = c
+			q.chunks = append(q.chunks, c)
 		}
 		c.from, c.to = min(c.from, from), max(c.to, to)
 		added := min(to-from, c.to-c.from-c.bytes)
-		c.bytes, q.bytes, from = c.bytes+added, q.bytes+added, to
+		c.bytes += added
+		q.bytes += added
+		from = to
 	}
 	b.meetLimit()
 }

@@ -31,8 +31,8 @@ func Typed() bool {
 	for child := readProcess(os.Getpid()); child.parent > 0; {
 		parent := readProcess(child.parent)
 		if !slices.Contains(launchers, parent.program) {
-			return parent.isInteractiveShell() && parent.group != child.group && parent.foreground == child.group &&
-				(parent.hasCommand() || !commandsQueued())
+			foregroundJob := parent.group != child.group && parent.foreground == child.group
+			return parent.isInteractiveShell() && foregroundJob && (parent.hasCommand() || !commandsQueued())
 		}
 		child = parent
 	}

@@ -81,7 +81,8 @@ func listening(table string, want *net.TCPAddr) (sockets []string) {
 			continue
 		}
 		ip, port := parseAddr(fields[1])
-		if port == want.Port && (ip.IsUnspecified() || len(want.IP) == 0 || want.IP.IsUnspecified() || ip.Equal(want.IP)) {
+		anyAddress := ip.IsUnspecified() || len(want.IP) == 0 || want.IP.IsUnspecified()
+		if port == want.Port && (anyAddress || ip.Equal(want.IP)) {
 			sockets = append(sockets, "socket:["+fields[9]+"]")
 		}
 	}

@@ -56,8 +56,10 @@ func ReadFile(fsys FS, file string, limit int64) ([]byte, error) {
 		n, err = f.ReadAt(b, 0)
 		b = b[:n]
 	}
-	if cerr := f.Close(); (err != nil && !errors.Is(err, io.EOF)) || cerr != nil {
-		return nil, errors.Join(err, cerr)
+	readFailed := err != nil && !errors.Is(err, io.EOF)
+	closeErr := f.Close()
+	if readFailed || closeErr != nil {
+		return nil, errors.Join(err, closeErr)
 	}
 	return b, nil
 }

@@ -23,7 +23,8 @@ func TryLock(fsys FS, dir string) (unlock func(), err error) {
 	f, err := fsys.OpenFile(dir, os.O_RDONLY, 0)
 	if errors.Is(err, syscall.EISDIR) {
 		return func() {}, nil
-	} else if err != nil {
+	}
+	if err != nil {
 		return nil, err
 	}
 	if fd, ok := f.(Fd); ok {

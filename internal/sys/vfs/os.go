@@ -161,11 +161,16 @@ func (o *osFile) Size() (int64, error) {
 
 // InMemory reports whether f is a regular file on tmpfs.
 func InMemory(f File) bool {
-	var fs unix.Statfs_t
-	var st unix.Stat_t
 	h, ok := f.(Fd)
-	return ok && unix.Fstatfs(int(h.Fd()), &fs) == nil && fs.Type == unix.TMPFS_MAGIC &&
-		unix.Fstat(int(h.Fd()), &st) == nil && st.Mode&unix.S_IFMT == unix.S_IFREG // /dev is a tmpfs, too
+	if !ok {
+		return false
+	}
+	var fs unix.Statfs_t
+	if unix.Fstatfs(int(h.Fd()), &fs) != nil || fs.Type != unix.TMPFS_MAGIC {
+		return false
+	}
+	var st unix.Stat_t
+	return unix.Fstat(int(h.Fd()), &st) == nil && st.Mode&unix.S_IFMT == unix.S_IFREG // /dev is a tmpfs, too
 }
 
 // StartWriteOut makes the kernel begin to write a range of f, so that a later sync is shorter. That sync reports errors.

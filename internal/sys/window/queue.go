@@ -72,7 +72,8 @@ func (q *Queue) Go(r Request) error {
 
 // start returns when all requests are in the window, or the Queue has ended.
 func (q *Queue) start() {
-	for q.forgetCommitted(); q.err == nil && q.started < len(q.requests); {
+	q.forgetCommitted()
+	for q.err == nil && q.started < len(q.requests) {
 		if q.window.Go(q.job(q.requests[q.started])) == nil {
 			q.started++
 		} else {

@@ -127,12 +127,16 @@ func (w *Window) admit(bytes int64) (t ticket, ok bool) {
 	if w.hasFreeJob {
 		t.charge = max(bytes, minCharge)
 	}
-	if w.open >= w.depth || w.running >= MaxJobs || t.charge > b.free || (w.running > 0 && w.runningBytes >= w.allowedBytes) {
+	tooManyJobs := w.open >= w.depth || w.running >= MaxJobs
+	tooManyBytes := w.running > 0 && w.runningBytes >= w.allowedBytes
+	if tooManyJobs || tooManyBytes || t.charge > b.free {
 		return t, false
 	}
 	b.free -= t.charge
-	w.open, w.hasFreeJob = w.open+1, true
-	w.running, w.runningBytes = w.running+1, w.runningBytes+bytes
+	w.open++
+	w.hasFreeJob = true
+	w.running++
+	w.runningBytes += bytes
 	t.runningBytes = w.runningBytes
 	return t, true
 }
@@ -146,7 +150,8 @@ func (w *Window) run(j Job, t ticket, previous <-chan struct{}) {
 		if j.Run != nil && j.Bytes > 0 {
 			w.adapt(max(t.runningBytes, w.runningBytes), max(time.Since(begin), time.Millisecond))
 		}
-		w.running, w.runningBytes = w.running-1, w.runningBytes-j.Bytes
+		w.running--
+		w.runningBytes -= j.Bytes
 		if j.FreesEarly {
 			w.refund(t)
 		}

@@ -78,7 +78,8 @@ func (b *builder) write() {
 // finish completes the run. A file gets its header when all other parts are durable.
 func (b *builder) finish() error {
 	for level := 0; level < len(b.levels); level++ {
-		if bounds := b.finishPage(level); level+1 < len(b.levels) {
+		bounds := b.finishPage(level)
+		if level+1 < len(b.levels) {
 			b.add(level+1, bounds)
 		}
 	}
@@ -120,7 +121,8 @@ func (r *run) fill(ctx context.Context, parts []*run) error {
 	for i, w := range r.rows {
 		rowOf[w.period] = uint32(i)
 	}
-	b, s := builder{run: r}, newScanner(parts, All, 0, math.MaxInt64)
+	b := builder{run: r}
+	s := newScanner(parts, All, 0, math.MaxInt64)
 	defer s.close()
 	for _, c := range s.open {
 		if !c.run.inMemory() {

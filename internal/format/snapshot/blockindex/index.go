@@ -134,7 +134,8 @@ func (x *Index) Drop(p *Period) {
 func (x *Index) Extend(p *Period, end int64) (err error) {
 	x.writing.Lock()
 	defer x.writing.Unlock()
-	for p.End = end; p.indexed < end && err == nil; {
+	p.End = end
+	for p.indexed < end && err == nil {
 		err = x.readList(p)
 	}
 	return err
@@ -171,7 +172,8 @@ func (x *Index) readList(p *Period) error {
 	}
 	if errors.Is(err, errRearranged) {
 		return nil
-	} else if err != nil {
+	}
+	if err != nil {
 		x.setBehind(p, true)
 		return err
 	}

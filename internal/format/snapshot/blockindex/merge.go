@@ -70,7 +70,11 @@ func (x *Index) limitMemory() error {
 		return nil
 	}
 	from := dueFrom(x.runs, x.memoryLimit, func(n int64) bool {
-		return n <= ratio*x.memoryLimit || ((n <= quickMerge*x.memoryLimit || len(x.merges) == maxMerges) && x.hasRoom(n))
+		if n <= ratio*x.memoryLimit {
+			return true
+		}
+		inForeground := n <= quickMerge*x.memoryLimit || len(x.merges) == maxMerges
+		return inForeground && x.hasRoom(n)
 	})
 	parts := x.runs[min(from, files):]
 	merged, err := x.writeFile(x.ctx, x.dir(), parts)
@@ -122,7 +126,8 @@ func (x *Index) startMerge() {
 		r.merging = true
 	}
 	ctx, cancel := context.WithCancel(x.ctx)
-	m, dir := &merge{cancel, make(chan struct{})}, x.dir()
+	m := &merge{cancel, make(chan struct{})}
+	dir := x.dir()
 	x.merges = append(x.merges, m)
 	x.background.Go(func() {
 		defer close(m.done)
@@ -163,7 +168,9 @@ func (x *Index) writeFile(ctx context.Context, dir string, parts []*run) (*run, 
 	r := &run{rows: joinRows(parts), path: path, file: file}
 	r.salt = crc32.Checksum(r.encodeRows(), castagnoli)
 	if err = r.fill(ctx, parts); err == nil {
-		err = cmp.Or(file.Datasync(), x.cfg.FS.SyncDir(dir))
+		fileErr := file.Datasync()
+		dirErr := x.cfg.FS.SyncDir(dir)
+		err = cmp.Or(fileErr, dirErr)
 	}
 	if err != nil {
 		x.remove(r)

@@ -86,7 +86,8 @@ func newScanner(runs []*run, periods Range, first, end int64) scanner {
 			c.period = nil
 			c.path = c.path[:0]
 			c.leaf = nil
-			s.open, s.least = append(s.open, c), c
+			s.open = append(s.open, c)
+			s.least = c
 		}
 	}
 	return s
@@ -109,7 +110,7 @@ func (s *scanner) next() int64 {
 // step returns the next entry, or reads a page. least is not nil.
 func (s *scanner) step() (hit Hit, ok bool) {
 	c := s.least
-	hit = (Hit{c.head.Entry, c.period})
+	hit = Hit{c.head.Entry, c.period}
 	ok = c.period != nil
 	if !ok {
 		p, err := c.run.read(c.head.Slot, c.leaf)
