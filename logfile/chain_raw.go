@@ -388,8 +388,12 @@ func (c *Chain) cutExcess(pos Position) error {
 	}
 	there, followed := false, false
 	for _, l := range list {
-		there = there || (l.Name == pos.Log && l.Size >= pos.Offset) // also if it has been cut already: maybe not durably
-		followed = followed || (l.Name.Host == pos.Log.Host && l.Name.Seq > pos.Log.Seq && l.Size > 0)
+		if l.Name == pos.Log && l.Size >= pos.Offset { // also if it has been cut already: maybe not durably
+			there = true
+		}
+		if l.Name.Host == pos.Log.Host && l.Name.Seq > pos.Log.Seq && l.Size > 0 {
+			followed = true
+		}
 	}
 	if !there || !followed {
 		return nil

@@ -59,7 +59,9 @@ func (c *Chain) Truncated(name Name) bool {
 	}
 	var magic [8]byte
 	n, err := f.file.ReadAt(magic[:], 0)
-	return (n < len(magic) && errors.Is(err, io.EOF)) || (err == nil && magic == [8]byte{})
+	tooShort := n < len(magic) && errors.Is(err, io.EOF)
+	zeroed := err == nil && magic == [8]byte{}
+	return tooShort || zeroed
 }
 
 // Lost reports whether zeroes that were read at pos stand for data that another program has truncated away: then they

@@ -124,7 +124,8 @@ func (w *Writer) fillTo(end int64, done chan struct{}) {
 	for unsynced := int64(0); ; {
 		n := f.writeNext(file, end)
 		unsynced += n
-		if sync && (unsynced >= maxUnsyncedFill || (n == 0 && unsynced > 0)) {
+		due := unsynced >= maxUnsyncedFill || (n == 0 && unsynced > 0)
+		if sync && due {
 			if file.Datasync() != nil {
 				f.stop() // if records are concerned, the next sync of the log fails, too
 				return

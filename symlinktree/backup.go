@@ -93,15 +93,19 @@ func (r *restoreDetector) isRestored(path string, d diskEntry, known Entry) bool
 		if !now.Before(r.until) {
 			r.log.Warn("a backup was restored into this tree while marsd runs; its old values are replaced by those from memory", keyPath, path, keyValue, d.value)
 		}
-		r.newTimes, r.reverted = d.stamp > known.Stamp, make(map[string]time.Time)
-		r.until, r.checkEdits = now.Add(restoreTime), true
+		r.newTimes = d.stamp > known.Stamp
+		r.reverted = make(map[string]time.Time)
+		r.until = now.Add(restoreTime)
+		r.checkEdits = true
 		if r.newTimes {
 			r.until = now.Add(restorePause)
 		}
 	}
 	if r.newTimes && now.Before(r.until) && known.Stamp-d.stamp > Stamp(time.Second) {
 		// marsd saw the heartbeat before the restore had set its old time. So this restore keeps old times.
-		r.newTimes, r.until, r.checkEdits = false, now.Add(restoreTime), true
+		r.newTimes = false
+		r.until = now.Add(restoreTime)
+		r.checkEdits = true
 	}
 	if !now.Before(r.until) || !r.includes(path, known, d.stamp) {
 		return false

@@ -128,7 +128,10 @@ func sameFile(a, b fs.FileInfo) bool {
 	}
 	x, ok1 := a.Sys().(*syscall.Stat_t)
 	y, ok2 := b.Sys().(*syscall.Stat_t)
-	return !ok1 || !ok2 || (x.Dev == y.Dev && x.Ino == y.Ino && x.Ctim == y.Ctim)
+	if !ok1 || !ok2 {
+		return true
+	}
+	return x.Dev == y.Dev && x.Ino == y.Ino && x.Ctim == y.Ctim
 }
 
 // notThere reports whether err means that a file, or a directory above it, does not exist.
@@ -164,8 +167,9 @@ func (r *rootDir) renameOver(name, tmp string, was diskEntry, v writeDecision, d
 		return renameResult(err)
 	}
 	// Each stamp is given out once, so an equal stamp and length show that this is the old link.
-	if st, err := r.fs.Lstat(tmp); err == nil && was.kind == link && st.Mode().Type() == symlinkMode &&
-		stampOf(st.ModTime()) == was.stamp && st.Size() == int64(len(was.value)) {
+	st, err := r.fs.Lstat(tmp)
+	bothLinks := err == nil && was.kind == link && st.Mode().Type() == symlinkMode
+	if bothLinks && stampOf(st.ModTime()) == was.stamp && st.Size() == int64(len(was.value)) {
 		r.discard(tmp)
 		return true, nil
 	}
@@ -184,8 +188,8 @@ func (r *rootDir) renameOver(name, tmp string, was diskEntry, v writeDecision, d
 // and its stamp is newer.
 func mayReplace(v writeDecision, displaced diskEntry, decide func(diskEntry) (writeDecision, error)) bool {
 	again, err := decide(displaced)
-	return err == nil && again.write && again.value == v.value &&
-		(displaced.kind != link || v.stamp > displaced.stamp)
+	sameDecision := err == nil && again.write && again.value == v.value
+	return sameDecision && (displaced.kind != link || v.stamp > displaced.stamp)
 }
 
 // undoExchange exchanges the names again: tmp is a link that another process wrote between probe and exchange, and name

@@ -99,8 +99,9 @@ func (l *lazyDir) entry(path string) (Entry, bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	e, known := l.singleLinks[path]
+	tooManySingle := !known && len(l.singleLinks) >= maxSingle && !l.isKeyed()
 	switch {
-	case l.node != nil || (!known && len(l.singleLinks) >= maxSingle && !l.isKeyed()) || strings.Contains(l.path, "/"):
+	case l.node != nil || tooManySingle || strings.Contains(l.path, "/"):
 		return sorted.Get(l.readAll().links, path)
 	case !known:
 		if l.singleLinks == nil {

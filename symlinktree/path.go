@@ -212,7 +212,8 @@ func Replicated(path string) bool {
 	case classUnknown, classLocal:
 		return false
 	}
-	if name == "" || name[0] == '.' || name == "lost+found" || name == "read-stamp" || strings.HasPrefix(name, "ignore") {
+	ignored := strings.HasPrefix(name, ".") || strings.HasPrefix(name, "ignore")
+	if name == "" || ignored || name == "lost+found" || name == "read-stamp" {
 		return false
 	}
 	return childClass(dir, name) == classUnknown

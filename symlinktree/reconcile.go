@@ -28,45 +28,64 @@ func (t *Tree) reconcile(path string, deferDeletes bool) (out outcome, err error
 		if err != nil {
 			return out, err
 		}
-		switch {
-		case d.kind == link && !isKnown && deferDeletes && isTransient(path):
-			out.transient = append(out.transient, path)
-			return out, nil
-		case d.kind == absent && !isKnown, d.kind == link && isKnown &&
-			d == (diskEntry{kind: link, value: known.Value, stamp: known.Stamp}) && (t.passive || !t.clock.inFarFuture(d.stamp)):
-			return out, nil
-		case d.kind == absent:
-			more, err := t.handleMissing(known)
-			out.add(more)
-			return out, err
-		case d.kind == regular && d.size == 0 && isKnown && !t.passive && !isLogName(path):
-			// tar creates such a file if the text of a link begins with a slash, and replaces it by the link in the end.
-			if deferDeletes {
-				out.transient = append(out.transient, path)
+		if d.kind != link {
+			if !isKnown {
 				return out, nil
 			}
-			t.log.Info("an empty file has replaced a link; the link is written back", keyPath, path, keyValue, known.Value)
-			return out, t.writeBack(path, d, known)
-		case d.kind != link:
-			if isKnown {
-				t.log.Info("another kind of file has replaced a link", keyPath, path)
-				t.publish(change{Entry: known, forget: true})
-			}
+			more, err := t.reconcileLostLink(path, d, known, deferDeletes)
+			out.add(more)
+			return out, err
+		}
+		unchanged := isKnown && d == diskEntry{kind: link, value: known.Value, stamp: known.Stamp}
+		switch {
+		case !isKnown && deferDeletes && isTransient(path):
+			out.transient = append(out.transient, path)
+			return out, nil
+		case unchanged && (t.passive || !t.clock.inFarFuture(d.stamp)):
 			return out, nil
 		case !t.passive && t.restore.isRestored(path, d, known):
 			return t.revertRestored(path, d, known)
-		case t.passive, !t.clock.inFarFuture(d.stamp) && (!isKnown || t.clock.inFarFuture(known.Stamp) || d.stamp > known.Stamp ||
-			t.restore.hasCreated(known, d.value)):
+		case t.passive || t.keepsStamp(d, known, isKnown):
 			return t.accept(known, Entry{Path: path, Value: d.value, Stamp: d.stamp}), nil
-		default:
-			done, more, err := t.restamp(path, d, known)
-			out.add(more)
-			if done || err != nil {
-				return out, err
-			}
+		}
+		done, more, err := t.restamp(path, d, known)
+		out.add(more)
+		if done || err != nil {
+			return out, err
 		}
 	}
 	return out, fmt.Errorf("rescan %s: %w", t.disk.abs(path), ErrContended)
+}
+
+// reconcileLostLink is reconcile for a known link in whose place the disk has nothing, or another kind of file.
+func (t *Tree) reconcileLostLink(path string, d diskEntry, known Entry, deferDeletes bool) (out outcome, err error) {
+	if d.kind == absent {
+		return t.handleMissing(known)
+	}
+	emptyFile := d.kind == regular && d.size == 0
+	if !emptyFile || t.passive || isLogName(path) {
+		t.log.Info("another kind of file has replaced a link", keyPath, path)
+		t.publish(change{Entry: known, forget: true})
+		return out, nil
+	}
+	// tar creates such a file if the text of a link begins with a slash, and replaces it by the link in the end.
+	if deferDeletes {
+		out.transient = append(out.transient, path)
+		return out, nil
+	}
+	t.log.Info("an empty file has replaced a link; the link is written back", keyPath, path, keyValue, known.Value)
+	return out, t.writeBack(path, d, known)
+}
+
+// keepsStamp reports whether a changed link on the disk is accepted without a new stamp.
+func (t *Tree) keepsStamp(d diskEntry, known Entry, isKnown bool) bool {
+	if t.clock.inFarFuture(d.stamp) {
+		return false
+	}
+	if !isKnown || t.clock.inFarFuture(known.Stamp) {
+		return true
+	}
+	return d.stamp > known.Stamp || t.restore.hasCreated(known, d.value)
 }
 
 // accept takes a link from the disk into memory, with the time that it has there.

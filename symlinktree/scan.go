@@ -336,7 +336,8 @@ func (r *rootDir) stateBefore(dir string, limit time.Time) dirState {
 func (t *Tree) rescan(dirs []string, opt scanOptions) (out outcome, err error) {
 	queue := slices.Clone(dirs)
 	if len(dirs) == 0 {
-		queue, opt.deep = []string{""}, true
+		queue = []string{""}
+		opt.deep = true
 	}
 	var errs errorList
 	for len(queue) > 0 {

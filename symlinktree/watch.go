@@ -139,7 +139,10 @@ func (w *watcher) markDirty(ev fsnotify.Event) bool {
 	}
 	path := strings.TrimPrefix(rel, "/")
 	dir, name := splitPath(path)
-	if strings.HasPrefix(name, ".") || dirClass(dir) == classUnknown || (ev.Op == fsnotify.Chmod && w.t.isRenewed(path)) {
+	if strings.HasPrefix(name, ".") || dirClass(dir) == classUnknown {
+		return false
+	}
+	if ev.Op == fsnotify.Chmod && w.t.isRenewed(path) {
 		return false
 	}
 	w.mu.Lock()

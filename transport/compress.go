@@ -73,7 +73,8 @@ func (c *compressor) choose(n int, accepted method, limit float64) method {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	// Without a measured rate the network has not been busy, so it is fast enough.
-	link, best := min(limit, cmp.Or(c.sendRate, limit), cmp.Or(c.tcpRate, limit)), withLZ4
+	link := min(limit, cmp.Or(c.sendRate, limit), cmp.Or(c.tcpRate, limit))
+	best := withLZ4
 	switch {
 	case c.always, link <= max(slowLine, cmp.Or(c.zstdRate, assumedZstdRate)/rateMargin):
 		best = accepted

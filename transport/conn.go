@@ -61,7 +61,8 @@ func newTimeoutConn(c net.Conn, read, write time.Duration) *timeoutConn {
 
 func (c *timeoutConn) Read(p []byte) (int, error) {
 	in := &c.in
-	if len(in.unread) == 0 && !(in.enabled && in.more && len(p) < ioSize) {
+	readsAhead := in.enabled && in.more && len(p) < ioSize
+	if len(in.unread) == 0 && !readsAhead {
 		n, err := c.read(p)
 		in.more = n == len(p)
 		return n, err

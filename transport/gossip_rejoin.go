@@ -29,8 +29,8 @@ func SplitAddr(value string) (gossip, data string, err error) {
 		}
 		port = int(n)
 	}
-	if host == "" || strings.ContainsAny(host, " /[]") ||
-		(strings.Contains(host, ":") && !strings.Contains(host, "::") && strings.Count(host, ":") < 7) {
+	incompleteIPv6 := strings.Contains(host, ":") && !strings.Contains(host, "::") && strings.Count(host, ":") < 7
+	if host == "" || strings.ContainsAny(host, " /[]") || incompleteIPv6 {
 		return "", "", &net.AddrError{Err: "want ADDR or ADDR:PORT", Addr: value}
 	}
 	return net.JoinHostPort(host, strconv.Itoa(port)), net.JoinHostPort(host, strconv.Itoa(port+1)), nil
@@ -128,14 +128,13 @@ func (g *Gossip) deadPeers() map[string]bool {
 	}
 	g.mu.Unlock()
 	for _, p := range g.cfg.Peers() {
-		name, addr, named := strings.Cut(p, "/")
-		if !named {
-			addr = p
+		alive := addrs[p]
+		if name, _, named := strings.Cut(p, "/"); named {
+			alive = names[name]
 		}
-		if (named && names[name]) || (!named && addrs[addr]) {
-			continue
+		if !alive {
+			todo[p] = true
 		}
-		todo[p] = true
 	}
 	return todo
 }

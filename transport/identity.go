@@ -330,8 +330,10 @@ func checkName(what, s string) error {
 		return fmt.Errorf("%s %q has %d characters, want 1 to 63", what, s, len(s))
 	}
 	for i, r := range s {
-		ok := r == '_' || ('0' <= r && r <= '9') || ('a' <= r && r <= 'z') || ('A' <= r && r <= 'Z') || (r == '-' && i > 0)
-		if !ok {
+		letter := ('a' <= r && r <= 'z') || ('A' <= r && r <= 'Z')
+		digit := '0' <= r && r <= '9'
+		separator := r == '_' || (r == '-' && i > 0)
+		if !letter && !digit && !separator {
 			return fmt.Errorf("%s %q has a bad character at %d, want letters, digits, '_' and '-'", what, s, i)
 		}
 	}

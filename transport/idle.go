@@ -78,7 +78,8 @@ func (p *Peer) setIdle(x *exchange, idle bool) {
 	intervals := 1
 	delete(p.idle, x.conn)
 	if idle {
-		p.idle[x.conn], intervals = true, idleIntervals
+		p.idle[x.conn] = true
+		intervals = idleIntervals
 	}
 	x.setReadTimeout(time.Duration(silentHeartbeats*intervals) * p.cfg.HeartbeatInterval)
 }

@@ -262,7 +262,8 @@ func (p *Peer) roundTrip(ctx context.Context, q request, x *exchange) error {
 	resp, err := t.RoundTrip(r)
 	if errors.Is(err, net.ErrClosed) {
 		return closeCause(conn, err)
-	} else if err != nil {
+	}
+	if err != nil {
 		return err
 	}
 	x.Response = resp

@@ -108,7 +108,8 @@ type frameWriter struct {
 
 func (c *call) newFrameWriter(ctx context.Context) *frameWriter {
 	fw := &frameWriter{c: c, ctx: ctx, rc: http.NewResponseController(c.w), conn: c.conn, piece: 64 << 10}
-	fw.compressor, fw.history.pool = &c.peerSend.compressors[c.class], c.s.sending.histories
+	fw.compressor = &c.peerSend.compressors[c.class]
+	fw.history.pool = c.s.sending.histories
 	if accept := strings.Split(c.r.URL.Query().Get("accept"), ","); slices.Contains(accept, acceptLZ4) {
 		fw.accepted = withLZ4
 		if slices.Contains(accept, acceptZstd) {
@@ -167,7 +168,7 @@ func (fw *frameWriter) sendData(buf []byte, f frame) error {
 			return err
 		}
 		buf = packed
-		f.flags = f.flags | flag
+		f.flags |= flag
 		if flag != 0 {
 			fw.c.s.sending.compression.used.Add(1)
 		}

@@ -62,7 +62,9 @@ func parseStripe(text string) (s stripe, err error) {
 	if err == nil {
 		s.n, err = strconv.ParseInt(n, 10, 64)
 	}
-	if err != nil || s.n < 2 || s.n > maxStripes || s.i < 0 || s.i >= s.n || s.String() != text {
+	validCount := 2 <= s.n && s.n <= maxStripes
+	validIndex := 0 <= s.i && s.i < s.n
+	if err != nil || !validCount || !validIndex || s.String() != text {
 		return stripe{}, fmt.Errorf("%w: query parameter stripe is %.40q, want I/N with 0 <= I < N, N from 2 to %d",
 			ErrRefused, text, maxStripes)
 	}

@@ -152,7 +152,8 @@ func (line *treeLine) add(e TreeEntry) (size int) {
 		w.Proof = slices.Index(line.Proofs, e.Proof) + 1
 		if w.Proof == 0 {
 			line.Proofs = append(line.Proofs, e.Proof)
-			w.Proof, size = len(line.Proofs), e.Proof.wireSize()
+			w.Proof = len(line.Proofs)
+			size = e.Proof.wireSize()
 		}
 	}
 	line.Entries = append(line.Entries, w)

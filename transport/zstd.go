@@ -121,7 +121,11 @@ func (h *history) use(n int) *encoder {
 	return h.encoder
 }
 
-func (h *history) beginTerm() { h.began, h.bytes, h.refused = time.Now(), 0, h.pool.refused.Load() }
+func (h *history) beginTerm() {
+	h.began = time.Now()
+	h.bytes = 0
+	h.refused = h.pool.refused.Load()
+}
 
 // review ends the stream after a term without data, or with little data while other subscriptions lack an encoder.
 // The next frame has to be sent before use is called again, so that the receiver ends the stream, too.

@@ -206,9 +206,9 @@ func remove[T Item](b *branch[T], key string) *branch[T] {
 		below = splice(b.children, i, true, c)
 	} else {
 		below = splice(b.children, i, true)
-		if len(below) == 0 {
-			return nil
-		}
+	}
+	if len(below) == 0 {
+		return nil
 	}
 	return &branch[T]{first: below[0].first, children: below}
 }
