@@ -96,5 +96,7 @@ func (h Hook) diskOf(i image) (d disk, ok bool) {
 	}
 	name := filepath.Base(path)
 	resource, _, _ := strings.Cut(name, ".") // before the volume, or the suffix of a socket
-	return disk{resource: resource, path: path, format: cmp.Or(i.Driver.Type, "raw")}, filepath.Dir(path) == filepath.Clean(dir) && !strings.Contains(name, "@")
+	d = disk{resource: resource, path: path, format: cmp.Or(i.Driver.Type, "raw")}
+	isSnapshot := strings.Contains(name, "@")
+	return d, filepath.Dir(path) == filepath.Clean(dir) && !isSnapshot
 }

@@ -24,7 +24,9 @@ func (h Hook) acquire(ctx context.Context, u users, incoming bool) error {
 	}
 	// A planned handover only warns of a wrong copy, and libvirt shows no warning. The role follows an opening only to a sound one.
 	differs := slices.ContainsFunc(st.Conditions, func(c admin.Condition) bool { return c.Name == "copy-differs" })
-	staysAway := ((chosen && !follows) || differs) && st.Primary != "" && st.Primary != st.Host
+	followOff := chosen && !follows
+	primaryElsewhere := st.Primary != "" && st.Primary != st.Host
+	staysAway := (followOff || differs) && primaryElsewhere
 	s := start{users: u, st: st, silent: silent, incoming: incoming, setsFollow: !chosen,
 		mayPromote: !incoming && !staysAway && slices.Contains(st.Members, st.Host)}
 	if err := s.closeLeftover(ctx); err != nil {

@@ -174,7 +174,8 @@ func putIfKnown[T float64 | int64](o out, m metric, value *T, labels ...string) 
 
 // histogram puts a histogram. In Prometheus, a bucket also counts all shorter times.
 func (o out) histogram(d *prometheus.Desc, c latency.Counts, labels ...string) {
-	buckets, sum := make(map[float64]uint64, len(latency.Bounds)), uint64(0)
+	buckets := make(map[float64]uint64, len(latency.Bounds))
+	sum := uint64(0)
 	for i, bound := range latency.Bounds {
 		sum += c.Ranges[i]
 		buckets[bound.Seconds()] = sum

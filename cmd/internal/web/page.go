@@ -121,9 +121,13 @@ func (p *page) serve(w http.ResponseWriter, r *http.Request) {
 	var data any = v
 	switch {
 	case err != nil:
-		code, name, data = http.StatusServiceUnavailable, "later", err.Error()
+		code = http.StatusServiceUnavailable
+		name = "later"
+		data = err.Error()
 	case resource != "" && !v.known():
-		code, name, data = http.StatusNotFound, "unknown", status.Printable(resource)
+		code = http.StatusNotFound
+		name = "unknown"
+		data = status.Printable(resource)
 	}
 	var b bytes.Buffer
 	if err := pageTemplates.ExecuteTemplate(&b, name, data); err != nil {

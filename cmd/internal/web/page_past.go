@@ -39,7 +39,8 @@ func newPast(resource string, line timeline.Timeline, now time.Time) *past {
 		return moment{status.Printable(label), status.Printable(fmt.Sprintf("marsadm snapshot %s rescue --writable --at %s", resource, at))}
 	}
 	text := func(t time.Time) string { return timeline.TimeText(t.In(now.Location())) }
-	most, ranges := int64(1), line.Ranges()
+	most := int64(1)
+	ranges := line.Ranges()
 	for _, b := range buckets {
 		most = max(most, b.Written)
 	}
@@ -50,12 +51,16 @@ func newPast(resource string, line timeline.Timeline, now time.Time) *past {
 	for _, b := range buckets {
 		c := column{Height: int(b.Written * 100 / most), Kept: b.Kept}
 		for _, r := range ranges { // the first moment of the span that can be opened
-			if at := timeline.Later(b.From, r.From.Time); c.Command == "" && !at.After(b.To) && (r.Gap == "" || !at.After(r.To.Time)) {
+			at := timeline.Later(b.From, r.From.Time)
+			inRange := r.Gap == "" || !at.After(r.To.Time)
+			if c.Command == "" && !at.After(b.To) && inRange {
 				c.moment = open(text(at)+", "+perSecond(b.Written), "'"+text(at)+"'")
 			}
 		}
 		for _, m := range line.Marks {
-			c.Marked = c.Marked || (!m.Time.Before(b.From) && m.Time.Before(b.To))
+			if !m.Time.Before(b.From) && m.Time.Before(b.To) {
+				c.Marked = true
+			}
 		}
 		p.Columns = append(p.Columns, c)
 	}

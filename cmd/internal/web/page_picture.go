@@ -186,14 +186,17 @@ func addEdges(edges map[edge]*streams, r status.ResourceSummary, m marks) {
 		}
 		s.replicas = append(s.replicas, rep)
 		split := rep.State == splitBrain
-		if split || !source.Primary || source.Silent || inEmergency(source) || member.Silent || member.Primary ||
-			(member.State != nil && slices.Contains(noFlow, member.State.ReplicationState)) {
+		sends := source.Primary && !source.Silent && !inEmergency(source)
+		stopped := member.State != nil && slices.Contains(noFlow, member.State.ReplicationState)
+		receives := !member.Silent && !member.Primary && !stopped
+		if split || !sends || !receives {
 			s.broken++
 		}
 		if st := member.State; st != nil && !member.Silent {
 			s.rate += st.FetchRate + st.Sync.Rate
 			if st.Syncs() && !split {
-				s.synced, s.syncOf = s.synced+st.Sync.Size-st.Sync.Rest, s.syncOf+st.Sync.Size
+				s.synced += st.Sync.Size - st.Sync.Rest
+				s.syncOf += st.Sync.Size
 			}
 		}
 	}
@@ -275,7 +278,9 @@ func newBox(n status.NodeSummary, r *role, m marks) box {
 	alive := n.State == "alive"
 	b := box{Host: status.Printable(n.Host), Role: r.text(alive), Primary: r != nil && r.primary > 0, Mark: m.of("", n.Host)}
 	if !alive {
-		b.State, b.Away, b.Mark = n.State, true, worst(b.Mark, warning)
+		b.State = n.State
+		b.Away = true
+		b.Mark = worst(b.Mark, warning)
 		if n.NewsAge != nil {
 			b.State += " for " + status.AgeText(*n.NewsAge)
 		}

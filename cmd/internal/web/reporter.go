@@ -88,7 +88,11 @@ func (r *Reporter) forget(c *status.Context, changed []symlinktree.Entry, all bo
 
 // quiet reports whether only ages change in a report while no link changes.
 func quiet(r status.ResourceOverview) bool {
-	return len(status.Problems(r.Findings)) == 0 && r.Sync.Rest+r.Fetch.Rest+r.Replay.Rest+r.Device.InFlight == 0 &&
-		!slices.ContainsFunc(r.Openings, func(o status.OpeningReport) bool { return o.Waits }) &&
-		!slices.ContainsFunc(r.Replicas, func(m status.ReplicaReport) bool { return m.RestBytes == nil || *m.RestBytes > 0 })
+	busy := r.Sync.Rest+r.Fetch.Rest+r.Replay.Rest+r.Device.InFlight != 0
+	if busy || len(status.Problems(r.Findings)) > 0 {
+		return false
+	}
+	waits := func(o status.OpeningReport) bool { return o.Waits }
+	lags := func(m status.ReplicaReport) bool { return m.RestBytes == nil || *m.RestBytes > 0 }
+	return !slices.ContainsFunc(r.Openings, waits) && !slices.ContainsFunc(r.Replicas, lags)
 }

@@ -37,7 +37,9 @@ func (a *agent) run(ctx context.Context) {
 		}
 		ofTasks := func(key string) bool { return tasks.starting("")(key) || results.starting("")(key) }
 		ended := a.Admin.WatchSelectedAnnotations(ctx, ofTasks, func(annotations map[string]string) bool {
-			err = cmp.Or(a.dispatch(ctx, annotations), a.sweep(ctx))
+			dispatchErr := a.dispatch(ctx, annotations)
+			sweepErr := a.sweep(ctx)
+			err = cmp.Or(dispatchErr, sweepErr)
 			return err != nil
 		})
 		return cmp.Or(ended, err)
@@ -125,13 +127,19 @@ func (a *agent) carryOut(ctx context.Context, t task) (err error) {
 		err = refused("the driver on %s does not know the task %q: upgrade it", a.Host, t.Action)
 	}
 	s := statusOf(err)
-	r.Done, r.Code, r.Error = true, s.Code(), fmt.Sprintf("%.350s", s.Message())
+	r.Done = true
+	r.Code = s.Code()
+	r.Error = fmt.Sprintf("%.350s", s.Message())
 	return results.put(ctx, a.Admin, t.Token, r)
 }
 
 func (a *agent) cleanUp(ctx context.Context, t task) error {
-	if r, found, err := results.get(ctx, a.Admin, t.Token); err != nil || (found && r.Task.Host != a.Host) {
-		return err // the snapshot has moved
+	r, found, err := results.get(ctx, a.Admin, t.Token)
+	if err != nil {
+		return err
+	}
+	if found && r.Task.Host != a.Host {
+		return nil // the snapshot has moved
 	}
 	if t.Action == keepSnapshot {
 		if _, err := a.Admin.DeleteSnapshot(ctx, t.Volume, t.Snapshot, admin.Options{}); ignoreMissing(err) != nil {
@@ -230,7 +238,8 @@ func (a *agent) sweep(ctx context.Context) error {
 			continue
 		}
 		if unlock, busy := a.lock(s.Volume); busy == nil {
-			err = cmp.Or(err, a.releaseUnmounted(ctx, s.Volume))
+			releaseErr := a.releaseUnmounted(ctx, s.Volume)
+			err = cmp.Or(err, releaseErr)
 			unlock()
 		}
 	}

@@ -103,7 +103,9 @@ func (c *controller) DeleteVolume(ctx context.Context, req *csi.DeleteVolumeRequ
 		}
 		return &csi.DeleteVolumeResponse{}, nil
 	}
-	if err := cmp.Or(c.checkNoSnapshots(ctx, id), c.checkUnused(ctx, id)); err != nil {
+	snapshotsErr := c.checkNoSnapshots(ctx, id)
+	useErr := c.checkUnused(ctx, id)
+	if err := cmp.Or(snapshotsErr, useErr); err != nil {
 		return nil, err
 	}
 	return &csi.DeleteVolumeResponse{}, c.remove(ctx, id)
@@ -136,8 +138,12 @@ func (c *controller) checkUnused(ctx context.Context, volume string) error {
 		if st, silent, err = c.currentStatus(ctx, volume); err != nil {
 			return err
 		}
-		if users, err := c.closeDead(ctx, st, openers(st), silent); err != nil || len(users) > 0 {
-			return cmp.Or(err, refused("%s is in use on %s", volume, nodeNames(users)))
+		users, err := c.closeDead(ctx, st, openers(st), silent)
+		if err != nil {
+			return err
+		}
+		if len(users) > 0 {
+			return refused("%s is in use on %s", volume, nodeNames(users))
 		}
 	}
 	key := stageKey(volume, st.Primary)
@@ -192,14 +198,15 @@ func (c *controller) remove(ctx context.Context, volume string) error {
 		return err
 	}
 	// Nodes that are down cannot delete their records.
-	err := cmp.Or(
+	errs := []error{
 		formats.delete(ctx, c.Admin, volume),
 		tasks.deleteAll(ctx, c.Admin, nodeTask+volume+"."),
 		results.deleteAll(ctx, c.Admin, volume+"."),
 		targets.deleteAll(ctx, c.Admin, volume+"."),
 		restages.deleteAll(ctx, c.Admin, volume+"."),
-		stages.deleteAll(ctx, c.Admin, volume+"."))
-	if err != nil {
+		stages.deleteAll(ctx, c.Admin, volume+"."),
+	}
+	if err := cmp.Or(errs...); err != nil {
 		return err
 	}
 	return volumes.delete(ctx, c.Admin, volume)

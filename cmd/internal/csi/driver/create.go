@@ -16,7 +16,10 @@ import (
 )
 
 func (c *controller) CreateVolume(ctx context.Context, req *csi.CreateVolumeRequest) (*csi.CreateVolumeResponse, error) {
-	if err := cmp.Or(required("name", req.Name), checkCapabilities(req.Parameters, req.VolumeCapabilities...)); err != nil {
+	if err := required("name", req.Name); err != nil {
+		return nil, err
+	}
+	if err := checkCapabilities(req.Parameters, req.VolumeCapabilities...); err != nil {
 		return nil, err
 	}
 	id := volumeID(req.Name)
@@ -98,7 +101,8 @@ func (c *controller) record(ctx context.Context, id string, req *csi.CreateVolum
 		from.At = v.Source.At
 		r := req.CapacityRange
 		sameClass := v.Parameters == params || v.Class == classID(req.Parameters) // the defaults can have changed
-		if !sameClass || v.Source != from || v.Size < r.GetRequiredBytes() || v.Size > cmp.Or(r.GetLimitBytes(), v.Size) {
+		sizeFits := v.Size >= r.GetRequiredBytes() && v.Size <= cmp.Or(r.GetLimitBytes(), v.Size)
+		if !sameClass || v.Source != from || !sizeFits {
 			return v, status.Errorf(codes.AlreadyExists, "%s exists with another size, another source or other parameters", id)
 		}
 		return v, nil

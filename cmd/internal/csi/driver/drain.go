@@ -27,7 +27,8 @@ func (d *Driver) leaving(ctx context.Context, host string) bool {
 
 // watchDrain passes on the roles of idle volumes while this node is leaving, for the last time when ctx ends.
 func (d *Driver) watchDrain(ctx context.Context) {
-	for wait.Sleep(ctx, drainPoll); ctx.Err() == nil; {
+	wait.Sleep(ctx, drainPoll)
+	for ctx.Err() == nil {
 		begin := time.Now()
 		d.passIdleRoles(ctx)
 		wait.Sleep(ctx, drainPoll+2*time.Since(begin)) // slow handovers must leave other nodes time to stage
@@ -43,7 +44,9 @@ func (d *Driver) passIdleRoles(ctx context.Context) {
 	}
 	list, err := d.Admin.Resources(ctx)
 	for _, volume := range list {
-		err = cmp.Or(d.passIdleRole(ctx, volume), err)
+		if passErr := d.passIdleRole(ctx, volume); passErr != nil {
+			err = passErr
+		}
 	}
 	if err != nil && ctx.Err() == nil {
 		d.Log.Warn("cannot look for idle volumes", logkey.Err, err)
@@ -56,8 +59,13 @@ func (d *Driver) passIdleRole(ctx context.Context, volume string) error {
 	v, made, volumeErr := volumes.get(ctx, d.Admin, volume)
 	_, used, formatErr := formats.get(ctx, d.Admin, volume)
 	_, staged, err := stages.get(ctx, d.Admin, key)
-	if err := cmp.Or(volumeErr, formatErr, err); err != nil || staged || (made && !v.Ready) || (!made && !used) {
+	if err := cmp.Or(volumeErr, formatErr, err); err != nil {
 		return err
+	}
+	beingCreated := made && !v.Ready
+	foreign := !made && !used
+	if staged || beingCreated || foreign {
+		return nil
 	}
 	st, err := d.Admin.Status(ctx, volume, admin.Options{})
 	if err != nil || st.Primary != d.Host || d.passRoleTo(ctx, st, st.Members, admin.Options{DryRun: true}) != nil {
@@ -88,7 +96,10 @@ func (d *Driver) passRole(ctx context.Context, volume string) {
 	}
 	st, silent, err := d.currentStatus(checks, volume)
 	answering := without(st.Members, silent)
-	if err = cmp.Or(err, d.checkNotStaged(checks, volume, answering...)); err == nil {
+	if err == nil {
+		err = d.checkNotStaged(checks, volume, answering...)
+	}
+	if err == nil {
 		err = d.passRoleTo(ctx, st, answering, admin.Options{})
 	}
 	if err != nil {

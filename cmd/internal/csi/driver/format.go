@@ -44,7 +44,8 @@ func (d *Driver) mountFileSystem(ctx context.Context, volume, device, dir string
 		var empty bool
 		empty, err = d.isEmpty(ctx, volume, device, format == "")
 		if empty {
-			format, err = formatting, formats.put(ctx, d.Admin, volume, formatting)
+			format = formatting
+			err = formats.put(ctx, d.Admin, volume, formatting)
 		}
 	}
 	if err != nil {
@@ -83,7 +84,10 @@ func (d *Driver) isEmpty(ctx context.Context, volume, device string, neverStaged
 	}
 	var extents []mapEntry
 	text, err := exec.CommandContext(ctx, "nbdinfo", "--map", "--json", "nbd+unix:///?socket="+st.Socket).Output()
-	if err := cmp.Or(err, json.Unmarshal(text, &extents)); err != nil {
+	if err == nil {
+		err = json.Unmarshal(text, &extents)
+	}
+	if err != nil {
 		return false, fmt.Errorf("read the map of %s with nbdinfo: %w", volume, err)
 	}
 	return readsAsZeroes(ctx, f, extents, limit)
@@ -101,7 +105,8 @@ func readsAsZeroes(ctx context.Context, f *os.File, extents []mapEntry, limit in
 			if err := cmp.Or(err, ctx.Err()); err != nil || !extent.AllZero(buf[:n]) {
 				return false, err
 			}
-			done, limit = done+int64(n), limit-int64(n)
+			done += int64(n)
+			limit -= int64(n)
 		}
 	}
 	return true, nil

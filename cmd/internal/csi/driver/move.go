@@ -106,13 +106,15 @@ func (m *mover) move(ctx context.Context, p kube.Pod, host string, silentHosts f
 	}
 	if !p.Managed() {
 		return stays("no controller would replace it")
-	} else if other != "" {
+	}
+	if other != "" {
 		return stays("its volume %s has no automatic failover. If the node is switched off: %s", other, taintCommand(name))
 	}
 	silent, err := silentHosts()
 	if err != nil {
 		return err
-	} else if !slices.Contains(silent, host) {
+	}
+	if !slices.Contains(silent, host) {
 		return stays("marsd still answers there")
 	}
 	var opened []admin.Status

@@ -86,7 +86,8 @@ func (d *Driver) failed(ctx context.Context, host string) bool {
 // That migration has no owner, so its first write takes the right to write. An owner would wait until the source has no
 // users, but the kubelet keeps a raw volume open until the old pod is gone.
 func (d *Driver) open(ctx context.Context, st admin.Status, users []string, shared bool) error {
-	volume, migrate := st.Resource, shared && len(users) > 0
+	volume := st.Resource
+	migrate := shared && len(users) > 0
 	if !d.ownOpening(st).Writes { // the device of an earlier mount can be stale, superseded or closed by force
 		if _, err := d.Admin.CloseDevice(ctx, volume, admin.Options{}); err != nil {
 			return err
@@ -139,10 +140,10 @@ func (d *Driver) replacePrimary(ctx context.Context, s stage, st admin.Status, s
 			_, _, err = d.currentStatus(ctx, s.Volume) // the result can arrive before the links of the role
 			return err
 		}
-		refusal = cmp.Or(refusal, err)
 		if statusOf(err).Code() != codes.FailedPrecondition {
 			return err
 		}
+		refusal = cmp.Or(refusal, err)
 	}
 	return cmp.Or(refusal, refused("no node with a replica of %s is in service: start %s", s.Volume, nodeNames(st.Members)))
 }

@@ -114,7 +114,8 @@ func (c *controller) optional(err error) error {
 
 // choose sets the required and the preferred nodes. holder has the content of the volume; "": it begins empty.
 func (s *survey) choose(o *admin.ProvisionOptions, holder string) error {
-	if s.access != local && (s.free[s.selected] < o.Size || (holder != "" && o.Copies == 1)) {
+	onlyCopyTaken := holder != "" && o.Copies == 1
+	if s.access != local && (s.free[s.selected] < o.Size || onlyCopyTaken) {
 		s.selected = "" // the pod runs there without a replica
 	}
 	required := []string{holder, s.selected}

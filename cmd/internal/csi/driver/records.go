@@ -181,7 +181,8 @@ func (t table[T]) delete(ctx context.Context, c *admin.Client, id string) error 
 func (t table[T]) deleteAll(ctx context.Context, c *admin.Client, prefix string) error {
 	records, err := t.list(ctx, c, prefix)
 	for id := range records {
-		err = cmp.Or(err, t.delete(ctx, c, id))
+		deleteErr := t.delete(ctx, c, id)
+		err = cmp.Or(err, deleteErr)
 	}
 	return err
 }

@@ -1,7 +1,6 @@
 package driver
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -29,15 +28,8 @@ func (d *Driver) acquire(ctx context.Context, s *stage, loss lossLimit, shared b
 		return "", err
 	}
 	member := slices.Contains(st.Members, d.Host)
-	if !s.Opens && !member {
-		return "", refused("%s has no replica of %s: run the pod on %s, or bring one here: marsadm move %s FROM %s",
-			d.Host, s.Volume, strings.Join(st.Members, " or "), s.Volume, d.Host)
-	}
-	if v, found, err := volumes.get(ctx, d.Admin, s.Volume); err != nil || (found && !v.Ready && v.Source != (source{})) {
-		return "", cmp.Or(err, refused("the content of %s is still being copied", s.Volume))
-	}
 	answering := without(st.Members, silent)
-	if err := d.checkNotStaged(ctx, s.Volume, answering...); err != nil {
+	if err := d.checkAcquirable(ctx, s, st.Members, answering); err != nil {
 		return "", err
 	}
 	users, err := d.closeDead(ctx, st, d.otherWriters(st), silent)
@@ -63,7 +55,8 @@ func (d *Driver) acquire(ctx context.Context, s *stage, loss lossLimit, shared b
 	if err == nil && s.Opens {
 		err = d.open(ctx, st, users, shared)
 		// An opening needs a primary that logs, and no older release. A member can do without, as for a local volume.
-		if admin.CodeOf(err) == admin.CodePrecondition && member && len(users) == 0 && !d.ownOpening(st).Writes {
+		openRefused := admin.CodeOf(err) == admin.CodePrecondition
+		if openRefused && member && len(users) == 0 && !d.ownOpening(st).Writes {
 			d.Log.Warn("staging the volume as with access local", logkey.Resource, s.Volume, logkey.Err, err)
 			s.Opens = false
 			return d.acquire(ctx, s, loss, shared)
@@ -73,6 +66,23 @@ func (d *Driver) acquire(ctx context.Context, s *stage, loss lossLimit, shared b
 		return "", err
 	}
 	return d.Admin.BlockDevice(ctx, s.Volume)
+}
+
+// checkAcquirable refuses a stage if this node lacks a replica that it needs, if the content of the volume is
+// incomplete, or if another answering member has staged the volume.
+func (d *Driver) checkAcquirable(ctx context.Context, s *stage, members, answering []string) error {
+	if !s.Opens && !slices.Contains(members, d.Host) {
+		return refused("%s has no replica of %s: run the pod on %s, or bring one here: marsadm move %s FROM %s",
+			d.Host, s.Volume, strings.Join(members, " or "), s.Volume, d.Host)
+	}
+	v, found, err := volumes.get(ctx, d.Admin, s.Volume)
+	if err != nil {
+		return err
+	}
+	if found && !v.Ready && v.Source != (source{}) {
+		return refused("the content of %s is still being copied", s.Volume)
+	}
+	return d.checkNotStaged(ctx, s.Volume, answering...)
 }
 
 // currentStatus asks the members and openers of a volume for their latest links, and also returns the silent ones.
@@ -167,7 +177,8 @@ func (d *Driver) failOver(ctx context.Context, volume string, loss lossLimit) er
 	plan, err := d.Admin.Failover(ctx, []string{volume}, admin.FailoverOptions{Options: admin.Options{DryRun: true}})
 	if err != nil && len(plan.Resources) > 0 && plan.Resources[0].Method == admin.MethodHandover {
 		return explainDivergence(volume, err)
-	} else if err != nil {
+	}
+	if err != nil {
 		return err
 	}
 	old := plan.Resources[0].OldPrimary

@@ -93,7 +93,8 @@ func (d *Driver) stage(ctx context.Context, req stageRequest) (*mounts.Mount, er
 		}
 		if err == nil && !s.Done { // after a kill, or an upgrade
 			return old, unfinished(d.finishStage(ctx, s, old))
-		} else if !errors.Is(err, mounts.ErrStale) {
+		}
+		if !errors.Is(err, mounts.ErrStale) {
 			return old, unfinished(err)
 		}
 		d.Log.Warn("replacing a mount that has failed", logkey.Resource, volume, logkey.Path, old.Path)

@@ -61,8 +61,11 @@ func (d *Driver) ownKey(key string) bool { return strings.HasSuffix(key, "."+d.H
 // checkTarget marks the record of a mount that has failed, and deletes that of a missing one.
 func (d *Driver) checkTarget(ctx context.Context, t target) error {
 	checked, err := mounts.At(t.Path)
-	if err != nil || (checked != nil && (t.Stale || !checked.Failed(ctx))) {
+	if err != nil {
 		return err
+	}
+	if checked != nil && (t.Stale || !checked.Failed(ctx)) {
+		return nil
 	}
 	unlock, busy := d.lock(t.Volume) // only now, because the lock makes calls fail
 	if busy != nil {

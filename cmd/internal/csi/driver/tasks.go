@@ -85,7 +85,8 @@ func (d *Driver) delegate(ctx context.Context, t task) error {
 	ctx, cancel := context.WithTimeout(ctx, delegateTime)
 	defer cancel()
 	_, err = d.perform(ctx, name, t)
-	return cmp.Or(err, tasks.delete(context.WithoutCancel(ctx), d.Admin, name))
+	deleteErr := tasks.delete(context.WithoutCancel(ctx), d.Admin, name)
+	return cmp.Or(err, deleteErr)
 }
 
 // The names of the tasks that create a volume begin with one of these, and the ID of the volume.

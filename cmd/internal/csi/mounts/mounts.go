@@ -43,7 +43,8 @@ func At(path string) (*Mount, error) {
 	dir, err := filepath.EvalSymlinks(filepath.Dir(filepath.Clean(path)))
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
-	} else if err != nil {
+	}
+	if err != nil {
 		return nil, err
 	}
 	path = filepath.Join(dir, filepath.Base(path))
