@@ -79,7 +79,11 @@ func (r *backupRun) run(o options, bin string, measure func(*backupRun)) (err er
 		return err
 	}
 	_, err = io.CopyBuffer(struct{ io.Writer }{f}, io.LimitReader(r.noise, r.data), make([]byte, 1<<20))
-	if err := cmp.Or(err, f.Truncate(r.size), f.Sync(), f.Close(), r.node.create(r.ctx)); err != nil {
+	truncateErr := f.Truncate(r.size)
+	syncErr := f.Sync()
+	closeErr := f.Close()
+	createErr := r.node.create(r.ctx)
+	if err := cmp.Or(err, truncateErr, syncErr, closeErr, createErr); err != nil {
 		return err
 	}
 	defer func() { r.node.stop() }() // a row can restart it
@@ -151,7 +155,8 @@ func (r *backupRun) startBucket() (b *bucket, url string, stop func()) {
 	b = &bucket{dir: r.node.Path("bucket")}
 	s := httptest.NewServer(b)
 	text := strings.Join(bucketKeys, "\n") + "\nAWS_ENDPOINT_URL=" + s.URL + "\n"
-	r.err = cmp.Or(r.err, os.WriteFile(r.node.Path("credentials"), []byte(text), 0o600))
+	err := os.WriteFile(r.node.Path("credentials"), []byte(text), 0o600)
+	r.err = cmp.Or(r.err, err)
 	return b, s.URL, s.Close
 }
 
@@ -204,12 +209,13 @@ func (r *backupRun) year() {
 
 // files returns the bytes and the number of the complete files in a directory. Each file is one upload.
 func (r *backupRun) files(dir string) (bytes, count int64) {
-	r.err = cmp.Or(r.err, filepath.WalkDir(r.node.Path(dir), func(path string, e fs.DirEntry, err error) error {
+	err := filepath.WalkDir(r.node.Path(dir), func(path string, e fs.DirEntry, err error) error {
 		if info, _ := os.Stat(path); err == nil && info != nil && !e.IsDir() && e.Name()[0] != '.' {
 			bytes, count = bytes+info.Size(), count+1
 		}
 		return err
-	}))
+	})
+	r.err = cmp.Or(r.err, err)
 	return bytes, count
 }
 
@@ -229,7 +235,9 @@ func (r *backupRun) scatter(bytes int64) {
 			_, _ = r.noise.Read(block) // it cannot fail
 			_, err = c.WriteAt(block, rand.New(r.noise).Int64N(r.size/4096)*4096)
 		}
-		err = cmp.Or(err, c.Flush(r.ctx), c.Close())
+		flushErr := c.Flush(r.ctx)
+		closeErr := c.Close()
+		err = cmp.Or(err, flushErr, closeErr)
 	}
 	r.err = cmp.Or(r.err, err)
 }
@@ -237,15 +245,20 @@ func (r *backupRun) scatter(bytes int64) {
 // changes measures what few writes cost on a secondary, how soon its archive has them, and how soon a moment opens.
 func (r *backupRun) changes() {
 	b, err := newMarsNode(r.bin, r.node.Path("replica"), "nodeb", "127.0.0.62", r.node.Secret)
-	if r.err = cmp.Or(r.err, err); r.err == nil {
-		r.err = cmp.Or(makeDisk(b.disk, r.size), b.follow(r.ctx, r.node))
+	r.err = cmp.Or(r.err, err)
+	if r.err != nil {
+		return
 	}
+	diskErr := makeDisk(b.disk, r.size)
+	followErr := b.follow(r.ctx, r.node)
+	r.err = cmp.Or(diskErr, followErr)
 	if r.err != nil {
 		return
 	}
 	defer b.stop()
 	r.restic("init")
-	ours, stored := func() { r.adm(b, "backup", "r0", "target", writerKey) }, func() { r.adm(b, "archive", "wait", "r0") }
+	ours := func() { r.adm(b, "backup", "r0", "target", writerKey) }
+	stored := func() { r.adm(b, "archive", "wait", "r0") }
 	theirs := func() {
 		r.adm(r.node, "consistent", "r0", "--", "true")
 		r.restic("backup", "--force", "disk")

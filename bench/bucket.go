@@ -69,7 +69,8 @@ func saveUpload(file string, r *http.Request) error {
 		body = httputil.NewChunkedReader(bufio.NewReader(body))
 	}
 	_, err = io.CopyBuffer(struct{ io.Writer }{f}, body, make([]byte, 1<<20))
-	return cmp.Or(err, f.Close())
+	closeErr := f.Close()
+	return cmp.Or(err, closeErr)
 }
 
 // list writes one page of a listing.

@@ -110,7 +110,9 @@ func convergeOnce(ctx context.Context, o options, count int) (c convergence, err
 			return c, err
 		}
 		cfg := cluster.DefaultConfig(n.root, n.name)
-		cfg.Bind, cfg.NBDDir, cfg.Log = addr(i), filepath.Join(dir, "nbd"), slog.New(slog.DiscardHandler)
+		cfg.Bind = addr(i)
+		cfg.NBDDir = filepath.Join(dir, "nbd")
+		cfg.Log = slog.New(slog.DiscardHandler)
 		if cfg.Identity, err = transport.NewIdentity(secret, n.name, filepath.Join(dir, n.name+".key")); err != nil {
 			return c, err
 		}

@@ -45,7 +45,9 @@ type agedNode struct {
 func newAgedNode(o options, size int64) *agedNode {
 	n := &agedNode{o: o, size: size &^ (1<<20 - 1), random: rand.New(rand.NewPCG(1, 1)), versions: make(map[int64]uint64)}
 	used := n.scattered(0, sampleSize+max(hotPeriods*o.hugeWrites, sampleSize), fileBlocks)
-	n.cold, n.hot, n.free = used[:sampleSize], used[sampleSize:], n.scattered(n.size/2, sampleSize, 1)
+	n.cold = used[:sampleSize]
+	n.hot = used[sampleSize:]
+	n.free = n.scattered(n.size/2, sampleSize, 1)
 	return n
 }
 

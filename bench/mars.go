@@ -63,7 +63,9 @@ func newMarsNode(bin, dir, node, ip, secret string) (*marsNode, error) {
 	machine, err := realnode.New(bin, dir, node, addr)
 	n := &marsNode{Node: machine, disk: machine.Path("disk")}
 	n.Secret = secret
-	n.name, n.export, n.socket = "marsd", "r0", n.Socket("r0")
+	n.name = "marsd"
+	n.export = "r0"
+	n.socket = n.Socket("r0")
 	n.logs = filepath.Join(n.Root(), "resource-*", "log-*")
 	n.settle = n.writeBack
 	n.deleteLogs = func(ctx context.Context) error {

@@ -93,7 +93,11 @@ func goalTable(places []*place) *table {
 	t := &table{Title: "Goals of sustained loads", Head: []string{"load", "on", "figure", "goal", "marsd", "bare limit", "result"}}
 	for _, g := range sustainedGoals() {
 		for _, p := range places {
-			if p.results == nil || (p.tmpfs && !g.tmpfs) || (!p.tmpfs && !g.disk) {
+			applies := g.disk
+			if p.tmpfs {
+				applies = g.tmpfs
+			}
+			if p.results == nil || !applies {
 				continue
 			}
 			m := g.measure

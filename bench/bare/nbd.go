@@ -150,7 +150,8 @@ var readBuffers = sync.Pool{New: func() any { return new(readBuffer) }}
 
 // read answers a small read of cached data in the batch, and other reads concurrently.
 func (c *conn) read(handle uint64, x extent) {
-	if at := len(c.out); x.len <= maxInlineRead && x == x.blocks() {
+	if x.len <= maxInlineRead && x == x.blocks() {
+		at := len(c.out)
 		c.reply(handle, x.len)
 		if c.s.read(c.out[at+nbdproto.SimpleReplySize:], x.off, false) {
 			return
@@ -162,7 +163,8 @@ func (c *conn) read(handle uint64, x extent) {
 		defer readBuffers.Put(buf)
 		reply := buf[blockSize-nbdproto.SimpleReplySize : blockSize+x.len]
 		nbdproto.PutSimpleReply(reply, 0, handle)
-		if data := reply[nbdproto.SimpleReplySize:]; x == x.blocks() {
+		data := reply[nbdproto.SimpleReplySize:]
+		if x == x.blocks() {
 			c.s.read(data, x.off, true)
 		} else {
 			_, part := c.s.readAround(x)

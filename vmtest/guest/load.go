@@ -49,7 +49,8 @@ func load(device string, size, depth uint64, read bool, flushAfter uint64) error
 	if _, _, errno := unix.Syscall(unix.SYS_IO_SETUP, uintptr(depth), uintptr(unsafe.Pointer(&aio)), 0); errno != 0 {
 		return os.NewSyscallError("io_setup", errno)
 	}
-	r, events := &aioRequest{fd: uint32(fd), length: size}, make([]aioEvent, depth)
+	r := &aioRequest{fd: uint32(fd), length: size}
+	events := make([]aioEvent, depth)
 	if !read {
 		r.opcode = 1
 	}
@@ -65,7 +66,8 @@ func load(device string, size, depth uint64, read bool, flushAfter uint64) error
 			}
 			continue
 		}
-		r.buffer, r.offset = uint64(uintptr(unsafe.Pointer(&data[sent*size%mib]))), sent*size%loadSpan
+		r.buffer = uint64(uintptr(unsafe.Pointer(&data[sent*size%mib])))
+		r.offset = sent * size % loadSpan
 		if size < mib {
 			r.offset = rand.N(loadSpan/size) * size
 		}
@@ -91,7 +93,8 @@ func awaitEvents(aio uintptr, events []aioEvent, size uint64) (uint64, error) {
 		uintptr(unsafe.Pointer(&events[0])), 0, 0)
 	if errno == unix.EINTR {
 		return 0, nil
-	} else if errno != 0 {
+	}
+	if errno != 0 {
 		return 0, os.NewSyscallError("io_getevents", errno)
 	}
 	for _, e := range events[:n] {

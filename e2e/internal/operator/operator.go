@@ -172,44 +172,68 @@ func Do(c *rig.Cluster, n *rig.Node, command string) {
 			}
 		case w[0] == "ln":
 			rig.Tool(n.T, w[0], w[1:]...)
-		case w[0] == "marsadm" && (w[1] == "view" || w[1] == "timeline"), slices.Contains([]string{"ping", "df", "du", "ip", "journalctl", "ls", "dmesg", "findmnt", "iostat", "ss", "swapon", "timedatectl"}, w[0]): // commands that only look or wait
+		case onlyLooks(w):
 			mendCause(c)
 		case w[0] == "marsadm":
-			if strings.HasPrefix(w[1], "wait-") || slices.Contains(w, "wait") {
-				mendCause(c)
-			}
-			if w[1] == "join-cluster" { // the effect of the condition names the steps before it
-				n.Stop()
-				n.Hand("rm -r *")
-				n.Start()
-				w = append(w, "--ip="+n.Addr)
-			}
-			for i, arg := range w {
-				if arg == "DISK" && w[1] == "add-volume" {
-					w[i] = n.Disk("disk."+w[3], 4*rig.MiB)
-				} else if arg == "DISK" {
-					size, _ := strconv.ParseInt(n.Res("size"), 10, 64)
-					w[i] = n.Disk("disk", size)
-				}
-				if arg == "MOMENT" {
-					w[i] = "good"
-				}
-				if arg == "COMMAND" {
-					w[i] = "true"
-				}
-				if arg == "ADDR" {
-					for _, m := range c.Nodes {
-						if m.Name == w[i-1] {
-							w[i] = m.Addr
-						}
-					}
-				}
-			}
-			if _, errs, code := n.Try(w[1:]...); code != 0 {
-				n.T.Logf("%s on %s: exit code %d: %s", part, n.Name, code, errs)
-			}
+			runMarsadm(c, n, part)
 		default:
 			n.T.Fatalf("why advises %q, which the test cannot run", part)
+		}
+	}
+}
+
+// onlyLooks reports whether the words are those of a command that only looks or waits.
+func onlyLooks(w []string) bool {
+	switch w[0] {
+	case "marsadm":
+		return w[1] == "view" || w[1] == "timeline"
+	case "ping", "df", "du", "ip", "journalctl", "ls", "dmesg", "findmnt", "iostat", "ss", "swapon", "timedatectl":
+		return true
+	}
+	return false
+}
+
+// runMarsadm runs an advised command of marsadm on node n. It only logs a failure.
+func runMarsadm(c *rig.Cluster, n *rig.Node, command string) {
+	n.T.Helper()
+	w := strings.Fields(command)
+	if strings.HasPrefix(w[1], "wait-") || slices.Contains(w, "wait") {
+		mendCause(c)
+	}
+	if w[1] == "join-cluster" { // the effect of the condition names the steps before it
+		n.Stop()
+		n.Hand("rm -r *")
+		n.Start()
+		w = append(w, "--ip="+n.Addr)
+	}
+	fillPlaceholders(c, n, w)
+	if _, errs, code := n.Try(w[1:]...); code != 0 {
+		n.T.Logf("%s on %s: exit code %d: %s", command, n.Name, code, errs)
+	}
+}
+
+// fillPlaceholders replaces the words in capitals of a command for node n by values.
+func fillPlaceholders(c *rig.Cluster, n *rig.Node, w []string) {
+	n.T.Helper()
+	for i, arg := range w {
+		switch arg {
+		case "DISK":
+			if w[1] == "add-volume" {
+				w[i] = n.Disk("disk."+w[3], 4*rig.MiB)
+			} else {
+				size, _ := strconv.ParseInt(n.Res("size"), 10, 64)
+				w[i] = n.Disk("disk", size)
+			}
+		case "MOMENT":
+			w[i] = "good"
+		case "COMMAND":
+			w[i] = "true"
+		case "ADDR":
+			for _, m := range c.Nodes {
+				if m.Name == w[i-1] {
+					w[i] = m.Addr
+				}
+			}
 		}
 	}
 }

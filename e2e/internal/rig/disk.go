@@ -58,7 +58,9 @@ func NewFlakyDisk(n *Node, size int64, rate string) *SickDisk {
 func (d *SickDisk) mount(n *Node, size int64, args ...string) {
 	n.T.Helper()
 	NeedBlockLayer(n.T, "nbdkit")
-	d.T, d.fuse, d.done = n.T, n.Path("sick"), make(chan struct{})
+	d.T = n.T
+	d.fuse = n.Path("sick")
+	d.done = make(chan struct{})
 	d.Path = filepath.Join(d.fuse, "disk")
 	if err := os.MkdirAll(d.fuse, 0o700); err != nil {
 		n.T.Fatal(err)
@@ -212,7 +214,9 @@ func (d *SickDisk) signal(s syscall.Signal) (sent bool) {
 		children, _ := os.ReadFile(path) // the thread can have ended
 		for _, field := range strings.Fields(string(children)) {
 			pid, err := strconv.Atoi(field)
-			sent = (err == nil && syscall.Kill(pid, s) == nil) || sent
+			if err == nil && syscall.Kill(pid, s) == nil {
+				sent = true
+			}
 		}
 	}
 	return sent

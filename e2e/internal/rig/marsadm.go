@@ -87,7 +87,11 @@ func (n *Node) Failover(code string, args ...string) (r failoverResult) {
 	n.T.Helper()
 	out, errs, exit := n.Try(append([]string{"failover", "--json"}, args...)...)
 	err := json.Unmarshal([]byte(out), &r)
-	if err != nil || (code == "" && (exit != 0 || len(r.Errors) > 0)) || (code != "" && (exit != 1 || len(r.Errors) != 1 || r.Errors[0].Code != code)) {
+	expected := exit == 0 && len(r.Errors) == 0
+	if code != "" {
+		expected = exit == 1 && len(r.Errors) == 1 && r.Errors[0].Code == code
+	}
+	if err != nil || !expected {
 		n.T.Fatalf("failover %q on %s: exit code %d, want the refusal %q (%v):\n%s%s", args, n.Name, exit, code, err, out, errs)
 	}
 	r.Warnings = errs

@@ -47,7 +47,11 @@ func Settle(a, b *Node) {
 		vb := HighestVersion(b, b.Name)
 		r := strings.Split(b.Res("replay-"+b.Name), ",")
 		pos := strings.Split(va, ",")
-		if va == "" || va != vb || len(r) != 3 || len(pos) < 3 || r[0] != pos[1] || r[1] != strings.SplitN(pos[2], ":", 2)[0] || r[2] != "0" {
+		if va == "" || va != vb || len(r) != 3 || len(pos) < 3 {
+			return false
+		}
+		offset, _, _ := strings.Cut(pos[2], ":")
+		if r[0] != pos[1] || r[1] != offset || r[2] != "0" {
 			return false
 		}
 		size, err := LogLength(filepath.Join(a.Root(), "resource-r0", pos[1]))

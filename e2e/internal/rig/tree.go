@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -45,10 +46,12 @@ func Intent(n *Node) map[string]string {
 	n.T.Helper()
 	links, _ := readTree(n.Root())
 	out := map[string]string{}
+	statusPrefixes := []string{
+		"actual-", "version-", "replay-", "syncstatus-", "syncsource-", "syncpos-", "verifystatus-", "lineage-",
+	}
 	for path, s := range links {
-		if strings.Contains(path, "/actual-") || strings.HasPrefix(path, "actual-") || strings.Contains(path, "/version-") ||
-			strings.Contains(path, "/replay-") || strings.Contains(path, "/syncstatus-") || strings.Contains(path, "/syncsource-") ||
-			strings.Contains(path, "/syncpos-") || strings.Contains(path, "/verifystatus-") || strings.Contains(path, "/lineage-") {
+		inPath := func(prefix string) bool { return strings.Contains(path, "/"+prefix) }
+		if strings.HasPrefix(path, "actual-") || slices.ContainsFunc(statusPrefixes, inPath) {
 			continue
 		}
 		out[path] = s.Value
