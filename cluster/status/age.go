@@ -87,7 +87,8 @@ func (c *Context) writtenAt(at logfile.Position) (stamp time.Time, exact, ok boo
 // Lag returns the age, in seconds, of the oldest write that host lacks: in its logs ("fetch"), or on its disk
 // ("replay"). For "alive" it returns how much older its last heartbeat is than that of the designated primary.
 func (c *Context) Lag(host, what string) (seconds float64, known bool) {
-	p, a := c.Designated(), c.Amounts(host)
+	p := c.Designated()
+	a := c.Amounts(host)
 	if p == "" {
 		return -1, false
 	}

@@ -138,8 +138,12 @@ func (c *Context) SyncRest(host string) int64 {
 // While a disk has a dirty zone, it is inconsistent if it is detached or nothing is replayed. With strict, that also applies to a primary.
 func (c *Context) Consistent(host string, strict bool) bool {
 	rep, ok := schema.Replay.Of(c.Resource(), host).Lookup(c.Tree)
-	if synced, wanted := c.syncAddresses(host); !ok || synced < wanted || Unconfirmed(c.Tree, c.Res, host) ||
-		OtherDisk(c.Tree, c.Res, host) || schema.Rewinding.Of(c.Resource(), host).Exists(c.Tree) {
+	synced, wanted := c.syncAddresses(host)
+	if !ok || synced < wanted {
+		return false
+	}
+	wrongDisk := Unconfirmed(c.Tree, c.Res, host) || OtherDisk(c.Tree, c.Res, host)
+	if wrongDisk || schema.Rewinding.Of(c.Resource(), host).Exists(c.Tree) {
 		return false
 	}
 	if rep.Len > 0 {

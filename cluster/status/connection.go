@@ -53,7 +53,8 @@ func (c *Context) checkConnection(from, to string) connection {
 	}
 	since := c.Since(m.Real, l.source)
 	started := c.Age(c.view().Stamp(schema.Alive.Of(to).Path))
-	l.broken, l.reason = since >= minOutage && (started < 0 || started >= minOutage), ": "+dialSteps().ReplaceAllString(m.Reason.Arg(message.Cause), "")
+	l.broken = since >= minOutage && (started < 0 || started >= minOutage)
+	l.reason = ": " + dialSteps().ReplaceAllString(m.Reason.Arg(message.Cause), "")
 	l.rejected = slices.Contains([]message.Code{message.OtherKey, message.KeyRejected, message.NotInvited}, m.Reason.Code)
 	k := c.Contact(to)
 	heardSince := k.Heard && !k.Ended && k.Silence+FreshAge < since
@@ -64,7 +65,10 @@ func (c *Context) checkConnection(from, to string) connection {
 			l.wrongSecret = to
 		}
 	case code == message.TimedOut: // small packets arrive, large ones do not
-		l.running, l.commandHost, l.hint, l.command = true, from, mtuHint, fullSizePing(ping)
+		l.running = true
+		l.commandHost = from
+		l.hint = mtuHint
+		l.command = fullSizePing(ping)
 	case code == message.OtherAddress:
 		l.running = true
 		l.command, l.commandHost = "marsadm lowlevel-set-host-ip "+to+" "+m.Reason.Arg(message.Addr), from

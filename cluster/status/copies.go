@@ -49,7 +49,9 @@ func FullestCopy(t Tree, r symlinktree.Resource, lost string) (best string, byte
 			continue
 		}
 		b, w := Lacks(t, r, m, lost)
-		if best == "" || (w == "" && (why != "" || b < bytes || (b == bytes && diskstate.Fails(t, r, best)))) {
+		lacksLess := w == "" && (why != "" || b < bytes)
+		lacksSame := w == "" && b == bytes
+		if best == "" || lacksLess || (lacksSame && diskstate.Fails(t, r, best)) {
 			best = m
 			bytes = b
 			why = w

@@ -71,14 +71,22 @@ func (c facts) Synced(host string) bool           { return Unsynced(c.Tree, c.Re
 func (c facts) Unconfirmed(host string) bool      { return Unconfirmed(c.Tree, c.Res, host) }
 
 func (c facts) Faulty(host string) bool {
-	return diskstate.Fails(c.Tree, c.Resource(), host) || DiskFault(c.Tree, c.Resource(), host) != "" || c.TreeFault(host) != "" ||
-		c.BehindHole(host) != "" || c.refusedLog(host) != "" || (c.SplitBrain() && diverged(c.history(), host, c.Designated()))
+	storageFails := diskstate.Fails(c.Tree, c.Resource(), host) || DiskFault(c.Tree, c.Resource(), host) != "" || c.TreeFault(host) != ""
+	if storageFails {
+		return true
+	}
+	cannotReplay := c.BehindHole(host) != "" || c.refusedLog(host) != ""
+	return cannotReplay || (c.SplitBrain() && diverged(c.history(), host, c.Designated()))
 }
 
 func (c facts) SoundCopy(except string) (best string) {
 	var rest int64
 	for _, m := range Members(c.Tree, c.Res) {
-		if m == except || trust.IsBackup(c.Tree, m) || !c.Alive(m) || c.Faulty(m) || !c.Consistent(m, true) || c.SplitBrain() {
+		if m == except || trust.IsBackup(c.Tree, m) {
+			continue
+		}
+		sound := c.Alive(m) && !c.Faulty(m) && c.Consistent(m, true)
+		if !sound || c.SplitBrain() {
 			continue
 		}
 		if left := c.Amounts(m).WorkRest(); best == "" || left < rest {

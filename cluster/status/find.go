@@ -230,7 +230,10 @@ func (x *finder) isCovered(key string) bool {
 	if strings.HasSuffix(key, "-space-low") && schema.SpaceLevel.Of(x.Host).Get(x.Tree) > 0 {
 		return true // NodeFindings has emergency-level
 	}
-	return (key == message.KeyDisk && x.diskFault(x.Host) != "") || slices.ContainsFunc(x.Findings, func(f condition.Finding) bool {
+	if key == message.KeyDisk && x.diskFault(x.Host) != "" {
+		return true
+	}
+	return slices.ContainsFunc(x.Findings, func(f condition.Finding) bool {
 		return slices.ContainsFunc(coveredBy[key], func(name string) bool { return strings.HasPrefix(f.Name, name) })
 	})
 }

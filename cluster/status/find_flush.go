@@ -100,7 +100,8 @@ func (x *finder) flushAdvice(primary string, mode symlinktree.SyncMode, obstacle
 	repair := slices.IndexFunc(obstacles, func(o obstacle) bool { return o.command != "" })
 	switch others := len(x.Members) - 1; {
 	case primary != x.Designated() && x.Designated() != "": // it must not confirm writes that the new primary never gets
-		hint, command = ". "+x.Designated()+" is designated instead: end the applications on "+primary, x.closeCommand(primary)
+		hint = ". " + x.Designated() + " is designated instead: end the applications on " + primary
+		command = x.closeCommand(primary)
 		if next := x.Designated(); x.Silent(next) && !x.c.is(schema.IsPrimary, next) {
 			hint += ". Or, if " + next + " stays dead, on " + primary + ": marsadm failover " + res + "; " + async
 		}
@@ -116,7 +117,8 @@ func (x *finder) flushAdvice(primary string, mode symlinktree.SyncMode, obstacle
 		command = obstacles[repair].command
 		at = obstacles[repair].at
 	case slices.ContainsFunc(obstacles, func(o obstacle) bool { return o.passes }):
-		hint, command = ". That should end by itself. To let "+primary+" answer alone instead: "+async, "marsadm view --watch "+res
+		hint = ". That should end by itself. To let " + primary + " answer alone instead: " + async
+		command = "marsadm view --watch " + res
 	default:
 		hint += "repair " + obstacles[0].member + " as marsadm why " + res + " advises there"
 	}

@@ -57,7 +57,8 @@ func (x *finder) emergencyOn(host string) bool {
 	command := "marsadm why " + x.r.Resource
 	at := host
 	full := false
-	limit, level := schema.EmergencyLimit.Of(x.Res, host).Get(x.Tree), schema.SpaceLevel.Of(host).Get(x.Tree)
+	limit := schema.EmergencyLimit.Of(x.Res, host).Get(x.Tree)
+	level := schema.SpaceLevel.Of(host).Get(x.Tree)
 	switch {
 	case level < LogStopLevel && limit > 0 && (cause == "" || reason.Code == message.EmergencyLimit):
 		cause = fmt.Sprintf("less than its emergency limit of %d%% of the space for logs is free", limit)
@@ -79,9 +80,12 @@ func (x *finder) emergencyOn(host string) bool {
 // logDamage reports a log that cannot be used. The advice is the same as that of marsd.
 func (x *finder) logDamage() bool {
 	r := x.r
-	p, lost := x.Designated(), LostPrimary(x.Tree, x.Res)
-	if (lost != "" && lost != r.Host) || (p != r.Host && r.DesignatedPrimary != nil && (!slices.Contains(r.Members, p) ||
-		OtherDisk(x.Tree, r.Resource, p))) {
+	p := x.Designated()
+	lost := LostPrimary(x.Tree, x.Res)
+	otherIsLost := lost != "" && lost != r.Host
+	otherIsDesignated := p != r.Host && r.DesignatedPrimary != nil
+	primaryLacksDisk := otherIsDesignated && (!slices.Contains(r.Members, p) || OtherDisk(x.Tree, r.Resource, p))
+	if otherIsLost || primaryLacksDisk {
 		return false // there is no disk to copy: another finding has the advice about the primary
 	}
 	switch refused := x.c.refusedLog(r.Host); {
@@ -263,11 +267,17 @@ func (x *finder) logRefused(text string) {
 // there is none.
 func (x *finder) replacement() (best string) {
 	h := x.c.history()
+	isBetter := func(m string) bool {
+		if x.reachable(m) != x.reachable(best) {
+			return x.reachable(m)
+		}
+		return isAhead(h, m, best)
+	}
 	for _, m := range h.Hosts() {
 		if m == x.Host || !slices.Contains(x.Members, m) || !x.c.canTakeOver(m) {
 			continue
 		}
-		if best == "" || (x.reachable(m) && !x.reachable(best)) || (x.reachable(m) == x.reachable(best) && isAhead(h, m, best)) {
+		if best == "" || isBetter(m) {
 			best = m
 		}
 	}

@@ -18,64 +18,90 @@ import (
 func (x *finder) replicas() {
 	limits := x.c.ResourceLimits()
 	for _, m := range x.r.Replicas {
-		if x.unwritableMember(m.Host) {
+		if x.replicaStanding(m) {
 			continue
 		}
-		if m.Unconfirmed {
-			if m.Host != x.Designated() { // primary-replaced covers that one
-				x.addUnconfirmed(m.Host)
-			}
+		if x.replicaContact(m) {
 			continue
 		}
-		if x.r.Role == "Primary" && !x.r.Emergency && BehindHole(x.Tree, x.r.Resource, m.Host) != "" {
-			x.Add("replica-before-gap", schema.Replay.Of(x.Res, m.Host).Path, "member", m.Host)
-		}
-		if x.secretDiffers(m.Host) || x.reported[m.Host] {
+		if x.replicaStorage(m) {
 			continue
 		}
-		if m.Host == x.Designated() {
-			x.oneWayConnection(m)
-			if m.State != nil && !volumestatus.FindOlderRelease(x.Finder, m.Host) {
-				volumestatus.FindOtherVolumes(x.Finder, m.Host)
-			}
-			continue
-		}
-		if m.Stopped {
-			x.Add("replica-stopped", schema.Alive.Of(m.Host).Path, "member", m.Host)
-			continue
-		}
-		if x.silentMember(m.Host, "replica-unheard", "replica-silent") {
-			continue
-		}
-		x.oneWayConnection(m)
-		if slices.ContainsFunc(x.Findings, func(f condition.Finding) bool { return f.Name == "join-unfinished" && f.About == m.Host }) {
-			continue // its switches and its position are incomplete
-		}
-		if volumestatus.FindOlderRelease(x.Finder, m.Host) || volumestatus.FindOtherVolumes(x.Finder, m.Host) {
-			continue
-		}
-		x.unusable(m.Host)
-		volumestatus.FindDisks(x.Finder, m.Host, x.c.severalVolumes(m.Host))
-		x.spaceLow(m)
-		if x.syncing(m.Host) && x.Lacking(m.Host) == nil { // otherwise it can take over, so its lag counts
-			continue
-		}
-		late := Info
-		if m.Lag != nil {
-			late = limits.Lag.Rising(*m.Lag - x.c.replayDelay(m.Host))
-		}
-		if f := paststatus.FindProtection(x.Finder, m.Host); f != nil {
-			f.Worse(late)
-		} else if f := x.paused(m.Host); f != nil {
-			f.Worse(late)
-		} else if late > Info && !diverged(x.c.history(), m.Host, x.Designated()) { // the split brain is the cause
-			x.behind(m).Worse(late)
-		}
+		x.replicaLag(m, limits)
 	}
 	for i, f := range x.Findings {
 		if strings.Contains(f.Effect, logsKept) && schema.GivenUp(x.Tree, x.Res, f.About) {
 			x.Findings[i].Effect = strings.Replace(f.Effect, logsKept, "", 1)
 		}
+	}
+}
+
+// replicaStanding reports a member whose tree, membership or secret is not usable, or that stands before a gap. It
+// returns true if further findings about the member would mislead.
+func (x *finder) replicaStanding(m ReplicaReport) bool {
+	if x.unwritableMember(m.Host) {
+		return true
+	}
+	if m.Unconfirmed {
+		if m.Host != x.Designated() { // primary-replaced covers that one
+			x.addUnconfirmed(m.Host)
+		}
+		return true
+	}
+	if x.r.Role == "Primary" && !x.r.Emergency && BehindHole(x.Tree, x.r.Resource, m.Host) != "" {
+		x.Add("replica-before-gap", schema.Replay.Of(x.Res, m.Host).Path, "member", m.Host)
+	}
+	return x.secretDiffers(m.Host) || x.reported[m.Host]
+}
+
+// replicaContact reports problems of the contact with a member. It returns true unless that is a secondary that
+// answers.
+func (x *finder) replicaContact(m ReplicaReport) bool {
+	if m.Host == x.Designated() {
+		x.oneWayConnection(m)
+		if m.State != nil && !volumestatus.FindOlderRelease(x.Finder, m.Host) {
+			volumestatus.FindOtherVolumes(x.Finder, m.Host)
+		}
+		return true
+	}
+	if m.Stopped {
+		x.Add("replica-stopped", schema.Alive.Of(m.Host).Path, "member", m.Host)
+		return true
+	}
+	if x.silentMember(m.Host, "replica-unheard", "replica-silent") {
+		return true
+	}
+	x.oneWayConnection(m)
+	return false
+}
+
+// replicaStorage reports problems of the volumes, the disks and the space of a secondary. It returns true if its lag
+// does not count.
+func (x *finder) replicaStorage(m ReplicaReport) bool {
+	if slices.ContainsFunc(x.Findings, func(f condition.Finding) bool { return f.Name == "join-unfinished" && f.About == m.Host }) {
+		return true // its switches and its position are incomplete
+	}
+	if volumestatus.FindOlderRelease(x.Finder, m.Host) || volumestatus.FindOtherVolumes(x.Finder, m.Host) {
+		return true
+	}
+	x.unusable(m.Host)
+	volumestatus.FindDisks(x.Finder, m.Host, x.c.severalVolumes(m.Host))
+	x.spaceLow(m)
+	return x.syncing(m.Host) && x.Lacking(m.Host) == nil // otherwise it can take over
+}
+
+// replicaLag reports a secondary that is held back or behind.
+func (x *finder) replicaLag(m ReplicaReport, limits *Limits) {
+	late := Info
+	if m.Lag != nil {
+		late = limits.Lag.Rising(*m.Lag - x.c.replayDelay(m.Host))
+	}
+	if f := paststatus.FindProtection(x.Finder, m.Host); f != nil {
+		f.Worse(late)
+	} else if f := x.paused(m.Host); f != nil {
+		f.Worse(late)
+	} else if late > Info && !diverged(x.c.history(), m.Host, x.Designated()) { // the split brain is the cause
+		x.behind(m).Worse(late)
 	}
 }
 

@@ -37,7 +37,8 @@ func (c *Context) NodeFindings(n *NodeReport) []Finding {
 	admissionstatus.FindRefusals(x.Finder, n.Hosts)
 	x.broken(n.Broken)
 	x.messages(n.Messages, func(key string) bool {
-		return (key == message.KeyBroken && len(n.Broken) > 0) || key == message.KeyClock || key == message.KeyTree || admissionstatus.Covers(key)
+		brokenReported := key == message.KeyBroken && len(n.Broken) > 0
+		return brokenReported || key == message.KeyClock || key == message.KeyTree || admissionstatus.Covers(key)
 	})
 	return node.excuseDrained(publicFindings("", x.Findings...))
 }

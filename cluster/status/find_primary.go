@@ -37,8 +37,10 @@ func (x *finder) adopt(found []condition.Finding, least Severity) {
 // returns false, because that explains nothing about their own state.
 func (x *finder) primaryDisk() bool {
 	p := x.Designated()
-	if p == x.Host || !slices.Contains(x.Members, p) || x.Unconfirmed(p) ||
-		!x.c.Contact(p).Within(x.c.silenceLimit()) || x.withoutDisk(p) {
+	if p == x.Host || !slices.Contains(x.Members, p) || x.Unconfirmed(p) {
+		return false
+	}
+	if !x.c.Contact(p).Within(x.c.silenceLimit()) || x.withoutDisk(p) {
 		return false
 	}
 	switch disk := diskstate.Fails(x.Tree, x.Res, p) || x.diskFault(p) != ""; {
@@ -98,9 +100,11 @@ func (x *finder) withoutDisk(p string) bool {
 	case sound == "":
 		name = "primary-without-disk-alone"
 	case (bytes > 0 && !complete) || why != "":
-		name, lacks = "primary-without-disk-ahead", sound+" lacks "+MissingText(bytes, why)+" that "+p+" had written"
+		name = "primary-without-disk-ahead"
+		lacks = sound + " lacks " + MissingText(bytes, why) + " that " + p + " had written"
 	case !other && !complete:
-		name, lacks = "primary-without-disk-ahead", sound+" has everything that "+p+" had published, but can lack its last writes"
+		name = "primary-without-disk-ahead"
+		lacks = sound + " has everything that " + p + " had published, but can lack its last writes"
 	}
 	f := x.Add(name, schema.IsAttached.Of(r, p).Path, "lost", p, "lostdisk", wording.List(x.c.disks(p)), "sound", sound,
 		"lacks", lacks, "reason", reason)
@@ -141,12 +145,16 @@ func (c *Context) unservedFinding() *condition.Finding {
 	t, r := c.Tree, c.Resource()
 	members := slices.DeleteFunc(Members(t, c.Res), func(m string) bool { return trust.IsBackup(t, m) })
 	serves := func(m string) bool {
+		if c.measured().awaitsFirstContact(m) || c.isNew(m) {
+			return true
+		}
 		complete := (hasUsableDisk(t, r, m) && AttachError(t, r, m) == "") || c.Lacking(m) != nil
-		return c.measured().awaitsFirstContact(m) || c.isNew(m) || (!c.Silent(m) && (complete || c.is(schema.DeviceOn, m)))
+		return !c.Silent(m) && (complete || c.is(schema.DeviceOn, m))
 	}
 	removed := len(pool.Replicas(t, r)) == 0 && pool.WishOf(t, r).Copies > 0
 	blind := c.Silent(c.Node) || c.TreeFault(c.Node) != ""
-	if blind || !schema.Size.Of(r).Exists(t) || slices.ContainsFunc(members, serves) || (len(members) == 0 && !removed) {
+	needsNoCopy := len(members) == 0 && !removed
+	if blind || !schema.Size.Of(r).Exists(t) || slices.ContainsFunc(members, serves) || needsNoCopy {
 		return nil
 	}
 	return c.view().Finding(c.Node, "no-living-copy", schema.Primary.Of(r).Path, "members", wording.List(members))

@@ -62,12 +62,15 @@ func (x *finder) advisePrimaryFirst() {
 	if x.Designated() != "" {
 		return
 	}
-	res, last := " "+string(x.Res), schema.LastPrimary.Of(x.Res).Get(x.Tree)
+	res := " " + string(x.Res)
+	last := schema.LastPrimary.Of(x.Res).Get(x.Tree)
 	for i := range x.Findings {
 		f := &x.Findings[i]
-		resumes := f.Action == "marsadm resume-sync"+res || (f.Action == "marsadm up"+res && f.Name == "detached" && x.c.SyncRest(f.On) > 0)
+		attachesForSync := f.Action == "marsadm up"+res && f.Name == "detached" && x.c.SyncRest(f.On) > 0
+		resumes := f.Action == "marsadm resume-sync"+res || attachesForSync
 		verifies := verifystatus.Finds(f.Name)
-		if !resumes && !verifies && (f.Action != "marsadm invalidate"+res || x.SplitBrain()) {
+		invalidates := f.Action == "marsadm invalidate"+res && !x.SplitBrain()
+		if !resumes && !verifies && !invalidates {
 			continue
 		}
 		work := "sync"
@@ -105,7 +108,7 @@ func (x *finder) syncWaiting(left string) {
 		}
 	}
 	begun := x.Stamp(schema.AllowSync.Of(x.Res, x.Host).Path)
-	if r := x.r; r.Sync.Pos == 0 {
+	if x.r.Sync.Pos == 0 {
 		begun = max(begun, x.Stamp(schema.SyncStatus.Of(x.Res, x.Host).Path), x.Stamp(schema.Disk.Of(x.Res, x.Host).Path))
 	}
 	if l.reason != "" {
@@ -115,14 +118,18 @@ func (x *finder) syncWaiting(left string) {
 		return
 	} else {
 		m := x.Message(message.KeySyncStart, "wrn-sync-stalled")
-		l.command, l.commandHost, l.hint, l.reason = "journalctl -u marsd -n 20", x.Host, "", condition.Quote(m)
+		l.command = "journalctl -u marsd -n 20"
+		l.commandHost = x.Host
+		l.hint = ""
+		l.reason = condition.Quote(m)
 		switch {
 		case m.Reason.Code == message.Queued:
 			volumestatus.AddSync(x.Finder, "sync-queued", x.Source().Link(message.KeySyncStart), "left", left,
 				"progress", " when its turn has come, "+left+" left")
 			return
 		case l.reason == "":
-			l.command, l.reason = "marsadm get-global-sync-limit-value", ": for its turn (sync-limit), or for "+wording.List([]string{p})
+			l.command = "marsadm get-global-sync-limit-value"
+			l.reason = ": for its turn (sync-limit), or for " + wording.List([]string{p})
 		}
 	}
 	volumestatus.AddSync(x.Finder, "sync-waiting", schema.IsSyncing.Of(x.Res, x.Host).Path, "left", left, "reason", l.reason,

@@ -1,7 +1,6 @@
 package status
 
 import (
-	"cmp"
 	"slices"
 	"time"
 
@@ -49,14 +48,18 @@ var lostPrimaryLimit = Limit{10, 30}
 // a member whose own warning has hidden it.
 func (x *finder) lostPrimary() {
 	p := x.Designated()
-	if !slices.Contains(x.Members, p) || !x.Silent(p) || x.c.isNew(p) || x.c.measured().awaitsFirstContact(p) ||
-		slices.ContainsFunc(x.r.ActualPrimaries, func(m string) bool { return !x.Silent(m) }) {
+	if !slices.Contains(x.Members, p) || !x.Silent(p) {
+		return
+	}
+	awaited := x.c.isNew(p) || x.c.measured().awaitsFirstContact(p)
+	if awaited || slices.ContainsFunc(x.r.ActualPrimaries, func(m string) bool { return !x.Silent(m) }) {
 		return
 	}
 	if !slices.ContainsFunc(x.Findings, func(f condition.Finding) bool { return f.Severity == Critical }) {
 		x.primarySilent()
 	}
-	k, limit := x.c.Contact(p), x.c.ResourceLimits().Silent
+	k := x.c.Contact(p)
+	limit := x.c.ResourceLimits().Silent
 	if limit == DefaultLimits().Silent {
 		limit = lostPrimaryLimit
 		if k.Ended {
@@ -84,10 +87,12 @@ func (c *Context) excuseDrained(list []Finding) []Finding {
 			return false
 		}
 		node := c.outageOf(f)
-		if node == "" || node == c.Node || !home.Drained(c.Tree, node) || (c.Res != "" && node == c.Designated()) {
+		otherIsDrained := node != "" && node != c.Node && home.Drained(c.Tree, node)
+		if !otherIsDrained || (c.Res != "" && node == c.Designated()) {
 			return false
 		}
-		f.Severity, f.Problem = Info, f.Problem+"; "+node+" is drained"
+		f.Severity = Info
+		f.Problem += "; " + node + " is drained"
 		excused = append(excused, f)
 		return true
 	})
@@ -112,7 +117,10 @@ func (x *finder) oldPrimarySilent(other string) bool {
 // empty if no reachable member has a consistent replica.
 func (x *finder) successor(dead string) string {
 	complete := func(m string) bool { return Unsynced(x.Tree, x.Res, m) == nil && x.Lacking(m) == nil }
-	return cmp.Or(x.successorAmong(dead, complete), x.partialSuccessor(dead))
+	if m := x.successorAmong(dead, complete); m != "" {
+		return m
+	}
+	return x.partialSuccessor(dead)
 }
 
 // partialSuccessor returns the successor among the members that lack volumes.
@@ -123,14 +131,22 @@ func (x *finder) partialSuccessor(dead string) string {
 // successorAmong returns the successor among the members for which consistent is true.
 func (x *finder) successorAmong(dead string, consistent func(member string) bool) (best string) {
 	h := x.c.history()
+	isBetter := func(m string) bool {
+		if h.Relate(m, best).Kind == history.Ahead {
+			return true
+		}
+		return diverged(h, m, best) && diverged(h, best, dead) && !diverged(h, m, dead) // only m is on the side of dead
+	}
 	for _, m := range append([]string{x.Host}, x.Members...) {
-		if m == dead || (m != x.Host && !x.c.Contact(m).Within(x.c.silenceLimit())) ||
-			x.Unconfirmed(m) || !consistent(m) || x.c.refusedLog(m) != "" ||
-			x.c.TreeFault(m) != "" || trust.IsBackup(x.Tree, m) {
+		reachable := m == x.Host || x.c.Contact(m).Within(x.c.silenceLimit())
+		if m == dead || !reachable {
 			continue
 		}
-		if best == "" || h.Relate(m, best).Kind == history.Ahead || (diverged(h, m, best) && diverged(h, best, dead) &&
-			!diverged(h, m, dead)) {
+		usable := !x.Unconfirmed(m) && consistent(m) && x.c.refusedLog(m) == "" && x.c.TreeFault(m) == ""
+		if !usable || trust.IsBackup(x.Tree, m) {
+			continue
+		}
+		if best == "" || isBetter(m) {
 			best = m
 		}
 	}
@@ -141,7 +157,8 @@ func (x *finder) successorAmong(dead string, consistent func(member string) bool
 // member that was never heard, and for one that has become silent. Until the limit for silence is reached, that only
 // explains the state, unless the connection has been refused for longer than a restart takes.
 func (x *finder) silentMember(member, never, silent string, values ...string) bool {
-	k, l := x.c.Contact(member), x.c.checkConnection(x.Node, member)
+	k := x.c.Contact(member)
+	l := x.c.checkConnection(x.Node, member)
 	limit := x.c.ResourceLimits().Silent.Rising(k.Silence.Seconds())
 	switch {
 	case k.Within(x.c.silenceLimit()):

@@ -27,7 +27,8 @@ func (n *NodeReport) Space() (used, left float64, known bool) {
 
 // space reports that the file system of the tree is filling up. It is one finding, even if several limits are exceeded.
 func (x *finder) space(n *NodeReport) {
-	limits, link := x.c.ResourceLimits(), schema.RestSpace.Of(n.Host).Path
+	limits := x.c.ResourceLimits()
+	link := schema.RestSpace.Of(n.Host).Path
 	used, left, known := n.Space()
 	fill := "filling up"
 	name := ""
@@ -42,7 +43,9 @@ func (x *finder) space(n *NodeReport) {
 		}
 	}
 	if n.Emergency > 0 {
-		name, worst, link = "emergency-level", max(worst, min(Critical, Severity(n.Emergency))), schema.SpaceLevel.Of(n.Host).Path
+		name = "emergency-level"
+		worst = max(worst, min(Critical, Severity(n.Emergency)))
+		link = schema.SpaceLevel.Of(n.Host).Path
 	}
 	if name != "" {
 		use, command, at := x.c.spaceUse(n.Host)

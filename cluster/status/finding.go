@@ -86,9 +86,10 @@ func Besides(node, list []Finding) []Finding {
 		left := f.Name == "not-in-cluster" && slices.ContainsFunc(node, func(n Finding) bool {
 			return n.Name == f.Name && n.Host == f.Host
 		})
-		return left || (f.logSpaceFull && f.Name == "fetch-stalled" && slices.ContainsFunc(node, func(n Finding) bool {
+		stalledBySpace := f.logSpaceFull && f.Name == "fetch-stalled" && slices.ContainsFunc(node, func(n Finding) bool {
 			return n.in(spaceConditions) && n.Host == f.Host
-		}))
+		})
+		return left || stalledBySpace
 	})
 }
 

@@ -70,8 +70,10 @@ func joinNodes(problems []Problem) (joined []Problem) {
 }
 
 func differOnlyInNode(a, b Problem) bool {
-	return a.On != "" && b.On != "" && a.On != b.On && a.Level == b.Level && a.Condition == b.Condition && a.Host == b.Host &&
-		a.Text == b.Text && a.Effect == b.Effect && a.Command == b.Command && slices.Equal(a.Resources, b.Resources)
+	otherNode := a.On != "" && b.On != "" && a.On != b.On
+	sameCondition := a.Level == b.Level && a.Condition == b.Condition && a.Host == b.Host
+	sameWords := a.Text == b.Text && a.Effect == b.Effect && a.Command == b.Command
+	return otherNode && sameCondition && sameWords && slices.Equal(a.Resources, b.Resources)
 }
 
 // foldOutage joins the problems of one silent node. The action of the whole is the one that brings the node back.

@@ -34,11 +34,12 @@ func group(found []Finding, total int) []Problem {
 		k := keyOf(f)
 		i := slices.IndexFunc(byKey[k], func(g int) bool {
 			first := groups[g][0]
-			return (count[k] > maxSimilar && f.Resource != "" && first.Resource != "") ||
-				sameText(first.Problem, first.Resource, f.Problem, f.Resource)
+			manySimilar := count[k] > maxSimilar && f.Resource != "" && first.Resource != ""
+			return manySimilar || sameText(first.Problem, first.Resource, f.Problem, f.Resource)
 		})
 		if i < 0 {
-			byKey[k], groups = append(byKey[k], len(groups)), append(groups, []Finding{f})
+			byKey[k] = append(byKey[k], len(groups))
+			groups = append(groups, []Finding{f})
 		} else {
 			groups[byKey[k][i]] = append(groups[byKey[k][i]], f)
 		}
@@ -47,7 +48,8 @@ func group(found []Finding, total int) []Problem {
 	for _, g := range groups {
 		p := merge(g, total)
 		for node := range strings.SplitSeq(g[0].On, ", ") {
-			p.On, p.Resources = node, slices.Clone(p.Resources)
+			p.On = node
+			p.Resources = slices.Clone(p.Resources)
 			out = append(out, p)
 		}
 	}

@@ -20,9 +20,17 @@ func (x incidentFinder) down() *Incident {
 	}
 	roles := x.lostRoles(nodes)
 	in := x.newIncident("down", nodes, func(p Problem) bool {
-		return x.lacksOnly(p, nodes) || (slices.Contains(nodes, p.SilentNode) && !slices.Contains(applicationConditions, p.Condition)) ||
-			(p.Condition == "no-living-copy" && p.within(roles.stranded)) ||
-			((p.Condition == "retention-unmet" || p.Condition == "archive-unmet") && p.within(roles.manual))
+		switch {
+		case x.lacksOnly(p, nodes):
+			return true
+		case slices.Contains(nodes, p.SilentNode) && !slices.Contains(applicationConditions, p.Condition):
+			return true
+		case p.Condition == "no-living-copy":
+			return p.within(roles.stranded)
+		case p.Condition == "retention-unmet", p.Condition == "archive-unmet":
+			return p.within(roles.manual)
+		}
+		return false
 	})
 	if len(in.problems) == 0 {
 		return nil
@@ -133,11 +141,13 @@ type lostRoles struct {
 }
 
 func (x incidentFinder) lostRoles(nodes []string) (l lostRoles) {
+	noQuorum := x.Voters != nil && !x.Voters.Quorum
 	for _, r := range x.designatedOn(nodes...) {
 		if len(runningPrimaries(r)) > 0 || slices.Contains(x.LastCopies[x.c.Node], r.Resource) {
 			continue
 		}
-		l.count, l.worst = l.count+1, max(l.worst, r.Severity())
+		l.count++
+		l.worst = max(l.worst, r.Severity())
 		c := x.c.about(r.Resource, x.c.Node)
 		running := lists.Map(lists.Filter(r.Members, func(m MemberSummary) bool { return !m.Silent }),
 			func(m MemberSummary) string { return m.Host })
@@ -146,7 +156,7 @@ func (x incidentFinder) lostRoles(nodes []string) (l lostRoles) {
 			l.stranded = append(l.stranded, r.Resource)
 		case a != nil && a.Ready:
 			l.automatic = append(l.automatic, r.Resource)
-		case a != nil && a.Holder != "" && (len(a.Standbys) == 0 || (x.Voters != nil && !x.Voters.Quorum)):
+		case a != nil && a.Holder != "" && (len(a.Standbys) == 0 || noQuorum):
 			l.blocked = append(l.blocked, r.Resource)
 		default:
 			l.manual = append(l.manual, r.Resource)

@@ -27,9 +27,11 @@ type failback struct {
 func (x incidentFinder) returned() *Incident {
 	var f failback
 	for _, r := range x.Resources {
-		if node := x.homeOf(r); node != "" && !x.c.Silent(node) && !home.Drained(x.c.Tree, node) &&
-			r.Primary != nil && !x.c.Silent(*r.Primary) {
-			f.nodes, f.roles = append(f.nodes, node), f.roles+1
+		node := x.homeOf(r)
+		homeIsBack := node != "" && !x.c.Silent(node) && !home.Drained(x.c.Tree, node)
+		if homeIsBack && r.Primary != nil && !x.c.Silent(*r.Primary) {
+			f.nodes = append(f.nodes, node)
+			f.roles++
 		}
 	}
 	if f.roles == 0 {

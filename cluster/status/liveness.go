@@ -64,8 +64,11 @@ func (m *Measured) awaitsFirstContact(host string) bool {
 // first heartbeat of host can still be on its way.
 func (c *Context) isNew(host string) bool {
 	m := c.measured()
-	return host != c.Node && !c.Contact(host).Heard && m != nil && m.Age <= FreshAge && m.Silent[host].For <= FreshAge &&
-		schema.Address.Of(host).Read(c.Tree).State == schema.Present // marsd measures only nodes with an address
+	if host == c.Node || c.Contact(host).Heard || m == nil {
+		return false
+	}
+	justMeasured := m.Age <= FreshAge && m.Silent[host].For <= FreshAge
+	return justMeasured && schema.Address.Of(host).Read(c.Tree).State == schema.Present // marsd measures only nodes with an address
 }
 
 // contactsUs reports whether host contacts this node, while this node cannot reach host. So host runs, but not at its

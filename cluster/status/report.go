@@ -419,7 +419,9 @@ func (c *Context) NodeReport() *NodeReport {
 	}
 	sent := schema.Sent.Of(c.Host).Get(c.Tree)
 	r.SentBytes, r.LineBytes = sent.Content, sent.Line
-	r.NewsAge, r.UsedInodes, r.Pools = c.Contact(c.Host).seconds(), c.usedInodes(), poolstatus.Pools(c.view(), c.Host)
+	r.NewsAge = c.Contact(c.Host).seconds()
+	r.UsedInodes = c.usedInodes()
+	r.Pools = poolstatus.Pools(c.view(), c.Host)
 	if c.Host == c.Node && c.FreeSpace != nil {
 		if free, total, err := c.FreeSpace(); err == nil {
 			r.RestSpace = &free
@@ -428,7 +430,8 @@ func (c *Context) NodeReport() *NodeReport {
 			return r
 		}
 	}
-	r.RestSpace, r.TotalSpace = optional(c.Tree, schema.RestSpace.Of(c.Host), 1<<30), optional(c.Tree, schema.TotalSpace.Of(c.Host), 1<<30)
+	r.RestSpace = optional(c.Tree, schema.RestSpace.Of(c.Host), 1<<30)
+	r.TotalSpace = optional(c.Tree, schema.TotalSpace.Of(c.Host), 1<<30)
 	return r
 }
 

@@ -80,11 +80,15 @@ func (c safetyCheck) safety(r ResourceSummary, problems []Finding) Safety {
 		s.Runs = fact(FactNone, "deleted", "the other nodes have deleted the resource")
 		s.Copies = fact(FactRisk, "last copy", c.Node+" protects the last copy")
 		s.Loss = fact(FactNone, "-", "there is no primary")
-		s.Past, s.Archive = c.pastFact(own), archiveFact(own, problems)
+		s.Past = c.pastFact(own)
+		s.Archive = archiveFact(own, problems)
 	default:
-		s.Runs, s.Copies, s.SoundCopies = c.runsFact(r), copiesFact(copies, s.WantedCopies), &copies.Sound
+		s.Runs = c.runsFact(r)
+		s.Copies = copiesFact(copies, s.WantedCopies)
+		s.SoundCopies = &copies.Sound
 		s.Loss, s.LossBytes = c.lossFact(r, copies)
-		s.Past, s.Archive = c.pastFact(r), archiveFact(r, problems)
+		s.Past = c.pastFact(r)
+		s.Archive = archiveFact(r, problems)
 	}
 	return s
 }

@@ -46,6 +46,7 @@ func (c safetyCheck) lossFact(r ResourceSummary, copies *CopiesReport) (f Fact, 
 // bestStandby returns the copy that lacks least of the log of a primary; of equal ones, one without an obstacle.
 // doubt tells why another copy cannot be judged.
 func (c safetyCheck) bestStandby(primary string, copies *CopiesReport) (best standby, doubt string) {
+	hindered := func(m string) bool { return c.Context.obstacleOf(primary, m).text != "" }
 	for _, x := range copies.Replicas {
 		m := x.Host
 		if x.State == string(pool.Silent) {
@@ -59,8 +60,10 @@ func (c safetyCheck) bestStandby(primary string, copies *CopiesReport) (best sta
 		case kind == history.Unknown, !c.Amounts(m).ok:
 			doubt = "the histories of " + m + " and " + primary + " cannot be compared"
 		case kind == history.Equal, kind == history.Behind, kind == history.Ahead:
-			if s := c.standby(m); best.host == "" || s.lacks < best.lacks ||
-				(s.lacks == best.lacks && c.Context.obstacleOf(primary, best.host).text != "" && c.Context.obstacleOf(primary, m).text == "") {
+			s := c.standby(m)
+			if best.host == "" || s.lacks < best.lacks {
+				best = s
+			} else if s.lacks == best.lacks && hindered(best.host) && !hindered(m) {
 				best = s
 			}
 		}

@@ -122,11 +122,11 @@ func keepSide(h *history.History, sides []side, i int) []side {
 		for _, m := range s.members {
 			if !diverged(h, m, sides[i].tip()) {
 				out[0].members = append(out[0].members, m)
-			} else {
-				rest.members = append(rest.members, m)
-				if m == s.writer {
-					rest.writer = m
-				}
+				continue
+			}
+			rest.members = append(rest.members, m)
+			if m == s.writer {
+				rest.writer = m
 			}
 		}
 		out = append(out, rest)

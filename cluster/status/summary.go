@@ -121,8 +121,11 @@ func (c *Context) MemberSummaries(r *Report) []MemberSummary {
 	if r.Kind == "member" {
 		m := MemberSummary{Host: r.Host, NewsAge: c.Contact(r.Host).seconds(), Silent: c.Silent(r.Host)}
 		if !m.Silent {
-			rest, lag := r.Fetch.Rest+r.Replay.Rest, r.BehindSeconds()
-			m.Rest, m.Lag, m.State = &rest, &lag, c.replicaState(r.Host)
+			rest := r.Fetch.Rest + r.Replay.Rest
+			lag := r.BehindSeconds()
+			m.Rest = &rest
+			m.Lag = &lag
+			m.State = c.replicaState(r.Host)
 		}
 		out = append(out, m)
 	}
@@ -188,12 +191,14 @@ func (c *Context) Summary(resources []string) *Summary {
 		list := slices.DeleteFunc(Problems(Causes(one.Findings(r))), func(f Finding) bool { return f.AboutDaemon() })
 		sum := ResourceSummary{Resource: res, SizeBytes: r.SizeBytes, Primary: r.DesignatedPrimary,
 			Members: one.MemberSummaries(r), Split: []string{}}
-		sum.KeptStates, sum.AutoFailover = r.KeptStates, r.AutoFailover
+		sum.KeptStates = r.KeptStates
+		sum.AutoFailover = r.AutoFailover
 		sum.Snapshots = r.Snapshots
 		sum.Rehearsals = r.Rehearsals
 		sum.Timelines = r.Timelines
 		sum.Verify = r.Verify
-		sum.Archives, sum.Openings = r.Archives, r.Openings
+		sum.Archives = r.Archives
+		sum.Openings = r.Openings
 		sum.Volumes = one.volumesOf(sum.Members)
 		sum.Operations = r.Operations
 		sum.Copies = r.Copies
@@ -206,10 +211,13 @@ func (c *Context) Summary(resources []string) *Summary {
 		slices.Sort(sum.Split)
 		worst := Info
 		for i, f := range list {
-			worst, list[i].outage = max(worst, f.Severity), one.outageOf(f)
+			worst = max(worst, f.Severity)
+			list[i].outage = one.outageOf(f)
 		}
-		sum.Level, sum.Safety = worst.String(), safetyCheck{one}.safety(sum, list)
-		s.Resources, found = append(s.Resources, sum), append(found, list...)
+		sum.Safety = safetyCheck{one}.safety(sum, list)
+		sum.Level = worst.String()
+		s.Resources = append(s.Resources, sum)
+		found = append(found, list...)
 	}
 	s.addKeepers(c)
 	s.Voters = autostatus.Voters(c.view())

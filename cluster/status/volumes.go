@@ -39,7 +39,8 @@ func (c *Context) Volumes(host string) (list []VolumeReport) {
 	r := c.Resource()
 	l := volumestatus.Layout(c.view())
 	synced, wanted := c.syncAddresses(host)
-	consistent, blocked := growth.ConsistentSize(t, r, host), false
+	consistent := growth.ConsistentSize(t, r, host)
+	blocked := false
 	complete := Unsynced(t, r, host) == nil
 	for _, v := range l.Volumes() {
 		report := c.volumeOn(host, v)
@@ -87,7 +88,9 @@ func (c *Context) volumeOn(host string, v volume.Volume) VolumeReport {
 	s := schema.VolumeState{DiskSize: schema.DiskSize.Of(r, host).Get(t), Socket: schema.Socket.Of(r, host).Get(t),
 		Device: c.blockDevice(host),
 		Users:  c.DeviceUsers(host), OpenCount: schema.OpenCount.Of(r, host).Get(t)}
-	report.Device, report.Present, report.BlockSize = c.Device(host), c.DevicePresent(host), unlessZero(c.BlockSize())
+	report.Device = c.Device(host)
+	report.Present = c.DevicePresent(host)
+	report.BlockSize = unlessZero(c.BlockSize())
 	if v.Name != volume.First {
 		s = schema.Volume.Of(r, host, v.Name).Get(t)
 		report.Device = cmp.Or(s.Device, s.Socket, "/dev/mars/"+report.DeviceName)
@@ -97,7 +100,9 @@ func (c *Context) volumeOn(host string, v volume.Volume) VolumeReport {
 	report.DiskSize = unlessZero(s.DiskSize)
 	report.Problem = s.Problem
 	report.OpenCount = s.OpenCount
-	report.Socket, report.Block, report.Users = unlessZero(s.Socket), unlessZero(s.Device), unlessZero(s.Users)
+	report.Socket = unlessZero(s.Socket)
+	report.Block = unlessZero(s.Device)
+	report.Users = unlessZero(s.Users)
 	if m, ok := c.mountOf(host, report.Device); ok {
 		report.MountPoint = m.Point
 	}

@@ -237,7 +237,11 @@ func (w *Writer) rewrite(now int64) error {
 	}
 	err = w.file.Close()
 	t, _, _ = parse(b)
-	w.file, w.size, w.enc, w.until, w.last = f, int64(len(b)), enc, t.until, t.last()
+	w.file = f
+	w.size = int64(len(b))
+	w.enc = enc
+	w.until = t.until
+	w.last = t.last()
 	return err
 }
 

@@ -112,8 +112,9 @@ func (t *Trend) thinEvents(now int64, coarser int) []Event {
 	for _, e := range slices.Backward(t.events) {
 		state := open[problemOf(e)].Time.Equal(e.Time) || (e.Kind == RoleChanged && last[e.Resource].Equal(e.Time))
 		each[e.Resource]++
-		if e.Time.Unix() <= now &&
-			((state && coarser < 64) || (each[e.Resource] <= eventsEach/coarser && len(out) < eventsAll/coarser)) {
+		keptAsState := state && coarser < 64
+		hasRoom := each[e.Resource] <= eventsEach/coarser && len(out) < eventsAll/coarser
+		if e.Time.Unix() <= now && (keptAsState || hasRoom) {
 			out = append(out, e)
 		}
 	}
