@@ -58,8 +58,15 @@ func (c *Client) open(name string, a rules.Access, o Options) (*control.Session,
 		return &s, nil
 	}
 	opt := control.DefaultOptions()
-	opt.Root, opt.Node, opt.Secret, opt.Window = c.config.Root, c.config.Node, c.config.SecretFile, cmp.Or(c.config.Window, opt.Window)
-	opt.Host, opt.Force, opt.DryRun, opt.NoWait, opt.Timeout = o.Host, o.Force, o.DryRun, o.NoWait, cmp.Or(o.Timeout, opt.Timeout)
+	opt.Root = c.config.Root
+	opt.Node = c.config.Node
+	opt.Secret = c.config.SecretFile
+	opt.Window = cmp.Or(c.config.Window, opt.Window)
+	opt.Host = o.Host
+	opt.Force = o.Force
+	opt.DryRun = o.DryRun
+	opt.NoWait = o.NoWait
+	opt.Timeout = cmp.Or(o.Timeout, opt.Timeout)
 	// marsd syncs its own disk. marsadm also syncs all other file systems after a detach, as the original does.
 	env := control.Env{SyncAll: func() {}}.WithDefaults()
 	s := control.New(name, opt, env, observer(c.config.Observer))

@@ -1,7 +1,6 @@
 package admin
 
 import (
-	"cmp"
 	"context"
 
 	"mars/cluster/internal/admin/control"
@@ -53,7 +52,10 @@ func (c *Client) AddVolume(ctx context.Context, res string, o VolumeOptions) (Re
 	access := rules.Access{Mounted: true, Placed: inPools}
 	return c.onResource(ctx, "add-volume", res, access, o.Options, func(ctx context.Context, s *control.Session) error {
 		if inPools {
-			if err := cmp.Or(rules.CheckVolumeName(o.Name), rules.CheckSize(o.Size)); err != nil {
+			if err := rules.CheckVolumeName(o.Name); err != nil {
+				return err
+			}
+			if err := rules.CheckSize(o.Size); err != nil {
 				return err
 			}
 			return poolops.AddPoolVolume(ctx, s, o.Name, o.Size)

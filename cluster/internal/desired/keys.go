@@ -159,7 +159,9 @@ func parseHosts(text string) (hosts []string, err error) {
 	}
 	hosts = slices.Compact(slices.Sorted(slices.Values(input.List(text))))
 	for _, host := range hosts {
-		err = cmp.Or(err, symlinktree.ValidName(host))
+		if err := symlinktree.ValidName(host); err != nil {
+			return hosts, err
+		}
 	}
-	return hosts, err
+	return hosts, nil
 }

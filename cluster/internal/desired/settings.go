@@ -63,7 +63,8 @@ func (s Spec) With(settings Settings) Spec {
 			if !given || (i > 0 && k.Fields[0].format(&s) == Off) {
 				text = f.format(new(Spec))
 			}
-			if next := s; f.parse(&next, text) == nil {
+			next := s
+			if f.parse(&next, text) == nil {
 				s = next
 			}
 		}

@@ -50,7 +50,8 @@ func (r *run) readSettings() error {
 			return refusal.New("correct that line"+thenRepeat, "%s:%d: %v", r.settings.file, l.Number, l.Err)
 		}
 	}
-	env.Getenv, env.Settings = func(string) string { return "" }, r.settings.file
+	env.Getenv = func(string) string { return "" }
+	env.Settings = r.settings.file
 	ours, theirs := identityOf(r.out), identityOf(control.New("", control.Options{}, env, nil))
 	for _, name := range []string{"root", "node", "secret"} {
 		if ours[name] != theirs[name] {
@@ -91,7 +92,8 @@ func (r *run) choosePool() (err error) {
 		r.pool = known[i]
 	}
 	for _, p := range known {
-		if p.Name == r.pool.Name && (!r.samePlace(p) || (r.Site != "" && input.Lookup(p.Labels, "site") != r.Site)) {
+		otherSite := r.Site != "" && input.Lookup(p.Labels, "site") != r.Site
+		if p.Name == r.pool.Name && (!r.samePlace(p) || otherSite) {
 			return refusal.Exists.New("give its place and site, or edit that line", "%s has the pool %q already", r.settings.file, p)
 		}
 	}

@@ -100,8 +100,11 @@ func (r *run) inspectVolume(ctx context.Context) (string, error) {
 
 func (r *run) makeVolume(ctx context.Context) error {
 	state, free, err := r.volume.inspect(ctx)
-	if err != nil || (state != missing && state != unformatted) {
-		return cmp.Or(err, fmt.Errorf("another program has created %s meanwhile", r.volume.path()))
+	if err != nil {
+		return err
+	}
+	if state != missing && state != unformatted {
+		return fmt.Errorf("another program has created %s meanwhile", r.volume.path())
 	}
 	size, _ := rootSize(r.LogSize, free)
 	return r.volume.create(ctx, state, size)

@@ -161,7 +161,9 @@ func (r *run) showPlan(ctx context.Context, steps []step) error {
 }
 
 func (r *run) inspect(ctx context.Context, st step) (string, error) {
-	if err := cmp.Or(context.Cause(ctx), r.open(rules.Access{ReadOnly: true})); err != nil {
+	cancelled := context.Cause(ctx)
+	openErr := r.open(rules.Access{ReadOnly: true})
+	if err := cmp.Or(cancelled, openErr); err != nil {
 		return "", err
 	}
 	return st.inspect(ctx)

@@ -63,8 +63,7 @@ func (r *run) missingTargets() (map[string]string, error) {
 		case errors.Is(err, fs.ErrNotExist):
 		case err != nil:
 			return nil, err
-		case name == r.targetName && (have.Address != r.target.Address || have.Key != r.target.Key ||
-			(r.Archive.MaxLock != nil && have.MaxLock != r.target.MaxLock)):
+		case name == r.targetName && r.differsFromOptions(have):
 			return nil, refusal.Exists.New("marsadm set-target changes it", "the target %s exists with another address, key or --max-lock", name)
 		case name != r.targetName:
 			r.compareWithInvited(name, have)
@@ -76,9 +75,17 @@ func (r *run) missingTargets() (map[string]string, error) {
 	return wanted, nil
 }
 
+// differsFromOptions reports whether a stored target is not the one that the options of the command describe.
+func (r *run) differsFromOptions(have archive.Named) bool {
+	otherLock := r.Archive.MaxLock != nil && have.MaxLock != r.target.MaxLock
+	return have.Address != r.target.Address || have.Key != r.target.Key || otherLock
+}
+
 // compareWithInvited warns of a target that differs from that of the invitation, whose key is readable only after the join.
 func (r *run) compareWithInvited(name string, have archive.Named) {
-	if invited, err := r.unsealTarget(name); have.Address != r.invitation.Targets[name] || (err == nil && have.Key != invited.Key) {
+	invited, err := r.unsealTarget(name)
+	otherKey := err == nil && have.Key != invited.Key
+	if have.Address != r.invitation.Targets[name] || otherKey {
 		r.warn("%s keeps its target %s, which has another address or key than that of %s: marsadm set-target changes it", r.node, name, r.invitation.Peer)
 	}
 }

@@ -72,7 +72,9 @@ func (s *Session) order(o rules.Order) error {
 		return err
 	}
 	link := schema.LinkOrder.Of(o.Res, o.Host)
-	if err := cmp.Or(s.Tree.Touch(link.To(o.Links)), s.Trigger(1)); err != nil {
+	touchErr := s.Tree.Touch(link.To(o.Links))
+	triggerErr := s.Trigger(1)
+	if err := cmp.Or(touchErr, triggerErr); err != nil {
 		return err
 	}
 	given := link.Read(s.Tree).Stamp

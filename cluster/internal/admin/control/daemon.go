@@ -35,7 +35,10 @@ func (s *Session) DaemonExists() bool { return s.DaemonRuns() || s.daemonLocks()
 
 // HostRuns is DaemonRuns for the host of the session, as far as is known here.
 func (s *Session) HostRuns() bool {
-	return (s.Host == s.Node && s.DaemonRuns()) || (s.Host != s.Node && s.Contact(s.Tree.Snapshot(), s.Host).Within(s.Window))
+	if s.Host == s.Node {
+		return s.DaemonRuns()
+	}
+	return s.Contact(s.Tree.Snapshot(), s.Host).Within(s.Window)
 }
 
 // NeedHost refuses to change what another host knows about its own disk while marsd does not run there: it would publish its old links at
@@ -83,7 +86,9 @@ func (s *Session) NeedDaemon(ctx context.Context) error {
 		}
 		waited := s.Env.Clock().Sub(s.begin)
 		busy := s.Contact(s.Tree.Snapshot(), s.Node).Within(min(waited, maxSilence)) // it was heard during this command
-		if (waited > min(StartGrace, s.Timeout) && !s.daemonLocks()) || (waited > min(openGrace, s.Timeout) && !busy) {
+		notStarted := waited > min(StartGrace, s.Timeout) && !s.daemonLocks()
+		silent := waited > min(openGrace, s.Timeout) && !busy
+		if notStarted || silent {
 			return s.notRunning()
 		}
 		if err := wait.Sleep(ctx, 20*time.Millisecond); errors.Is(err, ErrDeadline) {

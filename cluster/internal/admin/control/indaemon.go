@@ -11,7 +11,9 @@ import (
 // InDaemon returns a session in which marsd applies batches to its own tree. Its messages go to log.
 func InDaemon(command string, tree *symlinktree.Tree, env Env, log *slog.Logger) *Session {
 	opt := DefaultOptions()
-	opt.Root, opt.Node, opt.Host = tree.Root(), tree.Node(), tree.Node()
+	opt.Root = tree.Root()
+	opt.Node = tree.Node()
+	opt.Host = tree.Node()
 	env.Getenv = func(string) string { return "" }
 	s := New(command, opt, env.WithDefaults(), logObserver{log})
 	s.Tree = tree

@@ -167,7 +167,10 @@ func (s *Session) Status() *status.Context {
 // Each result can have a goroutine of its own.
 func (s *Session) StatusOf(res string, base *status.Context) *status.Context {
 	c := *base
-	c.Res, c.Tree, c.Now, c.Real = res, s.Tree.Snapshot(), s.Tree.Clock().Now(), s.Env.Now()
+	c.Res = res
+	c.Tree = s.Tree.Snapshot()
+	c.Now = s.Tree.Clock().Now()
+	c.Real = s.Env.Now()
 	c.Logs, c.LogAge = s.Logs().Once(), s.ages().OfRecord
 	return &c
 }

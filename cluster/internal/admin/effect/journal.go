@@ -111,6 +111,8 @@ func (j *Journal) changes(succeeded bool) []*edit {
 		}
 	}
 	return lists.Filter(j.edits, func(e *edit) bool {
-		return (e.before != e.after && !slices.Contains(records, e.Row)) || (e.after != "" && slices.Contains(stamped, e.Row))
+		newValue := e.before != e.after && !slices.Contains(records, e.Row)
+		newStamp := e.after != "" && slices.Contains(stamped, e.Row)
+		return newValue || newStamp
 	})
 }

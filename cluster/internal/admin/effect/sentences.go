@@ -51,8 +51,13 @@ func (e *edit) endsMember() bool { return e.Row == schema.Disk.Row && e.after ==
 
 // isPartOf reports whether the sentence about the end of a resource or membership also covers e.
 func (e *edit) isPartOf(whole *edit) bool {
-	return e != whole && e.Res == whole.Res && !e.endsResource() && e.Row != schema.Release.Row &&
-		(whole.endsResource() || e.Host == whole.Host || e.Row == schema.Log.Row)
+	if e == whole || e.Res != whole.Res {
+		return false
+	}
+	if e.endsResource() || e.Row == schema.Release.Row {
+		return false
+	}
+	return whole.endsResource() || e.Host == whole.Host || e.Row == schema.Log.Row
 }
 
 // wordings has the sentences for a link that is set, and for one that is deleted or switched off.

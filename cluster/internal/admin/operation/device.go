@@ -60,8 +60,11 @@ func AwaitOpenings(ctx context.Context, s *control.Session) error {
 		ending := slices.ContainsFunc(list, func(o remote.Opening) bool {
 			return (o.Auto || o.Closing) && o.State.OpenCount == 0 && !s.Status().Silent(o.Host)
 		})
-		moving := len(list) > 0 && primary.State == schema.Present && !s.Status().Silent(primary.V) &&
-			(remote.Serving(t, s.Res).To != "" || (!schema.DeviceOn.Of(s.Res, primary.V).Get(t) && s.Age(primary.Stamp) < openingPatience))
+		moving := false
+		if len(list) > 0 && primary.State == schema.Present && !s.Status().Silent(primary.V) {
+			handsOver := remote.Serving(t, s.Res).To != ""
+			moving = handsOver || (!schema.DeviceOn.Of(s.Res, primary.V).Get(t) && s.Age(primary.Stamp) < openingPatience)
+		}
 		return (!ending && !moving) || s.Env.Clock().Sub(begin) > openingPatience, "marsd is working on it", nil
 	}
 	if done, _, _ := settled(s.Tree.Snapshot()); done {

@@ -19,11 +19,15 @@ func (f *failure) Unwrap() error { return f.err }
 // Named adds command, resource and host to an error that does not have them.
 func Named(err error, command, res, host string) error {
 	if r, ok := as[*Error](err); ok {
-		r.Command, r.Resource, r.Host = cmp.Or(r.Command, command), cmp.Or(r.Resource, res), cmp.Or(r.Host, host)
+		r.Command = cmp.Or(r.Command, command)
+		r.Resource = cmp.Or(r.Resource, res)
+		r.Host = cmp.Or(r.Host, host)
 		return err
 	}
-	if err == nil || is[List](err) || is[*failure](err) || is[*UsageError](err) || is[*TimeoutError](err) || is[*InterruptedError](err) ||
-		errors.Is(err, context.Canceled) {
+	if err == nil || errors.Is(err, context.Canceled) {
+		return err
+	}
+	if is[List](err) || is[*failure](err) || is[*UsageError](err) || is[*TimeoutError](err) || is[*InterruptedError](err) {
 		return err
 	}
 	return &failure{Error{Command: command, Resource: res, Host: host}, err}

@@ -68,14 +68,16 @@ func CheckCluster(t status.Tree, node string, a Access) error {
 
 // CheckMember refuses an operation on a resource if host is no member, or if its disk has become too small.
 func CheckMember(t status.Tree, r symlinktree.Resource, host string, a Access, force bool) error {
-	a.AnyResource = a.AnyResource || (a.Placed && schema.Placed.Of(r).Exists(t)) || (a.Ends && membership.Unfinished(t, r, host)) ||
-		(a.Openers && remote.IsOpener(t, r, host))
+	a.AnyResource = needsNoMembership(t, r, host, a)
 	if OnlyGuest(t, r, host, a) && !(force && a.Ends) {
 		return refusal.New(
 			fmt.Sprintf("marsadm join-resource %s DISK makes it a member, marsadm deactivate-guest %s ends this", r, r),
 			"%s is only a guest of it", host)
 	}
-	if a.AnyResource || a.NewResource || (force && (a.Ends || hasLinksOf(t, r, host))) {
+	if a.AnyResource || a.NewResource {
+		return nil
+	}
+	if force && (a.Ends || hasLinksOf(t, r, host)) {
 		return nil
 	}
 	if !schema.Disk.Of(r, host).Exists(t) && !schema.Device.Of(r, host).Exists(t) {
@@ -96,10 +98,23 @@ func CheckMember(t status.Tree, r symlinktree.Resource, host string, a Access, f
 	return nil
 }
 
+// needsNoMembership reports whether host may run the operation on this resource without being a member.
+func needsNoMembership(t status.Tree, r symlinktree.Resource, host string, a Access) bool {
+	switch {
+	case a.AnyResource:
+		return true
+	case a.Placed && schema.Placed.Of(r).Exists(t):
+		return true
+	case a.Ends && membership.Unfinished(t, r, host):
+		return true
+	}
+	return a.Openers && remote.IsOpener(t, r, host)
+}
+
 // OnlyGuest reports whether the operation needs a member and host is only a guest.
 func OnlyGuest(t status.Tree, r symlinktree.Resource, host string, a Access) bool {
-	return !a.AnyResource && !a.NewResource && !a.ReadOnly && !a.Guests && schema.Device.Of(r, host).Exists(t) &&
-		!schema.Disk.Of(r, host).Exists(t)
+	needsMember := !a.AnyResource && !a.NewResource && !a.ReadOnly && !a.Guests
+	return needsMember && schema.Device.Of(r, host).Exists(t) && !schema.Disk.Of(r, host).Exists(t)
 }
 
 // Exists reports whether a resource has more links than the one of the highest log number.

@@ -64,8 +64,9 @@ type Order struct {
 func OrderFor(t status.Tree, node string, batch []change.Op) (order Order) {
 	for _, o := range batch {
 		at := schema.Find(o.Path)
-		if otherAuthor(t, node, o) == "" || !at.Traits.Has(schema.Orderable) ||
-			(order.Links != nil && (at.Res != order.Res || at.Host != order.Host)) {
+		needsOrder := otherAuthor(t, node, o) != "" && at.Traits.Has(schema.Orderable)
+		otherRecipient := order.Links != nil && (at.Res != order.Res || at.Host != order.Host)
+		if !needsOrder || otherRecipient {
 			break
 		}
 		longer := Order{at.Res, at.Host, append(order.Links, schema.LinkValue{Path: o.Path, Value: o.Value})}
@@ -108,7 +109,9 @@ func PlanDeparted(snap *symlinktree.Snapshot, node string, limit symlinktree.Sta
 				batch = append(batch, change.Rmdir(dir))
 			}
 			for _, l := range snap.List(dir) {
-				if key, _, _ := message.KeyOf(l.Path); own || (schema.HostStatusDir.Row.Matches(dir) && key == message.KeyConnection+host) {
+				key, _, _ := message.KeyOf(l.Path)
+				aboutHost := key == message.KeyConnection+host && schema.HostStatusDir.Row.Matches(dir)
+				if own || aboutHost {
 					batch = append(batch, change.Delete(l.Path))
 				}
 			}

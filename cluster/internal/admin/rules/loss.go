@@ -69,14 +69,20 @@ func UnloggedOnlyAt(t status.Tree, r symlinktree.Resource, host string) (only bo
 // its published length is older.
 func OnlyUnpublished(c *status.Context, l Loss, host string) bool {
 	p := c.Designated()
-	if len(l.Logs) != 1 || p == host || !schema.IsPrimary.Of(c.Resource(), p).Get(c.Tree) || c.Silent(p) ||
-		status.LostPrimary(c.Tree, c.Resource()) == p {
+	if len(l.Logs) != 1 || p == host {
+		return false
+	}
+	primaryRuns := schema.IsPrimary.Of(c.Resource(), p).Get(c.Tree) && !c.Silent(p)
+	if !primaryRuns || status.LostPrimary(c.Tree, c.Resource()) == p {
 		return false
 	}
 	log, err := logfile.ParseName(l.Logs[0])
 	h := history.Read(c.Tree, c.Resource())
 	at, known := h.Stands(p)
-	return err == nil && known && log.Host == p && log.Seq <= at.Log.Seq+1 && h.Relate(host, p).Kind == history.Ahead
+	if err != nil || !known {
+		return false
+	}
+	return log.Host == p && log.Seq <= at.Log.Seq+1 && h.Relate(host, p).Kind == history.Ahead
 }
 
 // AwaitedSplit is status.DetectSplit without the copies that are given up, such as a former primary that stays dead.

@@ -250,8 +250,8 @@ func (j *job) openArchive(ctx context.Context, src archiveops.Source) (err error
 		}
 	}
 	return src.WithPlace(ctx, j.Session, func(p *archive.Place) error {
-		j.err.write(printable(archiveops.Describe(j.Session, p)) + "\n")
-		if j.DryRun { // the standard output belongs to the command
+		j.err.write(printable(archiveops.Describe(j.Session, p)) + "\n") // the standard output belongs to the command
+		if j.DryRun {
 			return nil
 		}
 		return archiveops.Open(ctx, j.Session, p, optWritable.of(j), func(list []archiveops.Opened) error {
@@ -293,7 +293,8 @@ type archiveDocument struct {
 func (s *session) listArchive(ctx context.Context, src archiveops.Source) error {
 	list, err := archiveops.List(ctx, s.Session, src)
 	if s.opt.json {
-		return cmp.Or(err, s.printJSON(s.out.write, archiveDocument{s.jsonHead(), list}))
+		printErr := s.printJSON(s.out.write, archiveDocument{s.jsonHead(), list}) // also the part that was read before an error
+		return cmp.Or(err, printErr)
 	}
 	p := s.newPage(true)
 	for i, l := range list {
@@ -323,7 +324,8 @@ func (s *session) archiveTable(p *page, l archiveops.Listing) {
 	text := func(seconds float64) string {
 		return timeline.ExactText(s.local(time.UnixMicro(int64(math.Round(seconds * 1e6)))))
 	}
-	t, branch := table{page: p, head: []string{"WHAT", "TIME", "POSITION"}}, ""
+	t := table{page: p, head: []string{"WHAT", "TIME", "POSITION"}}
+	branch := ""
 	add := func(what string, m archiveops.MomentReport) {
 		t.add(cell{what, ""}, cell{text(m.Time), ""}, cell{m.Position, ""})
 	}

@@ -27,8 +27,11 @@ func limitOption(name string, standard status.Limit, help string) *typedOption[s
 
 func (s *session) limits() status.Limits {
 	l := status.DefaultLimits()
-	l.Lag, l.Rest, l.Silent = optCheckLag.of(s), optCheckRest.of(s), optCheckSilent.of(s)
-	l.Used, l.Free = optCheckUsed.of(s), optCheckFree.of(s)
+	l.Lag = optCheckLag.of(s)
+	l.Rest = optCheckRest.of(s)
+	l.Silent = optCheckSilent.of(s)
+	l.Used = optCheckUsed.of(s)
+	l.Free = optCheckFree.of(s)
 	return l
 }
 

@@ -40,7 +40,9 @@ func (k *checker) text(fine string) string {
 	}
 	for i, line := range lines {
 		rest := fmt.Sprintf("%d more kinds of problems: marsadm check --json\n", len(lines)-i)
-		if room := pluginBytes - b.Len() - len(line); room < 0 || (room < len(rest) && i < len(lines)-1) {
+		room := pluginBytes - b.Len() - len(line)
+		isLast := i == len(lines)-1
+		if room < 0 || (room < len(rest) && !isLast) {
 			b.WriteString(rest)
 			break
 		}

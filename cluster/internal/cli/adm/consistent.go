@@ -139,7 +139,9 @@ func (j *job) runCommand(ctx context.Context, name string, env ...string) (code 
 	if j.Tree != nil {
 		cmd.Env = append(cmd.Env, "MARS_ROOT="+j.Tree.Root(), "MARS_NODE="+j.Node, "MARS_RESOURCE="+string(j.Res))
 	}
-	cmd.Stdin, cmd.Stdout, cmd.Stderr = j.env.Stdin, j.childOutput(), j.err.w
+	cmd.Stdin = j.env.Stdin
+	cmd.Stdout = j.childOutput()
+	cmd.Stderr = j.err.w
 	defer j.record(func(d *resultDocument) {
 		if err == nil {
 			d.CommandExit = &code

@@ -1,7 +1,6 @@
 package adm
 
 import (
-	"cmp"
 	"context"
 	"math"
 	"strings"
@@ -101,5 +100,8 @@ func (j *job) newSize(ctx context.Context, word string) (int64, error) {
 	if size > math.MaxInt64-v.Size {
 		return 0, refusal.Usage("+%s is too large", word)
 	}
-	return v.Size + size, cmp.Or(err, rules.CheckSize(size))
+	if err == nil {
+		err = rules.CheckSize(size)
+	}
+	return v.Size + size, err
 }

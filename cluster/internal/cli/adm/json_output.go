@@ -44,10 +44,12 @@ func newJSONOutput(args []string, stream *lineWriter) *jsonOutput {
 
 // capture makes o the output of a session.
 func (o *jsonOutput) capture(s *session, v *verb) {
-	s.result, s.out = o, newLineWriter(o).onTerminal(o.stream.terminal)
+	s.result = o
+	s.out = newLineWriter(o).onTerminal(o.stream.terminal)
 	o.DryRun = s.DryRun && (v.changes() || v.writesFiles)
 	o.toChild = v.bare != ""
-	o.streams = (v.noTree && v.bare != "") || (v.readOnly && s.opt.watch > 0)
+	watches := v.readOnly && s.opt.watch > 0
+	o.streams = (v.noTree && o.toChild) || watches
 }
 
 func (o *jsonOutput) Write(p []byte) (int, error) {
@@ -109,7 +111,8 @@ func (o *jsonOutput) finish(head jsonHead, err error) error {
 	if o.settled || (o.streams && err == nil) {
 		return err
 	}
-	o.settled, o.jsonHead = true, head
+	o.settled = true
+	o.jsonHead = head
 	for line := range strings.Lines(o.held.String()) {
 		o.Messages = append(o.Messages, strings.TrimSuffix(line, "\n"))
 	}

@@ -154,7 +154,8 @@ func (l *lister) concerns(uses func(res string) bool) bool {
 }
 
 func (l *lister) listResources() error {
-	l.doc.Resources, l.table.head = []listedResource{}, []string{"RESOURCE", ">SIZE", "PRIMARY", "MEMBERS", "STATE"}
+	l.doc.Resources = []listedResource{}
+	l.table.head = []string{"RESOURCE", ">SIZE", "PRIMARY", "MEMBERS", "STATE"}
 	for _, sum := range l.s.withLimits("").Summary(l.resources).Resources {
 		t := l.s.Tree
 		res := symlinktree.Resource(sum.Resource)

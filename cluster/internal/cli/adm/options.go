@@ -87,7 +87,8 @@ func (o *options) common() control.Options {
 	c.DryRun = o.dryRun
 	c.NoWait = o.noWait
 	c.NoServices = o.systemd == 0
-	c.Timeout, c.Window = o.timeout, o.window
+	c.Timeout = o.timeout
+	c.Window = o.window
 	return c
 }
 

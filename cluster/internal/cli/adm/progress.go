@@ -70,12 +70,13 @@ func (p *waitProgress) line(now time.Time, missing string, width int) string {
 		head += string(p.s.Res) + ": "
 	}
 	text := head + cmp.Or(p.state, missing)
-	if long := head + "waiting until " + p.what; p.state == "" && missing == "" {
-		text = long
-	} else {
-		long += ": " + missing
-		if p.state == "" && len(long) <= width {
-			text = long
+	if p.state == "" {
+		waiting := head + "waiting until " + p.what
+		detailed := waiting + ": " + missing
+		if missing == "" {
+			text = waiting
+		} else if len(detailed) <= width {
+			text = detailed
 		}
 	}
 	runes := []rune(printable(text))
@@ -93,7 +94,8 @@ func (p *waitProgress) activity(now time.Time) string {
 	if p.s.Res == "" || p.s.Tree == nil {
 		return ""
 	}
-	c, measure := &p.s.context(string(p.s.Res)).Context, p.measure
+	c := &p.s.context(string(p.s.Res)).Context
+	measure := p.measure
 	if measure == nil {
 		measure = control.CatchUp(c.Host)
 	}
@@ -104,7 +106,8 @@ func (p *waitProgress) activity(now time.Time) string {
 			return w.Name + ": " + meter.Backlog(now, w.Rest)
 		}
 		return w.Name + ": " + meter.Text(now, w.Total-w.Rest, w.Total)
-	} else if p.measure != nil {
+	}
+	if p.measure != nil {
 		return ""
 	}
 	for _, f := range c.Findings(c.Report(c.Host)) {

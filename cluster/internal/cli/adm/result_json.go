@@ -92,7 +92,8 @@ func (s *session) recorded(v *verb, run func() error) error {
 		return s.withEffects(v, run)
 	}
 	var text strings.Builder
-	if out := s.out; printsValue {
+	if printsValue {
+		out := s.out
 		s.out = newLineWriter(&text)
 		defer func() {
 			s.out = out
@@ -103,7 +104,8 @@ func (s *session) recorded(v *verb, run func() error) error {
 	}
 	err := s.withEffects(v, run)
 	s.record(func(d *resultDocument) {
-		r, value := d.of(string(s.Res)), strings.TrimSuffix(text.String(), "\n")
+		r := d.of(string(s.Res))
+		value := strings.TrimSuffix(text.String(), "\n")
 		r.OK = err == nil
 		if r.OK && printsValue {
 			r.Value = &value
@@ -124,7 +126,10 @@ func (s *session) recordState(res string) {
 	state := c.Report(s.Host)
 	s.record(func(d *resultDocument) {
 		r := d.of(res)
-		r.OK, r.Size, r.Primary, r.Volumes = true, c.Size(), state.DesignatedPrimary, state.Volumes
+		r.OK = true
+		r.Size = c.Size()
+		r.Primary = state.DesignatedPrimary
+		r.Volumes = state.Volumes
 		if state.Device.Present {
 			r.Device, r.Socket = state.Device.Block, state.Device.Socket
 		}

@@ -45,66 +45,111 @@ func rotateSecret(_ context.Context, s *session, args []string) error {
 	if err != nil {
 		return refusal.New("copy it from a node of the cluster (mode 0600)", "%v", err)
 	}
-	newest := list[len(list)-1]
-	var without []string // nodes that do not have the newest secret
+	r := secretRotation{s: s, file: file, secrets: list, onlyStatus: len(args) > 0}
 	for _, host := range otherMembers(s) {
 		known := schema.Secrets.Of(host).Get(s.Tree)
-		if len(known) > 1 && slices.ContainsFunc(known, func(mark string) bool {
-			return !slices.ContainsFunc(list, func(x transport.Secret) bool { return x.Mark() == mark })
-		}) {
-			hint := "copy " + file + " from " + host + " to this node and to all others"
-			switch {
-			case len(list) > 1 || !slices.Contains(known, newest.Mark()):
-				return refusal.New(hint, "%s has begun a change of the secret as well: there can be only one", host)
-			case len(args) > 0: // only one side has removed the old secret yet, or the new one has not come from there
-				s.Done("%s still has two secrets. If that lasts for more than some seconds, a change was begun there: %s. %s", host, hint, unlessUnwritable)
-				return nil
-			}
-			return refusal.New("wait some seconds. If that lasts, a change was begun there: "+hint+". "+unlessUnwritable,
-				"%s still has two secrets", host)
+		if len(known) > 1 && slices.ContainsFunc(known, r.isUnknown) {
+			return r.reportOtherRotation(host, known)
 		}
-		if !slices.Contains(known, newest.Mark()) {
-			without = append(without, host)
+		if !slices.Contains(known, r.newest().Mark()) {
+			r.without = append(r.without, host)
 		}
 	}
-	stays := warnOldSecrets(s)
+	return r.proceed()
+}
+
+// secretRotation is the state that one call of rotate-secret finds.
+type secretRotation struct {
+	s          *session
+	file       string
+	secrets    []transport.Secret // those in file, oldest first
+	onlyStatus bool               // the command has the word status
+	without    []string           // nodes that do not have the newest secret
+}
+
+func (r *secretRotation) newest() transport.Secret {
+	return r.secrets[len(r.secrets)-1]
+}
+
+// isUnknown reports whether this node lacks the secret with that mark.
+func (r *secretRotation) isUnknown(mark string) bool {
+	return !slices.ContainsFunc(r.secrets, func(x transport.Secret) bool { return x.Mark() == mark })
+}
+
+// reportOtherRotation ends the command because host has two secrets, and this node lacks one. known has their marks.
+func (r *secretRotation) reportOtherRotation(host string, known []string) error {
+	hint := "copy " + r.file + " from " + host + " to this node and to all others"
 	switch {
-	case len(list) > 1 && slices.Contains(stays, s.Node) && len(args) == 0 && !s.Force:
-		return refusal.New("repair that first", "%s cannot write %s", s.Node, file)
-	case len(stays) > 0 && len(args) > 0 && len(without) == 0 && (len(list) == 1 || slices.Contains(stays, s.Node)):
+	case len(r.secrets) > 1 || !slices.Contains(known, r.newest().Mark()):
+		return refusal.New(hint, "%s has begun a change of the secret as well: there can be only one", host)
+	case r.onlyStatus: // only one side has removed the old secret yet, or the new one has not come from there
+		r.s.Done("%s still has two secrets. If that lasts for more than some seconds, a change was begun there: %s. %s", host, hint, unlessUnwritable)
+		return nil
+	}
+	return refusal.New("wait some seconds. If that lasts, a change was begun there: "+hint+". "+unlessUnwritable,
+		"%s still has two secrets", host)
+}
+
+// proceed takes the next step of the rotation, or reports what it waits for.
+func (r *secretRotation) proceed() error {
+	s := r.s
+	stays := warnOldSecrets(s)
+	staysHere := slices.Contains(stays, s.Node)
+	rotating := len(r.secrets) > 1
+	onlyRemovalLeft := len(stays) > 0 && len(r.without) == 0 && (!rotating || staysHere)
+	switch {
+	case rotating && staysHere && !r.onlyStatus && !s.Force:
+		return refusal.New("repair that first", "%s cannot write %s", s.Node, r.file)
+	case r.onlyStatus && onlyRemovalLeft:
 		s.Done("all nodes use the new secret; the old one is still stored on %s", rules.Words(stays))
-	case len(list) == 1 && len(args) > 0 && len(without) > 0:
-		s.Done("without the secret of %s: %s. Copy %s there, mode 0600", s.Node, rules.Words(without), file)
-	case len(list) == 1 && len(args) > 0:
+	case !rotating && r.onlyStatus && len(r.without) > 0:
+		s.Done("without the secret of %s: %s. Copy %s there, mode 0600", s.Node, rules.Words(r.without), r.file)
+	case !rotating && r.onlyStatus:
 		s.Done("all nodes have the same secret")
-	case len(list) == 1 && s.DryRun:
-		s.Journal.NoteChange()
-		s.Plan("would add a new secret to '%s'", file)
-	case len(list) == 1:
-		if err := transport.ReplaceSecrets(file, newest, transport.NewSecret()); err != nil {
-			return refusal.Failed.New("make "+file+" and its directory writable, or run the command on another node", "%v", err)
-		}
-		s.Journal.NoteChange()
-		s.Done("%s has a new secret beside the old one; both are valid. Next: copy that file, mode 0600, to %s. "+
-			"The old secret ends when all nodes have the new one",
-			file, rules.Words(otherMembers(s)))
+	case !rotating:
+		return r.addNew()
 	case s.Force:
-		s.Journal.NoteChange()
-		if s.DryRun {
-			s.Plan("would remove the old secret from '%s'", file)
-			return nil
-		}
-		if err := transport.ReplaceSecrets(file, newest); err != nil {
-			return err
-		}
-		s.Done("the old secret is not valid any more on %s; do the same on the other nodes. Without the new one: %s",
-			s.Node, rules.Words(without))
-	case len(without) > 0:
+		return r.removeOld()
+	case len(r.without) > 0:
 		s.Done("without the new secret: %s. Copy %s there, mode 0600. For a node that is gone for good: "+
-			"marsadm leave-cluster --host=HOST --force", rules.Words(without), file)
+			"marsadm leave-cluster --host=HOST --force", rules.Words(r.without), r.file)
 	default:
 		s.Done("all nodes have the new secret; marsd removes the old one within seconds")
 	}
+	return nil
+}
+
+// addNew begins a rotation.
+func (r *secretRotation) addNew() error {
+	s, file := r.s, r.file
+	if s.DryRun {
+		s.Journal.NoteChange()
+		s.Plan("would add a new secret to '%s'", file)
+		return nil
+	}
+	if err := transport.ReplaceSecrets(file, r.newest(), transport.NewSecret()); err != nil {
+		return refusal.Failed.New("make "+file+" and its directory writable, or run the command on another node", "%v", err)
+	}
+	s.Journal.NoteChange()
+	s.Done("%s has a new secret beside the old one; both are valid. Next: copy that file, mode 0600, to %s. "+
+		"The old secret ends when all nodes have the new one",
+		file, rules.Words(otherMembers(s)))
+	return nil
+}
+
+// removeOld ends the rotation on this node without waiting for the others.
+func (r *secretRotation) removeOld() error {
+	s, file := r.s, r.file
+	s.Journal.NoteChange()
+	if s.DryRun {
+		s.Plan("would remove the old secret from '%s'", file)
+		return nil
+	}
+	if err := transport.ReplaceSecrets(file, r.newest()); err != nil {
+		return err
+	}
+	s.Done("the old secret is not valid any more on %s; do the same on the other nodes. Without the new one: %s",
+		s.Node, rules.Words(r.without))
 	return nil
 }
 

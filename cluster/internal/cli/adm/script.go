@@ -112,14 +112,19 @@ func (j *job) checkReadings() error {
 // --force. If the timeline cannot be read, each shorter policy counts as such.
 func (j *job) checkRetentionReadings(p schema.RetentionPolicy) error {
 	r := j.readings
-	if ambiguous := r.span > 0 || r.twice[optDaily.name] != "" || r.twice[optMaxSize.name] != ""; !ambiguous || j.Host != j.Node {
+	ambiguous := r.span > 0 || r.twice[optDaily.name] != "" || r.twice[optMaxSize.name] != ""
+	if !ambiguous || j.Host != j.Node {
 		return nil
 	}
 	shortens := func(was schema.RetentionPolicy) bool {
-		return p.Keep < was.Keep || p.Daily < was.Daily || (p.MaxSize > 0 && was.Keep > 0 && (was.MaxSize == 0 || p.MaxSize < was.MaxSize))
+		smaller := p.MaxSize > 0 && was.Keep > 0 && (was.MaxSize == 0 || p.MaxSize < was.MaxSize)
+		return p.Keep < was.Keep || p.Daily < was.Daily || smaller
 	}
-	wanted, applied := schema.Retention.Of(j.Res, j.Host).Get(j.Tree), schema.Retained.Of(j.Res, j.Host).Get(j.Tree).Policy()
-	if lost, err := pastops.RetentionLoss(j.Session, p); lost != "" || (err != nil && (shortens(wanted) || shortens(applied))) {
+	wanted := schema.Retention.Of(j.Res, j.Host).Get(j.Tree)
+	applied := schema.Retained.Of(j.Res, j.Host).Get(j.Tree).Policy()
+	lost, err := pastops.RetentionLoss(j.Session, p)
+	mayLose := err != nil && (shortens(wanted) || shortens(applied))
+	if lost != "" || mayLose {
 		return j.refuseAmbiguous()
 	}
 	return nil

@@ -244,8 +244,8 @@ func (p *page) replicas(list []status.ResourceSummary) {
 // normal reports whether a member replicates and has nothing else to do.
 func normal(m status.MemberSummary) bool {
 	disk, _, _ := strings.Cut(m.State.DiskState, "[")
-	return !m.Silent && m.State.Sync.Rest == 0 &&
-		(m.Primary || (m.State.ReplicationState == "Replaying" && (disk == "UpToDate" || disk == "OutDated")))
+	replays := m.State.ReplicationState == "Replaying" && (disk == "UpToDate" || disk == "OutDated")
+	return !m.Silent && m.State.Sync.Rest == 0 && (m.Primary || replays)
 }
 
 // delayOf returns by how many seconds a member stays behind on purpose.

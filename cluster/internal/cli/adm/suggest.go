@@ -77,7 +77,8 @@ func suggest(name string, words []string) []string {
 	if meaningOf(name) == "" {
 		return nil
 	}
-	name, words = strings.ToLower(name), words[:min(2, len(words))]
+	name = strings.ToLower(name)
+	words = words[:min(2, len(words))]
 	joined := lists.Map(words, func(w string) string { return name + " " + w })
 	for _, text := range append(joined, name, "list "+name) {
 		if found := commandsMeant(text); len(found) > 0 {
@@ -93,7 +94,8 @@ func suggest(name string, words []string) []string {
 		}
 	}
 	found := commandsWhere(func(s spelling) bool {
-		if len(name) < 3 || (!strings.HasPrefix(s.name, name) && !strings.HasSuffix(s.name, "-"+name)) {
+		isPart := strings.HasPrefix(s.name, name) || strings.HasSuffix(s.name, "-"+name)
+		if len(name) < 3 || !isPart {
 			return false
 		}
 		v := findVerb(s.name)
@@ -132,7 +134,8 @@ func addHint(err error, v *verb, words []string) {
 	usage, wrong := errors.AsType[*refusal.UsageError](err)
 	refused, _ := errors.AsType[*refusal.Error](err)
 	for _, word := range words[:min(2, len(words))] {
-		if word == "" || (!wrong && (refused == nil || refused.Code != refusal.NotFound || refused.Resource != word)) {
+		unknownResource := refused != nil && refused.Code == refusal.NotFound && refused.Resource == word
+		if word == "" || (!wrong && !unknownResource) {
 			continue
 		}
 		typed := v.name + " " + word

@@ -19,7 +19,9 @@ func survey[T any](s *session, base *macro.Context, list []string, look func(*ma
 		c := *base
 		s.Tree.Dirs(symlinktree.Resource(list[i]).Dir()) // reads it at once, instead of link by link
 		c.Context = *s.StatusOf(list[i], &base.Context).InForce()
-		c.Mounts, c.DiskPresent, c.Resolve = mounts, remembering(base.DiskPresent), remembering(base.Resolve)
+		c.Mounts = mounts
+		c.DiskPresent = remembering(base.DiskPresent)
+		c.Resolve = remembering(base.Resolve)
 		if split := c.Split(); split.Found || split.Unknown {
 			s.recheckSplit(list[i])
 			c.Tree = s.Tree.Snapshot()

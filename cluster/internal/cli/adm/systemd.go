@@ -124,7 +124,9 @@ func addVolumeVars(vars systemd.Vars, list []status.VolumeReport) {
 		if v.Socket != nil {
 			socket = *v.Socket
 		}
-		vars["dev."+v.Name], vars["disk."+v.Name], vars["socket."+v.Name] = v.Device, v.Disk, socket
+		vars["dev."+v.Name] = v.Device
+		vars["disk."+v.Name] = v.Disk
+		vars["socket."+v.Name] = socket
 		names, devices = append(names, v.Name), append(devices, v.Device)
 	}
 	vars["volumes"], vars["devs"] = strings.Join(names, " "), strings.Join(devices, " ")

@@ -190,7 +190,11 @@ func (j *job) rangeTable(p *page, ranges []timeline.Range) {
 // completeness says up to when this node has every write, unless it follows a primary that answers.
 func (j *job) completeness(p *page, line timeline.Timeline) {
 	c := j.Status()
-	if primary := c.Designated(); !line.Growing() || primary == j.Node || (primary != "" && !c.Silent(primary)) {
+	primary := c.Designated()
+	if !line.Growing() || primary == j.Node {
+		return
+	}
+	if primary != "" && !c.Silent(primary) {
 		return
 	}
 	until := timeline.Later(line.LastWrite(), branch.CompleteUntil(j.Tree.Snapshot(), j.Res, j.Node))

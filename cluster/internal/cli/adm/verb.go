@@ -118,7 +118,10 @@ func (g group) withAliases() group {
 		all = append(all, v)
 		for _, name := range v.aliases {
 			alias := v
-			alias.name, alias.aliasOf, alias.help, alias.hidden = name, v.name, "= "+v.name, true
+			alias.name = name
+			alias.aliasOf = v.name
+			alias.help = "= " + v.name
+			alias.hidden = true
 			alias.aliases = nil
 			alias.suggestFor = ""
 			alias.topic = nil
@@ -301,24 +304,26 @@ func verbOf(n normalised) (*verb, error) {
 	return nil, unknownCommand(n.command, n.words)
 }
 
-// start checks the words of a command before it reads the tree, and runs the command.
-func (s *session) start(ctx context.Context, v *verb, args []string) error {
-	res, rest := "", args
-	if v.res != noRes {
-		switch {
-		case len(args) > 0:
-			res, rest = args[0], args[1:]
-			if res == "" {
-				return refusal.Usage("%s: the resource name is empty", s.Command)
-			}
-		case v.noResWith.firstGiven(s) != nil:
-		case v.res == oneRes:
-			return &refusal.UsageError{Reason: fmt.Sprintf("%s needs a resource: marsadm %s %s",
-				s.Command, s.Command, v.args), Hint: "a name, a comma list, or all"}
-		default:
-			res = "all"
-		}
+// cutResource separates the word that names the resources from the other words of a command.
+func (s *session) cutResource(v *verb, args []string) (res string, rest []string, err error) {
+	switch {
+	case v.res == noRes:
+		return "", args, nil
+	case len(args) > 0 && args[0] == "":
+		return "", nil, refusal.Usage("%s: the resource name is empty", s.Command)
+	case len(args) > 0:
+		return args[0], args[1:], nil
+	case v.noResWith.firstGiven(s) != nil:
+		return "", args, nil
+	case v.res == oneRes:
+		return "", nil, &refusal.UsageError{Reason: fmt.Sprintf("%s needs a resource: marsadm %s %s",
+			s.Command, s.Command, v.args), Hint: "a name, a comma list, or all"}
 	}
+	return "all", args, nil
+}
+
+// checkWords refuses wrong words of a command. args are all of them, and rest those after the resource.
+func (s *session) checkWords(v *verb, args, rest []string) error {
 	if v.check != nil {
 		if err := v.check(s, args); err != nil {
 			return err
@@ -330,6 +335,18 @@ func (s *session) start(ctx context.Context, v *verb, args []string) error {
 	case v.max >= 0 && len(rest) > v.max:
 		return refusal.Usage("%s: surplus word %q", s.Command, rest[v.max])
 	}
+	return nil
+}
+
+// start checks the words of a command before it reads the tree, and runs the command.
+func (s *session) start(ctx context.Context, v *verb, args []string) error {
+	res, rest, err := s.cutResource(v, args)
+	if err != nil {
+		return err
+	}
+	if err := s.checkWords(v, args, rest); err != nil {
+		return err
+	}
 	if v.changes() {
 		s.followInterval, s.opt.watch = s.opt.watch, 0
 	}
@@ -340,7 +357,7 @@ func (s *session) start(ctx context.Context, v *verb, args []string) error {
 	if (v.single || v.newResource) && res == "all" {
 		return v.refuseSeveral()
 	}
-	res, err := s.cutVolume(v, res)
+	res, err = s.cutVolume(v, res)
 	if err != nil {
 		return err
 	}

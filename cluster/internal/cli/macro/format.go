@@ -80,14 +80,17 @@ func prettyStamps(s string, loc *time.Location, nanoseconds bool) string {
 	words := strings.Split(s, " ")
 	for i, w := range words {
 		sec, frac, ok := strings.Cut(w, ".")
-		if ok && len(sec) >= 9 && len(sec) <= maxSecondsDigits && len(frac) == 9 && status.Digits(sec) == len(sec) &&
-			status.Digits(frac) == 9 {
+		hasSeconds := len(sec) >= 9 && len(sec) <= maxSecondsDigits && status.Digits(sec) == len(sec)
+		hasFraction := ok && len(frac) == 9 && status.Digits(frac) == 9
+		if hasSeconds && hasFraction {
 			words[i] = time.Unix(Number(sec), 0).In(loc).Format("2006-01-02 15:04:05")
 			if nanoseconds {
 				words[i] += "." + frac
 			}
 		}
-		if n := len(w); n > 1 && w[0] == '-' && status.Digits(w[1:]) == n-1 && i >= 2 && words[i-1] == "=" {
+		negative := len(w) > 1 && w[0] == '-' && status.Digits(w[1:]) == len(w)-1
+		afterEquals := i >= 2 && words[i-1] == "="
+		if negative && afterEquals {
 			words[i] = "-" + strings.ReplaceAll(status.ErrnoText(w), "_", " ")
 		}
 	}

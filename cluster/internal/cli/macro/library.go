@@ -162,7 +162,11 @@ func (l *Library) Knows(name string) bool {
 // PerHost reports whether a macro takes no argument or only a host. Scripts pass a host even where it makes no difference.
 func (l *Library) PerHost(name string) bool {
 	d, err := l.find(name)
-	if err != nil || d.macro == nil || (d.text != nil && d.text != d.macro.Text) {
+	if err != nil || d.macro == nil {
+		return false
+	}
+	overridden := d.text != nil && d.text != d.macro.Text
+	if overridden {
 		return false
 	}
 	return d.macro.Args == "" || strings.HasPrefix(d.macro.Args, "{host}")

@@ -159,11 +159,11 @@ var numberBuiltins = map[string]builtin{
 			return 0, nil
 		}
 		// As in Perl, the result has the sign of the divisor.
-		if r := a % b; r != 0 && (r < 0) != (b < 0) {
-			return r + b, nil
-		} else {
-			return r, nil
+		r := a % b
+		if r != 0 && (r < 0) != (b < 0) {
+			r += b
 		}
+		return r, nil
 	}),
 	"<<": bits(shift(func(a int64, n uint) int64 { return a << n })),
 	">>": bits(shift(func(a int64, n uint) int64 { return int64(uint64(a) >> n) })),

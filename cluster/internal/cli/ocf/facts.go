@@ -73,7 +73,8 @@ func Read(c *status.Context) Facts {
 	if !status.IsMember(c.Tree, c.Res, node) {
 		return Facts{}
 	}
-	h, p := history.Read(c.Tree, r), readPrimary(c)
+	h := history.Read(c.Tree, r)
+	p := readPrimary(c)
 	f := Facts{
 		Member: true,
 		// A released marsd publishes its end also before a reload, so the lock counts, too.
@@ -222,7 +223,10 @@ func impaired(c *status.Context, h *history.History, primary string) string {
 	}
 	// Without a primary that answers, the promotion is a failover, which needs less.
 	in := rolerules.PrimaryInput{Res: c.Resource(), Host: c.Node, IgnoreSync: true, FetchPaused: true, Force: primary == "" || c.Silent(primary)}
-	if err := cmp.Or(rolerules.CheckPrimary(c.Tree, in), rolerules.CheckContent(c.Tree, in.Res, in.Host)); err != nil {
+	if err := rolerules.CheckPrimary(c.Tree, in); err != nil {
+		return err.Error()
+	}
+	if err := rolerules.CheckContent(c.Tree, in.Res, in.Host); err != nil {
 		return err.Error()
 	}
 	return ""
@@ -242,13 +246,17 @@ func exists(c *status.Context, device string) bool {
 // absentVolume returns a volume without its device, if the resource has several; else "". If one volume has a block
 // device, a socket is not enough for the others.
 func absentVolume(c *status.Context) string {
-	list, blocks := c.Volumes(c.Node), hasBlockDevice(c)
+	list := c.Volumes(c.Node)
+	blocks := hasBlockDevice(c)
 	if len(list) < 2 {
 		return ""
 	}
 	// The first volume comes last, because it counts as present only with all others.
 	for _, v := range slices.Concat(list[1:], list[:1]) {
-		if !v.Present || (blocks && (v.Block == nil || !exists(c, *v.Block))) {
+		if !v.Present {
+			return v.DeviceName
+		}
+		if blocks && (v.Block == nil || !exists(c, *v.Block)) {
 			return v.DeviceName
 		}
 	}

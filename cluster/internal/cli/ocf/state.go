@@ -108,7 +108,9 @@ func Decide(f Facts, order Order, maxLoss string) State {
 		s.Fence = f.Primary.Host
 	}
 	stepsDown := s.Role != roleSecondary && !f.Designated // a forced demotion would take the role from its successor
-	if p := f.Primary; f.Opened && f.Running && !stepsDown && !f.OwnUsers && !p.Released && !p.Stopped && p.Silence == 0 {
+	primaryServes := !f.Primary.Released && !f.Primary.Stopped && f.Primary.Silence == 0
+	onlyOpeners := f.Opened && !f.OwnUsers
+	if onlyOpeners && f.Running && !stepsDown && primaryServes {
 		s.Live, s.Successors = true, f.Successors
 	}
 	s.Reason = failure(f, s.Role, order)
@@ -205,9 +207,11 @@ func primaryScore(f Facts, order Order) (int, string) {
 }
 
 func replicaScore(f Facts, maxLoss string) (int, string) {
-	p, lacks := f.Primary, "lacks "+status.HumanNumber(float64(f.Lacks))+" written on "+f.Primary.Host
+	p := f.Primary
+	lacks := "lacks " + status.HumanNumber(float64(f.Lacks)) + " written on " + f.Primary.Host
 	limit, err := input.SpanIn(maxLoss, time.Second)
 	atRisk := f.Lacks > 0 && !f.Replicated // a failover fetches what other replicas have
+	exceedsLimit := maxLoss != "" && (limit == 0 || f.Loss < 0 || f.Loss > limit)
 	switch {
 	case f.Unusable != "":
 		return 0, f.Unusable
@@ -215,7 +219,7 @@ func replicaScore(f Facts, maxLoss string) (int, string) {
 		return 0, fmt.Sprintf("max_loss: %v", err)
 	case atRisk && leftInOrder(p, maxLoss) && (p.Stopped || p.Silence > 0):
 		return 0, lacks + ", which has left in order: start marsd there, or accept the loss with marsadm failover"
-	case atRisk && !p.Released && maxLoss != "" && (limit == 0 || f.Loss < 0 || f.Loss > limit):
+	case atRisk && !p.Released && exceedsLimit:
 		return 0, lacks + ", more than max_loss allows"
 	case f.Impaired != "":
 		return scoreLastChoice, f.Impaired

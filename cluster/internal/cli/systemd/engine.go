@@ -204,16 +204,12 @@ func (e *Engine) references(text string) []string {
 		if !ok {
 			continue
 		}
+		namesUnits := slices.Contains(e.cfg.Dependencies, strings.TrimSpace(key))
 		if comment, is := strings.CutPrefix(key, "#"); is {
-			key = strings.TrimSpace(comment)
-			if key != "ALSO" {
-				continue
-			}
-		} else {
-			key = strings.TrimSpace(key)
-			if !slices.Contains(e.cfg.Dependencies, key) {
-				continue
-			}
+			namesUnits = strings.TrimSpace(comment) == "ALSO"
+		}
+		if !namesUnits {
+			continue
 		}
 		for _, name := range strings.Fields(value) {
 			if validUnit(name) == nil && !slices.Contains(out, name) {
@@ -229,8 +225,10 @@ func isUnit(name string) bool { return filepath.Ext(name) != scriptSuffix }
 
 // validUnit returns an error unless name is the plain file name of a unit or script.
 func validUnit(name string) error {
-	if name == "" || len(name) > 255 || strings.ContainsAny(name, "/\n\x00 \t") || name[0] == '.' ||
-		(name[0] == '-' && filepath.Ext(name) == "") {
+	isFileName := name != "" && len(name) <= 255 && !strings.ContainsAny(name, "/\n\x00 \t")
+	hidden := strings.HasPrefix(name, ".")
+	likeOption := strings.HasPrefix(name, "-") && filepath.Ext(name) == ""
+	if !isFileName || hidden || likeOption {
 		return fmt.Errorf("%q is not the name of a unit", name)
 	}
 	if !slices.Contains(suffixes, filepath.Ext(name)) {

@@ -101,7 +101,8 @@ func (r *reader) resolve(n *yaml.Node) *yaml.Node {
 	r.values++
 	if r.values > maxValues {
 		return &yaml.Node{Kind: yaml.ScalarNode, Tag: "!!null"}
-	} else if n.Kind == yaml.AliasNode {
+	}
+	if n.Kind == yaml.AliasNode {
 		return n.Alias
 	}
 	return n
@@ -142,7 +143,9 @@ func (r *reader) entries(of entry, spell func(string) string) (list []entry) {
 			case first[name] > 0:
 				r.fail(e, "remove one of them", "line %d has this key already", first[name])
 			case !taken[name]:
-				list, taken[name], r.lines[e.path] = append(list, e), true, e.line
+				list = append(list, e)
+				taken[name] = true
+				r.lines[e.path] = e.line
 			}
 			first[name] = e.line
 		}

@@ -26,24 +26,35 @@ import (
 )
 
 // grow enlarges volumes, and then adds the missing ones. It also ends a step that has left its order behind.
-func (w worker) grow(ctx context.Context, wanted map[string]int64) (err error) {
-	sizes, names := desired.SizesOf(w.Tree, w.Res), slices.Sorted(maps.Keys(wanted))
+func (w worker) grow(ctx context.Context, wanted map[string]int64) error {
+	sizes := desired.SizesOf(w.Tree, w.Res)
+	names := slices.Sorted(maps.Keys(wanted))
 	order := schema.DiskOrder.Of(w.Res).Get(w.Tree)
 	ordered := func(name string) bool { return order.Volume == name && order.Size == wanted[name] }
 	if order.Start > 0 && ordered(order.Volume) {
-		err, sizes[order.Volume] = poolops.AddPoolVolume(ctx, w.Session, order.Volume, order.Size), order.Size
+		if err := poolops.AddPoolVolume(ctx, w.Session, order.Volume, order.Size); err != nil {
+			return err
+		}
+		sizes[order.Volume] = order.Size
 	}
 	for _, name := range names {
-		if err == nil && sizes[name] > 0 && (sizes[name] < wanted[name] || (order.Start == 0 && ordered(name))) {
-			err = poolops.Resize(ctx, w.On(schema.Primary.Of(w.Res).Get(w.Tree)), name, wanted[name], false)
+		interrupted := order.Start == 0 && ordered(name)
+		if sizes[name] > 0 && (sizes[name] < wanted[name] || interrupted) {
+			onPrimary := w.On(schema.Primary.Of(w.Res).Get(w.Tree))
+			if err := poolops.Resize(ctx, onPrimary, name, wanted[name], false); err != nil {
+				return err
+			}
 		}
 	}
 	for _, name := range names {
-		if err == nil && sizes[name] == 0 {
-			err = poolops.AddPoolVolume(ctx, w.Session, name, wanted[name])
+		if sizes[name] != 0 {
+			continue
+		}
+		if err := poolops.AddPoolVolume(ctx, w.Session, name, wanted[name]); err != nil {
+			return err
 		}
 	}
-	return err
+	return nil
 }
 
 // configure sets the keys that differ. It goes on after a failure, so that a resource is not left without its archive.
@@ -80,7 +91,9 @@ func order(now, want desired.Spec) []*desired.Key {
 // set calls the operation of a key.
 func (w worker) set(ctx context.Context, k *desired.Key, want desired.Spec) error {
 	s := w.Quietly()
-	if (k == desired.SyncMode && want.SyncMode.Members > 0) || (k == desired.AutoFailover && (len(want.Failover.To) > 0 || want.Failover.MinCopies > 1)) {
+	modeNeedsCopies := k == desired.SyncMode && want.SyncMode.Members > 0
+	failoverNeedsCopies := k == desired.AutoFailover && (len(want.Failover.To) > 0 || want.Failover.MinCopies > 1)
+	if modeNeedsCopies || failoverNeedsCopies {
 		if err := w.awaitCopies(ctx); err != nil {
 			return err
 		}

@@ -73,7 +73,9 @@ func giveDefaults(ctx context.Context, s *control.Session, members int, except [
 	describe := func(keys []*desired.Key) string {
 		return strings.Join(lists.Map(keys, func(k *desired.Key) string { return k.Name + " " + want.Text(k) }), ", ")
 	}
-	if members <= want.SyncMode.Members || (want.Failover.Enabled() && members < max(2, want.Failover.MinCopies)) {
+	tooFewForMode := members <= want.SyncMode.Members
+	tooFewForFailover := want.Failover.Enabled() && members < max(2, want.Failover.MinCopies)
+	if tooFewForMode || tooFewForFailover {
 		needsCopies := func(k *desired.Key) bool { return k == desired.SyncMode || k == desired.AutoFailover }
 		s.Warn("%s has too few copies for these defaults, so add it to the file of marsadm apply later: %s", s.Res, describe(lists.Filter(defaults.Keys(), needsCopies)))
 		defaults = defaults.Without(needsCopies)

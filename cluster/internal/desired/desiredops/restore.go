@@ -128,7 +128,13 @@ func (w worker) restoreCluster(ctx context.Context, all []archiveops.Stored) (o 
 
 // restore makes one resource, as far as an earlier command has not.
 func (w worker) restore(ctx context.Context, src archiveops.Source, c archiveops.Stored, roles *roleCount) (err error) {
-	if err := cmp.Or(c.Err, context.Cause(ctx), symlinktree.ValidName(c.Resource)); err != nil {
+	if c.Err != nil {
+		return c.Err
+	}
+	if err := context.Cause(ctx); err != nil {
+		return err
+	}
+	if err := symlinktree.ValidName(c.Resource); err != nil {
 		return err
 	}
 	var stored desired.Stored

@@ -33,7 +33,8 @@ func newWorker(s *control.Session) worker {
 	inner.Force = false
 	inner.NoWait = false
 	inner.Script = false
-	command.Observer, command.Script = observer{s.Observer, mu, false}, false // a script would get evacuated nodes
+	command.Observer = observer{s.Observer, mu, false}
+	command.Script = false // a script would get evacuated nodes
 	return worker{Session: &inner, command: &command, told: new(atomic.Bool)}
 }
 

@@ -83,7 +83,8 @@ func NewPlan(c *status.Context, file desired.State, silent []string, force bool)
 	plan.Resources = make([]Goal, len(file.Resources))
 	var order []*Goal
 	for i, r := range file.Resources {
-		plan.Resources[i].Resource, order = r, append(order, &plan.Resources[i])
+		plan.Resources[i].Resource = r
+		order = append(order, &plan.Resources[i])
 	}
 	slices.SortStableFunc(order, func(a, b *Goal) int { return cmp.Compare(b.total(), a.total()) }) // small ones fill the gaps
 	for _, g := range order {
@@ -182,10 +183,14 @@ func Wanted(now desired.Spec, s desired.Settings) desired.Spec {
 }
 
 func (p *planner) planResource(g *Goal) {
-	r, before := g.Name, len(p.mistakes)
-	sizes, now := desired.SizesOf(p.Tree, r), desired.SpecOf(p.Tree, r)
-	isNew, unconfigured := len(sizes) == 0, IsUnconfigured(p.Tree, r)
-	p.Res, g.Settings = string(r), g.Settings.Over(p.defaultsOf(isNew, unconfigured))
+	r := g.Name
+	before := len(p.mistakes)
+	sizes := desired.SizesOf(p.Tree, r)
+	now := desired.SpecOf(p.Tree, r)
+	isNew := len(sizes) == 0
+	unconfigured := IsUnconfigured(p.Tree, r)
+	g.Settings = g.Settings.Over(p.defaultsOf(isNew, unconfigured))
+	p.Res = string(r)
 	if isNew {
 		now = desired.Initial()
 	}

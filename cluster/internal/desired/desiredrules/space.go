@@ -63,8 +63,10 @@ func (p *planner) reserve(replicas []schema.PlacedReplica, size int64) {
 // place chooses the members of a new resource. Its primary is the node with the fewest roles that has room.
 func (p *planner) place(g *Goal, want desired.Spec) (members []string) {
 	fewerRoles := func(a, b string) int { return cmp.Compare(p.primaries[a], p.primaries[b]) }
-	offers, q := poolrules.Offers(&p.Context), RequestFor(want, g.total())
-	q.Names, q.Nodes = slices.AppendSeq([]string{p.Res}, maps.Keys(g.Sizes)), want.Failover.To
+	offers := poolrules.Offers(&p.Context)
+	q := RequestFor(want, g.total())
+	q.Names = slices.AppendSeq([]string{p.Res}, maps.Keys(g.Sizes))
+	q.Nodes = want.Failover.To
 	if !p.check(g.Name, desired.AutoFailover.Name, poolrules.CheckRequest(p.Tree, q)) {
 		return nil
 	}
@@ -143,7 +145,10 @@ func (p *planner) checkGrowth(name string, size int64) error {
 	case !exists:
 		return poolrules.CheckRoom(t, r, p.silent, name, size)
 	case schema.Placed.Of(r).Exists(t):
-		return cmp.Or(poolrules.CheckRoom(t, r, p.silent, name, size), poolrules.CheckOtherDisks(t, r, v, size))
+		if err := poolrules.CheckRoom(t, r, p.silent, name, size); err != nil {
+			return err
+		}
+		return poolrules.CheckOtherDisks(t, r, v, size)
 	}
 	_, err := volumerules.CheckResize(t, r, primary, name, size)
 	return err

@@ -1,7 +1,6 @@
 package desiredrules
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
 
@@ -65,7 +64,10 @@ func (p *planner) checkValue(k *desired.Key, want desired.Spec, members int) err
 	case k == desired.Archive && want.Archive.Target != "" && want.Archive.Keep == 0:
 		return refusal.Usage("it needs a target and a span, as in {target: offsite, keep: 30d}")
 	case k == desired.Archive && want.Archive.Target != "":
-		return cmp.Or(wish.CheckArchive(want.Archive), wish.CheckTarget(p.Tree, want.Archive))
+		if err := wish.CheckArchive(want.Archive); err != nil {
+			return err
+		}
+		return wish.CheckTarget(p.Tree, want.Archive)
 	case k == desired.AutoFailover && want.Failover.Enabled():
 		return p.checkFailover(want, members)
 	}

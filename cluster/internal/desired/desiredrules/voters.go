@@ -43,15 +43,18 @@ func (p *planner) planVoters(plan *Plan) {
 	if want == nil {
 		return
 	}
-	if (want.Count > 0 && want.Count == len(old.Nodes)) || (want.Count == 0 && slices.Equal(want.Nodes, old.Nodes)) {
+	sameCount := want.Count > 0 && want.Count == len(old.Nodes)
+	sameNodes := want.Count == 0 && slices.Equal(want.Nodes, old.Nodes)
+	if sameCount || sameNodes {
 		return
 	}
-	nodes, err := want.Nodes, autorules.CheckVoters(p.Tree, want.Nodes, p.silent)
+	nodes := want.Nodes
+	err := autorules.CheckVoters(p.Tree, want.Nodes, p.silent)
 	if want.Count > 0 {
 		nodes, err = ChooseVoters(p.Tree, want.Count, old.Nodes, p.silent)
 	}
-	p.hasVoters = true
-	if p.check("", "voters", err) { // checkKeepsVoters is for their end
+	p.hasVoters = true // checkKeepsVoters is for their end
+	if p.check("", "voters", err) {
 		plan.SetVoters(old.Nodes, nodes)
 	}
 }

@@ -119,7 +119,9 @@ func (r Resource) Keepers(k Kind) []Member {
 // Choose returns the member that has to begin with a setting; "" if none has to, or none can.
 func (r Resource) Choose(k Kind) string {
 	able := lists.Filter(r.Members, func(m Member) bool {
-		return m.Able && m.Silence < beginPatience && ((k == Retention && !m.Protected) || (k == Archive && m.HasTarget && !m.Has(k)))
+		canRetain := k == Retention && !m.Protected
+		canArchive := k == Archive && m.HasTarget && !m.Has(k)
+		return m.Able && m.Silence < beginPatience && (canRetain || canArchive)
 	})
 	// A member that hears no primary gets no writes, and can be the one that is cut off.
 	cutOff := slices.ContainsFunc(r.Members, func(m Member) bool { return m.Primary && m.Silence >= beginPatience })
@@ -130,9 +132,10 @@ func (r Resource) Choose(k Kind) string {
 		// An archive reads the past, so one member should have both.
 		hasOther := m.Has(Retention) || (k == Retention && r.Choose(Archive) == m.Host)
 		for _, worse := range []bool{m.Hindered, m.Primary, m.Drained, !hasOther} {
-			key = append(key, 0)
 			if worse {
-				key[len(key)-1] = 1
+				key = append(key, 1)
+			} else {
+				key = append(key, 0)
 			}
 		}
 		spread := sha256.Sum256([]byte(r.Name + "/" + m.Host))
@@ -145,7 +148,11 @@ func (r Resource) Choose(k Kind) string {
 func (r Resource) Next(m Member) Settings {
 	next := m.Settings
 	takes := func(k Kind) bool {
-		return m.Able && r.Wanted.Has(k) && ((r.holds(k, m) && r.Follows(k, m)) || r.Choose(k) == m.Host)
+		if !m.Able || !r.Wanted.Has(k) {
+			return false
+		}
+		continues := r.holds(k, m) && r.Follows(k, m)
+		return continues || r.Choose(k) == m.Host
 	}
 	if takes(Archive) {
 		next.Archive = LongerArchive(m.Archive, r.Wanted.Archive)
@@ -164,7 +171,11 @@ func (r Resource) Next(m Member) Settings {
 func (r Resource) Differing(k Kind) []Member {
 	met := slices.ContainsFunc(r.Keepers(k), func(m Member) bool { return r.Next(m).Covers(k, r.Wanted) })
 	return lists.Filter(r.Keepers(k), func(m Member) bool {
-		return !met || (r.Follows(k, m) && !r.Next(m).equals(k, r.Wanted) && (k == Archive || !r.onlyQueues(m)))
+		if !met {
+			return true
+		}
+		keepsFormerWish := r.Follows(k, m) && !r.Next(m).equals(k, r.Wanted)
+		return keepsFormerWish && (k == Archive || !r.onlyQueues(m))
 	})
 }
 

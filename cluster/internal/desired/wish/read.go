@@ -119,6 +119,8 @@ func Ended(k Kind, r symlinktree.Resource) *schema.Link[schema.EndedSetting] {
 func Continues(t schema.Getter, r symlinktree.Resource, k Kind, ended schema.EndedSetting, members ...string) bool {
 	return slices.ContainsFunc(members, func(m string) bool {
 		a := schema.Archived.Of(r, m).Get(t)
-		return (k == Retention && schema.Retained.Of(r, m).Exists(t)) || (k == Archive && a.Keep > 0 && a.Target == ended.Target)
+		retains := k == Retention && schema.Retained.Of(r, m).Exists(t)
+		archives := k == Archive && a.Keep > 0 && a.Target == ended.Target
+		return retains || archives
 	})
 }

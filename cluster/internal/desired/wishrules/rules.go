@@ -25,7 +25,7 @@ func CheckOff(c *status.Context, k wish.Kind) error {
 	res := Read(c)
 	own := res.Member(c.Node)
 	had := own.Has(k)
-	own.Archive = (schema.ArchiveWish{})
+	own.Archive = schema.ArchiveWish{}
 	if k == wish.Retention {
 		own.Retention = schema.RetentionPolicy{}
 	}
@@ -58,7 +58,8 @@ func PlanEnded(c *status.Context, host string) (batch []change.Op) {
 	t := c.Tree
 	r := c.Resource()
 	res := Read(c)
-	m, others := *res.Member(host), lists.Filter(symlinktree.Members(t, r), func(m string) bool { return m != host })
+	m := *res.Member(host)
+	others := lists.Filter(symlinktree.Members(t, r), func(m string) bool { return m != host })
 	record := func(k wish.Kind, target string) {
 		ended := schema.EndedSetting{Host: host, Words: m.Words(k), Target: target}
 		if m.Has(k) && !res.Follows(k, m) && len(others) > 0 && !wish.Continues(t, r, k, ended, others...) {
