@@ -24,7 +24,8 @@ var errOtherFill = errors.New("another command has taken the copy over, or has d
 // snapshot of another resource, or in the feed of a restore. It writes only what differs, so a repetition continues an
 // interrupted copy.
 func (p *Past) fill(ctx context.Context, token string, report func(string)) (at logfile.Position, err error) {
-	f, begin := filler{Past: p, token: token, report: report}, time.Now()
+	f := filler{Past: p, token: token, report: report}
+	begin := time.Now()
 	err = p.rewinder.await(ctx, func() (bool, error) { // the request can overtake its order
 		if err := f.checkOrder(); err == nil || time.Since(begin) > p.cfg.Patience {
 			return true, err
@@ -85,7 +86,10 @@ func (f *filler) copyVolumes(ctx context.Context) error {
 	}
 	source := f.cfg.Other(symlinktree.Resource(order.Source))
 	if source == nil {
-		return cmp.Or(f.checkOrder(), fmt.Errorf("the disk of %s is not open", order.Source))
+		if err := f.checkOrder(); err != nil {
+			return err
+		}
+		return fmt.Errorf("the disk of %s is not open", order.Source)
 	}
 	eng, err := source.engine()
 	if err != nil {
@@ -150,7 +154,9 @@ func (f *filler) copyRange(ctx context.Context, from, to, length int64) error {
 func (f *filler) copyData(ctx context.Context, from, to, length int64) error {
 	for off := int64(0); off < length; off += pieceSize {
 		data := f.to.want[:min(pieceSize, length-off)]
-		if err := cmp.Or(f.from.ReadAt(data, from+off), f.advance(ctx, int64(len(data)))); err != nil {
+		readErr := f.from.ReadAt(data, from+off)
+		advanceErr := f.advance(ctx, int64(len(data)))
+		if err := cmp.Or(readErr, advanceErr); err != nil {
 			return err
 		}
 		if err := f.to.write(data, to+off); err != nil {
@@ -174,7 +180,10 @@ func (f *filler) advance(ctx context.Context, bytes int64) error {
 // awaitRoom returns when the log can take more data. The worker deletes the logs that all members have replayed.
 func (f *filler) awaitRoom(ctx context.Context) error {
 	for ; ; wait.Sleep(ctx, f.cfg.Poll/minPause) {
-		switch err := cmp.Or(context.Cause(ctx), f.checkOrder()); {
+		if err := context.Cause(ctx); err != nil {
+			return err
+		}
+		switch err := f.checkOrder(); {
 		case err != nil:
 			return err
 		case bypassesLog(f.to.eng.Status()):

@@ -20,7 +20,9 @@ var errNoFeed = errors.New("marsadm has not connected to marsd")
 // receiveVolumes writes the content that marsadm sends. The link Feed exists until marsadm disconnects, so it also covers
 // the wait for the replicas.
 func (f *filler) receiveVolumes(ctx context.Context) error {
-	if err := cmp.Or(f.skipCopy(), f.removeDevice(ctx)); err != nil {
+	skipErr := f.skipCopy()
+	removeErr := f.removeDevice(ctx)
+	if err := cmp.Or(skipErr, removeErr); err != nil {
 		return err
 	}
 	l, err := f.cfg.ListenFeed()
@@ -51,7 +53,10 @@ func (f *filler) receiveVolumes(ctx context.Context) error {
 		end(err)
 		return context.Cause(open)
 	}
-	f.spawn(func() { feed.AwaitClose(conn); end(nil) })
+	f.spawn(func() {
+		feed.AwaitClose(conn)
+		end(nil)
+	})
 	return nil
 }
 

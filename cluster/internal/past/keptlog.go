@@ -2,7 +2,6 @@ package past
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -43,7 +42,10 @@ func (p *Past) KeptWrites(ctx context.Context, member string, ranges []extent.Ra
 		var answer bytes.Buffer
 		text, _ := json.Marshal(part) // it has only numbers
 		err := p.askPeer(ctx, member, url.Values{writesKey: {string(text)}, "since": {since.String()}}, LimitedWriter(&answer, maxSumsAnswer))
-		if err := cmp.Or(err, json.Unmarshal(answer.Bytes(), &sums)); err != nil {
+		if err != nil {
+			return nil, err
+		}
+		if err := json.Unmarshal(answer.Bytes(), &sums); err != nil {
 			return nil, err
 		}
 	}
@@ -98,16 +100,18 @@ func (p *Past) checkByLog(ctx context.Context, snap *snapshot.Snapshot, ranges [
 	unread := error(nil)
 	compare := func(off int64, content []byte) {
 		if start := off - off%blockSize; start != blockOff {
-			blockOff, unread = start, snap.ReadAt(block[:min(blockSize, snap.Size()-start)], start)
+			blockOff = start
+			unread = snap.ReadAt(block[:min(blockSize, snap.Size()-start)], start)
 		}
-		key, bit := off-off%group, uint64(1)<<(off%group/lastwrite.SectorSize)
+		key := off - off%group
+		bit := uint64(1) << (off % group / lastwrite.SectorSize)
 		if unread == nil && !bytes.HasPrefix(block[off-blockOff:], content) {
 			wrong[key] |= bit
-		} else {
-			wrong[key] &^= bit
-			if wrong[key] == 0 {
-				delete(wrong, key)
-			}
+			return
+		}
+		wrong[key] &^= bit
+		if wrong[key] == 0 {
+			delete(wrong, key)
 		}
 	}
 	err := line.Records(ctx, place, checkedLog, func(rec *logfile.Record) error { return lastwrite.Sectors(rec, ranges, compare) })

@@ -141,7 +141,10 @@ func (p *Past) Open(ctx context.Context, spec snapshot.Spec, moment string) (*sn
 		return p.reopen(ctx, spec, m)
 	}
 	m, err := timeline.ParseMoment(moment, p.cfg.Now())
-	if err := cmp.Or(err, snapshot.MissingDir(p.cfg.Store)); err != nil {
+	if err != nil {
+		return nil, err
+	}
+	if err := snapshot.MissingDir(p.cfg.Store); err != nil {
 		return nil, err
 	}
 	if eng := p.r.Engine(); eng != nil && !m.Time.IsZero() {

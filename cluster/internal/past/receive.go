@@ -40,7 +40,8 @@ func (r *receiver) run(ctx context.Context) error {
 // readList reads the next part of the list, and reports whether another one follows. A member of version 0.4 sends one
 // stream with all data instead, which begins at offset 0 again after an outage.
 func (r *receiver) readList(ctx context.Context) (more bool, err error) {
-	values, from := r.query.values(), r.next
+	values := r.query.values()
+	from := r.next
 	values.Set(fromKey, fmt.Sprint(from))
 	ask := func(ctx context.Context, w io.Writer) error { return r.source.askPeer(ctx, r.source.name, values, w) }
 	more, err = readStream(ctx, r.to.eng.Size(), ask, func(f frame, data []byte) error {

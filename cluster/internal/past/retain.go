@@ -44,7 +44,13 @@ func (t *retainer) stateLink() *schema.Link[schema.TimelineState] {
 
 // needed reports whether the goroutine has work.
 func (t *retainer) needed() bool {
-	return t.ctx.Err() == nil && (t.store.On() || (t.r.Member() && (t.link().Get(t.r.Tree).Keep > 0 || t.stateLink().Exists(t.r.Tree))))
+	if t.ctx.Err() != nil {
+		return false
+	}
+	if t.store.On() {
+		return true
+	}
+	return t.r.Member() && (t.link().Get(t.r.Tree).Keep > 0 || t.stateLink().Exists(t.r.Tree))
 }
 
 func (t *retainer) round() {
@@ -90,7 +96,8 @@ func (t *retainer) step() time.Duration {
 		t.r.Log.Error("cannot apply the retention", logkey.Err, err)
 	}
 	line := t.store.Timeline()
-	if current := t.publish(line); !current || (!line.Growing() && t.r.Engine() != nil) {
+	current := t.publish(line)
+	if !current || (!line.Growing() && t.r.Engine() != nil) {
 		return t.cfg.Poll
 	}
 	if len(t.refused) > 0 {
@@ -125,7 +132,11 @@ func (t *retainer) takePoint() {
 		return
 	}
 	_, err := t.ConsistentEngine()
-	if err != nil || t.store.Rewinding() != nil || (t.problem != nil && time.Since(t.tried) < t.cfg.Poll) {
+	if err != nil || t.store.Rewinding() != nil {
+		return
+	}
+	justFailed := t.problem != nil && time.Since(t.tried) < t.cfg.Poll
+	if justFailed {
 		return
 	}
 	ctx, cancel := context.WithTimeout(t.ctx, t.cfg.Patience)
@@ -158,7 +169,8 @@ const publishPolls = 5
 
 // publish writes the status link, and reports whether that is up to date.
 func (t *retainer) publish(line timeline.Timeline) bool {
-	state, was := stateOf(line, t.problem, t.cfg.Now()), t.stateLink().Get(t.r.Tree)
+	state := stateOf(line, t.problem, t.cfg.Now())
+	was := t.stateLink().Get(t.r.Tree)
 	if state.Keep > 0 {
 		state.Unkept = t.unkept()
 	}
@@ -187,7 +199,9 @@ func stateOf(line timeline.Timeline, problem error, now time.Time) (s schema.Tim
 	s.Discarded = slices.ContainsFunc(line.Points, func(p timeline.Point) bool { return !p.Discarded.IsZero() })
 	if ranges := line.Ranges(); len(ranges) > 0 {
 		last := ranges[len(ranges)-1]
-		s.Oldest, s.From, s.To = stamp(ranges[0].From.Time), stamp(last.From.Time), stamp(last.To.Time)
+		s.Oldest = stamp(ranges[0].From.Time)
+		s.From = stamp(last.From.Time)
+		s.To = stamp(last.To.Time)
 		for _, m := range line.Marks {
 			s.Oldest = min(s.Oldest, stamp(m.Time))
 		}

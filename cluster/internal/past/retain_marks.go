@@ -26,7 +26,8 @@ type refusedMark struct {
 // pinMarks keeps the positions of the marks that the timeline has. A mark that fails counts as refused until it is kept
 // or deleted, also after its position has expired.
 func (t *retainer) pinMarks() (err error) {
-	line, before := t.store.Timeline(), t.refused
+	line := t.store.Timeline()
+	before := t.refused
 	t.refused = make(map[markKey]refusedMark)
 	if line.Policy.Keep == 0 {
 		return nil

@@ -1,7 +1,6 @@
 package past
 
 import (
-	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -74,7 +73,8 @@ func (w *rewinder) round(d Device) {
 	if !d.Primary && w.abort != nil {
 		w.abort(errNotPrimary)
 	}
-	state, open := w.state, w.store.Rewinding()
+	state := w.state
+	open := w.store.Rewinding()
 	switch {
 	case state.Phase != "" || open == nil:
 	case open.Info().Ended != "":
@@ -87,11 +87,15 @@ func (w *rewinder) round(d Device) {
 	Publish(w.r, schema.Rewinding.Of(w.r.Res, w.r.Node), state)
 	if open == nil {
 		w.failed = nil
-	} else if (open.Info().Ended == "" || open.Info().At.Log != d.Log) && d.Hidden &&
-		time.Since(w.failedAt) >= w.cfg.Poll && w.ctx.Err() == nil {
-		if wait.TrySend(w.turn) {
-			w.wg.Go(w.undo)
-		}
+		return
+	}
+	canUndo := (open.Info().Ended == "" || open.Info().At.Log != d.Log) && d.Hidden
+	due := time.Since(w.failedAt) >= w.cfg.Poll
+	if !canUndo || !due || w.ctx.Err() != nil {
+		return
+	}
+	if wait.TrySend(w.turn) {
+		w.wg.Go(w.undo)
 	}
 }
 
@@ -214,7 +218,10 @@ func (w *rewinder) rewind(
 ) (result schema.RewindResult, err error) {
 	if !args.Measure {
 		progress("marsd removes the device")
-		if err := cmp.Or(w.closeDevice(ctx), w.checkRunning()); err != nil {
+		if err := w.closeDevice(ctx); err != nil {
+			return result, err
+		}
+		if err := w.checkRunning(); err != nil {
 			return result, err
 		}
 	}
@@ -286,8 +293,7 @@ func (w *rewinder) closeDevice(ctx context.Context) error {
 		w.closing = true
 		w.inUse = false
 		w.device.Hidden = false
-		w.state = schema.RewindState{Phase: schema.RewindRunning,
-			Text: "it begins"}
+		w.state = schema.RewindState{Phase: schema.RewindRunning, Text: "it begins"}
 	})
 	begin := time.Now()
 	return w.await(ctx, func() (bool, error) {

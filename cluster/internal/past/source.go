@@ -169,7 +169,10 @@ func (p *Past) reach(ctx context.Context, q query) error {
 	for moved := time.Now(); ; wait.Sleep(ctx, p.cfg.Poll/minPause/5) {
 		eng, err := p.ConsistentEngine()
 		if err == nil && snapshot.Full(p.cfg.Store) == nil {
-			err = cmp.Or(eng.WriteBack(ctx), context.Cause(ctx))
+			err = eng.WriteBack(ctx)
+			if err == nil {
+				err = context.Cause(ctx)
+			}
 		}
 		if err != nil {
 			return err

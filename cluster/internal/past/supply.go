@@ -140,12 +140,15 @@ func parseRanges(text string) (frames []frame, err error) {
 	}
 	end, left := int64(0), int64(pieceSize)
 	for _, r := range ranges {
-		if r[0] < end || r[0] > 1<<62 || r[1] <= 0 || r[1] > left || len(frames) == maxRanges {
+		off, length := r[0], r[1]
+		ascends := off >= end && off <= 1<<62
+		fits := length > 0 && length <= left
+		if !ascends || !fits || len(frames) == maxRanges {
 			return nil, fmt.Errorf("a request has up to %d ascending ranges of at most %d bytes together", maxRanges, pieceSize)
 		}
-		end = r[0] + r[1]
-		left = left - r[1]
-		frames = append(frames, frame{kindData, r[0], r[1]})
+		end = off + length
+		left -= length
+		frames = append(frames, frame{kindData, off, length})
 	}
 	return frames, nil
 }

@@ -139,7 +139,10 @@ func (m *mover) receive(ctx context.Context, order schema.PlacedReplica) {
 func (m *mover) attempt(ctx context.Context, order schema.PlacedReplica, report func(schema.TransferPhase, string)) error {
 	from := order.Replaces
 	eng, err := m.ConsistentEngine()
-	if err := cmp.Or(err, loss.CheckTransfer(m.r.Links(), m.r.Res, order)); err != nil {
+	if err != nil {
+		return err
+	}
+	if err := loss.CheckTransfer(m.r.Links(), m.r.Res, order); err != nil {
 		return err
 	}
 	if setting.Protection.InForce(m.r.Tree, m.r.Res, m.r.Node) {
@@ -155,7 +158,9 @@ func (m *mover) attempt(ctx context.Context, order schema.PlacedReplica, report 
 	if _, err := eng.TakeSnapshot(ctx, snapshot.TransferSpec); err != nil {
 		return err
 	}
-	if err := cmp.Or(context.Cause(ctx), m.adoptVerdict(from)); err != nil {
+	cancelled := context.Cause(ctx)
+	adoptErr := m.adoptVerdict(from)
+	if err := cmp.Or(cancelled, adoptErr); err != nil {
 		return err
 	}
 	return m.copyFrom(ctx, from, func(text string) { report(schema.TransferRuns, text) })
@@ -221,5 +226,7 @@ func (m *mover) adoptVerdict(from string) error {
 	if !extent.After(until, link.Get(s)) {
 		return nil
 	}
-	return cmp.Or(owned.By(m.r, link).Set(until), m.r.Sync())
+	setErr := owned.By(m.r, link).Set(until)
+	syncErr := m.r.Sync()
+	return cmp.Or(setErr, syncErr)
 }

@@ -33,7 +33,8 @@ func (w *rewinder) keepPresent(
 		return "", withoutUndo(args, result, errors.New(kept.Detail))
 	}
 	s := w.r.Links()
-	members, keeps := symlinktree.Members(s, w.r.Res), w.store.Timeline().Growing()
+	members := symlinktree.Members(s, w.r.Res)
+	keeps := w.store.Timeline().Growing()
 	if _, ofSnapshot := schema.ParseSnapshotMoment(args.Moment); !ofSnapshot || w.Unfinished() || keeps {
 		return "", nil
 	}
@@ -74,7 +75,11 @@ func (w *rewinder) keptFor(request string) (snapshot.Info, bool) {
 // dropPresent deletes the new snapshot of keepPresent after a failure. It stays if the next marsd continues the request,
 // or if nothing else can undo the writes.
 func (w *rewinder) dropPresent(name string) error {
-	if open := w.store.Rewinding(); name == "" || w.cfg.Ends() || (open != nil && open.Info().Ended != "") {
+	open := w.store.Rewinding()
+	if name == "" || w.cfg.Ends() {
+		return nil
+	}
+	if open != nil && open.Info().Ended != "" {
 		return nil
 	}
 	return w.cfg.Store.Delete(name)

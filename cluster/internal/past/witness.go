@@ -36,7 +36,10 @@ func digestOf(ctx context.Context, eng *device.Engine, snap *snapshot.Snapshot) 
 	then := make([]byte, pieceSize)
 	now := make([]byte, pieceSize)
 	add := func(off, length int64) error {
-		if err := cmp.Or(snap.ReadAt(then[:length], off), eng.ReadAt(now[:length], off)); err != nil {
+		if err := snap.ReadAt(then[:length], off); err != nil {
+			return err
+		}
+		if err := eng.ReadAt(now[:length], off); err != nil {
 			return err
 		}
 		for at := int64(0); at < length; at += sectorSize {
@@ -112,7 +115,8 @@ func (w *rewinder) confirm(ctx context.Context, moment string, planned schema.Re
 // chooseSource returns planned unless the majority of the answers contradicts it. Answers without a digest do not count.
 func chooseSource(planned schema.RewindResult, answers []schema.RewindResult) (schema.RewindResult, error) {
 	var names []string
-	votes, own := make(map[string]int), ""
+	votes := make(map[string]int)
+	own := ""
 	for _, a := range answers {
 		if a.Digest == "" || a.Size != planned.Size {
 			continue

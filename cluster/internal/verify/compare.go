@@ -140,7 +140,8 @@ func countVotes(members []Member, chunks []entry, r extent.Range) (votes map[ent
 	}
 	votes, counted := make(map[entry]int), make(map[group]bool)
 	for i, m := range members {
-		g, weight := group{content: chunks[i]}, len(members)+1
+		g := group{content: chunks[i]}
+		weight := len(members) + 1
 		if m.Vote != nil {
 			g.vote = m.Vote(r)
 		}

@@ -180,7 +180,11 @@ func (f *frameReader) next() ([]entry, error) {
 	}
 	end, n := int64(le.Uint64(b)), le.Uint32(b[8:])
 	damaged := fmt.Errorf("%w: wrong frame at byte %d", ErrDamaged, f.read)
-	if end <= f.done || end > f.size || (end < f.size && end%f.chunk != 0) || n > maxFrameEntries {
+	if end <= f.done || end > f.size || n > maxFrameEntries {
+		return nil, damaged
+	}
+	endsInsideChunk := end < f.size && end%f.chunk != 0
+	if endsInsideChunk {
 		return nil, damaged
 	}
 	b = append(b, make([]byte, n*entrySize+crcSize)...)
@@ -190,16 +194,19 @@ func (f *frameReader) next() ([]entry, error) {
 	if !sealed(b, f.seed()) {
 		return nil, damaged
 	}
-	entries, from := make([]entry, n), f.done
+	entries := make([]entry, n)
+	from := f.done
 	for i := range entries {
 		p := b[frameHeaderSize+i*entrySize:]
 		e := entry{off: int64(le.Uint64(p) &^ unreadableBit), unreadable: le.Uint64(p)&unreadableBit != 0, sum: sum(p[8:])}
 		if e.off < from || e.off >= end || e.off%f.chunk != 0 {
 			return nil, damaged
 		}
-		entries[i], from = e, e.off+f.chunk
+		entries[i] = e
+		from = e.off + f.chunk
 	}
-	f.done, f.read = end, f.read+int64(len(b))
+	f.done = end
+	f.read += int64(len(b))
 	return entries, nil
 }
 

@@ -86,7 +86,8 @@ const (
 // wait returns when n more bytes may be read.
 func (l *limiter) wait(ctx context.Context, n int64) error {
 	for l.rate != nil {
-		rate, now := float64(l.rate()), time.Now()
+		rate := float64(l.rate())
+		now := time.Now()
 		l.credit = min(l.credit+rate*now.Sub(l.last).Seconds(), float64(n)+rate*maxBurst.Seconds())
 		l.last = now
 		if rate <= 0 || l.credit >= float64(n) {

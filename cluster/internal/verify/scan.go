@@ -59,7 +59,8 @@ func scan(ctx context.Context, job Job, src source, at logfile.Position, size in
 		src = shownHoles{src, job.HidesHoles}
 	}
 	if len(job.Holes) > 0 {
-		h.scope, src = derive("ranges", fmt.Sprint(scope, job.Holes)), masked{src, job.Holes}
+		h.scope = derive("ranges", fmt.Sprint(scope, job.Holes))
+		src = masked{src, job.Holes}
 	}
 	if f, err := openComplete(job.FS, job.File, job.Token); err == nil {
 		f.Close()

@@ -2,7 +2,6 @@
 package archiveops
 
 import (
-	"cmp"
 	"errors"
 	"io"
 	"io/fs"
@@ -88,8 +87,12 @@ func MakeKey(s *control.Session, dir string) error {
 	}
 	paths := []string{filepath.Join(dir, "restore.key"), filepath.Join(dir, "writer.key")}
 	for _, path := range paths {
-		if _, err := os.Lstat(path); !errors.Is(err, fs.ErrNotExist) {
-			return cmp.Or(err, refusal.Exists.New("name another directory", "%s exists, and archives can depend on it", path))
+		_, err := os.Lstat(path)
+		if err == nil {
+			return refusal.Exists.New("name another directory", "%s exists, and archives can depend on it", path)
+		}
+		if !errors.Is(err, fs.ErrNotExist) {
+			return err
 		}
 	}
 	s.Journal.NoteChange()

@@ -66,7 +66,8 @@ func List(ctx context.Context, s *control.Session, src Source) ([]Listing, error
 		facts := make(map[*archive.Chain]archive.Facts)
 		for _, c := range a.Chains {
 			f, err := c.Facts(ctx)
-			facts[c], failed = f, cmp.Or(failed, c.Missing())
+			facts[c] = f
+			failed = cmp.Or(failed, c.Missing())
 			if c.Spans() != nil {
 				failed = cmp.Or(failed, err)
 			}
@@ -84,7 +85,8 @@ func List(ctx context.Context, s *control.Session, src Source) ([]Listing, error
 		}
 		for _, span := range spans {
 			report, err := reportSpan(ctx, span, facts[span.Chain])
-			l.Spans, failed = append(l.Spans, report), cmp.Or(failed, err)
+			l.Spans = append(l.Spans, report)
+			failed = cmp.Or(failed, err)
 		}
 		all = append(all, l)
 		return failed

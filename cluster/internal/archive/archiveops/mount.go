@@ -69,7 +69,9 @@ func innermost(table, path string) (dir, kind string, options []string) {
 			continue
 		}
 		if point := filepath.Clean(strings.ReplaceAll(f[1], `\040`, " ")); len(point) > len(dir) && strings.HasPrefix(path+"/", point+"/") {
-			dir, kind, options = point, f[2], strings.Split(f[3], ",")
+			dir = point
+			kind = f[2]
+			options = strings.Split(f[3], ",")
 		}
 	}
 	return dir, kind, options

@@ -61,16 +61,22 @@ func errNoTarget(s *control.Session, name string) error {
 func (t Target) Named(s *control.Session) (archive.Named, error) {
 	n, key, err := t.resolve(s)
 	n.Key = key.WriterText()
-	if err == nil && store.IsS3(n.Address) && n.Key == "" && n.Revision == "" && !t.NoEncryption {
-		err = &refusal.UsageError{Reason: "a bucket needs --key FILE, or --no-encryption", Hint: "marsadm archive key DIR makes a key"}
+	if err != nil {
+		return n, err
 	}
-	if err == nil && t.MaxLock != nil {
-		n.MaxLock = *t.MaxLock
-		if n.MaxLock != 0 && (n.MaxLock < time.Hour || n.MaxLock > schema.MaxKeep || !store.IsS3(n.Address)) {
-			err = refusal.Usage("--max-lock is for a bucket, and takes from one hour to ten years, or 0")
-		}
+	lacksKey := n.Key == "" && n.Revision == "" && !t.NoEncryption
+	if store.IsS3(n.Address) && lacksKey {
+		return n, &refusal.UsageError{Reason: "a bucket needs --key FILE, or --no-encryption", Hint: "marsadm archive key DIR makes a key"}
 	}
-	return n, err
+	if t.MaxLock == nil {
+		return n, nil
+	}
+	n.MaxLock = *t.MaxLock
+	inRange := n.MaxLock >= time.Hour && n.MaxLock <= schema.MaxKeep
+	if n.MaxLock != 0 && (!inRange || !store.IsS3(n.Address)) {
+		return n, refusal.Usage("--max-lock is for a bucket, and takes from one hour to ten years, or 0")
+	}
+	return n, nil
 }
 
 // SetNamed is Set for the values of a wish.

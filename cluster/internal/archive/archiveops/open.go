@@ -39,7 +39,11 @@ func Open(ctx context.Context, s *control.Session, p *archive.Place, writable bo
 	content.report = func(err error) { s.Warn("%v", err) }
 	quiet := slog.New(slog.DiscardHandler)
 	server := nbd.NewServer(nbd.Config{Log: quiet})
-	defer func() { stop(); server.Close(); content.file.Close() }()
+	defer func() {
+		stop()
+		server.Close()
+		content.file.Close()
+	}()
 	if content.file, err = os.Create(filepath.Join(dir, "writes")); err != nil {
 		return err
 	}
@@ -49,7 +53,8 @@ func Open(ctx context.Context, s *control.Session, p *archive.Place, writable bo
 	}
 	var list []Opened
 	for _, v := range p.Layout.Volumes() {
-		name, b := volume.DeviceName("disk", v.Name), &backend{content, p.Layout, v}
+		name := volume.DeviceName("disk", v.Name)
+		b := &backend{content, p.Layout, v}
 		o := Opened{Volume: v.Name, Socket: filepath.Join(dir, name+".sock")}
 		l, err := net.Listen("unix", o.Socket)
 		if err == nil {
@@ -64,7 +69,11 @@ func Open(ctx context.Context, s *control.Session, p *archive.Place, writable bo
 			ReadOnly: !writable, Head: func(p []byte) error { return b.ReadAt(p, 0) }, Changed: func() {}})
 		defer dev.Leave()
 		st := dev.State()
-		for ; st.Link == "" && st.Err == nil && wait.Sleep(ctx, 10*time.Millisecond) == nil; st = dev.State() {
+		for st.Link == "" && st.Err == nil {
+			if wait.Sleep(ctx, 10*time.Millisecond) != nil {
+				break
+			}
+			st = dev.State()
 		}
 		o.Device = st.Path
 		if st.Err != nil {

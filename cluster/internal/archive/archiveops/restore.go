@@ -50,7 +50,9 @@ const markerSuffix = ".restoring"
 func resume(path, target string, src *Source, destination any) (m marker, resumed bool) {
 	command := fmt.Sprintf("%q %q %q %q %q %q", target, src.Resource, src.At, src.Branch, src.StoredBefore, destination)
 	text, _ := vfs.ReadFile(vfs.OS, path, maxSecretFile) // a marker that cannot be read does not count
-	if info, err := os.Stat(path); err == nil && time.Since(info.ModTime()) < markerLife && json.Unmarshal(text, &m) == nil && m.Command == command {
+	info, err := os.Stat(path)
+	recent := err == nil && time.Since(info.ModTime()) < markerLife
+	if recent && json.Unmarshal(text, &m) == nil && m.Command == command {
 		src.At = m.At
 		src.chain = m.Branch
 		resumed = true
@@ -79,7 +81,9 @@ func (m marker) during(s *control.Session, p *archive.Place, restore func() erro
 }
 
 func (m marker) remove() error {
-	return cmp.Or(os.Remove(m.path), vfs.OS.SyncDir(filepath.Dir(m.path)))
+	removeErr := os.Remove(m.path)
+	syncErr := vfs.OS.SyncDir(filepath.Dir(m.path))
+	return cmp.Or(removeErr, syncErr)
 }
 
 // keepFresh touches the marker until stop is called, because a restore of terabytes can take longer than markerLife.

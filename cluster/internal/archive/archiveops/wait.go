@@ -106,7 +106,10 @@ func askOther(ctx context.Context, s *control.Session, host string) (archive.Sto
 			a = link.Get(t)
 			return a.Asked >= asked || order.Get(t) < asked, cmp.Or(schema.Archived.Of(s.Res, host).Get(t).Problem, a.Problem, "it uploads")
 		})
-		if err = cmp.Or(err, s.Watch()); err != nil || (a.Asked >= asked && a.At != "") {
+		watchErr := s.Watch()
+		err = cmp.Or(err, watchErr)
+		answered := a.Asked >= asked && a.At != ""
+		if err != nil || answered {
 			return archive.Stored{At: a.At, Time: a.Time.Time(), Stale: a.Stale}, err
 		}
 	}

@@ -96,7 +96,10 @@ func timeText(s *control.Session, t time.Time) string {
 // Backup stores the present content of the resource. Unless maxAge is nil, it replaces the age at which a backup is overdue.
 func Backup(ctx context.Context, s *control.Session, t Target, maxAge *time.Duration) error {
 	order, access, err := t.forWriting(ctx, s, archive.BackUp)
-	if err := cmp.Or(err, pastrules.CheckPosition(s.Tree, s.Res, s.Host)); err != nil {
+	if err != nil {
+		return err
+	}
+	if err := pastrules.CheckPosition(s.Tree, s.Res, s.Host); err != nil {
 		return err
 	}
 	name := order.Target
@@ -156,7 +159,8 @@ func Set(ctx context.Context, s *control.Session, t Target, p archive.Policy, in
 	if _, refused := errors.AsType[*refusal.Error](err); refused && needsPast {
 		undo := s.Undoing()
 		undo.Force = true
-		return cmp.Or(err, pastops.SetRetention(ctx, undo, schema.RetentionPolicy{}))
+		_ = pastops.SetRetention(ctx, undo, schema.RetentionPolicy{}) // the refusal is the error to report
+		return err
 	} else if err == nil {
 		if was.Keep > 0 && was.Target != name {
 			s.Warn("%s gets no further writes, and nothing expires there any more", was.Target)
@@ -195,10 +199,10 @@ func policyText(p archive.Policy) string {
 func Off(ctx context.Context, s *control.Session, target string) (err error) {
 	if target != "" {
 		n, err := lookUp(s, target)
-		target = n.Address
 		if err != nil {
 			return err
 		}
+		target = n.Address
 	}
 	own := schema.Archived.Of(s.Res, s.Node).Get(s.Tree).Target
 	continuous := target == "" || target == own

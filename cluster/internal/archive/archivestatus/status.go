@@ -79,7 +79,9 @@ func Reports(c *condition.View, hosts ...string) (list []ArchiveReport) {
 						newest = c.Silence(host)
 					}
 				}
-				r.NewestAge, r.ExactAge, r.OldestAge = wording.Seconds(newest), wording.Seconds(c.Since(s.From, link.Path)), wording.Seconds(c.Since(s.Oldest, link.Path))
+				r.NewestAge = wording.Seconds(newest)
+				r.ExactAge = wording.Seconds(c.Since(s.From, link.Path))
+				r.OldestAge = wording.Seconds(c.Since(s.Oldest, link.Path))
 			}
 			list = append(list, r)
 		}

@@ -49,8 +49,12 @@ func CompleteUntil(t *symlinktree.Snapshot, r symlinktree.Resource, host string)
 	p := growth.LastPrimary(t, r)
 	heard, known := schema.Time.Of(p).Lookup(t)
 	h := history.Read(t, r)
-	if end, _ := h.Stands(p); !known || end.Log.Host != p || (p != host && h.Relate(host, p).Kind != history.Equal) {
+	end, _ := h.Stands(p)
+	if !known || end.Log.Host != p {
 		return time.Time{} // also if p has not begun a log: the writer before it can have gone on
+	}
+	if p != host && h.Relate(host, p).Kind != history.Equal {
+		return time.Time{}
 	}
 	return heard.Time().Add(-publishTime)
 }

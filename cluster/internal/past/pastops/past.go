@@ -1,7 +1,6 @@
 package pastops
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"path/filepath"
@@ -85,7 +84,8 @@ func awaitRetention(ctx context.Context, s *control.Session, p schema.RetentionP
 	var obstacle error
 	err := s.Await(ctx, s.Where(), "marsd applies the retention", []string{schema.StatusDir.Of(s.Res, s.Host).Path},
 		func(t *symlinktree.Snapshot) (bool, string) {
-			state, obstacle = schema.Retained.Of(s.Res, s.Host).Get(t), pastrules.CheckPosition(t, s.Res, s.Host)
+			state = schema.Retained.Of(s.Res, s.Host).Get(t)
+			obstacle = pastrules.CheckPosition(t, s.Res, s.Host)
 			if state.Policy() != p {
 				return false, "marsd has not answered yet"
 			}
@@ -206,7 +206,10 @@ func Mark(ctx context.Context, s *control.Session, name string) error {
 	if link.Exists(s.Tree) {
 		return refusal.Exists.New("choose another name for the present moment", "mark %s exists already, at %v", name, link.Get(s.Tree).At)
 	}
-	if err := cmp.Or(checkSnapshotHost(ctx, s), pastrules.CheckRoomForMark(s.Tree, s.Res)); err != nil {
+	if err := checkSnapshotHost(ctx, s); err != nil {
+		return err
+	}
+	if err := pastrules.CheckRoomForMark(s.Tree, s.Res); err != nil {
 		return err
 	}
 	primary := schema.Primary.Of(s.Res).Get(s.Tree)
@@ -290,7 +293,10 @@ func DeleteMark(ctx context.Context, s *control.Session, name string) error {
 
 // CurrentTimeline is ReadTimeline after the timeline has got everything that this node has acknowledged or replayed.
 func CurrentTimeline(ctx context.Context, s *control.Session) (timeline.Timeline, error) {
-	if err := cmp.Or(checkSnapshotHost(ctx, s), NeedRetention(s)); err != nil {
+	if err := checkSnapshotHost(ctx, s); err != nil {
+		return timeline.Timeline{}, err
+	}
+	if err := NeedRetention(s); err != nil {
 		return timeline.Timeline{}, err
 	}
 	if !s.DryRun && pastrules.CheckPosition(s.Tree, s.Res, s.Host) == nil {

@@ -1,7 +1,6 @@
 package pastops
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -68,7 +67,8 @@ func Rewind(ctx context.Context, s *control.Session, to string) (result schema.R
 	if result, err = control.RunJob(ctx, s, "the rewind is complete", job.Rewind, args, jobAdvice(s)); err != nil {
 		return result, err
 	}
-	if result.Risk != "" && (risk == "" || (result.Risk != risk && result.Before == "")) {
+	newRisk := risk == "" || (result.Risk != risk && result.Before == "")
+	if result.Risk != "" && newRisk {
 		s.Warn("%s", result.Risk)
 	}
 	if result.Source != planned {
@@ -111,7 +111,10 @@ func checkRewindHost(ctx context.Context, s *control.Session) error {
 
 // checkRewind refuses a rewind that cannot work, or that a failover could expose half done.
 func checkRewind(ctx context.Context, s *control.Session) error {
-	if err := cmp.Or(checkRewindHost(ctx, s), pastrules.CheckPosition(s.Tree, s.Res, s.Host)); err != nil {
+	if err := checkRewindHost(ctx, s); err != nil {
+		return err
+	}
+	if err := pastrules.CheckPosition(s.Tree, s.Res, s.Host); err != nil {
 		return err
 	}
 	if schema.Rewinding.Of(s.Res, s.Host).Get(s.Tree).Phase != schema.RewindStuck {
@@ -183,8 +186,9 @@ func awaitRewound(ctx context.Context, s *control.Session) error {
 	err := s.Await(ctx, s.Where(), "the device is ready", []string{schema.StatusDir.Of(s.Res, s.Host).Path},
 		func(t *symlinktree.Snapshot) (bool, string) {
 			on := schema.DeviceOn.Of(s.Res, s.Host)
-			return (on.Get(t) && !schema.Rewinding.Of(s.Res, s.Host).Exists(t)) || schema.Primary.Of(s.Res).Get(t) != s.Host,
-				rules.Describe(t, on)
+			ready := on.Get(t) && !schema.Rewinding.Of(s.Res, s.Host).Exists(t)
+			roleMoved := schema.Primary.Of(s.Res).Get(t) != s.Host
+			return ready || roleMoved, rules.Describe(t, on)
 		})
 	if err != nil {
 		return err

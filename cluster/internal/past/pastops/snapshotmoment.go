@@ -99,7 +99,8 @@ func ownMoment(s *control.Session, text string) (string, error) {
 // anyMoment returns a typed moment that any member can have, for a request.
 func anyMoment(ctx context.Context, s *control.Session, text string) (string, error) {
 	m, unreadable := parseMoment(s, text)
-	if (unreadable != nil || (m.Mark != "" && !isMark(s, m.Mark))) && !s.DryRun && s.DaemonRuns() {
+	mayBeSnapshot := unreadable != nil || (m.Mark != "" && !isMark(s, m.Mark))
+	if mayBeSnapshot && !s.DryRun && s.DaemonRuns() {
 		s.AskRunning(ctx) // another member can just have taken or replaced the snapshot
 		if _, err := s.Tree.Rescan(rules.ResourceDirs(s.Tree, s.Res)...); err != nil {
 			return "", err

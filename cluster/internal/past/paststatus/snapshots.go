@@ -78,7 +78,8 @@ func snapshotReport(c *condition.View, host, name, link string, s schema.Snapsho
 		r.Users = s.Users
 		r.Problem = s.Problem
 	}
-	r.URI, r.Volumes = snapshotURI(c, schema.SnapshotPart{Snapshot: name}, r.Socket), snapshotVolumes(c, r)
+	r.URI = snapshotURI(c, schema.SnapshotPart{Snapshot: name}, r.Socket)
+	r.Volumes = snapshotVolumes(c, r)
 	return r
 }
 
@@ -194,9 +195,14 @@ func snapshotVolumes(c *condition.View, s SnapshotReport) (list []SnapshotVolume
 		}
 		r := SnapshotVolumeReport{Name: part.Volume, SizeBytes: v.Size}
 		if s.State == "ready" {
-			r.Device, r.Socket, r.URI, r.Users, r.Problem = v.Device, v.Socket, snapshotURI(c, part, v.Socket), v.Users, v.Problem
+			r.Device = v.Device
+			r.Socket = v.Socket
+			r.URI = snapshotURI(c, part, v.Socket)
+			r.Users = v.Users
+			r.Problem = v.Problem
 		}
-		list, starts[r.Name] = append(list, r), v.Start
+		list = append(list, r)
+		starts[r.Name] = v.Start
 	}
 	slices.SortFunc(list, func(a, b SnapshotVolumeReport) int { return cmp.Compare(starts[a.Name], starts[b.Name]) })
 	return list

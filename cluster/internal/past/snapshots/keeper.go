@@ -286,7 +286,9 @@ func (k *Keeper) beginTake(a take, eng *device.Engine) {
 		a.Spec = snapshot.EndingAt(a.Spec, end)
 		_, err := eng.TakeSnapshot(ctx, a.Spec)
 		if err == nil && ctx.Err() == nil {
-			if limit, why := k.extent(k.r.Intent()); why != "" || (limit != 0 && limit != end) { // a full sync can have begun meanwhile
+			limit, why := k.extent(k.r.Intent()) // a full sync can have begun meanwhile
+			volumesChanged := limit != 0 && limit != end
+			if why != "" || volumesChanged {
 				err = errors.Join(errors.New(cmp.Or(why, "the volumes have changed meanwhile")), k.cfg.Store.Delete(a.Name))
 			}
 		}

@@ -42,7 +42,8 @@ func (k *Keeper) readRequests() (list []request, orphans []string) {
 			break
 		}
 	}
-	entries, asked := k.r.Tree.List(dir), make(map[string]bool)
+	entries := k.r.Tree.List(dir)
+	asked := make(map[string]bool)
 	k.leases = make(map[string]*leased, len(former))
 	for at, e := range schema.SnapshotAsk.Row.In(entries) {
 		if at.Res != k.r.Res {
@@ -66,7 +67,9 @@ func (k *Keeper) readRequests() (list []request, orphans []string) {
 		if now.Before(l.pauseEnd) {
 			r.Pause = l.pause
 		}
-		l.order, k.leases[at.Key], list = r.Order, l, append(list, r)
+		l.order = r.Order
+		k.leases[at.Key] = l
+		list = append(list, r)
 	}
 	k.looked = true
 	for at := range schema.SnapshotReply.Row.In(entries) {

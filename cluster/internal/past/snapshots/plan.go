@@ -191,7 +191,8 @@ func (d *decision) borrowed(r request) {
 }
 
 func (d *decision) delete(r request) {
-	s, force := d.snapshot(r.Name), r.Order == schema.OrderForceDelete
+	s := d.snapshot(r.Name)
+	force := r.Order == schema.OrderForceDelete
 	switch {
 	case s == nil:
 		d.emit(answer{r.Token, schema.SnapshotDeleted, ""})

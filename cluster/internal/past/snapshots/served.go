@@ -264,11 +264,17 @@ func (x *served) stop() (flushed bool) {
 	return err == nil
 }
 
+// hasKernelUsers reports whether clients have a block device open that outlives marsd.
+func (x *served) hasKernelUsers() bool {
+	return x.dev != nil && x.dev.Outlives() && x.dev.Refresh().Count() != 0
+}
+
 // leave ends the export for a marsd that stops. A kernel device in use stays for the next marsd. At a reload that gets
 // the connections and the device of FUSE, too.
 func (x *served) leave() {
-	k, reload := x.k, x.k.cfg.HandOver()
-	if x.export == nil || (!reload && (x.dev == nil || !x.dev.Outlives() || x.dev.Refresh().Count() == 0)) {
+	k := x.k
+	reload := x.k.cfg.HandOver()
+	if x.export == nil || (!reload && !x.hasKernelUsers()) {
 		x.close()
 		return
 	}

@@ -111,8 +111,10 @@ func (k *Keeper) checkLeftovers(live map[string]snapshot.Info, eng *device.Engin
 		s, alive := live[part.Snapshot]
 		alive = alive && (eng == nil || device.LayoutOf(eng).Cut(s.Size).SizeOf(part.Volume) > 0)
 		saved, known := k.deviceLink(part).Lookup(k.r.Tree)
-		same := left.Index < 0 || (known && saved.Index == left.Index && (saved.Flushed || !s.Writable))
-		if !alive || !same || !in().Member || !in().Attach || time.Since(k.started) >= leftoverPatience {
+		deviceContinues := known && saved.Index == left.Index && (saved.Flushed || !s.Writable)
+		same := left.Index < 0 || deviceContinues
+		servable := alive && same && in().Member && in().Attach
+		if !servable || time.Since(k.started) >= leftoverPatience {
 			k.dropLeftover(part)
 		}
 	}

@@ -38,15 +38,27 @@ func OpenStorage(r *local.Replica, room *Room, cfg snapshot.Config) *Storage {
 // CheckRoom returns why the snapshots must not grow by so many bytes, and the logs by so many.
 func (st *Storage) CheckRoom(saved, logs int64) error {
 	if st.dir != "" {
-		return cmp.Or(st.room.Check(st.dir, saved), st.room.Check(st.r.Dir(), logs))
+		if err := st.room.Check(st.dir, saved); err != nil {
+			return err
+		}
+		return st.room.Check(st.r.Dir(), logs)
 	}
 	return st.room.Check(st.r.Dir(), saved+logs)
 }
 
 // LacksRoom returns why the snapshots of the resource must not grow; "" if they may.
 func (st *Storage) LacksRoom() string {
-	if err := cmp.Or(snapshot.MissingDir(st.Store), snapshot.Full(st.Store), st.room.Check(st.r.Dir(), 0),
-		st.room.Check(cmp.Or(st.dir, st.r.Dir()), 0)); err != nil {
+	err := snapshot.MissingDir(st.Store)
+	if err == nil {
+		err = snapshot.Full(st.Store)
+	}
+	if err == nil {
+		err = st.room.Check(st.r.Dir(), 0)
+	}
+	if err == nil {
+		err = st.room.Check(cmp.Or(st.dir, st.r.Dir()), 0)
+	}
+	if err != nil {
 		return err.Error()
 	}
 	return ""

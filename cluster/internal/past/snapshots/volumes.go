@@ -35,7 +35,8 @@ func (k *Keeper) extent(in plan.Intent) (limit int64, refusal string) {
 	if err := snapshot.MissingDir(k.cfg.Store); err != nil {
 		return 0, err.Error()
 	}
-	if in.Member && in.Attach && !in.OtherDisk && !in.Consistent() && in.Usable() {
+	attached := in.Member && in.Attach && !in.OtherDisk
+	if attached && !in.Consistent() && in.Usable() {
 		limit = growth.ConsistentSize(k.r.Links(), k.r.Res, k.r.Node)
 		if limit > 0 {
 			return limit, ""

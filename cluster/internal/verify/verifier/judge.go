@@ -17,14 +17,16 @@ func judge(run schema.VerifyRun, c census, diffs verify.Differences, before verd
 	if run.Phase == schema.PhaseRecheck {
 		return judgeRecheck(run, c, diffs, before)
 	}
-	after, names := make(verdicts), c.names()
+	after := make(verdicts)
+	names := c.names()
 	oneSided := isOneSided(run.Order, c, before)
 	proven := false
 	for _, m := range names {
 		v := schema.VerifyVerdict{Order: run.Order.Token, Equal: before[m].Equal}
 		switch defect, compared := defectOf(m, names, diffs, run.Mark); {
 		case defect.Kind != "":
-			v.Outcome, v.Defect = schema.CopyDifferent, keepOdd(defect, before[m].Defect, c)
+			v.Outcome = schema.CopyDifferent
+			v.Defect = keepOdd(defect, before[m].Defect, c)
 		case !compared || oneSided:
 			v.Outcome = schema.CopyUnproven
 			v.Defect = before[m].Defect
@@ -60,7 +62,8 @@ func isOneSided(order schema.VerifyOrder, c census, before verdicts) bool {
 // judgeRecheck is judge after a repair. Only the repaired ranges were read, so a copy is equal only if the first
 // comparison has covered the rest of it.
 func judgeRecheck(run schema.VerifyRun, c census, diffs verify.Differences, before verdicts) verdicts {
-	after, names := make(verdicts), c.names()
+	after := make(verdicts)
+	names := c.names()
 	for _, m := range names {
 		v := before[m]
 		if v.Order != run.Order.Token || v.Outcome == schema.CopySkipped {
@@ -68,7 +71,9 @@ func judgeRecheck(run schema.VerifyRun, c census, diffs verify.Differences, befo
 		}
 		switch defect, compared := defectOf(m, names, diffs, run.Mark); {
 		case defect.Kind != "":
-			v.Outcome, v.Defect, v.Reason = schema.CopyDifferent, keepOdd(defect, v.Defect, c), schema.ReasonNotRepaired
+			v.Outcome = schema.CopyDifferent
+			v.Defect = keepOdd(defect, v.Defect, c)
+			v.Reason = schema.ReasonNotRepaired
 		case !compared:
 			continue
 		case v.Outcome == schema.CopyDifferent:
@@ -116,7 +121,8 @@ func defectOf(m string, participants []string, diffs verify.Differences, mark sc
 			kind = schema.DefectTie
 		}
 		d.Kind = strength[max(slices.Index(strength, d.Kind), slices.Index(strength, kind))]
-		d.Found, d.Bytes = mark, d.Bytes+diff.Len
+		d.Found = mark
+		d.Bytes += diff.Len
 		if diff.Off != end {
 			d.Count++
 			if d.Count <= schema.MaxDefectSpans {
@@ -199,7 +205,9 @@ func inherited(all verdicts, node, source string) (schema.VerifyVerdict, bool) {
 	from := all[source]
 	stays := from.Defect.Kind != schema.DefectTie
 	for m, v := range all {
-		stays = stays || (m != node && m != source && v.Defect.Kind != "")
+		if m != node && m != source && v.Defect.Kind != "" {
+			stays = true
+		}
 	}
 	return schema.VerifyVerdict{Order: from.Order, Outcome: schema.CopyUnproven, Defect: from.Defect, Reason: schema.ReasonCopied},
 		stays && verifystate.HasWrongContent(from)

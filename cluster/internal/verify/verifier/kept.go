@@ -137,14 +137,15 @@ func (v *Verifier) RestoreKept(ctx context.Context, order, member string) (strin
 	defer f.Close()
 	var kept, restored, damaged int
 	lines := bufio.NewScanner(io.NewSectionReader(f, 1, math.MaxInt64-1))
-	for lines.Buffer(nil, 256*keptWindow); lines.Scan(); {
+	lines.Buffer(nil, 256*keptWindow)
+	for lines.Scan() {
 		k, ok := parseKept(lines.Bytes())
 		if !ok {
 			damaged++
 		} else if k.Copies[member] != nil {
 			n, err := k.restore(ctx, eng, member)
-			kept = kept + len(k.Offsets)
-			restored = restored + n
+			kept += len(k.Offsets)
+			restored += n
 			if err != nil {
 				return "", err
 			}

@@ -106,11 +106,15 @@ func (l *leader) facts(s *symlinktree.Snapshot, state verifystate.State) leadFac
 		return f
 	}
 	if subject := [2]schema.VerifyToken{state.Latest().Token, state.Run.Mark}; subject != l.subject {
-		l.subject, l.watches, l.failure, l.failing = subject, make(map[string]*watch), nil, stopwatch{}
+		l.subject = subject
+		l.watches = make(map[string]*watch)
+		l.failure = nil
+		l.failing = stopwatch{}
 	}
 	f.excluded = state.Pending() && exclusion.Check(s, l.r.Res, exclusion.OfVerify(state.Order.Mode), nil) != nil
 	if l.failure != nil {
-		f.failure, f.failing = l.failure.Error(), l.failing.while(true)
+		f.failure = l.failure.Error()
+		f.failing = l.failing.while(true)
 	}
 	if eng := l.r.Engine(); eng != nil {
 		f.layout = device.LayoutOf(eng)
@@ -126,7 +130,8 @@ func (l *leader) facts(s *symlinktree.Snapshot, state verifystate.State) leadFac
 		if now := view.progress(name, state.Run); now != w.progress {
 			w.progress, w.stalled = now, stopwatch{}
 		}
-		m.blocked, m.stalled = w.blocked.while(m.obstacle != ""), w.stalled.while(true)
+		m.blocked = w.blocked.while(m.obstacle != "")
+		m.stalled = w.stalled.while(true)
 		f.members = append(f.members, m)
 	}
 	return f

@@ -39,12 +39,19 @@ func scanLog(ctx context.Context, chain *logfile.Chain, end logfile.Position, vi
 // lastWrites returns the last writes to some ranges. Where the logs of this node have none, it asks the kept logs of
 // members.
 func (r *repairer) lastWrites(ctx context.Context, members []string, ranges []extent.Range) lastwrite.Sums {
-	sums, wanted := r.readLogs(ctx, ranges), int64(0)
+	sums := r.readLogs(ctx, ranges)
+	wanted := int64(0)
 	for _, s := range ranges {
 		wanted += s.Len / lastwrite.SectorSize
 	}
 	for _, m := range members {
-		if int64(len(sums)) >= wanted || !schema.Retained.Of(r.r.Res, m).Exists(r.r.Tree) || (m != r.r.Node && r.checkSource(m, r.mark) != nil) {
+		if int64(len(sums)) >= wanted {
+			break
+		}
+		if !schema.Retained.Of(r.r.Res, m).Exists(r.r.Tree) {
+			continue
+		}
+		if m != r.r.Node && r.checkSource(m, r.mark) != nil {
 			continue
 		}
 		kept, err := r.cfg.KeptWrites(ctx, m, ranges, r.eng.Status().IngestEnd)

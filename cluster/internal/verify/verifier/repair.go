@@ -121,7 +121,8 @@ func (e *env) repair(ctx context.Context, run schema.VerifyRun, c census, diffs 
 			break
 		}
 	}
-	if err := cmp.Or(err, jobs.Wait()); err != nil {
+	jobsErr := jobs.Wait()
+	if err := cmp.Or(err, jobsErr); err != nil {
 		return err
 	}
 	return r.first

@@ -42,7 +42,8 @@ func (e *env) execute(ctx context.Context, p leadPlan) error {
 	}
 	found := judge(run, p.census, diffs, e.verdicts())
 	if verify.IsEmpty(diffs) || !run.Order.Mode.Repairs() || run.Phase == schema.PhaseRecheck {
-		run.Phase, run.Mark = schema.PhaseDone, max(run.Mark, verifystate.Read(e.r.Tree, e.r.Res).Run.Mark)
+		run.Phase = schema.PhaseDone
+		run.Mark = max(run.Mark, verifystate.Read(e.r.Tree, e.r.Res).Run.Mark)
 		return e.publish(ctx, run, found)
 	}
 	run.Phase = schema.PhaseRepair
@@ -61,7 +62,9 @@ func (e *env) execute(ctx context.Context, p leadPlan) error {
 			}
 		}
 	}
-	run.Phase, run.Tries, run.Only = schema.PhaseRecheck, 0, cover(diffs)
+	run.Phase = schema.PhaseRecheck
+	run.Tries = 0
+	run.Only = cover(diffs)
 	if run, err = e.mark(ctx, run); err != nil {
 		return err
 	}

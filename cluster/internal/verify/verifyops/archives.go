@@ -38,7 +38,11 @@ func awaitArchives(ctx context.Context, s *control.Session, token schema.VerifyT
 	return s.Await(ctx, s.Where(), "the archives and backups are compared", statusDirs(s), func(t *symlinktree.Snapshot) (bool, string) {
 		running := comparingArchives(s.Status())
 		open := lists.Filter(writers, func(m string) bool {
-			return slices.Contains(running, m) || (schema.ArchivesCompared.Of(s.Res, m).Get(t).Order < token && s.Env.Clock().Sub(began) < s.Window)
+			if slices.Contains(running, m) {
+				return true
+			}
+			notBegun := schema.ArchivesCompared.Of(s.Res, m).Get(t).Order < token
+			return notBegun && s.Env.Clock().Sub(began) < s.Window
 		})
 		return len(open) == 0, "those of " + strings.Join(open, ", ")
 	})
@@ -58,7 +62,9 @@ func reportArchives(s *control.Session, order schema.VerifyOrder) (err error) {
 		outcome := result.Archive
 		cure := fmt.Sprintf("marsadm archive wait %s", s.Res)
 		if a.Keep == 0 {
-			what, outcome, cure = "backup", backup.Compared, fmt.Sprintf("marsadm backup %s %s", s.Res, status.Printable(a.Target))
+			what = "backup"
+			outcome = backup.Compared
+			cure = fmt.Sprintf("marsadm backup %s %s", s.Res, status.Printable(a.Target))
 		}
 		what = fmt.Sprintf("the %s of %s in %s", what, a.Host, status.Printable(a.Target))
 		v := schema.Verified.Of(s.Res, a.Host).Get(c.Tree)

@@ -44,7 +44,9 @@ func RestoreKept(ctx context.Context, s *control.Session, token, from string) er
 	if s.Host != s.Node || !schema.Primary.Of(s.Res).Is(s.Tree, s.Node) {
 		return refusal.New("run it on the node that the repair has named, while that is primary", "only the primary can write kept sectors")
 	}
-	if err := cmp.Or(s.NeedDaemon(ctx), operation.Admit(ctx, s, exclusion.Repair)); err != nil {
+	daemonErr := s.NeedDaemon(ctx)
+	admitErr := operation.Admit(ctx, s, exclusion.Repair)
+	if err := cmp.Or(daemonErr, admitErr); err != nil {
 		return err
 	}
 	s.Journal.NoteChange()

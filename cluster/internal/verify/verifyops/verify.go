@@ -53,7 +53,8 @@ func Verify(ctx context.Context, s *control.Session, repair bool, from string) (
 	if late := awaitArchives(ctx, s, order.Token); late != nil {
 		return copies, cmp.Or(err, late)
 	}
-	return copies, cmp.Or(err, reportArchives(s, order))
+	archivesErr := reportArchives(s, order) // also if the copies differ
+	return copies, cmp.Or(err, archivesErr)
 }
 
 // OrderVerify orders a verify, unless the one that runs does the same, and returns its order.
@@ -63,7 +64,10 @@ func OrderVerify(ctx context.Context, s *control.Session, mode schema.VerifyMode
 	}
 	s.FetchNews(ctx, []string{string(s.Res)})
 	c := s.Status()
-	if err := cmp.Or(verifyrules.CheckVerifier(c), verifyrules.CheckRepairSource(c, from, s.Force)); err != nil {
+	if err := verifyrules.CheckVerifier(c); err != nil {
+		return order, err
+	}
+	if err := verifyrules.CheckRepairSource(c, from, s.Force); err != nil {
 		return order, err
 	}
 	if err := operation.Admit(ctx, s, exclusion.OfVerify(mode)); err != nil {
@@ -130,7 +134,8 @@ func AwaitVerify(ctx context.Context, s *control.Session, token schema.VerifyTok
 	})
 	var late *refusal.TimeoutError
 	var interrupted *refusal.InterruptedError
-	switch goesOn := fmt.Sprintf("the verify goes on; marsadm verify %s follows it, marsadm verify-stop %s ends it", s.Res, s.Res); {
+	goesOn := fmt.Sprintf("the verify goes on; marsadm verify %s follows it, marsadm verify-stop %s ends it", s.Res, s.Res)
+	switch {
 	case errors.As(err, &late):
 		late.Hint = goesOn
 	case errors.As(err, &interrupted):
@@ -158,7 +163,10 @@ func reportVerify(s *control.Session, order schema.VerifyOrder) ([]verifyreport.
 		switch one.Outcome {
 		case schema.CopyEqual, schema.CopyRepaired:
 		case schema.CopyDifferent:
-			different, tie = append(different, one.Host), tie || (one.Defect != nil && one.Defect.Kind == schema.DefectTie)
+			different = append(different, one.Host)
+			if one.Defect != nil && one.Defect.Kind == schema.DefectTie {
+				tie = true
+			}
 		default:
 			open = append(open, one.Host)
 		}

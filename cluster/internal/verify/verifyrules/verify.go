@@ -35,7 +35,8 @@ func CheckVerifier(c *status.Context) error {
 // CanJoinVerify reports whether a verify that is active does all that an order asks for, so that it need not start over.
 func CanJoinVerify(s verifystate.State, wanted schema.VerifyOrder) bool {
 	active := s.Latest()
-	return s.Active() && (wanted.Mode == schema.VerifyCompare || (wanted.Mode == active.Mode && wanted.Host == active.Host))
+	sameOrder := wanted.Mode == active.Mode && wanted.Host == active.Host
+	return s.Active() && (wanted.Mode == schema.VerifyCompare || sameOrder)
 }
 
 // CheckRepairSource refuses a member that cannot be the source of a repair; "" names none.
