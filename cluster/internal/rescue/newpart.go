@@ -28,8 +28,9 @@ func checkNewPart(t growth.Tree, res symlinktree.Resource, node, primary string,
 		v, _ := published.Find(p.Volume)
 		disk := growth.Disk(t, res, node, v)
 		name, inPool := pool.NameOf(disk.Path)
-		grown := (v.Start < zeroed.From && zeroed.From <= p.Addr && p.Addr+p.Len <= zeroed.To) ||
-			(v.Start < own.Size() && !own.IsPlain()) // further volumes allow no other growth
+		byZeroes := v.Start < zeroed.From && zeroed.From <= p.Addr && p.Addr+p.Len <= zeroed.To
+		withFurtherVolumes := v.Start < own.Size() && !own.IsPlain() // they allow no other growth
+		grown := byZeroes || withFurtherVolumes
 		created := disk.Equal && inPool && name.Res == res && name.Volume == v.Name
 		if p.Hole || (!grown && !created) {
 			return fmt.Errorf("%s has not copied the new part of %s", node, res)

@@ -115,7 +115,8 @@ func (x *Replicas) askInTurn(
 				x.last.Store(got.member)
 				return false, nil
 			}
-			open, err = open-1, errors.Join(err, fmt.Errorf("%s: %w", got.member, got.err))
+			open--
+			err = errors.Join(err, fmt.Errorf("%s: %w", got.member, got.err))
 		}
 	}
 	return again, cmp.Or(err, errors.New("no member can be asked"))
@@ -123,8 +124,8 @@ func (x *Replicas) askInTurn(
 
 // isTemporary reports whether a request has failed at the network, or at a marsd that starts or stops.
 func isTemporary(err error) bool {
-	return errors.Is(err, transport.ErrBusy) || errors.Is(err, transport.ErrClosing) ||
-		(errors.As(err, new(*transport.Error)) && !errors.As(err, new(*transport.RemoteError)))
+	ofNetwork := errors.As(err, new(*transport.Error)) && !errors.As(err, new(*transport.RemoteError))
+	return ofNetwork || errors.Is(err, transport.ErrBusy) || errors.Is(err, transport.ErrClosing)
 }
 
 // ask makes one request.

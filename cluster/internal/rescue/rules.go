@@ -1,7 +1,6 @@
 package rescue
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"math"
@@ -74,7 +73,10 @@ func (x *Replicas) Answer(primary string, r extent.Range) ([]byte, error) {
 		}
 	}
 	answer, err := device.ReadForPrimary(eng, old.Off, old.Len)
-	if err = cmp.Or(x.checkOwn(eng, r), err); err != nil {
+	if ownErr := x.checkOwn(eng, r); ownErr != nil {
+		return nil, ownErr
+	}
+	if err != nil {
 		return nil, err
 	}
 	if added.Len > 0 && eng.Size() != own.Size() { // the position can be after writes to the new part
@@ -88,8 +90,10 @@ func (x *Replicas) checkOwn(eng *device.Engine, r extent.Range) error {
 	s := x.r.Links()
 	res := x.r.Res
 	node := x.r.Node
-	switch in := plan.ReadIntent(s, res, node); {
-	case !in.Usable() || (!in.Consistent() && r.End() > growth.ConsistentSize(s, res, node)) || in.OtherDisk || x.cfg.GivenUp():
+	in := plan.ReadIntent(s, res, node)
+	hasRange := in.Usable() && (in.Consistent() || r.End() <= growth.ConsistentSize(s, res, node))
+	switch {
+	case !hasRange || in.OtherDisk || x.cfg.GivenUp():
 		return fmt.Errorf("%s has no consistent replica of %s", node, res)
 	case eng == nil && !in.Attach:
 		return fmt.Errorf("resource %s is detached on %s", res, node)

@@ -78,8 +78,12 @@ func (r *replica) makeDisks(ctx context.Context, l volume.Layout) (in replicarul
 			return in, err
 		}
 		// The disk has been in use if the links of the membership were lost.
-		if empty, err := r.s.Env.DiskEmpty(disk.Path); err != nil || !empty {
-			return in, cmp.Or(err, fmt.Errorf("the disk %s has data of an earlier membership", disk.Path))
+		empty, err := r.s.Env.DiskEmpty(disk.Path)
+		if err != nil {
+			return in, err
+		}
+		if !empty {
+			return in, fmt.Errorf("the disk %s has data of an earlier membership", disk.Path)
 		}
 		if v.Name == volume.First {
 			in.Disk = disk

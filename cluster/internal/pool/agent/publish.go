@@ -54,14 +54,16 @@ func (a *agent) wakeLost(ctx context.Context, name string) {
 // publish writes the status of a pool. Without recount it looks for unused disks only if there were some, and
 // keeps the figures of the real space that depend on all replicas.
 func (a *agent) publish(ctx context.Context, name string, recount bool) {
-	link, st := schema.Pool.Of(a.node, name), a.stores[name]
+	link := schema.Pool.Of(a.node, name)
+	st := a.stores[name]
 	if st == nil || ctx.Err() != nil { // a cancelled scan says nothing about the pool
 		return
 	}
 	a.locks[name].publish.Lock()
 	defer a.locks[name].publish.Unlock()
 	state := st.State()
-	state.Build, state.Problem = schema.Buildtag.Of(a.node).Get(a.tree), shorten(state.Problem)
+	state.Build = schema.Buildtag.Of(a.node).Get(a.tree)
+	state.Problem = shorten(state.Problem)
 	last := link.Get(a.tree)
 	state.Reserve = last.Reserve
 	state.Arriving = last.Arriving
@@ -78,7 +80,8 @@ func (a *agent) publish(ctx context.Context, name string, recount bool) {
 
 // account publishes the space that each replica in a pool takes. For the results see schema.PoolState.
 func (a *agent) account(st *store.Store) (reserve, arriving int64) {
-	t, allocated := a.tree.Snapshot(), st.Allocated()
+	t := a.tree.Snapshot()
+	allocated := st.Allocated()
 	var newIDs []string
 	for _, r := range symlinktree.Resources(t) {
 		replica, _ := schema.Placed.Of(r).Get(t).On(a.node)
@@ -86,13 +89,15 @@ func (a *agent) account(st *store.Store) (reserve, arriving int64) {
 		switch joined := pool.Joined(t, r, replica); {
 		case !here:
 		case replica.Added && ((joined && rules.NeedsSync(t, r, a.node)) || poolrules.AwaitsJoin(t, r, replica)):
-			newIDs, arriving = append(newIDs, replica.ID), arriving+max(0, pool.DataOf(t, r)-bytes)
+			newIDs = append(newIDs, replica.ID)
+			arriving += max(0, pool.DataOf(t, r)-bytes)
 			if schema.IsSyncing.Of(r, a.node).Get(t) && !schema.CopyStopped.Of(r, a.node).Get(t) {
 				a.scanSoon.Store(true)
 			}
 		case joined && schema.IsAttached.Of(r, a.node).Get(t):
 			shift := max(20, bits.Len64(uint64(bytes))-6) // so that the link seldom changes
-			if link, rounded := schema.Allocated.Of(r, a.node), bytes>>shift<<shift; link.Get(t) != rounded {
+			rounded := bytes >> shift << shift
+			if link := schema.Allocated.Of(r, a.node); link.Get(t) != rounded {
 				_ = a.put(link.To(rounded))
 			}
 		}

@@ -34,8 +34,11 @@ func (x *replacer) run(ctx context.Context) {
 func (x *replacer) round(ctx context.Context) {
 	t := x.tree.Snapshot()
 	own := slices.DeleteFunc(symlinktree.Resources(t), func(r symlinktree.Resource) bool {
+		if !rules.Serves(t, r, x.node) {
+			return true
+		}
 		mayGiveUp := func(m string) bool { return pool.MayGiveUp(t, r, m) }
-		return !rules.Serves(t, r, x.node) || (!slices.ContainsFunc(symlinktree.Members(t, r), mayGiveUp) && poolrules.OverdueHosts(t, r) == nil)
+		return !slices.ContainsFunc(symlinktree.Members(t, r), mayGiveUp) && poolrules.OverdueHosts(t, r) == nil
 	})
 	c := x.session("").Status()
 	if !pool.HearsHalf(c.Tree, c.Silent) {

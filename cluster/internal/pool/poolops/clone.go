@@ -32,11 +32,14 @@ func Clone(ctx context.Context, s *control.Session, name, at string, q pool.Requ
 	if len(q.Nodes) == 0 {
 		q.Nodes = []string{s.Node}
 	}
-	q.Block, q.Clone.Source = schema.BlockSize.Of(s.Res).Get(s.Tree), string(s.Res)
+	q.Block = schema.BlockSize.Of(s.Res).Get(s.Tree)
+	q.Clone.Source = string(s.Res)
 	var failed error
 	complete := false
 	err := pastops.WithSnapshot(ctx, s, pastops.SnapshotOptions{At: at}, func(snap status.SnapshotReport) {
-		q.Size, q.Clone.Snapshot, q.Clone.Moment = snap.SizeBytes, snap.Name, repeatable(s, at, snap)
+		q.Size = snap.SizeBytes
+		q.Clone.Snapshot = snap.Name
+		q.Clone.Moment = repeatable(s, at, snap)
 		warnOmitted(s, snap)
 		failed = provisionClone(ctx, whileReplicasLive(target), q, furtherVolumes(snap))
 		if failed == nil {
@@ -99,7 +102,10 @@ func checkClone(s, target *control.Session, at string, q pool.Request) error {
 	if err := checkClonePrimary(target, order); err != nil {
 		return err
 	}
-	if err := cmp.Or(pastrules.CheckCopiesSnapshots(s.Tree, s.Node), pastrules.CheckComplete(s.Tree, s.Res)); err != nil || at != "" {
+	if err := pastrules.CheckCopiesSnapshots(s.Tree, s.Node); err != nil {
+		return err
+	}
+	if err := pastrules.CheckComplete(s.Tree, s.Res); err != nil || at != "" {
 		return err
 	}
 	if lag := s.Status().Report(s.Node).Replay.Lag; lag != nil && *lag >= 1 && !rules.Serves(s.Tree, s.Res, s.Node) {
@@ -163,8 +169,11 @@ func provisionClone(ctx context.Context, s *control.Session, q pool.Request, fur
 	} else {
 		err = Provision(ctx, s, q)
 	}
-	if order, _ := schema.CloneOf(s.Tree, s.Res); err != nil || !q.Clone.Continues(order) { // another command can have made it
-		return cmp.Or(err, cloneExists(s))
+	if err != nil {
+		return err
+	}
+	if order, _ := schema.CloneOf(s.Tree, s.Res); !q.Clone.Continues(order) { // another command can have made it
+		return cloneExists(s)
 	}
 	wanted := append([]cloneVolume{{name: volume.First, size: q.Size}}, further...)
 	for _, v := range schema.Layout.Of(s.Res).Get(s.Tree).Volumes() {

@@ -32,7 +32,8 @@ func SetCopies(ctx context.Context, s *control.Session, edit func(*schema.CopyWi
 		if err := poolrules.CheckWishedPools(s.Tree, wish); err != nil && otherPools && !s.Force {
 			return err
 		}
-		batch, c := []change.Op{change.Set(schema.WantedCopies.Of(s.Res).To(wish))}, s.Status()
+		batch := []change.Op{change.Set(schema.WantedCopies.Of(s.Res).To(wish))}
+		c := s.Status()
 		c.Tree = change.After(c.Tree, batch...)
 		limit := wish.Copies
 		if wish.Copies < old.Copies {
@@ -69,7 +70,9 @@ func SetCopies(ctx context.Context, s *control.Session, edit func(*schema.CopyWi
 func dropReplaced(ctx context.Context, s *control.Session, host string, silent bool) (done bool, err error) {
 	member := schema.Disk.Of(s.Res, host).Exists(s.Tree)
 	moves := slices.ContainsFunc(schema.Placed.Of(s.Res).Get(s.Tree).Replicas, func(x schema.PlacedReplica) bool { return x.Replaces != "" })
-	if census := poolrules.CensusOf(s.Status()); (member && !silent) || moves || !census.Exact || !census.Spare(host) {
+	census := poolrules.CensusOf(s.Status())
+	alive := member && !silent
+	if alive || moves || !census.Exact || !census.Spare(host) {
 		return false, nil
 	}
 	old, placed := schema.Placed.Of(s.Res).Get(s.Tree).On(host)

@@ -1,7 +1,6 @@
 package poolops
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -23,7 +22,10 @@ import (
 // CopySnapshot overwrites the session's resource with a snapshot that this node has of another one. Without Force the
 // resource has to be an incomplete clone.
 func CopySnapshot(ctx context.Context, s *control.Session, source, snapshot string) error {
-	if err := cmp.Or(s.NeedDaemon(ctx), pastrules.CheckCopiesSnapshots(s.Tree, s.Node)); err != nil {
+	if err := s.NeedDaemon(ctx); err != nil {
+		return err
+	}
+	if err := pastrules.CheckCopiesSnapshots(s.Tree, s.Node); err != nil {
 		return err
 	}
 	if source == string(s.Res) || !schema.Snapshot.Of(symlinktree.Resource(source), s.Node, snapshot).Exists(s.Tree) {

@@ -150,7 +150,9 @@ func awaitJoined(ctx context.Context, s *control.Session, r schema.PlacedReplica
 	err := awaitDisks(ctx, s, []schema.PlacedReplica{r}, "")
 	if failed := (*diskError)(nil); errors.As(err, &failed) {
 		withdraw := poolrules.PlanEndMove(s.Tree, s.Res, r.Host, !pool.WasUsed(s.Tree, s.Res, r))
-		return cmp.Or(s.Undoing().Apply(withdraw), err)
+		if undoErr := s.Undoing().Apply(withdraw); undoErr != nil {
+			return undoErr
+		}
 	}
 	return err
 }
@@ -244,7 +246,8 @@ func endMove(ctx context.Context, s *control.Session, host string, silent bool) 
 			return false, err
 		}
 	}
-	released = (!member && !pool.WasUsed(s.Tree, s.Res, old)) || schema.Release.Of(s.Res, old.ID).Exists(s.Tree)
+	neverUsed := !member && !pool.WasUsed(s.Tree, s.Res, old)
+	released = neverUsed || schema.Release.Of(s.Res, old.ID).Exists(s.Tree)
 	if err := s.Alone(ctx, func() error { return s.Apply(poolrules.PlanEndMove(s.Tree, s.Res, host, released)) }); err != nil {
 		return false, err
 	}
@@ -286,7 +289,10 @@ func prepareRemoval(ctx context.Context, s *control.Session, m poolrules.Move, s
 		err = transferPast(ctx, s, m) // the snapshots cannot change any more
 	}
 	if err != nil {
-		return cmp.Or(s.Undoing().Apply(poolrules.PlanReopen(s.Tree, s.Res)), err)
+		if undoErr := s.Undoing().Apply(poolrules.PlanReopen(s.Tree, s.Res)); undoErr != nil {
+			return undoErr
+		}
+		return err
 	}
 	if err := passProtection(ctx, s, m); err != nil {
 		return err

@@ -145,7 +145,11 @@ func awaitTransfer(ctx context.Context, s *control.Session, to schema.PlacedRepl
 
 // passProtection ends the protection of the old replica, which is on this node, and orders that of the new one.
 func passProtection(ctx context.Context, s *control.Session, m poolrules.Move) error {
-	if m.From != s.Node || (!setting.Protection.InForce(s.Tree, s.Res, s.Node) && !schema.Protected.Of(s.Res, s.Node).Get(s.Tree)) {
+	if m.From != s.Node {
+		return nil
+	}
+	protected := setting.Protection.InForce(s.Tree, s.Res, s.Node) || schema.Protected.Of(s.Res, s.Node).Get(s.Tree)
+	if !protected {
 		return nil
 	}
 	if !poolrules.IsCancellation(s.Tree, s.Res, m) {

@@ -49,7 +49,8 @@ func DeleteResource(ctx context.Context, s *control.Session, inUse bool) error {
 	lost := operation.DeletionLoss(s)
 	operation.WarnLoss(s, lost)
 	warnMixedDisks(s, members)
-	if len(lost) > 0 && s.Consent != nil && !s.Force && !s.DryRun && !s.Consent(fmt.Sprintf("Delete %s on all nodes?", s.Res)) {
+	asks := s.Consent != nil && !s.Force && !s.DryRun
+	if len(lost) > 0 && asks && !s.Consent(fmt.Sprintf("Delete %s on all nodes?", s.Res)) {
 		return refusal.WouldLoseData.New("answer yes to delete it", "the deletion was not confirmed")
 	}
 	if err := replicaops.CloseForDeletion(ctx, s, func() error { return askDeviceClosed(ctx, s, inUse) }); err != nil {

@@ -1,7 +1,6 @@
 package poolops
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -77,8 +76,14 @@ func leaveWithLostDisk(ctx context.Context, s *control.Session, poolName string)
 	t := s.Tree.Snapshot()
 	left := change.After(t, append(poolrules.PlanLeft(t, s.Res, s.Host), replicarules.PlanLeave(t, s.Res, s.Host)...)...)
 	_, noReplica := poolrules.PlanMove(left, s.Res, poolrules.Offers(s.Status()), poolrules.Move{To: s.Host, Pool: poolName}, pool.NewID)
-	if err := cmp.Or(replicarules.CheckNotPrimary(t, s.Res, s.Host, false), rules.CheckUnprotected(t, s.Res, s.Host, "leave it"), noReplica); err != nil {
+	if err := replicarules.CheckNotPrimary(t, s.Res, s.Host, false); err != nil {
 		return err
+	}
+	if err := rules.CheckUnprotected(t, s.Res, s.Host, "leave it"); err != nil {
+		return err
+	}
+	if noReplica != nil {
+		return noReplica
 	}
 	// marsd can still have the deleted disk open.
 	if len(poolrules.CensusOf(s.Status()).In(pool.Sound)) == 0 {

@@ -92,7 +92,10 @@ func orderDisks(ctx context.Context, s *control.Session, order schema.OrderedDis
 	}
 	err := awaitDisks(ctx, s, pool.AwaitedReplicas(s.Tree, s.Res), order.Token)
 	if failed := (*diskError)(nil); errors.As(err, &failed) {
-		return cmp.Or(s.Undoing().Apply(poolrules.PlanWithdrawOrder(s.Tree, s.Res)), err)
+		if undoErr := s.Undoing().Apply(poolrules.PlanWithdrawOrder(s.Tree, s.Res)); undoErr != nil {
+			return undoErr
+		}
+		return err
 	}
 	return operation.WithHint(err, "repeat the command")
 }
@@ -107,7 +110,10 @@ func Resize(ctx context.Context, s *control.Session, name string, size int64, ke
 	}
 	return onPrimary(ctx, s, name, func(s *control.Session, in volumerules.LayoutInput) error {
 		v, err := volumerules.FindVolume(s.Tree, s.Res, name)
-		if err := cmp.Or(err, poolrules.CheckNoNewVolume(s.Tree, s.Res)); err != nil {
+		if err != nil {
+			return err
+		}
+		if err := poolrules.CheckNoNewVolume(s.Tree, s.Res); err != nil {
 			return err
 		}
 		if size > v.Size {
@@ -168,7 +174,9 @@ func AddPoolVolume(ctx context.Context, s *control.Session, name string, size in
 			}
 		}
 		if order := schema.DiskOrder.Of(s.Res); order.Get(s.Tree).Volume == name && !s.NoWait {
-			if err := cmp.Or(volumeops.DeleteDoneOrder(s), s.Apply([]change.Op{change.Delete(order.Path)})); err != nil {
+			doneOrderErr := volumeops.DeleteDoneOrder(s)
+			diskOrderErr := s.Apply([]change.Op{change.Delete(order.Path)})
+			if err := cmp.Or(doneOrderErr, diskOrderErr); err != nil {
 				return err
 			}
 		}
@@ -188,7 +196,10 @@ func preparePoolVolume(ctx context.Context, s *control.Session, in volumerules.L
 	}
 	order, open := pool.NewVolume(s.Tree, s.Res)
 	if !open || order.Volume != in.Name || order.Size != size {
-		err := cmp.Or(poolrules.CheckNoNewVolume(s.Tree, s.Res), poolrules.CheckRoom(s.Tree, s.Res, in.Silent, in.Name, size))
+		err := poolrules.CheckNoNewVolume(s.Tree, s.Res)
+		if err == nil {
+			err = poolrules.CheckRoom(s.Tree, s.Res, in.Silent, in.Name, size)
+		}
 		if err == nil {
 			err = volumeops.ForgetDisks(ctx, s, in)
 		}

@@ -1,7 +1,6 @@
 package poolops
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -117,7 +116,10 @@ func orderPlacement(s *control.Session, q pool.Request, failed []*diskError) err
 		return err
 	}
 	p, err := poolrules.NewPlacement(s.Tree, s.Res, q, replicas)
-	if err := cmp.Or(err, poolrules.CheckPlacementText(s.Res, p)); err != nil {
+	if err != nil {
+		return err
+	}
+	if err := poolrules.CheckPlacementText(s.Res, p); err != nil {
 		return err
 	}
 	warnEvacuated(s, replicas...)

@@ -1,7 +1,6 @@
 package poolops
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -32,7 +31,10 @@ func RestoreAs(ctx context.Context, s *control.Session, src archiveops.Source, q
 	if err == nil && !begun.IsRestore() && (rules.Exists(s.Tree, string(s.Res)) || schema.Placed.Of(s.Res).Exists(s.Tree)) {
 		err = cloneExists(s)
 	}
-	if err := cmp.Or(err, checkClonePrimary(s, begun)); err != nil {
+	if err != nil {
+		return err
+	}
+	if err := checkClonePrimary(s, begun); err != nil {
 		return err
 	}
 	return src.Continuing(s, begun).WithPlace(ctx, s, func(p *archive.Place) error {

@@ -133,8 +133,12 @@ func PlanReplacement(c *status.Context, heardHalfFor time.Duration, limit int, n
 func Replacements(c *status.Context) (hosts []string) {
 	t, r := c.Tree, c.Resource()
 	for _, x := range pool.Replicas(t, r) {
+		if !x.Queued {
+			continue
+		}
 		joined := pool.Joined(t, r, x)
-		if !x.Queued || (joined && (!rules.NeedsSync(t, r, x.Host) || !schema.AllowSync.Of(r, x.Host).Get(t))) || c.Silent(c.Designated()) {
+		doneOrPaused := joined && (!rules.NeedsSync(t, r, x.Host) || !schema.AllowSync.Of(r, x.Host).Get(t))
+		if doneOrPaused || c.Silent(c.Designated()) {
 			continue
 		}
 		if slices.Contains(pool.Hosts(CensusOf(c).In(pool.Arriving)), x.Host) {

@@ -110,7 +110,8 @@ func PlanMove(t status.Tree, r symlinktree.Resource, offers []pool.Offer, m Move
 	p := schema.Placed.Of(r).Get(t)
 	offers = slices.DeleteFunc(offers, func(o pool.Offer) bool { return o.Host == m.From })
 	q := pool.FurtherReplica(t, r, offers, nil)
-	q.Pool, q.OrEvacuated = cmp.Or(m.Pool, q.Pool), m.OrEvacuated
+	q.Pool = cmp.Or(m.Pool, q.Pool)
+	q.OrEvacuated = m.OrEvacuated
 	if m.From == "" {
 		q.Spread = "" // a further replica cannot make the spread worse
 	}
@@ -147,10 +148,18 @@ func retentionOf(t status.Tree, r symlinktree.Resource, hosts ...string) string 
 func addReplica(t status.Tree, r symlinktree.Resource, offers []pool.Offer, q pool.Request, added schema.PlacedReplica,
 	newID func() string) (schema.Placement, error) {
 	p := schema.Placed.Of(r).Get(t)
-	_, err := replicarules.FindSource(t, r, "")
+	if _, err := replicarules.FindSource(t, r, ""); err != nil {
+		return p, err
+	}
+	if err := CheckRequest(t, q); err != nil {
+		return p, err
+	}
+	if err := checkPrimaryHasDisk(t, r); err != nil {
+		return p, err
+	}
 	// An unfinished move must not block the replacement of a missing copy.
 	harmless := func(op exclusion.Operation) bool { return added.Queued && op.Kind == exclusion.Move }
-	if err := cmp.Or(err, CheckRequest(t, q), checkPrimaryHasDisk(t, r), rules.CheckRunning(t, r, exclusion.Move, harmless)); err != nil {
+	if err := rules.CheckRunning(t, r, exclusion.Move, harmless); err != nil {
 		return p, err
 	}
 	chosen, err := ChooseReplicas(offers, q, newID)
@@ -189,7 +198,9 @@ func PlanEndMove(t status.Tree, r symlinktree.Resource, host string, release boo
 	for i, stays := range p.Replicas {
 		batch = append(batch, rules.DeleteAll(t, schema.Release.Of(r, stays.ID).Path)...) // of a move that is cancelled
 		if stays.Replaces != "" {
-			p.Replicas[i].Replaces, p.Replicas[i].Retention, p.Replicas[i].Transfer = "", "", ""
+			p.Replicas[i].Replaces = ""
+			p.Replicas[i].Retention = ""
+			p.Replicas[i].Transfer = ""
 		}
 	}
 	batch = append(batch, rules.DeleteAll(t, schema.PoolReport.Of(r, host).Path)...)
@@ -225,10 +236,15 @@ func IsCancellation(t status.Tree, r symlinktree.Resource, m Move) bool {
 	return from.Replaces != "" && from.Replaces == m.To
 }
 
+// hasNoConsistentVolume reports whether the member host needs a full sync before any of its volumes can be used.
+func hasNoConsistentVolume(t status.Tree, r symlinktree.Resource, host string) bool {
+	return rules.NeedsSync(t, r, host) && growth.ConsistentSize(t, r, host) == 0
+}
+
 // NeedsComparison reports whether a move would delete pool disks with a complete copy that the new replica was not
 // compared with. If the two differ, a majority has to have confirmed the new one.
 func NeedsComparison(t status.Tree, r symlinktree.Resource, m Move) bool {
-	if !pool.IsMember(t, r, m.From) || IsCancellation(t, r, m) || (rules.NeedsSync(t, r, m.From) && growth.ConsistentSize(t, r, m.From) == 0) {
+	if !pool.IsMember(t, r, m.From) || IsCancellation(t, r, m) || hasNoConsistentVolume(t, r, m.From) {
 		return false
 	}
 	from, to := schema.Verified.Of(r, m.From).Get(t), schema.Verified.Of(r, m.To).Get(t)
@@ -268,8 +284,12 @@ func PlanKeepMoved(t status.Tree, r symlinktree.Resource, host string) []change.
 // whatever state the other members are in.
 func CancelsUnusable(t status.Tree, r symlinktree.Resource, m Move) bool {
 	from, _ := schema.Placed.Of(r).Get(t).On(m.From)
-	unusable := (!schema.Disk.Of(r, m.From).Exists(t) && !pool.WasUsed(t, r, from)) ||
-		(schema.Disk.Of(r, m.From).Exists(t) && rules.NeedsSync(t, r, m.From) && growth.ConsistentSize(t, r, m.From) == 0)
+	var unusable bool
+	if schema.Disk.Of(r, m.From).Exists(t) {
+		unusable = hasNoConsistentVolume(t, r, m.From)
+	} else {
+		unusable = !pool.WasUsed(t, r, from)
+	}
 	return IsCancellation(t, r, m) && unusable && rules.OldPrimary(t, r) != m.From
 }
 
@@ -292,5 +312,8 @@ func CheckReplacement(t status.Tree, r symlinktree.Resource, host string, silent
 			return refusal.New("bring it back, and repeat the command", "%s does not answer", h)
 		}
 	}
-	return cmp.Or(volumerules.CheckAllDisks(t, r, host), rules.CheckSynced(t, r, host))
+	if err := volumerules.CheckAllDisks(t, r, host); err != nil {
+		return err
+	}
+	return rules.CheckSynced(t, r, host)
 }

@@ -1,7 +1,6 @@
 package poolrules
 
 import (
-	"cmp"
 	"path"
 	"slices"
 
@@ -28,7 +27,9 @@ func PlanRemoval(t status.Tree, r symlinktree.Resource, m Move) []change.Op {
 	end := schema.MoveRemoval{Move: added.ID, Host: m.From}
 	for _, sw := range replicarules.CloseOrder {
 		link := sw.Of(r, m.From)
-		if name := path.Base(link.Path); link.Get(t) || (earlier.Host == m.From && slices.Contains(earlier.On, name)) {
+		name := path.Base(link.Path)
+		wasOn := earlier.Host == m.From && slices.Contains(earlier.On, name)
+		if link.Get(t) || wasOn {
 			end.On = append(end.On, name)
 		}
 	}
@@ -44,10 +45,11 @@ func HasClosed(t status.Tree, r symlinktree.Resource, host string) bool {
 // OppositeRemoval returns the host whose replica an interrupted command removes, if m asks for the opposite; else "".
 func OppositeRemoval(t status.Tree, r symlinktree.Resource, m Move) string {
 	to, end, ok := pool.Removal(t, r)
-	if !ok || m.From == end.Host || (m.From != to.Host && m.From != to.Replaces) {
+	takesPart := m.From == to.Host || m.From == to.Replaces
+	if !ok || m.From == end.Host || !takesPart {
 		return ""
 	}
-	if cmp.Or(m.To, end.Host) != end.Host && !HasLeft(t, r, end.Host) {
+	if m.To != "" && m.To != end.Host && !HasLeft(t, r, end.Host) {
 		return ""
 	}
 	return end.Host

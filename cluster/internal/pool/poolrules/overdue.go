@@ -38,27 +38,34 @@ func PlanOverdue(c *status.Context, heardHalfFor time.Duration, unchanged Unchan
 	t := c.Tree
 	r := c.Resource()
 	census := CensusOf(c)
-	patience, decides := pool.Patience(t, r), mayReplace(c, heardHalfFor)
+	patience := pool.Patience(t, r)
+	decides := mayReplace(c, heardHalfFor)
 	supplies := slices.Contains(pool.Hosts(census.In(pool.Sound)), c.Node) && !schema.HasEmergency.Of(r, c.Node).Get(t)
 	span := cmp.Or(patience, minStandstill)
-	givesUp, remains := mayJudge(c, heardHalfFor, span), len(intactHosts(c, census)) > 0
+	givesUp := mayJudge(c, heardHalfFor, span)
+	remains := len(intactHosts(c, census)) > 0
 	var overdue []string
 	for _, x := range census.List {
 		if x.Host == c.Node || x.State == pool.Left {
 			continue
 		}
 		link := schema.Overdue.Of(r, x.Host)
-		old, next := link.Get(t), schema.OverdueCopy{}
+		old := link.Get(t)
+		next := schema.OverdueCopy{}
 		replica, _ := schema.Placed.Of(r).Get(t).On(x.Host)
-		if (patience > 0 && pool.Stalled(t, r, replica)) || (decides && supplies && x.State == pool.Arriving && standsStill(c, replica, unchanged)) {
+		wasStalled := patience > 0 && pool.Stalled(t, r, replica)
+		shouldAdvance := decides && supplies && x.State == pool.Arriving
+		if wasStalled || (shouldAdvance && standsStill(c, replica, unchanged)) {
 			next.Stalled = pool.Progress(t, r, replica)
 		}
 		dispensable := remains && x.Away() && pool.MayGiveUp(t, r, x.Host)
-		due := dispensable && givesUp && x.For >= span && (census.Spare(x.Host) || spaceIsShort(c))
+		awayTooLong := givesUp && x.For >= span
+		due := dispensable && awayTooLong && (census.Spare(x.Host) || spaceIsShort(c))
 		stays := dispensable && schema.GivenUp(t, r, x.Host)
 		next.Outdated = lacksLog(c, x.Host, old.GivenUp)
 		if due || stays || next.Outdated {
-			next.GivenUp, next.Log = true, schema.Replay.Of(r, x.Host).Get(t).Seq
+			next.GivenUp = true
+			next.Log = schema.Replay.Of(r, x.Host).Get(t).Seq
 		}
 		if next == (schema.OverdueCopy{}) {
 			continue
@@ -98,10 +105,15 @@ func standsStill(c *status.Context, replica schema.PlacedReplica, unchanged Unch
 	t := c.Tree
 	r := c.Resource()
 	host := replica.Host
-	if !replica.Queued || (pool.WasUsed(t, r, replica) && replicarules.HeldBack(t, r, host)) || c.Rate(host, "sync") > 0 {
+	if !replica.Queued {
 		return false
 	}
-	limit, progress := max(pool.Patience(t, r), minStandstill), pool.Progress(t, r, replica)
+	heldBack := pool.WasUsed(t, r, replica) && replicarules.HeldBack(t, r, host)
+	if heldBack || c.Rate(host, "sync") > 0 {
+		return false
+	}
+	limit := max(pool.Patience(t, r), minStandstill)
+	progress := pool.Progress(t, r, replica)
 	report, hasDisks := pool.Report(t, r, replica)
 	if !hasDisks {
 		limit += time.Duration(volumerules.DataSize(t, r)/slowZeroing) * time.Second

@@ -41,7 +41,10 @@ func PlanCreatePlaced(t status.Tree, in replicarules.CreateInput, p schema.Place
 	if err := rules.CheckSize(p.Size); err != nil {
 		return nil, err
 	}
-	in.Size, in.DiskSize, in.First, in.Force = p.Size, p.Size, p.FirstLog, true
+	in.Size = p.Size
+	in.DiskSize = p.Size
+	in.First = p.FirstLog
+	in.Force = true
 	plan, err := replicarules.PlanCreate(t, in)
 	return plan.Batches, err
 }
@@ -73,10 +76,15 @@ func PlanMovedRetention(t status.Tree, r symlinktree.Resource, replica schema.Pl
 func beginsWithZeroes(t status.Tree, r symlinktree.Resource, host string) bool {
 	p := schema.Placed.Of(r).Get(t)
 	src, err := replicarules.FindSource(t, r, host)
+	if err != nil {
+		return false
+	}
 	own, _ := p.On(host)
 	creator, _ := p.On(src.Host)
-	return err == nil && own.Replaces == "" && !own.Added && creator.ID == p.Creator && pool.Joined(t, r, creator) &&
-		src.Replay.Seq == p.FirstLog && src.Replay.Origin == src.Host && schema.Size.Of(r).Is(t, p.Size)
+	isFirstReplica := own.Replaces == "" && !own.Added
+	sourceIsCreator := creator.ID == p.Creator && pool.Joined(t, r, creator)
+	inFirstLog := src.Replay.Seq == p.FirstLog && src.Replay.Origin == src.Host
+	return isFirstReplica && sourceIsCreator && inFirstLog && schema.Size.Of(r).Is(t, p.Size)
 }
 
 // PlanLeaveReleased ends a membership with the released replica id. Its node has joined while the order was withdrawn.

@@ -26,8 +26,8 @@ func ResyncDue(c *status.Context, unchanged Unchanged) bool {
 	}
 	// An inconsistent replica before a gap starts over without an invalidation.
 	usable := status.Unsynced(t, r, c.Node) == nil || growth.ConsistentSize(t, r, c.Node) > 0
-	return (pool.Outdated(t, r, c.Node) || (usable && c.BehindHole(c.Node) != "")) &&
-		unchanged(c.Node, schema.Replay.Of(r, c.Node).Text(t)) >= max(patience, minStandstill)
+	cannotReplay := pool.Outdated(t, r, c.Node) || (usable && c.BehindHole(c.Node) != "")
+	return cannotReplay && unchanged(c.Node, schema.Replay.Of(r, c.Node).Text(t)) >= max(patience, minStandstill)
 }
 
 // CheckResync returns why marsd leaves the invalidation of the copy of this node to the administrator.
@@ -57,7 +57,10 @@ func withoutAway(c *status.Context, census pool.Census) status.Tree {
 	lost := pool.Hosts(census.In(pool.Lost))
 	var gone []change.Op
 	for _, m := range symlinktree.Members(t, r) {
-		if m != c.Node && m != c.Designated() && (c.Silent(m) || slices.Contains(lost, m) || schema.GivenUp(t, r, m)) {
+		if m == c.Node || m == c.Designated() {
+			continue
+		}
+		if c.Silent(m) || slices.Contains(lost, m) || schema.GivenUp(t, r, m) {
 			gone = append(gone, change.Delete(schema.Disk.Of(r, m).Path))
 		}
 	}

@@ -78,10 +78,14 @@ func takeCensus(c *condition.View) pool.Census {
 // placement, if it has one.
 func copyState(c *condition.View, host string, replica schema.PlacedReplica) (pool.CopyState, time.Duration) {
 	t, r := c.Tree, c.Res
-	member, attached := schema.Disk.Of(r, host).Exists(t), c.Is(schema.IsAttached, host)
+	member := schema.Disk.Of(r, host).Exists(t)
+	attached := c.Is(schema.IsAttached, host)
 	report, _ := pool.Report(t, r, replica)
 	poolBroken := schema.Pool.Of(host, replica.Pool).Get(t).Problem != ""
 	tree := message.OfNode(host).Get(t, message.KeyTree)
+	cannotAttach := !attached && c.Is(schema.Attach, host)
+	diskUnusable := report.Problem != "" && (poolBroken || !member || cannotAttach)
+	neverOpened := !attached && !schema.DiskSize.Of(r, host).Exists(t)
 	switch {
 	case !member && pool.WasUsed(t, r, replica):
 		return pool.Left, c.Age(schema.Disk.Of(r, host).Read(t).Stamp)
@@ -93,13 +97,13 @@ func copyState(c *condition.View, host string, replica schema.PlacedReplica) (po
 		return pool.Lost, c.Age(tree.Lamport)
 	case c.Unconfirmed(host):
 		return pool.Lost, c.Age(schema.Unconfirmed.Of(r, host).Read(t).Stamp)
-	case report.Lost || (report.Problem != "" && (poolBroken || !member || (!attached && c.Is(schema.Attach, host)))):
+	case report.Lost || diskUnusable:
 		return pool.Lost, c.Age(schema.PoolReport.Of(r, host).Read(t).Stamp)
 	case replica.ID != "" && diskstate.Fails(t, r, host):
 		return pool.Lost, c.Age(diskstate.Of(t, r, host).Since)
 	case copyStopped(c, host):
 		return pool.Lost, c.Age(schema.CopyStopped.Of(r, host).Read(t).Stamp)
-	case !member || (!attached && !schema.DiskSize.Of(r, host).Exists(t)), c.Is(schema.Attach, host) && !c.Synced(host):
+	case !member, neverOpened, c.Is(schema.Attach, host) && !c.Synced(host):
 		return pool.Arriving, 0
 	case !attached || !c.Synced(host) || c.Faulty(host) || c.Lacking(host) != nil || pool.Outdated(t, r, host),
 		verifystate.HasWrongContent(verifystate.Verdicts(t, r, symlinktree.Members(t, r))[host]):

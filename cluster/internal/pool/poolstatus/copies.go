@@ -124,7 +124,9 @@ func surplus(x *condition.Finder, census pool.Census) string {
 	slices.SortStableFunc(sound, func(a, b pool.Copy) int { return age(a) - age(b) })
 	for _, c := range sound {
 		lost := loss.Of(t, r, loss.Step{Hosts: []string{c.Host}, Destroys: loss.Everything}, x.Real)
-		if c.Host != x.Designated() && !x.Is(schema.IsPrimary, c.Host) && !x.Is(schema.Protected, c.Host) && census.Spare(c.Host) && len(lost) == 0 {
+		primary := c.Host == x.Designated() || x.Is(schema.IsPrimary, c.Host)
+		mustStay := primary || x.Is(schema.Protected, c.Host)
+		if !mustStay && census.Spare(c.Host) && len(lost) == 0 {
 			return c.Host
 		}
 	}

@@ -67,10 +67,12 @@ func FindOnNode(x *condition.Finder) {
 // FindPlacement reports the orders about pool disks that are not finished.
 func FindPlacement(x *condition.Finder) (found bool) {
 	t, r := x.Tree, x.Res
-	link, before := schema.Placed.Of(r).Path, len(x.Findings)
+	link := schema.Placed.Of(r).Path
+	before := len(x.Findings)
 	removing := findRemoval(x)
 	for _, replica := range pool.Replicas(t, r) {
-		host, joined := replica.Host, pool.Joined(t, r, replica)
+		host := replica.Host
+		joined := pool.Joined(t, r, replica)
 		report, _ := pool.Report(t, r, replica)
 		if _, offered := pool.OfferOf(t, host, replica.Pool); !offered && !joined {
 			report.Problem = cmp.Or(report.Problem, "it does not offer that pool")

@@ -33,7 +33,9 @@ func (s *Store) scan(ctx context.Context) {
 func (s *Store) recognise(known schema.PoolIdentity) error {
 	c := s.content
 	mountedLate := c.mounted && !known.Used // the mount hides no disk
-	if (known.ID != "" && known.ID != c.id && !mountedLate) || (known.ID == "" && known.Used && c.unused) {
+	otherID := known.ID != "" && known.ID != c.id && !mountedLate
+	disksVanished := known.ID == "" && known.Used && c.unused
+	if otherID || disksVanished {
 		return fmt.Errorf("%s is not the storage that the pool has had: it is not mounted, a mount hides it, or it was replaced", s.spec.Place)
 	}
 	now := schema.PoolIdentity{Place: s.spec.Place, ID: c.id, Used: known.Used || len(c.disks) > 0}

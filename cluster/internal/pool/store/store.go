@@ -164,10 +164,15 @@ func (s *Store) state() schema.PoolState {
 	}
 	var allocated int64
 	for _, d := range c.disks {
-		st.Used, allocated = st.Used+d.size, allocated+min(d.size, d.allocated)
+		st.Used += d.size
+		allocated += min(d.size, d.allocated)
 	}
-	st.Disks, st.Backing, st.Limit = len(c.disks), c.free, cmp.Or(st.Limit, c.free+allocated)
-	st.Low = c.low || (c.free < c.total/100*lowPercent && c.free < st.Used-allocated)
+	st.Disks = len(c.disks)
+	st.Backing = c.free
+	st.Limit = cmp.Or(st.Limit, c.free+allocated)
+	nearlyFull := c.free < c.total/100*lowPercent
+	overcommitted := c.free < st.Used-allocated
+	st.Low = c.low || (nearlyFull && overcommitted)
 	if !st.Low {
 		st.Free = max(0, st.Limit-st.Used)
 	}

@@ -129,7 +129,8 @@ func (x *Runner) readRequests(now time.Time, first bool) map[string]bool {
 			break
 		}
 	}
-	entries, exists := x.r.Tree.List(dir), make(map[string]bool)
+	entries := x.r.Tree.List(dir)
+	exists := make(map[string]bool)
 	for _, e := range entries {
 		c, ok := job.ReadCall(e.Path, e.Value)
 		if !ok || c.Resource != x.r.Res {
@@ -141,7 +142,8 @@ func (x *Runner) readRequests(now time.Time, first bool) map[string]bool {
 			q = &request{Call: c, lease: lease.Begin(e.Stamp, now)}
 			x.requests[e.Path] = q
 		}
-		wanted := q.lease.Observe(e.Stamp, now) || (!known && !first)
+		renewed := q.lease.Observe(e.Stamp, now)
+		wanted := renewed || (!known && !first)
 		if wanted && q.cancel == nil && !q.Reply.Get(x.r.Tree).Final() {
 			x.start(q)
 		}

@@ -22,9 +22,12 @@ func Beginning(t Tree, r symlinktree.Resource, host string) (m schema.Member, un
 	if link.V.Command == "" || OfDeleted(t, r, host) {
 		return m, false
 	}
-	disk, opened := schema.Disk.Of(r, host).Read(t), schema.DiskSize.Of(r, host).Read(t)
+	disk := schema.Disk.Of(r, host).Read(t)
+	opened := schema.DiskSize.Of(r, host).Read(t)
+	leftSince := disk.Deleted && disk.Stamp > link.Stamp
 	// An older marsd opens the disk without a change of the link.
-	if (disk.Deleted && disk.Stamp > link.Stamp) || (opened.State == schema.Present && opened.Stamp > link.Stamp) {
+	openedSince := opened.State == schema.Present && opened.Stamp > link.Stamp
+	if leftSince || openedSince {
 		return m, false
 	}
 	return link.V, true

@@ -77,8 +77,9 @@ func CloseForDeletion(ctx context.Context, s *control.Session, checkUnused func(
 	running := lists.Filter(members, func(m string) bool { return s.DaemonRuns() && !s.Status().Silent(m) })
 	earlier := membership.Deletion(s.Tree, s.Res)
 	end := schema.Ending{ID: schema.ResourceID.Of(s.Res).Get(s.Tree), Node: s.Node, Detached: lists.Filter(members, func(m string) bool {
-		return (slices.Contains(running, m) && schema.Attach.Of(s.Res, m).Get(s.Tree)) ||
-			(earlier.State == membership.Announced && slices.Contains(earlier.Detached, m))
+		detachesNow := slices.Contains(running, m) && schema.Attach.Of(s.Res, m).Get(s.Tree)
+		detachedEarlier := earlier.State == membership.Announced && slices.Contains(earlier.Detached, m)
+		return detachesNow || detachedEarlier
 	})}
 	if err := s.Quietly().Apply([]change.Op{change.Set(schema.Deleting.Of(s.Res).To(end))}); err != nil {
 		return err
@@ -133,8 +134,9 @@ func closeDisks(ctx context.Context, s *control.Session, members []string) error
 // follows reports whether a member is a secondary that replays the writes of the primary at once.
 func follows(s *control.Session, m string) bool {
 	on := func(flag schema.Flag) bool { return flag.Of(s.Res, m).Get(s.Tree) }
-	return on(schema.IsAttached) && on(schema.Attach) && on(schema.Connect) && on(schema.AllowReplay) && !on(schema.IsPrimary) &&
-		!schema.Primary.Of(s.Res).Is(s.Tree, m) && !rules.NeedsSync(s.Tree, s.Res, m)
+	replays := on(schema.IsAttached) && on(schema.Attach) && on(schema.Connect) && on(schema.AllowReplay)
+	secondary := !on(schema.IsPrimary) && !schema.Primary.Of(s.Res).Is(s.Tree, m)
+	return replays && secondary && !rules.NeedsSync(s.Tree, s.Res, m)
 }
 
 func detach(ctx context.Context, s *control.Session, members []string) error {

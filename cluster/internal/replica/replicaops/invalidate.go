@@ -1,7 +1,6 @@
 package replicaops
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -70,22 +69,8 @@ func (u Unattended) Invalidate(ctx context.Context, s *control.Session) error {
 }
 
 func invalidate(ctx context.Context, s *control.Session, full bool, u Unattended) error {
-	if err := errors.Join(s.NeedDaemon(ctx), s.NeedHost()); err != nil {
+	if err := u.admit(ctx, s); err != nil {
 		return err
-	}
-	if replicarules.CheckInvalidate(s.Tree, s.Res, s.Host, s.Force) != nil {
-		s.AskRunning(ctx) // a failover or the end of emergency mode may not be known here yet
-	}
-	if err := cmp.Or(pastops.CheckOrderable(s), replicarules.CheckInvalidate(s.Tree, s.Res, s.Host, s.Force)); err != nil {
-		return err
-	}
-	if err := u.confirmSource(ctx, s, false); err != nil {
-		return err
-	}
-	if !s.Force {
-		if err := operation.Admit(ctx, s, exclusion.Sync); err != nil {
-			return err
-		}
 	}
 	now := s.Status().Report(s.Host) // first, because a closed disk has no current state
 	src, err := replicarules.FindSource(s.Tree, s.Res, s.Host)
@@ -98,30 +83,20 @@ func invalidate(ctx context.Context, s *control.Session, full bool, u Unattended
 	if err := operation.RefuseLoss(s, operation.LossOn(s, loss.RightBlocks, s.Host), nil); err != nil {
 		return err
 	}
-	operation.WarnLoss(s, operation.LossOn(s, loss.RightBlocks|loss.TiedBlocks, s.Host))
-	if u.SaveLost == nil {
-		operation.WarnOnlyHere(s, rules.OthersOf(s.Tree, s.Res, s.Host), "")
-		roleops.WarnStopsConfirming(s, []change.Op{change.Set(schema.SyncStatus.Of(s.Res, s.Host).To(0))})
-	}
-	operation.WarnCopiesDefect(s)
+	u.warnOfLoss(s)
 	until := []schema.Flag{schema.IsSyncing, schema.IsCopying, schema.IsReplaying, schema.IsAttached}
 	if s.Force {
 		// a running sync would publish how much it has copied, and replay its position
 		until = []schema.Flag{schema.IsSyncing, schema.IsAttached}
 	}
-	before, volumesDiffer := replicarules.PlanRestoreSwitches(s.Tree, s.Res, s.Host), volumerules.VolumesDiffer(s.Tree, s.Res, s.Host, src.Host)
+	before := replicarules.PlanRestoreSwitches(s.Tree, s.Res, s.Host)
+	volumesDiffer := volumerules.VolumesDiffer(s.Tree, s.Res, s.Host, src.Host)
 	if err := closeDiskAt(ctx, s, u.Stamp, until); err != nil {
 		return err
 	}
 	x, err := u.resync(ctx, s, full || volumesDiffer, replicarules.LacksLog(now))
 	if err == nil {
-		err = keepState(ctx, s, u.NeedsKept)
-	}
-	if err == nil && !s.Force && !s.DryRun {
-		err = u.confirmSameSource(ctx, s, src.Host)
-	}
-	if err == nil && u.SaveLost != nil {
-		err = u.SaveLost(ctx)
+		err = u.secureReplica(ctx, s, src.Host)
 	}
 	if err != nil {
 		return errors.Join(err, s.Apply(before)) // the replica is still intact
@@ -140,6 +115,61 @@ func invalidate(ctx context.Context, s *control.Session, full bool, u Unattended
 	return fmt.Errorf("%w, %d times; try again", errRace, joinRounds)
 }
 
+// admit returns an error unless the replica may be invalidated now.
+func (u Unattended) admit(ctx context.Context, s *control.Session) error {
+	if err := errors.Join(s.NeedDaemon(ctx), s.NeedHost()); err != nil {
+		return err
+	}
+	if replicarules.CheckInvalidate(s.Tree, s.Res, s.Host, s.Force) != nil {
+		s.AskRunning(ctx) // a failover or the end of emergency mode may not be known here yet
+	}
+	if err := checkInvalidate(s); err != nil {
+		return err
+	}
+	if err := u.confirmSource(ctx, s, false); err != nil {
+		return err
+	}
+	if s.Force {
+		return nil
+	}
+	return operation.Admit(ctx, s, exclusion.Sync)
+}
+
+// checkInvalidate refuses an invalidation that the links on this node forbid.
+func checkInvalidate(s *control.Session) error {
+	if err := pastops.CheckOrderable(s); err != nil {
+		return err
+	}
+	return replicarules.CheckInvalidate(s.Tree, s.Res, s.Host, s.Force)
+}
+
+// warnOfLoss tells what the invalidation discards or puts at risk.
+func (u Unattended) warnOfLoss(s *control.Session) {
+	operation.WarnLoss(s, operation.LossOn(s, loss.RightBlocks|loss.TiedBlocks, s.Host))
+	if u.SaveLost == nil {
+		operation.WarnOnlyHere(s, rules.OthersOf(s.Tree, s.Res, s.Host), "")
+		roleops.WarnStopsConfirming(s, []change.Op{change.Set(schema.SyncStatus.Of(s.Res, s.Host).To(0))})
+	}
+	operation.WarnCopiesDefect(s)
+}
+
+// secureReplica takes the last steps before the closed replica is discarded. It keeps its state, confirms that source
+// is still the source of the sync, and saves the lost writes.
+func (u Unattended) secureReplica(ctx context.Context, s *control.Session, source string) error {
+	if err := keepState(ctx, s, u.NeedsKept); err != nil {
+		return err
+	}
+	if !s.Force && !s.DryRun {
+		if err := u.confirmSameSource(ctx, s, source); err != nil {
+			return err
+		}
+	}
+	if u.SaveLost == nil {
+		return nil
+	}
+	return u.SaveLost(ctx)
+}
+
 // confirmSource asks the members for their latest links, and refuses if the replica cannot be copied again from the primary. With
 // --force a silent primary causes only a warning.
 func (u Unattended) confirmSource(ctx context.Context, s *control.Session, discards bool) error {
@@ -147,7 +177,7 @@ func (u Unattended) confirmSource(ctx context.Context, s *control.Session, disca
 	if err != nil {
 		return err
 	}
-	if err := cmp.Or(pastops.CheckOrderable(s), replicarules.CheckInvalidate(s.Tree, s.Res, s.Host, s.Force)); err != nil {
+	if err := checkInvalidate(s); err != nil {
 		return err
 	}
 	if p := schema.Primary.Of(s.Res).Get(s.Tree); slices.Contains(dead, p) {
@@ -202,8 +232,11 @@ func closeDiskAt(ctx context.Context, s *control.Session, stamp symlinktree.Stam
 			off = append(off, change.Set(path, value))
 		}
 	}
-	if err := s.Apply(off); err != nil || (s.Force && !s.DryRun && !s.HostRuns()) {
+	if err := s.Apply(off); err != nil {
 		return err
+	}
+	if s.Force && !s.DryRun && !s.HostRuns() {
+		return nil
 	}
 	if err := awaitOff(ctx, s, until...); err != nil {
 		return errors.Join(err, s.Apply(back))

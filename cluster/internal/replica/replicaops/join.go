@@ -71,7 +71,10 @@ func joinWithDisk(ctx context.Context, s *control.Session, a rules.Disk) error {
 			return err
 		}
 	}
-	if err := cmp.Or(pastops.CheckNotDeleted(s), replicarules.CheckJoin(s.Tree, in)); err != nil {
+	if err := pastops.CheckNotDeleted(s); err != nil {
+		return err
+	}
+	if err := replicarules.CheckJoin(s.Tree, in); err != nil {
 		return err
 	}
 	if err := confirmDisks(s, a); err != nil {
@@ -81,7 +84,10 @@ func joinWithDisk(ctx context.Context, s *control.Session, a rules.Disk) error {
 	member := schema.Disk.Of(s.Res, s.Host).Exists(s.Tree) // with --force
 	err = activateForJoin(ctx, s, in)
 	if err == nil {
-		err = cmp.Or(pastops.CheckNotDeleted(s), replicarules.CheckJoin(s.Tree, in))
+		err = pastops.CheckNotDeleted(s)
+	}
+	if err == nil {
+		err = replicarules.CheckJoin(s.Tree, in)
 	}
 	if err == nil && member {
 		// marsd must stop using the old disk, and progress of its sync must not count for the new one.
@@ -115,7 +121,9 @@ func confirmDisks(s *control.Session, a rules.Disk) error {
 		if volumerules.HasDisk(s.Tree, s.Res, s.Host, d) {
 			continue
 		}
-		if err := cmp.Or(operation.ConfirmSparse(s, d, "--pool"), operation.ConfirmOverwrite(s, d)); err != nil {
+		sparseErr := operation.ConfirmSparse(s, d, "--pool")
+		overwriteErr := operation.ConfirmOverwrite(s, d)
+		if err := cmp.Or(sparseErr, overwriteErr); err != nil {
 			return err
 		}
 	}

@@ -110,7 +110,8 @@ func writeBackOwnLog(ctx context.Context, s *control.Session) {
 			return
 		}
 	}
-	if schema.LogRecovered.Of(r, h).Is(t, false) || schema.IsPrimary.Of(r, h).Get(t) || (wasPrimary && s.Status().Amounts(h).ReplayRest() > 0) {
+	unconfirmed := schema.LogRecovered.Of(r, h).Is(t, false) || schema.IsPrimary.Of(r, h).Get(t)
+	if unconfirmed || (wasPrimary && s.Status().Amounts(h).ReplayRest() > 0) {
 		s.WarnOfLoss("the disk of %s can lack the last writes, because %[1]s has not confirmed their writeback", h)
 	}
 }

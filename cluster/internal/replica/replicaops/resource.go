@@ -57,7 +57,9 @@ func confirmNew(s *control.Session, a rules.Disk) error {
 	if !s.Force && replicarules.CheckNew(s.Tree, s.Res) != nil {
 		return nil
 	}
-	return cmp.Or(operation.ConfirmSparse(s, a, "--size"), operation.ConfirmContent(s, a))
+	sparseErr := operation.ConfirmSparse(s, a, "--size")
+	contentErr := operation.ConfirmContent(s, a)
+	return cmp.Or(sparseErr, contentErr)
 }
 
 func createWithDisk(ctx context.Context, s *control.Session, a rules.Disk, repeated bool) error {
@@ -66,7 +68,10 @@ func createWithDisk(ctx context.Context, s *control.Session, a rules.Disk, repea
 	// The disk of an existing resource is in use, so it must not be opened before these checks.
 	if !s.Force && !repeated {
 		if err := replicarules.CheckNew(s.Tree, s.Res); err != nil {
-			return cmp.Or(replicarules.CheckCreateByMember(s.Tree, s.Res, s.Host, a), err)
+			if memberErr := replicarules.CheckCreateByMember(s.Tree, s.Res, s.Host, a); memberErr != nil {
+				return memberErr
+			}
+			return err
 		}
 	}
 	var err error

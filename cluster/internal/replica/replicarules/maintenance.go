@@ -91,7 +91,8 @@ func PlanLogDelete(t status.Tree, in DeleteInput) (batch []change.Op, why string
 	}
 	limit := highest            // lowest number of the logs that stay
 	for _, l := range in.Logs { // ascending
-		if l.Name.Seq >= highest || needs.Has(l.Name.Seq) || (own.Seq > 0 && l.Name.Seq >= own.Seq) {
+		neededHere := own.Seq > 0 && l.Name.Seq >= own.Seq
+		if l.Name.Seq >= highest || needs.Has(l.Name.Seq) || neededHere {
 			limit = min(limit, l.Name.Seq)
 			continue
 		}

@@ -67,8 +67,8 @@ func CheckCreateByMember(t status.Tree, r symlinktree.Resource, host string, a r
 // JoinUnfinished reports whether a join-resource of an older release has ended before its last step, which opens the disk.
 func JoinUnfinished(t status.Tree, r symlinktree.Resource, host string) bool {
 	on := func(sw schema.Flag) bool { return sw.Of(r, host).Get(t) }
-	return !on(schema.Attach) && on(schema.Connect) && on(schema.AllowSync) && on(schema.AllowReplay) &&
-		schema.SyncStatus.Of(r, host).Is(t, 0)
+	onlyAttachIsOff := !on(schema.Attach) && on(schema.Connect) && on(schema.AllowSync) && on(schema.AllowReplay)
+	return onlyAttachIsOff && schema.SyncStatus.Of(r, host).Is(t, 0)
 }
 
 // CreatedCluster reports whether create-cluster has been carried out on host, with this address if one is given.
@@ -81,5 +81,6 @@ func CreatedCluster(t status.Tree, host, ip string) bool {
 // LeftCluster reports whether leave-cluster has been carried out for host.
 func LeftCluster(t status.Tree, host, node string) bool {
 	e, known := t.Entry(schema.Address.Of(host).Path)
-	return ((!known && host == node) || e.IsDeleted()) && len(status.ResourcesOf(t, host)) == 0
+	addressGone := e.IsDeleted() || (!known && host == node)
+	return addressGone && len(status.ResourcesOf(t, host)) == 0
 }

@@ -1,7 +1,6 @@
 package replicarules
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -22,7 +21,10 @@ import (
 // members whose data count.
 func CheckUnattended(c *status.Context, copies status.Tree) error {
 	t, r := c.Tree, c.Resource()
-	if err := cmp.Or(CheckInvalidate(t, r, c.Node, false), rules.CheckUnprotected(t, r, c.Node, "sync by itself")); err != nil {
+	if err := CheckInvalidate(t, r, c.Node, false); err != nil {
+		return err
+	}
+	if err := rules.CheckUnprotected(t, r, c.Node, "sync by itself"); err != nil {
 		return err
 	}
 	step := loss.Step{Hosts: []string{c.Node}, Destroys: loss.Content}

@@ -53,14 +53,17 @@ func Find(x *condition.Finder) (explained bool) {
 			return true
 		default:
 			findLeave(x, end)
-			explained = explained || (end.Host == x.Host && end.State == membership.Decided)
+			if end.Host == x.Host && end.State == membership.Decided {
+				explained = true
+			}
 		}
 	}
 	for _, host := range membership.Beginners(x.Tree, x.Res) {
 		if placed, ok := schema.Placed.Of(x.Res).Get(x.Tree).On(host); ok && !placed.Left { // marsd begins it
 			continue
 		}
-		m, name := schema.MemberID.Of(x.Res, host).Get(x.Tree), "join-unfinished"
+		m := schema.MemberID.Of(x.Res, host).Get(x.Tree)
+		name := "join-unfinished"
 		if m.Command == schema.CreateCommand {
 			name = "create-unfinished"
 		}
@@ -68,7 +71,8 @@ func Find(x *condition.Finder) (explained bool) {
 		creates := m.Command == schema.CreateCommand
 		if creates && membership.Overtaken(x.Tree, x.Res, host) {
 			creates = false
-			f.Effect, f.Action = "another node has created it meanwhile. The action cancels this creation", "marsadm leave-resource "+string(x.Res)
+			f.Effect = "another node has created it meanwhile. The action cancels this creation"
+			f.Action = "marsadm leave-resource " + string(x.Res)
 		} else if !creates && lacksSource(x, host) {
 			f.Effect = "it has no primary to copy from. The action cancels the join; with a primary, the repeated join-resource completes it"
 			f.Action = "marsadm leave-resource " + string(x.Res)
@@ -106,7 +110,8 @@ func findDeletion(x *condition.Finder, end membership.End) {
 	on := end.Node
 	if members := symlinktree.Members(x.Tree, x.Res); end.State == membership.Announced && len(members) > 0 {
 		hint = "nothing is deleted yet, but disks can be closed. The action cancels it; the repeated delete-resource completes it"
-		command, on = "up", cmp.Or(strings.Join(end.Detached, ", "), members[0])
+		command = "up"
+		on = cmp.Or(strings.Join(end.Detached, ", "), members[0])
 	} else if end.State == membership.Announced {
 		hint = "the action completes it"
 	}

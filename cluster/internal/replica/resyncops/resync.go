@@ -46,7 +46,8 @@ func (x *resyncer) begin(ctx context.Context, s *control.Session, u replicaops.U
 		return false, err
 	}
 	guard := &lossGuard{Observer: s.Observer}
-	x.refused, s.Observer = "", guard
+	x.refused = ""
+	s.Observer = guard
 	err = x.invalidate(ctx, s, u)
 	if guard.loss != nil {
 		return true, guard.loss

@@ -79,10 +79,13 @@ func Run(ctx context.Context, cfg Config) {
 		turns: make(chan struct{}, maxSteps)}
 	defer n.steps.Wait()
 	var scanned time.Time
-	for seq, pause := cfg.Tree.Seq(), rejoinInterval; wait.Sleep(ctx, pause) == nil; {
+	seq := cfg.Tree.Seq()
+	pause := rejoinInterval
+	for wait.Sleep(ctx, pause) == nil {
 		pause = scanInterval
 		if schema.Voters.Exists(cfg.Tree) || time.Since(n.ordered) < rejoin.OrderLife {
-			pause, seq = rejoinInterval, n.noteChanges(seq)
+			pause = rejoinInterval
+			seq = n.noteChanges(seq)
 		}
 		scans := time.Since(scanned) >= scanInterval
 		if scans {
@@ -120,15 +123,19 @@ func (n *runner) round(ctx context.Context, scans bool) {
 	}))
 	for _, r := range all {
 		if n.resyncers[r] == nil {
-			n.resyncers[r], n.changed[r] = &resyncer{Config: &n.Config, res: r, node: c.Node}, true
+			n.resyncers[r] = &resyncer{Config: &n.Config, res: r, node: c.Node}
+			n.changed[r] = true
 		}
-		x, one := n.resyncers[r], *c
+		x := n.resyncers[r]
+		one := *c
 		if x.busy.Load() {
 			continue
 		}
-		one.Res, one.Tree = string(r), n.Tree.Snapshot()
+		one.Res = string(r)
+		one.Tree = n.Tree.Snapshot()
 		if _, ordered := rejoin.Ordered(one.Tree, r, c.Node, c.Age); ordered {
-			n.ordered, n.changed[r] = time.Now(), true
+			n.ordered = time.Now()
+			n.changed[r] = true
 		}
 		var do step
 		if scans {

@@ -68,14 +68,15 @@ func (s *Set) Report(msgs message.Set) {
 func (s *Set) PublishUse() {
 	s.publishMu.Lock()
 	defer s.publishMu.Unlock()
-	if s.Published() != nil {
-		s.each((*member).PublishUse)
-		if s.forwarded {
-			return
-		}
-		s.publishUsers()
-		s.publishOpenCount(false)
+	if s.Published() == nil {
+		return
 	}
+	s.each((*member).PublishUse)
+	if s.forwarded {
+		return
+	}
+	s.publishUsers()
+	s.publishOpenCount(false)
 }
 
 // OpenCount returns the users of all devices, as last counted. It can be called from any goroutine.
@@ -145,9 +146,12 @@ func (s *Set) Describe(name string, state *schema.VolumeState) {
 		if m.name != name || s.forwarded {
 			return
 		}
-		state.Device, state.Users, state.OpenCount = orEmpty(m.block.get()), orEmpty(m.users.get()), m.openCount.get()
+		state.Device = orEmpty(m.block.get())
+		state.Users = orEmpty(m.users.get())
+		state.OpenCount = m.openCount.get()
 		if x := m.Published(); x != nil {
-			state.Socket, state.DeviceSize = x.Path(), s.layout().SizeOf(name)
+			state.Socket = x.Path()
+			state.DeviceSize = s.layout().SizeOf(name)
 		}
 	})
 }

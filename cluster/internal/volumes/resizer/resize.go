@@ -71,7 +71,9 @@ func (rs *Resizer) Facts(f *plan.Facts, g device.GrowthStatus) {
 	}
 	f.Zeroing = z
 	if eng := rs.Engine(); !device.LayoutOf(eng).IsPlain() {
-		f.Layout, f.Disks, f.DiskFailed = device.LayoutOf(eng), device.DiskSizes(eng), rs.DiskRetry.Reason() != ""
+		f.Layout = device.LayoutOf(eng)
+		f.Disks = device.DiskSizes(eng)
+		f.DiskFailed = rs.DiskRetry.Reason() != ""
 	}
 	f.LayoutRecord = volume.ParseRecord(g.Record)
 	if logged := rs.logged.Load(); logged != nil && logged.eng == rs.Engine() && logged.layout.Same(device.LayoutOf(logged.eng)) {

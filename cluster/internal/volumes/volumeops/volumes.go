@@ -84,7 +84,10 @@ func AddVolume(ctx context.Context, s *control.Session, a rules.Disk) error {
 			return undo(giveDisk(ctx, s, v, a))
 		}
 		next := exclusion.OrderedLayout(s.Tree, s.Res, s.Host)
-		if v, ok := next.Find(a.Volume); !ok || growth.Disk(s.Tree, s.Res, s.Host, v).Path != a.Path || (a.Size != 0 && a.Size != v.Size) {
+		v, ok := next.Find(a.Volume)
+		sameSize := a.Size == 0 || a.Size == v.Size
+		ordered := ok && growth.Disk(s.Tree, s.Res, s.Host, v).Path == a.Path && sameSize
+		if !ordered {
 			if next, err = prepareVolume(ctx, s, in, a); err != nil {
 				return undo(err)
 			}
@@ -98,7 +101,10 @@ func AddVolume(ctx context.Context, s *control.Session, a rules.Disk) error {
 
 // prepareVolume checks the disk of a new volume and sets its links. It returns the layout to order.
 func prepareVolume(ctx context.Context, s *control.Session, in volumerules.LayoutInput, a rules.Disk) (volume.Layout, error) {
-	if err := cmp.Or(volumerules.CheckAddVolume(s.Tree, in), poolrules.CheckNoNewVolume(s.Tree, s.Res)); err != nil {
+	if err := volumerules.CheckAddVolume(s.Tree, in); err != nil {
+		return nil, err
+	}
+	if err := poolrules.CheckNoNewVolume(s.Tree, s.Res); err != nil {
 		return nil, err
 	}
 	if err := operation.CheckDiskUse(s, a); err != nil {
@@ -381,7 +387,9 @@ func removeAbsent(s *control.Session, name string) error {
 		_, err := volumerules.FindVolume(s.Tree, s.Res, name)
 		return err
 	}
-	if err := cmp.Or(DeleteDoneOrder(s), s.Apply(poolrules.PlanReleaseVolume(s.Tree, s.Res, name))); err != nil {
+	orderErr := DeleteDoneOrder(s)
+	releaseErr := s.Apply(poolrules.PlanReleaseVolume(s.Tree, s.Res, name))
+	if err := cmp.Or(orderErr, releaseErr); err != nil {
 		return err
 	}
 	s.Done("%s has no volume %s any more", s.Res, name)

@@ -35,7 +35,10 @@ func CheckAbsorb(t status.Tree, in LayoutInput, other symlinktree.Resource) erro
 	case rules.OldPrimary(t, other) != in.Host:
 		return refusal.New(fmt.Sprintf("marsadm primary %s", other), "%s is not the primary of %s", in.Host, other)
 	}
-	if err := cmp.Or(checkSteady(t, other, in.Host), rules.CheckRunning(t, other, exclusion.RemoveVolume, nil)); err != nil {
+	if err := checkSteady(t, other, in.Host); err != nil {
+		return err
+	}
+	if err := rules.CheckRunning(t, other, exclusion.RemoveVolume, nil); err != nil {
 		return err
 	}
 	for _, m := range members {
@@ -43,10 +46,19 @@ func CheckAbsorb(t status.Tree, in LayoutInput, other symlinktree.Resource) erro
 			return refusal.New("bring it back; no --force overrides this", "%s does not answer", m)
 		}
 		const move = "let other nodes move its disks"
-		if err := cmp.Or(rules.CheckUnprotected(t, in.Res, m, move), rules.CheckUnprotected(t, other, m, move)); err != nil {
+		if err := rules.CheckUnprotected(t, in.Res, m, move); err != nil {
 			return err
 		}
-		if err := cmp.Or(checkReady(t, in.Res, in.Host, m), checkReady(t, other, in.Host, m), checkNoPast(t, other, m, in.Force)); err != nil {
+		if err := rules.CheckUnprotected(t, other, m, move); err != nil {
+			return err
+		}
+		if err := checkReady(t, in.Res, in.Host, m); err != nil {
+			return err
+		}
+		if err := checkReady(t, other, in.Host, m); err != nil {
+			return err
+		}
+		if err := checkNoPast(t, other, m, in.Force); err != nil {
 			return err
 		}
 	}

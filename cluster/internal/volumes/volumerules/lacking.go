@@ -57,10 +57,16 @@ func VolumesDiffer(t status.Tree, r symlinktree.Resource, host, primary string) 
 	if !growth.HasVolumes(t, r, host) {
 		return false
 	}
-	l, synced := schema.Layout.Of(r).Get(t), schema.SyncStatus.Of(r, host).Get(t)
-	return !growth.Layout(t, r, host).LeadsTo(l) || slices.ContainsFunc(l.Volumes(), func(v volume.Volume) bool {
+	l := schema.Layout.Of(r).Get(t)
+	synced := schema.SyncStatus.Of(r, host).Get(t)
+	if !growth.Layout(t, r, host).LeadsTo(l) {
+		return true
+	}
+	return slices.ContainsFunc(l.Volumes(), func(v volume.Volume) bool {
 		own := growth.Disk(t, r, host, v)
-		return (own.Path == "" && synced > v.Start) || (own.Equal && growth.Disk(t, r, primary, v).Equal)
+		syncedWithoutDisk := own.Path == "" && synced > v.Start
+		addedOnBoth := own.Equal && growth.Disk(t, r, primary, v).Equal
+		return syncedWithoutDisk || addedOnBoth
 	})
 }
 

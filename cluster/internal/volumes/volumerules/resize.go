@@ -26,7 +26,10 @@ func CheckResize(t status.Tree, r symlinktree.Resource, host, name string, wante
 		return 0, refusal.New("resolve it first", "split brain between %s and %s", s.Host1, s.Host2)
 	}
 	v, err := FindVolume(t, r, name)
-	if err := cmp.Or(err, checkGrowable(t, r, host, name)); err != nil {
+	if err != nil {
+		return 0, err
+	}
+	if err := checkGrowable(t, r, host, name); err != nil {
 		return 0, err
 	}
 	now, possible := v.Size, DiskSizeOf(t, r, host, name)

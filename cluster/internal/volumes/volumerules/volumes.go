@@ -2,7 +2,6 @@
 package volumerules
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -68,7 +67,13 @@ func checkLayoutChange(t status.Tree, in LayoutInput, change exclusion.Kind) err
 			"only the actual primary can add or remove the volume %s; designated primary: %s",
 			in.Name, rules.OrMissing(schema.Primary.Of(r).Get(t)))
 	}
-	if err := cmp.Or(CheckKnowVolumes(t, members...), checkSteady(t, r, in.Host), rules.CheckRunning(t, r, change, ownDisks)); err != nil {
+	if err := CheckKnowVolumes(t, members...); err != nil {
+		return err
+	}
+	if err := checkSteady(t, r, in.Host); err != nil {
+		return err
+	}
+	if err := rules.CheckRunning(t, r, change, ownDisks); err != nil {
 		return err
 	}
 	silent := slices.DeleteFunc(pool.AwaitedMembers(t, r), func(m string) bool { return !slices.Contains(in.Silent, m) })

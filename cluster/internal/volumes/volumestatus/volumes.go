@@ -137,7 +137,8 @@ var lastCopyConditions = []string{"primary-replaced-alone", "primary-without-dis
 func OfferPartialCopy(x *condition.Finder, p string, successor func(primary string) string) {
 	for i := range x.Findings {
 		f := &x.Findings[i]
-		if !slices.Contains(lastCopyConditions, f.Name) || (f.Name == "disk-failed-last" && x.Host != p && f.About != p) {
+		aboutOtherDisk := f.Name == "disk-failed-last" && x.Host != p && f.About != p
+		if !slices.Contains(lastCopyConditions, f.Name) || aboutOtherDisk {
 			continue
 		}
 		if taker := successor(p); taker != "" {
