@@ -194,6 +194,15 @@ func DefaultConfig(root, node string) Config {
 func (c *Config) Validate() error {
 	var errs []error
 	bad := func(format string, args ...any) { errs = append(errs, fmt.Errorf(format, args...)) }
+	c.validateNode(bad)
+	c.validateIntervals(bad)
+	c.validateParts(bad)
+	c.validateStorage(bad)
+	return errors.Join(errs...)
+}
+
+// validateNode reports the errors in the name, disks, root, address and secret of the node.
+func (c *Config) validateNode(bad func(format string, args ...any)) {
 	if err := symlinktree.ValidName(c.Node); err != nil {
 		bad("node name: %w", err)
 	}
@@ -215,12 +224,20 @@ func (c *Config) Validate() error {
 	if c.Secret == "" && c.SecretFile == "" && c.Identity == nil {
 		bad("no cluster secret: name its file")
 	}
+}
+
+// validateIntervals reports each interval that is not positive.
+func (c *Config) validateIntervals(bad func(format string, args ...any)) {
 	for name, d := range map[string]time.Duration{"heartbeat": c.Heartbeat, "alive window": c.AliveWindow, "publish": c.Publish,
 		"scan": c.Scan, "anti-entropy": c.AntiEntropy, "retry minimum": c.RetryMin, "retry maximum": c.RetryMax, "space": c.SpaceInterval} {
 		if d <= 0 {
 			bad("interval %s must be positive", name)
 		}
 	}
+}
+
+// validateParts reports the errors in the settings of reserves, throttle, NBD server and transport.
+func (c *Config) validateParts(bad func(format string, args ...any)) {
 	if err := c.Reserves.Validate(); err != nil {
 		bad("%w", err)
 	}
@@ -241,6 +258,10 @@ func (c *Config) Validate() error {
 	if err := c.NBDTLS.validate(); err != nil {
 		bad("%w", err)
 	}
+}
+
+// validateStorage reports the errors in the settings of logs, page cache, snapshots and disks.
+func (c *Config) validateStorage(bad func(format string, args ...any)) {
 	if c.LogFormat != LogNative && c.LogFormat != LogKernel {
 		bad("log format %q, want %s or %s", c.LogFormat, LogNative, LogKernel)
 	}
@@ -256,7 +277,6 @@ func (c *Config) Validate() error {
 	if c.LogRotateSize < 0 {
 		bad("log rotate size %d is negative", c.LogRotateSize)
 	}
-	return errors.Join(errs...)
 }
 
 // discardZeroes reports whether a disk matches Config.DiscardZeroes.

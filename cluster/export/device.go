@@ -307,7 +307,15 @@ func (d *frontend) Closed() {
 // over, or clients have a block device open that outlives marsd.
 func (d *frontend) Leaves() bool {
 	b := d.block()
-	return d.cfg.Ends() && (d.handsOver() || (b != nil && b.dev.Outlives() && (d.cfg.HandOver() || b.dev.Refresh().Count() > 0)))
+	switch {
+	case !d.cfg.Ends():
+		return false
+	case d.handsOver():
+		return true
+	case b == nil || !b.dev.Outlives():
+		return false
+	}
+	return d.cfg.HandOver() || b.dev.Refresh().Count() > 0
 }
 
 // LeavePatience limits the work for peers while no marsd serves the device.

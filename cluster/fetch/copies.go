@@ -54,7 +54,8 @@ func (c *Copies) unverified(log logfile.Name, with bool) (list []logfile.Name) {
 	all := maps.Clone(c.inherited)
 	c.mu.Unlock()
 	for l, size := range all {
-		if size > 0 && from.Seq <= l.Seq && (l.Seq < log.Seq || (with && l == log)) && c.Vouched(l, size) < size {
+		inRange := from.Seq <= l.Seq && (l.Seq < log.Seq || (with && l == log))
+		if size > 0 && inRange && c.Vouched(l, size) < size {
 			list = append(list, l)
 		}
 	}
@@ -155,7 +156,9 @@ type copyState struct {
 // nothing counts.
 func (c copyState) verifiedLength() int64 {
 	passed := c.replayed.Log.Seq > c.log.Seq
-	if passed || (!c.damaged && (c.published >= c.inherited || (c.replayed.Log == c.log && c.replayed.Offset >= c.inherited))) {
+	inheritedReplayed := c.replayed.Log == c.log && c.replayed.Offset >= c.inherited
+	inheritedValid := !c.damaged && (c.published >= c.inherited || inheritedReplayed)
+	if passed || inheritedValid {
 		return c.size
 	}
 	var n int64

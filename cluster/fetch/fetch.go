@@ -105,7 +105,10 @@ const maxDoublings = 3
 func (f *fetcher) Start(what plan.FetchFact) {
 	client := f.cfg.Peer(what.Peer)
 	chain, _ := f.r.Storage()
-	if client == nil || chain == nil || (f.completed.applies(what.Log, chain) && f.r.History().Length(what.Log) <= f.completed.at) {
+	if client == nil || chain == nil {
+		return
+	}
+	if f.completed.applies(what.Log, chain) && f.r.History().Length(what.Log) <= f.completed.at {
 		return
 	}
 	ctx, cancel := context.WithCancelCause(f.ctx)
@@ -291,8 +294,8 @@ func (f *fetcher) checkProgress(j *job, limit time.Duration) (again bool) {
 	}
 	h := f.r.History()
 	for host, v := range h.Links(j.fetch.Log) {
-		if v.Pos > pos && host != j.fetch.Peer && alive[host] && h.SameBefore(host, j.fetch.Log) &&
-			trust.MaySupply(f.r.Links(), f.res, host) {
+		otherHasMore := v.Pos > pos && host != j.fetch.Peer && alive[host]
+		if otherHasMore && h.SameBefore(host, j.fetch.Log) && trust.MaySupply(f.r.Links(), f.res, host) {
 			j.cancel(fmt.Errorf("%w for %v", ErrStalled, limit))
 			return false
 		}

@@ -129,7 +129,8 @@ func (f *fetcher) OtherLog(s *symlinktree.Snapshot) logfile.Name {
 // DropOtherLog removes the copy of OtherLog when the replica starts over, or has continued without it.
 func (f *fetcher) DropOtherLog(s *symlinktree.Snapshot, in plan.Intent, chain *logfile.Chain) error {
 	log := f.OtherLog(s)
-	if log.IsZero() || (in.Synced >= in.Size && in.Pos.Seq == log.Seq && in.Pos.Origin == log.Host) {
+	stillInLog := in.Synced >= in.Size && in.Pos.Seq == log.Seq && in.Pos.Origin == log.Host
+	if log.IsZero() || stillInLog {
 		return nil
 	}
 	if err := chain.Truncate(log, 0); err != nil && !errors.Is(err, fs.ErrNotExist) {

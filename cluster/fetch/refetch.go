@@ -86,8 +86,9 @@ func (r *refetches) count(log logfile.Name, at int64, now sourceState, t time.Ti
 
 // add records an attempt.
 func (r *refetches) add(log logfile.Name, at int64, now sourceState, t time.Time) {
-	another := r.log != log || r.at != at || (r.n >= plan.MaxRefetches && (now.final != r.source.final || now.pos < r.source.pos))
-	if another {
+	otherPlace := r.log != log || r.at != at
+	sourceChanged := now.final != r.source.final || now.pos < r.source.pos
+	if otherPlace || (r.n >= plan.MaxRefetches && sourceChanged) {
 		r.log = log
 		r.at = at
 		r.n = 0

@@ -48,7 +48,9 @@ func (s *syncer) planRejoin(ctx context.Context, chain *logfile.Chain, primary *
 	if history.HasGap(parts) {
 		return errors.New("the primary has writes that are in no log")
 	}
-	if fork := parts[len(parts)-1]; fork.To == fork.From || (fork.To > fork.From && fork.Log.Host == s.node) {
+	fork := parts[len(parts)-1]
+	restOfOwnLog := fork.To > fork.From && fork.Log.Host == s.node
+	if fork.To == fork.From || restOfOwnLog {
 		// No node replays its own log as a replica, so the sync copies the common writes that the disk lacks of it.
 		rest := []device.LogPart{{Name: fork.Log, From: fork.From, To: fork.To}}
 		if err := device.ScanChanges(ctx, chain, nil, m.changes, rest); err != nil {

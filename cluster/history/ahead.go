@@ -25,7 +25,8 @@ func (h *History) Ahead(host string, primary bool) (list []Part) {
 	head, _ := h.leader()
 	most := int64(-1)
 	for _, other := range h.Hosts() {
-		if primary || (head != "" && head != host && head != other) {
+		thirdIsHead := head != "" && head != host && head != other
+		if primary || thirdIsHead {
 			continue
 		}
 		r := h.Relate(host, other)

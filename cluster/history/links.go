@@ -101,7 +101,11 @@ func (h *History) LeftAt(log, next logfile.Name, node string) int64 {
 	at := int64(-1)
 	for host, v := range h.rawLinks.from(log.Seq + 1) {
 		prev, ok := v.Predecessor()
-		if ok && host != node && nameOf(prev) == log && (next.IsZero() || nameOf(v) == next) && (at < 0 || prev.Pos < at) {
+		if !ok || host == node {
+			continue
+		}
+		leftForNext := nameOf(prev) == log && (next.IsZero() || nameOf(v) == next)
+		if leftForNext && (at < 0 || prev.Pos < at) {
 			at = prev.Pos
 		}
 	}

@@ -46,7 +46,8 @@ type Relation struct {
 }
 
 func (r Relation) swap() Relation {
-	r.Kind, r.ExtraA, r.ExtraB = r.Kind.reverse(), r.ExtraB, r.ExtraA
+	r.Kind = r.Kind.reverse()
+	r.ExtraA, r.ExtraB = r.ExtraB, r.ExtraA
 	return r
 }
 
@@ -86,12 +87,10 @@ func (h *History) relate(a, b ancestry) Relation {
 		r.Kind, r.Gap.Log.Seq = AfterGap, a.gapSeq
 	case b.gapSeq > a.sections[0].log.Seq:
 		r.Kind, r.Gap.Log.Seq = BeforeGap, b.gapSeq
+	case a.missing == "", b.missing != "" && b.oldest().Seq > a.oldest().Seq:
+		r.setMissing(b.missing)
 	default:
-		if a.missing == "" || (b.missing != "" && b.oldest().Seq > a.oldest().Seq) {
-			r.setMissing(b.missing)
-		} else {
-			r.setMissing(a.missing)
-		}
+		r.setMissing(a.missing)
 	}
 	return r
 }
@@ -111,12 +110,13 @@ func (h *History) relateInLog(a, b ancestry, i, j int) Relation {
 		Common: logfile.Position{Log: sa.log, Offset: end},
 		ExtraA: totalBytes(a.sections[:i+1]) - end, ExtraB: totalBytes(b.sections[:j+1]) - end,
 	}
+	sameEnd := sa.end == sb.end && !sa.atLeast && !sb.atLeast
 	switch {
-	case sa.end == sb.end && !sa.atLeast && !sb.atLeast && sa.digest != sb.digest && h.digestIsComplete(sa) && h.digestIsComplete(sb):
+	case sameEnd && sa.digest != sb.digest && h.digestIsComplete(sa) && h.digestIsComplete(sb):
 		r.Kind, r.Reason = Diverged, fmt.Sprintf("the histories before %s differ", r.Common)
 		r.Common = logfile.Position{}
-		r.ExtraA = r.ExtraA + end
-		r.ExtraB = r.ExtraB + end
+		r.ExtraA += end
+		r.ExtraB += end
 	case i > 0 && j > 0:
 		r.Kind = Diverged
 	case i > 0:

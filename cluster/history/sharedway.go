@@ -136,7 +136,11 @@ func (h *History) forkedAfterLeaving(host string, here []logfile.Name) bool {
 	}
 	for _, m := range members {
 		rel := h.relate(h.ancestry(m), l)
-		if rel.Kind == Diverged || rel.Kind == Unknown || (h.isPrimary[m] && h.ancestry(m).sections[0].log.Host == m) {
+		if rel.Kind == Diverged || rel.Kind == Unknown {
+			return true
+		}
+		writesOwnLog := h.isPrimary[m] && h.ancestry(m).sections[0].log.Host == m
+		if writesOwnLog {
 			return true
 		}
 	}

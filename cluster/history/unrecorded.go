@@ -29,7 +29,9 @@ func (h *History) derivedBefore(host string, l *ancestry) (before section, ok bo
 	}
 	// Only the writer of the gap knows its history before the gap, and only until it is copied from another member.
 	_, published := h.links.get(prev.Seq, prev.Origin)
-	if now, stands := h.positions[prev.Origin]; !published || (stands && now.Seq < prev.Seq) {
+	now, hasPosition := h.positions[prev.Origin]
+	beforeGap := hasPosition && now.Seq < prev.Seq
+	if !published || beforeGap {
 		l.missing = schema.Version.Of(h.r, prev.Seq, prev.Origin).Path
 		return before, false
 	}
@@ -62,8 +64,9 @@ func (h *History) predecessor(host string, s section) (prev symlinktree.Version,
 	prevIn := func(by string) (prev symlinktree.Version, ok bool) {
 		for i := range row {
 			v := &row[i]
-			if v.host != by || nameOf(v.Version) != s.log || (s.digest != "" && v.Pos == s.end && v.Digest != s.digest) {
-				continue // another log, or a different history
+			otherHistory := s.digest != "" && v.Pos == s.end && v.Digest != s.digest
+			if v.host != by || nameOf(v.Version) != s.log || otherHistory {
+				continue
 			}
 			return v.prev, v.hasPrev && v.prev.Seq < s.log.Seq
 		}

@@ -101,7 +101,7 @@ func (h *History) Way(r Replica) Way {
 		h.sharedWay(r, &w)
 		return w
 	}
-	w.Tip = (logfile.Position{Log: tip.log, Offset: tip.end})
+	w.Tip = logfile.Position{Log: tip.log, Offset: tip.end}
 	if tip.log.Host == host {
 		w.Tip.Offset = math.MaxInt64
 	}
@@ -133,7 +133,10 @@ func (h *History) toHead(at logfile.Position, tip section, w *Way) bool {
 	switch i := path.find(at.Log); {
 	case i > 0 && at.Offset <= path.sections[i].end:
 		s, next := path.sections[i], path.sections[i-1]
-		w.State, w.End, w.Left, w.Path = Follow, s.end, !s.atLeast, path.pathFrom(i)
+		w.State = Follow
+		w.End = s.end
+		w.Left = !s.atLeast
+		w.Path = path.pathFrom(i)
 		switch {
 		case next.afterGap && at.Offset == s.end:
 			w.State, w.Relation.Kind = Stop, BeforeGap
@@ -143,7 +146,9 @@ func (h *History) toHead(at logfile.Position, tip section, w *Way) bool {
 	case i == 0 && tip.log.Host == w.Head:
 		w.State, w.Path = Follow, path.pathFrom(0)
 	case i == 0 && at.Offset <= tip.end:
-		w.State, w.End, w.Path = Follow, tip.end, path.pathFrom(0)
+		w.State = Follow
+		w.End = tip.end
+		w.Path = path.pathFrom(0)
 	default:
 		return false
 	}

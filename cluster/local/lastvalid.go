@@ -43,7 +43,9 @@ func (v *Filter) breakageAt(s *symlinktree.Snapshot, path string) (breakage, boo
 // KeepIn makes the last valid values outlast a restart. The file, a path in the tree at root, exists only while a link is
 // broken. Call it before Clean.
 func (v *Filter) KeepIn(fsys vfs.FS, root, file string) {
-	v.fs, v.root, v.file = fsys, root, filepath.Join(root, file)
+	v.fs = fsys
+	v.root = root
+	v.file = filepath.Join(root, file)
 }
 
 // load restores the entries that an earlier marsd has stored for links that are still broken.

@@ -139,8 +139,9 @@ func (r *Replica) Mend(s *symlinktree.Snapshot) {
 	}
 	for _, e := range r.filter.Lost() {
 		now, exists := r.Tree.Get(e.Path)
-		if p := schema.Find(e.Path); p.Dir == schema.ResourceDir.Row && p.Host == r.Node && p.Writer().Daemon &&
-			(!exists || p.Check(now) != nil) {
+		p := schema.Find(e.Path)
+		own := p.Dir == schema.ResourceDir.Row && p.Host == r.Node && p.Writer().Daemon
+		if own && (!exists || p.Check(now) != nil) {
 			r.Put(e.Path, e.Value)
 		}
 	}

@@ -138,7 +138,9 @@ func (r Reserves) String() string {
 // Validate refuses a level without a reserve.
 func (r Reserves) Validate() error {
 	for i, a := range r {
-		if a.Bytes < 0 || a.Percent < 0 || a.Percent > 100 || (a.Bytes == 0 && a.Percent == 0) {
+		outOfRange := a.Bytes < 0 || a.Percent < 0 || a.Percent > 100
+		empty := a.Bytes == 0 && a.Percent == 0
+		if outOfRange || empty {
 			return fmt.Errorf("reserve of level %d is %s, want more than nothing", i+1, a)
 		}
 	}

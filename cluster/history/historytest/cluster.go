@@ -112,10 +112,21 @@ func (c *Cluster) any(ok func(*member) bool) *member {
 
 // Step executes one random event. If calm is set, no member joins, leaves or is copied again, and no link is deleted.
 func (c *Cluster) Step(calm bool) {
+	n := c.rng.IntN(100)
+	switch {
+	case n < 89:
+		c.stepReplication(n)
+	case !calm:
+		c.stepMembership(n)
+	}
+}
+
+// stepReplication executes event n, from 0 to 88: a member writes, fetches, replays, or changes its role.
+func (c *Cluster) stepReplication(n int) {
 	anyone := func(*member) bool { return true }
 	writer := func(m *member) bool { return m.writes }
 	replica := func(m *member) bool { return !m.writes }
-	switch n := c.rng.IntN(100); {
+	switch {
 	case n < 30:
 		if m := c.any(writer); m != nil {
 			c.write(m)
@@ -145,12 +156,18 @@ func (c *Cluster) Step(calm bool) {
 		if m := c.any(writer); m != nil {
 			c.emergency(m)
 		}
-	case n < 89:
+	default:
 		if m := c.any(writer); m != nil && m.name != c.primary {
 			c.yield(m)
 			c.note("%s stops writing", m.name)
 		}
-	case calm:
+	}
+}
+
+// stepMembership executes event n, from 89 to 99: a member joins, is copied again or leaves, or links are deleted.
+func (c *Cluster) stepMembership(n int) {
+	replica := func(m *member) bool { return !m.writes }
+	switch {
 	case n < 91:
 		c.join(string(rune('a' + c.rng.IntN(5))))
 	case n < 95:
@@ -214,7 +231,8 @@ func (c *Cluster) publish(m *member) {
 	}
 	c.version(m, w.log.Seq, symlinktree.NewVersion(w.log.Seq, w.log.Host, w.end, prev).String())
 	disk := w
-	for m.writes && disk != m.disk && disk.log.Host == m.name && disk.before != nil && !disk.gap && c.rng.IntN(3) > 0 {
+	canBeUnwritten := func(w *write) bool { return w != m.disk && w.log.Host == m.name && w.before != nil && !w.gap }
+	for m.writes && canBeUnwritten(disk) && c.rng.IntN(3) > 0 {
 		disk = disk.before // its disk may lack the newest writes
 	}
 	m.disk = disk

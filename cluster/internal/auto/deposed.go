@@ -11,5 +11,6 @@ func Deposed(t schema.Getter, r symlinktree.Resource, node string) bool {
 	record := schema.Role.Of(r, node).Get(t)
 	_, taken := TakeoverOf(record)
 	cutOff := schema.FailoverState.Of(r, node).Get(t).Fenced && !schema.DeviceOn.Of(r, node).Get(t)
-	return record.Active() && (cutOff || (taken && record.Holder != node) || schema.Opened.Of(r, node).Get(t).Stale)
+	replaced := taken && record.Holder != node
+	return record.Active() && (cutOff || replaced || schema.Opened.Of(r, node).Get(t).Stale)
 }

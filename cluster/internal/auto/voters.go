@@ -52,7 +52,8 @@ func QuorumOf(t schema.Getter, silent func(node string) bool) Quorum {
 	known := true
 	for _, node := range q.Voters {
 		if s := VoterOf(t, node); s.Votes && !silent(node) {
-			able[node], known = s, known && s.Change == newest.Change
+			able[node] = s
+			known = known && s.Change == newest.Change
 			followers[s.Leader]++
 			if s.Leader != "" && followers[s.Leader] > len(q.Voters)/2 {
 				q.Exists, q.Leader = true, s.Leader
@@ -60,7 +61,10 @@ func QuorumOf(t schema.Getter, silent func(node string) bool) Quorum {
 		}
 	}
 	all := slices.Compact(slices.Sorted(slices.Values(slices.Concat(wanted, q.Voters))))
-	q.Missing = lists.Filter(all, func(node string) bool { return !able[node].Votes || (q.Exists && able[node].Leader != q.Leader) })
+	q.Missing = lists.Filter(all, func(node string) bool {
+		followsOther := q.Exists && able[node].Leader != q.Leader
+		return !able[node].Votes || followsOther
+	})
 	q.Settled = q.Exists && known && len(q.Missing) == 0 && slices.Equal(wanted, q.Voters)
 	return q
 }

@@ -44,35 +44,50 @@ const hasRules = schema.OwnPosition | schema.ProvesLog | schema.Membership
 // accepts reports whether an entry goes on to the other rules. wire is the same entry with its proof.
 func (a *authority) accepts(link *incoming, wire transport.TreeEntry) bool {
 	known, _ := a.before.Entry(link.Path)
-	author := trust.Author(link.Entry, link.at)
-	switch {
-	case !a.maySend(link):
-	case author == "":
-		if link.IsDeleted() && link.Stamp < known.Stamp && !known.IsDeleted() && isStatusDir(path.Dir(link.Path), a.sender) {
-			a.outdated = append(a.outdated, link.Entry)
+	if a.maySend(link) {
+		accepted, refused := a.checkAuthor(link, known, wire)
+		if !refused {
+			return accepted
 		}
-		return true
-	case link.Stamp > a.m.tree.Clock().Limit():
-		return true // the tree refuses it, so its proof must not be kept
-	case author == a.m.cfg.Node && link.Entry == known:
-		return true
-	case link.Stamp < known.Stamp && author != a.sender && (author != a.m.cfg.Node || !link.at.Traits.Has(hasRules)):
-		return false // it would lose, so its signature is not worth the time
-	case a.m.cfg.Proofs.Check(a.sender, author, wire):
-		if link.Stamp < known.Stamp && author == a.sender && !known.IsDeleted() {
-			a.outdated = append(a.outdated, link.Entry)
-		}
-		return link.Entry != known // most entries are copies from further relays
-	case link.Entry == known:
-		return true
-	case author == a.m.cfg.Node && link.at.Res != "" && a.m.protects(link.at.Res): // whatever the other nodes run
-	case !trust.CanProve(a.before, author) || !a.strict():
-		return true
 	}
 	if link.Stamp >= known.Stamp && link.Entry != known {
 		a.refused = append(a.refused, link.Entry)
 	}
 	return false
+}
+
+// checkAuthor judges an entry by its author and its proof; known is the entry of this node. An entry that is neither
+// accepted nor refused is dropped without a report.
+func (a *authority) checkAuthor(link *incoming, known symlinktree.Entry, wire transport.TreeEntry) (accepted, refused bool) {
+	author := trust.Author(link.Entry, link.at)
+	own := author == a.m.cfg.Node
+	older := link.Stamp < known.Stamp
+	outdated := older && !known.IsDeleted()
+	switch {
+	case author == "":
+		if link.IsDeleted() && outdated && isStatusDir(path.Dir(link.Path), a.sender) {
+			a.outdated = append(a.outdated, link.Entry)
+		}
+		return true, false
+	case link.Stamp > a.m.tree.Clock().Limit():
+		return true, false // the tree refuses it, so its proof must not be kept
+	case own && link.Entry == known:
+		return true, false
+	case older && author != a.sender && (!own || !link.at.Traits.Has(hasRules)):
+		return false, false // it would lose, so its signature is not worth the time
+	case a.m.cfg.Proofs.Check(a.sender, author, wire):
+		if outdated && author == a.sender {
+			a.outdated = append(a.outdated, link.Entry)
+		}
+		return link.Entry != known, false // most entries are copies from further relays
+	case link.Entry == known:
+		return true, false
+	case own && link.at.Res != "" && a.m.protects(link.at.Res):
+		return false, true // whatever the other nodes run
+	case !trust.CanProve(a.before, author) || !a.strict():
+		return true, false
+	}
+	return false, true
 }
 
 // correct replaces the links of the sender that it has not written by its older ones. They were set on this node, by
@@ -82,7 +97,8 @@ func (a *authority) correct() (err error) {
 		wrong, _ := a.m.tree.Entry(right.Path)
 		proven := a.m.cfg.Proofs.Newest(right.Path)
 		current := proven == right || (right.IsDeleted() && proven.Stamp < right.Stamp) // a tombstone has no proof
-		if wrong.Stamp > right.Stamp && !wrong.IsDeleted() && current && a.strict() {
+		overridden := wrong.Stamp > right.Stamp && !wrong.IsDeleted()
+		if overridden && current && a.strict() {
 			a.m.log.Warn("a link of another node was changed here; its value is restored",
 				logkey.Peer, a.sender, logkey.Path, right.Path, "wrong", wrong.Value)
 			err = errors.Join(err, a.m.tree.Correct(wrong, right))

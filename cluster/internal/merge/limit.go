@@ -40,12 +40,15 @@ func (l *limit) allows(link *incoming) bool {
 	if _, known := tree.Entry(link.Path); known {
 		return true
 	}
-	freeName, backup := link.at.Row == nil || link.at.Key != "", trust.IsBackup(tree, l.sender)
-	if !freeName || (link.at.Row != nil && link.at.Traits.Has(schema.Authored) && !backup) {
+	freeName := link.at.Row == nil || link.at.Key != ""
+	backup := trust.IsBackup(tree, l.sender)
+	authored := link.at.Row != nil && link.at.Traits.Has(schema.Authored)
+	if !freeName || (authored && !backup) {
 		most *= 2
 	}
 	fits := l.total()+l.added < most
-	if dir := path.Dir(link.Path); fits && freeName && backup {
+	if fits && freeName && backup {
+		dir := path.Dir(link.Path)
 		if l.inDir == nil {
 			l.inDir = make(map[string]int)
 		}
@@ -55,7 +58,8 @@ func (l *limit) allows(link *incoming) bool {
 	if fits {
 		l.added++
 	} else {
-		l.refused, l.example = l.refused+1, link.Path
+		l.refused++
+		l.example = link.Path
 	}
 	return fits
 }

@@ -137,7 +137,8 @@ func (m *Merger) NoteMemberships() {
 // not be merged: after a restart it would count as made here.
 func (m *Merger) noteMembershipFromPeer(link *incoming) bool {
 	own, known := m.tree.Entry(link.Path)
-	if (known && (link.Entry == own || link.Stamp < own.Stamp)) || link.Stamp > m.tree.Clock().Limit() {
+	notNew := known && (link.Entry == own || link.Stamp < own.Stamp)
+	if notNew || link.Stamp > m.tree.Clock().Limit() {
 		return true // merging will ignore it
 	}
 	r := link.at.Res

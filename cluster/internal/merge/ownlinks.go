@@ -132,7 +132,9 @@ func (m *Merger) dependsOn(at schema.Place) bool {
 // and noticeLostLog, because this node may have been restored.
 func (m *Merger) overruleWhileOpen(link *incoming) bool {
 	own, known := m.tree.Entry(link.Path)
-	if link.IsDeleted() || !known || own.IsDeleted() || link.Stamp < own.Stamp || link.Value == own.Value || m.predatesStart(link) {
+	bothExist := known && !own.IsDeleted() && !link.IsDeleted()
+	wouldReplace := link.Stamp >= own.Stamp && link.Value != own.Value
+	if !bothExist || !wouldReplace || m.predatesStart(link) {
 		return true
 	}
 	if w := m.cfg.Replica(link.at.Res); w == nil || !w.Open() {

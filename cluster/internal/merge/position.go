@@ -91,11 +91,17 @@ func (m *Merger) noticeLostLog(link *incoming) bool {
 	r := link.at.Res
 	v := schema.Version.Of(r, link.at.Seq, m.cfg.Node).Parse(link.Value).V
 	own, known := m.tree.Entry(link.Path)
-	if v.Origin != m.cfg.Node || v.Pos == 0 || (known && link.Stamp <= own.Stamp) || !m.predatesStart(link) {
+	ownWrites := v.Origin == m.cfg.Node && v.Pos != 0
+	isNew := !known || link.Stamp > own.Stamp
+	if !ownWrites || !isNew || !m.predatesStart(link) {
 		return true
 	}
 	w := m.cfg.Replica(r)
-	if in := plan.ReadIntent(m.tree.Snapshot(), r, m.cfg.Node); !in.PosOK || v.Seq < in.Pos.Seq || (w != nil && w.Mode() == device.Logging) {
+	in := plan.ReadIntent(m.tree.Snapshot(), r, m.cfg.Node)
+	if !in.PosOK || v.Seq < in.Pos.Seq {
+		return true
+	}
+	if w != nil && w.Mode() == device.Logging {
 		return true
 	}
 	if size, err := m.logSize(r, plan.NameOf(v)); err != nil || size >= v.Pos {

@@ -35,11 +35,14 @@ func (m *Merger) isProtected(at schema.Place) bool {
 // effect when the protection has ended.
 func (m *Merger) keepProtected(link *incoming) bool {
 	_, live := m.tree.Get(link.Path)
-	harms := (link.IsDeleted() && live) || (!link.IsDeleted() && link.at.Row == schema.Deleted.Row)
+	deletesLink := link.IsDeleted() && live
+	deletesResource := !link.IsDeleted() && link.at.Row == schema.Deleted.Row
+	harms := deletesLink || deletesResource
 	if !harms || !m.isProtected(link.at) {
 		return true
 	}
-	if r := link.at.Res; link.at.Row == schema.Deleted.Row && !link.IsDeleted() && link.Stamp > schema.Disk.Of(r, m.cfg.Node).Read(m.tree).Stamp {
+	r := link.at.Res
+	if deletesResource && link.Stamp > schema.Disk.Of(r, m.cfg.Node).Read(m.tree).Stamp {
 		m.put(schema.LastCopy.Of(r, m.cfg.Node).To(true))
 	}
 	if own, _ := m.tree.Entry(link.Path); link.at.Row == schema.Disk.Row && link.Stamp > own.Stamp {

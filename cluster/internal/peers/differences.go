@@ -41,7 +41,9 @@ func (d *differences) dirsToFetch(s *Set, gap bool, root [16]byte, theirs map[st
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if rights := [2][16]byte{mine[schema.OrdersDir.Path], mine[schema.AddressDir.Path]}; gap || rights != d.rights {
-		d.rights, d.fetched, list = rights, nil, s.proofs.DirsWithout(links)
+		d.rights = rights
+		d.fetched = nil
+		list = s.proofs.DirsWithout(links)
 	}
 	if root == links.RootDigest() {
 		return list

@@ -134,7 +134,10 @@ func (in *intake) merge(ctx context.Context) error {
 	if err != nil && ctx.Err() != nil {
 		return err
 	}
-	in.entries, in.failed = in.entries[:0], in.failed || (err != nil && !errors.Is(err, merge.ErrLimit))
+	in.entries = in.entries[:0]
+	if err != nil && !errors.Is(err, merge.ErrLimit) {
+		in.failed = true
+	}
 	in.result.Ahead = max(in.result.Ahead, got.Ahead)
 	if len(in.result.Refused) < batchSize {
 		in.result.Refused = append(in.result.Refused, got.Refused...)

@@ -110,11 +110,17 @@ func (s *Set) TreeDirs(_ context.Context, peer string, dirs []string) ([]transpo
 
 // toWire returns the entries that a peer may see and would take from this node, with their proofs.
 func (s *Set) toWire(peer string, list []symlinktree.Entry) []transport.TreeEntry {
-	links, node := s.tree.Snapshot(), s.cfg.Node
-	if backup, revoked := trust.IsBackup(links, node), schema.Key.Of(peer).Get(links).Revoked; backup || revoked {
+	links := s.tree.Snapshot()
+	node := s.cfg.Node
+	backup := trust.IsBackup(links, node)
+	revoked := schema.Key.Of(peer).Get(links).Revoked
+	if backup || revoked {
 		list = slices.DeleteFunc(list, func(e symlinktree.Entry) bool {
 			at := schema.Find(e.Path)
-			return (backup && !trust.MaySend(links, node, trust.Backup, e, at)) || (revoked && !trust.RevokedMaySee(node, peer, e, at))
+			if backup && !trust.MaySend(links, node, trust.Backup, e, at) {
+				return true
+			}
+			return revoked && !trust.RevokedMaySee(node, peer, e, at)
 		})
 	}
 	return s.proofs.Attach(s.id, list)

@@ -83,7 +83,9 @@ func (s *Set) follow(ctx context.Context, resourcePeers map[string]bool) (left [
 		candidates[i] = candidate{name: p.name, randomRank: p.randomRank, sharesResource: resourcePeers[p.name],
 			down: p.problem != "" && time.Since(p.failing) > s.cfg.RetryMax}
 		p.mu.Unlock()
-		candidates[i].down = candidates[i].down || (len(list) > FullMesh && trust.IsBackup(s.tree, p.name))
+		if len(list) > FullMesh && trust.IsBackup(s.tree, p.name) {
+			candidates[i].down = true
+		}
 	}
 	chosen := chooseFollowed(s.cfg.Node, candidates)
 	for _, p := range list {

@@ -41,7 +41,8 @@ func (s *Set) helloTo(peer, uuid string) transport.Hello {
 // sameCluster returns an error if the peer belongs to another cluster.
 func (s *Set) sameCluster(h transport.Hello) error {
 	mine := schema.UUID.Get(s.cfg.Links())
-	if mine == h.UUID || mine == symlinktree.AnyUUID || h.UUID == symlinktree.AnyUUID || s.merging(h.Node) || s.merged(h.UUID) {
+	oneJoins := mine == symlinktree.AnyUUID || h.UUID == symlinktree.AnyUUID
+	if mine == h.UUID || oneJoins || s.merging(h.Node) || s.merged(h.UUID) {
 		return nil
 	}
 	return fmt.Errorf("node %s belongs to cluster %s, node %s to cluster %s: two clusters are never mixed by accident",
@@ -102,8 +103,9 @@ func (s *Set) Hello(ctx context.Context, peer string, in transport.Hello) (trans
 func (s *Set) learnAddress(caller transport.Credential, in transport.Hello) error {
 	path := schema.Address.Of(in.Node).Path
 	e, known := s.tree.Entry(path)
+	joinsAgain := e.IsDeleted() && in.UUID == symlinktree.AnyUUID
 	switch {
-	case in.Addr != "" && (!known || (e.IsDeleted() && in.UUID == symlinktree.AnyUUID)):
+	case in.Addr != "" && (!known || joinsAgain):
 		if _, err := DataAddr(in.Addr); err != nil {
 			return fmt.Errorf("address of node %s: %w", in.Node, err)
 		}

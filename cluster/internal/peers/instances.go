@@ -66,6 +66,7 @@ func (l *instances) greet(in instance, c contact, now time.Time, patience time.D
 			l.known = l.known[1:]
 		}
 	}
+	otherAnswers := c.answers != 0 && c.answers != in.epoch
 	switch {
 	case in.epoch == l.admitted:
 		for i := range l.known { // the address of a joining node can arrive after its first greeting
@@ -77,7 +78,7 @@ func (l *instances) greet(in instance, c contact, now time.Time, patience time.D
 	case in.epoch != l.waiting && c.follows && l.admitted != 0:
 		l.waiting, l.since = in.epoch, now
 		return instanceWaits
-	case in.epoch != l.waiting && c.answers != 0 && c.answers != in.epoch && (l.admitted == 0 || l.admitted == c.answers):
+	case in.epoch != l.waiting && otherAnswers && (l.admitted == 0 || l.admitted == c.answers):
 		l.admitted = c.answers
 		l.waiting = in.epoch
 		l.since = now
@@ -95,7 +96,9 @@ func (l *instances) greet(in instance, c contact, now time.Time, patience time.D
 // the cluster later, as a replacement does; else the admitted one.
 func (l *instances) choose(waiting uint64, c contact) admission {
 	stays := l.admitted
-	if (c.copied && c.reached == waiting) || (!c.copied && l.joined(waiting) > l.joined(l.admitted)) {
+	suppliesLogs := c.copied && c.reached == waiting
+	isReplacement := !c.copied && l.joined(waiting) > l.joined(l.admitted)
+	if suppliesLogs || isReplacement {
 		stays = waiting
 	}
 	goes := l.admitted + waiting - stays

@@ -86,7 +86,8 @@ func (s *Set) FirstContactDone(members []string) bool {
 			continue
 		}
 		p.mu.Lock()
-		waits := !p.exchanged && (!late || (!p.answered.IsZero() && time.Since(p.answered) < s.cfg.AliveWindow))
+		answers := !p.answered.IsZero() && time.Since(p.answered) < s.cfg.AliveWindow
+		waits := !p.exchanged && (!late || answers)
 		p.mu.Unlock()
 		if waits {
 			return false

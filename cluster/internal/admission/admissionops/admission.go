@@ -64,7 +64,10 @@ func Invite(ctx context.Context, s *control.Session, host string, o InviteOption
 			"%s is a backup node, and this token would give it the cluster secret", host)
 	}
 	if o.Backup {
-		if err := cmp.Or(checkResources(s, o.Resources), admissionrules.CheckPinned(s.Tree)); err != nil {
+		if err := checkResources(s, o.Resources); err != nil {
+			return "", err
+		}
+		if err := admissionrules.CheckPinned(s.Tree); err != nil {
 			return "", err
 		}
 	}
@@ -229,7 +232,9 @@ func checkKnown(s *control.Session, host string) error {
 
 // SetBackup sets the resources of which a backup node may store replicas.
 func SetBackup(s *control.Session, host string, list []string) error {
-	if err := cmp.Or(checkKnown(s, host), checkResources(s, list)); err != nil {
+	hostErr := checkKnown(s, host)
+	listErr := checkResources(s, list) // it also warns of unknown resources
+	if err := cmp.Or(hostErr, listErr); err != nil {
 		return err
 	}
 	if !trust.IsBackup(s.Tree, host) {

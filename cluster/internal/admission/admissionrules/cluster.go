@@ -209,8 +209,9 @@ func planForgetOpenings(t status.Tree, host string) (batch []change.Op) {
 func JoinedCluster(t status.Tree, in JoinInput) bool {
 	uuid := schema.UUID.Get(t)
 	ip, known := t.Get(schema.Address.Of(in.Peer).Path)
-	return uuid != "" && uuid != symlinktree.AnyUUID && in.Peer != in.Host && known &&
-		(in.PeerIP == "" || in.PeerIP == ip) && schema.Address.Of(in.Host).Exists(t)
+	inCluster := uuid != "" && uuid != symlinktree.AnyUUID
+	knowsPeer := in.Peer != in.Host && known && (in.PeerIP == "" || in.PeerIP == ip)
+	return inCluster && knowsPeer && schema.Address.Of(in.Host).Exists(t)
 }
 
 // PlanRevoke revokes the key of a host, if it has one.

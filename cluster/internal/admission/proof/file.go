@@ -135,7 +135,8 @@ func (k *Keeper) Close() error {
 // store appends the queue to the file, or rewrites the file if most of it is outdated.
 func (k *Keeper) store() (err error) {
 	k.mu.Lock()
-	list, rewrite := k.queue, k.file.overrun || k.file.size > 2*k.file.compact+minRewrite
+	list := k.queue
+	rewrite := k.file.overrun || k.file.size > 2*k.file.compact+minRewrite
 	k.queue, k.file.overrun = nil, false
 	k.mu.Unlock()
 	switch {

@@ -29,7 +29,9 @@ type replica struct {
 
 // load starts Raft from a base and the frames after it.
 func (r *replica) load(frames ...frame) (err error) {
-	r.memory, r.table, r.conf = raft.NewMemoryStorage(), newTable(), &pb.ConfState{}
+	r.memory = raft.NewMemoryStorage()
+	r.table = newTable()
+	r.conf = &pb.ConfState{}
 	for _, f := range frames {
 		m := f.raft
 		r.id, r.serials = f.ID, f.Serials
@@ -99,7 +101,8 @@ func (r *replica) apply(e *pb.Entry) error {
 		if err := proto.Unmarshal(e.Data, change); err != nil {
 			return err
 		}
-		r.conf, r.table.Change = r.node.ApplyConfChange(change), e.GetIndex()
+		r.conf = r.node.ApplyConfChange(change)
+		r.table.Change = e.GetIndex()
 		r.table.Nodes[change.GetNodeId()] = string(change.Context)
 		if change.GetType() == pb.ConfChangeRemoveNode {
 			delete(r.table.Nodes, change.GetNodeId())

@@ -104,12 +104,14 @@ func scan(content []byte) (chain []frame, end int64, highest uint64, err error) 
 			at += sector
 			continue
 		}
-		if at == 0 || (at == end && f.serial() == highest+1) {
+		continuesChain := at == end && f.serial() == highest+1
+		if at == 0 || continuesChain {
 			chain, end = append(chain, f), at+aligned(size)
 		} else if f.serial() > highest {
 			chain, end = nil, 0
 		}
-		at, highest = at+aligned(size), max(highest, f.serial())
+		at += aligned(size)
+		highest = max(highest, f.serial())
 	}
 	return chain, end, highest, nil
 }

@@ -132,7 +132,9 @@ func (a *Arbiter) runVoter(outdated *bool) (err error) {
 func (v *voter) run() error {
 	timer := time.NewTimer(tick)
 	defer timer.Stop()
-	for ticks, regrouped := 0, time.Now(); v.a.ctx.Err() == nil; {
+	ticks := 0
+	regrouped := time.Now()
+	for v.a.ctx.Err() == nil {
 		if time.Since(regrouped) >= regroupPause {
 			wanted := v.a.voters().Nodes
 			regrouped = time.Now()
@@ -190,7 +192,8 @@ func (v *voter) receive(d delivery) error {
 	}
 	if m := d.raft; m.GetTo() == v.id && m.GetFrom() == d.ID && !v.isForeign(d.greeting) && !v.abstains(m) {
 		v.heard[d.ID] = time.Now()
-		v.led = v.led || (d.ID == v.shown.leader && (m.GetType() == pb.MsgHeartbeat || m.GetType() == pb.MsgApp))
+		fromLeader := d.ID == v.shown.leader && (m.GetType() == pb.MsgHeartbeat || m.GetType() == pb.MsgApp)
+		v.led = v.led || fromLeader
 		if v.winsTie(m) {
 			_ = v.node.Campaign() // the rival can have ignored the first request
 		} else {
@@ -214,8 +217,11 @@ func (v *voter) receive(d delivery) error {
 // winsTie reports whether m has crossed an equal request of this voter, which has the higher ID. On a long line, each
 // would otherwise grant the pre-vote of the other, and then vote for itself.
 func (v *voter) winsTie(m *pb.Message) bool {
-	return m.GetType() == pb.MsgPreVote && m.GetFrom() < v.id && m.GetIndex() == v.lastIndex() &&
-		time.Since(v.campaigned) < heartbeatTicks*tick && v.node.BasicStatus().RaftState == raft.StatePreCandidate
+	equalRequest := m.GetType() == pb.MsgPreVote && m.GetFrom() < v.id && m.GetIndex() == v.lastIndex()
+	if !equalRequest {
+		return false
+	}
+	return time.Since(v.campaigned) < heartbeatTicks*tick && v.node.BasicStatus().RaftState == raft.StatePreCandidate
 }
 
 // propose adds a call to the log, once for all the voters that forward it.
@@ -267,7 +273,7 @@ func (v *voter) advance() error {
 // observe publishes a changed state, and passes the waiting calls on to a new leader.
 func (v *voter) observe() {
 	status, old := v.node.BasicStatus(), v.shown
-	v.shown = (view{v.id, status.GetTerm(), status.Lead, v.table.Change, v.table.Index > firstIndex})
+	v.shown = view{v.id, status.GetTerm(), status.Lead, v.table.Change, v.table.Index > firstIndex}
 	if v.shown == old {
 		return
 	}

@@ -30,7 +30,8 @@ type FailoverReport struct {
 
 // Report returns nil for a resource without automatic failover.
 func Report(v *condition.View, members []string) *FailoverReport {
-	set, record := schema.AutoFailover.Of(v.Res).Get(v.Tree), auto.Record(v.Tree, v.Res, members)
+	set := schema.AutoFailover.Of(v.Res).Get(v.Tree)
+	record := auto.Record(v.Tree, v.Res, members)
 	if !set.Enabled() && !record.Active() {
 		return nil
 	}
@@ -42,7 +43,9 @@ func Report(v *condition.View, members []string) *FailoverReport {
 		r.Fenced = !v.Silent(r.Holder) && schema.FailoverState.Of(v.Res, r.Holder).Get(v.Tree).Fenced
 		r.addMembers(v, record, members)
 	}
-	r.After, r.MaxLoss, r.Obstacle = limits.After.Seconds(), limits.MaxLoss.Seconds(), r.obstacle(v, set, members)
+	r.After = limits.After.Seconds()
+	r.MaxLoss = limits.MaxLoss.Seconds()
+	r.Obstacle = r.obstacle(v, set, members)
 	r.Ready = r.Obstacle == ""
 	return r
 }

@@ -29,8 +29,11 @@ func Due(t trust.Tree, r symlinktree.Resource, node string) (Fork, bool) {
 	record := auto.Record(t, r, full)
 	holder := record.Holder
 	serves := schema.IsPrimary.Of(r, holder).Get(t) && schema.Primary.Of(r).Is(t, holder)
-	if len(record.Takeovers) == 0 || holder == node || !record.HeldBy(holder) || !serves ||
-		schema.IsPrimary.Of(r, node).Get(t) || schema.SyncStatus.Of(r, node).Get(t) == 0 {
+	otherTookOver := len(record.Takeovers) > 0 && holder != node && record.HeldBy(holder)
+	if !otherTookOver || !serves {
+		return Fork{}, false
+	}
+	if schema.IsPrimary.Of(r, node).Get(t) || schema.SyncStatus.Of(r, node).Get(t) == 0 {
 		return Fork{}, false
 	}
 	h := history.Read(t, r)
@@ -69,7 +72,10 @@ func endsInOldTerm(h *history.History, node string, fork logfile.Position, event
 	}
 	return !slices.ContainsFunc(logs[1:], func(s history.Stretch) bool {
 		begun, recorded := h.Lineage(s.Log)
-		return s.Log.Host != event.From || !recorded || (!onlyTakeovers && begun.Stamp.After(event.At.Time()))
+		if s.Log.Host != event.From || !recorded {
+			return true
+		}
+		return !onlyTakeovers && begun.Stamp.After(event.At.Time())
 	})
 }
 

@@ -66,7 +66,10 @@ func CheckOpen(t status.Tree, r symlinktree.Resource, host string, order schema.
 		return refusal.InUse.New(fmt.Sprintf("stop its users, then marsadm close-device %s there; for a live migration: --migrate", r),
 			"the device is open on %s", names)
 	default:
-		if err := cmp.Or(CheckSource(t, r, users[0]), checkGuests(t, r, users[0], host, order.Owner)); err != nil {
+		if err := CheckSource(t, r, users[0]); err != nil {
+			return err
+		}
+		if err := checkGuests(t, r, users[0], host, order.Owner); err != nil {
 			return err
 		}
 	}

@@ -79,13 +79,15 @@ func findWaiting(x *condition.Finder, r OpeningReport) {
 	command := "journalctl -u marsd -n 20"
 	at := r.Host
 	source, hasSource := remote.Writer(x.Tree, x.Res)
+	isSource := hasSource && source.Host == r.Host
 	switch taker := x.SoundCopy(primary); {
 	case primary == "" && taker != "":
 		cause = "none is designated"
 		command = "marsadm primary " + res
 		at = taker
 	case primary == "":
-		cause, command = "none is designated", "marsadm status "+res
+		cause = "none is designated"
+		command = "marsadm status " + res
 	case x.Silent(primary):
 		cause = primary + " is silent"
 		command = "systemctl start marsd"
@@ -97,13 +99,15 @@ func findWaiting(x *condition.Finder, r OpeningReport) {
 		cause = primary + " is not ready"
 		command = "marsadm why " + res
 		at = primary
-	case r.Owner != "" && !r.Writes && !r.Waits && (!hasSource || source.Host != r.Host):
+	case r.Owner != "" && !r.Writes && !r.Waits && !isSource:
 		cause = "the source of its migration on " + cmp.Or(source.Host, primary) + " has not ended"
-		hint, command = ". Stop the guest on one of the two nodes", "marsadm status "+res
+		hint = ". Stop the guest on one of the two nodes"
+		command = "marsadm status " + res
 	case r.Stalled:
 		hint = ". If " + primary + " reports no problem, check that large packets reach it (MTU)"
 	}
-	if f := x.Add("device-waits", link, "member", r.Host, "cause", cause, "hint", hint, "command", command, "at", at); r.OpenCount > 0 {
+	f := x.Add("device-waits", link, "member", r.Host, "cause", cause, "hint", hint, "command", command, "at", at)
+	if r.OpenCount > 0 {
 		f.Worse(condition.Critical)
 	}
 }

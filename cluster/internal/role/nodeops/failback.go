@@ -31,7 +31,9 @@ func (r *Run) Failback(ctx context.Context) error {
 	end := r.s.Env.Clock().Add(min(startGrace, r.s.Timeout/2))
 	err := r.ask(ctx, nil)
 	for err == nil && !r.s.DryRun && slices.ContainsFunc(r.Nodes, silent) && r.s.Env.Clock().Before(end) {
-		err = cmp.Or(wait.Sleep(ctx, 10*r.s.Env.Poll), r.ask(ctx, nil))
+		sleepErr := wait.Sleep(ctx, 10*r.s.Env.Poll)
+		askErr := r.ask(ctx, nil)
+		err = cmp.Or(sleepErr, askErr)
 	}
 	if err != nil {
 		return err

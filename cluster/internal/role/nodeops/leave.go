@@ -117,7 +117,8 @@ func PassRole(ctx context.Context, s *control.Session, targets []string, o Optio
 		total = min(total, time.Until(end))
 	}
 	others := lists.Filter(symlinktree.Members(s.Tree, s.Res), func(m string) bool { return !slices.Contains(targets, m) })
-	for in := (noderules.Input{Nodes: others}); rules.OldPrimary(s.Tree, s.Res) == s.Host; {
+	in := noderules.Input{Nodes: others}
+	for rules.OldPrimary(s.Tree, s.Res) == s.Host {
 		step := noderules.PlanDrain(s.Status(), in, []string{string(s.Res)})[0]
 		if step.Err != nil {
 			return errors.Join(err, step.Err)

@@ -158,8 +158,11 @@ func whileHeard(s *control.Session, nodes ...string) *control.Session {
 			if !failed() {
 				continue
 			}
-			if _, err := s.Tree.Rescan(schema.HostStatusDir.Of(node).Path); err != nil || failed() {
-				return cmp.Or(err, refusal.New("marsadm status", "%s does not answer any more", node))
+			if _, err := s.Tree.Rescan(schema.HostStatusDir.Of(node).Path); err != nil {
+				return err
+			}
+			if failed() {
+				return refusal.New("marsadm status", "%s does not answer any more", node)
 			}
 		}
 		return nil

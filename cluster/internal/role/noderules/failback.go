@@ -57,11 +57,12 @@ func Unsettled(c *status.Context, in Input) string {
 		known, follows := schema.KnownOrder.Of(r, node).Lookup(t)
 		_, byItself := rejoin.Due(t, r, node)
 		attaches := schema.Attach.Of(r, node).Get(t)
+		followsOldPrimary := follows && known < schema.Primary.Of(r).Read(t).Stamp
 		switch {
 		case checkReplica(t, r, node) != nil:
 		case attaches && (!schema.IsAttached.Of(r, node).Get(t) || schema.LogRecovered.Of(r, node).Is(t, false)):
 			return node + " has not opened its disk and its logs yet"
-		case attaches && (schema.IsPrimary.Of(r, node).Get(t) || (follows && known < schema.Primary.Of(r).Read(t).Stamp)):
+		case attaches && (schema.IsPrimary.Of(r, node).Get(t) || followsOldPrimary):
 			return node + " does not follow the primary yet"
 		case byItself && schema.Rejoin.Of(r, node).Get(t).Problem == "",
 			synced.V == 0 && c.Age(synced.Stamp) < reopenTime && replicarules.HeldBack(t, r, node):
@@ -97,8 +98,10 @@ func PlanReturn(c *status.Context, in Input) Step {
 				s.Target, s.Method = "", rolerules.Unchanged
 			}
 		} else if fork, needed := rejoin.Needed(t, r, node); needed {
-			s.Rejoin, s.Lost = append(s.Rejoin, node), max(s.Lost, fork.Bytes())
-			s.Err = cmp.Or(s.Err, s.checkRejoin(t, node, fork, in))
+			s.Rejoin = append(s.Rejoin, node)
+			s.Lost = max(s.Lost, fork.Bytes())
+			rejoinErr := s.checkRejoin(t, node, fork, in) // it also notes what needs --force
+			s.Err = cmp.Or(s.Err, rejoinErr)
 		} else if status.Unsynced(t, r, node) != nil && !replicarules.HeldBack(t, r, node) && rules.Serves(t, r, s.Old) && !in.silent(s.Old) {
 			s.Syncing = append(s.Syncing, node)
 		}
@@ -109,8 +112,8 @@ func PlanReturn(c *status.Context, in Input) Step {
 	if s.Lost > 0 {
 		s.LostTime = -1
 	}
-	if s.Target != "" && !slices.Contains(s.Rejoin, s.Target) {
-		s.Err = cmp.Or(s.Err, rolerules.CheckContent(t, r, s.Target))
+	if s.Err == nil && s.Target != "" && !slices.Contains(s.Rejoin, s.Target) {
+		s.Err = rolerules.CheckContent(t, r, s.Target)
 	}
 	return s
 }
@@ -131,7 +134,8 @@ func (s *Step) checkRejoin(t status.Tree, node string, fork rejoin.Fork, in Inpu
 		onlyNew := h.WrittenBeyond(fork.Holder, node) == 0 && !h.HasUnlogged(fork.Holder, node)
 		err := refusal.WouldLoseData.New(fmt.Sprintf("marsadm why %s", r),
 			"%s has %s of writes that %s lacks", node, status.SizeText(fork.Bytes()), fork.Holder)
-		s.needsForce, s.disputed = cmp.Or(s.needsForce, err), s.disputed || onlyNew || home.Of(t, r) == ""
+		s.needsForce = cmp.Or(s.needsForce, err)
+		s.disputed = s.disputed || onlyNew || home.Of(t, r) == ""
 		return err
 	}
 	return nil

@@ -65,7 +65,9 @@ func bestSteps(c *status.Context, in Input, plan planner) (best []Step) {
 		}
 		step := plan(about(c, c.Res, m), in)
 		step.Res, step.Target = r, m
-		step.Err = cmp.Or(step.Err, rules.CheckMember(t, r, m, rules.Access{}, false))
+		if step.Err == nil {
+			step.Err = rules.CheckMember(t, r, m, rules.Access{}, false)
+		}
 		if rank := rankOf(t, step, old); best == nil || slices.Compare(rank, least) < 0 {
 			best, least = []Step{step}, rank
 		} else if slices.Equal(rank, least) {

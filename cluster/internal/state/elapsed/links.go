@@ -31,7 +31,8 @@ func OpenLinks(f File) *Links {
 func (l *Links) Note(stamp symlinktree.Stamp) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	now, m := uptime.Now(), mark{minor: int64(stamp)}
+	now := uptime.Now()
+	m := mark{minor: int64(stamp)}
 	from := now - Unknown
 	l.spans = l.spans.cut(mark{minor: m.minor - 1})
 	if len(l.spans) > 0 {

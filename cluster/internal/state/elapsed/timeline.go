@@ -70,7 +70,8 @@ func (t timeline) thin(now time.Duration, exact func(start mark, s span) bool) t
 		if n > 0 && joined.from < kept[n-1].to-resolution && (s.from-kept[n].from).Abs() <= limit {
 			short = short || joined.to-kept[n-1].to <= limit // both begin in the same time without contact
 		}
-		if short || (exact != nil && n > 0 && exact(kept[n-1].end, kept[n]) && exact(kept[n-1].end, joined)) {
+		canCheck := exact != nil && n > 0
+		if short || (canCheck && exact(kept[n-1].end, kept[n]) && exact(kept[n-1].end, joined)) {
 			kept[n] = joined
 		} else {
 			kept = append(kept, s)

@@ -134,6 +134,7 @@ func (d *Device) take() (parts []nbd.Handed, fuse Fuse) {
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	parts, fuse, d.parts, d.fuse = d.parts, d.fuse, nil, nil
+	parts, fuse = d.parts, d.fuse
+	d.parts, d.fuse = nil, nil
 	return parts, fuse
 }

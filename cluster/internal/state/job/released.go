@@ -55,7 +55,8 @@ type archiveArgs struct {
 func orderOf(r schema.JobRequest) (o schema.SnapshotRequest, ok bool) {
 	var args struct{ Name, Order, Member, Moment, Repair string }
 	_ = json.Unmarshal([]byte(r.Args), &args) // no order matches other arguments
-	o.Name, o.Moment = cmp.Or(args.Name, args.Order, args.Member, noName), cmp.Or(args.Moment, args.Repair)
+	o.Name = cmp.Or(args.Name, args.Order, args.Member, noName)
+	o.Moment = cmp.Or(args.Moment, args.Repair)
 	switch {
 	case r.Kind == string(Mark):
 		o.Moment = atPrimary

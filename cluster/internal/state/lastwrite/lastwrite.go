@@ -54,9 +54,10 @@ func checksum(sector []byte) uint64 { return crc64.Checksum(sector, crc64.MakeTa
 func (s Sums) Collector(ranges []extent.Range) func(*logfile.Record) error {
 	return func(rec *logfile.Record) error {
 		return Sectors(rec, ranges, func(off int64, content []byte) {
-			s[off] = checksum(content)
 			if content == nil {
 				delete(s, off)
+			} else {
+				s[off] = checksum(content)
 			}
 		})
 	}

@@ -194,8 +194,12 @@ func (x *counter) snapshots(m string) {
 func (x *counter) transferred(m string) bool {
 	to, _ := schema.Placed.Of(x.r).Get(x.t).Replacing(m)
 	attach := schema.Attach.Of(x.r, m).Read(x.t)
-	return schema.TransferTo(x.t, x.r, to).Phase == schema.TransferDone && slices.Contains(x.rest, to.Host) &&
-		!attach.V && attach.Stamp < schema.Transfer.Of(x.r, to.Host).Read(x.t).Stamp && (x.retains(to.Host) || !x.retains(m))
+	done := schema.TransferTo(x.t, x.r, to).Phase == schema.TransferDone && slices.Contains(x.rest, to.Host)
+	if !done {
+		return false
+	}
+	closedBefore := !attach.V && attach.Stamp < schema.Transfer.Of(x.r, to.Host).Read(x.t).Stamp
+	return closedBefore && (x.retains(to.Host) || !x.retains(m))
 }
 
 func (x *counter) timeline(m string) schema.TimelineState { return schema.Retained.Of(x.r, m).Get(x.t) }

@@ -143,7 +143,8 @@ func DiskPresent(path string) bool {
 		return false
 	}
 	m := st.Mode()
-	return m.IsRegular() || (m&fs.ModeDevice != 0 && m&fs.ModeCharDevice == 0)
+	blockDevice := m&fs.ModeDevice != 0 && m&fs.ModeCharDevice == 0
+	return m.IsRegular() || blockDevice
 }
 
 // SameFile reports whether two paths name the same file or block device.
@@ -155,7 +156,8 @@ func SameFile(a, b string) bool {
 	}
 	s, ok := x.Sys().(*syscall.Stat_t)
 	u, uok := y.Sys().(*syscall.Stat_t)
-	return os.SameFile(x, y) || (ok && uok && x.Mode()&y.Mode()&os.ModeDevice != 0 && s.Rdev == u.Rdev)
+	bothDevices := ok && uok && x.Mode()&y.Mode()&os.ModeDevice != 0
+	return os.SameFile(x, y) || (bothDevices && s.Rdev == u.Rdev)
 }
 
 // Ages reads what marsd has noted about the ages of links and records. It reads each file once, when it is needed.

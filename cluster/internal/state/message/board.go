@@ -33,7 +33,7 @@ func (b Board) SetSince(since time.Time, key string, m Message) {
 	old := b.Read(b.Tree, key)
 	text, reason := symlinktree.MessageOK, ""
 	if m.Text != "" {
-		text, reason = (Published{m, old.V.Real, old.V.Lamport}).Values()
+		text, reason = Published{m, old.V.Real, old.V.Lamport}.Values()
 		if text != old.Text {
 			text, reason = b.Stamped(since, m).Values()
 		}

@@ -29,7 +29,11 @@ func ParseLimit(name, text string) (Limit, error) {
 	if err := cmp.Or(err1, err2); ok && err != nil {
 		return Limit{}, err
 	}
-	if falling := name == "free"; !ok || (falling && warn < crit) || (!falling && warn > crit) {
+	reversed := warn > crit
+	if name == "free" { // less is worse
+		reversed = warn < crit
+	}
+	if !ok || reversed {
 		return Limit{}, fmt.Errorf("%q is not WARN:CRIT, two numbers of which CRIT is the worse one", text)
 	}
 	return Limit{Warn: warn, Crit: crit}, nil
