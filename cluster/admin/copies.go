@@ -15,7 +15,7 @@ import (
 	"mars/internal/format/schema"
 )
 
-// CopiesOptions are the options of SetCopies. One that is nil keeps its value. Force stores a wish that the pools cannot
+// CopiesOptions are the options of SetCopies. One that is nil keeps its value. Force stores a policy that the pools cannot
 // meet now.
 type CopiesOptions struct {
 	Options
@@ -27,7 +27,7 @@ type CopiesOptions struct {
 // SetCopies stores how many copies a resource has to have, and returns when the missing replicas are ordered. It removes
 // no replica.
 func (c *Client) SetCopies(ctx context.Context, res string, copies int, o CopiesOptions) (Result, error) {
-	edit := func(w *schema.CopyWish) {
+	edit := func(w *schema.CopyPolicy) {
 		w.Copies = copies
 		if o.Pool != nil {
 			w.Pool = *o.Pool

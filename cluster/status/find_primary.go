@@ -151,7 +151,7 @@ func (c *Context) unservedFinding() *condition.Finding {
 		complete := (hasUsableDisk(t, r, m) && AttachError(t, r, m) == "") || c.Lacking(m) != nil
 		return !c.Silent(m) && (complete || c.is(schema.DeviceOn, m))
 	}
-	removed := len(pool.Replicas(t, r)) == 0 && pool.WishOf(t, r).Copies > 0
+	removed := len(pool.Replicas(t, r)) == 0 && pool.PolicyOf(t, r).Copies > 0
 	blind := c.Silent(c.Node) || c.TreeFault(c.Node) != ""
 	needsNoCopy := len(members) == 0 && !removed
 	if blind || !schema.Size.Of(r).Exists(t) || slices.ContainsFunc(members, serves) || needsNoCopy {

@@ -203,7 +203,7 @@ func (c *Context) Report(host string) *Report {
 	pos, size := c.SyncAmounts(host)
 	r.SyncMode, r.Verify = c.SyncMode(), c.Verify()
 	r.addOperations(c)
-	if pool.WishOf(c.Tree, c.Resource()).Copies > 0 {
+	if pool.PolicyOf(c.Tree, c.Resource()).Copies > 0 {
 		r.Copies = c.Copies()
 	}
 	r.Sync = c.progressReport(host, "sync", "sync", pos, size, c.SyncRest(host))

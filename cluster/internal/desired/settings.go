@@ -16,7 +16,7 @@ import (
 // Spec has the values of all keys.
 type Spec struct {
 	BlockSize          int64
-	Copies             schema.CopyWish
+	Copies             schema.CopyPolicy
 	SyncMode           symlinktree.SyncMode
 	Failover           schema.FailoverSettings
 	Follow, Activation bool
@@ -27,12 +27,12 @@ type Spec struct {
 }
 
 // Initial returns the values of a new resource in pools, without defaults.
-func Initial() Spec { return Spec{Copies: schema.CopyWish{Copies: 2}} }
+func Initial() Spec { return Spec{Copies: schema.CopyPolicy{Copies: 2}} }
 
 // SpecOf reads the values of a resource.
 func SpecOf(t schema.Getter, r symlinktree.Resource) Spec {
 	s := Spec{
-		BlockSize: schema.BlockSize.Of(r).Get(t), Copies: pool.WishOf(t, r), SyncMode: schema.SyncMode.Of(r).Get(t),
+		BlockSize: schema.BlockSize.Of(r).Get(t), Copies: pool.PolicyOf(t, r), SyncMode: schema.SyncMode.Of(r).Get(t),
 		Failover: schema.AutoFailover.Of(r).Get(t), Follow: schema.Follow.Of(r).Get(t), Activation: !schema.Activation.Of(r).Is(t, false),
 		VerifyInterval: schema.VerifyInterval.Of(r).Get(t), Retention: schema.WantedRetention.Of(r).Get(t), Archive: schema.WantedArchive.Of(r).Get(t),
 	}

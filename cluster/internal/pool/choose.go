@@ -31,7 +31,7 @@ type Request struct {
 	// OrEvacuated allows evacuated nodes if the others do not suffice. Scripts for version 0.3 lift no evacuation.
 	OrEvacuated bool
 
-	ReplaceAfter int64             // see schema.CopyWish
+	ReplaceAfter int64             // see schema.CopyPolicy
 	Clone        schema.CloneOrder // if it has a source, the resource begins as an incomplete clone
 	Unconfigured string            // the value of schema.Unconfigured, if the caller has settings for the resource
 }
@@ -157,8 +157,8 @@ func (m matching) add(host string, tried map[string]bool) bool {
 // FurtherReplica returns the request for one more replica of a resource, beside copies with these labels. It marks the
 // offers of the nodes that have a replica.
 func FurtherReplica(t trust.Tree, r symlinktree.Resource, offers []Offer, taken []string) Request {
-	wish := WishOf(t, r)
-	q := Request{Data: DataOf(t, r), Names: []string{string(r)}, Copies: 1, Pool: wish.Pool, Spread: wish.Spread, Taken: taken}
+	policy := PolicyOf(t, r)
+	q := Request{Data: DataOf(t, r), Names: []string{string(r)}, Copies: 1, Pool: policy.Pool, Spread: policy.Spread, Taken: taken}
 	for _, v := range schema.Layout.Of(r).Get(t).Volumes() {
 		q.Size, q.Names = q.Size+v.Size, append(q.Names, v.Name)
 	}

@@ -43,7 +43,7 @@ func Patience(t schema.Getter, r symlinktree.Resource) time.Duration {
 
 // Census has the wanted and the present copies of a resource.
 type Census struct {
-	schema.CopyWish
+	schema.CopyPolicy
 	List []Copy
 }
 
@@ -82,7 +82,7 @@ func Labels(list []Copy) []string {
 	return lists.Map(list, func(x Copy) string { return x.Label })
 }
 
-// Spare reports whether the sound copies of the other hosts fulfil the wish.
+// Spare reports whether the sound copies of the other hosts fulfil the policy.
 func (c Census) Spare(host string) bool {
 	return c.Copies > 0 && Domains(slices.DeleteFunc(c.In(Sound), func(x Copy) bool { return x.Host == host })) >= c.Copies
 }

@@ -110,10 +110,10 @@ func NewVolume(t schema.Getter, r symlinktree.Resource) (schema.OrderedDisk, boo
 	return order, order.Start > 0 && order.Start == schema.Size.Of(r).Get(t)
 }
 
-// WishOf returns the intent for the copies of a resource. It has no copies if none were asked for.
-func WishOf(t schema.Getter, r symlinktree.Resource) schema.CopyWish {
-	if wish, ok := schema.WantedCopies.Of(r).Lookup(t); ok {
-		return wish
+// PolicyOf returns the intent for the copies of a resource. It has no copies if none were asked for.
+func PolicyOf(t schema.Getter, r symlinktree.Resource) schema.CopyPolicy {
+	if policy, ok := schema.WantedCopies.Of(r).Lookup(t); ok {
+		return policy
 	}
 	// Version 0.3 has recorded only the replicas. One that has left can have a successor, so it counts only up to the
 	// default of two copies.
@@ -127,7 +127,7 @@ func WishOf(t schema.Getter, r symlinktree.Resource) schema.CopyWish {
 			}
 		}
 	}
-	return schema.CopyWish{Copies: max(present, min(all, 2)), Pool: p.Pool, Spread: p.Spread}
+	return schema.CopyPolicy{Copies: max(present, min(all, 2)), Pool: p.Pool, Spread: p.Spread}
 }
 
 // DataOf returns how many bytes a new replica of a resource is known to need; 0 if no member has a sparse pool disk.

@@ -230,7 +230,7 @@ func moved(m *model, c *command) {
 		return
 	}
 	t := c.on.snapshot()
-	least := min(c.copies, cmp.Or(pool.WishOf(t, res).Copies, c.copies))
+	least := min(c.copies, cmp.Or(pool.PolicyOf(t, res).Copies, c.copies))
 	if schema.Disk.Of(res, movedFrom(m, c).name).Exists(t) || copies(t) < least {
 		m.w.violation("done", "%q has succeeded with %d copies, and the members are %v", c, c.copies, symlinktree.Members(t, res))
 	}

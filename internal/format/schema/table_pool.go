@@ -19,7 +19,7 @@ var (
 	Release = ofResourceKey("resource-R/defaults/release-KEY", jsonType[ReleasedDisks]("JSON object"),
 		marsdAnd("delete-resource, move, remove-volume"), Ours,
 		"a node deletes its pool disks with this key when they are not used any more, and then this link")
-	WantedCopies = ofResource("resource-R/defaults/copies", jsonType[CopyWish]("JSON object"), by("create-resource --size, set-copies"), Ours,
+	WantedCopies = ofResource("resource-R/defaults/copies", jsonType[CopyPolicy]("JSON object"), by("create-resource --size, set-copies"), Ours,
 		"how many copies R has to have, where, and when the primary replaces one. Missing: as many as `placement` has")
 	Overdue = ofResourceKey("resource-R/defaults/overdue-KEY", jsonType[OverdueCopy]("JSON object"), marsd, Ours,
 		"the primary does not wait for the copy on the node KEY any more ([COPIES](../storage/COPIES.md)); since version 0.5")
@@ -41,8 +41,8 @@ var (
 		"the identity of the pool NAME. Any other directory or volume group in its place makes it a broken pool")
 )
 
-// CopyWish is the intent for the copies of a resource.
-type CopyWish struct {
+// CopyPolicy is the intent for the copies of a resource.
+type CopyPolicy struct {
 	Copies       int    `json:"copies"`
 	Pool         string `json:"pool,omitempty"`
 	Spread       string `json:"spread,omitempty"`
@@ -50,7 +50,7 @@ type CopyWish struct {
 	Exact        bool   `json:"exact,omitempty"`         // further copies are reported as surplus
 }
 
-// OverdueCopy is the verdict of the primary on a copy that has been away for CopyWish.ReplaceAfter.
+// OverdueCopy is the verdict of the primary on a copy that has been away for CopyPolicy.ReplaceAfter.
 type OverdueCopy struct {
 	Stalled  string `json:"stalled,omitempty"`  // the progress at which a replacement stands still; it counts until that changes
 	GivenUp  bool   `json:"given_up,omitempty"` // no log is kept for it, and no change of the volumes waits for it

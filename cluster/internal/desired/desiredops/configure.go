@@ -100,7 +100,7 @@ func (w worker) set(ctx context.Context, k *desired.Key, want desired.Spec) erro
 	}
 	switch k {
 	case desired.Copies:
-		return poolops.SetCopies(ctx, s, func(wish *schema.CopyWish) { *wish = want.Copies })
+		return poolops.SetCopies(ctx, s, func(policy *schema.CopyPolicy) { *policy = want.Copies })
 	case desired.SyncMode:
 		return roleops.SetSyncMode(s, want.SyncMode)
 	case desired.AutoFailover:

@@ -52,9 +52,9 @@ func (p *planner) checkValue(k *desired.Key, want desired.Spec, members int) err
 	case k == desired.Copies && want.Copies.Copies == 0:
 		return refusal.New("write a number, or first: marsadm create-resource RES DISK", "manual is only for an existing resource outside of pools")
 	case k == desired.Copies:
-		return poolrules.CheckWish(want.Copies)
+		return poolrules.CheckPolicy(want.Copies)
 	case k == desired.Pool, k == desired.Spread:
-		return poolrules.CheckWishedPools(p.Tree, want.Copies)
+		return poolrules.CheckPolicyPools(p.Tree, want.Copies)
 	case k == desired.SyncMode && want.SyncMode.Members >= max(members, 1):
 		return refusal.Usage("%s needs %d copies", want.Text(k), want.SyncMode.Members+1)
 	case k == desired.Follow && want.Follow:

@@ -14,33 +14,33 @@ import (
 	"mars/symlinktree"
 )
 
-// SetCopies changes the wish of the resource, and orders the replicas that are missing.
-func SetCopies(ctx context.Context, s *control.Session, edit func(*schema.CopyWish)) error {
+// SetCopies changes the policy of the resource, and orders the replicas that are missing.
+func SetCopies(ctx context.Context, s *control.Session, edit func(*schema.CopyPolicy)) error {
 	if err := s.NeedDaemon(ctx); err != nil {
 		return err
 	}
 	s.AskRunning(ctx)
 	return s.Alone(ctx, func() error {
-		old := pool.WishOf(s.Tree, s.Res)
-		wish := old
-		edit(&wish)
-		wish.Exact = true
-		if err := poolrules.CheckWish(wish); err != nil {
+		old := pool.PolicyOf(s.Tree, s.Res)
+		policy := old
+		edit(&policy)
+		policy.Exact = true
+		if err := poolrules.CheckPolicy(policy); err != nil {
 			return err
 		}
-		otherPools := wish.Spread != old.Spread || wish.Pool != old.Pool
-		if err := poolrules.CheckWishedPools(s.Tree, wish); err != nil && otherPools && !s.Force {
+		otherPools := policy.Spread != old.Spread || policy.Pool != old.Pool
+		if err := poolrules.CheckPolicyPools(s.Tree, policy); err != nil && otherPools && !s.Force {
 			return err
 		}
-		batch := []change.Op{change.Set(schema.WantedCopies.Of(s.Res).To(wish))}
+		batch := []change.Op{change.Set(schema.WantedCopies.Of(s.Res).To(policy))}
 		c := s.Status()
 		c.Tree = change.After(c.Tree, batch...)
-		limit := wish.Copies
-		if wish.Copies < old.Copies {
+		limit := policy.Copies
+		if policy.Copies < old.Copies {
 			limit = 0
 		}
 		p, added, unmet := poolrules.PlanCopies(*c, 0, limit, pool.NewID)
-		if unmet != nil && (wish.Copies > old.Copies || otherPools) && !s.Force {
+		if unmet != nil && (policy.Copies > old.Copies || otherPools) && !s.Force {
 			return refusal.New("marsadm status shows the pools and the problems; --force stores the wish nevertheless", "%v", unmet)
 		}
 		if len(added) > 0 {
@@ -49,23 +49,23 @@ func SetCopies(ctx context.Context, s *control.Session, edit func(*schema.CopyWi
 		if err := s.Apply(batch); err != nil {
 			return err
 		}
-		s.Done("copies wanted of %s: %d", s.Res, wish.Copies)
+		s.Done("copies wanted of %s: %d", s.Res, policy.Copies)
 		if len(added) > 0 {
 			s.Done("new replicas are ordered on %s; marsadm status %s shows the progress", describeReplicas(added), s.Res)
 		}
 		switch have := poolrules.CensusOf(c).Counted(0); {
 		case unmet != nil:
 			s.Warn("%s still lacks a copy: %v", s.Res, unmet)
-		case len(have)+len(added) < wish.Copies:
+		case len(have)+len(added) < policy.Copies:
 			s.Warn("%s still lacks a copy; repeat the command to add it", s.Res)
-		case len(have) > wish.Copies:
+		case len(have) > policy.Copies:
 			s.Done("%s keeps its %d replicas. To remove one, on its node: marsadm down %[1]s; marsadm leave-resource %[1]s", s.Res, len(have))
 		}
 		return nil
 	})
 }
 
-// dropReplaced takes the replica of a host out that is no member or is dead, if the other copies fulfil the wish. A disk
+// dropReplaced takes the replica of a host out that is no member or is dead, if the other copies fulfil the policy. A disk
 // that can have data stays.
 func dropReplaced(ctx context.Context, s *control.Session, host string, silent bool) (done bool, err error) {
 	member := schema.Disk.Of(s.Res, host).Exists(s.Tree)

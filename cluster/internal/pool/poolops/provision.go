@@ -124,7 +124,7 @@ func orderPlacement(s *control.Session, q pool.Request, failed []*diskError) err
 	}
 	warnEvacuated(s, replicas...)
 	s.Summarize("create the resource %s of %s on %s", s.Res, status.SizeText(q.Size), describeReplicas(replicas))
-	wish := schema.CopyWish{Copies: q.Copies, Pool: q.Pool, Spread: q.Spread, ReplaceAfter: q.ReplaceAfter, Exact: q.ReplaceAfter > 0}
+	policy := schema.CopyPolicy{Copies: q.Copies, Pool: q.Pool, Spread: q.Spread, ReplaceAfter: q.ReplaceAfter, Exact: q.ReplaceAfter > 0}
 	batch := rules.DeleteAll(s.Tree, schema.Unconfigured.Of(s.Res).Path)
 	if q.Unconfigured != "" {
 		batch = []change.Op{change.Set(schema.Unconfigured.Of(s.Res).To(q.Unconfigured))}
@@ -134,7 +134,7 @@ func orderPlacement(s *control.Session, q pool.Request, failed []*diskError) err
 		batch = append(batch, change.Set(schema.Incomplete.Of(s.Res).To(q.Clone)))
 	}
 	return s.Apply(append(batch,
-		change.Set(schema.WantedCopies.Of(s.Res).To(wish)), change.Set(schema.Activation.Of(s.Res).To(false)),
+		change.Set(schema.WantedCopies.Of(s.Res).To(policy)), change.Set(schema.Activation.Of(s.Res).To(false)),
 		change.Set(schema.Placed.Of(s.Res).To(p)),
 	))
 }

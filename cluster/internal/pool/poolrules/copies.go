@@ -24,7 +24,7 @@ const MaxReplacements = 2
 
 // CensusOf returns the copies of the resource of c.
 func CensusOf(c *status.Context) pool.Census {
-	census := pool.Census{CopyWish: pool.WishOf(c.Tree, c.Resource())}
+	census := pool.Census{CopyPolicy: pool.PolicyOf(c.Tree, c.Resource())}
 	for _, x := range c.Copies().Replicas {
 		census.List = append(census.List, pool.Copy{Host: x.Host, State: pool.CopyState(x.State), For: x.For, Label: x.Label,
 			Drained: schema.Drained.Of(x.Host).Get(c.Tree)})
@@ -32,25 +32,25 @@ func CensusOf(c *status.Context) pool.Census {
 	return census
 }
 
-// CheckWish returns an error for a wish that makes no sense.
-func CheckWish(w schema.CopyWish) error {
-	if w.Copies < 1 || w.Copies > MaxCopies {
-		return refusal.Usage("the number of copies is %d, and has to be from 1 to %d", w.Copies, MaxCopies)
+// CheckPolicy returns an error for a policy that makes no sense.
+func CheckPolicy(policy schema.CopyPolicy) error {
+	if policy.Copies < 1 || policy.Copies > MaxCopies {
+		return refusal.Usage("the number of copies is %d, and has to be from 1 to %d", policy.Copies, MaxCopies)
 	}
-	if w.ReplaceAfter < 0 || len(w.Pool)+len(w.Spread) > symlinktree.MaxNewValue/8 {
+	if policy.ReplaceAfter < 0 || len(policy.Pool)+len(policy.Spread) > symlinktree.MaxNewValue/8 {
 		return refusal.Usage("the time before a replacement is negative, or the name of the pool or label is too long")
 	}
 	return nil
 }
 
-// CheckWishedPools refuses the name of a pool or of a label that no pool has.
-func CheckWishedPools(t status.Tree, w schema.CopyWish) error {
-	named := slices.DeleteFunc(pool.Offers(t), func(o pool.Offer) bool { return w.Pool != "" && o.Name != w.Pool })
+// CheckPolicyPools refuses the name of a pool or of a label that no pool has.
+func CheckPolicyPools(t status.Tree, policy schema.CopyPolicy) error {
+	named := slices.DeleteFunc(pool.Offers(t), func(o pool.Offer) bool { return policy.Pool != "" && o.Name != policy.Pool })
 	switch {
-	case w.Pool != "" && len(named) == 0:
-		return refusal.NotFound.New(PoolHint, "no node has a pool %q", w.Pool)
-	case w.Spread != "" && !slices.ContainsFunc(named, func(o pool.Offer) bool { return input.Lookup(o.Labels, w.Spread) != "" }):
-		return refusal.NotFound.New(PoolHint, "no pool has the label %q", w.Spread)
+	case policy.Pool != "" && len(named) == 0:
+		return refusal.NotFound.New(PoolHint, "no node has a pool %q", policy.Pool)
+	case policy.Spread != "" && !slices.ContainsFunc(named, func(o pool.Offer) bool { return input.Lookup(o.Labels, policy.Spread) != "" }):
+		return refusal.NotFound.New(PoolHint, "no pool has the label %q", policy.Spread)
 	}
 	return nil
 }
@@ -108,7 +108,7 @@ func hasStalled(t status.Tree, host string) bool {
 }
 
 // mayReplace reports whether marsd of this node decides about copies that are away. Only the primary does, and only when it
-// has heard half of the cluster for the whole time of the wish: before that, it cannot tell that the other node was away.
+// has heard half of the cluster for the whole time of replace-after: before that, it cannot tell that the other node was away.
 func mayReplace(c *status.Context, heardHalfFor time.Duration) bool {
 	patience := pool.Patience(c.Tree, c.Resource())
 	return patience > 0 && mayJudge(c, heardHalfFor, patience)

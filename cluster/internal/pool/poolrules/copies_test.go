@@ -102,7 +102,7 @@ func TestIncompleteCloneAvoidsOlderRelease(t *testing.T) {
 func TestRepeatedRequestKeepsCopies(t *testing.T) {
 	tree := memtree.Tree{}.With("defaults/copies", `{"copies":3}`)
 	got := PlanRepeatedRequest(tree, "r", pool.Request{Copies: 2, ReplaceAfter: 60})
-	want := change.Set(schema.WantedCopies.Of("r").To(schema.CopyWish{Copies: 3, ReplaceAfter: 60, Exact: true}))
+	want := change.Set(schema.WantedCopies.Of("r").To(schema.CopyPolicy{Copies: 3, ReplaceAfter: 60, Exact: true}))
 	if !reflect.DeepEqual(got, []change.Op{want}) {
 		t.Errorf("got %v, want %v", got, want)
 	}

@@ -30,7 +30,7 @@ import (
 type Move struct {
 	From string // "": the new replica is a further one
 	To   string // "": the node with most space
-	Pool string // "": as the wish of the resource says
+	Pool string // "": as the policy of the resource says
 
 	OrEvacuated bool // see pool.Request
 

@@ -100,7 +100,7 @@ func OverdueHosts(t status.Tree, r symlinktree.Resource) (hosts []string) {
 	return hosts
 }
 
-// standsStill reports whether a replacement has made no progress for the time of the wish, although nothing holds it back.
+// standsStill reports whether a replacement has made no progress for the time of replace-after, although nothing holds it back.
 func standsStill(c *status.Context, replica schema.PlacedReplica, unchanged Unchanged) bool {
 	t := c.Tree
 	r := c.Resource()

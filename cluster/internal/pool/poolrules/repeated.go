@@ -51,8 +51,8 @@ func differences(t status.Tree, r symlinktree.Resource, p schema.Placement, q po
 		}
 		add(hint, "no replica on %s", host)
 	}
-	wish, setCopies := pool.WishOf(t, r), fmt.Sprintf("marsadm set-copies %s %d", r, q.Copies)
-	if len(hosts) != q.Copies && wish.Copies != q.Copies {
+	policy, setCopies := pool.PolicyOf(t, r), fmt.Sprintf("marsadm set-copies %s %d", r, q.Copies)
+	if len(hosts) != q.Copies && policy.Copies != q.Copies {
 		add(setCopies, "--copies %d, not %d", len(hosts), q.Copies)
 	}
 	option := func(name, asked, first, now string) {
@@ -64,19 +64,19 @@ func differences(t status.Tree, r symlinktree.Resource, p schema.Placement, q po
 			add(fmt.Sprintf("%s --%s %s", setCopies, name, asked), "--%s %q, not %q", name, now, asked)
 		}
 	}
-	option("pool", q.Pool, p.Pool, wish.Pool)
-	option("spread", q.Spread, p.Spread, wish.Spread)
+	option("pool", q.Pool, p.Pool, policy.Pool)
+	option("spread", q.Spread, p.Spread, policy.Spread)
 	return texts, hints
 }
 
 // PlanRepeatedRequest stores what a request for an existing resource can reach without a change of its disks.
 func PlanRepeatedRequest(t status.Tree, r symlinktree.Resource, q pool.Request) []change.Op {
-	wish := pool.WishOf(t, r)
-	if q.ReplaceAfter == 0 || q.ReplaceAfter == wish.ReplaceAfter {
+	policy := pool.PolicyOf(t, r)
+	if q.ReplaceAfter == 0 || q.ReplaceAfter == policy.ReplaceAfter {
 		return nil
 	}
-	wish.Copies = max(wish.Copies, q.Copies)
-	wish.ReplaceAfter = q.ReplaceAfter
-	wish.Exact = true
-	return []change.Op{change.Set(schema.WantedCopies.Of(r).To(wish))}
+	policy.Copies = max(policy.Copies, q.Copies)
+	policy.ReplaceAfter = q.ReplaceAfter
+	policy.Exact = true
+	return []change.Op{change.Set(schema.WantedCopies.Of(r).To(policy))}
 }

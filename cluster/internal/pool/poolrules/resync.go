@@ -17,7 +17,7 @@ import (
 	"mars/symlinktree"
 )
 
-// ResyncDue reports whether the copy of this node has stood before writes that are in no log for the time of the wish.
+// ResyncDue reports whether the copy of this node has stood before writes that are in no log for the time of replace-after.
 func ResyncDue(c *status.Context, unchanged Unchanged) bool {
 	t, r := c.Tree, c.Resource()
 	patience := pool.Patience(t, r)

@@ -47,7 +47,7 @@ func Copies(c *condition.View) *CopiesReport {
 
 func takeCensus(c *condition.View) pool.Census {
 	t, r := c.Tree, c.Res
-	census := pool.Census{CopyWish: pool.WishOf(t, r)}
+	census := pool.Census{CopyPolicy: pool.PolicyOf(t, r)}
 	placement := schema.Placed.Of(r).Get(t)
 	hosts := symlinktree.Members(t, c.Res)
 	for _, replica := range placement.Replicas {

@@ -17,12 +17,12 @@ import (
 	"mars/internal/sys/lists"
 )
 
-// CopyConditions compare the copies with the wish. They do not explain why a replica is behind.
+// CopyConditions compare the copies with the policy. They do not explain why a replica is behind.
 var CopyConditions = []string{"copies-missing", "copies-not-spread", "copies-surplus"}
 
-// FindCopies reports a number or a spread of sound copies that differs from the wish. A drained node may be off.
+// FindCopies reports a number or a spread of sound copies that differs from the policy. A drained node may be off.
 func FindCopies(x *condition.Finder) {
-	if pool.WishOf(x.Tree, x.Res).Copies <= 0 || beingCreated(x) {
+	if pool.PolicyOf(x.Tree, x.Res).Copies <= 0 || beingCreated(x) {
 		return
 	}
 	census, link := takeCensus(x.View), schema.WantedCopies.Of(x.Res).Path

@@ -63,7 +63,7 @@ func asFailover(_ Value, decoded any) string {
 }
 
 func asCopies(_ Value, decoded any) string {
-	w := decoded.(schema.CopyWish)
+	w := decoded.(schema.CopyPolicy)
 	return fmt.Sprint(w.Copies) + option("pool", w.Pool, w.Pool) + option("spread", w.Spread, w.Spread) +
 		option("replace-after", w.ReplaceAfter, span(w.ReplaceAfter))
 }
