@@ -15,7 +15,7 @@ import (
 // LostPrimary returns the designated primary if its machine was reinstalled or restored, so that its disk is not used;
 // else empty. After marsadm secondary, the last primary counts.
 func LostPrimary(t Tree, r symlinktree.Resource) string {
-	if p := growth.LastPrimary(t, r); Unconfirmed(t, string(r), p) {
+	if p := schema.DesignatedOrLast(t, r); Unconfirmed(t, string(r), p) {
 		return p
 	}
 	return ""

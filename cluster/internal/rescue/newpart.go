@@ -19,7 +19,7 @@ func checkNewPart(t growth.Tree, res symlinktree.Resource, node, primary string,
 	if r.End() > min(published.Size(), theirs.Size()) {
 		return fmt.Errorf("the new size of %s has not reached %s: %w", res, node, transport.ErrBusy)
 	}
-	last := growth.LastPrimary(t, res)
+	last := schema.DesignatedOrLast(t, res)
 	if !own.LeadsTo(published) || !published.Reads(theirs) || (last != primary && schema.IsPrimary.Of(res, last).Get(t)) {
 		return fmt.Errorf("%s has the size of %s from another primary", node, res)
 	}

@@ -1,5 +1,7 @@
 package schema
 
+import "mars/internal/format/schema/value"
+
 // The directories of a resource.
 var (
 	ResourceDir          = ofResource("resource-R/", directory, marsadm, 0, "a resource")
@@ -130,3 +132,11 @@ var (
 		"H may end its damaged log exactly there and lose the rest, or go on with another disk that should have this position")
 	_ = other("resource-R/todo-H/exports", text, original, 0, "the guests of the original, joined by `+`")
 )
+
+// DesignatedOrLast returns the designated primary, or the last one if the link primary names no host.
+func DesignatedOrLast(t Getter, r value.Resource) string {
+	if p := Primary.Of(r).Get(t); p != value.NoHost {
+		return p
+	}
+	return LastPrimary.Of(r).Get(t)
+}

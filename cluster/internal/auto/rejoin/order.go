@@ -5,7 +5,6 @@ import (
 
 	"mars/cluster/history"
 	"mars/cluster/internal/admission/trust"
-	"mars/cluster/internal/volumes/growth"
 	"mars/internal/format/schema"
 	"mars/symlinktree"
 )
@@ -23,7 +22,7 @@ func (f Fork) Bytes() (n int64) {
 
 // Needed reports whether a member cannot follow the primary by replay: it is on another branch, or before a gap.
 func Needed(t trust.Tree, r symlinktree.Resource, node string) (Fork, bool) {
-	h, fork := history.Read(t, r), Fork{Holder: growth.LastPrimary(t, r)}
+	h, fork := history.Read(t, r), Fork{Holder: schema.DesignatedOrLast(t, r)}
 	rel := h.Relate(node, fork.Holder)
 	if rel.Kind != history.Diverged {
 		return fork, rel.Kind == history.BeforeGap

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"mars/cluster/history"
-	"mars/cluster/internal/volumes/growth"
 	"mars/internal/format/schema"
 	"mars/internal/format/timeline"
 	"mars/logfile"
@@ -46,7 +45,7 @@ const publishTime = 2 * time.Second
 // CompleteUntil returns the last time at which, by the links, the disk of a secondary had every write of the last
 // primary; zero if the links show no such time.
 func CompleteUntil(t *symlinktree.Snapshot, r symlinktree.Resource, host string) time.Time {
-	p := growth.LastPrimary(t, r)
+	p := schema.DesignatedOrLast(t, r)
 	heard, known := schema.Time.Of(p).Lookup(t)
 	h := history.Read(t, r)
 	end, _ := h.Stands(p)

@@ -4,7 +4,6 @@ package home
 import (
 	"slices"
 
-	"mars/cluster/internal/volumes/growth"
 	"mars/internal/format/schema"
 	"mars/symlinktree"
 )
@@ -18,7 +17,7 @@ func Of(t schema.Getter, r symlinktree.Resource) string {
 	if !ok {
 		return ""
 	}
-	if holder := growth.LastPrimary(t, r); holder == h.Node || !slices.Contains(h.Holders, holder) || !schema.Disk.Of(r, h.Node).Exists(t) {
+	if holder := schema.DesignatedOrLast(t, r); holder == h.Node || !slices.Contains(h.Holders, holder) || !schema.Disk.Of(r, h.Node).Exists(t) {
 		return ""
 	}
 	return h.Node

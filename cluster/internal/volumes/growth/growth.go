@@ -52,14 +52,6 @@ type Sizes struct {
 	ByLog bool
 }
 
-// LastPrimary returns the designated primary, or the last one if there is none.
-func LastPrimary(t schema.Getter, r symlinktree.Resource) string {
-	if p := schema.Primary.Of(r).Get(t); p != symlinktree.NoHost {
-		return p
-	}
-	return schema.LastPrimary.Of(r).Get(t)
-}
-
 // Read returns the sizes for host.
 func Read(t Tree, r symlinktree.Resource, host string) Sizes {
 	device := schema.Size.Of(r).Get(t)
@@ -69,7 +61,7 @@ func Read(t Tree, r symlinktree.Resource, host string) Sizes {
 	if opened == 0 || device <= 0 {
 		return s
 	}
-	byLog := buildtag.Supports(t, host, schema.LogsLayouts) && buildtag.Supports(t, LastPrimary(t, r), schema.LogsLayouts)
+	byLog := buildtag.Supports(t, host, schema.LogsLayouts) && buildtag.Supports(t, schema.DesignatedOrLast(t, r), schema.LogsLayouts)
 	if has < opened {
 		if byLog && ConsistentSize(t, r, host) > 0 { // it copies a volume, and the earlier ones follow the log
 			s.Replica, s.ByLog = opened, true
