@@ -2,24 +2,36 @@
 package stuck
 
 import (
+	"context"
 	"sync/atomic"
 	"time"
-
-	"mars/internal/sys/wait"
 )
 
 // Guard runs the calls to one disk or file system. The zero value is ready, and safe for concurrent use.
 type Guard struct {
-	late atomic.Int32 // calls that are over their limit
+	// MaxLate is the number of late calls from which on no further call begins. 0 stands for 1.
+	MaxLate int
+	// Expires is asked each second about a call that is over its limit. The caller waits until it returns true. May be nil.
+	Expires func() bool
+
+	late atomic.Int32 // calls that still run, although their callers have stopped waiting
 }
 
 // steps is the number of parts of a wait. A suspension of the whole process uses up only one of them.
 const steps = 4
 
-// Do reports whether f has returned within limit. Otherwise f goes on in the background, and the caller must not use
-// what f writes. Until f has returned, Do calls no further function.
+// recheck is the interval between two calls of Guard.Expires.
+const recheck = time.Second
+
+// Do reports whether f has returned within limit. Otherwise f is late: it goes on in the background, and the caller must
+// not use what f writes. While the guard is stuck, Do does not call f.
 func (g *Guard) Do(limit time.Duration, f func()) bool {
-	if g.Stuck() {
+	return g.DoContext(context.Background(), limit, f)
+}
+
+// DoContext is Do that also stops waiting when ctx ends.
+func (g *Guard) DoContext(ctx context.Context, limit time.Duration, f func()) bool {
+	if g.Stuck() || ctx.Err() != nil {
 		return false
 	}
 	done := make(chan struct{})
@@ -27,10 +39,8 @@ func (g *Guard) Do(limit time.Duration, f func()) bool {
 		defer close(done)
 		f()
 	}()
-	for range steps {
-		if wait.AtMost(limit/steps, done) {
-			return true
-		}
+	if g.await(ctx, limit, done) {
+		return true
 	}
 	g.late.Add(1)
 	go func() {
@@ -40,5 +50,28 @@ func (g *Guard) Do(limit time.Duration, f func()) bool {
 	return false
 }
 
-// Stuck reports whether a call is over its limit, and has not returned.
-func (g *Guard) Stuck() bool { return g.late.Load() > 0 }
+// await reports whether done is closed in time.
+func (g *Guard) await(ctx context.Context, limit time.Duration, done <-chan struct{}) bool {
+	timer := time.NewTimer(limit / steps)
+	defer timer.Stop()
+	for step := 1; ; step++ {
+		select {
+		case <-done:
+			return true
+		case <-ctx.Done():
+			return false
+		case <-timer.C:
+		}
+		switch {
+		case step < steps:
+			timer.Reset(limit / steps)
+		case g.Expires == nil || g.Expires():
+			return false
+		default:
+			timer.Reset(recheck)
+		}
+	}
+}
+
+// Stuck reports whether MaxLate calls are late, and have not returned.
+func (g *Guard) Stuck() bool { return int(g.late.Load()) >= max(1, g.MaxLate) }

@@ -16,8 +16,8 @@ import (
 	"syscall"
 	"time"
 
+	"mars/internal/sys/stuck"
 	"mars/internal/sys/vfs"
-	"mars/internal/sys/wait"
 )
 
 // directory is a Store with a file for each object.
@@ -25,32 +25,24 @@ type directory struct {
 	fs      vfs.FS
 	root    string
 	now     func() time.Time
-	stuck   atomic.Int32           // calls that have timed out, and still hold a thread
+	guard   stuck.Guard
 	bound   atomic.Pointer[string] // see Bind
 	writing sync.Map               // the names of the running calls of Put
 }
 
+// maxStuck limits the calls that have timed out, because each still holds a thread.
 const maxStuck = 32
 
 // call runs file operations that transfer so many bytes. If the mount hangs, it returns without them.
 func call[T any](ctx context.Context, d *directory, bytes int, operations func() (T, error)) (none T, _ error) {
-	hangs := d.late()
-	if d.stuck.Load() >= maxStuck || ctx.Err() != nil {
-		return none, cmp.Or(context.Cause(ctx), hangs)
-	}
-	ctx, cancel := context.WithTimeoutCause(ctx, timeLimit(bytes), hangs)
-	defer cancel()
 	var result T
 	var err error
-	done := make(chan struct{})
-	go func() {
-		defer close(done)
-		result, err = operations()
-	}()
-	if late := wait.For(ctx, done); late != nil {
-		d.stuck.Add(1)
-		go func() { <-done; d.stuck.Add(-1) }()
-		return none, late
+	returned := d.guard.DoContext(ctx, timeLimit(bytes), func() { result, err = operations() })
+	if !returned {
+		if ctx.Err() != nil {
+			return none, context.Cause(ctx)
+		}
+		return none, d.late()
 	}
 	return result, fileError(err)
 }

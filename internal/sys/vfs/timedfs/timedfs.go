@@ -10,30 +10,26 @@ import (
 	"io/fs"
 	"path/filepath"
 	"strings"
-	"sync/atomic"
 	"syscall"
 	"time"
 
+	"mars/internal/sys/stuck"
 	"mars/internal/sys/vfs"
 )
 
 // timedFS has no limit for links and renames.
 type timedFS struct {
 	vfs.FS
-	dir     string
-	limit   time.Duration
-	expires func() bool
-	stuck   atomic.Int32 // operations that have failed by the limit, and still run
+	dir   string
+	limit time.Duration
+	guard stuck.Guard
 }
 
 // New returns a file layer whose operations on dir, on its parent and below dir fail after a time limit. While expires
 // returns false, they wait longer.
 func New(fsys vfs.FS, dir string, limit time.Duration, expires func() bool) vfs.FS {
-	return &timedFS{FS: fsys, dir: filepath.Clean(dir), limit: limit, expires: expires}
+	return &timedFS{FS: fsys, dir: filepath.Clean(dir), limit: limit, guard: stuck.Guard{Expires: expires}}
 }
-
-// recheck is the interval at which an operation that is over its limit calls expires.
-const recheck = time.Second
 
 func (t *timedFS) covers(name string) bool {
 	return strings.HasPrefix(name+"/", t.dir+"/") || name == filepath.Dir(t.dir)
@@ -45,30 +41,16 @@ func (t *timedFS) errTimeout() error {
 
 // call returns the result of an operation on a path, or fails by the limit.
 func call[T any](t *timedFS, name string, op func() (T, error)) (T, error) {
-	var zero, result T
 	if !t.covers(name) {
 		return op()
-	} else if t.stuck.Load() > 0 {
+	}
+	var zero, result T
+	var err error
+	returned := t.guard.Do(t.limit, func() { result, err = op() })
+	if !returned {
 		return zero, t.errTimeout()
 	}
-	done, timer := make(chan error, 1), time.NewTimer(t.limit)
-	defer timer.Stop()
-	go func() {
-		var err error
-		result, err = op()
-		done <- err
-	}()
-	for expired := false; !expired; timer.Reset(recheck) {
-		select {
-		case err := <-done:
-			return result, err
-		case <-timer.C:
-			expired = t.expires()
-		}
-	}
-	t.stuck.Add(1)
-	go func() { <-done; t.stuck.Add(-1) }()
-	return zero, t.errTimeout()
+	return result, err
 }
 
 // do is call for an operation without a result.
