@@ -91,6 +91,7 @@ type Device struct {
 
 	mu            sync.Mutex
 	state         State
+	searched      lastSearch
 	size          int64 // size that the device should have
 	kernelSize    int64 // size that the kernel was told
 	conns         map[Conn]*connWatch
@@ -176,12 +177,16 @@ func (d *Device) update(f func(s *State)) {
 	}
 }
 
-func (d *Device) setUsers(name string, u Users) {
+// noteUsers takes the result of a search, unless the device has lost this name meanwhile.
+func (d *Device) noteUsers(name string, s userSearch) {
 	d.mu.Lock()
-	same := d.state.Index < 0 || deviceName(d.state.Index) != name || d.state.Users.String() == u.String()
+	changed := false
+	if d.state.Index >= 0 && deviceName(d.state.Index) == name {
+		changed = d.searched.update(&d.state.Users, s.found[name], s.began)
+	}
 	d.mu.Unlock()
-	if !same {
-		d.update(func(s *State) { s.Users = u })
+	if changed && d.spec.Changed != nil {
+		d.spec.Changed()
 	}
 }
 
@@ -192,9 +197,9 @@ func (d *Device) Refresh() Users {
 		return Users{}
 	}
 	name := deviceName(s.Index)
-	u := d.k.claims.users([]string{name})[name]
-	d.setUsers(name, u)
-	return u
+	search := searchUsers(d.k.claims, map[string]*Device{name: d})
+	d.noteUsers(name, search)
+	return search.found[name]
 }
 
 // Pauses between attempts.

@@ -177,8 +177,8 @@ type FuseDevice struct {
 	loop  string // loopN
 	pid   int    // process of nbdfuse
 
-	reserved bool      // Reserve has removed its link
-	searched time.Time // start of the search that has found state.Users
+	reserved bool // Reserve has removed its link
+	searched lastSearch
 }
 
 // Attach begins to make the device of a resource, or takes over the one in Spec.Inherited. It returns at once. Without

@@ -1,8 +1,6 @@
 package kernel
 
 import (
-	"maps"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -20,7 +18,7 @@ func (f *Fuse) Look() {
 	for d := range f.search.devices.Range {
 		all = append(all, d.(*FuseDevice))
 	}
-	f.searchUsers(all...)
+	f.updateUsers(all...)
 }
 
 // lookIfDue is the regular Look of each device. It does nothing shortly after that of another device.
@@ -33,40 +31,35 @@ func (f *Fuse) lookIfDue() {
 
 // Refresh determines the users of the device now.
 func (d *FuseDevice) Refresh() Users {
-	d.f.searchUsers(d)
+	d.f.updateUsers(d)
 	return d.State().Users
 }
 
-// searchUsers updates the users in the state of each device.
-func (f *Fuse) searchUsers(devices ...*FuseDevice) {
-	loops := make(map[*FuseDevice]string)
+// updateUsers updates the users in the state of each device.
+func (f *Fuse) updateUsers(devices ...*FuseDevice) {
+	byName := make(map[string]*FuseDevice)
 	for _, d := range devices {
 		d.mu.Lock()
 		if d.loop != "" {
-			loops[d] = d.loop
+			byName[d.loop] = d
 		}
 		d.mu.Unlock()
 	}
-	if len(loops) == 0 {
-		return
-	}
-	began := time.Now()
-	found := f.claims.users(slices.Collect(maps.Values(loops)))
-	for d, loop := range loops {
-		if d.noteUsers(loop, found[loop], began) && d.spec.Changed != nil {
-			d.spec.Changed()
-		}
+	search := searchUsers(f.claims, byName)
+	for name, d := range byName {
+		d.noteUsers(name, search)
 	}
 }
 
-// noteUsers stores the result of a search, unless the device was removed meanwhile, or a later search has ended first.
-func (d *FuseDevice) noteUsers(loop string, u Users, began time.Time) (changed bool) {
+// noteUsers takes the result of a search, unless the device has lost this name meanwhile.
+func (d *FuseDevice) noteUsers(name string, s userSearch) {
 	d.mu.Lock()
-	defer d.mu.Unlock()
-	if d.loop != loop || began.Before(d.searched) {
-		return false
+	changed := false
+	if d.loop == name {
+		changed = d.searched.update(&d.state.Users, s.found[name], s.began)
 	}
-	changed = d.state.Users.String() != u.String()
-	d.state.Users, d.searched = u, began
-	return changed
+	d.mu.Unlock()
+	if changed && d.spec.Changed != nil {
+		d.spec.Changed()
+	}
 }

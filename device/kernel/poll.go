@@ -1,7 +1,6 @@
 package kernel
 
 import (
-	"maps"
 	"slices"
 	"time"
 
@@ -44,10 +43,12 @@ type activity struct {
 
 // needsSearch notes the present counters, and reports whether the known users are probably out of date.
 func (a *activity) needsSearch(counters string, known Users) bool {
-	was := a.busy
-	a.counters, a.busy = counters, counters != a.counters
-	return a.busy != was || (a.busy && known.Count() == 0) || known.Writing || known.Hidden ||
-		slices.ContainsFunc(known.Openers, hasEnded)
+	wasBusy := a.busy
+	a.busy = counters != a.counters
+	a.counters = counters
+	unknownUser := a.busy && known.Count() == 0
+	mayHaveEnded := known.Writing || known.Hidden || slices.ContainsFunc(known.Openers, hasEnded)
+	return a.busy != wasBusy || unknownUser || mayHaveEnded
 }
 
 func hasEnded(o Opener) bool { return unix.Kill(o.PID, 0) == unix.ESRCH }
@@ -76,13 +77,13 @@ func (k *Kernel) pollUsers(stop chan struct{}) {
 			continue
 		}
 		begun := time.Now()
-		k.searchUsers(byName)
+		k.updateUsers(byName)
 		skips = min(int(searchShare*time.Since(begun)/k.cfg.Look), maxSkips)
 	}
 }
 
 // Look checks the connections, the links and the users of all devices now.
-func (k *Kernel) Look() { k.searchUsers(k.checkDevices()) }
+func (k *Kernel) Look() { k.updateUsers(k.checkDevices()) }
 
 // checkDevices checks the connections and the links, and returns the existing devices by name.
 func (k *Kernel) checkDevices() map[string]*Device {
@@ -99,11 +100,10 @@ func (k *Kernel) checkDevices() map[string]*Device {
 	return byName
 }
 
-func (k *Kernel) searchUsers(byName map[string]*Device) {
-	if len(byName) == 0 {
-		return
-	}
-	for name, u := range k.claims.users(slices.Collect(maps.Keys(byName))) {
-		byName[name].setUsers(name, u)
+// updateUsers updates the users in the state of each device that the kernel shows.
+func (k *Kernel) updateUsers(byName map[string]*Device) {
+	search := searchUsers(k.claims, byName)
+	for name := range search.found {
+		byName[name].noteUsers(name, search)
 	}
 }

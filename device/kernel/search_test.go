@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// swapFiles finds a swap area on loop1 while swap is set. meanwhile runs once, before a search returns.
+// swapFiles finds a swap area on loop1 and nbd1 while swap is set. meanwhile runs once, before a search returns.
 type swapFiles struct {
 	Files
 	swap      bool
@@ -15,7 +15,7 @@ type swapFiles struct {
 }
 
 func (f *swapFiles) Users([]string) map[string]Users {
-	found := map[string]Users{"loop1": {Swap: f.swap}}
+	found := map[string]Users{"loop1": {Swap: f.swap}, "nbd1": {Swap: f.swap}}
 	f.searches++
 	if run := f.meanwhile; run != nil {
 		f.meanwhile = nil
@@ -54,6 +54,19 @@ func TestSlowSearchHidesNoUser(t *testing.T) {
 	}
 	f.Look()
 	if !devices[1].State().Users.Swap {
+		t.Error("the older search has replaced the result of the newer one")
+	}
+}
+
+func TestSlowSearchHidesNoUserOfKernelDevice(t *testing.T) {
+	files := new(swapFiles)
+	d := &Device{k: &Kernel{claims: newClaims(files)}, state: State{Index: 1}}
+	files.meanwhile = func() {
+		files.swap = true
+		d.Refresh()
+	}
+	d.Refresh()
+	if !d.State().Users.Swap {
 		t.Error("the older search has replaced the result of the newer one")
 	}
 }
