@@ -56,13 +56,15 @@ func (w *worker) configureEngine(s *symlinktree.Snapshot) {
 	if eng == nil {
 		return
 	}
-	m, guarded := w.keepPromise(s, eng), w.auto.Confirms()
-	if guarded {
-		m = symlinktree.SyncMode{}
+	mode := w.keepPromise(s, eng)
+	byStandbys := w.auto.Confirms()
+	if byStandbys {
+		mode = symlinktree.SyncMode{} // the guard adds the standbys to each FLUSH
 	}
-	w.fetch.Report(!guarded && takeover.AwaitsReports(s, w.Res))
-	if eng.SetConfirm(device.Confirm{Members: m.Members, Patience: m.Patience}) && !guarded {
-		w.Log.Info("what FLUSH waits for", "mode", m.String())
+	w.fetch.Report(!byStandbys && takeover.AwaitsReports(s, w.Res))
+	changed := eng.SetConfirm(device.Confirm{Members: mode.Members, Patience: mode.Patience})
+	if changed && !byStandbys {
+		w.Log.Info("what FLUSH waits for", "mode", mode.String())
 	}
 	eng.KeepMembers(symlinktree.Members(s, w.Res))
 	eng.SetReplayDelay(replayDelay(s, w.Res, w.Node))
@@ -77,7 +79,8 @@ type promise struct {
 // keepPromise returns the sync mode of this node. In mode sync it lets each FLUSH fail once the node has a successor. A
 // FLUSH that waited instead would keep the device open for ever. An opener repeats it at the successor.
 func (w *worker) keepPromise(s *symlinktree.Snapshot, eng *device.Engine) symlinktree.SyncMode {
-	mode, next := schema.SyncMode.Of(w.Res).Get(s), promise{}
+	mode := schema.SyncMode.Of(w.Res).Get(s)
+	var next promise
 	if mode.Members == 0 && w.promise == next {
 		return mode
 	}
@@ -105,7 +108,8 @@ func (w *worker) keepPromise(s *symlinktree.Snapshot, eng *device.Engine) symlin
 // mayAnswerFlush reports whether this node is designated, or was primary and does not follow another one yet. After a
 // restart its device can be open while the engine is still in an older log.
 func (w *worker) mayAnswerFlush(s *symlinktree.Snapshot, current logfile.Name) bool {
-	return current.Host == w.Node || schema.Primary.Of(w.Res).Is(s, w.Node) || (w.device.Exists() && !w.remote.IsOpener())
+	hasOwnDevice := w.device.Exists() && !w.remote.IsOpener()
+	return current.Host == w.Node || schema.Primary.Of(w.Res).Is(s, w.Node) || hasOwnDevice
 }
 
 func modeOf(c device.Confirm) symlinktree.SyncMode {
@@ -138,22 +142,34 @@ func (w *worker) unansweredFlush(s *symlinktree.Snapshot, c device.ConfirmStatus
 		w.Res, w.Node, c.Members, advice, cause)
 }
 
+// syncStatus completes the status of the engine, which does not know the standbys.
+func (w *worker) syncStatus(engine device.ConfirmStatus) device.ConfirmStatus {
+	switch {
+	case w.auto.Confirms():
+		c := w.auto.ConfirmStatus()
+		c.Waiting = engine.Waiting
+		c.Oldest = engine.Oldest
+		return c
+	case engine.Members == 0: // a FLUSH that waits for the lease does not wait because of the mode
+		return device.ConfirmStatus{Confirm: engine.Confirm}
+	}
+	return engine
+}
+
 // publishSyncMode publishes the sync mode in force, and since when members lack confirmed writes. A resource whose sync
 // mode was never set gets no such links.
 func (w *worker) publishSyncMode(s *symlinktree.Snapshot, msgs message.Set, st device.Status) {
 	if !schema.SyncMode.Of(w.Res).Exists(s) && !schema.SyncModeInForce.Of(w.Res, w.Node).Exists(s) {
 		return
 	}
-	c := st.Confirm
-	if w.auto.Confirms() {
-		c = w.auto.ConfirmStatus()
-	}
+	c := w.syncStatus(st.Confirm)
 	show(w, schema.SyncWaiting, int64(c.Waiting))
 	if !c.Oldest.IsZero() && time.Since(c.Oldest) > waitScans*w.cfg.Scan {
 		msgs.Say(msgWaiting, w.unansweredFlush(s, c))
 	}
+	recovering := st.Mode != device.Logging && !w.own.endKnown(s)
 	switch {
-	case st.Current.IsZero() || (st.Mode != device.Logging && !w.own.endKnown(s)):
+	case st.Current.IsZero(), recovering:
 		// The state is unknown, so an earlier warning stays.
 		if m := w.messages().Current(msgDegraded); m.Text != "" {
 			msgs[msgDegraded] = m.Message

@@ -96,9 +96,9 @@ func (f *fencer) obey(r symlinktree.Resource, order symlinktree.Entry) {
 	switch {
 	case order.Value == w.Node:
 		w.liftFence(order.Stamp)
-	case passedOver, w.Fence.Raised():
+	case passedOver, w.Guard.Fence.Raised():
 		w.Log.Warn("this node has lost the primary role, and cannot write its tree: the device gives errors")
-		if err := w.Fence.Raise(order.Stamp); err != nil {
+		if err := w.Guard.Fence.Raise(order.Stamp); err != nil {
 			w.Log.Error("cannot store the fence for the next marsd", logkey.Err, err)
 		}
 		w.remote.Gate.Close()
@@ -118,16 +118,16 @@ func (w *worker) endFencedLog(order symlinktree.Stamp) {
 		eng.Flush(func(err error) { flushed <- err })
 		wait.AtMost(fenceFlushLimit, flushed)
 		st := eng.Status()
-		w.Fence.NoteEnd(order, logfile.Position{Log: st.Current, Offset: st.LogDurable})
+		w.Guard.Fence.NoteEnd(order, logfile.Position{Log: st.Current, Offset: st.LogDurable})
 	})
 }
 
 func (w *worker) sendFence() {
-	w.n.peers.SayUnwritten(w.messages(), message.KeyFenced, w.Fence.State().Message(w.Res, w.Node))
+	w.n.peers.SayUnwritten(w.messages(), message.KeyFenced, w.Guard.Fence.State().Message(w.Res, w.Node))
 }
 
 func (w *worker) liftFence(order symlinktree.Stamp) {
-	if err := w.Fence.Lift(order); err != nil {
+	if err := w.Guard.Fence.Lift(order); err != nil {
 		w.Log.Error("cannot remove the file of the fence", logkey.Err, err)
 	}
 	w.sendFence()
@@ -136,14 +136,14 @@ func (w *worker) liftFence(order symlinktree.Stamp) {
 
 // steerFence lifts the fence when this node is designated again, or has become an ordinary secondary.
 func (w *worker) steerFence(s *symlinktree.Snapshot, f *plan.Facts, msgs message.Set) {
-	if !w.Fence.Raised() {
+	if !w.Guard.Fence.Raised() {
 		return
 	}
 	order := schema.Primary.Of(w.Res).Read(s)
 	demoted := f.Mode != plan.ModeLogging && f.Busy == "" && (!w.device.Exists() || w.remote.IsOpener())
-	if order.Stamp >= w.Fence.State().Order && (order.V == w.Node || demoted) {
+	if order.Stamp >= w.Guard.Fence.State().Order && (order.V == w.Node || demoted) {
 		w.liftFence(order.Stamp)
 		return
 	}
-	msgs[message.KeyFenced] = w.Fence.State().Message(w.Res, w.Node)
+	msgs[message.KeyFenced] = w.Guard.Fence.State().Message(w.Res, w.Node)
 }

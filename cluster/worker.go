@@ -128,7 +128,7 @@ func newWorker(n *Node, r symlinktree.Resource) *worker {
 	w.promise.Promise = schema.SyncPromise.Of(r, w.Node).Get(n.tree)
 	w.ctx, w.cancel = context.WithCancel(context.Background())
 	if n.cfg.OpenExport == nil { // else there is no directory of sockets
-		w.Fence.KeepIn(filepath.Join(n.cfg.NBDDir, "."+string(r)+".fenced"))
+		w.Guard.Fence.KeepIn(filepath.Join(n.cfg.NBDDir, "."+string(r)+".fenced"))
 	}
 	w.clients = n.exports.newRegistry(w.Replica)
 	leftVolumes, leftSnapshots := n.leftDevices(r)

@@ -20,6 +20,18 @@ func (b backend) Sync(done func(error)) { b.Engine.Flush(done) }
 
 func (b backend) SyncNow() (done bool, err error) { return b.Engine.FlushNow() }
 
+// SyncWhen is Sync with a further condition for the answer; see confirm.Request. The guard of marsd uses it and the next
+// two methods.
+func (b backend) SyncWhen(allowed func() (bool, error), done func(error)) {
+	b.writes.Flush(confirm.Request{Allowed: allowed, Done: done})
+}
+
+// RecheckFlushes is called when the condition of a SyncWhen may have changed.
+func (b backend) RecheckFlushes() { b.confirm.Recheck() }
+
+// LogEnd is the function LogEnd.
+func (b backend) LogEnd() logfile.Position { return LogEnd(b.Engine) }
+
 // Submit logs ops in this order. When it returns nil, all are written to the log, with DurabilityAlways also synced,
 // and reads see them. After an error none is acknowledged, and each may or may not have happened.
 //
@@ -46,7 +58,7 @@ func (e *Engine) FlushNow() (done bool, err error) { return e.writes.FlushNow() 
 
 // Flush calls done when everything is durable whose Submit has returned, on any connection: Backend.Sync. It does
 // not block.
-func (e *Engine) Flush(done func(error)) { e.writes.Flush(done) }
+func (e *Engine) Flush(done func(error)) { e.writes.Flush(confirm.Request{Done: done}) }
 
 // Confirm says for how many members a FLUSH or FUA waits, beyond this node's log: they must have received the log up to
 // there. The zero value waits for no member.

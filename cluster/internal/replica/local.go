@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"mars/cluster/internal/auto/guard"
-	"mars/cluster/internal/role/fence"
 	"mars/cluster/local"
 	"mars/device"
 	"mars/internal/format/schema"
@@ -26,19 +25,13 @@ type Local struct {
 	// Confirmed reports whether all members have sent their links or are silent, and the disk still counts as the replica.
 	Confirmed func(*symlinktree.Snapshot) bool
 	Closing   atomic.Bool // marsd is stopping
-	Fence     fence.Fence
 	Guard     guard.Guard
 }
 
 // Space returns an engine as clients and openers use it.
 func (r *Local) Space(e *device.Engine) device.Space {
-	return r.Fence.Around(r.Guard.Around(device.SpaceOf(e), engineLog{e}))
+	return r.Guard.Around(device.SpaceOf(e).(guard.Engine))
 }
-
-// engineLog is an engine as a guard.Log.
-type engineLog struct{ engine *device.Engine }
-
-func (l engineLog) End() logfile.Position { return device.LogEnd(l.engine) }
 
 // Transition is a step that waits for the disk or the log. apply runs in the goroutine of the worker, also after an
 // error: it stores what has become true.

@@ -9,9 +9,9 @@ import (
 	"time"
 
 	"mars/cluster/internal/auto"
+	"mars/cluster/internal/auto/guard"
 	"mars/cluster/internal/replica"
 	"mars/cluster/status"
-	"mars/device"
 	"mars/internal/format/schema"
 	"mars/symlinktree"
 )
@@ -243,7 +243,7 @@ func (m *model) noteFlushed(v *version) {
 }
 
 // willingSpace answers each read at once.
-type willingSpace struct{ device.Space }
+type willingSpace struct{ guard.Engine }
 
 func (willingSpace) TryReadAt([]byte, int64) (bool, error) { return true, nil }
 
@@ -251,7 +251,7 @@ func (willingSpace) TryReadAt([]byte, int64) (bool, error) { return true, nil }
 func (d *modelDevice) admits() bool {
 	worker := reflect.ValueOf(d.inc.node).Elem().FieldByName("workers").MapIndex(reflect.ValueOf(res))
 	local := (*replica.Local)(worker.Elem().FieldByName("Local").UnsafePointer())
-	done, _ := local.Guard.Around(willingSpace{}, nil).TryReadAt(nil, 0)
+	done, _ := local.Guard.Around(willingSpace{}).TryReadAt(nil, 0)
 	return done
 }
 

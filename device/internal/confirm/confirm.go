@@ -1,7 +1,10 @@
-// Package confirm delays the answers to FLUSH and FUA until enough members have received the log.
+// Package confirm delays the answers to FLUSH and FUA until enough members have received the log, and the
+// condition of the request holds. It is the only place where a durable FLUSH waits. Both are checked at one moment, so
+// the owner can replace one by the other under waiting requests, if it sets the new one first.
 package confirm
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -30,8 +33,10 @@ type Status struct {
 	Degraded bool // FLUSH and FUA do not wait for members at present
 	// Since is the time since which confirmed writes are on fewer than Members members; zero: all of them are on enough.
 	// What an earlier engine has logged, or this one under an earlier setting, counts as confirmed.
-	Since   time.Time
-	Waiting int // FLUSH and FUA requests that wait for members
+	Since time.Time
+	// Waiting is the number of FLUSH and FUA requests that wait for members. While Members is 0, it counts those that
+	// wait for the standbys or the lease of automatic failover.
+	Waiting int
 	// Oldest is when the data of the first waiting request became durable here; zero if none waits.
 	Oldest   time.Time
 	Have     []string         // members that have received the data of that request
@@ -62,10 +67,31 @@ type Waiter struct {
 	goalAt time.Time
 }
 
+// Request is a FLUSH or FUA.
+type Request struct {
+	// Allowed is a further condition for the answer; nil: there is none. An error fails the request. Allowed must neither
+	// block nor call the Waiter. After it has returned false, its owner calls Recheck when that may have changed.
+	Allowed func() (bool, error)
+	Done    func(error)
+}
+
+// unconfirmed is a request whose data is durable in this node's log.
 type unconfirmed struct {
-	pos  logfile.Position
-	at   time.Time
-	done []func(error)
+	Request
+	pos logfile.Position // members need the log up to here
+	at  time.Time
+}
+
+// answer is the result of a request. It is delivered without mu.
+type answer struct {
+	done func(error)
+	err  error
+}
+
+func deliver(answers []answer) {
+	for _, a := range answers {
+		a.done(a.err)
+	}
 }
 
 // New returns the Waiter for the logs of host that are in idx. At first it waits for no member.
@@ -92,7 +118,7 @@ func (f *Waiter) Set(c Confirm) bool {
 	f.updateUnreplicatedSince()
 	f.armTimeout()
 	f.mu.Unlock()
-	answer(ready, nil)
+	deliver(ready)
 	f.rep.Notify()
 	return true
 }
@@ -118,9 +144,12 @@ func (f *Waiter) Received(member string, pos logfile.Position) error {
 	f.updateReplicated()
 	changed := f.endDegraded(end)
 	ready := f.takeReady()
+	if changed {
+		f.armTimeout() // for requests that have waited only for their condition
+	}
 	changed = f.updateUnreplicatedSince() || changed
 	f.mu.Unlock()
-	answer(ready, nil)
+	deliver(ready)
 	if changed {
 		f.rep.Notify()
 	}
@@ -136,6 +165,7 @@ func (f *Waiter) KeepMembers(members []string) {
 	if len(f.received) < n {
 		f.updateReplicated()
 		changed = f.updateUnreplicatedSince()
+		f.armTimeout()
 	}
 	f.mu.Unlock()
 	if changed {
@@ -166,33 +196,35 @@ func (f *Waiter) updateUnreplicatedSince() bool {
 }
 
 // Answer answers requests whose data is durable in this node's log: at once, or when enough members have
-// received it.
-func (f *Waiter) Answer(done []func(error), err error) {
-	if err != nil || !f.on.Load() {
-		answer(done, err)
+// received it and their condition holds. If the sync has failed, they get its error.
+func (f *Waiter) Answer(requests []Request, syncErr error) {
+	if len(requests) == 0 { // a background sync
+		return
+	}
+	if syncErr != nil {
+		for _, r := range requests {
+			r.Done(syncErr)
+		}
 		return
 	}
 	pos := f.idx.End() // maybe after the data of the requests, never before it
+	now := time.Now()
 	f.mu.Lock()
-	switch {
-	case f.closed != nil:
-		err = f.closed
-	case f.refused != nil:
-		err = f.refused
-	case f.cfg.Members == 0, f.degraded, !extent.After(pos, f.replicated):
-		f.answered = pos
-	default:
-		f.queue = append(f.queue, unconfirmed{pos, time.Now(), append([]func(error){}, done...)})
-		done = nil
-		f.armTimeout()
+	for _, r := range requests {
+		f.queue = append(f.queue, unconfirmed{r, pos, now})
 	}
+	ready := f.takeReady()
+	f.armTimeout()
 	f.mu.Unlock()
-	answer(done, err)
+	deliver(ready)
 }
 
-func answer(done []func(error), err error) {
-	for _, d := range done {
-		d(err)
+// Recheck judges the waiting requests again. It delivers the answers in the background, so the caller may hold locks.
+func (f *Waiter) Recheck() {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	for _, a := range f.takeReady() {
+		go a.done(a.err)
 	}
 }
 
@@ -216,17 +248,49 @@ func (f *Waiter) updateReplicated() {
 }
 
 // takeReady removes the requests that can be answered from the queue. mu is held.
-func (f *Waiter) takeReady() (ready []func(error)) {
-	n := 0
-	for ; n < len(f.queue) && (f.cfg.Members == 0 || f.degraded || !extent.After(f.queue[n].pos, f.replicated)); n++ {
-		ready = append(ready, f.queue[n].done...)
-		f.answered = f.queue[n].pos
-	}
-	f.queue = f.queue[n:]
-	if len(f.queue) == 0 {
-		f.queue = nil
-	}
+func (f *Waiter) takeReady() (ready []answer) {
+	f.queue = slices.DeleteFunc(f.queue, func(q unconfirmed) bool {
+		confirmed, err := f.judge(q)
+		if confirmed {
+			f.answered = q.pos
+		} else if err == nil {
+			return false
+		}
+		ready = append(ready, answer{q.Done, err})
+		return true
+	})
 	return ready
+}
+
+// judge reports whether a request is confirmed, or why it fails. Otherwise it has to wait. mu is held.
+func (f *Waiter) judge(q unconfirmed) (confirmed bool, err error) {
+	if refusal := cmp.Or(f.closed, f.refused); refusal != nil && f.cfg.Members > 0 {
+		return false, refusal
+	}
+	if q.Allowed != nil {
+		allowed, err := q.Allowed()
+		if err != nil {
+			return false, err
+		}
+		if !allowed {
+			return false, f.closed // no request waits after Close
+		}
+	}
+	return !f.awaitsMembers(q), nil
+}
+
+// awaitsMembers reports whether too few members have the data of a request for its answer. mu is held.
+func (f *Waiter) awaitsMembers(q unconfirmed) bool {
+	return f.cfg.Members > 0 && !f.degraded && extent.After(q.pos, f.replicated)
+}
+
+// awaitingMembers returns the end of the queue that waits for members. The requests before it wait only for their
+// conditions. mu is held.
+func (f *Waiter) awaitingMembers() []unconfirmed {
+	if first := slices.IndexFunc(f.queue, f.awaitsMembers); first >= 0 {
+		return f.queue[first:]
+	}
+	return nil
 }
 
 // endDegraded ends the degraded state when enough members have received goal within cfg.Patience: only then the next
@@ -243,12 +307,13 @@ func (f *Waiter) endDegraded(end logfile.Position) bool {
 	return true
 }
 
-// armTimeout sets the timer for the first request of the queue. mu is held.
+// armTimeout sets the timer for the first request that waits for members. mu is held.
 func (f *Waiter) armTimeout() {
-	if f.cfg.Patience == 0 || len(f.queue) == 0 {
+	waiting := f.awaitingMembers()
+	if f.cfg.Patience == 0 || len(waiting) == 0 {
 		return
 	}
-	wait := time.Until(f.queue[0].at.Add(f.cfg.Patience))
+	wait := time.Until(waiting[0].at.Add(f.cfg.Patience))
 	if f.timer == nil {
 		f.timer = time.AfterFunc(wait, f.timedOut)
 	} else {
@@ -260,24 +325,26 @@ func (f *Waiter) armTimeout() {
 func (f *Waiter) timedOut() {
 	end := f.idx.End()
 	f.mu.Lock()
-	if f.cfg.Patience == 0 || len(f.queue) == 0 || f.closed != nil {
+	waiting := f.awaitingMembers()
+	if f.cfg.Patience == 0 || len(waiting) == 0 || f.closed != nil {
 		f.mu.Unlock()
 		return
 	}
-	if time.Since(f.queue[0].at) < f.cfg.Patience {
+	if time.Since(waiting[0].at) < f.cfg.Patience {
 		f.armTimeout()
 		f.mu.Unlock()
 		return
 	}
-	first := f.queue[0].pos
+	first := waiting[0].pos
+	cfg := f.cfg
 	f.degraded = true
 	f.goal, f.goalAt = end, time.Now()
 	ready := f.takeReady()
 	f.updateUnreplicatedSince()
 	f.mu.Unlock()
-	answer(ready, nil)
+	deliver(ready)
 	f.rep.Log.Warn("members are too slow: FLUSH is answered without them until they have caught up",
-		"members", f.cfg.Members, "patience", f.cfg.Patience, "position", first.String())
+		"members", cfg.Members, "patience", cfg.Patience, "position", first.String())
 	f.rep.Notify()
 }
 
@@ -286,13 +353,15 @@ func (f *Waiter) Status() Status {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	s := Status{Confirm: f.cfg, Degraded: f.degraded, Since: f.unreplicatedSince, Received: f.replicated}
-	for _, q := range f.queue {
-		s.Waiting += len(q.done)
+	waiting := f.queue
+	if f.cfg.Members > 0 {
+		waiting = f.awaitingMembers()
 	}
-	if len(f.queue) > 0 {
-		s.Oldest = f.queue[0].at
+	s.Waiting = len(waiting)
+	if len(waiting) > 0 {
+		s.Oldest = waiting[0].at
 		for m, pos := range f.received {
-			if !extent.After(f.queue[0].pos, pos) {
+			if !extent.After(waiting[0].pos, pos) {
 				s.Have = append(s.Have, m)
 			}
 		}
@@ -304,29 +373,19 @@ func (f *Waiter) Status() Status {
 func (f *Waiter) Close(err error) {
 	f.mu.Lock()
 	f.closed = err
-	f.failQueue(err)
-}
-
-// Refuse answers all waiting requests with err, and later ones while On is true. nil ends that.
-func (f *Waiter) Refuse(err error) {
-	f.mu.Lock()
-	f.refused = err
-	if err == nil {
-		f.mu.Unlock()
-		return
-	}
-	f.failQueue(err)
-}
-
-// failQueue releases mu, and answers the waiting requests with err.
-func (f *Waiter) failQueue(err error) {
-	queue := f.queue
-	f.queue = nil
 	if f.timer != nil {
 		f.timer.Stop()
 	}
+	ready := f.takeReady()
 	f.mu.Unlock()
-	for _, q := range queue {
-		answer(q.done, err)
-	}
+	deliver(ready)
+}
+
+// Refuse answers all waiting and later requests with err while On is true. nil ends that.
+func (f *Waiter) Refuse(err error) {
+	f.mu.Lock()
+	f.refused = err
+	ready := f.takeReady()
+	f.mu.Unlock()
+	deliver(ready)
 }

@@ -8,6 +8,7 @@ import (
 	"syscall"
 	"time"
 
+	"mars/device/internal/confirm"
 	"mars/device/internal/report"
 	"mars/device/internal/request"
 	"mars/internal/sys/wait"
@@ -61,21 +62,21 @@ func (r *Router) flushIsNoop() bool {
 	return r.cfg.SyncNever && r.log.failed.Load() == nil
 }
 
-// Flush calls done when everything is durable whose Submit has returned. It does not block.
-func (r *Router) Flush(done func(error)) {
+// Flush answers a request when everything is durable whose Submit has returned. It does not block.
+func (r *Router) Flush(flush confirm.Request) {
 	r.rep.Counters.FlushOps.Add(1)
 	if r.flushIsNoop() && !r.cfg.Confirm.On() {
-		done(nil)
+		r.cfg.Confirm.Answer([]confirm.Request{flush}, nil)
 		return
 	}
 	s := &r.log.sync
 	s.mu.Lock()
 	if err := s.closed; err != nil {
 		s.mu.Unlock()
-		done(err)
+		flush.Done(err)
 		return
 	}
-	s.waiting = append(s.waiting, done)
+	s.waiting = append(s.waiting, flush)
 	s.mu.Unlock()
 	s.wake()
 }

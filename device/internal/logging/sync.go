@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"mars/device/internal/confirm"
 	"mars/internal/sys/wait"
 	"mars/logfile"
 )
@@ -14,9 +15,9 @@ import (
 // durable bytes.
 type syncer struct {
 	mu      sync.Mutex
-	waiting []func(error) // FLUSH requests
-	spare   []func(error) // the slice that waiting takes turns with
-	armed   bool          // a write needs a background sync
+	waiting []confirm.Request // FLUSH requests
+	spare   []confirm.Request // the slice that waiting takes turns with
+	armed   bool              // a write needs a background sync
 	closed  error
 	kick    chan struct{}
 
@@ -68,7 +69,7 @@ func (s *syncer) wake() {
 
 // take returns the waiting requests, and whether a background sync is requested. disarm clears that request. This comes
 // before the sync, so that a write during the sync requests another one.
-func (s *syncer) take(disarm bool) (waiting []func(error), armed bool) {
+func (s *syncer) take(disarm bool) (waiting []confirm.Request, armed bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	waiting = s.waiting
@@ -81,7 +82,7 @@ func (s *syncer) take(disarm bool) (waiting []func(error), armed bool) {
 	return waiting, armed
 }
 
-func (s *syncer) recycle(waiting []func(error)) {
+func (s *syncer) recycle(waiting []confirm.Request) {
 	clear(waiting)
 	s.mu.Lock()
 	s.spare = waiting
@@ -95,8 +96,8 @@ func (s *syncer) finish(err error) {
 	waiting := s.waiting
 	s.waiting = nil
 	s.mu.Unlock()
-	for _, done := range waiting {
-		done(err)
+	for _, flush := range waiting {
+		flush.Done(err)
 	}
 }
 

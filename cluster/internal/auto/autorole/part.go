@@ -221,10 +221,10 @@ func (p *Part) Alone() bool {
 	return len(p.enrolled()) == 0
 }
 
-// Confirms reports whether the guard enforces mode sync in place of the engine.
+// Confirms reports whether mode sync waits for the standbys in place of a number of members.
 func (p *Part) Confirms() bool { return p.key != "" && p.replacesEngine }
 
-// ConfirmStatus replaces that of the engine while Confirms is true.
+// ConfirmStatus returns the mode in force while Confirms is true, and since when it has too few standbys.
 func (p *Part) ConfirmStatus() (c device.ConfirmStatus) {
 	p.service.enter()
 	defer p.service.leave()
@@ -235,7 +235,6 @@ func (p *Part) ConfirmStatus() (c device.ConfirmStatus) {
 		p.alone = time.Now()
 	}
 	c.Members, c.Since, c.Degraded = r.Limits.Sync, p.alone, !p.alone.IsZero() && !p.rules.Sync
-	c.Waiting, c.Oldest = p.Guard.Waiting()
 	return c
 }
 

@@ -38,7 +38,6 @@ func (p *Part) enforce() {
 func (p *Part) liftRules() {
 	if !p.record().Active() && !p.deposed && !p.replacesEngine && p.rules != (guard.Rules{}) {
 		p.rules = guard.Rules{}
-		p.Guard.RepeatFlushes()
 		p.Guard.Set(p.rules)
 		p.Wake()
 	}

@@ -1,13 +1,19 @@
-// Package guard enforces a role record on the requests of clients and openers.
+// Package guard is the gate that each request of a client or an opener passes on its way to the engine. It enforces the
+// fence, and the rules that follow from a role record.
 //
 // # Guarantees
 //
-// A read or write begins only under the lease, and a FLUSH is answered only under it. A write does not begin while a standby
-// lacks one that is older than the limit. In mode sync a FLUSH waits for all standbys.
+// After Fence.Raise no read, write or FLUSH succeeds, even if it has begun before. Raise needs neither /mars nor the
+// engine. The fence outlives marsd, like a block device, but not a reboot.
+//
+// A read or write begins only under the lease, and a FLUSH is answered only under it. A write does not begin while a
+// standby lacks one that is older than the limit. In mode sync a FLUSH waits for all standbys. Only the engine holds a
+// FLUSH back: the guard gives it the condition for the answer.
 //
 // # Non-guarantees
 //
-// A request that has begun can end after the lease. A request waits without a deadline, as it does for a member in mode sync.
+// A write that has begun before Raise can still reach the log, and a request that is blocked stays blocked. A request
+// that has begun can end after the lease. A request waits without a deadline, as it does for a member in mode sync.
 package guard
 
 import (
@@ -25,6 +31,7 @@ import (
 
 // The errors are ESHUTDOWN, so that an opener repeats its request on the next primary.
 var (
+	errFenced  = fmt.Errorf("this node has lost the primary role: %w", syscall.ESHUTDOWN)
 	errDeposed = fmt.Errorf("this node has lost the role record: %w", syscall.ESHUTDOWN)
 	errStops   = fmt.Errorf("marsd stops, and a standby does not answer: %w", syscall.ESHUTDOWN)
 )
@@ -51,29 +58,21 @@ func (r *Rules) confirms(end logfile.Position, now time.Time) bool {
 
 // Guard belongs to one resource. The zero value admits all requests, and is safe for concurrent use.
 type Guard struct {
-	Now func() time.Time // set it before the first rules
+	Now   func() time.Time // set it before the first rules
+	Fence Fence
 
 	rules     atomic.Pointer[Rules] // nil stands for the zero value; changed under mu
 	abandoned atomic.Bool
-	repeats   atomic.Int64 // calls of RepeatFlushes
 	changed   wait.Signal
 
 	mu      sync.Mutex
-	writes  Ages // while there is a MaxLoss
-	flushes []flush
-}
-
-// flush is a FLUSH that the engine has completed.
-type flush struct {
-	end   logfile.Position
-	since time.Time
-	done  func(error)
+	writes  Ages     // while there is a MaxLoss
+	waiting []Engine // those that hold a FLUSH back because of the present rules
 }
 
 // Set replaces the rules, also for the requests that wait. It does not block.
 func (g *Guard) Set(r Rules) {
 	g.mu.Lock()
-	defer g.mu.Unlock()
 	if r == (Rules{}) {
 		g.rules.Store(nil)
 	} else {
@@ -82,6 +81,7 @@ func (g *Guard) Set(r Rules) {
 	if r.MaxLoss == 0 {
 		g.writes = Ages{}
 	}
+	g.mu.Unlock()
 	g.resume()
 }
 
@@ -93,67 +93,61 @@ func (g *Guard) Inherit(end logfile.Position) {
 	g.writes.Add(end, time.Time{})
 }
 
-// RepeatFlushes passes each unanswered FLUSH to the engine once more, because that now waits for the members itself.
-func (g *Guard) RepeatFlushes() { g.repeats.Add(1) }
-
 // Abandon fails all requests that wait, now and later, because marsd stops.
 func (g *Guard) Abandon() {
-	g.mu.Lock()
-	defer g.mu.Unlock()
 	g.abandoned.Store(true)
 	g.resume()
 }
 
-// Fenced reports whether this node may answer no request now.
+// Fenced reports whether the role record lets this node answer no request now. It does not look at Fence.
 func (g *Guard) Fenced() bool {
 	r := g.rules.Load()
 	return r != nil && (r.Deposed || !r.Leased(g.Now()))
 }
 
-// Waiting returns the number of FLUSH requests that wait, and since when the first one does.
-func (g *Guard) Waiting() (count int, since time.Time) {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	if len(g.flushes) > 0 {
-		since = g.flushes[0].since
-	}
-	return len(g.flushes), since
-}
-
-// resume lets the waiting requests check the rules again. mu is held.
+// resume lets the waiting requests check the rules again.
 func (g *Guard) resume() {
 	g.changed.Fire()
-	g.flushes = slices.DeleteFunc(g.flushes, func(f flush) bool {
-		decided, err := g.judgeFlush(f.end)
-		if decided {
-			go f.done(err)
-		}
-		return decided
-	})
+	g.mu.Lock()
+	waiting := g.waiting
+	g.waiting = nil
+	g.mu.Unlock()
+	for _, e := range waiting {
+		e.RecheckFlushes() // without mu, because it calls judgeFlush
+	}
 }
 
-// judgeFlush returns the answer to a FLUSH, unless that has to wait.
-func (g *Guard) judgeFlush(end logfile.Position) (decided bool, err error) {
+// judgeFlush reports whether an engine may answer a FLUSH of its log up to end, or why that FLUSH fails. If it has to
+// wait, the engine is told of the next change.
+func (g *Guard) judgeFlush(e Engine, end logfile.Position) (allowed bool, err error) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
 	switch r := g.rules.Load(); {
 	case r != nil && r.Deposed:
-		return true, errDeposed
+		return false, errDeposed
 	case r == nil || r.confirms(end, g.Now()):
 		return true, nil
+	case g.abandoned.Load():
+		return false, errStops
 	}
-	return g.abandoned.Load(), errStops
+	if !slices.Contains(g.waiting, e) {
+		g.waiting = append(g.waiting, e)
+	}
+	return false, nil
 }
 
-// answerFlush calls done as soon as the rules allow that.
-func (g *Guard) answerFlush(end logfile.Position, done func(error)) {
-	g.mu.Lock()
-	decided, err := g.judgeFlush(end)
-	if !decided {
-		g.flushes = append(g.flushes, flush{end, time.Now(), done})
+// delaysFlush reports whether the rules can make a FLUSH wait or fail.
+func (g *Guard) delaysFlush() bool {
+	r := g.rules.Load()
+	return r != nil && (r.Sync || g.Fenced())
+}
+
+// result returns the answer to a request that has ended with err.
+func (g *Guard) result(err error) error {
+	if g.Fence.Raised() {
+		return errFenced
 	}
-	g.mu.Unlock()
-	if decided {
-		done(err)
-	}
+	return err
 }
 
 // admit waits until a read or write may begin. It returns that moment; zero if there are no rules.
@@ -187,9 +181,9 @@ func (g *Guard) withinBound(r *Rules, now time.Time) bool {
 }
 
 // noteWrite records a write before it is answered.
-func (g *Guard) noteWrite(log Log, began time.Time) {
+func (g *Guard) noteWrite(e Engine, began time.Time) {
 	if r := g.rules.Load(); r != nil && r.MaxLoss > 0 {
-		end := log.End()
+		end := e.LogEnd()
 		g.mu.Lock()
 		defer g.mu.Unlock()
 		g.writes.Add(end, began)

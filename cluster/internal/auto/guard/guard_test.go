@@ -18,19 +18,34 @@ func at(offset int64) logfile.Position {
 	return logfile.Position{Log: logfile.Name{Seq: 1, Host: "a"}, Offset: offset}
 }
 
-// engine answers at once. Each write adds one byte to its log.
+// engine answers as soon as the guard allows that. Each write adds one byte to its log.
 type engine struct {
 	device.Space
 	length  atomic.Int64
-	refusal error // of Sync
+	waiting []func() // each judges a FLUSH again
 }
 
-func (e *engine) End() logfile.Position               { return at(e.length.Load()) }
+func (e *engine) LogEnd() logfile.Position            { return at(e.length.Load()) }
 func (e *engine) Submit([]nbd.Op) error               { e.length.Add(1); return nil }
 func (*engine) ReadAt([]byte, int64) error            { return nil }
 func (*engine) TryReadAt([]byte, int64) (bool, error) { return true, nil }
-func (e *engine) Sync(done func(error))               { done(e.refusal) }
 func (*engine) SyncNow() (bool, error)                { return true, nil }
+
+func (e *engine) SyncWhen(allowed func() (bool, error), done func(error)) {
+	if ok, err := allowed(); ok || err != nil {
+		done(err)
+		return
+	}
+	e.waiting = append(e.waiting, func() { e.SyncWhen(allowed, done) })
+}
+
+func (e *engine) RecheckFlushes() {
+	waiting := e.waiting
+	e.waiting = nil
+	for _, judge := range waiting {
+		judge()
+	}
+}
 
 // requests has a read, a write and a FLUSH, as a front end sends them.
 type requests [3]chan error
@@ -101,11 +116,11 @@ func TestRules(t *testing.T) {
 				g, e := &Guard{Now: time.Now}, new(engine)
 				defer g.Abandon()
 				g.Set(c.first)
-				if err := g.Around(e, e).Submit(nil); err != nil {
+				if err := g.Around(e).Submit(nil); err != nil {
 					t.Fatal(err)
 				}
 				time.Sleep(3 * time.Second)
-				r := send(g.Around(e, e))
+				r := send(g.Around(e))
 				before := r.states()
 				g.Set(c.then)
 				if before != c.before || r.states() != c.after {
@@ -121,7 +136,7 @@ func TestInheritedWritesCountAsTooOld(t *testing.T) {
 		g, e := &Guard{Now: time.Now}, new(engine)
 		g.Set(Rules{MaxLoss: time.Hour, Confirmed: at(4)})
 		g.Inherit(at(5))
-		r := send(g.Around(e, e))
+		r := send(g.Around(e))
 		before := r.states()
 		g.Abandon()
 		if before != "awa" || r.states() != "afa" {
@@ -130,14 +145,13 @@ func TestInheritedWritesCountAsTooOld(t *testing.T) {
 	})
 }
 
-func TestEngineJudgesWaitingFlushAfterTheRules(t *testing.T) {
+func TestWaitingFlushFailsWhenDaemonStops(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g, e := &Guard{Now: time.Now}, new(engine)
 		g.Set(Rules{Sync: true})
-		r := send(g.Around(e, e))
-		e.refusal = syscall.ESHUTDOWN
-		g.RepeatFlushes()
-		g.Set(Rules{})
+		r := send(g.Around(e))
+		g.Set(Rules{Sync: true}) // the FLUSH goes on waiting
+		g.Abandon()
 		if r.states() != "aaf" {
 			t.Errorf("read, write and FLUSH: %s", r.states())
 		}

@@ -6,82 +6,87 @@ import (
 	"mars/logfile"
 )
 
-// Log is the log to which a device.Space writes.
-type Log interface {
-	// End returns a position that is not before any write whose Submit has returned. It does not block.
-	End() logfile.Position
+// Engine is an engine behind the guard: the result of device.SpaceOf. The methods that it adds do not block.
+type Engine interface {
+	device.Space
+	// LogEnd returns a position that is not before any write whose Submit has returned.
+	LogEnd() logfile.Position
+	// SyncWhen is Sync whose answer also waits until allowed returns true or an error.
+	SyncWhen(allowed func() (bool, error), done func(error))
+	// RecheckFlushes calls allowed again for each FLUSH that waits.
+	RecheckFlushes()
 }
 
-// Around wraps s so that its requests obey the rules. Two wrappers of the same arguments compare equal.
-func (g *Guard) Around(s device.Space, log Log) device.Space { return space{s, log, g} }
+// Around wraps e so that its requests obey the fence and the rules. Two wrappers of one engine compare equal.
+func (g *Guard) Around(e Engine) device.Space { return space{e, g} }
 
 type space struct {
-	device.Space
-	log   Log
+	Engine
 	guard *Guard
 }
 
 func (s space) Submit(ops []nbd.Op) error {
+	if s.guard.Fence.Raised() {
+		return errFenced
+	}
 	began, err := s.guard.admit(true)
 	if err == nil {
-		err = s.Space.Submit(ops)
-		s.guard.noteWrite(s.log, began)
+		err = s.Engine.Submit(ops)
+		s.guard.noteWrite(s.Engine, began)
 	}
 	if r := s.guard.rules.Load(); r != nil && r.Deposed {
-		return errDeposed // the log has stalled for longer than the takeover
+		err = errDeposed // the log has stalled for longer than the takeover
 	}
-	return err
+	return s.guard.result(err)
 }
 
 func (s space) ReadAt(p []byte, off int64) error {
-	if _, err := s.guard.admit(false); err != nil {
-		return err
+	if s.guard.Fence.Raised() {
+		return errFenced
 	}
-	return s.Space.ReadAt(p, off)
+	_, err := s.guard.admit(false)
+	if err == nil {
+		err = s.Engine.ReadAt(p, off)
+	}
+	return s.guard.result(err)
 }
 
 func (s space) Extents(dst []nbd.Extent, off, end int64, limit int) ([]nbd.Extent, error) {
 	if _, err := s.guard.admit(false); err != nil {
 		return dst, err
 	}
-	return s.Space.Extents(dst, off, end, limit)
+	return s.Engine.Extents(dst, off, end, limit)
 }
 
 func (s space) TryReadAt(p []byte, off int64) (done bool, err error) {
 	if s.guard.Fenced() {
 		return false, nil
 	}
-	return s.Space.TryReadAt(p, off)
+	done, err = s.Engine.TryReadAt(p, off)
+	return done && !s.guard.Fence.Raised(), err
 }
 
 func (s space) Sync(done func(error)) {
-	end, repeats := s.log.End(), s.guard.repeats.Load()
-	s.Space.Sync(func(err error) {
-		if err != nil {
-			done(err)
-			return
-		}
-		s.guard.answerFlush(end, func(err error) {
-			if err == nil && s.guard.repeats.Load() != repeats {
-				s.Sync(done)
-			} else {
-				done(err)
-			}
-		})
-	})
+	if s.guard.Fence.Raised() {
+		done(errFenced)
+		return
+	}
+	end := s.LogEnd()
+	allowed := func() (bool, error) { return s.guard.judgeFlush(s.Engine, end) }
+	s.SyncWhen(allowed, func(err error) { done(s.guard.result(err)) })
 }
 
+// SyncNow leaves a FLUSH to Sync if it may have to wait.
 func (s space) SyncNow() (done bool, err error) {
-	if s.delaysFlush() {
+	if s.guard.Fence.Raised() || s.guard.delaysFlush() {
 		return false, nil
 	}
-	if done, err = s.Space.SyncNow(); err == nil && s.delaysFlush() {
+	done, err = s.Engine.SyncNow()
+	if !done {
+		return false, err
+	}
+	if err == nil && s.guard.delaysFlush() {
 		return false, nil
 	}
-	return done, err
-}
-
-func (s space) delaysFlush() bool {
-	r := s.guard.rules.Load()
-	return r != nil && (r.Sync || s.guard.Fenced())
+	return true, s.guard.result(err)
 }

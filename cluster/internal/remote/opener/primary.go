@@ -68,7 +68,7 @@ func (p *Part) steerGate(s *symlinktree.Snapshot, f *planning.Facts, list []remo
 	if f.Busy != "" {
 		return
 	}
-	if _, incomplete := schema.CloneOf(s, p.Res); !p.logging || f.Deposed || p.Fence.Raised() || ((f.Withheld || incomplete) && !f.Exported) {
+	if _, incomplete := schema.CloneOf(s, p.Res); !p.logging || f.Deposed || p.Guard.Fence.Raised() || ((f.Withheld || incomplete) && !f.Exported) {
 		p.Gate.Close()
 		return
 	}

@@ -1,36 +1,20 @@
-// Package fence stops a primary that cannot be demoted, because it cannot write its tree.
-//
-// # Guarantees
-//
-// After Raise no read, write or FLUSH succeeds, even if it has begun before. Raise needs neither /mars nor the engine.
-// The fence outlives marsd, like a block device, but not a reboot.
-//
-// # Non-guarantees
-//
-// A write that has begun before can still reach the log. A request that is blocked stays blocked.
-package fence
+package guard
 
 import (
 	"errors"
-	"fmt"
 	"io/fs"
 	"os"
 	"strconv"
 	"sync"
 	"sync/atomic"
-	"syscall"
 
 	"mars/cluster/internal/role/takeover"
-	"mars/device"
-	"mars/device/nbd"
 	"mars/logfile"
 	"mars/symlinktree"
 )
 
-// errFenced is ESHUTDOWN, so that an opener repeats its request on the next primary.
-var errFenced = fmt.Errorf("this node has lost the primary role: %w", syscall.ESHUTDOWN)
-
-// Fence belongs to one resource. The zero value is ready, and safe for concurrent use.
+// Fence stops a primary that cannot be demoted, because it cannot write its tree. The zero value is ready, and safe for
+// concurrent use.
 type Fence struct {
 	file  string
 	mu    sync.Mutex // held while state changes
@@ -89,56 +73,4 @@ func (f *Fence) Lift(order symlinktree.Stamp) error {
 		return err
 	}
 	return nil
-}
-
-// Around wraps s so that its requests fail while the fence is raised. Two wrappers of one s compare equal.
-func (f *Fence) Around(s device.Space) device.Space { return space{s, f} }
-
-type space struct {
-	device.Space
-	fence *Fence
-}
-
-func (s space) result(err error) error {
-	if s.fence.Raised() {
-		return errFenced
-	}
-	return err
-}
-
-func (s space) Submit(ops []nbd.Op) error {
-	if s.fence.Raised() {
-		return errFenced
-	}
-	return s.result(s.Space.Submit(ops))
-}
-
-func (s space) ReadAt(p []byte, off int64) error {
-	if s.fence.Raised() {
-		return errFenced
-	}
-	return s.result(s.Space.ReadAt(p, off))
-}
-
-func (s space) TryReadAt(p []byte, off int64) (bool, error) {
-	done, err := s.Space.TryReadAt(p, off)
-	return done && !s.fence.Raised(), err
-}
-
-func (s space) Sync(done func(error)) {
-	if s.fence.Raised() {
-		done(errFenced)
-		return
-	}
-	s.Space.Sync(func(err error) { done(s.result(err)) })
-}
-
-func (s space) SyncNow() (done bool, err error) {
-	if !s.fence.Raised() {
-		done, err = s.Space.SyncNow()
-	}
-	if done {
-		err = s.result(err)
-	}
-	return done, err
 }

@@ -1,4 +1,4 @@
-package fence
+package guard
 
 import (
 	"errors"
@@ -9,16 +9,20 @@ import (
 	"mars/device/nbd"
 )
 
-// engine succeeds in each request, after it has called during.
-type engine struct {
-	device.Space
+// hookedEngine succeeds in each request, after it has called during.
+type hookedEngine struct {
+	engine
 	during func()
 }
 
-func (e engine) Submit([]nbd.Op) error      { e.during(); return nil }
-func (e engine) ReadAt([]byte, int64) error { e.during(); return nil }
-func (e engine) SyncNow() (bool, error)     { e.during(); return true, nil }
-func (e engine) Sync(done func(error))      { e.during(); done(nil) }
+func (e *hookedEngine) Submit([]nbd.Op) error      { e.during(); return nil }
+func (e *hookedEngine) ReadAt([]byte, int64) error { e.during(); return nil }
+func (e *hookedEngine) SyncNow() (bool, error)     { e.during(); return true, nil }
+
+func (e *hookedEngine) SyncWhen(_ func() (bool, error), done func(error)) {
+	e.during()
+	done(nil)
+}
 
 func TestNoRequestSucceeds(t *testing.T) {
 	flush := func(s device.Space) (err error) { s.Sync(func(e error) { err = e }); return err }
@@ -33,10 +37,10 @@ func TestNoRequestSucceeds(t *testing.T) {
 			return flush(s)
 		},
 	} {
-		var f Fence
-		before := request(f.Around(engine{during: func() {}}))
-		during := request(f.Around(engine{during: func() { _ = f.Raise(1) }}))
-		after := request(f.Around(engine{during: func() { t.Errorf("a %s passes the fence", name) }}))
+		var g Guard
+		before := request(g.Around(&hookedEngine{during: func() {}}))
+		during := request(g.Around(&hookedEngine{during: func() { _ = g.Fence.Raise(1) }}))
+		after := request(g.Around(&hookedEngine{during: func() { t.Errorf("a %s passes the fence", name) }}))
 		if before != nil || during == nil || after == nil {
 			t.Errorf("%s: results before, during and after Raise: %v, %v, %v", name, before, during, after)
 		}
