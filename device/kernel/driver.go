@@ -54,7 +54,8 @@ func WaitsWithoutLimit(index int) bool { return index >= firstUblk }
 
 // driverFor returns the driver of a device. An existing device keeps its driver.
 func (k *Kernel) driverFor(d *Device) driver {
-	if d.spec.Index >= firstUblk || (d.spec.Index < 0 && k.prefersUblk) {
+	isNew := d.spec.Index < 0
+	if d.spec.Index >= firstUblk || (isNew && k.prefersUblk) {
 		return &ublkDriver{Device: d}
 	}
 	return nbdDriver{d}
@@ -65,7 +66,8 @@ func (k *Kernel) findDrivers() error {
 	choice := k.cfg.Driver
 	var err error
 	if choice != "" {
-		k.ublk, err = k.openUblk(choice == driverUblk || (choice == driverAuto && !kernelFiles().olderThan(7, 0)))
+		wanted := choice == driverUblk || (choice == driverAuto && !kernelFiles().olderThan(7, 0))
+		k.ublk, err = k.openUblk(wanted)
 	}
 	if err != nil && choice == driverUblk {
 		return err

@@ -351,7 +351,10 @@ func (d *FuseDevice) make(ctx context.Context) (ended chan struct{}, err error) 
 	d.log.Info("block device made", keyPath, d.f.link(r), keyDevice, loop)
 	d.update(func(s *State) {
 		d.loop, d.reserved = loop, false
-		s.Path, s.Link, s.Err, s.BlockSize = d.f.files.Node(loop), d.f.link(r), nil, block
+		s.Path = d.f.files.Node(loop)
+		s.Link = d.f.link(r)
+		s.Err = nil
+		s.BlockSize = block
 	})
 	return ended, nil
 }
@@ -374,7 +377,8 @@ func (d *FuseDevice) setLink() {
 		d.mu.Unlock()
 		return
 	}
-	r, before := d.spec.Resource, d.state
+	r := d.spec.Resource
+	before := d.state
 	link, node := d.f.link(r), d.f.files.Node(d.loop)
 	var err error
 	if !d.reserved {

@@ -304,7 +304,9 @@ func (k *Kernel) Sweep(held map[string]int) {
 			continue
 		}
 		index, ok := deviceIndex(filepath.Base(target))
-		if have, mine := held[e.Name()]; !ok || (mine && have == index) {
+		have, mine := held[e.Name()]
+		isCurrent := mine && have == index
+		if !ok || isCurrent {
 			continue
 		}
 		if mark := marks[index]; mark != "" && !strings.HasPrefix(mark, k.cfg.Node+"/") {

@@ -109,7 +109,9 @@ func (d nbdDriver) create(index int, size, block int64) (int, error) {
 	}
 	defer free()
 	s := d.setup(index, fds)
-	s.Size, s.BlockSize, s.ServerFlags = size, block, d.spec.serverFlags()
+	s.Size = size
+	s.BlockSize = block
+	s.ServerFlags = d.spec.serverFlags()
 	got, err := d.k.cfg.Netlink.Connect(s)
 	if index >= 0 && errors.Is(err, unix.EBUSY) {
 		s.Index = -1 // the index now belongs to another program, or its old device is still open

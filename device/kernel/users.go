@@ -242,9 +242,12 @@ func (f *files) swaps(disks []disk, out map[string]*Users) {
 
 // stores reports whether a device or file lies on a disk, directly or through holders such as LVM and LUKS volumes.
 func (f *files) stores(d disk, path string) bool {
+	if f.diskOf(path, []disk{d}) != nil {
+		return true
+	}
 	var st unix.Stat_t
-	if f.diskOf(path, []disk{d}) != nil || (unix.Stat(path, &st) == nil && st.Mode&unix.S_IFMT == unix.S_IFREG &&
-		byNumber(st.Dev, []disk{d}) != nil) {
+	isFile := unix.Stat(path, &st) == nil && st.Mode&unix.S_IFMT == unix.S_IFREG
+	if isFile && byNumber(st.Dev, []disk{d}) != nil {
 		return true
 	}
 	return slices.ContainsFunc(f.holders(d), func(name string) bool {

@@ -2,7 +2,6 @@ package store
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"crypto/sha256"
 	"crypto/x509"
@@ -55,8 +54,12 @@ func openBucket(target string, c Credentials) (Store, error) {
 	b.transport.ResponseHeaderTimeout = patience
 	if c.CABundle != "" {
 		b.transport.TLSClientConfig.RootCAs = x509.NewCertPool()
-		if pem, err := vfs.ReadFile(vfs.OS, c.CABundle, maxBundle); !b.transport.TLSClientConfig.RootCAs.AppendCertsFromPEM(pem) {
-			return nil, fmt.Errorf("AWS_CA_BUNDLE: %w", cmp.Or(err, errors.New("the file has no certificate in PEM format")))
+		pem, err := vfs.ReadFile(vfs.OS, c.CABundle, maxBundle)
+		if err != nil {
+			return nil, fmt.Errorf("AWS_CA_BUNDLE: %w", err)
+		}
+		if !b.transport.TLSClientConfig.RootCAs.AppendCertsFromPEM(pem) {
+			return nil, errors.New("AWS_CA_BUNDLE: the file has no certificate in PEM format")
 		}
 	}
 	b.client, err = minio.NewCore(u.Host, &minio.Options{Creds: credentials.New(c.provider()),
@@ -99,12 +102,16 @@ func (w watched) Read(p []byte) (int, error) {
 func (b *bucket) call(ctx context.Context, bytes int, requests func(context.Context) error) error {
 	limited, cancel := context.WithTimeout(ctx, timeLimit(bytes))
 	defer cancel()
-	if err := requests(limited); errors.Is(err, errShort) || minio.ToErrorResponse(err).Code == "InvalidRange" {
+	err := requests(limited)
+	switch {
+	case err == nil:
+		return nil
+	case errors.Is(err, errShort), minio.ToErrorResponse(err).Code == "InvalidRange":
 		return errShort
-	} else if err != nil {
-		return cmp.Or(context.Cause(ctx), fmt.Errorf("%s: %w", b.target, cause(err)))
+	case ctx.Err() != nil:
+		return context.Cause(ctx)
 	}
-	return nil
+	return fmt.Errorf("%s: %w", b.target, cause(err))
 }
 
 func (b *bucket) Create(ctx context.Context) error {
@@ -154,8 +161,11 @@ func (b *bucket) listed(ctx context.Context, o Object) (Object, error) {
 		return o, nil
 	}
 	list, _, err := b.Select(ctx, Query{Prefix: o.Name, Limit: 1})
-	if err != nil || len(list) == 0 || list[0].Name != o.Name {
-		return o, cmp.Or(err, fs.ErrNotExist)
+	if err != nil {
+		return o, err
+	}
+	if len(list) == 0 || list[0].Name != o.Name {
+		return o, fs.ErrNotExist
 	}
 	return list[0], nil
 }

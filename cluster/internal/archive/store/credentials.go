@@ -84,8 +84,12 @@ func resolve(list []profile, name string, anyKeys bool, files ...string) (c Cred
 	}
 	// The region of another server would be wrong, and the client can ask for the right one.
 	server := list[max(0, slices.IndexFunc(list, func(p profile) bool { return p.endpoint() != "" }))]
-	c.Endpoint, c.Region, c.CABundle = server.endpoint(), cmp.Or(list[0].region(), server.region()), absolute(value("CA_BUNDLE"))
-	c.StorageClass, c.SSE, c.KMSKey = strings.ToUpper(value("STORAGE_CLASS")), value("SSE"), value("SSE_KMS_KEY_ID")
+	c.Endpoint = server.endpoint()
+	c.Region = cmp.Or(list[0].region(), server.region())
+	c.CABundle = absolute(value("CA_BUNDLE"))
+	c.StorageClass = strings.ToUpper(value("STORAGE_CLASS"))
+	c.SSE = value("SSE")
+	c.KMSKey = value("SSE_KMS_KEY_ID")
 	switch c.Issuer.Kind {
 	case webIdentity:
 		c.Issuer.Endpoint = value("ENDPOINT_URL_STS")
@@ -151,7 +155,12 @@ func (c Credentials) server() (*url.URL, error) {
 		endpoint = "https://" + endpoint
 	}
 	u, err := url.Parse(endpoint)
-	if err != nil || (u.Scheme != "http" && u.Scheme != "https") || u.Host == "" || strings.Trim(u.Path, "/") != "" {
+	if err != nil {
+		return nil, errEndpoint
+	}
+	isHTTP := u.Scheme == "http" || u.Scheme == "https"
+	onlyHost := u.Host != "" && strings.Trim(u.Path, "/") == ""
+	if !isHTTP || !onlyHost {
 		return nil, errEndpoint
 	}
 	return u, nil

@@ -1,7 +1,6 @@
 package store
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -73,7 +72,10 @@ func (d *directory) Put(ctx context.Context, name string, data []byte, lockedUnt
 			return d.late()
 		}
 		defer d.writing.Delete(name)
-		err := cmp.Or(d.makeDir(filepath.Dir(d.path(name))), vfs.WriteFile(d.fs, d.path(name), data, true))
+		if err := d.makeDir(filepath.Dir(d.path(name))); err != nil {
+			return err
+		}
+		err := vfs.WriteFile(d.fs, d.path(name), data, true)
 		// An earlier attempt can have made the directories, and failed before their sync.
 		for dir := filepath.Dir(name); dir != "." && err == nil; dir = filepath.Dir(dir) {
 			err = d.fs.SyncDir(d.path(filepath.Dir(dir)))
@@ -88,7 +90,11 @@ const readChunk = 256 << 10
 func (d *directory) Read(ctx context.Context, o Object, p []byte, off int64) error {
 	var mu sync.Mutex
 	returned := false // a read that has hung must not write to p any more
-	defer func() { mu.Lock(); returned = true; mu.Unlock() }()
+	defer func() {
+		mu.Lock()
+		returned = true
+		mu.Unlock()
+	}()
 	return d.do(ctx, len(p), func() error {
 		f, err := d.fs.OpenFile(d.path(o.Name), os.O_RDONLY, 0)
 		if err != nil {
@@ -153,8 +159,11 @@ func (d *directory) appendFiles(list []Object, dir string, q Query) ([]Object, e
 		default:
 			list, err = d.appendFile(list, name)
 		}
-		if err != nil || len(list) > MaxObjects {
-			return nil, cmp.Or(err, errTooMany)
+		if err != nil {
+			return nil, err
+		}
+		if len(list) > MaxObjects {
+			return nil, errTooMany
 		}
 	}
 	return list, err

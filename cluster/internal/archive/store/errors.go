@@ -41,7 +41,9 @@ func IsTemporary(err error) bool { return isAny(err, errUnreachable, errBusy) }
 // IsRefusal reports whether the target is in its place, and has refused a call: it is full, throttles, or denies a right.
 func IsRefusal(err error) bool {
 	e, _ := errors.AsType[serverError](err)
-	return errors.Is(err, ErrFull) || strings.HasPrefix(e.code, "SlowDown") || (e.status/100 == 4 && e.status != http.StatusNotFound)
+	throttles := strings.HasPrefix(e.code, "SlowDown")
+	denies := e.status/100 == 4 && e.status != http.StatusNotFound
+	return errors.Is(err, ErrFull) || throttles || denies
 }
 
 func isAny(err error, kinds ...error) bool {
@@ -142,7 +144,9 @@ func connectionFault(err error) error {
 	if isNet && fault.Timeout() {
 		return errors.New("the server does not answer in time")
 	}
-	if _, cut := errors.AsType[*xml.SyntaxError](err); cut || (isNet && !errors.Is(err, http.ErrSchemeMismatch)) || isAny(err, io.EOF, io.ErrUnexpectedEOF) {
+	_, cut := errors.AsType[*xml.SyntaxError](err)
+	networkFails := isNet && !errors.Is(err, http.ErrSchemeMismatch)
+	if cut || networkFails || isAny(err, io.EOF, io.ErrUnexpectedEOF) {
 		return errors.New("the connection to the server has broken")
 	}
 	return nil

@@ -44,21 +44,25 @@ func (b *bucket) collect(ctx context.Context, q Query, versions bool) (list []Ob
 	if q.After != "" {
 		options.StartAfter = b.prefix + q.After
 	}
-	limit, count := MaxObjects, 0
+	limit := MaxObjects
+	count := 0
 	if q.Limit > 0 && !q.Shallow { // a page has its directories after its objects
-		limit, options.MaxKeys = q.Limit, min(q.Limit+pageSize/10, pageSize) // with room for versions and delete markers
+		limit = q.Limit
+		options.MaxKeys = min(q.Limit+pageSize/10, pageSize) // with room for versions and delete markers
 	}
 	pages := func(ctx context.Context) error {
 		for o := range b.client.ListObjectsIter(ctx, b.name, options) {
 			if o.Err != nil {
 				return o.Err
 			}
-			o.Key, o.IsLatest = strings.TrimPrefix(o.Key, b.prefix), o.IsLatest || !versions || strings.HasSuffix(o.Key, "/")
-			if o.IsDeleteMarker || o.Key <= q.After || (strings.HasSuffix(o.Key, "/") && (!q.Shallow || o.Key == q.Prefix)) {
+			o.IsLatest = o.IsLatest || !versions || strings.HasSuffix(o.Key, "/")
+			o.Key = strings.TrimPrefix(o.Key, b.prefix)
+			unwantedDir := strings.HasSuffix(o.Key, "/") && (!q.Shallow || o.Key == q.Prefix)
+			if o.IsDeleteMarker || o.Key <= q.After || unwantedDir {
 				continue
 			}
 			list = appendVersion(list, o, !q.eachVersion)
-			count = count + 1
+			count++
 			if len(list) > limit || count > MaxObjects {
 				return nil
 			}
@@ -66,7 +70,9 @@ func (b *bucket) collect(ctx context.Context, q Query, versions bool) (list []Ob
 		return ctx.Err() // else the listing is incomplete
 	}
 	for had := 0; ; had = len(list) {
-		if err = b.call(ctx, listBytes, pages); !IsTemporary(err) || len(list) < had+2 || q.Shallow || q.eachVersion {
+		err = b.call(ctx, listBytes, pages)
+		canContinue := len(list) >= had+2 && !q.Shallow && !q.eachVersion
+		if !IsTemporary(err) || !canContinue {
 			break
 		}
 		// A long listing continues while it makes progress. Its last object can lack versions.

@@ -1,7 +1,6 @@
 package store
 
 import (
-	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -23,7 +22,11 @@ func (d *directory) Create(ctx context.Context) error {
 		return err
 	}
 	err := d.do(ctx, 0, func() error {
-		if err := cmp.Or(d.makeDir(d.root), vfs.WriteFile(d.fs, d.path(identityPrefix+strings.ToLower(rand.Text())), []byte(markerText), true)); err != nil {
+		if err := d.makeDir(d.root); err != nil {
+			return err
+		}
+		identity := identityPrefix + strings.ToLower(rand.Text())
+		if err := vfs.WriteFile(d.fs, d.path(identity), []byte(markerText), true); err != nil {
 			return err
 		}
 		return vfs.WriteFile(d.fs, d.path(markerName), []byte(markerText), true)
@@ -68,8 +71,11 @@ func (d *directory) Bind(ctx context.Context, known []string) (string, error) {
 // identify returns an identity of the directory: a known one, unless none is known.
 func (d *directory) identify(ctx context.Context, known []string) (string, error) {
 	names, err := call(ctx, d, 0, func() ([]string, error) { return d.names("", markerName) })
-	if err != nil || !slices.Contains(names, markerName) {
-		return "", cmp.Or(err, fmt.Errorf("%s %w: the file %s is missing, perhaps with a whole mount", d.root, ErrNoArchive, markerName))
+	if err != nil {
+		return "", err
+	}
+	if !slices.Contains(names, markerName) {
+		return "", fmt.Errorf("%s %w: the file %s is missing, perhaps with a whole mount", d.root, ErrNoArchive, markerName)
 	}
 	names = slices.DeleteFunc(names, func(name string) bool { return !strings.HasPrefix(name, identityPrefix) })
 	if len(names) == 0 {

@@ -74,7 +74,8 @@ func parseSections(file []byte) (map[string]map[string]string, error) {
 			continue
 		} else if line[0] == '[' {
 			head, _, _ := strings.Cut(line[1:], "]")
-			section, service = strings.TrimPrefix(strings.Join(strings.Fields(head), " "), "profile "), ""
+			section = strings.TrimPrefix(strings.Join(strings.Fields(head), " "), "profile ")
+			service = ""
 			continue
 		}
 		name, value, ok := strings.Cut(strings.TrimPrefix(line, "export "), "=")
@@ -109,7 +110,8 @@ func onlyProfile(sections map[string]map[string]string) (name string, values map
 		maps.Copy(values, own)
 		settings += len(own)
 		if (profile{values: own}).keys().hasSource() || own["CREDENTIAL_PROCESS"] != "" {
-			name, sources = section, sources+1
+			name = section
+			sources++
 		}
 	}
 	if sources != 1 || settings > len(values) {

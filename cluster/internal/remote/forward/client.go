@@ -117,7 +117,9 @@ func (c *Client) State() State {
 		Rebooted: c.ledger.rebooted, Overdue: c.overdue != nil, Stalled: stall != nil, Refuses: c.health.refused,
 		Problem: cmp.Or(c.final, c.overdue, c.problem, stall)}
 	if c.link != nil && c.final == nil {
-		s.Primary, s.Writes, s.Superseded = c.link.node, c.shape.Load().Writer == c.cfg.Opening, c.ledger.superseded
+		s.Primary = c.link.node
+		s.Writes = c.shape.Load().Writer == c.cfg.Opening
+		s.Superseded = c.ledger.superseded
 	}
 	return s
 }
@@ -208,7 +210,8 @@ func (c *Client) post(k *call) {
 		return
 	}
 	c.tags++
-	k.tag, c.calls[c.tags] = c.tags, k
+	k.tag = c.tags
+	c.calls[k.tag] = k
 	if k.kind == kindWrite {
 		c.writes++
 	}

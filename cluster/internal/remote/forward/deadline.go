@@ -42,7 +42,8 @@ func (c *Client) watch(k *call) {
 func (c *Client) checkAges() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	h, slow := &c.health, min(slowAge, c.cfg.Patience/2)
+	h := &c.health
+	slow := min(slowAge, c.cfg.Patience/2)
 	wasSlow := h.slow != nil
 	h.slow = nil
 	for _, tag := range slices.Sorted(maps.Keys(c.calls)) {

@@ -6,7 +6,6 @@ package forward
 
 import (
 	"bufio"
-	"cmp"
 	"encoding/binary"
 	"encoding/json"
 	"errors"
@@ -84,7 +83,9 @@ func readFrame(r *bufio.Reader, buf *[]byte) (f frame, err error) {
 	field := func(i int) int64 { return int64(le.Uint64(h[8*i:])) }
 	f = frame{kind: kind(h[0]), errno: h[1], tag: uint64(field(1)), off: field(2), len: field(3), at: Point{uint64(field(4)), field(5), field(6)}}
 	n := le.Uint32(h[4:])
-	if f.kind < kindHello || f.kind > kindResumed || n > maxPayload || (f.kind == kindRead && f.len > maxData) {
+	unknown := f.kind < kindHello || f.kind > kindResumed
+	tooLarge := n > maxPayload || (f.kind == kindRead && f.len > maxData)
+	if unknown || tooLarge {
 		return f, fmt.Errorf("%w: kind %d with a payload of %d bytes, for %d bytes", errMalformed, f.kind, n, f.len)
 	}
 	r.Discard(headerSize) // Peek has buffered it
@@ -156,10 +157,16 @@ func writeJSON(w *bufio.Writer, k kind, v any) error {
 
 func readJSON(r *bufio.Reader, k kind, v any) error {
 	f, err := readFrame(r, new([]byte))
-	if err = cmp.Or(err, f.err()); err == nil && (f.kind != k || json.Unmarshal(f.payload, v) != nil) {
+	if err != nil {
+		return err
+	}
+	if err := f.err(); err != nil {
+		return err
+	}
+	if f.kind != k || json.Unmarshal(f.payload, v) != nil {
 		return fmt.Errorf("%w at the start of the connection", errMalformed)
 	}
-	return err
+	return nil
 }
 
 // encodeOps yields the payloads of the frames that carry ops.
@@ -177,7 +184,8 @@ func encodeOps(ops []nbd.Op) iter.Seq[[]byte] {
 				noHole := byte(0)
 				if len(data) > maxData {
 					n = maxData - op.Off%4096 // no block is split
-					data, rest = data[:n], rest+opSize
+					data = data[:n]
+					rest += opSize
 				}
 				if len(p)+opSize+len(data) > cap(p) {
 					if p != nil && !yield(p) {
@@ -189,9 +197,10 @@ func encodeOps(ops []nbd.Op) iter.Seq[[]byte] {
 					noHole = 1
 				}
 				p = le.AppendUint64(le.AppendUint64(append(p, byte(op.Kind), noHole), uint64(op.Off)), uint64(n))
-				p, rest = append(p, data...), rest-opSize-len(data)
-				op.Off = op.Off + n
-				op.Len = op.Len - n
+				p = append(p, data...)
+				rest -= opSize + len(data)
+				op.Off += n
+				op.Len -= n
 				op.Data = op.Data[len(data):]
 			}
 		}
@@ -209,7 +218,8 @@ func decodeOps(ops []nbd.Op, p []byte, size int64) ([]nbd.Op, error) {
 			return nil, err
 		}
 		p = p[opSize:]
-		if op.Kind > nbd.OpZeroes || (op.Kind == nbd.OpWrite && op.Len > int64(len(p))) {
+		lacksData := op.Kind == nbd.OpWrite && op.Len > int64(len(p))
+		if op.Kind > nbd.OpZeroes || lacksData {
 			return nil, errMalformed
 		}
 		if op.Kind == nbd.OpWrite {

@@ -200,7 +200,9 @@ func (g *Gate) admit(s *session) (w welcome, err error) {
 	if previous := g.sessions[s.node]; previous != nil {
 		g.end(previous)
 	}
-	s.Primary, g.sessions[s.node], g.greeted[s.node] = g.primary, s, time.Now()
+	s.Primary = g.primary
+	g.sessions[s.node] = s
+	g.greeted[s.node] = time.Now()
 	g.wake()
 	if g.rights.writer == s.opening {
 		err = g.awaitWrites(s.ctx)
@@ -270,7 +272,9 @@ func (g *Gate) enter(s *session) error {
 		case !g.rights.mayTake(s.claim):
 			return errNotWriter
 		case deadline.IsZero():
-			s.writing, s.writingSince, deadline = true, time.Now(), time.Now().Add(g.patience)
+			s.writing = true
+			s.writingSince = time.Now()
+			deadline = s.writingSince.Add(g.patience)
 			defer time.AfterFunc(g.patience, g.broadcast).Stop()
 			g.wake()
 		case !time.Now().Before(deadline):

@@ -62,8 +62,10 @@ func (l *ledger) summary() memory {
 
 // see notes a point of the present primary.
 func (l *ledger) see(at Point) {
-	if at.Seq > l.newest.Seq || (at.Seq == l.newest.Seq && l.newest.Log == 0 && at.Log != 0) {
-		l.newest, l.seen = at, append(l.seen[max(0, len(l.seen)-MaxHistory):], at.Log)
+	identifiesLog := at.Seq == l.newest.Seq && l.newest.Log == 0 && at.Log != 0
+	if at.Seq > l.newest.Seq || identifiesLog {
+		l.newest = at
+		l.seen = append(l.seen[max(0, len(l.seen)-MaxHistory):], at.Log)
 	}
 }
 
@@ -119,27 +121,45 @@ func (l *ledger) awaitsWriter(w *welcome) bool {
 
 // continueWith checks a primary. It returns the kept writes that this primary lacks, or why the device is stale.
 func (l *ledger) continueWith(w *welcome) (lacking []*keptWrite, err error) {
-	common, writes := l.common(w), w.Writer == l.opening
+	common := l.common(w)
 	// A primary can lack the log of the grant. The opening gets the right again if no other device has written meanwhile.
-	unchanged := endsAt(w.History, l.needed)
-	regrant := l.held && !l.superseded && w.Writer < l.opening && unchanged
-	// Only the writer knows all flushed writes, so a successor accepts a new epoch only after the writer has accepted it.
-	passes := (l.held && writes) || regrant || (!l.held && l.writer != 0 && w.Resumed == resumption{l.writer, l.epoch})
-	switch {
-	case l.needed.after(common):
-		return nil, errors.New("the primary may lack writes that were flushed or answered here")
-	case l.superseded && writes:
-		return nil, errors.New("the primary has lost the writes of the successor")
-	case l.regrant && w.Writer <= l.opening && !unchanged:
-		return nil, errors.New("a failover has lost the right to write, and another device has written since")
-	case l.primaryBoot != 0 && w.Epoch != l.epoch && !passes:
-		return nil, errors.New("the primary may have lost writes, or was rewound")
+	regrant := l.held && !l.superseded && w.Writer < l.opening && endsAt(w.History, l.needed)
+	if err := l.checkPrimary(w, common, regrant); err != nil {
+		return nil, err
 	}
 	for _, k := range l.kept {
 		if k.at.after(common) {
-			k.at, lacking = nowhere, append(lacking, k)
+			k.at = nowhere
+			lacking = append(lacking, k)
 		}
 	}
+	l.follow(w, regrant)
+	return lacking, nil
+}
+
+// checkPrimary returns why the device cannot continue with a primary that has its history up to common.
+func (l *ledger) checkPrimary(w *welcome, common Point, regrant bool) error {
+	writes := w.Writer == l.opening
+	// Only the writer knows all flushed writes, so a successor accepts a new epoch only after the writer has accepted it.
+	staysWriter := (l.held && writes) || regrant
+	writerAccepted := !l.held && l.writer != 0 && w.Resumed == resumption{l.writer, l.epoch}
+	newEpoch := l.primaryBoot != 0 && w.Epoch != l.epoch
+	switch {
+	case l.needed.after(common):
+		return errors.New("the primary may lack writes that were flushed or answered here")
+	case l.superseded && writes:
+		return errors.New("the primary has lost the writes of the successor")
+	case l.regrant && w.Writer <= l.opening && !endsAt(w.History, l.needed):
+		return errors.New("a failover has lost the right to write, and another device has written since")
+	case newEpoch && !staysWriter && !writerAccepted:
+		return errors.New("the primary may have lost writes, or was rewound")
+	}
+	return nil
+}
+
+// follow takes the history, the epoch and the writer of a primary that checkPrimary has accepted.
+func (l *ledger) follow(w *welcome, regrant bool) {
+	writes := w.Writer == l.opening
 	l.seen = l.seen[:0]
 	for _, end := range slices.Backward(w.History) {
 		if writes && !l.held && (end.Offset > 0 || len(l.seen) == 0) { // a later history need not have an empty log
@@ -159,5 +179,4 @@ func (l *ledger) continueWith(w *welcome) (lacking []*keptWrite, err error) {
 	l.held = l.held || writes
 	l.epoch = w.Epoch
 	l.primaryBoot = w.Boot
-	return lacking, nil
 }

@@ -12,7 +12,9 @@ import (
 
 // local returns the session on this node if a request can use it without overtaking a write; else nil. mu is held.
 func (c *Client) local() *session {
-	if l := c.link; l != nil && l.local != nil && c.writes == 0 && c.final == nil && l.local.ctx.Err() == nil {
+	l := c.link
+	linkedHere := l != nil && l.local != nil && l.local.ctx.Err() == nil
+	if linkedHere && c.writes == 0 && c.final == nil {
 		return l.local
 	}
 	return nil

@@ -32,7 +32,9 @@ func (r *rights) withPrimary() bool { return r.writer == 0 || r.inherited }
 // mayWrite is also true for an opening that continues the device of the primary, before a log names it.
 func (r *rights) mayWrite(c claim) bool {
 	order := r.orders[c.node]
-	return r.writer == c.opening || (r.withPrimary() && c.local && !c.held && !order.Migrate && !order.ReadOnly)
+	ordinary := !order.Migrate && !order.ReadOnly
+	continuesPrimary := r.withPrimary() && c.local && !c.held && ordinary
+	return r.writer == c.opening || continuesPrimary
 }
 
 // mayTake reports whether an opening can get the right, so that its writes wait for that.
@@ -56,7 +58,8 @@ func (r *rights) next(claims []claim) uint64 {
 		order := r.orders[c.node]
 		given := !order.Migrate || r.sourceEnded(c)
 		taken := c.writing && (given || order.Owner == "")
-		if r.mayTake(c) && (taken || (given && !order.Closing)) {
+		offered := given && !order.Closing
+		if r.mayTake(c) && (taken || offered) {
 			return c.opening
 		}
 	}
@@ -68,9 +71,10 @@ func (r *rights) next(claims []claim) uint64 {
 
 // sourceEnded reports whether the source of a migration has returned the right.
 func (r *rights) sourceEnded(c claim) bool {
-	if r.any(func(o schema.Opening) bool {
+	isSource := func(o schema.Opening) bool {
 		return o.ID < c.opening && (!o.Auto || o.ID == r.writer || r.withPrimary())
-	}) {
+	}
+	if r.any(isSource) {
 		return false
 	}
 	order := r.orders[c.node]

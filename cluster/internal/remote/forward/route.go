@@ -35,7 +35,8 @@ func (r *Route) use(d destination) {
 
 // moved reports whether a request has failed only because the route has changed.
 func (r *Route) moved(from *destination, err error) bool {
-	return err != nil && (err == errEnded || (err == errNotWriter && from.engine)) && r.to.Load() != from
+	turnedAway := err == errEnded || (err == errNotWriter && from.engine)
+	return turnedAway && r.to.Load() != from
 }
 
 // Submit executes ops, if this device may write.

@@ -99,7 +99,10 @@ func (s *session) greet(r *bufio.Reader, w *bufio.Writer) error {
 		return errors.Join(err, w.Flush())
 	}
 	layout := s.Layout()
-	answer.Boot, answer.Layout, answer.MinBlock, answer.FastZeroes = BootOf(s.gate.node), layout.String(), s.MinBlock(), s.FastZeroes()
+	answer.Boot = BootOf(s.gate.node)
+	answer.Layout = layout.String()
+	answer.MinBlock = s.MinBlock()
+	answer.FastZeroes = s.FastZeroes()
 	for _, v := range layout.Volumes() {
 		if !s.Trims(v.Name) {
 			answer.NoTrim = append(answer.NoTrim, v.Name)
@@ -205,7 +208,7 @@ func (s *session) later(answer frame, result func() ([]byte, error)) {
 
 // outcome replaces the result of a request with errEnded if the session has ended, or if the engine stops.
 func (s *session) outcome(err error) error {
-	if s.ctx.Err() != nil || (err != nil && errors.Is(err, syscall.ESHUTDOWN)) {
+	if s.ctx.Err() != nil || errors.Is(err, syscall.ESHUTDOWN) {
 		s.end()
 		return errEnded
 	}

@@ -44,7 +44,10 @@ func Live(ctx context.Context, s *control.Session, maxPause time.Duration, ignor
 	if ok && o.Host != s.Host && remoterules.IsFollowed(s.Tree, s.Res, o) {
 		return refusal.New(fmt.Sprintf("marsadm set-follow %s off", s.Res), "the role follows the writer on %s", o.Host)
 	}
-	if err := cmp.Or(checkLive(s, ignoreSync), s.Watch()); err != nil {
+	if err := checkLive(s, ignoreSync); err != nil {
+		return err
+	}
+	if err := s.Watch(); err != nil {
 		return err
 	}
 	operation.WarnServesDefect(s)

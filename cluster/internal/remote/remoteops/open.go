@@ -32,6 +32,48 @@ const maxOwner = 512
 
 // Open gives this node the device. wanted has the options of the order.
 func Open(ctx context.Context, s *control.Session, wanted schema.Opening) error {
+	if err := checkOptions(s, wanted); err != nil {
+		return err
+	}
+	dead, err := refresh(ctx, s)
+	if err != nil {
+		return err
+	}
+	own, exists := remote.OpeningOn(s.Tree, s.Res, s.Host)
+	primary := schema.Primary.Of(s.Res).Get(s.Tree)
+	primaryInUse := schema.OpenCount.Of(s.Res, primary).Get(s.Tree) > 0 && !remote.IsOpener(s.Tree, s.Res, primary)
+	stale := schema.Opened.Of(s.Res, s.Host).Get(s.Tree).Stale
+	openForWriting := (exists && !own.ReadOnly) || (primary == s.Host && primaryInUse)
+	if wanted.ReadOnly && openForWriting && !stale {
+		s.Done("%s is open on %s already, and not only for reading", s.Res, s.Host)
+		return nil
+	}
+	if err := checkOwnOpening(s, own, exists, wanted); err != nil {
+		return err
+	}
+	order := own.Opening
+	if !exists {
+		if err := checkNewOpening(s, wanted, dead); err != nil {
+			return err
+		}
+		order = wanted
+		order.ID = uint64(s.Tree.Clock().Now()) // the Lamport clock is ahead of all orders that this node knows
+		order.FromPrimary = wanted.Migrate && primaryInUse
+	}
+	order.Auto = false
+	order.Closing = false
+	setOrder := change.Set(schema.OpenOrder.Of(s.Res, s.Host).To(order))
+	if err := s.Apply(append(planNoActivation(s, wanted), setOrder)); err != nil {
+		return err
+	}
+	if s.NoWait || s.DryRun {
+		return nil
+	}
+	return finishOpen(ctx, s, order, !exists)
+}
+
+// checkOptions refuses options of Open that are wrong in any state.
+func checkOptions(s *control.Session, wanted schema.Opening) error {
 	switch {
 	case wanted.Migrate && wanted.ReadOnly:
 		return refusal.Usage("--read-only needs no --migrate, because readers can be on many nodes")
@@ -42,53 +84,54 @@ func Open(ctx context.Context, s *control.Session, wanted schema.Opening) error 
 	case s.Host != s.Node:
 		return refusal.New("run it on "+s.Host, "a node opens the device only for itself")
 	}
-	dead, err := refresh(ctx, s)
-	if err != nil {
-		return err
-	}
-	link := schema.OpenOrder.Of(s.Res, s.Host)
-	own, exists := remote.OpeningOn(s.Tree, s.Res, s.Host)
-	primary := schema.Primary.Of(s.Res).Get(s.Tree)
-	primaryInUse := schema.OpenCount.Of(s.Res, primary).Get(s.Tree) > 0 && !remote.IsOpener(s.Tree, s.Res, primary)
-	switch state := schema.Opened.Of(s.Res, s.Host).Get(s.Tree); {
-	case wanted.ReadOnly && !state.Stale && ((exists && !own.ReadOnly) || (primary == s.Host && primaryInUse)):
-		s.Done("%s is open on %s already, and not only for reading", s.Res, s.Host)
-		return nil
+	return nil
+}
+
+// checkOwnOpening refuses if the host has a device that cannot become the wanted one.
+func checkOwnOpening(s *control.Session, own remote.Opening, exists bool, wanted schema.Opening) error {
+	state := schema.Opened.Of(s.Res, s.Host).Get(s.Tree)
+	otherOwner := exists && wanted.Owner != "" && own.Owner != wanted.Owner
+	lostRight := own.Auto && remote.Serving(s.Tree, s.Res).Writer != own.ID
+	closeHint := fmt.Sprintf("stop its users, then marsadm close-device %s", s.Res)
+	switch {
 	case own.ReadOnly && !wanted.ReadOnly:
-		return refusal.InUse.New(fmt.Sprintf("stop its users, then marsadm close-device %s", s.Res), "the device on %s is open read-only", s.Host)
-	case exists && wanted.Owner != "" && own.Owner != wanted.Owner && !state.Writes:
+		return refusal.InUse.New(closeHint, "the device on %s is open read-only", s.Host)
+	case otherOwner && !state.Writes:
 		return refusal.InUse.New(fmt.Sprintf("finish that migration, or cancel it: marsadm close-device %s", s.Res),
 			"the device on %s is open for another migration", s.Host)
-	case state.Stale, state.Superseded, own.Auto && remote.Serving(s.Tree, s.Res).Writer != own.ID:
-		return refusal.InUse.New(fmt.Sprintf("stop its users, then marsadm close-device %s", s.Res),
-			"the device on %s is still open, and can never write again", s.Host)
-	case !exists:
-		if err := remoterules.CheckOpen(s.Tree.Snapshot(), s.Res, s.Host, wanted); err != nil {
-			if o, ok := remote.Writer(s.Tree, s.Res); ok && !wanted.ReadOnly && slices.Contains(dead, o.Host) {
-				return refusal.InUse.New("start it; or: "+forceHint(s, o.Host), "the device is open on %s, which does not answer", o.Host)
-			}
-			return err
-		}
-		if wanted.Owner != "" && rolerules.CheckRelease(s.Tree, schema.Forwards2) != nil {
-			s.Warn("a node runs a release without --owner, so the first write here can take the right to write")
-		}
-		own.Opening = wanted
-		// The Lamport clock is ahead of all orders that this node knows.
-		own.ID, own.FromPrimary = uint64(s.Tree.Clock().Now()), wanted.Migrate && primaryInUse
+	case state.Stale, state.Superseded, lostRight:
+		return refusal.InUse.New(closeHint, "the device on %s is still open, and can never write again", s.Host)
 	}
-	own.Auto, own.Closing = false, false
-	if err := s.Apply(append(planNoActivation(s, wanted), change.Set(link.To(own.Opening)))); err != nil || s.NoWait || s.DryRun {
+	return nil
+}
+
+// checkNewOpening refuses an opening that the other nodes do not allow. dead are those that do not answer.
+func checkNewOpening(s *control.Session, wanted schema.Opening, dead []string) error {
+	if err := remoterules.CheckOpen(s.Tree.Snapshot(), s.Res, s.Host, wanted); err != nil {
+		if o, ok := remote.Writer(s.Tree, s.Res); ok && !wanted.ReadOnly && slices.Contains(dead, o.Host) {
+			return refusal.InUse.New("start it; or: "+forceHint(s, o.Host), "the device is open on %s, which does not answer", o.Host)
+		}
 		return err
 	}
-	if err := awaitOpen(ctx, s, own.Opening); err != nil {
-		own.Closing = true
-		if !exists && link.Get(s.Tree).ID == own.ID {
-			err = errors.Join(err, s.Undoing().Apply([]change.Op{change.Set(link.To(own.Opening))}))
+	if wanted.Owner != "" && rolerules.CheckRelease(s.Tree, schema.Forwards2) != nil {
+		s.Warn("a node runs a release without --owner, so the first write here can take the right to write")
+	}
+	return nil
+}
+
+// finishOpen waits for the ordered device. If that fails, it withdraws a new order.
+func finishOpen(ctx context.Context, s *control.Session, order schema.Opening, isNew bool) error {
+	if err := awaitOpen(ctx, s, order); err != nil {
+		link := schema.OpenOrder.Of(s.Res, s.Host)
+		if isNew && link.Get(s.Tree).ID == order.ID {
+			order.Closing = true
+			err = errors.Join(err, s.Undoing().Apply([]change.Op{change.Set(link.To(order))}))
 		}
 		return err
 	}
 	state := schema.Opened.Of(s.Res, s.Host).Get(s.Tree)
-	s.Done("%s is open on %s as %s; the primary is %s", s.Res, s.Host, cmp.Or(state.Device, state.Socket), schema.Primary.Of(s.Res).Get(s.Tree))
+	primary := schema.Primary.Of(s.Res).Get(s.Tree)
+	s.Done("%s is open on %s as %s; the primary is %s", s.Res, s.Host, cmp.Or(state.Device, state.Socket), primary)
 	return nil
 }
 
@@ -120,14 +163,17 @@ func awaitOpen(ctx context.Context, s *control.Session, order schema.Opening) er
 	if _, err := s.WaitCluster(ctx, string(s.Res), control.ExchangeChanges); err != nil {
 		return err
 	}
-	begin, needsRight := s.Env.Clock(), !order.Migrate && !order.ReadOnly
+	begin := s.Env.Clock()
+	needsRight := !order.Migrate && !order.ReadOnly
 	err := s.AwaitChecked(ctx, "the device is present", func(t *symlinktree.Snapshot) (bool, string, error) {
 		own, _ := remote.OpeningOn(t, s.Res, s.Host)
 		writer, written := remote.Writer(t, s.Res)
 		primary := schema.Primary.Of(s.Res).Get(t)
+		primaryHasRight := !remote.IsOpener(t, s.Res, primary) && remote.Serving(t, s.Res).Writer == 0
+		awaitsRight := needsRight && primaryHasRight && !own.State.Writes
+		awaitsOwnDevice := primary == s.Host && own.State.ID == 0
 		// marsd finds a hidden user only when it claims the device for this order.
-		needsClaim := (!remote.IsOpener(t, s.Res, primary) && needsRight && remote.Serving(t, s.Res).Writer == 0 && !own.State.Writes) ||
-			(primary == s.Host && own.State.ID == 0)
+		needsClaim := awaitsRight || awaitsOwnDevice
 		switch {
 		case needsClaim && schema.OpenCount.Of(s.Res, primary).Get(t) > 0 && s.Env.Clock().Sub(begin) > 2*usersPatience:
 			return false, "", rules.CheckUnused(t, s.Res, primary, false)
@@ -221,7 +267,8 @@ func closeUnused(ctx context.Context, s *control.Session, id uint64) error {
 	if err := setClosing(s, true); err != nil || s.NoWait {
 		return err
 	}
-	begin, used := s.Env.Clock(), false
+	begin := s.Env.Clock()
+	used := false
 	err = s.AwaitChecked(ctx, "the device is closed", func(t *symlinktree.Snapshot) (bool, string, error) {
 		state := schema.Opened.Of(s.Res, s.Host).Get(t)
 		used = state.ID == id && state.OpenCount > 0
@@ -239,7 +286,10 @@ func closeUnused(ctx context.Context, s *control.Session, id uint64) error {
 
 // awaitReturn waits until the primary has taken the right to write back from a closed opening. id is 0 if it is unknown.
 func awaitReturn(ctx context.Context, s *control.Session, id uint64) error {
-	if s.NoWait || s.DryRun || !s.DaemonRuns() || (id == 0 && remote.Serving(s.Tree, s.Res).Writer == 0) {
+	if s.NoWait || s.DryRun || !s.DaemonRuns() {
+		return nil
+	}
+	if id == 0 && remote.Serving(s.Tree, s.Res).Writer == 0 {
 		return nil
 	}
 	dead, err := s.WaitCluster(ctx, string(s.Res), control.ExchangeChanges)

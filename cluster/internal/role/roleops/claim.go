@@ -1,7 +1,6 @@
 package roleops
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"time"
@@ -44,7 +43,8 @@ func (c *claim) await(ctx context.Context, s *control.Session) (record schema.Ro
 		return record, nil
 	}
 	err = s.AwaitChecked(ctx, "the voters have given the role to "+s.Host, func(t *symlinktree.Snapshot) (done bool, _ string, err error) {
-		members, waited := symlinktree.Members(t, s.Res), s.Env.Clock().Sub(c.began)
+		members := symlinktree.Members(t, s.Res)
+		waited := s.Env.Clock().Sub(c.began)
 		record = auto.Record(t, s.Res, members)
 		switch {
 		case record.HeldBy(s.Host) && record.Claim >= c.stamp, !auto.Applies(t, s.Res, members):
@@ -90,5 +90,8 @@ func awaitVoters(ctx context.Context, s *control.Session, check func(status.Tree
 			refused = check(t, s.Res, s.Host)
 			return refused == nil || s.Env.Clock().Sub(began) > status.FreshAge, ""
 		})
-	return cmp.Or(err, refused)
+	if err != nil {
+		return err
+	}
+	return refused
 }

@@ -309,7 +309,8 @@ func (f *failover) finish(ctx context.Context, x *Outcome) (err error) {
 		err = finishTakeover(ctx, s, x)
 	}
 	x.ended = err == nil
-	x.Done = x.ended && (x.Method == rolerules.Unchanged || (!s.DryRun && !s.NoWait))
+	awaited := !s.DryRun && !s.NoWait
+	x.Done = x.ended && (x.Method == rolerules.Unchanged || awaited)
 	return err
 }
 
@@ -331,7 +332,9 @@ func finishTakeover(ctx context.Context, s *control.Session, x *Outcome) error {
 	if err := AwaitPrimary(ctx, waiting); err != nil {
 		return operation.WithHint(err, hint)
 	}
-	if !s.NoWait && x.Old != "" && x.Old != s.Host && (x.Lost > 0 || x.Unlogged || len(x.Unknown) > 0) {
+	replacesOther := x.Old != "" && x.Old != s.Host
+	mayHaveLost := x.Lost > 0 || x.Unlogged || len(x.Unknown) > 0
+	if !s.NoWait && replacesOther && mayHaveLost {
 		s.Done("%s: if %s returns with writes that %s lacks, marsadm why %s reports a split brain and tells how to end it",
 			s.Res, x.Old, s.Host, s.Res)
 	}

@@ -24,13 +24,16 @@ func PublishLostTimes(ctx context.Context, s *control.Session) {
 		}
 		published = false
 		for _, r := range symlinktree.Resources(c.Tree) {
-			one, link := *c, schema.LostTime.Of(r, s.Node)
-			one.Res, one.Tree = string(r), s.Tree.Snapshot()
+			one := *c
+			one.Res = string(r)
+			one.Tree = s.Tree.Snapshot()
+			link := schema.LostTime.Of(r, s.Node)
 			old, exists := link.Lookup(one.Tree)
 			var err error
 			switch loss, ok := rolerules.MeasureLoss(&one); {
 			case ok && (loss.From != old.From || loss.Until != old.Until):
-				exists, err = true, s.Tree.Set(link.To(loss))
+				exists = true
+				err = s.Tree.Set(link.To(loss))
 			case !ok && exists:
 				err = s.Tree.Delete(link.Path)
 			}

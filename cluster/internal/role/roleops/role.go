@@ -66,34 +66,15 @@ func takeRole(ctx context.Context, s *control.Session, ignoreSync, failover bool
 		return adoptReinstalled(ctx, s)
 	}
 	old := rules.OldPrimary(s.Tree, s.Res)
-	in := primaryInput(s, ignoreSync)
-	if s.Force && s.DryRun {
-		operation.WarnForced(s, old) // before a refusal, because the administrator needs it to decide
-		in.FetchPaused = rolerules.CheckPrimary(s.Tree, in) != nil
-	}
-	if err := rolerules.CheckPrimary(s.Tree, in); err != nil {
+	asPaused, err := checkCandidate(s, old, ignoreSync)
+	if err != nil {
 		return err
-	}
-	operation.WarnServesDefect(s)
-	if in.FetchPaused {
-		s.Plan("type first: marsadm pause-fetch %s", s.Res)
 	}
 	if status.LostPrimary(s.Tree, s.Res) == old && old != "" && !s.Force {
 		return replaceLostPrimary(ctx, s, old)
 	}
-	if err := cmp.Or(awaitVoters(ctx, s, rolerules.CheckVoters), rolerules.CheckSilentHolder(s.Tree, s.Res, s.Host, dead)); err != nil {
+	if err := admitRoleChange(ctx, s, old, dead, failover); err != nil {
 		return err
-	}
-	if err := rolerules.CheckReachable(s.Tree, s.Res, old, dead); err != nil {
-		return err
-	}
-	if err := rolerules.CheckDesignationAnswered(s.Tree, s.Res, dead); err != nil && !failover {
-		return err
-	}
-	if !s.Force && !failover && old != s.Host {
-		if err := operation.Admit(ctx, s, exclusion.Handover, rolerules.AllowsHandover); err != nil {
-			return err
-		}
 	}
 	if err := awaitOldUnused(ctx, s, old); err != nil {
 		return err
@@ -105,7 +86,7 @@ func takeRole(ctx context.Context, s *control.Session, ignoreSync, failover bool
 		designated = old // designated again if this fails
 	}
 	if s.Force {
-		return forceRole(ctx, s, old, in.FetchPaused)
+		return forceRole(ctx, s, old, asPaused)
 	}
 	if designated != s.Host {
 		if err := handoverWithServices(ctx, s, old, designated); err != nil {
@@ -122,6 +103,46 @@ func takeRole(ctx context.Context, s *control.Session, ignoreSync, failover bool
 		return errors.Join(err, giveRoleBack(ctx, s, designated, services))
 	}
 	return startServices(ctx, s)
+}
+
+// checkCandidate refuses a host that cannot become primary. asPaused: a forced dry run goes on as if fetch were paused.
+func checkCandidate(s *control.Session, old string, ignoreSync bool) (asPaused bool, _ error) {
+	in := primaryInput(s, ignoreSync)
+	if s.Force && s.DryRun {
+		operation.WarnForced(s, old) // before a refusal, because the administrator needs it to decide
+		in.FetchPaused = rolerules.CheckPrimary(s.Tree, in) != nil
+	}
+	if err := rolerules.CheckPrimary(s.Tree, in); err != nil {
+		return false, err
+	}
+	operation.WarnServesDefect(s)
+	if in.FetchPaused {
+		s.Plan("type first: marsadm pause-fetch %s", s.Res)
+	}
+	return in.FetchPaused, nil
+}
+
+// admitRoleChange refuses if the voters, a node that does not answer, or a running operation keep the role from moving.
+func admitRoleChange(ctx context.Context, s *control.Session, old string, dead []string, failover bool) error {
+	if err := awaitVoters(ctx, s, rolerules.CheckVoters); err != nil {
+		return err
+	}
+	if err := rolerules.CheckSilentHolder(s.Tree, s.Res, s.Host, dead); err != nil {
+		return err
+	}
+	if err := rolerules.CheckReachable(s.Tree, s.Res, old, dead); err != nil {
+		return err
+	}
+	if failover {
+		return nil
+	}
+	if err := rolerules.CheckDesignationAnswered(s.Tree, s.Res, dead); err != nil {
+		return err
+	}
+	if s.Force || old == s.Host {
+		return nil
+	}
+	return operation.Admit(ctx, s, exclusion.Handover, rolerules.AllowsHandover)
 }
 
 // forceRole makes the host primary with the logs that it has. With asPaused, a dry run plans as if fetch were paused.
@@ -358,7 +379,9 @@ func AwaitPrimary(ctx context.Context, s *control.Session) error {
 
 // Secondary takes the role from the primary.
 func Secondary(ctx context.Context, s *control.Session) error {
-	if p := schema.Primary.Of(s.Res).Get(s.Tree); p != s.Host && p != symlinktree.NoHost && p != "" && !s.HostNamed && !s.Force {
+	p := schema.Primary.Of(s.Res).Get(s.Tree)
+	otherDesignated := p != s.Host && p != symlinktree.NoHost && p != ""
+	if otherDesignated && !s.HostNamed && !s.Force {
 		return staySecondary(ctx, s, p)
 	}
 	if err := awaitVoters(ctx, s, rolerules.CheckDemotion); err != nil {

@@ -101,7 +101,10 @@ func watching(s *control.Session, needed []string, dead string) *control.Session
 			if _, err := s.Tree.Rescan(schema.HostStatusDir.Of(h).Path); err != nil {
 				return err
 			}
-			if k := s.Status().Contact(h); (h == dead && k.Within(status.FreshAge)) || (h != dead && k.Silence >= deadAfter(s)) {
+			contact := s.Status().Contact(h)
+			returned := h == dead && contact.Within(status.FreshAge)
+			becameSilent := h != dead && contact.Silence >= deadAfter(s)
+			if returned || becameSilent {
 				return errReplan
 			}
 		}

@@ -69,7 +69,9 @@ func CheckDemotion(t status.Tree, r symlinktree.Resource, host string) error {
 		return nil
 	}
 	silent := func(node string) bool { return rules.SilentBeside(t, node, host) }
-	if own := auto.VoterOf(t, host); (own.Votes && own.Leader == "") || !auto.QuorumOf(t, silent).Exists {
+	own := auto.VoterOf(t, host)
+	lacksLeader := own.Votes && own.Leader == ""
+	if lacksLeader || !auto.QuorumOf(t, silent).Exists {
 		return noQuorum(host)
 	}
 	return CheckQuorum(t, r, host)
@@ -117,9 +119,11 @@ func (f *Failover) WithdrawBound(claimed schema.RoleRecord) bool {
 	_, automatic := auto.TakeoverOf(claimed)
 	asStandby := automatic || (claimed.Phase == schema.RoleClaimed && !claimed.Forced)
 	isNext := claimed.Group == f.standbyOf.Group && claimed.Term == f.standbyOf.Term+1
-	if !f.standbyOf.Active() || (asStandby && isNext && claimed.Limits == f.standbyOf.Limits) {
+	proven := asStandby && isNext && claimed.Limits == f.standbyOf.Limits
+	if !f.standbyOf.Active() || proven {
 		return false
 	}
-	f.KeepsConfirmed, f.standbyOf = false, schema.RoleRecord{}
+	f.KeepsConfirmed = false
+	f.standbyOf = schema.RoleRecord{}
 	return true
 }

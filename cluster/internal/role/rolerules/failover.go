@@ -89,53 +89,91 @@ func PlanFailover(c *status.Context, in FailoverInput) (Failover, error) {
 	if f, applies, err := planKeptState(c, in); applies {
 		return f, err
 	}
-	answers := func(m string) bool {
-		return m != "" && !slices.Contains(in.Silent, m) && !status.Unconfirmed(t, string(r), m)
-	}
-	reach, written := ReachOf(t, r, host, in.Silent), leaderHasWritten(t, r)
+	reach := ReachOf(t, r, host, in.Silent)
+	written := leaderHasWritten(t, r)
 	if err := checkBranch(t, r, host, f.Old); err != nil {
 		return f, err
 	}
-	if !written && answers(f.Old) && !schema.IsPrimary.Of(r, f.Old).Get(t) && schema.Disk.Of(r, reach.Writer).Exists(t) {
+	oldWaits := !written && in.answers(c, f.Old) && !schema.IsPrimary.Of(r, f.Old).Get(t)
+	if oldWaits && schema.Disk.Of(r, reach.Writer).Exists(t) {
 		f.Old = reach.Writer // the designated member still waits for the writes of that one
 		if err := checkBranch(t, r, host, f.Old); err != nil {
 			return f, err
 		}
 	}
-	if in.SparesPrimary && f.Old != host && answers(f.Old) {
+	oldAnswers := f.Old != host && in.answers(c, f.Old)
+	if in.SparesPrimary && oldAnswers {
 		return f, refusal.New("marsadm drain "+f.Old+" hands its roles over", "its primary %s answers", f.Old)
 	}
 	// No handover is possible in a split brain, but the last primary can go on with its own branch.
-	if (f.Old == host && !status.DetectSplit(t, string(r)).Found) || (f.Old != host && answers(f.Old) && !in.Force) {
+	resumes := f.Old == host && !status.DetectSplit(t, string(r)).Found
+	if resumes || (oldAnswers && !in.Force) {
 		f.Method = Handover
 		return f, nil
 	}
+	if err := checkMayTakeOver(c, in, reach); err != nil {
+		return f, err
+	}
+	f.Method = Takeover
+	f.Reach = reach
+	f.FetchFirst = written
+	f.LostTime = LostTime(c, reach)
+	f.Lacks = growth.Lacks(t, r, host)
+	f.forced = in.Force
+	f.describeUnknown(c, in.Silent)
+	f.describeOpenings(c)
+	return f, checkLossAccepted(t, r, host, f, in)
+}
+
+// answers reports whether a member is not silent, and its disk still counts as its replica.
+func (in FailoverInput) answers(c *status.Context, member string) bool {
+	return member != "" && !slices.Contains(in.Silent, member) && !status.Unconfirmed(c.Tree, c.Res, member)
+}
+
+// checkMayTakeOver refuses a takeover by the host of c for the reasons that do not depend on its loss.
+func checkMayTakeOver(c *status.Context, in FailoverInput, reach Reach) error {
+	t := c.Tree
+	r := c.Resource()
+	host := c.Host
 	for _, m := range status.Members(t, string(r)) {
-		if m != host && answers(m) && schema.IsPrimary.Of(r, m).Get(t) && (!in.Force || m != reach.Writer) {
-			return f, stillPrimary(r, m)
+		serves := m != host && in.answers(c, m) && schema.IsPrimary.Of(r, m).Get(t)
+		passedOver := in.Force && m == reach.Writer
+		if serves && !passedOver {
+			return stillPrimary(r, m)
 		}
 	}
 	if err := checkTakeover(afterSyncEnd(t, r, host, in.Silent), r, host); err != nil {
-		return f, err
+		return err
 	}
-	if err := checkClaim(t, r, host, reach.End); err != nil && !in.Force {
-		return f, cmp.Or(CheckVoters(t, r, host), err) // force would not help without a quorum
+	if refused := checkClaim(t, r, host, reach.End); refused != nil && !in.Force {
+		if err := CheckVoters(t, r, host); err != nil {
+			return err // force would not help without a quorum
+		}
+		return refused
 	}
-	if delay, goal := schema.ReplayDelay.Of(r, host).Get(t), replayGoal(t, r, host, reach.Writer, reach.End); delay != 0 && goal != "" {
-		return f, refusal.New(fmt.Sprintf("marsadm set-replay-delay %s 0, then again", r),
+	delay := schema.ReplayDelay.Of(r, host).Get(t)
+	goal := replayGoal(t, r, host, reach.Writer, reach.End)
+	if delay != 0 && goal != "" {
+		return refusal.New(fmt.Sprintf("marsadm set-replay-delay %s 0, then again", r),
 			"%s has to replay past %s first, but replays only what is %d s old", host, goal, delay)
 	}
-	f.Method, f.Reach, f.FetchFirst, f.LostTime = Takeover, reach, written, LostTime(c, reach)
-	f.Lacks, f.forced = growth.Lacks(t, r, host), in.Force
-	f.describeUnknown(c, in.Silent)
-	f.describeOpenings(c)
-	if err := cmp.Or(checkLack(t, r, host, f, in), checkLeastLoss(t, r, host, f, in)); err != nil {
-		return f, err
+	return nil
+}
+
+// checkLossAccepted refuses a planned takeover that loses more than the administrator has accepted.
+func checkLossAccepted(t status.Tree, r symlinktree.Resource, host string, f Failover, in FailoverInput) error {
+	if err := checkLack(t, r, host, f, in); err != nil {
+		return err
 	}
-	if bound := f.standbyOf.Limits.MaxLoss; bound > 0 && in.MaxLoss != nil && bound <= *in.MaxLoss && !in.Force {
-		return f, nil // the claim fails unless the host is still a standby
+	if err := checkLeastLoss(t, r, host, f, in); err != nil {
+		return err
 	}
-	return f, checkLoss(r, f, in.MaxLoss)
+	bound := f.standbyOf.Limits.MaxLoss
+	boundSuffices := bound > 0 && in.MaxLoss != nil && bound <= *in.MaxLoss
+	if boundSuffices && !in.Force {
+		return nil // the claim fails unless the host is still a standby
+	}
+	return checkLoss(r, f, in.MaxLoss)
 }
 
 // stillPrimary is the refusal of a takeover beside a primary that answers.

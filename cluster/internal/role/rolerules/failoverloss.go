@@ -33,7 +33,8 @@ func (f *Failover) describeUnknown(c *status.Context, silent []string) {
 	mode, ok := schema.SyncModeInForce.Of(r, f.Old).Lookup(t)
 	degraded := schema.SyncDegraded.Of(r, f.Old).Get(t)
 	f.SyncMode = ok && mode.Members > 0 && mode.Patience == 0
-	f.KeepsConfirmed = f.SyncMode && degraded == 0 && f.Fuller == "" && !f.Unlogged && len(f.Lacks) == 0 &&
+	getsAll := f.Fuller == "" && !f.Unlogged && len(f.Lacks) == 0 // of what the answering members have
+	f.KeepsConfirmed = f.SyncMode && degraded == 0 && getsAll &&
 		missingConfirmers(t, r, c.Host, f.Old, silent) < mode.Members
 	f.boundByRecord(t, r, c.Host)
 	if f.KeepsConfirmed || SteppedDown(t, r, f.Old) {
@@ -88,6 +89,7 @@ func (f Failover) timePending() bool { return f.FetchFirst && f.Fetch > 0 && f.S
 // checkLeastLoss refuses, unless forced, to lose writes that a host has which answers.
 func checkLeastLoss(t status.Tree, r symlinktree.Resource, host string, f Failover, in FailoverInput) error {
 	force := fmt.Sprintf("; marsadm failover --force %s goes on without them", r)
+	oldReinstalled := f.Old != "" && status.LostPrimary(t, r) == f.Old && !slices.Contains(in.Silent, f.Old)
 	switch m := f.Fuller; {
 	case in.Force:
 	case m != "" && !schema.IsAttached.Of(r, m).Get(t):
@@ -95,7 +97,7 @@ func checkLeastLoss(t status.Tree, r symlinktree.Resource, host string, f Failov
 			"%s has writes that %s lacks, but its disk is detached", m, host)
 	case m != "":
 		return refusal.WouldLoseData.New("run it on "+m+force, "%s has writes that %s lacks and cannot fetch", m, host)
-	case (f.Lost > 0 || f.Unlogged) && status.LostPrimary(t, r) == f.Old && f.Old != "" && !slices.Contains(in.Silent, f.Old):
+	case oldReinstalled && (f.Lost > 0 || f.Unlogged):
 		return refusal.WouldLoseData.New(fmt.Sprintf("marsadm why %s tells how to keep them", r)+force,
 			"the old disk of %s, which was installed again or restored, may have writes that no other member has", f.Old)
 	}
@@ -114,10 +116,18 @@ func checkLoss(r symlinktree.Resource, f Failover, limit *time.Duration) error {
 		return refusal.WouldLoseData.New(hint,
 			"the loss cannot be measured: the last contact with %s was %s ago, and marsd did not run here all that time",
 			f.Old, f.Silence.Round(time.Second))
-	case f.LostTime < 0 || (f.LostTime > *limit && (*limit == 0 || !f.timePending())):
+	case f.exceeds(*limit):
 		return refusal.WouldLoseData.New(hint, "it would lose %s, and the limit is %s", f.lossText(), *limit)
 	}
 	return nil
+}
+
+// exceeds reports whether the lost time is unknown, or above a limit. A time that is still pending exceeds only 0.
+func (f Failover) exceeds(limit time.Duration) bool {
+	if f.LostTime < 0 {
+		return true
+	}
+	return f.LostTime > limit && (limit == 0 || !f.timePending())
 }
 
 // SteppedDown reports whether old has stepped down on an order, so that it cannot have written since.
@@ -160,8 +170,11 @@ func missingConfirmers(t status.Tree, r symlinktree.Resource, host, old string, 
 		if left && len(counted) > 0 && !slices.Contains(counted, m) {
 			continue
 		}
-		if m != old && m != host && (left || slices.Contains(silent, m) ||
-			!schema.IsAttached.Of(r, m).Get(t) || rules.CheckSynced(t, r, m) != nil) {
+		if m == old || m == host {
+			continue
+		}
+		absent := left || slices.Contains(silent, m)
+		if absent || !schema.IsAttached.Of(r, m).Get(t) || rules.CheckSynced(t, r, m) != nil {
 			n++
 		}
 	}
@@ -184,7 +197,8 @@ func hostsWithDisk(t status.Tree, r symlinktree.Resource) (hosts []string) {
 
 // KeepsFlushed reports whether a takeover certainly keeps each write that a FLUSH has confirmed.
 func (f Failover) KeepsFlushed() bool {
-	return f.KeepsConfirmed || (f.Kept == nil && f.Silence > 0 && f.lossText() == "" && len(f.Unknown) == 0)
+	losesNothing := f.Kept == nil && f.Silence > 0 && f.lossText() == "" && len(f.Unknown) == 0
+	return f.KeepsConfirmed || losesNothing
 }
 
 // lossText describes the known loss.

@@ -51,7 +51,11 @@ func keptStateOf(c *status.Context, host string) (k *KeptState, restore bool) {
 	v := buildtag.KeptState(c.Tree, c.Resource(), host)
 	at, err := logfile.ParsePosition(v.At)
 	restore = !Usable(c.Tree, c.Resource(), host)
-	if err != nil || (restore && !v.Restorable()) || (!restore && v.Phase != schema.StateRestored) {
+	available := v.Phase == schema.StateRestored
+	if restore {
+		available = v.Restorable()
+	}
+	if err != nil || !available {
 		return nil, false
 	}
 	discarded := !rolestatus.OnBranch(history.Read(c.Tree, c.Resource()), rules.OldPrimary(c.Tree, c.Resource()), at)
@@ -96,7 +100,7 @@ func planKeptState(c *status.Context, in FailoverInput) (f Failover, applies boo
 			fmt.Sprintf("bring %s back; or marsadm failover --force %s returns to that state", rules.OrMissing(f.Old), r),
 			"%v, but %s keeps %v", status.Unsynced(t, r, host), host, kept)
 	}
-	if err := cmp.Or(rules.CheckMayServe(t, r, host), rules.CheckConfirmed(t, r, host), checkNoPrimaryAnswers(t, r, host, in.Silent)); err != nil {
+	if err := checkMayServeKept(t, r, host, in.Silent); err != nil {
 		return f, true, err
 	}
 	f.Method = Takeover
@@ -109,6 +113,17 @@ func planKeptState(c *status.Context, in FailoverInput) (f Failover, applies boo
 			"%s has only %v, and the limit is %s", host, kept, *in.MaxLoss)
 	}
 	return f, true, checkLack(t, r, host, f, in)
+}
+
+// checkMayServeKept refuses a host that may not become primary with its kept state, even by force.
+func checkMayServeKept(t status.Tree, r symlinktree.Resource, host string, silent []string) error {
+	if err := rules.CheckMayServe(t, r, host); err != nil {
+		return err
+	}
+	if err := rules.CheckConfirmed(t, r, host); err != nil {
+		return err
+	}
+	return checkNoPrimaryAnswers(t, r, host, silent)
 }
 
 // checkStateLost refuses a member that has lost both its kept state and the source of its sync. Waiting does not help it.
@@ -134,8 +149,8 @@ func otherCandidates(t status.Tree, r symlinktree.Resource, host string, silent 
 		if m == host || slices.Contains(silent, m) || rules.CheckConfirmed(t, r, m) != nil {
 			continue
 		}
-		if schema.IsPrimary.Of(r, m).Get(t) ||
-			(rules.CheckMayServe(t, r, m) == nil && !rules.DiskFails(t, r, m) && !status.OtherDisk(t, string(r), m)) {
+		couldServe := rules.CheckMayServe(t, r, m) == nil && !rules.DiskFails(t, r, m) && !status.OtherDisk(t, string(r), m)
+		if schema.IsPrimary.Of(r, m).Get(t) || couldServe {
 			list = append(list, m)
 		}
 	}
@@ -186,8 +201,11 @@ func beatsKept(t status.Tree, r symlinktree.Resource, m string, kept KeptState, 
 	if rules.ReplayError(t, r, m) == "" {
 		end = ReachOf(t, r, m, silent).End
 	}
-	return !rolestatus.OnBranch(h, old, kept.At) || !position.Passed(kept.At, end) ||
-		(kept.Wrong && !verifystate.HasWrongContent(verifystate.Verdicts(t, r, symlinktree.Members(t, r))[m]))
+	keptIsNewer := rolestatus.OnBranch(h, old, kept.At) && position.Passed(kept.At, end)
+	if !keptIsNewer {
+		return true
+	}
+	return kept.Wrong && !verifystate.HasWrongContent(verifystate.Verdicts(t, r, symlinktree.Members(t, r))[m])
 }
 
 // checkNoPrimaryAnswers refuses if another member is primary and answers.
@@ -214,7 +232,8 @@ func (f *Failover) describeKeptLoss(c *status.Context, silent []string) {
 	h := history.Read(t, r)
 	rel := h.Relate(host, f.Old)
 	f.End, _ = h.Stands(host)
-	f.Lost, f.Unlogged = rel.ExtraB, f.Old != "" && h.HasUnlogged(f.Old, host)
+	f.Lost = rel.ExtraB
+	f.Unlogged = f.Old != "" && h.HasUnlogged(f.Old, host)
 	if rel.Kind == history.Behind && !f.Restore {
 		f.Lost = ReachOf(t, r, host, status.Members(t, c.Res)).Lost
 		replays := schema.ReplayDelay.Of(r, host).Get(t) == 0 && rules.ReplayError(t, r, host) == ""

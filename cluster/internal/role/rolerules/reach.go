@@ -32,7 +32,7 @@ type Reach struct {
 }
 
 // ReachOf follows the history that host should have, log by log. silent are the members that do not answer.
-func ReachOf(t status.Tree, r symlinktree.Resource, host string, silent []string) (x Reach) {
+func ReachOf(t status.Tree, r symlinktree.Resource, host string, silent []string) Reach {
 	if !leaderHasWritten(t, r) {
 		t = change.After(t, change.Set(schema.Primary.Of(r).To(host))) // so that the longest history counts
 	}
@@ -40,54 +40,12 @@ func ReachOf(t status.Tree, r symlinktree.Resource, host string, silent []string
 	answering := lists.Filter(rules.ReplayMembers(t, r), func(m string) bool {
 		return m != host && !slices.Contains(silent, m) && !status.Unconfirmed(t, string(r), m) && trust.MaySupply(t, r, m)
 	})
-	holds := func(m string, p history.Part) int64 {
-		n, ok := takeover.Holds(t, r, h, m, p.Log)
-		// A new replica copies the version link of the log before its first one, but not that log.
-		if !ok || !h.SameBefore(m, p.Log) || p.Log.Seq < schema.SkipCheck.Of(r, m).Get(t).Seq {
-			return -1
-		}
-		if p.End >= 0 {
-			return min(n, p.End)
-		}
-		return n
-	}
+	x := reachWalk{tree: t, res: r, history: h, host: host, answering: answering, hasAll: true, getsAll: true}
 	x.Has, _ = h.Stands(host)
-	x.End, x.Writer = x.Has, x.Has.Log.Host
-	hasAll, getsAll := true, true // of the logs so far
+	x.End = x.Has
+	x.Writer = x.Has.Log.Host
 	for _, p := range h.Ahead(host, false) {
-		length, here := lengthOf(h, p), holds(host, p)
-		if p.Log == x.Has.Log {
-			here = max(here, x.Has.Offset)
-		}
-		most := here
-		for _, m := range answering {
-			if n := holds(m, p); getsAll && n > here && schema.IsAttached.Of(r, m).Get(t) {
-				most = max(most, n)
-				if !slices.Contains(x.Sources, m) {
-					x.Sources = append(x.Sources, m)
-				}
-			}
-		}
-		hasAll = hasAll && here >= 0
-		if hasAll {
-			x.Has = logfile.Position{Log: p.Log, Offset: here}
-		}
-		getsAll = getsAll && most >= 0
-		if getsAll {
-			x.End = logfile.Position{Log: p.Log, Offset: most}
-			x.Fetch += most - max(here, 0)
-			x.Lost += max(0, length-most)
-		} else {
-			x.Lost += length
-		}
-		for _, m := range answering {
-			if n := holds(m, p); n > most || (!getsAll && n > 0) {
-				x.Fuller = m
-			}
-		}
-		hasAll = hasAll && here >= length
-		getsAll = getsAll && most >= length
-		x.Writer = p.Log.Host
+		x.add(p)
 	}
 	if old := rules.OldPrimary(t, r); old != "" {
 		x.Unlogged = h.HasUnlogged(old, host) || h.GapBehind(host) != ""
@@ -97,7 +55,78 @@ func ReachOf(t status.Tree, r symlinktree.Resource, host string, silent []string
 			x.Fuller = m
 		}
 	}
-	return x
+	return x.Reach
+}
+
+// reachWalk is the state of ReachOf between two logs.
+type reachWalk struct {
+	Reach
+	tree      status.Tree
+	res       symlinktree.Resource
+	history   *history.History
+	host      string
+	answering []string // the other members that answer, and may supply logs
+	hasAll    bool     // host has all logs so far
+	getsAll   bool     // it has them, or can fetch them
+}
+
+// add extends the reach by the next log of the history.
+func (x *reachWalk) add(p history.Part) {
+	length := lengthOf(x.history, p)
+	here := x.holds(x.host, p)
+	if p.Log == x.Has.Log {
+		here = max(here, x.Has.Offset)
+	}
+	most := here
+	if x.getsAll {
+		most = x.addSources(p, here)
+	}
+	if x.hasAll && here >= 0 {
+		x.Has = logfile.Position{Log: p.Log, Offset: here}
+	}
+	reached := x.getsAll && most >= 0
+	if reached {
+		x.End = logfile.Position{Log: p.Log, Offset: most}
+		x.Fetch += most - max(here, 0)
+		x.Lost += max(0, length-most)
+	} else {
+		x.Lost += length
+	}
+	for _, m := range x.answering {
+		if n := x.holds(m, p); n > most || (!reached && n > 0) {
+			x.Fuller = m
+		}
+	}
+	x.hasAll = x.hasAll && here >= 0 && here >= length
+	x.getsAll = reached && most >= length
+	x.Writer = p.Log.Host
+}
+
+// addSources notes the members that can send more of a log than is here. It returns the length that host can get.
+func (x *reachWalk) addSources(p history.Part, here int64) (most int64) {
+	most = here
+	for _, m := range x.answering {
+		if n := x.holds(m, p); n > here && schema.IsAttached.Of(x.res, m).Get(x.tree) {
+			most = max(most, n)
+			if !slices.Contains(x.Sources, m) {
+				x.Sources = append(x.Sources, m)
+			}
+		}
+	}
+	return most
+}
+
+// holds returns how many bytes of a part of the history a member has; -1 if it lacks that log.
+func (x *reachWalk) holds(m string, p history.Part) int64 {
+	n, ok := takeover.Holds(x.tree, x.res, x.history, m, p.Log)
+	// A new replica copies the version link of the log before its first one, but not that log.
+	if !ok || !x.history.SameBefore(m, p.Log) || p.Log.Seq < schema.SkipCheck.Of(x.res, m).Get(x.tree).Seq {
+		return -1
+	}
+	if p.End >= 0 {
+		return min(n, p.End)
+	}
+	return n
 }
 
 // lengthOf returns how much of a log is known to belong to a history.
@@ -163,7 +192,8 @@ func publishedSpans(c *status.Context, has logfile.Position, until symlinktree.S
 	for _, m := range symlinktree.Members(c.Tree, c.Resource()) {
 		loss := schema.LostTime.Of(c.Resource(), m).Get(c.Tree)
 		from, err := logfile.ParsePosition(loss.From)
-		if err == nil && from.Log == has.Log && from.Offset <= has.Offset && loss.Until == until && !trust.IsBackup(c.Tree, m) {
+		covers := err == nil && from.Log == has.Log && from.Offset <= has.Offset
+		if covers && loss.Until == until && !trust.IsBackup(c.Tree, m) {
 			spans = append(spans, loss.Span)
 		}
 	}

@@ -2,7 +2,6 @@
 package rolerules
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
 
@@ -36,7 +35,10 @@ func CheckPrimary(t status.Tree, in PrimaryInput) error {
 	if err := checkNextPrimary(t, in); err != nil || !in.Live {
 		return err
 	}
-	return cmp.Or(CheckVoters(t, in.Res, in.Host), checkOpenDevices(t, in.Res, in.Host))
+	if err := CheckVoters(t, in.Res, in.Host); err != nil {
+		return err
+	}
+	return checkOpenDevices(t, in.Res, in.Host)
 }
 
 // AllowsHandover reports whether a handover may run beside an operation. CheckPrimary judges the syncs, and the next
@@ -64,12 +66,42 @@ func checkNextPrimary(t status.Tree, in PrimaryInput) error {
 		return refusal.New("let its disk become a resource of another name",
 			"the log numbers of %s are used up (%d), and a new primary needs one", r, n)
 	}
+	if err := checkOwnStorage(t, in, old); err != nil {
+		return err
+	}
+	if old != h {
+		if err := volumerules.CheckUsable(t, r, h, in.Force || in.AcceptLack); err != nil {
+			return err
+		}
+		if err := checkOthersSynced(t, in, old); err != nil {
+			return err
+		}
+	}
+	if err := checkSwitchesOn(t, in); err != nil {
+		return err
+	}
+	if in.Force || old == "" || old == h || status.LostPrimary(t, r) == old {
+		return nil
+	}
+	if why := rules.ReplayError(t, r, h); why != "" {
+		return refusal.New(fmt.Sprintf("look at marsadm view %s; marsadm invalidate %s copies everything again", r, r),
+			"replay has stopped on %s with an error: %s", h, why)
+	}
+	return nil
+}
+
+// checkOwnStorage refuses a host whose disk or log is faulty, unless force accepts that. Force for another purpose needs
+// a paused fetch.
+func checkOwnStorage(t status.Tree, in PrimaryInput, old string) error {
+	r, h := in.Res, in.Host
 	at, _ := status.OwnDamage(t, r, h)
 	other := status.OtherDisk(t, string(r), h)
 	if other && (!in.Force || old != h) {
 		return refusal.New(fmt.Sprintf("marsadm why %s", r), "%s does not have its own disk: what %s has written is not there", h, h)
 	}
-	if in.Force && at == "" && !other && !in.FetchPaused && schema.Connect.Of(r, h).Get(t) {
+	intact := at == "" && !other
+	fetches := !in.FetchPaused && schema.Connect.Of(r, h).Get(t)
+	if in.Force && intact && fetches {
 		return refusal.WouldLoseData.New(fmt.Sprintf("marsadm failover %s loses least; "+
 			"to go on with only the logs that are here: marsadm pause-fetch %s; marsadm primary --force %s", r, r, r),
 			"a forced handover may lose data and is refused while fetch is on")
@@ -82,14 +114,12 @@ func checkNextPrimary(t status.Tree, in PrimaryInput) error {
 	if disk := diskstate.Of(t, r, h); disk.Lasting && old != h && !in.Force {
 		return refusal.New(fmt.Sprintf("choose another member, or repair the disk: marsadm why %s", r), "the disk of %s is %s", h, disk.Kind)
 	}
-	if old != h {
-		if err := volumerules.CheckUsable(t, r, h, in.Force || in.AcceptLack); err != nil {
-			return err
-		}
-		if err := checkOthersSynced(t, in, old); err != nil {
-			return err
-		}
-	}
+	return nil
+}
+
+// checkSwitchesOn refuses a host that is detached or paused. With force its fetch may be paused.
+func checkSwitchesOn(t status.Tree, in PrimaryInput) error {
+	r, h := in.Res, in.Host
 	for _, sw := range []struct {
 		link     schema.Flag
 		cmd, off string
@@ -97,16 +127,10 @@ func checkNextPrimary(t status.Tree, in PrimaryInput) error {
 		{schema.Attach, "attach", "the disk is detached"}, {schema.Connect, "resume-fetch", "fetching is paused"},
 		{schema.AllowReplay, "resume-replay", "replay is paused"},
 	} {
-		if !sw.link.Of(r, h).Get(t) && !(in.Force && sw.link == schema.Connect) {
+		mayBeOff := in.Force && sw.link == schema.Connect
+		if !sw.link.Of(r, h).Get(t) && !mayBeOff {
 			return refusal.New(fmt.Sprintf("marsadm %s %s (or marsadm up %s)", sw.cmd, r, r), "%s on %s", sw.off, h)
 		}
-	}
-	if in.Force || old == "" || old == h || status.LostPrimary(t, r) == old {
-		return nil
-	}
-	if why := rules.ReplayError(t, r, h); why != "" {
-		return refusal.New(fmt.Sprintf("look at marsadm view %s; marsadm invalidate %s copies everything again", r, r),
-			"replay has stopped on %s with an error: %s", h, why)
 	}
 	return nil
 }
@@ -119,15 +143,16 @@ func checkOthersSynced(t status.Tree, in PrimaryInput, old string) error {
 	}
 	// A sync has no source if no primary is designated, or if that has to be copied itself, for example because the device has grown
 	// meanwhile. Then no sync continues before another host is primary.
-	if schema.Primary.Of(in.Res).Is(t, symlinktree.NoHost) ||
-		(old != "" && !schema.IsPrimary.Of(in.Res, old).Get(t) && rules.NeedsSync(t, in.Res, old)) {
+	oldNeedsSync := old != "" && !schema.IsPrimary.Of(in.Res, old).Get(t) && rules.NeedsSync(t, in.Res, old)
+	if schema.Primary.Of(in.Res).Is(t, symlinktree.NoHost) || oldNeedsSync {
 		return nil
 	}
 	return rules.CheckRunning(t, in.Res, exclusion.Handover, func(op exclusion.Operation) bool {
 		heard, known := schema.Time.Of(op.Host).Lookup(t)
 		silent := !known || heard < in.LongAgo // a host that has been silent for long does not sync
 		waits := volumerules.WaitsForDisk(t, in.Res, op.Host) || schema.CopyStopped.Of(in.Res, op.Host).Get(t)
-		return op.Kind != exclusion.Sync || op.Host == in.Host || op.Host == old || silent || waits
+		takesPart := op.Host == in.Host || op.Host == old
+		return op.Kind != exclusion.Sync || takesPart || silent || waits
 	})
 }
 

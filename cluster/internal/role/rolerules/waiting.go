@@ -40,7 +40,8 @@ func ParseCondition(word string) (condition, error) {
 		"primary": "primary", "secondary": "secondary", "device": "device", "consistent": "consistent",
 	}
 	what, ok := words[rest]
-	if !ok || (!c.State && (what == "device" || what == "consistent")) {
+	needsIs := what == "device" || what == "consistent" // these have no switch
+	if !ok || (needsIs && !c.State) {
 		return c, &refusal.UsageError{
 			Reason: fmt.Sprintf("unknown condition %q", word),
 			Hint:   "[is-]{attach|fetch|replay|sync|primary|secondary}[-on|-off], is-device[-on|-off] or is-consistent[-on|-off]",

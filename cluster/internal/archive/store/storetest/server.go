@@ -133,7 +133,8 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if err != nil {
 		return
 	}
-	answer, fault := httptest.NewRecorder(), ""
+	answer := httptest.NewRecorder()
+	fault := ""
 	s.mu.Lock()
 	s.requests++
 	if s.how.FailEvery > 0 && s.requests%s.how.FailEvery == 0 {
@@ -174,9 +175,10 @@ func (s *Server) serve(w http.ResponseWriter, r *http.Request, body []byte) {
 	q := r.URL.Query()
 	key := strings.TrimPrefix(r.URL.Path, "/backups/")
 	dialect := s.how.Dialect
-	chosen := func(v version) bool { return !q.Has("versionId") || v.id == q.Get("versionId") }
-	switch i := slices.IndexFunc(s.objects[key], chosen); {
-	case dialect == FourRights && q.Has("versions"), (dialect == FourRights || dialect == ListRight) && (q.Has("versionId") || q.Has("location")):
+	hasFewRights := dialect == FourRights || dialect == ListRight
+	needsMoreRights := q.Has("versionId") || q.Has("location")
+	switch {
+	case dialect == FourRights && q.Has("versions"), hasFewRights && needsMoreRights:
 		refuse(w, http.StatusForbidden, "AccessDenied")
 	case dialect == Unversioned && q.Has("versions"):
 		refuse(w, http.StatusNotImplemented, "NotImplemented")
@@ -188,6 +190,16 @@ func (s *Server) serve(w http.ResponseWriter, r *http.Request, body []byte) {
 		refuse(w, http.StatusBadRequest, "InvalidRequest")
 	case key == "":
 		s.list(w, q)
+	default:
+		s.serveObject(w, r, key, body)
+	}
+}
+
+// serveObject stores, deletes or sends an object.
+func (s *Server) serveObject(w http.ResponseWriter, r *http.Request, key string, body []byte) {
+	q := r.URL.Query()
+	chosen := func(v version) bool { return !q.Has("versionId") || v.id == q.Get("versionId") }
+	switch i := slices.IndexFunc(s.objects[key], chosen); {
 	case r.Method == http.MethodPut && s.how.Full:
 		refuse(w, http.StatusForbidden, "QuotaExceeded")
 	case r.Method == http.MethodPut:
@@ -215,7 +227,8 @@ func (s *Server) keys(q url.Values) []string {
 		if dir, _, deeper := strings.Cut(rest, "/"); deeper && q.Get("delimiter") != "" {
 			key = q.Get("prefix") + dir + "/"
 		}
-		if ok && key > after && len(versions) > 0 && (q.Has("versions") || !versions[0].marker) {
+		visible := len(versions) > 0 && (q.Has("versions") || !versions[0].marker)
+		if ok && key > after && visible {
 			found[key] = true
 		}
 	}
