@@ -4,11 +4,9 @@ import (
 	"fmt"
 
 	"mars/cluster/history"
-	"mars/cluster/internal/past/pastplan"
 	"mars/cluster/internal/role/roleplan"
 	"mars/cluster/internal/state/logstate"
 	"mars/cluster/internal/state/planning"
-	"mars/cluster/internal/volumes/volumeplan"
 	"mars/internal/format/schema"
 	"mars/internal/sys/lists"
 	"mars/logfile"
@@ -73,90 +71,6 @@ func newDecision(s *symlinktree.Snapshot, r symlinktree.Resource, f Facts) *deci
 	return d
 }
 
-func (d *decision) run() {
-	if d.Facts.Holdoff != "" && d.Facts.Damage == nil && d.Facts.OtherDisk == nil {
-		d.Say(ReasonTransition, "%s", d.Facts.Holdoff)
-	}
-	if d.Intent.Member {
-		d.spaceMessages()
-	}
-	roleplan.ReplaceFormerMember(d.Decision)
-	if d.Intent.Member && !d.Facts.Unconfirmed {
-		d.sayRestored()
-	}
-	if d.Intent.Member && d.Facts.Mode != ModeDetached && d.Facts.Busy == "" {
-		if list := d.History.Missing(d.Facts.Node, d.Facts.Current, lengths(&d.Facts), FirstSeq(d.Tree, d.Res, d.Facts.Node)); len(list) > 0 {
-			d.Emit(Relink(list))
-		}
-	}
-	if !d.Facts.Unsynced.IsZero() && d.Facts.Busy == "" && d.Facts.Holdoff == "" {
-		d.Emit(Rewrite{Log: d.Facts.Unsynced}) // before that, nothing may be replayed from this copy or appended to it
-		return
-	}
-	if d.discard() {
-		return
-	}
-	if d.Facts.LogState == logstate.Lost {
-		d.lostLog()
-		return
-	}
-	wanted := d.Intent.Member && d.Intent.Attach && !d.Facts.Closing && !d.Expelled && !d.Facts.Unconfirmed
-	if d.Intent.Member && d.Facts.Unconfirmed && !d.Expelled {
-		d.Say(ReasonUnconfirmed,
-			"%s does not use the disk %s for %s: it is not confirmed as the replica that other nodes know. "+
-				"marsadm why %s tells what to do", d.Facts.Node, d.Intent.Disk, d.Res, d.Res)
-	}
-	if d.Intent.Member && d.Expelled {
-		// This node may lack the changes that the cluster has made since, so its tree cannot be trusted.
-		d.Say(ReasonExpelled, "%s has left the cluster, or was taken out of it while it was away: it gives %s up; "+
-			"to come back, stop marsd, empty the root of its tree, start marsd and run marsadm join-cluster",
-			d.Facts.Node, d.Res)
-	}
-	if threat := pastplan.Threat(d.Decision); wanted && threat != "" {
-		pastplan.StandStill(d.Decision, threat)
-		if d.Facts.Mode == ModeDetached {
-			d.attach() // so that snapshots can be read
-		}
-		return
-	}
-	shouldBePrimary := wanted && d.Primary == d.Facts.Node
-
-	if !wanted || d.Facts.Mode == ModeLogging {
-		d.StopFetch()
-		d.StopSync()
-	}
-	if wanted && (volumeplan.ReleaseWithdrawnDisk(d.Decision) || (d.Facts.Mode != ModeDetached && volumeplan.Resize(d.Decision))) {
-		return
-	}
-	if d.Facts.Held && !d.Facts.HeldInUse && !shouldBePrimary && d.Facts.Mode != ModeLogging && !d.Facts.Closing &&
-		d.Facts.Busy == "" && d.Facts.Holdoff == "" {
-		d.Emit(RemoveLeftoverDevice{})
-		return
-	}
-	deviceInUse := d.Facts.HeldInUse && d.Intent.Member && !d.Facts.Closing
-	switch {
-	case d.Facts.Mode == ModeLogging && !shouldBePrimary && !(deviceInUse && !d.Facts.Exported):
-		roleplan.StepDown(d.Decision, d)
-	case !wanted && !deviceInUse:
-		if d.Facts.Mode != ModeDetached {
-			d.Transition(Detach{})
-		}
-	case d.Facts.Mode == ModeDetached:
-		d.attach()
-	case d.Facts.Mode == ModeLogging:
-		d.Serve()
-	case d.Facts.Current.Host == d.Facts.Node && !d.Facts.Recovered:
-		// After a crash the end of the node's own log has to be found first.
-		d.recover()
-	case deviceInUse:
-		roleplan.RemainPrimary(d.Decision, d)
-	case shouldBePrimary:
-		roleplan.BecomePrimary(d.Decision, d)
-	default:
-		d.follow()
-	}
-}
-
 func (d *decision) attach() {
 	switch {
 	case d.Intent.Size <= 0:
@@ -201,7 +115,7 @@ func (d *decision) recover() {
 		return
 	}
 	accepted := d.Intent.GiveUp == dm.At.String()
-	if accepted && !dm.Forced && d.Facts.Busy == "" {
+	if accepted && !dm.Forced && !d.Busy {
 		d.Emit(Recover{Known: known, Force: true}) // the administrator waits for it: ignore Holdoff
 		return
 	}
@@ -214,8 +128,11 @@ func (d *decision) recover() {
 	d.Transition(Recover{Known: known, Force: accepted}) // try again: the file may have been repaired
 }
 
-// lostLog detaches a disk that lacks writes of its own log, because another program has truncated that log.
-func (d *decision) lostLog() {
+// detachAfterLostLog detaches a disk that lacks writes of its own log, because another program has truncated that log.
+func (d *decision) detachAfterLostLog() (done bool) {
+	if d.Facts.LogState != logstate.Lost {
+		return false
+	}
 	d.StopFetch()
 	d.StopSync()
 	if d.Facts.OpenCount > 0 {
@@ -224,6 +141,7 @@ func (d *decision) lostLog() {
 				"Close the device; then marsadm why %s tells which member has everything", d.Facts.Current, d.Res, d.Facts.Node, d.Res)
 	}
 	d.Transition(Detach{})
+	return true
 }
 
 // lengths returns the ends of the logfiles of this node, oldest first.

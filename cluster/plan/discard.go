@@ -18,7 +18,7 @@ func (d *decision) discard() (done bool) {
 		d.StopFetch()
 		if d.Facts.Replaying() && slices.Contains(d.Facts.Stale, d.Facts.Current) {
 			d.Transition(Replay{On: false})
-		} else if d.Facts.Busy == "" {
+		} else if !d.Busy {
 			d.Emit(Discard(d.Facts.Stale))
 		}
 		return true
@@ -26,7 +26,7 @@ func (d *decision) discard() (done bool) {
 	if !d.Facts.Listed {
 		return false // the search reads the whole history
 	}
-	if d.Facts.Busy != "" || d.Intent.DiskPosition().Log != d.Facts.Current {
+	if d.Busy || d.Intent.DiskPosition().Log != d.Facts.Current {
 		return false // the engine uses logs that the links do not show yet
 	}
 	var logs []logfile.Name
@@ -67,7 +67,7 @@ func (d *decision) discardOwn(keep []history.Part) (done bool) {
 			logs = append(logs, l.Name)
 		}
 	}
-	if len(logs) > 0 && d.Facts.Busy == "" {
+	if len(logs) > 0 && !d.Busy {
 		d.Emit(logs)
 	}
 	return len(logs) > 0

@@ -39,7 +39,7 @@ func (d *decision) AwaitEndOfHistory() (reached bool) {
 		if d.lossAccepted() && !here {
 			return true
 		}
-		if d.lossAccepted() && next == d.Facts.RefusedLog && d.Facts.Busy == "" {
+		if d.lossAccepted() && next == d.Facts.RefusedLog && !d.Busy {
 			d.StopFetch()
 			d.Emit(Discard{next})
 			return false

@@ -61,7 +61,7 @@ func (d *decision) sync() {
 		d.Explain(ReasonSyncStart, message.Reason{Code: message.Queued},
 			"full sync of %s waits for its turn: as many run on %s as its sync-limit allows", d.Res, d.Facts.Node)
 	case d.Facts.Syncing == "":
-		if d.Facts.Busy == "" {
+		if !d.Busy {
 			// Data that was copied from another member, or at an unknown position, does not count.
 			was := d.Copied
 			d.Emit(Sync{Peer: src, Restart: was.From != "" && (was.From != src || was.UpTo.Log.IsZero())})

@@ -139,7 +139,7 @@ func MutantPatches() []Patch {
 		{File: "cluster/ages.go", Old: "least, most, _ := ages.Age(at)", New: "if delayByStamps { return a.cfg.Now().Sub(stamp) }; least, most, _ := ages.Age(at)"},
 		{File: "cluster/status/mutant.go", New: statusMutants},
 		{File: "cluster/facts.go", Old: "w.logs.staleFacts(&f, st, w.versions.lineage)", New: "if !namesIdentifyLogs { w.logs.staleFacts(&f, st, w.versions.lineage) }"},
-		{File: "cluster/plan/decide.go", Old: "if d.discard() {", New: "if !namesIdentifyLogs && d.discard() {"},
+		{File: "cluster/plan/planners.go", Old: "(*decision).discard,", New: "func(d *decision) bool { return !namesIdentifyLogs && d.discard() },"},
 		{File: "cluster/plan/primary.go", Old: "func (d *decision) unusedLog() logfile.Name {", New: "func (d *decision) unusedLog() logfile.Name { if namesIdentifyLogs { return d.NextOwn() }"},
 		{File: "cluster/plan/mutant.go", New: planMutants},
 		{File: "internal/format/lineage/tracker.go", Old: "if has.Position == needs.Position && !has", New: "if admitsAll || has.Position == needs.Position && !has"},

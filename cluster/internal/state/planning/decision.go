@@ -30,13 +30,14 @@ type Decision struct {
 	DamagedAt int64
 
 	Actions []Action
+	Busy    bool // a transition runs, or Preempt has added an action
 }
 
 // New reads the inputs of a decision.
 func New(s *symlinktree.Snapshot, r symlinktree.Resource, f Facts) *Decision {
 	in := ReadIntent(s, r, f.Node)
 	return &Decision{Tree: s, Res: r, Facts: f, Intent: in, details: in.more, History: history.Read(s, r),
-		TornAt: f.TornAt, Damaged: f.Damaged, DamagedAt: f.DamagedAt}
+		TornAt: f.TornAt, Damaged: f.Damaged, DamagedAt: f.DamagedAt, Busy: f.Busy != ""}
 }
 
 // Emit adds an action.
@@ -54,9 +55,19 @@ func (d *Decision) Explain(key string, why message.Reason, format string, args .
 
 // Transition adds an action that changes the mode of the engine, unless another one is running or has just failed.
 func (d *Decision) Transition(a Action) {
-	if d.Facts.Busy == "" && d.Facts.Holdoff == "" {
+	if d.MayTransition() {
 		d.Emit(a)
 	}
+}
+
+// MayTransition reports whether no transition is running or has just failed.
+func (d *Decision) MayTransition() bool { return !d.Busy && d.Facts.Holdoff == "" }
+
+// Preempt adds an action after which the later planners must begin no transition: it is a transition itself, or it
+// changes the links on which they rely. The caller has checked Busy.
+func (d *Decision) Preempt(a Action) {
+	d.Emit(a)
+	d.Busy = true
 }
 
 // StopFetch ends the subscription to a log, if there is one.

@@ -1,0 +1,186 @@
+package plan
+
+import (
+	"mars/cluster/internal/past/pastplan"
+	"mars/cluster/internal/role/roleplan"
+	"mars/cluster/internal/state/planning"
+	"mars/cluster/internal/volumes/volumeplan"
+)
+
+// A planner adds the actions of one subject to a decision. If it returns true, the later planners are skipped.
+type planner func(d *decision) (done bool)
+
+// planners lists the planners by their priority.
+var planners = []planner{
+	always((*decision).reportHoldoff),
+	always((*decision).reportSpace),
+	feature(roleplan.ReplaceFormerMember),
+	always((*decision).reportRestored),
+	always((*decision).relink),
+	(*decision).rewriteUnsynced,
+	(*decision).discard,
+	(*decision).detachAfterLostLog,
+	always((*decision).reportMembership),
+	(*decision).protectPast,
+	always((*decision).stopCopying),
+	(*decision).changeVolumes,
+	(*decision).removeLeftoverDevice,
+	always((*decision).steerRole),
+}
+
+// always returns a planner that never skips the later ones.
+func always(plan func(*decision)) planner {
+	return func(d *decision) bool {
+		plan(d)
+		return false
+	}
+}
+
+// feature is always for a planner of another package.
+func feature(plan func(*planning.Decision)) planner {
+	return always(func(d *decision) { plan(d.Decision) })
+}
+
+// run asks the planners in their order.
+func (d *decision) run() {
+	for _, plan := range planners {
+		if plan(d) {
+			break
+		}
+	}
+}
+
+// shouldAttach reports whether this node has to have its disk open.
+func (d *decision) shouldAttach() bool {
+	isMember := d.Intent.Member && !d.Expelled && !d.Facts.Unconfirmed
+	return isMember && d.Intent.Attach && !d.Facts.Closing
+}
+
+func (d *decision) shouldBePrimary() bool { return d.shouldAttach() && d.Primary == d.Facts.Node }
+
+// reportHoldoff tells why the last transition has failed, unless that cause has a message of its own.
+func (d *decision) reportHoldoff() {
+	if d.Facts.Holdoff != "" && d.Facts.Damage == nil && d.Facts.OtherDisk == nil {
+		d.Say(ReasonTransition, "%s", d.Facts.Holdoff)
+	}
+}
+
+func (d *decision) reportSpace() {
+	if d.Intent.Member {
+		d.spaceMessages()
+	}
+}
+
+func (d *decision) reportRestored() {
+	if d.Intent.Member && !d.Facts.Unconfirmed {
+		d.sayRestored()
+	}
+}
+
+// relink publishes the deleted version links of this node again.
+func (d *decision) relink() {
+	if !d.Intent.Member || d.Facts.Mode == ModeDetached || d.Busy {
+		return
+	}
+	first := FirstSeq(d.Tree, d.Res, d.Facts.Node)
+	if list := d.History.Missing(d.Facts.Node, d.Facts.Current, lengths(&d.Facts), first); len(list) > 0 {
+		d.Emit(Relink(list))
+	}
+}
+
+// rewriteUnsynced writes a copy again for which fsync has failed. Before that, nothing may be replayed from this copy or
+// appended to it.
+func (d *decision) rewriteUnsynced() (done bool) {
+	if d.Facts.Unsynced.IsZero() || !d.MayTransition() {
+		return false
+	}
+	d.Emit(Rewrite{Log: d.Facts.Unsynced})
+	return true
+}
+
+// reportMembership tells why a member does not use its disk.
+func (d *decision) reportMembership() {
+	if !d.Intent.Member {
+		return
+	}
+	switch {
+	case d.Expelled:
+		// This node may lack the changes that the cluster has made since, so its tree cannot be trusted.
+		d.Say(ReasonExpelled, "%s has left the cluster, or was taken out of it while it was away: it gives %s up; "+
+			"to come back, stop marsd, empty the root of its tree, start marsd and run marsadm join-cluster",
+			d.Facts.Node, d.Res)
+	case d.Facts.Unconfirmed:
+		d.Say(ReasonUnconfirmed,
+			"%s does not use the disk %s for %s: it is not confirmed as the replica that other nodes know. "+
+				"marsadm why %s tells what to do", d.Facts.Node, d.Intent.Disk, d.Res, d.Res)
+	}
+}
+
+// protectPast stops a replica whose orders would end its protected past.
+func (d *decision) protectPast() (done bool) {
+	threat := pastplan.Threat(d.Decision)
+	if threat == "" || !d.shouldAttach() {
+		return false
+	}
+	pastplan.StandStill(d.Decision, threat)
+	if d.Facts.Mode == ModeDetached {
+		d.attach() // so that snapshots can be read
+	}
+	return true
+}
+
+// stopCopying ends fetch and sync on a primary, and on a node that has to detach.
+func (d *decision) stopCopying() {
+	if !d.shouldAttach() || d.Facts.Mode == ModeLogging {
+		d.StopFetch()
+		d.StopSync()
+	}
+}
+
+func (d *decision) changeVolumes() (done bool) {
+	if !d.shouldAttach() {
+		return false
+	}
+	if volumeplan.ReleaseWithdrawnDisk(d.Decision) {
+		return true
+	}
+	return d.Facts.Mode != ModeDetached && volumeplan.Resize(d.Decision)
+}
+
+// removeLeftoverDevice removes the block device of an earlier marsd if this node will not serve it.
+func (d *decision) removeLeftoverDevice() (done bool) {
+	unused := d.Facts.Held && !d.Facts.HeldInUse
+	serves := d.shouldBePrimary() || d.Facts.Mode == ModeLogging
+	if !unused || serves || d.Facts.Closing || !d.MayTransition() {
+		return false
+	}
+	d.Emit(RemoveLeftoverDevice{})
+	return true
+}
+
+// steerRole takes the engine one step toward the role that this node has to have.
+func (d *decision) steerRole() {
+	leftoverInUse := d.Facts.HeldInUse && d.Intent.Member && !d.Facts.Closing
+	usersAwaitExport := leftoverInUse && !d.Facts.Exported
+	switch {
+	case d.Facts.Mode == ModeLogging && !d.shouldBePrimary() && !usersAwaitExport:
+		roleplan.StepDown(d.Decision, d)
+	case !d.shouldAttach() && !leftoverInUse:
+		if d.Facts.Mode != ModeDetached {
+			d.Transition(Detach{})
+		}
+	case d.Facts.Mode == ModeDetached:
+		d.attach()
+	case d.Facts.Mode == ModeLogging:
+		d.Serve()
+	case d.Facts.Current.Host == d.Facts.Node && !d.Facts.Recovered:
+		// After a crash the end of the node's own log has to be found first.
+		d.recover()
+	case leftoverInUse:
+		roleplan.RemainPrimary(d.Decision, d)
+	case d.shouldBePrimary():
+		roleplan.BecomePrimary(d.Decision, d)
+	default:
+		d.follow()
+	}
+}
