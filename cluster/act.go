@@ -9,11 +9,21 @@ import (
 	"mars/internal/format/schema"
 	"mars/internal/sys/logkey"
 	"mars/logfile"
+	"mars/symlinktree"
 )
 
 // act executes one action. Actions that wait for the disk or the log run in the background, one at a time. The others
 // run here; of them only StopFetch can block, until the copy is synced.
-func (w *worker) act(a plan.Action) {
+func (w *worker) act(s *symlinktree.Snapshot, a plan.Action) {
+	for _, p := range w.parts {
+		background, handled := p.Execute(s, a)
+		if background != nil {
+			w.begin(a.String(), background)
+		}
+		if handled {
+			return
+		}
+	}
 	if name, f := w.transitionFor(a); f != nil {
 		w.begin(name, f)
 	} else if err := w.executeNow(a); err != nil {
@@ -108,15 +118,6 @@ func (w *worker) executeNow(a plan.Action) error {
 		w.versions.relink(a)
 	case plan.Redesignate:
 		return w.redesignate()
-	case plan.Fetch:
-		w.fetch.Start(plan.FetchFact(a))
-	case plan.StopFetch:
-		w.fetch.Stop()
-	case plan.Sync:
-		limit, _ := w.n.syncLimit()
-		w.sync.Start(a, limit)
-	case plan.StopSync:
-		w.sync.Stop()
 	case plan.EmptyCopy:
 		w.fetch.Stop()
 		defer w.Wake()
@@ -132,6 +133,6 @@ func (w *worker) executeNow(a plan.Action) error {
 // cutCopy is refetchTail for a fetch that has found a damaged record at the end of the copy.
 func (w *worker) cutCopy(log logfile.Name, at int64) {
 	if w.step.name == "" && w.Engine() != nil {
-		w.act(plan.RefetchTail{Log: log, At: at})
+		w.act(w.Links(), plan.RefetchTail{Log: log, At: at})
 	}
 }

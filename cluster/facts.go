@@ -12,7 +12,7 @@ import (
 	"mars/symlinktree"
 )
 
-// facts returns what plan.Decide has to know about this node beside the links.
+// facts returns what plan.Decide has to know about this node beside the links. The parts add their facts to it.
 func (w *worker) facts(s *symlinktree.Snapshot) plan.Facts {
 	n, members := w.n, symlinktree.Members(s, w.Res)
 	f := plan.Facts{
@@ -30,8 +30,6 @@ func (w *worker) facts(s *symlinktree.Snapshot) plan.Facts {
 	chain, eng := w.Storage()
 	w.logs.addFacts(&f, chain)
 	w.device.Facts(&f)
-	w.fetch.Facts(&f)
-	w.sync.Facts(&f)
 	if eng == nil {
 		return f
 	}

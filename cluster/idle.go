@@ -4,9 +4,11 @@ import (
 	"context"
 	"maps"
 	"path/filepath"
+	"slices"
 	"sync/atomic"
 	"time"
 
+	"mars/cluster/internal/replica"
 	"mars/cluster/internal/state/message"
 	"mars/cluster/plan"
 	"mars/device"
@@ -85,10 +87,13 @@ func (w *worker) polledInputs() (now polledInputs) {
 // report, and nothing runs that only time changes. before are the inputs at the beginning of the round.
 func (w *worker) noteIdle(before polledInputs, f *plan.Facts, actions []plan.Action, msgs message.Set) {
 	nothingToDo := w.quiet() && w.logs.listed && len(actions) == 0 && len(msgs) == 0
-	waits := w.step.name != "" || w.sync.Running() || w.verify.Busy() || w.remote.Busy() || w.auto.Busy() || f.Held || f.Awaited != nil ||
-		f.SyncQueued || before.inFlight > 0 || w.rates.pending || (f.Exported && w.clients.NeedsPolling())
-	space := f.Space.Level > 0 || f.Space.Near || f.Space.Emergency
-	if nothingToDo && !waits && !space && !before.dirModTime.IsZero() && time.Since(before.dirModTime).Abs() >= modTimeAge {
+	works := w.step.name != "" || slices.ContainsFunc(w.parts, replica.Part.Busy) || w.remote.Busy() || w.auto.Busy()
+	waits := f.Held || f.Awaited != nil || f.SyncQueued
+	hasTraffic := before.inFlight > 0 || w.rates.pending || (f.Exported && w.clients.NeedsPolling())
+	lacksSpace := f.Space.Level > 0 || f.Space.Near || f.Space.Emergency
+	needsRounds := works || waits || hasTraffic || lacksSpace
+	dirSettled := !before.dirModTime.IsZero() && time.Since(before.dirModTime).Abs() >= modTimeAge
+	if nothingToDo && !needsRounds && dirSettled {
 		w.schedule.idle.Store(&idle{before, w.logs.copies})
 	}
 }

@@ -12,7 +12,10 @@ import (
 	"mars/cluster/internal/past"
 	"mars/cluster/internal/past/snapshots"
 	"mars/cluster/internal/remote"
+	"mars/cluster/internal/replica"
 	"mars/cluster/internal/state/buildtag"
+	"mars/cluster/internal/state/message"
+	"mars/cluster/internal/volumes/devices"
 	"mars/cluster/internal/volumes/growth"
 	"mars/cluster/plan"
 	"mars/internal/format/schema"
@@ -23,6 +26,23 @@ import (
 
 // rewindReason is why new clients are refused.
 const rewindReason = "the device is being rewound"
+
+// pastPart connects the past with the role and the device.
+type pastPart struct {
+	replica.NopPart
+	resource
+	past    *past.Past
+	devices *devices.Set
+	step    *step
+	alone   func() bool // no member can take over by itself
+}
+
+// Finish tells the past whether a rewind may write.
+func (p pastPart) Finish(s *symlinktree.Snapshot, f *plan.Facts, _ message.Set) {
+	primary := leads(s, p.Res, f)
+	deviceGone := f.Withheld && p.step.name == "" && !p.devices.Exists()
+	p.past.Round(past.Device{Primary: primary, Log: f.Current, Hidden: primary && deviceGone && p.alone()})
+}
 
 // closeDeviceForRewind removes the device unless it is in use.
 func (w *worker) closeDeviceForRewind(f *plan.Facts) {

@@ -77,6 +77,8 @@ type worker struct {
 	resizer   *resizer.Resizer
 	verify    *verifier.Verifier
 	replicas  *rescue.Replicas
+
+	parts []replica.Part // see listParts
 }
 
 // resource is what a worker shares with its parts in this package.
@@ -170,6 +172,7 @@ func newWorker(n *Node, r symlinktree.Resource) *worker {
 	w.verify = w.newVerifier()
 	w.replicas = w.newReplicas()
 	w.jobs = w.newJobRunner()
+	w.parts = w.listParts()
 	return w
 }
 
@@ -178,7 +181,7 @@ func (w *worker) run() (removable bool) {
 	w.keeper.Start()
 	w.jobs.Start()
 	defer w.closeSnapshots()
-	defer w.verify.Close()
+	defer w.closeParts()
 	defer w.remote.Close()
 	defer w.auto.Close()
 	defer w.cancel()
@@ -232,6 +235,12 @@ func (w *worker) run() (removable bool) {
 	}
 }
 
+func (w *worker) closeParts() {
+	for _, p := range w.parts {
+		p.Close()
+	}
+}
+
 // pace limits the rounds of a busy resource: progress is published a few times a second, not for every record.
 func (w *worker) pace(pause time.Duration) {
 	if wait := pause - time.Since(w.schedule.lastRound); wait > 0 {
@@ -258,6 +267,7 @@ func (w *worker) engineChanged() <-chan struct{} {
 	return nil
 }
 
+// round collects the facts, executes the plan that follows from them, and publishes the results.
 func (w *worker) round() {
 	if err := w.logs.openChain(); err != nil {
 		w.Log.Error("cannot open the logfiles", logkey.Path, w.Dir(), logkey.Err, err)
@@ -295,9 +305,11 @@ func (w *worker) round() {
 		}
 	}
 	w.closeDeviceForRewind(&f)
+	for _, p := range w.parts {
+		p.Collect(s, &f)
+	}
 	w.ages.noteLogEnd(s, f)
 	w.configureEngine(s) // before a device can appear
-	w.replicas.Round(s)
 	actions := w.auto.Permit(s, w.decide(s, f))
 	msgs := make(message.Set)
 	w.Mend(s)
@@ -310,7 +322,7 @@ func (w *worker) round() {
 			continue
 		}
 		w.Log.Debug("step", logkey.Action, a.String())
-		w.act(a)
+		w.act(s, a)
 	}
 	w.logs.watchDiscarded(f.Space, msgs)
 	w.steerFence(s, &f, msgs)
@@ -318,14 +330,9 @@ func (w *worker) round() {
 	w.publish(s, f, msgs)
 	w.kept.Publish(s)
 	w.remote.Publish(s, msgs)
-	w.keeper.Wake()
-	primary := f.Mode == plan.ModeLogging && !f.Closing && !f.Deposed && schema.Primary.Of(w.Res).Get(s) == w.Node // actual and designated
-	w.verify.Round(s, primary)
-	hidden := primary && f.Withheld && w.step.name == "" && !w.device.Exists() && w.auto.Alone()
-	w.wisher.Round(s)
-	w.past.Round(past.Device{Primary: primary, Log: f.Current, Hidden: hidden})
-	w.archiver.Round()
-	w.fetch.Looked()
+	for _, p := range w.parts {
+		p.Finish(s, &f, msgs)
+	}
 	w.noteIdle(before, &f, actions, msgs)
 	w.schedule.lastRound = time.Now()
 }

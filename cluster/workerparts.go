@@ -1,0 +1,128 @@
+package cluster
+
+import (
+	"mars/cluster/fetch"
+	"mars/cluster/fullsync"
+	"mars/cluster/internal/archive/archiver"
+	"mars/cluster/internal/desired/wisher"
+	"mars/cluster/internal/past/snapshots"
+	"mars/cluster/internal/replica"
+	"mars/cluster/internal/rescue"
+	"mars/cluster/internal/state/message"
+	"mars/cluster/internal/verify/verifier"
+	"mars/cluster/plan"
+	"mars/internal/format/schema"
+	"mars/symlinktree"
+)
+
+// listParts returns the parts in the order in which each stage of a round calls them.
+func (w *worker) listParts() []replica.Part {
+	return []replica.Part{
+		snapshotPart{keeper: w.keeper},
+		verifyPart{res: w.Res, verifier: w.verify},
+		wishPart{wisher: w.wisher},
+		pastPart{resource: w.resource, past: w.past, devices: w.device, step: &w.step, alone: w.auto.Alone},
+		archivePart{archiver: w.archiver},
+		fetchPart{fetcher: w.fetch},
+		syncPart{syncer: w.sync, limit: w.n.syncLimit},
+		rescuePart{replicas: w.replicas},
+	}
+}
+
+// leads reports whether this node is actual and designated primary, and is going to stay that.
+func leads(s *symlinktree.Snapshot, r symlinktree.Resource, f *plan.Facts) bool {
+	designated := schema.Primary.Of(r).Get(s) == f.Node && !f.Deposed
+	return designated && f.Mode == plan.ModeLogging && !f.Closing
+}
+
+// snapshotPart lets the snapshots of users follow each round.
+type snapshotPart struct {
+	replica.NopPart
+	keeper *snapshots.Keeper
+}
+
+func (p snapshotPart) Finish(*symlinktree.Snapshot, *plan.Facts, message.Set) { p.keeper.Wake() }
+
+// verifyPart compares the copies.
+type verifyPart struct {
+	replica.NopPart
+	res      symlinktree.Resource
+	verifier *verifier.Verifier
+}
+
+func (p verifyPart) Finish(s *symlinktree.Snapshot, f *plan.Facts, _ message.Set) {
+	p.verifier.Round(s, leads(s, p.res, f))
+}
+
+func (p verifyPart) Busy() bool { return p.verifier.Busy() }
+func (p verifyPart) Close()     { p.verifier.Close() }
+
+// wishPart applies the wishes for retention and archive.
+type wishPart struct {
+	replica.NopPart
+	wisher *wisher.Wisher
+}
+
+func (p wishPart) Finish(s *symlinktree.Snapshot, _ *plan.Facts, _ message.Set) { p.wisher.Round(s) }
+
+// archivePart continues the archive.
+type archivePart struct {
+	replica.NopPart
+	archiver *archiver.Archiver
+}
+
+func (p archivePart) Finish(*symlinktree.Snapshot, *plan.Facts, message.Set) { p.archiver.Round() }
+
+// fetchPart copies the logs of other members.
+type fetchPart struct {
+	replica.NopPart
+	fetcher *fetch.Fetcher
+}
+
+func (p fetchPart) Collect(_ *symlinktree.Snapshot, f *plan.Facts) { p.fetcher.Facts(f) }
+
+func (p fetchPart) Execute(_ *symlinktree.Snapshot, a plan.Action) (replica.Transition, bool) {
+	switch a := a.(type) {
+	case plan.Fetch:
+		p.fetcher.Start(plan.FetchFact(a))
+	case plan.StopFetch:
+		p.fetcher.Stop()
+	default:
+		return nil, false
+	}
+	return nil, true
+}
+
+func (p fetchPart) Finish(*symlinktree.Snapshot, *plan.Facts, message.Set) { p.fetcher.Looked() }
+
+// syncPart runs the full sync.
+type syncPart struct {
+	replica.NopPart
+	syncer *fullsync.Syncer
+	limit  func() (limit int, prefer []string)
+}
+
+func (p syncPart) Collect(_ *symlinktree.Snapshot, f *plan.Facts) { p.syncer.Facts(f) }
+
+func (p syncPart) Execute(_ *symlinktree.Snapshot, a plan.Action) (replica.Transition, bool) {
+	switch a := a.(type) {
+	case plan.Sync:
+		limit, _ := p.limit()
+		p.syncer.Start(a, limit)
+	case plan.StopSync:
+		p.syncer.Stop()
+	default:
+		return nil, false
+	}
+	return nil, true
+}
+
+func (p syncPart) Busy() bool { return p.syncer.Running() }
+
+// rescuePart reads which ranges of the disk are defective, before an action can export them.
+type rescuePart struct {
+	replica.NopPart
+	replicas *rescue.Replicas
+}
+
+func (p rescuePart) Collect(s *symlinktree.Snapshot, _ *plan.Facts) { p.replicas.Round(s) }
