@@ -10,11 +10,13 @@ import (
 
 	"mars/cluster/internal/archive/archiver"
 	"mars/cluster/internal/past"
+	"mars/cluster/internal/past/pastplan"
 	"mars/cluster/internal/past/snapshots"
 	"mars/cluster/internal/remote"
 	"mars/cluster/internal/replica"
 	"mars/cluster/internal/state/buildtag"
 	"mars/cluster/internal/state/message"
+	"mars/cluster/internal/state/planning"
 	"mars/cluster/internal/volumes/devices"
 	"mars/cluster/internal/volumes/growth"
 	"mars/cluster/plan"
@@ -37,34 +39,44 @@ type pastPart struct {
 	alone   func() bool // no member can take over by itself
 }
 
+// Collect counts the users of a device for whose removal a rewind waits.
+func (p pastPart) Collect(_ *symlinktree.Snapshot, f *plan.Facts) {
+	awaitsClose := f.Withheld && p.past.WantsClosed()
+	if f.Busy != "" || !awaitsClose || !p.devices.Exported() {
+		return
+	}
+	p.devices.Reserve(rewindReason)
+	var now plan.Facts // counted again, because no client can connect any more
+	p.devices.Facts(&now)
+	inUse := now.OpenCount > 0 || len(remote.Openings(p.Links(), p.Res)) > 0
+	planning.PartsOf(f).Rewind = planning.RewindFacts{AwaitsClose: true, InUse: inUse}
+}
+
+func (p pastPart) Execute(_ *symlinktree.Snapshot, a plan.Action) (replica.Transition, bool) {
+	switch a.(type) {
+	case pastplan.CloseDevice:
+		return p.closeDevice, true
+	case pastplan.RefuseRewind:
+		p.past.DeviceInUse()
+		return nil, true
+	}
+	return nil, false
+}
+
+func (p pastPart) closeDevice(context.Context) (apply func(), err error) {
+	used, err := p.devices.Close()
+	if used || err != nil {
+		p.past.DeviceInUse()
+		return nil, err
+	}
+	return p.devices.Closed, nil
+}
+
 // Finish tells the past whether a rewind may write.
 func (p pastPart) Finish(s *symlinktree.Snapshot, f *plan.Facts, _ message.Set) {
 	primary := leads(s, p.Res, f)
 	deviceGone := f.Withheld && p.step.name == "" && !p.devices.Exists()
 	p.past.Round(past.Device{Primary: primary, Log: f.Current, Hidden: primary && deviceGone && p.alone()})
-}
-
-// closeDeviceForRewind removes the device unless it is in use.
-func (w *worker) closeDeviceForRewind(f *plan.Facts) {
-	if w.step.name != "" || !f.Withheld || !w.past.WantsClosed() || !w.device.Exported() {
-		return
-	}
-	w.device.Reserve(rewindReason)
-	var now plan.Facts // counted again, because no client can connect any more
-	w.device.Facts(&now)
-	if now.OpenCount > 0 || len(remote.Openings(w.Links(), w.Res)) > 0 {
-		w.past.DeviceInUse()
-		return
-	}
-	f.Busy = "close-device"
-	w.begin(f.Busy, func(context.Context) (func(), error) {
-		used, err := w.device.Close()
-		if used || err != nil {
-			w.past.DeviceInUse()
-			return nil, err
-		}
-		return w.device.Closed, nil
-	})
 }
 
 // listenFeed is past.Config.ListenFeed.

@@ -304,7 +304,6 @@ func (w *worker) round() {
 			w.begin(f.Busy, detach)
 		}
 	}
-	w.closeDeviceForRewind(&f)
 	for _, p := range w.parts {
 		p.Collect(s, &f)
 	}

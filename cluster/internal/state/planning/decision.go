@@ -18,6 +18,7 @@ type Decision struct {
 	Tree    *symlinktree.Snapshot
 	Res     symlinktree.Resource
 	Facts   Facts
+	Parts   PartFacts
 	Intent  Intent
 	History *history.History
 	details
@@ -36,7 +37,7 @@ type Decision struct {
 // New reads the inputs of a decision.
 func New(s *symlinktree.Snapshot, r symlinktree.Resource, f Facts) *Decision {
 	in := ReadIntent(s, r, f.Node)
-	return &Decision{Tree: s, Res: r, Facts: f, Intent: in, details: in.more, History: history.Read(s, r),
+	return &Decision{Tree: s, Res: r, Facts: f, Parts: f.parts, Intent: in, details: in.more, History: history.Read(s, r),
 		TornAt: f.TornAt, Damaged: f.Damaged, DamagedAt: f.DamagedAt, Busy: f.Busy != ""}
 }
 

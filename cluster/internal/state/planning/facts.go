@@ -141,6 +141,8 @@ type Facts struct {
 	Space      space.State
 	SyncQueued bool // the full sync waits, because the sync-limit of this node is reached
 
+	parts PartFacts
+
 	// Deprecated: Decide translates these into LogState.
 	LogFailed, LogFull, LogGone, LogCut, LogLost, Direct bool
 }

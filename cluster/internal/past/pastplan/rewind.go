@@ -1,0 +1,26 @@
+package pastplan
+
+import "mars/cluster/internal/state/planning"
+
+// The actions before a rewind.
+type (
+	// CloseDevice removes the unused device.
+	CloseDevice struct{}
+	// RefuseRewind tells the rewind that the device is in use.
+	RefuseRewind struct{}
+)
+
+func (CloseDevice) String() string  { return "close-device" }
+func (RefuseRewind) String() string { return "refuse rewind" }
+
+// PrepareRewind removes the device for a rewind, unless it is in use.
+func PrepareRewind(d *planning.Decision) {
+	if !d.Parts.Rewind.AwaitsClose || d.Busy {
+		return
+	}
+	if d.Parts.Rewind.InUse {
+		d.Emit(RefuseRewind{})
+		return
+	}
+	d.Preempt(CloseDevice{})
+}

@@ -1,0 +1,16 @@
+package planning
+
+// PartFacts are the facts that only marsd can collect. They are no exported members of Facts, because those are public.
+// With the zero value their planners add no action.
+type PartFacts struct {
+	Rewind RewindFacts
+}
+
+// PartsOf returns the PartFacts inside f.
+func PartsOf(f *Facts) *PartFacts { return &f.parts }
+
+// RewindFacts describes a rewind that has not begun to write.
+type RewindFacts struct {
+	AwaitsClose bool // it waits for the removal of the device, which refuses new clients already
+	InUse       bool // the device still has a client or an opening
+}

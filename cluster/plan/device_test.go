@@ -1,0 +1,49 @@
+package plan
+
+import (
+	"testing"
+
+	"mars/cluster/internal/state/planning"
+)
+
+// leadingTree returns the links that belong to the facts of leading, and further pairs of path and value.
+func leadingTree(more ...string) map[string]string {
+	return with(map[string]string{"primary": "b", "actual-a/is-primary": "0", "replay-b": "log-000000002-b,0,50",
+		"version-000000002-b": version(2, "b", 50, v1)}, more...)
+}
+
+// all combines changes of the facts.
+func all(changes ...func(*Facts)) func(*Facts) {
+	return func(f *Facts) {
+		for _, apply := range changes {
+			apply(f)
+		}
+	}
+}
+
+func runRows(t *testing.T, rows []row) {
+	for _, r := range rows {
+		t.Run(r.name, r.run)
+	}
+}
+
+func inTransition(f *Facts) { f.Busy = "rotate" }
+func afterFailure(f *Facts) { f.Holdoff = "rotate of r0: no space" }
+func rotationDue(f *Facts)  { f.RotateSize = 1 }
+
+func rewindWaits(f *Facts) {
+	f.Withheld = true
+	planning.PartsOf(f).Rewind.AwaitsClose = true
+}
+
+func TestRewindClosesDevice(t *testing.T) {
+	used := func(f *Facts) { planning.PartsOf(f).Rewind.InUse = true }
+	runRows(t, []row{
+		{"unused", leadingTree(), all(leading, rewindWaits), "close-device"},
+		{"in use", leadingTree(), all(leading, rewindWaits, used), "refuse rewind"},
+		{"during a transition", leadingTree(), all(leading, rewindWaits, inTransition), ""},
+		{"after a failure", leadingTree(), all(leading, rewindWaits, afterFailure), "close-device; say:err-transition"},
+		{"before a rotation", leadingTree(), all(leading, rewindWaits, rotationDue), "close-device"},
+		{"a refusal delays nothing", leadingTree(), all(leading, rewindWaits, used, rotationDue), "refuse rewind; rotate log-000000003-b"},
+	})
+}
