@@ -298,12 +298,6 @@ func (w *worker) round() {
 	if name, step := w.remote.Round(s, &f); step != nil {
 		w.begin(name, step)
 	}
-	if w.step.name == "" {
-		if detach := w.device.SteerFuse(); detach != nil && w.step.backoff.Reason() == "" {
-			f.Busy = "detach-fuse"
-			w.begin(f.Busy, detach)
-		}
-	}
 	for _, p := range w.parts {
 		p.Collect(s, &f)
 	}

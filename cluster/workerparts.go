@@ -9,7 +9,10 @@ import (
 	"mars/cluster/internal/replica"
 	"mars/cluster/internal/rescue"
 	"mars/cluster/internal/state/message"
+	"mars/cluster/internal/state/planning"
 	"mars/cluster/internal/verify/verifier"
+	"mars/cluster/internal/volumes/devices"
+	"mars/cluster/internal/volumes/volumeplan"
 	"mars/cluster/plan"
 	"mars/internal/format/schema"
 	"mars/symlinktree"
@@ -18,6 +21,7 @@ import (
 // listParts returns the parts in the order in which each stage of a round calls them.
 func (w *worker) listParts() []replica.Part {
 	return []replica.Part{
+		&fusePart{devices: w.device},
 		snapshotPart{keeper: w.keeper},
 		verifyPart{res: w.Res, verifier: w.verify},
 		wishPart{wisher: w.wisher},
@@ -33,6 +37,28 @@ func (w *worker) listParts() []replica.Part {
 func leads(s *symlinktree.Snapshot, r symlinktree.Resource, f *plan.Facts) bool {
 	designated := schema.Primary.Of(r).Get(s) == f.Node && !f.Deposed
 	return designated && f.Mode == plan.ModeLogging && !f.Closing
+}
+
+// fusePart keeps the block devices of marsadm attach-fuse.
+type fusePart struct {
+	replica.NopPart
+	devices *devices.Set
+	detach  replica.Transition // of the unwanted device that this round has found
+}
+
+func (p *fusePart) Collect(_ *symlinktree.Snapshot, f *plan.Facts) {
+	p.detach = nil
+	if f.Busy == "" {
+		p.detach = p.devices.SteerFuse()
+	}
+	planning.PartsOf(f).FuseUnwanted = p.detach != nil
+}
+
+func (p *fusePart) Execute(_ *symlinktree.Snapshot, a plan.Action) (replica.Transition, bool) {
+	if _, ok := a.(volumeplan.DetachFuse); ok {
+		return p.detach, true
+	}
+	return nil, false
 }
 
 // snapshotPart lets the snapshots of users follow each round.

@@ -47,3 +47,14 @@ func TestRewindClosesDevice(t *testing.T) {
 		{"a refusal delays nothing", leadingTree(), all(leading, rewindWaits, used, rotationDue), "refuse rewind; rotate log-000000003-b"},
 	})
 }
+
+func TestDetachFuse(t *testing.T) {
+	unwanted := func(f *Facts) { planning.PartsOf(f).FuseUnwanted = true }
+	runRows(t, []row{
+		{"ordered", leadingTree(), all(leading, unwanted), "detach-fuse"},
+		{"during a transition", leadingTree(), all(leading, unwanted, inTransition), ""},
+		{"after a failure", leadingTree(), all(leading, unwanted, afterFailure), "say:err-transition"},
+		{"before a demotion", leadingTree("primary", "a"), all(leading, unwanted), "detach-fuse"},
+		{"before a rewind", leadingTree(), all(leading, unwanted, rewindWaits), "detach-fuse"},
+	})
+}

@@ -12,6 +12,7 @@ type planner func(d *decision) (done bool)
 
 // planners lists the planners by their priority.
 var planners = []planner{
+	feature(volumeplan.RemoveUnwantedFuse),
 	feature(pastplan.PrepareRewind),
 	always((*decision).reportHoldoff),
 	always((*decision).reportSpace),

@@ -4,6 +4,9 @@ package planning
 // With the zero value their planners add no action.
 type PartFacts struct {
 	Rewind RewindFacts
+
+	// FuseUnwanted is set if a device of marsadm attach-fuse is not requested any more, or the kernel can replace it.
+	FuseUnwanted bool
 }
 
 // PartsOf returns the PartFacts inside f.
