@@ -72,7 +72,7 @@ func (p *Part) writeIntent(s *symlinktree.Snapshot, r schema.RoleRecord) (outdat
 		batch = p.planTakeover(s, r, event)
 	case overruled:
 		p.Log.Warn("the designated member cannot take the role, so this node is designated again", logkey.Peer, p.seen.Primary)
-		batch = []change.Op{change.SetAt(schema.Primary.Of(p.Res).Path, p.Node, r.Designation), change.Set(schema.LastPrimary.Of(p.Res).To(p.Node))}
+		batch = rolerules.Designation{Host: p.Node, Stamp: r.Designation}.Links(p.Res)
 		if rolerules.ServicesMove(s, p.Res) {
 			batch = append(batch, change.Set(schema.SystemdWant.Of(p.Res).To(p.Node)))
 		}

@@ -8,6 +8,7 @@ import (
 	"math/rand/v2"
 	"time"
 
+	"mars/cluster/internal/admin/change"
 	"mars/cluster/internal/remote"
 	"mars/cluster/internal/role/rolerules"
 	"mars/cluster/internal/state/planning"
@@ -167,12 +168,10 @@ func (p *Part) advanceHandover(f *planning.Facts, awaitsProbes bool) error {
 	}
 	p.publishServing() // first: this node can be cut off right after the designation
 	// The link gets the stamp of the start of the handover, so a later designation by marsadm overrides it.
-	if err := p.Tree.SetAt(schema.Primary.Of(p.Res).Path, h.To, h.began); err != nil {
+	if err := p.designate(h.To, h.began); err != nil {
 		return err
 	}
 	p.Log.Info("live handover: the next primary has the whole log", logkey.Peer, h.To)
-	p.Put(schema.PrevPrimary.Of(p.Res).To(p.Node))
-	p.Put(schema.LastPrimary.Of(p.Res).To(h.To))
 	return p.Sync()
 }
 
@@ -192,4 +191,18 @@ func (p *Part) steerNext(s *symlinktree.Snapshot, f *planning.Facts) {
 		for eng.WriteBack(ctx) == nil && wait.Sleep(ctx, pollInterval) == nil {
 		}
 	}(p.Engine())
+}
+
+// designate passes the designation of this node on. Once the link primary is written, the role moves. So a failure of
+// the other links is only logged.
+func (p *Part) designate(host string, stamp symlinktree.Stamp) error {
+	designation := rolerules.Designation{Host: host, Stamp: stamp, Previous: p.Node}
+	for _, link := range designation.Links(p.Res) {
+		if link.Kind == change.KindSet {
+			p.Put(link.Path, link.Value)
+		} else if err := p.Tree.SetAt(link.Path, link.Value, link.Stamp); err != nil {
+			return err
+		}
+	}
+	return nil
 }

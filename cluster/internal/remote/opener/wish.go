@@ -99,13 +99,11 @@ func (p *Part) returnRole(s *symlinktree.Snapshot, f *planning.Facts) {
 		return // it has begun a log
 	}
 	// With this stamp, a failover of which this node does not know yet wins.
-	if err := p.Tree.SetAt(schema.Primary.Of(p.Res).Path, old, change.JustAfter(p.live.designation)); err != nil {
+	if err := p.designate(old, change.JustAfter(p.live.designation)); err != nil {
 		p.Log.Error("cannot return the role", logkey.Err, err)
 		return
 	}
 	p.Log.Warn("live handover: this node has not become primary, and returns the role", logkey.Peer, old)
-	p.Put(schema.PrevPrimary.Of(p.Res).To(p.Node))
-	p.Put(schema.LastPrimary.Of(p.Res).To(old))
 	f.Busy = "return the role" // the planner has the old links
 	p.Wake()
 }

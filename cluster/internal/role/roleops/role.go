@@ -327,7 +327,7 @@ func redesignate(s *control.Session, old string) error {
 		return nil
 	}
 	s.Warn("the handover of %s has failed: %s is designated again", s.Res, old)
-	return s.Apply([]change.Op{change.Set(schema.Primary.Of(s.Res).To(old))})
+	return s.Apply(rolerules.Designation{Host: old, Restores: true}.Links(s.Res))
 }
 
 // serves is the condition that the host has its device, or only the role if the resource is an incomplete clone.

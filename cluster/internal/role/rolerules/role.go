@@ -158,11 +158,11 @@ func checkOthersSynced(t status.Tree, in PrimaryInput, old string) error {
 
 // PlanDesignate makes host the designated primary, and stores the one before it in prev-primary.
 func PlanDesignate(t status.Tree, r symlinktree.Resource, host string) []change.Op {
-	var batch []change.Op
+	designation := Designation{Host: host}
 	if last, ok := schema.LastPrimary.Of(r).Lookup(t); ok && last != host {
-		batch = append(batch, change.Set(schema.PrevPrimary.Of(r).To(last)))
+		designation.Previous = last
 	}
-	return append(batch, change.Set(schema.Primary.Of(r).To(host)), change.Set(schema.LastPrimary.Of(r).To(host)))
+	return designation.Links(r)
 }
 
 // PlanRelease removes the designation. Its stamp is only just newer than that of the old value, so that a designation that is made
