@@ -10,6 +10,7 @@ import (
 
 	"mars/cluster/internal/replica"
 	"mars/cluster/internal/state/message"
+	"mars/cluster/internal/state/planning"
 	"mars/cluster/plan"
 	"mars/device"
 	"mars/internal/sys/wait"
@@ -86,9 +87,9 @@ func (w *worker) polledInputs() (now polledInputs) {
 // noteIdle notes after a round whether the resource is idle: it was not woken for long, there is nothing to do or to
 // report, and nothing runs that only time changes. before are the inputs at the beginning of the round.
 func (w *worker) noteIdle(before polledInputs, f *plan.Facts, actions []plan.Action, msgs message.Set) {
-	nothingToDo := w.quiet() && w.logs.listed && len(actions) == 0 && len(msgs) == 0
-	works := w.step.name != "" || slices.ContainsFunc(w.parts, replica.Part.Busy) || w.remote.Busy() || w.auto.Busy()
-	waits := f.Held || f.Awaited != nil || f.SyncQueued
+	nothingToDo := w.quiet() && w.logs.listed && !slices.ContainsFunc(actions, planning.IsWork) && len(msgs) == 0
+	works := w.step.name != "" || slices.ContainsFunc(w.parts, replica.Part.Busy) || w.auto.Busy()
+	waits := planning.RoleDeviceOf(f).Held || f.Awaited != nil || f.SyncQueued
 	hasTraffic := before.inFlight > 0 || w.rates.pending || (f.Exported && w.clients.NeedsPolling())
 	lacksSpace := f.Space.Level > 0 || f.Space.Near || f.Space.Emergency
 	needsRounds := works || waits || hasTraffic || lacksSpace

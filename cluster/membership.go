@@ -6,6 +6,7 @@ import (
 
 	"mars/cluster/internal/replica/membership"
 	"mars/cluster/internal/state/buildtag"
+	"mars/cluster/internal/state/planning"
 	"mars/cluster/plan"
 	"mars/internal/format/schema"
 	"mars/internal/sys/logkey"
@@ -126,8 +127,10 @@ func (w *worker) finishBeginning(s *symlinktree.Snapshot) error {
 
 // release publishes how far the end of the membership has come.
 func (w *worker) release(f *plan.Facts, keepsPast bool) {
+	dev := planning.RoleDeviceOf(f)
+	inUse := dev.OpenCount > 0 || dev.HeldInUse
 	switch {
-	case w.held.ending() && !w.held.clean && (f.OpenCount > 0 || f.HeldInUse) && !w.remote.IsOpener():
+	case w.held.ending() && !w.held.clean && inUse:
 		w.setPhase(schema.HeldInUse)
 	case w.held.ending() && !w.held.clean:
 		w.setPhase(schema.HeldClosing)

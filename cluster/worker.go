@@ -182,7 +182,6 @@ func (w *worker) run() (removable bool) {
 	w.jobs.Start()
 	defer w.closeSnapshots()
 	defer w.closeParts()
-	defer w.remote.Close()
 	defer w.auto.Close()
 	defer w.cancel()
 	look := time.NewTimer(w.cfg.Scan)
@@ -295,9 +294,6 @@ func (w *worker) round() {
 	w.steerKeptState(s)
 	f := w.facts(s)
 	w.auto.Prepare(s, w.held.Resource, &f, autorole.Step{Promotes: w.step.becomingPrimary, Bypasses: w.step.bypassing, Failed: w.step.failed != ""})
-	if name, step := w.remote.Round(s, &f); step != nil {
-		w.begin(name, step)
-	}
 	for _, p := range w.parts {
 		p.Collect(s, &f)
 	}
@@ -322,7 +318,6 @@ func (w *worker) round() {
 	w.reserveDevice(s)
 	w.publish(s, f, msgs)
 	w.kept.Publish(s)
-	w.remote.Publish(s, msgs)
 	for _, p := range w.parts {
 		p.Finish(s, &f, msgs)
 	}

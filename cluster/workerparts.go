@@ -21,6 +21,7 @@ import (
 // listParts returns the parts in the order in which each stage of a round calls them.
 func (w *worker) listParts() []replica.Part {
 	return []replica.Part{
+		w.remote,
 		&fusePart{devices: w.device},
 		snapshotPart{keeper: w.keeper},
 		verifyPart{res: w.Res, verifier: w.verify},

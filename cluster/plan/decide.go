@@ -98,7 +98,7 @@ func (d *decision) recover() {
 		// The log is empty: there is nothing to recover.
 		_, served := d.History.Lineage(cur)
 		switch {
-		case d.Facts.HeldInUse:
+		case d.Device.HeldInUse:
 			roleplan.RemainPrimary(d.Decision, d)
 		case d.Primary == d.Facts.Node:
 			roleplan.BecomePrimary(d.Decision, d)
@@ -135,7 +135,7 @@ func (d *decision) detachAfterLostLog() (done bool) {
 	}
 	d.StopFetch()
 	d.StopSync()
-	if d.Facts.OpenCount > 0 {
+	if d.Device.OpenCount > 0 {
 		d.Say(ReasonLogLost,
 			"another program has truncated %s of %s on %s, with data that the disk does not have yet: reads of it fail. "+
 				"Close the device; then marsadm why %s tells which member has everything", d.Facts.Current, d.Res, d.Facts.Node, d.Res)

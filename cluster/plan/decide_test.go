@@ -93,7 +93,11 @@ func (r row) run(t *testing.T) {
 	if r.facts != nil {
 		r.facts(&f)
 	}
-	s := snapshot(t, links)
+	r.check(t, snapshot(t, links), f)
+}
+
+// check compares the plan with r.want.
+func (r row) check(t *testing.T, s *symlinktree.Snapshot, f Facts) {
 	var got []string
 	for _, a := range decide(s, "r0", f) {
 		if m, ok := a.(Say); ok {

@@ -2,6 +2,7 @@ package plan
 
 import (
 	"mars/cluster/internal/past/pastplan"
+	"mars/cluster/internal/remote/remoteplan"
 	"mars/cluster/internal/role/roleplan"
 	"mars/cluster/internal/state/planning"
 	"mars/cluster/internal/volumes/volumeplan"
@@ -12,6 +13,7 @@ type planner func(d *decision) (done bool)
 
 // planners lists the planners by their priority.
 var planners = []planner{
+	feature(remoteplan.Plan),
 	feature(volumeplan.RemoveUnwantedFuse),
 	feature(pastplan.PrepareRewind),
 	always((*decision).reportHoldoff),
@@ -151,7 +153,7 @@ func (d *decision) changeVolumes() (done bool) {
 
 // removeLeftoverDevice removes the block device of an earlier marsd if this node will not serve it.
 func (d *decision) removeLeftoverDevice() (done bool) {
-	unused := d.Facts.Held && !d.Facts.HeldInUse
+	unused := d.Device.Held && !d.Device.HeldInUse
 	serves := d.shouldBePrimary() || d.Facts.Mode == ModeLogging
 	if !unused || serves || d.Facts.Closing || !d.MayTransition() {
 		return false
@@ -162,7 +164,7 @@ func (d *decision) removeLeftoverDevice() (done bool) {
 
 // steerRole takes the engine one step toward the role that this node has to have.
 func (d *decision) steerRole() {
-	leftoverInUse := d.Facts.HeldInUse && d.Intent.Member && !d.Facts.Closing
+	leftoverInUse := d.Device.HeldInUse && d.Intent.Member && !d.Facts.Closing
 	usersAwaitExport := leftoverInUse && !d.Facts.Exported
 	switch {
 	case d.Facts.Mode == ModeLogging && !d.shouldBePrimary() && !usersAwaitExport:

@@ -147,7 +147,7 @@ func (d *decision) Serve() {
 	if d.Facts.Withheld && !d.Facts.Exported {
 		return // the writes of a rewind stay in the log that has its mark
 	}
-	if d.Facts.Dirty && d.Facts.OpenCount == 0 && !d.servesOpening(d.Facts.Node) {
+	if d.Facts.Dirty && d.Device.OpenCount == 0 && !d.servesOpening(d.Facts.Node) {
 		d.Emit(StartWriteback{}) // a handover waits for the disk of this node
 	}
 	_, asked := d.Facts.FindLog(next) // marsadm log-rotate creates an empty file

@@ -4,11 +4,15 @@ package remote
 import (
 	"cmp"
 	"slices"
+	"time"
 
 	"mars/cluster/internal/admission/trust"
 	"mars/internal/format/schema"
 	"mars/symlinktree"
 )
+
+// DefaultMaxPause is how long a live handover may pause the writes, unless its order says otherwise.
+const DefaultMaxPause = 2 * time.Second
 
 // Opening is the order to have the device on a node, with the state that this node has published for it.
 type Opening struct {
@@ -70,6 +74,14 @@ func Serving(t schema.Getter, r symlinktree.Resource) (state schema.ServingState
 func HandedOver(t schema.Reader, r symlinktree.Resource, host string) bool {
 	designated := schema.Primary.Of(r).Read(t).Stamp
 	return designated != 0 && schema.Serving.Of(r, host).Read(t).V.Handed == designated
+}
+
+// HandedBy returns the member whose live handover has designated host; "" if there is none.
+func HandedBy(t *symlinktree.Snapshot, r symlinktree.Resource, host string) string {
+	if old, ok := schema.PrevPrimary.Of(r).Lookup(t); ok && schema.Primary.Of(r).Is(t, host) && HandedOver(t, r, old) {
+		return old
+	}
+	return ""
 }
 
 // IsOpener reports whether a node has an opening, or still has the device of a revoked one.

@@ -14,7 +14,8 @@ var handoverMutants = []Mutant{
 
 func handoverPatches() (list []Patch) {
 	const rules, forward, opener = "cluster/internal/role/rolerules/", "cluster/internal/remote/forward/", "cluster/internal/remote/opener/"
-	for _, dir := range []string{rules, forward, opener} {
+const plan = "cluster/internal/remote/remoteplan/"
+	for _, dir := range []string{rules, forward, opener, plan} {
 		list = append(list, Patch{File: dir + "handover_mutants.go",
 			New: "package " + path.Base(dir) + `; import "mars/internal/sys/vfs"; var handoverMutant = vfs.Mutant`})
 	}
@@ -26,7 +27,7 @@ func handoverPatches() (list []Patch) {
 		unless("wrong-copy-serves", rules+"openings.go", "ontent(t, r, to); err != nil"),
 		unless("openers-not-asked", rules+"openings.go", "o.State.Unreached"),
 		unless("idle-guest-stays", forward+"rights.go", "(c.local || r.unused)"),
-		unless("migration-outlasts-boot", opener+"own.go", "state.Rebooted"),
+		unless("migration-outlasts-boot", plan+"opening.go", "p.Own.Rebooted"),
 		Patch{File: forward + "rights.go", Old: `order.Owner == ""`, New: `order.Owner == "" || handoverMutant == "guest-takes-right"`},
 		Patch{File: opener + "claim.go", Old: "return p.Devices.Claim(ctx)",
 			New: `if handoverMutant == "count-proves-unused" { return nil }; return p.Devices.Claim(ctx)`},

@@ -1,6 +1,9 @@
 package pastplan
 
-import "mars/cluster/internal/state/planning"
+import (
+	"mars/cluster/internal/remote/remoteplan"
+	"mars/cluster/internal/state/planning"
+)
 
 // The actions before a rewind.
 type (
@@ -18,7 +21,8 @@ func PrepareRewind(d *planning.Decision) {
 	if !d.Parts.Rewind.AwaitsClose || d.Busy {
 		return
 	}
-	if d.Parts.Rewind.InUse {
+	getsOpening := planning.Plans[remoteplan.StartHandover](d)
+	if d.Parts.Rewind.InUse || getsOpening {
 		d.Emit(RefuseRewind{})
 		return
 	}

@@ -124,6 +124,13 @@ func (c *Client) State() State {
 	return s
 }
 
+// Flushed is Drained without the flush.
+func (c *Client) Flushed() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return len(c.calls) == 0 && len(c.ledger.kept) == 0
+}
+
 // Drained reports whether Close would lose no write. Otherwise it flushes them.
 func (c *Client) Drained() bool {
 	c.mu.Lock()

@@ -9,6 +9,7 @@ import (
 
 	"mars/cluster/internal/remote/forward"
 	"mars/cluster/internal/replica"
+	"mars/cluster/internal/state/planning"
 	"mars/device"
 	"mars/internal/format/position"
 	"mars/internal/format/schema"
@@ -23,7 +24,7 @@ const (
 
 // handover brings the next primary to the end of the log. It changes no link, so it can be cancelled at any time.
 type handover struct {
-	wish
+	planning.HandoverGoal
 	r       *replica.Local
 	gate    *forward.Gate
 	engine  *device.Engine
@@ -34,6 +35,28 @@ type handover struct {
 	started bool
 	resume  func()     // ends the pause after a result of nil
 	result  chan error // nil: both disks have the whole log, and the writes pause until ctx ends
+
+	// The result, after the worker has received it.
+	caughtUp bool
+	err      error
+}
+
+// facts describes the handover for the planner.
+func (h *handover) facts() *planning.RunningHandover {
+	select {
+	case h.err = <-h.result:
+		h.caughtUp = h.err == nil
+	default:
+	}
+	return &planning.RunningHandover{
+		Goal:          h.HandoverGoal,
+		Began:         h.began,
+		ProbesOverdue: time.Since(h.since) > probePatience,
+		Expired:       h.ctx.Err() != nil,
+		Started:       h.started,
+		CaughtUp:      h.caughtUp,
+		Err:           h.err,
+	}
 }
 
 // run lets the disks catch up in rounds. After a slow round it halves the rate of the writer, and after a quick one it

@@ -1,10 +1,8 @@
 package opener
 
 import (
-	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"math/rand/v2"
 	"time"
 
@@ -46,69 +44,41 @@ func (l *liveState) stop() {
 	l.published.Began = 0
 }
 
-// steerLive starts, cancels and completes the handover of a primary.
-func (p *Part) steerLive(s *symlinktree.Snapshot, f *planning.Facts, list []remote.Opening) {
-	l := &p.live
-	if stamp := schema.Primary.Of(p.Res).Read(s).Stamp; stamp != l.designation {
-		l.designation, l.since = stamp, time.Now()
+// followRole notes a new designation, and ends the work for a handover that does not fit the role of this node.
+func (p *Part) followRole(s *symlinktree.Snapshot, f *planning.Facts) {
+	if stamp := schema.Primary.Of(p.Res).Read(s).Stamp; stamp != p.live.designation {
+		p.live.designation = stamp
+		p.live.since = time.Now()
 	}
-	l.polls = p.handedBy(s) != "" && (!p.logging || len(list) > 0) && time.Since(l.since) < returnWindow
-	if !p.logging || !p.designated(s) || f.Closing {
-		p.returnRole(s, f)
-		p.steerNext(s, f)
-		return
-	}
-	w := p.wish(s, f, list)
-	if l.running == nil || l.running.wish != w || !schema.OpenOrder.Of(p.Res, p.Node).Exists(s) { // close-device can end that opening
-		l.stop()
-	}
-	if w.To == "" {
-		l.retry.OK()
-		if !schema.LiveOrder.Of(p.Res).Exists(s) {
-			l.published = schema.ServingState{}
-		}
-		return
-	}
-	if w.cause == writerMoved && l.followed == p.Gate.Writer() {
-		l.followed, l.published.Problem = 0, w.To+" has returned the role"
-		l.retry.Fail(l.published.Problem, p.Wake)
-	}
-	if w.repeats() && l.retry.Reason() != "" {
-		return
-	}
-	attempted, err := l.running != nil, p.check(s, f, w.LiveHandover)
 	switch {
-	case err != nil:
-	case l.running == nil:
-		err = p.startHandover(w, list)
-	default:
-		err = p.advanceHandover(f, p.awaitsProbes(s, f, list))
-	}
-	if err != nil {
-		if attempted && w.repeats() {
-			l.retry.Fail(err.Error(), p.Wake) // each attempt slows the writer down
-		} else if w.cause == primaryStops {
-			p.stop.failed = append(p.stop.failed, w.To)
-			p.Wake()
-		}
-		l.stop()
-		l.published.Failed, l.published.Problem = max(l.published.Failed, w.order), brief(err)
+	case !p.logging || !p.designated(s) || f.Closing:
+		p.steerNext(s, f)
+	case p.live.running == nil:
+		p.live.stop()
 	}
 }
 
-// check refuses a handover by the rules that marsadm asks, too.
-func (p *Part) check(s *symlinktree.Snapshot, f *planning.Facts, h schema.LiveHandover) error {
-	err := rolerules.CheckPrimary(s, rolerules.PrimaryInput{Res: p.Res, Host: h.To, IgnoreSync: h.IgnoreSync, Live: true})
-	if err == nil && !p.runs(s, f, h.To) {
-		return fmt.Errorf("%s is silent", h.To)
+// failHandover ends a handover if it runs, and publishes why it has failed.
+func (p *Part) failHandover(goal planning.HandoverGoal, err error) {
+	attempted := p.live.running != nil
+	if attempted && goal.Repeats() {
+		p.live.retry.Fail(err.Error(), p.Wake) // each attempt slows the writer down
+	} else if goal.Cause == planning.PrimaryStops {
+		p.stop.failed = append(p.stop.failed, goal.To)
+		p.Wake()
 	}
-	return err
+	p.live.stop()
+	p.live.published.Failed = max(p.live.published.Failed, goal.Order)
+	p.live.published.Problem = brief(err)
 }
 
 // startHandover gives the clients of this node an opening, so that they can stay.
-func (p *Part) startHandover(w wish, list []remote.Opening) error {
+func (p *Part) startHandover(goal planning.HandoverGoal, list []remote.Opening) error {
 	now := p.Tree.Clock().Now()
-	patience := w.Patience - time.Duration(now-cmp.Or(w.order, now))
+	patience := goal.Patience
+	if goal.Order != 0 {
+		patience -= time.Duration(now - goal.Order)
+	}
 	if patience <= 0 {
 		return errors.New("the order has expired")
 	}
@@ -121,49 +91,24 @@ func (p *Part) startHandover(w wish, list []remote.Opening) error {
 			return err
 		}
 	}
-	h := &handover{wish: w, r: p.Local, gate: p.Gate, engine: p.Engine(), began: now, since: time.Now(), result: make(chan error, 1)}
+	h := &handover{HandoverGoal: goal, r: p.Local, gate: p.Gate, engine: p.Engine(), began: now, since: time.Now(), result: make(chan error, 1)}
 	h.ctx, h.cancel = context.WithTimeout(context.Background(), patience)
 	p.live.running = h
-	p.live.published.To = w.To
+	p.live.published.To = goal.To
 	p.live.published.Began = now
 	p.live.published.Problem = ""
 	p.Wake()
 	return nil
 }
 
-// advanceHandover designates the next primary as soon as that has the whole log. The planner does the rest.
-func (p *Part) advanceHandover(f *planning.Facts, awaitsProbes bool) error {
-	h := p.live.running
-	if !h.started {
-		_, due := p.Gate.NextWriter()
-		if !due && !awaitsProbes && f.Busy == "" && f.Holdoff == "" && p.own != nil && p.own.State().Primary == p.Node {
-			h.started = true
-			go h.run()
-		} else if h.ctx.Err() != nil {
-			return fmt.Errorf("the device on %s is not ready to forward its requests", p.Node)
-		}
-		return nil
-	}
-	if len(h.result) == 0 {
-		return nil
-	}
-	if err := <-h.result; err != nil {
-		return err
-	}
-	if f.Busy != "" || f.Holdoff != "" { // the planner could not demote at once
-		h.resume()
-		h.started = false
-		return nil
-	}
+// handOver designates the next primary, which has the whole log.
+func (p *Part) handOver(h *handover) error {
 	p.Gate.Close()
-	defer p.Wake() // after an error the next round opens the gate again
-	defer p.live.stop()
-	f.Busy = "hand over"
 	if h.ctx.Err() != nil { // the writes have resumed
 		return h.tooSlow()
 	}
 	p.live.published.Handed = h.began
-	if h.cause == writerMoved {
+	if h.Cause == planning.WriterMoved {
 		p.live.followed = p.Gate.Writer()
 	}
 	p.publishServing() // first: this node can be cut off right after the designation
@@ -175,9 +120,22 @@ func (p *Part) advanceHandover(f *planning.Facts, awaitsProbes bool) error {
 	return p.Sync()
 }
 
+// returnRole designates the old primary again.
+func (p *Part) returnRole(old string) {
+	// With this stamp, a failover of which this node does not know yet wins.
+	if err := p.designate(old, change.JustAfter(p.live.designation)); err != nil {
+		p.Log.Error("cannot return the role", logkey.Err, err)
+		return
+	}
+	p.Log.Warn("live handover: this node has not become primary, and returns the role", logkey.Peer, old)
+	p.Wake()
+}
+
 // steerNext keeps the disk of the next primary close to its log, so that the pause is short.
 func (p *Part) steerNext(s *symlinktree.Snapshot, f *planning.Facts) {
-	next := f.Mode == planning.ModeReplaying && !f.Closing && remote.Serving(s, p.Res).To == p.Node && f.Alive[schema.Primary.Of(p.Res).Get(s)]
+	replays := f.Mode == planning.ModeReplaying && !f.Closing
+	primaryRuns := f.Alive[schema.Primary.Of(p.Res).Get(s)]
+	next := replays && primaryRuns && remote.Serving(s, p.Res).To == p.Node
 	if next && p.live.hurry != nil {
 		return
 	}

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io"
 	"path/filepath"
-	"slices"
 	"time"
 
 	"mars/cluster/export"
@@ -31,9 +30,10 @@ type opening struct {
 	id      uint64
 	layout  volume.Layout // that the devices have
 	adopted forward.State // the records of the clients have its epoch
+	seen    forward.State // on which the plan of this round rests
 
-	readOnly bool // by its order
-	ending   bool // it ends when its device has no users
+	readOnly    bool // by its order
+	epochFailed bool // the last adoptEpoch has failed
 }
 
 var errRevoked = errors.New("a forced command or a failover has closed the device")
@@ -47,7 +47,9 @@ func (p *Part) steerOwn(s *symlinktree.Snapshot, f *planning.Facts, unused bool)
 	} else if f.Deposed && p.Devices.Exists() {
 		id = uint64(p.Tree.Clock().Now()) // an opening without an order is stale, and its users do not keep the role here
 	}
-	if p.own == nil && id != 0 && f.Busy == "" && !f.Closing && (f.Deposed || !p.awaitsClaim(s, order, unused)) {
+	missing := p.own == nil && id != 0
+	mayOpen := f.Busy == "" && !f.Closing
+	if missing && mayOpen && (f.Deposed || !p.awaitsClaim(s, order, unused)) {
 		p.problem = p.open(s, id)
 	}
 	if p.own == nil {
@@ -92,7 +94,10 @@ func (p *Part) open(s *symlinktree.Snapshot, id uint64) error {
 	link, order := schema.Opened.Of(p.Res, p.Node), schema.OpenOrder.Of(p.Res, p.Node).Get(s)
 	again := link.Get(s).ID == id
 	if !again {
-		if err := cmp.Or(p.Tree.Set(link.To(schema.OpenedState{ID: id})), p.Sync()); err != nil {
+		if err := p.Tree.Set(link.To(schema.OpenedState{ID: id})); err != nil {
+			return err
+		}
+		if err := p.Sync(); err != nil {
 			return err
 		}
 	}
@@ -123,66 +128,40 @@ func (p *Part) connect(ctx context.Context, node string, use func(io.ReadWriteCl
 	return err
 }
 
-// closeDevice is the name of the transition that removes the devices of an opening.
-const closeDevice = "close-device"
-
-// ownStep makes the devices of the opening appear, follow the layout and disappear.
-func (p *Part) ownStep(s *symlinktree.Snapshot, f *planning.Facts, list []remote.Opening, unused bool) (name string, step replica.Transition) {
-	if p.own == nil {
-		return "", nil
+// closeDevices returns the transition that removes the unused devices of the opening.
+func (p *Part) closeDevices(leftover bool) replica.Transition {
+	p.closes.Store(true)
+	if leftover {
+		return p.Devices.RemoveLeftover
 	}
-	order, _ := remote.OpeningOn(s, p.Res, p.Node)
-	state := p.own.State()
-	stepsDown := p.logging && !p.designated(s) // without the opening a new client would prevent that
-	succeeded := !order.Auto && !order.ReadOnly && slices.ContainsFunc(list, func(o remote.Opening) bool {
-		return o.Owner != "" && o.ID > order.ID && !o.Closing
-	})
-	abandoned := order.Migrate && state.Rebooted && state.Primary != "" && !state.Writes // its user has ended with that boot
-	ends := order.ID != p.own.id || (!stepsDown && (order.Closing || succeeded || abandoned || (order.Auto && p.live.running == nil)))
-	p.own.ending = ends
-	if order.Closing && !unused {
-		p.Devices.Look()
-	}
-	switch {
-	case f.Closing:
-		return "leave", p.leave()
-	case !ends || !unused:
-		return "close-volumes", p.serve(state)
-	case p.logging && !state.Stale, !p.Devices.Exists(): // a primary keeps its devices
-		// A hidden user passes to the device of the primary only together with the right to write.
-		if p.own.Drained() && (!p.logging || state.Stale || (state.Primary == p.Node && (state.Writes || p.Gate.Claimed()))) {
-			p.forget()
+	return func(context.Context) (func(), error) {
+		used, err := p.Devices.Close()
+		if used {
+			err = errors.Join(err, kernel.ErrInUse)
 		}
-	case f.Holdoff != "":
-	case f.Held:
-		return closeDevice, p.Devices.RemoveLeftover
-	case f.Exported:
-		return closeDevice, func(context.Context) (func(), error) {
-			used, err := p.Devices.Close()
-			if used {
-				err = errors.Join(err, kernel.ErrInUse)
-			}
-			return nil, err
-		}
+		return nil, err
 	}
-	return "", nil
 }
 
-// serve exports the volumes of the primary. It returns a transition if that has removed a volume.
-func (p *Part) serve(state forward.State) replica.Transition {
-	if fails := state.Stale || (state.Overdue && p.Devices.Exists()); state.Primary == "" && !fails { // users need their errors
-		return nil
-	}
-	p.problem = p.adoptEpoch(state)
-	if p.problem != nil {
-		return nil
+// serve exports the volumes of the primary.
+func (p *Part) serve() {
+	p.problem = p.adoptEpoch(p.own.seen)
+	p.own.epochFailed = p.problem != nil
+	if p.own.epochFailed {
+		return
 	}
 	p.Devices.Update()
 	p.problem = p.Devices.Open()
-	own, layout := p.own, p.own.Layout()
-	if layout.Same(own.layout) || p.Retry.Reason() != "" {
+}
+
+// closeVolumes resizes the devices, and returns the transition that closes those of removed volumes; nil if serve has
+// not come to the devices.
+func (p *Part) closeVolumes() replica.Transition {
+	own := p.own
+	if own.epochFailed {
 		return nil
 	}
+	layout := own.Layout()
 	p.Devices.Resize()
 	closeRemoved := p.Devices.CloseRemoved(layout)
 	return func(context.Context) (func(), error) {
@@ -206,7 +185,20 @@ func (p *Part) adoptEpoch(state forward.State) error {
 	return p.Clients.AdoptEpoch(symlinktree.Stamp(state.Epoch), symlinktree.Stamp(proven))
 }
 
-// forget ends the opening.
+// endOpening ends the opening, unless a request has come since the decision.
+func (p *Part) endOpening(needsClaim bool) {
+	if !p.own.Drained() || (needsClaim && !p.Gate.Claimed()) {
+		p.Wake()
+		return
+	}
+	p.forget()
+	if p.own == nil {
+		p.Devices.SetForwarded(false)
+		p.Wake() // the right to write can move now
+	}
+}
+
+// forget deletes the opening.
 func (p *Part) forget() {
 	p.publishMu.Lock()
 	defer p.publishMu.Unlock()
@@ -230,15 +222,16 @@ func (p *Part) forget() {
 	_ = p.MemoryFS.Remove(p.memoryPath()) // another opening ignores it
 }
 
-// leave returns the transition that closes the devices, or leaves them to the next marsd; nil if that has to wait.
-func (p *Part) leave() replica.Transition {
-	own, stays := p.own, p.Devices.Leaves()
-	if !p.Devices.Exported() || (stays && p.Engine() != nil) { // the planner detaches the disk first, or leaves the devices itself
-		return nil
-	}
+// leave returns the transition that closes the devices, or leaves them to the next marsd.
+func (p *Part) leave(stays bool) replica.Transition {
+	own := p.own
 	return func(ctx context.Context) (apply func(), err error) {
 		if !stays {
-			unanswered := time.AfterFunc(export.LeavePatience, func() { p.Devices.Cut(); own.Close(); p.Guard.Abandon() })
+			unanswered := time.AfterFunc(export.LeavePatience, func() {
+				p.Devices.Cut()
+				own.Close()
+				p.Guard.Abandon()
+			})
 			stays, err = p.Devices.Close()
 			unanswered.Stop()
 		}
@@ -279,7 +272,11 @@ func (p *Part) publishOwn(s *symlinktree.Snapshot, msgs message.Set) {
 	if text := msgs[export.MsgBlock].Text; problem == nil && text != "" {
 		problem = errors.New(text)
 	}
-	state.ID, state.Primary, state.Writes, state.Stale, state.Problem = p.own.id, c.Primary, c.Writes, c.Stale, brief(problem)
+	state.ID = p.own.id
+	state.Primary = c.Primary
+	state.Writes = c.Writes
+	state.Stale = c.Stale
+	state.Problem = brief(problem)
 	state.Superseded = c.Superseded && !p.own.readOnly
 	state.Stalled = c.Stalled
 	state.Refuses = c.Refuses

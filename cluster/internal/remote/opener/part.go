@@ -1,5 +1,5 @@
 // Package opener is the part of marsd for openings: it keeps the device of this node's opening, and on the primary it
-// grants the right to write and hands the role over.
+// grants the right to write and hands the role over. Package remoteplan decides when.
 package opener
 
 import (
@@ -7,7 +7,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"mars/cluster/internal/remote"
 	"mars/cluster/internal/remote/forward"
 	"mars/cluster/internal/replica"
 	"mars/cluster/internal/role/clients"
@@ -90,43 +89,8 @@ func (p *Part) Layout() volume.Layout {
 	return nil
 }
 
-// Round runs before the planner, and hides the devices of an opening from it. It returns a transition if one is due.
-func (p *Part) Round(s *symlinktree.Snapshot, f *planning.Facts) (name string, step replica.Transition) {
-	p.logging = f.Mode == planning.ModeLogging
-	list, unused := remote.Openings(s, p.Res), f.OpenCount == 0 && !f.HeldInUse && (f.Exported || !p.Clients.AwaitsAny())
-	if f.Busy == "" && unused && !p.Devices.Exists() {
-		_ = p.Gate.Claim(func() error { return nil })
-	}
-	p.steerGate(s, f, list, unused)
-	p.steerOwn(s, f, unused)
-	p.steerLive(s, f, list)
-	p.steerProbe(s)
-	p.steerStop(s, f, list)
-	if f.Busy == "" {
-		name, step = p.ownStep(s, f, list, unused)
-		if step == nil {
-			name, step = "grant", p.grant(f)
-		}
-		if step == nil {
-			name, step = "claim-device", p.claim(s, f, list, unused)
-		}
-	}
-	if p.own != nil {
-		f.OpenCount = 0
-	}
-	if p.own != nil || schema.Opened.Of(p.Res, p.Node).Exists(s) {
-		f.Held, f.HeldInUse = false, false
-	}
-	if step != nil {
-		f.Busy = name
-	}
-	p.closes.Store(f.Busy == closeDevice)
-	p.Devices.SetForwarded(p.own != nil && !p.logging)
-	return name, step
-}
-
-// Publish writes the links of the part, after devices.Set.Report has added its messages.
-func (p *Part) Publish(s *symlinktree.Snapshot, msgs message.Set) {
+// Finish writes the links of the part, after devices.Set.Report has added its messages.
+func (p *Part) Finish(s *symlinktree.Snapshot, _ *planning.Facts, msgs message.Set) {
 	p.expireGuests(s)
 	p.finishCount()
 	p.publishOwn(s, msgs)
@@ -137,7 +101,8 @@ func (p *Part) publishServing() {
 	state := schema.ServingState{Handed: p.live.published.Handed}
 	if p.logging {
 		state = p.live.published
-		state.Writer, state.Counted = p.Gate.Writer(), p.claims.counted
+		state.Writer = p.Gate.Writer()
+		state.Counted = p.claims.counted
 	}
 	state.Stops = p.stop.wanted.Load()
 	if link := schema.Serving.Of(p.Res, p.Node); state != link.Get(p.Tree) && p.Member() {

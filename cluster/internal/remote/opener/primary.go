@@ -68,7 +68,9 @@ func (p *Part) steerGate(s *symlinktree.Snapshot, f *planning.Facts, list []remo
 	if f.Busy != "" {
 		return
 	}
-	if _, incomplete := schema.CloneOf(s, p.Res); !p.logging || f.Deposed || p.Guard.Fence.Raised() || ((f.Withheld || incomplete) && !f.Exported) {
+	_, incomplete := schema.CloneOf(s, p.Res)
+	hidden := (f.Withheld || incomplete) && !f.Exported
+	if !p.logging || f.Deposed || p.Guard.Fence.Raised() || hidden {
 		p.Gate.Close()
 		return
 	}
@@ -88,21 +90,10 @@ func (p *Part) readWriter(eng *device.Engine, tracker *lineage.Tracker) {
 	p.Gate.SetWriter(uint64(lineage.WriterOf(record)))
 }
 
-// grant returns the transition that begins a log for the next writer; nil if none is due.
-func (p *Part) grant(f *planning.Facts) replica.Transition {
-	writer, due := p.Gate.NextWriter()
-	if !due || f.Closing {
-		return nil
-	}
+// grant returns the transition that begins a log for the next writer.
+func (p *Part) grant(writer uint64, next logfile.Name) replica.Transition {
 	eng := p.Engine()
 	tracker := p.Lineage()
-	next := logfile.Name{Seq: f.Current.Seq + 1, Host: p.Node}
-	if eng.Status().Mode != device.Logging || next.Seq > logfile.MaxRotated || p.Retry.Reason() != "" {
-		if writer == 0 {
-			p.Gate.Inherit(p.Gate.Writer()) // a lack of space must not keep the primary from writing
-		}
-		return nil
-	}
 	claimed := p.claims.holds && p.own == nil && p.Gate.Writer() == 0
 	return func(ctx context.Context) (func(), error) {
 		ctx, cancel := context.WithTimeout(ctx, p.DiskPatience)

@@ -2,13 +2,9 @@ package opener
 
 import (
 	"context"
-	"slices"
-	"time"
 
 	"mars/cluster/internal/remote"
 	"mars/cluster/internal/remote/forward"
-	"mars/cluster/internal/state/buildtag"
-	"mars/cluster/internal/state/planning"
 	"mars/internal/format/schema"
 	"mars/internal/sys/wait"
 	"mars/symlinktree"
@@ -63,20 +59,4 @@ func (p *Part) steerProbe(s *symlinktree.Snapshot) {
 		}
 		x.reached = true
 	}(p.probe, p.own.Client)
-}
-
-// awaitsProbes reports whether an opener has yet to publish its probe. rolerules judges the results.
-func (p *Part) awaitsProbes(s *symlinktree.Snapshot, f *planning.Facts, list []remote.Opening) bool {
-	h := p.live.running
-	if time.Since(h.since) > probePatience && h.cause != openerStranded { // that cause needs the opener's answer
-		return false
-	}
-	return slices.ContainsFunc(list, func(o remote.Opening) bool {
-		return o.NeedsLineTo(h.To) && o.State.Probed != h.began && p.runs(s, f, o.Host) && buildtag.Supports(s, o.Host, schema.Forwards2)
-	})
-}
-
-// runs reports whether marsd on a host was heard lately, and has not stopped since.
-func (p *Part) runs(s *symlinktree.Snapshot, f *planning.Facts, host string) bool {
-	return host == p.Node || (f.Alive[host] && !schema.Alive.Of(host).Is(s, false))
 }

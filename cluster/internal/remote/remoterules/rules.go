@@ -21,7 +21,7 @@ import (
 
 // Bounds of the pause of a live handover.
 const (
-	DefaultMaxPause = 2 * time.Second
+	DefaultMaxPause = remote.DefaultMaxPause
 	MinMaxPause     = 500 * time.Millisecond // the change of the role alone can take half of that
 )
 

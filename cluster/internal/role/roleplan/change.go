@@ -173,9 +173,9 @@ func caughtUp(d *planning.Decision) bool {
 // StepDown handles an actual primary that is not designated any more, or has to detach. It serves the device while
 // clients have it open. If marsd stops, it does not wait for clients: the log has all acknowledged writes.
 func StepDown(d *planning.Decision, logs Logs) {
-	if d.Facts.OpenCount > 0 && !d.Facts.Closing {
+	if d.Device.OpenCount > 0 && !d.Facts.Closing {
 		d.Say(message.KeyPrimary, "%s remains primary of %s: its device has %d open connection(s); close them (umount, disconnect) to let it go",
-			d.Facts.Node, d.Res, d.Facts.OpenCount)
+			d.Facts.Node, d.Res, d.Device.OpenCount)
 		if d.Intent.Member {
 			logs.Serve()
 		}

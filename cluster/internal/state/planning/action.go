@@ -11,6 +11,17 @@ import (
 // Action is one step toward the intent. Repeating it does no harm.
 type Action interface{ String() string }
 
+// Routine marks the actions that each plan can have even if nothing changes. They embed it.
+type Routine struct{}
+
+func (Routine) routine() {}
+
+// IsWork reports whether an action keeps its resource from counting as idle.
+func IsWork(a Action) bool {
+	_, routine := a.(interface{ routine() })
+	return !routine
+}
+
 // Steps that open, close and change the disk and its engine.
 type (
 	// Attach opens the disk, and the engine at the position of the replay link.

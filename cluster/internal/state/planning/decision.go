@@ -23,6 +23,7 @@ type Decision struct {
 	History *history.History
 	details
 
+	Device  RoleDevice
 	Primary string // the designated member; see roleplan.Designated
 	Forced  bool   // this node is designated, and may become primary with the logs that it has; see package takeover
 	// Facts.TornAt, Damaged and DamagedAt, corrected by what the writer of the log has published.
@@ -38,7 +39,7 @@ type Decision struct {
 func New(s *symlinktree.Snapshot, r symlinktree.Resource, f Facts) *Decision {
 	in := ReadIntent(s, r, f.Node)
 	return &Decision{Tree: s, Res: r, Facts: f, Parts: f.parts, Intent: in, details: in.more, History: history.Read(s, r),
-		TornAt: f.TornAt, Damaged: f.Damaged, DamagedAt: f.DamagedAt, Busy: f.Busy != ""}
+		TornAt: f.TornAt, Damaged: f.Damaged, DamagedAt: f.DamagedAt, Busy: f.Busy != "", Device: RoleDeviceOf(&f)}
 }
 
 // Emit adds an action.
@@ -69,6 +70,14 @@ func (d *Decision) MayTransition() bool { return !d.Busy && d.Facts.Holdoff == "
 func (d *Decision) Preempt(a Action) {
 	d.Emit(a)
 	d.Busy = true
+}
+
+// Plans reports whether a decision has an action of type A so far.
+func Plans[A Action](d *Decision) bool {
+	return slices.ContainsFunc(d.Actions, func(a Action) bool {
+		_, ok := a.(A)
+		return ok
+	})
 }
 
 // StopFetch ends the subscription to a log, if there is one.

@@ -3,6 +3,7 @@ package planning
 // PartFacts are the facts that only marsd can collect. They are no exported members of Facts, because those are public.
 // With the zero value their planners add no action.
 type PartFacts struct {
+	Remote *RemoteFacts // nil: unknown
 	Rewind RewindFacts
 
 	// FuseUnwanted is set if a device of marsadm attach-fuse is not requested any more, or the kernel can replace it.

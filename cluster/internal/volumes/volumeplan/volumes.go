@@ -87,7 +87,7 @@ func orderedLayout(d *planning.Decision) volume.Layout {
 func followLayout(d *planning.Decision) (done bool) {
 	own, published := layouts(d)
 	switch {
-	case d.Facts.HeldInUse:
+	case d.Device.HeldInUse:
 		return false // it remains primary, and its devices stay as they are
 	case !own.LeadsTo(published):
 		if !leadsAlone(d) {
@@ -140,7 +140,7 @@ func hasUnopenedDisk(d *planning.Decision, own volume.Layout) bool {
 // ReleaseWithdrawnDisk handles a secondary whose disk link for a volume was deleted. add-volume does that, because the
 // member can have a volume of the same name and place that an earlier primary has added. done: as for Resize.
 func ReleaseWithdrawnDisk(d *planning.Decision) (done bool) {
-	if !d.HasVolumes || d.Primary == d.Facts.Node || d.Facts.Mode == planning.ModeLogging || d.Facts.HeldInUse {
+	if !d.HasVolumes || d.Primary == d.Facts.Node || d.Facts.Mode == planning.ModeLogging || d.Device.HeldInUse {
 		return false
 	}
 	published := schema.Layout.Of(d.Res).Get(d.Tree)

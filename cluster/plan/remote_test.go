@@ -1,0 +1,172 @@
+package plan
+
+import (
+	"errors"
+	"slices"
+	"strings"
+	"testing"
+
+	"mars/cluster/internal/remote"
+	"mars/cluster/internal/state/planning"
+	"mars/internal/format/schema"
+	"mars/symlinktree"
+)
+
+type remoteFacts = planning.RemoteFacts
+
+// remoteRow is a row with RemoteFacts. The link primary names b, and the pairs in links are newer than all others.
+type remoteRow struct {
+	name   string
+	links  []string
+	facts  func(*Facts)
+	remote func(*remoteFacts)
+	want   string
+}
+
+func (r remoteRow) snapshot(t *testing.T) *symlinktree.Snapshot {
+	tree, err := symlinktree.Open(t.TempDir(), symlinktree.Options{Node: "b"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	set := func(path, value string) {
+		if err := tree.Set(path, value); err != nil {
+			t.Fatal(err)
+		}
+	}
+	for _, host := range []string{"a", "b", "c"} {
+		set(schema.Address.Of(host).Path, "127.0.0.1")
+	}
+	for path, value := range merged(base, leadingTree()) {
+		set("resource-r0/"+path, value)
+	}
+	for pair := range slices.Chunk(r.links, 2) {
+		set("resource-r0/"+pair[0], pair[1])
+	}
+	if old, ok := schema.PrevPrimary.Of("r0").Lookup(tree); ok { // its live handover has designated b
+		set(schema.Serving.Of("r0", old).To(schema.ServingState{Handed: schema.Primary.Of("r0").Read(tree).Stamp}))
+	}
+	return tree.Snapshot()
+}
+
+func (r remoteRow) run(t *testing.T) {
+	s := r.snapshot(t)
+	facts := &remoteFacts{Openings: remote.Openings(s, "r0")}
+	facts.Live.Refusal = func(schema.LiveHandover) error { return nil }
+	if order, ok := remote.OpeningOn(s, "r0", "b"); ok {
+		facts.Own = &planning.OwnOpening{ID: order.ID, Primary: "b", Writes: true, Flushed: true, HasDevice: true}
+	}
+	if r.remote != nil {
+		r.remote(facts)
+	}
+	if h := facts.Live.Running; h != nil {
+		order := schema.LiveOrder.Of("r0").Read(s)
+		h.Goal = planning.HandoverGoal{LiveHandover: schema.LiveHandover{To: "c"}, Order: order.Stamp,
+			Designation: schema.Primary.Of("r0").Read(s).Stamp}
+	}
+	f := caughtUpFacts()
+	r.facts(&f)
+	planning.PartsOf(&f).Remote = facts
+	row{want: r.want}.check(t, s, f)
+}
+
+func hasClient(f *Facts) { f.OpenCount = 1 }
+
+func TestLiveHandover(t *testing.T) {
+	ordered := []string{"live-handover", `{"to":"c"}`}
+	opened := []string{"open-b", `{"id":"5","auto":true}`}
+	begun := slices.Concat(ordered, opened)
+	openedOnC := []string{"open-c", `{"id":"6"}`}
+	handed := []string{strings.TrimPrefix(schema.PrevPrimary.Of("r0").Path, "resource-r0/"), "a",
+		"replay-b", "log-000000001-a,100,0", "version-000000002-b", symlinktree.Deleted}
+	runs := func(h planning.RunningHandover) func(*remoteFacts) {
+		return func(r *remoteFacts) { r.Live.Running = &h }
+	}
+	announced := runs(planning.RunningHandover{})
+	caughtUp := runs(planning.RunningHandover{Started: true, CaughtUp: true})
+	follows := func(r *remoteFacts) {
+		r.Writer = 6
+		r.Live.FollowTo = "c"
+	}
+	stops := func(r *remoteFacts) { r.Stop.Wanted = true }
+	for _, r := range []remoteRow{
+		// The steps of one handover.
+		{"no order", nil, leading, nil, ""},
+		{"ordered", ordered, leading, nil, "start handover to c"},
+		{"the device forwards", begun, leading, announced, "catch up; serve opening"},
+		{"the disks catch up", begun, leading, runs(planning.RunningHandover{Started: true}), "serve opening"},
+		{"the writes pause", begun, all(leading, rotationDue), caughtUp, "hand over"},
+		{"clients of the opening keep no role", append([]string{"primary", "c"}, opened...), all(leading, hasClient), nil,
+			"serve opening; demote"},
+		{"other clients keep it", []string{"primary", "c"}, all(leading, hasClient), nil, "say:inf-primary"},
+		{"the next primary begins", handed, idle, nil, "start logging log-000000002-b"},
+
+		// Obstacles.
+		{"silent member", ordered, all(leading, func(f *Facts) { f.Alive = nil }), nil, "fail handover: c is silent"},
+		{"refused", ordered, leading, func(r *remoteFacts) {
+			r.Live.Refusal = func(schema.LiveHandover) error { return errors.New("c syncs") }
+		}, "fail handover: c syncs"},
+		{"a grant comes first", begun, leading, func(r *remoteFacts) {
+			announced(r)
+			r.WriterDue = true
+			r.LogWorks = true
+		}, "serve opening; grant"},
+		{"no demotion could follow", begun, all(leading, inTransition), caughtUp, "resume writes"},
+		{"too slow", begun, leading, runs(planning.RunningHandover{Started: true, Err: errors.New("c lags")}),
+			"fail handover: c lags; serve opening"},
+		{"order withdrawn", opened, leading, caughtUp, "cancel handover; serve opening"},
+		{"opening closed", ordered, leading, caughtUp, "cancel handover; start handover to c"},
+		{"a rewind yields", ordered, all(leading, rewindWaits), nil, "start handover to c; refuse rewind"},
+		{"the role returns", handed, idle, func(r *remoteFacts) {
+			r.Live.ReturnDue = true
+			r.Live.MayReturn = true
+		}, "return role to a"},
+
+		// Handovers without an order.
+		{"the writer has moved", openedOnC, leading, follows, "start handover to c"},
+		{"after a failure", openedOnC, leading, func(r *remoteFacts) {
+			follows(r)
+			r.Live.RetryWaits = true
+		}, ""},
+		{"after a return", openedOnC, leading, func(r *remoteFacts) {
+			follows(r)
+			r.Live.Followed = r.Writer
+		}, "note return from c"},
+		{"marsd stops", openedOnC, leading, stops, "start handover to c"},
+		{"marsd stops under a client", openedOnC, all(leading, hasClient), stops, "allow stop"},
+		{"marsd stops, and the opener has failed", openedOnC, leading, func(r *remoteFacts) {
+			r.Stop = planning.StopFacts{Wanted: true, Failed: []string{"c"}}
+		}, "start handover to a"},
+	} {
+		t.Run(r.name, r.run)
+	}
+}
+
+func TestOpening(t *testing.T) {
+	open := []string{"open-b", `{"id":"5"}`}
+	closing := []string{"open-b", `{"id":"5","closing":true}`}
+	migration := []string{"open-c", `{"id":"6","migrate":true}`}
+	noUsers := func(r *remoteFacts) { r.Unused = true }
+	unusedAnd := func(apply func(*planning.OwnOpening)) func(*remoteFacts) {
+		return func(r *remoteFacts) {
+			noUsers(r)
+			apply(r.Own)
+		}
+	}
+	for _, r := range []remoteRow{
+		{"connected", open, leading, noUsers, "serve opening"},
+		{"not connected", open, leading, func(r *remoteFacts) { r.Own.Primary = "" }, ""},
+		{"new layout", open, leading, func(r *remoteFacts) { r.Own.LayoutChanged = true }, "serve opening; close-volumes"},
+		{"closing under a user", closing, leading, nil, "serve opening"},
+		{"closing", closing, leading, noUsers, "end opening"},
+		{"closing with writes", closing, leading, unusedAnd(func(o *planning.OwnOpening) { o.Flushed = false }),
+			"flush opening; claim-device"},
+		{"closing without the right", closing, leading, unusedAnd(func(o *planning.OwnOpening) { o.Writes = false }), "claim-device"},
+		{"closing and stale", closing, leading, unusedAnd(func(o *planning.OwnOpening) { o.Stale = true }), "close-device"},
+		{"marsd stops", open, all(leading, func(f *Facts) { f.Closing = true }), nil, "leave"},
+		{"no log for a grant", nil, leading, func(r *remoteFacts) { r.WriterDue = true }, "inherit right"},
+		{"migration from a used device", migration, leading, nil, "count users for 6"},
+		{"migration from an unused device", migration, leading, noUsers, "claim-device"},
+	} {
+		t.Run(r.name, r.run)
+	}
+}
