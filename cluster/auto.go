@@ -31,6 +31,7 @@ func (n *Node) runAutoService(ctx context.Context) {
 
 func (w *worker) newAutoPart() *autorole.Part {
 	return w.n.auto.NewPart(autorole.PartConfig{Local: w.Local,
+		ID:        func() int64 { return w.held.Resource },
 		HasDevice: func() bool { return w.device.Exists() && !schema.Opened.Of(w.Res, w.Node).Exists(w.Tree) },
 		Apply: func(batch []change.Op) error {
 			return control.InDaemon("auto-failover", w.Tree, control.Env{FS: w.FS, Now: w.cfg.Now}, w.Log).For(string(w.Res)).Apply(batch)

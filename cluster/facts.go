@@ -4,6 +4,7 @@ import (
 	"errors"
 
 	"mars/cluster/internal/role/takeover"
+	"mars/cluster/internal/state/planning"
 	"mars/cluster/plan"
 	"mars/device"
 	"mars/internal/format/lineage"
@@ -22,6 +23,7 @@ func (w *worker) facts(s *symlinktree.Snapshot) plan.Facts {
 		Restored: n.merger.RestoredTo(w.Res),
 		OtherLog: w.fetch.OtherLog(s), RotateSize: n.rotateSize.Load(), Space: n.space.State(string(w.Res), w.emergencyLimit()),
 	}
+	planning.PartsOf(&f).Step = planning.StepFacts{Promotes: w.step.becomingPrimary, Bypasses: w.step.bypassing, Failed: w.step.failed}
 	f.SyncQueued = !w.syncTurn(s, f.Alive)
 	f.Protected = w.snapshots.Protected()
 	if f.Protected {

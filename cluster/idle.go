@@ -88,8 +88,8 @@ func (w *worker) polledInputs() (now polledInputs) {
 // report, and nothing runs that only time changes. before are the inputs at the beginning of the round.
 func (w *worker) noteIdle(before polledInputs, f *plan.Facts, actions []plan.Action, msgs message.Set) {
 	nothingToDo := w.quiet() && w.logs.listed && !slices.ContainsFunc(actions, planning.IsWork) && len(msgs) == 0
-	works := w.step.name != "" || slices.ContainsFunc(w.parts, replica.Part.Busy) || w.auto.Busy()
-	waits := planning.RoleDeviceOf(f).Held || f.Awaited != nil || f.SyncQueued
+	works := w.step.name != "" || slices.ContainsFunc(w.parts, replica.Part.Busy)
+	waits := planning.RoleDeviceOf(f).Held || planning.PeersOf(f).Awaited != nil || f.SyncQueued
 	hasTraffic := before.inFlight > 0 || w.rates.pending || (f.Exported && w.clients.NeedsPolling())
 	lacksSpace := f.Space.Level > 0 || f.Space.Near || f.Space.Emergency
 	needsRounds := works || waits || hasTraffic || lacksSpace

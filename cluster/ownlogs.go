@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 
 	"mars/cluster/history"
+	"mars/cluster/internal/state/planning"
 	"mars/cluster/plan"
 	"mars/device"
 	"mars/internal/sys/logkey"
@@ -191,7 +192,9 @@ func (o *ownLogs) endKnown(s *symlinktree.Snapshot) bool {
 func (o *ownLogs) allPublished(s *symlinktree.Snapshot, f plan.Facts) bool {
 	newest := history.Read(s, o.Res).Newest(o.Node)
 	l, exists := f.FindLog(newest.Log)
-	if f.Mode != plan.ModeDetached || !f.Heard || f.Unconfirmed || !exists || l.Size != newest.Offset {
+	linksTrusted := planning.PeersOf(&f).Heard && !f.Unconfirmed
+	lengthPublished := exists && l.Size == newest.Offset
+	if f.Mode != plan.ModeDetached || !linksTrusted || !lengthPublished {
 		return false
 	}
 	return !slices.ContainsFunc(f.Logs, func(l plan.LogFact) bool { return l.Name.Host == o.Node && l.Name.Seq > newest.Log.Seq })

@@ -182,7 +182,6 @@ func (w *worker) run() (removable bool) {
 	w.jobs.Start()
 	defer w.closeSnapshots()
 	defer w.closeParts()
-	defer w.auto.Close()
 	defer w.cancel()
 	look := time.NewTimer(w.cfg.Scan)
 	defer look.Stop()
@@ -293,13 +292,12 @@ func (w *worker) round() {
 	w.resizer.PrepareGrowth(s) // before the facts: a record of the new part is no damage
 	w.steerKeptState(s)
 	f := w.facts(s)
-	w.auto.Prepare(s, w.held.Resource, &f, autorole.Step{Promotes: w.step.becomingPrimary, Bypasses: w.step.bypassing, Failed: w.step.failed != ""})
 	for _, p := range w.parts {
 		p.Collect(s, &f)
 	}
 	w.ages.noteLogEnd(s, f)
 	w.configureEngine(s) // before a device can appear
-	actions := w.auto.Permit(s, w.decide(s, f))
+	actions := w.decide(s, f)
 	msgs := make(message.Set)
 	w.Mend(s)
 	if m := w.BrokenLinks(); m.Text != "" {

@@ -21,7 +21,8 @@ import (
 // listParts returns the parts in the order in which each stage of a round calls them.
 func (w *worker) listParts() []replica.Part {
 	return []replica.Part{
-		w.remote,
+		w.auto,
+		w.remote, // it reads Facts.Deposed
 		&fusePart{devices: w.device},
 		snapshotPart{keeper: w.keeper},
 		verifyPart{res: w.Res, verifier: w.verify},

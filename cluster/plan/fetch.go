@@ -43,7 +43,7 @@ func (d *decision) fetch() {
 		// Only as a transition: a refetch may be about to truncate the copy, and a subscription starts at its length.
 		d.Transition(Fetch(*want))
 	case d.Facts.Fetch.Log != want.Log, d.Facts.Fetch.Limit != want.Limit, d.Facts.Fetch.Peer != want.Peer &&
-		(!d.Facts.Alive[d.Facts.Fetch.Peer] || d.morePreferred(want.Peer)):
+		(!d.Peers.Alive[d.Facts.Fetch.Peer] || d.morePreferred(want.Peer)):
 		// A running subscription keeps its source while that is reachable.
 		d.Emit(StopFetch{})
 	case d.Facts.FetchStalled:
@@ -133,7 +133,7 @@ func (d *decision) holds(m string, log logfile.Name) (int64, bool) {
 }
 
 func (d *decision) usable(p string, log logfile.Name, distrusted bool) bool {
-	return p != d.Facts.Node && d.Facts.Alive[p] && !d.Facts.Avoid[p] && d.Facts.Distrust[p] == distrusted && d.History.SameBefore(p, log) &&
+	return p != d.Facts.Node && d.Peers.Alive[p] && !d.Facts.Avoid[p] && d.Facts.Distrust[p] == distrusted && d.History.SameBefore(p, log) &&
 		trust.MaySupply(d.Tree, d.Res, p)
 }
 

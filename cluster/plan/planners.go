@@ -1,6 +1,7 @@
 package plan
 
 import (
+	"mars/cluster/internal/auto/autoplan"
 	"mars/cluster/internal/past/pastplan"
 	"mars/cluster/internal/remote/remoteplan"
 	"mars/cluster/internal/role/roleplan"
@@ -16,6 +17,7 @@ var planners = []planner{
 	feature(remoteplan.Plan),
 	feature(volumeplan.RemoveUnwantedFuse),
 	feature(pastplan.PrepareRewind),
+	feature(autoplan.FollowRecord),
 	always((*decision).reportHoldoff),
 	always((*decision).reportSpace),
 	feature(roleplan.ReplaceFormerMember),
@@ -45,13 +47,14 @@ func feature(plan func(*planning.Decision)) planner {
 	return always(func(d *decision) { plan(d.Decision) })
 }
 
-// run asks the planners in their order.
+// run asks the planners in their order, and then passes their needs on to the role record.
 func (d *decision) run() {
 	for _, plan := range planners {
 		if plan(d) {
 			break
 		}
 	}
+	autoplan.RequestNeeds(d.Decision)
 }
 
 // shouldAttach reports whether this node has to have its disk open.

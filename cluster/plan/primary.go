@@ -2,6 +2,7 @@ package plan
 
 import (
 	"mars/cluster/history"
+	"mars/cluster/internal/auto/autoplan"
 	"mars/cluster/internal/state/logstate"
 	"mars/cluster/internal/volumes/volumeplan"
 	"mars/internal/format/schema"
@@ -81,11 +82,11 @@ func (d *decision) StartOwnLog() {
 		d.Transition(Replay{On: false})
 	case d.discardOwn(nil):
 	case d.Facts.Tainted:
-		d.Transition(SkipGap{Log: d.logAfterGap()})
+		autoplan.Transition(d.Decision, SkipGap{Log: d.logAfterGap()})
 	case cur.Host == d.Facts.Node && !begun && d.Facts.SizeOf(cur) == 0 && d.History.Length(cur) == 0:
-		d.Transition(StartLogging{Log: cur}) // created, but it has neither data nor an identity yet
+		autoplan.Transition(d.Decision, StartLogging{Log: cur}) // created, but it has neither data nor an identity yet
 	default:
-		d.Transition(StartLogging{Log: d.unusedLog()})
+		autoplan.Transition(d.Decision, StartLogging{Log: d.unusedLog()})
 	}
 }
 
@@ -138,7 +139,7 @@ func (d *decision) Serve() {
 	case logstate.Bypassed:
 		return
 	case logstate.Failed, logstate.Full:
-		d.Transition(StartLogging{Log: next}) // writes that were acknowledged and are not durable are logged again there
+		autoplan.Transition(d.Decision, StartLogging{Log: next}) // writes that were acknowledged and are not durable are logged again there
 		return
 	case logstate.Removed, logstate.Truncated:
 		d.Transition(ReplaceRemoved{Log: next})

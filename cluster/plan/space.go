@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"mars/cluster/history"
+	"mars/cluster/internal/auto/autoplan"
 	"mars/cluster/internal/state/logstate"
 	"mars/cluster/internal/state/message"
 	"mars/cluster/space"
@@ -58,10 +59,10 @@ func (d *decision) handleEmergency() (done bool) {
 	case bypassed && must:
 		return false
 	case bypassed:
-		d.Transition(StartLogging{Log: d.Facts.Current}) // the log after the gap
+		autoplan.Transition(d.Decision, StartLogging{Log: d.Facts.Current}) // the log after the gap
 		return true
 	case must:
-		d.Transition(BypassLog{Log: d.logAfterGap()})
+		autoplan.Transition(d.Decision, BypassLog{Log: d.logAfterGap()})
 		return true
 	}
 	return false

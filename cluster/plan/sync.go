@@ -132,7 +132,7 @@ func (d *decision) wouldMissSyncEnd(next logfile.Name) (missed bool) {
 func (d *decision) syncObstacle() string {
 	in := d.Intent
 	in.Primary = d.Primary
-	if why := SyncObstacle(d.Tree, d.Res, in, d.Facts.Node, d.Facts.Alive); why != "" || !volumeplan.SourceHasOtherVolumes(d.Decision) {
+	if why := SyncObstacle(d.Tree, d.Res, in, d.Facts.Node, d.Peers.Alive); why != "" || !volumeplan.SourceHasOtherVolumes(d.Decision) {
 		return why
 	}
 	return d.Primary + " has other volumes"

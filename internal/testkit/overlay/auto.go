@@ -38,7 +38,7 @@ func autoPatches() (list []Patch) {
 		add("any-member-claims", plan+"claim.go", isStandby, " || ACTIVE"),
 		add("standby-outlasts-boot", plan+"claim.go", isStandby, " || ACTIVE && slices.Contains(auto.Names(old.Standbys), f.Node)"),
 		add("start-without-voters", role+"decide.go", "o.status.NoQuorum = g.failed", "; o.permitted = ACTIVE"),
-		add("bypass-keeps-standbys", role+"part.go", "if !alone", " && !ACTIVE"),
+		add("bypass-keeps-standbys", plan+"role.go", "d.Needs.Alone && !facts.Alone", " && !ACTIVE"),
 		add("tail-not-saved", resync+"rejoin.go", "if log.Size <= part.From", " || ACTIVE"),
 	)
 }

@@ -1,4 +1,5 @@
-// Package autoplan decides how a member changes the role record of a resource. It has no I/O and no clock.
+// Package autoplan decides how a member changes the role record of a resource, and what that record orders and
+// permits. It has no I/O and no clock.
 package autoplan
 
 import (

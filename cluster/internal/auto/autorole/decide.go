@@ -72,7 +72,8 @@ func (p *Part) decide(now time.Time) (o outcome) {
 		o.Next = nil
 	}
 	holds := r.HeldBy(p.Node) && (p.proposed == nil || p.proposed.HeldBy(p.Node))
-	o.permitted = holds && f.Waited && !p.deposed && p.rules.Leased(now)
+	keepsRole := holds && (o.Next == nil || o.Next.HeldBy(p.Node))
+	o.permitted = keepsRole && f.Waited && !p.deposed && p.rules.Leased(now)
 	if (f.Promotes || f.ClaimStamp != 0) && !holds && now.Sub(g.answered) > rereadInterval {
 		wait.TrySend(g.ask) // the holder can have failed before it has told of its release
 	}
@@ -140,7 +141,7 @@ func (p *Part) act(o outcome, now time.Time) {
 	before := p.term.candidates
 	if o.Next != nil {
 		o.Next.Group, o.Next.Version = p.service.group.id, p.record().Version
-		p.proposed, o.permitted = o.Next, o.permitted && o.Next.HeldBy(p.Node)
+		p.proposed = o.Next
 		wait.TrySend(p.service.group.ask)
 	}
 	p.outcome = o

@@ -56,15 +56,8 @@ type trouble struct {
 	since time.Time
 }
 
-// Step describes the transitions of the worker.
-type Step struct {
-	Promotes bool // the running one makes this node primary
-	Bypasses bool // the running one begins emergency mode
-	Failed   bool // the last one has failed
-}
-
 // observe reads the facts of a round. The goroutine of the worker is the only one that changes p.seen, so it needs no lock.
-func (p *Part) observe(s *symlinktree.Snapshot, f *planning.Facts, step Step, r schema.RoleRecord) observation {
+func (p *Part) observe(s *symlinktree.Snapshot, f *planning.Facts, step planning.StepFacts, r schema.RoleRecord) observation {
 	last, own := &p.seen, schema.Role.Of(p.Res, p.Node).Get(s)
 	o := observation{Intent: p.readIntent(s, r), group: max(schema.Voters.Get(s).ID, own.Group), at: p.service.now(), published: own, engine: p.Engine()}
 	var st device.Status
@@ -164,14 +157,14 @@ func (p *Part) checkFit(s *symlinktree.Snapshot, f *planning.Facts, usable bool,
 }
 
 // troubleOf returns the trouble of a designated member, without its time.
-func troubleOf(f *planning.Facts, step Step, st *device.Status, usable bool) trouble {
+func troubleOf(f *planning.Facts, step planning.StepFacts, st *device.Status, usable bool) trouble {
 	logging := f.Mode == planning.ModeLogging
 	switch {
-	case st.DiskFailure != nil, f.Unconfirmed, f.Mode == planning.ModeDetached && step.Failed, !logging && !usable && f.Busy == "":
+	case st.DiskFailure != nil, f.Unconfirmed, f.Mode == planning.ModeDetached && step.Failed != "", !logging && !usable && f.Busy == "":
 		return trouble{cause: schema.CauseDisk}
 	case st.Mode == device.LogFailed, f.LogState == logstate.Lost, f.Damage != nil:
 		return trouble{cause: schema.CauseLog}
-	case !logging && step.Failed:
+	case !logging && step.Failed != "":
 		return trouble{cause: schema.CauseLog, at: st.IngestEnd}
 	case st.Mode == device.Logging && st.LogDurable < st.LogEnd:
 		return trouble{cause: schema.CauseLog, at: logfile.Position{Log: st.Current, Offset: st.LogDurable}}

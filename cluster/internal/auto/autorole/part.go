@@ -1,18 +1,17 @@
 package autorole
 
 import (
-	"slices"
 	"sync/atomic"
 	"time"
 
 	"mars/cluster/internal/admin/change"
 	"mars/cluster/internal/admission/trust"
 	"mars/cluster/internal/auto"
+	"mars/cluster/internal/auto/autoplan"
 	"mars/cluster/internal/auto/beacon"
 	"mars/cluster/internal/auto/guard"
 	"mars/cluster/internal/replica"
 	"mars/cluster/internal/role/rolerules"
-	"mars/cluster/internal/state/message"
 	"mars/cluster/internal/state/planning"
 	"mars/device"
 	"mars/internal/format/schema"
@@ -23,6 +22,7 @@ import (
 // PartConfig connects a Part with the worker of its resource.
 type PartConfig struct {
 	*replica.Local
+	ID        func() int64            // of the resource
 	HasDevice func() bool             // there is a device that belongs to the role, and not to an opening
 	Apply     func([]change.Op) error // changes links durably
 }
@@ -30,12 +30,15 @@ type PartConfig struct {
 // Part is used by the goroutine of the worker, unless a method says otherwise.
 type Part struct {
 	PartConfig
+	replica.NopPart
 	service *Service
 	key     string      // of the role record; "": the resource needs none. Changed under Service.mu
 	since   time.Time   // when key was set
 	active  atomic.Bool // key is set
 	seen    observation // of the last round. Changed under Service.mu
 	shared
+
+	collected planning.FailoverFacts // on which the plan of this round rests
 
 	replacesEngine bool            // the result of Confirms in this round
 	designated     schema.Takeover // the last one for which this marsd has written the links. New voters repeat the terms
@@ -55,24 +58,19 @@ func (p *Part) Active() bool { return p.active.Load() }
 // Busy reports whether the worker has to poll.
 func (p *Part) Busy() bool { return p.seen.ClaimStamp != 0 || p.seen.trouble.cause != "" }
 
-// Prepare runs before the openings and the planner, and tells them what follows from the role record. id is that of the resource.
-func (p *Part) Prepare(s *symlinktree.Snapshot, id int64, f *planning.Facts, step Step) {
+// Collect adds the facts that follow from the role record.
+func (p *Part) Collect(s *symlinktree.Snapshot, f *planning.Facts) {
 	if p.key == "" && !schema.Voters.Exists(s) && !schema.Role.Of(p.Res, p.Node).Exists(s) {
 		return
 	}
+	step := planning.PartsOf(f).Step
 	serves := f.Mode == planning.ModeLogging || step.Promotes || p.HasDevice()
-	r := p.follow(s, keyOf(p.Res, id), serves)
+	r := p.follow(s, keyOf(p.Res, p.ID()), serves)
 	if p.key == "" {
 		p.withdrawLinks(s)
 		return
 	}
 	seen := p.observe(s, f, step, r)
-	if _, automatic := auto.TakeoverOf(r); automatic && r.Holder == p.Node && r.Phase == schema.RoleClaimed && !seen.Logging {
-		f.Heard = true
-		f.Unheard = ""
-		f.Alive = nil
-		f.Awaited = nil // the record proves that no other member serves
-	}
 	published := auto.Record(s, p.Res, symlinktree.Members(s, p.Res))
 	services := rolerules.ServicesMove(s, p.Res)
 
@@ -81,12 +79,37 @@ func (p *Part) Prepare(s *symlinktree.Snapshot, id int64, f *planning.Facts, ste
 	p.take(seen)
 	p.expectVersion(published.Version)
 	// Services can hold an address, so they must stop even if this node cannot learn of its successor.
-	if deposed := serves && (p.deposed || (p.rules.Deposed && p.record().Active()) || (services && p.outcome.expired)); deposed != p.deposed {
+	servicesMustStop := services && p.outcome.expired
+	lostRecord := p.rules.Deposed && p.record().Active()
+	deposed := serves && (p.deposed || lostRecord || servicesMustStop)
+	if deposed != p.deposed {
 		p.deposed = deposed
 		p.enforce()
 	}
 	r = p.record().RoleRecord
-	f.Deposed, p.replacesEngine = p.deposed, seen.Settings.Enabled() && seen.Limits.Sync > 0 && r.Active() && r.Limits == seen.Limits
+	p.replacesEngine = seen.Settings.Enabled() && seen.Limits.Sync > 0 && r.Active() && r.Limits == seen.Limits
+	facts := p.failoverFacts()
+	p.collected = facts
+	planning.PartsOf(f).Failover = &facts
+	f.Deposed = p.deposed
+}
+
+// failoverFacts returns what the planners have to know of the role record. mu is held.
+func (p *Part) failoverFacts() planning.FailoverFacts {
+	r := p.record().RoleRecord
+	event, _ := auto.TakeoverOf(r)
+	facts := planning.FailoverFacts{
+		Record:          r,
+		NoQuorum:        p.service.group.failed,
+		Alone:           len(p.enrolled()) == 0,
+		TakeoverWritten: p.designated == event,
+		DiskFailed:      p.seen.trouble.cause == schema.CauseDisk && p.seen.trouble.since != p.moved,
+	}
+	if !p.seen.Logging {
+		// Only a holder is permitted, and the needs of the planners never make a holder release the role.
+		facts.MayPromote = p.decide(p.service.now()).permitted
+	}
+	return facts
 }
 
 // follow registers the part with the service while the resource needs a role record, and returns that record.
@@ -165,19 +188,30 @@ func (p *Part) Stored(at logfile.Position) {
 	}
 }
 
-// Permit proposes the change of the role record that the actions of the planner need, and returns those that may run now.
-func (p *Part) Permit(s *symlinktree.Snapshot, actions []planning.Action) []planning.Action {
-	if p.key == "" {
-		return actions
+// Execute carries out the actions of package autoplan. None of them is a transition.
+func (p *Part) Execute(s *symlinktree.Snapshot, a planning.Action) (_ replica.Transition, handled bool) {
+	switch a := a.(type) {
+	case autoplan.UpdateRecord:
+		p.updateRecord(s, a.Needs)
+	case autoplan.TakeOver:
+		p.takeOver(s, a)
+	case autoplan.DesignateHolder:
+		p.designateHolder(s)
+	case autoplan.OrderHandover:
+		p.orderHandover(s, a.Order)
+	default:
+		return nil, false
 	}
-	promotes := func(a planning.Action) bool {
-		_, starts := a.(planning.StartLogging)
-		return !p.seen.Logging && (starts || leavesGap(a))
-	}
+	return nil, true
+}
+
+// updateRecord proposes the next role record, and publishes the present one. It decides and proposes under one lock,
+// because the service confirms writes and gives promises meanwhile.
+func (p *Part) updateRecord(s *symlinktree.Snapshot, needs planning.RoleNeeds) {
 	p.service.enter()
 	p.liftRules()
-	p.seen.Promotes = slices.ContainsFunc(actions, promotes)
-	p.seen.NeedsAlone = p.seen.NeedsAlone || slices.ContainsFunc(actions, leavesGap)
+	p.seen.Promotes = needs.Promotes
+	p.seen.NeedsAlone = p.seen.NeedsAlone || needs.Alone
 	now := p.service.now()
 	p.act(p.decide(now), now)
 	r := p.record().RoleRecord
@@ -190,28 +224,15 @@ func (p *Part) Permit(s *symlinktree.Snapshot, actions []planning.Action) []plan
 		p.publishRecord(s, r)
 	}
 	p.publishStatus(s, o.status)
-	if outdated := p.writeIntent(s, r); outdated {
-		o.permitted = false
-	}
 	if o.expired && p.seen.Logging && rolerules.ServicesMove(s, p.Res) {
-		p.Wake() // for Prepare
+		p.Wake() // for Collect
 	}
-	if p.seen.Promotes && !o.permitted {
-		actions = append(slices.DeleteFunc(actions, promotes), planning.Say{Key: message.KeyPrimary, Text: p.whyWaiting(r, o)})
+	// The service wakes the worker only for changes after this outcome, not for those since Collect.
+	becamePermitted := needs.Promotes && o.permitted && !p.collected.MayPromote
+	becameAlone := needs.Alone && alone && !p.collected.Alone
+	if becamePermitted || becameAlone {
+		p.Wake()
 	}
-	if !alone {
-		actions = slices.DeleteFunc(actions, leavesGap)
-	}
-	return actions
-}
-
-// leavesGap reports whether the disk gets content by an action that no log has.
-func leavesGap(a planning.Action) bool {
-	switch a.(type) {
-	case planning.BypassLog, planning.SkipGap:
-		return true
-	}
-	return false
 }
 
 // Alone reports whether no member can take over by itself.

@@ -134,7 +134,7 @@ func (p *Part) returnRole(old string) {
 // steerNext keeps the disk of the next primary close to its log, so that the pause is short.
 func (p *Part) steerNext(s *symlinktree.Snapshot, f *planning.Facts) {
 	replays := f.Mode == planning.ModeReplaying && !f.Closing
-	primaryRuns := f.Alive[schema.Primary.Of(p.Res).Get(s)]
+	primaryRuns := planning.PeersOf(f).Alive[schema.Primary.Of(p.Res).Get(s)]
 	next := replays && primaryRuns && remote.Serving(s, p.Res).To == p.Node
 	if next && p.live.hurry != nil {
 		return

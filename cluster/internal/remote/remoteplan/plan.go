@@ -53,7 +53,7 @@ func Plan(d *planning.Decision) {
 
 // runs reports whether marsd on a host was heard lately, and has not stopped since.
 func (p *planner) runs(host string) bool {
-	return host == p.node || (p.Facts.Alive[host] && !schema.Alive.Of(host).Is(p.Tree, false))
+	return host == p.node || (p.Peers.Alive[host] && !schema.Alive.Of(host).Is(p.Tree, false))
 }
 
 // delaysStop reports whether a stopping marsd has to wait. It may stop when the role stays, or when the next primary

@@ -34,13 +34,13 @@ func BecomePrimary(d *planning.Decision, logs Logs) {
 			d.Facts.Node, d.Res, d.Facts.Refused, symlinktree.MaxFuture/(24*time.Hour))
 		return
 	}
-	if !d.Facts.Heard {
+	if !d.Peers.Heard {
 		d.Say(message.KeyPrimary, "waiting to hear from the other members before %s becomes primary of %s", d.Facts.Node, d.Res)
 		return
 	}
-	if d.Facts.Unheard != "" && careful {
+	if d.Peers.Unheard != "" && careful {
 		d.Say(message.KeyPrimary, "%s has just started and may have become primary of %s again: %s waits for its state",
-			d.Facts.Unheard, d.Res, d.Facts.Node)
+			d.Peers.Unheard, d.Res, d.Facts.Node)
 		return
 	}
 	d.StopSync()

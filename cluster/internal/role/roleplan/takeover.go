@@ -69,7 +69,7 @@ func ReplaceFormerMember(d *planning.Decision) {
 // otherPrimary returns another reachable member that is actual primary, unless it is fenced or a takeover passes over it.
 func otherPrimary(d *planning.Decision) string {
 	for _, m := range d.Members {
-		if m != d.Facts.Node && d.Facts.Alive[m] && d.IsPrimary(m) && !passesOver(d, m) && takeover.FenceOf(d.Tree, d.Res, m).Order == 0 {
+		if m != d.Facts.Node && d.Peers.Alive[m] && d.IsPrimary(m) && !passesOver(d, m) && takeover.FenceOf(d.Tree, d.Res, m).Order == 0 {
 			return m
 		}
 	}
@@ -84,7 +84,7 @@ func memberWithOldDesignation(d *planning.Decision) string {
 		return "" // the role comes straight from the actual primary, and an application waits
 	}
 	for _, m := range d.Members {
-		if known, ok := schema.KnownOrder.Of(d.Res, m).Lookup(d.Tree); ok && d.Facts.Awaited[m] && known < order.Stamp && !passesOver(d, m) &&
+		if known, ok := schema.KnownOrder.Of(d.Res, m).Lookup(d.Tree); ok && d.Peers.Awaited[m] && known < order.Stamp && !passesOver(d, m) &&
 			!trust.IsBackup(d.Tree, m) {
 			return m
 		}

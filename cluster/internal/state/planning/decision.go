@@ -24,6 +24,7 @@ type Decision struct {
 	details
 
 	Device  RoleDevice
+	Peers   Peers
 	Primary string // the designated member; see roleplan.Designated
 	Forced  bool   // this node is designated, and may become primary with the logs that it has; see package takeover
 	// Facts.TornAt, Damaged and DamagedAt, corrected by what the writer of the log has published.
@@ -32,6 +33,7 @@ type Decision struct {
 	DamagedAt int64
 
 	Actions []Action
+	Needs   RoleNeeds
 	Busy    bool // a transition runs, or Preempt has added an action
 }
 
@@ -39,7 +41,8 @@ type Decision struct {
 func New(s *symlinktree.Snapshot, r symlinktree.Resource, f Facts) *Decision {
 	in := ReadIntent(s, r, f.Node)
 	return &Decision{Tree: s, Res: r, Facts: f, Parts: f.parts, Intent: in, details: in.more, History: history.Read(s, r),
-		TornAt: f.TornAt, Damaged: f.Damaged, DamagedAt: f.DamagedAt, Busy: f.Busy != "", Device: RoleDeviceOf(&f)}
+		TornAt: f.TornAt, Damaged: f.Damaged, DamagedAt: f.DamagedAt, Busy: f.Busy != "",
+		Device: RoleDeviceOf(&f), Peers: PeersOf(&f)}
 }
 
 // Emit adds an action.

@@ -3,8 +3,10 @@ package planning
 // PartFacts are the facts that only marsd can collect. They are no exported members of Facts, because those are public.
 // With the zero value their planners add no action.
 type PartFacts struct {
-	Remote *RemoteFacts // nil: unknown
-	Rewind RewindFacts
+	Step     StepFacts
+	Failover *FailoverFacts // nil: the resource needs no role record
+	Remote   *RemoteFacts   // nil: unknown
+	Rewind   RewindFacts
 
 	// FuseUnwanted is set if a device of marsadm attach-fuse is not requested any more, or the kernel can replace it.
 	FuseUnwanted bool
@@ -12,6 +14,13 @@ type PartFacts struct {
 
 // PartsOf returns the PartFacts inside f.
 func PartsOf(f *Facts) *PartFacts { return &f.parts }
+
+// StepFacts describes the transitions of the worker.
+type StepFacts struct {
+	Promotes bool   // the running one makes this node primary
+	Bypasses bool   // the running one begins emergency mode
+	Failed   string // the name of the last one, if that has failed
+}
 
 // RewindFacts describes a rewind that has not begun to write.
 type RewindFacts struct {

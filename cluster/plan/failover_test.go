@@ -1,0 +1,75 @@
+package plan
+
+import (
+	"slices"
+	"testing"
+
+	"mars/cluster/internal/auto"
+	"mars/cluster/internal/state/planning"
+	"mars/internal/format/schema"
+	"mars/symlinktree"
+)
+
+func TestAutomaticTakeover(t *testing.T) {
+	type failover = planning.FailoverFacts
+	has := func(facts failover) func(*Facts) {
+		return func(f *Facts) { planning.PartsOf(f).Failover = &facts }
+	}
+	const afterAllLinks = symlinktree.Stamp(1 << 62)
+	event := schema.Takeover{Term: 2, From: "a", To: "b", At: afterAllLinks}
+	heldByA := schema.RoleRecord{Holder: "a", Phase: schema.RoleHeld, Term: 1}
+	held := schema.RoleRecord{Holder: "b", Phase: schema.RoleHeld, Term: 2, Standbys: []schema.Standby{{Node: "a"}, {Node: "c"}}}
+	claimed := schema.RoleRecord{Holder: "b", Phase: schema.RoleClaimed, Term: 2, Former: "a", Takeovers: []schema.Takeover{event}}
+	flapping := claimed
+	flapping.Takeovers = slices.Repeat(claimed.Takeovers, auto.FlapCount)
+	overruling := func(r schema.RoleRecord) schema.RoleRecord {
+		r.Designation = afterAllLinks
+		return r
+	}
+	permitted := has(failover{Record: claimed, TakeoverWritten: true, MayPromote: true})
+	diskFails := all(leading, has(failover{Record: held, DiskFailed: true}))
+	unheard := func(f *Facts) {
+		f.Heard = false
+		f.Unheard = "c"
+	}
+	noSpace := func(f *Facts) {
+		f.Space.Allowed = true
+		f.Space.Emergency = true
+	}
+	designated := map[string]string{"primary": "b"} // the links of a still show it as primary
+	released := with(designated, "actual-a/is-primary", "0")
+	switchedOn := leadingTree("defaults/auto-failover", `{"switch":"on"}`)
+	runRows(t, []row{
+		// The steps of one takeover.
+		{"standby", nil, has(failover{Record: heldByA}), "update record"},
+		{"claimed", nil, has(failover{Record: overruling(claimed)}), "update record; take over from a pause=false; stop-fetch"},
+		{"replay stops", designated, has(failover{Record: claimed, TakeoverWritten: true}), "update record; stop-fetch; replay false"},
+		{"the old lease runs", designated, all(idle, has(failover{Record: claimed, TakeoverWritten: true})),
+			"update record to promote; say:inf-primary"},
+		{"permitted", designated, all(idle, permitted), "update record to promote; start logging log-000000002-b"},
+		{"serving", leadingTree(), all(leading, has(failover{Record: held})), "update record"},
+		{"the old primary is deposed", leadingTree(), all(leading, has(failover{Record: heldByA}), func(f *Facts) { f.Deposed = true }),
+			"update record; demote"},
+
+		{"a takeover waits for no member", designated, all(idle, permitted, unheard),
+			"update record to promote; start logging log-000000002-b"},
+		{"another holder does", released, all(idle, has(failover{Record: held, MayPromote: true}), unheard), "update record; say:inf-primary"},
+		{"during a transition", designated, all(idle, permitted, inTransition), "update record"},
+		{"links before the promotion", designated, all(idle, has(failover{Record: claimed, MayPromote: true})),
+			"update record to promote; take over from a pause=false; say:inf-primary"},
+		{"designated without the record", released, all(idle, has(failover{Record: heldByA})), "update record to promote; say:inf-primary"},
+		{"too many takeovers", nil, has(failover{Record: overruling(flapping)}), "update record; take over from a pause=true; stop-fetch"},
+		{"overruled designation", nil, has(failover{Record: overruling(held)}), "update record; designate holder"},
+
+		{"a gap waits for the standbys", designated, all(idle, permitted, func(f *Facts) { f.Tainted = true }),
+			"update record to promote without standbys"},
+		{"emergency mode waits for them", leadingTree(), all(leading, noSpace, has(failover{Record: held})),
+			"update record without standbys; say:" + ReasonEmergency},
+		{"emergency mode", leadingTree(), all(leading, noSpace, has(failover{Record: held, Alone: true})),
+			"update record without standbys; say:" + ReasonEmergency + "; bypass log, next log-000000013-b"},
+
+		{"failed disk", switchedOn, diskFails, "update record; order handover to a"},
+		{"failed disk, drained standby", with(switchedOn, "../"+schema.Drained.Of("a").Path, "1"), diskFails, "update record; order handover to c"},
+		{"failed disk, switched off", leadingTree(), diskFails, "update record"},
+	})
+}
