@@ -13,22 +13,6 @@ import (
 	"mars/symlinktree"
 )
 
-// steerKeptState begins the step that keeps or restores the state from before an invalidation, if one is ordered.
-func (w *worker) steerKeptState(s *symlinktree.Snapshot) {
-	if w.step.name != "" {
-		return
-	}
-	name, step, closeDisk := w.kept.Next(s)
-	if closeDisk && (w.step.failed != plan.Detach{}.String() || w.step.backoff.Reason() == "") {
-		name, step = w.transitionFor(plan.Detach{})
-	}
-	if step != nil {
-		w.sync.Stop()
-		w.fetch.Stop()
-		w.begin(name, step)
-	}
-}
-
 // openWithoutEngine is keptstate.Config.Open.
 func (d *checkedDisk) openWithoutEngine(s *symlinktree.Snapshot, in plan.Intent, l volume.Layout) (disk *device.Disk, replaced bool, err error) {
 	if disk, err = d.OpenDisk(in.Disk); err != nil {

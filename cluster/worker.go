@@ -290,7 +290,6 @@ func (w *worker) round() {
 		w.step.backoff.OK() // the next attach need not wait
 	}
 	w.resizer.PrepareGrowth(s) // before the facts: a record of the new part is no damage
-	w.steerKeptState(s)
 	f := w.facts(s)
 	for _, p := range w.parts {
 		p.Collect(s, &f)
@@ -315,7 +314,6 @@ func (w *worker) round() {
 	w.steerFence(s, &f, msgs)
 	w.reserveDevice(s)
 	w.publish(s, f, msgs)
-	w.kept.Publish(s)
 	for _, p := range w.parts {
 		p.Finish(s, &f, msgs)
 	}

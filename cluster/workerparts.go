@@ -21,6 +21,7 @@ import (
 // listParts returns the parts in the order in which each stage of a round calls them.
 func (w *worker) listParts() []replica.Part {
 	return []replica.Part{
+		w.kept,
 		w.auto,
 		w.remote, // it reads Facts.Deposed
 		&fusePart{devices: w.device},

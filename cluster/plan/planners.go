@@ -4,6 +4,7 @@ import (
 	"mars/cluster/internal/auto/autoplan"
 	"mars/cluster/internal/past/pastplan"
 	"mars/cluster/internal/remote/remoteplan"
+	"mars/cluster/internal/replica/keptplan"
 	"mars/cluster/internal/role/roleplan"
 	"mars/cluster/internal/state/planning"
 	"mars/cluster/internal/volumes/volumeplan"
@@ -14,6 +15,7 @@ type planner func(d *decision) (done bool)
 
 // planners lists the planners by their priority.
 var planners = []planner{
+	feature(keptplan.Plan),
 	feature(remoteplan.Plan),
 	feature(volumeplan.RemoveUnwantedFuse),
 	feature(pastplan.PrepareRewind),

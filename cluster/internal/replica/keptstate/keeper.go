@@ -8,6 +8,9 @@ import (
 
 	"mars/cluster/internal/past/snapshots"
 	"mars/cluster/internal/replica"
+	"mars/cluster/internal/replica/keptplan"
+	"mars/cluster/internal/state/message"
+	"mars/cluster/internal/state/planning"
 	"mars/cluster/internal/volumes/growth"
 	"mars/cluster/plan"
 	"mars/device"
@@ -35,6 +38,7 @@ type Config struct {
 
 // Keeper has the kept state of one resource. Its methods are for the goroutine of the worker.
 type Keeper struct {
+	replica.NopPart
 	r   *replica.Local
 	cfg Config
 
@@ -44,6 +48,10 @@ type Keeper struct {
 	tried     symlinktree.Stamp // of the switch attach at the last restore
 	restoring bool
 	restored  atomic.Int64 // about so many bytes
+
+	// What the facts of this round describe.
+	order symlinktree.Entry
+	snap  *snapshot.Snapshot
 }
 
 // New returns the Keeper of a resource.
@@ -87,40 +95,55 @@ func (k *Keeper) superseded(s *symlinktree.Snapshot) bool {
 	return size > 0 && (k.note == nil || size >= min(k.note.Size, growth.Read(s, k.r.Res, k.r.Node).Replica))
 }
 
-// Next returns the step that an order needs, and its name; nil if there is none. closeDisk: the worker has to detach
-// first. No other step runs.
-func (k *Keeper) Next(s *symlinktree.Snapshot) (name string, step replica.Transition, closeDisk bool) {
+// Collect releases a state that is not needed any more, and adds the facts for package keptplan.
+func (k *Keeper) Collect(s *symlinktree.Snapshot, f *planning.Facts) {
+	k.snap = nil
+	if f.Busy != "" {
+		return
+	}
 	if err := k.review(s); err != nil {
 		k.r.Log.Error("cannot release the kept state", logkey.Err, err)
 	}
 	order, ok := s.Entry(schema.KeptStateOrder.Of(k.r.Res, k.r.Node).Path)
 	ordered := ok && !order.IsDeleted() && order.Stamp != k.done.Stamp
-	if (!ordered && (k.note == nil || !k.note.Restored)) || !k.r.Member() || k.r.Closing.Load() || !k.r.Confirmed(s) {
-		return "", nil, false
+	restored := k.note != nil && k.note.Restored
+	if !ordered && !restored {
+		return
 	}
-	attach, open := schema.Attach.Of(k.r.Res, k.r.Node).Read(s), k.r.Engine() != nil
-	snap, _ := k.content()
-	keep := ordered && order.Value == schema.KeepState && (snap != nil || k.superseded(s))
-	// A sync cannot go on from the links of an unfinished restore. So each up and each start of marsd repeats that restore.
-	wanted := (ordered && order.Value == schema.RestoreState) || (!ordered && attach.Stamp != k.tried)
-	restore := wanted && snap != nil && !k.superseded(s) && !k.cfg.Storage.Protected()
-	if !ordered {
-		order = k.done
+	if !k.r.Member() || !k.r.Confirmed(s) {
+		return
 	}
-	switch {
-	case keep && !attach.V && !open && k.superseded(s):
-		return "keep-state", k.keepStep(s, order), false
-	case keep && !attach.V && !open:
-		return "keep-state", k.keepAgainStep(s, order), false
-	case restore && attach.V && open:
-		return "", nil, true
-	case restore && attach.V:
-		k.tried = attach.Stamp
-		return "restore-state", k.restoreStep(snap, order), false
-	case !keep && !restore, attach.V == keep && attach.Stamp > order.Stamp: // a later up or down has overruled it
-		k.done = order
+	k.order = k.done
+	if ordered {
+		k.order = order
 	}
-	return "", nil, false
+	k.snap, _ = k.content()
+	attach := schema.Attach.Of(k.r.Res, k.r.Node).Read(s)
+	planning.PartsOf(f).Kept = &planning.KeptFacts{
+		Ordered:    ordered,
+		Unfinished: restored && attach.Stamp != k.tried,
+		Exists:     k.snap != nil,
+		Superseded: k.superseded(s),
+		DiskOpen:   k.r.Engine() != nil,
+	}
+}
+
+// Execute carries out the actions of package keptplan.
+func (k *Keeper) Execute(s *symlinktree.Snapshot, a planning.Action) (background replica.Transition, handled bool) {
+	switch a := a.(type) {
+	case keptplan.Keep:
+		if a.Again {
+			return k.keepAgainStep(s, k.order), true
+		}
+		return k.keepStep(s, k.order), true
+	case keptplan.Restore:
+		k.tried = schema.Attach.Of(k.r.Res, k.r.Node).Read(s).Stamp
+		return k.restoreStep(k.snap, k.order), true
+	case keptplan.DropOrder:
+		k.done = k.order
+		return nil, true
+	}
+	return nil, false
 }
 
 // review releases a state that the open replica does not need any more, or cannot return to.
@@ -178,8 +201,8 @@ func (k *Keeper) checkVolumes(s *symlinktree.Snapshot, eng *device.Engine) error
 	return nil
 }
 
-// Publish writes the status link, and then deletes an order that is done. It follows the other status links of a round.
-func (k *Keeper) Publish(s *symlinktree.Snapshot) {
+// Finish writes the status link, and then deletes an order that is done. It follows the other status links of a round.
+func (k *Keeper) Finish(s *symlinktree.Snapshot, _ *planning.Facts, _ message.Set) {
 	if link := schema.KeptState.Of(k.r.Res, k.r.Node); k.note != nil && k.r.Member() {
 		k.r.Put(link.To(k.status(s)))
 	} else if link.Exists(s) {

@@ -85,14 +85,14 @@ func Plans[A Action](d *Decision) bool {
 
 // StopFetch ends the subscription to a log, if there is one.
 func (d *Decision) StopFetch() {
-	if d.Facts.Fetch != nil && !slices.Contains(d.Actions, Action(StopFetch{})) {
+	if d.Facts.Fetch != nil && !Plans[StopFetch](d) {
 		d.Emit(StopFetch{})
 	}
 }
 
 // StopSync stops the full sync, if one runs.
 func (d *Decision) StopSync() {
-	if d.Facts.Syncing != "" {
+	if d.Facts.Syncing != "" && !Plans[StopSync](d) {
 		d.Emit(StopSync{})
 	}
 }

@@ -4,6 +4,7 @@ package planning
 // With the zero value their planners add no action.
 type PartFacts struct {
 	Step     StepFacts
+	Kept     *KeptFacts     // nil: there is neither an order nor a restored state, or no step can run
 	Failover *FailoverFacts // nil: the resource needs no role record
 	Remote   *RemoteFacts   // nil: unknown
 	Rewind   RewindFacts
@@ -26,4 +27,14 @@ type StepFacts struct {
 type RewindFacts struct {
 	AwaitsClose bool // it waits for the removal of the device, which refuses new clients already
 	InUse       bool // the device still has a client or an opening
+}
+
+// KeptFacts describes the state from before an invalidation.
+type KeptFacts struct {
+	Ordered bool // the link kept-state has an order that is not carried out yet
+	// Unfinished is set if a restore has written the content, and was not tried since the last up or start of marsd.
+	Unfinished bool
+	Exists     bool // the content of the state is there
+	Superseded bool // the replica is consistent, at least with the volumes of the state
+	DiskOpen   bool
 }

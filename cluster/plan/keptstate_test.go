@@ -1,0 +1,56 @@
+package plan
+
+import (
+	"testing"
+
+	"mars/cluster/internal/state/planning"
+)
+
+func TestKeptState(t *testing.T) {
+	type kept = planning.KeptFacts
+	has := func(facts kept) func(*Facts) {
+		return func(f *Facts) {
+			facts.DiskOpen = f.Mode != ModeDetached
+			planning.PartsOf(f).Kept = &facts
+		}
+	}
+	consistent := has(kept{Ordered: true, Superseded: true})
+	restorable := has(kept{Ordered: true, Exists: true})
+	syncs := func(f *Facts) { f.Syncing = "a" }
+	failed := func(step string) func(*Facts) {
+		return func(f *Facts) {
+			f.Holdoff = step + " of r0: I/O error"
+			planning.PartsOf(f).Step.Failed = step
+		}
+	}
+	keep := map[string]string{"todo-b/kept-state": "keep", "todo-b/attach": "0"}
+	invalid := map[string]string{"syncstatus-b": "1024"}
+	restore := with(invalid, "todo-b/kept-state", "restore")
+	// snapshot writes a path with ../ first, so this order is older than the switch.
+	overruled := map[string]string{"../resource-r0/todo-b/kept-state": "keep"}
+	runRows(t, []row{
+		// marsadm invalidate
+		{"the switch is still on", with(keep, "todo-b/attach", "1"), consistent, ""},
+		{"the disk closes", keep, consistent, "stop-fetch; detach"},
+		{"keep", keep, all(detached, consistent), "keep-state"},
+		{"keep during a sync", keep, all(detached, restorable), "keep-state"},
+		{"nothing to keep", keep, all(detached, has(kept{Ordered: true})), "drop order of kept state"},
+		{"a later up", overruled, consistent, "drop order of kept state"},
+
+		// The steps of a failover to the kept state.
+		{"the sync ends", restore, all(syncs, restorable), "stop-sync; stop-fetch; detach"},
+		{"restore", restore, all(detached, restorable), "restore-state"},
+		{"restored", nil, all(detached, has(kept{Exists: true, Superseded: true})), "attach"},
+		{"primary", map[string]string{"primary": "b", "todo-b/accept-loss": "log-000000001-a,100"},
+			all(idle, has(kept{Superseded: true})), "start logging log-000000002-b"},
+
+		{"another step has failed", restore, all(syncs, restorable, failed("rotate")), "stop-sync; stop-fetch; detach; say:err-transition"},
+		{"detach has failed", restore, all(syncs, restorable, failed("detach")), "say:err-transition"},
+		{"during a transition", restore, all(detached, restorable, inTransition), ""},
+		{"marsd stops", restore, all(detached, restorable, func(f *Facts) { f.Closing = true }), ""},
+		{"protected past", restore, all(detached, restorable, func(f *Facts) { f.Protected = true }), "drop order of kept state; attach"},
+		{"the state is lost", restore, all(detached, has(kept{Ordered: true})), "drop order of kept state; attach"},
+		{"unfinished restore", invalid, all(detached, has(kept{Unfinished: true, Exists: true})), "restore-state"},
+		{"that was tried", invalid, all(detached, has(kept{Exists: true})), "attach"},
+	})
+}
