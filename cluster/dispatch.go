@@ -73,27 +73,14 @@ func (n *Node) dispatchChanges(ctx context.Context, list []symlinktree.Entry, sy
 	}
 	touched := make(map[symlinktree.Resource]bool)
 	for i, at := range places {
-		own := at.Host == n.cfg.Node
-		switch {
-		case at.Row == schema.Address.Row && own:
-			n.peers.GreetAll(ctx) // peers cannot reach this node at the old address
-		case at.Row == schema.Voters.Row:
-			n.auto.VotersChanged()
-		case at.Row == schema.FailsOver.Row && schema.Voters.Exists(n.tree):
-			n.wakeAll()
-		case at.Row == schema.Target.Row || at.Row == schema.MeetsWishes.Row || (at.Row == schema.Drained.Row && !own):
-			n.wakeWishes()
-		case at.Row == schema.Time.Row:
-			n.peers.NoteHeartbeat(at.Host)
-		case at.Dir == schema.HostDefaultsDir.Row && own:
-			n.wakeAll() // the limit of syncs, or their order
-		case at.Res != "":
-			touched[at.Res] = true
-			systemd.noteChange(at, list[i].Value)
-			refollow = refollow || at.Row == schema.Disk.Row || at.Row == schema.OpenOrder.Row
-			if at.Row == schema.Disk.Row && own {
-				n.merger.NoteMembership(at.Res)
-			}
+		if n.dispatchNodeLink(ctx, at) || at.Res == "" {
+			continue
+		}
+		touched[at.Res] = true
+		systemd.noteChange(at, list[i].Value)
+		refollow = refollow || at.Row == schema.Disk.Row || at.Row == schema.OpenOrder.Row
+		if at.Row == schema.Disk.Row && at.Host == n.cfg.Node {
+			n.merger.NoteMembership(at.Res)
 		}
 	}
 	if len(touched) > 0 {
@@ -103,6 +90,28 @@ func (n *Node) dispatchChanges(ctx context.Context, list []symlinktree.Entry, sy
 	if refollow {
 		n.peers.Follow(ctx)
 	}
+}
+
+// dispatchNodeLink handles the change of a link that concerns a node or the whole cluster.
+func (n *Node) dispatchNodeLink(ctx context.Context, at schema.Place) (handled bool) {
+	own := at.Host == n.cfg.Node
+	switch {
+	case at.Row == schema.Address.Row && own:
+		n.peers.GreetAll(ctx) // peers cannot reach this node at the old address
+	case at.Row == schema.Voters.Row:
+		n.auto.VotersChanged()
+	case at.Row == schema.FailsOver.Row && schema.Voters.Exists(n.tree):
+		n.wakeAll()
+	case at.Row == schema.Target.Row || at.Row == schema.MeetsWishes.Row || (at.Row == schema.Drained.Row && !own):
+		n.wakeWishes()
+	case at.Row == schema.Time.Row:
+		n.peers.NoteHeartbeat(at.Host)
+	case at.Dir == schema.HostDefaultsDir.Row && own:
+		n.wakeAll() // the limit of syncs, or their order
+	default:
+		return false
+	}
+	return true
 }
 
 // refreshWorkers starts workers for the resources of which this node has a disk, an opening or old links, and wakes those that were

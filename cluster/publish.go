@@ -51,55 +51,17 @@ func (w *worker) publish(s *symlinktree.Snapshot, f plan.Facts, msgs message.Set
 	if eng != nil {
 		st = eng.Status()
 	}
-	exported := w.device.Exists()
-	if f.Mode != plan.ModeLogging && schema.Opened.Of(r, node).Exists(w.Tree) { // the device does not depend on the role
-		restarts := schema.Primary.Of(r).Is(s, node) && schema.Attach.Of(r, node).Get(s) && schema.DeviceOn.Of(r, node).Get(s) && f.Holdoff == ""
-		exported = exported && ((restarts && !w.remote.IsStale()) || w.step.name == plan.Demote{}.String())
-	}
-	w.publishUnconfirmed(s, f.Unconfirmed)
-	if f.Protected || schema.Protected.Of(r, node).Exists(s) {
-		show(w, schema.Protected, f.Protected)
-	}
-	if p := schema.Primary.Of(r).Get(s); f.Unconfirmed && p != "" && p != node {
-		show(w, schema.SyncStatus, 0) // releases that do not know the link above understand this
-	}
+	exported := w.roleHasDevice(s, f)
+	w.publishStanding(s, f)
 	show(w, schema.LogRecovered, w.own.endKnown(s) || w.own.allPublished(s, f))
 	show(w, schema.IsAttached, eng != nil || w.kept.UsesDisk())
-	show(w, schema.IsPrimary, exported || f.Mode == plan.ModeLogging || w.step.becomingPrimary)
-	// a pause has begun only when the disk is at a log position
-	show(w, schema.IsReplaying, f.Replaying() || w.step.name == plan.Replay{On: false}.String())
-	show(w, schema.ReplayPaused, w.replayPausedStamp(s, f, st))
-	show(w, schema.IsCopying, w.fetch.Works())
-	show(w, schema.IsSyncing, w.sync.Running())
-	w.publishEmergency(f, st)
-	if order, ok := s.Entry(schema.Primary.Of(r).Path); ok && !w.step.becomingPrimary {
-		// after is-primary: a node that sees this link also sees what an older designation has led to
-		show(w, schema.KnownOrder, order.Stamp)
-	}
-	ready := !w.device.Incomplete() && !w.device.Attaching() // read first, so that Report publishes all paths
-	if !w.device.Exists() && !st.Current.IsZero() {
-		w.clients.NoteLog(s, st.Current)
-	}
-	w.clients.Report(w.device.Exported())
-	w.device.Report(msgs)
-	w.resizer.PublishVolumes(s, msgs)
-	show(w, schema.DeviceOn, exported && (ready || schema.DeviceOn.Of(r, node).Get(s))) // a new volume does not switch it off
+	w.publishActivity(s, f, st, exported)
+	w.publishDevice(s, msgs, st, exported)
 	if exported && eng != nil && w.device.Exported() {
-		inFlight := w.device.InFlight()
-		show(w, schema.DeviceSize, device.LayoutOf(eng).SizeOf(volume.First))
-		if inFlight == 0 || w.device.OldestRequest() > 0 || time.Since(w.rates.at) >= time.Second {
-			show(w, schema.InFlight, int64(inFlight)) // each change of the link costs all members a round
-		}
-		show(w, schema.LogError, int64(errno(st.LogErr)))
+		w.publishExport(eng, st)
 	}
 	w.publishSlowRequest()
-	show(w, schema.ReplayCode, replayCode(w.replayStopErr(st, f), f))
-	show(w, schema.LogDamage, damageLink(f.Damage))
-	if o := f.OtherDisk; o != nil {
-		show(w, schema.DiskDiffers, schema.Difference{Differ: o.Differ, Places: o.Places, At: o.At})
-	} else if schema.DiskDiffers.Of(r, node).Exists(s) {
-		show(w, schema.DiskDiffers, schema.Difference{})
-	}
+	w.publishDamage(s, f, st)
 	w.publishDiskState(msgs, st)
 	w.publishSyncMode(s, msgs, st)
 	if w.step.name == "" && f.Mode != plan.ModeDetached && !w.n.merger.Unconfirmed(w.Links(), r) {
@@ -116,6 +78,79 @@ func (w *worker) publish(s *symlinktree.Snapshot, f plan.Facts, msgs message.Set
 		}
 	}
 	w.publishMessages(msgs, st)
+}
+
+// roleHasDevice reports whether the links of the member have to show a device. That of an opening counts only while this
+// node is primary, restarts as primary, or is being demoted.
+func (w *worker) roleHasDevice(s *symlinktree.Snapshot, f plan.Facts) bool {
+	if !w.device.Exists() {
+		return false
+	}
+	if f.Mode == plan.ModeLogging || !schema.Opened.Of(w.Res, w.Node).Exists(w.Tree) {
+		return true
+	}
+	shouldServe := schema.Primary.Of(w.Res).Is(s, w.Node) && schema.Attach.Of(w.Res, w.Node).Get(s)
+	restarts := shouldServe && schema.DeviceOn.Of(w.Res, w.Node).Get(s) && f.Holdoff == ""
+	return (restarts && !w.remote.IsStale()) || w.step.name == plan.Demote{}.String()
+}
+
+// publishStanding publishes whether the replica is unconfirmed or protected.
+func (w *worker) publishStanding(s *symlinktree.Snapshot, f plan.Facts) {
+	w.publishUnconfirmed(s, f.Unconfirmed)
+	if f.Protected || schema.Protected.Of(w.Res, w.Node).Exists(s) {
+		show(w, schema.Protected, f.Protected)
+	}
+	if p := schema.Primary.Of(w.Res).Get(s); f.Unconfirmed && p != "" && p != w.Node {
+		show(w, schema.SyncStatus, 0) // releases that do not know the link above understand this
+	}
+}
+
+// publishActivity publishes the role, and which of replay, fetch and sync run.
+func (w *worker) publishActivity(s *symlinktree.Snapshot, f plan.Facts, st device.Status, exported bool) {
+	show(w, schema.IsPrimary, exported || f.Mode == plan.ModeLogging || w.step.becomingPrimary)
+	// a pause has begun only when the disk is at a log position
+	show(w, schema.IsReplaying, f.Replaying() || w.step.name == plan.Replay{On: false}.String())
+	show(w, schema.ReplayPaused, w.replayPausedStamp(s, f, st))
+	show(w, schema.IsCopying, w.fetch.Works())
+	show(w, schema.IsSyncing, w.sync.Running())
+	w.publishEmergency(f, st)
+	if order, ok := s.Entry(schema.Primary.Of(w.Res).Path); ok && !w.step.becomingPrimary {
+		// after is-primary: a node that sees this link also sees what an older designation has led to
+		show(w, schema.KnownOrder, order.Stamp)
+	}
+}
+
+// publishDevice publishes the clients, the paths and the volumes, and then that the device is there.
+func (w *worker) publishDevice(s *symlinktree.Snapshot, msgs message.Set, st device.Status, exported bool) {
+	ready := !w.device.Incomplete() && !w.device.Attaching() // read first, so that Report publishes all paths
+	if !w.device.Exists() && !st.Current.IsZero() {
+		w.clients.NoteLog(s, st.Current)
+	}
+	w.clients.Report(w.device.Exported())
+	w.device.Report(msgs)
+	w.resizer.PublishVolumes(s, msgs)
+	show(w, schema.DeviceOn, exported && (ready || schema.DeviceOn.Of(w.Res, w.Node).Get(s))) // a new volume does not switch it off
+}
+
+// publishExport publishes the size and the requests of a device that the engine serves.
+func (w *worker) publishExport(eng *device.Engine, st device.Status) {
+	inFlight := w.device.InFlight()
+	show(w, schema.DeviceSize, device.LayoutOf(eng).SizeOf(volume.First))
+	if inFlight == 0 || w.device.OldestRequest() > 0 || time.Since(w.rates.at) >= time.Second {
+		show(w, schema.InFlight, int64(inFlight)) // each change of the link costs all members a round
+	}
+	show(w, schema.LogError, int64(errno(st.LogErr)))
+}
+
+// publishDamage publishes what is wrong with the logs or the content of the disk.
+func (w *worker) publishDamage(s *symlinktree.Snapshot, f plan.Facts, st device.Status) {
+	show(w, schema.ReplayCode, replayCode(w.replayStopErr(st, f), f))
+	show(w, schema.LogDamage, damageLink(f.Damage))
+	if o := f.OtherDisk; o != nil {
+		show(w, schema.DiskDiffers, schema.Difference{Differ: o.Differ, Places: o.Places, At: o.At})
+	} else if schema.DiskDiffers.Of(w.Res, w.Node).Exists(s) {
+		show(w, schema.DiskDiffers, schema.Difference{})
+	}
 }
 
 // publishEmergency keeps has-emergency set until writes are logged again, because the views and most commands read
@@ -149,22 +184,13 @@ func (w *worker) publishSlowRequest() {
 	}
 }
 
-// decide returns the actions of the plan. It limits replay before any of them is executed.
-func (w *worker) decide(s *symlinktree.Snapshot, f plan.Facts) []plan.Action {
-	p := plan.Decide(s, w.Res, f)
-	if eng := w.Engine(); eng != nil {
-		eng.SetReplayLimit(p.ReplayLimit)
-		w.versions.branchedAt.Store(&p.Left)
-	}
-	return p.Actions
-}
-
 // replayPausedStamp returns the stamp of the switch that has paused replay, if the disk is exactly at a log position
 // and stays there; else 0.
 func (w *worker) replayPausedStamp(s *symlinktree.Snapshot, f plan.Facts, st device.Status) symlinktree.Stamp {
 	allowed := schema.AllowReplay.Of(w.Res, w.Node).Read(s)
 	exact := st.DirtyEnd == st.Applied.Offset && st.Applied == st.IngestEnd
-	if allowed.V || w.step.name != "" || f.Mode != plan.ModeIdle || f.Pausing || st.Mode != device.Idle || !exact {
+	idle := w.step.name == "" && f.Mode == plan.ModeIdle && !f.Pausing && st.Mode == device.Idle
+	if allowed.V || !idle || !exact {
 		return 0
 	}
 	return allowed.Stamp
@@ -172,15 +198,17 @@ func (w *worker) replayPausedStamp(s *symlinktree.Snapshot, f plan.Facts, st dev
 
 // replayStopErr returns why replay or recovery has stopped; nil if it has not.
 func (w *worker) replayStopErr(st device.Status, f plan.Facts) error {
-	switch m := w.fetch.Missing(); {
+	m := w.fetch.Missing()
+	lacksRest := !m.Log.IsZero() && f.SizeOf(m.Log) <= m.Offset
+	replayedAll := f.Ingested == f.SizeOf(f.Current)
+	switch {
 	case w.own.damage != nil:
 		return errors.Join(w.own.damageErr, syscall.EBADMSG)
 	case st.ReplayErr != nil:
 		return st.ReplayErr
 	case w.refusedLog(st) != nil:
 		return w.refusedLog(st)
-	case !m.Log.IsZero() && f.SizeOf(m.Log) <= m.Offset && f.Ingested == f.SizeOf(f.Current) &&
-		(f.Current == m.Log || w.versions.comesNext(f.Current, m.Log)):
+	case lacksRest && replayedAll && (f.Current == m.Log || w.versions.comesNext(f.Current, m.Log)):
 		return fs.ErrNotExist // no member has sent the rest of it
 	}
 	return w.logs.sourceDamage(f)

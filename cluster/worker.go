@@ -321,6 +321,16 @@ func (w *worker) round() {
 	w.schedule.lastRound = time.Now()
 }
 
+// decide returns the actions of the plan. It limits replay before any of them is executed.
+func (w *worker) decide(s *symlinktree.Snapshot, f plan.Facts) []plan.Action {
+	p := plan.Decide(s, w.Res, f)
+	if eng := w.Engine(); eng != nil {
+		eng.SetReplayLimit(p.ReplayLimit)
+		w.versions.branchedAt.Store(&p.Left)
+	}
+	return p.Actions
+}
+
 // reserveDevice refuses new clients while another node is designated, because what they write can be discarded.
 func (w *worker) reserveDevice(s *symlinktree.Snapshot) {
 	reason := ""

@@ -49,7 +49,9 @@ func (d *decision) replay(on bool) {
 		d.Transition(Replay{On: true})
 		return
 	}
-	if final := d.finalEnd(cur); d.TornAt > 0 && final >= 0 && d.Facts.SizeOf(cur) > final && cur.Host != d.Facts.Node {
+	final := d.finalEnd(cur)
+	tooLong := final >= 0 && d.Facts.SizeOf(cur) > final
+	if d.TornAt > 0 && tooLong && cur.Host != d.Facts.Node {
 		d.StopFetch()
 		d.Transition(RefetchTail{Log: cur, At: final}) // its writer has removed the incomplete record
 		return
@@ -57,9 +59,14 @@ func (d *decision) replay(on bool) {
 	if d.Facts.Ingested < d.replayEnd() || d.TornAt > 0 {
 		return // replay is not at the end yet
 	}
-	if d.stopAtEnd() {
-		return
+	if !d.stopAtEnd() {
+		d.continueReplay()
 	}
+}
+
+// continueReplay handles a replica that has replayed all of its current log.
+func (d *decision) continueReplay() {
+	cur := d.Facts.Current
 	next, state := d.next(cur, d.Facts.Ingested)
 	switch state {
 	case nextFound:

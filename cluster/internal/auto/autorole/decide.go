@@ -37,9 +37,9 @@ type outcome struct {
 // differs reports whether the worker, which has acted on last, needs a round.
 func (o *outcome) differs(last *outcome) bool {
 	a, b := &o.status, &last.status
-	return o.Next != nil || o.Claims != last.Claims || o.permitted != last.permitted || o.expired != last.expired ||
-		!slices.Equal(o.Candidates, last.Candidates) ||
-		a.Fenced != b.Fenced || a.NoQuorum != b.NoQuorum || a.Failure != b.Failure || !maps.Equal(a.Excluded, b.Excluded)
+	planDiffers := o.Next != nil || o.Claims != last.Claims || !slices.Equal(o.Candidates, last.Candidates)
+	statusDiffers := a.Fenced != b.Fenced || a.NoQuorum != b.NoQuorum || a.Failure != b.Failure || !maps.Equal(a.Excluded, b.Excluded)
+	return planDiffers || statusDiffers || o.permitted != last.permitted || o.expired != last.expired
 }
 
 // poll wakes the worker if the decision has changed without a round.
@@ -55,10 +55,7 @@ func (p *Part) decide(now time.Time) (o outcome) {
 	g, r := p.service.group, p.record()
 	o.status.NoQuorum = g.failed
 	if !g.ready() || p.seen.group > g.id {
-		last := p.seen.published // a holder that has started while it is cut off knows no other record
-		o.expired = g.failed && last.HeldBy(p.Node) && slices.ContainsFunc(last.Standbys, func(s schema.Standby) bool {
-			return now.Sub(later(g.peer(s.Node).answered, later(g.awake, p.since))) >= last.Limits.After
-		})
+		o.expired = p.expiredWithoutRecord(now)
 		o.status.Fenced = o.expired
 		return o
 	}
@@ -66,7 +63,8 @@ func (p *Part) decide(now time.Time) (o outcome) {
 	o.Plan = autoplan.Decide(&f)
 	if o.Suspects && now.Sub(g.answered) > freshAnswer {
 		wait.TrySend(g.ask)
-		o.Next, o.Claims = nil, o.Claims && p.term.claims && !g.failed
+		o.Next = nil
+		o.Claims = o.Claims && p.term.claims && !g.failed
 	}
 	if p.proposed != nil || g.failed || (p.deposed && !r.HeldBy(p.Node)) {
 		o.Next = nil
@@ -77,11 +75,30 @@ func (p *Part) decide(now time.Time) (o outcome) {
 	if (f.Promotes || f.ClaimStamp != 0) && !holds && now.Sub(g.answered) > rereadInterval {
 		wait.TrySend(g.ask) // the holder can have failed before it has told of its release
 	}
-	o.status.Fenced = holds && ((!p.rules.Leased(now) && (f.Logging || g.failed || p.outcome.expired)) || (p.deposed && p.outcome.expired))
+	p.addStatus(&o, &f, holds, now)
+	return o
+}
+
+// expiredWithoutRecord is outcome.expired for a node to which the voters have never answered.
+func (p *Part) expiredWithoutRecord(now time.Time) bool {
+	g := p.service.group
+	last := p.seen.published // a holder that has started while it is cut off knows no other record
+	return g.failed && last.HeldBy(p.Node) && slices.ContainsFunc(last.Standbys, func(s schema.Standby) bool {
+		return now.Sub(later(g.peer(s.Node).answered, later(g.awake, p.since))) >= last.Limits.After
+	})
+}
+
+// addStatus adds to an outcome whether this node is fenced, and why it could not take over.
+func (p *Part) addStatus(o *outcome, f *autoplan.Facts, holds bool, now time.Time) {
+	r := p.record()
+	lacksLease := !p.rules.Leased(now) && (f.Logging || p.service.group.failed || p.outcome.expired)
+	hasGivenUp := p.deposed && p.outcome.expired
+	o.status.Fenced = holds && (lacksLease || hasGivenUp)
 	o.expired = o.status.Fenced && slices.ContainsFunc(f.Members, func(m autoplan.Member) bool {
 		return m.Silence >= r.Limits.After && slices.Contains(auto.Names(p.enrolled()), m.Node)
 	})
-	o.status.Failure, o.status.Excluded = p.failure(), o.Excluded
+	o.status.Failure = p.failure()
+	o.status.Excluded = o.Excluded
 	if i := slices.Index(auto.Names(r.Standbys), p.Node); i >= 0 && r.Standbys[i].Instance != f.Instance {
 		o.status.Unfit = "it has restarted or reopened its disk since it became a standby"
 	} else if o.Claims && p.seen.awaitsLayout {
@@ -89,7 +106,6 @@ func (p *Part) decide(now time.Time) (o outcome) {
 	} else if !holds {
 		o.status.Unfit = f.Unfit
 	}
-	return o
 }
 
 // facts adds what the peers and the clock tell to the observation of the last round.
@@ -109,12 +125,15 @@ func (p *Part) facts(now time.Time) autoplan.Facts {
 			CaughtUp: position.Reached(report.Has, notes.goal) && notes.instance == report.Instance,
 			HeldOff:  now.Sub(notes.dropped) < notes.holdoff}
 		if m.Silence <= auto.DropAfter(r.Limits) {
-			m.Unfit, m.Failure = cmp.Or(m.Unfit, report.Unfit), report.Failure
+			m.Unfit = cmp.Or(m.Unfit, report.Unfit)
+			m.Failure = report.Failure
 		}
 		if reported || m.Silence > auto.DropAfter(r.Limits) {
 			notes.missed = time.Time{}
 		} else {
-			notes.missed = cmp.Or(notes.missed, now)
+			if notes.missed.IsZero() {
+				notes.missed = now
+			}
 			if now.Sub(notes.missed) > auto.RestartGrace {
 				m.Failure = schema.CauseLog // its marsd answers, but cannot start the resource
 			}
@@ -122,7 +141,9 @@ func (p *Part) facts(now time.Time) autoplan.Facts {
 		if m.Failure == "" {
 			notes.failed = time.Time{}
 		} else {
-			notes.failed = cmp.Or(notes.failed, now)
+			if notes.failed.IsZero() {
+				notes.failed = now
+			}
 			m.Failing = now.Sub(notes.failed)
 		}
 		if i := slices.Index(auto.Names(r.Standbys), node); i >= 0 && r.Holder == p.Node {

@@ -71,17 +71,28 @@ func (p *Part) observe(s *symlinktree.Snapshot, f *planning.Facts, step planning
 		if o.engine != last.engine {
 			o.Instance = rand.Uint64() | 1
 		}
-		o.Replayed, o.Torn = logfile.Position{Log: f.Current, Offset: f.Ingested}, min(f.TornAt, f.SizeOf(f.Current))
+		o.Replayed = logfile.Position{Log: f.Current, Offset: f.Ingested}
+		o.Torn = min(f.TornAt, f.SizeOf(f.Current))
 		o.durable = logfile.Position{Log: st.Current, Offset: st.LogDurable}
 	}
 	o.Logging = f.Mode == planning.ModeLogging
 	o.MayServe = o.Logging || step.Promotes || (f.HeldInUse && !schema.Opened.Of(p.Res, p.Node).Exists(s))
 	_, incomplete := schema.CloneOf(s, p.Res)
-	o.NeedsAlone = step.Bypasses || (o.Logging && (f.Withheld || incomplete || f.LogState == logstate.Bypassed))
+	noStandbyMayContinue := f.Withheld || incomplete || f.LogState == logstate.Bypassed
+	o.NeedsAlone = step.Bypasses || (o.Logging && noStandbyMayContinue)
 	o.Remembers = own.Active() && own.Group == r.Group
 	o.usable = !o.Logging && rolerules.Usable(s, p.Res, p.Node)
-	o.awaitsLayout, o.handsOver = f.LayoutRecord != nil, o.Logging && schema.Serving.Of(p.Res, p.Node).Get(s).To != ""
+	o.awaitsLayout = f.LayoutRecord != nil
+	o.handsOver = o.Logging && schema.Serving.Of(p.Res, p.Node).Get(s).To != ""
 	o.Unfit = p.checkFit(s, f, o.usable, r.Holder)
+	p.observeTrouble(&o, s, f, st)
+	o.members = p.otherMembers(s)
+	return o
+}
+
+// observeTrouble adds what keeps a designated member from serving, and since when.
+func (p *Part) observeTrouble(o *observation, s *symlinktree.Snapshot, f *planning.Facts, st device.Status) {
+	last := &p.seen
 	o.logFailed = last.logFailed
 	if st.Mode == device.LogFailed {
 		o.logFailed = o.at
@@ -89,24 +100,27 @@ func (p *Part) observe(s *symlinktree.Snapshot, f *planning.Facts, step planning
 		st.Mode = device.LogFailed // the log that replaces it has yet to take a write
 	}
 	if o.Primary == p.Node && !f.Closing && schema.Attach.Of(p.Res, p.Node).Get(s) {
-		o.trouble = troubleOf(f, step, &st, o.usable)
+		o.trouble = troubleOf(f, planning.PartsOf(f).Step, &st, o.usable)
 	}
 	o.trouble.since = last.trouble.since
 	if o.trouble != last.trouble {
 		o.trouble.since = o.at
 	}
+}
+
+func (p *Part) otherMembers(s *symlinktree.Snapshot) (list []member) {
 	for _, node := range symlinktree.Members(s, p.Res) {
 		switch {
 		case node == p.Node:
 		case trust.IsBackup(s, node):
-			o.members = append(o.members, member{node, "it is a backup node"})
+			list = append(list, member{node, "it is a backup node"})
 		case !schema.FailsOver.Of(node).Exists(s) || buildtag.IsOlder(s, node): // the tags differ for a moment during an upgrade
-			o.members = append(o.members, member{node, "it runs an older release"})
+			list = append(list, member{node, "it runs an older release"})
 		default:
-			o.members = append(o.members, member{node: node})
+			list = append(list, member{node: node})
 		}
 	}
-	return o
+	return list
 }
 
 func (p *Part) readIntent(s *symlinktree.Snapshot, r schema.RoleRecord) autoplan.Intent {
@@ -150,7 +164,10 @@ func (p *Part) checkFit(s *symlinktree.Snapshot, f *planning.Facts, usable bool,
 		return "it needs a full sync"
 	}
 	err := rolerules.CheckPrimary(s, rolerules.PrimaryInput{Res: p.Res, Host: p.Node, IgnoreSync: true})
-	if err = cmp.Or(err, rolerules.CheckContent(s, p.Res, p.Node)); err != nil {
+	if err == nil {
+		err = rolerules.CheckContent(s, p.Res, p.Node)
+	}
+	if err != nil {
 		return fmt.Sprintf("%.*s", maxReason, err)
 	}
 	return ""

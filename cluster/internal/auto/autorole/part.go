@@ -114,12 +114,9 @@ func (p *Part) failoverFacts() planning.FailoverFacts {
 
 // follow registers the part with the service while the resource needs a role record, and returns that record.
 func (p *Part) follow(s *symlinktree.Snapshot, key string, serves bool) schema.RoleRecord {
-	voters, own := schema.Voters.Get(s), schema.Role.Of(p.Res, p.Node).Get(s)
+	own := schema.Role.Of(p.Res, p.Node).Get(s)
 	wanted := auto.Enabled(s, p.Res)
-	remembered := own.Active() && own.Group >= voters.ID
-	// A successor can have turned automatic failover off before its designation has arrived here.
-	primary := schema.Primary.Of(p.Res).Read(s)
-	outdated := primary.V == p.Node && own.Holder != p.Node && own.Group == voters.ID && primary.Stamp < own.Designation
+	remembered := p.remembersRecord(s, own)
 	isMember := schema.Disk.Of(p.Res, p.Node).Exists(s) && !trust.IsBackup(s, p.Node)
 
 	p.service.enter()
@@ -127,25 +124,45 @@ func (p *Part) follow(s *symlinktree.Snapshot, key string, serves bool) schema.R
 	g := p.service.group
 	r := g.known[key].RoleRecord
 	missing := g.ready() && g.id == own.Group && r.Phase == ""
-	needed := wanted || ((remembered || outdated) && !missing) || r.Active() || p.deposed || p.proposed != nil || p.rules != guard.Rules{}
-	if !needed || (!isMember && (!serves || p.key == "" || isDeleted(s, key))) {
+	enforces := p.deposed || p.proposed != nil || p.rules != guard.Rules{}
+	needed := wanted || (remembered && !missing) || r.Active() || enforces
+	takesPart := isMember || (serves && p.key != "" && !isDeleted(s, key)) // a former member, until it stops serving
+	if !needed || !takesPart {
 		key = ""
 	}
 	if key != p.key {
-		p.unregister()
-		p.key, p.since = key, p.service.now()
-		if key != "" {
-			p.service.parts[key] = p
-		}
-		p.active.Store(key != "")
-		p.seen, p.shared = observation{}, shared{}
-		p.enforce()
+		p.register(key)
 	}
-	if key != "" && serves && own.HeldBy(p.Node) && own.Group == r.Group && r.Term > own.Term && r.Holder != p.Node {
+	succeeded := own.HeldBy(p.Node) && own.Group == r.Group && r.Term > own.Term && r.Holder != p.Node
+	if key != "" && serves && succeeded {
 		p.deposed = true // while no marsd ran. The successor can have turned automatic failover off since
 		p.enforce()
 	}
 	return r
+}
+
+// remembersRecord reports whether the record that this node has published last can still apply.
+func (p *Part) remembersRecord(s *symlinktree.Snapshot, own schema.RoleRecord) bool {
+	voters := schema.Voters.Get(s)
+	active := own.Active() && own.Group >= voters.ID
+	// A successor can have turned automatic failover off before its designation has arrived here.
+	primary := schema.Primary.Of(p.Res).Read(s)
+	outdated := primary.V == p.Node && own.Holder != p.Node && own.Group == voters.ID && primary.Stamp < own.Designation
+	return active || outdated
+}
+
+// register begins to follow another role record; none if key is empty. mu is held.
+func (p *Part) register(key string) {
+	p.unregister()
+	p.key = key
+	p.since = p.service.now()
+	if key != "" {
+		p.service.parts[key] = p
+	}
+	p.active.Store(key != "")
+	p.seen = observation{}
+	p.shared = shared{}
+	p.enforce()
 }
 
 // unregister tells the peers that this member has no state any more. mu is held.

@@ -145,7 +145,9 @@ func (s *Service) promise(g *group, node string, conn io.ReadWriteCloser) {
 		Changed: func() (changed beacon.Reports) {
 			s.mu.Lock()
 			defer s.mu.Unlock()
-			changed, l.changed, l.delayed = l.changed, beacon.Reports{}, false
+			changed = l.changed
+			l.changed = beacon.Reports{}
+			l.delayed = false
 			return changed
 		},
 	}.Run(conn)

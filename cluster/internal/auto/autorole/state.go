@@ -82,7 +82,8 @@ func (p *Part) expectVersion(version uint64) {
 func (p *Part) recordChanged(old schema.RoleRecord) {
 	r, now := p.record(), p.service.now()
 	if r.Term != old.Term {
-		p.term, p.deposed = term{}, p.deposed || old.HeldBy(p.Node)
+		p.term = term{}
+		p.deposed = p.deposed || old.HeldBy(p.Node)
 	} else {
 		for _, s := range old.Standbys {
 			if !slices.Contains(r.Standbys, s) && p.outcome.HasFailed(s.Node) {

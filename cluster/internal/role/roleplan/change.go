@@ -25,22 +25,7 @@ type Logs interface {
 // BecomePrimary handles a designated node that is not primary yet. It reports every reason to wait.
 func BecomePrimary(d *planning.Decision, logs Logs) {
 	cur := d.Facts.Current
-	own := cur.Host == d.Facts.Node
-	careful := d.FetchOn || !d.Forced // primary --force, with fetch paused, does not wait for any other member
-	if d.Facts.Refused != "" && careful {
-		d.Say(message.KeyPrimary,
-			"%s waits before it becomes primary of %s: it cannot take the changes of %s, because their clocks are "+
-				"more than %d days apart; set the wrong one; if both were ahead, restart marsd on both",
-			d.Facts.Node, d.Res, d.Facts.Refused, symlinktree.MaxFuture/(24*time.Hour))
-		return
-	}
-	if !d.Peers.Heard {
-		d.Say(message.KeyPrimary, "waiting to hear from the other members before %s becomes primary of %s", d.Facts.Node, d.Res)
-		return
-	}
-	if d.Peers.Unheard != "" && careful {
-		d.Say(message.KeyPrimary, "%s has just started and may have become primary of %s again: %s waits for its state",
-			d.Peers.Unheard, d.Res, d.Facts.Node)
+	if awaitsNews(d) {
 		return
 	}
 	d.StopSync()
@@ -53,27 +38,10 @@ func BecomePrimary(d *planning.Decision, logs Logs) {
 		return
 	}
 	if !d.Intent.Consistent() && d.ConsistentSize == 0 {
-		if d.Intent.Synced < d.Intent.Size {
-			d.Say(message.KeyInconsistent, "%s cannot become primary of %s: only %d of %d bytes of its disk are a copy of the device; %s",
-				d.Facts.Node, d.Res, d.Intent.Synced, d.Intent.Size, incompleteAdvice(d))
-			logs.CatchUp()
-			return
-		}
-		logs.CatchUp()
-		if !caughtUp(d) {
-			return
-		}
-		d.Say(message.KeyInconsistent, "%s cannot become primary of %s: its replay stands at %s but its full sync needs %s",
-			d.Facts.Node, d.Res, d.Intent.Pos, d.Intent.SyncPos)
+		reportInconsistent(d, logs)
 		return
 	}
-	if p := otherPrimary(d); p != "" {
-		d.Say(message.KeyPrimary, "%s waits: %s is still actual primary of %s", d.Facts.Node, p, d.Res)
-		logs.CatchUp()
-		return
-	}
-	if m := memberWithOldDesignation(d); m != "" {
-		d.Say(message.KeyPrimary, "%s waits: %s may not know yet that %s is to be primary of %s", d.Facts.Node, m, d.Facts.Node, d.Res)
+	if awaitsMembers(d) {
 		logs.CatchUp()
 		return
 	}
@@ -90,8 +58,7 @@ func BecomePrimary(d *planning.Decision, logs Logs) {
 		logs.CatchUp()
 		return
 	}
-	if !own && d.Forced && d.Facts.SizeOf(cur) > d.Facts.Ingested && (d.TornAt > 0 || (d.Damaged != "" && d.DamagedAt >= 0) ||
-		d.Facts.RefusedLog == cur) {
+	if d.Forced && hasUnreadableTail(d) {
 		d.StopFetch()
 		d.Transition(planning.GiveUpTail{Log: cur, At: d.Facts.Ingested}) // the administrator accepts the loss of the rest
 		return
@@ -113,6 +80,67 @@ func BecomePrimary(d *planning.Decision, logs Logs) {
 	if !volumeplan.TakePrepared(d) && !volumeplan.LeadWithOwnVolumes(d) {
 		logs.StartOwnLog()
 	}
+}
+
+// awaitsNews reports whether the tree can lack a newer designation, and publishes the reason.
+func awaitsNews(d *planning.Decision) bool {
+	careful := d.FetchOn || !d.Forced // primary --force, with fetch paused, does not wait for any other member
+	if d.Facts.Refused != "" && careful {
+		d.Say(message.KeyPrimary,
+			"%s waits before it becomes primary of %s: it cannot take the changes of %s, because their clocks are "+
+				"more than %d days apart; set the wrong one; if both were ahead, restart marsd on both",
+			d.Facts.Node, d.Res, d.Facts.Refused, symlinktree.MaxFuture/(24*time.Hour))
+		return true
+	}
+	if !d.Peers.Heard {
+		d.Say(message.KeyPrimary, "waiting to hear from the other members before %s becomes primary of %s", d.Facts.Node, d.Res)
+		return true
+	}
+	if d.Peers.Unheard != "" && careful {
+		d.Say(message.KeyPrimary, "%s has just started and may have become primary of %s again: %s waits for its state",
+			d.Peers.Unheard, d.Res, d.Facts.Node)
+		return true
+	}
+	return false
+}
+
+// reportInconsistent lets an inconsistent replica catch up, and tells if that cannot make it consistent.
+func reportInconsistent(d *planning.Decision, logs Logs) {
+	if d.Intent.Synced < d.Intent.Size {
+		d.Say(message.KeyInconsistent, "%s cannot become primary of %s: only %d of %d bytes of its disk are a copy of the device; %s",
+			d.Facts.Node, d.Res, d.Intent.Synced, d.Intent.Size, incompleteAdvice(d))
+		logs.CatchUp()
+		return
+	}
+	logs.CatchUp()
+	if !caughtUp(d) {
+		return
+	}
+	d.Say(message.KeyInconsistent, "%s cannot become primary of %s: its replay stands at %s but its full sync needs %s",
+		d.Facts.Node, d.Res, d.Intent.Pos, d.Intent.SyncPos)
+}
+
+// awaitsMembers reports whether another member is primary or can still become that, and publishes the reason.
+func awaitsMembers(d *planning.Decision) bool {
+	if p := otherPrimary(d); p != "" {
+		d.Say(message.KeyPrimary, "%s waits: %s is still actual primary of %s", d.Facts.Node, p, d.Res)
+		return true
+	}
+	if m := memberWithOldDesignation(d); m != "" {
+		d.Say(message.KeyPrimary, "%s waits: %s may not know yet that %s is to be primary of %s", d.Facts.Node, m, d.Facts.Node, d.Res)
+		return true
+	}
+	return false
+}
+
+// hasUnreadableTail reports whether replay cannot read the rest of a copy.
+func hasUnreadableTail(d *planning.Decision) bool {
+	cur := d.Facts.Current
+	if cur.Host == d.Facts.Node || d.Facts.SizeOf(cur) <= d.Facts.Ingested {
+		return false
+	}
+	damaged := d.Damaged != "" && d.DamagedAt >= 0
+	return d.TornAt > 0 || damaged || d.Facts.RefusedLog == cur
 }
 
 // RemainPrimary handles a node that was primary when marsd ended, and whose block device has stayed open since. It
