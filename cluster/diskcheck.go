@@ -65,7 +65,8 @@ func (d *checkedDisk) justDecided(s *symlinktree.Snapshot) bool {
 		return false
 	}
 	in := plan.ReadIntent(s, d.Res, d.Node)
-	o.Decided = d.contentReplaced(s, in) || (in.Primary == d.Node && in.GiveUp == o.At.String())
+	lossAccepted := in.Primary == d.Node && in.GiveUp == o.At.String()
+	o.Decided = d.contentReplaced(s, in) || lossAccepted
 	return o.Decided
 }
 

@@ -41,7 +41,8 @@ func (w *worker) facts(s *symlinktree.Snapshot) plan.Facts {
 	w.engineFacts(&f, chain, st)
 	addDiskFailure(&f, st)
 	w.logs.staleFacts(&f, st, w.versions.lineage)
-	f.Unheard, f.Refused = n.peers.PendingMember(members, f.Current.Host), n.peers.RefusedMember(members)
+	f.Unheard = n.peers.PendingMember(members, f.Current.Host)
+	f.Refused = n.peers.RefusedMember(members)
 	if schema.Primary.Of(w.Res).Get(s) == f.Node && f.Mode != plan.ModeLogging {
 		asked := f.Alive
 		if _, ok := takeover.Accepted(s, w.Res, f.Node, f.Current); ok {
@@ -51,21 +52,24 @@ func (w *worker) facts(s *symlinktree.Snapshot) plan.Facts {
 				f.Unheard = n.peers.PendingMember(members, "")
 			}
 		}
-		f.Awaited, f.TailCutAt = n.peers.Awaited(asked, w.designationSettled(s)), w.logs.tailCutAt
+		f.Awaited = n.peers.Awaited(asked, w.designationSettled(s))
+		f.TailCutAt = w.logs.tailCutAt
 	}
 	return f
 }
 
 // engineFacts adds the state of the engine and its log.
 func (w *worker) engineFacts(f *plan.Facts, chain *logfile.Chain, st device.Status) {
-	f.Current, f.Size = st.Current, st.Size
+	f.Current = st.Current
+	f.Size = st.Size
 	w.resizer.Facts(f, st.Growth)
 	f.Tainted = st.Current == w.own.diskAheadOf || w.disk.adopted.Load()
 	if st.IngestEnd.Log == st.Current {
 		f.Ingested = st.IngestEnd.Offset
 	}
 	f.Dirty = st.LogBacklog > 0
-	f.LogSize, f.LogState = st.LogEnd, w.logs.state(chain, st)
+	f.LogSize = st.LogEnd
+	f.LogState = w.logs.state(chain, st)
 	switch st.Mode {
 	case device.Replaying:
 		f.Mode = plan.ModeReplaying
@@ -74,7 +78,8 @@ func (w *worker) engineFacts(f *plan.Facts, chain *logfile.Chain, st device.Stat
 	case device.Closed:
 		f.Mode = plan.ModeDetached
 	default:
-		f.Mode, f.Pausing = plan.ModeIdle, w.step.pausing
+		f.Mode = plan.ModeIdle
+		f.Pausing = w.step.pausing
 	}
 	if refused := w.refusedLog(st); refused != nil {
 		f.RefusedLog = refused.Log

@@ -76,11 +76,13 @@ func (w *worker) polledInputs() (now polledInputs) {
 		now.dirModTime = st.ModTime()
 	}
 	if eng := w.Engine(); eng != nil {
-		now.diskSize, now.counters = eng.DiskSize(), eng.Counters()
+		now.diskSize = eng.DiskSize()
+		now.counters = eng.Counters()
 	}
 	now.inFlight = w.device.InFlight()
 	now.fetchedBytes = w.fetch.Bytes()
-	now.fuse, now.noSocket = w.device.WantsFuse(), w.device.RepairSocket() != nil
+	now.fuse = w.device.WantsFuse()
+	now.noSocket = w.device.RepairSocket() != nil
 	return now
 }
 

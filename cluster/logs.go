@@ -68,10 +68,11 @@ func (ls *logFiles) addFacts(f *plan.Facts, chain *logfile.Chain) {
 			copies = append(copies, i)
 		}
 		if i.Name.Host != ls.Node && i.Name.Seq >= from {
-			l.firsts[i.Name] = known[i.Name]
-			if known[i.Name].file != i {
-				l.firsts[i.Name] = firstRecord{i, lineage.ReadFirst(chain, i.Name)}
+			first := known[i.Name]
+			if first.file != i {
+				first = firstRecord{i, lineage.ReadFirst(chain, i.Name)}
 			}
+			l.firsts[i.Name] = first
 		}
 		ls.lookAtLog(f, i)
 	}

@@ -48,8 +48,13 @@ func (w *worker) cleanUp(f *plan.Facts) {
 
 // closed reports whether no part of the worker uses the disk or the logs.
 func (w *worker) closed() bool {
-	return w.step.name == "" && w.disk.open == nil && w.Engine() == nil && !w.fetch.Running() && !w.sync.Running() &&
-		(!w.device.Exists() || w.remote.IsOpener())
+	if w.step.name != "" {
+		return false
+	}
+	diskClosed := w.disk.open == nil && w.Engine() == nil
+	copies := w.fetch.Running() || w.sync.Running()
+	hasDevice := w.device.Exists() && !w.remote.IsOpener()
+	return diskClosed && !copies && !hasDevice
 }
 
 // deleteOwnLinks deletes the links of the ended membership that s has, unless the next one has begun. It reports whether

@@ -2,7 +2,6 @@ package cluster
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -44,7 +43,10 @@ func (n *Node) saveLog(ctx context.Context, r symlinktree.Resource, l logfile.In
 	}
 	n.log.Warn("keeping the discarded end of a log; marsadm cron deletes it after --keep-backup-hours",
 		logkey.Resource, string(r), logkey.Path, path, "bytes", l.Size-from)
-	return d.FileName(), cmp.Or(fsys.Rename(temporary, path), fsys.SyncDir(dir))
+	if err := fsys.Rename(temporary, path); err != nil {
+		return d.FileName(), err
+	}
+	return d.FileName(), fsys.SyncDir(dir)
 }
 
 // copyPart writes a part of a file to a new one, and syncs that.
@@ -64,7 +66,9 @@ func copyPart(ctx context.Context, fsys vfs.FS, target, source string, from, end
 		if _, err = in.ReadAt(buf, off); err == nil {
 			_, err = out.WriteAt(buf, off-from)
 		}
-		err = cmp.Or(err, context.Cause(ctx))
+		if err == nil {
+			err = context.Cause(ctx)
+		}
 	}
 	return errors.Join(err, out.Datasync(), out.Close())
 }

@@ -91,16 +91,17 @@ func (w *worker) syncTurn(s *symlinktree.Snapshot, alive map[string]bool) bool {
 	if limit <= 0 {
 		return true
 	}
-	var wishes []fullsync.Wish
+	var requests []fullsync.Wish
 	for _, o := range w.n.allWorkers() {
-		wish := fullsync.Wish{Res: o.Res, Running: w.n.slots.Has(o.Res)}
+		request := fullsync.Wish{Res: o.Res, Running: w.n.slots.Has(o.Res)}
 		in := plan.ReadIntent(s, o.Res, w.Node)
-		if in.Synced >= in.Size && !wish.Running {
+		if in.Synced >= in.Size && !request.Running {
 			continue
 		}
-		wish.Able = in.Member && in.Attach && !o.sync.Held() && plan.SyncObstacle(s, o.Res, in, w.Node, alive) == "" &&
-			(o.Engine() != nil || wish.Running)
-		wishes = append(wishes, wish)
+		shouldSync := in.Member && in.Attach && !o.sync.Held()
+		request.Able = shouldSync && plan.SyncObstacle(s, o.Res, in, w.Node, alive) == "" &&
+			(o.Engine() != nil || request.Running)
+		requests = append(requests, request)
 	}
-	return fullsync.Turns(limit, prefer, wishes)[w.Res]
+	return fullsync.Turns(limit, prefer, requests)[w.Res]
 }

@@ -84,8 +84,9 @@ func (vs *versionLinks) publishableLength(log logfile.Name, size int64) int64 {
 // log has been published.
 func (vs *versionLinks) publishProgress(f plan.Facts, st device.Status, ownEndKnown bool) {
 	cur := st.Current
-	if cur.IsZero() || st.Mode == device.Bypassing || st.Mode == device.Draining ||
-		(cur.Host == vs.Node && f.Mode != plan.ModeLogging && !ownEndKnown) {
+	unlogged := st.Mode == device.Bypassing || st.Mode == device.Draining
+	endUnknown := cur.Host == vs.Node && f.Mode != plan.ModeLogging && !ownEndKnown
+	if cur.IsZero() || unlogged || endUnknown {
 		return
 	}
 	size, ok := f.FindLog(cur)
@@ -125,7 +126,7 @@ func (vs *versionLinks) fetchedEnd(f plan.Facts) (end logfile.Position) {
 		if !ok || part.Log == f.OtherLog {
 			break
 		}
-		end = (logfile.Position{Log: part.Log, Offset: vs.publishableLength(part.Log, file.Size)})
+		end = logfile.Position{Log: part.Log, Offset: vs.publishableLength(part.Log, file.Size)}
 		if end.Offset < part.End {
 			break
 		}

@@ -94,7 +94,8 @@ func (d *decision) recover() {
 	known := d.History.Own(d.Facts.Node)
 	_, begun := d.OwnLogAfter(cur) // even if no member has a link of it
 	last := !begun && (len(known) == 0 || known[len(known)-1].Log.Seq <= cur.Seq)
-	if l, ok := d.Facts.FindLog(cur); d.Intent.Pos.Min == 0 && (!ok || l.Size == 0) && d.History.Length(cur) == 0 && last {
+	empty := d.Intent.Pos.Min == 0 && d.Facts.SizeOf(cur) == 0 && d.History.Length(cur) == 0
+	if empty && last {
 		// The log is empty: there is nothing to recover.
 		_, served := d.History.Lineage(cur)
 		switch {

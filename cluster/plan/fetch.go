@@ -100,7 +100,8 @@ func (d *decision) fetchTarget() *FetchFact {
 			return &FetchFact{Log: log, Peer: peer, Limit: final}
 		}
 		next, state := d.next(log, final)
-		if (state != nextFound && state != nextWait) || (here > final && d.way.State != history.Follow) {
+		noNextLog := state != nextFound && state != nextWait
+		if noNextLog || (here > final && d.way.State != history.Follow) {
 			return nil
 		}
 		log = next
@@ -133,7 +134,8 @@ func (d *decision) holds(m string, log logfile.Name) (int64, bool) {
 }
 
 func (d *decision) usable(p string, log logfile.Name, distrusted bool) bool {
-	return p != d.Facts.Node && d.Peers.Alive[p] && !d.Facts.Avoid[p] && d.Facts.Distrust[p] == distrusted && d.History.SameBefore(p, log) &&
+	available := p != d.Facts.Node && d.Peers.Alive[p] && !d.Facts.Avoid[p]
+	return available && d.Facts.Distrust[p] == distrusted && d.History.SameBefore(p, log) &&
 		trust.MaySupply(d.Tree, d.Res, p)
 }
 

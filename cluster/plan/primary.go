@@ -152,7 +152,8 @@ func (d *decision) Serve() {
 		d.Emit(StartWriteback{}) // a handover waits for the disk of this node
 	}
 	_, asked := d.Facts.FindLog(next) // marsadm log-rotate creates an empty file
-	if asked || (d.Facts.RotateSize > 0 && d.Facts.LogSize >= d.Facts.RotateSize) || d.makeRoom() || d.History.Beside(cur) || d.hidesFork() {
+	large := d.Facts.RotateSize > 0 && d.Facts.LogSize >= d.Facts.RotateSize
+	if asked || large || d.makeRoom() || d.History.Beside(cur) || d.hidesFork() {
 		d.rotate(next)
 	}
 }

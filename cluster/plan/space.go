@@ -102,7 +102,9 @@ func (d *decision) logAfterGap() logfile.Name {
 func (d *decision) purge() {
 	sp := d.Facts.Space
 	primary := d.Facts.Mode == ModeLogging
-	if (sp.Level < space.LevelWarn && !sp.Near && !sp.Emergency && !d.isFilled()) || (!primary && sp.Level < space.LevelPurge) {
+	hasRoom := sp.Level < space.LevelWarn && !sp.Near && !sp.Emergency && !d.isFilled()
+	keepsCopies := !primary && sp.Level < space.LevelPurge
+	if hasRoom || keepsCopies {
 		return
 	}
 	needs := d.History.Needs()
@@ -172,7 +174,8 @@ func (d *decision) laterGap() (host string, found bool) {
 // reportGap reports that replay cannot cross a gap: only a full sync helps.
 func (d *decision) reportGap() (found bool) {
 	h, found := d.laterGap()
-	if !found || (d.Intent.Synced < d.Intent.Size && d.ConsistentSize == 0 && h == d.Primary) {
+	syncsFromIt := d.Intent.Synced < d.Intent.Size && d.ConsistentSize == 0 && h == d.Primary
+	if !found || syncsFromIt {
 		return found // its full sync starts over: see startOver
 	}
 	next := fmt.Sprintf("marsadm invalidate %s copies everything again", d.Res)

@@ -78,7 +78,8 @@ func (d *decision) sync() {
 func (d *decision) startOver() (done bool) {
 	src := d.Primary
 	rel := d.History.Relate(d.Facts.Node, src)
-	incomplete := d.Intent.Synced < d.Intent.Size || (planning.AwaitingSyncEnd(&d.Intent) && d.Intent.SyncPos.Seq > rel.Gap.Log.Seq)
+	endsAfterGap := planning.AwaitingSyncEnd(&d.Intent) && d.Intent.SyncPos.Seq > rel.Gap.Log.Seq
+	incomplete := d.Intent.Synced < d.Intent.Size || endsAfterGap
 	if rel.Kind != history.BeforeGap || !incomplete || d.ConsistentSize > 0 || d.syncObstacle() != "" {
 		return false
 	}

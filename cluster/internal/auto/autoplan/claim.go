@@ -29,7 +29,9 @@ func claim(f *Facts) Plan {
 	designated := f.Primary == f.Node && f.Designation >= old.Designation
 	switch {
 	case !old.Active():
-		if !f.Settings.Enabled() || f.SettingsStamp <= old.Settings || (!ordered && !(designated && (f.Promotes || f.Logging))) {
+		switchedOn := f.Settings.Enabled() && f.SettingsStamp > old.Settings
+		needsRole := ordered || (designated && (f.Promotes || f.Logging))
+		if !switchedOn || !needsRole {
 			return Plan{}
 		}
 		next.Limits, next.Settings = f.Limits, f.SettingsStamp
@@ -58,14 +60,16 @@ func (f *Facts) continuesRelease() bool {
 	old, writer := f.Record, f.Replayed.Log.Host
 	end, err := logfile.ParsePosition(old.End)
 	hasAll := (writer == end.Log.Host || writer == old.Holder) && position.Reached(f.Replayed, end)
-	return hasAll || err != nil || old.Holder == f.Node || old.Former == f.Node || f.HolderLeft
+	wroteLast := old.Holder == f.Node || old.Former == f.Node
+	return hasAll || err != nil || wroteLast || f.HolderLeft
 }
 
 // takesBack reports whether this member has released the role for one that cannot take it.
 func (f *Facts) takesBack() bool {
 	target, isMember := f.member(f.Primary)
 	gone := isMember && f.automatic() && f.Designation >= f.Record.Designation && target.Unheard >= f.patience(target)
-	return f.Record.Holder == f.Node && f.Instance != 0 && (f.refusesDesignation() || (gone && f.Unfit == ""))
+	couldServe := f.Record.Holder == f.Node && f.Instance != 0
+	return couldServe && (f.refusesDesignation() || (gone && f.Unfit == ""))
 }
 
 // succeed decides whether this member takes the role from a holder that has not released it.

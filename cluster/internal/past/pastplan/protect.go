@@ -38,6 +38,8 @@ func StandStill(d *planning.Decision, threat string) {
 // FinishesRewind reports whether replay goes on although it is paused: the disk is a mixture of two moments until it has
 // the end of a rewind, and that is on its way.
 func FinishesRewind(d *planning.Decision) bool {
-	return d.Facts.Withheld && d.FetchOn && d.Peers.Alive[d.Primary] && d.Facts.Mode == planning.ModeReplaying && d.Damaged == "" &&
+	fetches := d.FetchOn && d.Peers.Alive[d.Primary]
+	replays := d.Facts.Mode == planning.ModeReplaying && d.Damaged == ""
+	return d.Facts.Withheld && fetches && replays &&
 		schema.Rewinding.Of(d.Res, d.Primary).Get(d.Tree).Phase != schema.RewindStuck
 }

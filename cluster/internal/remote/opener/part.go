@@ -75,7 +75,8 @@ func (p *Part) IsPrimary() bool { return p.logging }
 
 // Busy reports whether the worker has to poll.
 func (p *Part) Busy() bool {
-	return p.own != nil || p.live.hurry != nil || p.live.polls || (p.Gate.Writer() != 0 && p.logging)
+	servesOpening := p.Gate.Writer() != 0 && p.logging
+	return p.own != nil || p.live.hurry != nil || p.live.polls || servesOpening
 }
 
 // Layout returns the layout of what the devices serve; nil: there is nothing.

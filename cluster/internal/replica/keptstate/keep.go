@@ -1,7 +1,6 @@
 package keptstate
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"os"
@@ -74,7 +73,10 @@ func (k *Keeper) stillOrdered() bool {
 // keep stores the note, and takes its snapshot.
 func (k *Keeper) keep(ctx context.Context, s *symlinktree.Snapshot, in plan.Intent, n note) error {
 	store := k.cfg.Storage
-	if err := cmp.Or(k.r.Sync(), store.Delete(snapshot.KeptStateName), k.obstacle(s, in)); err != nil {
+	if err := errors.Join(k.r.Sync(), store.Delete(snapshot.KeptStateName)); err != nil {
+		return err
+	}
+	if err := k.obstacle(s, in); err != nil {
 		return err
 	}
 	disk, replaced, err := k.cfg.Open(s, in, n.layout.Cut(n.Size))
@@ -82,7 +84,10 @@ func (k *Keeper) keep(ctx context.Context, s *symlinktree.Snapshot, in plan.Inte
 		return err
 	}
 	defer disk.Close()
-	if err := cmp.Or(disk.Flush(), store.EndForeign(ctx, s, in, false, false, replaced), k.storeNote(n)); err != nil {
+	if err := errors.Join(disk.Flush(), store.EndForeign(ctx, s, in, false, false, replaced)); err != nil {
+		return err
+	}
+	if err := k.storeNote(n); err != nil {
 		return err
 	}
 	if err := store.Attach(device.SnapshotDisk(disk), zoneOf(in)); err != nil {
@@ -127,7 +132,9 @@ func (k *Keeper) describe(s *symlinktree.Snapshot, in plan.Intent) note {
 		n.layout = growth.Layout(s, r, node)
 	}
 	needed, _ := h.NeededLinks()
-	n.Size, n.FirstLink, n.Time = min(n.Size, n.layout.Size()), max(1, needed), k.lastWrite(s, h, n.at)
+	n.Size = min(n.Size, n.layout.Size())
+	n.FirstLink = max(1, needed)
+	n.Time = k.lastWrite(s, h, n.at)
 	for _, e := range s.List(r.Dir()) {
 		if at := schema.Find(e.Path); k.describesContent(at) && at.Seq <= n.at.Log.Seq {
 			n.Links[e.Path] = e.Value

@@ -230,7 +230,9 @@ func (k *Keeper) status(s *symlinktree.Snapshot) schema.Kept {
 		v.Links = 0
 		v.Why = why
 	default:
-		v.Phase, v.Bytes, v.Why = schema.StateKept, rough(snap.Info().Bytes), k.failure
+		v.Phase = schema.StateKept
+		v.Bytes = rough(snap.Info().Bytes)
+		v.Why = k.failure
 	}
 	return v
 }

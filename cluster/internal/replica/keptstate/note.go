@@ -69,7 +69,9 @@ func (k *Keeper) loadNote() (*note, error) {
 
 // storeNote replaces the stored note durably.
 func (k *Keeper) storeNote(n note) error {
-	n.Version, n.At, n.Layout = noteVersion, n.at.String(), n.layout.String()
+	n.Version = noteVersion
+	n.At = n.at.String()
+	n.Layout = n.layout.String()
 	b, err := json.MarshalIndent(n, "", "\t")
 	if err != nil {
 		return err

@@ -1,7 +1,6 @@
 package keptstate
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"maps"
@@ -96,13 +95,16 @@ func (k *Keeper) restoreContent(ctx context.Context, snap *snapshot.Snapshot, n 
 	if err := snapshot.Restore(ctx, snap, disk, k.noteProgress); err != nil {
 		return err
 	}
-	return cmp.Or(snapshot.PastOf(k.cfg.Storage.Store).SetDiscarded(n.Discarded), k.interruption())
+	if err := snapshot.PastOf(k.cfg.Storage.Store).SetDiscarded(n.Discarded); err != nil {
+		return err
+	}
+	return k.interruption()
 }
 
 // discardSync forgets all that is known about the present content, durably.
 func (k *Keeper) discardSync() error {
 	r, node := k.r.Res, k.r.Node
-	if err := cmp.Or(k.cfg.ForgetMap(), k.r.Tree.SetDurable(schema.SyncStatus.Of(r, node).To(0))); err != nil {
+	if err := errors.Join(k.cfg.ForgetMap(), k.r.Tree.SetDurable(schema.SyncStatus.Of(r, node).To(0))); err != nil {
 		return err
 	}
 	return errors.Join(k.r.Tree.Delete(schema.SyncPos.Of(r, node).Path), k.r.Tree.Delete(schema.SyncSource.Of(r, node).Path),

@@ -28,8 +28,9 @@ func TakesOver(d *planning.Decision) bool {
 		return false
 	}
 	// The old primary may have died inside a record. That part is of no use, and this node cuts it off.
-	torn := (d.TornAt > 0 && d.Facts.SizeOf(from.Log) >= from.Offset) || (d.Facts.TailCutAt.Log == from.Log && d.Facts.TailCutAt.Offset == d.Facts.Ingested)
-	return d.Facts.Ingested >= from.Offset || torn
+	endsInRecord := d.TornAt > 0 && d.Facts.SizeOf(from.Log) >= from.Offset
+	wasCut := d.Facts.TailCutAt.Log == from.Log && d.Facts.TailCutAt.Offset == d.Facts.Ingested
+	return d.Facts.Ingested >= from.Offset || endsInRecord || wasCut
 }
 
 // passesOver reports whether a takeover does not wait for member m. With fetch on that is only the writer of the current
@@ -41,12 +42,13 @@ func passesOver(d *planning.Decision, m string) bool {
 // Designated returns the member that has to be primary. If that has left the resource or is a backup node, it is this
 // node if it is the only actual primary, else no member.
 func Designated(d *planning.Decision) string {
+	staysMember := d.Intent.Member && !d.Expelled && !d.Facts.Closing
 	switch p := d.Intent.Primary; {
 	case d.Facts.Deposed:
 		return ""
 	case p == "" || (!planning.HasLeft(d.Tree, d.Res, p) && !trust.IsBackup(d.Tree, p)):
 		return p
-	case d.Facts.Mode == planning.ModeLogging && d.Intent.Member && !d.Expelled && !d.Facts.Closing && otherPrimary(d) == "":
+	case d.Facts.Mode == planning.ModeLogging && staysMember && otherPrimary(d) == "":
 		return d.Facts.Node
 	}
 	return ""
@@ -69,7 +71,8 @@ func ReplaceFormerMember(d *planning.Decision) {
 // otherPrimary returns another reachable member that is actual primary, unless it is fenced or a takeover passes over it.
 func otherPrimary(d *planning.Decision) string {
 	for _, m := range d.Members {
-		if m != d.Facts.Node && d.Peers.Alive[m] && d.IsPrimary(m) && !passesOver(d, m) && takeover.FenceOf(d.Tree, d.Res, m).Order == 0 {
+		serves := m != d.Facts.Node && d.Peers.Alive[m] && d.IsPrimary(m)
+		if serves && !passesOver(d, m) && takeover.FenceOf(d.Tree, d.Res, m).Order == 0 {
 			return m
 		}
 	}
@@ -84,8 +87,9 @@ func memberWithOldDesignation(d *planning.Decision) string {
 		return "" // the role comes straight from the actual primary, and an application waits
 	}
 	for _, m := range d.Members {
-		if known, ok := schema.KnownOrder.Of(d.Res, m).Lookup(d.Tree); ok && d.Peers.Awaited[m] && known < order.Stamp && !passesOver(d, m) &&
-			!trust.IsBackup(d.Tree, m) {
+		known, ok := schema.KnownOrder.Of(d.Res, m).Lookup(d.Tree)
+		awaited := d.Peers.Awaited[m] && !passesOver(d, m) && !trust.IsBackup(d.Tree, m)
+		if awaited && ok && known < order.Stamp {
 			return m
 		}
 	}

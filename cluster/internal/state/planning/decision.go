@@ -108,7 +108,8 @@ func (d *Decision) NextOwn() logfile.Name {
 // OwnLogAfter returns the first log with data that this node has written after log.
 func (d *Decision) OwnLogAfter(log logfile.Name) (next logfile.Name, ok bool) {
 	for _, l := range d.Facts.Logs {
-		if l.Name.Host == d.Facts.Node && l.Name.Seq > log.Seq && l.Size > 0 && (!ok || l.Name.Seq < next.Seq) {
+		writtenLater := l.Name.Host == d.Facts.Node && l.Name.Seq > log.Seq && l.Size > 0
+		if writtenLater && (!ok || l.Name.Seq < next.Seq) {
 			next, ok = l.Name, true
 		}
 	}

@@ -19,7 +19,8 @@ func Resize(d *planning.Decision) (done bool) {
 	if passLayoutRecord(d) {
 		return true
 	}
-	if d.HasVolumes || (d.Intent.Size == d.Facts.Size && sizes.Replica == sizes.Device && orderedLayout(d) != nil) {
+	sizesAgree := d.Intent.Size == d.Facts.Size && sizes.Replica == sizes.Device
+	if d.HasVolumes || (sizesAgree && orderedLayout(d) != nil) {
 		if reshape(d) {
 			return true
 		}
@@ -32,8 +33,9 @@ func Resize(d *planning.Decision) (done bool) {
 		return false
 	}
 	// A record for the new part proves that the old primary had enlarged the device, even if its links have not arrived.
-	enlarges := d.Primary == d.Facts.Node &&
-		((d.Facts.Mode == planning.ModeLogging && !d.Facts.Withheld) || z.ReplayWaits || d.Facts.LayoutRecord.Size() > d.Facts.Size)
+	hasRecord := z.ReplayWaits || d.Facts.LayoutRecord.Size() > d.Facts.Size
+	serves := d.Facts.Mode == planning.ModeLogging && !d.Facts.Withheld
+	enlarges := d.Primary == d.Facts.Node && (serves || hasRecord)
 	switch zeroed := announcedZeroes(d); {
 	case sizes.Replica > sizes.Device && d.HasVolumes: // see reshape
 	case sizes.Replica > sizes.Device:
@@ -74,7 +76,8 @@ func AwaitsSize(d *planning.Decision) bool {
 // it began the log. A running full sync has a source in its link.
 func TailUnmarked(d *planning.Decision) bool {
 	complete := d.Facts.Mode == planning.ModeLogging || (d.Facts.Recovered && d.Facts.Current.Host == d.Facts.Node)
-	return complete && d.Intent.Synced > 0 && d.Intent.Synced < d.Intent.Size && d.Copied.From == "" && d.Facts.Size >= d.Intent.Size &&
+	lacksTail := d.Intent.Synced > 0 && d.Intent.Synced < d.Intent.Size && d.Copied.From == ""
+	return complete && lacksTail && d.Facts.Size >= d.Intent.Size &&
 		!slices.ContainsFunc(d.Facts.Layout.Volumes(), func(v volume.Volume) bool { return v.Start >= d.Intent.Synced }) // it lacks that volume
 }
 
