@@ -272,7 +272,9 @@ func (p *Part) ConfirmStatus() (c device.ConfirmStatus) {
 	} else if p.alone.IsZero() {
 		p.alone = time.Now()
 	}
-	c.Members, c.Since, c.Degraded = r.Limits.Sync, p.alone, !p.alone.IsZero() && !p.rules.Sync
+	c.Members = r.Limits.Sync
+	c.Since = p.alone
+	c.Degraded = !p.alone.IsZero() && !p.rules.Sync
 	return c
 }
 

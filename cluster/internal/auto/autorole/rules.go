@@ -66,7 +66,9 @@ func (p *Part) holderRules(limits schema.RoleLimits) (rules guard.Rules) {
 		awaited = append(awaited, p.confirmedBy(limits.MinCopies-1))
 	}
 	if len(awaited) > 0 {
-		rules.Confirmed, rules.Sync, rules.MaxLoss = slices.MinFunc(awaited, compare), limits.Sync > 0, auto.WithMargin(limits.MaxLoss)
+		rules.Confirmed = slices.MinFunc(awaited, compare)
+		rules.Sync = limits.Sync > 0
+		rules.MaxLoss = auto.WithMargin(limits.MaxLoss)
 	}
 	return rules
 }
