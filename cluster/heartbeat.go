@@ -168,10 +168,12 @@ func (n *Node) publishNodeStatus() {
 	n.put(schema.TreeVersion.Of(node).To("0.1"))
 	n.put(schema.Features.Of(node).To(features))
 	n.put(schema.Usable.Of(node).To(features))
+	tag := buildtag.Of(cmp.Or(n.cfg.Build, "unknown"))
 	if err := n.forgetReplicaSizes(); err != nil {
 		n.log.Error("cannot delete the links of an earlier run", logkey.Err, err)
+	} else if err := buildtag.Announce(n.tree, node, tag); err != nil {
+		n.log.Error("cannot publish the capability of this release", logkey.Err, err)
 	} else {
-		tag := buildtag.Of(cmp.Or(n.cfg.Build, "unknown"))
 		n.put(schema.Verifies.Of(node).To(tag))
 		n.put(schema.LogsLayouts.Of(node).To(tag))
 		n.put(schema.Forwards.Of(node).To(tag))

@@ -71,6 +71,9 @@ var (
 	Buildtag = ofHost("actual-H/buildtag", text, marsd, 0,
 		"the software of H: `marsd-userspace[v0.3.0]`, with no digit directly before `(` or at the end. Older releases all write "+
 			"`marsd-userspace-v0.1.x`")
+	Capability = ofHost("actual-H/capability", jsonType[Capable]("JSON object"), marsd, Ours,
+		"`level` is one number for all features of a release: 6 for version 0.6. It is valid while `tag` equals `buildtag`. "+
+			"The stamp tells since when no other release has run on H")
 	CompatAlivelinks = ofHost("actual-H/compat-alivelinks", onOff, marsd, 0,
 		"0: the links of old versions in the root may be removed")
 	SpaceLevel = ofHost("actual-H/emergency", count, marsd, 0, "how full the file system of the tree is, 0 to 4; 4 begins emergency mode")
@@ -98,4 +101,10 @@ var (
 type SentBytes struct {
 	Content int64 `json:"content"`
 	Line    int64 `json:"line"`
+}
+
+// Capable is the value of the link Capability.
+type Capable struct {
+	Level int    `json:"level"`
+	Tag   string `json:"tag"` // the buildtag of the marsd that has written it
 }

@@ -41,8 +41,9 @@ func HasVersion(t schema.Getter, host string) bool {
 	return strings.HasPrefix(schema.Buildtag.Of(host).Get(t), program+"[")
 }
 
-// Supports reports whether the last marsd of host has a feature. marsd announces each feature in a link that repeats its
-// tag. A host that went back to an earlier release has kept the link, but has another tag.
+// Supports reports whether the last marsd of host has a feature of the versions up to 0.5; later features use Has. marsd
+// announces each of them in a link that repeats its tag. A host that went back to an earlier release has kept the link,
+// but has another tag.
 func Supports(t schema.Getter, host string, feature schema.Row1[string, string]) bool {
 	tag, ok := feature.Of(host).Lookup(t)
 	return ok && tag == schema.Buildtag.Of(host).Get(t)

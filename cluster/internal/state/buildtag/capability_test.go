@@ -1,0 +1,48 @@
+package buildtag
+
+import (
+	"log/slog"
+	"testing"
+
+	"mars/internal/format/schema"
+	"mars/symlinktree"
+)
+
+// A level ends when an earlier release runs, and data from before that does not count after the next upgrade.
+func TestLevelAcrossReleases(t *testing.T) {
+	tree, err := symlinktree.Open(t.TempDir(), symlinktree.Options{Node: "a", Log: slog.New(slog.DiscardHandler)})
+	if err != nil {
+		t.Fatal(err)
+	}
+	var lastRun symlinktree.Stamp // of version 0.6
+	for _, step := range []struct {
+		name, version string
+		has, hasSince bool
+	}{
+		{"before the upgrade", "v0.5", false, false},
+		{"after the upgrade", "v0.6", true, false},
+		{"after a restart", "v0.6", true, true},
+		{"after going back", "v0.5", false, false},
+		{"after the second upgrade", "v0.6", true, false},
+	} {
+		written := lastRun
+		if step.version == "v0.6" {
+			if err := Announce(tree, "a", Of(step.version)); err != nil {
+				t.Fatal(err)
+			}
+			lastRun = tree.Clock().Now()
+		}
+		if err := tree.Set(schema.Buildtag.Of("a").To(Of(step.version))); err != nil {
+			t.Fatal(err)
+		}
+		if got := Has(tree, "a", Level06); got != step.has {
+			t.Errorf("%s: Has returns %v", step.name, got)
+		}
+		if got := HasSince(tree.Snapshot(), "a", Level06, written); got != step.hasSince {
+			t.Errorf("%s: HasSince returns %v", step.name, got)
+		}
+		if Has(tree, "a", currentLevel+1) {
+			t.Errorf("%s: the node has the level of a later release", step.name)
+		}
+	}
+}
