@@ -52,11 +52,13 @@ var scriptLines = map[string][]string{"f0946ea": {
 	"view-role r0 --host=hostb --host=hosta --timeout=1M",
 	"create-resource db --size 4M --size 8M --on hosta,hostb", "create-resource spare --size 4M --copies 2",
 	"rehearse r0 --timeout=100 -- true",
+}, "f9df46d": {
+	"set-voters hosta hostb hostc",
 }}
 
 // notRun matches the lines that the comparison leaves out.
 var notRun = regexp.MustCompile(strings.Join([]string{
-	`-fuse |systemd-`,              // they change /dev or systemd of the machine
+	`-fuse |systemd-|^setup`,       // they change /dev, /etc or systemd of the machine
 	`s3://|^join-cluster hosta$`,   // they need a server
 	`^set-backup`,                  // it needs a backup node
 	`^top|^status --watch`,         // they do not end
@@ -82,6 +84,8 @@ const (
 	db      = "a create-resource db --size 4M --on hosta,hostb;"
 	marked  = "a set-retention r0 1h; a mark r0 before-upgrade; a mark r0 before-cleanup; a WRITE;"
 	stored  = "a set-archive r0 /archive 7d --interval=1s; a archive wait r0; a mark r0 before-upgrade; a WRITE; a archive wait r0; a backup r0 /backup;"
+	voters  = "a set-voters hosta hostb hostc;"
+	offsite = "a set-target offsite /archive;"
 	same    = ";" // a value of again
 )
 
@@ -91,6 +95,14 @@ var situations = []situation{
 	{`join-cluster.*3$`, "c", alone + "c START", ""},
 	{`join-cluster`, "b", alone + "b START", ""},
 	{`merge-cluster(-check)? `, "a", alone + "x SECRET; x create-cluster --ip=10.0.0.4; x START", ""},
+	{`apply`, "a", joined + third + offsite + "a EXAMPLE", same},
+	{`export|get-voters|get-auto-failover`, "a", pair + third + voters + "a set-auto-failover r0 on --max-loss=5s", same},
+	{`set-voters`, "a", joined + third, same},
+	{`set-auto-failover`, "a", pair + third + voters, ""},
+	{`set-target`, "a", alone, ""},
+	{`set-(archive|retention)-wish`, "a", single + offsite, same},
+	{`drain`, "a", pair, ""},
+	{`failback`, "a", pair + "a drain hosta", ""},
 	{`leave-cluster --host`, "a", alone + third + "c STOP", ""},
 	{`leave-cluster`, "b", joined, ""},
 	{`lowlevel-(set|delete)`, "a", alone + "a lowlevel-set-host-ip hostz 10.0.0.7", same},
@@ -135,4 +147,4 @@ var situations = []situation{
 }
 
 // refused matches the lines that the released version refuses in their situation. All others have to succeed.
-var refused = regexp.MustCompile(`^(up r9|set-replay r0 12|check)|--at (11m|10:42)`)
+var refused = regexp.MustCompile(`^(up r9|set-replay r0 12|set-voters a b c|check)|--at (11m|10:42)`)

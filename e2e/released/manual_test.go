@@ -96,27 +96,31 @@ func TestReleasedManualsNotice(t *testing.T) {
 type stage struct {
 	*rig.Cluster
 	toTest, toManual *strings.Replacer
+	version          string // of the manual
 	writes           int
 }
 
 // twoStages returns prepared machines with the programs of a version, and with those of today.
 func twoStages(t *testing.T, version, steps string, lines ...string) (old, today *stage) {
-	pools := !slices.Contains(rig.OlderReleases, version)
 	text := steps + ";" + strings.Join(lines, ";")
-	old = newStage(t, rig.ReleasedBin(t, version), pools, text)
+	old = newStage(t, rig.ReleasedBin(t, version), version, text)
 	old.prepare(steps)
-	today = newStage(t, rig.Bin, pools, text)
+	today = newStage(t, rig.Bin, version, text)
 	today.prepare(steps)
 	return old, today
 }
 
+// sites has the site of each machine.
+var sites = []string{"east", "west", "north", "south"}
+
 // newStage makes the machines whose addresses a text has. Those of hostx and of a moved node stand for the fourth.
-func newStage(t *testing.T, programs string, pools bool, text string) *stage {
+func newStage(t *testing.T, programs, version, text string) *stage {
+	pools := !slices.Contains(rig.OlderReleases, version)
 	count := 1
 	for _, a := range address.FindAllString(text, -1) {
 		count = min(4, max(count, int(a[len(a)-1]-'0')))
 	}
-	s := &stage{Cluster: rig.NewCluster(t, count, rig.Apart(), rig.WithArgs("--retry-max=500ms", "--writeback-age=100ms"))}
+	s := &stage{version: version, Cluster: rig.NewCluster(t, count, rig.Apart(), rig.WithArgs("--retry-max=500ms", "--writeback-age=100ms"))}
 	var names []string
 	if x := s.Nodes[count-1]; count == 4 {
 		x.Name, names = "hostx", []string{"10.0.0.7", x.Addr, "10.0.1.1", x.Addr}
@@ -124,7 +128,7 @@ func newStage(t *testing.T, programs string, pools bool, text string) *stage {
 	for i, n := range s.Nodes {
 		n.Bin, names = programs, append(names, fmt.Sprint("10.0.0.", i+1), n.Addr)
 		if pools {
-			n.OfferPool("limit=10G site=" + n.Name)
+			n.OfferPool("limit=10G site=" + sites[i])
 		}
 	}
 	s.toTest = strings.NewReplacer(names...)
@@ -154,6 +158,10 @@ func (s *stage) prepare(steps string) {
 			n.Stop()
 		case "ALIAS":
 			rig.Tool(s.T, "ln", "-s", "vg", n.Path("dev/vg2"))
+		case "EXAMPLE":
+			example := rig.Tool(s.T, "git", "-C", rig.Repository, "show", s.version+":packaging/examples/cluster.yaml")
+			rig.WriteFile(s.T, n.Path("cluster.yaml"), 0o600, example)
+			rig.WriteFile(s.T, n.Path("usr/share/doc/mars/examples/cluster.yaml"), 0o600, example)
 		case "WRITE":
 			s.writes++
 			c := n.Client()
@@ -228,12 +236,12 @@ type outcome struct {
 
 var (
 	// printsValue matches the lines whose output is for scripts. TestReleasedOutput compares JSON.
-	printsValue = regexp.MustCompile(`^((get-|view-|role|state)\S*( r0.*)?|view .*--macro.*)$`)
-	stateless   = regexp.MustCompile(`^(get-|view|role|state|check)`)
+	printsValue = regexp.MustCompile(`^(export|(get-|view-|role|state)\S*( r0.*)?|view .*--macro.*)$`)
+	stateless   = regexp.MustCompile(`^(export|get-|view|role|state|check)`)
 	// orderLink matches the links whose values are compared, and objectLink those of which only the existence is.
 	orderLink = regexp.MustCompile(`^(ips|userspace)/|defaults|todo-\w+/(attach|connect|sync|allow-replay|replay-delay|emergency-limit)$|` +
 		`/(primary|retention|protected|verify-interval|sync-mode|token-required|backup-host.|is-primary|connect-\w+|device-host.)$`)
-	objectLink = regexp.MustCompile(`/(size$|deleted$|data-|mark|snapshot-[a-z-]+$|rehearsed)`)
+	objectLink = regexp.MustCompile(`/(size$|deleted$|data-|mark|snapshot-[a-z-]+$|rehearsed|target-)`)
 )
 
 func (s *stage) run(letter, line string) outcome {

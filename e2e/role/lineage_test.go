@@ -98,7 +98,7 @@ func TestDiscardedBranchMixed(t *testing.T) {
 			lag bool
 		}{{0, true}, {1, true}, {0, false}, {1, false}} {
 			t.Run(fmt.Sprintf("%s on host%c, lag=%v", version, 'a'+x.old, x.lag), func(t *testing.T) {
-				if i%len(rig.Released) != v { // one version for each case
+				if i != v%4 { // one of the four cases for each version
 					testutil.Soak(t)
 				}
 				t.Parallel()

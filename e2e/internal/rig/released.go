@@ -7,6 +7,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"runtime"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -17,11 +18,17 @@ import (
 
 // Released lists the versions with which today's version must stay compatible: it opens their trees, logs and disks,
 // and works with them in one cluster.
-var Released = []string{"9cf02c3", "a87efb3", "f0946ea", "45bfaed"}
+var Released = []string{"9cf02c3", "a87efb3", "f0946ea", "45bfaed", "f9df46d"}
+
+// PreviousRelease is the version to which a node can go back without any loss.
+var PreviousRelease = Released[len(Released)-1]
 
 // OlderReleases are the versions 0.1 and 0.2, which status calls "older". They have no node keys, volumes, pools,
 // snapshots or verify, and a reload disconnects their clients.
 var OlderReleases = Released[:2]
+
+// ReleasedSince returns a released version and all later ones.
+func ReleasedSince(version string) []string { return Released[slices.Index(Released, version):] }
 
 var releasedMu sync.Mutex
 
