@@ -2,9 +2,7 @@ package released
 
 import (
 	"bytes"
-	"path/filepath"
 	"strings"
-	"syscall"
 	"testing"
 
 	"mars/e2e/internal/rig"
@@ -18,25 +16,20 @@ func TestReleasedReloadKeepsClients(t *testing.T) {
 	for _, version := range rig.Released[len(rig.OlderReleases):] {
 		t.Run(version, func(t *testing.T) {
 			t.Parallel()
-			a, old := rig.NewCluster(t, 1, rig.Apart()).Nodes[0], rig.ReleasedBin(t, version)
-			a.Bin = t.TempDir()
-			install := func(dir string) {
-				rig.Tool(t, "ln", "-sfn", filepath.Join(dir, "marsd"), filepath.Join(dir, "marsadm"), a.Bin)
-			}
-			install(old)
+			a := rig.NewCluster(t, 1, rig.Apart()).Nodes[0]
+			install(a, version)
 			a.Cluster.Form()
 			a.CreateResource(a.Disk("disk", rig.MiB))
 			client, image := a.Client(), make([]byte, rig.MiB)
 			defer client.Close()
-			for i, programs := range []string{rig.Bin, old} {
+			for i, next := range []string{current, version} {
 				before := strings.Count(a.Log(), "device appears")
-				install(programs)
-				a.Signal(syscall.SIGUSR2)
+				reloadTo(a, next)
 				a.WaitFor("serves the device again", func() bool { return strings.Count(a.Log(), "device appears") > before })
 				block := image[i*4096:][:4096]
 				copy(block, bytes.Repeat([]byte{'A' + byte(i)}, len(block)))
 				if err := client.Write(t.Context(), block, int64(i*4096)); err != nil {
-					t.Fatalf("write after the reload to %s: %v", programs, err)
+					t.Fatalf("write after the reload to %s: %v", next, err)
 				}
 				rig.WantDevice(a, "r0", image)
 			}
