@@ -142,6 +142,7 @@ var situations = []situation{
 	{`pause-|disconnect|down|detach`, "b", pair, "a up r0; b up r0; b wait-cluster"},
 	{`resume-|connect|up|attach`, "b", pair, "b down r0"},
 	{`delete-file`, "a", alone + "a set-link yes userspace/backup-done", ""},
+	{`set-traffic-limit .* hostb`, "a", joined, same},
 	{`set-`, "b", pair, "b set-replay-delay r0 1"},
 	{``, "b", pair, same},
 }

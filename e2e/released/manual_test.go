@@ -242,6 +242,8 @@ var (
 	orderLink = regexp.MustCompile(`^(ips|userspace)/|defaults|todo-\w+/(attach|connect|sync|allow-replay|replay-delay|emergency-limit)$|` +
 		`/(primary|retention|protected|verify-interval|sync-mode|token-required|backup-host.|is-primary|connect-\w+|device-host.)$`)
 	objectLink = regexp.MustCompile(`/(size$|deleted$|data-|mark|snapshot-[a-z-]+$|rehearsed|target-)`)
+	// uniqueID matches the identity of a group of voters, which differs between clusters.
+	uniqueID = regexp.MustCompile(`"id":"\d+"`)
 )
 
 func (s *stage) run(letter, line string) outcome {
@@ -275,7 +277,7 @@ func (s *stage) links(n *rig.Node) map[string]string {
 		case objectLink.MatchString(name):
 			state[name] = "exists"
 		case orderLink.MatchString(name):
-			state[name] = s.toManual.Replace(value + "\n")
+			state[name] = s.toManual.Replace(uniqueID.ReplaceAllString(value, "ID") + "\n")
 		}
 		return nil
 	})
