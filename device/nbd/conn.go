@@ -147,7 +147,7 @@ func (c *conn) transmit(secure *tls.Conn) error {
 	c.out = newOutbox(w, c.srv.cfg, c.listener.budget)
 	c.stopForHandOver()
 	c.stopMu.Unlock()
-	c.batch.queue = c.exp.dev.NewQueue(c)
+	c.batch.queue = c.exp.dev.NewQueueOf(c.user, c)
 	if c.flushFailed {
 		c.batch.queue.FailNextSync = errFlushFailed
 	}

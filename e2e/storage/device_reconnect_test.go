@@ -1,6 +1,7 @@
 package storage
 
 import (
+	"context"
 	"fmt"
 	"os"
 	"strings"
@@ -8,6 +9,7 @@ import (
 	"testing"
 
 	"mars/e2e/internal/rig"
+	"mars/internal/sys/nbdclient"
 	"mars/internal/testkit/testutil"
 )
 
@@ -65,6 +67,13 @@ func TestClientAfterTakeover(t *testing.T) {
 			remote, local := rig.OpenQemuIO(t, options), rig.OpenQemuIO(t, "file.server.type=unix,file.reconnect-delay=3,file.server.path="+a.Socket("r0"))
 			remote.Works(a, "write -f -P 2 0 4k")
 			local.Works(a, "read -P 2 0 4k")
+			if mode == "sync" {
+				unflushed := dialPort(t, a)
+				writePlain(t, unflushed) // it counts as flushed if the clients were idle
+				writePlain(t, unflushed)
+				b.PauseFetch()
+				writePlain(t, unflushed)
+			}
 			b.Adm("wait-cluster")
 			a.Kill()
 			b.ServeAt(a)
@@ -95,6 +104,67 @@ func TestClientAfterTakeover(t *testing.T) {
 			a.Adm("admit-clients", "r0")
 			local.IsRefused(a)
 			rig.Tool(t, "qemu-io", "-f", "raw", "-c", "read 0 4k", a.URI("r0"))
+		})
+	}
+}
+
+// dialPort connects to the NBD port of n.
+func dialPort(t *testing.T, n *rig.Node) *nbdclient.Client {
+	t.Helper()
+	c, err := nbdclient.Dial(t.Context(), nbdclient.Options{Network: "tcp", Address: n.Addr + ":10809", Export: "r0"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { c.Close() })
+	return c
+}
+
+// writePlain writes the second block, without FUA.
+func writePlain(t *testing.T, c *nbdclient.Client) {
+	t.Helper()
+	ctx, cancel := context.WithTimeout(t.Context(), testutil.Patience)
+	defer cancel()
+	if err := c.Write(ctx, make([]byte, 4096), 4096); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// TestFlushedClientAfterTakeover: in mode sync a client that has flushed and is idle continues on the successor. That
+// also holds in an empty log, and with a plain write that waits because the successor does not get it.
+func TestFlushedClientAfterTakeover(t *testing.T) {
+	testutil.Long(t)
+	testutil.Program(t, "qemu-io")
+	t.Parallel()
+	for _, event := range []string{"restart", "write"} {
+		t.Run(event, func(t *testing.T) {
+			t.Parallel()
+			c := rig.NewCluster(t, 2, rig.WithArgs(rig.FastArgs...))
+			a, b := c.Nodes[0], c.Nodes[1]
+			options := a.ServeAt(a) + "60"
+			rig.Replicate(a, b, rig.MiB)
+			a.Adm("set-sync-mode", "r0", "sync")
+			vm := rig.OpenQemuIO(t, options)
+			vm.Works(a, "write -f -P 2 0 4k")
+			promised := func() string { return b.Res("actual-hosta/flushed-at") }
+			inEmptyLog := func() bool { return strings.HasSuffix(promised(), ",0") }
+			b.WaitFor("has the promise", func() bool { return strings.HasPrefix(promised(), "log-") && !inEmptyLog() })
+			if event == "restart" {
+				a.Kill()
+				a.Start()
+				b.WaitFor("has the promise for the new log", inEmptyLog)
+				b.WaitFor("confirms again", func() bool { return b.Res("actual-hosta/sync-degraded") == "0.000000000" })
+			} else {
+				b.PauseFetch()
+				go dialPort(t, a).Write(t.Context(), make([]byte, 4096), 0)
+				a.WaitFor("lets the write wait", func() bool { return a.Res("actual-hosta/sync-waiting") == "1" })
+			}
+			a.Kill()
+			b.ServeAt(a)
+			if _, errs, code := b.Try("failover", "r0"); code != 0 || strings.Contains(errs, "admit-clients") {
+				t.Fatalf("failover: exit code %d, %s", code, errs)
+			}
+			b.Adm("set-sync-mode", "r0", "async")
+			vm.Works(b, "read -P 2 0 4k")
 		})
 	}
 }

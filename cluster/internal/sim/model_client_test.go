@@ -23,8 +23,26 @@ type clientModel struct {
 	wentBack bool // a command can have lost writes, or the member that knew the epoch
 }
 
+// clientRegistry is the registry of a volume, as the request layer uses it for a client of the port.
+type clientRegistry interface {
+	device.ClientRegistry
+	BeginWrite() (needsSync bool)
+	EndWrite()
+	BeginSync() (succeeded func())
+}
+
 // UseRegistry is called by marsd.
-func (d *modelDevice) UseRegistry(r device.ClientRegistry) { d.clients = r }
+func (d *modelDevice) UseRegistry(r device.ClientRegistry) { d.clients = r.(clientRegistry) }
+
+// flushAsClient is flush for a client of the port.
+func (d *modelDevice) flushAsClient() bool {
+	succeeded := d.clients.BeginSync()
+	if !d.flush() {
+		return false
+	}
+	succeeded()
+	return true
+}
 
 // visit connects a client, and cuts it off.
 func (d *modelDevice) visit(address string) error {

@@ -39,7 +39,7 @@ type modelDevice struct {
 	route   *forward.Route // gets all requests
 	replica *local.Replica
 	eng     *device.Engine // as of the last call of model.device
-	clients device.ClientRegistry
+	clients clientRegistry
 	users   atomic.Int32
 	hidden  atomic.Bool // OpenCount lacks the users
 	closed  atomic.Bool

@@ -190,13 +190,15 @@ func (m *model) write(deviceName string, first, count int64) {
 			continue
 		}
 		waits, written := m.flushWaits(n), int64(-1)
+		needsSync := d.clients.BeginWrite()
 		for addr, data := range m.writesOf(m.heads[n].layout, name, first, count) {
 			if head := m.heads[n]; m.writeDirectly(d, addr, data) {
 				m.heads[n], written = m.addVersion(head.with(addr, data), head), addr
 				m.overwritten(nil, addr, data)
 			}
 		}
-		flushed := d.flush()
+		d.clients.EndWrite()
+		flushed := d.flushAsClient()
 		if flushed && waits {
 			m.confirmed = m.heads[n]
 		}
@@ -204,7 +206,8 @@ func (m *model) write(deviceName string, first, count int64) {
 			m.noteFlushed(m.heads[n])
 			m.checkSuccessor(d, m.heads[n])
 		}
-		if (flushed || waits) && written >= 0 && m.device(n) == d {
+		answered := flushed || (waits && !needsSync)
+		if answered && written >= 0 && m.device(n) == d {
 			m.addClient(d, written)
 		}
 	}

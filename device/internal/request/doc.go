@@ -11,7 +11,7 @@
 //   - A PacedBackend delays the answer to a write, but neither the write nor other requests.
 //   - The requests of a client that has disconnected are refused, because it may have sent them again elsewhere.
 //   - A request counts as in flight from Queue.Begin until its answer is ready.
-//   - A batch allocates no memory and takes no lock, unless an answer is delayed.
+//   - A batch allocates no memory and takes no lock, unless an answer is delayed or the queue has an Observer.
 //
 // # Non-guarantees
 //

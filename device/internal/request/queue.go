@@ -23,6 +23,7 @@ type Queue struct {
 	FailNextSync error
 
 	dev     *Device
+	backend Backend // for writes and syncs: that of dev, or a wrapper of it
 	client  Client
 	current func() error // checkClient, bound once
 	checked time.Time    // when checkClient last found the client connected
@@ -38,7 +39,7 @@ type Queue struct {
 
 // NewQueue returns a queue with an empty batch.
 func (d *Device) NewQueue(c Client) *Queue {
-	q := &Queue{dev: d, client: c}
+	q := &Queue{dev: d, backend: d.backend, client: c}
 	q.current = q.checkClient
 	return q
 }
@@ -94,7 +95,7 @@ func (q *Queue) Submit() {
 	d := q.dev
 	var err error
 	if len(q.ops) > 0 {
-		err = d.backend.Submit(q.ops)
+		err = q.backend.Submit(q.ops)
 	}
 	var durable *Wait
 	if len(q.flushes) > 0 {
@@ -138,7 +139,7 @@ func (q *Queue) sync(w *Wait) {
 		return
 	}
 	if q.inline.allowed {
-		if done, err := q.dev.backend.SyncNow(); done {
+		if done, err := q.backend.SyncNow(); done {
 			q.answer(w.Tags, err)
 			q.dev.flushes.Add(time.Since(gaugeEpoch)-q.began, len(w.Tags))
 			w.free()
@@ -147,7 +148,7 @@ func (q *Queue) sync(w *Wait) {
 	}
 	q.expect(w)
 	// Sync does not block, so it does not delay the answers to plain writes.
-	q.dev.backend.Sync(w.fn)
+	q.backend.Sync(w.fn)
 }
 
 func (q *Queue) answer(tags []uint64, err error) {

@@ -75,7 +75,7 @@ func (h *heldAnswers) start(q *Queue) {
 	if h.wait == nil {
 		return
 	}
-	answer, backend := h.wait.fn, q.dev.backend
+	answer, backend := h.wait.fn, q.backend
 	q.expect(h.wait)
 	if h.sync {
 		time.AfterFunc(h.hold, func() { backend.Sync(answer) })

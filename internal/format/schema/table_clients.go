@@ -9,6 +9,9 @@ var (
 			"0.000000001 is no epoch: unflushed writes of the client can be gone")
 	UnflushedBoot = ofMember("resource-R/local-H/unflushed-boot", text, marsd, EndsWithMember,
 		"the boot in which such clients can have writes that are not durable; since version 0.5")
+	FlushedAt = ofMember("resource-R/actual-H/flushed-at", position, marsd, Ours,
+		"in mode `sync`, H answers no further write of such a client before the confirming members have a record after POSITION. "+
+			"It counts if it is newer than a valid `capability` of H; since version 0.6")
 	AbsentClients = ofMember("resource-R/actual-H/absent-clients", textOrNone, marsd, Ours,
 		"the processes that have lost their connection to a socket of H, and count in `open-count`")
 	RefusedClients = ofMember("resource-R/actual-H/refused-clients", textOrNone, marsd, Ours,

@@ -44,6 +44,9 @@ func (a *addresses) recordsOf(host string) (list []record) {
 	return list
 }
 
+// anyRecorded reports whether this node has the record of an address.
+func (a *addresses) anyRecorded() bool { return len(a.recordsOf(a.r.Node)) > 0 }
+
 // records returns the records that count, of members and former members.
 func (a *addresses) records(v validity) (list []record) {
 	s := a.r.Tree.Snapshot()

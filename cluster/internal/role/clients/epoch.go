@@ -51,7 +51,7 @@ func (g *Registry) BecomePrimary(current, next logfile.Name) error {
 	res := g.r.Res
 	node := g.r.Node
 	g.noteConnected()
-	if mayLoseUnflushed(s, res, node, current) {
+	if mayLoseUnflushed(s, res, node, current) && !keepsAnswered(s, res, g.log.End()) {
 		if err := g.refuseInherited(); err != nil {
 			return err
 		}

@@ -8,12 +8,16 @@
 //   - A process whose connection marsd has ended counts as a user until it returns or ends.
 //   - A restart and a handover keep the epoch. A client that has closed each of its connections is forgotten.
 //   - A client is also refused if only its unflushed writes can be gone, unless an opening resends them.
+//   - Addresses that have flushed all their writes and are idle continue after a power cut, and after a failover that
+//     mode sync has made lossless. Only in mode sync does their next write wait for members.
 //   - The epoch is durable before the content changes.
 //
 // # Non-guarantees
 //
 //   - The record of an address is replicated asynchronously. A takeover does not know a client that has connected after
 //     the last contact with the old primary, until that node returns.
+//   - Neither does it know that the old primary has left mode sync, or has gone back to version 0.5, after that contact.
+//   - The addresses of a resource are idle only together, and only while its log does not grow.
 //   - Clients behind one address are one client. A process in a PID namespace that marsd cannot see is not recorded.
 package clients
 
@@ -32,16 +36,26 @@ import (
 
 // Registry has the clients of one resource on this node. Its methods can be called from any goroutine.
 type Registry struct {
-	r *local.Replica
+	r      *local.Replica
+	log    logState
+	writes writes
 
 	mu        sync.Mutex
 	processes processes
 	addresses addresses
+	idle      idleTimer
 }
 
 // New returns the registry of a resource. It keeps the processes in a file in dir; "": in no file.
 func New(r *local.Replica, dir string) *Registry {
-	return &Registry{r: r, processes: loadProcesses(r, dir), addresses: addresses{r: r, open: map[string]*session{}}}
+	g := &Registry{
+		r:         r,
+		log:       engineLog{r},
+		processes: loadProcesses(r, dir),
+		addresses: addresses{r: r, open: map[string]*session{}},
+	}
+	g.inheritPromise()
+	return g
 }
 
 // validity decides about the records of clients.
@@ -61,10 +75,14 @@ func (g *Registry) Report(serves bool) {
 	v := g.validity()
 	g.processes.update(v)
 	g.addresses.update(v)
+	g.expirePromise()
 	var absent, refused []string
 	if serves {
 		records := g.addresses.records(v)
 		g.addresses.adopt(records)
+		if len(records) > 0 {
+			g.noteIdle()
+		}
 		absent, refused = g.processes.names(v)
 		refused = append(refused, staleAddresses(v, records)...)
 	}
@@ -107,7 +125,9 @@ func (g *Registry) AwaitsAny() bool {
 }
 
 // Volume returns the registry as the export of one volume uses it.
-func (g *Registry) Volume(name string) device.ClientRegistry { return volumeRegistry{g, name} }
+func (g *Registry) Volume(name string) device.ClientRegistry {
+	return observer{volumeRegistry{g, name}}
+}
 
 // Snapshot returns the registry as the export of a snapshot uses it. It only counts the processes that are absent, so
 // that no other snapshot gets that name under them.
@@ -135,6 +155,7 @@ func (g volumeRegistry) Admit(pid int, address string) error {
 	case pid != 0:
 		return g.processes.admit(g.validity(), pid, g.volume)
 	case address != "":
+		g.idle.restart()
 		return g.addresses.admit(g.validity(), address)
 	}
 	return nil

@@ -15,6 +15,7 @@ import (
 
 // A takeover in mode sync and a power cut keep the flushed writes, and so the epoch. They can lose other answered writes.
 // An opener resends those. A client of the primary does not, and its next FLUSH would succeed without them, so it is refused.
+// idle.go exempts the addresses that have no such writes.
 
 // noEpoch replaces the epoch of such a client. No content has it.
 const noEpoch symlinktree.Stamp = 1
@@ -77,6 +78,11 @@ func (g *Registry) noteFork(s *symlinktree.Snapshot) {
 func (g *Registry) Flushed() {
 	g.mu.Lock()
 	defer g.mu.Unlock()
+	if g.addresses.anyRecorded() {
+		batches, _ := g.writes.count()
+		g.promise(batches, g.log.End())
+	}
+	g.writes.setBootState(bootInOrder)
 	if a := &g.addresses; a.boot().Is(g.r.Tree, uptime.Boot()) {
 		a.logFailure(a.forgetBoot())
 	}
@@ -117,7 +123,11 @@ func (a *addresses) noteBoot() error {
 	if err := a.sync(); err != nil || a.boot().Exists(a.r.Tree) {
 		return err
 	}
-	return errors.Join(a.r.Tree.Set(a.boot().To(uptime.Boot())), a.syncBoot())
+	return a.writeBoot()
+}
+
+func (a *addresses) writeBoot() error {
+	return errors.Join(a.r.Tree.Touch(a.boot().To(uptime.Boot())), a.syncBoot())
 }
 
 // checkBoot refuses the recorded addresses if the machine has stopped before their writes were durable.
