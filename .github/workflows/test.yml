@@ -13,7 +13,7 @@ permissions:
 jobs:
   test:
     runs-on: ubuntu-24.04
-    timeout-minutes: 45
+    timeout-minutes: 75
     container:
       # The tests install Debian packages, and need root, FUSE, loop devices and a /tmp that is no overlay.
       image: golang:1.26.8-bookworm

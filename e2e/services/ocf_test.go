@@ -25,7 +25,11 @@ const (
 	ocfFailedPromoted = 9
 )
 
-const ocfAgentPath = "../../packaging/ocf/device"
+const (
+	ocfAgentPath = "../../packaging/ocf/device"
+	// ocfFunctions is the shell library that the agent loads.
+	ocfFunctions = "/usr/lib/ocf/lib/heartbeat/ocf-shellfuncs"
+)
 
 // ocfAgent calls the agent for r0 on a node as Pacemaker does. Scripts stand in for the tools of Pacemaker.
 type ocfAgent struct {
@@ -34,6 +38,9 @@ type ocfAgent struct {
 }
 
 func newOCFAgent(n *rig.Node) ocfAgent {
+	if _, err := os.Stat(ocfFunctions); err != nil {
+		testutil.Missing(n.T, "ocf-shellfuncs of the package resource-agents")
+	}
 	a := ocfAgent{n, n.Path("ocf")}
 	rig.WriteFile(n.T, filepath.Join(a.tmp, "crm_master"), 0o755, "#!/bin/sh\necho \"$4\" >\"$HA_RSCTMP/score\"\n") // -l reboot -v SCORE, or -D
 	rig.WriteFile(n.T, filepath.Join(a.tmp, "crm_node"), 0o755, "#!/bin/sh\necho \"$MEMBERS\"\n")
