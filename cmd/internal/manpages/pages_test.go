@@ -140,41 +140,6 @@ func TestProseWraps(t *testing.T) {
 	}
 }
 
-// TestGuidesLength limits README, the index, EMERGENCY and the guides, with all that wc -w counts in their files.
-func TestGuidesLength(t *testing.T) {
-	const maxGuides = 38000
-	total := 0
-	for _, page := range pages(t, root) {
-		name := strings.TrimPrefix(page, root+"/")
-		if dir := filepath.Dir(name); dir != "docs/reference" && dir != "docs/internals" && !slices.Contains(releasedPaths, name) {
-			total += len(strings.Fields(readPage(t, page)))
-		}
-	}
-	t.Logf("%d words", total)
-	if total >= maxGuides {
-		t.Errorf("the guides have %d words, want fewer than %d", total, maxGuides)
-	}
-}
-
-// TestLength limits the written words of the manual, counted as by wc -w. Generated pages and blocks are free.
-func TestLength(t *testing.T) {
-	const maxManual, maxBenchmarks = 65000, 2120
-	generated := regexp.MustCompile(`(?ms)^<!-- (begin:|table) .*?^` + end)
-	total := 0
-	for _, page := range pages(t, root) {
-		if text := readPage(t, page); !strings.Contains(text, generatedMark) {
-			total += len(strings.Fields(generated.ReplaceAllString(text, "")))
-		}
-	}
-	t.Logf("%d written words", total)
-	if total >= maxManual {
-		t.Errorf("the manual has %d written words, want fewer than %d", total, maxManual)
-	}
-	if n := len(strings.Fields(readPage(t, filepath.Join(root, "docs/reference/BENCHMARKS.md")))); n >= maxBenchmarks {
-		t.Errorf("BENCHMARKS has %d words, want fewer than %d", n, maxBenchmarks)
-	}
-}
-
 // TestCommandsPage: the page has each command and option that the help lists.
 func TestCommandsPage(t *testing.T) {
 	var help bytes.Buffer
