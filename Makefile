@@ -138,7 +138,7 @@ deps:
 
 lint:
 	@test -z "$$(gofmt -s -l . | tee /dev/stderr)"
-	GOGC=400 $(GO) run ./internal/testkit/lint ./...
+	GOGC=400 $(GO) run -tags lint ./internal/testkit/lint -tags lint ./...
 	$(GO) mod tidy -diff
 
 bench: MORE = postgresql strace

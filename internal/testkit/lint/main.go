@@ -1,8 +1,12 @@
-// Command lint runs the checks of go vet and of staticcheck. It has the command line of staticcheck:
+//go:build lint
+
+// Command lint runs the checks of go vet and of staticcheck, and refuses hidden statements and mixed conditions. It has
+// the command line of staticcheck:
 //
-//	go run ./internal/testkit/lint ./...
+//	go run -tags lint ./internal/testkit/lint -tags lint ./...
 //
-// The two programs would each parse and type-check all packages and their dependencies. This one does it once.
+// The two programs would each parse and type-check all packages and their dependencies. This one does it once. The build
+// tag saves `go test ./...` the compilation of 270 packages that only the linter needs.
 //
 // Staticcheck does not resolve ast.Ident.Obj, and does not read files that a build constraint excludes. So the vet checks
 // testinggoroutine, sigchanyzer, buildtag and directive miss some cases here, and httpresponse is left out because it
@@ -27,6 +31,7 @@ func main() {
 	cmd := lintcmd.NewCommand("lint")
 	cmd.ParseFlags(os.Args[1:])
 	cmd.AddBareAnalyzers(slices.DeleteFunc(vet.Suite, func(a *analysis.Analyzer) bool { return a == httpresponse.Analyzer })...)
+	cmd.AddBareAnalyzers(hiddenStatement, mixedCondition)
 	cmd.AddAnalyzers(simple.Analyzers...)
 	cmd.AddAnalyzers(staticcheck.Analyzers...)
 	cmd.AddAnalyzers(stylecheck.Analyzers...)

@@ -1,3 +1,5 @@
+//go:build lint
+
 package main
 
 import (
@@ -34,6 +36,9 @@ func TestMistakesAreFound(t *testing.T) {
 		"S1005":  "func C(list []int) {\n\tfor _ = range list {\n\t}\n}",
 		"ST1006": "type T int\n\nfunc (self T) D() {}",
 		"U1000":  "func unused() {}",
+
+		"hiddenstatement": "func E(n *int, ok bool) {\n\tif *n = 1; ok {\n\t\t*n++\n\t}\n}",
+		"mixedcondition":  "func F(a, b, c bool) bool { return a || b && c }",
 	}
 	dir, source := t.TempDir(), "package sample\n\nimport \"sample/log\"\n"
 	for _, text := range mistakes {

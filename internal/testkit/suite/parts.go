@@ -22,13 +22,14 @@ const (
 	sim     = "cluster/internal/sim"
 	adm     = "cluster/internal/cli/adm"
 	forward = "cluster/internal/remote/forward"
+	linter  = "internal/testkit/lint"
 	minute  = time.Minute
 	second  = time.Second
 )
 
 var (
 	// special has the tests that only parts of their own run.
-	special = slices.Concat(e2ePackages(), []string{"e2e/kubernetes", "vmtest", sim, "device/sweep"})
+	special = slices.Concat(e2ePackages(), []string{"e2e/kubernetes", "vmtest", sim, "device/sweep", linter})
 
 	// concurrent has the tests in which many goroutines share state. make test runs them with the race detector.
 	concurrent = []string{
@@ -95,6 +96,8 @@ var shortParts = []part{
 		command: []string{"make", "--no-print-directory", "lint"}, reads: everything},
 	{name: "sweep", about: "a sample of the crash points, and their mutants", budget: 30 * second,
 		tests: []string{"device/sweep"}, repeated: true},
+	{name: "lint-mutants", about: "mistakes that the linter must find", budget: 10 * second,
+		tests: []string{linter}, env: []string{"GOFLAGS=-tags=lint"}},
 }
 
 // e2eGroups divides the tests with real programs by feature. The budgets are those of the tier all.
