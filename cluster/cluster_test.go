@@ -2,7 +2,6 @@ package cluster
 
 import (
 	"context"
-	"crypto/sha256"
 	"errors"
 	"fmt"
 	"io"
@@ -295,14 +294,6 @@ func (n *testNode) device(r string) *nbdclient.Client {
 	return c
 }
 
-func (n *testNode) diskSum() [32]byte {
-	b, err := os.ReadFile(n.disk)
-	if err != nil {
-		n.t.Fatal(err)
-	}
-	return sha256.Sum256(b[:size])
-}
-
 // settled reports whether b has everything of a, by replay and version links. The links can be older than the last
 // write, so tests also compare the content.
 func settled(a, b *testNode, r string) bool {
@@ -322,19 +313,6 @@ func write(t *testing.T, c *nbdclient.Client, off int64, p []byte) {
 	if err := c.Write(context.Background(), p, off); err != nil {
 		t.Fatalf("write at %d: %v", off, err)
 	}
-}
-
-func contentSum(t *testing.T, c *nbdclient.Client) [32]byte {
-	t.Helper()
-	h := sha256.New()
-	buf := make([]byte, 1<<20)
-	for off := int64(0); off < size; off += int64(len(buf)) {
-		if err := c.Read(context.Background(), buf, off); err != nil {
-			t.Fatalf("read at %d: %v", off, err)
-		}
-		h.Write(buf)
-	}
-	return [32]byte(h.Sum(nil))
 }
 
 // A resource lives by links alone: create, write, join with a disk of other content, handover in both directions,

@@ -26,7 +26,7 @@ func TestDemoteWritesBackFirst(t *testing.T) { fakeTime(t, testDemoteWritesBackF
 func testDemoteWritesBackFirst(t *testing.T) {
 	a := newTestNodes(t, "a")["a"]
 	a.cfg.WritebackAge = 10 * time.Hour
-	open, diskAtStop := a.cfg.OpenExport, make(chan [32]byte, 1)
+	open, diskAtStop := a.cfg.OpenExport, make(chan digest, 1)
 	a.cfg.OpenExport = func(resource string, eng *device.Engine) (Exported, error) {
 		x, err := open(resource, eng)
 		return watchedExport{x, sync.OnceFunc(func() { diskAtStop <- a.diskSum() })}, err

@@ -7,6 +7,7 @@ import (
 )
 
 func TestMain(m *testing.M) {
+	testutil.CollectGarbageRarely()
 	testutil.ParallelTests(4)
 	m.Run()
 }

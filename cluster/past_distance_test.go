@@ -2,7 +2,6 @@ package cluster
 
 import (
 	"bytes"
-	"crypto/sha256"
 	"fmt"
 	"net"
 	"os"
@@ -118,7 +117,7 @@ func TestRewindManyRanges(t *testing.T) {
 		begin := time.Now()
 		a.order(rewindTo(old), "done,")
 		v.wantTrips(begin, 30)
-		if disk, err := os.ReadFile(a.disk); sha256.Sum256(disk) != want {
+		if disk, err := os.ReadFile(a.disk); digestOf(disk) != want {
 			t.Errorf("the disk lacks the old content: %v", err)
 		}
 	})

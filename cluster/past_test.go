@@ -3,7 +3,6 @@ package cluster
 import (
 	"bytes"
 	"context"
-	"crypto/sha256"
 	"fmt"
 	"math/rand/v2"
 	"os"
@@ -42,7 +41,7 @@ func (n *testNode) awaitPast(at logfile.Position) {
 }
 
 // pastSum returns the digest of the first length bytes of a moment. The rest has to be zeroes.
-func (n *testNode) pastSum(at logfile.Position, length int) [32]byte {
+func (n *testNode) pastSum(at logfile.Position, length int) digest {
 	n.t.Helper()
 	snap, err := n.past().Open(n.t.Context(), snapshot.Spec{Name: ".test", Temporary: true}, timeline.Moment{At: at})
 	if err != nil {
@@ -53,14 +52,14 @@ func (n *testNode) pastSum(at logfile.Position, length int) [32]byte {
 	if err := snap.ReadAt(p[:snap.Size()], 0); err != nil || len(bytes.Trim(p[length:], "\x00")) > 0 {
 		n.t.Fatalf("%s: %v has data after its end, or: %v", n.name, at, err)
 	}
-	return sha256.Sum256(p[:length])
+	return digestOf(p[:length])
 }
 
 // moment is a position with the content that the client has given the device there.
 type moment struct {
 	at     logfile.Position
 	length int
-	sum    [32]byte
+	sum    digest
 }
 
 // Primary and secondary have the exact content at positions drawn by lot, over rotations, TRIM, growth, kills, a handover
@@ -97,7 +96,7 @@ func TestPastIsExact(t *testing.T) {
 				if err != nil {
 					t.Fatal(err)
 				}
-				moments = append(moments, moment{n.logEnd(), len(image), sha256.Sum256(image)})
+				moments = append(moments, moment{n.logEnd(), len(image), digestOf(image)})
 				time.Sleep(time.Duration(rng.IntN(20)) * time.Millisecond) // fake time: writeback makes other layers
 			}
 			flush(t, client)
@@ -152,14 +151,14 @@ func (v verified) growByZeroes(to int64) {
 }
 
 // fillWithNoise overwrites the device of a primary, and returns the position and the digest of the new content.
-func (n *testNode) fillWithNoise(seed byte) (logfile.Position, [32]byte) {
+func (n *testNode) fillWithNoise(seed byte) (logfile.Position, digest) {
 	n.t.Helper()
 	c, p := n.device("r0"), make([]byte, size)
 	defer c.Close()
 	rand.NewChaCha8([32]byte{seed}).Read(p)
 	write(n.t, c, 0, p)
 	flush(n.t, c)
-	return n.logEnd(), sha256.Sum256(p)
+	return n.logEnd(), digestOf(p)
 }
 
 // rewound is a cluster in which c keeps two contents of the device of a.
@@ -167,7 +166,7 @@ type rewound struct {
 	verified
 	a, b, c      *testNode
 	old, present logfile.Position
-	oldSum, sum  [32]byte
+	oldSum, sum  digest
 }
 
 func newRewound(t *testing.T) *rewound {
@@ -200,7 +199,7 @@ func (r *rewound) beginSlowly() snapshotOrder {
 }
 
 // firstContent returns the digest of what the first client gets that can connect to n.
-func (n *testNode) firstContent() [32]byte {
+func (n *testNode) firstContent() digest {
 	n.t.Helper()
 	var c *nbdclient.Client
 	n.await("exports the device", func() bool { c, _ = n.dial(context.Background(), "r0"); return c != nil })
@@ -208,7 +207,7 @@ func (n *testNode) firstContent() [32]byte {
 	return contentSum(n.t, c)
 }
 
-func (r *rewound) allHave(sum [32]byte, nodes ...*testNode) {
+func (r *rewound) allHave(sum digest, nodes ...*testNode) {
 	r.t.Helper()
 	for _, n := range nodes {
 		n.await("has the content, and is not inside a rewind", func() bool { return n.diskSum() == sum && n.past().Rewinding() == nil })

@@ -19,10 +19,14 @@ import (
 	"mars/internal/format/emptymap"
 	"mars/internal/sys/vfs"
 	"mars/internal/testkit/crashfs"
+	"mars/internal/testkit/testutil"
 	"mars/logfile"
 )
 
-func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+func TestMain(m *testing.M) {
+	testutil.CollectGarbageRarely()
+	goleak.VerifyTestMain(m)
+}
 
 const (
 	logDir      = "/mars/resource-r"

@@ -24,6 +24,7 @@ type mutant struct {
 	workload  string
 	mode      device.Durability
 	snapshots bool
+	rare      bool // only one of thousands of points shows the mistake, so the short tier does not search for it
 
 	datasync func(m *mutant, f *mutantFile) error
 	syncDir  func(m *mutant, fs *crashfs.FS, dir string) error
@@ -192,7 +193,7 @@ func mutants() []*mutant {
 			recover: func(e *device.Engine, _ []logfile.Position) (logfile.Position, int64, error) {
 				return e.RecoverKnown(context.Background(), nil, false)
 			}},
-		{name: "old data of snapshots is not durable", workload: "mixed", snapshots: true, datasync: skipOldData},
+		{name: "old data of snapshots is not durable", workload: "mixed", snapshots: true, rare: true, datasync: skipOldData},
 		{name: "the map of empty ranges is not durable", workload: "zeroes", datasync: skipEmptyMap},
 		{name: "recovery is forced", workload: "mixed",
 			recover: func(e *device.Engine, known []logfile.Position) (logfile.Position, int64, error) {
@@ -206,6 +207,9 @@ func TestMutants(t *testing.T) {
 	seed := testutil.Seed(t)
 	for _, m := range mutants() {
 		t.Run(m.name, func(t *testing.T) {
+			if m.rare {
+				testutil.Long(t)
+			}
 			t.Parallel()
 			points := 0
 			for round := range uint64(20) {

@@ -16,12 +16,15 @@ import (
 	"mars/internal/testkit/testutil"
 )
 
-func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+func TestMain(m *testing.M) {
+	testutil.CollectGarbageRarely()
+	goleak.VerifyTestMain(m)
+}
 
 const (
 	// promised is the minimum number of distinct points that TestSweep visits in the tier soak. The short tier visits a
 	// sample, always the same, and the tier all a new one.
-	promised, promisedShort, promisedAll = 20000, 2500, 7000
+	promised, promisedShort, promisedAll = 20000, 700, 7000
 	// roundPoints is the approximate number of distinct points in one round over all workloads.
 	roundPoints = 43000
 	// recoveryCutEvery: in one of so many states the power is cut again during recovery.

@@ -11,7 +11,6 @@ import (
 	"path/filepath"
 	"regexp"
 	"runtime"
-	"runtime/debug"
 	"slices"
 	"testing"
 
@@ -40,7 +39,7 @@ func TestMain(m *testing.M) {
 	}
 	// Post-quantum key exchange and garbage collection would take half of the time.
 	os.Setenv("GODEBUG", "tlsmlkem=0")
-	debug.SetGCPercent(400)
+	testutil.CollectGarbageRarely()
 	dir, err := os.MkdirTemp("", "sim")
 	if err != nil {
 		panic(err)

@@ -18,7 +18,10 @@ import (
 	"mars/symlinktree"
 )
 
-func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+func TestMain(m *testing.M) {
+	testutil.CollectGarbageRarely()
+	goleak.VerifyTestMain(m)
+}
 
 // use creates base trees of testdata/base in the rig.
 func (r *rig) use(names ...string) {
