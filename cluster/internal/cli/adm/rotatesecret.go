@@ -108,7 +108,7 @@ func (r *secretRotation) proceed() error {
 		s.Done("all nodes have the same secret")
 	case !rotating:
 		return r.addNew()
-	case s.Force:
+	case s.Force && !r.onlyStatus:
 		return r.removeOld()
 	case len(r.without) > 0:
 		s.Done("without the new secret: %s. Copy %s there, mode 0600. For a node that is gone for good: "+
