@@ -400,7 +400,7 @@ func (s *zeroSource) Zeros(ctx context.Context, off, length int64) (int64, logfi
 // Holes of sparse disks are read on neither side, however large the devices are. A source that reports ranges of zeros
 // gets requests for digests only for the rest.
 func TestSyncSkipsHoles(t *testing.T) {
-	const size = 64 << 30
+	size := testutil.ByTier[int64](8<<30, 64<<30, 64<<30)
 	primary, _ := fileEngine(t, size, nil)
 	must(t, primary.Submit(ops(nbd.Op{Off: 7 << 30, Data: bytes.Repeat([]byte{7}, 8192)}, nbd.Op{Off: 1 << 30, Len: 1 << 20, Kind: nbd.OpTrim},
 		nbd.Op{Off: size - 4096, Data: bytes.Repeat([]byte{8}, 4096)})))
@@ -417,7 +417,7 @@ func TestSyncSkipsHoles(t *testing.T) {
 		_, err = w.e.FullSync(context.Background(), from, nil, 0, size, func(p SyncProgress) { done = p.Done })
 		must(t, err)
 		if c := w.e.Status().Counters; done != size || c.SyncSame+c.SyncDifferent != size {
-			t.Errorf("done %d, same %d, different %d of %d", done, c.SyncSame, c.SyncDifferent, int64(size))
+			t.Errorf("done %d, same %d, different %d of %d", done, c.SyncSame, c.SyncDifferent, size)
 		}
 		if n := src.digested.Load() + src.read.Load(); n > 8<<20 {
 			t.Errorf("%d bytes of the source were read, want at most 8 MiB", n)

@@ -184,9 +184,10 @@ func TestLineageAfterFailedSync(t *testing.T) {
 	}
 }
 
-// TestLineageMutants: the tests above detect the loss of each check. The short tier tries the first two.
+// TestLineageMutants: the tests above detect the loss of each check.
 func TestLineageMutants(t *testing.T) {
-	for i, m := range []overlay.Patch{
+	testutil.Long(t)
+	for _, m := range []overlay.Patch{
 		{File: "device/internal/replay/loop.go", Old: "if err == nil && rec.Offset == 0 {", New: "if false {"},
 		{File: "device/internal/replay/replay.go", Old: "r.cfg.Lineage.Continue(cur, name); err != nil {", New: "r.cfg.Lineage.Continue(cur, name); false {"},
 		{File: "device/internal/replay/loop.go", Old: "r.cfg.Lineage.Resume(pos.Log); err != nil {", New: "r.cfg.Lineage.Resume(pos.Log); false {"},
@@ -194,9 +195,6 @@ func TestLineageMutants(t *testing.T) {
 		{File: "device/internal/writeback/cycle.go", Old: "w.cfg.Lineage.Save(applied.Log)", New: "error(nil)"},
 	} {
 		t.Run(m.Old, func(t *testing.T) {
-			if i > 1 {
-				testutil.Long(t)
-			}
 			testutil.Detects(t, m, "-run=^TestLineage", "-skip=Mutants")
 		})
 	}

@@ -14,7 +14,7 @@ import (
 
 var (
 	seed  = flag.Uint64("history.seed", 0, "play only this seed")
-	count = flag.Uint64("history.seeds", 25, "play so many histories in a quick test")
+	count = flag.Uint64("history.seeds", testutil.ByTier[uint64](8, 25, 25), "play so many histories in a quick test")
 )
 
 // longSeeds is the number of histories in a long test, unless -history.seeds is larger.

@@ -7,9 +7,10 @@ import (
 	"mars/internal/testkit/testutil"
 )
 
-// TestMutants: the tests with generated histories detect each broken rule. The short tier tries the first one.
+// TestMutants: the tests with generated histories detect each broken rule.
 func TestMutants(t *testing.T) {
-	for i, m := range []struct{ name, file, old, new string }{
+	testutil.Long(t)
+	for _, m := range []struct{ name, file, old, new string }{
 		{"a gap after a fork is ignored", "only.go", "s.afterGap && s.log.Seq > common", "false"},
 		{"a fork is ignored", "relate.go", "case i > 0 && j > 0:", "case false:"},
 		{"a member with own writes after a fork counts as behind", "relate.go", "case at > s.end:\n\t\treturn Diverged", "case false:\n\t\treturn Diverged"},
@@ -30,9 +31,6 @@ func TestMutants(t *testing.T) {
 		{"version links of the common log are enough", "needed.go", "a.sections[min(i+1, len(a.sections)-1)]", "a.sections[i]"},
 	} {
 		t.Run(m.name, func(t *testing.T) {
-			if i > 0 {
-				testutil.Long(t)
-			}
 			testutil.Detects(t, overlay.Patch{File: "cluster/history/" + m.file, Old: m.old, New: m.new}, "-history.seeds=100", "-failfast", "-skip=^TestMutants$")
 		})
 	}

@@ -61,7 +61,7 @@ func sampleKey(t testing.TB) Key {
 }
 
 func newAuthor(t *testing.T, seed uint64, size int) *author {
-	w := &author{t: t, root: t.TempDir(), key: sampleKey(t), rng: rand.New(rand.NewPCG(seed, 0)), now: time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)}
+	w := &author{t: t, root: testutil.MemoryDir(t), key: sampleKey(t), rng: rand.New(rand.NewPCG(seed, 0)), now: time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)}
 	w.chain = NewChainName("a", w.key)
 	w.tip = moment{Name{State: w.id(), Time: w.now, At: logfile.Position{Log: logfile.Name{Seq: 1, Host: "a"}}}, make([]byte, size)}
 	w.fill(w.tip.data[:size*3/4])

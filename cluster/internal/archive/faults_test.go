@@ -13,9 +13,11 @@ import (
 	"mars/internal/testkit/testutil"
 )
 
-// withEachFault runs a test while each of some files is missing, empty, cut or has wrong data.
+// withEachFault runs a test while each of some files is missing, empty, cut or has wrong data. The short tier takes
+// every third file.
 func withEachFault(t *testing.T, files []string, test func(file, fault string)) {
-	for _, file := range files {
+	for i := 0; i < len(files); i += testutil.ByTier(3, 1, 1) {
+		file := files[i]
 		sound, err := os.ReadFile(file)
 		must(t, err)
 		flipped := bytes.Clone(sound)

@@ -204,10 +204,9 @@ func TestClockSlips(t *testing.T) {
 	if testutil.CurrentTier() == testutil.TierSoak {
 		stories = allSlipStories()
 	}
+	cases := newCases(t, stories[1].String())
 	for _, st := range stories {
-		t.Run(st.String(), func(t *testing.T) {
-			once(t)
-			t.Parallel()
+		cases.run(st.String(), func(t *testing.T) {
 			for _, f := range st.play(t).found {
 				t.Error(f)
 			}

@@ -51,7 +51,7 @@ func playContest(t *testing.T, seed uint64, hasty bool) *result {
 // histories do not fork.
 func TestContest(t *testing.T) {
 	once(t)
-	seeds := variants(4, 12, 24)
+	seeds := variants(2, 12, 24)
 	for seed := range seeds {
 		if r := playContest(t, seed, false); len(r.found) > 0 {
 			t.Fatalf("seed %d: %v\n%s", seed, r.found[0], strings.Join(r.trace, "\n"))

@@ -11,7 +11,6 @@ import (
 
 	"mars/internal/testkit/oracle"
 	"mars/internal/testkit/oracle/logoracle"
-	"mars/internal/testkit/testutil"
 )
 
 // failoverStory is a script with marsadm failover. Node a is primary at first. Steps that depend on each other wait for
@@ -19,38 +18,37 @@ import (
 type failoverStory struct {
 	about  string
 	nodes  int
-	short  bool // it belongs to the short tier
 	script func(w *world)
 }
 
 // Stories that also detect mutants.
 var (
-	laggingTaker    = failoverStory{"b lags and takes over in mode async", 3, false, survivorTakesOver("b", "async")}
-	laggingInSync   = failoverStory{"b lags and takes over in mode sync", 3, true, survivorTakesOver("b", "sync", "1")}
-	indirectPrimary = failoverStory{"b reaches the primary only through c", 3, true, primaryBehindThird}
-	returnedLoser   = failoverStory{"the loser of a failover is back, and c lags behind the winner", 3, true, loserIsBack(false)}
+	laggingTaker    = failoverStory{"b lags and takes over in mode async", 3, survivorTakesOver("b", "async")}
+	laggingInSync   = failoverStory{"b lags and takes over in mode sync", 3, survivorTakesOver("b", "sync", "1")}
+	indirectPrimary = failoverStory{"b reaches the primary only through c", 3, primaryBehindThird}
+	returnedLoser   = failoverStory{"the loser of a failover is back, and c lags behind the winner", 3, loserIsBack(false)}
 )
 
 var failoverStories = []failoverStory{
 	laggingTaker, laggingInSync, indirectPrimary, returnedLoser,
-	{"b lags and takes over in mode near", 3, false, survivorTakesOver("b", "near", "1", "100")},
-	{"c has more and takes over in mode async", 3, false, survivorTakesOver("c", "async")},
-	{"c has more and takes over in mode near", 3, false, survivorTakesOver("c", "near", "1", "100")},
-	{"c has more and takes over in mode sync", 3, false, survivorTakesOver("c", "sync", "1")},
-	{"the source dies during the fetch", 3, false, sourceDies},
-	{"the old primary returns during the fetch", 3, true, primaryReturns},
-	{"both survivors run failover at the same time", 3, true, bothTakeOver},
-	{"the first taker dies before it begins a log", 3, false, takerDies},
-	{"the first taker dies before it begins a log, and d has more than c", 4, false, takerDies},
-	{"the taker delays its replay", 3, false, takerDelays},
-	{"the fuller member has paused replay, and the log was rotated", 3, true, sourceHasNotReplayed(false)},
-	{"the fuller member has paused replay, and starts again", 3, false, sourceHasNotReplayed(true)},
-	{"the fuller member has restarted with paused replay, and fetches more", 3, true, fetchesAfterRestart(restart)},
-	{"the fuller member was killed with paused replay, and fetches more", 3, true, fetchesAfterRestart(kill)},
-	{"the loser of a failover is back, and c lags before the fork", 3, false, loserIsBack(true)},
-	{"the loser of a failover is back, c lags before the fork, and d follows the winner", 4, false, loserIsBack(true)},
-	{"the primary dies in the middle of a record, and b takes over", 3, false, tornRecord("b")},
-	{"the primary dies in the middle of a record, and c takes over", 3, false, tornRecord("c")},
+	{"b lags and takes over in mode near", 3, survivorTakesOver("b", "near", "1", "100")},
+	{"c has more and takes over in mode async", 3, survivorTakesOver("c", "async")},
+	{"c has more and takes over in mode near", 3, survivorTakesOver("c", "near", "1", "100")},
+	{"c has more and takes over in mode sync", 3, survivorTakesOver("c", "sync", "1")},
+	{"the source dies during the fetch", 3, sourceDies},
+	{"the old primary returns during the fetch", 3, primaryReturns},
+	{"both survivors run failover at the same time", 3, bothTakeOver},
+	{"the first taker dies before it begins a log", 3, takerDies},
+	{"the first taker dies before it begins a log, and d has more than c", 4, takerDies},
+	{"the taker delays its replay", 3, takerDelays},
+	{"the fuller member has paused replay, and the log was rotated", 3, sourceHasNotReplayed(false)},
+	{"the fuller member has paused replay, and starts again", 3, sourceHasNotReplayed(true)},
+	{"the fuller member has restarted with paused replay, and fetches more", 3, fetchesAfterRestart(restart)},
+	{"the fuller member was killed with paused replay, and fetches more", 3, fetchesAfterRestart(kill)},
+	{"the loser of a failover is back, and c lags before the fork", 3, loserIsBack(true)},
+	{"the loser of a failover is back, c lags before the fork, and d follows the winner", 4, loserIsBack(true)},
+	{"the primary dies in the middle of a record, and b takes over", 3, tornRecord("b")},
+	{"the primary dies in the middle of a record, and c takes over", 3, tornRecord("c")},
 }
 
 func (st failoverStory) play(t *testing.T, seed uint64, opt options) *result {
@@ -66,13 +64,9 @@ func (st failoverStory) play(t *testing.T, seed uint64, opt options) *result {
 // TestFailoverStories plays each story with several seeds; -sim.seeds is their number.
 func TestFailoverStories(t *testing.T) {
 	seeds := variants(1, 2, 6)
+	cases := newCases(t, laggingInSync.about, indirectPrimary.about, "both survivors run failover at the same time")
 	for _, st := range failoverStories {
-		t.Run(st.about, func(t *testing.T) {
-			once(t)
-			if !st.short {
-				testutil.Long(t)
-			}
-			t.Parallel()
+		cases.run(st.about, func(t *testing.T) {
 			for seed := *firstFlag; seed < *firstFlag+seeds; seed++ {
 				log := &record{}
 				if r := st.play(t, seed, options{log: log}); len(r.found) > 0 {
@@ -89,6 +83,7 @@ func TestFailoverMutants(t *testing.T) {
 		defer f.n.succeeds(commandTime, []string{"resume-fetch"})
 		return f.command("pause-fetch") && f.command("--force", "primary")
 	}
+	cases := newCases(t, "it does not fetch confirmed writes", "it passes over a primary that answers")
 	for _, m := range []struct {
 		name, rule string
 		in         failoverStory
@@ -104,9 +99,7 @@ func TestFailoverMutants(t *testing.T) {
 			return f.command("--host=c", "pause-replay") && f.command("failover")
 		}},
 	} {
-		t.Run(m.name, func(t *testing.T) {
-			once(t)
-			t.Parallel()
+		cases.run(m.name, func(t *testing.T) {
 			if r := m.in.play(t, 1, options{failover: m.failover}); len(r.found) == 0 || r.found[0].rule != m.rule {
 				t.Errorf("seed 1: findings %.600v, want %s first", r.found, m.rule)
 			}

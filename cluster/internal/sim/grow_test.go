@@ -87,6 +87,7 @@ func (w *world) resetTail(s *session) bool {
 
 // TestGrowthStories plays scripts in which the device grows by zeroes.
 func TestGrowthStories(t *testing.T) {
+	cases := newCases(t, "the primary loses its power during the resize")
 	for about, script := range map[string]func(*world){
 		"b misses the resize, and takes over":           missesResize,
 		"both sides of a split brain grow, a keeps on":  bothSidesGrow(0),
@@ -94,9 +95,7 @@ func TestGrowthStories(t *testing.T) {
 		"the primary loses its power during the resize": powerCutInResize(0),
 		"a secondary loses its power during the resize": powerCutInResize(1),
 	} {
-		t.Run(about, func(t *testing.T) {
-			once(t)
-			t.Parallel()
+		cases.run(about, func(t *testing.T) {
 			for seed := *firstFlag; seed < *firstFlag+variants(1, 3, 6); seed++ {
 				log := &record{}
 				if r := playGrowth(t, seed, script, options{log: log}); len(r.found) > 0 {

@@ -135,7 +135,7 @@ func isProgressLink(link string) bool {
 // acknowledged write is lost. In the tier soak, each step is tried on each node, with and without a
 // power cut, and with a third node.
 func TestHandoverBreaksOff(t *testing.T) {
-	stride := testutil.ByTier(7, 1, 1)
+	stride := testutil.ByTier(19, 1, 1)
 	for _, victim := range []string{"marsadm", "a", "b"} {
 		t.Run(victim, func(t *testing.T) {
 			once(t)

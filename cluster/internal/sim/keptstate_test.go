@@ -51,10 +51,8 @@ func playKeptState(t *testing.T, steps string, log *record) *result {
 }
 
 // testKeptState plays a story as a subtest.
-func testKeptState(t *testing.T, name, steps string) {
-	t.Run(name, func(t *testing.T) {
-		once(t)
-		t.Parallel()
+func testKeptState(cases *cases, name, steps string) {
+	cases.run(name, func(t *testing.T) {
 		log := &record{}
 		if r := playKeptState(t, steps, log); len(r.found) > 0 {
 			t.Errorf("%.1200v\nwhat happened: %s", r.found[0], log.save("kept-"+strings.ReplaceAll(name, " ", "-")))
@@ -63,8 +61,9 @@ func testKeptState(t *testing.T, name, steps string) {
 }
 
 func TestKeptState(t *testing.T) {
+	cases := newCases(t, "old primary", "power cut in the sync")
 	for name, steps := range keptStateStories {
-		testKeptState(t, name, steps)
+		testKeptState(cases, name, steps)
 	}
 }
 
@@ -86,13 +85,16 @@ func cancelledRestore(op int) string {
 
 // TestInterruptedRestore kills marsd, or cuts the power, between the order to restore and the device.
 func TestInterruptedRestore(t *testing.T) {
-	stride := testutil.ByTier(149, 23, 1)
+	const inTheMiddle = "power-cut in the middle"
+	cases := newCases(t, inTheMiddle)
+	testKeptState(cases, inTheMiddle, interruptedRestore(restoreOps/2, "power-cut"))
+	stride := testutil.ByTier(23, 23, 1)
 	for i, fault := range []string{"power-cut", "crash"} {
 		for op := 1 + (int(testutil.Seed(t)%1000)+70+40*i)%stride; op <= restoreOps; op += stride {
-			testKeptState(t, fmt.Sprint(fault, " at ", op), interruptedRestore(op, fault))
+			testKeptState(cases, fmt.Sprint(fault, " at ", op), interruptedRestore(op, fault))
 			if fault == "crash" {
-				testKeptState(t, fmt.Sprint("abandoned at ", op), abandonedRestore(op))
-				testKeptState(t, fmt.Sprint("cancelled at ", op), cancelledRestore(op))
+				testKeptState(cases, fmt.Sprint("abandoned at ", op), abandonedRestore(op))
+				testKeptState(cases, fmt.Sprint("cancelled at ", op), cancelledRestore(op))
 			}
 		}
 	}

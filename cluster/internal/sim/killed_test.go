@@ -10,8 +10,8 @@ import (
 )
 
 // TestKilledCommands: if marsadm is killed before any of its changes, the repeated command completes the operation, and
-// the opposite one cancels it. The short tier tries one change of each command, and the tier all every seventh. The
-// tier soak tries each one, with and without a pause in which marsd acts.
+// the opposite one cancels it. The short tier tries one change of some commands, and the tier all every seventh of
+// each. The tier soak tries each one, with and without a pause in which marsd acts.
 func TestKilledCommands(t *testing.T) {
 	const (
 		deleted  = "must a: delete-resource r --force;sleep 1s;"
@@ -19,6 +19,7 @@ func TestKilledCommands(t *testing.T) {
 		pooled   = deleted + "must " + inPools + ";write r 0 2;"
 		snapshot = "must b: snapshot r s;"
 	)
+	cases := newCases(t, "repeat-create", "cancel-join-in-pool", "repeat-leave", "cancel-delete", "repeat-move")
 	for _, c := range []struct {
 		name, before, line string
 		sample             int
@@ -38,9 +39,7 @@ func TestKilledCommands(t *testing.T) {
 			if then == "cancel" && !slices.Contains(cancellable, strings.Fields(c.line)[1]) {
 				continue
 			}
-			t.Run(then+"-"+c.name, func(t *testing.T) {
-				once(t)
-				t.Parallel()
+			cases.run(then+"-"+c.name, func(t *testing.T) {
 				try := func(at, turn int) bool {
 					return playKill(t, fmt.Sprintf("write r 0 2;%s%s-at %d %ds %s;write r 1 2", c.before, then, at, turn%2*3, c.line))
 				}

@@ -22,10 +22,10 @@ func (s *scenario) drawsAuto() bool {
 	return (s.seed >= autoSeeds && s.seed < scenarioSeeds) || (s.drawsCluster() && s.seed%5 < 2)
 }
 
-// TestScenariosOfAutoFailover plays scenarios with voters and automatic failover.
+// TestScenariosOfAutoFailover plays scenarios with voters and automatic failover. The short tier plays only files.
 func TestScenariosOfAutoFailover(t *testing.T) {
 	nth := func(n uint64) uint64 { return autoSeeds + n%(scenarioSeeds-autoSeeds) }
-	family{seed: nth, short: 2, fixed: 8, faulty: []uint64{nth(225), nth(277), nth(1071), nth(1155), nth(2029), nth(3025)}, onlyFixed: true}.test(t)
+	family{seed: nth, fixed: 8, faulty: []uint64{nth(225), nth(277), nth(1071), nth(1155), nth(2029), nth(3025)}, onlyFixed: true}.test(t)
 }
 
 func init() {

@@ -17,6 +17,7 @@ func notDemanded(names []string, demanded map[string]int) []string {
 
 // TestContractsApply: each precondition accepts a command of an ordinary session.
 func TestContractsApply(t *testing.T) {
+	testutil.Long(t)
 	once(t)
 	t.Parallel()
 	const session = `a: set-retention r 5s --force;b: set-archive r /server/archive 7d;write r 0 1;note @t;a: mark r m;write r 1 1

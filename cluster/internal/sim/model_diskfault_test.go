@@ -29,10 +29,10 @@ const (
 
 func (s *scenario) drawsDisks() bool { return s.seed >= diskSeeds && s.seed < openingSeeds }
 
-// TestScenariosOfDisks plays scenarios in which disks often fail.
+// TestScenariosOfDisks plays scenarios in which disks often fail. The short tier plays only files.
 func TestScenariosOfDisks(t *testing.T) {
 	nth := func(n uint64) uint64 { return diskSeeds + n%(openingSeeds-diskSeeds) }
-	family{seed: nth, short: 1, fixed: 6, faulty: []uint64{345267701, 345708714, 345780458, 346975979, 348280872}, onlyFixed: true}.test(t)
+	family{seed: nth, fixed: 6, faulty: []uint64{345267701, 345708714, 345780458, 346975979, 348280872}, onlyFixed: true}.test(t)
 }
 
 // Negative control: the model notices a primary that returns the older block of a replica.

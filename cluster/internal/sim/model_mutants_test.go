@@ -66,6 +66,7 @@ func TestModelMutants(t *testing.T) {
 		backups = "a: backup r /server/backup;write r 0 1;sleep 2s;a: backup r /server/backup --force;"
 		nothing = "view r"
 	)
+	cases := newCases(t, "P4", "P19", "P22", "P23", "P24", "read", "present", "handover", "failover", "verify", "moment")
 	for name, c := range map[string]struct {
 		steps  string
 		mutate func(*model)
@@ -112,9 +113,7 @@ func TestModelMutants(t *testing.T) {
 		"P24, an early expiry":     {backups + "a: archive prune /server/backup 1h --force", instead("archive", "archive prune /server/backup 1s --force", -1)},
 	} {
 		rule, _, _ := strings.Cut(name, ",")
-		t.Run(name, func(t *testing.T) {
-			once(t)
-			t.Parallel()
+		cases.run(name, func(t *testing.T) {
 			s := &scenario{seed: 1, nodes: 3, members: 3, steps: strings.Split(c.steps, ";")}
 			m := newModel(s)
 			c.mutate(m)

@@ -33,6 +33,7 @@ func TestRenewalMutants(t *testing.T) {
 		renewal     = "write r 0 1;a: delete-resource r --force;a: create-resource r /dev/new r 72K"
 		killedLeave = "b: down r;repeat-at 1 0s b: leave-resource r"
 	)
+	cases := newCases(t, "kept-disk", "unfinished, refused")
 	for name, c := range map[string]struct {
 		steps, verb string
 		mutant
@@ -47,9 +48,7 @@ func TestRenewalMutants(t *testing.T) {
 		"unfinished, refused":   {killedLeave, "leave-resource", afterKill(adm.ExitFailed)},
 		"unfinished, no effect": {killedLeave, "leave-resource", afterKill(adm.ExitDone)},
 	} {
-		t.Run(name, func(t *testing.T) {
-			once(t)
-			t.Parallel()
+		cases.run(name, func(t *testing.T) {
 			s := &scenario{seed: lifeSeeds, nodes: 3, members: 2, steps: strings.Split(c.steps, ";"), allValid: true}
 			m := newModel(s)
 			m.misrun = func(line []string, run func(...string) int) int {

@@ -11,6 +11,7 @@ import (
 // TestKilledMove kills a move or its cancellation before one of its changes. Then each direction has to work on another
 // node, and has to leave a replica that follows the device.
 func TestKilledMove(t *testing.T) {
+	testutil.Long(t)
 	const copied = "must a: move r b c --no-wait;catches-up c;"
 	for name, c := range map[string]struct{ before, killed string }{
 		"secondary":    {"", "b c"},
@@ -20,12 +21,9 @@ func TestKilledMove(t *testing.T) {
 		for _, next := range []string{"b c", "c b"} {
 			t.Run(name+" then "+next, func(t *testing.T) {
 				once(t)
-				if name == "primary" || next == c.killed {
-					testutil.Long(t)
-				}
 				t.Parallel()
 				const inPool = "must b: down r;must b: leave-resource r;must b: join-resource r --pool default;catches-up b;must b: snapshot r s;"
-				stride := testutil.ByTier(15, 9, 1)
+				stride := testutil.ByTier(9, 9, 1)
 				for at, killed := stride, true; killed && !t.Failed(); at += stride {
 					t.Log("killed at change", at)
 					killed = playKilledMove(t, fmt.Sprintf("%s%swrite r 0 2;kill-at %d a: move r %s;sleep 1s;must b: move r %s;write r 2 2;catches-up %s;members 2",

@@ -4,6 +4,8 @@ import (
 	"math/rand/v2"
 	"testing"
 	"time"
+
+	"mars/internal/testkit/testutil"
 )
 
 // roundStory is a story with several rounds.
@@ -39,7 +41,9 @@ func roundStoryOf(seed uint64) (*schedule, bool) {
 func TestRoundStories(t *testing.T) {
 	var seeds []uint64
 	for _, st := range roundStories {
-		seeds = append(seeds, variantsOf(st.about, min(variants(1, 3, 8), roundVariants))...)
+		if !testutil.Short() || st.about == reusedName {
+			seeds = append(seeds, variantsOf(st.about, min(variants(1, 3, 8), roundVariants))...)
+		}
 	}
 	play(t, seeds)
 }

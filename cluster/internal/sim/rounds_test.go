@@ -28,7 +28,7 @@ var oldFaultyRounds = []uint64{591371154}
 // TestRounds plays seeds with several rounds, which must have no finding. -sim.first counts from roundSeeds.
 func TestRounds(t *testing.T) {
 	nth := func(n uint64) uint64 { return roundSeeds + n%roundSeeds%(roundStorySeeds-roundSeeds) }
-	family{seed: nth, short: 2, fixed: fixedRoundSeeds, faulty: faultyRounds}.test(t)
+	family{seed: nth, short: 1, fixed: fixedRoundSeeds, faulty: faultyRounds}.test(t)
 }
 
 // roundsOf returns the schedule of a seed with several rounds.

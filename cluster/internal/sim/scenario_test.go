@@ -12,8 +12,8 @@ import (
 	"time"
 
 	"mars/internal/format/volume"
+	"mars/internal/sys/lists"
 	"mars/internal/testkit/crashfs"
-	"mars/internal/testkit/testutil"
 )
 
 var scenarioFlag = flag.String("sim.scenario", "", "TestScenarioFiles plays only this file, and keeps the logs of its nodes")
@@ -133,34 +133,55 @@ func TestScenarios(t *testing.T) {
 		return scenarioSeeds + (n-n/3)%(openingSeeds-scenarioSeeds)
 	}
 	faulty := []uint64{301389558, 311770703, 327146389, 327146477, 312033368, 345405724, 349532423, 350000135, 350000154}
-	family{seed: nth, short: 5, fixed: 30, faulty: faulty, onlyFixed: true}.test(t)
+	family{seed: nth, short: 1, fixed: 30, faulty: faulty, onlyFixed: true}.test(t)
 }
 
-// TestScenariosOfLife plays scenarios in which replicas and resources also end and begin again.
+// TestScenariosOfLife plays scenarios in which replicas and resources also end and begin again. The short tier plays
+// only files.
 func TestScenariosOfLife(t *testing.T) {
 	nth := func(n uint64) uint64 { return lifeSeeds + n%(volumeSeeds-lifeSeeds) }
 	faulty := []uint64{nth(33), nth(55), nth(61), nth(1144), 376901110, 393912357, 396103075, 388720575, 388720634, 395035292}
-	family{seed: nth, short: 1, fixed: 12, faulty: faulty, onlyFixed: true}.test(t)
+	family{seed: nth, fixed: 12, faulty: faulty, onlyFixed: true}.test(t)
 }
 
-// TestScenarioFiles plays the scenarios that have found a fault, and in the long tiers the failures under an opening.
+// shortScenarios names the files that the short tier plays: one or two for each feature.
+var shortScenarios = []string{
+	"advice-without-primary",
+	"archive-continues",
+	"auto-partition",
+	"auto-partition-sync",
+	"clone",
+	"cluster-life",
+	"copy-before-gap-syncs",
+	"disk-fails-across-restart",
+	"disk-of-primary-outvoted",
+	"leave-with-only-mark",
+	"move-takes-past-along",
+	"rejoin-by-log",
+	"renewal-under-client",
+	"replace-silent-member",
+	"rewind-to-snapshot",
+	"sync-failover-unconfirmed-write",
+}
+
+// scenarioName returns the name of the subtest for a file.
+func scenarioName(file string) string { return strings.TrimSuffix(filepath.Base(file), ".txt") }
+
+// TestScenarioFiles plays the scenarios that have found a fault, and the failures under an opening.
 func TestScenarioFiles(t *testing.T) {
-	slow := []string{"auto-storage-fails", "auto-fenced-device-replaced", "auto-force-abandoned"}
+	sample := shortScenarios
 	files, _ := filepath.Glob("testdata/scenarios/*.txt")
 	if *scenarioFlag != "" {
 		files = strings.Split(*scenarioFlag, ",")
+		sample = lists.Map(files, scenarioName)
 	}
 	if len(files) == 0 {
 		t.Fatal("no scenario was found")
 	}
+	cases := newCases(t, sample...)
 	for _, file := range files {
-		name := strings.TrimSuffix(filepath.Base(file), ".txt")
-		t.Run(name, func(t *testing.T) {
-			once(t)
-			if (strings.HasPrefix(name, "opening-") || slices.Contains(slow, name)) && *scenarioFlag == "" {
-				testutil.Long(t)
-			}
-			t.Parallel()
+		name := scenarioName(file)
+		cases.run(name, func(t *testing.T) {
 			text, err := os.ReadFile(file)
 			if err != nil {
 				t.Fatal(err)

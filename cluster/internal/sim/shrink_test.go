@@ -4,6 +4,8 @@ import (
 	"flag"
 	"slices"
 	"testing"
+
+	"mars/internal/testkit/testutil"
 )
 
 // shrinkRuns limits the search for a shorter schedule.
@@ -61,6 +63,7 @@ func TestShrink(t *testing.T) {
 		t.Errorf("%vis enough for %v", s, r.found[0])
 		return
 	}
+	testutil.Long(t)
 	m := mutants()[0]
 	for seed := uint64(1); ; seed++ {
 		s := newSchedule(seed)

@@ -78,14 +78,17 @@ func once(t *testing.T) {
 
 // TestSim plays seeds with one round.
 func TestSim(t *testing.T) {
-	family{seed: func(n uint64) uint64 { return n }, short: 20, fixed: fixedSeeds, faulty: faulty}.test(t)
+	family{seed: func(n uint64) uint64 { return n }, short: 4, fixed: fixedSeeds, faulty: faulty}.test(t)
 }
 
 // TestStories plays each schedule that has led to a fault, in several variants.
 func TestStories(t *testing.T) {
+	sample := []string{restoredPrimary, clonedPrimary, exchangedDisk}
 	var seeds []uint64
 	for _, st := range stories {
-		seeds = append(seeds, variantsOf(st.about, testutil.ByTier[uint64](1, 3, 8))...)
+		if !testutil.Short() || slices.Contains(sample, st.about) {
+			seeds = append(seeds, variantsOf(st.about, testutil.ByTier[uint64](1, 3, 8))...)
+		}
 	}
 	play(t, seeds)
 }
@@ -98,8 +101,7 @@ func variantsOf(about string, n uint64) (seeds []uint64) {
 	return seeds
 }
 
-// faulty has the seeds above fixedSeeds that have found a fault. Each fault has one story, which the short tier
-// plays.
+// faulty has the seeds above fixedSeeds that have found a fault. Each fault has one story.
 var faulty = slices.Concat(oldFaulty, []uint64{718, 797, 1798330828038674394, 1798330828038675361, 1798330828038675952})
 
 // oldFaulty has those that found their fault without marsadm failover. They keep their schedules, as the fixed

@@ -140,7 +140,7 @@ func snapshotSeeds(n int) (seeds []uint64) {
 
 // TestSnapshots plays some seeds with snapshots. In the other tiers TestSim and TestRounds play many more.
 func TestSnapshots(t *testing.T) {
-	play(t, snapshotSeeds(6))
+	play(t, snapshotSeeds(int(variants(2, 6, 6))))
 }
 
 // Negative control: the check finds old data that a node does not store.

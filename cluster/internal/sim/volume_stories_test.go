@@ -14,11 +14,7 @@ import (
 	"mars/internal/format/volume"
 	"mars/internal/testkit/crashfs"
 	"mars/internal/testkit/oracle"
-	"mars/internal/testkit/testutil"
 )
-
-// slowVolumeStory takes as long as 30 seeds, so the short tier leaves it out.
-const slowVolumeStory = "two volumes are added, and b gets its disks late"
 
 // volumeStories are scripts in which the volumes change under load. Node a is primary at first.
 var volumeStories = []struct {
@@ -26,7 +22,7 @@ var volumeStories = []struct {
 	segments int // of the plan oneByOne, at first
 	script   func(w *world)
 }{
-	{slowVolumeStory, 1, lateDisks},
+	{"two volumes are added, and b gets its disks late", 1, lateDisks},
 	{"b lacks a volume and takes over, and a returns", 2, takeOverWithout},
 	{"a volume is removed, and b lags and takes over", 3, takeOverBeforeRemoval},
 	{"a volume is removed, and b lags and catches up", 3, catchUpWithRemoval},
@@ -43,13 +39,9 @@ var volumeStories = []struct {
 // TestVolumeStories plays each story with several seeds; -sim.seeds is their number.
 func TestVolumeStories(t *testing.T) {
 	seeds := variants(1, 2, 12)
+	cases := newCases(t, "a volume grows, and b takes the role", "the primary loses its power while a volume is added")
 	for _, st := range volumeStories {
-		t.Run(st.about, func(t *testing.T) {
-			once(t)
-			if st.about == slowVolumeStory {
-				testutil.Long(t)
-			}
-			t.Parallel()
+		cases.run(st.about, func(t *testing.T) {
 			for seed := *firstFlag; seed < *firstFlag+seeds; seed++ {
 				log := &record{}
 				if r := playVolumes(t, seed, st.segments, st.script, options{log: log}); len(r.found) > 0 {

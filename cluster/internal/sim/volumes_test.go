@@ -177,7 +177,7 @@ var faultyWithVolumes = []uint64{
 // TestVolumes plays seeds with volumes.
 func TestVolumes(t *testing.T) {
 	nth := func(n uint64) uint64 { return volumeSeeds + n%(roundSeeds-volumeSeeds) }
-	family{seed: nth, short: 3, fixed: 8, faulty: faultyWithVolumes}.test(t)
+	family{seed: nth, short: 1, fixed: 8, faulty: faultyWithVolumes}.test(t)
 }
 
 // Negative control: the checks find a node that flushes only the disk of the first volume.

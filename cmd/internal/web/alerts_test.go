@@ -13,6 +13,7 @@ import (
 	"mars/cluster"
 	"mars/cluster/status"
 	"mars/internal/testkit/alerttest"
+	"mars/internal/testkit/testutil"
 	"mars/internal/testkit/treetext"
 	"mars/symlinktree"
 )
@@ -83,7 +84,7 @@ func TestAlerts(t *testing.T) {
 		if len(parts) > 0 && strings.HasPrefix(parts[0].Head, "node ") {
 			node = strings.TrimPrefix(parts[0].Head, "node ")
 		}
-		place := treetext.Place{Root: t.TempDir(), Dir: t.TempDir()}
+		place := treetext.Place{Root: testutil.MemoryDir(t), Dir: t.TempDir()}
 		tree, err := symlinktree.Open(place.Root, symlinktree.Options{Node: node, Passive: true,
 			Clock: symlinktree.NewClock(func() time.Time { return treetext.Now })})
 		if err != nil {

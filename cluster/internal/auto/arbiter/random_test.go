@@ -157,7 +157,7 @@ func (w *world) disturb() {
 // The seed repeats the faults, but not the time-outs of Raft.
 func TestRandomFaults(t *testing.T) {
 	first := testutil.Seed(t)
-	for seed := first; seed < first+testutil.ByTier[uint64](3, 20, 500) && !t.Failed(); seed++ {
+	for seed := first; seed < first+testutil.ByTier[uint64](1, 20, 500) && !t.Failed(); seed++ {
 		t.Log("seed", seed)
 		o := newOracle()
 		inWorld(t, seed, 6, o.client, func(w *world) {

@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -14,6 +15,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"mars/internal/testkit/testutil"
 	"mars/internal/testkit/treetext"
 )
 
@@ -113,6 +115,9 @@ func writeDiffs(t testing.TB, rows []matrixRow, diffs map[[2]string]string) {
 	must(t, os.WriteFile(matrixDiffs, []byte(b), 0o644))
 }
 
+// shortSituations are the columns of the matrix that the short tier runs.
+var shortSituations = []string{"secondary", "primary open", "split brain"}
+
 // TestRefusalMatrix runs every command in every situation, and compares its result and its changes.
 func TestRefusalMatrix(t *testing.T) {
 	rows, changes := matrixRows(t), readDiffs(t)
@@ -125,6 +130,9 @@ func TestRefusalMatrix(t *testing.T) {
 	t.Run("cells", func(t *testing.T) {
 		for x, s := range situations {
 			t.Run(strings.ReplaceAll(s.name, " ", "-"), func(t *testing.T) {
+				if !slices.Contains(shortSituations, s.name) && !*update && !*printMatrix {
+					testutil.Long(t)
+				}
 				t.Parallel()
 				c := newColumn(t, s)
 				defer c.end()

@@ -15,6 +15,7 @@ import (
 
 // TestMutants: TestModel notices each mistake against the invariants 2 to 5 of DESIGN.md.
 func TestMutants(t *testing.T) {
+	testutil.Long(t)
 	const dir = "cluster/internal/remote/forward/"
 	// In new, OLD stands for old, and ON for the condition that the mutant is active.
 	mutants := []struct{ name, file, old, new string }{
