@@ -39,7 +39,7 @@ func TestDrainAndFailback(t *testing.T) {
 	wantRoles(a, a)
 	wantRefusal(other, "add --live", "drain", a.Name)
 	wantRoles(a, b)
-	wantRefusal(other, "done, but the device is still in use on hosta", "drain", a.Name, "--live")
+	wantRefusal(other, "done, but the device is still in use on hosta", "drain", a.Name, "--live", longPause)
 	load.More(a, 10)
 	load.Finish()
 	other.Adm("drain", a.Name)
