@@ -21,6 +21,7 @@ import (
 
 // TestBare: the bare server returns what was written, and both its disk and that of its replica get it.
 func TestBare(t *testing.T) {
+	testutil.Long(t)
 	if err := checkBare(t); err != nil {
 		t.Fatal(err)
 	}

@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -222,7 +223,7 @@ func (n *testNode) stop() {
 
 func (n *testNode) makeDisk(fill byte) {
 	n.t.Helper()
-	if err := os.WriteFile(n.disk, []byte(strings.Repeat(string(fill), size)), 0o600); err != nil {
+	if err := os.WriteFile(n.disk, bytes.Repeat([]byte{fill}, size), 0o600); err != nil {
 		n.t.Fatal(err)
 	}
 }

@@ -155,6 +155,7 @@ func TestRepairRoundTrips(t *testing.T) {
 
 // A repair waits for its sources also when they count as unreachable, until it is stopped.
 func TestRepairOutage(t *testing.T) {
+	testutil.Long(t)
 	for _, stop := range []bool{false, true} {
 		runInFakeTime(t, fmt.Sprint("stop=", stop), func(t *testing.T) {
 			v, a, token := beginFarRepair(t)

@@ -209,6 +209,7 @@ func testRejoinAfterTakeover(t *testing.T) {
 
 // The old primary is killed with writes that only its logs have, and again during its rejoin.
 func TestRejoinAcrossKill(t *testing.T) {
+	testutil.Long(t)
 	for steps := 20; steps > 0; steps -= testutil.ByTier(7, 1, 1) {
 		runInFakeTime(t, fmt.Sprint(steps), func(t *testing.T) {
 			x := newVotingTrio(t, func(n *testNode) { n.cfg.WritebackAge = 10 * time.Second })
@@ -226,7 +227,10 @@ func TestRejoinAcrossKill(t *testing.T) {
 	}
 }
 
-func TestRejoinAfterTwoTakeovers(t *testing.T) { fakeTime(t, testRejoinAfterTwoTakeovers) }
+func TestRejoinAfterTwoTakeovers(t *testing.T) {
+	testutil.Long(t)
+	fakeTime(t, testRejoinAfterTwoTakeovers)
+}
 
 func testRejoinAfterTwoTakeovers(t *testing.T) {
 	x := newVotingTrio(t, nil)

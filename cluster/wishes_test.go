@@ -9,6 +9,7 @@ import (
 	"mars/cluster/internal/archive"
 	"mars/internal/format/schema"
 	"mars/internal/sys/vfs"
+	"mars/internal/testkit/testutil"
 )
 
 func (n *testNode) giveTarget(name, dir string) {
@@ -82,6 +83,7 @@ func TestWishOnlyLengthens(t *testing.T) {
 
 // A successor with a short span leaves the moments of a dead member until they expire by the span of that member.
 func TestWishOutlastsMember(t *testing.T) {
+	testutil.Long(t)
 	fakeTime(t, func(t *testing.T) {
 		x := newWished(t, func(n *testNode) {
 			n.cfg.Scan, n.cfg.Heartbeat, n.cfg.TreePoll, n.cfg.RetryMax = time.Second, 2*time.Second, time.Second, 5*time.Second

@@ -119,6 +119,7 @@ func TestDemo(t *testing.T) {
 
 // TestDemoInterrupted: after Ctrl-C and after kill -9 of the demo none of its daemons runs.
 func TestDemoInterrupted(t *testing.T) {
+	testutil.Long(t)
 	t.Parallel()
 	oneDemo(t)
 	for _, sig := range []syscall.Signal{syscall.SIGINT, syscall.SIGKILL} {

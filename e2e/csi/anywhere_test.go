@@ -22,6 +22,7 @@ func (n *node) awaitRole(v *volume) {
 
 // TestMigration: a raw volume is on two nodes, one of them without a replica, and the role follows the writer.
 func TestMigration(t *testing.T) {
+	testutil.Long(t)
 	t.Parallel()
 	c, v := newCluster(t), newVolume("vm", "block", mib, "access=migratable")
 	v.VolumeCapabilities[0].AccessMode.Mode = csi.VolumeCapability_AccessMode_MULTI_NODE_MULTI_WRITER

@@ -15,6 +15,7 @@ import (
 
 // TestMove: a volume follows its pod, and is on one node at a time. That holds also for a raw device that is not open.
 func TestMove(t *testing.T) {
+	testutil.Long(t)
 	t.Parallel()
 	c := newCluster(t)
 	for _, kind := range []string{"ext4", "block"} {

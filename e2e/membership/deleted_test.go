@@ -6,12 +6,14 @@ import (
 	"testing"
 
 	"mars/e2e/internal/rig"
+	"mars/internal/testkit/testutil"
 )
 
 const deletedSize = 1 << 20
 
 // TestDeleteWritesBack: both disks get the writes that only the log had, and the next resource has no snapshot or past.
 func TestDeleteWritesBack(t *testing.T) {
+	testutil.Long(t)
 	t.Parallel()
 	c := rig.NewCluster(t, 2, rig.WithArgs(rig.FastArgs...), rig.WithArgs("--writeback-age=20s"))
 	a, b := c.Nodes[0], c.Nodes[1]

@@ -7,12 +7,14 @@ import (
 	"testing"
 
 	"mars/e2e/internal/rig"
+	"mars/internal/testkit/testutil"
 	"mars/symlinktree"
 )
 
 // TestRemovedFiles: marsd creates the socket, the link to the device and its lock file again when another program has
 // removed them, also with their directories. Connected clients stay. If a socket cannot be created, check reports it.
 func TestRemovedFiles(t *testing.T) {
+	testutil.Long(t)
 	t.Parallel()
 	a := rig.WithDevices(t)
 	t.Cleanup(func() { rig.ClearFuse(a) })

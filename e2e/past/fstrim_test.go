@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"mars/e2e/internal/rig"
+	"mars/internal/testkit/testutil"
 )
 
 // bytesRead returns how much a block device has read.
@@ -24,6 +25,7 @@ func bytesRead(t *testing.T, dev string) int64 {
 // TestFstrimOnBlockDevices: after the TRIM of mkfs, no join, backup, or fstrim with a snapshot reads the free space,
 // also after a kill and a restart. The snapshots keep the trimmed file.
 func TestFstrimOnBlockDevices(t *testing.T) {
+	testutil.Long(t)
 	const size, written = 8 << 30, 16 * rig.MiB
 	rig.NeedBlockLayer(t, "mkfs.ext4", "fstrim", "debugfs", "nbdfuse")
 	cl := rig.NewCluster(t, 2)

@@ -89,12 +89,13 @@ func write(c *rig.Cluster, n *rig.Node, res, text string, sums map[string]string
 
 // TestReleasedTree: today's version opens the tree, logs and disks of a released version completely. After a downgrade
 // the released version opens them, too, whether marsd was stopped or killed. The short tier leaves out the downgrade,
-// for which the released programs have to be built, and the orderly stop.
+// for which the released programs have to be built, the orderly stop, and the versions between the oldest and the newest.
 func TestReleasedTree(t *testing.T) {
 	for _, version := range rig.Released {
 		for _, killed := range []bool{false, true} {
 			t.Run(fmt.Sprintf("%s/killed=%v", version, killed), func(t *testing.T) {
-				if !killed {
+				isOldestOrNewest := version == rig.Released[0] || version == rig.Released[len(rig.Released)-1]
+				if !killed || !isOldestOrNewest {
 					testutil.Long(t)
 				}
 				t.Parallel()

@@ -7,11 +7,13 @@ import (
 	"testing"
 
 	"mars/e2e/internal/rig"
+	"mars/internal/testkit/testutil"
 )
 
 // TestFailoverDuringSync: the primary dies after a sync has overwritten a part of the only replica. That takes over with
 // its former state and its snapshot, and the old primary returns to a split brain.
 func TestFailoverDuringSync(t *testing.T) {
+	testutil.Long(t)
 	t.Parallel()
 	const size = 8 * rig.MiB
 	c := rig.NewCluster(t, 2)

@@ -112,6 +112,7 @@ func movesBothWays(t *testing.T, n *rig.Node, d diskContent, res string, size in
 // TestDiskContent: a partition table and a file system are at the same offsets on a disk and on the device of its
 // resource.
 func TestDiskContent(t *testing.T) {
+	testutil.Long(t)
 	t.Parallel()
 	a := rig.WithDevices(t)
 	movesBothWays(t, a, diskContents[0], "gpt4096", 64*rig.MiB, 4096)

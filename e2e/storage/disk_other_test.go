@@ -22,6 +22,7 @@ func refused(p *rig.OwnDisks, n *rig.Node, command string) {
 // TestDiskRestored: the disk of a secondary is restored from an older copy while marsd is stopped. marsd does not use
 // it until invalidate has synced it.
 func TestDiskRestored(t *testing.T) {
+	testutil.Long(t)
 	t.Parallel()
 	p := rig.NewOwnDisks(t)
 	p.B.Stop()

@@ -24,6 +24,7 @@ func growDisks(x *rig.Trio, to int64, nodes ...*rig.Node) {
 // TestResizeKeepsReplicas: hostb is down during the resize, and hostc delays its replay and may not copy anything. In mode
 // sync hostc confirms a write to the new part. The primary dies; hostb returns and takes over without a loss.
 func TestResizeKeepsReplicas(t *testing.T) {
+	testutil.Long(t)
 	testutil.Program(t, "qemu-io")
 	t.Parallel()
 	x := rig.NewTrio(t)

@@ -13,6 +13,7 @@ import (
 // TestSyncAfterEmergencyOfTerabytes: marsd ends in emergency mode, and the log after the gap is deleted. invalidate
 // compares at most 1 MiB for each write, and after a kill at most 16 GiB more.
 func TestSyncAfterEmergencyOfTerabytes(t *testing.T) {
+	testutil.Long(t)
 	const size, writes = 10 * rig.TiB, 8
 	for name, x := range map[string]struct {
 		end     func(*rig.Node)

@@ -4,10 +4,12 @@ import (
 	"testing"
 
 	"mars/e2e/internal/rig"
+	"mars/internal/testkit/testutil"
 )
 
 // TestForeignWriteInTrimmedRange: verify reads what marsd knows as empty, and both ways of repair overwrite it.
 func TestForeignWriteInTrimmedRange(t *testing.T) {
+	testutil.Long(t)
 	const size, off = 80 * rig.MiB, 33*rig.MiB + 5000
 	cl := rig.NewCluster(t, 2)
 	a, b := cl.Nodes[0], cl.Nodes[1]

@@ -204,7 +204,7 @@ func TestClockSlips(t *testing.T) {
 	if testutil.CurrentTier() == testutil.TierSoak {
 		stories = allSlipStories()
 	}
-	cases := newCases(t, stories[1].String())
+	cases := newCases(t, stories[len(stories)-1].String())
 	for _, st := range stories {
 		cases.run(st.String(), func(t *testing.T) {
 			for _, f := range st.play(t).found {

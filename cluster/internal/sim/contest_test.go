@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"mars/internal/testkit/faultnet"
+	"mars/internal/testkit/testutil"
 )
 
 // contest runs marsadm primary on all nodes at almost the same time, several times.
@@ -51,7 +52,7 @@ func playContest(t *testing.T, seed uint64, hasty bool) *result {
 // histories do not fork.
 func TestContest(t *testing.T) {
 	once(t)
-	seeds := variants(2, 12, 24)
+	seeds := variants(1, 12, 24)
 	for seed := range seeds {
 		if r := playContest(t, seed, false); len(r.found) > 0 {
 			t.Fatalf("seed %d: %v\n%s", seed, r.found[0], strings.Join(r.trace, "\n"))
@@ -61,6 +62,7 @@ func TestContest(t *testing.T) {
 
 // TestContestHasty: without waiting for the other members there are two primaries, and the checks detect that.
 func TestContestHasty(t *testing.T) {
+	testutil.Long(t)
 	once(t)
 	for seed := range uint64(60) { // about every third one finds it
 		if r := playContest(t, seed, true); len(r.found) > 0 {

@@ -280,10 +280,15 @@ func (w *world) deceive(n *node, f func(x *session, inc *incarnation)) {
 
 // TestMutants: the checks detect each mistake. The log tells the seed and the rule.
 func TestMutants(t *testing.T) {
+	cases := newCases(t,
+		"the log is not synced before FLUSH is answered",
+		"replay out of order",
+		"a replica publishes its position before its disk is flushed",
+		"a handover does not wait for the old primary",
+		"a side of a split brain does not know the other",
+	)
 	for _, m := range mutants() {
-		t.Run(m.name, func(t *testing.T) {
-			once(t)
-			t.Parallel()
+		cases.run(m.name, func(t *testing.T) {
 			notice(t, m)
 		})
 	}

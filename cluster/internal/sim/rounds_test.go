@@ -25,10 +25,11 @@ var faultyRounds = slices.Concat(oldFaultyRounds, []uint64{538674508, 683526844,
 // oldFaultyRounds has those that found their fault without marsadm failover. They keep their schedules.
 var oldFaultyRounds = []uint64{591371154}
 
-// TestRounds plays seeds with several rounds, which must have no finding. -sim.first counts from roundSeeds.
+// TestRounds plays seeds with several rounds, which must have no finding. -sim.first counts from roundSeeds. The
+// short tier plays only a story with rounds.
 func TestRounds(t *testing.T) {
 	nth := func(n uint64) uint64 { return roundSeeds + n%roundSeeds%(roundStorySeeds-roundSeeds) }
-	family{seed: nth, short: 1, fixed: fixedRoundSeeds, faulty: faultyRounds}.test(t)
+	family{seed: nth, fixed: fixedRoundSeeds, faulty: faultyRounds}.test(t)
 }
 
 // roundsOf returns the schedule of a seed with several rounds.

@@ -124,7 +124,8 @@ func playScenarioSeed(t *testing.T, seed uint64) *result {
 	return r
 }
 
-// TestScenarios plays scenarios that seeds draw. Every third one has openings.
+// TestScenarios plays scenarios that seeds draw. Every third one has openings. The short tier draws only one of
+// TestScenariosOfLife.
 func TestScenarios(t *testing.T) {
 	nth := func(n uint64) uint64 {
 		if n%3 == 0 {
@@ -133,15 +134,14 @@ func TestScenarios(t *testing.T) {
 		return scenarioSeeds + (n-n/3)%(openingSeeds-scenarioSeeds)
 	}
 	faulty := []uint64{301389558, 311770703, 327146389, 327146477, 312033368, 345405724, 349532423, 350000135, 350000154}
-	family{seed: nth, short: 1, fixed: 30, faulty: faulty, onlyFixed: true}.test(t)
+	family{seed: nth, fixed: 30, faulty: faulty, onlyFixed: true}.test(t)
 }
 
-// TestScenariosOfLife plays scenarios in which replicas and resources also end and begin again. The short tier plays
-// only files.
+// TestScenariosOfLife plays scenarios in which replicas and resources also end and begin again.
 func TestScenariosOfLife(t *testing.T) {
 	nth := func(n uint64) uint64 { return lifeSeeds + n%(volumeSeeds-lifeSeeds) }
 	faulty := []uint64{nth(33), nth(55), nth(61), nth(1144), 376901110, 393912357, 396103075, 388720575, 388720634, 395035292}
-	family{seed: nth, fixed: 12, faulty: faulty, onlyFixed: true}.test(t)
+	family{seed: nth, short: 1, fixed: 12, faulty: faulty, onlyFixed: true}.test(t)
 }
 
 // shortScenarios names the files that the short tier plays: one or two for each feature.

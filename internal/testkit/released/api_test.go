@@ -16,6 +16,8 @@ import (
 	"golang.org/x/exp/apidiff"
 	"golang.org/x/tools/go/gcexportdata"
 	"golang.org/x/tools/go/packages"
+
+	"mars/internal/testkit/testutil"
 )
 
 var fset = token.NewFileSet()
@@ -37,6 +39,7 @@ func TestAPI(t *testing.T) {
 
 // Negative control: TestAPI detects a renamed function.
 func TestAPIDetectsRename(t *testing.T) {
+	testutil.Long(t)
 	today := map[string]*types.Package{"mars/logfile": currentAPI(t)["mars/logfile"]}
 	if got := incompatible(today, renamedDump(t)); len(got) != 1 || !strings.Contains(got[0], "Dump") {
 		t.Errorf("after renaming logfile.Dump: %q", got)

@@ -239,6 +239,7 @@ func (x *smallParts) prune() archive.Pruned {
 // The requests of a small backup and of a listing depend neither on the parts nor on the backups. Large transfers do not
 // wait for each request.
 func TestRequests(t *testing.T) {
+	testutil.Long(t)
 	const parts = 4100
 	withSmallParts(t, parts, false, func(x *smallParts) {
 		began := time.Now()
