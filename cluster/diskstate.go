@@ -10,6 +10,7 @@ import (
 	"mars/cluster/plan"
 	"mars/device"
 	"mars/internal/format/schema"
+	"mars/symlinktree"
 )
 
 // The times between two estimates of the reserve, and before the first one.
@@ -78,4 +79,19 @@ func exceptDiskFailure(err error) error {
 		return nil
 	}
 	return err
+}
+
+// diskWaiter is the device.Space of an engine, whose requests can wait for a failed disk.
+type diskWaiter interface{ WaitForDisk(waits bool) }
+
+// configureDiskWaits lets requests wait for a failed disk, unless they would keep this node from giving up the role, or
+// marsd from stopping. The requests of a device that is left to the next marsd get no error.
+func (w *worker) configureDiskWaits(s *symlinktree.Snapshot) {
+	eng := w.Engine()
+	if eng == nil {
+		return
+	}
+	designated := schema.Primary.Of(w.Res).Is(s, w.Node)
+	deviceEnds := w.Closing.Load() && w.step.name == (plan.Demote{}).String()
+	device.SpaceOf(eng).(diskWaiter).WaitForDisk(designated && !deviceEnds)
 }

@@ -13,7 +13,8 @@ import (
 
 // DiskFailure is the state of a disk that keeps failing, is full or hangs. It ends when the disk works again. Meanwhile
 // the log takes writes until the index is full, and methods that would wait for the disk return ErrDiskFailed.
-// StopLogging has closed the log then, and SetReplay has set its switch.
+// StopLogging has closed the log then, and SetReplay has set its switch. Only the requests of clients wait: those that
+// need a hanging disk, and writes that find the index full, unless the disk is full, too.
 type DiskFailure struct {
 	Kind  DiskFailureKind
 	Since time.Time
@@ -47,6 +48,10 @@ func (e *Engine) diskFailure() *DiskFailure {
 
 // ErrDiskFailed: the operation needs a disk that keeps failing, is full or hangs.
 var ErrDiskFailed = report.ErrDiskFailed
+
+// WaitForDisk says whether requests wait during a DiskFailure, as they do at first, or fail with EIO. It also applies to
+// those that are waiting already.
+func (b backend) WaitForDisk(waits bool) { b.patience.Set(waits) }
 
 // failurePatience is how long errors must last to be a DiskFailure.
 func (c *EngineConfig) failurePatience() time.Duration { return min(c.FullPatience, c.DiskDeadline) }

@@ -54,6 +54,7 @@ type Engine struct {
 	wb         *writeback.Writeback
 	grow       grower
 	prober     prober
+	patience   *report.Patience
 	diskWriter *disk.Writer
 	rep        *report.Reporter
 

@@ -13,6 +13,7 @@ import (
 	"syscall"
 	"time"
 
+	"mars/device/internal/report"
 	"mars/device/internal/request"
 	"mars/device/internal/snapdev"
 	"mars/device/internal/voldev"
@@ -68,6 +69,7 @@ type Export struct {
 	requests  *request.Device // for all front ends
 	server    *nbd.Server
 	ownServer bool
+	patience  *report.Patience // of the requests for a snapshot
 
 	mu     sync.Mutex
 	socket *socket // nil after Stop or HandOver
@@ -75,7 +77,8 @@ type Export struct {
 
 // OpenExport starts to serve. It replaces a socket that no process listens on, and fails with ErrInUse if one does.
 func OpenExport(cfg ExportConfig) (*Export, error) {
-	served, err := cfg.served()
+	patience := report.NewPatience(context.Background())
+	served, err := cfg.served(patience)
 	if err != nil {
 		return nil, fmt.Errorf("export %q: %w", cfg.Resource, err)
 	}
@@ -85,6 +88,7 @@ func OpenExport(cfg ExportConfig) (*Export, error) {
 		requests: request.NewDevice(served.Backend),
 		server:   cfg.Server,
 		group:    cfg.Group,
+		patience: patience,
 	}
 	x.requests.Registry = cfg.Clients
 	if len(x.path) > maxSocketPath {
@@ -116,7 +120,7 @@ func OpenExport(cfg ExportConfig) (*Export, error) {
 }
 
 // served returns what clients get.
-func (cfg *ExportConfig) served() (nbd.Export, error) {
+func (cfg *ExportConfig) served(patience *report.Patience) (nbd.Export, error) {
 	name := cfg.Resource
 	if cfg.Space == nil && cfg.Engine != nil {
 		cfg.Space = SpaceOf(cfg.Engine)
@@ -143,7 +147,7 @@ func (cfg *ExportConfig) served() (nbd.Export, error) {
 	if !strings.Contains(name, "@") { // clients must not take a snapshot for a resource
 		return nbd.Export{}, fmt.Errorf("%w: the export of a snapshot needs a name RESOURCE@NAME", syscall.EINVAL)
 	}
-	b := snapdev.New(cfg.Snapshot)
+	b := snapdev.New(cfg.Snapshot, patience)
 	e.Description = "MARS snapshot " + name
 	e.Backend = voldev.WithBitmaps(b, cfg.Volume, layout)
 	e.ReadOnly = !b.Writable()
@@ -256,6 +260,7 @@ func (x *Export) Cut() { x.server.Cut(x.name) }
 // Stop removes the socket, disconnects the clients and returns when their requests in flight are done, or with the
 // cause of ctx. It can be repeated.
 func (x *Export) Stop(ctx context.Context) error {
+	x.patience.Set(false)
 	if err := x.closeSocket(); err != nil {
 		return fmt.Errorf("stop export %s: %w", x.name, err)
 	}

@@ -28,6 +28,7 @@ func (e *Engine) assemble(from logfile.Position, dirtyEnd int64, beforeOverwrite
 	logs := logio.Logs{Chain: cfg.Chain, Mode: cfg.ReaderMode}
 	e.idx = extent.NewIndex(from, cfg.indexLimits())
 	e.rep = report.New(cfg.Resource, cfg.Log.With("resource", cfg.Resource), cfg.Events, e.ctx.Done())
+	e.patience = report.NewPatience(e.ctx)
 	e.reader = logio.Reader{Index: e.idx, Logs: logs, Base: disk.ForClients(cfg.Disk)}
 	e.syncReader = logio.Reader{Index: e.idx, Logs: logs, Base: cfg.Disk}
 	e.warmBytes = min(cmp.Or(pagecache.Window(cfg.PageCache), maxWarmBytes), maxWarmBytes)
@@ -76,12 +77,12 @@ func (e *Engine) assemble(from logfile.Position, dirtyEnd int64, beforeOverwrite
 		Host: cfg.Host, Now: cfg.Now, MaxRecord: cfg.MaxRecord, LogFill: cfg.LogFill, ZeroesAsWrites: cfg.ZeroesAsWrites,
 		SyncAlways: cfg.Durability == DurabilityAlways, SyncNever: cfg.Durability == DurabilityNone, SyncInterval: cfg.SyncInterval,
 		RotateTimeout: cfg.RotateTimeout, DirectPatience: cfg.DirectPatience, FullFails: cfg.FullFails, Granule: cfg.FullSync.Fine,
-		DiskDeadline: cfg.DiskDeadline,
-		Size:         e.Size,
-		CheckRange:   e.checkRange,
-		Draining:     func() bool { return e.inMode(Draining) },
-		Started:      func() { e.setMode(Logging) },
-		Failed:       e.setLogFailed,
+		Patience:   e.patience,
+		Size:       e.Size,
+		CheckRange: e.checkRange,
+		Draining:   func() bool { return e.inMode(Draining) },
+		Started:    func() { e.setMode(Logging) },
+		Failed:     e.setLogFailed,
 	})
 	e.bypass = logging.NewBypass(e.logging)
 	e.writes = logging.NewRouter(e.logging, e.bypass)

@@ -9,12 +9,17 @@ import (
 	"mars/logfile"
 )
 
-// ReadAt is Engine.ReadAt for clients: what the disk cannot answer comes from a replica.
-func (b backend) ReadAt(p []byte, off int64) error {
-	if b.rescue == nil {
-		return b.Engine.ReadAt(p, off)
-	}
-	return b.readWith(b.rescue.ReadAt, p, off)
+// ReadAt is Engine.ReadAt for clients: what the disk cannot answer comes from a replica. While the disk hangs and no
+// replica has the data, it waits for either.
+func (b backend) ReadAt(p []byte, off int64) error { return b.readWith(b.readForClient, p, off) }
+
+func (e *Engine) readForClient(p []byte, off int64) error {
+	return e.patience.RetryWhileHanging(func() error {
+		if e.rescue == nil {
+			return e.readOwn(p, off)
+		}
+		return e.rescue.ReadAt(p, off)
+	})
 }
 
 // doubts reports whether verify has found that the disk can be wrong in a piece.

@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -162,6 +163,8 @@ func (m *model) supplies(n, p *node) bool {
 		len(growlinks.Lacks(t, res, n.name)) == 0
 }
 
+var errStillWaits = errors.New("no answer")
+
 // readAsClient reads the primary, through its users if it has any.
 func (m *model) readAsClient() {
 	for _, u := range m.activeUsers() {
@@ -177,7 +180,18 @@ func (m *model) readAsClient() {
 	got := state{want.layout, make([]byte, want.layout.Size())}
 	// A disk that still counts as failed is healed only by a later read.
 	heals := m.machines[p].diskFault == "bad-sectors" && !m.anyOtherFault(p) && eng.Status().DiskFailure == nil
-	switch err := eng.Backend().ReadAt(got.data, 0); {
+	answer := make(chan error, 1)
+	go func() { answer <- eng.Backend().ReadAt(got.data, 0) }()
+	var err error
+	select {
+	case err = <-answer:
+	case <-time.After(3 * diskDeadline):
+		err = errStillWaits
+	}
+	hangs := m.machines[p].diskFault == "hang"
+	switch {
+	case err == errStillWaits && !hangs:
+		m.w.violation("P12", "a read on %s waits, although its disk answers", p.name)
 	case err == nil && m.difference(want, got) != "":
 		m.w.violation("read", "a client on %s does not read the present: %s", p.name, m.difference(want, got))
 	case err == nil && m.outvoted() && got.block(m.corruption.addr) != m.corruption.right:

@@ -1,7 +1,6 @@
 package logging
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"slices"
@@ -116,7 +115,7 @@ func (l *Log) append(b *batch) error {
 	if f := l.failed.Load(); f != nil {
 		return f.err // before waiting for room, which may never come
 	}
-	if err := l.reserveExtents(n, b.onlyDiscards()); err != nil {
+	if err := l.reserveExtents(n, b); err != nil {
 		return err
 	}
 	defer l.idx.Release(n)
@@ -155,14 +154,14 @@ func (b *batch) onlyDiscards() bool {
 	return !slices.ContainsFunc(b.entries, func(x logfile.Entry) bool { return x.Code != logfile.CodeDiscard })
 }
 
-// reserveExtents reserves room for n extents in the index, and slows the writer down when that fills up. With
-// onlyDiscards it may exceed the limit while the disk is full, because the disk needs them to get space.
-func (l *Log) reserveExtents(n int, onlyDiscards bool) error {
+// reserveExtents reserves room for n extents in the index, and slows the writer down when that fills up. A batch
+// of discards may exceed the limit while the disk is full, because the disk needs them to get space.
+func (l *Log) reserveExtents(n int, b *batch) error {
 	throttled := l.idx.ThrottleCost(n) > 0 && l.rep.Failure() == nil
 	if !throttled && l.idx.TryReserve(n) {
 		return nil
 	}
-	if onlyDiscards && l.wb.DiskFull() && l.idx.TryOverdraw(n) {
+	if b.onlyDiscards() && l.wb.DiskFull() && l.idx.TryOverdraw(n) {
 		return nil
 	}
 	start := time.Now()
@@ -178,22 +177,25 @@ func (l *Log) reserveExtents(n int, onlyDiscards bool) error {
 		if !errors.Is(failure, report.ErrDiskFailed) {
 			return failure
 		}
-		if err := l.awaitDisk(start, failure); err != nil {
+		if err := l.awaitDisk(b, failure); err != nil {
 			return err
 		}
 	}
 }
 
-// awaitDisk lets a writer that has waited for room since start go on waiting until a failure of the disk ends, at most
-// until the deadline. For a full disk it fails at once, because a client can pause after ENOSPC.
-func (l *Log) awaitDisk(start time.Time, failure error) error {
+// awaitDisk pauses a writer that gets no room because the disk has failed. It returns nil if the writer may try again.
+// For a full disk it fails at once, because a client can pause after ENOSPC.
+func (l *Log) awaitDisk(b *batch, failure error) error {
 	if report.NoSpace(failure) {
 		return l.wb.NoSpaceError()
 	}
-	ctx, cancel := context.WithDeadlineCause(l.ctx, start.Add(l.cfg.DiskDeadline),
-		fmt.Errorf("%w: resource %s: the index has no room for more writes that the disk lacks: %v", syscall.EIO, l.rep.Resource, failure))
-	defer cancel()
-	return l.rep.Await(ctx, func() (bool, error) { return l.rep.Failure() == nil, nil })
+	if !l.cfg.Patience.Pause() {
+		return fmt.Errorf("%w: resource %s: the index has no room for more writes that the disk lacks: %v", syscall.EIO, l.rep.Resource, failure)
+	}
+	if b.current != nil {
+		return b.current()
+	}
+	return nil
 }
 
 // onAppend returns the function that adds records of an own log to the index. The Writer calls it in log order, when

@@ -170,6 +170,9 @@ func (d *Bypass) switchToLog(op string, name logfile.Name) error {
 // later ones say nothing about them. If no client waits for this flush, the next FLUSH returns the error.
 func (d *Bypass) flush(clientWaits bool) error {
 	err := d.cfg.Disk.FlushSince(d.reportedEpoch.Load())
+	if report.IsHang(err) {
+		return d.clientError(err) // nothing is lost yet; the next flush reports it if the late one fails
+	}
 	if err != nil {
 		d.reportedEpoch.Store(d.cfg.Disk.Epoch())
 		err = d.clientError(err)
@@ -182,6 +185,9 @@ func (d *Bypass) flush(clientWaits bool) error {
 
 // clientError reports an error of the disk, and returns it with the errno that the client gets.
 func (d *Bypass) clientError(err error) error {
+	if report.IsHang(err) { // the engine has reported it, and the Router has to recognize it
+		return fmt.Errorf("%w: resource %s: %w", syscall.EIO, d.rep.Resource, err)
+	}
 	d.rep.ReadFailed(d.cfg.Disk.Path(), d.idx.End(), err)
 	errno := syscall.EIO
 	if report.NoSpace(err) {

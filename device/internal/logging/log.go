@@ -44,7 +44,7 @@ type Config struct {
 	SyncInterval   time.Duration
 	RotateTimeout  time.Duration
 	DirectPatience time.Duration
-	DiskDeadline   time.Duration
+	Patience       *report.Patience
 	FullFails      bool
 	Granule        int64 // in which writes of emergency mode are recorded, in bytes
 

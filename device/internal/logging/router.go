@@ -38,7 +38,12 @@ func (r *Router) Submit(ops []request.Op) error {
 		}
 	}
 	toDisk := func() (done bool, err error) {
-		ops, err = r.bypass.submit(ops)
+		var left []request.Op
+		err = r.cfg.Patience.RetryWhileHanging(func() (err error) {
+			left, err = r.bypass.submit(ops)
+			return err
+		})
+		ops = left
 		return len(ops) == 0, err
 	}
 	return r.retryUntilWritable(err, toDisk, func() error { return r.log.submit(ops) })
@@ -140,8 +145,14 @@ func (r *Router) syncAll(clientWaits bool) error {
 			return err
 		}
 	}
-	return r.retryUntilWritable(errLogSuspended, func() (bool, error) { return r.bypass.sync(clientWaits) },
-		func() error { return r.log.syncAll(clientWaits) })
+	toDisk := func() (done bool, err error) {
+		err = r.cfg.Patience.RetryWhileHanging(func() (err error) {
+			done, err = r.bypass.sync(clientWaits)
+			return err
+		})
+		return done, err
+	}
+	return r.retryUntilWritable(errLogSuspended, toDisk, func() error { return r.log.syncAll(clientWaits) })
 }
 
 // isTemporary reports whether a request that failed with err can be repeated soon, in another log or in emergency mode.

@@ -18,6 +18,7 @@ import (
 	"sync"
 	"syscall"
 
+	"mars/device/internal/report"
 	"mars/device/internal/request"
 	"mars/internal/format/snapshot"
 )
@@ -27,6 +28,7 @@ type Backend struct {
 	snap     *snapshot.Snapshot
 	name     string
 	writable bool
+	patience *report.Patience
 
 	// submitMu orders the batches of all clients, so that a slow write cannot follow the copy that its client has sent
 	// again.
@@ -38,10 +40,10 @@ var (
 	_ request.BitmapBackend = (*Backend)(nil)
 )
 
-// New returns the backend of a snapshot.
-func New(s *snapshot.Snapshot) *Backend {
+// New returns the backend of a snapshot. patience decides whether its requests wait for a disk that hangs.
+func New(s *snapshot.Snapshot, patience *report.Patience) *Backend {
 	info := s.Info()
-	return &Backend{snap: s, name: info.Name, writable: info.Writable}
+	return &Backend{snap: s, name: info.Name, writable: info.Writable, patience: patience}
 }
 
 // Writable reports whether the snapshot takes writes.
@@ -51,7 +53,9 @@ func (b *Backend) Writable() bool { return b.writable }
 func (b *Backend) Size() int64 { return b.snap.Size() }
 
 // ReadAt fills p from off.
-func (b *Backend) ReadAt(p []byte, off int64) error { return b.snap.ReadAt(p, off) }
+func (b *Backend) ReadAt(p []byte, off int64) error {
+	return b.patience.RetryWhileHanging(func() error { return b.snap.ReadAt(p, off) })
+}
 
 // TryReadAt does nothing: the block maps are in files, so each read may wait for a disk.
 func (b *Backend) TryReadAt([]byte, int64) (done bool, err error) { return false, nil }
@@ -61,6 +65,10 @@ func (b *Backend) Submit(ops []request.Op) error {
 	if !b.writable {
 		return fmt.Errorf("snapshot %s: %w", b.name, syscall.EROFS)
 	}
+	return b.patience.RetryWhileHanging(func() error { return b.submit(ops) })
+}
+
+func (b *Backend) submit(ops []request.Op) error {
 	b.submitMu.Lock()
 	defer b.submitMu.Unlock()
 	if len(ops) > 0 && ops[0].Current != nil {

@@ -15,6 +15,7 @@ import (
 	"mars/cluster/internal/archive/archivestate"
 	"mars/cluster/internal/archive/store"
 	"mars/cluster/internal/past/branch"
+	"mars/cluster/internal/past/snapshots"
 	"mars/cluster/internal/state/job"
 	"mars/device"
 	"mars/internal/format/input"
@@ -336,6 +337,10 @@ func (a *Archiver) backUp(ctx context.Context, o archive.Order, access archive.A
 		for w.Pending.ID != "" && err == nil {
 			progress(w.describe())
 			err = w.storePart(ctx)
+			if snapshots.DiskPauses(a.r.Engine(), err) {
+				progress(err.Error())
+				err = wait.Sleep(ctx, a.cfg.Poll)
+			}
 		}
 		return err
 	}
@@ -354,6 +359,10 @@ func (a *Archiver) backUp(ctx context.Context, o archive.Order, access archive.A
 		return result, err
 	}
 	next, err := w.anchorPresent(ctx)
+	for snapshots.DiskPauses(a.r.Engine(), err) && wait.Sleep(ctx, a.cfg.Poll) == nil {
+		progress(err.Error())
+		next, err = w.anchorPresent(ctx)
+	}
 	if err != nil {
 		return result, err
 	}

@@ -306,7 +306,7 @@ func (k *Keeper) finishTake() {
 	switch l := k.leases[spec.Token]; {
 	case err == nil || l == nil:
 	case errors.Is(err, device.ErrState), errors.Is(err, syscall.ESHUTDOWN), errors.Is(err, snapshot.ErrDetached),
-		errors.Is(err, context.Canceled):
+		errors.Is(err, context.Canceled), DiskPauses(k.r.Engine(), err):
 		l.pause, l.pauseEnd = err.Error(), time.Now().Add(busyPoll)
 	default:
 		k.r.Log.Warn("cannot take a snapshot", keySnapshot, spec.Name, logkey.Err, err)

@@ -1,0 +1,86 @@
+package cluster
+
+import (
+	"encoding/json"
+	"errors"
+	"io/fs"
+	"path/filepath"
+	"syscall"
+	"testing"
+	"time"
+
+	"mars/cluster/internal/archive"
+	"mars/internal/sys/vfs"
+	"mars/symlinktree"
+)
+
+const (
+	shortDiskDeadline = time.Second
+	diskPause         = 4 * shortDiskDeadline
+)
+
+// uncachedFS hides the descriptor of the disk, so that the page cache answers no read.
+type uncachedFS struct{ *brokenFS }
+
+func (u uncachedFS) OpenFile(name string, flag int, perm fs.FileMode) (vfs.File, error) {
+	f, err := u.brokenFS.OpenFile(name, flag, perm)
+	if err != nil || filepath.Base(name) != "disk" {
+		return f, err
+	}
+	return struct{ vfs.File }{f}, nil
+}
+
+// onlyCopy returns a primary without replicas, and the file layer whose hold pauses its disk.
+func onlyCopy(t *testing.T) (*testNode, *brokenFS) {
+	storage := &brokenFS{FS: vfs.OS}
+	storage.logsGoOn.Store(true)
+	prepare := func(n *testNode) {
+		n.cfg.FS = uncachedFS{storage}
+		n.cfg.DiskDeadline = shortDiskDeadline
+	}
+	return newVerified(t, prepare, "a").nodes[0], storage
+}
+
+// A read of the only copy waits for its disk, but holds back neither a change of the role nor the end of marsd.
+func TestReadWaitsForPausingDisk(t *testing.T) {
+	for what, c := range map[string]struct {
+		end  func(a *testNode, resume func())
+		want error
+	}{
+		"the disk returns": {func(_ *testNode, resume func()) { resume() }, nil},
+		"the role ends":    {func(a *testNode, _ func()) { a.put("resource-r0/primary", symlinktree.NoHost) }, syscall.EIO},
+		"marsd stops":      {func(a *testNode, _ func()) { a.stop() }, syscall.EIO},
+	} {
+		t.Run(what, func(t *testing.T) {
+			fakeTime(t, func(t *testing.T) {
+				a, storage := onlyCopy(t)
+				client := a.device("r0")
+				defer client.Close()
+				resume := storage.hold(t)
+				answer := make(chan error, 1)
+				go func() { answer <- client.Read(t.Context(), make([]byte, 4096), 0) }()
+				select {
+				case err := <-answer:
+					t.Fatalf("the read returns %v while the disk pauses", err)
+				case <-time.After(diskPause):
+				}
+				c.end(a, resume)
+				a.await("answers the read", func() bool { return len(answer) > 0 })
+				if err := <-answer; !errors.Is(err, c.want) {
+					t.Errorf("the read returns %v, want %v", err, c.want)
+				}
+			})
+		})
+	}
+}
+
+func TestOrdersWaitForPausingDisk(t *testing.T) {
+	backup, _ := json.Marshal(archive.Order{Action: archive.BackUp, Target: t.TempDir()})
+	fakeTime(t, func(t *testing.T) {
+		a, storage := onlyCopy(t)
+		time.AfterFunc(diskPause, storage.hold(t))
+		a.order("take,s,ro", "taken,")
+		time.AfterFunc(diskPause, storage.hold(t))
+		a.order("archive,-,ro,at="+string(backup), "done")
+	})
+}
