@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"mars/cluster/internal/archive/archivestatus"
 	"mars/cluster/internal/state/wording"
 	"mars/internal/format/verifyreport"
 )
@@ -82,7 +83,8 @@ func archiveFact(r ResourceSummary, problems []Finding) Fact {
 			f = Fact{FactGood, wording.RoughSpan(*age) + " old", "the newest moment is in " + a.Target + ", stored by " + a.Host, age}
 		}
 	}
-	if slices.ContainsFunc(problems, aboutArchive) || slices.ContainsFunc(r.Archives, func(a ArchiveReport) bool { return a.Problem != "" }) {
+	unsound := func(a ArchiveReport) bool { return a.Problem != "" && !archivestatus.IsRetired(a, r.Archives) }
+	if slices.ContainsFunc(problems, aboutArchive) || slices.ContainsFunc(r.Archives, unsound) {
 		f.State = FactRisk
 	}
 	return f

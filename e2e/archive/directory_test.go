@@ -96,6 +96,24 @@ func TestBackupAndRestore(t *testing.T) {
 	rig.Same(t, "the open moment", rig.ReadFile(t, out), image)
 }
 
+// A new disk in the place of a target needs one consent, and then takes the backups of all resources.
+func TestNewBackupDiskServesAllResources(t *testing.T) {
+	testutil.Long(t)
+	t.Parallel()
+	a := rig.NewCluster(t, 1, rig.WithArgs(rig.FastArgs...)).Nodes[0]
+	target := a.Path("usb")
+	for _, res := range []string{"r0", "r1"} {
+		a.Adm("create-resource", res, a.Disk(res, rig.MiB))
+		a.Adm("wait-resource", res, "is-device")
+		a.Adm("backup", res, target)
+	}
+	rig.Tool(t, "mv", target, target+".first")
+	rig.WantSaid(a, 1, "--create", "backup", "r1", target)
+	a.Adm("backup", "r0", target, "--force")
+	rig.WantSaid(a, 0, "as a full backup", "backup", "r1", target)
+	alone(t, nil, 0, "are sound", "archive", "check", target, "--read")
+}
+
 // TestArchiveInPools: an encrypted archive follows a move, and becomes a new resource with all its volumes.
 func TestArchiveInPools(t *testing.T) {
 	testutil.Long(t)

@@ -2,6 +2,7 @@ package archiver
 
 import (
 	"context"
+	"errors"
 	"slices"
 
 	"mars/cluster/internal/archive/store"
@@ -11,9 +12,15 @@ import (
 // maxIdentities is how many disks can alternate under the name of one target. The oldest one is forgotten for a further one.
 const maxIdentities = 64
 
-// bind checks that the target has one of some identities, or with none that it exists. The writer accepts it from then on.
+// bind checks that the target has one of some identities, or with none that it exists. An identity that another
+// resource of this node accepts there is as good. The writer accepts it from then on.
 func (w *writer) bind(ctx context.Context, known []string) error {
 	id, err := w.store.Bind(ctx, known)
+	if errors.Is(err, store.ErrNoArchive) {
+		if accepted, _ := w.knownByOthers(w.Target); len(accepted) > 0 {
+			id, err = w.store.Bind(ctx, accepted)
+		}
+	}
 	if err == nil && !slices.Contains(w.Identities, id) {
 		w.Identities = slices.Concat(w.Identities[max(0, len(w.Identities)+1-maxIdentities):], []string{id})
 	}

@@ -50,6 +50,8 @@ func BackupIn(t schema.Getter, res value.Resource, host, target string) Backup {
 // due returns the second from which a backup is a warning.
 func (b Backup) due() int64 {
 	switch {
+	case b.Problem == Away && b.MaxAge == 0: // deleted directories must not displace the backups that follow them
+		return math.MaxInt64
 	case b.Problem != "":
 		return 0
 	case b.MaxAge > 0:

@@ -21,3 +21,14 @@ func TestEncodeKeepsWarnings(t *testing.T) {
 		t.Error(text)
 	}
 }
+
+func TestEncodeKeepsNewestBesideDeletedTargets(t *testing.T) {
+	var list []Backup
+	for i := range 8 {
+		list = append(list, Backup{ArchiveState: schema.ArchiveState{Target: fmt.Sprintf("/%0200d", i), To: value.Stamp(i + 1), Problem: Away}})
+	}
+	list[7].Problem = ""
+	if newest := schema.BackedUp.Of("r", "a").Parse(Encode(list)).V; newest != list[7].ArchiveState {
+		t.Errorf("the newest backup is %+v, want the sound one", newest)
+	}
+}

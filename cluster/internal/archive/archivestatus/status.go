@@ -148,6 +148,21 @@ func Find(x *condition.Finder, reports []ArchiveReport) {
 	}
 }
 
+// IsRetired reports whether the target of a backup is gone, and another one has a later, sound moment. That is normal
+// for a script that deletes its oldest directory, and for a disk in a safe.
+func IsRetired(r ArchiveReport, all []ArchiveReport) bool {
+	if r.Problem != archivestate.Away {
+		return false
+	}
+	return slices.ContainsFunc(all, func(other ArchiveReport) bool {
+		sound := other.Problem == "" && other.NewestAge != nil
+		if !sound || other.Target == r.Target {
+			return false
+		}
+		return r.NewestAge == nil || *other.NewestAge <= *r.NewestAge
+	})
+}
+
 // findBackup reports the last backup of a member. Members can take turns, so each one in that target counts for its age.
 func findBackup(x *condition.Finder, r ArchiveReport, all []ArchiveReport) {
 	link := schema.BackedUp.Of(x.Res, r.Host)
@@ -156,7 +171,11 @@ func findBackup(x *condition.Finder, r ArchiveReport, all []ArchiveReport) {
 			return o.Target == r.Target && o.Problem == "" && o.NewestAge != nil && *o.NewestAge < within
 		})
 	}
-	if limit := archivestate.BackupIn(x.Tree, x.Res, r.Host, r.Target).MaxAge; r.Problem != "" {
+	limit := archivestate.BackupIn(x.Tree, x.Res, r.Host, r.Target).MaxAge
+	if limit == 0 && IsRetired(r, all) {
+		return
+	}
+	if r.Problem != "" {
 		x.Add("backup-damaged", link.Path, "member", r.Host, "target", r.Target, "cause", r.Problem)
 	} else if limit > 0 && !hasSound(float64(limit)) {
 		x.Add("backup-old", link.Path, "member", r.Host, "target", r.Target, "cause", input.FormatSpan(time.Duration(limit)*time.Second))
