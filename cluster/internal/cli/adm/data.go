@@ -15,7 +15,7 @@ import (
 
 var (
 	optFull        = switchOption(option{name: "full", help: "compare everything, also what cannot differ"})
-	optKeepContent = switchOption(option{name: "keep-content", keepsData: true,
+	optKeepContent = switchOption(option{name: "keep-content",
 		help: "the new part keeps what the disk of the primary has there, and the other members copy it"})
 )
 

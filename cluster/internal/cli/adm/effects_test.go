@@ -11,10 +11,10 @@ import (
 
 var aboutLinks = regexp.MustCompile(`symlink|trigger '|write links|%!`)
 
-// checkSentences demands that a dry run has printed a few sentences or a table of roles, and no links.
+// checkSentences demands that a person's dry run has printed a few sentences or a table of roles, and no links.
 func checkSentences(t testing.TB, args []string, out string) {
 	t.Helper()
-	if n := strings.Count(out, "DRY_RUN") + strings.Count(out, `"roles": [`); n < 1 || n > 6 || aboutLinks.MatchString(out) {
+	if n := strings.Count(out, "DRY_RUN") + strings.Count(out, "RESOURCE "); n < 1 || n > 6 || aboutLinks.MatchString(out) {
 		t.Errorf("%v prints:\n%s", args, out)
 	}
 }
@@ -65,12 +65,17 @@ func runAfterDryRun(r *rig, words []string, want string) {
 		return
 	}
 	const changed = `"changed": true`
+	r.env.Person = true
+	forPerson := r.run(append([]string{"--dry-run"}, words...)...)
+	r.env.Person = false
 	dry := r.run(append([]string{"--json", "--dry-run"}, words...)...)
 	done := r.run(append([]string{"--json"}, words...)...)
 	if dry.code != ExitDone { // it does not wait for what the command needs
 		return
 	}
-	checkSentences(r.t, words, dry.out)
+	if forPerson.code != ExitUsage { // only a script may give an ambiguous value
+		checkSentences(r.t, words, forPerson.out)
+	}
 	if strings.Contains(dry.out, changed) != strings.Contains(done.out, changed) {
 		r.t.Errorf("%v: the dry run prints\n%s\nbut the command\n%s", words, dry.out, done.out)
 	}

@@ -24,16 +24,18 @@ func (s *session) Notify(from *control.Session, kind control.Kind, text string) 
 			r.OK, r.Position = true, text
 		}
 	})
-	switch verbose := s.opt.verbose > 0; {
+	verbose := s.opt.verbose > 0
+	showsSteps := verbose || s.Script // scripts read the links of a dry run
+	switch {
 	case kind == control.Warning, kind == control.Loss:
 		s.err.write("WARNING: " + text + "\n")
 	case kind == control.Detail && verbose:
 		s.err.write(text + "\n")
-	case kind == control.Planned, kind == control.PlannedStep && verbose:
+	case kind == control.Planned, kind == control.PlannedStep && showsSteps:
 		s.print("DRY_RUN: %s\n", text)
 	case kind == control.Requesting && s.DryRun:
 		from.Plan("would %s", text)
-	case kind == control.Changing && s.DryRun && verbose:
+	case kind == control.Changing && s.DryRun && showsSteps:
 		s.print("DRY_RUN: would %s\n", text)
 	case kind == control.Info, (kind == control.Changing || kind == control.Requesting) && verbose:
 		s.print("%s\n", text)

@@ -30,10 +30,8 @@ type option struct {
 	nonEmpty bool
 	// strict is set if a command could do more than the user wants by ignoring the option. A command that changes something
 	// then refuses it instead. This would break scripts for an option that a release has ignored.
-	strict bool
-	// keepsData: a user who gives it to delete-resource has not given up the data, so that command refuses it.
-	keepsData bool
-	complete  completion
+	strict   bool
+	complete completion
 
 	parse func(text string, before any) (any, error)
 }

@@ -87,7 +87,7 @@ func (v *verb) keepDeclared(values optionValues, words []string) (warnings []str
 	command, own := v.optionsFor(words)
 	for _, name := range slices.Sorted(maps.Keys(values)) {
 		switch o := cmp.Or(own.find(name), globalOptions.find(name)); {
-		case o == nil && findOption(name).strict && (v.changes() || v.writesFiles), o == nil && findOption(name).keepsData && v.deletes:
+		case o == nil && findOption(name).strict && (v.changes() || v.writesFiles):
 			return nil, &refusal.UsageError{Reason: fmt.Sprintf("%s does not take --%s", command, name),
 				Hint: "marsadm help " + v.name + " lists its options"}
 		case o == nil:

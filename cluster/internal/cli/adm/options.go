@@ -25,7 +25,7 @@ var (
 	optWindow = spanOption(defaults.Window, time.Second, option{name: "window", value: "SECONDS", repeated: replaces,
 		complete: offer("10", "60"), help: "a node that was silent for longer counts as unreachable (60)"})
 	optForce   = levelOption(option{name: "force", short: "f", help: "skip the checks that may be skipped (-f)"})
-	optDryRun  = switchOption(option{name: "dry-run", short: "d", help: "state effects and losses, change nothing; with --verbose also each link (-d)"})
+	optDryRun  = switchOption(option{name: "dry-run", short: "d", help: "state effects and losses, change nothing; in a script or with --verbose also each link (-d)"})
 	optVerbose = levelOption(option{name: "verbose", short: "v", value: "N", implied: "+1", repeated: replaces,
 		complete: offer("0", "1", "2"), help: "say more (-v)"})
 	optNoWait     = switchOption(option{name: "no-wait", help: "do not wait for marsd to carry the request out"})

@@ -12,6 +12,7 @@ import (
 	"mars/cluster/internal/replica/replicaops"
 	"mars/cluster/internal/state/setting"
 	"mars/internal/format/input"
+	"mars/internal/format/schema"
 )
 
 func resourceVerbs() []verb {
@@ -64,6 +65,7 @@ func resourceVerbs() []verb {
 			"deletes it under its members after they have written their logs to their disks, and says what each of them loses; " +
 			"given twice, also while a device is open.",
 		example: "marsadm delete-resource r0",
+		options: uses(optKeepContent.withHelp("refuse a resource in pools, whose disks would be deleted; other disks always stay")),
 		res:     oneRes, anyResource: true, ends: true, deletes: true, each: deleteResource,
 	}}
 }
@@ -181,6 +183,12 @@ func setDisk(ctx context.Context, j *job, disk setting.Pair[string]) error {
 }
 
 func deleteResource(ctx context.Context, j *job) error {
+	if optKeepContent.of(j) && schema.Placed.Of(j.Res).Exists(j.Tree) {
+		return &refusal.UsageError{
+			Reason: "delete-resource cannot keep the content of disks in pools",
+			Hint:   "make a backup, and leave --keep-content out",
+		}
+	}
 	return errorOf(j.client().DeleteResource(ctx, string(j.Res), admin.DeleteOptions{Options: j.options(), EvenIfOpen: j.opt.force > 1}))
 }
 

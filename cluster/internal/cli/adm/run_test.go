@@ -74,6 +74,7 @@ func TestDryRunChangesNothing(t *testing.T) {
 					if words[v.name] == nil && v.res != noRes {
 						args = append(args, "r0")
 					}
+					r.env.Person = extra != "--verbose"
 					before := r.state()
 					res := r.run(args...)
 					if got := changes(before, r.state()); got != "" {
