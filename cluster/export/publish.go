@@ -8,6 +8,7 @@ import (
 
 	"mars/cluster/internal/state/message"
 	"mars/device/kernel"
+	"mars/internal/format/input"
 	"mars/internal/sys/logkey"
 	"mars/symlinktree"
 )
@@ -150,10 +151,10 @@ func (d *frontend) warnDeadDevice(msgs message.Set) {
 	time.AfterFunc(checkInterval, d.r.Wake)
 	do := "close it"
 	if len(users.Mounts) > 0 {
-		point := users.Mounts[0].Point
+		point := input.ShellWord(users.Mounts[0].Point)
 		do = "umount " + point
 		if b := d.block(); b != nil && b.dev.State().Link != "" {
-			do += "; mount " + b.dev.State().Link + " " + point
+			do += "; mount " + input.ShellWord(b.dev.State().Link) + " " + point
 		}
 	}
 	text := fmt.Sprintf("%s, an earlier block device of %s on %s, gives only I/O errors since its marsd has ended, "+

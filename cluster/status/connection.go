@@ -37,7 +37,7 @@ func (c *Context) checkConnection(from, to string) connection {
 	if h, _, err := net.SplitHostPort(l.addr); err == nil {
 		host = h
 	}
-	ping := "ping " + strings.Trim(host, "[]")
+	ping := "ping " + input.ShellWord(strings.Trim(host, "[]"))
 	l.command = ping
 	if schema.Address.Of(to).Read(c.Tree).State != schema.Present {
 		l.command = "marsadm lowlevel-set-host-ip " + to + " ADDR"
@@ -71,7 +71,7 @@ func (c *Context) checkConnection(from, to string) connection {
 		l.command = fullSizePing(ping)
 	case code == message.OtherAddress:
 		l.running = true
-		l.command, l.commandHost = "marsadm lowlevel-set-host-ip "+to+" "+m.Reason.Arg(message.Addr), from
+		l.command, l.commandHost = "marsadm lowlevel-set-host-ip "+to+" "+input.ShellWord(m.Reason.Arg(message.Addr)), from
 	case heardSince, c.measured().contactsUs(to), code == message.OtherNode:
 		l.running = true
 		l.hint = ". " + to + " runs: it has another address, or a firewall closes the port. " +

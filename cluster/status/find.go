@@ -21,6 +21,7 @@ import (
 	"mars/cluster/internal/state/wording"
 	"mars/cluster/internal/verify/verifystatus"
 	"mars/cluster/internal/volumes/volumestatus"
+	"mars/internal/format/input"
 	"mars/internal/format/schema"
 )
 
@@ -275,11 +276,11 @@ func (x *finder) closeCommand(host string) string {
 func closeDevice(d DeviceReport) string {
 	switch {
 	case d.MountPoint != "":
-		return "umount " + d.MountPoint
+		return "umount " + input.ShellWord(d.MountPoint)
 	case d.Socket != nil:
-		return "ss -xp src " + *d.Socket
+		return "ss -xp src " + input.ShellWord(*d.Socket)
 	}
-	return "umount " + d.Path
+	return "umount " + input.ShellWord(d.Path)
 }
 
 func remaining(p ProgressReport) string {

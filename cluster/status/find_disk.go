@@ -10,8 +10,8 @@ import (
 	"mars/cluster/internal/state/buildtag"
 	"mars/cluster/internal/state/diskstate"
 	"mars/cluster/internal/state/message"
-	"mars/cluster/internal/state/wording"
 	"mars/cluster/internal/volumes/volumestatus"
+	"mars/internal/format/input"
 	"mars/internal/format/schema"
 	"mars/internal/format/volume"
 	"mars/symlinktree"
@@ -32,7 +32,7 @@ func (x *finder) disk() bool {
 		x.Add("disk-missing", link, "disk", missing)
 	case x.Unconfirmed(r.Host): // replacedMachine reports it
 	case failure == diskstate.Full:
-		x.Add("disk-full", schema.DiskError.Of(x.Res, x.Host).Path, "disk", x.c.anyDisk(r.Host), "disks", wording.List(x.c.disks(r.Host)),
+		x.Add("disk-full", schema.DiskError.Of(x.Res, x.Host).Path, "disk", x.c.anyDisk(r.Host), "disks", input.ShellWords(x.c.disks(r.Host)...),
 			"reserve", x.diskReserve(), "escape", x.escapeFromFullDisk())
 	case failure == diskstate.Hanging:
 		x.diskFailed(x.Source().Link(message.KeyDiskState), "it does not answer")
@@ -227,10 +227,10 @@ func (c *Context) failedDisk(host string) string {
 
 // joinWords returns the disks of host as join-resource takes them. The word DISK stands for a disk that host lacks.
 func (c *Context) joinWords(host string) string {
-	words := cmp.Or(schema.Disk.Of(c.Resource(), host).Get(c.Tree), "DISK")
+	words := input.ShellWord(cmp.Or(schema.Disk.Of(c.Resource(), host).Get(c.Tree), "DISK"))
 	for _, v := range c.severalVolumes(host) {
 		if v.Name != volume.First {
-			words += " " + v.Name + "=" + cmp.Or(v.Disk, "DISK")
+			words += " " + input.ShellWord(v.Name+"="+cmp.Or(v.Disk, "DISK"))
 		}
 	}
 	return words

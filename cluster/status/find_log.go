@@ -11,6 +11,7 @@ import (
 	"mars/cluster/history"
 	"mars/cluster/internal/state/condition"
 	"mars/cluster/internal/state/message"
+	"mars/internal/format/input"
 	"mars/internal/format/schema"
 	"mars/symlinktree"
 )
@@ -223,7 +224,7 @@ func (x *finder) repairCommand(path, value string) (command, at string) {
 	if x.Root != "" {
 		path = x.Root + "/" + path
 	}
-	return "ln -sfn " + cmp.Or(value, "VALUE") + " " + path, x.Node
+	return "ln -sfn " + input.ShellWord(cmp.Or(value, "VALUE")) + " " + input.ShellWord(path), x.Node
 }
 
 // refusedLog returns why replay on host has refused a log; empty if it has not.

@@ -10,6 +10,7 @@ import (
 	"mars/cluster/internal/state/diskstate"
 	"mars/cluster/internal/state/message"
 	"mars/cluster/internal/state/wording"
+	"mars/internal/format/input"
 	"mars/internal/format/schema"
 	"mars/symlinktree"
 )
@@ -106,7 +107,7 @@ func (x *finder) withoutDisk(p string) bool {
 		name = "primary-without-disk-ahead"
 		lacks = sound + " has everything that " + p + " had published, but can lack its last writes"
 	}
-	f := x.Add(name, schema.IsAttached.Of(r, p).Path, "lost", p, "lostdisk", wording.List(x.c.disks(p)), "sound", sound,
+	f := x.Add(name, schema.IsAttached.Of(r, p).Path, "lost", p, "lostdisk", input.ShellWords(x.c.disks(p)...), "sound", sound,
 		"lacks", lacks, "reason", reason)
 	f.About = p
 	if x.c.isOff(schema.Connect, sound) && name == "primary-without-disk" {

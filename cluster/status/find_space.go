@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"mars/cluster/internal/state/wording"
+	"mars/internal/format/input"
 	"mars/internal/format/schema"
 )
 
@@ -57,7 +58,10 @@ func (x *finder) space(n *NodeReport) {
 // shows what can be deleted, and the host to type it on.
 func (c *Context) spaceUse(host string) (use, command, at string) {
 	if host != c.Node || c.Logs == nil {
-		return "", strings.TrimSpace("df -h " + c.Root), host
+		if c.Root == "" {
+			return "", "df -h", host
+		}
+		return "", "df -h " + input.ShellWord(c.Root), host
 	}
 	var logs, unused int64
 	var kept laggingMember
@@ -79,7 +83,7 @@ func (c *Context) spaceUse(host string) (use, command, at string) {
 			"marsadm log-delete-all --force all", host
 	case logs < filled/2:
 		return fmt.Sprintf(". Only %s of it are logs. The action shows what else fills it", wording.Bytes(logs)),
-			"du -xahd1 " + c.mountOfRoot() + " | sort -h | tail", host
+			"du -xahd1 " + input.ShellWord(c.mountOfRoot()) + " | sort -h | tail", host
 	case kept.bytes > 0 && kept.bytes >= logs/2:
 		use = fmt.Sprintf(". %s of it are logs, kept for %s, which has not replayed them", wording.Bytes(logs), kept.member)
 		if !kept.c.Contact(kept.member).Within(c.silenceLimit()) {

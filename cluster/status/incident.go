@@ -8,6 +8,7 @@ import (
 
 	"mars/cluster/internal/pool"
 	"mars/cluster/internal/state/wording"
+	"mars/internal/format/input"
 	"mars/internal/sys/lists"
 )
 
@@ -123,7 +124,7 @@ func (x incidentFinder) label(nodes []string) (found string) {
 
 // nodesWord returns the NODES word of marsadm.
 func (x incidentFinder) nodesWord(nodes []string) string {
-	return cmp.Or(x.label(nodes), strings.Join(nodes, ","))
+	return input.ShellWord(cmp.Or(x.label(nodes), strings.Join(nodes, ",")))
 }
 
 // nodesText names nodes in a sentence, and appends the words that fit their number.

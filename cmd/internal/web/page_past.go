@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"mars/cluster/status"
+	"mars/internal/format/input"
 	"mars/internal/format/timeline"
 )
 
@@ -36,7 +37,8 @@ func newPast(resource string, line timeline.Timeline, now time.Time) *past {
 		return nil
 	}
 	open := func(label, at string) moment {
-		return moment{status.Printable(label), status.Printable(fmt.Sprintf("marsadm snapshot %s rescue --writable --at %s", resource, at))}
+		command := fmt.Sprintf("marsadm snapshot %s rescue --writable --at %s", resource, input.ShellWord(at))
+		return moment{status.Printable(label), status.Printable(command)}
 	}
 	text := func(t time.Time) string { return timeline.TimeText(t.In(now.Location())) }
 	most := int64(1)
@@ -54,7 +56,7 @@ func newPast(resource string, line timeline.Timeline, now time.Time) *past {
 			at := timeline.Later(b.From, r.From.Time)
 			inRange := r.Gap == "" || !at.After(r.To.Time)
 			if c.Command == "" && !at.After(b.To) && inRange {
-				c.moment = open(text(at)+", "+perSecond(b.Written), "'"+text(at)+"'")
+				c.moment = open(text(at)+", "+perSecond(b.Written), text(at))
 			}
 		}
 		for _, m := range line.Marks {

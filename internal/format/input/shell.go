@@ -12,3 +12,18 @@ func ShellWord(text string) string {
 	}
 	return "'" + strings.ReplaceAll(text, "'", `'\''`) + "'"
 }
+
+// ShellWords returns texts as a user has to type them, so that a shell passes each on as one word.
+func ShellWords(texts ...string) string {
+	words := make([]string, len(texts))
+	for i, text := range texts {
+		words[i] = ShellWord(text)
+	}
+	return strings.Join(words, " ")
+}
+
+var shellWords = Pattern(`^(?:[ ` + plainInShell + `]|'[^']*'|\\')*$`)
+
+// IsShellWords reports whether a shell only splits a line into words, and removes its quotes. That is true for each
+// result of ShellWords.
+func IsShellWords(line string) bool { return shellWords().MatchString(line) }

@@ -9,3 +9,14 @@ func TestShellWord(t *testing.T) {
 		}
 	}
 }
+
+func TestIsShellWords(t *testing.T) {
+	for _, line := range []string{"a;b", "$a", "`a`", "a\n", "'a", `\'a;b'`, `\\'`, `"a"`, "a*", "~", "a >b", "'a';'b'"} {
+		if IsShellWords(line) {
+			t.Errorf("%q counts as plain words", line)
+		}
+		if quoted := ShellWords("--x=1", line, ""); !IsShellWords(quoted) {
+			t.Errorf("%q does not count as plain words", quoted)
+		}
+	}
+}

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"path/filepath"
 	"slices"
-	"strings"
 
 	"mars/cluster/history"
 	"mars/cluster/internal/admin/refusal"
@@ -137,7 +136,7 @@ func DiskWords(t status.Tree, r symlinktree.Resource, host string) string {
 			words = append(words, v.Name+"=DISK")
 		}
 	}
-	return strings.Join(words, " ")
+	return input.ShellWords(words...)
 }
 
 // CheckVolumeName returns an error unless a further volume can have this name.

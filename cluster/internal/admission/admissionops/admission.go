@@ -16,6 +16,7 @@ import (
 	"mars/cluster/internal/admission/trust"
 	"mars/cluster/internal/role/roleops"
 	"mars/cluster/status"
+	"mars/internal/format/input"
 	"mars/internal/format/schema"
 	"mars/symlinktree"
 )
@@ -122,16 +123,8 @@ func awaitTreeRead(ctx context.Context, s *control.Session) error {
 
 // JoinCommand returns the command with which an invited node joins.
 func JoinCommand(s *control.Session, token string) string {
-	address := shellAddress(schema.Address.Of(s.Node).Get(s.Tree))
+	address := input.ShellWord(schema.Address.Of(s.Node).Get(s.Tree))
 	return fmt.Sprintf("marsadm join-cluster %s %s --token %s", s.Node, address, token)
-}
-
-// shellAddress quotes the brackets of an IPv6 address.
-func shellAddress(addr string) string {
-	if strings.ContainsAny(addr, "[%") {
-		return "'" + addr + "'"
-	}
-	return addr
 }
 
 // maxBackupList is the most bytes of the names of the resources of a backup node: an invitation has to hold them.

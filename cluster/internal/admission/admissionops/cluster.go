@@ -19,6 +19,7 @@ import (
 	"mars/cluster/internal/replica/replicarules"
 	"mars/cluster/internal/state/message"
 	"mars/cluster/status"
+	"mars/internal/format/input"
 	"mars/internal/format/schema"
 	"mars/symlinktree"
 	"mars/transport"
@@ -53,7 +54,7 @@ func CreateCluster(ctx context.Context, s *control.Session, address string) erro
 	}
 	s.Summarize("create a cluster with the node %s at %s", s.Host, ip)
 	s.Done("cluster created: %s at %s. Next: start marsd here; on other nodes, with a copy of the secret: marsadm join-cluster %s %s",
-		s.Host, ip, s.Host, ip)
+		s.Host, ip, s.Host, input.ShellWord(ip))
 	return nil
 }
 
@@ -176,7 +177,7 @@ func finishJoin(ctx context.Context, s *control.Session, in admissionrules.JoinI
 	if known := schema.Address.Of(in.Peer).Get(s.Tree); in.PeerIP != "" && !sameAddress(known, in.PeerIP) {
 		s.Warn("%s was reached at %s, but its address in the cluster is %s. "+
 			"If other nodes cannot reach that, as behind NAT: marsadm lowlevel-set-host-ip %s %s",
-			in.Peer, in.PeerIP, known, in.Peer, in.PeerIP)
+			in.Peer, in.PeerIP, known, in.Peer, input.ShellWord(in.PeerIP))
 	}
 	for _, r := range status.ResourcesOf(s.Tree, in.Host) {
 		s.Warn("%s was a member of %s before. It does not use its disk until you say what that holds: marsadm why %s", in.Host, r, r)
@@ -202,7 +203,7 @@ func joinRefused(s *control.Session, t status.Tree, in admissionrules.JoinInput,
 	switch connection := reason.Code; {
 	case connection == message.KeyRejected:
 		return refusal.New(fmt.Sprintf("if this machine replaces it, on %s: marsadm set-key %s %s",
-			in.Peer, in.Host, reason.Arg(message.NodeKey))+again,
+			in.Peer, in.Host, input.ShellWord(reason.Arg(message.NodeKey)))+again,
 			"%s refuses %s: the cluster has a node of that name with another key", in.Peer, in.Host)
 	case connection == message.NotInvited:
 		return refusal.New(fmt.Sprintf("on %s: marsadm invite %s prints the command to run here", in.Peer, in.Host),
@@ -214,7 +215,7 @@ func joinRefused(s *control.Session, t status.Tree, in admissionrules.JoinInput,
 		}
 		return refusal.New(hint+again, "%s refuses %s: their cluster secrets differ", in.Peer, in.Host)
 	case in.PeerIP != "" && !sameAddress(addr, in.PeerIP) && connection != "":
-		return refusal.New(fmt.Sprintf("on %s: marsadm lowlevel-set-host-ip %s %s", in.Peer, in.Peer, in.PeerIP)+again,
+		return refusal.New(fmt.Sprintf("on %s: marsadm lowlevel-set-host-ip %s %s", in.Peer, in.Peer, input.ShellWord(in.PeerIP))+again,
 			"%s answers at %s, but its cluster has the address %s for it, and %s cannot connect to that one",
 			in.Peer, in.PeerIP, addr, in.Host)
 	}

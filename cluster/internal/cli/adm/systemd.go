@@ -21,6 +21,7 @@ import (
 	"mars/cluster/internal/role/rolerules"
 	"mars/cluster/internal/state/setting"
 	"mars/cluster/status"
+	"mars/internal/format/input"
 	"mars/internal/format/schema"
 	"mars/internal/sys/lists"
 	"mars/internal/sys/wait"
@@ -146,7 +147,7 @@ func (j *job) unitNames(units setting.Units) (start, stop string, err error) {
 	if words[0] == "" && words[1] != "" {
 		return "", "", refusal.New(
 			fmt.Sprintf("marsadm set-systemd-unit %s START %s, or marsadm set-systemd-unit %s \"\" to take both away",
-				j.Res, words[1], j.Res),
+				j.Res, input.ShellWord(words[1]), j.Res),
 			"a stop unit (%s) without a start unit would never be used", words[1])
 	}
 	e, vars := j.engine(), j.templateVars()
@@ -376,7 +377,7 @@ func (j *job) updateServices(ctx context.Context) error {
 	report := j.Apply([]change.Op{change.Set(schema.UnitStatus.Of(j.Res, verb, j.Host).To(int64(code)))})
 	if err != nil {
 		err = refusal.New(fmt.Sprintf("systemctl status %s; journalctl -u %s; then marsadm systemd-trigger %s",
-			unit, unit, j.Res), "%v", err)
+			input.ShellWord(unit), input.ShellWord(unit), j.Res), "%v", err)
 	}
 	return errors.Join(err, refused, report)
 }

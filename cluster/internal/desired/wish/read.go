@@ -9,6 +9,7 @@ import (
 	"mars/cluster/internal/admin/refusal"
 	"mars/cluster/internal/admission/trust"
 	"mars/cluster/internal/state/buildtag"
+	"mars/internal/format/input"
 	"mars/internal/format/schema"
 	"mars/symlinktree"
 )
@@ -100,7 +101,7 @@ func CheckTarget(t trust.Tree, w schema.ArchiveWish) error {
 	switch addresses := Addresses(t, w.Target); {
 	case w.Keep == 0:
 	case addresses == nil:
-		return refusal.NotFound.New("on each node: marsadm set-target "+w.Target+" ADDRESS", "no node has the target %s", w.Target)
+		return refusal.NotFound.New("on each node: marsadm set-target "+input.ShellWord(w.Target)+" ADDRESS", "no node has the target %s", w.Target)
 	case w.Lock > 0 && slices.ContainsFunc(addresses, filepath.IsAbs):
 		return ErrLockedDirectory
 	}

@@ -9,6 +9,7 @@ import (
 
 	"mars/cluster/internal/desired/wish"
 	"mars/cluster/internal/state/condition"
+	"mars/internal/format/input"
 	"mars/internal/format/schema"
 	"mars/internal/sys/lists"
 )
@@ -46,7 +47,7 @@ func Find(x *condition.Finder) {
 	for _, k := range []wish.Kind{wish.Retention, wish.Archive} {
 		link := wish.Ended(k, x.Res)
 		if ended, ok := link.Lookup(x.Tree); ok && !wish.Continues(x.Tree, x.Res, k, ended, x.Members...) {
-			x.Add(string(k)+"-ended", link.Path, "former", ended.Host, "own", ended.Words, "address", ended.Target, "on", advised(x))
+			x.Add(string(k)+"-ended", link.Path, "former", ended.Host, "own", endedWords(ended), "address", ended.Target, "on", advised(x))
 		}
 	}
 	if !wish.Concerns(x.Tree, x.Res, x.Members...) {
@@ -115,4 +116,13 @@ func findTwice(x *condition.Finder, res wish.Resource) {
 		x.Add("archive-twice", schema.Archived.Of(x.Res, m.Host).Path, "member", m.Host, "members", hosts(working),
 			"name", m.Archive.Target, "address", state(m).Target)
 	}
+}
+
+// endedWords returns the arguments that set an ended setting again. Its link has the address without quotes.
+func endedWords(ended schema.EndedSetting) string {
+	policy, hasAddress := strings.CutPrefix(ended.Words, ended.Target+" ")
+	if !hasAddress {
+		return ended.Words
+	}
+	return input.ShellWord(ended.Target) + " " + policy
 }

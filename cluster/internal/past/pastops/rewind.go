@@ -16,6 +16,7 @@ import (
 	"mars/cluster/internal/state/job"
 	"mars/cluster/internal/verify/verifystate"
 	"mars/cluster/status"
+	"mars/internal/format/input"
 	"mars/internal/format/schema"
 	"mars/internal/format/timeline"
 	"mars/internal/format/volume"
@@ -77,8 +78,8 @@ func Rewind(ctx context.Context, s *control.Session, to string) (result schema.R
 	}
 	s.Done("%s has the content of %s again; %s have differed", s.Res, result.At, status.SizeText(result.Written))
 	if result.Undo != "" {
-		s.Inform("to undo this: marsadm rewind %s --to %s", s.Res, result.Undo)
-		s.Inform("that snapshot takes space until: marsadm snapshot-delete %s %s", s.Res, result.Undo)
+		s.Inform("to undo this: marsadm rewind %s --to %s", s.Res, input.ShellWord(result.Undo))
+		s.Inform("that snapshot takes space until: marsadm snapshot-delete %s %s", s.Res, input.ShellWord(result.Undo))
 	} else if result.Before != "" {
 		s.Inform("to undo this: marsadm rewind %s --to %s", s.Res, result.Before)
 	}

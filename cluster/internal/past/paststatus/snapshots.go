@@ -11,6 +11,7 @@ import (
 
 	"mars/cluster/internal/state/condition"
 	"mars/cluster/internal/state/wording"
+	"mars/internal/format/input"
 	"mars/internal/format/schema"
 	"mars/internal/format/volume"
 )
@@ -159,7 +160,7 @@ func FindSnapshots(x *condition.Finder, snapshots []SnapshotReport, rehearsals [
 				others = fmt.Sprintf(". Older ones that have ended: %d", len(ended)-1)
 			}
 			x.Add("snapshot-ended", schema.Snapshot.Of(x.Res, host, last.Name).Path,
-				"member", host, "name", last.Name, "cause", last.Problem, "others", others, "names", strings.Join(names, " "))
+				"member", host, "name", last.Name, "cause", last.Problem, "others", others, "names", input.ShellWords(names...))
 		}
 	}
 	for _, r := range rehearsals {

@@ -11,6 +11,7 @@ import (
 	"mars/cluster/internal/volumes/growth"
 	"mars/cluster/internal/volumes/volumerules"
 	"mars/cluster/status"
+	"mars/internal/format/input"
 	"mars/internal/format/schema"
 	"mars/internal/format/volume"
 	"mars/symlinktree"
@@ -21,7 +22,7 @@ import (
 // CheckNoNewVolume refuses while pool disks are ordered for a volume that has not been added.
 func CheckNoNewVolume(t status.Tree, r symlinktree.Resource) error {
 	if order, open := pool.NewVolume(t, r); open {
-		return refusal.New(fmt.Sprintf("repeat that command; marsadm remove-volume %s %s cancels it", r, order.Volume),
+		return refusal.New(fmt.Sprintf("repeat that command; marsadm remove-volume %s %s cancels it", r, input.ShellWord(order.Volume)),
 			"an earlier add-volume of %s has not finished", order.Volume)
 	}
 	return nil

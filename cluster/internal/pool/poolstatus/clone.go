@@ -3,7 +3,6 @@ package poolstatus
 import (
 	"cmp"
 	"fmt"
-	"strings"
 
 	"mars/cluster/internal/state/condition"
 	"mars/internal/format/input"
@@ -27,9 +26,9 @@ func findClone(x *condition.Finder) {
 		x.Add("clone-running", link, "member", host, "source", order.Source)
 		return
 	}
-	command := fmt.Sprintf("marsadm clone %s %s", order.Source, x.Res)
+	command := fmt.Sprintf("marsadm clone %s %s", input.ShellWord(order.Source), x.Res)
 	if order.Moment != "" {
-		command += " --at " + order.Moment
+		command += " --at " + input.ShellWord(order.Moment)
 	}
 	x.Add("clone-incomplete", link, "member", host, "source", order.Source, "command", command)
 }
@@ -40,22 +39,12 @@ func findRestore(x *condition.Finder, order schema.CloneOrder, link, host string
 		x.Add("restore-running", link, "member", host, "source", order.Source)
 		return
 	}
-	r, command := order.Restore, fmt.Sprintf("marsadm restore %s --as %s", shellWord(order.Source), x.Res)
+	r, command := order.Restore, fmt.Sprintf("marsadm restore %s --as %s", input.ShellWord(order.Source), x.Res)
 	for _, option := range [][2]string{{"resource", r.Resource}, {"branch", r.Branch}, {"at", order.Moment},
 		{"stored-before", r.StoredBefore}, {"key", r.KeyFile}, {"credentials", r.CredentialsFile}} {
 		if option[1] != "" {
-			command += fmt.Sprintf(" --%s %s", option[0], shellWord(option[1]))
+			command += fmt.Sprintf(" --%s %s", option[0], input.ShellWord(option[1]))
 		}
 	}
 	x.Add("restore-incomplete", link, "member", host, "source", order.Source, "command", command)
-}
-
-var plainWord = input.Pattern(`^[\w/.,:@+=-]+$`)
-
-// shellWord quotes a text if a shell would change it.
-func shellWord(text string) string {
-	if plainWord().MatchString(text) {
-		return text
-	}
-	return "'" + strings.ReplaceAll(text, "'", `'\''`) + "'"
 }

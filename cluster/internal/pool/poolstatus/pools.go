@@ -112,9 +112,9 @@ func diskOrder(x *condition.Finder) {
 		}
 	}
 	device, size := volume.DeviceName(r, order.Volume), input.FormatSize(order.Size)
-	command := fmt.Sprintf("marsadm resize %s %s", device, size)
+	command := fmt.Sprintf("marsadm resize %s %s", input.ShellWord(device), size)
 	if isNew {
-		command = fmt.Sprintf("marsadm add-volume %s %s --size %s", r, order.Volume, size)
+		command = fmt.Sprintf("marsadm add-volume %s %s --size %s", r, input.ShellWord(order.Volume), size)
 	}
 	if isNew || order.Start == 0 {
 		x.Add("pool-order-unfinished", link.Path, "device", device, "size", size, "command", command)
@@ -137,9 +137,9 @@ func findRemoval(x *condition.Finder) (found bool) {
 
 // unfinishedMove advises to finish a move, or to cancel it if its end would lose data.
 func unfinishedMove(x *condition.Finder, to schema.PlacedReplica) {
-	nodes, hint := to.Replaces+" "+to.Host, ""
+	nodes, hint := input.ShellWords(to.Replaces, to.Host), ""
 	if lost := loss.Of(x.Tree, x.Res, loss.Replacement(x.Tree, x.Res, to), x.Real); len(lost) > 0 {
-		nodes, hint = to.Host+" "+to.Replaces, ". The action cancels the move, because its end would lose "+lost.String()
+		nodes, hint = input.ShellWords(to.Host, to.Replaces), ". The action cancels the move, because its end would lose "+lost.String()
 	}
 	if report := schema.TransferTo(x.Tree, x.Res, to); report.Text != "" {
 		hint += fmt.Sprintf(". Transfer of the snapshots and the past (%s): %s", report.Phase, report.Text)

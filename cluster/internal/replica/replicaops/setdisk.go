@@ -16,6 +16,7 @@ import (
 	"mars/cluster/internal/volumes/growth"
 	"mars/cluster/internal/volumes/volumerules"
 	"mars/device"
+	"mars/internal/format/input"
 	"mars/internal/format/position"
 	"mars/internal/format/schema"
 	"mars/internal/format/volume"
@@ -37,7 +38,7 @@ func setDisk(ctx context.Context, s *control.Session, a rules.Disk) error {
 	case err != nil:
 		return err
 	case v.Name != volume.First && schema.SyncStatus.Of(s.Res, s.Host).Get(t) <= v.Start && old == "":
-		return refusal.New(fmt.Sprintf("marsadm add-volume %s %s %s", s.Res, v.Name, a.Path),
+		return refusal.New(fmt.Sprintf("marsadm add-volume %s %s %s", s.Res, v.Name, input.ShellWord(a.Path)),
 			"%s has no disk for the volume %s", s.Host, v.Name)
 	case a.FileSize > 0:
 		return refusal.Usage("disk %q is no absolute path", a.Path)

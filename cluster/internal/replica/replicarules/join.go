@@ -14,6 +14,7 @@ import (
 	"mars/cluster/internal/state/buildtag"
 	"mars/cluster/internal/volumes/volumerules"
 	"mars/cluster/status"
+	"mars/internal/format/input"
 	"mars/internal/format/position"
 	"mars/internal/format/schema"
 	"mars/internal/format/volume"
@@ -99,7 +100,7 @@ func CheckJoin(t status.Tree, in JoinResourceInput) error {
 		return refusal.New("", "%s has no address link in the cluster", h)
 	}
 	if key := schema.Key.Of(h).Get(t); key.Revoked {
-		return refusal.New(fmt.Sprintf("on a member: marsadm set-key %s %s", h, key.Key),
+		return refusal.New(fmt.Sprintf("on a member: marsadm set-key %s %s", h, input.ShellWord(key.Key)),
 			"the cluster has revoked the key of %s, so it gets no data", h)
 	}
 	if _, incomplete := schema.CloneOf(t, r); incomplete && !buildtag.Supports(t, h, schema.CopiesSnapshots) {

@@ -11,6 +11,7 @@ import (
 	"mars/cluster/internal/volumes/growth"
 	"mars/cluster/internal/volumes/volumerules"
 	"mars/cluster/status"
+	"mars/internal/format/input"
 	"mars/internal/format/schema"
 	"mars/internal/format/volume"
 	"mars/symlinktree"
@@ -37,13 +38,13 @@ func difference(t status.Tree, r symlinktree.Resource, host string, a rules.Disk
 		v, err := volumerules.FindVolume(t, r, d.Volume)
 		switch path := growth.Disk(t, r, host, v).Path; {
 		case err != nil || path == "":
-			return ", without the volume " + d.Volume, fmt.Sprintf("marsadm add-volume %s %s %s", r, d.Volume, d.Path)
+			return ", without the volume " + d.Volume, fmt.Sprintf("marsadm add-volume %s %s %s", r, d.Volume, input.ShellWord(d.Path))
 		case path != d.Path:
 			word := d.Path
 			if d.Volume != volume.First {
 				word = d.Volume + "=" + d.Path
 			}
-			return ", with the disk " + path, fmt.Sprintf("name that disk; if its content has moved: marsadm set-disk %s %s", r, word)
+			return ", with the disk " + path, fmt.Sprintf("name that disk; if its content has moved: marsadm set-disk %s %s", r, input.ShellWord(word))
 		case d.Size != 0 && d.Size != v.Size:
 			return fmt.Sprintf(", with %d bytes", v.Size), rules.SizeHint(volume.DeviceName(r, v.Name), v.Size, d.Size)
 		}

@@ -91,7 +91,7 @@ func lacksSource(x *condition.Finder, host string) bool {
 // diskWords returns the arguments of an unfinished command for the volumes that the resource has now.
 func diskWords(x *condition.Finder, args []string) string {
 	words := lists.Filter(args, func(arg string) bool { return strings.HasPrefix(arg, "/") || !strings.Contains(arg, "=") })
-	text := cmp.Or(strings.Join(lists.Map(words, input.ShellWord), " "), "DISK")
+	text := cmp.Or(input.ShellWords(words...), "DISK")
 	for _, v := range schema.Layout.Of(x.Res).Get(x.Tree).Volumes() {
 		if i := slices.IndexFunc(args, func(arg string) bool { return strings.HasPrefix(arg, v.Name+"=") }); i >= 0 {
 			text += " " + input.ShellWord(args[i])
@@ -124,7 +124,7 @@ func findLeave(x *condition.Finder, end membership.End) {
 		hint, command = "it is still a member. The action cancels that; the repeated leave-resource completes it", "marsadm up "+string(x.Res)
 	}
 	if end.Node != end.Host {
-		command += " --host=" + end.Host
+		command += " --host=" + input.ShellWord(end.Host)
 	}
 	x.Add("leave-unfinished", end.Link.Path, "hint", hint, "command", command, "on", end.Node, "member", end.Host)
 }

@@ -12,6 +12,7 @@ import (
 	"mars/cluster/internal/admin/refusal"
 	"mars/cluster/internal/admin/rules"
 	"mars/cluster/internal/role/rolerules"
+	"mars/internal/format/input"
 	"mars/internal/format/schema"
 	"mars/symlinktree"
 )
@@ -51,7 +52,7 @@ func awaitClosed(ctx context.Context, s *control.Session, holder string) error {
 		}
 		if code := status.Read(t); code.State != schema.Missing && code.Stamp > order.Stamp && !status.Is(t, 0) {
 			_, unit := rolerules.Units(t, s.Res)
-			failed = refusal.InUse.New(fmt.Sprintf("on %s: systemctl status %s; journalctl -u %s", holder, unit, unit),
+			failed = refusal.InUse.New(fmt.Sprintf("on %s: systemctl status %s; journalctl -u %s", holder, input.ShellWord(unit), input.ShellWord(unit)),
 				"the services on %s could not be stopped (exit code %s), and the device is still open there", holder, code.Text)
 		}
 		return failed != nil, rules.Describe(t, open)
@@ -80,7 +81,7 @@ func WarnServicesStopped(s *control.Session, err error, before string) error {
 	now := schema.SystemdWant.Of(s.Res).Get(s.Tree)
 	if err != nil && before != now && before != symlinktree.NoHost {
 		s.Warn("%s of %s stays in effect, and its services stay stopped; to start them again: "+
-			"marsadm set-systemd-want %s %s", s.Command, s.Res, s.Res, before)
+			"marsadm set-systemd-want %s %s", s.Command, s.Res, s.Res, input.ShellWord(before))
 	}
 	return err
 }
@@ -98,8 +99,8 @@ func restoreServices(ctx context.Context, s *control.Session, want, before strin
 		return
 	}
 	if err := s.Apply([]change.Op{change.Set(schema.SystemdWant.Of(s.Res).To(before))}); err != nil {
-		s.Warn("the services of %s are not wanted on %s any more: %v; then: marsadm set-systemd-want %s '%s'",
-			s.Res, before, err, s.Res, before)
+		s.Warn("the services of %s are not wanted on %s any more: %v; then: marsadm set-systemd-want %s %s",
+			s.Res, before, err, s.Res, input.ShellWord(before))
 		return
 	}
 	if before == symlinktree.NoHost {

@@ -3,7 +3,6 @@ package condition
 import (
 	"cmp"
 	"slices"
-	"strings"
 	"time"
 
 	"mars/cluster/internal/admission/trust"
@@ -66,20 +65,21 @@ func (v *View) OrderingHost(host string, others []string) string {
 	return host
 }
 
-// Finding fills in a row of the table. values are pairs of a word and its value.
+// Finding fills in a row of the table, and quotes the values in its commands. values are pairs of a word and its value.
 func (v *View) Finding(host, name, link string, values ...string) *Finding {
-	f := &Finding{Row: *v.Rows[name], Host: host, About: host, Link: link}
-	pairs := []string{"{host}", host, "{res}", string(v.Res), "{disk}", schema.Disk.Of(v.Res, host).Get(v.Tree),
-		"{primary}", cmp.Or(v.Designated(), "(none)")}
+	about := host
+	byWord := map[string]string{
+		"host":    host,
+		"res":     string(v.Res),
+		"disk":    schema.Disk.Of(v.Res, host).Get(v.Tree),
+		"primary": cmp.Or(v.Designated(), "(none)"),
+	}
 	for i := 0; i+1 < len(values); i += 2 {
-		if values[i] == "member" || (name == "emergency" && values[i] == "writer") {
-			f.About = values[i+1]
+		word, value := values[i], values[i+1]
+		byWord[word] = value
+		if word == "member" || (name == "emergency" && word == "writer") {
+			about = value
 		}
-		pairs = append([]string{"{" + values[i] + "}", values[i+1]}, pairs...)
 	}
-	r := strings.NewReplacer(pairs...)
-	for _, s := range []*string{&f.Problem, &f.Effect, &f.Action, &f.On} {
-		*s = r.Replace(*s)
-	}
-	return f
+	return &Finding{Row: fill(*v.Rows[name], byWord), Host: host, About: about, Link: link}
 }

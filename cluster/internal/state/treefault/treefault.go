@@ -8,6 +8,7 @@ import (
 	"syscall"
 
 	"mars/cluster/internal/state/message"
+	"mars/internal/format/input"
 	"mars/internal/sys/vfs"
 )
 
@@ -64,7 +65,7 @@ func Advice(r message.Reason) (repair, command string) {
 	case message.NoInodes:
 		return makeRoom, InodeCommand(root)
 	case message.TreeFull:
-		return makeRoom, "du -xahd1 " + root + " | sort -h | tail"
+		return makeRoom, "du -xahd1 " + input.ShellWord(root) + " | sort -h | tail"
 	case message.TreeHangs, message.TreeSlow:
 		return "Restore the path to the disk of that file system, or thaw it", "dmesg | tail"
 	}
@@ -72,4 +73,6 @@ func Advice(r message.Reason) (repair, command string) {
 }
 
 // InodeCommand returns the command that shows which directories use the inodes.
-func InodeCommand(dir string) string { return "du --inodes -xd1 " + dir + " | sort -n | tail" }
+func InodeCommand(dir string) string {
+	return "du --inodes -xd1 " + input.ShellWord(dir) + " | sort -n | tail"
+}

@@ -12,6 +12,7 @@ import (
 	"mars/cluster/internal/archive/archivestate"
 	"mars/cluster/internal/verify/verifystate"
 	"mars/cluster/status"
+	"mars/internal/format/input"
 	"mars/internal/format/schema"
 	"mars/internal/sys/lists"
 	"mars/symlinktree"
@@ -64,7 +65,7 @@ func reportArchives(s *control.Session, order schema.VerifyOrder) (err error) {
 		if a.Keep == 0 {
 			what = "backup"
 			outcome = backup.Compared
-			cure = fmt.Sprintf("marsadm backup %s %s", s.Res, status.Printable(a.Target))
+			cure = fmt.Sprintf("marsadm backup %s %s", s.Res, input.ShellWord(status.Printable(a.Target)))
 		}
 		what = fmt.Sprintf("the %s of %s in %s", what, a.Host, status.Printable(a.Target))
 		v := schema.Verified.Of(s.Res, a.Host).Get(c.Tree)

@@ -1,0 +1,74 @@
+package status
+
+import (
+	"regexp"
+	"strings"
+	"testing"
+
+	"mars/cluster/internal/state/condition"
+	"mars/cluster/internal/state/message"
+	"mars/cluster/internal/state/treefault"
+)
+
+// A value with the syntax of a shell, and how a command has to show it.
+const (
+	oddValue  = "/it's; $(two) {res}"
+	oddQuoted = `'/it'\''s; $(two) {res}'`
+)
+
+// Each value is one quoted word in the action of each condition, and in the commands that its sentences name.
+func TestEachConditionQuotesItsValues(t *testing.T) {
+	word := regexp.MustCompile(`\{(\w+)\}`)
+	unquotedArgument := regexp.MustCompile(`marsadm [^.,;:]*[ =]` + regexp.QuoteMeta(oddValue))
+	view := splitCluster("a", "a", nil).view()
+	for _, c := range Conditions {
+		var values []string
+		for _, match := range word.FindAllStringSubmatch(c.Problem+c.Effect+c.Action, -1) {
+			values = append(values, match[1], oddValue)
+		}
+		f := view.Finding("a", c.Name, "", values...)
+		want := word.ReplaceAllLiteralString(c.Action, oddQuoted)
+		if c.Action == "{command}" {
+			want = oddValue // see TestAssembledCommandsQuoteTheirValues
+		}
+		if f.Action != want {
+			t.Errorf("%s: the action is %s, want %s", c.Name, f.Action, want)
+		}
+		for template, got := range map[string]string{c.Problem: f.Problem, c.Effect: f.Effect} {
+			if unquotedArgument.MatchString(strings.ReplaceAll(got, oddQuoted, "WORD")) {
+				t.Errorf("%s: a command lacks quotes in: %s", c.Name, got)
+			}
+			if !strings.Contains(template, "marsadm") && strings.Contains(got, oddQuoted) {
+				t.Errorf("%s: a sentence without a command has quotes: %s", c.Name, got)
+			}
+		}
+	}
+}
+
+func TestAssembledCommandsQuoteTheirValues(t *testing.T) {
+	c := splitCluster("a", "a", nil)
+	c.Root = oddValue
+	c.Tree = links{"resource-r/data-a": oddValue, "ips/ip-b": "fe80::1%x;two"}
+	treeAdvice := func(code message.Code) string {
+		_, command := treefault.Advice(message.Reason{Code: code}.With(message.Path, oddValue))
+		return command
+	}
+	_, showSpace, _ := c.spaceUse("b")
+	x := &finder{Finder: &condition.Finder{View: c.view(), Host: "a"}}
+	mendLink, _ := x.repairCommand("link", oddValue)
+	for got, want := range map[string]string{
+		closeDevice(DeviceReport{MountPoint: oddValue}):  "umount " + oddQuoted,
+		closeDevice(DeviceReport{Path: "/a b"}):          "umount '/a b'",
+		closeDevice(DeviceReport{Socket: new(oddValue)}): "ss -xp src " + oddQuoted,
+		treeAdvice(message.TreeFull):                     "du -xahd1 " + oddQuoted + " | sort -h | tail",
+		treeAdvice(message.NoInodes):                     "du --inodes -xd1 " + oddQuoted + " | sort -n | tail",
+		showSpace:                                        "df -h " + oddQuoted,
+		mendLink:                                         "ln -sfn " + oddQuoted + ` '/it'\''s; $(two) {res}/link'`,
+		c.joinWords("a"):                                 oddQuoted,
+		c.checkConnection("a", "b").command:              "ping 'fe80::1%x;two'",
+	} {
+		if got != want {
+			t.Errorf("the command is %s, want %s", got, want)
+		}
+	}
+}
