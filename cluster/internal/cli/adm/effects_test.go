@@ -65,8 +65,9 @@ func runAfterDryRun(r *rig, words []string, want string) {
 		return
 	}
 	const changed = `"changed": true`
+	withoutJSON := slices.DeleteFunc(slices.Clone(words), func(word string) bool { return word == "--json" })
 	r.env.Person = true
-	forPerson := r.run(append([]string{"--dry-run"}, words...)...)
+	forPerson := r.run(append([]string{"--dry-run"}, withoutJSON...)...)
 	r.env.Person = false
 	dry := r.run(append([]string{"--json", "--dry-run"}, words...)...)
 	done := r.run(append([]string{"--json"}, words...)...)

@@ -149,9 +149,13 @@ func (r *rig) tree() *symlinktree.Tree {
 	return tree
 }
 
+// plannedReplicaID matches the random ID of the replica that the dry run of a move would add.
+var plannedReplicaID = regexp.MustCompile(`(DRY_RUN: .*"id":")\w+(","replaces")`)
+
 // shrink is the inverse of expand for output.
 func (r *rig) shrink(s string) string {
 	s = newID.ReplaceAllString(s, "$1$$ID")
+	s = plannedReplicaID.ReplaceAllString(s, "$1$$ID$2")
 	return strings.ReplaceAll(strings.ReplaceAll(s, r.root, "$ROOT"), r.dir, "$DIR")
 }
 
