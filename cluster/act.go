@@ -4,7 +4,7 @@ import (
 	"context"
 	"fmt"
 
-	"mars/cluster/internal/replica"
+	"mars/cluster/internal/daemon/replica"
 	"mars/cluster/plan"
 	"mars/internal/format/schema"
 	"mars/internal/sys/logkey"

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"mars/cluster/internal/peers"
+	"mars/cluster/internal/daemon/peers"
 	"mars/symlinktree"
 )
 

@@ -7,8 +7,8 @@ import (
 	"testing"
 	"time"
 
-	"mars/cluster/internal/archive"
-	"mars/cluster/internal/archive/archivestate"
+	"mars/cluster/internal/model/archivestate"
+	"mars/cluster/internal/storage/archive"
 	"mars/internal/format/schema"
 )
 

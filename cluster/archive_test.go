@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"mars/cluster/internal/archive"
+	"mars/cluster/internal/storage/archive"
 	"mars/internal/format/schema"
 	"mars/internal/format/snapshot"
 	"mars/internal/format/timeline"

@@ -4,9 +4,9 @@ import (
 	"context"
 	"io"
 
-	"mars/cluster/internal/admin/change"
-	"mars/cluster/internal/admin/control"
-	"mars/cluster/internal/auto/autorole"
+	"mars/cluster/internal/command/change"
+	"mars/cluster/internal/command/control"
+	"mars/cluster/internal/daemon/auto/autorole"
 	"mars/internal/format/schema"
 	"mars/transport"
 )

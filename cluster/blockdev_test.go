@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"mars/cluster/export"
-	"mars/cluster/internal/replica"
+	"mars/cluster/internal/daemon/replica"
 	"mars/device/kernel"
 	"mars/internal/format/schema"
 	"mars/internal/sys/vfs"

@@ -10,7 +10,7 @@ import (
 	"mars/cluster/export"
 	"mars/cluster/fetch"
 	"mars/cluster/fullsync"
-	"mars/cluster/internal/peers"
+	"mars/cluster/internal/daemon/peers"
 	"mars/cluster/local"
 	"mars/cluster/plan"
 	"mars/internal/testkit/testutil"

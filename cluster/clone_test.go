@@ -4,7 +4,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"mars/cluster/internal/state/job"
+	"mars/cluster/internal/model/job"
 	"mars/internal/format/schema"
 	"mars/internal/format/snapshot"
 	"mars/symlinktree"

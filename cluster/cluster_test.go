@@ -15,7 +15,7 @@ import (
 	"time"
 
 	"mars/cluster/fullsync"
-	"mars/cluster/internal/peers"
+	"mars/cluster/internal/daemon/peers"
 	"mars/internal/sys/nbdclient"
 	"mars/internal/sys/vfs"
 	"mars/internal/testkit/faultnet"

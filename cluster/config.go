@@ -12,7 +12,7 @@ import (
 	"strconv"
 	"time"
 
-	"mars/cluster/internal/peers"
+	"mars/cluster/internal/daemon/peers"
 	"mars/cluster/space"
 	"mars/device"
 	"mars/device/kernel"

@@ -3,7 +3,7 @@ package cluster
 import (
 	"context"
 
-	"mars/cluster/internal/replica"
+	"mars/cluster/internal/daemon/replica"
 	"mars/cluster/plan"
 	"mars/internal/sys/logkey"
 	"mars/logfile"

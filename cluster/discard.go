@@ -7,7 +7,7 @@ import (
 	"path/filepath"
 	"slices"
 
-	"mars/cluster/internal/state/message"
+	"mars/cluster/internal/model/message"
 	"mars/cluster/plan"
 	"mars/cluster/space"
 	"mars/device"

@@ -9,10 +9,10 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"mars/cluster/internal/past/branch"
-	"mars/cluster/internal/replica/membership"
-	"mars/cluster/internal/volumes/growth"
-	"mars/cluster/internal/volumes/resizer"
+	"mars/cluster/internal/daemon/resizer"
+	"mars/cluster/internal/model/branch"
+	"mars/cluster/internal/model/growth"
+	"mars/cluster/internal/model/membership"
 	"mars/cluster/local"
 	"mars/cluster/plan"
 	"mars/device"

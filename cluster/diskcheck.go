@@ -6,8 +6,8 @@ import (
 	"sync/atomic"
 
 	"mars/cluster/history"
-	"mars/cluster/internal/volumes/growth"
-	"mars/cluster/internal/volumes/resizer"
+	"mars/cluster/internal/daemon/resizer"
+	"mars/cluster/internal/model/growth"
 	"mars/cluster/plan"
 	"mars/device"
 	"mars/internal/format/emptymap"

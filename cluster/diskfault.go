@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"time"
 
-	"mars/cluster/internal/state/message"
+	"mars/cluster/internal/model/message"
 	"mars/device"
 	"mars/internal/format/schema"
 	"mars/symlinktree"

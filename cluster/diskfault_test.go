@@ -7,7 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"mars/cluster/internal/state/message"
+	"mars/cluster/internal/model/message"
 	"mars/device"
 	"mars/symlinktree"
 )

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"mars/cluster/internal/archive"
+	"mars/cluster/internal/storage/archive"
 	"mars/internal/sys/vfs"
 	"mars/symlinktree"
 )

@@ -5,8 +5,8 @@ import (
 	"syscall"
 	"time"
 
-	"mars/cluster/internal/state/diskstate"
-	"mars/cluster/internal/state/message"
+	"mars/cluster/internal/model/diskstate"
+	"mars/cluster/internal/model/message"
 	"mars/cluster/plan"
 	"mars/device"
 	"mars/internal/format/schema"

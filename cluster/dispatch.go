@@ -6,8 +6,8 @@ import (
 	"slices"
 	"time"
 
-	"mars/cluster/internal/peers"
-	"mars/cluster/internal/remote"
+	"mars/cluster/internal/daemon/peers"
+	"mars/cluster/internal/model/remote"
 	"mars/internal/format/schema"
 	"mars/symlinktree"
 )

@@ -7,8 +7,8 @@ import (
 	"os"
 	"sync/atomic"
 
-	"mars/cluster/internal/role/clients"
-	"mars/cluster/internal/state/inherited"
+	"mars/cluster/internal/daemon/serve/clients"
+	"mars/cluster/internal/daemon/serve/inherited"
 	"mars/cluster/local"
 	"mars/device"
 	"mars/device/nbd"

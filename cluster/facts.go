@@ -3,8 +3,8 @@ package cluster
 import (
 	"errors"
 
-	"mars/cluster/internal/role/takeover"
-	"mars/cluster/internal/state/planning"
+	"mars/cluster/internal/model/takeover"
+	"mars/cluster/internal/planning"
 	"mars/cluster/plan"
 	"mars/device"
 	"mars/internal/format/lineage"

@@ -12,7 +12,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"mars/cluster/internal/peers"
+	"mars/cluster/internal/daemon/peers"
 	"mars/internal/testkit/crashfs"
 	"mars/internal/testkit/faultnet"
 	"mars/internal/testkit/testutil"

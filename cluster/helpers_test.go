@@ -1,7 +1,7 @@
 package cluster
 
 import (
-	"mars/cluster/internal/replica"
+	"mars/cluster/internal/daemon/replica"
 	"mars/cluster/local"
 	"mars/logfile"
 	"mars/symlinktree"

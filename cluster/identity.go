@@ -5,7 +5,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"mars/cluster/internal/admission/secrets"
+	"mars/cluster/internal/daemon/admission/secrets"
 	"mars/internal/format/schema"
 	"mars/internal/sys/logkey"
 	"mars/symlinktree"

@@ -8,9 +8,9 @@ import (
 	"sync/atomic"
 	"time"
 
-	"mars/cluster/internal/replica"
-	"mars/cluster/internal/state/message"
-	"mars/cluster/internal/state/planning"
+	"mars/cluster/internal/daemon/replica"
+	"mars/cluster/internal/model/message"
+	"mars/cluster/internal/planning"
 	"mars/cluster/plan"
 	"mars/device"
 	"mars/internal/sys/wait"

@@ -4,9 +4,9 @@ import (
 	"context"
 	"time"
 
-	"mars/cluster/internal/archive"
-	"mars/cluster/internal/replica/jobrunner"
-	"mars/cluster/internal/state/job"
+	"mars/cluster/internal/daemon/jobrunner"
+	"mars/cluster/internal/model/job"
+	"mars/cluster/internal/storage/archive"
 	"mars/symlinktree"
 )
 

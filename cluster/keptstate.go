@@ -4,8 +4,8 @@ import (
 	"errors"
 	"fmt"
 
-	"mars/cluster/internal/volumes/growth"
-	"mars/cluster/internal/volumes/resizer"
+	"mars/cluster/internal/daemon/resizer"
+	"mars/cluster/internal/model/growth"
 	"mars/cluster/plan"
 	"mars/device"
 	"mars/internal/format/schema"

@@ -220,10 +220,10 @@ func TestRewindKeepsItsTarget(t *testing.T) {
 func TestLastCopyMutants(t *testing.T) {
 	testutil.Soak(t)
 	for test, p := range map[string]overlay.Patch{
-		"TestRepairByLog":         {File: "cluster/internal/state/lastwrite/lastwrite.go", Old: "copy(p[at:], sector)", New: ""},
-		"TestKeptLogDecides":      {File: "cluster/internal/verify/verifier/logged.go", Old: "maps.Copy(sums, kept)", New: "maps.Copy(kept, sums)"},
-		"TestCopyIsNoSecondVote":  {File: "cluster/internal/verify/verifier/judge.go", Old: "stays && verifystate", New: "!stays && verifystate"},
-		"TestRewindAsksWitnesses": {File: "cluster/internal/past/witness.go", Old: "sum.Write(then[at:end])", New: ""},
+		"TestRepairByLog":         {File: "cluster/internal/storage/lastwrite/lastwrite.go", Old: "copy(p[at:], sector)", New: ""},
+		"TestKeptLogDecides":      {File: "cluster/internal/daemon/verifier/logged.go", Old: "maps.Copy(sums, kept)", New: "maps.Copy(kept, sums)"},
+		"TestCopyIsNoSecondVote":  {File: "cluster/internal/daemon/verifier/judge.go", Old: "stays && verifystate", New: "!stays && verifystate"},
+		"TestRewindAsksWitnesses": {File: "cluster/internal/daemon/past/witness.go", Old: "sum.Write(then[at:end])", New: ""},
 	} {
 		t.Run(test, func(t *testing.T) { testutil.Detects(t, p, "-run=^"+test+"$") })
 	}

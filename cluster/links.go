@@ -6,7 +6,7 @@ import (
 	"path/filepath"
 	"slices"
 
-	"mars/cluster/internal/state/message"
+	"mars/cluster/internal/model/message"
 	"mars/internal/format/schema"
 	"mars/symlinktree"
 )

@@ -3,7 +3,7 @@ package cluster
 import (
 	"time"
 
-	"mars/cluster/internal/state/machine"
+	"mars/cluster/internal/command/machine"
 	"mars/cluster/status"
 	"mars/device"
 	"mars/internal/sys/latency"

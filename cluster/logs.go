@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"mars/cluster/fetch"
-	"mars/cluster/internal/state/logstate"
+	"mars/cluster/internal/planning"
 	"mars/cluster/local"
 	"mars/cluster/plan"
 	"mars/device"
@@ -159,22 +159,22 @@ func (ls *logFiles) polledLogs() []logfile.Name {
 }
 
 // state returns the state of the log that the engine is in.
-func (ls *logFiles) state(chain *logfile.Chain, st device.Status) logstate.State {
+func (ls *logFiles) state(chain *logfile.Chain, st device.Status) planning.LogState {
 	switch logging := st.Mode == device.Logging; {
 	case errors.Is(st.DiskErr, logfile.ErrTruncated):
-		return logstate.Lost
+		return planning.LogLost
 	case st.Mode == device.Bypassing:
-		return logstate.Bypassed
+		return planning.LogBypassed
 	case st.Mode == device.Draining, st.Mode == device.LogFailed && st.LogFull:
-		return logstate.Full
+		return planning.LogFull
 	case st.Mode == device.LogFailed:
-		return logstate.Failed
+		return planning.LogFailed
 	case (logging || st.Current.Host != ls.Node) && chain.Truncated(st.Current):
-		return logstate.Truncated
+		return planning.LogTruncated
 	case logging && chain.Removed(st.Current):
-		return logstate.Removed
+		return planning.LogRemoved
 	}
-	return logstate.Sound
+	return planning.LogSound
 }
 
 // newChain opens the logfiles of the resource.

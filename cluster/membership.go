@@ -4,9 +4,9 @@ import (
 	"cmp"
 	"errors"
 
-	"mars/cluster/internal/replica/membership"
-	"mars/cluster/internal/state/buildtag"
-	"mars/cluster/internal/state/planning"
+	"mars/cluster/internal/model/buildtag"
+	"mars/cluster/internal/model/membership"
+	"mars/cluster/internal/planning"
 	"mars/cluster/plan"
 	"mars/internal/format/schema"
 	"mars/internal/sys/logkey"

@@ -3,7 +3,7 @@ package cluster
 import (
 	"fmt"
 
-	"mars/cluster/internal/state/message"
+	"mars/cluster/internal/model/message"
 	"mars/cluster/plan"
 	"mars/device"
 	"mars/internal/format/schema"

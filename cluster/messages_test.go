@@ -3,7 +3,7 @@ package cluster
 import (
 	"testing"
 
-	"mars/cluster/internal/state/message"
+	"mars/cluster/internal/model/message"
 	"mars/internal/format/schema"
 	"mars/symlinktree"
 )

@@ -10,7 +10,7 @@ import (
 	"sync/atomic"
 
 	"mars/cluster/history"
-	"mars/cluster/internal/state/planning"
+	"mars/cluster/internal/planning"
 	"mars/cluster/plan"
 	"mars/device"
 	"mars/internal/sys/logkey"

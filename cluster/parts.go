@@ -3,8 +3,8 @@ package cluster
 import (
 	"slices"
 
-	"mars/cluster/internal/merge"
-	"mars/cluster/internal/peers"
+	"mars/cluster/internal/daemon/merge"
+	"mars/cluster/internal/daemon/peers"
 	"mars/cluster/local"
 	"mars/device"
 	"mars/symlinktree"

@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"mars/cluster/internal/verify/verifystate"
+	"mars/cluster/internal/model/verifystate"
 	"mars/internal/format/schema"
 	"mars/internal/format/snapshot"
 	"mars/internal/testkit/faultnet"

@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"mars/cluster/internal/state/job"
+	"mars/cluster/internal/model/job"
 	"mars/internal/format/schema"
 	"mars/internal/format/snapshot"
 	"mars/internal/format/timeline"

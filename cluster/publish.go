@@ -7,7 +7,7 @@ import (
 	"syscall"
 	"time"
 
-	"mars/cluster/internal/state/message"
+	"mars/cluster/internal/model/message"
 	"mars/cluster/plan"
 	"mars/device"
 	"mars/internal/format/schema"

@@ -16,7 +16,7 @@ import (
 	"time"
 
 	"mars/cluster/fullsync"
-	"mars/cluster/internal/auto"
+	"mars/cluster/internal/model/auto"
 	"mars/internal/format/schema"
 	"mars/internal/sys/lists"
 	"mars/internal/sys/nbdclient"

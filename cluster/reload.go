@@ -1,9 +1,9 @@
 package cluster
 
 import (
-	"mars/cluster/internal/past/snapshots"
-	"mars/cluster/internal/remote"
-	"mars/cluster/internal/state/inherited"
+	"mars/cluster/internal/daemon/past/snapshots"
+	"mars/cluster/internal/daemon/serve/inherited"
+	"mars/cluster/internal/model/remote"
 	"mars/device/kernel"
 	"mars/device/nbd"
 	"mars/internal/format/handover"

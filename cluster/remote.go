@@ -8,8 +8,8 @@ import (
 	"io/fs"
 	"sync"
 
-	"mars/cluster/internal/admission/trust"
-	"mars/cluster/internal/remote/opener"
+	"mars/cluster/internal/daemon/opener"
+	"mars/cluster/internal/model/trust"
 	"mars/cluster/local"
 	"mars/device/kernel"
 	"mars/internal/format/lineage"

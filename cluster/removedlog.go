@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"mars/cluster/history"
-	"mars/cluster/internal/state/message"
+	"mars/cluster/internal/model/message"
 	"mars/cluster/plan"
 	"mars/internal/sys/logkey"
 	"mars/logfile"

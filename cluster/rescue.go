@@ -1,7 +1,7 @@
 package cluster
 
 import (
-	"mars/cluster/internal/rescue"
+	"mars/cluster/internal/daemon/rescue"
 	"mars/internal/format/extent"
 )
 

@@ -6,9 +6,9 @@ import (
 	"slices"
 
 	"mars/cluster/history"
-	"mars/cluster/internal/remote"
-	"mars/cluster/internal/replica/membership"
-	"mars/cluster/internal/replica/replicarules"
+	"mars/cluster/internal/command/rules/replicarules"
+	"mars/cluster/internal/model/membership"
+	"mars/cluster/internal/model/remote"
 	"mars/cluster/plan"
 	"mars/internal/format/schema"
 	"mars/internal/format/snapshot"

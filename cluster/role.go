@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"mars/cluster/export"
-	"mars/cluster/internal/admission/trust"
+	"mars/cluster/internal/model/trust"
 	"mars/cluster/plan"
 	"mars/device"
 	"mars/internal/format/schema"

@@ -9,7 +9,7 @@ import (
 	"path/filepath"
 	"time"
 
-	"mars/cluster/internal/replica/resyncops"
+	"mars/cluster/internal/command/ops/resyncops"
 	"mars/internal/format/lineage"
 	"mars/internal/sys/logkey"
 	"mars/internal/sys/vfs"

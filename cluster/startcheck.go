@@ -9,7 +9,7 @@ import (
 	"path/filepath"
 	"syscall"
 
-	"mars/cluster/internal/peers"
+	"mars/cluster/internal/daemon/peers"
 	"mars/internal/format/schema"
 	"mars/internal/sys/procfd"
 )

@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"mars/cluster/fetch"
-	"mars/cluster/internal/remote/opener"
-	"mars/cluster/internal/role/clients"
+	"mars/cluster/internal/daemon/opener"
+	"mars/cluster/internal/daemon/serve/clients"
 	"mars/cluster/space"
 	"mars/device"
 	"mars/internal/format/lineage"

@@ -6,7 +6,7 @@ import (
 
 	"mars/cluster/fullsync"
 	"mars/cluster/history"
-	"mars/cluster/internal/volumes/growth"
+	"mars/cluster/internal/model/growth"
 	"mars/cluster/plan"
 	"mars/internal/format/schema"
 	"mars/internal/sys/logkey"

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"time"
 
-	"mars/cluster/internal/auto"
+	"mars/cluster/internal/model/auto"
 	"mars/internal/format/schema"
 	"mars/internal/sys/logkey"
 	"mars/symlinktree"

@@ -6,7 +6,7 @@ import (
 	"sync"
 	"time"
 
-	"mars/cluster/internal/state/message"
+	"mars/cluster/internal/model/message"
 	"mars/cluster/plan"
 	"mars/device"
 	"mars/internal/format/schema"

@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
-	"mars/cluster/internal/role/takeover"
-	"mars/cluster/internal/state/message"
+	"mars/cluster/internal/model/message"
+	"mars/cluster/internal/model/takeover"
 	"mars/cluster/status"
 	"mars/internal/format/schema"
 	"mars/internal/sys/vfs"

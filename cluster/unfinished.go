@@ -5,9 +5,9 @@ import (
 	"slices"
 	"time"
 
-	"mars/cluster/internal/admin/control"
-	"mars/cluster/internal/replica/membership"
-	"mars/cluster/internal/replica/replicaops"
+	"mars/cluster/internal/command/control"
+	"mars/cluster/internal/command/ops/replicaops"
+	"mars/cluster/internal/model/membership"
 	"mars/internal/sys/logkey"
 	"mars/internal/sys/wait"
 	"mars/symlinktree"

@@ -5,7 +5,7 @@ import (
 	"errors"
 	"time"
 
-	"mars/cluster/internal/verify/verifier"
+	"mars/cluster/internal/daemon/verifier"
 	"mars/cluster/space"
 	"mars/symlinktree"
 	"mars/transport"

@@ -14,7 +14,7 @@ import (
 	"testing"
 	"time"
 
-	"mars/cluster/internal/verify/verifystate"
+	"mars/cluster/internal/model/verifystate"
 	"mars/internal/format/schema"
 	"mars/internal/sys/nbdclient"
 	"mars/internal/sys/vfs"
@@ -506,7 +506,7 @@ func TestVerifySchedule(t *testing.T) {
 // TestVerifyMutants: the tests above detect a wrong verdict and a wrong repair.
 func TestVerifyMutants(t *testing.T) {
 	testutil.Long(t)
-	const dir = "cluster/internal/verify/verifier/"
+	const dir = "cluster/internal/daemon/verifier/"
 	for name, p := range map[string]overlay.Patch{
 		"digests are not compared":       {File: dir + "plan_lead.go", Old: "a.Digest == b.Digest && ", New: ""},
 		"the odd primary repairs others": {File: dir + "judge.go", Old: "preferred && order.Mode == schema.VerifyForce && ", New: "preferred && "},

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"mars/cluster/internal/volumes/growth"
+	"mars/cluster/internal/model/growth"
 	"mars/cluster/plan"
 	"mars/internal/format/schema"
 	"mars/internal/format/volume"

@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
-	"mars/cluster/internal/admin/control"
 	"mars/cluster/internal/cli/adm"
+	"mars/cluster/internal/command/control"
 	"mars/internal/format/schema"
 	"mars/symlinktree"
 )

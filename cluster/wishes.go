@@ -3,8 +3,8 @@ package cluster
 import (
 	"path/filepath"
 
-	"mars/cluster/internal/archive"
-	"mars/cluster/internal/desired/wish"
+	"mars/cluster/internal/model/wish"
+	"mars/cluster/internal/storage/archive"
 	"mars/internal/format/schema"
 	"mars/symlinktree"
 )

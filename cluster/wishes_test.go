@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"mars/cluster/internal/archive"
+	"mars/cluster/internal/storage/archive"
 	"mars/internal/format/schema"
 	"mars/internal/sys/vfs"
 	"mars/internal/testkit/testutil"

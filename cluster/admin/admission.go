@@ -5,10 +5,10 @@ import (
 	"context"
 	"time"
 
-	"mars/cluster/internal/admin/control"
-	"mars/cluster/internal/admin/rules"
-	"mars/cluster/internal/admission/admissionops"
-	"mars/cluster/internal/state/setting"
+	"mars/cluster/internal/command/control"
+	"mars/cluster/internal/command/ops/admissionops"
+	"mars/cluster/internal/command/rules"
+	"mars/cluster/internal/model/setting"
 )
 
 // InviteOptions are the options of Invite. Force invites a machine that replaces a node of the cluster.

@@ -9,11 +9,11 @@ import (
 
 	"github.com/fsnotify/fsnotify"
 
-	"mars/cluster/internal/admin/change"
-	"mars/cluster/internal/admin/control"
-	"mars/cluster/internal/admin/refusal"
-	"mars/cluster/internal/admin/rules"
-	"mars/cluster/internal/state/setting"
+	"mars/cluster/internal/command/change"
+	"mars/cluster/internal/command/control"
+	"mars/cluster/internal/command/rules"
+	"mars/cluster/internal/model/refusal"
+	"mars/cluster/internal/model/setting"
 	"mars/internal/format/input"
 	"mars/internal/format/schema"
 	"mars/symlinktree"

@@ -4,10 +4,10 @@ import (
 	"context"
 	"time"
 
-	"mars/cluster/internal/admin/control"
-	"mars/cluster/internal/auto/autoops"
-	"mars/cluster/internal/auto/autorules"
-	"mars/cluster/internal/state/setting"
+	"mars/cluster/internal/command/control"
+	"mars/cluster/internal/command/ops/autoops"
+	"mars/cluster/internal/command/rules"
+	"mars/cluster/internal/model/setting"
 )
 
 // AutoFailoverOptions are the options of SetAutoFailover. A nil value keeps the present one.
@@ -28,6 +28,6 @@ func (c *Client) SetAutoFailover(ctx context.Context, res string, o AutoFailover
 		if err != nil {
 			return err
 		}
-		return autoops.SetAutoFailover(ctx, s, autorules.Change{Switch: sw, MaxLoss: o.MaxLoss, After: o.After, To: o.To, MinCopies: o.MinCopies})
+		return autoops.SetAutoFailover(ctx, s, rules.FailoverChange{Switch: sw, MaxLoss: o.MaxLoss, After: o.After, To: o.To, MinCopies: o.MinCopies})
 	})
 }

@@ -3,12 +3,12 @@ package admin
 import (
 	"context"
 
-	"mars/cluster/internal/admin/change"
-	"mars/cluster/internal/admin/control"
-	"mars/cluster/internal/admin/operation"
-	"mars/cluster/internal/admin/refusal"
-	"mars/cluster/internal/admin/rules"
-	"mars/cluster/internal/remote"
+	"mars/cluster/internal/command/change"
+	"mars/cluster/internal/command/control"
+	"mars/cluster/internal/command/ops/operation"
+	"mars/cluster/internal/command/rules"
+	"mars/cluster/internal/model/refusal"
+	"mars/cluster/internal/model/remote"
 	"mars/internal/format/schema"
 	"mars/internal/format/volume"
 )

@@ -4,10 +4,10 @@ import (
 	"cmp"
 	"context"
 
-	"mars/cluster/internal/admin/control"
-	"mars/cluster/internal/admin/rules"
-	"mars/cluster/internal/pool"
-	"mars/cluster/internal/pool/poolops"
+	"mars/cluster/internal/command/control"
+	"mars/cluster/internal/command/ops/poolops"
+	"mars/cluster/internal/command/rules"
+	"mars/cluster/internal/model/pool"
 )
 
 // CloneOptions are the options of Clone. The fields after At are as in ProvisionOptions.

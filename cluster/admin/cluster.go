@@ -4,11 +4,11 @@ import (
 	"context"
 	"time"
 
-	"mars/cluster/internal/admin/control"
-	"mars/cluster/internal/admin/rules"
-	"mars/cluster/internal/admission/admissionops"
-	"mars/cluster/internal/admission/admissionrules"
-	"mars/cluster/internal/replica/replicaops"
+	"mars/cluster/internal/command/control"
+	"mars/cluster/internal/command/ops/admissionops"
+	"mars/cluster/internal/command/ops/replicaops"
+	"mars/cluster/internal/command/rules"
+	"mars/cluster/internal/command/rules/admissionrules"
 	"mars/internal/format/schema"
 )
 

@@ -5,12 +5,12 @@ import (
 	"math"
 	"time"
 
-	"mars/cluster/internal/admin/control"
-	"mars/cluster/internal/admin/rules"
-	"mars/cluster/internal/pool"
-	"mars/cluster/internal/pool/poolops"
-	"mars/cluster/internal/pool/poolrules"
-	"mars/cluster/internal/state/setting"
+	"mars/cluster/internal/command/control"
+	"mars/cluster/internal/command/ops/poolops"
+	"mars/cluster/internal/command/rules"
+	"mars/cluster/internal/command/rules/poolrules"
+	"mars/cluster/internal/model/pool"
+	"mars/cluster/internal/model/setting"
 	"mars/cluster/status"
 	"mars/internal/format/schema"
 )

@@ -3,11 +3,11 @@ package admin
 import (
 	"context"
 
-	"mars/cluster/internal/admin/control"
-	"mars/cluster/internal/admin/rules"
-	"mars/cluster/internal/archive/archiveops"
-	"mars/cluster/internal/desired"
-	"mars/cluster/internal/desired/desiredops"
+	"mars/cluster/internal/command/control"
+	"mars/cluster/internal/command/ops/archiveops"
+	"mars/cluster/internal/command/ops/desiredops"
+	"mars/cluster/internal/command/rules"
+	"mars/cluster/internal/model/desired"
 )
 
 // ApplyResult is the result of Apply and RestoreAll. It is also valid with an error.

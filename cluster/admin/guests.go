@@ -3,10 +3,10 @@ package admin
 import (
 	"context"
 
-	"mars/cluster/internal/admin/control"
-	"mars/cluster/internal/admin/rules"
-	"mars/cluster/internal/remote/remoteops"
-	"mars/cluster/internal/remote/remoterules"
+	"mars/cluster/internal/command/control"
+	"mars/cluster/internal/command/ops/remoteops"
+	"mars/cluster/internal/command/rules"
+	"mars/cluster/internal/command/rules/remoterules"
 )
 
 // SetGuests records which virtual machines use a resource on this node, each as NAME or NAME/UUID. The record ends with

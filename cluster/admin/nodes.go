@@ -5,12 +5,12 @@ import (
 	"strings"
 	"time"
 
-	"mars/cluster/internal/admin/control"
-	"mars/cluster/internal/admin/refusal"
-	"mars/cluster/internal/admin/rules"
-	"mars/cluster/internal/role/nodeops"
-	"mars/cluster/internal/role/roleops"
-	"mars/cluster/internal/volumes/volumerules"
+	"mars/cluster/internal/command/control"
+	"mars/cluster/internal/command/ops/nodeops"
+	"mars/cluster/internal/command/ops/roleops"
+	"mars/cluster/internal/command/rules"
+	"mars/cluster/internal/command/rules/volumerules"
+	"mars/cluster/internal/model/refusal"
 )
 
 // NodeOptions are the options of FailoverFrom, Drain and Failback. Timeout is for all resources together.

@@ -4,10 +4,10 @@ import (
 	"context"
 	"time"
 
-	"mars/cluster/internal/admin/control"
-	"mars/cluster/internal/admin/rules"
-	"mars/cluster/internal/past/pastops"
-	"mars/cluster/internal/state/setting"
+	"mars/cluster/internal/command/control"
+	"mars/cluster/internal/command/ops/pastops"
+	"mars/cluster/internal/command/rules"
+	"mars/cluster/internal/model/setting"
 	"mars/internal/format/schema"
 )
 

@@ -6,14 +6,14 @@ import (
 	"slices"
 	"time"
 
-	"mars/cluster/internal/admin/control"
-	"mars/cluster/internal/admin/refusal"
-	"mars/cluster/internal/admin/rules"
-	"mars/cluster/internal/desired"
-	"mars/cluster/internal/desired/desiredops"
-	"mars/cluster/internal/pool"
-	"mars/cluster/internal/pool/poolops"
-	"mars/cluster/internal/pool/poolrules"
+	"mars/cluster/internal/command/control"
+	"mars/cluster/internal/command/ops/desiredops"
+	"mars/cluster/internal/command/ops/poolops"
+	"mars/cluster/internal/command/rules"
+	"mars/cluster/internal/command/rules/poolrules"
+	"mars/cluster/internal/model/desired"
+	"mars/cluster/internal/model/pool"
+	"mars/cluster/internal/model/refusal"
 	"mars/internal/format/schema"
 )
 

@@ -3,11 +3,10 @@ package admin
 import (
 	"context"
 
-	"mars/cluster/internal/admin/control"
-	"mars/cluster/internal/admin/rules"
-	"mars/cluster/internal/past/pastrules"
-	"mars/cluster/internal/remote/remoteops"
-	"mars/cluster/internal/state/setting"
+	"mars/cluster/internal/command/control"
+	"mars/cluster/internal/command/ops/remoteops"
+	"mars/cluster/internal/command/rules"
+	"mars/cluster/internal/model/setting"
 	"mars/internal/format/schema"
 )
 
@@ -25,7 +24,7 @@ type OpenDeviceOptions struct {
 // OpenDevice gives this node the device of a resource, with or without a replica. Its requests go to the primary.
 func (c *Client) OpenDevice(ctx context.Context, res string, o OpenDeviceOptions) (Result, error) {
 	return c.onResource(ctx, "open-device", res, rules.Access{AnyResource: true}, o.Options, func(ctx context.Context, s *control.Session) error {
-		if err := pastrules.CheckComplete(s.Tree, s.Res); err != nil {
+		if err := rules.CheckComplete(s.Tree, s.Res); err != nil {
 			return err
 		}
 		return remoteops.Open(ctx, s, schema.Opening{Migrate: o.Migrate, Owner: o.Owner, ReadOnly: o.ReadOnly})

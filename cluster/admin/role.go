@@ -4,12 +4,12 @@ import (
 	"context"
 	"time"
 
-	"mars/cluster/internal/admin/control"
-	"mars/cluster/internal/admin/refusal"
-	"mars/cluster/internal/admin/rules"
-	"mars/cluster/internal/remote/remoteops"
-	"mars/cluster/internal/role/roleops"
-	"mars/cluster/internal/volumes/volumerules"
+	"mars/cluster/internal/command/control"
+	"mars/cluster/internal/command/ops/remoteops"
+	"mars/cluster/internal/command/ops/roleops"
+	"mars/cluster/internal/command/rules"
+	"mars/cluster/internal/command/rules/volumerules"
+	"mars/cluster/internal/model/refusal"
 )
 
 // PrimaryOptions are the options of Primary.

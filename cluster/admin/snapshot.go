@@ -6,9 +6,9 @@ import (
 	"errors"
 	"time"
 
-	"mars/cluster/internal/admin/control"
-	"mars/cluster/internal/admin/rules"
-	"mars/cluster/internal/past/pastops"
+	"mars/cluster/internal/command/control"
+	"mars/cluster/internal/command/ops/pastops"
+	"mars/cluster/internal/command/rules"
 	"mars/cluster/status"
 )
 

@@ -4,9 +4,9 @@ import (
 	"context"
 	"strings"
 
-	"mars/cluster/internal/admin/control"
-	"mars/cluster/internal/admin/rules"
-	"mars/cluster/internal/auto"
+	"mars/cluster/internal/command/control"
+	"mars/cluster/internal/command/rules"
+	"mars/cluster/internal/model/auto"
 	"mars/cluster/status"
 	"mars/internal/format/schema"
 )

@@ -3,10 +3,10 @@ package admin
 import (
 	"context"
 
-	"mars/cluster/internal/admin/control"
-	"mars/cluster/internal/admin/refusal"
-	"mars/cluster/internal/admin/rules"
-	"mars/cluster/internal/replica/replicaops"
+	"mars/cluster/internal/command/control"
+	"mars/cluster/internal/command/ops/replicaops"
+	"mars/cluster/internal/command/rules"
+	"mars/cluster/internal/model/refusal"
 	"mars/internal/format/schema"
 )
 

@@ -4,10 +4,10 @@ import (
 	"context"
 	"time"
 
-	"mars/cluster/internal/admin/control"
-	"mars/cluster/internal/admin/rules"
-	"mars/cluster/internal/state/setting"
-	"mars/cluster/internal/verify/verifyops"
+	"mars/cluster/internal/command/control"
+	"mars/cluster/internal/command/ops/verifyops"
+	"mars/cluster/internal/command/rules"
+	"mars/cluster/internal/model/setting"
 	"mars/internal/format/verifyreport"
 )
 

@@ -3,11 +3,11 @@ package admin
 import (
 	"context"
 
-	"mars/cluster/internal/admin/control"
-	"mars/cluster/internal/admin/refusal"
-	"mars/cluster/internal/admin/rules"
-	"mars/cluster/internal/pool/poolops"
-	"mars/cluster/internal/volumes/volumeops"
+	"mars/cluster/internal/command/control"
+	"mars/cluster/internal/command/ops/poolops"
+	"mars/cluster/internal/command/ops/volumeops"
+	"mars/cluster/internal/command/rules"
+	"mars/cluster/internal/model/refusal"
 	"mars/symlinktree"
 )
 

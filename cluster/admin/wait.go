@@ -3,9 +3,9 @@ package admin
 import (
 	"context"
 
-	"mars/cluster/internal/admin/control"
-	"mars/cluster/internal/admin/rules"
-	"mars/cluster/internal/role/roleops"
+	"mars/cluster/internal/command/control"
+	"mars/cluster/internal/command/ops/roleops"
+	"mars/cluster/internal/command/rules"
 )
 
 // Wait waits until a condition of marsadm wait-resource holds. "is-device" holds when applications can open the device,

@@ -4,12 +4,12 @@ import (
 	"context"
 	"time"
 
-	"mars/cluster/internal/admin/control"
-	"mars/cluster/internal/archive"
-	"mars/cluster/internal/archive/archiveops"
-	"mars/cluster/internal/desired/wish"
-	"mars/cluster/internal/desired/wishops"
-	"mars/cluster/internal/state/setting"
+	"mars/cluster/internal/command/control"
+	"mars/cluster/internal/command/ops/archiveops"
+	"mars/cluster/internal/command/ops/desiredops"
+	"mars/cluster/internal/model/setting"
+	"mars/cluster/internal/model/wish"
+	"mars/cluster/internal/storage/archive"
 	"mars/internal/format/schema"
 )
 
@@ -17,7 +17,7 @@ import (
 // shortens only the past of this node.
 func (c *Client) SetRetentionWish(ctx context.Context, res string, r Retention, o Options) (Result, error) {
 	return c.set(ctx, setting.WantedRetention.Row, res, o, func(ctx context.Context, s *control.Session) error {
-		return wishops.SetRetention(ctx, s, schema.RetentionPolicy(r))
+		return desiredops.SetRetention(ctx, s, schema.RetentionPolicy(r))
 	})
 }
 
@@ -33,7 +33,7 @@ type ArchiveWish struct {
 // SetArchiveWish is SetRetentionWish for the archive.
 func (c *Client) SetArchiveWish(ctx context.Context, res string, w ArchiveWish, o Options) (Result, error) {
 	return c.set(ctx, setting.WantedArchive.Row, res, o, func(ctx context.Context, s *control.Session) error {
-		return wishops.SetArchive(ctx, s, schema.ArchiveWish{Target: w.Target, Keep: wish.Seconds(w.Keep), Daily: w.Daily,
+		return desiredops.SetArchive(ctx, s, schema.ArchiveWish{Target: w.Target, Keep: wish.Seconds(w.Keep), Daily: w.Daily,
 			Lock: wish.Seconds(w.Lock), Interval: wish.Seconds(w.Interval)})
 	})
 }

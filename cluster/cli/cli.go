@@ -11,10 +11,10 @@ import (
 	"sync"
 	"time"
 
-	"mars/cluster/internal/admin/control"
 	"mars/cluster/internal/cli/adm"
-	"mars/cluster/internal/pool/agent"
-	"mars/cluster/internal/replica/replicaops"
+	"mars/cluster/internal/command/agent"
+	"mars/cluster/internal/command/control"
+	"mars/cluster/internal/command/ops/replicaops"
 	"mars/internal/format/poolspec"
 	"mars/internal/sys/person"
 	"mars/internal/sys/wait"

@@ -15,9 +15,9 @@ import (
 	"sync/atomic"
 	"time"
 
-	"mars/cluster/internal/state/inherited"
-	"mars/cluster/internal/state/owned"
-	"mars/cluster/internal/volumes/growth"
+	"mars/cluster/internal/daemon/owned"
+	"mars/cluster/internal/daemon/serve/inherited"
+	"mars/cluster/internal/model/growth"
 	"mars/cluster/local"
 	"mars/cluster/plan"
 	"mars/device"

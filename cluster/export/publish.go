@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"mars/cluster/internal/state/message"
+	"mars/cluster/internal/model/message"
 	"mars/device/kernel"
 	"mars/internal/format/input"
 	"mars/internal/sys/logkey"

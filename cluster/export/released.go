@@ -3,7 +3,7 @@ package export
 import (
 	"path"
 
-	"mars/cluster/internal/state/message"
+	"mars/cluster/internal/model/message"
 	"mars/internal/format/schema"
 )
 

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"mars/cluster/internal/remote"
+	"mars/cluster/internal/model/remote"
 	"mars/device/nbd"
 	"mars/internal/format/handover"
 	"mars/internal/sys/logkey"

@@ -3,7 +3,7 @@ package export
 import (
 	"time"
 
-	"mars/cluster/internal/state/owned"
+	"mars/cluster/internal/daemon/owned"
 	"mars/cluster/local"
 	"mars/device"
 	"mars/internal/format/schema"

@@ -9,7 +9,7 @@ import (
 	"slices"
 	"sync"
 
-	"mars/cluster/internal/role/takeover"
+	"mars/cluster/internal/model/takeover"
 	"mars/cluster/plan"
 	"mars/internal/format/position"
 	"mars/internal/format/schema"

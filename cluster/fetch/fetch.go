@@ -15,8 +15,8 @@ import (
 	"syscall"
 	"time"
 
-	"mars/cluster/internal/admission/trust"
-	"mars/cluster/internal/state/owned"
+	"mars/cluster/internal/daemon/owned"
+	"mars/cluster/internal/model/trust"
 	"mars/cluster/local"
 	"mars/cluster/plan"
 	"mars/cluster/space"

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"mars/cluster/history"
-	"mars/cluster/internal/state/owned"
+	"mars/cluster/internal/daemon/owned"
 	"mars/cluster/local"
 	"mars/cluster/plan"
 	"mars/device"

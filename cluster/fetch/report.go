@@ -6,7 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"mars/cluster/internal/role/takeover"
+	"mars/cluster/internal/model/takeover"
 	"mars/internal/sys/logkey"
 	"mars/internal/sys/wait"
 	"mars/logfile"

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"time"
 
-	"mars/cluster/internal/volumes/growth"
+	"mars/cluster/internal/model/growth"
 	"mars/internal/format/schema"
 	"mars/internal/sys/logkey"
 	"mars/internal/sys/wait"

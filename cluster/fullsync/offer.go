@@ -9,8 +9,8 @@ import (
 	"path/filepath"
 	"time"
 
-	"mars/cluster/internal/state/planning"
-	"mars/cluster/internal/volumes/growth"
+	"mars/cluster/internal/model/growth"
+	"mars/cluster/internal/planning"
 	"mars/cluster/plan"
 	"mars/device"
 	"mars/internal/format/position"

@@ -8,7 +8,7 @@ import (
 	"slices"
 
 	"mars/cluster/history"
-	"mars/cluster/internal/volumes/growth"
+	"mars/cluster/internal/model/growth"
 	"mars/device"
 	"mars/internal/format/extent"
 	"mars/internal/format/lineage"

@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"mars/cluster/history"
-	"mars/cluster/internal/state/owned"
+	"mars/cluster/internal/daemon/owned"
 	"mars/cluster/local"
 	"mars/cluster/plan"
 	"mars/device"

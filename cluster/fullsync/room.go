@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"path/filepath"
 
-	"mars/cluster/internal/pool"
+	"mars/cluster/internal/model/pool"
 	"mars/internal/format/poolspec"
 	"mars/internal/format/schema"
 )

@@ -12,7 +12,7 @@ import (
 	"syscall"
 
 	"mars/cluster/history"
-	"mars/cluster/internal/admission/trust"
+	"mars/cluster/internal/model/trust"
 	"mars/cluster/plan"
 	"mars/internal/format/position"
 	"mars/internal/format/syncquery"

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"sync"
 
-	"mars/cluster/internal/state/message"
+	"mars/cluster/internal/model/message"
 	"mars/internal/sys/logkey"
 	"mars/internal/sys/vfs"
 	"mars/symlinktree"

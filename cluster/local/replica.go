@@ -14,8 +14,8 @@ import (
 	"syscall"
 
 	"mars/cluster/history"
-	"mars/cluster/internal/replica/membership"
-	"mars/cluster/internal/state/message"
+	"mars/cluster/internal/model/membership"
+	"mars/cluster/internal/model/message"
 	"mars/cluster/plan"
 	"mars/device"
 	"mars/internal/format/schema"

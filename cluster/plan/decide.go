@@ -4,9 +4,8 @@ import (
 	"fmt"
 
 	"mars/cluster/history"
-	"mars/cluster/internal/role/roleplan"
-	"mars/cluster/internal/state/logstate"
-	"mars/cluster/internal/state/planning"
+	"mars/cluster/internal/planning"
+	"mars/cluster/internal/planning/roleplan"
 	"mars/internal/format/schema"
 	"mars/internal/sys/lists"
 	"mars/logfile"
@@ -131,7 +130,7 @@ func (d *decision) recover() {
 
 // detachAfterLostLog detaches a disk that lacks writes of its own log, because another program has truncated that log.
 func (d *decision) detachAfterLostLog() (done bool) {
-	if d.Facts.LogState != logstate.Lost {
+	if d.Facts.LogState != planning.LogLost {
 		return false
 	}
 	d.StopFetch()

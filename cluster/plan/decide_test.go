@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"mars/cluster/internal/state/logstate"
+	"mars/cluster/internal/planning"
 	"mars/logfile"
 	"mars/symlinktree"
 )
@@ -481,10 +481,10 @@ func TestDecide(t *testing.T) {
 		{"primary, nothing to do", ownTree, leading, ""},
 		{"the last client has left dirty data", ownTree, func(f *Facts) { leading(f); dirty(f) }, "start writeback"},
 		{"a client can overwrite the dirty data", ownTree, func(f *Facts) { leading(f); dirty(f); f.OpenCount = 1 }, ""},
-		{"a failed log is replaced by a new one", ownTree, func(f *Facts) { leading(f); f.LogState = logstate.Failed }, "start logging log-000000003-b"},
-		{"a log that another program has removed is replaced by a new one", ownTree, func(f *Facts) { leading(f); f.LogState = logstate.Removed }, "replace the removed log by log-000000003-b"},
-		{"... before the handover", with("primary", "a"), func(f *Facts) { leading(f); f.LogState = logstate.Removed }, "replace the removed log by log-000000003-b"},
-		{"... not while marsd stops", with("primary", "a"), func(f *Facts) { leading(f); f.LogState, f.Closing = logstate.Removed, true }, "demote"},
+		{"a failed log is replaced by a new one", ownTree, func(f *Facts) { leading(f); f.LogState = planning.LogFailed }, "start logging log-000000003-b"},
+		{"a log that another program has removed is replaced by a new one", ownTree, func(f *Facts) { leading(f); f.LogState = planning.LogRemoved }, "replace the removed log by log-000000003-b"},
+		{"... before the handover", with("primary", "a"), func(f *Facts) { leading(f); f.LogState = planning.LogRemoved }, "replace the removed log by log-000000003-b"},
+		{"... not while marsd stops", with("primary", "a"), func(f *Facts) { leading(f); f.LogState, f.Closing = planning.LogRemoved, true }, "demote"},
 		{"rotation by size", ownTree, func(f *Facts) { leading(f); f.RotateSize = 50 }, "rotate log-000000003-b"},
 		{"no rotation at the last log numbers", ownTree, func(f *Facts) { leading(f); f.Current.Seq, f.RotateSize = logfile.MaxRotated, 50 }, "say:err-log-numbers"},
 		{"... and no handover without a log number", with("primary", "a"), func(f *Facts) { leading(f); f.Current.Seq = logfile.MaxSeq }, "say:inf-primary"},
@@ -492,16 +492,16 @@ func TestDecide(t *testing.T) {
 		{"an empty next log of another host means no rotation", ownTree, func(f *Facts) { leading(f); f.Logs = append(f.Logs, LogFact{Name: log(3, "a-b"), Size: 0}) }, ""},
 		{"demote", with("primary", "(none)"), leading, "demote"},
 		{"not designated, device in use", with("primary", "(none)"), func(f *Facts) { leading(f); f.OpenCount = 2 }, "say:inf-primary"},
-		{"... a failed log is still replaced by a new one", with("primary", "a"), func(f *Facts) { leading(f); f.OpenCount, f.LogState = 2, logstate.Failed },
+		{"... a failed log is still replaced by a new one", with("primary", "a"), func(f *Facts) { leading(f); f.OpenCount, f.LogState = 2, planning.LogFailed },
 			"say:inf-primary; start logging log-000000003-b"},
 		{"... its log is still rotated", with("primary", "a"), func(f *Facts) { leading(f); f.OpenCount, f.RotateSize = 2, 50 }, "say:inf-primary; rotate log-000000003-b"},
-		{"... also if it is told to detach", with("todo-b/attach", "0"), func(f *Facts) { leading(f); f.OpenCount, f.LogState = 2, logstate.Failed }, "say:inf-primary; start logging log-000000003-b"},
-		{"... but not if it is no member", with("data-b", ""), func(f *Facts) { leading(f); f.OpenCount, f.LogState = 2, logstate.Failed }, "say:inf-primary"},
-		{"demote with a failed log that may be durable", with("primary", "a"), func(f *Facts) { leading(f); f.LogState = logstate.Failed }, "demote"},
-		{"... that is not durable: log its writes again first", with("primary", "a"), func(f *Facts) { leading(f); f.Exported, f.LogState, f.Logs[1].Size = false, logstate.Failed, 20 }, "start logging log-000000003-b"},
+		{"... also if it is told to detach", with("todo-b/attach", "0"), func(f *Facts) { leading(f); f.OpenCount, f.LogState = 2, planning.LogFailed }, "say:inf-primary; start logging log-000000003-b"},
+		{"... but not if it is no member", with("data-b", ""), func(f *Facts) { leading(f); f.OpenCount, f.LogState = 2, planning.LogFailed }, "say:inf-primary"},
+		{"demote with a failed log that may be durable", with("primary", "a"), func(f *Facts) { leading(f); f.LogState = planning.LogFailed }, "demote"},
+		{"... that is not durable: log its writes again first", with("primary", "a"), func(f *Facts) { leading(f); f.Exported, f.LogState, f.Logs[1].Size = false, planning.LogFailed, 20 }, "start logging log-000000003-b"},
 		{"... not while marsd stops", with("primary", "a"), func(f *Facts) {
 			leading(f)
-			f.Exported, f.LogState, f.Logs[1].Size, f.Closing = false, logstate.Failed, 20, true
+			f.Exported, f.LogState, f.Logs[1].Size, f.Closing = false, planning.LogFailed, 20, true
 		}, "demote"},
 		{"marsd stops, device in use", ownTree, func(f *Facts) { leading(f); f.OpenCount, f.Closing = 2, true }, "demote"},
 		{"detach a primary", with("todo-b/attach", "0"), leading, "demote"},

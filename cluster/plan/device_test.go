@@ -3,7 +3,7 @@ package plan
 import (
 	"testing"
 
-	"mars/cluster/internal/state/planning"
+	"mars/cluster/internal/planning"
 )
 
 // leadingTree returns the links that belong to the facts of leading, and further pairs of path and value.

@@ -6,9 +6,8 @@ import (
 	"strings"
 	"testing"
 
-	"mars/cluster/internal/state/logstate"
-	"mars/cluster/internal/state/message"
-	"mars/cluster/internal/state/planning"
+	"mars/cluster/internal/model/message"
+	"mars/cluster/internal/planning"
 	"mars/cluster/space"
 )
 
@@ -27,7 +26,7 @@ func TestEmergencyMessages(t *testing.T) {
 		{"limit of the resource", primaryTree(nil), withSpace(limit), ReasonEmergency, []string{"less than 30%", "set-emergency-limit"}},
 		{"not enough free yet", primaryTree(nil), withSpace(func(s *space.State) { s.Level, s.Emergency = 2, true }), ReasonEmergency, []string{"was used up", "level 2"}},
 		{"a quota", primaryTree(nil), withSpace(level(0), full, func(f *Facts) { f.LogSize = 0 }), ReasonEmergency, []string{"quota"}},
-		{"about to end", primaryTree(nil), withSpace(level(0), func(f *Facts) { f.LogState, f.Current = logstate.Bypassed, log(13, "b") }), ReasonEmergency, []string{"about to end"}},
+		{"about to end", primaryTree(nil), withSpace(level(0), func(f *Facts) { f.LogState, f.Current = planning.LogBypassed, log(13, "b") }), ReasonEmergency, []string{"about to end"}},
 		{"secondary, while it lasts", map[string]string{"replay-a": "log-000000015-a,0,0", "version-000000014-a": hole14, "actual-a/has-emergency": "1"}, nil, ReasonHole, []string{"is out of date", "when that is over, marsadm invalidate"}},
 		{"secondary, afterwards", map[string]string{"replay-a": "log-000000015-a,0,0", "version-000000014-a": hole14, "actual-a/has-emergency": "0"}, nil, ReasonHole, []string{"is out of date", "; marsadm invalidate"}},
 		{"secondary that has discarded data", map[string]string{"replay-a": "log-000000015-a,0,0", "version-000000014-a": hole14, "version-000000001-a": version(1, "a", 60, "")}, nil, ReasonSplitBrain, []string{"decide for one side"}},
@@ -85,17 +84,17 @@ func TestDecideSpace(t *testing.T) {
 		{"... not in use: no gap is necessary", primaryTree(map[string]string{"primary": "a"}), withSpace(limit), "demote"},
 		{"a new device waits for emergency mode", primaryTree(nil),
 			withSpace(limit, func(f *Facts) { f.Exported = false }), "say:err-emergency; bypass log, next log-000000013-b"},
-		{"in emergency mode: the device appears", primaryTree(nil), withSpace(limit, func(f *Facts) { f.Exported, f.LogState, f.Logs = false, logstate.Bypassed, nil }),
+		{"in emergency mode: the device appears", primaryTree(nil), withSpace(limit, func(f *Facts) { f.Exported, f.LogState, f.Logs = false, planning.LogBypassed, nil }),
 			"say:err-emergency; export"},
-		{"in emergency mode: no rotation, but logs are deleted", primaryTree(nil), withSpace(limit, func(f *Facts) { f.LogState, f.RotateSize = logstate.Bypassed, 1 }),
+		{"in emergency mode: no rotation, but logs are deleted", primaryTree(nil), withSpace(limit, func(f *Facts) { f.LogState, f.RotateSize = planning.LogBypassed, 1 }),
 			"say:err-emergency; purge 1 logs up to log-000000001-a everywhere=true"},
-		{"emergency mode is over: the log after the gap", primaryTree(nil), withSpace(level(0), func(f *Facts) { f.LogState, f.Current = logstate.Bypassed, log(13, "b") }),
+		{"emergency mode is over: the log after the gap", primaryTree(nil), withSpace(level(0), func(f *Facts) { f.LogState, f.Current = planning.LogBypassed, log(13, "b") }),
 			"say:err-emergency; start logging log-000000013-b"},
 		{"the log had no space, and the file system has none", primaryTree(nil), withSpace(level(2), full), "say:err-space-low; say:err-emergency; bypass log, next log-000000013-b"},
 		{"the log had no space, but now there is some: another log", primaryTree(nil), withSpace(level(0), full), "start logging log-000000003-b"},
 		{"... unless nothing could be written to this one", primaryTree(nil), withSpace(level(0), full, func(f *Facts) { f.LogSize = 0 }),
 			"say:err-emergency; bypass log, next log-000000013-b"},
-		{"a log that failed for another reason is replaced first", primaryTree(nil), withSpace(level(4), func(f *Facts) { f.LogState = logstate.Failed }),
+		{"a log that failed for another reason is replaced first", primaryTree(nil), withSpace(level(4), func(f *Facts) { f.LogState = planning.LogFailed }),
 			"say:err-space-low; purge 1 logs up to log-000000001-a everywhere=true; start logging log-000000003-b"},
 
 		{"secondary, level 2: it keeps what it has not replayed", nil, secondary(level(2)), "say:err-space-low"},
@@ -153,7 +152,7 @@ func primaryFacts(f *Facts) {
 	f.Space.Allowed = true
 }
 
-func full(f *Facts) { f.LogState = logstate.Full }
+func full(f *Facts) { f.LogState = planning.LogFull }
 
 const hole14 = "00000000000000000000000000000000,log-000000014-a,0:"
 

@@ -4,8 +4,8 @@ import (
 	"slices"
 	"testing"
 
-	"mars/cluster/internal/auto"
-	"mars/cluster/internal/state/planning"
+	"mars/cluster/internal/model/auto"
+	"mars/cluster/internal/planning"
 	"mars/internal/format/schema"
 	"mars/symlinktree"
 )

@@ -4,9 +4,9 @@ import (
 	"slices"
 
 	"mars/cluster/history"
-	"mars/cluster/internal/admission/trust"
-	"mars/cluster/internal/role/takeover"
-	"mars/cluster/internal/state/message"
+	"mars/cluster/internal/model/message"
+	"mars/cluster/internal/model/takeover"
+	"mars/cluster/internal/model/trust"
 	"mars/cluster/space"
 	"mars/logfile"
 )

@@ -3,7 +3,7 @@ package plan
 import (
 	"testing"
 
-	"mars/cluster/internal/state/planning"
+	"mars/cluster/internal/planning"
 )
 
 func TestKeptState(t *testing.T) {

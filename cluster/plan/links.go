@@ -1,9 +1,9 @@
 package plan
 
 import (
-	"mars/cluster/internal/remote"
-	"mars/cluster/internal/state/planning"
-	"mars/cluster/internal/verify/verifystate"
+	"mars/cluster/internal/model/remote"
+	"mars/cluster/internal/model/verifystate"
+	"mars/cluster/internal/planning"
 	"mars/internal/format/schema"
 	"mars/logfile"
 	"mars/symlinktree"

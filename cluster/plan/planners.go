@@ -1,13 +1,13 @@
 package plan
 
 import (
-	"mars/cluster/internal/auto/autoplan"
-	"mars/cluster/internal/past/pastplan"
-	"mars/cluster/internal/remote/remoteplan"
-	"mars/cluster/internal/replica/keptplan"
-	"mars/cluster/internal/role/roleplan"
-	"mars/cluster/internal/state/planning"
-	"mars/cluster/internal/volumes/volumeplan"
+	"mars/cluster/internal/planning"
+	"mars/cluster/internal/planning/autoplan"
+	"mars/cluster/internal/planning/keptplan"
+	"mars/cluster/internal/planning/pastplan"
+	"mars/cluster/internal/planning/remoteplan"
+	"mars/cluster/internal/planning/roleplan"
+	"mars/cluster/internal/planning/volumeplan"
 )
 
 // A planner adds the actions of one subject to a decision. If it returns true, the later planners are skipped.

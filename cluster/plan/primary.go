@@ -2,9 +2,9 @@ package plan
 
 import (
 	"mars/cluster/history"
-	"mars/cluster/internal/auto/autoplan"
-	"mars/cluster/internal/state/logstate"
-	"mars/cluster/internal/volumes/volumeplan"
+	"mars/cluster/internal/planning"
+	"mars/cluster/internal/planning/autoplan"
+	"mars/cluster/internal/planning/volumeplan"
 	"mars/internal/format/schema"
 	"mars/logfile"
 )
@@ -136,12 +136,12 @@ func (d *decision) Serve() {
 	cur := d.Facts.Current
 	next := d.NextOwn()
 	switch d.Facts.LogState {
-	case logstate.Bypassed:
+	case planning.LogBypassed:
 		return
-	case logstate.Failed, logstate.Full:
+	case planning.LogFailed, planning.LogFull:
 		autoplan.Transition(d.Decision, StartLogging{Log: next}) // writes that were acknowledged and are not durable are logged again there
 		return
-	case logstate.Removed, logstate.Truncated:
+	case planning.LogRemoved, planning.LogTruncated:
 		d.Transition(ReplaceRemoved{Log: next})
 		return
 	}

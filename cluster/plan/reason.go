@@ -1,6 +1,6 @@
 package plan
 
-import "mars/cluster/internal/state/message"
+import "mars/cluster/internal/model/message"
 
 // Reasons are the keys of messages (links msg-KEY). Scripts search for them. Where the original has a key, it is the
 // same.

@@ -3,25 +3,25 @@ package plan
 import (
 	"strings"
 
-	"mars/cluster/internal/state/logstate"
+	"mars/cluster/internal/planning"
 	"mars/logfile"
 )
 
 // logState returns f.LogState, or the state that a program for a released version describes with the deprecated fields.
-func logState(f *Facts) logstate.State {
+func logState(f *Facts) planning.LogState {
 	switch logging := f.Mode == ModeLogging; {
 	case f.LogLost:
-		return logstate.Lost
+		return planning.LogLost
 	case logging && f.Direct:
-		return logstate.Bypassed
+		return planning.LogBypassed
 	case logging && f.LogFailed && f.LogFull:
-		return logstate.Full
+		return planning.LogFull
 	case logging && f.LogFailed:
-		return logstate.Failed
+		return planning.LogFailed
 	case f.LogCut:
-		return logstate.Truncated
+		return planning.LogTruncated
 	case logging && f.LogGone:
-		return logstate.Removed
+		return planning.LogRemoved
 	}
 	return f.LogState
 }

@@ -6,8 +6,8 @@ import (
 	"strings"
 	"testing"
 
-	"mars/cluster/internal/remote"
-	"mars/cluster/internal/state/planning"
+	"mars/cluster/internal/model/remote"
+	"mars/cluster/internal/planning"
 	"mars/internal/format/schema"
 	"mars/symlinktree"
 )

@@ -6,9 +6,9 @@ import (
 	"strings"
 
 	"mars/cluster/history"
-	"mars/cluster/internal/past/pastplan"
-	"mars/cluster/internal/state/logstate"
-	"mars/cluster/internal/volumes/volumeplan"
+	"mars/cluster/internal/planning"
+	"mars/cluster/internal/planning/pastplan"
+	"mars/cluster/internal/planning/volumeplan"
 	"mars/internal/format/schema"
 	"mars/logfile"
 	"mars/symlinktree"
@@ -182,7 +182,7 @@ const MaxRefetches = 3
 
 // refetchTruncated fetches a log again that another program has truncated here: other members may need the copy.
 func (d *decision) refetchTruncated() (done bool) {
-	if d.Facts.LogState != logstate.Truncated || !d.FetchOn || d.source(d.Facts.Current, 0) == "" {
+	if d.Facts.LogState != planning.LogTruncated || !d.FetchOn || d.source(d.Facts.Current, 0) == "" {
 		return false
 	}
 	d.StopFetch()

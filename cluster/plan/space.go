@@ -5,9 +5,9 @@ import (
 	"slices"
 
 	"mars/cluster/history"
-	"mars/cluster/internal/auto/autoplan"
-	"mars/cluster/internal/state/logstate"
-	"mars/cluster/internal/state/message"
+	"mars/cluster/internal/model/message"
+	"mars/cluster/internal/planning"
+	"mars/cluster/internal/planning/autoplan"
 	"mars/cluster/space"
 	"mars/cluster/status"
 	"mars/internal/format/schema"
@@ -39,9 +39,9 @@ func (d *decision) mustBypassLog() bool {
 		return false
 	}
 	switch d.Facts.LogState {
-	case logstate.Failed:
+	case planning.LogFailed:
 		return false
-	case logstate.Full:
+	case planning.LogFull:
 		// A log that is still empty has found no space: the next one would not, either.
 		return d.Facts.Space.Level > 0 || d.Facts.Space.Emergency || d.Facts.LogSize == 0
 	}
@@ -50,7 +50,7 @@ func (d *decision) mustBypassLog() bool {
 
 // handleEmergency begins and ends emergency mode. done: the node must do nothing else now.
 func (d *decision) handleEmergency() (done bool) {
-	must, bypassed := d.mustBypassLog(), d.Facts.LogState == logstate.Bypassed
+	must, bypassed := d.mustBypassLog(), d.Facts.LogState == planning.LogBypassed
 	if must || bypassed {
 		code, cause := d.emergencyCause(must)
 		d.Explain(ReasonEmergency, code.With(message.Cause, cause), "%s", status.EmergencyMessage(string(d.Res), d.Facts.Node, cause))

@@ -5,9 +5,9 @@ import (
 	"math"
 
 	"mars/cluster/history"
-	"mars/cluster/internal/state/message"
-	"mars/cluster/internal/state/planning"
-	"mars/cluster/internal/volumes/volumeplan"
+	"mars/cluster/internal/model/message"
+	"mars/cluster/internal/planning"
+	"mars/cluster/internal/planning/volumeplan"
 	"mars/logfile"
 	"mars/symlinktree"
 )

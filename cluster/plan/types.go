@@ -1,6 +1,6 @@
 package plan
 
-import "mars/cluster/internal/state/planning"
+import "mars/cluster/internal/planning"
 
 // The inputs of Decide.
 type (

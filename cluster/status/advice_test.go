@@ -5,9 +5,9 @@ import (
 	"strings"
 	"testing"
 
-	"mars/cluster/internal/state/condition"
-	"mars/cluster/internal/state/message"
-	"mars/cluster/internal/state/treefault"
+	"mars/cluster/internal/finding"
+	"mars/cluster/internal/model/message"
+	"mars/cluster/internal/model/treefault"
 )
 
 // A value with the syntax of a shell, and how a command has to show it.
@@ -54,7 +54,7 @@ func TestAssembledCommandsQuoteTheirValues(t *testing.T) {
 		return command
 	}
 	_, showSpace, _ := c.spaceUse("b")
-	x := &finder{Finder: &condition.Finder{View: c.view(), Host: "a"}}
+	x := &finder{Finder: &finding.Finder{View: c.view(), Host: "a"}}
 	mendLink, _ := x.repairCommand("link", oddValue)
 	for got, want := range map[string]string{
 		closeDevice(DeviceReport{MountPoint: oddValue}):  "umount " + oddQuoted,

@@ -3,7 +3,7 @@ package status
 import (
 	"time"
 
-	"mars/cluster/internal/state/elapsed"
+	"mars/cluster/internal/model/elapsed"
 	"mars/logfile"
 	"mars/symlinktree"
 )

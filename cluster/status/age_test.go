@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"mars/cluster/internal/state/elapsed"
+	"mars/cluster/internal/model/elapsed"
 	"mars/logfile"
 )
 

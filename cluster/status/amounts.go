@@ -1,8 +1,8 @@
 package status
 
 import (
-	"mars/cluster/internal/volumes/growth"
-	"mars/cluster/internal/volumes/volumestatus"
+	"mars/cluster/internal/finding"
+	"mars/cluster/internal/model/growth"
 	"mars/internal/format/schema"
 	"mars/logfile"
 	"mars/symlinktree"
@@ -108,13 +108,13 @@ func (c *Context) countLogs(host string) Amounts {
 
 // Size returns the size of all volumes of the resource in bytes; 0 while its link is broken.
 func (c *Context) Size() int64 {
-	l := volumestatus.Layout(c.view())
+	l := finding.Layout(c.view())
 	return withoutHoles(l, l.Size())
 }
 
 // SyncAmounts returns how many bytes of the disks are synced, and how many have to be.
 func (c *Context) SyncAmounts(host string) (pos, size int64) {
-	l := volumestatus.Layout(c.view())
+	l := finding.Layout(c.view())
 	pos, size = c.syncAddresses(host)
 	return withoutHoles(l, pos), withoutHoles(l, size)
 }

@@ -3,37 +3,36 @@ package status
 import (
 	"slices"
 
-	"mars/cluster/internal/admission/admissionstatus"
-	"mars/cluster/internal/archive/archivestatus"
-	"mars/cluster/internal/auto/autostatus"
-	"mars/cluster/internal/desired/wishstatus"
-	"mars/cluster/internal/past/paststatus"
-	"mars/cluster/internal/pool/poolstatus"
-	"mars/cluster/internal/remote/remotestatus"
-	"mars/cluster/internal/replica/replicastatus"
-	"mars/cluster/internal/role/rolestatus"
-	"mars/cluster/internal/state/condition"
-	"mars/cluster/internal/state/message"
-	"mars/cluster/internal/verify/verifystatus"
-	"mars/cluster/internal/volumes/volumestatus"
+	"mars/cluster/internal/finding"
+	"mars/cluster/internal/model/message"
 )
 
 // Conditions is the table of all conditions. docs/reference/CONDITIONS.md is generated from it.
-var Conditions, byName = joinTables(replicationConditions, rolestatus.Conditions, volumestatus.Conditions,
-	paststatus.Conditions, archivestatus.Conditions, wishstatus.Conditions,
-	verifystatus.Conditions, poolstatus.Conditions, admissionstatus.Conditions,
-	remotestatus.Conditions, replicastatus.Conditions, autostatus.Conditions)
+var Conditions, byName = joinTables(
+	replicationConditions,
+	finding.RoleConditions,
+	finding.VolumeConditions,
+	finding.PastConditions,
+	finding.ArchiveConditions,
+	finding.WishConditions,
+	finding.VerifyConditions,
+	finding.PoolConditions,
+	finding.AdmissionConditions,
+	finding.OpeningConditions,
+	finding.ReplicaConditions,
+	finding.AutoFailoverConditions,
+)
 
-func joinTables(tables ...[]condition.Row) ([]Condition, map[string]*condition.Row) {
+func joinTables(tables ...[]finding.Row) ([]Condition, map[string]*finding.Row) {
 	rows := slices.Concat(tables...)
-	all, index := make([]Condition, len(rows)), make(map[string]*condition.Row, len(rows))
+	all, index := make([]Condition, len(rows)), make(map[string]*finding.Row, len(rows))
 	for i, row := range rows {
-		all[i], index[row.Name] = row, (*condition.Row)(&all[i])
+		all[i], index[row.Name] = row, (*finding.Row)(&all[i])
 	}
 	return all, index
 }
 
-var replicationConditions = []condition.Row{
+var replicationConditions = []finding.Row{
 	// marsd
 	{"daemon-awaited", Info, "", "{host} has just become known here, and its first sign of life has not arrived yet",
 		"", "", ""},
@@ -113,7 +112,7 @@ var replicationConditions = []condition.Row{
 		Critical, "", "no node serves {res}: the designated primary {lost} cannot use its disk{reason}",
 		"applications have no device. {lacks}. To keep these writes, give {lost} its disk {lostdisk} back. " +
 			"The action goes on without them",
-		condition.ForcedTakeover, "{sound}"},
+		finding.ForcedTakeover, "{sound}"},
 	{"primary-without-disk-alone",
 		Critical, "", "no node serves {res}: the designated primary {lost} cannot use its disk{reason}",
 		"applications have no device, and no other member has a sound copy. Give {lost} its disk back",
@@ -161,11 +160,11 @@ var replicationConditions = []condition.Row{
 		"nothing is replicated between them. The action makes {taker} primary. " +
 			"Afterwards run on {losers}, which discards {loses}: marsadm invalidate {res}{hint}. " +
 			"To go on with {primary} and discard the writes that it lacks, run on {others}: marsadm invalidate {res}",
-		condition.ForcedTakeover, "{taker}"},
+		finding.ForcedTakeover, "{taker}"},
 	{"split-brain-no-primary", Critical, "", "split brain: {reason}. {sides}, and no host is designated to be primary",
 		"no node serves {res}. The action goes on with the data of {taker}. Afterwards run on {losers}, " +
 			"which discards {loses}: marsadm invalidate {res}{hint}",
-		condition.ForcedTakeover, "{taker}"},
+		finding.ForcedTakeover, "{taker}"},
 	{"split-brain-silent", Warning, "", "{lose} has {loses} that {keep} lacks, and has been silent for {age}",
 		"go on with {keep}. When {lose} is back, a split brain is reported: decide then whose data to keep",
 		"marsadm view --watch {res}", "{keep}"},
@@ -195,7 +194,7 @@ var replicationConditions = []condition.Row{
 	{"log-refused-last", Critical, "disk", "replay on {host} has refused a log: {text}",
 		"no node serves {res}, and no other member has a usable copy. The action continues with the unchanged disk " +
 			"of {host}, and discards the writes of the refused log and of later ones",
-		condition.ForcedTakeover, "{host}"},
+		finding.ForcedTakeover, "{host}"},
 	{"log-missing", Critical, "disk", "the log at {position}, where replay goes on, is not on {host}",
 		"{host} gets no new data unless a member still has this log. " +
 			"The action copies the disk of the primary {primary} instead",
@@ -205,7 +204,7 @@ var replicationConditions = []condition.Row{
 		"marsadm primary --force {res}", "{host}"},
 	{"log-damaged-elsewhere", Critical, "",
 		"the log of {host} is damaged at {position}. {best} has everything that {host} had published",
-		"no node serves {res}. Afterwards run on {host}: marsadm invalidate {res}", condition.ForcedTakeover, "{best}"},
+		"no node serves {res}. Afterwards run on {host}: marsadm invalidate {res}", finding.ForcedTakeover, "{best}"},
 	{"log-damaged", Critical, "", "the log of {host} is damaged at {position}, with {bytes} bytes of log after it",
 		"{host} gets no new data from the primary {primary}", "marsadm invalidate {res}", "{host}"},
 	{"replay-refetch", Critical, "disk", "replay stopped at {position}: {error}",
@@ -220,7 +219,7 @@ var replicationConditions = []condition.Row{
 	{"replay-damaged-primary", Critical, "disk", "replay stopped at {position}: {error}. {where}",
 		"no node serves {res}. If another member has what is after the damage, make it primary instead. " +
 			"The action discards that",
-		condition.ForcedTakeover, "{host}"},
+		finding.ForcedTakeover, "{host}"},
 	{"replay-damaged-source", Critical, "disk",
 		"replay stopped at {position}: {error}. {where}, and {primary} still writes it",
 		"{host} gets no new data. The action begins a new log. Afterwards run on {host}: marsadm invalidate {res}",

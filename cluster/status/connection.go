@@ -5,8 +5,8 @@ import (
 	"slices"
 	"strings"
 
-	"mars/cluster/internal/state/message"
-	"mars/cluster/internal/state/wording"
+	"mars/cluster/internal/model/message"
+	"mars/cluster/internal/model/wording"
 	"mars/internal/format/input"
 	"mars/internal/format/schema"
 )

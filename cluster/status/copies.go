@@ -4,10 +4,10 @@ import (
 	"fmt"
 
 	"mars/cluster/history"
-	"mars/cluster/internal/admission/trust"
-	"mars/cluster/internal/state/diskstate"
-	"mars/cluster/internal/state/wording"
-	"mars/cluster/internal/volumes/growth"
+	"mars/cluster/internal/model/diskstate"
+	"mars/cluster/internal/model/growth"
+	"mars/cluster/internal/model/trust"
+	"mars/cluster/internal/model/wording"
 	"mars/internal/format/schema"
 	"mars/symlinktree"
 )

@@ -3,66 +3,58 @@ package status
 import (
 	"time"
 
-	"mars/cluster/internal/admission/trust"
-	"mars/cluster/internal/archive/archivestatus"
-	"mars/cluster/internal/auto/autostatus"
-	"mars/cluster/internal/past/paststatus"
-	"mars/cluster/internal/pool/poolstatus"
-	"mars/cluster/internal/remote/remotestatus"
-	"mars/cluster/internal/role/rolestatus"
-	"mars/cluster/internal/state/condition"
-	"mars/cluster/internal/state/diskstate"
-	"mars/cluster/internal/verify/verifystatus"
-	"mars/cluster/internal/volumes/volumestatus"
+	"mars/cluster/internal/finding"
+	"mars/cluster/internal/model/diskstate"
+	"mars/cluster/internal/model/trust"
 	"mars/internal/format/verifyreport"
 )
 
 // The parts of reports that the features fill.
 type (
-	VolumeReport         = volumestatus.VolumeReport
-	SnapshotReport       = paststatus.SnapshotReport
-	SnapshotVolumeReport = paststatus.SnapshotVolumeReport
-	RehearsalReport      = paststatus.RehearsalReport
-	TimelineReport       = paststatus.TimelineReport
-	KeptStateReport      = rolestatus.KeptStateReport
-	ArchiveReport        = archivestatus.ArchiveReport
-	OpeningReport        = remotestatus.OpeningReport
-	AutoFailoverReport   = autostatus.FailoverReport
-	TakeoverReport       = autostatus.TakeoverReport
-	SavedWrites          = autostatus.SavedWrites
-	VotersReport         = autostatus.VotersReport
-	PoolReport           = poolstatus.PoolReport
-	CopiesReport         = poolstatus.CopiesReport
-	CopyReport           = poolstatus.CopyReport
+	VolumeReport         = finding.VolumeReport
+	SnapshotReport       = finding.SnapshotReport
+	SnapshotVolumeReport = finding.SnapshotVolumeReport
+	RehearsalReport      = finding.RehearsalReport
+	TimelineReport       = finding.TimelineReport
+	KeptStateReport      = finding.KeptStateReport
+	ArchiveReport        = finding.ArchiveReport
+	OpeningReport        = finding.OpeningReport
+	AutoFailoverReport   = finding.FailoverReport
+	TakeoverReport       = finding.TakeoverReport
+	SavedWrites          = finding.SavedWrites
+	VotersReport         = finding.VotersReport
+	PoolReport           = finding.PoolReport
+	CopiesReport         = finding.CopiesReport
+	CopyReport           = finding.CopyReport
 )
 
 // Snapshots returns the snapshots of the resource on these hosts, those of each host by age.
 func (c *Context) Snapshots(hosts ...string) []SnapshotReport {
-	return paststatus.Snapshots(c.view(), hosts...)
+	return finding.Snapshots(c.view(), hosts...)
 }
 
 // Timelines returns the past of those of the hosts that have retention.
 func (c *Context) Timelines(hosts ...string) []TimelineReport {
-	return paststatus.Timelines(c.view(), hosts...)
+	return finding.Timelines(c.view(), hosts...)
 }
 
 // Archives returns the continuous archives and the last backups of these hosts.
 func (c *Context) Archives(hosts ...string) []ArchiveReport {
-	return archivestatus.Reports(c.view(), hosts...)
+	return finding.Archives(c.view(), hosts...)
 }
 
 // Verify returns the results and the progress of verify; nil if none was ever ordered or scheduled.
-func (c *Context) Verify() *verifyreport.Report { return verifystatus.Report(c.view()) }
+func (c *Context) Verify() *verifyreport.Report { return finding.Verify(c.view()) }
 
 // Copies reports on the copies of the resource.
-func (c *Context) Copies() *CopiesReport { return poolstatus.Copies(c.view()) }
+func (c *Context) Copies() *CopiesReport { return finding.Copies(c.view()) }
 
 // view returns what the features read of the context.
-func (c *Context) view() *condition.View {
-	return &condition.View{Facts: facts{c}, Tree: c.Tree, Node: c.Node, Res: c.Resource(), Now: c.Now, Real: c.Real, Root: c.Root, Rows: byName}
+func (c *Context) view() *finding.View {
+	return &finding.View{Facts: facts{c}, Tree: c.Tree, Node: c.Node, Res: c.Resource(), Now: c.Now, Real: c.Real, Root: c.Root, Rows: byName}
 }
 
-// facts adds the methods of condition.Facts that are not public.
+// facts adds the methods of finding.Facts that are not public.
 type facts struct{ *Context }
 
 func (c facts) Silence(host string) time.Duration { return c.Contact(host).Silence }

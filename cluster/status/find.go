@@ -7,34 +7,24 @@ import (
 	"strings"
 	"time"
 
-	"mars/cluster/internal/archive/archivestatus"
-	"mars/cluster/internal/auto/autostatus"
-	"mars/cluster/internal/desired/wishstatus"
-	"mars/cluster/internal/past/paststatus"
-	"mars/cluster/internal/pool/poolstatus"
-	"mars/cluster/internal/remote"
-	"mars/cluster/internal/remote/remotestatus"
-	"mars/cluster/internal/replica/replicastatus"
-	"mars/cluster/internal/role/rolestatus"
-	"mars/cluster/internal/state/condition"
-	"mars/cluster/internal/state/message"
-	"mars/cluster/internal/state/wording"
-	"mars/cluster/internal/verify/verifystatus"
-	"mars/cluster/internal/volumes/volumestatus"
+	"mars/cluster/internal/finding"
+	"mars/cluster/internal/model/message"
+	"mars/cluster/internal/model/remote"
+	"mars/cluster/internal/model/wording"
 	"mars/internal/format/input"
 	"mars/internal/format/schema"
 )
 
 // finder searches for the conditions of one resource on one host, in the order in which they should be repaired.
 type finder struct {
-	*condition.Finder
+	*finding.Finder
 	c        *Context
 	r        *Report
 	reported map[string]bool // members whose silence was reported, and links whose meaning was
 }
 
 func newFinder(c *Context, r *Report) *finder {
-	return &finder{&condition.Finder{View: c.view(), Host: r.Host, Members: r.Members}, c, r, make(map[string]bool)}
+	return &finder{&finding.Finder{View: c.view(), Host: r.Host, Members: r.Members}, c, r, make(map[string]bool)}
 }
 
 // Findings returns the conditions of a resource, the one to repair first at the beginning: the worst one, and of equal
@@ -42,82 +32,82 @@ func newFinder(c *Context, r *Report) *finder {
 func (c *Context) Findings(r *Report) []Finding {
 	x := newFinder(c, r)
 	x.find()
-	autostatus.ReviseAdvice(x.Finder, r.AutoFailover)
+	finding.ReviseFailoverAdvice(x.Finder, r.AutoFailover)
 	return c.excuseDrained(publicFindings(c.Res, x.Findings...))
 }
 
 func (x *finder) find() {
 	r := x.r
 	x.broken(r.Broken)
-	if replicastatus.Find(x.Finder) {
+	if finding.FindUnfinished(x.Finder) {
 		x.daemon()
 		x.unserved()
-		condition.Sort(x.Findings)
+		finding.Sort(x.Findings)
 		return
 	}
 	if x.membership() || x.daemon() {
 		if unserved := x.unserved(); x.openings() || unserved {
-			condition.Sort(x.Findings)
+			finding.Sort(x.Findings)
 		}
 		return
 	}
-	if paststatus.FindLastCopy(x.Finder) || paststatus.FindRemoved(x.Finder) {
+	if finding.FindLastCopy(x.Finder) || finding.FindRemovedMember(x.Finder) {
 		return
 	}
 	x.Explained = slices.Contains(x.causes(), true)
 	x.role().Find()
-	volumestatus.FindGrowth(x.Finder)
+	finding.FindGrowth(x.Finder)
 	if !x.Explained {
 		x.replication()
 	}
-	volumestatus.FindDisks(x.Finder, r.Host, x.c.severalVolumes(r.Host))
+	finding.FindVolumeDisks(x.Finder, r.Host, x.c.severalVolumes(r.Host))
 	x.device()
 	x.lostPrimary()
 	x.replicas()
 	x.syncMode()
-	autostatus.Find(x.Finder, r.AutoFailover)
-	volumestatus.OfferPartialCopy(x.Finder, x.c.designatedOrLast(), x.partialSuccessor)
+	finding.FindAutoFailover(x.Finder, r.AutoFailover)
+	finding.OfferPartialCopy(x.Finder, x.c.designatedOrLast(), x.partialSuccessor)
 	x.historyUnknown() // after the silence of a member that could explain it
 	x.messages(r.Messages, x.isCovered)
 	x.amounts()
-	poolstatus.FindPlacement(x.Finder)
-	paststatus.FindSnapshots(x.Finder, r.Snapshots, r.Rehearsals)
-	paststatus.FindTimelines(x.Finder, r.Timelines)
-	archivestatus.Find(x.Finder, r.Archives)
-	wishstatus.Find(x.Finder)
-	verifystatus.Find(x.Finder, r.Verify)
-	poolstatus.FindCopies(x.Finder)
+	finding.FindPlacement(x.Finder)
+	finding.FindSnapshots(x.Finder, r.Snapshots, r.Rehearsals)
+	finding.FindTimelines(x.Finder, r.Timelines)
+	finding.FindArchives(x.Finder, r.Archives)
+	finding.FindWishes(x.Finder)
+	finding.FindVerify(x.Finder, r.Verify)
+	finding.FindCopies(x.Finder)
 	x.unserved()
-	rolestatus.FindKeptStates(x.Finder, r.KeptStates)
+	finding.FindKeptStates(x.Finder, r.KeptStates)
 	x.openings()
 	x.advisePrimaryFirst()
 	if len(x.Findings) == 0 {
 		x.noProblem()
 	}
-	autostatus.FindTakeovers(x.Finder, r.AutoFailover)
-	condition.Sort(x.Findings)
+	finding.FindTakeovers(x.Finder, r.AutoFailover)
+	finding.Sort(x.Findings)
 }
 
 // causes reports all conditions that can stop replication. Each result tells whether its condition does.
 func (x *finder) causes() []bool {
 	if x.Unconfirmed(x.Host) { // its links describe an earlier installation
-		return []bool{x.replacedMachine(), x.split(), rolestatus.FindNoSuchPrimary(x.Finder)}
+		return []bool{x.replacedMachine(), x.split(), finding.FindNoSuchPrimary(x.Finder)}
 	}
-	return []bool{x.replacedMachine(), volumestatus.FindMissingSize(x.Finder, x.repairCommand),
-		volumestatus.FindOlderRelease(x.Finder, x.Host), x.primaryDisk(), x.disk(), x.otherDisk(), x.split(),
-		volumestatus.FindOtherVolumes(x.Finder, x.Host), x.beforeGap(), rolestatus.FindNoSuchPrimary(x.Finder),
-		x.logDamage(), x.emergency(), paststatus.FindProtection(x.Finder, x.Host) != nil}
+	return []bool{x.replacedMachine(), finding.FindMissingSize(x.Finder, x.repairCommand),
+		finding.FindReleaseWithoutVolumes(x.Finder, x.Host), x.primaryDisk(), x.disk(), x.otherDisk(), x.split(),
+		finding.FindOtherVolumes(x.Finder, x.Host), x.beforeGap(), finding.FindNoSuchPrimary(x.Finder),
+		x.logDamage(), x.emergency(), finding.FindProtection(x.Finder, x.Host) != nil}
 }
 
 // openings reports the conditions of the devices that are open on any node.
 func (x *finder) openings() (found bool) {
 	before := len(x.Findings)
-	remotestatus.Find(x.Finder, x.r.Openings, x.closeCommand)
+	finding.FindOpenings(x.Finder, x.r.Openings, x.closeCommand)
 	return len(x.Findings) > before
 }
 
-func (x *finder) role() *rolestatus.Finder {
-	return &rolestatus.Finder{Finder: x.Finder, Role: x.r.Role, Primaries: x.r.ActualPrimaries, SyncRest: x.r.Sync.Rest,
+func (x *finder) role() *finding.RoleFinder {
+	return &finding.RoleFinder{Finder: x.Finder, Role: x.r.Role, Primaries: x.r.ActualPrimaries, SyncRest: x.r.Sync.Rest,
 		LogRest: x.r.Fetch.Rest + x.r.Replay.Rest, CloseCommand: x.closeCommand, Unreachable: x.oldPrimarySilent}
 }
 
@@ -136,7 +126,7 @@ func (x *finder) membership() bool {
 	case r.Kind == "guest":
 		x.Add("guest", schema.Device.Of(x.Res, x.Host).Path, "disks", x.c.joinWords(r.Host))
 	case r.Kind == "none":
-		if poolstatus.FindPlacement(x.Finder) {
+		if finding.FindPlacement(x.Finder) {
 			break
 		}
 		x.Add("outsider", "", "members", wording.List(r.Members), "disks", x.c.joinWords(r.Host))
@@ -169,7 +159,7 @@ func (x *finder) daemon() bool {
 }
 
 // daemonFinding returns the condition of marsd on host; nil if it is alive.
-func (c *Context) daemonFinding(host string) *condition.Finding {
+func (c *Context) daemonFinding(host string) *finding.Finding {
 	link := schema.Time.Of(host).Path
 	own := host == c.Node
 	for _, h := range []string{c.Node, host} { // a node that cannot store changes knows nothing of the others
@@ -200,7 +190,7 @@ func (x *finder) device() {
 		x.Add("device-failed", schema.LogError.Of(x.Res, x.Host).Path, "device", d.Path, "error", ErrnoText(fmt.Sprint(d.Error)))
 	}
 	if x.c.DevicePresent(x.Host) {
-		rolestatus.FindRefusedClients(x.Finder)
+		finding.FindRefusedClients(x.Finder)
 	}
 	if d.Users != nil && schema.HasSwap(*d.Users) {
 		x.Add("swap-on-device", schema.DeviceUsers.Of(x.Res, x.Host).Path, "device", d.Path)
@@ -234,7 +224,7 @@ func (x *finder) isCovered(key string) bool {
 	if key == message.KeyDisk && x.diskFault(x.Host) != "" {
 		return true
 	}
-	return slices.ContainsFunc(x.Findings, func(f condition.Finding) bool {
+	return slices.ContainsFunc(x.Findings, func(f finding.Finding) bool {
 		return slices.ContainsFunc(coveredBy[key], func(name string) bool { return strings.HasPrefix(f.Name, name) })
 	})
 }

@@ -6,11 +6,11 @@ import (
 	"slices"
 	"strings"
 
-	"mars/cluster/internal/remote"
-	"mars/cluster/internal/state/buildtag"
-	"mars/cluster/internal/state/diskstate"
-	"mars/cluster/internal/state/message"
-	"mars/cluster/internal/volumes/volumestatus"
+	"mars/cluster/internal/finding"
+	"mars/cluster/internal/model/buildtag"
+	"mars/cluster/internal/model/diskstate"
+	"mars/cluster/internal/model/message"
+	"mars/cluster/internal/model/remote"
 	"mars/internal/format/input"
 	"mars/internal/format/schema"
 	"mars/internal/format/volume"
@@ -42,7 +42,7 @@ func (x *finder) disk() bool {
 		x.Add("detaching", attach)
 	case !r.Wanted.Attach:
 		x.Add("detached", attach)
-	case volumestatus.KnowsNoVolumes(x.View, r.Host): // FindOlderRelease reports it
+	case finding.KnowsNoVolumes(x.View, r.Host): // FindReleaseWithoutVolumes reports it
 	case !r.Active.Attach && logIsSound && !OtherDisk(x.Tree, r.Resource, r.Host):
 		x.Add("not-attached", schema.IsAttached.Of(x.Res, x.Host).Path, "disk", x.c.failedDisk(r.Host),
 			"reason", AttachError(x.Tree, x.Res, r.Host))

@@ -5,9 +5,9 @@ import (
 	"slices"
 	"strings"
 
-	"mars/cluster/internal/auto"
-	"mars/cluster/internal/state/condition"
-	"mars/cluster/internal/state/message"
+	"mars/cluster/internal/finding"
+	"mars/cluster/internal/model/auto"
+	"mars/cluster/internal/model/message"
 	"mars/internal/format/schema"
 	"mars/internal/sys/lists"
 	"mars/symlinktree"
@@ -70,7 +70,7 @@ func (x *finder) flush(primary string, mode symlinktree.SyncMode) {
 	switch {
 	case long, unmet && certain && schema.SyncWaiting.Of(x.Res, primary).Get(x.Tree) != 0:
 		if primary == x.Host { // an effect, whose advice is to look at the disk
-			x.Findings = slices.DeleteFunc(x.Findings, func(f condition.Finding) bool { return f.Name == "device-hangs" })
+			x.Findings = slices.DeleteFunc(x.Findings, func(f finding.Finding) bool { return f.Name == "device-hangs" })
 		}
 	case unmet && primary == x.Designated():
 		name, link = "flush-will-wait", schema.SyncMode.Of(x.Res).Path

@@ -9,8 +9,8 @@ import (
 	"syscall"
 
 	"mars/cluster/history"
-	"mars/cluster/internal/state/condition"
-	"mars/cluster/internal/state/message"
+	"mars/cluster/internal/finding"
+	"mars/cluster/internal/model/message"
 	"mars/internal/format/input"
 	"mars/internal/format/schema"
 	"mars/symlinktree"
@@ -36,7 +36,7 @@ func (x *finder) beforeGap() bool {
 }
 
 func (x *finder) emergency() bool {
-	reported := slices.ContainsFunc(x.Findings, func(f condition.Finding) bool { return f.Name == "emergency" })
+	reported := slices.ContainsFunc(x.Findings, func(f finding.Finding) bool { return f.Name == "emergency" })
 	p := cmp.Or(x.Designated(), x.Host)
 	return reported || (x.Is(schema.HasEmergency, p) && x.emergencyOn(p))
 }
@@ -152,7 +152,7 @@ func (x *finder) copyDamage() {
 		l = x.c.checkConnection(r.Host, at.Origin)
 		l.hint = ", as soon as " + at.Origin + " is back"
 		if p == r.Host {
-			l.hint += ". If it stays away, discard what is after the damage: " + condition.ForcedTakeoverOf(r.Resource)
+			l.hint += ". If it stays away, discard what is after the damage: " + finding.ForcedTakeoverOf(r.Resource)
 		}
 	}
 	switch {
@@ -254,7 +254,7 @@ func (x *finder) logRefused(text string) {
 		return
 	}
 	res, hint := x.r.Resource, ""
-	command := condition.ForcedTakeoverOf(res)
+	command := finding.ForcedTakeoverOf(res)
 	if x.r.Split == nil && isAhead(x.c.history(), best, x.Host) && schema.ReplayCode.Of(x.Res, x.Host).Get(x.Tree).Code < 0 {
 		command = "marsadm primary " + res // it waits for the position of any other primary
 	}

@@ -5,12 +5,10 @@ import (
 	"slices"
 	"strings"
 
-	"mars/cluster/internal/past/paststatus"
-	"mars/cluster/internal/state/condition"
-	"mars/cluster/internal/state/diskstate"
-	"mars/cluster/internal/state/message"
-	"mars/cluster/internal/state/wording"
-	"mars/cluster/internal/volumes/volumestatus"
+	"mars/cluster/internal/finding"
+	"mars/cluster/internal/model/diskstate"
+	"mars/cluster/internal/model/message"
+	"mars/cluster/internal/model/wording"
 	"mars/internal/format/schema"
 )
 
@@ -59,8 +57,8 @@ func (x *finder) replicaStanding(m ReplicaReport) bool {
 func (x *finder) replicaContact(m ReplicaReport) bool {
 	if m.Host == x.Designated() {
 		x.oneWayConnection(m)
-		if m.State != nil && !volumestatus.FindOlderRelease(x.Finder, m.Host) {
-			volumestatus.FindOtherVolumes(x.Finder, m.Host)
+		if m.State != nil && !finding.FindReleaseWithoutVolumes(x.Finder, m.Host) {
+			finding.FindOtherVolumes(x.Finder, m.Host)
 		}
 		return true
 	}
@@ -78,14 +76,14 @@ func (x *finder) replicaContact(m ReplicaReport) bool {
 // replicaStorage reports problems of the volumes, the disks and the space of a secondary. It returns true if its lag
 // does not count.
 func (x *finder) replicaStorage(m ReplicaReport) bool {
-	if slices.ContainsFunc(x.Findings, func(f condition.Finding) bool { return f.Name == "join-unfinished" && f.About == m.Host }) {
+	if slices.ContainsFunc(x.Findings, func(f finding.Finding) bool { return f.Name == "join-unfinished" && f.About == m.Host }) {
 		return true // its switches and its position are incomplete
 	}
-	if volumestatus.FindOlderRelease(x.Finder, m.Host) || volumestatus.FindOtherVolumes(x.Finder, m.Host) {
+	if finding.FindReleaseWithoutVolumes(x.Finder, m.Host) || finding.FindOtherVolumes(x.Finder, m.Host) {
 		return true
 	}
 	x.unusable(m.Host)
-	volumestatus.FindDisks(x.Finder, m.Host, x.c.severalVolumes(m.Host))
+	finding.FindVolumeDisks(x.Finder, m.Host, x.c.severalVolumes(m.Host))
 	x.spaceLow(m)
 	return x.syncing(m.Host) && x.Lacking(m.Host) == nil // otherwise it can take over
 }
@@ -96,7 +94,7 @@ func (x *finder) replicaLag(m ReplicaReport, limits *Limits) {
 	if m.Lag != nil {
 		late = limits.Lag.Rising(*m.Lag - x.c.replayDelay(m.Host))
 	}
-	if f := paststatus.FindProtection(x.Finder, m.Host); f != nil {
+	if f := finding.FindProtection(x.Finder, m.Host); f != nil {
 		f.Worse(late)
 	} else if f := x.paused(m.Host); f != nil {
 		f.Worse(late)
@@ -127,8 +125,8 @@ func (x *finder) syncing(member string) bool {
 
 // paused reports a reachable member on which a switch is off that it needs, with the conditions that this member finds
 // itself.
-func (x *finder) paused(m string) *condition.Finding {
-	add := func(name string, by schema.Flag, left int64) *condition.Finding {
+func (x *finder) paused(m string) *finding.Finding {
+	add := func(name string, by schema.Flag, left int64) *finding.Finding {
 		f := x.Add(name, by.Of(x.Res, m).Path, "host", m, "member", m, "left", wording.Bytes(left))
 		f.State = "" // the state words belong to the host of the report
 		return f
@@ -147,7 +145,7 @@ func (x *finder) paused(m string) *condition.Finding {
 }
 
 // behind reports a member whose disk is old. Writes in its log are not lost.
-func (x *finder) behind(m ReplicaReport) *condition.Finding {
+func (x *finder) behind(m ReplicaReport) *finding.Finding {
 	link, age := schema.Replay.Of(x.Res, m.Host).Path, AgeText(*m.Lag)
 	lacks, log := x.missingLogAge(m.Host, x.c.Amounts(m.Host).FetchRest())
 	if lacks {
@@ -170,7 +168,7 @@ func (x *finder) spaceLow(m ReplicaReport) {
 // unusable reports a reachable member that cannot take over, because its disk or log has an error, or its disk cannot
 // be opened.
 func (x *finder) unusable(member string) {
-	if slices.ContainsFunc(x.Findings, func(f condition.Finding) bool { return f.Name == "replica-unusable" && f.About == member }) {
+	if slices.ContainsFunc(x.Findings, func(f finding.Finding) bool { return f.Name == "replica-unusable" && f.About == member }) {
 		return
 	}
 	r := x.Res

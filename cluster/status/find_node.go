@@ -3,13 +3,8 @@ package status
 import (
 	"slices"
 
-	"mars/cluster/internal/admission/admissionstatus"
-	"mars/cluster/internal/auto/autostatus"
-	"mars/cluster/internal/past/paststatus"
-	"mars/cluster/internal/pool/poolstatus"
-	"mars/cluster/internal/replica/replicastatus"
-	"mars/cluster/internal/state/condition"
-	"mars/cluster/internal/state/message"
+	"mars/cluster/internal/finding"
+	"mars/cluster/internal/model/message"
 )
 
 // NodeFindings returns the conditions of the host that concern all its resources, except those of marsd itself.
@@ -23,32 +18,32 @@ func (c *Context) NodeFindings(n *NodeReport) []Finding {
 	if c.TreeFault(n.Host) == "" { // else the links about space are out of date
 		x.space(n)
 		x.inodes(n)
-		poolstatus.FindOnNode(x.Finder)
-		replicastatus.FindOnNode(x.Finder)
-		autostatus.FindVoters(x.Finder, n.Voters)
+		finding.FindPools(x.Finder)
+		finding.FindEndedMemberships(x.Finder)
+		finding.FindVoters(x.Finder, n.Voters)
 	}
 	for _, h := range n.Hosts { // a wrong clock and an old secret concern all nodes
-		admissionstatus.FindOldSecret(x.Finder, h)
+		finding.FindOldSecret(x.Finder, h)
 		source := message.OfNode(h)
 		if text := source.Get(c.Tree, message.KeyClock).Text; text != "" && c.Alive(h) {
 			x.Add("clock-off", source.Link(message.KeyClock), "text", text, "member", h)
 		}
 	}
-	admissionstatus.FindRefusals(x.Finder, n.Hosts)
+	finding.FindRefusedNodes(x.Finder, n.Hosts)
 	x.broken(n.Broken)
 	x.messages(n.Messages, func(key string) bool {
 		brokenReported := key == message.KeyBroken && len(n.Broken) > 0
-		return brokenReported || key == message.KeyClock || key == message.KeyTree || admissionstatus.Covers(key)
+		return brokenReported || key == message.KeyClock || key == message.KeyTree || finding.IsAdmissionMessage(key)
 	})
 	return node.excuseDrained(publicFindings("", x.Findings...))
 }
 
 // notes explains the rights and duties of the host. They are no problems.
 func (c *Context) notes() (list []string) {
-	x := &condition.Finder{View: c.view(), Host: c.Host}
-	admissionstatus.FindNotes(x)
-	poolstatus.FindNotes(x)
-	paststatus.FindNotes(x)
+	x := &finding.Finder{View: c.view(), Host: c.Host}
+	finding.FindRightsNotes(x)
+	finding.FindEvacuationNotes(x)
+	finding.FindProtectionNotes(x)
 	for _, f := range x.Findings {
 		list = append(list, f.Problem+"; "+f.Effect)
 	}

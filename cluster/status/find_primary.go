@@ -4,12 +4,12 @@ import (
 	"cmp"
 	"slices"
 
-	"mars/cluster/internal/admission/trust"
-	"mars/cluster/internal/pool"
-	"mars/cluster/internal/state/condition"
-	"mars/cluster/internal/state/diskstate"
-	"mars/cluster/internal/state/message"
-	"mars/cluster/internal/state/wording"
+	"mars/cluster/internal/finding"
+	"mars/cluster/internal/model/diskstate"
+	"mars/cluster/internal/model/message"
+	"mars/cluster/internal/model/pool"
+	"mars/cluster/internal/model/trust"
+	"mars/cluster/internal/model/wording"
 	"mars/internal/format/input"
 	"mars/internal/format/schema"
 	"mars/symlinktree"
@@ -25,7 +25,7 @@ func (x *finder) finderFor(host string) *finder {
 
 // adopt adds findings for another member with at least this severity. They get no state word, because that belongs to
 // the host of the report.
-func (x *finder) adopt(found []condition.Finding, least Severity) {
+func (x *finder) adopt(found []finding.Finding, least Severity) {
 	for _, f := range found {
 		if f.Severity >= least {
 			f.State, f.Host = "", x.Host
@@ -133,7 +133,7 @@ func diskMessage(t Tree, r symlinktree.Resource, host string) message.Published 
 
 // unserved reports a resource of which no running member has a complete copy, unless a critical finding tells more.
 func (x *finder) unserved() (found bool) {
-	told := slices.ContainsFunc(x.Findings, func(f condition.Finding) bool {
+	told := slices.ContainsFunc(x.Findings, func(f finding.Finding) bool {
 		return f.Severity == Critical && !slices.Contains(daemonConditions, f.Name)
 	})
 	if f := x.c.unservedFinding(); f != nil && !told {
@@ -142,7 +142,7 @@ func (x *finder) unserved() (found bool) {
 	return found
 }
 
-func (c *Context) unservedFinding() *condition.Finding {
+func (c *Context) unservedFinding() *finding.Finding {
 	t, r := c.Tree, c.Resource()
 	members := slices.DeleteFunc(Members(t, c.Res), func(m string) bool { return trust.IsBackup(t, m) })
 	serves := func(m string) bool {

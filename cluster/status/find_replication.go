@@ -6,11 +6,9 @@ import (
 	"math"
 	"slices"
 
-	"mars/cluster/internal/state/condition"
-	"mars/cluster/internal/state/message"
-	"mars/cluster/internal/state/wording"
-	"mars/cluster/internal/verify/verifystatus"
-	"mars/cluster/internal/volumes/volumestatus"
+	"mars/cluster/internal/finding"
+	"mars/cluster/internal/model/message"
+	"mars/cluster/internal/model/wording"
 	"mars/internal/format/schema"
 )
 
@@ -24,7 +22,7 @@ func (x *finder) replication() {
 		return
 	}
 	if x.Lacking(r.Host) != nil {
-		volumestatus.AddSync(x.Finder, "sync-running", schema.SyncPos.Of(x.Res, r.Host).Path, "progress", ": replay has to pass the end of the sync")
+		finding.AddSync(x.Finder, "sync-running", schema.SyncPos.Of(x.Res, r.Host).Path, "progress", ": replay has to pass the end of the sync")
 		return
 	}
 	for i := range x.Findings[first:] { // what delays replay is also the cause of the inconsistency
@@ -46,10 +44,10 @@ func (x *finder) sync() {
 	left := wording.Bytes(r.Sync.Rest)
 	switch {
 	case !r.Wanted.Sync:
-		volumestatus.AddSync(x.Finder, "sync-paused", schema.AllowSync.Of(x.Res, x.Host).Path, "left", left,
+		finding.AddSync(x.Finder, "sync-paused", schema.AllowSync.Of(x.Res, x.Host).Path, "left", left,
 			"done", fmt.Sprintf("%.0f %%", math.Floor(100*r.Sync.Progress())))
 	case r.Active.Sync:
-		volumestatus.AddSync(x.Finder, "sync-running", schema.SyncStatus.Of(x.Res, x.Host).Path, "left", left,
+		finding.AddSync(x.Finder, "sync-running", schema.SyncStatus.Of(x.Res, x.Host).Path, "left", left,
 			"remaining", remaining(r.Sync), "progress", ", "+left+" left"+remaining(r.Sync))
 	default:
 		x.syncWaiting(left)
@@ -68,7 +66,7 @@ func (x *finder) advisePrimaryFirst() {
 		f := &x.Findings[i]
 		attachesForSync := f.Action == "marsadm up"+res && f.Name == "detached" && x.c.SyncRest(f.On) > 0
 		resumes := f.Action == "marsadm resume-sync"+res || attachesForSync
-		verifies := verifystatus.Finds(f.Name)
+		verifies := finding.IsAboutVerify(f.Name)
 		invalidates := f.Action == "marsadm invalidate"+res && !x.SplitBrain()
 		if !resumes && !verifies && !invalidates {
 			continue
@@ -114,17 +112,17 @@ func (x *finder) syncWaiting(left string) {
 	if l.reason != "" {
 		x.reported[p] = true
 	} else if x.Age(begun) <= FreshAge {
-		volumestatus.AddSync(x.Finder, "sync-starting", schema.SyncStatus.Of(x.Res, x.Host).Path, "left", left, "progress", ", "+left+" left")
+		finding.AddSync(x.Finder, "sync-starting", schema.SyncStatus.Of(x.Res, x.Host).Path, "left", left, "progress", ", "+left+" left")
 		return
 	} else {
 		m := x.Message(message.KeySyncStart, "wrn-sync-stalled")
 		l.command = "journalctl -u marsd -n 20"
 		l.commandHost = x.Host
 		l.hint = ""
-		l.reason = condition.Quote(m)
+		l.reason = finding.Quote(m)
 		switch {
 		case m.Reason.Code == message.Queued:
-			volumestatus.AddSync(x.Finder, "sync-queued", x.Source().Link(message.KeySyncStart), "left", left,
+			finding.AddSync(x.Finder, "sync-queued", x.Source().Link(message.KeySyncStart), "left", left,
 				"progress", " when its turn has come, "+left+" left")
 			return
 		case l.reason == "":
@@ -132,7 +130,7 @@ func (x *finder) syncWaiting(left string) {
 			l.reason = ": for its turn (sync-limit), or for " + wording.List([]string{p})
 		}
 	}
-	volumestatus.AddSync(x.Finder, "sync-waiting", schema.IsSyncing.Of(x.Res, x.Host).Path, "left", left, "reason", l.reason,
+	finding.AddSync(x.Finder, "sync-waiting", schema.IsSyncing.Of(x.Res, x.Host).Path, "left", left, "reason", l.reason,
 		"hint", l.hint, "command", l.command, "at", l.commandHost)
 }
 
@@ -159,7 +157,7 @@ func (x *finder) fetch() {
 
 // fetchPaused reports a member on which fetch is off. While the primary is silent, that is a step of a failover, so the
 // advice is not resume-fetch.
-func (x *finder) fetchPaused(host, left string) *condition.Finding {
+func (x *finder) fetchPaused(host, left string) *finding.Finding {
 	p, link := x.Designated(), schema.Connect.Of(x.Res, host).Path
 	k := x.c.Contact(p)
 	if p == "" || !k.Heard || k.Within(x.c.silenceLimit()) || x.secretDiffers(p) || x.successor(p) != host {
@@ -198,7 +196,7 @@ func (x *finder) fetchStalled(left string) {
 		l.command = "journalctl -u marsd -n 20"
 		l.commandHost = x.Host
 	}
-	l.reason = cmp.Or(l.reason, condition.Quote(m))
+	l.reason = cmp.Or(l.reason, finding.Quote(m))
 	x.Add("fetch-stalled", schema.IsCopying.Of(x.Res, x.Host).Path, "left", left, "reason", l.reason,
 		"hint", l.hint, "command", l.command, "at", l.commandHost).LogSpaceFull = full
 }
@@ -220,7 +218,7 @@ func (x *finder) replay() {
 			progress = ", and stays " + SpanText(delay) + " behind on purpose (marsadm set-replay-delay)"
 		}
 		x.Add("replay-running", schema.Replay.Of(x.Res, x.Host).Path, "left", left,
-			"remaining", cmp.Or(condition.Quote(x.Message("inf-disk-held")), progress))
+			"remaining", cmp.Or(finding.Quote(x.Message("inf-disk-held")), progress))
 	}
 }
 
@@ -273,7 +271,7 @@ func (r *Report) BehindSeconds() float64 {
 func (x *finder) awaitsVolumeDisk() bool {
 	synced, _ := x.c.syncAddresses(x.Host)
 	return slices.ContainsFunc(x.r.Volumes, func(v VolumeReport) bool {
-		at, _ := volumestatus.Layout(x.View).Find(v.Name)
+		at, _ := finding.Layout(x.View).Find(v.Name)
 		return (v.Disk == "" || v.Problem != "") && synced >= at.Start
 	})
 }

@@ -5,10 +5,10 @@ import (
 	"time"
 
 	"mars/cluster/history"
-	"mars/cluster/internal/admission/trust"
-	"mars/cluster/internal/role/home"
-	"mars/cluster/internal/state/condition"
-	"mars/cluster/internal/state/wording"
+	"mars/cluster/internal/finding"
+	"mars/cluster/internal/model/takeover"
+	"mars/cluster/internal/model/trust"
+	"mars/cluster/internal/model/wording"
 	"mars/internal/format/schema"
 )
 
@@ -55,7 +55,7 @@ func (x *finder) lostPrimary() {
 	if awaited || slices.ContainsFunc(x.r.ActualPrimaries, func(m string) bool { return !x.Silent(m) }) {
 		return
 	}
-	if !slices.ContainsFunc(x.Findings, func(f condition.Finding) bool { return f.Severity == Critical }) {
+	if !slices.ContainsFunc(x.Findings, func(f finding.Finding) bool { return f.Severity == Critical }) {
 		x.primarySilent()
 	}
 	k := x.c.Contact(p)
@@ -87,7 +87,7 @@ func (c *Context) excuseDrained(list []Finding) []Finding {
 			return false
 		}
 		node := c.outageOf(f)
-		otherIsDrained := node != "" && node != c.Node && home.Drained(c.Tree, node)
+		otherIsDrained := node != "" && node != c.Node && takeover.Drained(c.Tree, node)
 		if !otherIsDrained || (c.Res != "" && node == c.Designated()) {
 			return false
 		}
@@ -182,14 +182,14 @@ func (x *finder) silentMember(member, never, silent string, values ...string) bo
 
 // addUnreachable adds a finding about a silent host, with the probable cause and the command that its connection
 // suggests.
-func (x *finder) addUnreachable(name, host string, values ...string) *condition.Finding {
+func (x *finder) addUnreachable(name, host string, values ...string) *finding.Finding {
 	l := x.c.checkConnection(x.Node, host)
 	return x.Add(name, schema.Time.Of(host).Path, append(values, "member", host, "addr", l.addr, "reason", l.reason,
 		"hint", l.hint, "command", l.command, "at", l.commandHost)...)
 }
 
 // addNotConnected adds a finding about a running host to which another one cannot connect.
-func (x *finder) addNotConnected(from, to string, l connection) *condition.Finding {
+func (x *finder) addNotConnected(from, to string, l connection) *finding.Finding {
 	member := to
 	if to == x.Host {
 		member = from

@@ -6,7 +6,7 @@ import (
 	"path/filepath"
 	"strings"
 
-	"mars/cluster/internal/state/wording"
+	"mars/cluster/internal/model/wording"
 	"mars/internal/format/input"
 	"mars/internal/format/schema"
 )

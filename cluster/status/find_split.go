@@ -5,10 +5,9 @@ import (
 	"slices"
 	"strings"
 
-	"mars/cluster/internal/auto/autostatus"
-	"mars/cluster/internal/remote"
-	"mars/cluster/internal/state/condition"
-	"mars/cluster/internal/state/wording"
+	"mars/cluster/internal/finding"
+	"mars/cluster/internal/model/remote"
+	"mars/cluster/internal/model/wording"
 	"mars/internal/format/schema"
 )
 
@@ -45,7 +44,7 @@ func (x *finder) split() bool {
 		x.addSplit("split-brain-empty", r, reachable, silent)
 	case x.r.Split.CreatedTwice:
 		x.addSplit("created-twice", r, reachable, silent)
-	case autostatus.FindRejoins(x.Finder, reachable):
+	case finding.FindRejoins(x.Finder, reachable):
 	case len(reachable) == 0:
 		x.silentSides(r)
 	default:
@@ -71,7 +70,7 @@ func (x *finder) resolve(sides []side) resolution {
 	keep := 0
 	taker := ""
 	most := writes{}
-	for i := 1; i < len(sides) && !x.r.Split.CreatedTwice && !autostatus.KeepsDesignated(x.Finder); i++ {
+	for i := 1; i < len(sides) && !x.r.Split.CreatedTwice && !finding.KeepsDesignated(x.Finder); i++ {
 		m := x.takerOn(sides[i])
 		if m == "" || !writesBeyond(h, sides[0].tip(), m).none() {
 			continue
@@ -152,7 +151,7 @@ func (x *finder) addSplit(name string, r resolution, reachable, silent []string)
 	}
 	hint := x.silenceHint(r, reachable, silent)
 	if name == "split-brain" {
-		hint += x.otherChoice(r) + autostatus.RejoinHint(x.Finder)
+		hint += x.otherChoice(r) + finding.RejoinHint(x.Finder)
 	}
 	x.Add(name, link, "reason", x.r.Split.Reason, "sides", text, "keep", r.keep.String(), "lose", first.String(), "taker", r.taker,
 		"loses", x.discarded(r), "losers", hostList(losers), "hint", hint, "others", hostList(x.opponents()),
@@ -167,7 +166,7 @@ func (x *finder) otherChoice(r resolution) string {
 			schema.OpenCount.Of(x.Res, m).Get(x.Tree) != 0 && !remote.IsOpener(x.Tree, x.Res, m) {
 			return ". The device is still in use on " + m + ", and has to be closed for the action. If " +
 				x.Designated() + " was made primary by mistake, run instead on " + m +
-				": " + condition.ForcedTakeoverOf(res)
+				": " + finding.ForcedTakeoverOf(res)
 		}
 	}
 	return ""

@@ -5,10 +5,10 @@ import (
 	"fmt"
 	"slices"
 
-	"mars/cluster/internal/role/takeover"
-	"mars/cluster/internal/state/condition"
-	"mars/cluster/internal/state/message"
-	"mars/cluster/internal/state/treefault"
+	"mars/cluster/internal/finding"
+	"mars/cluster/internal/model/message"
+	"mars/cluster/internal/model/takeover"
+	"mars/cluster/internal/model/treefault"
 	"mars/internal/format/schema"
 )
 
@@ -33,7 +33,7 @@ func (c *Context) treeFault(host string) (none message.Message) {
 }
 
 // treeFinding returns the condition of that name if member cannot write its tree, else nil.
-func (c *Context) treeFinding(host, name, member string) *condition.Finding {
+func (c *Context) treeFinding(host, name, member string) *finding.Finding {
 	cause := c.TreeFault(member)
 	if cause == "" {
 		return nil

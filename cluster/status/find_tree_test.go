@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
-	"mars/cluster/internal/state/message"
-	"mars/cluster/internal/state/treefault"
+	"mars/cluster/internal/model/message"
+	"mars/cluster/internal/model/treefault"
 	"mars/internal/testkit/memtree"
 	"mars/symlinktree"
 )

@@ -4,23 +4,23 @@ import (
 	"cmp"
 	"slices"
 
-	"mars/cluster/internal/state/condition"
+	"mars/cluster/internal/finding"
 	"mars/internal/sys/lists"
 )
 
 // Severity rates a condition. The numbers are the exit codes of monitoring plugins.
-type Severity = condition.Severity
+type Severity = finding.Severity
 
 // Info only explains a state and is not a problem.
 const (
-	Info      = condition.Info
-	Warning   = condition.Warning
-	Critical  = condition.Critical
-	Undecided = condition.Undecided
+	Info      = finding.Info
+	Warning   = finding.Warning
+	Critical  = finding.Critical
+	Undecided = finding.Undecided
 )
 
 // Condition is a row of Conditions. Words in braces stand for values.
-type Condition condition.Row
+type Condition finding.Row
 
 // Finding is a condition that was found on a host.
 type Finding struct {
@@ -43,8 +43,8 @@ func (f *Finding) Command(node string) string {
 }
 
 // publicFindings converts the findings about a resource; res is empty for a node.
-func publicFindings(res string, found ...condition.Finding) []Finding {
-	return lists.Map(found, func(f condition.Finding) Finding {
+func publicFindings(res string, found ...finding.Finding) []Finding {
+	return lists.Map(found, func(f finding.Finding) Finding {
 		return Finding{f.Row, res, f.Host, f.About, f.Link, f.LogSpaceFull, ""}
 	})
 }

@@ -3,7 +3,7 @@ package status
 import (
 	"slices"
 
-	"mars/cluster/internal/admission/trust"
+	"mars/cluster/internal/model/trust"
 	"mars/internal/sys/lists"
 )
 

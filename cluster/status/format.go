@@ -10,7 +10,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"mars/cluster/internal/state/wording"
+	"mars/cluster/internal/model/wording"
 	"mars/internal/format/schema/value"
 )
 

@@ -6,8 +6,8 @@ import (
 	"slices"
 	"strings"
 
-	"mars/cluster/internal/pool"
-	"mars/cluster/internal/state/wording"
+	"mars/cluster/internal/model/pool"
+	"mars/cluster/internal/model/wording"
 	"mars/internal/format/input"
 	"mars/internal/sys/lists"
 )

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"mars/cluster/internal/state/wording"
+	"mars/cluster/internal/model/wording"
 	"mars/internal/format/schema"
 	"mars/internal/sys/lists"
 )

@@ -3,15 +3,15 @@ package status
 import (
 	"slices"
 
-	"mars/cluster/internal/role/home"
-	"mars/cluster/internal/state/wording"
+	"mars/cluster/internal/model/takeover"
+	"mars/cluster/internal/model/wording"
 	"mars/internal/format/schema"
 	"mars/internal/sys/lists"
 	"mars/symlinktree"
 )
 
 func (x incidentFinder) homeOf(r ResourceSummary) string {
-	return home.Of(x.c.Tree, symlinktree.Resource(r.Resource))
+	return takeover.HomeOf(x.c.Tree, symlinktree.Resource(r.Resource))
 }
 
 // failback is what that command would do for the nodes that answer again.
@@ -28,7 +28,7 @@ func (x incidentFinder) returned() *Incident {
 	var f failback
 	for _, r := range x.Resources {
 		node := x.homeOf(r)
-		homeIsBack := node != "" && !x.c.Silent(node) && !home.Drained(x.c.Tree, node)
+		homeIsBack := node != "" && !x.c.Silent(node) && !takeover.Drained(x.c.Tree, node)
 		if homeIsBack && r.Primary != nil && !x.c.Silent(*r.Primary) {
 			f.nodes = append(f.nodes, node)
 			f.roles++

@@ -1,8 +1,8 @@
 package status
 
 import (
-	"mars/cluster/internal/state/message"
-	"mars/cluster/internal/state/setting"
+	"mars/cluster/internal/model/message"
+	"mars/cluster/internal/model/setting"
 	"mars/symlinktree"
 )
 

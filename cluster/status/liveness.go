@@ -3,7 +3,7 @@ package status
 import (
 	"time"
 
-	"mars/cluster/internal/state/wording"
+	"mars/cluster/internal/model/wording"
 	"mars/internal/format/schema"
 )
 

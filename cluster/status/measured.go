@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"mars/cluster/internal/state/message"
+	"mars/cluster/internal/model/message"
 )
 
 // Daemon has facts about marsd of this machine that are not in the tree.

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"mars/cluster/internal/remote"
+	"mars/cluster/internal/model/remote"
 	"mars/internal/format/schema"
 	"mars/internal/sys/lists"
 	"mars/symlinktree"

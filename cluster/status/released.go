@@ -1,7 +1,7 @@
 package status
 
 import (
-	"mars/cluster/internal/state/message"
+	"mars/cluster/internal/model/message"
 	"mars/symlinktree"
 )
 

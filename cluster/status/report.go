@@ -5,17 +5,13 @@ import (
 	"slices"
 	"strings"
 
-	"mars/cluster/internal/auto/autostatus"
-	"mars/cluster/internal/past/paststatus"
-	"mars/cluster/internal/pool"
-	"mars/cluster/internal/pool/poolstatus"
-	"mars/cluster/internal/remote/remotestatus"
-	"mars/cluster/internal/role/rolestatus"
-	"mars/cluster/internal/state/diskstate"
-	"mars/cluster/internal/state/exclusion"
-	"mars/cluster/internal/state/message"
-	"mars/cluster/internal/state/setting"
-	"mars/cluster/internal/state/wording"
+	"mars/cluster/internal/finding"
+	"mars/cluster/internal/model/diskstate"
+	"mars/cluster/internal/model/exclusion"
+	"mars/cluster/internal/model/message"
+	"mars/cluster/internal/model/pool"
+	"mars/cluster/internal/model/setting"
+	"mars/cluster/internal/model/wording"
 	"mars/internal/format/schema"
 	"mars/internal/format/verifyreport"
 	"mars/logfile"
@@ -225,9 +221,9 @@ func (c *Context) Report(host string) *Report {
 		r.Log.LocalBytes, r.Log.FreeableSize = c.LogBytes(false), c.LogBytes(true)
 	}
 	r.addSplit(c)
-	r.AutoFailover = autostatus.Report(c.view(), r.Members)
-	r.KeptStates = rolestatus.KeptStates(c.view(), r.Members)
-	r.Snapshots, r.Rehearsals = c.Snapshots(r.Members...), paststatus.Rehearsals(c.view(), r.Members)
+	r.AutoFailover = finding.AutoFailover(c.view(), r.Members)
+	r.KeptStates = finding.KeptStates(c.view(), r.Members)
+	r.Snapshots, r.Rehearsals = c.Snapshots(r.Members...), finding.Rehearsals(c.view(), r.Members)
 	r.Timelines, r.Archives = c.Timelines(r.Members...), c.Archives(r.Members...)
 	r.Messages = c.reportMessages(message.Of(c.Resource(), host))
 	r.Broken = brokenLinks(c.AsWritten(), schema.ResourceDir.Of(c.Resource()).Path, schema.ResourceDefaultsDir.Of(c.Resource()).Path,
@@ -307,7 +303,7 @@ func (r *Report) addIO(c *Context, host string) {
 
 // addOpenings adds the openings. The device of an opener that is not primary is in no other links.
 func (r *Report) addOpenings(c *Context) {
-	r.Openings = remotestatus.Reports(c.view())
+	r.Openings = finding.Openings(c.view())
 	s := schema.Opened.Of(c.Resource(), r.Host).Get(c.Tree)
 	if s.Socket == "" || r.Device.Present {
 		return
@@ -415,13 +411,13 @@ func (c *Context) NodeReport() *NodeReport {
 		}
 	}
 	if schema.Voters.Exists(c.Tree) {
-		r.Voters = autostatus.Voters(c.view())
+		r.Voters = finding.Voters(c.view())
 	}
 	sent := schema.Sent.Of(c.Host).Get(c.Tree)
 	r.SentBytes, r.LineBytes = sent.Content, sent.Line
 	r.NewsAge = c.Contact(c.Host).seconds()
 	r.UsedInodes = c.usedInodes()
-	r.Pools = poolstatus.Pools(c.view(), c.Host)
+	r.Pools = finding.Pools(c.view(), c.Host)
 	if c.Host == c.Node && c.FreeSpace != nil {
 		if free, total, err := c.FreeSpace(); err == nil {
 			r.RestSpace = &free

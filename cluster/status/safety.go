@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"mars/cluster/internal/admission/trust"
+	"mars/cluster/internal/model/trust"
 	"mars/internal/sys/lists"
 )
 

@@ -5,9 +5,9 @@ import (
 	"slices"
 
 	"mars/cluster/history"
-	"mars/cluster/internal/pool"
-	"mars/cluster/internal/role/takeover"
-	"mars/cluster/internal/state/wording"
+	"mars/cluster/internal/model/pool"
+	"mars/cluster/internal/model/takeover"
+	"mars/cluster/internal/model/wording"
 	"mars/internal/format/schema"
 	"mars/logfile"
 )

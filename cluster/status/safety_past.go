@@ -5,8 +5,8 @@ import (
 	"slices"
 	"strings"
 
-	"mars/cluster/internal/archive/archivestatus"
-	"mars/cluster/internal/state/wording"
+	"mars/cluster/internal/finding"
+	"mars/cluster/internal/model/wording"
 	"mars/internal/format/verifyreport"
 )
 
@@ -83,7 +83,7 @@ func archiveFact(r ResourceSummary, problems []Finding) Fact {
 			f = Fact{FactGood, wording.RoughSpan(*age) + " old", "the newest moment is in " + a.Target + ", stored by " + a.Host, age}
 		}
 	}
-	unsound := func(a ArchiveReport) bool { return a.Problem != "" && !archivestatus.IsRetired(a, r.Archives) }
+	unsound := func(a ArchiveReport) bool { return a.Problem != "" && !finding.IsRetired(a, r.Archives) }
 	if slices.ContainsFunc(problems, aboutArchive) || slices.ContainsFunc(r.Archives, unsound) {
 		f.State = FactRisk
 	}

@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"mars/cluster/history"
-	"mars/cluster/internal/state/wording"
+	"mars/cluster/internal/model/wording"
 )
 
 // side is one branch of a split brain, with the members that follow it. Members before all forks are on no side.

@@ -6,13 +6,10 @@ import (
 	"slices"
 	"strings"
 
-	"mars/cluster/internal/admission/trust"
-	"mars/cluster/internal/auto/autostatus"
-	"mars/cluster/internal/pool/poolstatus"
-	"mars/cluster/internal/remote/remotestatus"
-	"mars/cluster/internal/role/home"
-	"mars/cluster/internal/state/buildtag"
-	"mars/cluster/internal/verify/verifystatus"
+	"mars/cluster/internal/finding"
+	"mars/cluster/internal/model/buildtag"
+	"mars/cluster/internal/model/takeover"
+	"mars/cluster/internal/model/trust"
 	"mars/internal/format/schema"
 	"mars/internal/format/verifyreport"
 	"mars/internal/sys/lists"
@@ -220,7 +217,7 @@ func (c *Context) Summary(resources []string) *Summary {
 		found = append(found, list...)
 	}
 	s.addKeepers(c)
-	s.Voters = autostatus.Voters(c.view())
+	s.Voters = finding.Voters(c.view())
 	own := s.addNodes(c, found)
 	found = append(own, Besides(own, found)...)
 	all := Resources(c.Tree)
@@ -237,8 +234,8 @@ func (c *Context) Summary(resources []string) *Summary {
 func Causes(list []Finding) []Finding {
 	told := slices.DeleteFunc(slices.Clone(list), func(f Finding) bool { return f.in(lagConditions) })
 	if slices.ContainsFunc(Problems(told), func(f Finding) bool {
-		return !verifystatus.Finds(f.Name) && !aboutArchive(f) && !f.in(poolstatus.CopyConditions) &&
-			!remotestatus.Finds(f.Name) && !autostatus.Finds(f.Name)
+		return !finding.IsAboutVerify(f.Name) && !aboutArchive(f) && !f.in(finding.CopyConditions) &&
+			!finding.IsAboutOpening(f.Name) && !finding.IsAboutAutoFailover(f.Name)
 	}) {
 		return told
 	}
@@ -258,7 +255,7 @@ func (s *Summary) addNodes(c *Context, found []Finding) []Finding {
 		node := c.about("", h)
 		r, k := node.NodeReport(), c.Contact(h)
 		n := NodeSummary{Host: h, Address: schema.Address.Of(h).Get(c.Tree), State: "alive", NewsAge: r.NewsAge,
-			Emergency: r.Emergency, SentBytes: r.SentBytes, LineBytes: r.LineBytes, Drained: home.Drained(c.Tree, h)}
+			Emergency: r.Emergency, SentBytes: r.SentBytes, LineBytes: r.LineBytes, Drained: takeover.Drained(c.Tree, h)}
 		s.Pools = append(s.Pools, r.Pools...)
 		if tag, ok := schema.Buildtag.Of(h).Lookup(c.Tree); ok {
 			version := buildtag.Version(tag)

@@ -5,8 +5,8 @@ import (
 	"slices"
 	"strings"
 
-	"mars/cluster/internal/volumes/growth"
-	"mars/cluster/internal/volumes/volumestatus"
+	"mars/cluster/internal/finding"
+	"mars/cluster/internal/model/growth"
 	"mars/internal/format/schema"
 	"mars/internal/format/volume"
 	"mars/symlinktree"
@@ -14,12 +14,12 @@ import (
 
 // States of a volume on a member.
 const (
-	VolumeConsistent   = volumestatus.VolumeConsistent
-	VolumeCopying      = volumestatus.VolumeCopying
-	VolumeWaiting      = volumestatus.VolumeWaiting
-	VolumeDiffers      = volumestatus.VolumeDiffers
-	VolumeNoDisk       = volumestatus.VolumeNoDisk
-	VolumeUnusableDisk = volumestatus.VolumeUnusableDisk
+	VolumeConsistent   = finding.VolumeConsistent
+	VolumeCopying      = finding.VolumeCopying
+	VolumeWaiting      = finding.VolumeWaiting
+	VolumeDiffers      = finding.VolumeDiffers
+	VolumeNoDisk       = finding.VolumeNoDisk
+	VolumeUnusableDisk = finding.VolumeUnusableDisk
 )
 
 // withoutHoles returns how many bytes before an address do not belong to removed volumes.
@@ -37,7 +37,7 @@ func withoutHoles(l volume.Layout, addr int64) int64 {
 func (c *Context) Volumes(host string) (list []VolumeReport) {
 	t := c.Tree
 	r := c.Resource()
-	l := volumestatus.Layout(c.view())
+	l := finding.Layout(c.view())
 	synced, wanted := c.syncAddresses(host)
 	consistent := growth.ConsistentSize(t, r, host)
 	blocked := false
@@ -50,7 +50,7 @@ func (c *Context) Volumes(host string) (list []VolumeReport) {
 			report.State = VolumeNoDisk
 		case report.Problem != "", c.diskAbsent(host, report.Disk), Unconfirmed(t, c.Res, host), OtherDisk(t, c.Res, host):
 			report.State = VolumeUnusableDisk
-		case volumestatus.HasOtherVolumes(c.view(), host) && !slices.Contains(growth.Layout(t, r, host).Volumes(), v):
+		case finding.HasOtherVolumes(c.view(), host) && !slices.Contains(growth.Layout(t, r, host).Volumes(), v):
 			report.State = VolumeDiffers
 		case v.Start >= wanted && wanted > 0: // its replay has not reached the addition
 			report.State = VolumeWaiting
@@ -120,7 +120,7 @@ func unlessZero[T comparable](v T) *T {
 
 // severalVolumes returns the volumes on host; nil if the resource has only one.
 func (c *Context) severalVolumes(host string) []VolumeReport {
-	if len(volumestatus.Layout(c.view()).Volumes()) < 2 {
+	if len(finding.Layout(c.view()).Volumes()) < 2 {
 		return nil
 	}
 	return c.Volumes(host)
@@ -146,7 +146,7 @@ func (c *Context) SpareSpace(v VolumeReport) (unused, possible int64) {
 		}
 		return size - v.SizeBytes
 	}
-	_, disk := volumestatus.DiskSize(c.Tree, c.Resource(), v.Host, v.Name)
+	_, disk := finding.DiskSize(c.Tree, c.Resource(), v.Host, v.Name)
 	return above(disk), above(PossibleVolumeSize(c.Tree, c.Res, v.Name))
 }
 
@@ -157,7 +157,7 @@ func (c *Context) volumesOf(members []MemberSummary) (list []VolumeReport) {
 			list = append(list, c.severalVolumes(m.Host)...)
 		}
 	}
-	l := volumestatus.Layout(c.view())
+	l := finding.Layout(c.view())
 	slices.SortStableFunc(list, func(a, b VolumeReport) int {
 		x, _ := l.Find(a.Name)
 		y, _ := l.Find(b.Name)
@@ -178,7 +178,7 @@ func PossibleVolumeSize(t Tree, res, name string) (least int64) {
 		if name != volume.First && growth.Disk(t, r, h, v).Path == "" {
 			continue
 		}
-		_, n := volumestatus.DiskSize(t, r, h, name)
+		_, n := finding.DiskSize(t, r, h, name)
 		if n == 0 {
 			return 0
 		}

@@ -7,9 +7,9 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"mars/cluster/internal/state/message"
-	"mars/cluster/internal/state/wording"
-	"mars/cluster/internal/verify/verifystatus"
+	"mars/cluster/internal/finding"
+	"mars/cluster/internal/model/message"
+	"mars/cluster/internal/model/wording"
 	"mars/internal/format/schema"
 	"mars/internal/format/volume"
 	"mars/symlinktree"
@@ -98,7 +98,7 @@ func (c *Context) diskWord(host string) string {
 		}
 		return "InConsistent"
 	}
-	if verifystatus.Differs(c.view(), host) {
+	if finding.CopyDiffers(c.view(), host) {
 		return "Differs"
 	}
 	if a.WorkRest() > 0 {

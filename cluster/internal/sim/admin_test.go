@@ -13,8 +13,8 @@ import (
 	"sync"
 	"time"
 
-	"mars/cluster/internal/admin/control"
 	"mars/cluster/internal/cli/adm"
+	"mars/cluster/internal/command/control"
 	"mars/cluster/status"
 	"mars/device"
 	"mars/internal/format/schema"

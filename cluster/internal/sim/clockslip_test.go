@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"mars/cluster/internal/state/machine"
+	"mars/cluster/internal/command/machine"
 	"mars/internal/testkit/testutil"
 	"mars/logfile"
 )

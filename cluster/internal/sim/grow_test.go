@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	growlinks "mars/cluster/internal/volumes/growth"
+	growlinks "mars/cluster/internal/model/growth"
 	"mars/internal/format/schema"
 )
 

@@ -12,7 +12,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	growlinks "mars/cluster/internal/volumes/growth"
+	growlinks "mars/cluster/internal/model/growth"
 	"mars/internal/format/schema"
 	"mars/internal/testkit/crashfs"
 	"mars/internal/testkit/oracle"

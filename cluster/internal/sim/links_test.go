@@ -9,7 +9,7 @@ import (
 	"strings"
 	"sync"
 
-	"mars/cluster/internal/admission/trust"
+	"mars/cluster/internal/model/trust"
 	"mars/internal/format/schema"
 	"mars/logfile"
 	"mars/symlinktree"

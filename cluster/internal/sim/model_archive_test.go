@@ -10,8 +10,8 @@ import (
 	"syscall"
 	"time"
 
-	"mars/cluster/internal/archive"
 	"mars/cluster/internal/cli/adm"
+	"mars/cluster/internal/storage/archive"
 	"mars/internal/format/schema"
 	"mars/internal/format/timeline"
 	"mars/internal/sys/vfs"

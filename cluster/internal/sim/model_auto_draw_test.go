@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"mars/cluster/internal/auto/autorole"
+	"mars/cluster/internal/daemon/auto/autorole"
 	"mars/internal/format/schema"
 )
 

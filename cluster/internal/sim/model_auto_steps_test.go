@@ -8,7 +8,7 @@ import (
 	"syscall"
 	"time"
 
-	"mars/cluster/internal/auto"
+	"mars/cluster/internal/model/auto"
 	"mars/internal/format/schema"
 	"mars/internal/testkit/crashfs"
 )

@@ -8,9 +8,9 @@ import (
 	"testing/synctest"
 	"time"
 
-	"mars/cluster/internal/auto"
-	"mars/cluster/internal/auto/guard"
-	"mars/cluster/internal/replica"
+	"mars/cluster/internal/daemon/replica"
+	"mars/cluster/internal/daemon/serve/guard"
+	"mars/cluster/internal/model/auto"
 	"mars/cluster/status"
 	"mars/internal/format/schema"
 	"mars/symlinktree"

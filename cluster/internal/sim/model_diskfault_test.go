@@ -10,8 +10,8 @@ import (
 	"testing"
 	"time"
 
-	"mars/cluster/internal/state/diskstate"
-	growlinks "mars/cluster/internal/volumes/growth"
+	"mars/cluster/internal/model/diskstate"
+	growlinks "mars/cluster/internal/model/growth"
 	"mars/device"
 	"mars/internal/format/schema"
 	"mars/internal/sys/vfs"

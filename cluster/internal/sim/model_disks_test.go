@@ -7,8 +7,8 @@ import (
 	"slices"
 	"strings"
 
-	"mars/cluster/internal/pool"
-	growlinks "mars/cluster/internal/volumes/growth"
+	growlinks "mars/cluster/internal/model/growth"
+	"mars/cluster/internal/model/pool"
 	"mars/device"
 	"mars/internal/format/schema"
 	"mars/internal/testkit/crashfs"

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"mars/cluster/internal/remote"
+	"mars/cluster/internal/model/remote"
 	"mars/device/kernel"
 	"mars/internal/testkit/testutil"
 )

@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"mars/cluster/internal/cli/adm"
-	"mars/cluster/internal/pool"
-	"mars/cluster/internal/state/exclusion"
+	"mars/cluster/internal/model/exclusion"
+	"mars/cluster/internal/model/pool"
 	"mars/internal/format/schema"
 	"mars/internal/format/snapshot"
 	"mars/symlinktree"

@@ -7,8 +7,8 @@ import (
 	"strings"
 	"time"
 
-	"mars/cluster/internal/archive"
 	"mars/cluster/internal/cli/adm"
+	"mars/cluster/internal/storage/archive"
 	"mars/internal/format/extent"
 	"mars/internal/format/snapshot"
 	"mars/internal/format/timeline"

@@ -10,9 +10,9 @@ import (
 	"time"
 
 	"mars/cluster"
-	"mars/cluster/internal/pool/agent"
-	"mars/cluster/internal/remote/forward"
-	growlinks "mars/cluster/internal/volumes/growth"
+	"mars/cluster/internal/command/agent"
+	"mars/cluster/internal/daemon/serve/forward"
+	growlinks "mars/cluster/internal/model/growth"
 	"mars/cluster/local"
 	"mars/device"
 	"mars/device/nbd"

@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"mars/cluster/internal/cli/adm"
-	"mars/cluster/internal/remote"
+	"mars/cluster/internal/model/remote"
 	"mars/internal/format/schema"
 	"mars/internal/testkit/crashfs"
 	"mars/internal/testkit/testutil"

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"mars/cluster/internal/archive"
+	"mars/cluster/internal/storage/archive"
 )
 
 // This file checks that a target restores what it lists, and that archive prune deletes only expired moments.

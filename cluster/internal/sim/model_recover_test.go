@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"mars/cluster/internal/cli/adm"
-	"mars/cluster/internal/replica/membership"
+	"mars/cluster/internal/model/membership"
 	"mars/cluster/status"
 	"mars/internal/format/schema"
 )

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"mars/cluster/internal/cli/adm"
-	"mars/cluster/internal/state/setting"
+	"mars/cluster/internal/model/setting"
 	"mars/internal/format/schema"
 	"mars/internal/format/volume"
 	"mars/symlinktree"

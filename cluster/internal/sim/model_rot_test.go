@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"mars/cluster/internal/cli/adm"
-	growlinks "mars/cluster/internal/volumes/growth"
+	growlinks "mars/cluster/internal/model/growth"
 	"mars/internal/format/volume"
 )
 

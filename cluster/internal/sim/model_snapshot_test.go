@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	growlinks "mars/cluster/internal/volumes/growth"
+	growlinks "mars/cluster/internal/model/growth"
 	"mars/internal/format/snapshot"
 )
 

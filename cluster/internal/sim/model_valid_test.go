@@ -5,10 +5,10 @@ import (
 	"strconv"
 	"strings"
 
-	"mars/cluster/internal/admin/rules"
 	"mars/cluster/internal/cli/adm"
-	"mars/cluster/internal/pool"
-	growlinks "mars/cluster/internal/volumes/growth"
+	"mars/cluster/internal/command/rules"
+	growlinks "mars/cluster/internal/model/growth"
+	"mars/cluster/internal/model/pool"
 	"mars/cluster/status"
 	"mars/internal/format/schema"
 )

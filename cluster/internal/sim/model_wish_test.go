@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"mars/cluster/internal/admin/control"
+	"mars/cluster/internal/command/control"
 	"mars/internal/format/schema"
 	"mars/internal/format/snapshot"
 )

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	growlinks "mars/cluster/internal/volumes/growth"
+	growlinks "mars/cluster/internal/model/growth"
 	"mars/internal/format/schema"
 	"mars/internal/format/snapshot"
 	"mars/internal/format/volume"

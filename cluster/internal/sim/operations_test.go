@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"mars/cluster/internal/cli/adm"
-	"mars/cluster/internal/pool"
+	"mars/cluster/internal/model/pool"
 	"mars/internal/format/schema"
 	"mars/symlinktree"
 )

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"mars/cluster/internal/admission/trust"
+	"mars/cluster/internal/model/trust"
 	"mars/internal/format/schema"
 	"mars/internal/testkit/crashfs"
 	"mars/symlinktree"

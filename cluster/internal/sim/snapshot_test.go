@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"mars/cluster/internal/cli/adm"
-	growlinks "mars/cluster/internal/volumes/growth"
+	growlinks "mars/cluster/internal/model/growth"
 	"mars/internal/format/schema"
 	"mars/internal/format/snapshot"
 	"mars/internal/format/volume"

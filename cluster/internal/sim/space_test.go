@@ -5,7 +5,7 @@ import (
 	"errors"
 	"os"
 
-	growlinks "mars/cluster/internal/volumes/growth"
+	growlinks "mars/cluster/internal/model/growth"
 	"mars/internal/format/volume"
 	"mars/internal/testkit/crashfs"
 	"mars/internal/testkit/diskset"

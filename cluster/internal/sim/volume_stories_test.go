@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	growlinks "mars/cluster/internal/volumes/growth"
+	growlinks "mars/cluster/internal/model/growth"
 	"mars/device"
 	"mars/internal/format/schema"
 	"mars/internal/format/volume"

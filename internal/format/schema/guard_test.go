@@ -20,9 +20,9 @@ import (
 var exempt = regexp.MustCompile(`_test\.go$|/released\.go$|^(` + strings.Join([]string{
 	"internal/format/schema", "symlinktree", // the schema and the store
 	"cluster/internal/cli/macro", "cmd/internal/manpages", // the compatible views, and the manual
-	"cluster/internal/desired/desiredfile",                                // its key defaults is no path
+	"cluster/internal/model/desired/desiredfile", // its key defaults is no path
 	"bench", "e2e", "vmtest", "cmd/internal/demo", "cluster/internal/sim", // users of the product
-	"cluster/history/historytest", "cluster/internal/admin/rules/rulestest", // test equipment
+	"cluster/history/historytest", "cluster/internal/command/rules/rulestest", // test equipment
 	"internal/testkit/memtree", "internal/testkit/overlay",
 }, "|") + `)/`)
 

@@ -20,7 +20,7 @@ func agePatches() []Patch {
 		{File: "internal/format/snapshot/retention.go", Old: "expire() error {", New: "expire() error { if neverExpires { return nil }"},
 		active("internal/format/", "snapshot", "noChanges", "image-lacks-changes"),
 		{File: "internal/format/snapshot/changes.go", Old: "if err := changes(ctx, older,", New: "if noChanges { return nil }; if err := changes(ctx, older,"},
-		active("cluster/internal/replica/", "replicarules", "tombstonesStay", "tombstones-stay"),
-		{File: "cluster/internal/replica/replicarules/cron.go", Old: "if e.IsDeleted() &&", New: "if !tombstonesStay && e.IsDeleted() &&"},
+		active("cluster/internal/command/rules/", "replicarules", "tombstonesStay", "tombstones-stay"),
+		{File: "cluster/internal/command/rules/replicarules/cron.go", Old: "if e.IsDeleted() &&", New: "if !tombstonesStay && e.IsDeleted() &&"},
 	}
 }

@@ -5,7 +5,7 @@ import (
 	"strings"
 )
 
-// autoMutants break the invariants of automatic failover, in the order of cluster/internal/auto/DESIGN.md.
+// autoMutants break the invariants of automatic failover, in the order of cluster/internal/model/auto/DESIGN.md.
 var autoMutants = []Mutant{
 	{"lease-too-long", "the lease lasts twice as long as the promise"},
 	{"loss-unbounded", "a write begins however far a standby lags"},
@@ -19,8 +19,12 @@ var autoMutants = []Mutant{
 }
 
 func autoPatches() (list []Patch) {
-	const auto, resync = "cluster/internal/auto/", "cluster/internal/replica/resyncops/"
-	const guard, plan, role = auto + "guard/", auto + "autoplan/", auto + "autorole/"
+	const (
+		resync = "cluster/internal/command/ops/resyncops/"
+		guard  = "cluster/internal/daemon/serve/guard/"
+		plan   = "cluster/internal/planning/autoplan/"
+		role   = "cluster/internal/daemon/auto/autorole/"
+	)
 	for _, dir := range []string{guard, plan, role, resync} {
 		list = append(list, Patch{File: dir + "auto_mutants.go",
 			New: "package " + path.Base(dir) + `; import "os"; var autoMutant = os.Getenv("MARS_MUTANT")`})

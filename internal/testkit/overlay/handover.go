@@ -13,8 +13,12 @@ var handoverMutants = []Mutant{
 }
 
 func handoverPatches() (list []Patch) {
-	const rules, forward, opener = "cluster/internal/role/rolerules/", "cluster/internal/remote/forward/", "cluster/internal/remote/opener/"
-const plan = "cluster/internal/remote/remoteplan/"
+	const (
+		rules   = "cluster/internal/command/rules/rolerules/"
+		forward = "cluster/internal/daemon/serve/forward/"
+		opener  = "cluster/internal/daemon/opener/"
+	)
+	const plan = "cluster/internal/planning/remoteplan/"
 	for _, dir := range []string{rules, forward, opener, plan} {
 		list = append(list, Patch{File: dir + "handover_mutants.go",
 			New: "package " + path.Base(dir) + `; import "mars/internal/sys/vfs"; var handoverMutant = vfs.Mutant`})

@@ -18,7 +18,11 @@ var keptStateMutants = []Mutant{
 }
 
 func keptStatePatches() []Patch {
-	const keeper, store, rules = "cluster/internal/replica/keptstate/", "internal/format/snapshot/", "cluster/internal/replica/replicarules/"
+	const (
+		keeper = "cluster/internal/daemon/keptstate/"
+		store  = "internal/format/snapshot/"
+		rules  = "cluster/internal/command/rules/replicarules/"
+	)
 	const selector = "\nimport \"mars/internal/sys/vfs\"\nfunc keptMutant(name string) bool { return vfs.Mutant == name }\n"
 	// first runs a statement at the beginning of a function.
 	first := func(file, head, mutant, statement string) Patch {

@@ -64,9 +64,23 @@ func (m moved) resolve(text string) string {
 
 var internalPlace = regexp.MustCompile(`mars/(\w+/)*internal/(\w+/)*`)
 
+// joined gives one name to each internal type that a release has exposed in another package than today.
+var joined = strings.NewReplacer(
+	"/verifystate.", "/verifyreport.",
+	"/logstate.State", "/planning.LogState",
+	"/condition.", "/finding.",
+	"/archivestatus.", "/finding.",
+	"/autostatus.", "/finding.",
+	"/paststatus.", "/finding.",
+	"/poolstatus.", "/finding.",
+	"/remotestatus.", "/finding.",
+	"/rolestatus.", "/finding.",
+	"/volumestatus.", "/finding.",
+)
+
 // withoutPlace removes the directories of internal packages from a text. No program can name them, so they may move.
 func withoutPlace(text string) string {
-	return strings.ReplaceAll(internalPlace.ReplaceAllString(text, "mars/internal/"), "/verifystate.", "/verifyreport.")
+	return joined.Replace(internalPlace.ReplaceAllString(text, "mars/internal/"))
 }
 
 // same reports whether a message of apidiff is only about a moved type.

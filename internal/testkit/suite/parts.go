@@ -21,7 +21,7 @@ func inTier(tier testutil.Tier, list []part) []part {
 const (
 	sim     = "cluster/internal/sim"
 	adm     = "cluster/internal/cli/adm"
-	forward = "cluster/internal/remote/forward"
+	forward = "cluster/internal/daemon/serve/forward"
 	linter  = "internal/testkit/lint"
 	minute  = time.Minute
 	second  = time.Second
@@ -33,7 +33,7 @@ var (
 
 	// concurrent has the tests in which many goroutines share state. make test runs them with the race detector.
 	concurrent = []string{
-		"device/nbd", "logfile", "symlinktree", "cluster/internal/peers", "device/internal/request", "device/internal/writeback",
+		"device/nbd", "logfile", "symlinktree", "cluster/internal/daemon/peers", "device/internal/request", "device/internal/writeback",
 		"internal/sys/window",
 		"transport:TestLog*", "transport:TestTree*", "transport:TestGossip*", "transport:TestLimits*", "transport:TestServerRestart", "transport:TestClose",
 		"device:TestConcurrentUse", "device:TestModel", "device:TestHotSectorsAreLinearizable", "device:TestReplayAsRecordsArrive",
@@ -51,8 +51,10 @@ var (
 	concurrentFeatures = []string{
 		"device:TestSyncOverLongLine", "device:TestSyncFlushError",
 		"cluster:TestArchiveAtStop", "cluster:TestArchiveOfWrongCopy", "cluster:TestFillClone", "cluster:TestRepairByLog",
-		"cluster/fetch", "cluster/fullsync", "cluster/export", "cluster/internal/pool/...", "device/kernel",
-		"cluster/internal/auto/arbiter:TestRandomFaults",
+		"cluster/fetch", "cluster/fullsync", "cluster/export", "device/kernel",
+		"cluster/internal/model/pool", "cluster/internal/command/agent",
+		"cluster/internal/command/rules/poolrules", "cluster/internal/storage/poolstore",
+		"cluster/internal/daemon/auto/arbiter:TestRandomFaults",
 		sim + ":TestSnapshots", sim + ":TestLiveHandoverFaults",
 	}
 

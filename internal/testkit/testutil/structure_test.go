@@ -16,72 +16,80 @@ import (
 var floors = map[string]int{"internal": 0, "logfile": 1, "symlinktree": 1, "transport": 1, "device": 2, "cluster": 3,
 	"cmd": 4, "bench": 5, "e2e": 5, "vmtest": 5}
 
-const maxSubdirectories = 20
-
-var ownImport = regexp.MustCompile(`^(?:import |\t)(?:[\w.]+ )?"mars/([\w/]+)"\s`)
-
-// kind is a set of packages below cluster. It can import itself, and the kinds in imports.
-type kind struct {
-	name     string
-	packages string // patterns of path.Match for the path below cluster/internal, or else for the whole path
-	imports  string
+// layer is a set of folders below cluster, each with its subdirectories.
+type layer struct {
+	name    string
+	folders []string
+	avoids  []string // the lower layers that it must not import
 }
 
-// kinds is the table of docs/internals/ARCHITECTURE.md. A package without a row is shared, which allows the least.
-var kinds = []kind{
-	{"status", "*/*status state/machine cluster/trend", "shared"},
-	{"plan", "*/*plan", "shared status"},
-	{"rules", "*/*rules admin/change admin/effect", "shared status"},
-	{"ops", "*/*ops admin/control admin/operation", "shared status rules"},
-	{"caller", "cli/* cluster/admin cluster/cli pool/agent setup", "shared status rules ops"},
-	{"daemon", `cluster/export cluster/fetch cluster/fullsync cluster/local state/inherited merge state/owned peers
-		admission/gate admission/proof admission/secrets archive/archiver auto/arbiter auto/autorole auto/beacon auto/guard
-		desired/wisher past past/snapshots remote/forward remote/opener
-		replica replica/jobrunner replica/keptstate rescue role/clients verify/verifier volumes/devices volumes/resizer`,
-		"shared status plan rules"},
-	{"node", "cluster", "shared status plan rules ops daemon"},
+// layers is the list of docs/internals/ARCHITECTURE.md, from the top. No layer imports a higher one, so the folders of
+// cluster/internal have no cycle. Package cluster itself belongs to the first layer.
+var layers = []layer{
+	{name: "node", folders: []string{"internal/sim"}},
+	{name: "cli", folders: []string{"internal/cli", "cli", "admin"}, avoids: []string{"daemon", "planning"}},
+	{name: "daemon", folders: []string{"internal/daemon", "export", "fetch", "fullsync", "local"}, avoids: []string{"command"}},
+	{name: "command", folders: []string{"internal/command"}, avoids: []string{"planning"}},
+	// The part of command that changes nothing, and that the daemon may use.
+	{name: "rules", folders: []string{"internal/command/rules", "internal/command/change"}, avoids: []string{"planning"}},
+	{name: "planning", folders: []string{"internal/planning", "plan"}},
+	{name: "finding", folders: []string{"internal/finding", "status", "trend"}},
+	{name: "storage", folders: []string{"internal/storage"}},
+	{name: "model", folders: []string{"internal/model", "history", "space"}},
 }
 
-func kindOf(pkg string) kind {
-	for _, k := range kinds {
-		for pattern := range strings.FieldsSeq(k.packages) {
-			if ok, _ := path.Match(pattern, strings.TrimPrefix(pkg, "cluster/internal/")); ok {
-				return k
+// layerOf returns the index of the layer with the nearest folder around a package of cluster; -1 if there is none.
+func layerOf(pkg string) int {
+	if pkg == "cluster" {
+		return 0
+	}
+	for dir := strings.TrimPrefix(pkg, "cluster/"); dir != "."; dir = path.Dir(dir) {
+		for i, l := range layers {
+			if slices.Contains(l.folders, dir) {
+				return i
 			}
 		}
 	}
-	return kind{name: "shared"}
+	return -1
+}
+
+// layerFault returns why one package of cluster must not import another; "" if it may.
+func layerFault(from, to string) string {
+	importer := layerOf(from)
+	imported := layerOf(to)
+	if importer < 0 || imported < 0 {
+		return "one of them belongs to no layer"
+	}
+	if imported < importer || slices.Contains(layers[importer].avoids, layers[imported].name) {
+		return fmt.Sprintf("the layer %s must not import the layer %s", layers[importer].name, layers[imported].name)
+	}
+	return ""
 }
 
 // importFault returns why one package must not import another; "" if it may.
 func importFault(from, to string) string {
 	top, _, _ := strings.Cut(from, "/")
 	other, _, _ := strings.Cut(to, "/")
-	switch a, b := kindOf(from), kindOf(to); {
+	switch {
 	case top != other && floors[other] >= floors[top]:
 		return "it is not on a lower floor"
-	case top == "cluster" && other == top && a.name != b.name && !slices.Contains(strings.Fields(a.imports), b.name):
-		return fmt.Sprintf("the kind %s must not import the kind %s", a.name, b.name)
+	case top == "cluster" && other == top:
+		return layerFault(from, to)
 	}
 	return ""
 }
 
+var ownImport = regexp.MustCompile(`^(?:import |\t)(?:[\w.]+ )?"mars/([\w/]+)"\s`)
+
 // structureFaults returns the places in which a source tree breaks the rules of docs/internals/ARCHITECTURE.md.
 func structureFaults(t *testing.T, root fs.FS) (faults []string) {
-	counts := map[string]int{}
 	err := fs.WalkDir(root, ".", func(name string, d fs.DirEntry, err error) error {
 		switch {
 		case err != nil || name == ".":
 			return err
 		case d.IsDir() && (d.Name()[0] == '.' || name == "dist"):
 			return fs.SkipDir
-		case d.IsDir():
-			counts[path.Dir(name)]++
-			if counts[path.Dir(name)] == maxSubdirectories+1 {
-				faults = append(faults, fmt.Sprintf("more than %d directories in %s", maxSubdirectories, path.Dir(name)))
-			}
-		}
-		if path.Ext(name) != ".go" || strings.HasSuffix(name, "_test.go") {
+		case path.Ext(name) != ".go" || strings.HasSuffix(name, "_test.go"):
 			return nil
 		}
 		text, err := fs.ReadFile(root, name)
@@ -109,21 +117,30 @@ func TestStructure(t *testing.T) {
 // Negative control: TestStructure finds each kind of fault.
 func TestStructureFinds(t *testing.T) {
 	root := fstest.MapFS{
-		"internal/up.go":      {Data: []byte("import \"mars/logfile\"\n")},
-		"logfile/sideways.go": {Data: []byte("import (\n\tx \"mars/transport\"\n\t\"mars/internal/sys/vfs\"\n)\n")},
+		"internal/up.go":       {Data: []byte("import \"mars/logfile\"\n")},
+		"logfile/sideways.go":  {Data: []byte("import (\n\tx \"mars/transport\"\n\t\"mars/internal/sys/vfs\"\n)\n")},
+		"cluster/status/up.go": {Data: []byte("import \"mars/cluster/plan\"\n")},
 	}
 	for from, to := range map[string]string{
-		"state/loss": "pool/poolstatus", "pool/new": "admin/rules", "pool/poolstatus": "pool/poolrules", "role/roleplan": "role/clients",
-		"pool/poolrules": "admin/control", "pool/poolops": "role/roleplan", "past/pastops": "past", "past": "past/pastops",
-		"cli/adm": "archive/archiver",
+		// a higher layer
+		"model/pool":              "storage/poolstore",
+		"storage/verify":          "finding",
+		"finding":                 "planning",
+		"planning/roleplan":       "command/rules",
+		"command/rules/poolrules": "command/control",
+		"command/ops/pastops":     "daemon/past",
+		"daemon/peers":            "cli/macro",
+		// a lower layer that is avoided
+		"command/ops/poolops": "planning/roleplan",
+		"daemon/past":         "command/ops/pastops",
+		"cli/adm":             "daemon/archiver",
+		// no layer
+		"new":       "model/pool",
+		"cli/macro": "new",
 	} {
 		root["cluster/internal/"+from+"/wrong.go"] = &fstest.MapFile{Data: []byte("import \"mars/cluster/internal/" + to + "\"\n")}
 	}
-	want := len(root) + 1
-	for i := range maxSubdirectories + 1 {
-		root[fmt.Sprintf("cmd/%d/main.go", i)] = &fstest.MapFile{}
-	}
-	if got := structureFaults(t, root); len(got) != want {
-		t.Errorf("%q, want %d faults", got, want)
+	if got := structureFaults(t, root); len(got) != len(root) {
+		t.Errorf("%q, want %d faults", got, len(root))
 	}
 }

@@ -4,9 +4,9 @@ import (
 	"context"
 	"time"
 
-	"mars/cluster/internal/admin/refusal"
-	"mars/cluster/internal/admission/admissionops"
-	"mars/cluster/internal/state/setting"
+	"mars/cluster/internal/command/ops/admissionops"
+	"mars/cluster/internal/model/refusal"
+	"mars/cluster/internal/model/setting"
 	"mars/internal/format/input"
 )
 

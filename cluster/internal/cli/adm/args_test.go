@@ -6,8 +6,8 @@ import (
 	"strings"
 	"testing"
 
-	"mars/cluster/internal/admin/refusal"
-	"mars/cluster/internal/admin/rules"
+	"mars/cluster/internal/command/rules"
+	"mars/cluster/internal/model/refusal"
 )
 
 func TestNormalise(t *testing.T) {

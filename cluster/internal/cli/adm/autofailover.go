@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"mars/cluster/admin"
-	"mars/cluster/internal/state/setting"
+	"mars/cluster/internal/model/setting"
 	"mars/internal/format/input"
 	"mars/internal/format/schema"
 )

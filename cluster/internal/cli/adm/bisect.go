@@ -9,8 +9,8 @@ import (
 	"strings"
 
 	"mars/cluster/admin"
-	"mars/cluster/internal/admin/refusal"
-	"mars/cluster/internal/past/pastops"
+	"mars/cluster/internal/command/ops/pastops"
+	"mars/cluster/internal/model/refusal"
 	"mars/internal/format/schema"
 	"mars/internal/format/timeline"
 	"mars/internal/format/volume"

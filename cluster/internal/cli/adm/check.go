@@ -7,9 +7,9 @@ import (
 	"slices"
 	"strings"
 
-	"mars/cluster/internal/admin/refusal"
 	"mars/cluster/internal/cli/macro"
-	"mars/cluster/internal/remote/remotestatus"
+	"mars/cluster/internal/finding"
+	"mars/cluster/internal/model/refusal"
 	"mars/cluster/status"
 )
 
@@ -122,7 +122,7 @@ func (k *checker) resource(c *status.Context) {
 	r := c.Report(c.Host)
 	if r.Kind != "member" {
 		k.addFindings(slices.DeleteFunc(c.Findings(r), func(f status.Finding) bool {
-			return f.Name != "no-living-copy" && !remotestatus.Finds(f.Name)
+			return f.Name != "no-living-copy" && !finding.IsAboutOpening(f.Name)
 		}), nil)
 		return
 	}

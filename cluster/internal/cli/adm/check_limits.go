@@ -2,7 +2,7 @@ package adm
 
 import (
 	"mars/cluster/internal/cli/macro"
-	"mars/cluster/internal/state/setting"
+	"mars/cluster/internal/model/setting"
 	"mars/cluster/status"
 )
 

@@ -7,7 +7,7 @@ import (
 	"strconv"
 	"strings"
 
-	"mars/cluster/internal/admin/refusal"
+	"mars/cluster/internal/model/refusal"
 	"mars/cluster/status"
 	"mars/internal/sys/lists"
 )

@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"mars/cluster/admin"
-	"mars/cluster/internal/admin/refusal"
+	"mars/cluster/internal/model/refusal"
 	"mars/internal/format/input"
 )
 

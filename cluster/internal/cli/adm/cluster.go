@@ -5,8 +5,8 @@ import (
 	"context"
 
 	"mars/cluster/admin"
-	"mars/cluster/internal/admin/refusal"
-	"mars/cluster/internal/admission/admissionops"
+	"mars/cluster/internal/command/ops/admissionops"
+	"mars/cluster/internal/model/refusal"
 	"mars/internal/format/schema"
 	"mars/symlinktree"
 )

@@ -9,9 +9,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"mars/cluster/internal/admin/refusal"
-	"mars/cluster/internal/admin/rules"
 	"mars/cluster/internal/cli/macro"
+	"mars/cluster/internal/command/rules"
+	"mars/cluster/internal/model/refusal"
 	"mars/cluster/status"
 	"mars/internal/sys/lists"
 	"mars/symlinktree"

@@ -6,11 +6,11 @@ import (
 	"strings"
 
 	"mars/cluster/admin"
-	"mars/cluster/internal/admin/refusal"
-	"mars/cluster/internal/admin/rules"
-	"mars/cluster/internal/replica/replicaops"
-	"mars/cluster/internal/state/setting"
-	"mars/cluster/internal/volumes/volumerules"
+	"mars/cluster/internal/command/ops/replicaops"
+	"mars/cluster/internal/command/rules"
+	"mars/cluster/internal/command/rules/volumerules"
+	"mars/cluster/internal/model/refusal"
+	"mars/cluster/internal/model/setting"
 )
 
 var (

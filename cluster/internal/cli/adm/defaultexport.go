@@ -3,9 +3,9 @@ package adm
 import (
 	"context"
 
-	"mars/cluster/internal/admin/refusal"
-	"mars/cluster/internal/admin/rules"
-	"mars/cluster/internal/state/setting"
+	"mars/cluster/internal/command/rules"
+	"mars/cluster/internal/model/refusal"
+	"mars/cluster/internal/model/setting"
 	"mars/internal/format/schema"
 	"mars/internal/format/volume"
 	"mars/symlinktree"

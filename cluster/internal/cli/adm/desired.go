@@ -6,8 +6,8 @@ import (
 	"os"
 
 	"mars/cluster/admin"
-	"mars/cluster/internal/admin/refusal"
-	"mars/cluster/internal/desired/desiredfile"
+	"mars/cluster/internal/model/desired/desiredfile"
+	"mars/cluster/internal/model/refusal"
 )
 
 var optAll = switchOption(option{name: "all", strict: true, help: "make all resources of the target, with their settings"})

@@ -1,6 +1,6 @@
-// Package adm has the commands of marsadm: it parses their words, runs hooks, and prints views and messages. Package
-// mars/cluster/admin carries out the operations, and package mars/cluster/internal/admin/operation those for experts. This package
-// itself writes only links of settings and of systemd units.
+// Package adm has the commands of marsadm: it parses their words, runs hooks, and prints views and messages. The
+// packages in command/ops carry out the operations. A command calls them through package mars/cluster/admin if that
+// offers the operation, and else directly. This package itself writes only links of settings and of systemd units.
 //
 // # Guarantees
 //

@@ -1,6 +1,6 @@
 package adm
 
-import "mars/cluster/internal/admin/effect"
+import "mars/cluster/internal/command/effect"
 
 // withEffects runs a command. Then it records whether that has changed something, and prints the effects of a dry run.
 func (s *session) withEffects(v *verb, run func() error) error {

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"syscall"
 
-	"mars/cluster/internal/admin/refusal"
+	"mars/cluster/internal/model/refusal"
 )
 
 // Exit codes.

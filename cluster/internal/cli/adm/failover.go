@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"mars/cluster/admin"
-	"mars/cluster/internal/admin/refusal"
+	"mars/cluster/internal/model/refusal"
 	"mars/cluster/status"
 	"mars/internal/sys/lists"
 )

@@ -4,11 +4,11 @@ import (
 	"context"
 	"fmt"
 
-	"mars/cluster/internal/admin/change"
-	"mars/cluster/internal/admin/operation"
-	"mars/cluster/internal/admin/refusal"
-	"mars/cluster/internal/past/pastops"
-	"mars/cluster/internal/remote"
+	"mars/cluster/internal/command/change"
+	"mars/cluster/internal/command/ops/operation"
+	"mars/cluster/internal/command/ops/pastops"
+	"mars/cluster/internal/model/refusal"
+	"mars/cluster/internal/model/remote"
 	"mars/internal/format/schema"
 	"mars/symlinktree"
 )

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"mars/cluster/internal/admin/control"
+	"mars/cluster/internal/command/control"
 	"mars/internal/format/schema"
 )
 

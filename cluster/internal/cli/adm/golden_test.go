@@ -11,7 +11,7 @@ import (
 	"strings"
 	"testing"
 
-	"mars/cluster/internal/admission/admissionrules"
+	"mars/cluster/internal/command/rules/admissionrules"
 	"mars/internal/sys/build"
 	"mars/internal/testkit/treetext"
 	"mars/transport"

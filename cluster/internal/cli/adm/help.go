@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"strings"
 
-	"mars/cluster/internal/admin/refusal"
 	"mars/cluster/internal/cli/macro"
+	"mars/cluster/internal/model/refusal"
 )
 
 func help(_ context.Context, s *session, args []string) error {

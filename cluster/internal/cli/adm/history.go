@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"mars/cluster/internal/admin/rules"
+	"mars/cluster/internal/command/rules"
 	"mars/cluster/status"
 	"mars/cluster/trend"
 )

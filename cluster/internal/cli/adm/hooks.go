@@ -11,8 +11,8 @@ import (
 	"slices"
 	"strings"
 
-	"mars/cluster/internal/admin/refusal"
 	"mars/cluster/internal/cli/macro"
+	"mars/cluster/internal/model/refusal"
 )
 
 // searchPath returns the directories with hooks, macros and templates of an administrator: MARS_PATH, or the usual ones. The default of

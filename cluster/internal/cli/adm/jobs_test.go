@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	jobs "mars/cluster/internal/state/job"
+	jobs "mars/cluster/internal/model/job"
 	"mars/internal/format/schema"
 	"mars/symlinktree"
 )

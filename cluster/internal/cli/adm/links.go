@@ -5,9 +5,9 @@ import (
 	"path/filepath"
 	"strings"
 
-	"mars/cluster/internal/admin/change"
-	"mars/cluster/internal/admin/refusal"
-	"mars/cluster/internal/state/setting"
+	"mars/cluster/internal/command/change"
+	"mars/cluster/internal/model/refusal"
+	"mars/cluster/internal/model/setting"
 	"mars/internal/format/schema"
 	"mars/symlinktree"
 )

@@ -7,9 +7,9 @@ import (
 	"slices"
 	"strings"
 
-	"mars/cluster/internal/admin/refusal"
-	"mars/cluster/internal/admin/rules"
-	"mars/cluster/internal/past/pastops"
+	"mars/cluster/internal/command/ops/pastops"
+	"mars/cluster/internal/command/rules"
+	"mars/cluster/internal/model/refusal"
 	"mars/cluster/status"
 	"mars/internal/format/poolspec"
 	"mars/internal/format/schema"

@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"fmt"
 
-	"mars/cluster/internal/state/setting"
+	"mars/cluster/internal/model/setting"
 	"mars/symlinktree"
 )
 

@@ -5,8 +5,8 @@ import (
 	"time"
 
 	"mars/cluster/admin"
-	"mars/cluster/internal/admin/change"
-	"mars/cluster/internal/replica/replicaops"
+	"mars/cluster/internal/command/change"
+	"mars/cluster/internal/command/ops/replicaops"
 	"mars/cluster/status"
 	"mars/internal/format/input"
 	"mars/internal/format/schema"

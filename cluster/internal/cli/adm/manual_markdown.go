@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"strings"
 
-	"mars/cluster/internal/state/setting"
+	"mars/cluster/internal/model/setting"
 )
 
 // Reference returns the help of all commands and options as sections of Markdown.

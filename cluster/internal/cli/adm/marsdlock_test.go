@@ -12,7 +12,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"mars/cluster/internal/admin/control"
+	"mars/cluster/internal/command/control"
 	"mars/internal/testkit/testutil"
 	"mars/internal/testkit/treetext"
 )

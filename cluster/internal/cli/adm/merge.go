@@ -4,8 +4,8 @@ import (
 	"context"
 	"path/filepath"
 
-	"mars/cluster/internal/admin/rules"
-	"mars/cluster/internal/admission/admissionops"
+	"mars/cluster/internal/command/ops/admissionops"
+	"mars/cluster/internal/command/rules"
 	"mars/internal/format/schema"
 	"mars/symlinktree"
 )

@@ -4,8 +4,8 @@ import (
 	"strings"
 	"testing"
 
-	"mars/cluster/internal/admin/change"
-	"mars/cluster/internal/admission/admissionrules"
+	"mars/cluster/internal/command/change"
+	"mars/cluster/internal/command/rules/admissionrules"
 	"mars/internal/format/schema"
 	"mars/internal/testkit/testutil"
 	"mars/symlinktree"

@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"mars/cluster/admin"
-	"mars/cluster/internal/admin/refusal"
+	"mars/cluster/internal/model/refusal"
 	"mars/internal/sys/lists"
 )
 

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"mars/cluster/admin"
-	"mars/cluster/internal/admin/control"
+	"mars/cluster/internal/command/control"
 	"mars/internal/format/schema"
 )
 

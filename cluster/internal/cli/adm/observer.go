@@ -7,8 +7,8 @@ import (
 	"strings"
 	"sync"
 
-	"mars/cluster/internal/admin/control"
-	"mars/cluster/internal/admin/refusal"
+	"mars/cluster/internal/command/control"
+	"mars/cluster/internal/model/refusal"
 )
 
 // A session is the observer of its operations: it prints their messages and shows their progress.

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"mars/cluster/internal/admin/refusal"
+	"mars/cluster/internal/model/refusal"
 	"mars/internal/format/input"
 	"mars/internal/sys/lists"
 )

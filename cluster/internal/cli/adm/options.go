@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"time"
 
-	"mars/cluster/internal/admin/control"
-	"mars/cluster/internal/admin/rules"
+	"mars/cluster/internal/command/control"
+	"mars/cluster/internal/command/rules"
 	"mars/internal/format/input"
 )
 

@@ -5,9 +5,9 @@ import (
 	"slices"
 	"strings"
 
-	"mars/cluster/internal/admin/refusal"
-	"mars/cluster/internal/admin/rules"
-	"mars/cluster/internal/state/setting"
+	"mars/cluster/internal/command/rules"
+	"mars/cluster/internal/model/refusal"
+	"mars/cluster/internal/model/setting"
 	"mars/internal/format/schema"
 	"mars/symlinktree"
 )

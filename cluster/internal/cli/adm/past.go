@@ -8,9 +8,9 @@ import (
 	"time"
 
 	"mars/cluster/admin"
-	"mars/cluster/internal/admin/refusal"
-	"mars/cluster/internal/past/pastops"
-	"mars/cluster/internal/state/setting"
+	"mars/cluster/internal/command/ops/pastops"
+	"mars/cluster/internal/model/refusal"
+	"mars/cluster/internal/model/setting"
 	"mars/cluster/status"
 	"mars/internal/format/input"
 	"mars/internal/format/schema"

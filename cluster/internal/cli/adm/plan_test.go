@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
-	"mars/cluster/internal/admin/refusal"
-	"mars/cluster/internal/replica/replicarules"
+	"mars/cluster/internal/command/rules/replicarules"
+	"mars/cluster/internal/model/refusal"
 	"mars/symlinktree"
 )
 

@@ -12,9 +12,9 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"mars/cluster/internal/admin/control"
-	"mars/cluster/internal/role/roleops"
-	"mars/cluster/internal/state/progress"
+	"mars/cluster/internal/command/control"
+	"mars/cluster/internal/command/ops/roleops"
+	"mars/cluster/internal/model/progress"
 	"mars/cluster/status"
 	"mars/internal/format/schema"
 	"mars/symlinktree"

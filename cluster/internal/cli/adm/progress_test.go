@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"mars/cluster/internal/admin/control"
+	"mars/cluster/internal/command/control"
 )
 
 // A long wait shows share, remaining time and rate; on a terminal in one line, which is erased at the end.

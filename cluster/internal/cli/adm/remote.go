@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"mars/cluster/admin"
-	"mars/cluster/internal/state/setting"
+	"mars/cluster/internal/model/setting"
 )
 
 var (

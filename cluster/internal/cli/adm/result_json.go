@@ -5,8 +5,8 @@ import (
 	"strings"
 	"sync"
 
-	"mars/cluster/internal/admin/refusal"
-	"mars/cluster/internal/admin/rules"
+	"mars/cluster/internal/command/rules"
+	"mars/cluster/internal/model/refusal"
 	"mars/cluster/status"
 )
 

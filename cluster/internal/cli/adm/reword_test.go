@@ -9,7 +9,7 @@ import (
 	"sync"
 	"testing"
 
-	"mars/cluster/internal/state/message"
+	"mars/cluster/internal/model/message"
 	"mars/internal/testkit/testutil"
 	"mars/internal/testkit/treetext"
 	"mars/symlinktree"

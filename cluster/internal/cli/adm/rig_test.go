@@ -17,7 +17,7 @@ import (
 	"testing"
 	"time"
 
-	"mars/cluster/internal/admin/control"
+	"mars/cluster/internal/command/control"
 	"mars/cluster/status"
 	"mars/device"
 	"mars/internal/sys/vfs"

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"mars/cluster/admin"
-	"mars/cluster/internal/admin/refusal"
+	"mars/cluster/internal/model/refusal"
 )
 
 var (

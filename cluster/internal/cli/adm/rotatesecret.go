@@ -4,11 +4,11 @@ import (
 	"context"
 	"slices"
 
-	"mars/cluster/internal/admin/refusal"
-	"mars/cluster/internal/admin/rules"
-	"mars/cluster/internal/admission/admissionops"
-	"mars/cluster/internal/admission/oldsecret"
-	"mars/cluster/internal/admission/trust"
+	"mars/cluster/internal/command/ops/admissionops"
+	"mars/cluster/internal/command/rules"
+	"mars/cluster/internal/model/message"
+	"mars/cluster/internal/model/refusal"
+	"mars/cluster/internal/model/trust"
 	"mars/internal/format/schema"
 	"mars/symlinktree"
 	"mars/transport"
@@ -156,8 +156,8 @@ func (r *secretRotation) removeOld() error {
 // warnOldSecrets warns of the nodes that cannot remove the old secret from their files, and returns them.
 func warnOldSecrets(s *session) (hosts []string) {
 	for _, h := range symlinktree.Hosts(s.Tree) {
-		if file, cause := oldsecret.Read(s.Tree, h); file != "" {
-			s.Warn("%s cannot remove the old secret from %s: %s. %s", h, file, cause, oldsecret.Repair)
+		if file, cause := message.ReadOldSecret(s.Tree, h); file != "" {
+			s.Warn("%s cannot remove the old secret from %s: %s. %s", h, file, cause, message.OldSecretRepair)
 			hosts = append(hosts, h)
 		}
 	}

@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"mars/cluster/internal/admission/admissionops"
+	"mars/cluster/internal/command/ops/admissionops"
 )
 
 // TestBadWords: errors in the words of a command line, before the command and after it, are found before anything

@@ -7,8 +7,8 @@ import (
 	"strings"
 	"time"
 
-	"mars/cluster/internal/admin/refusal"
-	"mars/cluster/internal/past/pastops"
+	"mars/cluster/internal/command/ops/pastops"
+	"mars/cluster/internal/model/refusal"
 	"mars/internal/format/input"
 	"mars/internal/format/schema"
 )

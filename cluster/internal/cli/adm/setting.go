@@ -4,9 +4,9 @@ import (
 	"context"
 	"strings"
 
-	"mars/cluster/internal/admin/change"
-	"mars/cluster/internal/admin/rules"
-	"mars/cluster/internal/state/setting"
+	"mars/cluster/internal/command/change"
+	"mars/cluster/internal/command/rules"
+	"mars/cluster/internal/model/setting"
 	"mars/cluster/status"
 	"mars/internal/format/schema"
 	"mars/symlinktree"

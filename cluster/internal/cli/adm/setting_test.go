@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"mars/cluster/internal/state/setting"
+	"mars/cluster/internal/model/setting"
 )
 
 func TestCommandsOfSettings(t *testing.T) {

@@ -4,9 +4,9 @@ import (
 	"context"
 	"time"
 
-	"mars/cluster/internal/admin/refusal"
-	"mars/cluster/internal/archive/archiveops"
-	"mars/cluster/internal/setup"
+	"mars/cluster/internal/command/ops/archiveops"
+	"mars/cluster/internal/command/setup"
+	"mars/cluster/internal/model/refusal"
 	"mars/internal/format/input"
 )
 

@@ -10,9 +10,9 @@ import (
 	"strings"
 
 	"mars/cluster/admin"
-	"mars/cluster/internal/admin/refusal"
-	"mars/cluster/internal/past/pastops"
-	"mars/cluster/internal/volumes/volumerules"
+	"mars/cluster/internal/command/ops/pastops"
+	"mars/cluster/internal/command/rules/volumerules"
+	"mars/cluster/internal/model/refusal"
 	"mars/cluster/status"
 	"mars/internal/format/timeline"
 	"mars/internal/format/volume"

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"strings"
 
-	"mars/cluster/internal/state/exclusion"
+	"mars/cluster/internal/model/exclusion"
 	"mars/cluster/status"
 )
 

@@ -7,8 +7,8 @@ import (
 	"slices"
 	"strings"
 
-	"mars/cluster/internal/admin/refusal"
-	"mars/cluster/internal/admin/rules"
+	"mars/cluster/internal/command/rules"
+	"mars/cluster/internal/model/refusal"
 	"mars/cluster/status"
 	"mars/cluster/trend"
 )

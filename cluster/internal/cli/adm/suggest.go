@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"mars/cluster/internal/admin/refusal"
+	"mars/cluster/internal/model/refusal"
 	"mars/internal/format/input"
 	"mars/internal/sys/lists"
 )

@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"mars/cluster/admin"
-	"mars/cluster/internal/admin/change"
+	"mars/cluster/internal/command/change"
 	"mars/internal/format/schema"
 	"mars/symlinktree"
 )

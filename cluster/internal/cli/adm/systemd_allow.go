@@ -4,10 +4,10 @@ import (
 	"fmt"
 	"slices"
 
-	"mars/cluster/internal/admin/change"
-	"mars/cluster/internal/admin/refusal"
-	"mars/cluster/internal/admin/rules"
-	"mars/cluster/internal/role/rolerules"
+	"mars/cluster/internal/command/change"
+	"mars/cluster/internal/command/rules"
+	"mars/cluster/internal/command/rules/rolerules"
+	"mars/cluster/internal/model/refusal"
 	"mars/internal/format/input"
 	"mars/internal/format/schema"
 )

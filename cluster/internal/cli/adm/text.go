@@ -5,7 +5,7 @@ import (
 	"strings"
 	"unicode/utf8"
 
-	"mars/cluster/internal/state/wording"
+	"mars/cluster/internal/model/wording"
 	"mars/cluster/status"
 	"mars/internal/format/input"
 )

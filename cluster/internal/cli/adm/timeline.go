@@ -8,8 +8,8 @@ import (
 	"strings"
 	"time"
 
-	"mars/cluster/internal/past/branch"
-	"mars/cluster/internal/past/pastops"
+	"mars/cluster/internal/command/ops/pastops"
+	"mars/cluster/internal/model/branch"
 	"mars/cluster/status"
 	"mars/internal/format/schema"
 	"mars/internal/format/timeline"

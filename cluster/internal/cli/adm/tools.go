@@ -6,8 +6,8 @@ import (
 	"os"
 	"path/filepath"
 
-	"mars/cluster/internal/admin/refusal"
-	"mars/cluster/internal/admission/admissionrules"
+	"mars/cluster/internal/command/rules/admissionrules"
+	"mars/cluster/internal/model/refusal"
 	"mars/internal/format/lineage"
 	"mars/internal/sys/build"
 	"mars/internal/sys/vfs"

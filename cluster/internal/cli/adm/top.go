@@ -8,7 +8,7 @@ import (
 
 	tea "charm.land/bubbletea/v2"
 
-	"mars/cluster/internal/admin/refusal"
+	"mars/cluster/internal/model/refusal"
 	"mars/cluster/status"
 	"mars/cluster/trend"
 )

@@ -4,9 +4,9 @@ import (
 	"context"
 	"fmt"
 
-	"mars/cluster/internal/admin/change"
-	"mars/cluster/internal/admin/refusal"
-	"mars/cluster/internal/state/setting"
+	"mars/cluster/internal/command/change"
+	"mars/cluster/internal/model/refusal"
+	"mars/cluster/internal/model/setting"
 	"mars/cluster/status"
 	"mars/internal/format/schema"
 	"mars/symlinktree"

@@ -5,8 +5,8 @@ import (
 	"time"
 
 	"mars/cluster/admin"
-	"mars/cluster/internal/state/setting"
-	"mars/cluster/internal/verify/verifyops"
+	"mars/cluster/internal/command/ops/verifyops"
+	"mars/cluster/internal/model/setting"
 	"mars/cluster/status"
 	"mars/internal/format/schema"
 	"mars/internal/format/verifyreport"

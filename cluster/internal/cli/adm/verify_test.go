@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"mars/cluster/internal/verify/verifystate"
+	"mars/cluster/internal/model/verifystate"
 	"mars/internal/format/schema"
 )
 

@@ -4,8 +4,8 @@ import (
 	"context"
 	"slices"
 
-	"mars/cluster/internal/admin/refusal"
 	"mars/cluster/internal/cli/macro"
+	"mars/cluster/internal/model/refusal"
 	"mars/cluster/status"
 )
 

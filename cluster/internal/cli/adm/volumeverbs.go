@@ -7,9 +7,9 @@ import (
 	"strings"
 
 	"mars/cluster/admin"
-	"mars/cluster/internal/admin/refusal"
-	"mars/cluster/internal/admin/rules"
-	"mars/cluster/internal/volumes/volumerules"
+	"mars/cluster/internal/command/rules"
+	"mars/cluster/internal/command/rules/volumerules"
+	"mars/cluster/internal/model/refusal"
 	"mars/cluster/status"
 	"mars/internal/format/schema"
 	"mars/internal/format/volume"

@@ -3,8 +3,8 @@ package adm
 import (
 	"context"
 
-	"mars/cluster/internal/auto/autoops"
-	"mars/cluster/internal/state/setting"
+	"mars/cluster/internal/command/ops/autoops"
+	"mars/cluster/internal/model/setting"
 	"mars/internal/format/schema"
 )
 

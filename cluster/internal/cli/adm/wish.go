@@ -5,8 +5,8 @@ import (
 	"time"
 
 	"mars/cluster/admin"
-	"mars/cluster/internal/admin/refusal"
-	"mars/cluster/internal/state/setting"
+	"mars/cluster/internal/model/refusal"
+	"mars/cluster/internal/model/setting"
 	"mars/internal/format/input"
 	"mars/internal/format/schema"
 )

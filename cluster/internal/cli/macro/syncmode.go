@@ -3,7 +3,7 @@ package macro
 import (
 	"fmt"
 
-	"mars/cluster/internal/auto"
+	"mars/cluster/internal/model/auto"
 	"mars/cluster/status"
 	"mars/symlinktree"
 )

@@ -1,0 +1,118 @@
+// Package effect tells whether a command changes something, and says in a few sentences what. It compares the first and
+// the last value of each link, so a switch that is turned off and on again is no change.
+package effect
+
+import (
+	"cmp"
+	"slices"
+	"sync"
+
+	"mars/cluster/internal/command/change"
+	"mars/internal/format/schema"
+	"mars/internal/sys/lists"
+	"mars/symlinktree"
+)
+
+// Journal collects the changes of one command, or those that its dry run leaves out. A nil Journal collects nothing.
+type Journal struct {
+	mu        sync.Mutex
+	edits     []*edit
+	byPath    map[string]*edit
+	summaries []summary
+	noted     bool // see NoteChange
+	stated    bool // see NoteStatement
+}
+
+// edit is a link or a file before and after the command. An empty value means that it does not exist.
+type edit struct {
+	schema.Place
+	path, before, after string
+	ordered             string // the last value of an order that the command deletes when marsd has carried it out
+}
+
+// summary replaces the sentences about the links of a resource, or of the cluster.
+type summary struct {
+	res  symlinktree.Resource
+	text string
+}
+
+// file is the value of a regular file in an edit.
+const file = "file"
+
+var (
+	// records are links that commands keep up to date beside their work.
+	records = []*schema.Row{schema.AdmVersion.Row, schema.DiskSize.Row, schema.LastPrimary.Row, schema.PrevPrimary.Row,
+		schema.Home.Row, schema.UnitStatus.Row, schema.SystemdGlobalTrigger.Row}
+	// stamped are orders that a new stamp gives again.
+	stamped = []*schema.Row{schema.AdmitClients.Row, schema.DiskErrorSeen.Row}
+)
+
+func (j *Journal) update(do func()) {
+	if j != nil {
+		j.mu.Lock()
+		defer j.mu.Unlock()
+		do()
+	}
+}
+
+// Record adds a batch before it is applied to t.
+func (j *Journal) Record(t schema.Getter, batch []change.Op) {
+	j.update(func() {
+		if j.byPath == nil {
+			j.byPath = make(map[string]*edit)
+		}
+		for _, o := range batch {
+			if e := editOf(t, o); j.byPath[o.Path] != nil {
+				j.byPath[o.Path].after = e.after
+			} else {
+				j.byPath[o.Path], j.edits = e, append(j.edits, e)
+			}
+			if e := j.byPath[o.Path]; e.Row == schema.WantedLayout.Row || e.Row == schema.LiveOrder.Row {
+				e.ordered = cmp.Or(e.after, e.ordered)
+			}
+		}
+	})
+}
+
+func editOf(t schema.Getter, o change.Op) *edit {
+	e := &edit{Place: schema.Find(o.Path), path: o.Path}
+	e.before, _ = t.Get(o.Path)
+	switch {
+	case o.Kind == change.KindLog:
+		e.after = file
+	case o.Kind == change.KindRemove, o.Kind == change.KindDelete && e.Row == schema.Log.Row:
+		e.before = file
+	case o.Value != symlinktree.Deleted:
+		e.after = o.Value
+	}
+	return e
+}
+
+// NoteChange records that the command, if it succeeds, changes something that no batch shows.
+func (j *Journal) NoteChange() { j.update(func() { j.noted = true }) }
+
+// NoteStatement records that a dry run has stated an effect by itself.
+func (j *Journal) NoteStatement() { j.update(func() { j.stated = true }) }
+
+// Summarize is NoteChange with a sentence for all changes of a resource; of the cluster if res is empty.
+func (j *Journal) Summarize(res symlinktree.Resource, text string) {
+	j.update(func() { j.noted, j.summaries = true, append(j.summaries, summary{res, text}) })
+}
+
+// Changed reports whether a command that has ended has changed something.
+func (j *Journal) Changed(succeeded bool) bool {
+	return (j.noted && succeeded) || len(j.changes(succeeded)) > 0
+}
+
+func (j *Journal) changes(succeeded bool) []*edit {
+	for _, e := range j.edits {
+		if succeeded && e.ordered != "" {
+			e.before, e.after = "", e.ordered
+		}
+	}
+	return lists.Filter(j.edits, func(e *edit) bool {
+		newValue := e.before != e.after && !slices.Contains(records, e.Row)
+		newStamp := e.after != "" && slices.Contains(stamped, e.Row)
+		return newValue || newStamp
+	})
+}

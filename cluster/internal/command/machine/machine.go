@@ -1,0 +1,190 @@
+// Package machine reads what reports need from this machine beside the tree: the lock of marsd, logfiles, disks and mounts.
+package machine
+
+import (
+	"bufio"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync"
+	"syscall"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"mars/cluster/internal/model/elapsed"
+	"mars/cluster/status"
+	"mars/internal/format/schema"
+	"mars/internal/sys/procfd"
+	"mars/internal/sys/stuck"
+	"mars/internal/sys/uptime"
+	"mars/internal/sys/vfs"
+	"mars/logfile"
+	"mars/symlinktree"
+)
+
+// Context returns what a report of node is made from, with the limits of marsadm. It is a snapshot: make a new one for each report.
+func Context(tree *symlinktree.Tree, node string) *status.Context {
+	files := Logs{FS: vfs.OS, Root: tree.Root(), Node: node}
+	ages := NewAges(vfs.OS, tree.Root(), node, time.Now)
+	return &status.Context{
+		Tree: tree.Snapshot(), Node: node, Host: node, Root: tree.Root(), Daemon: Daemon(tree.Root()),
+		Now: tree.Clock().Now(), Real: time.Now(), LinkAge: ages.OfLink, LogAge: ages.OfRecord,
+		Window: status.DefaultWindow, Stuck: status.DefaultStuck, Threshold: status.DefaultThreshold,
+		FreeSpace:   func() (free, total int64, err error) { return vfs.OS.FreeSpace(tree.Root()) },
+		Logs:        files.Once(),
+		Written:     files.Written,
+		DiskPresent: DiskPresent,
+		Mounts:      sync.OnceValue(Mounts),
+		Resolve:     Resolve,
+	}
+}
+
+// Daemon reads the lock file of marsd below root: whether marsd runs, and what it has measured. It returns nil without a lock file. A
+// marsd that starts at this moment finds the lock taken, and tries again.
+func Daemon(root string) *status.Daemon {
+	f, err := os.Open(filepath.Join(root, symlinktree.DaemonLock))
+	if err != nil {
+		return nil
+	}
+	defer f.Close()
+	d := &status.Daemon{Locked: unix.Flock(int(f.Fd()), unix.LOCK_SH|unix.LOCK_NB) != nil}
+	if data, err := io.ReadAll(f); err == nil {
+		d.Measured = status.ParseMeasured(data, uptime.Boot(), uptime.Now())
+	}
+	d.TreeFault = treeFault(root, d)
+	return d
+}
+
+// Logs reads the logfiles of a node below its root.
+type Logs struct {
+	FS         vfs.FS
+	Root, Node string
+	Failed     func(res string, err error) // may be nil
+}
+
+// List returns the logfiles of a resource. After an error there are none, as for a resource without a directory.
+func (l Logs) List(res string) []logfile.Info {
+	list, err := logfile.ListWritten(l.FS, l.Root+"/"+symlinktree.Resource(res).Dir(), l.Node)
+	if err != nil {
+		if l.Failed != nil {
+			l.Failed(res, err)
+		}
+		return nil
+	}
+	return list
+}
+
+// Once returns a List that reads each directory once, so that all numbers of one report are of the same moment.
+func (l Logs) Once() func(res string) []logfile.Info {
+	known := make(map[string][]logfile.Info)
+	return func(res string) []logfile.Info {
+		list, ok := known[res]
+		if !ok {
+			list = l.List(res)
+			known[res] = list
+		}
+		return list
+	}
+}
+
+// Written returns when the record at a position of a logfile was written.
+func (l Logs) Written(res string, at logfile.Position) (time.Time, bool) {
+	f, err := l.FS.OpenFile(l.Root+"/"+symlinktree.Resource(res).Dir()+"/"+at.Log.String(), os.O_RDONLY, 0)
+	if err != nil {
+		return time.Time{}, false // it has just been deleted
+	}
+	defer f.Close()
+	return logfile.StampAt(f, at.Offset)
+}
+
+// Resolve returns path without symlinks, "" if the file does not exist.
+func Resolve(path string) string {
+	real, err := filepath.EvalSymlinks(path)
+	if err != nil {
+		return ""
+	}
+	return real
+}
+
+// Mounts reads the mount table of this process.
+func Mounts() []status.Mount {
+	f, err := os.Open("/proc/self/mounts")
+	if err != nil {
+		return nil
+	}
+	defer f.Close()
+	var out []status.Mount
+	for lines := bufio.NewScanner(f); lines.Scan(); {
+		if w := strings.Fields(lines.Text()); len(w) >= 4 {
+			out = append(out, status.Mount{Device: procfd.UnescapeMountPath(w[0]), Point: procfd.UnescapeMountPath(w[1]), FSType: w[2], Flags: w[3]})
+		}
+	}
+	return out
+}
+
+// diskDirs has a *stuck.Guard for each directory with disks.
+var diskDirs sync.Map
+
+// statLimit is how long a report waits for the file system of a disk.
+const statLimit = 2 * time.Second
+
+// DiskPresent reports whether path is a block device or a regular file. A path that does not answer counts as present.
+func DiskPresent(path string) bool {
+	var st fs.FileInfo
+	var err error
+	guard, _ := diskDirs.LoadOrStore(filepath.Dir(path), new(stuck.Guard))
+	if !guard.(*stuck.Guard).Do(statLimit, func() { st, err = os.Stat(path) }) {
+		return true
+	}
+	if err != nil {
+		return false
+	}
+	m := st.Mode()
+	blockDevice := m&fs.ModeDevice != 0 && m&fs.ModeCharDevice == 0
+	return m.IsRegular() || blockDevice
+}
+
+// SameFile reports whether two paths name the same file or block device.
+func SameFile(a, b string) bool {
+	x, err := os.Stat(a)
+	y, yerr := os.Stat(b)
+	if err != nil || yerr != nil {
+		return false
+	}
+	s, ok := x.Sys().(*syscall.Stat_t)
+	u, uok := y.Sys().(*syscall.Stat_t)
+	bothDevices := ok && uok && x.Mode()&y.Mode()&os.ModeDevice != 0
+	return os.SameFile(x, y) || (bothDevices && s.Rdev == u.Rdev)
+}
+
+// Ages reads what marsd has noted about the ages of links and records. It reads each file once, when it is needed.
+type Ages struct {
+	Links func() *elapsed.Links
+	file  func(path string) elapsed.File
+	node  string
+	logs  map[string]*elapsed.Log
+}
+
+// NewAges returns the ages of a node below its root. now is the wall clock.
+func NewAges(fsys vfs.FS, root, node string, now func() time.Time) *Ages {
+	a := &Ages{node: node, logs: make(map[string]*elapsed.Log)}
+	a.file = func(path string) elapsed.File {
+		return elapsed.File{FS: fsys, Path: filepath.Join(root, path), Now: now}
+	}
+	a.Links = sync.OnceValue(func() *elapsed.Links { return elapsed.OpenLinks(a.file(schema.LinkAgesFile.Of(node).Path)) })
+	return a
+}
+
+// OfLink is status.Context.LinkAge.
+func (a *Ages) OfLink(stamp, now symlinktree.Stamp) time.Duration { return a.Links().Age(stamp, now) }
+
+// OfRecord is status.Context.LogAge.
+func (a *Ages) OfRecord(res string, at logfile.Position) (least, most time.Duration, ok bool) {
+	if a.logs[res] == nil {
+		a.logs[res] = elapsed.OpenLog(a.file(schema.LogAgesFile.Of(symlinktree.Resource(res), a.node).Path))
+	}
+	return a.logs[res].Age(at)
+}

@@ -1,0 +1,105 @@
+package archiveops
+
+import (
+	"cmp"
+	"context"
+	"strings"
+	"time"
+
+	"mars/cluster/internal/command/control"
+	"mars/cluster/internal/command/rules"
+	"mars/cluster/internal/model/refusal"
+	"mars/cluster/internal/storage/archive"
+	"mars/cluster/status"
+	"mars/internal/format/schema"
+)
+
+// maxReported is how many faults of one resource Check names.
+const maxReported = 100
+
+// Check returns an error for each object that is missing or damaged, and passes these findings to the writers. With read it
+// reads all data.
+func Check(ctx context.Context, s *control.Session, src Source, read bool) error {
+	return src.eachWithAccess(ctx, s, false, func(a *archive.Archive, target string, access archive.Access) error {
+		if err := a.Choose(src.Branch); err != nil {
+			return refusal.NotFound.New("marsadm archive list shows the branches", "%v", err)
+		}
+		if names := a.Foreign(); names != nil {
+			s.Warn("%d files do not belong to the archive, such as %s", len(names), names[0])
+		}
+		progress, done := s.Progress(a.Resource() + " is checked")
+		var faults []error
+		checked, err := a.Check(ctx, read, progress, func(fault error) { faults = append(faults, fault) })
+		done()
+		if (err == nil || faults != nil) && !s.DryRun && src.StoredBefore == "" {
+			if lost := passOn(ctx, s, a, target, access, err == nil); lost != "" && faults == nil {
+				faults = append(faults, refusal.New("", "%s", lost))
+			}
+		}
+		if marks := a.MissingMarks(ctx); marks != nil {
+			s.Warn("the archive does not have these marks: %s", strings.Join(marks, ", "))
+		}
+		switch doubt := a.Doubt(ctx); {
+		case err != nil || faults != nil:
+			const hint = "the next backup, or the running archive, stores the affected blocks again. " +
+				"Old moments keep their faults until they are pruned; restore --salvage gives the rest of one"
+			total := refusal.New(hint, "%s has %d faults in %d objects", a.Resource(), len(faults), checked.Objects)
+			return refusal.Join(append(faults[:min(len(faults), maxReported)], cmp.Or(err, total)))
+		case len(a.Spans()) == 0:
+			return refusal.New("", "%s has no complete moment", a.Resource())
+		case doubt != "":
+			return refusal.New("when verify finds the copies equal, run backup or archive wait", "the newest moment is not sound: %s", doubt)
+		case len(a.OtherKeys) > 0:
+			return refusal.Incomplete.New("check each --branch with its own key",
+				"%d objects have no fault, but these branches were not checked: %s", checked.Objects, strings.Join(a.OtherKeys, ", "))
+		case !read:
+			s.Inform("%s: all %d objects are present and have sound headers; --read checks their data, too", a.Resource(), checked.Objects)
+		case !a.Decrypts():
+			s.Inform("%s: all %d objects have right checksums, %s; only the restore key proves that they can be decrypted",
+				a.Resource(), checked.Objects, status.SizeText(checked.Bytes))
+		default:
+			s.Inform("%s: all %d objects are sound, %s", a.Resource(), checked.Objects, status.SizeText(checked.Bytes))
+		}
+		return nil
+	})
+}
+
+// passOnLimit is how long a check that has ended early waits for marsd.
+const passOnLimit = 15 * time.Second
+
+// passOn stores the findings of a complete check in the target. Otherwise only the writer on this node gets them.
+func passOn(ctx context.Context, s *control.Session, a *archive.Archive, target string, access archive.Access, complete bool) (lost string) {
+	if !complete {
+		limited, cancel := context.WithTimeout(context.WithoutCancel(ctx), passOnLimit)
+		defer cancel()
+		return tellWriter(limited, s, a, target, access, false)
+	}
+	err := a.StoreFaults(ctx, s.Env.Now())
+	if err != nil {
+		s.Warn("the target does not take the result, so a writer learns it only from a check on its own node: %v", err)
+	}
+	return tellWriter(ctx, s, a, target, access, err == nil)
+}
+
+// tellWriter lets marsd look at the target at once, if this node writes to it. It returns a loss that marsd finds: only the
+// writer knows whether the newest objects are missing.
+func tellWriter(ctx context.Context, s *control.Session, a *archive.Archive, target string, access archive.Access, stored bool) (lost string) {
+	s = s.For(a.Resource())
+	if s.Open(rules.Access{}) != nil || !s.DaemonRuns() { // a check needs no cluster
+		return ""
+	}
+	if schema.Archived.Of(s.Res, s.Node).Get(s.Tree).Target != target && !schema.BackedUp.Of(s.Res, s.Node).Exists(s.Tree) {
+		return ""
+	}
+	var findings []string
+	if !stored {
+		findings = a.Findings(s.Node)
+	}
+	result, err := ask(ctx, s, "marsd has the result", archive.Order{Action: archive.Learn, Target: target}, access, findings...)
+	if err != nil && stored {
+		s.Warn("marsd learns the result only when it next lists the target: %v", err)
+	} else if err != nil {
+		s.Warn("marsd can lack the result, so repeat the check: %v", err)
+	}
+	return result.Lost
+}

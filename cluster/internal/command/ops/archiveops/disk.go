@@ -1,0 +1,155 @@
+package archiveops
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strings"
+	"syscall"
+
+	"golang.org/x/sys/unix"
+
+	"mars/cluster/internal/command/control"
+	"mars/cluster/internal/model/refusal"
+	"mars/device"
+	"mars/internal/format/extent"
+	"mars/internal/sys/vfs"
+)
+
+// disk is a file or a block device that gets one volume.
+type disk struct {
+	*os.File
+	path string
+	size int64
+	info fs.FileInfo // nil: the file does not exist yet
+}
+
+func (d *disk) isDevice() bool { return d.info != nil && d.info.Mode().Type() == fs.ModeDevice }
+
+// check refuses a disk that is in use or too small, and with empty one that has data. It changes nothing.
+func (d *disk) check(s *control.Session, empty bool) (err error) {
+	if d.info, err = os.Stat(d.path); errors.Is(err, fs.ErrNotExist) && !isInDev(d.path) {
+		_, err = os.Stat(filepath.Dir(d.path))
+		return err
+	} else if err != nil {
+		return err
+	} else if !d.isDevice() && !d.info.Mode().IsRegular() {
+		return refusal.New("", "%s is neither a file nor a block device", d.path)
+	}
+	switch size, err := s.Env.DiskSize(d.path, true); {
+	case errors.Is(err, device.ErrInUse):
+		return refusal.InUse.New("name another disk", "%v", err)
+	case err != nil && !errors.Is(err, device.ErrTooSmall):
+		return err
+	case d.isDevice() && size < d.size:
+		return refusal.NoSpace.New("name a larger disk", "%s has %d bytes, and the volume needs %d", d.path, size, d.size)
+	case !empty:
+		return nil
+	}
+	used, err := hasData(d.path)
+	if used {
+		return refusal.WouldLoseData.New("name a new file; --force overwrites it", "%s has data", d.path)
+	}
+	return err
+}
+
+// identityOf tells a disk from a later one at the same path; "" if there is none. A device without a lasting name is
+// another one after each boot.
+func identityOf(path string) string {
+	var st unix.Statx_t
+	if unix.Statx(unix.AT_FDCWD, path, 0, unix.STATX_TYPE|unix.STATX_INO|unix.STATX_BTIME, &st) != nil {
+		return ""
+	} else if st.Mode&unix.S_IFMT != unix.S_IFBLK {
+		return fmt.Sprint(st.Ino, st.Btime.Sec, st.Btime.Nsec)
+	}
+	read := func(names ...string) (text string) {
+		for _, name := range names {
+			content, _ := os.ReadFile(name) // each kind of device has only some of them
+			text += strings.TrimSpace(string(content))
+		}
+		return text
+	}
+	dir := fmt.Sprintf("/sys/dev/block/%d:%d/", st.Rdev_major, st.Rdev_minor)
+	if name := read(dir+"dm/uuid", dir+"wwid", dir+"device/wwid"); name != "" {
+		return name
+	}
+	return dir + read("/proc/sys/kernel/random/boot_id", dir+"diskseq", dir+"../diskseq", dir+"start")
+}
+
+// isInDev reports whether a path is meant as a device. A file there would fill the memory.
+func isInDev(path string) bool {
+	return strings.HasPrefix(path, "/dev/") && !strings.HasPrefix(path, "/dev/shm/")
+}
+
+func hasData(path string) (bool, error) {
+	f, err := os.Open(path)
+	if err != nil {
+		return false, err
+	}
+	defer f.Close()
+	for buf, off := make([]byte, 1<<20), int64(0); ; off += int64(len(buf)) {
+		if data, err := f.Seek(off, unix.SEEK_DATA); errors.Is(err, syscall.ENXIO) {
+			return false, nil
+		} else if err == nil {
+			off = data
+		}
+		if n, err := f.ReadAt(buf, off); !extent.AllZero(buf[:n]) {
+			return true, nil
+		} else if errors.Is(err, io.EOF) {
+			return false, nil
+		} else if err != nil {
+			return false, err
+		}
+	}
+}
+
+// open opens the disk, so that neither marsd nor the kernel can use it. A file gets the size of the volume.
+func (d *disk) open() (err error) {
+	if d.isDevice() {
+		d.File, err = os.OpenFile(d.path, os.O_RDWR|os.O_EXCL, 0)
+		return err
+	}
+	if d.File, err = os.OpenFile(d.path, os.O_RDWR|os.O_CREATE, 0o600); err != nil {
+		return err
+	}
+	if errors.Is(unix.Flock(int(d.Fd()), unix.LOCK_EX|unix.LOCK_NB), syscall.EWOULDBLOCK) {
+		return refusal.InUse.New("name another disk", "%s is in use, or is named twice", d.path)
+	}
+	return d.Truncate(d.size)
+}
+
+// writeOutSize is the least write that starts on its way to the disk at once, so that the last sync is short.
+const writeOutSize = 1 << 20
+
+func (d *disk) WriteAt(p []byte, off int64) (int, error) {
+	n, err := d.File.WriteAt(p, off)
+	if n >= writeOutSize {
+		_ = unix.SyncFileRange(int(d.Fd()), off, int64(n), unix.SYNC_FILE_RANGE_WRITE) // the sync reports errors
+	}
+	return n, err
+}
+
+func (d *disk) Zero(off, length int64) error {
+	for _, mode := range []uint32{unix.FALLOC_FL_PUNCH_HOLE, unix.FALLOC_FL_ZERO_RANGE} {
+		if unix.Fallocate(int(d.Fd()), mode|unix.FALLOC_FL_KEEP_SIZE, off, length) == nil {
+			return nil
+		}
+	}
+	for zeroes, end := make([]byte, min(length, 1<<20)), off+length; off < end; off += int64(len(zeroes)) {
+		if _, err := d.WriteAt(zeroes[:min(int64(len(zeroes)), end-off)], off); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// finish makes the content and the name durable.
+func (d *disk) finish() error {
+	if err := d.Sync(); err != nil || d.isDevice() {
+		return err
+	}
+	return vfs.OS.SyncDir(filepath.Dir(d.path))
+}

@@ -1,0 +1,143 @@
+package archiveops
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"maps"
+	"slices"
+	"time"
+
+	"mars/cluster/internal/command/control"
+	"mars/cluster/internal/model/refusal"
+	"mars/cluster/internal/storage/archive"
+	"mars/cluster/internal/storage/archive/store"
+	"mars/cluster/status"
+	"mars/internal/format/volume"
+	"mars/internal/sys/lists"
+)
+
+// Listing has the moments of one resource.
+type Listing struct {
+	Resource  string       `json:"resource"`
+	Directory string       `json:"directory"`
+	Bytes     int64        `json:"stored_bytes"`
+	Spans     []SpanReport `json:"spans"`
+	Marks     []MarkReport `json:"marks"`
+}
+
+// SpanReport is a span in which each write can be restored, or a single moment.
+type SpanReport struct {
+	Branch    string         `json:"branch"`
+	Kind      archive.Kind   `json:"kind"` // of its first image
+	From      MomentReport   `json:"from"`
+	To        MomentReport   `json:"to"`
+	Gap       string         `json:"gap_before"`
+	Discarded float64        `json:"discarded_after_seconds,omitempty"`
+	Volumes   []VolumeReport `json:"volumes"` // at its end
+}
+
+// MomentReport is one moment.
+type MomentReport struct {
+	Position string  `json:"position"`
+	Time     float64 `json:"time_seconds"`
+}
+
+// MarkReport is a mark that can be restored.
+type MarkReport struct {
+	Name     string `json:"name"`
+	Position string `json:"position"`
+}
+
+// VolumeReport is a volume. The first one has no name.
+type VolumeReport struct {
+	Name      string `json:"name"`
+	Size      int64  `json:"size_bytes"`
+	BlockSize int64  `json:"block_size,omitempty"`
+}
+
+func seconds(t time.Time) float64 { return float64(t.UnixMicro()) / 1e6 }
+
+// List returns the moments of a target. After an error it returns those that it could read.
+func List(ctx context.Context, s *control.Session, src Source) ([]Listing, error) {
+	all := []Listing{}
+	err := src.each(ctx, s, false, func(a *archive.Archive) (failed error) {
+		l := Listing{a.Resource(), a.Dir, a.Bytes, []SpanReport{}, []MarkReport{}}
+		facts := make(map[*archive.Chain]archive.Facts)
+		for _, c := range a.Chains {
+			f, err := c.Facts(ctx)
+			facts[c] = f
+			failed = cmp.Or(failed, c.Missing())
+			if c.Spans() != nil {
+				failed = cmp.Or(failed, err)
+			}
+			for _, name := range slices.Sorted(maps.Keys(f.Marks)) {
+				if m := (MarkReport{name, f.Marks[name]}); c.Has(m.Position) && !slices.Contains(l.Marks, m) {
+					l.Marks = append(l.Marks, m)
+				}
+			}
+		}
+		spans, err := a.SoundSpans(ctx)
+		if err != nil {
+			return err
+		} else if !slices.EqualFunc(spans, a.Spans(), func(x, y archive.Span) bool { return x.From == y.From && x.To == y.To }) {
+			s.Warn("moments of %s with missing or damaged objects are left out; marsadm archive check names the objects", a.Resource())
+		}
+		for _, span := range spans {
+			report, err := reportSpan(ctx, span, facts[span.Chain])
+			l.Spans = append(l.Spans, report)
+			failed = cmp.Or(failed, err)
+		}
+		all = append(all, l)
+		return failed
+	})
+	return all, err
+}
+
+func reportSpan(ctx context.Context, span archive.Span, facts archive.Facts) (SpanReport, error) {
+	first, last, err := span.Headers(ctx)
+	layout, _ := volume.Parse(last.Layout) // it is checked, or missing after an error
+	r := SpanReport{Branch: span.Chain.Name, Kind: span.From.Kind, Gap: first.Gap,
+		From: MomentReport{span.From.At.String(), seconds(span.From.Time)}, To: MomentReport{span.To.At.String(), seconds(span.To.Time)},
+		Volumes: lists.Map(layout.Volumes(), func(v volume.Volume) VolumeReport { return VolumeReport{v.Name, v.Size, last.BlockSizes[v.Name]} })}
+	for _, d := range facts.Discarded {
+		if span.To.Time.After(d[0]) && !span.From.Time.After(d[1]) {
+			r.Discarded = seconds(d[0])
+		}
+	}
+	return r, err
+}
+
+// Prune deletes the moments that have expired by the policies of their writers, or by another one.
+func Prune(ctx context.Context, s *control.Session, src Source, p archive.Policy) error {
+	return src.each(ctx, s, p.Keep > 0 || src.Branch != "", func(a *archive.Archive) error {
+		var chains []string
+		if src.Branch != "" {
+			chains = []string{src.Branch}
+			if a.Chain(src.Branch).Host == "" && !slices.Contains(a.OtherKeys, src.Branch) {
+				return refusal.NotFound.New("give its whole name", "%s has no branch %s", a.Dir, src.Branch)
+			}
+		}
+		result, err := a.Prune(ctx, archive.Pruning{Now: s.Env.Now(), Chains: chains, Policy: p, AtOnce: s.Force, DryRun: s.DryRun})
+		if errors.Is(err, store.ErrFull) {
+			return refusal.New("--force deletes the expired moments at once", "the deletion cannot be announced: %v", err)
+		}
+		if result.Deleted.Objects > 0 {
+			s.Journal.NoteChange()
+		}
+		say, verb := s.Inform, "were deleted"
+		if s.DryRun {
+			say, verb = s.Plan, "would be deleted"
+		}
+		texts := []string{verb, "have expired: a prune after one day deletes them, or --force now", "have expired, and are still locked"}
+		for i, amount := range []archive.Amount{result.Deleted, result.Announced, result.Locked} {
+			if amount.Objects > 0 {
+				say("%s: %d objects with %s %s", a.Resource(), amount.Objects, status.SizeText(amount.Bytes), texts[i])
+			}
+		}
+		if err == nil && result == (archive.Pruned{}) {
+			say("%s: nothing has expired", a.Resource())
+		}
+		return err
+	})
+}

@@ -1,0 +1,94 @@
+package archiveops
+
+import (
+	"context"
+	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
+
+	"mars/cluster/internal/command/change"
+	"mars/cluster/internal/command/control"
+	"mars/cluster/internal/command/ops/pastops"
+	"mars/cluster/internal/model/refusal"
+	"mars/cluster/internal/model/remote"
+	"mars/cluster/internal/storage/archive"
+	"mars/cluster/internal/storage/feed"
+	"mars/internal/format/schema"
+	"mars/symlinktree"
+)
+
+// Order returns the record of a restore of the source as a resource. at and chain are what the source has meant.
+func (src Source) Order(s *control.Session, at, chain string) schema.CloneOrder {
+	return schema.CloneOrder{Source: src.address(s), Moment: src.At, Restore: schema.RestoreOrder{
+		At: at, Chain: chain, Resource: src.Resource, Branch: src.Branch, StoredBefore: src.StoredBefore,
+		KeyFile: lastingPath(src.KeyFile), CredentialsFile: lastingPath(src.CredentialsFile),
+	}}
+}
+
+// maxPath is the length of the longest path in an order.
+const maxPath = 255
+
+// lastingPath returns how a later command can name a file. For a pipe that is a placeholder.
+func lastingPath(path string) string {
+	if path == "" {
+		return ""
+	}
+	path, _ = filepath.Abs(path) // then Stat fails, too
+	if info, err := os.Stat(path); err != nil || !info.Mode().IsRegular() || isInDev(path) || len(path) > maxPath {
+		return "FILE"
+	}
+	return path
+}
+
+// Continuing returns the source with the moment of an order, if it was typed like that of the order. The target can have
+// got newer moments since.
+func (src Source) Continuing(s *control.Session, o schema.CloneOrder) Source {
+	if r := o.Restore; src.address(s) == o.Source &&
+		src == (Source{Target: src.Target, Resource: r.Resource, Branch: r.Branch, At: o.Moment, StoredBefore: r.StoredBefore}) {
+		src.At, src.chain = r.At, r.Chain
+	}
+	return src
+}
+
+// Content returns the content of a moment. With resumed, and from its second call on, it fetches only what the resource lacks.
+func Content(p *archive.Place, resumed bool) pastops.Content {
+	return func(ctx context.Context, c *feed.Client) error {
+		defer func() { resumed = true }()
+		disks := make(map[string]archive.Disk)
+		for _, v := range p.Layout.Volumes() {
+			disks[v.Name] = c.Volume(v.Name)
+		}
+		return p.Restore(ctx, disks, resumed, c.Progress)
+	}
+}
+
+// Unfinished returns the order of the session's resource if that is incomplete, else the zero order. Version 0.4 has noted
+// a restore in a marker instead, and has left its sync mode. If the source is that of the marker, Unfinished replaces both.
+func (src Source) Unfinished(s *control.Session) (schema.CloneOrder, error) {
+	order, recorded := schema.CloneOf(s.Tree, s.Res)
+	meant := src
+	m, marked := resume(cachePath(s.Tree.Root()+"/"+string(s.Res)), src.address(s), &meant, schema.UUID.Get(s.Tree))
+	if !marked || m.Owner != schema.Placed.Of(s.Res).Get(s.Tree).Creator {
+		return order, nil
+	}
+	if !recorded {
+		primary := schema.Primary.Of(s.Res).Get(s.Tree)
+		if schema.OpenCount.Of(s.Res, primary).Get(s.Tree) > 0 || len(remote.Openings(s.Tree, s.Res)) > 0 {
+			return order, refusal.InUse.New("close it, and repeat the command", "the restore of %s is incomplete, and its device is in use", s.Res)
+		}
+		order = src.Order(s, meant.At, meant.chain)
+		order.Creator = m.Owner
+		batch := []change.Op{change.Set(schema.SyncMode.Of(s.Res).To(symlinktree.SyncMode{})), change.Set(schema.Incomplete.Of(s.Res).To(order))}
+		if err := s.Apply(batch); err != nil {
+			return order, err
+		}
+	}
+	if s.DryRun {
+		return order, nil
+	}
+	if err := m.remove(); !errors.Is(err, fs.ErrNotExist) {
+		return order, err
+	}
+	return order, nil
+}

@@ -1,0 +1,109 @@
+package archiveops
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"runtime/debug"
+	"strings"
+
+	"mars/cluster/internal/command/control"
+	"mars/cluster/internal/model/refusal"
+	"mars/cluster/internal/storage/archive"
+	"mars/cluster/internal/storage/archive/store"
+	"mars/internal/format/timeline"
+	"mars/internal/sys/lists"
+)
+
+// Source names a part of a target, as the user has typed it. Empty fields choose everything, or the newest moment.
+type Source struct {
+	Target
+	Resource, Branch string
+	At, StoredBefore string
+	Salvage          bool // a moment with lost objects counts, too
+
+	chain string // in which an interrupted restore has found its moment
+}
+
+// each calls visit for each chosen resource. With single there has to be exactly one.
+func (src Source) each(ctx context.Context, s *control.Session, single bool, visit func(*archive.Archive) error) error {
+	return src.eachWithAccess(ctx, s, single, func(a *archive.Archive, _ string, _ archive.Access) error { return visit(a) })
+}
+
+// eachWithAccess is each, and passes the name of the target and the secrets that marsd may get.
+func (src Source) eachWithAccess(ctx context.Context, s *control.Session, single bool, visit func(*archive.Archive, string, archive.Access) error) error {
+	return src.walk(ctx, s, single, visit, func(_ string, err error) error { return err })
+}
+
+// walk is eachWithAccess, and passes a directory that cannot be opened to failed.
+func (src Source) walk(ctx context.Context, s *control.Session, single bool, visit func(*archive.Archive, string, archive.Access) error,
+	failed func(dir string, err error) error,
+) error {
+	n, key, err := src.resolve(s)
+	if err != nil {
+		return err
+	}
+	name, credentials := n.Address, n.Credentials
+	before, err := parseMoment(s, src.StoredBefore)
+	if err != nil || (before.Time.IsZero() && !before.IsZero()) {
+		return refusal.Usage("--stored-before takes a time, like '2026-12-24 10:42'")
+	}
+	st, err := store.Open(name, credentials, s.Env.FS, s.Env.Now)
+	if err != nil {
+		return err
+	}
+	defer st.Close()
+	st = store.Retrying(st, store.RetryLimit, func(text string) { s.Warn("%s", text) })
+	defer debug.SetGCPercent(debug.SetGCPercent(50)) // marsadm collects rarely, but the buffers for objects are large
+	dirs, err := archive.Resources(ctx, st, src.Resource)
+	if err != nil {
+		return refusal.NotFound.New("", "%v", err)
+	} else if single && len(dirs) > 1 {
+		return refusal.New("choose one with --resource NAME; marsadm archive list shows their moments",
+			"%s has several resources: %s", name, strings.Join(dirs, ", "))
+	}
+	return refusal.Join(lists.Map(dirs, func(dir string) error {
+		a, err := archive.Open(ctx, st, dir, key, before.Time)
+		if err != nil {
+			return failed(dir, err)
+		}
+		if problem := a.KeyProblem(); problem != "" && len(a.Chains) == 0 {
+			return failed(dir, refusal.New("", "%s", problem))
+		} else if problem != "" {
+			s.Warn("moments are left out: %s", problem)
+		}
+		return visit(a, name, archive.Access{Credentials: credentials, Key: key.WriterText()})
+	}))
+}
+
+func parseMoment(s *control.Session, text string) (m timeline.Moment, err error) {
+	if text != "" {
+		if m, err = timeline.ParseMoment(text, s.Env.Now()); err != nil {
+			return m, refusal.Usage("%v", err)
+		}
+	}
+	return m, nil
+}
+
+// WithPlace finds the moment, and calls use while the target is open.
+func (src Source) WithPlace(ctx context.Context, s *control.Session, use func(*archive.Place) error) error {
+	m, err := parseMoment(s, src.At)
+	if err != nil {
+		return err
+	}
+	return src.each(ctx, s, true, func(a *archive.Archive) error {
+		p, err := a.Search(ctx, archive.Query{Moment: m, Branch: src.Branch, First: src.chain, Earlier: true, Damaged: src.Salvage,
+			Warn: func(text string) { s.Warn("%s", text) }})
+		if _, faulty := errors.AsType[*archive.ObjectError](err); faulty && !src.Salvage {
+			return refusal.NotFound.New("--salvage gives what is left of the moment; marsadm archive list shows the other ones", "%v", err)
+		} else if err != nil {
+			return refusal.NotFound.New("marsadm archive list shows the moments; without --at, the newest one is taken", "%v", err)
+		}
+		return use(p)
+	})
+}
+
+// Describe names a moment.
+func Describe(s *control.Session, p *archive.Place) string {
+	return fmt.Sprintf("%s at %v, with the writes up to %s", p.Resource(), p.At, timeText(s, p.Time))
+}

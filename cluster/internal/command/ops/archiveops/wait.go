@@ -1,0 +1,115 @@
+package archiveops
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+
+	"mars/cluster/internal/command/change"
+	"mars/cluster/internal/command/control"
+	"mars/cluster/internal/command/rules"
+	"mars/cluster/internal/model/buildtag"
+	"mars/cluster/internal/model/refusal"
+	"mars/cluster/internal/model/trust"
+	"mars/cluster/internal/model/wish"
+	"mars/cluster/internal/storage/archive"
+	"mars/internal/format/schema"
+	"mars/symlinktree"
+)
+
+// Archived returns the resources of the cluster that have an archive, or should have one.
+func Archived(s *control.Session) []string {
+	return slices.DeleteFunc(rules.Known(s.Tree), func(res string) bool {
+		s := s.For(res)
+		return len(archivers(s)) == 0 && !schema.WantedArchive.Of(s.Res).Exists(s.Tree) && !schema.EndedArchive.Of(s.Res).Exists(s.Tree)
+	})
+}
+
+// Wait waits until a continuous archive has all writes up to now: that of this node, or else that of another member.
+func Wait(ctx context.Context, s *control.Session) error {
+	host, err := awaitArchiver(ctx, s)
+	if err != nil {
+		return err
+	} else if err := checkHost(ctx, s); err != nil {
+		return err
+	}
+	var stored archive.Stored
+	if host == s.Node || s.DryRun {
+		stored, err = ask(ctx, s, "the archive has all writes", archive.Order{Action: archive.Wait}, archive.Access{})
+	} else {
+		stored, err = askOther(ctx, s, host)
+	}
+	if err != nil {
+		return err
+	}
+	s.Reached(stored.At)
+	s.Done("the archive has %s up to %s, %s", s.Res, stored.At, timeText(s, stored.Time))
+	if stored.Stale != "" && (s.Status().Designated() != "" || !schema.Archived.Of(s.Res, host).Get(s.Tree).Current) {
+		return refusal.New(whyHint(s), "the archive has all writes of %s, but can lack later ones: %s", host, stored.Stale)
+	}
+	return nil
+}
+
+func whyHint(s *control.Session) string { return fmt.Sprintf("marsadm why %s", s.Res) }
+
+// awaitArchiver returns the member to ask. It waits for one that has to begin.
+func awaitArchiver(ctx context.Context, s *control.Session) (string, error) {
+	wished := wish.Wanted(s.Tree, s.Res).Has(wish.Archive)
+	if wished && !slices.Contains(archivers(s), s.Node) {
+		var dirs []string
+		for _, m := range rules.ReadWishes(s.Status()).Members {
+			dirs = append(dirs, schema.StatusDir.Of(s.Res, m.Host).Path, schema.HostStatusDir.Of(m.Host).Path)
+		}
+		err := s.Await(ctx, s.Where(), "a member begins the archive", append(dirs, s.Res.Dir()), func(t *symlinktree.Snapshot) (bool, string) {
+			chosen := rules.ReadWishes(s.Status()).Choose(wish.Archive)
+			return chosen == "", cmp.Or(schema.Wishes.Of(s.Res, chosen).Get(t).Problem, chosen+" is chosen")
+		})
+		if err != nil {
+			return "", err
+		}
+	}
+	hosts := archivers(s)
+	i := slices.IndexFunc(hosts, func(h string) bool { return buildtag.Supports(s.Tree, h, schema.MeetsWishes) && !s.Status().Silent(h) })
+	switch {
+	case slices.Contains(hosts, s.Node):
+		return s.Node, nil
+	case len(hosts) == 0 && wished:
+		return "", refusal.NotFound.New(whyHint(s), "no member archives %s", s.Res)
+	case len(hosts) == 0:
+		return "", refusal.NotFound.New(fmt.Sprintf("marsadm set-archive %s TARGET 7d", s.Res), "no member archives %s", s.Res)
+	case i < 0 || trust.IsBackup(s.Tree, s.Node):
+		return "", refusal.NotFound.New("run it on "+rules.Words(hosts), "%s does not archive %s", s.Node, s.Res)
+	}
+	return hosts[i], nil
+}
+
+// askOther lets another member carry out archive.Wait. The answer to a later question counts, too.
+func askOther(ctx context.Context, s *control.Session, host string) (archive.Stored, error) {
+	order, link := schema.ArchiveWait.Of(s.Res, host), schema.ArchiveWaited.Of(s.Res, host)
+	dirs := []string{schema.TodoDir.Of(s.Res, host).Path, schema.StatusDir.Of(s.Res, host).Path, schema.HostStatusDir.Of(host).Path}
+	s = s.Quietly().Watching(func() error {
+		if s.Status().Silent(host) || !slices.Contains(archivers(s), host) {
+			return refusal.New(whyHint(s), "%s does not answer, or has ended its archive", host)
+		}
+		return nil
+	})
+	s.Journal = nil // a question is no change
+	for {
+		asked := max(s.Tree.Clock().Now(), order.Get(s.Tree)+1, link.Get(s.Tree).Asked+1)
+		if err := s.Apply([]change.Op{change.Set(order.To(asked))}); err != nil {
+			return archive.Stored{}, err
+		}
+		var a schema.ArchiveAnswer
+		err := s.Await(ctx, s.Where(), "the archive of "+host+" has all writes", dirs, func(t *symlinktree.Snapshot) (bool, string) {
+			a = link.Get(t)
+			return a.Asked >= asked || order.Get(t) < asked, cmp.Or(schema.Archived.Of(s.Res, host).Get(t).Problem, a.Problem, "it uploads")
+		})
+		watchErr := s.Watch()
+		err = cmp.Or(err, watchErr)
+		answered := a.Asked >= asked && a.At != ""
+		if err != nil || answered {
+			return archive.Stored{At: a.At, Time: a.Time.Time(), Stale: a.Stale}, err
+		}
+	}
+}

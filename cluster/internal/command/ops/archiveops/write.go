@@ -1,0 +1,295 @@
+package archiveops
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"mars/cluster/internal/command/control"
+	"mars/cluster/internal/command/ops/pastops"
+	"mars/cluster/internal/command/rules"
+	"mars/cluster/internal/finding"
+	"mars/cluster/internal/model/buildtag"
+	"mars/cluster/internal/model/refusal"
+	"mars/cluster/internal/model/setting"
+	"mars/cluster/internal/model/wish"
+	"mars/cluster/internal/storage/archive"
+	"mars/cluster/internal/storage/archive/store"
+	"mars/cluster/status"
+	"mars/internal/format/input"
+	"mars/internal/format/schema"
+	"mars/internal/format/timeline"
+	"mars/internal/sys/vfs"
+	"mars/symlinktree"
+)
+
+// checkHost refuses unless marsd of the session's host is here, and can write archives.
+func checkHost(ctx context.Context, s *control.Session) error {
+	if s.Host != s.Node {
+		return refusal.New("run it on "+s.Host, "only %s itself can order its archives", s.Host)
+	}
+	if err := s.NeedDaemon(ctx); err != nil || buildtag.Supports(s.Tree, s.Node, schema.Archiving) {
+		return err
+	}
+	return refusal.New("install the present release, then: systemctl reload marsd", "marsd on %s is of a release without archives", s.Node)
+}
+
+// ask lets marsd carry out an order. Secrets and findings reach it through a file beside the cluster secret.
+func ask(ctx context.Context, s *control.Session, what string, o archive.Order, access archive.Access, findings ...string) (result archive.Stored, err error) {
+	if s.DryRun {
+		s.PlanStep("would ask marsd, and wait until %s", what)
+		return result, nil
+	}
+	o.Force = s.Force
+	if access != (archive.Access{}) || findings != nil {
+		if o.AccessFile, err = filepath.Abs(filepath.Join(targetsOf(s).Dir, archive.OrderFilePrefix+rand.Text())); err != nil {
+			return result, err
+		}
+		text, _ := json.Marshal(archive.OrderFile{Access: access, Findings: findings}) // it has only texts
+		if err := vfs.WriteFile(s.Env.FS, o.AccessFile, text, false); err != nil {
+			return result, fmt.Errorf("pass the key and the credentials to marsd: %w", err)
+		}
+		defer s.Env.FS.Remove(o.AccessFile)
+	}
+	return control.RunJob(ctx, s, what, archive.Job, o, nil)
+}
+
+// Writable is Named, and refuses a place that is not fit for an archive.
+func (t Target) Writable(ctx context.Context, s *control.Session) (archive.Named, error) {
+	n, err := t.Named(s)
+	name := n.Address
+	switch below, _ := filepath.Rel(s.Tree.Root(), name); {
+	case err != nil:
+	case filepath.IsLocal(below):
+		err = refusal.New("name a directory on another file system", "%s is inside the tree", name)
+	case !t.Create && !s.Force && belowMissingMount(ctx, s, name):
+		err = refusal.New("mount it; --create writes there anyway", "%s is in /etc/fstab, and not mounted", mountOf(s, name).dir)
+	}
+	return n, err
+}
+
+// forWriting returns an order for the target, and the secrets that marsd gets.
+func (t Target) forWriting(ctx context.Context, s *control.Session, a archive.Action) (archive.Order, archive.Access, error) {
+	n, err := t.Writable(ctx, s)
+	if err == nil {
+		err = checkHost(ctx, s)
+	}
+	o := archive.Order{Action: a, Target: n.Address, Plain: t.NoEncryption, Choices: t.Choices}
+	if n.Revision != "" && buildtag.Supports(s.Tree, s.Node, schema.MeetsWishes) {
+		o.Name = t.Name
+	}
+	return o, n.Access, err
+}
+
+func timeText(s *control.Session, t time.Time) string {
+	return timeline.ExactText(t.In(s.Env.Now().Location()))
+}
+
+// Backup stores the present content of the resource. Unless maxAge is nil, it replaces the age at which a backup is overdue.
+func Backup(ctx context.Context, s *control.Session, t Target, maxAge *time.Duration) error {
+	order, access, err := t.forWriting(ctx, s, archive.BackUp)
+	if err != nil {
+		return err
+	}
+	if err := rules.CheckDiskHasPosition(s.Tree, s.Res, s.Host); err != nil {
+		return err
+	}
+	name := order.Target
+	order.MaxAge = maxAge
+	stored, err := ask(ctx, s, name+" has the backup", order, access)
+	if err != nil {
+		return err
+	}
+	s.Summarize("store a backup of %s in %s", s.Res, name)
+	if stored.Stale != "" {
+		s.Warn("the backup has the position of %s, and can lack later writes: %s", s.Node, stored.Stale)
+	}
+	s.Reached(stored.At)
+	s.Done("%s has %s at %s, %s", name, s.Res, stored.At, timeText(s, stored.Time))
+	if stored.Full != "" {
+		s.Done("stored %s as a full backup, because %s", status.SizeText(stored.Bytes), stored.Full)
+	} else {
+		s.Done("stored %s of changes", status.SizeText(stored.Bytes))
+	}
+	if t.Full && stored.Full == "" && !s.DryRun {
+		return refusal.New("systemctl reload marsd, or give --force", "marsd on %s is of a release without --full", s.Node)
+	}
+	return nil
+}
+
+// Set begins or changes the continuous archive of this member.
+func Set(ctx context.Context, s *control.Session, t Target, p archive.Policy, interval time.Duration) error {
+	if err := wish.CheckSpans(p.Keep, p.Daily, p.Lock, interval); err != nil {
+		return err
+	}
+	order, access, err := t.forWriting(ctx, s, archive.Set)
+	if err != nil {
+		return err
+	}
+	name, was := order.Target, schema.Archived.Of(s.Res, s.Node).Get(s.Tree)
+	switch shorter := p.Keep < time.Duration(was.Keep)*time.Second || p.Daily < was.Daily; {
+	case p.Lock > 0 && !store.IsS3(name):
+		return wish.ErrLockedDirectory
+	case was.Target == name && shorter && !s.Force && !t.Shorten:
+		return refusal.WouldLoseData.New("--shorten sets it anyway; a --daily that is left out is reset", "this deletes moments that the archive keeps now")
+	case was.Target == name && shorter:
+		s.WarnOfLoss("this deletes moments of %s in %s, which so far keeps %s", s.Res, name,
+			finding.ArchivePolicyText(time.Duration(was.Keep)*time.Second, was.Daily))
+	}
+	if was.Target != name || was.Keep != wish.Seconds(p.Keep) || was.Daily != p.Daily || was.Lock != wish.Seconds(p.Lock) || was.Interval != wish.Seconds(interval) {
+		s.Summarize("let %s archive %s in %s: %s", s.Node, s.Res, name, policyText(p))
+	}
+	needsPast := setting.Retention.InForce(s.Tree, s.Res, s.Node).Keep == 0
+	if needsPast {
+		s.Summarize("set retention of %s on %s to %s, which the archive needs", s.Res, s.Node, input.FormatSpan(wish.Queue.Keep))
+		if err := pastops.SetRetention(ctx, s, wish.Queue); err != nil {
+			return err
+		}
+	}
+	order.Policy, order.Interval = p, interval
+	_, err = ask(ctx, s, "marsd writes to "+name, order, access)
+	if _, refused := errors.AsType[*refusal.Error](err); refused && needsPast {
+		undo := s.Undoing()
+		undo.Force = true
+		_ = pastops.SetRetention(ctx, undo, schema.RetentionPolicy{}) // the refusal is the error to report
+		return err
+	} else if err == nil {
+		if was.Keep > 0 && was.Target != name {
+			s.Warn("%s gets no further writes, and nothing expires there any more", was.Target)
+		}
+		warnEarlyUnmount(s, name)
+		s.Done("%s archives %s in %s: %s", s.Node, s.Res, name, policyText(p))
+		err = noteTyped(s)
+	}
+	return err
+}
+
+// noteTyped applies rules.PlanTypedSetting, and reads what marsd has published for an order.
+func noteTyped(s *control.Session) error {
+	_, err := s.Tree.Rescan(schema.StatusDir.Of(s.Res, s.Node).Path)
+	if batch := rules.PlanTypedSetting(s.Tree, s.Res, s.Node, wish.Archive); err == nil && len(batch) > 0 {
+		err = s.Apply(batch)
+	}
+	return err
+}
+
+func warnEarlyUnmount(s *control.Session, target string) {
+	if m := mountOf(s, target); m.leavesEarly {
+		s.Warn("a shutdown unmounts %s before the archive has the last writes: give it the option %s in /etc/fstab", m.dir, beforeDaemon)
+	}
+}
+
+func policyText(p archive.Policy) string {
+	text := finding.ArchivePolicyText(p.Keep, p.Daily)
+	if p.Lock > 0 {
+		text += fmt.Sprintf("; each upload is locked for %s, which nobody can undo", input.FormatSpan(p.Lock))
+	}
+	return text
+}
+
+// Off lets this member forget a target; with "" all of them.
+func Off(ctx context.Context, s *control.Session, target string) (err error) {
+	if target != "" {
+		n, err := lookUp(s, target)
+		if err != nil {
+			return err
+		}
+		target = n.Address
+	}
+	own := schema.Archived.Of(s.Res, s.Node).Get(s.Tree).Target
+	continuous := target == "" || target == own
+	if ended := schema.EndedArchive.Of(s.Res); !continuous && target == ended.Get(s.Tree).Target {
+		s.Done("no member archives %s in %s; the stored moments stay", s.Res, target)
+		return s.Apply(rules.DeleteAll(s.Tree, ended.Path))
+	} else if err := rules.CheckWishOff(s.Status(), wish.Archive); err != nil && continuous {
+		return err
+	}
+	if err := checkHost(ctx, s); err != nil {
+		return err
+	}
+	if slices.ContainsFunc(s.Status().Archives(s.Node), func(a status.ArchiveReport) bool { return target == "" || a.Target == target }) {
+		s.Summarize("stop writing %s from %s to %s; the stored moments stay", s.Res, s.Node, cmp.Or(target, "any target"))
+	}
+	stored, err := ask(ctx, s, "marsd has ended the archive", archive.Order{Action: archive.Off, Target: target}, archive.Access{})
+	if err != nil {
+		return err
+	} else if stored.Stale != "" {
+		s.Warn("the archive can lack the last writes; its state was: %s", stored.Stale)
+	}
+	s.Done("%s does not write %s to %s any more; the stored moments stay", s.Node, s.Res, cmp.Or(target, "any target"))
+	if continuous {
+		err = noteTyped(s)
+	}
+	if others := archivers(s); len(others) > 0 {
+		s.Done("an archive goes on on %s", rules.Words(others))
+	}
+	return err
+}
+
+func archivers(s *control.Session) []string {
+	return slices.DeleteFunc(symlinktree.Members(s.Tree, s.Res), func(m string) bool { return schema.Archived.Of(s.Res, m).Get(s.Tree).Keep == 0 })
+}
+
+// CheckHandOver refuses to move the replica of another node that writes an archive. Only that node can pass its
+// credentials on.
+func CheckHandOver(s *control.Session, from string) error {
+	if a := schema.Archived.Of(s.Res, from).Get(s.Tree); a.Keep > 0 && from != s.Node && !s.Force && !continued(s, from) {
+		return refusal.New("run the command on "+from+"; --force ends the archive", "only %s itself can hand over its archive in %s", from, a.Target)
+	}
+	return nil
+}
+
+// continued reports whether another member writes to the target of a member, and has a moment there.
+func continued(s *control.Session, from string) bool {
+	old := schema.Archived.Of(s.Res, from).Get(s.Tree)
+	return slices.ContainsFunc(archivers(s), func(m string) bool {
+		next := schema.Archived.Of(s.Res, m).Get(s.Tree)
+		return m != from && next.Target == old.Target && next.From != 0
+	})
+}
+
+// HandOver lets the new replica of a move continue the archive of the old one, and waits until their moments overlap.
+func HandOver(ctx context.Context, s *control.Session, from, to string) error {
+	old, next := schema.Archived.Of(s.Res, from).Get(s.Tree), schema.Archived.Of(s.Res, to)
+	if old.Keep == 0 || from != s.Node || s.Force {
+		return CheckHandOver(s, from)
+	}
+	refuse := func(cause string) error {
+		return refusal.New("remove the cause, and repeat the command; --force ends the archive", "%s cannot continue the archive: %s", to, cause)
+	}
+	if !buildtag.Supports(s.Tree, to, schema.Archiving) {
+		return refuse("it runs a release without archives")
+	}
+	if _, err := ask(ctx, s, "marsd offers the archive", archive.Order{Action: archive.HandOver, Successor: to}, archive.Access{}); err != nil {
+		return err
+	}
+	var failing time.Time
+	err := s.AwaitChecked(ctx, to+" has stored its first image", func(t *symlinktree.Snapshot) (_ bool, _ string, err error) {
+		state := next.Get(t)
+		switch {
+		case state.Keep > 0 && state.Target != old.Target:
+			err = refuse("it has its own in " + state.Target)
+		case state.Problem == "" || failing.IsZero():
+			failing = s.Env.Clock()
+		case s.Env.Clock().Sub(failing) > handOverPatience:
+			err = refuse(state.Problem)
+		}
+		return state.From != 0 && err == nil, cmp.Or(state.Problem, "it uploads"), err
+	})
+	if err == nil && rules.CheckDiskHasPosition(s.Tree, s.Res, from) == nil {
+		_, err = ask(ctx, s, "the archive has all writes of "+from, archive.Order{Action: archive.Drain}, archive.Access{})
+	}
+	if err == nil {
+		s.Inform("%s continues the archive in %s", to, old.Target)
+	}
+	return err
+}
+
+// handOverPatience is how long the new replica may report a problem. Its next attempt follows within that time.
+const handOverPatience = 5 * time.Second

@@ -1,0 +1,29 @@
+package archiveops
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"mars/cluster/internal/storage/archive"
+)
+
+func TestPolicyTextNamesLock(t *testing.T) {
+	if text := policyText(archive.Policy{Keep: time.Hour, Lock: 2 * time.Hour}); !strings.Contains(text, "locked for 2h") {
+		t.Errorf("%q does not name the lock", text)
+	}
+}
+
+func TestFindMount(t *testing.T) {
+	const fstab = "/dev/a / ext4 rw\n#h:/ /old nfs rw\nh:/ /my\\040share/ nfs4\nh:/ /late nfs " + beforeDaemon + "\n/dev/b /late/usb xfs noauto 0 0"
+	for target, want := range map[string]mount{
+		"/old/x": {}, "/later": {}, "s3://late": {},
+		"/my share":   {"/my share", true, true},
+		"/late/x":     {dir: "/late"},
+		"/late/usb/x": {dir: "/late/usb", missing: true},
+	} {
+		if got := findMount(fstab, "/dev/a / ext4 rw 0 0\nh:/ /late nfs rw 0 0\n", target); got != want {
+			t.Errorf("%s: %+v, want %+v", target, got, want)
+		}
+	}
+}

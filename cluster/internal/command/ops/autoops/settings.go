@@ -1,0 +1,163 @@
+// Package autoops has the commands that set up automatic failover.
+package autoops
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"mars/cluster/internal/command/change"
+	"mars/cluster/internal/command/control"
+	"mars/cluster/internal/command/rules"
+	"mars/cluster/internal/model/auto"
+	"mars/cluster/internal/model/refusal"
+	"mars/cluster/internal/model/trust"
+	"mars/cluster/status"
+	"mars/internal/format/schema"
+	"mars/symlinktree"
+)
+
+// SetAutoFailover changes the settings of a resource, and waits until the holder of the role has applied them. It always
+// writes the link, because only later takeovers count as flapping.
+func SetAutoFailover(ctx context.Context, s *control.Session, c rules.FailoverChange) error {
+	return store(ctx, s, c, schema.AutoFailover.Of(s.Res).Get(s.Tree), func() ([]string, error) {
+		return s.WaitCluster(ctx, string(s.Res), control.ExchangeChanges)
+	})
+}
+
+// Replace is SetAutoFailover for all options, and for a caller that has just heard all nodes but the silent ones.
+func Replace(ctx context.Context, s *control.Session, set schema.FailoverSettings, silent []string) error {
+	return store(ctx, s, rules.FailoverChangeTo(set), schema.FailoverSettings{}, func() ([]string, error) { return silent, nil })
+}
+
+func store(ctx context.Context, s *control.Session, c rules.FailoverChange, old schema.FailoverSettings, findSilent func() ([]string, error)) error {
+	link := schema.AutoFailover.Of(s.Res)
+	set, err := c.ApplyTo(old)
+	if err != nil {
+		return err
+	}
+	batch := []change.Op{change.Set(link.To(set))}
+	limits := auto.Limits(change.After(s.Tree, batch...), s.Res)
+	if set.Enabled() {
+		if err := checkEnabling(s, findSilent); err != nil {
+			return err
+		}
+		if err := checkLimits(s, c, limits); err != nil {
+			return err
+		}
+	}
+	if err := s.Apply(batch); err != nil {
+		return err
+	}
+	if err := awaitApplied(ctx, s); err != nil {
+		return err
+	}
+	for _, line := range describeCosts(set.Switch, limits) {
+		s.Inform("%s: %s", s.Res, line)
+	}
+	return nil
+}
+
+func checkEnabling(s *control.Session, findSilent func() ([]string, error)) error {
+	c := s.Status()
+	if auto.Enabled(c.Tree, s.Res) {
+		return nil
+	}
+	if len(schema.Voters.Get(c.Tree).Nodes) == 0 {
+		return refusal.New("marsadm set-voters NODE NODE NODE; one of them needs no disks", "the cluster has no voters")
+	}
+	silent, err := findSilent()
+	if err != nil {
+		return err
+	}
+	return rules.CheckFailoverMembers(s.Status(), symlinktree.Members(s.Tree, s.Res), silent, s.Force)
+}
+
+// checkLimits refuses options that do not fit the members or the sync mode.
+func checkLimits(s *control.Session, c rules.FailoverChange, l schema.RoleLimits) error {
+	members := slices.DeleteFunc(symlinktree.Members(s.Tree, s.Res), func(m string) bool { return trust.IsBackup(s.Tree, m) })
+	for _, m := range c.To {
+		if !slices.Contains(members, m) {
+			return refusal.NotFound.New("choose from: "+rules.Words(members), "--to names %q, which is no member that can be primary", m)
+		}
+	}
+	toSync := fmt.Sprintf("marsadm set-sync-mode %s sync", s.Res)
+	switch {
+	case l.Sync == 0 && l.MaxLoss == 0:
+		return refusal.New("add --max-loss=5s; or, to lose no flushed write: "+toSync,
+			"a takeover loses writes in the modes async and near, so they need --max-loss")
+	case c.MinCopies == nil || *c.MinCopies == 1:
+	case l.Sync == 0:
+		return refusal.New(toSync, "--min-copies needs mode sync")
+	case l.MinCopies > len(members):
+		return refusal.New("marsadm join-resource on another node first",
+			"no FLUSH would be answered: --min-copies is %d, but the members are %s", l.MinCopies, rules.Words(members))
+	}
+	if l.Sync > 0 && c.MaxLoss != nil {
+		s.Warn("%s is in mode sync: --max-loss counts only in the modes async and near", s.Res)
+	}
+	if len(members) < 2 {
+		s.Warn("%s has no other member that could take over", s.Res)
+	}
+	return nil
+}
+
+// awaitApplied waits until the role record has the settings, unless no member can apply them now.
+func awaitApplied(ctx context.Context, s *control.Session) error {
+	if s.NoWait {
+		return nil
+	}
+	set, began := schema.AutoFailover.Of(s.Res).Read(s.Tree), s.Env.Clock()
+	return s.AwaitChecked(ctx, "the primary has applied the settings", func(t *symlinktree.Snapshot) (bool, string, error) {
+		r := auto.Record(t, s.Res, symlinktree.Members(t, s.Res))
+		actor := schema.Primary.Of(s.Res).Get(t)
+		switch {
+		case r.Settings >= set.Stamp, !r.Active() && !set.V.Enabled():
+			return true, "", nil
+		case r.HeldBy(r.Holder):
+			actor = r.Holder
+		case !set.V.Enabled(): // each member can end a released record
+			actor = s.Host
+		case !rules.Serves(t, s.Res, actor):
+			s.Inform("%s: the settings count when the resource has a primary", s.Res)
+			return true, "", nil
+		}
+		if _, err := s.Tree.Rescan(schema.HostStatusDir.Of(actor).Path); err != nil {
+			return false, "", err
+		}
+		if !s.Status().Contact(actor).Within(2 * status.FreshAge) {
+			s.Warn("%s does not answer: the limits and the fence of %s change when it is back, or after a takeover", actor, s.Res)
+			return true, "", nil
+		}
+		if schema.FailoverState.Of(s.Res, actor).Get(t).NoQuorum && s.Env.Clock().Sub(began) > status.FreshAge {
+			return false, "", refusal.New(auto.QuorumHint, "the settings are stored, but not in force: the voters do not answer %s", actor)
+		}
+		return false, "no answer from " + actor, nil
+	})
+}
+
+// describeCosts tells what a takeover loses, and when the application waits.
+func describeCosts(sw schema.FailoverSwitch, l schema.RoleLimits) []string {
+	if sw == schema.FailoverOff && l.Sync > 0 {
+		return []string{"without automatic failover, mode sync does not continue alone: each FLUSH waits for the other members"}
+	} else if sw == schema.FailoverOff {
+		return nil
+	}
+	loss := fmt.Sprintf("the writes of at most %s", l.MaxLoss)
+	alone := fmt.Sprintf("a standby that lags by %s, or is silent for %s, is dropped; without a standby nothing fails over",
+		auto.MaxLag(l), auto.DropAfter(l))
+	if l.Sync > 0 {
+		loss = "no flushed write"
+		alone = fmt.Sprintf("if a standby fails, a FLUSH waits for about %s; without a standby mode sync continues alone, "+
+			"and nothing fails over (--min-copies=2 waits instead)", auto.DropAfter(l))
+	}
+	if l.MinCopies > 1 {
+		alone = fmt.Sprintf("each FLUSH waits until %d members have its writes, also after a takeover", l.MinCopies)
+	}
+	takeover := fmt.Sprintf("a standby takes over after %s of silence, and loses %s", l.After, loss)
+	if sw == schema.FailoverPause {
+		takeover = "no takeover starts by itself; marsadm failover on a standby loses " + loss
+	}
+	return []string{takeover, alone,
+		"without a majority of the voters, the application waits as soon as a standby fails or lags, or marsd restarts"}
+}

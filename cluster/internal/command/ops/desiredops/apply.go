@@ -1,0 +1,154 @@
+// Package desiredops has the commands about the desired state, which call the operations of the other features. It also
+// has those that store the wishes of a resource. These run on any node, and wait for no peer.
+package desiredops
+
+import (
+	"context"
+	"strings"
+
+	"mars/cluster/internal/command/change"
+	"mars/cluster/internal/command/control"
+	"mars/cluster/internal/command/ops/autoops"
+	"mars/cluster/internal/command/ops/poolops"
+	"mars/cluster/internal/command/rules"
+	"mars/cluster/internal/command/rules/desiredrules"
+	"mars/cluster/internal/model/desired"
+	"mars/cluster/internal/model/desired/desiredfile"
+	"mars/cluster/internal/model/refusal"
+	"mars/internal/format/schema"
+	"mars/internal/sys/lists"
+	"mars/symlinktree"
+)
+
+// Outcome is the result for one resource, or for the cluster if Resource is empty.
+type Outcome struct {
+	Resource    string
+	Differences []desiredrules.Difference
+	Err         error
+}
+
+// parallelResources is how many resources Apply changes at a time.
+const parallelResources = 16
+
+// Apply checks a file, and makes the cluster equal to it. The timeout counts for each resource.
+func Apply(ctx context.Context, s *control.Session, text []byte) (outcomes []Outcome, err error) {
+	file, err := desiredfile.Parse(text)
+	if err != nil {
+		return nil, err
+	}
+	w, err := begin(ctx, s)
+	if err != nil {
+		return nil, err
+	}
+	w.shorten = s.Force
+	plan, err := desiredrules.NewPlan(s.Status(), file, w.silent, s.Force)
+	if err != nil {
+		return nil, err
+	}
+	if len(plan.Cluster) > 0 {
+		err := w.setCluster(ctx, plan)
+		outcomes = []Outcome{{"", plan.Cluster, err}}
+		if err != nil {
+			return outcomes, err
+		}
+	}
+	outcomes = append(outcomes, inParallel(plan.Resources, parallelResources, func(g desiredrules.Goal) Outcome {
+		one := w.on(g.Name)
+		return Outcome{string(g.Name), g.Differences, one.failure(one.reach(ctx, g))}
+	})...)
+	err = errorOf(outcomes)
+	if plan.EndsVoters() && !s.DryRun {
+		if err == nil {
+			err = autoops.SetVoters(ctx, w.Session, nil)
+		}
+		outcomes[0].Err = err
+	}
+	if len(plan.Cluster) > 0 && outcomes[0].Err == nil {
+		w.tell("change", "the cluster", plan.Cluster)
+	}
+	if plan.Unlisted != "" {
+		s.Inform("not in the file, and unchanged: %s", plan.Unlisted)
+	}
+	w.end(ctx, err)
+	return outcomes, err
+}
+
+// setCluster stores the defaults, and sets the voters unless they end.
+func (w worker) setCluster(ctx context.Context, plan desiredrules.Plan) error {
+	if w.DryRun {
+		return nil
+	}
+	if plan.Voters != nil && !plan.EndsVoters() {
+		if err := autoops.SetVoters(ctx, w.Session, plan.Voters.Nodes); err != nil {
+			return err
+		}
+	}
+	switch {
+	case plan.Defaults == nil:
+		return nil
+	case len(plan.Defaults) == 0:
+		return w.Apply(rules.DeleteAll(w.Tree, schema.NewResources.Path))
+	}
+	return w.Apply([]change.Op{change.Set(schema.NewResources.To(plan.Defaults))})
+}
+
+// reach creates or changes one resource, and reports that.
+func (w worker) reach(ctx context.Context, g desiredrules.Goal) error {
+	unconfigured := desiredrules.IsUnconfigured(w.Tree, w.Res)
+	if err := w.carryOut(ctx, g); err != nil {
+		return err
+	}
+	switch {
+	case unconfigured:
+		w.tell("complete", string(w.Res), g.Differences)
+	case g.Request != nil && w.DryRun:
+		w.tell("create", string(w.Res)+" on "+rules.Words(g.Request.Preferred), g.Differences)
+	case g.Request != nil:
+		w.tell("create", string(w.Res)+" on "+rules.Words(w.placedHosts()), g.Differences)
+	case len(g.Differences) > 0:
+		w.tell("change", string(w.Res), g.Differences)
+	}
+	return nil
+}
+
+func (w worker) carryOut(ctx context.Context, g desiredrules.Goal) error {
+	if w.DryRun && g.Request == nil && len(g.Differences) == 0 {
+		return w.configure(ctx, g.Settings) // it states what --force would shorten on this member
+	} else if w.DryRun || ctx.Err() != nil {
+		return context.Cause(ctx)
+	}
+	ctx, cancel := w.Within(ctx, w.Timeout)
+	defer cancel()
+	if g.Request != nil {
+		g.Request.Unconfigured = w.Command
+		if err := poolops.Provision(ctx, w.Session, *g.Request); err != nil {
+			return err
+		}
+	}
+	err := refusal.Join([]error{w.grow(ctx, g.Sizes), w.configure(ctx, g.Settings)})
+	if err != nil || !desiredrules.IsUnconfigured(w.Tree, w.Res) {
+		return err
+	}
+	return w.markConfigured()
+}
+
+// Export returns the file for the cluster. It warns of a retention or an archive that the file cannot have.
+func Export(s *control.Session) []byte {
+	t := s.Tree.Snapshot()
+	st := desired.Read(t)
+	local := lists.Filter(st.Resources, func(r desired.Resource) bool {
+		spec := desired.SpecOf(t, r.Name)
+		for _, m := range symlinktree.Members(t, r.Name) {
+			retains := spec.Retention.Keep == 0 && schema.Retained.Of(r.Name, m).Get(t).Policy().Keep > 0
+			if spec.Archive.Target == "" && (retains || schema.Archived.Of(r.Name, m).Exists(t)) {
+				return true
+			}
+		}
+		return false
+	})
+	if len(local) > 0 {
+		s.Warn("the file lacks the retention or archive that single members have of: %s",
+			strings.Join(lists.Map(local, func(r desired.Resource) string { return string(r.Name) }), ", "))
+	}
+	return desiredfile.Format(st)
+}

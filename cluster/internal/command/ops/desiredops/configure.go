@@ -1,0 +1,144 @@
+package desiredops
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"mars/cluster/internal/command/change"
+	"mars/cluster/internal/command/ops/autoops"
+	"mars/cluster/internal/command/ops/operation"
+	"mars/cluster/internal/command/ops/poolops"
+	"mars/cluster/internal/command/ops/remoteops"
+	"mars/cluster/internal/command/ops/roleops"
+	"mars/cluster/internal/command/ops/verifyops"
+	"mars/cluster/internal/command/rules"
+	"mars/cluster/internal/command/rules/desiredrules"
+	"mars/cluster/internal/command/rules/poolrules"
+	"mars/cluster/internal/model/desired"
+	"mars/cluster/internal/model/pool"
+	"mars/cluster/internal/model/refusal"
+	"mars/internal/format/schema"
+	"mars/symlinktree"
+)
+
+// grow enlarges volumes, and then adds the missing ones. It also ends a step that has left its order behind.
+func (w worker) grow(ctx context.Context, wanted map[string]int64) error {
+	sizes := desired.SizesOf(w.Tree, w.Res)
+	names := slices.Sorted(maps.Keys(wanted))
+	order := schema.DiskOrder.Of(w.Res).Get(w.Tree)
+	ordered := func(name string) bool { return order.Volume == name && order.Size == wanted[name] }
+	if order.Start > 0 && ordered(order.Volume) {
+		if err := poolops.AddPoolVolume(ctx, w.Session, order.Volume, order.Size); err != nil {
+			return err
+		}
+		sizes[order.Volume] = order.Size
+	}
+	for _, name := range names {
+		interrupted := order.Start == 0 && ordered(name)
+		if sizes[name] > 0 && (sizes[name] < wanted[name] || interrupted) {
+			onPrimary := w.On(schema.Primary.Of(w.Res).Get(w.Tree))
+			if err := poolops.Resize(ctx, onPrimary, name, wanted[name], false); err != nil {
+				return err
+			}
+		}
+	}
+	for _, name := range names {
+		if sizes[name] != 0 {
+			continue
+		}
+		if err := poolops.AddPoolVolume(ctx, w.Session, name, wanted[name]); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// configure sets the keys that differ. It goes on after a failure, so that a resource is not left without its archive.
+func (w worker) configure(ctx context.Context, settings desired.Settings) error {
+	now := desired.SpecOf(w.Tree, w.Res)
+	want := desiredrules.Wanted(now, settings)
+	differing := now.Differing(want)
+	var errs []error
+	for _, k := range order(now, want) {
+		// With force an unchanged wish also shortens what this member has.
+		forced := w.shorten && (k == desired.Retention || k == desired.Archive) && settings.Has(k)
+		if forced || slices.ContainsFunc(differing, func(d *desired.Key) bool { return d.Link == k.Link }) {
+			if ctx.Err() != nil && refusal.Join(errs) != nil {
+				break
+			}
+			errs = append(errs, w.set(ctx, k, want))
+		}
+	}
+	return refusal.Join(errs)
+}
+
+// order returns one key for each link that can change. The keys that wait for new copies are last.
+func order(now, want desired.Spec) []*desired.Key {
+	wishes, modes := []*desired.Key{desired.Retention, desired.Archive}, []*desired.Key{desired.SyncMode, desired.AutoFailover}
+	if want.Archive.Target == "" {
+		slices.Reverse(wishes)
+	}
+	if now.Failover.Enabled() && !want.Synchronous() { // the other modes need max-loss first
+		slices.Reverse(modes)
+	}
+	return slices.Concat([]*desired.Key{desired.Copies, desired.Follow, desired.Activation, desired.VerifyInterval, desired.CheckLimits}, wishes, modes)
+}
+
+// set calls the operation of a key.
+func (w worker) set(ctx context.Context, k *desired.Key, want desired.Spec) error {
+	s := w.Quietly()
+	modeNeedsCopies := k == desired.SyncMode && want.SyncMode.Members > 0
+	failoverNeedsCopies := k == desired.AutoFailover && (len(want.Failover.To) > 0 || want.Failover.MinCopies > 1)
+	if modeNeedsCopies || failoverNeedsCopies {
+		if err := w.awaitCopies(ctx); err != nil {
+			return err
+		}
+	}
+	switch k {
+	case desired.Copies:
+		return poolops.SetCopies(ctx, s, func(policy *schema.CopyPolicy) { *policy = want.Copies })
+	case desired.SyncMode:
+		return roleops.SetSyncMode(s, want.SyncMode)
+	case desired.AutoFailover:
+		return autoops.Replace(ctx, s, want.Failover, w.silent)
+	case desired.Follow:
+		return remoteops.SetFollow(s, want.Follow)
+	case desired.VerifyInterval:
+		return verifyops.SetVerifyInterval(s, time.Duration(want.VerifyInterval)*time.Second)
+	case desired.Retention:
+		s.Force = w.shorten
+		return SetRetention(ctx, s, want.Retention)
+	case desired.Archive:
+		s.Force = w.shorten
+		return SetArchive(ctx, s, want.Archive)
+	case desired.Activation:
+		return s.Apply([]change.Op{change.Set(schema.Activation.Of(w.Res).To(want.Activation))})
+	case desired.CheckLimits:
+		if want.CheckLimits.Stored == "" {
+			return s.Apply(rules.DeleteAll(s.Tree, schema.CheckLimits.Of(w.Res).Path))
+		}
+		return s.Apply([]change.Op{change.Set(schema.CheckLimits.Of(w.Res).To(want.CheckLimits.Stored))})
+	}
+	return fmt.Errorf("no operation sets %s", k.Name)
+}
+
+// awaitCopies waits for the full sync of new copies. Otherwise each FLUSH could wait for it.
+func (w worker) awaitCopies(ctx context.Context) error {
+	dirs := rules.ResourceDirs(w.Tree, w.Res)
+	for _, host := range append(w.placedHosts(), symlinktree.Members(w.Tree, w.Res)...) {
+		dirs = append(dirs, schema.StatusDir.Of(w.Res, host).Path, schema.HostStatusDir.Of(host).Path)
+	}
+	err := w.Await(ctx, w.Where(), "the new copies are complete", dirs, func(*symlinktree.Snapshot) (bool, string) {
+		arriving := pool.Hosts(poolrules.CensusOf(w.Status()).In(pool.Arriving))
+		return len(arriving) == 0, "the copy goes on to " + rules.Words(arriving)
+	})
+	return operation.WithHint(err, "marsd goes on: repeat the command later")
+}
+
+// markConfigured ends the creation of a resource.
+func (w worker) markConfigured() error {
+	return w.Quietly().Apply(rules.DeleteAll(w.Tree, schema.Unconfigured.Of(w.Res).Path))
+}

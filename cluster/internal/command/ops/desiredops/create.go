@@ -1,0 +1,96 @@
+package desiredops
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"strings"
+
+	"mars/cluster/internal/command/change"
+	"mars/cluster/internal/command/control"
+	"mars/cluster/internal/command/ops/poolops"
+	"mars/cluster/internal/command/ops/replicaops"
+	"mars/cluster/internal/command/rules"
+	"mars/cluster/internal/command/rules/desiredrules"
+	"mars/cluster/internal/model/desired"
+	"mars/cluster/internal/model/membership"
+	"mars/cluster/internal/model/pool"
+	"mars/internal/format/schema"
+	"mars/internal/sys/lists"
+	"mars/symlinktree"
+)
+
+// Provision is poolops.Provision with defaults for the zero values of q, and for the settings. Pool and Spread can be off,
+// and ReplaceAfter negative, to refuse a default.
+func Provision(ctx context.Context, s *control.Session, q pool.Request, defaults desired.Settings) error {
+	spec, exists := desired.Initial().With(defaults), schema.Placed.Of(s.Res).Exists(s.Tree)
+	if exists { // a repetition succeeds, although the defaults have changed
+		spec = desired.Initial().With(desired.SpecOf(s.Tree, s.Res).Settings(defaults.Keys()...))
+	}
+	or := func(given string, k *desired.Key, standard string) string {
+		if given == desired.Off && defaults.Has(k) {
+			return ""
+		}
+		return cmp.Or(given, standard)
+	}
+	q.Copies, q.Block = cmp.Or(q.Copies, len(q.Nodes), spec.Copies.Copies, desired.Initial().Copies.Copies), cmp.Or(q.Block, spec.BlockSize)
+	q.Pool, q.Spread = or(q.Pool, desired.Pool, spec.Copies.Pool), or(q.Spread, desired.Spread, spec.Copies.Spread)
+	q.ReplaceAfter = max(0, cmp.Or(q.ReplaceAfter, spec.Copies.ReplaceAfter))
+	if len(defaults.Without(isOfDisks)) > 0 && (!exists || desiredrules.IsUnconfigured(s.Tree, s.Res)) {
+		s = s.For(string(s.Res))
+		s.NoWait, q.Unconfigured = false, s.Command
+	}
+	if err := poolops.Provision(ctx, s, q); err != nil || q.Unconfigured == "" {
+		return err
+	}
+	return giveDefaults(ctx, s, q.Copies, nil)
+}
+
+// CreateResource is replicaops.CreateResource with the defaults.
+func CreateResource(ctx context.Context, s *control.Session, disk rules.Disk) error {
+	begun, _ := membership.Beginning(s.Tree, s.Res, s.Host)
+	interrupted := begun.Command == schema.CreateCommand && !s.Force // with force the resource can be an old one
+	due := !schema.Size.Of(s.Res).Exists(s.Tree) || interrupted || desiredrules.IsUnconfigured(s.Tree, s.Res)
+	if err := replicaops.CreateResource(ctx, s, disk); err != nil || !due || len(desired.Defaults(s.Tree).Without(isOfDisks)) == 0 {
+		return err
+	}
+	if err := s.Quietly().Apply([]change.Op{change.Set(schema.Unconfigured.Of(s.Res).To(s.Command))}); err != nil {
+		return err
+	}
+	return giveDefaults(ctx, s, 1, nil)
+}
+
+// GiveDefaults sets the defaults that concern no disk, except for some keys.
+func GiveDefaults(ctx context.Context, s *control.Session, except []string) error {
+	return giveDefaults(ctx, s, len(symlinktree.Members(s.Tree, s.Res)), except)
+}
+
+func isOfDisks(k *desired.Key) bool { return k == desired.BlockSize || k.Link == desired.Copies.Link }
+
+func giveDefaults(ctx context.Context, s *control.Session, members int, except []string) error {
+	defaults := desired.Defaults(s.Tree).Without(func(k *desired.Key) bool { return isOfDisks(k) || slices.Contains(except, k.Name) })
+	want := desired.Initial().With(defaults)
+	describe := func(keys []*desired.Key) string {
+		return strings.Join(lists.Map(keys, func(k *desired.Key) string { return k.Name + " " + want.Text(k) }), ", ")
+	}
+	tooFewForMode := members <= want.SyncMode.Members
+	tooFewForFailover := want.Failover.Enabled() && members < max(2, want.Failover.MinCopies)
+	if tooFewForMode || tooFewForFailover {
+		needsCopies := func(k *desired.Key) bool { return k == desired.SyncMode || k == desired.AutoFailover }
+		s.Warn("%s has too few copies for these defaults, so add it to the file of marsadm apply later: %s", s.Res, describe(lists.Filter(defaults.Keys(), needsCopies)))
+		defaults = defaults.Without(needsCopies)
+	}
+	if len(defaults) > 0 && s.DryRun {
+		s.Summarize("give %s the defaults: %s", s.Res, describe(defaults.Keys()))
+		return nil
+	}
+	w := newWorker(s)
+	if err := w.configure(ctx, defaults); err != nil {
+		s.Warn("%s exists, but lacks some defaults; a repetition sets them", s.Res)
+		return w.failure(err)
+	}
+	if len(defaults) > 0 {
+		s.Done("%s has the defaults: %s", s.Res, describe(defaults.Keys()))
+	}
+	return w.markConfigured()
+}

@@ -1,0 +1,139 @@
+package desiredops
+
+import (
+	"context"
+	"strings"
+	"sync"
+	"sync/atomic"
+
+	"mars/cluster/internal/command/control"
+	"mars/cluster/internal/command/rules"
+	"mars/cluster/internal/command/rules/desiredrules"
+	"mars/cluster/internal/command/rules/poolrules"
+	"mars/cluster/internal/model/pool"
+	"mars/cluster/internal/model/refusal"
+	"mars/internal/sys/lists"
+	"mars/symlinktree"
+)
+
+// worker runs the operations of other commands. Its session has no Force, because that means something else to each.
+type worker struct {
+	*control.Session
+	command *control.Session // for the messages of the command itself
+	silent  []string         // the nodes that have not answered at its start
+	told    *atomic.Bool     // a change was reported
+	shorten bool             // a retention or an archive can become shorter
+}
+
+func newWorker(s *control.Session) worker {
+	mu := new(sync.Mutex)
+	inner := *s
+	command := *s
+	inner.Observer = observer{s.Observer, mu, true}
+	inner.Force = false
+	inner.NoWait = false
+	inner.Script = false
+	command.Observer = observer{s.Observer, mu, false}
+	command.Script = false // a script would get evacuated nodes
+	return worker{Session: &inner, command: &command, told: new(atomic.Bool)}
+}
+
+// begin waits for the cluster, once for all resources.
+func begin(ctx context.Context, s *control.Session) (w worker, err error) {
+	if s.NoWait || s.Host != s.Node {
+		return w, refusal.Usage("%s takes all steps itself, so --no-wait and --host do not apply", s.Command)
+	}
+	w = newWorker(s)
+	w.silent, err = s.WaitCluster(ctx, "", control.ExchangeChanges)
+	if s.DryRun {
+		w.silent = lists.Filter(rules.PeersOf(s.Tree, "", s.Node), s.Status().Silent)
+	}
+	return w, err
+}
+
+// end passes the changes to the other nodes.
+func (w worker) end(ctx context.Context, err error) {
+	if w.told.Load() || (w.Journal != nil && w.Journal.Changed(true)) {
+		w.AskRunning(ctx)
+	} else if err == nil {
+		w.command.Done("nothing differs")
+	}
+}
+
+func (w worker) on(r symlinktree.Resource) worker {
+	w.Session, w.command = w.For(string(r)), w.command.For(string(r))
+	return w
+}
+
+// tell reports a change. The verb ends with e.
+func (w worker) tell(verb, what string, differences []desiredrules.Difference) {
+	if len(differences) > 0 {
+		what += ": " + strings.Join(lists.Map(differences, desiredrules.Difference.String), ", ")
+	}
+	w.told.Store(true)
+	w.Journal.NoteChange()
+	if w.DryRun {
+		w.command.Plan("would %s %s", verb, what)
+	}
+	w.command.Done("%sd %s", verb, what)
+}
+
+func (w worker) placedHosts() []string { return poolrules.HostsOf(pool.Replicas(w.Tree, w.Res)) }
+
+// failure adds the resource to each error of a list.
+func (w worker) failure(err error) error { return refusal.Join(lists.Map(flatten(err), w.Named)) }
+
+func errorOf(outcomes []Outcome) error {
+	return refusal.Join(flatten(lists.Map(outcomes, func(o Outcome) error { return o.Err })...))
+}
+
+func flatten(errs ...error) (all []error) {
+	for _, err := range errs {
+		if list, ok := err.(refusal.List); ok {
+			all = append(all, flatten(list...)...)
+		} else {
+			all = append(all, err)
+		}
+	}
+	return all
+}
+
+// inParallel returns the outcomes in the order of the list.
+func inParallel[T any](list []T, limit int, run func(T) Outcome) []Outcome {
+	outcomes, running := make([]Outcome, len(list)), make(chan struct{}, limit)
+	var wg sync.WaitGroup
+	for i, item := range list {
+		running <- struct{}{}
+		wg.Go(func() {
+			outcomes[i] = run(item)
+			<-running
+		})
+	}
+	wg.Wait()
+	return outcomes
+}
+
+// observer passes on one message at a time.
+type observer struct {
+	control.Observer
+	mu    *sync.Mutex
+	terse bool // results become details
+}
+
+func (o observer) Notify(s *control.Session, kind control.Kind, text string) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if o.terse && kind == control.Info {
+		kind = control.Detail
+	}
+	o.Observer.Notify(s, kind, text)
+}
+
+func (o observer) Wait(s *control.Session, what string) (func(string), func()) {
+	update, done := o.Observer.Wait(s, what)
+	return func(missing string) {
+		o.mu.Lock()
+		defer o.mu.Unlock()
+		update(missing)
+	}, done
+}

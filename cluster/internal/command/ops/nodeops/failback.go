@@ -1,0 +1,139 @@
+package nodeops
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"math"
+	"slices"
+	"time"
+
+	"mars/cluster/internal/command/change"
+	"mars/cluster/internal/command/control"
+	"mars/cluster/internal/command/ops/roleops"
+	"mars/cluster/internal/command/rules"
+	"mars/cluster/internal/command/rules/noderules"
+	"mars/cluster/internal/command/rules/replicarules"
+	"mars/cluster/internal/model/refusal"
+	"mars/cluster/internal/model/rejoin"
+	"mars/internal/format/schema"
+	"mars/internal/sys/lists"
+	"mars/internal/sys/wait"
+	"mars/symlinktree"
+)
+
+// startGrace is how long a failback waits for a node whose marsd may just have been started.
+const startGrace = 15 * time.Second
+
+// Failback ends the drain of the nodes, rejoins their replicas that need it, and returns their roles.
+func (r *Run) Failback(ctx context.Context) error {
+	silent := func(node string) bool { return slices.Contains(r.Silent, node) }
+	end := r.s.Env.Clock().Add(min(startGrace, r.s.Timeout/2))
+	err := r.ask(ctx, nil)
+	for err == nil && !r.s.DryRun && slices.ContainsFunc(r.Nodes, silent) && r.s.Env.Clock().Before(end) {
+		sleepErr := wait.Sleep(ctx, 10*r.s.Env.Poll)
+		askErr := r.ask(ctx, nil)
+		err = cmp.Or(sleepErr, askErr)
+	}
+	if err != nil {
+		return err
+	}
+	errs := lists.Map(lists.Filter(r.Nodes, silent), func(node string) error {
+		return refusal.New("start marsd there, then repeat the command", "%s does not answer", node)
+	})
+	r.Nodes = slices.DeleteFunc(r.Nodes, silent)
+	marks := lists.Map(r.Nodes, func(node string) string { return schema.Drained.Of(node).Path })
+	if err := r.s.Apply(rules.DeleteAll(r.s.Tree, marks...)); err != nil {
+		return err
+	}
+	r.run(ctx, noderules.PlanFailback(r.s.Status(), r.Input), r.failBack)
+	noderules.AdviseForce(lists.Map(r.Rows, func(row Row) noderules.Step { return row.Step }), r.Input)
+	return r.end(errs...)
+}
+
+func (r *Run) failBack(ctx context.Context, s *control.Session, step *noderules.Step) error {
+	s = whileHeard(s, lists.Filter(symlinktree.Members(s.Tree, s.Res), func(m string) bool { return slices.Contains(r.Nodes, m) })...)
+	if err := r.awaitSettled(ctx, s); err != nil {
+		return err
+	}
+	*step = noderules.PlanReturn(s.Status(), r.Input)
+	if step.Err != nil {
+		return step.Err
+	}
+	if s.DryRun && step.Rejoin != nil { // the checks of a handover would refuse the present replica
+		if step.Target != "" && !r.options.Live && noderules.NeedsLive(s.Tree, s.Res) {
+			return suggestLive(s, rules.CheckUnused(s.Tree, s.Res, step.Old, false))
+		}
+		return nil
+	}
+	for _, node := range step.Rejoin {
+		if err := r.rejoin(ctx, whileHeard(s.On(node), step.Old), step.Old); err != nil {
+			return err
+		}
+	}
+	for _, node := range r.Nodes {
+		if node == step.Target || slices.Contains(step.Rejoin, node) || slices.Contains(step.Syncing, node) {
+			if err := r.awaitConsistent(ctx, whileHeard(s.On(node), step.Old)); err != nil {
+				return err
+			}
+		}
+	}
+	if step.Target == "" {
+		return nil
+	}
+	return roleops.ForgetHome(s, handOver(ctx, s.On(step.Target), r.options))
+}
+
+// awaitSettled waits while the marsd of one of the nodes starts, or rejoins.
+func (r *Run) awaitSettled(ctx context.Context, s *control.Session) error {
+	s, resume := r.yielding(s)
+	defer resume()
+	return s.Await(ctx, s.Where(), "the replicas are open", rules.ResourceDirs(s.Tree, s.Res), func(*symlinktree.Snapshot) (bool, string) {
+		missing := noderules.Unsettled(s.Status(), r.Input)
+		return missing == "", missing
+	})
+}
+
+// rejoin orders the host to follow primary, and renews the order until the host has left its branch.
+func (r *Run) rejoin(ctx context.Context, s *control.Session, primary string) error {
+	link, order := schema.RejoinOrder.Of(s.Res, s.Host), schema.OrderedRejoin{ID: s.Tree.Clock().Now(), Primary: primary}
+	if _, accepted := rejoin.Due(s.Tree, s.Res, s.Host); r.Force || accepted {
+		order.Bytes = math.MaxInt64
+	}
+	if err := s.Apply([]change.Op{change.Set(link.To(order))}); err != nil {
+		return err
+	}
+	renewed := s.Env.Clock()
+	waiting := s.Unless(schema.Primary.Of(s.Res).Path, func(p string) bool { return p != primary })
+	err := waiting.AwaitChecked(ctx, s.Host+" has left its branch", func(t *symlinktree.Snapshot) (done bool, _ string, err error) {
+		if answer := schema.RejoinRefused.Of(s.Res, s.Host).Get(t); answer.ID == order.ID {
+			return false, "", refusal.New(noderules.InvalidateHint(s.Res, s.Host), "%s does not rejoin: %s", s.Host, answer.Problem)
+		}
+		if now := s.Env.Clock(); now.Sub(renewed) > rejoin.OrderLife/5 {
+			renewed, err = now, s.Tree.Touch(link.To(order))
+		}
+		_, needed := rejoin.Needed(t, s.Res, s.Host)
+		return !needed, "marsd has not invalidated the replica yet", err
+	})
+	return errors.Join(err, s.Undoing().Apply([]change.Op{change.Delete(link.Path)}))
+}
+
+// awaitConsistent waits for the end of a sync of the host.
+func (r *Run) awaitConsistent(ctx context.Context, s *control.Session) error {
+	if err := r.awaitSettled(ctx, s); err != nil {
+		return err
+	}
+	s, resume := r.yielding(s)
+	defer resume()
+	return s.AwaitChecked(ctx, "the replica is consistent", func(t *symlinktree.Snapshot) (bool, string, error) {
+		unsynced := rules.CheckSynced(t, s.Res, s.Host)
+		if unsynced == nil {
+			return true, "", nil
+		}
+		var stuck error
+		if replicarules.HeldBack(t, s.Res, s.Host) || rules.DiskFails(t, s.Res, s.Host) {
+			stuck = unsynced
+		}
+		return false, unsynced.Error(), stuck
+	})
+}

@@ -1,0 +1,211 @@
+// Package nodeops has the commands for a node or a site: failover --from, drain and failback.
+//
+// # Guarantees
+//
+//   - A command asks the cluster once, plans all resources, and then runs the operation for one resource on behalf of
+//     each target. So it works on any node, and no order for a role outlives it.
+//   - A resource that fails does not stop the others. The plan follows from the tree, so a repetition does the rest.
+package nodeops
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"mars/cluster/internal/command/control"
+	"mars/cluster/internal/command/ops/roleops"
+	"mars/cluster/internal/command/rules"
+	"mars/cluster/internal/command/rules/noderules"
+	"mars/cluster/internal/model/refusal"
+	"mars/cluster/internal/model/trust"
+	"mars/cluster/status"
+	"mars/internal/format/schema"
+	"mars/internal/sys/lists"
+)
+
+const (
+	maxParallel = 32 // resources at a time
+	// stepsPerPoll resources together read the tree as often as a command for one resource.
+	stepsPerPoll = 3
+)
+
+// Options are the options of the commands.
+type Options struct {
+	roleops.FailoverOptions
+	Live     bool
+	MaxPause time.Duration
+}
+
+// Row is a step with its result.
+type Row struct {
+	noderules.Step
+	Done bool // the role has moved, and the replicas have rejoined
+}
+
+// Run is one command.
+type Run struct {
+	noderules.Input
+	Rows []Row
+
+	s       *control.Session
+	title   string // the command with its nodes, for errors
+	options Options
+	turns   chan struct{} // has an element for each step that works
+}
+
+// Begin returns a command for a list of nodes; see noderules.Nodes. title begins the errors of its resources.
+func Begin(ctx context.Context, s *control.Session, title, nodes string, o Options) (*Run, error) {
+	if s.Host != s.Node || s.NoWait {
+		return nil, refusal.Usage("%s chooses the targets and waits for them, so it takes neither --host nor --no-wait", s.Command)
+	}
+	if trust.IsBackup(s.Tree, s.Node) {
+		return nil, refusal.New("run it on another node", "%s is a backup node, and other nodes take no orders from it", s.Node)
+	}
+	list, err := noderules.Nodes(s.Tree, nodes)
+	if err != nil {
+		return nil, err
+	}
+	return &Run{Input: noderules.Input{Nodes: list, Force: s.Force, MaxLoss: o.MaxLoss}, s: s, title: title, options: o}, s.NeedDaemon(ctx)
+}
+
+// ask gets the latest links of all nodes. The primaries of the given resources get the time for a restart.
+func (r *Run) ask(ctx context.Context, resources []string) (err error) {
+	r.Silent, err = roleops.FindSilent(ctx, r.s, rules.PeersOf(r.s.Tree, "", r.s.Node), "", resources)
+	return err
+}
+
+// action carries out a step in a session for its resource and its target.
+type action func(context.Context, *control.Session, *noderules.Step) error
+
+// run carries out the steps that are not refused. Only this goroutine sends messages to the observer.
+func (r *Run) run(ctx context.Context, steps []noderules.Step, do action) {
+	r.Rows = lists.Map(steps, func(step noderules.Step) Row { return Row{Step: step} })
+	r.turns = make(chan struct{}, maxParallel)
+	ended := make(chan *notes)
+	for i := range r.Rows {
+		go func() {
+			n := &notes{Observer: r.s.Observer}
+			r.turns <- struct{}{}
+			if row := &r.Rows[i]; row.Err == nil {
+				row.Err = r.runStep(ctx, n, &row.Step, do)
+				row.Done = row.Err == nil && !r.s.DryRun
+				row.Err = cmp.Or(row.Err, row.Skipped)
+			}
+			<-r.turns
+			ended <- n
+		}()
+	}
+	update, done := r.s.Observer.Wait(r.s, "all resources are done")
+	defer done()
+	for left := len(steps); left > 0; {
+		update(fmt.Sprintf("%d of %d are left", left, len(steps)))
+		select {
+		case n := <-ended:
+			left--
+			for _, send := range n.held {
+				send()
+			}
+		case <-time.After(time.Second):
+		}
+	}
+}
+
+func (r *Run) runStep(ctx context.Context, n *notes, step *noderules.Step, do action) error {
+	if ctx.Err() != nil {
+		return context.Cause(ctx)
+	}
+	s, err := r.s.For(string(step.Res)).Quietly().Fork()
+	if err != nil {
+		return err
+	}
+	s.Observer, s.Force = n, step.Forced
+	s.Env.Poll *= time.Duration(1 + min(len(r.Rows), maxParallel)/stepsPerPoll)
+	if s.DryRun {
+		s.Journal = nil // the rows tell the effects
+	}
+	if step.Target != "" {
+		s = s.On(step.Target)
+	}
+	return do(ctx, s, step)
+}
+
+// yielding returns a copy of the session that gives the turn of its step away as soon as it has to wait. resume waits
+// for a new turn.
+func (r *Run) yielding(s *control.Session) (_ *control.Session, resume func()) {
+	yielded := false
+	s = s.Watching(func() error {
+		if !yielded {
+			yielded = true
+			<-r.turns
+		}
+		return nil
+	})
+	s.Env.Poll *= time.Duration(1 + len(r.Rows)/maxParallel) // all steps can wait at once
+	return s, func() {
+		if yielded {
+			r.turns <- struct{}{}
+		}
+	}
+}
+
+// whileHeard returns a copy of the session whose waits end when one of the nodes has failed.
+func whileHeard(s *control.Session, nodes ...string) *control.Session {
+	return s.Watching(func() error {
+		for _, node := range nodes {
+			failed := func() bool { return s.Contact(s.Tree.Snapshot(), node).Silence >= s.Window/2 }
+			if !failed() {
+				continue
+			}
+			if _, err := s.Tree.Rescan(schema.HostStatusDir.Of(node).Path); err != nil {
+				return err
+			}
+			if failed() {
+				return refusal.New("marsadm status", "%s does not answer any more", node)
+			}
+		}
+		return nil
+	})
+}
+
+// end sorts the rows, and returns their errors together with those about the nodes.
+func (r *Run) end(errs ...error) error {
+	errs = lists.Map(errs, r.s.Named)
+	r.Rows = slices.DeleteFunc(r.Rows, Row.IsEmpty)
+	slices.SortFunc(r.Rows, func(a, b Row) int { return status.NaturalCompare(string(a.Res), string(b.Res)) })
+	for _, row := range r.Rows {
+		err := refusal.Named(row.Err, r.s.Command, string(row.Res), row.Target)
+		errs = append(errs, refusal.Titled(err, titleOf(r.title, row.Step)))
+	}
+	if len(r.Rows) > 0 {
+		r.s.Journal.NoteChange()
+		r.s.Journal.NoteStatement()
+	}
+	return refusal.Join(errs)
+}
+
+// titleOf returns the beginning of an error of a step, such as "drain hosta: db to hostb".
+func titleOf(command string, step noderules.Step) string {
+	if step.Target == "" {
+		return fmt.Sprintf("%s: %s", command, step.Res)
+	}
+	return fmt.Sprintf("%s: %s to %s", command, step.Res, step.Target)
+}
+
+// notes holds the messages of a step back until it has ended. Its row replaces those about the result.
+type notes struct {
+	control.Observer
+	held []func()
+}
+
+func (n *notes) Notify(s *control.Session, kind control.Kind, text string) {
+	if kind == control.Info || kind == control.Planned {
+		kind = control.Detail
+	}
+	n.held = append(n.held, func() { n.Observer.Notify(s, kind, text) })
+}
+
+func (*notes) Wait(*control.Session, string) (update func(string), done func()) {
+	return func(string) {}, func() {}
+}

@@ -1,0 +1,186 @@
+package operation
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"mars/cluster/history"
+	"mars/cluster/internal/command/change"
+	"mars/cluster/internal/command/control"
+	"mars/cluster/internal/command/rules"
+	"mars/cluster/internal/command/rules/rolerules"
+	"mars/cluster/internal/command/rules/volumerules"
+	"mars/cluster/internal/model/growth"
+	"mars/cluster/internal/model/loss"
+	"mars/cluster/internal/model/pool"
+	"mars/cluster/internal/model/refusal"
+	"mars/cluster/internal/model/verifystate"
+	"mars/cluster/status"
+	"mars/internal/format/schema"
+	"mars/internal/format/volume"
+	"mars/logfile"
+	"mars/symlinktree"
+)
+
+// LossOn returns what is lost if some kinds of data are destroyed on hosts.
+func LossOn(s *control.Session, kinds loss.Kind, hosts ...string) loss.Account {
+	return loss.Of(s.Tree.Snapshot(), s.Res, loss.Step{Hosts: hosts, Destroys: kinds}, s.Env.Now())
+}
+
+// DeletionLoss returns what the deletion of the resource loses. Protected replicas and disks outside of pools stay.
+func DeletionLoss(s *control.Session) loss.Account {
+	hosts := slices.DeleteFunc(symlinktree.Members(s.Tree, s.Res), func(m string) bool { return schema.Protected.Of(s.Res, m).Get(s.Tree) })
+	pooled := slices.DeleteFunc(slices.Clone(hosts), func(m string) bool { return !pool.IsMember(s.Tree, s.Res, m) })
+	return append(LossOn(s, loss.Content, pooled...), LossOn(s, loss.Snapshots|loss.Past, hosts...)...)
+}
+
+// WarnLoss states a loss that the command is meant to cause, or that was accepted.
+func WarnLoss(s *control.Session, lost loss.Account) {
+	for _, item := range lost {
+		s.WarnOfLoss("%s loses %s", s.Res, item.Text)
+	}
+}
+
+// RefuseLoss returns the refusal of a loss; nil if nothing is lost, or with Force. obstacle is why snapshots and the past
+// cannot move.
+func RefuseLoss(s *control.Session, lost loss.Account, obstacle error) error {
+	if len(lost) == 0 || s.Force {
+		return nil
+	}
+	for _, item := range lost {
+		s.Observer.Notify(s, control.AvoidedLoss, fmt.Sprintf("%s loses %s", s.Res, item.Text))
+	}
+	if lost.Has(loss.RightBlocks | loss.TiedBlocks) {
+		return refusal.WouldLoseData.New(fmt.Sprintf("marsadm verify --repair %s; --force accepts the loss", s.Res), "it would lose %v", lost)
+	}
+	return refusal.WouldLoseData.New("remove the cause, and repeat the command; --force accepts the loss",
+		"it would lose %v. The transfer to the new replica is not possible: %v", lost, obstacle)
+}
+
+// WarnOnlyHere warns of writes that no other member has, before the replica of this host is discarded. disk is the disk that keeps its
+// content, empty if it is overwritten.
+func WarnOnlyHere(s *control.Session, others, disk string) {
+	l := rules.LogsOnlyAt(s.Tree.Snapshot(), s.Res, s.Host)
+	if rules.OnlyUnpublished(s.Status(), l, s.Host) {
+		l = rules.Loss{}
+	}
+	unlogged := rules.UnloggedOnlyAt(s.Tree.Snapshot(), s.Res, s.Host)
+	if unlogged {
+		s.WarnOfLoss("%s may have unlogged writes of unknown size that no other member has: the resource goes on without them", s.Host)
+	}
+	split := status.DetectSplit(s.Tree.Snapshot(), string(s.Res))
+	switch {
+	case split.CreatedTwice && (split.Host1 == s.Host || split.Host2 == s.Host):
+		s.WarnOfLoss("%s has created %s from its own disk: no other member has a copy of its %s",
+			s.Host, s.Res, status.HumanNumber(float64(volumerules.DataSize(s.Tree, s.Res))))
+	case l.Bytes > 0 && disk != "" && s.Status().Amounts(s.Host).ReplayRest() == 0:
+		s.WarnOfLoss("no other member has %s that %s has: %s. They stay on its disk %s", l, s.Host, strings.Join(l.Logs, " "), disk)
+	case l.Bytes > 0:
+		s.WarnOfLoss("%s that only %s has will be lost: %s", l, s.Host, strings.Join(l.Logs, " "))
+	case others == "":
+		s.WarnOfLoss("%s is the last member: all %d bytes of the resource are discarded (its disk stays as it is)",
+			s.Host, volumerules.DataSize(s.Tree, s.Res))
+	case !unlogged:
+		s.Detail("nothing is lost: all that is known of the log of %s is at %s, too", s.Host, others)
+	}
+}
+
+// WarnForced warns of the writes that a forced handover discards, and tells how old that knowledge is.
+func WarnForced(s *control.Session, old string) {
+	c := s.Status()
+	WarnLack(s, growth.Lacks(c.Tree, s.Res, s.Host),
+		slices.DeleteFunc(status.Members(c.Tree, c.Res), func(m string) bool { return !c.Silent(m) }))
+	if old == "" || old == s.Host {
+		return
+	}
+	age := ""
+	if last, ok := schema.Time.Of(old).Lookup(s.Tree); ok {
+		age = fmt.Sprintf(". Last contact with %s: %s ago", old, max(0, s.Age(last)).Round(time.Second))
+	}
+	h := history.Read(c.Tree, s.Res)
+	unlogged := h.HasUnlogged(old, s.Host)
+	if unlogged {
+		s.WarnOfLoss("%s may have unlogged writes of unknown size that %s lacks: the device goes on without them%s", old, s.Host, age)
+	}
+	lost, seconds := c.Unfetched(s.Host)
+	if rel := h.Relate(s.Host, old); rel.Kind == history.Diverged && rel.ExtraB > lost {
+		lost, seconds = rel.ExtraB, 0 // the other branch is never replayed here, even if it was fetched
+	}
+	// the loss against old follows below
+	silent := slices.DeleteFunc(status.Members(c.Tree, c.Res), func(m string) bool { return m != old && !c.Silent(m) })
+	if x := rolerules.ReachOf(c.Tree, s.Res, s.Host, silent); x.Fetch > 0 {
+		s.Warn("%s has %s that %s lacks, and will need marsadm invalidate; marsadm failover %s would fetch them first",
+			strings.Join(x.Sources, " or "), status.SizeText(x.Fetch), s.Host, s.Res)
+	} else if x.Fuller != "" {
+		s.Warn("%s has writes that %s lacks, and will need marsadm invalidate", x.Fuller, s.Host)
+	}
+	if lost > 0 {
+		s.WarnOfLoss("%s lacks %s that were written on %s: the device goes on without them%s",
+			s.Host, rules.Loss{Bytes: lost, Seconds: seconds}, old, age)
+	} else if !unlogged {
+		s.Warn("%s has everything that %s is known to have written; the device goes on without later writes of %s%s", s.Host, old, old, age)
+	}
+}
+
+// WarnLack warns of the volumes that leave the resource when this host takes over, and names the members that have them.
+func WarnLack(s *control.Session, lacks []volume.Volume, silent []string) {
+	if len(lacks) == 0 {
+		return
+	}
+	s.WarnOfLoss("%s", volumerules.LackText(s.Res, s.Host, lacks))
+	if better := volumerules.WithAllVolumes(s.Tree, s.Res, silent...); len(better) > 0 {
+		s.Warn("%s has all volumes, and is the better choice as primary of %s", strings.Join(better, " or "), s.Res)
+	}
+}
+
+// WarnPurge warns of the logs that a purge deletes.
+func WarnPurge(s *control.Session, batch []change.Op, logs []logfile.Info) {
+	l := rules.Loss{Seconds: -1}
+	size := make(map[string]logfile.Info)
+	for _, i := range logs {
+		size[schema.Log.For(s.Res, i.Name).Path] = i
+	}
+	var oldest, newest time.Time
+	for _, o := range batch {
+		i, ok := size[o.Path]
+		if !ok {
+			continue
+		}
+		l.Bytes += i.Size
+		l.Logs = append(l.Logs, i.Name.String())
+		if oldest.IsZero() || i.ModTime.Before(oldest) {
+			oldest = i.ModTime
+		}
+		if i.ModTime.After(newest) {
+			newest = i.ModTime
+		}
+	}
+	if l.Bytes == 0 {
+		return
+	}
+	ago := func(t time.Time) time.Duration { return s.Env.Now().Sub(t).Round(time.Second) }
+	when := fmt.Sprintf("%s ago", ago(newest))
+	if ago(oldest) != ago(newest) {
+		when = fmt.Sprintf("between %s and %s ago", ago(oldest), ago(newest))
+	}
+	s.WarnOfLoss("deleting %s that belong to no member's history, last written %s: %s", l, when, strings.Join(l.Logs, " "))
+}
+
+// warnDefect warns if verify has found the copy of a host wrong. effect tells what the command makes of that.
+func warnDefect(s *control.Session, host, effect string) {
+	d := verifystate.Verdicts(s.Tree, s.Res, symlinktree.Members(s.Tree, s.Res))[host].Defect
+	if d.Kind == schema.DefectOdd || d.Kind == schema.DefectUnreadable {
+		s.Warn("verify has found %s of the copy of %s on %s wrong or unreadable: %s. "+
+			"marsadm verify --repair %s corrects the copy", status.SizeText(d.Bytes), s.Res, host, effect, s.Res)
+	}
+}
+
+// WarnServesDefect is warnDefect for a host that becomes primary.
+func WarnServesDefect(s *control.Session) { warnDefect(s, s.Host, "applications will read that part") }
+
+// WarnCopiesDefect is warnDefect for the source of a full sync.
+func WarnCopiesDefect(s *control.Session) {
+	warnDefect(s, schema.Primary.Of(s.Res).Get(s.Tree), "a full sync copies wrong content")
+}

@@ -1,0 +1,114 @@
+package poolops
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"mars/cluster/internal/command/control"
+	"mars/cluster/internal/command/ops/operation"
+	"mars/cluster/internal/command/ops/pastops"
+	"mars/cluster/internal/command/ops/replicaops"
+	"mars/cluster/internal/command/rules"
+	"mars/cluster/internal/command/rules/poolrules"
+	"mars/cluster/internal/command/rules/replicarules"
+	"mars/cluster/internal/model/membership"
+	"mars/cluster/internal/model/pool"
+	"mars/cluster/internal/model/refusal"
+	"mars/internal/format/schema"
+	"mars/internal/sys/lists"
+	"mars/symlinktree"
+)
+
+// DeleteResource deletes a resource. If it has replicas in pools, their nodes delete the disks.
+func DeleteResource(ctx context.Context, s *control.Session, inUse bool) error {
+	if end := membership.Deletion(s.Tree, s.Res); end.State == membership.Decided {
+		if err := replicaops.RepeatEnd(ctx, s, end); err != nil || s.NoWait || !s.DaemonRuns() {
+			return err
+		}
+		return awaitReleased(ctx, s)
+	}
+	if !schema.Placed.Of(s.Res).Exists(s.Tree) {
+		return replicaops.DeleteResource(ctx, s, inUse)
+	}
+	s = s.Quietly()
+	members := symlinktree.Members(s.Tree, s.Res)
+	if !s.Follows(members) || replicarules.CheckDeviceClosed(s.Tree, s.Res, inUse) != nil {
+		if err := askDeviceClosed(ctx, s, inUse); err != nil {
+			return err
+		}
+	}
+	if err := poolrules.CheckDeletePlaced(s.Tree, s.Res); err != nil && !s.Force {
+		return err
+	}
+	for _, m := range members {
+		if err := pastops.CheckSnapshotsUnused(ctx, s.On(m)); err != nil {
+			return err
+		}
+	}
+	lost := operation.DeletionLoss(s)
+	operation.WarnLoss(s, lost)
+	warnMixedDisks(s, members)
+	asks := s.Consent != nil && !s.Force && !s.DryRun
+	if len(lost) > 0 && asks && !s.Consent(fmt.Sprintf("Delete %s on all nodes?", s.Res)) {
+		return refusal.WouldLoseData.New("answer yes to delete it", "the deletion was not confirmed")
+	}
+	if err := replicaops.CloseForDeletion(ctx, s, func() error { return askDeviceClosed(ctx, s, inUse) }); err != nil {
+		return err
+	}
+	return deleteClosed(ctx, s)
+}
+
+// warnMixedDisks names the pool disks of a resource that also has other disks. These stay, but can be behind.
+func warnMixedDisks(s *control.Session, members []string) {
+	stays := func(m string) bool {
+		return !pool.IsMember(s.Tree, s.Res, m) || schema.Protected.Of(s.Res, m).Get(s.Tree)
+	}
+	if deleted, kept := slices.DeleteFunc(slices.Clone(members), stays), lists.Filter(members, stays); len(deleted) > 0 && len(kept) > 0 {
+		s.WarnOfLoss("%s loses its pool disks on %s, with all writes that the disks on %s lack", s.Res, rules.Words(deleted), rules.Words(kept))
+	}
+}
+
+// deleteClosed deletes a resource whose deletion is announced, and waits until its pool disks are deleted.
+func deleteClosed(ctx context.Context, s *control.Session) error {
+	if err := replicaops.DeleteClosed(ctx, s); err != nil {
+		return err
+	}
+	if s.NoWait || s.DryRun || !s.DaemonRuns() {
+		s.Done("deleted resource %s; marsd deletes its pool disks", s.Res)
+		return nil
+	}
+	if err := awaitReleased(ctx, s); err != nil {
+		return err
+	}
+	if _, err := s.Tree.Rescan(rules.ResourceDirs(s.Tree, s.Res)...); err != nil {
+		return err
+	}
+	if !schema.Placed.Of(s.Res).Exists(s.Tree) && len(symlinktree.Members(s.Tree, s.Res)) == 0 {
+		// The logs are left, and the links that members have published meanwhile.
+		if err := s.Apply(replicarules.PlanDelete(s.Tree.Snapshot(), s.Res, replicaops.DeletableLogs(s))); err != nil {
+			return err
+		}
+	}
+	if len(pool.Releases(s.Tree, s.Res)) > 0 {
+		s.Done("deleted resource %s", s.Res)
+	} else {
+		s.Done("deleted resource %s and its pool disks", s.Res)
+	}
+	return nil
+}
+
+// askDeviceClosed makes the primary count the users of its device. It refuses if there is one, or no answer.
+func askDeviceClosed(ctx context.Context, s *control.Session, inUse bool) error {
+	if primary := schema.Primary.Of(s.Res).Get(s.Tree); schema.Disk.Of(s.Res, primary).Exists(s.Tree) {
+		switch silent, err := s.Ask(ctx, []string{primary}, string(s.Res), control.ExchangeChanges); {
+		case s.Force:
+		case err != nil:
+			return err
+		case slices.Contains(silent, primary):
+			return refusal.New("bring it back, or --force",
+				"its primary %s does not answer, and its device may be in use", primary)
+		}
+	}
+	return replicarules.CheckDeviceClosed(s.Tree, s.Res, inUse)
+}

@@ -1,0 +1,231 @@
+package poolops
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"mars/cluster/internal/command/change"
+	"mars/cluster/internal/command/control"
+	"mars/cluster/internal/command/ops/operation"
+	"mars/cluster/internal/command/ops/volumeops"
+	"mars/cluster/internal/command/rules"
+	"mars/cluster/internal/command/rules/poolrules"
+	"mars/cluster/internal/command/rules/volumerules"
+	"mars/cluster/internal/model/exclusion"
+	"mars/cluster/internal/model/pool"
+	"mars/cluster/internal/model/refusal"
+	"mars/internal/format/schema"
+	"mars/internal/format/volume"
+	"mars/symlinktree"
+)
+
+// onPrimary runs a command about the volumes of a placed resource on behalf of its primary, with the latest links.
+func onPrimary(ctx context.Context, s *control.Session, name string,
+	run func(*control.Session, volumerules.LayoutInput) error) error {
+	return s.Alone(ctx, func() error {
+		silent, err := s.WaitCluster(ctx, string(s.Res), control.ExchangeChanges)
+		if err != nil {
+			return err
+		}
+		primary := schema.Primary.Of(s.Res).Get(s.Tree)
+		if !schema.Disk.Of(s.Res, primary).Exists(s.Tree) || slices.Contains(silent, primary) {
+			return refusal.New(fmt.Sprintf("on a member: marsadm failover %s", s.Res), "it has no primary that answers")
+		}
+		s := s.On(primary)
+		if err := volumeops.AwaitOwnRole(ctx, s); err != nil {
+			return err
+		}
+		awaitSameVolumes(ctx, s, silent)
+		return run(s, volumerules.LayoutInput{Res: s.Res, Host: primary, Name: name, Silent: silent, Force: s.Force})
+	})
+}
+
+// awaitBriefly gives the running replicas a moment, until missing returns "" for their hosts. The rules refuse the
+// command if that is not enough.
+func awaitBriefly(ctx context.Context, s *control.Session, what string, silent []string, missing func(host string) string) {
+	ctx, cancel := s.Within(ctx, volumeops.RolePatience)
+	defer cancel()
+	err := awaitReplicas(ctx, s, what, pool.AwaitedReplicas(s.Tree, s.Res), func(r schema.PlacedReplica) string {
+		if slices.Contains(silent, r.Host) || !schema.IsAttached.Of(s.Res, r.Host).Get(s.Tree) {
+			return ""
+		}
+		return missing(r.Host)
+	})
+	if err != nil {
+		s.Detail("%v", err)
+	}
+}
+
+// awaitSameVolumes lets the replicas follow the previous change of the volumes.
+func awaitSameVolumes(ctx context.Context, s *control.Session, silent []string) {
+	awaitBriefly(ctx, s, "all replicas have all volumes", silent, func(host string) string {
+		for _, v := range schema.Layout.Of(s.Res).Get(s.Tree).Volumes() {
+			if volumerules.DiskSizeOf(s.Tree, s.Res, host, v.Name) == 0 {
+				return host + " has not opened all disks"
+			}
+		}
+		return volumerules.MissingSize(s.Tree, s.Res, host)
+	})
+}
+
+// awaitCopiedVolumes lets the replicas end a short full sync, such as that of a volume that has just been added. A
+// resource with several volumes cannot be resized before.
+func awaitCopiedVolumes(ctx context.Context, s *control.Session, silent []string) {
+	if schema.Layout.Of(s.Res).Get(s.Tree).IsPlain() {
+		return
+	}
+	awaitBriefly(ctx, s, "all replicas have copied all volumes", silent, func(host string) string {
+		if volumerules.NeedsCopy(s.Tree, s.Res, host) {
+			return host + " has not ended its full sync"
+		}
+		return ""
+	})
+}
+
+// orderDisks gives an order to all replicas in pools, and waits for their disks. It withdraws the order if one fails.
+func orderDisks(ctx context.Context, s *control.Session, order schema.OrderedDisk) error {
+	if err := s.Apply([]change.Op{change.Set(schema.DiskOrder.Of(s.Res).To(order))}); err != nil {
+		return err
+	}
+	err := awaitDisks(ctx, s, pool.AwaitedReplicas(s.Tree, s.Res), order.Token)
+	if failed := (*diskError)(nil); errors.As(err, &failed) {
+		if undoErr := s.Undoing().Apply(poolrules.PlanWithdrawOrder(s.Tree, s.Res)); undoErr != nil {
+			return undoErr
+		}
+		return err
+	}
+	return operation.WithHint(err, "repeat the command")
+}
+
+// Resize enlarges the pool disks of a volume, if it has some, and then the volume.
+func Resize(ctx context.Context, s *control.Session, name string, size int64, keepContent bool) error {
+	if !schema.Placed.Of(s.Res).Exists(s.Tree) {
+		return volumeops.Resize(ctx, s, name, size, keepContent)
+	}
+	if keepContent {
+		return refusal.New("leave --keep-content out", "the new part of a pool disk has no content to keep")
+	}
+	return onPrimary(ctx, s, name, func(s *control.Session, in volumerules.LayoutInput) error {
+		v, err := volumerules.FindVolume(s.Tree, s.Res, name)
+		if err != nil {
+			return err
+		}
+		if err := poolrules.CheckNoNewVolume(s.Tree, s.Res); err != nil {
+			return err
+		}
+		if size > v.Size {
+			awaitCopiedVolumes(ctx, s, in.Silent)
+			_, err := volumerules.CheckResize(s.Tree, s.Res, s.Host, name, v.Size)
+			err = cmp.Or(poolrules.CheckRoom(s.Tree, s.Res, in.Silent, name, size), err,
+				poolrules.CheckOtherDisks(s.Tree, s.Res, v, size),
+				volumerules.CheckLayoutText(schema.Layout.Of(s.Res).Get(s.Tree).Grow(name, size)))
+			if err == nil {
+				err = orderDisks(ctx, s, schema.OrderedDisk{Token: pool.NewID(), Volume: name, Size: size})
+			}
+			if err != nil || s.DryRun {
+				return err
+			}
+			if err := awaitDiskSizes(ctx, s, name, size); err != nil {
+				return err
+			}
+		}
+		if err := volumeops.Resize(ctx, s, name, size, false); err != nil {
+			return err
+		}
+		return s.Apply(poolrules.PlanWithdrawOrder(s.Tree, s.Res))
+	})
+}
+
+// awaitDiskSizes waits until the members with open disks have published their new size.
+func awaitDiskSizes(ctx context.Context, s *control.Session, name string, size int64) error {
+	if err := s.Trigger(control.ExchangeChanges); err != nil {
+		return err
+	}
+	return awaitReplicas(ctx, s, "the disks have grown", pool.AwaitedReplicas(s.Tree, s.Res), func(r schema.PlacedReplica) string {
+		if schema.IsAttached.Of(s.Res, r.Host).Get(s.Tree) && volumerules.DiskSizeOf(s.Tree, s.Res, r.Host, name) < size {
+			return r.Host + " has not published the size of its disk"
+		}
+		return ""
+	})
+}
+
+// AddPoolVolume adds a volume of zeroes, with a new disk for each replica in a pool.
+func AddPoolVolume(ctx context.Context, s *control.Session, name string, size int64) error {
+	hint := fmt.Sprintf("name a disk: marsadm add-volume %s %s DISK", s.Res, name)
+	return onPrimary(ctx, s, name, func(s *control.Session, in volumerules.LayoutInput) error {
+		if !pool.IsMember(s.Tree, s.Res, s.Host) {
+			return refusal.New(hint, "the replica of its primary is in no pool")
+		}
+		next := schema.Layout.Of(s.Res).Get(s.Tree)
+		switch v, exists := next.Find(name); {
+		case exists && v.Size != size:
+			return refusal.Exists.New(rules.SizeHint(volume.DeviceName(s.Res, name), v.Size, size),
+				"volume %s exists already with %d bytes", name, v.Size)
+		case !exists:
+			var err error
+			if next, err = preparePoolVolume(ctx, s, in, size); err != nil {
+				return err
+			}
+			if err := volumeops.OrderLayout(ctx, s, next); err != nil {
+				return err
+			}
+		}
+		if order := schema.DiskOrder.Of(s.Res); order.Get(s.Tree).Volume == name && !s.NoWait {
+			doneOrderErr := volumeops.DeleteDoneOrder(s)
+			diskOrderErr := s.Apply([]change.Op{change.Delete(order.Path)})
+			if err := cmp.Or(doneOrderErr, diskOrderErr); err != nil {
+				return err
+			}
+		}
+		return volumeops.ReportAdded(ctx, s, next, name)
+	})
+}
+
+// preparePoolVolume has the disks of a new volume made. It returns the layout to order.
+func preparePoolVolume(ctx context.Context, s *control.Session, in volumerules.LayoutInput, size int64) (volume.Layout,
+	error) {
+	next, err := volumerules.NewLayout(s.Tree, s.Res, in.Name, size)
+	if err == nil && !next.Same(exclusion.OrderedLayout(s.Tree, s.Res, s.Host)) {
+		err = volumerules.CheckAddVolume(s.Tree, in)
+	}
+	if err != nil {
+		return nil, err
+	}
+	order, open := pool.NewVolume(s.Tree, s.Res)
+	if !open || order.Volume != in.Name || order.Size != size {
+		err := poolrules.CheckNoNewVolume(s.Tree, s.Res)
+		if err == nil {
+			err = poolrules.CheckRoom(s.Tree, s.Res, in.Silent, in.Name, size)
+		}
+		if err == nil {
+			err = volumeops.ForgetDisks(ctx, s, in)
+		}
+		if err != nil {
+			return nil, err
+		}
+		order = schema.OrderedDisk{Token: pool.NewID(), Volume: in.Name, Size: size,
+			Start: schema.Size.Of(s.Res).Get(s.Tree)}
+	}
+	if err := orderDisks(ctx, s, order); err != nil {
+		return nil, err
+	}
+	if _, err := s.Tree.Rescan(rules.ResourceDirs(s.Tree, s.Res)...); err != nil {
+		return nil, err
+	}
+	block := cmp.Or(schema.BlockSize.Of(s.Res).Get(s.Tree), symlinktree.DefaultBlockSize)
+	return next, s.Apply([]change.Op{change.Set(schema.VolumeBlockSize.Of(s.Res, in.Name).To(block))})
+}
+
+// RemoveVolume removes a volume. For a resource in pools it works on any node.
+func RemoveVolume(ctx context.Context, s *control.Session, name string) error {
+	if !schema.Placed.Of(s.Res).Exists(s.Tree) {
+		return volumeops.RemoveVolume(ctx, s, name)
+	}
+	return onPrimary(ctx, s, name, func(s *control.Session, in volumerules.LayoutInput) error {
+		s.NoWait = false // the disks are released after the removal
+		return volumeops.RemoveOnPrimary(ctx, s, in)
+	})
+}

@@ -1,0 +1,88 @@
+package poolops
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"mars/cluster/internal/command/control"
+	"mars/cluster/internal/command/ops/archiveops"
+	"mars/cluster/internal/command/ops/pastops"
+	"mars/cluster/internal/command/rules"
+	"mars/cluster/internal/model/buildtag"
+	"mars/cluster/internal/model/pool"
+	"mars/cluster/internal/model/refusal"
+	"mars/cluster/internal/storage/archive"
+	"mars/internal/format/schema"
+	"mars/internal/format/volume"
+	"mars/internal/sys/lists"
+)
+
+// RestoreAs makes the session's resource as a clone of a moment of an archive. q tells where the replicas go; its first
+// node is this one. An incomplete restore of the same moment is continued.
+func RestoreAs(ctx context.Context, s *control.Session, src archiveops.Source, q pool.Request) error {
+	if err := s.NeedDaemon(ctx); err != nil {
+		return err
+	}
+	if !buildtag.Supports(s.Tree, s.Node, schema.FeedSupport) {
+		return refusal.New("systemctl reload marsd", "marsd on %s is of an older release, and cannot take the data of a restore", s.Node)
+	}
+	begun, err := src.Unfinished(s)
+	if err == nil && !begun.IsRestore() && (rules.Exists(s.Tree, string(s.Res)) || schema.Placed.Of(s.Res).Exists(s.Tree)) {
+		err = cloneExists(s)
+	}
+	if err != nil {
+		return err
+	}
+	if err := checkClonePrimary(s, begun); err != nil {
+		return err
+	}
+	return src.Continuing(s, begun).WithPlace(ctx, s, func(p *archive.Place) error {
+		q.Clone = src.Order(s, p.At.String(), p.Chain.Name)
+		if begun.IsRestore() && !q.Clone.Continues(begun) {
+			return refusal.Exists.New(fmt.Sprintf("marsadm why %s shows the command that continues it; or choose another name", s.Res),
+				"%s is an incomplete restore of another moment", s.Res)
+		}
+		return restorePlace(ctx, s, p, q, begun.IsRestore())
+	})
+}
+
+// restorePlace carries out the order q.Clone.
+func restorePlace(ctx context.Context, s *control.Session, p *archive.Place, q pool.Request, begun bool) (err error) {
+	volumes := lists.Map(p.Layout.Volumes(), func(v volume.Volume) cloneVolume { return cloneVolume{v.Name, v.Size, p.BlockSizes[v.Name]} })
+	q.Size = volumes[0].size
+	q.Block = volumes[0].block
+	if s.DryRun {
+		if !begun {
+			err = Provision(ctx, s, q)
+		}
+		if err == nil {
+			s.Journal.NoteChange()
+			s.Plan("would restore %s", archiveops.Describe(s, p))
+			tellUnrestored(s, q)
+		}
+		return err
+	}
+	if err = provisionClone(ctx, whileReplicasLive(s), q, volumes[1:]); err == nil {
+		c := newCopying(s)
+		c.Timeout = control.NoTimeout // the feed limits each pause instead
+		err = pastops.WithFeed(ctx, s, c.token, archiveops.Content(p, begun), func(ctx context.Context) error {
+			if err := c.run(ctx, q.Clone, false); err != nil {
+				return err
+			}
+			c.Timeout = s.Timeout
+			return c.finish(ctx)
+		})
+	}
+	if err == nil {
+		s.Reached(p.At.String())
+		s.Done("restored %s, as the resource %s", archiveops.Describe(s, p), s.Res)
+		tellUnrestored(s, q)
+		return nil
+	}
+	warnIncomplete(s)
+	if _, faulty := errors.AsType[*archive.ObjectError](err); faulty {
+		return refusal.Failed.New("bring the object back and repeat the command, or restore another moment", "the restore is incomplete: %v", err)
+	}
+	return err
+}

@@ -1,0 +1,155 @@
+package remoteops
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"mars/cluster/internal/command/change"
+	"mars/cluster/internal/command/control"
+	"mars/cluster/internal/command/ops/operation"
+	"mars/cluster/internal/command/ops/roleops"
+	"mars/cluster/internal/command/rules/remoterules"
+	"mars/cluster/internal/command/rules/rolerules"
+	"mars/cluster/internal/model/refusal"
+	"mars/cluster/internal/model/remote"
+	"mars/internal/format/schema"
+	"mars/symlinktree"
+)
+
+// maxPatience is how long the primary slows its writer down for one handover.
+const maxPatience = 2 * time.Minute
+
+// Live makes the host primary while the device stays open. A maxPause of 0 is the default.
+func Live(ctx context.Context, s *control.Session, maxPause time.Duration, ignoreSync bool) error {
+	maxPause = cmp.Or(maxPause, remoterules.DefaultMaxPause)
+	switch {
+	case s.Force:
+		return refusal.Usage("--live needs the old primary, so it cannot be combined with --force")
+	case maxPause < remoterules.MinMaxPause:
+		return refusal.Usage("--max-pause must be at least %v", remoterules.MinMaxPause)
+	}
+	s = roleops.UntilDrained(s)
+	if _, err := refresh(ctx, s); err != nil {
+		return err
+	}
+	old, ok := schema.Primary.Of(s.Res).Lookup(s.Tree)
+	if !ok || old == s.Host || !schema.IsPrimary.Of(s.Res, old).Get(s.Tree) { // no writer has to pause
+		return roleops.Primary(ctx, s, ignoreSync)
+	}
+	o, ok := remote.Writer(s.Tree, s.Res)
+	if ok && o.Host != s.Host && remoterules.IsFollowed(s.Tree, s.Res, o) {
+		return refusal.New(fmt.Sprintf("marsadm set-follow %s off", s.Res), "the role follows the writer on %s", o.Host)
+	}
+	if err := checkLive(s, ignoreSync); err != nil {
+		return err
+	}
+	if err := s.Watch(); err != nil {
+		return err
+	}
+	operation.WarnServesDefect(s)
+	link := schema.LiveOrder.Of(s.Res)
+	order := schema.LiveHandover{To: s.Host, MaxPause: maxPause, Patience: maxPatience, IgnoreSync: ignoreSync}
+	if err := s.Apply([]change.Op{change.Set(link.To(order))}); err != nil || s.NoWait || s.DryRun {
+		return err
+	}
+	stamp := link.Read(s.Tree).Stamp
+	err := awaitDesignation(ctx, s, old, stamp)
+	if link.Read(s.Tree).Stamp == stamp {
+		err = errors.Join(err, s.Undoing().Apply([]change.Op{change.Delete(link.Path)}))
+	}
+	if err != nil {
+		return err
+	}
+	return awaitHandover(ctx, s, cmp.Or(o.Host, old))
+}
+
+func checkLive(s *control.Session, ignoreSync bool) error {
+	return rolerules.CheckPrimary(s.Tree.Snapshot(), rolerules.PrimaryInput{Res: s.Res, Host: s.Host, IgnoreSync: ignoreSync, Live: true})
+}
+
+// SuggestLive adds a live handover to the hint of a handover that was refused for an open device, if one is possible.
+func SuggestLive(s *control.Session, err error) error {
+	if r, ok := errors.AsType[*refusal.Error](err); ok && r.Code == refusal.InUse {
+		t := s.Tree.Snapshot()
+		reads := slices.ContainsFunc(remote.Openings(t, s.Res), func(o remote.Opening) bool { return o.ReadOnly })
+		if (reads || schema.OpenCount.Of(s.Res, schema.Primary.Of(s.Res).Get(t)).Get(t) > 0) && checkLive(s, true) == nil {
+			r.Hint += fmt.Sprintf("; or marsadm primary %s --live moves the role under an open device", s.Res)
+		}
+	}
+	return err
+}
+
+func awaitDesignation(ctx context.Context, s *control.Session, old string, order symlinktree.Stamp) error {
+	return s.AwaitChecked(ctx, old+" has handed the role over", func(t *symlinktree.Snapshot) (bool, string, error) {
+		switch primary, state := schema.Primary.Of(s.Res).Read(t), schema.Serving.Of(s.Res, old).Get(t); {
+		case primary.V == s.Host:
+			return true, "", nil
+		case primary.V != old || primary.Stamp > order || schema.LiveOrder.Of(s.Res).Read(t).Stamp != order:
+			return false, "", refusal.New("repeat the command when that has ended", "another command changes the role")
+		case state.Failed == order:
+			return false, "", refusal.New(fmt.Sprintf("marsadm why %s; a slow line needs a longer --max-pause", s.Res),
+				"%s stays primary: %s", old, state.Problem)
+		case !s.Status().Alive(old): // not Silent: the writeback of the handover can delay heartbeats on a slow machine
+			return false, "", rolerules.CheckReachable(t, s.Res, old, []string{old})
+		}
+		return false, s.Host + " is catching up", nil
+	})
+}
+
+// awaitHandover waits for the role. If the old primary had no clients, it also waits until the new device can write.
+// wrote is the node that had the right to write before.
+func awaitHandover(ctx context.Context, s *control.Session, wrote string) error {
+	if err := roleops.AwaitPrimary(ctx, s); err != nil {
+		return err
+	}
+	if err := awaitOpeners(ctx, s); err != nil {
+		return err
+	}
+	if err := operation.AwaitOpenings(ctx, s); err != nil {
+		return err
+	}
+	writer := remote.Serving(s.Tree, s.Res).Writer
+	for _, o := range remote.Openings(s.Tree, s.Res) {
+		unpublished := writer == 0 && o.Host == wrote && o.State.OpenCount > 0 // the primary publishes its writer after its device
+		if o.ID != writer && !unpublished {
+			continue
+		}
+		if o.Host != s.Host {
+			s.Done("the users of %s on %s go on, and their requests cross the network", s.Res, o.Host)
+		}
+		return nil
+	}
+	return awaitReturn(ctx, s, 0)
+}
+
+// awaitOpeners waits until the devices in use have reached the new primary. If one does not, marsd returns the role.
+func awaitOpeners(ctx context.Context, s *control.Session) error {
+	begin := s.Env.Clock()
+	return s.AwaitChecked(ctx, "the open devices have reached "+s.Host, func(t *symlinktree.Snapshot) (bool, string, error) {
+		if err := rolerules.CheckDesignated(t, s.Res, s.Host); err != nil {
+			return false, "", err
+		}
+		for _, o := range remote.Openings(t, s.Res) {
+			switch {
+			case !o.NeedsLineTo(s.Host) || o.State.OpenCount == 0 || o.State.Primary == s.Host || s.Status().Silent(o.Host):
+			case s.Env.Clock().Sub(begin) > 3*remoterules.ReturnAfter:
+				return false, "", refusal.New(fmt.Sprintf("marsadm why %s", s.Res), "the users on %s wait: %s", o.Host, o.State.Problem)
+			default:
+				return false, o.Host + " is connecting", nil
+			}
+		}
+		return true, "", nil
+	})
+}
+
+// SetFollow sets whether the role follows the writer.
+func SetFollow(s *control.Session, on bool) error {
+	if err := rolerules.CheckRelease(s.Tree, schema.Forwards); err != nil && on {
+		return err
+	}
+	return s.Apply([]change.Op{change.Set(schema.Follow.Of(s.Res).To(on))})
+}

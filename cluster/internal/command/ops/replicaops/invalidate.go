@@ -1,0 +1,293 @@
+package replicaops
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"mars/cluster/internal/command/change"
+	"mars/cluster/internal/command/control"
+	"mars/cluster/internal/command/ops/operation"
+	"mars/cluster/internal/command/ops/pastops"
+	"mars/cluster/internal/command/ops/roleops"
+	"mars/cluster/internal/command/rules"
+	"mars/cluster/internal/command/rules/replicarules"
+	"mars/cluster/internal/command/rules/volumerules"
+	"mars/cluster/internal/model/exclusion"
+	"mars/cluster/internal/model/loss"
+	"mars/cluster/internal/model/refusal"
+	"mars/internal/format/schema"
+	"mars/symlinktree"
+)
+
+// Invalidate discards the replica and copies what differs. With full it compares everything.
+func Invalidate(ctx context.Context, s *control.Session, full bool) error {
+	return s.Alone(ctx, func() error { return invalidate(ctx, s, full, Unattended{}) })
+}
+
+// ConfirmSound cautions against Invalidate of a replica that does not need it, and reports whether to go on.
+func ConfirmSound(s *control.Session) bool {
+	return !replicarules.IsSoundSecondary(s.Status()) || s.Caution(fmt.Sprintf("Invalidate %s, too?", s.Res),
+		"the replica of %s on %s has no known fault: invalidate makes it inconsistent until its sync has ended, and can end its snapshots",
+		s.Res, s.Host) == nil
+}
+
+// Unattended has what differs for an invalidation that marsd runs by itself.
+type Unattended struct {
+	Stamp     symlinktree.Stamp // of the switches that it turns off, which tells them from those of an administrator
+	NeedsKept func() bool       // reports whether it is a loss if the replica cannot keep its state
+	// SaveLost is set for a rejoin. It saves the writes that the primary lacks, right before the replica is discarded.
+	SaveLost func(context.Context) error
+}
+
+// ask fetches the latest links of the members, and returns the dead ones. A rejoin asks only the primary, and only before it
+// discards the replica: all members keep the logs from a fork on.
+func (u Unattended) ask(ctx context.Context, s *control.Session, discards bool) (dead []string, err error) {
+	switch {
+	case u.SaveLost == nil:
+		return s.WaitCluster(ctx, string(s.Res), control.ExchangeChanges)
+	case discards:
+		return s.Ask(ctx, []string{schema.Primary.Of(s.Res).Get(s.Tree)}, string(s.Res), control.ExchangeChanges)
+	}
+	_, err = s.Tree.Rescan(s.Res.Dir())
+	return nil, err
+}
+
+// resync is askResync, unless an interrupted invalidation has discarded the position. Then the map of that one counts.
+func (u Unattended) resync(ctx context.Context, s *control.Session, full, lacks bool) (resync, error) {
+	token := schema.Resync.Of(s.Res, s.Host).Read(s.Tree)
+	if u.Stamp != 0 && !full && token.State == schema.Present && token.Stamp > u.Stamp {
+		return resync{ResyncOffer: schema.ResyncOffer{Token: token.Text}}, nil
+	}
+	return askResync(ctx, s, full, lacks)
+}
+
+// Invalidate discards the replica and copies what differs.
+func (u Unattended) Invalidate(ctx context.Context, s *control.Session) error {
+	return s.Alone(ctx, func() error { return invalidate(ctx, s, false, u) })
+}
+
+func invalidate(ctx context.Context, s *control.Session, full bool, u Unattended) error {
+	if err := u.admit(ctx, s); err != nil {
+		return err
+	}
+	now := s.Status().Report(s.Host) // first, because a closed disk has no current state
+	src, err := replicarules.FindSource(s.Tree, s.Res, s.Host)
+	if err == nil && !s.Force {
+		err = replicarules.CheckNewLog(now, src)
+	}
+	if err != nil {
+		return err
+	}
+	if err := operation.RefuseLoss(s, operation.LossOn(s, loss.RightBlocks, s.Host), nil); err != nil {
+		return err
+	}
+	u.warnOfLoss(s)
+	until := []schema.Flag{schema.IsSyncing, schema.IsCopying, schema.IsReplaying, schema.IsAttached}
+	if s.Force {
+		// a running sync would publish how much it has copied, and replay its position
+		until = []schema.Flag{schema.IsSyncing, schema.IsAttached}
+	}
+	before := replicarules.PlanRestoreSwitches(s.Tree, s.Res, s.Host)
+	volumesDiffer := volumerules.VolumesDiffer(s.Tree, s.Res, s.Host, src.Host)
+	if err := closeDiskAt(ctx, s, u.Stamp, until); err != nil {
+		return err
+	}
+	x, err := u.resync(ctx, s, full || volumesDiffer, replicarules.LacksLog(now))
+	if err == nil {
+		err = u.secureReplica(ctx, s, src.Host)
+	}
+	if err != nil {
+		return errors.Join(err, s.Apply(before)) // the replica is still intact
+	}
+	if volumesDiffer && !full {
+		x.Why = "its volumes may differ from those of the primary"
+	}
+	s.Summarize("discard the replica of %s on %s, and copy what differs from %s", s.Res, s.Host, src.Host)
+	x.printAmounts(s, volumerules.DataSize(s.Tree, s.Res))
+	for range joinRounds {
+		again, err := u.invalidateOnce(ctx, s, x)
+		if err != nil || !again {
+			return err
+		}
+	}
+	return fmt.Errorf("%w, %d times; try again", errRace, joinRounds)
+}
+
+// admit returns an error unless the replica may be invalidated now.
+func (u Unattended) admit(ctx context.Context, s *control.Session) error {
+	if err := errors.Join(s.NeedDaemon(ctx), s.NeedHost()); err != nil {
+		return err
+	}
+	if replicarules.CheckInvalidate(s.Tree, s.Res, s.Host, s.Force) != nil {
+		s.AskRunning(ctx) // a failover or the end of emergency mode may not be known here yet
+	}
+	if err := checkInvalidate(s); err != nil {
+		return err
+	}
+	if err := u.confirmSource(ctx, s, false); err != nil {
+		return err
+	}
+	if s.Force {
+		return nil
+	}
+	return operation.Admit(ctx, s, exclusion.Sync)
+}
+
+// checkInvalidate refuses an invalidation that the links on this node forbid.
+func checkInvalidate(s *control.Session) error {
+	if err := pastops.CheckOrderable(s); err != nil {
+		return err
+	}
+	return replicarules.CheckInvalidate(s.Tree, s.Res, s.Host, s.Force)
+}
+
+// warnOfLoss tells what the invalidation discards or puts at risk.
+func (u Unattended) warnOfLoss(s *control.Session) {
+	operation.WarnLoss(s, operation.LossOn(s, loss.RightBlocks|loss.TiedBlocks, s.Host))
+	if u.SaveLost == nil {
+		operation.WarnOnlyHere(s, rules.OthersOf(s.Tree, s.Res, s.Host), "")
+		roleops.WarnStopsConfirming(s, []change.Op{change.Set(schema.SyncStatus.Of(s.Res, s.Host).To(0))})
+	}
+	operation.WarnCopiesDefect(s)
+}
+
+// secureReplica takes the last steps before the closed replica is discarded. It keeps its state, confirms that source
+// is still the source of the sync, and saves the lost writes.
+func (u Unattended) secureReplica(ctx context.Context, s *control.Session, source string) error {
+	if err := keepState(ctx, s, u.NeedsKept); err != nil {
+		return err
+	}
+	if !s.Force && !s.DryRun {
+		if err := u.confirmSameSource(ctx, s, source); err != nil {
+			return err
+		}
+	}
+	if u.SaveLost == nil {
+		return nil
+	}
+	return u.SaveLost(ctx)
+}
+
+// confirmSource asks the members for their latest links, and refuses if the replica cannot be copied again from the primary. With
+// --force a silent primary causes only a warning.
+func (u Unattended) confirmSource(ctx context.Context, s *control.Session, discards bool) error {
+	dead, err := u.ask(ctx, s, discards)
+	if err != nil {
+		return err
+	}
+	if err := checkInvalidate(s); err != nil {
+		return err
+	}
+	if p := schema.Primary.Of(s.Res).Get(s.Tree); slices.Contains(dead, p) {
+		const silent = "%s, the primary to copy from, does not answer: "
+		if !s.Force {
+			return refusal.WouldLoseData.New(fmt.Sprintf("marsadm why %s; --force discards the replica anyway", s.Res),
+				silent+"the replica on %s is unchanged", p, s.Host)
+		}
+		s.Warn(silent+"until it does the replica on %s is not consistent", p, s.Host)
+	}
+	return nil
+}
+
+// confirmSameSource repeats confirmSource right before the replica is discarded: closeDisk and askResync can take minutes. It also
+// refuses if another host has become primary, because that host may lack writes of the replica.
+func (u Unattended) confirmSameSource(ctx context.Context, s *control.Session, source string) error {
+	if err := u.confirmSource(ctx, s, true); err != nil {
+		return err
+	}
+	if p := schema.Primary.Of(s.Res).Get(s.Tree.Snapshot()); p != source {
+		return refusal.New(fmt.Sprintf("marsadm why %s", s.Res),
+			"the primary has changed from %s to %s; the replica on %s is unchanged", source, p, s.Host)
+	}
+	return nil
+}
+
+// CloseDisk turns off all switches of the resource, and waits until these links are 0. If that fails, it restores the switches. With
+// --force it does not wait for a dead host.
+func CloseDisk(ctx context.Context, s *control.Session, until ...schema.Flag) error {
+	return closeDiskAt(ctx, s, 0, until)
+}
+
+// closeDiskAt is CloseDisk with a stamp for the switches; 0 stands for a fresh one.
+func closeDiskAt(ctx context.Context, s *control.Session, stamp symlinktree.Stamp, until []schema.Flag) error {
+	if stamp == 0 && s.HostRuns() { // marsd closes only the disk of a secondary, which no device needs
+		if err := operation.AwaitFree(ctx, s, s.Host, false); err != nil {
+			return err // --force does not apply here: the device has users
+		}
+	}
+	if err := pastops.CheckSnapshotsUnused(ctx, s); err != nil {
+		return err
+	}
+	back := replicarules.PlanRestoreSwitches(s.Tree, s.Res, s.Host)
+	var off []change.Op
+	for _, sw := range replicarules.CloseOrder {
+		link := sw.Of(s.Res, s.Host)
+		switch path, value := link.To(false); {
+		case stamp != 0 && !link.Get(s.Tree): // it keeps its stamp
+		case stamp > link.Read(s.Tree).Stamp:
+			off = append(off, change.SetAt(path, value, stamp))
+		default:
+			off = append(off, change.Set(path, value))
+		}
+	}
+	if err := s.Apply(off); err != nil {
+		return err
+	}
+	if s.Force && !s.DryRun && !s.HostRuns() {
+		return nil
+	}
+	if err := awaitOff(ctx, s, until...); err != nil {
+		return errors.Join(err, s.Apply(back))
+	}
+	return nil
+}
+
+// invalidateOnce discards the replica and starts a new copy at the fork, or at the present log of the primary. again is true if that
+// log was deleted meanwhile.
+func (u Unattended) invalidateOnce(ctx context.Context, s *control.Session, x resync) (again bool, err error) {
+	src, err := replicarules.FindSource(s.Tree, s.Res, s.Host)
+	if err != nil {
+		return false, err
+	}
+	src = replicarules.FromFork(s.Tree.Snapshot(), s.Res, src, x.ResyncOffer)
+	// This can fail, so it comes before anything is discarded.
+	start, err := replicarules.PlanStartOver(s.Tree.Snapshot(), s.Res, s.Host, src)
+	if err != nil {
+		return false, err
+	}
+	// The sync reads at its start what it has to compare.
+	if err := s.Apply(append(x.ops(s.Tree, s.Res, s.Host), replicarules.PlanDiscardReplica(s.Tree.Snapshot(), s.Res, s.Host, src)...)); err != nil {
+		return false, err
+	}
+	if err := purgeUnrecorded(s); err != nil {
+		return false, err
+	}
+	if err := s.Apply(start); err != nil {
+		return false, err
+	}
+	_, late := u.ask(ctx, s, false)
+	if late == nil && checkRace(s) != nil {
+		return true, nil
+	}
+	// The old replica is discarded already, so the new one is started even if the peers have not answered.
+	on := []change.Op{}
+	for _, sw := range []schema.Flag{schema.Attach, schema.Connect, schema.AllowReplay} {
+		on = append(on, change.Set(sw.Of(s.Res, s.Host).To(true)))
+	}
+	if err := s.Apply(on); err != nil {
+		return false, err
+	}
+	if err := s.Apply([]change.Op{change.Set(schema.AllowSync.Of(s.Res, s.Host).To(true))}); err != nil {
+		return false, err
+	}
+	if late != nil {
+		return false, pendingError(s, late, src.Host)
+	}
+	s.Done("%s copies what differs of resource %s from %s; marsadm view %s shows the progress", s.Host, s.Res, src.Host, s.Res)
+	if err := volumerules.CheckAllDisks(s.Tree, s.Res, s.Host); err != nil {
+		s.Warn("%v; %s", err, refusal.Hint(err))
+	}
+	return false, nil
+}

@@ -1,0 +1,143 @@
+package replicaops
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"mars/cluster/internal/command/change"
+	"mars/cluster/internal/command/control"
+	"mars/cluster/internal/command/ops/operation"
+	"mars/cluster/internal/command/ops/roleops"
+	"mars/cluster/internal/command/rules"
+	"mars/cluster/internal/command/rules/poolrules"
+	"mars/cluster/internal/command/rules/replicarules"
+	"mars/cluster/internal/model/loss"
+	"mars/cluster/internal/model/membership"
+	"mars/cluster/internal/model/refusal"
+	"mars/cluster/internal/model/setting"
+	"mars/cluster/status"
+	"mars/internal/format/schema"
+	"mars/symlinktree"
+)
+
+// CheckSilent refuses to remove another host by force if it has been heard after since and uses its disk: it would write its links again.
+func CheckSilent(s *control.Session, since symlinktree.Stamp) error {
+	last, ok := schema.Time.Of(s.Host).Lookup(s.Tree)
+	if s.Host == s.Node || !schema.Attach.Of(s.Res, s.Host).Get(s.Tree) || !ok || last <= since {
+		return nil
+	}
+	return refusal.InUse.New(fmt.Sprintf("on %s: marsadm down %s; marsadm leave-resource %s", s.Host, s.Res, s.Res),
+		"%s is alive and uses its disk; --force takes out only a silent host", s.Host)
+}
+
+// LeaveResource ends the membership of the host.
+func LeaveResource(ctx context.Context, s *control.Session) error {
+	err := s.Alone(ctx, func() error { return leaveResource(ctx, s) })
+	if !schema.Disk.Of(s.Res, s.Host).Exists(s.Tree) {
+		s.Units.Remove(ctx, s) // it takes the same lock
+	}
+	return err
+}
+
+func leaveResource(ctx context.Context, s *control.Session) error {
+	if end := membership.Leave(s.Tree, s.Res, s.Host); end.State == membership.Decided {
+		return RepeatEnd(ctx, s, end)
+	}
+	if s.Host == s.Node && setting.Protection.InForce(s.Tree, s.Res, s.Host) { // before the advice to detach, which closes the past
+		return rules.CheckUnprotected(s.Tree, s.Res, s.Host, "leave it")
+	}
+	if err := replicarules.CheckLeave(s.Tree, s.Res, s.Host, s.Host != s.Node, s.Force); err != nil {
+		return err
+	}
+	asked := s.Tree.Clock().Now()
+	if _, err := s.WaitCluster(ctx, string(s.Res), control.ExchangeChanges); err != nil && !s.Force {
+		return err
+	}
+	if err := replicarules.CheckLeave(s.Tree, s.Res, s.Host, s.Host != s.Node, s.Force); err != nil {
+		return err
+	}
+	if err := CheckSilent(s, asked); err != nil {
+		return err
+	}
+	if err := RemoveMember(ctx, s); err != nil {
+		return err
+	}
+	if len(status.Members(s.Tree, string(s.Res))) == 0 || s.DryRun {
+		return nil
+	}
+	// The other members have to know before the last logs and links can be cleaned up.
+	ctx, cancel := s.Within(ctx, operation.LeaveGrace)
+	defer cancel()
+	if _, err := s.WaitCluster(ctx, string(s.Res), control.ExchangeChanges); err != nil {
+		s.Warn("%s has left %s, but not every peer has confirmed it yet: %v", s.Host, s.Res, err)
+	}
+	return purgeLogs(s, false)
+}
+
+// RemoveMember ends the membership of the session's host, and deletes its logs and links that are not needed any more.
+func RemoveMember(ctx context.Context, s *control.Session) error {
+	if err := rules.CheckUnprotected(s.Tree, s.Res, s.Host, "leave it"); err != nil && s.Host == s.Node {
+		return err
+	}
+	disk := rules.DiskWords(s.Tree, s.Res, s.Host)
+	operation.WarnOnlyHere(s, rules.OthersOf(s.Tree, s.Res, s.Host), disk)
+	operation.WarnLoss(s, operation.LossOn(s, loss.Everything&^loss.Volumes, s.Host)) // warnOnlyHere has named the last replica
+	warnEndsKeptState(s)
+	roleops.WarnStopsConfirming(s, planLeave(s))
+	end := schema.Ending{ID: schema.MemberID.Of(s.Res, s.Host).Get(s.Tree).ID, Node: s.Node}
+	if err := s.Quietly().Apply(append(rules.PlanEndedSettings(s.Status(), s.Host), change.Set(schema.Leaving.Of(s.Res, s.Host).To(end)))); err != nil {
+		return err
+	}
+	writeBackOwnLog(ctx, s)
+	return deleteMember(ctx, s)
+}
+
+// writeBackOwnLog closes the disk of a primary that leaves by force, unless the device is open. It warns unless the host
+// confirms the writeback.
+func writeBackOwnLog(ctx context.Context, s *control.Session) {
+	t := s.Tree
+	r := s.Res
+	h := s.Host
+	wasPrimary := schema.IsPrimary.Of(r, h).Get(t)
+	if wasPrimary && h == s.Node && s.DaemonRuns() && replicarules.CheckDeviceClosed(t, r, false) == nil {
+		err := detach(ctx, s, []string{h})
+		if _, readErr := t.Rescan(rules.ResourceDirs(t, r)...); err != nil || readErr != nil {
+			s.Detail("the disk is not known to be closed: %v", errors.Join(err, readErr))
+		} else if s.DryRun {
+			return
+		}
+	}
+	unconfirmed := schema.LogRecovered.Of(r, h).Is(t, false) || schema.IsPrimary.Of(r, h).Get(t)
+	if unconfirmed || (wasPrimary && s.Status().Amounts(h).ReplayRest() > 0) {
+		s.WarnOfLoss("the disk of %s can lack the last writes, because %[1]s has not confirmed their writeback", h)
+	}
+}
+
+// deleteMember decides that the host leaves, deletes its links, and then its logs. If marsd still needs these, it
+// completes the command later.
+func deleteMember(ctx context.Context, s *control.Session) error {
+	decide := change.Set(schema.Disk.Of(s.Res, s.Host).Path, symlinktree.Deleted) // with a new stamp, also after an unfinished join
+	rest := slices.DeleteFunc(planLeave(s), func(o change.Op) bool { return o.Path == decide.Path })
+	if err := s.Apply(append([]change.Op{decide}, rest...)); err != nil {
+		return err
+	}
+	letRelease(ctx, s)
+	if writesBack(s) {
+		return nil
+	}
+	if err := purgeLogs(s, false); err != nil {
+		return err
+	}
+	return s.Quietly().Apply([]change.Op{change.Delete(schema.Leaving.Of(s.Res, s.Host).Path)})
+}
+
+// planLeave deletes the links of the host, and takes it out of the placement.
+func planLeave(s *control.Session) []change.Op {
+	batch := append(poolrules.PlanLeft(s.Tree, s.Res, s.Host), replicarules.PlanLeave(s.Tree.Snapshot(), s.Res, s.Host)...)
+	if retention := schema.Retention.Of(s.Res, s.Host); s.Host == s.Node && retention.Exists(s.Tree) {
+		batch = append(batch, change.Unlink(retention.Path))
+	}
+	return batch
+}

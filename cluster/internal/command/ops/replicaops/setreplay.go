@@ -1,0 +1,41 @@
+package replicaops
+
+import (
+	"context"
+	"errors"
+
+	"mars/cluster/internal/command/control"
+	"mars/cluster/internal/command/ops/pastops"
+	"mars/cluster/internal/command/rules/replicarules"
+	"mars/internal/format/schema"
+)
+
+// SetReplay lets replay continue at the start of log n.
+func SetReplay(ctx context.Context, s *control.Session, n int) error {
+	return s.Alone(ctx, func() error { return setReplay(ctx, s, n) })
+}
+
+func setReplay(ctx context.Context, s *control.Session, n int) error {
+	if err := errors.Join(s.AwaitDaemonIfLocked(ctx), s.NeedHost(), pastops.CheckOrderable(s)); err != nil {
+		return err
+	}
+	to, err := replicarules.CheckSetReplay(s.Tree, s.Res, s.Host, n, s.Force)
+	if err != nil {
+		return err
+	}
+	if s.HostRuns() {
+		if err := replicarules.CheckDetached(s.Tree, s.Res, s.Host); err != nil {
+			return err
+		}
+		if err := s.WhileSwitched(false, schema.Attach).AwaitLinks(ctx,
+			"replay has stopped", control.Reads(schema.IsReplaying.Of(s.Res, s.Host), false)); err != nil {
+			return err
+		}
+	}
+	forget, start := replicarules.PlanSetReplay(s.Tree.Snapshot(), s.Res, s.Host, to)
+	if err := s.Apply(forget); err != nil {
+		return err
+	}
+	s.Summarize("let the replay of %s on %s go on at the start of log %d", s.Res, s.Host, n)
+	return s.Apply(start)
+}

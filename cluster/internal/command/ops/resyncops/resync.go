@@ -1,0 +1,123 @@
+package resyncops
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"mars/cluster/internal/command/change"
+	"mars/cluster/internal/command/control"
+	"mars/cluster/internal/command/ops/replicaops"
+	"mars/cluster/internal/command/rules/poolrules"
+	"mars/cluster/internal/command/rules/replicarules"
+	"mars/cluster/internal/model/growth"
+	"mars/cluster/status"
+	"mars/internal/format/schema"
+	"mars/internal/sys/logkey"
+)
+
+// resync invalidates the copy if that is safe by the latest links.
+func (x *resyncer) resync(ctx context.Context) error {
+	r := x.res
+	if err := poolrules.CheckResync(x.session(r).Status()); err != nil {
+		return err
+	}
+	s, err := x.session(r).Reopen()
+	if err != nil {
+		return err
+	}
+	s.AskRunning(ctx)
+	if err := poolrules.CheckResync(s.Status()); err != nil {
+		return err
+	}
+	x.Log.Warn("syncing an outdated copy again", logkey.Resource, string(r))
+	basis := poolrules.ResyncBasis(s.Status())
+	loses, err := x.begin(ctx, s, replicaops.Unattended{NeedsKept: x.needsKept(s)})
+	if loses {
+		x.refused = basis
+	}
+	return err
+}
+
+// begin sets the link that resume follows, and invalidates the replica unless that loses data.
+func (x *resyncer) begin(ctx context.Context, s *control.Session, u replicaops.Unattended) (loses bool, err error) {
+	begun := append(change.Mkdirs(schema.MemberLocalDir.Of(x.res, x.node)), change.Set(schema.Resyncing.Of(x.res, x.node).To(true)))
+	if err := x.session(x.res).Apply(begun); err != nil {
+		return false, err
+	}
+	guard := &lossGuard{Observer: s.Observer}
+	x.refused = ""
+	s.Observer = guard
+	err = x.invalidate(ctx, s, u)
+	if guard.loss != nil {
+		return true, guard.loss
+	}
+	return false, err
+}
+
+// invalidate is marsadm invalidate. After an error resume goes on.
+func (x *resyncer) invalidate(ctx context.Context, s *control.Session, u replicaops.Unattended) error {
+	ctx, cancel := s.Within(ctx, s.Timeout)
+	defer cancel()
+	u.Stamp = schema.Resyncing.Of(s.Res, x.node).Read(x.Tree).Stamp
+	if err := u.Invalidate(ctx, s); err != nil {
+		return err
+	}
+	return x.finish(nil)
+}
+
+// resume follows an invalidation that has failed, or during which marsd has ended. It completes one that has discarded the
+// replica, and takes any other back. A switch that an administrator has turned off stays off.
+func (x *resyncer) resume(ctx context.Context) error {
+	r := x.res
+	s, err := x.session(r).Reopen()
+	switch {
+	case err != nil:
+		return err
+	case !schema.Disk.Of(r, x.node).Exists(s.Tree):
+		return x.finish(nil)
+	case schema.SyncStatus.Of(r, x.node).Get(s.Tree) == 0 && !schema.Attach.Of(r, x.node).Get(s.Tree):
+		if _, paused := replicarules.PlanResume(s.Tree, r, x.node); paused {
+			return nil
+		}
+		return x.invalidate(ctx, s, replicaops.Unattended{})
+	}
+	return s.Alone(ctx, func() error {
+		batch, _ := replicarules.PlanResume(s.Tree, r, x.node)
+		if x.refused != "" {
+			return x.session(r).Apply(append(batch, change.Set(schema.Resyncing.Of(r, x.node).To(false))))
+		}
+		return x.finish(batch)
+	})
+}
+
+// finish applies a batch, and removes the link that resume follows.
+func (x *resyncer) finish(batch []change.Op) error {
+	r := x.res
+	link := schema.Resyncing.Of(r, x.node)
+	if err := x.session(r).Apply(batch); err != nil {
+		return err
+	}
+	return errors.Join(x.Tree.Unlink(link.Path), x.Tree.SyncDir(schema.MemberLocalDir.Of(r, x.node).Path))
+}
+
+// lossGuard refuses each change after an operation has warned of a loss.
+type lossGuard struct {
+	control.Observer
+	loss error
+}
+
+func (g *lossGuard) Notify(s *control.Session, kind control.Kind, text string) {
+	if kind == control.Loss {
+		g.loss = fmt.Errorf("it could lose data: %s", text)
+	}
+	g.Observer.Notify(s, kind, text)
+}
+
+func (g *lossGuard) Confirm([]string) error { return g.loss }
+
+// needsKept is replicaops.Unattended.NeedsKept: the replica is the only consistent one beside the primary.
+func (x *resyncer) needsKept(s *control.Session) func() bool {
+	consistent := status.Unsynced(s.Tree, x.res, x.node) == nil || growth.ConsistentSize(s.Tree, x.res, x.node) > 0
+	return func() bool { return consistent && !poolrules.HasOtherSecondary(x.session(x.res).Status()) }
+}

@@ -1,0 +1,381 @@
+package roleops
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"mars/cluster/internal/command/change"
+	"mars/cluster/internal/command/control"
+	"mars/cluster/internal/command/ops/operation"
+	"mars/cluster/internal/command/rules"
+	"mars/cluster/internal/command/rules/rolerules"
+	"mars/cluster/internal/command/rules/volumerules"
+	"mars/cluster/internal/model/refusal"
+	"mars/cluster/status"
+	"mars/internal/format/schema"
+	"mars/internal/sys/lists"
+	"mars/symlinktree"
+)
+
+// FailoverOptions are the options of Failover.
+type FailoverOptions struct {
+	MaxLoss      *time.Duration // nil: no limit
+	AdmitClients bool           // a takeover forgets the former clients
+}
+
+// Outcome is the failover of one resource.
+type Outcome struct {
+	rolerules.Failover
+	Res         symlinktree.Resource
+	Done        bool // the host is primary
+	FlushBlocks bool // too few members are left for the sync mode
+
+	s        *control.Session
+	claim    claim
+	restored *rolerules.KeptState // by this failover; nil: none
+	absent   []string             // as of the plan; see failover.absent
+	released string               // the primary whose designation orderFence has removed
+	fenced   bool                 // the old primary has confirmed its fence
+	hasLog   bool                 // ... and its whole durable log is here
+	ended    bool                 // its last step has run
+}
+
+// failover is the run of Failover.
+type failover struct {
+	FailoverOptions
+	s       *control.Session
+	list    []Outcome
+	silent  []string
+	resumed []change.Op // restores the switches that were turned on to fetch
+	forNode bool        // see TakeOver
+	asked   bool        // silent is up to date for the next attempt
+}
+
+// errReplan ends a step whose plan is out of date: it has fetched logs, a member has become silent, or the old primary
+// is back.
+var errReplan = errors.New("the plan of the failover is out of date")
+
+// Failover makes the host primary of all resources. It changes no role before all are checked, and before the logs that
+// other members have are here.
+func Failover(ctx context.Context, s *control.Session, resources []string, o FailoverOptions) ([]Outcome, error) {
+	if s.Host != s.Node {
+		return nil, refusal.New("run it on "+s.Host, "only %s itself can tell which members it reaches", s.Host)
+	}
+	f := &failover{FailoverOptions: o, s: s}
+	for _, res := range resources {
+		f.list = append(f.list, Outcome{Res: symlinktree.Resource(res), s: s.For(res)})
+	}
+	return f.list, f.run(ctx)
+}
+
+// TakeOver is Failover for the resource of the session, as a part of a command for nodes. It refuses a primary that
+// answers. silent is the result of FindSilent for all nodes. The host can be another node: it has answered, and has passed
+// on each heartbeat that it has received.
+func TakeOver(ctx context.Context, s *control.Session, silent []string, o FailoverOptions) (Outcome, error) {
+	f := &failover{FailoverOptions: o, s: s, list: []Outcome{{Res: s.Res, s: s}}, silent: silent, forNode: true}
+	c := s.Status()
+	f.asked = !slices.ContainsFunc(symlinktree.Members(c.Tree, s.Res), func(m string) bool { return c.Silent(m) != slices.Contains(silent, m) })
+	err := f.run(ctx)
+	return f.list[0], err
+}
+
+// run repeats attempt until its plan holds, and takes back what a failed one has prepared.
+func (f *failover) run(ctx context.Context) error {
+	err := f.attempt(ctx)
+	for errors.Is(err, errReplan) {
+		err = f.attempt(ctx)
+	}
+	for _, x := range f.list {
+		x.claim.withdraw(x.s)
+	}
+	if err == nil {
+		f.warnSeparate()
+		return nil
+	}
+	f.warnPartial()
+	return refusal.Join(slices.Concat(refusal.Split(err), f.liftFences(), []error{f.s.Undoing().Apply(f.resumed)}))
+}
+
+// attempt runs the steps of a failover once, each for all resources that are left.
+func (f *failover) attempt(ctx context.Context) (err error) {
+	if !f.asked {
+		if f.silent, err = findSilent(ctx, f.s, f.list); err != nil {
+			return err
+		}
+	}
+	f.asked = false
+	if f.forNode && slices.Contains(f.silent, f.s.Host) {
+		return refusal.New("repeat the command", "%s does not answer any more", f.s.Host)
+	}
+	// All takeovers are ordered before the first wait for a device, so that their replays run side by side.
+	for _, step := range []func(context.Context, *Outcome) error{
+		awaitSlowTree, f.plan, f.orderFence, f.awaitFence, f.orderRestore, f.awaitRestore, f.fetch, f.state, orderClaim, f.order, f.finish,
+	} {
+		var errs []error
+		for i := range f.list {
+			if x := &f.list[i]; !x.ended {
+				errs = append(errs, x.s.Named(step(ctx, x)))
+			}
+		}
+		if err := refusal.Join(errs); err != nil {
+			return err
+		}
+	}
+	return f.checkDesignations()
+}
+
+// plan plans one resource. For a handover it also makes the checks of Primary.
+func (f *failover) plan(ctx context.Context, x *Outcome) (err error) {
+	s, before := x.s, x.Failover
+	x.absent = f.absent(s)
+	x.Failover, err = rolerules.PlanFailover(s.Status(),
+		rolerules.FailoverInput{Silent: x.absent, Force: s.Force, MaxLoss: f.MaxLoss, Restored: x.restored, SparesPrimary: f.forNode})
+	if err == nil && !s.Force && before.Method == rolerules.Takeover && x.WithSilent > before.WithSilent {
+		return refusal.WouldLoseData.New("bring it back; or repeat the command to go on without them",
+			"%s has become silent, with %s that %s still lacks",
+			strings.Join(before.Sources, " or "), status.SizeText(x.WithSilent), s.Host)
+	}
+	if err != nil || x.Method != rolerules.Handover {
+		return err
+	}
+	s = unforced(s)
+	if err := rolerules.CheckPrimary(s.Tree, primaryInput(s, true)); err != nil || x.Old == s.Host {
+		return err
+	}
+	if err := awaitVoters(ctx, s, rolerules.CheckVoters); err != nil {
+		return err
+	}
+	if err := awaitOldUnused(ctx, s, x.Old); err != nil {
+		return err
+	}
+	possible := func(t *symlinktree.Snapshot) (bool, string, error) {
+		_, err := rules.CheckPositions(t, s.Res, x.Old, s.Host)
+		return err == nil, "", err
+	}
+	if ok, _, err := possible(s.Tree.Snapshot()); ok || s.DryRun {
+		return err
+	}
+	return s.AwaitChecked(ctx, "a handover is possible", possible)
+}
+
+// unforced returns a copy of a session in which force has no meaning.
+func unforced(s *control.Session) *control.Session {
+	s = s.For(string(s.Res))
+	s.Force = false
+	return s
+}
+
+// fetch waits until the host has the logs of the members that answer. That can take long, and the time of the loss is
+// exact only with these logs, so it asks for a new plan afterwards.
+func (f *failover) fetch(ctx context.Context, x *Outcome) error {
+	if x.Method != rolerules.Takeover || !x.FetchFirst {
+		return nil
+	}
+	dead := ""
+	if slices.Contains(f.silent, x.Old) {
+		dead = x.Old
+	}
+	s := watching(x.s, x.Sources, dead)
+	lacks := func(t *symlinktree.Snapshot) (bool, string) {
+		missing := rolerules.NotFetched(t, s.Res, s.Host, x.End, x.absent)
+		return missing == "", missing
+	}
+	if done, _ := lacks(s.Tree.Snapshot()); done {
+		return nil
+	}
+	if x.Fetch > 0 {
+		s.Inform("%s: %s has %s that %s lacks: fetching them first",
+			s.Res, strings.Join(x.Sources, " or "), status.SizeText(x.Fetch), s.Host)
+	}
+	if err := f.resume(s); err != nil {
+		return err
+	}
+	err := s.WhileSwitched(true, schema.Attach, schema.Connect).Await(ctx, s.Where(),
+		"the logs of the other members are here", []string{s.Res.Dir(), schema.StatusDir.Of(s.Res, s.Host).Path}, lacks)
+	if err != nil {
+		return operation.WithHint(s.Explain(err, "wrn-fetch-stalled", "inf-fetch", "err-replay-stop"),
+			fmt.Sprintf("no role has changed. Repeat it, or run it on %s; to go on without these logs: %s",
+				rules.Words(x.Sources), rules.ForceHint(s.Res)))
+	}
+	if s.DryRun || slices.Contains(x.Sources, x.Old) { // a primary that is passed over by force goes on writing
+		return nil
+	}
+	return errReplan
+}
+
+// resume turns fetch and replay on, until the failover fails.
+func (f *failover) resume(s *control.Session) error {
+	batch := rolerules.PlanResume(s.Tree, s.Res, s.Host)
+	for _, o := range batch {
+		f.resumed = append(f.resumed, change.Set(o.Path, schema.Off))
+	}
+	return s.Apply(batch)
+}
+
+// state tells what the failover of a resource is about to do, and what that loses.
+func (f *failover) state(_ context.Context, x *Outcome) error {
+	s := x.s
+	switch {
+	case x.Method == rolerules.Unchanged:
+		return nil
+	case x.Method == rolerules.Handover && x.Old == s.Host:
+		s.Inform("%s: %s is the last primary: no write is lost", s.Res, s.Host)
+	case x.Method == rolerules.Handover:
+		s.Inform("%s: %s answers: planned handover, no write is lost", s.Res, x.Old)
+		if silent := slices.DeleteFunc(slices.Clone(f.silent), func(m string) bool {
+			return !status.IsMember(s.Tree, string(s.Res), m)
+		}); len(silent) > 0 {
+			s.Inform("%s: %s does not answer, which can delay the handover by %s", s.Res, rules.Words(silent), s.Window/2)
+		}
+	case slices.Contains(f.silent, x.Old):
+		s.Inform("%s: %s does not answer: %s takes over", s.Res, x.Old, s.Host)
+	default:
+		s.Inform("%s: %s takes over without a handover", s.Res, s.Host)
+	}
+	if x.Method == rolerules.Takeover {
+		operation.WarnServesDefect(s)
+		for _, line := range x.Statement() {
+			s.Inform("%s: %s", s.Res, line)
+		}
+		operation.WarnLack(s, x.Lacks, f.silent)
+		now := s.Status()
+		for _, m := range status.Members(s.Tree, string(s.Res)) {
+			if m == x.Old && x.hasLog {
+				s.Inform("%s: %s has stopped its device, and its whole durable log is here", s.Res, m)
+			} else if now.TreeFault(m) != "" {
+				s.Warn("%s: %s cannot write its tree, so it can have more writes than are known here", s.Res, m)
+			}
+		}
+	}
+	x.FlushBlocks = WarnFlushWaits(s, s.Host, rolerules.AsPrimary(s.Tree, s.Res, s.Host))
+	return nil
+}
+
+// orderClaim is a step of its own, so that marsd claims the role records of all resources side by side.
+func orderClaim(_ context.Context, x *Outcome) error {
+	if x.Method != rolerules.Takeover {
+		return nil
+	}
+	return x.claim.order(x.s)
+}
+
+// order designates the host for a takeover, and accepts its loss.
+func (f *failover) order(ctx context.Context, x *Outcome) error {
+	if x.Method != rolerules.Takeover {
+		return nil
+	}
+	record, err := x.claim.await(ctx, x.s)
+	if err != nil {
+		return err
+	}
+	if !x.s.DryRun && x.WithdrawBound(record) {
+		x.s.Warn("%s: %s has not got the role as a standby, so the loss has no bound, and can include flushed writes", x.Res, x.s.Host)
+	}
+	f.resumed = nil
+	t, s := x.s.Tree.Snapshot(), x.s
+	batch := rolerules.PlanResume(t, s.Res, s.Host)
+	if f.AdmitClients {
+		batch = append(batch, admitClients(s.Res))
+	}
+	return s.Apply(append(batch, rolerules.PlanTakeover(t, s.Res, s.Host, x.Failover)...))
+}
+
+// finish waits for the device of a takeover, or makes a handover.
+func (f *failover) finish(ctx context.Context, x *Outcome) (err error) {
+	s := unforced(x.s)
+	switch x.Method {
+	case rolerules.Unchanged:
+		if !s.DryRun && !s.NoWait {
+			err = whileDesignated(s).WhileSwitched(true, schema.Attach).AwaitLinks(ctx, "the device is present", serves(s))
+		}
+		if err == nil && f.AdmitClients {
+			err = AdmitClients(ctx, s)
+		}
+		if err == nil {
+			s.Inform("%s is primary of %s already", s.Host, s.Res)
+		}
+	case rolerules.Handover:
+		err = takeRole(ctx, watching(s, []string{x.Old}, ""), true, true)
+		if err != nil && ctx.Err() == nil && cannotHandOver(s, x.Old) && !slices.Contains(x.absent, x.Old) {
+			err = errReplan
+		} else if x.Old != s.Host {
+			err = ForgetHome(s, err)
+		}
+	default:
+		err = finishTakeover(ctx, s, x)
+	}
+	x.ended = err == nil
+	awaited := !s.DryRun && !s.NoWait
+	x.Done = x.ended && (x.Method == rolerules.Unchanged || awaited)
+	return err
+}
+
+// maxReplayStop is how long a takeover waits while replay stands at an error: marsd fetches a damaged log again.
+const maxReplayStop = 20 * time.Second
+
+func finishTakeover(ctx context.Context, s *control.Session, x *Outcome) error {
+	hint := fmt.Sprintf("%s stays designated. Run marsadm failover %s on another member; "+
+		"or, to go on with the logs that are here: %s", s.Host, s.Res, rules.ForceHint(s.Res))
+	running := s.Env.Clock()
+	waiting := s.Watching(func() error {
+		if why := rules.ReplayError(s.Tree, s.Res, s.Host); why == "" {
+			running = s.Env.Clock()
+		} else if s.Env.Clock().Sub(running) > maxReplayStop {
+			return refusal.WouldLoseData.New(hint, "replay has stopped on %s before %s: %s", s.Host, x.End, why)
+		}
+		return nil
+	})
+	if err := AwaitPrimary(ctx, waiting); err != nil {
+		return operation.WithHint(err, hint)
+	}
+	replacesOther := x.Old != "" && x.Old != s.Host
+	mayHaveLost := x.Lost > 0 || x.Unlogged || len(x.Unknown) > 0
+	if !s.NoWait && replacesOther && mayHaveLost {
+		s.Done("%s: if %s returns with writes that %s lacks, marsadm why %s reports a split brain and tells how to end it",
+			s.Res, x.Old, s.Host, s.Res)
+	}
+	return startServices(ctx, s)
+}
+
+// checkDesignations returns an error if another command has moved one resource while this one has moved the next.
+func (f *failover) checkDesignations() error {
+	var errs []error
+	for i := range f.list {
+		if x := &f.list[i]; x.Done && len(f.list) > 1 {
+			_, err := x.s.Tree.Rescan(x.Res.Dir())
+			if err == nil {
+				err = rolerules.CheckDesignated(x.s.Tree, x.Res, x.s.Host)
+			}
+			x.Done, errs = err == nil, append(errs, x.s.Named(err))
+		}
+	}
+	return refusal.Join(errs)
+}
+
+// warnSeparate warns if several resources were taken over: each has lost its own span of time.
+func (f *failover) warnSeparate() {
+	names := lists.Map(f.list, func(x Outcome) string { return string(x.Res) })
+	if len(names) > 1 && slices.ContainsFunc(f.list, func(x Outcome) bool { return x.Method == rolerules.Takeover }) {
+		f.s.Warn("%s", volumerules.SeparateOrders(names))
+	}
+}
+
+// warnPartial warns after an error if the host is designated for some of the resources only.
+func (f *failover) warnPartial() {
+	var here, elsewhere []string
+	for _, x := range f.list {
+		if schema.Primary.Of(x.Res).Get(f.s.Tree) == f.s.Host {
+			here = append(here, string(x.Res))
+		} else {
+			elsewhere = append(elsewhere, string(x.Res))
+		}
+	}
+	if len(here) > 0 && len(elsewhere) > 0 {
+		f.s.Warn("%s has the role of %s, but not of %s; repeating the command moves the rest",
+			f.s.Host, rules.Words(here), rules.Words(elsewhere))
+	}
+}

@@ -1,0 +1,57 @@
+package roleops
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+
+	"mars/cluster/internal/command/control"
+	"mars/cluster/internal/command/ops/operation"
+	"mars/cluster/internal/command/rules/rolerules"
+	"mars/cluster/internal/model/refusal"
+	"mars/cluster/status"
+	"mars/internal/format/schema"
+	"mars/symlinktree"
+)
+
+// orderRestore lets marsd give up the sync of the host, and restore its kept state.
+func (f *failover) orderRestore(_ context.Context, x *Outcome) error {
+	s := x.s
+	if x.Kept != nil && x.restored == nil {
+		s.Inform("%s: no better copy is reachable: %s returns to %v", s.Res, s.Host, x.Kept)
+	}
+	if !x.Restore {
+		return nil
+	}
+	return s.Apply(rolerules.PlanRestore(s.Tree, s.Res, s.Host))
+}
+
+// awaitRestore waits until the host is consistent. That can take long, so it asks for a new plan afterwards.
+func (f *failover) awaitRestore(ctx context.Context, x *Outcome) error {
+	s := x.s
+	if !x.Restore || s.DryRun {
+		return nil
+	}
+	order, state := schema.KeptStateOrder.Of(s.Res, s.Host), schema.KeptState.Of(s.Res, s.Host)
+	dirs := []string{schema.TodoDir.Of(s.Res, s.Host).Path, schema.StatusDir.Of(s.Res, s.Host).Path, s.Res.Dir()}
+	err := s.Measuring(control.InWords).Await(ctx, s.Where(), "the kept state is restored", dirs, func(t *symlinktree.Snapshot) (bool, string) {
+		switch v := state.Get(t); {
+		case v.Phase == schema.StateRestoring:
+			return false, status.SizeText(v.Bytes) + " are written"
+		case order.Exists(t):
+			return false, "marsd has not begun yet"
+		case !rolerules.Usable(t, s.Res, s.Host):
+			return v.Phase != schema.StateRestored, "the replica is not consistent yet"
+		}
+		return schema.IsAttached.Of(s.Res, s.Host).Get(t), "the disk is not attached yet"
+	})
+	if err != nil {
+		return operation.WithHint(err, fmt.Sprintf("no role has changed, and marsd continues the restore; repeat marsadm failover --force %s", s.Res))
+	}
+	if !rolerules.Usable(s.Tree, s.Res, s.Host) {
+		return refusal.New(fmt.Sprintf("marsadm why %s", s.Res), "%s cannot restore its kept state: %s",
+			s.Host, cmp.Or(state.Get(s.Tree).Why, "another command has cancelled the restore"))
+	}
+	x.restored = x.Kept
+	return errReplan
+}

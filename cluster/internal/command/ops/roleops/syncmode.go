@@ -1,0 +1,73 @@
+package roleops
+
+import (
+	"fmt"
+
+	"mars/cluster/internal/command/change"
+	"mars/cluster/internal/command/control"
+	"mars/cluster/internal/command/rules/rolerules"
+	"mars/cluster/internal/model/auto"
+	"mars/cluster/internal/model/refusal"
+	"mars/internal/format/schema"
+	"mars/symlinktree"
+)
+
+// WarnFlushWaits warns if too few members can confirm a FLUSH on primary once batch has been applied.
+func WarnFlushWaits(s *control.Session, primary string, batch []change.Op) (warned bool) {
+	why := rolerules.WhyFlushWaits(*s.Status(), primary, batch)
+	if why != "" {
+		s.Warn("%s: afterwards no FLUSH is answered, and applications block: %s. To let %s answer alone: %s",
+			s.Res, why, primary, auto.AloneCommand(s.Tree, s.Res))
+	}
+	return why != ""
+}
+
+// WarnStopsConfirming is warnFlushWaits for a batch after which the session's host confirms no FLUSH of another primary.
+func WarnStopsConfirming(s *control.Session, batch []change.Op) {
+	if p := s.Status().Designated(); p != s.Host {
+		WarnFlushWaits(s, p, batch)
+	}
+}
+
+// SetSyncMode sets what a FLUSH of the primary waits for. It refuses a mode that needs more members, unless forced.
+func SetSyncMode(s *control.Session, m symlinktree.SyncMode) error {
+	if others := len(symlinktree.Members(s.Tree, s.Res)) - 1; m.Members > others {
+		what := "every FLUSH will wait the whole time without gaining a copy"
+		if m.Patience == 0 && auto.Enabled(s.Tree, s.Res) {
+			what = "a FLUSH will be answered with fewer copies"
+		} else if m.Patience == 0 {
+			what = "no FLUSH will be answered"
+		}
+		if !s.Force {
+			return refusal.New("marsadm join-resource on another node first, or --force",
+				"it has %d members beside the primary, %d are asked for: %s", others, m.Members, what)
+		}
+		s.Warn("it has %d members beside the primary, %d are asked for: %s", others, m.Members, what)
+	}
+	batch := []change.Op{change.Set(schema.SyncMode.Of(s.Res).To(m))}
+	if err := checkBound(s, auto.Limits(change.After(s.Tree, batch...), s.Res)); err != nil {
+		return err
+	}
+	return s.Apply(batch)
+}
+
+// checkBound refuses, unless forced, a mode in which automatic failover has no bound for its loss.
+func checkBound(s *control.Session, next schema.RoleLimits) error {
+	const unbounded = "in this mode automatic failover needs --max-loss: without it no member is a standby"
+	hint := fmt.Sprintf("marsadm set-auto-failover %s %s --max-loss=5s", s.Res, schema.AutoFailover.Of(s.Res).Get(s.Tree).Switch)
+	switch {
+	case !auto.Enabled(s.Tree, s.Res):
+	case next.MaxLoss > 0:
+		s.Inform("%s: an automatic takeover can lose the writes of %s, also flushed ones", s.Res, next.MaxLoss)
+		if schema.AutoFailover.Of(s.Res).Get(s.Tree).MinCopies > 1 {
+			s.Warn("--min-copies of %s counts only in mode sync", s.Res)
+		}
+	case next.Sync == 0 && !s.Force:
+		return refusal.New("first: "+hint, unbounded)
+	case next.Sync == 0:
+		s.Warn("%s; %s", unbounded, hint)
+	case next.MinCopies < 2:
+		s.Inform("%s: with automatic failover, mode sync continues alone while it has no standby", s.Res)
+	}
+	return nil
+}

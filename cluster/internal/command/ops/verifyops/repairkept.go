@@ -1,0 +1,82 @@
+package verifyops
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"path/filepath"
+	"strconv"
+
+	"mars/cluster/internal/command/change"
+	"mars/cluster/internal/command/control"
+	"mars/cluster/internal/command/ops/operation"
+	"mars/cluster/internal/command/rules"
+	"mars/cluster/internal/model/exclusion"
+	"mars/cluster/internal/model/job"
+	"mars/cluster/internal/model/refusal"
+	"mars/internal/format/schema"
+	"mars/internal/format/verifyreport"
+	"mars/symlinktree"
+)
+
+// This file is about the sectors that a repair without a majority has overwritten and kept.
+
+// tellKept prints the commands that choose another copy than a repair has chosen.
+func tellKept(s *control.Session, order schema.VerifyOrder, copies []verifyreport.Copy) {
+	for _, keeper := range copies {
+		if !schema.RepairKept.Of(s.Res, keeper.Host).Is(s.Tree, order.Token.String()) {
+			continue
+		}
+		s.Inform("no majority and no log has decided some sectors, so %s has won; %s keeps what was overwritten", order.Host, keeper.Host)
+		for _, c := range copies {
+			if c.Host != order.Host && c.Outcome != schema.CopySkipped {
+				s.Inform("to choose those of %s, on %s: marsadm verify %s --from %[1]s --kept %[4]v", c.Host, keeper.Host, s.Res, order.Token)
+			}
+		}
+	}
+}
+
+// RestoreKept writes the sectors of a member that the repair with a token has kept.
+func RestoreKept(ctx context.Context, s *control.Session, token, from string) error {
+	if _, err := strconv.ParseUint(token, 10, 63); err != nil || symlinktree.ValidName(from) != nil {
+		return refusal.Usage("--kept needs the number that the repair has printed, and --from HOST")
+	}
+	if s.Host != s.Node || !schema.Primary.Of(s.Res).Is(s.Tree, s.Node) {
+		return refusal.New("run it on the node that the repair has named, while that is primary", "only the primary can write kept sectors")
+	}
+	daemonErr := s.NeedDaemon(ctx)
+	admitErr := operation.Admit(ctx, s, exclusion.Repair)
+	if err := cmp.Or(daemonErr, admitErr); err != nil {
+		return err
+	}
+	s.Journal.NoteChange()
+	if err := rules.CheckUnused(s.Tree, s.Res, s.Host, false); err != nil {
+		s.Warn("its users can have the former content in their caches: %v", err)
+	}
+	if err := s.Announce(fmt.Sprintf("write the kept sectors of %s to %s", from, s.Res)); err != nil || s.DryRun {
+		return err
+	}
+	amounts, err := control.RunJob(ctx, s, "the sectors are written", job.RestoreKept, job.RestoreKeptArgs{Repair: token, Member: from}, nil)
+	if err == nil {
+		s.Done("%s", amounts)
+	}
+	return err
+}
+
+// DeleteKept deletes the sectors that repairs have kept more than --keep-backup-hours ago.
+func DeleteKept(s *control.Session) error {
+	dir := schema.MemberLocalDir.Of(s.Res, s.Node).Path
+	entries, _ := s.Env.FS.ReadDir(filepath.Join(s.Tree.Root(), dir)) // only members have it
+	var batch []change.Op
+	for _, e := range entries {
+		if path := filepath.Join(dir, e.Name()); schema.Find(path).Row == schema.RepairFile.Row {
+			if info, err := e.Info(); err == nil && !info.ModTime().After(s.TimeBefore(s.KeepBackups)) {
+				batch = append(batch, change.RemoveFile(path))
+				if link := schema.RepairKept.Of(s.Res, s.Node); link.Is(s.Tree, schema.Find(path).Key) {
+					batch = append(batch, change.Delete(link.Path))
+				}
+			}
+		}
+	}
+	return s.Apply(batch)
+}

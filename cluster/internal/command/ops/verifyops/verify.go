@@ -1,0 +1,238 @@
+// Package verifyops has the commands about verify and repair.
+package verifyops
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"mars/cluster/internal/command/change"
+	"mars/cluster/internal/command/control"
+	"mars/cluster/internal/command/ops/operation"
+	"mars/cluster/internal/command/rules"
+	"mars/cluster/internal/model/buildtag"
+	"mars/cluster/internal/model/exclusion"
+	"mars/cluster/internal/model/refusal"
+	"mars/cluster/internal/model/setting"
+	"mars/cluster/internal/model/verifystate"
+	"mars/cluster/status"
+	"mars/internal/format/schema"
+	"mars/internal/format/verifyreport"
+	"mars/symlinktree"
+)
+
+// Verify orders a comparison of all copies, or joins the one that runs, and waits for its result. It returns an error
+// with the code Different or Incomplete unless all copies are equal. The copies are nil if it has not waited. from is the
+// member whose content a repair keeps; "": the majority.
+func Verify(ctx context.Context, s *control.Session, repair bool, from string) ([]verifyreport.Copy, error) {
+	mode := schema.VerifyCompare
+	switch {
+	case !repair && from != "":
+		return nil, refusal.Usage("--from names the source of a repair, so it needs --repair")
+	case repair && (s.Force || from != ""):
+		mode = schema.VerifyForce
+	case repair:
+		mode = schema.VerifyRepair
+	}
+	order, err := OrderVerify(ctx, s, mode, from)
+	if err != nil {
+		return nil, err
+	}
+	if s.NoWait {
+		s.Done("the verify of %s runs; marsadm status %s shows its progress and result", s.Res, s.Res)
+		return nil, nil
+	}
+	if err := AwaitVerify(ctx, s, order.Token); err != nil || s.DryRun {
+		return nil, err
+	}
+	copies, err := reportVerify(s, order)
+	if late := awaitArchives(ctx, s, order.Token); late != nil {
+		return copies, cmp.Or(err, late)
+	}
+	archivesErr := reportArchives(s, order) // also if the copies differ
+	return copies, cmp.Or(err, archivesErr)
+}
+
+// OrderVerify orders a verify, unless the one that runs does the same, and returns its order.
+func OrderVerify(ctx context.Context, s *control.Session, mode schema.VerifyMode, from string) (order schema.VerifyOrder, err error) {
+	if err := s.NeedDaemon(ctx); err != nil {
+		return order, err
+	}
+	s.FetchNews(ctx, []string{string(s.Res)})
+	c := s.Status()
+	if err := rules.CheckVerifier(c); err != nil {
+		return order, err
+	}
+	if err := rules.CheckRepairSource(c, from, s.Force); err != nil {
+		return order, err
+	}
+	if err := operation.Admit(ctx, s, exclusion.OfVerify(mode)); err != nil {
+		return order, err
+	}
+	state := verifystate.Read(c.Tree, s.Res)
+	order = schema.VerifyOrder{Token: state.NextToken(c.Now), Mode: mode, Host: cmp.Or(from, c.Designated())}
+	if mode == schema.VerifyForce {
+		s.Warn("where the copies differ, the content of %s replaces that of the others, even if they are the majority", order.Host)
+	}
+	if rules.CanJoinVerify(state, order) {
+		s.Inform("a verify of %s has been running for %s; this command follows it",
+			s.Res, status.SpanText(c.Age(schema.Verify.Of(s.Res).Read(c.Tree).Stamp).Seconds()))
+		return state.Latest(), nil
+	}
+	return order, s.Apply([]change.Op{change.Set(schema.Verify.Of(s.Res).To(order))})
+}
+
+// statusDirs returns the directories that change during a verify.
+func statusDirs(s *control.Session) []string {
+	dirs := []string{s.Res.Dir()}
+	for _, m := range status.Members(s.Tree, string(s.Res)) {
+		dirs = append(dirs, schema.StatusDir.Of(s.Res, m).Path, schema.HostStatusDir.Of(m).Path)
+	}
+	return dirs
+}
+
+// verdictGrace is how long the verdicts of a finished verify may take to arrive.
+const verdictGrace = 2 * time.Second
+
+// AwaitVerify waits until the order with that token, or one that has replaced it, is finished. It tolerates a change of
+// the primary that takes less than the window.
+func AwaitVerify(ctx context.Context, s *control.Session, token schema.VerifyToken) error {
+	var finished time.Time
+	var failure error
+	led := s.Env.Clock()
+	err := s.Measuring(slowestScan).Await(ctx, s.Where(), "the copies are compared", statusDirs(s), func(t *symlinktree.Snapshot) (bool, string) {
+		c := s.Status()
+		state := verifystate.Read(t, s.Res)
+		now := s.Env.Clock()
+		report := c.Verify()
+		if report == nil {
+			failure = refusal.NotFound.New("marsadm status", "the order was deleted meanwhile")
+			return true, ""
+		}
+		judged := func(c verifyreport.Copy) bool { return c.Order >= int64(token) }
+		switch run := state.Run; {
+		case !finished.IsZero(): // links are read one by one, so the verdicts count only from the next look on
+			return !slices.ContainsFunc(report.Copies, func(c verifyreport.Copy) bool { return !judged(c) }) ||
+				now.Sub(finished) >= verdictGrace, "the verdicts"
+		case run.Order.Token >= token && run.Phase == schema.PhaseDone, run.Order.Token > token &&
+			slices.ContainsFunc(report.Copies, judged):
+			finished = now
+		case !state.Active():
+			failure = refusal.Incomplete.New(fmt.Sprintf("marsadm verify %s", s.Res), "the verify was stopped")
+		default:
+			if err := rules.CheckVerifier(c); err == nil {
+				led = now
+			} else if now.Sub(led) >= s.Window {
+				failure = refusal.Incomplete.New(refusal.Hint(err)+"; the verify goes on when a primary works again", "%v", err)
+			}
+		}
+		return failure != nil, report.Progress
+	})
+	var late *refusal.TimeoutError
+	var interrupted *refusal.InterruptedError
+	goesOn := fmt.Sprintf("the verify goes on; marsadm verify %s follows it, marsadm verify-stop %s ends it", s.Res, s.Res)
+	switch {
+	case errors.As(err, &late):
+		late.Hint = goesOn
+	case errors.As(err, &interrupted):
+		s.Warn("%s", goesOn)
+	case err == nil:
+		return failure
+	}
+	return err
+}
+
+// reportVerify tells the result of a finished order, with a line for each copy.
+func reportVerify(s *control.Session, order schema.VerifyOrder) ([]verifyreport.Copy, error) {
+	c := s.Status()
+	copies := c.Verify().Copies
+	var different, open []string
+	tie := false
+	for i := range copies {
+		one := &copies[i]
+		if one.Order < int64(order.Token) {
+			one.Outcome = schema.CopySkipped
+			one.Reason = schema.ReasonInconsistent
+			one.Repaired = 0
+			one.Text = "not compared: it has joined or begun a full sync meanwhile"
+		}
+		switch one.Outcome {
+		case schema.CopyEqual, schema.CopyRepaired:
+		case schema.CopyDifferent:
+			different = append(different, one.Host)
+			if one.Defect != nil && one.Defect.Kind == schema.DefectTie {
+				tie = true
+			}
+		default:
+			open = append(open, one.Host)
+		}
+		s.Inform("%s: %s", one.Host, status.Printable(one.Text))
+	}
+	tellKept(s, order, copies)
+	switch {
+	case len(different) > 0:
+		hint := fmt.Sprintf("marsadm verify --repair %s writes the content of the majority to these ranges", s.Res)
+		if tie && len(open) > 0 {
+			hint = fmt.Sprintf("there is no majority without %s; repeat the verify when all members take part", strings.Join(open, ", "))
+		} else if order.Mode.Repairs() {
+			hint = "look for errors of the disk with dmesg on that host; a disk that fails again needs to be replaced"
+		} else if tie {
+			hint = fmt.Sprintf("there is no majority; marsadm verify --repair %s keeps the copy that agrees with the log, "+
+				"or else the content of the primary %s; --from HOST names the right copy",
+				s.Res, c.Designated())
+		}
+		return copies, refusal.Different.New(hint, "copies differ or are unreadable: %s", strings.Join(different, ", "))
+	case len(open) > 0:
+		return copies, refusal.Incomplete.New(fmt.Sprintf("marsadm status %s shows the state of the members", s.Res),
+			"copies were not compared: %s", strings.Join(open, ", "))
+	}
+	s.Inform("all %d copies of %s are equal", len(copies), s.Res)
+	return copies, nil
+}
+
+// StopVerify ends the verify that is pending or running. What it has found or repaired stays.
+func StopVerify(ctx context.Context, s *control.Session) error {
+	s.FetchNews(ctx, []string{string(s.Res)})
+	state := verifystate.Read(s.Tree.Snapshot(), s.Res)
+	if !state.Active() && len(comparingArchives(s.Status())) == 0 {
+		s.Inform("no verify of %s is running", s.Res)
+		return nil
+	}
+	return s.Apply(
+		[]change.Op{change.Set(schema.Verify.Of(s.Res).To(schema.VerifyOrder{Token: state.NextToken(s.Tree.Clock().Now()),
+			Mode: schema.VerifyStop}))})
+}
+
+// SetVerifyInterval schedules verify; 0 ends the schedule.
+func SetVerifyInterval(s *control.Session, interval time.Duration) error {
+	if interval < 0 || interval > setting.MaxSpan || interval%time.Second != 0 {
+		return refusal.Usage("the interval %v is not a whole number of seconds from 0 to ten years", interval)
+	}
+	if p := s.Status().Designated(); interval > 0 && p != "" && !buildtag.Supports(s.Tree, p, schema.Verifies) {
+		s.Warn("marsd on the primary %s has not published that it can verify: the schedule counts when it runs this release", p)
+	}
+	link, seconds := schema.VerifyInterval.Of(s.Res), int64(interval/time.Second)
+	if link.Is(s.Tree, seconds) {
+		return nil // a new stamp would postpone the warning about overdue copies
+	}
+	if interval > 0 && interval < time.Hour {
+		s.Warn("all disks of %s are read every %v; days are written as 7d", s.Res, interval)
+	}
+	return s.Apply([]change.Op{change.Set(link.To(seconds))})
+}
+
+// slowestScan measures the member that has the most left to read.
+func slowestScan(c *status.Context) (w control.Work) {
+	state := verifystate.Read(c.Tree, c.Resource())
+	for _, m := range status.Members(c.Tree, c.Res) {
+		scan := schema.VerifyScanning.Of(c.Resource(), m).Get(c.Tree)
+		if state.Running() && scan.Mark == state.Run.Mark && scan.State == schema.ScanReads && scan.Total-scan.Read > w.Rest {
+			w = control.Work{Name: "comparing " + m, Rest: scan.Total - scan.Read, Total: scan.Total}
+		}
+	}
+	return w
+}

@@ -1,0 +1,198 @@
+package volumeops
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+
+	"mars/cluster/internal/command/change"
+	"mars/cluster/internal/command/control"
+	"mars/cluster/internal/command/ops/operation"
+	"mars/cluster/internal/command/rules"
+	"mars/cluster/internal/command/rules/volumerules"
+	"mars/cluster/internal/model/growth"
+	"mars/cluster/internal/model/message"
+	"mars/cluster/internal/model/pool"
+	"mars/cluster/internal/model/refusal"
+	"mars/internal/format/schema"
+	"mars/internal/format/volume"
+	"mars/symlinktree"
+)
+
+// publishDiskSize publishes the size of the disk of this node, which may have grown a moment ago. The other members do so when they are
+// asked for changes.
+func publishDiskSize(s *control.Session) error {
+	disk, member := schema.Disk.Of(s.Res, s.Host).Lookup(s.Tree)
+	if !member || s.Host != s.Node {
+		return nil
+	}
+	size, err := s.Env.DiskSize(disk, false)
+	if err != nil {
+		return nil // marsd publishes the size of a disk that only it can open
+	}
+	link := schema.DiskSize.Of(s.Res, s.Host)
+	if link.Is(s.Tree, size) {
+		return nil
+	}
+	return s.Apply([]change.Op{change.Set(link.To(size))})
+}
+
+// Resize enlarges a volume to wanted bytes; 0: to the size of the smallest disk. The new part consists of zeroes.
+// With keepContent it has the content of the primary's disk, which the other members copy.
+func Resize(ctx context.Context, s *control.Session, name string, wanted int64, keepContent bool) error {
+	if err := s.NeedDaemon(ctx); err != nil {
+		return err
+	}
+	if _, err := s.WaitCluster(ctx, string(s.Res), control.ExchangeChanges); err != nil {
+		return err
+	}
+	if name != volume.First { // only marsd publishes the size of that disk
+		if _, err := s.Ask(ctx, []string{s.Node}, string(s.Res), control.ExchangeChanges); err != nil {
+			return err
+		}
+	}
+	if err := publishDiskSize(s); err != nil {
+		return err
+	}
+	size, err := volumerules.CheckResize(s.Tree, s.Res, s.Host, name, wanted)
+	if err != nil {
+		return err
+	}
+	if !schema.Layout.Of(s.Res).Get(s.Tree).IsPlain() {
+		return resizeVolume(ctx, s, name, size, keepContent)
+	}
+	switch now := growth.Read(s.Tree, s.Res, s.Host); {
+	case now.Device == size && now.ZeroTo > size:
+		return cancelResize(s, now)
+	case now.Device == size && wanted == 0:
+		return awaitSize(ctx, s, size, howToGrow(s, name, volumerules.DisksBelow(s.Tree, s.Res, name, size+rules.PageSize)))
+	case now.Device == size:
+		return awaitSize(ctx, s, size, howToGrow(s, name, "the disks of all members first"))
+	case keepContent:
+		err = resizeKeeping(s, size, "the new part keeps the content of the disk of "+s.Host)
+	case growth.ReplicaSize(s.Tree, s.Res, s.Host) == 0:
+		err = resizeKeeping(s, size, s.Host+" runs an older release of marsd, which cannot zero the new part")
+	default:
+		err = requestSize(s, size)
+	}
+	if err != nil {
+		return err
+	}
+	return awaitSize(ctx, s, size, "now")
+}
+
+// howToGrow ends the message for a volume that has the requested size. disks describes those that are too small.
+func howToGrow(s *control.Session, name, disks string) string {
+	if pool.IsMember(s.Tree, s.Res, s.Host) {
+		return fmt.Sprintf("already; to let it grow: marsadm resize %s SIZE", volume.DeviceName(s.Res, name))
+	}
+	return "already; to let it grow, enlarge " + disks
+}
+
+// requestSize asks the members to zero their disks up to size. The request gets a new stamp even if it is repeated.
+func requestSize(s *control.Session, size int64) error {
+	older := slices.DeleteFunc(volumerules.CompleteReplicas(s.Tree, s.Res, s.Host), func(m string) bool {
+		return growth.ReplicaSize(s.Tree, s.Res, m) > 0
+	})
+	warnCopying(s, older, "an older release of marsd cannot zero the new part")
+	return s.Apply([]change.Op{change.SetAt(schema.GrowTo.Of(s.Res).Path, strconv.FormatInt(size, 10), s.Tree.Clock().Now())})
+}
+
+// cancelResize withdraws a request that the primary has not carried out yet.
+func cancelResize(s *control.Session, now growth.Sizes) error {
+	if err := s.Apply([]change.Op{change.Delete(schema.GrowTo.Of(s.Res).Path)}); err != nil {
+		return err
+	}
+	s.Done("the resize of %s to %d bytes is cancelled; it has %d bytes", s.Res, now.ZeroTo, now.Device)
+	return nil
+}
+
+// resizeKeeping enlarges the resource with the content of the primary's disk.
+func resizeKeeping(s *control.Session, size int64, cause string) error {
+	if missing := volumerules.MissingSize(s.Tree, s.Res, s.Host); missing != "" {
+		return refusal.New("marsadm why "+string(s.Res), "%s", missing)
+	}
+	warnCopying(s, volumerules.CompleteReplicas(s.Tree, s.Res, s.Host), cause)
+	for _, o := range volumerules.PlanResizeKeeping(s.Tree, s.Res, s.Host, size, s.Tree.Clock().Now()) {
+		if err := s.Apply([]change.Op{o}); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// warnCopying warns of the members that have to copy the new part.
+func warnCopying(s *control.Session, members []string, cause string) {
+	if len(members) > 0 {
+		s.Warn("%s: %s must copy it, and until then can neither take over nor confirm a FLUSH", cause, strings.Join(members, " and "))
+	}
+	for _, m := range members {
+		if schema.ReplayDelay.Of(s.Res, m).Get(s.Tree) > 0 {
+			s.Warn("%s delays its replay: it is no state of the past any more, and stays inconsistent for the time of its delay", m)
+		}
+	}
+}
+
+// awaitSize reports the size of the resource when the primary has it. when ends that sentence.
+func awaitSize(ctx context.Context, s *control.Session, size int64, when string) error {
+	if !s.NoWait {
+		if err := awaitGrown(ctx, s, size); err != nil {
+			return err
+		}
+	} else if growth.Read(s.Tree, s.Res, s.Host).Device < size {
+		s.Done("resource %s grows to %d bytes when %s has zeroed the new part of its disk", s.Res, size, s.Host)
+		return nil
+	}
+	s.Done("resource %s has %d bytes %s", s.Res, size, when)
+	operation.WarnOldSize(s, volume.First, size)
+	return nil
+}
+
+// awaitGrown waits until the resource and its device on the primary have this size, or marsd reports that it cannot zero
+// its disk.
+func awaitGrown(ctx context.Context, s *control.Session, size int64) error {
+	links := []control.LinkIs{control.Reads(schema.Size.Of(s.Res), size)}
+	// marsd publishes it only where it can change the size of an open device
+	if open := schema.DeviceSize.Of(s.Res, s.Host); open.Exists(s.Tree) {
+		links = append(links, control.Reads(open, size))
+	}
+	var failed error
+	err := s.Await(ctx, s.Where(), "the device has grown", []string{s.Res.Dir(), schema.StatusDir.Of(s.Res, s.Host).Path},
+		func(t *symlinktree.Snapshot) (bool, string) {
+			missing := control.Unmet(t, links)
+			if missing == "" || growth.Read(t, s.Res, s.Host).ZeroTo == 0 {
+				return missing == "", missing
+			}
+			request, _ := t.Entry(schema.GrowTo.Of(s.Res).Path)
+			if said := schema.Message.Of(s.Res, s.Host, message.KeyResize).Read(t); said.State == schema.Present &&
+				said.Stamp > request.Stamp {
+				failed = fmt.Errorf("%s; marsd tries again, and marsadm resize %s %d cancels that",
+					said.V.Text, s.Res, growth.Read(t, s.Res, s.Host).Device)
+			}
+			return failed != nil, fmt.Sprintf(
+				"%s zeroes the new part of its disk, also after this command has ended; marsadm why %s shows the progress",
+				s.Host, s.Res)
+		})
+	return errors.Join(err, failed)
+}
+
+// AwaitFullSize waits until the replica of this host has the size of the device, so that a handover does not shrink it.
+func AwaitFullSize(ctx context.Context, s *control.Session) error {
+	// Without a primary no layout record may come, and rules.CheckPositions refuses a delay.
+	serves := rules.Serves(s.Tree, s.Res, rules.OldPrimary(s.Tree, s.Res))
+	inVain := growth.Read(s.Tree, s.Res, s.Host).ByLog && (!serves || schema.ReplayDelay.Of(s.Res, s.Host).Get(s.Tree) > 0)
+	if volumerules.MissingSize(s.Tree, s.Res, s.Host) == "" || inVain {
+		return nil
+	}
+	err := s.AwaitChecked(ctx, "the replica has the size of the device", func(t *symlinktree.Snapshot) (bool, string, error) {
+		missing := volumerules.MissingSize(t, s.Res, s.Host)
+		return missing == "", missing, nil
+	})
+	if err != nil {
+		return s.Explain(err, message.KeyResize)
+	}
+	return nil
+}

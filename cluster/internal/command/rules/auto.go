@@ -1,0 +1,109 @@
+package rules
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"mars/cluster/internal/model/auto"
+	"mars/cluster/internal/model/buildtag"
+	"mars/cluster/internal/model/pool"
+	"mars/cluster/internal/model/refusal"
+	"mars/cluster/internal/model/trust"
+	"mars/cluster/status"
+	"mars/internal/format/schema"
+	"mars/internal/sys/lists"
+)
+
+// Upper limits of the settings of automatic failover.
+const (
+	maxFailoverAfter = 10 * time.Minute
+	maxFailoverLoss  = 24 * time.Hour
+)
+
+// FailoverChange has the arguments of set-auto-failover. A nil value keeps the present one.
+type FailoverChange struct {
+	Switch         schema.FailoverSwitch
+	MaxLoss, After *time.Duration
+	To             []string // empty, but not nil: all members
+	MinCopies      *int
+}
+
+// FailoverChangeTo returns the change that turns zero settings into these.
+func FailoverChangeTo(set schema.FailoverSettings) FailoverChange {
+	return FailoverChange{cmp.Or(set.Switch, schema.FailoverOff), unlessZero(set.MaxLoss), unlessZero(set.After), set.To, unlessZero(set.MinCopies)}
+}
+
+func unlessZero[T int | time.Duration](v T) *T {
+	if v == 0 {
+		return nil
+	}
+	return &v
+}
+
+// ApplyTo returns the changed settings, or refuses a value that is out of range.
+func (c FailoverChange) ApplyTo(set schema.FailoverSettings) (schema.FailoverSettings, error) {
+	set.Switch, set.Flapped = c.Switch, false
+	if c.MaxLoss != nil {
+		set.MaxLoss = *c.MaxLoss
+		if set.MaxLoss < auto.MinMaxLoss || set.MaxLoss > maxFailoverLoss {
+			return set, refusal.Usage("--max-loss must be from %s to %.0fh; mode sync loses no flushed write", auto.MinMaxLoss, maxFailoverLoss.Hours())
+		}
+	}
+	if c.After != nil {
+		set.After = *c.After
+		if set.After < auto.MinAfter || set.After > maxFailoverAfter {
+			return set, refusal.Usage("--after must be from %s to %.0fm", auto.MinAfter, maxFailoverAfter.Minutes())
+		}
+	}
+	if c.MinCopies != nil {
+		set.MinCopies = *c.MinCopies
+		if set.MinCopies < 1 {
+			return set, refusal.Usage("--min-copies counts the primary, so it must be at least 1")
+		} else if set.MinCopies == 1 {
+			set.MinCopies = 0 // one form of the default, because the holder drops its standbys for new limits
+		}
+	}
+	if c.To != nil {
+		set.To = slices.Compact(slices.Sorted(slices.Values(c.To)))
+	}
+	return set, nil
+}
+
+// CheckFailoverMembers refuses to give a resource a role record that one of its members would not obey.
+func CheckFailoverMembers(c *status.Context, members, silent []string, force bool) error {
+	if split := status.DetectSplit(c.Tree, c.Res); split.Found {
+		return refusal.New("marsadm why "+c.Res, "there is a split brain between %s and %s", split.Host1, split.Host2)
+	}
+	for _, m := range members {
+		switch {
+		case trust.IsBackup(c.Tree, m):
+		case !buildtag.Supports(c.Tree, m, schema.FailsOver):
+			return refusal.New("upgrade and start marsd on "+m, "the release on %s has no automatic failover", m)
+		case (c.Silent(m) || slices.Contains(silent, m)) && !force:
+			return refusal.New("bring it back; or use --force, and do not make it primary before it has contact again",
+				"%s is silent, so it would not learn of the setting", m)
+		}
+	}
+	return nil
+}
+
+// CheckVoters refuses a node that cannot vote now.
+func CheckVoters(t trust.Tree, nodes, silent []string) error {
+	for _, node := range nodes {
+		switch {
+		case trust.StandingOf(t, node) != trust.Member:
+			return refusal.NotFound.New("marsadm view-cluster-members; a backup node cannot vote", "%s is not a full member of the cluster", node)
+		case slices.Contains(silent, node):
+			return refusal.New("start marsd there, or name another node", "%s does not answer", node)
+		case !buildtag.Supports(t, node, schema.FailsOver):
+			return refusal.New("upgrade marsd there, and start it", "marsd on %s cannot vote", node)
+		}
+	}
+	return nil
+}
+
+// SiteOf returns the label site of the pools of a node.
+func SiteOf(t trust.Tree, node string) string {
+	return cmp.Or(lists.Map(pool.OffersOf(t, node), func(o pool.Offer) string { return o.Labels["site"] })...)
+}

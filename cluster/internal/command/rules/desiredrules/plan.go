@@ -1,0 +1,225 @@
+// Package desiredrules compares a desired state with a cluster, and checks that the cluster can reach all of it.
+package desiredrules
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"mars/cluster/internal/command/change"
+	"mars/cluster/internal/model/desired"
+	"mars/cluster/internal/model/desired/desiredfile"
+	"mars/cluster/internal/model/pool"
+	"mars/cluster/internal/model/refusal"
+	"mars/cluster/status"
+	"mars/internal/format/input"
+	"mars/internal/format/schema"
+	"mars/internal/format/volume"
+	"mars/symlinktree"
+)
+
+// Plan has what apply does.
+type Plan struct {
+	Voters    *desired.Voters  // with their names; nil: they stay
+	Defaults  desired.Settings // nil: they stay
+	Cluster   []Difference     // of these two
+	Resources []Goal           // in the order of the file
+	Unlisted  string           // names the resources and volumes that the file lacks
+}
+
+// Goal is a resource with its defaults.
+type Goal struct {
+	desired.Resource
+	Request     *pool.Request // nil: it is created already
+	Differences []Difference
+}
+
+// Difference is a key that changes. From is empty if the key is new, and To if a default ends.
+type Difference struct{ Key, From, To string }
+
+func (d Difference) String() string {
+	if d.From == "" {
+		return d.Key + " " + d.To
+	}
+	return fmt.Sprintf("%s %s -> %s", d.Key, d.From, cmp.Or(d.To, "unset"))
+}
+
+// Restoring is the value of schema.Unconfigured for restore --all.
+const Restoring = "restore"
+
+// planner has the cluster as it will be after the goals so far.
+type planner struct {
+	status.Context // its pools lack the space of those goals
+	base           status.Tree
+	pools          map[string]change.Op // by path
+	primaries      map[string]int       // by host
+	hasVoters      bool
+
+	file     desired.State
+	silent   []string
+	force    bool
+	mistakes []error
+}
+
+// NewPlan returns the plan for a file, or an error for each key that the cluster cannot reach. With force a retention or an
+// archive can become shorter.
+func NewPlan(c *status.Context, file desired.State, silent []string, force bool) (plan Plan, err error) {
+	p := &planner{Context: *c, base: c.Tree, pools: map[string]change.Op{}, primaries: map[string]int{}, file: file, silent: silent, force: force}
+	p.planVoters(&plan)
+	p.planDefaults(&plan)
+	if len(p.mistakes) > 0 { // each resource would repeat them
+		return plan, refusal.Join(p.mistakes)
+	}
+	var unlisted []string
+	for _, r := range symlinktree.Resources(p.Tree) {
+		p.primaries[schema.Primary.Of(r).Get(p.Tree)]++
+		if schema.Size.Of(r).Exists(p.Tree) && !slices.ContainsFunc(file.Resources, func(x desired.Resource) bool { return x.Name == r }) {
+			unlisted = append(unlisted, string(r))
+			p.checkKeepsVoters(plan, r, desired.SpecOf(p.Tree, r))
+		}
+	}
+	plan.Resources = make([]Goal, len(file.Resources))
+	var order []*Goal
+	for i, r := range file.Resources {
+		plan.Resources[i].Resource = r
+		order = append(order, &plan.Resources[i])
+	}
+	slices.SortStableFunc(order, func(a, b *Goal) int { return cmp.Compare(b.total(), a.total()) }) // small ones fill the gaps
+	for _, g := range order {
+		p.planResource(g)
+		p.checkKeepsVoters(plan, g.Name, desired.SpecOf(p.Tree, g.Name).With(g.Settings))
+		for name := range desired.SizesOf(p.Tree, g.Name) {
+			if name != volume.First && g.Sizes[name] == 0 {
+				unlisted = append(unlisted, volume.DeviceName(g.Name, name))
+			}
+		}
+	}
+	slices.Sort(unlisted)
+	if len(unlisted) > maxNamed {
+		unlisted = append(unlisted[:maxNamed], fmt.Sprintf("and %d more", len(unlisted)-maxNamed))
+	}
+	plan.Unlisted = strings.Join(unlisted, ", ")
+	return plan, refusal.Join(p.mistakes)
+}
+
+const maxNamed = 5
+
+func (g *Goal) total() (sum int64) {
+	for _, size := range g.Sizes {
+		sum += min(size, input.MaxSize-sum)
+	}
+	return sum
+}
+
+// check records an error with the line of a key, or else with that of its resource. It reports whether there is none.
+func (p *planner) check(r symlinktree.Resource, key string, err error) bool {
+	if err == nil {
+		return true
+	}
+	line, lines := p.file.Lines[key], p.file.Lines
+	if r != "" {
+		line = cmp.Or(lines["resources."+string(r)+"."+key], lines["resources."+string(r)])
+	}
+	p.mistakes = append(p.mistakes, &refusal.Error{Code: refusal.CodeOf(err), Resource: string(r), Hint: refusal.Hint(err),
+		Reason: fmt.Sprintf("line %d: %s: %v", line, key, err)})
+	return false
+}
+
+// SetDefaults adds a change of the defaults.
+func (plan *Plan) SetDefaults(old, next desired.Settings) {
+	plan.Defaults = next
+	for _, k := range desired.Keys {
+		if from, to := old.Text(k, strings.Clone), next.Text(k, strings.Clone); from != to {
+			plan.Cluster = append(plan.Cluster, Difference{"defaults." + k.Name, from, to})
+		}
+	}
+}
+
+func (p *planner) planDefaults(plan *Plan) {
+	old, next := desired.Defaults(p.Tree), p.file.Defaults.Over(nil)
+	want := desired.Initial().With(next)
+	if p.file.Defaults == nil {
+		want = desired.Initial().With(old)
+	}
+	p.checkKeepsVoters(*plan, "each new resource", want)
+	if p.file.Defaults == nil || maps.Equal(old, next) {
+		return
+	}
+	plan.SetDefaults(old, next)
+	for _, k := range next.Keys() {
+		p.check("", "defaults."+k.Name, p.checkValue(k, want, want.Copies.Copies))
+	}
+	if len(want.Failover.To) > 0 {
+		p.check("", "defaults.auto-failover.to", refusal.Usage("it names members, so it belongs to a resource"))
+	}
+	if _, text := schema.NewResources.To(next); len(text) > symlinktree.MaxNewValue {
+		p.check("", desiredfile.DefaultsKey, refusal.Usage("they need more than %d bytes", symlinktree.MaxNewValue))
+	}
+}
+
+// defaultsOf returns the defaults that count for a resource.
+func (p *planner) defaultsOf(isNew, unconfigured bool) desired.Settings {
+	defaults := p.file.Defaults
+	if defaults == nil && (isNew || unconfigured) {
+		defaults = desired.Defaults(p.Tree)
+	}
+	return defaults.Without(func(k *desired.Key) bool { return k == desired.BlockSize && !isNew })
+}
+
+// IsUnconfigured reports whether the creation of a resource has ended before that had its defaults.
+func IsUnconfigured(t schema.Getter, r symlinktree.Resource) bool {
+	return schema.Unconfigured.Of(r).Exists(t) && !schema.Unconfigured.Of(r).Is(t, Restoring)
+}
+
+// Wanted returns the values of a resource with settings. The keys about pools do not count without a number of copies.
+func Wanted(now desired.Spec, s desired.Settings) desired.Spec {
+	want := now.With(s)
+	if want.Copies.Copies == 0 && now.Copies.Copies == 0 {
+		want.Copies = now.Copies
+	}
+	return want
+}
+
+func (p *planner) planResource(g *Goal) {
+	r := g.Name
+	before := len(p.mistakes)
+	sizes := desired.SizesOf(p.Tree, r)
+	now := desired.SpecOf(p.Tree, r)
+	isNew := len(sizes) == 0
+	unconfigured := IsUnconfigured(p.Tree, r)
+	g.Settings = g.Settings.Over(p.defaultsOf(isNew, unconfigured))
+	p.Res = string(r)
+	if isNew {
+		now = desired.Initial()
+	}
+	want := Wanted(now, g.Settings)
+	p.compareSizes(g, sizes)
+	for _, k := range now.Differing(want) {
+		d := Difference{Key: k.Name, To: want.Text(k)}
+		if !isNew {
+			d.From = now.Text(k)
+			p.check(r, k.Name, p.checkChange(k, now, want))
+		}
+		g.Differences = append(g.Differences, d)
+		if k.Link == desired.Copies.Link {
+			p.check(r, k.Name, p.checkValue(k, want, 0))
+		}
+	}
+	if order, incomplete := schema.CloneOf(p.Tree, r); incomplete && len(g.Differences) > 0 {
+		p.check(r, g.Differences[0].Key, refusal.New("marsadm why "+p.Res, "%s is %s", r, order.Describe()))
+	}
+	if len(p.mistakes) > before || (len(g.Differences) == 0 && !unconfigured) {
+		return
+	}
+	var members []string
+	if isNew {
+		members = p.place(g, want)
+	} else {
+		members = p.extend(g, sizes, now, want)
+	}
+	if len(p.mistakes) == before {
+		p.checkValues(now, want, members)
+	}
+}

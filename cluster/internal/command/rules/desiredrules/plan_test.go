@@ -1,0 +1,126 @@
+package desiredrules
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"mars/cluster/internal/model/desired"
+	"mars/cluster/internal/model/desired/desiredfile"
+	"mars/cluster/status"
+	"mars/internal/format/schema"
+	"mars/internal/testkit/memtree"
+)
+
+// twoSites returns a and b in the east, and c and d in the west, each with 100M free. The resource r is on a and c.
+func twoSites() memtree.Tree {
+	t := memtree.Tree{schema.NewResources.Path: `{"verify-interval":"7d"}`}.With("size", "1048576", "primary", "a", "actual-a/is-primary", "1",
+		"defaults/copies", `{"copies":2}`, "defaults/retention", "7200,0,0", "defaults/archive", `{"target":"t","keep":7200}`,
+		"placement", `{"creator":"aaaaaaaa","replicas":[{"host":"a","pool":"p","id":"aaaaaaaa"},{"host":"c","pool":"p","id":"cccccccc"}]}`)
+	for i, site := range []string{"east", "east", "west", "west"} {
+		host := string(rune('a' + i))
+		t["ips/ip-"+host], t[schema.Time.Of(host).Path], t[schema.Target.Of(host, "t").Path] = "10.0.0.1", "2000.000000000", `{"address":"/t"}`
+		t[schema.Buildtag.Of(host).Path], t[schema.FailsOver.Of(host).Path], t[schema.MeetsWishes.Of(host).Path] = "x", "x", "x"
+		t[schema.Pool.Of(host, "p").Path] = fmt.Sprintf(`{"build":"x","kind":"dir","free":%d,"labels":{"site":%q}}`, 100<<20, site)
+		if i%2 == 0 {
+			t = t.With("data-"+host, "/p/mars.r."+strings.Repeat(host, 8), "replay-"+host, "log-000000001-a,0,0",
+				"syncstatus-"+host, "1048576", "actsize-"+host, "1048576", "actual-"+host+"/is-attached", "1")
+		}
+	}
+	return t
+}
+
+// planOf returns the plan on node b, and its differences or its mistakes as text.
+func planOf(t *testing.T, tree memtree.Tree, file string, force bool, silent ...string) (Plan, string) {
+	t.Helper()
+	st, err := desiredfile.Parse([]byte(file))
+	if err != nil {
+		t.Fatal(err)
+	}
+	plan, err := NewPlan(&status.Context{Tree: tree, Node: "b", Host: "b", Now: 2000e9, Real: time.Unix(2000, 0), Window: time.Minute}, st, silent, force)
+	if err != nil {
+		return plan, err.Error()
+	}
+	all := slices.Clone(plan.Cluster)
+	for _, g := range plan.Resources {
+		all = append(all, g.Differences...)
+	}
+	return plan, fmt.Sprint(all)
+}
+
+func TestPlan(t *testing.T) {
+	const res, voting = "resources:\n ", "voters: 3\nresources:\n "
+	for _, tt := range []struct {
+		file, want string
+		force      bool
+		silent     string
+	}{
+		{file: res + "r:", want: "[]"},
+		{file: res + "r: {size: 1024K, retention: 120m, archive: {target: t, keep: 2h, interval: 10s}}", want: "[]"},
+		{file: res + "n: {size: 1M}", want: "[size 1M verify-interval 7d]"},
+		{file: "defaults:", want: "[defaults.verify-interval 7d -> unset]"},
+		{file: "defaults: {verify-interval: 7d, block-size: 4K}\n" + res + "r:", want: "[defaults.block-size 4096 verify-interval off -> 7d]"},
+		{file: res + "r: {size: 2M, volumes: {v: 1M}, copies: 3, sync-mode: sync 2}", want: "[size 1M -> 2M volumes.v 1M copies 2 -> 3 sync-mode async -> sync 2]"},
+		{file: res + "r:\n  size: 512K", force: true, want: "line 3: size: it cannot shrink"},
+		{file: res + "r: {size: 2M}", silent: "c", want: "c does not answer"},
+		{file: res + "r: {block-size: 4K}", force: true, want: "unusable"},
+		{file: res + "r: {retention: 1h}", want: "keeps less"},
+		{file: "defaults: {archive: off}\n" + res + "r:", want: "line 3: archive: off keeps less"},
+		{file: res + "r: {retention: 1h}", force: true, want: "[retention 2h -> 1h]"},
+		{file: res + "r: {copies: 5}", want: "line 2: copies: no node"},
+		{file: res + "n:", want: "needs a size"},
+		{file: res + "n: {size: 20}", want: "write a unit"},
+		{file: res + "n: {size: 1M, copies: manual}", want: "only for an existing"},
+		{file: res + "n: {size: 1M, copies: 3, spread: site}", want: "only 2 of 3"},
+		{file: res + "n: {size: 1M, spread: rack}", want: "no pool has the label"},
+		{file: res + "n: {size: 60M}\n o: {size: 60M}\n p: {size: 30M, volumes: {v: 30M}}", want: "line 4: copies: no node"},
+		{file: res + "r: {size: 70M}\n n: {size: 60M, copies: 3}", want: "only 2 of 3"},
+		{file: res + "n: {size: 1M, archive: {target: u, keep: 7d}}", want: "no node has the target u"},
+		{file: res + "n: {size: 1M, sync-mode: sync 2}", want: "needs 3 copies"},
+		{file: res + "r: {auto-failover: {max-loss: 5s}}", want: "no voters"},
+		{file: voting + "r: {auto-failover: on}", want: "max-loss"},
+		{file: voting + "r: {auto-failover: {max-loss: 1ms}}", want: "must be from"},
+		{file: voting + "r: {auto-failover: {max-loss: 5s, to: d}}", want: "d is no member"},
+		{file: voting + "r: {auto-failover: {max-loss: 5s}}", silent: "c", force: true, want: "c is silent"},
+		{file: "voters: 3", silent: "c", want: "[voters none -> a b d]"},
+		{file: "voters: 5", want: "only 4 can"},
+		{file: "voters: [a, b, x]", want: "line 1: voters: x is not"},
+	} {
+		if _, got := planOf(t, twoSites(), tt.file, tt.force, tt.silent); !strings.Contains(got, tt.want) {
+			t.Errorf("%q: %s, want %s", tt.file, got, tt.want)
+		}
+	}
+}
+
+func TestPrimariesAreSpread(t *testing.T) {
+	file, roles := "defaults: {spread: site}\nresources:\n", map[string]int{"a": 1}
+	for i := range 11 {
+		file += fmt.Sprintf(" n%d: {size: %dM}\n", i, 1+i)
+	}
+	plan, _ := planOf(t, twoSites(), file, false)
+	for _, g := range plan.Resources {
+		roles[g.Request.Preferred[0]]++
+	}
+	if got := fmt.Sprint(roles); got != "map[a:3 b:3 c:3 d:3]" {
+		t.Errorf("the roles are %s", got)
+	}
+}
+
+// That also holds for states that apply would refuse to make.
+func TestExportChangesNothing(t *testing.T) {
+	for _, links := range [][]string{
+		{"placement", ".deleted", "defaults/copies", ".deleted"},
+		{"defaults/copies", `{"copies":7,"pool":"gone"}`, "sync-mode", "sync,5", "defaults/block-size", "4096"},
+		{"defaults/auto-failover", `{"switch":"off","max_loss":5000000000}`, "defaults/check-limits", "lag=0.5:2,rest=3:4"},
+		{"defaults/auto-failover", `{"switch":"pause","flapped":true,"to":["x"],"min_copies":2}`, "defaults/check-limits", "broken"},
+	} {
+		tree := twoSites().With(links...)
+		tree[schema.NewResources.Path] = `{"copies":"3","spread":"site","follow":"on","archive":"gone","archive.keep":"7d"}`
+		file := string(desiredfile.Format(desired.Read(tree)))
+		if _, got := planOf(t, tree, file, false, "a", "c"); got != "[]" {
+			t.Errorf("%s\n%s", got, file)
+		}
+	}
+}

@@ -1,0 +1,87 @@
+package desiredrules
+
+import (
+	"fmt"
+	"slices"
+
+	"mars/cluster/internal/command/rules"
+	"mars/cluster/internal/command/rules/poolrules"
+	"mars/cluster/internal/command/rules/rolerules"
+	"mars/cluster/internal/model/desired"
+	"mars/cluster/internal/model/refusal"
+	"mars/cluster/internal/model/wish"
+	"mars/internal/format/schema"
+)
+
+// checkChange refuses a change of an existing resource that can cost data.
+func (p *planner) checkChange(k *desired.Key, now, want desired.Spec) error {
+	switch {
+	case k == desired.BlockSize:
+		return refusal.New(fmt.Sprintf("marsadm set-block-size %s %s", p.Res, want.Text(k)),
+			"it is %s, and another one can make the content unusable", now.Text(k))
+	case p.force:
+	case k == desired.Retention && wish.ShortensRetention(now.Retention, want.Retention),
+		k == desired.Archive && wish.ShortensArchive(now.Archive, want.Archive):
+		return refusal.WouldLoseData.New("--force accepts that", "%s keeps less than the present %s", want.Text(k), now.Text(k))
+	}
+	return nil
+}
+
+// checkValues checks the keys of a resource that change, for the members that it will have.
+func (p *planner) checkValues(now, want desired.Spec, members []string) {
+	keys, r := now.Differing(want), p.Resource()
+	if slices.Contains(keys, desired.SyncMode) && !slices.Contains(keys, desired.AutoFailover) {
+		keys = append(keys, desired.AutoFailover)
+	}
+	for _, k := range keys {
+		if !p.check(r, k.Name, p.checkValue(k, want, len(members))) || k != desired.AutoFailover || !want.Failover.Enabled() {
+			continue
+		}
+		if i := slices.IndexFunc(want.Failover.To, func(host string) bool { return !slices.Contains(members, host) }); i >= 0 {
+			p.check(r, k.Name, refusal.NotFound.New("choose from: "+rules.Words(members), "%s is no member", want.Failover.To[i]))
+		} else if !now.Failover.Enabled() {
+			p.check(r, k.Name, rules.CheckFailoverMembers(&p.Context, members, p.silent, false))
+		}
+	}
+}
+
+// checkValue refuses the value of a key for a resource with so many members.
+func (p *planner) checkValue(k *desired.Key, want desired.Spec, members int) error {
+	switch {
+	case k == desired.Copies && want.Copies.Copies == 0:
+		return refusal.New("write a number, or first: marsadm create-resource RES DISK", "manual is only for an existing resource outside of pools")
+	case k == desired.Copies:
+		return poolrules.CheckPolicy(want.Copies)
+	case k == desired.Pool, k == desired.Spread:
+		return poolrules.CheckPolicyPools(p.Tree, want.Copies)
+	case k == desired.SyncMode && want.SyncMode.Members >= max(members, 1):
+		return refusal.Usage("%s needs %d copies", want.Text(k), want.SyncMode.Members+1)
+	case k == desired.Follow && want.Follow:
+		return rolerules.CheckRelease(p.Tree, schema.Forwards)
+	case k == desired.Retention:
+		return wish.CheckRetention(want.Retention)
+	case k == desired.Archive && want.Archive.Target != "" && want.Archive.Keep == 0:
+		return refusal.Usage("it needs a target and a span, as in {target: offsite, keep: 30d}")
+	case k == desired.Archive && want.Archive.Target != "":
+		if err := wish.CheckArchive(want.Archive); err != nil {
+			return err
+		}
+		return wish.CheckTarget(p.Tree, want.Archive)
+	case k == desired.AutoFailover && want.Failover.Enabled():
+		return p.checkFailover(want, members)
+	}
+	return nil
+}
+
+func (p *planner) checkFailover(want desired.Spec, members int) error {
+	switch f := want.Failover; {
+	case !p.hasVoters:
+		return refusal.New("add the line voters: 3", "the cluster has no voters")
+	case !want.Synchronous() && f.MaxLoss == 0:
+		return refusal.Usage("it needs sync-mode: sync, or a limit as in {max-loss: 5s}")
+	case f.MinCopies > 1 && (!want.Synchronous() || f.MinCopies > members):
+		return refusal.Usage("min-copies needs sync-mode: sync, and %d copies", f.MinCopies)
+	}
+	_, err := rules.FailoverChangeTo(want.Failover).ApplyTo(schema.FailoverSettings{})
+	return err
+}

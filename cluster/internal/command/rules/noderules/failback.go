@@ -1,0 +1,161 @@
+package noderules
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"mars/cluster/history"
+	"mars/cluster/internal/command/rules"
+	"mars/cluster/internal/command/rules/replicarules"
+	"mars/cluster/internal/command/rules/rolerules"
+	"mars/cluster/internal/model/buildtag"
+	"mars/cluster/internal/model/refusal"
+	"mars/cluster/internal/model/rejoin"
+	"mars/cluster/internal/model/takeover"
+	"mars/cluster/status"
+	"mars/internal/format/schema"
+	"mars/internal/sys/lists"
+	"mars/symlinktree"
+)
+
+// reopenTime is how long marsd may take from discarding a replica to turning its switches on.
+const reopenTime = 30 * time.Second
+
+// PlanFailback returns the steps for the resources that need a failback, or that may turn out to need one.
+func PlanFailback(c *status.Context, in Input) (steps []Step) {
+	for _, res := range rules.Known(c.Tree) {
+		one := about(c, res, c.Node)
+		if step := PlanReturn(one, in); Unsettled(one, in) != "" {
+			step.Err = nil
+			steps = append(steps, step)
+		} else if !step.IsEmpty() {
+			steps = append(steps, step)
+		}
+	}
+	return steps
+}
+
+// IsEmpty reports whether a step has nothing to do, and nothing to tell.
+func (s Step) IsEmpty() bool {
+	return s.Target == "" && s.Rejoin == nil && s.Syncing == nil && s.Err == nil
+}
+
+// secondaries returns the nodes that have a replica of the resource, but not its role.
+func (in Input) secondaries(t status.Tree, r symlinktree.Resource) []string {
+	return lists.Filter(in.Nodes, func(node string) bool { return schema.Disk.Of(r, node).Exists(t) && node != rules.OldPrimary(t, r) })
+}
+
+// Unsettled returns what marsd still has to do until the links tell whether the replicas need a rejoin; "" if nothing.
+func Unsettled(c *status.Context, in Input) string {
+	t, r := c.Tree, c.Resource()
+	for _, node := range in.secondaries(t, r) {
+		synced := schema.SyncStatus.Of(r, node).Read(t)
+		known, follows := schema.KnownOrder.Of(r, node).Lookup(t)
+		_, byItself := rejoin.Due(t, r, node)
+		attaches := schema.Attach.Of(r, node).Get(t)
+		followsOldPrimary := follows && known < schema.Primary.Of(r).Read(t).Stamp
+		switch {
+		case checkReplica(t, r, node) != nil:
+		case attaches && (!schema.IsAttached.Of(r, node).Get(t) || schema.LogRecovered.Of(r, node).Is(t, false)):
+			return node + " has not opened its disk and its logs yet"
+		case attaches && (schema.IsPrimary.Of(r, node).Get(t) || followsOldPrimary):
+			return node + " does not follow the primary yet"
+		case byItself && schema.Rejoin.Of(r, node).Get(t).Problem == "",
+			synced.V == 0 && c.Age(synced.Stamp) < reopenTime && replicarules.HeldBack(t, r, node):
+			return node + " rejoins"
+		}
+	}
+	return ""
+}
+
+// checkReplica refuses a replica that needs an administrator first.
+func checkReplica(t status.Tree, r symlinktree.Resource, node string) error {
+	if damage, _ := status.OwnDamage(t, r, node); damage != "" || rules.DiskFails(t, r, node) || status.OtherDisk(t, string(r), node) {
+		return refusal.New(fmt.Sprintf("on %s: marsadm why %s", node, r), "%s cannot use its disk or its log", node)
+	}
+	// Until a started marsd has read the designation, the count of users can be from before its crash.
+	if schema.IsPrimary.Of(r, node).Get(t) && schema.KnownOrder.Of(r, node).Is(t, schema.Primary.Of(r).Read(t).Stamp) {
+		return rules.CheckUnused(t, r, node, false)
+	}
+	return rules.CheckConfirmed(t, r, node)
+}
+
+// PlanReturn plans the failback of the resource of c.
+func PlanReturn(c *status.Context, in Input) Step {
+	t, r := c.Tree, c.Resource()
+	s := Step{Res: r, Failover: rolerules.Failover{Old: rules.OldPrimary(t, r), Method: rolerules.Unchanged}}
+	if node := takeover.HomeOf(t, r); in.names(node) {
+		s.Target, s.Method = node, rolerules.Handover
+	}
+	for _, node := range in.secondaries(t, r) {
+		if err := checkReplica(t, r, node); err != nil {
+			s.Skipped = cmp.Or(s.Skipped, err)
+			if node == s.Target {
+				s.Target, s.Method = "", rolerules.Unchanged
+			}
+		} else if fork, needed := rejoin.Needed(t, r, node); needed {
+			s.Rejoin = append(s.Rejoin, node)
+			s.Lost = max(s.Lost, fork.Bytes())
+			rejoinErr := s.checkRejoin(t, node, fork, in) // it also notes what needs --force
+			s.Err = cmp.Or(s.Err, rejoinErr)
+		} else if status.Unsynced(t, r, node) != nil && !replicarules.HeldBack(t, r, node) && rules.Serves(t, r, s.Old) && !in.silent(s.Old) {
+			s.Syncing = append(s.Syncing, node)
+		}
+	}
+	if s.IsEmpty() {
+		s.Err = s.Skipped
+	}
+	if s.Lost > 0 {
+		s.LostTime = -1
+	}
+	if s.Err == nil && s.Target != "" && !slices.Contains(s.Rejoin, s.Target) {
+		s.Err = rolerules.CheckContent(t, r, s.Target)
+	}
+	return s
+}
+
+// checkRejoin returns why node must not leave its branch, and notes what AdviseForce needs.
+func (s *Step) checkRejoin(t status.Tree, node string, fork rejoin.Fork, in Input) error {
+	r := s.Res
+	_, accepted := rejoin.Due(t, r, node) // with the limits of automatic failover
+	switch {
+	case !rules.Serves(t, r, fork.Holder) || in.silent(fork.Holder):
+		return refusal.New(fmt.Sprintf("marsadm why %s", r), "%s has to rejoin, and no primary answers", node)
+	case fork.Unlogged:
+		return refusal.WouldLoseData.New(InvalidateHint(r, node), "%s has writes that %s lacks, and no log to save them from", node, fork.Holder)
+	case !buildtag.Supports(t, node, schema.Rejoins):
+		return refusal.New(InvalidateHint(r, node), "%s runs an older release, which rejoins only by a command on that node", node)
+	case fork.Bytes() > 0 && !in.Force && !accepted:
+		h := history.Read(t, r)
+		onlyNew := h.WrittenBeyond(fork.Holder, node) == 0 && !h.HasUnlogged(fork.Holder, node)
+		err := refusal.WouldLoseData.New(fmt.Sprintf("marsadm why %s", r),
+			"%s has %s of writes that %s lacks", node, status.SizeText(fork.Bytes()), fork.Holder)
+		s.needsForce = cmp.Or(s.needsForce, err)
+		s.disputed = s.disputed || onlyNew || takeover.HomeOf(t, r) == ""
+		return err
+	}
+	return nil
+}
+
+// AdviseForce sets the hints of the steps that need force. Force counts for all resources, so it is not advised while it
+// would discard the only new writes of one, or decide a split brain that no failover has caused.
+func AdviseForce(steps []Step, in Input) {
+	hint := fmt.Sprintf("marsadm failback --force %s saves them as a log, and discards them", strings.Join(in.Nodes, ","))
+	if i := slices.IndexFunc(steps, func(s Step) bool { return s.disputed }); i >= 0 {
+		hint = fmt.Sprintf("first choose the side to keep: marsadm why %s. Then repeat the command", steps[i].Res)
+	}
+	for _, s := range steps {
+		if refused, ok := errors.AsType[*refusal.Error](s.needsForce); ok {
+			refused.Hint = hint
+		}
+	}
+}
+
+// InvalidateHint tells how to rejoin a replica by hand.
+func InvalidateHint(r symlinktree.Resource, node string) string {
+	return fmt.Sprintf("on %s: marsadm why %s; marsadm invalidate %[2]s discards the replica. Then repeat the command", node, r)
+}

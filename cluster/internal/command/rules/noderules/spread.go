@@ -1,0 +1,134 @@
+package noderules
+
+import (
+	"cmp"
+	"fmt"
+	"math/bits"
+	"slices"
+
+	"mars/cluster/history"
+	"mars/cluster/internal/command/rules"
+	"mars/cluster/internal/command/rules/rolerules"
+	"mars/cluster/internal/model/buildtag"
+	"mars/cluster/internal/model/refusal"
+	"mars/cluster/internal/model/takeover"
+	"mars/cluster/internal/model/trust"
+	"mars/cluster/status"
+	"mars/internal/format/schema"
+	"mars/internal/sys/lists"
+	"mars/symlinktree"
+)
+
+// smallBacklog is the log, in bytes, that a member catches up on so quickly that the spread matters more.
+const smallBacklog = 64 << 20
+
+// PlanFailover gives each role of the nodes to a member that takes it over.
+func PlanFailover(c *status.Context, in Input) []Step {
+	return spread(c, in, Served(c.Tree, in), planTakeover)
+}
+
+// PlanDrain gives the roles of resources to members that get them by a handover.
+func PlanDrain(c *status.Context, in Input, resources []string) []Step {
+	return spread(c, in, resources, planHandover)
+}
+
+// planner plans the change of the role to the host of c.
+type planner func(c *status.Context, in Input) Step
+
+// spread chooses for each resource, of its best members, the one with the fewest roles.
+func spread(c *status.Context, in Input, resources []string, plan planner) (steps []Step) {
+	roles := map[string]int{}
+	for _, r := range symlinktree.Resources(c.Tree) {
+		roles[schema.Primary.Of(r).Get(c.Tree)]++
+	}
+	choices := lists.Map(resources, func(res string) []Step { return bestSteps(about(c, res, c.Node), in, plan) })
+	slices.SortStableFunc(choices, func(a, b []Step) int { return len(a) - len(b) }) // the later ones even the counts out
+	for _, best := range choices {
+		step := slices.MinFunc(best, func(a, b Step) int { return roles[a.Target] - roles[b.Target] })
+		steps = append(steps, step)
+		if step.Err == nil {
+			roles[step.Target]++
+		}
+	}
+	return steps
+}
+
+// bestSteps returns the steps of the best rank; at least one, which can be a refusal.
+func bestSteps(c *status.Context, in Input, plan planner) (best []Step) {
+	t, r := c.Tree, c.Resource()
+	old := rules.OldPrimary(t, r)
+	var least []int64
+	for _, m := range symlinktree.Members(t, r) {
+		if in.names(m) || in.silent(m) || trust.StandingOf(t, m) != trust.Member {
+			continue
+		}
+		step := plan(about(c, c.Res, m), in)
+		step.Res, step.Target = r, m
+		if step.Err == nil {
+			step.Err = rules.CheckMember(t, r, m, rules.Access{}, false)
+		}
+		if rank := rankOf(t, step, old); best == nil || slices.Compare(rank, least) < 0 {
+			best, least = []Step{step}, rank
+		} else if slices.Equal(rank, least) {
+			best = append(best, step)
+		}
+	}
+	if best == nil {
+		err := refusal.New("marsadm why "+c.Res, "no other member answers that could take the role from %s", old)
+		return []Step{{Res: r, Failover: rolerules.Failover{Old: old}, Err: err}}
+	}
+	return best
+}
+
+// rankOf lists the drawbacks of a step, the gravest first.
+func rankOf(t status.Tree, s Step, old string) []int64 {
+	flag := func(drawback bool) int64 {
+		if drawback {
+			return 1
+		}
+		return 0
+	}
+	r, m := s.Res, s.Target
+	backlog := max(0, history.Read(t, r).Relate(m, s.Old).ExtraB-s.Lost)
+	return []int64{
+		flag(s.Err != nil), flag(s.Method == ""), flag(s.Forced), int64(len(s.Lacks)), flag(s.Unlogged), s.Lost,
+		flag(m != old), // an interrupted command has designated it
+		flag(rolerules.CheckContent(t, r, m) != nil), flag(takeover.Drained(t, m)), flag(rolerules.CheckStandby(t, r, m) != nil),
+		flag(!schema.IsAttached.Of(r, m).Get(t)), flag(schema.ReplayDelay.Of(r, m).Get(t) > 0), flag(schema.Evacuated.Of(m).Get(t)),
+		int64(bits.Len64(uint64(backlog / smallBacklog))), flag(m != takeover.HomeOf(t, r)),
+	}
+}
+
+// planTakeover uses force only where the takeover is refused without it.
+func planTakeover(c *status.Context, in Input) (s Step) {
+	t, old := c.Tree, rules.OldPrimary(c.Tree, c.Resource())
+	q := rolerules.FailoverInput{Silent: in.Silent, MaxLoss: in.MaxLoss, SparesPrimary: true}
+	if takeover.CanFence(t, old) {
+		q.Silent = append(slices.Clone(q.Silent), old)
+	}
+	if s.Failover, s.Err = rolerules.PlanFailover(c, q); s.Err != nil && in.Force {
+		s.Forced, q.Force = true, true
+		s.Failover, s.Err = rolerules.PlanFailover(c, q)
+	}
+	if s.Err == nil && buildtag.IsOlder(t, c.Host) {
+		s.Err = refusal.New(fmt.Sprintf("on %s: %s", c.Host, rules.ForceHint(c.Resource())),
+			"%s runs an older release, which takes over only by a command on that node", c.Host)
+	}
+	return s
+}
+
+func planHandover(c *status.Context, in Input) (s Step) {
+	t, r := c.Tree, c.Resource()
+	s.Method, s.Old = rolerules.Handover, rules.OldPrimary(t, r)
+	switch {
+	case rolerules.CheckReachable(t, r, s.Old, in.Silent) != nil:
+		s.Err = refusal.WouldLoseData.New("if it is switched off: marsadm failover --from "+s.Old, "its primary %s does not answer", s.Old)
+	case takeover.Drained(t, c.Host):
+		s.Err = refusal.New("marsadm failback "+c.Host, "%s is drained, too", c.Host)
+	default:
+		_, err := rules.CheckPositions(t, r, s.Old, c.Host)
+		s.Err = cmp.Or(rolerules.CheckPrimary(t, rolerules.PrimaryInput{Res: r, Host: c.Host, IgnoreSync: true}),
+			err, rolerules.CheckContent(t, r, c.Host))
+	}
+	return s
+}

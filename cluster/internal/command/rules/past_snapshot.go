@@ -1,0 +1,79 @@
+package rules
+
+import (
+	"fmt"
+
+	"mars/cluster/internal/model/buildtag"
+	"mars/cluster/internal/model/growth"
+	"mars/cluster/internal/model/refusal"
+	"mars/cluster/status"
+	"mars/internal/format/schema"
+	"mars/symlinktree"
+)
+
+// CheckSnapshotSupport refuses if the marsd that has last run on node is of a release without snapshots.
+func CheckSnapshotSupport(t status.Tree, node string) error {
+	if schema.Buildtag.Of(node).Exists(t) && !buildtag.Supports(t, node, schema.SnapshotSupport) {
+		return refusal.New("install the present release, then: systemctl reload marsd",
+			"marsd on %s is of an older release, and cannot take or delete snapshots", node)
+	}
+	return nil
+}
+
+// CheckSnapshot refuses unless host can take a snapshot with this name, of the past or of the present. marsd checks the same with its own state.
+func CheckSnapshot(t status.Tree, r symlinktree.Resource, host, name string, past bool) error {
+	if old, exists := schema.Snapshot.Of(r, host, name).Lookup(t); exists {
+		return SnapshotExists(r, name, old.Why)
+	}
+	partial := len(growth.LacksAtPosition(t, r, host)) > 0 && !status.Unconfirmed(t, string(r), host)
+	if (past || partial) && schema.Attach.Of(r, host).Get(t) {
+		return CheckComplete(t, r)
+	}
+	return CheckDiskHasPosition(t, r, host)
+}
+
+// CheckDiskHasPosition refuses unless the disk of host is open and has the content of a log position.
+func CheckDiskHasPosition(t status.Tree, r symlinktree.Resource, host string) error {
+	lacks := growth.LacksAtPosition(t, r, host)
+	switch why := fmt.Sprintf("marsadm why %s", r); {
+	case !schema.Attach.Of(r, host).Get(t):
+		return refusal.New(fmt.Sprintf("marsadm up %s", r), "the disk is detached")
+	case status.Unconfirmed(t, string(r), host):
+		return refusal.New(why, "the disk is not known to be a replica")
+	case len(lacks) > 0:
+		return refusal.New(why, "%s lacks the volume %s", host, DeviceNames(r, lacks))
+	case NeedsSync(t, r, host):
+		return refusal.New(why, "the disk is not consistent: its full sync has not finished")
+	case schema.IsEmergency.Of(r, host).Get(t):
+		return refusal.New(why, "%s is in emergency mode, so its disk has no log position", host)
+	}
+	return CheckComplete(t, r)
+}
+
+// CheckComplete refuses a clone or a restore that lacks a part of its content.
+func CheckComplete(t status.Tree, r symlinktree.Resource) error {
+	if order, incomplete := schema.CloneOf(t, r); incomplete {
+		return refusal.New(fmt.Sprintf("marsadm why %s", r), "it is %s", order.Describe())
+	}
+	return nil
+}
+
+// CheckCopiesSnapshots refuses if one of the hosts has a release that can neither clone nor take a snapshot as a moment.
+func CheckCopiesSnapshots(t status.Tree, hosts ...string) error {
+	for _, host := range hosts {
+		if !buildtag.Supports(t, host, schema.CopiesSnapshots) {
+			return refusal.New("install the present release there, then: systemctl reload marsd",
+				"marsd on %s is of an older release, and cannot copy from a snapshot", host)
+		}
+	}
+	return nil
+}
+
+// SnapshotExists returns the refusal of a name that is taken. ended is why that snapshot has ended, if it has.
+func SnapshotExists(r symlinktree.Resource, name, ended string) error {
+	hint := fmt.Sprintf("choose another name, or: marsadm snapshot-delete %s %s", r, name)
+	if ended != "" {
+		return refusal.Exists.New(hint, "snapshot %s exists already, although it has ended: %s", name, ended)
+	}
+	return refusal.Exists.New("choose another name for a further moment", "snapshot %s exists already", name)
+}

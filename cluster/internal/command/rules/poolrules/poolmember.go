@@ -1,0 +1,141 @@
+package poolrules
+
+import (
+	"slices"
+
+	"mars/cluster/internal/command/change"
+	"mars/cluster/internal/command/rules"
+	"mars/cluster/internal/command/rules/replicarules"
+	"mars/cluster/internal/model/membership"
+	"mars/cluster/internal/model/pool"
+	"mars/cluster/internal/model/refusal"
+	"mars/cluster/internal/model/remote"
+	"mars/cluster/internal/model/setting"
+	"mars/cluster/status"
+	"mars/internal/format/schema"
+	"mars/logfile"
+	"mars/symlinktree"
+)
+
+// This file has the rules by which marsd begins and ends a membership with pool disks.
+
+// AwaitsJoin reports whether the host of a replica still has to create or join the resource, or to finish that.
+func AwaitsJoin(t status.Tree, r symlinktree.Resource, replica schema.PlacedReplica) bool {
+	h := replica.Host
+	switch disk := schema.Disk.Of(r, h).Read(t); {
+	case pool.WasUsed(t, r, replica), membership.Deletion(t, r).State == membership.Decided:
+		return false
+	case disk.State == schema.Missing:
+		return disk.Stamp < schema.Placed.Of(r).Read(t).Stamp // else it was taken out since
+	}
+	member := schema.MemberID.Of(r, h).Get(t)
+	finished := (member.ID > 0 && member.Command == "") || schema.Attach.Of(r, h).Get(t) || schema.DiskSize.Of(r, h).Exists(t)
+	return pool.Joined(t, r, replica) && !finished && !status.Unconfirmed(t, string(r), h)
+}
+
+// PlanCreatePlaced is PlanCreate for the first replica of a placement. It can follow a part of its own batches.
+func PlanCreatePlaced(t status.Tree, in replicarules.CreateInput, p schema.Placement) ([][]change.Op, error) {
+	if others := rules.PeersOf(t, string(in.Res), in.Host); len(others) > 0 {
+		return nil, refusal.Exists.New("", "a resource of that name exists on %s", rules.Words(others))
+	}
+	if err := rules.CheckSize(p.Size); err != nil {
+		return nil, err
+	}
+	in.Size = p.Size
+	in.DiskSize = p.Size
+	in.First = p.FirstLog
+	in.Force = true
+	plan, err := replicarules.PlanCreate(t, in)
+	return plan.Batches, err
+}
+
+// PlanJoinPlaced is PlanJoin for new disks of zeroes. copies is false if they need no full sync.
+func PlanJoinPlaced(t status.Tree, in replicarules.JoinResourceInput) (batch []change.Op, copies bool, err error) {
+	if err := rules.CheckDiskUse(t, in.Res, in.Host, in.Disk); err != nil {
+		return nil, false, err
+	}
+	if batch, err = replicarules.PlanJoin(t, in); err != nil || !beginsWithZeroes(t, in.Res, in.Host) {
+		return batch, true, err
+	}
+	return append(batch, change.Set(schema.SyncStatus.Of(in.Res,
+		in.Host).To(schema.Size.Of(in.Res).Get(t)))), false, nil
+}
+
+// PlanMovedRetention gives a new replica the retention of the one that it replaces, unless its node has set one.
+func PlanMovedRetention(t status.Tree, r symlinktree.Resource, replica schema.PlacedReplica) []change.Op {
+	link := schema.Retention.Of(r, replica.Host)
+	policy := link.Parse(replica.Retention).V
+	if policy.Keep == 0 || setting.Retention.InForce(t, r, replica.Host).Keep > 0 {
+		return nil
+	}
+	return append(change.Mkdirs(schema.MemberLocalDir.Of(r, replica.Host)), change.Set(link.To(policy)))
+}
+
+// beginsWithZeroes reports whether host is one of the first replicas, and the primary still writes the log that began
+// on a disk of zeroes.
+func beginsWithZeroes(t status.Tree, r symlinktree.Resource, host string) bool {
+	p := schema.Placed.Of(r).Get(t)
+	src, err := replicarules.FindSource(t, r, host)
+	if err != nil {
+		return false
+	}
+	own, _ := p.On(host)
+	creator, _ := p.On(src.Host)
+	isFirstReplica := own.Replaces == "" && !own.Added
+	sourceIsCreator := creator.ID == p.Creator && pool.Joined(t, r, creator)
+	inFirstLog := src.Replay.Seq == p.FirstLog && src.Replay.Origin == src.Host
+	return isFirstReplica && sourceIsCreator && inFirstLog && schema.Size.Of(r).Is(t, p.Size)
+}
+
+// PlanLeaveReleased ends a membership with the released replica id. Its node has joined while the order was withdrawn.
+func PlanLeaveReleased(t status.Tree, r symlinktree.Resource, host, id string) []change.Op {
+	switch {
+	case !pool.Joined(t, r, schema.PlacedReplica{Host: host, ID: id}):
+		return nil
+	case schema.LastCopy.Of(r, host).Get(t): // this tree lacks the links of a new resource of that name
+	case len(symlinktree.Members(t, r)) == 1 && !schema.Placed.Of(r).Exists(t):
+		return replicarules.PlanDelete(t, r, nil)
+	}
+	return replicarules.PlanLeave(t, r, host)
+}
+
+// PlanDeletion is PlanDelete with the release of the pool disks, which follows the deciding link. The announcement goes last.
+func PlanDeletion(t status.Tree, r symlinktree.Resource, logs []logfile.Info) []change.Op {
+	batch := replicarules.PlanDelete(t, r, logs)
+	if schema.Placed.Of(r).Exists(t) {
+		rest := slices.IndexFunc(batch, func(o change.Op) bool { return o.Kind == change.KindDelete })
+		batch = slices.Concat(batch[:rest], PlanUnplace(change.After(t, batch[:rest]...), r, batch[rest:]))
+	}
+	return append(batch, rules.DeleteAll(t, schema.Deleting.Of(r).Path)...)
+}
+
+// PlanDeletedLogs deletes the logs of a deleted resource. Those of a new resource of that name have higher numbers. A
+// highest number that is newer than the deletion can belong to such a resource, whose other links arrive later.
+func PlanDeletedLogs(t status.Tree, r symlinktree.Resource, logs []logfile.Info) (batch []change.Op) {
+	below := int64(schema.Placed.Of(r).Get(t).FirstLog)
+	size, highest := schema.Size.Of(r).Read(t), schema.MaxNr.Of(r).Read(t)
+	if below == 0 && size.Deleted && highest.Stamp < size.Stamp && len(symlinktree.Members(t, r)) == 0 {
+		below = highest.V + 1
+	}
+	for _, l := range logs {
+		if int64(l.Name.Seq) < below {
+			batch = append(batch, change.Delete(schema.Log.For(r, l.Name).Path))
+		}
+	}
+	return batch
+}
+
+// PlanForgetSettings removes the local settings of a former member, so that a later replica does not inherit them. An
+// opener keeps attach-fuse, because its device is still in use.
+func PlanForgetSettings(t status.Tree, r symlinktree.Resource, host string) (batch []change.Op) {
+	paths := []string{schema.Retention.Of(r, host).Path}
+	if !remote.IsOpener(t, r, host) {
+		paths = append(paths, schema.AttachFuse.Of(r, host).Path)
+	}
+	for _, path := range paths {
+		if rules.Has(t, path) && !schema.Disk.Of(r, host).Exists(t) {
+			batch = append(batch, change.Unlink(path))
+		}
+	}
+	return batch
+}

@@ -1,0 +1,94 @@
+// Package remoterules checks the commands about openings. Package rolerules checks each handover.
+package remoterules
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"mars/cluster/internal/command/rules"
+	"mars/cluster/internal/command/rules/rolerules"
+	"mars/cluster/internal/model/exclusion"
+	"mars/cluster/internal/model/refusal"
+	"mars/cluster/internal/model/remote"
+	"mars/cluster/internal/model/trust"
+	"mars/cluster/status"
+	"mars/internal/format/schema"
+	"mars/symlinktree"
+)
+
+// Bounds of the pause of a live handover.
+const (
+	DefaultMaxPause = remote.DefaultMaxPause
+	MinMaxPause     = 500 * time.Millisecond // the change of the role alone can take half of that
+)
+
+// ReturnAfter is the time in which the next primary has to serve all openers. Otherwise it returns the role.
+const ReturnAfter = 20 * time.Second
+
+// CheckOpen refuses a new opening on host. A successor is allowed beside one other user, and a reader beside any.
+func CheckOpen(t status.Tree, r symlinktree.Resource, host string, order schema.Opening) error {
+	if trust.StandingOf(t, host) != trust.Member {
+		return refusal.New("open it on another node", "%s is no full member of the cluster", host)
+	}
+	primary, err := rolerules.CheckForwarding(t, r)
+	if err != nil {
+		return err
+	}
+	if order.ReadOnly {
+		if err := rolerules.CheckRelease(t, schema.Forwards2); err != nil {
+			return err
+		}
+	}
+	var openers, users []string
+	for _, o := range remote.Openings(t, r) {
+		openers = append(openers, o.Host)
+		if !o.ReadOnly {
+			users = append(users, o.Host)
+		}
+	}
+	for _, m := range symlinktree.Members(t, r) {
+		switch {
+		case schema.OpenCount.Of(r, m).Get(t) == 0 || slices.Contains(openers, m):
+		case m == host && (m != primary || remote.Serving(t, r).Writer != 0):
+			return refusal.InUse.New("stop these users first", "the users of the device on %s have not seen the writes of other nodes", m)
+		case m == primary && m != host:
+			users = append(users, m)
+		}
+	}
+	switch names := strings.Join(users, " and "); {
+	case order.ReadOnly || len(users) == 0:
+	case len(users) > 1:
+		return refusal.InUse.New(fmt.Sprintf("finish that migration, then: marsadm close-device %s on its source", r), "the device is open on %s", names)
+	case !order.Migrate:
+		return refusal.InUse.New(fmt.Sprintf("stop its users, then marsadm close-device %s there; for a live migration: --migrate", r),
+			"the device is open on %s", names)
+	default:
+		if err := CheckSource(t, r, users[0]); err != nil {
+			return err
+		}
+		if err := checkGuests(t, r, users[0], host, order.Owner); err != nil {
+			return err
+		}
+	}
+	return rules.CheckRunning(t, r, exclusion.Handover, func(op exclusion.Operation) bool { return op.Kind != exclusion.Rewind })
+}
+
+// CheckSource refuses a migration from a mounted file system, which would lose its writes.
+func CheckSource(t status.Tree, r symlinktree.Resource, source string) error {
+	o, _ := remote.OpeningOn(t, r, source)
+	if users := cmp.Or(o.State.Users, schema.DeviceUsers.Of(r, source).Get(t)); schema.HasFileSystem(users) {
+		return refusal.InUse.New(fmt.Sprintf("umount it there, then marsadm open-device %s; to move only the role: marsadm primary %[1]s --live", r),
+			"a file system cannot migrate, and the device on %s is %s", source, users)
+	}
+	return nil
+}
+
+// IsFollowed reports whether the role moves to an opening that writes. It does not return to clients that a live handover
+// has left behind, nor to a replica that is being moved away.
+func IsFollowed(t status.Tree, r symlinktree.Resource, o remote.Opening) bool {
+	_, leaves := schema.Placed.Of(r).Get(t).Replacing(o.Host)
+	return schema.Follow.Of(r).Get(t) && !leaves && !o.Auto && !o.Closing && schema.Disk.Of(r, o.Host).Exists(t)
+}

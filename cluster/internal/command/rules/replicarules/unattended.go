@@ -1,0 +1,71 @@
+package replicarules
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+
+	"mars/cluster/internal/command/change"
+	"mars/cluster/internal/command/rules"
+	"mars/cluster/internal/command/rules/volumerules"
+	"mars/cluster/internal/model/diskstate"
+	"mars/cluster/internal/model/growth"
+	"mars/cluster/internal/model/loss"
+	"mars/cluster/status"
+	"mars/internal/format/schema"
+	"mars/internal/format/volume"
+	"mars/symlinktree"
+)
+
+// CheckUnattended returns why only an administrator may invalidate the replica of this node. copies is the tree with the
+// members whose data count.
+func CheckUnattended(c *status.Context, copies status.Tree) error {
+	t, r := c.Tree, c.Resource()
+	if err := CheckInvalidate(t, r, c.Node, false); err != nil {
+		return err
+	}
+	if err := rules.CheckUnprotected(t, r, c.Node, "sync by itself"); err != nil {
+		return err
+	}
+	step := loss.Step{Hosts: []string{c.Node}, Destroys: loss.Content}
+	if !growth.Layout(t, r, c.Node).Reads(schema.Layout.Of(r).Get(t)) {
+		step.Destroys |= loss.Snapshots | loss.Past
+	}
+	tooSmall := func(v volume.Volume) bool {
+		size := volumerules.DiskSizeOf(t, r, c.Node, v.Name)
+		return growth.Disk(t, r, c.Node, v).Path != "" && size > 0 && size < v.Size
+	}
+	switch lost := loss.Of(copies, r, step, c.Real); {
+	case HeldBack(t, r, c.Node):
+		return errors.New("it is paused or delayed")
+	case !schema.IsAttached.Of(r, c.Node).Get(t) || diskstate.Fails(t, r, c.Node): // it can be a foreign disk
+		return errors.New("its disk is not usable")
+	case slices.ContainsFunc(schema.Layout.Of(r).Get(t).Volumes(), tooSmall):
+		return errors.New("its disk is too small")
+	case len(lost) > 0:
+		return fmt.Errorf("it would lose %v", lost)
+	}
+	return nil
+}
+
+// HeldBack reports whether a switch or a delay keeps the copy of a member behind.
+func HeldBack(t status.Tree, r symlinktree.Resource, host string) bool {
+	return schema.ReplayDelay.Of(r, host).Get(t) > 0 ||
+		slices.ContainsFunc(CloseOrder, func(sw schema.Flag) bool { return !sw.Of(r, host).Get(t) })
+}
+
+// PlanResume turns on the switches that the invalidation by marsd has turned off, with the stamp of the link resyncing.
+// paused is true if an administrator has turned one off since.
+func PlanResume(t status.Tree, r symlinktree.Resource, host string) (batch []change.Op, paused bool) {
+	begun := schema.Resyncing.Of(r, host).Read(t).Stamp
+	for _, sw := range CloseOrder {
+		switch now := sw.Of(r, host).Read(t); {
+		case now.V:
+		case now.Stamp > begun:
+			paused = true
+		default:
+			batch = append(batch, change.Set(sw.Of(r, host).To(true)))
+		}
+	}
+	return batch, paused
+}

@@ -1,0 +1,266 @@
+package rolerules
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"time"
+
+	"mars/cluster/history"
+	"mars/cluster/internal/command/change"
+	"mars/cluster/internal/command/rules"
+	"mars/cluster/internal/finding"
+	"mars/cluster/internal/model/buildtag"
+	"mars/cluster/internal/model/growth"
+	"mars/cluster/internal/model/refusal"
+	"mars/cluster/internal/model/verifystate"
+	"mars/cluster/status"
+	"mars/internal/format/position"
+	"mars/internal/format/schema"
+	"mars/logfile"
+	"mars/symlinktree"
+)
+
+// A member whose sync has lost its source takes over in two steps: marsd restores the state from before the sync, and
+// the member takes over as the consistent replica that it is then.
+
+// KeptState is the state from before a sync with which a member takes over.
+type KeptState struct {
+	At    logfile.Position
+	Age   time.Duration // of its last write
+	Wrong bool          // verify had found its content different
+	// Discarded is set unless the state is known to be in the history of the old primary.
+	Discarded bool
+}
+
+func (k KeptState) String() string {
+	text := fmt.Sprintf("the state from before its sync, whose last write is %s old (%v)", status.SpanText(k.Age.Seconds()), k.At)
+	if k.Discarded {
+		text += ", and which can have the discarded writes of a split brain"
+	}
+	if k.Wrong {
+		text += ", and in which verify had found wrong content"
+	}
+	return text
+}
+
+// keptStateOf returns the state that a member keeps or has restored; nil if there is none. restore: its disk does not
+// have that state now.
+func keptStateOf(c *status.Context, host string) (k *KeptState, restore bool) {
+	link := schema.KeptState.Of(c.Resource(), host)
+	v := buildtag.KeptState(c.Tree, c.Resource(), host)
+	at, err := logfile.ParsePosition(v.At)
+	restore = !Usable(c.Tree, c.Resource(), host)
+	available := v.Phase == schema.StateRestored
+	if restore {
+		available = v.Restorable()
+	}
+	if err != nil || !available {
+		return nil, false
+	}
+	discarded := !finding.OnBranch(history.Read(c.Tree, c.Resource()), rules.OldPrimary(c.Tree, c.Resource()), at)
+	return &KeptState{at, max(time.Millisecond, c.Since(v.Time, link.Path)), v.Wrong, discarded}, restore
+}
+
+// Usable reports whether a member is consistent, at least with its first volumes.
+func Usable(t status.Tree, r symlinktree.Resource, host string) bool {
+	return status.Unsynced(t, r, host) == nil || growth.ConsistentSize(t, r, host) > 0
+}
+
+// planKeptState plans a takeover with the kept state. applies is false if the ordinary rules decide.
+func planKeptState(c *status.Context, in FailoverInput) (f Failover, applies bool, err error) {
+	t := c.Tree
+	r := c.Resource()
+	host := c.Host
+	f.Old = rules.OldPrimary(t, r)
+	kept, restore := keptStateOf(c, host)
+	if !restore {
+		kept = cmp.Or(kept, in.Restored)
+	}
+	if err := checkStateLost(t, r, host, in.Silent); err != nil {
+		return f, true, err
+	}
+	if kept == nil || (restore && reachesSyncEnd(t, r, host, in.Silent)) {
+		return f, false, nil
+	}
+	better, has := betterCopy(t, r, host, *kept, in.Silent), "has a consistent replica"
+	oldAnswers := better != "" && better == f.Old
+	if better == "" && restore {
+		better, has = betterSyncing(t, r, host, *kept, in.Silent)
+	}
+	switch {
+	case better != "" && restore && !oldAnswers:
+		return f, true, refusal.WouldLoseData.New("run it on "+better, "%v, and %s %s", status.Unsynced(t, r, host), better, has)
+	case oldAnswers && !restore && in.Force:
+		return f, true, refusal.New(fmt.Sprintf("marsadm why %s", r), "%s answers again, so no role has changed; %s has %v", better, host, kept)
+	case better != "", !in.Force && !restore:
+		return f, false, nil
+	case !in.Force:
+		return f, true, refusal.WouldLoseData.New(
+			fmt.Sprintf("bring %s back; or marsadm failover --force %s returns to that state", rules.OrMissing(f.Old), r),
+			"%v, but %s keeps %v", status.Unsynced(t, r, host), host, kept)
+	}
+	if err := checkMayServeKept(t, r, host, in.Silent); err != nil {
+		return f, true, err
+	}
+	f.Method = Takeover
+	f.Kept = kept
+	f.Restore = restore
+	f.describeKeptLoss(c, in.Silent)
+	if in.MaxLoss != nil && kept.Age > *in.MaxLoss && in.Restored == nil {
+		return f, true, refusal.WouldLoseData.New(
+			fmt.Sprintf("bring %s back, or accept the loss: marsadm failover --force %s", rules.OrMissing(f.Old), r),
+			"%s has only %v, and the limit is %s", host, kept, *in.MaxLoss)
+	}
+	return f, true, checkLack(t, r, host, f, in)
+}
+
+// checkMayServeKept refuses a host that may not become primary with its kept state, even by force.
+func checkMayServeKept(t status.Tree, r symlinktree.Resource, host string, silent []string) error {
+	if err := rules.CheckMayServe(t, r, host); err != nil {
+		return err
+	}
+	if err := rules.CheckConfirmed(t, r, host); err != nil {
+		return err
+	}
+	return checkNoPrimaryAnswers(t, r, host, silent)
+}
+
+// checkStateLost refuses a member that has lost both its kept state and the source of its sync. Waiting does not help it.
+func checkStateLost(t status.Tree, r symlinktree.Resource, host string, silent []string) error {
+	v, old := buildtag.KeptState(t, r, host), rules.OldPrimary(t, r)
+	if v.Phase != schema.StateLost || !slices.Contains(silent, old) || Usable(t, r, host) || reachesSyncEnd(t, r, host, silent) {
+		return nil
+	}
+	return refusal.WouldLoseData.New(fmt.Sprintf("bring %s back, or run it on a consistent member", old),
+		"%v, and %s has lost its earlier state: %s", status.Unsynced(t, r, host), host, v.Why)
+}
+
+// reachesSyncEnd reports whether host has copied everything, and replays the rest without the silent members.
+func reachesSyncEnd(t status.Tree, r symlinktree.Resource, host string, silent []string) bool {
+	end, copied := schema.SyncPos.Of(r, host).Lookup(t)
+	return copied && !rules.NeedsSync(t, r, host) && rules.ReplayError(t, r, host) == "" &&
+		position.Reached(ReachOf(t, r, host, silent).End, position.End(end))
+}
+
+// otherCandidates returns the members beside host that answer, may become primary and have a working disk.
+func otherCandidates(t status.Tree, r symlinktree.Resource, host string, silent []string) (list []string) {
+	for _, m := range status.Members(t, string(r)) {
+		if m == host || slices.Contains(silent, m) || rules.CheckConfirmed(t, r, m) != nil {
+			continue
+		}
+		couldServe := rules.CheckMayServe(t, r, m) == nil && !rules.DiskFails(t, r, m) && !status.OtherDisk(t, string(r), m)
+		if schema.IsPrimary.Of(r, m).Get(t) || couldServe {
+			list = append(list, m)
+		}
+	}
+	return list
+}
+
+// betterCopy returns a consistent member that should serve instead of kept, the old primary first; "" if there is none.
+func betterCopy(t status.Tree, r symlinktree.Resource, host string, kept KeptState, silent []string) (better string) {
+	for _, m := range otherCandidates(t, r, host, silent) {
+		switch {
+		case rules.CheckSynced(t, r, m) != nil:
+		case m == rules.OldPrimary(t, r):
+			return m
+		case better == "" && beatsKept(t, r, m, kept, silent):
+			better = m
+		}
+	}
+	return better
+}
+
+// betterSyncing is betterCopy for the members that are being copied. has completes a sentence about that member.
+func betterSyncing(t status.Tree, r symlinktree.Resource, host string, kept KeptState, silent []string) (better, has string) {
+	keepers := []string{host}
+	for _, m := range otherCandidates(t, r, host, silent) {
+		switch {
+		case Usable(t, r, m):
+		case reachesSyncEnd(t, r, m, silent):
+			if beatsKept(t, r, m, kept, silent) {
+				return m, "becomes consistent by replay"
+			}
+		case buildtag.KeptState(t, r, m).Why == "": // no restore has failed there
+			keepers = append(keepers, m)
+		}
+	}
+	if best := finding.BestKept(t, r, history.Read(t, r), rules.OldPrimary(t, r), keepers); best != host {
+		return best, "keeps a better state"
+	}
+	return "", ""
+}
+
+// beatsKept reports whether the replica of m, with the logs that it can replay, is at least as good as kept.
+func beatsKept(t status.Tree, r symlinktree.Resource, m string, kept KeptState, silent []string) bool {
+	h, old := history.Read(t, r), rules.OldPrimary(t, r)
+	if h.Relate(m, old).Kind == history.Diverged {
+		return false
+	}
+	end, _ := h.Stands(m)
+	if rules.ReplayError(t, r, m) == "" {
+		end = ReachOf(t, r, m, silent).End
+	}
+	keptIsNewer := finding.OnBranch(h, old, kept.At) && position.Passed(kept.At, end)
+	if !keptIsNewer {
+		return true
+	}
+	return kept.Wrong && !verifystate.HasWrongContent(verifystate.Verdicts(t, r, symlinktree.Members(t, r))[m])
+}
+
+// checkNoPrimaryAnswers refuses if another member is primary and answers.
+func checkNoPrimaryAnswers(t status.Tree, r symlinktree.Resource, host string, silent []string) error {
+	for _, m := range status.Members(t, string(r)) {
+		if m != host && !slices.Contains(silent, m) && !status.Unconfirmed(t, string(r), m) && schema.IsPrimary.Of(r, m).Get(t) {
+			return stillPrimary(r, m)
+		}
+	}
+	return nil
+}
+
+// describeKeptLoss fills in what the takeover loses. Before the restore that is all after the kept state. Afterwards the
+// logs count that are here or can be fetched, because marsd replays them before it becomes primary.
+func (f *Failover) describeKeptLoss(c *status.Context, silent []string) {
+	t := c.Tree
+	r := c.Resource()
+	host := c.Host
+	if at := f.Kept.At; f.Restore {
+		t = change.After(t, change.Set(schema.Replay.Of(r, host).To(symlinktree.Replay{Seq: at.Log.Seq, Origin: at.Log.Host, Min: at.Offset})))
+	} else {
+		f.Lacks = growth.Lacks(t, r, host)
+	}
+	h := history.Read(t, r)
+	rel := h.Relate(host, f.Old)
+	f.End, _ = h.Stands(host)
+	f.Lost = rel.ExtraB
+	f.Unlogged = f.Old != "" && h.HasUnlogged(f.Old, host)
+	if rel.Kind == history.Behind && !f.Restore {
+		f.Lost = ReachOf(t, r, host, status.Members(t, c.Res)).Lost
+		replays := schema.ReplayDelay.Of(r, host).Get(t) == 0 && rules.ReplayError(t, r, host) == ""
+		if reach := ReachOf(t, r, host, silent); reach.Fetch > 0 && replays && leaderHasWritten(t, r) {
+			f.Reach, f.FetchFirst = reach, true
+		}
+	}
+	switch {
+	case f.Unlogged || rel.Kind == history.Diverged || rel.Kind == history.Unknown:
+		f.LostTime = -1
+	case f.Lost > 0:
+		f.LostTime = f.Kept.Age
+	}
+	f.describeUnknown(c, silent)
+	f.KeepsConfirmed = false
+	f.WithSilent = 0
+	f.backupHint = ""
+	f.standbyOf = schema.RoleRecord{}
+	if rel.Kind == history.Unknown {
+		f.Unknown = append(f.Unknown, "how much was written after that state")
+	}
+	f.describeOpenings(c)
+}
+
+// PlanRestore orders the restore of the kept state. An interrupted invalidate can have left the switches off.
+func PlanRestore(t status.Tree, r symlinktree.Resource, host string) []change.Op {
+	return append([]change.Op{
+		change.Set(schema.KeptStateOrder.Of(r, host).To(schema.RestoreState)), change.Set(schema.Attach.Of(r, host).To(true)),
+	}, PlanResume(t, r, host)...)
+}

@@ -1,0 +1,81 @@
+package rolerules
+
+import (
+	"fmt"
+
+	"mars/cluster/internal/command/rules"
+	"mars/cluster/internal/command/rules/volumerules"
+	"mars/cluster/internal/model/buildtag"
+	"mars/cluster/internal/model/exclusion"
+	"mars/cluster/internal/model/refusal"
+	"mars/cluster/internal/model/remote"
+	"mars/cluster/internal/model/trust"
+	"mars/cluster/internal/model/verifystate"
+	"mars/cluster/status"
+	"mars/internal/format/schema"
+	"mars/symlinktree"
+)
+
+// This file has the part of CheckPrimary that protects the users of open devices.
+
+// CheckRelease refuses a cluster with a release that lacks a feature of openings.
+func CheckRelease(t status.Tree, feature schema.Row1[string, string]) error {
+	for _, host := range symlinktree.Hosts(t) {
+		if schema.Buildtag.Of(host).Exists(t) && trust.StandingOf(t, host) == trust.Member && !buildtag.Supports(t, host, feature) {
+			return refusal.New("upgrade marsd on "+host, "%s runs an older release, which cannot forward the requests of such a device", host)
+		}
+	}
+	return nil
+}
+
+// CheckForwarding returns the primary, or why it cannot serve a new opening.
+func CheckForwarding(t status.Tree, r symlinktree.Resource) (primary string, err error) {
+	primary, ok := schema.Primary.Of(r).Lookup(t)
+	switch {
+	case !ok || !schema.IsPrimary.Of(r, primary).Get(t):
+		return "", refusal.New(fmt.Sprintf("marsadm primary %s on a member", r), "it has no primary")
+	case schema.IsEmergency.Of(r, primary).Get(t):
+		return "", refusal.New("free space on "+primary, "its primary %s is in emergency mode", primary)
+	}
+	return primary, CheckRelease(t, schema.Forwards)
+}
+
+// checkOpenDevices refuses a handover that running users would notice: by other content, a lost line or a long wait.
+// A handover without users warns of the content, and waits for the rest.
+func checkOpenDevices(t status.Tree, r symlinktree.Resource, to string) error {
+	primary, err := CheckForwarding(t, r)
+	if err != nil {
+		return err
+	}
+	if err := CheckContent(t, r, to); err != nil {
+		return err
+	}
+	if _, err := rules.CheckPositions(t, r, primary, to); err != nil {
+		return err
+	}
+	serving := remote.Serving(t, r)
+	for _, o := range remote.Openings(t, r) {
+		if o.NeedsLineTo(to) && o.State.Unreached && serving.To == to && o.State.Probed == serving.Began {
+			return refusal.New("repair the network between them", "the device is open on %s, which cannot reach %s", o.Host, to)
+		}
+	}
+	switch missing := volumerules.MissingSize(t, r, to); {
+	case missing != "":
+		return refusal.New(fmt.Sprintf("marsadm why %s", r), "%s", missing)
+	case schema.ReplayDelay.Of(r, to).Get(t) > 0:
+		return refusal.New(fmt.Sprintf("marsadm set-replay-delay %s 0", r), "replay is delayed on %s", to)
+	case schema.Serving.Of(r, to).Get(t).Stops:
+		return refusal.New("repeat the command when it runs again", "marsd on %s stops", to)
+	case ServicesMove(t, r):
+		return refusal.New(fmt.Sprintf("marsadm primary %s stops and starts them", r), "its services move with the role")
+	}
+	return rules.CheckRunning(t, r, exclusion.Handover, AllowsHandover)
+}
+
+// CheckContent refuses a copy that verify has found different.
+func CheckContent(t status.Tree, r symlinktree.Resource, host string) error {
+	if verifystate.HasWrongContent(verifystate.Verdicts(t, r, symlinktree.Members(t, r))[host]) {
+		return refusal.New(fmt.Sprintf("marsadm verify --repair %s", r), "verify has found the copy of %s different", host)
+	}
+	return nil
+}

@@ -1,0 +1,74 @@
+package rules
+
+import (
+	"fmt"
+	"time"
+
+	"mars/cluster/internal/command/change"
+	"mars/cluster/internal/model/refusal"
+	"mars/cluster/internal/model/wish"
+	"mars/cluster/status"
+	"mars/internal/format/schema"
+	"mars/internal/sys/lists"
+	"mars/symlinktree"
+)
+
+// ReadWishes is wish.Read for a command.
+func ReadWishes(c *status.Context) wish.Resource {
+	return wish.Read(c.Tree, c.Resource(), func(host string) time.Duration { return c.Contact(host).Silence })
+}
+
+// CheckWishOff refuses to end a setting of this node that marsd would begin again.
+func CheckWishOff(c *status.Context, k wish.Kind) error {
+	res := ReadWishes(c)
+	own := res.Member(c.Node)
+	had := own.Has(k)
+	own.Archive = schema.ArchiveWish{}
+	if k == wish.Retention {
+		own.Retention = schema.RetentionPolicy{}
+	}
+	if !had || !res.Next(*own).Has(k) {
+		return nil
+	} else if res.Choose(k) != c.Node { // the retention is the queue of an archive that has not begun
+		k = wish.Archive
+	}
+	return refusal.InUse.New(fmt.Sprintf("run set-%s on another member first, or end the wish: marsadm set-%[1]s-wish %s off --force", k, c.Res),
+		"%s has a wish for the %s %s, so %s would begin again", c.Res, k, res.Wanted.Words(k), c.Node)
+}
+
+// PlanTypedSetting records that a command has decided about a setting of a member: it is not from a wish, and none has ended unnoticed.
+func PlanTypedSetting(t status.Tree, r symlinktree.Resource, host string, k wish.Kind) []change.Op {
+	batch, link := DeleteAll(t, wish.Ended(k, r).Path), schema.Wishes.Of(r, host)
+	state := link.Get(t)
+	if k == wish.Retention {
+		state.Retention = schema.RetentionPolicy{}
+	} else {
+		state.Archive = schema.ArchiveWish{}
+	}
+	if state != link.Get(t) {
+		batch = append(batch, change.Set(link.To(state)))
+	}
+	return batch
+}
+
+// PlanEndedSettings records the typed settings that end when a member leaves, and that neither a member nor a wish continues.
+func PlanEndedSettings(c *status.Context, host string) (batch []change.Op) {
+	t := c.Tree
+	r := c.Resource()
+	res := ReadWishes(c)
+	m := *res.Member(host)
+	others := lists.Filter(symlinktree.Members(t, r), func(m string) bool { return m != host })
+	record := func(k wish.Kind, target string) {
+		ended := schema.EndedSetting{Host: host, Words: m.Words(k), Target: target}
+		if m.Has(k) && !res.Follows(k, m) && len(others) > 0 && !wish.Continues(t, r, k, ended, others...) {
+			batch = append(batch, change.Set(wish.Ended(k, r).To(ended)))
+		}
+	}
+	if !res.Wanted.Has(wish.Retention) && (m.Retention != wish.Queue || !m.Has(wish.Archive)) {
+		record(wish.Retention, "")
+	}
+	if m.Archive.Target != res.Wanted.Archive.Target {
+		record(wish.Archive, schema.Archived.Of(r, host).Get(t).Target)
+	}
+	return batch
+}

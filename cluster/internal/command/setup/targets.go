@@ -1,0 +1,170 @@
+package setup
+
+import (
+	"context"
+	"crypto/aes"
+	"crypto/cipher"
+	"crypto/hkdf"
+	"crypto/sha256"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"mars/cluster/internal/command/ops/archiveops"
+	"mars/cluster/internal/model/refusal"
+	"mars/cluster/internal/storage/archive"
+	"mars/internal/format/schema"
+	"mars/symlinktree"
+	"mars/transport"
+)
+
+// defaultTarget is the name that the example of marsadm apply uses.
+const defaultTarget = "offsite"
+
+func (r *run) targets() archive.Targets {
+	return archive.Targets{FS: r.s.Env.FS, Dir: filepath.Dir(r.secretFile()), Node: r.node}
+}
+
+// readArchive reads the files of --archive once, because they can be pipes.
+func (r *run) readArchive(ctx context.Context) (_ string, err error) {
+	t := r.Archive
+	if t == (archiveops.Target{}) {
+		return "", nil
+	} else if t.Name == "" {
+		return "", refusal.Usage("--key, --credentials, --max-lock and --no-encryption need --archive ADDRESS")
+	}
+	r.targetName = defaultTarget
+	if name, address, named := strings.Cut(t.Name, "="); named && !strings.Contains(name, "/") {
+		r.targetName, t.Name = name, address
+	}
+	if err := symlinktree.ValidName(r.targetName); err != nil {
+		return "", refusal.Usage("--archive: %v", err)
+	}
+	r.target, err = t.Writable(ctx, r.s)
+	return "", err
+}
+
+// missingTargets returns the addresses of the targets to store, by name. A target that the node has stays as it is.
+func (r *run) missingTargets() (map[string]string, error) {
+	wanted := make(map[string]string)
+	if r.invitation != nil {
+		maps.Copy(wanted, r.invitation.Targets)
+	}
+	if r.targetName != "" {
+		wanted[r.targetName] = r.target.Address
+	}
+	for name := range wanted {
+		switch have, err := r.targets().Read(name); {
+		case errors.Is(err, fs.ErrNotExist):
+		case err != nil:
+			return nil, err
+		case name == r.targetName && r.differsFromOptions(have):
+			return nil, refusal.Exists.New("marsadm set-target changes it", "the target %s exists with another address, key or --max-lock", name)
+		case name != r.targetName:
+			r.compareWithInvited(name, have)
+			delete(wanted, name) // marsd publishes it
+		case schema.Target.Of(r.node, name).Exists(r.s.Tree):
+			delete(wanted, name)
+		}
+	}
+	return wanted, nil
+}
+
+// differsFromOptions reports whether a stored target is not the one that the options of the command describe.
+func (r *run) differsFromOptions(have archive.Named) bool {
+	otherLock := r.Archive.MaxLock != nil && have.MaxLock != r.target.MaxLock
+	return have.Address != r.target.Address || have.Key != r.target.Key || otherLock
+}
+
+// compareWithInvited warns of a target that differs from that of the invitation, whose key is readable only after the join.
+func (r *run) compareWithInvited(name string, have archive.Named) {
+	invited, err := r.unsealTarget(name)
+	otherKey := err == nil && have.Key != invited.Key
+	if have.Address != r.invitation.Targets[name] || otherKey {
+		r.warn("%s keeps its target %s, which has another address or key than that of %s: marsadm set-target changes it", r.node, name, r.invitation.Peer)
+	}
+}
+
+func (r *run) inspectTargets(context.Context) (string, error) {
+	wanted, err := r.missingTargets()
+	var words []string
+	for _, name := range slices.Sorted(maps.Keys(wanted)) {
+		words = append(words, fmt.Sprintf("store %s as the target %s", wanted[name], name))
+	}
+	return strings.Join(words, "; "), err
+}
+
+func (r *run) storeTargets(ctx context.Context) error {
+	wanted, err := r.missingTargets()
+	for _, name := range slices.Sorted(maps.Keys(wanted)) {
+		t := r.target
+		if name != r.targetName {
+			if t, err = r.unsealTarget(name); err != nil {
+				return err
+			}
+		}
+		if err := archiveops.StoreTarget(ctx, r.s, name, t, "mount the same share as on the inviting node"+thenRepeat); err != nil {
+			return err
+		}
+	}
+	return err
+}
+
+func sealer(secret transport.Secret) (cipher.AEAD, error) {
+	key, err := hkdf.Key(sha256.New, secret, nil, "mars setup targets 1", 32)
+	if err != nil {
+		return nil, err
+	}
+	block, err := aes.NewCipher(key)
+	if err != nil {
+		return nil, err
+	}
+	return cipher.NewGCMWithRandomNonce(block)
+}
+
+// sealTargets encrypts the targets of this node, because an invitation stays in the history of a shell.
+func (r *run) sealTargets() (addresses map[string]string, sealed []byte, err error) {
+	addresses, all := make(map[string]string), make(map[string]archive.Named)
+	for _, name := range r.targets().Names() {
+		if all[name], err = r.targets().Read(name); err != nil {
+			return nil, nil, err
+		}
+		addresses[name] = all[name].Address
+	}
+	secret, err := transport.LoadSecret(r.secretFile())
+	if err != nil {
+		return nil, nil, err
+	}
+	aead, err := sealer(secret)
+	if err != nil {
+		return nil, nil, err
+	}
+	text, err := json.Marshal(all)
+	return addresses, aead.Seal(nil, nil, text, nil), err
+}
+
+func (r *run) unsealTarget(name string) (t archive.Named, err error) {
+	secrets, err := transport.LoadSecrets(r.secretFile())
+	if err != nil {
+		return t, err
+	}
+	for _, secret := range secrets {
+		aead, err := sealer(secret)
+		if err != nil {
+			return t, err
+		}
+		var all map[string]archive.Named
+		text, err := aead.Open(nil, nil, r.invitation.sealed, nil)
+		if err == nil && json.Unmarshal(text, &all) == nil && all[name].Address == r.invitation.Targets[name] {
+			t = all[name]
+			t.Credentials, err = t.Credentials.Adopt(r.targets().Dir)
+			return t, err
+		}
+	}
+	return t, refusal.New("marsadm set-target stores it", "the cluster secret has changed, so the target %s of the invitation cannot be read", name)
+}

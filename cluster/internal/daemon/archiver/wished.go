@@ -1,0 +1,194 @@
+package archiver
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"mars/cluster/internal/model/wish"
+	"mars/cluster/internal/storage/archive"
+	"mars/cluster/internal/storage/archive/store"
+	"mars/internal/format/input"
+	"mars/internal/format/schema"
+)
+
+// wished is the state of the changes that no command waits for: those of a wish, and of the file of a named target.
+type wished struct {
+	problem atomic.Pointer[string] // of the last attempt
+
+	// These belong to the worker of the resource.
+	order schema.ArchiveWish
+
+	// orders guards these.
+	revision string // of the target at the last attempt
+	tried    time.Time
+	pause    time.Duration
+}
+
+// The longest pauses between two attempts, in multiples of Config.Poll. An attempt interrupts the uploads of a running
+// archive, so a stream of wishes must not cause a stream of attempts.
+const (
+	maxBeginPolls  = 30
+	maxChangePolls = 600
+)
+
+// Setting returns the target and the spans of the continuous archive; zero if there is none.
+func (a *Archiver) Setting() schema.ArchiveState {
+	t, _ := a.file.continuous()
+	return t.state()
+}
+
+// IsWished reports whether a wish, and no command, has last changed the continuous archive.
+func (a *Archiver) IsWished() bool {
+	t, _ := a.file.continuous()
+	return t.Wished
+}
+
+func (s settings) state() schema.ArchiveState {
+	return schema.ArchiveState{Target: s.Target, Name: s.Name, Keep: wish.Seconds(s.Policy.Keep), Daily: s.Policy.Daily,
+		Lock: wish.Seconds(s.Policy.Lock), Interval: wish.Seconds(s.Interval)}
+}
+
+// Want lets the next Round begin or lengthen the archive; with zero it does not. It returns why the last attempt has
+// failed. Only the worker of the resource calls it.
+func (a *Archiver) Want(w schema.ArchiveWish) (problem string) {
+	a.wished.order = w
+	if t, _ := a.file.continuous(); !a.wantsChange(t) {
+		a.wished.problem.Store(nil)
+	} else if text := a.wished.problem.Load(); text != nil {
+		return *text
+	}
+	return ""
+}
+
+func (a *Archiver) named() archive.Targets {
+	return archive.Targets{FS: a.r.FS, Dir: a.cfg.SecretDir, Node: a.r.Node}
+}
+
+func (a *Archiver) revisionOf(name string) string {
+	return schema.Target.Of(a.r.Node, name).Get(a.r.Tree).Revision
+}
+
+func (a *Archiver) wantsChange(t target) bool {
+	if a.wished.order.Keep > 0 {
+		return true
+	}
+	if t.Name == "" {
+		return false
+	}
+	revision := a.revisionOf(t.Name)
+	return revision != "" && revision != t.Revision && a.r.Member()
+}
+
+// dueChange returns the next attempt; nil during a pause. orders is held.
+func (a *Archiver) dueChange(t target) func() error {
+	x := &a.wished
+	order := a.wished.order
+	limit := maxChangePolls * a.cfg.Poll
+	if t.Policy.Keep == 0 {
+		limit = maxBeginPolls * a.cfg.Poll
+	}
+	name := cmp.Or(t.Name, order.Target)
+	revision := cmp.Or(a.revisionOf(name), x.revision)
+	if revision != x.revision || time.Since(x.tried) > 2*limit {
+		x.revision, x.pause = revision, 0
+	}
+	if time.Since(x.tried) < x.pause {
+		return nil
+	}
+	return func() error {
+		err := a.applyWish(order)
+		if err != nil {
+			x.problem.Store(new(shortened(err.Error())))
+		}
+		x.tried = time.Now()
+		x.pause = min(max(2*x.pause, a.cfg.Poll), limit)
+		time.AfterFunc(x.pause, a.r.Wake)
+		return err
+	}
+}
+
+// applyWish applies a wish, and the file of the target. Only a new archive takes its target from the wish. orders is held.
+func (a *Archiver) applyWish(w schema.ArchiveWish) error {
+	t, set := a.file.continuous()
+	s := settings{Target: t.Target, Name: t.Name, Policy: t.Policy, Interval: t.Interval, Wished: t.Wished}
+	if !set {
+		s.Name = w.Target
+	}
+	if w.Keep > 0 {
+		w = wish.LongerArchive(wish.ArchiveOf(a.r.Tree, t.state(), w.Target), w) // a command can have changed t since the choice
+		s.Policy = archive.Policy{Keep: wish.Span(w.Keep), Daily: w.Daily, Lock: wish.Span(w.Lock)}
+		s.Interval, s.Wished = wish.Span(w.Interval), true
+	}
+	access, err := a.accessOf(t)
+	if s.Name != "" {
+		access, err = a.resolve(&s)
+	}
+	if err != nil {
+		return err
+	}
+	if s.Policy.Lock > 0 && !store.IsS3(s.Target) {
+		return errors.New("a lock needs a bucket")
+	}
+	unmet := a.limitLock(&s, cmp.Or(s.Name, w.Target), t.Policy.Lock)
+	if unmet != nil && s.state() == t.state() && s.Revision == t.Revision {
+		return unmet
+	}
+	// The file decides about the encryption of its running archive, and set-target guards that.
+	if err := a.set(a.ctx, s, access, archive.Order{Plain: set}); err != nil {
+		return err
+	}
+	return unmet
+}
+
+// limitLock reduces a wished lock to the present one, or to what the file of the target allows, and then returns an error.
+// The limit is local, because each node can write a wish, and a bucket never shortens a lock.
+func (a *Archiver) limitLock(s *settings, name string, present time.Duration) error {
+	wanted, limit := s.Policy.Lock, present
+	if n, _ := a.named().Read(name); n.Address == s.Target { // a file that cannot be read allows nothing
+		limit = max(limit, n.MaxLock)
+	}
+	if wanted <= limit {
+		return nil
+	}
+	s.Policy.Lock = limit
+	return fmt.Errorf("it lacks the wished lock: to allow that, repeat set-target %s on %s with --max-lock %s", name, a.r.Node, input.FormatSpan(wanted))
+}
+
+// resolve completes settings from the file of their named target.
+func (a *Archiver) resolve(s *settings) (archive.Access, error) {
+	n, err := a.named().Read(s.Name)
+	s.Target = n.Address
+	s.Revision = n.Revision
+	s.Identities = slices.Clone(n.Identities)
+	return n.Access, err
+}
+
+// maxFirstImages is how many first images of named targets a node stores at a time. So each one ends soon, and the
+// running archives get their Turns.
+const maxFirstImages = 4
+
+// NewFirstImages returns Config.FirstImages.
+func NewFirstImages() Turns { return make(Turns, maxFirstImages) }
+
+func (f *follower) needsFirstTurn() bool { return f.Name != "" && f.Step.ID == "" }
+
+// queueFirstImage waits until the follower may work on its first image.
+func (f *follower) queueFirstImage(ctx context.Context) (err error) {
+	if f.needsFirstTurn() && !f.hasFirstTurn {
+		err = f.cfg.FirstImages.take(ctx)
+		f.hasFirstTurn = err == nil
+	}
+	return err
+}
+
+func (f *follower) releaseFirstImage() {
+	if f.hasFirstTurn {
+		f.cfg.FirstImages.release()
+	}
+	f.hasFirstTurn = false
+}

@@ -1,0 +1,183 @@
+package autorole
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"time"
+
+	"mars/cluster/internal/model/auto"
+	"mars/cluster/internal/planning/autoplan"
+	"mars/device"
+	"mars/internal/format/position"
+	"mars/internal/format/schema"
+	"mars/internal/sys/wait"
+)
+
+// This file calls package autoplan, and carries out its plan. Service.mu is held in all its functions.
+
+// waited reports whether the predecessor of this holder has stopped serving.
+func (p *Part) waited(now time.Time) bool {
+	r := p.record()
+	if r.Phase != schema.RoleClaimed || !now.Before(r.leaseEnd) {
+		return true
+	}
+	former, _ := p.reportOf(r.Former)
+	return former.Term == r.Term && !r.Forced
+}
+
+// outcome is what the worker has to act on.
+type outcome struct {
+	autoplan.Plan
+	permitted bool // this node may become primary
+	expired   bool // its lease has ended so long ago that a successor can serve
+	status    schema.FailoverStatus
+}
+
+// differs reports whether the worker, which has acted on last, needs a round.
+func (o *outcome) differs(last *outcome) bool {
+	a, b := &o.status, &last.status
+	planDiffers := o.Next != nil || o.Claims != last.Claims || !slices.Equal(o.Candidates, last.Candidates)
+	statusDiffers := a.Fenced != b.Fenced || a.NoQuorum != b.NoQuorum || a.Failure != b.Failure || !maps.Equal(a.Excluded, b.Excluded)
+	return planDiffers || statusDiffers || o.permitted != last.permitted || o.expired != last.expired
+}
+
+// poll wakes the worker if the decision has changed without a round.
+func (p *Part) poll(now time.Time) {
+	p.report()
+	if next := p.decide(now); next.differs(&p.outcome) {
+		p.Wake()
+	}
+}
+
+// decide returns what has to be done now. If that needs a fresh answer of the voters, it asks for one instead.
+func (p *Part) decide(now time.Time) (o outcome) {
+	g, r := p.service.group, p.record()
+	o.status.NoQuorum = g.failed
+	if !g.ready() || p.seen.group > g.id {
+		o.expired = p.expiredWithoutRecord(now)
+		o.status.Fenced = o.expired
+		return o
+	}
+	f := p.facts(now)
+	o.Plan = autoplan.Decide(&f)
+	if o.Suspects && now.Sub(g.answered) > freshAnswer {
+		wait.TrySend(g.ask)
+		o.Next = nil
+		o.Claims = o.Claims && p.term.claims && !g.failed
+	}
+	if p.proposed != nil || g.failed || (p.deposed && !r.HeldBy(p.Node)) {
+		o.Next = nil
+	}
+	holds := r.HeldBy(p.Node) && (p.proposed == nil || p.proposed.HeldBy(p.Node))
+	keepsRole := holds && (o.Next == nil || o.Next.HeldBy(p.Node))
+	o.permitted = keepsRole && f.Waited && !p.deposed && p.rules.Leased(now)
+	if (f.Promotes || f.ClaimStamp != 0) && !holds && now.Sub(g.answered) > rereadInterval {
+		wait.TrySend(g.ask) // the holder can have failed before it has told of its release
+	}
+	p.addStatus(&o, &f, holds, now)
+	return o
+}
+
+// expiredWithoutRecord is outcome.expired for a node to which the voters have never answered.
+func (p *Part) expiredWithoutRecord(now time.Time) bool {
+	g := p.service.group
+	last := p.seen.published // a holder that has started while it is cut off knows no other record
+	return g.failed && last.HeldBy(p.Node) && slices.ContainsFunc(last.Standbys, func(s schema.Standby) bool {
+		return now.Sub(later(g.peer(s.Node).answered, later(g.awake, p.since))) >= last.Limits.After
+	})
+}
+
+// addStatus adds to an outcome whether this node is fenced, and why it could not take over.
+func (p *Part) addStatus(o *outcome, f *autoplan.Facts, holds bool, now time.Time) {
+	r := p.record()
+	lacksLease := !p.rules.Leased(now) && (f.Logging || p.service.group.failed || p.outcome.expired)
+	hasGivenUp := p.deposed && p.outcome.expired
+	o.status.Fenced = holds && (lacksLease || hasGivenUp)
+	o.expired = o.status.Fenced && slices.ContainsFunc(f.Members, func(m autoplan.Member) bool {
+		return m.Silence >= r.Limits.After && slices.Contains(auto.Names(p.enrolled()), m.Node)
+	})
+	o.status.Failure = p.failure()
+	o.status.Excluded = o.Excluded
+	if i := slices.Index(auto.Names(r.Standbys), p.Node); i >= 0 && r.Standbys[i].Instance != f.Instance {
+		o.status.Unfit = "it has restarted or reopened its disk since it became a standby"
+	} else if o.Claims && p.seen.awaitsLayout {
+		o.status.Unfit = "its replay waits before a change of size or volumes"
+	} else if !holds {
+		o.status.Unfit = f.Unfit
+	}
+}
+
+// facts adds what the peers and the clock tell to the observation of the last round.
+func (p *Part) facts(now time.Time) autoplan.Facts {
+	g, r := p.service.group, p.record()
+	f := autoplan.Facts{Node: p.Node, Record: r.RoleRecord, Intent: p.seen.Intent, Replica: p.seen.Replica, Confirmed: p.term.confirmed,
+		Waited: p.waited(now), Failed: p.failure() != "", QuorumAge: now.Sub(g.returned), Candidates: p.term.candidates}
+	f.Unfit = p.unfit()
+	watching := later(g.awake, p.since)
+	for _, listed := range p.seen.members {
+		node := listed.node
+		from, notes := g.peer(node), p.term.other(node)
+		report, reported := p.reportOf(node)
+		m := autoplan.Member{Standby: schema.Standby{Node: node, Instance: report.Instance}, Unfit: listed.unfit, Has: report.Has,
+			Unheard: now.Sub(later(from.heard, watching)), Restarts: from.beacon.Restarts, Reported: reported,
+			Silence: now.Sub(later(from.answered, watching)), Lag: p.term.durable.Lag(report.Has, now),
+			CaughtUp: position.Reached(report.Has, notes.goal) && notes.instance == report.Instance,
+			HeldOff:  now.Sub(notes.dropped) < notes.holdoff}
+		if m.Silence <= auto.DropAfter(r.Limits) {
+			m.Unfit = cmp.Or(m.Unfit, report.Unfit)
+			m.Failure = report.Failure
+		}
+		if reported || m.Silence > auto.DropAfter(r.Limits) {
+			notes.missed = time.Time{}
+		} else {
+			if notes.missed.IsZero() {
+				notes.missed = now
+			}
+			if now.Sub(notes.missed) > auto.RestartGrace {
+				m.Failure = schema.CauseLog // its marsd answers, but cannot start the resource
+			}
+		}
+		if m.Failure == "" {
+			notes.failed = time.Time{}
+		} else {
+			if notes.failed.IsZero() {
+				notes.failed = now
+			}
+			m.Failing = now.Sub(notes.failed)
+		}
+		if i := slices.Index(auto.Names(r.Standbys), node); i >= 0 && r.Holder == p.Node {
+			m.Silence = now.Sub(later(notes.promised, watching))
+			if !reported {
+				m.Standby = r.Standbys[i] // this node has just started
+			}
+		}
+		f.Members = append(f.Members, m)
+	}
+	return f
+}
+
+// act carries out a decision of the worker.
+func (p *Part) act(o outcome, now time.Time) {
+	before := p.term.candidates
+	if o.Next != nil {
+		o.Next.Group, o.Next.Version = p.service.group.id, p.record().Version
+		p.proposed = o.Next
+		wait.TrySend(p.service.group.ask)
+	}
+	p.outcome = o
+	p.term.claims = o.Claims
+	p.term.candidates = o.Candidates
+	p.enforce()
+	for _, c := range o.Candidates {
+		if !slices.Contains(before, c) {
+			p.term.other(c.Node).goal = device.LogEnd(p.seen.engine) // after enforce, so that the guard covers all later writes
+		}
+	}
+	for _, c := range before {
+		if o.HasFailed(c.Node) {
+			p.term.other(c.Node).holdOff(now)
+		}
+	}
+	p.report()
+}

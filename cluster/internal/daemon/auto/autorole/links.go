@@ -1,0 +1,97 @@
+package autorole
+
+import (
+	"mars/cluster/internal/command/change"
+	"mars/cluster/internal/command/rules/rolerules"
+	"mars/cluster/internal/model/auto"
+	"mars/cluster/internal/planning/autoplan"
+	"mars/internal/format/schema"
+	"mars/internal/sys/logkey"
+	"mars/logfile"
+	"mars/symlinktree"
+)
+
+// publishRecord writes the link role-record. From it the next marsd knows that it has to ask the voters.
+func (p *Part) publishRecord(s *symlinktree.Snapshot, r schema.RoleRecord) {
+	link := schema.Role.Of(p.Res, p.Node)
+	last := link.Get(s)
+	switch {
+	case r.Group < p.seen.group || (r.Group == last.Group && r.Version == last.Version) || !p.Member():
+		return
+	case last.Active() && last.Group == r.Group:
+		p.Put(link.To(r))
+	default:
+		if err := p.Tree.SetDurable(link.To(r)); err != nil {
+			p.Log.Error("cannot write link", logkey.Path, link.Path, logkey.Err, err)
+			return
+		}
+	}
+	p.Log.Info("role record", "term", r.Term, "holder", r.Holder, "phase", r.Phase, "standbys", auto.Names(r.Standbys))
+	p.Wake()
+}
+
+func (p *Part) publishStatus(s *symlinktree.Snapshot, status schema.FailoverStatus) {
+	link := schema.FailoverState.Of(p.Res, p.Node)
+	if status.Fenced && !link.Get(s).Fenced {
+		p.Log.Warn("the lease has ended: requests wait until the standbys or the voters answer")
+	}
+	if p.Member() {
+		p.Put(link.To(status))
+	}
+}
+
+// withdrawLinks deletes the links that are void without automatic failover. The last record tells the peers of its end.
+func (p *Part) withdrawLinks(s *symlinktree.Snapshot) {
+	if link := schema.FailoverState.Of(p.Res, p.Node); link.Exists(s) {
+		p.Delete(link.Path)
+	}
+	if link := schema.Role.Of(p.Res, p.Node); link.Get(s).Active() && schema.Disk.Of(p.Res, p.Node).Exists(s) {
+		p.Delete(link.Path)
+	}
+}
+
+// takeOver writes the links of marsadm failover.
+func (p *Part) takeOver(s *symlinktree.Snapshot, a autoplan.TakeOver) {
+	p.Log.Warn("taking over", logkey.Peer, a.Event.From, "cause", a.Event.Cause, logkey.Pos, a.Event.End)
+	end, _ := logfile.ParsePosition(a.Event.End)
+	batch := rolerules.PlanTakeover(s, p.Res, p.Node, rolerules.Failover{Reach: rolerules.Reach{End: end}})
+	if a.Pause {
+		p.Log.Warn("pausing automatic failover, because the role moves too often")
+		settings := p.seen.Settings
+		settings.Switch = schema.FailoverPause
+		settings.Flapped = true
+		batch = append(batch, change.Set(schema.AutoFailover.Of(p.Res).To(settings)))
+	}
+	p.writeIntent(batch)
+}
+
+func (p *Part) designateHolder(s *symlinktree.Snapshot) {
+	p.Log.Warn("the designated member cannot take the role, so this node is designated again", logkey.Peer, p.seen.Primary)
+	batch := rolerules.Designation{Host: p.Node, Stamp: p.collected.Record.Designation}.Links(p.Res)
+	if rolerules.ServicesMove(s, p.Res) {
+		batch = append(batch, change.Set(schema.SystemdWant.Of(p.Res).To(p.Node)))
+	}
+	p.writeIntent(batch)
+}
+
+func (p *Part) orderHandover(s *symlinktree.Snapshot, order schema.LiveHandover) {
+	p.Log.Warn("the disk has failed: handing the role over", logkey.Peer, order.To)
+	p.moved = p.seen.trouble.since
+	batch := rolerules.PlanHome(s, p.Res, order.To)
+	p.writeIntent(append(batch, change.Set(schema.LiveOrder.Of(p.Res).To(order))))
+}
+
+// writeIntent writes links that follow from the role record of this round.
+func (p *Part) writeIntent(batch []change.Op) {
+	if !p.Member() { // it has left since the decision
+		return
+	}
+	r := p.collected.Record
+	_ = p.Tree.Clock().Observe(r.Designation) // a stamp in the far future leaves the link overruled, and Apply reports that
+	if err := p.Apply(batch); err != nil {
+		p.Log.Error("cannot write the links of automatic failover", logkey.Err, err)
+		return
+	}
+	p.designated, _ = auto.TakeoverOf(r)
+	p.Wake()
+}

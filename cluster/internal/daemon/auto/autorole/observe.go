@@ -1,0 +1,188 @@
+package autorole
+
+import (
+	"cmp"
+	"fmt"
+	"math/rand/v2"
+	"time"
+
+	"mars/cluster/history"
+	"mars/cluster/internal/command/rules/rolerules"
+	"mars/cluster/internal/model/auto"
+	"mars/cluster/internal/model/buildtag"
+	"mars/cluster/internal/model/diskstate"
+	"mars/cluster/internal/model/remote"
+	"mars/cluster/internal/model/takeover"
+	"mars/cluster/internal/model/trust"
+	"mars/cluster/internal/planning"
+	"mars/cluster/internal/planning/autoplan"
+	"mars/device"
+	"mars/internal/format/position"
+	"mars/internal/format/schema"
+	"mars/internal/sys/lists"
+	"mars/logfile"
+	"mars/symlinktree"
+)
+
+// observation is what a round of the worker has read from the tree and the engine.
+type observation struct {
+	autoplan.Intent
+	autoplan.Replica
+	group        int64 // the newest one that the tree names
+	at           time.Time
+	members      []member
+	usable       bool // the replica counts as a copy
+	handsOver    bool // a live handover runs
+	awaitsLayout bool // replay waits before a layout record
+	trouble      trouble
+	logFailed    time.Time         // when a round has last found the log failed
+	engine       *device.Engine    // to which Instance belongs
+	durable      logfile.Position  // the end of the durable log of a primary
+	published    schema.RoleRecord // by this node, also before its start
+}
+
+// member is another member of the resource.
+type member struct {
+	node  string
+	unfit string // why it gets no beacons
+}
+
+// trouble keeps a designated member from serving properly. It becomes a failure after DiskPatience.
+type trouble struct {
+	cause schema.TakeoverCause // "": there is none
+	at    logfile.Position     // at which the recovery or the sync of the log stands still
+	since time.Time
+}
+
+// observe reads the facts of a round. The goroutine of the worker is the only one that changes p.seen, so it needs no lock.
+func (p *Part) observe(s *symlinktree.Snapshot, f *planning.Facts, step planning.StepFacts, r schema.RoleRecord) observation {
+	last, own := &p.seen, schema.Role.Of(p.Res, p.Node).Get(s)
+	o := observation{Intent: p.readIntent(s, r), group: max(schema.Voters.Get(s).ID, own.Group), at: p.service.now(), published: own, engine: p.Engine()}
+	var st device.Status
+	o.Replayed = position.Start(schema.Replay.Of(p.Res, p.Node).Get(s))
+	if f.Unconfirmed {
+		o.Replayed = logfile.Position{}
+	}
+	if o.engine != nil {
+		st = o.engine.Status()
+		o.Instance = last.Instance
+		if o.engine != last.engine {
+			o.Instance = rand.Uint64() | 1
+		}
+		o.Replayed = logfile.Position{Log: f.Current, Offset: f.Ingested}
+		o.Torn = min(f.TornAt, f.SizeOf(f.Current))
+		o.durable = logfile.Position{Log: st.Current, Offset: st.LogDurable}
+	}
+	o.Logging = f.Mode == planning.ModeLogging
+	o.MayServe = o.Logging || step.Promotes || (f.HeldInUse && !schema.Opened.Of(p.Res, p.Node).Exists(s))
+	_, incomplete := schema.CloneOf(s, p.Res)
+	noStandbyMayContinue := f.Withheld || incomplete || f.LogState == planning.LogBypassed
+	o.NeedsAlone = step.Bypasses || (o.Logging && noStandbyMayContinue)
+	o.Remembers = own.Active() && own.Group == r.Group
+	o.usable = !o.Logging && rolerules.Usable(s, p.Res, p.Node)
+	o.awaitsLayout = f.LayoutRecord != nil
+	o.handsOver = o.Logging && schema.Serving.Of(p.Res, p.Node).Get(s).To != ""
+	o.Unfit = p.checkFit(s, f, o.usable, r.Holder)
+	p.observeTrouble(&o, s, f, st)
+	o.members = p.otherMembers(s)
+	return o
+}
+
+// observeTrouble adds what keeps a designated member from serving, and since when.
+func (p *Part) observeTrouble(o *observation, s *symlinktree.Snapshot, f *planning.Facts, st device.Status) {
+	last := &p.seen
+	o.logFailed = last.logFailed
+	if st.Mode == device.LogFailed {
+		o.logFailed = o.at
+	} else if o.Logging && st.LogDurable == 0 && o.at.Sub(o.logFailed) < p.DiskPatience/2 {
+		st.Mode = device.LogFailed // the log that replaces it has yet to take a write
+	}
+	if o.Primary == p.Node && !f.Closing && schema.Attach.Of(p.Res, p.Node).Get(s) {
+		o.trouble = troubleOf(f, planning.PartsOf(f).Step, &st, o.usable)
+	}
+	o.trouble.since = last.trouble.since
+	if o.trouble != last.trouble {
+		o.trouble.since = o.at
+	}
+}
+
+func (p *Part) otherMembers(s *symlinktree.Snapshot) (list []member) {
+	for _, node := range symlinktree.Members(s, p.Res) {
+		switch {
+		case node == p.Node:
+		case trust.IsBackup(s, node):
+			list = append(list, member{node, "it is a backup node"})
+		case !schema.FailsOver.Of(node).Exists(s) || buildtag.IsOlder(s, node): // the tags differ for a moment during an upgrade
+			list = append(list, member{node, "it runs an older release"})
+		default:
+			list = append(list, member{node: node})
+		}
+	}
+	return list
+}
+
+func (p *Part) readIntent(s *symlinktree.Snapshot, r schema.RoleRecord) autoplan.Intent {
+	settings, primary := schema.AutoFailover.Of(p.Res).Read(s), schema.Primary.Of(p.Res).Read(s)
+	in := autoplan.Intent{Now: p.Tree.Clock().Now(), Settings: settings.V, SettingsStamp: settings.Stamp, Limits: auto.Limits(s, p.Res),
+		Primary: primary.V, Designation: primary.Stamp, HolderLeft: r.Active() && r.Holder != "" && planning.HasLeft(s, p.Res, r.Holder)}
+	in.Drained = lists.Filter(symlinktree.Members(s, p.Res), func(m string) bool { return takeover.Drained(s, m) })
+	in.HolderDiskFails = r.Phase == schema.RoleReleased && diskstate.Of(s, p.Res, r.Holder).Lasting && remote.HandedOver(s, p.Res, r.Holder)
+	if primary.State == schema.Present {
+		_, in.LossAccepted = takeover.Accepted(s, p.Res, primary.V, position.Log(schema.Replay.Of(p.Res, primary.V).Get(s)))
+		in.OtherBranch = r.Holder == p.Node && primary.V != p.Node && history.Read(s, p.Res).Relate(primary.V, p.Node).Kind == history.Diverged
+	}
+	if order := schema.ClaimOrder.Of(p.Res, p.Node).Read(s); order.State == schema.Present && time.Duration(in.Now-order.Stamp) < auto.ClaimLife {
+		in.Claim, in.ClaimStamp = order.V, order.Stamp
+	}
+	return in
+}
+
+// maxReason is the length at which the reason of a refusal is cut, in characters.
+const maxReason = 160
+
+// checkFit returns why this member could not take over from the holder; "" if it could.
+func (p *Part) checkFit(s *symlinktree.Snapshot, f *planning.Facts, usable bool, holder string) string {
+	switch {
+	case f.Closing:
+		return "its marsd stops"
+	case f.Mode == planning.ModeDetached || f.Unconfirmed:
+		return "its disk is closed"
+	case f.Mode == planning.ModeLogging:
+		return "it is still primary"
+	case !usable:
+		return "it is not consistent"
+	case schema.ReplayDelay.Of(p.Res, p.Node).Get(s) > 0:
+		return "its replay is delayed"
+	case f.Damaged != "" || f.Damage != nil || f.Tainted || !f.RefusedLog.IsZero() || !f.Unsynced.IsZero():
+		return "its replay has stopped with an error"
+	}
+	if kind := history.Read(s, p.Res).Relate(p.Node, cmp.Or(holder, p.Node)).Kind; kind == history.Diverged || !f.OtherLog.IsZero() {
+		return "it is on another branch"
+	} else if kind == history.BeforeGap {
+		return "it needs a full sync"
+	}
+	err := rolerules.CheckPrimary(s, rolerules.PrimaryInput{Res: p.Res, Host: p.Node, IgnoreSync: true})
+	if err == nil {
+		err = rolerules.CheckContent(s, p.Res, p.Node)
+	}
+	if err != nil {
+		return fmt.Sprintf("%.*s", maxReason, err)
+	}
+	return ""
+}
+
+// troubleOf returns the trouble of a designated member, without its time.
+func troubleOf(f *planning.Facts, step planning.StepFacts, st *device.Status, usable bool) trouble {
+	logging := f.Mode == planning.ModeLogging
+	switch {
+	case st.DiskFailure != nil, f.Unconfirmed, f.Mode == planning.ModeDetached && step.Failed != "", !logging && !usable && f.Busy == "":
+		return trouble{cause: schema.CauseDisk}
+	case st.Mode == device.LogFailed, f.LogState == planning.LogLost, f.Damage != nil:
+		return trouble{cause: schema.CauseLog}
+	case !logging && step.Failed != "":
+		return trouble{cause: schema.CauseLog, at: st.IngestEnd}
+	case st.Mode == device.Logging && st.LogDurable < st.LogEnd:
+		return trouble{cause: schema.CauseLog, at: logfile.Position{Log: st.Current, Offset: st.LogDurable}}
+	}
+	return trouble{}
+}

@@ -1,0 +1,287 @@
+package autorole
+
+import (
+	"sync/atomic"
+	"time"
+
+	"mars/cluster/internal/command/change"
+	"mars/cluster/internal/command/rules/rolerules"
+	"mars/cluster/internal/daemon/auto/beacon"
+	"mars/cluster/internal/daemon/replica"
+	"mars/cluster/internal/daemon/serve/guard"
+	"mars/cluster/internal/model/auto"
+	"mars/cluster/internal/model/trust"
+	"mars/cluster/internal/planning"
+	"mars/cluster/internal/planning/autoplan"
+	"mars/device"
+	"mars/internal/format/schema"
+	"mars/logfile"
+	"mars/symlinktree"
+)
+
+// PartConfig connects a Part with the worker of its resource.
+type PartConfig struct {
+	*replica.Local
+	ID        func() int64            // of the resource
+	HasDevice func() bool             // there is a device that belongs to the role, and not to an opening
+	Apply     func([]change.Op) error // changes links durably
+}
+
+// Part is used by the goroutine of the worker, unless a method says otherwise.
+type Part struct {
+	PartConfig
+	replica.NopPart
+	service *Service
+	key     string      // of the role record; "": the resource needs none. Changed under Service.mu
+	since   time.Time   // when key was set
+	active  atomic.Bool // key is set
+	seen    observation // of the last round. Changed under Service.mu
+	shared
+
+	collected planning.FailoverFacts // on which the plan of this round rests
+
+	replacesEngine bool            // the result of Confirms in this round
+	designated     schema.Takeover // the last one for which this marsd has written the links. New voters repeat the terms
+	moved          time.Time       // the start of the last trouble for which it has ordered a handover
+	alone          time.Time       // since when mode sync has had too few standbys
+}
+
+// NewPart returns the part of a resource.
+func (s *Service) NewPart(cfg PartConfig) *Part {
+	cfg.Guard.Now = s.now
+	return &Part{PartConfig: cfg, service: s}
+}
+
+// Active reports whether the resource has automatic failover. It can be called from any goroutine.
+func (p *Part) Active() bool { return p.active.Load() }
+
+// Busy reports whether the worker has to poll.
+func (p *Part) Busy() bool { return p.seen.ClaimStamp != 0 || p.seen.trouble.cause != "" }
+
+// Collect adds the facts that follow from the role record.
+func (p *Part) Collect(s *symlinktree.Snapshot, f *planning.Facts) {
+	if p.key == "" && !schema.Voters.Exists(s) && !schema.Role.Of(p.Res, p.Node).Exists(s) {
+		return
+	}
+	step := planning.PartsOf(f).Step
+	serves := f.Mode == planning.ModeLogging || step.Promotes || p.HasDevice()
+	r := p.follow(s, keyOf(p.Res, p.ID()), serves)
+	if p.key == "" {
+		p.withdrawLinks(s)
+		return
+	}
+	seen := p.observe(s, f, step, r)
+	published := auto.Record(s, p.Res, symlinktree.Members(s, p.Res))
+	services := rolerules.ServicesMove(s, p.Res)
+
+	p.service.enter()
+	defer p.service.leave()
+	p.take(seen)
+	p.expectVersion(published.Version)
+	// Services can hold an address, so they must stop even if this node cannot learn of its successor.
+	servicesMustStop := services && p.outcome.expired
+	lostRecord := p.rules.Deposed && p.record().Active()
+	deposed := serves && (p.deposed || lostRecord || servicesMustStop)
+	if deposed != p.deposed {
+		p.deposed = deposed
+		p.enforce()
+	}
+	r = p.record().RoleRecord
+	p.replacesEngine = seen.Settings.Enabled() && seen.Limits.Sync > 0 && r.Active() && r.Limits == seen.Limits
+	facts := p.failoverFacts()
+	p.collected = facts
+	planning.PartsOf(f).Failover = &facts
+	f.Deposed = p.deposed
+}
+
+// failoverFacts returns what the planners have to know of the role record. mu is held.
+func (p *Part) failoverFacts() planning.FailoverFacts {
+	r := p.record().RoleRecord
+	event, _ := auto.TakeoverOf(r)
+	facts := planning.FailoverFacts{
+		Record:          r,
+		NoQuorum:        p.service.group.failed,
+		Alone:           len(p.enrolled()) == 0,
+		TakeoverWritten: p.designated == event,
+		DiskFailed:      p.seen.trouble.cause == schema.CauseDisk && p.seen.trouble.since != p.moved,
+	}
+	if !p.seen.Logging {
+		// Only a holder is permitted, and the needs of the planners never make a holder release the role.
+		facts.MayPromote = p.decide(p.service.now()).permitted
+	}
+	return facts
+}
+
+// follow registers the part with the service while the resource needs a role record, and returns that record.
+func (p *Part) follow(s *symlinktree.Snapshot, key string, serves bool) schema.RoleRecord {
+	own := schema.Role.Of(p.Res, p.Node).Get(s)
+	wanted := auto.Enabled(s, p.Res)
+	remembered := p.remembersRecord(s, own)
+	isMember := schema.Disk.Of(p.Res, p.Node).Exists(s) && !trust.IsBackup(s, p.Node)
+
+	p.service.enter()
+	defer p.service.leave()
+	g := p.service.group
+	r := g.known[key].RoleRecord
+	missing := g.ready() && g.id == own.Group && r.Phase == ""
+	enforces := p.deposed || p.proposed != nil || p.rules != guard.Rules{}
+	needed := wanted || (remembered && !missing) || r.Active() || enforces
+	takesPart := isMember || (serves && p.key != "" && !isDeleted(s, key)) // a former member, until it stops serving
+	if !needed || !takesPart {
+		key = ""
+	}
+	if key != p.key {
+		p.register(key)
+	}
+	succeeded := own.HeldBy(p.Node) && own.Group == r.Group && r.Term > own.Term && r.Holder != p.Node
+	if key != "" && serves && succeeded {
+		p.deposed = true // while no marsd ran. The successor can have turned automatic failover off since
+		p.enforce()
+	}
+	return r
+}
+
+// remembersRecord reports whether the record that this node has published last can still apply.
+func (p *Part) remembersRecord(s *symlinktree.Snapshot, own schema.RoleRecord) bool {
+	voters := schema.Voters.Get(s)
+	active := own.Active() && own.Group >= voters.ID
+	// A successor can have turned automatic failover off before its designation has arrived here.
+	primary := schema.Primary.Of(p.Res).Read(s)
+	outdated := primary.V == p.Node && own.Holder != p.Node && own.Group == voters.ID && primary.Stamp < own.Designation
+	return active || outdated
+}
+
+// register begins to follow another role record; none if key is empty. mu is held.
+func (p *Part) register(key string) {
+	p.unregister()
+	p.key = key
+	p.since = p.service.now()
+	if key != "" {
+		p.service.parts[key] = p
+	}
+	p.active.Store(key != "")
+	p.seen = observation{}
+	p.shared = shared{}
+	p.enforce()
+}
+
+// unregister tells the peers that this member has no state any more. mu is held.
+func (p *Part) unregister() {
+	if p.service.parts[p.key] == p {
+		delete(p.service.parts, p.key)
+		p.service.group.send(p.key, beacon.Report{}, func(string) bool { return true })
+	}
+}
+
+// take stores the observation of a round. mu is held.
+func (p *Part) take(seen observation) {
+	last, now := p.seen, p.service.now()
+	p.seen = seen
+	if seen.Instance != last.Instance {
+		p.term.stored, p.term.confirmed = logfile.Position{}, logfile.Position{}
+	}
+	if seen.engine != nil {
+		p.store(seen.Replayed)
+	}
+	if !seen.Logging {
+		return
+	}
+	if seen.durable.Offset > 0 || seen.trouble.cause == "" { // failed logs are empty, and can begin faster than a member follows
+		p.term.durable.Add(seen.durable, now)
+	}
+	p.term.durable.Merge(now.Add(-auto.MaxLag(p.record().Limits)))
+	if !last.Logging && len(p.enrolled()) > 0 {
+		p.Guard.Inherit(device.LogEnd(seen.engine))
+	}
+}
+
+// Stored confirms that this member has a valid copy of the logs up to a position. It can be called from any goroutine.
+func (p *Part) Stored(at logfile.Position) {
+	p.service.enter()
+	defer p.service.leave()
+	if p.key != "" {
+		p.store(at)
+		p.report()
+	}
+}
+
+// Execute carries out the actions of package autoplan. None of them is a transition.
+func (p *Part) Execute(s *symlinktree.Snapshot, a planning.Action) (_ replica.Transition, handled bool) {
+	switch a := a.(type) {
+	case autoplan.UpdateRecord:
+		p.updateRecord(s, a.Needs)
+	case autoplan.TakeOver:
+		p.takeOver(s, a)
+	case autoplan.DesignateHolder:
+		p.designateHolder(s)
+	case autoplan.OrderHandover:
+		p.orderHandover(s, a.Order)
+	default:
+		return nil, false
+	}
+	return nil, true
+}
+
+// updateRecord proposes the next role record, and publishes the present one. It decides and proposes under one lock,
+// because the service confirms writes and gives promises meanwhile.
+func (p *Part) updateRecord(s *symlinktree.Snapshot, needs planning.RoleNeeds) {
+	p.service.enter()
+	p.liftRules()
+	p.seen.Promotes = needs.Promotes
+	p.seen.NeedsAlone = p.seen.NeedsAlone || needs.Alone
+	now := p.service.now()
+	p.act(p.decide(now), now)
+	r := p.record().RoleRecord
+	o := p.outcome
+	alone := len(p.enrolled()) == 0
+	ready := p.service.group.ready()
+	p.service.leave()
+
+	if ready {
+		p.publishRecord(s, r)
+	}
+	p.publishStatus(s, o.status)
+	if o.expired && p.seen.Logging && rolerules.ServicesMove(s, p.Res) {
+		p.Wake() // for Collect
+	}
+	// The service wakes the worker only for changes after this outcome, not for those since Collect.
+	becamePermitted := needs.Promotes && o.permitted && !p.collected.MayPromote
+	becameAlone := needs.Alone && alone && !p.collected.Alone
+	if becamePermitted || becameAlone {
+		p.Wake()
+	}
+}
+
+// Alone reports whether no member can take over by itself.
+func (p *Part) Alone() bool {
+	p.service.enter()
+	defer p.service.leave()
+	return len(p.enrolled()) == 0
+}
+
+// Confirms reports whether mode sync waits for the standbys in place of a number of members.
+func (p *Part) Confirms() bool { return p.key != "" && p.replacesEngine }
+
+// ConfirmStatus returns the mode in force while Confirms is true, and since when it has too few standbys.
+func (p *Part) ConfirmStatus() (c device.ConfirmStatus) {
+	p.service.enter()
+	defer p.service.leave()
+	r := p.record()
+	if !r.HeldBy(p.Node) || len(r.Standbys) >= r.Limits.Sync {
+		p.alone = time.Time{}
+	} else if p.alone.IsZero() {
+		p.alone = time.Now()
+	}
+	c.Members = r.Limits.Sync
+	c.Since = p.alone
+	c.Degraded = !p.alone.IsZero() && !p.rules.Sync
+	return c
+}
+
+// Close ends the part with its worker.
+func (p *Part) Close() {
+	p.Guard.Abandon()
+	p.service.enter()
+	defer p.service.leave()
+	p.unregister()
+}

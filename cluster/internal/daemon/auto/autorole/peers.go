@@ -1,0 +1,171 @@
+package autorole
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"time"
+
+	"mars/cluster/internal/daemon/auto/beacon"
+	"mars/internal/sys/logkey"
+	"mars/internal/sys/wait"
+)
+
+// reportDelay is how long a report can wait for others if no FLUSH waits for it.
+const reportDelay = 100 * time.Millisecond
+
+// peer is what a node knows of another one.
+type peer struct {
+	heard    time.Time     // when this node has last promised. Its start counts as a promise
+	beacon   beacon.Beacon // the last one
+	answered time.Time     // when this node has sent the last beacon that the peer has answered
+	reports  beacon.Reports
+	reported time.Time // when a report has last changed
+	hurry    chan struct{}
+	cancel   context.CancelFunc // ends the beacons to the peer; nil: there are none
+}
+
+// peer returns the state of a node. mu is held.
+func (g *group) peer(node string) *peer {
+	if g.peers[node] == nil {
+		g.peers[node] = &peer{heard: g.started, hurry: make(chan struct{}, 1)}
+	}
+	return g.peers[node]
+}
+
+// steady reports whether all needed peers send and answer beacons, and have reported no recent change. mu is held.
+func (g *group) steady(now time.Time) bool {
+	for _, p := range g.peers {
+		if p.cancel != nil && (max(now.Sub(p.heard), now.Sub(p.answered)) > maxTickGap || now.Sub(p.reported) < idleAfter) {
+			return false
+		}
+	}
+	return true
+}
+
+// keepConnections sends beacons to exactly the needed nodes. mu is held.
+func (s *Service) keepConnections(g *group, needed map[string]bool) {
+	for node := range needed {
+		g.peer(node)
+	}
+	for node, p := range g.peers {
+		if needed[node] && p.cancel == nil {
+			var ctx context.Context
+			ctx, p.cancel = context.WithCancel(g.ctx)
+			g.wg.Go(func() { s.sendBeacons(ctx, node, p) })
+		} else if !needed[node] && p.cancel != nil {
+			p.cancel()
+			p.cancel, p.reports = nil, nil
+		}
+	}
+}
+
+// sendBeacons connects to a peer again and again.
+func (s *Service) sendBeacons(ctx context.Context, node string, p *peer) {
+	for ; ctx.Err() == nil; _ = wait.Sleep(ctx, tick) {
+		attempt, cancel := context.WithCancel(ctx)
+		connecting, reports := time.AfterFunc(beacon.Silence, cancel), beacon.Reports{}
+		sender := beacon.Sender{Next: s.nextBeacon, Hurry: p.hurry, Take: func(changed beacon.Reports, sent time.Time) {
+			s.mu.Lock()
+			defer s.mu.Unlock()
+			connecting.Stop()
+			if ctx.Err() == nil {
+				p.reports = reports
+				s.takeReply(node, p, changed, sent)
+			}
+		}}
+		err := s.connect(attempt, node, beaconChannel, beacon.Silence, sender.Run)
+		connecting.Stop()
+		cancel()
+		s.cfg.Log.Debug("the connection for beacons has ended", logkey.Peer, node, logkey.Err, err)
+	}
+}
+
+func (s *Service) nextBeacon() (beacon.Beacon, time.Time) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return beacon.Beacon{Group: s.group.id, Restarts: s.restarts}, s.now()
+}
+
+// takeReply is beacon.Sender.Take. mu is held.
+func (s *Service) takeReply(node string, from *peer, changed beacon.Reports, sent time.Time) {
+	if len(changed) > 0 {
+		from.reported = s.now()
+	}
+	for key, report := range changed {
+		from.reports[key] = report
+		if report == (beacon.Report{}) {
+			delete(from.reports, key)
+		}
+		if p := s.parts[key]; p != nil {
+			p.expectVersion(report.Version)
+			p.enforce()
+		}
+	}
+	if sent.IsZero() {
+		return
+	}
+	from.answered = sent
+	for key, report := range from.reports {
+		if p := s.parts[key]; p != nil {
+			p.takePromise(node, report, sent)
+		}
+	}
+}
+
+// listener is a connection on which a peer gets the reports of this node.
+type listener struct {
+	node    string
+	changed beacon.Reports
+	hurry   chan struct{}
+	delayed bool // a timer will send on hurry
+}
+
+// promise answers the beacons of a peer.
+func (s *Service) promise(g *group, node string, conn io.ReadWriteCloser) {
+	defer context.AfterFunc(g.ctx, func() { conn.Close() })()
+	l := &listener{node: node, changed: beacon.Reports{}, hurry: make(chan struct{}, 1)}
+	s.mu.Lock()
+	g.listeners[l] = true
+	for key, p := range s.parts {
+		l.changed[key] = p.reported
+	}
+	s.mu.Unlock()
+	err := beacon.Responder{Hurry: l.hurry,
+		Hear: func(b beacon.Beacon) error {
+			s.mu.Lock()
+			defer s.mu.Unlock()
+			if b.Group != g.id || s.group != g {
+				return fmt.Errorf("%s has other voters", node)
+			}
+			p := g.peer(node)
+			p.heard, p.beacon = s.now(), b
+			return nil
+		},
+		Changed: func() (changed beacon.Reports) {
+			s.mu.Lock()
+			defer s.mu.Unlock()
+			changed = l.changed
+			l.changed = beacon.Reports{}
+			l.delayed = false
+			return changed
+		},
+	}.Run(conn)
+	s.cfg.Log.Debug("the beacons of a peer have ended", logkey.Peer, node, logkey.Err, err)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	delete(g.listeners, l)
+}
+
+// send passes a report to all peers, and at once to those for which it is urgent. mu is held.
+func (g *group) send(key string, report beacon.Report, urgent func(node string) bool) {
+	for l := range g.listeners {
+		l.changed[key] = report
+		if urgent(l.node) {
+			wait.TrySend(l.hurry)
+		} else if !l.delayed {
+			l.delayed = true
+			time.AfterFunc(reportDelay, func() { wait.TrySend(l.hurry) })
+		}
+	}
+}

@@ -1,0 +1,154 @@
+package autorole
+
+import (
+	"context"
+	"encoding/json"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"mars/cluster/internal/daemon/auto/arbiter"
+	"mars/internal/format/schema"
+	"mars/internal/sys/logkey"
+	"mars/internal/sys/wait"
+	"mars/symlinktree"
+)
+
+const (
+	swapLimit = 5 * time.Second // of one call of the arbiter
+	// slowSwap is the time of a call from which on the voters count as having been away. An election takes less.
+	slowSwap = 3 * time.Second
+	// freshAnswer is how long an answer of the voters proves that this node receives messages.
+	freshAnswer = time.Second
+	// rereadInterval is how often a member that waits for the role reads the record.
+	rereadInterval = 3 * time.Second
+)
+
+// records is what a node knows from the voters.
+type records struct {
+	known    map[string]record
+	ask      chan struct{} // a call of the arbiter is due
+	answered time.Time     // zero: not since the start, so known is incomplete
+	failed   bool          // the last call
+	returned time.Time     // the end of the last outage
+}
+
+// record is a role record with the time that its claim has to wait for.
+type record struct {
+	schema.RoleRecord
+	leaseEnd time.Time // RoleClaimed by this node: the predecessor has no lease after this
+}
+
+func (r *records) ready() bool { return !r.answered.IsZero() }
+
+// keyOf returns the key of a role record. A later resource of the same name has another one.
+func keyOf(r symlinktree.Resource, id int64) string {
+	return string(r) + "/" + strconv.FormatInt(id, 10)
+}
+
+// isDeleted reports whether the resource of a key was deleted.
+func isDeleted(t *symlinktree.Snapshot, key string) bool {
+	name, number, _ := strings.Cut(key, "/")
+	r := symlinktree.Resource(name)
+	id, _ := strconv.ParseInt(number, 10, 64)
+	deleted, ok := schema.Deleted.Of(r).Lookup(t)
+	return ok && deleted >= id && (id != 0 || len(symlinktree.Members(t, r)) == 0)
+}
+
+// swap sends the proposals of all parts in one call, again and again. A call without proposals reads the records.
+func (s *Service) swap(g *group) {
+	for wasSlow := false; g.ctx.Err() == nil; {
+		changes, sent := s.collect(g)
+		ctx, cancel := context.WithTimeout(g.ctx, swapLimit)
+		began := s.now()
+		changed, err := g.arbiter.Swap(ctx, changes)
+		cancel()
+		if g.ctx.Err() != nil {
+			return
+		}
+		slow := s.now().Sub(began) > slowSwap
+		s.mu.Lock()
+		first, outage := !g.ready(), g.failed
+		g.failed = err != nil
+		if err == nil {
+			g.answered = s.now()
+			if outage || (slow && !wasSlow) {
+				g.returned = g.answered
+			}
+			s.learn(g, changed, sent)
+		}
+		s.mu.Unlock()
+		wasSlow = slow
+		if err != nil {
+			if !outage {
+				s.cfg.Log.Warn("the voters do not answer", logkey.Err, err)
+			}
+			_ = wait.Sleep(g.ctx, tick)
+			continue
+		}
+		if first {
+			s.cfg.WakeAll()
+		}
+		_ = wait.For(g.ctx, g.ask)
+	}
+}
+
+// collect returns the changes for the next call, and the parts that have proposed them. It adds the deletion of the
+// records that have outlived their resources.
+func (s *Service) collect(g *group) (changes []arbiter.Entry, sent []*Part) {
+	tree := s.cfg.Tree.Snapshot()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, key := range slices.Sorted(maps.Keys(s.parts)) {
+		if p := s.parts[key]; p.proposed != nil {
+			sent = append(sent, p)
+			if !g.failed { // otherwise the call only decides it, because its cause can have ended
+				value, _ := json.Marshal(p.proposed) // it cannot fail for this type
+				changes = append(changes, arbiter.Entry{Key: key, Version: p.proposed.Version, Value: value})
+			}
+		}
+	}
+	for key, r := range g.known {
+		if s.parts[key] == nil && !g.failed && isDeleted(tree, key) {
+			changes = append(changes, arbiter.Entry{Key: key, Version: r.Version})
+			delete(g.known, key)
+		}
+	}
+	return changes, sent
+}
+
+// learn takes the answer to a call, which has decided the proposals of sent. mu is held.
+func (s *Service) learn(g *group, changed []arbiter.Entry, sent []*Part) {
+	for _, p := range sent {
+		p.proposed = nil
+	}
+	for _, e := range changed {
+		var r record
+		if err := json.Unmarshal(e.Value, &r.RoleRecord); err != nil {
+			s.cfg.Log.Error("cannot read a role record", logkey.Resource, e.Key, logkey.Err, err)
+			r.RoleRecord = schema.RoleRecord{Phase: schema.RoleHeld} // only a forced claim replaces it
+		}
+		r.Group, r.Version = g.id, e.Version
+		old := g.known[e.Key]
+		switch {
+		case r.Term == old.Term:
+			r.leaseEnd = old.leaseEnd
+		case r.Forced: // the standbys give no further lease once they know this record
+			r.leaseEnd = s.now().Add(r.Limits.After)
+		case r.Phase == schema.RoleClaimed: // later promises carry the new term
+			r.leaseEnd = g.peer(r.Former).heard.Add(r.Limits.After)
+		}
+		g.known[e.Key] = r
+		if p := s.parts[e.Key]; p != nil {
+			p.recordChanged(old.RoleRecord)
+		}
+	}
+	for _, p := range sent {
+		p.enforce()
+	}
+	for _, p := range s.parts {
+		p.poll(g.answered)
+	}
+}

@@ -1,0 +1,170 @@
+package autorole
+
+import (
+	"slices"
+	"time"
+
+	"mars/cluster/internal/daemon/auto/beacon"
+	"mars/cluster/internal/daemon/serve/guard"
+	"mars/internal/format/position"
+	"mars/internal/format/schema"
+	"mars/internal/sys/wait"
+	"mars/logfile"
+)
+
+// This file has the state that a Part shares with the Service. Service.mu is held in all its functions.
+
+// The pause before a dropped standby is enrolled again doubles between these limits.
+const (
+	minHoldoff = time.Second
+	maxHoldoff = time.Minute
+)
+
+// shared is the state of a Part that Service.mu guards.
+type shared struct {
+	proposed *schema.RoleRecord // undecided; with the version that it replaces
+	expected uint64             // the highest version that a member has named
+	deposed  bool               // the present users of the device must never be served again
+	rules    guard.Rules
+	reported beacon.Report
+	outcome  outcome // of the last round
+	term     term
+}
+
+// term is the state that ends with the term of the role record.
+type term struct {
+	others map[string]*other
+
+	// On the holder:
+	candidates []schema.Standby
+	durable    guard.Ages // of the log
+
+	// On the other members:
+	stored, confirmed logfile.Position // in the logs of the holder
+	claims            bool             // see autoplan.Plan
+}
+
+// other is what a member notes about another one.
+type other struct {
+	instance uint64           // that has given the last promise
+	promised time.Time        // when the beacon of that promise was sent
+	goal     logfile.Position // the end of the log when the member became a candidate
+	missed   time.Time        // since when its replies have no report
+	failed   time.Time        // since then it has had a failure
+	dropped  time.Time
+	holdoff  time.Duration
+}
+
+func (t *term) other(node string) *other {
+	if t.others == nil {
+		t.others = map[string]*other{}
+	}
+	if t.others[node] == nil {
+		t.others[node] = &other{}
+	}
+	return t.others[node]
+}
+
+func (p *Part) record() record { return p.service.group.known[p.key] }
+
+// reset forgets all that belongs to a role record. The guard keeps its rules until the next round.
+func (p *Part) reset() { p.shared = shared{deposed: p.deposed, rules: p.rules} }
+
+// expectVersion reads the record again if a member knows a newer one.
+func (p *Part) expectVersion(version uint64) {
+	if version > p.record().Version && version != p.expected {
+		p.expected = version
+		wait.TrySend(p.service.group.ask)
+	}
+}
+
+// recordChanged applies a new version of the record.
+func (p *Part) recordChanged(old schema.RoleRecord) {
+	r, now := p.record(), p.service.now()
+	if r.Term != old.Term {
+		p.term = term{}
+		p.deposed = p.deposed || old.HeldBy(p.Node)
+	} else {
+		for _, s := range old.Standbys {
+			if !slices.Contains(r.Standbys, s) && p.outcome.HasFailed(s.Node) {
+				p.term.other(s.Node).holdOff(now)
+			}
+		}
+	}
+	if r.Limits != old.Limits {
+		p.term.candidates = nil
+	}
+	p.enforce() // first: the report tells a successor that this node has stopped
+	p.report()
+	p.Wake()
+}
+
+// holdOff delays the next enrolment.
+func (f *other) holdOff(now time.Time) {
+	if now.Sub(f.dropped) > f.holdoff+maxHoldoff {
+		f.holdoff = 0
+	}
+	f.dropped, f.holdoff = now, min(maxHoldoff, max(minHoldoff, 2*f.holdoff))
+}
+
+// takePromise extends the lease, unless the member knows another term.
+func (p *Part) takePromise(node string, report beacon.Report, sent time.Time) {
+	if r := p.record(); r.Holder == p.Node && report.Term == r.Term {
+		f := p.term.other(node)
+		f.instance, f.promised = report.Instance, sent
+		p.enforce()
+	}
+}
+
+// reportOf returns the report of a member. It confirms nothing unless it is of the present term.
+func (p *Part) reportOf(node string) (report beacon.Report, ok bool) {
+	report, ok = p.service.group.peer(node).reports[p.key]
+	if report.Term != p.record().Term {
+		report.Has, report.Failure = logfile.Position{}, ""
+	}
+	return report, ok
+}
+
+// store notes that this member has a log up to a position.
+func (p *Part) store(at logfile.Position) {
+	if at.Log.Host == p.record().Holder && at.Log.Host != p.Node && p.seen.usable && position.Passed(at, p.term.stored) {
+		p.term.stored = at
+	}
+}
+
+// report tells the peers what has changed.
+func (p *Part) report() {
+	r := p.record()
+	if !p.term.claims && p.proposed == nil {
+		p.term.confirmed = p.term.stored
+	}
+	last := p.reported
+	p.reported = beacon.Report{Term: r.Term, Version: r.Version, Instance: p.seen.Instance, Has: p.term.confirmed,
+		Unfit: p.unfit(), Failure: p.failure()}
+	if p.reported != last {
+		last.Has = p.reported.Has
+		p.service.group.send(p.key, p.reported, func(node string) bool { return p.reported != last || (node == r.Holder && r.Limits.Sync > 0) })
+	}
+}
+
+func (p *Part) unfit() string {
+	if p.service.treeFails {
+		return "it cannot write its tree"
+	}
+	return p.seen.Unfit
+}
+
+// failure returns why this holder asks for a takeover; "" if it does not.
+func (p *Part) failure() schema.TakeoverCause {
+	switch t := p.seen.trouble; {
+	case !p.record().HeldBy(p.Node):
+		return ""
+	case p.service.treeFails:
+		return schema.CauseLog
+	case t.cause == schema.CauseDisk && p.seen.handsOver: // a takeover would stop the users on this node
+		return ""
+	case p.seen.at.Sub(later(t.since, p.service.group.awake)) >= p.DiskPatience:
+		return t.cause
+	}
+	return ""
+}

@@ -1,0 +1,245 @@
+package keptstate
+
+import (
+	"cmp"
+	"errors"
+	"math/bits"
+	"sync/atomic"
+
+	"mars/cluster/internal/daemon/past/snapshots"
+	"mars/cluster/internal/daemon/replica"
+	"mars/cluster/internal/model/growth"
+	"mars/cluster/internal/model/message"
+	"mars/cluster/internal/planning"
+	"mars/cluster/internal/planning/keptplan"
+	"mars/cluster/plan"
+	"mars/device"
+	"mars/internal/format/schema"
+	"mars/internal/format/snapshot"
+	"mars/internal/format/volume"
+	"mars/internal/sys/logkey"
+	"mars/logfile"
+	"mars/symlinktree"
+)
+
+// Config connects a Keeper with the other parts of its resource.
+type Config struct {
+	Storage *snapshots.Storage
+	// Open opens the closed disk with the volumes of a layout, unless it is known not to be the one that this node has
+	// written. replaced: as for snapshots.Storage.EndForeign.
+	Open func(*symlinktree.Snapshot, plan.Intent, volume.Layout) (disk *device.Disk, replaced bool, err error)
+	// ErrOtherDisk is wrapped by the error of Open for another disk.
+	ErrOtherDisk error
+	// Tainted reports whether the disk can have parts of writes that a log has lost.
+	Tainted func(logfile.Name) bool
+	// ForgetMap makes the next sync compare everything, durably.
+	ForgetMap func() error
+}
+
+// Keeper has the kept state of one resource. Its methods are for the goroutine of the worker.
+type Keeper struct {
+	replica.NopPart
+	r   *replica.Local
+	cfg Config
+
+	note      *note             // nil: no state was to be kept
+	done      symlinktree.Entry // the order that was carried out last
+	failure   string            // of the last restore
+	tried     symlinktree.Stamp // of the switch attach at the last restore
+	restoring bool
+	restored  atomic.Int64 // about so many bytes
+
+	// What the facts of this round describe.
+	order symlinktree.Entry
+	snap  *snapshot.Snapshot
+}
+
+// New returns the Keeper of a resource.
+func New(r *replica.Local, cfg Config) *Keeper {
+	k := &Keeper{r: r, cfg: cfg}
+	var err error
+	if k.note, err = k.loadNote(); err != nil && cfg.Storage.Get(snapshot.KeptStateName) != nil {
+		k.note = &note{Time: r.Tree.Clock().Now(), Why: "its description cannot be read: " + err.Error()}
+	}
+	return k
+}
+
+// UsesDisk reports whether a restore has the disk open.
+func (k *Keeper) UsesDisk() bool { return k.restoring }
+
+// content returns the snapshot of the state, or why there is none.
+func (k *Keeper) content() (snap *snapshot.Snapshot, why string) {
+	snap = k.cfg.Storage.Get(snapshot.KeptStateName)
+	switch {
+	case k.note == nil:
+		return nil, ""
+	case snap == nil || snap.Info().Token != k.note.Token:
+		return nil, cmp.Or(k.note.Why, "its snapshot is gone")
+	case snap.Info().Ended != "":
+		return nil, snap.Info().Detail
+	}
+	return snap, ""
+}
+
+// consistentSize returns the address up to which the replica is consistent.
+func (k *Keeper) consistentSize(s *symlinktree.Snapshot) int64 {
+	if in := plan.ReadIntent(s, k.r.Res, k.r.Node); in.Consistent() {
+		return in.Size
+	}
+	return growth.ConsistentSize(s, k.r.Res, k.r.Node)
+}
+
+// superseded reports whether the replica is consistent, at least with the volumes of the kept state.
+func (k *Keeper) superseded(s *symlinktree.Snapshot) bool {
+	size := k.consistentSize(s)
+	return size > 0 && (k.note == nil || size >= min(k.note.Size, growth.Read(s, k.r.Res, k.r.Node).Replica))
+}
+
+// Collect releases a state that is not needed any more, and adds the facts for package keptplan.
+func (k *Keeper) Collect(s *symlinktree.Snapshot, f *planning.Facts) {
+	k.snap = nil
+	if f.Busy != "" {
+		return
+	}
+	if err := k.review(s); err != nil {
+		k.r.Log.Error("cannot release the kept state", logkey.Err, err)
+	}
+	order, ok := s.Entry(schema.KeptStateOrder.Of(k.r.Res, k.r.Node).Path)
+	ordered := ok && !order.IsDeleted() && order.Stamp != k.done.Stamp
+	restored := k.note != nil && k.note.Restored
+	if !ordered && !restored {
+		return
+	}
+	if !k.r.Member() || !k.r.Confirmed(s) {
+		return
+	}
+	k.order = k.done
+	if ordered {
+		k.order = order
+	}
+	k.snap, _ = k.content()
+	attach := schema.Attach.Of(k.r.Res, k.r.Node).Read(s)
+	planning.PartsOf(f).Kept = &planning.KeptFacts{
+		Ordered:    ordered,
+		Unfinished: restored && attach.Stamp != k.tried,
+		Exists:     k.snap != nil,
+		Superseded: k.superseded(s),
+		DiskOpen:   k.r.Engine() != nil,
+	}
+}
+
+// Execute carries out the actions of package keptplan.
+func (k *Keeper) Execute(s *symlinktree.Snapshot, a planning.Action) (background replica.Transition, handled bool) {
+	switch a := a.(type) {
+	case keptplan.Keep:
+		if a.Again {
+			return k.keepAgainStep(s, k.order), true
+		}
+		return k.keepStep(s, k.order), true
+	case keptplan.Restore:
+		k.tried = schema.Attach.Of(k.r.Res, k.r.Node).Read(s).Stamp
+		return k.restoreStep(k.snap, k.order), true
+	case keptplan.DropOrder:
+		k.done = k.order
+		return nil, true
+	}
+	return nil, false
+}
+
+// review releases a state that the open replica does not need any more, or cannot return to.
+func (k *Keeper) review(s *symlinktree.Snapshot) error {
+	store, eng := k.cfg.Storage.Store, k.r.Engine()
+	listed := store.Get(snapshot.KeptStateName) != nil
+	switch {
+	case k.note == nil && !listed:
+		return nil
+	case plan.HasLeft(s, k.r.Res, k.r.Node):
+		return k.forget()
+	case eng == nil:
+		return nil
+	case !k.superseded(s):
+		return k.checkVolumes(s, eng)
+	case listed:
+		if err := k.r.Sync(); err != nil { // a power cut must not make the replica inconsistent again
+			return err
+		}
+		if err := store.Delete(snapshot.KeptStateName); err != nil {
+			return err
+		}
+	}
+	if st := eng.Status(); k.note != nil && k.note.Restored && st.Applied == k.note.at && st.Mode != device.Logging {
+		return nil // a repeated failover has to know that
+	}
+	return k.forget()
+}
+
+func (k *Keeper) forget() error {
+	k.note, k.failure = nil, ""
+	return k.r.Remove(k.r.Path(schema.KeptStateFile))
+}
+
+// checkVolumes ends the state if a restore would give no usable replica.
+func (k *Keeper) checkVolumes(s *symlinktree.Snapshot, eng *device.Engine) error {
+	if snap, _ := k.content(); snap == nil {
+		return nil
+	}
+	store := k.cfg.Storage.Store
+	now := device.LayoutOf(eng)
+	size := k.note.Size
+	switch zeroed := schema.GrownByZeroes.Of(k.r.Res).Get(s); {
+	case !now.Cut(size).Same(k.note.layout.Cut(size)):
+		return snapshot.EndKeptState(store, snapshot.ByFullSync, "the volumes have changed")
+	case now.IsPlain() && now.Size() > size && (zeroed.From > size || zeroed.To < now.Size()):
+		return snapshot.EndKeptState(store, snapshot.ByFullSync, "the device has grown by content that only the primary had")
+	case !now.IsPlain() && now.FirstWithout(device.DiskSizes(eng)) < size: // the engine would accept any disk for it later
+		const why = "the disk of a volume was missing during the sync"
+		if snapshot.PastOf(store).On() {
+			return snapshot.EndKeptState(store, snapshot.ByOtherDisk, why)
+		}
+		return store.EndAll(snapshot.ByOtherDisk, why)
+	}
+	return nil
+}
+
+// Finish writes the status link, and then deletes an order that is done. It follows the other status links of a round.
+func (k *Keeper) Finish(s *symlinktree.Snapshot, _ *planning.Facts, _ message.Set) {
+	if link := schema.KeptState.Of(k.r.Res, k.r.Node); k.note != nil && k.r.Member() {
+		k.r.Put(link.To(k.status(s)))
+	} else if link.Exists(s) {
+		k.r.Delete(link.Path)
+	}
+	if k.done.Path == "" {
+		return
+	}
+	if _, err := k.r.Tree.Replace(k.done, symlinktree.Deleted); err != nil && !errors.Is(err, symlinktree.ErrStale) {
+		k.r.Log.Error("cannot delete link", logkey.Path, k.done.Path, logkey.Err, err)
+		return
+	}
+	k.done = symlinktree.Entry{}
+}
+
+func (k *Keeper) status(s *symlinktree.Snapshot) schema.Kept {
+	v := schema.Kept{At: k.note.at.String(), Time: k.note.Time, Links: k.note.FirstLink, Wrong: k.note.Wrong}
+	switch snap, why := k.content(); {
+	case k.restoring:
+		v.Phase, v.Bytes = schema.StateRestoring, k.restored.Load()
+	case k.note.Restored && k.superseded(s):
+		v.Phase = schema.StateRestored
+	case snap == nil:
+		v.Phase = schema.StateLost
+		v.Links = 0
+		v.Why = why
+	default:
+		v.Phase = schema.StateKept
+		v.Bytes = rough(snap.Info().Bytes)
+		v.Why = k.failure
+	}
+	return v
+}
+
+// rough rounds an amount down by less than an eighth, and by less than 64 MiB. Each change of a link costs all members a
+// round.
+func rough(bytes int64) int64 {
+	dropped := min(max(0, bits.Len64(uint64(bytes))-4), 26)
+	return bytes >> dropped << dropped
+}

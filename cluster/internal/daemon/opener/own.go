@@ -1,0 +1,300 @@
+package opener
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"path/filepath"
+	"time"
+
+	"mars/cluster/export"
+	"mars/cluster/internal/daemon/replica"
+	"mars/cluster/internal/daemon/serve/forward"
+	"mars/cluster/internal/model/message"
+	"mars/cluster/internal/model/remote"
+	"mars/cluster/internal/model/trust"
+	"mars/cluster/internal/planning"
+	"mars/device/kernel"
+	"mars/internal/format/schema"
+	"mars/internal/format/volume"
+	"mars/internal/sys/wait"
+	"mars/symlinktree"
+	"mars/transport"
+)
+
+// opening is the opening of this node.
+type opening struct {
+	*forward.Client
+	id      uint64
+	layout  volume.Layout // that the devices have
+	adopted forward.State // the records of the clients have its epoch
+	seen    forward.State // on which the plan of this round rests
+
+	readOnly    bool // by its order
+	epochFailed bool // the last adoptEpoch has failed
+}
+
+var errRevoked = errors.New("a forced command or a failover has closed the device")
+
+// steerOwn sets the route, and tells the client which node is primary.
+func (p *Part) steerOwn(s *symlinktree.Snapshot, f *planning.Facts, unused bool) {
+	order, ordered := remote.OpeningOn(s, p.Res, p.Node)
+	id := order.ID
+	if earlier := schema.Opened.Of(p.Res, p.Node).Get(s).ID; earlier != 0 && (p.Devices.Exists() || !ordered) {
+		id = earlier // the users of a device that marsd has left belong to that opening
+	} else if f.Deposed && p.Devices.Exists() {
+		id = uint64(p.Tree.Clock().Now()) // an opening without an order is stale, and its users do not keep the role here
+	}
+	missing := p.own == nil && id != 0
+	mayOpen := f.Busy == "" && !f.Closing
+	if missing && mayOpen && (f.Deposed || !p.awaitsClaim(s, order, unused)) {
+		p.problem = p.open(s, id)
+	}
+	if p.own == nil {
+		if eng := p.Engine(); eng != nil {
+			p.Route.UseEngine(p.Space(eng))
+		}
+		return
+	}
+	if order.ID != p.own.id {
+		p.own.Revoke(errRevoked)
+	}
+	if errors.Is(p.own.State().Problem, forward.ErrAwaitsWriter) {
+		if source, _ := remote.Writer(s, p.Res); source.State.Stale {
+			p.own.Revoke(fmt.Errorf("the source of the migration on %s is stale", source.Host))
+		}
+	}
+	if unused {
+		p.own.ForgetFailures()
+	}
+	if primary, ok := schema.Primary.Of(p.Res).Lookup(s); ok && schema.IsPrimary.Of(p.Res, primary).Get(s) && !trust.IsBackup(s, primary) {
+		p.own.Steer(primary)
+	}
+}
+
+// awaitsClaim reports whether a new opening on the primary would give the right to write to outdated users, or take it
+// from users that have it. It deletes such an order if that is withdrawn.
+func (p *Part) awaitsClaim(s *symlinktree.Snapshot, order remote.Opening, unused bool) bool {
+	if !p.logging || order.Auto || schema.Opened.Of(p.Res, p.Node).Exists(s) {
+		return false
+	}
+	waits := p.Gate.Outdated() || (order.ReadOnly && !(unused && p.Gate.Claimed()))
+	if waits && order.Closing {
+		p.problem = p.Tree.Delete(schema.OpenOrder.Of(p.Res, p.Node).Path)
+	}
+	return waits
+}
+
+func (p *Part) memoryPath() string { return filepath.Join(p.Memory, "."+string(p.Res)+".opening") }
+
+func (p *Part) open(s *symlinktree.Snapshot, id uint64) error {
+	// From this link the next marsd knows that the devices are not those of a primary.
+	link, order := schema.Opened.Of(p.Res, p.Node), schema.OpenOrder.Of(p.Res, p.Node).Get(s)
+	again := link.Get(s).ID == id
+	if !again {
+		if err := p.Tree.Set(link.To(schema.OpenedState{ID: id})); err != nil {
+			return err
+		}
+		if err := p.Sync(); err != nil {
+			return err
+		}
+	}
+	_ = p.MemoryFS.Mkdir(p.Memory, 0o700) // NewClient reports a missing directory
+	layout := schema.Layout.Of(p.Res).Get(s)
+	if p.logging {
+		layout = p.Layout()
+	}
+	readOnly := order.ReadOnly || (p.logging && p.Gate.Writer() != 0 && order.Auto)
+	c, err := forward.NewClient(forward.Config{Opening: id, Gate: p.Gate, Layout: layout, FS: p.MemoryFS, Path: p.memoryPath(),
+		ReadOnly: readOnly, Again: again, Connect: p.connect, Patience: p.Patience, Wake: p.Wake})
+	if err == nil {
+		p.own = &opening{Client: c, id: id, layout: layout, adopted: c.State(), readOnly: order.ReadOnly}
+		p.Route.UseClient(c)
+	}
+	return err
+}
+
+func (p *Part) connect(ctx context.Context, node string, use func(io.ReadWriteCloser) error) error {
+	peer := p.Peer(node)
+	if peer == nil {
+		return fmt.Errorf("%s has no address of %s", p.Node, node)
+	}
+	err := peer.Device(ctx, string(p.Res), forward.Silence, use)
+	if e, ok := errors.AsType[*transport.Error](err); ok { // its text has an offset, which a device lacks
+		return fmt.Errorf("connection to %s: %w", node, e.Err)
+	}
+	return err
+}
+
+// closeDevices returns the transition that removes the unused devices of the opening.
+func (p *Part) closeDevices(leftover bool) replica.Transition {
+	p.closes.Store(true)
+	if leftover {
+		return p.Devices.RemoveLeftover
+	}
+	return func(context.Context) (func(), error) {
+		used, err := p.Devices.Close()
+		if used {
+			err = errors.Join(err, kernel.ErrInUse)
+		}
+		return nil, err
+	}
+}
+
+// serve exports the volumes of the primary.
+func (p *Part) serve() {
+	p.problem = p.adoptEpoch(p.own.seen)
+	p.own.epochFailed = p.problem != nil
+	if p.own.epochFailed {
+		return
+	}
+	p.Devices.Update()
+	p.problem = p.Devices.Open()
+}
+
+// closeVolumes resizes the devices, and returns the transition that closes those of removed volumes; nil if serve has
+// not come to the devices.
+func (p *Part) closeVolumes() replica.Transition {
+	own := p.own
+	if own.epochFailed {
+		return nil
+	}
+	layout := own.Layout()
+	p.Devices.Resize()
+	closeRemoved := p.Devices.CloseRemoved(layout)
+	return func(context.Context) (func(), error) {
+		if err := closeRemoved(); err != nil {
+			return func() { p.Retry.Fail(err.Error(), p.Wake) }, nil
+		}
+		return func() { own.layout = layout }, nil
+	}
+}
+
+// adoptEpoch lets the clients of this node reconnect for as long as the opening continues.
+func (p *Part) adoptEpoch(state forward.State) error {
+	if state.Stale || !state.HasEpoch || (p.logging && state.Primary != p.Node) {
+		return nil
+	}
+	proven := state.Epoch
+	if p.own.adopted.HasEpoch {
+		proven = p.own.adopted.Epoch
+	}
+	p.own.adopted = state
+	return p.Clients.AdoptEpoch(symlinktree.Stamp(state.Epoch), symlinktree.Stamp(proven))
+}
+
+// endOpening ends the opening, unless a request has come since the decision.
+func (p *Part) endOpening(needsClaim bool) {
+	if !p.own.Drained() || (needsClaim && !p.Gate.Claimed()) {
+		p.Wake()
+		return
+	}
+	p.forget()
+	if p.own == nil {
+		p.Devices.SetForwarded(false)
+		p.Wake() // the right to write can move now
+	}
+}
+
+// forget deletes the opening.
+func (p *Part) forget() {
+	p.publishMu.Lock()
+	defer p.publishMu.Unlock()
+	own, order := p.own, schema.OpenOrder.Of(p.Res, p.Node)
+	if order.Get(p.Tree).ID == own.id {
+		p.problem = p.Tree.Delete(order.Path)
+		if p.problem != nil {
+			return
+		}
+	}
+	p.problem = p.Tree.Delete(schema.Opened.Of(p.Res, p.Node).Path)
+	if p.problem != nil {
+		return
+	}
+	p.own = nil
+	if p.logging {
+		p.Gate.Inherit(own.id)
+		p.Route.UseEngine(p.Space(p.Engine()))
+	}
+	own.Close()
+	_ = p.MemoryFS.Remove(p.memoryPath()) // another opening ignores it
+}
+
+// leave returns the transition that closes the devices, or leaves them to the next marsd.
+func (p *Part) leave(stays bool) replica.Transition {
+	own := p.own
+	return func(ctx context.Context) (apply func(), err error) {
+		if !stays {
+			unanswered := time.AfterFunc(export.LeavePatience, func() {
+				p.Devices.Cut()
+				own.Close()
+				p.Guard.Abandon()
+			})
+			stays, err = p.Devices.Close()
+			unanswered.Stop()
+		}
+		apply = p.Devices.Closed
+		if stays {
+			p.Devices.Leave(ctx)
+			apply = p.Devices.HasLeft
+		}
+		flushed := make(chan error, 1)
+		own.Sync(func(err error) { flushed <- err })
+		wait.AtMost(export.LeavePatience, flushed) // the next marsd checks whether the primary has the writes
+		return apply, err
+	}
+}
+
+// maxProblem is the length at which a published problem is cut, in characters.
+const maxProblem = 300
+
+func brief(err error) string {
+	if err == nil {
+		return ""
+	}
+	return fmt.Sprintf("%.*s", maxProblem, err)
+}
+
+func (p *Part) publishOwn(s *symlinktree.Snapshot, msgs message.Set) {
+	p.publishMu.Lock()
+	defer p.publishMu.Unlock()
+	link := schema.Opened.Of(p.Res, p.Node)
+	if p.own == nil {
+		if id := link.Get(s).ID; id != 0 && p.problem != nil {
+			p.Put(link.To(schema.OpenedState{ID: id, Problem: brief(p.problem)}))
+		}
+		return
+	}
+	c, state := p.own.State(), p.Devices.Summary()
+	problem := cmp.Or(c.Problem, p.problem)
+	if text := msgs[export.MsgBlock].Text; problem == nil && text != "" {
+		problem = errors.New(text)
+	}
+	state.ID = p.own.id
+	state.Primary = c.Primary
+	state.Writes = c.Writes
+	state.Stale = c.Stale
+	state.Problem = brief(problem)
+	state.Superseded = c.Superseded && !p.own.readOnly
+	state.Stalled = c.Stalled
+	state.Refuses = c.Refuses
+	state.Counted = p.claims.counted
+	if p.closes.Load() { // commands wait for an unused opening that ends, and refuse a used one
+		state.OpenCount, state.Users = 0, ""
+	}
+	p.probe.describe(&state)
+	p.Put(link.To(state))
+}
+
+// PublishUse publishes the count of devices.Set.PublishUse. It can be called from any goroutine.
+func (p *Part) PublishUse() {
+	p.publishMu.Lock()
+	defer p.publishMu.Unlock()
+	link := schema.Opened.Of(p.Res, p.Node)
+	if state, ok := link.Lookup(p.Tree); ok && p.Devices.Published() != nil && !p.closes.Load() {
+		state.OpenCount = p.Devices.OpenCount()
+		p.Put(link.To(state))
+	}
+}

@@ -1,0 +1,62 @@
+package opener
+
+import (
+	"context"
+
+	"mars/cluster/internal/daemon/serve/forward"
+	"mars/cluster/internal/model/remote"
+	"mars/internal/format/schema"
+	"mars/internal/sys/wait"
+	"mars/symlinktree"
+)
+
+// probePatience is how long a handover waits for the probe of an opener. After that the opener counts as silent.
+const probePatience = 2 * forward.Silence
+
+// probe is the test whether this opener reaches the next primary of a live handover. Its methods accept nil.
+type probe struct {
+	handover symlinktree.Stamp // see schema.ServingState.Began
+	cancel   context.CancelFunc
+	done     chan struct{}
+	reached  bool // valid when done is closed
+}
+
+func (x *probe) stop() {
+	if x != nil {
+		x.cancel()
+	}
+}
+
+func (x *probe) describe(state *schema.OpenedState) {
+	if x != nil && wait.TryReceive(x.done) {
+		state.Probed, state.Unreached = x.handover, !x.reached
+	}
+}
+
+// steerProbe starts one probe for each handover that the primary announces.
+func (p *Part) steerProbe(s *symlinktree.Snapshot) {
+	if p.own == nil && p.probe == nil {
+		return
+	}
+	serving := remote.Serving(s, p.Res)
+	if p.probe != nil && p.probe.handover == serving.Began {
+		return
+	}
+	p.probe.stop()
+	p.probe = nil
+	if p.own == nil || serving.Began == 0 || serving.To == p.Node {
+		return
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), forward.Silence)
+	p.probe = &probe{handover: serving.Began, cancel: cancel, done: make(chan struct{})}
+	go func(x *probe, c *forward.Client) {
+		defer p.Wake()
+		defer close(x.done)
+		for !c.Reaches(ctx, serving.To) {
+			if wait.Sleep(ctx, forward.Silence/10) != nil {
+				return
+			}
+		}
+		x.reached = true
+	}(p.probe, p.own.Client)
+}

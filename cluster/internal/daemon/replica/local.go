@@ -1,0 +1,73 @@
+// Package replica has what all parts of the worker of a resource share.
+package replica
+
+import (
+	"context"
+	"path/filepath"
+	"sync/atomic"
+	"time"
+
+	"mars/cluster/internal/daemon/serve/guard"
+	"mars/cluster/local"
+	"mars/device"
+	"mars/internal/format/schema"
+	"mars/internal/sys/logkey"
+	"mars/logfile"
+	"mars/symlinktree"
+)
+
+// Local is a resource on this node. Its methods can be called from any goroutine.
+type Local struct {
+	*local.Replica
+	DiskPatience  time.Duration          // see cluster.Config
+	DiskDeadline  time.Duration          // see cluster.Config
+	DiscardZeroes func(disk string) bool // see cluster.Config
+	// Confirmed reports whether all members have sent their links or are silent, and the disk still counts as the replica.
+	Confirmed func(*symlinktree.Snapshot) bool
+	Closing   atomic.Bool // marsd is stopping
+	Guard     guard.Guard
+}
+
+// Space returns an engine as clients and openers use it.
+func (r *Local) Space(e *device.Engine) device.Space {
+	return r.Guard.Around(device.SpaceOf(e).(guard.Engine))
+}
+
+// Transition is a step that waits for the disk or the log. apply runs in the goroutine of the worker, also after an
+// error: it stores what has become true.
+type Transition = func(ctx context.Context) (apply func(), err error)
+
+// Chain returns the logs; nil while they are closed.
+func (r *Local) Chain() *logfile.Chain { c, _ := r.Storage(); return c }
+
+// OpenDisk opens a disk with the deadline of this node.
+func (r *Local) OpenDisk(path string) (*device.Disk, error) {
+	return device.OpenDiskWithin(r.FS, path, r.DiskDeadline)
+}
+
+// Path returns the path of a file that this node keeps for the resource.
+func (r *Local) Path(row schema.Row2[symlinktree.Resource, string, string]) string {
+	return filepath.Join(r.Root, row.Of(r.Res, r.Node).Path)
+}
+
+// Delete deletes a link. A failure is logged.
+func (r *Local) Delete(path string) {
+	if err := r.Tree.Delete(path); err != nil {
+		r.Log.Error("cannot delete link", logkey.Path, path, logkey.Err, err)
+	}
+}
+
+// RetryWhileProgress calls f with DiskPatience as its limit, and again as long as progress has grown in that time. A
+// marsd that stops calls it once.
+func (r *Local) RetryWhileProgress(ctx context.Context, progress func() int64, f func(context.Context) error) error {
+	for {
+		before := progress()
+		patient, cancel := context.WithTimeout(ctx, r.DiskPatience)
+		err := f(patient)
+		late := patient.Err() != nil
+		cancel()
+		if err == nil || !late || ctx.Err() != nil || r.Closing.Load() || progress() <= before {
+			return err
+		}
+	}
+}

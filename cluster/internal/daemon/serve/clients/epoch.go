@@ -1,0 +1,111 @@
+package clients
+
+import (
+	"slices"
+
+	"mars/cluster/internal/model/buildtag"
+	"mars/cluster/internal/model/remote"
+	"mars/cluster/internal/model/takeover"
+	"mars/internal/format/schema"
+	"mars/logfile"
+	"mars/symlinktree"
+)
+
+// NewEpoch records that the content is about to go back in time.
+func (g *Registry) NewEpoch() error { return g.setEpoch(g.r.Tree.Clock().Now()) }
+
+// AdoptEpoch gives an opener the epoch of its primary. The clients of the epoch proven pass into it, because the opening
+// has checked that none of their writes is gone.
+func (g *Registry) AdoptEpoch(epoch, proven symlinktree.Stamp) error {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if proven != epoch {
+		for _, p := range g.processes.list {
+			if p.Epoch == proven {
+				p.Epoch = epoch
+			}
+		}
+		g.processes.save()
+		for _, r := range g.addresses.recordsOf(g.r.Node) {
+			if r.epoch == proven && r.since >= g.validity().admitted {
+				g.addresses.write(r.address, epoch)
+			}
+		}
+	}
+	if g.validity().epoch == epoch {
+		return nil
+	}
+	return g.setEpoch(epoch)
+}
+
+func (g *Registry) setEpoch(epoch symlinktree.Stamp) error {
+	if err := g.r.Tree.Touch(schema.Epoch.Of(g.r.Res, g.r.Node).To(epoch)); err != nil {
+		return err
+	}
+	return g.addresses.sync()
+}
+
+// BecomePrimary sets the epoch before this node begins the log next after the log current.
+func (g *Registry) BecomePrimary(current, next logfile.Name) error {
+	s := g.r.Links()
+	res := g.r.Res
+	node := g.r.Node
+	g.noteConnected()
+	if mayLoseUnflushed(s, res, node, current) && !keepsAnswered(s, res, g.log.End()) {
+		if err := g.refuseInherited(); err != nil {
+			return err
+		}
+	}
+	own, previous := schema.Epoch.Of(res, node).Read(s), epochOf(s, res, current.Host)
+	// An administrator has accepted a damaged log, another disk or a restored machine.
+	replaced := max(schema.GiveUp.Of(res, node).Read(s).Stamp, schema.Unconfirmed.Of(res, node).Read(s).Stamp) > own.Stamp
+	// Processes have had a deleted resource of this name.
+	recreated := current == next && g.hasProcessBefore(schema.Disk.Of(res, node).Read(s).Stamp)
+	switch {
+	case current.Host == node && (replaced || recreated), mayLoseWrites(s, res, node, current):
+		return g.NewEpoch()
+	case current.Host != node && (previous != own.V || replaced):
+		return g.setEpoch(previous)
+	}
+	return nil
+}
+
+func (g *Registry) hasProcessBefore(stamp symlinktree.Stamp) bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return slices.ContainsFunc(g.processes.list, func(p *process) bool { return p.Since < stamp })
+}
+
+// epochOf returns the epoch of a former primary. Version 0.3 has none, and continues the newest one of the members.
+func epochOf(s *symlinktree.Snapshot, r symlinktree.Resource, host string) (epoch symlinktree.Stamp) {
+	for _, m := range symlinktree.Members(s, r) {
+		if m == host || !buildtag.Supports(s, host, schema.LogsLayouts) {
+			epoch = max(epoch, schema.Epoch.Of(r, m).Get(s))
+		}
+	}
+	return epoch
+}
+
+// mayLoseWrites reports whether an earlier primary may have flushed writes that node does not get, or an epoch that is
+// not known any more. current is the last log of node.
+func mayLoseWrites(s *symlinktree.Snapshot, r symlinktree.Resource, node string, current logfile.Name) bool {
+	designated := schema.Primary.Of(r).Read(s).Stamp
+	_, forced := takeover.Accepted(s, r, node, current)
+	switch {
+	case !schema.Disk.Of(r, current.Host).Exists(s):
+		return true
+	case isLossless(s, r, node):
+		return false
+	case remote.HandedOver(s, r, current.Host): // node had the whole log by then
+		return false
+	case current.Host == node: // it takes the role back without the logs of its successor
+		return forced && schema.PrevPrimary.Of(r).Exists(s) && designated > schema.Epoch.Of(r, node).Read(s).Stamp
+	}
+	return forced || schema.IsPrimary.Of(r, current.Host).Get(s) || schema.GiveUp.Of(r, node).Get(s).Log == current
+}
+
+// isLossless reports whether failover has found that the takeover of node keeps all flushed writes.
+func isLossless(s *symlinktree.Snapshot, r symlinktree.Resource, node string) bool {
+	lossless := schema.Lossless.Of(r, node).Read(s)
+	return lossless.V && lossless.Stamp > schema.Primary.Of(r).Read(s).Stamp
+}

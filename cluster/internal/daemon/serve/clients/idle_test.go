@@ -1,0 +1,330 @@
+package clients
+
+import (
+	"log/slog"
+	"path"
+	"strings"
+	"syscall"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"mars/cluster/internal/model/buildtag"
+	"mars/cluster/local"
+	"mars/internal/format/position"
+	"mars/internal/format/schema"
+	"mars/internal/sys/vfs"
+	"mars/logfile"
+	"mars/symlinktree"
+)
+
+// fakeLog is a logState that the test sets.
+type fakeLog struct {
+	end      logfile.Position
+	volatile bool
+	onCheck  func() // runs during IsDurable
+}
+
+func (l *fakeLog) End() logfile.Position { return l.end }
+
+func (l *fakeLog) IsDurable() bool {
+	if l.onCheck != nil {
+		l.onCheck()
+	}
+	return !l.volatile
+}
+
+// syncFailer is a file layer whose syncs of directories return err, and do nothing else.
+type syncFailer struct {
+	vfs.FS
+	err error
+}
+
+func (f *syncFailer) SyncDir(string) error { return f.err }
+
+// story has the primary a with one client of the port, and the member b.
+type story struct {
+	t        *testing.T
+	files    *syncFailer
+	a, b     *local.Replica
+	registry *Registry // of a
+	log      fakeLog   // of a
+
+	cut      bool             // b gets neither links nor log
+	paused   bool             // b gets no log
+	received logfile.Position // by b
+	answered logfile.Position // the end of the last answered write
+	waits    int              // plain writes that needed a sync
+}
+
+// play returns the story after steps, which are words; see step. It needs fake time.
+func play(t *testing.T, steps string) *story {
+	s := &story{t: t, files: &syncFailer{FS: vfs.OS}}
+	s.a = s.newReplica("a")
+	s.b = s.newReplica("b")
+	s.log.end.Log = logfile.Name{Seq: 1, Host: "a"}
+	s.set(s.a, "data-a", "/a")
+	s.set(s.a, "data-b", "/b")
+	s.set(s.a, "primary", "a")
+	s.must(s.a.Tree.Set(schema.LastPrimary.Of("r").To("a")))
+	s.start()
+	for name := range strings.FieldsSeq(steps) {
+		s.step(name)
+		s.registry.Report(true)
+		s.replicate()
+	}
+	return s
+}
+
+func (s *story) step(name string) {
+	switch name {
+	case "async", "sync,1", "near,1,50":
+		s.set(s.a, "sync-mode", name)
+		s.set(s.a, "actual-a/sync-mode", name)
+	case "write":
+		s.write()
+	case "flush":
+		s.flush()
+	case "write-during-flush":
+		succeeded := s.client().BeginSync()
+		s.write()
+		succeeded()
+	case "flush-and-write": // without a round between them
+		s.flush()
+		s.write()
+	case "idle":
+		time.Sleep(idleSpan)
+	case "write-during-round":
+		time.Sleep(idleSpan)
+		s.log.onCheck = s.write
+		s.registry.Report(true)
+		s.log.onCheck = nil
+	case "rotate":
+		s.log.end = logfile.Position{Log: logfile.Name{Seq: s.log.end.Log.Seq + 1, Host: "a"}}
+	case "stop":
+		s.registry.Flushed()
+	case "restart":
+		s.step("rotate")
+		s.start()
+	case "restart-without-link":
+		s.must(s.a.Tree.Unlink(s.registry.flushedAt().Path))
+		s.step("restart")
+	case "go-back":
+		s.must(s.a.Tree.Set(schema.Buildtag.Of("a").To(buildtag.Of("v0.5"))))
+	case "hand-over-to-c":
+		s.must(s.a.Tree.Set(schema.LastPrimary.Of("r").To("c")))
+	case "cut":
+		s.cut = true
+	case "pause":
+		s.paused = true
+	case "volatile":
+		s.log.volatile = true
+	case "tree-fails":
+		s.files.err = syscall.ENOSPC
+	case "tree-works":
+		s.files.err = nil
+	default:
+		s.t.Fatalf("unknown step %q", name)
+	}
+}
+
+func (s *story) must(err error) {
+	s.t.Helper()
+	if err != nil {
+		s.t.Fatal(err)
+	}
+}
+
+func (s *story) newReplica(node string) *local.Replica {
+	log := slog.New(slog.DiscardHandler)
+	tree, err := symlinktree.Open(s.t.TempDir(), symlinktree.Options{FS: s.files, Node: node, Log: log})
+	s.must(err)
+	return (&local.Replica{Node: node, Res: "r", Tree: tree, Log: log}).Init()
+}
+
+func (s *story) set(on *local.Replica, link, value string) {
+	s.must(on.Tree.Set("resource-r/"+link, value))
+}
+
+// start starts marsd on a, and connects the client.
+func (s *story) start() {
+	tag := buildtag.Of("v0.6")
+	s.must(buildtag.Announce(s.a.Tree, "a", tag))
+	s.must(s.a.Tree.Set(schema.Buildtag.Of("a").To(tag)))
+	s.registry = New(s.a, "")
+	s.registry.log = &s.log
+	s.must(s.client().Admit(0, address))
+}
+
+func (s *story) client() observer { return s.registry.Volume("").(observer) }
+
+// write is a plain write, as the request layer executes it.
+func (s *story) write() {
+	needsSync := s.client().BeginWrite()
+	s.log.end.Offset += 100
+	s.client().EndWrite()
+	if needsSync {
+		s.waits++
+		if !s.flush() {
+			return
+		}
+	}
+	s.answered = s.log.end
+}
+
+func (s *story) flush() (answered bool) {
+	succeeded := s.client().BeginSync()
+	if s.cut || s.paused {
+		return false
+	}
+	s.received = s.log.end
+	succeeded()
+	return true
+}
+
+// replicate passes the links of a to b. The log travels only with a flush.
+func (s *story) replicate() {
+	if s.cut {
+		return
+	}
+	for _, dir := range []string{"actual-a", "resource-r", "resource-r/actual-a", path.Dir(schema.LastPrimary.Of("r").Path)} {
+		for _, e := range s.a.Tree.Snapshot().Dir(dir) {
+			s.must(s.b.Tree.SetAt(e.Path, e.Value, e.Stamp))
+		}
+	}
+}
+
+// failOver makes b primary as a lossless failover does, and returns its answer to the client.
+func (s *story) failOver() error {
+	time.Sleep(time.Millisecond)
+	last := schema.LastPrimary.Of("r").Get(s.b.Tree)
+	s.must(s.b.Tree.Set(schema.PrevPrimary.Of("r").To(last)))
+	s.set(s.b, "primary", "b")
+	s.set(s.b, "todo-b/lossless", "1")
+	s.must(s.b.Tree.Set(schema.AcceptLoss.Of("r", "b").To(s.received)))
+	g := New(s.b, "")
+	g.log = &fakeLog{end: s.received}
+	s.must(g.BecomePrimary(s.received.Log, logfile.Name{Seq: s.received.Log.Seq + 1, Host: "b"}))
+	return g.Volume("").Admit(0, address)
+}
+
+// cutPower restarts a in another boot, and returns its answer to the client.
+func (s *story) cutPower() error {
+	if s.registry.addresses.boot().Exists(s.a.Tree) {
+		s.set(s.a, "local-a/unflushed-boot", "earlier")
+	}
+	return New(s.a, "").Volume("").Admit(0, address)
+}
+
+// forStories plays each key of a table after prefix, and calls check with the value.
+func forStories[T any](t *testing.T, prefix string, table map[string]T, check func(*testing.T, *story, T)) {
+	for steps, want := range table {
+		t.Run(steps, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) { check(t, play(t, prefix+" "+steps), want) })
+		})
+	}
+}
+
+// After a failover in mode sync a client continues only with the proof that the successor has each answered write.
+func TestIdleClientAfterFailover(t *testing.T) {
+	continues := map[string]bool{
+		"idle":                                true,
+		"stop":                                true,
+		"idle write idle":                     true,
+		"idle rotate flush idle":              true,
+		"idle cut write write":                true, // no write is answered
+		"idle cut restart write":              true,
+		"idle cut restart-without-link write": true,
+
+		"cut write":                     false,
+		"write idle":                    false,
+		"write stop":                    false,
+		"idle write cut write":          false,
+		"pause write-during-round":      false,
+		"idle pause async write sync,1": false,
+		"idle go-back":                  false,
+		"idle go-back restart":          false,
+		"idle hand-over-to-c":           false,
+	}
+	forStories(t, "sync,1 write flush", continues, func(t *testing.T, s *story, continues bool) {
+		err := s.failOver()
+		if (err == nil) != continues {
+			t.Errorf("the successor answers: %v", err)
+		}
+		if err == nil && position.Passed(s.answered, s.received) {
+			t.Errorf("the client continues at %v, but has written up to %v", s.received, s.answered)
+		}
+	})
+}
+
+// The log withdraws the promise, also if the successor still has its link.
+func TestIdleClientWithOutdatedLink(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := play(t, "sync,1 write flush idle")
+		s.write()
+		s.write()
+		if !schema.FlushedAt.Of("r", "a").Exists(s.b.Tree) {
+			t.Fatal("b lacks the link")
+		}
+		if s.failOver() == nil {
+			t.Error("the client continues without its last write")
+		}
+	})
+}
+
+// After a power cut a client continues only if all its answered writes were durable.
+func TestIdleClientAfterPowerCut(t *testing.T) {
+	continues := map[string]bool{
+		"idle":                              true,
+		"write flush idle":                  true,
+		"write flush idle write flush idle": true,
+
+		"write idle":                     false,
+		"write-during-flush idle":        false,
+		"write flush idle write":         false,
+		"write flush write-during-round": false,
+		"volatile write flush idle":      false,
+	}
+	forStories(t, "async", continues, func(t *testing.T, s *story, continues bool) {
+		if err := s.cutPower(); (err == nil) != continues {
+			t.Errorf("the primary answers: %v", err)
+		}
+	})
+}
+
+// A plain write waits for a sync only to withdraw a promise of mode sync (P10), or if the tree cannot record it.
+func TestIdleClientWaitsOnce(t *testing.T) {
+	waits := map[string]int{
+		"sync,1 write flush idle write write":                1,
+		"sync,1 write flush idle flush-and-write":            1,
+		"sync,1 write flush idle rotate flush write":         1,
+		"sync,1 write flush write":                           0,
+		"sync,1 write idle write":                            0,
+		"sync,1 write flush idle near,1,50 write":            0,
+		"near,1,50 write flush idle write":                   0,
+		"async write flush idle restart write":               0,
+		"async idle tree-fails write write tree-works write": 2,
+	}
+	forStories(t, "", waits, func(t *testing.T, s *story, want int) {
+		if s.waits != want {
+			t.Errorf("%d writes have waited, want %d", s.waits, want)
+		}
+	})
+}
+
+// The worker is woken when the client has become idle, and later rounds write no link.
+func TestIdleClientComesToRest(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := play(t, "sync,1 write flush")
+		<-s.a.Woken()
+		s.registry.Report(true)
+		if !s.registry.flushedAt().Is(s.a.Tree, s.log.end) {
+			t.Fatal("the round has made no promise")
+		}
+		before := s.a.Tree.Seq()
+		s.registry.Report(true)
+		if s.a.Tree.Seq() != before {
+			t.Error("a second report changes the tree")
+		}
+	})
+}

@@ -1,0 +1,86 @@
+package clients
+
+import (
+	"mars/cluster/internal/model/buildtag"
+	"mars/internal/format/schema"
+	"mars/logfile"
+	"mars/symlinktree"
+)
+
+// A successor cannot see a plain write that was lost with its primary. So a primary in mode sync promises, with the link
+// flushed-at, to answer no further write of an address before the confirming members have a record after that position.
+// A successor that has all confirmed records, and whose log ends exactly there, therefore has each answered write.
+//
+// The log withdraws the promise, so it does no harm if the link is deleted late.
+
+func (g *Registry) flushedAt() *schema.Link[logfile.Position] {
+	return schema.FlushedAt.Of(g.r.Res, g.r.Node)
+}
+
+// promise publishes that the log up to end has all writes of the addresses, unless their number of batches has changed.
+// g.mu is held.
+func (g *Registry) promise(batches uint64, end logfile.Position) {
+	t := g.r.Tree
+	ordered, inForce := g.modeSync()
+	if !ordered || !inForce || end.Log.Host != g.r.Node || !buildtag.Has(t, g.r.Node, buildtag.Level06) {
+		return
+	}
+	if !g.writes.promise(batches, end) {
+		return
+	}
+	if !isPromised(t.Snapshot(), g.r.Res, end) {
+		g.addresses.logFailure(t.Touch(g.flushedAt().To(end)))
+	}
+}
+
+// inheritPromise keeps the promise of an earlier marsd. A power cut can have lost the link although peers have it, so
+// the durable record of an address counts as well.
+func (g *Registry) inheritPromise() {
+	ordered, inForce := g.modeSync()
+	if !ordered && !inForce {
+		return
+	}
+	if g.flushedAt().Exists(g.r.Tree) || g.addresses.anyRecorded() {
+		g.writes.promise(0, logfile.Position{}) // each record that this marsd writes comes after the promised position
+	}
+}
+
+// expirePromise ends the promise with mode sync, and deletes the link of a promise that has ended. g.mu is held.
+func (g *Registry) expirePromise() {
+	if g.writes.isPromised() {
+		if ordered, inForce := g.modeSync(); ordered || inForce {
+			return
+		}
+		g.writes.dropPromise()
+	}
+	if link := g.flushedAt(); link.Exists(g.r.Tree) {
+		g.addresses.logFailure(g.r.Tree.Delete(link.Path))
+	}
+}
+
+// modeSync reports whether mode sync is ordered, and whether it is in force on this node. Both are false beside an
+// opening, whose clients need no promise.
+func (g *Registry) modeSync() (ordered, inForce bool) {
+	t := g.r.Tree
+	if resends(t, g.r.Res, g.r.Node) {
+		return false, false
+	}
+	ordered = isSync(schema.SyncMode.Of(g.r.Res).Get(t))
+	inForce = isSync(schema.SyncModeInForce.Of(g.r.Res, g.r.Node).Get(t))
+	return ordered, inForce
+}
+
+func isSync(mode symlinktree.SyncMode) bool { return mode.Members > 0 && mode.Patience == 0 }
+
+// isPromised reports whether the writer of a log has made its promise for end, and has run no earlier release since.
+func isPromised(s *symlinktree.Snapshot, r symlinktree.Resource, end logfile.Position) bool {
+	writer := end.Log.Host
+	link := schema.FlushedAt.Of(r, writer).Read(s)
+	return link.V == end && buildtag.HasSince(s, writer, buildtag.Level06, link.Stamp)
+}
+
+// keepsAnswered reports whether a takeover at end, which keeps all flushed writes, also keeps all other answered writes
+// of addresses. Only the promise of the last primary proves that.
+func keepsAnswered(s *symlinktree.Snapshot, r symlinktree.Resource, end logfile.Position) bool {
+	return schema.PrevPrimary.Of(r).Is(s, end.Log.Host) && isPromised(s, r, end)
+}

@@ -1,0 +1,191 @@
+// Package clients keeps a running NBD client from going back in time (P23).
+//
+// NBD does not tell a returning client from a new one. So marsd records each client that has not closed the device, with
+// the epoch of the content. The epoch changes when writes are gone, and a client of another epoch is refused.
+//
+// # Guarantees
+//
+//   - A process whose connection marsd has ended counts as a user until it returns or ends.
+//   - A restart and a handover keep the epoch. A client that has closed each of its connections is forgotten.
+//   - A client is also refused if only its unflushed writes can be gone, unless an opening resends them.
+//   - Addresses that have flushed all their writes and are idle continue after a power cut, and after a failover that
+//     mode sync has made lossless. Only in mode sync does their next write wait for members.
+//   - The epoch is durable before the content changes.
+//
+// # Non-guarantees
+//
+//   - The record of an address is replicated asynchronously. A takeover does not know a client that has connected after
+//     the last contact with the old primary, until that node returns.
+//   - Neither does it know that the old primary has left mode sync, or has gone back to version 0.5, after that contact.
+//   - The addresses of a resource are idle only together, and only while its log does not grow.
+//   - Clients behind one address are one client. A process in a PID namespace that marsd cannot see is not recorded.
+package clients
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+
+	"mars/cluster/internal/daemon/owned"
+	"mars/cluster/local"
+	"mars/device"
+	"mars/internal/format/schema"
+	"mars/symlinktree"
+)
+
+// Registry has the clients of one resource on this node. Its methods can be called from any goroutine.
+type Registry struct {
+	r      *local.Replica
+	log    logState
+	writes writes
+
+	mu        sync.Mutex
+	processes processes
+	addresses addresses
+	idle      idleTimer
+}
+
+// New returns the registry of a resource. It keeps the processes in a file in dir; "": in no file.
+func New(r *local.Replica, dir string) *Registry {
+	g := &Registry{
+		r:         r,
+		log:       engineLog{r},
+		processes: loadProcesses(r, dir),
+		addresses: addresses{r: r, open: map[string]*session{}},
+	}
+	g.inheritPromise()
+	return g
+}
+
+// validity decides about the records of clients.
+type validity struct {
+	epoch    symlinktree.Stamp // of the content on this node
+	admitted symlinktree.Stamp // older records do not count
+}
+
+func (g *Registry) validity() validity {
+	return validity{schema.Epoch.Of(g.r.Res, g.r.Node).Get(g.r.Tree), schema.AdmitClients.Of(g.r.Res).Read(g.r.Tree).Stamp}
+}
+
+// Report updates the records, and publishes the absent and the refused clients. serves: this node has a device.
+func (g *Registry) Report(serves bool) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	v := g.validity()
+	g.processes.update(v)
+	g.addresses.update(v)
+	g.expirePromise()
+	var absent, refused []string
+	if serves {
+		records := g.addresses.records(v)
+		g.addresses.adopt(records)
+		if len(records) > 0 {
+			g.noteIdle()
+		}
+		absent, refused = g.processes.names(v)
+		refused = append(refused, staleAddresses(v, records)...)
+	}
+	publish(owned.By(g.r, schema.AbsentClients.Of(g.r.Res, g.r.Node)), absent)
+	publish(owned.By(g.r, schema.RefusedClients.Of(g.r.Res, g.r.Node)), refused)
+}
+
+// maxNamed is the number of clients that a link names.
+const maxNamed = 8
+
+func publish(link owned.Link[string], names []string) {
+	slices.Sort(names)
+	names = slices.Compact(names)
+	if len(names) > maxNamed {
+		names = append(names[:maxNamed], fmt.Sprintf("and %d more", len(names)-maxNamed))
+	}
+	if len(names) == 0 {
+		link.Clear()
+	} else {
+		link.Put(strings.Join(names, ", "))
+	}
+}
+
+// NeedsPolling reports whether the end of a process would change the result of Report.
+func (g *Registry) NeedsPolling() bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return g.processes.anyDisconnected()
+}
+
+// AwaitsAny reports whether an absent process counts as a user of any volume.
+func (g *Registry) AwaitsAny() bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if !g.processes.anyDisconnected() {
+		return false
+	}
+	absent, _ := g.processes.names(g.validity())
+	return len(absent) > 0
+}
+
+// Volume returns the registry as the export of one volume uses it.
+func (g *Registry) Volume(name string) device.ClientRegistry {
+	return observer{volumeRegistry{g, name}}
+}
+
+// Snapshot returns the registry as the export of a snapshot uses it. It only counts the processes that are absent, so
+// that no other snapshot gets that name under them.
+func (g *Registry) Snapshot(deviceName string) device.ClientRegistry {
+	return snapshotRegistry{volumeRegistry{g, deviceName}}
+}
+
+type snapshotRegistry struct{ volumeRegistry }
+
+func (g snapshotRegistry) Admit(pid int, _ string) error { return g.volumeRegistry.Admit(pid, "") }
+
+func (g snapshotRegistry) Release(pid int, _ string, mayReturn bool) {
+	g.volumeRegistry.Release(pid, "", mayReturn)
+}
+
+type volumeRegistry struct {
+	*Registry
+	volume string
+}
+
+func (g volumeRegistry) Admit(pid int, address string) error {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	switch {
+	case pid != 0:
+		return g.processes.admit(g.validity(), pid, g.volume)
+	case address != "":
+		g.idle.restart()
+		return g.addresses.admit(g.validity(), address)
+	}
+	return nil
+}
+
+func (g volumeRegistry) Release(pid int, address string, mayReturn bool) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if pid != 0 {
+		g.processes.release(pid, g.volume, mayReturn)
+	} else {
+		g.addresses.release(address, mayReturn)
+	}
+	if mayReturn {
+		g.r.Wake()
+	}
+}
+
+func (g volumeRegistry) Absent() (n int) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if !g.processes.anyDisconnected() {
+		return 0 // each heartbeat asks, so the usual answer reads no link
+	}
+	v := g.validity()
+	g.processes.update(v)
+	for _, p := range g.processes.list {
+		if p.Volume == g.volume && p.awaited(v) && !p.stale(v) {
+			n++
+		}
+	}
+	return n
+}

@@ -1,0 +1,220 @@
+package verifier
+
+import (
+	"bufio"
+	"bytes"
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"hash/crc32"
+	"io"
+	"maps"
+	"math"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"mars/cluster/internal/daemon/owned"
+	"mars/cluster/internal/model/trust"
+	"mars/cluster/internal/model/verifystate"
+	"mars/cluster/internal/storage/lastwrite"
+	"mars/device"
+	"mars/internal/format/extent"
+	"mars/internal/format/schema"
+	"mars/internal/format/snapshot"
+	"mars/logfile"
+)
+
+// A repair without a majority can choose the wrong copy. So the primary first stores the sectors that differ, as each
+// member has them. docs/internals/VERIFY-FORMAT.md describes the file.
+
+const (
+	keptVersion = 1
+	keptWindow  = 1 << 20 // the longest range of one line, in bytes
+	maxKeptFile = 1 << 30 // bytes; the file shares its space with the logs
+	sectorSize  = lastwrite.SectorSize
+)
+
+// keptSectors is one line of the file.
+type keptSectors struct {
+	Version int               `json:"version"`
+	Offsets []int64           `json:"offsets"` // in ascending order
+	Copies  map[string][]byte `json:"copies"`  // the content of these sectors, by member
+}
+
+func (k keptSectors) encode() []byte {
+	text, _ := json.Marshal(k) // it has only numbers and bytes
+	// A crash can have left half a line before.
+	return fmt.Appendf(nil, "\n%08x %s", crc32.ChecksumIEEE(text), text)
+}
+
+func parseKept(line []byte) (k keptSectors, ok bool) {
+	sum, text, _ := bytes.Cut(line, []byte(" "))
+	ok = string(sum) == fmt.Sprintf("%08x", crc32.ChecksumIEEE(text)) && json.Unmarshal(text, &k) == nil
+	return k, ok && k.Version == keptVersion
+}
+
+func (e *env) keptFile(order string) string {
+	return filepath.Join(e.r.Root, schema.RepairFile.Of(e.r.Res, e.r.Node, order).Path)
+}
+
+// keep stores the sectors of a piece that differ without a majority, durably. It reads no untrusted backup node.
+func (r *repairer) keep(ctx context.Context, p piece) error {
+	members := slices.DeleteFunc(slices.Concat(p.from, p.rivals), func(m string) bool { return !trust.MaySupply(r.r.Tree, r.r.Res, m) })
+	for off := p.Off; off < p.End() && len(p.rivals) > 0; off += keptWindow {
+		k, err := r.differing(ctx, members, p.logged, off, min(keptWindow, p.End()-off))
+		if err == nil && len(k.Offsets) > 0 {
+			err = r.appendKept(k)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// differing returns the sectors of a range in which members differ, and which no log decides. It reads the first member
+// again at the end, and so leaves out what clients write meanwhile.
+func (r *repairer) differing(ctx context.Context, members []string, logged lastwrite.Sums, off, length int64) (keptSectors, error) {
+	k := keptSectors{Version: keptVersion, Copies: make(map[string][]byte)}
+	copies := make([][]byte, len(members)+1)
+	for i := range copies {
+		copies[i] = make([]byte, length)
+		if err := r.read(ctx, members[i%len(members)], nil, copies[i], off, r.eng.Status().IngestEnd); err != nil {
+			return k, err
+		}
+	}
+	for at := int64(0); at+sectorSize <= length; at += sectorSize {
+		differs := func(other []byte) bool { return !bytes.Equal(copies[0][at:][:sectorSize], other[at:][:sectorSize]) }
+		proven := func(c []byte) bool { return logged.Confirms(c[at:][:sectorSize], off+at) }
+		if differs(copies[len(members)]) || !slices.ContainsFunc(copies, differs) || slices.ContainsFunc(copies, proven) {
+			continue
+		}
+		k.Offsets = append(k.Offsets, off+at)
+		for i, m := range members {
+			k.Copies[m] = append(k.Copies[m], copies[i][at:][:sectorSize]...)
+		}
+	}
+	return k, nil
+}
+
+func (r *repairer) appendKept(k keptSectors) error {
+	r.keeping.Lock()
+	defer r.keeping.Unlock()
+	path := r.keptFile(r.order.String())
+	f, err := r.r.FS.OpenFile(path, os.O_RDWR|os.O_CREATE, 0o600)
+	if err != nil {
+		return err
+	}
+	end, err := f.Size()
+	if end > maxKeptFile {
+		err = fmt.Errorf("%s has reached its limit of 1 GiB", path)
+	} else if err == nil {
+		_, err = f.WriteAt(k.encode(), end)
+	}
+	if err := errors.Join(err, f.Datasync(), f.Close(), r.r.FS.SyncDir(filepath.Dir(path))); err != nil {
+		return err
+	}
+	r.r.Put(schema.RepairKept.Of(r.r.Res, r.r.Node).To(r.order.String()))
+	return nil
+}
+
+// RestoreKept logs the sectors that a repair has kept of a member, except those that have got new content since. It
+// returns the amounts in words. It can be called from any goroutine.
+func (v *Verifier) RestoreKept(ctx context.Context, order, member string) (string, error) {
+	eng := v.r.Engine()
+	if _, valid := markOf(snapshotPrefix + order); !valid {
+		return "", fmt.Errorf("%q is not the number of a repair", order)
+	} else if eng == nil {
+		return "", errDetached
+	}
+	f, err := v.r.FS.OpenFile(v.keptFile(order), os.O_RDONLY, 0)
+	if err != nil {
+		return "", fmt.Errorf("only the primary of a repair keeps its sectors, until cron deletes them: %w", err)
+	}
+	defer f.Close()
+	var kept, restored, damaged int
+	lines := bufio.NewScanner(io.NewSectionReader(f, 1, math.MaxInt64-1))
+	lines.Buffer(nil, 256*keptWindow)
+	for lines.Scan() {
+		k, ok := parseKept(lines.Bytes())
+		if !ok {
+			damaged++
+		} else if k.Copies[member] != nil {
+			n, err := k.restore(ctx, eng, member)
+			kept += len(k.Offsets)
+			restored += n
+			if err != nil {
+				return "", err
+			}
+		}
+	}
+	text := fmt.Sprintf("%d of %d kept sectors have the former content of %s", restored, kept, member)
+	if restored < kept {
+		text += "; the others were written or removed since the repair"
+	}
+	if damaged > 0 {
+		err = fmt.Errorf("%s, but %d lines of %s are damaged or incomplete", text, damaged, v.keptFile(order))
+	} else if kept == 0 {
+		err = fmt.Errorf("that repair has kept nothing of %s", member)
+	}
+	return text, cmp.Or(lines.Err(), err)
+}
+
+// restore logs the content of a member for the sectors that still have that of any member, and returns their number.
+func (k keptSectors) restore(ctx context.Context, eng *device.Engine, member string) (int, error) {
+	first, end := k.Offsets[0], k.Offsets[len(k.Offsets)-1]+sectorSize
+	if len(withoutHoles(device.LayoutOf(eng), extent.Range{Off: first, Len: end - first})) == 0 {
+		return 0, nil
+	}
+	restored, copies := make(map[int64]bool), slices.Collect(maps.Values(k.Copies))
+	err := eng.Rewrite(ctx, first, end-first, func(_ context.Context, p []byte, off int64, _ logfile.Position) error {
+		err := eng.ReadAt(p, off)
+		for i, at := range k.Offsets {
+			if at < off || at+sectorSize > off+int64(len(p)) {
+				continue
+			}
+			sector := p[at-off:][:sectorSize]
+			if slices.ContainsFunc(copies, func(c []byte) bool { return bytes.HasPrefix(c[i*sectorSize:], sector) }) {
+				copy(sector, k.Copies[member][i*sectorSize:])
+				restored[at] = true
+			}
+		}
+		return err
+	})
+	return len(restored), err
+}
+
+// A member saves what a repair or a full sync overwrites, so wrong content stays in its past after its verdict is cleared.
+// The link Differed records up to which position; see verifystate.CheckPast.
+
+// hasDiffered reports whether the copy of m had wrong content up to the comparison that has found the verdicts after. A forced
+// repair from a copy that differs declares all others wrong.
+func hasDiffered(m string, order schema.VerifyOrder, before, after verdicts) bool {
+	wrong := func(m string) bool {
+		return verifystate.HasWrongContent(before[m]) || verifystate.HasWrongContent(after[m])
+	}
+	return wrong(m) || (order.Mode == schema.VerifyForce && wrong(order.Host))
+}
+
+// recordDiffered publishes that the moments of m before a position can have wrong content. The link never goes back.
+func (e *env) recordDiffered(m string, until logfile.Position) error {
+	if link := owned.By(e.r, schema.Differed.Of(e.r.Res, m)); extent.After(until, link.Read().V) {
+		return link.Set(until)
+	}
+	return nil
+}
+
+// afterOwnPast returns a position after all moments that this node keeps; zero if it keeps none.
+func (e *env) afterOwnPast() (after logfile.Position) {
+	for _, p := range snapshot.PastOf(e.cfg.Snapshots).Timeline().Points {
+		end := p.End().At
+		end.Offset++
+		if extent.After(end, after) {
+			after = end
+		}
+	}
+	return after
+}

@@ -1,0 +1,89 @@
+package verifier
+
+import (
+	"time"
+
+	"mars/cluster/history"
+	"mars/cluster/internal/model/buildtag"
+	"mars/cluster/plan"
+	"mars/internal/format/schema"
+	"mars/logfile"
+	"mars/symlinktree"
+)
+
+// survey reads the state of the members of a resource as its primary sees it.
+type survey struct {
+	links   *symlinktree.Snapshot
+	res     symlinktree.Resource
+	primary string
+	alive   map[string]bool
+	// maxDelay is the longest replay delay for which a run waits.
+	maxDelay time.Duration
+}
+
+// obstacle returns what keeps a member from reaching a mark of the primary and reading its disk there; "" if nothing
+// does.
+func (v survey) obstacle(m string) schema.VerifyReason {
+	s, r := v.links, v.res
+	if m == v.primary {
+		return ""
+	}
+	switch in := plan.ReadIntent(s, r, m); {
+	case !v.alive[m] || !schema.Alive.Of(m).Get(s):
+		return schema.ReasonUnreachable
+	case !buildtag.Supports(s, m, schema.Verifies):
+		return schema.ReasonOldRelease
+	case !schema.IsAttached.Of(r, m).Get(s):
+		return schema.ReasonDetached
+	case !in.Consistent():
+		return schema.ReasonInconsistent
+	}
+	switch kind := history.Read(s, r).Relate(m, v.primary).Kind; {
+	case kind == history.Diverged || schema.IsPrimary.Of(r, m).Get(s) || !schema.OtherLog.Of(r, m).Get(s).IsZero():
+		return schema.ReasonSplitBrain
+	case kind == history.BeforeGap || kind == history.AfterGap:
+		return schema.ReasonBeforeGap
+	case !schema.Connect.Of(r, m).Get(s) || !schema.AllowReplay.Of(r, m).Get(s):
+		return schema.ReasonPaused
+	case float64(schema.ReplayDelay.Of(r, m).Get(s)) > v.maxDelay.Seconds():
+		return schema.ReasonDelayed
+	}
+	return ""
+}
+
+// rival returns a member that has diverged from the primary, or is last known as another primary; "" if there is none.
+func (v survey) rival() string {
+	h := history.Read(v.links, v.res)
+	for _, m := range symlinktree.Members(v.links, v.res) {
+		if m != v.primary && (schema.IsPrimary.Of(v.res, m).Get(v.links) || h.Relate(m, v.primary).Kind == history.Diverged) {
+			return m
+		}
+	}
+	return ""
+}
+
+// scan returns what a member has published about a mark; zero if nothing.
+func (v survey) scan(m string, mark schema.VerifyToken) schema.VerifyScan {
+	if scan := schema.VerifyScanning.Of(v.res, m).Get(v.links); scan.Mark == mark {
+		return scan
+	}
+	return schema.VerifyScan{}
+}
+
+// progress is how far a member has come in a run. Positions end at the mark, so that later writes do not count.
+type progress struct {
+	fetched, replayed logfile.Position
+	state             schema.ScanState
+	read              int64
+}
+
+func (v survey) progress(m string, run schema.VerifyRun) progress {
+	upToMark := func(p logfile.Position) logfile.Position {
+		if reached(p, run.At) {
+			return run.At
+		}
+		return p
+	}
+	in, scan := plan.ReadIntent(v.links, v.res, m), v.scan(m, run.Mark)
+	return progress{upToMark(schema.Fetched.Of(v.res, m).Get(v.links)), upToMark(in.DiskPosition()), scan.State, scan.Read}
+}

@@ -1,0 +1,104 @@
+package verifier
+
+import (
+	"time"
+
+	"mars/cluster/internal/model/verifystate"
+	"mars/internal/format/schema"
+	"mars/logfile"
+)
+
+// limits are the times after which a run stops waiting. See Config.
+type limits struct{ grace, patience time.Duration }
+
+// markSnapshot is a snapshot that this node has taken at a mark.
+type markSnapshot struct {
+	mark  schema.VerifyToken
+	at    logfile.Position
+	ended string        // why it has ended; "": it is alive
+	known time.Duration // for how long this marsd has seen it
+}
+
+// scanFacts is what a member knows when it decides about its part of a run.
+type scanFacts struct {
+	verifystate.State
+	limits
+	own       schema.VerifyScan // as published
+	snapshots []markSnapshot
+	attached  bool
+	complete  bool          // the full sync has ended before the mark, so the disk at the mark is a state of the device
+	passed    time.Duration // for how long the disk has been at or after the mark
+	failure   string        // why reading has failed for good
+}
+
+// scanPlan is what a member does now.
+type scanPlan struct {
+	publish schema.VerifyScan    // zero: the link stays
+	read    bool                 // the snapshot of the run's mark is read
+	remove  []schema.VerifyToken // snapshots
+}
+
+// planScan decides about the part of one member.
+func planScan(f scanFacts) (p scanPlan) {
+	var current *markSnapshot
+	for i, s := range f.snapshots {
+		switch {
+		case s.mark < f.OldestNeeded():
+			p.remove = append(p.remove, s.mark)
+		case s.mark == f.Run.Mark:
+			current = &f.snapshots[i]
+		case s.known >= f.patience: // its primary has died before it could publish the mark
+			p.remove = append(p.remove, s.mark)
+		}
+	}
+	if !f.Running() {
+		return p
+	}
+	next := nextScan(f, current)
+	if f.own.Mark != next.Mark || f.own.State != next.State {
+		p.publish = next
+	}
+	p.read = next.State == schema.ScanReads && f.attached
+	if current != nil && p.publish.Mark == 0 && (next.State == schema.ScanDone || next.State == schema.ScanFailed) {
+		p.remove = append(p.remove, current.mark) // only after the result is published
+	}
+	return p
+}
+
+// nextScan returns the state of this member at the mark of the run. current is its snapshot there, or nil.
+func nextScan(f scanFacts, current *markSnapshot) schema.VerifyScan {
+	failed := func(reason schema.VerifyReason, detail string) schema.VerifyScan {
+		return schema.VerifyScan{Mark: f.Run.Mark, State: schema.ScanFailed, Reason: reason, Detail: detail}
+	}
+	var state schema.ScanState
+	if f.own.Mark == f.Run.Mark {
+		state = f.own.State
+	}
+	switch {
+	case state == schema.ScanFailed:
+		return f.own
+	case !f.complete && (state == schema.ScanDone || current != nil || f.passed > 0):
+		return failed(schema.ReasonInconsistent, "")
+	case state == schema.ScanDone:
+		return f.own
+	case current == nil && state == schema.ScanReads:
+		return failed(schema.ReasonEnded, "it was deleted")
+	case current == nil && f.passed >= f.grace, current != nil && current.at != f.Run.At:
+		return failed(schema.ReasonMissedMark, "")
+	case current == nil:
+		return schema.VerifyScan{Mark: f.Run.Mark, State: schema.ScanWaits}
+	case current.ended != "":
+		return failed(schema.ReasonEnded, current.ended)
+	case f.failure != "":
+		return failed(schema.ReasonFailed, f.failure)
+	}
+	return schema.VerifyScan{Mark: f.Run.Mark, State: schema.ScanReads}
+}
+
+// reached reports whether a disk at the position now has the mark, or will never get it.
+func reached(now, mark logfile.Position) bool {
+	if now.Log == mark.Log {
+		return now.Offset >= mark.Offset
+	}
+	return now.Log.Seq >= mark.Log.Seq
+}

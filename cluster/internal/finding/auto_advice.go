@@ -1,0 +1,109 @@
+package finding
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"mars/cluster/internal/model/auto"
+	"mars/cluster/internal/model/rejoin"
+	"mars/internal/format/schema"
+)
+
+// This file changes the advice of other conditions where marsd acts by itself, or where a command would be refused.
+
+// ReviseFailoverAdvice fits the findings to automatic failover. r can be nil.
+func ReviseFailoverAdvice(x *Finder, r *FailoverReport) {
+	if r == nil || r.Holder == "" {
+		return
+	}
+	for i := range x.Findings {
+		switch f := &x.Findings[i]; f.Name {
+		case "primary-silent", "primary-silent-partial":
+			f.Effect = takeoverAdvice(x, r)
+			if !r.Ready && x.Silent(r.Holder) {
+				f.Worse(Critical) // the operator relies on a takeover
+			}
+		case "fetch-paused-silent":
+			f.Effect = takeoverAdvice(x, r) + ". If " + x.Designated() + " comes back: marsadm resume-fetch " + string(x.Res)
+		case "device-waits":
+			if x.Silent(x.Designated()) {
+				f.Effect = "its requests wait, and fail after nbd-dead-timeout; " + takeoverAdvice(x, r)
+			}
+		case "old-primary-silent", "split-brain-silent":
+			if wasDeposed(x, f.About) {
+				f.Effect = f.About + " is fenced. When it is back, it saves its lost writes, and rejoins without a command"
+			}
+		case "device-stale":
+			if wasDeposed(x, f.About) && !schema.OpenOrder.Of(x.Res, f.About).Exists(x.Tree) {
+				f.Problem = "the device on " + f.About + " is stale: " + r.Holder + " has taken over"
+				f.Effect = "each request fails. Stop its users, and start the application on " + r.Holder + ". The rejoin does not wait for that"
+			}
+		}
+	}
+	Sort(x.Findings)
+}
+
+// takeoverAdvice tells how the resource gets a successor for its silent primary.
+func takeoverAdvice(x *Finder, r *FailoverReport) string {
+	switch {
+	case !x.Silent(r.Holder):
+		return r.Holder + " holds the role record"
+	case r.Ready:
+		return fmt.Sprintf("%s takes over by itself after %g s, or after a minute if marsd was stopped in order. To do it now, on %s: marsadm failover %s",
+			strings.Join(r.Standbys, " or "), r.After, r.Standbys[0], x.Res)
+	case !auto.QuorumOf(x.Tree, x.Silent).Exists:
+		return "no member can take over without a quorum of the voters"
+	case len(r.Standbys) > 0:
+		return fmt.Sprintf("%s. If %s stays dead, take over on %s: marsadm failover %s", r.Obstacle, r.Holder, r.Standbys[0], x.Res)
+	}
+	if hint := auto.StandbyHint(x.Tree, x.Res, auto.Record(x.Tree, x.Res, x.Members)); hint != "" {
+		return fmt.Sprintf("%s. Otherwise switch %s off, and accept a loss without a bound: marsadm failover --force %s", hint, r.Holder, x.Res)
+	}
+	return fmt.Sprintf("no member is a standby, so %s can have continued alone. If it stays dead, switch it off, "+
+		"and accept a loss without a bound: marsadm failover --force %s", r.Holder, x.Res)
+}
+
+// wasDeposed reports whether an automatic takeover has taken the role from a member, and no command has moved it since.
+func wasDeposed(x *Finder, member string) bool {
+	record := auto.Record(x.Tree, x.Res, x.Members)
+	for i, t := range slices.Backward(record.Takeovers) {
+		if t.From == member {
+			return record.Active() && record.Holder != member && record.Term-t.Term == uint64(len(record.Takeovers)-1-i)
+		}
+	}
+	return false
+}
+
+// FindRejoins reports the losers of a split brain if all of them rejoin without a command.
+func FindRejoins(x *Finder, losers []string) bool {
+	needsCommand := func(m string) bool {
+		_, due := rejoin.Due(x.Tree, x.Res, m)
+		demotes := x.Is(schema.IsPrimary, m) && wasDeposed(x, m)
+		return (!due && !demotes) || schema.Rejoin.Of(x.Res, m).Get(x.Tree).Problem != ""
+	}
+	if len(losers) == 0 || slices.ContainsFunc(losers, needsCommand) {
+		return false
+	}
+	for _, m := range losers {
+		x.Add("split-brain-rejoins", schema.Replay.Of(x.Res, m).Path, "member", m)
+	}
+	return true
+}
+
+// RejoinHint tells why members do not rejoin without a command, as further sentences of an effect.
+func RejoinHint(x *Finder) (hint string) {
+	for _, m := range x.Members {
+		if problem := schema.Rejoin.Of(x.Res, m).Get(x.Tree).Problem; problem != "" {
+			hint += ". " + m + " does not rejoin by itself: " + problem
+		}
+	}
+	return hint
+}
+
+// KeepsDesignated reports whether the branch of the designated member has to survive, even if it has no writes yet.
+func KeepsDesignated(x *Finder) bool {
+	record := auto.Record(x.Tree, x.Res, x.Members)
+	last, automatic := auto.TakeoverOf(record)
+	return record.Active() && automatic && last.To == x.Designated()
+}

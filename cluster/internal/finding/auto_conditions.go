@@ -1,0 +1,87 @@
+package finding
+
+import (
+	"fmt"
+	"slices"
+
+	"mars/cluster/internal/model/auto"
+	"mars/cluster/internal/model/wording"
+	"mars/internal/format/schema"
+)
+
+// AutoFailoverConditions is the part of status.Conditions about automatic failover.
+var AutoFailoverConditions = []Row{
+	{"no-quorum", Critical, "", "{host} sees no quorum of the voters: {cause}",
+		"resources with automatic failover cannot change their primary, and their applications wait if a standby fails or marsd restarts. " +
+			"If these voters are lost for good, switch them off, then: marsadm set-voters --force none", "{command}", "{at}"},
+	{"voter-missing", Warning, "", "the voter {member} is missing: {cause}",
+		"a further failure can end the quorum. If it is lost for good, name another node with marsadm set-voters", "{command}", "{member}"},
+	{"fenced", Critical, "", "the primary {member} is fenced: it reaches neither all its standbys nor the voters",
+		"its requests wait, because a standby can have taken over. Restore the contact with one of the two", "{command}", "{at}"},
+	{"no-standby", Warning, "", "no member may take over by itself: {cause}", "nothing fails over{alone}", "{command}", "{host}"},
+	{"failover-paused", Warning, "", "marsd has paused automatic failover after three takeovers within an hour",
+		"nothing fails over. Before the action, remove the cause that marsadm history {res} shows", "marsadm set-auto-failover {res} on", "{host}"},
+	{"failed-over", Info, "", "{age} ago {event}", "{saved}", "", ""},
+	{"split-brain-rejoins", Warning, "", "{member} has writes that an automatic takeover has lost",
+		"marsd saves them, and rejoins {primary} without a command", "marsadm view --watch {res}", "{member}"},
+}
+
+// IsAboutAutoFailover reports whether a condition is about automatic failover.
+func IsAboutAutoFailover(name string) bool {
+	return slices.ContainsFunc(AutoFailoverConditions, func(row Row) bool { return row.Name == name })
+}
+
+// FindAutoFailover reports what keeps a resource from serving or from failing over. r can be nil.
+func FindAutoFailover(x *Finder, r *FailoverReport) {
+	if r == nil {
+		return
+	}
+	link := schema.AutoFailover.Of(x.Res)
+	set := link.Get(x.Tree)
+	switch {
+	case !auto.Applies(x.Tree, x.Res, x.Members):
+		x.Add("no-standby", link.Path, "cause", r.Obstacle, "alone", "", "command", "marsadm set-voters NODE NODE NODE")
+	case r.Fenced:
+		at := r.Holder
+		standbys := auto.Names(auto.Record(x.Tree, x.Res, x.Members).Standbys)
+		if i := slices.IndexFunc(standbys, x.Silent); i >= 0 {
+			at = standbys[i]
+		}
+		x.Findings = slices.DeleteFunc(x.Findings, func(f Finding) bool { return f.Name == "device-hangs" }) // an effect
+		x.Add("fenced", schema.FailoverState.Of(x.Res, r.Holder).Path, "member", r.Holder, "command", revive(x, at), "at", at)
+	case r.Holder != "" && !x.Silent(r.Holder) && len(r.Standbys) == 0 && set.Enabled():
+		findNoStandby(x, r, set)
+	}
+	if set.Flapped && set.Switch == schema.FailoverPause {
+		x.Add("failover-paused", link.Path, "host", x.OrderingHost(x.Host, x.Members))
+	}
+}
+
+// findNoStandby advises a command only if a setting is the cause. The fault of a member has a condition of its own.
+func findNoStandby(x *Finder, r *FailoverReport, set schema.FailoverSettings) {
+	limits, alone := auto.Limits(x.Tree, x.Res), ""
+	if limits.Sync > 0 && limits.MinCopies < 2 {
+		alone = ", and mode sync continues alone: flushed writes can be only on " + r.Holder
+	}
+	command, change := "marsadm view --watch "+string(x.Res), fmt.Sprintf("marsadm set-auto-failover %s %s", x.Res, set.Switch)
+	switch {
+	case limits.Sync == 0 && limits.MaxLoss == 0:
+		command = change + " --max-loss=5s"
+	case len(r.Excluded) == 0:
+		alone += ". Run on another node: marsadm join-resource " + string(x.Res) + " DISK"
+	case len(set.To) > 0 && !slices.ContainsFunc(set.To, func(m string) bool { return r.Excluded[m] != "" }):
+		command = change + " --to=all"
+	}
+	x.Add("no-standby", schema.FailoverState.Of(x.Res, r.Holder).Path, "member", r.Holder, "cause", r.exclusions(x.Members),
+		"alone", alone, "command", command, "host", x.OrderingHost(x.Host, x.Members))
+}
+
+// FindTakeovers explains the notable takeovers. r can be nil.
+func FindTakeovers(x *Finder, r *FailoverReport) {
+	if r == nil {
+		return
+	}
+	for _, t := range r.Notable() {
+		x.Add("failed-over", "", "age", wording.RoughSpan(t.Age), "event", t.Event(), "saved", t.savedText())
+	}
+}

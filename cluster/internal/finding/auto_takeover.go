@@ -1,0 +1,70 @@
+package finding
+
+import (
+	"cmp"
+	"fmt"
+	"path"
+	"strings"
+	"time"
+
+	"mars/cluster/internal/model/wording"
+	"mars/internal/format/schema"
+	"mars/internal/sys/lists"
+)
+
+// TakeoverReport is one automatic failover.
+type TakeoverReport struct {
+	From    string        `json:"old_primary"`
+	To      string        `json:"new_primary"`
+	Time    time.Time     `json:"time"`
+	Age     float64       `json:"age_seconds"`
+	Cause   string        `json:"cause"`            // silent, disk or log
+	MaxLoss float64       `json:"max_loss_seconds"` // 0: no flushed write is lost
+	Saved   []SavedWrites `json:"saved,omitempty"`
+}
+
+// SavedWrites are the lost writes that a member has saved before its rejoin.
+type SavedWrites struct {
+	Host  string   `json:"host"`
+	Bytes int64    `json:"lost_bytes"`
+	Span  float64  `json:"lost_seconds"`
+	Files []string `json:"files"` // below the root of the tree
+}
+
+func takeovers(v *View, record schema.RoleRecord, members []string) []TakeoverReport {
+	list := []TakeoverReport{}
+	for _, e := range record.Takeovers {
+		t := TakeoverReport{From: e.From, To: e.To, Time: e.At.Time().UTC(), Age: *wording.Seconds(max(0, v.Age(e.At))),
+			Cause: string(e.Cause), MaxLoss: e.MaxLoss.Seconds()}
+		for _, m := range members {
+			link := schema.Rejoin.Of(v.Res, m).Read(v.Tree)
+			if s := link.V; s.Term == e.Term && link.Stamp >= e.At && len(s.Files) > 0 { // earlier voters had the same terms
+				files := lists.Map(s.Files, func(name string) string { return path.Join(v.Res.Dir(), name) })
+				t.Saved = append(t.Saved, SavedWrites{m, s.Bytes, *wording.Seconds(s.Span), files})
+			}
+		}
+		list = append(list, t)
+	}
+	return list
+}
+
+var causeTexts = map[schema.TakeoverCause]string{
+	schema.CauseSilence: "which was silent", schema.CauseDisk: "whose disk had failed", schema.CauseLog: "whose log had failed",
+}
+
+// Event tells the cause and the bound of the loss.
+func (t TakeoverReport) Event() string {
+	return fmt.Sprintf("%s took over from %s, %s, and lost %s",
+		t.To, t.From, cmp.Or(causeTexts[schema.TakeoverCause(t.Cause)], "which had failed"), lossText(t.MaxLoss))
+}
+
+// String adds the age and the saved writes to Event.
+func (t TakeoverReport) String() string {
+	return strings.TrimSuffix(wording.RoughSpan(t.Age)+" ago "+t.Event()+"; "+t.savedText(), "; ")
+}
+
+func (t TakeoverReport) savedText() string {
+	return strings.Join(lists.Map(t.Saved, func(s SavedWrites) string {
+		return fmt.Sprintf("%s has saved %s of lost writes, which span %.1f s, in %s", s.Host, wording.Bytes(s.Bytes), s.Span, strings.Join(s.Files, ", "))
+	}), "; ")
+}

@@ -1,0 +1,116 @@
+package finding
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"mars/cluster/internal/model/diskstate"
+	"mars/cluster/internal/model/message"
+	"mars/cluster/internal/model/pool"
+	"mars/cluster/internal/model/treefault"
+	"mars/cluster/internal/model/trust"
+	"mars/cluster/internal/model/verifystate"
+	"mars/internal/format/input"
+	"mars/internal/format/schema"
+	"mars/symlinktree"
+)
+
+// CopiesReport compares the copies of a resource with the number that was asked for. Backup nodes do not count.
+type CopiesReport struct {
+	Wanted       int          `json:"wanted"` // 0: no number was asked for
+	Sound        int          `json:"sound"`
+	Spread       string       `json:"spread,omitempty"`
+	Pool         string       `json:"pool,omitempty"`
+	ReplaceAfter int64        `json:"replace_after_seconds,omitempty"`
+	Replicas     []CopyReport `json:"replicas"`
+}
+
+// CopyReport is one replica of a CopiesReport.
+type CopyReport struct {
+	Host  string        `json:"host"`
+	State string        `json:"state"`           // sound, arriving, impaired, silent, lost or left
+	For   time.Duration `json:"-"`               // how long it has been silent, lost or left
+	Label string        `json:"label,omitempty"` // its value of the label of the spread
+}
+
+// Copies reports on the copies of the resource.
+func Copies(c *View) *CopiesReport {
+	census := takeCensus(c)
+	r := &CopiesReport{census.Copies, len(census.In(pool.Sound)), census.Spread, census.Pool, census.ReplaceAfter, []CopyReport{}}
+	for _, x := range census.List {
+		r.Replicas = append(r.Replicas, CopyReport{x.Host, string(x.State), x.For, x.Label})
+	}
+	return r
+}
+
+func takeCensus(c *View) pool.Census {
+	t, r := c.Tree, c.Res
+	census := pool.Census{CopyPolicy: pool.PolicyOf(t, r)}
+	placement := schema.Placed.Of(r).Get(t)
+	hosts := symlinktree.Members(t, c.Res)
+	for _, replica := range placement.Replicas {
+		if !slices.Contains(hosts, replica.Host) && schema.Address.Of(replica.Host).Exists(t) {
+			hosts = append(hosts, replica.Host)
+		}
+	}
+	for _, host := range hosts {
+		if trust.IsBackup(t, host) {
+			continue
+		}
+		replica, _ := placement.On(host)
+		x := pool.Copy{Host: host, Drained: schema.Drained.Of(host).Get(t)}
+		x.State, x.For = copyState(c, host, replica)
+		if census.Spread != "" {
+			x.Label = input.Lookup(schema.Pool.Of(host, replica.Pool).Get(t).Labels, census.Spread)
+			for _, o := range pool.OffersOf(t, host) { // for a disk outside of pools
+				x.Label = cmp.Or(x.Label, input.Lookup(o.Labels, census.Spread))
+			}
+		}
+		x.For = max(0, x.For)
+		census.List = append(census.List, x)
+	}
+	return census
+}
+
+// copyState returns the state of the copy of a host, and for how long it has been away. replica is its entry in the
+// placement, if it has one.
+func copyState(c *View, host string, replica schema.PlacedReplica) (pool.CopyState, time.Duration) {
+	t, r := c.Tree, c.Res
+	member := schema.Disk.Of(r, host).Exists(t)
+	attached := c.Is(schema.IsAttached, host)
+	report, _ := pool.Report(t, r, replica)
+	poolBroken := schema.Pool.Of(host, replica.Pool).Get(t).Problem != ""
+	tree := message.OfNode(host).Get(t, message.KeyTree)
+	cannotAttach := !attached && c.Is(schema.Attach, host)
+	diskUnusable := report.Problem != "" && (poolBroken || !member || cannotAttach)
+	neverOpened := !attached && !schema.DiskSize.Of(r, host).Exists(t)
+	switch {
+	case !member && pool.WasUsed(t, r, replica):
+		return pool.Left, c.Age(schema.Disk.Of(r, host).Read(t).Stamp)
+	case pool.Stalled(t, r, replica):
+		return pool.Lost, pool.Patience(t, r) + max(0, c.Age(schema.Overdue.Of(r, host).Read(t).Stamp))
+	case c.Silent(host):
+		return pool.Silent, c.Silence(host)
+	case treefault.IsBroken(tree.Reason):
+		return pool.Lost, c.Age(tree.Lamport)
+	case c.Unconfirmed(host):
+		return pool.Lost, c.Age(schema.Unconfirmed.Of(r, host).Read(t).Stamp)
+	case report.Lost || diskUnusable:
+		return pool.Lost, c.Age(schema.PoolReport.Of(r, host).Read(t).Stamp)
+	case replica.ID != "" && diskstate.Fails(t, r, host):
+		return pool.Lost, c.Age(diskstate.Of(t, r, host).Since)
+	case copyStopped(c, host):
+		return pool.Lost, c.Age(schema.CopyStopped.Of(r, host).Read(t).Stamp)
+	case !member, neverOpened, c.Is(schema.Attach, host) && !c.Synced(host):
+		return pool.Arriving, 0
+	case !attached || !c.Synced(host) || c.Faulty(host) || c.Lacking(host) != nil || pool.Outdated(t, r, host),
+		verifystate.HasWrongContent(verifystate.Verdicts(t, r, symlinktree.Members(t, r))[host]):
+		return pool.Impaired, 0
+	}
+	return pool.Sound, 0
+}
+
+func copyStopped(c *View, host string) bool {
+	return c.Is(schema.CopyStopped, host) && !c.Synced(host)
+}

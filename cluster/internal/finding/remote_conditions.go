@@ -1,0 +1,131 @@
+package finding
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"mars/cluster/internal/model/remote"
+	"mars/internal/format/schema"
+)
+
+// OpeningConditions is the part of status.Conditions about openings.
+var OpeningConditions = []Row{
+	{"device-waits", Warning, "", "the device on {member} gets no answer: {cause}",
+		"its requests wait, and fail after nbd-dead-timeout{hint}", "{command}", "{at}"},
+	{"device-stale", Critical, "", "the device on {member} is stale: {cause}",
+		"each request fails, so that its users never get older data. Stop them, close the device, and open it again",
+		"{command}", "{member}"},
+	{"device-read-only", Warning, "", "the device on {member} is in use, but {cause}",
+		"its users get errors when they write, and what they have cached is out of date. Stop them", "{command}", "{member}"},
+	{"opener-silent", Warning, "", "the device is open on {member}, which is silent",
+		"it stays {state} for {member}. If that node stays dead: marsadm close-device {res} --host={member} --force",
+		"systemctl start marsd", "{member}"},
+}
+
+// FindOpenings reports the conditions of all openings. stopUsers returns the command that ends the use of a host's device, or
+// shows its users.
+func FindOpenings(x *Finder, reports []OpeningReport, stopUsers func(host string) string) {
+	if x.Silent(x.Node) {
+		return // the links are out of date
+	}
+	for _, r := range reports {
+		switch refused := schema.RefusedClients.Of(x.Res, r.Host); {
+		case r.Silent && r.Host == x.Designated(): // a failover closes it
+		case r.Silent:
+			state := "reserved"
+			if r.ReadOnly {
+				state = "open read-only"
+			}
+			x.Add("opener-silent", schema.OpenOrder.Of(x.Res, r.Host).Path, "member", r.Host, "state", state)
+		case r.Stale:
+			command := "marsadm close-device " + string(x.Res)
+			if r.OpenCount > 0 && schema.Role.Of(x.Res, r.Host).Exists(x.Tree) && !schema.OpenOrder.Of(x.Res, r.Host).Exists(x.Tree) {
+				command = stopUsers(r.Host) // the device of a deposed primary ends with its last user
+			} else if r.OpenCount > 0 {
+				command = stopUsers(r.Host) + "; " + command
+			}
+			x.Add("device-stale", schema.Opened.Of(x.Res, r.Host).Path, "member", r.Host, "command", command,
+				"cause", r.Problem)
+		case r.Waits || r.Stalled:
+			findWaitingOpening(x, r)
+		case r.Refuses && r.OpenCount > 0:
+			x.Add("device-read-only", schema.Opened.Of(x.Res, r.Host).Path, "member", r.Host, "command", stopUsers(r.Host),
+				"cause", "it lacks the right to write")
+		case r.Forwarded && refused.Read(x.Tree).State == schema.Present:
+			f := x.Add("clients-refused", refused.Path, "host", r.Host, "member", r.Host, "clients", refused.Get(x.Tree))
+			f.On = cmp.Or(x.Designated(), f.On) // the command needs a member
+		}
+	}
+	findReadOnlyOpening(x, stopUsers)
+}
+
+// usualOpeningWait is how long a device may wait without a finding after it was opened, or the role has moved.
+const usualOpeningWait = 5 * time.Second
+
+func findWaitingOpening(x *Finder, r OpeningReport) {
+	link := schema.Opened.Of(x.Res, r.Host).Path
+	primary := x.Designated()
+	res := string(x.Res)
+	old := func(path string) bool { return x.Stamp(path) == 0 || x.Age(x.Stamp(path)) >= usualOpeningWait }
+	// The text of the problem, and so the age of the link, can change with each attempt.
+	fails := r.Problem != "" && x.Is(schema.IsPrimary, primary) && old(schema.IsPrimary.Of(x.Res, primary).Path)
+	if !old(schema.OpenOrder.Of(x.Res, r.Host).Path) || (!old(link) && !fails && !r.Stalled) {
+		return
+	}
+	cause := cmp.Or(r.Problem, primary+" has not answered")
+	hint := ""
+	command := "journalctl -u marsd -n 20"
+	at := r.Host
+	source, hasSource := remote.Writer(x.Tree, x.Res)
+	isSource := hasSource && source.Host == r.Host
+	switch taker := x.SoundCopy(primary); {
+	case primary == "" && taker != "":
+		cause = "none is designated"
+		command = "marsadm primary " + res
+		at = taker
+	case primary == "":
+		cause = "none is designated"
+		command = "marsadm status " + res
+	case x.Silent(primary):
+		cause = primary + " is silent"
+		command = "systemctl start marsd"
+		at = primary
+		if taker != "" {
+			hint = ". If " + primary + " stays dead, take over on " + taker + ": marsadm failover " + res
+		}
+	case !x.Is(schema.IsPrimary, primary):
+		cause = primary + " is not ready"
+		command = "marsadm why " + res
+		at = primary
+	case r.Owner != "" && !r.Writes && !r.Waits && !isSource:
+		cause = "the source of its migration on " + cmp.Or(source.Host, primary) + " has not ended"
+		hint = ". Stop the guest on one of the two nodes"
+		command = "marsadm status " + res
+	case r.Stalled:
+		hint = ". If " + primary + " reports no problem, check that large packets reach it (MTU)"
+	}
+	f := x.Add("device-waits", link, "member", r.Host, "cause", cause, "hint", hint, "command", command, "at", at)
+	if r.OpenCount > 0 {
+		f.Worse(Critical)
+	}
+}
+
+// findReadOnlyOpening reports users of the primary's own device while an opening has the right to write.
+func findReadOnlyOpening(x *Finder, stopUsers func(host string) string) {
+	primary := x.Designated()
+	if remote.Serving(x.Tree, x.Res).Writer == 0 || schema.OpenCount.Of(x.Res, primary).Get(x.Tree) == 0 ||
+		remote.IsOpener(x.Tree, x.Res, primary) || x.Silent(primary) {
+		return
+	}
+	cause := "another node has had the right to write meanwhile"
+	if o, ok := remote.Writer(x.Tree, x.Res); ok {
+		cause = o.Host + " has the right to write"
+	}
+	x.Add("device-read-only", schema.Serving.Of(x.Res, primary).Path, "member", primary, "cause", cause, "command", stopUsers(primary))
+}
+
+// IsAboutOpening reports whether a condition is about openings.
+func IsAboutOpening(name string) bool {
+	return slices.ContainsFunc(OpeningConditions, func(row Row) bool { return row.Name == name })
+}

@@ -1,0 +1,69 @@
+package finding
+
+import (
+	"mars/cluster/history"
+	"mars/cluster/internal/model/buildtag"
+	"mars/cluster/internal/model/setting"
+	"mars/cluster/internal/model/trust"
+	"mars/internal/format/position"
+	"mars/internal/format/schema"
+	"mars/logfile"
+	"mars/symlinktree"
+)
+
+// OnBranch reports whether a position is known to be in the history of the last primary. Only such positions can be
+// compared. It is true if that primary has no position.
+func OnBranch(h *history.History, primary string, at logfile.Position) bool {
+	end, known := h.Stands(primary)
+	if own := h.Newest(primary); own.Log.Seq > end.Log.Seq {
+		end = own
+	}
+	switch {
+	case !known || at.Log == end.Log:
+		return true
+	case at.Log.Seq > end.Log.Seq: // the links of the primary are late, or it has not begun to write
+		return (at.Log.Host == primary || end.Log.Host != primary) && h.Follows(end.Log, at.Log)
+	}
+	_, err := h.Since(primary, end.Log, at)
+	return err == nil
+}
+
+// BestKept returns the member with the best kept state, and the first of equal ones; "" if none can restore its state.
+func BestKept(t schema.Getter, r symlinktree.Resource, h *history.History, primary string, members []string) (host string) {
+	var best keptRank
+	for _, m := range members {
+		v := buildtag.KeptState(t, r, m)
+		at, err := logfile.ParsePosition(v.At)
+		if err != nil || !v.Restorable() || !mayServe(t, r, m) {
+			continue
+		}
+		if rank := (keptRank{v, at, OnBranch(h, primary, at)}); host == "" || rank.beats(best) {
+			host, best = m, rank
+		}
+	}
+	return host
+}
+
+// keptRank orders kept states in the same way on all members.
+type keptRank struct {
+	schema.Kept
+	at       logfile.Position
+	onBranch bool
+}
+
+func (a keptRank) beats(b keptRank) bool {
+	switch {
+	case a.onBranch != b.onBranch:
+		return a.onBranch
+	case a.Wrong != b.Wrong:
+		return b.Wrong
+	case a.onBranch:
+		return position.Passed(a.at, b.at)
+	}
+	return a.Time > b.Time
+}
+
+// mayServe reports whether marsd would make a member primary.
+func mayServe(t schema.Getter, r symlinktree.Resource, host string) bool {
+	return !trust.IsBackup(t, host) && !setting.Protection.InForce(t, r, host) && !schema.Protected.Of(r, host).Get(t)
+}

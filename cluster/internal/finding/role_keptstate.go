@@ -1,0 +1,114 @@
+package finding
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+
+	"mars/cluster/history"
+	"mars/cluster/internal/model/buildtag"
+	"mars/cluster/internal/model/trust"
+	"mars/cluster/internal/model/wording"
+	"mars/internal/format/schema"
+)
+
+// KeptStateReport is the consistent state that a member keeps while it is copied again.
+type KeptStateReport struct {
+	Host      string  `json:"host"`
+	State     string  `json:"state"` // kept, restoring or lost
+	Position  string  `json:"position"`
+	Age       float64 `json:"age_seconds"`     // of its last write
+	UsedBytes int64   `json:"used_bytes"`      // 0 unless it is kept
+	Wrong     bool    `json:"wrong,omitempty"` // verify had found its content different
+	Problem   string  `json:"problem"`         // why it is lost, or why its last restore has failed
+}
+
+// KeptStates returns the states of those members that are not consistent now, and were before their sync.
+func KeptStates(c *View, members []string) (list []KeptStateReport) {
+	for _, host := range members {
+		link := schema.KeptState.Of(c.Res, host)
+		v := buildtag.KeptState(c.Tree, c.Res, host)
+		if v.Phase == "" || v.Phase == schema.StateRestored || c.Synced(host) || c.Unconfirmed(host) {
+			continue
+		}
+		r := KeptStateReport{Host: host, State: string(v.Phase), Position: v.At, Age: *wording.Seconds(c.Since(v.Time, link.Path)),
+			Wrong: v.Wrong, Problem: v.Why}
+		if v.Phase == schema.StateKept {
+			r.UsedBytes = v.Bytes
+		}
+		list = append(list, r)
+	}
+	return list
+}
+
+// withoutSuccessor are the conditions of a resource whose primary is lost while no other member is consistent.
+var withoutSuccessor = []string{"primary-silent-last", "primary-without-disk-alone"}
+
+// usableMember returns a reachable member that is consistent and may serve; "" if there is none.
+func usableMember(x *Finder) string {
+	for _, m := range x.Members {
+		if !x.Silent(m) && x.Synced(m) && !x.Unconfirmed(m) && mayServe(x.Tree, x.Res, m) {
+			return m
+		}
+	}
+	return ""
+}
+
+// lacksSuccessor reports whether the primary is lost, and no reachable member can take over.
+func lacksSuccessor(x *Finder) bool {
+	return usableMember(x) == "" ||
+		slices.ContainsFunc(x.Findings, func(f Finding) bool { return slices.Contains(withoutSuccessor, f.Name) })
+}
+
+// qualifySyncFindings corrects the effect of the sync of a member that keeps its state.
+func qualifySyncFindings(x *Finder, member, primary string) {
+	effect := member + " can take over only with its kept state"
+	if x.Silent(primary) && !lacksSuccessor(x) {
+		effect = "if " + primary + " stays dead, run marsadm failover on " + usableMember(x) + ", which is consistent. " + effect
+	}
+	for i := range x.Findings {
+		if f := &x.Findings[i]; f.About == member && strings.Contains(f.Name, "sync") {
+			f.Effect = strings.Replace(f.Effect, member+" cannot take over", effect, 1)
+		}
+	}
+}
+
+// FindKeptStates reports the kept states of the members that are not silent. It follows the findings about the primary.
+func FindKeptStates(x *Finder, states []KeptStateReport) {
+	if len(states) == 0 {
+		return
+	}
+	var able []string
+	for _, s := range states {
+		if !x.Silent(s.Host) && s.Problem == "" {
+			able = append(able, s.Host)
+		}
+	}
+	primary := cmp.Or(schema.Primary.Of(x.Res).Get(x.Tree), schema.LastPrimary.Of(x.Res).Get(x.Tree))
+	best := BestKept(x.Tree, x.Res, history.Read(x.Tree, x.Res), primary, able)
+	for _, s := range states {
+		name := "state-kept"
+		switch {
+		case x.Silent(s.Host) || trust.IsBackup(x.Tree, s.Host):
+			continue
+		case s.State == string(schema.StateLost):
+			name = "kept-state-lost"
+		case s.State == string(schema.StateRestoring):
+			name = "kept-state-restoring"
+		case !mayServe(x.Tree, x.Res, s.Host):
+			continue
+		case s.Problem != "":
+			name = "kept-state-failed"
+		case s.Host == best && lacksSuccessor(x):
+			name = "kept-state-only"
+		}
+		if name != "kept-state-lost" {
+			qualifySyncFindings(x, s.Host, primary)
+		}
+		x.Add(name, schema.KeptState.Of(x.Res, s.Host).Path, "member", s.Host, "age", wording.SpanText(s.Age),
+			"size", wording.Bytes(s.UsedBytes), "cause", s.Problem)
+		if s.Wrong && name != "kept-state-lost" {
+			x.Add("kept-state-wrong", schema.KeptState.Of(x.Res, s.Host).Path, "member", s.Host)
+		}
+	}
+}

@@ -1,0 +1,29 @@
+package finding
+
+import "slices"
+
+// VerifyConditions is the part of status.Conditions about verify.
+var VerifyConditions = []Row{
+	{"copy-differs", Critical, "", "the copy of {member} differs from the majority in {ranges}",
+		"as primary, {member} needs a replica for right data there. " +
+			"The action writes the content of the majority to these ranges",
+		"marsadm verify --repair {res}", "{host}"},
+	{"copies-differ", Critical, "", "the copies of {members} differ in {ranges}, and no majority tells which one is right",
+		"a handover changes the data there. The action keeps the copy that agrees with the log, or else that of the primary " +
+			"{primary}. To keep that of another member, add --from HOST",
+		"marsadm verify --repair {res}", "{host}"},
+	{"copy-unreadable", Critical, "", "the copy of {member} {defect}",
+		"as primary, {member} needs a replica to read there. The action writes these ranges again from " +
+			"another copy. If they stay unreadable, replace the disk",
+		"marsadm verify --repair {res}", "{host}"},
+	{"verify-overdue", Warning, "",
+		"verify is scheduled every {interval}, but has not proven {members} equal for two intervals{hint}",
+		"a difference or a bad sector would stay unnoticed. " +
+			"If a verify takes longer than the interval, raise the setting verify-rate",
+		"marsadm verify {res}", "{host}"},
+}
+
+// IsAboutVerify reports whether a condition is one of verify.
+func IsAboutVerify(name string) bool {
+	return slices.ContainsFunc(VerifyConditions, func(c Row) bool { return c.Name == name })
+}

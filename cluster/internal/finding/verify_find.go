@@ -1,0 +1,51 @@
+package finding
+
+import (
+	"strings"
+
+	"mars/cluster/internal/model/wording"
+	"mars/internal/format/schema"
+	"mars/internal/format/verifyreport"
+	"mars/internal/sys/lists"
+)
+
+// FindVerify reports the copies that differ or cannot be read, and those that the schedule has not proven equal.
+func FindVerify(x *Finder, r *verifyreport.Report) {
+	if r == nil {
+		return
+	}
+	var tied, overdue []verifyreport.Copy
+	for _, c := range r.Copies {
+		link := schema.Verified.Of(x.Res, c.Host).Path
+		switch {
+		case c.Overdue:
+			overdue = append(overdue, c)
+		case c.Defect == nil:
+		case c.Defect.Kind == schema.DefectTie:
+			tied = append(tied, c)
+		case c.Defect.Kind == schema.DefectUnreadable:
+			x.Add("copy-unreadable", link, "member", c.Host, "defect", defectText(c.Defect))
+		default:
+			x.Add("copy-differs", link, "member", c.Host, "ranges", rangesText(c.Defect))
+		}
+	}
+	if len(tied) > 0 {
+		x.Add("copies-differ", schema.Verified.Of(x.Res, tied[0].Host).Path, "members", hostsOf(tied),
+			"ranges", rangesText(tied[0].Defect))
+	}
+	if len(overdue) > 0 {
+		hint := ""
+		for _, c := range overdue {
+			if c.Reason != "" {
+				hint = ". Last time " + c.Host + " was " + c.Text
+				break
+			}
+		}
+		x.Add("verify-overdue", schema.VerifyInterval.Of(x.Res).Path, "members", hostsOf(overdue),
+			"interval", verifyreport.Days(*r.Interval, wording.SpanText), "hint", hint)
+	}
+}
+
+func hostsOf(copies []verifyreport.Copy) string {
+	return strings.Join(lists.Map(copies, func(c verifyreport.Copy) string { return c.Host }), ", ")
+}

@@ -1,0 +1,148 @@
+package finding
+
+import (
+	"slices"
+	"strconv"
+	"strings"
+
+	"mars/cluster/internal/model/buildtag"
+	"mars/cluster/internal/model/growth"
+	"mars/cluster/internal/model/message"
+	"mars/cluster/internal/model/wording"
+	"mars/internal/format/schema"
+)
+
+// FindVolumeDisks reports the further volumes for which a member has no usable disk.
+func FindVolumeDisks(x *Finder, member string, volumes []VolumeReport) {
+	if x.Unconfirmed(member) || KnowsNoVolumes(x.View, member) || HasOtherVolumes(x.View, member) {
+		return // it can take no disk before that is repaired
+	}
+	takeover := member + " cannot take over"
+	if names := x.Lacking(member); names != nil {
+		takeover = member + " can take over only without " + wording.Volumes(names)
+	}
+	for _, v := range volumes {
+		values := []string{"member", member, "volume", v.Name, "takeover", takeover}
+		switch {
+		case v.Disk == "":
+			x.Add("volume-no-disk", schema.VolumeDisk.Of(x.Res, member, v.Name).Path,
+				append(values, "size", wording.Bytes(v.SizeBytes))...)
+		case v.Problem != "":
+			x.Add("volume-disk-unusable", schema.VolumeDisk.Of(x.Res, member, v.Name).Path,
+				append(values, "volumedisk", v.Disk, "error", v.Problem, "bytes", strconv.FormatInt(v.SizeBytes, 10))...)
+		}
+	}
+}
+
+// volumeCopyConditions replace the conditions of a full sync if the member can take over with its earlier volumes.
+var volumeCopyConditions = map[string]string{
+	"sync-running": "volume-copying", "sync-starting": "volume-copying", "sync-queued": "volume-copying",
+	"sync-paused": "volume-copy-paused", "sync-waiting": "volume-copy-waiting",
+}
+
+// AddSync adds a finding about the full sync.
+func AddSync(x *Finder, name, link string, values ...string) {
+	if names := x.Lacking(x.Host); names != nil {
+		name, values = volumeCopyConditions[name], append(values, "volumes", wording.Volumes(names))
+	}
+	x.Add(name, link, values...)
+}
+
+// KnowsNoVolumes reports whether the resource has or had further volumes, and marsd on host cannot read its size.
+func KnowsNoVolumes(c *View, host string) bool {
+	return !Layout(c).IsPlain() && buildtag.IsOlder(c.Tree, host)
+}
+
+// FindReleaseWithoutVolumes reports a member whose marsd knows no volumes.
+func FindReleaseWithoutVolumes(x *Finder, member string) bool {
+	if !KnowsNoVolumes(x.View, member) {
+		return false
+	}
+	x.Add("volumes-older-release", schema.Buildtag.Of(member).Path, "member", member)
+	return true
+}
+
+// HasOtherVolumes reports whether marsd on host says that its volumes do not fit those of the resource.
+func HasOtherVolumes(c *View, host string) bool {
+	return message.Of(c.Res, host).Get(c.Tree, message.KeyVolumes).Text != ""
+}
+
+// FindOtherVolumes reports a member whose volumes do not fit those of the resource. In a split brain the advice for that
+// applies, which chooses the side to keep.
+func FindOtherVolumes(x *Finder, member string) bool {
+	source := message.Of(x.Res, member)
+	if !HasOtherVolumes(x.View, member) {
+		return false
+	}
+	if x.SplitBrain() {
+		addOwnVolumes(x, member)
+		return false
+	}
+	if member == x.Designated() {
+		x.Add("volumes-differ-primary", source.Link(message.KeyVolumes),
+			append(choosePrimary(x, member, "with the volumes of "+member), "member", member)...)
+	} else {
+		x.Add("volumes-differ", source.Link(message.KeyVolumes), "member", member)
+	}
+	return true
+}
+
+// addOwnVolumes adds to the effect of a split brain which volumes only the side of a member has.
+func addOwnVolumes(x *Finder, member string) {
+	var names []string
+	for _, v := range growth.Layout(x.Tree, x.Res, member).Volumes() {
+		if theirs, ok := Layout(x.View).Find(v.Name); !ok || theirs.Start != v.Start {
+			names = append(names, v.Name)
+		}
+	}
+	i := slices.IndexFunc(x.Findings, func(f Finding) bool { return strings.HasPrefix(f.Name, "split-brain") })
+	if i >= 0 && names != nil {
+		x.Findings[i].Effect += ". If the side of " + member + " is discarded, " + string(x.Res) + " loses " +
+			wording.Volumes(names) + " of " + member
+	}
+}
+
+// FindPartialPrimary reports a designated primary that does not become primary, because it lacks volumes.
+func FindPartialPrimary(x *Finder) bool {
+	names := x.Lacking(x.Host)
+	if names == nil {
+		return false
+	}
+	lacks := wording.Volumes(names)
+	x.Add("primary-lacks-volume", schema.SyncStatus.Of(x.Res, x.Host).Path,
+		append(choosePrimary(x, x.Host, "without "+lacks), "volumes", lacks)...)
+	return true
+}
+
+// choosePrimary returns the advice for a designated member that would change the volumes by becoming primary. how tells
+// the change. The action prefers a member that has all volumes.
+func choosePrimary(x *Finder, member, how string) (values []string) {
+	forced := ForcedTakeoverOf(string(x.Res))
+	best := x.BestCopy(member)
+	if best == "" {
+		return []string{"choice", "No other member has a complete copy. The action goes on " + how, "command", forced, "at", member}
+	}
+	return []string{"choice", "The action makes " + best + " primary, which has all volumes. To go on " + how +
+		", run on " + member + ": " + forced,
+		"command", "marsadm primary " + string(x.Res), "at", best}
+}
+
+// lastCopyConditions say that the primary cannot serve, and that no other member has a complete replica.
+var lastCopyConditions = []string{"primary-replaced-alone", "primary-without-disk-alone",
+	"disk-failed-last", "disk-exchanged-last", "log-refused-last"}
+
+// OfferPartialCopy adds to the advice for a primary p without a complete replica that a member has some volumes.
+// successor chooses that member; "" if there is none.
+func OfferPartialCopy(x *Finder, p string, successor func(primary string) string) {
+	for i := range x.Findings {
+		f := &x.Findings[i]
+		aboutOtherDisk := f.Name == "disk-failed-last" && x.Host != p && f.About != p
+		if !slices.Contains(lastCopyConditions, f.Name) || aboutOtherDisk {
+			continue
+		}
+		if taker := successor(p); taker != "" {
+			f.Effect += ". " + taker + " has a consistent copy without " + wording.Volumes(x.Lacking(taker)) +
+				". To go on with that copy instead, run on " + taker + ": " + ForcedTakeoverOf(string(x.Res))
+		}
+	}
+}

@@ -1,0 +1,126 @@
+package finding
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+	"time"
+
+	"mars/cluster/internal/model/wish"
+	"mars/internal/format/input"
+	"mars/internal/format/schema"
+	"mars/internal/sys/lists"
+)
+
+// WishConditions is the part of status.Conditions about wishes, and settings that have ended with their member.
+var WishConditions = []Row{
+	{"retention-unmet", Warning, "", "no member keeps the wished past of {wish}: {cause}",
+		"new moments cannot be opened or rewound to. marsd begins when the cause has ended",
+		"marsadm set-retention {res} {wish}", "{on}"},
+	{"archive-unmet", Warning, "", "no member writes the wished archive {wish}: {cause}",
+		"writes can be lost if all members are. marsd tries again", "marsadm archive wait {res}", "{on}"},
+	{"target-missing", Warning, "", "no member that could write the wished archive has the target {name}",
+		"writes are lost if all members are. Check the address, and add the usual --key and --credentials",
+		"marsadm set-target {name} {address}", "{on}"},
+	{"wish-differs", Warning, "", "{member} has the {kind} {own}, but the wish is {wish}",
+		"only a command on {member} changes that, and it can delete moments. If you did not set this wish, set the right one instead",
+		"marsadm set-{kind}-wish {res} {wish} --force", "{member}"},
+	{"archive-twice", Warning, "", "{members} write the same archive in {name}",
+		"it takes more space and traffic. If one of them stops, its moments stay until they expire",
+		"marsadm set-archive {res} {address} off", "{member}"},
+	{"retention-ended", Warning, "", "the retention has ended with the replica on {former}",
+		"no member keeps the past. To accept that: marsadm set-retention {res} off",
+		"marsadm set-retention {res} {own}", "{on}"},
+	{"archive-ended", Warning, "", "the archive in {address} has ended with the replica on {former}",
+		"it gets no further writes. Check the address, and add the usual --key and --credentials. " +
+			"To accept the end: marsadm set-archive {res} {address} off",
+		"marsadm set-archive {res} {own}", "{on}"},
+}
+
+// wishGrace is how long the chosen member has for a new wish.
+const wishGrace = time.Minute
+
+// FindWishes reports unmet wishes, and ended settings.
+func FindWishes(x *Finder) {
+	for _, k := range []wish.Kind{wish.Retention, wish.Archive} {
+		link := wish.Ended(k, x.Res)
+		if ended, ok := link.Lookup(x.Tree); ok && !wish.Continues(x.Tree, x.Res, k, ended, x.Members...) {
+			x.Add(string(k)+"-ended", link.Path, "former", ended.Host, "own", endedWords(ended), "address", ended.Target, "on", advisedMember(x))
+		}
+	}
+	if !wish.Concerns(x.Tree, x.Res, x.Members...) {
+		return
+	} else if _, incomplete := schema.CloneOf(x.Tree, x.Res); incomplete {
+		return
+	}
+	res := wish.Read(x.Tree, x.Res, x.Silence)
+	findUnmetWish(x, res, wish.Retention, schema.WantedRetention.Of(x.Res).Path)
+	findUnmetWish(x, res, wish.Archive, schema.WantedArchive.Of(x.Res).Path)
+	findArchiveTwice(x, res)
+}
+
+// advisedMember returns the member on which a setting should be typed.
+func advisedMember(x *Finder) string {
+	return cmp.Or(x.SoundCopy(x.Designated()), x.Designated(), x.Host)
+}
+
+func memberNames(members []wish.Member) string {
+	return strings.Join(lists.Map(members, func(m wish.Member) string { return m.Host }), ", ")
+}
+
+func findUnmetWish(x *Finder, res wish.Resource, k wish.Kind, link string) {
+	words, name := res.Wanted.Words(k), res.Wanted.Archive.Target
+	unmet := func(on, cause string) { x.Add(string(k)+"-unmet", link, "wish", words, "cause", cause, "on", on) }
+	for _, m := range res.Differing(k) {
+		x.Add("wish-differs", link, "member", m.Host, "kind", string(k), "own", m.Words(k), "wish", words)
+	}
+	for _, m := range x.Members {
+		problem := schema.Wishes.Of(x.Res, m).Get(x.Tree).Problem // an older release leaves this link as it was
+		if k == wish.Archive && problem != "" && res.Member(m).Able && !x.Silent(m) {
+			if res.Member(m).Has(k) {
+				x.Add("archive-failing", link, "member", m, "target", schema.Archived.Of(x.Res, m).Get(x.Tree).Target, "cause", problem)
+			} else {
+				unmet(m, "on "+m+": "+problem)
+			}
+			return
+		}
+	}
+	free := lists.Filter(res.Members, func(m wish.Member) bool { return m.Able && !x.Silent(m.Host) && !m.Has(k) })
+	switch chosen := res.Choose(k); {
+	case !res.Wanted.Has(k) || len(res.Keepers(k)) > 0:
+	case chosen != "":
+		if x.Since(x.Stamp(link), link) > wishGrace {
+			unmet(chosen, chosen+" has not begun yet")
+		}
+	case x.Designated() != "" && x.Silent(x.Designated()):
+		unmet(advisedMember(x), "the primary does not answer")
+	case k == wish.Archive && len(free) > 0:
+		x.Add("target-missing", link, "name", name, "address", append(wish.Addresses(x.Tree, name), "ADDRESS")[0], "on", memberNames(free))
+	default:
+		unmet(advisedMember(x), "each member is silent, is a backup node, runs an older release, or has its own "+string(k))
+	}
+}
+
+// findArchiveTwice advises to end one of two archives for a wish. The one that has each write of the longest time stays.
+func findArchiveTwice(x *Finder, res wish.Resource) {
+	state := func(m wish.Member) schema.ArchiveState { return schema.Archived.Of(x.Res, m.Host).Get(x.Tree) }
+	working := lists.Filter(res.Keepers(wish.Archive), func(m wish.Member) bool {
+		_, moves := schema.Placed.Of(x.Res).Get(x.Tree).Replacing(m.Host)
+		return m.Covers(wish.Archive, res.Wanted) && !moves && !x.Silent(m.Host) && state(m).From != 0 && state(m).Problem == ""
+	})
+	wished := lists.Filter(working, func(m wish.Member) bool { return res.Follows(wish.Archive, m) })
+	if res.Wanted.Has(wish.Archive) && len(working) > 1 && len(wished) > 0 {
+		m := slices.MaxFunc(wished, func(a, b wish.Member) int { return cmp.Compare(state(a).From, state(b).From) })
+		x.Add("archive-twice", schema.Archived.Of(x.Res, m.Host).Path, "member", m.Host, "members", memberNames(working),
+			"name", m.Archive.Target, "address", state(m).Target)
+	}
+}
+
+// endedWords returns the arguments that set an ended setting again. Its link has the address without quotes.
+func endedWords(ended schema.EndedSetting) string {
+	policy, hasAddress := strings.CutPrefix(ended.Words, ended.Target+" ")
+	if !hasAddress {
+		return ended.Words
+	}
+	return input.ShellWord(ended.Target) + " " + policy
+}

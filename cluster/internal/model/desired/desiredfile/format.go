@@ -1,0 +1,61 @@
+package desiredfile
+
+import (
+	"bytes"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+
+	"go.yaml.in/yaml/v3"
+
+	"mars/cluster/internal/model/desired"
+	"mars/internal/format/input"
+	"mars/internal/format/volume"
+	"mars/internal/sys/lists"
+)
+
+// Format writes a result of desired.Read, with one line for each key.
+func Format(st desired.State) []byte {
+	var b bytes.Buffer
+	settings := func(indent string, s desired.Settings) {
+		for _, k := range s.Keys() {
+			fmt.Fprintf(&b, "%s%s: %s\n", indent, k.Name, s.Text(k, quoteValue))
+		}
+	}
+	voters := "none"
+	if len(st.Voters.Nodes) > 0 {
+		voters = "[" + strings.Join(lists.Map(st.Voters.Nodes, quoteName), ", ") + "]"
+	}
+	fmt.Fprintf(&b, "voters: %s\ndefaults:\n", voters)
+	settings("  ", st.Defaults)
+	b.WriteString("resources:\n")
+	for _, r := range st.Resources {
+		fmt.Fprintf(&b, "  %s:\n    size: %s\n", quoteName(string(r.Name)), input.FormatSize(r.Sizes[volume.First]))
+		further := lists.Filter(slices.Sorted(maps.Keys(r.Sizes)), func(name string) bool { return name != volume.First })
+		if len(further) > 0 {
+			b.WriteString("    volumes:\n")
+		}
+		for _, name := range further {
+			fmt.Fprintf(&b, "      %s: %s\n", quoteName(name), input.FormatSize(r.Sizes[name]))
+		}
+		settings("    ", r.Settings)
+	}
+	return b.Bytes()
+}
+
+// quoteName quotes a name that other programs would read as a number or a switch.
+func quoteName(name string) string {
+	text, _ := yaml.Marshal(name) // it cannot fail for a string
+	return strings.TrimSpace(string(text))
+}
+
+var plainValue = input.Pattern(`^\w([\w .=/-]|:\d)*$`)
+
+func quoteValue(text string) string {
+	if plainValue().MatchString(text) && !strings.EqualFold(text, "null") {
+		return text
+	}
+	return strconv.Quote(text)
+}

@@ -1,0 +1,155 @@
+// Package desiredfile reads and writes a desired state as YAML.
+package desiredfile
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"go.yaml.in/yaml/v3"
+
+	"mars/cluster/internal/model/desired"
+	"mars/cluster/internal/model/refusal"
+	"mars/cluster/internal/model/setting"
+	"mars/internal/format/input"
+	"mars/internal/format/volume"
+	"mars/internal/sys/lists"
+	"mars/symlinktree"
+)
+
+// DefaultsKey is the key of the defaults in a file.
+const DefaultsKey = "defaults"
+
+// Parse reads a file. It returns a usage error for each mistake, with its line.
+func Parse(file []byte) (desired.State, error) {
+	st := desired.State{Lines: map[string]int{}}
+	root, err := decode(file)
+	if err != nil {
+		return st, &refusal.UsageError{Reason: err.Error(), Hint: formHint}
+	}
+	r := &reader{lines: st.Lines}
+	for _, e := range r.entries(entry{line: root.Line, value: root}, input.Key) {
+		switch {
+		case e.name == "voters":
+			r.text(e, func(text string) (err error) {
+				st.Voters, err = parseVoters(text)
+				return err
+			})
+		case e.name == DefaultsKey:
+			st.Defaults = desired.Settings{}
+			for _, e := range r.entries(e, input.Key) {
+				r.setting(e, st.Defaults)
+			}
+		case e.name == "resources":
+			st.Resources = lists.Map(r.entries(e, strings.Clone), r.resource)
+		case !strings.HasPrefix(e.name, "x-"): // a place for anchors
+			r.unknown(e, []string{"voters", DefaultsKey, "resources"})
+		}
+	}
+	if r.values > maxValues {
+		return st, &refusal.UsageError{Reason: fmt.Sprintf("with its aliases the file has more than %d values", maxValues), Hint: formHint}
+	}
+	return st, refusal.Join(r.mistakes)
+}
+
+func parseVoters(text string) (*desired.Voters, error) {
+	if n, _ := input.Count(text); n == 3 || n == 5 {
+		return &desired.Voters{Count: n}, nil
+	}
+	nodes, err := setting.Voters.Parse([]string{text})
+	if err != nil {
+		err = fmt.Errorf("%v; 3 or 5 lets marsadm choose", err)
+	}
+	return &desired.Voters{Nodes: nodes}, err
+}
+
+func (r *reader) resource(of entry) desired.Resource {
+	res := desired.Resource{Name: symlinktree.Resource(of.name), Sizes: map[string]int64{}, Settings: desired.Settings{}}
+	size := func(e entry, name string) {
+		r.text(e, func(text string) (err error) {
+			res.Sizes[name], err = desired.ParseSize(text)
+			return err
+		})
+	}
+	r.check(of, symlinktree.ValidName(of.name))
+	for _, e := range r.entries(of, input.Key) {
+		switch e.name {
+		case "size":
+			size(e, volume.First)
+		case "volumes":
+			for _, v := range r.entries(e, strings.Clone) {
+				r.check(v, volume.ValidName(v.name))
+				size(v, v.name)
+			}
+		default:
+			r.setting(e, res.Settings, "size", "volumes")
+		}
+	}
+	return res
+}
+
+// setting adds a key with its options. others are the further keys that its place allows.
+func (r *reader) setting(e entry, to desired.Settings, others ...string) {
+	names := lists.Map(desired.Keys, func(k *desired.Key) string { return k.Name })
+	if !slices.Contains(names, e.name) {
+		r.unknown(e, append(others, names...))
+		return
+	}
+	k := desired.Keys[slices.Index(names, e.name)]
+	set := func(e entry, f desired.Field) {
+		r.text(e, func(text string) error {
+			to[k.Path(f)] = text
+			return f.Check(text)
+		})
+	}
+	if e.value.Kind != yaml.MappingNode || len(k.Fields) == 1 {
+		set(e, k.Fields[0])
+		return
+	}
+	if k == desired.AutoFailover {
+		to[k.Name] = "on"
+	}
+	names, before := lists.Map(k.Fields, func(f desired.Field) string { return f.Name }), len(r.mistakes)
+	for _, option := range r.entries(e, input.Key) {
+		if i := slices.Index(names, option.name); i >= 0 {
+			set(option, k.Fields[i])
+		} else {
+			r.unknown(option, names)
+		}
+	}
+	if !to.Has(k) && len(r.mistakes) == before {
+		r.fail(e, "a key takes none of its options from the defaults", "%s is missing", names[0])
+	}
+}
+
+const encryptionHint = "marsadm set-target --key encrypts an archive; for the disks, put LUKS below the pool"
+
+// hints are for keys that people know from other programs.
+var hints = map[string]string{"replicas": "did you mean copies?", "encryption": encryptionHint, "encrypted": encryptionHint, "key": encryptionHint}
+
+func (r *reader) unknown(e entry, known []string) {
+	if len(r.mistakes) >= maxMistakes {
+		return
+	}
+	hint := "the keys here are " + strings.Join(known, ", ")
+	for _, name := range known {
+		if input.Distance(e.name, name) <= min(2, len(name)/2) || slices.Contains(strings.Split(name, "-"), e.name) {
+			hint = "did you mean " + name + "?"
+		}
+	}
+	for _, k := range desired.Keys {
+		if slices.Contains(known, k.Name) && slices.ContainsFunc(k.Fields, func(f desired.Field) bool { return f.Name == e.name }) {
+			hint = fmt.Sprintf("it is an option, as in %s: {%s: VALUE}", k.Name, e.name)
+		}
+	}
+	for _, row := range setting.Rows() {
+		if row.Key == e.name && !slices.ContainsFunc(desired.Keys, func(k *desired.Key) bool { return k.Name == e.name }) {
+			hint = "use marsadm " + row.Command
+		}
+	}
+	if strings.Contains(e.name, ":") {
+		hint = "write a blank after each colon"
+	}
+	r.fail(e, cmp.Or(hints[e.name], hint), "unknown key")
+}

@@ -1,0 +1,167 @@
+package desired
+
+import (
+	"cmp"
+	"errors"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"mars/cluster/internal/model/setting"
+	"mars/internal/format/input"
+	"mars/internal/format/schema"
+	"mars/symlinktree"
+)
+
+// Key is a setting of a resource in the file.
+type Key struct {
+	Name   string
+	Link   *schema.Row
+	Fields []Field // the main value, and then the options of its command
+}
+
+// Field is one value of a key.
+type Field struct {
+	Name   string // in a mapping; empty if the key has no options
+	parse  func(*Spec, string) error
+	format func(*Spec) string
+}
+
+// Keys has all keys, in the order of an export.
+var Keys []*Key
+
+// The keys.
+var (
+	BlockSize = keyOf(setting.BlockSize.Row, field("", func(s *Spec) *int64 { return &s.BlockSize }, byRow(setting.BlockSize),
+		func(n int64) string { return strconv.FormatInt(cmp.Or(n, symlinktree.DefaultBlockSize), 10) }))
+	Copies = keyOf(setting.Copies.Row,
+		optional("", "manual", func(s *Spec) *int { return &s.Copies.Copies }, positive, strconv.Itoa))
+	Pool         = key("pool", Copies.Link, word("", func(s *Spec) *string { return &s.Copies.Pool }))
+	Spread       = key("spread", Copies.Link, word("", func(s *Spec) *string { return &s.Copies.Spread }))
+	ReplaceAfter = key("replace-after", Copies.Link, seconds("", func(s *Spec) *int64 { return &s.Copies.ReplaceAfter }))
+	SyncMode     = keyOf(setting.SyncMode.Row, field("", func(s *Spec) *symlinktree.SyncMode { return &s.SyncMode },
+		byRow(setting.SyncMode), func(m symlinktree.SyncMode) string { return strings.ReplaceAll(m.String(), ",", " ") }))
+	AutoFailover = keyOf(setting.AutoFailover.Row,
+		field("switch", func(s *Spec) *schema.FailoverSwitch { return &s.Failover.Switch }, byRow(setting.AutoFailover),
+			func(sw schema.FailoverSwitch) string { return cmp.Or(string(sw), Off) }),
+		span("max-loss", func(s *Spec) *time.Duration { return &s.Failover.MaxLoss }),
+		span("after", func(s *Spec) *time.Duration { return &s.Failover.After }),
+		field("to", func(s *Spec) *[]string { return &s.Failover.To }, parseHosts,
+			func(hosts []string) string { return cmp.Or(strings.Join(hosts, " "), "all") }),
+		field("min-copies", func(s *Spec) *int { return &s.Failover.MinCopies }, positive,
+			func(n int) string { return strconv.Itoa(max(n, 1)) }))
+	Follow         = switchOf(setting.Follow, func(s *Spec) *bool { return &s.Follow })
+	Activation     = switchOf(setting.Activation, func(s *Spec) *bool { return &s.Activation })
+	VerifyInterval = keyOf(setting.VerifyInterval.Row, seconds("", func(s *Spec) *int64 { return &s.VerifyInterval }))
+	CheckLimits    = keyOf(setting.CheckLimits.Row, field("", func(s *Spec) *setting.Text { return &s.CheckLimits }, parseLimits,
+		func(t setting.Text) string { return cmp.Or(strings.ReplaceAll(t.Stored, ",", " "), "default") }))
+	Retention = key(setting.Retention.Row.Key, schema.WantedRetention.Row,
+		span("keep", func(s *Spec) *time.Duration { return &s.Retention.Keep }),
+		optional("daily", Off, func(s *Spec) *int { return &s.Retention.Daily }, input.Count, strconv.Itoa),
+		optional("max-size", Off, func(s *Spec) *int64 { return &s.Retention.MaxSize }, ParseSize, input.FormatSize))
+	Archive = key(setting.Archive.Row.Key, schema.WantedArchive.Row,
+		word("target", func(s *Spec) *string { return &s.Archive.Target }),
+		seconds("keep", func(s *Spec) *int64 { return &s.Archive.Keep }),
+		optional("daily", Off, func(s *Spec) *int { return &s.Archive.Daily }, input.Count, strconv.Itoa),
+		seconds("lock", func(s *Spec) *int64 { return &s.Archive.Lock }),
+		seconds("interval", func(s *Spec) *int64 { return &s.Archive.Interval }))
+)
+
+// Off is the value that ends a setting.
+const Off = "off"
+
+// Path returns the name of a field in Settings.
+func (k *Key) Path(f Field) string {
+	if f.Name == k.Fields[0].Name {
+		return k.Name
+	}
+	return k.Name + "." + f.Name
+}
+
+// Check returns an error if the field cannot have a text.
+func (f Field) Check(text string) error { return f.parse(new(Spec), text) }
+
+// ParseSize refuses a unit in lower case, which means 1000 to marsadm and 1024 to LVM.
+func ParseSize(text string) (int64, error) { return input.Size(text, input.Binary) }
+
+func key(name string, link *schema.Row, fields ...Field) *Key {
+	Keys = append(Keys, &Key{name, link, fields})
+	return Keys[len(Keys)-1]
+}
+
+func keyOf(row *setting.Row, fields ...Field) *Key { return key(row.Key, row.Links[0].Row, fields...) }
+
+func switchOf(s setting.Setting[bool], at func(*Spec) *bool) *Key {
+	return keyOf(s.Row, optional("", Off, at, byRow(s), func(bool) string { return "on" }))
+}
+
+func byRow[T any](s setting.Setting[T]) func(string) (T, error) {
+	return func(text string) (T, error) { return s.Parse([]string{text}) }
+}
+
+func field[T any](name string, at func(*Spec) *T, parse func(string) (T, error), format func(T) string) Field {
+	return Field{name, func(s *Spec, text string) (err error) {
+		*at(s), err = parse(text)
+		return err
+	}, func(s *Spec) string { return format(*at(s)) }}
+}
+
+// optional is field with a word for the zero value. Programs for YAML 1.1 rewrite off as false.
+func optional[T comparable](name, none string, at func(*Spec) *T, parse func(string) (T, error), format func(T) string) Field {
+	var zero T
+	return field(name, at, func(text string) (T, error) {
+		if word := input.Key(text); word == none || (word == "false" && none == Off) {
+			return zero, nil
+		}
+		return parse(text)
+	}, func(v T) string {
+		if v == zero {
+			return none
+		}
+		return format(v)
+	})
+}
+
+func word(name string, at func(*Spec) *string) Field {
+	return optional(name, Off, at, func(text string) (string, error) { return text, nil }, func(text string) string { return text })
+}
+
+// span needs a unit, also where the command counts seconds: in a file 7 could mean days.
+func span(name string, at func(*Spec) *time.Duration) Field {
+	return optional(name, Off, at, input.Span, input.FormatSpan)
+}
+
+func seconds(name string, at func(*Spec) *int64) Field {
+	return optional(name, Off, at, func(text string) (int64, error) {
+		if _, err := input.Span(text); err != nil {
+			return 0, err
+		}
+		return input.WholeSpan(text, time.Second, setting.MaxSpan)
+	}, func(n int64) string { return input.FormatSpan(time.Duration(n) * time.Second) })
+}
+
+func positive(text string) (int, error) {
+	n, err := input.Count(text)
+	if err == nil && n == 0 {
+		err = errors.New("the least number is 1")
+	}
+	return n, err
+}
+
+func parseLimits(text string) (setting.Text, error) {
+	return setting.CheckLimits.Parse(input.Words(text))
+}
+
+func parseHosts(text string) (hosts []string, err error) {
+	if text == "all" {
+		return nil, nil
+	}
+	hosts = slices.Compact(slices.Sorted(slices.Values(input.List(text))))
+	for _, host := range hosts {
+		if err := symlinktree.ValidName(host); err != nil {
+			return hosts, err
+		}
+	}
+	return hosts, nil
+}

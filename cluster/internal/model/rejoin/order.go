@@ -1,0 +1,49 @@
+package rejoin
+
+import (
+	"time"
+
+	"mars/cluster/history"
+	"mars/cluster/internal/model/trust"
+	"mars/internal/format/schema"
+	"mars/symlinktree"
+)
+
+// OrderLife is how long the order of a failback counts after its last renewal.
+const OrderLife = 15 * time.Second
+
+// Bytes returns the length of the lost log.
+func (f Fork) Bytes() (n int64) {
+	for _, part := range f.Lost {
+		n += part.To - part.From
+	}
+	return n
+}
+
+// Needed reports whether a member cannot follow the primary by replay: it is on another branch, or before a gap.
+func Needed(t trust.Tree, r symlinktree.Resource, node string) (Fork, bool) {
+	h, fork := history.Read(t, r), Fork{Holder: schema.DesignatedOrLast(t, r)}
+	rel := h.Relate(node, fork.Holder)
+	if rel.Kind != history.Diverged {
+		return fork, rel.Kind == history.BeforeGap
+	}
+	if !rel.Common.Log.IsZero() {
+		fork.Lost = logsSince(h, node, rel.Common)
+	}
+	fork.Unlogged = len(fork.Lost) == 0 || history.HasGap(fork.Lost) || h.HasUnlogged(node, fork.Holder)
+	return fork, true
+}
+
+// Ordered returns the fork that a running failback orders a member to leave. age returns the time since a stamp.
+func Ordered(t trust.Tree, r symlinktree.Resource, node string, age func(symlinktree.Stamp) time.Duration) (Fork, bool) {
+	order := schema.RejoinOrder.Of(r, node).Read(t)
+	if order.State != schema.Present || age(order.Stamp) >= OrderLife || schema.RejoinRefused.Of(r, node).Get(t).ID == order.V.ID {
+		return Fork{}, false
+	}
+	fork, needed := Needed(t, r, node)
+	fork.Order = order.V
+	return fork, needed && fork.Holder == order.V.Primary
+}
+
+// Exceeds reports whether the rejoin would discard writes that its order has not accepted, or that cannot be saved.
+func (f Fork) Exceeds() bool { return f.Order.ID != 0 && (f.Unlogged || f.Bytes() > f.Order.Bytes) }

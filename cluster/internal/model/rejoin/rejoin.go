@@ -1,0 +1,92 @@
+// Package rejoin decides when marsd discards the writes that a takeover has lost: after an automatic one, or for a failback.
+package rejoin
+
+import (
+	"slices"
+
+	"mars/cluster/history"
+	"mars/cluster/internal/model/auto"
+	"mars/cluster/internal/model/trust"
+	"mars/internal/format/position"
+	"mars/internal/format/schema"
+	"mars/logfile"
+	"mars/symlinktree"
+)
+
+// Fork is the branch on which a takeover has left a member.
+type Fork struct {
+	Term   uint64            // that an automatic takeover has begun; else 0
+	Holder string            // serves the surviving branch
+	Lost   []history.Stretch // oldest first; each has its end
+
+	Unlogged bool                 // Lost does not have all lost writes
+	Order    schema.OrderedRejoin // of a failback
+}
+
+// Due returns the fork that a member has to leave. It is false for each other split brain, and until the holder serves.
+func Due(t trust.Tree, r symlinktree.Resource, node string) (Fork, bool) {
+	full := slices.DeleteFunc(symlinktree.Members(t, r), func(m string) bool { return trust.IsBackup(t, m) })
+	record := auto.Record(t, r, full)
+	holder := record.Holder
+	serves := schema.IsPrimary.Of(r, holder).Get(t) && schema.Primary.Of(r).Is(t, holder)
+	otherTookOver := len(record.Takeovers) > 0 && holder != node && record.HeldBy(holder)
+	if !otherTookOver || !serves {
+		return Fork{}, false
+	}
+	if schema.IsPrimary.Of(r, node).Get(t) || schema.SyncStatus.Of(r, node).Get(t) == 0 {
+		return Fork{}, false
+	}
+	h := history.Read(t, r)
+	rel := h.Relate(node, holder)
+	if rel.Kind != history.Diverged || rel.Common.Log.IsZero() {
+		return Fork{}, false
+	}
+	surviving := logsSince(h, holder, rel.Common) // it begins with the common log
+	if len(surviving) < 2 || surviving[0].To != rel.Common.Offset {
+		return Fork{}, false
+	}
+	for i, event := range slices.Backward(record.Takeovers) {
+		onlyTakeovers := record.Term-event.Term == uint64(len(record.Takeovers)-1-i)
+		if surviving[1].Log.Host == event.To && endsInOldTerm(h, node, rel.Common, event, onlyTakeovers) {
+			return Fork{Term: event.Term, Holder: holder, Lost: logsSince(h, node, rel.Common)}, true
+		}
+	}
+	return Fork{}, false
+}
+
+// endsInOldTerm reports whether the fork, and all that a member has after it, belong to the term that a takeover has ended.
+//
+// A primary that is cut off can still rotate its log. But such a log can also come from primary --force, unless takeovers
+// have begun all later terms.
+func endsInOldTerm(h *history.History, node string, fork logfile.Position, event schema.Takeover, onlyTakeovers bool) bool {
+	end, err := logfile.ParsePosition(event.End)
+	if err != nil {
+		return false
+	}
+	if end.Log.Seq > fork.Log.Seq {
+		end = h.Written(node, end) // the successor has skipped an empty log
+	}
+	logs := logsSince(h, node, end)
+	if len(logs) == 0 || !position.Reached(fork, end) || history.HasGap(logs) {
+		return false
+	}
+	return !slices.ContainsFunc(logs[1:], func(s history.Stretch) bool {
+		begun, recorded := h.Lineage(s.Log)
+		if s.Log.Host != event.From || !recorded {
+			return true
+		}
+		return !onlyTakeovers && begun.Stamp.After(event.At.Time())
+	})
+}
+
+// logsSince returns the history of a member from a position on, oldest first; nothing if it does not have that position.
+func logsSince(h *history.History, node string, from logfile.Position) []history.Stretch {
+	tip, _ := h.Stands(node)
+	logs, err := h.Since(node, tip.Log, from)
+	if err != nil {
+		return nil
+	}
+	logs[0].To = tip.Offset
+	slices.Reverse(logs)
+	return logs
+}

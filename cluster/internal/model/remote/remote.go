@@ -1,0 +1,104 @@
+// Package remote reads from the tree on which nodes the device of a resource is open. DESIGN.md describes the feature.
+package remote
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"mars/cluster/internal/model/trust"
+	"mars/internal/format/schema"
+	"mars/symlinktree"
+)
+
+// DefaultMaxPause is how long a live handover may pause the writes, unless its order says otherwise.
+const DefaultMaxPause = 2 * time.Second
+
+// Opening is the order to have the device on a node, with the state that this node has published for it.
+type Opening struct {
+	Host string
+	schema.Opening
+	State schema.OpenedState // zero: its marsd has not seen the order
+}
+
+// NeedsLineTo reports whether the opening would send requests over the network if host were primary.
+func (o Opening) NeedsLineTo(host string) bool {
+	ends := (o.Auto || o.Closing) && o.State.OpenCount == 0
+	return o.Host != host && !o.State.Stale && !ends
+}
+
+// Openings returns the openings of a resource, the oldest first. Only those of full members of the cluster count.
+func Openings(t trust.Tree, r symlinktree.Resource) (list []Opening) {
+	for at := range schema.OpenOrder.Row.In(t.List(r.Dir())) {
+		if o, ok := OpeningOn(t, r, at.Host); ok {
+			list = append(list, o)
+		}
+	}
+	slices.SortFunc(list, func(a, b Opening) int { return cmp.Compare(a.ID, b.ID) })
+	return list
+}
+
+// OpeningOn returns the opening on a node.
+func OpeningOn(t trust.Tree, r symlinktree.Resource, host string) (o Opening, ok bool) {
+	order := schema.OpenOrder.Of(r, host).Get(t)
+	if order.ID == 0 || trust.StandingOf(t, host) != trust.Member {
+		return o, false
+	}
+	o = Opening{Host: host, Opening: order}
+	if state := schema.Opened.Of(r, host).Get(t); state.ID == o.ID {
+		o.State = state
+	}
+	return o, true
+}
+
+// Writer returns the opening that may write, as the designated primary has published it.
+func Writer(t trust.Tree, r symlinktree.Resource) (o Opening, ok bool) {
+	id := Serving(t, r).Writer
+	for _, o := range Openings(t, r) {
+		if o.ID == id {
+			return o, true
+		}
+	}
+	return o, false
+}
+
+// Serving returns what the designated primary has published about openings.
+func Serving(t schema.Getter, r symlinktree.Resource) (state schema.ServingState) {
+	if primary, ok := schema.Primary.Of(r).Lookup(t); ok {
+		state = schema.Serving.Of(r, primary).Get(t)
+	}
+	return state
+}
+
+// HandedOver reports whether a live handover of host has made the present designation.
+func HandedOver(t schema.Reader, r symlinktree.Resource, host string) bool {
+	designated := schema.Primary.Of(r).Read(t).Stamp
+	return designated != 0 && schema.Serving.Of(r, host).Read(t).V.Handed == designated
+}
+
+// HandedBy returns the member whose live handover has designated host; "" if there is none.
+func HandedBy(t *symlinktree.Snapshot, r symlinktree.Resource, host string) string {
+	if old, ok := schema.PrevPrimary.Of(r).Lookup(t); ok && schema.Primary.Of(r).Is(t, host) && HandedOver(t, r, old) {
+		return old
+	}
+	return ""
+}
+
+// IsOpener reports whether a node has an opening, or still has the device of a revoked one.
+func IsOpener(t schema.Getter, r symlinktree.Resource, host string) bool {
+	return schema.OpenOrder.Of(r, host).Exists(t) || schema.Opened.Of(r, host).Exists(t)
+}
+
+// MayHaveDevice reports whether a node is a member or an opener.
+func MayHaveDevice(t schema.Getter, r symlinktree.Resource, host string) bool {
+	return schema.Disk.Of(r, host).Exists(t) || IsOpener(t, r, host)
+}
+
+// IsDeviceLink reports whether an opener keeps a link of its status directory when it is no member.
+func IsDeviceLink(path string) bool {
+	switch schema.Find(path).Row {
+	case schema.Epoch.Row, schema.Client.Row, schema.AbsentClients.Row, schema.RefusedClients.Row, schema.DevicePause.Row:
+		return true
+	}
+	return false
+}

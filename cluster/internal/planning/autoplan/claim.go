@@ -1,0 +1,156 @@
+package autoplan
+
+import (
+	"slices"
+	"time"
+
+	"mars/cluster/internal/model/auto"
+	"mars/internal/format/position"
+	"mars/internal/format/schema"
+	"mars/logfile"
+	"mars/symlinktree"
+)
+
+const (
+	// rankDelay is the head start of the standby with most log.
+	rankDelay = time.Second
+	// drainedDelay is the head start of the standbys that are not drained.
+	drainedDelay = 5 * time.Second
+	// keptTakeovers is the number of takeovers that a record lists.
+	keptTakeovers = 5
+)
+
+// claim decides for a member that does not hold the role.
+func claim(f *Facts) Plan {
+	old := f.Record
+	next := schema.RoleRecord{Holder: f.Node, Phase: schema.RoleHeld, Term: old.Term + 1, Limits: old.Limits,
+		Designation: f.Designation, Settings: old.Settings, Claim: max(old.Claim, f.ClaimStamp), Takeovers: old.Takeovers}
+	ordered := f.ClaimStamp > old.Claim
+	designated := f.Primary == f.Node && f.Designation >= old.Designation
+	switch {
+	case !old.Active():
+		switchedOn := f.Settings.Enabled() && f.SettingsStamp > old.Settings
+		needsRole := ordered || (designated && (f.Promotes || f.Logging))
+		if !switchedOn || !needsRole {
+			return Plan{}
+		}
+		next.Limits, next.Settings = f.Limits, f.SettingsStamp
+	case old.Phase != schema.RoleReleased:
+		next.Phase, next.Former = schema.RoleClaimed, old.Holder
+		return succeed(f, next, ordered, designated && f.Promotes)
+	case ordered && f.Claim.Force, (ordered || (designated && f.Promotes)) && f.continuesRelease():
+		if f.HolderDiskFails && !ordered && old.Holder != f.Node && f.Settings.Switch == schema.FailoverOn {
+			next.Takeovers = f.withTakeover(schema.CauseDisk, 0)
+		}
+	case f.SettingsStamp > old.Settings && !f.Settings.Enabled():
+		next = old
+		next.Phase, next.Settings = schema.RoleOff, f.SettingsStamp
+	case f.takesBack():
+		next.Designation = f.Designation + 1
+		return Plan{Next: &next, Suspects: true}
+	default:
+		return Plan{}
+	}
+	return Plan{Next: &next}
+}
+
+// continuesRelease reports whether this member has the writes of the holder that has released the role. Its tree can be
+// too old to tell that.
+func (f *Facts) continuesRelease() bool {
+	old, writer := f.Record, f.Replayed.Log.Host
+	end, err := logfile.ParsePosition(old.End)
+	hasAll := (writer == end.Log.Host || writer == old.Holder) && position.Reached(f.Replayed, end)
+	wroteLast := old.Holder == f.Node || old.Former == f.Node
+	return hasAll || err != nil || wroteLast || f.HolderLeft
+}
+
+// takesBack reports whether this member has released the role for one that cannot take it.
+func (f *Facts) takesBack() bool {
+	target, isMember := f.member(f.Primary)
+	gone := isMember && f.automatic() && f.Designation >= f.Record.Designation && target.Unheard >= f.patience(target)
+	couldServe := f.Record.Holder == f.Node && f.Instance != 0
+	return couldServe && (f.refusesDesignation() || (gone && f.Unfit == ""))
+}
+
+// succeed decides whether this member takes the role from a holder that has not released it.
+func succeed(f *Facts, next schema.RoleRecord, ordered, promotes bool) Plan {
+	old := f.Record
+	holder, _ := f.member(old.Holder)
+	standby := f.Unfit == "" && slices.Contains(old.Standbys, schema.Standby{Node: f.Node, Instance: f.Instance})
+	switch cause := f.cause(holder); {
+	case ordered && f.Claim.Force && !(standby && f.hasConfirmed()), promotes && f.HolderLeft:
+		next.Forced = true
+		return Plan{Next: &next}
+	case !standby: // the holder can have enrolled this member, and failed before it has told of that
+		return Plan{Suspects: cause != "" && f.Unfit == ""}
+	case ordered:
+	case cause != "":
+		next.Designation = max(f.Now, f.Designation+1, old.Designation+1)
+		next.Takeovers = f.withTakeover(cause, old.Limits.MaxLoss)
+	case !promotes || holder.Unheard < old.Limits.After: // otherwise a handover from a stopped marsd
+		return Plan{}
+	}
+	if !f.hasConfirmed() {
+		return Plan{Claims: true, Suspects: true}
+	}
+	return Plan{Next: &next, Claims: true, Suspects: true}
+}
+
+// withTakeover returns the takeovers of the record, and that of this member after them.
+func (f *Facts) withTakeover(cause schema.TakeoverCause, maxLoss time.Duration) []schema.Takeover {
+	old := f.Record
+	return append(slices.Clone(old.Takeovers[max(0, len(old.Takeovers)-keptTakeovers+1):]),
+		schema.Takeover{Term: old.Term + 1, From: old.Holder, To: f.Node, At: f.Now, Cause: cause, End: f.Replayed.String(), MaxLoss: maxLoss})
+}
+
+// hasConfirmed reports whether replay has read all that this member has confirmed, which proves that it is durable and valid.
+func (f *Facts) hasConfirmed() bool {
+	end := f.Replayed
+	end.Offset = max(end.Offset, f.Torn)
+	return end.Log.Host == f.Record.Holder && position.Reached(end, f.Confirmed)
+}
+
+// automatic reports whether the role may move without a command. After an outage of the voters the peers get time to
+// connect again, because the cause can have been the line of this node.
+func (f *Facts) automatic() bool {
+	return f.Settings.Switch == schema.FailoverOn && f.SettingsStamp >= f.Record.Settings && f.QuorumAge >= f.Record.Limits.After
+}
+
+// patience returns after which silence a member has failed.
+func (f *Facts) patience(m Member) time.Duration {
+	if m.Restarts {
+		return max(f.Record.Limits.After, auto.RestartGrace)
+	}
+	return f.Record.Limits.After
+}
+
+// cause returns why this standby has to take over now; "" if it must not.
+func (f *Facts) cause(holder Member) schema.TakeoverCause {
+	patience := f.patience(holder)
+	if slices.ContainsFunc(f.Members, f.precedes) {
+		patience += rankDelay
+	}
+	yields := f.drained(f.Node) && slices.ContainsFunc(f.Members, func(m Member) bool { return f.canClaim(m) && !f.drained(m.Node) })
+	if yields {
+		patience += drainedDelay
+	}
+	switch {
+	case !f.automatic() || f.Primary == symlinktree.NoHost, yields && holder.Unheard < patience && holder.Failing < drainedDelay:
+		return ""
+	case holder.Failure == "" && holder.Unheard >= patience:
+		return schema.CauseSilence
+	}
+	return holder.Failure
+}
+
+// precedes reports whether m is a standby with more log than this one.
+func (f *Facts) precedes(m Member) bool {
+	return f.canClaim(m) && position.Passed(m.Has, f.Confirmed)
+}
+
+// canClaim reports whether m is a standby that runs.
+func (f *Facts) canClaim(m Member) bool {
+	return slices.Contains(f.Record.Standbys, m.Standby) && m.Unfit == "" && m.Unheard < f.Record.Limits.After
+}
+
+func (f *Facts) drained(node string) bool { return slices.Contains(f.Drained, node) }

@@ -1,0 +1,213 @@
+package autoplan
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"mars/cluster/internal/model/auto"
+	"mars/internal/format/schema"
+	"mars/logfile"
+	"mars/symlinktree"
+)
+
+func at(host string, offset int64) logfile.Position {
+	return logfile.Position{Log: logfile.Name{Seq: 1, Host: host}, Offset: offset}
+}
+
+func standby(node string) schema.Standby { return schema.Standby{Node: node, Instance: 1} }
+
+// healthy returns the facts of a node in mode sync 1: a holds the role, b is its standby, and c is a further member.
+func healthy(node string) *Facts {
+	limits := schema.RoleLimits{Sync: 1, After: 5 * time.Second}
+	f := &Facts{Node: node, Confirmed: at("a", 100), QuorumAge: time.Hour,
+		Record: schema.RoleRecord{Holder: "a", Standbys: []schema.Standby{standby("b")}, Phase: schema.RoleHeld, Term: 1,
+			Limits: limits, Designation: 10, Settings: 10},
+		Intent: Intent{Now: 50, Settings: schema.FailoverSettings{Switch: schema.FailoverOn}, SettingsStamp: 10, Limits: limits,
+			Primary: "a", Designation: 10},
+		Replica: Replica{Instance: 1, Replayed: at("a", 100), Logging: node == "a", MayServe: node == "a", Remembers: true}}
+	for _, m := range []string{"a", "b", "c"} {
+		if m != node {
+			f.Members = append(f.Members, Member{Standby: standby(m), Has: at("a", 100), Reported: true})
+		}
+	}
+	return f
+}
+
+// changes are the words of which TestDecide composes its situations. "peer" is the first other member.
+var changes = map[string]func(*Facts){
+	"peer-silent-3s":  func(f *Facts) { f.Members[0].Silence, f.Members[0].Unheard = 3*time.Second, 3*time.Second },
+	"peer-silent-5s":  func(f *Facts) { f.Members[0].Unheard = 5 * time.Second },
+	"peer-silent-1m":  func(f *Facts) { f.Members[0].Unheard = time.Minute },
+	"peer-restarts":   func(f *Facts) { f.Members[0].Restarts = true },
+	"peer-lags":       func(f *Facts) { f.Members[0].Lag = 3 * time.Second },
+	"peer-unfit":      func(f *Facts) { f.Members[0].Unfit = "its disk is closed" },
+	"peer-reopened":   func(f *Facts) { f.Members[0].Instance = 3 },
+	"peer-disk-fails": func(f *Facts) { f.Members[0].Failure = schema.CauseDisk },
+	"peer-held-off":   func(f *Facts) { f.Members[0].HeldOff = true },
+	"peer-caught-up":  func(f *Facts) { f.Members[0].CaughtUp = true },
+	"peer-candidate":  func(f *Facts) { f.Candidates = []schema.Standby{f.Members[0].Standby} },
+	"c-has-more": func(f *Facts) {
+		f.Members[1].Has.Offset, f.Record.Standbys = 200, append(f.Record.Standbys, standby("c"))
+	},
+	"for-5s":      func(f *Facts) { f.Members[0].Failing = 5 * time.Second },
+	"b-drained":   func(f *Facts) { f.Drained = []string{"b"} },
+	"c-standby":   func(f *Facts) { f.Record.Standbys = append(f.Record.Standbys, standby("c")) },
+	"no-standbys": func(f *Facts) { f.Record.Standbys = nil },
+	"no-record":   func(f *Facts) { f.Record = schema.RoleRecord{} },
+	"record-off":  func(f *Facts) { f.Record.Phase, f.Record.Standbys = schema.RoleOff, nil },
+	"released": func(f *Facts) {
+		f.Record.Phase, f.Record.Standbys, f.Record.End = schema.RoleReleased, nil, at("a", 100).String()
+	},
+	"claimed":          func(f *Facts) { f.Record.Phase, f.Record.Standbys = schema.RoleClaimed, nil },
+	"by-force":         func(f *Facts) { f.Record.Forced = true },
+	"after-b":          func(f *Facts) { f.Record.Former = "b" },
+	"in-log-of-c":      func(f *Facts) { f.Replayed = at("c", 100) },
+	"for-its-disk":     func(f *Facts) { f.HolderDiskFails = true },
+	"waited":           func(f *Facts) { f.Waited = true },
+	"set-async":        func(f *Facts) { f.Limits.Sync, f.Limits.MaxLoss = 0, 10*time.Second },
+	"no-bound":         func(f *Facts) { f.Limits.Sync = 0 },
+	"applied":          func(f *Facts) { f.Record.Limits = f.Limits },
+	"set-off":          func(f *Facts) { f.Settings.Switch, f.SettingsStamp = schema.FailoverOff, 20 },
+	"set-pause":        func(f *Facts) { f.Settings.Switch, f.SettingsStamp = schema.FailoverPause, 20 },
+	"to-c":             func(f *Facts) { f.Settings.To = []string{"c"} },
+	"old-settings":     func(f *Facts) { f.SettingsStamp = 5 },
+	"old-designation":  func(f *Facts) { f.Designation = 5 },
+	"designate-b":      func(f *Facts) { f.Primary, f.Designation = "b", 20 },
+	"designate-none":   func(f *Facts) { f.Primary, f.Designation = symlinktree.NoHost, 20 },
+	"target-diverged":  func(f *Facts) { f.OtherBranch = true },
+	"diverged":         func(f *Facts) { f.Replayed = at(f.Node, 500) },
+	"demoted":          func(f *Facts) { f.Logging, f.MayServe = false, false },
+	"promotes":         func(f *Facts) { f.Promotes = true },
+	"bypasses":         func(f *Facts) { f.NeedsAlone = true },
+	"forgets":          func(f *Facts) { f.Remembers = false },
+	"failed":           func(f *Facts) { f.Failed = true },
+	"unfit":            func(f *Facts) { f.Unfit = "it is not consistent" },
+	"reopened":         func(f *Facts) { f.Instance = 3 },
+	"replay-behind":    func(f *Facts) { f.Replayed.Offset = 50 },
+	"torn":             func(f *Facts) { f.Torn = 100 },
+	"quorum-just-back": func(f *Facts) { f.QuorumAge = time.Second },
+	"ordered":          func(f *Facts) { f.ClaimStamp = 30 },
+	"forced":           func(f *Facts) { f.ClaimStamp, f.Claim.Force = 30, true },
+	"order-used":       func(f *Facts) { f.Record.Claim = 30 },
+}
+
+func describe(f *Facts, p Plan) string {
+	var words []string
+	if r := p.Next; r != nil {
+		words = append(words, fmt.Sprintf("%s %s %d %v", r.Phase, r.Holder, r.Term, auto.Names(r.Standbys)))
+		if event, ok := auto.TakeoverOf(*r); ok {
+			words = append(words, string(event.Cause))
+		}
+		if r.Forced {
+			words = append(words, "forced")
+		}
+		if r.Designation > f.Designation {
+			words = append(words, "designates")
+		}
+	} else if p.Claims {
+		words = append(words, "stops confirming")
+	}
+	for _, c := range p.Candidates {
+		words = append(words, "awaits "+c.Node)
+	}
+	return strings.Join(words, ", ")
+}
+
+func TestDecide(t *testing.T) {
+	const takeover = "claimed b 2 [], silent, designates"
+	for _, c := range []struct{ node, situation, want string }{
+		{"a", "", ""},
+		{"a", "peer-silent-3s", "held a 1 [], awaits c"},
+		{"a", "peer-lags", "held a 1 [], awaits c"},
+		{"a", "peer-lags failed", ""},
+		{"a", "peer-unfit", "held a 1 [], awaits c"},
+		{"a", "peer-reopened", "held a 1 [], awaits b"},
+		{"a", "to-c", "held a 1 [], awaits c"},
+		{"a", "bypasses", "held a 1 []"},
+		{"a", "demoted", ""},
+		{"a", "no-standbys peer-caught-up", "awaits b"},
+		{"a", "no-standbys peer-held-off", "awaits c"},
+		{"a", "no-standbys peer-candidate", "awaits b"},
+		{"a", "no-standbys peer-candidate peer-caught-up", "held a 1 [b], awaits b"},
+		{"a", "no-standbys peer-candidate peer-caught-up forgets", "awaits b"},
+		{"a", "claimed by-force waited demoted designate-b in-log-of-c", "released a 1 []"},
+		{"a", "claimed by-force waited demoted designate-b", "held a 1 []"},
+		{"b", "released after-b designate-b promotes diverged", "held b 2 []"},
+		{"a", "set-async", "held a 1 []"},
+		{"a", "set-async applied peer-lags", "awaits c"},
+		{"a", "no-bound applied no-standbys", ""},
+		{"a", "set-pause", "held a 1 [b]"},
+		{"a", "set-off", "off a 1 []"},
+		{"a", "set-off old-settings", ""},
+		{"a", "no-record", "held a 1 []"},
+		{"a", "record-off", ""},
+		{"a", "designate-b", ""},
+		{"a", "designate-b demoted", "released a 1 []"},
+		{"a", "designate-b demoted old-designation", ""},
+		{"a", "designate-b target-diverged", "held a 1 [b], designates"},
+		{"a", "designate-b demoted released", ""},
+		{"a", "designate-b demoted released peer-silent-5s", "held a 2 [], designates"},
+		{"a", "claimed designate-b demoted", ""},
+		{"a", "claimed waited", "held a 1 []"},
+
+		{"b", "no-record", ""},
+		{"b", "peer-silent-3s", ""},
+		{"b", "peer-silent-5s", takeover},
+		{"c", "peer-silent-1m", ""},
+		{"b", "peer-silent-5s peer-restarts", ""},
+		{"b", "peer-silent-1m peer-restarts", takeover},
+		{"b", "peer-silent-5s c-has-more", ""},
+		{"b", "peer-silent-5s b-drained", takeover},
+		{"b", "peer-silent-5s b-drained c-standby", ""},
+		{"b", "peer-disk-fails b-drained c-standby", ""},
+		{"b", "peer-disk-fails for-5s b-drained c-standby", "claimed b 2 [], disk, designates"},
+		{"b", "peer-silent-1m b-drained c-standby", takeover},
+		{"b", "peer-silent-1m c-has-more", takeover},
+		{"b", "peer-silent-1m reopened", ""},
+		{"b", "peer-silent-1m unfit", ""},
+		{"b", "peer-silent-1m set-pause", ""},
+		{"b", "peer-silent-1m old-settings", ""},
+		{"b", "peer-silent-1m designate-none", ""},
+		{"b", "peer-silent-1m quorum-just-back", ""},
+		{"b", "peer-silent-1m replay-behind", "stops confirming"},
+		{"b", "peer-silent-1m replay-behind torn", takeover},
+		{"b", "peer-disk-fails", "claimed b 2 [], disk, designates"},
+		{"b", "designate-b promotes", ""},
+		{"b", "designate-b promotes peer-silent-5s peer-restarts", "claimed b 2 []"},
+		{"b", "designate-b released", ""},
+		{"b", "designate-b released promotes", "held b 2 []"},
+		{"b", "designate-b released promotes diverged", ""},
+		{"b", "designate-b released promotes old-designation", ""},
+		{"b", "designate-b released promotes replay-behind", ""},
+		{"b", "released ordered replay-behind", ""},
+		{"b", "released forced replay-behind", "held b 2 []"},
+		{"b", "designate-b released for-its-disk promotes", "held b 2 [], disk"},
+		{"b", "ordered", "claimed b 2 []"},
+		{"c", "ordered", ""},
+		{"c", "forced", "claimed c 2 [], forced"},
+		{"c", "forced order-used", ""},
+	} {
+		f := healthy(c.node)
+		for word := range strings.FieldsSeq(c.situation) {
+			changes[word](f)
+		}
+		if got := describe(f, Decide(f)); got != c.want {
+			t.Errorf("%s with %q: %q, want %q", c.node, c.situation, got, c.want)
+		}
+	}
+}
+
+// The record of a member can lack its own enrolment, so it asks the voters when the holder has failed.
+func TestMemberAsksForItsEnrolment(t *testing.T) {
+	for situation, want := range map[string]bool{"peer-silent-5s": true, "peer-silent-3s": false, "peer-silent-5s unfit": false} {
+		f := healthy("c")
+		for word := range strings.FieldsSeq(situation) {
+			changes[word](f)
+		}
+		if p := Decide(f); p.Suspects != want || p.Next != nil || p.Claims {
+			t.Errorf("%s: the plan is %+v, want no claim, and a question: %v", situation, p, want)
+		}
+	}
+}

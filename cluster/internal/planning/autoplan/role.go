@@ -1,0 +1,145 @@
+package autoplan
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"mars/cluster/internal/model/auto"
+	"mars/cluster/internal/model/message"
+	"mars/cluster/internal/model/takeover"
+	"mars/cluster/internal/planning"
+	"mars/internal/format/schema"
+)
+
+// This file connects the role record with the other planners of a resource.
+
+// handoverPatience is how long a holder with a failed disk tries a live handover. It serves from a replica meanwhile.
+const handoverPatience = 2 * time.Minute
+
+// The actions of automatic failover.
+type (
+	// UpdateRecord proposes the change of the role record that Decide chooses for the needs, and publishes the record.
+	UpdateRecord struct {
+		planning.Routine
+		Needs planning.RoleNeeds
+	}
+	// TakeOver writes the links of marsadm failover. Pause: the role moves so often that automatic failover pauses.
+	TakeOver struct {
+		Event schema.Takeover
+		Pause bool
+	}
+	// DesignateHolder replaces a link primary that the role record has overruled.
+	DesignateHolder struct{}
+	// OrderHandover orders a live handover away from a failed disk.
+	OrderHandover struct{ Order schema.LiveHandover }
+)
+
+func (a UpdateRecord) String() string {
+	text := "update record"
+	if a.Needs.Promotes {
+		text += " to promote"
+	}
+	if a.Needs.Alone {
+		text += " without standbys"
+	}
+	return text
+}
+
+func (a TakeOver) String() string {
+	return fmt.Sprintf("take over from %s pause=%t", a.Event.From, a.Pause)
+}
+func (DesignateHolder) String() string { return "designate holder" }
+func (a OrderHandover) String() string { return "order handover to " + a.Order.To }
+
+// FollowRecord makes the holder write the links by which the other planners carry out its role record.
+func FollowRecord(d *planning.Decision) {
+	facts := d.Parts.Failover
+	if facts == nil || !facts.Record.HeldBy(d.Facts.Node) || !d.Intent.Member {
+		return
+	}
+	r := facts.Record
+	event, automatic := auto.TakeoverOf(r)
+	takeoverDue := automatic && r.Phase == schema.RoleClaimed && !facts.TakeoverWritten
+	overruled := schema.Primary.Of(d.Res).Read(d.Tree).Stamp < r.Designation
+	switch {
+	case takeoverDue && (overruled || d.Intent.Primary == d.Facts.Node):
+		d.Emit(TakeOver{Event: event, Pause: flaps(d, event)})
+	case overruled:
+		d.Emit(DesignateHolder{})
+	case facts.DiskFailed && d.Facts.Mode == planning.ModeLogging:
+		leaveFailedDisk(d, r.Standbys)
+	}
+}
+
+// flaps reports whether the role has moved too often since the settings were changed.
+func flaps(d *planning.Decision, event schema.Takeover) bool {
+	settings := schema.AutoFailover.Of(d.Res).Read(d.Tree).Stamp
+	recent := 0
+	for _, t := range d.Parts.Failover.Record.Takeovers {
+		if t.At > settings && time.Duration(event.At-t.At) < auto.FlapWindow {
+			recent++
+		}
+	}
+	return recent >= auto.FlapCount
+}
+
+// leaveFailedDisk hands the role to a standby, if possible to one that is not drained. The log has all writes, so the role
+// can move without a loss and under the application.
+func leaveFailedDisk(d *planning.Decision, standbys []schema.Standby) {
+	if len(standbys) == 0 || schema.AutoFailover.Of(d.Res).Get(d.Tree).Switch != schema.FailoverOn {
+		return
+	}
+	stays := slices.IndexFunc(standbys, func(s schema.Standby) bool { return !takeover.Drained(d.Tree, s.Node) })
+	to := standbys[max(0, stays)].Node
+	d.Emit(OrderHandover{schema.LiveHandover{To: to, MaxPause: handoverPatience / 4, Patience: handoverPatience, IgnoreSync: true}})
+}
+
+// Transition is Decision.Transition for the actions that begin a log or a gap: StartLogging, SkipGap and BypassLog. It
+// notes what the action needs of the role record, and adds it only if the record grants that already.
+func Transition(d *planning.Decision, a planning.Action) {
+	facts := d.Parts.Failover
+	if facts == nil || !d.MayTransition() {
+		d.Transition(a)
+		return
+	}
+	_, logs := a.(planning.StartLogging)
+	d.Needs = planning.RoleNeeds{Promotes: d.Facts.Mode != planning.ModeLogging, Alone: !logs}
+	switch {
+	case d.Needs.Promotes && !mayPromote(d):
+		d.Say(message.KeyPrimary, "%s waits before it becomes primary of %s: %s", d.Facts.Node, d.Res, whyWaiting(d))
+	case d.Needs.Alone && !facts.Alone:
+		// UpdateRecord drops the standbys first.
+	default:
+		d.Transition(a)
+	}
+}
+
+// mayPromote reports whether the record lets this node become primary, and the links of the decision agree with it.
+func mayPromote(d *planning.Decision) bool {
+	linksOutdated := planning.Plans[TakeOver](d) || planning.Plans[DesignateHolder](d)
+	return d.Parts.Failover.MayPromote && !linksOutdated
+}
+
+// whyWaiting tells what keeps this node from becoming primary.
+func whyWaiting(d *planning.Decision) string {
+	switch r := d.Parts.Failover.Record; {
+	case d.Parts.Failover.NoQuorum:
+		return "the voters do not answer"
+	case r.HeldBy(d.Facts.Node) && r.Phase == schema.RoleClaimed:
+		return "the lease of " + r.Former + " has not ended yet"
+	case r.HeldBy(d.Facts.Node):
+		return "its standbys have not answered yet"
+	case r.HeldBy(r.Holder):
+		return fmt.Sprintf("%s holds the role record; if it is gone: marsadm failover --force %s", r.Holder, d.Res)
+	}
+	return "it asks the voters for the role"
+}
+
+// RequestNeeds completes a plan. UpdateRecord is its first action, because the link role-record has to be durable before
+// this node serves.
+func RequestNeeds(d *planning.Decision) {
+	if d.Parts.Failover != nil {
+		d.Actions = slices.Insert(d.Actions, 0, planning.Action(UpdateRecord{Needs: d.Needs}))
+	}
+}

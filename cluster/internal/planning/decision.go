@@ -1,0 +1,127 @@
+// Package planning has what the planners share: facts, intent, actions, and the decision that collects the actions.
+// Package plan calls the planners. It has aliases of the types here, so an exported member of such a type is public.
+package planning
+
+import (
+	"fmt"
+	"slices"
+
+	"mars/cluster/history"
+	"mars/cluster/internal/model/message"
+	"mars/internal/format/schema"
+	"mars/logfile"
+	"mars/symlinktree"
+)
+
+// Decision holds the inputs of plan.Decide, what follows from them, and the actions chosen so far.
+type Decision struct {
+	Tree    *symlinktree.Snapshot
+	Res     symlinktree.Resource
+	Facts   Facts
+	Parts   PartFacts
+	Intent  Intent
+	History *history.History
+	details
+
+	Device  RoleDevice
+	Peers   Peers
+	Primary string // the designated member; see roleplan.Designated
+	Forced  bool   // this node is designated, and may become primary with the logs that it has; see package takeover
+	// Facts.TornAt, Damaged and DamagedAt, corrected by what the writer of the log has published.
+	TornAt    int64
+	Damaged   string
+	DamagedAt int64
+
+	Actions []Action
+	Needs   RoleNeeds
+	Busy    bool // a transition runs, or Preempt has added an action
+}
+
+// New reads the inputs of a decision.
+func New(s *symlinktree.Snapshot, r symlinktree.Resource, f Facts) *Decision {
+	in := ReadIntent(s, r, f.Node)
+	return &Decision{Tree: s, Res: r, Facts: f, Parts: f.parts, Intent: in, details: in.more, History: history.Read(s, r),
+		TornAt: f.TornAt, Damaged: f.Damaged, DamagedAt: f.DamagedAt, Busy: f.Busy != "",
+		Device: RoleDeviceOf(&f), Peers: PeersOf(&f)}
+}
+
+// Emit adds an action.
+func (d *Decision) Emit(a Action) { d.Actions = append(d.Actions, a) }
+
+// Say publishes a message whose key tells programs enough.
+func (d *Decision) Say(key, format string, args ...any) {
+	d.Explain(key, message.Reason{}, format, args...)
+}
+
+// Explain publishes a message with its reason.
+func (d *Decision) Explain(key string, why message.Reason, format string, args ...any) {
+	d.Emit(Say{key, fmt.Sprintf(format, args...), why})
+}
+
+// Transition adds an action that changes the mode of the engine, unless another one is running or has just failed.
+func (d *Decision) Transition(a Action) {
+	if d.MayTransition() {
+		d.Emit(a)
+	}
+}
+
+// MayTransition reports whether no transition is running or has just failed.
+func (d *Decision) MayTransition() bool { return !d.Busy && d.Facts.Holdoff == "" }
+
+// Preempt adds an action after which the later planners must begin no transition: it is a transition itself, or it
+// changes the links on which they rely. The caller has checked Busy.
+func (d *Decision) Preempt(a Action) {
+	d.Emit(a)
+	d.Busy = true
+}
+
+// Plans reports whether a decision has an action of type A so far.
+func Plans[A Action](d *Decision) bool {
+	return slices.ContainsFunc(d.Actions, func(a Action) bool {
+		_, ok := a.(A)
+		return ok
+	})
+}
+
+// StopFetch ends the subscription to a log, if there is one.
+func (d *Decision) StopFetch() {
+	if d.Facts.Fetch != nil && !Plans[StopFetch](d) {
+		d.Emit(StopFetch{})
+	}
+}
+
+// StopSync stops the full sync, if one runs.
+func (d *Decision) StopSync() {
+	if d.Facts.Syncing != "" && !Plans[StopSync](d) {
+		d.Emit(StopSync{})
+	}
+}
+
+// IsPrimary reports whether a member has published that it is actual primary.
+func (d *Decision) IsPrimary(peer string) bool { return schema.IsPrimary.Of(d.Res, peer).Get(d.Tree) }
+
+// NextOwn returns the next log of a primary.
+func (d *Decision) NextOwn() logfile.Name {
+	return logfile.Name{Seq: d.Facts.Current.Seq + 1, Host: d.Facts.Node}
+}
+
+// OwnLogAfter returns the first log with data that this node has written after log.
+func (d *Decision) OwnLogAfter(log logfile.Name) (next logfile.Name, ok bool) {
+	for _, l := range d.Facts.Logs {
+		writtenLater := l.Name.Host == d.Facts.Node && l.Name.Seq > log.Seq && l.Size > 0
+		if writtenLater && (!ok || l.Name.Seq < next.Seq) {
+			next, ok = l.Name, true
+		}
+	}
+	return next, ok
+}
+
+// CompleteMembers returns the other members with a complete replica.
+func (d *Decision) CompleteMembers() (list []string) {
+	for _, m := range d.Members {
+		if in := ReadIntent(d.Tree, d.Res, m); m != d.Facts.Node && in.Consistent() && !in.OtherDisk {
+			list = append(list, m)
+		}
+	}
+	return list
+}

@@ -1,0 +1,50 @@
+package planning
+
+import (
+	"mars/cluster/internal/model/auto"
+	"mars/internal/format/schema"
+)
+
+// FailoverFacts tells what follows from the role record of a resource with automatic failover.
+type FailoverFacts struct {
+	Record schema.RoleRecord
+	// MayPromote is set if this node is not primary yet, holds the role with a lease, and its predecessor has stopped.
+	MayPromote bool
+	NoQuorum   bool // the voters do not answer
+	Alone      bool // no member can take over by itself
+
+	TakeoverWritten bool // this marsd has written the links of the last takeover in Record
+	DiskFailed      bool // the disk has failed, and no handover was ordered for that yet
+}
+
+// RoleNeeds is what the planners need of the role record.
+type RoleNeeds struct {
+	Promotes bool // they would make this node primary now
+	Alone    bool // they would give the disk content that no log has
+}
+
+// takesOver reports whether this node has claimed the role automatically, and is not primary yet. Then the role record
+// proves that no other member serves.
+func takesOver(f *Facts) bool {
+	if f.parts.Failover == nil || f.Mode == ModeLogging {
+		return false
+	}
+	r := f.parts.Failover.Record
+	_, automatic := auto.TakeoverOf(r)
+	return automatic && r.Holder == f.Node && r.Phase == schema.RoleClaimed
+}
+
+// Peers describes the other members as far as a decision depends on them. Its fields are those of Facts.
+type Peers struct {
+	Heard          bool
+	Unheard        string
+	Alive, Awaited map[string]bool
+}
+
+// PeersOf leaves out all members during an automatic takeover, which neither waits for them nor fetches from them.
+func PeersOf(f *Facts) Peers {
+	if takesOver(f) {
+		return Peers{Heard: true}
+	}
+	return Peers{Heard: f.Heard, Unheard: f.Unheard, Alive: f.Alive, Awaited: f.Awaited}
+}

@@ -1,0 +1,30 @@
+package pastplan
+
+import (
+	"mars/cluster/internal/planning"
+	"mars/cluster/internal/planning/remoteplan"
+)
+
+// The actions before a rewind.
+type (
+	// CloseDevice removes the unused device.
+	CloseDevice struct{}
+	// RefuseRewind tells the rewind that the device is in use.
+	RefuseRewind struct{}
+)
+
+func (CloseDevice) String() string  { return "close-device" }
+func (RefuseRewind) String() string { return "refuse rewind" }
+
+// PrepareRewind removes the device for a rewind, unless it is in use.
+func PrepareRewind(d *planning.Decision) {
+	if !d.Parts.Rewind.AwaitsClose || d.Busy {
+		return
+	}
+	getsOpening := planning.Plans[remoteplan.StartHandover](d)
+	if d.Parts.Rewind.InUse || getsOpening {
+		d.Emit(RefuseRewind{})
+		return
+	}
+	d.Preempt(CloseDevice{})
+}

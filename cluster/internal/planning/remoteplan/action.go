@@ -1,0 +1,96 @@
+package remoteplan
+
+import (
+	"fmt"
+
+	"mars/cluster/internal/planning"
+	"mars/logfile"
+)
+
+// The actions of a live handover.
+type (
+	// StartHandover announces a handover, and gives the clients of this node an opening, so that they can stay.
+	StartHandover struct{ Goal planning.HandoverGoal }
+	// CatchUp brings the disks of both nodes to the end of the log, and then pauses the writes.
+	CatchUp struct{}
+	// ResumeWrites ends that pause. The disks have to catch up again.
+	ResumeWrites struct{}
+	// HandOver designates the next primary.
+	HandOver struct{}
+	// CancelHandover ends a handover that is not wanted any more.
+	CancelHandover struct{}
+	// FailHandover ends or refuses a handover, and publishes the reason.
+	FailHandover struct {
+		planning.Routine // a refusal repeats as long as its reason lasts
+		Goal             planning.HandoverGoal
+		Err              error
+	}
+	// ForgetOutcome withdraws what this node has published about earlier handovers.
+	ForgetOutcome struct{}
+	// ResetRetry lets the next handover without an order begin at once.
+	ResetRetry struct{}
+	// ReturnRole designates the old primary again.
+	ReturnRole struct{ To string }
+	// NoteReturn delays the next handover to a member that has returned the role.
+	NoteReturn struct{ From string }
+	// AllowStop tells a stopping marsd that it need not wait for this resource.
+	AllowStop struct{}
+)
+
+// The actions on the opening of this node.
+type (
+	// ServeOpening exports the volumes of the primary.
+	ServeOpening struct{}
+	// CloseVolumes gives the devices the layout of the primary.
+	CloseVolumes struct{}
+	// CloseDevice removes the unused devices. Leftover: an earlier marsd has left them.
+	CloseDevice struct{ Leftover bool }
+	// FlushOpening makes the writes of an ending opening durable.
+	FlushOpening struct{}
+	// EndOpening deletes the opening, unless a request has come since the decision.
+	EndOpening struct{ NeedsClaim bool }
+	// Leave closes the devices because marsd stops, or leaves them to the next marsd.
+	Leave struct{ DeviceStays bool }
+)
+
+// The actions on the right to write.
+type (
+	// Grant begins a log for the next writer.
+	Grant struct {
+		Writer uint64
+		Log    logfile.Name
+	}
+	// InheritRight lets the device of the primary write before a log says so.
+	InheritRight struct{}
+	// ClaimDevice tries to prove that the devices have no hidden user.
+	ClaimDevice struct{}
+	// CountUsers tells a migration that the users which this round publishes are complete.
+	CountUsers struct {
+		planning.Routine
+		Successor uint64 // 0: there is none any more
+	}
+)
+
+func (a StartHandover) String() string { return "start handover to " + a.Goal.To }
+func (CatchUp) String() string         { return "catch up" }
+func (ResumeWrites) String() string    { return "resume writes" }
+func (HandOver) String() string        { return "hand over" }
+func (CancelHandover) String() string  { return "cancel handover" }
+func (a FailHandover) String() string  { return "fail handover: " + a.Err.Error() }
+func (ForgetOutcome) String() string   { return "forget outcome" }
+func (ResetRetry) String() string      { return "reset retry" }
+func (a ReturnRole) String() string    { return "return role to " + a.To }
+func (a NoteReturn) String() string    { return "note return from " + a.From }
+func (AllowStop) String() string       { return "allow stop" }
+
+func (ServeOpening) String() string { return "serve opening" }
+func (CloseVolumes) String() string { return "close-volumes" }
+func (CloseDevice) String() string  { return "close-device" }
+func (FlushOpening) String() string { return "flush opening" }
+func (EndOpening) String() string   { return "end opening" }
+func (Leave) String() string        { return "leave" }
+
+func (Grant) String() string        { return "grant" }
+func (InheritRight) String() string { return "inherit right" }
+func (ClaimDevice) String() string  { return "claim-device" }
+func (a CountUsers) String() string { return fmt.Sprintf("count users for %d", a.Successor) }

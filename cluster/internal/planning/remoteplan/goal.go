@@ -1,0 +1,88 @@
+package remoteplan
+
+import (
+	"slices"
+	"time"
+
+	"mars/cluster/internal/model/remote"
+	"mars/cluster/internal/planning"
+	"mars/internal/format/schema"
+)
+
+// This file decides when marsd moves the role, and to which member.
+
+// Patience is how long the primary tries a handover that has no order.
+const Patience = 30 * time.Second
+
+// goal returns the handover that a designated primary should make.
+func (p *planner) goal() planning.HandoverGoal {
+	goal := planning.HandoverGoal{Designation: schema.Primary.Of(p.Res).Read(p.Tree).Stamp}
+	order := schema.LiveOrder.Of(p.Res).Read(p.Tree)
+	ordered := order.State == schema.Present && order.Stamp > max(goal.Designation, p.Live.Outcome.Failed)
+	switch {
+	case ordered && order.V.To != p.node:
+		goal.Cause = planning.Ordered
+		goal.LiveHandover = order.V
+		goal.Order = order.Stamp
+	case p.Stop.Wanted:
+		goal.Cause = planning.PrimaryStops
+		goal.LiveHandover = p.beforeStop()
+	case p.Live.ReturnDue && slices.ContainsFunc(p.Openings, p.isStranded):
+		goal.Cause = planning.OpenerStranded
+		goal.LiveHandover = urgent(remote.HandedBy(p.Tree, p.Res, p.node))
+	case p.Live.FollowTo != "":
+		goal.Cause = planning.WriterMoved
+		goal.LiveHandover = schema.LiveHandover{To: p.Live.FollowTo, MaxPause: remote.DefaultMaxPause, Patience: Patience}
+	}
+	return goal
+}
+
+// isStranded reports whether an opening has users, and does not reach this node.
+func (p *planner) isStranded(o remote.Opening) bool {
+	cutOff := o.State.Primary == "" && o.State.Problem != "" && slices.Contains(p.Live.Absent, o.Host)
+	return cutOff && o.NeedsLineTo(p.node) && o.State.OpenCount > 0 && p.runs(o.Host)
+}
+
+// urgent returns a handover without which an application would stand still. So it may pause for long, and restart a sync.
+func urgent(to string) schema.LiveHandover {
+	return schema.LiveHandover{To: to, MaxPause: Patience / 2, Patience: Patience, IgnoreSync: true}
+}
+
+// beforeStop returns the handover of a stopping primary; zero if none is needed or possible. It prefers the newest opener.
+func (p *planner) beforeStop() (none schema.LiveHandover) {
+	var openers []string
+	for _, o := range slices.Backward(p.Openings) {
+		if o.NeedsLineTo(p.node) && p.runs(o.Host) {
+			openers = append(openers, o.Host)
+		}
+	}
+	if p.Facts.OpenCount > 0 || len(openers) == 0 {
+		return none
+	}
+	if h := p.Live.Running; h != nil && h.Goal.Cause == planning.PrimaryStops {
+		return h.Goal.LiveHandover // until it fails
+	}
+	members := slices.DeleteFunc(slices.Clone(p.Members), func(m string) bool {
+		return m == p.node || slices.Contains(p.Stop.Failed, m) || p.check(urgent(m)) != nil
+	})
+	for _, to := range slices.Concat(openers, members) {
+		if slices.Contains(members, to) {
+			h := urgent(to)
+			h.Patience /= time.Duration(min(2, len(members))) // a member that lags leaves time for another one
+			return h
+		}
+	}
+	return none
+}
+
+// returnRole designates the old primary again if this node cannot take the role of a live handover.
+func (p *planner) returnRole() {
+	if p.Busy || !p.Live.ReturnDue || !p.Live.MayReturn {
+		return
+	}
+	old := remote.HandedBy(p.Tree, p.Res, p.node)
+	hasBegunLog := p.Intent.Pos.Origin == p.node
+	if p.runs(old) && !hasBegunLog {
+		p.Preempt(ReturnRole{To: old})
+	}
+}

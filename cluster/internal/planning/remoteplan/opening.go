@@ -1,0 +1,84 @@
+package remoteplan
+
+import (
+	"slices"
+
+	"mars/cluster/internal/model/remote"
+)
+
+// steerOpening makes the devices of this node's opening appear, follow the layout and disappear.
+func (p *planner) steerOpening() {
+	if p.Own == nil {
+		return
+	}
+	primaryKeepsDevices := p.logging && !p.Own.Stale
+	switch {
+	case p.Facts.Closing:
+		p.leave()
+	case !p.openingEnds() || !p.Unused:
+		p.serve()
+	case primaryKeepsDevices:
+		p.passDevicesToPrimary()
+	case !p.Own.HasDevice && !p.Own.Flushed:
+		p.Emit(FlushOpening{})
+	case !p.Own.HasDevice:
+		p.Emit(EndOpening{})
+	case p.MayTransition() && (p.Facts.Held || p.Facts.Exported):
+		p.Preempt(CloseDevice{Leftover: p.Facts.Held})
+	}
+}
+
+// openingEnds reports whether the opening of this node ends as soon as its device has no users.
+func (p *planner) openingEnds() bool {
+	if p.order.ID != p.Own.ID {
+		return true // it is revoked
+	}
+	if p.logging && !p.designated {
+		return false // without the opening a new client would prevent the demotion
+	}
+	hasNoRight := p.Own.Primary != "" && !p.Own.Writes
+	abandoned := p.order.Migrate && p.Own.Rebooted && hasNoRight // its user has ended with that boot
+	handoverEnded := p.order.Auto && !p.handsOver
+	return p.order.Closing || p.guestMigrates() || abandoned || handoverEnded
+}
+
+// guestMigrates reports whether the opening of a guest succeeds that of this node.
+func (p *planner) guestMigrates() bool {
+	if p.order.Auto || p.order.ReadOnly {
+		return false
+	}
+	return slices.ContainsFunc(p.Openings, func(o remote.Opening) bool {
+		return o.Owner != "" && o.ID > p.order.ID && !o.Closing
+	})
+}
+
+// serve exports the volumes as soon as requests get an answer, even if that is an error.
+func (p *planner) serve() {
+	fails := p.Own.Stale || (p.Own.Overdue && p.Own.HasDevice)
+	if p.Own.Primary == "" && !fails {
+		return
+	}
+	p.Emit(ServeOpening{})
+	if p.Own.LayoutChanged && !p.Own.EpochFailed && !p.RetryWaits {
+		p.Preempt(CloseVolumes{})
+	}
+}
+
+// passDevicesToPrimary ends the opening of a primary. A hidden user passes to the device of the primary only together
+// with the right to write.
+func (p *planner) passDevicesToPrimary() {
+	switch {
+	case !p.Own.Flushed:
+		p.Emit(FlushOpening{})
+	case p.Own.Primary == p.node && (p.Own.Writes || p.Claimed):
+		p.Emit(EndOpening{NeedsClaim: !p.Own.Writes})
+	}
+}
+
+// leave gives the devices up because marsd stops.
+func (p *planner) leave() {
+	awaitsDisk := p.Own.DeviceStays && p.Own.DiskOpen // Detach comes first, or Demote leaves the devices itself
+	if p.Facts.Exported && !awaitsDisk {
+		p.Preempt(Leave{DeviceStays: p.Own.DeviceStays})
+	}
+}

@@ -1,0 +1,71 @@
+// Package remoteplan decides on the opening of a node, on the right to write, and on live handovers. Package opener
+// collects its facts and executes its actions.
+package remoteplan
+
+import (
+	"mars/cluster/internal/model/remote"
+	"mars/cluster/internal/planning"
+	"mars/internal/format/schema"
+)
+
+// planner is a decision with short names for what this package reads most.
+type planner struct {
+	*planning.Decision
+	*planning.RemoteFacts
+	node       string
+	logging    bool
+	designated bool           // by the link primary
+	order      remote.Opening // of this node; zero: there is none
+	handsOver  bool           // a live handover runs after the actions so far
+}
+
+// Plan adds the actions for openings and live handovers.
+func Plan(d *planning.Decision) {
+	facts := d.Parts.Remote
+	if facts == nil {
+		return
+	}
+	p := planner{
+		Decision:    d,
+		RemoteFacts: facts,
+		node:        d.Facts.Node,
+		logging:     d.Facts.Mode == planning.ModeLogging,
+		designated:  d.Intent.Primary == d.Facts.Node,
+		handsOver:   facts.Live.Running != nil,
+	}
+	p.order, _ = remote.OpeningOn(d.Tree, d.Res, p.node)
+
+	if !p.logging {
+		p.returnRole()
+	} else if p.designated && !d.Facts.Closing {
+		p.steerHandover()
+	}
+	if p.Stop.Wanted && !p.delaysStop() {
+		p.Emit(AllowStop{})
+	}
+	for _, step := range []func(){p.steerOpening, p.grant, p.claim} {
+		if d.Busy || planning.Plans[EndOpening](d) { // the end of an opening changes the facts about the right to write
+			return
+		}
+		step()
+	}
+}
+
+// runs reports whether marsd on a host was heard lately, and has not stopped since.
+func (p *planner) runs(host string) bool {
+	return host == p.node || (p.Peers.Alive[host] && !schema.Alive.Of(host).Is(p.Tree, false))
+}
+
+// delaysStop reports whether a stopping marsd has to wait. It may stop when the role stays, or when the next primary
+// serves and no opening of this node is in its way.
+func (p *planner) delaysStop() bool {
+	if p.logging && p.designated && p.goal().To != "" {
+		return true
+	}
+	next := p.Intent.Primary
+	if remote.HandedOver(p.Tree, p.Res, p.node) && p.runs(next) && !p.IsPrimary(next) {
+		return true
+	}
+	openingEnds := p.order.Auto || (p.Own != nil && p.openingEnds())
+	return openingEnds && (p.Stop.Unused || p.Busy)
+}

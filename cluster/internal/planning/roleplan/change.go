@@ -1,0 +1,248 @@
+// Package roleplan decides which member has to be primary, and when a node takes or gives up that role.
+package roleplan
+
+import (
+	"fmt"
+	"strings"
+	"time"
+
+	"mars/cluster/internal/model/message"
+	"mars/cluster/internal/planning"
+	"mars/cluster/internal/planning/volumeplan"
+	"mars/logfile"
+	"mars/symlinktree"
+)
+
+// Logs adds the steps on the logs that a change of the role needs to the same decision.
+type Logs interface {
+	CatchUp()                          // continues fetch and replay
+	AwaitEndOfHistory() (reached bool) // replays the logs that follow the current one
+	StartOwnLog()                      // stops replay, and makes the node actual primary
+	Serve()                            // looks after the log and the device of an actual primary
+}
+
+// BecomePrimary handles a designated node that is not primary yet. It reports every reason to wait.
+func BecomePrimary(d *planning.Decision, logs Logs) {
+	cur := d.Facts.Current
+	if awaitsNews(d) {
+		return
+	}
+	d.StopSync()
+	if volumeplan.TailUnmarked(d) {
+		d.Emit(planning.MarkTailSynced{Size: d.Intent.Size})
+		return
+	}
+	if volumeplan.VolumesForbidPrimary(d) {
+		logs.CatchUp()
+		return
+	}
+	if !d.Intent.Consistent() && d.ConsistentSize == 0 {
+		reportInconsistent(d, logs)
+		return
+	}
+	if awaitsMembers(d) {
+		logs.CatchUp()
+		return
+	}
+	if volumeplan.GrowthUnannounced(d) {
+		if d.Forced {
+			d.StopFetch()
+			d.Transition(planning.GiveUpTail{Log: cur, At: d.Facts.Ingested})
+			return
+		}
+		d.Say(message.KeyPrimary, "%s has grown in %s, and the links about that have not reached %s; "+
+			"marsadm pause-fetch %s; marsadm primary --force %s discards the writes after it", d.Res, cur, d.Facts.Node, d.Res, d.Res)
+	}
+	if volumeplan.AwaitsSize(d) {
+		logs.CatchUp()
+		return
+	}
+	if d.Forced && hasUnreadableTail(d) {
+		d.StopFetch()
+		d.Transition(planning.GiveUpTail{Log: cur, At: d.Facts.Ingested}) // the administrator accepts the loss of the rest
+		return
+	}
+	if !caughtUp(d) {
+		if !d.FetchOn && !d.Forced && d.Facts.SizeOf(cur) < d.History.Length(cur) {
+			d.Say(message.KeyPrimary,
+				"%s lacks a part of %s, and fetching is paused; marsadm resume-fetch %s lets it become primary "+
+					"without a loss, marsadm failover %s also without the old primary",
+				d.Facts.Node, cur, d.Res, d.Res)
+		}
+		logs.CatchUp()
+		return
+	}
+	if !logs.AwaitEndOfHistory() {
+		return
+	}
+	d.StopFetch()
+	if !volumeplan.TakePrepared(d) && !volumeplan.LeadWithOwnVolumes(d) {
+		logs.StartOwnLog()
+	}
+}
+
+// awaitsNews reports whether the tree can lack a newer designation, and publishes the reason.
+func awaitsNews(d *planning.Decision) bool {
+	careful := d.FetchOn || !d.Forced // primary --force, with fetch paused, does not wait for any other member
+	if d.Facts.Refused != "" && careful {
+		d.Say(message.KeyPrimary,
+			"%s waits before it becomes primary of %s: it cannot take the changes of %s, because their clocks are "+
+				"more than %d days apart; set the wrong one; if both were ahead, restart marsd on both",
+			d.Facts.Node, d.Res, d.Facts.Refused, symlinktree.MaxFuture/(24*time.Hour))
+		return true
+	}
+	if !d.Peers.Heard {
+		d.Say(message.KeyPrimary, "waiting to hear from the other members before %s becomes primary of %s", d.Facts.Node, d.Res)
+		return true
+	}
+	if d.Peers.Unheard != "" && careful {
+		d.Say(message.KeyPrimary, "%s has just started and may have become primary of %s again: %s waits for its state",
+			d.Peers.Unheard, d.Res, d.Facts.Node)
+		return true
+	}
+	return false
+}
+
+// reportInconsistent lets an inconsistent replica catch up, and tells if that cannot make it consistent.
+func reportInconsistent(d *planning.Decision, logs Logs) {
+	if d.Intent.Synced < d.Intent.Size {
+		d.Say(message.KeyInconsistent, "%s cannot become primary of %s: only %d of %d bytes of its disk are a copy of the device; %s",
+			d.Facts.Node, d.Res, d.Intent.Synced, d.Intent.Size, incompleteAdvice(d))
+		logs.CatchUp()
+		return
+	}
+	logs.CatchUp()
+	if !caughtUp(d) {
+		return
+	}
+	d.Say(message.KeyInconsistent, "%s cannot become primary of %s: its replay stands at %s but its full sync needs %s",
+		d.Facts.Node, d.Res, d.Intent.Pos, d.Intent.SyncPos)
+}
+
+// awaitsMembers reports whether another member is primary or can still become that, and publishes the reason.
+func awaitsMembers(d *planning.Decision) bool {
+	if p := otherPrimary(d); p != "" {
+		d.Say(message.KeyPrimary, "%s waits: %s is still actual primary of %s", d.Facts.Node, p, d.Res)
+		return true
+	}
+	if m := memberWithOldDesignation(d); m != "" {
+		d.Say(message.KeyPrimary, "%s waits: %s may not know yet that %s is to be primary of %s", d.Facts.Node, m, d.Facts.Node, d.Res)
+		return true
+	}
+	return false
+}
+
+// hasUnreadableTail reports whether replay cannot read the rest of a copy.
+func hasUnreadableTail(d *planning.Decision) bool {
+	cur := d.Facts.Current
+	if cur.Host == d.Facts.Node || d.Facts.SizeOf(cur) <= d.Facts.Ingested {
+		return false
+	}
+	damaged := d.Damaged != "" && d.DamagedAt >= 0
+	return d.TornAt > 0 || damaged || d.Facts.RefusedLog == cur
+}
+
+// RemainPrimary handles a node that was primary when marsd ended, and whose block device has stayed open since. It
+// remains primary until clients close the device, as without the restart, even if another member was designated
+// meanwhile. New writes then belong to the branch of this node.
+func RemainPrimary(d *planning.Decision, logs Logs) {
+	d.StopFetch()
+	d.StopSync()
+	if !d.Intent.Consistent() && (d.ConsistentSize == 0 || d.ConsistentSize < d.Facts.Size) {
+		d.Say(message.KeyInconsistent,
+			"the block device of %s is in use on %s, but its disk is not consistent any more (synced %d of %d bytes): "+
+				"its users wait until --nbd-dead-timeout ends, or with ublk until marsd drop-device; umount it",
+			d.Res, d.Facts.Node, d.Intent.Synced, d.Intent.Size)
+		return
+	}
+	if d.Primary != d.Facts.Node {
+		d.Say(message.KeyPrimary, "%s goes on as primary of %s: its block device is still in use", d.Facts.Node, d.Res)
+	}
+	cur := d.Facts.Current
+	if cur.Host != d.Facts.Node {
+		// It was primary, but its position still names an older log: continue with this node's log that follows.
+		next, begun := d.OwnLogAfter(cur)
+		more := d.Facts.Ingested < d.Facts.SizeOf(cur) && d.TornAt == 0 && d.Damaged == ""
+		switch {
+		case (begun || more) && d.Facts.Mode != planning.ModeReplaying:
+			d.Transition(planning.Replay{On: true})
+			return
+		case more:
+			return
+		case begun:
+			d.Transition(planning.NextLog{Log: next})
+			return
+		}
+		if last := d.History.Newest(d.Facts.Node); last.Log.Seq > cur.Seq && last.Offset > 0 {
+			d.Say(message.KeyReplayStop, "%s has written %s, and that log is missing: "+
+				"applications that use %s are blocked until --nbd-dead-timeout ends, or with ublk until marsd drop-device",
+				d.Facts.Node, last.Log, d.Res)
+			return
+		}
+	}
+	logs.StartOwnLog()
+}
+
+// caughtUp reports whether replay has reached the end of the current log: of the copy here, and, unless a loss is
+// accepted, of what any member has.
+func caughtUp(d *planning.Decision) bool {
+	cur := d.Facts.Current
+	if cur.Host == d.Facts.Node && d.Facts.Recovered {
+		return true
+	}
+	local := d.Facts.SizeOf(cur)
+	if d.Facts.Ingested < local && d.TornAt == 0 {
+		return false
+	}
+	return d.Forced || d.Facts.Ingested >= d.History.Length(cur)
+}
+
+// StepDown handles an actual primary that is not designated any more, or has to detach. It serves the device while
+// clients have it open. If marsd stops, it does not wait for clients: the log has all acknowledged writes.
+func StepDown(d *planning.Decision, logs Logs) {
+	if d.Device.OpenCount > 0 && !d.Facts.Closing {
+		d.Say(message.KeyPrimary, "%s remains primary of %s: its device has %d open connection(s); close them (umount, disconnect) to let it go",
+			d.Facts.Node, d.Res, d.Device.OpenCount)
+		if d.Intent.Member {
+			logs.Serve()
+		}
+		return
+	}
+	if !d.Intent.Member {
+		d.Transition(planning.Detach{}) // a former member publishes nothing, so it cannot complete a demotion
+		return
+	}
+	if d.Facts.Current.Seq >= logfile.MaxSeq && d.Intent.Attach && !d.Facts.Closing {
+		d.Say(message.KeyPrimary, "%s remains primary of %s: no other member can begin a log, "+
+			"because the log numbers are used up; let its disk become a resource of another name", d.Facts.Node, d.Res)
+		logs.Serve()
+		return
+	}
+	var step planning.Action = planning.Demote{}
+	switch d.Facts.LogState {
+	case planning.LogFailed, planning.LogFull:
+		if !d.Facts.Closing && !d.Facts.Exported && d.Facts.SizeOf(d.Facts.Current) < d.Facts.Ingested {
+			// the device is closed, but its log could not be made durable: log the rest again for the others
+			step = planning.StartLogging{Log: d.NextOwn()}
+		}
+	case planning.LogRemoved, planning.LogTruncated:
+		if !d.Facts.Closing {
+			step = planning.ReplaceRemoved{Log: d.NextOwn()} // other members may need that log
+		}
+	}
+	d.Transition(step)
+}
+
+// incompleteAdvice tells the operator what to do if the replica of the designated member is incomplete.
+func incompleteAdvice(d *planning.Decision) string {
+	complete := d.CompleteMembers()
+	switch {
+	case len(complete) > 0:
+		return fmt.Sprintf("run marsadm primary %s on %s", d.Res, strings.Join(complete, " or "))
+	case d.Copied.From == d.Facts.Node: // see reportLostTail in package cluster
+		return fmt.Sprintf("no other member has a complete copy; give the disk its size back and restart marsd, "+
+			"then marsadm fake-sync %s accepts it with zeroes in the lost part", d.Res)
+	}
+	return fmt.Sprintf("no member has a complete copy; if none will come back, "+
+		"marsadm fake-sync %s accepts this one without what it lacks", d.Res)
+}
