@@ -25,8 +25,9 @@ var (
 	GrownByZeroes = ofResource("resource-R/grown-by-zeroes", byteRange, marsd, Ours,
 		"this part of the device began as zeroes, so a complete replica of at least FROM bytes need not copy it. The name sorts before "+
 			"`size`, so peers merge it first")
-	Primary = ofResource("resource-R/primary", name, by("create-resource, primary, secondary"), Designates|KeptWhilePrimary,
-		"the designated primary")
+	Primary = ofResource("resource-R/primary", name,
+		by("create-resource, primary, secondary, failover, and commands that use these; marsd in a live handover or an automatic takeover"),
+		Designates|KeptWhilePrimary, "the designated primary")
 	MaxNr = ofResource("resource-R/maxnr", count, by("create-resource, log-rotate, cron"), 0,
 		"the highest number of a log, also set by the primary. It survives delete-resource until `cron` finds that all nodes know of the "+
 			"deletion")
@@ -45,8 +46,8 @@ var (
 	SystemdWant = ofResource("resource-R/systemd-want", name, by("primary, secondary, set-systemd-want"), 0,
 		"the host on which the services have to run")
 	SystemdTrigger = ofResource("resource-R/systemd-trigger", file, marsd, Local, "wakes systemd of this host")
-	LastPrimary    = ofResource("resource-R/userspace/last-primary", name, by("primary"), 0, "the host that was designated last")
-	PrevPrimary    = ofResource("resource-R/userspace/prev-primary", name, by("primary"), 0, "the host that was designated before")
+	LastPrimary    = ofResource("resource-R/userspace/last-primary", name, by("whoever designates"), 0, "the host that was designated last")
+	PrevPrimary    = ofResource("resource-R/userspace/prev-primary", name, by("whoever designates"), 0, "the host that was designated before")
 	UnitStatus     = ofMemberKey("resource-R/userspace/systemd-status-CLASS-H", exitCode, by("marsadm on H"), Authored,
 		"the result of the last start or stop of the unit on H")
 	ResourceUserspace = ofResourceKey("resource-R/userspace/NAME", text, by("set-link"), 0, "free for administrators")
