@@ -113,6 +113,8 @@ func (s *story) step(name string) {
 		s.must(s.a.Tree.Set(schema.Buildtag.Of("a").To(buildtag.Of("v0.5"))))
 	case "hand-over-to-c":
 		s.must(s.a.Tree.Set(schema.LastPrimary.Of("r").To("c")))
+	case "open-device":
+		s.must(s.a.Tree.Set(schema.OpenOrder.Of("r", "a").Path, "{}"))
 	case "cut":
 		s.cut = true
 	case "pause":
@@ -233,6 +235,8 @@ func TestIdleClientAfterFailover(t *testing.T) {
 		"idle write idle":                     true,
 		"idle rotate flush idle":              true,
 		"idle cut write write":                true, // no write is answered
+		"idle cut open-device write":          true,
+		"idle cut open-device restart write":  true,
 		"idle cut restart write":              true,
 		"idle cut restart-without-link write": true,
 

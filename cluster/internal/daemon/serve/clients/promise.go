@@ -21,6 +21,9 @@ func (g *Registry) flushedAt() *schema.Link[logfile.Position] {
 // g.mu is held.
 func (g *Registry) promise(batches uint64, end logfile.Position) {
 	t := g.r.Tree
+	if resends(t, g.r.Res, g.r.Node) {
+		return // the clients of an opening need no promise. An earlier one stays, because a successor may rely on it
+	}
 	ordered, inForce := g.modeSync()
 	if !ordered || !inForce || end.Log.Host != g.r.Node || !buildtag.Has(t, g.r.Node, buildtag.Level06) {
 		return
@@ -58,13 +61,9 @@ func (g *Registry) expirePromise() {
 	}
 }
 
-// modeSync reports whether mode sync is ordered, and whether it is in force on this node. Both are false beside an
-// opening, whose clients need no promise.
+// modeSync reports whether mode sync is ordered, and whether it is in force on this node.
 func (g *Registry) modeSync() (ordered, inForce bool) {
 	t := g.r.Tree
-	if resends(t, g.r.Res, g.r.Node) {
-		return false, false
-	}
 	ordered = isSync(schema.SyncMode.Of(g.r.Res).Get(t))
 	inForce = isSync(schema.SyncModeInForce.Of(g.r.Res, g.r.Node).Get(t))
 	return ordered, inForce
