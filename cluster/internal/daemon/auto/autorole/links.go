@@ -83,7 +83,7 @@ func (p *Part) orderHandover(s *symlinktree.Snapshot, order schema.LiveHandover)
 
 // writeIntent writes links that follow from the role record of this round.
 func (p *Part) writeIntent(batch []change.Op) {
-	if !p.Member() { // it has left since the decision
+	if p.withdrawn || !p.Member() { // the record or the membership has changed since the decision
 		return
 	}
 	r := p.collected.Record

@@ -39,6 +39,7 @@ type Part struct {
 	shared
 
 	collected planning.FailoverFacts // on which the plan of this round rests
+	withdrawn bool                   // the role record has withdrawn a permission of collected since
 
 	replacesEngine bool            // the result of Confirms in this round
 	designated     schema.Takeover // the last one for which this marsd has written the links. New voters repeat the terms
@@ -60,6 +61,7 @@ func (p *Part) Busy() bool { return p.seen.ClaimStamp != 0 || p.seen.trouble.cau
 
 // Collect adds the facts that follow from the role record.
 func (p *Part) Collect(s *symlinktree.Snapshot, f *planning.Facts) {
+	p.withdrawn = false
 	if p.key == "" && !schema.Voters.Exists(s) && !schema.Role.Of(p.Res, p.Node).Exists(s) {
 		return
 	}
@@ -205,7 +207,8 @@ func (p *Part) Stored(at logfile.Position) {
 	}
 }
 
-// Execute carries out the actions of package autoplan. None of them is a transition.
+// Execute carries out the actions of package autoplan. None of them is a transition. It also leaves a transition to the
+// next round if the permission for it has ended since the plan.
 func (p *Part) Execute(s *symlinktree.Snapshot, a planning.Action) (_ replica.Transition, handled bool) {
 	switch a := a.(type) {
 	case autoplan.UpdateRecord:
@@ -216,6 +219,8 @@ func (p *Part) Execute(s *symlinktree.Snapshot, a planning.Action) (_ replica.Tr
 		p.designateHolder(s)
 	case autoplan.OrderHandover:
 		p.orderHandover(s, a.Order)
+	case planning.StartLogging, planning.BypassLog, planning.SkipGap:
+		return nil, p.withdrawn
 	default:
 		return nil, false
 	}
@@ -233,7 +238,7 @@ func (p *Part) updateRecord(s *symlinktree.Snapshot, needs planning.RoleNeeds) {
 	p.act(p.decide(now), now)
 	r := p.record().RoleRecord
 	o := p.outcome
-	alone := len(p.enrolled()) == 0
+	present := planning.FailoverFacts{Record: r, MayPromote: o.permitted, Alone: len(p.enrolled()) == 0}
 	ready := p.service.group.ready()
 	p.service.leave()
 
@@ -244,10 +249,9 @@ func (p *Part) updateRecord(s *symlinktree.Snapshot, needs planning.RoleNeeds) {
 	if o.expired && p.seen.Logging && rolerules.ServicesMove(s, p.Res) {
 		p.Wake() // for Collect
 	}
+	p.withdrawn = withdraws(present, p.collected, needs)
 	// The service wakes the worker only for changes after this outcome, not for those since Collect.
-	becamePermitted := needs.Promotes && o.permitted && !p.collected.MayPromote
-	becameAlone := needs.Alone && alone && !p.collected.Alone
-	if becamePermitted || becameAlone {
+	if p.withdrawn || grants(present, p.collected, needs) {
 		p.Wake()
 	}
 }
