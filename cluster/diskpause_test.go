@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"mars/cluster/internal/storage/archive"
+	"mars/internal/format/schema"
 	"mars/internal/sys/vfs"
 	"mars/symlinktree"
 )
@@ -82,5 +83,44 @@ func TestOrdersWaitForPausingDisk(t *testing.T) {
 		a.order("take,s,ro", "taken,")
 		time.AfterFunc(diskPause, storage.hold(t))
 		a.order("archive,-,ro,at="+string(backup), "done")
+	})
+}
+
+// A write that waits for room in the index does not hold back the live handover away from the failed disk.
+func TestLiveHandoverWithFullIndex(t *testing.T) {
+	fakeTime(t, func(t *testing.T) {
+		storage := &brokenFS{FS: vfs.OS}
+		storage.logsGoOn.Store(true)
+		prepare := func(n *testNode) {
+			if n.name == "a" {
+				n.cfg.FS = storage
+				n.cfg.DiskDeadline = shortDiskDeadline
+				n.cfg.IndexMemory = 1 // the smallest index
+			}
+		}
+		a := newVerified(t, prepare, "a", "b").nodes[0]
+		client := a.device("r0")
+		defer client.Close()
+		resume := storage.hold(t)
+		defer resume()
+		ended := make(chan error, 1)
+		go func() {
+			var err error
+			for sector := int64(0); err == nil; sector += 2 {
+				err = client.Write(t.Context(), make([]byte, 512), sector*512)
+			}
+			ended <- err
+		}()
+		engine := a.node.worker("r0").Engine()
+		a.await("has a full index", func() bool {
+			st := engine.Status()
+			return st.DiskFailure != nil && st.IndexLimit-st.Extents < 8
+		})
+		time.Sleep(diskPause)
+		if len(ended) > 0 {
+			t.Fatalf("a write returns %v while the disk pauses", <-ended)
+		}
+		a.put(schema.LiveOrder.Of("r0").To(schema.LiveHandover{To: "b", MaxPause: 2 * time.Second, Patience: time.Minute}))
+		a.awaitLink("resource-r0/primary", "b")
 	})
 }

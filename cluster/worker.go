@@ -296,7 +296,7 @@ func (w *worker) round() {
 	}
 	w.ages.noteLogEnd(s, f)
 	w.configureEngine(s) // before a device can appear
-	w.configureDiskWaits(s)
+	w.configureDiskWaits(s, &f)
 	actions := w.decide(s, f)
 	msgs := make(message.Set)
 	w.Mend(s)
