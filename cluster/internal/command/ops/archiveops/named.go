@@ -19,6 +19,7 @@ import (
 	"mars/cluster/internal/storage/archive"
 	"mars/cluster/internal/storage/archive/store"
 	"mars/cluster/status"
+	"mars/internal/format/input"
 	"mars/internal/format/schema"
 	"mars/internal/sys/lists"
 	"mars/symlinktree"
@@ -53,7 +54,7 @@ func (t Target) address(s *control.Session) string {
 }
 
 func errNoTarget(s *control.Session, name string) error {
-	return refusal.NotFound.New(fmt.Sprintf("marsadm set-target %s ADDRESS; a directory of that name is ./%[1]s", name),
+	return refusal.NotFound.New(fmt.Sprintf("marsadm set-target %s ADDRESS; a directory of that name is ./%[1]s", input.ShellWord(name)),
 		"%s does not have the target %s", s.Node, name)
 }
 

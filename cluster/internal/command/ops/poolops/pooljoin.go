@@ -15,6 +15,7 @@ import (
 	"mars/cluster/internal/model/loss"
 	"mars/cluster/internal/model/pool"
 	"mars/cluster/internal/model/refusal"
+	"mars/internal/format/input"
 	"mars/internal/format/schema"
 )
 
@@ -32,7 +33,7 @@ func JoinInPool(ctx context.Context, s *control.Session, poolName string) error 
 		return err
 	}
 	if offer, _ := pool.OfferOf(s.Tree, s.Host, poolName); offer.Problem != "" {
-		return refusal.New("mount or repair the pool. If you have replaced its storage: marsadm reset-pool "+poolName,
+		return refusal.New("mount or repair the pool. If you have replaced its storage: marsadm reset-pool "+input.ShellWord(poolName),
 			"pool %s on %s: %s", poolName, s.Host, offer.Problem)
 	}
 	if schema.PoolReport.Of(s.Res, s.Host).Get(s.Tree).Lost && pool.IsMember(s.Tree, s.Res, s.Host) {
