@@ -454,7 +454,7 @@ func TestPastOnPage(t *testing.T) {
 		t.Fatal(err)
 	}
 	for text, want := range map[string]int{
-		`class="gap"`: 28, `class="marked"`: 1, "up to 1.0 MiB/s": 1, "after 2026-12-24 10:00:30 &#43;0000: full sync": 1, "--at &lt;m&gt;": 1,
+		`class="gap"`: 28, `class="marked"`: 1, "up to 1.0 MiB/s": 1, "after 2026-12-24 10:00:30 &#43;0000: full sync": 1, "--at &#39;&lt;m&gt;&#39;": 1,
 		"--at &#39;2026-12-24 10:45:00 &#43;0000&#39;": 1, "--at &#39;2026-12-24 10:15": 0,
 	} {
 		if got := strings.Count(b.String(), text); got != want {
