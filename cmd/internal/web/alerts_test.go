@@ -71,12 +71,15 @@ func alertCase(t *testing.T, name string, o *status.Overview) alerttest.Case {
 }
 
 // TestAlerts: each condition that needs an operator raises an alert, with the trees of testdata/why and for the whole
-// table of conditions. Healthy pairs raise none.
+// table of conditions. Healthy pairs raise none. The short tier takes the first ten trees.
 func TestAlerts(t *testing.T) {
 	var tests []alerttest.Case
 	files, err := filepath.Glob(cases + "why/*.txt")
 	if err != nil {
 		t.Fatal(err)
+	}
+	if testutil.Short() {
+		files = files[:10]
 	}
 	for _, file := range append(files, cases+"base/pair.txt", cases+"base/three.txt") {
 		_, parts := treetext.ReadParts(t, file)

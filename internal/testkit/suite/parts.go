@@ -35,21 +35,21 @@ var (
 	concurrent = []string{
 		"device/nbd", "logfile", "symlinktree", "cluster/internal/daemon/peers", "device/internal/request", "device/internal/writeback",
 		"internal/sys/window",
-		"transport:TestLog*", "transport:TestTree*", "transport:TestGossip*", "transport:TestLimits*", "transport:TestServerRestart", "transport:TestClose",
+		"transport:TestLog*", "transport:TestTree*", "transport:TestLimits*", "transport:TestServerRestart", "transport:TestClose",
 		"device:TestConcurrentUse", "device:TestModel", "device:TestHotSectorsAreLinearizable", "device:TestReplayAsRecordsArrive",
 		"device:TestSyncWhileReplaying", "device:TestFlushWhileLoggingStops", "device:TestSnapshotsUnderLoad", "device:TestConfirm*",
 		"device:TestDirect", "device:TestHoldPrimary", "device:TestRewriteHotRange", "device:TestReshape", "device:TestCloseReleasesWriters",
-		"internal/format/snapshot:TestReadersDuringSavesAndMerges",
 		forward + "/model_*", forward + "/client_*", "transport:TestDevice*",
-		"cluster:TestLifeByLinks", "cluster:TestSplitBrainByLinks", "cluster:TestResizeByLinks",
-		"cluster:TestBlockDeviceHandover", "cluster:TestAbandonUnderLoad", "cluster:TestSyncModes", "cluster:TestSlowStart",
-		"cluster:TestEmergencyByFullLog", "cluster:TestSnapshotLife", "cluster:TestRewind", "cluster:TestVerifyVolumes",
-		"cluster:TestVolumeIsAddedInUse", "cluster:TestMergeByLinks", "cluster:TestDamagedCopyHeals",
+		"cluster:TestLifeByLinks", "cluster:TestAbandonUnderLoad", "cluster:TestSyncModes", "cluster:TestSnapshotLife",
 	}
 
 	// concurrentFeatures adds to concurrent in make test-all. make soak runs all other tests with the race detector.
 	concurrentFeatures = []string{
 		"device:TestSyncOverLongLine", "device:TestSyncFlushError",
+		"transport:TestGossip*", "internal/format/snapshot:TestReadersDuringSavesAndMerges",
+		"cluster:TestSplitBrainByLinks", "cluster:TestResizeByLinks", "cluster:TestBlockDeviceHandover", "cluster:TestSlowStart",
+		"cluster:TestEmergencyByFullLog", "cluster:TestRewind", "cluster:TestVerifyVolumes",
+		"cluster:TestVolumeIsAddedInUse", "cluster:TestMergeByLinks", "cluster:TestDamagedCopyHeals",
 		"cluster:TestArchiveAtStop", "cluster:TestArchiveOfWrongCopy", "cluster:TestFillClone", "cluster:TestRepairByLog",
 		"cluster/fetch", "cluster/fullsync", "cluster/export", "device/kernel",
 		"cluster/internal/model/pool", "cluster/internal/command/agent",
@@ -88,7 +88,7 @@ var (
 var shortParts = []part{
 	{name: "e2e", about: "real programs and foreign clients, one test for each feature", budget: 3 * minute,
 		tests: append([]string{"e2e/storage", "e2e/csi"}, e2ePackages()...), waits: true, repeated: true, reads: manual},
-	{name: "sim", about: "simulated clusters: each story once, 25 seeds, the mutants", budget: 2*minute + 30*second,
+	{name: "sim", about: "simulated clusters: a sample of the stories, scenarios, seeds and mutants", budget: 2*minute + 30*second,
 		tests: []string{sim}, exact: true, repeated: true},
 	{name: "race", about: "the race detector where goroutines share state", budget: 2*minute + 30*second,
 		tests: concurrent, race: true, reads: manual},

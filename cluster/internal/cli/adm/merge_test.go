@@ -104,7 +104,7 @@ func TestMergeCluster(t *testing.T) {
 	}
 }
 
-// A merge that is refused changes nothing, and one that times out removes its request.
+// A merge that is refused changes nothing.
 func TestMergeClusterRefuses(t *testing.T) {
 	r := mergeRig(t)
 	before := withoutProbes(r.state())
@@ -128,6 +128,12 @@ func TestMergeClusterRefuses(t *testing.T) {
 	if got := withoutBeacons(before, withoutProbes(r.state())); got != "" {
 		t.Errorf("refused merges have changed\n%s", got)
 	}
+}
+
+// A merge that times out removes its request.
+func TestMergeClusterTimesOut(t *testing.T) {
+	testutil.Long(t)
+	r := mergeRig(t)
 	if res := r.run("--timeout=0.3", "merge-cluster", "hostl", "10.9.1.1"); res.code != ExitTimeout || r.link("local-hosta/merge") != "" {
 		t.Errorf("a peer that never merges: exit %d, want a timeout and no request: %s", res.code, res.err)
 	}
