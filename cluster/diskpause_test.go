@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"bytes"
 	"encoding/json"
 	"errors"
 	"io/fs"
@@ -106,15 +107,16 @@ func TestLiveHandoverWithFullIndex(t *testing.T) {
 		ended := make(chan error, 1)
 		go func() {
 			var err error
-			for sector := int64(0); err == nil; sector += 2 {
-				err = client.Write(t.Context(), make([]byte, 512), sector*512)
+			for off := int64(0); err == nil; off += 4096 {
+				err = client.Write(t.Context(), bytes.Repeat([]byte{1}, 4096), off)
 			}
 			ended <- err
 		}()
 		engine := a.node.worker("r0").Engine()
 		a.await("has a full index", func() bool {
 			st := engine.Status()
-			return st.DiskFailure != nil && st.IndexLimit-st.Extents < 8
+			full := st.DiskFailure != nil && st.IndexLimit-st.Extents < 8
+			return full || len(ended) > 0
 		})
 		time.Sleep(diskPause)
 		if len(ended) > 0 {
