@@ -6,11 +6,13 @@ import (
 	"errors"
 	"io/fs"
 	"path/filepath"
+	"strings"
 	"syscall"
 	"testing"
 	"time"
 
 	"mars/cluster/internal/storage/archive"
+	"mars/device/nbd"
 	"mars/internal/format/schema"
 	"mars/internal/sys/vfs"
 	"mars/symlinktree"
@@ -21,10 +23,14 @@ const (
 	diskPause         = 4 * shortDiskDeadline
 )
 
-// uncachedFS hides the descriptor of the disk, so that the page cache answers no read.
+// uncachedFS hides the descriptor of the disk, so that the page cache answers no read. The files in the tree stay
+// sound, also that of the samples, which has the same name as the disk.
 type uncachedFS struct{ *brokenFS }
 
 func (u uncachedFS) OpenFile(name string, flag int, perm fs.FileMode) (vfs.File, error) {
+	if strings.Contains(name, "/resource-r0/") {
+		return u.FS.OpenFile(name, flag, perm)
+	}
 	f, err := u.brokenFS.OpenFile(name, flag, perm)
 	if err != nil || filepath.Base(name) != "disk" {
 		return f, err
@@ -35,7 +41,6 @@ func (u uncachedFS) OpenFile(name string, flag int, perm fs.FileMode) (vfs.File,
 // onlyCopy returns a primary without replicas, and the file layer whose hold pauses its disk.
 func onlyCopy(t *testing.T) (*testNode, *brokenFS) {
 	storage := &brokenFS{FS: vfs.OS}
-	storage.logsGoOn.Store(true)
 	prepare := func(n *testNode) {
 		n.cfg.FS = uncachedFS{storage}
 		n.cfg.DiskDeadline = shortDiskDeadline
@@ -91,24 +96,22 @@ func TestOrdersWaitForPausingDisk(t *testing.T) {
 func TestLiveHandoverWithFullIndex(t *testing.T) {
 	fakeTime(t, func(t *testing.T) {
 		storage := &brokenFS{FS: vfs.OS}
-		storage.logsGoOn.Store(true)
 		prepare := func(n *testNode) {
 			if n.name == "a" {
-				n.cfg.FS = storage
+				n.cfg.FS = uncachedFS{storage}
 				n.cfg.DiskDeadline = shortDiskDeadline
 				n.cfg.IndexMemory = 1 // the smallest index
 			}
 		}
 		a := newVerified(t, prepare, "a", "b").nodes[0]
-		client := a.device("r0")
-		defer client.Close()
+		route := a.node.worker("r0").remote.Route // the exports in fake time do not pass the gate, which a handover pauses
 		resume := storage.hold(t)
 		defer resume()
 		ended := make(chan error, 1)
 		go func() {
 			var err error
 			for off := int64(0); err == nil; off += 4096 {
-				err = client.Write(t.Context(), bytes.Repeat([]byte{1}, 4096), off)
+				err = route.Submit([]nbd.Op{{Off: off, Len: 4096, Data: bytes.Repeat([]byte{1}, 4096)}})
 			}
 			ended <- err
 		}()
