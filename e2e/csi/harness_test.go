@@ -43,7 +43,9 @@ unshare --mount --net --pid --fork --kill-child --mount-proc sh -c '
 	ip link set lo up && "$@"; exit $?' sh "$@"`
 
 func TestMain(m *testing.M) {
-	if bin == "" && os.Geteuid() == 0 {
+	_, lookErr := exec.LookPath("ip")
+	canIsolate := os.Geteuid() == 0 && lookErr == nil
+	if bin == "" && canIsolate {
 		dir, err := os.MkdirTemp("", "mars-csi-")
 		if err == nil {
 			err = realnode.Build(dir, nil, realnode.Marsd, "mars/cmd/marscsi")
@@ -110,6 +112,7 @@ type node struct {
 
 func newCluster(t testing.TB) *cluster {
 	if bin == "" {
+		testutil.Program(t, "ip")
 		testutil.Skip(t, "mounts need root")
 	}
 	testutil.DependOnSources()

@@ -35,6 +35,7 @@ func NewNetwork(t testing.TB, n int) *Network {
 	if os.Geteuid() != 0 {
 		testutil.Skip(t, "network namespaces need root")
 	}
+	testutil.Program(t, "ip")
 	id := fmt.Sprintf("me2e%d-%d", os.Getpid(), networks.Add(1))
 	w := &Network{t: t, Hub: id + "-hub"}
 	t.Cleanup(w.remove) // also if creating it fails half-way
