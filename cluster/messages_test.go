@@ -42,7 +42,11 @@ func checkReasons(t *testing.T, tree *symlinktree.Tree, node string) (stop func(
 				if e.Path != source.Link(key) || old.Code == "" || m.Lamport < begun {
 					continue
 				}
-				if _, has := s.Get(source.ReasonLink(key)); !has {
+				_, hasReason := s.Get(source.ReasonLink(key))
+				if !hasReason && key == message.KeyTree {
+					continue // the node could not write it, and peers return its links one by one; see TestUnwritableTree
+				}
+				if !hasReason {
 					t.Errorf("%s has no reason: %s", e.Path, m.Text)
 				} else if old.Code != message.Other && old.Code != message.TreeFails && old.Code != m.Reason.Code {
 					t.Errorf("%s has the reason %v, and older releases take it for %v: %s", e.Path, m.Reason, old, m.Text)

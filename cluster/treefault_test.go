@@ -66,6 +66,7 @@ func testUnwritableTree(t *testing.T) {
 		broke := time.Now()
 		for _, n := range []*testNode{b, c} {
 			n.await("knows the cause", func() bool { return n.faultOf("a") == a.cfg.Root+f.cause })
+			n.await("knows its reason", func() bool { return n.get(message.OfNode("a").ReasonLink(message.KeyTree)) != "" })
 		}
 		b.put("userspace/word", f.cause)
 		fill(t, dev, byte('1'+i))
