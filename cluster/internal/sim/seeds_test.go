@@ -41,6 +41,8 @@ func (f family) test(t *testing.T) {
 		play(t, f.count(*firstFlag, *seedsFlag))
 	case soak > 0:
 		f.playNew(t, soak)
+	case testutil.Short() && f.short == 0:
+		testutil.Long(t)
 	case testutil.Short():
 		play(t, f.count(1, f.short))
 	default:
