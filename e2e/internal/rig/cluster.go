@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"mars/internal/testkit/faultnet"
+	"mars/internal/testkit/packetline"
 	"mars/internal/testkit/schematest"
 	"mars/internal/testkit/testutil"
 )
@@ -41,6 +42,9 @@ type Cluster struct {
 	Line  *faultnet.LongLine // nil without WithLine
 	opt   clusterOptions
 
+	Packets *packetline.Line   // nil without AtSites
+	hosts   []*packetline.Host // by node
+
 	Cure   func() // removes the cause of a trouble; an operator does so after a command that why advises has shown it
 	Verify func() // checks the data after the trouble has ended
 }
@@ -48,9 +52,10 @@ type Cluster struct {
 type clusterOptions struct {
 	netns bool
 	line  bool
-	args  []string // further arguments of every marsd
-	apart bool     // only directories, no cluster and no marsd
-	mars  []int64  // size of the filesystem for each node's /mars; 0 = a directory
+	sites []packetline.Site // by node
+	args  []string          // further arguments of every marsd
+	apart bool              // only directories, no cluster and no marsd
+	mars  []int64           // size of the filesystem for each node's /mars; 0 = a directory
 }
 
 // Option is an option of NewCluster.
@@ -82,10 +87,13 @@ func NewCluster(t testing.TB, n int, opts ...Option) *Cluster {
 		o(&c.opt)
 	}
 	var addrs []string
-	if c.opt.netns {
+	switch {
+	case c.opt.sites != nil:
+		addrs = c.layPacketLine(n)
+	case c.opt.netns:
 		c.Net = NewNetwork(t, n)
 		addrs = c.Net.addrs
-	} else {
+	default:
 		addrs = LoopbackAddrs(t, n)
 	}
 	for i, addr := range addrs {

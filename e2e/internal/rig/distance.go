@@ -4,13 +4,28 @@ import (
 	"testing"
 
 	"mars/internal/testkit/faultnet"
+	"mars/internal/testkit/packetline"
 	"mars/internal/testkit/realnode"
 )
 
 // TiB is the unit of large sparse disks.
 const TiB = 1 << 40
 
-// WithLine lets all connections between the nodes cross Cluster.Line, which has no delay until the test sets one.
+// AtSites puts the nodes, in their order, at these sites of Cluster.Packets. That line has no delay until the test sets
+// one. The nodes do not know their sites.
+func AtSites(sites ...packetline.Site) Option { return func(o *clusterOptions) { o.sites = sites } }
+
+// layPacketLine creates the hosts of n nodes, and returns their addresses.
+func (c *Cluster) layPacketLine(n int) (addrs []string) {
+	c.Packets, c.hosts = packetline.ForTest(c.T, c.opt.sites[:n]...)
+	for _, h := range c.hosts {
+		addrs = append(addrs, h.Addr)
+	}
+	return addrs
+}
+
+// WithLine lets all connections between the nodes cross the proxy Cluster.Line, which has no delay until the test sets
+// one. It is for tests that count round trips; others use AtSites.
 func WithLine() Option { return func(o *clusterOptions) { o.line = true } }
 
 // Site returns the node's end of Cluster.Line: East for hosta, and West for the others.

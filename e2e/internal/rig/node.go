@@ -34,6 +34,9 @@ func NewNode(c *Cluster, i int, addr string) *Node {
 	if c.Net != nil {
 		node.Enter = c.Net.Enter(i, nil)
 	}
+	if c.Packets != nil {
+		node.Enter = c.hosts[i].Enter()
+	}
 	return &Node{Node: node, T: c.T, Cluster: c, Index: i}
 }
 
