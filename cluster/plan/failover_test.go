@@ -3,10 +3,13 @@ package plan
 import (
 	"slices"
 	"testing"
+	"time"
 
 	"mars/cluster/internal/model/auto"
 	"mars/cluster/internal/planning"
+	"mars/cluster/internal/planning/recordplan"
 	"mars/internal/format/schema"
+	"mars/logfile"
 	"mars/symlinktree"
 )
 
@@ -39,9 +42,34 @@ func TestAutomaticTakeover(t *testing.T) {
 	designated := map[string]string{"primary": "b"} // the links of a still show it as primary
 	released := with(designated, "actual-a/is-primary", "0")
 	switchedOn := leadingTree("defaults/auto-failover", `{"switch":"on"}`)
+	// standby returns the facts of b as the standby of a, which has been silent for a time.
+	standby := func(silence time.Duration, changes ...func(*recordplan.Facts)) func(*Facts) {
+		end := logfile.Position{Log: logfile.Name{Seq: 1, Host: "a"}, Offset: 100}
+		choice := &recordplan.Facts{Node: "b", Record: heldByA, Confirmed: end, QuorumAge: time.Hour,
+			Intent:  recordplan.Intent{Primary: "a", Settings: schema.FailoverSettings{Switch: schema.FailoverOn}},
+			Replica: recordplan.Replica{Replayed: end},
+			Members: []recordplan.Member{{Standby: schema.Standby{Node: "a"}, Unheard: silence}}}
+		choice.Record.Standbys = []schema.Standby{{Node: "b"}}
+		choice.Record.Limits.After = auto.DefaultAfter
+		for _, change := range changes {
+			change(choice)
+		}
+		return has(failover{Record: choice.Record, Choice: choice})
+	}
+	oldAnswer := func(f *recordplan.Facts) { f.Calls.AnswerAge = time.Hour }
+	replayLags := func(f *recordplan.Facts) { f.Replayed.Offset = 50 }
+	undecided := func(f *recordplan.Facts) { f.Calls.Undecided = true }
+	handedOver := func(f *recordplan.Facts) {
+		f.Record.Phase = schema.RoleReleased
+		f.Primary = "b"
+	}
 	runRows(t, []row{
 		// The steps of one takeover.
-		{"standby", nil, has(failover{Record: heldByA}), "update record"},
+		{"standby", nil, standby(time.Second), "update record"},
+		{"the primary is silent", nil, standby(auto.DefaultAfter, oldAnswer), "update record: ask the voters"},
+		{"the voters have answered", nil, standby(auto.DefaultAfter, replayLags), "update record: stop confirming"},
+		{"claim", nil, standby(auto.DefaultAfter), "update record: claimed by b in term 2, standbys []"},
+		{"the claim is undecided", nil, standby(auto.DefaultAfter, undecided), "update record: stop confirming"},
 		{"claimed", nil, has(failover{Record: overruling(claimed)}), "update record; take over from a pause=false; stop-fetch"},
 		{"replay stops", designated, has(failover{Record: claimed, TakeoverWritten: true}), "update record; stop-fetch; replay false"},
 		{"the old lease runs", designated, all(idle, has(failover{Record: claimed, TakeoverWritten: true})),
@@ -58,6 +86,8 @@ func TestAutomaticTakeover(t *testing.T) {
 		{"links before the promotion", designated, all(idle, has(failover{Record: claimed, MayPromote: true})),
 			"update record to promote; take over from a pause=false; say:inf-primary"},
 		{"designated without the record", released, all(idle, has(failover{Record: heldByA})), "update record to promote; say:inf-primary"},
+		{"the claim of a handover", released, all(idle, standby(0, handedOver)),
+			"update record to promote: held by b in term 2, standbys []; say:inf-primary"},
 		{"too many takeovers", nil, has(failover{Record: overruling(flapping)}), "update record; take over from a pause=true; stop-fetch"},
 		{"overruled designation", nil, has(failover{Record: overruling(held)}), "update record; designate holder"},
 

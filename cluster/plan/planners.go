@@ -49,14 +49,14 @@ func feature(plan func(*planning.Decision)) planner {
 	return always(func(d *decision) { plan(d.Decision) })
 }
 
-// run asks the planners in their order, and then passes their needs on to the role record.
+// run asks the planners in their order, and then chooses the role record for their needs.
 func (d *decision) run() {
 	for _, plan := range planners {
 		if plan(d) {
 			break
 		}
 	}
-	autoplan.RequestNeeds(d.Decision)
+	autoplan.ChooseRecord(d.Decision)
 }
 
 // shouldAttach reports whether this node has to have its disk open.

@@ -2,12 +2,15 @@ package planning
 
 import (
 	"mars/cluster/internal/model/auto"
+	"mars/cluster/internal/planning/recordplan"
 	"mars/internal/format/schema"
 )
 
 // FailoverFacts tells what follows from the role record of a resource with automatic failover.
 type FailoverFacts struct {
 	Record schema.RoleRecord
+	// Choice has the facts from which the next record follows. It is nil until the voters have answered.
+	Choice *recordplan.Facts
 	// MayPromote is set if this node is not primary yet, holds the role with a lease, and its predecessor has stopped.
 	MayPromote bool
 	NoQuorum   bool // the voters do not answer
@@ -21,6 +24,12 @@ type FailoverFacts struct {
 type RoleNeeds struct {
 	Promotes bool // they would make this node primary now
 	Alone    bool // they would give the disk content that no log has
+}
+
+// AddTo adds the needs to the state of a member.
+func (n RoleNeeds) AddTo(r *recordplan.Replica) {
+	r.Promotes = n.Promotes
+	r.NeedsAlone = r.NeedsAlone || n.Alone
 }
 
 // takesOver reports whether this node has claimed the role automatically, and is not primary yet. Then the role record

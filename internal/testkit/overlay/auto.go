@@ -23,9 +23,10 @@ func autoPatches() (list []Patch) {
 		resync = "cluster/internal/command/ops/resyncops/"
 		guard  = "cluster/internal/daemon/serve/guard/"
 		plan   = "cluster/internal/planning/autoplan/"
+		record = "cluster/internal/planning/recordplan/"
 		role   = "cluster/internal/daemon/auto/autorole/"
 	)
-	for _, dir := range []string{guard, plan, role, resync} {
+	for _, dir := range []string{guard, plan, record, role, resync} {
 		list = append(list, Patch{File: dir + "auto_mutants.go",
 			New: "package " + path.Base(dir) + `; import "os"; var autoMutant = os.Getenv("MARS_MUTANT")`})
 	}
@@ -39,8 +40,8 @@ func autoPatches() (list []Patch) {
 		add("loss-unbounded", guard+"guard.go", "<= r.MaxLoss", " || ACTIVE"),
 		add("flush-unconfirmed", guard+"guard.go", "(!r.Sync", " || ACTIVE"),
 		add("drop-without-voters", role+"rules.go", "enrolled := p.enrolled()", "; if ACTIVE && len(p.outcome.Excluded) > 0 { enrolled = nil }"),
-		add("any-member-claims", plan+"claim.go", isStandby, " || ACTIVE"),
-		add("standby-outlasts-boot", plan+"claim.go", isStandby, " || ACTIVE && slices.Contains(auto.Names(old.Standbys), f.Node)"),
+		add("any-member-claims", record+"claim.go", isStandby, " || ACTIVE"),
+		add("standby-outlasts-boot", record+"claim.go", isStandby, " || ACTIVE && slices.Contains(auto.Names(old.Standbys), f.Node)"),
 		add("start-without-voters", role+"decide.go", "o.status.NoQuorum = g.failed", "; o.permitted = ACTIVE"),
 		add("bypass-keeps-standbys", plan+"role.go", "d.Needs.Alone && !facts.Alone", " && !ACTIVE"),
 		add("tail-not-saved", resync+"rejoin.go", "if log.Size <= part.From", " || ACTIVE"),

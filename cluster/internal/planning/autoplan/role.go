@@ -1,3 +1,5 @@
+// Package autoplan connects the role record with the other planners of a resource: what it orders and permits, and how
+// their needs change it. It has no I/O and no clock.
 package autoplan
 
 import (
@@ -9,20 +11,20 @@ import (
 	"mars/cluster/internal/model/message"
 	"mars/cluster/internal/model/takeover"
 	"mars/cluster/internal/planning"
+	"mars/cluster/internal/planning/recordplan"
 	"mars/internal/format/schema"
 )
-
-// This file connects the role record with the other planners of a resource.
 
 // handoverPatience is how long a holder with a failed disk tries a live handover. It serves from a replica meanwhile.
 const handoverPatience = 2 * time.Minute
 
 // The actions of automatic failover.
 type (
-	// UpdateRecord proposes the change of the role record that Decide chooses for the needs, and publishes the record.
+	// UpdateRecord carries out the Plan that was chosen for the Needs, and publishes the present role record.
 	UpdateRecord struct {
 		planning.Routine
 		Needs planning.RoleNeeds
+		Plan  recordplan.Plan
 	}
 	// TakeOver writes the links of marsadm failover. Pause: the role moves so often that automatic failover pauses.
 	TakeOver struct {
@@ -42,6 +44,14 @@ func (a UpdateRecord) String() string {
 	}
 	if a.Needs.Alone {
 		text += " without standbys"
+	}
+	switch next := a.Plan.Next; {
+	case next != nil:
+		text += fmt.Sprintf(": %s by %s in term %d, standbys %v", next.Phase, next.Holder, next.Term, auto.Names(next.Standbys))
+	case a.Plan.Asks:
+		text += ": ask the voters"
+	case a.Plan.Claims:
+		text += ": stop confirming"
 	}
 	return text
 }
@@ -136,10 +146,17 @@ func whyWaiting(d *planning.Decision) string {
 	return "it asks the voters for the role"
 }
 
-// RequestNeeds completes a plan. UpdateRecord is its first action, because the link role-record has to be durable before
-// this node serves.
-func RequestNeeds(d *planning.Decision) {
-	if d.Parts.Failover != nil {
-		d.Actions = slices.Insert(d.Actions, 0, planning.Action(UpdateRecord{Needs: d.Needs}))
+// ChooseRecord completes a plan with the next role record, such as the claim of a takeover. UpdateRecord is the first
+// action, because the link role-record has to be durable before this node serves.
+func ChooseRecord(d *planning.Decision) {
+	if d.Parts.Failover == nil {
+		return
 	}
+	update := UpdateRecord{Needs: d.Needs}
+	if choice := d.Parts.Failover.Choice; choice != nil {
+		facts := *choice
+		d.Needs.AddTo(&facts.Replica)
+		update.Plan = recordplan.Decide(&facts)
+	}
+	d.Actions = slices.Insert(d.Actions, 0, planning.Action(update))
 }

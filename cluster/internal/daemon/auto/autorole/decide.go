@@ -7,14 +7,14 @@ import (
 	"time"
 
 	"mars/cluster/internal/model/auto"
-	"mars/cluster/internal/planning/autoplan"
+	"mars/cluster/internal/planning/recordplan"
 	"mars/device"
 	"mars/internal/format/position"
 	"mars/internal/format/schema"
 	"mars/internal/sys/wait"
 )
 
-// This file calls package autoplan, and carries out its plan. Service.mu is held in all its functions.
+// This file collects the facts for package recordplan, and carries out its plan. Service.mu is held in all its functions.
 
 // waited reports whether the predecessor of this holder has stopped serving.
 func (p *Part) waited(now time.Time) bool {
@@ -28,7 +28,7 @@ func (p *Part) waited(now time.Time) bool {
 
 // outcome is what the worker has to act on.
 type outcome struct {
-	autoplan.Plan
+	recordplan.Plan
 	permitted bool // this node may become primary
 	expired   bool // its lease has ended so long ago that a successor can serve
 	status    schema.FailoverStatus
@@ -45,36 +45,36 @@ func (o *outcome) differs(last *outcome) bool {
 // poll wakes the worker if the decision has changed without a round.
 func (p *Part) poll(now time.Time) {
 	p.report()
-	if next := p.decide(now); next.differs(&p.outcome) {
+	next := p.preview(now)
+	if next.Asks {
+		wait.TrySend(p.service.group.ask)
+	}
+	if next.differs(&p.outcome) {
 		p.Wake()
 	}
 }
 
-// decide returns what has to be done now. If that needs a fresh answer of the voters, it asks for one instead.
-func (p *Part) decide(now time.Time) (o outcome) {
+// knowsRecord reports whether the newest voters have answered.
+func (p *Part) knowsRecord() bool {
+	g := p.service.group
+	return g.ready() && p.seen.group <= g.id
+}
+
+// preview returns the outcome that a round would have now. It tells whether a round is due, and whether the plan of the
+// running one is outdated. No record that it returns is proposed.
+func (p *Part) preview(now time.Time) (o outcome) {
 	g, r := p.service.group, p.record()
 	o.status.NoQuorum = g.failed
-	if !g.ready() || p.seen.group > g.id {
+	if !p.knowsRecord() {
 		o.expired = p.expiredWithoutRecord(now)
 		o.status.Fenced = o.expired
 		return o
 	}
 	f := p.facts(now)
-	o.Plan = autoplan.Decide(&f)
-	if o.Suspects && now.Sub(g.answered) > freshAnswer {
-		wait.TrySend(g.ask)
-		o.Next = nil
-		o.Claims = o.Claims && p.term.claims && !g.failed
-	}
-	if p.proposed != nil || g.failed || (p.deposed && !r.HeldBy(p.Node)) {
-		o.Next = nil
-	}
+	o.Plan = recordplan.Decide(&f)
 	holds := r.HeldBy(p.Node) && (p.proposed == nil || p.proposed.HeldBy(p.Node))
 	keepsRole := holds && (o.Next == nil || o.Next.HeldBy(p.Node))
 	o.permitted = keepsRole && f.Waited && !p.deposed && p.rules.Leased(now)
-	if (f.Promotes || f.ClaimStamp != 0) && !holds && now.Sub(g.answered) > rereadInterval {
-		wait.TrySend(g.ask) // the holder can have failed before it has told of its release
-	}
 	p.addStatus(&o, &f, holds, now)
 	return o
 }
@@ -89,12 +89,12 @@ func (p *Part) expiredWithoutRecord(now time.Time) bool {
 }
 
 // addStatus adds to an outcome whether this node is fenced, and why it could not take over.
-func (p *Part) addStatus(o *outcome, f *autoplan.Facts, holds bool, now time.Time) {
+func (p *Part) addStatus(o *outcome, f *recordplan.Facts, holds bool, now time.Time) {
 	r := p.record()
 	lacksLease := !p.rules.Leased(now) && (f.Logging || p.service.group.failed || p.outcome.expired)
 	hasGivenUp := p.deposed && p.outcome.expired
 	o.status.Fenced = holds && (lacksLease || hasGivenUp)
-	o.expired = o.status.Fenced && slices.ContainsFunc(f.Members, func(m autoplan.Member) bool {
+	o.expired = o.status.Fenced && slices.ContainsFunc(f.Members, func(m recordplan.Member) bool {
 		return m.Silence >= r.Limits.After && slices.Contains(auto.Names(p.enrolled()), m.Node)
 	})
 	o.status.Failure = p.failure()
@@ -109,17 +109,20 @@ func (p *Part) addStatus(o *outcome, f *autoplan.Facts, holds bool, now time.Tim
 }
 
 // facts adds what the peers and the clock tell to the observation of the last round.
-func (p *Part) facts(now time.Time) autoplan.Facts {
+func (p *Part) facts(now time.Time) recordplan.Facts {
 	g, r := p.service.group, p.record()
-	f := autoplan.Facts{Node: p.Node, Record: r.RoleRecord, Intent: p.seen.Intent, Replica: p.seen.Replica, Confirmed: p.term.confirmed,
+	f := recordplan.Facts{Node: p.Node, Record: r.RoleRecord, Intent: p.seen.Intent, Replica: p.seen.Replica, Confirmed: p.term.confirmed,
 		Waited: p.waited(now), Failed: p.failure() != "", QuorumAge: now.Sub(g.returned), Candidates: p.term.candidates}
 	f.Unfit = p.unfit()
+	f.Calls = recordplan.Calls{Failed: g.failed, AnswerAge: now.Sub(g.answered), Undecided: p.proposed != nil}
+	f.Deposed = p.deposed
+	f.Claimed = p.term.claims
 	watching := later(g.awake, p.since)
 	for _, listed := range p.seen.members {
 		node := listed.node
 		from, notes := g.peer(node), p.term.other(node)
 		report, reported := p.reportOf(node)
-		m := autoplan.Member{Standby: schema.Standby{Node: node, Instance: report.Instance}, Unfit: listed.unfit, Has: report.Has,
+		m := recordplan.Member{Standby: schema.Standby{Node: node, Instance: report.Instance}, Unfit: listed.unfit, Has: report.Has,
 			Unheard: now.Sub(later(from.heard, watching)), Restarts: from.beacon.Restarts, Reported: reported,
 			Silence: now.Sub(later(from.answered, watching)), Lag: p.term.durable.Lag(report.Has, now),
 			CaughtUp: position.Reached(report.Has, notes.goal) && notes.instance == report.Instance,
@@ -157,12 +160,14 @@ func (p *Part) facts(now time.Time) autoplan.Facts {
 	return f
 }
 
-// act carries out a decision of the worker.
+// act carries out a decision of the planner.
 func (p *Part) act(o outcome, now time.Time) {
 	before := p.term.candidates
 	if o.Next != nil {
 		o.Next.Group, o.Next.Version = p.service.group.id, p.record().Version
 		p.proposed = o.Next
+	}
+	if o.Next != nil || o.Asks {
 		wait.TrySend(p.service.group.ask)
 	}
 	p.outcome = o

@@ -15,7 +15,7 @@ import (
 	"mars/cluster/internal/model/takeover"
 	"mars/cluster/internal/model/trust"
 	"mars/cluster/internal/planning"
-	"mars/cluster/internal/planning/autoplan"
+	"mars/cluster/internal/planning/recordplan"
 	"mars/device"
 	"mars/internal/format/position"
 	"mars/internal/format/schema"
@@ -26,8 +26,8 @@ import (
 
 // observation is what a round of the worker has read from the tree and the engine.
 type observation struct {
-	autoplan.Intent
-	autoplan.Replica
+	recordplan.Intent
+	recordplan.Replica
 	group        int64 // the newest one that the tree names
 	at           time.Time
 	members      []member
@@ -121,9 +121,9 @@ func (p *Part) otherMembers(s *symlinktree.Snapshot) (list []member) {
 	return list
 }
 
-func (p *Part) readIntent(s *symlinktree.Snapshot, r schema.RoleRecord) autoplan.Intent {
+func (p *Part) readIntent(s *symlinktree.Snapshot, r schema.RoleRecord) recordplan.Intent {
 	settings, primary := schema.AutoFailover.Of(p.Res).Read(s), schema.Primary.Of(p.Res).Read(s)
-	in := autoplan.Intent{Now: p.Tree.Clock().Now(), Settings: settings.V, SettingsStamp: settings.Stamp, Limits: auto.Limits(s, p.Res),
+	in := recordplan.Intent{Now: p.Tree.Clock().Now(), Settings: settings.V, SettingsStamp: settings.Stamp, Limits: auto.Limits(s, p.Res),
 		Primary: primary.V, Designation: primary.Stamp, HolderLeft: r.Active() && r.Holder != "" && planning.HasLeft(s, p.Res, r.Holder)}
 	in.Drained = lists.Filter(symlinktree.Members(s, p.Res), func(m string) bool { return takeover.Drained(s, m) })
 	in.HolderDiskFails = r.Phase == schema.RoleReleased && diskstate.Of(s, p.Res, r.Holder).Lasting && remote.HandedOver(s, p.Res, r.Holder)

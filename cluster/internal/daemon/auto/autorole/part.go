@@ -107,9 +107,13 @@ func (p *Part) failoverFacts() planning.FailoverFacts {
 		TakeoverWritten: p.designated == event,
 		DiskFailed:      p.seen.trouble.cause == schema.CauseDisk && p.seen.trouble.since != p.moved,
 	}
+	now := p.service.now()
+	if p.knowsRecord() {
+		facts.Choice = new(p.facts(now))
+	}
 	if !p.seen.Logging {
 		// Only a holder is permitted, and the needs of the planners never make a holder release the role.
-		facts.MayPromote = p.decide(p.service.now()).permitted
+		facts.MayPromote = p.preview(now).permitted
 	}
 	return facts
 }
@@ -212,7 +216,7 @@ func (p *Part) Stored(at logfile.Position) {
 func (p *Part) Execute(s *symlinktree.Snapshot, a planning.Action) (_ replica.Transition, handled bool) {
 	switch a := a.(type) {
 	case autoplan.UpdateRecord:
-		p.updateRecord(s, a.Needs)
+		p.updateRecord(s, a)
 	case autoplan.TakeOver:
 		p.takeOver(s, a)
 	case autoplan.DesignateHolder:
@@ -227,17 +231,20 @@ func (p *Part) Execute(s *symlinktree.Snapshot, a planning.Action) (_ replica.Tr
 	return nil, true
 }
 
-// updateRecord proposes the next role record, and publishes the present one. It decides and proposes under one lock,
-// because the service confirms writes and gives promises meanwhile.
-func (p *Part) updateRecord(s *symlinktree.Snapshot, needs planning.RoleNeeds) {
+// updateRecord proposes the planned role record, and publishes the present one. The service confirms writes and gives
+// promises also while the worker plans. If that has outdated the plan, the next round makes another one.
+func (p *Part) updateRecord(s *symlinktree.Snapshot, a autoplan.UpdateRecord) {
 	p.service.enter()
 	p.liftRules()
-	p.seen.Promotes = needs.Promotes
-	p.seen.NeedsAlone = p.seen.NeedsAlone || needs.Alone
+	a.Needs.AddTo(&p.seen.Replica)
 	now := p.service.now()
-	p.act(p.decide(now), now)
+	o := p.preview(now)
+	outdated := !a.Plan.SameSteps(&o.Plan)
+	if !outdated {
+		o.Plan = a.Plan
+		p.act(o, now)
+	}
 	r := p.record().RoleRecord
-	o := p.outcome
 	present := planning.FailoverFacts{Record: r, MayPromote: o.permitted, Alone: len(p.enrolled()) == 0}
 	ready := p.service.group.ready()
 	p.service.leave()
@@ -249,9 +256,9 @@ func (p *Part) updateRecord(s *symlinktree.Snapshot, needs planning.RoleNeeds) {
 	if o.expired && p.seen.Logging && rolerules.ServicesMove(s, p.Res) {
 		p.Wake() // for Collect
 	}
-	p.withdrawn = withdraws(present, p.collected, needs)
+	p.withdrawn = outdated || withdraws(present, p.collected, a.Needs)
 	// The service wakes the worker only for changes after this outcome, not for those since Collect.
-	if p.withdrawn || grants(present, p.collected, needs) {
+	if p.withdrawn || grants(present, p.collected, a.Needs) {
 		p.Wake()
 	}
 }

@@ -20,10 +20,6 @@ const (
 	swapLimit = 5 * time.Second // of one call of the arbiter
 	// slowSwap is the time of a call from which on the voters count as having been away. An election takes less.
 	slowSwap = 3 * time.Second
-	// freshAnswer is how long an answer of the voters proves that this node receives messages.
-	freshAnswer = time.Second
-	// rereadInterval is how often a member that waits for the role reads the record.
-	rereadInterval = 3 * time.Second
 )
 
 // records is what a node knows from the voters.

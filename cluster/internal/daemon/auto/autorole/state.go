@@ -41,7 +41,7 @@ type term struct {
 
 	// On the other members:
 	stored, confirmed logfile.Position // in the logs of the holder
-	claims            bool             // see autoplan.Plan
+	claims            bool             // see recordplan.Plan
 }
 
 // other is what a member notes about another one.

@@ -1,4 +1,4 @@
-package autoplan
+package recordplan
 
 import (
 	"fmt"

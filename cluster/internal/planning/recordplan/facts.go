@@ -1,6 +1,5 @@
-// Package autoplan decides how a member changes the role record of a resource, and what that record orders and
-// permits. It has no I/O and no clock.
-package autoplan
+// Package recordplan decides how a member changes the role record of a resource. It has no I/O and no clock.
+package recordplan
 
 import (
 	"time"
@@ -17,6 +16,9 @@ type Facts struct {
 	Intent
 	Replica
 	Members []Member // the other ones
+	Calls   Calls
+	Deposed bool // this node has lost the role, and still has users
+	Claimed bool // Claims of the last Plan
 
 	Confirmed  logfile.Position // this member has confirmed the logs of the holder up to here
 	Waited     bool             // the lease of the predecessor has ended
@@ -86,17 +88,11 @@ type Plan struct {
 	Next *schema.RoleRecord // to swap in; nil: the record stays
 	// Suspects is set if the plan rests on what this node has heard from its peers. The voters must have answered just before.
 	Suspects bool
+	// Asks is set if the member has to read the record from the voters again.
+	Asks bool
 	// Claims is set while the member is about to take over. It confirms no further writes.
 	Claims bool
 	// Candidates are the members for which the holder waits as for standbys, so that they can be enrolled.
 	Candidates []schema.Standby
 	Excluded   map[string]string // why each other member is neither a standby nor a candidate
-}
-
-// Decide compares the role record with the intent and the facts.
-func Decide(f *Facts) Plan {
-	if f.Record.HeldBy(f.Node) {
-		return hold(f)
-	}
-	return claim(f)
 }
