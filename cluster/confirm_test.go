@@ -165,6 +165,8 @@ func testReplayDelayByLinks(t *testing.T) {
 	const r = "r0"
 	a, b := members(t, r)
 	b.put("resource-r0/todo-b/replay-delay", "3600")
+	b.pauseFetch() // the round that stops the fetch has also seen the delay
+	b.put("resource-r0/todo-b/connect", "1")
 	before := b.diskSum()
 	c := a.device(r)
 	write(t, c, 0, []byte{9: 9, 4095: 0})
