@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"mars/cluster/internal/model/elapsed"
+	"mars/internal/format/schema"
 	"mars/logfile"
 	"mars/symlinktree"
 )
@@ -86,7 +87,41 @@ func (c *Context) writtenAt(at logfile.Position) (stamp time.Time, exact, ok boo
 
 // Lag returns the age, in seconds, of the oldest write that host lacks: in its logs ("fetch"), or on its disk
 // ("replay"). For "alive" it returns how much older its last heartbeat is than that of the designated primary.
+// Writes that are in no log count, too.
 func (c *Context) Lag(host, what string) (seconds float64, known bool) {
+	seconds, known = c.loggedLag(host, what)
+	if what == "alive" {
+		return seconds, known
+	}
+	if age, lacks := c.unloggedAge(host); lacks {
+		return max(0, seconds, age.Seconds()), true
+	}
+	return seconds, known
+}
+
+// unloggedAge returns how long ago the first gap after the position of host began. The links do not tell when the first
+// write of a gap came, so it can be younger.
+func (c *Context) unloggedAge(host string) (age time.Duration, lacks bool) {
+	if c.BehindHole(host) == "" {
+		return 0, false
+	}
+	position := c.Amounts(host).ReplayNr
+	var began symlinktree.Stamp
+	for at, e := range schema.Version.Row.In(c.Tree.List(c.Resource().Dir())) {
+		v, err := symlinktree.ParseVersion(e.Value)
+		isLaterGap := err == nil && v.Digest == symlinktree.ZeroDigest && at.Seq > position
+		if isLaterGap && (began == 0 || e.Stamp < began) {
+			began = e.Stamp
+		}
+	}
+	if began == 0 { // its link is deleted
+		began = c.StampOf(host, "replay")
+	}
+	return c.Age(began), true
+}
+
+// loggedLag is Lag for the writes that are in a log.
+func (c *Context) loggedLag(host, what string) (seconds float64, known bool) {
 	p := c.Designated()
 	a := c.Amounts(host)
 	if p == "" {

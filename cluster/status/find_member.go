@@ -98,9 +98,15 @@ func (x *finder) replicaLag(m ReplicaReport, limits *Limits) {
 		f.Worse(late)
 	} else if f := x.paused(m.Host); f != nil {
 		f.Worse(late)
-	} else if late > Info && !diverged(x.c.history(), m.Host, x.Designated()) { // the split brain is the cause
+	} else if late > Info && !x.isLagExplained(m.Host) {
 		x.behind(m).Worse(late)
 	}
+}
+
+// isLagExplained reports whether another finding has the cause of a member's lag: a split brain, or a gap.
+func (x *finder) isLagExplained(member string) bool {
+	reportsGap := x.r.Role == "Primary" || x.r.BehindHole != nil
+	return diverged(x.c.history(), member, x.Designated()) || (reportsGap && x.c.BehindHole(member) != "")
 }
 
 // logsKept is the part of an effect that does not hold for a copy that is given up.

@@ -222,9 +222,9 @@ func (x *finder) replay() {
 	}
 }
 
-// amounts reports a secondary that is too far behind.
+// amounts reports a secondary that is too far behind. One before a gap has a condition that tells more.
 func (x *finder) amounts() {
-	if x.r.Role != "Secondary" {
+	if x.r.Role != "Secondary" || x.r.BehindHole != nil {
 		return
 	}
 	limits, link := x.c.ResourceLimits(), schema.Replay.Of(x.Res, x.Host).Path
@@ -244,6 +244,9 @@ func (x *finder) amounts() {
 // missingLogAge describes how much of the log host lacks. rest is the number of known bytes that it lacks. lacks: a
 // failover would lose more than the writes that are always in transit.
 func (x *finder) missingLogAge(host string, rest int64) (lacks bool, text string) {
+	if x.c.BehindHole(host) != "" {
+		return true, ""
+	}
 	if rest == 0 {
 		return false, "complete"
 	}
@@ -261,7 +264,8 @@ func (c *Context) replayDelay(host string) float64 {
 
 // BehindSeconds returns how many seconds the disk is behind the primary; 0 if it lacks no known writes.
 func (r *Report) BehindSeconds() float64 {
-	if r.Fetch.Rest+r.Replay.Rest > 0 && r.Replay.Lag != nil {
+	lacksWrites := r.Fetch.Rest+r.Replay.Rest > 0 || r.BehindHole != nil
+	if lacksWrites && r.Replay.Lag != nil {
 		return *r.Replay.Lag
 	}
 	return 0

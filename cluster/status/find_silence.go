@@ -45,7 +45,7 @@ func (x *finder) primarySilent() bool {
 var lostPrimaryLimit = Limit{10, 30}
 
 // lostPrimary rates the silence of the primary while no other member serves the resource. It also reports that silence on
-// a member whose own warning has hidden it.
+// a member whose own condition has hidden it.
 func (x *finder) lostPrimary() {
 	p := x.Designated()
 	if !slices.Contains(x.Members, p) || !x.Silent(p) {
@@ -55,9 +55,10 @@ func (x *finder) lostPrimary() {
 	if awaited || slices.ContainsFunc(x.r.ActualPrimaries, func(m string) bool { return !x.Silent(m) }) {
 		return
 	}
-	if !slices.ContainsFunc(x.Findings, func(f finding.Finding) bool { return f.Severity == Critical }) {
-		x.primarySilent()
+	if !slices.ContainsFunc(x.Findings, isLostPrimary) && x.syncAwaitsPrimary() {
+		delete(x.reported, p) // that finding names the silence, but not the outage
 	}
+	x.primarySilent()
 	k := x.c.Contact(p)
 	limit := x.c.ResourceLimits().Silent
 	if limit == DefaultLimits().Silent {
@@ -70,10 +71,42 @@ func (x *finder) lostPrimary() {
 		k.Silence = m.Silent[p].For
 	}
 	for i, f := range x.Findings {
-		if slices.Contains(lostPrimaryConditions, f.Name) {
+		if isLostPrimary(f) {
 			x.Findings[i].Worse(limit.Rising(k.Silence.Seconds()))
 		}
 	}
+	x.putOutageFirst()
+}
+
+func isLostPrimary(f finding.Finding) bool { return slices.Contains(lostPrimaryConditions, f.Name) }
+
+func (x *finder) syncAwaitsPrimary() bool {
+	return slices.ContainsFunc(x.Findings, func(f finding.Finding) bool { return f.Name == "sync-waiting" })
+}
+
+// putOutageFirst moves the finding about a lost primary before those whose actions need that primary, and postpones
+// these actions.
+func (x *finder) putOutageFirst() {
+	at := slices.IndexFunc(x.Findings, isLostPrimary)
+	if at < 0 {
+		return
+	}
+	outage := x.Findings[at]
+	first := at
+	for i := range x.Findings {
+		f := &x.Findings[i]
+		copiesPrimary := f.Action == "marsadm invalidate "+string(x.Res) && !x.SplitBrain()
+		if !copiesPrimary && f.Name != "emergency" {
+			continue
+		}
+		if copiesPrimary {
+			f.Effect += ". When " + x.Designated() + " is back, run on " + f.On + ": " + f.Action
+		}
+		f.Action = outage.Action
+		f.On = outage.On
+		first = min(first, i)
+	}
+	x.Findings = slices.Insert(slices.Delete(x.Findings, at, at+1), first, outage)
 }
 
 // archivePause is how long a drained node can be off until its archives are reported as behind.

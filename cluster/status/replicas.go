@@ -76,7 +76,7 @@ func (c *Context) Replicas(host string) []ReplicaReport {
 			rest := c.Amounts(m).WorkRest()
 			r.RestBytes, r.State = &rest, c.replicaState(m)
 			if lag, known := c.Lag(m, "replay"); known {
-				if rest == 0 {
+				if rest == 0 && c.BehindHole(m) == "" {
 					lag = 0
 				}
 				r.Lag = &lag

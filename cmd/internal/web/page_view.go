@@ -323,6 +323,8 @@ func stateText(m status.MemberSummary) string {
 			behind = status.AgeText(*m.Lag)
 		}
 		words = append(words, behind+" behind")
+	} else if m.Lag != nil && *m.Lag > 0 { // it lacks writes that are in no log
+		words = append(words, status.AgeText(*m.Lag)+" behind")
 	}
 	if st.ReplayDelay > 0 && m.Rest != nil && *m.Rest > 0 {
 		words = append(words, "delayed by "+status.SpanText(st.ReplayDelay))

@@ -69,9 +69,12 @@ func (r *safetyRow) replicaCell() (c cell) {
 	return c
 }
 
-// briefState returns the state of a replica without its lag; empty if the replica itself is as usual.
+// briefState returns the state of a replica without its lag in the log; empty if the replica itself is as usual.
 func (p *page) briefState(r status.ResourceSummary, m status.MemberSummary) cell {
-	m.Rest = nil
+	if m.Rest != nil && *m.Rest > 0 {
+		m.Rest = nil
+		m.Lag = nil
+	}
 	c := p.replicaState(r, m)
 	switch {
 	case c.text == upToDate, c.text == primaryUnreachable:

@@ -353,6 +353,8 @@ func memberState(m status.MemberSummary, worst status.Severity) (text, colour st
 			words = append(words, ageText(*m.Lag))
 		}
 		words = append(words, size(*m.Rest)+" behind")
+	} else if m.Lag != nil && *m.Lag > 0 { // it lacks writes that are in no log
+		words = append(words, ageText(*m.Lag)+" behind")
 	}
 	text = cmp.Or(strings.Join(words, ", "), upToDate)
 	if delay := delayOf(m); delay > 0 {
