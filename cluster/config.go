@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"mars/cluster/internal/daemon/peers"
+	"mars/cluster/internal/planning"
 	"mars/cluster/space"
 	"mars/device"
 	"mars/device/kernel"
@@ -52,7 +53,7 @@ type Config struct {
 	Reserves      space.Reserves  // free space of the file system of Root below which each level up to emergency mode begins
 	Emergency     bool            // true: a primary without space for its log enters emergency mode; false: its clients get errors
 	Throttle      device.Throttle // slows large writes down while that file system fills
-	LogRotateSize int64           // bytes at which a primary starts its next log, 0 = only on demand
+	LogRotateSize int64           // bytes at which a primary starts its next log at the latest, 0 = only on demand or for space
 	SnapshotDir   string          // directory for the data of new snapshots; "" = inside Root
 	MaxLinks      int             // number of links from which on the tree takes no new ones from peers; 0 = a million
 
@@ -158,7 +159,7 @@ func DefaultConfig(root, node string) Config {
 		SecretFile:    "/etc/mars/secret",
 		NBDDir:        "/run/mars",
 		LogFormat:     LogNative,
-		LogRotateSize: 32 << 30, // the original's logrot_auto_gb
+		LogRotateSize: planning.DefaultRotateSize,
 		MaxLinks:      defaultMaxLinks,
 		Gossip:        true,
 		Reserves:      space.DefaultReserves(),

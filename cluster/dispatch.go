@@ -104,6 +104,8 @@ func (n *Node) dispatchNodeLink(ctx context.Context, at schema.Place) (handled b
 		n.wakeAll()
 	case at.Row == schema.Target.Row || at.Row == schema.MeetsWishes.Row || (at.Row == schema.Drained.Row && !own):
 		n.wakeWishes()
+	case at.Row == schema.LogRoom.Row || at.Row == schema.SpaceLevel.Row:
+		n.wakeResourcesOf(at.Host)
 	case at.Row == schema.Time.Row:
 		n.peers.NoteHeartbeat(at.Host)
 	case at.Dir == schema.HostDefaultsDir.Row && own:

@@ -71,6 +71,7 @@ type Node struct {
 	gate         *gate.Gate
 	auto         *autorole.Service
 	space        *space.Watch
+	spaceDue     chan struct{} // see measureSpaceSoon
 	pageCache    *pagecache.Budget
 	transfers    *window.Budget // memory of full syncs, repairs, rewinds and moves
 	verifiers    verifier.Shared
@@ -108,6 +109,7 @@ func NewNode(cfg Config) (*Node, error) {
 		waiting:      make(chan struct{}),
 		workers:      make(map[symlinktree.Resource]*worker),
 		space:        space.NewWatch(cfg.Reserves, cfg.Emergency),
+		spaceDue:     make(chan struct{}, 1),
 	}
 	n.filter.Log = n.log
 	n.filter.KeepIn(cfg.FS, cfg.Root, schema.HostLastValidFile.Of(cfg.Node).Path)

@@ -12,7 +12,6 @@ import (
 	"mars/internal/format/schema"
 	"mars/internal/sys/logkey"
 	"mars/internal/sys/vfs"
-	"mars/internal/sys/wait"
 	"mars/symlinktree"
 )
 
@@ -27,8 +26,22 @@ func (n *Node) inheritLevel() {
 func (n *Node) watchSpace(ctx context.Context) {
 	tick := time.NewTicker(n.cfg.SpaceInterval)
 	defer tick.Stop()
-	for wait.For(ctx, tick.C) == nil {
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-tick.C:
+		case <-n.spaceDue:
+		}
 		n.lookAtSpace()
+	}
+}
+
+// measureSpaceSoon makes watchSpace check the free space before its next period. It does not block.
+func (n *Node) measureSpaceSoon() {
+	select {
+	case n.spaceDue <- struct{}{}:
+	default:
 	}
 }
 
@@ -46,6 +59,7 @@ func (n *Node) lookAtSpace() {
 	}
 	level, was, changed := n.space.Look(free, total, time.Now())
 	n.publishSpace(level, free, total)
+	n.publishLogRoom(workers, free, total)
 	if level != was {
 		n.log.Warn("space on the file system of the logs", logkey.Root, n.cfg.Root, "level", level, "was", was, "free", free, "total", total)
 	}

@@ -67,6 +67,7 @@ type worker struct {
 	hold      *past.Holder
 	fetch     *fetch.Fetcher
 	logs      *logFiles
+	room      *roomPart
 	ages      *logAges
 	versions  *versionLinks
 	own       *ownLogs
@@ -150,6 +151,7 @@ func newWorker(n *Node, r symlinktree.Resource) *worker {
 		Watcher: w.auto,
 	})
 	w.logs = &logFiles{resource: res, fetch: w.fetch, pageCache: n.pageCache, rewriteRetry: retry}
+	w.room = &roomPart{local: w.Local, measure: n.measureSpaceSoon}
 	w.ages = &logAges{resource: res, peers: n.peers}
 	w.versions = &versionLinks{resource: res, fetch: w.fetch}
 	w.own = &ownLogs{resource: res, versions: w.versions}

@@ -30,6 +30,7 @@ func (w *worker) listParts() []replica.Part {
 		wishPart{wisher: w.wisher},
 		pastPart{resource: w.resource, past: w.past, devices: w.device, step: &w.step, alone: w.auto.Alone},
 		archivePart{archiver: w.archiver},
+		w.room,
 		fetchPart{fetcher: w.fetch},
 		syncPart{syncer: w.sync, limit: w.n.syncLimit},
 		rescuePart{replicas: w.replicas},

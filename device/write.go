@@ -32,6 +32,12 @@ func (b backend) RecheckFlushes() { b.confirm.Recheck() }
 // LogEnd is the function LogEnd.
 func (b backend) LogEnd() logfile.Position { return LogEnd(b.Engine) }
 
+// LimitLog announces the size at which marsd rotates the log; see logging.Log.SetLimit.
+func (b backend) LimitLog(size int64, reached func()) { b.logging.SetLimit(size, reached) }
+
+// LogLimit returns the size of LimitLog.
+func (b backend) LogLimit() int64 { return b.logging.Limit() }
+
 // Submit logs ops in this order. When it returns nil, all are written to the log, with DurabilityAlways also synced,
 // and reads see them. After an error none is acknowledged, and each may or may not have happened.
 //

@@ -123,6 +123,7 @@ func (d *decision) Serve() {
 		return
 	}
 	d.purge()
+	d.limitLog()
 	if volumeplan.LogLayout(d.Decision) {
 		return
 	}
@@ -145,15 +146,14 @@ func (d *decision) Serve() {
 		d.Transition(ReplaceRemoved{Log: next})
 		return
 	}
-	if d.Facts.Withheld && !d.Facts.Exported {
-		return // the writes of a rewind stay in the log that has its mark
+	if d.writesRewind() {
+		return
 	}
 	if d.Facts.Dirty && d.Device.OpenCount == 0 && !d.servesOpening(d.Facts.Node) {
 		d.Emit(StartWriteback{}) // a handover waits for the disk of this node
 	}
 	_, asked := d.Facts.FindLog(next) // marsadm log-rotate creates an empty file
-	large := d.Facts.RotateSize > 0 && d.Facts.LogSize >= d.Facts.RotateSize
-	if asked || large || d.makeRoom() || d.History.Beside(cur) || d.hidesFork() {
+	if asked || d.isLogLarge() || d.makeRoom() || d.History.Beside(cur) || d.hidesFork() {
 		d.rotate(next)
 	}
 }

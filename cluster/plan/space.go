@@ -97,28 +97,6 @@ func (d *decision) logAfterGap() logfile.Name {
 	return logfile.Name{Seq: n + HoleDistance, Host: d.Facts.Node}
 }
 
-// purge deletes logs that no member needs. A primary deletes them on all nodes, a secondary deletes only its copies.
-// Even if the writer of a log is alive, logs that members need stay: the writer can fail before they have fetched them.
-func (d *decision) purge() {
-	sp := d.Facts.Space
-	primary := d.Facts.Mode == ModeLogging
-	hasRoom := sp.Level < space.LevelWarn && !sp.Near && !sp.Emergency && !d.isFilled()
-	keepsCopies := !primary && sp.Level < space.LevelPurge
-	if hasRoom || keepsCopies {
-		return
-	}
-	needs := d.History.Needs()
-	var list []logfile.Name
-	for _, l := range d.Facts.Logs {
-		if !needs.Has(l.Name.Seq) && l.Name.Seq < d.Facts.Current.Seq && (primary || l.Name.Host != d.Facts.Node) {
-			list = append(list, l.Name)
-		}
-	}
-	if len(list) > 0 {
-		d.Emit(Purge{Logs: list, Everywhere: primary})
-	}
-}
-
 // keptFor names the member for which this node keeps logs that it has replayed itself, with advice; empty if there is
 // none.
 func (d *decision) keptFor() string {
@@ -131,34 +109,6 @@ func (d *decision) keptFor() string {
 		}
 	}
 	return ""
-}
-
-// makeRoom reports whether to rotate the log so that the old one can be deleted. This helps only if all members are in
-// the current log and if that is large enough. A clone or a restore waits for the members instead.
-func (d *decision) makeRoom() bool {
-	sp := d.Facts.Space
-	short := sp.Level >= space.LevelWarn || sp.Near
-	if d.isFilled() {
-		return d.Facts.LogSize >= cloneRotate || (short && d.Facts.LogSize >= minRotate)
-	}
-	if !short || d.Facts.LogSize < max(minRotate, sp.Free/8) {
-		return false
-	}
-	needs := d.History.Needs()
-	return needs.Known && !slices.ContainsFunc(needs.List, func(m history.Need) bool { return m.From < d.Facts.Current.Seq })
-}
-
-// Sizes of logs in bytes; see makeRoom.
-const (
-	minRotate   = 1 << 20
-	cloneRotate = 256 << 20
-)
-
-// isFilled reports whether all data of a clone or a restore passes through the log. Such logs are small and deleted
-// early, because another member can have less space than the primary.
-func (d *decision) isFilled() bool {
-	order, _ := schema.CloneOf(d.Tree, d.Res)
-	return order.Token != ""
 }
 
 // laterGap returns a host whose history has a gap after the position of this node. If there is a head, only that

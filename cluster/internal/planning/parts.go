@@ -8,6 +8,7 @@ type PartFacts struct {
 	Failover *FailoverFacts // nil: the resource needs no role record
 	Remote   *RemoteFacts   // nil: unknown
 	Rewind   RewindFacts
+	LogLimit *LimitLog // the one in force; nil: there is no engine
 
 	// FuseUnwanted is set if a device of marsadm attach-fuse is not requested any more, or the kernel can replace it.
 	FuseUnwanted bool

@@ -139,7 +139,8 @@ func (s *Settings) nbdFlags(f *pflag.FlagSet) {
 func (s *Settings) logFlags(f *pflag.FlagSet) {
 	c := &s.Node
 	f.Var(text(&c.Durability, parseDurability), "durability", "when a write is acknowledged: flush, always or none")
-	f.Var(size(&c.LogRotateSize, 0), "log-rotate-size", "size at which a primary starts its next logfile; 0 = only on demand")
+	f.Var(size(&c.LogRotateSize, 0), "log-rotate-size",
+		"size at which a primary starts its next logfile, unless a member has too little space; 0 = only on demand")
 	f.Var(choice(&c.LogFormat, cluster.LogNative, cluster.LogKernel), "log-format",
 		"native, or kernel: logs that a kernel MARS can replay (larger with TRIM; whole sectors only)")
 	f.Var(input.NewFlag(&c.Reserves, "amounts", cluster.ParseReserves, plain), "space-reserve",

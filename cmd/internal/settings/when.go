@@ -27,7 +27,7 @@ var When = map[string]string{
 	"nbd-block-size":               "the disk had another block size where it was partitioned",
 	"nbd-connections":              "one device has many users at once",
 	"durability":                   "each write has to survive a power cut without a FLUSH (`always`), or none has to (`none`)",
-	"log-rotate-size":              "`/mars` is small: logs are deleted as a whole",
+	"log-rotate-size":              "you want another size than a sixteenth of the smallest `/mars`",
 	"log-format":                   "you will go back to the kernel module",
 	"space-reserve":                "`/mars` has other users, or is very small or large",
 	"max-links":                    "`status` reports `many-links`, and the cluster needs that many",

@@ -37,6 +37,7 @@ var batches = sync.Pool{New: func() any { return new(batch) }}
 
 // submit logs ops in this order.
 func (l *Log) submit(ops []request.Op) error {
+	l.obeyLimit()
 	b := batches.Get().(*batch)
 	defer func() {
 		clear(b.entries)

@@ -79,6 +79,7 @@ type Log struct {
 	starts      uint64      // how often a log was started, except by Rotate
 	failed      atomic.Pointer[logFailure]
 
+	limit   atomic.Pointer[sizeLimit]
 	sync    syncer
 	watches watches // of rewrites
 }

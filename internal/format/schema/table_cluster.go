@@ -79,6 +79,9 @@ var (
 	SpaceLevel = ofHost("actual-H/emergency", count, marsd, 0, "how full the file system of the tree is, 0 to 4; 4 begins emergency mode")
 	RestSpace  = ofHost("actual-H/rest-space", count, marsd, 0, "GiB of free space without the reserves")
 	TotalSpace = ofHost("actual-H/total-space", count, marsd, 0, "GiB of total space without the reserves")
+	LogRoom    = ofHost("actual-H/log-room", jsonType[Room]("JSON object"), marsd, Ours,
+		"`bytes` that the logs on H can take in a file system of `total` bytes, both within an eighth. `short`: H needs the space "+
+			"of replayed logs, which its `resources` share. It is valid while `capability` is")
 	UsedInodes = ofHost("actual-H/used-inodes", count, marsd, Ours,
 		"percent of the inodes in use in the file system of the tree; missing if it has no limit")
 	UsedLogDigest      = ofHost("actual-H/used-log-digest", count, marsd, 0, "mask of the digest that H uses in logs")
@@ -101,6 +104,14 @@ var (
 type SentBytes struct {
 	Content int64 `json:"content"`
 	Line    int64 `json:"line"`
+}
+
+// Room is the value of the link LogRoom.
+type Room struct {
+	Bytes     int64 `json:"bytes"` // the logs, and what they can still take until fetch stops or an emergency limit is reached
+	Total     int64 `json:"total"` // the size of the file system
+	Short     bool  `json:"short,omitempty"`
+	Resources int   `json:"resources,omitempty"` // only with Short
 }
 
 // Capable is the value of the link Capability.

@@ -1,0 +1,83 @@
+// Package logroom tells how much room the members of a resource have for logs, and which size of a log follows from
+// that. Logs are deleted as a whole, so each one has to be a small part of the smallest room.
+package logroom
+
+import (
+	"mars/cluster/internal/model/buildtag"
+	"mars/cluster/space"
+	"mars/internal/format/schema"
+)
+
+// Measurement describes the file system of the logs on one node. Amounts are in bytes.
+type Measurement struct {
+	Free, Total    int64
+	Logs           int64 // of all resources
+	Resources      int
+	Reserves       space.Reserves
+	EmergencyLimit int64 // the highest one, in percent
+	Low            bool  // a level is reached, or an emergency limit is near
+}
+
+// usable returns how much the logs can grow until fetch stops, or an emergency limit is reached.
+func (m Measurement) usable() int64 {
+	if m.EmergencyLimit > 0 {
+		rest, all := m.Reserves.Rest(m.Free, m.Total)
+		return max(0, rest-all/100*m.EmergencyLimit)
+	}
+	stopping := m.Reserves
+	clear(stopping[:space.LevelFetch-1])
+	rest, _ := stopping.Rest(m.Free, m.Total)
+	return rest
+}
+
+// Room returns what the node publishes after the measurement. Small changes keep the published value, because each new
+// one wakes the resources of all members.
+func (m Measurement) Room(published schema.Room) schema.Room {
+	bytes := min(m.Logs+m.usable(), m.Total)
+	shortFrom := bytes / 2
+	if published.Short {
+		shortFrom = bytes / 8 * 3
+	}
+	room := schema.Room{Bytes: steady(published.Bytes, bytes), Total: steady(published.Total, m.Total)}
+	if m.Low || m.Logs > shortFrom {
+		room.Short = true
+		room.Resources = m.Resources
+	}
+	return room
+}
+
+// steady returns the published amount unless the measured one differs from it by more than an eighth.
+func steady(published, measured int64) int64 {
+	if max(published-measured, measured-published) <= published/8 {
+		return published
+	}
+	return measured
+}
+
+// assumedRoom is the room of an older release that has less than the 1 GiB which its links can show.
+const assumedRoom = 128 << 20
+
+// Of returns the room of a host. For a release before 0.6 it is an estimate from the links of the original.
+func Of(t schema.Getter, host string) (room schema.Room, known bool) {
+	if buildtag.Has(t, host, buildtag.Level06) {
+		room = schema.LogRoom.Of(host).Get(t)
+		return room, room.Total > 0
+	}
+	gib, known := schema.TotalSpace.Of(host).Lookup(t)
+	total := max(gib<<30, assumedRoom)
+	return schema.Room{Bytes: total, Total: total, Short: schema.SpaceLevel.Of(host).Get(t) >= space.LevelWarn}, known
+}
+
+// LogsPerRoom is how many logs of the regular size fill a room.
+const LogsPerRoom = 16
+
+// LogSize returns the regular size of a log for a room. If other files fill the file system, a sixteenth of it still
+// counts as room: otherwise a member that fetches nothing would cause countless logs.
+func LogSize(room schema.Room) int64 {
+	return max(room.Bytes, room.Total/16) / LogsPerRoom
+}
+
+// Share returns how much replayed log one resource may keep in a room that is short.
+func Share(room schema.Room) int64 {
+	return min(room.Bytes/4, room.Total/8/int64(max(1, room.Resources)))
+}

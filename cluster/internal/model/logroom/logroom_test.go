@@ -1,0 +1,39 @@
+package logroom
+
+import (
+	"testing"
+
+	"mars/cluster/space"
+	"mars/internal/format/schema"
+)
+
+func TestRoom(t *testing.T) {
+	ample := func(bytes int64) schema.Room { return schema.Room{Bytes: bytes, Total: 10000} }
+	short := func(bytes int64) schema.Room {
+		return schema.Room{Bytes: bytes, Total: 10000, Short: true, Resources: 3}
+	}
+	for _, c := range []struct {
+		name            string
+		measured        Measurement
+		published, want schema.Room
+	}{
+		{"empty", Measurement{Free: 10000}, schema.Room{}, ample(9800)},
+		{"logs below half", Measurement{Free: 5200, Logs: 4800}, ample(9800), ample(9800)},
+		{"logs above half", Measurement{Free: 5000, Logs: 5000}, ample(9800), short(9800)},
+		{"a little less again", Measurement{Free: 5200, Logs: 4800}, short(9800), short(9800)},
+		{"much less again", Measurement{Free: 7000, Logs: 3000}, short(9800), ample(9800)},
+		{"a small foreign file", Measurement{Free: 9000}, ample(9800), ample(9800)},
+		{"a large foreign file", Measurement{Free: 2000, Logs: 100}, ample(9800), ample(1900)},
+		{"... and logs", Measurement{Free: 1000, Logs: 1100}, ample(1900), short(1900)},
+		{"a level", Measurement{Free: 350, Low: true}, ample(9800), short(150)},
+		{"an emergency limit", Measurement{Free: 9000, Logs: 1000, EmergencyLimit: 80}, ample(9800), short(1920)},
+	} {
+		m := c.measured
+		m.Total = 10000
+		m.Resources = 3
+		m.Reserves = space.DefaultReserves()
+		if got := m.Room(c.published); got != c.want {
+			t.Errorf("%s: %+v, want %+v", c.name, got, c.want)
+		}
+	}
+}
