@@ -108,8 +108,8 @@ func (c *Context) unloggedAge(host string) (age time.Duration, lacks bool) {
 	position := c.Amounts(host).ReplayNr
 	var began symlinktree.Stamp
 	for at, e := range schema.Version.Row.In(c.Tree.List(c.Resource().Dir())) {
-		v, err := symlinktree.ParseVersion(e.Value)
-		isLaterGap := err == nil && v.Digest == symlinktree.ZeroDigest && at.Seq > position
+		v, ok := c.history().Link(at.Host, at.Seq)
+		isLaterGap := ok && v.IsHole() && at.Seq > position
 		if isLaterGap && (began == 0 || e.Stamp < began) {
 			began = e.Stamp
 		}
