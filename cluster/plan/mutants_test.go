@@ -13,7 +13,7 @@ func TestAgreementMutants(t *testing.T) {
 	for _, m := range []struct{ name, file, old, new string }{
 		{"marsadm counts logs of another branch", "cluster/status/amounts.go", "n = min(n, p.End)", "n = max(n, 0)"},
 		{"marsadm sees a gap in an abandoned history", "cluster/history/way.go", "ok && head != host {", "ok && head == host {"},
-		{"marsd deletes what a member can still replay", "cluster/plan/space.go", "!needs.Has(l.Name.Seq) && l.Name.Seq < d.Facts.Current.Seq", "needs.Known && l.Name.Seq < d.Facts.Current.Seq"},
+		{"marsd deletes what a member can still replay", "cluster/plan/logsize.go", "onDisk && !needs.Has(l.Name.Seq)", "onDisk && needs.Known"},
 	} {
 		t.Run(m.name, func(t *testing.T) {
 			testutil.Detects(t, overlay.Patch{File: m.file, Old: m.old, New: m.new}, "-run=TestMarsdAgreesWithMarsadm", "-history.seeds=100")
