@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"mars/cluster/internal/daemon/replica"
+	"mars/cluster/internal/planning"
 	"mars/cluster/plan"
 	"mars/internal/format/schema"
 	"mars/internal/sys/logkey"
@@ -15,6 +16,9 @@ import (
 // act executes one action. Actions that wait for the disk or the log run in the background, one at a time. The others
 // run here; of them only StopFetch can block, until the copy is synced.
 func (w *worker) act(s *symlinktree.Snapshot, a plan.Action) {
+	if planning.IsWork(a) {
+		w.Log.Debug("step", logkey.Action, a.String())
+	}
 	for _, p := range w.parts {
 		background, handled := p.Execute(s, a)
 		if background != nil {
@@ -128,11 +132,4 @@ func (w *worker) executeNow(a plan.Action) error {
 		panic(fmt.Sprintf("no executor for %T", a))
 	}
 	return nil
-}
-
-// cutCopy is refetchTail for a fetch that has found a damaged record at the end of the copy.
-func (w *worker) cutCopy(log logfile.Name, at int64) {
-	if w.step.name == "" && w.Engine() != nil {
-		w.act(w.Links(), plan.RefetchTail{Log: log, At: at})
-	}
 }

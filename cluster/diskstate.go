@@ -7,11 +7,9 @@ import (
 
 	"mars/cluster/internal/model/diskstate"
 	"mars/cluster/internal/model/message"
-	"mars/cluster/internal/planning"
 	"mars/cluster/plan"
 	"mars/device"
 	"mars/internal/format/schema"
-	"mars/symlinktree"
 )
 
 // The times between two estimates of the reserve, and before the first one.
@@ -80,21 +78,4 @@ func exceptDiskFailure(err error) error {
 		return nil
 	}
 	return err
-}
-
-// diskWaiter is the device.Space of an engine, whose requests can wait for a failed disk.
-type diskWaiter interface{ WaitForDisk(waits bool) }
-
-// configureDiskWaits lets requests wait for a failed disk, unless they would keep this node from giving up the role, or
-// marsd from stopping. The requests of a device with a known user get no error at a stop: it is left to the next marsd.
-func (w *worker) configureDiskWaits(s *symlinktree.Snapshot, f *plan.Facts) {
-	eng := w.Engine()
-	if eng == nil {
-		return
-	}
-	designated := schema.Primary.Of(w.Res).Is(s, w.Node)
-	deviceEnds := w.Closing.Load() && w.step.name == (plan.Demote{}).String()
-	remote := planning.PartsOf(f).Remote
-	handsOver := remote != nil && remote.Live.Running != nil
-	device.SpaceOf(eng).(diskWaiter).WaitForDisk(designated && !handsOver && !deviceEnds)
 }

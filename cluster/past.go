@@ -26,9 +26,6 @@ import (
 	"mars/transport"
 )
 
-// rewindReason is why new clients are refused.
-const rewindReason = "the device is being rewound"
-
 // pastPart connects the past with the role and the device.
 type pastPart struct {
 	replica.NopPart
@@ -41,15 +38,17 @@ type pastPart struct {
 
 // Collect counts the users of a device for whose removal a rewind waits.
 func (p pastPart) Collect(_ *symlinktree.Snapshot, f *plan.Facts) {
-	awaitsClose := f.Withheld && p.past.WantsClosed()
+	facts := &planning.PartsOf(f).Rewind
+	facts.Wanted = p.past.WantsClosed()
+	awaitsClose := f.Withheld && facts.Wanted
 	if f.Busy != "" || !awaitsClose || !p.devices.Exported() {
 		return
 	}
-	p.devices.Reserve(rewindReason)
+	p.devices.Reserve(pastplan.RewindReason)
 	var now plan.Facts // counted again, because no client can connect any more
 	p.devices.Facts(&now)
-	inUse := now.OpenCount > 0 || len(remote.Openings(p.Links(), p.Res)) > 0
-	planning.PartsOf(f).Rewind = planning.RewindFacts{AwaitsClose: true, InUse: inUse}
+	facts.AwaitsClose = true
+	facts.InUse = now.OpenCount > 0 || len(remote.Openings(p.Links(), p.Res)) > 0
 }
 
 func (p pastPart) Execute(_ *symlinktree.Snapshot, a plan.Action) (replica.Transition, bool) {

@@ -63,7 +63,7 @@ func (w *worker) publish(s *symlinktree.Snapshot, f plan.Facts, msgs message.Set
 	w.publishSlowRequest()
 	w.publishDamage(s, f, st)
 	w.publishDiskState(msgs, st)
-	w.publishSyncMode(s, msgs, st)
+	w.syncMode.Publish(s, msgs, st)
 	if w.step.name == "" && f.Mode != plan.ModeDetached && !w.n.merger.Unconfirmed(w.Links(), r) {
 		w.versions.publishProgress(f, st, w.own.endsPublished) // a transition publishes its links itself, in its own order
 	}

@@ -167,3 +167,21 @@ func (h *handler) Changes(ctx context.Context, peer, resource string, size int64
 	}
 	return w.sync.Changes(ctx, size, base)
 }
+
+// Received handles the report of a member that its copy of a log has length bytes.
+func (h *handler) Received(_ context.Context, peer, resource, log string, length int64) error {
+	w, err := h.resource(resource)
+	if err != nil {
+		return err
+	}
+	name, err := logfile.ParseName(log)
+	if err != nil {
+		return err
+	}
+	eng := w.Engine()
+	if !trust.MayRead(w.Links(), w.Res, peer) || eng == nil {
+		// The membership or the engine may appear in a moment: ErrBusy makes the member repeat its report.
+		return fmt.Errorf("resource %s: %s does not wait for reports of %s: %w", resource, h.n.cfg.Node, peer, transport.ErrBusy)
+	}
+	return eng.Received(peer, logfile.Position{Log: name, Offset: length})
+}

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"mars/cluster/internal/model/message"
-	"mars/cluster/plan"
 	"mars/device"
 	"mars/internal/format/schema"
 	"mars/internal/sys/logkey"
@@ -132,18 +131,4 @@ func (w *worker) liftFence(order symlinktree.Stamp) {
 	}
 	w.sendFence()
 	w.Wake()
-}
-
-// steerFence lifts the fence when this node is designated again, or has become an ordinary secondary.
-func (w *worker) steerFence(s *symlinktree.Snapshot, f *plan.Facts, msgs message.Set) {
-	if !w.Guard.Fence.Raised() {
-		return
-	}
-	order := schema.Primary.Of(w.Res).Read(s)
-	demoted := f.Mode != plan.ModeLogging && f.Busy == "" && (!w.device.Exists() || w.remote.IsOpener())
-	if order.Stamp >= w.Guard.Fence.State().Order && (order.V == w.Node || demoted) {
-		w.liftFence(order.Stamp)
-		return
-	}
-	msgs[message.KeyFenced] = w.Guard.Fence.State().Message(w.Res, w.Node)
 }

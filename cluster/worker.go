@@ -3,9 +3,6 @@ package cluster
 import (
 	"context"
 	"fmt"
-	"maps"
-	"math"
-	"path/filepath"
 	"time"
 
 	"mars/cluster/fetch"
@@ -22,9 +19,11 @@ import (
 	"mars/cluster/internal/daemon/resizer"
 	"mars/cluster/internal/daemon/serve/clients"
 	"mars/cluster/internal/daemon/serve/devices"
+	"mars/cluster/internal/daemon/serve/syncmode"
 	"mars/cluster/internal/daemon/verifier"
 	"mars/cluster/internal/daemon/wisher"
 	"mars/cluster/internal/model/message"
+	"mars/cluster/internal/planning"
 	"mars/cluster/local"
 	"mars/cluster/plan"
 	"mars/internal/format/schema"
@@ -49,7 +48,6 @@ type worker struct {
 	step        step
 	schedule    schedule
 	designation designation
-	promise     promise
 	rates       rates
 	reserve     reserveWatch
 
@@ -78,6 +76,9 @@ type worker struct {
 	resizer   *resizer.Resizer
 	verify    *verifier.Verifier
 	replicas  *rescue.Replicas
+	syncMode  *syncmode.Part
+
+	damagedEnd *damagedEndPart
 
 	parts []replica.Part // see listParts
 }
@@ -110,9 +111,8 @@ type completion struct {
 	apply func()
 }
 
-// newWorker connects the parts of a resource. The caller holds Node.mu.
+// newWorker returns the worker of a resource, which does not run yet. The caller holds Node.mu.
 func newWorker(n *Node, r symlinktree.Resource) *worker {
-	retry := local.Backoff{Min: n.cfg.RetryMin, Max: n.cfg.RetryMax}
 	res := resource{cfg: &n.cfg, Local: &replica.Local{
 		Replica: (&local.Replica{Node: n.cfg.Node, Res: r, Root: n.cfg.Root, Tree: n.tree, FS: n.cfg.FS,
 			Log: n.log.With(logkey.Resource, string(r))}).Init(),
@@ -128,52 +128,8 @@ func newWorker(n *Node, r symlinktree.Resource) *worker {
 	if held, ok := schema.Held.Of(r, w.Node).Lookup(n.tree); ok {
 		w.held.HeldMember = held
 	}
-	w.promise.Promise = schema.SyncPromise.Of(r, w.Node).Get(n.tree)
 	w.ctx, w.cancel = context.WithCancel(context.Background())
-	if n.cfg.OpenExport == nil { // else there is no directory of sockets
-		w.Guard.Fence.KeepIn(filepath.Join(n.cfg.NBDDir, "."+string(r)+".fenced"))
-	}
-	w.clients = n.exports.newRegistry(w.Replica)
-	leftVolumes, leftSnapshots := n.leftDevices(r)
-	maps.DeleteFunc(n.leftover, func(dev symlinktree.Resource, _ int) bool {
-		of, _ := snapshots.PartOf(string(dev))
-		return of == r // a later worker must not get the index, which another device can have by then
-	})
-	w.remote = w.newRemote(retry)
-	w.device = n.newDevices(w, leftVolumes)
-	w.remote.Devices = w.device
-	w.auto = w.newAutoPart()
-	w.openSnapshots(leftSnapshots)
-	w.hold = &past.Holder{Replica: w.Replica}
-	w.fetch = fetch.New(w.ctx, w.Replica, fetch.Config{
-		RetryMin: n.cfg.RetryMin, RetryMax: n.cfg.RetryMax, Scan: n.cfg.Scan,
-		Peer: n.peers.Client, Alive: n.peers.Alive, Back: n.peers.ReconnectedSince, Room: n.mayFetch, Later: w.callLater, Cut: w.cutCopy,
-		Watcher: w.auto,
-	})
-	w.logs = &logFiles{resource: res, fetch: w.fetch, pageCache: n.pageCache, rewriteRetry: retry}
-	w.room = &roomPart{local: w.Local, measure: n.measureSpaceSoon}
-	w.ages = &logAges{resource: res, peers: n.peers}
-	w.versions = &versionLinks{resource: res, fetch: w.fetch}
-	w.own = &ownLogs{resource: res, versions: w.versions}
-	fault := w.messages().Current(msgDisk) // published before marsd was restarted
-	w.disk = &checkedDisk{resource: res, lostFrom: math.MaxInt64, fault: diskFault{msg: fault.Message, at: fault.Lamport}}
-	w.switcher = &switcher{resource: res, versions: w.versions, own: w.own, disk: w.disk, fetch: w.fetch, clients: w.clients, space: n.space}
-	w.sync = fullsync.New(w.ctx, w.Replica, &n.slots, fullsync.Config{
-		RetryMin: n.cfg.RetryMin, RetryMax: n.cfg.RetryMax, Publish: n.cfg.Publish, Sizes: n.cfg.SyncSizes,
-		Peer: n.peers.Client, Alive: n.peers.Alive, Later: w.callLater, Run: w.inRun, Idle: func() bool {
-			return w.step.name == ""
-		}, Next: n.wakeQueuedSyncs,
-		CheckDisk: w.disk.checkClosed, GivenUp: func() bool { return w.own.lastDiscarded() > 0 }, ForgetDoubts: w.forgetOldContent,
-	})
-	w.kept = keptstate.New(w.Local, keptstate.Config{
-		Storage: w.snapshots, Open: w.disk.openWithoutEngine, ErrOtherDisk: errOtherDisk,
-		Tainted: w.own.hasDiscardedTail, ForgetMap: w.sync.ForgetMap,
-	})
-	w.resizer = &resizer.Resizer{Local: w.Local, Devices: w.device, Syncer: w.sync, Snapshots: w.snapshots.Store, Keeper: w.keeper,
-		Scan: n.cfg.Scan, Retry: retry, DiskRetry: retry}
-	w.verify = w.newVerifier()
-	w.replicas = w.newReplicas()
-	w.jobs = w.newJobRunner()
+	w.buildParts()
 	w.parts = w.listParts()
 	return w
 }
@@ -291,58 +247,55 @@ func (w *worker) round() {
 	if w.disk.justDecided(s) {
 		w.step.backoff.OK() // the next attach need not wait
 	}
-	w.resizer.PrepareGrowth(s) // before the facts: a record of the new part is no damage
-	f := w.facts(s)
 	for _, p := range w.parts {
-		p.Collect(s, &f)
+		p.Prepare(s)
 	}
+	f, planned := w.decide(s)
 	w.ages.noteLogEnd(s, f)
-	w.configureEngine(s) // before a device can appear
-	w.configureDiskWaits(s, &f)
-	actions := w.decide(s, f)
+	w.limitReplay(planned)
 	msgs := make(message.Set)
 	w.Mend(s)
 	if m := w.BrokenLinks(); m.Text != "" {
 		msgs[msgBroken] = m
 	}
-	for _, a := range actions {
+	for _, a := range planned.Actions {
 		if m, ok := a.(plan.Say); ok {
 			msgs[m.Key] = message.Message{Text: m.Text, Reason: m.Reason}
 			continue
 		}
-		w.Log.Debug("step", logkey.Action, a.String())
 		w.act(s, a)
 	}
 	w.logs.watchDiscarded(f.Space, msgs)
-	w.steerFence(s, &f, msgs)
-	w.reserveDevice(s)
 	w.publish(s, f, msgs)
 	for _, p := range w.parts {
 		p.Finish(s, &f, msgs)
 	}
-	w.noteIdle(before, &f, actions, msgs)
+	w.noteIdle(before, &f, planned.Actions, msgs)
 	w.schedule.lastRound = time.Now()
 }
 
-// decide returns the actions of the plan. It limits replay before any of them is executed.
-func (w *worker) decide(s *symlinktree.Snapshot, f plan.Facts) []plan.Action {
-	p := plan.Decide(s, w.Res, f)
+// decide returns the plan of a round, and its facts. It executes the preliminary actions that come before that plan.
+func (w *worker) decide(s *symlinktree.Snapshot) (plan.Facts, plan.Plan) {
+	common := w.facts(s)
+	for {
+		f := common
+		for _, p := range w.parts {
+			p.Collect(s, &f)
+		}
+		planned := plan.Decide(s, w.Res, f)
+		if !planning.IsPreliminary(planned.Actions) {
+			return f, planned
+		}
+		w.act(s, planned.Actions[0])
+	}
+}
+
+// limitReplay tells the engine where replay has to stop. That precedes the actions of the plan.
+func (w *worker) limitReplay(p plan.Plan) {
 	if eng := w.Engine(); eng != nil {
 		eng.SetReplayLimit(p.ReplayLimit)
 		w.versions.branchedAt.Store(&p.Left)
 	}
-	return p.Actions
-}
-
-// reserveDevice refuses new clients while another node is designated, because what they write can be discarded.
-func (w *worker) reserveDevice(s *symlinktree.Snapshot) {
-	reason := ""
-	if p, ok := schema.Primary.Of(w.Res).Lookup(s); ok && p != w.Node && !plan.HasLeft(s, w.Res, p) && !w.remote.IsOpener() {
-		reason = "the primary is " + p
-	} else if w.past.WantsClosed() {
-		reason = rewindReason
-	}
-	w.device.Reserve(reason)
 }
 
 // designation is the stamp of the link primary, and since when this node knows it.

@@ -1,6 +1,8 @@
 package cluster
 
 import (
+	"time"
+
 	"mars/cluster/fetch"
 	"mars/cluster/fullsync"
 	"mars/cluster/internal/daemon/archiver"
@@ -12,18 +14,25 @@ import (
 	"mars/cluster/internal/daemon/wisher"
 	"mars/cluster/internal/model/message"
 	"mars/cluster/internal/planning"
+	"mars/cluster/internal/planning/serveplan"
 	"mars/cluster/internal/planning/volumeplan"
 	"mars/cluster/plan"
+	"mars/device"
 	"mars/internal/format/schema"
+	"mars/logfile"
 	"mars/symlinktree"
 )
 
 // listParts returns the parts in the order in which each stage of a round calls them.
 func (w *worker) listParts() []replica.Part {
 	return []replica.Part{
+		w.resizer,
+		delayPart{resource: w.resource},
 		w.kept,
 		w.auto,
-		w.remote, // it reads Facts.Deposed
+		requestPart{resource: w.resource, devices: w.device, liftFence: w.liftFence},
+		w.remote, // it reads Facts.Deposed and the fence
+		w.syncMode,
 		&fusePart{devices: w.device},
 		snapshotPart{keeper: w.keeper},
 		verifyPart{res: w.Res, verifier: w.verify},
@@ -32,6 +41,7 @@ func (w *worker) listParts() []replica.Part {
 		archivePart{archiver: w.archiver},
 		w.room,
 		fetchPart{fetcher: w.fetch},
+		w.damagedEnd,
 		syncPart{syncer: w.sync, limit: w.n.syncLimit},
 		rescuePart{replicas: w.replicas},
 	}
@@ -43,23 +53,80 @@ func leads(s *symlinktree.Snapshot, r symlinktree.Resource, f *plan.Facts) bool 
 	return designated && f.Mode == plan.ModeLogging && !f.Closing
 }
 
+// delayPart passes the replay delay on to the engine.
+type delayPart struct {
+	replica.NopPart
+	resource
+}
+
+func (p delayPart) Prepare(s *symlinktree.Snapshot) {
+	if eng := p.Engine(); eng != nil {
+		eng.SetReplayDelay(replayDelay(s, p.Res, p.Node))
+	}
+}
+
+// replayDelay returns the age from which on this node replays a record. The designated primary replays everything at
+// once.
+func replayDelay(s *symlinktree.Snapshot, r symlinktree.Resource, node string) time.Duration {
+	if schema.Primary.Of(r).Get(s) == node {
+		return 0
+	}
+	return time.Duration(max(0, schema.ReplayDelay.Of(r, node).Get(s))) * time.Second
+}
+
+// requestPart applies the rules for clients and their requests.
+type requestPart struct {
+	replica.NopPart
+	resource
+	devices   *devices.Set
+	liftFence func(order symlinktree.Stamp)
+}
+
+func (p requestPart) Collect(_ *symlinktree.Snapshot, f *plan.Facts) {
+	planning.PartsOf(f).Requests = &planning.RequestFacts{Fence: p.Guard.Fence.State(), HasDevice: p.devices.Exists()}
+}
+
+func (p requestPart) Execute(_ *symlinktree.Snapshot, a plan.Action) (replica.Transition, bool) {
+	switch a := a.(type) {
+	case serveplan.WaitForDisk:
+		if eng := p.Engine(); eng != nil {
+			device.EngineSpace{Engine: eng}.WaitForDisk(a.On)
+		}
+	case serveplan.LiftFence:
+		p.liftFence(a.Order)
+	case serveplan.ReserveDevice:
+		p.devices.Reserve(a.Reason)
+	default:
+		return nil, false
+	}
+	return nil, true
+}
+
 // fusePart keeps the block devices of marsadm attach-fuse.
 type fusePart struct {
 	replica.NopPart
 	devices *devices.Set
+	attach  []func()           // of the missing devices that this round has found
 	detach  replica.Transition // of the unwanted device that this round has found
 }
 
 func (p *fusePart) Collect(_ *symlinktree.Snapshot, f *plan.Facts) {
-	p.detach = nil
+	p.attach, p.detach = nil, nil
 	if f.Busy == "" {
-		p.detach = p.devices.SteerFuse()
+		p.attach, p.detach = p.devices.FuseSteps()
 	}
+	planning.PartsOf(f).FuseMissing = len(p.attach) > 0
 	planning.PartsOf(f).FuseUnwanted = p.detach != nil
 }
 
 func (p *fusePart) Execute(_ *symlinktree.Snapshot, a plan.Action) (replica.Transition, bool) {
-	if _, ok := a.(volumeplan.DetachFuse); ok {
+	switch a.(type) {
+	case volumeplan.AttachFuse:
+		for _, attach := range p.attach {
+			attach()
+		}
+		return nil, true
+	case volumeplan.DetachFuse:
 		return p.detach, true
 	}
 	return nil, false
@@ -125,6 +192,28 @@ func (p fetchPart) Execute(_ *symlinktree.Snapshot, a plan.Action) (replica.Tran
 
 func (p fetchPart) Finish(*symlinktree.Snapshot, *plan.Facts, message.Set) { p.fetcher.Looked() }
 
+// damagedEndPart tells the next round that a fetch has found a damaged record at the end of a copy.
+type damagedEndPart struct {
+	replica.NopPart
+	step *step
+	at   logfile.Position // see planning.PartFacts.DamagedEnd
+}
+
+// note is fetch.Config.Cut.
+func (p *damagedEndPart) note(log logfile.Name, at int64) {
+	if p.step.name == "" { // a transition can change the copy
+		p.at = logfile.Position{Log: log, Offset: at}
+	}
+}
+
+func (p *damagedEndPart) Collect(_ *symlinktree.Snapshot, f *plan.Facts) {
+	planning.PartsOf(f).DamagedEnd = p.at
+}
+
+func (p *damagedEndPart) Finish(*symlinktree.Snapshot, *plan.Facts, message.Set) {
+	p.at = logfile.Position{}
+}
+
 // syncPart runs the full sync.
 type syncPart struct {
 	replica.NopPart
@@ -155,4 +244,4 @@ type rescuePart struct {
 	replicas *rescue.Replicas
 }
 
-func (p rescuePart) Collect(s *symlinktree.Snapshot, _ *plan.Facts) { p.replicas.Round(s) }
+func (p rescuePart) Prepare(s *symlinktree.Snapshot) { p.replicas.Round(s) }

@@ -154,7 +154,7 @@ func (d *frontend) block() *blockExport {
 func (d *frontend) attach(x *socketExport, parts []nbd.Handed) exported {
 	maker := d.maker()
 	if slices.ContainsFunc(parts, func(h nbd.Handed) bool { return h.Kind == handover.Fuse }) {
-		maker = d.cfg.Fuse // it may be in use; SteerFuse removes it if it is not wanted
+		maker = d.cfg.Fuse // it may be in use; it is removed later if it is not wanted
 	}
 	if x.conns == nil || maker == nil {
 		CloseInherited(parts)
@@ -210,14 +210,25 @@ func (d *frontend) fuseRequested() bool { return schema.AttachFuse.Of(d.res, d.n
 // SteerFuse applies marsadm attach-fuse and detach-fuse while the resource is exported. Detaching takes time, so it is
 // returned as a function; otherwise the result is nil.
 func (d *frontend) SteerFuse() (detach func(context.Context) (apply func(), err error)) {
+	attach, detach := d.FuseSteps()
+	if attach != nil {
+		attach()
+	}
+	return detach
+}
+
+// FuseSteps returns the step of SteerFuse that is due, and changes nothing. At least one result is nil.
+func (d *frontend) FuseSteps() (attach func(), detach func(context.Context) (apply func(), err error)) {
 	b := d.block()
 	switch {
 	case d.cfg.Fuse == nil || d.current == nil || d.cfg.Ends():
 	case b == nil:
-		d.current = d.attach(d.export(), nil)
+		if x := d.export(); x.conns != nil && d.maker() != nil {
+			return func() { d.current = d.attach(x, nil) }, nil
+		}
 	case b.dev.Outlives():
 	case !d.fuseRequested(), d.cfg.Block != nil && b.dev.State().Users.Count() == 0: // a reload has found the NBD driver
-		return func(ctx context.Context) (func(), error) {
+		return nil, func(ctx context.Context) (func(), error) {
 			ctx, cancel := context.WithTimeout(ctx, Patience)
 			defer cancel()
 			if err := b.dev.Detach(ctx); errors.Is(err, kernel.ErrInUse) {
@@ -228,7 +239,7 @@ func (d *frontend) SteerFuse() (detach func(context.Context) (apply func(), err 
 			return func() { d.current = b.socketExport }, nil
 		}
 	}
-	return nil
+	return nil, nil
 }
 
 // Resize enlarges the block device to the size of its volume.

@@ -33,6 +33,7 @@ func rotationDue(f *Facts)  { f.RotateSize = 1 }
 
 func rewindWaits(f *Facts) {
 	f.Withheld = true
+	planning.PartsOf(f).Rewind.Wanted = true
 	planning.PartsOf(f).Rewind.AwaitsClose = true
 }
 
@@ -45,6 +46,15 @@ func TestRewindClosesDevice(t *testing.T) {
 		{"after a failure", leadingTree(), all(leading, rewindWaits, afterFailure), "close-device; say:err-transition"},
 		{"before a rotation", leadingTree(), all(leading, rewindWaits, rotationDue), "close-device"},
 		{"a refusal delays nothing", leadingTree(), all(leading, rewindWaits, used, rotationDue), "refuse rewind; rotate log-000000003-b"},
+	})
+}
+
+func TestAttachFuse(t *testing.T) {
+	missing := func(f *Facts) { planning.PartsOf(f).FuseMissing = true }
+	runRows(t, []row{
+		{"ordered", leadingTree(), all(leading, missing, rotationDue), "attach-fuse; rotate log-000000003-b"},
+		{"during a transition", leadingTree(), all(leading, missing, inTransition), ""},
+		{"after a failure", leadingTree(), all(leading, missing, afterFailure), "attach-fuse; say:err-transition"},
 	})
 }
 

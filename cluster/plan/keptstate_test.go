@@ -4,6 +4,8 @@ import (
 	"testing"
 
 	"mars/cluster/internal/planning"
+	"mars/internal/format/volume"
+	"mars/symlinktree"
 )
 
 func TestKeptState(t *testing.T) {
@@ -52,5 +54,48 @@ func TestKeptState(t *testing.T) {
 		{"the state is lost", restore, all(detached, has(kept{Ordered: true})), "drop order of kept state; attach"},
 		{"unfinished restore", invalid, all(detached, has(kept{Unfinished: true, Exists: true})), "restore-state"},
 		{"that was tried", invalid, all(detached, has(kept{Exists: true})), "attach"},
+	})
+}
+
+func TestKeptStateEnds(t *testing.T) {
+	type review = planning.KeptReviewFacts
+	has := func(facts review) func(*Facts) {
+		return func(f *Facts) {
+			facts.DiskOpen = f.Mode != ModeDetached
+			planning.PartsOf(f).KeptReview = &facts
+		}
+	}
+	parse := func(text string) volume.Layout {
+		l, err := volume.Parse(text)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return l
+	}
+	// syncs describes a replica that has only the disk of its first volume.
+	syncs := func(kept, now string) func(*Facts) {
+		return has(review{HasSnapshot: true, Exists: true, Size: parse(kept).Size(), KeptLayout: parse(kept), Layout: parse(now),
+			Disks: map[string]int64{volume.First: 4096}})
+	}
+	consistent := has(review{HasSnapshot: true, Superseded: true})
+	const (
+		two    = "volumes=:4096+wal:4096"
+		noDisk = "the disk of a volume was missing during the sync"
+	)
+	runRows(t, []row{
+		{"the sync runs", nil, syncs("4096", "4096"), ""},
+		{"consistent again", nil, consistent, "release kept state snapshot=true note=true"},
+		{"just kept", nil, all(detached, consistent), "attach"},
+		{"just restored", nil, has(review{HasSnapshot: true, Superseded: true, JustRestored: true}), "release kept state snapshot=true note=false"},
+		{"its note stays", nil, has(review{Superseded: true, JustRestored: true}), ""},
+		{"former member", map[string]string{"data-b": symlinktree.Deleted}, all(detached, consistent), "release kept state snapshot=false note=true"},
+
+		{"volume removed", nil, syncs(two, "volumes=:4096+-:4096"), "end kept state: the volumes have changed"},
+		{"volume added", nil, syncs("4096", two), ""},
+		{"grown", nil, syncs("2048", "4096"), "end kept state: the device has grown by content that only the primary had"},
+		{"grown by zeroes", map[string]string{"grown-by-zeroes": "2048,4096"}, syncs("2048", "4096"), ""},
+		{"missing disk", nil, syncs(two, two), "end all snapshots: " + noDisk},
+		{"missing disk with retention", nil, all(syncs(two, two), func(f *Facts) { planning.PartsOf(f).KeptReview.RetainsPast = true }),
+			"end kept state: " + noDisk},
 	})
 }

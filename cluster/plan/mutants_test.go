@@ -20,3 +20,15 @@ func TestAgreementMutants(t *testing.T) {
 		})
 	}
 }
+
+// TestRoleRecordMutants: the generated facts detect a planner that does not ask the role record.
+func TestRoleRecordMutants(t *testing.T) {
+	testutil.Long(t)
+	for name, mistake := range map[string]overlay.Patch{
+		"promotion": {File: "cluster/plan/primary.go", Old: "autoplan.Transition(d.Decision, StartLogging{Log: cur}", New: "d.Transition(StartLogging{Log: cur}"},
+		"gap":       {File: "cluster/plan/primary.go", Old: "autoplan.Transition(d.Decision, SkipGap", New: "d.Transition(SkipGap"},
+		"bypass":    {File: "cluster/plan/space.go", Old: "autoplan.Transition(d.Decision, BypassLog", New: "d.Transition(BypassLog"},
+	} {
+		t.Run(name, func(t *testing.T) { testutil.Detects(t, mistake, "-run=TestPlansObeyRoleRecord") })
+	}
+}

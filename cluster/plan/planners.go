@@ -7,14 +7,24 @@ import (
 	"mars/cluster/internal/planning/pastplan"
 	"mars/cluster/internal/planning/remoteplan"
 	"mars/cluster/internal/planning/roleplan"
+	"mars/cluster/internal/planning/serveplan"
 	"mars/cluster/internal/planning/volumeplan"
 )
+
+// preliminaries are asked before the planners. The first action that one of them returns is the whole plan.
+var preliminaries = []func(*planning.Decision) planning.PreliminaryAction{
+	keptplan.Review,
+	remoteplan.ChangeRoute,
+}
 
 // A planner adds the actions of one subject to a decision. If it returns true, the later planners are skipped.
 type planner func(d *decision) (done bool)
 
 // planners lists the planners by their priority.
 var planners = []planner{
+	feature(remoteplan.FollowPrimary),
+	always((*decision).refetchDamagedEnd),
+	feature(volumeplan.AddMissingFuse),
 	feature(keptplan.Plan),
 	feature(remoteplan.Plan),
 	feature(volumeplan.RemoveUnwantedFuse),
@@ -36,6 +46,13 @@ var planners = []planner{
 	always((*decision).steerRole),
 }
 
+// completions are asked after the planners, and are never skipped.
+var completions = []func(*planning.Decision){
+	autoplan.ChooseRecord,
+	serveplan.SteerRequests,
+	serveplan.SteerSyncMode,
+}
+
 // always returns a planner that never skips the later ones.
 func always(plan func(*decision)) planner {
 	return func(d *decision) bool {
@@ -49,14 +66,22 @@ func feature(plan func(*planning.Decision)) planner {
 	return always(func(d *decision) { plan(d.Decision) })
 }
 
-// run asks the planners in their order, and then chooses the role record for their needs.
+// run asks the three lists in their order.
 func (d *decision) run() {
+	for _, next := range preliminaries {
+		if a := next(d.Decision); a != nil {
+			d.Emit(a)
+			return
+		}
+	}
 	for _, plan := range planners {
 		if plan(d) {
 			break
 		}
 	}
-	autoplan.ChooseRecord(d.Decision)
+	for _, complete := range completions {
+		complete(d.Decision)
+	}
 }
 
 // shouldAttach reports whether this node has to have its disk open.
@@ -94,6 +119,14 @@ func (d *decision) relink() {
 	first := FirstSeq(d.Tree, d.Res, d.Facts.Node)
 	if list := d.History.Missing(d.Facts.Node, d.Facts.Current, lengths(&d.Facts), first); len(list) > 0 {
 		d.Emit(Relink(list))
+	}
+}
+
+// refetchDamagedEnd truncates a copy that a fetch could not continue. Otherwise the next fetch finds the damage again.
+func (d *decision) refetchDamagedEnd() {
+	end := d.Parts.DamagedEnd
+	if !end.Log.IsZero() && !d.Busy && d.Facts.Mode != ModeDetached {
+		d.Preempt(RefetchTail{Log: end.Log, At: end.Offset})
 	}
 }
 

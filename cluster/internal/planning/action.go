@@ -22,6 +22,28 @@ func IsWork(a Action) bool {
 	return !routine
 }
 
+// Preliminary marks the actions that change facts on which the rest of a plan would rest. They embed it. Such an action
+// is the only one of its plan: the worker executes it, and plans again in the same round. So that the round ends, the new
+// facts must not ask for the action again, even if it has failed.
+type Preliminary struct{}
+
+func (Preliminary) preliminary() {}
+
+// PreliminaryAction is an action that embeds Preliminary. It is never a transition.
+type PreliminaryAction interface {
+	Action
+	preliminary()
+}
+
+// IsPreliminary reports whether a plan consists of a PreliminaryAction.
+func IsPreliminary(plan []Action) bool {
+	if len(plan) != 1 {
+		return false
+	}
+	_, ok := plan[0].(PreliminaryAction)
+	return ok
+}
+
 // Steps that open, close and change the disk and its engine.
 type (
 	// Attach opens the disk, and the engine at the position of the replay link.

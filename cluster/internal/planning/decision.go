@@ -48,6 +48,9 @@ func New(s *symlinktree.Snapshot, r symlinktree.Resource, f Facts) *Decision {
 // Emit adds an action.
 func (d *Decision) Emit(a Action) { d.Actions = append(d.Actions, a) }
 
+// EmitFirst adds an action before all that the decision has so far.
+func (d *Decision) EmitFirst(a Action) { d.Actions = slices.Insert(d.Actions, 0, a) }
+
 // Say publishes a message whose key tells programs enough.
 func (d *Decision) Say(key, format string, args ...any) {
 	d.Explain(key, message.Reason{}, format, args...)

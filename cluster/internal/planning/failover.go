@@ -16,6 +16,7 @@ type FailoverFacts struct {
 	NoQuorum   bool // the voters do not answer
 	Alone      bool // no member can take over by itself
 
+	HasRules        bool // the guard has rules of this record, or of an earlier one
 	TakeoverWritten bool // this marsd has written the links of the last takeover in Record
 	DiskFailed      bool // the disk has failed, and no handover was ordered for that yet
 }

@@ -1,5 +1,12 @@
 package planning
 
+import (
+	"mars/cluster/internal/model/takeover"
+	"mars/internal/format/schema"
+	"mars/internal/format/volume"
+	"mars/logfile"
+)
+
 // PartFacts are the facts that only marsd can collect. They are no exported members of Facts, because those are public.
 // With the zero value their planners add no action.
 type PartFacts struct {
@@ -10,6 +17,16 @@ type PartFacts struct {
 	Rewind   RewindFacts
 	LogLimit *LimitLog // the one in force; nil: there is no engine
 
+	KeptReview *KeptReviewFacts // nil: there is no state, no step can run, or this round has acted on these facts
+	Route      *RouteFacts      // nil: unknown. Otherwise Remote is set, too
+	Requests   *RequestFacts    // nil: unknown
+	SyncMode   *SyncModeFacts   // nil: unknown
+
+	// DamagedEnd is the end of the valid records in a copy that a fetch could not continue; zero: there is none.
+	DamagedEnd logfile.Position
+
+	// FuseMissing is set if an exported volume lacks the block device that marsadm attach-fuse or a reload has made due.
+	FuseMissing bool
 	// FuseUnwanted is set if a device of marsadm attach-fuse is not requested any more, or the kernel can replace it.
 	FuseUnwanted bool
 }
@@ -26,6 +43,7 @@ type StepFacts struct {
 
 // RewindFacts describes a rewind that has not begun to write.
 type RewindFacts struct {
+	Wanted      bool // it needs the device to be gone
 	AwaitsClose bool // it waits for the removal of the device, which refuses new clients already
 	InUse       bool // the device still has a client or an opening
 }
@@ -38,4 +56,35 @@ type KeptFacts struct {
 	Exists     bool // the content of the state is there
 	Superseded bool // the replica is consistent, at least with the volumes of the state
 	DiskOpen   bool
+}
+
+// KeptReviewFacts tells whether the state from before an invalidation is still of use.
+type KeptReviewFacts struct {
+	HasSnapshot bool // also if that has ended
+	DiskOpen    bool // only then the following fields are valid
+
+	Exists       bool // see KeptFacts
+	Superseded   bool // see KeptFacts
+	JustRestored bool // the replica has neither replayed nor logged anything since its restore
+
+	Size        int64            // of the state, in bytes
+	KeptLayout  volume.Layout    // of the state
+	Layout      volume.Layout    // of the engine
+	Disks       map[string]int64 // sizes of the open disks, by volume
+	RetainsPast bool
+}
+
+// RequestFacts describes what the requests of clients pass on their way to the engine.
+type RequestFacts struct {
+	Fence     takeover.Fenced // zero: it is not raised
+	HasDevice bool            // of this marsd or of an earlier one
+}
+
+// Fenced reports whether this node has lost the role while it could not write its tree.
+func (p *PartFacts) Fenced() bool { return p.Requests != nil && p.Requests.Fence.Order != 0 }
+
+// SyncModeFacts describes what binds this node to a sync mode.
+type SyncModeFacts struct {
+	Promise      schema.Promise // to its clients
+	HasOwnDevice bool           // it has a device that belongs to no opening
 }

@@ -28,6 +28,22 @@ type RemoteFacts struct {
 	Stop StopFacts
 }
 
+// RouteFacts describes where the requests of this node go, and whether those of other nodes come in.
+type RouteFacts struct {
+	HasDevice bool // of this marsd or of an earlier one
+	Outdated  bool // it may have users that have missed the writes of another node
+
+	GateOpen      bool
+	LayoutChanged bool // since the gate was opened
+
+	OpenTried    bool // this round has tried to begin an opening
+	Revoked      bool // this marsd has revoked the opening of this node
+	AwaitsWriter bool // that opening waits for the source of its migration
+
+	Probed  symlinktree.Stamp // the handover for which the opening tests its line; 0: none
+	Hurries bool              // the disk is kept close to the log for a handover to this node
+}
+
 // OwnOpening describes the opening of this node.
 type OwnOpening struct {
 	ID       uint64

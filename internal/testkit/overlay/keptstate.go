@@ -35,7 +35,7 @@ func keptStatePatches() []Patch {
 		first(keeper+"keep.go", "in plan.Intent, n note) error {", "state-not-kept", "return nil"),
 		first(store+"syncsave.go", "ranges iter.Seq2[int64, int64]) error {", "sync-saves-nothing", "return nil"),
 		first(keeper+"keeper.go", "superseded(s *symlinktree.Snapshot) bool {", "state-ends-with-copy", "in := k.r.Intent(); return in.Synced >= in.Size"),
-		first(keeper+"keeper.go", "review(s *symlinktree.Snapshot) error {", "state-never-released", "return nil"),
+		first(keeper+"review.go", "*planning.KeptReviewFacts {", "state-never-released", "return nil"),
 		first(store+"resync.go", "overwritten(sample blocksample.Sample) bool {", "overwritten-disk-unknown", "return false"),
 		first(keeper+"restore.go", "restoreLinks(n note) error {", "position-not-restored", "in := k.r.Intent(); n.at = in.DiskPosition()"),
 		first(keeper+"restore.go", "restoreHistory(n note) (err error) {", "history-not-restored", "return nil"),

@@ -129,7 +129,8 @@ func MutantPatches() []Patch {
 		{File: "cluster/internal/daemon/resizer/resize.go", Old: "	if g.Err != nil {", New: "	if newPartNotZeroed { z.Ready = 1 << 62 }\n	if g.Err != nil {"},
 		{File: "cluster/internal/daemon/resizer/resize.go", Old: "eng.PrepareGrowth(sizes.ZeroTo, zero)", New: "eng.PrepareGrowth(sizes.ZeroTo, zero && !newPartNotZeroed)"},
 		{File: "cluster/internal/daemon/resizer/mutant.go", New: resizerMutants},
-		{File: "cluster/confirm.go", Old: "if w.mayAnswerFlush(", New: "if !oldPrimaryTakesMode && w.mayAnswerFlush("},
+		{File: "cluster/internal/planning/serveplan/syncmode.go", Old: "if mayAnswerFlush(", New: "if !oldPrimaryTakesMode && mayAnswerFlush("},
+		{File: "cluster/internal/planning/serveplan/mutant.go", New: serveplanMutants},
 		{File: "cluster/mutant.go", New: clusterMutants},
 		{File: "cluster/internal/daemon/merge/mutant.go", New: mergeMutants},
 		{File: "cluster/internal/daemon/peers/mutant.go", New: peersMutants},
@@ -166,11 +167,17 @@ const clusterMutants = `package cluster
 import "mars/internal/sys/vfs"
 
 var (
-	delayByStamps       = vfs.Mutant == "delay-by-stamps"
-	oldPrimaryTakesMode = vfs.Mutant == "old-primary-takes-mode"
-	anyDisk             = vfs.Mutant == "any-disk"
-	namesIdentifyLogs   = vfs.Mutant == "names-identify-logs" || vfs.Mutant == "engine-admits-all"
+	delayByStamps     = vfs.Mutant == "delay-by-stamps"
+	anyDisk           = vfs.Mutant == "any-disk"
+	namesIdentifyLogs = vfs.Mutant == "names-identify-logs" || vfs.Mutant == "engine-admits-all"
 )
+`
+
+const serveplanMutants = `package serveplan
+
+import "mars/internal/sys/vfs"
+
+var oldPrimaryTakesMode = vfs.Mutant == "old-primary-takes-mode"
 `
 
 const resizerMutants = `package resizer

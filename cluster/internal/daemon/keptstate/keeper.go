@@ -46,6 +46,7 @@ type Keeper struct {
 	done      symlinktree.Entry // the order that was carried out last
 	failure   string            // of the last restore
 	tried     symlinktree.Stamp // of the switch attach at the last restore
+	reviewed  bool              // this round has tried to release or end the state
 	restoring bool
 	restored  atomic.Int64 // about so many bytes
 
@@ -95,15 +96,16 @@ func (k *Keeper) superseded(s *symlinktree.Snapshot) bool {
 	return size > 0 && (k.note == nil || size >= min(k.note.Size, growth.Read(s, k.r.Res, k.r.Node).Replica))
 }
 
-// Collect releases a state that is not needed any more, and adds the facts for package keptplan.
+// Prepare permits another attempt to release the state.
+func (k *Keeper) Prepare(*symlinktree.Snapshot) { k.reviewed = false }
+
+// Collect adds the facts for package keptplan.
 func (k *Keeper) Collect(s *symlinktree.Snapshot, f *planning.Facts) {
 	k.snap = nil
 	if f.Busy != "" {
 		return
 	}
-	if err := k.review(s); err != nil {
-		k.r.Log.Error("cannot release the kept state", logkey.Err, err)
-	}
+	planning.PartsOf(f).KeptReview = k.reviewFacts(s)
 	order, ok := s.Entry(schema.KeptStateOrder.Of(k.r.Res, k.r.Node).Path)
 	ordered := ok && !order.IsDeleted() && order.Stamp != k.done.Stamp
 	restored := k.note != nil && k.note.Restored
@@ -139,66 +141,17 @@ func (k *Keeper) Execute(s *symlinktree.Snapshot, a planning.Action) (background
 	case keptplan.Restore:
 		k.tried = schema.Attach.Of(k.r.Res, k.r.Node).Read(s).Stamp
 		return k.restoreStep(k.snap, k.order), true
+	case keptplan.Release:
+		k.noteReview(k.release(a))
+		return nil, true
+	case keptplan.End:
+		k.noteReview(k.end(a))
+		return nil, true
 	case keptplan.DropOrder:
 		k.done = k.order
 		return nil, true
 	}
 	return nil, false
-}
-
-// review releases a state that the open replica does not need any more, or cannot return to.
-func (k *Keeper) review(s *symlinktree.Snapshot) error {
-	store, eng := k.cfg.Storage.Store, k.r.Engine()
-	listed := store.Get(snapshot.KeptStateName) != nil
-	switch {
-	case k.note == nil && !listed:
-		return nil
-	case plan.HasLeft(s, k.r.Res, k.r.Node):
-		return k.forget()
-	case eng == nil:
-		return nil
-	case !k.superseded(s):
-		return k.checkVolumes(s, eng)
-	case listed:
-		if err := k.r.Sync(); err != nil { // a power cut must not make the replica inconsistent again
-			return err
-		}
-		if err := store.Delete(snapshot.KeptStateName); err != nil {
-			return err
-		}
-	}
-	if st := eng.Status(); k.note != nil && k.note.Restored && st.Applied == k.note.at && st.Mode != device.Logging {
-		return nil // a repeated failover has to know that
-	}
-	return k.forget()
-}
-
-func (k *Keeper) forget() error {
-	k.note, k.failure = nil, ""
-	return k.r.Remove(k.r.Path(schema.KeptStateFile))
-}
-
-// checkVolumes ends the state if a restore would give no usable replica.
-func (k *Keeper) checkVolumes(s *symlinktree.Snapshot, eng *device.Engine) error {
-	if snap, _ := k.content(); snap == nil {
-		return nil
-	}
-	store := k.cfg.Storage.Store
-	now := device.LayoutOf(eng)
-	size := k.note.Size
-	switch zeroed := schema.GrownByZeroes.Of(k.r.Res).Get(s); {
-	case !now.Cut(size).Same(k.note.layout.Cut(size)):
-		return snapshot.EndKeptState(store, snapshot.ByFullSync, "the volumes have changed")
-	case now.IsPlain() && now.Size() > size && (zeroed.From > size || zeroed.To < now.Size()):
-		return snapshot.EndKeptState(store, snapshot.ByFullSync, "the device has grown by content that only the primary had")
-	case !now.IsPlain() && now.FirstWithout(device.DiskSizes(eng)) < size: // the engine would accept any disk for it later
-		const why = "the disk of a volume was missing during the sync"
-		if snapshot.PastOf(store).On() {
-			return snapshot.EndKeptState(store, snapshot.ByOtherDisk, why)
-		}
-		return store.EndAll(snapshot.ByOtherDisk, why)
-	}
-	return nil
 }
 
 // Finish writes the status link, and then deletes an order that is done. It follows the other status links of a round.

@@ -1,6 +1,8 @@
 package opener
 
 import (
+	"errors"
+
 	"mars/cluster/internal/daemon/replica"
 	"mars/cluster/internal/model/remote"
 	"mars/cluster/internal/planning"
@@ -36,9 +38,40 @@ func (p *Part) Execute(s *symlinktree.Snapshot, a planning.Action) (background r
 		p.claims.due = a.Successor
 		p.claims.counted = min(p.claims.counted, a.Successor)
 	default:
-		return nil, p.executeHandover(s, a)
+		return nil, p.executeRoute(s, a) || p.executeHandover(s, a)
 	}
 	return background, true
+}
+
+// executeRoute carries out the actions on the gate and the route. None of them is a transition.
+func (p *Part) executeRoute(s *symlinktree.Snapshot, a planning.Action) (handled bool) {
+	switch a := a.(type) {
+	case remoteplan.ForgetUsers:
+		_ = p.Gate.Claim(func() error { return nil })
+	case remoteplan.OpenGate:
+		p.openGate()
+	case remoteplan.CloseGate:
+		p.Gate.Close()
+	case remoteplan.BeginOpening:
+		p.tried = true
+		p.problem = p.open(s, a)
+	case remoteplan.RevokeOpening:
+		p.own.revoked = true
+		p.own.Revoke(errors.New(a.Reason))
+	case remoteplan.DropOpenOrder:
+		p.problem = p.Tree.Delete(schema.OpenOrder.Of(p.Res, p.Node).Path)
+	case remoteplan.UseEngine:
+		if eng := p.Engine(); eng != nil {
+			p.Route.UseEngine(p.Space(eng))
+		}
+	case remoteplan.ForwardTo:
+		p.own.Steer(a.Primary)
+	case remoteplan.ForgetFailures:
+		p.own.ForgetFailures()
+	default:
+		return false
+	}
+	return true
 }
 
 // executeHandover carries out the actions of a live handover. None of them is a transition.
@@ -62,8 +95,15 @@ func (p *Part) executeHandover(s *symlinktree.Snapshot, a planning.Action) (hand
 		}
 		p.live.stop()
 		p.Wake() // after an error the next round opens the gate again
-	case remoteplan.CancelHandover:
+	case remoteplan.CancelHandover, remoteplan.AbandonHandover:
 		p.live.stop()
+	case remoteplan.Hurry:
+		p.hurry(a.On)
+	case remoteplan.StartProbe:
+		p.startProbe(a)
+	case remoteplan.StopProbe:
+		p.probe.stop()
+		p.probe = nil
 	case remoteplan.FailHandover:
 		p.failHandover(a.Goal, a.Err)
 	case remoteplan.ForgetOutcome:

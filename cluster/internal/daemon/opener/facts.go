@@ -1,10 +1,12 @@
 package opener
 
 import (
+	"errors"
 	"time"
 
 	"mars/cluster/internal/command/rules/remoterules"
 	"mars/cluster/internal/command/rules/rolerules"
+	"mars/cluster/internal/daemon/serve/forward"
 	"mars/cluster/internal/model/remote"
 	"mars/cluster/internal/planning"
 	"mars/cluster/internal/planning/remoteplan"
@@ -16,18 +18,12 @@ import (
 // returnWindow is how long after a live handover the role can return.
 const returnWindow = 2 * time.Minute
 
-// Collect passes the links on to the gate and the route of the requests, and then adds the facts for package remoteplan.
+// Collect adds the facts for package remoteplan.
 func (p *Part) Collect(s *symlinktree.Snapshot, f *planning.Facts) {
 	p.logging = f.Mode == planning.ModeLogging
 	list := remote.Openings(s, p.Res)
 	unused := f.OpenCount == 0 && !f.HeldInUse && (f.Exported || !p.Clients.AwaitsAny())
-	if f.Busy == "" && unused && !p.Devices.Exists() {
-		_ = p.Gate.Claim(func() error { return nil })
-	}
-	p.steerGate(s, f, list, unused)
-	p.steerOwn(s, f, unused)
-	p.followRole(s, f)
-	p.steerProbe(s)
+	p.informGate(s, f, list, unused)
 	p.closes.Store(f.Busy == remoteplan.CloseDevice{}.String())
 	p.Devices.SetForwarded(p.own != nil && !p.logging)
 
@@ -49,10 +45,34 @@ func (p *Part) Collect(s *symlinktree.Snapshot, f *planning.Facts) {
 		facts.LogWorks = eng.Status().Mode == device.Logging
 	}
 	planning.PartsOf(f).Remote = facts
+	planning.PartsOf(f).Route = p.routeFacts()
 
 	justHanded := time.Since(p.live.since) < returnWindow && remote.HandedBy(s, p.Res, p.Node) != ""
 	roleCanReturn := justHanded && (!p.logging || len(list) > 0)
 	p.live.polls = roleCanReturn || facts.Stop.Wanted
+}
+
+// routeFacts describes the gate and the route. It follows ownFacts, which reads the state of the opening.
+func (p *Part) routeFacts() *planning.RouteFacts {
+	layout, open := p.Gate.Layout()
+	facts := &planning.RouteFacts{
+		HasDevice: p.Devices.Exists(),
+		Outdated:  p.Gate.Outdated(),
+		GateOpen:  open,
+		OpenTried: p.tried,
+		Hurries:   p.live.hurry != nil,
+	}
+	if eng := p.Engine(); eng != nil && open {
+		facts.LayoutChanged = !device.LayoutOf(eng).Same(layout)
+	}
+	if p.own != nil {
+		facts.Revoked = p.own.revoked
+		facts.AwaitsWriter = errors.Is(p.own.seen.Problem, forward.ErrAwaitsWriter)
+	}
+	if p.probe != nil {
+		facts.Probed = p.probe.handover
+	}
+	return facts
 }
 
 // ownFacts describes the opening of this node; nil if there is none.

@@ -44,20 +44,6 @@ func (l *liveState) stop() {
 	l.published.Began = 0
 }
 
-// followRole notes a new designation, and ends the work for a handover that does not fit the role of this node.
-func (p *Part) followRole(s *symlinktree.Snapshot, f *planning.Facts) {
-	if stamp := schema.Primary.Of(p.Res).Read(s).Stamp; stamp != p.live.designation {
-		p.live.designation = stamp
-		p.live.since = time.Now()
-	}
-	switch {
-	case !p.logging || !p.designated(s) || f.Closing:
-		p.steerNext(s, f)
-	case p.live.running == nil:
-		p.live.stop()
-	}
-}
-
 // failHandover ends a handover if it runs, and publishes why it has failed.
 func (p *Part) failHandover(goal planning.HandoverGoal, err error) {
 	attempted := p.live.running != nil
@@ -131,16 +117,10 @@ func (p *Part) returnRole(old string) {
 	p.Wake()
 }
 
-// steerNext keeps the disk of the next primary close to its log, so that the pause is short.
-func (p *Part) steerNext(s *symlinktree.Snapshot, f *planning.Facts) {
-	replays := f.Mode == planning.ModeReplaying && !f.Closing
-	primaryRuns := planning.PeersOf(f).Alive[schema.Primary.Of(p.Res).Get(s)]
-	next := replays && primaryRuns && remote.Serving(s, p.Res).To == p.Node
-	if next && p.live.hurry != nil {
-		return
-	}
+// hurry keeps the disk of the next primary close to its log, or ends that.
+func (p *Part) hurry(on bool) {
 	p.live.stop()
-	if !next {
+	if !on {
 		return
 	}
 	ctx, cancel := context.WithCancel(context.Background())

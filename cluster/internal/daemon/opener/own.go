@@ -13,9 +13,7 @@ import (
 	"mars/cluster/internal/daemon/replica"
 	"mars/cluster/internal/daemon/serve/forward"
 	"mars/cluster/internal/model/message"
-	"mars/cluster/internal/model/remote"
-	"mars/cluster/internal/model/trust"
-	"mars/cluster/internal/planning"
+	"mars/cluster/internal/planning/remoteplan"
 	"mars/device/kernel"
 	"mars/internal/format/schema"
 	"mars/internal/format/volume"
@@ -33,63 +31,18 @@ type opening struct {
 	seen    forward.State // on which the plan of this round rests
 
 	readOnly    bool // by its order
+	revoked     bool // by a plan
 	epochFailed bool // the last adoptEpoch has failed
-}
-
-var errRevoked = errors.New("a forced command or a failover has closed the device")
-
-// steerOwn sets the route, and tells the client which node is primary.
-func (p *Part) steerOwn(s *symlinktree.Snapshot, f *planning.Facts, unused bool) {
-	order, ordered := remote.OpeningOn(s, p.Res, p.Node)
-	id := order.ID
-	if earlier := schema.Opened.Of(p.Res, p.Node).Get(s).ID; earlier != 0 && (p.Devices.Exists() || !ordered) {
-		id = earlier // the users of a device that marsd has left belong to that opening
-	} else if f.Deposed && p.Devices.Exists() {
-		id = uint64(p.Tree.Clock().Now()) // an opening without an order is stale, and its users do not keep the role here
-	}
-	missing := p.own == nil && id != 0
-	mayOpen := f.Busy == "" && !f.Closing
-	if missing && mayOpen && (f.Deposed || !p.awaitsClaim(s, order, unused)) {
-		p.problem = p.open(s, id)
-	}
-	if p.own == nil {
-		if eng := p.Engine(); eng != nil {
-			p.Route.UseEngine(p.Space(eng))
-		}
-		return
-	}
-	if order.ID != p.own.id {
-		p.own.Revoke(errRevoked)
-	}
-	if errors.Is(p.own.State().Problem, forward.ErrAwaitsWriter) {
-		if source, _ := remote.Writer(s, p.Res); source.State.Stale {
-			p.own.Revoke(fmt.Errorf("the source of the migration on %s is stale", source.Host))
-		}
-	}
-	if unused {
-		p.own.ForgetFailures()
-	}
-	if primary, ok := schema.Primary.Of(p.Res).Lookup(s); ok && schema.IsPrimary.Of(p.Res, primary).Get(s) && !trust.IsBackup(s, primary) {
-		p.own.Steer(primary)
-	}
-}
-
-// awaitsClaim reports whether a new opening on the primary would give the right to write to outdated users, or take it
-// from users that have it. It deletes such an order if that is withdrawn.
-func (p *Part) awaitsClaim(s *symlinktree.Snapshot, order remote.Opening, unused bool) bool {
-	if !p.logging || order.Auto || schema.Opened.Of(p.Res, p.Node).Exists(s) {
-		return false
-	}
-	waits := p.Gate.Outdated() || (order.ReadOnly && !(unused && p.Gate.Claimed()))
-	if waits && order.Closing {
-		p.problem = p.Tree.Delete(schema.OpenOrder.Of(p.Res, p.Node).Path)
-	}
-	return waits
 }
 
 func (p *Part) memoryPath() string { return filepath.Join(p.Memory, "."+string(p.Res)+".opening") }
 
-func (p *Part) open(s *symlinktree.Snapshot, id uint64) error {
+// open begins the opening of this node.
+func (p *Part) open(s *symlinktree.Snapshot, a remoteplan.BeginOpening) error {
+	id := a.ID
+	if id == 0 {
+		id = uint64(p.Tree.Clock().Now())
+	}
 	// From this link the next marsd knows that the devices are not those of a primary.
 	link, order := schema.Opened.Of(p.Res, p.Node), schema.OpenOrder.Of(p.Res, p.Node).Get(s)
 	again := link.Get(s).ID == id
@@ -106,9 +59,8 @@ func (p *Part) open(s *symlinktree.Snapshot, id uint64) error {
 	if p.logging {
 		layout = p.Layout()
 	}
-	readOnly := order.ReadOnly || (p.logging && p.Gate.Writer() != 0 && order.Auto)
 	c, err := forward.NewClient(forward.Config{Opening: id, Gate: p.Gate, Layout: layout, FS: p.MemoryFS, Path: p.memoryPath(),
-		ReadOnly: readOnly, Again: again, Connect: p.connect, Patience: p.Patience, Wake: p.Wake})
+		ReadOnly: a.ReadOnly, Again: again, Connect: p.connect, Patience: p.Patience, Wake: p.Wake})
 	if err == nil {
 		p.own = &opening{Client: c, id: id, layout: layout, adopted: c.State(), readOnly: order.ReadOnly}
 		p.Route.UseClient(c)

@@ -47,6 +47,7 @@ type Part struct {
 	own     *opening // nil: this node has none
 	problem error    // why own is missing, or has no device
 	logging bool     // this node is actual primary
+	tried   bool     // this round has tried to begin own
 	live    liveState
 	probe   *probe // nil: no live handover runs
 	claims  claimState
@@ -88,6 +89,15 @@ func (p *Part) Layout() volume.Layout {
 		return device.LayoutOf(eng)
 	}
 	return nil
+}
+
+// Prepare notes a new designation, and permits another attempt to begin an opening.
+func (p *Part) Prepare(s *symlinktree.Snapshot) {
+	p.tried = false
+	if stamp := schema.Primary.Of(p.Res).Read(s).Stamp; stamp != p.live.designation {
+		p.live.designation = stamp
+		p.live.since = time.Now()
+	}
 }
 
 // Finish writes the links of the part, after devices.Set.Report has added its messages.

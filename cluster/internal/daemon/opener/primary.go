@@ -8,6 +8,7 @@ import (
 	"mars/cluster/internal/daemon/serve/forward"
 	"mars/cluster/internal/model/remote"
 	"mars/cluster/internal/planning"
+	"mars/cluster/internal/planning/remoteplan"
 	"mars/device"
 	"mars/internal/format/lineage"
 	"mars/internal/format/schema"
@@ -57,32 +58,25 @@ func RecordOf(s *symlinktree.Snapshot, r symlinktree.Resource, t *lineage.Tracke
 	return record
 }
 
-// steerGate opens the gate of a designated primary. The transitions that stop the engine close it.
-func (p *Part) steerGate(s *symlinktree.Snapshot, f *planning.Facts, list []remote.Opening, unused bool) {
+// informGate gives the gate the facts from which it derives the right to write: the orders, the users and the log.
+func (p *Part) informGate(s *symlinktree.Snapshot, f *planning.Facts, list []remote.Opening, unused bool) {
 	orders := make(map[string]schema.Opening, len(list))
 	for _, o := range list {
 		orders[o.Host] = o.Opening
 	}
 	p.claims.holds = unused && p.Gate.Claimed()
 	p.Gate.SetOpenings(orders, p.claims.holds || (p.own != nil && p.own.readOnly))
-	if f.Busy != "" {
-		return
-	}
-	_, incomplete := schema.CloneOf(s, p.Res)
-	hidden := (f.Withheld || incomplete) && !f.Exported
-	if !p.logging || f.Deposed || p.Guard.Fence.Raised() || hidden {
-		p.Gate.Close()
-		return
-	}
-	eng, tracker := p.Engine(), p.Lineage()
-	p.readWriter(eng, tracker)
-	if !f.Closing && p.designated(s) {
-		p.Gate.Open(primary{p.Space(eng), p.Local, eng, tracker})
+	if f.Busy == "" && remoteplan.MayServe(s, p.Res, f) {
+		p.readWriter(p.Engine(), p.Lineage())
 	}
 }
 
-func (p *Part) designated(s *symlinktree.Snapshot) bool {
-	return schema.Primary.Of(p.Res).Is(s, p.Node)
+// openGate admits sessions, unless the fence was raised since the plan. The transitions that stop the engine end them.
+func (p *Part) openGate() {
+	if !p.Guard.Fence.Raised() {
+		eng := p.Engine()
+		p.Gate.Open(primary{p.Space(eng), p.Local, eng, p.Lineage()})
+	}
 }
 
 func (p *Part) readWriter(eng *device.Engine, tracker *lineage.Tracker) {

@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"mars/cluster/internal/daemon/serve/forward"
-	"mars/cluster/internal/model/remote"
+	"mars/cluster/internal/planning/remoteplan"
 	"mars/internal/format/schema"
 	"mars/internal/sys/wait"
 	"mars/symlinktree"
@@ -33,26 +33,14 @@ func (x *probe) describe(state *schema.OpenedState) {
 	}
 }
 
-// steerProbe starts one probe for each handover that the primary announces.
-func (p *Part) steerProbe(s *symlinktree.Snapshot) {
-	if p.own == nil && p.probe == nil {
-		return
-	}
-	serving := remote.Serving(s, p.Res)
-	if p.probe != nil && p.probe.handover == serving.Began {
-		return
-	}
-	p.probe.stop()
-	p.probe = nil
-	if p.own == nil || serving.Began == 0 || serving.To == p.Node {
-		return
-	}
+// startProbe tries in the background to reach the next primary.
+func (p *Part) startProbe(a remoteplan.StartProbe) {
 	ctx, cancel := context.WithTimeout(context.Background(), forward.Silence)
-	p.probe = &probe{handover: serving.Began, cancel: cancel, done: make(chan struct{})}
+	p.probe = &probe{handover: a.Handover, cancel: cancel, done: make(chan struct{})}
 	go func(x *probe, c *forward.Client) {
 		defer p.Wake()
 		defer close(x.done)
-		for !c.Reaches(ctx, serving.To) {
+		for !c.Reaches(ctx, a.To) {
 			if wait.Sleep(ctx, forward.Silence/10) != nil {
 				return
 			}

@@ -9,7 +9,10 @@ import (
 // Part takes part in the rounds of a worker: it collects facts, and executes the actions that package plan derives from
 // them. The goroutine of the worker calls all methods. None of them may wait for a peer.
 type Part interface {
-	// Collect adds the facts of the part. It can read those of the parts before it, but must not change them.
+	// Prepare begins a round, before any fact is read. It passes on the links that need no decision.
+	Prepare(s *symlinktree.Snapshot)
+	// Collect adds the facts of the part. It can read those of the parts before it, but must not change them. A round
+	// calls it again after each planning.PreliminaryAction.
 	Collect(s *symlinktree.Snapshot, f *planning.Facts)
 	// Execute carries out an action of this round, or returns the transition that does so in the background. handled is
 	// false for the actions of other parts. A part logs or publishes its failures itself.
@@ -24,6 +27,9 @@ type Part interface {
 
 // NopPart is a Part that does nothing. A part embeds it for the methods that it does not need.
 type NopPart struct{}
+
+// Prepare does nothing.
+func (NopPart) Prepare(*symlinktree.Snapshot) {}
 
 // Collect adds no facts.
 func (NopPart) Collect(*symlinktree.Snapshot, *planning.Facts) {}

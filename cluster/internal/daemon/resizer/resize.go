@@ -25,6 +25,7 @@ import (
 
 // Resizer gives the disks and the engine of a replica the size and the volumes of the resource.
 type Resizer struct {
+	replica.NopPart
 	*replica.Local
 	Devices   *devices.Set
 	Syncer    *fullsync.Syncer
@@ -43,9 +44,10 @@ type Resizer struct {
 // zeroingPatience is how long a designated member waits for the zeroing of its disk, in multiples of Scan.
 const zeroingPatience = 10
 
-// PrepareGrowth tells the engine the coming size. Zeroing waits for the links of the other members: if the tree was restored
-// from a backup, the disk can have data of a larger device.
-func (rs *Resizer) PrepareGrowth(s *symlinktree.Snapshot) {
+// Prepare tells the engine the coming size. Zeroing waits for the links of the other members: if the tree was restored
+// from a backup, the disk can have data of a larger device. The facts are read afterwards, so that a record of the new
+// part does not count as damage.
+func (rs *Resizer) Prepare(s *symlinktree.Snapshot) {
 	eng := rs.Engine()
 	if eng == nil {
 		return

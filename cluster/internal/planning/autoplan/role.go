@@ -146,8 +146,8 @@ func whyWaiting(d *planning.Decision) string {
 	return "it asks the voters for the role"
 }
 
-// ChooseRecord completes a plan with the next role record, such as the claim of a takeover. UpdateRecord is the first
-// action, because the link role-record has to be durable before this node serves.
+// ChooseRecord completes a plan with the next role record, such as the claim of a takeover. UpdateRecord precedes its
+// steps, because the link role-record has to be durable before this node serves.
 func ChooseRecord(d *planning.Decision) {
 	if d.Parts.Failover == nil {
 		return
@@ -158,5 +158,5 @@ func ChooseRecord(d *planning.Decision) {
 		d.Needs.AddTo(&facts.Replica)
 		update.Plan = recordplan.Decide(&facts)
 	}
-	d.Actions = slices.Insert(d.Actions, 0, planning.Action(update))
+	d.EmitFirst(update)
 }

@@ -1,5 +1,5 @@
-// Package keptplan decides when a replica keeps or restores its state from before an invalidation. Package keptstate
-// collects its facts and executes its actions.
+// Package keptplan decides when a replica keeps, restores or releases its state from before an invalidation. Package
+// keptstate collects its facts and executes its actions.
 package keptplan
 
 import (

@@ -5,6 +5,9 @@ import (
 	"mars/cluster/internal/planning/remoteplan"
 )
 
+// RewindReason is why a device refuses new clients before a rewind.
+const RewindReason = "the device is being rewound"
+
 // The actions before a rewind.
 type (
 	// CloseDevice removes the unused device.

@@ -5,6 +5,39 @@ import (
 
 	"mars/cluster/internal/planning"
 	"mars/logfile"
+	"mars/symlinktree"
+)
+
+// The actions on the gate and the route of the requests.
+type (
+	// ForgetUsers notes that a node without a device has no hidden user.
+	ForgetUsers struct{ planning.Preliminary }
+	// OpenGate admits the requests of openings, with the present layout.
+	OpenGate struct{ planning.Preliminary }
+	// CloseGate ends their sessions.
+	CloseGate struct{ planning.Preliminary }
+	// BeginOpening leads the requests of this node to an opening.
+	BeginOpening struct {
+		planning.Preliminary
+		ID       uint64 // 0: a new one, which no order has
+		ReadOnly bool
+	}
+	// RevokeOpening makes the opening of this node stale.
+	RevokeOpening struct {
+		planning.Preliminary
+		Reason string
+	}
+	// DropOpenOrder deletes an order that was withdrawn before its opening has begun.
+	DropOpenOrder struct{}
+	// UseEngine leads the requests of this node to its engine, if it has one.
+	UseEngine struct{ planning.Routine }
+	// ForwardTo tells the opening of this node which member is primary.
+	ForwardTo struct {
+		planning.Routine
+		Primary string
+	}
+	// ForgetFailures lets the next user of the opening begin without the failures of earlier ones.
+	ForgetFailures struct{ planning.Routine }
 )
 
 // The actions of a live handover.
@@ -19,6 +52,17 @@ type (
 	HandOver struct{}
 	// CancelHandover ends a handover that is not wanted any more.
 	CancelHandover struct{}
+	// AbandonHandover ends the handover of a node that is not designated primary any more, or stops.
+	AbandonHandover struct{ planning.Preliminary }
+	// Hurry keeps the disk of the next primary close to its log, so that the pause is short.
+	Hurry struct{ On bool }
+	// StartProbe tests whether the opening of this node reaches the next primary.
+	StartProbe struct {
+		To       string
+		Handover symlinktree.Stamp // see schema.ServingState.Began
+	}
+	// StopProbe ends that test, and withdraws its result.
+	StopProbe struct{}
 	// FailHandover ends or refuses a handover, and publishes the reason.
 	FailHandover struct {
 		planning.Routine // a refusal repeats as long as its reason lasts
@@ -71,11 +115,27 @@ type (
 	}
 )
 
+func (ForgetUsers) String() string { return "forget users" }
+func (OpenGate) String() string    { return "open gate" }
+func (CloseGate) String() string   { return "close gate" }
+func (a BeginOpening) String() string {
+	return fmt.Sprintf("begin opening %d read-only=%t", a.ID, a.ReadOnly)
+}
+func (a RevokeOpening) String() string { return "revoke opening: " + a.Reason }
+func (DropOpenOrder) String() string   { return "drop order of opening" }
+func (UseEngine) String() string       { return "use engine" }
+func (a ForwardTo) String() string     { return "forward to " + a.Primary }
+func (ForgetFailures) String() string  { return "forget failures" }
+
 func (a StartHandover) String() string { return "start handover to " + a.Goal.To }
 func (CatchUp) String() string         { return "catch up" }
 func (ResumeWrites) String() string    { return "resume writes" }
 func (HandOver) String() string        { return "hand over" }
 func (CancelHandover) String() string  { return "cancel handover" }
+func (AbandonHandover) String() string { return "abandon handover" }
+func (a Hurry) String() string         { return fmt.Sprintf("hurry %t", a.On) }
+func (a StartProbe) String() string    { return "probe " + a.To }
+func (StopProbe) String() string       { return "stop probe" }
 func (a FailHandover) String() string  { return "fail handover: " + a.Err.Error() }
 func (ForgetOutcome) String() string   { return "forget outcome" }
 func (ResetRetry) String() string      { return "reset retry" }

@@ -19,12 +19,8 @@ type planner struct {
 	handsOver  bool           // a live handover runs after the actions so far
 }
 
-// Plan adds the actions for openings and live handovers.
-func Plan(d *planning.Decision) {
+func newPlanner(d *planning.Decision) planner {
 	facts := d.Parts.Remote
-	if facts == nil {
-		return
-	}
 	p := planner{
 		Decision:    d,
 		RemoteFacts: facts,
@@ -34,10 +30,21 @@ func Plan(d *planning.Decision) {
 		handsOver:   facts.Live.Running != nil,
 	}
 	p.order, _ = remote.OpeningOn(d.Tree, d.Res, p.node)
+	return p
+}
 
+// leads reports whether this node is actual and designated primary, and does not stop.
+func (p *planner) leads() bool { return p.logging && p.designated && !p.Facts.Closing }
+
+// Plan adds the actions for openings and live handovers.
+func Plan(d *planning.Decision) {
+	if d.Parts.Remote == nil {
+		return
+	}
+	p := newPlanner(d)
 	if !p.logging {
 		p.returnRole()
-	} else if p.designated && !d.Facts.Closing {
+	} else if p.leads() {
 		p.steerHandover()
 	}
 	if p.Stop.Wanted && !p.delaysStop() {

@@ -2,6 +2,18 @@ package volumeplan
 
 import "mars/cluster/internal/planning"
 
+// AttachFuse gives each exported volume the block device that it lacks.
+type AttachFuse struct{}
+
+func (AttachFuse) String() string { return "attach-fuse" }
+
+// AddMissingFuse carries out marsadm attach-fuse.
+func AddMissingFuse(d *planning.Decision) {
+	if d.Parts.FuseMissing && !d.Busy {
+		d.Emit(AttachFuse{})
+	}
+}
+
 // DetachFuse removes one block device of marsadm attach-fuse. The socket of its volume stays.
 type DetachFuse struct{}
 

@@ -13,6 +13,7 @@ import (
 	"mars/cluster/internal/model/trust"
 	"mars/cluster/internal/planning"
 	"mars/cluster/internal/planning/autoplan"
+	"mars/cluster/internal/planning/serveplan"
 	"mars/device"
 	"mars/internal/format/schema"
 	"mars/logfile"
@@ -41,10 +42,8 @@ type Part struct {
 	collected planning.FailoverFacts // on which the plan of this round rests
 	withdrawn bool                   // the role record has withdrawn a permission of collected since
 
-	replacesEngine bool            // the result of Confirms in this round
-	designated     schema.Takeover // the last one for which this marsd has written the links. New voters repeat the terms
-	moved          time.Time       // the start of the last trouble for which it has ordered a handover
-	alone          time.Time       // since when mode sync has had too few standbys
+	designated schema.Takeover // the last one for which this marsd has written the links. New voters repeat the terms
+	moved      time.Time       // the start of the last trouble for which it has ordered a handover
 }
 
 // NewPart returns the part of a resource.
@@ -88,8 +87,6 @@ func (p *Part) Collect(s *symlinktree.Snapshot, f *planning.Facts) {
 		p.deposed = deposed
 		p.enforce()
 	}
-	r = p.record().RoleRecord
-	p.replacesEngine = seen.Settings.Enabled() && seen.Limits.Sync > 0 && r.Active() && r.Limits == seen.Limits
 	facts := p.failoverFacts()
 	p.collected = facts
 	planning.PartsOf(f).Failover = &facts
@@ -104,6 +101,7 @@ func (p *Part) failoverFacts() planning.FailoverFacts {
 		Record:          r,
 		NoQuorum:        p.service.group.failed,
 		Alone:           len(p.enrolled()) == 0,
+		HasRules:        p.rules != guard.Rules{},
 		TakeoverWritten: p.designated == event,
 		DiskFailed:      p.seen.trouble.cause == schema.CauseDisk && p.seen.trouble.since != p.moved,
 	}
@@ -217,6 +215,10 @@ func (p *Part) Execute(s *symlinktree.Snapshot, a planning.Action) (_ replica.Tr
 	switch a := a.(type) {
 	case autoplan.UpdateRecord:
 		p.updateRecord(s, a)
+	case serveplan.LiftRules:
+		p.service.enter()
+		p.liftRules()
+		p.service.leave()
 	case autoplan.TakeOver:
 		p.takeOver(s, a)
 	case autoplan.DesignateHolder:
@@ -235,7 +237,6 @@ func (p *Part) Execute(s *symlinktree.Snapshot, a planning.Action) (_ replica.Tr
 // promises also while the worker plans. If that has outdated the plan, the next round makes another one.
 func (p *Part) updateRecord(s *symlinktree.Snapshot, a autoplan.UpdateRecord) {
 	p.service.enter()
-	p.liftRules()
 	a.Needs.AddTo(&p.seen.Replica)
 	now := p.service.now()
 	o := p.preview(now)
@@ -268,25 +269,6 @@ func (p *Part) Alone() bool {
 	p.service.enter()
 	defer p.service.leave()
 	return len(p.enrolled()) == 0
-}
-
-// Confirms reports whether mode sync waits for the standbys in place of a number of members.
-func (p *Part) Confirms() bool { return p.key != "" && p.replacesEngine }
-
-// ConfirmStatus returns the mode in force while Confirms is true, and since when it has too few standbys.
-func (p *Part) ConfirmStatus() (c device.ConfirmStatus) {
-	p.service.enter()
-	defer p.service.leave()
-	r := p.record()
-	if !r.HeldBy(p.Node) || len(r.Standbys) >= r.Limits.Sync {
-		p.alone = time.Time{}
-	} else if p.alone.IsZero() {
-		p.alone = time.Now()
-	}
-	c.Members = r.Limits.Sync
-	c.Since = p.alone
-	c.Degraded = !p.alone.IsZero() && !p.rules.Sync
-	return c
 }
 
 // Close ends the part with its worker.

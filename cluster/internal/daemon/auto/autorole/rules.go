@@ -34,9 +34,9 @@ func (p *Part) enforce() {
 	p.Guard.Set(p.rules)
 }
 
-// liftRules ends the rules of a record that no longer applies. The worker has passed the sync mode to the engine before.
+// liftRules ends the rules of a record that no longer applies, unless another one has come since the plan.
 func (p *Part) liftRules() {
-	if !p.record().Active() && !p.deposed && !p.replacesEngine && p.rules != (guard.Rules{}) {
+	if !p.record().Active() && !p.deposed {
 		p.rules = guard.Rules{}
 		p.Guard.Set(p.rules)
 		p.Wake()

@@ -193,14 +193,18 @@ func (s *Set) Resize() {
 	}
 }
 
-// SteerFuse applies marsadm attach-fuse and detach-fuse. It returns the next detach; nil if none is due.
-func (s *Set) SteerFuse() (detach func(context.Context) (apply func(), err error)) {
-	s.each(func(m *member) {
-		if due := m.SteerFuse(); due != nil && (detach == nil || m.openCount.get() == 0) {
-			detach = due
+// FuseSteps returns the due steps of marsadm attach-fuse, and the next one of detach-fuse, which can be nil.
+func (s *Set) FuseSteps() (attach []func(), detach func(context.Context) (apply func(), err error)) {
+	for _, m := range s.members() {
+		add, remove := m.FuseSteps()
+		if add != nil {
+			attach = append(attach, add)
 		}
-	})
-	return detach
+		if remove != nil && (detach == nil || m.openCount.get() == 0) {
+			detach = remove
+		}
+	}
+	return attach, detach
 }
 
 // RemoveLeftover removes the devices of an earlier marsd.

@@ -73,6 +73,13 @@ func (g *Gate) Open(p Primary) {
 	}
 }
 
+// Layout returns the layout with which the gate was opened, and whether it is still open.
+func (g *Gate) Layout() (l volume.Layout, open bool) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return g.layout, g.primary != nil
+}
+
 // Close ends all sessions, so that none gets an error of an engine that stops. It does not affect a Route without a Client.
 func (g *Gate) Close() {
 	g.mu.Lock()

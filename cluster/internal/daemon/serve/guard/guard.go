@@ -105,6 +105,12 @@ func (g *Guard) Fenced() bool {
 	return r != nil && (r.Deposed || !r.Leased(g.Now()))
 }
 
+// AwaitsStandbys reports whether the rules make a FLUSH wait for other members.
+func (g *Guard) AwaitsStandbys() bool {
+	r := g.rules.Load()
+	return r != nil && r.Sync
+}
+
 // resume lets the waiting requests check the rules again.
 func (g *Guard) resume() {
 	g.changed.Fire()

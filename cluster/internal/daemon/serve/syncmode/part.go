@@ -1,0 +1,120 @@
+// Package syncmode carries out and publishes the sync mode that package serveplan chooses.
+//
+// In a sync mode a FLUSH on the primary waits until other members have the log. Either they report how much of it their
+// copies have, and the engine counts them, or the guard makes the FLUSH wait for the standbys of the role record.
+package syncmode
+
+import (
+	"fmt"
+	"syscall"
+	"time"
+
+	"mars/cluster/internal/daemon/replica"
+	"mars/cluster/internal/model/message"
+	"mars/cluster/internal/planning"
+	"mars/cluster/internal/planning/serveplan"
+	"mars/device"
+	"mars/internal/format/schema"
+	"mars/internal/sys/logkey"
+	"mars/symlinktree"
+)
+
+// Config connects a Part with the worker of its resource.
+type Config struct {
+	*replica.Local
+	Scan         time.Duration // see cluster.Config
+	Messages     message.Board
+	SendReports  func(on bool)                    // to the primary
+	HasOwnDevice func() bool                      // there is a device that belongs to no opening
+	EndKnown     func(*symlinktree.Snapshot) bool // this node knows where its own logs end
+}
+
+// Part is used by the goroutine of the worker.
+type Part struct {
+	replica.NopPart
+	Config
+
+	promise   schema.Promise // to the clients of this node
+	successor string         // the member because of which FLUSH fails; "": none
+
+	standbys    int       // see serveplan.Standbys.Wanted
+	tooFewSince time.Time // zero: there are enough standbys
+}
+
+// New returns the part of a resource. It continues the promise of an earlier marsd.
+func New(cfg Config) *Part {
+	return &Part{Config: cfg, promise: schema.SyncPromise.Of(cfg.Res, cfg.Node).Get(cfg.Tree)}
+}
+
+// Collect adds the facts for serveplan.SteerSyncMode.
+func (p *Part) Collect(_ *symlinktree.Snapshot, f *planning.Facts) {
+	planning.PartsOf(f).SyncMode = &planning.SyncModeFacts{
+		Promise:      p.promise,
+		HasOwnDevice: p.HasOwnDevice(),
+	}
+}
+
+// Execute carries out serveplan.SetSyncMode.
+func (p *Part) Execute(s *symlinktree.Snapshot, a planning.Action) (_ replica.Transition, handled bool) {
+	set, ok := a.(serveplan.SetSyncMode)
+	if !ok {
+		return nil, false
+	}
+	p.noteStandbys(set.Standbys)
+	if p.Engine() != nil {
+		p.refuseFlushes(set.Successor)
+		p.storePromise(s, set)
+		p.SendReports(set.Reports)
+		p.countMembers(set.Mode)
+		p.Engine().KeepMembers(symlinktree.Members(s, p.Res))
+	}
+	return nil, true
+}
+
+func (p *Part) noteStandbys(standbys serveplan.Standbys) {
+	p.standbys = standbys.Wanted
+	switch {
+	case standbys.Wanted == 0:
+		// A change of the limits does not end a lack of standbys.
+	case !standbys.TooFew:
+		p.tooFewSince = time.Time{}
+	case p.tooFewSince.IsZero():
+		p.tooFewSince = time.Now()
+	}
+}
+
+// refuseFlushes lets each FLUSH fail while this node has a successor.
+func (p *Part) refuseFlushes(successor string) {
+	var refusal error
+	if successor != "" {
+		refusal = fmt.Errorf("resource %s: %s has taken over, and does not get these writes: %w", p.Res, successor, syscall.ESHUTDOWN)
+		if p.successor == "" && p.HasOwnDevice() {
+			p.Log.Warn("another member has taken over: in mode sync each FLUSH fails; close the device", logkey.Peer, successor)
+		}
+	}
+	device.RefuseConfirm(p.Engine(), refusal)
+	p.successor = successor
+}
+
+// storePromise keeps the promise for the next round and the next marsd.
+func (p *Part) storePromise(s *symlinktree.Snapshot, set serveplan.SetSyncMode) {
+	if set.Mode.Members == 0 && p.promise == (schema.Promise{}) {
+		return
+	}
+	if link := schema.SyncPromise.Of(p.Res, p.Node); link.Get(s) != set.Promise && p.Member() {
+		p.Put(link.To(set.Promise)) // not synced: no device outlasts a power cut
+	}
+	p.promise = set.Promise
+}
+
+// countMembers tells the engine for how many members a FLUSH waits.
+func (p *Part) countMembers(mode symlinktree.SyncMode) {
+	if p.standbys > 0 {
+		p.Engine().SetConfirm(device.Confirm{}) // the guard adds the standbys to each FLUSH
+		return
+	}
+	changed := p.Engine().SetConfirm(device.Confirm{Members: mode.Members, Patience: mode.Patience})
+	if changed {
+		p.Log.Info("what FLUSH waits for", "mode", mode.String())
+	}
+}

@@ -1,0 +1,168 @@
+package remoteplan
+
+import (
+	"fmt"
+
+	"mars/cluster/internal/model/remote"
+	"mars/cluster/internal/model/trust"
+	"mars/cluster/internal/planning"
+	"mars/internal/format/schema"
+	"mars/symlinktree"
+)
+
+// This file decides where the requests of this node go, and whether it admits those of other nodes.
+
+// router is a planner with the facts about gate and route.
+type router struct {
+	planner
+	*planning.RouteFacts
+}
+
+// ChangeRoute returns the next change of the gate or of this node's opening; nil if they fit the links and the role.
+func ChangeRoute(d *planning.Decision) planning.PreliminaryAction {
+	if d.Parts.Route == nil {
+		return nil
+	}
+	r := router{newPlanner(d), d.Parts.Route}
+	if change := r.changeGate(); change != nil {
+		return change
+	}
+	switch {
+	case r.handsOver && !r.leads():
+		return AbandonHandover{}
+	case r.Own == nil:
+		return r.beginOpening()
+	}
+	return r.revokeOpening()
+}
+
+// MayServe reports whether this node is an actual primary whose content openings may use.
+func MayServe(s *symlinktree.Snapshot, r symlinktree.Resource, f *planning.Facts) bool {
+	_, incomplete := schema.CloneOf(s, r)
+	hidden := (f.Withheld || incomplete) && !f.Exported
+	lostRole := f.Deposed || planning.PartsOf(f).Fenced()
+	return f.Mode == planning.ModeLogging && !lostRole && !hidden
+}
+
+// changeGate opens the gate of a designated primary. During a handover it stays open until the demotion closes it.
+func (r *router) changeGate() planning.PreliminaryAction {
+	mayServe := MayServe(r.Tree, r.Res, &r.Facts)
+	upToDate := r.GateOpen && !r.LayoutChanged
+	switch {
+	case r.Busy:
+		return nil
+	case r.Unused && !r.HasDevice && !r.Claimed:
+		return ForgetUsers{}
+	case !mayServe && r.GateOpen:
+		return CloseGate{}
+	case mayServe && r.leads() && !upToDate:
+		return OpenGate{}
+	}
+	return nil
+}
+
+// beginOpening gives the devices of this node the opening that they need.
+func (r *router) beginOpening() planning.PreliminaryAction {
+	id, needed := r.neededOpening()
+	if !needed || r.OpenTried || !r.mayOpen() || r.awaitsClaim() {
+		return nil
+	}
+	order := schema.OpenOrder.Of(r.Res, r.node).Get(r.Tree)
+	otherWrites := r.logging && r.Writer != 0
+	return BeginOpening{ID: id, ReadOnly: order.ReadOnly || (order.Auto && otherWrites)}
+}
+
+func (r *router) mayOpen() bool { return !r.Busy && !r.Facts.Closing }
+
+// neededOpening returns BeginOpening.ID.
+func (r *router) neededOpening() (id uint64, needed bool) {
+	ordered := r.order.ID != 0
+	earlier := schema.Opened.Of(r.Res, r.node).Get(r.Tree).ID
+	switch {
+	case earlier != 0 && (r.HasDevice || !ordered):
+		return earlier, true // the users of a device that marsd has left belong to that opening
+	case r.Facts.Deposed && r.HasDevice:
+		return 0, true // an opening without an order is stale, and its users do not keep the role here
+	}
+	return r.order.ID, ordered
+}
+
+// awaitsClaim reports whether a new opening on the primary would give the right to write to outdated users, or take it
+// from users that have it.
+func (r *router) awaitsClaim() bool {
+	if !r.logging || r.Facts.Deposed || r.order.Auto || r.Opened {
+		return false
+	}
+	provenUnused := r.Unused && r.Claimed
+	return r.Outdated || (r.order.ReadOnly && !provenUnused)
+}
+
+// revokeOpening ends the requests of an opening that has lost its order, or the source of its migration.
+func (r *router) revokeOpening() planning.PreliminaryAction {
+	switch {
+	case r.Revoked:
+		return nil
+	case r.order.ID != r.Own.ID:
+		return RevokeOpening{Reason: "a forced command or a failover has closed the device"}
+	case r.AwaitsWriter:
+		if source, _ := remote.Writer(r.Tree, r.Res); source.State.Stale {
+			return RevokeOpening{Reason: fmt.Sprintf("the source of the migration on %s is stale", source.Host)}
+		}
+	}
+	return nil
+}
+
+// FollowPrimary leads the requests of this node to the primary, and prepares for the live handover that it announces.
+func FollowPrimary(d *planning.Decision) {
+	if d.Parts.Route == nil {
+		return
+	}
+	r := router{newPlanner(d), d.Parts.Route}
+	if r.Own == nil {
+		r.useEngine()
+	} else {
+		r.forward()
+	}
+	announced := remote.Serving(r.Tree, r.Res)
+	r.hurry(announced)
+	r.probe(announced)
+}
+
+func (r *router) useEngine() {
+	if r.order.Closing && r.mayOpen() && r.awaitsClaim() {
+		r.Emit(DropOpenOrder{})
+	}
+	r.Emit(UseEngine{})
+}
+
+func (r *router) forward() {
+	if r.Unused {
+		r.Emit(ForgetFailures{})
+	}
+	primary, ok := schema.Primary.Of(r.Res).Lookup(r.Tree)
+	if ok && r.IsPrimary(primary) && !trust.IsBackup(r.Tree, primary) {
+		r.Emit(ForwardTo{Primary: primary})
+	}
+}
+
+// hurry speeds the writeback up while this node is the next primary.
+func (r *router) hurry(announced schema.ServingState) {
+	replays := r.Facts.Mode == planning.ModeReplaying && !r.Facts.Closing
+	isNext := replays && r.Peers.Alive[r.Intent.Primary] && announced.To == r.node
+	if isNext != r.Hurries {
+		r.Emit(Hurry{On: isNext})
+	}
+}
+
+// probe starts one probe for each handover to another node.
+func (r *router) probe(announced schema.ServingState) {
+	if r.Probed == announced.Began {
+		return
+	}
+	if r.Probed != 0 {
+		r.Emit(StopProbe{})
+	}
+	if r.Own != nil && announced.Began != 0 && announced.To != r.node {
+		r.Emit(StartProbe{To: announced.To, Handover: announced.Began})
+	}
+}

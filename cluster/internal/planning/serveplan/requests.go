@@ -1,0 +1,95 @@
+// Package serveplan decides which clients a node admits, and what their requests wait for.
+package serveplan
+
+import (
+	"fmt"
+
+	"mars/cluster/internal/model/message"
+	"mars/cluster/internal/planning"
+	"mars/cluster/internal/planning/pastplan"
+	"mars/cluster/internal/planning/remoteplan"
+	"mars/internal/format/schema"
+	"mars/symlinktree"
+)
+
+// The actions on clients and their requests.
+type (
+	// WaitForDisk says whether requests wait for a failed disk, or fail.
+	WaitForDisk struct {
+		planning.Routine
+		On bool
+	}
+	// LiftFence ends the fence, unless it was raised for a newer designation than Order.
+	LiftFence struct{ Order symlinktree.Stamp }
+	// ReserveDevice refuses new clients with a reason; "" admits them.
+	ReserveDevice struct {
+		planning.Routine
+		Reason string
+	}
+)
+
+func (a WaitForDisk) String() string { return fmt.Sprintf("wait for disk %t", a.On) }
+func (LiftFence) String() string     { return "lift fence" }
+
+func (a ReserveDevice) String() string {
+	if a.Reason == "" {
+		return "admit clients"
+	}
+	return "refuse clients: " + a.Reason
+}
+
+// SteerRequests completes a plan with the rules for clients that apply after its other actions.
+func SteerRequests(d *planning.Decision) {
+	if d.Parts.Requests == nil {
+		return
+	}
+	d.EmitFirst(WaitForDisk{On: waitsForDisk(d)}) // a transition can wait for the requests
+	steerFence(d)
+	d.Emit(ReserveDevice{Reason: refusal(d)})
+}
+
+// waitsForDisk lets requests wait for a failed disk, unless they would keep this node from giving up the role, or marsd
+// from stopping. The requests of a device with a known user get no error at a stop: it is left to the next marsd.
+func waitsForDisk(d *planning.Decision) bool {
+	designated := d.Intent.Primary == d.Facts.Node
+	deviceEnds := d.Facts.Closing && d.Facts.Busy == planning.Demote{}.String()
+	handsOver := d.Parts.Remote != nil && d.Parts.Remote.Live.Running != nil
+	return designated && !handsOver && !deviceEnds
+}
+
+// steerFence lifts the fence when this node is designated again, or has become an ordinary secondary.
+func steerFence(d *planning.Decision) {
+	if !d.Parts.Fenced() {
+		return
+	}
+	fence := d.Parts.Requests.Fence
+	order := schema.Primary.Of(d.Res).Read(d.Tree)
+	hasOwnDevice := d.Parts.Requests.HasDevice && !staysOpener(d)
+	demoted := d.Facts.Mode != planning.ModeLogging && d.Facts.Busy == "" && !hasOwnDevice
+	if order.Stamp >= fence.Order && (order.V == d.Facts.Node || demoted) {
+		d.Emit(LiftFence{Order: order.Stamp})
+		return
+	}
+	m := fence.Message(d.Res, d.Facts.Node)
+	d.Explain(message.KeyFenced, m.Reason, "%s", m.Text)
+}
+
+// refusal returns why new clients are refused; "" if they are not. While another node is designated, what they write can
+// be discarded.
+func refusal(d *planning.Decision) string {
+	primary, ok := schema.Primary.Of(d.Res).Lookup(d.Tree)
+	otherDesignated := ok && primary != d.Facts.Node && !planning.HasLeft(d.Tree, d.Res, primary)
+	switch {
+	case otherDesignated && !staysOpener(d):
+		return "the primary is " + primary
+	case d.Parts.Rewind.Wanted && !planning.Plans[pastplan.RefuseRewind](d):
+		return pastplan.RewindReason
+	}
+	return ""
+}
+
+// staysOpener reports whether the devices of this node belong to an opening after the plan.
+func staysOpener(d *planning.Decision) bool {
+	isOpener := d.Parts.Remote != nil && d.Parts.Remote.Own != nil
+	return isOpener && !planning.Plans[remoteplan.EndOpening](d)
+}
