@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"mars/cluster/internal/model/readonly"
 	"mars/cluster/internal/model/trust"
 	"mars/internal/format/schema"
 	"mars/symlinktree"
@@ -14,7 +15,7 @@ import (
 // status.Context.
 type View struct {
 	Facts
-	Tree trust.Tree
+	Tree readonly.Tree
 	Node string
 	Res  symlinktree.Resource
 	Now  symlinktree.Stamp

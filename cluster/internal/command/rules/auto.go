@@ -8,6 +8,7 @@ import (
 	"mars/cluster/internal/model/auto"
 	"mars/cluster/internal/model/buildtag"
 	"mars/cluster/internal/model/pool"
+	"mars/cluster/internal/model/readonly"
 	"mars/cluster/internal/model/refusal"
 	"mars/cluster/internal/model/trust"
 	"mars/cluster/status"
@@ -89,7 +90,7 @@ func CheckFailoverMembers(c *status.Context, members, silent []string, force boo
 }
 
 // CheckVoters refuses a node that cannot vote now.
-func CheckVoters(t trust.Tree, nodes, silent []string) error {
+func CheckVoters(t readonly.Tree, nodes, silent []string) error {
 	for _, node := range nodes {
 		switch {
 		case trust.StandingOf(t, node) != trust.Member:
@@ -104,6 +105,6 @@ func CheckVoters(t trust.Tree, nodes, silent []string) error {
 }
 
 // SiteOf returns the label site of the pools of a node.
-func SiteOf(t trust.Tree, node string) string {
+func SiteOf(t readonly.Tree, node string) string {
 	return cmp.Or(lists.Map(pool.OffersOf(t, node), func(o pool.Offer) string { return o.Labels["site"] })...)
 }

@@ -4,7 +4,7 @@ import (
 	"encoding/json"
 	"fmt"
 
-	"mars/cluster/internal/model/trust"
+	"mars/cluster/internal/model/readonly"
 	"mars/internal/format/schema"
 	"mars/internal/format/volume"
 	"mars/symlinktree"
@@ -57,7 +57,7 @@ func SizesOf(t schema.Getter, r symlinktree.Resource) map[string]int64 {
 }
 
 // Read returns the state of a cluster. Each resource has the keys in which it differs from a new one.
-func Read(t trust.Tree) State {
+func Read(t readonly.Tree) State {
 	st := State{Voters: &Voters{Nodes: schema.Voters.Get(t).Nodes}, Defaults: Defaults(t)}
 	fresh := Initial().With(st.Defaults)
 	for _, r := range symlinktree.Resources(t) {
@@ -81,7 +81,7 @@ type Stored struct {
 const storedVersion = 1
 
 // Document returns the Stored of a resource as JSON.
-func Document(t trust.Tree, r symlinktree.Resource) []byte {
+func Document(t readonly.Tree, r symlinktree.Resource) []byte {
 	spec := SpecOf(t, r)
 	d := Stored{Version: storedVersion, Settings: spec.Settings(Keys...), Defaults: Defaults(t), Voters: schema.Voters.Get(t).Nodes}
 	if spec.Copies.Copies == 0 {

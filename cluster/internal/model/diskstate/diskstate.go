@@ -9,16 +9,11 @@ import (
 	"time"
 
 	"mars/cluster/internal/model/message"
+	"mars/cluster/internal/model/readonly"
 	"mars/cluster/internal/model/wording"
 	"mars/internal/format/schema"
 	"mars/symlinktree"
 )
-
-// Tree has the links.
-type Tree interface {
-	schema.Getter
-	schema.Reader
-}
 
 // Kind is the way in which a disk fails; "": it works. Programs see these values.
 type Kind string
@@ -40,7 +35,7 @@ type State struct {
 }
 
 // Of returns the state of the disk of host.
-func Of(t Tree, r symlinktree.Resource, host string) State {
+func Of(t readonly.Links, r symlinktree.Resource, host string) State {
 	if m := message.Of(r, host).Get(t, message.KeyDiskState); m.Reason.Code == message.DiskDown {
 		return State{Kind(m.Reason.Arg(message.Kind)), m.Lamport, true}
 	}
@@ -55,7 +50,7 @@ func Of(t Tree, r symlinktree.Resource, host string) State {
 }
 
 // Fails reports whether the disk of host has any of the kinds.
-func Fails(t Tree, r symlinktree.Resource, host string) bool {
+func Fails(t readonly.Links, r symlinktree.Resource, host string) bool {
 	return Of(t, r, host).Kind != ""
 }
 

@@ -8,17 +8,12 @@ import (
 	"mars/cluster/internal/model/growth"
 	"mars/cluster/internal/model/loss"
 	"mars/cluster/internal/model/pool"
+	"mars/cluster/internal/model/readonly"
 	"mars/cluster/internal/model/verifystate"
 	"mars/internal/format/schema"
 	"mars/internal/format/volume"
 	"mars/symlinktree"
 )
-
-// Tree is the part of the symlink tree that is read here.
-type Tree interface {
-	growth.Tree
-	symlinktree.Reader
-}
 
 // Operation is a long operation that has begun and not ended.
 type Operation struct {
@@ -31,7 +26,7 @@ type Operation struct {
 }
 
 // Running returns the operations on a resource, by its links. The links of a host that has failed can be out of date.
-func Running(t Tree, r symlinktree.Resource) (list []Operation) {
+func Running(t readonly.Tree, r symlinktree.Resource) (list []Operation) {
 	x := reader{t, r, schema.Primary.Of(r).Get(t), pool.AwaitedMembers(t, r)}
 	for _, find := range []func() []Operation{x.rewind, x.volumes, x.resizes, x.verify, x.moves, x.syncs, x.handover} {
 		list = append(list, find()...)
@@ -40,7 +35,7 @@ func Running(t Tree, r symlinktree.Resource) (list []Operation) {
 }
 
 type reader struct {
-	t       Tree
+	t       readonly.Tree
 	r       symlinktree.Resource
 	primary string // the designated one
 	members []string
@@ -153,7 +148,7 @@ func (x reader) moved(to schema.PlacedReplica) string {
 }
 
 // MoveHint tells how an unfinished move to a replica ends. It names the cancellation first if the move would lose data.
-func MoveHint(t Tree, r symlinktree.Resource, to schema.PlacedReplica) string {
+func MoveHint(t readonly.Tree, r symlinktree.Resource, to schema.PlacedReplica) string {
 	h, primary := history.Read(t, r), schema.Primary.Of(r).Get(t)
 	for _, m := range symlinktree.Members(t, r) {
 		if h.Relate(m, primary).Kind == history.Diverged {
@@ -185,7 +180,7 @@ func (x reader) copied(m string) string {
 }
 
 // Check is Find for the operations that run on a resource. It leaves out those that ignore accepts, which can be nil.
-func Check(t Tree, r symlinktree.Resource, starts Kind, ignore func(Operation) bool) *Conflict {
+func Check(t readonly.Tree, r symlinktree.Resource, starts Kind, ignore func(Operation) bool) *Conflict {
 	running := Running(t, r)
 	if ignore != nil {
 		running = slices.DeleteFunc(running, ignore)

@@ -13,15 +13,10 @@ package growth
 
 import (
 	"mars/cluster/internal/model/buildtag"
+	"mars/cluster/internal/model/readonly"
 	"mars/internal/format/schema"
 	"mars/symlinktree"
 )
-
-// Tree is the part of the symlink tree that is read here.
-type Tree interface {
-	schema.Getter
-	schema.Reader
-}
 
 // Extend returns the zeroed part after the device has grown by next. The earlier part stays in it only if no copied part
 // lies between the two.
@@ -35,7 +30,7 @@ func Extend(zeroed, next schema.Range) schema.Range {
 // ReplicaSize returns the largest size with which host has opened its disk, in bytes. The disk has no data of the device
 // beyond it. It returns 0 if host has published none, if it runs an older release now, or if the link describes an
 // earlier replica: join-resource, invalidate and set-replay begin a new one.
-func ReplicaSize(t Tree, r symlinktree.Resource, host string) int64 {
+func ReplicaSize(t readonly.Links, r symlinktree.Resource, host string) int64 {
 	size := schema.ReplicaSize.Of(r, host).Read(t)
 	if schema.SkipCheck.Of(r, host).Read(t).Stamp > size.Stamp || buildtag.IsOlder(t, host) {
 		return 0
@@ -53,7 +48,7 @@ type Sizes struct {
 }
 
 // Read returns the sizes for host.
-func Read(t Tree, r symlinktree.Resource, host string) Sizes {
+func Read(t readonly.Links, r symlinktree.Resource, host string) Sizes {
 	device := schema.Size.Of(r).Get(t)
 	opened := ReplicaSize(t, r, host)
 	has := schema.SyncStatus.Of(r, host).Get(t)

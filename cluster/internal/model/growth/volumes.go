@@ -3,6 +3,7 @@ package growth
 import (
 	"slices"
 
+	"mars/cluster/internal/model/readonly"
 	"mars/internal/format/schema"
 	"mars/internal/format/schema/value"
 	"mars/internal/format/volume"
@@ -10,7 +11,7 @@ import (
 )
 
 // Layout returns the layout with which host has opened its disks; that of the resource if host has published none.
-func Layout(t Tree, r symlinktree.Resource, host string) volume.Layout {
+func Layout(t readonly.Links, r symlinktree.Resource, host string) volume.Layout {
 	if ReplicaSize(t, r, host) > 0 {
 		return schema.ReplicaLayout.Of(r, host).Get(t)
 	}
@@ -18,7 +19,7 @@ func Layout(t Tree, r symlinktree.Resource, host string) volume.Layout {
 }
 
 // HasVolumes reports whether the resource, or the replica of host, has or had further volumes.
-func HasVolumes(t Tree, r symlinktree.Resource, host string) bool {
+func HasVolumes(t readonly.Links, r symlinktree.Resource, host string) bool {
 	return !schema.Layout.Of(r).Get(t).IsPlain() || !Layout(t, r, host).IsPlain()
 }
 
@@ -35,7 +36,7 @@ func Disk(t schema.Getter, r symlinktree.Resource, host string, v volume.Volume)
 
 // ConsistentSize returns the address before which host has whole and consistent volumes, whatever it lacks of later
 // ones. It is 0 if there is none, and for a resource that has never had a further volume.
-func ConsistentSize(t Tree, r symlinktree.Resource, host string) int64 {
+func ConsistentSize(t readonly.Links, r symlinktree.Resource, host string) int64 {
 	if !HasVolumes(t, r, host) {
 		return 0
 	}
@@ -55,7 +56,7 @@ func ConsistentSize(t Tree, r symlinktree.Resource, host string) int64 {
 }
 
 // SyncUnfinished reports whether host copies, or its replay has not reached the end of its last sync.
-func SyncUnfinished(t Tree, r symlinktree.Resource, host string) bool {
+func SyncUnfinished(t readonly.Links, r symlinktree.Resource, host string) bool {
 	at, known := schema.Replay.Of(r, host).Lookup(t)
 	end, ends := schema.SyncPos.Of(r, host).Lookup(t)
 	end.Min, end.Len = end.End(), 0
@@ -67,7 +68,7 @@ func SyncUnfinished(t Tree, r symlinktree.Resource, host string) bool {
 // Lacks returns the volumes that host has no consistent copy of, although it has the earlier ones. These include a
 // removed volume until the replay of host has reached its removal, and a new one that host will have to copy. It returns
 // nil if host has all, and if it has none.
-func Lacks(t Tree, r symlinktree.Resource, host string) (list []volume.Volume) {
+func Lacks(t readonly.Links, r symlinktree.Resource, host string) (list []volume.Volume) {
 	size, own := ConsistentSize(t, r, host), Layout(t, r, host)
 	if size == 0 {
 		return nil
@@ -84,7 +85,7 @@ func Lacks(t Tree, r symlinktree.Resource, host string) (list []volume.Volume) {
 }
 
 // LacksAtPosition is Lacks without the volumes that are added after the position of host.
-func LacksAtPosition(t Tree, r symlinktree.Resource, host string) []volume.Volume {
+func LacksAtPosition(t readonly.Links, r symlinktree.Resource, host string) []volume.Volume {
 	list := Lacks(t, r, host)
 	if len(list) == 0 {
 		return nil

@@ -12,6 +12,7 @@ import (
 	"mars/cluster/history"
 	"mars/cluster/internal/model/buildtag"
 	"mars/cluster/internal/model/growth"
+	"mars/cluster/internal/model/readonly"
 	"mars/cluster/internal/model/trust"
 	"mars/cluster/internal/model/verifystate"
 	"mars/internal/format/schema"
@@ -20,12 +21,6 @@ import (
 	"mars/internal/sys/lists"
 	"mars/symlinktree"
 )
-
-// Tree is the part of the symlink tree that is read here.
-type Tree interface {
-	growth.Tree
-	history.Tree
-}
 
 // Kind is a kind of data. Kinds can be combined with |.
 type Kind int
@@ -52,7 +47,7 @@ type Step struct {
 
 // Replacement returns the step by which a move removes the old replica. The new one has all volumes by then, and gets the
 // retention. It also gets the snapshots and the past, unless their transfer is impossible or has failed.
-func Replacement(t Tree, r symlinktree.Resource, by schema.PlacedReplica) Step {
+func Replacement(t readonly.Tree, r symlinktree.Resource, by schema.PlacedReplica) Step {
 	step := Step{[]string{by.Replaces}, RightBlocks | TiedBlocks}
 	if CheckTransfer(t, r, by) != nil || schema.TransferTo(t, r, by).Phase == schema.TransferFailed {
 		step.Destroys |= Snapshots | Past
@@ -61,7 +56,7 @@ func Replacement(t Tree, r symlinktree.Resource, by schema.PlacedReplica) Step {
 }
 
 // CheckTransfer returns why a new replica cannot get the snapshots and the past of the old one.
-func CheckTransfer(t Tree, r symlinktree.Resource, to schema.PlacedReplica) error {
+func CheckTransfer(t readonly.Tree, r symlinktree.Resource, to schema.PlacedReplica) error {
 	for _, host := range []string{to.Replaces, to.Host} {
 		if !buildtag.Supports(t, host, schema.LogsLayouts) {
 			return fmt.Errorf("%s runs a version before 0.4", host)
@@ -92,7 +87,7 @@ func (a Account) String() string {
 }
 
 // Of returns what would exist on no member of a resource after a step.
-func Of(t Tree, r symlinktree.Resource, step Step, now time.Time) Account {
+func Of(t readonly.Tree, r symlinktree.Resource, step Step, now time.Time) Account {
 	x := counter{t: t, r: r, step: step, now: now}
 	for _, m := range symlinktree.Members(t, r) {
 		if slices.Contains(step.Hosts, m) {
@@ -120,7 +115,7 @@ func Of(t Tree, r symlinktree.Resource, step Step, now time.Time) Account {
 
 // counter is one call of Of.
 type counter struct {
-	t          Tree
+	t          readonly.Tree
 	r          symlinktree.Resource
 	step       Step
 	now        time.Time

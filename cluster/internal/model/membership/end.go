@@ -3,6 +3,7 @@ package membership
 import (
 	"slices"
 
+	"mars/cluster/internal/model/readonly"
 	"mars/internal/format/schema"
 	"mars/symlinktree"
 )
@@ -28,7 +29,7 @@ const (
 )
 
 // Ends returns the unfinished ends in a resource, the deletion first.
-func Ends(t Tree, r symlinktree.Resource) (list []End) {
+func Ends(t readonly.Tree, r symlinktree.Resource) (list []End) {
 	if schema.Deleting.Of(r).Exists(t) {
 		list = append(list, Deletion(t, r))
 	}
@@ -39,7 +40,7 @@ func Ends(t Tree, r symlinktree.Resource) (list []End) {
 }
 
 // Deletion returns the unfinished deletion of a resource. It is Obsolete if there is none.
-func Deletion(t Tree, r symlinktree.Resource) End {
+func Deletion(t readonly.Tree, r symlinktree.Resource) End {
 	end, ok := readEnd(t, schema.Deleting.Of(r))
 	switch deleted := schema.Deleted.Of(r).Read(t); {
 	case !ok, schema.ResourceID.Of(r).Get(t) > end.ID:
@@ -58,7 +59,7 @@ func Deletion(t Tree, r symlinktree.Resource) End {
 }
 
 // Leave returns the unfinished leave-resource of host. It is Obsolete if there is none.
-func Leave(t Tree, r symlinktree.Resource, host string) End {
+func Leave(t readonly.Tree, r symlinktree.Resource, host string) End {
 	end, ok := readEnd(t, schema.Leaving.Of(r, host))
 	end.Host = host
 	switch disk := schema.Disk.Of(r, host).Read(t); {
@@ -73,18 +74,18 @@ func Leave(t Tree, r symlinktree.Resource, host string) End {
 	return end
 }
 
-func readEnd(t Tree, link *schema.Link[schema.Ending]) (end End, ok bool) {
+func readEnd(t readonly.Tree, link *schema.Link[schema.Ending]) (end End, ok bool) {
 	end.Link, _ = t.Entry(link.Path)
 	end.Ending, ok = link.Lookup(t)
 	return end, ok
 }
 
-func setAfter(t Tree, path string, stamp symlinktree.Stamp) bool {
+func setAfter(t readonly.Tree, path string, stamp symlinktree.Stamp) bool {
 	e, _ := t.Entry(path)
 	return e.Stamp > stamp && !e.IsDeleted()
 }
 
-func attachedAfter(t Tree, r symlinktree.Resource, stamp symlinktree.Stamp, hosts ...string) bool {
+func attachedAfter(t readonly.Tree, r symlinktree.Resource, stamp symlinktree.Stamp, hosts ...string) bool {
 	return slices.ContainsFunc(hosts, func(host string) bool {
 		attach := schema.Attach.Of(r, host).Read(t)
 		return attach.V && attach.Stamp > stamp
@@ -92,7 +93,7 @@ func attachedAfter(t Tree, r symlinktree.Resource, stamp symlinktree.Stamp, host
 }
 
 // Unfinished reports whether a command that begins or ends the membership of host has not finished.
-func Unfinished(t Tree, r symlinktree.Resource, host string) bool {
+func Unfinished(t readonly.Tree, r symlinktree.Resource, host string) bool {
 	_, begins := Beginning(t, r, host)
 	return begins || Leave(t, r, host).State != Obsolete
 }

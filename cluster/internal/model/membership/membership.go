@@ -6,18 +6,13 @@ import (
 	"slices"
 
 	"mars/cluster/internal/model/buildtag"
+	"mars/cluster/internal/model/readonly"
 	"mars/internal/format/schema"
 	"mars/symlinktree"
 )
 
-// Tree is a *symlinktree.Tree or a *symlinktree.Snapshot.
-type Tree interface {
-	schema.Reader
-	symlinktree.Reader
-}
-
 // Beginning returns the membership of host, if the command that begins it has not written all links.
-func Beginning(t Tree, r symlinktree.Resource, host string) (m schema.Member, unfinished bool) {
+func Beginning(t readonly.Tree, r symlinktree.Resource, host string) (m schema.Member, unfinished bool) {
 	link := schema.MemberID.Of(r, host).Read(t)
 	if link.V.Command == "" || OfDeleted(t, r, host) {
 		return m, false
@@ -34,7 +29,7 @@ func Beginning(t Tree, r symlinktree.Resource, host string) (m schema.Member, un
 }
 
 // Beginners returns the hosts with a Beginning.
-func Beginners(t Tree, r symlinktree.Resource) (hosts []string) {
+func Beginners(t readonly.Tree, r symlinktree.Resource) (hosts []string) {
 	for _, dir := range t.Dirs(r.Dir()) {
 		if at, ok := schema.StatusDir.Row.Match(r.Dir() + "/" + dir); ok {
 			if _, unfinished := Beginning(t, r, at.Host); unfinished {
@@ -46,7 +41,7 @@ func Beginners(t Tree, r symlinktree.Resource) (hosts []string) {
 }
 
 // Overtaken reports whether another node has created the resource that host has begun to create.
-func Overtaken(t Tree, r symlinktree.Resource, host string) bool {
+func Overtaken(t readonly.Tree, r symlinktree.Resource, host string) bool {
 	id := schema.MemberID.Of(r, host).Get(t).Resource
 	return slices.ContainsFunc(symlinktree.Members(t, r), func(m string) bool {
 		other := schema.MemberID.Of(r, m).Get(t).Resource
@@ -55,14 +50,14 @@ func Overtaken(t Tree, r symlinktree.Resource, host string) bool {
 }
 
 // Begun reports whether host is a member, or has begun to become a member or a guest since its last membership.
-func Begun(t Tree, r symlinktree.Resource, host string) bool {
+func Begun(t readonly.Tree, r symlinktree.Resource, host string) bool {
 	_, begins := Beginning(t, r, host)
 	disk, device := schema.Disk.Of(r, host).Read(t), schema.Device.Of(r, host).Read(t)
 	return begins || disk.State != schema.Missing || (device.State != schema.Missing && device.Stamp > disk.Stamp)
 }
 
 // OfDeleted reports whether the membership of host names a resource that was deleted. The command need not have known host.
-func OfDeleted(t Tree, r symlinktree.Resource, host string) bool {
+func OfDeleted(t readonly.Tree, r symlinktree.Resource, host string) bool {
 	deleted, ok := schema.Deleted.Of(r).Lookup(t)
 	if !ok {
 		return false
@@ -72,7 +67,7 @@ func OfDeleted(t Tree, r symlinktree.Resource, host string) bool {
 }
 
 // ResourceDeleted reports whether the resource with that ID was deleted. A later one can have its name.
-func ResourceDeleted(t Tree, r symlinktree.Resource, id int64) bool {
+func ResourceDeleted(t readonly.Tree, r symlinktree.Resource, id int64) bool {
 	if deleted, ok := schema.Deleted.Of(r).Lookup(t); ok && id <= deleted && (id > 0 || schema.ResourceID.Of(r).Exists(t)) {
 		return true
 	}
@@ -80,31 +75,31 @@ func ResourceDeleted(t Tree, r symlinktree.Resource, id int64) bool {
 }
 
 // Ended reports whether a membership that marsd of node holds has ended. A missing link does not prove that.
-func Ended(t Tree, r symlinktree.Resource, node string, held schema.HeldMember) bool {
+func Ended(t readonly.Tree, r symlinktree.Resource, node string, held schema.HeldMember) bool {
 	now, known := schema.MemberID.Of(r, node).Lookup(t)
 	return held.Phase != schema.HeldActive || schema.Disk.Of(r, node).Read(t).Deleted || (known && now.ID != held.ID)
 }
 
 // HoldsEnded reports whether the worker of node belongs to a membership that has ended. Only the tree of node shows that.
-func HoldsEnded(t Tree, r symlinktree.Resource, node string) bool {
+func HoldsEnded(t readonly.Tree, r symlinktree.Resource, node string) bool {
 	held, ok := schema.Held.Of(r, node).Lookup(t)
 	return ok && Ended(t, r, node, held)
 }
 
 // Holds reports whether marsd of node has taken a membership, and has not released it.
-func Holds(t Tree, r symlinktree.Resource, node string) bool {
+func Holds(t readonly.Tree, r symlinktree.Resource, node string) bool {
 	held, ok := schema.Held.Of(r, node).Lookup(t)
 	return ok && held.Phase != schema.HeldReleased && buildtag.Supports(t, node, schema.HoldsMembers)
 }
 
 // Unreleased reports whether marsd of node has not closed and cleaned up an ended membership yet. Until then its logs
 // are needed, and the next membership cannot begin.
-func Unreleased(t Tree, r symlinktree.Resource, node string) bool {
+func Unreleased(t readonly.Tree, r symlinktree.Resource, node string) bool {
 	return Holds(t, r, node) && (HoldsEnded(t, r, node) || OfDeleted(t, r, node))
 }
 
 // InUse reports whether an open device keeps marsd of node from releasing an ended membership.
-func InUse(t Tree, r symlinktree.Resource, node string) bool {
+func InUse(t readonly.Tree, r symlinktree.Resource, node string) bool {
 	return schema.Held.Of(r, node).Get(t).Phase == schema.HeldInUse && Unreleased(t, r, node)
 }
 

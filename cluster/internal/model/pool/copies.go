@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"mars/cluster/internal/model/readonly"
 	"mars/cluster/internal/model/trust"
 	"mars/internal/format/schema"
 	"mars/internal/sys/lists"
@@ -89,7 +90,7 @@ func (c Census) Spare(host string) bool {
 
 // HearsHalf reports whether at least half of the members of the cluster are not silent. An evacuated node that is silent
 // is out of service, and does not count.
-func HearsHalf(t trust.Tree, silent func(host string) bool) bool {
+func HearsHalf(t readonly.Tree, silent func(host string) bool) bool {
 	hosts := slices.DeleteFunc(slices.Clone(symlinktree.Hosts(t)), func(h string) bool {
 		return trust.StandingOf(t, h) != trust.Member || (schema.Evacuated.Of(h).Get(t) && silent(h))
 	})

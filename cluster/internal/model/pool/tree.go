@@ -3,6 +3,7 @@ package pool
 import (
 	"slices"
 
+	"mars/cluster/internal/model/readonly"
 	"mars/cluster/internal/model/trust"
 	"mars/internal/format/schema"
 	"mars/symlinktree"
@@ -20,7 +21,7 @@ type Offer struct {
 func (o Offer) Room() int64 { return max(0, o.Backing-o.Reserve-o.Arriving) }
 
 // Offers returns the pools of the members of the cluster, sorted by host and name.
-func Offers(t trust.Tree) (list []Offer) {
+func Offers(t readonly.Tree) (list []Offer) {
 	for _, host := range symlinktree.Hosts(t) {
 		list = append(list, OffersOf(t, host)...)
 	}
@@ -28,7 +29,7 @@ func Offers(t trust.Tree) (list []Offer) {
 }
 
 // OffersOf returns the pools of one host.
-func OffersOf(t trust.Tree, host string) (list []Offer) {
+func OffersOf(t readonly.Tree, host string) (list []Offer) {
 	for at := range schema.Pool.Row.In(t.List(schema.HostStatusDir.Of(host).Path)) {
 		if o, ok := OfferOf(t, host, at.Key); ok {
 			list = append(list, o)
@@ -38,7 +39,7 @@ func OffersOf(t trust.Tree, host string) (list []Offer) {
 }
 
 // OfferOf returns one pool. Pools of backup nodes do not count, nor those that another release has published.
-func OfferOf(t trust.Tree, host, name string) (Offer, bool) {
+func OfferOf(t readonly.Tree, host, name string) (Offer, bool) {
 	state, ok := schema.Pool.Of(host, name).Lookup(t)
 	ok = ok && schema.Buildtag.Of(host).Is(t, state.Build) && trust.StandingOf(t, host) == trust.Member
 	return Offer{host, name, state, schema.Evacuated.Of(host).Get(t), schema.Drained.Of(host).Get(t)}, ok
@@ -97,7 +98,7 @@ type Release struct {
 }
 
 // Releases returns the open orders to delete disks of a resource.
-func Releases(t trust.Tree, r symlinktree.Resource) (list []Release) {
+func Releases(t readonly.Tree, r symlinktree.Resource) (list []Release) {
 	for at := range schema.Release.Row.In(t.List(schema.ResourceDefaultsDir.Of(r).Path)) {
 		list = append(list, Release{at.Key, schema.Release.Of(r, at.Key).Get(t)})
 	}
@@ -131,7 +132,7 @@ func PolicyOf(t schema.Getter, r symlinktree.Resource) schema.CopyPolicy {
 }
 
 // DataOf returns how many bytes a new replica of a resource is known to need; 0 if no member has a sparse pool disk.
-func DataOf(t trust.Tree, r symlinktree.Resource) (bytes int64) {
+func DataOf(t readonly.Tree, r symlinktree.Resource) (bytes int64) {
 	for _, replica := range Replicas(t, r) {
 		bytes = max(bytes, schema.Allocated.Of(r, replica.Host).Get(t))
 	}

@@ -4,7 +4,7 @@ import (
 	"time"
 
 	"mars/cluster/history"
-	"mars/cluster/internal/model/trust"
+	"mars/cluster/internal/model/readonly"
 	"mars/internal/format/schema"
 	"mars/symlinktree"
 )
@@ -21,7 +21,7 @@ func (f Fork) Bytes() (n int64) {
 }
 
 // Needed reports whether a member cannot follow the primary by replay: it is on another branch, or before a gap.
-func Needed(t trust.Tree, r symlinktree.Resource, node string) (Fork, bool) {
+func Needed(t readonly.Tree, r symlinktree.Resource, node string) (Fork, bool) {
 	h, fork := history.Read(t, r), Fork{Holder: schema.DesignatedOrLast(t, r)}
 	rel := h.Relate(node, fork.Holder)
 	if rel.Kind != history.Diverged {
@@ -35,7 +35,7 @@ func Needed(t trust.Tree, r symlinktree.Resource, node string) (Fork, bool) {
 }
 
 // Ordered returns the fork that a running failback orders a member to leave. age returns the time since a stamp.
-func Ordered(t trust.Tree, r symlinktree.Resource, node string, age func(symlinktree.Stamp) time.Duration) (Fork, bool) {
+func Ordered(t readonly.Tree, r symlinktree.Resource, node string, age func(symlinktree.Stamp) time.Duration) (Fork, bool) {
 	order := schema.RejoinOrder.Of(r, node).Read(t)
 	if order.State != schema.Present || age(order.Stamp) >= OrderLife || schema.RejoinRefused.Of(r, node).Get(t).ID == order.V.ID {
 		return Fork{}, false

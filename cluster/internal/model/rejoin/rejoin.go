@@ -6,6 +6,7 @@ import (
 
 	"mars/cluster/history"
 	"mars/cluster/internal/model/auto"
+	"mars/cluster/internal/model/readonly"
 	"mars/cluster/internal/model/trust"
 	"mars/internal/format/position"
 	"mars/internal/format/schema"
@@ -24,7 +25,7 @@ type Fork struct {
 }
 
 // Due returns the fork that a member has to leave. It is false for each other split brain, and until the holder serves.
-func Due(t trust.Tree, r symlinktree.Resource, node string) (Fork, bool) {
+func Due(t readonly.Tree, r symlinktree.Resource, node string) (Fork, bool) {
 	full := slices.DeleteFunc(symlinktree.Members(t, r), func(m string) bool { return trust.IsBackup(t, m) })
 	record := auto.Record(t, r, full)
 	holder := record.Holder

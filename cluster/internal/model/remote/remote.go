@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"mars/cluster/internal/model/readonly"
 	"mars/cluster/internal/model/trust"
 	"mars/internal/format/schema"
 	"mars/symlinktree"
@@ -28,7 +29,7 @@ func (o Opening) NeedsLineTo(host string) bool {
 }
 
 // Openings returns the openings of a resource, the oldest first. Only those of full members of the cluster count.
-func Openings(t trust.Tree, r symlinktree.Resource) (list []Opening) {
+func Openings(t readonly.Tree, r symlinktree.Resource) (list []Opening) {
 	for at := range schema.OpenOrder.Row.In(t.List(r.Dir())) {
 		if o, ok := OpeningOn(t, r, at.Host); ok {
 			list = append(list, o)
@@ -39,7 +40,7 @@ func Openings(t trust.Tree, r symlinktree.Resource) (list []Opening) {
 }
 
 // OpeningOn returns the opening on a node.
-func OpeningOn(t trust.Tree, r symlinktree.Resource, host string) (o Opening, ok bool) {
+func OpeningOn(t readonly.Tree, r symlinktree.Resource, host string) (o Opening, ok bool) {
 	order := schema.OpenOrder.Of(r, host).Get(t)
 	if order.ID == 0 || trust.StandingOf(t, host) != trust.Member {
 		return o, false
@@ -52,7 +53,7 @@ func OpeningOn(t trust.Tree, r symlinktree.Resource, host string) (o Opening, ok
 }
 
 // Writer returns the opening that may write, as the designated primary has published it.
-func Writer(t trust.Tree, r symlinktree.Resource) (o Opening, ok bool) {
+func Writer(t readonly.Tree, r symlinktree.Resource) (o Opening, ok bool) {
 	id := Serving(t, r).Writer
 	for _, o := range Openings(t, r) {
 		if o.ID == id {

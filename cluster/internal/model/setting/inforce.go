@@ -1,6 +1,7 @@
 package setting
 
 import (
+	"mars/cluster/internal/model/readonly"
 	"mars/internal/format/schema"
 	"mars/symlinktree"
 )
@@ -39,7 +40,7 @@ func local[T, P any](link schema.Row2[symlinktree.Resource, string, T], publishe
 }
 
 // Substitutes returns the broken local settings of a member, each with its value in force.
-func Substitutes(t Tree, r symlinktree.Resource, host string) (list []symlinktree.Entry) {
+func Substitutes(t readonly.Tree, r symlinktree.Resource, host string) (list []symlinktree.Entry) {
 	for _, l := range localLinks {
 		e, exists := t.Entry(l.link.Path(schema.Names{Res: r, Host: host}))
 		if !exists || e.IsDeleted() {

@@ -7,18 +7,11 @@ import (
 	"strconv"
 	"strings"
 
+	"mars/cluster/internal/model/readonly"
 	"mars/internal/format/schema"
 	"mars/internal/sys/lists"
 	"mars/symlinktree"
 )
-
-// Tree reads links and directories: a tree or a snapshot.
-type Tree interface {
-	schema.Getter
-	schema.Reader
-	List(dir string) []symlinktree.Entry
-	Dirs(dir string) []string
-}
 
 // Value is one stored link of a setting.
 type Value struct {
@@ -58,7 +51,7 @@ func Describe(t schema.Getter, e symlinktree.Entry) (Value, bool) {
 }
 
 // ClusterValues returns the settings of the cluster and of its nodes.
-func ClusterValues(t Tree) []Value {
+func ClusterValues(t readonly.Tree) []Value {
 	dirs := []string{schema.DefaultsDir.Path, schema.OrdersDir.Path, schema.UserspaceDir.Path}
 	for _, host := range symlinktree.Hosts(t) {
 		dirs = append(dirs, schema.HostDefaultsDir.Of(host).Path, schema.HostStatusDir.Of(host).Path)
@@ -67,7 +60,7 @@ func ClusterValues(t Tree) []Value {
 }
 
 // ResourceValues returns the settings of a resource and of its replicas.
-func ResourceValues(t Tree, r symlinktree.Resource) []Value {
+func ResourceValues(t readonly.Tree, r symlinktree.Resource) []Value {
 	dirs := []string{r.Dir()}
 	for _, sub := range t.Dirs(r.Dir()) {
 		dirs = append(dirs, path.Join(r.Dir(), sub))
@@ -76,7 +69,7 @@ func ResourceValues(t Tree, r symlinktree.Resource) []Value {
 }
 
 // ValuesIn returns the settings in some directories, by host and command.
-func ValuesIn(t Tree, dirs ...string) (list []Value) {
+func ValuesIn(t readonly.Tree, dirs ...string) (list []Value) {
 	for _, dir := range dirs {
 		for _, e := range t.List(dir) {
 			if v, ok := Describe(t, e); ok {

@@ -9,6 +9,7 @@ import (
 	"slices"
 
 	"mars/cluster/internal/model/buildtag"
+	"mars/cluster/internal/model/readonly"
 	"mars/cluster/internal/model/setting"
 	"mars/internal/format/schema"
 	"mars/symlinktree"
@@ -26,7 +27,7 @@ const (
 )
 
 // StandingOf returns the standing of a host.
-func StandingOf(t Tree, host string) Standing {
+func StandingOf(t readonly.Tree, host string) Standing {
 	switch address := schema.Address.Of(host).Read(t); {
 	case address.Deleted || schema.Key.Of(host).Read(t).V.Revoked:
 		return Removed
@@ -41,15 +42,9 @@ func StandingOf(t Tree, host string) Standing {
 // IsBackup reports whether a host was admitted as a backup node. It stays one after it has left.
 func IsBackup(t schema.Getter, host string) bool { return schema.Backup.Of(host).Exists(t) }
 
-// Tree is a *symlinktree.Tree or a *symlinktree.Snapshot.
-type Tree interface {
-	schema.Reader
-	symlinktree.Reader
-}
-
 // Unpinned returns the members that have no key, or run a release that does not prove its links. While there is one,
 // links need no proof, because such a node passes the links of others on without it.
-func Unpinned(t Tree) []string {
+func Unpinned(t readonly.Tree) []string {
 	return slices.DeleteFunc(symlinktree.Hosts(t), func(h string) bool {
 		key := schema.Key.Of(h).Get(t)
 		return key.Revoked || IsBackup(t, h) || (key.Key != "" && !buildtag.IsOlder(t, h))
@@ -70,7 +65,7 @@ func CanProve(t schema.Getter, host string) bool {
 }
 
 // MayRead reports whether a host gets logs and data of a resource.
-func MayRead(t Tree, r symlinktree.Resource, host string) bool {
+func MayRead(t readonly.Tree, r symlinktree.Resource, host string) bool {
 	s := StandingOf(t, host)
 	return schema.Disk.Of(r, host).Exists(t) && (s == Member || (s == Backup && wasGiven(t, r, host)))
 }
@@ -88,7 +83,7 @@ func wasGiven(t schema.Getter, r symlinktree.Resource, host string) bool {
 }
 
 // MaySend reports whether other nodes take an entry from a host with that standing.
-func MaySend(t Tree, host string, s Standing, e symlinktree.Entry, at schema.Place) bool {
+func MaySend(t readonly.Tree, host string, s Standing, e symlinktree.Entry, at schema.Place) bool {
 	switch {
 	case s == Member:
 		return true
@@ -104,7 +99,7 @@ func MaySend(t Tree, host string, s Standing, e symlinktree.Entry, at schema.Pla
 const seqSlack = 100
 
 // backupMayWrite reports whether a backup node may write an entry whose path names that node.
-func backupMayWrite(t Tree, e symlinktree.Entry, at schema.Place) bool {
+func backupMayWrite(t readonly.Tree, e symlinktree.Entry, at schema.Place) bool {
 	switch at.Row {
 	case schema.Backup.Row, schema.Log.Row, schema.Lineage.Row:
 		return false
@@ -150,14 +145,9 @@ func KeepsDeleted(t schema.Getter, r symlinktree.Resource, node string) bool {
 	return setting.Protection.InForce(t, r, node) && schema.LastCopy.Of(r, node).Get(t)
 }
 
-type stampedTree interface {
-	schema.Getter
-	schema.Reader
-}
-
 // KeepsRemoved reports whether node protects its replica although another node has ended its membership, so that no member
 // sends it data. Only the tree of node shows that. A new membership has a new stamp.
-func KeepsRemoved(t stampedTree, r symlinktree.Resource, node string) bool {
+func KeepsRemoved(t readonly.Links, r symlinktree.Resource, node string) bool {
 	removed, ok := schema.Removed.Of(r, node).Lookup(t)
 	return ok && removed == schema.Disk.Of(r, node).Read(t).Stamp && setting.Protection.InForce(t, r, node)
 }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"mars/cluster/internal/model/buildtag"
+	"mars/cluster/internal/model/readonly"
 	"mars/cluster/internal/model/refusal"
 	"mars/cluster/internal/model/trust"
 	"mars/internal/format/input"
@@ -32,7 +33,7 @@ func Concerns(t schema.Getter, r symlinktree.Resource, members ...string) bool {
 }
 
 // Read returns what the tree tells about a resource.
-func Read(t trust.Tree, r symlinktree.Resource, silence func(host string) time.Duration) Resource {
+func Read(t readonly.Tree, r symlinktree.Resource, silence func(host string) time.Duration) Resource {
 	res := Resource{Name: string(r), Wanted: Wanted(t, r)}
 	hosts, placed := symlinktree.Members(t, r), schema.Placed.Of(r).Get(t)
 	for _, x := range placed.Replicas { // else the primary of a new resource would always be chosen
@@ -59,7 +60,7 @@ func Read(t trust.Tree, r symlinktree.Resource, silence func(host string) time.D
 }
 
 // inForce returns the settings of a member. One that went back to a release without a past or archives still has their links.
-func inForce(t trust.Tree, r symlinktree.Resource, host string, targets ...string) (s Settings) {
+func inForce(t readonly.Tree, r symlinktree.Resource, host string, targets ...string) (s Settings) {
 	if !buildtag.IsOlder(t, host) {
 		s.Retention = schema.Retained.Of(r, host).Get(t).Policy()
 	}
@@ -71,7 +72,7 @@ func inForce(t trust.Tree, r symlinktree.Resource, host string, targets ...strin
 
 // ArchiveOf returns the setting of an archive. One that was typed with an address gets the first of the names that a node
 // has for that address.
-func ArchiveOf(t trust.Tree, a schema.ArchiveState, names ...string) schema.ArchiveWish {
+func ArchiveOf(t readonly.Tree, a schema.ArchiveState, names ...string) schema.ArchiveWish {
 	if a.Keep <= 0 {
 		return schema.ArchiveWish{}
 	}
@@ -84,7 +85,7 @@ func ArchiveOf(t trust.Tree, a schema.ArchiveState, names ...string) schema.Arch
 }
 
 // Addresses returns the addresses that the nodes have for the name of a target.
-func Addresses(t trust.Tree, name string) (list []string) {
+func Addresses(t readonly.Tree, name string) (list []string) {
 	for _, h := range symlinktree.Hosts(t) {
 		if target, ok := schema.Target.Of(h, name).Lookup(t); ok && !slices.Contains(list, target.Address) {
 			list = append(list, target.Address)
@@ -97,7 +98,7 @@ func Addresses(t trust.Tree, name string) (list []string) {
 var ErrLockedDirectory = refusal.Usage("--lock needs a bucket with object lock; a directory has no such protection")
 
 // CheckTarget refuses a wish that no node of the cluster can meet.
-func CheckTarget(t trust.Tree, w schema.ArchiveWish) error {
+func CheckTarget(t readonly.Tree, w schema.ArchiveWish) error {
 	switch addresses := Addresses(t, w.Target); {
 	case w.Keep == 0:
 	case addresses == nil:
