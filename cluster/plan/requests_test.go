@@ -74,7 +74,7 @@ func TestSyncMode(t *testing.T) {
 		{"before the device appears", manual, all(primary, func(f *Facts) { f.Exported = false }), counts + "; export"},
 		{"the promise outlasts the designation", leadingTree("primary", "a"), primary, "flush awaits 1 members; demote"},
 		{"it ends on a secondary", nil, promised(1), "flush awaits 0 members"},
-		{"successor", leadingTree("primary", "a", "version-000000002-a", version(2, "a", 10, v1)), primary,
+		{"successor", leadingTree("primary", "a", "replay-a", "log-000000002-a,10,0", "version-000000002-a", version(2, "a", 10, v1)), primary,
 			"flush awaits 1 members, fails for a; demote"},
 
 		// Automatic failover is turned on, and off again.
