@@ -9,7 +9,6 @@ import (
 	"mars/cluster/internal/command/rules"
 	"mars/cluster/internal/model/refusal"
 	"mars/cluster/internal/model/setting"
-	"mars/cluster/status"
 )
 
 // Config has the settings of a Client. Its zero value has the defaults of marsadm: after the environment, the
@@ -126,7 +125,7 @@ func (c *Client) set(ctx context.Context, row *setting.Row, res string, o Option
 }
 
 func warnSplit(s *control.Session) {
-	if split := status.DetectSplit(s.Tree.Snapshot(), string(s.Res)); split.Found {
+	if split := rules.OpenSplit(s.Tree.Snapshot(), s.Res); split.Found {
 		s.Warn("split brain between %s and %s: %s", split.Host1, split.Host2, split.Reason)
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strings"
 
+	"mars/cluster/internal/model/rejoin"
 	"mars/symlinktree"
 )
 
@@ -34,4 +35,12 @@ func (d *decision) sayRestored() {
 				"It is consistent when its replay has got there again; if the logs are gone: marsadm invalidate %s",
 			d.Facts.Node, d.Intent.Pos, fmt.Sprintf("%s,%d", to.Log(), to.Min), d.Res)
 	}
+}
+
+// splitAdvice tells how the split brain of this node ends.
+func (d *decision) splitAdvice() string {
+	if rejoin.Expected(d.Tree, d.Res, d.Facts.Node) {
+		return "marsd saves the lost writes, and rejoins without a command"
+	}
+	return fmt.Sprintf("decide for one side, then marsadm invalidate %s on the other", d.Res)
 }

@@ -124,9 +124,8 @@ func (d *decision) stopAtEnd() (stopped bool) {
 			"has the same history, because the version link %s is missing",
 			d.Res, d.Facts.Current, d.Facts.Node, d.way.Head, rel.Missing)
 	case d.way.State == history.Stop && rel.Kind == history.Diverged:
-		d.Say(ReasonSplitBrain, "%s and %s, the primary of %s, have diverged: %s; "+
-			"decide for one side, then marsadm invalidate %s on the other",
-			d.Facts.Node, d.way.Head, d.Res, rel.Reason, d.Res)
+		d.Say(ReasonSplitBrain, "%s and %s, the primary of %s, have diverged: %s; %s",
+			d.Facts.Node, d.way.Head, d.Res, rel.Reason, d.splitAdvice())
 	default:
 		return d.reportGap()
 	}
@@ -206,5 +205,5 @@ func (d *decision) reportSplitBrain(way *history.Way) {
 	if list := d.History.Continued(cur); len(list) > 0 {
 		why = strings.Join(list, ", ")
 	}
-	d.Say(ReasonSplitBrain, "%s stops after %s: %s; decide for one side, then marsadm invalidate %s on the other", d.Res, cur, why, d.Res)
+	d.Say(ReasonSplitBrain, "%s stops after %s: %s; %s", d.Res, cur, why, d.splitAdvice())
 }

@@ -14,7 +14,6 @@ import (
 	"mars/cluster/internal/command/control"
 	"mars/cluster/internal/command/rules"
 	"mars/cluster/internal/model/refusal"
-	"mars/cluster/status"
 	"mars/internal/format/input"
 	"mars/symlinktree"
 )
@@ -213,7 +212,7 @@ func (j *job) run(ctx context.Context, v *verb) error {
 	}
 	if !v.newResource && !v.explains {
 		c := j.context(string(j.Res))
-		for _, line := range c.SplitLines(status.DetectSplit(c.Tree, c.Res)) {
+		for _, line := range c.SplitLines(rules.OpenSplit(c.Tree, j.Res)) {
 			j.Warn("%s", line)
 		}
 	}

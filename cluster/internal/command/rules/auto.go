@@ -73,7 +73,7 @@ func (c FailoverChange) ApplyTo(set schema.FailoverSettings) (schema.FailoverSet
 
 // CheckFailoverMembers refuses to give a resource a role record that one of its members would not obey.
 func CheckFailoverMembers(c *status.Context, members, silent []string, force bool) error {
-	if split := status.DetectSplit(c.Tree, c.Res); split.Found {
+	if split := OpenSplit(c.Tree, c.Resource()); split.Found {
 		return refusal.New("marsadm why "+c.Res, "there is a split brain between %s and %s", split.Host1, split.Host2)
 	}
 	for _, m := range members {

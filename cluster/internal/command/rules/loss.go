@@ -6,6 +6,7 @@ import (
 
 	"mars/cluster/history"
 	"mars/cluster/internal/command/change"
+	"mars/cluster/internal/model/rejoin"
 	"mars/cluster/status"
 	"mars/internal/format/schema"
 	"mars/logfile"
@@ -85,9 +86,9 @@ func OnlyUnpublished(c *status.Context, l Loss, host string) bool {
 	return log.Host == p && log.Seq <= at.Log.Seq+1 && h.Relate(host, p).Kind == history.Ahead
 }
 
-// AwaitedSplit is status.DetectSplit without the copies that are given up, such as a former primary that stays dead.
+// AwaitedSplit is OpenSplit without the copies that are given up, such as a former primary that stays dead.
 func AwaitedSplit(t status.Tree, r symlinktree.Resource) status.Split {
-	return splitWithout(t, r, func(m string) bool { return schema.GivenUp(t, r, m) })
+	return splitWithout(t, r, func(m string) bool { return schema.GivenUp(t, r, m) || rejoin.Expected(t, r, m) })
 }
 
 func splitWithout(t status.Tree, r symlinktree.Resource, ignored func(member string) bool) status.Split {

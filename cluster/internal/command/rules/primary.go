@@ -125,8 +125,8 @@ func CheckPositions(t status.Tree, r symlinktree.Resource, old, host string) (mi
 		return "", refusal.New("free space there, and wait until that is over", "the space for logs on %s is used up", host)
 	}
 	if s := handoverSplit(t, r, old, host); s.Found {
-		return "", refusal.WouldLoseData.New(
-			fmt.Sprintf("decide for one side: marsadm primary --force %s there, marsadm invalidate %s on the others", r, r),
+		byHand := fmt.Sprintf("decide for one side: marsadm primary --force %s there, marsadm invalidate %s on the others", r, r)
+		return "", refusal.WouldLoseData.New(SplitHint(t, r, byHand, s.Host1, s.Host2),
 			"split brain between %s and %s: %s", s.Host1, s.Host2, s.Reason)
 	}
 	if w := status.BehindHole(t, string(r), host); w != "" {

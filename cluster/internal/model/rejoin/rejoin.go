@@ -26,15 +26,52 @@ type Fork struct {
 
 // Due returns the fork that a member has to leave. It is false for each other split brain, and until the holder serves.
 func Due(t readonly.Tree, r symlinktree.Resource, node string) (Fork, bool) {
-	full := slices.DeleteFunc(symlinktree.Members(t, r), func(m string) bool { return trust.IsBackup(t, m) })
-	record := auto.Record(t, r, full)
-	holder := record.Holder
-	serves := schema.IsPrimary.Of(r, holder).Get(t) && schema.Primary.Of(r).Is(t, holder)
-	otherTookOver := len(record.Takeovers) > 0 && holder != node && record.HeldBy(holder)
-	if !otherTookOver || !serves {
+	record := recordOf(t, r)
+	serves := schema.IsPrimary.Of(r, record.Holder).Get(t) && schema.Primary.Of(r).Is(t, record.Holder)
+	if !serves || schema.IsPrimary.Of(r, node).Get(t) {
 		return Fork{}, false
 	}
-	if schema.IsPrimary.Of(r, node).Get(t) || schema.SyncStatus.Of(r, node).Get(t) == 0 {
+	return forkOf(t, r, record, node)
+}
+
+// Expected reports whether a member leaves its branch without a command, once it runs and has given up the role.
+func Expected(t readonly.Tree, r symlinktree.Resource, node string) bool {
+	record := recordOf(t, r)
+	if len(record.Takeovers) == 0 || schema.Rejoin.Of(r, node).Get(t).Problem != "" {
+		return false
+	}
+	_, forked := forkOf(t, r, record, node)
+	holderStays := schema.Primary.Of(r).Is(t, record.Holder)
+	demotes := schema.IsPrimary.Of(r, node).Get(t) && Deposed(t, r, node)
+	return (forked && holderStays) || demotes
+}
+
+// Deposed reports whether an automatic takeover has taken the role from a member, and no command has moved it since.
+func Deposed(t readonly.Tree, r symlinktree.Resource, node string) bool {
+	record := recordOf(t, r)
+	for i, event := range slices.Backward(record.Takeovers) {
+		if event.From == node {
+			return record.Active() && record.Holder != node && onlyTakeoversSince(record, i)
+		}
+	}
+	return false
+}
+
+// onlyTakeoversSince reports whether takeovers have begun all terms after that of record.Takeovers[i].
+func onlyTakeoversSince(record schema.RoleRecord, i int) bool {
+	return record.Term-record.Takeovers[i].Term == uint64(len(record.Takeovers)-1-i)
+}
+
+func recordOf(t readonly.Tree, r symlinktree.Resource) schema.RoleRecord {
+	full := slices.DeleteFunc(symlinktree.Members(t, r), func(m string) bool { return trust.IsBackup(t, m) })
+	return auto.Record(t, r, full)
+}
+
+// forkOf returns the branch on which a takeover in the record has left a member.
+func forkOf(t readonly.Tree, r symlinktree.Resource, record schema.RoleRecord, node string) (Fork, bool) {
+	holder := record.Holder
+	otherTookOver := len(record.Takeovers) > 0 && holder != node && record.HeldBy(holder)
+	if !otherTookOver || schema.SyncStatus.Of(r, node).Get(t) == 0 {
 		return Fork{}, false
 	}
 	h := history.Read(t, r)
@@ -47,8 +84,7 @@ func Due(t readonly.Tree, r symlinktree.Resource, node string) (Fork, bool) {
 		return Fork{}, false
 	}
 	for i, event := range slices.Backward(record.Takeovers) {
-		onlyTakeovers := record.Term-event.Term == uint64(len(record.Takeovers)-1-i)
-		if surviving[1].Log.Host == event.To && endsInOldTerm(h, node, rel.Common, event, onlyTakeovers) {
+		if surviving[1].Log.Host == event.To && endsInOldTerm(h, node, rel.Common, event, onlyTakeoversSince(record, i)) {
 			return Fork{Term: event.Term, Holder: holder, Lost: logsSince(h, node, rel.Common)}, true
 		}
 	}

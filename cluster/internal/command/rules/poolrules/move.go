@@ -19,6 +19,7 @@ import (
 	"mars/cluster/internal/model/membership"
 	"mars/cluster/internal/model/pool"
 	"mars/cluster/internal/model/refusal"
+	"mars/cluster/internal/model/rejoin"
 	"mars/cluster/internal/model/trust"
 	"mars/cluster/status"
 	"mars/internal/format/input"
@@ -80,7 +81,7 @@ func MoveTarget(t status.Tree, r symlinktree.Resource, m Move) (string, error) {
 // CheckMovable refuses to take the replica from a host if that could lose data. node runs the command.
 func CheckMovable(t status.Tree, r symlinktree.Resource, host, node string, silent, force bool) error {
 	split := rules.AwaitedSplit(t, r)
-	if schema.GivenUp(t, r, host) {
+	if schema.GivenUp(t, r, host) || rejoin.Expected(t, r, host) {
 		split = status.DetectSplit(t, string(r))
 	}
 	switch {
@@ -95,7 +96,8 @@ func CheckMovable(t status.Tree, r symlinktree.Resource, host, node string, sile
 	case silent && !force:
 		return refusal.New("bring it back; or --force, which leaves its disk there", "%s does not answer", host)
 	case !silent && split.Found:
-		return refusal.WouldLoseData.New("resolve it first", "split brain between %s and %s", split.Host1, split.Host2)
+		return refusal.WouldLoseData.New(rules.SplitHint(t, r, "resolve it first", host),
+			"split brain between %s and %s", split.Host1, split.Host2)
 	case trust.IsBackup(t, host): // it cannot order a move itself
 		return rules.CheckUnprotected(t, r, host, "leave it")
 	case host != node && schema.Protected.Of(r, host).Get(t):

@@ -226,9 +226,9 @@ func checkBranch(t status.Tree, r symlinktree.Resource, host, old string) error 
 	if old == "" || rel.Kind != history.Diverged {
 		return nil
 	}
-	return refusal.WouldLoseData.New(
-		fmt.Sprintf("run it on a member that follows %s; marsadm invalidate %s makes %s one. "+
-			"To go back to this branch instead: %s", old, r, host, rules.ForceHint(r)),
+	byHand := fmt.Sprintf("run it on a member that follows %s; marsadm invalidate %s makes %s one. "+
+		"To go back to this branch instead: %s", old, r, host, rules.ForceHint(r))
+	return refusal.WouldLoseData.New(rules.SplitHint(t, r, byHand, host),
 		"%s is on another branch than %s, and a failover would discard the branch of %s: %s", host, old, old, rel.Reason)
 }
 

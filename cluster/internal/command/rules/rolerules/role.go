@@ -84,8 +84,8 @@ func checkNextPrimary(t status.Tree, in PrimaryInput) error {
 		return nil
 	}
 	if why := rules.ReplayError(t, r, h); why != "" {
-		return refusal.New(fmt.Sprintf("look at marsadm view %s; marsadm invalidate %s copies everything again", r, r),
-			"replay has stopped on %s with an error: %s", h, why)
+		byHand := fmt.Sprintf("look at marsadm view %s; marsadm invalidate %s copies everything again", r, r)
+		return refusal.New(rules.SplitHint(t, r, byHand, h), "replay has stopped on %s with an error: %s", h, why)
 	}
 	return nil
 }
@@ -102,8 +102,9 @@ func checkOwnStorage(t status.Tree, in PrimaryInput, old string) error {
 	intact := at == "" && !other
 	fetches := !in.FetchPaused && schema.Connect.Of(r, h).Get(t)
 	if in.Force && intact && fetches {
-		return refusal.WouldLoseData.New(fmt.Sprintf("marsadm failover %s loses least; "+
-			"to go on with only the logs that are here: marsadm pause-fetch %s; marsadm primary --force %s", r, r, r),
+		byHand := fmt.Sprintf("marsadm failover %s loses least; "+
+			"to go on with only the logs that are here: marsadm pause-fetch %s; marsadm primary --force %s", r, r, r)
+		return refusal.WouldLoseData.New(rules.SplitHint(t, r, byHand, h),
 			"a forced handover may lose data and is refused while fetch is on")
 	}
 	if !in.Force && at != "" {

@@ -1,0 +1,29 @@
+package rules
+
+import (
+	"fmt"
+
+	"mars/cluster/internal/model/rejoin"
+	"mars/cluster/status"
+	"mars/symlinktree"
+)
+
+// OpenSplit is status.DetectSplit without the members that rejoin by themselves. An automatic takeover has decided
+// against their branch already.
+func OpenSplit(t status.Tree, r symlinktree.Resource) status.Split {
+	if split := status.DetectSplit(t, string(r)); !split.Found {
+		return split
+	}
+	return splitWithout(t, r, func(m string) bool { return rejoin.Expected(t, r, m) })
+}
+
+// SplitHint returns the advice for a refusal because of a split brain between some hosts. That is byHand, unless one of
+// them rejoins by itself, for which the primary has to run.
+func SplitHint(t status.Tree, r symlinktree.Resource, byHand string, hosts ...string) string {
+	for _, host := range hosts {
+		if rejoin.Expected(t, r, host) && !SilentBeside(t, OldPrimary(t, r), host) {
+			return fmt.Sprintf("wait until %s has rejoined, which its marsd does by itself: marsadm view --watch %s", host, r)
+		}
+	}
+	return byHand
+}
