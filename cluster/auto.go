@@ -29,6 +29,13 @@ func (n *Node) runAutoService(ctx context.Context) {
 	cancel()
 }
 
+// announceStop tells the standbys how long they have to wait for this node.
+func (n *Node) announceStop() {
+	if !n.abandoned.Load() {
+		n.auto.AnnounceStop()
+	}
+}
+
 func (w *worker) newAutoPart() *autorole.Part {
 	return w.n.auto.NewPart(autorole.PartConfig{Local: w.Local,
 		ID:        func() int64 { return w.held.Resource },

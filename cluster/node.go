@@ -154,9 +154,10 @@ func (n *Node) Run(ctx context.Context) error {
 	ctx, n.cancel = context.WithCancelCause(context.WithoutCancel(caller))
 	defer n.cancel(nil)
 	defer context.AfterFunc(caller, func() {
-		n.handOverRoles() // while the node still hears its peers
 		if !n.abandoned.Load() {
-			n.auto.AnnounceRestart()
+			shutsDown := n.auto.BeginStop(n.HandsOver())
+			n.handOverRoles(shutsDown) // while the node still hears its peers
+			n.announceStop()
 		}
 		n.cancel(context.Cause(caller))
 	})()
@@ -277,6 +278,7 @@ func (n *Node) shutdown() {
 	n.mu.Unlock()
 	n.stopWorkers(idle)
 	n.stopWorkers(serving)
+	n.announceStop()
 	close(n.workersEnded)
 	if !n.abandoned.Load() {
 		n.publishEnd()

@@ -34,16 +34,17 @@ func (w *worker) newRemote(retry local.Backoff) *opener.Part {
 	return opener.New(cfg)
 }
 
-// handOverRoles moves the roles on which applications of other nodes depend, before marsd stops. A reload moves nothing.
-func (n *Node) handOverRoles() {
-	if n.abandoned.Load() || n.HandsOver() {
+// handOverRoles moves the roles on which applications of other nodes depend, before marsd stops. If the machine shuts
+// down, it also moves those with automatic failover. A reload moves nothing.
+func (n *Node) handOverRoles(shutsDown bool) {
+	if n.HandsOver() {
 		return
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), opener.StopPatience)
 	defer cancel()
 	var wg sync.WaitGroup
 	for _, w := range n.allWorkers() {
-		if done := w.remote.PrepareStop(); done != nil {
+		if done := w.remote.PrepareStop(shutsDown && w.auto.Active()); done != nil {
 			wg.Go(func() {
 				if wait.For(ctx, done) != nil {
 					w.Log.Warn("marsd stops although its handover has not ended")

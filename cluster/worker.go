@@ -156,7 +156,8 @@ func (w *worker) run() (removable bool) {
 			w.logs.closeChain()
 			return true
 		}
-		if w.Closing.Load() && w.step.name == "" && w.Engine() == nil && !w.device.Exported() {
+		closed := w.Closing.Load() && w.step.name == "" && w.Engine() == nil && !w.device.Exported()
+		if closed && !w.auto.SendsLog() {
 			if !w.n.HandsOver() { // otherwise clients wait for the next marsd, which continues the archive
 				w.archiver.Drain()
 			}

@@ -88,6 +88,15 @@ func TestLiveHandover(t *testing.T) {
 		r.Live.FollowTo = "c"
 	}
 	stops := func(r *remoteFacts) { r.Stop.Wanted = true }
+	followsC := append([]string{"defaults/follow", "1"}, openedOnC...)
+	failsOver := []string{"defaults/auto-failover", `{"switch":"on"}`}
+	shutsDown := func(standbys ...schema.Standby) func(*Facts) {
+		record := schema.RoleRecord{Holder: "b", Phase: schema.RoleHeld, Standbys: standbys}
+		return all(leading, func(f *Facts) {
+			planning.PartsOf(f).Failover = &planning.FailoverFacts{Record: record, ShutsDown: true}
+		})
+	}
+	standbyC := schema.Standby{Node: "c"}
 	for _, r := range []remoteRow{
 		// The steps of one handover.
 		{"no order", nil, leading, nil, ""},
@@ -131,9 +140,14 @@ func TestLiveHandover(t *testing.T) {
 			follows(r)
 			r.Live.Followed = r.Writer
 		}, "note return from c"},
-		{"marsd stops", openedOnC, leading, stops, "start handover to c"},
-		{"marsd stops under a client", openedOnC, all(leading, hasClient), stops, "allow stop"},
-		{"marsd stops, and the opener has failed", openedOnC, leading, func(r *remoteFacts) {
+		{"the machine shuts down", failsOver, shutsDown(standbyC), stops, "update record; start handover to c"},
+		{"it shuts down without a standby", failsOver, shutsDown(), stops, "update record; allow stop"},
+		{"it shuts down under a client", failsOver, all(shutsDown(standbyC), hasClient), stops, "update record; allow stop"},
+		{"it shuts down during a pause", []string{"defaults/auto-failover", `{"switch":"pause"}`}, shutsDown(standbyC), stops,
+			"update record; allow stop"},
+		{"marsd stops", followsC, leading, stops, "start handover to c"},
+		{"marsd stops under a client", followsC, all(leading, hasClient), stops, "allow stop"},
+		{"marsd stops, and the opener has failed", followsC, leading, func(r *remoteFacts) {
 			r.Stop = planning.StopFacts{Wanted: true, Failed: []string{"c"}}
 		}, "start handover to a"},
 	} {

@@ -31,11 +31,11 @@ func ReviseFailoverAdvice(x *Finder, r *FailoverReport) {
 				f.Effect = "its requests wait, and fail after nbd-dead-timeout; " + takeoverAdvice(x, r)
 			}
 		case "old-primary-silent", "split-brain-silent":
-			if wasDeposed(x, f.About) {
+			if rejoin.Deposed(x.Tree, x.Res, f.About) {
 				f.Effect = f.About + " is fenced. When it is back, it saves its lost writes, and rejoins without a command"
 			}
 		case "device-stale":
-			if wasDeposed(x, f.About) && !schema.OpenOrder.Of(x.Res, f.About).Exists(x.Tree) {
+			if rejoin.Deposed(x.Tree, x.Res, f.About) && !schema.OpenOrder.Of(x.Res, f.About).Exists(x.Tree) {
 				f.Problem = "the device on " + f.About + " is stale: " + r.Holder + " has taken over"
 				f.Effect = "each request fails. Stop its users, and start the application on " + r.Holder + ". The rejoin does not wait for that"
 			}
@@ -50,8 +50,8 @@ func takeoverAdvice(x *Finder, r *FailoverReport) string {
 	case !x.Silent(r.Holder):
 		return r.Holder + " holds the role record"
 	case r.Ready:
-		return fmt.Sprintf("%s takes over by itself after %g s, or after a minute if marsd was stopped in order. To do it now, on %s: marsadm failover %s",
-			strings.Join(r.Standbys, " or "), r.After, r.Standbys[0], x.Res)
+		return fmt.Sprintf("%s takes over by itself after %s, or after a minute if marsd was stopped in order. To do it now, on %s: marsadm failover %s",
+			strings.Join(r.Standbys, " or "), r.afterText(), r.Standbys[0], x.Res)
 	case !auto.QuorumOf(x.Tree, x.Silent).Exists:
 		return "no member can take over without a quorum of the voters"
 	case len(r.Standbys) > 0:
@@ -64,24 +64,9 @@ func takeoverAdvice(x *Finder, r *FailoverReport) string {
 		"and accept a loss without a bound: marsadm failover --force %s", r.Holder, x.Res)
 }
 
-// wasDeposed reports whether an automatic takeover has taken the role from a member, and no command has moved it since.
-func wasDeposed(x *Finder, member string) bool {
-	record := auto.Record(x.Tree, x.Res, x.Members)
-	for i, t := range slices.Backward(record.Takeovers) {
-		if t.From == member {
-			return record.Active() && record.Holder != member && record.Term-t.Term == uint64(len(record.Takeovers)-1-i)
-		}
-	}
-	return false
-}
-
 // FindRejoins reports the losers of a split brain if all of them rejoin without a command.
 func FindRejoins(x *Finder, losers []string) bool {
-	needsCommand := func(m string) bool {
-		_, due := rejoin.Due(x.Tree, x.Res, m)
-		demotes := x.Is(schema.IsPrimary, m) && wasDeposed(x, m)
-		return (!due && !demotes) || schema.Rejoin.Of(x.Res, m).Get(x.Tree).Problem != ""
-	}
+	needsCommand := func(m string) bool { return !rejoin.Expected(x.Tree, x.Res, m) }
 	if len(losers) == 0 || slices.ContainsFunc(losers, needsCommand) {
 		return false
 	}

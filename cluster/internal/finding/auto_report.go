@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"mars/cluster/internal/model/auto"
-	"mars/cluster/internal/model/wording"
 	"mars/internal/format/schema"
 )
 
@@ -24,6 +23,8 @@ type FailoverReport struct {
 	After     float64           `json:"after_seconds"`
 	MaxLoss   float64           `json:"max_loss_seconds"` // 0 in mode sync
 	Takeovers []TakeoverReport  `json:"takeovers"`        // the last automatic ones, oldest first
+
+	VotersDelay float64 `json:"voters_delay_seconds,omitempty"` // that slow disks of the voters add to After
 }
 
 // AutoFailover returns nil for a resource without automatic failover.
@@ -43,7 +44,9 @@ func AutoFailover(v *View, members []string) *FailoverReport {
 	}
 	r.After = limits.After.Seconds()
 	r.MaxLoss = limits.MaxLoss.Seconds()
-	r.Obstacle = r.obstacle(v, set, members)
+	prospect := auto.QuorumOf(v.Tree, v.Silent).Without(v.Tree, r.Holder)
+	r.VotersDelay = prospect.Delay.Seconds()
+	r.Obstacle = r.obstacle(v, set, members, prospect)
 	r.Ready = r.Obstacle == ""
 	return r
 }
@@ -65,7 +68,7 @@ func (r *FailoverReport) addMembers(v *View, record schema.RoleRecord, members [
 }
 
 // obstacle returns why no standby would take over; "" if one would.
-func (r *FailoverReport) obstacle(v *View, set schema.FailoverSettings, members []string) string {
+func (r *FailoverReport) obstacle(v *View, set schema.FailoverSettings, members []string, prospect auto.Prospect) string {
 	switch q := auto.QuorumOf(v.Tree, v.Silent); {
 	case v.Silent(v.Node):
 		return "marsd does not run on " + v.Node + ", so the state is unknown"
@@ -81,16 +84,16 @@ func (r *FailoverReport) obstacle(v *View, set schema.FailoverSettings, members 
 		return "there is no standby (" + r.exclusions(members) + ")"
 	case set.Switch == schema.FailoverPause:
 		return "automatic failover is paused"
-	case !survives(q, r.Holder):
-		return "without " + r.Holder + " the voters have no majority; missing: " + wording.List(q.Missing)
+	case r.awaitsReboot(v):
+		return fmt.Sprintf("%s has stopped in order before its standbys had all flushed writes, so they wait up to %g minutes for it",
+			r.Holder, auto.RebootGrace.Minutes())
 	}
-	return ""
+	return prospect.Obstacle
 }
 
-// survives reports whether the voters keep their majority without a node.
-func survives(q auto.Quorum, node string) bool {
-	left := slices.DeleteFunc(slices.Clone(q.Voters), func(v string) bool { return v == node || slices.Contains(q.Missing, v) })
-	return len(left) > len(q.Voters)/2
+// awaitsReboot reports whether each standby waits for the return of the holder.
+func (r *FailoverReport) awaitsReboot(v *View) bool {
+	return !slices.ContainsFunc(r.Standbys, func(m string) bool { return !schema.FailoverState.Of(v.Res, m).Get(v.Tree).AwaitsReboot })
 }
 
 func (r *FailoverReport) exclusions(members []string) string {
@@ -108,7 +111,14 @@ func (r *FailoverReport) String() string {
 	if !r.Ready {
 		return "would not fail over: " + r.Obstacle
 	}
-	return fmt.Sprintf("would fail over to %s after %g s, and lose %s", strings.Join(r.Standbys, " or "), r.After, lossText(r.MaxLoss))
+	return fmt.Sprintf("would fail over to %s after %s, and lose %s", strings.Join(r.Standbys, " or "), r.afterText(), lossText(r.MaxLoss))
+}
+
+func (r *FailoverReport) afterText() string {
+	if r.VotersDelay > 0 {
+		return fmt.Sprintf("%g s and about %g s for the slow disks of the voters", r.After, r.VotersDelay)
+	}
+	return fmt.Sprintf("%g s", r.After)
 }
 
 func lossText(bound float64) string {

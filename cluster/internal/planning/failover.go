@@ -13,6 +13,7 @@ type FailoverFacts struct {
 	Choice *recordplan.Facts
 	// MayPromote is set if this node is not primary yet, holds the role with a lease, and its predecessor has stopped.
 	MayPromote bool
+	ShutsDown  bool // the machine stops in order
 	NoQuorum   bool // the voters do not answer
 	Alone      bool // no member can take over by itself
 

@@ -78,6 +78,7 @@ type HandoverGoal struct {
 	Cause       HandoverCause
 	Order       symlinktree.Stamp // 0 for another cause than Ordered
 	Designation symlinktree.Stamp // of this node
+	NotesHome   bool              // marsadm failback returns the role, as after the takeover that this handover replaces
 }
 
 // Repeats reports whether the handover is tried again after a failure.

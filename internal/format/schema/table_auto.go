@@ -139,6 +139,9 @@ type FailoverStatus struct {
 	Failure  TakeoverCause     `json:"failure,omitempty"`   // the holder asks for a takeover
 	Unfit    string            `json:"unfit,omitempty"`     // why this member could not take over
 	Excluded map[string]string `json:"excluded,omitempty"`  // why the holder does not enrol a member
+
+	// AwaitsReboot is set while this member lacks flushed writes of a holder that has stopped in order, and waits for it.
+	AwaitsReboot bool `json:"awaits_reboot,omitempty"`
 }
 
 // Claim is the order to claim a role record.

@@ -77,6 +77,11 @@ func (p *Part) startHandover(goal planning.HandoverGoal, list []remote.Opening) 
 			return err
 		}
 	}
+	if goal.NotesHome {
+		for _, link := range rolerules.PlanHome(p.Tree.Snapshot(), p.Res, goal.To) {
+			p.Put(link.Path, link.Value)
+		}
+	}
 	h := &handover{HandoverGoal: goal, r: p.Local, gate: p.Gate, engine: p.Engine(), began: now, since: time.Now(), result: make(chan error, 1)}
 	h.ctx, h.cancel = context.WithTimeout(context.Background(), patience)
 	p.live.running = h

@@ -26,10 +26,13 @@ func (s *stopState) end() {
 	}
 }
 
-// PrepareStop hands the role over if set-follow is on, and only other nodes use the device. The channel is closed when
-// marsd may stop; it is nil if there is nothing to wait for. PrepareStop can be called from any goroutine.
-func (p *Part) PrepareStop() <-chan struct{} {
-	if s := p.Tree.Snapshot(); !schema.Follow.Of(p.Res).Get(s) || len(remote.Openings(s, p.Res)) == 0 {
+// PrepareStop hands the role over if this node does not use the device, and either set-follow is on and other nodes use
+// it, or a takeover would follow the stop. The channel is closed when marsd may stop; it is nil if there is nothing to wait
+// for. PrepareStop can be called from any goroutine.
+func (p *Part) PrepareStop(takeoverFollows bool) <-chan struct{} {
+	s := p.Tree.Snapshot()
+	followsOpeners := schema.Follow.Of(p.Res).Get(s) && len(remote.Openings(s, p.Res)) > 0
+	if !followsOpeners && !takeoverFollows {
 		return nil
 	}
 	p.Devices.Look()

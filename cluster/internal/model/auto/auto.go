@@ -20,6 +20,8 @@ const (
 const (
 	// RestartGrace is how long the standbys wait for a marsd that has stopped in order.
 	RestartGrace = time.Minute
+	// RebootGrace replaces RestartGrace for a standby that lacks flushed writes of that marsd.
+	RebootGrace = 15 * time.Minute
 	// ClaimLife is how long the link claim-role counts.
 	ClaimLife = time.Minute
 	// FlapCount takeovers within FlapWindow pause automatic failover.

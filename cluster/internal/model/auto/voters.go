@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"errors"
 	"slices"
+	"time"
 
 	"mars/internal/format/schema"
 	"mars/internal/sys/lists"
@@ -18,6 +19,9 @@ type VoterState struct {
 	Members []string `json:"members,omitempty"` // the nodes whose votes count, sorted
 	Change  uint64   `json:"change,omitempty"`  // grows with each change of the members
 	Problem string   `json:"problem,omitempty"` // why the node cannot use its store
+
+	Sync    time.Duration `json:"sync,omitempty"`    // of its store, in whole seconds
+	Unheard []string      `json:"unheard,omitempty"` // the Members from which it receives nothing
 }
 
 // VoterOf returns what a node has published for the present group; zero if there is nothing.

@@ -45,6 +45,9 @@ func (a UpdateRecord) String() string {
 	if a.Needs.Alone {
 		text += " without standbys"
 	}
+	if a.Plan.SendsLog {
+		text += " and send the log"
+	}
 	switch next := a.Plan.Next; {
 	case next != nil:
 		text += fmt.Sprintf(": %s by %s in term %d, standbys %v", next.Phase, next.Holder, next.Term, auto.Names(next.Standbys))

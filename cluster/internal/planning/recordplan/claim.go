@@ -116,12 +116,17 @@ func (f *Facts) automatic() bool {
 	return f.Settings.Switch == schema.FailoverOn && f.SettingsStamp >= f.Record.Settings && f.QuorumAge >= f.Record.Limits.After
 }
 
-// patience returns after which silence a member has failed.
+// patience returns after which silence a member has failed. One that has just reconnected gets time for its next beacon,
+// because its own vote can be what has restored the quorum.
 func (f *Facts) patience(m Member) time.Duration {
+	patience := f.Record.Limits.After
 	if m.Restarts {
-		return max(f.Record.Limits.After, auto.RestartGrace)
+		patience = max(patience, auto.RestartGrace)
 	}
-	return f.Record.Limits.After
+	if m.Reconnected {
+		patience += auto.RestartGrace
+	}
+	return patience
 }
 
 // cause returns why this standby has to take over now; "" if it must not.
@@ -135,7 +140,9 @@ func (f *Facts) cause(holder Member) schema.TakeoverCause {
 		patience += drainedDelay
 	}
 	switch {
-	case !f.automatic() || f.Primary == symlinktree.NoHost, yields && holder.Unheard < patience && holder.Failing < drainedDelay:
+	case !f.automatic(), f.Primary == symlinktree.NoHost, f.AwaitsReboot():
+		return ""
+	case yields && holder.Unheard < patience && holder.Failing < drainedDelay:
 		return ""
 	case holder.Failure == "" && holder.Unheard >= patience:
 		return schema.CauseSilence

@@ -4,6 +4,8 @@ import (
 	"reflect"
 	"slices"
 	"time"
+
+	"mars/internal/format/schema"
 )
 
 const (
@@ -23,7 +25,12 @@ type Calls struct {
 // Decide compares the role record with the intent and the facts.
 func Decide(f *Facts) Plan {
 	if f.Record.HeldBy(f.Node) {
-		return f.awaitVoters(hold(f))
+		p := hold(f)
+		if p.Next != nil && f.dropsOnlyAnswering(p.Next) {
+			p.Suspects = false
+		}
+		p.SendsLog = f.sendsLog()
+		return f.awaitVoters(p)
 	}
 	p := f.awaitVoters(claim(f))
 	if f.Deposed {
@@ -34,6 +41,18 @@ func Decide(f *Facts) Plan {
 		p.Asks = true // the holder can have failed before it has told of its release
 	}
 	return p
+}
+
+// dropsOnlyAnswering reports whether the next record enrols no standby, and drops none that is silent. Their promises then
+// prove that the holder receives messages, which saves the application the wait for a further sync of the voters.
+func (f *Facts) dropsOnlyAnswering(next *schema.RoleRecord) bool {
+	enrols := slices.ContainsFunc(next.Standbys, func(s schema.Standby) bool { return !slices.Contains(f.Record.Standbys, s) })
+	dropsSilent := slices.ContainsFunc(f.Record.Standbys, func(s schema.Standby) bool {
+		m, isMember := f.member(s.Node)
+		answers := isMember && m.Reported && m.Silence <= freshAnswer
+		return !answers && !slices.Contains(next.Standbys, s)
+	})
+	return !enrols && !dropsSilent
 }
 
 // awaitVoters postpones a change that needs an answer of the voters first.

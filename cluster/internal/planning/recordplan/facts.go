@@ -17,6 +17,7 @@ type Facts struct {
 	Replica
 	Members []Member // the other ones
 	Calls   Calls
+	Stop    Stop
 	Deposed bool // this node has lost the role, and still has users
 	Claimed bool // Claims of the last Plan
 
@@ -61,10 +62,10 @@ type Replica struct {
 // Member is what this node knows of another member.
 type Member struct {
 	schema.Standby
+	Return
 	Unfit    string
 	Has      logfile.Position
 	Unheard  time.Duration        // since its last beacon
-	Restarts bool                 // by that beacon
 	Failure  schema.TakeoverCause // of a holder
 	Failing  time.Duration        // since when it has had a Failure
 	Silence  time.Duration        // since the beacon of its last promise
@@ -90,6 +91,8 @@ type Plan struct {
 	Suspects bool
 	// Asks is set if the member has to read the record from the voters again.
 	Asks bool
+	// SendsLog is set while a stopping holder has to stay, so that a member gets the rest of its log.
+	SendsLog bool
 	// Claims is set while the member is about to take over. It confirms no further writes.
 	Claims bool
 	// Candidates are the members for which the holder waits as for standbys, so that they can be enrolled.

@@ -4,7 +4,9 @@ import (
 	"slices"
 	"time"
 
+	"mars/cluster/internal/model/auto"
 	"mars/cluster/internal/model/remote"
+	"mars/cluster/internal/model/takeover"
 	"mars/cluster/internal/planning"
 	"mars/internal/format/schema"
 )
@@ -27,6 +29,7 @@ func (p *planner) goal() planning.HandoverGoal {
 	case p.Stop.Wanted:
 		goal.Cause = planning.PrimaryStops
 		goal.LiveHandover = p.beforeStop()
+		goal.NotesHome = p.replacesTakeover()
 	case p.Live.ReturnDue && slices.ContainsFunc(p.Openings, p.isStranded):
 		goal.Cause = planning.OpenerStranded
 		goal.LiveHandover = urgent(remote.HandedBy(p.Tree, p.Res, p.node))
@@ -56,13 +59,20 @@ func (p *planner) beforeStop() (none schema.LiveHandover) {
 			openers = append(openers, o.Host)
 		}
 	}
-	if p.Facts.OpenCount > 0 || len(openers) == 0 {
+	followsOpeners := len(openers) > 0 && schema.Follow.Of(p.Res).Get(p.Tree)
+	needed := followsOpeners || p.replacesTakeover()
+	if p.Facts.OpenCount > 0 || !needed {
 		return none
 	}
 	if h := p.Live.Running; h != nil && h.Goal.Cause == planning.PrimaryStops {
 		return h.Goal.LiveHandover // until it fails
 	}
-	members := slices.DeleteFunc(slices.Clone(p.Members), func(m string) bool {
+	members := p.Members
+	if !followsOpeners {
+		members = auto.Names(p.Parts.Failover.Record.Standbys)
+		members = slices.DeleteFunc(members, func(m string) bool { return takeover.Drained(p.Tree, m) })
+	}
+	members = slices.DeleteFunc(slices.Clone(members), func(m string) bool {
 		return m == p.node || slices.Contains(p.Stop.Failed, m) || p.check(urgent(m)) != nil
 	})
 	for _, to := range slices.Concat(openers, members) {
@@ -73,6 +83,12 @@ func (p *planner) beforeStop() (none schema.LiveHandover) {
 		}
 	}
 	return none
+}
+
+// replacesTakeover reports whether the machine shuts down, so that a standby would take over afterwards.
+func (p *planner) replacesTakeover() bool {
+	facts := p.Parts.Failover
+	return facts != nil && facts.ShutsDown && schema.AutoFailover.Of(p.Res).Get(p.Tree).Switch == schema.FailoverOn
 }
 
 // returnRole designates the old primary again if this node cannot take the role of a live handover.

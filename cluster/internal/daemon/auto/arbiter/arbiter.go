@@ -8,6 +8,7 @@ import (
 	"io"
 	"log/slog"
 	"math/rand/v2"
+	"reflect"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -40,6 +41,8 @@ type Config struct {
 	// Connect calls use with a connection to Serve on another node. The caller writes first. A read fails after silence,
 	// and the end of ctx closes the connection.
 	Connect func(ctx context.Context, node string, silence time.Duration, use func(io.ReadWriteCloser) error) error
+	// Patience returns how long a leader may be silent for the sake of a value; 0 if the value does not matter.
+	Patience func(value []byte) time.Duration
 }
 
 // Entry is a key with its value.
@@ -63,6 +66,7 @@ type Arbiter struct {
 	greeting atomic.Pointer[greeting]        // nil: no voter runs
 	state    atomic.Pointer[auto.VoterState] // nil: not known yet. Zero: this node is no voter
 	changed  chan struct{}                   // state has changed
+	timing   timing
 
 	mu      sync.Mutex
 	group   schema.VoterGroup
@@ -74,7 +78,7 @@ type Arbiter struct {
 func New(cfg Config) *Arbiter {
 	a := &Arbiter{cfg: cfg, turn: make(chan struct{}, 1), last: call{Node: cfg.Node, Start: newID()},
 		answers: make(chan frame, queueLength), inbox: make(chan delivery, queueLength), changed: make(chan struct{}, 1),
-		lines: map[string]*line{}}
+		lines: map[string]*line{}, timing: timing{peers: map[string]peerTiming{}}}
 	a.ctx, a.cancel = context.WithCancel(context.Background())
 	return a
 }
@@ -120,8 +124,10 @@ func (a *Arbiter) voters() schema.VoterGroup {
 }
 
 func (a *Arbiter) show(s auto.VoterState) {
-	a.state.Store(&s)
-	wait.TrySend(a.changed)
+	old := a.state.Swap(&s)
+	if !reflect.DeepEqual(old, &s) {
+		wait.TrySend(a.changed)
+	}
 }
 
 // publish keeps the link voter equal to the state. The tree reports its own errors.

@@ -37,6 +37,7 @@ type greeting struct {
 type frame struct {
 	Group int64 `json:",omitempty"`
 	greeting
+	news
 	Call   *call   `json:",omitempty"`
 	Answer *answer `json:",omitempty"`
 	raft   *pb.Message

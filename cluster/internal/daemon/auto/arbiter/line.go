@@ -111,12 +111,14 @@ func (a *Arbiter) exchange(peer string, conn io.ReadWriteCloser, queue chan fram
 	if dialed {
 		writer.Go(write)
 	}
-	for r, writes := bufio.NewReader(watchedReader{conn, limit}), dialed; ; writes = true {
+	r := bufio.NewReader(watchedReader{conn, limit})
+	for first := true; ; first = false {
 		f, _, err := readFrame(r)
 		if err != nil || f.Group != a.cfg.Group {
 			return
 		}
-		if !writes {
+		a.timing.take(peer, f.news, first)
+		if first && !dialed {
 			writer.Go(write)
 			a.redial(peer)
 		}
@@ -150,6 +152,7 @@ func (a *Arbiter) write(ctx context.Context, conn io.Writer, queue <-chan frame)
 			return
 		}
 		f.Group = a.cfg.Group
+		f.news = a.timing.own()
 		if g := a.greeting.Load(); g != nil {
 			f.greeting = *g
 		}

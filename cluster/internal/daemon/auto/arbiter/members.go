@@ -32,7 +32,7 @@ func (v *voter) meet(d delivery) error {
 	if d.ID == 0 {
 		return nil
 	}
-	if d.Serials[v.id] > v.store.serial || (v.isForeign(d.greeting) && v.table.Index == firstIndex && d.raft.GetCommit() > firstIndex) {
+	if d.Serials[v.id] > v.serials[v.id] || (v.isForeign(d.greeting) && v.table.Index == firstIndex && d.raft.GetCommit() > firstIndex) {
 		return errOutdated
 	}
 	v.peers[d.from] = peer{d.greeting, time.Now()}

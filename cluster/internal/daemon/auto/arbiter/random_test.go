@@ -116,7 +116,7 @@ func (w *world) disturb() {
 	if leader := w.quorum().Leader; leader != "" && w.rand.IntN(2) == 0 {
 		name = leader
 	}
-	switch n := w.nodes[name]; w.rand.IntN(12) {
+	switch n := w.nodes[name]; w.rand.IntN(13) {
 	case 0:
 		n.disk.CutAt(n.disk.Ops() + 1 + w.rand.Uint64N(4))
 		w.pass(time.Second)
@@ -148,6 +148,8 @@ func (w *world) disturb() {
 		}
 	case 8:
 		w.repeatCalls(name, 300)
+	case 9:
+		n.disk.Inject(crashfs.Fault{Ops: crashfs.OpDatasync, Count: 5, Delay: w.delay(time.Duration(w.rand.IntN(9)) * tick)})
 	default:
 		w.net.Heal()
 		w.start(w.names...)
@@ -244,10 +246,12 @@ func TestMutants(t *testing.T) {
 		"late calls":     {File: dir + "table.go", Old: " || c.Number <= s.Number", New: ""},
 		"earlier starts": {File: dir + "table.go", Old: " && s.Index == c.Session", New: ""},
 		"no sync":        {File: dir + "store.go", Old: "s.files[file].Datasync()", New: "nil"},
-		"restored store": {File: dir + "members.go", Old: "d.Serials[v.id] > v.store.serial", New: "false"},
+		"early answers":  {File: dir + "saver.go", Old: "done := make(chan error, 1)", New: "done := make(chan error, 1); v.send(b.held)"},
+		"early leader":   {File: dir + "voter.go", Old: "kind == pb.MsgVoteResp", New: "false"},
+		"restored store": {File: dir + "members.go", Old: "d.Serials[v.id] > v.serials[v.id]", New: "false"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			testutil.Detects(t, m, "-run=^Test(RandomFaults|Forgetful|Delayed|LateCalls)", "-count=3", "-failfast")
+			testutil.Detects(t, m, "-run=^Test(RandomFaults|Forgetful|Delayed|LateCalls|Durable)", "-count=3", "-failfast")
 		})
 	}
 }

@@ -6,15 +6,11 @@ import (
 	"io"
 	"log"
 	"maps"
-	"math"
 
 	"go.etcd.io/raft/v3"
 	pb "go.etcd.io/raft/v3/raftpb"
 	"google.golang.org/protobuf/proto"
 )
-
-// keptEntries stay in memory after a snapshot, so that a voter that lags a little needs none.
-const keptEntries = 16
 
 // replica is a Raft node with its log and its table.
 type replica struct {
@@ -25,6 +21,9 @@ type replica struct {
 	node    *raft.RawNode
 	conf    *pb.ConfState
 	table   table
+
+	unsaved     batch
+	savedChange uint64 // table.Change in the store
 }
 
 // load starts Raft from a base and the frames after it.
@@ -40,8 +39,10 @@ func (r *replica) load(frames ...frame) (err error) {
 			return err
 		}
 	}
+	r.unsaved = batch{}
+	r.savedChange = r.table.Change
 	r.node, err = raft.NewRawNode(&raft.Config{ID: r.id, Storage: r.memory, HeartbeatTick: heartbeatTicks, ElectionTick: electionTicks,
-		PreVote: true, CheckQuorum: true, StepDownOnRemoval: true, DisableProposalForwarding: true,
+		PreVote: true, CheckQuorum: true, StepDownOnRemoval: true, DisableProposalForwarding: true, AsyncStorageWrites: true,
 		MaxSizePerMsg: 1 << 20, MaxInflightMsgs: queueLength / 4, Logger: &raft.DefaultLogger{Logger: log.New(io.Discard, "", 0)}})
 	return err
 }
@@ -51,7 +52,9 @@ func (r *replica) reset(id uint64, base *pb.Message) error {
 	if err := r.load(frame{greeting: greeting{ID: id, Serials: r.serials}, raft: base}); err != nil {
 		return err
 	}
-	return r.store.rebase(r.encode(base.Snapshot, nil))
+	err := r.store.rebase(r.encode(base.Snapshot, nil))
+	r.serials[id] = r.store.serial
+	return err
 }
 
 // take adds to the log in memory.
@@ -70,27 +73,30 @@ func (r *replica) lastIndex() uint64 {
 	return last
 }
 
-// save stores and applies what Raft has ready. Nothing of that may leave the node before.
-func (r *replica) save(ready raft.Ready) error {
-	change := r.table.Change
-	if err := r.take(ready.Snapshot, ready.Entries); err != nil {
-		return err
-	}
-	for _, e := range ready.CommittedEntries {
-		if err := r.apply(e); err != nil {
-			return err
+// takeReady adds what Raft has ready to the log in memory, to the table and to the unsaved batch. It returns the messages
+// that need not wait for the disk.
+func (r *replica) takeReady() (prompt []*pb.Message, err error) {
+	ready := r.node.Ready()
+	r.unsaved.needsSync = r.unsaved.needsSync || ready.MustSync
+	for _, m := range ready.Messages {
+		switch m.GetType() {
+		case pb.MsgStorageAppend:
+			if err := r.take(m.Snapshot, m.Entries); err != nil {
+				return nil, err
+			}
+			r.unsaved.add(m)
+		case pb.MsgStorageApply:
+			for _, e := range m.Entries {
+				if err := r.apply(e); err != nil {
+					return nil, err
+				}
+			}
+			prompt = append(prompt, m.Responses...)
+		default:
+			prompt = append(prompt, m)
 		}
 	}
-	if r.table.Change != change || !raft.IsEmptySnap(ready.Snapshot) { // a learner accepts only a snapshot that names it
-		return r.compact()
-	}
-	if !ready.MustSync {
-		return nil
-	}
-	if b := r.encode(nil, ready.Entries); r.store.fits(b) {
-		return r.store.append(b)
-	}
-	return r.compact()
+	return prompt, nil
 }
 
 func (r *replica) apply(e *pb.Entry) error {
@@ -102,6 +108,7 @@ func (r *replica) apply(e *pb.Entry) error {
 			return err
 		}
 		r.conf = r.node.ApplyConfChange(change)
+		r.unsaved.needsBase = true // a learner accepts only a snapshot that names it
 		r.table.Change = e.GetIndex()
 		r.table.Nodes[change.GetNodeId()] = string(change.Context)
 		if change.GetType() == pb.ConfChangeRemoveNode {
@@ -117,30 +124,12 @@ func (r *replica) apply(e *pb.Entry) error {
 	return nil
 }
 
-// compact replaces the applied entries by a snapshot.
-func (r *replica) compact() error {
-	applied := r.table.Index
-	data, _ := json.Marshal(r.table) // it cannot fail for this type
-	snapshot, err := r.memory.CreateSnapshot(applied, r.conf, data)
-	if errors.Is(err, raft.ErrSnapOutOfDate) {
-		snapshot, err = r.memory.Snapshot()
-	}
-	var rest []*pb.Entry
-	if err == nil && r.lastIndex() > applied {
-		rest, err = r.memory.Entries(applied+1, r.lastIndex()+1, math.MaxUint64)
-	}
-	if err != nil {
-		return err
-	}
-	_ = r.memory.Compact(applied - min(applied, keptEntries)) // it fails if they are gone already
-	return r.store.rebase(r.encode(snapshot, rest))
-}
-
 // encode returns the next frame of the store.
 func (r *replica) encode(snapshot *pb.Snapshot, entries []*pb.Entry) []byte {
-	r.serials[r.id] = r.store.serial + 1
+	g := r.greeting()
+	g.Serials[r.id] = r.store.serial + 1
 	s := r.node.BasicStatus()
-	return frame{greeting: *r.greeting(),
+	return frame{greeting: *g,
 		raft: &pb.Message{Term: new(s.GetTerm()), Vote: s.Vote, Commit: s.Commit, Snapshot: snapshot, Entries: entries}}.encode()
 }
 

@@ -61,7 +61,7 @@ func TestStoreOfVersion1(t *testing.T) {
 	if err := errors.Join(err, scanErr, r.load(frames...)); err != nil {
 		t.Fatal(err)
 	}
-	if err := r.save(r.node.Ready()); err != nil || len(r.table.Nodes) != 3 ||
+	if _, err := r.takeReady(); err != nil || len(r.table.Nodes) != 3 ||
 		string(r.table.Entries["k"].Value) != "v" || string(r.table.Entries["l"].Value) != "w" {
 		t.Errorf("%+v: %v", r.table, err)
 	}

@@ -4,7 +4,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"runtime"
 	"slices"
 	"time"
 
@@ -12,22 +11,18 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 
 	"mars/cluster/internal/model/auto"
+	"mars/internal/sys/lists"
 	"mars/internal/sys/logkey"
 	"mars/internal/sys/wait"
 )
 
-const (
-	tick                          = 100 * time.Millisecond
-	heartbeatTicks, electionTicks = 3, 10
-	// callLife is how long a voter passes a call on to new leaders.
-	callLife = 2 * time.Second
-)
+// callLife is how long a voter passes a call on to new leaders.
+const callLife = 2 * time.Second
 
 // errOutdated means that the store has forgotten votes or entries, so that its Raft ID must not be used again.
 var errOutdated = errors.New("the store of this voter is outdated")
 
-// voter connects a replica with the other nodes. One goroutine runs it and waits for its disk, so a leader whose disk
-// hangs sends no heartbeats.
+// voter connects a replica with the other nodes. One goroutine runs it, and another one waits for its disk.
 type voter struct {
 	replica
 	a          *Arbiter
@@ -38,10 +33,16 @@ type voter struct {
 	waiting    map[string]waiter    // by node
 	shown      view
 	led        bool // the leader has just restarted the time-out of the election
+	saving     saving
+
+	leaderPatience time.Duration   // the silence of the leader after which an election begins within a second
+	wishes         map[string]wish // by key
+	wishesIndex    uint64          // table.Index of the wishes
 
 	// Of the present term:
-	proposed   map[string]session // by node, its last call in the log
-	nextChange uint64             // the index from which on the members may change again
+	electionBegan time.Time          // zero: the term has had a leader, or has begun before this start
+	proposed      map[string]session // by node, its last call in the log
+	nextChange    uint64             // the index from which on the members may change again
 }
 
 // waiter is an undecided call.
@@ -82,30 +83,31 @@ func (a *Arbiter) vote() {
 			a.cfg.Log.Warn("this voter joins its group again", logkey.Err, err)
 			outdated = true
 		default:
-			problem := fmt.Sprintf("%.200s", err)
-			if old := a.state.Load(); old == nil || old.Problem == "" {
-				a.cfg.Log.Error("this node cannot vote", logkey.Err, err)
-			}
-			a.show(auto.VoterState{Group: a.cfg.Group, Problem: problem})
+			a.showProblem(err)
 			_ = wait.Sleep(a.ctx, poll)
 		}
 	}
 }
 
+// showProblem publishes why this node cannot vote.
+func (a *Arbiter) showProblem(err error) {
+	if old := a.state.Load(); old == nil || old.Problem == "" {
+		a.cfg.Log.Error("this node cannot vote", logkey.Err, err)
+	}
+	a.show(auto.VoterState{Group: a.cfg.Group, Problem: fmt.Sprintf("%.200s", err)})
+}
+
 // runVoter returns nil when the group does not need this node any more. It replaces an outdated store first.
 func (a *Arbiter) runVoter(outdated *bool) (err error) {
 	v := &voter{replica: replica{store: &store{}, serials: map[uint64]uint64{}}, a: a, peers: map[string]peer{},
-		heard: map[uint64]time.Time{}, waiting: map[string]waiter{}, proposed: map[string]session{}}
-	defer v.store.close()
+		heard: map[uint64]time.Time{}, waiting: map[string]waiter{}, proposed: map[string]session{},
+		leaderPatience: minPatience, wishes: map[string]wish{}}
 	defer func() {
 		a.greeting.Store(nil)
-		switch cause := recover().(type) {
-		case nil:
-		case runtime.Error: // all voters can have this fault, so the store stays
-			err = cause
-		default: // Raft panics if its log contradicts that of the leader
-			err = fmt.Errorf("%w: %v", errOutdated, cause)
+		if cause := recover(); cause != nil { // all voters can have this fault, so the store stays
+			err = fmt.Errorf("internal error: %v", cause)
 		}
+		v.closeStore(err)
 	}()
 	frames, err := v.store.open(a.cfg)
 	switch err = errors.Join(err, a.ctx.Err()); {
@@ -123,9 +125,7 @@ func (a *Arbiter) runVoter(outdated *bool) (err error) {
 	}
 	*outdated, v.started = false, time.Now()
 	a.greeting.Store(v.greeting())
-	for _, node := range a.voters().Nodes {
-		offer(a.queueTo(node), frame{})
-	}
+	v.greet()
 	return v.run()
 }
 
@@ -142,6 +142,8 @@ func (v *voter) run() error {
 				return nil
 			}
 			v.regroup(wanted)
+			v.followWishes()
+			v.showState()
 		}
 		leader := v.shown.leader
 		err := v.advance()
@@ -149,9 +151,10 @@ func (v *voter) run() error {
 			return err
 		}
 		if ticks == 0 || v.led || v.shown.leader != leader {
-			ticks = v.quietTicks()
+			var due time.Duration
+			ticks, due = v.nextTicks()
 			v.led = false
-			timer.Reset(time.Duration(ticks) * tick)
+			timer.Reset(due)
 		}
 		select {
 		case <-v.a.ctx.Done():
@@ -160,11 +163,12 @@ func (v *voter) run() error {
 			for n := len(v.a.inbox); n > 0 && err == nil; n-- { // one sync serves all
 				err = v.receive(<-v.a.inbox)
 			}
+		case result := <-v.saving.done:
+			err = v.saved(result)
 		case <-timer.C:
-			for ; ticks > 0; ticks-- {
-				v.node.Tick()
-			}
-			if v.table.Origin == 0 {
+			v.tick(ticks)
+			ticks = 0
+			if v.table.Origin == 0 && v.saving.done == nil {
 				err = v.found()
 			}
 		}
@@ -175,29 +179,13 @@ func (v *voter) run() error {
 	return v.a.ctx.Err()
 }
 
-// quietTicks returns after how many ticks Raft can have work. Wake-ups are most of the cost of an idle voter.
-func (v *voter) quietTicks() int {
-	switch {
-	case v.shown.leader == v.id:
-		return heartbeatTicks
-	case v.led:
-		return electionTicks
-	}
-	return 1
-}
-
 func (v *voter) receive(d delivery) error {
 	if err := v.meet(d); err != nil {
 		return err
 	}
 	if m := d.raft; m.GetTo() == v.id && m.GetFrom() == d.ID && !v.isForeign(d.greeting) && !v.abstains(m) {
-		v.heard[d.ID] = time.Now()
-		fromLeader := d.ID == v.shown.leader && (m.GetType() == pb.MsgHeartbeat || m.GetType() == pb.MsgApp)
-		v.led = v.led || fromLeader
-		if v.winsTie(m) {
-			_ = v.node.Campaign() // the rival can have ignored the first request
-		} else {
-			_ = v.node.Step(m) // it refuses the messages of removed voters
+		if err := v.step(m); err != nil {
+			return err
 		}
 	}
 	if c := d.Call; c != nil {
@@ -214,14 +202,30 @@ func (v *voter) receive(d delivery) error {
 	return nil
 }
 
-// winsTie reports whether m has crossed an equal request of this voter, which has the higher ID. On a long line, each
-// would otherwise grant the pre-vote of the other, and then vote for itself.
-func (v *voter) winsTie(m *pb.Message) bool {
-	equalRequest := m.GetType() == pb.MsgPreVote && m.GetFrom() < v.id && m.GetIndex() == v.lastIndex()
-	if !equalRequest {
-		return false
+// step passes the message of another voter to Raft.
+func (v *voter) step(m *pb.Message) error {
+	kind := m.GetType()
+	v.heard[m.GetFrom()] = time.Now()
+	fromLeader := m.GetFrom() == v.shown.leader && (kind == pb.MsgHeartbeat || kind == pb.MsgApp)
+	v.led = v.led || fromLeader
+	switch {
+	case v.hasForgotten(m):
+		return errOutdated
+	case kind == pb.MsgPreVote:
+		v.answerPreVote(m)
+	case kind == pb.MsgVoteResp:
+		// A leader whose term is not durable could be elected in that term again, and fill it with other entries.
+		v.unsaved.held = append(v.unsaved.held, m)
+	default:
+		_ = v.node.Step(m) // it refuses the messages of removed voters
 	}
-	return time.Since(v.campaigned) < heartbeatTicks*tick && v.node.BasicStatus().RaftState == raft.StatePreCandidate
+	return nil
+}
+
+// hasForgotten reports whether m proves that this voter lacks entries which it has confirmed to the leader. A heartbeat
+// commits only those.
+func (v *voter) hasForgotten(m *pb.Message) bool {
+	return m.GetType() == pb.MsgHeartbeat && m.GetCommit() > v.lastIndex() && m.GetTerm() >= v.node.BasicStatus().GetTerm()
 }
 
 // propose adds a call to the log, once for all the voters that forward it.
@@ -240,50 +244,88 @@ func (v *voter) propose(c *call, forward bool) {
 
 // advance does the work that Raft has ready.
 func (v *voter) advance() error {
-	for v.observe(); v.node.HasReady() && v.a.ctx.Err() == nil; v.observe() {
-		ready, serial := v.node.Ready(), v.store.serial
-		if err := v.save(ready); err != nil {
+	for v.a.ctx.Err() == nil {
+		v.observe()
+		if !v.node.HasReady() {
+			if err := v.save(); err != nil || !v.node.HasReady() {
+				return err
+			}
+		}
+		prompt, err := v.takeReady()
+		if err != nil {
 			return err
 		}
-		if v.store.serial != serial {
-			v.a.greeting.Store(v.greeting())
-		}
-		v.node.Advance(ready)
-		for _, m := range ready.Messages {
-			if !v.abstains(m) {
-				offer(v.a.queueTo(v.nodeOf(m.GetTo())), frame{raft: m})
-			}
-			switch m.GetType() {
-			case pb.MsgPreVote:
-				v.campaigned = time.Now()
-			case pb.MsgSnap: // if it is lost, the receiver rejects the next entry
-				v.node.ReportSnapshot(m.GetTo(), raft.SnapshotFinish)
-			}
-		}
-		for node, w := range v.waiting {
-			if decided := v.table.answer(w.Call); decided != nil {
-				offer(w.reply, frame{Answer: decided})
-				delete(v.waiting, node)
-			}
-		}
+		v.send(prompt)
+		v.answerCalls()
 	}
 	return nil
+}
+
+// send passes messages of Raft to their voters, which can be this one.
+func (v *voter) send(messages []*pb.Message) {
+	for _, m := range messages {
+		if m.GetTo() == v.id {
+			_ = v.node.Step(m) // it refuses the messages of removed voters
+		} else if !v.abstains(m) {
+			offer(v.a.queueTo(v.nodeOf(m.GetTo())), frame{raft: m})
+		}
+		switch m.GetType() {
+		case pb.MsgPreVote:
+			v.campaigned = time.Now()
+		case pb.MsgSnap: // if it is lost, the receiver rejects the next entry
+			v.node.ReportSnapshot(m.GetTo(), raft.SnapshotFinish)
+		}
+	}
+}
+
+// greet sends the greeting and the news to the other voters at once.
+func (v *voter) greet() {
+	for _, node := range v.a.voters().Nodes {
+		offer(v.a.queueTo(node), frame{})
+	}
+}
+
+// answerCalls answers the waiting calls that are decided.
+func (v *voter) answerCalls() {
+	for node, w := range v.waiting {
+		if decided := v.table.answer(w.Call); decided != nil {
+			offer(w.reply, frame{Answer: decided})
+			delete(v.waiting, node)
+		}
+	}
+}
+
+// showState publishes the state. A change of the members has to be durable first, because a former voter deletes its
+// store when it sees that change.
+func (v *voter) showState() {
+	if v.table.Change != v.savedChange {
+		return
+	}
+	s := auto.VoterState{Group: v.a.cfg.Group, Founded: v.shown.founded, Votes: slices.Contains(v.conf.Voters, v.id),
+		Leader: v.nodeOf(v.shown.leader), Change: v.table.Change, Sync: v.a.timing.own().Sync.Truncate(time.Second)}
+	for _, id := range v.conf.Voters {
+		s.Members = append(s.Members, v.table.Nodes[id])
+	}
+	slices.Sort(s.Members)
+	if time.Since(v.started) > silence {
+		s.Unheard = lists.Filter(s.Members, func(node string) bool { return v.idOf(node) == 0 })
+	}
+	v.a.show(s)
 }
 
 // observe publishes a changed state, and passes the waiting calls on to a new leader.
 func (v *voter) observe() {
 	status, old := v.node.BasicStatus(), v.shown
-	v.shown = view{v.id, status.GetTerm(), status.Lead, v.table.Change, v.table.Index > firstIndex}
+	v.shown = view{v.id, status.GetTerm(), status.Lead, v.savedChange, v.table.Index > firstIndex}
 	if v.shown == old {
 		return
 	}
-	s := auto.VoterState{Group: v.a.cfg.Group, Founded: v.shown.founded, Votes: slices.Contains(v.conf.Voters, v.id),
-		Leader: v.nodeOf(status.Lead), Change: v.table.Change}
-	for _, id := range v.conf.Voters {
-		s.Members = append(s.Members, v.table.Nodes[id])
+	v.showState()
+	if v.shown.leader != raft.None {
+		v.electionBegan = time.Time{}
+	} else if v.shown.term != old.term && old.id != 0 {
+		v.electionBegan = time.Now()
 	}
-	slices.Sort(s.Members)
-	v.a.show(s)
 	if v.shown.term != old.term {
 		clear(v.proposed)
 		v.nextChange = 0

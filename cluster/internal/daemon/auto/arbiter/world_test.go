@@ -88,6 +88,10 @@ func (w *world) run(name string, n *node) {
 	listener, err := host.Listen("tcp", address(name)+":1")
 	w.must(err)
 	a := New(Config{Node: name, Group: w.group.ID, Tree: n.tree, FS: n.disk, Log: slog.New(slog.DiscardHandler),
+		Patience: func(value []byte) time.Duration {
+			patience, _ := time.ParseDuration(string(value)) // other values have no wish
+			return patience
+		},
 		Connect: func(ctx context.Context, to string, _ time.Duration, use func(io.ReadWriteCloser) error) error {
 			conn, err := host.Dial(ctx, "tcp", address(to)+":1")
 			if err != nil {
@@ -224,4 +228,14 @@ func (w *world) isolate(name string) {
 func (w *world) hasStore(name string) bool {
 	kept, err := removeStores(w.nodes[name].cfg, 0)
 	return kept != 0 || err != nil
+}
+
+// delay returns a crashfs.Fault.Delay that also ends with the test.
+func (w *world) delay(d time.Duration) func(crashfs.Op) {
+	return func(crashfs.Op) { _ = wait.Sleep(w.Context(), d) }
+}
+
+// slowDown delays each sync of a node.
+func (w *world) slowDown(name string, d time.Duration) (repair func()) {
+	return w.nodes[name].disk.Inject(crashfs.Fault{Ops: crashfs.OpDatasync, Delay: w.delay(d)})
 }

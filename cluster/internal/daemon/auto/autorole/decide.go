@@ -39,7 +39,8 @@ func (o *outcome) differs(last *outcome) bool {
 	a, b := &o.status, &last.status
 	planDiffers := o.Next != nil || o.Claims != last.Claims || !slices.Equal(o.Candidates, last.Candidates)
 	statusDiffers := a.Fenced != b.Fenced || a.NoQuorum != b.NoQuorum || a.Failure != b.Failure || !maps.Equal(a.Excluded, b.Excluded)
-	return planDiffers || statusDiffers || o.permitted != last.permitted || o.expired != last.expired
+	stopDiffers := o.SendsLog != last.SendsLog || a.AwaitsReboot != b.AwaitsReboot
+	return planDiffers || statusDiffers || stopDiffers || o.permitted != last.permitted || o.expired != last.expired
 }
 
 // poll wakes the worker if the decision has changed without a round.
@@ -99,6 +100,7 @@ func (p *Part) addStatus(o *outcome, f *recordplan.Facts, holds bool, now time.T
 	})
 	o.status.Failure = p.failure()
 	o.status.Excluded = o.Excluded
+	o.status.AwaitsReboot = f.AwaitsReboot()
 	if i := slices.Index(auto.Names(r.Standbys), p.Node); i >= 0 && r.Standbys[i].Instance != f.Instance {
 		o.status.Unfit = "it has restarted or reopened its disk since it became a standby"
 	} else if o.Claims && p.seen.awaitsLayout {
@@ -114,6 +116,7 @@ func (p *Part) facts(now time.Time) recordplan.Facts {
 	f := recordplan.Facts{Node: p.Node, Record: r.RoleRecord, Intent: p.seen.Intent, Replica: p.seen.Replica, Confirmed: p.term.confirmed,
 		Waited: p.waited(now), Failed: p.failure() != "", QuorumAge: now.Sub(g.returned), Candidates: p.term.candidates}
 	f.Unfit = p.unfit()
+	f.Stop = p.stopFacts(now)
 	f.Calls = recordplan.Calls{Failed: g.failed, AnswerAge: now.Sub(g.answered), Undecided: p.proposed != nil}
 	f.Deposed = p.deposed
 	f.Claimed = p.term.claims
@@ -123,7 +126,7 @@ func (p *Part) facts(now time.Time) recordplan.Facts {
 		from, notes := g.peer(node), p.term.other(node)
 		report, reported := p.reportOf(node)
 		m := recordplan.Member{Standby: schema.Standby{Node: node, Instance: report.Instance}, Unfit: listed.unfit, Has: report.Has,
-			Unheard: now.Sub(later(from.heard, watching)), Restarts: from.beacon.Restarts, Reported: reported,
+			Unheard: now.Sub(later(from.heard, watching)), Return: p.returnOf(node), Reported: reported,
 			Silence: now.Sub(later(from.answered, watching)), Lag: p.term.durable.Lag(report.Has, now),
 			CaughtUp: position.Reached(report.Has, notes.goal) && notes.instance == report.Instance,
 			HeldOff:  now.Sub(notes.dropped) < notes.holdoff}

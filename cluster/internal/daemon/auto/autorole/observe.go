@@ -35,6 +35,7 @@ type observation struct {
 	handsOver    bool // a live handover runs
 	awaitsLayout bool // replay waits before a layout record
 	trouble      trouble
+	closing      closing
 	logFailed    time.Time         // when a round has last found the log failed
 	engine       *device.Engine    // to which Instance belongs
 	durable      logfile.Position  // the end of the durable log of a primary
@@ -84,6 +85,7 @@ func (p *Part) observe(s *symlinktree.Snapshot, f *planning.Facts, step planning
 	o.handsOver = o.Logging && schema.Serving.Of(p.Res, p.Node).Get(s).To != ""
 	o.Unfit = p.checkFit(s, f, o.usable, r.Holder)
 	p.observeTrouble(&o, s, f, st)
+	o.closing = p.observeClosing(s, f, o.at)
 	o.members = p.otherMembers(s)
 	return o
 }

@@ -41,6 +41,7 @@ type Part struct {
 
 	collected planning.FailoverFacts // on which the plan of this round rests
 	withdrawn bool                   // the role record has withdrawn a permission of collected since
+	sendsLog  bool                   // by the plan of this round
 
 	designated schema.Takeover // the last one for which this marsd has written the links. New voters repeat the terms
 	moved      time.Time       // the start of the last trouble for which it has ordered a handover
@@ -56,11 +57,12 @@ func (s *Service) NewPart(cfg PartConfig) *Part {
 func (p *Part) Active() bool { return p.active.Load() }
 
 // Busy reports whether the worker has to poll.
-func (p *Part) Busy() bool { return p.seen.ClaimStamp != 0 || p.seen.trouble.cause != "" }
+func (p *Part) Busy() bool { return p.seen.ClaimStamp != 0 || p.seen.trouble.cause != "" || p.sendsLog }
 
 // Collect adds the facts that follow from the role record.
 func (p *Part) Collect(s *symlinktree.Snapshot, f *planning.Facts) {
 	p.withdrawn = false
+	p.sendsLog = false
 	if p.key == "" && !schema.Voters.Exists(s) && !schema.Role.Of(p.Res, p.Node).Exists(s) {
 		return
 	}
@@ -78,6 +80,7 @@ func (p *Part) Collect(s *symlinktree.Snapshot, f *planning.Facts) {
 	p.service.enter()
 	defer p.service.leave()
 	p.take(seen)
+	p.noteUnsent()
 	p.expectVersion(published.Version)
 	// Services can hold an address, so they must stop even if this node cannot learn of its successor.
 	servicesMustStop := services && p.outcome.expired
@@ -99,6 +102,7 @@ func (p *Part) failoverFacts() planning.FailoverFacts {
 	event, _ := auto.TakeoverOf(r)
 	facts := planning.FailoverFacts{
 		Record:          r,
+		ShutsDown:       p.service.stop.kind == shuttingDown,
 		NoQuorum:        p.service.group.failed,
 		Alone:           len(p.enrolled()) == 0,
 		HasRules:        p.rules != guard.Rules{},
@@ -254,6 +258,7 @@ func (p *Part) updateRecord(s *symlinktree.Snapshot, a autoplan.UpdateRecord) {
 		p.publishRecord(s, r)
 	}
 	p.publishStatus(s, o.status)
+	p.sendsLog = a.Plan.SendsLog
 	if o.expired && p.seen.Logging && rolerules.ServicesMove(s, p.Res) {
 		p.Wake() // for Collect
 	}

@@ -43,7 +43,7 @@ func (g *group) steady(now time.Time) bool {
 	return true
 }
 
-// keepConnections sends beacons to exactly the needed nodes. mu is held.
+// keepConnections sends beacons to exactly the needed nodes. During a stop they outlast the workers. mu is held.
 func (s *Service) keepConnections(g *group, needed map[string]bool) {
 	for node := range needed {
 		g.peer(node)
@@ -53,7 +53,7 @@ func (s *Service) keepConnections(g *group, needed map[string]bool) {
 			var ctx context.Context
 			ctx, p.cancel = context.WithCancel(g.ctx)
 			g.wg.Go(func() { s.sendBeacons(ctx, node, p) })
-		} else if !needed[node] && p.cancel != nil {
+		} else if !needed[node] && p.cancel != nil && s.stop.kind == notStopping {
 			p.cancel()
 			p.cancel, p.reports = nil, nil
 		}
@@ -84,7 +84,9 @@ func (s *Service) sendBeacons(ctx context.Context, node string, p *peer) {
 func (s *Service) nextBeacon() (beacon.Beacon, time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return beacon.Beacon{Group: s.group.id, Restarts: s.restarts}, s.now()
+	b := beacon.Beacon{Group: s.group.id}
+	s.stop.addTo(&b)
+	return b, s.now()
 }
 
 // takeReply is beacon.Sender.Take. mu is held.

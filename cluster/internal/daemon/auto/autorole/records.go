@@ -10,14 +10,16 @@ import (
 	"time"
 
 	"mars/cluster/internal/daemon/auto/arbiter"
+	"mars/cluster/internal/model/auto"
 	"mars/internal/format/schema"
 	"mars/internal/sys/logkey"
 	"mars/internal/sys/wait"
 	"mars/symlinktree"
 )
 
+// The limits of a call of the arbiter. Its Delay extends both.
 const (
-	swapLimit = 5 * time.Second // of one call of the arbiter
+	swapLimit = 5 * time.Second
 	// slowSwap is the time of a call from which on the voters count as having been away. An election takes less.
 	slowSwap = 3 * time.Second
 )
@@ -57,14 +59,12 @@ func isDeleted(t *symlinktree.Snapshot, key string) bool {
 func (s *Service) swap(g *group) {
 	for wasSlow := false; g.ctx.Err() == nil; {
 		changes, sent := s.collect(g)
-		ctx, cancel := context.WithTimeout(g.ctx, swapLimit)
 		began := s.now()
-		changed, err := g.arbiter.Swap(ctx, changes)
-		cancel()
+		changed, err := g.call(changes)
 		if g.ctx.Err() != nil {
 			return
 		}
-		slow := s.now().Sub(began) > slowSwap
+		slow := s.now().Sub(began) > slowSwap+g.arbiter.Delay()
 		s.mu.Lock()
 		first, outage := !g.ready(), g.failed
 		g.failed = err != nil
@@ -89,6 +89,31 @@ func (s *Service) swap(g *group) {
 		}
 		_ = wait.For(g.ctx, g.ask)
 	}
+}
+
+// call is arbiter.Swap with a time limit, which grows if the disks of the voters turn out to be slow.
+func (g *group) call(changes []arbiter.Entry) ([]arbiter.Entry, error) {
+	ctx, cancel := context.WithCancelCause(g.ctx)
+	defer cancel(nil)
+	began := time.Now()
+	g.wg.Go(func() {
+		defer cancel(context.DeadlineExceeded)
+		for pause := swapLimit; wait.Sleep(ctx, pause) == nil; pause = tick {
+			if time.Since(began) >= swapLimit+g.arbiter.Delay() {
+				return
+			}
+		}
+	})
+	return g.arbiter.Swap(ctx, changes)
+}
+
+// leaderPatience is arbiter.Config.Patience. An election ends before the holder has to drop a standby that was the leader.
+func leaderPatience(value []byte) time.Duration {
+	var r schema.RoleRecord
+	if json.Unmarshal(value, &r) != nil || !r.Active() {
+		return 0
+	}
+	return min(r.Limits.After/5, auto.MaxLag(r.Limits)/2)
 }
 
 // collect returns the changes for the next call, and the parts that have proposed them. It adds the deletion of the

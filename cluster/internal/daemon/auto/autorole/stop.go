@@ -2,26 +2,78 @@ package autorole
 
 import (
 	"context"
+	"maps"
 	"os"
 	"os/exec"
+	"slices"
 	"strings"
 	"time"
 
+	"mars/cluster/history"
 	"mars/cluster/internal/daemon/auto/beacon"
+	"mars/cluster/internal/planning"
+	"mars/cluster/internal/planning/recordplan"
+	"mars/device"
+	"mars/internal/format/position"
+	"mars/internal/format/schema"
 	"mars/internal/sys/wait"
+	"mars/logfile"
+	"mars/symlinktree"
 )
 
-// AnnounceRestart asks the standbys to wait for the next marsd, and returns when they know that or are silent. If the machine
-// shuts down, they are not asked.
-func (s *Service) AnnounceRestart() {
-	if len(s.uninformed(s.now().Add(time.Hour))) == 0 || shutsDown() {
-		return
-	}
+// This file tells the peers of an orderly stop of marsd, and collects the facts about it.
+
+// ShutsDown reports whether the machine of a node stops. A simulation replaces it.
+var ShutsDown = func(Config) bool { return systemdStops() }
+
+// stopKind tells what ends together with this marsd.
+type stopKind int
+
+const (
+	notStopping stopKind = iota
+	reloading            // the next marsd follows at once
+	stopping
+	shuttingDown
+)
+
+// stopState is the state of an orderly stop. Service.mu guards it.
+type stopState struct {
+	kind    stopKind
+	unsent  map[string]logfile.Position // see beacon.Beacon
+	changed time.Time
+}
+
+// addTo adds the stop to a beacon. A standby of version 0.5 knows only Restarts.
+func (s *stopState) addTo(b *beacon.Beacon) {
+	b.ShutsDown = s.kind == shuttingDown
+	b.Restarts = s.kind == reloading || s.kind == stopping || len(s.unsent) > 0
+	b.Unsent = maps.Clone(s.unsent)
+}
+
+// BeginStop notes that marsd stops in order, and reports whether roles have to leave because the machine shuts down.
+func (s *Service) BeginStop(reload bool) (shutsDown bool) {
 	s.mu.Lock()
-	s.restarts = true
-	since := s.now()
+	concerned := len(s.parts) > 0
 	s.mu.Unlock()
-	for list := s.uninformed(since); len(list) > 0; list = s.uninformed(since) {
+	kind := stopping
+	if reload {
+		kind = reloading
+	} else if concerned && ShutsDown(s.cfg) {
+		kind = shuttingDown
+	}
+
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.stop = stopState{kind: kind, unsent: map[string]logfile.Position{}, changed: s.now()}
+	for _, p := range s.parts {
+		p.noteUnsent()
+	}
+	return kind == shuttingDown
+}
+
+// AnnounceStop returns when the peers know the present state of the stop, or are silent.
+func (s *Service) AnnounceStop() {
+	for list := s.uninformed(); len(list) > 0; list = s.uninformed() {
 		for _, p := range list {
 			wait.TrySend(p.hurry)
 		}
@@ -29,20 +81,21 @@ func (s *Service) AnnounceRestart() {
 	}
 }
 
-// uninformed returns the connected peers that have answered no beacon from after a time.
-func (s *Service) uninformed(since time.Time) (list []*peer) {
+// uninformed returns the connected members that have answered no beacon since the last change of the stop.
+func (s *Service) uninformed() (list []*peer) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, p := range s.group.peers {
-		if !p.answered.After(since) && s.now().Sub(p.answered) < beacon.Silence {
+		connected := len(p.reports) > 0 && s.now().Sub(p.answered) < beacon.Silence
+		if connected && !p.answered.After(s.stop.changed) {
 			list = append(list, p)
 		}
 	}
 	return list
 }
 
-// shutsDown reports whether systemd, which has started marsd, stops the machine.
-func shutsDown() bool {
+// systemdStops reports whether systemd, which has started marsd, stops the machine.
+func systemdStops() bool {
 	if os.Getenv("SYSTEMD_EXEC_PID") == "" {
 		return false
 	}
@@ -51,3 +104,84 @@ func shutsDown() bool {
 	state, _ := exec.CommandContext(ctx, "systemctl", "is-system-running").Output() // it fails in each state but one
 	return strings.TrimSpace(string(state)) == "stopping"
 }
+
+// closing is what the rounds of a worker have seen of its end.
+type closing struct {
+	since   time.Time        // zero: marsd does not stop
+	written logfile.Position // the end of the log when this node has last been primary
+	end     logfile.Position // of the log, once the disk is closed
+}
+
+// observeClosing continues the observation of the last round.
+func (p *Part) observeClosing(s *symlinktree.Snapshot, f *planning.Facts, now time.Time) closing {
+	c := p.seen.closing
+	if !f.Closing {
+		return c
+	}
+	if c.since.IsZero() {
+		c.since = now
+	}
+	if p.seen.Logging {
+		c.written = device.LogEnd(p.seen.engine)
+	}
+	if f.Mode == planning.ModeDetached && f.Busy == "" {
+		c.end, _ = history.Read(s, p.Res).Stands(p.Node)
+		if position.Passed(c.written, c.end) { // the last length could not be published
+			c.end = c.written
+		}
+	}
+	return c
+}
+
+// stopFacts describes the stop of this marsd. Service.mu is held.
+func (p *Part) stopFacts(now time.Time) recordplan.Stop {
+	kind, c := p.service.stop.kind, p.seen.closing
+	stop := recordplan.Stop{ShutsDown: kind == shuttingDown}
+	if kind >= stopping && c.end.Log.Host == p.Node {
+		stop.Closing = now.Sub(c.since)
+		stop.End = c.end
+	}
+	return stop
+}
+
+// returnOf returns the signs that another member comes back. Service.mu is held.
+func (p *Part) returnOf(node string) recordplan.Return {
+	g := p.service.group
+	last := g.peer(node).beacon
+	end, unsent := last.Unsent[p.key]
+	return recordplan.Return{Restarts: last.Restarts && !last.ShutsDown, Unsent: unsent, End: end,
+		Reconnected: g.arbiter.ConnectedWithin(node, p.record().Limits.After)}
+}
+
+// noteUnsent lets the beacons of a stopping marsd tell whether a standby can lack flushed writes. In mode sync none does.
+// Service.mu is held.
+func (p *Part) noteUnsent() {
+	stop := &p.service.stop
+	if stop.kind < stopping || p.key == "" {
+		return
+	}
+	r, standbys := p.record().RoleRecord, p.enrolled()
+	if !p.knowsRecord() {
+		r, standbys = p.seen.published, p.seen.published.Standbys
+	}
+	end := p.seen.closing.end
+	lacksEnd := func(s schema.Standby) bool {
+		report, _ := p.reportOf(s.Node)
+		return !position.Reached(report.Has, end)
+	}
+	mayLack := end.Log.IsZero() || slices.ContainsFunc(standbys, lacksEnd)
+	unsent := r.HeldBy(p.Node) && r.Limits.Sync == 0 && mayLack
+	announced, wasUnsent := stop.unsent[p.key]
+	switch {
+	case unsent && (!wasUnsent || announced != end):
+		stop.unsent[p.key] = end
+	case !unsent && wasUnsent:
+		delete(stop.unsent, p.key)
+	default:
+		return
+	}
+	stop.changed = p.service.now()
+}
+
+// SendsLog reports whether the worker has to stay, because a member still receives the log of this stopping holder.
+func (p *Part) SendsLog() bool { return p.sendsLog }

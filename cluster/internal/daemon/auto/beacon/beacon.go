@@ -29,8 +29,12 @@ const (
 
 // Beacon is the sign of life of a node.
 type Beacon struct {
-	Group    int64 `json:"group,string"`
-	Restarts bool  `json:"restarts,omitempty"` // marsd stops in order, and the next one follows
+	Group     int64 `json:"group,string"`
+	Restarts  bool  `json:"restarts,omitempty"`   // marsd stops in order, and the next one follows
+	ShutsDown bool  `json:"shuts_down,omitempty"` // the machine stops in order. It overrides Restarts
+	// Unsent has the keys of the roles whose standbys can lack flushed writes of this stopping marsd. The value is the end of
+	// the log; zero while that can grow.
+	Unsent map[string]logfile.Position `json:"unsent,omitempty"`
 }
 
 // Report is the state of a member in one resource. It is zero when the membership has ended.

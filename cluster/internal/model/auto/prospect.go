@@ -1,0 +1,53 @@
+package auto
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"mars/cluster/internal/model/buildtag"
+	"mars/cluster/internal/model/wording"
+	"mars/internal/format/schema"
+	"mars/internal/sys/lists"
+)
+
+// syncsPerTakeover is the number of syncs, one after the other, in which the voters elect a leader, answer a standby and
+// store its claim.
+const syncsPerTakeover = 4
+
+// Prospect tells whether the voters could decide on a takeover.
+type Prospect struct {
+	Obstacle string        // "": they could
+	Delay    time.Duration // that their slow disks would add
+}
+
+// Without returns the prospect after the death of a node.
+func (q Quorum) Without(t schema.Getter, node string) Prospect {
+	majority := len(q.Voters)/2 + 1
+	left := lists.Filter(q.Voters, func(v string) bool { return v != node && !slices.Contains(q.Missing, v) })
+	if len(left) < majority {
+		return Prospect{Obstacle: fmt.Sprintf("without %s the voters have no majority; missing: %s", node, wording.List(q.Missing))}
+	}
+	states := map[string]VoterState{}
+	for _, v := range left {
+		states[v] = VoterOf(t, v)
+	}
+	couldLead := func(v string) bool {
+		reached := lists.Filter(left, func(other string) bool {
+			return !slices.Contains(states[v].Unheard, other) && !slices.Contains(states[other].Unheard, v)
+		})
+		return len(reached) >= majority
+	}
+	if !slices.ContainsFunc(left, couldLead) {
+		return Prospect{Obstacle: fmt.Sprintf("without %s no majority of the voters reach each other", node)}
+	}
+	syncs := lists.Map(left, func(v string) time.Duration { return states[v].Sync })
+	slices.Sort(syncs)
+	slowest := syncs[majority-1]
+	older := lists.Filter(left, func(v string) bool { return !buildtag.Has(t, v, buildtag.Level06) })
+	if slowest > 0 && len(left)-len(older) < majority {
+		return Prospect{Obstacle: fmt.Sprintf("a voter needs %g s for a sync, and the older release on %s does not wait so long in an election",
+			slowest.Seconds(), wording.List(older))}
+	}
+	return Prospect{Delay: syncsPerTakeover * slowest}
+}

@@ -1,0 +1,61 @@
+package recordplan
+
+import (
+	"slices"
+	"time"
+
+	"mars/cluster/internal/model/auto"
+	"mars/internal/format/position"
+	"mars/logfile"
+)
+
+// This file keeps an orderly stop of the holder from losing writes.
+
+// How long a stopping holder sends its log. If only marsd stops, applications can be waiting for the next one.
+const (
+	sendAtShutdown = 30 * time.Second
+	sendAtRestart  = 3 * time.Second
+)
+
+// Stop describes the orderly stop of this marsd. It is zero for a reload.
+type Stop struct {
+	ShutsDown bool             // the machine stops, too
+	Closing   time.Duration    // since the resource has begun to close
+	End       logfile.Position // of the log of this holder; zero while it can grow
+}
+
+// Return is what suggests that a silent member comes back.
+type Return struct {
+	Restarts    bool             // only its marsd stops, or reloads
+	Unsent      bool             // it has stopped in order, before it knew that each standby had its flushed writes
+	End         logfile.Position // of its log, with Unsent; zero: unknown
+	Reconnected bool             // it has just got a new connection to a voter
+}
+
+func (s Stop) logEnded() bool { return !s.End.Log.IsZero() }
+
+// sendsLog reports whether the stopping holder waits for a member that receives the rest of its log.
+func (f *Facts) sendsLog() bool {
+	limit := sendAtRestart
+	if f.Stop.ShutsDown {
+		limit = sendAtShutdown
+	}
+	if !f.Stop.logEnded() || f.Stop.Closing >= limit {
+		return false
+	}
+	anyMember := f.Stop.ShutsDown && len(f.Record.Standbys) == 0
+	return slices.ContainsFunc(f.Members, func(m Member) bool {
+		lacks := m.Reported && m.Unfit == "" && !position.Reached(m.Has, f.Stop.End)
+		// A silent standby does not know of the stop, so the holder stays until it has dropped that one.
+		standby := slices.Contains(f.Record.Standbys, m.Standby)
+		return lacks && (standby || (anyMember && m.Silence < f.Record.Limits.After))
+	})
+}
+
+// AwaitsReboot reports whether a takeover by this member could lose flushed writes of a holder that has stopped in order,
+// and can still come back.
+func (f *Facts) AwaitsReboot() bool {
+	holder, _ := f.member(f.Record.Holder)
+	hasAll := !holder.End.Log.IsZero() && position.Reached(f.Confirmed, holder.End)
+	return holder.Unsent && !hasAll && holder.Unheard < auto.RebootGrace
+}
