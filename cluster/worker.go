@@ -161,6 +161,7 @@ func (w *worker) run() (removable bool) {
 			if !w.n.HandsOver() { // otherwise clients wait for the next marsd, which continues the archive
 				w.archiver.Drain()
 			}
+			w.clients.LeaveRun()
 			w.logs.closeChain()
 			return false
 		}

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"mars/e2e/internal/rig"
+	"mars/internal/format/schema"
 	"mars/internal/sys/nbdclient"
 	"mars/internal/testkit/testutil"
 )
@@ -130,12 +131,13 @@ func writePlain(t *testing.T, c *nbdclient.Client) {
 }
 
 // TestFlushedClientAfterTakeover: in mode sync a client that has flushed and is idle continues on the successor. That
-// also holds in an empty log, and with a plain write that waits because the successor does not get it.
+// also holds in an empty log, after an earlier crash of the successor, and with a plain write that waits because the
+// successor does not get it.
 func TestFlushedClientAfterTakeover(t *testing.T) {
 	testutil.Long(t)
 	testutil.Program(t, "qemu-io")
 	t.Parallel()
-	for _, event := range []string{"restart", "write"} {
+	for _, event := range []string{"restart", "write", "crash"} {
 		t.Run(event, func(t *testing.T) {
 			t.Parallel()
 			c := rig.NewCluster(t, 2, rig.WithArgs(rig.FastArgs...))
@@ -145,15 +147,23 @@ func TestFlushedClientAfterTakeover(t *testing.T) {
 			a.Adm("set-sync-mode", "r0", "sync")
 			vm := rig.OpenQemuIO(t, options)
 			vm.Works(a, "write -f -P 2 0 4k")
-			promised := func() string { return b.Res("actual-hosta/flushed-at") }
+			promised := func() string {
+				return schema.FlushedAt.Of("r0", a.Name).Parse(b.Res("actual-hosta/flushed-at")).V.At
+			}
 			inEmptyLog := func() bool { return strings.HasSuffix(promised(), ",0") }
 			b.WaitFor("has the promise", func() bool { return strings.HasPrefix(promised(), "log-") && !inEmptyLog() })
-			if event == "restart" {
+			switch event {
+			case "crash":
+				before := b.Res("actual-hosta/flushed-at")
+				b.Kill()
+				b.Start()
+				b.WaitFor("has the promise for its new run", func() bool { return b.Res("actual-hosta/flushed-at") != before })
+			case "restart":
 				a.Kill()
 				a.Start()
 				b.WaitFor("has the promise for the new log", inEmptyLog)
 				b.WaitFor("confirms again", func() bool { return b.Res("actual-hosta/sync-degraded") == "0.000000000" })
-			} else {
+			case "write":
 				b.PauseFetch()
 				go dialPort(t, a).Write(t.Context(), make([]byte, 4096), 0)
 				a.WaitFor("lets the write wait", func() bool { return a.Res("actual-hosta/sync-waiting") == "1" })

@@ -1,5 +1,7 @@
 package schema
 
+import "mars/internal/format/schema/value"
+
 // NBD clients that can reconnect, and the content that they have seen.
 var (
 	Epoch = ofMember("resource-R/actual-H/epoch", stampOrZero, marsd, Ours,
@@ -9,9 +11,11 @@ var (
 			"0.000000001 is no epoch: unflushed writes of the client can be gone")
 	UnflushedBoot = ofMember("resource-R/local-H/unflushed-boot", text, marsd, EndsWithMember,
 		"the boot in which such clients can have writes that are not durable; since version 0.5")
-	FlushedAt = ofMember("resource-R/actual-H/flushed-at", position, marsd, Ours,
-		"in mode `sync`, H answers no further write of such a client before the confirming members have a record after POSITION. "+
-			"It counts if it is newer than a valid `capability` of H; since version 0.6")
+	FlushedAt = ofMember("resource-R/actual-H/flushed-at", jsonType[Flushed]("JSON object"), marsd, Ours,
+		"in mode `sync`, H answers no further write of such a client before the confirming members have a record after `at`. "+
+			"It counts if it is newer than a valid `capability` of H, and `runs` has the link `run` of each other member; since version 0.6")
+	MemberRun = ofMember("resource-R/actual-H/run", stampOrZero, marsd, Ours,
+		"since when marsd has served R on H without a crash, a reboot or a stop of more than 30 s; only if R has had mode `sync`. Since version 0.6")
 	AbsentClients = ofMember("resource-R/actual-H/absent-clients", textOrNone, marsd, Ours,
 		"the processes that have lost their connection to a socket of H, and count in `open-count`")
 	RefusedClients = ofMember("resource-R/actual-H/refused-clients", textOrNone, marsd, Ours,
@@ -21,3 +25,9 @@ var (
 	Lossless = ofMember("resource-R/todo-H/lossless", onOff, by("failover"), Ours,
 		"the takeover of H keeps all flushed writes, so the epoch stays. It counts if it is newer than the link `primary`")
 )
+
+// Flushed is the value of the link FlushedAt.
+type Flushed struct {
+	At   string                 `json:"at"`             // a position in a log of the primary
+	Runs map[string]value.Stamp `json:"runs,omitempty"` // the link MemberRun of each other member
+}

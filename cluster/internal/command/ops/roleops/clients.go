@@ -6,6 +6,7 @@ import (
 	"mars/cluster/internal/command/change"
 	"mars/cluster/internal/command/control"
 	"mars/cluster/internal/command/ops/operation"
+	"mars/cluster/internal/model/auto"
 	"mars/internal/format/schema"
 	"mars/symlinktree"
 )
@@ -42,5 +43,24 @@ func WarnRefusedClients(s *control.Session) {
 	if names, ok := schema.RefusedClients.Of(s.Res, s.Host).Lookup(s.Tree); ok {
 		s.Warn("%s refuses former clients, because they may have seen writes that are gone: %s. Stop them, then: marsadm admit-clients %s",
 			s.Res, names, s.Res)
+	}
+}
+
+// warnIdleClients names the members that do not learn that the primary leaves mode sync, and so keep its promise about
+// idle clients. With automatic failover they learn it from the voters.
+func warnIdleClients(s *control.Session) {
+	c := s.Status()
+	primary := c.Designated()
+	if primary == "" || !schema.FlushedAt.Of(s.Res, primary).Exists(s.Tree) {
+		return
+	}
+	if c.Silent(primary) || auto.Enabled(s.Tree, s.Res) {
+		return
+	}
+	for _, m := range symlinktree.Members(s.Tree, s.Res) {
+		if c.Silent(m) {
+			s.Warn("%s does not learn that %s leaves mode sync. Until it has contact again, stop the clients of the NBD port "+
+				"before a failover to %s: it can admit them without their later writes", m, s.Res, m)
+		}
 	}
 }

@@ -48,6 +48,9 @@ func SetSyncMode(s *control.Session, m symlinktree.SyncMode) error {
 	if err := checkBound(s, auto.Limits(change.After(s.Tree, batch...), s.Res)); err != nil {
 		return err
 	}
+	if m.Members == 0 || m.Patience > 0 {
+		warnIdleClients(s)
+	}
 	return s.Apply(batch)
 }
 

@@ -37,6 +37,7 @@ func (f *Failover) describeUnknown(c *status.Context, silent []string) {
 	f.KeepsConfirmed = f.SyncMode && degraded == 0 && getsAll &&
 		missingConfirmers(t, r, c.Host, f.Old, silent) < mode.Members
 	f.boundByRecord(t, r, c.Host)
+	f.idleClients = schema.FlushedAt.Of(r, f.Old).Exists(t)
 	if f.KeepsConfirmed || SteppedDown(t, r, f.Old) {
 		return
 	}
@@ -247,6 +248,10 @@ func (f Failover) Statement() []string {
 		lines = append(lines, fmt.Sprintf("this node is a standby: all lost writes, also unknown ones, span at most %s", bound))
 	} else if f.SyncMode {
 		lines = append(lines, "mode sync: writes that a FLUSH has confirmed can be lost, because a member that confirms is missing")
+	}
+	if f.KeepsConfirmed && f.idleClients && !f.standbyOf.Active() {
+		lines = append(lines, fmt.Sprintf("idle clients of the NBD port can continue; stop them if you have given %s "+
+			"another sync mode or an earlier version since its last contact", f.Old))
 	}
 	if f.forced && f.standbyOf.Active() {
 		lines = append(lines, "that holds only if the voters still list this node as a standby; without --force they check that first")

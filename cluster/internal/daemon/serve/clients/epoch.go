@@ -3,6 +3,7 @@ package clients
 import (
 	"slices"
 
+	"mars/cluster/internal/model/auto"
 	"mars/cluster/internal/model/buildtag"
 	"mars/cluster/internal/model/remote"
 	"mars/cluster/internal/model/takeover"
@@ -51,7 +52,9 @@ func (g *Registry) BecomePrimary(current, next logfile.Name) error {
 	res := g.r.Res
 	node := g.r.Node
 	g.noteConnected()
-	if mayLoseUnflushed(s, res, node, current) && !keepsAnswered(s, res, g.log.End()) {
+	end := g.log.End()
+	keepsAnswered := g.keepsAnswered(s, end)
+	if mayLoseUnflushed(s, res, node, current) && !keepsAnswered {
 		if err := g.refuseInherited(); err != nil {
 			return err
 		}
@@ -61,8 +64,9 @@ func (g *Registry) BecomePrimary(current, next logfile.Name) error {
 	replaced := max(schema.GiveUp.Of(res, node).Read(s).Stamp, schema.Unconfirmed.Of(res, node).Read(s).Stamp) > own.Stamp
 	// Processes have had a deleted resource of this name.
 	recreated := current == next && g.hasProcessBefore(schema.Disk.Of(res, node).Read(s).Stamp)
+	lossless := isLossless(s, res, node) || (keepsAnswered && replacesInSync(s, res, node, end))
 	switch {
-	case current.Host == node && (replaced || recreated), mayLoseWrites(s, res, node, current):
+	case current.Host == node && (replaced || recreated), mayLoseWrites(s, res, node, current, lossless):
 		return g.NewEpoch()
 	case current.Host != node && (previous != own.V || replaced):
 		return g.setEpoch(previous)
@@ -87,14 +91,14 @@ func epochOf(s *symlinktree.Snapshot, r symlinktree.Resource, host string) (epoc
 }
 
 // mayLoseWrites reports whether an earlier primary may have flushed writes that node does not get, or an epoch that is
-// not known any more. current is the last log of node.
-func mayLoseWrites(s *symlinktree.Snapshot, r symlinktree.Resource, node string, current logfile.Name) bool {
+// not known any more. current is the last log of node. lossless: its takeover is known to keep the flushed writes.
+func mayLoseWrites(s *symlinktree.Snapshot, r symlinktree.Resource, node string, current logfile.Name, lossless bool) bool {
 	designated := schema.Primary.Of(r).Read(s).Stamp
 	_, forced := takeover.Accepted(s, r, node, current)
 	switch {
 	case !schema.Disk.Of(r, current.Host).Exists(s):
 		return true
-	case isLossless(s, r, node):
+	case lossless:
 		return false
 	case remote.HandedOver(s, r, current.Host): // node had the whole log by then
 		return false
@@ -108,4 +112,11 @@ func mayLoseWrites(s *symlinktree.Snapshot, r symlinktree.Resource, node string,
 func isLossless(s *symlinktree.Snapshot, r symlinktree.Resource, node string) bool {
 	lossless := schema.Lossless.Of(r, node).Read(s)
 	return lossless.V && lossless.Stamp > schema.Primary.Of(r).Read(s).Stamp
+}
+
+// replacesInSync reports whether node takes over automatically at end, as a standby in mode sync. The old primary has
+// then answered no FLUSH without node, and could not leave that mode without the voters.
+func replacesInSync(s *symlinktree.Snapshot, r symlinktree.Resource, node string, end logfile.Position) bool {
+	event, automatic := auto.TakeoverOf(schema.Role.Of(r, node).Get(s))
+	return automatic && event.To == node && event.End == end.String() && event.MaxLoss == 0
 }

@@ -1,7 +1,9 @@
 package clients
 
 import (
+	"bytes"
 	"log/slog"
+	"os"
 	"path"
 	"strings"
 	"syscall"
@@ -44,11 +46,13 @@ func (f *syncFailer) SyncDir(string) error { return f.err }
 
 // story has the primary a with one client of the port, and the member b.
 type story struct {
-	t        *testing.T
-	files    *syncFailer
-	a, b     *local.Replica
-	registry *Registry // of a
-	log      fakeLog   // of a
+	t         *testing.T
+	files     *syncFailer
+	a, b      *local.Replica
+	registry  *Registry // of a
+	log       fakeLog   // of a
+	successor *Registry // of b
+	runDir    string    // of b
 
 	cut      bool             // b gets neither links nor log
 	paused   bool             // b gets no log
@@ -59,7 +63,7 @@ type story struct {
 
 // play returns the story after steps, which are words; see step. It needs fake time.
 func play(t *testing.T, steps string) *story {
-	s := &story{t: t, files: &syncFailer{FS: vfs.OS}}
+	s := &story{t: t, files: &syncFailer{FS: vfs.OS}, runDir: t.TempDir()}
 	s.a = s.newReplica("a")
 	s.b = s.newReplica("b")
 	s.log.end.Log = logfile.Name{Seq: 1, Host: "a"}
@@ -68,6 +72,8 @@ func play(t *testing.T, steps string) *story {
 	s.set(s.a, "primary", "a")
 	s.must(s.a.Tree.Set(schema.LastPrimary.Of("r").To("a")))
 	s.start()
+	s.announce(s.b, "b")
+	s.successor = New(s.b, s.runDir)
 	for name := range strings.FieldsSeq(steps) {
 		s.step(name)
 		s.registry.Report(true)
@@ -109,6 +115,31 @@ func (s *story) step(name string) {
 	case "restart-without-link":
 		s.must(s.a.Tree.Unlink(s.registry.flushedAt().Path))
 		s.step("restart")
+	case "stop-b":
+		s.successor.LeaveRun()
+	case "much-later":
+		time.Sleep(2 * maxRestart)
+	case "reboot-b":
+		left, err := os.ReadFile(s.successor.runPath)
+		s.must(err)
+		s.must(os.WriteFile(s.successor.runPath, bytes.Replace(left, []byte(`"boot":"`), []byte(`"boot":"earlier`), 1), 0o600))
+		s.step("restart-b")
+	case "restart-b":
+		s.successor = New(s.b, s.runDir)
+	case "power-cut-after-writes": // b loses the record that it has confirmed, and the deletion of the link
+		synced := s.received
+		s.write()
+		s.write()
+		s.received = synced
+		s.cut = true
+	case "join-c":
+		s.set(s.a, "data-c", "/c")
+		s.announce(s.b, "c")
+		s.step("restart-c")
+	case "restart-c":
+		s.must(s.b.Tree.Set(schema.MemberRun.Of("r", "c").To(s.b.Tree.Clock().Now())))
+	case "c-goes-back":
+		s.must(s.b.Tree.Set(schema.Buildtag.Of("c").To(buildtag.Of("v0.5"))))
 	case "go-back":
 		s.must(s.a.Tree.Set(schema.Buildtag.Of("a").To(buildtag.Of("v0.5"))))
 	case "hand-over-to-c":
@@ -148,11 +179,16 @@ func (s *story) set(on *local.Replica, link, value string) {
 	s.must(on.Tree.Set("resource-r/"+link, value))
 }
 
+// announce writes that a node runs version 0.6.
+func (s *story) announce(on *local.Replica, node string) {
+	tag := buildtag.Of("v0.6")
+	s.must(buildtag.Announce(on.Tree, node, tag))
+	s.must(on.Tree.Set(schema.Buildtag.Of(node).To(tag)))
+}
+
 // start starts marsd on a, and connects the client.
 func (s *story) start() {
-	tag := buildtag.Of("v0.6")
-	s.must(buildtag.Announce(s.a.Tree, "a", tag))
-	s.must(s.a.Tree.Set(schema.Buildtag.Of("a").To(tag)))
+	s.announce(s.a, "a")
 	s.registry = New(s.a, "")
 	s.registry.log = &s.log
 	s.must(s.client().Admit(0, address))
@@ -184,27 +220,36 @@ func (s *story) flush() (answered bool) {
 	return true
 }
 
-// replicate passes the links of a to b. The log travels only with a flush.
+// replicate exchanges the links of a and b. The log travels only with a flush.
 func (s *story) replicate() {
 	if s.cut {
 		return
 	}
-	for _, dir := range []string{"actual-a", "resource-r", "resource-r/actual-a", path.Dir(schema.LastPrimary.Of("r").Path)} {
-		for _, e := range s.a.Tree.Snapshot().Dir(dir) {
-			s.must(s.b.Tree.SetAt(e.Path, e.Value, e.Stamp))
+	s.copyLinks(s.a, s.b, "actual-a", "resource-r", "resource-r/actual-a", path.Dir(schema.LastPrimary.Of("r").Path))
+	s.successor.Report(false)
+	s.copyLinks(s.b, s.a, "actual-b", "actual-c", "resource-r/actual-b", "resource-r/actual-c")
+}
+
+func (s *story) copyLinks(from, to *local.Replica, dirs ...string) {
+	for _, dir := range dirs {
+		for _, e := range from.Tree.Snapshot().Dir(dir) {
+			s.must(to.Tree.SetAt(e.Path, e.Value, e.Stamp))
 		}
 	}
 }
 
 // failOver makes b primary as a lossless failover does, and returns its answer to the client.
-func (s *story) failOver() error {
+func (s *story) failOver() error { return s.takeOver(schema.Lossless.Of("r", "b").To(true)) }
+
+// takeOver makes b primary with a link that describes the loss, and returns its answer to the client.
+func (s *story) takeOver(link, value string) error {
 	time.Sleep(time.Millisecond)
 	last := schema.LastPrimary.Of("r").Get(s.b.Tree)
 	s.must(s.b.Tree.Set(schema.PrevPrimary.Of("r").To(last)))
 	s.set(s.b, "primary", "b")
-	s.set(s.b, "todo-b/lossless", "1")
+	s.must(s.b.Tree.Set(link, value))
 	s.must(s.b.Tree.Set(schema.AcceptLoss.Of("r", "b").To(s.received)))
-	g := New(s.b, "")
+	g := s.successor
 	g.log = &fakeLog{end: s.received}
 	s.must(g.BecomePrimary(s.received.Log, logfile.Name{Seq: s.received.Log.Seq + 1, Host: "b"}))
 	return g.Volume("").Admit(0, address)
@@ -249,6 +294,18 @@ func TestIdleClientAfterFailover(t *testing.T) {
 		"idle go-back":                  false,
 		"idle go-back restart":          false,
 		"idle hand-over-to-c":           false,
+
+		"idle restart-b idle":                              true,
+		"join-c idle restart-c idle":                       true,
+		"idle cut async write restart-b":                   false,
+		"idle cut go-back restart-b":                       false,
+		"idle power-cut-after-writes restart-b":            false,
+		"join-c idle power-cut-after-writes restart-c":     false,
+		"idle cut stop-b restart-b":                        true,
+		"idle cut stop-b async write much-later restart-b": false,
+		"idle cut stop-b async write reboot-b":             false,
+		"idle cut stop-b restart-b async write restart-b":  false,
+		"join-c idle cut c-goes-back":                      false,
 	}
 	forStories(t, "sync,1 write flush", continues, func(t *testing.T, s *story, continues bool) {
 		err := s.failOver()
@@ -257,6 +314,28 @@ func TestIdleClientAfterFailover(t *testing.T) {
 		}
 		if err == nil && position.Passed(s.answered, s.received) {
 			t.Errorf("the client continues at %v, but has written up to %v", s.received, s.answered)
+		}
+	})
+}
+
+// An automatic takeover needs the same proof, and mode sync in the role record.
+func TestIdleClientAfterAutomaticTakeover(t *testing.T) {
+	type outcome struct {
+		maxLoss   time.Duration
+		continues bool
+	}
+	outcomes := map[string]outcome{
+		"idle":                 {continues: true},
+		"idle cut write":       {continues: true},
+		"cut write":            {},
+		"idle write cut write": {},
+		"idle cut async write": {maxLoss: time.Second},
+	}
+	forStories(t, "sync,1 write flush", outcomes, func(t *testing.T, s *story, want outcome) {
+		event := schema.Takeover{Term: 2, From: "a", To: "b", End: s.received.String(), MaxLoss: want.maxLoss}
+		record := schema.RoleRecord{Term: 2, Holder: "b", Takeovers: []schema.Takeover{event}}
+		if err := s.takeOver(schema.Role.Of("r", "b").To(record)); (err == nil) != want.continues {
+			t.Errorf("the successor answers: %v", err)
 		}
 	})
 }
@@ -322,7 +401,7 @@ func TestIdleClientComesToRest(t *testing.T) {
 		s := play(t, "sync,1 write flush")
 		<-s.a.Woken()
 		s.registry.Report(true)
-		if !s.registry.flushedAt().Is(s.a.Tree, s.log.end) {
+		if s.registry.flushedAt().Get(s.a.Tree).At != s.log.end.String() {
 			t.Fatal("the round has made no promise")
 		}
 		before := s.a.Tree.Seq()

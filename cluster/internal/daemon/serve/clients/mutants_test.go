@@ -16,7 +16,9 @@ func TestMutants(t *testing.T) {
 		{"any sync withdraws the promise", "writes.go", "position.Passed(end, w.promisedAt)", "(ON || OLD)"},
 		{"an empty log withdraws the promise", "writes.go", "end.Offset > 0", "(ON || OLD)"},
 		{"a restart forgets the promise", "registry.go", "g.inheritPromise()", "if !ON { OLD }"},
-		{"a promise counts for any position", "promise.go", "link.V == end", "(ON && link.State == schema.Present || OLD)"},
+		{"a promise counts for any position", "promise.go", "link.V.At == end.String()", "(ON && link.State == schema.Present || OLD)"},
+		{"a promise counts for any run", "promise.go", "link.V.Runs[member] != run", "OLD && !ON"},
+		{"any automatic takeover keeps the epoch", "epoch.go", "event.MaxLoss == 0", "(ON || OLD)"},
 	}
 	mutants.Check(t, "cluster/internal/daemon/serve/clients", "^TestIdleClient", list)
 }

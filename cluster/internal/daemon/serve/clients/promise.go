@@ -11,9 +11,10 @@ import (
 // flushed-at, to answer no further write of an address before the confirming members have a record after that position.
 // A successor that has all confirmed records, and whose log ends exactly there, therefore has each answered write.
 //
-// The log withdraws the promise, so it does no harm if the link is deleted late.
+// The log withdraws the promise, so it does no harm if the link is deleted late. It also ends with the run of a
+// member; see run.go.
 
-func (g *Registry) flushedAt() *schema.Link[logfile.Position] {
+func (g *Registry) flushedAt() *schema.Link[schema.Flushed] {
 	return schema.FlushedAt.Of(g.r.Res, g.r.Node)
 }
 
@@ -28,11 +29,13 @@ func (g *Registry) promise(batches uint64, end logfile.Position) {
 	if !ordered || !inForce || end.Log.Host != g.r.Node || !buildtag.Has(t, g.r.Node, buildtag.Level06) {
 		return
 	}
-	if !g.writes.promise(batches, end) {
+	s := t.Snapshot()
+	runs, known := runsOf(s, g.r.Res, g.r.Node)
+	if !known || !g.writes.promise(batches, end) {
 		return
 	}
-	if !isPromised(t.Snapshot(), g.r.Res, end) {
-		g.addresses.logFailure(t.Touch(g.flushedAt().To(end)))
+	if !isPromised(s, g.r.Res, end, runs) {
+		g.addresses.logFailure(t.Touch(g.flushedAt().To(schema.Flushed{At: end.String(), Runs: runs})))
 	}
 }
 
@@ -71,15 +74,26 @@ func (g *Registry) modeSync() (ordered, inForce bool) {
 
 func isSync(mode symlinktree.SyncMode) bool { return mode.Members > 0 && mode.Patience == 0 }
 
-// isPromised reports whether the writer of a log has made its promise for end, and has run no earlier release since.
-func isPromised(s *symlinktree.Snapshot, r symlinktree.Resource, end logfile.Position) bool {
+// isPromised reports whether the writer of a log has made its promise for end to some runs, and has run no earlier
+// release since.
+func isPromised(s *symlinktree.Snapshot, r symlinktree.Resource, end logfile.Position, runs map[string]symlinktree.Stamp) bool {
 	writer := end.Log.Host
 	link := schema.FlushedAt.Of(r, writer).Read(s)
-	return link.V == end && buildtag.HasSince(s, writer, buildtag.Level06, link.Stamp)
+	for member, run := range runs {
+		if link.V.Runs[member] != run {
+			return false
+		}
+	}
+	return link.V.At == end.String() && buildtag.HasSince(s, writer, buildtag.Level06, link.Stamp)
 }
 
 // keepsAnswered reports whether a takeover at end, which keeps all flushed writes, also keeps all other answered writes
 // of addresses. Only the promise of the last primary proves that.
-func keepsAnswered(s *symlinktree.Snapshot, r symlinktree.Resource, end logfile.Position) bool {
-	return schema.PrevPrimary.Of(r).Is(s, end.Log.Host) && isPromised(s, r, end)
+func (g *Registry) keepsAnswered(s *symlinktree.Snapshot, end logfile.Position) bool {
+	runs, known := runsOf(s, g.r.Res, end.Log.Host)
+	if !known || !schema.PrevPrimary.Of(g.r.Res).Is(s, end.Log.Host) {
+		return false
+	}
+	runs[g.r.Node] = g.run // the link can still be that of an earlier marsd
+	return isPromised(s, g.r.Res, end, runs)
 }

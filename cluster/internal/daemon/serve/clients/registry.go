@@ -8,15 +8,17 @@
 //   - A process whose connection marsd has ended counts as a user until it returns or ends.
 //   - A restart and a handover keep the epoch. A client that has closed each of its connections is forgotten.
 //   - A client is also refused if only its unflushed writes can be gone, unless an opening resends them.
-//   - Addresses that have flushed all their writes and are idle continue after a power cut, and after a failover that
-//     mode sync has made lossless. Only in mode sync does their next write wait for members.
+//   - Addresses that have flushed all their writes and are idle continue after a power cut, and after a takeover that
+//     mode sync has made lossless, unless a member has been down since its last contact with the old primary. Only in
+//     mode sync does their next write wait for members.
 //   - The epoch is durable before the content changes.
 //
 // # Non-guarantees
 //
 //   - The record of an address is replicated asynchronously. A takeover does not know a client that has connected after
 //     the last contact with the old primary, until that node returns.
-//   - Neither does it know that the old primary has left mode sync, or has gone back to version 0.5, after that contact.
+//   - Without automatic failover, a member that keeps running cannot tell a dead primary from one that is cut off, and
+//     that an administrator then gives another mode or version 0.5. set-sync-mode and failover warn of that.
 //   - The addresses of a resource are idle only together, and only while its log does not grow.
 //   - Clients behind one address are one client. A process in a PID namespace that marsd cannot see is not recorded.
 package clients
@@ -40,13 +42,16 @@ type Registry struct {
 	log    logState
 	writes writes
 
+	run     symlinktree.Stamp // when it has begun
+	runPath string            // of the runFile; "": there is none
+
 	mu        sync.Mutex
 	processes processes
 	addresses addresses
 	idle      idleTimer
 }
 
-// New returns the registry of a resource. It keeps the processes in a file in dir; "": in no file.
+// New returns the registry of a resource. It keeps the processes and the run in files in dir; "": in no file.
 func New(r *local.Replica, dir string) *Registry {
 	g := &Registry{
 		r:         r,
@@ -55,6 +60,8 @@ func New(r *local.Replica, dir string) *Registry {
 		addresses: addresses{r: r, open: map[string]*session{}},
 	}
 	g.inheritPromise()
+	g.beginRun(dir)
+	g.publishRun()
 	return g
 }
 
@@ -75,6 +82,7 @@ func (g *Registry) Report(serves bool) {
 	v := g.validity()
 	g.processes.update(v)
 	g.addresses.update(v)
+	g.publishRun()
 	g.expirePromise()
 	var absent, refused []string
 	if serves {
