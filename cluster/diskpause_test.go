@@ -11,9 +11,11 @@ import (
 	"testing"
 	"time"
 
+	"mars/cluster/internal/model/job"
 	"mars/cluster/internal/storage/archive"
 	"mars/device/nbd"
 	"mars/internal/format/schema"
+	"mars/internal/format/snapshot"
 	"mars/internal/sys/vfs"
 	"mars/symlinktree"
 )
@@ -38,13 +40,17 @@ func (u uncachedFS) OpenFile(name string, flag int, perm fs.FileMode) (vfs.File,
 	return struct{ vfs.File }{f}, nil
 }
 
+// useStorage makes the hold of storage pause the disk of r0.
+func (n *testNode) useStorage(storage *brokenFS) {
+	storage.logsGoOn.Store(true)
+	n.cfg.FS = uncachedFS{storage}
+	n.cfg.DiskDeadline = shortDiskDeadline
+}
+
 // onlyCopy returns a primary without replicas, and the file layer whose hold pauses its disk.
 func onlyCopy(t *testing.T) (*testNode, *brokenFS) {
 	storage := &brokenFS{FS: vfs.OS}
-	prepare := func(n *testNode) {
-		n.cfg.FS = uncachedFS{storage}
-		n.cfg.DiskDeadline = shortDiskDeadline
-	}
+	prepare := func(n *testNode) { n.useStorage(storage) }
 	return newVerified(t, prepare, "a").nodes[0], storage
 }
 
@@ -75,6 +81,83 @@ func TestReadWaitsForPausingDisk(t *testing.T) {
 				a.await("answers the read", func() bool { return len(answer) > 0 })
 				if err := <-answer; !errors.Is(err, c.want) {
 					t.Errorf("the read returns %v, want %v", err, c.want)
+				}
+			})
+		})
+	}
+}
+
+// longDiskPause outlasts all attempts of a verify to read a disk that fails.
+const longDiskPause = 2 * diskPause
+
+func TestVerifyWaitsForPausingDisk(t *testing.T) {
+	fakeTime(t, func(t *testing.T) {
+		storage := &brokenFS{FS: vfs.OS}
+		prepare := func(n *testNode) {
+			slowly(n)
+			if n.name == "b" {
+				n.useStorage(storage)
+			}
+		}
+		nodes := newVerified(t, prepare, "a", "b").nodes
+		a, b := nodes[0], nodes[1]
+		order := a.orderVerify(schema.VerifyCompare)
+		b.awaitReading(1)
+		resume := storage.hold(t)
+		time.Sleep(longDiskPause)
+		resume()
+		a.awaitOutcomes(order, "a equal, b equal")
+	})
+}
+
+func TestRewindWaitsForPausingDisk(t *testing.T) {
+	fakeTime(t, func(t *testing.T) {
+		a, storage := onlyCopy(t)
+		at, want := a.fillWithNoise(1)
+		a.order("take,s,ro", "taken,")
+		a.fillWithNoise(2)
+		a.awaitLink(d0+"actual-a/open-count", "0")
+		a.runJob("T", job.WriteBack.Request(job.None{}))
+		time.AfterFunc(diskPause, storage.hold(t))
+		moment := schema.SnapshotMoment{Name: "s", Host: "a", At: at.String()}
+		result, err := job.Rewind.Result(a.runJob("T", job.Rewind.Request(job.RewindArgs{Moment: moment.String()})))
+		if err != nil || result.Undo == "" {
+			t.Fatalf("the rewind returns %v, %v; want a snapshot for its undo", result, err)
+		}
+		if a.firstContent() != want {
+			t.Error("the device lacks the content of the snapshot")
+		}
+	})
+}
+
+func TestCloneWaitsForPausingDisk(t *testing.T) {
+	for name, c := range map[string]struct{ source, clone symlinktree.Resource }{
+		"of the source": {"r0", "other"},
+		"of the clone":  {"other", "r0"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			fakeTime(t, func(t *testing.T) {
+				a, storage := onlyCopy(t)
+				a.disk += "-other"
+				a.makeDisk('O')
+				a.create("other")
+				a.device("other").Close()
+				source := a.device(string(c.source))
+				defer source.Close()
+				if _, err := a.node.worker(c.source).Engine().TakeSnapshot(t.Context(), snapshot.Spec{Name: "s"}); err != nil {
+					t.Fatal(err)
+				}
+				incomplete := schema.Incomplete.Of(c.clone)
+				a.put(incomplete.To(schema.CloneOrder{Source: string(c.source), Snapshot: "s", Token: "T"}))
+				time.AfterFunc(diskPause, storage.hold(t))
+				if _, err := job.Fill.Result(a.runJobOf(c.clone, "T", job.Fill.Request(job.FillArgs{Order: "T"}))); err != nil {
+					t.Fatal(err)
+				}
+				a.edit(func(tr *symlinktree.Tree) error { return tr.Delete(incomplete.Path) })
+				clone := a.device(string(c.clone))
+				defer clone.Close()
+				if contentSum(t, clone) != contentSum(t, source) {
+					t.Error("the clone differs from its source")
 				}
 			})
 		})

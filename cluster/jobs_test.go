@@ -9,9 +9,15 @@ import (
 )
 
 // runJob asks for a job for r0 as marsadm does, and returns its final answer.
-func (n *testNode) runJob(token string, r schema.JobRequest) (a schema.JobAnswer) {
+func (n *testNode) runJob(token string, r schema.JobRequest) schema.JobAnswer {
 	n.t.Helper()
-	ask, reply := schema.JobAsk.Of(n.name, "r0", token), schema.JobReply.Of(n.name, "r0", token)
+	return n.runJobOf("r0", token, r)
+}
+
+// runJobOf is runJob for any resource.
+func (n *testNode) runJobOf(res symlinktree.Resource, token string, r schema.JobRequest) (a schema.JobAnswer) {
+	n.t.Helper()
+	ask, reply := schema.JobAsk.Of(n.name, string(res), token), schema.JobReply.Of(n.name, string(res), token)
 	n.await("answers "+r.String(), func() bool {
 		n.edit(func(tr *symlinktree.Tree) error { return tr.Touch(ask.To(r)) })
 		a = reply.Get(n.node.tree)

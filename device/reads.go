@@ -2,6 +2,7 @@ package device
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"syscall"
 
@@ -38,6 +39,9 @@ func (e *Engine) readWith(read func([]byte, int64) error, p []byte, off int64) e
 	}
 	if err := read(p, off); err != nil {
 		e.rep.ReadFailed(e.disk.Path(), e.idx.End(), err)
+		if errors.Is(err, ErrDiskFailed) {
+			return fmt.Errorf("%w: resource %s: %w: %v", syscall.EIO, e.cfg.Resource, ErrDiskFailed, err)
+		}
 		return fmt.Errorf("%w: resource %s: %v", syscall.EIO, e.cfg.Resource, err)
 	}
 	e.rep.ReadWorked(e.disk.Path())

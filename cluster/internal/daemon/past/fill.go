@@ -1,7 +1,6 @@
 package past
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -41,7 +40,7 @@ func (p *Past) fill(ctx context.Context, token string, report func(string)) (at 
 	}
 	f.to = newApplier(eng, func(int64) {})
 	if err = f.copyVolumes(ctx); err == nil {
-		at, err = writeBack(ctx, eng)
+		at, err = p.awaitWriteBack(ctx, eng)
 	}
 	p.rewinder.finish()
 	if err != nil {
@@ -64,6 +63,7 @@ type filler struct {
 	token  string
 	report func(string)
 	from   *snapshot.Snapshot
+	read   readFunc // of from
 	to     *applier
 
 	meter       progress.Meter
@@ -98,6 +98,7 @@ func (f *filler) copyVolumes(ctx context.Context) error {
 	if f.from, err = source.userSnapshot(order.Snapshot); err != nil {
 		return err
 	}
+	f.read = source.readerOf(ctx, f.from)
 	if err := f.skipCopy(); err != nil {
 		return err
 	}
@@ -154,9 +155,10 @@ func (f *filler) copyRange(ctx context.Context, from, to, length int64) error {
 func (f *filler) copyData(ctx context.Context, from, to, length int64) error {
 	for off := int64(0); off < length; off += pieceSize {
 		data := f.to.want[:min(pieceSize, length-off)]
-		readErr := f.from.ReadAt(data, from+off)
-		advanceErr := f.advance(ctx, int64(len(data)))
-		if err := cmp.Or(readErr, advanceErr); err != nil {
+		if err := f.read(data, from+off); err != nil {
+			return err
+		}
+		if err := f.advance(ctx, int64(len(data))); err != nil {
 			return err
 		}
 		if err := f.to.write(data, to+off); err != nil {

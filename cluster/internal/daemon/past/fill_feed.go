@@ -1,7 +1,6 @@
 package past
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -20,9 +19,10 @@ var errNoFeed = errors.New("marsadm has not connected to marsd")
 // receiveVolumes writes the content that marsadm sends. The link Feed exists until marsadm disconnects, so it also covers
 // the wait for the replicas.
 func (f *filler) receiveVolumes(ctx context.Context) error {
-	skipErr := f.skipCopy()
-	removeErr := f.removeDevice(ctx)
-	if err := cmp.Or(skipErr, removeErr); err != nil {
+	if err := f.skipCopy(); err != nil {
+		return err
+	}
+	if err := f.removeDevice(ctx); err != nil {
 		return err
 	}
 	l, err := f.cfg.ListenFeed()
@@ -111,7 +111,9 @@ func (t feedTarget) each(name string, off, length int64, visit func(volume.Piece
 }
 
 func (t feedTarget) Read(name string, p []byte, off int64) error {
-	return t.each(name, off, int64(len(p)), func(x volume.Piece) error { return t.to.eng.ReadAt(p[x.Off-off:][:x.Len], x.Addr) })
+	return t.each(name, off, int64(len(p)), func(x volume.Piece) error {
+		return t.readPresent(t.ctx, t.to.eng, p[x.Off-off:][:x.Len], x.Addr)
+	})
 }
 
 func (t feedTarget) Write(name string, p []byte, off int64) error {

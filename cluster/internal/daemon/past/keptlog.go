@@ -98,10 +98,11 @@ func (p *Past) checkByLog(ctx context.Context, snap *snapshot.Snapshot, ranges [
 	block := make([]byte, blockSize)
 	blockOff := int64(-1)
 	unread := error(nil)
+	read := p.readerOf(ctx, snap)
 	compare := func(off int64, content []byte) {
 		if start := off - off%blockSize; start != blockOff {
 			blockOff = start
-			unread = snap.ReadAt(block[:min(blockSize, snap.Size()-start)], start)
+			unread = read(block[:min(blockSize, snap.Size()-start)], start)
 		}
 		key := off - off%group
 		bit := uint64(1) << (off % group / lastwrite.SectorSize)

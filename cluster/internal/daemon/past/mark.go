@@ -18,13 +18,13 @@ const markPrefix = "mark-"
 func (p *Past) mark(ctx context.Context, args job.MarkArgs, _ job.Run) (job.MarkResult, error) {
 	at, err := p.AskPrimary(ctx, args.Name)
 	if eng := p.logging(); err == nil && eng != nil && p.store.On() {
-		err = eng.WriteBack(ctx) // the timeline has the mark when the command ends
+		err = p.drain(ctx, eng) // the timeline has the mark when the command ends
 	}
 	if !errors.Is(err, errNoPrimary) {
 		return job.MarkResult{At: job.Position{Position: at}}, err
 	}
 	p.r.Log.Info("the mark gets the position of this node", logkey.Err, err)
-	if at, err = p.Position(ctx); err != nil {
+	if at, err = p.awaitPosition(ctx); err != nil {
 		return job.MarkResult{}, fmt.Errorf("no primary answers, and this node has no position: %w", err)
 	}
 	return job.MarkResult{At: job.Position{Position: at}, Local: true, Until: p.CompleteUntil(at)}, nil

@@ -24,7 +24,7 @@ import (
 // measure finds a member that has a moment, and returns the amount of the rewind. It takes a member whose copy has differed
 // only with force, and if no other member has the moment.
 func (w *rewinder) measure(ctx context.Context, eng *device.Engine, moment string, force bool) (schema.RewindResult, error) {
-	present, err := writeBack(ctx, eng)
+	present, err := w.awaitWriteBack(ctx, eng)
 	if err != nil {
 		return schema.RewindResult{}, err
 	}

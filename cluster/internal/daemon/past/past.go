@@ -189,7 +189,7 @@ func (p *Past) open(ctx context.Context, spec snapshot.Spec, m timeline.Moment) 
 	if t := p.store.Timeline(); t.Growing() && m.Mark == "" {
 		_, known := t.Cut(m.At)
 		if !known && (m.Time.IsZero() || m.Time.After(t.Points[len(t.Points)-1].End().Time)) {
-			if err := eng.WriteBack(ctx); err != nil {
+			if err := p.drain(ctx, eng); err != nil {
 				return nil, err
 			}
 		}
@@ -215,7 +215,7 @@ func (p *Past) Jobs() job.Handlers {
 			return job.None{}, p.rewinder.keepContent(ctx, args.Force, r.Progress)
 		}),
 		job.WriteBack.Handler(func(ctx context.Context, _ job.None, _ job.Run) (job.Position, error) {
-			at, err := p.Position(ctx)
+			at, err := p.awaitPosition(ctx)
 			return job.Position{Position: at}, err
 		}),
 		job.Fill.Handler(func(ctx context.Context, args job.FillArgs, r job.Run) (job.Position, error) {

@@ -159,11 +159,11 @@ func (w *rewinder) begin(ctx context.Context, progress func(string)) (*device.En
 	return eng, err
 }
 
-// mark appends a mark of a rewind, and waits until the disk has it.
-func mark(ctx context.Context, eng *device.Engine, prefix string) (token string, at logfile.Position, err error) {
+// logMark appends a mark of a rewind, and waits until the disk has it.
+func (w *rewinder) logMark(ctx context.Context, eng *device.Engine, prefix string) (token string, at logfile.Position, err error) {
 	token = prefix + rand.Text()
 	if at, err = eng.Mark(ctx, token); err == nil {
-		err = eng.WriteBack(ctx)
+		err = w.drain(ctx, eng)
 	}
 	return token, at, err
 }
@@ -242,7 +242,7 @@ func (w *rewinder) rewind(
 	if err := w.overwrite(ctx, eng, args.Moment, &result, progress); err != nil {
 		return result, errors.Join(err, w.dropPresent(taken))
 	}
-	if _, _, err := mark(w.ctx, eng, snapshot.EndRewind); err != nil {
+	if _, _, err := w.logMark(w.ctx, eng, snapshot.EndRewind); err != nil {
 		return result, job.Unconfirmed.Errorf("the end of the rewind is not confirmed, so it may be undone: %w", err)
 	}
 	w.r.Log.Warn("rewind is complete", "to", result.At, "bytes", result.Written)
@@ -258,12 +258,12 @@ func (w *rewinder) overwrite(ctx context.Context, eng *device.Engine, moment str
 	if wasOpen {
 		result.Before, prefix = "", snapshot.ContinueRewind // the present content is a mixture
 	}
-	token, at, err := mark(ctx, eng, prefix)
+	token, at, err := w.logMark(ctx, eng, prefix)
 	if err != nil {
 		return err
 	}
 	if open := w.store.Rewinding(); open != nil && open.Info().Ended != "" && !wasOpen {
-		_, _, err := mark(w.ctx, eng, snapshot.EndRewind)
+		_, _, err := w.logMark(w.ctx, eng, snapshot.EndRewind)
 		return errors.Join(fmt.Errorf("nothing was changed, because the rewind could not be undone: %s", open.Info().Detail), err)
 	}
 	w.r.Log.Warn("rewind begins", "to", result.At, "source", result.Source, logkey.Pos, at.String())

@@ -96,7 +96,7 @@ func (p *Past) serve(ctx context.Context, q query, w io.Writer) (err error) {
 		return err
 	}
 	if q.Token != "" {
-		return send(ctx, snap, device.LayoutOf(eng), w)
+		return p.send(ctx, snap, device.LayoutOf(eng), w)
 	}
 	result, err := p.describe(ctx, eng, snap, q)
 	if err != nil {
@@ -134,7 +134,7 @@ func (p *Past) describe(ctx context.Context, eng *device.Engine, snap *snapshot.
 		return eachWithData(ctx, eng, f.Off, f.Off+f.Len, func(off, length int64) error { return add(&result.Zeroes, off, length) })
 	})
 	if err == nil && q.Digest {
-		result.Digest, err = digestOf(ctx, eng, snap)
+		result.Digest, err = p.digestOf(ctx, eng, snap)
 	}
 	if err != nil {
 		return result, err
@@ -161,6 +161,17 @@ func (p *Past) checkRoom(r schema.RewindResult) error {
 	return nil
 }
 
+// drainFor writes the log to the disk for a query. It waits for a hanging disk unless the primary can still choose
+// another member.
+func (p *Past) drainFor(ctx context.Context, eng *device.Engine, q query) error {
+	_, ofSnapshot := schema.ParseSnapshotMoment(q.Moment)
+	chosen := q.Token != "" || ofSnapshot
+	if chosen || p.logging() != nil {
+		return p.drain(ctx, eng)
+	}
+	return eng.WriteBack(ctx)
+}
+
 // reach waits until the disk has everything that the primary has written. Only then the blocks that were overwritten
 // here since a moment are all that differ.
 func (p *Past) reach(ctx context.Context, q query) error {
@@ -169,7 +180,7 @@ func (p *Past) reach(ctx context.Context, q query) error {
 	for moved := time.Now(); ; wait.Sleep(ctx, p.cfg.Poll/minPause/5) {
 		eng, err := p.ConsistentEngine()
 		if err == nil && snapshot.Full(p.cfg.Store) == nil {
-			err = eng.WriteBack(ctx)
+			err = p.drainFor(ctx, eng, q)
 			if err == nil {
 				err = context.Cause(ctx)
 			}

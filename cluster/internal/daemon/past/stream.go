@@ -81,7 +81,7 @@ func changes(ctx context.Context, snap *snapshot.Snapshot, l volume.Layout, from
 
 // nearReader reads the data of ascending frames. It joins the reads of neighbours within one piece.
 type nearReader struct {
-	snap *snapshot.Snapshot
+	read readFunc
 	take func(f frame, data []byte) error
 	near []frame
 	buf  []byte
@@ -103,7 +103,7 @@ func (r *nearReader) flush() error {
 	start, last := r.near[0].Off, r.near[len(r.near)-1]
 	length := int(last.Off + last.Len - start)
 	r.buf = slices.Grow(r.buf[:0], length)[:length]
-	if err := r.snap.ReadAt(r.buf, start); err != nil {
+	if err := r.read(r.buf, start); err != nil {
 		return err
 	}
 	for _, f := range r.near {
@@ -116,9 +116,9 @@ func (r *nearReader) flush() error {
 }
 
 // send writes the stream of a snapshot.
-func send(ctx context.Context, snap *snapshot.Snapshot, l volume.Layout, w io.Writer) error {
+func (p *Past) send(ctx context.Context, snap *snapshot.Snapshot, l volume.Layout, w io.Writer) error {
 	out := bufio.NewWriterSize(w, pieceSize)
-	r := nearReader{snap: snap, take: func(f frame, data []byte) error {
+	r := nearReader{read: p.readerOf(ctx, snap), take: func(f frame, data []byte) error {
 		_ = binary.Write(out, binary.BigEndian, f) // out keeps its first error
 		_, err := out.Write(data)
 		return err

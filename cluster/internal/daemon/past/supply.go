@@ -119,7 +119,7 @@ func (s *supply) serveRanges(ctx context.Context, q query, text string, w io.Wri
 		return err
 	}
 	answer := make([]byte, 0, pieceSize)
-	r := nearReader{snap: snap, take: func(_ frame, data []byte) error { answer = append(answer, data...); return nil }}
+	r := nearReader{read: s.readerOf(ctx, snap), take: func(_ frame, data []byte) error { answer = append(answer, data...); return nil }}
 	for _, f := range frames {
 		if err := r.add(f); err != nil {
 			return err

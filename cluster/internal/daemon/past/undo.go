@@ -43,7 +43,7 @@ func (w *rewinder) keepPresent(
 	for n := 1; spec.Name == "" || w.cfg.Store.Get(spec.Name) != nil || slices.ContainsFunc(members, hasName); n++ {
 		spec.Name = fmt.Sprint("before-rewind-", n)
 	}
-	if _, err := eng.TakeSnapshot(ctx, spec); err != nil {
+	if err := w.takeSnapshot(ctx, eng, spec); err != nil {
 		return "", withoutUndo(args, result, err)
 	}
 	result.Undo = spec.Name
@@ -104,7 +104,7 @@ func (w *rewinder) undo() {
 func (w *rewinder) writeUndo() error {
 	eng, err := w.engine()
 	if err == nil {
-		err = eng.WriteBack(w.ctx)
+		err = w.drain(w.ctx, eng)
 	}
 	if err != nil || w.store.Rewinding() == nil { // the log had its end
 		return err
@@ -114,7 +114,7 @@ func (w *rewinder) writeUndo() error {
 		return wrong // this log has its mark
 	}
 	// Each log gets a mark, also without an undo: a member that joins learns of the rewind from the log that it starts in.
-	if _, _, err := mark(w.ctx, eng, snapshot.ContinueRewind); err != nil {
+	if _, _, err := w.logMark(w.ctx, eng, snapshot.ContinueRewind); err != nil {
 		return err
 	}
 	before := w.store.Rewinding()
@@ -126,10 +126,10 @@ func (w *rewinder) writeUndo() error {
 	a := newApplier(eng, w.reporter(0, w.teller(schema.RewindUndoing, func(string) {})))
 	ctx, cancel := w.whilePrimary(w.ctx)
 	defer cancel(nil)
-	if err := a.apply(ctx, func(ctx context.Context, out io.Writer) error { return send(ctx, before, device.LayoutOf(eng), out) }); err != nil {
+	if err := a.apply(ctx, func(ctx context.Context, out io.Writer) error { return w.send(ctx, before, device.LayoutOf(eng), out) }); err != nil {
 		return err
 	}
-	_, _, err = mark(w.ctx, eng, snapshot.EndRewind)
+	_, _, err = w.logMark(w.ctx, eng, snapshot.EndRewind)
 	return err
 }
 
@@ -158,6 +158,6 @@ func (w *rewinder) keepContent(ctx context.Context, force bool, progress func(st
 	if !force && w.Unfinished() {
 		return job.NeedsForce.Errorf("the device is a mixture of two moments; --force keeps that")
 	}
-	_, _, err = mark(ctx, eng, snapshot.EndRewind)
+	_, _, err = w.logMark(ctx, eng, snapshot.EndRewind)
 	return err
 }

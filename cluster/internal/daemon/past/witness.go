@@ -31,15 +31,16 @@ const witnessPolls = 3
 
 // digestOf returns a digest of the blocks in which a snapshot differs from the device. It does not depend on when the
 // member has taken its points.
-func digestOf(ctx context.Context, eng *device.Engine, snap *snapshot.Snapshot) (string, error) {
+func (p *Past) digestOf(ctx context.Context, eng *device.Engine, snap *snapshot.Snapshot) (string, error) {
 	sum := sha256.New()
 	then := make([]byte, pieceSize)
 	now := make([]byte, pieceSize)
+	readPast := p.readerOf(ctx, snap)
 	add := func(off, length int64) error {
-		if err := snap.ReadAt(then[:length], off); err != nil {
+		if err := readPast(then[:length], off); err != nil {
 			return err
 		}
-		if err := eng.ReadAt(now[:length], off); err != nil {
+		if err := p.readPresent(ctx, eng, now[:length], off); err != nil {
 			return err
 		}
 		for at := int64(0); at < length; at += sectorSize {

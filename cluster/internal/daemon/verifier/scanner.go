@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"mars/cluster/internal/daemon/owned"
+	"mars/cluster/internal/daemon/past/snapshots"
 	"mars/cluster/internal/model/verifystate"
 	"mars/cluster/internal/storage/verify"
 	"mars/cluster/local"
@@ -195,6 +196,9 @@ func (c *scanner) collect() {
 	c.retry.Fail(err.Error(), c.r.Wake)
 	if errors.Is(err, snapshot.ErrDetached) || errors.Is(err, snapshot.ErrEnded) {
 		return // the next round sees the cause
+	}
+	if snapshots.DiskPauses(c.r.Engine(), err) {
+		return // the primary decides how long the run waits for progress
 	}
 	c.r.Log.Warn("verify: cannot read the disk", logkey.Err, err)
 	c.failures++

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"mars/cluster/history"
+	"mars/cluster/internal/daemon/past/snapshots"
 	"mars/cluster/internal/model/trust"
 	"mars/internal/format/schema"
 	"mars/internal/sys/wait"
@@ -22,7 +23,7 @@ import (
 // read reads from this node or from another member. spare are the members that can replace it.
 func (r *repairer) read(ctx context.Context, m string, spare []string, p []byte, off int64, since logfile.Position) error {
 	if m == r.r.Node {
-		return r.eng.ReadAt(p, off)
+		return r.readOwn(ctx, spare, p, off)
 	}
 	if err := r.failure(m); err != nil {
 		return err
@@ -34,6 +35,17 @@ func (r *repairer) read(ctx context.Context, m string, spare []string, p []byte,
 		r.failed[m] = err
 	}
 	return err
+}
+
+// readOwn reads from this node. Without a spare member it waits for a hanging disk as long as for a member that lags.
+func (r *repairer) readOwn(ctx context.Context, spare []string, p []byte, off int64) error {
+	read := func() error { return r.eng.ReadAt(p, off) }
+	if len(spare) > 0 {
+		return read()
+	}
+	ctx, cancel := context.WithTimeout(ctx, r.cfg.Patience)
+	defer cancel()
+	return snapshots.AwaitDisk(ctx, r.r, r.eng, read)
 }
 
 // failure returns why a member is not asked again; nil if it is.
