@@ -122,3 +122,23 @@ func TestAnywhereWithoutOpening(t *testing.T) {
 	wantRefusal(t, c.b.mount(v), codes.FailedPrecondition, "one node at a time")
 	must(t, c.a.unmount(v))
 }
+
+// TestRefusedDeletionClosesNothing: a volume that stays because of its snapshot also stays open on a silent node.
+func TestRefusedDeletionClosesNothing(t *testing.T) {
+	testutil.Long(t)
+	t.Parallel()
+	c := newCluster(t)
+	v := c.c.use(newVolume("raw", "block", mib, "access=anywhere"))
+	must(t, errorOf(c.snapshot(v)))
+	c.c.marsd.Kill()
+	c.objects.Store(c.c.name, tainted)
+	wantRefusal(t, c.delete(v), codes.FailedPrecondition, "until its snapshots are deleted")
+	for _, n := range []*node{c.a, c.b} {
+		st, err := n.admin.Status(t.Context(), v.Name, admin.Options{})
+		if err != nil || len(st.Openings) != 1 {
+			t.Errorf("%s knows the openings %+v (%v), want one", n.name, st.Openings, err)
+		}
+	}
+	c.c.marsd.start()
+	c.repeat(func() error { return c.c.unmount(v) })
+}

@@ -103,9 +103,10 @@ func (c *controller) DeleteVolume(ctx context.Context, req *csi.DeleteVolumeRequ
 		}
 		return &csi.DeleteVolumeResponse{}, nil
 	}
-	snapshotsErr := c.checkNoSnapshots(ctx, id)
-	useErr := c.checkUnused(ctx, id)
-	if err := cmp.Or(snapshotsErr, useErr); err != nil {
+	if err := c.checkNoSnapshots(ctx, id); err != nil {
+		return nil, err
+	}
+	if err := c.checkUnused(ctx, id); err != nil { // it closes the device on dead nodes
 		return nil, err
 	}
 	return &csi.DeleteVolumeResponse{}, c.remove(ctx, id)

@@ -1,7 +1,6 @@
 package replicaops
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -121,9 +120,10 @@ func confirmDisks(s *control.Session, a rules.Disk) error {
 		if volumerules.HasDisk(s.Tree, s.Res, s.Host, d) {
 			continue
 		}
-		sparseErr := operation.ConfirmSparse(s, d, "--pool")
-		overwriteErr := operation.ConfirmOverwrite(s, d)
-		if err := cmp.Or(sparseErr, overwriteErr); err != nil {
+		if err := operation.ConfirmSparse(s, d, "--pool"); err != nil {
+			return err
+		}
+		if err := operation.ConfirmOverwrite(s, d); err != nil {
 			return err
 		}
 	}

@@ -3,7 +3,6 @@
 package replicaops
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 
@@ -57,9 +56,10 @@ func confirmNew(s *control.Session, a rules.Disk) error {
 	if !s.Force && replicarules.CheckNew(s.Tree, s.Res) != nil {
 		return nil
 	}
-	sparseErr := operation.ConfirmSparse(s, a, "--size")
-	contentErr := operation.ConfirmContent(s, a)
-	return cmp.Or(sparseErr, contentErr)
+	if err := operation.ConfirmSparse(s, a, "--size"); err != nil {
+		return err
+	}
+	return operation.ConfirmContent(s, a)
 }
 
 func createWithDisk(ctx context.Context, s *control.Session, a rules.Disk, repeated bool) error {
