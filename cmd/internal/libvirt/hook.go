@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 
 	"mars/cluster/admin"
+	"mars/internal/format/input"
 )
 
 // Hook is the hook of one host.
@@ -64,7 +65,7 @@ func (h Hook) restore(ctx context.Context, g guest) error {
 	}
 	for _, resource := range resourcesOf(g.written()) {
 		if err := h.Admin.CheckResume(ctx, resource, patient); admin.CodeOf(err) == admin.CodeWouldLoseData {
-			return fmt.Errorf("%w; to boot the guest without that memory: virsh start --force-boot %s", err, g.name)
+			return fmt.Errorf("%w; to boot the guest without that memory: virsh start --force-boot %s", err, input.ShellWord(g.name))
 		} else if err != nil {
 			return err
 		}

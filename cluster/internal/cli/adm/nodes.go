@@ -9,6 +9,7 @@ import (
 
 	"mars/cluster/admin"
 	"mars/cluster/internal/model/refusal"
+	"mars/internal/format/input"
 	"mars/internal/sys/lists"
 )
 
@@ -51,7 +52,7 @@ func failoverFrom(ctx context.Context, s *session) error {
 	if err == nil && s.DryRun && len(result.Resources) == 0 {
 		s.Inform("there is no role on %s", strings.Join(result.Nodes, ", "))
 	} else if err == nil {
-		s.Done("no role is left on %s; after the repair: marsadm failback %s", strings.Join(result.Nodes, ", "), optFromNodes.of(s))
+		s.Done("no role is left on %s; after the repair: marsadm failback %s", strings.Join(result.Nodes, ", "), input.ShellWord(optFromNodes.of(s)))
 	}
 	return err
 }
@@ -59,9 +60,9 @@ func failoverFrom(ctx context.Context, s *session) error {
 func drain(ctx context.Context, s *session, args []string) error {
 	result, err := s.client().Drain(ctx, args[0], s.nodeOptions())
 	if err = s.printRoles(result, err); err == nil {
-		s.Done("%s may be switched off; afterwards: marsadm failback %s", strings.Join(result.Nodes, ", "), args[0])
+		s.Done("%s may be switched off; afterwards: marsadm failback %s", strings.Join(result.Nodes, ", "), input.ShellWord(args[0]))
 	} else if result.Nodes != nil {
-		s.Done("do not switch %s off yet; marsadm failback %s cancels the drain", strings.Join(result.Nodes, ", "), args[0])
+		s.Done("do not switch %s off yet; marsadm failback %s cancels the drain", strings.Join(result.Nodes, ", "), input.ShellWord(args[0]))
 	}
 	return err
 }

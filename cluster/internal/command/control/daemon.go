@@ -10,6 +10,7 @@ import (
 	"mars/cluster/internal/command/rules"
 	"mars/cluster/internal/model/refusal"
 	"mars/cluster/status"
+	"mars/internal/format/input"
 	"mars/internal/format/schema"
 	"mars/internal/sys/wait"
 )
@@ -67,7 +68,7 @@ func (s *Session) notRunning() error {
 		return refusal.New("marsd may still be reading its tree: try again, or see its log",
 			"marsd runs on %s, but does not answer (%s)", s.Node, seen)
 	}
-	return refusal.New(fmt.Sprintf("start it: marsd --root %s --node %s", s.Tree.Root(), s.Node),
+	return refusal.New(fmt.Sprintf("start it: marsd --root %s --node %s", input.ShellWord(s.Tree.Root()), s.Node),
 		"marsd is not running on %s (%s)", s.Node, seen)
 }
 

@@ -12,6 +12,7 @@ import (
 	"mars/cluster/internal/command/ops/admissionops"
 	"mars/cluster/internal/command/rules/admissionrules"
 	"mars/cluster/internal/model/refusal"
+	"mars/internal/format/input"
 	"mars/internal/format/schema"
 	"mars/internal/sys/lists"
 	"mars/transport"
@@ -84,7 +85,7 @@ func (r *run) redeemed() bool {
 func (r *run) secretFile() string { return identityOf(r.s)["secret"] }
 
 func (r *run) inviteAgain() string {
-	return fmt.Sprintf("get a new line on %s: marsadm setup --invite %s=%s", r.invitation.Peer, r.node, cmp.Or(r.Site, r.node))
+	return fmt.Sprintf("get a new line on %s: marsadm setup --invite %s=%s", r.invitation.Peer, r.node, input.ShellWord(cmp.Or(r.Site, r.node)))
 }
 
 // findAddress returns the address of this node: the given one, that in the cluster, that of the setting bind, the one

@@ -72,7 +72,7 @@ func JoinCluster(ctx context.Context, s *control.Session, peer, peerAddress, add
 	}
 	if admissionrules.JoinedCluster(s.Tree, in) && !s.Force {
 		if known := schema.Address.Of(in.Host).Get(s.Tree); address != "" && !sameAddress(known, address) {
-			s.Warn("%s keeps its address %s; to change it: marsadm lowlevel-set-host-ip %[1]s %[3]s", in.Host, known, address)
+			s.Warn("%s keeps its address %s; to change it: marsadm lowlevel-set-host-ip %[1]s %[3]s", in.Host, known, input.ShellWord(address))
 		}
 		s.Done("%s is in the cluster of %s already", in.Host, in.Peer)
 		return nil

@@ -3,6 +3,7 @@ package desiredops
 import (
 	"cmp"
 	"context"
+	"strings"
 
 	"mars/cluster/internal/command/change"
 	"mars/cluster/internal/command/control"
@@ -12,6 +13,7 @@ import (
 	"mars/cluster/internal/model/refusal"
 	"mars/cluster/internal/model/wish"
 	"mars/cluster/internal/storage/archive"
+	"mars/internal/format/input"
 	"mars/internal/format/schema"
 )
 
@@ -76,7 +78,8 @@ func setWish(s *control.Session, k wish.Kind, next wish.Settings, store change.O
 	res.Wanted = next
 	for _, m := range res.Differing(k) {
 		if m.Host != s.Node || !s.Force {
-			s.Warn("%s keeps the %s %s until you run there: marsadm set-%[2]s-wish %[4]s %s --force", m.Host, k, m.Words(k), s.Res, next.Words(k))
+			s.Warn("%s keeps the %s %s until you run there: marsadm set-%[2]s-wish %[4]s %s --force",
+				m.Host, k, m.Words(k), s.Res, input.ShellWords(strings.Fields(next.Words(k))...))
 		} else if s.DryRun { // the checks of conform need the stored wish
 			s.Summarize("set the wished %s of %s to %s, and replace %s on %s", k, s.Res, next.Words(k), m.Words(k), m.Host)
 		} else if err := conform(m); err != nil {

@@ -14,6 +14,7 @@ import (
 	"mars/cluster/internal/model/refusal"
 	"mars/cluster/status"
 	"mars/device"
+	"mars/internal/format/input"
 	"mars/internal/format/schema"
 	"mars/internal/format/volume"
 	"mars/symlinktree"
@@ -115,7 +116,7 @@ func MakeDisk(s *control.Session, a *rules.Disk) (undo func(err error) error, er
 	if errors.Is(err, fs.ErrExist) {
 		if st, err := s.Env.FS.Lstat(a.Path); err == nil && st.Size() < a.FileSize {
 			s.Warn("%s exists already, and has only %d bytes; to enlarge it: truncate -s %d %[1]s, then marsadm resize %[4]s",
-				a.Path, st.Size(), a.FileSize, volume.DeviceName(s.Res, a.Volume))
+				input.ShellWord(a.Path), st.Size(), a.FileSize, volume.DeviceName(s.Res, a.Volume))
 		}
 		return keep, nil // the file is from an earlier membership, or from this command before
 	}

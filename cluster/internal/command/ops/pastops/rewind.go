@@ -80,7 +80,7 @@ func Rewind(ctx context.Context, s *control.Session, to string) (result schema.R
 		s.Inform("to undo this: marsadm rewind %s --to %s", s.Res, input.ShellWord(result.Undo))
 		s.Inform("that snapshot takes space until: marsadm snapshot-delete %s %s", s.Res, input.ShellWord(result.Undo))
 	} else if result.Before != "" {
-		s.Inform("to undo this: marsadm rewind %s --to %s", s.Res, result.Before)
+		s.Inform("to undo this: marsadm rewind %s --to %s", s.Res, input.ShellWord(result.Before))
 	}
 	return result, awaitRewound(ctx, s)
 }
