@@ -129,7 +129,8 @@ func (d *Bypass) persist() {
 // WarnOfBitmapError logs a new error of the emergency bitmap.
 func (d *Bypass) WarnOfBitmapError() {
 	if err := d.cfg.Writer.BitmapError(); err != nil {
-		d.rep.Log.Warn("the fine record of emergency mode is lost, so the next sync may compare much more; check the file system", "error", err)
+		d.rep.Log.Warn("the bitmap of the blocks written in emergency mode is lost, "+
+			"so the next sync may compare much more; check the file system", "error", err)
 	}
 }
 

@@ -46,9 +46,11 @@ var (
 	SystemdWant = ofResource("resource-R/systemd-want", name, by("primary, secondary, set-systemd-want"), 0,
 		"the host on which the services have to run")
 	SystemdTrigger = ofResource("resource-R/systemd-trigger", file, marsd, Local, "wakes systemd of this host")
-	LastPrimary    = ofResource("resource-R/userspace/last-primary", name, by("whoever designates"), 0, "the host that was designated last")
-	PrevPrimary    = ofResource("resource-R/userspace/prev-primary", name, by("whoever designates"), 0, "the host that was designated before")
-	UnitStatus     = ofMemberKey("resource-R/userspace/systemd-status-CLASS-H", exitCode, by("marsadm on H"), Authored,
+	LastPrimary    = ofResource("resource-R/userspace/last-primary", name,
+		by("create-resource, primary, secondary, failover, and commands that use these; marsd"), 0, "the host that was designated last")
+	PrevPrimary = ofResource("resource-R/userspace/prev-primary", name,
+		by("primary, secondary, failover, and commands that use these; marsd"), 0, "the host that was designated before")
+	UnitStatus = ofMemberKey("resource-R/userspace/systemd-status-CLASS-H", exitCode, by("marsadm on H"), Authored,
 		"the result of the last start or stop of the unit on H")
 	ResourceUserspace = ofResourceKey("resource-R/userspace/NAME", text, by("set-link"), 0, "free for administrators")
 )
