@@ -12,10 +12,8 @@ import (
 	"mars/cluster/space"
 	"mars/device"
 	"mars/internal/format/lineage"
-	"mars/internal/format/schema"
 	"mars/internal/sys/logkey"
 	"mars/logfile"
-	"mars/symlinktree"
 )
 
 // switcher takes the engine from one log to the next, and publishes each change in an order that a crash can interrupt.
@@ -137,21 +135,7 @@ func (sw *switcher) rotate(next logfile.Name) error {
 	if err := sw.versions.publishLength(cur); err != nil {
 		return err
 	}
-	defer sw.forgetGaps()
 	return sw.versions.announce(next)
-}
-
-// forgetGaps ends the emergency bitmap if no member needs it for a sync.
-func (sw *switcher) forgetGaps() {
-	s, h := sw.Links(), sw.History()
-	for _, host := range symlinktree.Members(s, sw.Res) {
-		if host != sw.Node && (h.HasUnlogged(sw.Node, host) || schema.Resync.Of(sw.Res, host).Get(s) != "") {
-			return
-		}
-	}
-	if err := device.ForgetGaps(sw.Engine()); err != nil {
-		sw.Log.Warn("cannot end the record of emergency mode", logkey.Err, err)
-	}
 }
 
 // bypassLog begins emergency mode. The gap is durable in the tree before the first write that is not logged.
@@ -160,7 +144,6 @@ func (sw *switcher) bypassLog(ctx context.Context, next logfile.Name) error {
 	ctx, cancel := context.WithTimeout(ctx, sw.DiskPatience)
 	defer cancel()
 	sw.space.Bypass(string(sw.Res), time.Now().Add(sw.cfg.EmergencyHold))
-	sw.forgetGaps()
 	if err := eng.StartBypass(ctx, next, func() error { return sw.versions.announceGap(next) }); err != nil {
 		return err
 	}

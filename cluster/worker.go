@@ -14,6 +14,7 @@ import (
 	"mars/cluster/internal/daemon/opener"
 	"mars/cluster/internal/daemon/past"
 	"mars/cluster/internal/daemon/past/snapshots"
+	"mars/cluster/internal/daemon/recorder"
 	"mars/cluster/internal/daemon/replica"
 	"mars/cluster/internal/daemon/rescue"
 	"mars/cluster/internal/daemon/resizer"
@@ -77,6 +78,7 @@ type worker struct {
 	verify    *verifier.Verifier
 	replicas  *rescue.Replicas
 	syncMode  *syncmode.Part
+	recorder  *recorder.Recorder
 
 	damagedEnd *damagedEndPart
 

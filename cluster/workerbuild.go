@@ -10,6 +10,7 @@ import (
 	"mars/cluster/internal/daemon/keptstate"
 	"mars/cluster/internal/daemon/past"
 	"mars/cluster/internal/daemon/past/snapshots"
+	"mars/cluster/internal/daemon/recorder"
 	"mars/cluster/internal/daemon/resizer"
 	"mars/cluster/internal/daemon/serve/syncmode"
 	"mars/cluster/local"
@@ -32,6 +33,11 @@ func (w *worker) buildParts() {
 	w.syncMode = w.newSyncMode()
 	w.verify = w.newVerifier()
 	w.replicas = w.newReplicas()
+	w.recorder = recorder.New(w.Local, recorder.Config{
+		Reserves: w.cfg.Reserves,
+		Scan:     w.cfg.Scan,
+		Retry:    local.Backoff{Min: w.cfg.RetryMax, Max: maxHoldoff},
+	})
 	w.jobs = w.newJobRunner()
 }
 

@@ -44,6 +44,7 @@ func (w *worker) listParts() []replica.Part {
 		w.damagedEnd,
 		syncPart{syncer: w.sync, limit: w.n.syncLimit},
 		rescuePart{replicas: w.replicas},
+		w.recorder,
 	}
 }
 

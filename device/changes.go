@@ -123,12 +123,12 @@ func (p *LogPart) checkEnd(end int64) error {
 	return nil
 }
 
-// ForgetGaps tells a primary that every member has the writes of all its emergency modes. It stops recording writes
-// exactly for them; Changes still covers them, in whole regions. In emergency mode ForgetGaps does nothing.
+// ForgetGaps tells an engine that every member has its writes of emergency mode, and those of its deleted logs. It stops
+// recording writes exactly; Changes still covers them, in whole regions. In emergency mode ForgetGaps does nothing.
 func ForgetGaps(e *Engine) error {
 	e.ctl.Lock()
 	defer e.ctl.Unlock()
-	if e.bypass.On() {
+	if e.bypass.On() || e.getMode() == Closed {
 		return nil
 	}
 	return e.diskWriter.ForgetGaps()

@@ -61,6 +61,8 @@ type Engine struct {
 	ctl     wait.Mutex // one control operation at a time
 	damaged error      // this node's logs could not be recovered; guarded by ctl
 
+	recording wait.Mutex // held while the record of changed blocks is extended
+
 	mu   sync.Mutex
 	mode Mode
 }
@@ -187,6 +189,8 @@ func (e *Engine) stop(clean bool) {
 	e.cancel(report.ErrClosed)
 	e.replay.Wake()
 	e.wg.Wait()
+	e.recording.Lock() // the next engine opens the same files
+	defer e.recording.Unlock()
 	e.grow.stopAnd(func(int64) {})
 	e.diskWriter.EndHold(report.ErrClosed)
 	e.bypass.Close()

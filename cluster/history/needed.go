@@ -38,12 +38,13 @@ func (n Needs) Oldest() (seq int) {
 
 // Needs returns which logs each member still has to replay. A member before a gap needs the logs up to the gap
 // only: after it, only a full sync helps. A secondary that has diverged needs the logs from the fork on, for its rejoin.
-// A copy that the primary has given up needs none.
+// A copy that the primary has given up needs none, except those with its lost writes.
 func (h *History) Needs() Needs {
 	head, _ := h.leader()
 	n := Needs{Known: true}
 	for _, m := range h.replicas() {
 		if h.tree != nil && m != head && schema.GivenUp(h.tree, h.r, m) {
+			n.List = append(n.List, h.lostWrites(m, head)...)
 			continue
 		}
 		at, ok := h.positions[m]
@@ -63,6 +64,17 @@ func (h *History) Needs() Needs {
 		n.List = append(n.List, need)
 	}
 	return n
+}
+
+// lostWrites returns the logs from the fork to the end of a member that has diverged, and is expected back. It saves
+// their writes at its return.
+func (h *History) lostWrites(member, head string) []Need {
+	rel := h.Relate(member, head)
+	if rel.Kind != Diverged || rel.Common.Log.IsZero() || schema.Abandoned(h.tree, h.r, member) {
+		return nil
+	}
+	end, _ := h.Stands(member)
+	return []Need{{Member: member, From: min(h.positions[member].Seq, h.firstAfter(rel.Common)), To: end.Log.Seq}}
 }
 
 // failsOver reports whether a member has automatic failover. If it has died as primary, it saves its lost writes at its return.

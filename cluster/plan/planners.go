@@ -2,6 +2,7 @@ package plan
 
 import (
 	"mars/cluster/internal/planning"
+	"mars/cluster/internal/planning/absenceplan"
 	"mars/cluster/internal/planning/autoplan"
 	"mars/cluster/internal/planning/keptplan"
 	"mars/cluster/internal/planning/pastplan"
@@ -35,6 +36,7 @@ var planners = []planner{
 	feature(roleplan.ReplaceFormerMember),
 	always((*decision).reportRestored),
 	always((*decision).relink),
+	feature(absenceplan.Plan),
 	(*decision).rewriteUnsynced,
 	(*decision).discard,
 	(*decision).detachAfterLostLog,

@@ -3,6 +3,7 @@ package plan
 import (
 	"mars/cluster/history"
 	"mars/cluster/internal/planning"
+	"mars/cluster/internal/planning/absenceplan"
 	"mars/cluster/internal/planning/autoplan"
 	"mars/cluster/internal/planning/volumeplan"
 	"mars/internal/format/schema"
@@ -153,7 +154,8 @@ func (d *decision) Serve() {
 		d.Emit(StartWriteback{}) // a handover waits for the disk of this node
 	}
 	_, asked := d.Facts.FindLog(next) // marsadm log-rotate creates an empty file
-	if asked || d.isLogLarge() || d.makeRoom() || d.History.Beside(cur) || d.hidesFork() {
+	showsFork := d.History.Beside(cur) || d.hidesFork()
+	if asked || d.isLogLarge() || d.makeRoom() || showsFork || absenceplan.WantsRotation(d.Decision) {
 		d.rotate(next)
 	}
 }

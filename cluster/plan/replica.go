@@ -7,6 +7,7 @@ import (
 
 	"mars/cluster/history"
 	"mars/cluster/internal/planning"
+	"mars/cluster/internal/planning/keptplan"
 	"mars/cluster/internal/planning/pastplan"
 	"mars/cluster/internal/planning/volumeplan"
 	"mars/internal/format/schema"
@@ -17,6 +18,10 @@ import (
 // follow handles an attached node that is not designated: it fetches, syncs and replays.
 func (d *decision) follow() {
 	d.purge()
+	if keptplan.PausesSync(d.Decision) {
+		d.replay(d.ReplayOn)
+		return
+	}
 	if d.startOver() || d.refetchTruncated() {
 		return
 	}

@@ -55,6 +55,7 @@ func (x *finder) find() {
 		return
 	}
 	x.Explained = slices.Contains(x.causes(), true)
+	finding.FindAbsence(x.Finder)
 	x.role().Find()
 	finding.FindGrowth(x.Finder)
 	if !x.Explained {

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"mars/cluster/internal/finding"
+	"mars/cluster/internal/model/absence"
 	"mars/cluster/internal/model/diskstate"
 	"mars/cluster/internal/model/message"
 	"mars/cluster/internal/model/wording"
@@ -116,6 +117,9 @@ const logsKept = ", and logs are kept for it"
 func (x *finder) syncing(member string) bool {
 	if x.c.SyncRest(member) == 0 || !x.Is(schema.Attach, member) {
 		return false
+	}
+	if absence.SyncPauses(x.Tree, x.Res, member) {
+		return true // finding.FindAbsence reports it
 	}
 	if p := x.Designated(); p != "" && p != x.Host && x.secretDiffers(p) {
 		return true

@@ -2,6 +2,7 @@ package advice
 
 import (
 	"slices"
+	"strings"
 	"testing"
 
 	"mars/e2e/internal/operator"
@@ -32,17 +33,18 @@ func TestAdviceOutdatedCopy(t *testing.T) {
 		condition string
 		meanwhile []string
 	}{
-		{"copy-outdated", []string{"set-copies", "r0", "1", "--replace-after=1h"}}, // marsd must not sync first
-		{"copy-sync-refused", []string{"remove-volume", "r0", "wal", "--force"}},   // hostb cannot keep its state
+		{"copy-outdated", []string{"set-copies", "r0", "1", "--replace-after=off"}}, // marsd must not sync first
+		{"copy-sync-refused", []string{"remove-volume", "r0", "wal", "--force"}},    // hostb cannot keep its state
 	} {
 		b.StoresInPool(a.FillDevice("r0", rig.MiB, 'A'))
 		a.Adm("set-copies", "r0", "1", "--replace-after=15s")
 		b.Stop()
 		operator.Tells(a, "copy-given-up")
-		a.Adm(tt.meanwhile...)
 		data := a.FillDevice("r0", rig.MiB, byte('B'+i))
 		a.Rotate()
 		rig.OnlyOneLog(a)
+		a.WaitFor("has found the copy outdated", func() bool { return strings.Contains(a.Res("defaults/overdue-hostb"), "outdated") })
+		a.Adm(tt.meanwhile...)
 		b.Start()
 		followOnly(b, tt.condition)
 		b.StoresInPool(data)

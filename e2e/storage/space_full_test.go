@@ -13,6 +13,7 @@ import (
 
 	"mars/e2e/internal/rig"
 	"mars/e2e/internal/scenario"
+	"mars/internal/sys/vfs"
 	"mars/internal/testkit/oracle"
 	"mars/internal/testkit/testutil"
 )
@@ -48,9 +49,22 @@ func (l *ladder) path() []int {
 
 const ladderReserves = "3M,3M,3M,3M"
 
-// TestFullLogSpace: the secondary is isolated, so that the primary cannot delete logs. The primary writes until its /mars is
-// full and beyond. The application notices nothing, and the disk of the secondary stays an older state. When there is
-// space again, one invalidate repairs the secondary.
+// climb enlarges a file until the free space is in the middle of a level of ladderReserves, and waits for that level.
+func (l *ladder) climb(foreign *rig.Fill, level int) {
+	const reserve = 3 * rig.MiB
+	left := int64(4-level)*reserve + reserve/2
+	l.n.WaitFor("has reached level "+strconv.Itoa(level), func() bool {
+		free, _, err := vfs.OS.FreeSpace(l.n.Root())
+		if err == nil && free > left {
+			foreign.Set(foreign.Size + free - left)
+		}
+		return slices.Contains(l.path(), level)
+	})
+}
+
+// TestFullLogSpace: the secondary is isolated, and another program fills /mars of the primary level by level. The
+// application notices nothing, and the disk of the secondary stays an older state. When there is space again, one
+// invalidate repairs the secondary.
 func TestFullLogSpace(t *testing.T) {
 	testutil.Long(t)
 	t.Parallel()
@@ -67,8 +81,16 @@ func TestFullLogSpace(t *testing.T) {
 	w.Start(a)
 	w.More(a, 100)
 	w.Replays(b)
+	w.Finish() // the deletion of further logs would lower the levels again
 	c.Isolate(b)
 	rig.Alive(b, "0")
+	for level := 1; level <= 4; level++ {
+		if level == 4 {
+			w.Start(a)
+			w.More(a, 10)
+		}
+		steps.climb(foreign, level)
+	}
 	emergency := func() bool { return a.Res("actual-"+a.Name+"/is-emergency") == "1" }
 	a.WaitFor("is in emergency mode", emergency)
 	steps.end()
@@ -118,7 +140,7 @@ func TestFullLogSpace(t *testing.T) {
 		t.Error("emergency mode did not survive a kill")
 	}
 	// One free megabyte must not end emergency mode, because it would be used up at once.
-	foreign.Set(0)
+	foreign.Set(foreign.Size - rig.MiB)
 	w.More(a, 60)
 	if !emergency() {
 		t.Error("one free megabyte has ended emergency mode")
@@ -126,6 +148,7 @@ func TestFullLogSpace(t *testing.T) {
 	w.Load.TakeStats() // ignore the latencies during the kill
 
 	c.Heal()
+	foreign.Set(0)
 	a.WaitFor("has left emergency mode", func() bool { a.Adm("cron"); return !emergency() })
 	if got := widest(top, rig.LogNumbers(a)); got < 10 {
 		t.Errorf("the log numbers before and after emergency mode have no gap of 10 or more: %v, then %v", top, rig.LogNumbers(a))

@@ -6,7 +6,6 @@ import (
 	"strings"
 	"time"
 
-	"mars/cluster/internal/model/buildtag"
 	"mars/cluster/internal/model/exclusion"
 	"mars/cluster/internal/model/loss"
 	"mars/cluster/internal/model/pool"
@@ -25,7 +24,7 @@ func FindCopies(x *Finder) {
 		return
 	}
 	census, link := takeCensus(x.View), schema.WantedCopies.Of(x.Res).Path
-	findOverdue(x, census)
+	findStalled(x, census)
 	sound := census.In(pool.Sound)
 	values := []string{"sound", fmt.Sprint(len(sound)), "wanted", fmt.Sprint(census.Copies), "label", census.Spread}
 	expected := slices.Concat(sound, lists.Filter(census.In(pool.Silent), func(c pool.Copy) bool { return takeover.Drained(x.Tree, c.Host) }))
@@ -43,32 +42,14 @@ func FindCopies(x *Finder) {
 	}
 }
 
-// findOverdue reports the copies for which the primary does not wait any more.
-func findOverdue(x *Finder, census pool.Census) {
+// findStalled reports the new copies that make no progress.
+func findStalled(x *Finder, census pool.Census) {
 	t, r := x.Tree, x.Res
 	for _, c := range census.List {
-		link := schema.Overdue.Of(r, c.Host).Path
 		if replica, _ := schema.Placed.Of(r).Get(t).On(c.Host); pool.Stalled(t, r, replica) {
-			x.Add("copy-stalled", link, "member", c.Host)
-		} else if c.Away() && schema.GivenUp(t, r, c.Host) {
-			findGivenUp(x, link, c.Host)
-		} else if pool.ResyncRefused(t, r, c.Host) {
-			x.Add("copy-sync-refused", schema.Resyncing.Of(r, c.Host).Path, "member", c.Host)
-		} else if pool.Outdated(t, r, c.Host) && !x.Faulty(c.Host) { // a fault has its own condition
-			x.Add("copy-outdated", link, "member", c.Host)
+			x.Add("copy-stalled", schema.Overdue.Of(r, c.Host).Path, "member", c.Host)
 		}
 	}
-}
-
-// findGivenUp reports a copy that is given up. A member before version 0.5 does not know that verdict.
-func findGivenUp(x *Finder, link, host string) {
-	for _, m := range x.Members {
-		if m != host && !x.Silent(m) && !buildtag.Supports(x.Tree, m, schema.HoldsMembers) {
-			x.Add("copy-holds-logs", link, "member", host, "keeper", m, "on", x.OrderingHost(x.Designated(), x.Members))
-			return
-		}
-	}
-	x.Add("copy-given-up", link, "member", host)
 }
 
 func isMove(op exclusion.Operation) bool { return op.Kind == exclusion.Move }

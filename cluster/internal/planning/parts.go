@@ -14,6 +14,7 @@ type PartFacts struct {
 	Kept     *KeptFacts     // nil: there is neither an order nor a restored state, or no step can run
 	Failover *FailoverFacts // nil: the resource needs no role record
 	Remote   *RemoteFacts   // nil: unknown
+	Absence  *AbsenceFacts  // nil: the disk is closed
 	Rewind   RewindFacts
 	LogLimit *LimitLog // the one in force; nil: there is no engine
 
@@ -21,6 +22,9 @@ type PartFacts struct {
 	Route      *RouteFacts      // nil: unknown. Otherwise Remote is set, too
 	Requests   *RequestFacts    // nil: unknown
 	SyncMode   *SyncModeFacts   // nil: unknown
+
+	// KeptLacksRoom tells why an automatic sync must not overwrite more of its kept state; empty if it may.
+	KeptLacksRoom string
 
 	// DamagedEnd is the end of the valid records in a copy that a fetch could not continue; zero: there is none.
 	DamagedEnd logfile.Position

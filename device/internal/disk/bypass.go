@@ -34,7 +34,7 @@ func (w *Writer) RecordBypass(ops []request.Op) error {
 	return w.cfg.Regions.markBitmap(InGap, offsetsAndLengths(w.bypassed.takePending()))
 }
 
-// BitmapError returns, once, why the emergency bitmap could not be written or read.
+// BitmapError returns, once, why the bitmap of the RegionTracker could not be written or read.
 func (w *Writer) BitmapError() error {
 	if r := w.cfg.Regions; r != nil {
 		if err := r.bitmapErr.Swap(nil); err != nil {
@@ -77,7 +77,7 @@ func (w *Writer) EndBypass(next int) error {
 	return w.cfg.Regions.endLogGap(next, past.ranges())
 }
 
-// ForgetGaps ends the emergency bitmap, so that the next gap starts an empty one. The marks of the regions stay.
+// ForgetGaps ends the bitmap, so that the next gap starts an empty one. The marks of the regions stay.
 // Emergency mode is off.
 func (w *Writer) ForgetGaps() error {
 	w.bypassed.forget()

@@ -29,8 +29,8 @@ var ErrChangesUnknown = errors.New("not known what has changed")
 // mode). An incremental sync needs it for logs that are gone, and for gaps. It may name too many regions, never too
 // few. A region is marked durably before a record of a log is written there; later records of the same log need no
 // other mark. Writes of emergency mode are marked when that ends. That a gap is not marked yet is stored before
-// emergency mode begins. From then on a second file has each write more exactly, also after a crash
-// (regions_bitmap.go).
+// emergency mode begins. From then on, and while a member is far behind, a second file has each write more exactly,
+// also after a crash (regions_bitmap.go).
 //
 // A file that cannot be written is removed, and then nothing is known. Only if that fails, too, an error is returned,
 // and the disk must not be written. A nil *RegionTracker knows nothing. All methods are safe for concurrent use.
@@ -49,9 +49,12 @@ type RegionTracker struct {
 	preexisting   bool          // the file was made by an earlier engine
 	initialGap    int           // UnmarkedGap when the file was opened
 
-	bitmap     bitmapFile
-	minGranule int64                 // smallest granule of bitmap, in bytes
-	bitmapErr  atomic.Pointer[error] // of bitmap, until it is reported
+	durable atomic.Pointer[writtenHead] // as it was last written; nil: nothing is known
+
+	bitmap       bitmapFile
+	bitmapsBegun int                   // how often bitmap was started empty
+	minGranule   int64                 // smallest granule of bitmap, in bytes
+	bitmapErr    atomic.Pointer[error] // of bitmap, until it is reported
 }
 
 // writtenTable is the content of the file.
@@ -69,7 +72,7 @@ type writtenHead struct {
 	UnmarkedGap int       `json:"around"` // number of the log after the last gap that is not marked; 0: all are
 	Why         string    `json:"why"`    // why nothing is known about older logs
 
-	BitmapLogs int `json:"fine,omitempty"` // number of the first log that the emergency bitmap has; 0: it is not in use
+	BitmapLogs int `json:"fine,omitempty"` // number of the first log that the bitmap has; 0: it is not in use
 	BitmapGaps int `json:"gaps,omitempty"` // it has the gap before the log of this number, and all later ones
 }
 
@@ -228,14 +231,11 @@ func (w *RegionTracker) mark(kind WriteKind, seq int, ranges iter.Seq2[int64, in
 func (w *RegionTracker) setLog(from, to logfile.Name) error {
 	return w.update(func(t *writtenTable) []int {
 		t.Logs = [2]string{from.String(), to.String()}
-		if to.Host != from.Host {
-			t.endBitmap() // members sync from the new primary
-		}
 		return []int{0}
 	})
 }
 
-// beginLogGap stores durably that emergency mode begins. Until endLogGap, only the emergency bitmap has the writes in
+// beginLogGap stores durably that emergency mode begins. Until endLogGap, only the bitmap has the writes in
 // the gap before log seq.
 func (w *RegionTracker) beginLogGap(seq int) error {
 	return w.update(func(t *writtenTable) []int {
@@ -291,6 +291,7 @@ func (w *RegionTracker) invalidate(why error) {
 		w.invalidReason = why
 		w.mustDelete = true
 		w.table = nil
+		w.durable.Store(nil)
 	}
 }
 
@@ -396,6 +397,8 @@ func (w *RegionTracker) write(flag int, sectors []int) error {
 	}
 	err := w.tryWrite(flag, sectors)
 	if err == nil {
+		head := w.table.writtenHead
+		w.durable.Store(&head)
 		return nil
 	}
 	w.invalidate(fmt.Errorf("the record of writes could not be written: %w", err))

@@ -6,8 +6,9 @@ import (
 	"mars/internal/format/granule"
 )
 
-// The emergency bitmap of a RegionTracker is a bitmapFile with all writes from the start of emergency mode until every
-// member has them. That includes the logs after the gap, because they are not kept for a member before it.
+// The bitmap of a RegionTracker is a bitmapFile with all writes, logged or not, that some member may have to get by a
+// sync. It begins with emergency mode, or for a member that is far behind (regions_extend.go). It outlasts a change of
+// the primary, and ends when every member has these writes.
 //
 // The bitmap counts only while writtenHead.BitmapLogs is set. Version 0.4 does not maintain it, and drops that field
 // when it opens the disk. Unless a method takes mu itself, mu is held and the table is valid.
@@ -34,16 +35,18 @@ func (w *RegionTracker) openBitmap() error {
 	return w.dropBitmapAfter(err)
 }
 
-// beginBitmap starts the emergency bitmap with the gap before log seq, unless it is in use. The caller writes the head.
+// beginBitmap makes the bitmap get all writes from the gap before log seq on. The caller writes the head.
 func (w *RegionTracker) beginBitmap(seq int) {
 	t := w.table
 	if t.BitmapLogs > 0 {
+		t.BitmapLogs = min(t.BitmapLogs, seq)
 		return
 	}
 	if err := w.bitmap.store(NewDirtyBitmap(t.Size, w.bitmapGranule())); err != nil {
 		w.reportBitmapError(err)
 		return
 	}
+	w.bitmapsBegun++
 	lastGap := t.UnmarkedGap
 	for _, m := range t.marks {
 		lastGap = max(lastGap, int(m[InGap]))
@@ -51,7 +54,7 @@ func (w *RegionTracker) beginBitmap(seq int) {
 	t.BitmapGaps, t.BitmapLogs = lastGap+1, seq
 }
 
-// updateBitmap takes mu, and calls change if the emergency bitmap is in use. After an error the disk must not be
+// updateBitmap takes mu, and calls change if the bitmap is in use. After an error the disk must not be
 // written.
 func (w *RegionTracker) updateBitmap(change func() error) error {
 	if w == nil {
@@ -73,7 +76,7 @@ func (w *RegionTracker) markBitmap(kind WriteKind, ranges iter.Seq2[int64, int64
 	return w.updateBitmap(func() error { return w.bitmap.mark(ranges, kind == InGap) })
 }
 
-// dropBitmapAfter ends the emergency bitmap durably if err is not nil.
+// dropBitmapAfter ends the bitmap durably if err is not nil.
 func (w *RegionTracker) dropBitmapAfter(err error) error {
 	if err == nil {
 		return nil

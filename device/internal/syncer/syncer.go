@@ -11,6 +11,7 @@ import (
 	"mars/device/internal/disk"
 	"mars/device/internal/report"
 	"mars/internal/format/extent"
+	"mars/internal/format/snapshot"
 	"mars/internal/format/syncquery"
 	"mars/internal/sys/wait"
 	"mars/internal/sys/window"
@@ -194,8 +195,8 @@ func (r *run) present() Progress {
 
 // noteDiskError puts an error of this node's disk into the Status: writeback would not report it.
 func (r *run) noteDiskError(err error) error {
-	if err == nil {
-		return nil
+	if err == nil || errors.Is(err, snapshot.ErrSyncPaused) {
+		return err
 	}
 	err = disk.DetectFullPool(r.Disk, err)
 	r.Report.SyncFailed(err)

@@ -67,7 +67,7 @@ var (
 		"in sectors of 512 bytes: in which log or gap each part of the disk was last written. A sync compares what the file cannot tell "+
 			"for sure")
 	WrittenFineFile = ofMember("resource-R/local-H/written-fine", file, marsd, EndsWithMember,
-		"likewise: a bitmap of the writes since emergency mode began. It counts only while `written` says so")
+		"likewise: a bitmap of the writes that some member may have to get by a sync. It counts only while `written` says so")
 	SamplesFile = ofMember("resource-R/local-H/disk", file, marsd, 0,
 		"in two slots of 2048 bytes: digests of sampled blocks. A disk that does not fit them is not that of H ([DISKS](../storage/DISKS.md))")
 	EmptyFile = ofMember("resource-R/local-H/empty", file, marsd, EndsWithMember,

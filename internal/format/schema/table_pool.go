@@ -50,18 +50,26 @@ type CopyPolicy struct {
 	Exact        bool   `json:"exact,omitempty"`         // further copies are reported as surplus
 }
 
-// OverdueCopy is the verdict of the primary on a copy that has been away for CopyPolicy.ReplaceAfter.
+// OverdueCopy is the verdict of the primary on a copy that has been away for CopyPolicy.ReplaceAfter, or whose logs
+// have taken too much space.
 type OverdueCopy struct {
 	Stalled  string `json:"stalled,omitempty"`  // the progress at which a replacement stands still; it counts until that changes
 	GivenUp  bool   `json:"given_up,omitempty"` // no log is kept for it, and no change of the volumes waits for it
 	Log      int    `json:"log,omitempty"`      // GivenUp counts while its replay is in the log with this number
 	Outdated bool   `json:"outdated,omitempty"` // the primary does not have that log any more
+	// ForSpace is set if the copy is not replaced, so changes of the volumes still wait for it; since version 0.6.
+	ForSpace bool `json:"for_space,omitempty"`
 }
 
 // GivenUp reports whether the primary has given the copy of a host up.
 func GivenUp(t Getter, r value.Resource, host string) bool {
 	verdict := Overdue.Of(r, host).Get(t)
 	return verdict.GivenUp && verdict.Log == Replay.Of(r, host).Get(t).Seq && Primary.Of(r).Get(t) != host
+}
+
+// Abandoned reports whether the copy of a host is given up, and not expected back.
+func Abandoned(t Getter, r value.Resource, host string) bool {
+	return GivenUp(t, r, host) && !Overdue.Of(r, host).Get(t).ForSpace
 }
 
 // MoveRemoval is the last stage of a move, or of its cancellation.

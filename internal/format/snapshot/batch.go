@@ -26,6 +26,7 @@ type batch struct {
 	placed  int      // so many of the first updates are complete
 	cached  int64    // first slot whose data may be in the page cache
 	changed bool     // finish has to wait for readers
+	forSync bool     // a full sync overwrites the blocks
 }
 
 func (s *Store) newBatch(to *period) *batch {
@@ -90,16 +91,12 @@ func (b *batch) writeBuffer() error {
 		return err
 	}
 	f := b.to.file
-	mapBytes := roundUp(int64(len(b.updates)) * 3 * recordSize) // in the list and in the index
-	if f.list == nil {
-		mapBytes = min(int64(len(b.updates)), f.regions()) * blockSize
-	}
-	if len(b.buf) > 0 && b.store.checkLastRoom(b.to, int64(len(b.buf))+mapBytes) != nil {
+	if short := b.checkRoom(); short != nil {
 		b.buf, b.updates = b.buf[:0], b.updates[:b.placed] // the next attempt finds the blocks that have their slots
 		if err := b.finish(); err != nil {
 			return err
 		}
-		return errNoRoom
+		return short
 	}
 	slot, err := f.appendSlots(b.buf)
 	if err != nil {
@@ -114,6 +111,27 @@ func (b *batch) writeBuffer() error {
 	}
 	b.buf = b.buf[:0]
 	return nil
+}
+
+// checkRoom returns errNoRoom if the buffer has to wait for space, and ErrSyncPaused if its full sync has to stop.
+func (b *batch) checkRoom() error {
+	s := b.store
+	bytes := int64(len(b.buf))
+	if bytes == 0 {
+		return nil
+	}
+	if b.forSync && s.sparesKeptState() {
+		if s.checkSyncRoom(s.dir(b.to), bytes) == nil {
+			return nil
+		}
+		s.noteShortage(b.to)
+		return ErrSyncPaused
+	}
+	mapBytes := roundUp(int64(len(b.updates)) * 3 * recordSize) // in the list and in the index
+	if f := b.to.file; f.list == nil {
+		mapBytes = min(int64(len(b.updates)), f.regions()) * blockSize
+	}
+	return s.checkLastRoom(b.to, bytes+mapBytes)
 }
 
 // commit makes the data durable, and then shows the blocks to readers.

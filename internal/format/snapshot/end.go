@@ -50,6 +50,10 @@ func (s *Store) makeRoomFor(p *period, bytes int64) error {
 		if s.cfg.Protected() && s.live()[0] != s.keptState() { // protection does not cover the kept state
 			return nil
 		}
+		if s.sparesKeptState() && !s.live()[0].retained() {
+			s.noteShortage(p)
+			return nil
+		}
 		_ = s.end(s.live()[:1], BySpace, short.Error()) // after an error the catalog is stale, and Save stores it again
 	}
 	return errPeriodEnded

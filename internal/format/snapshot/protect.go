@@ -15,15 +15,20 @@ const lastRoom = 2 << 20
 
 var errNoRoom = errors.New("the file system of the snapshots has no space for the next old data")
 
-// checkLastRoom returns errNoRoom if a protected period must not grow by so many bytes.
+// checkLastRoom returns errNoRoom if a protected or spared period must not grow by so many bytes. change is held.
 func (s *Store) checkLastRoom(p *period, bytes int64) error {
-	if bytes == 0 || !s.cfg.Protected() {
+	mustStay := s.cfg.Protected() || s.sparesKeptState()
+	if bytes == 0 || !mustStay || s.leavesLastRoom(s.dir(p), bytes) {
 		return nil
 	}
-	if free, _, err := s.cfg.FS.FreeSpace(s.dir(p)); err == nil && free-bytes < lastRoom {
-		return errNoRoom
-	}
-	return nil
+	s.noteShortage(p)
+	return errNoRoom
+}
+
+// leavesLastRoom reports whether so many more bytes fit into dir, as far as its file system tells.
+func (s *Store) leavesLastRoom(dir string, bytes int64) bool {
+	free, _, err := s.cfg.FS.FreeSpace(dir)
+	return err != nil || free-bytes >= lastRoom
 }
 
 // withRoom calls step with change held, again and again while it returns errNoRoom.

@@ -21,6 +21,11 @@ const maxUnreadable = 64
 // may be overwritten after it has returned nil. If it cannot keep the content, it ends all snapshots. It fails only if
 // ctx ends, with ErrDiskAway, or if that end cannot be stored.
 func (s *Store) Save(ctx context.Context, ranges iter.Seq2[int64, int64]) error {
+	return s.saveInSteps(ctx, ranges, saveProgress{})
+}
+
+// saveInSteps is Save from the state done on.
+func (s *Store) saveInSteps(ctx context.Context, ranges iter.Seq2[int64, int64], done saveProgress) error {
 	defer s.hurry()()
 	if MissingDir(s) != nil {
 		if isEmpty(ranges) {
@@ -30,7 +35,6 @@ func (s *Store) Save(ctx context.Context, ranges iter.Seq2[int64, int64]) error 
 			return err
 		}
 	}
-	var done saveProgress
 	for {
 		if err := s.withRoom(ctx, func() error { return s.save(ctx, ranges, &done) }); err != errStepEnded {
 			return err
@@ -55,6 +59,7 @@ var errStepEnded = errors.New("the save has further steps")
 type saveProgress struct {
 	to        *period
 	at, steps int64
+	forSync   bool // see batch
 }
 
 // save is one step of Save. change is held.
@@ -68,6 +73,7 @@ func (s *Store) save(ctx context.Context, ranges iter.Seq2[int64, int64], done *
 	}
 	to := owned[len(owned)-1].period
 	w := saver{batch: s.newBatch(to), disk: s.disk, newer: s.chainFrom(to), floor: math.MaxInt64}
+	w.forSync = done.forSync
 	for _, snap := range owned {
 		w.floor = min(w.floor, snap.released)
 	}
@@ -83,7 +89,7 @@ func (s *Store) save(ctx context.Context, ranges iter.Seq2[int64, int64], done *
 	if err == nil || more {
 		err = w.finish() // also if ctx has ended: the next call relies on what the map shows
 	}
-	if err == errNoRoom {
+	if err == errNoRoom || err == ErrSyncPaused {
 		return err
 	}
 	if err != nil {

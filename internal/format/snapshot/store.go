@@ -32,8 +32,10 @@ type Config struct {
 	Room func(dir string, bytes int64) error
 	// Protected reports whether snapshots stay although Room objects to them; nil: never.
 	Protected func() bool
-	Changed   func() // called when a snapshot was taken, has ended or was deleted; must not block; may be nil
-	Now       func() time.Time
+	// SparesKeptState reports whether a full sync has to pause before the kept state would end; nil: never.
+	SparesKeptState func() bool
+	Changed         func() // called when a snapshot was taken, has ended or was deleted; must not block; may be nil
+	Now             func() time.Time
 	// Uptime returns a time that setting the clock does not change; nil: Now never jumps.
 	Uptime func() time.Duration
 	Log    *slog.Logger
@@ -48,6 +50,8 @@ type Store struct {
 	full    atomic.Bool                 // see Full
 	waiting atomic.Int32                // calls of writeback in the Store; see hurry
 	stalled atomic.Pointer[time.Time]   // since when none of them has returned
+
+	shortDir atomic.Pointer[string] // in which a spared kept state has lacked space; nil: none
 
 	index     *blockindex.Index // of the periods of listFormat
 	open      context.Context   // ends when Close begins
@@ -99,6 +103,9 @@ func Open(cfg Config) *Store {
 	}
 	if cfg.Protected == nil {
 		cfg.Protected = func() bool { return false }
+	}
+	if cfg.SparesKeptState == nil {
+		cfg.SparesKeptState = func() bool { return false }
 	}
 	if cfg.Changed == nil {
 		cfg.Changed = func() {}

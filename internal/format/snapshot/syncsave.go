@@ -26,7 +26,7 @@ type syncGroup struct {
 	err   error
 }
 
-// SaveForSync is Save for the writes of a full sync. Concurrent calls have the same ctx.
+// SaveForSync is Save for the writes of a full sync, and can fail with ErrSyncPaused. Concurrent calls have the same ctx.
 func (p *Past) SaveForSync(ctx context.Context, ranges iter.Seq2[int64, int64]) error {
 	s, q := p.s, &p.s.syncSaver
 	if !p.On() && !s.covers(ranges) {
@@ -39,7 +39,7 @@ func (p *Past) SaveForSync(ctx context.Context, ranges iter.Seq2[int64, int64]) 
 		q.turn.Lock()
 		q.closeGroup()
 		pastErr := p.BeforeSync()
-		saveErr := s.Save(ctx, g.ranges)
+		saveErr := s.saveInSteps(ctx, g.ranges, saveProgress{forSync: true})
 		g.err = cmp.Or(pastErr, saveErr)
 		q.turn.Unlock()
 		close(g.done)

@@ -12,6 +12,7 @@ import (
 // settingCases has a value for each set-* command. The test runs the command with args. If that needs marsd or another
 // node, it writes the link instead.
 var settingCases = map[string]struct{ args, link, want string }{
+	"set-auto-resync":                     {args: "r0 on", want: "on"},
 	"set-activation":                      {args: "r0 off", want: "off"},
 	"set-auto-failover":                   {args: "r0 off --max-loss=2.5 --to=hostb", want: "off --max-loss 2.5s --to hostb"},
 	"set-block-size":                      {args: "r0 4096", want: "4096"},

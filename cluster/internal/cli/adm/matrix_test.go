@@ -108,6 +108,7 @@ drain hostx                                                        | R R R R R R
 failback hostx                                                     | R R R R R R R R R R R R R R
 evacuate hostx                                                     | R R R R R R R R R R R R R R
 set-copies r0 4                                                    | R R R R R R R R R R R R R R
+set-auto-resync r0 on                                              | R D D D D D D D D D D D D D
 set-activation r0 off                                              | R D D D D D D D D D D D D D
 reset-pool fast                                                    | R R R R R R R R R R R R R R
 leave-resource r0                                                  | R n R R R R D R R R R R R R

@@ -8,6 +8,7 @@ import (
 	"mars/cluster/admin"
 	"mars/cluster/internal/command/change"
 	"mars/cluster/internal/command/ops/poolops"
+	"mars/cluster/internal/command/ops/replicaops"
 	"mars/cluster/internal/model/refusal"
 	"mars/cluster/internal/model/setting"
 	"mars/cluster/status"
@@ -68,6 +69,12 @@ func poolVerbs() []verb {
 			"--force stores a wish that the pools cannot meet now.",
 		example: "marsadm set-copies r0 3 --spread site --replace-after 30m",
 		options: uses(optPool, optSpread, optReplaceAfter),
+	}), setVerb(setting.AutoResync, setAutoResync, verb{
+		help: "whether a member that cannot follow the log any more syncs by itself",
+		about: "That concerns a member whose logs were deleted for lack of space, and each secondary after emergency mode. " +
+			"marsd runs invalidate there, which copies the changed blocks, unless the member is held back or data could be lost. " +
+			"The sync pauses before it would lose its kept state. set-copies --replace-after includes this setting.",
+		example: "marsadm set-auto-resync r0 on",
 	}), setVerb(setting.Activation, setActivation, verb{
 		help: "whether the host activates volume groups and RAIDs on the devices",
 		about: "It is off for a resource of create-resource --size, whose content may belong to a guest, and on for others. " +
@@ -132,6 +139,10 @@ func newSetting(text string) *string {
 		return new(string)
 	}
 	return &text
+}
+
+func setAutoResync(_ context.Context, j *job, on bool) error {
+	return replicaops.SetAutoResync(j.Session, on)
 }
 
 func setActivation(_ context.Context, j *job, on bool) error {

@@ -86,9 +86,9 @@ func OnlyUnpublished(c *status.Context, l Loss, host string) bool {
 	return log.Host == p && log.Seq <= at.Log.Seq+1 && h.Relate(host, p).Kind == history.Ahead
 }
 
-// AwaitedSplit is OpenSplit without the copies that are given up, such as a former primary that stays dead.
+// AwaitedSplit is OpenSplit without the copies that are abandoned, such as a former primary that stays dead.
 func AwaitedSplit(t status.Tree, r symlinktree.Resource) status.Split {
-	return splitWithout(t, r, func(m string) bool { return schema.GivenUp(t, r, m) || rejoin.Expected(t, r, m) })
+	return splitWithout(t, r, func(m string) bool { return schema.Abandoned(t, r, m) || rejoin.Expected(t, r, m) })
 }
 
 func splitWithout(t status.Tree, r symlinktree.Resource, ignored func(member string) bool) status.Split {

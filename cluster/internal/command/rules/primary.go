@@ -8,6 +8,7 @@ import (
 	"mars/cluster/internal/model/buildtag"
 	"mars/cluster/internal/model/diskstate"
 	"mars/cluster/internal/model/growth"
+	"mars/cluster/internal/model/pool"
 	"mars/cluster/internal/model/refusal"
 	"mars/cluster/status"
 	"mars/internal/format/schema"
@@ -133,6 +134,10 @@ func CheckPositions(t status.Tree, r symlinktree.Resource, old, host string) (mi
 		return "", refusal.WouldLoseData.New(fmt.Sprintf("when %s logs again: marsadm invalidate %s; "+
 			"to go on with the old version: marsadm pause-fetch %s; marsadm primary --force %s", w, r, r, r),
 			"the disk of %s is older than what %s has written without a log (emergency mode)", host, w)
+	}
+	if pool.Outdated(t, r, host) {
+		return "", refusal.WouldLoseData.New(fmt.Sprintf("on %s: marsadm invalidate %s; then again when its sync has ended", host, r),
+			"the copy on %s was given up, and the logs that it needs are deleted", host)
 	}
 	members := ReplayMembers(t, r)
 	if len(members) < 2 || old == host {

@@ -102,6 +102,9 @@ func (k *Keeper) Prepare(*symlinktree.Snapshot) { k.reviewed = false }
 // Collect adds the facts for package keptplan.
 func (k *Keeper) Collect(s *symlinktree.Snapshot, f *planning.Facts) {
 	k.snap = nil
+	if err := snapshot.KeptStateLacksRoom(k.cfg.Storage.Store); err != nil {
+		planning.PartsOf(f).KeptLacksRoom = err.Error()
+	}
 	if f.Busy != "" {
 		return
 	}

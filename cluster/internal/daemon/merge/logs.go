@@ -6,6 +6,7 @@ import (
 	"sync"
 
 	"mars/cluster/history"
+	"mars/cluster/internal/model/pool"
 	"mars/internal/format/position"
 	"mars/internal/format/schema"
 	"mars/internal/sys/logkey"
@@ -112,8 +113,11 @@ func (m *Merger) stillNeeded(r symlinktree.Resource, log logfile.Name) bool {
 		return log.Seq >= pos.Seq && (log.Host == m.cfg.Node || log.Host == pos.Origin)
 	}
 	// A later log of another node is needed if it is here, or if it follows the present one. The deletion of a log of a
-	// discarded branch must not be refused for ever: the trees would never become equal.
-	return m.hasLog(r, log) || history.Read(m.tree.Snapshot(), r).Follows(position.Log(pos), log)
+	// discarded branch must not be refused for ever: the trees would never become equal. An outdated copy fetches none.
+	if m.hasLog(r, log) {
+		return true
+	}
+	return !pool.Outdated(m.tree, r, m.cfg.Node) && history.Read(m.tree.Snapshot(), r).Follows(position.Log(pos), log)
 }
 
 // withoutLogsOfOthers refuses the deletion of logs that are here, and that another member still needs by the links that

@@ -51,6 +51,7 @@ var (
 			func(hosts []string) string { return cmp.Or(strings.Join(hosts, " "), "all") }),
 		field("min-copies", func(s *Spec) *int { return &s.Failover.MinCopies }, positive,
 			func(n int) string { return strconv.Itoa(max(n, 1)) }))
+	AutoResync     = switchOf(setting.AutoResync, func(s *Spec) *bool { return &s.AutoResync })
 	Follow         = switchOf(setting.Follow, func(s *Spec) *bool { return &s.Follow })
 	Activation     = switchOf(setting.Activation, func(s *Spec) *bool { return &s.Activation })
 	VerifyInterval = keyOf(setting.VerifyInterval.Row, seconds("", func(s *Spec) *int64 { return &s.VerifyInterval }))

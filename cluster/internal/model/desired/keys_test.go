@@ -49,7 +49,8 @@ func TestDocumentOfVersion1(t *testing.T) {
 	tree := memtree.Tree{"defaults/voters": `{"nodes":["a","b","c"],"id":"1"}`, "defaults/new-resources": `{"copies":"3"}`}.With(
 		"data-a", "/dev/x", "sync-mode", "near,1,50", "defaults/archive", `{"target":"t","keep":604800}`,
 		"defaults/auto-failover", `{"switch":"pause","flapped":true,"max_loss":5000000000}`)
-	if got := Document(tree, "r"); !bytes.Equal(got, stored) {
+	withLaterKeys := bytes.Replace(stored, []byte(`"block-size"`), []byte(`"auto-resync":"off","block-size"`), 1)
+	if got := Document(tree, "r"); !bytes.Equal(got, withLaterKeys) {
 		t.Errorf("the document is %s", got)
 	}
 	if d, err := ParseDocument(stored); err != nil || len(Initial().With(d.Settings).Differing(SpecOf(tree, "r"))) > 0 {

@@ -14,6 +14,7 @@ const (
 	KeyLinksRefused = "wrn-links-refused-"      // followed by the name of the peer
 	KeyManyLinks    = "wrn-many-links"
 	KeyProtected    = "wrn-protected"
+	KeyKeptState    = "wrn-kept-state"
 	KeyTree         = "err-tree"
 	KeyFenced       = "err-fenced"
 	KeySecret       = "err-secret"

@@ -42,14 +42,14 @@ func Outdated(t schema.Getter, r symlinktree.Resource, host string) bool {
 	return schema.GivenUp(t, r, host) && schema.Overdue.Of(r, host).Get(t).Outdated
 }
 
-// AwaitedMembers returns the members that have to follow a change of the volumes: those that are not given up.
+// AwaitedMembers returns the members that have to follow a change of the volumes: those that are not abandoned.
 func AwaitedMembers(t symlinktree.Reader, r symlinktree.Resource) []string {
-	return lists.Filter(symlinktree.Members(t, r), func(m string) bool { return !schema.GivenUp(t, r, m) })
+	return lists.Filter(symlinktree.Members(t, r), func(m string) bool { return !schema.Abandoned(t, r, m) })
 }
 
-// AwaitedReplicas is Replicas without those that are given up.
+// AwaitedReplicas is Replicas without those that are abandoned.
 func AwaitedReplicas(t schema.Getter, r symlinktree.Resource) []schema.PlacedReplica {
-	return slices.DeleteFunc(Replicas(t, r), func(x schema.PlacedReplica) bool { return schema.GivenUp(t, r, x.Host) })
+	return slices.DeleteFunc(Replicas(t, r), func(x schema.PlacedReplica) bool { return schema.Abandoned(t, r, x.Host) })
 }
 
 // replaced reports whether a replica was ordered in place of the copy of a host, by marsd or by set-copies.

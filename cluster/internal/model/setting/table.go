@@ -119,6 +119,11 @@ var (
 		Scope: OfResourceByAnyNode, Default: Unset, Fates: fromCreation,
 		Links: []Link{{schema.WantedCopies.Row, asCopies}},
 	})
+	AutoResync = add(parseSwitch("set-auto-resync"), Row{
+		Key: "auto-resync", Command: "set-auto-resync", Syntax: oneWord("on|off"),
+		Scope: OfResourceByAnyNode, Default: "off", Fates: withResource,
+		Links: []Link{{schema.AutoResync.Row, asSwitch}},
+	})
 	WantedRetention = add(parseRetention, Row{
 		Key: "retention-wish", Command: "set-retention-wish", Syntax: oneWord("SPAN"),
 		Scope: OfResourceByAnyNode, Default: "0", Fates: withResource,

@@ -3,6 +3,7 @@
 package keptplan
 
 import (
+	"mars/cluster/internal/model/message"
 	"mars/cluster/internal/planning"
 	"mars/internal/format/schema"
 )
@@ -51,6 +52,21 @@ func Plan(d *planning.Decision) {
 	default:
 		d.Emit(DropOrder{})
 	}
+}
+
+// PausesSync stops sync and fetch of a member that would otherwise lose its kept state. Replay goes on, because it frees
+// the space of logs.
+func PausesSync(d *planning.Decision) (paused bool) {
+	cause := d.Parts.KeptLacksRoom
+	if cause == "" || d.Intent.Consistent() {
+		return false
+	}
+	d.Explain(message.KeyKeptState, message.Other.With(message.Cause, cause),
+		"the automatic sync of %s on %s pauses for its kept state: %s; free space there, or run marsadm resume-sync %s",
+		d.Res, d.Facts.Node, cause, d.Res)
+	d.StopSync()
+	d.StopFetch()
+	return true
 }
 
 // restore closes the disk, and then restores the state. The failure of another transition does not delay that.

@@ -12,6 +12,7 @@ import (
 	"mars/cluster/internal/command/ops/operation"
 	"mars/cluster/internal/command/ops/poolops"
 	"mars/cluster/internal/command/ops/remoteops"
+	"mars/cluster/internal/command/ops/replicaops"
 	"mars/cluster/internal/command/ops/roleops"
 	"mars/cluster/internal/command/ops/verifyops"
 	"mars/cluster/internal/command/rules"
@@ -84,7 +85,8 @@ func order(now, want desired.Spec) []*desired.Key {
 	if now.Failover.Enabled() && !want.Synchronous() { // the other modes need max-loss first
 		slices.Reverse(modes)
 	}
-	return slices.Concat([]*desired.Key{desired.Copies, desired.Follow, desired.Activation, desired.VerifyInterval, desired.CheckLimits}, wishes, modes)
+	first := []*desired.Key{desired.Copies, desired.AutoResync, desired.Follow, desired.Activation, desired.VerifyInterval, desired.CheckLimits}
+	return slices.Concat(first, wishes, modes)
 }
 
 // set calls the operation of a key.
@@ -104,6 +106,8 @@ func (w worker) set(ctx context.Context, k *desired.Key, want desired.Spec) erro
 		return roleops.SetSyncMode(s, want.SyncMode)
 	case desired.AutoFailover:
 		return autoops.Replace(ctx, s, want.Failover, w.silent)
+	case desired.AutoResync:
+		return replicaops.SetAutoResync(s, want.AutoResync)
 	case desired.Follow:
 		return remoteops.SetFollow(s, want.Follow)
 	case desired.VerifyInterval:

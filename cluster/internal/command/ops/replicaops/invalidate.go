@@ -14,6 +14,7 @@ import (
 	"mars/cluster/internal/command/rules"
 	"mars/cluster/internal/command/rules/replicarules"
 	"mars/cluster/internal/command/rules/volumerules"
+	"mars/cluster/internal/model/absence"
 	"mars/cluster/internal/model/exclusion"
 	"mars/cluster/internal/model/loss"
 	"mars/cluster/internal/model/refusal"
@@ -73,6 +74,7 @@ func invalidate(ctx context.Context, s *control.Session, full bool, u Unattended
 		return err
 	}
 	now := s.Status().Report(s.Host) // first, because a closed disk has no current state
+	skipsLog := now.Disk.Error == 0 && absence.SkipsLog(s.Tree.Snapshot(), s.Res, s.Host)
 	src, err := replicarules.FindSource(s.Tree, s.Res, s.Host)
 	if err == nil && !s.Force {
 		err = replicarules.CheckNewLog(now, src)
@@ -94,7 +96,7 @@ func invalidate(ctx context.Context, s *control.Session, full bool, u Unattended
 	if err := closeDiskAt(ctx, s, u.Stamp, until); err != nil {
 		return err
 	}
-	x, err := u.resync(ctx, s, full || volumesDiffer, replicarules.LacksLog(now))
+	x, err := u.resync(ctx, s, full || volumesDiffer, skipsLog || replicarules.LacksLog(now))
 	if err == nil {
 		err = u.secureReplica(ctx, s, src.Host)
 	}
@@ -256,6 +258,9 @@ func (u Unattended) invalidateOnce(ctx context.Context, s *control.Session, x re
 	start, err := replicarules.PlanStartOver(s.Tree.Snapshot(), s.Res, s.Host, src)
 	if err != nil {
 		return false, err
+	}
+	if u.Stamp == 0 { // a sync that an administrator has ordered does not pause
+		start = append(start, rules.DeleteAll(s.Tree, schema.SpareKeptState.Of(s.Res, s.Host).Path)...)
 	}
 	// The sync reads at its start what it has to compare.
 	if err := s.Apply(append(x.ops(s.Tree, s.Res, s.Host), replicarules.PlanDiscardReplica(s.Tree.Snapshot(), s.Res, s.Host, src)...)); err != nil {

@@ -27,6 +27,9 @@ func SetSwitch(ctx context.Context, s *control.Session, sw schema.Flag, on, glob
 		if err := rules.CheckResumeSync(s.Tree, s.Res, s.Host); err != nil {
 			return err
 		}
+		if err := stopSparing(s, global); err != nil {
+			return err
+		}
 	}
 	if sw == schema.Connect && !on {
 		batch, _ := rules.PlanSetSwitch(s.Tree.Snapshot(), s.Res, s.Host, sw, on, global)

@@ -8,6 +8,7 @@ import (
 	"mars/cluster/internal/command/change"
 	"mars/cluster/internal/command/control"
 	"mars/cluster/internal/command/ops/replicaops"
+	"mars/cluster/internal/command/rules"
 	"mars/cluster/internal/command/rules/poolrules"
 	"mars/cluster/internal/command/rules/replicarules"
 	"mars/cluster/internal/model/growth"
@@ -42,6 +43,12 @@ func (x *resyncer) resync(ctx context.Context) error {
 // begin sets the link that resume follows, and invalidates the replica unless that loses data.
 func (x *resyncer) begin(ctx context.Context, s *control.Session, u replicaops.Unattended) (loses bool, err error) {
 	begun := append(change.Mkdirs(schema.MemberLocalDir.Of(x.res, x.node)), change.Set(schema.Resyncing.Of(x.res, x.node).To(true)))
+	spare := schema.SpareKeptState.Of(x.res, x.node)
+	if u.SaveLost == nil {
+		begun = append(begun, change.Set(spare.To(true)))
+	} else { // a rejoin keeps a discarded state, which is worth no pause
+		begun = append(begun, rules.DeleteAll(x.Tree, spare.Path)...)
+	}
 	if err := x.session(x.res).Apply(begun); err != nil {
 		return false, err
 	}

@@ -1,11 +1,12 @@
-// Package resyncops is the part of marsd that invalidates replicas of its node without a command: an outdated copy of a
-// pool, and a replica that an automatic takeover has left on another branch. It also carries out the rejoins of a failback.
+// Package resyncops is the part of marsd that invalidates replicas of its node without a command: an outdated copy,
+// and a replica that an automatic takeover has left on another branch. It also carries out the rejoins of a failback.
 //
 // # Guarantees
 //
 //   - It takes an invalidation back that would lose data. The writes that a takeover has lost are saved first.
 //   - The next marsd completes what a killed one has begun, or takes it back.
 //   - A switch that an administrator has turned off stays off.
+//   - The sync of an outdated copy pauses before it would lose its kept state.
 package resyncops
 
 import (
@@ -35,6 +36,7 @@ const (
 	scanInterval   = 3 * time.Second        // between two rounds over all resources
 	rejoinInterval = 500 * time.Millisecond // between two rounds over the changed ones, if there are voters or orders
 	pollInterval   = 100 * time.Millisecond // of an invalidation that waits
+	warnInterval   = 30 * time.Minute       // between two equal warnings
 	maxSteps       = 32                     // at the same time
 )
 
@@ -59,6 +61,8 @@ type resyncer struct {
 	standstill standstill
 	forked     time.Time // since when a rejoin is due; zero: it is not
 	retry      retry
+	warning    string // the last one
+	warned     time.Time
 }
 
 // step can take long.
@@ -162,9 +166,19 @@ func (n *runner) start(ctx context.Context, x *resyncer, do step) {
 			return
 		}
 		if err := do(ctx); err != nil && ctx.Err() == nil {
-			n.Log.Warn("not syncing an outdated copy; see marsadm why", logkey.Resource, string(x.res), logkey.Err, err)
+			x.warn(err)
 		}
 	})
+}
+
+// warn logs why a step has failed. An obstacle that lasts is repeated only after warnInterval.
+func (x *resyncer) warn(err error) {
+	if err.Error() == x.warning && time.Since(x.warned) < warnInterval {
+		return
+	}
+	x.warning = err.Error()
+	x.warned = time.Now()
+	x.Log.Warn("not syncing an outdated copy; see marsadm why", logkey.Resource, string(x.res), logkey.Err, err)
 }
 
 // scan returns the step that an earlier invalidation or an outdated copy needs; nil if there is none.

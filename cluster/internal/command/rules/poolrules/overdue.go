@@ -67,6 +67,11 @@ func PlanOverdue(c *status.Context, heardHalfFor time.Duration, unchanged Unchan
 			next.GivenUp = true
 			next.Log = schema.Replay.Of(r, x.Host).Get(t).Seq
 		}
+		if old.ForSpace && !due { // the worker of the resource follows that verdict
+			stalled := next.Stalled
+			next = old
+			next.Stalled = stalled
+		}
 		if next == (schema.OverdueCopy{}) {
 			continue
 		}
@@ -75,8 +80,14 @@ func PlanOverdue(c *status.Context, heardHalfFor time.Duration, unchanged Unchan
 			batch = append(batch, change.Set(link.To(next)))
 		}
 	}
+	return append(batch, planAcquittals(t, r, overdue)...)
+}
+
+// planAcquittals deletes the verdicts on all hosts but the overdue ones, and the members that are given up for space.
+func planAcquittals(t status.Tree, r symlinktree.Resource, overdue []string) (batch []change.Op) {
 	for _, host := range OverdueHosts(t, r) {
-		if !slices.Contains(overdue, host) {
+		forSpace := schema.Overdue.Of(r, host).Get(t).ForSpace && schema.Disk.Of(r, host).Exists(t)
+		if !slices.Contains(overdue, host) && !forSpace {
 			batch = append(batch, change.Delete(schema.Overdue.Of(r, host).Path))
 		}
 	}

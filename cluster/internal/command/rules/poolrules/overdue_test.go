@@ -38,6 +38,7 @@ func TestPlanOverdue(t *testing.T) {
 	const (
 		givenUp, outdated, stalled = `{"given_up":true,"log":1}`, `{"given_up":true,"log":1,"outdated":true}`, `{"stalled":"cccccccc,0"}`
 		syncs, wasGivenUp          = "syncstatus-c 0 ", "defaults/overdue-b " + givenUp + " "
+		forSpace                   = `{"given_up":true,"log":1,"for_space":true}`
 		byHand                     = `defaults/copies {"copies":2} placement {"replicas":[{"host":"c","id":"cccccccc","queued":true,"inherits":"b"}]} `
 	)
 	for name, tt := range map[string]struct {
@@ -64,6 +65,8 @@ func TestPlanOverdue(t *testing.T) {
 		"it returns in time":          {links: wasGivenUp},
 		"it returns too late":         {links: wasGivenUp, oldest: 2, b: outdated},
 		"... and was invalidated":     {links: wasGivenUp + "replay-b log-000000002-a,0,0", oldest: 2},
+		"it is given up for space":    {links: "defaults/overdue-b " + forSpace, oldest: 2, b: forSpace},
+		"... and then replaced":       {silent: "b", links: "defaults/overdue-b " + forSpace, b: givenUp},
 		"a replacement stands still":  {links: syncs, still: time.Minute, c: stalled},
 		"... for a short time":        {links: syncs, still: 59 * time.Second},
 		"... because it is paused":    {links: syncs + "todo-c/sync 0", still: time.Hour},
@@ -92,6 +95,27 @@ func TestStalledReplacementMakesWay(t *testing.T) {
 	_, added, err := PlanReplacement(c, time.Hour, MaxReplacements, pool.NewID)
 	if got := strings.Join(HostsOf(added), " "); got != "e" || Replacements(c) != nil {
 		t.Errorf("orders %q (%v) beside %v, want only e", got, err, Replacements(c))
+	}
+}
+
+func TestResyncDue(t *testing.T) {
+	const (
+		outdated = `defaults/overdue-c {"given_up":true,"log":1,"outdated":true,"for_space":true} `
+		byHand   = `defaults/copies {"copies":2} `
+	)
+	for links, want := range map[string]bool{
+		"":                false,
+		outdated:          true,
+		outdated + byHand: false,
+		outdated + byHand + "defaults/auto-resync 1": true,
+		outdated + "actual-c/is-syncing 1":           false,
+		outdated + "actual-a/has-emergency 1":        false,
+	} {
+		c := replacedByC("", links, 1, 100)
+		c.Node = "c"
+		if got := ResyncDue(c, func(string, string) time.Duration { return 3 * time.Second }); got != want {
+			t.Errorf("with %q: %v, want %v", links, got, want)
+		}
 	}
 }
 

@@ -4,11 +4,13 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	"mars/cluster/history"
 	"mars/cluster/internal/command/change"
 	"mars/cluster/internal/command/rules"
 	"mars/cluster/internal/command/rules/replicarules"
+	"mars/cluster/internal/model/absence"
 	"mars/cluster/internal/model/growth"
 	"mars/cluster/internal/model/pool"
 	"mars/cluster/status"
@@ -17,17 +19,24 @@ import (
 	"mars/symlinktree"
 )
 
-// ResyncDue reports whether the copy of this node has stood before writes that are in no log for the time of replace-after.
+// resyncAfter is for how long the position of an outdated copy has to stand still: it first replays the logs that it has.
+const resyncAfter = 2 * time.Second
+
+// ResyncDue reports whether marsd has to sync the copy of this node, which stands before writes that are in no log.
 func ResyncDue(c *status.Context, unchanged Unchanged) bool {
 	t, r := c.Tree, c.Resource()
-	patience := pool.Patience(t, r)
-	if patience == 0 || schema.SyncStatus.Of(r, c.Node).Get(t) == 0 || c.Designated() == c.Node {
+	if !absence.ResyncsByItself(t, r) || schema.SyncStatus.Of(r, c.Node).Get(t) == 0 || c.Designated() == c.Node {
+		return false
+	}
+	// After a complete copy the next sync compares only what has changed since.
+	syncs := schema.IsSyncing.Of(r, c.Node).Get(t) || absence.SyncPauses(t, r, c.Node)
+	if syncs || schema.HasEmergency.Of(r, c.Designated()).Get(t) {
 		return false
 	}
 	// An inconsistent replica before a gap starts over without an invalidation.
 	usable := status.Unsynced(t, r, c.Node) == nil || growth.ConsistentSize(t, r, c.Node) > 0
 	cannotReplay := pool.Outdated(t, r, c.Node) || (usable && c.BehindHole(c.Node) != "")
-	return cannotReplay && unchanged(c.Node, schema.Replay.Of(r, c.Node).Text(t)) >= max(patience, minStandstill)
+	return cannotReplay && unchanged(c.Node, schema.Replay.Of(r, c.Node).Text(t)) >= resyncAfter
 }
 
 // CheckResync returns why marsd leaves the invalidation of the copy of this node to the administrator.

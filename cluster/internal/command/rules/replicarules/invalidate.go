@@ -57,7 +57,7 @@ func PlanRestoreSwitches(t status.Tree, r symlinktree.Resource, host string) (ba
 // repairedByInvalidate has the conditions whose action is invalidate.
 var repairedByInvalidate = []string{
 	"before-gap", "copy-outdated", "copy-sync-refused", "created-twice", "disk-exchanged", "kept-state-failed", "log-damaged",
-	"log-missing", "log-refused", "replay-damaged", "replica-before-gap", "split-brain", "volumes-differ",
+	"log-missing", "log-refused", "replay-damaged", "replica-before-gap", "shorter-by-sync", "split-brain", "volumes-differ",
 }
 
 // IsSoundSecondary reports whether the host is a secondary without a known fault that invalidate would repair.

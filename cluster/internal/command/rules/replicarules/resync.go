@@ -38,7 +38,7 @@ func CheckNewLog(r *status.Report, src Source) error {
 }
 
 // PlanResync returns the position from which on the replica of host and the primary can differ, or the reason why everything has to be
-// compared. lacks is the result of LacksLog: such a replica is correct up to its position.
+// compared. lacks is set if it lacks a log or skips one: such a replica is correct up to its position.
 func PlanResync(t status.Tree, r symlinktree.Resource, host string, src Source, full, lacks bool) (base, why string) {
 	if full {
 		return "", "--full was given"
@@ -64,7 +64,10 @@ func PlanResync(t status.Tree, r symlinktree.Resource, host string, src Source, 
 		return "", "no fork, no emergency of " + src.Host + " and no lost log tells what can differ"
 	}
 	at, ok := schema.Replay.Of(r, host).Lookup(t)
-	if s := status.DetectSplit(t, string(r)); !ok || s.Found || s.Unknown {
+	split := status.DetectSplit(t, string(r))
+	allAgree := !split.Found && !split.Unknown
+	isBehind := history.Read(t, r).Relate(host, src.Host).Kind == history.Behind // a former primary can still have diverged
+	if !ok || (!allAgree && !isBehind) {
 		return "", "a log is lost, and it is not known whether the histories of " + host + " and " + src.Host + " are one before it"
 	}
 	return fmt.Sprintf("%s,%d", at.Log(), at.Min), ""

@@ -8,6 +8,7 @@ import (
 	"mars/cluster/internal/command/change"
 	"mars/cluster/internal/command/rules"
 	"mars/cluster/internal/model/elapsed"
+	"mars/cluster/internal/model/pool"
 	"mars/cluster/internal/model/takeover"
 	"mars/cluster/internal/model/trust"
 	"mars/cluster/status"
@@ -33,6 +34,7 @@ type Reach struct {
 
 // ReachOf follows the history that host should have, log by log. silent are the members that do not answer.
 func ReachOf(t status.Tree, r symlinktree.Resource, host string, silent []string) Reach {
+	outdated := pool.Outdated(t, r, host)
 	if !leaderHasWritten(t, r) {
 		t = change.After(t, change.Set(schema.Primary.Of(r).To(host))) // so that the longest history counts
 	}
@@ -41,6 +43,7 @@ func ReachOf(t status.Tree, r symlinktree.Resource, host string, silent []string
 		return m != host && !slices.Contains(silent, m) && !status.Unconfirmed(t, string(r), m) && trust.MaySupply(t, r, m)
 	})
 	x := reachWalk{tree: t, res: r, history: h, host: host, answering: answering, hasAll: true, getsAll: true}
+	x.outdated = outdated
 	x.Has, _ = h.Stands(host)
 	x.End = x.Has
 	x.Writer = x.Has.Log.Host
@@ -68,6 +71,7 @@ type reachWalk struct {
 	answering []string // the other members that answer, and may supply logs
 	hasAll    bool     // host has all logs so far
 	getsAll   bool     // it has them, or can fetch them
+	outdated  bool     // the next log that it would fetch is deleted, although version links still describe it
 }
 
 // add extends the reach by the next log of the history.
@@ -78,7 +82,7 @@ func (x *reachWalk) add(p history.Part) {
 		here = max(here, x.Has.Offset)
 	}
 	most := here
-	if x.getsAll {
+	if x.getsAll && !x.outdated {
 		most = x.addSources(p, here)
 	}
 	if x.hasAll && here >= 0 {

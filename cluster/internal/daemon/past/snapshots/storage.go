@@ -31,6 +31,7 @@ func OpenStorage(r *local.Replica, room *Room, cfg snapshot.Config) *Storage {
 	cfg.Log = r.Log
 	cfg.Room = room.Check
 	cfg.Protected = st.Protected
+	cfg.SparesKeptState = func() bool { return schema.SpareKeptState.Of(r.Res, r.Node).Get(r.Tree) }
 	st.Store = snapshot.Open(cfg)
 	return st
 }

@@ -1,0 +1,44 @@
+package replicaops
+
+import (
+	"mars/cluster/internal/command/change"
+	"mars/cluster/internal/command/control"
+	"mars/cluster/internal/command/rules"
+	"mars/cluster/internal/model/absence"
+	"mars/cluster/internal/model/buildtag"
+	"mars/cluster/internal/model/pool"
+	"mars/internal/format/schema"
+	"mars/symlinktree"
+)
+
+// SetAutoResync sets whether marsd syncs a replica that cannot follow the log any more.
+func SetAutoResync(s *control.Session, on bool) error {
+	replaces := pool.Patience(s.Tree, s.Res) > 0
+	if !on && replaces {
+		s.Warn("marsd still syncs the outdated copies of %s, because it has --replace-after (marsadm set-copies)", s.Res)
+	}
+	for _, m := range symlinktree.Members(s.Tree, s.Res) {
+		if on && !buildtag.Has(s.Tree, m, buildtag.Level06) {
+			s.Warn("%s runs a version before 0.6, which ignores this setting", m)
+		}
+	}
+	return s.Apply([]change.Op{change.Set(schema.AutoResync.Of(s.Res).To(on))})
+}
+
+// stopSparing lets the automatic syncs of the session's host, or of all members, go on at the price of their kept states.
+func stopSparing(s *control.Session, global bool) error {
+	hosts := []string{s.Host}
+	if global {
+		hosts = symlinktree.Members(s.Tree, s.Res)
+	}
+	for _, host := range hosts {
+		if !absence.SyncPauses(s.Tree, s.Res, host) {
+			continue
+		}
+		s.Warn("the sync of %s on %s goes on, and can end its snapshots and its kept state", s.Res, host)
+		if err := s.Apply(rules.DeleteAll(s.Tree, schema.SpareKeptState.Of(s.Res, host).Path)); err != nil {
+			return err
+		}
+	}
+	return nil
+}

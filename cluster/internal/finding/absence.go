@@ -1,0 +1,111 @@
+package finding
+
+import (
+	"mars/cluster/internal/model/absence"
+	"mars/cluster/internal/model/buildtag"
+	"mars/cluster/internal/model/message"
+	"mars/cluster/internal/model/pool"
+	"mars/cluster/internal/model/wording"
+	"mars/internal/format/schema"
+)
+
+// AbsenceConditions is the part of status.Conditions about members that get the changed blocks in the place of logs.
+var AbsenceConditions = []Row{
+	{"copy-given-up", Info, "", "marsd has given up the copy of {res} on {member}",
+		"no logs are kept for it. If it returns, it can need a sync", "", ""},
+	{"copy-holds-logs", Warning, "", "{keeper} runs a version before 0.5, and keeps logs of {res} for the given-up copy on {member}",
+		"its space for logs can run out. Upgrade it, or remove that copy", "marsadm leave-resource {res} --host {member} --force", "{on}"},
+	{"copy-sync-refused", Critical, "", "marsd does not sync the outdated copy of {res} on {member}, because that could lose data",
+		"it gets no new data until you run the action", "marsadm invalidate {res}", "{member}"},
+	{"copy-outdated", Critical, "", "the copy of {res} on {member} was given up, and the logs that it needs are deleted",
+		"it gets no new data until it has copied the changed blocks. With set-auto-resync or --replace-after, marsd runs the action, " +
+			"unless the copy is held back or that could lose data",
+		"marsadm invalidate {res}", "{member}"},
+	{"kept-state-full", Critical, "", "{member} has paused its automatic sync of {res}, because its kept state cannot grow: {cause}",
+		"the sync continues when you free space there. The action continues it now, and can end the snapshots and the kept state",
+		"marsadm resume-sync {res}", "{member}"},
+	{"shorter-by-sync", Info, "", "{member} has {log} of log to fetch, but a sync would copy only about {changed}",
+		"the action skips that log. Until its sync has ended, {member} can take over only with its kept state, and its past gets a gap",
+		"marsadm invalidate {res}", "{member}"},
+}
+
+// FindAbsence reports the members for which no logs are kept, and those that would catch up faster by a sync.
+func FindAbsence(x *Finder) {
+	for _, m := range x.Members {
+		if !findPausedSync(x, m) && !findGivenUp(x, m) {
+			findShorterWay(x, m)
+		}
+	}
+	stands := absence.SyncPauses(x.Tree, x.Res, x.Host) || pool.Outdated(x.Tree, x.Res, x.Host)
+	if stands && !x.Silent(x.Designated()) {
+		x.Explained = true
+	}
+}
+
+func findPausedSync(x *Finder, member string) (found bool) {
+	if !absence.SyncPauses(x.Tree, x.Res, member) || x.Silent(member) {
+		return false
+	}
+	source := message.Of(x.Res, member)
+	cause := source.Get(x.Tree, message.KeyKeptState).Reason.Arg(message.Cause)
+	x.Add("kept-state-full", source.Link(message.KeyKeptState), "member", member, "cause", cause)
+	return true
+}
+
+// findGivenUp reports a member that is given up, or that marsd does not sync.
+func findGivenUp(x *Finder, member string) (found bool) {
+	t, r := x.Tree, x.Res
+	givenUp := schema.GivenUp(t, r, member)
+	refused := pool.ResyncRefused(t, r, member)
+	if !givenUp && !refused {
+		return false
+	}
+	replica, _ := schema.Placed.Of(r).Get(t).On(member)
+	state, _ := copyState(x.View, member, replica)
+	away := pool.Copy{State: state}.Away()
+	switch {
+	case pool.Stalled(t, r, replica): // FindCopies reports it
+	case givenUp && away:
+		addGivenUp(x, member)
+	case refused:
+		x.Add("copy-sync-refused", schema.Resyncing.Of(r, member).Path, "member", member)
+	case x.Faulty(member): // a fault has its own condition
+	case pool.Outdated(t, r, member):
+		x.Add("copy-outdated", schema.Overdue.Of(r, member).Path, "member", member)
+	default:
+		addGivenUp(x, member)
+	}
+	return true
+}
+
+// addGivenUp reports that no logs are kept for a copy. A member before version 0.5 does not know that verdict.
+func addGivenUp(x *Finder, host string) {
+	link := schema.Overdue.Of(x.Res, host).Path
+	for _, m := range x.Members {
+		if m != host && !x.Silent(m) && !buildtag.Supports(x.Tree, m, schema.HoldsMembers) {
+			x.Add("copy-holds-logs", link, "member", host, "keeper", m, "on", x.OrderingHost(x.Designated(), x.Members))
+			return
+		}
+	}
+	x.Add("copy-given-up", link, "member", host)
+}
+
+// findShorterWay advises a sync for a sound member whose missing logs overwrite the same blocks many times.
+func findShorterWay(x *Finder, member string) {
+	ways := absence.WaysOf(x.Tree, x.Res, member)
+	if !ways.SyncIsShorter() || !absence.SkipsLog(x.Tree, x.Res, member) {
+		return
+	}
+	primary := x.Designated()
+	for _, m := range []string{member, primary} {
+		if state, _ := copyState(x.View, m, schema.PlacedReplica{}); state != pool.Sound {
+			return
+		}
+	}
+	staysBehind := x.Is(schema.Protected, member) || schema.ReplayDelay.Of(x.Res, member).Get(x.Tree) > 0
+	if staysBehind || !buildtag.Has(x.Tree, member, buildtag.Level06) { // an earlier marsadm would compare everything
+		return
+	}
+	x.Add("shorter-by-sync", schema.Trailing.Of(x.Res, primary).Path, "member", member,
+		"log", wording.Bytes(ways.Log), "changed", wording.Bytes(ways.Sync))
+}

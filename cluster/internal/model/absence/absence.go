@@ -1,0 +1,98 @@
+// Package absence reads the links about members that get the changed blocks in the place of logs. DESIGN.md describes
+// the feature.
+package absence
+
+import (
+	"mars/cluster/history"
+	"mars/cluster/internal/model/buildtag"
+	"mars/cluster/internal/model/message"
+	"mars/cluster/internal/model/pool"
+	"mars/cluster/internal/model/takeover"
+	"mars/cluster/internal/model/verifystate"
+	"mars/internal/format/position"
+	"mars/internal/format/schema"
+	"mars/symlinktree"
+)
+
+const (
+	// FarBehind is the least amount of log, in bytes, for which the changed blocks are worth a look.
+	FarBehind = 8 << 20
+	// minGain is how many times larger the log has to be than a sync, which leaves the replica inconsistent meanwhile.
+	minGain = 4
+)
+
+// ResyncsByItself reports whether marsd syncs a replica that cannot follow the log any more.
+func ResyncsByItself(t schema.Getter, r symlinktree.Resource) bool {
+	return schema.AutoResync.Of(r).Get(t) || pool.Patience(t, r) > 0
+}
+
+// SyncPauses reports whether the automatic sync of a member waits for space for its kept state.
+func SyncPauses(t schema.Getter, r symlinktree.Resource, member string) bool {
+	return message.Of(r, member).Get(t, message.KeyKeptState).Text != ""
+}
+
+// Trailing returns what host has found about the members behind it. An earlier release does not maintain the link.
+func Trailing(t schema.Getter, r symlinktree.Resource, host string) schema.TrailingMembers {
+	found, exists := schema.Trailing.Of(r, host).Lookup(t)
+	if !exists || !buildtag.Has(t, host, buildtag.Level06) {
+		return schema.TrailingMembers{}
+	}
+	return found
+}
+
+// Unfetched returns the parts of the logs of the primary that a member has yet to fetch, newest first. It returns none
+// for a member outside of that history.
+func Unfetched(t history.Tree, r symlinktree.Resource, h *history.History, member, primary string) (list []history.Stretch) {
+	newest := h.Newest(primary)
+	parts, _ := h.Since(primary, newest.Log, position.Start(schema.Replay.Of(r, member).Get(t)))
+	for _, part := range parts {
+		if part.To < 0 {
+			part.To = newest.Offset
+		}
+		held, exists := takeover.Holds(t, r, h, member, part.Log)
+		part.From = max(part.From, held)
+		if exists && part.From >= part.To && part.Log != newest.Log {
+			break // a member fetches the logs in their order
+		}
+		list = append(list, part)
+	}
+	return list
+}
+
+// Ways has the bytes that cross the line on each of the two ways to catch up.
+type Ways struct{ Log, Sync int64 }
+
+// SyncIsShorter reports whether a sync saves enough to be advised.
+func (w Ways) SyncIsShorter() bool { return w.Log >= FarBehind && w.Log >= minGain*w.Sync }
+
+// WaysOf returns the ways of a member that is behind the designated primary; zero if that has not measured its changes.
+func WaysOf(t history.Tree, r symlinktree.Resource, member string) (w Ways) {
+	primary := schema.Primary.Of(r).Get(t)
+	changed, measured := Trailing(t, r, primary).Changed[member]
+	if !measured {
+		return w
+	}
+	h := history.Read(t, r)
+	if h.Relate(member, primary).Kind != history.Behind {
+		return w
+	}
+	w.Sync = changed
+	afterSync := schema.Replay.Of(r, primary).Get(t).Seq // replay begins at the start of that log
+	for _, part := range Unfetched(t, r, h, member, primary) {
+		rest := max(0, part.To-part.From)
+		w.Log += rest
+		if part.Log.Seq >= afterSync {
+			w.Sync += rest
+		}
+	}
+	return w
+}
+
+// SkipsLog reports whether a member that is invalidated now only has to catch up: it was given up, or a sync is its
+// shorter way, and verify has no doubt about its disk. Otherwise the administrator may suspect the disk itself.
+func SkipsLog(t history.Tree, r symlinktree.Resource, member string) bool {
+	if !schema.GivenUp(t, r, member) && !WaysOf(t, r, member).SyncIsShorter() {
+		return false
+	}
+	return verifystate.Verdicts(t, r, symlinktree.Members(t, r))[member].Defect.Kind == ""
+}

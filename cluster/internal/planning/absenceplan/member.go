@@ -1,0 +1,107 @@
+package absenceplan
+
+import (
+	"slices"
+
+	"mars/cluster/history"
+	"mars/cluster/internal/model/auto"
+	"mars/cluster/internal/model/diskstate"
+	"mars/cluster/internal/planning"
+	"mars/internal/format/position"
+	"mars/internal/format/schema"
+	"mars/internal/sys/lists"
+	"mars/logfile"
+)
+
+// slowLogs is by how many logs a slow member is behind the disk of this node, at least.
+const slowLogs = 2
+
+// member is another member, compared with this node.
+type member struct {
+	name  string
+	seq   int // number of the log of its position; 0: it has none
+	kind  history.Kind
+	base  logfile.Name // the first log with writes that its disk can lack; zero: unknown
+	lacks int64        // bytes of log
+
+	reachable bool
+	fetches   bool // it is reachable, and its switches let it fetch
+	absent    bool // it is silent or paused, or its disk fails
+	slow      bool
+	delayed   bool // it stays behind on purpose
+	givenUp   bool
+	needsSync bool // replay alone may not bring it up to date
+}
+
+// mayNeedSync includes a detached member: during invalidate its new position can arrive before its other links.
+func (m member) mayNeedSync() bool { return m.needsSync || m.absent }
+
+func names(list []member) []string { return lists.Map(list, func(m member) string { return m.name }) }
+
+func otherMembers(d *planning.Decision) (list []member) {
+	for _, name := range d.Members {
+		if name != d.Facts.Node {
+			list = append(list, describe(d, name))
+		}
+	}
+	return list
+}
+
+func describe(d *planning.Decision, name string) member {
+	t, r := d.Tree, d.Res
+	in := planning.ReadIntent(t, r, name)
+	relation := d.History.Relate(name, d.Facts.Node)
+	m := member{
+		name:      name,
+		seq:       in.Pos.Seq,
+		kind:      relation.Kind,
+		lacks:     relation.ExtraB,
+		reachable: d.Facts.Alive[name],
+		slow:      in.PosOK && d.Intent.Pos.Seq-in.Pos.Seq >= slowLogs,
+		delayed:   schema.ReplayDelay.Of(r, name).Get(t) > 0,
+		givenUp:   schema.GivenUp(t, r, name),
+	}
+	m.fetches = m.reachable && in.Attach && schema.Connect.Of(r, name).Get(t)
+	replays := schema.AllowReplay.Of(r, name).Get(t) && !diskstate.Fails(t, r, name)
+	m.absent = !m.fetches || !replays
+	if !relation.Common.Log.IsZero() {
+		m.base = relation.Common.Log
+		if in.Pos.Seq < m.base.Seq { // a former primary has logs that its disk lacks
+			m.base = position.Log(in.Pos)
+		}
+	}
+	inLine := m.kind == history.Equal || m.kind == history.Behind || m.kind == history.Ahead
+	m.needsSync = !inLine || !in.Consistent() || schema.Resync.Of(r, name).Get(t) != ""
+	return m
+}
+
+// isIndispensable reports whether a member keeps its logs even at the price of emergency mode.
+func (p *planner) isIndispensable(m member) bool {
+	serves := m.name == p.Primary || (m.reachable && p.IsPrimary(m.name))
+	return serves || p.isStandby(m) || p.flushNeeds(m)
+}
+
+func (p *planner) isStandby(m member) bool {
+	role := p.Parts.Failover
+	return role != nil && slices.Contains(auto.Names(role.Record.Standbys), m.name)
+}
+
+// flushNeeds reports whether too few secondaries could confirm a FLUSH without a member.
+func (p *planner) flushNeeds(m member) bool {
+	limits := auto.Limits(p.Tree, p.Res)
+	needed := limits.Sync
+	if auto.Enabled(p.Tree, p.Res) { // the primary drops standbys down to that number
+		needed = limits.MinCopies - 1
+	}
+	if p.Primary != p.Facts.Node {
+		needed-- // this node confirms
+	}
+	confirming := lists.Filter(p.others, func(other member) bool {
+		isFurtherSecondary := other.name != m.name && other.name != p.Primary
+		confirms := other.fetches && !other.givenUp && !other.needsSync
+		// Of two members that could stand in for each other, only the one that is further behind can go.
+		standsIn := !m.fetches || m.needsSync || other.seq > m.seq
+		return isFurtherSecondary && confirms && standsIn
+	})
+	return len(confirming) < needed
+}

@@ -1,0 +1,171 @@
+// Package absenceplan decides when the record of changed blocks takes the place of the logs that a member lacks. Package
+// recorder collects its facts and executes its actions. The design is in model/absence.
+package absenceplan
+
+import (
+	"fmt"
+	"slices"
+
+	"mars/cluster/history"
+	"mars/cluster/internal/model/absence"
+	"mars/cluster/internal/model/pool"
+	"mars/cluster/internal/planning"
+	"mars/internal/format/schema"
+	"mars/internal/sys/lists"
+	"mars/logfile"
+)
+
+// The actions. None of them is a transition: clients, replay and rotation go on.
+type (
+	// Record extends the record to the writes of all logs from one on, and keeps it up to date.
+	Record struct{ From logfile.Name }
+	// EndRecord ends the exact record, which no member needs any more.
+	EndRecord struct{}
+	// Measure finds how many bytes have changed since the logs with these numbers, by member.
+	Measure map[string]int
+	// Judge publishes the verdict on a member. The zero value deletes it.
+	Judge struct {
+		Member  string
+		Verdict schema.OverdueCopy
+	}
+	// Watch names the members that are far behind. A plan without it names none.
+	Watch struct {
+		planning.Routine
+		Trailing []string // the record is kept for them
+		Skipping []string // they can be reached, and a sync is their only or their shorter way
+		Report   schema.TrailingMembers
+	}
+)
+
+func (a Record) String() string  { return "record changes from " + a.From.String() }
+func (EndRecord) String() string { return "end the record of changes" }
+func (Measure) String() string   { return "measure changes" }
+func (a Watch) String() string {
+	return fmt.Sprintf("watch %v crowding=%v", a.Trailing, a.Report.Crowding)
+}
+func (a Judge) String() string {
+	return fmt.Sprintf("judge %s given-up=%t outdated=%t", a.Member, a.Verdict.GivenUp, a.Verdict.Outdated)
+}
+
+// planner has what one plan knows.
+type planner struct {
+	*planning.Decision
+	record *planning.AbsenceFacts
+	others []member
+	leads  bool // this node is actual and designated primary
+}
+
+// newPlanner returns nil for a node that has no open replica, or does not know the other members yet.
+func newPlanner(d *planning.Decision) *planner {
+	if d.Parts.Absence == nil || d.Facts.Closing || !d.Facts.Heard || !d.Intent.Member || !d.Intent.PosOK {
+		return nil
+	}
+	return &planner{
+		Decision: d,
+		record:   d.Parts.Absence,
+		others:   otherMembers(d),
+		leads:    d.Facts.Mode == planning.ModeLogging && d.Primary == d.Facts.Node,
+	}
+}
+
+// Plan keeps the record for the members that are far behind, and gives their logs up when space runs out.
+func Plan(d *planning.Decision) {
+	p := newPlanner(d)
+	if p == nil {
+		return
+	}
+	crowding := p.crowding()
+	trailing := lists.Filter(p.others, func(m member) bool { return slices.Contains(crowding, m) || p.trails(m) })
+	p.steerRecord(trailing)
+	ready := lists.Filter(crowding, p.isRecorded)
+	watch := Watch{Trailing: names(trailing)}
+	if p.leads {
+		p.judge(ready)
+		watch.Report.Changed = p.measure(trailing)
+		watch.Skipping = names(lists.Filter(p.others, func(m member) bool { return p.skips(m, watch.Report) }))
+	} else {
+		watch.Report.Crowding = names(ready)
+	}
+	if len(watch.Trailing) > 0 || len(watch.Skipping) > 0 {
+		d.Emit(watch)
+	}
+}
+
+// trails reports whether the record is kept for a member. That begins long before space runs out, because it has to read
+// the logs that the member lacks.
+func (p *planner) trails(m member) bool {
+	if m.givenUp {
+		return true
+	}
+	lacksMuch := m.lacks > 0 && m.lacks >= min(absence.FarBehind, p.Facts.Space.Free/2)
+	fallsBack := m.slow && !m.delayed
+	return lacksMuch && (m.absent || fallsBack || slices.Contains(p.record.Trailing, m.name))
+}
+
+// steerRecord extends the record to the member that is furthest behind, or ends it.
+func (p *planner) steerRecord(trailing []member) {
+	if p.record.Working {
+		return
+	}
+	if lacking := lists.Filter(trailing, p.awaitsRecord); len(lacking) > 0 {
+		last := slices.MinFunc(lacking, func(a, b member) int { return a.base.Compare(b.base) })
+		p.Emit(Record{From: last.base})
+		return
+	}
+	needed := len(trailing) > 0 || slices.ContainsFunc(p.others, member.mayNeedSync)
+	inGap := p.Facts.LogState == planning.LogBypassed || p.Parts.Step.Bypasses
+	if p.record.GranulesFrom > 0 && !needed && !inGap {
+		p.Emit(EndRecord{})
+	}
+}
+
+// covers reports whether a record that begins with the log of that number has all writes that a member lacks.
+func covers(from int, m member) bool { return 0 < from && from <= m.base.Seq }
+
+// awaitsRecord reports whether the exact record has yet to be extended to a member. That is impossible if this disk
+// was copied after the member had stopped: its sync then compares everything.
+func (p *planner) awaitsRecord(m member) bool {
+	return covers(p.record.RegionsFrom, m) && !covers(p.record.GranulesFrom, m)
+}
+
+// isRecorded reports whether the logs of a member can add nothing to the record. After a failure it has whole regions.
+func (p *planner) isRecorded(m member) bool { return !p.awaitsRecord(m) || p.record.Failed }
+
+// measure returns the known amounts of change for the members that have the choice between the log and a sync, and
+// renews them.
+func (p *planner) measure(trailing []member) map[string]int64 {
+	wanted := Measure{}
+	known := map[string]int64{}
+	for _, m := range trailing {
+		hasChoice := m.reachable && !m.needsSync && !m.givenUp
+		if !hasChoice || !covers(p.record.GranulesFrom, m) {
+			continue
+		}
+		wanted[m.name] = m.base.Seq
+		if bytes, ok := p.record.Changed[m.name]; ok {
+			known[m.name] = bytes
+		}
+	}
+	due := len(known) < len(wanted) || (len(wanted) > 0 && p.record.MeasureDue)
+	if due && !p.record.Working && !planning.Plans[Record](p.Decision) {
+		p.Emit(wanted)
+	}
+	return known
+}
+
+// skips reports whether a member can begin a sync now, in the place of the logs that it lacks.
+func (p *planner) skips(m member, found schema.TrailingMembers) bool {
+	changed, measured := found.Changed[m.name]
+	shorter := measured && absence.Ways{Log: m.lacks, Sync: changed}.SyncIsShorter()
+	cannotReplay := m.kind == history.BeforeGap || pool.Outdated(p.Tree, p.Res, m.name)
+	return shorter || (cannotReplay && !m.absent)
+}
+
+// minSkipped is the length, in bytes, from which on it pays to end a log before a sync.
+const minSkipped = 1 << 20
+
+// WantsRotation reports whether a primary has to begin a log for a sync, after which the member replays that whole log.
+func WantsRotation(d *planning.Decision) bool {
+	record := d.Parts.Absence
+	return record != nil && record.Skipped.Log == d.Facts.Current && record.Skipped.Offset >= minSkipped
+}

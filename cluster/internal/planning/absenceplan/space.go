@@ -1,0 +1,139 @@
+package absenceplan
+
+import (
+	"math"
+	"slices"
+
+	"mars/cluster/history"
+	"mars/cluster/internal/model/absence"
+	"mars/cluster/internal/model/buildtag"
+	"mars/cluster/space"
+	"mars/internal/format/schema"
+	"mars/internal/sys/lists"
+	"mars/symlinktree"
+)
+
+// The logs of a member are a cause of a shortage only if they take a part of the space.
+const (
+	smallPart = 50 // a fiftieth
+	largePart = 4  // a quarter
+)
+
+// maxMargin limits the space, in bytes, that stays free for a sudden burst if members return by themselves.
+const maxMargin = 256 << 20
+
+// crowding returns the members whose logs have to give way now. Slow ones follow when no absent one is left.
+func (p *planner) crowding() []member {
+	_, isFilled := schema.CloneOf(p.Tree, p.Res) // a clone or a restore waits for space
+	if !p.Facts.Space.Allowed || isFilled {
+		return nil
+	}
+	candidates := lists.Filter(p.others, func(m member) bool {
+		return (m.absent || m.slow) && !m.givenUp && !p.isIndispensable(m)
+	})
+	absent := lists.Filter(candidates, func(m member) bool { return m.absent })
+	crowds := func(m member) bool { return p.crowdsSecondary(m) || p.crowdsThisNode(m, candidates) }
+	if list := lists.Filter(absent, crowds); len(list) > 0 {
+		return list
+	}
+	return lists.Filter(candidates, crowds)
+}
+
+// crowdsThisNode reports whether this node needs the space of the logs that it keeps for one of the candidates.
+func (p *planner) crowdsThisNode(m member, candidates []member) bool {
+	if !p.isShort() {
+		return false
+	}
+	kept := p.keptFor(m, candidates)
+	switch {
+	case !m.absent:
+		return p.isUsedUp() && kept > p.share()/largePart
+	case p.isUsedUp() || absence.ResyncsByItself(p.Tree, p.Res):
+		return kept > p.share()/smallPart
+	}
+	// A past can keep the space short for ever. It shrinks for a brief absence, so that the member needs no command.
+	return kept > p.record.Total/largePart
+}
+
+// isShort reports whether the free space has reached the reserves, or will do so within seconds.
+func (p *planner) isShort() bool {
+	sp, total := p.Facts.Space, p.record.Total
+	margin := min(p.record.Fall, total/4)
+	if absence.ResyncsByItself(p.Tree, p.Res) {
+		margin = max(min(p.record.Fall, total/2), min(maxMargin, total/4))
+	}
+	return sp.Level >= space.LevelWarn || sp.Near || sp.Emergency || sp.Free-margin < max(p.record.Reserve, p.limitBytes())
+}
+
+// isUsedUp reports whether fetching or logging is about to stop. Snapshots alone do not take that much space.
+func (p *planner) isUsedUp() bool {
+	sp := p.Facts.Space
+	margin := min(p.record.Fall, p.record.Total/8)
+	return sp.Level >= space.LevelPurge || sp.Emergency || sp.Free-margin < max(p.record.StopReserve, p.limitBytes())
+}
+
+// limitBytes returns the free space that is one percent above the emergency limit of the resource; 0 if it has none.
+func (p *planner) limitBytes() int64 {
+	limit := p.Facts.Space.Limit
+	if limit == 0 {
+		return 0
+	}
+	return p.record.Reserve + (p.record.Total-p.record.Reserve)/100*(limit+1)
+}
+
+// share returns the bytes of the file system for each resource of this node.
+func (p *planner) share() int64 {
+	stored := lists.Filter(symlinktree.Resources(p.Tree), func(r symlinktree.Resource) bool {
+		return schema.Disk.Of(r, p.Facts.Node).Exists(p.Tree)
+	})
+	return p.record.Total / int64(max(1, len(stored)))
+}
+
+// keptFor returns the bytes of the logs here that a member needs, and otherwise only candidates.
+func (p *planner) keptFor(m member, candidates []member) (bytes int64) {
+	own := history.Needs{Known: true}
+	others := history.Needs{Known: true}
+	for _, need := range p.needs() {
+		if need.Member == m.name {
+			own.List = append(own.List, need)
+		} else if !slices.Contains(names(candidates), need.Member) {
+			others.List = append(others.List, need)
+		}
+	}
+	for _, log := range p.Facts.Logs {
+		seq := log.Name.Seq
+		if seq < p.Intent.Pos.Seq && own.Has(seq) && !others.Has(seq) {
+			bytes += log.Size
+		}
+	}
+	return bytes
+}
+
+// needs returns which logs the members need. One that has fallen silent without a position needs all of them.
+func (p *planner) needs() []history.Need {
+	list := p.History.Needs().List // empty while a member has no position
+	for _, m := range p.others {
+		if m.seq == 0 && !m.reachable && !m.givenUp {
+			list = append(list, history.Need{Member: m.name, To: math.MaxInt})
+		}
+	}
+	return list
+}
+
+// crowdsSecondary reports whether this primary knows a running secondary that lacks the space for the logs of a member.
+func (p *planner) crowdsSecondary(m member) bool {
+	return p.leads && slices.ContainsFunc(p.others, func(keeper member) bool {
+		if keeper.absent || keeper.givenUp || keeper.seq <= m.seq {
+			return false
+		}
+		if buildtag.Has(p.Tree, keeper.name, buildtag.Level06) {
+			return slices.Contains(absence.Trailing(p.Tree, p.Res, keeper.name).Crowding, m.name)
+		}
+		// Version 0.5 obeys the verdict, but does not ask for it.
+		level := schema.SpaceLevel.Of(keeper.name).Get(p.Tree)
+		obeys := buildtag.Supports(p.Tree, keeper.name, schema.HoldsMembers)
+		early := m.absent && absence.ResyncsByItself(p.Tree, p.Res)
+		isShort := level >= space.LevelPurge || (level >= space.LevelWarn && early)
+		return obeys && isShort && keeper.seq-m.seq >= slowLogs
+	})
+}

@@ -1,0 +1,67 @@
+package absenceplan
+
+import (
+	"slices"
+
+	"mars/cluster/history"
+	"mars/cluster/internal/model/absence"
+	"mars/internal/format/schema"
+)
+
+// judge gives members up, and follows those that a primary has given up for space. The verdicts on replaced copies
+// belong to the agent of the pools.
+func (p *planner) judge(crowding []member) {
+	for _, m := range p.others {
+		old := schema.Overdue.Of(p.Res, m.name).Get(p.Tree)
+		next := old
+		switch {
+		case slices.Contains(crowding, m):
+			next = givenUp(m)
+			next.Stalled = old.Stalled
+		case old.ForSpace:
+			next = p.review(m, old)
+		}
+		if next != old {
+			p.Emit(Judge{Member: m.name, Verdict: next})
+		}
+	}
+	if schema.Overdue.Of(p.Res, p.Facts.Node).Get(p.Tree).ForSpace {
+		p.Emit(Judge{Member: p.Facts.Node}) // it has taken over by force
+	}
+}
+
+func givenUp(m member) schema.OverdueCopy {
+	return schema.OverdueCopy{ForSpace: true, GivenUp: true, Log: m.seq}
+}
+
+// review returns the next verdict on a member that was given up. A verdict lapses when the member moves to another log,
+// but the link stays until the member is known to get all further logs.
+func (p *planner) review(m member, old schema.OverdueCopy) schema.OverdueCopy {
+	// A member that begins a sync looks for a log that still exists, so the later ones must not go meanwhile.
+	beginsSync := m.reachable && schema.SyncStatus.Of(p.Res, m.name).Get(p.Tree) == 0
+	switch {
+	case m.givenUp && old.Outdated:
+		return old
+	case !beginsSync && p.lacksDeletedLog(m):
+		next := givenUp(m)
+		next.Outdated = true
+		next.Stalled = old.Stalled
+		return next
+	case m.givenUp && !p.isIndispensable(m):
+		return old
+	case m.mayNeedSync() || m.seq < p.Intent.Pos.Seq:
+		return schema.OverdueCopy{ForSpace: true, Stalled: old.Stalled}
+	}
+	return schema.OverdueCopy{Stalled: old.Stalled}
+}
+
+// lacksDeletedLog reports whether a member has yet to fetch a log that this primary does not have any more.
+func (p *planner) lacksDeletedLog(m member) bool {
+	if len(p.Facts.Logs) == 0 {
+		return false // the directory could not be listed
+	}
+	return slices.ContainsFunc(absence.Unfetched(p.Tree, p.Res, p.History, m.name, p.Facts.Node), func(part history.Stretch) bool {
+		_, here := p.Facts.FindLog(part.Log)
+		return !here && part.Log.Seq < p.Intent.Pos.Seq
+	})
+}

@@ -1,0 +1,113 @@
+package plan
+
+import (
+	"fmt"
+	"maps"
+	"strings"
+	"testing"
+
+	"mars/cluster/internal/planning"
+	"mars/cluster/internal/planning/absenceplan"
+	"mars/cluster/space"
+	"mars/internal/format/schema"
+	"mars/internal/sys/lists"
+)
+
+// farBehind returns the links and the facts of a primary b in the fifth of its logs of 10 MiB. a has kept up, and the
+// silent c stands in the first one. The record covers c, and half of 100 MiB is free.
+func farBehind() (map[string]string, Facts) {
+	const logSize = 10 << 20
+	links := with(base, "primary", "b", "actual-a/is-primary", "0", "actual-b/is-primary", "1",
+		"replay-a", "log-000000005-b,0,0", "replay-b", "log-000000005-b,0,0", "replay-c", "log-000000001-b,0,0",
+		"version-000000001-c", version(1, "b", 0, ""))
+	for _, m := range []string{"a", "c"} {
+		links["syncstatus-"+m] = "4096"
+		for _, name := range []string{"attach", "connect", "sync", "allow-replay"} {
+			links["todo-"+m+"/"+name] = "1"
+		}
+	}
+	f := Facts{Node: "b", Mode: ModeLogging, Heard: true, Current: log(5, "b"), Alive: map[string]bool{"a": true},
+		Space: space.State{Allowed: true, Free: 50 << 20}}
+	link := ""
+	for seq := 1; seq <= 5; seq++ {
+		link = version(seq, "b", logSize, link)
+		links[fmt.Sprintf("version-%09d-a", seq)] = link
+		links[fmt.Sprintf("version-%09d-b", seq)] = link
+		f.Logs = append(f.Logs, LogFact{Name: log(seq, "b"), Size: logSize})
+	}
+	planning.PartsOf(&f).Absence = &planning.AbsenceFacts{RegionsFrom: 1, GranulesFrom: 1, Total: 100 << 20, Reserve: 4 << 20}
+	return links, f
+}
+
+func TestAbsence(t *testing.T) {
+	const (
+		watches = "watch [c] crowding=[]"
+		records = "record changes from log-000000001-b; "
+		givesUp = "judge c given-up=true outdated=false; " + watches
+		acquits = "judge c given-up=false outdated=false"
+	)
+	tree := func(pairs ...string) map[string]string { return with(map[string]string{}, pairs...) }
+	record := func(f *Facts) *planning.AbsenceFacts { return planning.PartsOf(f).Absence }
+	unrecorded := func(f *Facts) { record(f).GranulesFrom = 0 }
+	short := func(f *Facts) { f.Space.Level = space.LevelWarn }
+	usedUp := func(f *Facts) { f.Space.Level = space.LevelPurge }
+	fifthLeft := func(f *Facts) { f.Space.Free = 20 << 20 }
+	larger := func(f *Facts) { record(f).Total = 1 << 30 }
+	deleted := func(f *Facts) { f.Logs = f.Logs[4:] }
+	answers := func(f *Facts) {
+		f.Alive["c"] = true
+		record(f).Changed = map[string]int64{"c": 1 << 20}
+	}
+	standby := func(f *Facts) {
+		planning.PartsOf(f).Failover = &planning.FailoverFacts{Record: schema.RoleRecord{Standbys: []schema.Standby{{Node: "c"}}}}
+	}
+	givenUp := tree("defaults/overdue-c", `{"given_up":true,"log":1,"for_space":true}`)
+	links, _ := farBehind()
+	returned := with(givenUp, "replay-c", "log-000000005-b,0,0", "version-000000005-c", links["version-000000005-b"])
+	tagOfA := schema.Buildtag.Of("a").Path
+	asks := tree("../"+tagOfA, "x", "actual-a/trailing", `{"crowding":["c"]}`)
+	levelOfA, level := schema.Capability.Of("a").To(schema.Capable{Level: 6, Tag: "x"})
+
+	for _, r := range []row{
+		{"the record begins early", nil, unrecorded, records + watches},
+		{"there is space", nil, fifthLeft, watches},
+		{"space is short", nil, short, givesUp},
+		{"it falls fast", nil, all(fifthLeft, func(f *Facts) { record(f).Fall = 20 << 20 }), givesUp},
+		{"members return by themselves", tree("defaults/auto-resync", "1"), fifthLeft, givesUp},
+		{"the record comes first", nil, all(short, unrecorded), records + watches},
+		{"it has failed", nil, all(short, unrecorded, func(f *Facts) { record(f).Failed = true }), records + givesUp},
+		{"this disk is younger", nil, all(short, unrecorded, func(f *Facts) { record(f).RegionsFrom = 3 }), givesUp},
+		{"other files take the space", nil, all(usedUp, func(f *Facts) { record(f).Total = 100 << 30 }), watches},
+		{"a past takes the space", nil, all(short, larger), watches},
+		{"it has given that back", nil, all(usedUp, larger), givesUp},
+		{"near the emergency limit", nil, func(f *Facts) { f.Space.Limit = 47 }, givesUp},
+		{"no emergency mode", nil, all(usedUp, func(f *Facts) { f.Space.Allowed = false }), watches},
+		{"a standby", nil, all(usedUp, standby), watches},
+		{"a FLUSH needs it", tree("sync-mode", "sync,2"), usedUp, watches},
+		{"another member confirms", tree("sync-mode", "sync,1"), short, givesUp},
+		{"paused", tree("todo-c/allow-replay", "0"), all(answers, short), givesUp},
+		{"slow", nil, all(answers, short), watches},
+		{"hopelessly slow", nil, all(answers, usedUp), givesUp},
+		{"its changes are measured", nil, func(f *Facts) { f.Alive["c"] = true }, "measure changes; " + watches},
+		{"a secondary only asks", tree("primary", "a"), short, "watch [c] crowding=[c]"},
+		{"also during its sync", tree("primary", "a", "syncstatus-b", "0"), short, "watch [c] crowding=[c]"},
+		{"a secondary has asked", with(asks, "../"+levelOfA, level), all(), givesUp},
+		{"it has gone back to 0.5 since", asks, all(), watches},
+		{"the verdict stays", givenUp, all(), watches},
+		{"the logs are deleted", givenUp, deleted, "judge c given-up=true outdated=true; " + watches},
+		{"its new position arrives first", with(returned, "todo-c/attach", "0"), all(answers, deleted), acquits},
+		{"its sync runs", with(returned, "syncstatus-c", "0"), all(answers, deleted), acquits},
+		{"it has returned", returned, all(answers, deleted), "end the record of changes; " + acquits},
+	} {
+		t.Run(r.name, func(t *testing.T) {
+			links, f := farBehind()
+			maps.Copy(links, r.tree)
+			r.facts(&f)
+			d := newDecision(snapshot(t, links), "r0", f)
+			absenceplan.Plan(d.Decision)
+			if got := strings.Join(lists.Map(d.Actions, Action.String), "; "); got != r.want {
+				t.Errorf("\n got %s\nwant %s", got, r.want)
+			}
+		})
+	}
+}

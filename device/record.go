@@ -1,0 +1,54 @@
+package device
+
+import (
+	"context"
+
+	"mars/device/internal/disk"
+	"mars/logfile"
+)
+
+// These methods of EngineSpace keep the record of changed blocks, which takes the place of logs that a member lacks.
+
+// Recorded returns the numbers of the first logs from which on all writes are recorded in regions, and in granules. It
+// returns 0 for a record that is not in use. It does not block.
+func (b backend) Recorded() (regions, granules int) { return disk.Coverage(b.cfg.Written) }
+
+// RecordFrom records the writes of the logs from number first on in granules, durably, and all further writes until
+// ForgetGaps. logsUpTo returns these logs of the history, newest first. A log that is gone counts in whole regions.
+func (b backend) RecordFrom(ctx context.Context, first int, logsUpTo func(last logfile.Name) ([]LogPart, error)) error {
+	b.recording.Lock()
+	defer b.recording.Unlock()
+	if b.ctx.Err() != nil {
+		return context.Cause(b.ctx)
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	defer context.AfterFunc(b.ctx, cancel)()
+	return disk.ExtendBitmap(b.cfg.Written, first, func(m *DirtyBitmap, covered int) error {
+		end := b.idx.End() // writeback has not begun with a later record
+		logs, err := logsUpTo(end.Log)
+		if err != nil {
+			return err
+		}
+		var parts []LogPart
+		for _, log := range logs {
+			if log.Name == end.Log {
+				log.To = end.Offset
+			}
+			if log.Name.Seq < covered {
+				parts = append(parts, LogPart{Name: log.Name, To: log.To})
+			}
+		}
+		applied, _ := b.wb.Position()
+		return scanParts(ctx, b.cfg.Chain, b.cfg.Written, applied.Log.Seq, b.diskWriter.AddBypassed, m, parts)
+	})
+}
+
+// RecordedBytes returns how many bytes of the disk the logs from number first on can have changed.
+func (b backend) RecordedBytes(first int) (int64, error) {
+	m := NewDirtyBitmap(b.Engine.Size(), b.cfg.FullSync.Fine)
+	if err := disk.AddSince(b.cfg.Written, disk.InLog, first, m); err != nil {
+		return 0, err
+	}
+	return m.Bytes(), nil
+}

@@ -1,0 +1,19 @@
+package schema
+
+// The absence of a member, and its return. The verdict of the primary is Overdue.
+var (
+	AutoResync = ofResource("resource-R/defaults/auto-resync", onOff, by("set-auto-resync"), Ours,
+		"1: a member that cannot follow the log any more syncs by itself ([ABSENCE](../operate/ABSENCE.md)); since version 0.6")
+	Trailing = ofMember("resource-R/actual-H/trailing", jsonType[TrailingMembers]("JSON object"), marsd, Ours,
+		"what H has found about the members that are far behind it; since version 0.6")
+	SpareKeptState = ofMember("resource-R/todo-H/spare-kept-state", onOff, marsdAnd("invalidate, resume-sync"), Ours,
+		"1: marsd has begun the last sync of H by itself, so that pauses before it would lose its kept state; since version 0.6")
+)
+
+// TrailingMembers is what a member publishes about those that are far behind it.
+type TrailingMembers struct {
+	// Crowding has the members whose logs take space that this secondary needs. It asks the primary to give them up.
+	Crowding []string `json:"crowding,omitempty"`
+	// Changed has about the bytes that this primary has changed since the position of a member.
+	Changed map[string]int64 `json:"changed,omitempty"`
+}
