@@ -46,6 +46,7 @@ func (w *worker) openSnapshots(left map[schema.SnapshotPart]snapshots.Leftover) 
 		Store: w.snapshots.Store, Now: n.cfg.Now, Peer: n.peers.Client, Alive: n.peers.Alive, BeforeRewind: w.clients.NewEpoch,
 		Room: w.snapshots.CheckRoom, ReadRate: n.verifiers.Share, Poll: n.cfg.Scan, Patience: pastPatienceScans * n.cfg.Scan,
 		Transfers: n.transfers, LogsShort: w.logsShort, Ends: w.Closing.Load, ListenFeed: w.listenFeed, Fenced: w.Guard.Fenced,
+		AwaitStandbys: w.Guard.AwaitConfirmed,
 		Other: func(r symlinktree.Resource) *past.Past {
 			if other := n.worker(r); other != nil && other.Engine() != nil {
 				return other.past

@@ -10,6 +10,8 @@ import (
 	"sync"
 
 	"github.com/pierrec/lz4/v4"
+
+	"mars/internal/sys/arrival"
 )
 
 // A frame is a header of 32 bytes and a payload of 0 to MaxFrame bytes, little
@@ -86,6 +88,7 @@ type frameReader struct {
 	decoder  *decoder   // nil: there is no zstd stream
 	hdr      [frameHeader]byte
 	buf      *[]byte
+	arrived  arrival.Observer
 }
 
 // next returns a frame with its content decompressed. It returns io.EOF only between frames, ErrTruncated if the stream
@@ -124,7 +127,7 @@ func (fr *frameReader) next() (frame, error) {
 	if size > 0 {
 		fr.buf = getBuffer(int(size))
 		f.payload = (*fr.buf)[:size]
-		if _, err := io.ReadFull(fr.r, f.payload); err != nil {
+		if err := fr.arrived.Fill(fr.r, f.payload, f.offset); err != nil {
 			return frame{}, truncated(err, fmt.Sprintf("in a frame of %d bytes", size))
 		}
 	}

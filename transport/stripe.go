@@ -8,6 +8,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"mars/internal/sys/arrival"
 )
 
 // On a line with a long round trip, one TCP connection is limited by its window and slow after a lost packet. So a
@@ -179,7 +181,7 @@ func (p *Peer) subscribe(ctx context.Context, e Error, part stripe) (*exchange, 
 		return nil, nil, err
 	}
 	x.setReadTimeout(silentHeartbeats * p.cfg.HeartbeatInterval)
-	return x, &frameReader{r: x.Body, decoders: decoders}, nil
+	return x, &frameReader{r: x.Body, decoders: decoders, arrived: arrival.ObserverOf(ctx)}, nil
 }
 
 // nextLog returns the next frame of a logfile.

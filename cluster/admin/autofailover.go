@@ -18,6 +18,10 @@ type AutoFailoverOptions struct {
 	After     *time.Duration // silence of the primary before a takeover; at first five seconds
 	To        []string       // the members that may take over; empty, but not nil: all
 	MinCopies *int           // in mode sync a FLUSH waits for so many copies, with that of the primary; at first 1
+
+	// DropAfter is the silence of a standby, or its standstill in mode sync, before the primary drops it. At first it is
+	// zero, which stands for two fifths of After.
+	DropAfter *time.Duration
 }
 
 // SetAutoFailover sets whether a standby takes over from a failed primary. The cluster needs voters. It waits until a
@@ -28,6 +32,8 @@ func (c *Client) SetAutoFailover(ctx context.Context, res string, o AutoFailover
 		if err != nil {
 			return err
 		}
-		return autoops.SetAutoFailover(ctx, s, rules.FailoverChange{Switch: sw, MaxLoss: o.MaxLoss, After: o.After, To: o.To, MinCopies: o.MinCopies})
+		return autoops.SetAutoFailover(ctx, s, rules.FailoverChange{
+			Switch: sw, MaxLoss: o.MaxLoss, After: o.After, DropAfter: o.DropAfter, To: o.To, MinCopies: o.MinCopies,
+		})
 	})
 }

@@ -122,7 +122,7 @@ func (f *fetcher) Start(what plan.FetchFact) {
 		var watch sync.WaitGroup
 		watch.Go(func() { f.watch(ctx, j, limit) })
 		watch.Go(func() { f.reportProgress(ctx, j) })
-		err := f.copyLog(ctx, client, chain, j)
+		err := f.copyLog(f.observeArrivals(ctx, what.Log), client, chain, j)
 		if err == nil {
 			f.reportEnd(ctx, j)
 		}

@@ -24,7 +24,7 @@ type Summary struct {
 	Pools     []PoolReport      `json:"pools,omitempty"`
 	Voters    *VotersReport     `json:"voters,omitempty"`
 	Resources []ResourceSummary `json:"resources"`
-	Notes     []string          `json:"notes,omitempty"` // about the rights of nodes; they are no problems
+	Notes     []string          `json:"notes,omitempty"` // about the rights of nodes, and missing users; they are no problems
 
 	BackupNodes map[string][]string `json:"backup_nodes,omitempty"` // by node: the resources that it may store
 	LastCopies  map[string][]string `json:"last_copies,omitempty"`  // by node: the deleted resources that it protects
@@ -217,6 +217,7 @@ func (c *Context) Summary(resources []string) *Summary {
 		found = append(found, list...)
 	}
 	s.addKeepers(c)
+	s.noteMissingUsers()
 	s.Voters = finding.Voters(c.view())
 	own := s.addNodes(c, found)
 	found = append(own, Besides(own, found)...)
@@ -227,6 +228,19 @@ func (c *Context) Summary(resources []string) *Summary {
 		s.Level = s.Problems[0].Level
 	}
 	return s
+}
+
+// noteMissingUsers adds a note if applications have not followed a takeover.
+func (s *Summary) noteMissingUsers() {
+	var resources []string
+	for _, r := range s.Resources {
+		if r.AutoFailover != nil && r.AutoFailover.UserMissing {
+			resources = append(resources, r.Resource)
+		}
+	}
+	if len(resources) > 0 {
+		s.Notes = append(s.Notes, finding.MissingUserNote(resources))
+	}
 }
 
 // Causes removes findings that only say that a replica is behind, if there are other problems. Those of verify, of archives,

@@ -7,7 +7,9 @@ defaults:                        # for the resources below, and for each later o
   copies: 2
   spread: site                   # each copy at another site
   replace-after: 1h              # a copy that stays away gets a successor
-  auto-failover: {max-loss: 5s}  # a takeover loses the writes of at most this span
+  # A takeover begins after a silence that outlasts the stalls of a long line,
+  # and loses the writes of at most max-loss.
+  auto-failover: {max-loss: 30s, after: 30s}
   verify-interval: 7d
   retention: 24h
   archive: {target: offsite, keep: 30d}
@@ -20,4 +22,4 @@ resources:
   #   volumes: {index: 20G}
   #   copies: 3
   #   sync-mode: sync 1          # a takeover loses no flushed write
-  #   auto-failover: on
+  #   auto-failover: {after: 30s}

@@ -22,6 +22,8 @@ var AutoFailoverConditions = []Row{
 	{"failover-paused", Warning, "", "marsd has paused automatic failover after three takeovers within an hour",
 		"nothing fails over. Before the action, remove the cause that marsadm history {res} shows", "marsadm set-auto-failover {res} on", "{host}"},
 	{"failed-over", Info, "", "{age} ago {event}", "{saved}", "", ""},
+	{"user-missing", Info, "", "the device had a user before {member} took over, and has none now",
+		"a takeover starts an application only if that follows the role. Otherwise start it on {member}", "", ""},
 	{"split-brain-rejoins", Warning, "", "{member} has writes that an automatic takeover has lost",
 		"marsd saves them, and rejoins {primary} without a command", "marsadm view --watch {res}", "{member}"},
 }
@@ -83,5 +85,8 @@ func FindTakeovers(x *Finder, r *FailoverReport) {
 	}
 	for _, t := range r.Notable() {
 		x.Add("failed-over", "", "age", wording.RoughSpan(t.Age), "event", t.Event(), "saved", t.savedText())
+	}
+	if r.UserMissing {
+		x.Add("user-missing", "", "member", r.Holder)
 	}
 }

@@ -24,7 +24,9 @@ type FailoverReport struct {
 	MaxLoss   float64           `json:"max_loss_seconds"` // 0 in mode sync
 	Takeovers []TakeoverReport  `json:"takeovers"`        // the last automatic ones, oldest first
 
-	VotersDelay float64 `json:"voters_delay_seconds,omitempty"` // that slow disks of the voters add to After
+	VotersDelay    float64 `json:"voters_delay_seconds,omitempty"` // that slow disks of the voters add to After
+	NoStandbyShare float64 `json:"no_standby_day_ratio"`           // the share of the last day without a standby, from 0 to 1
+	UserMissing    bool    `json:"user_missing,omitempty"`         // the device had a user before the takeover of Holder, and has none now
 }
 
 // AutoFailover returns nil for a resource without automatic failover.
@@ -41,7 +43,9 @@ func AutoFailover(v *View, members []string) *FailoverReport {
 		r.Holder, limits = record.Holder, record.Limits
 		r.Fenced = !v.Silent(r.Holder) && schema.FailoverState.Of(v.Res, r.Holder).Get(v.Tree).Fenced
 		r.addMembers(v, record, members)
+		r.UserMissing = lacksFormerUser(v, record)
 	}
+	r.NoStandbyShare = noStandbyShare(v, record)
 	r.After = limits.After.Seconds()
 	r.MaxLoss = limits.MaxLoss.Seconds()
 	prospect := auto.QuorumOf(v.Tree, v.Silent).Without(v.Tree, r.Holder)

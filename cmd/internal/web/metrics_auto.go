@@ -8,6 +8,7 @@ var (
 	votersMissing    = gauge("voters_missing", "Voters that are silent, or cannot vote.")
 	failoverReady    = gauge("failover_ready", "Whether a standby would take over if the primary failed now.", "resource")
 	failoverStandbys = gauge("failover_standbys", "Members that may take over.", "resource")
+	noStandbyShare   = gauge("failover_no_standby_day_ratio", "Share of the last day in which the resource had no standby.", "resource")
 	takeoverAge      = gauge("takeover_age_seconds", "Time since the last automatic takeover.", "resource", "cause")
 	takeoverSaved    = gauge("takeover_saved_bytes", "Log that this takeover has lost, and that a member has saved.", "resource", "replica")
 )
@@ -25,6 +26,7 @@ func (o out) autoFailover(res string, r *status.AutoFailoverReport) {
 	}
 	o.putBool(failoverReady, r.Ready, res)
 	o.put(failoverStandbys, float64(len(r.Standbys)), res)
+	o.put(noStandbyShare, r.NoStandbyShare, res)
 	if n := len(r.Takeovers); n > 0 {
 		last := r.Takeovers[n-1]
 		o.put(takeoverAge, last.Age, res, last.Cause)

@@ -113,7 +113,7 @@ func TestMetrics(t *testing.T) {
 				Device: status.DeviceReport{Present: true, OpenCount: 1, InFlight: 2}, Log: status.LogReport{LocalBytes: 4096, FreeableSize: 512},
 				Archives:  []status.ArchiveReport{{Host: "hosta", NewestAge: new(7200.0)}, {Host: "hostb", Keep: 86400, NewestAge: new(4.0), OldestAge: new(90000.0)}},
 				Timelines: []status.TimelineReport{{Host: "hosta", Keep: 86400, OldestAge: new(90000.0), ExactAge: new(3600.0), Growing: true, UsedBytes: 1 << 30}, {Host: "hostb", Keep: 60}},
-				AutoFailover: &status.AutoFailoverReport{Standbys: []string{"hostb"},
+				AutoFailover: &status.AutoFailoverReport{Standbys: []string{"hostb"}, NoStandbyShare: 0.25,
 					Takeovers: []status.TakeoverReport{{Age: 60, Cause: "silent", Saved: []status.SavedWrites{{Host: "hostb", Bytes: 4096}}}}},
 				KeptStates: []status.KeptStateReport{{Host: "hostb", State: "kept", Age: 600, UsedBytes: 1 << 20}},
 				Host:       "hosta", Rehearsals: []status.RehearsalReport{{Host: "hostb", Passed: true, Age: 90000, Duration: 14}},

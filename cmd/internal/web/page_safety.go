@@ -114,7 +114,7 @@ func lastCopyTable(sum *status.Summary) *table {
 
 // failoverTable tells whether each resource with automatic failover would fail over now.
 func failoverTable(sum *status.Summary) *table {
-	t := newTable("Automatic failover", "Resource", "If the primary fails now", "Last takeover")
+	t := newTable("Automatic failover", "Resource", "If the primary fails now", "No standby, last day", "Last takeover")
 	for _, r := range sum.Resources {
 		if a := r.AutoFailover; a != nil {
 			m := warning
@@ -122,7 +122,8 @@ func failoverTable(sum *status.Summary) *table {
 				m = fine
 			}
 			last := strings.Join(lists.Map(a.Notable(), status.TakeoverReport.String), ". ")
-			t.add(rowOf(r.Resource, m), plain(a.String()), plain(cmp.Or(last, "none within a day")))
+			alone := fmt.Sprintf("%.2f %%", 100*a.NoStandbyShare)
+			t.add(rowOf(r.Resource, m), plain(a.String()), plain(alone), plain(cmp.Or(last, "none within a day")))
 		}
 	}
 	return t

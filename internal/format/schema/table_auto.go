@@ -48,7 +48,8 @@ type FailoverSettings struct {
 	Switch    FailoverSwitch `json:"switch"`
 	MaxLoss   time.Duration  `json:"max_loss,omitempty"`
 	After     time.Duration  `json:"after,omitempty"`
-	To        []string       `json:"to,omitempty"` // none: all members
+	DropAfter time.Duration  `json:"drop_after,omitempty"` // only the holder needs it, so it is not among the RoleLimits
+	To        []string       `json:"to,omitempty"`         // none: all members
 	MinCopies int            `json:"min_copies,omitempty"`
 	Flapped   bool           `json:"flapped,omitempty"` // marsd has set FailoverPause
 }
@@ -87,6 +88,13 @@ type RoleRecord struct {
 	Claim       value.Stamp `json:"claim,omitempty"`       // of the last link claim-role that was carried out
 
 	Takeovers []Takeover `json:"takeovers,omitempty"` // the last automatic ones, oldest first
+	Alone     AloneTime  `json:"alone,omitzero"`      // a change by release 0.5 clears it
+}
+
+// AloneTime tells for how long a role record has had no standby before its last change.
+type AloneTime struct {
+	Until  value.Stamp `json:"until"`            // the time of that change
+	Millis []int64     `json:"millis,omitempty"` // for each hour of the clock, from that of Until backwards
 }
 
 // Active reports whether the record decides which member may serve.
@@ -130,6 +138,7 @@ type Takeover struct {
 	Cause   TakeoverCause `json:"cause"`
 	End     string        `json:"end"`                // To has the logs of From at least up to this position
 	MaxLoss time.Duration `json:"max_loss,omitempty"` // 0: no flushed write is lost
+	InUse   bool          `json:"in_use,omitempty"`   // the device has had a user
 }
 
 // FailoverStatus is what a member publishes beside its role record.

@@ -14,6 +14,8 @@ import (
 var (
 	optAfter = spanOption(0, time.Second, option{name: "after", value: "SECONDS", strict: true, complete: offer("5s", "30s"),
 		help: "silence of the primary before a takeover (5)"})
+	optDropAfter = spanOption(0, time.Second, option{name: "drop-after", value: "SECONDS", strict: true, complete: offer("2s", "15s"),
+		help: "silence of a standby, or its standstill in mode sync, before it is dropped (0: two fifths of --after)"})
 	optStandbys = textOption(option{name: "to", value: "HOST,...", nonEmpty: true, strict: true, complete: hostNames,
 		help: "the members that may take over (all)"})
 	optMinCopies = newOption(0, input.Count, option{name: "min-copies", value: "N", strict: true, complete: offer("1", "2"),
@@ -30,7 +32,7 @@ func autoFailoverVerbs() []verb {
 		example:  "marsadm set-auto-failover r0 on --max-loss=5s",
 		complete: offer("on", "pause", "off"),
 		options: uses(optMaxLoss.withHelp("span of the writes that a takeover may lose; the modes async and near need it"),
-			optAfter, optStandbys, optMinCopies),
+			optAfter, optDropAfter, optStandbys, optMinCopies),
 	}), getVerb(setting.AutoFailover.Row, verb{
 		help:        "print it, with its options",
 		example:     "marsadm get-auto-failover r0",
@@ -45,7 +47,7 @@ func autoFailoverVerbs() []verb {
 
 func setAutoFailover(ctx context.Context, j *job, sw schema.FailoverSwitch) error {
 	o := admin.AutoFailoverOptions{Options: j.options(), Switch: string(sw),
-		MaxLoss: optMaxLoss.ifGiven(j), After: optAfter.ifGiven(j), MinCopies: optMinCopies.ifGiven(j)}
+		MaxLoss: optMaxLoss.ifGiven(j), After: optAfter.ifGiven(j), DropAfter: optDropAfter.ifGiven(j), MinCopies: optMinCopies.ifGiven(j)}
 	if optStandbys.of(j) == "all" {
 		o.To = []string{}
 	} else if optStandbys.given(j) {

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"mars/cluster/internal/finding"
 	"mars/cluster/status"
 	"mars/internal/sys/lists"
 )
@@ -181,5 +182,16 @@ func (p *page) autoFailover(sum *status.Summary) {
 	for _, answer := range answers {
 		lines = append(lines, p.problemText(status.Problem{Resources: resources[answer], Text: answer}))
 	}
-	p.resourceLines(append(lines, takeovers...))
+	p.resourceLines(slices.Concat(lines, takeovers, timesAlone(sum)))
+}
+
+// timesAlone tells for which share of the last day the resources have had no standby, the largest share first.
+func timesAlone(sum *status.Summary) []string {
+	list := lists.Filter(sum.Resources, func(r status.ResourceSummary) bool {
+		return r.AutoFailover != nil && finding.AloneText(r.AutoFailover) != ""
+	})
+	slices.SortStableFunc(list, func(a, b status.ResourceSummary) int {
+		return cmp.Compare(b.AutoFailover.NoStandbyShare, a.AutoFailover.NoStandbyShare)
+	})
+	return lists.Map(list, func(r status.ResourceSummary) string { return r.Resource + ": " + finding.AloneText(r.AutoFailover) })
 }

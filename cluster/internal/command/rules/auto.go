@@ -26,13 +26,21 @@ const (
 type FailoverChange struct {
 	Switch         schema.FailoverSwitch
 	MaxLoss, After *time.Duration
-	To             []string // empty, but not nil: all members
+	DropAfter      *time.Duration // 0: it follows After again
+	To             []string       // empty, but not nil: all members
 	MinCopies      *int
 }
 
 // FailoverChangeTo returns the change that turns zero settings into these.
 func FailoverChangeTo(set schema.FailoverSettings) FailoverChange {
-	return FailoverChange{cmp.Or(set.Switch, schema.FailoverOff), unlessZero(set.MaxLoss), unlessZero(set.After), set.To, unlessZero(set.MinCopies)}
+	return FailoverChange{
+		Switch:    cmp.Or(set.Switch, schema.FailoverOff),
+		MaxLoss:   unlessZero(set.MaxLoss),
+		After:     unlessZero(set.After),
+		DropAfter: unlessZero(set.DropAfter),
+		To:        set.To,
+		MinCopies: unlessZero(set.MinCopies),
+	}
 }
 
 func unlessZero[T int | time.Duration](v T) *T {
@@ -68,7 +76,20 @@ func (c FailoverChange) ApplyTo(set schema.FailoverSettings) (schema.FailoverSet
 	if c.To != nil {
 		set.To = slices.Compact(slices.Sorted(slices.Values(c.To)))
 	}
-	return set, nil
+	if c.DropAfter != nil {
+		set.DropAfter = *c.DropAfter
+	}
+	return set, checkDropAfter(set)
+}
+
+// checkDropAfter refuses a span that leaves the primary too little time to drop a standby before that takes over.
+func checkDropAfter(set schema.FailoverSettings) error {
+	after := cmp.Or(set.After, auto.DefaultAfter)
+	inRange := set.DropAfter >= auto.MinDropAfter && set.DropAfter <= auto.MaxDropAfter(after)
+	if set.DropAfter == 0 || inRange {
+		return nil
+	}
+	return refusal.Usage("--drop-after is %s, but must be from %s to two thirds of --after, which is %s", set.DropAfter, auto.MinDropAfter, after)
 }
 
 // CheckFailoverMembers refuses to give a resource a role record that one of its members would not obey.

@@ -17,6 +17,9 @@ const markPrefix = "mark-"
 // mark carries out job.Mark.
 func (p *Past) mark(ctx context.Context, args job.MarkArgs, _ job.Run) (job.MarkResult, error) {
 	at, err := p.AskPrimary(ctx, args.Name)
+	if err == nil {
+		err = p.confirmMark(ctx, at)
+	}
 	if eng := p.logging(); err == nil && eng != nil && p.store.On() {
 		err = p.drain(ctx, eng) // the timeline has the mark when the command ends
 	}

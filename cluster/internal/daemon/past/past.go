@@ -48,6 +48,8 @@ type Config struct {
 	Ends func() bool
 	// Fenced reports whether automatic failover forbids this node to answer as the primary.
 	Fenced func() bool
+	// AwaitStandbys waits until automatic failover would let this primary answer a FLUSH of its log up to a position.
+	AwaitStandbys func(context.Context, logfile.Position) error
 
 	// Transfers bounds the memory of all transfers of the node.
 	Transfers *window.Budget

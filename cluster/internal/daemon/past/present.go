@@ -91,16 +91,23 @@ func (p *Past) AskPrimary(ctx context.Context, name string) (logfile.Position, e
 	if peer == nil {
 		return logfile.Position{}, errNoPrimary
 	}
+	answer, err := p.askBriefly(ctx, peer, url.Values{presentKey: {name}})
+	if err != nil {
+		return logfile.Position{}, fmt.Errorf("%w: %w", errNoPrimary, err)
+	}
+	if why, refused := strings.CutPrefix(answer, refusalPrefix); refused {
+		return logfile.Position{}, fmt.Errorf("(%s) %s", primary, why)
+	}
+	return logfile.ParsePosition(answer)
+}
+
+// askBriefly returns the answer of a primary to a question that it answers within patience.
+func (p *Past) askBriefly(ctx context.Context, peer *transport.Peer, query url.Values) (string, error) {
 	ctx, cancel := context.WithTimeout(ctx, p.patience())
 	defer cancel()
 	var answer bytes.Buffer
-	if err := peer.Past(ctx, string(p.r.Res), url.Values{presentKey: {name}}, LimitedWriter(&answer, blockSize)); err != nil {
-		return logfile.Position{}, fmt.Errorf("%w: %w", errNoPrimary, err)
-	}
-	if why, refused := strings.CutPrefix(answer.String(), refusalPrefix); refused {
-		return logfile.Position{}, fmt.Errorf("(%s) %s", primary, why)
-	}
-	return logfile.ParsePosition(answer.String())
+	err := peer.Past(ctx, string(p.r.Res), query, LimitedWriter(&answer, blockSize))
+	return answer.String(), err
 }
 
 // checkComplete returns an error unless the timeline has every write up to a time. It can wait for replay.

@@ -42,6 +42,8 @@ func (q query) values() url.Values {
 // It also answers the questions about the present, a transfer and the kept log.
 func (p *Past) Serve(ctx context.Context, peer string, values url.Values, w io.Writer) error {
 	switch {
+	case values.Has(confirmKey):
+		return p.serveConfirm(ctx, values.Get(confirmKey), w)
 	case values.Has(presentKey):
 		return p.servePresent(ctx, values.Get(presentKey), !trust.IsBackup(p.r.Tree, peer), w)
 	case values.Has(transferKey):

@@ -15,6 +15,7 @@ const (
 	DefaultAfter = 5 * time.Second
 	MinAfter     = 3 * time.Second
 	MinMaxLoss   = 2 * time.Second
+	MinDropAfter = time.Second
 )
 
 const (
@@ -22,6 +23,8 @@ const (
 	RestartGrace = time.Minute
 	// RebootGrace replaces RestartGrace for a standby that lacks flushed writes of that marsd.
 	RebootGrace = 15 * time.Minute
+	// VoterSilence is the least silence after which a holder takes a voter for missing.
+	VoterSilence = 3 * time.Second
 	// ClaimLife is how long the link claim-role counts.
 	ClaimLife = time.Minute
 	// FlapCount takeovers within FlapWindow pause automatic failover.
@@ -44,14 +47,23 @@ func Limits(t schema.Getter, r symlinktree.Resource) schema.RoleLimits {
 // WithMargin shortens a span that another node relies on, so that each clock can be 5 % too fast or too slow.
 func WithMargin(span time.Duration) time.Duration { return span / 10 * 9 }
 
-// DropAfter returns the silence after which the holder drops a standby. That is before the standby would claim, so the
-// holder keeps the role if only their line has failed.
-func DropAfter(l schema.RoleLimits) time.Duration { return l.After / 5 * 2 }
+// DropAfter returns for how long a standby may be silent, or stand still in mode sync, before the holder drops it.
+func DropAfter(l schema.RoleLimits, set schema.FailoverSettings) time.Duration {
+	if set.DropAfter < MinDropAfter {
+		return l.After / 5 * 2
+	}
+	return min(set.DropAfter, MaxDropAfter(l.After))
+}
 
-// MaxLag returns the lag at which the holder drops a standby.
-func MaxLag(l schema.RoleLimits) time.Duration {
+// MaxDropAfter returns the upper limit of DropAfter. The holder has to drop a standby before that would claim, so that it
+// keeps the role if only their line has failed.
+func MaxDropAfter(after time.Duration) time.Duration { return after * 2 / 3 }
+
+// MaxLag returns the lag at which the holder drops a standby in the modes async and near. In mode sync it only limits the
+// lag of a member for which FLUSH begins to wait.
+func MaxLag(l schema.RoleLimits, set schema.FailoverSettings) time.Duration {
 	if l.Sync > 0 {
-		return DropAfter(l)
+		return DropAfter(l, set)
 	}
 	return l.MaxLoss / 2
 }
@@ -77,7 +89,9 @@ func Record(t schema.Getter, r symlinktree.Resource, members []string) (newest s
 		return newest
 	}
 	for _, m := range members {
-		if record := schema.Role.Of(r, m).Get(t); record.Group == group && record.Version > newest.Version {
+		record := schema.Role.Of(r, m).Get(t)
+		hasMoreFields := record.Version == newest.Version && record.Alone.Until > newest.Alone.Until // than the copy of release 0.5
+		if record.Group == group && (record.Version > newest.Version || hasMoreFields) {
 			newest = record
 		}
 	}

@@ -47,6 +47,7 @@ var (
 			func(sw schema.FailoverSwitch) string { return cmp.Or(string(sw), Off) }),
 		span("max-loss", func(s *Spec) *time.Duration { return &s.Failover.MaxLoss }),
 		span("after", func(s *Spec) *time.Duration { return &s.Failover.After }),
+		span("drop-after", func(s *Spec) *time.Duration { return &s.Failover.DropAfter }),
 		field("to", func(s *Spec) *[]string { return &s.Failover.To }, parseHosts,
 			func(hosts []string) string { return cmp.Or(strings.Join(hosts, " "), "all") }),
 		field("min-copies", func(s *Spec) *int { return &s.Failover.MinCopies }, positive,

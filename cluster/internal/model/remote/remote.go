@@ -103,3 +103,9 @@ func IsDeviceLink(path string) bool {
 	}
 	return false
 }
+
+// HasUser reports whether the device of a primary is in use, on that node or through an opening.
+func HasUser(t readonly.Tree, r symlinktree.Resource, primary string) bool {
+	inUse := func(o Opening) bool { return o.State.OpenCount > 0 && !o.State.Stale }
+	return schema.OpenCount.Of(r, primary).Get(t) > 0 || slices.ContainsFunc(Openings(t, r), inUse)
+}

@@ -59,7 +59,8 @@ func asFailover(_ Value, decoded any) string {
 	s := decoded.(schema.FailoverSettings)
 	to := strings.Join(s.To, ",")
 	return either(s.Enabled(), string(s.Switch), "off") + option("max-loss", s.MaxLoss, input.FormatDuration(s.MaxLoss)) +
-		option("after", s.After, input.FormatDuration(s.After)) + option("to", to, to) + option("min-copies", s.MinCopies, s.MinCopies)
+		option("after", s.After, input.FormatDuration(s.After)) + option("drop-after", s.DropAfter, input.FormatDuration(s.DropAfter)) +
+		option("to", to, to) + option("min-copies", s.MinCopies, s.MinCopies)
 }
 
 func asCopies(_ Value, decoded any) string {

@@ -100,7 +100,8 @@ func succeed(f *Facts, next schema.RoleRecord, ordered, promotes bool) Plan {
 func (f *Facts) withTakeover(cause schema.TakeoverCause, maxLoss time.Duration) []schema.Takeover {
 	old := f.Record
 	return append(slices.Clone(old.Takeovers[max(0, len(old.Takeovers)-keptTakeovers+1):]),
-		schema.Takeover{Term: old.Term + 1, From: old.Holder, To: f.Node, At: f.Now, Cause: cause, End: f.Replayed.String(), MaxLoss: maxLoss})
+		schema.Takeover{Term: old.Term + 1, From: old.Holder, To: f.Node, At: f.Now, Cause: cause, End: f.Replayed.String(), MaxLoss: maxLoss,
+			InUse: f.InUse})
 }
 
 // hasConfirmed reports whether replay has read all that this member has confirmed, which proves that it is durable and valid.

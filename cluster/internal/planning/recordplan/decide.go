@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"mars/cluster/internal/model/auto"
 	"mars/internal/format/schema"
 )
 
@@ -24,6 +25,14 @@ type Calls struct {
 
 // Decide compares the role record with the intent and the facts.
 func Decide(f *Facts) Plan {
+	p := decideByRole(f)
+	if p.Next != nil {
+		p.Next.Alone = auto.CountAlone(f.Record, f.Now)
+	}
+	return p
+}
+
+func decideByRole(f *Facts) Plan {
 	if f.Record.HeldBy(f.Node) {
 		p := hold(f)
 		if p.Next != nil && f.dropsOnlyAnswering(p.Next) {

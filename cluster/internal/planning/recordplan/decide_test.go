@@ -48,6 +48,14 @@ var changes = map[string]func(*Facts){
 	"peer-held-off":   func(f *Facts) { f.Members[0].HeldOff = true },
 	"peer-caught-up":  func(f *Facts) { f.Members[0].CaughtUp = true },
 	"peer-candidate":  func(f *Facts) { f.Candidates = []schema.Standby{f.Members[0].Standby} },
+	"peer-at-rest":    func(f *Facts) { f.Members[0].Standstill = 3 * time.Second },
+	"peer-away-3s":    func(f *Facts) { f.Members[0].Away = 3 * time.Second },
+	"peer-lags-1m":    func(f *Facts) { f.Members[0].Lag = time.Minute },
+	"two-members":     func(f *Facts) { f.Members = f.Members[:1] },
+	"drop-after-3s":   func(f *Facts) { f.Settings.DropAfter = 3 * time.Second },
+	"set-after":       func(f *Facts) { f.Limits.After = time.Minute },
+	"witness-off":     func(f *Facts) { f.MajoritySilence = 4 * time.Second },
+	"disk-fails":      func(f *Facts) { f.DiskFails = true },
 	"c-has-more": func(f *Facts) {
 		f.Members[1].Has.Offset, f.Record.Standbys = 200, append(f.Record.Standbys, standby("c"))
 	},
@@ -120,8 +128,26 @@ func TestDecide(t *testing.T) {
 	for _, c := range []struct{ node, situation, want string }{
 		{"a", "", ""},
 		{"a", "peer-silent-3s", "held a 1 [], awaits c"},
-		{"a", "peer-lags", "held a 1 [], awaits c"},
-		{"a", "peer-lags failed", ""},
+		{"a", "peer-silent-3s drop-after-3s", ""},
+		{"a", "peer-lags", ""},
+		{"a", "peer-at-rest", ""},
+		{"a", "peer-lags peer-at-rest", "held a 1 [], awaits c"},
+		{"a", "peer-lags peer-at-rest drop-after-3s", ""},
+		{"a", "peer-lags peer-at-rest failed", ""},
+		{"a", "no-standbys peer-lags peer-candidate", "awaits b"},
+		{"a", "two-members no-standbys peer-lags", ""},
+		{"a", "two-members peer-unfit", "held a 1 [], awaits b"},
+		{"a", "two-members peer-unfit peer-away-3s", "held a 1 []"},
+		{"a", "two-members peer-unfit no-standbys", ""},
+		{"a", "two-members peer-unfit no-standbys peer-candidate peer-caught-up", "awaits b"},
+		{"a", "two-members peer-unfit set-async applied", "held a 1 []"},
+		{"a", "two-members peer-reopened peer-lags", "held a 1 [], awaits b"},
+		{"a", "set-after peer-lags", "held a 1 [], awaits b"},
+		{"a", "witness-off", ""},
+		{"a", "witness-off set-async applied", "held a 1 []"},
+		{"a", "witness-off set-async applied no-standbys", ""},
+		{"a", "witness-off set-async applied no-standbys disk-fails", "awaits b, awaits c"},
+		{"a", "witness-off set-async applied no-standbys failed", "awaits b, awaits c"},
 		{"a", "peer-unfit", "held a 1 [], awaits c"},
 		{"a", "peer-reopened", "held a 1 [], awaits b"},
 		{"a", "to-c", "held a 1 [], awaits c"},
@@ -195,6 +221,24 @@ func TestDecide(t *testing.T) {
 		}
 		if got := describe(f, Decide(f)); got != c.want {
 			t.Errorf("%s with %q: %q, want %q", c.node, c.situation, got, c.want)
+		}
+	}
+}
+
+// Only a member that has failed waits before its next enrolment.
+func TestLagIsNoFailure(t *testing.T) {
+	for situation, want := range map[string]bool{
+		"peer-silent-3s":                 true,
+		"peer-lags peer-at-rest":         true,
+		"set-async applied peer-lags-1m": false,
+		"set-async applied witness-off":  false,
+	} {
+		f := healthy("a")
+		for word := range strings.FieldsSeq(situation) {
+			changes[word](f)
+		}
+		if p := Decide(f); p.Excluded["b"] == "" || p.HasFailed("b") != want {
+			t.Errorf("%s: the exclusion is %q, want one that is a failure: %v", situation, p.Excluded["b"], want)
 		}
 	}
 }

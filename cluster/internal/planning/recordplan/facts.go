@@ -26,6 +26,9 @@ type Facts struct {
 	Failed     bool             // this member asks for a takeover
 	QuorumAge  time.Duration    // for so long the voters have not failed to answer
 	Candidates []schema.Standby // of the last Plan
+
+	// MajoritySilence is the time since this node has heard a majority of the voters, without its own voter.
+	MajoritySilence time.Duration
 }
 
 // Intent is what the tree tells.
@@ -44,6 +47,7 @@ type Intent struct {
 	Drained       []string          // the members that may be switched off
 
 	HolderDiskFails bool // the holder has released the role in a live handover, and its disk has failed
+	InUse           bool // the device of the holder has a user
 }
 
 // Replica is the state of this member.
@@ -56,6 +60,7 @@ type Replica struct {
 	MayServe   bool // it logs, begins to, or has users from an earlier marsd
 	Promotes   bool // the planner would make it primary now
 	NeedsAlone bool // it is about to change the content in a way that no standby may continue
+	DiskFails  bool // it is designated, and its disk has failed
 	Remembers  bool // its next marsd will know that the resource has a role record
 }
 
@@ -72,7 +77,10 @@ type Member struct {
 	Reported bool                 // it has sent a report
 	Lag      time.Duration        // the age of the oldest durable write that the member lacks
 	CaughtUp bool                 // it has all writes from before it became a candidate
-	HeldOff  bool                 // it was dropped a short time ago
+	HeldOff  bool                 // it has failed a short time ago
+
+	Standstill time.Duration // since it has last received a part of the log
+	Away       time.Duration // for so long it has been Unfit, or not Reported
 }
 
 func (f *Facts) member(node string) (Member, bool) {
@@ -97,5 +105,5 @@ type Plan struct {
 	Claims bool
 	// Candidates are the members for which the holder waits as for standbys, so that they can be enrolled.
 	Candidates []schema.Standby
-	Excluded   map[string]string // why each other member is neither a standby nor a candidate
+	Excluded   map[string]string // why each other member cannot be a standby
 }

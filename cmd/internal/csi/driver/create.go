@@ -247,6 +247,7 @@ func (c *controller) configure(ctx context.Context, id string, p parameters) err
 	if err == nil && p.AutoFailover {
 		_, err = c.Admin.SetAutoFailover(ctx, id, admin.AutoFailoverOptions{
 			Switch: "on", MaxLoss: unlessZero(p.failoverLoss()), After: unlessZero(p.FailoverAfter), MinCopies: unlessZero(p.MinCopies),
+			DropAfter: unlessZero(p.DropAfter),
 		})
 	}
 	for _, host := range placement.Nodes {

@@ -45,6 +45,11 @@ func withDefaults(class, defaults map[string]string) (p parameters, err error) {
 		}
 	}
 	p.BlockSize, _ = strconv.ParseInt(defaults["block-size"], 10, 64) // 0 if it is missing
+	// The default of drop-after fits only the default of after.
+	after, _ := input.Span(defaults["auto-failover.after"])
+	if p.AutoFailover && p.FailoverAfter == after {
+		p.DropAfter, _ = input.Span(defaults["auto-failover.drop-after"])
+	}
 	return p, err
 }
 

@@ -22,3 +22,14 @@ func TestClassWinsOverDefaults(t *testing.T) {
 		}
 	}
 }
+
+func TestDropAfterFollowsDefaultAfter(t *testing.T) {
+	defaults := map[string]string{"sync-mode": "sync", "auto-failover": "on", "auto-failover.after": "30s", "auto-failover.drop-after": "15s"}
+	for class, want := range map[string]float64{"access=local": 15, "failoverAfter=5s": 0, "autoFailover=off": 0} {
+		key, text, _ := strings.Cut(class, "=")
+		got, err := withDefaults(map[string]string{key: text}, defaults)
+		if got.DropAfter.Seconds() != want || err != nil {
+			t.Errorf("%s: %v, %v; want %g s", class, got.DropAfter, err, want)
+		}
+	}
+}

@@ -33,6 +33,7 @@ type parameters struct {
 
 	AutoFailover  bool          `json:",omitzero"`
 	FailoverAfter time.Duration `json:",omitzero"`
+	DropAfter     time.Duration `json:",omitzero"` // only from the defaults
 	MinCopies     int           `json:",omitzero"`
 }
 

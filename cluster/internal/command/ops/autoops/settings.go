@@ -52,8 +52,11 @@ func store(ctx context.Context, s *control.Session, c rules.FailoverChange, old 
 	if err := awaitApplied(ctx, s); err != nil {
 		return err
 	}
-	for _, line := range describeCosts(set.Switch, limits) {
+	for _, line := range describeCosts(set, limits) {
 		s.Inform("%s: %s", s.Res, line)
+	}
+	if set.Enabled() {
+		TellUnfollowed(s, s.Res)
 	}
 	return nil
 }
@@ -137,7 +140,8 @@ func awaitApplied(ctx context.Context, s *control.Session) error {
 }
 
 // describeCosts tells what a takeover loses, and when the application waits.
-func describeCosts(sw schema.FailoverSwitch, l schema.RoleLimits) []string {
+func describeCosts(set schema.FailoverSettings, l schema.RoleLimits) []string {
+	sw := set.Switch
 	if sw == schema.FailoverOff && l.Sync > 0 {
 		return []string{"without automatic failover, mode sync does not continue alone: each FLUSH waits for the other members"}
 	} else if sw == schema.FailoverOff {
@@ -145,11 +149,11 @@ func describeCosts(sw schema.FailoverSwitch, l schema.RoleLimits) []string {
 	}
 	loss := fmt.Sprintf("the writes of at most %s", l.MaxLoss)
 	alone := fmt.Sprintf("a standby that lags by %s, or is silent for %s, is dropped; without a standby nothing fails over",
-		auto.MaxLag(l), auto.DropAfter(l))
+		auto.MaxLag(l, set), auto.DropAfter(l, set))
 	if l.Sync > 0 {
 		loss = "no flushed write"
-		alone = fmt.Sprintf("if a standby fails, a FLUSH waits for about %s; without a standby mode sync continues alone, "+
-			"and nothing fails over (--min-copies=2 waits instead)", auto.DropAfter(l))
+		alone = fmt.Sprintf("a FLUSH waits for a standby until that is silent or stands still for %s; "+
+			"without a standby mode sync continues alone, and nothing fails over (--min-copies=2 waits instead)", auto.DropAfter(l, set))
 	}
 	if l.MinCopies > 1 {
 		alone = fmt.Sprintf("each FLUSH waits until %d members have its writes, also after a takeover", l.MinCopies)

@@ -66,11 +66,25 @@ func Apply(ctx context.Context, s *control.Session, text []byte) (outcomes []Out
 	if len(plan.Cluster) > 0 && outcomes[0].Err == nil {
 		w.tell("change", "the cluster", plan.Cluster)
 	}
+	if err == nil {
+		autoops.TellUnfollowed(s, w.changedWithFailover(plan)...)
+	}
 	if plan.Unlisted != "" {
 		s.Inform("not in the file, and unchanged: %s", plan.Unlisted)
 	}
 	w.end(ctx, err)
 	return outcomes, err
+}
+
+// changedWithFailover returns the resources that a plan creates or changes, and that have automatic failover afterwards.
+func (w worker) changedWithFailover(plan desiredrules.Plan) (list []symlinktree.Resource) {
+	for _, g := range plan.Resources {
+		want := desired.SpecOf(w.Tree, g.Name).With(g.Settings)
+		if len(g.Differences) > 0 && want.Failover.Enabled() {
+			list = append(list, g.Name)
+		}
+	}
+	return list
 }
 
 // setCluster stores the defaults, and sets the voters unless they end.

@@ -68,6 +68,8 @@ type Arbiter struct {
 	changed  chan struct{}                   // state has changed
 	timing   timing
 
+	contacts contacts
+
 	mu      sync.Mutex
 	group   schema.VoterGroup
 	lines   map[string]*line

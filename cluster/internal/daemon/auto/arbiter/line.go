@@ -122,6 +122,9 @@ func (a *Arbiter) exchange(peer string, conn io.ReadWriteCloser, queue chan fram
 			writer.Go(write)
 			a.redial(peer)
 		}
+		if f.ID != 0 {
+			a.contacts.note(peer)
+		}
 		if f.Answer != nil {
 			offer(a.answers, f)
 		}

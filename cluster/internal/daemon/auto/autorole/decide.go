@@ -1,7 +1,6 @@
 package autorole
 
 import (
-	"cmp"
 	"maps"
 	"slices"
 	"time"
@@ -9,7 +8,6 @@ import (
 	"mars/cluster/internal/model/auto"
 	"mars/cluster/internal/planning/recordplan"
 	"mars/device"
-	"mars/internal/format/position"
 	"mars/internal/format/schema"
 	"mars/internal/sys/wait"
 )
@@ -120,45 +118,9 @@ func (p *Part) facts(now time.Time) recordplan.Facts {
 	f.Calls = recordplan.Calls{Failed: g.failed, AnswerAge: now.Sub(g.answered), Undecided: p.proposed != nil}
 	f.Deposed = p.deposed
 	f.Claimed = p.term.claims
-	watching := later(g.awake, p.since)
+	f.MajoritySilence = g.majoritySilence
 	for _, listed := range p.seen.members {
-		node := listed.node
-		from, notes := g.peer(node), p.term.other(node)
-		report, reported := p.reportOf(node)
-		m := recordplan.Member{Standby: schema.Standby{Node: node, Instance: report.Instance}, Unfit: listed.unfit, Has: report.Has,
-			Unheard: now.Sub(later(from.heard, watching)), Return: p.returnOf(node), Reported: reported,
-			Silence: now.Sub(later(from.answered, watching)), Lag: p.term.durable.Lag(report.Has, now),
-			CaughtUp: position.Reached(report.Has, notes.goal) && notes.instance == report.Instance,
-			HeldOff:  now.Sub(notes.dropped) < notes.holdoff}
-		if m.Silence <= auto.DropAfter(r.Limits) {
-			m.Unfit = cmp.Or(m.Unfit, report.Unfit)
-			m.Failure = report.Failure
-		}
-		if reported || m.Silence > auto.DropAfter(r.Limits) {
-			notes.missed = time.Time{}
-		} else {
-			if notes.missed.IsZero() {
-				notes.missed = now
-			}
-			if now.Sub(notes.missed) > auto.RestartGrace {
-				m.Failure = schema.CauseLog // its marsd answers, but cannot start the resource
-			}
-		}
-		if m.Failure == "" {
-			notes.failed = time.Time{}
-		} else {
-			if notes.failed.IsZero() {
-				notes.failed = now
-			}
-			m.Failing = now.Sub(notes.failed)
-		}
-		if i := slices.Index(auto.Names(r.Standbys), node); i >= 0 && r.Holder == p.Node {
-			m.Silence = now.Sub(later(notes.promised, watching))
-			if !reported {
-				m.Standby = r.Standbys[i] // this node has just started
-			}
-		}
-		f.Members = append(f.Members, m)
+		f.Members = append(f.Members, p.memberFacts(listed, now))
 	}
 	return f
 }

@@ -86,6 +86,7 @@ func (p *Part) observe(s *symlinktree.Snapshot, f *planning.Facts, step planning
 	o.Unfit = p.checkFit(s, f, o.usable, r.Holder)
 	p.observeTrouble(&o, s, f, st)
 	o.closing = p.observeClosing(s, f, o.at)
+	o.DiskFails = o.trouble.cause == schema.CauseDisk
 	o.members = p.otherMembers(s)
 	return o
 }
@@ -129,6 +130,7 @@ func (p *Part) readIntent(s *symlinktree.Snapshot, r schema.RoleRecord) recordpl
 		Primary: primary.V, Designation: primary.Stamp, HolderLeft: r.Active() && r.Holder != "" && planning.HasLeft(s, p.Res, r.Holder)}
 	in.Drained = lists.Filter(symlinktree.Members(s, p.Res), func(m string) bool { return takeover.Drained(s, m) })
 	in.HolderDiskFails = r.Phase == schema.RoleReleased && diskstate.Of(s, p.Res, r.Holder).Lasting && remote.HandedOver(s, p.Res, r.Holder)
+	in.InUse = r.Holder != "" && r.Holder != p.Node && remote.HasUser(s, p.Res, r.Holder)
 	if primary.State == schema.Present {
 		_, in.LossAccepted = takeover.Accepted(s, p.Res, primary.V, position.Log(schema.Replay.Of(p.Res, primary.V).Get(s)))
 		in.OtherBranch = r.Holder == p.Node && primary.V != p.Node && history.Read(s, p.Res).Relate(primary.V, p.Node).Kind == history.Diverged

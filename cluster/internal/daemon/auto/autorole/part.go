@@ -197,7 +197,7 @@ func (p *Part) take(seen observation) {
 	if seen.durable.Offset > 0 || seen.trouble.cause == "" { // failed logs are empty, and can begin faster than a member follows
 		p.term.durable.Add(seen.durable, now)
 	}
-	p.term.durable.Merge(now.Add(-auto.MaxLag(p.record().Limits)))
+	p.term.durable.Merge(now.Add(-auto.MaxLag(p.record().Limits, seen.Settings)))
 	if !last.Logging && len(p.enrolled()) > 0 {
 		p.Guard.Inherit(device.LogEnd(seen.engine))
 	}

@@ -113,7 +113,7 @@ func leaderPatience(value []byte) time.Duration {
 	if json.Unmarshal(value, &r) != nil || !r.Active() {
 		return 0
 	}
-	return min(r.Limits.After/5, auto.MaxLag(r.Limits)/2)
+	return min(r.Limits.After/5, auto.MaxLag(r.Limits, schema.FailoverSettings{})/2)
 }
 
 // collect returns the changes for the next call, and the parts that have proposed them. It adds the deletion of the

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"mars/cluster/internal/daemon/auto/arbiter"
+	"mars/cluster/internal/model/auto"
 	"mars/cluster/internal/model/trust"
 	"mars/internal/format/schema"
 	"mars/internal/sys/vfs"
@@ -69,6 +70,8 @@ type group struct {
 	arbiter *arbiter.Arbiter // nil: there are no voters
 	started time.Time
 	awake   time.Time // since then this node has not stood still
+	// majoritySilence is arbiter.MajoritySilence at the last tick.
+	majoritySilence time.Duration
 	records
 	peers     map[string]*peer
 	listeners map[*listener]bool
@@ -163,12 +166,15 @@ func (s *Service) watch(g *group) {
 	defer ticker.Stop()
 	for last, checkedAll := s.now(), s.now(); wait.For(g.ctx, ticker.C) == nil; {
 		fails := s.cfg.TreeFails()
+		silence := g.arbiter.MajoritySilence()
 		s.mu.Lock()
 		now := s.now()
 		if now.Sub(last) > maxTickGap {
 			g.awake = now
 		}
-		all := fails != s.treeFails || now.Sub(checkedAll) >= idleTick || !g.steady(now)
+		votersChanged := (silence > auto.VoterSilence) != (g.majoritySilence > auto.VoterSilence)
+		g.majoritySilence = silence
+		all := fails != s.treeFails || votersChanged || now.Sub(checkedAll) >= idleTick || !g.steady(now)
 		if all {
 			checkedAll = now
 		}

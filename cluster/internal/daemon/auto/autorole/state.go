@@ -14,7 +14,7 @@ import (
 
 // This file has the state that a Part shares with the Service. Service.mu is held in all its functions.
 
-// The pause before a dropped standby is enrolled again doubles between these limits.
+// The pause before a failed standby is enrolled again doubles between these limits.
 const (
 	minHoldoff = time.Second
 	maxHoldoff = time.Minute
@@ -41,6 +41,7 @@ type term struct {
 
 	// On the other members:
 	stored, confirmed logfile.Position // in the logs of the holder
+	arriving          logfile.Position // see beacon.Report
 	claims            bool             // see recordplan.Plan
 }
 
@@ -49,8 +50,12 @@ type other struct {
 	instance uint64           // that has given the last promise
 	promised time.Time        // when the beacon of that promise was sent
 	goal     logfile.Position // the end of the log when the member became a candidate
-	missed   time.Time        // since when its replies have no report
-	failed   time.Time        // since then it has had a failure
+	has      logfile.Position // by its last report
+	arriving logfile.Position // likewise
+	advanced time.Time        // when it has last received a part of the log
+	missed   period           // its replies have no report
+	failed   period           // it has a failure
+	away     period           // it is unfit, or has no report
 	dropped  time.Time
 	holdoff  time.Duration
 }
@@ -91,7 +96,8 @@ func (p *Part) recordChanged(old schema.RoleRecord) {
 			}
 		}
 	}
-	if r.Limits != old.Limits {
+	staysSync := r.Limits.Sync > 0 && old.Limits.Sync > 0
+	if r.Limits != old.Limits && !staysSync {
 		p.term.candidates = nil
 	}
 	p.enforce() // first: the report tells a successor that this node has stopped
@@ -141,8 +147,12 @@ func (p *Part) report() {
 	last := p.reported
 	p.reported = beacon.Report{Term: r.Term, Version: r.Version, Instance: p.seen.Instance, Has: p.term.confirmed,
 		Unfit: p.unfit(), Failure: p.failure()}
+	if position.Passed(p.term.arriving, p.term.confirmed) {
+		p.reported.Arriving = p.term.arriving
+	}
 	if p.reported != last {
 		last.Has = p.reported.Has
+		last.Arriving = p.reported.Arriving
 		p.service.group.send(p.key, p.reported, func(node string) bool { return p.reported != last || (node == r.Holder && r.Limits.Sync > 0) })
 	}
 }

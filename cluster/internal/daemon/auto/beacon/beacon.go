@@ -45,6 +45,10 @@ type Report struct {
 	Has      logfile.Position     `json:"has,omitzero"`    // the member confirms the logs of the holder up to here
 	Unfit    string               `json:"unfit,omitempty"`
 	Failure  schema.TakeoverCause `json:"failure,omitempty"`
+
+	// Arriving is the furthest position from which bytes have arrived, if that is after Has. It shows progress, and confirms
+	// nothing. Release 0.5 does not send it.
+	Arriving logfile.Position `json:"arriving,omitzero"`
 }
 
 // Reports has reports by the key of their role record.

@@ -128,13 +128,9 @@ func (g *Guard) resume() {
 func (g *Guard) judgeFlush(e Engine, end logfile.Position) (allowed bool, err error) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	switch r := g.rules.Load(); {
-	case r != nil && r.Deposed:
-		return false, errDeposed
-	case r == nil || r.confirms(end, g.Now()):
-		return true, nil
-	case g.abandoned.Load():
-		return false, errStops
+	allowed, err = g.allowsFlush(end)
+	if allowed || err != nil {
+		return allowed, err
 	}
 	if !slices.Contains(g.waiting, e) {
 		g.waiting = append(g.waiting, e)

@@ -28,7 +28,7 @@ resources:
     pool: "null"
     replace-after: off
     sync-mode: near 1 50
-    auto-failover: {switch: on, max-loss: 5s, after: 10s, to: a b, min-copies: 2}
+    auto-failover: {switch: on, max-loss: 5s, after: 10s, drop-after: 6s, to: a b, min-copies: 2}
     follow: on
     activation: off
     verify-interval: 7d

@@ -1,0 +1,27 @@
+package fetch
+
+import (
+	"context"
+
+	"mars/internal/sys/arrival"
+	"mars/logfile"
+)
+
+// arrivalWatcher is a watcher that also learns of bytes whose frame is not complete yet.
+type arrivalWatcher interface {
+	watcher
+	Arriving(logfile.Position)
+}
+
+// observeArrivals returns the context for the subscription of a log.
+func (f *fetcher) observeArrivals(ctx context.Context, log logfile.Name) context.Context {
+	w, ok := f.cfg.Watcher.(arrivalWatcher)
+	if !ok {
+		return ctx
+	}
+	return arrival.WithObserver(ctx, func(offset int64) {
+		if w.Active() {
+			w.Arriving(logfile.Position{Log: log, Offset: offset})
+		}
+	})
+}

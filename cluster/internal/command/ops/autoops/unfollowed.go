@@ -1,0 +1,35 @@
+package autoops
+
+import (
+	"slices"
+	"strings"
+
+	"mars/cluster/internal/command/control"
+	"mars/cluster/internal/command/rules/rolerules"
+	"mars/cluster/internal/model/remote"
+	"mars/internal/format/schema"
+	"mars/symlinktree"
+)
+
+// TellUnfollowed names those of the resources whose application would not continue after a takeover.
+func TellUnfollowed(s *control.Session, resources ...symlinktree.Resource) {
+	t := s.Tree.Snapshot()
+	var names []string
+	for _, r := range resources {
+		if !isFollowed(t, r) {
+			names = append(names, string(r))
+		}
+	}
+	if len(names) > 0 {
+		s.Inform("%s: nothing would follow the role: a takeover moves the device, but starts no application; "+
+			"see marsadm help set-systemd-unit", strings.Join(names, ", "))
+	}
+}
+
+// isFollowed reports whether a resource has units that move with its role, or is used from other nodes than its primary.
+// The CSI driver turns set-follow on before a pod opens the device.
+func isFollowed(t *symlinktree.Snapshot, r symlinktree.Resource) bool {
+	primary := schema.Primary.Of(r).Get(t)
+	openElsewhere := slices.ContainsFunc(remote.Openings(t, r), func(o remote.Opening) bool { return o.NeedsLineTo(primary) })
+	return rolerules.ServicesMove(t, r) || openElsewhere || schema.Follow.Of(r).Get(t)
+}

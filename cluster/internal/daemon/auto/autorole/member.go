@@ -1,0 +1,84 @@
+package autorole
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"mars/cluster/internal/model/auto"
+	"mars/cluster/internal/planning/recordplan"
+	"mars/internal/format/position"
+	"mars/internal/format/schema"
+	"mars/logfile"
+)
+
+// memberFacts returns what the beacons and reports tell about another member. Service.mu is held.
+func (p *Part) memberFacts(listed member, now time.Time) recordplan.Member {
+	g, r, node := p.service.group, p.record(), listed.node
+	watching := later(g.awake, p.since)
+	from, notes := g.peer(node), p.term.other(node)
+	report, reported := p.reportOf(node)
+	if report.Has != notes.has || report.Arriving != notes.arriving {
+		notes.arriving = report.Arriving
+		notes.has = report.Has
+		notes.advanced = now
+	}
+	m := recordplan.Member{
+		Standby:    schema.Standby{Node: node, Instance: report.Instance},
+		Unfit:      listed.unfit,
+		Has:        report.Has,
+		Unheard:    now.Sub(later(from.heard, watching)),
+		Return:     p.returnOf(node),
+		Reported:   reported,
+		Silence:    now.Sub(later(from.answered, watching)),
+		Lag:        p.term.durable.Lag(report.Has, now),
+		Standstill: now.Sub(later(notes.advanced, watching)),
+		CaughtUp:   position.Reached(report.Has, notes.goal) && notes.instance == report.Instance,
+		HeldOff:    now.Sub(notes.dropped) < notes.holdoff,
+	}
+	answers := m.Silence <= auto.DropAfter(r.Limits, p.seen.Settings)
+	if answers {
+		m.Unfit = cmp.Or(m.Unfit, report.Unfit)
+		m.Failure = report.Failure
+	}
+	unreported := notes.missed.lasts(answers && !reported, now)
+	if unreported > auto.RestartGrace {
+		m.Failure = schema.CauseLog // its marsd answers, but cannot start the resource
+	}
+	m.Failing = notes.failed.lasts(m.Failure != "", now)
+	m.Away = notes.away.lasts(m.Unfit != "" || !reported, now)
+	if i := slices.Index(auto.Names(r.Standbys), node); i >= 0 && r.Holder == p.Node {
+		m.Silence = now.Sub(later(notes.promised, watching))
+		if !reported {
+			m.Standby = r.Standbys[i] // this node has just started
+		}
+	}
+	return m
+}
+
+// Arriving tells the holder that this member receives its log. A transfer that fails and repeats itself is no progress.
+// It can be called from any goroutine.
+func (p *Part) Arriving(at logfile.Position) {
+	p.service.enter()
+	defer p.service.leave()
+	confirms := p.key != "" && at.Log.Host == p.record().Holder && !p.term.claims
+	if confirms && position.Passed(at, p.term.arriving) {
+		p.term.arriving = at
+		p.report()
+	}
+}
+
+// period measures for how long a condition has held without an interruption.
+type period struct{ since time.Time }
+
+// lasts notes whether the condition holds now, and returns for how long it has held.
+func (p *period) lasts(holds bool, now time.Time) time.Duration {
+	if !holds {
+		p.since = time.Time{}
+		return 0
+	}
+	if p.since.IsZero() {
+		p.since = now
+	}
+	return now.Sub(p.since)
+}

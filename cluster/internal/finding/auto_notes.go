@@ -1,0 +1,46 @@
+package finding
+
+import (
+	"fmt"
+	"math"
+	"time"
+
+	"mars/cluster/internal/model/auto"
+	"mars/cluster/internal/model/remote"
+	"mars/cluster/internal/model/wording"
+	"mars/internal/format/schema"
+)
+
+// This file has what status tells about automatic failover although it is no present problem.
+
+// notableAlone is the time without a standby that status mentions. The first enrolment, or a handover, takes less.
+const notableAlone = 5 * time.Second
+
+// noStandbyShare returns the share of the last day in which a record has had no standby.
+func noStandbyShare(v *View, record schema.RoleRecord) float64 {
+	if record.Alone.Until == 0 && record.Holder != "" { // release 0.5 has made the last change
+		record.Alone.Until = schema.Role.Of(v.Res, record.Holder).Read(v.Tree).Stamp
+	}
+	return auto.TimeAlone(record, v.Now).Round(time.Second).Seconds() / auto.AloneWindow.Seconds()
+}
+
+// AloneText tells for which share of the last day no standby has existed; "" if that is negligible.
+func AloneText(r *FailoverReport) string {
+	seconds := math.Round(r.NoStandbyShare * auto.AloneWindow.Seconds())
+	if seconds < notableAlone.Seconds() {
+		return ""
+	}
+	return fmt.Sprintf("had no standby for %.2f %% of the last day (%s)", 100*r.NoStandbyShare, wording.RoughSpan(seconds))
+}
+
+// lacksFormerUser reports whether the holder has taken over a device that was in use, and serves it to no user.
+func lacksFormerUser(v *View, record schema.RoleRecord) bool {
+	last, automatic := auto.TakeoverOf(record)
+	serves := v.Is(schema.IsPrimary, record.Holder) && !v.Silent(record.Holder)
+	return automatic && last.InUse && serves && !remote.HasUser(v.Tree, v.Res, record.Holder)
+}
+
+// MissingUserNote returns the note of status about the resources with UserMissing.
+func MissingUserNote(resources []string) string {
+	return "the device of " + wording.List(resources) + " had a user before the takeover, and has none now: start the application on the new primary"
+}

@@ -1,0 +1,176 @@
+package recordplan
+
+import (
+	"cmp"
+	"slices"
+
+	"mars/cluster/internal/model/auto"
+	"mars/internal/format/schema"
+)
+
+// This file decides for which members the holder waits.
+
+// chooseStandbys drops and enrols standbys. A member is a candidate first, until it has caught up.
+func chooseStandbys(f *Facts) (p Plan) {
+	var standbys, returning []schema.Standby
+	chosen, needed := 0, f.Record.Limits.Sync
+	for _, m := range f.rankedMembers() {
+		why := f.exclusion(m)
+		if why == "" && needed > 0 && chosen == needed {
+			why = "the sync mode needs no further standby"
+		}
+		if why != "" {
+			p.exclude(m.Node, why)
+			if f.mayReturn(m) {
+				returning = append(returning, m.Standby)
+			}
+			continue
+		}
+		chosen++
+		if !f.enrolled(m) {
+			p.Candidates = append(p.Candidates, m.Standby)
+		}
+		ready := slices.Contains(f.Candidates, m.Standby) && m.CaughtUp && f.Remembers
+		if f.enrolled(m) || ready {
+			standbys = append(standbys, m.Standby)
+		}
+	}
+	if chosen < needed {
+		p.Candidates = append(p.Candidates, returning[:min(len(returning), needed-chosen)]...)
+	}
+	slices.SortFunc(standbys, byNode)
+	slices.SortFunc(p.Candidates, byNode)
+	if !slices.Equal(standbys, f.Record.Standbys) {
+		next := f.Record
+		next.Standbys = standbys
+		p.Next = &next
+		p.Suspects = true
+	}
+	return p
+}
+
+func byNode(a, b schema.Standby) int { return cmp.Compare(a.Node, b.Node) }
+
+// rankedMembers returns first the standbys, then the candidates, and then the other members by their lag.
+func (f *Facts) rankedMembers() []Member {
+	rank := func(m Member) int {
+		switch {
+		case f.enrolled(m):
+			return 0
+		case slices.Contains(f.Candidates, m.Standby):
+			return 1
+		}
+		return 2
+	}
+	members := slices.Clone(f.Members)
+	slices.SortStableFunc(members, func(a, b Member) int { return cmp.Or(rank(a)-rank(b), cmp.Compare(a.Lag, b.Lag)) })
+	return members
+}
+
+func (f *Facts) enrolled(m Member) bool { return slices.Contains(f.Record.Standbys, m.Standby) }
+
+// awaited reports whether the holder waits for a member, or for an earlier instance of it.
+func (f *Facts) awaited(m Member) bool {
+	sameNode := func(s schema.Standby) bool { return s.Node == m.Node }
+	return slices.ContainsFunc(f.Record.Standbys, sameNode) || slices.ContainsFunc(f.Candidates, sameNode)
+}
+
+// mayReturn reports whether an awaited member has been away for so short a time that mode sync still waits for it, as
+// during a reload of its marsd.
+func (f *Facts) mayReturn(m Member) bool {
+	away := m.Unfit != "" || !m.Reported
+	brief := max(m.Away, m.Silence) <= auto.DropAfter(f.Record.Limits, f.Settings)
+	return away && brief && f.awaited(m) && f.Logging && !f.NeedsAlone
+}
+
+// candidatesDuring returns the candidates while the holder proposes a record for another reason than its standbys. Mode
+// sync keeps waiting for the same members, also if new limits make the holder enrol them again.
+func (f *Facts) candidatesDuring(next schema.RoleRecord) (list []schema.Standby) {
+	staysSync := f.Record.Limits.Sync > 0 && next.Limits.Sync > 0
+	if !staysSync || !f.Logging || !next.HeldBy(f.Node) {
+		return nil
+	}
+	for _, m := range f.Members {
+		if f.awaited(m) && !slices.Contains(next.Standbys, m.Standby) && (f.exclusion(m) == "" || f.mayReturn(m)) {
+			list = append(list, m.Standby)
+		}
+	}
+	return list
+}
+
+// The exclusions that have made the application wait.
+const (
+	isSilent    = "it does not answer"
+	standsStill = "it receives no log"
+)
+
+func (p *Plan) exclude(node, why string) {
+	if p.Excluded == nil {
+		p.Excluded = map[string]string{}
+	}
+	p.Excluded[node] = why
+}
+
+// HasFailed reports whether a member is excluded for a failure, which can return at any time. Lag is no failure.
+func (p *Plan) HasFailed(node string) bool {
+	return p.Excluded[node] == isSilent || p.Excluded[node] == standsStill
+}
+
+// exclusion returns why a member cannot be a standby; "" if it can.
+func (f *Facts) exclusion(m Member) string {
+	limits, enrolled := f.Record.Limits, f.enrolled(m)
+	behind := f.whyBehind(m)
+	switch {
+	case limits.Sync == 0 && limits.MaxLoss == 0:
+		return "this sync mode needs --max-loss"
+	case len(f.Settings.To) > 0 && !slices.Contains(f.Settings.To, m.Node):
+		return "--to does not name it"
+	case f.NeedsAlone:
+		return "the primary fills or rewinds the device, or writes without a log"
+	case m.Unfit != "":
+		return m.Unfit
+	case m.Silence > auto.DropAfter(limits, f.Settings):
+		return isSilent
+	case !enrolled && !m.Reported:
+		return "it has not reported its state"
+	case !enrolled && !f.Logging:
+		return "the primary does not serve"
+	case f.waitsInVain():
+		return "without the primary the voters have no majority"
+	case behind != "":
+		return behind
+	case !enrolled && m.HeldOff:
+		return "it has failed a short time ago"
+	}
+	return ""
+}
+
+// whyBehind returns why a member lacks too much of the log; "" if it does not. In mode sync, FLUSH slows the application
+// down to the speed of an awaited member, so only a standstill counts.
+func (f *Facts) whyBehind(m Member) string {
+	limit := auto.MaxLag(f.Record.Limits, f.Settings)
+	if !f.awaited(m) {
+		limit -= limit / 4
+	} else if f.enrolled(m) && f.Failed && f.Settings.Switch == schema.FailoverOn {
+		limit += auto.RestartGrace // a standby stops confirming before it takes over
+	}
+	setsPace := f.Record.Limits.Sync > 0 && f.awaited(m)
+	switch {
+	case m.Lag <= limit:
+		return ""
+	case !setsPace:
+		return "it lags too much"
+	case m.Standstill > limit:
+		return standsStill
+	}
+	return ""
+}
+
+// waitsInVain reports whether standbys would only tie the application to their lines, because no takeover could follow
+// the death of the holder. Mode sync needs them as copies. A holder whose storage fails needs a successor, and can vote
+// for it.
+func (f *Facts) waitsInVain() bool {
+	patience := max(auto.VoterSilence, auto.DropAfter(f.Record.Limits, f.Settings))
+	needsSuccessor := f.Failed || f.DiskFails
+	return f.Record.Limits.Sync == 0 && f.MajoritySilence > patience && !needsSuccessor
+}

@@ -1,0 +1,46 @@
+// Package arrival lets the caller of a transfer see progress within a frame, which can take seconds on a slow line. The
+// context carries the observer, as it does in net/http/httptrace.
+package arrival
+
+import (
+	"context"
+	"io"
+	"time"
+)
+
+// interval is the least time between two calls of an Observer for one frame. A faster frame causes none.
+const interval = 100 * time.Millisecond
+
+// Observer learns up to which offset bytes have arrived. They are not verified, and earlier ones can be missing. It is
+// called from any goroutine, and must not block.
+type Observer func(offset int64)
+
+type key struct{}
+
+// WithObserver returns a context whose transfers call o.
+func WithObserver(ctx context.Context, o Observer) context.Context {
+	return context.WithValue(ctx, key{}, o)
+}
+
+// ObserverOf returns the observer of a context; nil if it has none.
+func ObserverOf(ctx context.Context) Observer {
+	o, _ := ctx.Value(key{}).(Observer)
+	return o
+}
+
+// Fill reads the payload of the frame for an offset. o can be nil.
+func (o Observer) Fill(r io.Reader, payload []byte, offset int64) error {
+	told := time.Now()
+	for done := 0; done < len(payload); {
+		n, err := io.ReadAtLeast(r, payload[done:], 1)
+		if err != nil {
+			return err
+		}
+		done += n
+		if o != nil && time.Since(told) >= interval {
+			told = time.Now()
+			o(offset + int64(done))
+		}
+	}
+	return nil
+}
