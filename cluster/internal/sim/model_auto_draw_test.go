@@ -19,7 +19,7 @@ import (
 const autoSeeds = 290_000_000
 
 func (s *scenario) drawsAuto() bool {
-	return (s.seed >= autoSeeds && s.seed < scenarioSeeds) || (s.drawsCluster() && s.seed%5 < 2)
+	return (s.seed >= autoSeeds && s.seed < scenarioSeeds) || (s.drawsCluster() && s.seed%5 < 2) || s.drawsStrains()
 }
 
 // TestScenariosOfAutoFailover plays scenarios with voters and automatic failover. The short tier plays only files.
@@ -35,6 +35,10 @@ func init() {
 			return fs.n.leaseClock.now
 		}
 		return time.Now
+	}
+	autorole.ShutsDown = func(cfg autorole.Config) bool {
+		fs, ok := cfg.FS.(modelFS)
+		return ok && fs.n.shutsDown.Load()
 	}
 }
 
@@ -63,6 +67,9 @@ func (d drawer) autoOpening() string {
 	steps = append(steps, "must a: set-voters "+d.voters(), "must a: set-sync-mode r "+d.pick("sync 1", allSync, "near 1 200", "async", "async"),
 		"must a: set-auto-failover r on"+d.failoverLimits(), "sleep 2s")
 	d.scenario.length += len(steps)
+	if d.scenario.drawsStrains() {
+		steps = append(steps, d.firstStrains())
+	}
 	return joinSteps(steps...) + "\n"
 }
 

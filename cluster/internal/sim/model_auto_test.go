@@ -29,6 +29,14 @@ var autoMutants = map[string]struct{ scenario, rule string }{
 	"start-without-voters":  {"auto-old-primary-starts", "present"}, // 6
 	"bypass-keeps-standbys": {"auto-emergency", "rejoin"},           // 7
 	"tail-not-saved":        {"auto-partition", "tail"},             // 8
+
+	"lag-drops-standby":       {"auto-burst-sync", "P29-sync"},
+	"frames-hide-progress":    {"auto-burst-sync", "P29-sync"},
+	"restart-ends-sync":       {"auto-burst-restart", "P29-sync"},
+	"mark-unconfirmed":        {"auto-burst-marks", "P29-mark"},
+	"lag-delays-enrolment":    {"auto-bursts-async", "P29-standby"},
+	"waits-without-witness":   {"auto-witness-off", "P29-pause"},
+	"failed-disk-stays-alone": {"auto-witness-off-disk-fails", "must"},
 }
 
 // autoModel is what the model knows about the automatic failover of the resource.

@@ -145,6 +145,8 @@ func (m *model) perform(line string) {
 		m.breakMachine(f[0], on(1))
 	case "clock", "work", "standbys", "lose-primary", "keep-primary", "deafen", "mute", "power-off", "slow-log", "unattended", "recovers":
 		m.performAuto(f)
+	case "strain":
+		m.services = append(m.services, m.playStrain(span(1), f[2], f[3]))
 	case "switch-off":
 		m.switchOffDrained()
 	case "reapply":

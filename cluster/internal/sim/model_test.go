@@ -40,9 +40,10 @@ type model struct {
 	stored     []storedMoment
 	spoiled    []string // targets with a lost or damaged object
 	mendNet    []func()
-	hasVoters  bool // set-voters has run
-	faults     int  // that steps have begun
-	counter    int  // makes names and data unique
+	hasVoters  bool      // set-voters has run
+	faults     int       // that steps have begun
+	counter    int       // makes names and data unique
+	services   []service // of the steps "strain"
 	succeeded  map[string]int
 	demanded   map[string]int // successes that the model has insisted on
 

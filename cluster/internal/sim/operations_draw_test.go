@@ -27,6 +27,8 @@ func (m *model) draw() []string {
 	for {
 		var text string
 		switch x := m.rng.IntN(100); {
+		case m.scenario.drawsStrains() && m.rng.IntN(10) == 0:
+			text = d.whenHealthy(d.strain())
 		case m.scenario.drawsCluster() && m.rng.IntN(3) == 0:
 			text = d.clusterSteps()
 		case m.scenario.drawsAuto() && m.rng.IntN(3) == 0:

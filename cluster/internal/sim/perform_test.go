@@ -171,14 +171,15 @@ func (w *world) netFault(e event) {
 func (w *world) applyFaults() {
 	w.mu.Lock()
 	w.faults = slices.DeleteFunc(w.faults, func(f *fault) bool { return f.gone })
-	list, roundTrip := slices.Clone(w.faults), w.roundTrip
+	list := slices.Clone(w.faults)
+	sound := faultnet.Link{Delay: w.roundTrip / 2, Rate: w.rate}
 	w.mu.Unlock()
 	for _, a := range w.nodes {
 		for _, b := range w.nodes {
 			if a == b {
 				continue
 			}
-			l := faultnet.Link{Delay: roundTrip / 2}
+			l := sound
 			for _, f := range list {
 				f.e.put(&l, a.i, b.i)
 			}

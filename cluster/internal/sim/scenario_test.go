@@ -38,7 +38,7 @@ type scenario struct {
 	allValid       bool // each command would succeed if it were not killed
 }
 
-func isScenario(seed uint64) bool { return seed >= clusterSeeds && seed < volumeSeeds }
+func isScenario(seed uint64) bool { return seed >= strainSeeds && seed < volumeSeeds }
 
 // mixesAll reports whether some seeds of the range also draw openings, and the life of replicas.
 func (s *scenario) mixesAll() bool { return s.drawsAuto() || s.drawsCluster() }
@@ -79,6 +79,9 @@ func (s *scenario) play(t *testing.T, opt options) *result {
 		volumes: volume.Layout{{Len: scenarioSize}, {Len: scenarioDisk - scenarioSize}}, segments: 1,
 		clocks: make([]time.Duration, s.nodes), metadata: crashfs.Journaled}, opt)
 	r.stats.succeeded, r.stats.demanded = opt.model.succeeded, opt.model.demanded
+	if len(r.found) == 0 {
+		r.found = s.compareWithoutFailover(t, opt.model.services)
+	}
 	return r
 }
 
@@ -148,6 +151,7 @@ func TestScenariosOfLife(t *testing.T) {
 var shortScenarios = []string{
 	"advice-without-primary",
 	"archive-continues",
+	"auto-burst-sync",
 	"auto-partition",
 	"auto-partition-sync",
 	"clone",

@@ -67,6 +67,7 @@ type world struct {
 	history   []*history
 	sessions  []*session
 	roundTrip time.Duration // between all nodes, without faults
+	rate      int64         // of each connection without faults, in bytes a second; 0: unlimited
 	faults    []*fault      // of the network, while they last
 	allFaults []*fault      // of the network and of disks, also past ones
 	round                   // the current one
@@ -251,6 +252,7 @@ type node struct {
 	// left has the copies of logs after the last power cut, with their lengths. Guarded by mu.
 	left map[logfile.Name]int
 
+	shutsDown atomic.Bool  // marsd stops because its machine does
 	installed atomic.Bool  // the machine was installed again, with other data on its disk
 	twinOf    *node        // this node is a clone of that one
 	unseen    atomic.Bool  // it has another disk, which marsd has not opened yet
@@ -454,6 +456,9 @@ func (w *world) config(n *node, inc *incarnation, fs vfs.FS) cluster.Config {
 	c.SyncInterval, c.WritebackAge, c.DiskPatience = 50*time.Millisecond, 500*time.Millisecond, 2*time.Second
 	if w.model != nil {
 		c.DiskDeadline = diskDeadline
+	}
+	if w.model != nil && w.model.scenario.drawsStrains() {
+		c.DiskPatience = 2 * slowSync
 	}
 	if w.drawsLife() {
 		c.WritebackAge = 5 * time.Second // the writes of a user are only in the log when the next steps begin

@@ -16,6 +16,15 @@ var autoMutants = []Mutant{
 	{"start-without-voters", "a started marsd serves before the voters have answered"},
 	{"bypass-keeps-standbys", "emergency mode begins before the standbys are dropped"},
 	{"tail-not-saved", "a rejoin discards the lost writes without saving them"},
+
+	// These make automatic failover worse than a cluster without it.
+	{"lag-drops-standby", "mode sync drops a standby that makes progress"},
+	{"frames-hide-progress", "only complete frames count as progress"},
+	{"restart-ends-sync", "mode sync continues alone as soon as a standby stops"},
+	{"mark-unconfirmed", "a mark waits for no standby"},
+	{"lag-delays-enrolment", "a standby that has lagged waits like one that has failed"},
+	{"waits-without-witness", "the holder keeps a standby that the voters could not elect"},
+	{"failed-disk-stays-alone", "without the witness, a holder with a failed disk enrols no standby"},
 }
 
 func autoPatches() (list []Patch) {
@@ -45,5 +54,13 @@ func autoPatches() (list []Patch) {
 		add("start-without-voters", role+"decide.go", "o.status.NoQuorum = g.failed", "; o.permitted = ACTIVE"),
 		add("bypass-keeps-standbys", plan+"role.go", "d.Needs.Alone && !facts.Alone", " && !ACTIVE"),
 		add("tail-not-saved", resync+"rejoin.go", "if log.Size <= part.From", " || ACTIVE"),
+
+		add("lag-drops-standby", record+"standbys.go", "m.Standstill > limit", " || ACTIVE"),
+		add("frames-hide-progress", role+"member.go", "report.Arriving != notes.arriving", " && !ACTIVE"),
+		add("restart-ends-sync", record+"standbys.go", "return away && brief", " && !ACTIVE"),
+		add("mark-unconfirmed", guard+"await.go", "if allowed", " || ACTIVE"),
+		add("lag-delays-enrolment", record+"standbys.go", "== standsStill", ` || ACTIVE && p.Excluded[node] == "it lags too much"`),
+		add("waits-without-witness", record+"standbys.go", "case f.waitsInVain()", " && !ACTIVE"),
+		add("failed-disk-stays-alone", record+"standbys.go", "f.Failed || f.DiskFails", "; if ACTIVE { needsSuccessor = false }"),
 	)
 }

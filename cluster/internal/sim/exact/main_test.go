@@ -65,6 +65,8 @@ func TestProductMutants(t *testing.T) {
 		"clone-stays", "old-membership-counts", "wall-clock-stamps", "lag-by-stamps", "delay-by-stamps",
 		"lease-too-long", "loss-unbounded", "flush-unconfirmed", "drop-without-voters", "any-member-claims", "standby-outlasts-boot",
 		"start-without-voters", "bypass-keeps-standbys", "tail-not-saved",
+		"lag-drops-standby", "frames-hide-progress", "restart-ends-sync", "mark-unconfirmed", "lag-delays-enrolment",
+		"waits-without-witness", "failed-disk-stays-alone",
 	} {
 		t.Run(m, func(t *testing.T) {
 			cmd := exec.Command(binary, "-test.run=^TestProductMutant$", "-test.v", "-sim.share=0/1", "-sim.mutant="+m)
