@@ -8,15 +8,10 @@ import (
 	"mars/cluster/internal/planning"
 	"mars/cluster/plan"
 	"mars/cluster/space"
+	"mars/device"
 	"mars/internal/format/schema"
 	"mars/symlinktree"
 )
-
-// logLimiter is the part of the backend of an engine that executes planning.LimitLog. Its methods do not block.
-type logLimiter interface {
-	LimitLog(size int64, reached func())
-	LogLimit() int64
-}
 
 // roomPart tells the node how much room the logs of a resource take, and limits the size of the current one.
 type roomPart struct {
@@ -42,8 +37,8 @@ func (p *roomPart) Collect(_ *symlinktree.Snapshot, f *plan.Facts) {
 		p.logs = len(f.Logs)
 		p.measure() // a fast writer fills several logs between two periodic measurements
 	}
-	if limiter := p.limiter(); limiter != nil {
-		planning.PartsOf(f).LogLimit = &planning.LimitLog{Size: limiter.LogLimit()}
+	if eng := p.local.Engine(); eng != nil {
+		planning.PartsOf(f).LogLimit = &planning.LimitLog{Size: device.EngineSpace{Engine: eng}.LogLimit()}
 	}
 }
 
@@ -52,19 +47,10 @@ func (p *roomPart) Execute(_ *symlinktree.Snapshot, a plan.Action) (replica.Tran
 	if !ok {
 		return nil, false
 	}
-	if limiter := p.limiter(); limiter != nil {
-		limiter.LimitLog(limit.Size, p.local.Wake)
+	if eng := p.local.Engine(); eng != nil {
+		device.EngineSpace{Engine: eng}.LimitLog(limit.Size, p.local.Wake)
 	}
 	return nil, true
-}
-
-// limiter returns nil if there is no engine.
-func (p *roomPart) limiter() logLimiter {
-	eng := p.local.Engine()
-	if eng == nil {
-		return nil
-	}
-	return eng.Backend().(logLimiter)
 }
 
 // publishLogRoom publishes how much room this node has for logs.
