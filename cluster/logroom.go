@@ -8,7 +8,6 @@ import (
 	"mars/cluster/internal/planning"
 	"mars/cluster/plan"
 	"mars/cluster/space"
-	"mars/device"
 	"mars/internal/format/schema"
 	"mars/symlinktree"
 )
@@ -38,7 +37,7 @@ func (p *roomPart) Collect(_ *symlinktree.Snapshot, f *plan.Facts) {
 		p.measure() // a fast writer fills several logs between two periodic measurements
 	}
 	if eng := p.local.Engine(); eng != nil {
-		planning.PartsOf(f).LogLimit = &planning.LimitLog{Size: device.EngineSpace{Engine: eng}.LogLimit()}
+		planning.PartsOf(f).LogLimit = &planning.LimitLog{Size: replica.ControlsOf(eng).LogLimit()}
 	}
 }
 
@@ -48,7 +47,7 @@ func (p *roomPart) Execute(_ *symlinktree.Snapshot, a plan.Action) (replica.Tran
 		return nil, false
 	}
 	if eng := p.local.Engine(); eng != nil {
-		device.EngineSpace{Engine: eng}.LimitLog(limit.Size, p.local.Wake)
+		replica.ControlsOf(eng).LimitLog(limit.Size, p.local.Wake)
 	}
 	return nil, true
 }

@@ -17,7 +17,6 @@ import (
 	"mars/cluster/internal/planning/serveplan"
 	"mars/cluster/internal/planning/volumeplan"
 	"mars/cluster/plan"
-	"mars/device"
 	"mars/internal/format/schema"
 	"mars/logfile"
 	"mars/symlinktree"
@@ -91,7 +90,7 @@ func (p requestPart) Execute(_ *symlinktree.Snapshot, a plan.Action) (replica.Tr
 	switch a := a.(type) {
 	case serveplan.WaitForDisk:
 		if eng := p.Engine(); eng != nil {
-			device.EngineSpace{Engine: eng}.WaitForDisk(a.On)
+			replica.ControlsOf(eng).WaitForDisk(a.On)
 		}
 	case serveplan.LiftFence:
 		p.liftFence(a.Order)

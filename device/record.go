@@ -7,7 +7,7 @@ import (
 	"mars/logfile"
 )
 
-// These methods of EngineSpace keep the record of changed blocks, which takes the place of logs that a member lacks.
+// These methods keep the record of changed blocks, which takes the place of logs that a member lacks.
 
 // Recorded returns the numbers of the first logs from which on all writes are recorded in regions, and in granules. It
 // returns 0 for a record that is not in use. It does not block.

@@ -22,9 +22,6 @@ type Space interface {
 	MinBlock() uint32
 }
 
-// EngineSpace is the Space of the engine in its field Engine. It also lets a daemon decide what requests wait for.
-type EngineSpace = backend
-
 // SpaceOf returns an engine as a Space.
 func SpaceOf(e *Engine) Space { return backend{e} }
 

@@ -13,7 +13,8 @@ import (
 // Backend returns the engine as the request layer uses it.
 func (e *Engine) Backend() request.Backend { return backend{e} }
 
-// backend is needed because Backend has a method Sync, and Engine.Sync is a deprecated name of FullSync.
+// backend is needed because Backend has a method Sync, and Engine.Sync is a deprecated name of FullSync. It also has
+// the methods that only marsd calls; the interface Controls in cluster/internal/daemon/replica lists them.
 type backend struct{ *Engine }
 
 func (b backend) Sync(done func(error)) { b.Engine.Flush(done) }

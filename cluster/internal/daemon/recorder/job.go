@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"mars/cluster/history"
+	"mars/cluster/internal/daemon/replica"
 	"mars/cluster/internal/planning"
 	"mars/cluster/internal/planning/absenceplan"
 	"mars/device"
@@ -13,9 +14,6 @@ import (
 	"mars/internal/sys/wait"
 	"mars/logfile"
 )
-
-// recordOf returns the view of an engine that has the methods of its record.
-func recordOf(eng *device.Engine) device.EngineSpace { return device.EngineSpace{Engine: eng} }
 
 // job executes one action in the background. apply and err are valid when done is closed.
 type job struct {
@@ -72,7 +70,7 @@ const (
 
 // extend adds the logs from first on to the record.
 func (c *Recorder) extend(ctx context.Context, eng *device.Engine, first logfile.Name) error {
-	return recordOf(eng).RecordFrom(ctx, first.Seq, func(last logfile.Name) ([]device.LogPart, error) {
+	return replica.ControlsOf(eng).RecordFrom(ctx, first.Seq, func(last logfile.Name) ([]device.LogPart, error) {
 		for try := 1; ; try++ {
 			logs, err := c.r.History().Since(c.r.Node, last, logfile.Position{Log: first})
 			if err == nil {
@@ -103,7 +101,7 @@ func (c *Recorder) measure(eng *device.Engine, firstLogs absenceplan.Measure) (a
 	began := time.Now()
 	m := measurement{changed: map[string]int64{}, disk: eng.Status().Applied}
 	for member, first := range firstLogs {
-		m.changed[member], err = recordOf(eng).RecordedBytes(first)
+		m.changed[member], err = replica.ControlsOf(eng).RecordedBytes(first)
 		if err != nil {
 			return nil, err
 		}

@@ -66,7 +66,7 @@ func (c *Recorder) Collect(_ *symlinktree.Snapshot, f *planning.Facts) {
 		MeasureDue: c.measured.isDue(eng),
 		Skipped:    c.skipped,
 	}
-	facts.RegionsFrom, facts.GranulesFrom = recordOf(eng).Recorded()
+	facts.RegionsFrom, facts.GranulesFrom = replica.ControlsOf(eng).Recorded()
 	c.addSpace(facts, f.Space.Free)
 	planning.PartsOf(f).Absence = facts
 }

@@ -30,7 +30,7 @@ type Local struct {
 
 // Space returns an engine as clients and openers use it.
 func (r *Local) Space(e *device.Engine) device.Space {
-	return r.Guard.Around(device.EngineSpace{Engine: e})
+	return r.Guard.Around(ControlsOf(e))
 }
 
 // Transition is a step that waits for the disk or the log. apply runs in the goroutine of the worker, also after an
