@@ -17,6 +17,7 @@ import (
 	"mars/cluster/internal/daemon/admission/secrets"
 	"mars/cluster/internal/daemon/archiver"
 	"mars/cluster/internal/daemon/auto/autorole"
+	"mars/cluster/internal/daemon/backlog"
 	"mars/cluster/internal/daemon/merge"
 	"mars/cluster/internal/daemon/past/snapshots"
 	"mars/cluster/internal/daemon/peers"
@@ -76,6 +77,7 @@ type Node struct {
 	transfers    *window.Budget // memory of full syncs, repairs, rewinds and moves
 	verifiers    verifier.Shared
 	slots        fullsync.Slots
+	backlogs     backlog.Space
 	linkAges     *elapsed.Links
 	guards       guards
 

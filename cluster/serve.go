@@ -10,6 +10,7 @@ import (
 	"mars/cluster/internal/model/buildtag"
 	"mars/cluster/internal/model/growth"
 	"mars/cluster/internal/model/trust"
+	"mars/internal/format/replicaread"
 	"mars/internal/format/schema"
 	"mars/internal/format/syncquery"
 	"mars/logfile"
@@ -130,6 +131,9 @@ func (h *handler) ReadReplica(
 	w, err := h.content(peer, resource)
 	if err != nil {
 		return transport.Position{}, err
+	}
+	if since.Log == replicaread.AnyLog {
+		return w.sync.ReadReplica(ctx, p, off, logfile.Position{})
 	}
 	at, err := fullsync.Position(since)
 	if err != nil {

@@ -6,7 +6,9 @@ import (
 	"mars/cluster/fetch"
 	"mars/cluster/fullsync"
 	"mars/cluster/internal/daemon/archiver"
+	"mars/cluster/internal/daemon/backlog"
 	"mars/cluster/internal/daemon/past/snapshots"
+	"mars/cluster/internal/daemon/relay"
 	"mars/cluster/internal/daemon/replica"
 	"mars/cluster/internal/daemon/rescue"
 	"mars/cluster/internal/daemon/serve/devices"
@@ -39,6 +41,8 @@ func (w *worker) listParts() []replica.Part {
 		pastPart{resource: w.resource, past: w.past, devices: w.device, step: &w.step, alone: w.auto.Alone},
 		archivePart{archiver: w.archiver},
 		w.room,
+		relay.New(w.Local, w.cfg.Scan),
+		backlog.New(w.Local, backlog.Config{Space: &w.n.backlogs, Reserves: w.cfg.Reserves, WritebackAge: w.cfg.WritebackAge}),
 		fetchPart{fetcher: w.fetch},
 		w.damagedEnd,
 		syncPart{syncer: w.sync, limit: w.n.syncLimit},

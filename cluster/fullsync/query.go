@@ -21,7 +21,7 @@ func (s *source) open(ctx context.Context) (device.SyncSource, logfile.Position,
 	const sector = 512
 	_, end, err := querySource{s}.Ask(ctx, syncquery.Query{Kind: syncquery.Read, Ranges: extent.Ranges{{Len: sector}}}, nil)
 	if !errors.Is(err, errors.ErrUnsupported) {
-		return querySource{s}, end, err
+		return newSiteSource(querySource{s}), end, err
 	}
 	end, err = s.Read(ctx, 0, make([]byte, sector))
 	return s, end, err

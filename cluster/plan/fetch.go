@@ -7,7 +7,9 @@ import (
 	"mars/cluster/internal/model/message"
 	"mars/cluster/internal/model/takeover"
 	"mars/cluster/internal/model/trust"
+	"mars/cluster/internal/planning/siteplan"
 	"mars/cluster/space"
+	"mars/internal/format/position"
 	"mars/logfile"
 )
 
@@ -42,9 +44,7 @@ func (d *decision) fetch() {
 	case d.Facts.Fetch == nil:
 		// Only as a transition: a refetch may be about to truncate the copy, and a subscription starts at its length.
 		d.Transition(Fetch(*want))
-	case d.Facts.Fetch.Log != want.Log, d.Facts.Fetch.Limit != want.Limit, d.Facts.Fetch.Peer != want.Peer &&
-		(!d.Peers.Alive[d.Facts.Fetch.Peer] || d.morePreferred(want.Peer)):
-		// A running subscription keeps its source while that is reachable.
+	case d.Facts.Fetch.Log != want.Log, d.Facts.Fetch.Limit != want.Limit, d.changesSource(want.Peer):
 		d.Emit(StopFetch{})
 	case d.Facts.FetchStalled:
 		d.Explain(ReasonFetchStalled, otherReason,
@@ -87,13 +87,13 @@ func (d *decision) fetchTarget() *FetchFact {
 			if !ok {
 				have = -1 // even an empty log has to be copied before the next one
 			}
-			peer := d.source(log, have)
+			peer, relayed := d.relayOf(log, have)
+			if !relayed {
+				peer = d.source(log, have)
+			}
 			if peer == "" {
-				switch missing := d.History.Length(log) > here; {
-				case missing && d.Facts.FetchError != "":
-					d.sayFetchError()
-				case missing:
-					d.Explain(ReasonFetch, message.Reason{Code: message.NoSource}, "no live member has %s beyond %d", log, here)
+				if !relayed {
+					d.sayNoSource(log, here)
 				}
 				return nil
 			}
@@ -106,6 +106,40 @@ func (d *decision) fetchTarget() *FetchFact {
 		}
 		log = next
 	}
+}
+
+// sayNoSource reports that no member sends the rest of a log, of which this node has here bytes.
+func (d *decision) sayNoSource(log logfile.Name, here int64) {
+	switch missing := d.History.Length(log) > here; {
+	case missing && d.Facts.FetchError != "":
+		d.sayFetchError()
+	case missing:
+		d.Explain(ReasonFetch, message.Reason{Code: message.NoSource}, "no live member has %s beyond %d", log, here)
+	}
+}
+
+// relayOf reports whether a log comes from the relay. peer is empty while the relay has yet to begin that log.
+func (d *decision) relayOf(log logfile.Name, have int64) (peer string, relayed bool) {
+	if d.Relay == "" || !d.usable(d.Relay, log, false) {
+		return "", false
+	}
+	running := d.Facts.Fetch != nil && d.Facts.Fetch.Log == log && d.Facts.Fetch.Peer == d.Relay
+	size, holds := d.holds(d.Relay, log)
+	canCompare := size > 0 || have <= 0 // a subscription begins with a part that both have
+	if running || (holds && canCompare) {
+		return d.Relay, true
+	}
+	return "", !position.Passed(d.Parts.Site.Now[d.Relay], logfile.Position{Log: log})
+}
+
+// changesSource reports whether the running subscription ends in favour of peer. It does not end only because peer has
+// more at the moment.
+func (d *decision) changesSource(peer string) bool {
+	running := d.Facts.Fetch.Peer
+	if running == peer {
+		return false
+	}
+	return !d.Peers.Alive[running] || d.morePreferred(peer) || siteplan.ChangesSource(d.Decision, peer)
 }
 
 // source chooses the peer from which a log is copied. The first preferred peer that has at least as much as this node

@@ -9,6 +9,7 @@ import (
 	"mars/cluster/internal/planning/remoteplan"
 	"mars/cluster/internal/planning/roleplan"
 	"mars/cluster/internal/planning/serveplan"
+	"mars/cluster/internal/planning/siteplan"
 	"mars/cluster/internal/planning/volumeplan"
 )
 
@@ -31,6 +32,7 @@ var planners = []planner{
 	feature(volumeplan.RemoveUnwantedFuse),
 	feature(pastplan.PrepareRewind),
 	feature(autoplan.FollowRecord),
+	feature(siteplan.ChooseRelay),
 	always((*decision).reportHoldoff),
 	always((*decision).reportSpace),
 	feature(roleplan.ReplaceFormerMember),

@@ -15,6 +15,7 @@ type PartFacts struct {
 	Failover *FailoverFacts // nil: the resource needs no role record
 	Remote   *RemoteFacts   // nil: unknown
 	Absence  *AbsenceFacts  // nil: the disk is closed
+	Site     *SiteFacts     // nil: unknown
 	Rewind   RewindFacts
 	LogLimit *LimitLog // the one in force; nil: there is no engine
 

@@ -178,6 +178,8 @@ func (inc *incarnation) servePool(ctx context.Context) {
 	spec := poolspec.Spec{Name: "default", Kind: poolspec.Dir, Place: poolDir, Limit: 64 << 20}
 	if inc.n.w.model.scenario.drawsCluster() {
 		spec.Labels = map[string]string{"site": inc.n.site()}
+	} else if inc.n.w.model.scenario.drawsNeighbours() {
+		spec.Labels = map[string]string{"site": inc.n.oneOfTwoSites()}
 	}
 	agent.Run(ctx, inc.node.Tree(), inc.n.environment(poolFS{inc.fs, &inc.n.events}), []poolspec.Spec{spec}, inc.n.w.logger(inc.n))
 }

@@ -165,6 +165,7 @@ var shortScenarios = []string{
 	"renewal-under-client",
 	"replace-silent-member",
 	"rewind-to-snapshot",
+	"site-relay-fails",
 	"sync-failover-unconfirmed-write",
 }
 

@@ -18,6 +18,10 @@ const (
 	MaxHeader = 4096 // of an encoded Answer
 )
 
+// AnyLog stands for the log in a read of a replica whose reader checks the data itself. A replica that is not consistent
+// answers it, too.
+const AnyLog = "any"
+
 // Answer is a range of a replica. Each byte is that of the device at some position between From and To. Both are results
 // of lineage.ContentAt.
 type Answer struct {

@@ -16,8 +16,9 @@ const aboutFlags = "Flags are names or numbers, joined by |. They concern nodes 
 
 func paramVerbs() []verb {
 	out := []verb{setVerb(setting.PreferredSources, setPrefList, verb{
-		help:     "peers in the order in which logs are fetched from them; nothing = no order",
-		about:    "The first one that has as much of the log as this host is asked; if none has, another host that has it.",
+		help: "peers in the order in which logs are fetched from them; nothing = no order",
+		about: "The first one that has as much of the log as this host is asked; if none has, another host that has it. " +
+			"Without a list, members whose pools have the same label site pass the logs on to each other.",
 		example:  "marsadm set-connect-pref-list r0 hostc,hosta",
 		complete: byPlace(hostNames, nil),
 	}), getVerb(setting.PreferredSources.Row, verb{

@@ -7,13 +7,11 @@ import (
 
 	"mars/cluster/internal/model/auto"
 	"mars/cluster/internal/model/buildtag"
-	"mars/cluster/internal/model/pool"
 	"mars/cluster/internal/model/readonly"
 	"mars/cluster/internal/model/refusal"
 	"mars/cluster/internal/model/trust"
 	"mars/cluster/status"
 	"mars/internal/format/schema"
-	"mars/internal/sys/lists"
 )
 
 // Upper limits of the settings of automatic failover.
@@ -123,9 +121,4 @@ func CheckVoters(t readonly.Tree, nodes, silent []string) error {
 		}
 	}
 	return nil
-}
-
-// SiteOf returns the label site of the pools of a node.
-func SiteOf(t readonly.Tree, node string) string {
-	return cmp.Or(lists.Map(pool.OffersOf(t, node), func(o pool.Offer) string { return o.Labels["site"] })...)
 }

@@ -38,6 +38,16 @@ func OffersOf(t readonly.Tree, host string) (list []Offer) {
 	return list
 }
 
+// SiteOf returns the label site of the pools of a host; "" if they have none.
+func SiteOf(t readonly.Tree, host string) string {
+	for _, o := range OffersOf(t, host) {
+		if site := o.Labels["site"]; site != "" {
+			return site
+		}
+	}
+	return ""
+}
+
 // OfferOf returns one pool. Pools of backup nodes do not count, nor those that another release has published.
 func OfferOf(t readonly.Tree, host, name string) (Offer, bool) {
 	state, ok := schema.Pool.Of(host, name).Lookup(t)

@@ -58,3 +58,14 @@ func Holds(t schema.Reader, r symlinktree.Resource, h *history.History, host str
 	}
 	return at.Offset, true
 }
+
+// FetchedEnd returns the end of the logs that a secondary has, also of those that its replay has not reached.
+func FetchedEnd(t schema.Reader, r symlinktree.Resource, h *history.History, host string) logfile.Position {
+	end, _ := h.Stands(host)
+	if fetched := schema.Fetched.Of(r, host).Read(t).V; fetched.Log.Seq > end.Log.Seq {
+		return fetched
+	}
+	size, _ := h.Holds(host, end.Log)
+	end.Offset = max(end.Offset, size)
+	return end
+}

@@ -12,6 +12,7 @@ import (
 	"mars/cluster/internal/command/ops/operation"
 	"mars/cluster/internal/command/rules"
 	"mars/cluster/internal/model/auto"
+	"mars/cluster/internal/model/pool"
 	"mars/cluster/internal/model/refusal"
 	"mars/cluster/internal/model/trust"
 	"mars/internal/format/schema"
@@ -159,7 +160,7 @@ func describeVoters(t schema.Getter, q auto.Quorum) string {
 func warnOfSite(s *control.Session, nodes []string) {
 	count := map[string]int{}
 	for _, node := range nodes {
-		site := rules.SiteOf(s.Tree, node)
+		site := pool.SiteOf(s.Tree, node)
 		count[site]++
 		if site != "" && count[site] == len(nodes)/2+1 {
 			s.Warn("site %s has the majority of the voters, so nothing fails over if that site is lost", site)

@@ -6,6 +6,7 @@ import (
 
 	"mars/cluster/internal/command/rules"
 	"mars/cluster/internal/model/desired"
+	"mars/cluster/internal/model/pool"
 	"mars/cluster/internal/model/refusal"
 	"mars/cluster/internal/model/setting"
 	"mars/cluster/status"
@@ -24,13 +25,13 @@ func ChooseVoters(t status.Tree, count int, preferred, silent []string) (chosen 
 	atSite := map[string]int{}
 	rank := func(node string) int {
 		if slices.Contains(preferred, node) {
-			return atSite[rules.SiteOf(t, node)] - count
+			return atSite[pool.SiteOf(t, node)] - count
 		}
-		return atSite[rules.SiteOf(t, node)]
+		return atSite[pool.SiteOf(t, node)]
 	}
 	for range count {
 		slices.SortFunc(able, func(a, b string) int { return cmp.Or(rank(a)-rank(b), cmp.Compare(a, b)) })
-		atSite[rules.SiteOf(t, able[0])]++
+		atSite[pool.SiteOf(t, able[0])]++
 		chosen, able = append(chosen, able[0]), able[1:]
 	}
 	slices.Sort(chosen)

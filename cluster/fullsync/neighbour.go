@@ -1,0 +1,220 @@
+package fullsync
+
+import (
+	"bytes"
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"io/fs"
+	"slices"
+	"sync"
+	"time"
+
+	"mars/cluster/internal/planning/siteplan"
+	"mars/cluster/local"
+	"mars/device"
+	"mars/internal/format/extent"
+	"mars/internal/format/replicaread"
+	"mars/internal/format/syncquery"
+	"mars/internal/sys/defaults"
+	"mars/internal/sys/logkey"
+	"mars/internal/sys/wait"
+	"mars/logfile"
+	"mars/transport"
+)
+
+// siteSource is a querySource that reads blocks from the members at the site of this node. A block counts only if it has
+// the digest that the primary reports for it, so each answer is one that the primary could have given.
+type siteSource struct {
+	querySource
+	key      []byte // of the digests; no neighbour gets it
+	sizes    device.SyncSizes
+	patience time.Duration // for a neighbour that makes no progress
+
+	choosing  sync.Mutex
+	suppliers []siteplan.Supplier
+	chosen    time.Time            // when suppliers was read
+	failed    map[string]time.Time // when a neighbour has failed last
+}
+
+// failurePause is for how long a neighbour is not asked after a failure, in multiples of the patience.
+const failurePause = 6
+
+var errNoProgress = errors.New("its own sync makes no progress")
+
+func newSiteSource(primary querySource) *siteSource {
+	cfg := primary.s.cfg
+	s := &siteSource{
+		querySource: primary,
+		key:         make([]byte, syncquery.KeyLen),
+		sizes:       defaults.Fill(cfg.Sizes, device.SyncSizes{Chunk: syncquery.MaxAnswer, Fine: device.DefaultGranule}),
+		patience:    local.StallRetries * cfg.RetryMax,
+		failed:      make(map[string]time.Time),
+	}
+	rand.Read(s.key)
+	return s
+}
+
+// Ask implements syncquery.Source.
+func (s *siteSource) Ask(ctx context.Context, q syncquery.Query, dst []byte) ([]byte, logfile.Position, error) {
+	if q.Kind != syncquery.Read {
+		return s.querySource.Ask(ctx, q, dst)
+	}
+	from, found := s.awaitSupplier(ctx, q.Ranges)
+	if !found {
+		return s.querySource.Ask(ctx, q, dst)
+	}
+	length := q.Ranges.Bytes()
+	answer := slices.Grow(dst, int(length))[:len(dst)+int(length)]
+	data := answer[len(dst):]
+	if err := s.readSupplier(ctx, from, q.Ranges, data); err != nil {
+		if ctx.Err() == nil {
+			s.noteFailure(from.Name, err)
+		}
+		return s.querySource.Ask(ctx, q, dst)
+	}
+	defer s.reading.Add(-length)
+	if err := s.s.checkRoom(s.reading.Add(length)); err != nil {
+		return dst, logfile.Position{}, err
+	}
+	end, err := s.correct(ctx, q.Ranges, data)
+	if err != nil {
+		return dst, end, err // the caller writes the part of an answer that comes with an error
+	}
+	return answer, end, nil
+}
+
+// awaitSupplier returns a neighbour that has the ranges. It waits for one that is about to get them, unless they are
+// small: then this disk probably lacks much less than that one.
+func (s *siteSource) awaitSupplier(ctx context.Context, ranges extent.Ranges) (from siteplan.Supplier, found bool) {
+	end := ranges[len(ranges)-1].End()
+	var leader siteplan.Supplier
+	var advanced time.Time
+	for {
+		list := s.usableSuppliers()
+		if len(list) > 0 && list[0].Synced >= end {
+			return list[0], true
+		}
+		i := slices.IndexFunc(list, func(m siteplan.Supplier) bool { return m.Leads })
+		if i < 0 || ranges.Bytes() < s.sizes.Chunk/2 {
+			return from, false
+		}
+		if list[i] != leader {
+			leader = list[i]
+			advanced = time.Now()
+		} else if time.Since(advanced) >= s.patience {
+			s.noteFailure(leader.Name, errNoProgress)
+		}
+		if wait.Sleep(ctx, s.s.cfg.Publish) != nil {
+			return from, false
+		}
+	}
+}
+
+// usableSuppliers returns the choice of package siteplan, without the neighbours that have failed recently.
+func (s *siteSource) usableSuppliers() []siteplan.Supplier {
+	s.choosing.Lock()
+	defer s.choosing.Unlock()
+	if time.Since(s.chosen) >= s.s.cfg.Publish {
+		s.suppliers = siteplan.Suppliers(s.s.r.Links(), s.s.res, s.s.node, s.primary.name, s.s.cfg.Alive())
+		s.chosen = time.Now()
+	}
+	return slices.DeleteFunc(slices.Clone(s.suppliers), func(m siteplan.Supplier) bool { return s.pauses(m.Name) })
+}
+
+// pauses reports whether a neighbour has failed recently. The caller holds choosing.
+func (s *siteSource) pauses(neighbour string) bool {
+	return time.Since(s.failed[neighbour]) < failurePause*s.patience
+}
+
+func (s *siteSource) noteFailure(neighbour string, err error) {
+	s.choosing.Lock()
+	defer s.choosing.Unlock()
+	if !s.pauses(neighbour) {
+		s.failed[neighbour] = time.Now()
+		s.s.log.Warn("the sync goes on without a member at this site", logkey.Peer, neighbour, logkey.Err, err)
+	}
+}
+
+// readSupplier fills data with the ranges as a neighbour has them. It does not wait for the replay of that neighbour.
+func (s *siteSource) readSupplier(ctx context.Context, from siteplan.Supplier, ranges extent.Ranges, data []byte) error {
+	client := s.s.cfg.Peer(from.Name)
+	if client == nil {
+		return errors.New("there is no connection")
+	}
+	since := transport.Position{Log: replicaread.AnyLog}
+	if !from.Disk.Log.IsZero() {
+		since = transport.Position{Log: from.Disk.Log.String(), Offset: from.Disk.Offset}
+	}
+	read := func(off int64, p []byte) error {
+		ctx, cancel := context.WithTimeout(ctx, s.patience)
+		defer cancel()
+		for {
+			_, err := client.ReadReplica(ctx, string(s.s.res), off, p, since)
+			mayPass := errors.Is(err, transport.ErrBusy) || errors.Is(err, fs.ErrPermission) // it may not know this new member yet
+			if !mayPass || wait.Sleep(ctx, s.s.cfg.RetryMin) != nil {
+				return err
+			}
+		}
+	}
+	for _, r := range ranges {
+		if err := read(r.Off, data[:r.Len]); err != nil {
+			return err
+		}
+		s.arrived.Add(r.Len)
+		data = data[r.Len:]
+	}
+	return nil
+}
+
+// correct replaces the pieces of data that differ from the device of the primary. It returns the end of the primary's
+// log after its last read.
+func (s *siteSource) correct(ctx context.Context, ranges extent.Ranges, data []byte) (logfile.Position, error) {
+	q := syncquery.Query{Kind: syncquery.Digests, Ranges: ranges, Piece: s.sizes.Fine, Key: s.key}
+	sums, end, err := s.querySource.Ask(ctx, q, nil)
+	if err != nil {
+		return end, err
+	}
+	differ, places, err := differingPieces(q, sums, data)
+	if err != nil || len(differ) == 0 {
+		return end, err
+	}
+	right, readEnd, err := s.querySource.Ask(ctx, syncquery.Query{Kind: syncquery.Read, Ranges: differ}, nil)
+	if err != nil {
+		return end, err
+	}
+	if int64(len(right)) != differ.Bytes() {
+		return end, fmt.Errorf("source sent %d bytes instead of %d", len(right), differ.Bytes())
+	}
+	for _, place := range places {
+		copy(place, right)
+		right = right[len(place):]
+	}
+	if extent.After(readEnd, end) {
+		end = readEnd
+	}
+	return end, nil
+}
+
+// differingPieces compares data with the answer to a query for digests. It returns the pieces that differ, as ranges of
+// the device and as parts of data.
+func differingPieces(q syncquery.Query, sums, data []byte) (differ extent.Ranges, places [][]byte, err error) {
+	if int64(len(sums)) != q.Pieces()*syncquery.SumLen {
+		return nil, nil, fmt.Errorf("source sent %d digests for %d pieces", len(sums)/syncquery.SumLen, q.Pieces())
+	}
+	for piece := range q.Ranges.Pieces(q.Piece) {
+		place := data[:piece.Len]
+		sum, err := syncquery.AppendSums(nil, q.Key, place, q.Piece)
+		if err != nil {
+			return nil, nil, err
+		}
+		if !bytes.HasPrefix(sums, sum) {
+			differ.Add(piece)
+			places = append(places, place)
+		}
+		data = data[piece.Len:]
+		sums = sums[syncquery.SumLen:]
+	}
+	return differ, places, nil
+}

@@ -1,0 +1,175 @@
+// Package backlog measures on a primary how the backlog of each member changes, and publishes that for the forecast of
+// package status. It counts bytes of log by the links of the members, so it works for those of any release.
+package backlog
+
+import (
+	"maps"
+	"slices"
+	"time"
+
+	"mars/cluster/history"
+	"mars/cluster/internal/daemon/replica"
+	"mars/cluster/internal/daemon/samples"
+	"mars/cluster/internal/model/message"
+	"mars/cluster/internal/model/takeover"
+	"mars/cluster/internal/planning"
+	"mars/cluster/space"
+	"mars/internal/format/schema"
+	"mars/logfile"
+	"mars/symlinktree"
+)
+
+// interval is the least time between two measurements.
+const interval = 900 * time.Millisecond
+
+// Config has what a Meter needs of its node.
+type Config struct {
+	Space        *Space
+	Reserves     space.Reserves
+	WritebackAge time.Duration // for which replayed data can wait for the disk
+}
+
+// Meter is a replica.Part.
+type Meter struct {
+	replica.NopPart
+	r         *replica.Local
+	cfg       Config
+	replayLag time.Duration // see ratesOf
+
+	measured  time.Time
+	end       logfile.Position // of the logs at that time
+	written   int64            // see totals
+	members   map[string]samples.List[totals]
+	published bool // links can exist
+}
+
+// New returns the Meter of a resource.
+func New(r *replica.Local, cfg Config) *Meter {
+	return &Meter{r: r, cfg: cfg, replayLag: longWindow/2 + 2*cfg.WritebackAge, published: true}
+}
+
+// Finish measures and publishes.
+func (m *Meter) Finish(s *symlinktree.Snapshot, f *planning.Facts, _ message.Set) {
+	logs := f.Mode == planning.ModeLogging && f.LogState != planning.LogBypassed
+	if !logs || !m.r.Member() {
+		m.Close()
+		m.publish(s, nil)
+		return
+	}
+	if time.Since(m.measured) < interval {
+		return
+	}
+	h := history.Read(s, m.r.Res)
+	m.measure(s, h)
+	all := make(map[string]schema.BacklogRates)
+	own := use{deletable: deletable(h, f.Logs)}
+	for member, list := range m.members {
+		rates, ok := ratesOf(list, m.replayLag)
+		if ok {
+			all[member] = rates
+			own.growth = max(own.growth, rates.Growth())
+		}
+	}
+	m.cfg.Space.set(m.r.Res, own)
+	for member, rates := range all {
+		if rates.Growth() > 0 {
+			rates.FullIn = m.fullIn(f.Space)
+			all[member] = rates
+		}
+	}
+	m.publish(s, all)
+}
+
+// measure adds a sample for each member that the logs can bring up to date.
+func (m *Meter) measure(s *symlinktree.Snapshot, h *history.History) {
+	res := m.r.Res
+	end := h.Newest(m.r.Node)
+	before := m.members
+	written, continues := m.distance(h, m.end, end)
+	if !continues {
+		before = nil
+	}
+	m.measured = time.Now()
+	m.end = end
+	m.written += written
+	m.members = make(map[string]samples.List[totals])
+	for _, member := range symlinktree.Members(s, res) {
+		if member == m.r.Node || schema.GivenUp(s, res, member) {
+			continue
+		}
+		fetched := takeover.FetchedEnd(s, res, h, member)
+		replayed, _ := h.Stands(member)
+		if schema.ReplayDelay.Of(res, member).Get(s) > 0 {
+			replayed = fetched // it stays behind on purpose
+		}
+		unfetched, canFetch := m.distance(h, fetched, end)
+		unreplayed, canReplay := m.distance(h, replayed, end)
+		if canFetch && canReplay {
+			list := before[member]
+			list.Add(m.measured, totals{m.written, m.written - unfetched, m.written - unreplayed}, max(longWindow, m.replayLag))
+			m.members[member] = list
+		}
+	}
+}
+
+// distance returns the bytes of log from a position to the end. ok is false if the logs of this node do not lead there.
+func (m *Meter) distance(h *history.History, from, end logfile.Position) (bytes int64, ok bool) {
+	if from.Log.IsZero() || end.Log.IsZero() {
+		return 0, false
+	}
+	parts, err := h.Since(m.r.Node, end.Log, from)
+	if err != nil || history.HasGap(parts) {
+		return 0, false
+	}
+	parts[0].To = end.Offset
+	for _, p := range parts {
+		bytes += max(0, p.To-p.From)
+	}
+	return bytes, true
+}
+
+// deletable returns the size of the logs that no member needs.
+func deletable(h *history.History, logs []planning.LogFact) (bytes int64) {
+	needs := h.Needs()
+	for _, l := range logs {
+		if !needs.Has(l.Name.Seq) {
+			bytes += l.Size
+		}
+	}
+	return bytes
+}
+
+// fullIn is schema.BacklogRates.FullIn. The reserves and the emergency limit do not count as space.
+func (m *Meter) fullIn(state space.State) int64 {
+	free, total, err := m.r.FS.FreeSpace(m.r.Root)
+	if err != nil {
+		return 0
+	}
+	rest, all := m.cfg.Reserves.Rest(free, total)
+	return m.cfg.Space.fullIn(rest - all/100*state.Limit)
+}
+
+// publish writes the links of these members, and deletes the others.
+func (m *Meter) publish(s *symlinktree.Snapshot, all map[string]schema.BacklogRates) {
+	if !m.published && len(all) == 0 {
+		return
+	}
+	m.published = len(all) > 0
+	for at, e := range schema.Backlog.Row.In(s.List(schema.StatusDir.Of(m.r.Res, m.r.Node).Path)) {
+		if _, stays := all[at.Key]; !stays {
+			m.r.Delete(e.Path)
+		}
+	}
+	for _, member := range slices.Sorted(maps.Keys(all)) {
+		m.r.Put(schema.Backlog.Of(m.r.Res, m.r.Node, member).To(all[member]))
+	}
+}
+
+// Busy reports whether published rates still have to fall to 0.
+func (m *Meter) Busy() bool { return m.published }
+
+// Close forgets the measurements.
+func (m *Meter) Close() {
+	m.members = nil
+	m.cfg.Space.set(m.r.Res, use{})
+}

@@ -1,0 +1,151 @@
+package siteplan
+
+import (
+	"slices"
+
+	"mars/cluster/internal/model/auto"
+	"mars/cluster/internal/model/buildtag"
+	"mars/cluster/internal/model/message"
+	"mars/cluster/internal/model/takeover"
+	"mars/cluster/internal/planning"
+	"mars/internal/format/position"
+	"mars/internal/format/schema"
+)
+
+// The spans of planning.SiteFacts, in multiples of cluster.Config.Scan, which is a second.
+const (
+	Slack      = 2   // a member is behind another one if it lacks what that had so long ago
+	Standstill = 5   // a relay has failed if it lacks log, and has got none for so long
+	Lag        = 30  // a relay lags if it lacks what the primary had so long ago
+	Trial      = 10  // then this node fetches from the primary for so long
+	TrialPause = 300 // between two trials, which cost bandwidth if the line is the cause of the lag
+)
+
+// SetRelay publishes the neighbour from which this node fetches the logs; "" for none.
+type SetRelay struct{ Peer string }
+
+func (a SetRelay) String() string {
+	if a.Peer == "" {
+		return "use no relay"
+	}
+	return "use relay " + a.Peer
+}
+
+// BeginTrial sets SiteFacts.InTrial.
+type BeginTrial struct{}
+
+func (BeginTrial) String() string { return "try the primary" }
+
+// ChooseRelay sets Decision.Relay, and publishes it.
+func ChooseRelay(d *planning.Decision) {
+	present := schema.Relay.Of(d.Res, d.Facts.Node).Get(d.Tree)
+	if site := d.Parts.Site; site != nil && !site.InTrial && mayUseRelay(d) {
+		d.Relay = bestRelay(d, present)
+		if d.Relay != "" && site.MayTry && lags(d, d.Relay) {
+			d.Relay = ""
+			d.Emit(BeginTrial{})
+		}
+	}
+	if d.Relay != present && d.Intent.Member && d.Parts.Site != nil {
+		d.Emit(SetRelay{d.Relay})
+	}
+}
+
+// mayUseRelay reports whether this node follows a running primary, and no request waits for its confirmation: the
+// failure of a relay must not delay an application.
+func mayUseRelay(d *planning.Decision) bool {
+	follows := d.FetchOn && d.Peers.Alive[d.Primary] && d.IsPrimary(d.Primary)
+	if !follows || d.Parts.Site.Now == nil || len(d.Prefer) > 0 {
+		return false
+	}
+	return !takeover.AwaitsReports(d.Tree, d.Res) && !auto.Enabled(d.Tree, d.Res)
+}
+
+// bestRelay keeps the present relay as long as it works.
+func bestRelay(d *planning.Decision, present string) string {
+	list := Neighbours(d.Tree, d.Res, d.Facts.Node, d.Primary)
+	if slices.Contains(list, present) && canRelay(d, present) {
+		return present
+	}
+	for _, m := range list {
+		if canRelay(d, m) && yieldsTo(d, m) {
+			return m
+		}
+	}
+	return ""
+}
+
+// canRelay reports whether a neighbour gets the logs over the line, and can pass them on to this node.
+func canRelay(d *planning.Decision, m string) bool {
+	node := d.Facts.Node
+	hasFailed := d.Facts.Avoid[m] || d.Facts.Distrust[m]
+	if hasFailed || !d.Peers.Alive[m] || !reaches(d.Tree, node, m) {
+		return false
+	}
+	keepsUp := !isBehind(d, m, node) && !standsStill(d, m)
+	return keepsUp && asksPrimary(d, m) && canFetch(d, m) && isSound(d.Tree, d.Res, d.History, m, d.Primary)
+}
+
+// yieldsTo reports whether this node leaves the line to a neighbour that uses it, too. Of two members only one yields.
+func yieldsTo(d *planning.Decision, m string) bool {
+	node := d.Facts.Node
+	choosesNoRelay := !buildtag.Has(d.Tree, m, buildtag.Level06) || len(schema.PreferredSources.Of(d.Res, m).Get(d.Tree)) > 0
+	unfit := isBehind(d, node, m) || !canFetch(d, node) || !isSound(d.Tree, d.Res, d.History, node, d.Primary)
+	if choosesNoRelay || unfit {
+		return true
+	}
+	other := planning.ReadIntent(d.Tree, d.Res, m)
+	if other.Consistent() != d.Intent.Consistent() {
+		return other.Consistent()
+	}
+	return m < node
+}
+
+// asksPrimary reports whether the primary is the first source of a member. Only such a member is a relay, so that no
+// circle lasts.
+func asksPrimary(d *planning.Decision, m string) bool {
+	if preferred := schema.PreferredSources.Of(d.Res, m).Get(d.Tree); len(preferred) > 0 {
+		return preferred[0] == d.Primary
+	}
+	return !schema.Relay.Of(d.Res, m).Exists(d.Tree) || !buildtag.Has(d.Tree, m, buildtag.Level06)
+}
+
+// canFetch reports whether a member has published nothing that keeps it from fetching the logs of the primary.
+func canFetch(d *planning.Decision, m string) bool {
+	for _, key := range []string{message.KeyFetch, message.KeyFetchStalled} {
+		if message.Of(d.Res, m).Get(d.Tree, key).Text != "" {
+			return false
+		}
+	}
+	logIsSound := schema.ReplayCode.Of(d.Res, m).Get(d.Tree).Code >= 0
+	return logIsSound && schema.Connect.Of(d.Res, m).Get(d.Tree) && reaches(d.Tree, m, d.Primary)
+}
+
+func isBehind(d *planning.Decision, m, other string) bool {
+	site := d.Parts.Site
+	return position.Passed(site.BeforeSlack[other], site.Now[m])
+}
+
+func standsStill(d *planning.Decision, m string) bool {
+	site := d.Parts.Site
+	return site.BeforeStandstill[m] == site.Now[m] && position.Passed(site.BeforeStandstill[d.Primary], site.Now[m])
+}
+
+func lags(d *planning.Decision, m string) bool {
+	site := d.Parts.Site
+	return position.Passed(site.BeforeLag[d.Primary], site.Now[m])
+}
+
+// ChangesSource reports whether the running subscription has to end in favour of another source: the relay, or the
+// writer in place of a neighbour that is no relay.
+func ChangesSource(d *planning.Decision, to string) bool {
+	if to == d.Relay {
+		return true
+	}
+	running := d.Facts.Fetch
+	if to != running.Log.Host || slices.Contains(d.Prefer, running.Peer) || !reaches(d.Tree, d.Facts.Node, to) {
+		return false
+	}
+	wasRelay := schema.Relay.Of(d.Res, d.Facts.Node).Is(d.Tree, running.Peer)
+	return wasRelay || slices.Contains(Neighbours(d.Tree, d.Res, d.Facts.Node, to), running.Peer)
+}

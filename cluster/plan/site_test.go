@@ -1,0 +1,104 @@
+package plan
+
+import (
+	"maps"
+	"testing"
+
+	"mars/cluster/internal/planning"
+	"mars/cluster/internal/planning/siteplan"
+	"mars/internal/format/schema"
+	"mars/logfile"
+	"mars/symlinktree"
+)
+
+// atTwoSites returns the links with which c is a neighbour of b, and fetches from a. more has pairs of a path and a value.
+func atTwoSites(more ...string) map[string]string {
+	links := maps.Clone(base)
+	maps.Copy(links, map[string]string{
+		"replay-a": base["replay-b"], "replay-c": base["replay-b"], "version-000000001-c": version(1, "a", 100, ""),
+		"syncstatus-c": "4096", "todo-c/connect": "1", "actual-b/is-attached": "1", "actual-c/is-attached": "1",
+	})
+	for host, site := range map[string]string{"a": "east", "b": "west", "c": "west"} {
+		links["../ips/ip-"+host] = "192.0.2.1"
+		links["../actual-"+host+"/buildtag"] = "new"
+		links["../actual-"+host+"/capability"] = `{"level":6,"tag":"new"}`
+		links["../actual-"+host+"/pool-p"] = poolAt(site)
+	}
+	for i := 0; i < len(more); i += 2 {
+		links[more[i]] = more[i+1]
+	}
+	return links
+}
+
+func poolAt(site string) string { return `{"build":"new","labels":{"site":"` + site + `"}}` }
+
+func endsAt(a, b, c int64) planning.LogEnds {
+	at := func(offset int64) logfile.Position { return logfile.Position{Log: log(1, "a"), Offset: offset} }
+	return planning.LogEnds{"a": at(a), "b": at(b), "c": at(c)}
+}
+
+// fetchesFrom returns the facts of b with a subscription at peer; none if that is empty.
+func fetchesFrom(peer string, site planning.SiteFacts) func(*Facts) {
+	return func(f *Facts) {
+		site.Now = endsAt(100, 100, 100)
+		planning.PartsOf(f).Site = &site
+		f.Fetch.Peer = peer
+		if peer == "" {
+			f.Fetch = nil
+		}
+	}
+}
+
+var wrongCopy = schema.VerifyVerdict{Order: 1, Outcome: schema.CopyDifferent,
+	Defect: schema.Defect{Kind: schema.DefectOdd, Found: 1, Bytes: 512, Count: 1, Spans: schema.Spans{{Len: 512}}}}.String()
+
+func TestRelay(t *testing.T) {
+	type site = planning.SiteFacts
+	relayed := func(more ...string) map[string]string { return atTwoSites(append(more, "actual-b/relay", "c")...) }
+	joins := "use relay c; " + StopFetch{}.String()
+	leaves := "use no relay; " + StopFetch{}.String()
+	direct := fetchesFrom("a", site{})
+	viaC := fetchesFrom("c", site{})
+	for _, r := range []row{
+		{"the first name keeps the line", atTwoSites(), direct, ""},
+		{"a member that is behind yields", atTwoSites(), fetchesFrom("a", site{BeforeSlack: endsAt(200, 0, 200)}), joins},
+		{"version 0.5 keeps the line", atTwoSites("../actual-c/capability", "", "actual-c/relay", "b"), direct, joins},
+		{"the relay stays", relayed(), viaC, ""},
+		{"the relay is asked", relayed(), fetchesFrom("", site{}), Fetch{Log: log(1, "a"), Peer: "c", Limit: -1}.String()},
+		{"a circle ends", relayed("actual-c/relay", "b"), viaC, leaves},
+		{"it prefers this node", relayed("connect-c", "b"), viaC, leaves},
+		{"the own list wins", relayed("connect-b", "a"), viaC, leaves},
+		{"a FLUSH waits", relayed("sync-mode", symlinktree.SyncMode{Members: 1}.String()), viaC, leaves},
+		{"it is paused", relayed("todo-c/connect", "0"), viaC, leaves},
+		{"it differs", relayed("../"+schema.Verified.Of("r0", "c").Path, wrongCopy), viaC, leaves},
+		{"it is a backup node", relayed("../todo-global/backup-c", "r0"), viaC, leaves},
+		{"it is at a third site", relayed("../actual-c/pool-p", poolAt("north")), viaC, leaves},
+		{"the primary is at this site", relayed("../actual-a/pool-p", poolAt("west")), viaC, leaves},
+		{"it stands still", relayed(), fetchesFrom("c", site{BeforeStandstill: endsAt(200, 100, 100)}), leaves},
+		{"it lags", relayed(), fetchesFrom("c", site{BeforeLag: endsAt(200, 0, 0), MayTry: true}), "try the primary; " + leaves},
+		{"it lags after a trial", relayed(), fetchesFrom("c", site{BeforeLag: endsAt(200, 0, 0)}), ""},
+	} {
+		t.Run(r.name, r.run)
+	}
+}
+
+func TestSuppliers(t *testing.T) {
+	for name, c := range map[string]struct {
+		links    map[string]string
+		supplies bool
+	}{
+		"a neighbour":                {atTwoSites(), true},
+		"version 0.5":                {atTwoSites("../actual-c/capability", ""), true},
+		"in its own sync":            {atTwoSites("syncstatus-c", "512"), true},
+		"version 0.5 in its sync":    {atTwoSites("syncstatus-c", "512", "../actual-c/capability", ""), false},
+		"it differs":                 {atTwoSites("../"+schema.Verified.Of("r0", "c").Path, wrongCopy), false},
+		"a preferred backup node":    {atTwoSites("../todo-global/backup-c", "r0", "connect-b", "c"), false},
+		"the primary is preferred":   {atTwoSites("connect-b", "a,c"), false},
+		"the neighbour is preferred": {atTwoSites("connect-b", "c,a"), true},
+	} {
+		list := siteplan.Suppliers(snapshot(t, c.links), "r0", "b", "a", caughtUpFacts().Alive)
+		if supplies := len(list) > 0; supplies != c.supplies {
+			t.Errorf("%s: the suppliers are %+v", name, list)
+		}
+	}
+}
