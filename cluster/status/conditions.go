@@ -10,6 +10,7 @@ import (
 // Conditions is the table of all conditions. docs/reference/CONDITIONS.md is generated from it.
 var Conditions, byName = joinTables(
 	replicationConditions,
+	finding.ForecastConditions,
 	finding.RoleConditions,
 	finding.VolumeConditions,
 	finding.PastConditions,

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"mars/cluster/internal/finding"
 	"mars/cluster/internal/model/message"
 	"mars/cluster/internal/model/wording"
 	"mars/internal/format/input"
@@ -74,7 +75,7 @@ func (c *Context) checkConnection(from, to string) connection {
 		l.command, l.commandHost = "marsadm lowlevel-set-host-ip "+to+" "+input.ShellWord(m.Reason.Arg(message.Addr)), from
 	case heardSince, c.measured().contactsUs(to), code == message.OtherNode:
 		l.running = true
-		l.hint = ". " + to + " runs: it has another address, or a firewall closes the port. " +
+		l.hint = ". " + to + " runs: it has another address, or a firewall or NAT closes " + finding.DataPort(l.addr) + ". " +
 			"The action lists its addresses. Set one that " + from + " can reach: marsadm lowlevel-set-host-ip " + to +
 			" ADDR"
 		l.command, l.commandHost = "ip -brief address", to

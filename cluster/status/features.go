@@ -25,6 +25,7 @@ type (
 	VotersReport         = finding.VotersReport
 	PoolReport           = finding.PoolReport
 	CopiesReport         = finding.CopiesReport
+	ForecastReport       = finding.ForecastReport
 	CopyReport           = finding.CopyReport
 )
 

@@ -85,6 +85,7 @@ func (x *finder) find() {
 	if len(x.Findings) == 0 {
 		x.noProblem()
 	}
+	finding.FindForecasts(x.Finder, r.Forecasts)
 	finding.FindTakeovers(x.Finder, r.AutoFailover)
 	finding.Sort(x.Findings)
 }
@@ -274,9 +275,12 @@ func closeDevice(d DeviceReport) string {
 	return "umount " + input.ShellWord(d.Path)
 }
 
+const noProgress = ", no progress at the moment"
+
+// remaining tells how long a full sync still takes.
 func remaining(p ProgressReport) string {
 	if p.Remaining == nil {
-		return ", no progress at the moment"
+		return noProgress
 	}
 	text := ", about " + AgeText(*p.Remaining)
 	if p.Rate > 0 {

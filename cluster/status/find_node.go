@@ -30,6 +30,7 @@ func (c *Context) NodeFindings(n *NodeReport) []Finding {
 		}
 	}
 	finding.FindRefusedNodes(x.Finder, n.Hosts)
+	x.oneWayPeers(n.Hosts)
 	x.broken(n.Broken)
 	x.messages(n.Messages, func(key string) bool {
 		brokenReported := key == message.KeyBroken && len(n.Broken) > 0

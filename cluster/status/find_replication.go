@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"mars/cluster/internal/finding"
+	"mars/cluster/internal/model/buildtag"
 	"mars/cluster/internal/model/message"
 	"mars/cluster/internal/model/wording"
 	"mars/internal/format/schema"
@@ -120,11 +121,16 @@ func (x *finder) syncWaiting(left string) {
 		l.commandHost = x.Host
 		l.hint = ""
 		l.reason = finding.Quote(m)
+		back, oneWay := x.c.cannotCallBack(p, x.Host)
 		switch {
 		case m.Reason.Code == message.Queued:
 			finding.AddSync(x.Finder, "sync-queued", x.Source().Link(message.KeySyncStart), "left", left,
 				"progress", " when its turn has come, "+left+" left")
 			return
+		case l.reason == "" && oneWay: // so the primary may not know this member
+			l = back
+			l.reason = ": " + p + " cannot connect to " + x.Host + back.reason
+			x.reported[p] = true
 		case l.reason == "":
 			l.command = "marsadm get-global-sync-limit-value"
 			l.reason = ": for its turn (sync-limit), or for " + wording.List([]string{p})
@@ -148,11 +154,17 @@ func (x *finder) fetch() {
 	silent := x.primarySilent()
 	switch {
 	case silent:
-	case r.Fetch.Rest > 0 && !r.Active.Fetch:
+	case r.Fetch.Rest > 0 && !r.Active.Fetch && !x.awaitsRelay():
 		x.fetchStalled(left)
 	case r.Fetch.Rest > 0:
-		x.Add("fetch-running", schema.IsCopying.Of(x.Res, x.Host).Path, "left", left, "remaining", remaining(r.Fetch))
+		x.Add("fetch-running", schema.IsCopying.Of(x.Res, x.Host).Path, "left", left, "remaining", x.logRemaining(finding.BottleneckFetch, r.Fetch))
 	}
+}
+
+// awaitsRelay reports whether the host has a working relay. It waits until that has begun each new log.
+func (x *finder) awaitsRelay() bool {
+	hasRelay := schema.Relay.Of(x.Res, x.Host).Exists(x.Tree) && buildtag.Has(x.Tree, x.Host, buildtag.Level06)
+	return hasRelay && x.Message(message.KeyFetch, message.KeyFetchStalled).Text == ""
 }
 
 // fetchPaused reports a member on which fetch is off. While the primary is silent, that is a step of a failover, so the
@@ -213,7 +225,7 @@ func (x *finder) replay() {
 	case r.Replay.Rest > 0 && !r.Active.Replay:
 		x.Add("replay-stalled", schema.IsReplaying.Of(x.Res, x.Host).Path, "left", left)
 	case r.Replay.Rest > 0:
-		progress := remaining(r.Replay)
+		progress := x.logRemaining(finding.BottleneckReplay, r.Replay)
 		if delay := x.c.replayDelay(r.Host); delay > 0 {
 			progress = ", and stays " + SpanText(delay) + " behind on purpose (marsadm set-replay-delay)"
 		}

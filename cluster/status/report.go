@@ -73,6 +73,7 @@ type Report struct {
 	Copies     *CopiesReport        `json:"copies,omitempty"`     // missing if no number was asked for
 
 	AutoFailover *AutoFailoverReport `json:"auto_failover,omitempty"` // missing while it is off
+	Forecasts    []ForecastReport    `json:"forecasts,omitempty"`     // of the members that do not keep up
 }
 
 // DiskReport describes the backing disk.
@@ -221,6 +222,7 @@ func (c *Context) Report(host string) *Report {
 		r.Log.LocalBytes, r.Log.FreeableSize = c.LogBytes(false), c.LogBytes(true)
 	}
 	r.addSplit(c)
+	r.Forecasts = finding.Forecasts(c.view(), r.Members)
 	r.AutoFailover = finding.AutoFailover(c.view(), r.Members)
 	r.KeptStates = finding.KeptStates(c.view(), r.Members)
 	r.Snapshots, r.Rehearsals = c.Snapshots(r.Members...), finding.Rehearsals(c.view(), r.Members)

@@ -87,6 +87,7 @@ type ResourceSummary struct {
 	Copies     *CopiesReport        `json:"copies,omitempty"`     // missing if no number was asked for
 
 	AutoFailover *AutoFailoverReport `json:"auto_failover,omitempty"` // missing while it is off
+	Forecasts    []ForecastReport    `json:"forecasts,omitempty"`     // of the members that do not keep up
 }
 
 // Severity returns the severity of the worst problem of the resource.
@@ -199,6 +200,7 @@ func (c *Context) Summary(resources []string) *Summary {
 		sum.Volumes = one.volumesOf(sum.Members)
 		sum.Operations = r.Operations
 		sum.Copies = r.Copies
+		sum.Forecasts = r.Forecasts
 		for i, members := range one.SplitSides() {
 			if i == 0 {
 				members = members[:1] // the others follow the primary, and have no problem
@@ -299,6 +301,9 @@ func (s *Summary) addNodes(c *Context, found []Finding) []Finding {
 		told := h != c.Node && slices.ContainsFunc(found, func(f Finding) bool { return f.About == h })
 		if n.State == "alive" || h == c.Node { // the last messages of marsd on this machine tell why it has stopped
 			out = append(out, Problems(node.NodeFindings(r))...)
+		}
+		if _, calls := c.cannotCallBack(c.Node, h); calls && !c.sharesResource(h) {
+			continue // its marsd runs, and the findings of this node have the connection
 		}
 		if f := node.DaemonFinding(); f != nil && f.Severity > Info && !told {
 			out = append(out, *f)

@@ -20,6 +20,7 @@ func statusVerbs() []verb {
 		about: "Problems come first, each with its effect and the command that ends it. " +
 			"WOULD LOSE is what the best other copy lacks if the primary dies now. " +
 			"PAST is the age of the oldest moment that can be restored. Similar resources share a row if there are many. " +
+			"For a replica that does not keep up, a note tells when it will have caught up, or when the space for logs will be full. " +
 			"RES or --verbose adds replicas, volumes, verify results, snapshots and archives. " +
 			"--watch[=SECONDS] shows it again and again, --json is for programs.",
 		example: "marsadm status --watch",
@@ -143,9 +144,10 @@ func (p *page) render(sum *status.Summary) string {
 		p.pools(sum.Pools)
 	}
 	for _, note := range sum.Notes {
-		p.b.WriteString(wrapAt("", "Note: "+printable(note)+".", "  ", p.columns()) + "\n")
+		p.note(note)
 	}
 	p.resources(sum.Resources, short)
+	p.forecasts(sum.Resources)
 	p.autoFailover(sum)
 	p.openings(sum.Resources)
 	p.operations(sum.Resources)

@@ -1,0 +1,101 @@
+package finding
+
+import (
+	"fmt"
+	"math"
+
+	"mars/cluster/internal/model/buildtag"
+	"mars/cluster/internal/model/wording"
+	"mars/internal/format/schema"
+)
+
+// ForecastConditions is the part of status.Conditions about the course of a backlog.
+var ForecastConditions = []Row{
+	{"backlog-grows", Info, "", "the backlog of {member} grows: {rates}", "{outcome}", "", ""},
+}
+
+// ForecastReport tells what becomes of the backlog of a member at the present rates. All amounts are bytes of log, before
+// compression.
+type ForecastReport struct {
+	Host       string `json:"host"`
+	Primary    string `json:"primary"`
+	Bottleneck string `json:"bottleneck"` // fetch or replay
+	RestBytes  int64  `json:"rest_bytes"` // that wait before the bottleneck
+	WriteRate  int64  `json:"write_rate_bytes_per_second"`
+	LineRate   int64  `json:"line_rate_bytes_per_second"`
+	ReplayRate int64  `json:"replay_rate_bytes_per_second"`
+	Growth     int64  `json:"growth_bytes_per_second"` // negative while the member catches up
+
+	CatchUp *float64 `json:"catch_up_seconds"`   // null: never
+	Full    *float64 `json:"space_full_seconds"` // of the primary; null unless the backlog grows
+	Text    string   `json:"text"`               // all of this in sentences, without the last full stop
+}
+
+// The values of ForecastReport.Bottleneck.
+const (
+	BottleneckFetch  = "fetch"
+	BottleneckReplay = "replay"
+)
+
+// Forecasts returns a forecast for each member that answers, and does not keep up with the primary.
+func Forecasts(v *View, members []string) (list []ForecastReport) {
+	primary := v.Designated()
+	for _, m := range members {
+		rates, measured := schema.Backlog.Of(v.Res, primary, m).Lookup(v.Tree)
+		if !measured || v.Silent(m) || v.Silent(primary) || !buildtag.Has(v.Tree, primary, buildtag.Level06) {
+			continue
+		}
+		f := ForecastReport{Host: m, Primary: primary, Bottleneck: BottleneckFetch, RestBytes: rates.Rest,
+			WriteRate: rates.Written, LineRate: rates.Fetched, ReplayRate: rates.Replayed, Growth: rates.Growth()}
+		if rates.SlowReplay {
+			f.Bottleneck = BottleneckReplay
+		}
+		if f.Growth < 0 {
+			f.CatchUp = new(math.Ceil(float64(f.RestBytes) / float64(-f.Growth)))
+		} else if rates.FullIn > 0 {
+			f.Full = new(float64(rates.FullIn))
+		}
+		f.Text = fmt.Sprintf("the backlog of %s %s: %s. At these rates %s", m, f.course(), f.rates(), f.outcome())
+		list = append(list, f)
+	}
+	return list
+}
+
+func (f ForecastReport) course() string {
+	switch {
+	case f.Growth > 0:
+		return "grows"
+	case f.Growth < 0:
+		return "shrinks"
+	}
+	return "stays the same"
+}
+
+func (f ForecastReport) rates() string {
+	text := fmt.Sprintf("%s writes %s/s, and the line carries %s/s", f.Primary, wording.SizeText(f.WriteRate), wording.SizeText(f.LineRate))
+	if f.Bottleneck == BottleneckReplay {
+		text += fmt.Sprintf(", while %s replays %s/s", f.Host, wording.SizeText(f.ReplayRate))
+	}
+	return text
+}
+
+func (f ForecastReport) outcome() string {
+	switch {
+	case f.CatchUp != nil:
+		return fmt.Sprintf("%s will have caught up in %s", f.Host, wording.RoughSpan(*f.CatchUp))
+	case f.Full != nil:
+		return fmt.Sprintf("%s will not catch up, and the space for logs on %s will be full in %s", f.Host, f.Primary, wording.RoughSpan(*f.Full))
+	}
+	return f.Host + " will not catch up"
+}
+
+// FindForecasts notes the backlogs that grow. One that a switch holds back has a condition of its own.
+func FindForecasts(x *Finder, list []ForecastReport) {
+	for _, f := range list {
+		follows := x.Is(schema.Attach, f.Host) && x.Is(schema.Connect, f.Host) && x.Is(schema.AllowReplay, f.Host)
+		if f.Growth > 0 && follows {
+			x.Add("backlog-grows", schema.Backlog.Of(x.Res, f.Primary, f.Host).Path,
+				"member", f.Host, "rates", f.rates(), "outcome", "at these rates "+f.outcome())
+		}
+	}
+}

@@ -1,0 +1,33 @@
+package status
+
+import (
+	"mars/cluster/internal/finding"
+	"mars/cluster/internal/model/wording"
+)
+
+// logRemaining is remaining for the stage fetch or replay, to whose work the primary adds meanwhile. Without a forecast,
+// the rates of the last second count.
+func (x *finder) logRemaining(stage string, p ProgressReport) string {
+	written := x.c.WriteRate(x.Designated())
+	for _, f := range x.r.Forecasts {
+		if f.Host != x.Host {
+			continue
+		}
+		written = f.WriteRate
+		p.Rate = f.LineRate
+		if stage == finding.BottleneckReplay {
+			p.Rate = f.ReplayRate
+		}
+	}
+	if p.Rate == 0 {
+		return noProgress
+	}
+	rates := " at " + wording.Bytes(p.Rate) + "/s"
+	if written > 0 {
+		rates += ", while " + x.Designated() + " writes " + wording.Bytes(written) + "/s"
+	}
+	if p.Rate <= written {
+		return rates
+	}
+	return ", about " + AgeText(Remain(p.Rest, p.Rate-written)) + rates
+}
