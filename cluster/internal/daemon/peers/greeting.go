@@ -93,9 +93,21 @@ func (s *Set) Hello(ctx context.Context, peer string, in transport.Hello) (trans
 			s.log.Error("cannot pin the key of a node", logkey.Peer, peer, logkey.Err, err)
 		}
 	}
+	s.noteCalled()
 	s.noteGreeting(peer, feedPos{in.Epoch, in.Seq}, in.Listens)
 	s.compareClock(peer, in.Clock, greetingLimit)
 	return s.helloTo(peer, in.UUID), nil
+}
+
+// noteCalled tells marsadm join-cluster that other nodes can connect to this one.
+func (s *Set) noteCalled() {
+	link := schema.Called.Of(s.cfg.Node)
+	if link.Exists(s.tree) || s.TreeFault().Text != "" {
+		return
+	}
+	if err := s.tree.Set(link.To(true)); err != nil {
+		s.log.Warn("cannot write link", logkey.Path, link.Path, logkey.Err, err)
+	}
 }
 
 // learnAddress stores the address in the greeting of a node, because a node that has moved cannot be followed at its

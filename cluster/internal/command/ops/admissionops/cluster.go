@@ -120,6 +120,7 @@ func JoinCluster(ctx context.Context, s *control.Session, peer, peerAddress, add
 	if err := finishJoin(ctx, s, in); err != nil {
 		return err
 	}
+	operation.WarnIfNotCalled(ctx, s, in.Peer)
 	if address == "" {
 		s.Inform("the other nodes call %s at %s; if that is wrong: marsadm lowlevel-set-host-ip %[1]s ADDRESS", in.Host, in.IP)
 	}

@@ -76,6 +76,9 @@ func joinWithDisk(ctx context.Context, s *control.Session, a rules.Disk) error {
 	if err := replicarules.CheckJoin(s.Tree, in); err != nil {
 		return err
 	}
+	if err := operation.ConfirmCallable(s); err != nil {
+		return err
+	}
 	if err := confirmDisks(s, a); err != nil {
 		return err
 	}

@@ -1,0 +1,56 @@
+package operation
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"mars/cluster/internal/command/control"
+	"mars/cluster/internal/finding"
+	"mars/cluster/internal/model/buildtag"
+	"mars/cluster/internal/model/message"
+	"mars/cluster/internal/model/refusal"
+	"mars/internal/format/schema"
+	"mars/symlinktree"
+)
+
+// callTimeout is the time in which a peer connects to a new or restarted node, or publishes its failure.
+const callTimeout = 8 * time.Second
+
+// WarnIfNotCalled waits until another node has connected to this one, which has just joined the cluster of peer. It
+// warns if none does.
+func WarnIfNotCalled(ctx context.Context, s *control.Session, peer string) {
+	if s.DryRun || !buildtag.Has(s.Tree, s.Node, buildtag.Level06) {
+		return
+	}
+	ctx, cancel := s.Within(ctx, min(callTimeout, s.Timeout/2))
+	defer cancel()
+	dirs := []string{schema.LocalDir.Of(s.Node).Path}
+	err := s.Await(ctx, s.Command+" on "+s.Node, peer+" has connected to "+s.Node, dirs, func(t *symlinktree.Snapshot) (bool, string) {
+		return schema.Called.Of(s.Node).Get(t), "no connection yet"
+	})
+	if _, late := errors.AsType[*refusal.TimeoutError](err); late {
+		s.Warn("%s", notCalled(s, peer))
+	}
+}
+
+// ConfirmCallable cautions against a new replica on a node to which the primary cannot connect.
+func ConfirmCallable(s *control.Session) error {
+	primary := schema.Primary.Of(s.Res).Get(s.Tree)
+	c := s.Status()
+	if message.OfNode(primary).Get(s.Tree, message.KeyConnection+s.Host).Text == "" || c.Silent(primary) {
+		return nil
+	}
+	justStarted := c.Age(schema.Alive.Of(s.Host).Read(s.Tree).Stamp) < callTimeout
+	if justStarted && schema.Called.Of(s.Host).Get(s.Tree) {
+		return nil // the failure is probably from the time before
+	}
+	return s.Caution("Join nevertheless?", "%s", notCalled(s, primary))
+}
+
+func notCalled(s *control.Session, peer string) string {
+	address := schema.Address.Of(s.Host).Get(s.Tree)
+	return fmt.Sprintf("%s cannot connect to %s (%s), and replication needs both directions. Open or forward %s to %[2]s, "+
+		"or set another address: marsadm lowlevel-set-host-ip %[2]s ADDR", peer, s.Host, address, finding.DataPort(address))
+}
