@@ -6,42 +6,64 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"sync/atomic"
 	"time"
 
-	"mars/internal/testkit/faultnet"
+	"mars/internal/testkit/packetline"
 	"mars/internal/testkit/realnode"
-	"mars/internal/testkit/testutil"
 )
 
 // transfer is the cost of one operation over the long line.
 type transfer struct {
 	seconds float64
-	faultnet.Traffic
+	bytes   int64 // in both directions, with the headers of the packets
+	early   int64 // those of rampUp; 0 if the operation was shorter
+}
+
+// rampUp covers a command, new connections and the slow start of TCP.
+const rampUp = 5 * time.Second
+
+// gainAfterRampUp returns the rate after rampUp, as a multiple of the mean rate.
+func (t transfer) gainAfterRampUp() float64 {
+	return float64(t.bytes-t.early) / (t.seconds - rampUp.Seconds()) / (float64(t.bytes) / t.seconds)
+}
+
+func (t transfer) plus(other transfer) transfer {
+	return transfer{seconds: t.seconds + other.seconds, bytes: t.bytes + other.bytes}
 }
 
 // distanceRow compares an operation of marsd with a reference.
 type distanceRow struct {
 	name, reference, goal string
 	mbit                  int64
+	loss                  float64
 	measure               func(*distantPair, context.Context) (ours, reference transfer, err error)
 }
 
 // distanceTable measures copies over a line with a round trip of 150 ms. Each row runs once, on new nodes.
 func distanceTable(ctx context.Context, o options, bin string, rep *report) error {
-	t := &table{Title: "Over a line with a round trip of 150 ms", Head: []string{"row", "Mbit/s", "s", "MB", "round trips",
-		"most MB in flight", "reference", "its s", "its MB", "speed / reference", "bytes / reference", "goal"}}
+	t := &table{Title: "Over a line with a round trip of 150 ms and " + o.distanceTCP, Head: []string{"row", "Mbit/s", "loss, %", "s", "MB",
+		"reference", "its s", "its MB", "speed / reference", "the same after 5 s", "bytes / reference", "goal"}}
+	const lossy = 0.001
 	for _, row := range []distanceRow{
-		{"distance-100mbit", "TCP copy", "speed 0.9", 100, (*distantPair).syncDifferent},
-		{"distance-1gbit", "TCP copy", "speed 0.9", 1000, (*distantPair).syncDifferent},
-		{"distance-scattered", "rsync --inplace", "speed above 1", o.distanceMbit, (*distantPair).syncScattered},
-		{"distance-rejoin", "catching up", "speed 0.67, bytes 1.5", o.distanceMbit, (*distantPair).rejoin},
-		{"distance-rewind", "the line", "speed 0.7", o.distanceMbit, (*distantPair).rewind},
-		{"distance-move", "the line", "speed 0.7", o.distanceMbit, (*distantPair).move},
+		{"distance-live", "the line", "speed 0.9", 100, 0, (*distantPair).liveLog},
+		{"distance-live-loss", "the line", "speed 0.7", 100, lossy, (*distantPair).liveLog},
+		{"distance-catchup", "the line", "speed 0.9", 100, 0, (*distantPair).catchUp},
+		{"distance-catchup-loss", "the line", "speed 0.7", 100, lossy, (*distantPair).catchUp},
+		{"distance-sync", "the line", "speed 0.9", 100, 0, (*distantPair).syncDifferent},
+		{"distance-sync-loss", "the line", "speed 0.7", 100, lossy, (*distantPair).syncDifferent},
+		{"distance-1gbit", "the line", "speed 0.9", 1000, 0, (*distantPair).syncDifferent},
+		{"distance-two", "one replica", "bytes 1.1", 100, 0, (*distantPair).twoReplicas},
+		{"distance-scattered", "rsync --inplace", "speed above 1", o.distanceMbit, 0, (*distantPair).syncScattered},
+		{"distance-rejoin", "catching up", "speed 0.67, bytes 1.5", o.distanceMbit, 0, (*distantPair).rejoin},
+		{"distance-rewind", "the line", "speed 0.7", o.distanceMbit, 0, (*distantPair).rewind},
+		{"distance-move", "the line", "speed 0.7", o.distanceMbit, 0, (*distantPair).move},
 	} {
 		if !o.rows.MatchString(row.name) {
 			continue
 		}
-		p := &distantPair{o: o, bin: bin, name: row.name, rate: row.mbit * faultnet.Mbit}
+		p := newDistantPair(o, bin, row.name, row.mbit)
+		p.shape.Loss = row.loss
 		var ours, ref transfer
 		err := p.start(ctx)
 		if err == nil {
@@ -52,9 +74,14 @@ func distanceTable(ctx context.Context, o options, bin string, rep *report) erro
 			return fmt.Errorf("%s: %w", row.name, err)
 		}
 		mb := func(bytes int64) string { return figures(1, float64(bytes)/1e6) }
-		t.Rows = append(t.Rows, []string{row.name, fmt.Sprint(row.mbit), figures(1, ours.seconds), mb(ours.Bytes),
-			fmt.Sprint(ours.RoundTrips), mb(ours.InFlight), row.reference, figures(1, ref.seconds), mb(ref.Bytes),
-			"**" + figures(2, ref.seconds/ours.seconds) + "**", figures(2, float64(ours.Bytes)/float64(ref.Bytes)), row.goal})
+		speed := ref.seconds / ours.seconds
+		later := ""
+		if row.reference == "the line" && ours.early > 0 {
+			later = figures(2, speed*ours.gainAfterRampUp())
+		}
+		t.Rows = append(t.Rows, []string{row.name, fmt.Sprint(row.mbit), fmt.Sprint(100 * row.loss), figures(1, ours.seconds), mb(ours.bytes),
+			row.reference, figures(1, ref.seconds), mb(ref.bytes),
+			"**" + figures(2, speed) + "**", later, figures(2, float64(ours.bytes)/float64(ref.bytes)), row.goal})
 	}
 	if len(t.Rows) > 0 {
 		rep.add(t)
@@ -67,37 +94,49 @@ type distantPair struct {
 	pair
 	o         options
 	bin, name string
-	rate      int64 // bytes a second
-	line      *faultnet.LongLine
+	shape     packetline.Shape
+	line      *packetline.Line
+	hosts     map[*marsNode]*packetline.Host
+}
+
+func newDistantPair(o options, bin, name string, mbit int64) *distantPair {
+	return &distantPair{o: o, bin: bin, name: name, hosts: map[*marsNode]*packetline.Host{},
+		shape: packetline.Shape{RoundTrip: packetline.Distant, Rate: mbit * packetline.Mbit}}
 }
 
 // start forms a cluster without a resource. Each node has a pool. Call stop also after an error.
 func (p *distantPair) start(ctx context.Context) (err error) {
-	p.line = faultnet.NewLongLine()
+	p.line = packetline.New(p.o.distanceTCP)
 	if p.dir, err = tempIn(p.o, "distance"); err != nil {
 		return err
 	}
-	if p.a, err = p.newNode("nodea", faultnet.East); err != nil {
+	if p.a, err = p.newNode("nodea", packetline.East); err != nil {
 		return err
 	}
-	if p.b, err = p.newNode("nodeb", faultnet.West); err != nil {
+	if p.b, err = p.newNode("nodeb", packetline.West); err != nil {
 		return err
 	}
 	return inOrder(ctx, p.a.command("create-cluster", "--ip="+p.a.Addr), p.a.daemon, p.b.daemon,
 		p.b.command("join-cluster", p.a.Name, p.a.Addr, "--ip="+p.b.Addr))
 }
 
-func (p *distantPair) newNode(name string, site faultnet.Site) (*marsNode, error) {
-	ip := testutil.Loopback()
-	n, err := newMarsNode(p.bin, filepath.Join(p.dir, name), name, ip, filepath.Join(p.dir, "secret"))
+func (p *distantPair) newNode(name string, site packetline.Site) (*marsNode, error) {
+	host, err := p.line.Add(site)
 	if err != nil {
 		return nil, err
 	}
-	n.Addr, n.Args = ip, []string{"--pools=fast dir=" + n.Path("pool")}
+	n, err := newMarsNode(p.bin, filepath.Join(p.dir, name), name, "127.0.0.1", filepath.Join(p.dir, "secret"))
+	if err != nil {
+		return nil, err
+	}
+	p.hosts[n] = host
+	n.Addr = host.Addr
+	n.Enter = host.Enter()
+	n.Args = []string{fmt.Sprintf("--pools=fast dir=%s site=s%d", n.Path("pool"), site)}
 	if p.o.profile != "" {
 		n.pprof = n.Path("pprof")
 	}
-	return n, errors.Join(os.Mkdir(n.Path("pool"), 0o700), n.PlaceAt(p.line, site))
+	return n, os.Mkdir(n.Path("pool"), 0o700)
 }
 
 func (p *distantPair) stop() {
@@ -107,20 +146,27 @@ func (p *distantPair) stop() {
 
 // amount returns the bytes that the line carries in the time of one transfer, in whole MiB.
 func (p *distantPair) amount() int64 {
-	return max(1, int64(float64(p.rate)*p.o.distanceTime.Seconds())>>20) << 20
+	return max(1, int64(float64(p.shape.Rate)*p.o.distanceTime.Seconds())>>20) << 20
 }
 
 // timed runs steps while the line is long, and stores their cost.
 func (p *distantPair) timed(cost *transfer, steps ...step) step {
 	return func(ctx context.Context) error {
-		p.line.Set(faultnet.Shape{RoundTrip: faultnet.Distant, Rate: p.rate})
-		defer p.line.Set(faultnet.Shape{})
+		p.line.Set(p.shape)
+		defer p.line.Set(packetline.Shape{})
 		p.line.Reset()
 		begin := time.Now()
+		var early atomic.Int64
+		timer := time.AfterFunc(rampUp, func() { early.Store(p.carried()) })
+		defer timer.Stop()
 		err := inOrder(ctx, steps...)
-		*cost = transfer{time.Since(begin).Seconds(), p.line.Traffic()}
+		*cost = transfer{time.Since(begin).Seconds(), p.carried(), early.Load()}
 		return err
 	}
+}
+
+func (p *distantPair) carried() int64 {
+	return p.line.Carried(packetline.East, packetline.West).Bytes + p.line.Carried(packetline.West, packetline.East).Bytes
 }
 
 // profiled runs a step, and with -profile records both nodes for the time of one transfer.

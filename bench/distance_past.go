@@ -4,8 +4,6 @@ import (
 	"context"
 	"strings"
 	"time"
-
-	"mars/internal/testkit/faultnet"
 )
 
 // changedBlock is the size of the writes after the marked moment.
@@ -38,7 +36,7 @@ func (p *distantPair) move(ctx context.Context) (ours, line transfer, err error)
 
 // atFullRate returns the cost of so many bytes on a line that is always filled.
 func (p *distantPair) atFullRate(bytes int64) transfer {
-	return transfer{float64(bytes) / float64(p.rate), faultnet.Traffic{Bytes: bytes}}
+	return transfer{seconds: float64(bytes) / float64(p.shape.Rate), bytes: bytes}
 }
 
 // keepPast sets a retention, and waits until the past of the node has begun.

@@ -4,21 +4,15 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"net"
 	"os"
 	"os/exec"
-
-	"mars/internal/testkit/faultnet"
 )
 
-// syncDifferent measures join-resource with a disk on which all data differs, and a TCP copy of the same data.
-func (p *distantPair) syncDifferent(ctx context.Context) (ours, tcp transfer, err error) {
-	target := p.b.Path("copy")
-	err = inOrder(ctx, p.a.noisyDisk(p.amount(), 1), p.timed(&tcp, p.copyByTCP(target)),
-		func(context.Context) error { return os.Remove(target) },
-		p.b.noisyDisk(p.amount(), 2), p.create, p.profiled(p.timed(&ours, p.join)), p.compare)
-	return ours, tcp, err
+// syncDifferent measures join-resource with a disk on which all data differs.
+func (p *distantPair) syncDifferent(ctx context.Context) (ours, line transfer, err error) {
+	err = inOrder(ctx, p.a.noisyDisk(p.amount(), 1), p.b.noisyDisk(p.amount(), 2), p.create, p.profiled(p.timed(&ours, p.join)), p.compare)
+	return ours, p.atFullRate(p.amount()), err
 }
 
 // syncScattered measures join-resource and rsync with a disk on which one of a hundred blocks of 64 KiB differs.
@@ -29,29 +23,6 @@ func (p *distantPair) syncScattered(ctx context.Context) (ours, rsync transfer, 
 		change, p.timed(&rsync, p.copyByRsync), p.compare,
 		change, p.create, p.profiled(p.timed(&ours, p.join)), p.compare)
 	return ours, rsync, err
-}
-
-// copyByTCP sends the disk of a through one connection to a file, and syncs that.
-func (p *distantPair) copyByTCP(target string) step {
-	return func(context.Context) error {
-		return p.connect(func(c *net.TCPConn) error {
-			f, err := os.Open(p.a.disk)
-			if err != nil {
-				return err
-			}
-			defer f.Close()
-			_, err = io.Copy(c, f)
-			return err
-		}, func(addr string) error {
-			c, err := net.Dial("tcp", addr)
-			if err != nil {
-				return err
-			}
-			defer c.Close()
-			_, err = receive(c, target)
-			return err
-		})
-	}
 }
 
 // copyByRsync updates the disk of b from an rsync daemon beside a, without encryption.
@@ -80,7 +51,7 @@ func (p *distantPair) copyByRsync(ctx context.Context) error {
 
 // connect runs a server for one connection in the east, and a client with its address in the west.
 func (p *distantPair) connect(server func(*net.TCPConn) error, client func(addr string) error) error {
-	l, err := net.Listen("tcp", p.a.Addr+":0")
+	l, err := p.hosts[p.a].Listen()
 	if err != nil {
 		return err
 	}
@@ -92,10 +63,7 @@ func (p *distantPair) connect(server func(*net.TCPConn) error, client func(addr 
 		}
 		served <- err
 	}()
-	addr, err := p.line.Expose(faultnet.East, p.a.Addr+":0", l.Addr().String())
-	if err == nil {
-		err = client(addr)
-	}
+	err = p.hosts[p.b].Do(func() error { return client(l.Addr().String()) })
 	l.Close()
 	return errors.Join(err, <-served)
 }

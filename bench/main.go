@@ -28,6 +28,7 @@ func main() {
 	flag.DurationVar(&o.sustainedTime, "sustained-time", 6*time.Second, "time of one sustained load; half of it on tmpfs")
 	flag.DurationVar(&o.distanceTime, "distance-time", 25*time.Second, "the distance rows copy as much as their line carries in this time")
 	flag.Int64Var(&o.distanceMbit, "distance-mbit", 100, "Mbit/s of the rows distance-scattered, -rejoin, -rewind and -move")
+	flag.StringVar(&o.distanceTCP, "distance-tcp", "cubic", "congestion control of the distance rows, which need root")
 	flag.IntVar(&o.distanceWrites, "distance-writes", 100000, "writes that a node has missed in the row distance-rejoin")
 	flag.Int64Var(&o.hugeSize, "huge-size", 10<<40, "device size of the huge rows, in bytes; they compare it with a tenth")
 	flag.IntVar(&o.hugePeriods, "huge-periods", 720, "hours of the past in the huge rows")
@@ -95,6 +96,7 @@ type options struct {
 	distanceTime   time.Duration
 	distanceMbit   int64
 	distanceWrites int
+	distanceTCP    string
 
 	// The table of the huge resource.
 	hugeSize    int64
@@ -143,6 +145,7 @@ func run(ctx context.Context, o options) error {
 		func() error { return replicationTable(ctx, o, bin, rep) },
 		func() error { return syncTable(ctx, o, bin, rep) },
 		func() error { return distanceTable(ctx, o, bin, rep) },
+		func() error { return distantFlushTable(ctx, o, bin, rep) },
 		func() error { return failoverTable(ctx, o, bin, rep) },
 		func() error { return autoTables(ctx, o, bin, rep) },
 		func() error { return remoteTables(ctx, o, bin, rep) },

@@ -24,6 +24,9 @@ type pacedLog struct {
 }
 
 func (l *pacedLog) Wait(ctx context.Context, beyond int64) (durable int64, sealed bool, err error) {
+	if beyond < 0 { // a question about the present state
+		return l.LogSource.Wait(ctx, beyond)
+	}
 	if pause := time.Until(l.next); pause > 0 && l.urgent() {
 		l.next = time.Time{}
 	} else if pause > 0 {

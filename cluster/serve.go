@@ -54,14 +54,18 @@ func (h *handler) OpenLog(_ context.Context, peer, resource, log string) (transp
 		return nil, err
 	}
 	urgent := func() bool { return schema.SyncMode.Of(w.Res).Get(h.n.tree).Members > 0 }
-	return memberLog{&pacedLog{LogSource: source, urgent: urgent}, func() error { return h.checkReader(peer, w.Res) }}, nil
+	return memberLog{&pacedLog{LogSource: source, urgent: urgent}, urgent, func() error { return h.checkReader(peer, w.Res) }}, nil
 }
 
 // memberLog ends a subscription as soon as its reader is no member any more.
 type memberLog struct {
 	transport.LogSource
-	check func() error
+	urgent func() bool
+	check  func() error
 }
+
+// Awaited lets the log go first on a full line while a FLUSH waits for it.
+func (l memberLog) Awaited() bool { return l.urgent() }
 
 func (l memberLog) ReadAt(p []byte, off int64) (int, error) {
 	if err := l.check(); err != nil {

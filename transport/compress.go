@@ -106,6 +106,9 @@ func (c *compressor) recordSend(n int, took time.Duration, g *timeoutConn) {
 	if now := time.Now(); now.Sub(c.tcpReadAt) >= tcpRateInterval {
 		c.tcpReadAt = now
 		c.tcpRate = deliveryRate(g.Conn)
+		if g.line != nil { // the connection can be one of many
+			c.tcpRate = max(c.tcpRate, g.line.Rate())
+		}
 	}
 }
 

@@ -77,8 +77,8 @@ type Config struct {
 	// 1024, 64.
 	MaxConns, MaxPeerConns, MaxHandshakes, MaxRequests int
 
-	// LogConnections is the maximum of TCP connections of one log subscription. It uses more than one if it is far
-	// behind and the round trip is long. Default 4, at most 16.
+	// LogConnections is the maximum of TCP connections of one log subscription. It uses more than one while that is
+	// too slow for a long line. Default and maximum 64.
 	LogConnections int
 
 	Limits Limits
@@ -87,7 +87,7 @@ type Config struct {
 	// AlwaysCompress: a server compresses also if the network is faster than the compressor.
 	AlwaysCompress bool
 	DSCP           DSCP
-	// Congestion is TCP_CONGESTION ("bbr", "cubic"), "" = the system's default.
+	// Congestion is TCP_CONGESTION ("bbr", "cubic"), "" = the system's default, "auto" = bbr if the kernel allows it.
 	Congestion string
 
 	// LogInterval is the least time between two log lines of one kind about events that any client can cause. Default
@@ -122,7 +122,7 @@ func DefaultConfig() Config {
 		MaxPeerConns:      4096,
 		MaxHandshakes:     1024,
 		MaxRequests:       64,
-		LogConnections:    4,
+		LogConnections:    maxLanes,
 		LogInterval:       10 * time.Second,
 	}
 }
@@ -154,8 +154,8 @@ func (c Config) Validate() error {
 			return fmt.Errorf("transport config: %s is %d, want at least 1", n.name, n.v)
 		}
 	}
-	if c.LogConnections > maxStripes {
-		return fmt.Errorf("transport config: LogConnections is %d, at most %d", c.LogConnections, maxStripes)
+	if c.LogConnections > maxLanes {
+		return fmt.Errorf("transport config: LogConnections is %d, at most %d", c.LogConnections, maxLanes)
 	}
 	if err := (&Traffic{Limits: c.Limits}).Validate(); err != nil {
 		return fmt.Errorf("transport config: %w", err)

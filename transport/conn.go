@@ -5,6 +5,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"mars/transport/internal/line"
 )
 
 // timeoutConn is the connection below TLS. It limits how long the network may make no progress in a direction. So it
@@ -25,6 +27,10 @@ type timeoutConn struct {
 	credential Credential // of the client, after the handshake; on the server only
 
 	class Class // class of the latest request; on the server only
+
+	// The line to the client, and this connection as a part of it; on the server only, from the first request on.
+	line   *line.Line
+	socket *line.Socket
 
 	in  inBuffer
 	out outBuffer
@@ -102,16 +108,19 @@ func (c *timeoutConn) read(p []byte) (int, error) {
 		before := d
 		d = c.readTimeout.Load()
 		if d == before {
-			break // otherwise expire has set an earlier deadline, which this one has replaced
+			break // otherwise restartReadTimeout has set a deadline, which this one has replaced
 		}
 	}
 	return c.Conn.Read(p)
 }
 
 // expire makes the current or next Read fail as if the peer had been silent for too long.
-func (c *timeoutConn) expire() {
-	c.readTimeout.Store(1)
-	c.Conn.SetReadDeadline(time.Now())
+func (c *timeoutConn) expire() { c.restartReadTimeout(1) }
+
+// restartReadTimeout sets how long the peer may be silent from now on, also for a Read that is waiting.
+func (c *timeoutConn) restartReadTimeout(d time.Duration) {
+	c.readTimeout.Store(int64(d))
+	c.Conn.SetReadDeadline(time.Now().Add(d))
 }
 
 // writePiece is the largest piece that must be sent within the write timeout, in bytes.

@@ -51,8 +51,18 @@ const (
 	flagZstd
 	// flagHistory: that stream stays after this frame.
 	flagHistory
+	// flagBundle, with flagHeartbeat: the following frames come in the segments of a bundle. Only for clients that offer
+	// lanes.
+	flagBundle
 
-	flagsKnown = flagSealed | flagHeartbeat | flagError | flagCompressed | flagIdle | flagZstd | flagHistory
+	flagsKnown = flagSealed | flagHeartbeat | flagError | flagCompressed | flagIdle | flagZstd | flagHistory | flagBundle
+)
+
+// roomOnLine, as the durable length in a frame of a copy, says that more requests at a time would carry more. Clients
+// before version 0.6 ignore that field. A reply says so at most once for roomInterval bytes.
+const (
+	roomOnLine   = 1
+	roomInterval = 64 << 10
 )
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
@@ -89,6 +99,8 @@ type frameReader struct {
 	hdr      [frameHeader]byte
 	buf      *[]byte
 	arrived  arrival.Observer
+
+	lineHasRoom func() // is told of roomOnLine; may be nil
 }
 
 // next returns a frame with its content decompressed. It returns io.EOF only between frames, ErrTruncated if the stream

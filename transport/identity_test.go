@@ -410,7 +410,7 @@ func TestClientReportsRefusalBeforeRequest(t *testing.T) {
 	p := NewPeer(testIdentity(t, testSecret(9), "hostb"), "hosta", w.peer.Addr(), testConfig())
 	defer p.Close()
 	p.tls.VerifyConnection = nil
-	c, err := p.dial(t.Context(), ClassTree)
+	c, err := p.dial(t.Context(), ClassTree, p.dials)
 	if err != nil {
 		t.Fatal(err)
 	}

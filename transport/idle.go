@@ -81,7 +81,7 @@ func (p *Peer) setIdle(x *exchange, idle bool) {
 		p.idle[x.conn] = true
 		intervals = idleIntervals
 	}
-	x.setReadTimeout(time.Duration(silentHeartbeats*intervals) * p.cfg.HeartbeatInterval)
+	x.conn.restartReadTimeout(time.Duration(silentHeartbeats*intervals) * p.cfg.HeartbeatInterval)
 }
 
 // expireIdleLogs ends the idle log subscriptions if err is a timeout of the tree stream, because its heartbeats count for

@@ -64,12 +64,13 @@ func NewPeer(id *Identity, name, addr string, cfg Config) *Peer {
 	p.tls = id.ClientTLS(name)
 	p.noCompression.Store(p.cfg.NoCompression)
 	p.ctx, p.cancel = context.WithCancelCause(context.Background())
-	for i := range p.pools {
-		p.pools[i] = p.pool(Class(i))
-	}
-	p.pools[ClassSync].MaxIdleConnsPerHost = p.cfg.MaxRequests // a new connection costs a transfer many round trips
 	p.dials = make(chan struct{}, maxDials)
-	p.streams = p.pool(ClassLog)
+	p.pools[ClassTree] = p.pool(ClassTree, p.dials)
+	p.pools[ClassLog] = p.pool(ClassLog, make(chan struct{}, maxLanes)) // lanes come together, and must delay no other call
+	p.pools[ClassLog].MaxIdleConnsPerHost = maxLanes
+	p.pools[ClassSync] = p.pool(ClassSync, p.dials)
+	p.pools[ClassSync].MaxIdleConnsPerHost = p.cfg.MaxRequests // a new connection costs a transfer many round trips
+	p.streams = p.pool(ClassLog, p.dials)
 	p.streams.DisableKeepAlives = true
 	return p
 }
@@ -93,9 +94,9 @@ func (p *Peer) acceptCompressed(q url.Values) *sync.Pool {
 	return &p.decoders
 }
 
-func (p *Peer) pool(class Class) *http.Transport {
+func (p *Peer) pool(class Class, dials chan struct{}) *http.Transport {
 	return &http.Transport{
-		DialTLSContext:      func(ctx context.Context, _, _ string) (net.Conn, error) { return p.dial(ctx, class) },
+		DialTLSContext:      func(ctx context.Context, _, _ string) (net.Conn, error) { return p.dial(ctx, class, dials) },
 		DisableCompression:  true,
 		MaxIdleConnsPerHost: 4,
 		// shorter than the server's, so that the server does not close a connection during a request
@@ -106,16 +107,17 @@ func (p *Peer) pool(class Class) *http.Transport {
 	}
 }
 
-func (p *Peer) dial(ctx context.Context, class Class) (net.Conn, error) {
+// dial makes a connection, and holds a token of dials meanwhile.
+func (p *Peer) dial(ctx context.Context, class Class, dials chan struct{}) (net.Conn, error) {
 	ctx, cancel := p.callContext(ctx)
 	defer cancel()
 	turn := time.NewTimer(p.cfg.RequestTimeout)
 	defer turn.Stop()
 	select {
-	case p.dials <- struct{}{}:
-		defer func() { <-p.dials }()
+	case dials <- struct{}{}:
+		defer func() { <-dials }()
 	case <-turn.C:
-		return nil, fmt.Errorf("%w: %d other connections are waiting for it", ErrTimeout, maxDials)
+		return nil, fmt.Errorf("%w: %d other connections are waiting for it", ErrTimeout, cap(dials))
 	case <-ctx.Done():
 		return nil, context.Cause(ctx)
 	}

@@ -5,12 +5,13 @@ import (
 	"encoding/binary"
 	"encoding/hex"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"io"
 	"net/url"
 	"slices"
 	"strconv"
+
+	"mars/internal/sys/window"
 )
 
 // logRefusedEntry logs tree entries that cannot be links, at most once in LogInterval.
@@ -180,55 +181,6 @@ func lastPerLink(list []TreeEntry) []TreeEntry {
 	return list[n:]
 }
 
-// Log subscribes to one logfile from byte off. It calls deliver for consecutive pieces of the file, in order, without
-// gap or overlap, and once at the beginning without data. data is valid during the call only. durable is the durable
-// length of the file when the peer sent the piece. sealed marks the last piece of a complete file; then Log returns
-// nil.
-//
-// If it is far behind and the round trip is long, Log uses up to Config.LogConnections connections. deliver is called
-// in the same way.
-//
-// Every other end is an error: an *Error, whose Offset is where to resume, the cause of ctx, or the error of deliver.
-// Log does not retry.
-func (p *Peer) Log(ctx context.Context, resource, log string, off int64,
-	deliver func(off int64, data []byte, durable int64, sealed bool) error,
-) error {
-	e := Error{Op: "fetch log", Resource: resource, Log: log, Offset: off}
-	if err := errors.Join(checkName("resource", resource), checkLogName(log)); err != nil {
-		return p.wrapError(ctx, e, fmt.Errorf("%w: %v", ErrRefused, err))
-	}
-	x, fr, err := p.subscribe(ctx, e, stripe{})
-	if err != nil {
-		return p.wrapError(ctx, e, err)
-	}
-	defer x.done()
-	defer fr.release()
-	defer p.setIdle(x, false)
-	durable := int64(0)
-	for first := true; ; first = false {
-		f, err := fr.nextLog(e.Offset, durable, stripe{})
-		if err != nil {
-			return p.wrapError(ctx, e, err)
-		}
-		p.setIdle(x, f.flags&flagIdle != 0)
-		durable = f.durable
-		sealed := f.flags&flagSealed != 0
-		if first || sealed || len(f.payload) > 0 {
-			if err := deliver(f.offset, f.payload, f.durable, sealed); err != nil {
-				return err
-			}
-		}
-		e.Offset += int64(len(f.payload))
-		if sealed {
-			return nil
-		}
-		if first && p.worthStriping(durable-e.Offset) {
-			x.done()
-			return p.logStriped(ctx, e, deliver)
-		}
-	}
-}
-
 func decodeError(payload []byte) error {
 	var we wireError
 	if err := json.Unmarshal(payload, &we); err != nil {
@@ -337,7 +289,7 @@ func (p *Peer) frames(ctx context.Context, e Error, q request, read func(*frameR
 	}
 	defer x.done()
 	x.setReadTimeout(silentHeartbeats * p.cfg.HeartbeatInterval)
-	pos, err := read(&frameReader{r: x.Body, decoders: decoders})
+	pos, err := read(&frameReader{r: x.Body, decoders: decoders, lineHasRoom: func() { window.Widen(ctx) }})
 	if err != nil {
 		return Position{}, p.wrapError(ctx, e, err)
 	}
@@ -382,6 +334,9 @@ func readReply(fr *frameReader, off int64, take func([]byte) error) (pos Positio
 				return pos, fmt.Errorf("%w: position: %v", ErrCorrupt, err)
 			}
 			return pos, nil
+		}
+		if f.durable == roomOnLine && fr.lineHasRoom != nil {
+			fr.lineHasRoom()
 		}
 		if err := take(f.payload); err != nil {
 			return pos, err

@@ -59,14 +59,14 @@ func TestQuery(t *testing.T) {
 func (w *world) endlessSync(t *testing.T) (arrived *atomic.Int64, stop func()) {
 	w.h.device, arrived = randomBytes(1, 1<<20), new(atomic.Int64)
 	ctx, cancel := context.WithCancel(t.Context())
-	read := window.Job{Bytes: 1 << 20, Run: func(ctx context.Context) error {
+	read := window.Job{Bytes: 1 << 20, FreesEarly: true, Run: func(ctx context.Context) error {
 		q := syncquery.Query{Kind: syncquery.Read, Ranges: extent.Ranges{{Len: 1 << 20}}}
 		_, err := w.peer.Query(ctx, "r", checked(t, q), func(p []byte) { arrived.Add(int64(len(p))) })
 		return err
 	}}
 	var running sync.WaitGroup
 	running.Go(func() {
-		reads := window.New(ctx, nil, window.MaxJobs)
+		reads := window.New(ctx, nil, 4*window.MaxJobs)
 		for reads.Go(read) == nil {
 		}
 		if err := reads.Wait(); !errors.Is(err, context.Canceled) {
@@ -79,21 +79,36 @@ func (w *world) endlessSync(t *testing.T) (arrived *atomic.Int64, stop func()) {
 // However many connections a sync has, a log that is behind gets nine times its bytes.
 func TestLogGoesFirst(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		const size = 32 << 20
-		w := farWorld(t, 1, 75*time.Millisecond)
+		const size = 48 << 20
+		w := lossyWorld(t, maxLanes, 75*time.Millisecond)
 		l := w.h.log(randomBytes(2, size))
 		l.sealed = true
 		arrived, stop := w.endlessSync(t)
 		defer stop()
 		var before int64
 		err := w.peer.Log(t.Context(), "r", testLog, 0, func(off int64, _ []byte, _ int64, _ bool) error {
-			if off <= size/4 {
+			if off <= size/2 {
 				before = arrived.Load()
 			}
 			return nil
 		})
-		if share := float64(arrived.Load()-before) / (size * 3 / 4); err != nil || share < 0.07 || share > 0.16 {
+		if share := float64(arrived.Load()-before) / (size / 2); err != nil || share < 0.07 || share > 0.16 {
 			t.Errorf("the sync has got %.2f bytes for each byte of the log: %v", share, err)
+		}
+	})
+}
+
+// A sync whose requests take seconds each runs more of them, because the line has room.
+func TestSyncWidensOnLossyLine(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		arrived, stop := lossyWorld(t, 1, 150*time.Millisecond).endlessSync(t)
+		defer stop()
+		time.Sleep(10 * time.Second) // fake time
+		arrived.Store(0)
+		time.Sleep(5 * time.Second)
+		const possible = window.MaxJobs * (32 << 10) * 5 / 0.3
+		if share := float64(arrived.Load()) / possible; share < 0.8 {
+			t.Errorf("the sync has got %.2f of what its connections can carry", share)
 		}
 	})
 }
@@ -101,7 +116,7 @@ func TestLogGoesFirst(t *testing.T) {
 func TestLimitHoldsForWindow(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const rate, seconds = 1 << 20, 20
-		w := farWorld(t, 1, 75*time.Millisecond)
+		w := lossyWorld(t, 1, 75*time.Millisecond)
 		if err := w.server.SetTraffic(Traffic{Limits: Limits{Sync: rate}}); err != nil {
 			t.Fatal(err)
 		}

@@ -23,6 +23,7 @@ import (
 	"mars/internal/sys/crowd"
 	"mars/internal/sys/quietlog"
 	"mars/internal/sys/wait"
+	"mars/transport/internal/line"
 )
 
 // Server serves a Handler to the peers that hold the cluster secret, or that the Gate of its Identity admits.
@@ -41,6 +42,7 @@ type Server struct {
 	work   sync.WaitGroup // handshakes and requests
 
 	sending  sendState
+	bundles  sync.Map                  // of openBundle, by bundleKey
 	requests [numClasses]chan struct{} // a token for each running request; a sync request keeps its token while a rate limits it
 
 	mu            sync.Mutex
@@ -224,6 +226,7 @@ func (s *Server) routes() http.Handler {
 	handle("GET /v1/tree/digests", ClassTree, true, (*call).treeDigests)
 	handle("POST /v1/tree/dirs", ClassTree, true, (*call).treeDirs)
 	handle("GET /v1/log/{resource}/{log}", ClassLog, false, (*call).log)
+	handle("GET /v1/lane/{bundle}", ClassLog, false, (*call).lane)
 	handle("POST /v1/received/{resource}/{log}", ClassTree, true, (*call).received)
 	handle("POST /v1/query/{resource}", ClassSync, true, (*call).query)
 	handle("GET /v1/range/{resource}", ClassSync, true, (*call).readRange)
@@ -268,6 +271,10 @@ func (s *Server) serve(w http.ResponseWriter, r *http.Request, class Class, boun
 		}
 	}
 	c.peerSend = s.sending.peer(c.peer)
+	if c.conn.line != c.peerSend.line {
+		c.conn.line = c.peerSend.line
+		c.conn.socket = line.NewSocket(gaugeOf(c.conn.Conn))
+	}
 	c.limits = append(c.limits, s.sending.bucket(bucketKey{class: class, peer: c.peer}))
 	if bounded {
 		deadline := time.Now().Add(s.cfg.RequestTimeout / 2)

@@ -6,12 +6,13 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"net/http"
 	"slices"
 	"strings"
 	"time"
 
 	"mars/internal/sys/wait"
+	"mars/transport/internal/bundle"
+	"mars/transport/internal/line"
 )
 
 // Frames grow while sending is fast and shrink while it is slow, so that little is lost with a broken frame on a slow
@@ -61,8 +62,14 @@ func (c *call) log() error {
 	if err != nil {
 		return err
 	}
+	offer, err := c.acceptLanes()
+	if err != nil {
+		return err
+	}
 	ctx, done := c.subscribe("log "+resource+" "+name, part)
 	defer done()
+	ctx, fail := context.WithCancelCause(ctx)
+	defer fail(nil)
 	src, err := c.s.h.OpenLog(ctx, c.peer, resource, name)
 	if err != nil {
 		return err
@@ -79,7 +86,8 @@ func (c *call) log() error {
 	fw := c.newFrameWriter(ctx)
 	defer fw.history.end()
 	ls := &logStream{frameWriter: fw, src: src, part: part, off: part.next(off), durable: durable, sealed: sealed,
-		idle: idleState{intervals: idle}}
+		idle: idleState{intervals: idle}, offer: offer, fail: fail}
+	defer ls.endBundle()
 	err = ls.run()
 	if err == nil {
 		return nil
@@ -94,7 +102,6 @@ func (c *call) log() error {
 type frameWriter struct {
 	c             *call
 	ctx           context.Context
-	rc            *http.ResponseController
 	conn          *timeoutConn
 	started       bool
 	nextHeartbeat frame // the next heartbeat, without its flag
@@ -104,11 +111,20 @@ type frameWriter struct {
 	history       history
 	sentAt        time.Time // when the latest frame was sent
 	header        [frameHeader]byte
+
+	flow        *line.Flow
+	rank        line.Rank
+	throttled   bool           // a limit of traffic has delayed the latest frame
+	sinceRoom   int            // bytes since the latest chance for roomOnLine
+	bundle      *bundle.Writer // nil while the reply has one connection
+	askForLanes func(left int) // is called with the unsent bytes of a frame; nil without a bundle
 }
 
 func (c *call) newFrameWriter(ctx context.Context) *frameWriter {
-	fw := &frameWriter{c: c, ctx: ctx, rc: http.NewResponseController(c.w), conn: c.conn, piece: 64 << 10}
+	fw := &frameWriter{c: c, ctx: ctx, conn: c.conn, piece: 64 << 10}
 	fw.compressor = &c.peerSend.compressors[c.class]
+	fw.flow = c.conn.line.NewFlow(c.conn.socket, c.s.cfg.HeartbeatInterval)
+	fw.rank = ranks[c.class]
 	fw.history.pool = c.s.sending.histories
 	if accept := strings.Split(c.r.URL.Query().Get("accept"), ","); slices.Contains(accept, acceptLZ4) {
 		fw.accepted = withLZ4
@@ -129,24 +145,6 @@ func (fw *frameWriter) start() {
 			h.Set("Transfer-Encoding", "identity")
 		}
 	}
-}
-
-// sendRaw sends a frame. b is its header and payload.
-func (fw *frameWriter) sendRaw(b []byte) error {
-	fw.start()
-	fw.conn.cork()
-	fw.sentAt = time.Now()
-	_, err := fw.c.w.Write(b)
-	if err == nil {
-		err = fw.rc.Flush()
-	}
-	if uerr := fw.conn.uncork(); err == nil {
-		err = uerr
-	}
-	if err != nil {
-		return &sentError{err}
-	}
-	return nil
 }
 
 func (fw *frameWriter) heartbeat() error {
@@ -173,21 +171,20 @@ func (fw *frameWriter) sendData(buf []byte, f frame) error {
 			fw.c.s.sending.compression.used.Add(1)
 		}
 	}
-	if fw.c.class == ClassSync {
-		if err := fw.c.peerSend.yieldToLog(fw.ctx, len(buf), fw.c.s.cfg.HeartbeatInterval, fw.heartbeat); err != nil {
-			return err
-		}
-	}
 	f.payload = buf[frameHeader:]
 	begin := time.Now()
 	if err := fw.c.waitRate(fw.ctx, len(buf), fw.heartbeat); err != nil {
 		return err
 	}
 	limited := time.Since(begin)
+	fw.throttled = limited > time.Millisecond
+	if fw.c.class == ClassSync && fw.lineHasRoom(len(buf)) {
+		f.durable = roomOnLine
+	}
 	fw.reviewHistory()
 	f.flags |= fw.history.flag()
 	putHeader(buf, f)
-	if err := fw.sendRaw(buf); err != nil {
+	if err := fw.sendInTurns(buf, max(f.durable-f.offset-int64(raw), 0)); err != nil {
 		return err
 	}
 	total := time.Since(begin)
@@ -196,9 +193,6 @@ func (fw *frameWriter) sendData(buf []byte, f frame) error {
 	sent.raw.Add(int64(raw))
 	sent.wire.Add(int64(len(buf)))
 	fw.compressor.recordSend(len(buf), total, fw.conn)
-	if fw.c.class == ClassLog {
-		fw.c.peerSend.recordLogSend(len(buf), sendTime)
-	}
 	switch {
 	case sendTime < quickSend:
 		fw.piece = min(2*fw.piece, maxZstdContent)
@@ -245,6 +239,8 @@ type logStream struct {
 	durable int64
 	sealed  bool
 	idle    idleState
+	offer   laneOffer
+	fail    context.CancelCauseFunc // ends ctx
 }
 
 // empty returns a frame without payload.
@@ -283,6 +279,10 @@ func (ls *logStream) run() error {
 // send sends a piece, and reports whether the file ends with it.
 func (ls *logStream) send() (last bool, err error) {
 	ls.idle.beats, ls.idle.announced = 0, false
+	ls.rank = rankOf(ls.src)
+	if err := ls.considerBundle(); err != nil {
+		return false, err
+	}
 	n := ls.nextSize(min(ls.durable-ls.off, ls.part.room(ls.off)))
 	b := getBuffer(frameHeader + n)
 	defer putBuffer(b)

@@ -529,6 +529,27 @@ func TestSocketOptions(t *testing.T) {
 	checkSockopts(t, g.Conn, 10<<2, "reno", 7000)
 }
 
+// The congestion control auto is bbr where the kernel allows that, and no error elsewhere.
+func TestCongestionAuto(t *testing.T) {
+	conn, err := net.Dial("tcp", newRealWorld(t, testConfig()).peer.Addr())
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer conn.Close()
+	choose := func(name string) error {
+		cfg := Config{Congestion: name}.withDefaults()
+		return cfg.tune(conn)
+	}
+	want := "bbr"
+	if choose("bbr") != nil {
+		want = "reno"
+	}
+	if err := errors.Join(choose("reno"), choose("auto")); err != nil {
+		t.Fatal(err)
+	}
+	checkSockopts(t, conn, 0, want, 20000)
+}
+
 // Changes transfers the bitmap of changed ranges, and refuses a wrong length and invalid requests.
 func TestChanges(t *testing.T) {
 	w := newRealWorld(t, testConfig())

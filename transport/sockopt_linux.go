@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"mars/transport/internal/line"
 )
 
 // tune applies the settings to a TCP connection; it ignores others. The connection works even if the kernel refuses a
@@ -26,7 +28,11 @@ func (c *Config) tune(conn net.Conn) error {
 		if err := unix.SetsockoptInt(fd, unix.IPPROTO_TCP, unix.TCP_USER_TIMEOUT, int(c.UserTimeout.Milliseconds())); err != nil {
 			errs = append(errs, fmt.Errorf("TCP_USER_TIMEOUT: %w", err))
 		}
-		if c.Congestion != "" {
+		switch c.Congestion {
+		case "":
+		case "auto":
+			_ = unix.SetsockoptString(fd, unix.IPPROTO_TCP, unix.TCP_CONGESTION, "bbr") // the default works, too
+		default:
 			if err := unix.SetsockoptString(fd, unix.IPPROTO_TCP, unix.TCP_CONGESTION, c.Congestion); err != nil {
 				errs = append(errs, fmt.Errorf("TCP_CONGESTION %s: %w", c.Congestion, err))
 			}
@@ -71,6 +77,45 @@ func lastAck(c net.Conn) (age time.Duration, known bool) {
 func deliveryRate(c net.Conn) float64 {
 	info, _ := tcpInfo(c)
 	return float64(info.Delivery_rate)
+}
+
+// gaugeOf returns the gauge of a connection. A simulated connection can bring its own.
+func gaugeOf(c net.Conn) line.Gauge {
+	if simulated, ok := c.(interface{ State() (line.State, bool) }); ok {
+		return simulated.State
+	}
+	return func() (line.State, bool) { return tcpState(c) }
+}
+
+// tcpState is the line.Gauge of a TCP connection.
+func tcpState(c net.Conn) (line.State, bool) {
+	info, ok := tcpInfo(c)
+	if !ok || info.Bytes_sent == 0 { // Linux counts them from 4.19 on
+		return line.State{}, false
+	}
+	return stateOf(info), true
+}
+
+func stateOf(info *unix.TCPInfo) line.State {
+	const initialWindow = 10 // packets
+	packets := info.Snd_cwnd
+	if info.Unacked == 0 && info.Last_data_sent > info.Rto/1000 { // the next write begins a new slow start
+		packets = min(packets, initialWindow)
+	}
+	// Bytes_sent counts a packet twice if this machine has dropped it, as a full queue of a traffic shaper does.
+	sent := min(info.Bytes_sent-info.Bytes_retrans, info.Bytes_acked+uint64(info.Unacked)*uint64(info.Snd_mss))
+	receiverIsFull := info.Unacked == 0 && info.Notsent_bytes > 0
+	return line.State{
+		Sent:         int64(sent),
+		Acked:        int64(info.Bytes_acked),
+		Sacked:       int64(info.Sacked) * int64(info.Snd_mss),
+		Unsent:       int64(info.Notsent_bytes),
+		Window:       int64(packets) * int64(info.Snd_mss),
+		Stuck:        receiverIsFull || info.Retransmits > 0 || info.State == unix.BPF_TCP_CLOSE,
+		RoundTrip:    time.Duration(info.Rtt) * time.Microsecond,
+		Deviation:    time.Duration(info.Rttvar) * time.Microsecond,
+		MinRoundTrip: time.Duration(info.Min_rtt) * time.Microsecond,
+	}
 }
 
 // tcpInfo returns what the kernel knows about a TCP connection; zeros if ok is false.

@@ -85,3 +85,10 @@ func TestReceiveBufferAboveLimit(t *testing.T) {
 		t.Errorf("the receive buffer has %d bytes (%v), want %d", got/2, err, want)
 	}
 }
+
+// Packets that the sender itself has dropped do not stay under way for ever.
+func TestStateAfterLocalDrops(t *testing.T) {
+	if got := stateOf(&unix.TCPInfo{Bytes_sent: 900_000, Bytes_acked: 500_000, Snd_mss: 1448}); got.Sent != got.Acked {
+		t.Errorf("without unacknowledged packets: %+v", got)
+	}
+}

@@ -8,13 +8,11 @@ import (
 	"strings"
 	"sync"
 	"time"
-
-	"mars/internal/sys/arrival"
 )
 
-// On a line with a long round trip, one TCP connection is limited by its window and slow after a lost packet. So a
-// subscription that starts far behind uses several connections. They take turns: each carries every n-th stripe of the
-// file, in order, and the reader reads a stripe from each in turn. Data that arrives early waits in the receive buffer
+// Stripes take the place of a bundle if one node is older than version 0.6, or the server cannot measure its line. A
+// subscription that starts far behind then uses several connections. They take turns: each carries every n-th stripe of
+// the file, in order, and the reader reads a stripe from each in turn. Data that arrives early waits in the receive buffer
 // of its connection, whose size TCP limits, so no data is reordered in memory.
 const (
 	stripeSize    = 256 << 10
@@ -84,7 +82,7 @@ func (p *Peer) logStriped(ctx context.Context, e Error, deliver func(off int64, 
 	var all sync.WaitGroup
 	defer all.Wait()
 	defer cancel(nil)
-	readers := make([]*stripeReader, p.cfg.LogConnections)
+	readers := make([]*stripeReader, min(p.cfg.LogConnections, maxStripes))
 	for i := range readers {
 		readers[i] = &stripeReader{stripe: stripe{int64(i), int64(len(readers))}, frames: make(chan frame), released: make(chan struct{})}
 		all.Go(func() {
@@ -134,7 +132,7 @@ type stripeReader struct {
 
 // receiveStripes reads one connection. It reads one frame ahead of logStriped, and handles heartbeats.
 func (p *Peer) receiveStripes(ctx context.Context, e Error, reader *stripeReader) error {
-	x, fr, err := p.subscribe(ctx, e, reader.stripe)
+	x, fr, err := p.subscribe(ctx, e, url.Values{"stripe": {reader.stripe.String()}})
 	if err != nil {
 		return p.wrapError(ctx, e, err)
 	}
@@ -163,58 +161,4 @@ func (p *Peer) receiveStripes(ctx context.Context, e Error, reader *stripeReader
 		}
 		next = reader.next(next + int64(len(f.payload)))
 	}
-}
-
-// subscribe requests a logfile, or a part of it.
-func (p *Peer) subscribe(ctx context.Context, e Error, part stripe) (*exchange, *frameReader, error) {
-	query := url.Values{"offset": {strconv.FormatInt(e.Offset, 10)}}
-	if part.n > 0 {
-		query.Set("stripe", part.String())
-	} else {
-		query.Set("idle", strconv.Itoa(idleIntervals))
-	}
-	decoders := p.acceptCompressed(query)
-	x, err := p.start(ctx, request{
-		class: ClassLog, stream: true, method: "GET", path: "/v1/log/" + e.Resource + "/" + e.Log, query: query,
-	})
-	if err != nil {
-		return nil, nil, err
-	}
-	x.setReadTimeout(silentHeartbeats * p.cfg.HeartbeatInterval)
-	return x, &frameReader{r: x.Body, decoders: decoders, arrived: arrival.ObserverOf(ctx)}, nil
-}
-
-// nextLog returns the next frame of a logfile.
-func (fr *frameReader) nextLog(next, durable int64, part stripe) (frame, error) {
-	f, err := fr.next()
-	switch {
-	case err != nil:
-		return f, truncated(err, "before the end of the log")
-	case f.flags&flagError != 0:
-		return f, decodeError(f.payload)
-	}
-	return f, checkLogFrame(f, next, durable, part)
-}
-
-// checkLogFrame returns an error for a frame that a correct server cannot send, even if its checksum is right.
-func checkLogFrame(f frame, next, durable int64, part stripe) error {
-	end := f.offset + int64(len(f.payload))
-	if part.n > 0 && len(f.payload) == 0 {
-		next = min(next, f.durable) // the next stripe of the part can be beyond the end of the file
-	}
-	switch {
-	case f.offset != next:
-		return fmt.Errorf("%w: frame for offset %d", ErrCorrupt, f.offset)
-	case f.durable < end:
-		return fmt.Errorf("%w: bytes up to %d, but only %d are durable", ErrCorrupt, end, f.durable)
-	case f.durable < durable:
-		return fmt.Errorf("%w: durable length has shrunk from %d to %d", ErrCorrupt, durable, f.durable)
-	case int64(len(f.payload)) > part.room(f.offset):
-		return fmt.Errorf("%w: %d bytes for offset %d do not belong to part %v", ErrCorrupt, len(f.payload), f.offset, part)
-	case f.flags&flagSealed != 0 && end != f.durable:
-		return fmt.Errorf("%w: sealed at %d of %d", ErrCorrupt, end, f.durable)
-	case f.flags&flagHeartbeat != 0 && (len(f.payload) > 0 || f.flags&flagSealed != 0):
-		return fmt.Errorf("%w: heartbeat with content", ErrCorrupt)
-	}
-	return nil
 }

@@ -89,7 +89,7 @@ func (p *Peer) upgrade(ctx context.Context, u upgrade, name string, silence time
 	}
 	ctx, cancel := p.callContext(ctx)
 	defer cancel()
-	secure, err := p.dial(ctx, ClassLog)
+	secure, err := p.dial(ctx, ClassLog, p.dials)
 	if err != nil {
 		return err
 	}

@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	"mars/e2e/internal/rig"
-	"mars/internal/testkit/faultnet"
+	"mars/internal/testkit/packetline"
 	"mars/internal/testkit/testutil"
 )
 
@@ -14,28 +14,30 @@ func TestDistantSyncThroughOutage(t *testing.T) {
 	testutil.Long(t)
 	t.Parallel()
 	const size = 96 * rig.MiB
-	for name, silent := range map[string][]faultnet.Site{
-		"both directions": {faultnet.East, faultnet.West},
-		"from the source": {faultnet.East},
-		"from the target": {faultnet.West},
+	for name, silent := range map[string]struct{ source, target bool }{
+		"both directions": {source: true, target: true},
+		"from the source": {source: true},
+		"from the target": {target: true},
 	} {
 		t.Run(name, func(t *testing.T) {
-			p := newDistantPair(t)
+			p := startPair(t, twoSites)
 			p.a.CreateResource(p.a.RandomDisk("disk", size))
-			got := p.OverDistance(100*faultnet.Mbit, func() {
-				p.b.Adm("join-resource", "r0", p.b.Disk("disk", size))
-				p.b.WaitFor("has two thirds", func() bool { return p.Line.Traffic().Bytes > size*2/3 })
-				p.Line.Hold(silent...)
-				if silent[0] == p.a.Site() {
-					awaitSilence(p.b, p.a)
-				} else {
-					awaitSilence(p.a, p.b)
-				}
-				p.Line.Resume()
-				p.b.WaitView("is-consistent", "1")
-			})
-			if got.Bytes > size*3/2 {
-				t.Errorf("%d MiB on the line for a disk of %d MiB", got.Bytes/rig.MiB, size/rig.MiB)
+			p.Packets.Set(longLine)
+			p.b.Adm("join-resource", "r0", p.b.Disk("disk", size))
+			p.b.WaitFor("has two thirds", func() bool { return p.carried() > size*2/3 })
+			if silent.target {
+				p.Packets.Stall(packetline.West, packetline.East)
+			}
+			if silent.source {
+				p.Packets.Stall(packetline.East, packetline.West)
+				awaitSilence(p.b, p.a)
+			} else {
+				awaitSilence(p.a, p.b)
+			}
+			p.Packets.Resume()
+			p.b.WaitView("is-consistent", "1")
+			if got := p.carried(); got > size*3/2 {
+				t.Errorf("%d MiB on the line for a disk of %d MiB", got/rig.MiB, size/rig.MiB)
 			}
 			p.wantEqual(p.a, p.b)
 		})

@@ -5,6 +5,7 @@ import (
 
 	"mars/e2e/internal/rig"
 	"mars/internal/testkit/faultnet"
+	"mars/internal/testkit/packetline"
 )
 
 // distantPair is two nodes at the ends of a line. Each has its copy of r0 in the file "disk".
@@ -13,10 +14,19 @@ type distantPair struct {
 	a, b *rig.Node
 }
 
-// newDistantPair starts a parallel test. prepare can change the nodes before they start.
-func newDistantPair(t *testing.T, prepare ...func(distantPair)) distantPair {
+// newDistantPair starts a parallel test with the proxy that counts round trips.
+func newDistantPair(t *testing.T) distantPair { return startPair(t, rig.WithLine()) }
+
+// twoSites is a line of packets, with a in the east and b in the west.
+var twoSites = rig.AtSites(packetline.East, packetline.West)
+
+// longLine is a line between continents.
+var longLine = packetline.Shape{RoundTrip: packetline.Distant, Rate: 100 * packetline.Mbit}
+
+// startPair starts a parallel test. prepare can change the nodes before they start.
+func startPair(t *testing.T, line rig.Option, prepare ...func(distantPair)) distantPair {
 	t.Parallel()
-	c := rig.NewCluster(t, 2, rig.Apart(), rig.WithLine(), rig.WithArgs("--retry-max=500ms", "--writeback-age=300ms"))
+	c := rig.NewCluster(t, 2, rig.Apart(), line, rig.WithArgs("--retry-max=500ms", "--writeback-age=300ms"))
 	p := distantPair{c, c.Nodes[0], c.Nodes[1]}
 	for _, f := range prepare {
 		f(p)
@@ -32,6 +42,11 @@ func (p distantPair) join(disk string) faultnet.Traffic {
 		p.Line.Reset()
 		p.b.WaitView("is-consistent", "1")
 	})
+}
+
+// carried returns the bytes on the line of packets, in both directions.
+func (p distantPair) carried() int64 {
+	return p.Packets.Carried(packetline.East, packetline.West).Bytes + p.Packets.Carried(packetline.West, packetline.East).Bytes
 }
 
 // failOver makes b primary by force, and lets it write. a returns with writes that b lacks. All writes are scattered.

@@ -5,14 +5,13 @@ import (
 
 	"mars/e2e/internal/postgres"
 	"mars/e2e/internal/rig"
-	"mars/internal/testkit/faultnet"
+	"mars/internal/testkit/packetline"
 )
 
 // TestDistantPostgreSQL: a replica joins over the long line while pgbench runs. The primary dies with transactions
 // that the replica lacks. It rejoins while pgbench runs on the new primary, and verify finds the copies equal.
 func TestDistantPostgreSQL(t *testing.T) {
-	const rate = 100 * faultnet.Mbit
-	c, p := postgres.NewPair(t, "r0", "r0.wal", rig.WithLine())
+	c, p := postgres.NewPair(t, "r0", "r0.wal", twoSites)
 	a, b := c.Nodes[0], c.Nodes[1]
 	a.CreateResource(a.Disk("data", postgres.DataSize))
 	a.Adm("add-volume", "r0", "wal", a.Disk("wal", postgres.WALSize))
@@ -27,15 +26,13 @@ func TestDistantPostgreSQL(t *testing.T) {
 		return count
 	}
 
-	var replicated int
 	p.StartLoad()
-	c.OverDistance(rate, func() {
-		b.Adm("join-resource", "r0", b.Disk("data", postgres.DataSize), "wal="+b.Disk("wal", postgres.WALSize))
-		replicated = follows(a, b)
-	})
+	c.Packets.Set(longLine)
+	b.Adm("join-resource", "r0", b.Disk("data", postgres.DataSize), "wal="+b.Disk("wal", postgres.WALSize))
+	replicated := follows(a, b)
 	b.Adm("attach-fuse", "r0")
 
-	c.Line.Hold(a.Site(), b.Site())
+	c.Packets.Isolate(packetline.East)
 	committed := p.Commit(100)
 	a.Kill()
 	p.Abort()
@@ -46,14 +43,12 @@ func TestDistantPostgreSQL(t *testing.T) {
 
 	p.StartLoad()
 	p.Commit(100)
-	c.OverDistance(rate, func() {
-		c.Line.Resume()
-		a.Start()
-		a.WaitView("get-primary", b.Name)
-		a.WaitView("is-primary", "0")
-		a.Adm("invalidate", "r0")
-		follows(b, a)
-		b.Adm("verify", "r0")
-	})
+	c.Packets.Resume()
+	a.Start()
+	a.WaitView("get-primary", b.Name)
+	a.WaitView("is-primary", "0")
+	a.Adm("invalidate", "r0")
+	follows(b, a)
+	b.Adm("verify", "r0")
 	p.Commit(20)
 }

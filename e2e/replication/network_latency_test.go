@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"mars/e2e/internal/rig"
+	"mars/internal/testkit/packetline"
 	"mars/internal/testkit/testutil"
 )
 
@@ -37,12 +38,12 @@ func connectionsTo(n, peer *rig.Node) map[string]bool {
 func TestHighLatency(t *testing.T) {
 	testutil.Long(t)
 	t.Parallel()
-	const size, written = 64 * rig.MiB, 48 * rig.MiB // more than the minimum backlog for several connections
-	c := rig.NewCluster(t, 2, rig.WithNetwork(), rig.WithArgs(rig.FastArgs...))
+	const size, written = 64 * rig.MiB, 48 * rig.MiB
+	c := rig.NewCluster(t, 2, rig.AtSites(packetline.East, packetline.West), rig.WithArgs(rig.FastArgs...))
 	a, b := c.Nodes[0], c.Nodes[1]
 	a.CreateResource(a.Disk("r0", size))
 	b.JoinResource(b.Disk("r0", size))
-	c.Delay(b, 25*time.Millisecond)
+	c.Packets.Set(packetline.Shape{RoundTrip: 50 * time.Millisecond})
 	ca := a.Client()
 	image, rnd := make([]byte, size), rand.NewChaCha8([32]byte{1})
 	for _, connections := range []int{1, 4} {

@@ -21,7 +21,7 @@ spec:
         - name: modprobe
           image: mars
           imagePullPolicy: IfNotPresent
-          command: [sh, -c, modprobe nbd || true] # marsd reports a missing driver
+          command: [sh, -c, modprobe -a nbd tcp_bbr || true] # marsd reports a missing driver
           securityContext: {readOnlyRootFilesystem: true, capabilities: {drop: [ALL], add: [SYS_MODULE]}}
           volumeMounts: [{name: modules, mountPath: /lib/modules, readOnly: true}]
       containers:

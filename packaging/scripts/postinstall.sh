@@ -28,6 +28,7 @@ if [ -z "$DPKG_ROOT" ] && [ -d /run/systemd/system ]; then
 	systemctl daemon-reload
 	systemd-tmpfiles --create mars.conf || true
 	! command -v udevadm >/dev/null || udevadm control --reload || true
+	! command -v modprobe >/dev/null || modprobe -q tcp_bbr || true
 	if systemctl is-active --quiet marsd.service; then
 		$invoke reload marsd.service || echo "mars: marsd still runs the previous program; see: journalctl -u marsd" >&2
 	fi

@@ -63,6 +63,7 @@ func New() *Settings {
 		s.Node.Secret = inline
 	}
 	s.Node.Transport.LogConnections = transport.DefaultConfig().LogConnections
+	s.Node.Transport.Congestion = "auto"
 	s.Node.NBDTLS.Mode = cluster.TLSRequire
 	s.Node.NBDMaxClients, s.Node.NBDClientMemory = nbd.DefaultConfig().MaxConns, nbd.DefaultConfig().MaxMemory
 	return s
@@ -95,8 +96,10 @@ func (s *Settings) nodeFlags(f *pflag.FlagSet) {
 	f.StringVar(&c.Bind, "bind", c.Bind, "ADDR[:PORT] for gossip; data uses PORT+1")
 	f.Var(secretFile(c), "secret", "file with the cluster secret, mode 0600 (MARS_SECRET: the file, or the secret itself)")
 	onOff(f, &c.Gossip, "gossip", "spread changes by gossip; everything works, slower, without")
-	f.Var(number(&c.Transport.LogConnections, 16), "log-connections",
-		"connections that a log which is far behind may take over a line with a long round trip; 1 to 16")
+	f.Var(number(&c.Transport.LogConnections, 64), "log-connections",
+		"most connections that one log may take over a line with a long round trip; 1 to 64")
+	f.StringVar(&c.Transport.Congestion, "tcp-congestion", c.Transport.Congestion,
+		"congestion control of TCP between the nodes: a name like cubic, or auto (bbr if the kernel offers it)")
 	f.Var(compression(&c.Transport.AlwaysCompress), "compression",
 		"when this node compresses the logs and syncs that it sends: auto (on a slow line) or always")
 }

@@ -6,7 +6,7 @@
 // a transfer that hangs cannot stop another one, and a job can start jobs in another window.
 //
 // A window runs about as many bytes as it completes in a second. So a thin line, a traffic limit or a slow disk gets
-// few requests at a time.
+// few requests at a time. Only the sender can tell a thin line from slow connections, so it can ask for more: see Widen.
 //
 // # Non-guarantees
 //
@@ -80,9 +80,20 @@ func New(ctx context.Context, budget *Budget, depth int) *Window {
 		budget = NewBudget(NodeBytes)
 	}
 	w := &Window{budget: budget, depth: depth, allowedBytes: firstBytes, maxGrowth: firstBytes / 2, last: make(chan struct{})}
-	w.ctx, w.cancel = context.WithCancelCause(ctx)
+	w.ctx, w.cancel = context.WithCancelCause(context.WithValue(ctx, windowKey{}, w))
 	close(w.last)
 	return w
+}
+
+// windowKey is the key of the Window in the context of its jobs.
+type windowKey struct{}
+
+// Widen lets the window of the job with that context run one more job than now. The sender has reported that the
+// connection of this job is slower than the line. For other contexts it does nothing.
+func Widen(ctx context.Context) {
+	if w, ok := ctx.Value(windowKey{}).(*Window); ok {
+		w.budget.change(func() { w.allowedBytes = max(w.allowedBytes, w.runningBytes+1) })
+	}
 }
 
 // StartWith sets how many bytes a new window runs at first. Each job that ends can add twice as many.

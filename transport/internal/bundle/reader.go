@@ -1,0 +1,214 @@
+package bundle
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"os"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+)
+
+// laneBuffer is how many bytes a lane reads ahead, so that it continues while another one repeats a lost packet.
+const laneBuffer = 512 << 10
+
+// Reader is the receiving end of a bundle. One goroutine calls its methods.
+type Reader struct {
+	ctx      context.Context
+	cancel   context.CancelFunc
+	open     func(context.Context) (io.ReadCloser, error)
+	maxLanes int
+	silence  time.Duration
+	work     sync.WaitGroup
+	unread   []byte // of the current segment
+
+	mu       sync.Mutex
+	arrived  *sync.Cond // a segment has arrived, or a lane has ended
+	lanes    []*inbox
+	gapTimer *time.Timer // runs while next waits before a later segment
+	position uint64      // of the next segment
+	err      error       // of the first lane that has failed
+}
+
+// inbox has the segments that have arrived on one lane, in ascending order.
+type inbox struct {
+	segments []segment
+	bytes    int
+	ended    bool
+	taken    *sync.Cond
+	moved    atomic.Bool // bytes have arrived since the last look
+}
+
+// Write notes that bytes have arrived.
+func (in *inbox) Write(p []byte) (int, error) {
+	in.moved.Store(true)
+	return len(p), nil
+}
+
+// NewReader reads a bundle that begins with one lane. It calls open for each further lane that the writer asks for, and
+// does without that lane if open fails. Reads of such a lane have to fail when its context ends. A gap in the
+// stream for which no byte arrives in the time silence is an error.
+func NewReader(
+	ctx context.Context, first io.Reader, maxLanes int, silence time.Duration, open func(context.Context) (io.ReadCloser, error),
+) *Reader {
+	r := &Reader{open: open, maxLanes: maxLanes, silence: silence}
+	r.ctx, r.cancel = context.WithCancel(ctx)
+	r.arrived = sync.NewCond(&r.mu)
+	r.addLane(func(context.Context) (io.ReadCloser, error) { return io.NopCloser(first), nil })
+	return r
+}
+
+// Close ends the further lanes, and waits until no lane is read any more. The caller has ended the first one.
+func (r *Reader) Close() {
+	r.cancel()
+	r.mu.Lock()
+	for _, in := range r.lanes {
+		in.taken.Signal()
+	}
+	r.mu.Unlock()
+	r.work.Wait()
+}
+
+func (r *Reader) addLane(open func(context.Context) (io.ReadCloser, error)) {
+	in := &inbox{taken: sync.NewCond(&r.mu)}
+	r.lanes = append(r.lanes, in)
+	r.work.Go(func() {
+		lane, err := open(r.ctx)
+		if err != nil {
+			r.endLane(in, io.EOF)
+			return
+		}
+		defer lane.Close()
+		r.endLane(in, r.receive(io.TeeReader(lane, in), in))
+	})
+}
+
+func (r *Reader) endLane(in *inbox, err error) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	in.ended = true
+	if r.err == nil && err != io.EOF {
+		r.err = err
+	}
+	r.arrived.Signal()
+}
+
+// receive reads a lane, and returns why it has ended.
+func (r *Reader) receive(lane io.Reader, in *inbox) error {
+	for r.ctx.Err() == nil {
+		s, err := readSegment(lane)
+		if err != nil {
+			return err
+		}
+		r.store(s, in)
+	}
+	return context.Cause(r.ctx)
+}
+
+// store opens the lanes that a segment asks for, and keeps its data. It returns when the inbox has room again.
+func (r *Reader) store(s segment, in *inbox) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for len(r.lanes) < min(int(s.lanes), r.maxLanes) {
+		r.addLane(r.open)
+	}
+	if len(s.data) == 0 {
+		return
+	}
+	in.segments = append(in.segments, s)
+	in.bytes += len(s.data)
+	if len(in.segments) == 1 {
+		r.arrived.Signal()
+	}
+	for in.bytes >= laneBuffer && r.ctx.Err() == nil {
+		in.taken.Wait()
+	}
+}
+
+// Read returns io.ErrUnexpectedEOF if no lane can bring the next byte: the content has to show where the stream ends.
+func (r *Reader) Read(p []byte) (n int, err error) {
+	if len(r.unread) == 0 {
+		r.unread, err = r.next()
+	}
+	n = copy(p, r.unread)
+	r.unread = r.unread[n:]
+	return n, err
+}
+
+// next waits for the data of the next segment.
+func (r *Reader) next() ([]byte, error) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	defer r.endGap()
+	for {
+		r.lanes = slices.DeleteFunc(r.lanes, func(in *inbox) bool { return in.ended && len(in.segments) == 0 })
+		mayArrive := false
+		hasGap := false
+		for _, in := range r.lanes {
+			switch {
+			case len(in.segments) == 0:
+				mayArrive = true
+			case in.segments[0].position == r.position:
+				data := in.take()
+				r.position += uint64(len(data))
+				return data, nil
+			case in.segments[0].position < r.position:
+				return nil, fmt.Errorf("%w: position %d after %d", ErrMalformed, in.segments[0].position, r.position)
+			default:
+				hasGap = true
+			}
+		}
+		if r.err != nil {
+			return nil, r.err
+		}
+		if !mayArrive {
+			return nil, io.ErrUnexpectedEOF
+		}
+		if hasGap && r.gapTimer == nil {
+			r.watchGap()
+		}
+		r.arrived.Wait()
+	}
+}
+
+// watchGap ends the stream if it stays at its position while the lanes that could continue it are silent. Those have no
+// heartbeats. The caller holds the lock.
+func (r *Reader) watchGap() {
+	for _, in := range r.lanes {
+		in.moved.Store(false)
+	}
+	gap := r.position
+	r.gapTimer = time.AfterFunc(r.silence, func() {
+		r.mu.Lock()
+		defer r.mu.Unlock()
+		mayContinue := func(in *inbox) bool {
+			return in.moved.Load() && (len(in.segments) == 0 || in.segments[0].position == gap)
+		}
+		switch {
+		case r.position != gap || r.err != nil:
+		case slices.ContainsFunc(r.lanes, mayContinue):
+			r.watchGap()
+		default:
+			r.err = fmt.Errorf("one connection of the stream is silent: %w", os.ErrDeadlineExceeded)
+			r.arrived.Signal()
+		}
+	})
+}
+
+func (r *Reader) endGap() {
+	if r.gapTimer != nil {
+		r.gapTimer.Stop()
+		r.gapTimer = nil
+	}
+}
+
+func (in *inbox) take() []byte {
+	data := in.segments[0].data
+	in.segments[0] = segment{}
+	in.segments = in.segments[1:]
+	in.bytes -= len(data)
+	in.taken.Signal()
+	return data
+}

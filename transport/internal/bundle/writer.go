@@ -1,0 +1,167 @@
+package bundle
+
+import (
+	"slices"
+	"sync"
+	"time"
+
+	"mars/transport/internal/line"
+)
+
+const (
+	// askAgain is the time after which the writer repeats a request for lanes that have not come.
+	askAgain = time.Second
+	// maxQueued is the most segments that wait for a lane. The line grants only a few at a time.
+	maxQueued = 16
+)
+
+// Lane is one connection of a bundle.
+type Lane struct {
+	Socket *line.Socket
+	// Send blocks until the connection has taken the bytes.
+	Send func([]byte) error
+}
+
+// outbox has the segments for one lane. Each lane has its own goroutine, so that a full socket delays no other.
+type outbox struct {
+	Lane
+	queue  chan parcel
+	usedAt time.Time
+}
+
+// parcel is an encoded segment.
+type parcel struct {
+	encoded []byte
+	grant   line.Grant // zero if it is sent out of turn
+}
+
+func newOutbox(l Lane) *outbox {
+	return &outbox{Lane: l, queue: make(chan parcel, maxQueued), usedAt: time.Now()}
+}
+
+// Writer is the sending end of a bundle. One goroutine calls its methods, except for Serve.
+type Writer struct {
+	flow      *line.Flow
+	maxIdle   time.Duration
+	fail      func(error)
+	first     *outbox
+	firstDone sync.WaitGroup
+	position  uint64
+	asked     int // number of lanes
+	askedAt   time.Time
+
+	mu      sync.Mutex
+	further []*outbox
+	closed  bool
+}
+
+// NewWriter begins a bundle on the first socket of a flow. Further lanes are released after maxIdle without use. fail
+// gets the error of each lane that breaks, and has to end the stream.
+func NewWriter(flow *line.Flow, first Lane, maxIdle time.Duration, fail func(error)) *Writer {
+	w := &Writer{flow: flow, first: newOutbox(first), maxIdle: maxIdle, fail: fail}
+	w.firstDone.Go(func() { w.drain(w.first) })
+	return w
+}
+
+// Serve lends a further lane to the writer. It returns when that is released, which can be at once.
+func (w *Writer) Serve(l Lane) {
+	out := newOutbox(l)
+	if w.join(out) {
+		w.drain(out)
+	}
+}
+
+func (w *Writer) join(out *outbox) bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.closed || !w.flow.Add(out.Socket) {
+		return false
+	}
+	w.further = append(w.further, out)
+	return true
+}
+
+// drain sends the segments of a lane until it is released.
+func (w *Writer) drain(out *outbox) {
+	var err error
+	for p := range out.queue {
+		if err == nil {
+			err = out.Send(p.encoded)
+		}
+		if err != nil {
+			w.fail(err)
+		}
+		if p.grant.Socket != nil {
+			w.flow.Written(p.grant)
+		}
+	}
+}
+
+// Ask asks the reader to have so many lanes, unless it has them or is opening them.
+func (w *Writer) Ask(lanes int) {
+	w.mu.Lock()
+	present := 1 + len(w.further)
+	w.mu.Unlock()
+	opening := lanes <= w.asked && time.Since(w.askedAt) < askAgain
+	if lanes <= present || opening {
+		return
+	}
+	w.asked = lanes
+	w.askedAt = time.Now()
+	w.first.queue <- parcel{encoded: segment{position: w.position, lanes: uint32(lanes)}.encode()}
+}
+
+// SendOutOfTurn queues the next bytes of the stream for the first lane.
+func (w *Writer) SendOutOfTurn(p []byte) {
+	for data := range slices.Chunk(p, maxSegment) {
+		w.Send(line.Grant{}, data)
+	}
+}
+
+// Send queues the next bytes of the stream for the lane of a grant, which ends when they are written. Then it releases
+// the lanes that are not needed.
+func (w *Writer) Send(grant line.Grant, data []byte) {
+	w.use(grant.Socket).queue <- parcel{segment{position: w.position, data: data}.encode(), grant}
+	w.position += uint64(len(data))
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.keep(w.flow.Share() - 1)
+}
+
+func (w *Writer) use(socket *line.Socket) *outbox {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	for _, out := range w.further {
+		if out.Socket == socket {
+			out.usedAt = time.Now()
+			return out
+		}
+	}
+	return w.first
+}
+
+// keep releases the further lanes that are idle, or beyond that number.
+func (w *Writer) keep(most int) {
+	idleBefore := time.Now().Add(-w.maxIdle)
+	kept := w.further[:0]
+	for _, out := range w.further {
+		if len(kept) < most && out.usedAt.After(idleBefore) {
+			kept = append(kept, out)
+		} else {
+			w.flow.Remove(out.Socket)
+			close(out.queue)
+		}
+	}
+	clear(w.further[len(kept):])
+	w.further = kept
+}
+
+// Close releases all lanes, and waits until the first one has sent its segments.
+func (w *Writer) Close() {
+	w.mu.Lock()
+	w.closed = true
+	w.keep(0)
+	w.mu.Unlock()
+	close(w.first.queue)
+	w.firstDone.Wait()
+}
