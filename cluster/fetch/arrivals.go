@@ -7,10 +7,18 @@ import (
 	"mars/logfile"
 )
 
-// arrivalWatcher is a watcher that also learns of bytes whose frame is not complete yet.
+// arrivalWatcher is a watcher that also learns of bytes whose frame is not complete yet, and of the end of a log.
 type arrivalWatcher interface {
 	watcher
 	Arriving(logfile.Position)
+	Completed(logfile.Name)
+}
+
+// noteCompleted tells the watcher that a log has arrived, before its last sync.
+func (f *fetcher) noteCompleted(log logfile.Name) {
+	if w, ok := f.cfg.Watcher.(arrivalWatcher); ok && w.Active() {
+		w.Completed(log)
+	}
 }
 
 // observeArrivals returns the context for the subscription of a log.

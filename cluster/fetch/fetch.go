@@ -364,6 +364,9 @@ func (f *fetcher) copyLog(ctx context.Context, client *transport.Peer, chain *lo
 	if errors.Is(err, errOtherLog) {
 		j.validEnd = f.validUpTo(ctx, chain, log, off)
 	}
+	if err == nil {
+		f.noteCompleted(log)
+	}
 	return err
 }
 

@@ -125,7 +125,7 @@ func (s *strain) slowDown(which string) (end func()) {
 	}
 }
 
-// burst writes and flushes. The events "mark" and "restart" come before the FLUSH.
+// burst writes and flushes. The event "mark" comes before the FLUSH, and "restart" while that waits.
 func (s *strain) burst(span time.Duration, event string) {
 	u := s.writer
 	for range span / time.Second {
@@ -135,13 +135,14 @@ func (s *strain) burst(span time.Duration, event string) {
 		}
 	}
 	s.awaitAnswers(answerTime)
-	switch event {
-	case "mark":
+	if event == "mark" {
 		s.checkMark()
-	case "restart":
-		s.breakMachine("restart", s.replica)
 	}
 	u.ask(flushRequest)
+	if event == "restart" {
+		s.pass(observeEvery)
+		s.breakMachine("restart", s.replica)
+	}
 	if s.awaitAnswers(span + answerTime) {
 		s.lacks = s.missingCopies()
 	}

@@ -23,6 +23,8 @@ const (
 	RestartGrace = time.Minute
 	// RebootGrace replaces RestartGrace for a standby that lacks flushed writes of that marsd.
 	RebootGrace = 15 * time.Minute
+	// LogChangeGrace is how long a standby may stand still between two logs, where it waits for several syncs of its disk.
+	LogChangeGrace = 20 * time.Second
 	// VoterSilence is the least silence after which a holder takes a voter for missing.
 	VoterSilence = 3 * time.Second
 	// ClaimLife is how long the link claim-role counts.

@@ -79,6 +79,7 @@ type Member struct {
 	CaughtUp bool                 // it has all writes from before it became a candidate
 	HeldOff  bool                 // it has failed a short time ago
 
+	ChangesLog bool          // it has a complete log, which it syncs before it fetches the next one
 	Standstill time.Duration // since it has last received a part of the log
 	Away       time.Duration // for so long it has been Unfit, or not Reported
 }

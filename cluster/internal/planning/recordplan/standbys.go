@@ -3,6 +3,7 @@ package recordplan
 import (
 	"cmp"
 	"slices"
+	"time"
 
 	"mars/cluster/internal/model/auto"
 	"mars/internal/format/schema"
@@ -16,7 +17,9 @@ func chooseStandbys(f *Facts) (p Plan) {
 	chosen, needed := 0, f.Record.Limits.Sync
 	for _, m := range f.rankedMembers() {
 		why := f.exclusion(m)
-		if why == "" && needed > 0 && chosen == needed {
+		awaitsSuccessor := f.enrolled(m) && len(standbys) < needed
+		surplus := needed > 0 && chosen >= needed && !awaitsSuccessor
+		if why == "" && surplus {
 			why = "the sync mode needs no further standby"
 		}
 		if why != "" {
@@ -51,10 +54,13 @@ func chooseStandbys(f *Facts) (p Plan) {
 
 func byNode(a, b schema.Standby) int { return cmp.Compare(a.Node, b.Node) }
 
-// rankedMembers returns first the standbys, then the candidates, and then the other members by their lag.
+// rankedMembers returns first the standbys, then the candidates, and then the other members by their lag. A member that
+// slows the application down is last, so that a faster one replaces it.
 func (f *Facts) rankedMembers() []Member {
 	rank := func(m Member) int {
 		switch {
+		case m.Lag > f.maxLag(m):
+			return 3
 		case f.enrolled(m):
 			return 0
 		case slices.Contains(f.Candidates, m.Standby):
@@ -91,7 +97,8 @@ func (f *Facts) candidatesDuring(next schema.RoleRecord) (list []schema.Standby)
 		return nil
 	}
 	for _, m := range f.Members {
-		if f.awaited(m) && !slices.Contains(next.Standbys, m.Standby) && (f.exclusion(m) == "" || f.mayReturn(m)) {
+		staysAwaited := (f.awaited(m) && f.exclusion(m) == "") || f.mayReturn(m)
+		if staysAwaited && !slices.Contains(next.Standbys, m.Standby) {
 			list = append(list, m.Standby)
 		}
 	}
@@ -145,21 +152,30 @@ func (f *Facts) exclusion(m Member) string {
 	return ""
 }
 
+// maxLag returns the lag up to which a member counts as current.
+func (f *Facts) maxLag(m Member) time.Duration {
+	limit := auto.MaxLag(f.Record.Limits, f.Settings)
+	switch {
+	case !f.awaited(m):
+		return limit - limit/4
+	case f.enrolled(m) && f.Failed && f.Settings.Switch == schema.FailoverOn:
+		return limit + auto.RestartGrace // a standby stops confirming before it takes over
+	}
+	return limit
+}
+
 // whyBehind returns why a member lacks too much of the log; "" if it does not. In mode sync, FLUSH slows the application
 // down to the speed of an awaited member, so only a standstill counts.
 func (f *Facts) whyBehind(m Member) string {
-	limit := auto.MaxLag(f.Record.Limits, f.Settings)
-	if !f.awaited(m) {
-		limit -= limit / 4
-	} else if f.enrolled(m) && f.Failed && f.Settings.Switch == schema.FailoverOn {
-		limit += auto.RestartGrace // a standby stops confirming before it takes over
-	}
+	limit := f.maxLag(m)
 	setsPace := f.Record.Limits.Sync > 0 && f.awaited(m)
 	switch {
 	case m.Lag <= limit:
 		return ""
 	case !setsPace:
 		return "it lags too much"
+	case m.ChangesLog && m.Standstill <= auto.LogChangeGrace:
+		return ""
 	case m.Standstill > limit:
 		return standsStill
 	}

@@ -32,6 +32,7 @@ func (p *Part) memberFacts(listed member, now time.Time) recordplan.Member {
 		Reported:   reported,
 		Silence:    now.Sub(later(from.answered, watching)),
 		Lag:        p.term.durable.Lag(report.Has, now),
+		ChangesLog: report.ChangesLog,
 		Standstill: now.Sub(later(notes.advanced, watching)),
 		CaughtUp:   position.Reached(report.Has, notes.goal) && notes.instance == report.Instance,
 		HeldOff:    now.Sub(notes.dropped) < notes.holdoff,
@@ -64,6 +65,16 @@ func (p *Part) Arriving(at logfile.Position) {
 	confirms := p.key != "" && at.Log.Host == p.record().Holder && !p.term.claims
 	if confirms && position.Passed(at, p.term.arriving) {
 		p.term.arriving = at
+		p.report()
+	}
+}
+
+// Completed tells the holder that a log has arrived up to its end. It can be called from any goroutine.
+func (p *Part) Completed(log logfile.Name) {
+	p.service.enter()
+	defer p.service.leave()
+	if p.key != "" {
+		p.term.completed = log
 		p.report()
 	}
 }

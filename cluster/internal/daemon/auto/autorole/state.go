@@ -42,6 +42,7 @@ type term struct {
 	// On the other members:
 	stored, confirmed logfile.Position // in the logs of the holder
 	arriving          logfile.Position // see beacon.Report
+	completed         logfile.Name     // the last log that has arrived up to its end
 	claims            bool             // see recordplan.Plan
 }
 
@@ -147,6 +148,7 @@ func (p *Part) report() {
 	last := p.reported
 	p.reported = beacon.Report{Term: r.Term, Version: r.Version, Instance: p.seen.Instance, Has: p.term.confirmed,
 		Unfit: p.unfit(), Failure: p.failure()}
+	p.reported.ChangesLog = !p.term.completed.IsZero() && p.term.completed == p.term.confirmed.Log
 	if position.Passed(p.term.arriving, p.term.confirmed) {
 		p.reported.Arriving = p.term.arriving
 	}

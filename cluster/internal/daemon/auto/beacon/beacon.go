@@ -49,6 +49,8 @@ type Report struct {
 	// Arriving is the furthest position from which bytes have arrived, if that is after Has. It shows progress, and confirms
 	// nothing. Release 0.5 does not send it.
 	Arriving logfile.Position `json:"arriving,omitzero"`
+	// ChangesLog is set while the log of Has is complete. Release 0.5 does not send it.
+	ChangesLog bool `json:"changes_log,omitempty"`
 }
 
 // Reports has reports by the key of their role record.
