@@ -41,6 +41,7 @@ type Meter struct {
 	written   int64            // see totals
 	members   map[string]samples.List[totals]
 	published bool // links can exist
+	grows     bool // Config.Space counts a growth
 }
 
 // New returns the Meter of a resource.
@@ -65,11 +66,15 @@ func (m *Meter) Finish(s *symlinktree.Snapshot, f *planning.Facts, _ message.Set
 	own := use{deletable: deletable(h, f.Logs)}
 	for member, list := range m.members {
 		rates, ok := ratesOf(list, m.replayLag)
-		if ok {
+		if !ok {
+			continue
+		}
+		own.growth = max(own.growth, rates.Growth())
+		if f.Alive[member] { // status shows no forecast for a silent member
 			all[member] = rates
-			own.growth = max(own.growth, rates.Growth())
 		}
 	}
+	m.grows = own.growth > 0
 	m.cfg.Space.set(m.r.Res, own)
 	for member, rates := range all {
 		if rates.Growth() > 0 {
@@ -106,7 +111,7 @@ func (m *Meter) measure(s *symlinktree.Snapshot, h *history.History) {
 		unreplayed, canReplay := m.distance(h, replayed, end)
 		if canFetch && canReplay {
 			list := before[member]
-			list.Add(m.measured, totals{m.written, m.written - unfetched, m.written - unreplayed}, max(longWindow, m.replayLag))
+			list.Add(m.measured, totals{m.written, m.written - unfetched, m.written - unreplayed}, max(burstWindow, m.replayLag))
 			m.members[member] = list
 		}
 	}
@@ -165,11 +170,12 @@ func (m *Meter) publish(s *symlinktree.Snapshot, all map[string]schema.BacklogRa
 	}
 }
 
-// Busy reports whether published rates still have to fall to 0.
-func (m *Meter) Busy() bool { return m.published }
+// Busy reports whether rates still have to fall to 0.
+func (m *Meter) Busy() bool { return m.published || m.grows }
 
 // Close forgets the measurements.
 func (m *Meter) Close() {
 	m.members = nil
+	m.grows = false
 	m.cfg.Space.set(m.r.Res, use{})
 }

@@ -10,7 +10,8 @@ import (
 
 const (
 	minLag      = 5 * time.Second  // a member keeps up while it has fetched all writes of this age
-	longWindow  = time.Minute      // of the rates, so that bursts even out
+	longWindow  = time.Minute      // of the rates
+	burstWindow = 10 * time.Minute // of the write rate if the load comes in bursts
 	shortWindow = 10 * time.Second // of the rates after the load or the line has changed
 )
 
@@ -38,10 +39,37 @@ func ratesOf(list samples.List[totals], replayLag time.Duration) (rates schema.B
 	if differs(recent.Written, rates.Written) || differs(recent.Fetched, rates.Fetched) || differs(recent.Replayed, rates.Replayed) {
 		rates = recent
 	}
+	if hasBurst(list[first:]) {
+		rates.Written = average(list[first:], burstWindow).Written
+	}
 	moves := rates != schema.BacklogRates{}
 	rates.SlowReplay = slowReplay
 	rates.Rest = now.Value.written - done
 	return rates, moves
+}
+
+// hasBurst reports whether the write rate has risen and fallen again. Then a pause is not the end of the load.
+func hasBurst(list samples.List[totals]) bool {
+	var steps []int64 // the write rate in each shortWindow
+	from := 0
+	for i, s := range list {
+		if s.At.Sub(list[from].At) >= shortWindow {
+			steps = append(steps, average(list[from:i+1], longWindow).Written)
+			from = i
+		}
+	}
+	steps = append(steps, average(list, shortWindow).Written)
+	risen := false
+	for i, rate := range steps[1:] {
+		switch before := steps[i]; {
+		case !differs(rate, before):
+		case rate > before:
+			risen = true
+		case risen:
+			return true
+		}
+	}
+	return false
 }
 
 // average returns the rates in the last window of a list, or in all of a shorter one.

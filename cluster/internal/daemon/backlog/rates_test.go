@@ -1,6 +1,7 @@
 package backlog
 
 import (
+	"slices"
 	"testing"
 	"time"
 
@@ -14,14 +15,14 @@ type phase struct{ seconds, written, line, disk int64 }
 func play(phases []phase) (list samples.List[totals]) {
 	now := time.Now()
 	var sum totals
-	list.Add(now, sum, longWindow)
+	list.Add(now, sum, burstWindow)
 	for _, p := range phases {
 		for range p.seconds {
 			now = now.Add(time.Second)
 			sum.written += p.written
 			sum.fetched = min(sum.written, sum.fetched+p.line)
 			sum.replayed = min(sum.fetched, sum.replayed+p.disk)
-			list.Add(now, sum, longWindow)
+			list.Add(now, sum, burstWindow)
 		}
 	}
 	return list
@@ -48,6 +49,20 @@ func TestRates(t *testing.T) {
 		}
 		if got != c.want {
 			t.Errorf("%s: got %+v, want %+v", name, got, c.want)
+		}
+	}
+}
+
+// Checkpoints exceed the line on average, so no pause between them promises an end.
+func TestPeriodicLoad(t *testing.T) {
+	for _, period := range []int64{30, 120} {
+		checkpoint := phase{1, 100 * period, 50, 1000}
+		before := slices.Repeat([]phase{checkpoint, {period - 1, 0, 50, 1000}}, 8)
+		for pause := range period {
+			got, _ := ratesOf(play(append(before, checkpoint, phase{pause, 0, 50, 1000})), longWindow/2)
+			if got.Growth() < 25 || got.Growth() > 75 {
+				t.Fatalf("%d s into a period of %d s: got %+v, want a growth of about 50", pause, period, got)
+			}
 		}
 	}
 }
