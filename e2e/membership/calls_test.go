@@ -13,7 +13,7 @@ import (
 func TestNodeThatCannotBeCalled(t *testing.T) {
 	testutil.Long(t)
 	t.Parallel()
-	cl := rig.NewCluster(t, 2, rig.AtSites(packetline.East, packetline.West))
+	cl := rig.NewCluster(t, 2, rig.Apart(), rig.AtSites(packetline.East, packetline.West))
 	a, b := cl.Nodes[0], cl.Nodes[1]
 	cl.Packets.BlockCalls(packetline.East, packetline.West)
 	a.Adm("create-cluster", "--ip="+a.Addr)
