@@ -59,6 +59,13 @@ func TestRelay(t *testing.T) {
 	leaves := "use no relay; " + StopFetch{}.String()
 	direct := fetchesFrom("a", site{})
 	viaC := fetchesFrom("c", site{})
+	besidePrimary := relayed("sync-mode", symlinktree.SyncMode{Members: 1}.String(),
+		"data-d", "/d", "syncstatus-d", "4096", "replay-d", base["replay-b"], "todo-d/connect", "1", "actual-d/is-attached", "1",
+		"../ips/ip-d", "192.0.2.1", "../actual-d/buildtag", "new", "../actual-d/pool-p", poolAt("east"))
+	withD := func(f *Facts) {
+		viaC(f)
+		f.Alive["d"] = true
+	}
 	for _, r := range []row{
 		{"the first name keeps the line", atTwoSites(), direct, ""},
 		{"a member that is behind yields", atTwoSites(), fetchesFrom("a", site{BeforeSlack: endsAt(200, 0, 200)}), joins},
@@ -69,6 +76,8 @@ func TestRelay(t *testing.T) {
 		{"it prefers this node", relayed("connect-c", "b"), viaC, leaves},
 		{"the own list wins", relayed("connect-b", "a"), viaC, leaves},
 		{"a FLUSH waits", relayed("sync-mode", symlinktree.SyncMode{Members: 1}.String()), viaC, leaves},
+		{"a member beside the primary confirms", besidePrimary, withD, ""},
+		{"that member is silent", besidePrimary, viaC, leaves},
 		{"it is paused", relayed("todo-c/connect", "0"), viaC, leaves},
 		{"it differs", relayed("../"+schema.Verified.Of("r0", "c").Path, wrongCopy), viaC, leaves},
 		{"it is a backup node", relayed("../todo-global/backup-c", "r0"), viaC, leaves},

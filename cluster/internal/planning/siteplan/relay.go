@@ -6,10 +6,12 @@ import (
 	"mars/cluster/internal/model/auto"
 	"mars/cluster/internal/model/buildtag"
 	"mars/cluster/internal/model/message"
+	"mars/cluster/internal/model/pool"
 	"mars/cluster/internal/model/takeover"
 	"mars/cluster/internal/planning"
 	"mars/internal/format/position"
 	"mars/internal/format/schema"
+	"mars/internal/sys/lists"
 )
 
 // The spans of planning.SiteFacts, in multiples of cluster.Config.Scan, which is a second.
@@ -58,7 +60,19 @@ func mayUseRelay(d *planning.Decision) bool {
 	if !follows || d.Parts.Site.Now == nil || len(d.Prefer) > 0 {
 		return false
 	}
-	return !takeover.AwaitsReports(d.Tree, d.Res) && !auto.Enabled(d.Tree, d.Res)
+	flushWaits := takeover.AwaitsReports(d.Tree, d.Res) && !confirmedBesidePrimary(d)
+	return !flushWaits && !auto.Enabled(d.Tree, d.Res)
+}
+
+// confirmedBesidePrimary reports whether the site of the primary has enough working members for the sync mode.
+func confirmedBesidePrimary(d *planning.Decision) bool {
+	site := pool.SiteOf(d.Tree, d.Primary)
+	confirming := lists.Filter(d.CompleteMembers(), func(m string) bool {
+		isBeside := m != d.Primary && site != "" && pool.SiteOf(d.Tree, m) == site
+		return isBeside && d.Peers.Alive[m] && canFetch(d, m) && isSound(d.Tree, d.Res, d.History, m, d.Primary)
+	})
+	needed := schema.SyncMode.Of(d.Res).Get(d.Tree).Members
+	return needed > 0 && len(confirming) >= needed
 }
 
 // bestRelay keeps the present relay as long as it works.
