@@ -38,6 +38,8 @@ func (m *model) performAuto(f []string) {
 		}
 	case "slow-log":
 		m.w.named(f[1]).files().Inject(crashfs.Fault{Ops: crashfs.OpDatasync, Path: "log-*", Delay: func(crashfs.Op) { time.Sleep(time.Second) }})
+	case "slow-votes":
+		m.w.named(f[1]).files().Inject(crashfs.Fault{Ops: crashfs.OpDatasync, Path: "voter-*", Delay: func(crashfs.Op) { time.Sleep(slowSync) }})
 	case "unattended":
 		m.auto.unattended = m.awaitStandby()
 	case "recovers":

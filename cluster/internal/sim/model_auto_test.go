@@ -37,6 +37,10 @@ var autoMutants = map[string]struct{ scenario, rule string }{
 	"lag-delays-enrolment":    {"auto-bursts-async", "P29-standby"},
 	"waits-without-witness":   {"auto-witness-off", "P29-pause"},
 	"failed-disk-stays-alone": {"auto-witness-off-disk-fails", "must"},
+	"shutdown-ignored":        {"auto-reboot-sends-log", "P29-loss"},
+	"stop-keeps-log":          {"auto-reboot-sends-log", "must"},
+	"reboot-not-awaited":      {"auto-reboot-is-awaited", "must"},
+	"election-ignores-syncs":  {"auto-slow-voters", "must"},
 }
 
 // autoModel is what the model knows about the automatic failover of the resource.

@@ -143,7 +143,8 @@ func (m *model) perform(line string) {
 		m.mend()
 	case "crash", "power-cut", "restart", "stop", "halt", "kill", "isolate", "fill", "hide", "bad-sectors", "fail", "freeze", "hang":
 		m.breakMachine(f[0], on(1))
-	case "clock", "work", "standbys", "lose-primary", "keep-primary", "deafen", "mute", "power-off", "slow-log", "fail-log", "unattended", "recovers":
+	case "clock", "work", "standbys", "lose-primary", "keep-primary", "deafen", "mute", "power-off", "slow-log", "slow-votes",
+		"fail-log", "unattended", "recovers":
 		m.performAuto(f)
 	case "strain":
 		m.services = append(m.services, m.playStrain(span(1), f[2], f[3]))

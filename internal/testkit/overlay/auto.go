@@ -25,6 +25,10 @@ var autoMutants = []Mutant{
 	{"lag-delays-enrolment", "a standby that has lagged waits like one that has failed"},
 	{"waits-without-witness", "the holder keeps a standby that the voters could not elect"},
 	{"failed-disk-stays-alone", "without the witness, a holder with a failed disk enrols no standby"},
+	{"shutdown-ignored", "a primary whose machine shuts down just falls silent"},
+	{"stop-keeps-log", "a stopping primary does not send the rest of its log"},
+	{"reboot-not-awaited", "a standby that lacks flushed writes takes over during a reboot"},
+	{"election-ignores-syncs", "an election is repeated while its votes are being written"},
 }
 
 func autoPatches() (list []Patch) {
@@ -34,8 +38,9 @@ func autoPatches() (list []Patch) {
 		plan   = "cluster/internal/planning/autoplan/"
 		record = "cluster/internal/planning/recordplan/"
 		role   = "cluster/internal/daemon/auto/autorole/"
+		voters = "cluster/internal/daemon/auto/arbiter/"
 	)
-	for _, dir := range []string{guard, plan, record, role, resync} {
+	for _, dir := range []string{guard, plan, record, role, resync, voters} {
 		list = append(list, Patch{File: dir + "auto_mutants.go",
 			New: "package " + path.Base(dir) + `; import "os"; var autoMutant = os.Getenv("MARS_MUTANT")`})
 	}
@@ -62,5 +67,9 @@ func autoPatches() (list []Patch) {
 		add("lag-delays-enrolment", record+"standbys.go", "== standsStill", ` || ACTIVE && p.Excluded[node] == "it lags too much"`),
 		add("waits-without-witness", record+"standbys.go", "case f.waitsInVain()", " && !ACTIVE"),
 		add("failed-disk-stays-alone", record+"standbys.go", "f.Failed || f.DiskFails", "; if ACTIVE { needsSuccessor = false }"),
+		add("shutdown-ignored", role+"stop.go", "kind = shuttingDown", "; if ACTIVE { kind = notStopping }"),
+		add("stop-keeps-log", record+"stop.go", "f.Stop.Closing >= limit", " || ACTIVE"),
+		add("reboot-not-awaited", record+"stop.go", "holder.Unsent && !hasAll", " && !ACTIVE"),
+		add("election-ignores-syncs", voters+"election.go", "if v.electionBegan.IsZero()", " || ACTIVE"),
 	)
 }

@@ -77,11 +77,6 @@ func (p *Part) startHandover(goal planning.HandoverGoal, list []remote.Opening) 
 			return err
 		}
 	}
-	if goal.NotesHome {
-		for _, link := range rolerules.PlanHome(p.Tree.Snapshot(), p.Res, goal.To) {
-			p.Put(link.Path, link.Value)
-		}
-	}
 	h := &handover{HandoverGoal: goal, r: p.Local, gate: p.Gate, engine: p.Engine(), began: now, since: time.Now(), result: make(chan error, 1)}
 	h.ctx, h.cancel = context.WithTimeout(context.Background(), patience)
 	p.live.running = h
@@ -101,6 +96,11 @@ func (p *Part) handOver(h *handover) error {
 	p.live.published.Handed = h.began
 	if h.Cause == planning.WriterMoved {
 		p.live.followed = p.Gate.Writer()
+	}
+	if h.NotesHome {
+		for _, link := range rolerules.PlanHome(p.Tree.Snapshot(), p.Res, h.To) {
+			p.Put(link.Path, link.Value)
+		}
 	}
 	p.publishServing() // first: this node can be cut off right after the designation
 	// The link gets the stamp of the start of the handover, so a later designation by marsadm overrides it.

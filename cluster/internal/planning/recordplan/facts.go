@@ -76,6 +76,7 @@ type Member struct {
 	Silence  time.Duration        // since the beacon of its last promise
 	Reported bool                 // it has sent a report
 	Lag      time.Duration        // the age of the oldest durable write that the member lacks
+	WriteLag time.Duration        // Lag, with the time that the holder has needed to sync that write
 	CaughtUp bool                 // it has all writes from before it became a candidate
 	HeldOff  bool                 // it has failed a short time ago
 

@@ -160,15 +160,17 @@ func (f *Facts) maxLag(m Member) time.Duration {
 		return limit - limit/4
 	case f.enrolled(m) && f.Failed && f.Settings.Switch == schema.FailoverOn:
 		return limit + auto.RestartGrace // a standby stops confirming before it takes over
+	case f.delaysWrites(m):
+		return limit / 4 // it gets only the time to fetch what has just become durable
 	}
 	return limit
 }
 
 // whyBehind returns why a member lacks too much of the log; "" if it does not. In mode sync, FLUSH slows the application
-// down to the speed of an awaited member, so only a standstill counts.
+// down to the speed of an awaited member, so only a standstill counts. The same holds once a stop has ended the log.
 func (f *Facts) whyBehind(m Member) string {
 	limit := f.maxLag(m)
-	setsPace := f.Record.Limits.Sync > 0 && f.awaited(m)
+	setsPace := (f.Record.Limits.Sync > 0 || f.Stop.logEnded()) && f.awaited(m)
 	switch {
 	case m.Lag <= limit:
 		return ""
@@ -180,6 +182,12 @@ func (f *Facts) whyBehind(m Member) string {
 		return standsStill
 	}
 	return ""
+}
+
+// delaysWrites reports whether the application waits for a member, because slow syncs of the holder have used up --max-loss.
+func (f *Facts) delaysWrites(m Member) bool {
+	bound := auto.WithMargin(f.Record.Limits.MaxLoss)
+	return f.Logging && bound > 0 && m.WriteLag > bound
 }
 
 // waitsInVain reports whether standbys would only tie the application to their lines, because no takeover could follow

@@ -29,6 +29,7 @@ type Return struct {
 	Restarts    bool             // only its marsd stops, or reloads
 	Unsent      bool             // it has stopped in order, before it knew that each standby had its flushed writes
 	End         logfile.Position // of its log, with Unsent; zero: unknown
+	Stopped     time.Duration    // since that stop
 	Reconnected bool             // it has just got a new connection to a voter
 }
 
@@ -57,5 +58,5 @@ func (f *Facts) sendsLog() bool {
 func (f *Facts) AwaitsReboot() bool {
 	holder, _ := f.member(f.Record.Holder)
 	hasAll := !holder.End.Log.IsZero() && position.Reached(f.Confirmed, holder.End)
-	return holder.Unsent && !hasAll && holder.Unheard < auto.RebootGrace
+	return holder.Unsent && !hasAll && holder.Stopped < auto.RebootGrace
 }

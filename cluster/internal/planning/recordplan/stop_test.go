@@ -19,8 +19,10 @@ var stopChanges = map[string]func(*Facts){
 	"peer-unsent":      func(f *Facts) { f.Members[0].Unsent = true },
 	"ends-here":        func(f *Facts) { f.Members[0].End = at("a", 100) },
 	"ends-later":       func(f *Facts) { f.Members[0].End = at("a", 200) },
-	"peer-stays-away":  func(f *Facts) { f.Members[0].Unheard = auto.RebootGrace },
+	"peer-stays-away":  func(f *Facts) { f.Members[0].Unheard, f.Members[0].Stopped = auto.RebootGrace, auto.RebootGrace },
 	"peer-reconnected": func(f *Facts) { f.Members[0].Reconnected = true },
+	"peer-lags-20s":    func(f *Facts) { f.Members[0].Lag = 20 * time.Second },
+	"synced-late":      func(f *Facts) { f.Members[0].WriteLag = 10 * time.Second },
 	"old-answer":       func(f *Facts) { f.Calls.AnswerAge = time.Minute },
 }
 
@@ -83,6 +85,20 @@ func TestHolderAsksBeforeAChange(t *testing.T) {
 	} {
 		if p := decideIn("a", "old-answer "+situation); p.Asks != want || (p.Next == nil) != want {
 			t.Errorf("%s: the plan is %+v, want a question first: %t", situation, p, want)
+		}
+	}
+}
+
+func TestLagCountsOnlyForAnApplication(t *testing.T) {
+	for situation, want := range map[string]bool{
+		"peer-lags-20s":                        true,
+		"peer-lags-20s demoted log-ends-later": false,
+		"peer-lags":                            false,
+		"peer-lags synced-late":                true,
+		"synced-late":                          false,
+	} {
+		if got := decideIn("a", "set-async applied "+situation).Next != nil; got != want {
+			t.Errorf("%s: the standby is dropped: %t, want %t", situation, got, want)
 		}
 	}
 }

@@ -67,6 +67,7 @@ func TestProductMutants(t *testing.T) {
 		"start-without-voters", "bypass-keeps-standbys", "tail-not-saved",
 		"lag-drops-standby", "frames-hide-progress", "restart-ends-sync", "mark-unconfirmed", "lag-delays-enrolment",
 		"waits-without-witness", "failed-disk-stays-alone",
+		"shutdown-ignored", "stop-keeps-log", "reboot-not-awaited", "election-ignores-syncs",
 	} {
 		t.Run(m, func(t *testing.T) {
 			cmd := exec.Command(binary, "-test.run=^TestProductMutant$", "-test.v", "-sim.share=0/1", "-sim.mutant="+m)

@@ -41,8 +41,8 @@ type Config struct {
 	// Connect calls use with a connection to Serve on another node. The caller writes first. A read fails after silence,
 	// and the end of ctx closes the connection.
 	Connect func(ctx context.Context, node string, silence time.Duration, use func(io.ReadWriteCloser) error) error
-	// Patience returns how long a leader may be silent for the sake of a value; 0 if the value does not matter.
-	Patience func(value []byte) time.Duration
+	// Patience returns how long a leader may be silent for the sake of an entry; 0 if the entry does not matter.
+	Patience func(Entry) time.Duration
 }
 
 // Entry is a key with its value.
@@ -67,8 +67,6 @@ type Arbiter struct {
 	state    atomic.Pointer[auto.VoterState] // nil: not known yet. Zero: this node is no voter
 	changed  chan struct{}                   // state has changed
 	timing   timing
-
-	contacts contacts
 
 	mu      sync.Mutex
 	group   schema.VoterGroup

@@ -35,12 +35,14 @@ func (v *voter) nextTicks() (ticks int, after time.Duration) {
 	return 1, tick
 }
 
-// tick lets time pass in Raft, unless the votes of an election are still being written.
+// tick lets time pass in Raft, unless the votes of an election are still being written. A voter that waits for its disk
+// begins no election, because it would take the votes from one that can use them.
 func (v *voter) tick(ticks int) {
 	if v.shown.leader == raft.None && v.saving.done != nil {
 		v.greet() // the candidate has to know how long this takes
 	}
-	if v.awaitsVotes() {
+	diskBusy := v.saving.done != nil && time.Since(v.saving.began) > heartbeatTicks*tick
+	if v.awaitsVotes() || (diskBusy && v.shown.leader != v.id) {
 		return
 	}
 	for range ticks {
@@ -54,8 +56,8 @@ func (v *voter) awaitsVotes() bool {
 	if v.electionBegan.IsZero() {
 		return false
 	}
-	syncTime, _ := v.a.timing.slowest()
-	return time.Since(v.electionBegan) < 2*syncTime
+	slowest := v.a.slowestNeeded(v.electionBegan)
+	return time.Since(v.electionBegan) < 2*min(slowest.Sync, maxSync)
 }
 
 // followWishes sets leaderPatience to the shortest one that a value asks for. All voters have the same values, so none
@@ -70,7 +72,7 @@ func (v *voter) followWishes() {
 	for key, e := range v.table.Entries {
 		w, known := v.wishes[key]
 		if !known {
-			w = wish{e.Version, v.a.cfg.Patience(e.Value)}
+			w = wish{e.Version, v.a.cfg.Patience(e)}
 			v.wishes[key] = w
 		}
 		if w.patience > 0 && (shortest == 0 || w.patience < shortest) {

@@ -93,15 +93,20 @@ func (w *world) forge(to string, m *pb.Message) {
 	synctest.Wait()
 }
 
+// A candidate does not lead before it has stored its term, and the others do not wait for a disk that they do not need.
 func TestDurableBeforeLeading(t *testing.T) {
 	inWorld(t, 1, 3, nil, func(w *world) {
-		candidate := w.others(w.quorum().Leader)[0]
-		w.slowDown(candidate, slowSync)
+		leader := w.quorum().Leader
+		candidate := w.others(leader)[0]
+		w.slowDown(candidate, time.Hour)
 		w.forge(candidate, &pb.Message{Type: pb.MsgTimeoutNow.Enum()})
-		began := time.Now()
-		w.await("the candidate leads", func() bool { return w.quorum().Leader == candidate })
-		if took := time.Since(began); took < slowSync {
-			w.Errorf("it leads after %v, before it has stored its term", took)
+		w.pass(prompt)
+		if q := w.quorum(); q.Exists {
+			w.Fatalf("%s leads while %s stores its term", q.Leader, candidate)
+		}
+		w.swap(leader, 8*time.Second)
+		if got := w.nodes[leader].Delay(); got != 0 {
+			w.Errorf("one slow disk of three delays the calls by %v", got)
 		}
 	})
 }

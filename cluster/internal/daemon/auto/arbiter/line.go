@@ -117,13 +117,10 @@ func (a *Arbiter) exchange(peer string, conn io.ReadWriteCloser, queue chan fram
 		if err != nil || f.Group != a.cfg.Group {
 			return
 		}
-		a.timing.take(peer, f.news, first)
+		a.timing.take(peer, f, first)
 		if first && !dialed {
 			writer.Go(write)
 			a.redial(peer)
-		}
-		if f.ID != 0 {
-			a.contacts.note(peer)
 		}
 		if f.Answer != nil {
 			offer(a.answers, f)

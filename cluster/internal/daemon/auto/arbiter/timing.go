@@ -1,6 +1,8 @@
 package arbiter
 
 import (
+	"cmp"
+	"slices"
 	"sync"
 	"time"
 )
@@ -35,7 +37,7 @@ type timing struct {
 // peerTiming is what timing knows of another node.
 type peerTiming struct {
 	news
-	heard             time.Time
+	greeted           time.Time // as a voter
 	connected         time.Time // with this node
 	connectedToOthers time.Time
 }
@@ -84,18 +86,20 @@ func (t *timing) own() news {
 }
 
 // take notes the news in a frame, which can be the first one of its connection.
-func (t *timing) take(from string, n news, first bool) {
+func (t *timing) take(from string, f frame, first bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	now := time.Now()
 	sender := t.peers[from]
-	sender.news = n
-	sender.heard = now
+	if f.ID != 0 {
+		sender.news = f.news
+		sender.greeted = now
+	}
 	if first {
 		sender.connected = now
 	}
 	t.peers[from] = sender
-	for node, age := range n.Contacts {
+	for node, age := range f.Contacts {
 		p := t.peers[node]
 		if at := now.Add(-max(0, age)); at.After(p.connectedToOthers) {
 			p.connectedToOthers = at
@@ -104,30 +108,68 @@ func (t *timing) take(from string, n news, first bool) {
 	}
 }
 
-// slowest returns the longest sync and the longest patience of the voters that take part.
-func (t *timing) slowest() (syncTime, patience time.Duration) {
-	all := []news{t.own()}
+// greetings returns the news of the other voters that have greeted after a time.
+func (t *timing) greetings(since time.Time) (list []news) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for _, p := range t.peers {
-		if time.Since(p.heard) < silence {
-			all = append(all, p.news)
+		if p.greeted.After(since) {
+			list = append(list, p.news)
 		}
 	}
-	for _, n := range all {
-		if n.Sync <= maxSync {
-			syncTime = max(syncTime, n.Sync)
-		}
-		patience = max(patience, n.Patience)
+	return list
+}
+
+// silence returns the time since the last greeting of a voter. That of a new voter begins with the first call.
+func (t *timing) silence(node string) time.Duration {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	p := t.peers[node]
+	if p.greeted.IsZero() {
+		p.greeted = time.Now()
+		t.peers[node] = p
 	}
-	return syncTime, min(patience, maxPatience)
+	return time.Since(p.greeted)
+}
+
+// slowestNeeded returns the news of the slowest voter that a majority needs. Only the voters that have greeted after a time
+// count, because a dead one makes the others necessary.
+func (a *Arbiter) slowestNeeded(since time.Time) news {
+	all := a.timing.greetings(since)
+	if a.greeting.Load() != nil {
+		all = append(all, a.timing.own())
+	}
+	if len(all) == 0 {
+		return news{}
+	}
+	slices.SortFunc(all, func(x, y news) int { return cmp.Or(cmp.Compare(x.Sync, y.Sync), cmp.Compare(x.Patience, y.Patience)) })
+	majority := len(a.voters().Nodes)/2 + 1
+	return all[min(majority, len(all))-1]
 }
 
 // Delay returns how much longer than usual a call can take, because of slow disks and Config.Patience. It grows while a
-// voter waits for its disk.
+// necessary voter waits for its disk.
 func (a *Arbiter) Delay() time.Duration {
-	syncTime, patience := a.timing.slowest()
-	return syncsPerCall*syncTime + max(0, patience-minPatience)
+	slowest := a.slowestNeeded(time.Now().Add(-silence))
+	return syncsPerCall*slowest.Sync + max(0, slowest.Patience-minPatience)
+}
+
+// MajoritySilence returns the time since this node has heard enough other voters for a majority without it. Voters greet
+// about once a second.
+func (a *Arbiter) MajoritySilence() time.Duration {
+	voters := a.voters().Nodes
+	var silences []time.Duration
+	for _, node := range voters {
+		if node != a.cfg.Node {
+			silences = append(silences, a.timing.silence(node))
+		}
+	}
+	majority := len(voters)/2 + 1
+	if len(silences) < majority { // set-voters names no such group
+		return 0
+	}
+	slices.Sort(silences)
+	return silences[majority-1]
 }
 
 // ConnectedWithin reports whether a node has got a new connection to this node or a voter in the last span. That proves

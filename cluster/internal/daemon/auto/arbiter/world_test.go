@@ -88,8 +88,8 @@ func (w *world) run(name string, n *node) {
 	listener, err := host.Listen("tcp", address(name)+":1")
 	w.must(err)
 	a := New(Config{Node: name, Group: w.group.ID, Tree: n.tree, FS: n.disk, Log: slog.New(slog.DiscardHandler),
-		Patience: func(value []byte) time.Duration {
-			patience, _ := time.ParseDuration(string(value)) // other values have no wish
+		Patience: func(e Entry) time.Duration {
+			patience, _ := time.ParseDuration(string(e.Value)) // other values have no wish
 			return patience
 		},
 		Connect: func(ctx context.Context, to string, _ time.Duration, use func(io.ReadWriteCloser) error) error {

@@ -198,6 +198,8 @@ func (p *Part) take(seen observation) {
 		p.term.durable.Add(seen.durable, now)
 	}
 	p.term.durable.Merge(now.Add(-auto.MaxLag(p.record().Limits, seen.Settings)))
+	p.term.written.Add(device.LogEnd(seen.engine), now)
+	p.term.written.Merge(now.Add(-p.record().Limits.MaxLoss))
 	if !last.Logging && len(p.enrolled()) > 0 {
 		p.Guard.Inherit(device.LogEnd(seen.engine))
 	}

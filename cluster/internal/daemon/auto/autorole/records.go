@@ -108,12 +108,14 @@ func (g *group) call(changes []arbiter.Entry) ([]arbiter.Entry, error) {
 }
 
 // leaderPatience is arbiter.Config.Patience. An election ends before the holder has to drop a standby that was the leader.
-func leaderPatience(value []byte) time.Duration {
+func (s *Service) leaderPatience(e arbiter.Entry) time.Duration {
 	var r schema.RoleRecord
-	if json.Unmarshal(value, &r) != nil || !r.Active() {
+	if json.Unmarshal(e.Value, &r) != nil || !r.Active() {
 		return 0
 	}
-	return min(r.Limits.After/5, auto.MaxLag(r.Limits, schema.FailoverSettings{})/2)
+	name, _, _ := strings.Cut(e.Key, "/")
+	settings := schema.AutoFailover.Of(symlinktree.Resource(name)).Get(s.cfg.Tree)
+	return min(r.Limits.After/5, auto.DropAfter(r.Limits, settings)/2, auto.MaxLag(r.Limits, settings)/2)
 }
 
 // collect returns the changes for the next call, and the parts that have proposed them. It adds the deletion of the

@@ -38,6 +38,7 @@ type term struct {
 	// On the holder:
 	candidates []schema.Standby
 	durable    guard.Ages // of the log
+	written    guard.Ages // of the log, from before its syncs
 
 	// On the other members:
 	stored, confirmed logfile.Position // in the logs of the holder
@@ -57,6 +58,8 @@ type other struct {
 	missed   period           // its replies have no report
 	failed   period           // it has a failure
 	away     period           // it is unfit, or has no report
+	stopped  time.Time        // its last beacon that has listed the role as unsent
+	end      logfile.Position // of its log, by that beacon
 	dropped  time.Time
 	holdoff  time.Duration
 }

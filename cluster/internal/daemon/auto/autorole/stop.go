@@ -145,12 +145,21 @@ func (p *Part) stopFacts(now time.Time) recordplan.Stop {
 }
 
 // returnOf returns the signs that another member comes back. Service.mu is held.
-func (p *Part) returnOf(node string) recordplan.Return {
+func (p *Part) returnOf(node string, now time.Time) recordplan.Return {
 	g := p.service.group
-	last := g.peer(node).beacon
-	end, unsent := last.Unsent[p.key]
-	return recordplan.Return{Restarts: last.Restarts && !last.ShutsDown, Unsent: unsent, End: end,
-		Reconnected: g.arbiter.ConnectedWithin(node, p.record().Limits.After)}
+	from, notes := g.peer(node), p.term.other(node)
+	end, unsent := from.beacon.Unsent[p.key]
+	if unsent {
+		notes.stopped = from.heard
+		notes.end = end
+	}
+	return recordplan.Return{
+		Restarts:    from.beacon.Restarts && !from.beacon.ShutsDown,
+		Unsent:      unsent || !notes.end.Log.IsZero(), // its next marsd has yet to send that end
+		End:         notes.end,
+		Stopped:     now.Sub(notes.stopped),
+		Reconnected: g.arbiter.ConnectedWithin(node, p.record().Limits.After),
+	}
 }
 
 // noteUnsent lets the beacons of a stopping marsd tell whether a standby can lack flushed writes. In mode sync none does.
