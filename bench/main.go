@@ -30,6 +30,7 @@ func main() {
 	flag.Int64Var(&o.distanceMbit, "distance-mbit", 100, "Mbit/s of the rows distance-scattered, -rejoin, -rewind and -move")
 	flag.StringVar(&o.distanceTCP, "distance-tcp", "cubic", "congestion control of the distance rows, which need root")
 	flag.IntVar(&o.distanceWrites, "distance-writes", 100000, "writes that a node has missed in the row distance-rejoin")
+	flag.Int64Var(&o.absenceRoot, "absence-root", 128<<20, "size of /mars in the absence rows, in bytes; they write ten times as much")
 	flag.Int64Var(&o.hugeSize, "huge-size", 10<<40, "device size of the huge rows, in bytes; they compare it with a tenth")
 	flag.IntVar(&o.hugePeriods, "huge-periods", 720, "hours of the past in the huge rows")
 	flag.IntVar(&o.hugeWrites, "huge-writes", 256, "writes of 4 KiB in each of those hours")
@@ -55,6 +56,9 @@ func main() {
 	}
 	if o.distanceMbit < 1 || o.distanceWrites < 1 || o.autoResources < 1 {
 		err = errors.New("-distance-mbit, -distance-writes and -auto-resources must be positive")
+	}
+	if o.absenceRoot < 32<<20 {
+		err = errors.New("-absence-root must be at least 32 MiB")
 	}
 	if o.hugeSize < 10<<30 || o.hugePeriods < 1 || o.hugeWrites < 1 {
 		err = errors.New("-huge-size must be at least 10 GiB, and -huge-periods and -huge-writes positive")
@@ -97,6 +101,8 @@ type options struct {
 	distanceMbit   int64
 	distanceWrites int
 	distanceTCP    string
+
+	absenceRoot int64 // bytes of /mars in the table of absences
 
 	// The table of the huge resource.
 	hugeSize    int64
@@ -146,6 +152,7 @@ func run(ctx context.Context, o options) error {
 		func() error { return syncTable(ctx, o, bin, rep) },
 		func() error { return distanceTable(ctx, o, bin, rep) },
 		func() error { return distantFlushTable(ctx, o, bin, rep) },
+		func() error { return absenceTable(ctx, o, bin, rep) },
 		func() error { return failoverTable(ctx, o, bin, rep) },
 		func() error { return autoTables(ctx, o, bin, rep) },
 		func() error { return remoteTables(ctx, o, bin, rep) },

@@ -6,9 +6,11 @@ import (
 	"path/filepath"
 	"strings"
 
+	"mars/cluster/internal/model/logroom"
 	"mars/cluster/internal/model/wording"
 	"mars/internal/format/input"
 	"mars/internal/format/schema"
+	"mars/logfile"
 )
 
 // Space returns how full the file system of the tree is, in percent, and the free bytes. Links contain whole GiB,
@@ -65,11 +67,15 @@ func (c *Context) spaceUse(host string) (use, command, at string) {
 	}
 	var logs, unused int64
 	var kept laggingMember
+	var overfull string // a resource whose current log cannot fit
 	for _, res := range ResourcesOf(c.Tree, host) {
 		one := c.about(res, c.Host)
 		logs, unused = logs+one.LogBytes(false), unused+one.LogBytes(true)
 		if w := one.lastToReplay(); w.bytes > kept.bytes {
 			kept = w
+		}
+		if one.logExceedsRoom(host) {
+			overfull = res
 		}
 	}
 	filled := logs // if the used space is unknown: only logs
@@ -84,6 +90,9 @@ func (c *Context) spaceUse(host string) (use, command, at string) {
 	case logs < filled/2:
 		return fmt.Sprintf(". Only %s of it are logs. The action shows what else fills it", wording.Bytes(logs)),
 			"du -xahd1 " + input.ShellWord(c.mountOfRoot()) + " | sort -h | tail", host
+	case overfull != "":
+		return ". One log of " + overfull + " is larger than the room on " + host + ". Enlarge the file system, or skip that log by a sync",
+			"marsadm invalidate " + overfull, host
 	case kept.bytes > 0 && kept.bytes >= logs/2:
 		use = fmt.Sprintf(". %s of it are logs, kept for %s, which has not replayed them", wording.Bytes(logs), kept.member)
 		if !kept.c.Contact(kept.member).Within(c.silenceLimit()) {
@@ -95,6 +104,19 @@ func (c *Context) spaceUse(host string) (use, command, at string) {
 	}
 	return fmt.Sprintf(". %s of it are logs. The action begins new ones. Then the old ones can be deleted as soon as "+
 		"all members have replayed them", wording.Bytes(logs)), "marsadm cron", host
+}
+
+// logExceedsRoom reports whether a member cannot store the log that it replays, and the primary has left that log. The
+// log was written before the member had joined, or by a rewind or an older release.
+func (c *Context) logExceedsRoom(host string) bool {
+	room, known := logroom.Of(c.Tree, host)
+	at := schema.Replay.Of(c.Resource(), host).Get(c.Tree)
+	left := schema.Replay.Of(c.Resource(), c.Designated()).Get(c.Tree).Seq > at.Seq
+	log := logfile.Name{Seq: at.Seq, Host: at.Origin}
+	here, length := c.logSizes(host)
+	fetched, _ := here(log)
+	size, _ := length(log)
+	return known && left && fetched < size && size > room.Bytes
 }
 
 // laggingMember is a member for which logs are kept.

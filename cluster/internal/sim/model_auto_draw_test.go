@@ -19,7 +19,8 @@ import (
 const autoSeeds = 290_000_000
 
 func (s *scenario) drawsAuto() bool {
-	return (s.seed >= autoSeeds && s.seed < scenarioSeeds) || (s.drawsCluster() && s.seed%5 < 2) || s.drawsStrains()
+	mixedIn := (s.drawsCluster() && s.seed%5 < 2) || (s.drawsAbsence() && s.seed%5 == 4)
+	return (s.seed >= autoSeeds && s.seed < scenarioSeeds) || s.drawsStrains() || mixedIn
 }
 
 // TestScenariosOfAutoFailover plays scenarios with voters and automatic failover. The short tier plays only files.

@@ -60,8 +60,7 @@ func (m *model) expectCaughtUp(n *node) {
 		want := m.heads[m.primary()]
 		return err == nil && have.layout.Same(want.layout) && m.difference(want.state, have) == ""
 	}) {
-		_, why := n.marsadm(time.Second, "why", string(res))
-		m.w.violation("copies", "%s does not catch up: %s", n.name, why)
+		m.w.violation("copies", "%s does not catch up: %s", n.name, n.explain())
 	}
 }
 

@@ -97,6 +97,10 @@ func (m *model) perform(line string) {
 		}
 	case "members":
 		m.expectMembers(int(number(1)))
+	case "flood":
+		m.flood(number(1))
+	case "returns":
+		m.expectReturn(on(1))
 	case "catches-up":
 		m.expectCaughtUp(on(1))
 	case "await-link":
@@ -141,7 +145,7 @@ func (m *model) perform(line string) {
 		m.reconnect()
 	case "mend":
 		m.mend()
-	case "crash", "power-cut", "restart", "stop", "halt", "kill", "isolate", "fill", "hide", "bad-sectors", "fail", "freeze", "hang":
+	case "crash", "power-cut", "power-loss", "restart", "stop", "halt", "kill", "isolate", "fill", "hide", "bad-sectors", "fail", "freeze", "hang":
 		m.breakMachine(f[0], on(1))
 	case "clock", "work", "standbys", "lose-primary", "keep-primary", "deafen", "mute", "power-off", "slow-log", "slow-votes",
 		"fail-log", "unattended", "recovers":
@@ -312,7 +316,8 @@ func (m *model) breakMachine(fault string, n *node) {
 		img, power := inc.fs.KillState(), strings.HasPrefix(fault, "power-")
 		if power {
 			policy := crashfs.Policies[len(m.versions)%len(crashfs.Policies)]
-			if len(m.activeUsers()) > 0 && m.faults%2 == 1 { // most policies would keep a single unflushed write
+			hitsUser := len(m.activeUsers()) > 0 && m.faults%2 == 1 // most policies would keep a single unflushed write
+			if hitsUser || fault == "power-loss" {
 				policy = crashfs.LoseAll
 			}
 			img = inc.fs.Crash(policy, w.rng(uint64(len(m.versions))))

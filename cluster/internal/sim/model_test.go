@@ -31,6 +31,7 @@ type model struct {
 	resourceState
 	renewal    *renewal // nil: the resource exists
 	former     predecessors
+	away       absence
 	latest     *node          // on which a device has appeared last
 	rotten     map[int64]bool // addresses of blocks that a disk has corrupted; the past can have them
 	machines   map[*node]*machineState

@@ -21,6 +21,11 @@ func (m *model) draw() []string {
 	if len(m.scenario.steps) == 0 {
 		return strings.Split(d.opening(), "\n")
 	}
+	if m.scenario.drawsAbsence() {
+		if text := d.absenceSteps(); text != "" {
+			return strings.Split(text, "\n")
+		}
+	}
 	if text := d.healing(); text != "" {
 		return strings.Split(text, "\n")
 	}

@@ -57,6 +57,9 @@ func init() { // the functions refer to the table
 		"apply": {begin: beginApply, inSteps: true}, "set-target": {begin: provideSecretDir},
 		"set-retention-wish": {}, "set-archive-wish": {inSteps: true},
 
+		// drawer.departure draws this.
+		"set-auto-resync": {},
+
 		// drawer.renewalSteps draws these.
 		"create-resource": {inSteps: true}, "delete-resource": {},
 

@@ -38,10 +38,10 @@ type scenario struct {
 	allValid       bool // each command would succeed if it were not killed
 }
 
-func isScenario(seed uint64) bool { return seed >= strainSeeds && seed < volumeSeeds }
+func isScenario(seed uint64) bool { return seed >= absenceSeeds && seed < volumeSeeds }
 
 // mixesAll reports whether some seeds of the range also draw openings, and the life of replicas.
-func (s *scenario) mixesAll() bool { return s.drawsAuto() || s.drawsCluster() }
+func (s *scenario) mixesAll() bool { return s.drawsAuto() || s.drawsCluster() || s.drawsAbsence() }
 
 func (s *scenario) drawsLife() bool { return s.seed >= lifeSeeds || (s.mixesAll() && s.seed%7 == 0) }
 
@@ -55,6 +55,9 @@ func newScenario(seed uint64) *scenario {
 	r := rand.New(rand.NewPCG(seed, 0x7363656e))
 	s := &scenario{seed: seed, nodes: []int{3, 3, 3, 4, 4, 5}[r.IntN(6)], length: scenarioLength}
 	s.members = max(2, s.nodes-r.IntN(3))
+	if s.drawsAbsence() {
+		s.members = max(3, s.members)
+	}
 	return s
 }
 
@@ -149,6 +152,7 @@ func TestScenariosOfLife(t *testing.T) {
 
 // shortScenarios names the files that the short tier plays: one or two for each feature.
 var shortScenarios = []string{
+	"absence-power-cut",
 	"advice-without-primary",
 	"archive-continues",
 	"auto-burst-sync",

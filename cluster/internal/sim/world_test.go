@@ -464,8 +464,12 @@ func (w *world) config(n *node, inc *incarnation, fs vfs.FS) cluster.Config {
 		c.WritebackAge = 5 * time.Second // the writes of a user are only in the log when the next steps begin
 	}
 	c.SpaceInterval, c.EmergencyHold = 250*time.Millisecond, 2*time.Second
-	c.LogRotateSize = w.s.rotate
 	c.SyncSizes = device.SyncSizes{Fine: granule, Chunk: 2 * granule, Window: 2 * granule, Step: granule, Region: granule}
+	if w.model != nil && w.model.scenario.drawsAbsence() {
+		c.SyncSizes.Region = 64 * granule // so the record has one bit for each block, and regions cannot stand in for it
+	} else {
+		c.LogRotateSize = w.s.rotate
+	}
 	c.Transport.RequestTimeout, c.Transport.WriteTimeout, c.Transport.HandshakeTimeout, c.Transport.DialTimeout = 6*time.Second, 6*time.Second, 4*time.Second, 3*time.Second
 	for i := range c.Reserves {
 		c.Reserves[i] = cluster.Amount{Bytes: reserve}

@@ -60,7 +60,7 @@ var (
 
 	seeds = []string{sim + ":TestSim", sim + ":TestRounds", sim + ":TestVolumes", sim + ":TestScenarios", sim + ":TestScenariosOfLife",
 		sim + ":TestScenariosOfDisks", sim + ":TestScenariosOfAutoFailover", sim + ":TestScenariosOfCluster",
-		sim + ":TestScenariosOfStrain"}
+		sim + ":TestScenariosOfStrain", sim + ":TestScenariosOfAbsence"}
 	stories = []string{sim + ":TestStories", sim + ":TestRoundStories"}
 
 	// longScripts and verifyAndPast each take half of the time of a part that would run for more than 10 minutes.
@@ -188,7 +188,7 @@ var (
 var soakParts = slices.Concat([]part{
 	{name: "seeds", about: "new seeds of the simulation", tests: seeds[:1], exact: true, scenarios: 1},
 	{name: "seeds-rounds", about: "the same with several rounds, and with volumes", tests: seeds[1:3], exact: true, scenarios: 2},
-	{name: "scenarios", about: "a random administrator against a model of the bytes", tests: seeds[3:], exact: true, scenarios: 6},
+	{name: "scenarios", about: "a random administrator against a model of the bytes", tests: seeds[3:], exact: true, scenarios: 7},
 	{name: "seeds-race", about: "new seeds with the race detector", tests: seeds[:1], race: true, scenarios: 1},
 	{name: "crash-points", about: "new crash points", tests: []string{"device/sweep:TestSweep"}, scenarios: 1},
 	{name: "kills", about: "real programs under load, which are killed and cut off again and again", scenarios: 2, waits: true,

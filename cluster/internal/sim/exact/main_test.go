@@ -63,6 +63,7 @@ func TestProductMutants(t *testing.T) {
 		"older-stamp-wins", "tombstones-lost", "sync-source-by-name", "peers-tell-membership", "peers-tell-position", "lost-log-ignored",
 		"any-disk", "names-identify-logs", "engine-admits-all", "new-part-not-zeroed", "successor-lacks-writes", "old-disk-first",
 		"clone-stays", "old-membership-counts", "wall-clock-stamps", "lag-by-stamps", "delay-by-stamps",
+		"record-forgets-block", "record-not-durable",
 		"lease-too-long", "loss-unbounded", "flush-unconfirmed", "drop-without-voters", "any-member-claims", "standby-outlasts-boot",
 		"start-without-voters", "bypass-keeps-standbys", "tail-not-saved",
 		"lag-drops-standby", "frames-hide-progress", "restart-ends-sync", "mark-unconfirmed", "lag-delays-enrolment",

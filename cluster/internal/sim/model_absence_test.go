@@ -1,0 +1,125 @@
+package sim
+
+import (
+	"slices"
+	"time"
+
+	"mars/cluster/status"
+	"mars/device"
+	"mars/internal/format/schema"
+	"mars/internal/format/snapshot"
+	"mars/logfile"
+)
+
+// This file checks P28: the absence of a member stops no other, and that member returns by the changed blocks.
+
+const (
+	smallRoot = 8 << 20 // bytes that the logs of a node can take
+
+	// A flood writes the first blocks of the device again and again, with about 1 MiB/s.
+	floodBlocks = 4
+	floodBurst  = 16 // writes between two pauses
+	floodPause  = 250 * time.Millisecond
+)
+
+// absenceMutants has the scenario that detects each mistake in the record of changed blocks, and the rule.
+var absenceMutants = map[string]struct{ scenario, rule string }{
+	"record-forgets-block": {"absence-power-cut", "P28-content"},
+	"record-not-durable":   {"absence-power-cut", "P28-content"},
+}
+
+// FreeSpace gives the scenarios of absences a small /mars. Only the logs count, so that the past need not end.
+func (f modelFS) FreeSpace(name string) (free, total int64, err error) {
+	free, total, err = f.FS.FreeSpace(name)
+	if err != nil || name != root || !f.n.w.model.scenario.drawsAbsence() {
+		return free, total, err
+	}
+	free = smallRoot
+	list, _ := logfile.List(f.FS, root+"/"+res.Dir()) // a node without the directory has no logs
+	for _, log := range list {
+		free -= log.Size
+	}
+	return max(0, free), smallRoot, nil
+}
+
+// flood writes some MiB of log. The primary must log all of it, and each member that has kept up so far must get it.
+func (m *model) flood(mib int64) {
+	m.write(string(res), 0, floodBlocks)
+	m.pass(3 * time.Second)
+	p := m.primary()
+	d := m.device(p)
+	if !m.steady() || m.user(p) != nil {
+		return
+	}
+	followers := slices.DeleteFunc(m.members(), func(n *node) bool { return !m.keepsUp(n) })
+	data := m.heads[p].data[:floodBlocks*blockSize] // the same content makes no further versions
+	for i := range (mib << 20) / int64(len(data)) {
+		if m.w.failed() || m.device(p) != d || !m.writeDirectly(d, 0, data) {
+			return
+		}
+		if i%floodBurst == 0 {
+			m.pass(floodPause)
+			m.checkUndisturbed(d, followers)
+		}
+	}
+	d.flush()
+	for _, n := range followers {
+		if !m.await(settleTime, func() bool { return m.keepsUp(n) }) && !m.w.failed() {
+			m.w.violation("P28-others", "%s does not get the log: %s", n.name, n.explain())
+		}
+	}
+	m.demanded["flood"]++
+}
+
+// checkUndisturbed: the primary still logs, and keeps its logs for the members that follow it.
+func (m *model) checkUndisturbed(d *modelDevice, followers []*node) {
+	if d.eng != nil && d.eng.Status().Mode == device.Bypassing {
+		m.w.violation("P28-others", "logs have caused emergency mode: %s", d.n.explain())
+	}
+	for _, n := range followers {
+		if schema.GivenUp(d.n.snapshot(), res, n.name) {
+			m.w.violation("P28-others", "%s is given up, although nothing holds it back", n.name)
+		}
+	}
+}
+
+// keepsUp reports whether a member is consistent at the position of the primary, and nothing holds it back.
+func (m *model) keepsUp(n *node) bool {
+	if m.faulty(n) || liftingCommands(n) != nil || status.Unsynced(n.snapshot(), res, n.name) != nil {
+		return false
+	}
+	p := m.primary()
+	at := schema.Replay.Of(res, n.name).Get(n.snapshot())
+	return at.Len == 0 && at.String() == p.get(res.ReplayPath(p.name))
+}
+
+// expectReturn: a member gets the content of the device without a command, and has a consistent state at each moment.
+// After a split brain that is left to the administrator.
+func (m *model) expectReturn(n *node) {
+	if !m.await(reconnectTime, m.steady) || status.DetectSplit(m.primary().snapshot(), string(res)).Found {
+		return
+	}
+	returned := m.await(replacementTime, func() bool {
+		if status.Unsynced(n.snapshot(), res, n.name) != nil && m.store(n).Get(snapshot.KeptStateName) == nil {
+			m.w.violation("P28-return", "%s is inconsistent, and has no kept state", n.name)
+		}
+		return m.keepsUp(n)
+	})
+	if !returned {
+		m.w.violation("P28-return", "%s does not return: %s", n.name, n.explain())
+		return
+	}
+	have, err := n.readReplica()
+	if err != nil {
+		m.w.violation("P28-content", "%s: %v", n.name, err)
+	} else if wrong := m.difference(m.heads[m.primary()].state, have); wrong != "" {
+		m.w.violation("P28-content", "%s has returned, but %s", n.name, wrong)
+	}
+	m.demanded["return"]++
+}
+
+// explain returns the output of marsadm why.
+func (n *node) explain() string {
+	_, text := n.marsadm(time.Second, "why", string(res))
+	return text
+}
