@@ -98,8 +98,8 @@ func (n *marsNode) countGaps(ctx context.Context, target string) (inPast, inArch
 	if err != nil || len(past.Ranges) == 0 || len(archive.Resources) != 1 {
 		return 0, 0, errors.Join(errors.New("the past or the archive is not listed"), err)
 	}
-	for _, span := range archive.Resources[0].Spans {
-		if span.GapBefore != "" {
+	for i, span := range archive.Resources[0].Spans {
+		if i > 0 && span.GapBefore != "" { // no log leads to the first image
 			inArchive++
 		}
 	}
