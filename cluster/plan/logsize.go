@@ -22,13 +22,14 @@ const (
 // logs for a tiny member that is away.
 const manyLogs = 256
 
-// shortRooms returns the rooms of the living members whose space is short.
-func (d *decision) shortRooms() (rooms []schema.Room) {
+// shortRooms returns the rooms of the living members whose space is short, by member.
+func (d *decision) shortRooms() map[string]schema.Room {
+	rooms := map[string]schema.Room{}
 	for _, m := range d.Members {
 		room, known := logroom.Of(d.Tree, m)
 		alive := m == d.Facts.Node || d.Peers.Alive[m]
 		if known && room.Short && alive {
-			rooms = append(rooms, room)
+			rooms[m] = room
 		}
 	}
 	return rooms
@@ -59,13 +60,18 @@ func (d *decision) fittingLogSize() int64 {
 	if d.Facts.RotateSize != planning.DefaultRotateSize && !d.isSpaceShort() {
 		size *= logroom.LogsPerRoom / 2
 	}
+	return max(size, d.leastLogSize())
+}
+
+// leastLogSize returns the size below which a rotation would add to too many kept logs.
+func (d *decision) leastLogSize() int64 {
 	var kept int64
 	for _, l := range d.Facts.Logs {
 		if l.Name != d.Facts.Current {
 			kept += l.Size
 		}
 	}
-	return max(size, minRotate, kept/manyLogs)
+	return max(minRotate, kept/manyLogs)
 }
 
 // limitLog passes the fitting size on to the engine.
@@ -92,8 +98,9 @@ func (d *decision) isLogLarge() bool {
 	return reached(d.Facts.RotateSize) || reached(d.fittingLogSize())
 }
 
-// makeRoom reports whether to rotate a smaller log so that it can be deleted. This helps only if all members are in
-// the current log and if that is large enough. A clone or a restore waits for the members instead.
+// makeRoom reports whether to rotate a smaller log so that it can be deleted. This helps if all members are in the
+// current log and if that is large enough. It also helps a member that keeps the log for another one, because only logs
+// that have ended can be given up. A clone or a restore waits for the members instead.
 func (d *decision) makeRoom() bool {
 	size := d.Facts.LogSize
 	if size < minRotate {
@@ -102,13 +109,31 @@ func (d *decision) makeRoom() bool {
 	if d.isFilled() {
 		return size >= cloneRotate || d.isSpaceLow()
 	}
+	crowded := d.crowdedMembers()
+	if slices.ContainsFunc(crowded, d.isInCurrentLog) && size >= d.leastLogSize() {
+		return true
+	}
 	helpsHere := d.isSpaceLow() && size >= d.Facts.Space.Free/8
-	exceedsShare := slices.ContainsFunc(d.shortRooms(), func(room schema.Room) bool { return size >= logroom.Share(room) })
-	if !helpsHere && !exceedsShare {
+	if !helpsHere && len(crowded) == 0 {
 		return false
 	}
 	needs := d.History.Needs()
 	return needs.Known && !slices.ContainsFunc(needs.List, func(m history.Need) bool { return m.From < d.Facts.Current.Seq })
+}
+
+// crowdedMembers returns the members in whose short room the current log exceeds the share of this resource.
+func (d *decision) crowdedMembers() (members []string) {
+	for m, room := range d.shortRooms() {
+		if d.Facts.LogSize >= logroom.Share(room) {
+			members = append(members, m)
+		}
+	}
+	return members
+}
+
+// isInCurrentLog reports whether the disk of a member has all earlier logs.
+func (d *decision) isInCurrentLog(member string) bool {
+	return schema.Replay.Of(d.Res, member).Get(d.Tree).Seq == d.Facts.Current.Seq
 }
 
 // purge deletes logs that no member needs. A primary deletes them on all nodes, a secondary deletes only its copies.

@@ -32,6 +32,7 @@ func TestLogSize(t *testing.T) {
 		return func(f *Facts) { planning.PartsOf(f).LogLimit = &planning.LimitLog{Size: mib << 20} }
 	}
 	away := func(f *Facts) { f.Alive = nil }
+	keepsMuch := func(f *Facts) { f.Logs[0].Size = 4 << 30 }
 	rewinds := func(f *Facts) {
 		f.Withheld = true
 		f.Exported = false
@@ -51,7 +52,7 @@ func TestLogSize(t *testing.T) {
 		{"a sixteenth of the room", large, written(64), rotate},
 		{"the smallest room counts", small, written(8), rotate},
 		{"... also while its member is away", small, written(8, away), rotate},
-		{"... unless very many logs are kept", small, written(8, func(f *Facts) { f.Logs[0].Size = 4 << 30 }), ""},
+		{"... unless very many logs are kept", small, written(8, keepsMuch), ""},
 		{"a member without any room causes no tiny logs", withRoom(behind, "c", 0, true), written(3), ""},
 		{"a smaller setting holds", small, written(2, setting(2)), rotate},
 		{"a larger setting holds", small, written(39, setting(40)), ""},
@@ -62,6 +63,10 @@ func TestLogSize(t *testing.T) {
 		{"... but is away", short, written(1, away), ""},
 		{"... and the log exceeds the share of its resource", short, written(2), purge + "; " + rotate},
 		{"... but the member still needs an older one", behind, written(2), ""},
+		{"the primary keeps less than its share for another member", withRoom(behind, "b", 1024, true), written(1, away), ""},
+		{"... and then more", withRoom(behind, "b", 1024, true), written(2, away), rotate},
+		{"... but has very many logs", withRoom(behind, "b", 1024, true), written(2, away, keepsMuch), ""},
+		{"a secondary keeps more than its share for another member", withRoom(behind, "a", 1024, true), written(2), rotate},
 		{"the link of a member that went back to 0.5 does not count", downgraded, written(8), ""},
 		{"... but its total space does", with(downgraded, "../actual-c/total-space", "0"), written(8), rotate},
 		{"... and its level", with(downgraded, "../actual-c/emergency", "1"), written(1), purge},
