@@ -19,6 +19,7 @@ func TestPlanFailover(t *testing.T) {
 	first := func(length int64) string { return rulestest.Holding("a", 1, "a", length, "")[1] }
 	rotated := rulestest.ThreeMembers.With(rulestest.StandsAt("a", 2, "a", 500, first(900))...).With(rulestest.Holding("b", 1, "a", 900, "")...).With(rulestest.Holding("b", 2, "a", 200, first(900))...)
 	forked := rulestest.ThreeMembers.With(rulestest.StandsAt("b", 2, "b", 50, first(600))...).With("primary", "b", "actual-b/is-primary", "1", "actual-a/is-primary", "0")
+	outdated := rotated.With("defaults/overdue-c", `{"given_up":true,"log":1,"outdated":true,"for_space":true}`)
 	syncMode := rulestest.ThreeMembers.With("actual-a/"+symlinktree.SyncModeLink, "sync,1")
 	limit := func(d time.Duration) *time.Duration { return &d }
 	aDead := []string{"a"}
@@ -37,6 +38,8 @@ func TestPlanFailover(t *testing.T) {
 		{"the fuller one is silent, too", "c", rulestest.ThreeMembers, FailoverInput{Silent: []string{"a", "b"}}, "takeover from a up to log-000000001-a,300, fetch 0 from [], lose 600"},
 		{"it was installed again", "c", rulestest.ThreeMembers.With("actual-b/"+symlinktree.Unconfirmed, "1"), FailoverInput{Silent: aDead}, "takeover from a up to log-000000001-a,300, fetch 0 from [], lose 600"},
 		{"it has a later log that it has not replayed", "c", rotated, FailoverInput{Silent: aDead}, "takeover from a up to log-000000002-a,200, fetch 800 from [b], lose 300"},
+		{"... and keeps the logs that the primary has deleted", "c", outdated, FailoverInput{Silent: aDead}, "takeover from a up to log-000000002-a,200, fetch 800 from [b], lose 300"},
+		{"... until it has replayed them", "c", outdated.With("replay-b", "log-000000002-a,200,0"), FailoverInput{Silent: aDead}, "would-lose-data: b has writes that c lacks and cannot fetch"},
 		{"fetch and replay are paused", "c", rulestest.ThreeMembers.With("todo-c/connect", "0", "todo-c/allow-replay", "0"), FailoverInput{Silent: aDead}, "takeover from a up to log-000000001-a,600, fetch 300 from [b], lose 300"},
 		{"the primary had stepped down", "c", rulestest.ThreeMembers.With("primary", symlinktree.NoHost), FailoverInput{Silent: aDead}, "takeover from a up to log-000000001-a,600, fetch 300 from [b], lose 300"},
 		{"an interrupted failover", "c", rulestest.ThreeMembers.With("primary", "c"), FailoverInput{Silent: aDead}, "takeover from a up to log-000000001-a,600, fetch 300 from [b], lose 300"},

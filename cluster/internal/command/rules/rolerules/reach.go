@@ -71,7 +71,7 @@ type reachWalk struct {
 	answering []string // the other members that answer, and may supply logs
 	hasAll    bool     // host has all logs so far
 	getsAll   bool     // it has them, or can fetch them
-	outdated  bool     // the next log that it would fetch is deleted, although version links still describe it
+	outdated  bool     // the primary has deleted logs that it lacks, although version links still describe it
 }
 
 // add extends the reach by the next log of the history.
@@ -82,7 +82,7 @@ func (x *reachWalk) add(p history.Part) {
 		here = max(here, x.Has.Offset)
 	}
 	most := here
-	if x.getsAll && !x.outdated {
+	if x.getsAll {
 		most = x.addSources(p, here)
 	}
 	if x.hasAll && here >= 0 {
@@ -110,7 +110,7 @@ func (x *reachWalk) add(p history.Part) {
 func (x *reachWalk) addSources(p history.Part, here int64) (most int64) {
 	most = here
 	for _, m := range x.answering {
-		if n := x.holds(m, p); n > here && schema.IsAttached.Of(x.res, m).Get(x.tree) {
+		if n := x.holds(m, p); n > here && x.canSend(m, p.Log) {
 			most = max(most, n)
 			if !slices.Contains(x.Sources, m) {
 				x.Sources = append(x.Sources, m)
@@ -118,6 +118,13 @@ func (x *reachWalk) addSources(p history.Part, here int64) (most int64) {
 		}
 	}
 	return most
+}
+
+// canSend reports whether a member can send a log that its links describe. A deleted log is left only on the members
+// that have yet to replay it.
+func (x *reachWalk) canSend(m string, log logfile.Name) bool {
+	mayBeDeleted := x.outdated && schema.Replay.Of(x.res, m).Get(x.tree).Seq > log.Seq
+	return !mayBeDeleted && schema.IsAttached.Of(x.res, m).Get(x.tree)
 }
 
 // holds returns how many bytes of a part of the history a member has; -1 if it lacks that log.
