@@ -52,6 +52,7 @@ func TestAbsence(t *testing.T) {
 	short := func(f *Facts) { f.Space.Level = space.LevelWarn }
 	usedUp := func(f *Facts) { f.Space.Level = space.LevelPurge }
 	fifthLeft := func(f *Facts) { f.Space.Free = 20 << 20 }
+	burst := func(f *Facts) { record(f).Fall = 20 << 20 }
 	larger := func(f *Facts) { record(f).Total = 1 << 30 }
 	deleted := func(f *Facts) { f.Logs = f.Logs[4:] }
 	answers := func(f *Facts) {
@@ -67,13 +68,26 @@ func TestAbsence(t *testing.T) {
 	tagOfA := schema.Buildtag.Of("a").Path
 	asks := tree("../"+tagOfA, "x", "actual-a/trailing", `{"crowding":["c"]}`)
 	levelOfA, level := schema.Capability.Of("a").To(schema.Capable{Level: 6, Tag: "x"})
+	returns := tree("defaults/auto-resync", "1", "../actual-c/buildtag", "x", "../actual-c/capability", level)
+	backup := with(returns, "../todo-global/backup-c", "r0")
+	_, past := schema.Retained.Of("r0", "c").To(schema.TimelineState{Keep: 3600})
+	_, archive := schema.Archived.Of("r0", "c").To(schema.ArchiveState{Target: "/archive", Keep: 3600})
 
 	for _, r := range []row{
 		{"the record begins early", nil, unrecorded, records + watches},
 		{"there is space", nil, fifthLeft, watches},
 		{"space is short", nil, short, givesUp},
-		{"it falls fast", nil, all(fifthLeft, func(f *Facts) { record(f).Fall = 20 << 20 }), givesUp},
-		{"members return by themselves", tree("defaults/auto-resync", "1"), fifthLeft, givesUp},
+		{"a burst can still end in time", nil, all(fifthLeft, burst), watches},
+		{"it is about to use the space up", nil, all(burst, func(f *Facts) { f.Space.Free = 12 << 20 }), givesUp},
+		{"the member returns by itself", returns, fifthLeft, givesUp},
+		{"... so a small part of the space is enough", returns, all(short, larger), givesUp},
+		{"version 0.5 does not", with(returns, "../actual-c/buildtag", "old"), fifthLeft, watches},
+		{"a protected copy does not", with(returns, "actual-c/protected", "1"), fifthLeft, watches},
+		{"a delayed copy does not", with(returns, "todo-c/replay-delay", "3600"), fifthLeft, watches},
+		{"a backup node does not", backup, all(short, larger), watches},
+		{"... but causes no emergency mode", backup, all(usedUp, larger), givesUp},
+		{"its past would get a gap", with(returns, "actual-c/timeline", past), all(short, larger), watches},
+		{"its archive would get a gap", with(returns, "actual-c/archive", archive), all(short, larger), watches},
 		{"the record comes first", nil, all(short, unrecorded), records + watches},
 		{"it has failed", nil, all(short, unrecorded, func(f *Facts) { record(f).Failed = true }), records + givesUp},
 		{"this disk is younger", nil, all(short, unrecorded, func(f *Facts) { record(f).RegionsFrom = 3 }), givesUp},
@@ -95,7 +109,7 @@ func TestAbsence(t *testing.T) {
 		{"it has gone back to 0.5 since", asks, all(), watches},
 		{"the verdict stays", givenUp, all(), watches},
 		{"the logs are deleted", givenUp, deleted, "judge c given-up=true outdated=true; " + watches},
-		{"its new position arrives first", with(returned, "todo-c/attach", "0"), all(answers, deleted), acquits},
+		{"its new position arrives first", with(returned, "replay-c", "log-000000005-b,10485760,0", "todo-c/attach", "0"), all(answers, deleted), acquits},
 		{"its sync runs", with(returned, "syncstatus-c", "0"), all(answers, deleted), acquits},
 		{"it has returned", returned, all(answers, deleted), "end the record of changes; " + acquits},
 	} {

@@ -49,7 +49,7 @@ func TestReleasedAbsence(t *testing.T) {
 			x.A.Primary()
 			x.Overwrite(x.A, rig.AbsenceHot, x.B)
 		}
-		x.C.Adm("invalidate", "r0")
+		x.C.Adm("invalidate", "r0", "--skip-log") // it is still detached
 		x.AwaitReturn(x.A)
 		x.WantExactSync()
 	})

@@ -26,7 +26,7 @@ var AbsenceConditions = []Row{
 		"marsadm resume-sync {res}", "{member}"},
 	{"shorter-by-sync", Info, "", "{member} has {log} of log to fetch, but a sync would copy only about {changed}",
 		"the action skips that log. Until its sync has ended, {member} can take over only with its kept state, and its past gets a gap",
-		"marsadm invalidate {res}", "{member}"},
+		"marsadm invalidate {res} --skip-log", "{member}"},
 }
 
 // FindAbsence reports the members for which no logs are kept, and those that would catch up faster by a sync.
@@ -93,7 +93,7 @@ func addGivenUp(x *Finder, host string) {
 // findShorterWay advises a sync for a sound member whose missing logs overwrite the same blocks many times.
 func findShorterWay(x *Finder, member string) {
 	ways := absence.WaysOf(x.Tree, x.Res, member)
-	if !ways.SyncIsShorter() || !absence.SkipsLog(x.Tree, x.Res, member) {
+	if !ways.SyncIsShorter() || !absence.CanSkipLog(x.Tree, x.Res, member) {
 		return
 	}
 	primary := x.Designated()
@@ -102,8 +102,8 @@ func findShorterWay(x *Finder, member string) {
 			return
 		}
 	}
-	staysBehind := x.Is(schema.Protected, member) || schema.ReplayDelay.Of(x.Res, member).Get(x.Tree) > 0
-	if staysBehind || !buildtag.Has(x.Tree, member, buildtag.Level06) { // an earlier marsadm would compare everything
+	staysBehind := absence.StaysBehind(x.Tree, x.Res, member)
+	if staysBehind || !buildtag.Has(x.Tree, member, buildtag.Level06) { // an earlier marsadm lacks the option
 		return
 	}
 	x.Add("shorter-by-sync", schema.Trailing.Of(x.Res, primary).Path, "member", member,

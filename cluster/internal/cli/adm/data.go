@@ -15,6 +15,7 @@ import (
 
 var (
 	optFull        = switchOption(option{name: "full", help: "compare everything, also what cannot differ"})
+	optSkipLog     = switchOption(option{name: "skip-log", help: "on a replica that is far behind, compare only the blocks that have changed"})
 	optKeepContent = switchOption(option{name: "keep-content",
 		help: "the new part keeps what the disk of the primary has there, and the other members copy it"})
 )
@@ -26,12 +27,13 @@ func dataVerbs() []verb {
 		about: "For the loser of a split brain, or a replica that is broken. Refused on the primary. Prints what only this host has " +
 			"and will be lost, and how much will be compared: after a split brain only what this host has written since, because " +
 			"it replays the log of the primary; after an emergency or the loss of a log only what either side has written since; " +
-			"else (or with --full) everything. After an exchange of the disk use --full. The copy goes on by itself; " +
+			"else (or with --full) everything. Use --full after an exchange of the disk, or if another program has written to it. " +
+			"Use --skip-log when marsadm why advises it. The copy goes on by itself; " +
 			"--watch shows it until it is complete. Until then a replica that was consistent keeps that state and its snapshots, " +
 			"as far as space allows: if the primary is lost, failover --force returns to it. " +
 			"With all, it asks before it discards a sound replica; a script gets a warning.",
 		example: "marsadm invalidate r0",
-		options: uses(optFull, watchCopy),
+		options: uses(optFull, optSkipLog, watchCopy),
 		res:     oneRes, each: invalidate,
 	}, {
 		name: "fake-sync", args: "RES",
@@ -65,6 +67,9 @@ func invalidate(ctx context.Context, j *job) error {
 	if j.ofAll && !replicaops.ConfirmSound(j.Session) {
 		j.Inform("the replica of %s on %s stays as it is", j.Res, j.Host)
 		return nil
+	}
+	if optSkipLog.of(j) && !optFull.of(j) {
+		return replicaops.SkipLog(ctx, j.Session)
 	}
 	return errorOf(j.client().Invalidate(ctx, string(j.Res), admin.InvalidateOptions{Options: j.options(), Full: optFull.of(j)}))
 }

@@ -19,6 +19,9 @@ var switchNames = []struct {
 const aboutSwitches = "The switch stays as it is over restarts. A name with -global turns it on all hosts, one with -local only here, as the " +
 	"plain name does. pause-replay returns when the disk here equals one log position (--no-wait: at once)."
 
+const aboutResumeSync = " An automatic sync that has paused for lack of space continues, too. " +
+	"That can end the snapshots and the kept state of its member."
+
 func switchVerbs() []verb {
 	out := []verb{{
 		name: "up", args: "RES", suggestFor: "start",
@@ -75,13 +78,17 @@ func switchVerbs() []verb {
 				verbWord, does = "resume-", "allow "
 			}
 			name := verbWord + string(sw.activity)
+			about := aboutSwitches
+			if on && sw.activity == admin.ActivitySync {
+				about += aboutResumeSync
+			}
 			out = append(out, verb{
 				name: name, args: "RES", aliases: []string{name + "-local"},
-				help: does + sw.help + " here", about: aboutSwitches, example: "marsadm " + name + " r0",
+				help: does + sw.help + " here", about: about, example: "marsadm " + name + " r0",
 				res: oneRes, each: setSwitch(sw.activity, on, false),
 			}, verb{
 				name: name + "-global", args: "RES",
-				help: does + sw.help + " on all hosts", about: aboutSwitches, example: "marsadm " + name + "-global r0",
+				help: does + sw.help + " on all hosts", about: about, example: "marsadm " + name + "-global r0",
 				res: oneRes, guests: true, each: setSwitch(sw.activity, on, true),
 			})
 		}

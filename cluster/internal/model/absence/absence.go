@@ -8,6 +8,7 @@ import (
 	"mars/cluster/internal/model/message"
 	"mars/cluster/internal/model/pool"
 	"mars/cluster/internal/model/takeover"
+	"mars/cluster/internal/model/trust"
 	"mars/cluster/internal/model/verifystate"
 	"mars/internal/format/position"
 	"mars/internal/format/schema"
@@ -24,6 +25,22 @@ const (
 // ResyncsByItself reports whether marsd syncs a replica that cannot follow the log any more.
 func ResyncsByItself(t schema.Getter, r symlinktree.Resource) bool {
 	return schema.AutoResync.Of(r).Get(t) || pool.Patience(t, r) > 0
+}
+
+// ReturnsByItself reports whether marsd on a member would begin that sync without a command.
+func ReturnsByItself(t schema.Getter, r symlinktree.Resource, member string) bool {
+	if trust.IsBackup(t, member) || StaysBehind(t, r, member) {
+		return false
+	}
+	if buildtag.Has(t, member, buildtag.Level06) {
+		return ResyncsByItself(t, r)
+	}
+	return pool.Patience(t, r) > 0 && buildtag.Supports(t, member, schema.HoldsMembers) // 0.5 ignores auto-resync
+}
+
+// StaysBehind reports whether a member keeps earlier data on purpose: it is protected or delayed.
+func StaysBehind(t schema.Getter, r symlinktree.Resource, member string) bool {
+	return schema.Protected.Of(r, member).Get(t) || schema.ReplayDelay.Of(r, member).Get(t) > 0
 }
 
 // SyncPauses reports whether the automatic sync of a member waits for space for its kept state.
@@ -88,9 +105,9 @@ func WaysOf(t history.Tree, r symlinktree.Resource, member string) (w Ways) {
 	return w
 }
 
-// SkipsLog reports whether a member that is invalidated now only has to catch up: it was given up, or a sync is its
-// shorter way, and verify has no doubt about its disk. Otherwise the administrator may suspect the disk itself.
-func SkipsLog(t history.Tree, r symlinktree.Resource, member string) bool {
+// CanSkipLog reports whether a sync of the changed blocks can replace the log that a member lacks: it was given up, or
+// that is its shorter way, and verify has no doubt about its disk.
+func CanSkipLog(t history.Tree, r symlinktree.Resource, member string) bool {
 	if !schema.GivenUp(t, r, member) && !WaysOf(t, r, member).SyncIsShorter() {
 		return false
 	}

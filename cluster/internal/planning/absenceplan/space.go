@@ -19,7 +19,7 @@ const (
 	largePart = 4  // a quarter
 )
 
-// maxMargin limits the space, in bytes, that stays free for a sudden burst if members return by themselves.
+// maxMargin limits the space, in bytes, that stays free for a sudden burst if a member gives way early.
 const maxMargin = 256 << 20
 
 // crowding returns the members whose logs have to give way now. Slow ones follow when no absent one is left.
@@ -41,25 +41,34 @@ func (p *planner) crowding() []member {
 
 // crowdsThisNode reports whether this node needs the space of the logs that it keeps for one of the candidates.
 func (p *planner) crowdsThisNode(m member, candidates []member) bool {
-	if !p.isShort() {
+	if !p.isUsedUp() && !p.isShort(m) {
 		return false
 	}
 	kept := p.keptFor(m, candidates)
 	switch {
 	case !m.absent:
 		return p.isUsedUp() && kept > p.share()/largePart
-	case p.isUsedUp() || absence.ResyncsByItself(p.Tree, p.Res):
+	case p.isUsedUp() || p.givesWayEarly(m):
 		return kept > p.share()/smallPart
 	}
 	// A past can keep the space short for ever. It shrinks for a brief absence, so that the member needs no command.
 	return kept > p.record.Total/largePart
 }
 
-// isShort reports whether the free space has reached the reserves, or will do so within seconds.
-func (p *planner) isShort() bool {
+// givesWayEarly reports whether a sync costs a member little: it needs no command, and leaves no gap in a past or an
+// archive.
+func (p *planner) givesWayEarly(m member) bool {
+	retains := schema.Retained.Of(p.Res, m.name).Get(p.Tree).Policy().Keep > 0
+	archives := schema.Archived.Of(p.Res, m.name).Get(p.Tree).Keep > 0
+	return !retains && !archives && absence.ReturnsByItself(p.Tree, p.Res, m.name)
+}
+
+// isShort reports whether the free space has reached the reserves. For a member that gives way early it is enough that
+// a burst could reach them.
+func (p *planner) isShort(m member) bool {
 	sp, total := p.Facts.Space, p.record.Total
-	margin := min(p.record.Fall, total/4)
-	if absence.ResyncsByItself(p.Tree, p.Res) {
+	var margin int64
+	if p.givesWayEarly(m) {
 		margin = max(min(p.record.Fall, total/2), min(maxMargin, total/4))
 	}
 	return sp.Level >= space.LevelWarn || sp.Near || sp.Emergency || sp.Free-margin < max(p.record.Reserve, p.limitBytes())
@@ -132,7 +141,7 @@ func (p *planner) crowdsSecondary(m member) bool {
 		// Version 0.5 obeys the verdict, but does not ask for it.
 		level := schema.SpaceLevel.Of(keeper.name).Get(p.Tree)
 		obeys := buildtag.Supports(p.Tree, keeper.name, schema.HoldsMembers)
-		early := m.absent && absence.ResyncsByItself(p.Tree, p.Res)
+		early := m.absent && p.givesWayEarly(m)
 		isShort := level >= space.LevelPurge || (level >= space.LevelWarn && early)
 		return obeys && isShort && keeper.seq-m.seq >= slowLogs
 	})

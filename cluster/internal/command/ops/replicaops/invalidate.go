@@ -14,7 +14,6 @@ import (
 	"mars/cluster/internal/command/rules"
 	"mars/cluster/internal/command/rules/replicarules"
 	"mars/cluster/internal/command/rules/volumerules"
-	"mars/cluster/internal/model/absence"
 	"mars/cluster/internal/model/exclusion"
 	"mars/cluster/internal/model/loss"
 	"mars/cluster/internal/model/refusal"
@@ -22,9 +21,17 @@ import (
 	"mars/symlinktree"
 )
 
+// scope has the options that tell how much an invalidation compares. Without any, the state of the replica decides.
+type scope struct{ full, skipLog bool }
+
 // Invalidate discards the replica and copies what differs. With full it compares everything.
 func Invalidate(ctx context.Context, s *control.Session, full bool) error {
-	return s.Alone(ctx, func() error { return invalidate(ctx, s, full, Unattended{}) })
+	return s.Alone(ctx, func() error { return invalidate(ctx, s, scope{full: full}, Unattended{}) })
+}
+
+// SkipLog is Invalidate for a replica that is far behind, and to whose disk no other program has written.
+func SkipLog(ctx context.Context, s *control.Session) error {
+	return s.Alone(ctx, func() error { return invalidate(ctx, s, scope{skipLog: true}, Unattended{}) })
 }
 
 // ConfirmSound cautions against Invalidate of a replica that does not need it, and reports whether to go on.
@@ -66,15 +73,15 @@ func (u Unattended) resync(ctx context.Context, s *control.Session, full, lacks 
 
 // Invalidate discards the replica and copies what differs.
 func (u Unattended) Invalidate(ctx context.Context, s *control.Session) error {
-	return s.Alone(ctx, func() error { return invalidate(ctx, s, false, u) })
+	return s.Alone(ctx, func() error { return invalidate(ctx, s, scope{}, u) })
 }
 
-func invalidate(ctx context.Context, s *control.Session, full bool, u Unattended) error {
+func invalidate(ctx context.Context, s *control.Session, asked scope, u Unattended) error {
 	if err := u.admit(ctx, s); err != nil {
 		return err
 	}
 	now := s.Status().Report(s.Host) // first, because a closed disk has no current state
-	skipsLog := now.Disk.Error == 0 && absence.SkipsLog(s.Tree.Snapshot(), s.Res, s.Host)
+	skipsLog := replicarules.SkipsLog(s.Tree.Snapshot(), s.Res, s.Host, now, asked.skipLog)
 	src, err := replicarules.FindSource(s.Tree, s.Res, s.Host)
 	if err == nil && !s.Force {
 		err = replicarules.CheckNewLog(now, src)
@@ -96,14 +103,14 @@ func invalidate(ctx context.Context, s *control.Session, full bool, u Unattended
 	if err := closeDiskAt(ctx, s, u.Stamp, until); err != nil {
 		return err
 	}
-	x, err := u.resync(ctx, s, full || volumesDiffer, skipsLog || replicarules.LacksLog(now))
+	x, err := u.resync(ctx, s, asked.full || volumesDiffer, skipsLog || replicarules.LacksLog(now))
 	if err == nil {
 		err = u.secureReplica(ctx, s, src.Host)
 	}
 	if err != nil {
 		return errors.Join(err, s.Apply(before)) // the replica is still intact
 	}
-	if volumesDiffer && !full {
+	if volumesDiffer && !asked.full {
 		x.Why = "its volumes may differ from those of the primary"
 	}
 	s.Summarize("discard the replica of %s on %s, and copy what differs from %s", s.Res, s.Host, src.Host)

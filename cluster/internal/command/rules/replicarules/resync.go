@@ -7,6 +7,8 @@ import (
 
 	"mars/cluster/history"
 	"mars/cluster/internal/command/rules"
+	"mars/cluster/internal/model/absence"
+	"mars/cluster/internal/model/pool"
 	"mars/cluster/internal/model/refusal"
 	"mars/cluster/status"
 	"mars/internal/format/schema"
@@ -24,6 +26,14 @@ func LacksLog(r *status.Report) bool {
 		return *code != -int64(syscall.EIO)
 	}
 	return r.Wanted.Fetch && !r.Active.Fetch && r.Orphan
+}
+
+// SkipsLog reports whether the invalidation of host compares only the blocks of the log that it has not replayed. Unless
+// the administrator has asked for that, a deleted log must be the evident reason for the command. Any other replica can
+// be invalidated because a program has written to its disk, above all a detached one.
+func SkipsLog(t status.Tree, r symlinktree.Resource, host string, now *status.Report, asked bool) bool {
+	waitsForSync := now.Active.Attach && pool.Outdated(t, r, host)
+	return (asked || waitsForSync) && now.Disk.Error == 0 && absence.CanSkipLog(t, r, host)
 }
 
 // CheckNewLog refuses an invalidation after which replay would stop at the same damage again: the new copy begins in the log of the

@@ -41,6 +41,39 @@ func TestPlanResync(t *testing.T) {
 	}
 }
 
+// TestSkipsLog: a plain invalidate finds foreign writes on each replica that is detached, or could still replay.
+func TestSkipsLog(t *testing.T) {
+	farBehind := rulestest.ThreeMembers.With(rulestest.StandsAt("a", 1, "a", 64<<20, "")...)
+	farBehind = farBehind.With(rulestest.StandsAt("a", 2, "a", 0, farBehind["resource-r/version-000000001-a"])...)
+	farBehind["actual-a/buildtag"] = "new"
+	farBehind["actual-a/capability"] = `{"level":6,"tag":"new"}`
+	shorter := farBehind.With("actual-a/trailing", `{"changed":{"c":4096}}`)
+	givenUp := farBehind.With("defaults/overdue-c", `{"given_up":true,"log":1,"for_space":true}`)
+	outdated := farBehind.With("defaults/overdue-c", `{"given_up":true,"log":1,"for_space":true,"outdated":true}`)
+	attached := status.Report{Active: status.ActivityReport{Attach: true}}
+	failing := status.Report{Active: attached.Active, Disk: status.DiskReport{Error: -5}}
+	for _, c := range []struct {
+		name         string
+		tree         memtree.Tree
+		now          status.Report
+		plain, asked bool
+	}{
+		{"its changes are not measured", farBehind, attached, false, false},
+		{"a sync is shorter", shorter, attached, false, true},
+		{"... and it is detached", shorter, status.Report{}, false, true},
+		{"it is given up", givenUp, attached, false, true},
+		{"its logs are deleted", outdated, attached, true, true},
+		{"... and it is detached", outdated, status.Report{}, false, true},
+		{"... and its disk fails", outdated, failing, false, false},
+	} {
+		for asked, want := range map[bool]bool{false: c.plain, true: c.asked} {
+			if got := SkipsLog(c.tree, "r", "c", &c.now, asked); got != want {
+				t.Errorf("%s, --skip-log=%v: skips the log: %v, want %v", c.name, asked, got, want)
+			}
+		}
+	}
+}
+
 // TestLacksLog: a member lacks a log only if it is known to wait for one that no source has.
 func TestLacksLog(t *testing.T) {
 	code := func(n int64) *int64 { return &n }
