@@ -139,7 +139,7 @@ func (d *decision) changesSource(peer string) bool {
 	if running == peer {
 		return false
 	}
-	return !d.Peers.Alive[running] || d.morePreferred(peer) || siteplan.ChangesSource(d.Decision, peer)
+	return !d.reachable(running) || d.morePreferred(peer) || siteplan.ChangesSource(d.Decision, peer)
 }
 
 // source chooses the peer from which a log is copied. The first preferred peer that has at least as much as this node
@@ -167,8 +167,17 @@ func (d *decision) holds(m string, log logfile.Name) (int64, bool) {
 	return takeover.Holds(d.Tree, d.Res, d.History, m, log)
 }
 
+// reachable reports whether a peer answers requests for logs.
+func (d *decision) reachable(peer string) bool {
+	if d.Peers.Alive[peer] {
+		return true
+	}
+	failover := d.Parts.Failover
+	return failover != nil && failover.Choice != nil && failover.Choice.OffersLog(peer)
+}
+
 func (d *decision) usable(p string, log logfile.Name, distrusted bool) bool {
-	available := p != d.Facts.Node && d.Peers.Alive[p] && !d.Facts.Avoid[p]
+	available := p != d.Facts.Node && d.reachable(p) && !d.Facts.Avoid[p]
 	return available && d.Facts.Distrust[p] == distrusted && d.History.SameBefore(p, log) &&
 		trust.MaySupply(d.Tree, d.Res, p)
 }

@@ -29,7 +29,7 @@ type Return struct {
 	Restarts    bool             // only its marsd stops, or reloads
 	Unsent      bool             // it has stopped in order, before it knew that each standby had its flushed writes
 	End         logfile.Position // of its log, with Unsent; zero: unknown
-	Stopped     time.Duration    // since that stop
+	Stopped     time.Duration    // since the last beacon of that stop
 	Reconnected bool             // it has just got a new connection to a voter
 }
 
@@ -51,6 +51,13 @@ func (f *Facts) sendsLog() bool {
 		standby := slices.Contains(f.Record.Standbys, m.Standby)
 		return lacks && (standby || (anyMember && m.Silence < f.Record.Limits.After))
 	})
+}
+
+// OffersLog reports whether another member stops, and still sends the rest of its log. Only its beacons tell that, because
+// its heartbeats have ended.
+func (f *Facts) OffersLog(node string) bool {
+	m, _ := f.member(node)
+	return m.Unsent && m.Stopped < f.Record.Limits.After
 }
 
 // AwaitsReboot reports whether a takeover by this member could lose flushed writes of a holder that has stopped in order,
