@@ -117,7 +117,7 @@ func TestOnlyProofErasesAStore(t *testing.T) {
 		message *pb.Message
 		erases  bool
 	}{
-		"a panic of Raft":   {&pb.Message{Type: pb.MsgVote.Enum(), Index: new(far), LogTerm: new(far)}, false}, // a vote needs a term
+		"a panic of Raft":   {&pb.Message{Type: pb.MsgHeartbeat.Enum(), Commit: new(far)}, false}, // no proof without a term
 		"forgotten entries": {&pb.Message{Type: pb.MsgHeartbeat.Enum(), Term: new(far), Commit: new(far)}, true},
 	} {
 		inWorld(t, 1, 3, nil, func(w *world) {
