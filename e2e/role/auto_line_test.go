@@ -3,6 +3,7 @@ package role
 import (
 	"context"
 	"regexp"
+	"strconv"
 	"strings"
 	"sync"
 	"testing"
@@ -22,6 +23,7 @@ func TestAutoPostgreSQLOnALongLine(t *testing.T) {
 	// The line is thin, so that a small load exceeds it for longer than the primary would wait for a silent standby.
 	shape := packetline.Shape{RoundTrip: packetline.Distant, Rate: 2 * packetline.Mbit, Queue: 300 * time.Millisecond, Loss: 0.001}
 	const minBurst = 14 * time.Second
+	const commitsPerRound = 100
 	sites := []packetline.Site{packetline.East, packetline.West, packetline.North}
 
 	c, db := postgres.NewCluster(t, 3, "r0", "r0.wal", rig.AtSites(sites...))
@@ -39,11 +41,14 @@ func TestAutoPostgreSQLOnALongLine(t *testing.T) {
 	db.StartLoad()
 
 	lap := rig.Stopwatch(t)
+	round := 0
 	for end := time.Now().Add(max(time.Minute, testutil.SoakTime(t))); time.Now().Before(end); {
+		round++
+		db.Commit(commitsPerRound)
+		lap("pgbench has had the line alone")
 		c.Packets.Reset()
-		rewriteNoise(db)
+		rewriteNoise(db, round)
 		sent := c.Packets.Carried(sites[0], sites[1]).Bytes
-		db.Commit(10)
 		if now := recordOf(a, "r0"); now.Version != p.record.Version {
 			t.Fatalf("the role record has changed from %+v to %+v: %+v", p.record, now, statusOf(a))
 		}
@@ -53,6 +58,7 @@ func TestAutoPostgreSQLOnALongLine(t *testing.T) {
 		lap("a checkpoint has crossed the line")
 	}
 
+	// The primary dies right after a burst. If FLUSH had not waited, the line would still be busy with that.
 	db.WantNoTrouble()
 	committed := db.Commit(1)
 	a.Kill()
@@ -63,9 +69,12 @@ func TestAutoPostgreSQLOnALongLine(t *testing.T) {
 	endStalls()
 	b.Adm("attach-fuse", "r0")
 	if found, damage := db.RecoverOn(b); damage != "" || found < committed {
-		t.Errorf("%d transactions, want at least %d; %s", found, committed, damage)
+		t.Fatalf("%d transactions, want at least %d; %s", found, committed, damage)
 	}
-	t.Logf("%d transactions", committed)
+	if found := db.Query("select distinct round from noise"); found != strconv.Itoa(round) {
+		t.Errorf("the table is that of round %q, want %d", found, round)
+	}
+	t.Logf("%d transactions and %d bursts", committed, round)
 }
 
 // exampleSpans returns the options of set-auto-failover that the shipped cluster.yaml stands for.
@@ -82,9 +91,10 @@ func exampleSpans(t *testing.T) (options []string) {
 }
 
 // rewriteNoise replaces a table of 4 MiB that cannot be compressed, and waits for a checkpoint.
-func rewriteNoise(db *postgres.TwoDisks) {
+func rewriteNoise(db *postgres.TwoDisks, round int) {
 	row := "array[" + strings.Repeat("gen_random_uuid(), ", 63) + "gen_random_uuid()]"
-	db.Query("drop table if exists noise; create table noise as select " + row + " as data from generate_series(1, 4096)")
+	columns := strconv.Itoa(round) + " as round, " + row + " as data"
+	db.Query("drop table if exists noise; create table noise as select " + columns + " from generate_series(1, 4096)")
 	db.Query("checkpoint")
 }
 
