@@ -119,6 +119,15 @@ func handoverSplit(t status.Tree, r symlinktree.Resource, old, host string) stat
 	return splitWithout(t, r, func(m string) bool { return m != old && m != host && SilentBeside(t, m, host) })
 }
 
+// CheckNotOutdated refuses a handover to a member that cannot get the logs of the primary any more.
+func CheckNotOutdated(t status.Tree, r symlinktree.Resource, host string) error {
+	if !pool.Outdated(t, r, host) {
+		return nil
+	}
+	return refusal.WouldLoseData.New(fmt.Sprintf("on %s: marsadm invalidate %s; then again when its sync has ended", host, r),
+		"the copy on %s was given up, and the logs that it needs are deleted", host)
+}
+
 // CheckPositions returns nothing if a handover from old to host loses no write: both are at the same position of the same history.
 // missing is what the wait still needs; err is a reason that does not go away by waiting.
 func CheckPositions(t status.Tree, r symlinktree.Resource, old, host string) (missing string, err error) {
@@ -135,9 +144,8 @@ func CheckPositions(t status.Tree, r symlinktree.Resource, old, host string) (mi
 			"to go on with the old version: marsadm pause-fetch %s; marsadm primary --force %s", w, r, r, r),
 			"the disk of %s is older than what %s has written without a log (emergency mode)", host, w)
 	}
-	if pool.Outdated(t, r, host) {
-		return "", refusal.WouldLoseData.New(fmt.Sprintf("on %s: marsadm invalidate %s; then again when its sync has ended", host, r),
-			"the copy on %s was given up, and the logs that it needs are deleted", host)
+	if err := CheckNotOutdated(t, r, host); err != nil {
+		return "", err
 	}
 	members := ReplayMembers(t, r)
 	if len(members) < 2 || old == host {

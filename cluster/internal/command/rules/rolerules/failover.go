@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"syscall"
 	"time"
 
 	"mars/cluster/history"
@@ -11,6 +12,7 @@ import (
 	"mars/cluster/internal/command/rules"
 	"mars/cluster/internal/command/rules/volumerules"
 	"mars/cluster/internal/model/growth"
+	"mars/cluster/internal/model/pool"
 	"mars/cluster/internal/model/refusal"
 	"mars/cluster/internal/model/takeover"
 	"mars/cluster/status"
@@ -143,7 +145,8 @@ func checkMayTakeOver(c *status.Context, in FailoverInput, reach Reach) error {
 			return stillPrimary(r, m)
 		}
 	}
-	if err := checkTakeover(afterSyncEnd(t, r, host, in.Silent), r, host); err != nil {
+	ready := withoutStopAtDeletedLog(afterSyncEnd(t, r, host, in.Silent), r, host)
+	if err := checkTakeover(ready, r, host); err != nil {
 		return err
 	}
 	if refused := checkClaim(t, r, host, reach.End); refused != nil && !in.Force {
@@ -319,6 +322,16 @@ func afterSyncEnd(t status.Tree, r symlinktree.Resource, host string, silent []s
 		return t
 	}
 	return change.After(t, change.Delete(schema.SyncPos.Of(r, host).Path))
+}
+
+// withoutStopAtDeletedLog returns the tree without the error at which an outdated copy stops when it has replayed all of
+// its logs. That does not prevent a takeover, which counts the deleted logs as lost.
+func withoutStopAtDeletedLog(t status.Tree, r symlinktree.Resource, host string) status.Tree {
+	stop := schema.ReplayCode.Of(r, host)
+	if stop.Get(t).Code != -int(syscall.ENOENT) || !pool.Outdated(t, r, host) {
+		return t
+	}
+	return change.After(t, change.Delete(stop.Path))
 }
 
 // beforeFork reports whether a branch leaves the history of writer between the position of host and end.

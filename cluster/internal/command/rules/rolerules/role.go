@@ -84,6 +84,9 @@ func checkNextPrimary(t status.Tree, in PrimaryInput) error {
 		return nil
 	}
 	if why := rules.ReplayError(t, r, h); why != "" {
+		if err := rules.CheckNotOutdated(t, r, h); err != nil {
+			return err
+		}
 		byHand := fmt.Sprintf("look at marsadm view %s; marsadm invalidate %s copies everything again", r, r)
 		return refusal.New(rules.SplitHint(t, r, byHand, h), "replay has stopped on %s with an error: %s", h, why)
 	}
