@@ -29,6 +29,8 @@ func TestEmergencyMessages(t *testing.T) {
 		{"about to end", primaryTree(nil), withSpace(level(0), func(f *Facts) { f.LogState, f.Current = planning.LogBypassed, log(13, "b") }), ReasonEmergency, []string{"about to end"}},
 		{"secondary, while it lasts", map[string]string{"replay-a": "log-000000015-a,0,0", "version-000000014-a": hole14, "actual-a/has-emergency": "1"}, nil, ReasonHole, []string{"is out of date", "when that is over, marsadm invalidate"}},
 		{"secondary, afterwards", map[string]string{"replay-a": "log-000000015-a,0,0", "version-000000014-a": hole14, "actual-a/has-emergency": "0"}, nil, ReasonHole, []string{"is out of date", "; marsadm invalidate"}},
+		{"secondary that lacks a deleted log before the gap", linksAfterGap("syncstatus-b", "4096", "version-000000001-a", version(1, "a", 200, ""),
+			"defaults/overdue-b", `{"given_up":true,"log":1,"outdated":true}`), nil, ReasonHole, []string{"is out of date", "; marsadm invalidate"}},
 		{"secondary that has discarded data", map[string]string{"replay-a": "log-000000015-a,0,0", "version-000000014-a": hole14, "version-000000001-a": version(1, "a", 60, "")}, nil, ReasonSplitBrain, []string{"decide for one side"}},
 	} {
 		t.Run(c.name, func(t *testing.T) {

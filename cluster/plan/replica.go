@@ -30,6 +30,7 @@ func (d *decision) follow() {
 		d.sync()
 	}
 	d.replay(d.ReplayOn || pastplan.FinishesRewind(d.Decision))
+	d.reportUnreachableGap()
 }
 
 // replay starts or stops replay of the current log, and continues in the next one.

@@ -6,6 +6,7 @@ import (
 
 	"mars/cluster/history"
 	"mars/cluster/internal/model/message"
+	"mars/cluster/internal/model/pool"
 	"mars/cluster/internal/planning"
 	"mars/cluster/internal/planning/autoplan"
 	"mars/cluster/space"
@@ -128,6 +129,22 @@ func (d *decision) reportGap() (found bool) {
 	if !found || syncsFromIt {
 		return found // its full sync starts over: see startOver
 	}
+	d.sayGap(h)
+	return true
+}
+
+// reportUnreachableGap reports a gap that replay will never reach, because logs before it are deleted.
+func (d *decision) reportUnreachableGap() {
+	if d.way.State != history.Follow || !pool.Outdated(d.Tree, d.Res, d.Facts.Node) {
+		return
+	}
+	if h := d.History.GapBehind(d.Facts.Node); h != "" {
+		d.sayGap(h)
+	}
+}
+
+// sayGap publishes that the host h has writes which no log can bring to this node.
+func (d *decision) sayGap(h string) {
 	next := fmt.Sprintf("marsadm invalidate %s copies everything again", d.Res)
 	if schema.HasEmergency.Of(d.Res, h).Get(d.Tree) {
 		next = "when that is over, " + next
@@ -135,5 +152,4 @@ func (d *decision) reportGap() (found bool) {
 	d.Say(ReasonHole,
 		"%s on %s is out of date since %s: %s has later writes that are in no log (because of emergency mode, "+
 			"or because the end of a damaged log was discarded); %s", d.Res, d.Facts.Node, d.Facts.Current, h, next)
-	return true
 }

@@ -51,6 +51,6 @@ func TestReleasedAbsence(t *testing.T) {
 		}
 		x.C.Adm("invalidate", "r0", "--skip-log") // it is still detached
 		x.AwaitReturn(x.A)
-		x.WantExactSync()
+		x.WantSyncOfRegions() // a rotation by version 0.5 ends the bitmap
 	})
 }

@@ -81,7 +81,10 @@ func TestFullLogSpace(t *testing.T) {
 	w.Start(a)
 	w.More(a, 100)
 	w.Replays(b)
-	w.Finish() // the deletion of further logs would lower the levels again
+	w.Finish()
+	a.Adm("log-rotate", "r0", "--force")
+	rig.Settle(a, b)
+	rig.OnlyOneLog(a) // a later deletion of logs would lower the levels again
 	c.Isolate(b)
 	rig.Alive(b, "0")
 	for level := 1; level <= 4; level++ {

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"mars/cluster/fullsync"
+	"mars/internal/format/granule"
 	"mars/symlinktree"
 )
 
@@ -49,7 +50,7 @@ func (x *Absence) Overwrite(primary *Node, total int, followers ...*Node) {
 	for range total / AbsenceHot {
 		x.rounds++
 		x.Change(primary, 0, AbsenceHot)
-		x.Change(primary, AbsenceHot+x.rounds*384<<10, 4096)
+		x.Change(primary, x.rareBlock(), 4096)
 		primary.Adm("log-rotate", "r0", "--force")
 		for _, n := range followers {
 			Settle(primary, n)
@@ -86,9 +87,24 @@ func (x *Absence) AwaitReturn(primary *Node) {
 // WantExactSync checks that the last sync of C has compared only the granules that Overwrite has changed.
 func (x *Absence) WantExactSync() {
 	x.C.T.Helper()
+	x.wantCompared(int64(AbsenceHot + x.rounds*64<<10))
+}
+
+// WantSyncOfRegions checks that the last sync of C has compared only the regions that Overwrite has changed.
+func (x *Absence) WantSyncOfRegions() {
+	x.C.T.Helper()
+	last := int64(x.rareBlock()) / granule.MinRegion
+	x.wantCompared((last + 1) * granule.MinRegion)
+}
+
+// rareBlock returns the offset of the block that only the latest round writes.
+func (x *Absence) rareBlock() int { return AbsenceHot + x.rounds*384<<10 }
+
+func (x *Absence) wantCompared(most int64) {
+	x.C.T.Helper()
 	same, different, _ := strings.Cut(x.C.Res("verifystatus-"+x.C.Name), ",")
 	compared := (symlinktree.LeadingInt(same) + symlinktree.LeadingInt(different)) * fullsync.VerifyUnit
-	if most := int64(AbsenceHot + x.rounds*64<<10); compared == 0 || compared > most {
+	if compared == 0 || compared > most {
 		x.C.T.Errorf("the sync has compared %d bytes, want some and at most %d", compared, most)
 	}
 }
