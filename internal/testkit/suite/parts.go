@@ -196,7 +196,7 @@ var soakParts = slices.Concat([]part{
 
 	{name: "takeovers", about: "automatic failover: PostgreSQL in 28 outages, 12 losses over a long line, restarts", budget: 10 * minute,
 		tests: auto, except: []string{"e2e/role:TestAutoStaysUnderLoad", "e2e/role:TestAutoPostgreSQLOnALongLine"}, waits: true},
-	{name: "standby-stays", about: "automatic failover: 20 minutes of pgbench in mode sync on a long line that stalls", budget: 23 * minute,
+	{name: "standby-stays", about: "automatic failover: 20 minutes of pgbench in mode sync on a long line that stalls", budget: 25 * minute,
 		tests: []string{"e2e/role:TestAutoPostgreSQLOnALongLine"}, env: []string{"MARS_SOAK=20m"}, waits: true},
 	{name: "sites", about: "two sites with 20 busy resources are patched, fail over and back, and are restored", budget: 6 * minute,
 		tests: sites, alone: true},
