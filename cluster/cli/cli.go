@@ -46,8 +46,8 @@ func Manual() (page, reference, differences string) {
 // CompletionScript returns the completion of marsadm for bash, zsh or fish.
 func CompletionScript(shell string) (string, error) { return adm.CompletionScript(shell) }
 
-// Maintain carries out the orders for the pools of a running node, and runs cron at an interval (0: never), until ctx
-// ends. pools and aliveWindow are the settings of marsd.
+// Maintain carries out the orders for the pools of a running node, removes the links of deleted logs, and runs cron at an
+// interval (0: never), until ctx ends. pools and aliveWindow are the settings of marsd.
 func Maintain(ctx context.Context, tree *symlinktree.Tree, pools string, cron, aliveWindow time.Duration, log *slog.Logger) {
 	specs, err := poolspec.Append(nil, pools)
 	if err != nil {
@@ -56,14 +56,30 @@ func Maintain(ctx context.Context, tree *symlinktree.Tree, pools string, cron, a
 	var running sync.WaitGroup
 	defer running.Wait()
 	running.Go(func() { agent.Run(ctx, tree, control.Env{}, specs, log) })
+	window := 2 * aliveWindow // the defaults of marsadm and marsd have this ratio
+	running.Go(func() { pruneLinks(ctx, tree, window, log) })
 	for cron > 0 && wait.Sleep(ctx, cron) == nil {
 		session, err := control.InDaemon("cron", tree, control.Env{}, log).Reopen()
 		if err == nil {
-			session.Window = 2 * aliveWindow // the defaults of marsadm and marsd have this ratio
+			session.Window = window
 			err = replicaops.Cron(ctx, session, nil, 0)
 		}
 		if err != nil && ctx.Err() == nil {
 			log.Warn("cron has failed; old logs and links stay until its next run", "err", err)
+		}
+	}
+}
+
+// pruneInterval is the time between two searches for the links of deleted logs.
+const pruneInterval = 30 * time.Second
+
+// pruneLinks keeps the links of the logs that marsd deletes from filling the file system, until ctx ends.
+func pruneLinks(ctx context.Context, tree *symlinktree.Tree, window time.Duration, log *slog.Logger) {
+	for wait.Sleep(ctx, pruneInterval) == nil {
+		session := control.InDaemon("cron", tree, control.Env{}, log)
+		session.Window = window
+		if err := replicaops.PruneLinks(session); err != nil && ctx.Err() == nil {
+			log.Warn("cannot remove the links of deleted logs; marsd tries again", "err", err)
 		}
 	}
 }

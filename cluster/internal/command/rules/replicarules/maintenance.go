@@ -110,6 +110,14 @@ func PlanLogDelete(t status.Tree, in DeleteInput) (batch []change.Op, why string
 	return append(batch, planVersionDelete(t, in, limit)...), why
 }
 
+// PlanLeftoverLinks is the part of PlanLogDelete that deletes the links of logs which are gone already.
+func PlanLeftoverLinks(t status.Tree, in DeleteInput) []change.Op {
+	if len(in.Logs) == 0 {
+		return nil
+	}
+	return planVersionDelete(t, in, in.Logs[0].Name.Seq)
+}
+
 // planVersionDelete deletes version links and lineage links of all hosts with numbers below limit-1. The links of one more number are kept than of logs,
 // because a history is read back beyond its first log. Links that show how the members relate are kept, too. Links of one number are
 // deleted together, when all of them are old.

@@ -1,0 +1,36 @@
+package replicaops
+
+import (
+	"errors"
+
+	"mars/cluster/internal/command/control"
+	"mars/cluster/internal/command/rules/replicarules"
+	"mars/cluster/internal/model/refusal"
+	"mars/cluster/status"
+)
+
+// manyLinks is the number of links and tombstones in the directory of a resource from which they cannot wait for cron.
+const manyLinks = 256
+
+// PruneLinks does the part of Cron that removes the links of deleted logs and old tombstones, for the resources that have
+// many of them. It neither rotates nor deletes a log.
+func PruneLinks(s *control.Session) error {
+	var errs []error
+	for _, res := range status.ResourcesOf(s.Tree, s.Host) {
+		if err := pruneLinks(s.For(res)); err != nil {
+			errs = append(errs, refusal.Named(err, s.Command, res, s.Host))
+		}
+	}
+	return errors.Join(errs...)
+}
+
+func pruneLinks(s *control.Session) error {
+	if len(s.Tree.Snapshot().Dir(s.Res.Dir())) < manyLinks {
+		return nil
+	}
+	if err := linkPurge(s); err != nil {
+		return err
+	}
+	in := replicarules.DeleteInput{Res: s.Res, Logs: s.Logs().List(string(s.Res)), Settled: s.StampBefore(2 * s.Window)}
+	return s.Apply(replicarules.PlanLeftoverLinks(s.Tree.Snapshot(), in))
+}
