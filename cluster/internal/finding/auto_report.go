@@ -49,7 +49,7 @@ func AutoFailover(v *View, members []string) *FailoverReport {
 	r.After = limits.After.Seconds()
 	r.MaxLoss = limits.MaxLoss.Seconds()
 	prospect := auto.QuorumOf(v.Tree, v.Silent).Without(v.Tree, r.Holder)
-	r.VotersDelay = prospect.Delay.Seconds()
+	r.VotersDelay = (prospect.Delay + auto.PromotionDelay(v.Tree, r.Standbys)).Seconds()
 	r.Obstacle = r.obstacle(v, set, members, prospect)
 	r.Ready = r.Obstacle == ""
 	return r

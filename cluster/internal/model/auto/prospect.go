@@ -15,6 +15,18 @@ import (
 // store its claim.
 const syncsPerTakeover = 4
 
+// syncsPerPromotion is about the number of syncs in which the successor then stores its links, and begins its log.
+const syncsPerPromotion = 20
+
+// PromotionDelay returns how long the slowest standby would wait for its disk after its claim. Only voters measure that.
+func PromotionDelay(t schema.Getter, standbys []string) time.Duration {
+	var slowest time.Duration
+	for _, node := range standbys {
+		slowest = max(slowest, VoterOf(t, node).Sync)
+	}
+	return syncsPerPromotion * slowest
+}
+
 // Prospect tells whether the voters could decide on a takeover.
 type Prospect struct {
 	Obstacle string        // "": they could
