@@ -62,6 +62,9 @@ type Replica struct {
 	NeedsAlone bool // it is about to change the content in a way that no standby may continue
 	DiskFails  bool // it is designated, and its disk has failed
 	Remembers  bool // its next marsd will know that the resource has a role record
+
+	// RestingEnd is the end of all its writes, while a failed disk keeps it from logging; zero: that end is not certain.
+	RestingEnd logfile.Position
 }
 
 // Member is what this node knows of another member.

@@ -30,6 +30,10 @@ func chooseStandbys(f *Facts) (p Plan) {
 			continue
 		}
 		chosen++
+		if f.hasWholeLog(m) {
+			standbys = append(standbys, m.Standby)
+			continue
+		}
 		if !f.enrolled(m) {
 			p.Candidates = append(p.Candidates, m.Standby)
 		}
@@ -74,6 +78,13 @@ func (f *Facts) rankedMembers() []Member {
 }
 
 func (f *Facts) enrolled(m Member) bool { return slices.Contains(f.Record.Standbys, m.Standby) }
+
+// hasWholeLog reports whether a member has all writes of a holder that cannot serve. Its takeover loses nothing, so it need
+// not be a candidate first. That replaces a standby which the holder has dropped for a missing voter before its restart.
+func (f *Facts) hasWholeLog(m Member) bool {
+	needsSuccessor := f.Failed && f.Record.Limits.Sync == 0
+	return needsSuccessor && f.Remembers && !f.RestingEnd.Log.IsZero() && m.Has == f.RestingEnd
+}
 
 // awaited reports whether the holder waits for a member, or for an earlier instance of it.
 func (f *Facts) awaited(m Member) bool {
@@ -140,7 +151,7 @@ func (f *Facts) exclusion(m Member) string {
 		return isSilent
 	case !enrolled && !m.Reported:
 		return "it has not reported its state"
-	case !enrolled && !f.Logging:
+	case !enrolled && !f.Logging && !f.hasWholeLog(m):
 		return "the primary does not serve"
 	case f.waitsInVain():
 		return "without the primary the voters have no majority"

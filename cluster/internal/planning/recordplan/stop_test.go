@@ -23,6 +23,8 @@ var stopChanges = map[string]func(*Facts){
 	"peer-reconnected": func(f *Facts) { f.Members[0].Reconnected = true },
 	"peer-lags-20s":    func(f *Facts) { f.Members[0].Lag = 20 * time.Second },
 	"synced-late":      func(f *Facts) { f.Members[0].WriteLag = 10 * time.Second },
+	"rests-here":       func(f *Facts) { f.RestingEnd = at("a", 100) },
+	"rests-later":      func(f *Facts) { f.RestingEnd = at("a", 200) },
 	"old-answer":       func(f *Facts) { f.Calls.AnswerAge = time.Minute },
 }
 
@@ -85,6 +87,23 @@ func TestHolderAsksBeforeAChange(t *testing.T) {
 	} {
 		if p := decideIn("a", "old-answer "+situation); p.Asks != want || (p.Next == nil) != want {
 			t.Errorf("%s: the plan is %+v, want a question first: %t", situation, p, want)
+		}
+	}
+}
+
+func TestHolderWithoutDiskEnrolsOnlyWithoutLoss(t *testing.T) {
+	for situation, want := range map[string]bool{
+		"failed rests-here":            true,
+		"failed rests-later":           false,
+		"failed":                       false,
+		"rests-here":                   false,
+		"failed rests-here peer-unfit": false,
+		"failed rests-here bypasses":   false,
+		"failed rests-here forgets":    false,
+	} {
+		p := decideIn("a", "set-async applied two-members no-standbys witness-off demoted disk-fails "+situation)
+		if got := p.Next != nil; got != want {
+			t.Errorf("%s: the member is enrolled: %t, want %t", situation, got, want)
 		}
 	}
 }

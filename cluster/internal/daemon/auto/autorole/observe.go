@@ -87,6 +87,9 @@ func (p *Part) observe(s *symlinktree.Snapshot, f *planning.Facts, step planning
 	p.observeTrouble(&o, s, f, st)
 	o.closing = p.observeClosing(s, f, o.at)
 	o.DiskFails = o.trouble.cause == schema.CauseDisk
+	if o.DiskFails {
+		o.RestingEnd = p.restingEnd(s, f)
+	}
 	o.members = p.otherMembers(s)
 	return o
 }
