@@ -1,6 +1,8 @@
 package finding
 
 import (
+	"slices"
+
 	"mars/cluster/internal/model/absence"
 	"mars/cluster/internal/model/buildtag"
 	"mars/cluster/internal/model/message"
@@ -71,6 +73,9 @@ func findGivenUp(x *Finder, member string) (found bool) {
 		x.Add("copy-sync-refused", schema.Resyncing.Of(r, member).Path, "member", member)
 	case x.Faulty(member): // a fault has its own condition
 	case pool.Outdated(t, r, member):
+		if member == x.Host && !schema.Abandoned(t, r, member) { // for a replaced copy, scripts expect both conditions
+			x.Findings = slices.DeleteFunc(x.Findings, func(f Finding) bool { return f.Name == "log-missing" }) // an effect
+		}
 		x.Add("copy-outdated", schema.Overdue.Of(r, member).Path, "member", member)
 	default:
 		addGivenUp(x, member)
