@@ -40,7 +40,7 @@ func IsPreliminary(plan []Action) bool {
 	if len(plan) != 1 {
 		return false
 	}
-	_, ok := plan[0].(PreliminaryAction)
+	_, ok := plan[0].(interface{ preliminary() })
 	return ok
 }
 
