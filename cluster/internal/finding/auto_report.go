@@ -48,7 +48,7 @@ func AutoFailover(v *View, members []string) *FailoverReport {
 	r.NoStandbyShare = noStandbyShare(v, record)
 	r.After = limits.After.Seconds()
 	r.MaxLoss = limits.MaxLoss.Seconds()
-	prospect := auto.QuorumOf(v.Tree, v.Silent).Without(v.Tree, r.Holder)
+	prospect := r.prospect(v)
 	r.VotersDelay = (prospect.Delay + auto.PromotionDelay(v.Tree, r.Standbys)).Seconds()
 	r.Obstacle = r.obstacle(v, set, members, prospect)
 	r.Ready = r.Obstacle == ""
@@ -61,6 +61,8 @@ func (r *FailoverReport) addMembers(v *View, record schema.RoleRecord, members [
 		case m == r.Holder:
 		case v.Silent(m):
 			r.Excluded[m] = "it does not answer"
+		case why == auto.NoMajority:
+			r.Excluded[m] = cmp.Or(r.prospect(v).Obstacle, why) // it names the voters
 		case why != "":
 			r.Excluded[m] = why
 		case schema.FailoverState.Of(v.Res, m).Get(v.Tree).NoQuorum:
@@ -69,6 +71,11 @@ func (r *FailoverReport) addMembers(v *View, record schema.RoleRecord, members [
 			r.Standbys = append(r.Standbys, m)
 		}
 	}
+}
+
+// prospect tells whether the voters could decide without the holder.
+func (r *FailoverReport) prospect(v *View) auto.Prospect {
+	return auto.QuorumOf(v.Tree, v.Silent).Without(v.Tree, r.Holder)
 }
 
 // obstacle returns why no standby would take over; "" if one would.

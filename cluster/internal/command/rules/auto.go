@@ -87,7 +87,8 @@ func checkDropAfter(set schema.FailoverSettings) error {
 	if set.DropAfter == 0 || inRange {
 		return nil
 	}
-	return refusal.Usage("--drop-after is %s, but must be from %s to two thirds of --after, which is %s", set.DropAfter, auto.MinDropAfter, after)
+	return refusal.Usage("--drop-after is %s, but must be from %s to %s, which is two thirds of --after",
+		set.DropAfter, auto.MinDropAfter, auto.MaxDropAfter(after).Truncate(time.Millisecond))
 }
 
 // CheckFailoverMembers refuses to give a resource a role record that one of its members would not obey.

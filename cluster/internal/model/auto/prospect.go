@@ -27,6 +27,9 @@ func PromotionDelay(t schema.Getter, standbys []string) time.Duration {
 	return syncsPerPromotion * slowest
 }
 
+// NoMajority is why the holder keeps no standby while voters are missing.
+const NoMajority = "without the primary the voters have no majority"
+
 // Prospect tells whether the voters could decide on a takeover.
 type Prospect struct {
 	Obstacle string        // "": they could

@@ -154,7 +154,7 @@ func (f *Facts) exclusion(m Member) string {
 	case !enrolled && !f.Logging && !f.hasWholeLog(m):
 		return "the primary does not serve"
 	case f.waitsInVain():
-		return "without the primary the voters have no majority"
+		return auto.NoMajority
 	case behind != "":
 		return behind
 	case !enrolled && m.HeldOff:
