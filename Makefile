@@ -25,7 +25,7 @@ DOCDIR   = $(DESTDIR)$(PREFIX)/share/doc/mars
 # The manual, and the sources to which it links. They keep their paths, so that the links work.
 MANUAL   = README.md CHANGELOG.md CONTRIBUTING.md docs/*.md docs/*/*.md docs/*.png \
            $(shell find cluster/internal -name DESIGN.md) \
-           internal/format/snapshot/DESIGN.md cluster/admin/doc.go cluster/admin/example_test.go \
+           cluster/status/DESIGN.md internal/format/snapshot/DESIGN.md cluster/admin/doc.go cluster/admin/example_test.go \
            cluster/internal/cli/adm/differences.md
 
 install-doc: ## the manual and its examples

@@ -15,7 +15,7 @@ var (
 	optAfter = spanOption(0, time.Second, option{name: "after", value: "SECONDS", strict: true, complete: offer("5s", "30s"),
 		help: "silence of the primary before a takeover (5)"})
 	optDropAfter = spanOption(0, time.Second, option{name: "drop-after", value: "SECONDS", strict: true, complete: offer("2s", "15s"),
-		help: "silence of a standby, or its standstill in mode sync, before it is dropped (0: two fifths of --after)"})
+		help: "silence, or standstill in mode sync, that drops a standby (0: two fifths of --after)"})
 	optStandbys = textOption(option{name: "to", value: "HOST,...", nonEmpty: true, strict: true, complete: hostNames,
 		help: "the members that may take over (all)"})
 	optMinCopies = newOption(0, input.Count, option{name: "min-copies", value: "N", strict: true, complete: offer("1", "2"),
