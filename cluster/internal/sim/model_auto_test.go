@@ -12,6 +12,7 @@ import (
 	"mars/cluster/internal/daemon/serve/guard"
 	"mars/cluster/internal/model/auto"
 	"mars/cluster/status"
+	"mars/device"
 	"mars/internal/format/schema"
 	"mars/symlinktree"
 )
@@ -224,10 +225,19 @@ func (m *model) checkFence() {
 	for _, n := range m.w.nodes {
 		if m.hasSuccessor(n) && m.device(n).admits() {
 			m.w.violation("P27-fence", "%s admits requests, and %s has become primary", n.name, m.latest.name)
-		} else if m.auto.armed && n != m.latest && m.device(n) == nil {
+		} else if m.auto.armed && n != m.latest && !m.staysPrimary(n) {
 			delete(m.heads, n) // only force can continue its branch
 		}
 	}
+}
+
+// staysPrimary reports whether a node has its device, or still logs in the moment between two devices; see inheritFence.
+func (m *model) staysPrimary(n *node) bool {
+	if m.device(n) != nil {
+		return true
+	}
+	old := m.machines[n].succeeded
+	return old != nil && old.inc == n.life() && old.eng != nil && old.eng.Status().Mode == device.Logging
 }
 
 // hasSuccessor reports whether a node is still primary, although it has lost the role record. That record is void
