@@ -170,8 +170,12 @@ func TestWorkOfScrape(t *testing.T) {
 	}
 	// If the disk of this machine is nearly full, each overview lists all logs for its advice.
 	full := slices.ContainsFunc(o.Findings, func(f status.Finding) bool { return strings.HasPrefix(f.Name, "space-") })
-	if got := testing.AllocsPerRun(5, func() { r.Overview() }); got > 5*n && !full {
-		t.Errorf("a second report of %d idle resources takes %.0f allocations, want at most 5 for each", n, got)
+	single := Reporter{Tree: bigTree(t, 1), Node: "hosta"}
+	forOne := testing.AllocsPerRun(5, func() { single.Overview() })
+	forAll := testing.AllocsPerRun(5, func() { r.Overview() })
+	if forAll-forOne > 3*n && !full {
+		t.Errorf("a second report takes %.0f allocations for one idle resource and %.0f for %d, want at most 3 for each further one",
+			forOne, forAll, n)
 	}
 	if got := testing.AllocsPerRun(5, func() { scrape(t, s) }); got > 600*n {
 		t.Errorf("a scrape of %d resources takes %.0f allocations, want at most 600 for each", n, got)
