@@ -100,17 +100,15 @@ func replicateOnce(ctx context.Context, o options, bin string) (m replication, e
 		return m, err
 	}
 	filled := time.Since(begin)
-	log := filepath.Join(a.Root(), "resource-r0", "log-000000001-nodea")
-	copyLog := filepath.Join(b.Root(), "resource-r0", "log-000000001-nodea")
-	st, err := os.Stat(log)
+	logged, log, err := measureLogs(a)
 	if err != nil {
 		return m, err
 	}
-	had, err := os.Stat(copyLog)
+	had, _, err := measureLogs(b)
 	if err != nil {
 		return m, err
 	}
-	bytes := float64(st.Size() - had.Size())
+	bytes := float64(logged - had)
 	m.written = bytes / filled.Seconds() / 1e6
 
 	begin = time.Now()
@@ -118,7 +116,7 @@ func replicateOnce(ctx context.Context, o options, bin string) (m replication, e
 		return m, err
 	}
 	for {
-		if c, err := os.Stat(copyLog); err == nil && c.Size() >= st.Size() {
+		if fetched, _, err := measureLogs(b); err == nil && fetched >= logged {
 			break
 		}
 		if time.Since(begin) > 5*time.Minute || ctx.Err() != nil {
@@ -148,7 +146,28 @@ func replicateOnce(ctx context.Context, o options, bin string) (m replication, e
 	return m, nil
 }
 
-// fileCopy is the reference for replay: a sequential copy of the same bytes with one sync.
+// measureLogs returns the bytes in all logs of a node, and the path of the longest one.
+func measureLogs(n *marsNode) (bytes int64, longest string, err error) {
+	paths, err := filepath.Glob(filepath.Join(n.Root(), "resource-r0", "log-*-nodea"))
+	if err != nil {
+		return 0, "", err
+	}
+	var most int64
+	for _, path := range paths {
+		info, err := os.Stat(path)
+		if err != nil {
+			return 0, "", err
+		}
+		bytes += info.Size()
+		if info.Size() > most {
+			most = info.Size()
+			longest = path
+		}
+	}
+	return bytes, longest, nil
+}
+
+// fileCopy is the reference for replay: a sequential copy of a log with one sync.
 func fileCopy(from, to string) (mbs float64, err error) {
 	src, err := os.Open(from)
 	if err != nil {
@@ -158,7 +177,7 @@ func fileCopy(from, to string) (mbs float64, err error) {
 	return receive(src, to)
 }
 
-// tcpCopy is the reference for log shipping: the same bytes over a TCP connection.
+// tcpCopy is the reference for log shipping: a log over a TCP connection.
 func tcpCopy(from, to string) (mbs float64, err error) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
