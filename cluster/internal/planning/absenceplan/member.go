@@ -13,7 +13,7 @@ import (
 	"mars/logfile"
 )
 
-// slowLogs is by how many logs a slow member is behind the disk of this node, at least.
+// slowLogs is the lag, in logs, from which a member counts as slow. The reference is the disk of this node.
 const slowLogs = 2
 
 // member is another member, compared with this node.

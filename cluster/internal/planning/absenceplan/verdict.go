@@ -8,7 +8,7 @@ import (
 	"mars/internal/format/schema"
 )
 
-// judge gives members up, and follows those that a primary has given up for space. The verdicts on replaced copies
+// judge stops keeping logs for the crowding members, and reviews earlier such verdicts. The verdicts on replaced copies
 // belong to the agent of the pools.
 func (p *planner) judge(crowding []member) {
 	for _, m := range p.others {
@@ -34,7 +34,7 @@ func givenUp(m member) schema.OverdueCopy {
 	return schema.OverdueCopy{ForSpace: true, GivenUp: true, Log: m.seq}
 }
 
-// review returns the next verdict on a member that was given up. A verdict lapses when the member moves to another log,
+// review returns the next verdict on a member whose logs no node keeps. A verdict lapses when the member moves to another log,
 // but the link stays until the member is known to get all further logs.
 func (p *planner) review(m member, old schema.OverdueCopy) schema.OverdueCopy {
 	// A member that begins a sync looks for a log that still exists, so the later ones must not go meanwhile.

@@ -9,7 +9,7 @@ import (
 
 // The actions that end a kept state.
 type (
-	// Release gives up a state that is not needed any more.
+	// Release ends a kept state that the replica does not need any more.
 	Release struct {
 		planning.Preliminary
 		Snapshot bool // delete its content

@@ -83,7 +83,7 @@ func PlanOverdue(c *status.Context, heardHalfFor time.Duration, unchanged Unchan
 	return append(batch, planAcquittals(t, r, overdue)...)
 }
 
-// planAcquittals deletes the verdicts on all hosts but the overdue ones, and the members that are given up for space.
+// planAcquittals deletes the verdicts on hosts that are not overdue. It keeps those that a primary wrote for lack of space.
 func planAcquittals(t status.Tree, r symlinktree.Resource, overdue []string) (batch []change.Op) {
 	for _, host := range OverdueHosts(t, r) {
 		forSpace := schema.Overdue.Of(r, host).Get(t).ForSpace && schema.Disk.Of(r, host).Exists(t)

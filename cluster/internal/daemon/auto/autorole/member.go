@@ -14,9 +14,12 @@ import (
 
 // memberFacts returns what the beacons and reports tell about another member. Service.mu is held.
 func (p *Part) memberFacts(listed member, now time.Time) recordplan.Member {
-	g, r, node := p.service.group, p.record(), listed.node
+	g := p.service.group
+	r := p.record()
+	node := listed.node
 	watching := later(g.awake, p.since)
-	from, notes := g.peer(node), p.term.other(node)
+	from := g.peer(node)
+	notes := p.term.other(node)
 	report, reported := p.reportOf(node)
 	if report.Has != notes.has || report.Arriving != notes.arriving {
 		notes.arriving = report.Arriving

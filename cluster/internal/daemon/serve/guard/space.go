@@ -6,7 +6,7 @@ import (
 	"mars/logfile"
 )
 
-// Engine is an engine behind the guard. The methods that it adds to a Space do not block.
+// Engine is an engine whose requests the guard checks. The methods that it adds to a Space do not block.
 type Engine interface {
 	device.Space
 	// LogEnd returns a position that is not before any write whose Submit has returned.
