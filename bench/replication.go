@@ -148,7 +148,7 @@ func replicateOnce(ctx context.Context, o options, bin string) (m replication, e
 
 // measureLogs returns the bytes in all logs of a node, and the path of the longest one.
 func measureLogs(n *marsNode) (bytes int64, longest string, err error) {
-	paths, err := filepath.Glob(filepath.Join(n.Root(), "resource-r0", "log-*-nodea"))
+	paths, err := filepath.Glob(n.logs)
 	if err != nil {
 		return 0, "", err
 	}
