@@ -23,12 +23,15 @@ type twoSites struct {
 	random  *rand.ChaCha8
 }
 
-func newTwoSites(t *testing.T) *twoSites {
+func newTwoSites(t *testing.T, changes ...func(*Config)) *twoSites {
 	nodes := newTestNodes(t, "a", "b", "c")
 	s := &twoSites{t: t, a: nodes["a"], b: nodes["b"], c: nodes["c"], random: rand.NewChaCha8([32]byte{})}
 	for name, site := range map[string]string{"a": "east", "b": "west", "c": "west"} {
 		n := nodes[name]
 		n.cfg.RetryMax = time.Second
+		for _, change := range changes {
+			change(&n.cfg)
+		}
 		if err := os.WriteFile(n.disk, s.noise(size), 0o600); err != nil {
 			t.Fatal(err)
 		}
@@ -170,6 +173,26 @@ func TestSiteCopyOutlastsNeighbour(t *testing.T) {
 		s.expectEqual(s.c)
 		if starts := strings.Count(s.c.logs.String(), "full sync starts"); starts != 1 {
 			t.Errorf("the sync has started %d times", starts)
+		}
+	})
+}
+
+// The neighbour answers each request in time, but would need 32 s for the copy. The trial begins after 12 s.
+func TestSiteCopyLeavesSlowNeighbour(t *testing.T) {
+	testutil.Long(t)
+	fakeTime(t, func(t *testing.T) {
+		s := newTwoSites(t, func(c *Config) {
+			c.RetryMax = 2 * time.Second
+			c.SyncSizes.Chunk = 64 << 10
+		})
+		s.join(s.b)
+		s.b.put(schema.TrafficLimit.Of("b", "sync").To(size / 32 >> 10))
+		s.join(s.c)
+		if sent := s.b.node.peers.Sent().Content; sent == 0 || sent > size*3/4 {
+			t.Errorf("the slow neighbour has sent %d of %d bytes", sent, size)
+		}
+		if strings.Contains(s.c.logs.String(), "goes on without a member") {
+			t.Error("the slow neighbour counts as failed")
 		}
 	})
 }

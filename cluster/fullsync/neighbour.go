@@ -36,6 +36,7 @@ type siteSource struct {
 	suppliers []siteplan.Supplier
 	chosen    time.Time            // when suppliers was read
 	failed    map[string]time.Time // when a neighbour has failed last
+	pace      siteplan.Pace
 }
 
 // failurePause is for how long a neighbour is not asked after a failure, in multiples of the patience.
@@ -52,15 +53,42 @@ func newSiteSource(primary querySource) *siteSource {
 		patience:    local.StallRetries * cfg.RetryMax,
 		failed:      make(map[string]time.Time),
 	}
+	s.pace.Unit = s.patience / siteplan.Trial
 	rand.Read(s.key)
 	return s
 }
 
 // Ask implements syncquery.Source.
 func (s *siteSource) Ask(ctx context.Context, q syncquery.Query, dst []byte) ([]byte, logfile.Position, error) {
-	if q.Kind != syncquery.Read {
+	if q.Kind != syncquery.Read || len(s.usableSuppliers()) == 0 {
 		return s.querySource.Ask(ctx, q, dst)
 	}
+	s.beginRead()
+	answer, end, err := s.readBlocks(ctx, q, dst)
+	s.endRead(max(0, len(answer)-len(dst)))
+	return answer, end, err
+}
+
+func (s *siteSource) beginRead() {
+	s.choosing.Lock()
+	defer s.choosing.Unlock()
+	s.pace.Begin(time.Now())
+}
+
+func (s *siteSource) endRead(length int) {
+	s.choosing.Lock()
+	defer s.choosing.Unlock()
+	s.pace.End(time.Now(), int64(length))
+}
+
+func (s *siteSource) prefersPrimary() bool {
+	s.choosing.Lock()
+	defer s.choosing.Unlock()
+	return s.pace.PrefersPrimary(time.Now())
+}
+
+// readBlocks answers a query for content from a neighbour, or else from the primary.
+func (s *siteSource) readBlocks(ctx context.Context, q syncquery.Query, dst []byte) ([]byte, logfile.Position, error) {
 	from, found := s.awaitSupplier(ctx, q.Ranges)
 	if !found {
 		return s.querySource.Ask(ctx, q, dst)
@@ -86,12 +114,12 @@ func (s *siteSource) Ask(ctx context.Context, q syncquery.Query, dst []byte) ([]
 }
 
 // awaitSupplier returns a neighbour that has the ranges. It waits for one that is about to get them, unless they are
-// small: then this disk probably lacks much less than that one.
+// small: then this disk probably lacks much less than that one. It finds none while the pace prefers the primary.
 func (s *siteSource) awaitSupplier(ctx context.Context, ranges extent.Ranges) (from siteplan.Supplier, found bool) {
 	end := ranges[len(ranges)-1].End()
 	var leader siteplan.Supplier
 	var advanced time.Time
-	for {
+	for !s.prefersPrimary() {
 		list := s.usableSuppliers()
 		if len(list) > 0 && list[0].Synced >= end {
 			return list[0], true
@@ -110,6 +138,7 @@ func (s *siteSource) awaitSupplier(ctx context.Context, ranges extent.Ranges) (f
 			return from, false
 		}
 	}
+	return from, false
 }
 
 // usableSuppliers returns the choice of package siteplan, without the neighbours that have failed recently.
