@@ -3,6 +3,7 @@ package plan
 import (
 	"maps"
 	"testing"
+	"time"
 
 	"mars/cluster/internal/planning"
 	"mars/cluster/internal/planning/siteplan"
@@ -86,6 +87,39 @@ func TestRelay(t *testing.T) {
 		{"it stands still", relayed(), fetchesFrom("c", site{BeforeStandstill: endsAt(200, 100, 100)}), leaves},
 		{"it lags", relayed(), fetchesFrom("c", site{BeforeLag: endsAt(200, 0, 0), MayTry: true}), "try the primary; " + leaves},
 		{"it lags after a trial", relayed(), fetchesFrom("c", site{BeforeLag: endsAt(200, 0, 0)}), ""},
+	} {
+		t.Run(r.name, r.run)
+	}
+}
+
+func TestRelayWithAutoFailover(t *testing.T) {
+	type site = planning.SiteFacts
+	_, voters := schema.Voters.To(schema.VoterGroup{ID: 1, Nodes: []string{"a", "b", "c"}})
+	links := func(maxLoss time.Duration, to []string, more ...string) map[string]string {
+		_, settings := schema.AutoFailover.Of("r0").To(schema.FailoverSettings{Switch: schema.FailoverOn, MaxLoss: maxLoss, To: to})
+		common := []string{"../defaults/voters", voters, "defaults/auto-failover", settings, "actual-b/relay", "c"}
+		return atTwoSites(append(common, more...)...)
+	}
+	enrolled := func(limits schema.RoleLimits) []string {
+		_, record := schema.Role.Of("r0", "a").To(schema.RoleRecord{Holder: "a", Phase: schema.RoleHeld, Group: 1, Version: 1,
+			Standbys: []schema.Standby{{Node: "b"}}, Limits: limits})
+		return []string{"actual-a/role-record", record}
+	}
+	const wide, tight = 30 * time.Second, 29 * time.Second
+	onlyC := []string{"c"}
+	leaves := "use no relay; " + StopFetch{}.String()
+	viaC := fetchesFrom("c", site{})
+	viaSlowC := fetchesFrom("c", site{BeforeStandstill: endsAt(200, 0, 0), MayTry: true})
+	for _, r := range []row{
+		{"a wide bound", links(wide, nil, enrolled(schema.RoleLimits{MaxLoss: wide})...), viaC, ""},
+		{"a tight bound", links(tight, nil), viaC, leaves},
+		{"a tight bound is still in force", links(wide, nil, enrolled(schema.RoleLimits{MaxLoss: tight})...), viaC, leaves},
+		{"mode sync is still in force", links(wide, nil, enrolled(schema.RoleLimits{Sync: 1, After: time.Hour})...), viaC, leaves},
+		{"it cannot be a standby", links(tight, onlyC), viaC, ""},
+		{"it still is one", links(tight, onlyC, enrolled(schema.RoleLimits{MaxLoss: tight})...), viaC, leaves},
+		{"the standby keeps the line", links(tight, onlyC, "actual-b/relay", ""), fetchesFrom("a", site{}), "use relay c; " + StopFetch{}.String()},
+		{"a standby tries early", links(wide, nil), viaSlowC, "try the primary; " + leaves},
+		{"another member does not", links(wide, onlyC), viaSlowC, ""},
 	} {
 		t.Run(r.name, r.run)
 	}

@@ -3,7 +3,6 @@ package siteplan
 import (
 	"slices"
 
-	"mars/cluster/internal/model/auto"
 	"mars/cluster/internal/model/buildtag"
 	"mars/cluster/internal/model/message"
 	"mars/cluster/internal/model/pool"
@@ -61,7 +60,7 @@ func mayUseRelay(d *planning.Decision) bool {
 		return false
 	}
 	flushWaits := takeover.AwaitsReports(d.Tree, d.Res) && !confirmedBesidePrimary(d)
-	return !flushWaits && !auto.Enabled(d.Tree, d.Res)
+	return !flushWaits && !failoverForbidsRelay(d, d.Facts.Node)
 }
 
 // confirmedBesidePrimary reports whether the site of the primary has enough working members for the sync mode.
@@ -105,7 +104,7 @@ func yieldsTo(d *planning.Decision, m string) bool {
 	node := d.Facts.Node
 	choosesNoRelay := !buildtag.Has(d.Tree, m, buildtag.Level06) || len(schema.PreferredSources.Of(d.Res, m).Get(d.Tree)) > 0
 	unfit := isBehind(d, node, m) || !canFetch(d, node) || !isSound(d.Tree, d.Res, d.History, node, d.Primary)
-	if choosesNoRelay || unfit {
+	if choosesNoRelay || failoverForbidsRelay(d, m) || unfit {
 		return true
 	}
 	other := planning.ReadIntent(d.Tree, d.Res, m)
@@ -145,8 +144,12 @@ func standsStill(d *planning.Decision, m string) bool {
 	return site.BeforeStandstill[m] == site.Now[m] && position.Passed(site.BeforeStandstill[d.Primary], site.Now[m])
 }
 
+// lags reports whether a trial is due. A standby tries early, before the primary drops it.
 func lags(d *planning.Decision, m string) bool {
 	site := d.Parts.Site
+	if mayBeStandby(d, d.Facts.Node) && position.Passed(site.BeforeStandstill[d.Primary], site.Now[m]) {
+		return true
+	}
 	return position.Passed(site.BeforeLag[d.Primary], site.Now[m])
 }
 
