@@ -12,6 +12,7 @@ import (
 // ForecastConditions is the part of status.Conditions about the course of a backlog.
 var ForecastConditions = []Row{
 	{"backlog-grows", Info, "", "the backlog of {member} grows: {rates}", "{outcome}", "", ""},
+	{"backlog-remains", Info, "", "the backlog of {member} {course}: {rates}", "{outcome}", "", ""},
 }
 
 // ForecastReport tells what becomes of the backlog of a member at the present rates. All amounts are bytes of log, before
@@ -25,6 +26,9 @@ type ForecastReport struct {
 	LineRate   int64  `json:"line_rate_bytes_per_second"`
 	ReplayRate int64  `json:"replay_rate_bytes_per_second"`
 	Growth     int64  `json:"growth_bytes_per_second"` // negative while the member catches up
+
+	// LimitedBy is the command whose limit on the primary holds the logs back; empty if none does.
+	LimitedBy string `json:"limited_by,omitempty"`
 
 	CatchUp *float64 `json:"catch_up_seconds"`   // null: never
 	Full    *float64 `json:"space_full_seconds"` // of the primary; null unless the backlog grows
@@ -49,6 +53,8 @@ func Forecasts(v *View, members []string) (list []ForecastReport) {
 			WriteRate: rates.Written, LineRate: rates.Fetched, ReplayRate: rates.Replayed, Growth: rates.Growth()}
 		if rates.SlowReplay {
 			f.Bottleneck = BottleneckReplay
+		} else if rates.Fetched > 0 {
+			f.LimitedBy = limitingCommand(v, primary, m, members)
 		}
 		if f.Growth < 0 {
 			f.CatchUp = new(math.Ceil(float64(f.RestBytes) / float64(-f.Growth)))
@@ -76,6 +82,9 @@ func (f ForecastReport) rates() string {
 	if f.Bottleneck == BottleneckReplay {
 		text += fmt.Sprintf(", while %s replays %s/s", f.Host, wording.SizeText(f.ReplayRate))
 	}
+	if f.LimitedBy != "" {
+		text += fmt.Sprintf(", limited by %s on %s", f.LimitedBy, f.Primary)
+	}
 	return text
 }
 
@@ -89,13 +98,20 @@ func (f ForecastReport) outcome() string {
 	return f.Host + " will not catch up"
 }
 
-// FindForecasts notes the backlogs that grow. One that a switch holds back has a condition of its own.
+// FindForecasts notes the backlogs that grow, and on the primary also the others. One that a switch holds back has a
+// condition of its own.
 func FindForecasts(x *Finder, list []ForecastReport) {
 	for _, f := range list {
 		follows := x.Is(schema.Attach, f.Host) && x.Is(schema.Connect, f.Host) && x.Is(schema.AllowReplay, f.Host)
-		if f.Growth > 0 && follows {
-			x.Add("backlog-grows", schema.Backlog.Of(x.Res, f.Primary, f.Host).Path,
-				"member", f.Host, "rates", f.rates(), "outcome", "at these rates "+f.outcome())
+		if !follows {
+			continue
+		}
+		link := schema.Backlog.Of(x.Res, f.Primary, f.Host).Path
+		values := []string{"member", f.Host, "course", f.course(), "rates", f.rates(), "outcome", "at these rates " + f.outcome()}
+		if f.Growth > 0 {
+			x.Add("backlog-grows", link, values...)
+		} else if x.Host == f.Primary {
+			x.Add("backlog-remains", link, values...)
 		}
 	}
 }

@@ -38,10 +38,10 @@ func (w *world) checkGreen(when string) {
 }
 
 // green reports whether the screen shows a current disk and no problem. A wrong clock or an ended snapshot says
-// nothing about the replicas.
+// nothing about the replicas, and a backlog that does not grow is no warning.
 func (s screen) green() bool {
 	for _, r := range s.Reasons {
-		if !slices.Contains([]string{"primary-fine", "secondary-fine", "clock-off", "snapshot-ended"}, r.Condition) {
+		if !slices.Contains([]string{"primary-fine", "secondary-fine", "clock-off", "snapshot-ended", "backlog-remains"}, r.Condition) {
 			return false
 		}
 	}

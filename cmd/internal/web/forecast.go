@@ -38,6 +38,8 @@ func forecastTable(sum *status.Summary) *table {
 			line := plain(status.SizeText(f.LineRate) + "/s")
 			if f.Bottleneck == "replay" {
 				line.Note = "replay takes " + status.SizeText(f.ReplayRate) + "/s"
+			} else if f.LimitedBy != "" {
+				line.Note = "limited by " + f.LimitedBy + " on " + f.Primary
 			}
 			t.add(rowOf(r.Resource, busy), nodeCell(sum, f.Host), plain(status.SizeText(f.RestBytes)),
 				plain(status.SizeText(f.WriteRate)+"/s"), line, outcome)

@@ -9,7 +9,6 @@ import (
 
 	"mars/cluster/history"
 	"mars/cluster/internal/daemon/replica"
-	"mars/cluster/internal/daemon/samples"
 	"mars/cluster/internal/model/message"
 	"mars/cluster/internal/model/takeover"
 	"mars/cluster/internal/planning"
@@ -39,7 +38,7 @@ type Meter struct {
 	measured  time.Time
 	end       logfile.Position // of the logs at that time
 	written   int64            // see totals
-	members   map[string]samples.List[totals]
+	members   map[string]course
 	published bool // links can exist
 	grows     bool // Config.Space counts a growth
 }
@@ -64,8 +63,8 @@ func (m *Meter) Finish(s *symlinktree.Snapshot, f *planning.Facts, _ message.Set
 	m.measure(s, h)
 	all := make(map[string]schema.BacklogRates)
 	own := use{deletable: deletable(h, f.Logs)}
-	for member, list := range m.members {
-		rates, ok := ratesOf(list, m.replayLag)
+	for member, c := range m.members {
+		rates, ok := ratesOf(c.totals, m.replayLag)
 		if !ok {
 			continue
 		}
@@ -97,7 +96,7 @@ func (m *Meter) measure(s *symlinktree.Snapshot, h *history.History) {
 	m.measured = time.Now()
 	m.end = end
 	m.written += written
-	m.members = make(map[string]samples.List[totals])
+	m.members = make(map[string]course)
 	for _, member := range symlinktree.Members(s, res) {
 		if member == m.r.Node || schema.GivenUp(s, res, member) {
 			continue
@@ -110,9 +109,10 @@ func (m *Meter) measure(s *symlinktree.Snapshot, h *history.History) {
 		unfetched, canFetch := m.distance(h, fetched, end)
 		unreplayed, canReplay := m.distance(h, replayed, end)
 		if canFetch && canReplay {
-			list := before[member]
-			list.Add(m.measured, totals{m.written, m.written - unfetched, m.written - unreplayed}, max(burstWindow, m.replayLag))
-			m.members[member] = list
+			c := before[member]
+			sample := totals{m.written, m.written - unfetched, m.written - unreplayed}
+			c.add(m.measured, sample, readCursor(s, res, member), max(burstWindow, m.replayLag))
+			m.members[member] = c
 		}
 	}
 }

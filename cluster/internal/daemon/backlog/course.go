@@ -1,0 +1,38 @@
+package backlog
+
+import (
+	"time"
+
+	"mars/cluster/internal/daemon/samples"
+	"mars/internal/format/schema"
+	"mars/symlinktree"
+)
+
+// course has the samples of a member since its last sync began. A sync moves the position of the member past log that
+// the line has never carried.
+type course struct {
+	totals samples.List[totals]
+	cursor syncCursor
+}
+
+// syncCursor is the link syncstatus of a member.
+type syncCursor struct {
+	bytes int64
+	stamp symlinktree.Stamp
+}
+
+func readCursor(s *symlinktree.Snapshot, r symlinktree.Resource, member string) syncCursor {
+	link := schema.SyncStatus.Of(r, member).Read(s)
+	return syncCursor{link.V, link.Stamp}
+}
+
+// add appends a sample. If a sync has begun, it drops all samples, also this one: the new position can still be under way.
+func (c *course) add(now time.Time, sample totals, cursor syncCursor, keep time.Duration) {
+	syncHasBegun := cursor.stamp != c.cursor.stamp && cursor.bytes <= c.cursor.bytes // a short one has ended, too
+	c.cursor = cursor
+	if syncHasBegun {
+		c.totals = nil
+		return
+	}
+	c.totals.Add(now, sample, keep)
+}
