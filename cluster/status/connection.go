@@ -65,10 +65,10 @@ func (c *Context) checkConnection(from, to string) connection {
 		if c.hasClusterSecret(from, to) {
 			l.wrongSecret = to
 		}
-	case code == message.TimedOut: // small packets arrive, large ones do not
+	case code == message.TimedOut: // the machine answers, but no message of marsd arrives
 		l.running = true
 		l.commandHost = from
-		l.hint = mtuHint
+		l.hint = timeoutHint(to)
 		l.command = fullSizePing(ping)
 	case code == message.OtherAddress:
 		l.running = true
@@ -89,9 +89,13 @@ func (c *Context) checkConnection(from, to string) connection {
 	return l
 }
 
-// mtuHint explains why a peer answers although larger messages do not arrive.
-const mtuHint = ". Small packets get through: the MTU of a line between them is smaller than that of their interfaces, " +
-	"or a firewall drops packets"
+// timeoutHint explains why a peer accepts connections although its messages do not arrive. The kernel also accepts them
+// for a frozen marsd, so only fullSizePing tells the causes apart.
+func timeoutHint(peer string) string {
+	return ". Small packets get through: the MTU of a line between them is smaller than that of their interfaces, " +
+		"or a firewall drops packets. If the action gets answers, check whether marsd on " + peer +
+		" is frozen: stopped by a signal, or short of memory"
+}
 
 // fullSizePing changes a ping command so that it sends the largest packets of an Ethernet.
 func fullSizePing(ping string) string {

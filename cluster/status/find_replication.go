@@ -198,7 +198,8 @@ func (x *finder) fetchStalled(left string) {
 		full = true
 		l.hint, l.command, l.commandHost = x.c.spaceUse(x.Host)
 	case code == message.TimedOut:
-		l.hint, l.command = mtuHint, fullSizePing(l.command)
+		l.hint = timeoutHint(p)
+		l.command = fullSizePing(l.command)
 	case m.Text == "":
 		l.hint = ""
 		l.command = "marsadm view --watch " + x.r.Resource
