@@ -33,7 +33,7 @@ func keepState(ctx context.Context, s *control.Session, needed func() bool) erro
 	const unusable = "%s cannot take over until its sync has ended, because it cannot keep its state: %s"
 	switch fits := kept && next.Cut(own.Size()).Same(own); {
 	case !fits && needed != nil && needed():
-		s.WarnOfLoss("%s cannot keep its state, and no other secondary can take over", s.Host)
+		s.WarnOfLoss("%s cannot keep its state, so it could not take over during its sync", s.Host)
 	case kept && !fits:
 		s.Warn(unusable, s.Host, "the primary has other volumes")
 	case kept:

@@ -99,7 +99,7 @@ func (x *resyncer) rejoin(ctx context.Context) error {
 		return nil // while it has waited for its turn
 	}
 	x.Log.Warn("rejoining after a takeover", logkey.Resource, string(x.res))
-	_, err = x.begin(ctx, s, replicaops.Unattended{NeedsKept: x.needsKept(s),
+	_, err = x.begin(ctx, s, replicaops.Unattended{NeedsKept: x.needsKept(s, false),
 		SaveLost: func(ctx context.Context) error { return x.saveLost(ctx, s) }})
 	return err
 }

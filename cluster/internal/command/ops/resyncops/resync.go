@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"time"
 
 	"mars/cluster/internal/command/change"
 	"mars/cluster/internal/command/control"
@@ -33,9 +34,10 @@ func (x *resyncer) resync(ctx context.Context) error {
 	}
 	x.Log.Warn("syncing an outdated copy again", logkey.Resource, string(r))
 	basis := poolrules.ResyncBasis(s.Status())
-	loses, err := x.begin(ctx, s, replicaops.Unattended{NeedsKept: x.needsKept(s)})
+	loses, err := x.begin(ctx, s, replicaops.Unattended{NeedsKept: x.needsKept(s, poolrules.AwaitsKeptState(s.Status()))})
 	if loses {
 		x.refused = basis
+		x.refusedAt = time.Now()
 	}
 	return err
 }
@@ -123,8 +125,9 @@ func (g *lossGuard) Notify(s *control.Session, kind control.Kind, text string) {
 
 func (g *lossGuard) Confirm([]string) error { return g.loss }
 
-// needsKept is replicaops.Unattended.NeedsKept: the replica is the only consistent one beside the primary.
-func (x *resyncer) needsKept(s *control.Session) func() bool {
+// needsKept is replicaops.Unattended.NeedsKept: the replica is consistent, and no other secondary is. With always the
+// other secondaries do not count.
+func (x *resyncer) needsKept(s *control.Session, always bool) func() bool {
 	consistent := status.Unsynced(s.Tree, x.res, x.node) == nil || growth.ConsistentSize(s.Tree, x.res, x.node) > 0
-	return func() bool { return consistent && !poolrules.HasOtherSecondary(x.session(x.res).Status()) }
+	return func() bool { return consistent && (always || !poolrules.HasOtherSecondary(x.session(x.res).Status())) }
 }

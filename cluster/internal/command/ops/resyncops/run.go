@@ -58,6 +58,7 @@ type resyncer struct {
 	busy atomic.Bool
 
 	refused    string // the poolrules.ResyncBasis of an attempt that would have lost data
+	refusedAt  time.Time
 	standstill standstill
 	forked     time.Time // since when a rejoin is due; zero: it is not
 	retry      retry
@@ -195,7 +196,7 @@ func (x *resyncer) scan(c *status.Context, maySync bool) step {
 	}
 	switch {
 	case pool.ResyncRefused(c.Tree, x.res, x.node):
-		if x.refused != poolrules.ResyncBasis(c) || schema.IsPrimary.Of(x.res, x.node).Get(c.Tree) {
+		if poolrules.RetriesResync(c, x.refused, time.Since(x.refusedAt)) || schema.IsPrimary.Of(x.res, x.node).Get(c.Tree) {
 			x.refused = ""
 			return func(context.Context) error { return x.finish(nil) }
 		}

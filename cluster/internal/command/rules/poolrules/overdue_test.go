@@ -172,6 +172,29 @@ func TestResyncBasis(t *testing.T) {
 	}
 }
 
+// TestAwaitsKeptState: beside the sound secondary b, only a sync without --replace-after waits, and is tried again.
+func TestAwaitsKeptState(t *testing.T) {
+	const autoResync = `defaults/copies {"copies":2} defaults/auto-resync 1 `
+	for links, want := range map[string]bool{
+		"":                       false,
+		"defaults/auto-resync 1": false,
+		autoResync:               true,
+		autoResync + "replay-c log-000000001-a,0,512": false,
+	} {
+		c := replacedByC("", links, 1, 100)
+		c.Node = "c"
+		if got := AwaitsKeptState(c); got != want {
+			t.Errorf("with %q it waits: %v, want %v", links, got, want)
+		}
+		if got := RetriesResync(c, ResyncBasis(c), time.Hour); got != want {
+			t.Errorf("with %q it tries again after an hour: %v, want %v", links, got, want)
+		}
+		if RetriesResync(c, ResyncBasis(c), time.Minute) || !RetriesResync(c, "another basis", 0) {
+			t.Errorf("with %q: want an early attempt exactly if the basis has changed", links)
+		}
+	}
+}
+
 func TestAllReplicasHasOwnDisks(t *testing.T) {
 	c := replacedByC("", "data-d /dev/own", 1, 100)
 	if got := strings.Join(HostsOf(pool.AllReplicas(c.Tree, "r")), " "); got != "a b c d" {
