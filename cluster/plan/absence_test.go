@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"mars/cluster/internal/model/message"
 	"mars/cluster/internal/planning"
 	"mars/cluster/internal/planning/absenceplan"
 	"mars/cluster/space"
@@ -37,6 +38,13 @@ func farBehind() (map[string]string, Facts) {
 	}
 	planning.PartsOf(&f).Absence = &planning.AbsenceFacts{RegionsFrom: 1, GranulesFrom: 1, Total: 100 << 20, Reserve: 4 << 20}
 	return links, f
+}
+
+// withoutFetch adds the message by which c reports that it lacks the space to fetch.
+func withoutFetch(links map[string]string) map[string]string {
+	stopped := message.Message{Text: "c does not fetch", Reason: message.Reason{Code: message.NoSpace}}
+	text, reason := message.Published{Message: stopped, Real: 1e9, Lamport: 1e9}.Values()
+	return with(links, "actual-c/msg-"+message.KeyFetch, text, "actual-c/reason-"+message.KeyFetch, reason)
 }
 
 func TestAbsence(t *testing.T) {
@@ -72,6 +80,11 @@ func TestAbsence(t *testing.T) {
 	backup := with(returns, "../todo-global/backup-c", "r0")
 	_, past := schema.Retained.Of("r0", "c").To(schema.TimelineState{Keep: 3600})
 	_, archive := schema.Archived.Of("r0", "c").To(schema.ArchiveState{Target: "/archive", Keep: 3600})
+	room := func(mib, total int64) map[string]string {
+		return with(returns, "../actual-c/log-room", fmt.Sprintf(`{"bytes":%d,"total":%d,"short":true}`, mib<<20, total<<20))
+	}
+	tooSmall := withoutFetch(room(8, 16))
+	oneAhead := with(tooSmall, "replay-a", "log-000000002-b,0,0", "replay-b", "log-000000002-b,0,0")
 
 	for _, r := range []row{
 		{"the record begins early", nil, unrecorded, records + watches},
@@ -102,6 +115,14 @@ func TestAbsence(t *testing.T) {
 		{"paused", tree("todo-c/allow-replay", "0"), all(answers, short), givesUp},
 		{"slow", nil, all(answers, short), watches},
 		{"hopelessly slow", nil, all(answers, usedUp), givesUp},
+		{"its log exceeds its own room", tooSmall, answers, givesUp},
+		{"... and is the last finished one", oneAhead, answers, givesUp},
+		{"... but it still fetches", room(8, 16), answers, watches},
+		{"... but it would need a command", with(tooSmall, "defaults/auto-resync", "0"), answers, watches},
+		{"... but it is a standby", tooSmall, all(answers, standby), watches},
+		{"... because other files fill its space", withoutFetch(room(8, 1024)), answers, watches},
+		{"... as each log would", withoutFetch(room(1, 2)), answers, watches},
+		{"its room has other logs", withoutFetch(room(14, 16)), answers, watches},
 		{"its changes are measured", nil, func(f *Facts) { f.Alive["c"] = true }, "measure changes; " + watches},
 		{"a secondary only asks", tree("primary", "a"), short, "watch [c] crowding=[c]"},
 		{"also during its sync", tree("primary", "a", "syncstatus-b", "0"), short, "watch [c] crowding=[c]"},

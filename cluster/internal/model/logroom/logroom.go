@@ -77,6 +77,17 @@ func LogSize(room schema.Room) int64 {
 	return max(room.Bytes, room.Total/16) / LogsPerRoom
 }
 
+// leastRoom is the room, in bytes, for a few of the smallest logs that a primary writes.
+const leastRoom = 4 << 20
+
+// HoldsRegularLogs reports whether a room suffices to follow a primary. It does not if other files fill the file system.
+func HoldsRegularLogs(room schema.Room) bool {
+	return room.Bytes >= max(leastRoom, LogsPerRoom*LogSize(room))
+}
+
+// Exceeds reports whether a log of that size can be too large for a published room, which is exact to an eighth.
+func Exceeds(size int64, room schema.Room) bool { return size > room.Bytes-room.Bytes/8 }
+
 // Share returns how much replayed log one resource may keep in a room that is short.
 func Share(room schema.Room) int64 {
 	return min(room.Bytes/4, room.Total/8/int64(max(1, room.Resources)))

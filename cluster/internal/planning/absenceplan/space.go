@@ -7,6 +7,8 @@ import (
 	"mars/cluster/history"
 	"mars/cluster/internal/model/absence"
 	"mars/cluster/internal/model/buildtag"
+	"mars/cluster/internal/model/logroom"
+	"mars/cluster/internal/model/message"
 	"mars/cluster/space"
 	"mars/internal/format/schema"
 	"mars/internal/sys/lists"
@@ -29,14 +31,37 @@ func (p *planner) crowding() []member {
 		return nil
 	}
 	candidates := lists.Filter(p.others, func(m member) bool {
-		return (m.absent || m.slow) && !m.givenUp && !p.isIndispensable(m)
+		lags := m.absent || m.slow || p.cannotHoldLog(m)
+		return lags && !m.givenUp && !p.isIndispensable(m)
 	})
 	absent := lists.Filter(candidates, func(m member) bool { return m.absent })
-	crowds := func(m member) bool { return p.crowdsSecondary(m) || p.crowdsThisNode(m, candidates) }
+	crowds := func(m member) bool {
+		return p.cannotHoldLog(m) || p.crowdsSecondary(m) || p.crowdsThisNode(m, candidates)
+	}
 	if list := lists.Filter(absent, crowds); len(list) > 0 {
 		return list
 	}
 	return lists.Filter(candidates, crowds)
+}
+
+// cannotHoldLog reports whether this primary knows that a member has stopped in a finished log that exceeds its room, and
+// would get past it by a sync. A member that needs a command for that keeps its logs, because more space also helps it.
+func (p *planner) cannotHoldLog(m member) bool {
+	if !p.leads || m.absent || m.needsSync || m.seq >= p.Intent.Pos.Seq {
+		return false
+	}
+	obstacle := message.Of(p.Res, m.name).Get(p.Tree, message.KeyFetch).Reason.Code
+	lacksSpace := obstacle == message.NoSpace || obstacle == message.EmergencyLimit
+	if !lacksSpace || !absence.ReturnsByItself(p.Tree, p.Res, m.name) {
+		return false
+	}
+	room, known := logroom.Of(p.Tree, m.name)
+	if !known || !logroom.HoldsRegularLogs(room) {
+		return false // it would stop again after the sync
+	}
+	return slices.ContainsFunc(absence.Unfetched(p.Tree, p.Res, p.History, m.name, p.Facts.Node), func(part history.Stretch) bool {
+		return part.Log.Seq == m.seq && logroom.Exceeds(part.To, room)
+	})
 }
 
 // crowdsThisNode reports whether this node needs the space of the logs that it keeps for one of the candidates.
