@@ -3,6 +3,7 @@ package plan
 import (
 	"fmt"
 	"maps"
+	"slices"
 	"strings"
 	"testing"
 
@@ -144,5 +145,68 @@ func TestAbsence(t *testing.T) {
 				t.Errorf("\n got %s\nwant %s", got, r.want)
 			}
 		})
+	}
+}
+
+// TestPurgeAwaitsRecords: the logs of the given-up c stay until a and b have read them, unless space runs out.
+func TestPurgeAwaitsRecords(t *testing.T) {
+	const (
+		everywhere = "purge 4 logs up to log-000000004-b everywhere=true"
+		here       = "purge 4 logs up to log-000000004-b everywhere=false"
+	)
+	links, _ := farBehind()
+	reads := with(withRoom(links, "a", 64, true),
+		"actual-a/is-attached", "1", "defaults/overdue-c", `{"given_up":true,"log":1,"for_space":true}`)
+	hasRead := with(reads, "actual-a/trailing", `{"recorded":["c"]}`)
+	unrecorded := func(f *Facts) { planning.PartsOf(f).Absence.GranulesFrom = 0 }
+	failed := func(f *Facts) { planning.PartsOf(f).Absence.Failed = true }
+	burst := func(f *Facts) { planning.PartsOf(f).Absence.Fall = 60 << 20 }
+	usedUp := func(f *Facts) { f.Space.Level = space.LevelPurge }
+	for _, r := range []row{
+		{"the primary waits for a secondary", reads, all(), ""},
+		{"... until that has read the logs", hasRead, all(), everywhere},
+		{"... or is silent", reads, func(f *Facts) { f.Alive = nil }, everywhere},
+		{"... or has closed its disk", with(reads, "actual-a/is-attached", "0"), all(), everywhere},
+		{"... or runs 0.5", with(reads, "../actual-a/buildtag", "old"), all(), everywhere},
+		{"... or is full", with(reads, "../"+schema.SpaceLevel.Of("a").Path, "2"), all(), everywhere},
+		{"its own space is used up", reads, usedUp, everywhere},
+		{"a burst would use it up", reads, burst, everywhere},
+		{"a new primary waits for its own record", hasRead, unrecorded, ""},
+		{"so does a secondary", reads, all(onSecondary, unrecorded), ""},
+		{"... until that has the logs", reads, onSecondary, here},
+		{"... or has failed", reads, all(onSecondary, unrecorded, failed), here},
+		{"... or its space is used up", reads, all(onSecondary, unrecorded, usedUp), here},
+	} {
+		t.Run(r.name, func(t *testing.T) {
+			_, f := farBehind()
+			f.Space.Level = space.LevelWarn
+			r.facts(&f)
+			d := newDecision(snapshot(t, r.tree), "r0", f)
+			d.purge()
+			if got := strings.Join(lists.Map(d.Actions, Action.String), "; "); got != r.want {
+				t.Errorf("\n got %s\nwant %s", got, r.want)
+			}
+		})
+	}
+}
+
+// onSecondary turns the facts of farBehind into those of a.
+func onSecondary(f *Facts) {
+	f.Node = "a"
+	f.Mode = ModeReplaying
+	f.Alive = map[string]bool{"b": true}
+}
+
+func TestSecondaryReportsRecord(t *testing.T) {
+	for firstRead, want := range map[int][]string{0: nil, 1: {"c"}, 2: nil} {
+		links, f := farBehind()
+		onSecondary(&f)
+		planning.PartsOf(&f).Absence.GranulesFrom = firstRead
+		d := newDecision(snapshot(t, links), "r0", f)
+		absenceplan.Plan(d.Decision)
+		watch, _ := d.Actions[len(d.Actions)-1].(absenceplan.Watch)
+		if got := watch.Report.Recorded; !slices.Equal(got, want) {
+			t.Errorf("with a record from log %d on it reports %v, want %v", firstRead, got, want)
+		}
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"mars/cluster/history"
 	"mars/cluster/internal/model/logroom"
 	"mars/cluster/internal/planning"
+	"mars/cluster/internal/planning/absenceplan"
 	"mars/cluster/space"
 	"mars/internal/format/schema"
 	"mars/logfile"
@@ -151,6 +152,7 @@ func (d *decision) purge() {
 			list = append(list, l.Name)
 		}
 	}
+	list = absenceplan.Deletable(d.Decision, list)
 	if len(list) > 0 {
 		d.Emit(Purge{Logs: list, Everywhere: primary})
 	}

@@ -14,6 +14,8 @@ var (
 type TrailingMembers struct {
 	// Crowding has the members whose logs take space that this secondary needs. It asks the primary to give them up.
 	Crowding []string `json:"crowding,omitempty"`
+	// Recorded has the members whose logs this secondary does not need any more for its record of changed blocks.
+	Recorded []string `json:"recorded,omitempty"`
 	// Changed has about the bytes that this primary has changed since the position of a member.
 	Changed map[string]int64 `json:"changed,omitempty"`
 }

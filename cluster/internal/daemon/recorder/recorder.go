@@ -119,7 +119,7 @@ func (c *Recorder) Finish(s *symlinktree.Snapshot, f *planning.Facts, _ message.
 	c.measured.changed = maps.Clone(report.Changed) // without the members that have caught up
 	link := schema.Trailing.Of(c.r.Res, c.r.Node)
 	switch {
-	case len(report.Crowding) > 0 || len(report.Changed) > 0:
+	case len(report.Crowding) > 0 || len(report.Recorded) > 0 || len(report.Changed) > 0:
 		c.r.Put(link.To(report))
 	case link.Exists(s):
 		c.r.Delete(link.Path)

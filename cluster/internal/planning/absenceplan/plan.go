@@ -85,6 +85,7 @@ func Plan(d *planning.Decision) {
 		watch.Skipping = names(lists.Filter(p.others, func(m member) bool { return p.skips(m, watch.Report) }))
 	} else {
 		watch.Report.Crowding = names(ready)
+		watch.Report.Recorded = names(lists.Filter(trailing, p.isRecorded))
 	}
 	if len(watch.Trailing) > 0 || len(watch.Skipping) > 0 {
 		d.Emit(watch)

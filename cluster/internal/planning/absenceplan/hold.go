@@ -1,0 +1,58 @@
+package absenceplan
+
+import (
+	"slices"
+
+	"mars/cluster/internal/model/absence"
+	"mars/cluster/internal/model/buildtag"
+	"mars/cluster/internal/planning"
+	"mars/cluster/space"
+	"mars/internal/format/schema"
+	"mars/internal/sys/lists"
+	"mars/logfile"
+)
+
+// Deletable returns those of the unneeded logs that no record of changed blocks has yet to read. When space is about to
+// run out it returns all: a record with whole regions costs less than emergency mode.
+func Deletable(d *planning.Decision, unneeded []logfile.Name) []logfile.Name {
+	if len(unneeded) == 0 {
+		return nil
+	}
+	p := newPlanner(d)
+	if p == nil || !p.canHoldLogs() {
+		return unneeded
+	}
+	unread := lists.Filter(p.others, p.hasUnreadLogs)
+	return lists.Filter(unneeded, func(log logfile.Name) bool {
+		return !slices.ContainsFunc(unread, func(m member) bool { return m.seq <= log.Seq })
+	})
+}
+
+// canHoldLogs reports whether the space lasts for some more seconds, here and on the members that a primary deletes for.
+func (p *planner) canHoldLogs() bool {
+	outlastsBurst := p.Facts.Space.Free-p.record.Fall >= max(p.record.StopReserve, p.limitBytes())
+	otherIsFull := p.leads && slices.ContainsFunc(p.others, func(m member) bool {
+		return !m.absent && !m.givenUp && schema.SpaceLevel.Of(m.name).Get(p.Tree) >= space.LevelPurge
+	})
+	return outlastsBurst && !p.isUsedUp() && !otherIsFull
+}
+
+// hasUnreadLogs reports whether a record lacks the logs of a member that is given up. A primary deletes logs on all nodes,
+// so it also waits for the records of its secondaries.
+func (p *planner) hasUnreadLogs(m member) bool {
+	if !m.givenUp || schema.Overdue.Of(p.Res, m.name).Get(p.Tree).Outdated {
+		return false
+	}
+	if !p.isRecorded(m) {
+		return true
+	}
+	return p.leads && slices.ContainsFunc(p.others, func(keeper member) bool {
+		return p.keepsRecord(keeper) && !slices.Contains(absence.Trailing(p.Tree, p.Res, keeper.name).Recorded, m.name)
+	})
+}
+
+// keepsRecord reports whether a secondary is going to read the logs of a member that is given up, and to report that.
+func (p *planner) keepsRecord(m member) bool {
+	follows := !m.mayNeedSync() && !m.givenUp && schema.IsAttached.Of(p.Res, m.name).Get(p.Tree)
+	return follows && buildtag.Has(p.Tree, m.name, buildtag.Level06)
+}
