@@ -2,7 +2,10 @@ package status
 
 import (
 	"slices"
+	"strings"
 	"testing"
+
+	"mars/internal/format/schema"
 )
 
 // TestOutdatedCopyHasOneCause: a log that was given up for space is not also reported as missing.
@@ -20,6 +23,33 @@ func TestOutdatedCopyHasOneCause(t *testing.T) {
 		}
 		if !slices.Equal(got, want) {
 			t.Errorf("with %s the critical conditions are %v, want %v", verdict, got, want)
+		}
+	}
+}
+
+func TestLogsOfSilentNodes(t *testing.T) {
+	c := splitCluster("a", "a", []string{"a 1a100", "b 1a50 dead", "c 1a50 dead"})
+	c.Tree.(listedLinks).links["resource-r/defaults/overdue-c"] = `{"given_up":true,"log":1,"for_space":true}`
+	r := ResourceSummary{Resource: "r", Members: []MemberSummary{{Host: "a"}, {Host: "b"}, {Host: "c"}}}
+	x := incidentFinder{Summary: &Summary{Resources: []ResourceSummary{r}}, c: c}
+	for nodes, want := range map[string]string{"b": "logs can pile up", "b c": "logs can pile up", "c": "no logs are kept"} {
+		if got := x.effectWithoutRoles(&Incident{Nodes: strings.Fields(nodes)}); !strings.Contains(got, want) {
+			t.Errorf("without %s the effect is %q, want %q", nodes, got, want)
+		}
+	}
+}
+
+// TestKeptStateAfterCopy: the kept state also counts while replay has yet to pass the end of the sync.
+func TestKeptStateAfterCopy(t *testing.T) {
+	for phase, want := range map[string]string{
+		"kept": "b can take over only with its kept state until then",
+		"lost": "b cannot take over until then",
+	} {
+		list := flushFindings("b", []string{"a 1a100", "b 1a50"}, "syncpos-b=log-000000001-a,100,0",
+			"/actual-b/buildtag=new", "/"+schema.KeepsState.Of("b").Path+"=new",
+			`actual-b/kept-state={"at":"log-000000001-a,10","phase":"`+phase+`"}`)
+		if !slices.ContainsFunc(list, func(f Finding) bool { return f.Name == "not-consistent" && f.Effect == want }) {
+			t.Errorf("with a %s state the findings are %+v, want the effect %q", phase, list, want)
 		}
 	}
 }

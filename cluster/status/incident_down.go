@@ -10,6 +10,7 @@ import (
 	"mars/cluster/internal/model/wording"
 	"mars/internal/format/schema"
 	"mars/internal/sys/lists"
+	"mars/symlinktree"
 )
 
 // down returns the incident of the nodes that do not answer; nil until that has caused a problem.
@@ -117,7 +118,7 @@ func (x incidentFinder) effectWithoutRoles(in *Incident) string {
 	}
 	effects := []string{"no resource has a copy there"}
 	if copies > 0 {
-		effects[0] = wording.Count(copies, "resource lacks", "resources lack") + " a copy, and logs can pile up"
+		effects[0] = wording.Count(copies, "resource lacks", "resources lack") + " a copy, and " + x.fateOfLogs(nodes)
 	}
 	for _, i := range in.problems {
 		if text := sideEffects[x.Problems[i].Condition]; text != "" && !slices.Contains(effects, text) {
@@ -125,6 +126,18 @@ func (x incidentFinder) effectWithoutRoles(in *Incident) string {
 		}
 	}
 	return strings.Join(effects, "; ") + failback
+}
+
+// fateOfLogs tells whether any resource still keeps logs for one of the silent nodes.
+func (x incidentFinder) fateOfLogs(nodes []string) string {
+	for _, r := range x.Resources {
+		for _, m := range r.Members {
+			if slices.Contains(nodes, m.Host) && !schema.GivenUp(x.c.Tree, symlinktree.Resource(r.Resource), m.Host) {
+				return "logs can pile up"
+			}
+		}
+	}
+	return "no logs are kept for it, so it can need a sync"
 }
 
 // lostRoles sorts the resources of silent primaries by the way in which they get a new one.

@@ -67,7 +67,9 @@ func qualifySyncFindings(x *Finder, member, primary string) {
 		effect = "if " + primary + " stays dead, run marsadm failover on " + usableMember(x) + ", which is consistent. " + effect
 	}
 	for i := range x.Findings {
-		if f := &x.Findings[i]; f.About == member && strings.Contains(f.Name, "sync") {
+		f := &x.Findings[i]
+		isOfSync := strings.Contains(f.Name, "sync") || f.Name == "not-consistent"
+		if f.About == member && isOfSync {
 			f.Effect = strings.Replace(f.Effect, member+" cannot take over", effect, 1)
 		}
 	}

@@ -81,7 +81,8 @@ func invalidate(ctx context.Context, s *control.Session, asked scope, u Unattend
 		return err
 	}
 	now := s.Status().Report(s.Host) // first, because a closed disk has no current state
-	skipsLog := replicarules.SkipsLog(s.Tree.Snapshot(), s.Res, s.Host, now, asked.skipLog)
+	links := s.Tree.Snapshot()
+	skipsLog := replicarules.SkipsLog(links, s.Res, s.Host, now, asked.skipLog)
 	src, err := replicarules.FindSource(s.Tree, s.Res, s.Host)
 	if err == nil && !s.Force {
 		err = replicarules.CheckNewLog(now, src)
@@ -109,6 +110,9 @@ func invalidate(ctx context.Context, s *control.Session, asked scope, u Unattend
 	}
 	if err != nil {
 		return errors.Join(err, s.Apply(before)) // the replica is still intact
+	}
+	if asked.skipLog && !skipsLog && x.base == "" {
+		x.Why = replicarules.WhyNotSkipped(links, s.Res, s.Host, now)
 	}
 	if volumesDiffer && !asked.full {
 		x.Why = "its volumes may differ from those of the primary"

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"strconv"
 
+	"mars/cluster/history"
 	"mars/cluster/internal/command/change"
 	"mars/cluster/internal/command/control"
 	"mars/cluster/internal/command/rules"
@@ -17,8 +18,9 @@ import (
 
 // resync is the part of the disk that an invalidation compares.
 type resync struct {
-	schema.ResyncOffer        // without a token everything is compared
-	base               string // LOG,POSITION up to which both histories are the same
+	schema.ResyncOffer              // without a token everything is compared
+	base               string       // LOG,POSITION up to which both histories are the same
+	relation           history.Kind // of the replica to its source
 }
 
 // askResync asks marsd for a map of what can differ. Without one, everything is compared.
@@ -31,6 +33,7 @@ func askResync(ctx context.Context, s *control.Session, full, lacks bool) (x res
 	if x.base == "" {
 		return x, nil
 	}
+	x.relation = history.Read(s.Tree.Snapshot(), s.Res).Relate(s.Host, src.Host).Kind
 	if s.Host != s.Node {
 		x.Why = "the logs of " + s.Host + " can be read only there"
 		return x, nil
@@ -79,9 +82,16 @@ func (x *resync) printAmounts(s *control.Session, size int64) {
 			s.Res, size, status.HumanNumber(float64(size)), x.Local, status.HumanNumber(float64(x.Local)), s.Host, x.base, first)
 		return
 	}
-	s.Inform("%s: of %d bytes (%s) at most %d (%s) can differ: %d were written on %s since %s, "+
-		"the others by the primary; only these are compared (--full compares all)",
-		s.Res, size, status.HumanNumber(float64(size)), x.All, status.HumanNumber(float64(x.All)), x.Local, s.Host, x.base)
+	s.Inform("%s: of %d bytes (%s) at most %d (%s) can differ: %s; only these are compared (--full compares all)",
+		s.Res, size, status.HumanNumber(float64(size)), x.All, status.HumanNumber(float64(x.All)), x.writers(s.Host))
+}
+
+// writers tells who has written what can differ. On a replica that is only behind, Local counts writes of the primary.
+func (x *resync) writers(host string) string {
+	if x.relation == history.Behind || x.relation == history.BeforeGap {
+		return "the primary has written them since " + x.base
+	}
+	return fmt.Sprintf("%d were written on %s since %s, the others by the primary", x.Local, host, x.base)
 }
 
 // ops returns the operations that make the next sync use the map, or compare everything.

@@ -36,6 +36,18 @@ func SkipsLog(t status.Tree, r symlinktree.Resource, host string, now *status.Re
 	return (asked || waitsForSync) && now.Disk.Error == 0 && absence.CanSkipLog(t, r, host)
 }
 
+// WhyNotSkipped returns why SkipsLog is false although the administrator has asked for it.
+func WhyNotSkipped(t status.Tree, r symlinktree.Resource, host string, now *status.Report) string {
+	const noEffect = "--skip-log has no effect, because "
+	switch {
+	case now.Disk.Error != 0:
+		return noEffect + "the disk of " + host + " has failed"
+	case schema.GivenUp(t, r, host), absence.WaysOf(t, r, host).SyncIsShorter():
+		return noEffect + "verify has found a defect on " + host
+	}
+	return noEffect + "the missing log is not known to be much larger than its changed blocks (marsadm why advises the option when it is)"
+}
+
 // CheckNewLog refuses an invalidation after which replay would stop at the same damage again: the new copy begins in the log of the
 // source's position.
 func CheckNewLog(r *status.Report, src Source) error {

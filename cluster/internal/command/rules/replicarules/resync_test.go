@@ -74,6 +74,23 @@ func TestSkipsLog(t *testing.T) {
 	}
 }
 
+func TestWhyNotSkipped(t *testing.T) {
+	givenUp := rulestest.ThreeMembers.With("defaults/overdue-c", `{"given_up":true,"log":1,"for_space":true}`)
+	for _, c := range []struct {
+		tree memtree.Tree
+		now  status.Report
+		want string
+	}{
+		{rulestest.ThreeMembers, status.Report{}, "marsadm why advises the option"},
+		{givenUp, status.Report{Disk: status.DiskReport{Error: -5}}, "the disk of c has failed"},
+		{givenUp, status.Report{}, "a defect on c"},
+	} {
+		if got := WhyNotSkipped(c.tree, "r", "c", &c.now); !strings.Contains(got, c.want) {
+			t.Errorf("the reason is %q, want %q", got, c.want)
+		}
+	}
+}
+
 // TestLacksLog: a member lacks a log only if it is known to wait for one that no source has.
 func TestLacksLog(t *testing.T) {
 	code := func(n int64) *int64 { return &n }
