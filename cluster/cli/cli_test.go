@@ -1,0 +1,71 @@
+package cli
+
+import (
+	"log/slog"
+	"os"
+	"path/filepath"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"mars/internal/sys/vfs"
+	"mars/symlinktree"
+)
+
+const (
+	pruned  = symlinktree.Resource("r")
+	lastLog = 260
+)
+
+// afterRotations returns the tree of a single primary a that has fresh links of all its logs, and only the last file.
+func afterRotations(t *testing.T) *symlinktree.Tree {
+	t.Helper()
+	must := func(err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	root := t.TempDir()
+	must(os.Mkdir(filepath.Join(root, pruned.Dir()), 0o700))
+	must(os.WriteFile(filepath.Join(root, pruned.LogPath(lastLog, "a")), nil, 0o600))
+	links := map[string]string{
+		pruned.PrimaryPath():   "a",
+		pruned.DataPath("a"):   "/disk",
+		pruned.ReplayPath("a"): symlinktree.Replay{Seq: lastLog, Origin: "a"}.String(),
+	}
+	for n := 1; n <= lastLog; n++ {
+		links[pruned.VersionPath(n, "a")] = symlinktree.NewVersion(n, "a", 100, links[pruned.VersionPath(n-1, "a")]).String()
+	}
+	for path, value := range links {
+		must(vfs.OS.Symlink(value, filepath.Join(root, path), time.Now()))
+	}
+	tree, err := symlinktree.Open(root, symlinktree.Options{Node: "a"})
+	must(err)
+	return tree
+}
+
+// TestPruneLinks: the loop leaves links alone for two windows, removes them in a later round, and ends with its context.
+func TestPruneLinks(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const window = 10 * pruneInterval
+		tree := afterRotations(t)
+		go pruneLinks(t.Context(), tree, window, slog.New(slog.DiscardHandler))
+		began := time.Now()
+		for _, c := range []struct {
+			after time.Duration
+			log   int
+			stays bool
+		}{
+			{2*window - pruneInterval, 1, true},
+			{2*window + pruneInterval, 1, false},
+			{2*window + pruneInterval, lastLog, true},
+		} {
+			time.Sleep(c.after - time.Since(began)) // on the clock of synctest
+			synctest.Wait()
+			if _, exists := tree.Get(pruned.VersionPath(c.log, "a")); exists != c.stays {
+				t.Errorf("after %v the link of log %d exists: %v, want %v", c.after, c.log, exists, c.stays)
+			}
+		}
+	})
+}
