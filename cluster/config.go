@@ -17,6 +17,7 @@ import (
 	"mars/cluster/space"
 	"mars/device"
 	"mars/device/kernel"
+	"mars/internal/format/servicespec"
 	"mars/internal/sys/pagecache"
 	"mars/internal/sys/vfs"
 	"mars/symlinktree"
@@ -56,6 +57,10 @@ type Config struct {
 	LogRotateSize int64           // bytes at which a primary starts its next log at the latest, 0 = only on demand or for space
 	SnapshotDir   string          // directory for the data of new snapshots; "" = inside Root
 	MaxLinks      int             // number of links from which on the tree takes no new ones from peers; 0 = a million
+
+	// AllowServices has the directories, units, addresses and mount options that the services of resources may use on this
+	// node; see docs/integrate/SERVICES.md. Without any, the node runs no such service.
+	AllowServices []string
 
 	Gossip bool // membership and hints by gossip; without it changes arrive later, and everything else works
 
@@ -237,7 +242,7 @@ func (c *Config) validateIntervals(bad func(format string, args ...any)) {
 	}
 }
 
-// validateParts reports the errors in the settings of reserves, throttle, NBD server and transport.
+// validateParts reports the errors in the settings of reserves, throttle, NBD server, transport and services.
 func (c *Config) validateParts(bad func(format string, args ...any)) {
 	if err := c.Reserves.Validate(); err != nil {
 		bad("%w", err)
@@ -258,6 +263,9 @@ func (c *Config) validateParts(bad func(format string, args ...any)) {
 	}
 	if err := c.NBDTLS.validate(); err != nil {
 		bad("%w", err)
+	}
+	if _, err := servicespec.ParseAllowance(c.AllowServices); err != nil {
+		bad("allowed services: %w", err)
 	}
 }
 

@@ -18,6 +18,7 @@ import (
 	"mars/internal/format/input"
 	"mars/internal/format/nbdproto"
 	"mars/internal/format/poolspec"
+	"mars/internal/format/servicespec"
 	"mars/internal/sys/pagecache"
 	"mars/transport"
 )
@@ -78,6 +79,9 @@ func (s *Settings) Flags(f *pflag.FlagSet) {
 	s.logFlags(f)
 	f.Var(text(&s.Pools, s.Pools.with), "pools", "space in which the cluster may make disks, separated by commas: NAME, "+
 		"then dir=DIRECTORY, lvm=GROUP or thin=GROUP/POOL, then optionally limit=SIZE and labels like site=east")
+	f.Var(wordList(&s.Node.AllowServices, checkAllowed), servicespec.AllowanceSetting,
+		"what the services of resources may use on this node: directories for mounts, units, addresses or networks, "+
+			"and the mount options suid and dev (nothing)")
 	f.Var(duration(&s.Cron), "cron", "how often marsd does the work of marsadm cron by itself; 0 = never")
 	s.intervalFlags(f)
 	f.Var(text(&s.HTTP.Addr, parsePort), "http",
@@ -87,6 +91,11 @@ func (s *Settings) Flags(f *pflag.FlagSet) {
 		"addresses, localhost and the name of the machine are always accepted")
 	f.Var(logLevel(&s.LogLevel), "log-level", "least important messages in the log: debug, info, warn or error")
 	f.StringVar(&s.File, fileFlag, "", "file with lines SETTING = VALUE; the command line wins; read again by SIGHUP and systemctl reload")
+}
+
+func checkAllowed(word string) error {
+	_, err := servicespec.ParseAllowance([]string{word})
+	return err
 }
 
 func (s *Settings) nodeFlags(f *pflag.FlagSet) {

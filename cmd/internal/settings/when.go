@@ -46,6 +46,7 @@ var When = map[string]string{
 	"verify-rate":      "a verify takes too long, or slows applications down",
 	"index-memory":     "writers are slowed down while the disk is slow, or memory is short",
 	"pools":            "marsd should make the disks of resources",
+	"allow-services":   "resources have the keys `filesystem`, `mount`, `units` or `address`",
 	"cron":             "no timer runs `marsadm cron`, as in a container",
 	"heartbeat":        "tests only",
 	"alive-window":     "short interruptions are reported, or long ones too late",

@@ -34,6 +34,9 @@ type Request struct {
 	ReplaceAfter int64             // see schema.CopyPolicy
 	Clone        schema.CloneOrder // if it has a source, the resource begins as an incomplete clone
 	Unconfigured string            // the value of schema.Unconfigured, if the caller has settings for the resource
+
+	Format bool               // the first volume gets the order for a file system
+	Hold   schema.ServiceHold // with which the service begins
 }
 
 // Choose returns a pool on another host for each copy: first on the required hosts, then on the preferred ones, then

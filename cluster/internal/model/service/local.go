@@ -1,0 +1,127 @@
+package service
+
+import (
+	"fmt"
+	"net/netip"
+	"slices"
+	"strings"
+
+	"mars/cluster/internal/model/buildtag"
+	"mars/cluster/internal/model/pool"
+	"mars/cluster/internal/model/readonly"
+	"mars/internal/format/input"
+	"mars/internal/format/schema"
+	"mars/internal/format/servicespec"
+	"mars/symlinktree"
+)
+
+// Local is what one node runs while it is primary.
+type Local struct {
+	Volumes []Volume     `json:"volumes,omitempty"`
+	Units   []string     `json:"units,omitempty"`
+	Address netip.Prefix `json:"address,omitzero"`
+	// Held has the units that wait for marsadm start-service. They must not run, not even at boot.
+	Held []string `json:"held,omitempty"`
+	// Problem tells why the other fields are incomplete. The service must not start then.
+	Problem string `json:"problem,omitempty"`
+}
+
+// For returns the service of a resource for a host.
+func For(t readonly.Tree, r symlinktree.Resource, host string) Local { return Wanted(t, r).On(t, host) }
+
+// On returns the parts of the wish that no hold keeps back, with the address for the site of a host.
+func (w Wish) On(t readonly.Tree, host string) Local {
+	switch w.Hold.Reason {
+	case schema.HoldArchive:
+		return Local{Held: w.Units}
+	case schema.HoldRestored:
+		return Local{Volumes: w.Volumes, Held: w.Units, Problem: w.Broken}
+	}
+	l := Local{Volumes: w.Volumes, Units: w.Units, Problem: w.Broken}
+	if len(w.Addresses) == 0 {
+		return l
+	}
+	site := pool.SiteOf(t, host)
+	address, found := w.Addresses.At(site)
+	switch {
+	case found:
+		l.Address = address
+	case site == "":
+		l.Problem = "the address depends on the site, but no pool of the node has that label"
+	default:
+		l.Problem = "the service has no address for the site " + site
+	}
+	return l
+}
+
+// IsZero reports whether the node has nothing to do for the service.
+func (l Local) IsZero() bool { return l.Equal(Local{}) }
+
+// Equal reports whether all fields are equal.
+func (l Local) Equal(other Local) bool {
+	sameUnits := slices.Equal(l.Units, other.Units) && slices.Equal(l.Held, other.Held)
+	return sameUnits && slices.Equal(l.Volumes, other.Volumes) && l.Address == other.Address && l.Problem == other.Problem
+}
+
+// Obstacle is a reason why a node cannot run a service.
+type Obstacle struct {
+	Kind ObstacleKind
+	Text string
+}
+
+// ObstacleKind tells where an obstacle has to be removed.
+type ObstacleKind string
+
+// The kinds.
+const (
+	Incomplete ObstacleKind = "incomplete"  // in the keys
+	NotAllowed ObstacleKind = "not-allowed" // in the settings of the node
+	Missing    ObstacleKind = "missing"     // on the machine, which lacks a unit, a network, a user or a program
+)
+
+// Obstacles returns those that follow from the keys and from the allowance of the node.
+func (l Local) Obstacles(allowed servicespec.Allowance) (list []Obstacle) {
+	if l.Problem != "" {
+		list = append(list, Obstacle{Incomplete, l.Problem})
+	}
+	if lacking := l.forbidden(allowed); len(lacking) > 0 {
+		text := fmt.Sprintf("the setting %s lacks %s", servicespec.AllowanceSetting, strings.Join(lacking, ", "))
+		list = append(list, Obstacle{NotAllowed, text})
+	}
+	return list
+}
+
+// forbidden returns what the allowance would have to include.
+func (l Local) forbidden(allowed servicespec.Allowance) (words []string) {
+	need := func(word string, isAllowed bool) {
+		if !isAllowed && !slices.Contains(words, word) {
+			words = append(words, word)
+		}
+	}
+	for _, v := range l.Volumes {
+		if v.Path == "" {
+			need("a directory for file systems", allowed.AllowsFilesystems())
+			continue
+		}
+		need(v.Path, allowed.AllowsPath(v.Path))
+		for _, option := range input.Words(v.Options) {
+			need(option, allowed.AllowsOption(option))
+		}
+	}
+	for _, unit := range slices.Concat(l.Units, l.Held) {
+		need(unit, allowed.AllowsUnit(unit))
+	}
+	if l.Address.IsValid() {
+		need(l.Address.Addr().String(), allowed.AllowsAddress(l.Address.Addr()))
+	}
+	return words
+}
+
+// ReportOf returns the report of a member. A host that went back to an earlier release has none.
+func ReportOf(t schema.Getter, r symlinktree.Resource, host string) (schema.ServiceReport, bool) {
+	report, ok := schema.Service.Of(r, host).Lookup(t)
+	if !ok || !buildtag.Has(t, host, buildtag.Level06) {
+		return schema.ServiceReport{}, false
+	}
+	return report, true
+}

@@ -1,0 +1,150 @@
+package service
+
+import (
+	"crypto/sha256"
+	"encoding/hex"
+	"encoding/json"
+	"fmt"
+	"path"
+	"slices"
+	"strings"
+
+	"mars/internal/format/schema"
+	"mars/internal/format/servicespec"
+	"mars/internal/format/volume"
+	"mars/symlinktree"
+)
+
+// Wish has the keys of the service of a resource.
+type Wish struct {
+	Volumes   []Volume // those with a key; a mount point comes before those below it
+	Units     []string // in the order of their start
+	Addresses servicespec.Addresses
+	Hold      schema.ServiceHold
+	Broken    string // what is wrong with a link; the wish lacks its value
+}
+
+// Volume has the keys of one volume.
+type Volume struct {
+	Name       string `json:"name,omitempty"`
+	Filesystem string `json:"filesystem,omitempty"` // "": marsd neither makes nor grows one
+	schema.Mount
+}
+
+// FilesystemLink returns the link with the type of the file system of a volume.
+func FilesystemLink(r symlinktree.Resource, name string) *schema.Link[string] {
+	if name == volume.First {
+		return schema.Filesystem.Of(r)
+	}
+	return schema.VolumeFilesystem.Of(r, name)
+}
+
+// MountLink returns the link with the mount of a volume.
+func MountLink(r symlinktree.Resource, name string) *schema.Link[schema.Mount] {
+	if name == volume.First {
+		return schema.ServiceMount.Of(r)
+	}
+	return schema.VolumeMount.Of(r, name)
+}
+
+// Wanted reads the service of a resource.
+func Wanted(t schema.Getter, r symlinktree.Resource) Wish {
+	var w Wish
+	for _, name := range volumeNames(t, r) {
+		v := Volume{Name: name}
+		v.Filesystem = read(t, FilesystemLink(r, name), servicespec.ParseFilesystem, &w.Broken)
+		v.Mount = read(t, MountLink(r, name), ParseMount, &w.Broken)
+		if v.HasKeys() {
+			w.Volumes = append(w.Volumes, v)
+		}
+	}
+	slices.SortStableFunc(w.Volumes, func(a, b Volume) int { return strings.Compare(a.Path, b.Path) })
+	w.Units = read(t, schema.ServiceUnits.Of(r), servicespec.ParseUnits, &w.Broken)
+	w.Addresses = read(t, schema.ServiceAddress.Of(r), servicespec.ParseAddresses, &w.Broken)
+	w.Hold = holdOf(t, r)
+	return w
+}
+
+// volumeNames includes the first volume of a resource that is only ordered.
+func volumeNames(t schema.Getter, r symlinktree.Resource) []string {
+	names := []string{volume.First}
+	for _, v := range schema.Layout.Of(r).Get(t).Volumes() {
+		if v.Name != volume.First {
+			names = append(names, v.Name)
+		}
+	}
+	return names
+}
+
+// read returns the checked value of a link. If the check fails, it returns the zero value and sets broken.
+func read[S, T any](t schema.Getter, link *schema.Link[S], parse func(S) (T, error), broken *string) (none T) {
+	if !link.Exists(t) {
+		return none
+	}
+	checked, err := parse(link.Get(t))
+	if err != nil {
+		*broken = fmt.Sprintf("the link %s is broken: %.120s", path.Base(link.Path), err)
+		return none
+	}
+	return checked
+}
+
+// holdOf takes a link that cannot be read for the strictest hold.
+func holdOf(t schema.Getter, r symlinktree.Resource) schema.ServiceHold {
+	link := schema.ServiceHeld.Of(r)
+	hold := link.Get(t)
+	if link.Exists(t) && hold.Reason != schema.HoldRestored {
+		hold.Reason = schema.HoldArchive
+	}
+	return hold
+}
+
+// ParseMount checks a mount, and returns its usual form.
+func ParseMount(given schema.Mount) (m schema.Mount, err error) {
+	if m.Path, err = servicespec.ParsePath(given.Path); err != nil {
+		return m, err
+	}
+	if m.Options, err = servicespec.ParseOptions(given.Options); err != nil {
+		return m, err
+	}
+	if given.Owner != "" {
+		m.Owner, err = servicespec.ParseOwner(given.Owner)
+	}
+	return m, err
+}
+
+// HasKeys reports whether the volume has a file system or a mount.
+func (v Volume) HasKeys() bool { return v.Filesystem != "" || v.Path != "" }
+
+// Exists reports whether the resource has one of the keys.
+func (w Wish) Exists() bool {
+	return len(w.Volumes) > 0 || len(w.Units) > 0 || len(w.Addresses) > 0 || w.Broken != ""
+}
+
+// IsHeld reports whether a part of the service waits for marsadm start-service.
+func (w Wish) IsHeld() bool {
+	if w.Hold.Reason == schema.HoldRestored {
+		return len(w.Units) > 0 || len(w.Addresses) > 0
+	}
+	return w.Hold.Reason != "" && w.Exists()
+}
+
+// Volume returns the keys of a volume.
+func (w Wish) Volume(name string) Volume {
+	for _, v := range w.Volumes {
+		if v.Name == name {
+			return v
+		}
+	}
+	return Volume{Name: name}
+}
+
+// Digest changes with each key and with the hold. It is equal on all nodes, and empty without keys.
+func (w Wish) Digest() string {
+	if !w.Exists() {
+		return ""
+	}
+	text, _ := json.Marshal([]any{w.Volumes, w.Units, w.Addresses, w.Hold, w.Broken != ""}) // it cannot fail for these
+	sum := sha256.Sum256(text)
+	return hex.EncodeToString(sum[:6])
+}

@@ -1,0 +1,87 @@
+package schema
+
+import "mars/internal/format/schema/value"
+
+// The service of a resource: what its primary mounts and starts, and its address. The wishes are in one directory, so
+// peers get them together.
+var (
+	Filesystem = ofResource("resource-R/defaults/service-filesystem", text, by("set-filesystem"), Ours,
+		"the type of the file system on the first volume ([SERVICES](../integrate/SERVICES.md)); since version 0.6")
+	VolumeFilesystem = ofResourceKey("resource-R/defaults/service-filesystem-NAME", text, by("set-filesystem"), Ours,
+		"likewise for the volume NAME")
+	ServiceMount = ofResource("resource-R/defaults/service-mount", mount, by("set-mount"), Ours,
+		"where the primary mounts the first volume; since version 0.6")
+	VolumeMount = ofResourceKey("resource-R/defaults/service-mount-NAME", mount, by("set-mount"), Ours,
+		"likewise for the volume NAME")
+	ServiceUnits = ofResource("resource-R/defaults/service-units", text, by("set-units"), Ours,
+		"the units that the primary starts, in their order, with blanks between; since version 0.6")
+	ServiceAddress = ofResource("resource-R/defaults/service-address", text, by("set-address"), Ours,
+		"the address that the primary takes: ADDRESS/BITS, or SITE=ADDRESS/BITS for each site, with blanks between; since version 0.6")
+	ServiceHeld = ofResource("resource-R/defaults/service-hold", jsonType[ServiceHold]("JSON object"),
+		by("apply, restore --all, start-service"), Ours, "why the service waits for `start-service`; since version 0.6")
+	Unformatted = ofResource("resource-R/defaults/service-format", formatOrder, marsdAnd("apply"), Ours,
+		"the first volume was created for a file system, which one replica may make. That deletes the link before it begins; since version 0.6")
+	VolumeUnformatted = ofResourceKey("resource-R/defaults/service-format-NAME", formatOrder, marsdAnd("apply"), Ours,
+		"likewise for the volume NAME")
+	Service = ofMember("resource-R/actual-H/service", jsonType[ServiceReport]("JSON object"), marsd, Ours,
+		"whether H can run the service, and whether it does; since version 0.6")
+)
+
+var (
+	mount       = jsonType[Mount]("JSON object")
+	formatOrder = jsonType[FormatOrder]("JSON object")
+)
+
+// Mount tells where and how a volume is mounted. The zero value means that it is not.
+type Mount struct {
+	Path    string `json:"path"`
+	Options string `json:"options,omitempty"` // with commas between
+	Owner   string `json:"owner,omitempty"`   // USER or USER:GROUP, for the root of the file system
+}
+
+// ServiceHold keeps a service from starting until a person has decided. The zero value holds nothing back.
+type ServiceHold struct {
+	Reason HoldReason `json:"reason"`
+	Target string     `json:"target,omitempty"` // the name of the target, for HoldArchive
+}
+
+// HoldReason is the cause of a ServiceHold.
+type HoldReason string
+
+// The reasons. An unknown one has the effect of HoldArchive.
+const (
+	// HoldArchive is for a new resource whose data can be in an archive. Nothing is formatted, mounted or started.
+	HoldArchive HoldReason = "archive"
+	// HoldRestored is for a restored resource, which can be a rehearsal. It is mounted, but gets neither units nor address.
+	HoldRestored HoldReason = "restored"
+)
+
+// FormatOrder lets one replica make the file system of a new volume.
+type FormatOrder struct {
+	Replica string `json:"replica"`         // ID in the Placement of the primary at the creation
+	Start   int64  `json:"start,omitempty"` // see volume.Volume; the order does not apply to another volume of the same name
+	Log     int    `json:"log"`             // number of the log of that primary at the creation
+}
+
+// ServiceReport is the state of a service on a member.
+type ServiceReport struct {
+	Wish        string       `json:"wish,omitempty"` // digest of the keys that the report answers
+	State       ServiceState `json:"state"`
+	Problem     string       `json:"problem,omitempty"`     // why it has this state
+	Unfit       string       `json:"unfit,omitempty"`       // why the member could not run it; a secondary tells that, too
+	Failure     string       `json:"failure,omitempty"`     // why it has failed here for good, until it runs here or the keys change
+	Designation value.Stamp  `json:"designation,omitempty"` // of the link primary at the last attempt to start or stop
+}
+
+// ServiceState tells how far a service runs on a member.
+type ServiceState string
+
+// The states.
+const (
+	ServiceStopped  ServiceState = "stopped"
+	ServiceStarting ServiceState = "starting"
+	ServiceRunning  ServiceState = "running"
+	ServiceStopping ServiceState = "stopping"
+	ServiceFailed   ServiceState = "failed"
+	ServiceStuck    ServiceState = "stuck" // it could not be stopped
+)
