@@ -180,6 +180,7 @@ type PlacedReplica struct {
 	// These belong to an unfinished move.
 	Retention string `json:"retention,omitempty"` // of the old replica, which the new one begins with
 	Transfer  string `json:"transfer,omitempty"`  // token of the order to copy the snapshots and the past of the old replica
+	Relieve   bool   `json:"relieve,omitempty"`   // another member has to begin the wished archive of the old replica
 
 	Protect bool `json:"protect,omitempty"` // the host protects its past when the move has ended, unless it has its own setting
 }

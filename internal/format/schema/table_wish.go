@@ -48,6 +48,8 @@ type WishState struct {
 	Retention RetentionPolicy `json:"retention,omitzero"`
 	Archive   ArchiveWish     `json:"archive,omitzero"`
 	Problem   string          `json:"problem,omitempty"` // why the archive cannot begin or change
+
+	Relieves bool `json:"relieves,omitempty"` // the archive has begun because the other writers were about to go
 }
 
 // EndedSetting is the retention or the archive of a former member.
