@@ -41,6 +41,8 @@ type ArchiveWish struct {
 type TargetState struct {
 	Address  string `json:"address"`
 	Revision string `json:"revision"` // random; it changes with the file
+	// Identities tells which directories the node has found at the address, with blanks between; since version 0.6.
+	Identities string `json:"identities,omitempty"`
 }
 
 // WishState has the settings that a member has taken from wishes. A setting with another value was typed there.

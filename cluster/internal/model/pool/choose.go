@@ -31,9 +31,10 @@ type Request struct {
 	// OrEvacuated allows evacuated nodes if the others do not suffice. Scripts for version 0.3 lift no evacuation.
 	OrEvacuated bool
 
-	ReplaceAfter int64             // see schema.CopyPolicy
-	Clone        schema.CloneOrder // if it has a source, the resource begins as an incomplete clone
-	Unconfigured string            // the value of schema.Unconfigured, if the caller has settings for the resource
+	ReplaceAfter int64                 // see schema.CopyPolicy
+	Clone        schema.CloneOrder     // if it has a source, the resource begins as an incomplete clone
+	Origin       *schema.ContentOrigin // nil: none is recorded
+	Unconfigured string                // the value of schema.Unconfigured, if the caller has settings for the resource
 
 	Format bool               // the first volume gets the order for a file system
 	Hold   schema.ServiceHold // with which the service begins
