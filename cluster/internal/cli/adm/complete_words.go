@@ -7,10 +7,10 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"mars/cluster/internal/cli/systemd"
 	"mars/cluster/status"
 	"mars/internal/format/schema"
 	"mars/internal/sys/lists"
+	"mars/internal/sys/systemd"
 	"mars/symlinktree"
 )
 

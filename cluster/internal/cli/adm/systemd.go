@@ -12,7 +12,6 @@ import (
 	"strings"
 	"time"
 
-	"mars/cluster/internal/cli/systemd"
 	"mars/cluster/internal/command/change"
 	"mars/cluster/internal/command/control"
 	"mars/cluster/internal/command/rules"
@@ -24,6 +23,7 @@ import (
 	"mars/internal/format/input"
 	"mars/internal/format/schema"
 	"mars/internal/sys/lists"
+	"mars/internal/sys/systemd"
 	"mars/internal/sys/wait"
 	"mars/symlinktree"
 )

@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"mars/cluster/internal/cli/macro"
-	"mars/cluster/internal/cli/systemd"
+	"mars/internal/sys/systemd"
 )
 
 // evalTemplate evaluates @eval{TEXT} of a template in the macro language. TEXT can read and set the variables of the template.

@@ -4,7 +4,7 @@ import (
 	"io"
 	"testing"
 
-	"mars/cluster/internal/cli/systemd"
+	"mars/internal/sys/systemd"
 )
 
 // @eval in a template evaluates the macro language with the variables of the template, which it can change and extend.
