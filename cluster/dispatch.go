@@ -147,6 +147,7 @@ func (n *Node) startWorker(r symlinktree.Resource) {
 	go func() {
 		defer close(w.done)
 		if removable := w.run(); removable {
+			w.retireService()
 			n.retire(w)
 		}
 	}()

@@ -22,6 +22,7 @@ import (
 	"mars/cluster/internal/daemon/past/snapshots"
 	"mars/cluster/internal/daemon/peers"
 	"mars/cluster/internal/daemon/serve/inherited"
+	"mars/cluster/internal/daemon/services"
 	"mars/cluster/internal/daemon/verifier"
 	"mars/cluster/internal/model/elapsed"
 	"mars/cluster/internal/model/treefault"
@@ -71,6 +72,7 @@ type Node struct {
 	proofs       *proof.Keeper
 	gate         *gate.Gate
 	auto         *autorole.Service
+	services     services.Host
 	space        *space.Watch
 	spaceDue     chan struct{} // see measureSpaceSoon
 	pageCache    *pagecache.Budget
@@ -184,6 +186,7 @@ func (n *Node) Run(ctx context.Context) error {
 	n.merger.Start()
 	n.resetStaleStatus()
 	n.allowPresentUnits()
+	n.openServices(ctx)
 	n.inheritLevel()
 	n.lookAtSpace()
 	n.publishInodes()

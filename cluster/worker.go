@@ -21,6 +21,7 @@ import (
 	"mars/cluster/internal/daemon/serve/clients"
 	"mars/cluster/internal/daemon/serve/devices"
 	"mars/cluster/internal/daemon/serve/syncmode"
+	"mars/cluster/internal/daemon/services"
 	"mars/cluster/internal/daemon/verifier"
 	"mars/cluster/internal/daemon/wisher"
 	"mars/cluster/internal/model/message"
@@ -79,6 +80,7 @@ type worker struct {
 	replicas  *rescue.Replicas
 	syncMode  *syncmode.Part
 	recorder  *recorder.Recorder
+	service   *services.Part
 
 	damagedEnd *damagedEndPart
 

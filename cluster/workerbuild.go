@@ -26,6 +26,7 @@ func (w *worker) buildParts() {
 	})
 	w.buildDevices(leftVolumes)
 	w.auto = w.newAutoPart()
+	w.service = w.newServicePart()
 	w.openSnapshots(leftSnapshots)
 	w.hold = &past.Holder{Replica: w.Replica}
 	w.buildLogs()

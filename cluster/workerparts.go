@@ -35,6 +35,7 @@ func (w *worker) listParts() []replica.Part {
 		w.remote, // it reads Facts.Deposed and the fence
 		w.syncMode,
 		&fusePart{devices: w.device},
+		w.service,
 		snapshotPart{keeper: w.keeper},
 		verifyPart{res: w.Res, verifier: w.verify},
 		wishPart{wisher: w.wisher},

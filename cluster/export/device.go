@@ -18,6 +18,7 @@ import (
 	"mars/cluster/internal/daemon/owned"
 	"mars/cluster/internal/daemon/serve/inherited"
 	"mars/cluster/internal/model/growth"
+	"mars/cluster/internal/model/service"
 	"mars/cluster/local"
 	"mars/cluster/plan"
 	"mars/device"
@@ -32,7 +33,7 @@ import (
 // Config connects a Device with its node.
 type Config struct {
 	Block BlockDevices // nil: none
-	Fuse  FuseMaker    // nil: none; used if Block is nil and marsadm attach-fuse has requested it
+	Fuse  FuseMaker    // nil: none; used if Block is nil and marsadm attach-fuse or a service has requested it
 	Open  func(*device.Engine) (Exported, error)
 	Space device.Space // what Open serves; nil: the engine
 
@@ -181,6 +182,8 @@ func (d *frontend) attach(x *socketExport, parts []nbd.Handed) exported {
 	})
 	b := newBlockExport(x, dev, d.log)
 	b.adopted, b.wantedBlockSize = adopted, blockSize
+	b.firstSize = v.Size
+	b.volumeSize.Store(v.Size)
 	if b.adopted {
 		b.dev.Refresh() // clients that have had the device open all the time are known at once
 	}
@@ -199,13 +202,35 @@ func (d *frontend) maker() BlockMaker {
 	return nil
 }
 
-// WantsFuse reports whether marsadm attach-fuse has requested a device and this node can create one. It can be called
-// from any goroutine.
+// WantsFuse reports whether marsadm attach-fuse or a service has requested a device and this node can create one. It can
+// be called from any goroutine.
 func (d *frontend) WantsFuse() bool {
 	return d.cfg.Block == nil && d.cfg.Fuse != nil && d.fuseRequested()
 }
 
-func (d *frontend) fuseRequested() bool { return schema.AttachFuse.Of(d.res, d.node).Get(d.tree) }
+func (d *frontend) fuseRequested() bool {
+	return schema.AttachFuse.Of(d.res, d.node).Get(d.tree) || len(service.Wanted(d.tree, d.res).Volumes) > 0
+}
+
+func (d *frontend) blockState() owned.BlockState {
+	b := d.block()
+	if b == nil {
+		return owned.BlockState{}
+	}
+	s := b.dev.State()
+	return owned.BlockState{Path: s.Link, InUse: s.Users.Count() > 0, VolumeSize: b.volumeSize.Load(), Outgrown: d.isOutgrown(b)}
+}
+
+// isOutgrown reports whether a file system has to grow on a device of FUSE, which keeps its first size.
+func (d *frontend) isOutgrown(b *blockExport) bool {
+	isTooSmall := !b.dev.Outlives() && b.volumeSize.Load() > b.firstSize
+	return isTooSmall && service.FilesystemLink(d.res, d.volume).Exists(d.tree)
+}
+
+// needsReplacement reports whether an unused device of FUSE is too small, or a reload has found the NBD driver.
+func (d *frontend) needsReplacement(b *blockExport) bool {
+	return (d.cfg.Block != nil || d.isOutgrown(b)) && b.dev.State().Users.Count() == 0
+}
 
 // SteerFuse applies marsadm attach-fuse and detach-fuse while the resource is exported. Detaching takes time, so it is
 // returned as a function; otherwise the result is nil.
@@ -227,7 +252,7 @@ func (d *frontend) FuseSteps() (attach func(), detach func(context.Context) (app
 			return func() { d.current = d.attach(x, nil) }, nil
 		}
 	case b.dev.Outlives():
-	case !d.fuseRequested(), d.cfg.Block != nil && b.dev.State().Users.Count() == 0: // a reload has found the NBD driver
+	case !d.fuseRequested(), d.needsReplacement(b):
 		return nil, func(ctx context.Context) (func(), error) {
 			ctx, cancel := context.WithTimeout(ctx, Patience)
 			defer cancel()
@@ -245,6 +270,7 @@ func (d *frontend) FuseSteps() (attach func(), detach func(context.Context) (app
 // Resize enlarges the block device to the size of its volume.
 func (d *frontend) Resize(size int64) {
 	if b := d.block(); b != nil {
+		b.volumeSize.Store(size)
 		b.dev.Resize(size)
 	}
 }

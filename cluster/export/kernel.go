@@ -2,6 +2,7 @@ package export
 
 import (
 	"context"
+	"sync/atomic"
 	"time"
 
 	"mars/device/kernel"
@@ -114,6 +115,9 @@ type blockExport struct {
 	adopted         bool  // an earlier marsd has created the device
 	wantedBlockSize int64 // block size of the resource when the device was attached; 0: none
 	blockSizeStored bool  // the block size of the device was stored in the tree
+
+	firstSize  int64 // of the volume when the device was attached
+	volumeSize atomic.Int64
 }
 
 func (b *blockExport) OpenCount() int {

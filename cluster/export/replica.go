@@ -52,10 +52,14 @@ func New(r *local.Replica, cfg Config) *Device {
 		own.blockSize = owned.By(r, schema.VolumeBlockSize.Of(r.Res, name))
 		own.index = owned.By(r, schema.VolumeKernelDevice.Of(r.Res, r.Node, name))
 	}
-	return &Device{r, frontend{
+	d := &Device{r, frontend{
 		volume: name, name: volume.DeviceName(r.Res, name),
 		r: r, tree: r.Tree, own: own, node: r.Node, res: r.Res, log: r.Log,
 		cfg: cfg, dead: deadDevices(cfg.Fuse, r.Log), leftover: leftover{index: cfg.Left, since: time.Now()},
 		retry: local.Backoff{Min: cfg.RetryMin, Max: cfg.RetryMax},
 	}}
+	if cfg.Volume != nil {
+		cfg.Volume.BlockState = d.blockState
+	}
+	return d
 }

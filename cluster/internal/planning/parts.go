@@ -16,6 +16,7 @@ type PartFacts struct {
 	Remote   *RemoteFacts   // nil: unknown
 	Absence  *AbsenceFacts  // nil: the disk is closed
 	Site     *SiteFacts     // nil: unknown
+	Service  *ServiceFacts  // nil: the resource has no service, and this node has nothing of a former one
 	Rewind   RewindFacts
 	LogLimit *LimitLog // the one in force; nil: there is no engine
 

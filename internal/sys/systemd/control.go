@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -20,6 +19,7 @@ import (
 type Config struct {
 	TemplateDirs []string
 	UnitDir      string   // /run/systemd/system
+	AdminDir     string   // /etc/systemd/system
 	ScriptDir    string   // where .script files go
 	Systemctl    string   // the program; empty: systemctl on PATH
 	Escape       string   // character that begins a placeholder: @
@@ -36,7 +36,7 @@ type Config struct {
 func DefaultConfig() Config {
 	return Config{
 		UnitDir: "/run/systemd/system", ScriptDir: "/etc/marsadm/systemd-generated-scripts", Systemctl: "systemctl",
-		Escape: "@", Incape: "^", Dependencies: dependencies, Retry: time.Second, Tries: 5,
+		AdminDir: "/etc/systemd/system", Escape: "@", Incape: "^", Dependencies: dependencies, Retry: time.Second, Tries: 5,
 	}
 }
 
@@ -48,7 +48,7 @@ func New(cfg Config) *Engine {
 	def := DefaultConfig()
 	for _, f := range []struct{ to, from *string }{
 		{&cfg.UnitDir, &def.UnitDir}, {&cfg.ScriptDir, &def.ScriptDir}, {&cfg.Systemctl, &def.Systemctl},
-		{&cfg.Escape, &def.Escape}, {&cfg.Incape, &def.Incape},
+		{&cfg.AdminDir, &def.AdminDir}, {&cfg.Escape, &def.Escape}, {&cfg.Incape, &def.Incape},
 	} {
 		if *f.to == "" {
 			*f.to = *f.from
@@ -131,6 +131,25 @@ func (e *Engine) Start(ctx context.Context, unit string) error { return e.contro
 // Stop stops a unit and returns when it has stopped.
 func (e *Engine) Stop(ctx context.Context, unit string) error { return e.control(ctx, "stop", unit) }
 
+// StartNow starts a unit in one attempt, however often it has failed before. The caller limits the attempts.
+func (e *Engine) StartNow(ctx context.Context, unit string) error {
+	_ = e.systemctl(ctx, "reset-failed", "--", unit) // it fails for a unit that is not in memory
+	return e.systemctl(ctx, "start", "--", unit)
+}
+
+// StopNow stops a unit in one attempt, which cancels a start that is under way.
+func (e *Engine) StopNow(ctx context.Context, unit string) error {
+	return e.systemctl(ctx, "stop", "--", unit)
+}
+
+// Kill ends the processes of a unit, if it has any.
+func (e *Engine) Kill(ctx context.Context, unit string) {
+	_ = e.systemctl(ctx, "kill", "--signal=KILL", "--", unit)
+}
+
+// Reload makes systemd read the files of all units again.
+func (e *Engine) Reload(ctx context.Context) error { return e.systemctl(ctx, "daemon-reload") }
+
 // control starts or stops a unit. It tries several times, because with --job-mode=fail systemd refuses while an opposite job runs.
 func (e *Engine) control(ctx context.Context, verb, unit string) error {
 	if err := validUnit(unit); err != nil {
@@ -157,46 +176,4 @@ func (e *Engine) control(ctx context.Context, verb, unit string) error {
 
 func (e *Engine) systemctl(ctx context.Context, args ...string) error {
 	return run(ctx, e.cfg.Systemctl, args...)
-}
-
-// ExitError is a program that has failed.
-type ExitError struct {
-	Command string
-	Code    int // -1: it could not be run, or was killed
-	Output  string
-	Err     error
-}
-
-func (e *ExitError) Error() string {
-	text := fmt.Sprintf("%s: %v", e.Command, e.Err)
-	if e.Output != "" {
-		text += ": " + e.Output
-	}
-	return text
-}
-
-func (e *ExitError) Unwrap() error { return e.Err }
-
-// maxOutput limits how much output of a failed program is kept, in bytes.
-const maxOutput = 2000
-
-func run(ctx context.Context, name string, args ...string) error {
-	cmd := exec.CommandContext(ctx, name, args...)
-	// A unit that marsadm starts may call marsadm: it must not start units itself.
-	cmd.Env = append(os.Environ(), "SYSTEMD_RECURSIVE_CALL=1")
-	cmd.WaitDelay = 5 * time.Second
-	out, err := cmd.CombinedOutput()
-	if err == nil {
-		return nil
-	}
-	text := strings.Join(strings.Fields(string(out)), " ")
-	return &ExitError{Command: strings.Join(append([]string{name}, args...), " "), Code: exitCode(err),
-		Output: text[:min(len(text), maxOutput)], Err: err}
-}
-
-func exitCode(err error) int {
-	if exit, ok := errors.AsType[*exec.ExitError](err); ok {
-		return exit.ExitCode()
-	}
-	return -1
 }

@@ -1,6 +1,7 @@
 // Package systemd makes the services of a resource follow its primary: it writes
-// units from an administrator's templates and starts and stops them. It knows no
-// tree and no cluster: its callers decide.
+// units, starts and stops them, and reads their state. Their text comes from an
+// administrator's templates, or from marsd as a File. It knows no tree and no
+// cluster: its callers decide.
 //
 // A template is a file *.service, *.mount, *.path, ... or *.script in one of the
 // template directories; of two with the same name the one in the first directory

@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"time"
 
 	"mars/internal/sys/lists"
 )
@@ -128,7 +129,7 @@ func (e *Engine) announce(ctx context.Context, written, enable, start []string) 
 	if !slices.ContainsFunc(written, isUnit) {
 		return nil
 	}
-	if err := e.systemctl(ctx, "daemon-reload"); err != nil {
+	if err := e.Reload(ctx); err != nil {
 		return err
 	}
 	for _, n := range enable {
@@ -276,20 +277,38 @@ func (e *Engine) write(u expanded, vars Vars) (changed bool, err error) {
 	case err != nil && !errors.Is(err, fs.ErrNotExist):
 		return false, err
 	}
-	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
-		return false, err
+	return true, replaceFile(path, text, mode, t.ModTime)
+}
+
+// replaceFile lets a file appear complete, also after a power cut.
+func replaceFile(path, text string, mode fs.FileMode, modified time.Time) error {
+	dir, name := filepath.Split(path)
+	if err := os.MkdirAll(dir, 0o755); err != nil {
+		return err
 	}
-	tmp := filepath.Join(filepath.Dir(path), ".tmp."+unit)
+	tmp := filepath.Join(dir, ".tmp."+name)
 	if err := os.Remove(tmp); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return false, err
+		return err
 	}
-	if err := os.WriteFile(tmp, []byte(text), mode); err != nil {
-		return false, err
+	f, err := os.OpenFile(tmp, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, mode)
+	if err != nil {
+		return err
 	}
-	if err := os.Chtimes(tmp, t.ModTime, t.ModTime); err != nil {
-		return false, err
+	_, err = f.WriteString(text)
+	if err := errors.Join(err, f.Sync(), f.Close(), os.Chtimes(tmp, modified, modified)); err != nil {
+		return err
 	}
-	return true, os.Rename(tmp, path)
+	return os.Rename(tmp, path)
+}
+
+// IsGenerated reports whether a template has made a unit or script.
+func (e *Engine) IsGenerated(unit string) bool {
+	if validUnit(unit) != nil {
+		return false
+	}
+	path, _ := e.place(unit)
+	text, _ := os.ReadFile(path)
+	return isGenerated(string(text))
 }
 
 func isGenerated(text string) bool {
@@ -368,7 +387,7 @@ func (e *Engine) Remove(ctx context.Context, root, res string, keep ...string) (
 		removed = append(removed, x.name)
 	}
 	if slices.ContainsFunc(removed, isUnit) {
-		errs = append(errs, e.systemctl(ctx, "daemon-reload"))
+		errs = append(errs, e.Reload(ctx))
 	}
 	return removed, errors.Join(errs...)
 }

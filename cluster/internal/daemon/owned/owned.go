@@ -68,4 +68,15 @@ type Volume struct {
 	Name         string
 	OpenCount    Setter[int64]
 	Block, Users Setter[string]
+
+	// BlockState is set by the device. It is for the goroutine of the worker.
+	BlockState func() BlockState
+}
+
+// BlockState describes the block device of a volume to the service that mounts it.
+type BlockState struct {
+	Path       string // "": there is none
+	InUse      bool
+	VolumeSize int64
+	Outgrown   bool // it is smaller than a volume whose file system has to grow, and is replaced when it has no user
 }

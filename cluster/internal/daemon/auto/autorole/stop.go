@@ -4,18 +4,18 @@ import (
 	"context"
 	"maps"
 	"os"
-	"os/exec"
 	"slices"
-	"strings"
 	"time"
 
 	"mars/cluster/history"
 	"mars/cluster/internal/daemon/auto/beacon"
+	"mars/cluster/internal/model/auto"
 	"mars/cluster/internal/planning"
 	"mars/cluster/internal/planning/recordplan"
 	"mars/device"
 	"mars/internal/format/position"
 	"mars/internal/format/schema"
+	"mars/internal/sys/systemd"
 	"mars/internal/sys/wait"
 	"mars/logfile"
 	"mars/symlinktree"
@@ -40,6 +40,7 @@ const (
 type stopState struct {
 	kind    stopKind
 	unsent  map[string]logfile.Position // see beacon.Beacon
+	began   time.Time
 	changed time.Time
 }
 
@@ -64,7 +65,7 @@ func (s *Service) BeginStop(reload bool) (shutsDown bool) {
 
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.stop = stopState{kind: kind, unsent: map[string]logfile.Position{}, changed: s.now()}
+	s.stop = stopState{kind: kind, unsent: map[string]logfile.Position{}, began: s.now(), changed: s.now()}
 	for _, p := range s.parts {
 		p.noteUnsent()
 	}
@@ -101,8 +102,28 @@ func systemdStops() bool {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 	defer cancel()
-	state, _ := exec.CommandContext(ctx, "systemctl", "is-system-running").Output() // it fails in each state but one
-	return strings.TrimSpace(string(state)) == "stopping"
+	return systemd.New(systemd.DefaultConfig()).ShutsDown(ctx)
+}
+
+// RestartLease returns until when all standbys wait for the next marsd. It is zero unless each has answered the
+// announcement of a restart. It can be called from any goroutine.
+func (p *Part) RestartLease() (end time.Time) {
+	p.service.mu.Lock()
+	defer p.service.mu.Unlock()
+	stop := &p.service.stop
+	if stop.kind != reloading && stop.kind != stopping {
+		return end
+	}
+	for _, s := range p.enrolled() {
+		notes := p.term.other(s.Node)
+		if notes.instance != s.Instance || !notes.promised.After(stop.began) {
+			return time.Time{}
+		}
+		if until := notes.promised.Add(auto.WithMargin(auto.RestartGrace)); end.IsZero() || until.Before(end) {
+			end = until
+		}
+	}
+	return end
 }
 
 // closing is what the rounds of a worker have seen of its end.

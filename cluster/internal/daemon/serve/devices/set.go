@@ -42,6 +42,7 @@ type member struct {
 	closed       atomic.Bool // Close has succeeded, and Closed is due
 	openCount    status[int64]
 	block, users status[string]
+	blockState   func() owned.BlockState
 }
 
 // New returns the devices of a resource; none is open yet. config returns the settings for a volume. left are the further
@@ -63,6 +64,7 @@ func (s *Set) newMember(name string) *member {
 	m, cfg := &member{name: name}, s.config(name)
 	cfg.Volume = &owned.Volume{Name: name, OpenCount: &m.openCount, Block: &m.block, Users: &m.users}
 	m.Device = export.New(s.r, cfg)
+	m.blockState = cfg.Volume.BlockState
 	m.Reserve(s.reserved)
 	return m
 }
@@ -141,6 +143,16 @@ func (s *Set) Incomplete() bool { return s.Exported() && len(s.unexported()) > 0
 // Attaching reports whether the block device of a volume is about to appear.
 func (s *Set) Attaching() bool { return s.any((*member).Attaching) }
 
+// Block returns the block device of a volume.
+func (s *Set) Block(name string) owned.BlockState {
+	for _, m := range s.members() {
+		if m.name == name {
+			return m.blockState()
+		}
+	}
+	return owned.BlockState{}
+}
+
 // Exists reports whether there is a device.
 func (s *Set) Exists() bool { return s.any((*member).Exists) }
 
@@ -156,7 +168,7 @@ func (s *Set) Leaves() bool { return s.any((*member).Leaves) }
 // Left reports whether the devices were left to the next marsd.
 func (s *Set) Left() bool { return s.any((*member).Left) }
 
-// WantsFuse reports whether marsadm attach-fuse has requested devices and this node can create them.
+// WantsFuse reports whether marsadm attach-fuse or a service has requested devices and this node can create them.
 func (s *Set) WantsFuse() bool { return s.members()[0].WantsFuse() }
 
 // Published returns the device of the first volume as last published; nil if there is none.

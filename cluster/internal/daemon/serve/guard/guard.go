@@ -64,6 +64,7 @@ type Guard struct {
 	rules     atomic.Pointer[Rules] // nil stands for the zero value; changed under mu
 	abandoned atomic.Bool
 	changed   wait.Signal
+	right     wait.Signal // see RightChanged
 
 	mu      sync.Mutex
 	writes  Ages     // while there is a MaxLoss
@@ -73,6 +74,7 @@ type Guard struct {
 // Set replaces the rules, also for the requests that wait. It does not block.
 func (g *Guard) Set(r Rules) {
 	g.mu.Lock()
+	before := g.Rules()
 	if r == (Rules{}) {
 		g.rules.Store(nil)
 	} else {
@@ -83,7 +85,21 @@ func (g *Guard) Set(r Rules) {
 	}
 	g.mu.Unlock()
 	g.resume()
+	if r.Deposed != before.Deposed || r.NeedsLease != before.NeedsLease {
+		g.right.Fire()
+	}
 }
+
+// Rules returns the present rules.
+func (g *Guard) Rules() Rules {
+	if r := g.rules.Load(); r != nil {
+		return *r
+	}
+	return Rules{}
+}
+
+// RightChanged returns a channel that the next change of Deposed or NeedsLease closes.
+func (g *Guard) RightChanged() <-chan struct{} { return g.right.Wait() }
 
 // Inherit notes that the log has writes of unknown age up to end, from before this node began to serve. Call it after Set.
 func (g *Guard) Inherit(end logfile.Position) {

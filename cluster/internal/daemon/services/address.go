@@ -1,0 +1,124 @@
+package services
+
+import (
+	"context"
+	"net/netip"
+	"sync"
+	"time"
+
+	"mars/cluster/internal/daemon/serve/guard"
+	"mars/internal/sys/wait"
+)
+
+// renewInterval is the time between two renewals of an address. They also restore one that another program has removed.
+const renewInterval = 500 * time.Millisecond
+
+// addressKeeper gives the address of a service the lifetime that the guard permits. The kernel then removes the address
+// at the end of the lease, also if marsd is frozen or dead.
+type addressKeeper struct {
+	network      Network
+	guard        *guard.Guard
+	restartLease func() time.Time // see PartConfig
+	changed      func()           // wakes the worker
+	due          chan struct{}
+
+	mu        sync.Mutex
+	address   netip.Prefix // invalid: none is held
+	permanent bool         // its last lifetime was Forever
+	fault     string
+}
+
+func newAddressKeeper(n Network, g *guard.Guard, restartLease func() time.Time, changed func()) *addressKeeper {
+	return &addressKeeper{network: n, guard: g, restartLease: restartLease, changed: changed, due: make(chan struct{}, 1)}
+}
+
+func (k *addressKeeper) hold(address netip.Prefix) {
+	k.mu.Lock()
+	k.address = address
+	k.mu.Unlock()
+	k.renew()
+	wait.TrySend(k.due)
+	k.changed()
+}
+
+func (k *addressKeeper) release() error {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	k.address = netip.Prefix{}
+	k.permanent = false
+	k.fault = ""
+	return k.network.DropAddress()
+}
+
+func (k *addressKeeper) state() (held netip.Prefix, fault string) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return k.address, k.fault
+}
+
+// run ends with a renewal, which has to last until the next marsd holds the address.
+func (k *addressKeeper) run(ctx context.Context) {
+	defer k.renew()
+	for ctx.Err() == nil {
+		rightChanged := k.guard.RightChanged()
+		var next <-chan time.Time
+		if held := k.renew(); held {
+			next = time.After(renewInterval)
+		}
+		select {
+		case <-ctx.Done():
+		case <-k.due:
+		case <-rightChanged:
+		case <-next:
+		}
+	}
+}
+
+func (k *addressKeeper) renew() (held bool) {
+	restartEnd := k.restartLease()
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if !k.address.IsValid() {
+		return false
+	}
+	fault := ""
+	if err := k.follow(k.guard.Rules(), restartEnd); err != nil {
+		fault = err.Error()
+	}
+	if fault != k.fault {
+		k.fault = fault
+		k.changed()
+	}
+	return true
+}
+
+// follow applies the rules of the guard to the address. The caller holds mu.
+func (k *addressKeeper) follow(rules guard.Rules, restartEnd time.Time) error {
+	if rules.Deposed || k.guard.Fence.Raised() {
+		k.permanent = false
+		return k.network.DropAddress()
+	}
+	if !rules.NeedsLease {
+		return k.set(Forever)
+	}
+	if restartEnd.After(rules.LeaseEnd) {
+		rules.LeaseEnd = restartEnd
+	}
+	now := k.guard.Now()
+	rest := rules.LeaseEnd.Sub(now).Truncate(time.Second)
+	switch {
+	case rules.Leased(now) && rest > 0:
+		return k.set(rest)
+	case k.permanent:
+		return k.set(time.Second) // the first promise of a new standby can still come in time
+	}
+	return nil
+}
+
+func (k *addressKeeper) set(lifetime time.Duration) error {
+	if err := k.network.SetAddress(k.address, lifetime); err != nil {
+		return err
+	}
+	k.permanent = lifetime == Forever
+	return nil
+}

@@ -1,0 +1,66 @@
+package services
+
+import (
+	"slices"
+	"time"
+
+	"mars/cluster/internal/planning"
+)
+
+// failures counts for each step how often it has failed in a row.
+type failures struct {
+	list         []failure // the latest one last
+	deathCounted bool      // the service is down, and that has been counted
+}
+
+type failure struct {
+	planning.ServiceFailure
+	at time.Time
+}
+
+func (f *failures) last() planning.ServiceFailure {
+	if len(f.list) == 0 {
+		return planning.ServiceFailure{}
+	}
+	last := f.list[len(f.list)-1]
+	last.Age = time.Since(last.at)
+	return last.ServiceFailure
+}
+
+// noteResult counts the end of a step. A start does not clear its failures, because the service can still die.
+func (f *failures) noteResult(name planning.ServiceStep, err error) {
+	if name == planning.StepStart {
+		f.deathCounted = err != nil
+		f.clear(planning.StepStop)
+	}
+	if err != nil {
+		f.add(name, err.Error())
+	} else if name != planning.StepStart {
+		f.clear(name)
+	}
+}
+
+// noteDeath counts each death of the service as one failed start. died is empty while the service lives.
+func (f *failures) noteDeath(died string) {
+	if died != "" && !f.deathCounted {
+		f.add(planning.StepStart, died)
+	}
+	f.deathCounted = died != ""
+}
+
+func (f *failures) add(name planning.ServiceStep, text string) {
+	next := planning.ServiceFailure{Step: name, Text: text, Count: 1}
+	for _, earlier := range f.list {
+		if earlier.Step == name {
+			next.Count += earlier.Count
+		}
+	}
+	f.clear(name)
+	f.list = append(f.list, failure{next, time.Now()})
+}
+
+func (f *failures) clear(name planning.ServiceStep) {
+	f.list = slices.DeleteFunc(f.list, func(x failure) bool { return x.Step == name })
+}
+
+func (f *failures) clearAll() { f.list = nil }

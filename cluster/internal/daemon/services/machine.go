@@ -1,0 +1,100 @@
+// Package services is the part of a worker that mounts the volumes of a resource, runs its units and holds its address.
+// It collects the facts for package serviceplan, and executes its actions on a Machine.
+//
+// # Guarantees
+//
+//   - A round of the worker never waits for the machine.
+//   - The order to format is spent durably before mkfs begins, and before the first mount.
+//   - Under a lease, the address never gets a lifetime beyond that lease, except for the kernel's minimum of a second.
+//   - The end of marsd stops nothing.
+//
+// # Non-guarantees
+//
+//   - While marsd is frozen or dead, mounts and units stay. Their requests to the device get no answer.
+package services
+
+import (
+	"context"
+	"maps"
+	"net/netip"
+	"time"
+
+	"mars/cluster/internal/model/service"
+	"mars/cluster/internal/planning"
+	"mars/internal/format/servicespec"
+	"mars/internal/sys/vfs"
+	"mars/symlinktree"
+)
+
+// Config describes a node to its Host.
+type Config struct {
+	Node, Root string
+	FS         vfs.FS // of Root
+	RunDir     string // for the state that outlives marsd, but not a boot
+	Allowed    servicespec.Allowance
+	HasDriver  bool // block devices need no FUSE
+}
+
+// Host is the operating system of a node.
+type Host interface {
+	// For returns the machine for the service of a resource.
+	For(symlinktree.Resource) Machine
+	// Left lists the resources of which the host has had units or a started service when marsd began.
+	Left() []symlinktree.Resource
+	// RunsTemplates reports whether marsd can prepare and see the units of templates.
+	RunsTemplates() bool
+}
+
+// Machine runs the service of one resource. It refuses all that the node does not allow.
+type Machine interface {
+	Steps
+	Network
+}
+
+// Steps are called one at a time. Each can block until its context ends, and each but Format can be repeated.
+type Steps interface {
+	Look(context.Context, Target) (planning.ServiceState, error)
+	Prepare(context.Context, Target) error
+	Format(ctx context.Context, t Target, volume string) error
+	Start(context.Context, Target) error
+	Stop(ctx context.Context, force bool) error
+	Grow(ctx context.Context, t Target, volume string) error
+}
+
+// Network has the address of a service. Its methods do not block, and can be repeated. They run beside the Steps.
+type Network interface {
+	// SetAddress adds and announces the address, or renews it. The lifetime is Forever, or has whole seconds.
+	SetAddress(address netip.Prefix, lifetime time.Duration) error
+	// DropAddress removes it, also if an earlier marsd has added it.
+	DropAddress() error
+}
+
+// Forever is the lifetime of an address that does not expire.
+const Forever time.Duration = 0
+
+// Target is what a machine has to run.
+type Target struct {
+	Wish    service.Local
+	Devices map[string]string // paths of the block devices that exist, by volume
+
+	Template      string // see planning.ServiceFacts
+	TemplateNamed bool   // the node allows that unit without a template
+}
+
+func (t Target) equal(other Target) bool {
+	sameTemplate := t.Template == other.Template && t.TemplateNamed == other.TemplateNamed
+	return sameTemplate && t.Wish.Equal(other.Wish) && maps.Equal(t.Devices, other.Devices)
+}
+
+func (t Target) isZero() bool { return t.Template == "" && t.Wish.IsZero() }
+
+// Remove stops a service, and removes all that the machine has of it.
+func Remove(ctx context.Context, m Machine) error {
+	if err := m.DropAddress(); err != nil {
+		return err
+	}
+	if err := m.Stop(ctx, false); err != nil {
+		return err
+	}
+	return m.Prepare(ctx, Target{})
+}

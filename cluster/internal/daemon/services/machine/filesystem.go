@@ -1,0 +1,94 @@
+package machine
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"strings"
+
+	"mars/cluster/internal/daemon/services"
+	"mars/internal/format/servicespec"
+	"mars/internal/sys/systemd"
+)
+
+// Format makes a file system on a device without a signature. The end of ctx does not end mkfs, because there is no second
+// attempt.
+func (m *machine) Format(ctx context.Context, t services.Target, volume string) error {
+	if err := asError(m.refusals(t.Wish)); err != nil {
+		return err
+	}
+	done := make(chan error, 1)
+	go func() { done <- makeFilesystem(context.WithoutCancel(ctx), filesystemOf(t, volume), t.Devices[volume]) }()
+	select {
+	case err := <-done:
+		return err
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
+}
+
+func makeFilesystem(ctx context.Context, filesystem, device string) error {
+	found, err := signatures(ctx, device)
+	if err != nil {
+		return err
+	}
+	if found != "" {
+		return fmt.Errorf("%s has a signature of %s, so marsd does not format it", device, found)
+	}
+	return systemd.Run(ctx, "mkfs."+filesystem, "-q", device)
+}
+
+// signatures lists the types of content that a device shows. Unlike blkid, wipefs tells an empty device from an error.
+func signatures(ctx context.Context, device string) (string, error) {
+	out, err := systemd.Output(ctx, "wipefs", "--no-act", "--noheadings", "--output=TYPE", device)
+	return strings.Join(strings.Fields(out), ", "), err
+}
+
+func filesystemOf(t services.Target, volume string) string {
+	for _, v := range t.Wish.Volumes {
+		if v.Name == volume {
+			return v.Filesystem
+		}
+	}
+	return ""
+}
+
+// growDue includes each volume after a start, because a former primary can have failed before it has grown that.
+func (m *machine) growDue(t services.Target, mounts mountTable) (volumes []string) {
+	for _, v := range t.Wish.Volumes {
+		device := t.Devices[v.Name]
+		if v.Filesystem != "" && mounts.writableOf(device).exists() && m.grown[v.Name] != sectorsOf(device) {
+			volumes = append(volumes, v.Name)
+		}
+	}
+	return volumes
+}
+
+// Grow enlarges a mounted file system to the size of its device.
+func (m *machine) Grow(ctx context.Context, t services.Target, volume string) error {
+	if err := asError(m.refusals(t.Wish)); err != nil {
+		return err
+	}
+	mounts, err := readMounts(m.mountTable)
+	device := t.Devices[volume]
+	mount := mounts.writableOf(device)
+	if err != nil || !mount.exists() {
+		return err
+	}
+	size := sectorsOf(device)
+	if filesystemOf(t, volume) == servicespec.XFS {
+		err = systemd.Run(ctx, "xfs_growfs", "-d", mount.point)
+	} else {
+		err = systemd.Run(ctx, "resize2fs", device)
+	}
+	if err == nil {
+		m.grown[volume] = size
+	}
+	return err
+}
+
+// sectorsOf returns the size of a block device as the kernel prints it.
+func sectorsOf(device string) string {
+	text, _ := os.ReadFile("/sys/dev/block/" + deviceNumber(device) + "/size")
+	return string(text)
+}

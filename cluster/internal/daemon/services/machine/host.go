@@ -1,0 +1,105 @@
+// Package machine runs services on Linux with systemd. It is the services.Host of a real node.
+//
+// # Guarantees
+//
+//   - It mounts, starts and takes only what the node allows.
+//   - It stops only units that have its guard, and removes only mounts and addresses that belong to a start of its own.
+//   - marsd itself never reads a device or a mounted volume, because that call could wait for marsd. Other programs do.
+//
+// # Non-guarantees
+//
+//   - A unit counts as running if systemd says so. Whether the application answers is not checked.
+package machine
+
+import (
+	"os"
+	"path/filepath"
+	"slices"
+	"sync"
+
+	"mars/cluster/internal/daemon/services"
+	"mars/internal/sys/ipaddr"
+	"mars/internal/sys/systemd"
+	"mars/symlinktree"
+)
+
+// NewHost returns the host of a node. A simulation replaces it.
+var NewHost = func(cfg services.Config) services.Host { return newHost(cfg, systemd.DefaultConfig()) }
+
+type host struct {
+	services.Config
+	engine     *systemd.Engine
+	units      *unitStates
+	mountTable string // the path of the file
+	bySystemd  bool   // systemd has started marsd
+	left       []symlinktree.Resource
+
+	mu        sync.Mutex
+	installed map[string][]systemd.File // by resource
+}
+
+func newHost(cfg services.Config, units systemd.Config) *host {
+	engine := systemd.New(units)
+	h := &host{
+		Config: cfg, engine: engine, units: &unitStates{engine: engine}, mountTable: "/proc/self/mountinfo",
+		bySystemd: os.Getppid() == 1 && os.Getenv("INVOCATION_ID") != "" && engine.Available(),
+		installed: engine.Installed(cfg.Root),
+	}
+	for res := range h.installed {
+		h.left = append(h.left, symlinktree.Resource(res))
+	}
+	started, _ := os.ReadDir(cfg.RunDir) // it is missing until the first start
+	for _, dir := range started {
+		h.left = append(h.left, symlinktree.Resource(dir.Name()))
+	}
+	slices.Sort(h.left)
+	h.left = slices.Compact(h.left)
+	return h
+}
+
+func (h *host) Left() []symlinktree.Resource { return h.left }
+
+func (h *host) RunsTemplates() bool { return h.bySystemd }
+
+func (h *host) For(r symlinktree.Resource) services.Machine {
+	dir := filepath.Join(h.RunDir, string(r))
+	return &machine{
+		host: h, res: r, dir: dir, grown: map[string]string{}, owners: map[string]bool{},
+		network: &network{allowed: h.Allowed, record: record[ipaddr.Address](filepath.Join(dir, "address"))},
+		started: record[start](filepath.Join(dir, "started")),
+	}
+}
+
+// machine is the services.Machine of one resource.
+type machine struct {
+	*host
+	*network
+	res     symlinktree.Resource
+	dir     string // in RunDir
+	started record[start]
+
+	unloaded bool              // systemd may not have read the installed files
+	grown    map[string]string // by volume: the size of the device at the last growth since the start
+	owners   map[string]bool   // those that are known to exist
+
+	templatesPrepared string // the start unit for which the templates were expanded
+}
+
+// files returns the mount units and guards that the resource has on the machine.
+func (m *machine) files() []systemd.File {
+	m.host.mu.Lock()
+	defer m.host.mu.Unlock()
+	return m.installed[string(m.res)]
+}
+
+// otherUser returns another resource that has a file for a unit; "" if there is none.
+func (m *machine) otherUser(unit string) string {
+	m.host.mu.Lock()
+	defer m.host.mu.Unlock()
+	for res, files := range m.installed {
+		if res != string(m.res) && slices.ContainsFunc(files, func(f systemd.File) bool { return f.Unit == unit }) {
+			return res
+		}
+	}
+	return ""
+}

@@ -1,0 +1,105 @@
+package machine
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"mars/cluster/internal/daemon/services"
+	"mars/cluster/internal/model/service"
+	"mars/cluster/internal/planning"
+	"mars/internal/sys/systemd"
+)
+
+// view is what the machine has at one moment.
+type view struct {
+	systemdState
+	mounts    mountTable
+	start     start
+	isStarted bool
+}
+
+func (m *machine) view(ctx context.Context, wish service.Local) (v view, err error) {
+	v.start, v.isStarted = m.started.read()
+	if v.mounts, err = readMounts(m.mountTable); err != nil {
+		return v, err
+	}
+	v.systemdState, err = m.units.get(ctx, slices.Concat(wish.Units, v.start.Units, m.guardedUnits()))
+	return v, err
+}
+
+// Look compares the machine with a target.
+func (m *machine) Look(ctx context.Context, t services.Target) (planning.ServiceState, error) {
+	if t.Template != "" {
+		return m.lookAtTemplates(ctx, t)
+	}
+	v, err := m.view(ctx, t.Wish)
+	if err != nil {
+		return planning.ServiceState{}, err
+	}
+	s := planning.ServiceState{
+		Obstacles: m.obstacles(ctx, t, v), Started: v.isStarted, Active: m.isActive(v),
+		DevicesReady: len(t.Devices) == len(t.Wish.Volumes), ShutsDown: v.shutsDown,
+	}
+	// A wish that the node cannot meet, as after a typing error, leaves a started service as it is.
+	keepsStart := v.isStarted && len(s.Obstacles) > 0
+	s.Prepared = keepsStart || len(m.refusals(t.Wish)) > 0 || m.isPrepared(t.Wish)
+	if !v.isStarted {
+		return s, nil
+	}
+	s.Outdated = v.hasLostDevice(t) || (!keepsStart && !v.start.leadsTo(t.Wish))
+	if v.start.Complete {
+		s.Died = v.firstEnded()
+		s.Running = s.Died == "" && (keepsStart || v.start.meets(t.Wish))
+	}
+	if len(s.Obstacles) == 0 {
+		s.GrowDue = m.growDue(t, v.mounts)
+	}
+	return s, nil
+}
+
+func (m *machine) isActive(v view) bool {
+	isMounted := func(vol service.Volume) bool { return v.mounts.at(vol.Path).exists() }
+	return len(m.liveUnits(v)) > 0 || slices.ContainsFunc(v.start.Mounts, isMounted) || m.hasAddress()
+}
+
+// liveUnits returns the units of the resource that are not down, in the order of their start.
+func (m *machine) liveUnits(v view) (live []string) {
+	for _, unit := range slices.Concat(v.start.Units, m.guardedUnits()) {
+		if !v.units[unit].Down() && !slices.Contains(live, unit) {
+			live = append(live, unit)
+		}
+	}
+	return live
+}
+
+// hasLostDevice reports whether a mount is on another device than its volume, as after the end of a device of FUSE.
+func (v view) hasLostDevice(t services.Target) bool {
+	return slices.ContainsFunc(v.start.Mounts, func(vol service.Volume) bool {
+		present := deviceNumber(t.Devices[vol.Name])
+		mount := v.mounts.at(vol.Path)
+		return present != "" && mount.exists() && !mount.isOn(present)
+	})
+}
+
+// firstEnded describes the first mount or unit of the start that is gone; "" if all are there.
+func (v view) firstEnded() string {
+	for _, vol := range v.start.Mounts {
+		if !v.mounts.at(vol.Path).exists() {
+			return vol.Path + " is not mounted any more"
+		}
+	}
+	for _, unit := range v.start.Units {
+		if state := v.units[unit]; state.Ended() {
+			return describeEnd(unit, state)
+		}
+	}
+	return ""
+}
+
+func describeEnd(unit string, state systemd.State) string {
+	if state.Failed() {
+		return fmt.Sprintf("the unit %s has failed (%s)", unit, state.Result)
+	}
+	return fmt.Sprintf("the unit %s has stopped", unit)
+}

@@ -1,0 +1,116 @@
+package machine
+
+import (
+	"fmt"
+	"net/netip"
+	"slices"
+	"sync"
+	"time"
+
+	"mars/internal/format/servicespec"
+	"mars/internal/sys/ipaddr"
+)
+
+// announceFor is how long the renewals of a new address announce it. A packet can get lost, and the kernel of the former
+// primary can remove the address a second late.
+const announceFor = 5 * time.Second
+
+// network is the services.Network of one resource.
+type network struct {
+	allowed servicespec.Allowance
+	record  record[ipaddr.Address] // written before the address is added
+
+	mu    sync.Mutex
+	added time.Time
+}
+
+// SetAddress adds or renews an address on the interface that has its network.
+func (n *network) SetAddress(prefix netip.Prefix, lifetime time.Duration) error {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	address, isPresent, err := n.place(prefix)
+	if err != nil {
+		return err
+	}
+	if taken, _ := n.record.read(); taken != address {
+		if err := n.drop(); err != nil {
+			return err
+		}
+		if err := n.record.write(address); err != nil {
+			return err
+		}
+	}
+	if err := address.Set(lifetime); err != nil {
+		return err
+	}
+	if !isPresent {
+		n.added = time.Now()
+	}
+	if time.Since(n.added) < announceFor {
+		_ = address.Announce() // without it, the neighbours find the address when their entries expire
+	}
+	return nil
+}
+
+// place chooses the interface for an address, and reports whether the service has the address there.
+func (n *network) place(prefix netip.Prefix) (address ipaddr.Address, isPresent bool, err error) {
+	ip := prefix.Addr()
+	if !n.allowed.AllowsAddress(ip) {
+		return address, false, fmt.Errorf("the setting %s lacks %s", servicespec.AllowanceSetting, ip)
+	}
+	all, err := ipaddr.List()
+	if err != nil {
+		return address, false, err
+	}
+	taken, _ := n.record.read()
+	if taken.Prefix == prefix && slices.Contains(all, taken) {
+		return taken, true, nil
+	}
+	var best ipaddr.Address
+	for _, a := range all {
+		switch {
+		case a == taken:
+		case a.Prefix.Addr() == ip:
+			return address, false, fmt.Errorf("the node has the address %s already, for another purpose", ip)
+		case a.Prefix.Contains(ip) && a.Prefix.Bits() > best.Prefix.Bits():
+			best = a
+		}
+	}
+	if !best.Prefix.IsValid() {
+		return address, false, fmt.Errorf("no interface is in the network of the address %s", prefix)
+	}
+	return ipaddr.Address{Interface: best.Interface, Prefix: prefix}, false, nil
+}
+
+func (n *network) checkAddress(prefix netip.Prefix) error {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	_, _, err := n.place(prefix)
+	return err
+}
+
+// DropAddress removes the address that marsd has added.
+func (n *network) DropAddress() error {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return n.drop()
+}
+
+func (n *network) drop() error {
+	taken, exists := n.record.read()
+	if !exists {
+		return nil
+	}
+	if err := taken.Remove(); err != nil {
+		return err
+	}
+	return n.record.remove()
+}
+
+// hasAddress also counts an address that has expired.
+func (n *network) hasAddress() bool { return n.hasOtherAddress(netip.Prefix{}) }
+
+func (n *network) hasOtherAddress(wished netip.Prefix) bool {
+	taken, exists := n.record.read()
+	return exists && taken.Prefix != wished
+}

@@ -1,0 +1,211 @@
+package services
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"time"
+
+	"mars/cluster/internal/daemon/owned"
+	"mars/cluster/internal/daemon/replica"
+	"mars/cluster/internal/model/service"
+	"mars/cluster/internal/planning"
+	"mars/cluster/internal/planning/serviceplan"
+	"mars/internal/format/schema"
+	"mars/symlinktree"
+)
+
+// Devices are the devices of the volumes of a resource.
+type Devices interface {
+	// Block returns the block device of a volume.
+	Block(volume string) owned.BlockState
+	// Look counts the users now. It can be called from any goroutine.
+	Look()
+	// Outlives reports whether the devices can wait for the next marsd.
+	Outlives() bool
+}
+
+// PartConfig connects a Part with its worker.
+type PartConfig struct {
+	*replica.Local
+	Host    Host
+	Devices Devices
+	// RestartLease returns until when the standbys wait for the next marsd; zero if they do not.
+	RestartLease func() time.Time
+}
+
+// Part is the replica.Part for the service of a resource. It costs nothing while the resource has never had one.
+type Part struct {
+	replica.NopPart
+	PartConfig
+
+	machine Machine // nil: the resource has had no service
+	runner  *runner // nil until the first round with a machine
+	address *addressKeeper
+	cancel  context.CancelFunc
+	wg      sync.WaitGroup
+
+	target      Target
+	startedWith map[string]int64 // the sizes of the volumes at the last start
+	hasFailure  bool
+}
+
+// NewPart returns the part of a resource.
+func NewPart(cfg PartConfig) *Part {
+	p := &Part{PartConfig: cfg}
+	if slices.Contains(cfg.Host.Left(), cfg.Res) {
+		p.machine = cfg.Host.For(cfg.Res)
+	}
+	return p
+}
+
+// Prepare reads what the machine has to run.
+func (p *Part) Prepare(s *symlinktree.Snapshot) {
+	p.target = p.readTarget(s)
+	if p.runner != nil {
+		p.runner.aimAt(p.target)
+		return
+	}
+	if p.machine == nil && (!p.target.isZero() || p.reportLink().Exists(s)) {
+		p.machine = p.Host.For(p.Res)
+	}
+	if p.machine != nil {
+		p.begin()
+	}
+}
+
+func (p *Part) begin() {
+	ctx, cancel := context.WithCancel(context.Background())
+	p.cancel = cancel
+	p.runner = newRunner(p.machine, p.target, p.Log, p.Wake)
+	p.address = newAddressKeeper(p.machine, &p.Guard, p.RestartLease, p.Wake)
+	p.wg.Go(func() { p.runner.run(ctx) })
+	p.wg.Go(func() { p.address.run(ctx) })
+}
+
+func (p *Part) reportLink() *schema.Link[schema.ServiceReport] {
+	return schema.Service.Of(p.Res, p.Node)
+}
+
+func (p *Part) readTarget(s *symlinktree.Snapshot) (t Target) {
+	if !schema.Disk.Of(p.Res, p.Node).Exists(s) {
+		return t
+	}
+	if wish := service.Wanted(s, p.Res); wish.Exists() {
+		t.Wish = wish.On(s, p.Node)
+		t.Devices = p.devicePaths(t.Wish)
+	} else if p.Host.RunsTemplates() {
+		t.Template = schema.StartUnit.Of(p.Res).Get(s)
+		t.TemplateNamed = slices.Contains(schema.AllowedUnits.Of(p.Res, p.Node).Get(s), t.Template)
+	}
+	return t
+}
+
+// devicePaths leaves out a device that is about to be replaced by a larger one.
+func (p *Part) devicePaths(wish service.Local) map[string]string {
+	paths := map[string]string{}
+	for _, v := range wish.Volumes {
+		b := p.Devices.Block(v.Name)
+		if b.Path != "" && (b.InUse || !b.Outgrown) {
+			paths[v.Name] = b.Path
+		}
+	}
+	return paths
+}
+
+// Collect adds the facts, unless the node has nothing to do with a service.
+func (p *Part) Collect(s *symlinktree.Snapshot, to *planning.Facts) {
+	if p.runner == nil {
+		return
+	}
+	p.target.Devices = p.devicePaths(p.target.Wish)
+	p.runner.aimAt(p.target)
+	f := p.runner.facts()
+	p.hasFailure = f.Failure.Step != ""
+	if f.Known && isGone(p.target, f.ServiceState) && !p.reportLink().Exists(s) {
+		return
+	}
+
+	held, fault := p.address.state()
+	keepsFormerAddress := len(f.Obstacles) > 0
+	f.HoldsAddress = held.IsValid() && (held == f.Wish.Address || keepsFormerAddress)
+	f.AddressFault = fault
+	f.DeviceEnds = to.Closing && len(p.target.Devices) > 0 && !p.Devices.Outlives()
+	for _, v := range f.Wish.Volumes {
+		if service.FormatDue(s, p.Res, p.Node, v.Name) {
+			f.FormatDue = append(f.FormatDue, v.Name)
+		}
+		if f.Started && len(f.Obstacles) == 0 && p.blocksGrowth(v) {
+			f.Outdated = true
+		}
+	}
+	planning.PartsOf(to).Service = &f
+}
+
+// blocksGrowth reports whether the mount of a volume keeps a device that has to be replaced to grow. That holds once for
+// each size, because another program can keep the device, too.
+func (p *Part) blocksGrowth(v service.Volume) bool {
+	b := p.Devices.Block(v.Name)
+	return v.Path != "" && b.Outgrown && b.VolumeSize != p.startedWith[v.Name]
+}
+
+// Execute begins the step of an action.
+func (p *Part) Execute(_ *symlinktree.Snapshot, a planning.Action) (replica.Transition, bool) {
+	t := p.target
+	switch a := a.(type) {
+	case serviceplan.Prepare:
+		p.runner.begin(step{name: planning.StepPrepare, do: func(ctx context.Context) error { return p.prepare(ctx, t) }})
+	case serviceplan.Format:
+		p.runner.begin(step{name: planning.StepFormat, do: func(ctx context.Context) error { return p.format(ctx, t, a.Volume) }})
+	case serviceplan.Start:
+		p.noteSizes()
+		p.runner.begin(step{name: planning.StepStart, do: func(ctx context.Context) error { return p.start(ctx, t) }})
+	case serviceplan.Stop:
+		p.runner.begin(step{name: planning.StepStop, force: a.Force, do: func(ctx context.Context) error { return p.stop(ctx, a.Force) }})
+	case serviceplan.Grow:
+		p.runner.begin(step{name: planning.StepGrow, do: func(ctx context.Context) error { return p.machine.Grow(ctx, t, a.Volume) }})
+	case serviceplan.HoldAddress:
+		p.address.hold(t.Wish.Address)
+	case serviceplan.Forget:
+		p.runner.forget()
+	case serviceplan.Report:
+		p.report(a.V)
+	default:
+		return nil, false
+	}
+	return nil, true
+}
+
+func (p *Part) noteSizes() {
+	p.startedWith = map[string]int64{}
+	for name := range p.target.Devices {
+		p.startedWith[name] = p.Devices.Block(name).VolumeSize
+	}
+}
+
+func (p *Part) report(v schema.ServiceReport) {
+	if v == (schema.ServiceReport{}) {
+		p.Delete(p.reportLink().Path)
+	} else if p.Member() {
+		owned.By(p.Replica, p.reportLink()).Put(v)
+	}
+}
+
+// Busy reports whether the planner needs rounds, because it repeats a failed step after a pause.
+func (p *Part) Busy() bool { return p.hasFailure }
+
+// Close leaves the service as it is, for the next marsd.
+func (p *Part) Close() {
+	if p.runner != nil {
+		p.cancel()
+		p.wg.Wait()
+	}
+}
+
+// Retire removes the service from a node that has left the resource. It follows Close.
+func (p *Part) Retire(ctx context.Context) error {
+	if p.machine == nil {
+		return nil
+	}
+	return Remove(ctx, p.machine)
+}

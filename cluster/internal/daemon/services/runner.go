@@ -1,0 +1,221 @@
+package services
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"reflect"
+	"sync"
+	"time"
+
+	"mars/cluster/internal/model/service"
+	"mars/cluster/internal/planning"
+	"mars/internal/sys/logkey"
+	"mars/internal/sys/wait"
+)
+
+const (
+	settleTime  = 2 * time.Second // see planning.ServiceFacts.Settled
+	provenAfter = time.Minute     // a service that runs for so long has overcome its failed starts
+
+	lookInterval     = 3 * time.Second
+	settlingInterval = time.Second
+
+	lookLimit = 30 * time.Second
+	stepLimit = time.Hour // the units have their own limits, and a database can recover for long
+)
+
+// step is work on the machine.
+type step struct {
+	name  planning.ServiceStep
+	force bool
+	do    func(context.Context) error
+}
+
+// replaces reports whether the step cancels another one.
+func (s *step) replaces(other *step) bool {
+	if s.name != planning.StepStop {
+		return false
+	}
+	return other.name != planning.StepStop || (s.force && !other.force)
+}
+
+// runner carries out one step at a time, and looks at the machine in between.
+type runner struct {
+	machine Steps
+	log     *slog.Logger
+	changed func() // wakes the worker
+	due     chan struct{}
+
+	mu           sync.Mutex
+	target       Target
+	step         *step              // runs or is about to; nil: none
+	interrupt    context.CancelFunc // ends the present step or look
+	state        planning.ServiceState
+	known        bool
+	runningSince time.Time
+	settled      bool
+	failures     failures
+}
+
+func newRunner(m Steps, t Target, log *slog.Logger, changed func()) *runner {
+	return &runner{machine: m, target: t, log: log, changed: changed, due: make(chan struct{}, 1), interrupt: func() {}}
+}
+
+// aimAt sets the target of the next looks.
+func (r *runner) aimAt(t Target) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if t.equal(r.target) {
+		return
+	}
+	if !t.Wish.Equal(r.target.Wish) {
+		r.failures.clearAll()
+	}
+	r.target = t
+	r.known = false
+	wait.TrySend(r.due)
+}
+
+// begin starts a step. It does nothing while one runs that s does not replace.
+func (r *runner) begin(s step) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.step != nil && !s.replaces(r.step) {
+		return
+	}
+	r.interrupt()
+	r.step = &s
+	r.known = false
+	wait.TrySend(r.due)
+	r.changed()
+}
+
+func (r *runner) forget() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.failures.clearAll()
+	r.changed()
+}
+
+func (r *runner) facts() planning.ServiceFacts {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	f := planning.ServiceFacts{
+		Wish: r.target.Wish, Template: r.target.Template,
+		Known: r.known, ServiceState: r.state, Settled: r.settled, Failure: r.failures.last(),
+	}
+	if r.step != nil {
+		f.Step = r.step.name
+	}
+	return f
+}
+
+func (r *runner) run(ctx context.Context) {
+	for ctx.Err() == nil {
+		if stepped := r.work(ctx); stepped {
+			continue
+		}
+		select {
+		case <-ctx.Done():
+		case <-r.due:
+		case <-r.nextLook():
+		}
+	}
+}
+
+// work carries out the due step, or else looks at the machine.
+func (r *runner) work(ctx context.Context) (stepped bool) {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	r.mu.Lock()
+	wait.TryReceive(r.due)
+	r.interrupt = cancel
+	s := r.step
+	t := r.target
+	r.mu.Unlock()
+
+	if s == nil {
+		r.look(ctx, t)
+		return false
+	}
+	r.carryOut(ctx, s)
+	return true
+}
+
+// nextLook lets all resources look at the same moment, so that they can share a question to systemd.
+func (r *runner) nextLook() <-chan time.Time {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if isGone(r.target, r.state) {
+		return nil
+	}
+	if r.state.Running && !r.settled {
+		return time.After(settlingInterval)
+	}
+	return time.After(lookInterval - time.Duration(time.Now().UnixNano())%lookInterval)
+}
+
+// isGone reports whether there is no service, and the machine has nothing of a former one.
+func isGone(t Target, s planning.ServiceState) bool {
+	return t.isZero() && s.Prepared && !s.Active && !s.Started
+}
+
+func (r *runner) carryOut(ctx context.Context, s *step) {
+	ctx, cancel := context.WithTimeout(ctx, stepLimit)
+	defer cancel()
+	log := r.log.With(logkey.Action, "service: "+string(s.name))
+	log.Info("begin")
+	err := s.do(ctx)
+
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if errors.Is(ctx.Err(), context.Canceled) {
+		return
+	}
+	r.step = nil
+	r.failures.noteResult(s.name, err)
+	if err != nil {
+		log.Error("failed", logkey.Err, err)
+	} else {
+		log.Info("done")
+	}
+}
+
+func (r *runner) look(ctx context.Context, t Target) {
+	limited, cancel := context.WithTimeout(ctx, lookLimit)
+	defer cancel()
+	state, err := r.machine.Look(limited, t)
+
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if ctx.Err() != nil || !t.equal(r.target) {
+		return
+	}
+	if err != nil { // the last state stays, so that a machine without answers neither starts nor stops anything
+		state = r.state
+		state.Obstacles = []service.Obstacle{{Kind: service.Missing, Text: err.Error()}}
+	}
+	r.note(state)
+}
+
+// note stores the result of a look. The caller holds mu.
+func (r *runner) note(state planning.ServiceState) {
+	if !state.Running || !r.state.Running {
+		r.runningSince = time.Now()
+	}
+	ranFor := time.Since(r.runningSince)
+	settled := state.Running && ranFor >= settleTime
+	if ranFor >= provenAfter {
+		r.failures.clear(planning.StepStart)
+	}
+	if !state.ShutsDown && r.target.Template == "" {
+		r.failures.noteDeath(state.Died)
+	}
+	if !r.known || settled != r.settled || !reflect.DeepEqual(state, r.state) {
+		r.changed()
+	}
+	r.state = state
+	r.settled = settled
+	r.known = true
+}

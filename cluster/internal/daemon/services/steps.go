@@ -1,0 +1,85 @@
+package services
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"mars/cluster/internal/model/service"
+	"mars/device"
+	"mars/internal/format/extent"
+	"mars/internal/format/volume"
+)
+
+// The functions of this file run in the goroutine of the runner.
+
+func (p *Part) prepare(ctx context.Context, t Target) error {
+	if held, _ := p.address.state(); held.IsValid() && held != t.Wish.Address {
+		if err := p.address.release(); err != nil {
+			return err
+		}
+	}
+	return p.machine.Prepare(ctx, t)
+}
+
+// start spends each order to format, because a volume that has been mounted has data.
+func (p *Part) start(ctx context.Context, t Target) error {
+	for _, v := range t.Wish.Volumes {
+		if !service.FormatLink(p.Res, v.Name).Exists(p.Tree) {
+			continue
+		}
+		if service.FormatDue(p.Tree.Snapshot(), p.Res, p.Node, v.Name) {
+			return fmt.Errorf("%s is not formatted yet", volume.DeviceName(p.Res, v.Name))
+		}
+		if err := service.SpendFormat(p.Tree, p.Res, v.Name); err != nil {
+			return err
+		}
+	}
+	defer p.Devices.Look()
+	return p.machine.Start(ctx, t)
+}
+
+func (p *Part) stop(ctx context.Context, force bool) error {
+	defer p.Devices.Look()
+	addressErr := p.address.release()
+	return errors.Join(addressErr, p.machine.Stop(ctx, force))
+}
+
+func (p *Part) format(ctx context.Context, t Target, name string) error {
+	if !service.FormatDue(p.Tree.Snapshot(), p.Res, p.Node, name) {
+		return nil
+	}
+	empty, err := p.beginsEmpty(name)
+	if err != nil {
+		return err
+	}
+	if err := service.SpendFormat(p.Tree, p.Res, name); err != nil {
+		return err
+	}
+	if !empty {
+		p.Log.Warn("the new volume has data, so marsd makes no file system", "volume", volume.DeviceName(p.Res, name))
+		return nil
+	}
+	return p.machine.Format(ctx, t, name)
+}
+
+// headSize is how much of a volume has to read as zeroes before it is formatted, in bytes.
+const headSize = 4 << 20
+
+// beginsEmpty finds data for which the machine knows no signature, such as an archive or an encrypted image.
+func (p *Part) beginsEmpty(name string) (bool, error) {
+	engine := p.Engine()
+	if engine == nil {
+		return false, errors.New("the disk is closed")
+	}
+	space := device.SpaceOf(engine)
+	v, exists := space.Layout().Find(name)
+	if !exists {
+		return false, fmt.Errorf("%s does not exist yet", volume.DeviceName(p.Res, name))
+	}
+	head := make([]byte, min(headSize, v.Size))
+	if err := space.ReadAt(head, v.Start); err != nil {
+		return false, fmt.Errorf("read %s: %w", volume.DeviceName(p.Res, name), err)
+	}
+	return extent.AllZero(head), nil
+}

@@ -1,0 +1,50 @@
+package serviceplan
+
+import "mars/internal/format/schema"
+
+// Prepare generates the units that the wish or the templates need, and removes all others.
+type Prepare struct{}
+
+func (Prepare) String() string { return "prepare-service" }
+
+// Format spends the order to format a volume, and makes its file system if the volume is empty.
+type Format struct{ Volume string }
+
+func (Format) String() string { return "format" }
+
+// Start mounts the volumes and starts the units that are not up yet.
+type Start struct{}
+
+func (Start) String() string { return "start-service" }
+
+// HoldAddress takes the address, and keeps it for as long as the lease permits.
+type HoldAddress struct{}
+
+func (HoldAddress) String() string { return "hold-address" }
+
+// Stop drops the address, stops the units and unmounts the volumes. It cancels any other step.
+type Stop struct {
+	Force bool // kills the units, and the other users of the mounts
+}
+
+func (s Stop) String() string {
+	if s.Force {
+		return "kill-service"
+	}
+	return "stop-service"
+}
+
+// Grow enlarges the file system of a volume to the size of its device.
+type Grow struct{ Volume string }
+
+func (Grow) String() string { return "grow-filesystem" }
+
+// Forget clears the failures of all steps.
+type Forget struct{}
+
+func (Forget) String() string { return "forget-service-failures" }
+
+// Report publishes the state of the service on this member. The zero value deletes the link.
+type Report struct{ V schema.ServiceReport }
+
+func (Report) String() string { return "report-service" }
