@@ -9,6 +9,7 @@ import (
 	"mars/cluster/internal/daemon/peers"
 	"mars/cluster/internal/model/buildtag"
 	"mars/cluster/internal/model/membership"
+	"mars/cluster/internal/model/service"
 	"mars/cluster/internal/model/treefault"
 	"mars/cluster/internal/model/trust"
 	"mars/internal/format/schema"
@@ -164,6 +165,7 @@ func (n *Node) publishNodeStatus() {
 	n.warnOfManyLinks()
 	n.publishFormerResources()
 	n.publishTargets()
+	n.publishAllowance()
 	n.put(schema.Alive.Of(node).To(true))
 	n.put(schema.TreeVersion.Of(node).To("0.1"))
 	n.put(schema.Features.Of(node).To(features))
@@ -202,6 +204,16 @@ func (n *Node) publishNodeStatus() {
 	n.put(schema.UsedNetCompression.Of(node).To(n.peers.UsedCompression()))
 	if link, sent := schema.Sent.Of(node), n.peers.Sent(); sent.Content >= 1<<20 || link.Exists(n.tree) {
 		n.put(link.To(sent))
+	}
+}
+
+// publishAllowance lets marsadm setup see whether this marsd has the present setting allow-services.
+func (n *Node) publishAllowance() {
+	link := schema.Allowance.Of(n.cfg.Node)
+	if digest := service.AllowanceDigest(n.cfg.AllowServices); digest != "" {
+		n.put(link.To(digest))
+	} else if link.Exists(n.tree) {
+		n.put(link.Path, symlinktree.Deleted)
 	}
 }
 

@@ -68,6 +68,7 @@ type RestoreAllOptions struct {
 	Resource        string // only this resource or directory of the target, even if it was deleted
 	At              string // a time or a mark; default: the newest moment
 	StoredBefore    string // a time after which uploads are ignored
+	StartServices   bool   // units and addresses do not wait for marsadm start-service
 }
 
 // RestoreAll makes each resource of a target that the cluster lacks, with its settings and a replica on this node.
@@ -77,7 +78,7 @@ func (c *Client) RestoreAll(ctx context.Context, target string, o RestoreAllOpti
 	src := archiveops.Source{Target: archiveops.Target{Name: target, KeyFile: o.KeyFile, CredentialsFile: o.CredentialsFile},
 		Resource: o.Resource, At: o.At, StoredBefore: o.StoredBefore}
 	return c.converge(ctx, "restore", o.Options, func(s *control.Session) ([]desiredops.Outcome, error) {
-		return desiredops.RestoreAll(ctx, s, src)
+		return desiredops.RestoreAll(ctx, s, src, o.StartServices)
 	})
 }
 

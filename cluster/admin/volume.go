@@ -58,7 +58,7 @@ func (c *Client) AddVolume(ctx context.Context, res string, o VolumeOptions) (Re
 			if err := rules.CheckSize(o.Size); err != nil {
 				return err
 			}
-			return poolops.AddPoolVolume(ctx, s, o.Name, o.Size)
+			return poolops.AddPoolVolume(ctx, s, poolops.NewVolume{Name: o.Name, Size: o.Size})
 		}
 		if o.FromResource == "" {
 			disk, err := o.disk(res, o.Size)

@@ -23,6 +23,8 @@ var (
 		"the first volume was created for a file system, which one replica may make. That deletes the link before it begins; since version 0.6")
 	VolumeUnformatted = ofResourceKey("resource-R/defaults/service-format-NAME", formatOrder, marsdAnd("apply"), Ours,
 		"likewise for the volume NAME")
+	Allowance = ofHost("local-H/allow-services", text, marsd, 0,
+		"a digest of that setting of the last marsd, for `marsadm setup`; missing: it allows nothing; since version 0.6")
 	Service = ofMember("resource-R/actual-H/service", jsonType[ServiceReport]("JSON object"), marsd, Ours,
 		"whether H can run the service, and whether it does; since version 0.6")
 )
@@ -58,9 +60,8 @@ const (
 
 // FormatOrder lets one replica make the file system of a new volume.
 type FormatOrder struct {
-	Replica string `json:"replica"`         // ID in the Placement of the primary at the creation
-	Start   int64  `json:"start,omitempty"` // see volume.Volume; the order does not apply to another volume of the same name
-	Log     int    `json:"log"`             // number of the log of that primary at the creation
+	Disk string `json:"disk"` // key of the pool disk that was made for the volume on the primary; no other disk ever has it
+	Log  int    `json:"log"`  // number of the log of that primary at the creation
 }
 
 // ServiceReport is the state of a service on a member.

@@ -76,11 +76,11 @@ func ParseOptions(text string) (string, error) {
 	return strings.Join(options, ","), nil
 }
 
-// MountOptions completes a result of ParseOptions for mount(8). It adds nosuid and nodev, unless their opposites are there.
+// MountOptions completes a result of ParseOptions for mount(8). It ends with nosuid and nodev, unless their opposites are there.
 func MountOptions(wished string) string {
-	options := slices.DeleteFunc(input.Words(wished), func(option string) bool { return option == "defaults" })
+	options := input.Words(wished)
 	for _, option := range privilegedOptions {
-		if !slices.Contains(options, option) && !slices.Contains(options, "no"+option) {
+		if !slices.Contains(options, option) {
 			options = append(options, "no"+option)
 		}
 	}

@@ -85,7 +85,7 @@ func archiveVerbs() []verb {
 			"RES has no device until all its replicas have the data; delete-resource cancels the restore. " +
 			"--all does that for each resource that the cluster lacks, with its settings.",
 		example:  "marsadm restore /backup --at 10:42 r0.img",
-		options:  uses(sourceOptions, optAs, optAll, placeOptions),
+		options:  uses(sourceOptions, optAs, optAll, optStartServices, placeOptions),
 		complete: files,
 		min:      1, max: -1, noTree: true, writesFiles: true, run: restore,
 	}, {
@@ -156,6 +156,8 @@ func restore(ctx context.Context, s *session, args []string) error {
 	switch {
 	case optAll.of(s):
 		return restoreAll(ctx, s, args)
+	case optStartServices.of(s):
+		return refusal.Usage("restore: --start-services needs --all")
 	case (res == "") == (len(args) == 1):
 		return refusal.Usage("restore takes either disks, or --as RES, or --all")
 	case res == "" && placeOptions.firstGiven(s) != nil:

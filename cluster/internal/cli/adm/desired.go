@@ -80,7 +80,7 @@ func restoreAll(ctx context.Context, s *session, args []string) error {
 	s.Host = s.opt.host
 	s.liftTimeout()
 	o := admin.RestoreAllOptions{Options: s.options(), KeyFile: optKey.of(s), CredentialsFile: optCredentials.of(s),
-		Resource: optResource.of(s), At: optAt.of(s), StoredBefore: optStoredBefore.of(s)}
+		Resource: optResource.of(s), At: optAt.of(s), StoredBefore: optStoredBefore.of(s), StartServices: optStartServices.of(s)}
 	v := verb{max: 1, mounted: true, unlimited: true, run: func(ctx context.Context, s *session, _ []string) error {
 		return s.recordDifferences(s.client().RestoreAll(ctx, args[0], o))
 	}}

@@ -109,6 +109,11 @@ failback hostx                                                     | R R R R R R
 evacuate hostx                                                     | R R R R R R R R R R R R R R
 set-copies r0 4                                                    | R R R R R R R R R R R R R R
 set-auto-resync r0 on                                              | R D D D D D D D D D D D D D
+set-filesystem r0 xfs                                              | R D D D D D D D D D D D D D
+set-mount r0 /srv/db                                               | R D D D D D D D D D D D D D
+set-units r0 db                                                    | R D D D D D D D D D D D D D
+set-address r0 192.0.2.10/24                                       | R D D D D D D D D D D D D D
+start-service r0                                                   | R n n n n n n n n n n n n n
 set-activation r0 off                                              | R D D D D D D D D D D D D D
 reset-pool fast                                                    | R R R R R R R R R R R R R R
 leave-resource r0                                                  | R n R R R R D R R R R R R R

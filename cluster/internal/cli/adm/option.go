@@ -109,6 +109,13 @@ func (o *option) withHelp(help string) *option {
 	return &own
 }
 
+// withValue returns the option with another word for its value.
+func (o *option) withValue(value string) *option {
+	own := *o
+	own.value = value
+	return &own
+}
+
 // String returns the option as the help shows it.
 func (o *option) String() string {
 	switch {

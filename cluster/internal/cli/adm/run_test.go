@@ -50,6 +50,7 @@ func TestDryRunChangesNothing(t *testing.T) {
 		"move": {"r0", "hostb"}, "evacuate": {"hostb"}, "set-copies": {"r0", "2"}, "set-activation": {"r0", "on"}, "reset-pool": {"fast"},
 		"set-auto-resync": {"r0", "on"},
 		"add-volume":      {"r0", "wal", "$DIR/new"}, "remove-volume": {"r0", "wal"},
+		"set-filesystem": {"r0", "xfs"}, "set-mount": {"r0", "/srv/db"}, "set-units": {"r0", "db"}, "set-address": {"r0", "192.0.2.10/24"},
 		"set-target": {"offsite", "$DIR/backup"}, "set-archive-wish": {"r0", "offsite", "7d"}, "set-retention-wish": {"r0", "1h"},
 		"backup": {"r0", "$DIR/backup"}, "set-archive": {"r0", "$DIR/backup", "7d"}, "set-follow": {"r0", "on"},
 		"clone": {"r0", "r1"}, "list": {"settings"}, "set-auto-failover": {"r0", "off"},

@@ -22,6 +22,8 @@ var (
 		help: "a directory or bucket, as the target NAME (offsite)"})
 	optInvite = textOption(option{name: "invite", value: "NODE[=SITE],...", repeated: addsUp, nonEmpty: true, strict: true,
 		help: "print the command for each further node"})
+	optAllowServices = textOption(option{name: "allow-services", value: "WORD,...", repeated: addsUp, nonEmpty: true, strict: true,
+		help: "directories, units and addresses that services may use here"})
 	optJoin = textOption(option{name: "join", value: "TOKEN", nonEmpty: true, strict: true, help: "as --invite has printed it"})
 )
 
@@ -31,18 +33,18 @@ func setupVerbs() []verb {
 		help: "make this machine a node with a pool, and create or join a cluster",
 		about: "It shows its plan, makes and mounts the file system for /mars unless there is one, starts marsd, and checks ports, " +
 			"clocks and the driver. It formats only what it has created. After a failure, repeat it. " +
-			"The commands of --invite bring all targets of this node along, with their writer keys and credentials; " +
+			"The commands of --invite bring along the allowed services of this node, and its targets with their writer keys and credentials; " +
 			"they replace earlier invitations. --force asks no question, and invites a machine that replaces a node.",
 		example: "marsadm setup --vg vg0 --site east --invite hostb=west,hostc=north",
 		options: uses(optVG, optDir, optLogSize, optSite, optIP, optArchive, optKey, optCredentials, optNoEncryption, optMaxLock, optInvite,
-			optValid.withHelp("how long an invitation is valid (1h)"), optJoin),
+			optValid.withHelp("how long an invitation is valid (1h)"), optAllowServices, optJoin),
 		noTree: true, writesFiles: true, run: setUp,
 	}}
 }
 
 func setUp(ctx context.Context, s *session, _ []string) (err error) {
 	o := setup.Options{Group: optVG.of(s), Dir: optDir.of(s), LogSize: optLogSize.of(s), Site: optSite.of(s), Address: optIP.of(s),
-		Join: optJoin.of(s), Invite: input.List(optInvite.of(s)),
+		Join: optJoin.of(s), Invite: input.List(optInvite.of(s)), AllowServices: input.Words(optAllowServices.of(s)),
 		Archive: archiveops.Target{Name: optArchive.of(s), KeyFile: optKey.of(s), CredentialsFile: optCredentials.of(s),
 			NoEncryption: optNoEncryption.of(s), MaxLock: maxLock(s)}}
 	if o.Valid, err = s.validity(time.Hour); err != nil {

@@ -18,6 +18,7 @@ import (
 	"mars/cluster/internal/command/rules/rolerules"
 	"mars/cluster/internal/model/auto"
 	"mars/cluster/internal/model/refusal"
+	"mars/cluster/internal/model/service"
 	"mars/cluster/internal/model/setting"
 	"mars/cluster/status"
 	"mars/internal/format/input"
@@ -173,6 +174,9 @@ func setSystemdUnit(ctx context.Context, j *job, units setting.Units) error {
 	start, stop, err := j.unitNames(units)
 	if err != nil {
 		return err
+	}
+	if start != "" && service.Wanted(j.Tree, j.Res).Exists() {
+		return refusal.InUse.New("use set-units, or first end the keys filesystem, mount, units and address", "it has a service without templates")
 	}
 	if start == "" {
 		var batch []change.Op

@@ -143,7 +143,7 @@ func declaredGroups() []group {
 		{"Backup and restore", append(archiveVerbs(), wishVerbs()...)},
 		{"Waiting", waitVerbs()},
 		{"Logs and housekeeping", maintenanceVerbs()},
-		{"Services", systemdVerbs()},
+		{"Services", append(serviceVerbs(), systemdVerbs()...)},
 		{"Parameters and links", slices.Concat(paramVerbs(), trafficVerbs(), fuseVerbs(), defaultExportVerbs(), linkVerbs())},
 		{"Views", slices.Concat(statusVerbs(), listVerbs(), topVerbs(), historyVerbs(), viewVerbs(), explainVerbs(), checkVerbs(),
 			treeVerbs(), legacyVerbs())},

@@ -16,6 +16,7 @@ import (
 	"mars/cluster/internal/model/refusal"
 	"mars/internal/format/input"
 	"mars/internal/format/poolspec"
+	"mars/internal/format/servicespec"
 	"mars/internal/sys/conffile"
 	"mars/symlinktree"
 )
@@ -28,9 +29,10 @@ const (
 
 // settings are those of marsd, as they were before the setup.
 type settings struct {
-	file   string
-	values map[string]string
-	pools  []poolspec.Spec
+	file    string
+	values  map[string]string
+	pools   []poolspec.Spec
+	allowed []string // the words of all lines allow-services
 }
 
 // readSettings refuses a session about another node than the one that systemd starts.
@@ -45,6 +47,9 @@ func (r *run) readSettings() error {
 		r.settings.values[l.Name] = l.Value
 		if l.Err == nil && l.Name == "pools" {
 			r.settings.pools, l.Err = poolspec.Append(r.settings.pools, l.Value)
+		}
+		if l.Name == servicespec.AllowanceSetting {
+			r.settings.allowed = append(r.settings.allowed, input.Words(l.Value)...)
 		}
 		if l.Err != nil {
 			return refusal.New("correct that line"+thenRepeat, "%s:%d: %v", r.settings.file, l.Number, l.Err)
@@ -154,7 +159,7 @@ func (r *run) inspectDaemon(ctx context.Context) (string, error) {
 	for _, u := range []string{unit, timer} {
 		done = done && r.call(ctx, "systemctl", "is-enabled", u) == nil && r.call(ctx, "systemctl", "is-active", u) == nil
 	}
-	if done {
+	if done && r.daemonHasAllowance() {
 		return "", nil
 	}
 	return "run marsd with these settings, now and at boot", nil

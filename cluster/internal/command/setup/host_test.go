@@ -38,7 +38,8 @@ type host struct {
 	ahead            time.Duration // of the clock of marsd
 	mounted, enabled bool
 	timerRuns        bool
-	stop             func() // nil: marsd does not run
+	stop             func()   // nil: marsd does not run
+	allowed          []string // by the last marsd
 	changes          int
 
 	mu   sync.Mutex
@@ -219,11 +220,14 @@ func (h *host) stopDaemon() {
 // startDaemon gives the node a directory in the place of its volume group.
 func (h *host) startDaemon() {
 	_, text, _ := strings.Cut(h.read("marsd.conf"), "\npools = ")
+	text, allowed, _ := strings.Cut(text, "allow-services =")
+	h.allowed = strings.Fields(strings.ReplaceAll(allowed, "allow-services =", ""))
 	pools, err := poolspec.Append(nil, strings.NewReplacer("lvm=vg0", "dir="+h.dir, poolspec.Thin+"=vg0/thin", "dir="+h.dir).Replace(text))
 	must(h.t, err)
 	c := cluster.DefaultConfig(h.path("mars"), h.name)
 	c.Bind, c.SecretFile, c.NBDDir, c.Log = h.address, h.path("secret"), h.path("run"), slog.New(slog.DiscardHandler)
 	c.Scan, c.Heartbeat, c.RetryMin, c.RetryMax = 50*time.Millisecond, 100*time.Millisecond, 20*time.Millisecond, 200*time.Millisecond
+	c.AllowServices = h.allowed
 	c.Now = func() time.Time { return time.Now().Add(h.ahead) }
 	node, err := cluster.NewNode(c)
 	must(h.t, err)

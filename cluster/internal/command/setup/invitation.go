@@ -32,6 +32,8 @@ type invitation struct {
 	Made    time.Time `json:"made"` // by the clock of Peer
 	Expires time.Time `json:"expires"`
 
+	AllowServices []string `json:"allow_services,omitempty"` // that setting of Peer
+
 	Targets map[string]string `json:"targets,omitempty"` // their addresses by name
 	sealed  []byte            // their keys and credentials
 }
@@ -100,7 +102,7 @@ func (r *run) inspectInvitations(context.Context) (string, error) {
 func (r *run) invite(ctx context.Context) (err error) {
 	now := r.s.Env.Now().Truncate(time.Second)
 	in := invitation{Cluster: schema.UUID.Get(r.s.Tree), Peer: r.node, Address: schema.Address.Of(r.node).Get(r.s.Tree),
-		Made: now, Expires: now.Add(r.Valid)}
+		Made: now, Expires: now.Add(r.Valid), AllowServices: r.allowance()}
 	if in.Targets, in.sealed, err = r.sealTargets(); err != nil {
 		return err
 	}

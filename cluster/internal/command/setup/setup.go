@@ -37,6 +37,8 @@ type Options struct {
 	Site       string // "": the name of the node
 	Address    string // "": see findAddress
 
+	AllowServices []string // words for that setting of marsd
+
 	Archive archiveops.Target // its Name is [NAME=]ADDRESS; "": none
 	Join    string            // an invitation; "": the node creates a cluster
 	Invite  []string          // NODE or NODE=SITE
@@ -78,6 +80,7 @@ func (r *run) steps() []step {
 		{r.inspectFstab, r.addToFstab},
 		{r.inspectMount, r.mountRoot},
 		{r.inspectPool, r.addPool},
+		{r.inspectAllowance, r.addAllowance},
 		{r.inspectDaemon, r.startDaemon},
 		{r.inspectCluster, r.enterCluster},
 		{r.inspectOffer, r.awaitOffer},

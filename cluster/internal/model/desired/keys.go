@@ -11,6 +11,7 @@ import (
 	"mars/cluster/internal/model/setting"
 	"mars/internal/format/input"
 	"mars/internal/format/schema"
+	"mars/internal/format/volume"
 	"mars/symlinktree"
 )
 
@@ -19,6 +20,7 @@ type Key struct {
 	Name   string
 	Link   *schema.Row
 	Fields []Field // the main value, and then the options of its command
+	Volume string  // the further volume that it concerns; such a key is not in Keys
 }
 
 // Field is one value of a key.
@@ -68,6 +70,11 @@ var (
 		optional("daily", Off, func(s *Spec) *int { return &s.Archive.Daily }, input.Count, strconv.Itoa),
 		seconds("lock", func(s *Spec) *int64 { return &s.Archive.Lock }),
 		seconds("interval", func(s *Spec) *int64 { return &s.Archive.Interval }))
+
+	Filesystem = register(FilesystemOf(volume.First))
+	Mount      = register(MountOf(volume.First))
+	Units      = keyOf(setting.ServiceUnits.Row, checkedWord(func(s *Spec) *string { return &s.Service.Units }, byRow(setting.ServiceUnits)))
+	Address    = keyOf(setting.ServiceAddress.Row, checkedWord(func(s *Spec) *string { return &s.Service.Address }, byRow(setting.ServiceAddress)))
 )
 
 // Off is the value that ends a setting.
@@ -88,8 +95,12 @@ func (f Field) Check(text string) error { return f.parse(new(Spec), text) }
 func ParseSize(text string) (int64, error) { return input.Size(text, input.Binary) }
 
 func key(name string, link *schema.Row, fields ...Field) *Key {
-	Keys = append(Keys, &Key{name, link, fields})
-	return Keys[len(Keys)-1]
+	return register(&Key{Name: name, Link: link, Fields: fields})
+}
+
+func register(k *Key) *Key {
+	Keys = append(Keys, k)
+	return k
 }
 
 func keyOf(row *setting.Row, fields ...Field) *Key { return key(row.Key, row.Links[0].Row, fields...) }
@@ -127,6 +138,10 @@ func optional[T comparable](name, none string, at func(*Spec) *T, parse func(str
 
 func word(name string, at func(*Spec) *string) Field {
 	return optional(name, Off, at, func(text string) (string, error) { return text, nil }, func(text string) string { return text })
+}
+
+func checkedWord(at func(*Spec) *string, parse func(string) (string, error)) Field {
+	return optional("", Off, at, parse, strings.Clone)
 }
 
 // span needs a unit, also where the command counts seconds: in a file 7 could mean days.

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"mars/cluster/internal/model/pool"
+	"mars/cluster/internal/model/service"
 	"mars/cluster/internal/model/setting"
 	"mars/cluster/internal/model/wish"
 	"mars/internal/format/schema"
@@ -25,6 +26,7 @@ type Spec struct {
 	CheckLimits        setting.Text
 	Retention          schema.RetentionPolicy
 	Archive            schema.ArchiveWish
+	Service            Service
 }
 
 // Initial returns the values of a new resource in pools, without defaults.
@@ -36,7 +38,7 @@ func SpecOf(t schema.Getter, r symlinktree.Resource) Spec {
 		BlockSize: schema.BlockSize.Of(r).Get(t), Copies: pool.PolicyOf(t, r), SyncMode: schema.SyncMode.Of(r).Get(t),
 		Failover: schema.AutoFailover.Of(r).Get(t), Follow: schema.Follow.Of(r).Get(t), Activation: !schema.Activation.Of(r).Is(t, false),
 		VerifyInterval: schema.VerifyInterval.Of(r).Get(t), Retention: schema.WantedRetention.Of(r).Get(t), Archive: schema.WantedArchive.Of(r).Get(t),
-		AutoResync: schema.AutoResync.Of(r).Get(t),
+		AutoResync: schema.AutoResync.Of(r).Get(t), Service: serviceOf(service.Wanted(t, r)),
 	}
 	s.CheckLimits, _ = parseLimits(schema.CheckLimits.Of(r).Get(t)) // broken limits do not count
 	if s.BlockSize == 0 {
@@ -92,7 +94,8 @@ func (s Spec) Settings(keys ...*Key) Settings {
 
 // Differing returns the keys with other values in the two.
 func (s Spec) Differing(other Spec) []*Key {
-	return slices.DeleteFunc(slices.Clone(Keys), func(k *Key) bool { return maps.Equal(s.Settings(k), other.Settings(k)) })
+	keys := keysWith(append(s.volumeNames(), other.volumeNames()...))
+	return slices.DeleteFunc(keys, func(k *Key) bool { return maps.Equal(s.Settings(k), other.Settings(k)) })
 }
 
 // Text returns the value of a key for a message.
@@ -103,7 +106,7 @@ func (s Settings) Has(k *Key) bool { return s[k.Name] != "" }
 
 // Keys returns the keys that the settings have.
 func (s Settings) Keys() []*Key {
-	return slices.DeleteFunc(slices.Clone(Keys), func(k *Key) bool { return !s.Has(k) })
+	return slices.DeleteFunc(keysWith(s.volumeNames()), func(k *Key) bool { return !s.Has(k) })
 }
 
 // Over returns the settings together with the other keys of the defaults, in their usual form.

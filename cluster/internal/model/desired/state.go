@@ -36,11 +36,13 @@ func SizeKey(name string) string {
 	if name == volume.First {
 		return "size"
 	}
-	return "volumes." + name
+	return volumesPrefix + name
 }
 
 // Defaults returns the stored defaults.
-func Defaults(t schema.Getter) Settings { return Settings(schema.NewResources.Get(t)).Over(nil) }
+func Defaults(t schema.Getter) Settings {
+	return Settings(schema.NewResources.Get(t)).Without((*Key).IsOfService)
+}
 
 // SizesOf returns the sizes of the volumes of a resource, also if it is only ordered; none if it does not exist.
 func SizesOf(t schema.Getter, r symlinktree.Resource) map[string]int64 {
@@ -83,7 +85,7 @@ const storedVersion = 1
 // Document returns the Stored of a resource as JSON.
 func Document(t readonly.Tree, r symlinktree.Resource) []byte {
 	spec := SpecOf(t, r)
-	d := Stored{Version: storedVersion, Settings: spec.Settings(Keys...), Defaults: Defaults(t), Voters: schema.Voters.Get(t).Nodes}
+	d := Stored{Version: storedVersion, Settings: spec.Settings(spec.StoredKeys()...), Defaults: Defaults(t), Voters: schema.Voters.Get(t).Nodes}
 	if spec.Copies.Copies == 0 {
 		d.Members = len(symlinktree.Members(t, r))
 	}

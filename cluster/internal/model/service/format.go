@@ -3,6 +3,7 @@ package service
 import (
 	"slices"
 
+	"mars/cluster/internal/model/growth"
 	"mars/cluster/internal/model/pool"
 	"mars/cluster/internal/model/readonly"
 	"mars/internal/format/schema"
@@ -18,13 +19,18 @@ func FormatLink(r symlinktree.Resource, name string) *schema.Link[schema.FormatO
 	return schema.VolumeUnformatted.Of(r, name)
 }
 
+// VolumePaths returns the paths of all links about the file system and the mount of a volume.
+func VolumePaths(r symlinktree.Resource, name string) []string {
+	return []string{FormatLink(r, name).Path, MountLink(r, name).Path, FilesystemLink(r, name).Path}
+}
+
 // FormatDue reports whether a host has to make the file system of a volume now.
 func FormatDue(t readonly.Tree, r symlinktree.Resource, host, name string) bool {
 	if !HasFormatOrder(t, r, host, name) || !schema.Primary.Of(r).Is(t, host) {
 		return false
 	}
 	w := Wanted(t, r)
-	return w.Volume(name).Filesystem != "" && w.Hold.Reason == "" && w.Broken == ""
+	return w.Volume(name).Filesystem != "" && w.Hold.Reason != schema.HoldArchive && w.Broken == ""
 }
 
 // HasFormatOrder reports whether a volume was created for a file system that a host has not begun to make, and whether
@@ -35,14 +41,14 @@ func HasFormatOrder(t readonly.Tree, r symlinktree.Resource, host, name string) 
 		return false
 	}
 	v, exists := schema.Layout.Of(r).Get(t).Find(name)
-	sameVolume := exists && v.Start == order.Start
-	sameDisks := pool.Joined(t, r, schema.PlacedReplica{Host: host, ID: order.Replica})
+	disk, inPool := pool.NameOf(growth.Disk(t, r, host, v).Path)
+	sameDisk := exists && inPool && disk.Res == r && disk.Key() == order.Disk
 	_, isBeingFilled := schema.CloneOf(t, r)
 	otherHasLogged := slices.ContainsFunc(symlinktree.Members(t, r), func(member string) bool {
 		at := schema.Replay.Of(r, member).Get(t)
 		return at.Seq > order.Log && at.Origin != host
 	})
-	return sameVolume && sameDisks && !isBeingFilled && !otherHasLogged
+	return sameDisk && !isBeingFilled && !otherHasLogged
 }
 
 // SpendFormat ends the order for a volume durably. It has to succeed before the first write of mkfs, so that no crash

@@ -144,7 +144,19 @@ func (w Wish) Digest() string {
 	if !w.Exists() {
 		return ""
 	}
-	text, _ := json.Marshal([]any{w.Volumes, w.Units, w.Addresses, w.Hold, w.Broken != ""}) // it cannot fail for these
+	return digest(w.Volumes, w.Units, w.Addresses, w.Hold, w.Broken != "")
+}
+
+// AllowanceDigest returns the value of schema.Allowance for the words of the setting.
+func AllowanceDigest(words []string) string {
+	if len(words) == 0 {
+		return ""
+	}
+	return digest(words)
+}
+
+func digest(values ...any) string {
+	text, _ := json.Marshal(values) // it cannot fail for the types of this package
 	sum := sha256.Sum256(text)
 	return hex.EncodeToString(sum[:6])
 }

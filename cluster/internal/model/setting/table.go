@@ -1,6 +1,9 @@
 package setting
 
-import "mars/internal/format/schema"
+import (
+	"mars/internal/format/schema"
+	"mars/internal/format/servicespec"
+)
 
 // Fates that several rows share.
 var (
@@ -138,6 +141,30 @@ var (
 		Key: "activation", Command: "set-activation", Syntax: oneWord("on|off"),
 		Scope: OfResourceByAnyNode, Default: "on", Fates: fromCreation,
 		Links: []Link{{schema.Activation.Row, asSwitch}},
+	})
+)
+
+// Settings of the service of a resource.
+var (
+	Filesystem = add(parseServiceKey(servicespec.ParseFilesystem), Row{
+		Key: "filesystem", Command: "set-filesystem", Syntax: oneWord("ext4|xfs|off"),
+		Scope: OfResourceByAnyNode, Default: "off", Fates: withResource,
+		Links: []Link{{schema.Filesystem.Row, asStored}, {schema.VolumeFilesystem.Row, asOfVolume}},
+	})
+	Mount = add(parseServiceKey(servicespec.ParsePath), Row{
+		Key: "mount", Command: "set-mount", Syntax: oneWord("PATH|off"),
+		Scope: OfResourceByAnyNode, Default: "off", Fates: withResource,
+		Links: []Link{{schema.ServiceMount.Row, asMount}, {schema.VolumeMount.Row, asVolumeMount}},
+	})
+	ServiceUnits = add(parseServiceKey(usualUnits), Row{
+		Key: "units", Command: "set-units", Syntax: Syntax{"UNIT...|off", 1, -1},
+		Scope: OfResourceByAnyNode, Default: "off", Fates: withResource,
+		Links: []Link{{schema.ServiceUnits.Row, asStored}},
+	})
+	ServiceAddress = add(parseServiceKey(usualAddresses), Row{
+		Key: "address", Command: "set-address", Syntax: Syntax{"[SITE=]ADDRESS/BITS...|off", 1, -1},
+		Scope: OfResourceByAnyNode, Default: "off", Fates: withResource,
+		Links: []Link{{schema.ServiceAddress.Row, asStored}},
 	})
 )
 

@@ -135,11 +135,12 @@ func (w worker) carryOut(ctx context.Context, g desiredrules.Goal) error {
 	defer cancel()
 	if g.Request != nil {
 		g.Request.Unconfigured = w.Command
+		g.Request.Hold = g.Hold()
 		if err := poolops.Provision(ctx, w.Session, *g.Request); err != nil {
 			return err
 		}
 	}
-	err := refusal.Join([]error{w.grow(ctx, g.Sizes), w.configure(ctx, g.Settings)})
+	err := refusal.Join([]error{w.grow(ctx, g), w.configure(ctx, g.Settings)})
 	if err != nil || !desiredrules.IsUnconfigured(w.Tree, w.Res) {
 		return err
 	}

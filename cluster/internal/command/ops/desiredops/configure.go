@@ -26,13 +26,17 @@ import (
 )
 
 // grow enlarges volumes, and then adds the missing ones. It also ends a step that has left its order behind.
-func (w worker) grow(ctx context.Context, wanted map[string]int64) error {
+func (w worker) grow(ctx context.Context, g desiredrules.Goal) error {
+	wanted := g.Sizes
+	add := func(name string) error {
+		return poolops.AddPoolVolume(ctx, w.Session, poolops.NewVolume{Name: name, Size: wanted[name], Format: g.Formats(name)})
+	}
 	sizes := desired.SizesOf(w.Tree, w.Res)
 	names := slices.Sorted(maps.Keys(wanted))
 	order := schema.DiskOrder.Of(w.Res).Get(w.Tree)
 	ordered := func(name string) bool { return order.Volume == name && order.Size == wanted[name] }
 	if order.Start > 0 && ordered(order.Volume) {
-		if err := poolops.AddPoolVolume(ctx, w.Session, order.Volume, order.Size); err != nil {
+		if err := add(order.Volume); err != nil {
 			return err
 		}
 		sizes[order.Volume] = order.Size
@@ -50,7 +54,7 @@ func (w worker) grow(ctx context.Context, wanted map[string]int64) error {
 		if sizes[name] != 0 {
 			continue
 		}
-		if err := poolops.AddPoolVolume(ctx, w.Session, name, wanted[name]); err != nil {
+		if err := add(name); err != nil {
 			return err
 		}
 	}
@@ -73,10 +77,12 @@ func (w worker) configure(ctx context.Context, settings desired.Settings) error 
 			errs = append(errs, w.set(ctx, k, want))
 		}
 	}
+	errs = append(errs, storeService(w.Session, settings)) // last, so that the application begins with its sync mode
+	tellHold(w.Session)
 	return refusal.Join(errs)
 }
 
-// order returns one key for each link that can change. The keys that wait for new copies are last.
+// order returns one key for each link outside of the service. The keys that wait for new copies are last.
 func order(now, want desired.Spec) []*desired.Key {
 	wishes, modes := []*desired.Key{desired.Retention, desired.Archive}, []*desired.Key{desired.SyncMode, desired.AutoFailover}
 	if want.Archive.Target == "" {

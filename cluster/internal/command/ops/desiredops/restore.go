@@ -25,11 +25,12 @@ const parallelRestores = 4
 
 // RestoreAll restores the resources of a target that the cluster lacks, with their settings. A cluster without defaults or
 // voters also gets these. With src.Resource it restores that one, even if it was deleted.
-func RestoreAll(ctx context.Context, s *control.Session, src archiveops.Source) (outcomes []Outcome, err error) {
+func RestoreAll(ctx context.Context, s *control.Session, src archiveops.Source, startServices bool) (outcomes []Outcome, err error) {
 	w, err := begin(ctx, s)
 	if err != nil {
 		return nil, err
 	}
+	w.startServices = startServices
 	all, err := archiveops.Contents(ctx, s, src)
 	if err != nil {
 		return nil, err
@@ -173,7 +174,7 @@ func (w worker) restore(ctx context.Context, src archiveops.Source, c archiveops
 	if !want.Synchronous() {
 		want.Failover.MinCopies = 0 // it has not counted
 	}
-	if err := w.configure(ctx, want.Settings(desired.Keys...).Without(isOfDisks)); err != nil {
+	if err := w.configureRestored(ctx, want); err != nil {
 		w.Warn("%s has its data, but lacks some settings; a repetition sets them", w.Res)
 		return err
 	}

@@ -34,7 +34,7 @@ func TestLatestDirectory(t *testing.T) {
 
 func TestEachKeyIsSet(t *testing.T) {
 	for _, k := range desired.Keys {
-		if !isOfDisks(k) && !slices.Contains(order(desired.Spec{}, desired.Spec{}), k) {
+		if !isOfDisks(k) && !k.IsOfService() && !slices.Contains(order(desired.Spec{}, desired.Spec{}), k) {
 			t.Errorf("configure leaves out %s", k.Name)
 		}
 	}

@@ -23,6 +23,8 @@ type worker struct {
 	silent  []string         // the nodes that have not answered at its start
 	told    *atomic.Bool     // a change was reported
 	shorten bool             // a retention or an archive can become shorter
+
+	startServices bool // restored services get no hold
 }
 
 func newWorker(s *control.Session) worker {

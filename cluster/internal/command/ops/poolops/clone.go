@@ -182,7 +182,7 @@ func provisionClone(ctx context.Context, s *control.Session, q pool.Request, fur
 		}
 	}
 	for _, v := range further {
-		if err := AddPoolVolume(ctx, s, v.name, v.size); err != nil {
+		if err := AddPoolVolume(ctx, s, NewVolume{Name: v.name, Size: v.size}); err != nil {
 			return err
 		}
 		if v.block > 0 {

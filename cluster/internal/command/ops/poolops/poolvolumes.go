@@ -17,6 +17,7 @@ import (
 	"mars/cluster/internal/model/exclusion"
 	"mars/cluster/internal/model/pool"
 	"mars/cluster/internal/model/refusal"
+	"mars/cluster/internal/model/service"
 	"mars/internal/format/schema"
 	"mars/internal/format/volume"
 	"mars/symlinktree"
@@ -152,8 +153,16 @@ func awaitDiskSizes(ctx context.Context, s *control.Session, name string, size i
 	})
 }
 
+// NewVolume describes a further volume in pools.
+type NewVolume struct {
+	Name   string
+	Size   int64
+	Format bool // it is created with the order for a file system
+}
+
 // AddPoolVolume adds a volume of zeroes, with a new disk for each replica in a pool.
-func AddPoolVolume(ctx context.Context, s *control.Session, name string, size int64) error {
+func AddPoolVolume(ctx context.Context, s *control.Session, wanted NewVolume) error {
+	name, size := wanted.Name, wanted.Size
 	hint := fmt.Sprintf("name a disk: marsadm add-volume %s %s DISK", s.Res, name)
 	return onPrimary(ctx, s, name, func(s *control.Session, in volumerules.LayoutInput) error {
 		if !pool.IsMember(s.Tree, s.Res, s.Host) {
@@ -167,6 +176,9 @@ func AddPoolVolume(ctx context.Context, s *control.Session, name string, size in
 		case !exists:
 			var err error
 			if next, err = preparePoolVolume(ctx, s, in, size); err != nil {
+				return err
+			}
+			if err := s.Apply(planVolumeService(s, wanted)); err != nil {
 				return err
 			}
 			if err := volumeops.OrderLayout(ctx, s, next); err != nil {
@@ -217,6 +229,19 @@ func preparePoolVolume(ctx context.Context, s *control.Session, in volumerules.L
 	}
 	block := cmp.Or(schema.BlockSize.Of(s.Res).Get(s.Tree), symlinktree.DefaultBlockSize)
 	return next, s.Apply([]change.Op{change.Set(schema.VolumeBlockSize.Of(s.Res, in.Name).To(block))})
+}
+
+// planVolumeService deletes the keys of an earlier volume of that name, and orders the file system for the new disk of
+// the primary.
+func planVolumeService(s *control.Session, v NewVolume) []change.Op {
+	batch := rules.DeleteAll(s.Tree, service.VolumePaths(s.Res, v.Name)...)
+	if !v.Format {
+		return batch
+	}
+	replica, _ := schema.Placed.Of(s.Res).Get(s.Tree).On(s.Host)
+	disk := pool.Name{ID: replica.ID, Volume: v.Name, Token: schema.DiskOrder.Of(s.Res).Get(s.Tree).Token}
+	order := schema.FormatOrder{Disk: disk.Key(), Log: schema.Replay.Of(s.Res, s.Host).Get(s.Tree).Seq}
+	return append(batch, change.Set(service.FormatLink(s.Res, v.Name).To(order)))
 }
 
 // RemoveVolume removes a volume. For a resource in pools it works on any node.

@@ -67,7 +67,7 @@ func Provision(ctx context.Context, s *control.Session, q pool.Request) error {
 // withdrawPlacement takes back the order for a resource that no node has created, and waits until its disks are deleted.
 func withdrawPlacement(ctx context.Context, s *control.Session) error {
 	settings := rules.DeleteAll(s.Tree, schema.WantedCopies.Of(s.Res).Path, schema.Activation.Of(s.Res).Path, schema.Incomplete.Of(s.Res).Path,
-		schema.Unconfigured.Of(s.Res).Path)
+		schema.Unconfigured.Of(s.Res).Path, schema.Unformatted.Of(s.Res).Path, schema.ServiceHeld.Of(s.Res).Path)
 	if err := s.Undoing().Apply(poolrules.PlanUnplace(s.Tree, s.Res, settings)); err != nil {
 		return err
 	}
@@ -129,6 +129,7 @@ func orderPlacement(s *control.Session, q pool.Request, failed []*diskError) err
 	if q.Unconfigured != "" {
 		batch = []change.Op{change.Set(schema.Unconfigured.Of(s.Res).To(q.Unconfigured))}
 	}
+	batch = append(batch, planNewService(s, q, p)...)
 	q.Clone.Creator = p.Creator
 	if q.Clone.Source != "" {
 		batch = append(batch, change.Set(schema.Incomplete.Of(s.Res).To(q.Clone)))
@@ -137,6 +138,20 @@ func orderPlacement(s *control.Session, q pool.Request, failed []*diskError) err
 		change.Set(schema.WantedCopies.Of(s.Res).To(policy)), change.Set(schema.Activation.Of(s.Res).To(false)),
 		change.Set(schema.Placed.Of(s.Res).To(p)),
 	))
+}
+
+// planNewService returns the hold and the order to format with which a resource begins.
+func planNewService(s *control.Session, q pool.Request, p schema.Placement) []change.Op {
+	hold := schema.ServiceHeld.Of(s.Res)
+	batch := rules.DeleteAll(s.Tree, hold.Path)
+	if q.Hold.Reason != "" {
+		batch = []change.Op{change.Set(hold.To(q.Hold))}
+	}
+	if q.Format {
+		order := schema.FormatOrder{Disk: pool.Name{ID: p.Creator}.Key(), Log: p.FirstLog}
+		batch = append(batch, change.Set(schema.Unformatted.Of(s.Res).To(order)))
+	}
+	return batch
 }
 
 // finishProvision waits for the replicas and the device. err is the result of the wait for the disks.

@@ -34,6 +34,7 @@ type Goal struct {
 	desired.Resource
 	Request     *pool.Request // nil: it is created already
 	Differences []Difference
+	Archived    string // the target that can have data of this new resource
 }
 
 // Difference is a key that changes. From is empty if the key is new, and To if a default ends.
@@ -56,6 +57,7 @@ type planner struct {
 	pools          map[string]change.Op // by path
 	primaries      map[string]int       // by host
 	hasVoters      bool
+	services       []ServiceChange
 
 	file     desired.State
 	silent   []string
@@ -221,5 +223,6 @@ func (p *planner) planResource(g *Goal) {
 	}
 	if len(p.mistakes) == before {
 		p.checkValues(now, want, members)
+		p.checkService(g, now, want)
 	}
 }

@@ -92,6 +92,7 @@ func (p *planner) place(g *Goal, want desired.Spec) (members []string) {
 	p.primaries[members[0]]++
 	p.reserve(replicas, q.Size)
 	q.Size = g.Sizes[volume.First]
+	q.Format = g.Formats(volume.First)
 	q.Preferred = members
 	if len(q.Nodes) > 0 {
 		q.Nodes = members

@@ -12,6 +12,7 @@ import (
 	"mars/cluster/internal/model/exclusion"
 	"mars/cluster/internal/model/pool"
 	"mars/cluster/internal/model/refusal"
+	"mars/cluster/internal/model/service"
 	"mars/cluster/status"
 	"mars/internal/format/schema"
 	"mars/internal/format/volume"
@@ -165,6 +166,9 @@ func CheckRemoveVolume(t status.Tree, in LayoutInput) error {
 	if err := rules.CheckNoOpening(t, in.Res); err != nil {
 		return err
 	}
+	if service.MountLink(in.Res, in.Name).Exists(t) {
+		return refusal.InUse.New(fmt.Sprintf("marsadm set-mount %s off", volume.DeviceName(in.Res, in.Name)), "its service mounts the volume %s", in.Name)
+	}
 	if state := schema.Volume.Of(in.Res, in.Host, in.Name).Get(t); state.OpenCount > 0 {
 		users := ""
 		if state.Users != "" {
@@ -179,5 +183,6 @@ func CheckRemoveVolume(t status.Tree, in LayoutInput) error {
 // PlanForgetVolume deletes the links that are not needed after the removal of a volume. A secondary needs its link until
 // its replay has reached the removal, so that one stays. It never applies to a later volume.
 func PlanForgetVolume(t status.Tree, r symlinktree.Resource, host, name string) []change.Op {
-	return rules.DeleteAll(t, schema.VolumeDisk.Of(r, host, name).Path, schema.VolumeBlockSize.Of(r, name).Path)
+	paths := append(service.VolumePaths(r, name), schema.VolumeDisk.Of(r, host, name).Path, schema.VolumeBlockSize.Of(r, name).Path)
+	return rules.DeleteAll(t, paths...)
 }

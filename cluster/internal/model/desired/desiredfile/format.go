@@ -21,7 +21,9 @@ func Format(st desired.State) []byte {
 	var b bytes.Buffer
 	settings := func(indent string, s desired.Settings) {
 		for _, k := range s.Keys() {
-			fmt.Fprintf(&b, "%s%s: %s\n", indent, k.Name, s.Text(k, quoteValue))
+			if k.Volume == volume.First {
+				fmt.Fprintf(&b, "%s%s: %s\n", indent, k.Name, formatValue(s, k))
+			}
 		}
 	}
 	voters := "none"
@@ -38,11 +40,22 @@ func Format(st desired.State) []byte {
 			b.WriteString("    volumes:\n")
 		}
 		for _, name := range further {
-			fmt.Fprintf(&b, "      %s: %s\n", quoteName(name), input.FormatSize(r.Sizes[name]))
+			fmt.Fprintf(&b, "      %s: %s\n", quoteName(name), formatVolume(r, name))
 		}
 		settings("    ", r.Settings)
 	}
 	return b.Bytes()
+}
+
+func formatValue(s desired.Settings, k *desired.Key) string {
+	text := s[k.Name]
+	switch {
+	case k == desired.Units && text != desired.Off:
+		return formatUnits(text)
+	case k == desired.Address && strings.Contains(text, "="):
+		return formatAddressesBySite(text)
+	}
+	return s.Text(k, quoteValue)
 }
 
 // quoteName quotes a name that other programs would read as a number or a switch.
@@ -51,7 +64,7 @@ func quoteName(name string) string {
 	return strings.TrimSpace(string(text))
 }
 
-var plainValue = input.Pattern(`^\w([\w .=/-]|:\d)*$`)
+var plainValue = input.Pattern(`^[\w/]([\w .=/@-]|:\d)*$`)
 
 func quoteValue(text string) string {
 	if plainValue().MatchString(text) && !strings.EqualFold(text, "null") {

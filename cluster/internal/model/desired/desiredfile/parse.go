@@ -37,10 +37,7 @@ func Parse(file []byte) (desired.State, error) {
 				return err
 			})
 		case e.name == DefaultsKey:
-			st.Defaults = desired.Settings{}
-			for _, e := range r.entries(e, input.Key) {
-				r.setting(e, st.Defaults)
-			}
+			st.Defaults = r.defaults(e)
 		case e.name == "resources":
 			st.Resources = lists.Map(r.entries(e, strings.Clone), r.resource)
 		case !strings.HasPrefix(e.name, "x-"): // a place for anchors
@@ -64,23 +61,36 @@ func parseVoters(text string) (*desired.Voters, error) {
 	return &desired.Voters{Nodes: nodes}, err
 }
 
+func (r *reader) defaults(of entry) desired.Settings {
+	defaults := desired.Settings{}
+	for _, e := range r.entries(of, input.Key) {
+		if slices.ContainsFunc(desired.Keys, func(k *desired.Key) bool { return k.Name == e.name && k.IsOfService() }) {
+			r.fail(e, "move it to a resource", "a key of a service has no default")
+			continue
+		}
+		r.setting(e, defaults)
+	}
+	return defaults
+}
+
+// size reads the size of a volume.
+func (r *reader) size(e entry, res desired.Resource, name string) {
+	r.text(e, func(text string) (err error) {
+		res.Sizes[name], err = desired.ParseSize(text)
+		return err
+	})
+}
+
 func (r *reader) resource(of entry) desired.Resource {
 	res := desired.Resource{Name: symlinktree.Resource(of.name), Sizes: map[string]int64{}, Settings: desired.Settings{}}
-	size := func(e entry, name string) {
-		r.text(e, func(text string) (err error) {
-			res.Sizes[name], err = desired.ParseSize(text)
-			return err
-		})
-	}
 	r.check(of, symlinktree.ValidName(of.name))
 	for _, e := range r.entries(of, input.Key) {
 		switch e.name {
 		case "size":
-			size(e, volume.First)
+			r.size(e, res, volume.First)
 		case "volumes":
 			for _, v := range r.entries(e, strings.Clone) {
-				r.check(v, volume.ValidName(v.name))
-				size(v, v.name)
+				r.volume(v, res)
 			}
 		default:
 			r.setting(e, res.Settings, "size", "volumes")
@@ -96,7 +106,15 @@ func (r *reader) setting(e entry, to desired.Settings, others ...string) {
 		r.unknown(e, append(others, names...))
 		return
 	}
-	k := desired.Keys[slices.Index(names, e.name)]
+	r.value(e, desired.Keys[slices.Index(names, e.name)], to)
+}
+
+// value adds the value of a key, or the mapping with its options.
+func (r *reader) value(e entry, k *desired.Key, to desired.Settings) {
+	if k == desired.Address && e.value.Kind == yaml.MappingNode {
+		r.addressesBySite(e, to)
+		return
+	}
 	set := func(e entry, f desired.Field) {
 		r.text(e, func(text string) error {
 			to[k.Path(f)] = text

@@ -24,6 +24,7 @@ resources:
     size: 200G
     volumes:
       "1e3": 1G
+      wal: {size: 2G, filesystem: ext4, mount: {path: /srv/wal, owner: db}}
     block-size: 4096
     pool: "null"
     replace-after: off
@@ -35,6 +36,10 @@ resources:
     check-limits: lag=60:120 rest=1024:2048
     retention: {keep: 2d, daily: 7, max-size: 1G}
     archive: {target: offsite, keep: 30d, daily: 90, lock: 7d, interval: 1m}
+    filesystem: xfs
+    mount: {path: /srv/db, options: "noatime,discard", owner: "db:db"}
+    units: [postgresql@15-main.service, a.timer]
+    address: {east: 192.0.2.10/24, west: "2001:db8::1/64"}
 `
 
 // usual returns a file as export would print it.
@@ -63,6 +68,7 @@ func TestFilesAsPeopleSaveThem(t *testing.T) {
 		"bare names":       with(`"no"`, "no", `"1e3"`, "1e3", `"010"`, "010"),
 		"YAML 1.1":         with(": on", ": true", ": off\n", ": false\n", "copies: 10", "copies: 010"),
 		"other spellings":  with("sync-mode", "Sync_Mode", "200G", "200 GiB", "to: a b", "to: [b, a]", "switch: on, ", "", "=60:", "=1m:"),
+		"short services":   with("main.service", "main", `"noatime,discard"`, "[noatime, discard]", "/srv/db", "/srv/db/"),
 		"merges":           "x-a: &a {copies: 1, spread: site}\nx-b: &b {<<: *a}\n" + with("spread: site", "<<: [*b, {spread: rack}]"),
 	} {
 		if got, err := usual(file); got != sample || err != nil {
@@ -99,6 +105,12 @@ func TestMistakes(t *testing.T) {
 		{db + "replay-delay: 5s", "use marsadm set-replay-delay"},
 		{db + "encryption: on", "set-target --key"},
 		{db + "archive: {keep: 7d}", "target is missing"},
+		{"defaults: {mount: /srv}", "has no default; move it to a resource"},
+		{db + "mount: {owner: db}", "path is missing"},
+		{db + "address: {}", "the value is empty"},
+		{db + "address: {east: 192.0.2.1}", "line 3: resources.db.address: "},
+		{db + "volumes: {v: {mount: /v}}", "needs a size"},
+		{db + "volumes: {v: {size: 1G, units: a}}", "volumes.v.units: unknown key"},
 		{"defaults: &a {<<: *a}", "merges are nested"},
 		{bomb + "defaults: *7", "with its aliases"},
 		{strings.Repeat("#", MaxSize+1), "more than 1M"},

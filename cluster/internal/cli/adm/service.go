@@ -1,0 +1,97 @@
+package adm
+
+import (
+	"context"
+
+	"mars/cluster/internal/command/ops/desiredops"
+	"mars/cluster/internal/command/rules/volumerules"
+	"mars/cluster/internal/model/desired"
+	"mars/cluster/internal/model/refusal"
+	"mars/cluster/internal/model/service"
+	"mars/cluster/internal/model/setting"
+	"mars/internal/format/schema"
+	"mars/internal/format/servicespec"
+)
+
+var (
+	optMountOptions = textOption(option{name: "options", value: "OPTION,...", repeated: addsUp, nonEmpty: true, strict: true,
+		help: "of the mount, like noatime; marsd adds nosuid and nodev"})
+	optStartServices = switchOption(option{name: "start-services", strict: true,
+		help: "with --all: also start the units, and take the addresses"})
+)
+
+func serviceVerbs() []verb {
+	return []verb{setVerb(setting.Filesystem, setFilesystem, verb{
+		help: "name the file system of a volume, which then grows with it",
+		about: "This command formats nothing. marsd makes a file system only on a volume that marsadm apply has created " +
+			"with the key filesystem, and only once.",
+		example:  "marsadm set-filesystem r0 xfs",
+		complete: offer(servicespec.Ext4, servicespec.XFS, desired.Off),
+		ofVolume: true,
+	}), setVerb(setting.Mount, setMount, verb{
+		help: "let the primary mount a volume",
+		about: "The setting allow-services of each member has to include the path. Options that are left out are reset. " +
+			"A change restarts the service.",
+		example:  "marsadm set-mount r0 /srv/db --owner postgres",
+		options:  uses(optMountOptions, optOwner.withValue("USER[:GROUP]").withHelp("of the root of the file system")),
+		complete: directories,
+		ofVolume: true, single: true,
+	}), setVerb(setting.ServiceUnits, setUnits, verb{
+		help: "let the primary run units of systemd",
+		about: "It starts them in this order after the mounts, and stops them in the reverse order. Set the mounts first. " +
+			"The setting allow-services of each member has to include the units.",
+		example:  "marsadm set-units r0 postgresql@15-main.service",
+		complete: offer(desired.Off),
+		single:   true,
+	}), setVerb(setting.ServiceAddress, setAddress, verb{
+		help: "let the primary take the address of a service",
+		about: "It takes and announces the address when the units run. SITE is the label site of its pools. " +
+			"The setting allow-services of each member has to include the address.",
+		example:  "marsadm set-address r0 192.0.2.10/24",
+		complete: offer(desired.Off),
+		single:   true,
+	}), {
+		name: "start-service", args: "RES",
+		help: "start a service that apply or restore --all has held back",
+		about: "After restore --all, units and addresses wait for this command. A new resource whose name an archive has " +
+			"waits for either this command, with which it begins empty, or for the restore.",
+		example: "marsadm start-service r0",
+		res:     oneRes, anyResource: true, each: startService,
+	}}
+}
+
+func setFilesystem(_ context.Context, j *job, filesystem string) error {
+	return j.setVolumeKey(desired.FilesystemOf(j.volume), service.Volume{Name: j.volume, Filesystem: filesystem})
+}
+
+func setMount(_ context.Context, j *job, path string) (err error) {
+	mount := schema.Mount{Path: path, Options: optMountOptions.of(j), Owner: optOwner.of(j)}
+	switch {
+	case path != "":
+		if mount, err = service.ParseMount(mount); err != nil {
+			return refusal.Usage("%v", err)
+		}
+	case mount != schema.Mount{}:
+		return refusal.Usage("set-mount: off takes no options")
+	}
+	return j.setVolumeKey(desired.MountOf(j.volume), service.Volume{Name: j.volume, Mount: mount})
+}
+
+func (j *job) setVolumeKey(k *desired.Key, v service.Volume) error {
+	if _, err := volumerules.FindVolume(j.Tree, j.Res, v.Name); err != nil {
+		return err
+	}
+	var to desired.Service
+	to.SetVolume(v)
+	return desiredops.SetService(j.Session, k, to)
+}
+
+func setUnits(_ context.Context, j *job, units string) error {
+	return desiredops.SetService(j.Session, desired.Units, desired.Service{Units: units})
+}
+
+func setAddress(_ context.Context, j *job, address string) error {
+	return desiredops.SetService(j.Session, desired.Address, desired.Service{Address: address})
+}
+
+func startService(_ context.Context, j *job) error { return desiredops.StartService(j.Session) }

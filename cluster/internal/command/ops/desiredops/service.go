@@ -1,0 +1,118 @@
+package desiredops
+
+import (
+	"context"
+	"fmt"
+
+	"mars/cluster/internal/command/change"
+	"mars/cluster/internal/command/control"
+	"mars/cluster/internal/command/rules"
+	"mars/cluster/internal/command/rules/desiredrules"
+	"mars/cluster/internal/model/buildtag"
+	"mars/cluster/internal/model/desired"
+	"mars/cluster/internal/model/refusal"
+	"mars/cluster/internal/model/service"
+	"mars/internal/format/input"
+	"mars/internal/format/schema"
+	"mars/internal/format/volume"
+	"mars/internal/sys/lists"
+	"mars/symlinktree"
+)
+
+// SetService gives one key of the session's service the value that it has in to. It never orders a file system.
+func SetService(s *control.Session, k *desired.Key, to desired.Service) error {
+	if err := storeService(s, desired.Spec{Service: to}.Settings(k)); err != nil {
+		return err
+	}
+	if to.Volumes[k.Volume].Filesystem != "" && !service.FormatLink(s.Res, k.Volume).Exists(s.Tree) {
+		s.Inform("marsd does not format %s, because it can have data. If it has no file system yet, make one on the primary",
+			volume.DeviceName(s.Res, k.Volume))
+	}
+	tellHold(s)
+	return nil
+}
+
+// storeService stores those of the settings that describe the service: all of them, or none.
+func storeService(s *control.Session, settings desired.Settings) error {
+	t := s.Tree.Snapshot()
+	now := desired.SpecOf(t, s.Res)
+	c := desiredrules.ServiceChange{Res: s.Res, Want: now.With(settings), Sizes: desired.SizesOf(t, s.Res)}
+	for _, k := range lists.Filter(now.Differing(c.Want), (*desired.Key).IsOfService) {
+		if err := c.Check(t, k, nil); err != nil {
+			return err
+		}
+	}
+	batch := c.Plan(t, lists.Filter(settings.Keys(), (*desired.Key).IsOfService))
+	if len(batch) > 0 && len(c.Want.ServiceKeys()) > 0 {
+		for _, m := range symlinktree.Members(t, s.Res) {
+			if !buildtag.Has(t, m, buildtag.Level06) {
+				s.Warn("%s runs a version before 0.6, which cannot run the service of %s", m, s.Res)
+			}
+		}
+	}
+	return s.Apply(batch)
+}
+
+// StartService ends the hold of the session's service.
+func StartService(s *control.Session) error {
+	wish := service.Wanted(s.Tree, s.Res)
+	_, incomplete := schema.CloneOf(s.Tree, s.Res)
+	switch {
+	case incomplete || schema.Unconfigured.Of(s.Res).Is(s.Tree, desiredrules.Restoring):
+		return refusal.New(fmt.Sprintf("marsadm why %s", s.Res), "its clone or restore has not finished")
+	case wish.Hold.Reason == "":
+		s.Inform("nothing of %s waits for this command; marsadm why %[1]s shows its state", s.Res)
+		return nil
+	case wish.Hold.Reason == schema.HoldArchive:
+		err := s.Caution("Start without that data?", "%s begins without the data that the target %s has of that name", s.Res, wish.Hold.Target)
+		if err != nil {
+			return err
+		}
+	}
+	s.Summarize("let the primary start the service of %s", s.Res)
+	if err := s.Apply([]change.Op{change.Delete(schema.ServiceHeld.Of(s.Res).Path)}); err != nil {
+		return err
+	}
+	s.Done("the primary starts the service of %s", s.Res)
+	return nil
+}
+
+// tellHold names the ways on for a service that waits for a person.
+func tellHold(s *control.Session) {
+	wish := service.Wanted(s.Tree, s.Res)
+	switch {
+	case !wish.IsHeld():
+	case wish.Hold.Reason == schema.HoldRestored:
+		s.Warn("%s gets neither units nor an address, because its restore can be a rehearsal. To start them: marsadm start-service %[1]s", s.Res)
+	default:
+		s.Warn("%s is neither formatted nor started, because an archive can have its data. "+
+			"To get that data: marsadm restore %s --all. To begin empty: marsadm start-service %[1]s", s.Res, input.ShellWord(wish.Hold.Target))
+	}
+}
+
+// holdRestored prepares a restored resource for the keys of its service. Its volumes have data, so each order to format ends.
+func (w worker) holdRestored(settings desired.Settings) error {
+	var batch []change.Op
+	for _, v := range schema.Layout.Of(w.Res).Get(w.Tree).Volumes() {
+		batch = append(batch, rules.DeleteAll(w.Tree, service.FormatLink(w.Res, v.Name).Path)...)
+	}
+	hold := schema.ServiceHeld.Of(w.Res)
+	hasService := len(desired.SpecOf(w.Tree, w.Res).With(settings).ServiceKeys()) > 0
+	if hasService && !w.startServices {
+		batch = append(batch, change.Set(hold.To(schema.ServiceHold{Reason: schema.HoldRestored})))
+	} else {
+		batch = append(batch, rules.DeleteAll(w.Tree, hold.Path)...)
+	}
+	return w.Quietly().Apply(batch)
+}
+
+// configureRestored sets the keys of an archive, except for those of volumes that the restored moment lacks.
+func (w worker) configureRestored(ctx context.Context, want desired.Spec) error {
+	sizes := desired.SizesOf(w.Tree, w.Res)
+	keys := lists.Filter(want.StoredKeys(), func(k *desired.Key) bool { return !isOfDisks(k) && sizes[k.Volume] > 0 })
+	settings := want.Settings(keys...)
+	if err := w.holdRestored(settings); err != nil {
+		return err
+	}
+	return w.configure(ctx, settings)
+}

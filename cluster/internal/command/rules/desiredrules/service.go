@@ -1,0 +1,211 @@
+package desiredrules
+
+import (
+	"fmt"
+	"maps"
+	"net/netip"
+	"slices"
+	"strings"
+
+	"mars/cluster/internal/command/change"
+	"mars/cluster/internal/command/rules"
+	"mars/cluster/internal/model/desired"
+	"mars/cluster/internal/model/refusal"
+	"mars/cluster/internal/model/service"
+	"mars/cluster/status"
+	"mars/internal/format/schema"
+	"mars/internal/format/servicespec"
+	"mars/internal/format/volume"
+	"mars/symlinktree"
+)
+
+// ServiceChange gives the service of a resource other values.
+type ServiceChange struct {
+	Res   symlinktree.Resource
+	Want  desired.Spec
+	Sizes map[string]int64 // of the volumes that the resource has by then
+}
+
+// Check refuses the value of a key. planned has the changes of other resources that are not in the tree yet.
+func (c ServiceChange) Check(t status.Tree, k *desired.Key, planned []ServiceChange) error {
+	switch {
+	case c.Want.Text(k) == desired.Off:
+		return nil
+	case c.Sizes[k.Volume] == 0:
+		return refusal.NotFound.New(fmt.Sprintf("marsadm list volumes %s", c.Res), "it has no volume %s", k.Volume)
+	case schema.StartUnit.Of(c.Res).Get(t) != "":
+		return refusal.InUse.New(fmt.Sprintf("end those first: marsadm set-systemd-unit %s ''", c.Res), "it has units from templates")
+	}
+	if err := c.checkOwn(t, k); err != nil {
+		return err
+	}
+	others := slices.Clone(planned)
+	for _, r := range symlinktree.Resources(t) {
+		if r != c.Res && service.Wanted(t, r).Exists() {
+			others = append(others, ServiceChange{Res: r, Want: desired.SpecOf(t, r)})
+		}
+	}
+	for _, other := range others {
+		if shared := sharedPart(k, c.Want.Service, other.Want.Service); shared != "" {
+			return refusal.InUse.New("choose another one, or first take it from that resource",
+				"%s has %s, and both can be primary on one node", other.Res, shared)
+		}
+	}
+	return nil
+}
+
+// checkOwn has the checks that concern no other resource.
+func (c ServiceChange) checkOwn(t status.Tree, k *desired.Key) error {
+	v := c.Want.Service.Volumes[k.Volume]
+	switch k.Link {
+	case desired.Filesystem.Link:
+		return c.checkFilesystem(t, v)
+	case desired.Mount.Link:
+		for _, other := range c.Want.Service.Volumes {
+			if other.Name != v.Name && other.Path == v.Path {
+				return refusal.InUse.New("give each volume its own", "two volumes have the mount point %s", v.Path)
+			}
+		}
+	case desired.Address.Link:
+		for _, host := range symlinktree.Hosts(t) {
+			if own := nodeAddress(t, host); slices.Contains(addressesOf(c.Want.Service), own) {
+				return refusal.InUse.New("choose a free address of that network", "%s is the address of the node %s", own, host)
+			}
+		}
+	}
+	return nil
+}
+
+// minXFS is the smallest volume that mkfs.xfs accepts, in bytes.
+const minXFS = 300 << 20
+
+func (c ServiceChange) checkFilesystem(t status.Tree, v service.Volume) error {
+	old := service.Wanted(t, c.Res).Volume(v.Name).Filesystem
+	isNew := desired.SizesOf(t, c.Res)[v.Name] == 0 || service.FormatLink(c.Res, v.Name).Exists(t)
+	switch {
+	case isNew && v.Filesystem == servicespec.XFS && c.Sizes[v.Name] < minXFS:
+		return refusal.Usage("xfs needs a volume of at least %s; ext4 fits into less", status.SizeText(minXFS))
+	case !isNew && old != "" && old != v.Filesystem:
+		return refusal.New("if you have made the other file system yourself, set the key to off first",
+			"%s has %s, and marsd never formats a volume again", volume.DeviceName(c.Res, v.Name), old)
+	}
+	return nil
+}
+
+// sharedPart describes the part of another service that excludes the value of a key; "" if there is none.
+func sharedPart(k *desired.Key, own, other desired.Service) string {
+	switch k.Link {
+	case desired.Mount.Link:
+		ours := own.Volumes[k.Volume].Path
+		for _, name := range slices.Sorted(maps.Keys(other.Volumes)) {
+			theirs := other.Volumes[name].Path
+			if theirs != "" && (servicespec.IsWithin(ours, theirs) || servicespec.IsWithin(theirs, ours)) {
+				return "the mount point " + theirs
+			}
+		}
+	case desired.Units.Link:
+		for unit := range strings.FieldsSeq(own.Units) {
+			if slices.Contains(strings.Fields(other.Units), unit) {
+				return "the unit " + unit
+			}
+		}
+	case desired.Address.Link:
+		for _, address := range addressesOf(own) {
+			if slices.Contains(addressesOf(other), address) {
+				return "the address " + address.String()
+			}
+		}
+	}
+	return ""
+}
+
+func addressesOf(s desired.Service) (list []netip.Addr) {
+	bySite, _ := servicespec.ParseAddresses(s.Address) // a Spec has only checked values
+	for _, prefix := range bySite {
+		list = append(list, prefix.Addr())
+	}
+	slices.SortFunc(list, netip.Addr.Compare)
+	return list
+}
+
+// nodeAddress returns the zero value for a node that is known by a name.
+func nodeAddress(t status.Tree, host string) netip.Addr {
+	text := schema.Address.Of(host).Get(t)
+	if withPort, err := netip.ParseAddrPort(text); err == nil {
+		return withPort.Addr()
+	}
+	address, _ := netip.ParseAddr(text)
+	return address
+}
+
+// Plan returns the links of some keys that have to change. marsd acts on each link at once, so units and addresses end
+// before the mounts change, and begin after that.
+func (c ServiceChange) Plan(t status.Tree, keys []*desired.Key) []change.Op {
+	var ending, ofVolumes, beginning []change.Op
+	for _, k := range keys {
+		switch {
+		case k != desired.Units && k != desired.Address:
+			ofVolumes = append(ofVolumes, c.planKey(t, k)...)
+		case c.Want.Text(k) == desired.Off:
+			ending = append(c.planKey(t, k), ending...)
+		default:
+			beginning = append(beginning, c.planKey(t, k)...)
+		}
+	}
+	return slices.Concat(ending, ofVolumes, beginning)
+}
+
+func (c ServiceChange) planKey(t status.Tree, k *desired.Key) []change.Op {
+	v := c.Want.Service.Volumes[k.Volume]
+	switch k.Link {
+	case desired.Units.Link:
+		return planLink(t, schema.ServiceUnits.Of(c.Res), c.Want.Service.Units)
+	case desired.Address.Link:
+		return planLink(t, schema.ServiceAddress.Of(c.Res), c.Want.Service.Address)
+	case desired.Mount.Link:
+		return planLink(t, service.MountLink(c.Res, k.Volume), v.Mount)
+	}
+	link := service.FilesystemLink(c.Res, k.Volume)
+	if v.Filesystem == "" { // the volume can get other content from now on
+		return rules.DeleteAll(t, service.FormatLink(c.Res, k.Volume).Path, link.Path)
+	}
+	return planLink(t, link, v.Filesystem)
+}
+
+// planLink gives a link a value. The zero value deletes it.
+func planLink[T comparable](t status.Tree, link *schema.Link[T], value T) []change.Op {
+	var zero T
+	switch {
+	case value == zero:
+		return rules.DeleteAll(t, link.Path)
+	case link.Is(t, value):
+		return nil
+	}
+	return []change.Op{change.Set(link.To(value))}
+}
+
+// checkService checks the keys of a service that change.
+func (p *planner) checkService(g *Goal, now, want desired.Spec) {
+	c := ServiceChange{Res: g.Name, Want: want, Sizes: desired.SizesOf(p.Tree, g.Name)}
+	maps.Copy(c.Sizes, g.Sizes)
+	for _, k := range now.Differing(want) {
+		if k.IsOfService() {
+			p.check(g.Name, k.Name, c.Check(p.Tree, k, p.services))
+		}
+	}
+	p.services = append(p.services, c)
+}
+
+// Formats reports whether a volume of the goal is created with the order for a file system.
+func (g *Goal) Formats(name string) bool {
+	return desired.Spec{}.With(g.Settings).Service.Volumes[name].Filesystem != ""
+}
+
+// Hold returns the hold with which the service of a new resource begins.
+func (g *Goal) Hold() schema.ServiceHold {
+	want := desired.Spec{}.With(g.Settings)
+	if g.Archived == "" || len(want.ServiceKeys()) == 0 {
+		return schema.ServiceHold{}
+	}
+	return schema.ServiceHold{Reason: schema.HoldArchive, Target: g.Archived}
+}

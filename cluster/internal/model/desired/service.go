@@ -1,0 +1,71 @@
+package desired
+
+import (
+	"maps"
+	"slices"
+	"strings"
+
+	"mars/cluster/internal/model/service"
+	"mars/internal/format/volume"
+)
+
+// Service has the values of the keys of a service. An empty text means off.
+type Service struct {
+	Volumes map[string]service.Volume // by name; copies of a Spec share the map, so only SetVolume changes it
+	Units   string                    // as in the link
+	Address string                    // likewise
+}
+
+func serviceOf(w service.Wish) Service {
+	s := Service{Units: strings.Join(w.Units, " "), Address: w.Addresses.String()}
+	for _, v := range w.Volumes {
+		s.SetVolume(v)
+	}
+	return s
+}
+
+// SetVolume replaces the keys of a volume.
+func (s *Service) SetVolume(v service.Volume) {
+	volumes := map[string]service.Volume{}
+	maps.Copy(volumes, s.Volumes)
+	volumes[v.Name] = v
+	s.Volumes = volumes
+}
+
+// IsOfService reports whether the key describes a service. No two resources share its value, so it has no default.
+func (k *Key) IsOfService() bool {
+	return k.Link == Filesystem.Link || k.Link == Mount.Link || k == Units || k == Address
+}
+
+// ServiceKeys returns the keys of the service that are not off.
+func (s Spec) ServiceKeys() []*Key { return Spec{Service: s.Service}.Differing(Spec{}) }
+
+// StoredKeys returns the keys that an archive stores: those of the service that are not off, and all others.
+func (s Spec) StoredKeys() []*Key {
+	return append(slices.DeleteFunc(slices.Clone(Keys), (*Key).IsOfService), s.ServiceKeys()...)
+}
+
+// keysWith returns Keys, and then the keys of the further ones among some volumes.
+func keysWith(volumes []string) []*Key {
+	keys := slices.Clone(Keys)
+	slices.Sort(volumes)
+	for _, name := range slices.Compact(volumes) {
+		if name != volume.First {
+			keys = append(keys, FilesystemOf(name), MountOf(name))
+		}
+	}
+	return keys
+}
+
+func (s Spec) volumeNames() []string { return slices.Collect(maps.Keys(s.Service.Volumes)) }
+
+func (s Settings) volumeNames() (names []string) {
+	for path := range s {
+		rest, ofVolume := strings.CutPrefix(path, volumesPrefix)
+		name, _, _ := strings.Cut(rest, ".")
+		if ofVolume && volume.ValidName(name) == nil {
+			names = append(names, name)
+		}
+	}
+	return names
+}

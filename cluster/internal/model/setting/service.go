@@ -1,0 +1,53 @@
+package setting
+
+import (
+	"slices"
+	"strings"
+
+	"mars/cluster/internal/model/refusal"
+	"mars/internal/format/input"
+	"mars/internal/format/schema"
+	"mars/internal/format/servicespec"
+)
+
+// maxServiceText is how many bytes a key of a service can have, so that it fits into its link and into the file for apply.
+const maxServiceText = 480
+
+// parseServiceKey returns a parser that gives the usual form of a value, or "" if the key ends.
+func parseServiceKey(usualForm func(string) (string, error)) func([]string) (string, error) {
+	return func(words []string) (string, error) {
+		text := strings.Join(words, " ")
+		if slices.Contains([]string{"off", "no", "none", "false"}, input.Key(text)) {
+			return "", nil
+		}
+		usual, err := usualForm(text)
+		switch {
+		case err != nil:
+			return "", refusal.Usage("%v", err)
+		case usual == "": // an unset variable of a script must not stop a service
+			return "", refusal.Usage("the value is empty; off ends the setting")
+		case len(usual) > maxServiceText:
+			return "", refusal.Usage("the value has more than %d bytes", maxServiceText)
+		}
+		return usual, nil
+	}
+}
+
+func usualUnits(text string) (string, error) {
+	units, err := servicespec.ParseUnits(text)
+	return strings.Join(units, " "), err
+}
+
+func usualAddresses(text string) (string, error) {
+	addresses, err := servicespec.ParseAddresses(text)
+	return addresses.String(), err
+}
+
+func asMount(_ Value, decoded any) string {
+	m := decoded.(schema.Mount)
+	return m.Path + option("options", m.Options, m.Options) + option("owner", m.Owner, m.Owner)
+}
+
+func asVolumeMount(v Value, decoded any) string {
+	return asMount(v, decoded) + " (volume " + v.At.Key + ")"
+}
