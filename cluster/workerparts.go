@@ -30,12 +30,12 @@ func (w *worker) listParts() []replica.Part {
 		w.resizer,
 		delayPart{resource: w.resource},
 		w.kept,
+		w.service, // it closes before w.auto, whose lease its address needs
 		w.auto,
 		requestPart{resource: w.resource, devices: w.device, liftFence: w.liftFence},
 		w.remote, // it reads Facts.Deposed and the fence
 		w.syncMode,
 		&fusePart{devices: w.device},
-		w.service,
 		snapshotPart{keeper: w.keeper},
 		verifyPart{res: w.Res, verifier: w.verify},
 		wishPart{wisher: w.wisher},

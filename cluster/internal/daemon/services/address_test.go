@@ -1,0 +1,97 @@
+package services
+
+import (
+	"net/netip"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"mars/cluster/internal/daemon/serve/guard"
+)
+
+// fakeNetwork lets an address expire as the kernel does.
+type fakeNetwork struct {
+	mu      sync.Mutex
+	expires time.Time
+}
+
+const century = 100 * 365 * 24 * time.Hour
+
+func (n *fakeNetwork) SetAddress(_ netip.Prefix, lifetime time.Duration) error {
+	if lifetime == Forever {
+		lifetime = century
+	}
+	return n.expireIn(lifetime)
+}
+
+func (n *fakeNetwork) DropAddress() error { return n.expireIn(0) }
+
+func (n *fakeNetwork) expireIn(d time.Duration) error {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.expires = time.Now().Add(d)
+	return nil
+}
+
+func (n *fakeNetwork) expect(t *testing.T, when string, want time.Duration) {
+	t.Helper()
+	synctest.Wait()
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if got := max(0, time.Until(n.expires)); got != want {
+		t.Errorf("%s the address lasts %v, want %v", when, got, want)
+	}
+}
+
+var testAddress = netip.MustParsePrefix("192.0.2.10/24")
+
+func leaseOf(d time.Duration) guard.Rules {
+	return guard.Rules{NeedsLease: true, LeaseEnd: time.Now().Add(d)}
+}
+
+func TestAddressFollowsTheLease(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := new(fakeNetwork)
+		g := &guard.Guard{Now: time.Now}
+		k := newAddressKeeper(n, g, func() time.Time { return time.Time{} }, func() {})
+		go k.run(t.Context())
+		k.hold(testAddress)
+		n.expect(t, "without a standby", century)
+
+		g.Set(guard.Rules{NeedsLease: true})
+		n.expect(t, "before the first promise", time.Second)
+		g.Set(leaseOf(4400 * time.Millisecond))
+		time.Sleep(renewInterval)
+		n.expect(t, "under a lease", 3*time.Second)
+		time.Sleep(4 * time.Second)
+		n.expect(t, "after the lease", 0)
+
+		g.Set(guard.Rules{})
+		n.expect(t, "after the standby was dropped", century)
+		g.Set(guard.Rules{Deposed: true})
+		n.expect(t, "on a deposed node", 0)
+
+		if err := k.release(); err != nil {
+			t.Fatal(err)
+		}
+		g.Set(guard.Rules{})
+		n.expect(t, "after a stop", 0)
+	})
+}
+
+func TestAddressOutlastsRestartButNotFence(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := new(fakeNetwork)
+		g := &guard.Guard{Now: time.Now}
+		g.Set(leaseOf(4 * time.Second))
+		k := newAddressKeeper(n, g, func() time.Time { return time.Now().Add(54 * time.Second) }, func() {})
+		k.hold(testAddress)
+		n.expect(t, "in a restart", 54*time.Second)
+		if err := g.Fence.Raise(1); err != nil {
+			t.Fatal(err)
+		}
+		k.renew()
+		n.expect(t, "behind a fence", 0)
+	})
+}
