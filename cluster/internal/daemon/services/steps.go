@@ -6,8 +6,6 @@ import (
 	"fmt"
 
 	"mars/cluster/internal/model/service"
-	"mars/device"
-	"mars/internal/format/extent"
 	"mars/internal/format/volume"
 )
 
@@ -49,7 +47,7 @@ func (p *Part) format(ctx context.Context, t Target, name string) error {
 	if !service.FormatDue(p.Tree.Snapshot(), p.Res, p.Node, name) {
 		return nil
 	}
-	empty, err := p.beginsEmpty(name)
+	empty, err := p.isEmpty(ctx, name)
 	if err != nil {
 		return err
 	}
@@ -61,25 +59,4 @@ func (p *Part) format(ctx context.Context, t Target, name string) error {
 		return nil
 	}
 	return p.machine.Format(ctx, t, name)
-}
-
-// headSize is how much of a volume has to read as zeroes before it is formatted, in bytes.
-const headSize = 4 << 20
-
-// beginsEmpty finds data for which the machine knows no signature, such as an archive or an encrypted image.
-func (p *Part) beginsEmpty(name string) (bool, error) {
-	engine := p.Engine()
-	if engine == nil {
-		return false, errors.New("the disk is closed")
-	}
-	space := device.SpaceOf(engine)
-	v, exists := space.Layout().Find(name)
-	if !exists {
-		return false, fmt.Errorf("%s does not exist yet", volume.DeviceName(p.Res, name))
-	}
-	head := make([]byte, min(headSize, v.Size))
-	if err := space.ReadAt(head, v.Start); err != nil {
-		return false, fmt.Errorf("read %s: %w", volume.DeviceName(p.Res, name), err)
-	}
-	return extent.AllZero(head), nil
 }
