@@ -21,6 +21,15 @@ import (
 
 // SetService gives one key of the session's service the value that it has in to. It never orders a file system.
 func SetService(s *control.Session, k *desired.Key, to desired.Service) error {
+	wish := service.Wanted(s.Tree, s.Res)
+	point := wish.Volume(k.Volume).Path
+	endsMount := k.Link == desired.Mount.Link && point != "" && to.Volumes[k.Volume].Path == ""
+	if endsMount && len(wish.Units) > 0 {
+		err := s.Caution("End the mount?", "the units of %s go on without %s, and nothing that they write there is replicated", s.Res, point)
+		if err != nil {
+			return err
+		}
+	}
 	if err := storeService(s, desired.Spec{Service: to}.Settings(k)); err != nil {
 		return err
 	}
