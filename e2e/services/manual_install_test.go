@@ -28,7 +28,7 @@ const freshMachine = `rm -rf /usr/sbin/policy-rc.d /etc/dpkg/dpkg.cfg.d /var/lib
 cp /srv/files/*.deb /; mkdir -p /archive /srv/mars; mount --bind /srv/files/archive /archive
 mount -t tmpfs -o size=3G tmpfs /srv/mars`
 
-// TestManualInstall: the eight commands of INSTALL give a volume that is replicated, verified and archived, and that fails over
+// TestManualInstall: the eight commands of INSTALL give a mount that is replicated, verified and archived, and that fails over
 // by itself.
 func TestManualInstall(t *testing.T) {
 	testutil.Long(t)
@@ -71,15 +71,16 @@ func TestManualInstall(t *testing.T) {
 		}
 		return strings.TrimSpace(out)
 	}
-	const device, read = " 'nbd+unix:///db?socket=/run/mars/db.sock'", "qemu-io -f raw -c 'read -P 77 0 1M'"
-	await("hosta", "qemu-io -f raw -c 'write -P 77 0 1M' -c flush"+device)
+	const text = "written-on-hosta"
+	await("hosta", "findmnt -no OPTIONS /srv/db | grep nosuid,nodev && echo "+text+" >/srv/db/file && sync -f /srv/db")
 	standby := await("hosta", `readlink /mars/resource-db/actual-hosta/role-record | grep -oP '"node":"\Khost[bc]'`)
-	await(standby, "cmp -n 1M /mars/resource-db/data-"+standby+` <(tr '\0' M </dev/zero 2>&-)`)
+	await(standby, "grep -qzF "+text+" /mars/resource-db/data-"+standby)
 	await("hosta", "marsadm export | grep verify-interval && marsadm verify db")
 	await("hosta", "marsadm archive wait db")
-	await("hosta", "marsadm restore offsite /tmp/db.img --key /etc/mars/keys/restore.key && "+read+" /tmp/db.img")
+	await("hosta", "marsadm restore offsite /tmp/db.img --key /etc/mars/keys/restore.key && "+
+		"{ e2fsck -p /tmp/db.img; debugfs -R 'cat file' /tmp/db.img | grep "+text+"; }")
 	await(standby, "grep -rq MARS-SIGNING-KEY /etc/mars && ! grep -r AGE-SECRET-KEY /etc/mars")
 	await("hosta", "marsadm check")
 	w.IP("-n", w.Hub, "link", "set", rig.BridgePort(slices.Index(hosts, "hosta")), "down")
-	await(standby, read+device)
+	await(standby, "grep "+text+" /srv/db/file")
 }

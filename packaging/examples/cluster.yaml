@@ -17,6 +17,10 @@ defaults:                        # for the resources below, and for each later o
 resources:
   db:
     size: 1G
+    filesystem: ext4             # marsd makes it once, and grows it with the size
+    mount: /srv/db               # on the primary; each node needs allow-services = /srv/db
+    # units: [db.service]
+    # address: 192.0.2.10/24
   # mail:
   #   size: 200G
   #   volumes: {index: 20G}
