@@ -23,6 +23,15 @@ func setupSteps(t testing.TB) []step {
 	return append(install, first...)
 }
 
+// withToken replaces a command that ends in TOKEN by the invitation in the output of earlier commands.
+func withToken(command, said string) string {
+	begin, joins := strings.CutSuffix(command, "--join TOKEN")
+	if !joins {
+		return command
+	}
+	return regexp.MustCompile(`(?m)^` + regexp.QuoteMeta(begin) + `.*--join .*`).FindString(said)
+}
+
 // freshMachine has the package file and a share. It lacks the rules by which images of containers omit services and manuals.
 const freshMachine = `rm -rf /usr/sbin/policy-rc.d /etc/dpkg/dpkg.cfg.d /var/lib/apt/lists/*
 cp /srv/files/*.deb /; mkdir -p /archive /srv/mars; mount --bind /srv/files/archive /archive
@@ -49,9 +58,7 @@ func TestManualInstall(t *testing.T) {
 	}
 	var said string
 	typeSteps(t, list, func(host, command string) (string, int) {
-		if begin, joins := strings.CutSuffix(command, "TOKEN"); joins {
-			command = regexp.MustCompile(`(?m)^` + regexp.QuoteMeta(begin) + `.*`).FindString(said)
-		}
+		command = withToken(command, said)
 		out, status := on[host].Run(command)
 		said += out
 		if status != 0 {
