@@ -32,6 +32,7 @@ func (f *failures) noteResult(name planning.ServiceStep, err error) {
 	if name == planning.StepStart {
 		f.deathCounted = err != nil
 		f.clear(planning.StepStop)
+		f.clear(planning.StepFormat)
 	}
 	if err != nil {
 		f.add(name, err.Error())

@@ -23,6 +23,8 @@ const (
 
 	lookLimit = 30 * time.Second
 	stepLimit = time.Hour // the units have their own limits, and a database can recover for long
+
+	toleratedLooks = 2 // so many can fail in a row without being an obstacle, as during an upgrade of systemd
 )
 
 // step is work on the machine.
@@ -53,6 +55,7 @@ type runner struct {
 	interrupt    context.CancelFunc // ends the present step or look
 	state        planning.ServiceState
 	known        bool
+	failedLooks  int // in a row
 	runningSince time.Time
 	settled      bool
 	failures     failures
@@ -147,7 +150,7 @@ func (r *runner) work(ctx context.Context) (stepped bool) {
 func (r *runner) nextLook() <-chan time.Time {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if isGone(r.target, r.state) {
+	if r.known && isGone(r.target, r.state) {
 		return nil
 	}
 	if r.state.Running && !r.settled {
@@ -192,11 +195,17 @@ func (r *runner) look(ctx context.Context, t Target) {
 	if ctx.Err() != nil || !t.equal(r.target) {
 		return
 	}
-	if err != nil { // the last state stays, so that a machine without answers neither starts nor stops anything
+	if err == nil {
+		r.failedLooks = 0
+		r.note(state)
+		return
+	}
+	r.failedLooks++
+	if r.failedLooks > toleratedLooks { // the last state stays, so that a machine without answers starts and stops nothing
 		state = r.state
 		state.Obstacles = []service.Obstacle{{Kind: service.Missing, Text: err.Error()}}
+		r.note(state)
 	}
-	r.note(state)
 }
 
 // note stores the result of a look. The caller holds mu.

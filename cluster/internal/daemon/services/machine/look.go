@@ -30,7 +30,7 @@ func (m *machine) view(ctx context.Context, wish service.Local) (v view, err err
 
 // Look compares the machine with a target.
 func (m *machine) Look(ctx context.Context, t services.Target) (planning.ServiceState, error) {
-	if t.Template != "" {
+	if _, startedByKeys := m.started.read(); t.Template != "" && !startedByKeys {
 		return m.lookAtTemplates(ctx, t)
 	}
 	v, err := m.view(ctx, t.Wish)
