@@ -44,6 +44,11 @@ func caughtUpFacts() Facts {
 
 func snapshot(t testing.TB, links map[string]string) *symlinktree.Snapshot {
 	t.Helper()
+	return treeWith(t, links).Snapshot()
+}
+
+func treeWith(t testing.TB, links map[string]string) *symlinktree.Tree {
+	t.Helper()
 	tree, err := symlinktree.Open(t.TempDir(), symlinktree.Options{Node: "b"})
 	if err != nil {
 		t.Fatal(err)
@@ -67,7 +72,7 @@ func snapshot(t testing.TB, links map[string]string) *symlinktree.Snapshot {
 			t.Fatalf("%s: %v", path, err)
 		}
 	}
-	return tree.Snapshot()
+	return tree
 }
 
 func decide(s *symlinktree.Snapshot, r symlinktree.Resource, f Facts) []Action {

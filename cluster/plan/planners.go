@@ -9,6 +9,7 @@ import (
 	"mars/cluster/internal/planning/remoteplan"
 	"mars/cluster/internal/planning/roleplan"
 	"mars/cluster/internal/planning/serveplan"
+	"mars/cluster/internal/planning/serviceplan"
 	"mars/cluster/internal/planning/siteplan"
 	"mars/cluster/internal/planning/volumeplan"
 )
@@ -28,6 +29,7 @@ var planners = []planner{
 	always((*decision).refetchDamagedEnd),
 	feature(volumeplan.AddMissingFuse),
 	feature(keptplan.Plan),
+	feature(serviceplan.Plan),
 	feature(remoteplan.Plan),
 	feature(volumeplan.RemoveUnwantedFuse),
 	feature(pastplan.PrepareRewind),

@@ -23,6 +23,7 @@ var Conditions, byName = joinTables(
 	finding.OpeningConditions,
 	finding.ReplicaConditions,
 	finding.AutoFailoverConditions,
+	finding.ServiceConditions,
 )
 
 func joinTables(tables ...[]finding.Row) ([]Condition, map[string]*finding.Row) {

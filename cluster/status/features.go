@@ -26,6 +26,7 @@ type (
 	PoolReport           = finding.PoolReport
 	CopiesReport         = finding.CopiesReport
 	ForecastReport       = finding.ForecastReport
+	ServiceReport        = finding.ServiceReport
 	CopyReport           = finding.CopyReport
 )
 

@@ -56,6 +56,7 @@ func (x *finder) find() {
 	}
 	x.Explained = slices.Contains(x.causes(), true)
 	finding.FindAbsence(x.Finder)
+	finding.FindService(x.Finder, r.Service)
 	x.role().Find()
 	finding.FindGrowth(x.Finder)
 	if !x.Explained {

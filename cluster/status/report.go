@@ -74,6 +74,7 @@ type Report struct {
 
 	AutoFailover *AutoFailoverReport `json:"auto_failover,omitempty"` // missing while it is off
 	Forecasts    []ForecastReport    `json:"forecasts,omitempty"`     // of the members that do not keep up
+	Service      *ServiceReport      `json:"service,omitempty"`       // missing without keys or templates
 }
 
 // DiskReport describes the backing disk.
@@ -224,6 +225,7 @@ func (c *Context) Report(host string) *Report {
 	r.addSplit(c)
 	r.Forecasts = finding.Forecasts(c.view(), r.Members)
 	r.AutoFailover = finding.AutoFailover(c.view(), r.Members)
+	r.Service = finding.Service(c.view(), r.Members)
 	r.KeptStates = finding.KeptStates(c.view(), r.Members)
 	r.Snapshots, r.Rehearsals = c.Snapshots(r.Members...), finding.Rehearsals(c.view(), r.Members)
 	r.Timelines, r.Archives = c.Timelines(r.Members...), c.Archives(r.Members...)

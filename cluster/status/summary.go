@@ -88,6 +88,7 @@ type ResourceSummary struct {
 
 	AutoFailover *AutoFailoverReport `json:"auto_failover,omitempty"` // missing while it is off
 	Forecasts    []ForecastReport    `json:"forecasts,omitempty"`     // of the members that do not keep up
+	Service      *ServiceReport      `json:"service,omitempty"`       // missing without keys or templates
 }
 
 // Severity returns the severity of the worst problem of the resource.
@@ -200,6 +201,7 @@ func (c *Context) Summary(resources []string) *Summary {
 		sum.Volumes = one.volumesOf(sum.Members)
 		sum.Operations = r.Operations
 		sum.Copies = r.Copies
+		sum.Service = r.Service
 		sum.Forecasts = r.Forecasts
 		for i, members := range one.SplitSides() {
 			if i == 0 {
@@ -246,12 +248,12 @@ func (s *Summary) noteMissingUsers() {
 }
 
 // Causes removes findings that only say that a replica is behind, if there are other problems. Those of verify, of archives,
-// of openings, of automatic failover and of the number of copies do not explain a lag.
+// of openings, of services, of automatic failover and of the number of copies do not explain a lag.
 func Causes(list []Finding) []Finding {
 	told := slices.DeleteFunc(slices.Clone(list), func(f Finding) bool { return f.in(lagConditions) })
 	if slices.ContainsFunc(Problems(told), func(f Finding) bool {
 		return !finding.IsAboutVerify(f.Name) && !aboutArchive(f) && !f.in(finding.CopyConditions) &&
-			!finding.IsAboutOpening(f.Name) && !finding.IsAboutAutoFailover(f.Name)
+			!finding.IsAboutOpening(f.Name) && !finding.IsAboutAutoFailover(f.Name) && !finding.IsAboutService(f.Name)
 	}) {
 		return told
 	}

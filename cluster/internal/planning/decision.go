@@ -33,6 +33,9 @@ type Decision struct {
 	Damaged   string
 	DamagedAt int64
 
+	// ServiceHoldsRole is set while the service can need the device; see serviceplan.Plan.
+	ServiceHoldsRole bool
+
 	Actions []Action
 	Needs   RoleNeeds
 	Busy    bool // a transition runs, or Preempt has added an action

@@ -129,10 +129,10 @@ func newView(node, resource string, sum *status.Summary, t *trend.Trend, now tim
 	v.Resources, v.Verdict = resourceTable(sum, m), verdict(sum.Resources)
 	shared := []*table{voterTable(sum.Voters), backupTable(sum, m), deviceTable(sum), snapshotTable(sum), rehearsalTable(sum)}
 	if resource == "" {
-		v.Upper = []*table{lastCopyTable(sum), failoverTable(sum), operationTable(sum), forecastTable(sum)}
+		v.Upper = []*table{lastCopyTable(sum), serviceTable(sum), failoverTable(sum), operationTable(sum), forecastTable(sum)}
 		v.Lower = append([]*table{poolTable(sum)}, shared...)
 	} else if v.known() {
-		v.Upper = []*table{factTable(sum.Resources[0].Safety), failoverTable(sum), operationTable(sum), forecastTable(sum)}
+		v.Upper = []*table{factTable(sum.Resources[0].Safety), serviceTable(sum), failoverTable(sum), operationTable(sum), forecastTable(sum)}
 		v.Lower = append(shared, keptTable(sum, sum.Resources[0]))
 		v.Volumes = newVolumeRows(sum.Resources[0].Volumes)
 		v.Verified = newVerified(sum.Resources[0].Verify)

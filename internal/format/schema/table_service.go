@@ -68,10 +68,11 @@ type FormatOrder struct {
 type ServiceReport struct {
 	Wish        string       `json:"wish,omitempty"` // digest of the keys that the report answers
 	State       ServiceState `json:"state"`
+	Active      bool         `json:"active,omitempty"`      // a mount, a unit or the address can be up; never set for templates
 	Problem     string       `json:"problem,omitempty"`     // why it has this state
 	Unfit       string       `json:"unfit,omitempty"`       // why the member could not run it; a secondary tells that, too
 	Failure     string       `json:"failure,omitempty"`     // why it has failed here for good, until it runs here or the keys change
-	Designation value.Stamp  `json:"designation,omitempty"` // of the link primary at the last attempt to start or stop
+	Designation value.Stamp  `json:"designation,omitempty"` // of the link primary that the report answers
 }
 
 // ServiceState tells how far a service runs on a member.

@@ -35,6 +35,21 @@ func (p *page) openings(list []status.ResourceSummary) {
 	p.resourceLines(lines)
 }
 
+// services writes where each application runs. Those that do not run come first.
+func (p *page) services(list []status.ResourceSummary) {
+	var down, running []string
+	for _, r := range list {
+		switch {
+		case r.Service == nil:
+		case r.Service.Runs():
+			running = append(running, r.Resource+": "+r.Service.String())
+		default:
+			down = append(down, r.Resource+": "+r.Service.String())
+		}
+	}
+	p.resourceLines(append(down, running...))
+}
+
 // resourceLines writes a paragraph of sentences, or its beginning.
 func (p *page) resourceLines(lines []string) {
 	const most = 4

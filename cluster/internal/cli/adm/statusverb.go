@@ -148,6 +148,7 @@ func (p *page) render(sum *status.Summary) string {
 	}
 	p.resources(sum.Resources, short)
 	p.forecasts(sum.Resources)
+	p.services(sum.Resources)
 	p.autoFailover(sum)
 	p.openings(sum.Resources)
 	p.operations(sum.Resources)

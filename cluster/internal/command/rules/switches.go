@@ -6,6 +6,7 @@ import (
 	"mars/cluster/internal/command/change"
 	"mars/cluster/internal/model/refusal"
 	"mars/cluster/internal/model/remote"
+	"mars/cluster/internal/model/service"
 	"mars/cluster/status"
 	"mars/internal/format/schema"
 	"mars/internal/sys/lists"
@@ -62,6 +63,9 @@ func CheckUnused(t status.Tree, r symlinktree.Resource, host string, force bool)
 			users = ": " + u
 		}
 		hint := fmt.Sprintf("umount it, disconnect its clients, wait with marsadm wait-umount %s", r)
+		if service.IsActive(t, r, host) {
+			hint = fmt.Sprintf("its service runs there. Move the role, or stop the service with marsadm secondary %s", r)
+		}
 		if absent, ok := schema.AbsentClients.Of(r, host).Lookup(t); ok {
 			users += "; disconnected by marsd, and expected to reconnect: " + absent
 			hint = fmt.Sprintf("stop its clients. If a disconnected one will never use the device again: marsadm admit-clients %s", r)

@@ -77,12 +77,13 @@ type Target struct {
 	Wish    service.Local
 	Devices map[string]string // paths of the block devices that exist, by volume
 
-	Template      string // see planning.ServiceFacts
-	TemplateNamed bool   // the node allows that unit without a template
+	Template      string            // see planning.ServiceFacts
+	TemplateNamed bool              // the node allows that unit without a template
+	TemplateStart symlinktree.Stamp // of its last start by marsadm, which outdates each earlier look
 }
 
 func (t Target) equal(other Target) bool {
-	sameTemplate := t.Template == other.Template && t.TemplateNamed == other.TemplateNamed
+	sameTemplate := t.Template == other.Template && t.TemplateNamed == other.TemplateNamed && t.TemplateStart == other.TemplateStart
 	return sameTemplate && t.Wish.Equal(other.Wish) && maps.Equal(t.Devices, other.Devices)
 }
 

@@ -96,6 +96,7 @@ func (p *Part) readTarget(s *symlinktree.Snapshot) (t Target) {
 		t.Devices = p.devicePaths(t.Wish)
 	} else if p.Host.RunsTemplates() {
 		t.Template = schema.StartUnit.Of(p.Res).Get(s)
+		t.TemplateStart = schema.UnitStatus.Of(p.Res, "start", p.Node).Read(s).Stamp
 		t.TemplateNamed = slices.Contains(schema.AllowedUnits.Of(p.Res, p.Node).Get(s), t.Template)
 	}
 	return t

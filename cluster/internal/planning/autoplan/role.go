@@ -33,6 +33,8 @@ type (
 	}
 	// DesignateHolder replaces a link primary that the role record has overruled.
 	DesignateHolder struct{}
+	// PassRole designates a standby, because the service has failed here.
+	PassRole struct{ To string }
 	// OrderHandover orders a live handover away from a failed disk.
 	OrderHandover struct{ Order schema.LiveHandover }
 )
@@ -63,6 +65,7 @@ func (a TakeOver) String() string {
 	return fmt.Sprintf("take over from %s pause=%t", a.Event.From, a.Pause)
 }
 func (DesignateHolder) String() string { return "designate holder" }
+func (a PassRole) String() string      { return "pass role to " + a.To }
 func (a OrderHandover) String() string { return "order handover to " + a.Order.To }
 
 // FollowRecord makes the holder write the links by which the other planners carry out its role record.

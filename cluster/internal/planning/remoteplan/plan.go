@@ -5,6 +5,7 @@ package remoteplan
 import (
 	"mars/cluster/internal/model/remote"
 	"mars/cluster/internal/planning"
+	"mars/cluster/internal/planning/serviceplan"
 	"mars/internal/format/schema"
 )
 
@@ -69,10 +70,18 @@ func (p *planner) delaysStop() bool {
 	if p.logging && p.designated && p.goal().To != "" {
 		return true
 	}
+	if p.replacesTakeover() && p.awaitsService() {
+		return true
+	}
 	next := p.Intent.Primary
 	if remote.HandedOver(p.Tree, p.Res, p.node) && p.runs(next) && !p.IsPrimary(next) {
 		return true
 	}
 	openingEnds := p.order.Auto || (p.Own != nil && p.openingEnds())
 	return openingEnds && (p.Stop.Unused || p.Busy)
+}
+
+// awaitsService reports whether the service has yet to stop, or the links have yet to tell that it has.
+func (p *planner) awaitsService() bool {
+	return serviceplan.IsStopping(p.Decision) || planning.Plans[serviceplan.Report](p.Decision)
 }

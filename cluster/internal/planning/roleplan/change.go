@@ -200,6 +200,13 @@ func caughtUp(d *planning.Decision) bool {
 // StepDown handles an actual primary that is not designated any more, or has to detach. It serves the device while
 // clients have it open. If marsd stops, it does not wait for clients: the log has all acknowledged writes.
 func StepDown(d *planning.Decision, logs Logs) {
+	if d.ServiceHoldsRole {
+		d.Say(message.KeyPrimary, "%s remains primary of %s until its service has stopped", d.Facts.Node, d.Res)
+		if d.Intent.Member && !d.Facts.Closing {
+			logs.Serve()
+		}
+		return
+	}
 	if d.Device.OpenCount > 0 && !d.Facts.Closing {
 		d.Say(message.KeyPrimary, "%s remains primary of %s: its device has %d open connection(s); close them (umount, disconnect) to let it go",
 			d.Facts.Node, d.Res, d.Device.OpenCount)

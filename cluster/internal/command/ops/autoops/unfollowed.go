@@ -22,14 +22,14 @@ func TellUnfollowed(s *control.Session, resources ...symlinktree.Resource) {
 	}
 	if len(names) > 0 {
 		s.Inform("%s: nothing would follow the role: a takeover moves the device, but starts no application; "+
-			"see marsadm help set-systemd-unit", strings.Join(names, ", "))
+			"see marsadm help set-units", strings.Join(names, ", "))
 	}
 }
 
-// isFollowed reports whether a resource has units that move with its role, or is used from other nodes than its primary.
+// isFollowed reports whether a resource has an application that moves with its role, or is used from other nodes than its primary.
 // The CSI driver turns set-follow on before a pod opens the device.
 func isFollowed(t *symlinktree.Snapshot, r symlinktree.Resource) bool {
 	primary := schema.Primary.Of(r).Get(t)
 	openElsewhere := slices.ContainsFunc(remote.Openings(t, r), func(o remote.Opening) bool { return o.NeedsLineTo(primary) })
-	return rolerules.ServicesMove(t, r) || openElsewhere || schema.Follow.Of(r).Get(t)
+	return rolerules.HasApplication(t, r) || openElsewhere || schema.Follow.Of(r).Get(t)
 }

@@ -86,6 +86,9 @@ func (r *Run) checkStop() {
 				c.Tree = noderules.AfterHandover(c.Tree, row.Step)
 			}
 			row.Err = noderules.CheckStop(&c, r.Input)
+			if row.Err == nil && row.Target == "" { // an earlier run can have moved the role
+				row.Err = noderules.CheckServiceMoved(&c, r.Input)
+			}
 		}
 	}
 }

@@ -13,6 +13,7 @@ import (
 	"mars/cluster/internal/model/exclusion"
 	"mars/cluster/internal/model/job"
 	"mars/cluster/internal/model/refusal"
+	"mars/cluster/internal/model/service"
 	"mars/cluster/internal/model/verifystate"
 	"mars/cluster/status"
 	"mars/internal/format/input"
@@ -128,6 +129,10 @@ func checkRewind(ctx context.Context, s *control.Session) error {
 			"after a failover in the middle of the rewind, the older release on %s would export a mixture",
 			rules.Words(older))
 	}
+	if service.IsActive(s.Tree, s.Res, s.Host) { // marsd refuses if the device has another user
+		s.Inform("the service of %s stops for the rewind, and starts again", s.Res)
+		return rules.CheckNoOpening(s.Tree, s.Res)
+	}
 	if s.DryRun {
 		if err := rules.CheckUnused(s.Tree, s.Res, s.Host, false); err != nil {
 			s.Warn("the rewind itself will be refused: %v", err)
@@ -181,7 +186,7 @@ func KeepMixture(ctx context.Context, s *control.Session) error {
 	return awaitRewound(ctx, s)
 }
 
-// awaitRewound waits until the device is back.
+// awaitRewound waits until the device and the service are back.
 func awaitRewound(ctx context.Context, s *control.Session) error {
 	err := s.Await(ctx, s.Where(), "the device is ready", []string{schema.StatusDir.Of(s.Res, s.Host).Path},
 		func(t *symlinktree.Snapshot) (bool, string) {
@@ -194,7 +199,13 @@ func awaitRewound(ctx context.Context, s *control.Session) error {
 		return err
 	}
 	roleops.WarnRefusedClients(s)
-	return operation.AwaitFuse(ctx, s)
+	if err := operation.AwaitFuse(ctx, s); err != nil {
+		return err
+	}
+	if !schema.Primary.Of(s.Res).Is(s.Tree, s.Host) {
+		return nil
+	}
+	return roleops.AwaitService(ctx, s)
 }
 
 // rewindWarnings returns what a rewind does not restore. The resource has the layout l now, and had size bytes of it at

@@ -102,7 +102,7 @@ func takeRole(ctx context.Context, s *control.Session, ignoreSync, failover bool
 		}
 		return errors.Join(err, giveRoleBack(ctx, s, designated, services))
 	}
-	return startServices(ctx, s)
+	return startOrReturn(ctx, s, designated)
 }
 
 // checkCandidate refuses a host that cannot become primary. asPaused: a forced dry run goes on as if fetch were paused.
@@ -133,8 +133,16 @@ func admitRoleChange(ctx context.Context, s *control.Session, old string, dead [
 	if err := rolerules.CheckReachable(s.Tree, s.Res, old, dead); err != nil {
 		return err
 	}
+	if !s.Force && !slices.Contains(dead, old) && !rules.DiskFails(s.Tree, s.Res, old) {
+		if err := rolerules.CheckServiceMove(s.Tree, s.Res, old, s.Host); err != nil {
+			return err
+		}
+	}
 	if failover {
 		return nil
+	}
+	if err := rolerules.CheckServiceReachable(s.Tree, s.Res, old, dead); err != nil {
+		return err
 	}
 	if err := rolerules.CheckDesignationAnswered(s.Tree, s.Res, dead); err != nil {
 		return err
@@ -217,7 +225,7 @@ func awaitOldUnused(ctx context.Context, s *control.Session, old string) error {
 	if rolerules.ServicesMove(s.Tree, s.Res) && !s.NoServices {
 		return nil
 	}
-	return operation.AwaitUnused(ctx, s, old)
+	return awaitOnlyService(ctx, s, old)
 }
 
 // takeOverWithServices waits until this host, which was designated without a handover, is primary and runs the services
@@ -280,12 +288,26 @@ func releaseOldPrimary(ctx context.Context, s *control.Session, old, designated 
 		return err
 	}
 	if old != "" {
-		if err := operation.AwaitUnused(ctx, s, old); err != nil {
+		if err := awaitOnlyService(ctx, s, old); err != nil {
 			return err
 		}
 	}
 	if designated != symlinktree.NoHost {
 		if err := s.Apply(rolerules.PlanRelease(s.Tree.Snapshot(), s.Res)); err != nil {
+			return err
+		}
+	}
+	err := awaitDemotion(ctx, s, old, passed)
+	if err != nil && designated != symlinktree.NoHost && designated != "" {
+		return errors.Join(err, redesignate(s, designated))
+	}
+	return err
+}
+
+// awaitDemotion waits until old has stopped its service and given up the role, and until passed holds.
+func awaitDemotion(ctx context.Context, s *control.Session, old string, passed func(*symlinktree.Snapshot) (bool, string, error)) error {
+	if old != s.Host {
+		if err := awaitServiceStopped(ctx, s, old); err != nil {
 			return err
 		}
 	}
@@ -311,9 +333,6 @@ func releaseOldPrimary(ctx context.Context, s *control.Session, old, designated 
 	}
 	if err == nil && !s.DryRun {
 		err = s.Watch() // a wait skips this in its last round
-	}
-	if err != nil && designated != symlinktree.NoHost && designated != "" {
-		return errors.Join(err, redesignate(s, designated))
 	}
 	return err
 }
@@ -391,7 +410,7 @@ func Secondary(ctx context.Context, s *control.Session) error {
 	before := schema.SystemdWant.Of(s.Res).Get(s.Tree)
 	err := WithServices(ctx, s, symlinktree.NoHost, old, func(moving bool) error {
 		if old != "" && !(s.DryRun && moving) {
-			if err := operation.AwaitUnused(ctx, s, old); err != nil {
+			if err := awaitOnlyService(ctx, s, old); err != nil {
 				return err
 			}
 		}
@@ -401,6 +420,11 @@ func Secondary(ctx context.Context, s *control.Session) error {
 		}
 		return s.Apply(rolerules.PlanRelease(t, s.Res))
 	})
+	if err == nil && p == old && !s.NoWait && !s.Force {
+		if err = awaitServiceStopped(ctx, s.WhileWritable(old), old); err != nil {
+			return errors.Join(err, redesignate(s, old))
+		}
+	}
 	if err := ForgetHome(s, err); err != nil {
 		return err
 	}

@@ -15,6 +15,7 @@ import (
 	"mars/cluster/internal/model/buildtag"
 	"mars/cluster/internal/model/refusal"
 	"mars/cluster/internal/model/rejoin"
+	"mars/cluster/internal/model/service"
 	"mars/cluster/internal/model/takeover"
 	"mars/cluster/status"
 	"mars/internal/format/schema"
@@ -76,6 +77,12 @@ func Unsettled(c *status.Context, in Input) string {
 func checkReplica(t status.Tree, r symlinktree.Resource, node string) error {
 	if damage, _ := status.OwnDamage(t, r, node); damage != "" || rules.DiskFails(t, r, node) || status.OtherDisk(t, string(r), node) {
 		return refusal.New(fmt.Sprintf("on %s: marsadm why %s", node, r), "%s cannot use its disk or its log", node)
+	}
+	switch report, _ := service.ReportOf(t, r, node); {
+	case report.State == schema.ServiceStuck:
+		return refusal.InUse.New(fmt.Sprintf("marsadm why %s", r), "the service cannot be stopped on %s: %s", node, report.Problem)
+	case report.Active: // marsd is about to close the device
+		return rules.CheckConfirmed(t, r, node)
 	}
 	// Until a started marsd has read the designation, the count of users can be from before its crash.
 	if schema.IsPrimary.Of(r, node).Get(t) && schema.KnownOrder.Of(r, node).Is(t, schema.Primary.Of(r).Read(t).Stamp) {

@@ -95,5 +95,5 @@ func Served(t status.Tree, in Input) []string {
 
 // NeedsLive reports whether a role can only move under its open device.
 func NeedsLive(t status.Tree, r symlinktree.Resource) bool {
-	return !rolerules.ServicesMove(t, r) && rules.CheckUnused(t, r, rules.OldPrimary(t, r), false) != nil
+	return !rolerules.HasApplication(t, r) && rules.CheckUnused(t, r, rules.OldPrimary(t, r), false) != nil
 }

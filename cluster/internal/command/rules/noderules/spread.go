@@ -11,6 +11,7 @@ import (
 	"mars/cluster/internal/command/rules/rolerules"
 	"mars/cluster/internal/model/buildtag"
 	"mars/cluster/internal/model/refusal"
+	"mars/cluster/internal/model/service"
 	"mars/cluster/internal/model/takeover"
 	"mars/cluster/internal/model/trust"
 	"mars/cluster/status"
@@ -90,10 +91,12 @@ func rankOf(t status.Tree, s Step, old string) []int64 {
 	}
 	r, m := s.Res, s.Target
 	backlog := max(0, history.Read(t, r).Relate(m, s.Old).ExtraB-s.Lost)
+	report, _ := service.Answer(t, r, m)
 	return []int64{
 		flag(s.Err != nil), flag(s.Method == ""), flag(s.Forced), int64(len(s.Lacks)), flag(s.Unlogged), s.Lost,
 		flag(m != old), // an interrupted command has designated it
-		flag(rolerules.CheckContent(t, r, m) != nil), flag(takeover.Drained(t, m)), flag(rolerules.CheckStandby(t, r, m) != nil),
+		flag(rolerules.CheckContent(t, r, m) != nil), flag(rolerules.CheckService(t, r, m) != nil), flag(report.Failure != ""),
+		flag(takeover.Drained(t, m)), flag(rolerules.CheckStandby(t, r, m) != nil),
 		flag(!schema.IsAttached.Of(r, m).Get(t)), flag(schema.ReplayDelay.Of(r, m).Get(t) > 0), flag(schema.Evacuated.Of(m).Get(t)),
 		int64(bits.Len64(uint64(backlog / smallBacklog))), flag(m != takeover.HomeOf(t, r)),
 	}
@@ -128,7 +131,7 @@ func planHandover(c *status.Context, in Input) (s Step) {
 	default:
 		_, err := rules.CheckPositions(t, r, s.Old, c.Host)
 		s.Err = cmp.Or(rolerules.CheckPrimary(t, rolerules.PrimaryInput{Res: r, Host: c.Host, IgnoreSync: true}),
-			err, rolerules.CheckContent(t, r, c.Host))
+			err, rolerules.CheckContent(t, r, c.Host), rolerules.CheckServiceMove(t, r, s.Old, c.Host))
 	}
 	return s
 }

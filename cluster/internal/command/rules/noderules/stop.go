@@ -12,6 +12,7 @@ import (
 	"mars/cluster/internal/model/auto"
 	"mars/cluster/internal/model/pool"
 	"mars/cluster/internal/model/refusal"
+	"mars/cluster/internal/model/service"
 	"mars/cluster/internal/model/takeover"
 	"mars/cluster/status"
 	"mars/internal/format/schema"
@@ -95,6 +96,16 @@ func hasOtherCopy(c *status.Context, in Input, node string) bool {
 	})
 }
 
+// CheckServiceMoved refuses while the service of a role that has left one of the nodes does not run on its primary.
+func CheckServiceMoved(c *status.Context, in Input) error {
+	t, r := c.Tree, c.Resource()
+	cameFromNodes := slices.ContainsFunc(schema.Home.Of(r).Get(t).Holders, in.names)
+	if !cameFromNodes || c.Designated() == "" || !service.Follows(t, r) {
+		return nil
+	}
+	return rolerules.CheckServiceRuns(t, r)
+}
+
 // checkFlush refuses to stop members that the sync mode needs.
 func checkFlush(c *status.Context, in Input) error {
 	t, r := c.Tree, c.Resource()
@@ -110,7 +121,7 @@ func checkFlush(c *status.Context, in Input) error {
 // AfterHandover returns the tree as it will be after a step of a drain.
 func AfterHandover(t status.Tree, s Step) status.Tree {
 	batch := rolerules.AsPrimary(t, s.Res, s.Target)
-	if rolerules.ServicesMove(t, s.Res) {
+	if rolerules.HasApplication(t, s.Res) {
 		batch = append(batch, change.Set(schema.OpenCount.Of(s.Res, s.Old).To(0)))
 	}
 	return change.After(t, batch...)

@@ -9,6 +9,7 @@ import (
 	"mars/cluster/internal/model/exclusion"
 	"mars/cluster/internal/model/refusal"
 	"mars/cluster/internal/model/remote"
+	"mars/cluster/internal/model/service"
 	"mars/cluster/internal/model/trust"
 	"mars/cluster/internal/model/verifystate"
 	"mars/cluster/status"
@@ -50,6 +51,9 @@ func checkOpenDevices(t status.Tree, r symlinktree.Resource, to string) error {
 	if err := CheckContent(t, r, to); err != nil {
 		return err
 	}
+	if err := CheckServiceMove(t, r, primary, to); err != nil {
+		return err
+	}
 	if _, err := rules.CheckPositions(t, r, primary, to); err != nil {
 		return err
 	}
@@ -66,7 +70,7 @@ func checkOpenDevices(t status.Tree, r symlinktree.Resource, to string) error {
 		return refusal.New(fmt.Sprintf("marsadm set-replay-delay %s 0", r), "replay is delayed on %s", to)
 	case schema.Serving.Of(r, to).Get(t).Stops:
 		return refusal.New("repeat the command when it runs again", "marsd on %s stops", to)
-	case ServicesMove(t, r):
+	case ServicesMove(t, r), service.IsActive(t, r, primary):
 		return refusal.New(fmt.Sprintf("marsadm primary %s stops and starts them", r), "its services move with the role")
 	}
 	return rules.CheckRunning(t, r, exclusion.Handover, AllowsHandover)

@@ -81,6 +81,13 @@ func (p *Part) orderHandover(s *symlinktree.Snapshot, order schema.LiveHandover)
 	p.writeIntent(append(batch, change.Set(schema.LiveOrder.Of(p.Res).To(order))))
 }
 
+// passRole designates a standby. Its stamp lets a command win that designates another member at the same time.
+func (p *Part) passRole(s *symlinktree.Snapshot, to string) {
+	p.Log.Warn("the service has failed: handing the role over", logkey.Peer, to)
+	designation := rolerules.Designation{Host: to, Previous: p.Node, Stamp: change.JustAfter(p.seen.Designation)}
+	p.writeIntent(append(designation.Links(p.Res), rolerules.PlanHome(s, p.Res, to)...))
+}
+
 // writeIntent writes links that follow from the role record of this round.
 func (p *Part) writeIntent(batch []change.Op) {
 	if p.withdrawn || !p.Member() { // the record or the membership has changed since the decision

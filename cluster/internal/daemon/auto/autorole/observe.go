@@ -12,6 +12,7 @@ import (
 	"mars/cluster/internal/model/buildtag"
 	"mars/cluster/internal/model/diskstate"
 	"mars/cluster/internal/model/remote"
+	"mars/cluster/internal/model/service"
 	"mars/cluster/internal/model/takeover"
 	"mars/cluster/internal/model/trust"
 	"mars/cluster/internal/planning"
@@ -76,6 +77,7 @@ func (p *Part) observe(s *symlinktree.Snapshot, f *planning.Facts, step planning
 	}
 	o.Logging = f.Mode == planning.ModeLogging
 	o.MayServe = o.Logging || step.Promotes || (f.HeldInUse && !schema.Opened.Of(p.Res, p.Node).Exists(s))
+	o.MayServe = o.MayServe || service.IsActive(s, p.Res, p.Node)
 	_, incomplete := schema.CloneOf(s, p.Res)
 	noStandbyMayContinue := f.Withheld || incomplete || f.LogState == planning.LogBypassed
 	o.NeedsAlone = step.Bypasses || (o.Logging && noStandbyMayContinue)
@@ -120,6 +122,8 @@ func (p *Part) otherMembers(s *symlinktree.Snapshot) (list []member) {
 			list = append(list, member{node, "it is a backup node"})
 		case !schema.FailsOver.Of(node).Exists(s) || buildtag.IsOlder(s, node): // the tags differ for a moment during an upgrade
 			list = append(list, member{node, "it runs an older release"})
+		case !buildtag.Has(s, node, buildtag.Level06) && service.Follows(s, p.Res):
+			list = append(list, member{node, "its release cannot run the service"})
 		default:
 			list = append(list, member{node: node})
 		}
@@ -171,6 +175,9 @@ func (p *Part) checkFit(s *symlinktree.Snapshot, f *planning.Facts, usable bool,
 	err := rolerules.CheckPrimary(s, rolerules.PrimaryInput{Res: p.Res, Host: p.Node, IgnoreSync: true})
 	if err == nil {
 		err = rolerules.CheckContent(s, p.Res, p.Node)
+	}
+	if err == nil {
+		err = rolerules.CheckService(s, p.Res, p.Node)
 	}
 	if err != nil {
 		return fmt.Sprintf("%.*s", maxReason, err)

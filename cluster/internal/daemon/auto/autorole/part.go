@@ -75,7 +75,7 @@ func (p *Part) Collect(s *symlinktree.Snapshot, f *planning.Facts) {
 	}
 	seen := p.observe(s, f, step, r)
 	published := auto.Record(s, p.Res, symlinktree.Members(s, p.Res))
-	services := rolerules.ServicesMove(s, p.Res)
+	services := rolerules.HasApplication(s, p.Res)
 
 	p.service.enter()
 	defer p.service.leave()
@@ -229,6 +229,8 @@ func (p *Part) Execute(s *symlinktree.Snapshot, a planning.Action) (_ replica.Tr
 		p.takeOver(s, a)
 	case autoplan.DesignateHolder:
 		p.designateHolder(s)
+	case autoplan.PassRole:
+		p.passRole(s, a.To)
 	case autoplan.OrderHandover:
 		p.orderHandover(s, a.Order)
 	case planning.StartLogging, planning.BypassLog, planning.SkipGap:
@@ -261,7 +263,7 @@ func (p *Part) updateRecord(s *symlinktree.Snapshot, a autoplan.UpdateRecord) {
 	}
 	p.publishStatus(s, o.status)
 	p.sendsLog = a.Plan.SendsLog
-	if o.expired && p.seen.Logging && rolerules.ServicesMove(s, p.Res) {
+	if o.expired && p.seen.Logging && rolerules.HasApplication(s, p.Res) {
 		p.Wake() // for Collect
 	}
 	p.withdrawn = outdated || withdraws(present, p.collected, a.Needs)

@@ -12,10 +12,13 @@ import (
 	"mars/cluster/internal/command/rules"
 	"mars/cluster/internal/command/rules/rolerules"
 	"mars/cluster/internal/model/refusal"
+	"mars/cluster/internal/model/service"
 	"mars/internal/format/input"
 	"mars/internal/format/schema"
 	"mars/symlinktree"
 )
+
+// This file moves the units of templates, which follow the link systemd-want.
 
 // stopServices stops the services of a resource on holder, before the role or the disk goes, and waits until the device is closed. want
 // is the host on which they run next. It reports whether marsadm manages services of the resource.
@@ -119,8 +122,11 @@ func restoreServices(ctx context.Context, s *control.Session, want, before strin
 // serviceGrace is how long a service may take to open the device before a warning.
 const serviceGrace = 30 * time.Second
 
-// startServices starts the services on this host after a handover.
+// startServices starts the services on this host after a change of the role, or waits until marsd has done so.
 func startServices(ctx context.Context, s *control.Session) error {
+	if service.Follows(s.Tree, s.Res) {
+		return AwaitService(ctx, s)
+	}
 	if !rolerules.ServicesMove(s.Tree, s.Res) || s.NoServices {
 		return nil
 	}
@@ -132,6 +138,12 @@ func startServices(ctx context.Context, s *control.Session) error {
 	}
 	ctx, cancel := s.Within(ctx, serviceGrace)
 	defer cancel()
+	_, reports := service.ReportOf(s.Tree, s.Res, s.Host)
+	if reports && schema.SystemdWant.Of(s.Res).Is(s.Tree, s.Host) && !s.NoWait {
+		if err := awaitRunning(ctx, s); err != nil && refusal.CodeOf(err) != refusal.Timeout {
+			return err
+		}
+	}
 	err := s.AwaitLinks(ctx, "the services have opened the device", control.Differs(schema.OpenCount.Of(s.Res, s.Host), 0))
 	if _, ok := errors.AsType[*refusal.TimeoutError](err); ok {
 		s.Warn("the services of %s have been started, but the device is not open yet", s.Res)

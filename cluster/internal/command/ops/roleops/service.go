@@ -1,0 +1,122 @@
+package roleops
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"mars/cluster/internal/command/control"
+	"mars/cluster/internal/command/ops/operation"
+	"mars/cluster/internal/command/rules"
+	"mars/cluster/internal/command/rules/rolerules"
+	"mars/cluster/internal/model/refusal"
+	"mars/cluster/internal/model/service"
+	"mars/internal/format/schema"
+	"mars/symlinktree"
+)
+
+// This file is about a service that the keys declare. marsd starts and stops it with the designation, so a command only
+// waits for the result, and takes its change back after a failure.
+
+// AwaitService waits until the service runs on the host, which is the designated primary. A failure ends the wait.
+func AwaitService(ctx context.Context, s *control.Session) error {
+	_, incomplete := schema.CloneOf(s.Tree, s.Res)
+	if !service.Follows(s.Tree, s.Res) || incomplete || s.NoWait {
+		return nil
+	}
+	if err := awaitRunning(ctx, s); err != nil {
+		return err
+	}
+	s.Done("the service of %s runs on %s", s.Res, s.Host)
+	return nil
+}
+
+// awaitRunning waits for the report of the host that the application runs, or has failed.
+func awaitRunning(ctx context.Context, s *control.Session) error {
+	return s.AwaitChecked(ctx, "the service runs", func(t *symlinktree.Snapshot) (bool, string, error) {
+		if err := rolerules.CheckDesignated(t, s.Res, s.Host); err != nil {
+			return false, "", err
+		}
+		down := rolerules.CheckServiceRuns(t, s.Res)
+		state, _ := service.StateOn(t, s.Res, s.Host)
+		templateHasEnded := state == schema.ServiceStopped && !service.Follows(t, s.Res) // as a unit of type oneshot does
+		if down == nil || templateHasEnded || !rolerules.HasApplication(t, s.Res) {
+			return true, "", nil
+		}
+		if state == schema.ServiceFailed || state == schema.ServiceStuck {
+			return false, "", down
+		}
+		return false, down.Error(), nil
+	})
+}
+
+// awaitOnlyService is AwaitUnused for a device that the service may use. Other users show only after it has stopped.
+func awaitOnlyService(ctx context.Context, s *control.Session, holder string) error {
+	if !service.IsActive(s.Tree, s.Res, holder) || s.Force {
+		return operation.AwaitUnused(ctx, s, holder)
+	}
+	if err := operation.AwaitOpenings(ctx, s); err != nil {
+		return err
+	}
+	return rules.CheckNoOpening(s.Tree, s.Res)
+}
+
+// awaitServiceStopped follows the removal of the designation. It waits until old has stopped the service, and refuses if
+// that fails, or if the device has another user.
+func awaitServiceStopped(ctx context.Context, s *control.Session, old string) error {
+	concerned := service.Follows(s.Tree, s.Res) || service.IsActive(s.Tree, s.Res, old)
+	if old == "" || !concerned || s.Status().Silent(old) {
+		return nil
+	}
+	err := s.AwaitChecked(ctx, "the service has stopped on "+old, func(t *symlinktree.Snapshot) (bool, string, error) {
+		if err := rolerules.CheckDesignated(t, s.Res, symlinktree.NoHost); err != nil {
+			return false, "", err
+		}
+		report, _ := service.ReportOf(t, s.Res, old)
+		answered := report.Designation >= schema.Primary.Of(s.Res).Read(t).Stamp
+		if answered && report.State == schema.ServiceStuck {
+			return false, "", refusal.InUse.New("remove the cause there, then repeat the command",
+				"the service could not be stopped on %s: %s", old, report.Problem)
+		}
+		return !report.Active, fmt.Sprintf("it is %s", report.State), nil
+	})
+	if err != nil || s.DryRun {
+		return err
+	}
+	return operation.AwaitUnused(ctx, s, old)
+}
+
+// couldServe reports whether the service is better off on old than on a member where it does not start.
+func couldServe(s *control.Session, old string) bool {
+	report, ok := service.Answer(s.Tree, s.Res, old)
+	sound := ok && report.Failure == "" && report.Unfit == ""
+	return sound && !s.Status().Silent(old) && !rules.DiskFails(s.Tree, s.Res, old)
+}
+
+// startOrReturn ends a handover from old. If the service fails on the host, or does not start in time, the role returns.
+func startOrReturn(ctx context.Context, s *control.Session, old string) error {
+	err := startServices(ctx, s)
+	if err == nil || old == s.Host || !service.Follows(s.Tree, s.Res) {
+		return err
+	}
+	state, _ := service.StateOn(s.Tree, s.Res, s.Host)
+	timedOut := refusal.CodeOf(err) == refusal.Timeout
+	hasFailed := state == schema.ServiceFailed || timedOut
+	canHandOver := schema.Primary.Of(s.Res).Is(s.Tree, s.Host) && !s.Status().Silent(s.Host)
+	if !hasFailed || !canHandOver || !couldServe(s, old) {
+		return err
+	}
+	s.Warn("the service of %s does not start on %s: %s is designated again", s.Res, s.Host, old)
+	back := s.On(old).Undoing()
+	back.Watch = nil // it is about the host
+	if failed := back.Apply(rolerules.PlanDesignate(s.Tree.Snapshot(), s.Res, old)); failed != nil {
+		return errors.Join(err, failed)
+	}
+	if timedOut {
+		return err // no time is left to wait, and marsd does the rest
+	}
+	if failed := AwaitService(ctx, back); failed != nil {
+		s.Warn("%v", failed)
+	}
+	return err
+}

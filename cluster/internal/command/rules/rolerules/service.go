@@ -1,0 +1,60 @@
+package rolerules
+
+import (
+	"fmt"
+	"slices"
+
+	"mars/cluster/internal/model/refusal"
+	"mars/cluster/internal/model/service"
+	"mars/cluster/status"
+	"mars/internal/format/schema"
+	"mars/symlinktree"
+)
+
+// This file has the checks for a service that the keys declare.
+
+// HasApplication reports whether templates or keys start an application on the primary.
+func HasApplication(t status.Tree, r symlinktree.Resource) bool {
+	return ServicesMove(t, r) || service.Follows(t, r)
+}
+
+// CheckService refuses a host that could not run the service.
+func CheckService(t status.Tree, r symlinktree.Resource, host string) error {
+	why := service.WhyUnfit(t, r, host)
+	if why == "" || !service.Follows(t, r) {
+		return nil
+	}
+	return refusal.New("remove the cause, or choose another member", "%s cannot run the service: %s", host, why)
+}
+
+// CheckServiceMove refuses a handover after which the service could not run, although it can on old.
+func CheckServiceMove(t status.Tree, r symlinktree.Resource, old, host string) error {
+	if old == "" || CheckService(t, r, old) != nil {
+		return nil
+	}
+	return CheckService(t, r, host)
+}
+
+// CheckServiceReachable refuses a handover from a node whose service has outlasted its marsd.
+func CheckServiceReachable(t status.Tree, r symlinktree.Resource, old string, dead []string) error {
+	if !slices.Contains(dead, old) || !service.IsActive(t, r, old) {
+		return nil
+	}
+	return refusal.InUse.New(fmt.Sprintf("start marsd there; or, if that machine is off: marsadm failover %s", r),
+		"the service can still run on %s, whose marsd does not answer", old)
+}
+
+// CheckServiceRuns refuses unless the service runs on the designated primary.
+func CheckServiceRuns(t status.Tree, r symlinktree.Resource) error {
+	primary := schema.Primary.Of(r).Get(t)
+	hint := fmt.Sprintf("marsadm why %s", r)
+	switch state, cause := service.StateOn(t, r, primary); {
+	case state == schema.ServiceRunning:
+		return nil
+	case state == schema.ServiceFailed:
+		return refusal.New(hint, "the service has failed on %s: %s", primary, cause)
+	case cause != "":
+		return refusal.New(hint, "the service does not run on %s: %s", primary, cause)
+	}
+	return refusal.New(hint, "the service does not run on %s yet", primary)
+}

@@ -1,0 +1,82 @@
+package finding
+
+import (
+	"cmp"
+	"slices"
+
+	"mars/cluster/internal/model/service"
+	"mars/internal/format/schema"
+)
+
+// ServiceConditions is the part of status.Conditions about the application of a resource.
+var ServiceConditions = []Row{
+	{"service-failed", Critical, "", "the service has failed on {member}: {cause}",
+		"the application is down. Remove the cause first; the action starts it again", "marsadm primary {res}", "{member}"},
+	{"service-stuck", Critical, "", "the service cannot be stopped on {member}: {cause}",
+		"a handover cannot start it elsewhere. Remove the cause, or reboot that node; marsd keeps trying",
+		"marsadm view --watch {res}", "{member}"},
+	{"service-starting", Warning, "", "the service does not run on {member} yet: {cause}",
+		"clients cannot use the application", "marsadm view --watch {res}", "{member}"},
+	{"service-unfit", Warning, "", "{member} could not start the service: {cause}",
+		"the application cannot fail over to {member}. marsd notices when the cause has ended; a changed setting needs a reload",
+		"marsadm view --watch {res}", "{member}"},
+	{"service-failed-before", Warning, "", "the last start of the service on {member} has failed: {cause}",
+		"it can fail there again after a takeover. Remove the cause first; the action moves the application there",
+		"marsadm primary {res}", "{member}"},
+	{"service-not-grown", Warning, "", "the file system on {member} has not grown with its volume: {cause}",
+		"the application cannot use the new space. marsd tries again each minute", "marsadm view --watch {res}", "{member}"},
+	{"service-held-archive", Warning, "", "the service is held back, because the target {name} has an archive of that name",
+		"nothing is formatted or started. The action begins with an empty volume. To get the data back instead, delete the " +
+			"resource and run marsadm restore --all", "marsadm start-service {res}", "{on}"},
+	{"service-held-restored", Warning, "", "the units and the address are held back since the restore",
+		"clients cannot use the application. Before the action, make sure that the original does not run",
+		"marsadm start-service {res}", "{on}"},
+}
+
+// IsAboutService reports whether a condition is about the application of a resource.
+func IsAboutService(name string) bool {
+	return slices.ContainsFunc(ServiceConditions, func(row Row) bool { return row.Name == name })
+}
+
+// FindService reports an application that is down, and the members that could not run it. r can be nil.
+func FindService(x *Finder, r *ServiceReport) {
+	findStuckService(x) // it can outlast its keys
+	if r == nil {
+		return
+	}
+	wish := service.Wanted(x.Tree, x.Res)
+	if wish.IsHeld() {
+		x.Add("service-held-"+string(wish.Hold.Reason), schema.ServiceHeld.Of(x.Res).Path,
+			"name", wish.Hold.Target, "on", x.OrderingHost(x.Host, x.Members))
+	}
+	add := func(name, member, cause string) {
+		x.Add(name, schema.Service.Of(x.Res, member).Path, "member", member, "cause", cause)
+	}
+	switch {
+	case r.is(schema.ServiceFailed):
+		add("service-failed", r.Host, r.Cause)
+	case r.is(schema.ServiceStarting) && wish.Exists() && x.Is(schema.DeviceOn, r.Host):
+		add("service-starting", r.Host, cmp.Or(r.Cause, "it is starting"))
+	case r.Runs() && r.Cause != "":
+		add("service-not-grown", r.Host, r.Cause)
+	}
+	for _, m := range x.Members {
+		report, _ := service.Answer(x.Tree, x.Res, m)
+		switch {
+		case x.Silent(m), m == r.Host && r.is(schema.ServiceFailed):
+		case r.Unfit[m] != "":
+			add("service-unfit", m, r.Unfit[m])
+		case report.Failure != "" && m != r.Host:
+			add("service-failed-before", m, report.Failure)
+		}
+	}
+}
+
+func findStuckService(x *Finder) {
+	for _, m := range x.Members {
+		report, _ := service.ReportOf(x.Tree, x.Res, m)
+		if report.State == schema.ServiceStuck && !x.Silent(m) {
+			x.Add("service-stuck", schema.Service.Of(x.Res, m).Path, "member", m, "cause", report.Problem)
+		}
+	}
+}

@@ -1,0 +1,100 @@
+package finding
+
+import (
+	"cmp"
+
+	"mars/cluster/internal/model/service"
+	"mars/cluster/internal/model/trust"
+	"mars/internal/format/schema"
+)
+
+// ServiceReport tells where the application of a resource runs, and which members could not run it.
+type ServiceReport struct {
+	Host    string            `json:"host"`    // the designated primary; empty if there is none
+	State   string            `json:"state"`   // running, starting, stopping, stopped, failed, stuck, held or unknown
+	Cause   string            `json:"cause"`   // of the state; can be empty
+	Mounts  []string          `json:"mounts"`  // the mount points
+	Units   []string          `json:"units"`   // in the order of their start
+	Address string            `json:"address"` // on Host; empty if it has none
+	Unfit   map[string]string `json:"unfit"`   // why each of these members could not run it
+}
+
+// The states that a ServiceReport has beside those of schema.ServiceState.
+const (
+	serviceHeld    schema.ServiceState = "held"
+	serviceUnknown schema.ServiceState = "unknown"
+)
+
+// Service returns nil for a resource that has neither keys nor templates.
+func Service(v *View, members []string) *ServiceReport {
+	wish := service.Wanted(v.Tree, v.Res)
+	template := schema.StartUnit.Of(v.Res).Get(v.Tree)
+	if !wish.Exists() && template == "" {
+		return nil
+	}
+	r := &ServiceReport{Host: v.Designated(), Mounts: []string{}, Units: append([]string{}, wish.Units...), Unfit: map[string]string{}}
+	if !wish.Exists() {
+		r.Units = []string{template}
+	}
+	for _, volume := range wish.Volumes {
+		if volume.Path != "" {
+			r.Mounts = append(r.Mounts, volume.Path)
+		}
+	}
+	if address := wish.On(v.Tree, r.Host).Address; address.IsValid() {
+		r.Address = address.Addr().String()
+	}
+	for _, m := range members {
+		why := service.WhyUnfit(v.Tree, v.Res, m)
+		if why != "" && !trust.IsBackup(v.Tree, m) && !v.Silent(m) {
+			r.Unfit[m] = why
+		}
+	}
+	state, cause := serviceState(v, wish)
+	r.State = string(state)
+	r.Cause = cause
+	return r
+}
+
+func serviceState(v *View, wish service.Wish) (state schema.ServiceState, cause string) {
+	primary := v.Designated()
+	_, reports := service.ReportOf(v.Tree, v.Res, primary)
+	switch {
+	case primary == "":
+		return schema.ServiceStopped, "no primary is designated"
+	case v.Silent(primary):
+		return serviceUnknown, "marsd does not answer"
+	case !wish.Exists() && !reports:
+		return serviceUnknown, "marsd does not report on it"
+	}
+	state, cause = service.StateOn(v.Tree, v.Res, primary)
+	if wish.IsHeld() && state != schema.ServiceFailed {
+		return serviceHeld, "it waits for marsadm start-service"
+	}
+	return state, cause
+}
+
+// Runs reports whether all parts of the service are up on Host.
+func (r *ServiceReport) Runs() bool { return r.is(schema.ServiceRunning) }
+
+func (r *ServiceReport) is(state schema.ServiceState) bool { return r.State == string(state) }
+
+// String tells where the service runs, or why it does not.
+func (r *ServiceReport) String() string {
+	verbs := map[schema.ServiceState]string{
+		schema.ServiceRunning: "runs",
+		schema.ServiceFailed:  "has failed",
+		serviceUnknown:        "has an unknown state",
+	}
+	text := "the service " + cmp.Or(verbs[schema.ServiceState(r.State)], "is "+r.State)
+	if r.Host != "" {
+		text += " on " + r.Host
+	}
+	if r.Runs() && r.Address != "" {
+		text += " at " + r.Address
+	}
+	if r.Cause != "" {
+		text += ": " + r.Cause
+	}
+	return text
+}

@@ -1,0 +1,62 @@
+package service
+
+import (
+	"slices"
+
+	"mars/cluster/internal/model/buildtag"
+	"mars/cluster/internal/model/readonly"
+	"mars/internal/format/schema"
+	"mars/symlinktree"
+)
+
+// This file tells what the reports of the members mean.
+
+// Follows reports whether a mount, a unit or an address has to move with the role.
+func Follows(t schema.Getter, r symlinktree.Resource) bool {
+	w := Wanted(t, r)
+	mounts := slices.ContainsFunc(w.Volumes, func(v Volume) bool { return v.Path != "" })
+	switch w.Hold.Reason {
+	case schema.HoldArchive:
+		return false
+	case schema.HoldRestored:
+		return mounts
+	}
+	return mounts || len(w.Units) > 0 || len(w.Addresses) > 0
+}
+
+// IsActive reports whether a part of the service can be up on a member. The units of templates do not count.
+func IsActive(t schema.Getter, r symlinktree.Resource, host string) bool {
+	report, _ := ReportOf(t, r, host)
+	return report.Active
+}
+
+// WhyUnfit returns why a member could not run the service; "" if it could, or has not checked the present keys yet.
+func WhyUnfit(t schema.Getter, r symlinktree.Resource, host string) string {
+	if Follows(t, r) && !buildtag.Has(t, host, buildtag.Level06) {
+		return "it runs an older release"
+	}
+	report, _ := Answer(t, r, host)
+	return report.Unfit
+}
+
+// Answer returns the report of a member if that is about the present keys.
+func Answer(t schema.Getter, r symlinktree.Resource, host string) (schema.ServiceReport, bool) {
+	report, ok := ReportOf(t, r, host)
+	if !ok || report.Wish != Wanted(t, r).Digest() {
+		return schema.ServiceReport{}, false
+	}
+	return report, true
+}
+
+// StateOn returns the state of the service on the designated primary, with its cause. The service counts as starting
+// until that member has answered the present keys and its designation.
+func StateOn(t readonly.Tree, r symlinktree.Resource, primary string) (state schema.ServiceState, cause string) {
+	report, ok := Answer(t, r, primary)
+	if ok && report.Designation >= schema.Primary.Of(r).Read(t).Stamp {
+		return report.State, report.Problem
+	}
+	if why := WhyUnfit(t, r, primary); !ok && why != "" {
+		return schema.ServiceFailed, why
+	}
+	return schema.ServiceStarting, ""
+}

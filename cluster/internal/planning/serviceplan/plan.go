@@ -1,0 +1,114 @@
+// Package serviceplan decides when a node starts and stops the service of a resource, what it reports about it, and
+// when a failed service moves to a standby. It has no I/O and no clock.
+//
+// # Guarantees
+//
+//   - Only the designated primary starts the service, and only while it serves the device.
+//   - In a handover the service stops before the role moves.
+//   - The end of marsd stops the service only if the machine or the device ends, too.
+//   - A failed service never moves by itself to a member on which its last start has failed.
+//
+// # Non-guarantees
+//
+//   - A takeover does not wait for the units of the old primary. Only automatic failover fences its device and address.
+package serviceplan
+
+import (
+	"time"
+
+	"mars/cluster/internal/model/service"
+	"mars/cluster/internal/planning"
+	"mars/internal/format/schema"
+)
+
+// maxAttempts is the number of failures in a row after which a step has failed for good.
+const maxAttempts = 3
+
+// retryPauses has the time between a failure of a step and its next attempt.
+var retryPauses = map[planning.ServiceStep]time.Duration{
+	planning.StepPrepare: 5 * time.Second,
+	planning.StepFormat:  time.Second,
+	planning.StepStart:   time.Second,
+	planning.StepStop:    5 * time.Second,
+	planning.StepGrow:    time.Minute,
+}
+
+// planner is a decision with the facts about the service.
+type planner struct {
+	*planning.Decision
+	planning.ServiceFacts
+	last   schema.ServiceReport // as published
+	report schema.ServiceReport // of this round
+}
+
+// Plan adds the next step for the service, and sets Decision.ServiceHoldsRole.
+func Plan(d *planning.Decision) {
+	if d.Parts.Service == nil {
+		return
+	}
+	p := planner{Decision: d, ServiceFacts: *d.Parts.Service}
+	p.beginReport()
+	if p.Template != "" && !p.Started { // else the service of former keys has to stop first
+		p.followTemplate()
+	} else {
+		p.followKeys()
+	}
+	p.publish()
+}
+
+func (p *planner) followKeys() {
+	p.forgetOldFailures()
+	switch {
+	case p.mustStop():
+		p.stop()
+	case p.Facts.Closing:
+		p.report = p.last // the next marsd continues
+	default:
+		p.run()
+	}
+	p.prepare()
+	p.report.Active = p.isUp()
+	p.ServiceHoldsRole = p.holdsRole()
+}
+
+// forgetOldFailures grants new attempts after each designation, and after a rewind has changed the content.
+func (p *planner) forgetOldFailures() {
+	canReport := p.Known && p.Intent.Member && !p.Parts.Fenced()
+	redesignated := canReport && p.last.Designation != p.report.Designation
+	rewound := p.Facts.Withheld && p.Failure.Step == planning.StepStart
+	if p.Failure.Step != "" && (redesignated || rewound) {
+		p.forget()
+	}
+}
+
+func (p *planner) forget() {
+	p.Emit(Forget{})
+	p.Failure = planning.ServiceFailure{}
+}
+
+// prepare lets each member generate its units.
+func (p *planner) prepare() {
+	if !p.Prepared && !p.Outdated && !p.Facts.Closing {
+		p.begin(planning.StepPrepare, Prepare{})
+	}
+}
+
+// begin adds the action of a step, unless a step runs, the facts are outdated, or this step has just failed.
+func (p *planner) begin(step planning.ServiceStep, a planning.Action) {
+	pauses := p.Failure.Step == step && p.Failure.Age < retryPauses[step]
+	if p.Known && p.Step == "" && !pauses {
+		p.Emit(a)
+		p.Step = step
+	}
+}
+
+// isUp reports whether a part of the service runs, or a step uses the device.
+func (p *planner) isUp() bool {
+	return p.Active || (p.Step != "" && p.Step != planning.StepPrepare)
+}
+
+// isEmpty reports whether a wish has nothing to start.
+func isEmpty(wish service.Local) bool {
+	wish.Held = nil
+	return wish.IsZero()
+}

@@ -1,0 +1,59 @@
+package serviceplan
+
+import (
+	"fmt"
+	"strings"
+
+	"mars/cluster/internal/model/service"
+	"mars/cluster/internal/planning"
+	"mars/internal/format/schema"
+	"mars/internal/sys/lists"
+)
+
+// maxText is the length at which each text of a report is cut, in characters, so that the report fits into a link.
+const maxText = 200
+
+func shortened(text string) string { return fmt.Sprintf("%.*s", maxText, text) }
+
+// beginReport reads the last report, and fills the fields of the next one that do not depend on the role.
+func (p *planner) beginReport() {
+	p.last = schema.Service.Of(p.Res, p.Facts.Node).Get(p.Tree)
+	p.report = schema.ServiceReport{
+		Wish:        service.Wanted(p.Tree, p.Res).Digest(),
+		Designation: schema.Primary.Of(p.Res).Read(p.Tree).Stamp,
+		Unfit:       shortened(p.whyUnfit()),
+	}
+	if p.last.Wish == p.report.Wish {
+		p.report.Failure = p.last.Failure
+	}
+}
+
+func (p *planner) whyUnfit() string {
+	if len(p.Obstacles) == 0 && !p.Prepared && p.Failure.Step == planning.StepPrepare {
+		return p.Failure.Text
+	}
+	return strings.Join(lists.Map(p.Obstacles, func(o service.Obstacle) string { return o.Text }), "; ")
+}
+
+func (p *planner) setState(state schema.ServiceState, cause string) {
+	p.report.State = state
+	p.report.Problem = shortened(cause)
+	if state == schema.ServiceRunning {
+		p.report.Failure = ""
+	}
+}
+
+// publish adds the report if it has changed. The round that begins a step has reported that step, and the next report
+// waits for fresh facts.
+func (p *planner) publish() {
+	if !p.Known {
+		return
+	}
+	hasService := p.report.Wish != "" || p.Template != "" || p.report.Active
+	if !hasService || !p.Intent.Member {
+		p.report = schema.ServiceReport{}
+	}
+	if p.report != p.last {
+		p.Emit(Report{V: p.report})
+	}
+}

@@ -1,0 +1,136 @@
+package serviceplan
+
+import (
+	"mars/cluster/internal/model/remote"
+	"mars/cluster/internal/model/service"
+	"mars/cluster/internal/model/takeover"
+	"mars/cluster/internal/planning"
+	"mars/internal/format/schema"
+)
+
+// run takes the service of the designated primary one step toward running.
+func (p *planner) run() {
+	if to := p.successor(); to != "" {
+		p.leaveFor(to)
+		return
+	}
+	if p.Outdated {
+		p.stop()
+		return
+	}
+	if p.Failure.Step == planning.StepStop { // that stop is not wanted any more
+		p.forget()
+	}
+	switch failure := p.finalFailure(); {
+	case p.Step == planning.StepStop:
+		p.setState(schema.ServiceStarting, "it has to stop first")
+	case p.Running:
+		p.keepRunning()
+	case !p.serves():
+		p.setState(schema.ServiceStarting, "the device is not there yet")
+	case failure != "":
+		p.fail(failure)
+	default:
+		p.start()
+	}
+}
+
+// serves reports whether this node is actual primary, and has all its devices.
+func (p *planner) serves() bool {
+	return p.Facts.Mode == planning.ModeLogging && p.Facts.Exported && !p.Facts.Unexported
+}
+
+// finalFailure returns why no further start is tried; "" if one is.
+func (p *planner) finalFailure() string {
+	if p.Failure.Count >= maxAttempts && p.Failure.Step != planning.StepGrow {
+		return p.Failure.Text
+	}
+	return p.report.Unfit
+}
+
+// fail leaves the mounts as they are, so that an administrator can repair the application.
+func (p *planner) fail(cause string) {
+	p.setState(schema.ServiceFailed, cause)
+	p.report.Failure = p.report.Problem
+}
+
+func (p *planner) start() {
+	if why := p.whyWaiting(); why != "" {
+		p.setState(schema.ServiceStarting, why)
+		return
+	}
+	p.setState(schema.ServiceStarting, p.Failure.Text)
+	switch {
+	case p.Busy, !p.Prepared: // a transition can be removing the device
+	case len(p.FormatDue) > 0:
+		p.begin(planning.StepFormat, Format{Volume: p.FormatDue[0]})
+	default:
+		p.begin(planning.StepStart, Start{})
+	}
+}
+
+// whyWaiting tells what keeps a serving primary from starting the service; "" if nothing does.
+func (p *planner) whyWaiting() string {
+	if other := p.predecessor(); other != "" {
+		return "it has not stopped on " + other
+	}
+	if writer, ok := remote.Writer(p.Tree, p.Res); ok && writer.Host != p.Facts.Node {
+		return "the device is open on " + writer.Host
+	}
+	if p.Parts.Remote != nil && p.Parts.Remote.Live.Running != nil {
+		return "a live handover runs"
+	}
+	if !p.DevicesReady {
+		return "a block device is missing"
+	}
+	return ""
+}
+
+// predecessor returns another member that answers, and has yet to stop the service. A takeover waits for none, because
+// the units on a failed node may never end.
+func (p *planner) predecessor() string {
+	tookOver := schema.AcceptLoss.Of(p.Res, p.Facts.Node).Read(p.Tree).Stamp > p.report.Designation
+	if tookOver || p.Started {
+		return ""
+	}
+	for _, m := range p.Members {
+		answers := p.Facts.Alive[m] && !schema.Alive.Of(m).Is(p.Tree, false) && !takeover.CanFence(p.Tree, m)
+		if m != p.Facts.Node && answers && service.IsActive(p.Tree, p.Res, m) {
+			return m
+		}
+	}
+	return ""
+}
+
+// keepRunning adds the address to the mounts and units, and lets the file systems follow their volumes.
+func (p *planner) keepRunning() {
+	lacksAddress := p.Wish.Address.IsValid() && !p.HoldsAddress
+	if p.serves() && p.Known && p.Prepared {
+		if lacksAddress {
+			p.Emit(HoldAddress{})
+		}
+		p.followVolumes()
+	}
+	ranBefore := p.last.State == schema.ServiceRunning && p.last.Wish == p.report.Wish // as after a restart of marsd
+	switch {
+	case p.AddressFault != "":
+		p.fail(p.AddressFault)
+	case !ranBefore && (lacksAddress || !p.Settled):
+		p.setState(schema.ServiceStarting, p.Failure.Text)
+	case p.Failure.Step == planning.StepGrow && len(p.GrowDue) > 0:
+		p.setState(schema.ServiceRunning, p.Failure.Text)
+	default:
+		p.setState(schema.ServiceRunning, "")
+	}
+}
+
+// followVolumes formats a new volume that has no mount, and grows the file systems.
+func (p *planner) followVolumes() {
+	switch {
+	case p.Busy, !p.DevicesReady, len(p.Obstacles) > 0:
+	case len(p.FormatDue) > 0:
+		p.begin(planning.StepFormat, Format{Volume: p.FormatDue[0]})
+	case len(p.GrowDue) > 0:
+		p.begin(planning.StepGrow, Grow{Volume: p.GrowDue[0]})
+	}
+}

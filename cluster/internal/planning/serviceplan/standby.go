@@ -1,0 +1,59 @@
+package serviceplan
+
+import (
+	"time"
+
+	"mars/cluster/internal/model/remote"
+	"mars/cluster/internal/model/service"
+	"mars/cluster/internal/model/takeover"
+	"mars/cluster/internal/planning"
+	"mars/cluster/internal/planning/autoplan"
+	"mars/internal/format/schema"
+)
+
+// This file moves a service that has failed for good, by a handover that loses no write.
+
+// commandGrace is how long a failed service stays, so that the command that has moved it here can return the role.
+const commandGrace = 3 * time.Second
+
+// successor returns the standby on which the service is tried next; "" if it stays.
+func (p *planner) successor() string {
+	if !p.hasGivenUp() || !p.mayPassRole() {
+		return ""
+	}
+	for _, standby := range p.Parts.Failover.Record.Standbys {
+		report, ok := service.Answer(p.Tree, p.Res, standby.Node)
+		untried := ok && report.Failure == ""
+		if untried && report.Unfit == "" && !report.Active && !takeover.Drained(p.Tree, standby.Node) {
+			return standby.Node
+		}
+	}
+	return ""
+}
+
+// hasGivenUp reports whether this node has published a failure that still holds. So each successor knows of it.
+func (p *planner) hasGivenUp() bool {
+	isCurrent := p.last.Wish == p.report.Wish && p.last.Designation == p.report.Designation
+	recovered := p.Known && p.Running && p.AddressFault == ""
+	isRecent := p.Failure.Step == planning.StepStart && p.Failure.Age < commandGrace
+	return p.last.State == schema.ServiceFailed && isCurrent && !recovered && !isRecent
+}
+
+// mayPassRole demands automatic failover. Only this replica may format a new volume, so that keeps the role here.
+func (p *planner) mayPassRole() bool {
+	facts := p.Parts.Failover
+	holds := facts != nil && facts.Record.HeldBy(p.Facts.Node) && !facts.NoQuorum
+	automatic := schema.AutoFailover.Of(p.Res).Get(p.Tree).Switch == schema.FailoverOn
+	return holds && automatic && p.serves() && len(p.FormatDue) == 0 && service.Follows(p.Tree, p.Res)
+}
+
+// leaveFor stops the rest of the service, and designates a standby once the device is unused.
+func (p *planner) leaveFor(standby string) {
+	p.stop()
+	stopped := p.Known && p.report.State == schema.ServiceStopped
+	unused := p.Facts.OpenCount == 0 && len(remote.Openings(p.Tree, p.Res)) == 0
+	if stopped && unused && !p.Busy {
+		p.Preempt(autoplan.PassRole{To: standby})
+	}
+	p.fail(p.last.Problem)
+}

@@ -1,0 +1,70 @@
+package serviceplan
+
+import (
+	"mars/cluster/internal/planning"
+	"mars/internal/format/schema"
+)
+
+// mustStop reports whether the service must not run on this node. A designated primary that does not serve yet keeps
+// what an earlier marsd has started.
+func (p *planner) mustStop() bool {
+	isMember := p.Intent.Member && !p.Expelled && !p.Facts.Unconfirmed
+	keepsRole := isMember && p.Intent.Attach && p.Primary == p.Facts.Node && !p.hasLostRole()
+	deviceEnds := p.DeviceEnds || p.Facts.Withheld || p.Facts.LogState == planning.LogLost
+	return !keepsRole || deviceEnds || p.machineStops() || isEmpty(p.Wish)
+}
+
+func (p *planner) machineStops() bool {
+	return p.ShutsDown || (p.Parts.Failover != nil && p.Parts.Failover.ShutsDown)
+}
+
+// hasLostRole reports whether another member can have taken over, so that the device answers no request any more.
+func (p *planner) hasLostRole() bool {
+	if p.Facts.Deposed || p.Parts.Fenced() {
+		return true
+	}
+	if p.Parts.Failover == nil || p.Facts.Mode == planning.ModeLogging || !p.Started {
+		return false
+	}
+	// The service has outlasted an earlier marsd.
+	record := p.Parts.Failover.Record
+	hasSuccessor := record.Active() && record.Holder != p.Facts.Node
+	return hasSuccessor || schema.FailoverState.Of(p.Res, p.Facts.Node).Get(p.Tree).Fenced
+}
+
+// stop takes the service one step toward its end.
+func (p *planner) stop() {
+	if !p.isUp() && !p.Started {
+		p.setState(schema.ServiceStopped, "")
+		return
+	}
+	force := p.hasLostRole()
+	interrupts := p.Step == planning.StepStart || (force && p.Step != "") // a format is never repeated, so it may end first
+	if interrupts {
+		p.Emit(Stop{Force: force})
+		p.Step = planning.StepStop
+	} else {
+		p.begin(planning.StepStop, Stop{Force: force})
+	}
+	if p.Failure.Step == planning.StepStop {
+		p.setState(schema.ServiceStuck, p.Failure.Text)
+	} else {
+		p.setState(schema.ServiceStopping, "")
+	}
+}
+
+// holdsRole reports whether this node has to keep its device, because the service can still need it.
+func (p *planner) holdsRole() bool {
+	switch {
+	case p.hasLostRole():
+		return false
+	case p.Facts.Closing:
+		return p.report.State == schema.ServiceStopping && p.mustStop()
+	}
+	return p.isUp() || !p.Known
+}
+
+// IsStopping reports whether it is worth waiting for a service that has to stop: it is up, and no attempt has failed.
+func IsStopping(d *planning.Decision) bool {
+	return d.ServiceHoldsRole && d.Parts.Service.Failure.Step != planning.StepStop
+}

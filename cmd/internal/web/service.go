@@ -1,0 +1,52 @@
+package web
+
+import (
+	"maps"
+	"slices"
+	"strings"
+
+	"mars/cluster/status"
+)
+
+// The metrics of a resource with a service.
+var (
+	serviceRunning = gauge("service_running", "Whether the application runs on the designated primary.", "resource")
+	serviceUnfit   = gauge("service_unfit_members", "Members that could not start the application.", "resource")
+)
+
+func (o out) service(res string, r *status.ServiceReport) {
+	if r == nil {
+		return
+	}
+	o.putBool(serviceRunning, r.Runs(), res)
+	o.put(serviceUnfit, float64(len(r.Unfit)), res)
+}
+
+// serviceTable tells where each application runs.
+func serviceTable(sum *status.Summary) *table {
+	t := newTable("Services", "Resource", "State", "Node", "Address", "Mounts and units", "Cannot start on")
+	for _, r := range sum.Resources {
+		s := r.Service
+		if s == nil {
+			continue
+		}
+		var node cell
+		if s.Host != "" {
+			node = nodeCell(sum, s.Host)
+		}
+		parts := strings.Join(slices.Concat(s.Mounts, s.Units), ", ")
+		unfit := strings.Join(slices.Sorted(maps.Keys(s.Unfit)), ", ")
+		t.add(rowOf(r.Resource, serviceMark(s)), cell{Text: s.State, Note: s.Cause}, node, plain(s.Address), plain(parts), plain(unfit))
+	}
+	return t
+}
+
+func serviceMark(s *status.ServiceReport) mark {
+	switch {
+	case s.State == "failed", s.State == "stuck":
+		return critical
+	case !s.Runs(), len(s.Unfit) > 0:
+		return warning
+	}
+	return fine
+}

@@ -1,0 +1,44 @@
+package web
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/prometheus/client_golang/prometheus/testutil"
+
+	"mars/cluster/status"
+)
+
+var database = &status.ServiceReport{Host: "a", State: "running", Mounts: []string{"/srv/db"}, Units: []string{"db.service"},
+	Address: "192.0.2.10", Unfit: map[string]string{"b": "it lacks db.service"}}
+
+func TestServiceOnPage(t *testing.T) {
+	r := resource("r0", member("a", isPrimary), member("b"))
+	r.Service = database
+	page := words(pageOf(t, clusterOf(r)).get("/").Body.String())
+	const want = "running a 192.0.2.10 /srv/db, db.service b"
+	if !strings.Contains(page, want) {
+		t.Errorf("the page lacks %q: %s", want, page)
+	}
+}
+
+func TestServiceMetrics(t *testing.T) {
+	o := &status.Overview{Node: &status.NodeReport{Host: "a"}, Resources: []status.ResourceOverview{
+		{Report: &status.Report{Resource: "r0", Host: "a", Kind: "member", Service: database}},
+		{Report: &status.Report{Resource: "r1", Host: "a", Kind: "member", Service: &status.ServiceReport{State: "failed"}}},
+		{Report: &status.Report{Resource: "r2", Host: "a", Kind: "member"}},
+	}}
+	const want = `# HELP mars_service_running Whether the application runs on the designated primary.
+# TYPE mars_service_running gauge
+mars_service_running{resource="r0"} 1
+mars_service_running{resource="r1"} 0
+# HELP mars_service_unfit_members Members that could not start the application.
+# TYPE mars_service_unfit_members gauge
+mars_service_unfit_members{resource="r0"} 1
+mars_service_unfit_members{resource="r1"} 0
+`
+	err := testutil.GatherAndCompare(Metrics(o, counted{}), strings.NewReader(want), "mars_service_running", "mars_service_unfit_members")
+	if err != nil {
+		t.Error(err)
+	}
+}
