@@ -65,8 +65,9 @@ func (w *worker) deleteOwnLinks(s *symlinktree.Snapshot, resourceDeleted bool) (
 	}
 	paths := plan.Leftovers(s, w.Res, w.Node)
 	if resourceDeleted { // the command need not have known this member
+		ended := max(schema.Disk.Of(w.Res, w.Node).Read(s).Stamp, schema.Deleted.Of(w.Res).Read(s).Stamp)
 		for _, o := range replicarules.PlanLeave(s, w.Res, w.Node) {
-			if e, _ := s.Entry(o.Path); e.Stamp < schema.Disk.Of(w.Res, w.Node).Read(s).Stamp {
+			if e, _ := s.Entry(o.Path); e.Stamp < ended {
 				paths = append(paths, o.Path)
 			}
 		}

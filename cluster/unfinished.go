@@ -8,6 +8,7 @@ import (
 	"mars/cluster/internal/command/control"
 	"mars/cluster/internal/command/ops/replicaops"
 	"mars/cluster/internal/model/membership"
+	"mars/cluster/internal/model/trust"
 	"mars/internal/sys/logkey"
 	"mars/internal/sys/wait"
 	"mars/symlinktree"
@@ -17,7 +18,7 @@ import (
 const finishDelay = 2 * time.Second
 
 // finishEnds completes the delete-resource and leave-resource commands of this node that were killed, in the resources
-// that were touched (nil = all).
+// that were touched (nil = all). It also deletes the remains of a resource that was deleted without contact.
 func (n *Node) finishEnds(ctx context.Context, touched map[symlinktree.Resource]bool) {
 	for _, r := range touchedResources(n.tree, touched) {
 		if !n.hasEndToFinish(r) {
@@ -41,6 +42,9 @@ func (n *Node) finishEnds(ctx context.Context, touched map[symlinktree.Resource]
 }
 
 func (n *Node) hasEndToFinish(r symlinktree.Resource) bool {
+	if membership.HasRemains(n.tree, r) && !trust.IsBackup(n.tree, n.cfg.Node) {
+		return true
+	}
 	return slices.ContainsFunc(membership.Ends(n.tree, r), func(e membership.End) bool {
 		return e.Node == n.cfg.Node && e.State != membership.Announced
 	})
@@ -51,5 +55,8 @@ func (n *Node) finishEndsOf(r symlinktree.Resource) error {
 		return nil
 	}
 	s := control.InDaemon("finish", n.tree, control.Env{FS: n.cfg.FS, Now: n.cfg.Now}, n.log).For(string(r))
+	if err := replicaops.DeleteRemains(s); err != nil {
+		return err
+	}
 	return replicaops.FinishEnds(s, func(e membership.End) bool { return e.Node == n.cfg.Node })
 }

@@ -142,12 +142,26 @@ func (r *replica) create(disk rules.Disk, p schema.Placement) error {
 	in := replicarules.CreateInput{Res: r.s.Res, Host: r.node, Disk: disk, Block: cmp.Or(p.Block, block),
 		Logs: r.s.Logs().List(string(r.s.Res)), Now: r.tree.Clock().Now()}
 	batches, err := poolrules.PlanCreatePlaced(r.tree.Snapshot(), in, p)
+	s := r.yieldingToOriginal()
 	for _, batch := range batches {
 		if err == nil {
-			err = r.s.Apply(batch)
+			err = s.Apply(batch)
 		}
 	}
 	return err
+}
+
+// yieldingToOriginal returns the session for a creation. If this node is cut off, the name can be in use already. Then the
+// shared links, and with them the role, have to stay those of the other resource. They get a stamp that lies as long
+// before the last contact as the creation lies after it: of two nodes that are both cut off, the first creator wins.
+func (r *replica) yieldingToOriginal() *control.Session {
+	gap := r.s.Gap()
+	if !gap.CutOff {
+		return r.s
+	}
+	mirrored := gap.Since - (r.tree.Clock().Now() - gap.Since)
+	predecessorEnded := max(schema.Deleted.Of(r.s.Res).Read(r.tree).Stamp, schema.Size.Of(r.s.Res).Read(r.tree).Stamp)
+	return r.s.Backdating(max(mirrored, predecessorEnded), func(at schema.Place) bool { return at.Host == "" })
 }
 
 // join makes the disks, which were made for a layout, a replica.

@@ -122,6 +122,9 @@ func (s *Session) syncDirs(batch []change.Op) error {
 }
 
 func (s *Session) perform(o change.Op) error {
+	if s.backdating.appliesTo(o) {
+		return s.backdating.perform(s.Tree, o)
+	}
 	abs := filepath.Join(s.Tree.Root(), o.Path)
 	switch o.Kind {
 	case change.KindSet:

@@ -69,6 +69,8 @@ type Session struct {
 	begin   time.Time
 	undoing bool
 	quiet   bool
+
+	backdating *backdating // nil: all links get the present time
 }
 
 // New returns a session without a tree. env must have its defaults.

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"sync"
 
+	"mars/cluster/internal/model/membership"
 	"mars/device"
 	"mars/internal/format/schema"
 	"mars/internal/sys/logkey"
@@ -62,12 +63,23 @@ func (m *Merger) mergeFirst(order *incoming) {
 		return
 	}
 	_, err := m.tree.Merge(order.from.Name(), []symlinktree.Entry{order.Entry})
-	for _, path := range m.keptLinks.take(order.at.Res, order.Stamp) {
-		err = errors.Join(err, m.tree.Delete(path))
+	if m.deletesResource(order) {
+		for _, path := range m.keptLinks.take(order.at.Res, order.Stamp) {
+			err = errors.Join(err, m.tree.Delete(path))
+		}
 	}
 	if err != nil && order.at.Res != "" {
 		m.log.Error("cannot delete a resource", logkey.Resource, string(order.at.Res), logkey.Peer, order.from.Name(), logkey.Err, err)
 	}
+}
+
+// deletesResource reports whether an entry is the order to delete the resource that this node has, and not an earlier one.
+func (m *Merger) deletesResource(link *incoming) bool {
+	if link.IsDeleted() || link.at.Row != schema.Deleted.Row {
+		return false
+	}
+	r := link.at.Res
+	return !membership.Outlives(m.tree, r, m.cfg.Node, schema.Deleted.Of(r).Parse(link.Value).V)
 }
 
 // keepName gives a peer whose root was emptied under its marsd the present uuid back.
@@ -116,7 +128,10 @@ func (m *Merger) dependsOn(at schema.Place) bool {
 		return false
 	}
 	s := m.tree.Snapshot()
-	if joined := schema.Disk.Of(at.Res, m.cfg.Node).Read(s); joined.Deleted || schema.Deleted.Of(at.Res).Read(s).Stamp > joined.Stamp {
+	joined := schema.Disk.Of(at.Res, m.cfg.Node).Read(s)
+	order := schema.Deleted.Of(at.Res).Read(s)
+	ordered := order.Stamp > joined.Stamp && !membership.Outlives(s, at.Res, m.cfg.Node, order.V)
+	if joined.Deleted || ordered {
 		return false // the resource is deleted under its members
 	}
 	if !schema.Attach.Of(at.Res, m.cfg.Node).Get(s) {

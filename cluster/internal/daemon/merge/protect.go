@@ -36,7 +36,7 @@ func (m *Merger) isProtected(at schema.Place) bool {
 func (m *Merger) keepProtected(link *incoming) bool {
 	_, live := m.tree.Get(link.Path)
 	deletesLink := link.IsDeleted() && live
-	deletesResource := !link.IsDeleted() && link.at.Row == schema.Deleted.Row
+	deletesResource := m.deletesResource(link)
 	harms := deletesLink || deletesResource
 	if !harms || !m.isProtected(link.at) {
 		return true

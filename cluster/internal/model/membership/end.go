@@ -97,3 +97,20 @@ func Unfinished(t readonly.Tree, r symlinktree.Resource, host string) bool {
 	_, begins := Beginning(t, r, host)
 	return begins || Leave(t, r, host).State != Obsolete
 }
+
+// HasRemains reports whether a deleted resource still has shared links, which nodes without contact have written before
+// the deletion. A successor is in the same directory, with its ID or with the placement of a later log.
+func HasRemains(t readonly.Tree, r symlinktree.Resource) bool {
+	deleted := schema.Deleted.Of(r).Read(t)
+	if deleted.V <= schema.DeletedWithoutID || schema.Deleting.Of(r).Exists(t) {
+		return false
+	}
+	ordered := int64(schema.Placed.Of(r).Get(t).FirstLog) > schema.MaxNr.Of(r).Get(t)
+	if ordered || schema.ResourceID.Of(r).Exists(t) || len(symlinktree.Members(t, r)) > 0 {
+		return false
+	}
+	return slices.ContainsFunc(t.List(r.Dir()), func(e symlinktree.Entry) bool {
+		at := schema.Find(e.Path)
+		return at.Host == "" && at.Row != schema.MaxNr.Row && e.Stamp < deleted.Stamp
+	})
+}

@@ -66,6 +66,11 @@ func OfDeleted(t readonly.Tree, r symlinktree.Resource, host string) bool {
 	return 0 < id && id <= deleted
 }
 
+// Outlives reports whether host is a member of a later resource than the one that a deletion names by its ID.
+func Outlives(t schema.Getter, r symlinktree.Resource, host string, deleted int64) bool {
+	return deleted > schema.DeletedWithoutID && schema.MemberID.Of(r, host).Get(t).Resource > deleted
+}
+
 // ResourceDeleted reports whether the resource with that ID was deleted. A later one can have its name.
 func ResourceDeleted(t readonly.Tree, r symlinktree.Resource, id int64) bool {
 	if deleted, ok := schema.Deleted.Of(r).Lookup(t); ok && id <= deleted && (id > 0 || schema.ResourceID.Of(r).Exists(t)) {

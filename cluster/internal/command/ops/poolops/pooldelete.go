@@ -86,7 +86,8 @@ func deleteClosed(ctx context.Context, s *control.Session) error {
 	}
 	if !schema.Placed.Of(s.Res).Exists(s.Tree) && len(symlinktree.Members(s.Tree, s.Res)) == 0 {
 		// The logs are left, and the links that members have published meanwhile.
-		if err := s.Apply(replicarules.PlanDelete(s.Tree.Snapshot(), s.Res, replicaops.DeletableLogs(s))); err != nil {
+		rest := replicarules.PlanDelete(s.Tree.Snapshot(), s.Res, replicaops.DeletableLogs(s))
+		if err := replicaops.SparingSuccessor(s).Apply(rest); err != nil {
 			return err
 		}
 	}

@@ -3,6 +3,7 @@ package replicaops
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"time"
 
@@ -93,6 +94,9 @@ func CloseForDeletion(ctx context.Context, s *control.Session, checkUnused func(
 	if _, err := s.Tree.Rescan(rules.ResourceDirs(s.Tree, s.Res)...); err != nil {
 		return err
 	}
+	if schema.ResourceID.Of(s.Res).Get(s.Tree) > end.ID && end.ID > 0 {
+		return refusal.New(fmt.Sprintf("marsadm status %s", s.Res), "another node has deleted it already, and has created a new resource of that name")
+	}
 	attached := func(m string) bool { return schema.Attach.Of(s.Res, m).Get(s.Tree) }
 	if !s.DryRun && membership.Deletion(s.Tree, s.Res).State == membership.Obsolete && slices.ContainsFunc(end.Detached, attached) {
 		return errors.Join(refusal.New("repeat the command", "another command has attached a disk again, which cancels the deletion"),
@@ -178,7 +182,7 @@ func DeleteClosed(ctx context.Context, s *control.Session) error {
 	if s.DryRun && hasReplicas(s) {
 		t = change.After(t, change.Set(schema.Deleting.Of(s.Res).To(schema.Ending{})))
 	}
-	if err := s.Apply(poolrules.PlanDeletion(t, s.Res, unheld)); err != nil {
+	if err := SparingSuccessor(s).Apply(poolrules.PlanDeletion(t, s.Res, unheld)); err != nil {
 		return err
 	}
 	letRelease(ctx, s)

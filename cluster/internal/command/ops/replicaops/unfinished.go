@@ -59,7 +59,7 @@ func finishEnd(s *control.Session, end membership.End, logs []logfile.Info) erro
 		if holdsLogs(s) {
 			logs = nil
 		}
-		return applyAsDecided(s, poolrules.PlanDeletion(s.Tree.Snapshot(), s.Res, logs), end.Stamp)
+		return applyAsDecided(SparingSuccessor(s), poolrules.PlanDeletion(s.Tree.Snapshot(), s.Res, logs), end.Stamp)
 	}
 	if err := applyAsDecided(s, planLeave(s.On(end.Host)), end.Stamp); err != nil || writesBack(s) {
 		return err
@@ -120,7 +120,10 @@ func awaitRelease(ctx context.Context, s *control.Session) error {
 
 // FinishDeletion prepares the creation of a resource: it completes a deletion that was decided.
 func FinishDeletion(s *control.Session) error {
-	return FinishEnds(s, func(e membership.End) bool { return e.Host == "" })
+	if err := FinishEnds(s, func(e membership.End) bool { return e.Host == "" }); err != nil {
+		return err
+	}
+	return DeleteRemains(s)
 }
 
 // CancelDeletion cancels a deletion that was only announced. A creation calls it when its checks have passed.

@@ -114,7 +114,8 @@ func PlanDeletion(t status.Tree, r symlinktree.Resource, logs []logfile.Info) []
 func PlanDeletedLogs(t status.Tree, r symlinktree.Resource, logs []logfile.Info) (batch []change.Op) {
 	below := int64(schema.Placed.Of(r).Get(t).FirstLog)
 	size, highest := schema.Size.Of(r).Read(t), schema.MaxNr.Of(r).Read(t)
-	if below == 0 && size.Deleted && highest.Stamp < size.Stamp && len(symlinktree.Members(t, r)) == 0 {
+	deleted := max(size.Stamp, schema.Deleted.Of(r).Read(t).Stamp)
+	if below == 0 && size.Deleted && highest.Stamp < deleted && len(symlinktree.Members(t, r)) == 0 {
 		below = highest.V + 1
 	}
 	for _, l := range logs {

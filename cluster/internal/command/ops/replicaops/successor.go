@@ -1,0 +1,44 @@
+package replicaops
+
+import (
+	"slices"
+
+	"mars/cluster/internal/command/control"
+	"mars/cluster/internal/command/rules"
+	"mars/cluster/internal/command/rules/replicarules"
+	"mars/cluster/internal/model/membership"
+	"mars/internal/format/schema"
+)
+
+// SparingSuccessor returns the session for the links of a deletion. Silent nodes can have deleted the resource already,
+// and have created another one of its name. So the tombstones of shared links, and of links of these nodes, get the time
+// of the last contact. The ID in the link deleted ends the resource there, if it still is the same one.
+func SparingSuccessor(s *control.Session) *control.Session {
+	gap := s.Gap()
+	id := max(schema.ResourceID.Of(s.Res).Get(s.Tree), schema.Deleted.Of(s.Res).Get(s.Tree))
+	if len(gap.Hosts) == 0 || id <= schema.DeletedWithoutID {
+		return s
+	}
+	return s.Backdating(gap.Since, func(at schema.Place) bool {
+		switch at.Row {
+		case schema.Deleted.Row, schema.Deleting.Row, schema.Release.Row, schema.Log.Row: // they name what they end
+			return false
+		}
+		return at.Host == "" || slices.Contains(gap.Hosts, at.Host)
+	})
+}
+
+// DeleteRemains deletes the links that a deletion has spared, although they belong to the deleted resource.
+func DeleteRemains(s *control.Session) error {
+	if !membership.HasRemains(s.Tree, s.Res) {
+		return nil
+	}
+	if _, err := s.Tree.Rescan(rules.ResourceDirs(s.Tree, s.Res)...); err != nil {
+		return err
+	}
+	t := s.Tree.Snapshot()
+	if !membership.HasRemains(t, s.Res) {
+		return nil
+	}
+	return applyAsDecided(SparingSuccessor(s), replicarules.PlanDelete(t, s.Res, nil), schema.Deleted.Of(s.Res).Read(t).Stamp)
+}
