@@ -7,6 +7,7 @@ import (
 	"mars/cluster/fullsync"
 	"mars/cluster/internal/daemon/archiver"
 	"mars/cluster/internal/daemon/backlog"
+	"mars/cluster/internal/daemon/markscan"
 	"mars/cluster/internal/daemon/past/snapshots"
 	"mars/cluster/internal/daemon/relay"
 	"mars/cluster/internal/daemon/replica"
@@ -49,6 +50,7 @@ func (w *worker) listParts() []replica.Part {
 		syncPart{syncer: w.sync, limit: w.n.syncLimit},
 		rescuePart{replicas: w.replicas},
 		w.recorder,
+		markscan.New(w.ctx, w.Local),
 	}
 }
 

@@ -159,7 +159,7 @@ var replicationConditions = []finding.Row{
 	{"split-brain", Critical, "", "split brain: {reason}. {sides}",
 		"nothing is replicated between them. The action keeps the data of {keep} and discards {loses}{hint}",
 		"marsadm invalidate {res}", "{losers}"},
-	{"split-brain-empty", Critical, "", "split brain: {lose} was made primary by force, and has written nothing. {sides}",
+	{"split-brain-empty", Critical, "", "split brain: {lose} {how}, and has written nothing. {sides}",
 		"nothing is replicated between them. The action makes {taker} primary. " +
 			"Afterwards run on {losers}, which discards {loses}: marsadm invalidate {res}{hint}. " +
 			"To go on with {primary} and discard the writes that it lacks, run on {others}: marsadm invalidate {res}",

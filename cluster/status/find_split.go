@@ -7,6 +7,7 @@ import (
 
 	"mars/cluster/internal/finding"
 	"mars/cluster/internal/model/remote"
+	"mars/cluster/internal/model/unwritten"
 	"mars/cluster/internal/model/wording"
 	"mars/internal/format/schema"
 )
@@ -81,11 +82,29 @@ func (x *finder) resolve(sides []side) resolution {
 			most = more
 		}
 	}
+	if original := x.originalOfEmptyTwin(sides); original > 0 {
+		keep = original
+		taker = cmp.Or(x.takerOn(sides[keep]), sides[keep].writer)
+	}
 	if taker == "" && x.Designated() == "" { // invalidate needs a primary as its source
 		taker = cmp.Or(x.takerOn(sides[0]), sides[0].writer)
 	}
 	sides = keepSide(h, sides, keep)
 	return resolution{keep: sides[0], lose: sides[1:], taker: taker}
+}
+
+// originalOfEmptyTwin returns the index of a side with data, if the resource was created twice, and the first side has only
+// zeroes; else 0.
+func (x *finder) originalOfEmptyTwin(sides []side) int {
+	isEmpty := func(s, opponent side) bool {
+		return unwritten.OnMember(x.Tree, x.Res, x.c.history(), s.tip(), opponent.tip())
+	}
+	for i := 1; i < len(sides) && x.r.Split.CreatedTwice; i++ {
+		if isEmpty(sides[0], sides[i]) && !isEmpty(sides[i], sides[0]) {
+			return i
+		}
+	}
+	return 0
 }
 
 // takerOn returns the reachable member of a side with the most writes on a usable disk; empty if there is none. A member
@@ -153,10 +172,14 @@ func (x *finder) addSplit(name string, r resolution, reachable, silent []string)
 	if name == "split-brain" {
 		hint += x.otherChoice(r) + finding.RejoinHint(x.Finder)
 	}
+	how := "was made primary by force"
+	if x.r.Split.CreatedTwice {
+		how = "has created the resource again"
+	}
 	x.Add(name, link, "reason", x.r.Split.Reason, "sides", text, "keep", r.keep.String(), "lose", first.String(), "taker", r.taker,
 		"loses", x.discarded(r), "losers", hostList(losers), "hint", hint, "others", hostList(x.opponents()),
 		"creator", first.writer, "losedisk", schema.Disk.Of(x.Res, first.writer).Get(x.Tree),
-		"size", wording.Bytes(x.r.SizeBytes))
+		"how", how, "size", wording.Bytes(x.r.SizeBytes))
 }
 
 // otherChoice tells how to keep a losing side on which an application still runs; empty if there is none.

@@ -176,3 +176,22 @@ func TestOwnDowntimeIsNoSilence(t *testing.T) {
 		}
 	}
 }
+
+// An empty twin has the role. The advice keeps the other side, also while that is silent.
+func TestAdviceKeepsOriginalOfEmptyTwin(t *testing.T) {
+	for _, tt := range []struct{ original, twin, disk, want string }{
+		{"a 1a100", "b 1b0", "/p/mars.r.bbbbbbbb", "split-brain-empty on a"},
+		{"a 1a0 dead", "b 1b0", "/p/mars.r.bbbbbbbb", "split-brain-empty on a"},
+		{"a 1a100", "b 1b50", "/p/mars.r.bbbbbbbb", "created-twice on a"},
+		{"a 1a100", "b 1b0", "/dev/b", "created-twice on a"},
+	} {
+		c := splitCluster("b", "b", []string{strings.Replace(tt.original, " ", " 0a0 ", 1), strings.Replace(tt.twin, " ", " 0b0 ", 1)})
+		tree := c.Tree.(listedLinks).links
+		tree["resource-r/data-b"] = tt.disk
+		tree["resource-r/pooled-b"] = `{"id":"bbbbbbbb"}`
+		found := c.Findings(c.Report("b"))
+		if !slices.ContainsFunc(found, func(f Finding) bool { return f.Name+" on "+f.On == tt.want }) {
+			t.Errorf("%+v: %+v", tt, found)
+		}
+	}
+}
