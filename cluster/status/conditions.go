@@ -16,6 +16,7 @@ var Conditions, byName = joinTables(
 	finding.PastConditions,
 	finding.ArchiveConditions,
 	finding.WishConditions,
+	finding.TargetConditions,
 	finding.VerifyConditions,
 	finding.PoolConditions,
 	finding.AbsenceConditions,

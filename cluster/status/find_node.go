@@ -19,6 +19,7 @@ func (c *Context) NodeFindings(n *NodeReport) []Finding {
 		x.space(n)
 		x.inodes(n)
 		finding.FindPools(x.Finder)
+		finding.FindTargets(x.Finder)
 		finding.FindEndedMemberships(x.Finder)
 		finding.FindVoters(x.Finder, n.Voters)
 	}

@@ -77,6 +77,8 @@ type Stored struct {
 	Members  int      `json:"members,omitempty"` // of a resource without a number of copies
 	Defaults Settings `json:"defaults,omitempty"`
 	Voters   []string `json:"voters,omitempty"`
+
+	Origin *schema.ContentOrigin `json:"origin,omitempty"` // nil: it is not known
 }
 
 // storedVersion changes only when a key changes its meaning. Readers ignore unknown keys.
@@ -86,6 +88,7 @@ const storedVersion = 1
 func Document(t readonly.Tree, r symlinktree.Resource) []byte {
 	spec := SpecOf(t, r)
 	d := Stored{Version: storedVersion, Settings: spec.Settings(spec.StoredKeys()...), Defaults: Defaults(t), Voters: schema.Voters.Get(t).Nodes}
+	d.Origin = schema.OriginOf(t, r)
 	if spec.Copies.Copies == 0 {
 		d.Members = len(symlinktree.Members(t, r))
 	}

@@ -27,6 +27,7 @@ type Archive struct {
 	store   store.Store
 	key     Key
 	listed  time.Time      // by the clock of the store
+	last    time.Time      // of the newest moment, by the clock of its writer; also if that is ignored
 	unknown []store.Object // whose names are not those of objects
 	decoder func() *zstd.Decoder
 
@@ -35,16 +36,24 @@ type Archive struct {
 
 var resourceDir = input.Pattern(`^[^.]+\.[0-9a-f]{8}$`)
 
+// DirsOf returns those of some directories that belong to a resource; with "" to any resource.
+func DirsOf(dirs []string, resource string) []string {
+	return lists.Filter(dirs, func(dir string) bool {
+		named := resource == "" || strings.HasPrefix(dir+".", resource+".")
+		return named && resourceDir().MatchString(dir)
+	})
+}
+
 // Resources returns the directories of a target that belong to a resource; with "" those of all resources.
 func Resources(ctx context.Context, s store.Store, resource string) ([]string, error) {
 	dirs, err := s.Dirs(ctx)
-	dirs = lists.Filter(dirs, resourceDir().MatchString)
+	dirs = DirsOf(dirs, "")
 	if len(dirs) == 0 {
 		if missing := s.Check(ctx); missing != nil {
 			return nil, missing
 		}
 	}
-	chosen := lists.Filter(dirs, func(dir string) bool { return resource == "" || strings.HasPrefix(dir+".", resource+".") })
+	chosen := DirsOf(dirs, resource)
 	switch {
 	case err != nil || len(chosen) > 0:
 		return chosen, err
@@ -69,6 +78,9 @@ func Open(ctx context.Context, s store.Store, dir string, k Key, storedBefore ti
 	for _, o := range objects {
 		chain, file, _ := strings.Cut(strings.TrimPrefix(o.Name, dir+"/"), "/")
 		name, valid := parseName(file)
+		if valid && name.Kind.hasData() && name.Time.After(a.last) {
+			a.last = name.Time
+		}
 		switch words := strings.Split(chain, "."); {
 		case !storedBefore.IsZero() && !o.Stored.Before(storedBefore):
 			continue

@@ -12,6 +12,7 @@ import (
 	"strings"
 	"time"
 
+	"mars/cluster/internal/storage/archive/store"
 	"mars/internal/format/schema"
 	"mars/internal/format/schema/value"
 	"mars/internal/sys/vfs"
@@ -23,6 +24,7 @@ type Named struct {
 	Address    string   `json:"address"`
 	Access              // with the writer key
 	Identities []string `json:"identities,omitempty"` // that set-target has found there
+	Present    []string `json:"present,omitempty"`    // all identities of the place that it has found last; since version 0.6
 	Revision   string   `json:"revision"`
 
 	MaxLock time.Duration `json:"max_lock,omitempty"` // the longest lock that a wish can set
@@ -31,11 +33,17 @@ type Named struct {
 const (
 	namedVersion = 1
 	maxNamed     = 1 << 20
+	maxPublished = 8 // identities in a link
 )
 
 // State returns what other nodes may know.
 func (n Named) State() schema.TargetState {
-	return schema.TargetState{Address: n.Address, Revision: n.Revision}
+	present := n.Present
+	if present == nil {
+		present = n.Identities
+	}
+	present = present[max(0, len(present)-maxPublished):]
+	return schema.TargetState{Address: n.Address, Revision: n.Revision, Identities: strings.Join(present, " ")}
 }
 
 // Targets are the named targets of one node.
@@ -88,6 +96,9 @@ func (t Targets) Store(ctx context.Context, name string, n Named, now func() tim
 	}
 	id, err := s.Bind(ctx, n.Identities)
 	if err != nil {
+		return n, err
+	}
+	if n.Present, err = store.Identities(ctx, s, id); err != nil {
 		return n, err
 	}
 	old, _ := t.Read(name) // a damaged file is replaced

@@ -2,12 +2,17 @@ package archiveops
 
 import (
 	"context"
+	"slices"
 	"strings"
 	"time"
 
 	"mars/cluster/internal/command/control"
+	"mars/cluster/internal/model/desired"
 	"mars/cluster/internal/storage/archive"
+	"mars/cluster/internal/storage/archive/store"
+	"mars/internal/format/schema"
 	"mars/internal/format/timeline"
+	"mars/internal/sys/lists"
 )
 
 // Stored is what a target has of one resource of one cluster.
@@ -18,6 +23,10 @@ type Stored struct {
 	Oldest, Newest time.Time // of the moments; zero: none is complete
 	Deleted, Off   bool      // the resource was deleted, or its archive was switched off
 	Err            error     // why the directory or its Settings cannot be read
+
+	ID     int64                 // of the last resource that has written it; 0: it is not known
+	Origin *schema.ContentOrigin // of that resource; nil: it is not known
+	Empty  bool                  // all its moments have only zeroes
 }
 
 // Contents lists a target.
@@ -25,6 +34,11 @@ func Contents(ctx context.Context, s *control.Session, src Source) (list []Store
 	err = src.walk(ctx, s, false, func(a *archive.Archive, _ string, _ archive.Access) error {
 		settings, end, err := a.Settings(ctx)
 		c := Stored{Resource: a.Resource(), Dir: a.Dir, Settings: settings, Deleted: end == archive.Deleted, Off: end == archive.SwitchedOff, Err: err}
+		c.ID = a.ResourceID(ctx)
+		c.Empty = !a.HasData(ctx)
+		if document, err := desired.ParseDocument(settings); err == nil {
+			c.Origin = document.Origin
+		}
 		for i, span := range a.Spans() {
 			c.Newest = timeline.Later(c.Newest, span.To.Time)
 			if i == 0 {
@@ -39,4 +53,43 @@ func Contents(ctx context.Context, s *control.Session, src Source) (list []Store
 		return nil
 	})
 	return list, err
+}
+
+// lookPatience limits each step of WithData, because a target that hangs must not hold up a creation.
+const lookPatience = 15 * time.Second
+
+// WithData returns those of some resources of which a named target of this node has data, from any cluster. A directory
+// that cannot be read counts. It needs no restore key.
+func WithData(ctx context.Context, s *control.Session, target string, resources []string) (found []string, err error) {
+	if !slices.Contains(targetsOf(s).Names(), target) {
+		return nil, errNoTarget(s, target)
+	}
+	named, err := targetsOf(s).Read(target)
+	if err != nil {
+		return nil, err
+	}
+	st, key, err := named.Open(named.Address, s.Env.FS, s.Env.Now)
+	if err != nil {
+		return nil, err
+	}
+	defer st.Close()
+	listing, cancel := context.WithTimeout(ctx, lookPatience)
+	defer cancel()
+	if !store.IsS3(named.Address) {
+		if err := st.Check(listing); err != nil { // a missing mount looks empty
+			return nil, err
+		}
+	}
+	dirs, err := st.Dirs(listing)
+	if err != nil {
+		return nil, err
+	}
+	reading, cancel := context.WithTimeout(ctx, lookPatience)
+	defer cancel()
+	return lists.Filter(resources, func(resource string) bool {
+		return slices.ContainsFunc(archive.DirsOf(dirs, resource), func(dir string) bool {
+			a, err := archive.Open(reading, st, dir, key, time.Time{})
+			return err != nil || a.HasData(reading)
+		})
+	}), nil
 }

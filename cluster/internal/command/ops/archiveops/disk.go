@@ -2,17 +2,16 @@ package archiveops
 
 import (
 	"errors"
-	"fmt"
 	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
-	"strings"
 	"syscall"
 
 	"golang.org/x/sys/unix"
 
 	"mars/cluster/internal/command/control"
+	"mars/cluster/internal/command/ops/restoremark"
 	"mars/cluster/internal/model/refusal"
 	"mars/device"
 	"mars/internal/format/extent"
@@ -31,7 +30,7 @@ func (d *disk) isDevice() bool { return d.info != nil && d.info.Mode().Type() ==
 
 // check refuses a disk that is in use or too small, and with empty one that has data. It changes nothing.
 func (d *disk) check(s *control.Session, empty bool) (err error) {
-	if d.info, err = os.Stat(d.path); errors.Is(err, fs.ErrNotExist) && !isInDev(d.path) {
+	if d.info, err = os.Stat(d.path); errors.Is(err, fs.ErrNotExist) && !restoremark.IsInDev(d.path) {
 		_, err = os.Stat(filepath.Dir(d.path))
 		return err
 	} else if err != nil {
@@ -54,34 +53,6 @@ func (d *disk) check(s *control.Session, empty bool) (err error) {
 		return refusal.WouldLoseData.New("name a new file; --force overwrites it", "%s has data", d.path)
 	}
 	return err
-}
-
-// identityOf tells a disk from a later one at the same path; "" if there is none. A device without a lasting name is
-// another one after each boot.
-func identityOf(path string) string {
-	var st unix.Statx_t
-	if unix.Statx(unix.AT_FDCWD, path, 0, unix.STATX_TYPE|unix.STATX_INO|unix.STATX_BTIME, &st) != nil {
-		return ""
-	} else if st.Mode&unix.S_IFMT != unix.S_IFBLK {
-		return fmt.Sprint(st.Ino, st.Btime.Sec, st.Btime.Nsec)
-	}
-	read := func(names ...string) (text string) {
-		for _, name := range names {
-			content, _ := os.ReadFile(name) // each kind of device has only some of them
-			text += strings.TrimSpace(string(content))
-		}
-		return text
-	}
-	dir := fmt.Sprintf("/sys/dev/block/%d:%d/", st.Rdev_major, st.Rdev_minor)
-	if name := read(dir+"dm/uuid", dir+"wwid", dir+"device/wwid"); name != "" {
-		return name
-	}
-	return dir + read("/proc/sys/kernel/random/boot_id", dir+"diskseq", dir+"../diskseq", dir+"start")
-}
-
-// isInDev reports whether a path is meant as a device. A file there would fill the memory.
-func isInDev(path string) bool {
-	return strings.HasPrefix(path, "/dev/") && !strings.HasPrefix(path, "/dev/shm/")
 }
 
 func hasData(path string) (bool, error) {

@@ -137,8 +137,20 @@ func StoreTarget(ctx context.Context, s *control.Session, name string, n archive
 		return err
 	}
 	warnEarlyUnmount(s, n.Address)
+	warnOtherPlace(s, name, n.State())
 	s.Done("the target %s of %s is %s", name, s.Node, n.Address)
 	return s.Apply(append(change.Mkdirs(schema.HostStatusDir.Of(s.Node)), change.Set(schema.Target.Of(s.Node, name).To(n.State()))))
+}
+
+// warnOtherPlace names the nodes that have another directory or server under the name of a target.
+func warnOtherPlace(s *control.Session, name string, own schema.TargetState) {
+	others := lists.Filter(rules.PeersOf(s.Tree, "", s.Node), func(host string) bool {
+		return wish.TargetsDiffer(own, schema.Target.Of(host, name).Get(s.Tree))
+	})
+	if len(others) > 0 {
+		s.Warn("%s is another directory or server than the target %s of %s, perhaps because a mount is missing; "+
+			"a restore from one of them lacks the archives in the other", own.Address, name, rules.Words(others))
+	}
 }
 
 func removeTarget(s *control.Session, name string, users []string) error {

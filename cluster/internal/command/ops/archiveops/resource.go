@@ -10,6 +10,7 @@ import (
 	"mars/cluster/internal/command/change"
 	"mars/cluster/internal/command/control"
 	"mars/cluster/internal/command/ops/pastops"
+	"mars/cluster/internal/command/ops/restoremark"
 	"mars/cluster/internal/model/refusal"
 	"mars/cluster/internal/model/remote"
 	"mars/cluster/internal/storage/archive"
@@ -26,6 +27,12 @@ func (src Source) Order(s *control.Session, at, chain string) schema.CloneOrder 
 	}}
 }
 
+// Origin returns the origin of a resource that gets a moment of the source.
+func (src Source) Origin(p *archive.Place) *schema.ContentOrigin {
+	dir, last := p.Origin()
+	return &schema.ContentOrigin{Dir: dir, Last: symlinktree.Stamp(last.UnixNano()), Rehearsal: src.Rehearsal}
+}
+
 // maxPath is the length of the longest path in an order.
 const maxPath = 255
 
@@ -35,7 +42,7 @@ func lastingPath(path string) string {
 		return ""
 	}
 	path, _ = filepath.Abs(path) // then Stat fails, too
-	if info, err := os.Stat(path); err != nil || !info.Mode().IsRegular() || isInDev(path) || len(path) > maxPath {
+	if info, err := os.Stat(path); err != nil || !info.Mode().IsRegular() || restoremark.IsInDev(path) || len(path) > maxPath {
 		return "FILE"
 	}
 	return path
@@ -44,8 +51,9 @@ func lastingPath(path string) string {
 // Continuing returns the source with the moment of an order, if it was typed like that of the order. The target can have
 // got newer moments since.
 func (src Source) Continuing(s *control.Session, o schema.CloneOrder) Source {
-	if r := o.Restore; src.address(s) == o.Source &&
-		src == (Source{Target: src.Target, Resource: r.Resource, Branch: r.Branch, At: o.Moment, StoredBefore: r.StoredBefore}) {
+	r := o.Restore
+	ordered := Source{Target: src.Target, Rehearsal: src.Rehearsal, Resource: r.Resource, Branch: r.Branch, At: o.Moment, StoredBefore: r.StoredBefore}
+	if src.address(s) == o.Source && src == ordered {
 		src.At, src.chain = r.At, r.Chain
 	}
 	return src
@@ -68,7 +76,7 @@ func Content(p *archive.Place, resumed bool) pastops.Content {
 func (src Source) Unfinished(s *control.Session) (schema.CloneOrder, error) {
 	order, recorded := schema.CloneOf(s.Tree, s.Res)
 	meant := src
-	m, marked := resume(cachePath(s.Tree.Root()+"/"+string(s.Res)), src.address(s), &meant, schema.UUID.Get(s.Tree))
+	m, marked := resume(restoremark.CachePath(s.Tree.Root()+"/"+string(s.Res)), src.address(s), &meant, schema.UUID.Get(s.Tree))
 	if !marked || m.Owner != schema.Placed.Of(s.Res).Get(s.Tree).Creator {
 		return order, nil
 	}

@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"net/url"
 	"os"
 	"path/filepath"
 	"slices"
@@ -16,6 +15,7 @@ import (
 	"time"
 
 	"mars/cluster/internal/command/control"
+	"mars/cluster/internal/command/ops/restoremark"
 	"mars/cluster/internal/model/refusal"
 	"mars/cluster/internal/storage/archive"
 	"mars/cluster/status"
@@ -29,35 +29,28 @@ import (
 // marker is a file that exists while a restore to disks is unfinished. It lets the same command continue with the same moment,
 // without --force. It says nothing about the content of the disks: the restore compares that.
 type marker struct {
-	Command    string // the words that matter
-	At, Branch string
-	Owner      string // the identities of the disks, or the first replica of a resource that version 0.4 has made
-	path       string
+	restoremark.Content
+	path   string
+	copies []string // the paths for further disks, which only show that these are incomplete
 }
 
 // markerLife is how long a marker counts after an interruption. The disks can get another use after that.
 const markerLife = 7 * 24 * time.Hour
 
-// cachePath returns the path of the marker for something that has no directory of its own.
-func cachePath(name string) string {
-	dir, _ := os.UserCacheDir() // without a home there is none
-	return filepath.Join(cmp.Or(dir, "/var/cache"), "marsadm", url.PathEscape(name)+markerSuffix)
-}
-
-const markerSuffix = ".restoring"
-
 // resume returns the marker of a restore to a destination. If that was interrupted, it sets the moment of src.
 func resume(path, target string, src *Source, destination any) (m marker, resumed bool) {
 	command := fmt.Sprintf("%q %q %q %q %q %q", target, src.Resource, src.At, src.Branch, src.StoredBefore, destination)
-	text, _ := vfs.ReadFile(vfs.OS, path, maxSecretFile) // a marker that cannot be read does not count
 	info, err := os.Stat(path)
 	recent := err == nil && time.Since(info.ModTime()) < markerLife
-	if recent && json.Unmarshal(text, &m) == nil && m.Command == command {
+	if recent {
+		m.Content = restoremark.Read(path)
+	}
+	if m.Command == command {
 		src.At = m.At
 		src.chain = m.Branch
 		resumed = true
 	}
-	return marker{Command: command, Owner: m.Owner, path: path}, resumed
+	return marker{Content: restoremark.Content{Command: command, Owner: m.Owner}, path: path}, resumed
 }
 
 // during runs the restore of a place while the marker exists.
@@ -67,6 +60,11 @@ func (m marker) during(s *control.Session, p *archive.Place, restore func() erro
 	if err := vfs.WriteFile(vfs.OS, m.path, text, true); err != nil {
 		s.Warn("the restore cannot be resumed after an interruption: %v", err)
 		return restore()
+	}
+	for _, path := range m.copies {
+		if err := vfs.WriteFile(vfs.OS, path, text, true); err != nil {
+			s.Warn("after an interruption, nothing shows that a disk is incomplete: %v", err)
+		}
 	}
 	stop := m.keepFresh()
 	err := restore()
@@ -81,6 +79,9 @@ func (m marker) during(s *control.Session, p *archive.Place, restore func() erro
 }
 
 func (m marker) remove() error {
+	for _, path := range m.copies {
+		_ = os.Remove(path) // one that stays causes only a question
+	}
 	removeErr := os.Remove(m.path)
 	syncErr := vfs.OS.SyncDir(filepath.Dir(m.path))
 	return cmp.Or(removeErr, syncErr)
@@ -121,13 +122,16 @@ func Restore(ctx context.Context, s *control.Session, src Source, words []string
 	if err != nil {
 		return err
 	}
-	markerPath := paths[volume.First] + markerSuffix
-	if isInDev(markerPath) {
-		markerPath = cachePath(paths[volume.First])
-	}
 	typed := src
-	m, resumed := resume(markerPath, src.address(s), &src, paths)
-	identities := func() string { return strings.Join(lists.Map(slices.Sorted(maps.Values(paths)), identityOf), ",") }
+	m, resumed := resume(restoremark.PathOf(paths[volume.First]), src.address(s), &src, paths)
+	for name, path := range paths {
+		if name != volume.First {
+			m.copies = append(m.copies, restoremark.PathOf(path))
+		}
+	}
+	identities := func() string {
+		return strings.Join(lists.Map(slices.Sorted(maps.Values(paths)), restoremark.IdentityOf), ",")
+	}
 	resumed = resumed && m.Owner == identities()
 	if s.Force || !resumed { // the user starts over
 		src = typed

@@ -21,6 +21,7 @@ type Source struct {
 	Resource, Branch string
 	At, StoredBefore string
 	Salvage          bool // a moment with lost objects counts, too
+	Rehearsal        bool // a resource that is made of it is only a test
 
 	chain string // in which an interrupted restore has found its moment
 }

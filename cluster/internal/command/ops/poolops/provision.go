@@ -67,7 +67,8 @@ func Provision(ctx context.Context, s *control.Session, q pool.Request) error {
 // withdrawPlacement takes back the order for a resource that no node has created, and waits until its disks are deleted.
 func withdrawPlacement(ctx context.Context, s *control.Session) error {
 	settings := rules.DeleteAll(s.Tree, schema.WantedCopies.Of(s.Res).Path, schema.Activation.Of(s.Res).Path, schema.Incomplete.Of(s.Res).Path,
-		schema.Unconfigured.Of(s.Res).Path, schema.Unformatted.Of(s.Res).Path, schema.ServiceHeld.Of(s.Res).Path)
+		schema.Unconfigured.Of(s.Res).Path, schema.Unformatted.Of(s.Res).Path, schema.ServiceHeld.Of(s.Res).Path,
+		schema.Origin.Of(s.Res).Path)
 	if err := s.Undoing().Apply(poolrules.PlanUnplace(s.Tree, s.Res, settings)); err != nil {
 		return err
 	}
@@ -130,6 +131,11 @@ func orderPlacement(s *control.Session, q pool.Request, failed []*diskError) err
 		batch = []change.Op{change.Set(schema.Unconfigured.Of(s.Res).To(q.Unconfigured))}
 	}
 	batch = append(batch, planNewService(s, q, p)...)
+	if q.Origin != nil {
+		origin := *q.Origin
+		origin.Creator = p.Creator
+		batch = append(batch, change.Set(schema.Origin.Of(s.Res).To(origin)))
+	}
 	q.Clone.Creator = p.Creator
 	if q.Clone.Source != "" {
 		batch = append(batch, change.Set(schema.Incomplete.Of(s.Res).To(q.Clone)))

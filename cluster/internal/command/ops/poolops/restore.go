@@ -39,6 +39,7 @@ func RestoreAs(ctx context.Context, s *control.Session, src archiveops.Source, q
 	}
 	return src.Continuing(s, begun).WithPlace(ctx, s, func(p *archive.Place) error {
 		q.Clone = src.Order(s, p.At.String(), p.Chain.Name)
+		q.Origin = src.Origin(p)
 		if begun.IsRestore() && !q.Clone.Continues(begun) {
 			return refusal.Exists.New(fmt.Sprintf("marsadm why %s shows the command that continues it; or choose another name", s.Res),
 				"%s is an incomplete restore of another moment", s.Res)

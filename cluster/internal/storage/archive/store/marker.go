@@ -68,18 +68,34 @@ func (d *directory) Bind(ctx context.Context, known []string) (string, error) {
 	return id, err
 }
 
-// identify returns an identity of the directory: a known one, unless none is known.
-func (d *directory) identify(ctx context.Context, known []string) (string, error) {
+// Identities returns all identities of a store that is bound to one of them.
+func Identities(ctx context.Context, s Store, bound string) ([]string, error) {
+	if d, isDirectory := s.(*directory); isDirectory {
+		return d.identities(ctx)
+	}
+	return []string{bound}, nil
+}
+
+func (d *directory) identities(ctx context.Context) ([]string, error) {
 	names, err := call(ctx, d, 0, func() ([]string, error) { return d.names("", markerName) })
 	if err != nil {
-		return "", err
+		return nil, err
 	}
 	if !slices.Contains(names, markerName) {
-		return "", fmt.Errorf("%s %w: the file %s is missing, perhaps with a whole mount", d.root, ErrNoArchive, markerName)
+		return nil, fmt.Errorf("%s %w: the file %s is missing, perhaps with a whole mount", d.root, ErrNoArchive, markerName)
 	}
 	names = slices.DeleteFunc(names, func(name string) bool { return !strings.HasPrefix(name, identityPrefix) })
 	if len(names) == 0 {
 		names = []string{markerName}
+	}
+	return names, nil
+}
+
+// identify returns an identity of the directory: a known one, unless none is known.
+func (d *directory) identify(ctx context.Context, known []string) (string, error) {
+	names, err := d.identities(ctx)
+	if err != nil {
+		return "", err
 	}
 	for _, id := range names {
 		if len(known) == 0 || slices.Contains(known, id) {
