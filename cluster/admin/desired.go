@@ -63,6 +63,7 @@ func (c *Client) ApplyDefaults(ctx context.Context, res string, except []string,
 // RestoreAllOptions are the options of RestoreAll. The timeout counts for each wait, but not for the copy.
 type RestoreAllOptions struct {
 	Options
+	Rehearsal       bool   // the resources are only a test, so a later RestoreAll passes over their archives
 	KeyFile         string // the restore key of an encrypted target
 	CredentialsFile string // for a bucket; default: those of the named target, or the environment
 	Resource        string // only this resource or directory of the target, even if it was deleted
@@ -72,11 +73,11 @@ type RestoreAllOptions struct {
 }
 
 // RestoreAll makes each resource of a target that the cluster lacks, with its settings and a replica on this node.
-// It leaves out those that were deleted. A cluster that has never had defaults or voters also gets these. Failures and the
-// observer are as for Apply.
+// It also fills those that were never written, and leaves out those that were deleted. A cluster that has never had
+// defaults or voters also gets these. Failures and the observer are as for Apply.
 func (c *Client) RestoreAll(ctx context.Context, target string, o RestoreAllOptions) (ApplyResult, error) {
 	src := archiveops.Source{Target: archiveops.Target{Name: target, KeyFile: o.KeyFile, CredentialsFile: o.CredentialsFile},
-		Resource: o.Resource, At: o.At, StoredBefore: o.StoredBefore}
+		Resource: o.Resource, At: o.At, StoredBefore: o.StoredBefore, Rehearsal: o.Rehearsal}
 	return c.converge(ctx, "restore", o.Options, func(s *control.Session) ([]desiredops.Outcome, error) {
 		return desiredops.RestoreAll(ctx, s, src, o.StartServices)
 	})

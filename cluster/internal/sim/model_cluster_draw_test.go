@@ -51,6 +51,8 @@ func (d drawer) clusterSteps() string {
 		return "reapply " + d.runningNode() + " " + d.runningNode()
 	case x == 14:
 		return fmt.Sprintf("heal\nrestore-all %s %d", d.runningNode(), d.rng.IntN(2)*d.rng.IntN(restoreChanges))
+	case x == 15:
+		return d.drawNamesakes()
 	}
 	return joinSteps(d.vary(d.wish()), d.pick("", "sleep 5s", "sleep 5s\n"+d.secondary()+": set-protection r on"), d.pick("", d.vary(d.wish())))
 }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"mars/cluster/internal/cli/adm"
+	"mars/internal/sys/vfs"
 	"mars/internal/testkit/testutil"
 )
 
@@ -52,6 +53,16 @@ func TestClusterMutants(t *testing.T) {
 			}
 		}
 	}
+	leaveDisk := func(n *node) { _ = vfs.WriteFile(n.files(), poolDir+"/mars."+n.name+"/mars.k1.aaaaaaaa", nil, false) }
+	// skipsRestore takes each existing resource for the stored one.
+	skipsRestore := func(m *model) {
+		m.misrun = func(line []string, run func(...string) int) int {
+			if line[0] == "restore" {
+				return adm.ExitDone
+			}
+			return run(line...)
+		}
+	}
 	const (
 		web     = "must b: create-resource web --size 72K --on b,c;sleep 2s;"
 		split   = "isolate a;write r 0 1;must c: failover --from a;mend;"
@@ -62,22 +73,26 @@ func TestClusterMutants(t *testing.T) {
 		steps  string
 		mutate func(*model)
 	}{
-		"spared, by drain":         {web + "c: drain a", also("drain", "primary web")},
-		"spared, by failover":      {web + "stop a;c: failover --from a", also("failover", "primary web")},
-		"spared, by failback":      {web + "c: failback c", also("failback", "primary web")},
-		"spared, by apply":         {web + "b: apply - < {resources: {r: {retention: 1h}}}", also("apply", "set-retention-wish web 1h")},
-		"done, a role stays":       {"use a;c: drain a", also("drain", "view r")},
-		"done, a branch stays":     {split + "c: failback a", also("failback", "view r")},
-		"drain, a user ends":       {"use a;c: drain a --live;switch-off", also("drain", "view r")},
-		"drain, a FLUSH waits":     {"a: set-sync-mode r sync 1;c: drain b;switch-off", also("drain", "view r")},
-		"failback, without force":  {split + "c: failback a", also("failback", "failback a --force")},
-		"failback, nothing saved":  {split + "must c: failback a --force", afterwards("failback", removeSaved)},
-		"export":                   {"reapply b a", also("apply", "set-retention-wish r 1h")},
-		"restore-all, the content": {"heal;restore-all c 0", func(m *model) { m.misrestore = func(s *state) { s.data[100]++ } }},
-		"restore-all, a setting":   {"heal;restore-all c 9", also("restore", "set-retention-wish k1 3h")},
-		"wish":                     {archive + "heal", afterwards("set-target", hideTarget)},
-		"shortened, a past":        {past + "a: set-retention-wish r 20s --force", also("20s", "b: set-retention r 20s --force")},
-		"shortened, an archive":    {archive + "a: set-archive-wish r off --force", also("off", "b: set-archive r off")},
+		"spared, by drain":          {web + "c: drain a", also("drain", "primary web")},
+		"spared, by failover":       {web + "stop a;c: failover --from a", also("failover", "primary web")},
+		"spared, by failback":       {web + "c: failback c", also("failback", "primary web")},
+		"spared, by apply":          {web + "b: apply - < {resources: {r: {retention: 1h}}}", also("apply", "set-retention-wish web 1h")},
+		"done, a role stays":        {"use a;c: drain a", also("drain", "view r")},
+		"done, a branch stays":      {split + "c: failback a", also("failback", "view r")},
+		"drain, a user ends":        {"use a;c: drain a --live;switch-off", also("drain", "view r")},
+		"drain, a FLUSH waits":      {"a: set-sync-mode r sync 1;c: drain b;switch-off", also("drain", "view r")},
+		"failback, without force":   {split + "c: failback a", also("failback", "failback a --force")},
+		"failback, nothing saved":   {split + "must c: failback a --force", afterwards("failback", removeSaved)},
+		"identity, by the name":     {"heal;namesakes a:lose b:apply c:restore", skipsRestore},
+		"identity, a late deletion": {"heal;namesakes c:stale-delete", also("delete-resource", "set-link --force (none) resource-k1/primary")},
+		"identity, a twin":          {"heal;namesakes c:stale-apply", also("1,", "set-link --force c resource-k1/primary")},
+		"turns":                     {"heal;namesakes a:apply-everywhere", afterwards("apply", leaveDisk)},
+		"export":                    {"reapply b a", also("apply", "set-retention-wish r 1h")},
+		"restore-all, the content":  {"heal;restore-all c 0", func(m *model) { m.misrestore = func(s *state) { s.data[100]++ } }},
+		"restore-all, a setting":    {"heal;restore-all c 9", also("restore", "set-retention-wish k1 3h")},
+		"wish":                      {archive + "heal", afterwards("set-target", hideTarget)},
+		"shortened, a past":         {past + "a: set-retention-wish r 20s --force", also("20s", "b: set-retention r 20s --force")},
+		"shortened, an archive":     {archive + "a: set-archive-wish r off --force", also("off", "b: set-archive r off")},
 	} {
 		rule, _, _ := strings.Cut(name, ",")
 		t.Run(name, func(t *testing.T) {

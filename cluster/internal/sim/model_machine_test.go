@@ -57,9 +57,12 @@ func (d *modelDevice) UseSpace(route device.Space) {
 	// An opener can get an engine later, of which marsd tells no export. The registry has the replica with that engine.
 	field := reflect.ValueOf(d.clients).FieldByName("r")
 	d.replica = reflect.NewAt(field.Type().Elem(), field.UnsafePointer()).Interface().(*local.Replica)
-	if m := d.n.w.model; d.name == string(res) && !d.inc.isDead() {
-		m.mu.Lock()
-		defer m.mu.Unlock()
+	m := d.n.w.model
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if d.name != string(res) {
+		m.otherDevices = append(m.otherDevices, d)
+	} else if !d.inc.isDead() {
 		m.devices[d.n] = d
 	}
 }

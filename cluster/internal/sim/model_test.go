@@ -48,11 +48,12 @@ type model struct {
 	succeeded  map[string]int
 	demanded   map[string]int // successes that the model has insisted on
 
-	mu        sync.Mutex
-	looking   atomic.Bool // the model reads a device, so its disks have no fault
-	devices   map[*node]*modelDevice
-	stores    map[*node]*snapshot.Store
-	published map[*node][]schema.RoleRecord // since the last look
+	mu           sync.Mutex
+	looking      atomic.Bool // the model reads a device, so its disks have no fault
+	devices      map[*node]*modelDevice
+	otherDevices []*modelDevice // of further volumes and resources, also the closed ones
+	stores       map[*node]*snapshot.Store
+	published    map[*node][]schema.RoleRecord // since the last look
 }
 
 // resourceState is the part of the model that ends with the deletion of the resource.

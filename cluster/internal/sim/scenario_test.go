@@ -165,6 +165,7 @@ var shortScenarios = []string{
 	"disk-of-primary-outvoted",
 	"leave-with-only-mark",
 	"move-takes-past-along",
+	"namesake-is-filled",
 	"rejoin-by-log",
 	"renewal-under-client",
 	"replace-silent-member",

@@ -83,9 +83,9 @@ func archiveVerbs() []verb {
 			"--salvage lists the ranges that are lost, with exit code 6. " +
 			"After an interruption the same command continues. --as makes a resource in the pools, with this node as its primary. " +
 			"RES has no device until all its replicas have the data; delete-resource cancels the restore. " +
-			"--all does that for each resource that the cluster lacks, with its settings.",
+			"--all does that for each resource that the cluster lacks or has never written, with its settings.",
 		example:  "marsadm restore /backup --at 10:42 r0.img",
-		options:  uses(sourceOptions, optAs, optAll, optStartServices, placeOptions),
+		options:  uses(sourceOptions, optAs, optAll, optRehearsal, optStartServices, placeOptions),
 		complete: files,
 		min:      1, max: -1, noTree: true, writesFiles: true, run: restore,
 	}, {
@@ -162,6 +162,8 @@ func restore(ctx context.Context, s *session, args []string) error {
 		return refusal.Usage("restore takes either disks, or --as RES, or --all")
 	case res == "" && placeOptions.firstGiven(s) != nil:
 		return refusal.Usage("restore: --copies, --pool, --on and --spread need --as")
+	case res == "" && optRehearsal.of(s):
+		return refusal.Usage("restore: --rehearsal needs --as or --all")
 	case res != "" && src.Salvage:
 		return refusal.Usage("restore: --salvage needs disks, so that you can check them before they become a resource")
 	case s.NoWait || s.opt.host != "":
@@ -184,6 +186,7 @@ func (j *job) restoreAs(ctx context.Context, src archiveops.Source) error {
 			return refusal.Usage("restore: --on has to begin with this node, which writes the data")
 		}
 	}
+	src.Rehearsal = optRehearsal.of(j)
 	j.liftTimeout()
 	return poolops.RestoreAs(ctx, j.Session, src, q)
 }

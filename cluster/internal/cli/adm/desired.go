@@ -12,6 +12,8 @@ import (
 
 var optAll = switchOption(option{name: "all", strict: true, help: "make all resources of the target, with their settings"})
 
+var optRehearsal = switchOption(option{name: "rehearsal", strict: true, help: "it is a test: a later --all passes over its archives"})
+
 func desiredVerbs() []verb {
 	return []verb{{
 		name: "apply", args: "FILE|-", suggestFor: "import diff",
@@ -81,6 +83,7 @@ func restoreAll(ctx context.Context, s *session, args []string) error {
 	s.liftTimeout()
 	o := admin.RestoreAllOptions{Options: s.options(), KeyFile: optKey.of(s), CredentialsFile: optCredentials.of(s),
 		Resource: optResource.of(s), At: optAt.of(s), StoredBefore: optStoredBefore.of(s), StartServices: optStartServices.of(s)}
+	o.Rehearsal = optRehearsal.of(s)
 	v := verb{max: 1, mounted: true, unlimited: true, run: func(ctx context.Context, s *session, _ []string) error {
 		return s.recordDifferences(s.client().RestoreAll(ctx, args[0], o))
 	}}

@@ -14,7 +14,8 @@ import (
 	"mars/symlinktree"
 )
 
-// Request is a link by which a command asks the marsd of its own node for something. Peers do not get it.
+// Request is a link by which a command asks the marsd of its own node for something. With a path that peers get, it
+// asks the commands on other nodes.
 type Request struct {
 	s    *Session
 	path string
@@ -97,7 +98,11 @@ func (r *Request) AwaitWorker(ctx context.Context, what string, answered func(*s
 // Withdraw removes the request.
 func (r *Request) Withdraw() {
 	r.stop()
-	if err := r.s.Tree.Unlink(r.path); err != nil {
+	remove := r.s.Tree.Unlink
+	if symlinktree.Replicated(r.path) {
+		remove = r.s.Tree.Delete
+	}
+	if err := remove(r.path); err != nil {
 		r.s.Warn("marsd drops the request in %v at the latest: %v", symlinktree.HoldLease, err)
 	}
 }

@@ -39,8 +39,8 @@ var (
 		func(n int64) string { return strconv.FormatInt(cmp.Or(n, symlinktree.DefaultBlockSize), 10) }))
 	Copies = keyOf(setting.Copies.Row,
 		optional("", "manual", func(s *Spec) *int { return &s.Copies.Copies }, positive, strconv.Itoa))
-	Pool         = key("pool", Copies.Link, word("", func(s *Spec) *string { return &s.Copies.Pool }))
-	Spread       = key("spread", Copies.Link, word("", func(s *Spec) *string { return &s.Copies.Spread }))
+	Pool         = key("pool", Copies.Link, reference("", func(s *Spec) *string { return &s.Copies.Pool }))
+	Spread       = key("spread", Copies.Link, reference("", func(s *Spec) *string { return &s.Copies.Spread }))
 	ReplaceAfter = key("replace-after", Copies.Link, seconds("", func(s *Spec) *int64 { return &s.Copies.ReplaceAfter }))
 	SyncMode     = keyOf(setting.SyncMode.Row, field("", func(s *Spec) *symlinktree.SyncMode { return &s.SyncMode },
 		byRow(setting.SyncMode), func(m symlinktree.SyncMode) string { return strings.ReplaceAll(m.String(), ",", " ") }))
@@ -65,7 +65,7 @@ var (
 		optional("daily", Off, func(s *Spec) *int { return &s.Retention.Daily }, input.Count, strconv.Itoa),
 		optional("max-size", Off, func(s *Spec) *int64 { return &s.Retention.MaxSize }, ParseSize, input.FormatSize))
 	Archive = key(setting.Archive.Row.Key, schema.WantedArchive.Row,
-		word("target", func(s *Spec) *string { return &s.Archive.Target }),
+		reference("target", func(s *Spec) *string { return &s.Archive.Target }),
 		seconds("keep", func(s *Spec) *int64 { return &s.Archive.Keep }),
 		optional("daily", Off, func(s *Spec) *int { return &s.Archive.Daily }, input.Count, strconv.Itoa),
 		seconds("lock", func(s *Spec) *int64 { return &s.Archive.Lock }),
@@ -120,11 +120,11 @@ func field[T any](name string, at func(*Spec) *T, parse func(string) (T, error),
 	}, func(s *Spec) string { return format(*at(s)) }}
 }
 
-// optional is field with a word for the zero value. Programs for YAML 1.1 rewrite off as false.
+// optional is field with a word for the zero value. The words that end a setting mean the same.
 func optional[T comparable](name, none string, at func(*Spec) *T, parse func(string) (T, error), format func(T) string) Field {
 	var zero T
 	return field(name, at, func(text string) (T, error) {
-		if word := input.Key(text); word == none || (word == "false" && none == Off) {
+		if input.Key(text) == none || setting.IsOff(text) {
 			return zero, nil
 		}
 		return parse(text)
@@ -136,12 +136,19 @@ func optional[T comparable](name, none string, at func(*Spec) *T, parse func(str
 	})
 }
 
-func word(name string, at func(*Spec) *string) Field {
-	return optional(name, Off, at, func(text string) (string, error) { return text, nil }, func(text string) string { return text })
-}
-
 func checkedWord(at func(*Spec) *string, parse func(string) (string, error)) Field {
 	return optional("", Off, at, parse, strings.Clone)
+}
+
+// reference is a field with the name of a pool, a label or a target. These can be called no or none, which only the cluster
+// can tell. Programs for YAML 1.1 rewrite off as false.
+func reference(name string, at func(*Spec) *string) Field {
+	return field(name, at, func(text string) (string, error) {
+		if word := input.Key(text); word == Off || word == "false" {
+			return "", nil
+		}
+		return text, nil
+	}, func(text string) string { return cmp.Or(text, Off) })
 }
 
 // span needs a unit, also where the command counts seconds: in a file 7 could mean days.

@@ -15,7 +15,7 @@ import (
 type Limit struct{ Warn, Crit float64 }
 
 func parseLimits(words []string) (t Text, err error) {
-	if text := strings.Join(words, ","); input.Key(text) != "default" {
+	if text := strings.Join(words, ","); input.Key(text) != "default" && !IsOff(text) {
 		t.Stored, err = storedLimits(text)
 	}
 	return t, err

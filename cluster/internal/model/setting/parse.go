@@ -43,15 +43,23 @@ func usage(format string, err error) error {
 	return refusal.Usage(format, err)
 }
 
+// IsOff reports whether a word ends a setting. Programs for YAML 1.1 rewrite off and no as false.
+func IsOff(word string) bool {
+	return slices.Contains([]string{"off", "no", "none", "false"}, input.Key(word))
+}
+
+// offAs returns what a setting has in the place of a word that ends it, and any other word as it is.
+func offAs(unset, word string) string { return either(IsOff(word), unset, word) }
+
 func parseSwitch(command string) func([]string) (bool, error) {
 	return func(words []string) (bool, error) {
-		on, err := input.Switch(words[0])
+		on, err := input.Switch(offAs("off", words[0]))
 		return on, usage(command+": %v", err)
 	}
 }
 
 func parseFailoverSwitch(words []string) (schema.FailoverSwitch, error) {
-	switch on, err := input.Switch(words[0]); {
+	switch on, err := input.Switch(offAs("off", words[0])); {
 	case strings.EqualFold(words[0], string(schema.FailoverPause)):
 		return schema.FailoverPause, nil
 	case err != nil:
@@ -63,7 +71,7 @@ func parseFailoverSwitch(words []string) (schema.FailoverSwitch, error) {
 }
 
 func parsePercent(words []string) (Text, error) {
-	n, err := input.Count(strings.TrimSuffix(words[0], "%"))
+	n, err := input.Count(strings.TrimSuffix(offAs("0", words[0]), "%"))
 	if err != nil || n > 100 {
 		return Text{}, refusal.Usage("%q is not a percentage from 0 to 100", words[0])
 	}
@@ -71,7 +79,7 @@ func parsePercent(words []string) (Text, error) {
 }
 
 func parseCount(words []string) (Text, error) {
-	n, err := input.Count(words[0])
+	n, err := input.Count(offAs("0", words[0]))
 	if err != nil {
 		return Text{}, refusal.Usage("%q is not a number, 0 or more", words[0])
 	}
@@ -105,7 +113,7 @@ func parseBlockSize(words []string) (int64, error) {
 func parseTraffic(classes ...string) func([]string) (Text, error) {
 	return func(words []string) (Text, error) {
 		class := input.Key(words[0])
-		rate, err := trafficLimit(class, words[1], classes...)
+		rate, err := trafficLimit(class, offAs("0", words[1]), classes...)
 		return Text{Stored: strconv.FormatInt(rate, 10), Key: class, Peer: strings.Join(words[2:], "")}, err
 	}
 }
@@ -131,22 +139,22 @@ func trafficLimit(class, rate string, classes ...string) (int64, error) {
 }
 
 func parseSyncMode(words []string) (symlinktree.SyncMode, error) {
-	m, err := input.SyncMode(strings.Join(words, ","))
+	m, err := input.SyncMode(offAs("async", strings.Join(words, ",")))
 	return m, usage("%v", err)
 }
 
 func parseDelay(words []string) (seconds int64, err error) {
-	seconds, err = input.WholeSpan(words[0], time.Second, MaxSpan)
+	seconds, err = input.WholeSpan(offAs("0", words[0]), time.Second, MaxSpan)
 	return seconds, usage("%v", err)
 }
 
 func parseInterval(words []string) (time.Duration, error) {
-	seconds, err := input.WholeSpan(words[0], time.Second, MaxSpan)
+	seconds, err := input.WholeSpan(offAs("0", words[0]), time.Second, MaxSpan)
 	return time.Duration(seconds) * time.Second, usage("%v; 0 ends the schedule", err)
 }
 
 func parseRetention(words []string) (p schema.RetentionPolicy, err error) {
-	if !strings.EqualFold(words[0], "off") {
+	if !IsOff(words[0]) {
 		p.Keep, err = input.Span(words[0])
 	}
 	return p, usage("%v; 0 switches retention off", err)
@@ -154,7 +162,7 @@ func parseRetention(words []string) (p schema.RetentionPolicy, err error) {
 
 func parseArchive(words []string) (w ArchiveWish, err error) {
 	last := words[len(words)-1]
-	w = ArchiveWish{Target: strings.Join(words[:len(words)-1], ""), Off: strings.EqualFold(last, "off") || last == "0"}
+	w = ArchiveWish{Target: strings.Join(words[:len(words)-1], ""), Off: IsOff(last) || last == "0"}
 	switch {
 	case w.Off && words[0] == "":
 		return w, refusal.Usage("the target is empty")

@@ -1,11 +1,9 @@
 package setting
 
 import (
-	"slices"
 	"strings"
 
 	"mars/cluster/internal/model/refusal"
-	"mars/internal/format/input"
 	"mars/internal/format/schema"
 	"mars/internal/format/servicespec"
 )
@@ -17,7 +15,7 @@ const maxServiceText = 480
 func parseServiceKey(usualForm func(string) (string, error)) func([]string) (string, error) {
 	return func(words []string) (string, error) {
 		text := strings.Join(words, " ")
-		if slices.Contains([]string{"off", "no", "none", "false"}, input.Key(text)) {
+		if IsOff(text) {
 			return "", nil
 		}
 		usual, err := usualForm(text)

@@ -12,7 +12,7 @@ import (
 
 // parseVoters returns the sorted names.
 func parseVoters(words []string) ([]string, error) {
-	if slices.Equal(words, []string{"none"}) {
+	if len(words) == 1 && IsOff(words[0]) {
 		return nil, nil
 	}
 	nodes := slices.Sorted(slices.Values(barList(strings.Join(words, ","))))

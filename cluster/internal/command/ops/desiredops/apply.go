@@ -30,7 +30,8 @@ type Outcome struct {
 // parallelResources is how many resources Apply changes at a time.
 const parallelResources = 16
 
-// Apply checks a file, and makes the cluster equal to it. The timeout counts for each resource.
+// Apply checks a file, and makes the cluster equal to it. The timeout counts for each resource, and for the wait while
+// another apply runs.
 func Apply(ctx context.Context, s *control.Session, text []byte) (outcomes []Outcome, err error) {
 	file, err := desiredfile.Parse(text)
 	if err != nil {
@@ -42,9 +43,26 @@ func Apply(ctx context.Context, s *control.Session, text []byte) (outcomes []Out
 	}
 	w.shorten = s.Force
 	plan, err := desiredrules.NewPlan(s.Status(), file, w.silent, s.Force)
-	if err != nil {
+	contended := len(w.rivals()) > 0 // then the plan rests on half of the work of another command
+	switch {
+	case err != nil && !contended:
 		return nil, err
+	case !plan.Changes() && !contended:
+		return w.applyPlan(ctx, s, plan)
 	}
+	err = w.inTurn(ctx, func() error {
+		plan, err := desiredrules.NewPlan(s.Status(), file, w.silent, s.Force)
+		if err == nil {
+			outcomes, err = w.applyPlan(ctx, s, plan)
+		}
+		return err
+	})
+	return outcomes, err
+}
+
+// applyPlan carries out a plan. s is the session of the command.
+func (w worker) applyPlan(ctx context.Context, s *control.Session, plan desiredrules.Plan) (outcomes []Outcome, err error) {
+	w.guardCreations(ctx, plan.Resources)
 	if len(plan.Cluster) > 0 {
 		err := w.setCluster(ctx, plan)
 		outcomes = []Outcome{{"", plan.Cluster, err}}
@@ -108,6 +126,12 @@ func (w worker) setCluster(ctx context.Context, plan desiredrules.Plan) error {
 
 // reach creates or changes one resource, and reports that.
 func (w worker) reach(ctx context.Context, g desiredrules.Goal) error {
+	if g.Err != nil {
+		return g.Err
+	}
+	for _, note := range g.Notes {
+		w.command.Inform("%s", note)
+	}
 	unconfigured := desiredrules.IsUnconfigured(w.Tree, w.Res)
 	if err := w.carryOut(ctx, g); err != nil {
 		return err

@@ -8,26 +8,45 @@ import (
 	"time"
 
 	"mars/cluster/internal/command/ops/archiveops"
+	"mars/cluster/internal/command/rules/desiredrules"
 	"mars/cluster/internal/model/desired"
+	"mars/internal/format/schema"
 )
 
-func TestLatestDirectory(t *testing.T) {
-	between := func(from, to int64) archiveops.Stored {
-		return archiveops.Stored{Dir: "other", Oldest: time.Unix(from, 0), Newest: time.Unix(to, 0)}
+func TestHeir(t *testing.T) {
+	dir := func(name string, from, to int64, origin *schema.ContentOrigin) archiveops.Stored {
+		return archiveops.Stored{Dir: name, Oldest: time.Unix(from, 0), Newest: time.Unix(to, 0), Origin: origin}
 	}
-	first := between(10, 20)
-	first.Dir = "first"
+	restored := &schema.ContentOrigin{Dir: "first", Last: 20e9}
+	rehearsed := &schema.ContentOrigin{Dir: "first", Last: 20e9, Rehearsal: true}
+	empty := dir("other", 21, 30, new(schema.ContentOrigin))
+	empty.Empty = true
+	const byPerson = ""
 	for name, tt := range map[string]struct {
-		other archiveops.Stored
-		want  string // empty: a person has to choose
+		others family
+		want   string
 	}{
-		"a restored cluster":  {between(21, 30), "other"},
-		"... without moments": {archiveops.Stored{Dir: "other"}, "first"},
-		"... not readable":    {archiveops.Stored{Dir: "other", Err: io.EOF}, ""},
-		"a rehearsal":         {between(15, 30), ""},
+		"a restored cluster":       {family{dir("other", 21, 30, restored)}, "other"},
+		"... with a wrong clock":   {family{dir("other", 1, 2, restored)}, "other"},
+		"... without moments":      {family{{Dir: "other", Origin: restored}}, "first"},
+		"... not readable":         {family{{Dir: "other", Err: io.EOF}}, byPerson},
+		"... twice in a row":       {family{dir("other", 21, 30, restored), dir("third", 3, 4, &schema.ContentOrigin{Dir: "other", Last: 30e9})}, "third"},
+		"... twice from the first": {family{dir("other", 21, 30, restored), dir("third", 31, 40, restored)}, byPerson},
+		"the first has lived on":   {family{dir("other", 21, 30, &schema.ContentOrigin{Dir: "first", Last: 19e9})}, byPerson},
+		"a rehearsal":              {family{dir("other", 21, 30, rehearsed)}, "first"},
+		"... and a real restore":   {family{dir("other", 21, 50, rehearsed), dir("third", 31, 40, restored)}, "third"},
+		"created again":            {family{empty}, "first"},
+		"... and written":          {family{dir("other", 21, 30, empty.Origin)}, byPerson},
+		"no recorded origin":       {family{dir("other", 21, 30, nil)}, "other?"},
+		"... at the same time":     {family{dir("other", 15, 30, nil)}, byPerson},
 	} {
-		if got := latest([]archiveops.Stored{first, tt.other}); (got.Err != nil) != (tt.want == "") || (got.Err == nil && got.Dir != tt.want) {
-			t.Errorf("%s: %s, %v", name, got.Dir, got.Err)
+		chosen := append(tt.others, dir("first", 10, 20, nil)).heir()
+		got := chosen.Dir + strings.Repeat("?", len(chosen.unproven))
+		if chosen.Err != nil {
+			got = byPerson
+		}
+		if got != tt.want {
+			t.Errorf("%s: %q, want %q: %v", name, got, tt.want, chosen.Err)
 		}
 	}
 }
@@ -45,6 +64,9 @@ func TestRestoreNamesEndedArchive(t *testing.T) {
 	for settings, want := range map[string]bool{`{"archive":"off"}`: true, `{"archive":"t","archive.keep":"7d"}`: false} {
 		said := new(transcript)
 		s, _ := halfCreated(t, said)
+		if err := s.Tree.Set(schema.Unconfigured.Of(s.Res).To(desiredrules.Restoring)); err != nil {
+			t.Fatal(err)
+		}
 		s.DryRun = true
 		stored := archiveops.Stored{Resource: "r", Settings: []byte(`{"version":1,"settings":` + settings + "}")}
 		err := newWorker(s).restore(t.Context(), archiveops.Source{}, stored, nil)

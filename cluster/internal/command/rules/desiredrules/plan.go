@@ -35,6 +35,9 @@ type Goal struct {
 	Request     *pool.Request // nil: it is created already
 	Differences []Difference
 	Archived    string // the target that can have data of this new resource
+
+	Err   error    // why the resource cannot be changed now
+	Notes []string // about values that were read otherwise than typed
 }
 
 // Difference is a key that changes. From is empty if the key is new, and To if a default ends.
@@ -63,12 +66,15 @@ type planner struct {
 	silent   []string
 	force    bool
 	mistakes []error
+
+	obstacles []error // of the resource that is being planned
 }
 
-// NewPlan returns the plan for a file, or an error for each key that the cluster cannot reach. With force a retention or an
-// archive can become shorter.
+// NewPlan returns the plan for a file, or an error for each key that the cluster cannot reach. A resource that only
+// has to wait gets Goal.Err instead. With force a retention or an archive can become shorter.
 func NewPlan(c *status.Context, file desired.State, silent []string, force bool) (plan Plan, err error) {
 	p := &planner{Context: *c, base: c.Tree, pools: map[string]change.Op{}, primaries: map[string]int{}, file: file, silent: silent, force: force}
+	p.resolveOff(file.Defaults)
 	p.planVoters(&plan)
 	p.planDefaults(&plan)
 	if len(p.mistakes) > 0 { // each resource would repeat them
@@ -85,12 +91,16 @@ func NewPlan(c *status.Context, file desired.State, silent []string, force bool)
 	plan.Resources = make([]Goal, len(file.Resources))
 	var order []*Goal
 	for i, r := range file.Resources {
+		r.Sizes = maps.Clone(r.Sizes) // they get rounded
 		plan.Resources[i].Resource = r
 		order = append(order, &plan.Resources[i])
 	}
 	slices.SortStableFunc(order, func(a, b *Goal) int { return cmp.Compare(b.total(), a.total()) }) // small ones fill the gaps
 	for _, g := range order {
+		p.obstacles = nil
+		p.resolveOff(g.Settings)
 		p.planResource(g)
+		g.Err = refusal.Join(p.obstacles)
 		p.checkKeepsVoters(plan, g.Name, desired.SpecOf(p.Tree, g.Name).With(g.Settings))
 		for name := range desired.SizesOf(p.Tree, g.Name) {
 			if name != volume.First && g.Sizes[name] == 0 {
@@ -115,18 +125,22 @@ func (g *Goal) total() (sum int64) {
 	return sum
 }
 
-// check records an error with the line of a key, or else with that of its resource. It reports whether there is none.
+// check records an error as a mistake. It reports whether there is none.
 func (p *planner) check(r symlinktree.Resource, key string, err error) bool {
-	if err == nil {
-		return true
+	if err != nil {
+		p.mistakes = append(p.mistakes, p.located(r, key, err))
 	}
+	return err == nil
+}
+
+// located adds the line of a key to an error, or else that of its resource.
+func (p *planner) located(r symlinktree.Resource, key string, err error) error {
 	line, lines := p.file.Lines[key], p.file.Lines
 	if r != "" {
 		line = cmp.Or(lines["resources."+string(r)+"."+key], lines["resources."+string(r)])
 	}
-	p.mistakes = append(p.mistakes, &refusal.Error{Code: refusal.CodeOf(err), Resource: string(r), Hint: refusal.Hint(err),
-		Reason: fmt.Sprintf("line %d: %s: %v", line, key, err)})
-	return false
+	return &refusal.Error{Code: refusal.CodeOf(err), Resource: string(r), Hint: refusal.Hint(err),
+		Reason: fmt.Sprintf("line %d: %s: %v", line, key, err)}
 }
 
 // SetDefaults adds a change of the defaults.
@@ -187,6 +201,7 @@ func Wanted(now desired.Spec, s desired.Settings) desired.Spec {
 func (p *planner) planResource(g *Goal) {
 	r := g.Name
 	before := len(p.mistakes)
+	failed := func() bool { return len(p.mistakes) > before || len(p.obstacles) > 0 }
 	sizes := desired.SizesOf(p.Tree, r)
 	now := desired.SpecOf(p.Tree, r)
 	isNew := len(sizes) == 0
@@ -210,9 +225,9 @@ func (p *planner) planResource(g *Goal) {
 		}
 	}
 	if order, incomplete := schema.CloneOf(p.Tree, r); incomplete && len(g.Differences) > 0 {
-		p.check(r, g.Differences[0].Key, refusal.New("marsadm why "+p.Res, "%s is %s", r, order.Describe()))
+		p.checkNow(r, g.Differences[0].Key, refusal.New("marsadm why "+p.Res, "%s is %s", r, order.Describe()))
 	}
-	if len(p.mistakes) > before || (len(g.Differences) == 0 && !unconfigured) {
+	if failed() || (len(g.Differences) == 0 && !unconfigured) {
 		return
 	}
 	var members []string
@@ -221,7 +236,7 @@ func (p *planner) planResource(g *Goal) {
 	} else {
 		members = p.extend(g, sizes, now, want)
 	}
-	if len(p.mistakes) == before {
+	if !failed() {
 		p.checkValues(now, want, members)
 		p.checkService(g, now, want)
 	}

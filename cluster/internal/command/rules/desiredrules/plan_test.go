@@ -45,6 +45,9 @@ func planOf(t *testing.T, tree memtree.Tree, file string, force bool, silent ...
 	}
 	all := slices.Clone(plan.Cluster)
 	for _, g := range plan.Resources {
+		if g.Err != nil {
+			return plan, "held back: " + g.Err.Error()
+		}
 		all = append(all, g.Differences...)
 	}
 	return plan, fmt.Sprint(all)
@@ -70,6 +73,8 @@ func TestPlan(t *testing.T) {
 		{file: "defaults: {archive: off}\n" + res + "r:", want: "line 3: archive: off keeps less"},
 		{file: res + "r: {retention: 1h}", force: true, want: "[retention 2h -> 1h]"},
 		{file: res + "r: {copies: 5}", want: "line 2: copies: no node"},
+		{file: res + "r: {size: 1.1M}", want: "[size 1M -> 1128K]"},
+		{file: res + "r: {size: 0.999M}", want: "[]"},
 		{file: res + "n:", want: "needs a size"},
 		{file: res + "n: {size: 20}", want: "write a unit"},
 		{file: res + "n: {size: 1M, copies: manual}", want: "only for an existing"},
@@ -122,5 +127,36 @@ func TestExportChangesNothing(t *testing.T) {
 		if _, got := planOf(t, tree, file, false, "a", "c"); got != "[]" {
 			t.Errorf("%s\n%s", got, file)
 		}
+	}
+}
+
+func TestObstacleHoldsBackOnlyItsResource(t *testing.T) {
+	for _, blocked := range []string{"r: {size: 2M}", "r: {copies: 4}", "r: {auto-failover: {max-loss: 5s}}", "big: {size: 1M, copies: 4}"} {
+		plan, text := planOf(t, twoSites(), "voters: 3\nresources:\n "+blocked+"\n n: {size: 1.1M}", false, "c")
+		other := plan.Resources[1]
+		if !strings.HasPrefix(text, "held back") || other.Err != nil || other.Request == nil || len(other.Notes) != 1 {
+			t.Errorf("%s: %s, and the other goal is %+v", blocked, text, other)
+		}
+	}
+}
+
+func TestWordsThatEndSettings(t *testing.T) {
+	tree := twoSites().With("sync-mode", "sync,1", "verify-interval", "3600", "defaults/check-limits", "lag=1:2",
+		"defaults/copies", `{"copies":2,"pool":"p","spread":"site","replace_after":3600}`)
+	for _, k := range desired.Keys {
+		if k == desired.BlockSize || k == desired.Copies { // a resource in pools always has them
+			continue
+		}
+		for _, word := range []string{"off", "no", "None", "false"} {
+			plan, text := planOf(t, tree, fmt.Sprintf("resources: {r: {%s: %s}}", k.Name, word), true)
+			got := desired.SpecOf(tree, "r").With(plan.Resources[0].Settings).Text(k)
+			if want := new(desired.Spec).Text(k); got != want || !strings.HasPrefix(text, "[") {
+				t.Errorf("%s: %s gives %s, want %s: %s", k.Name, word, got, want, text)
+			}
+		}
+	}
+	tree[schema.Target.Of("a", "no").Path] = `{"address":"/norway"}`
+	if _, text := planOf(t, tree, "voters: no\nresources: {r: {archive: {target: no, keep: 2h}}}", true); !strings.Contains(text, "-> {target: no") {
+		t.Errorf("the name of a target is read as off: %s", text)
 	}
 }

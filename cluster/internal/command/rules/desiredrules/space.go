@@ -32,6 +32,7 @@ func (p *planner) compareSizes(g *Goal, sizes map[string]int64) {
 		p.check(g.Name, "size", refusal.NotFound.New("add one, like size: 20G", "the resource does not exist, so it needs a size"))
 	}
 	for _, name := range slices.Sorted(maps.Keys(g.Sizes)) {
+		g.roundSize(name, sizes[name])
 		old, size := sizes[name], g.Sizes[name]
 		d := Difference{Key: desired.SizeKey(name), To: input.FormatSize(size)}
 		if old > 0 {
@@ -43,7 +44,7 @@ func (p *planner) compareSizes(g *Goal, sizes map[string]int64) {
 		case size == old && old > 0:
 		case size <= rules.MinDisk:
 			p.check(g.Name, d.Key, refusal.Usage("%d bytes are too few; write a unit, as in 20G", size))
-		case p.check(g.Name, d.Key, rules.CheckSize(size)):
+		default:
 			g.Differences = append(g.Differences, d)
 		}
 	}
@@ -80,7 +81,7 @@ func (p *planner) place(g *Goal, want desired.Spec) (members []string) {
 		var err error
 		q.Preferred = []string{first}
 		if replicas, err = poolrules.ChooseReplicas(offers, q, pool.NewID); err != nil {
-			p.check(g.Name, desired.Copies.Name, suggestNoSpread(offers, q, err))
+			p.checkPlacement(g.Name, desired.Copies.Name, suggestNoSpread(offers, q, err))
 			return nil
 		}
 		members = poolrules.HostsOf(replicas)
@@ -119,7 +120,7 @@ func (p *planner) extend(g *Goal, sizes map[string]int64, now, want desired.Spec
 		g.Request = new(RequestFor(now, sizes[volume.First]))
 	}
 	for _, name := range slices.Sorted(maps.Keys(g.Sizes)) {
-		if size := g.Sizes[name]; size > sizes[name] && (g.Request != nil || p.check(r, desired.SizeKey(name), p.checkGrowth(name, size))) {
+		if size := g.Sizes[name]; size > sizes[name] && (g.Request != nil || p.checkNow(r, desired.SizeKey(name), p.checkGrowth(name, size))) {
 			p.reserve(replicas, size-sizes[name])
 		}
 	}
@@ -127,7 +128,7 @@ func (p *planner) extend(g *Goal, sizes map[string]int64, now, want desired.Spec
 		c := p.Context
 		c.Tree = change.After(p.Tree, change.Set(schema.WantedCopies.Of(r).To(next)))
 		_, added, err := poolrules.PlanCopies(c, 0, next.Copies, pool.NewID)
-		p.check(r, desired.Copies.Name, err)
+		p.checkPlacement(r, desired.Copies.Name, err)
 		p.reserve(added, max(g.total(), schema.Size.Of(r).Get(p.Tree)))
 		replicas = append(replicas, added...)
 	}

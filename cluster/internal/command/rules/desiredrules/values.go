@@ -40,7 +40,7 @@ func (p *planner) checkValues(now, want desired.Spec, members []string) {
 		if i := slices.IndexFunc(want.Failover.To, func(host string) bool { return !slices.Contains(members, host) }); i >= 0 {
 			p.check(r, k.Name, refusal.NotFound.New("choose from: "+rules.Words(members), "%s is no member", want.Failover.To[i]))
 		} else if !now.Failover.Enabled() {
-			p.check(r, k.Name, rules.CheckFailoverMembers(&p.Context, members, p.silent, false))
+			p.checkNow(r, k.Name, rules.CheckFailoverMembers(&p.Context, members, p.silent, false))
 		}
 	}
 }

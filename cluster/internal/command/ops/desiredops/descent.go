@@ -1,0 +1,95 @@
+package desiredops
+
+import (
+	"slices"
+
+	"mars/cluster/internal/command/ops/archiveops"
+	"mars/cluster/internal/command/rules"
+	"mars/cluster/internal/model/refusal"
+	"mars/internal/sys/lists"
+)
+
+// family has the directories of a target with the name of one resource. Each cluster writes its own.
+type family []archiveops.Stored
+
+// heir is the directory of a family that has the present data. Its Err tells if a person has to choose.
+type heir struct {
+	archiveops.Stored
+	ancestors []string // the directories that it continues
+	unproven  []string // those that it seems to continue, although no descent is recorded
+}
+
+func byNewest(a, b archiveops.Stored) int { return a.Newest.Compare(b.Newest) }
+
+func isRehearsal(c archiveops.Stored) bool { return c.Origin != nil && c.Origin.Rehearsal }
+
+func lacksData(c archiveops.Stored) bool { return c.Err == nil && (c.Empty || c.Newest.IsZero()) }
+
+func (f family) dirs() []string {
+	return lists.Map(f, func(c archiveops.Stored) string { return c.Dir })
+}
+
+func (f family) find(dir string) (archiveops.Stored, bool) {
+	if i := slices.Index(f.dirs(), dir); i >= 0 {
+		return f[i], true
+	}
+	return archiveops.Stored{}, false
+}
+
+func (f family) without(match func(archiveops.Stored) bool) family {
+	return slices.DeleteFunc(slices.Clone(f), match)
+}
+
+// avoiding is without, unless nothing would be left.
+func (f family) avoiding(match func(archiveops.Stored) bool) family {
+	if rest := f.without(match); len(rest) > 0 {
+		return rest
+	}
+	return f
+}
+
+// lineOf returns a directory, and then those that it continues. It does not continue a parent that has got a moment since
+// the restore: these are two branches.
+func (f family) lineOf(c archiveops.Stored) family {
+	line := family{c}
+	for c.Origin != nil && !slices.Contains(line.dirs(), c.Origin.Dir) {
+		parent, found := f.find(c.Origin.Dir)
+		if !found || parent.Err != nil || parent.Newest.After(c.Origin.Last.Time()) {
+			break
+		}
+		line = append(line, parent)
+		c = parent
+	}
+	return line
+}
+
+// hasKnownOrigin reports whether the beginning of the line of a directory is recorded. A restore from a cluster's own
+// directory has replaced that record.
+func (f family) hasKnownOrigin(c archiveops.Stored) bool {
+	line := f.lineOf(c)
+	first := line[len(line)-1]
+	return first.Origin != nil && first.Origin.Dir != first.Dir
+}
+
+// heir chooses by descent. It passes over rehearsals, and over directories without data.
+func (f family) heir() heir {
+	candidates := f.avoiding(lacksData).avoiding(isRehearsal)
+	var continued []string
+	for _, c := range candidates {
+		continued = append(continued, f.lineOf(c)[1:].dirs()...)
+	}
+	branches := candidates.avoiding(func(c archiveops.Stored) bool { return slices.Contains(continued, c.Dir) })
+	chosen := heir{Stored: slices.MaxFunc(branches, byNewest)}
+	chosen.ancestors = f.lineOf(chosen.Stored)[1:].dirs()
+	others := branches.without(func(c archiveops.Stored) bool { return c.Dir == chosen.Dir })
+	overlaps := func(c archiveops.Stored) bool { return c.Err != nil || c.Newest.After(chosen.Oldest) }
+	switch {
+	case len(others) == 0 || chosen.Err != nil:
+	case slices.ContainsFunc(branches, f.hasKnownOrigin) || slices.ContainsFunc(others, overlaps):
+		chosen.Err = refusal.New("choose one with --resource; marsadm archive list shows their moments",
+			"two clusters have written it, and %s is no clear successor of %s", chosen.Dir, rules.Words(others.dirs()))
+	default: // version 0.5 has recorded no origin, and its scripts get the later directory
+		chosen.unproven = others.dirs()
+	}
+	return chosen
+}

@@ -1,0 +1,92 @@
+package desiredops
+
+import (
+	"context"
+	"maps"
+	"slices"
+
+	"mars/cluster/internal/command/ops/archiveops"
+	"mars/cluster/internal/command/rules"
+	"mars/cluster/internal/command/rules/desiredrules"
+	"mars/cluster/internal/model/desired"
+	"mars/cluster/internal/model/refusal"
+	"mars/internal/format/input"
+	"mars/internal/format/schema"
+	"mars/internal/sys/lists"
+)
+
+// A name that this node does not know can still have data: on a silent node, or in the target of its archive. This file
+// has the questions that apply asks before it makes an empty resource of such a name. A script gets them as warnings.
+
+const createQuestion = "Create them empty?"
+
+// guardCreations sets Archived in the goals of new resources, and Err in those that must not be created.
+func (w worker) guardCreations(ctx context.Context, goals []desiredrules.Goal) {
+	var creations []*desiredrules.Goal
+	for i := range goals {
+		g := &goals[i]
+		switch {
+		case g.Request == nil || g.Err != nil:
+		case !schema.Placed.Of(g.Name).Exists(w.Tree):
+			creations = append(creations, g)
+		case schema.OriginOf(w.Tree, g.Name) != nil: // an interrupted command has asked already
+			g.Archived = targetOf(g)
+		}
+	}
+	w.guardAgainstTwins(creations)
+	byTarget := map[string][]*desiredrules.Goal{}
+	for _, g := range creations {
+		if target := targetOf(g); target != "" && g.Err == nil {
+			byTarget[target] = append(byTarget[target], g)
+		}
+	}
+	for _, target := range slices.Sorted(maps.Keys(byTarget)) {
+		w.guardArchived(ctx, target, byTarget[target])
+	}
+}
+
+func targetOf(g *desiredrules.Goal) string { return desired.Initial().With(g.Settings).Archive.Target }
+
+func namesOf(goals []*desiredrules.Goal) []string {
+	return lists.Map(goals, func(g *desiredrules.Goal) string { return string(g.Name) })
+}
+
+func (w worker) guardAgainstTwins(goals []*desiredrules.Goal) {
+	if len(goals) == 0 || len(w.silent) == 0 {
+		return
+	}
+	gap := w.Gap()
+	if !gap.CutOff {
+		return
+	}
+	declined := w.command.Caution(createQuestion, "%s has no contact with %s, where these resources can exist already: %s. "+
+		"If one does, it keeps the role, and writes to the new one cause a split brain", w.Node, rules.Words(gap.Hosts), rules.Words(namesOf(goals)))
+	for _, g := range goals {
+		g.Err = declined
+		hasService := len(desired.Initial().With(g.Settings).ServiceKeys()) > 0
+		if hasService && !w.command.Force {
+			g.Err = refusal.New("repeat the command with contact, or add --force", "its service could run twice, so it is not created without contact")
+		}
+	}
+}
+
+// guardArchived looks for the data of new resources in their target. If that cannot be read, each of them can have some.
+func (w worker) guardArchived(ctx context.Context, target string, goals []*desiredrules.Goal) {
+	stored, err := archiveops.WithData(ctx, w.Session, target, namesOf(goals))
+	restore := "marsadm restore " + input.ShellWord(target) + " --all"
+	var declined error
+	if err != nil {
+		declined = w.command.Caution(createQuestion, "the target %s cannot be read (%v), and can have data of these new resources: %s. "+
+			"To get that data, run before the first write: %s", target, err, rules.Words(namesOf(goals)), restore)
+	} else if len(stored) > 0 {
+		declined = w.command.Caution(createQuestion, "the target %s has data of these new resources, which begin empty: %s. "+
+			"To get that data, run before the first write: %s", target, rules.Words(stored), restore)
+	}
+	for _, g := range goals {
+		if err != nil || slices.Contains(stored, string(g.Name)) {
+			g.Archived = target
+			g.Request.Origin = new(schema.ContentOrigin)
+			g.Err = declined
+		}
+	}
+}

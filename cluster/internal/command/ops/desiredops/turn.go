@@ -1,0 +1,107 @@
+package desiredops
+
+import (
+	"context"
+	"slices"
+
+	"mars/cluster/internal/command/control"
+	"mars/cluster/internal/command/rules"
+	"mars/cluster/internal/model/job"
+	"mars/cluster/internal/model/trust"
+	"mars/internal/format/schema"
+	"mars/internal/sys/lists"
+	"mars/symlinktree"
+)
+
+// Commands on different nodes take turns without a clock or a majority. Each one sets its link, and then fetches the news
+// of all nodes. Of two commands at least one sees the link of the other. It waits for that link to end, and withdraws its
+// own meanwhile if the other node has the lower name.
+
+// inTurn calls run while no other apply changes the cluster, as far as its node answers. The tree has their results then.
+func (w worker) inTurn(ctx context.Context, run func() error) error {
+	if w.DryRun || trust.IsBackup(w.Tree, w.Node) {
+		return run()
+	}
+	waiting, cancel := w.Within(ctx, w.Timeout)
+	defer cancel()
+	if err := w.MakeDir(schema.DefaultsDir.Path); err != nil {
+		return err
+	}
+	return w.Exclusively(waiting, schema.DefaultsDir.Path, func() error {
+		claim, err := w.takeTurn(waiting)
+		if err != nil {
+			return err
+		}
+		defer claim.Withdraw()
+		return run()
+	})
+}
+
+func (w worker) takeTurn(ctx context.Context) (*control.Request, error) {
+	precedes := func(host string) bool { return host < w.Node }
+	for {
+		if err := w.awaitRivals(ctx, func(rivals []string) bool { return !slices.ContainsFunc(rivals, precedes) }); err != nil {
+			return nil, err
+		}
+		claim, err := w.Lease(schema.Turn.Of(w.Node).To(w.Command))
+		if err != nil {
+			return nil, err
+		}
+		won, err := w.contend(ctx, precedes)
+		if won {
+			return claim, nil
+		}
+		claim.Withdraw()
+		if err != nil {
+			return nil, err
+		}
+	}
+}
+
+// contend waits until this node is the only one with a link, or until one that precedes it has a link, too.
+func (w worker) contend(ctx context.Context, precedes func(host string) bool) (won bool, err error) {
+	decided := func(rivals []string) bool { return len(rivals) == 0 || slices.ContainsFunc(rivals, precedes) }
+	for {
+		if _, err := w.Ask(ctx, w.answering(), "", control.ExchangeChanges); err != nil {
+			return false, err
+		}
+		if rivals := w.rivals(); decided(rivals) {
+			return len(rivals) == 0, nil
+		}
+		if err := w.awaitRivals(ctx, decided); err != nil {
+			return false, err
+		}
+	}
+}
+
+// awaitRivals waits until the rivals meet a condition. It deletes the link of a command that has stopped renewing it.
+func (w worker) awaitRivals(ctx context.Context, met func(rivals []string) bool) error {
+	leases := map[string]job.Lease{}
+	expiring := w.Watching(func() error {
+		for _, host := range w.rivals() {
+			link := schema.Turn.Of(host)
+			lease := leases[host]
+			lease.Observe(link.Read(w.Tree).Stamp, w.Env.Clock())
+			leases[host] = lease
+			if lease.Expired(w.Env.Clock(), symlinktree.HoldLease) {
+				return w.Tree.Delete(link.Path)
+			}
+		}
+		return nil
+	})
+	dirs := []string{schema.DefaultsDir.Path}
+	return expiring.Await(ctx, w.Command+" on "+w.Node, "no other apply runs", dirs, func(*symlinktree.Snapshot) (bool, string) {
+		rivals := w.rivals()
+		return met(rivals), "apply runs on " + rules.Words(rivals)
+	})
+}
+
+// rivals returns the other nodes on which a command has the turn, or asks for it.
+func (w worker) rivals() []string {
+	return lists.Filter(w.answering(), func(host string) bool { return schema.Turn.Of(host).Exists(w.Tree) })
+}
+
+// answering returns the peers that have answered at the start of the command.
+func (w worker) answering() []string {
+	return lists.Filter(rules.PeersOf(w.Tree, "", w.Node), func(host string) bool { return !slices.Contains(w.silent, host) })
+}

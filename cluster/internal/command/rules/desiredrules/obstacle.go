@@ -1,0 +1,39 @@
+package desiredrules
+
+import (
+	"slices"
+
+	"mars/cluster/internal/model/refusal"
+	"mars/internal/format/schema"
+	"mars/symlinktree"
+)
+
+// A mistake is in the file, and ends the command before any change. An obstacle is in the present state of the cluster, and
+// holds back only its resource.
+
+// checkNow is check for an error that can end without a change of the file.
+func (p *planner) checkNow(r symlinktree.Resource, key string, err error) bool {
+	if err == nil || refusal.CodeOf(err) == refusal.Invalid {
+		return p.check(r, key, err)
+	}
+	p.obstacles = append(p.obstacles, p.located(r, key, err))
+	return false
+}
+
+// checkPlacement is checkNow for new copies. If they find no room although all nodes take copies, that is a mistake.
+func (p *planner) checkPlacement(r symlinktree.Resource, key string, err error) {
+	isAway := func(host string) bool {
+		return slices.Contains(p.silent, host) || schema.Drained.Of(host).Get(p.Tree) || schema.Evacuated.Of(host).Get(p.Tree)
+	}
+	if refusal.CodeOf(err) != refusal.NoSpace || slices.ContainsFunc(symlinktree.Hosts(p.Tree), isAway) {
+		p.checkNow(r, key, err)
+	} else {
+		p.check(r, key, err)
+	}
+}
+
+// Changes reports whether the plan has anything to do.
+func (plan Plan) Changes() bool {
+	due := func(g Goal) bool { return g.Err == nil && (g.Request != nil || len(g.Differences) > 0) }
+	return len(plan.Cluster) > 0 || slices.ContainsFunc(plan.Resources, due)
+}

@@ -1,0 +1,48 @@
+package desiredrules
+
+import (
+	"fmt"
+	"slices"
+
+	"mars/cluster/internal/command/rules"
+	"mars/cluster/internal/model/desired"
+	"mars/cluster/internal/model/pool"
+	"mars/cluster/internal/model/setting"
+	"mars/cluster/internal/model/wish"
+	"mars/internal/format/input"
+)
+
+// resolveOff reads no and none as off in the keys that take a name, unless a pool, a label or a target has that name.
+func (p *planner) resolveOff(s desired.Settings) {
+	for _, k := range []*desired.Key{desired.Pool, desired.Spread, desired.Archive} {
+		if word := s[k.Name]; setting.IsOff(word) && !p.isName(k, word) {
+			s[k.Name] = desired.Off
+		}
+	}
+}
+
+func (p *planner) isName(k *desired.Key, word string) bool {
+	if k == desired.Archive {
+		return wish.Addresses(p.Tree, word) != nil
+	}
+	return slices.ContainsFunc(pool.Offers(p.Tree), func(o pool.Offer) bool {
+		if k == desired.Pool {
+			return o.Name == word
+		}
+		return input.Lookup(o.Labels, word) != ""
+	})
+}
+
+// roundSize rounds the size of a volume up to whole pages, with a note unless the volume has that size already.
+func (g *Goal) roundSize(name string, present int64) {
+	typed := g.Sizes[name]
+	if typed <= rules.MinDisk || typed%rules.PageSize == 0 {
+		return
+	}
+	rounded := (typed/rules.PageSize + 1) * rules.PageSize
+	g.Sizes[name] = rounded
+	if rounded != present {
+		g.Notes = append(g.Notes, fmt.Sprintf("%s of %s is rounded up from %d bytes to %s, a multiple of %d",
+			desired.SizeKey(name), g.Name, typed, input.FormatSize(rounded), rules.PageSize))
+	}
+}

@@ -1,0 +1,57 @@
+package pools
+
+import (
+	"path/filepath"
+	"testing"
+
+	"mars/e2e/internal/rig"
+	"mars/internal/testkit/testutil"
+)
+
+// TestRestoreFollowsDescent: a rehearsal is the last cluster to write to the target. The next cluster applies the file
+// before it restores, and is lost, too.
+func TestRestoreFollowsDescent(t *testing.T) {
+	testutil.Long(t)
+	t.Parallel()
+	dir := rig.WorkDir(t)
+	key := "--key=" + filepath.Join(dir, "restore.key")
+	rig.NewCluster(t, 1).Nodes[0].Adm("archive", "key", dir)
+	var n *rig.Node
+	replaceCluster := func() {
+		if n != nil {
+			n.Adm("archive", "wait", "all")
+			n.Kill()
+		}
+		n = rig.PoolCluster(t, []string{"limit=1G"}).Nodes[0]
+		n.Adm("set-target", "offsite", filepath.Join(dir, "target"), "--key="+filepath.Join(dir, "writer.key"))
+	}
+	file := func(size string) string {
+		return fileOn(n, "defaults: {copies: 1, verify-interval: 7d, archive: {target: offsite, keep: 7d, interval: 1s}}\n"+
+			"resources: {db: {size: "+size+", volumes: {wal: 1M}}, web: {size: 1M}}")
+	}
+	replaceCluster()
+	n.Adm("apply", file("1M"))
+	production := n.FillDevice("db.wal", rig.MiB, 1)
+	n.FillDevice("web", rig.MiB, 1)
+
+	replaceCluster()
+	n.Adm("restore", "offsite", "--all", key, "--rehearsal")
+	n.FillDevice("db.wal", rig.MiB, 2)
+
+	replaceCluster()
+	rig.WantSaid(n, 0, "marsadm restore offsite --all", "apply", file("2M"))
+	other := n.FillDevice("web", rig.MiB, 3)
+	n.Adm("archive", "wait", "all")
+	rig.WantSaid(n, 0, "would replace", "restore", "offsite", "--all", key, "--dry-run")
+	rig.WantSaid(n, 0, "web exists, and stays as it is, but", "restore", "offsite", "--all", key)
+	rig.WantDevice(n, "db.wal", production)
+	rig.WantDevice(n, "web", other)
+	if changes(n, "apply", file("2M")) || changes(n, "restore", "offsite", "--all", key) {
+		t.Error("the filled resource differs from the file, or is filled again")
+	}
+	production = n.FillDevice("db.wal", rig.MiB, 4)
+
+	replaceCluster()
+	rig.WantSaid(n, 1, "two clusters have written it", "restore", "offsite", "--all", key) // web has two branches
+	rig.WantDevice(n, "db.wal", production)
+}
