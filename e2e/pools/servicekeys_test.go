@@ -73,6 +73,10 @@ func TestRestoreHoldsService(t *testing.T) {
 			}
 
 			a = threeSites(t, target).Nodes[0]
+			if options != nil { // the new nodes apply the file first
+				rig.WantSaid(a, 0, "neither formatted nor started", "apply", fileOn(a, serviceFile))
+				wantServiceLink(a, "hold", "archive")
+			}
 			a.Adm(append([]string{"restore", "offsite", "--all"}, options...)...)
 			wantExported(a, file+" .")
 			if options == nil {
