@@ -77,8 +77,7 @@ func (w worker) configure(ctx context.Context, settings desired.Settings) error 
 			errs = append(errs, w.set(ctx, k, want))
 		}
 	}
-	errs = append(errs, storeService(w.Session, settings)) // last, so that the application begins with its sync mode
-	tellHold(w.Session)
+	errs = append(errs, w.configureService(settings)) // last, so that the application begins with its sync mode
 	return refusal.Join(errs)
 }
 

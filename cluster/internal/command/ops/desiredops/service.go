@@ -3,6 +3,7 @@ package desiredops
 import (
 	"context"
 	"fmt"
+	"slices"
 
 	"mars/cluster/internal/command/change"
 	"mars/cluster/internal/command/control"
@@ -67,13 +68,13 @@ func StartService(s *control.Session) error {
 	wish := service.Wanted(s.Tree, s.Res)
 	_, incomplete := schema.CloneOf(s.Tree, s.Res)
 	switch {
-	case incomplete || schema.Unconfigured.Of(s.Res).Is(s.Tree, desiredrules.Restoring):
+	case incomplete:
 		return refusal.New(fmt.Sprintf("marsadm why %s", s.Res), "its clone or restore has not finished")
 	case wish.Hold.Reason == "":
 		s.Inform("nothing of %s waits for this command; marsadm why %[1]s shows its state", s.Res)
 		return nil
 	case wish.Hold.Reason == schema.HoldArchive:
-		err := s.Caution("Start without that data?", "%s begins without the data that the target %s has of that name", s.Res, wish.Hold.Target)
+		err := s.Caution("Start without that data?", "%s begins without the data that the target %s can have of that name", s.Res, wish.Hold.Target)
 		if err != nil {
 			return err
 		}
@@ -99,29 +100,40 @@ func tellHold(s *control.Session) {
 	}
 }
 
-// holdRestored prepares a restored resource for the keys of its service. Its volumes have data, so each order to format ends.
-func (w worker) holdRestored(settings desired.Settings) error {
-	var batch []change.Op
-	for _, v := range schema.Layout.Of(w.Res).Get(w.Tree).Volumes() {
-		batch = append(batch, rules.DeleteAll(w.Tree, service.FormatLink(w.Res, v.Name).Path)...)
+// configureService stores the keys of the service among some settings.
+func (w worker) configureService(settings desired.Settings) error {
+	if err := w.Apply(w.planRestoredHold(settings)); err != nil {
+		return err
 	}
+	if err := storeService(w.Session, settings); err != nil {
+		return err
+	}
+	tellHold(w.Session)
+	return nil
+}
+
+// planRestoredHold returns the hold that precedes the first keys of a resource in restore --all. After an interruption,
+// these can come from apply. A repetition does not stop a service that a person has started meanwhile.
+func (w worker) planRestoredHold(settings desired.Settings) []change.Op {
 	hold := schema.ServiceHeld.Of(w.Res)
-	hasService := len(desired.SpecOf(w.Tree, w.Res).With(settings).ServiceKeys()) > 0
-	if hasService && !w.startServices {
-		batch = append(batch, change.Set(hold.To(schema.ServiceHold{Reason: schema.HoldRestored})))
-	} else {
-		batch = append(batch, rules.DeleteAll(w.Tree, hold.Path)...)
+	if w.startServices {
+		return rules.DeleteAll(w.Tree, hold.Path)
 	}
-	return w.Quietly().Apply(batch)
+	now := desired.SpecOf(w.Tree, w.Res)
+	getsFirstKeys := len(now.ServiceKeys()) == 0 && len(now.With(settings).ServiceKeys()) > 0
+	if getsFirstKeys && schema.Unconfigured.Of(w.Res).Is(w.Tree, desiredrules.Restoring) {
+		return []change.Op{change.Set(hold.To(schema.ServiceHold{Reason: schema.HoldRestored}))}
+	}
+	return nil
 }
 
 // configureRestored sets the keys of an archive, except for those of volumes that the restored moment lacks.
 func (w worker) configureRestored(ctx context.Context, want desired.Spec) error {
 	sizes := desired.SizesOf(w.Tree, w.Res)
-	keys := lists.Filter(want.StoredKeys(), func(k *desired.Key) bool { return !isOfDisks(k) && sizes[k.Volume] > 0 })
-	settings := want.Settings(keys...)
-	if err := w.holdRestored(settings); err != nil {
-		return err
+	isMissing := func(k *desired.Key) bool { return sizes[k.Volume] == 0 }
+	if w.startServices && slices.ContainsFunc(want.ServiceKeys(), isMissing) {
+		w.Warn("the restored moment of %s lacks a volume of its service, so that does not start", w.Res)
+		w.startServices = false
 	}
-	return w.configure(ctx, settings)
+	return w.configure(ctx, want.Settings(want.StoredKeys()...).Without(isOfDisks).Without(isMissing))
 }
