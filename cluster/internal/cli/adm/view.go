@@ -344,6 +344,7 @@ func (v *viewer) context(res string) *macro.Context {
 		c.Now = now.Now
 		c.Real = now.Real
 		c.Logs = now.Logs
+		c.Daemon = now.Daemon
 		c.LinkAge = now.LinkAge
 		c.LogAge = now.LogAge
 		c.InForce()

@@ -63,6 +63,8 @@ type Session struct {
 	Script bool
 	// Journal, if set, collects the changes.
 	Journal *effect.Journal
+	// InputFile is the file whose text the operation has got, for the advice to repeat it; "" if there is none.
+	InputFile string
 	// HostNamed is set by Open if the caller has named the host, even if that is this node.
 	HostNamed bool
 
@@ -153,7 +155,7 @@ func (s *Session) Open(a rules.Access) error {
 func (s *Session) Status() *status.Context {
 	real, ages := s.Env.Now(), s.ages()
 	return &status.Context{
-		Tree: s.Tree.Snapshot(), Node: s.Node, Host: s.Host, Res: string(s.Res), Root: s.Tree.Root(), Daemon: machine.Daemon(s.Tree.Root()),
+		Tree: s.Tree.Snapshot(), Node: s.Node, Host: s.Host, Res: string(s.Res), Root: s.Tree.Root(), Daemon: ages.Daemon(),
 		Now: s.Tree.Clock().Now(), Real: real, LinkAge: ages.OfLink, LogAge: ages.OfRecord,
 		Window: s.Window, Stuck: s.Stuck, Threshold: status.DefaultThreshold,
 		FreeSpace:   func() (free, total int64, err error) { return s.Env.FS.FreeSpace(s.Tree.Root()) },

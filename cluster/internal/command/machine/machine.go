@@ -30,7 +30,7 @@ func Context(tree *symlinktree.Tree, node string) *status.Context {
 	files := Logs{FS: vfs.OS, Root: tree.Root(), Node: node}
 	ages := NewAges(vfs.OS, tree.Root(), node, time.Now)
 	return &status.Context{
-		Tree: tree.Snapshot(), Node: node, Host: node, Root: tree.Root(), Daemon: Daemon(tree.Root()),
+		Tree: tree.Snapshot(), Node: node, Host: node, Root: tree.Root(), Daemon: ages.Daemon(),
 		Now: tree.Clock().Now(), Real: time.Now(), LinkAge: ages.OfLink, LogAge: ages.OfRecord,
 		Window: status.DefaultWindow, Stuck: status.DefaultStuck, Threshold: status.DefaultThreshold,
 		FreeSpace:   func() (free, total int64, err error) { return vfs.OS.FreeSpace(tree.Root()) },
@@ -44,7 +44,9 @@ func Context(tree *symlinktree.Tree, node string) *status.Context {
 
 // Daemon reads the lock file of marsd below root: whether marsd runs, and what it has measured. It returns nil without a lock file. A
 // marsd that starts at this moment finds the lock taken, and tries again.
-func Daemon(root string) *status.Daemon {
+func Daemon(root string) *status.Daemon { return daemonAt(root, uptime.Now()) }
+
+func daemonAt(root string, reading time.Duration) *status.Daemon {
 	f, err := os.Open(filepath.Join(root, symlinktree.DaemonLock))
 	if err != nil {
 		return nil
@@ -52,7 +54,7 @@ func Daemon(root string) *status.Daemon {
 	defer f.Close()
 	d := &status.Daemon{Locked: unix.Flock(int(f.Fd()), unix.LOCK_SH|unix.LOCK_NB) != nil}
 	if data, err := io.ReadAll(f); err == nil {
-		d.Measured = status.ParseMeasured(data, uptime.Boot(), uptime.Now())
+		d.Measured = status.ParseMeasured(data, uptime.Boot(), reading)
 	}
 	d.TreeFault = treeFault(root, d)
 	return d
@@ -161,16 +163,20 @@ func SameFile(a, b string) bool {
 }
 
 // Ages reads what marsd has noted about the ages of links and records. It reads each file once, when it is needed.
+//
+// The ages of links and the silence of nodes are those at the creation of the Ages. A report compares the two, so neither
+// may grow while a slow command makes it.
 type Ages struct {
-	Links func() *elapsed.Links
-	file  func(path string) elapsed.File
-	node  string
-	logs  map[string]*elapsed.Log
+	Links      func() *elapsed.Links
+	file       func(path string) elapsed.File
+	root, node string
+	reading    time.Duration // of the uptime
+	logs       map[string]*elapsed.Log
 }
 
 // NewAges returns the ages of a node below its root. now is the wall clock.
 func NewAges(fsys vfs.FS, root, node string, now func() time.Time) *Ages {
-	a := &Ages{node: node, logs: make(map[string]*elapsed.Log)}
+	a := &Ages{root: root, node: node, reading: uptime.Now(), logs: make(map[string]*elapsed.Log)}
 	a.file = func(path string) elapsed.File {
 		return elapsed.File{FS: fsys, Path: filepath.Join(root, path), Now: now}
 	}
@@ -179,7 +185,12 @@ func NewAges(fsys vfs.FS, root, node string, now func() time.Time) *Ages {
 }
 
 // OfLink is status.Context.LinkAge.
-func (a *Ages) OfLink(stamp, now symlinktree.Stamp) time.Duration { return a.Links().Age(stamp, now) }
+func (a *Ages) OfLink(stamp, now symlinktree.Stamp) time.Duration {
+	return a.Links().AgeAt(stamp, now, a.reading)
+}
+
+// Daemon is status.Context.Daemon.
+func (a *Ages) Daemon() *status.Daemon { return daemonAt(a.root, a.reading) }
 
 // OfRecord is status.Context.LogAge.
 func (a *Ages) OfRecord(res string, at logfile.Position) (least, most time.Duration, ok bool) {

@@ -53,6 +53,11 @@ func keptPace(start mark, s span) bool {
 
 // Age returns how long ago a link with that stamp was written. now is the Lamport time.
 func (l *Links) Age(stamp, now symlinktree.Stamp) time.Duration {
+	return l.AgeAt(stamp, now, uptime.Now())
+}
+
+// AgeAt is Age at an earlier reading of the uptime.
+func (l *Links) AgeAt(stamp, now symlinktree.Stamp, reading time.Duration) time.Duration {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if len(l.spans) == 0 {
@@ -60,12 +65,13 @@ func (l *Links) Age(stamp, now symlinktree.Stamp) time.Duration {
 	}
 	i := l.spans.find(mark{minor: int64(stamp)})
 	if i == len(l.spans) {
-		most, _ := l.spans.last().ages(uptime.Now())
+		most, _ := l.spans.last().ages(reading)
 		return min(time.Duration(now-stamp), most)
 	}
 	s := l.spans[i]
-	least, most := s.ages(uptime.Now())
-	return least + min(time.Duration(s.end.minor-int64(stamp)), most-least)
+	_, most := s.ages(reading)
+	endAge := reading - s.to // negative if the file was written after the reading
+	return max(0, min(endAge+time.Duration(s.end.minor-int64(stamp)), most))
 }
 
 // Before returns the newest stamp that has at least that age. now is the Lamport time.
