@@ -22,6 +22,7 @@ func nodeVerbs() []verb {
 		help: "hand over all roles of nodes; exit code 0 means that they may be switched off",
 		about: "On any node. NODES is a,b or a label of pools, such as site=east. The command fails while a device is in use on these " +
 			"nodes, also after --live, or while they have the only sound copy, or a sync mode or the quorum needs them. " +
+			"It waits until other members write their wished archives. " +
 			"Until failback they get no new replica, and their copies are not replaced.",
 		example: "marsadm drain hosta",
 		options: uses(optLive, optMaxPause), complete: hostNames,

@@ -44,6 +44,7 @@ func PlanTypedSetting(t status.Tree, r symlinktree.Resource, host string, k wish
 		state.Retention = schema.RetentionPolicy{}
 	} else {
 		state.Archive = schema.ArchiveWish{}
+		state.Relieves = false
 	}
 	if state != link.Get(t) {
 		batch = append(batch, change.Set(link.To(state)))

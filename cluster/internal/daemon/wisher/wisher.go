@@ -59,6 +59,7 @@ func (w *Wisher) meet(s *symlinktree.Snapshot) (state schema.WishState, order sc
 	if res.Follows(wish.Archive, *own) || w.Archiver.IsWished() {
 		state.Archive, own.Taken.Archive = own.Archive, own.Archive
 	}
+	state.Relieves = res.Relieves(*own)
 	if !w.settled(s, res) {
 		return state, order
 	}

@@ -74,32 +74,32 @@ var (
 var (
 	BlockSize = add(parseBlockSize, Row{
 		Key: "block-size", Command: "set-block-size", Syntax: oneWord("{512|1024|2048|4096}"),
-		Scope: OfResource, Default: Unset, Fates: Fates{Move: Stays, Replacement: Stays, Clone: Copied, Restore: Passed},
+		Scope: OfResource, Default: Unset, Fates: Fates{Move: Stays, Replacement: Stays, Clone: Copied, Restore: Passed}, Evidence: ByLink,
 		Links: []Link{{schema.BlockSize.Row, asStored}, {schema.VolumeBlockSize.Row, asOfVolume}},
 	})
 	SyncMode = add(parseSyncMode, Row{
 		Key: "sync-mode", Command: "set-sync-mode", Syntax: Syntax{"{async|sync|near} [MEMBERS [MILLISECONDS]]", 1, 3},
-		Scope: OfResourceByGuest, Default: "async", Fates: withResource,
+		Scope: OfResourceByGuest, Default: "async", Fates: withResource, Evidence: ByFlush,
 		Links: []Link{{schema.SyncMode.Row, asFields}},
 	})
 	AutoFailover = add(parseFailoverSwitch, Row{
 		Key: "auto-failover", Command: "set-auto-failover", Syntax: oneWord("on|pause|off"),
-		Scope: OfResourceByAnyNode, Default: "off", Fates: withResource,
+		Scope: OfResourceByAnyNode, Default: "off", Fates: withResource, Evidence: ByStandbys,
 		Links: []Link{{schema.AutoFailover.Row, asFailover}},
 	})
 	VerifyInterval = add(parseInterval, Row{
 		Key: "verify-interval", Command: "set-verify-interval", Syntax: oneWord("INTERVAL"),
-		Scope: OfResource, Default: "0", Fates: withResource,
+		Scope: OfResource, Default: "0", Fates: withResource, Evidence: ByProofs,
 		Links: []Link{{schema.VerifyInterval.Row, asSpan}},
 	})
 	CheckLimits = add(parseLimits, Row{
 		Key: "check-limits", Command: "set-check-limits", Syntax: Syntax{"{NAME=WARN:CRIT...|default}", 1, 3},
-		Scope: OfResource, Default: "default", Fates: withResource,
+		Scope: OfResource, Default: "default", Fates: withResource, Evidence: ByLink,
 		Links: []Link{{schema.CheckLimits.Row, asStored}},
 	})
 	Follow = add(parseSwitch("set-follow"), Row{
 		Key: "follow", Command: "set-follow", Syntax: oneWord("on|off"),
-		Scope: OfResourceByAnyNode, Default: "off", Fates: withResource,
+		Scope: OfResourceByAnyNode, Default: "off", Fates: withResource, Evidence: ByLink,
 		Links: []Link{{schema.Follow.Row, asSwitch}},
 	})
 	DisabledDigests = add(Digests.parse, Row{
@@ -119,27 +119,27 @@ var (
 	})
 	Copies = add(parseCopies, Row{
 		Key: "copies", Command: "set-copies", Syntax: oneWord("N"),
-		Scope: OfResourceByAnyNode, Default: Unset, Fates: fromCreation,
+		Scope: OfResourceByAnyNode, Default: Unset, Fates: fromCreation, Evidence: ByCopies,
 		Links: []Link{{schema.WantedCopies.Row, asCopies}},
 	})
 	AutoResync = add(parseSwitch("set-auto-resync"), Row{
 		Key: "auto-resync", Command: "set-auto-resync", Syntax: oneWord("on|off"),
-		Scope: OfResourceByAnyNode, Default: "off", Fates: withResource,
+		Scope: OfResourceByAnyNode, Default: "off", Fates: withResource, Evidence: ByLink,
 		Links: []Link{{schema.AutoResync.Row, asSwitch}},
 	})
 	WantedRetention = add(parseRetention, Row{
 		Key: "retention-wish", Command: "set-retention-wish", Syntax: oneWord("SPAN"),
-		Scope: OfResourceByAnyNode, Default: "0", Fates: withResource,
+		Scope: OfResourceByAnyNode, Default: "0", Fates: withResource, Evidence: ByPast,
 		Links: []Link{{schema.WantedRetention.Row, asRetention}},
 	})
 	WantedArchive = add(parseArchive, Row{
 		Key: "archive-wish", Command: "set-archive-wish", Syntax: Syntax{"NAME SPAN | RES off", 1, 2},
-		Scope: OfResourceByAnyNode, Default: "off", Fates: withResource,
+		Scope: OfResourceByAnyNode, Default: "off", Fates: withResource, Evidence: ByArchive,
 		Links: []Link{{schema.WantedArchive.Row, asArchiveWish}},
 	})
 	Activation = add(parseSwitch("set-activation"), Row{
 		Key: "activation", Command: "set-activation", Syntax: oneWord("on|off"),
-		Scope: OfResourceByAnyNode, Default: "on", Fates: fromCreation,
+		Scope: OfResourceByAnyNode, Default: "on", Fates: fromCreation, Evidence: ByLink,
 		Links: []Link{{schema.Activation.Row, asSwitch}},
 	})
 )
@@ -148,22 +148,22 @@ var (
 var (
 	Filesystem = add(parseServiceKey(servicespec.ParseFilesystem), Row{
 		Key: "filesystem", Command: "set-filesystem", Syntax: oneWord("ext4|xfs|off"),
-		Scope: OfResourceByAnyNode, Default: "off", Fates: withResource,
+		Scope: OfResourceByAnyNode, Default: "off", Fates: withResource, Evidence: ByService,
 		Links: []Link{{schema.Filesystem.Row, asStored}, {schema.VolumeFilesystem.Row, asOfVolume}},
 	})
 	Mount = add(parseServiceKey(servicespec.ParsePath), Row{
 		Key: "mount", Command: "set-mount", Syntax: oneWord("PATH|off"),
-		Scope: OfResourceByAnyNode, Default: "off", Fates: withResource,
+		Scope: OfResourceByAnyNode, Default: "off", Fates: withResource, Evidence: ByService,
 		Links: []Link{{schema.ServiceMount.Row, asMount}, {schema.VolumeMount.Row, asVolumeMount}},
 	})
 	ServiceUnits = add(parseServiceKey(usualUnits), Row{
 		Key: "units", Command: "set-units", Syntax: Syntax{"UNIT...|off", 1, -1},
-		Scope: OfResourceByAnyNode, Default: "off", Fates: withResource,
+		Scope: OfResourceByAnyNode, Default: "off", Fates: withResource, Evidence: ByService,
 		Links: []Link{{schema.ServiceUnits.Row, asStored}},
 	})
 	ServiceAddress = add(parseServiceKey(usualAddresses), Row{
 		Key: "address", Command: "set-address", Syntax: Syntax{"[SITE=]ADDRESS/BITS...|off", 1, -1},
-		Scope: OfResourceByAnyNode, Default: "off", Fates: withResource,
+		Scope: OfResourceByAnyNode, Default: "off", Fates: withResource, Evidence: ByService,
 		Links: []Link{{schema.ServiceAddress.Row, asStored}},
 	})
 )

@@ -2,10 +2,14 @@ package takeover
 
 import (
 	"slices"
+	"time"
 
 	"mars/internal/format/schema"
 	"mars/symlinktree"
 )
+
+// DrainLimit is how long a drained node can be silent until its absence is a problem.
+const DrainLimit = 24 * time.Hour
 
 // Drained reports whether a node is drained. That lasts until its failback.
 func Drained(t schema.Getter, node string) bool { return schema.Drained.Of(node).Get(t) }

@@ -3,6 +3,7 @@
 // # Guarantees
 //
 //   - A member that has a setting stays its keeper through handovers, restarts and drains.
+//   - If all writers of the archive are about to go, a further member begins it.
 //   - No result ends, shortens or redirects a setting, or changes a typed or protected one: each node can write a wish.
 //
 // # Non-guarantees
@@ -16,6 +17,7 @@ import (
 	"slices"
 	"time"
 
+	"mars/cluster/internal/model/takeover"
 	"mars/internal/format/schema"
 	"mars/internal/sys/lists"
 )
@@ -31,9 +33,8 @@ const (
 
 // Limits for the silence of a member.
 const (
-	beginPatience   = time.Minute      // then it is not chosen
-	keeperPatience  = 30 * time.Minute // then it is replaced, which costs a full image
-	drainedPatience = 24 * time.Hour   // the same for a drained node
+	beginPatience  = time.Minute      // then it is not chosen
+	keeperPatience = 30 * time.Minute // then it is replaced, which costs a full image
 )
 
 // Settings are a retention and an archive. A zero one is off.
@@ -69,11 +70,24 @@ type Member struct {
 	Primary   bool
 	Drained   bool
 	Protected bool
+	Backup    bool // a backup node, whose targets are its own
+
+	Leaves     bool // a move waits until another member writes its archive
+	Succeeds   bool // it is the new replica of that move
+	CanRelieve bool // its release begins an archive beside writers that are about to go
+	Relieves   bool // see schema.WishState
+
+	PastGrows      bool
+	HasMoment      bool   // in its archive
+	ArchiveProblem string // why that cannot begin, change or continue
 }
+
+// departs reports whether a member is about to go.
+func (m Member) departs() bool { return m.Drained || m.Leaves }
 
 func (m Member) patience() time.Duration {
 	if m.Drained {
-		return drainedPatience
+		return takeover.DrainLimit
 	}
 	return keeperPatience
 }
@@ -108,7 +122,7 @@ func (r Resource) holds(k Kind, m Member) bool {
 	if k == Retention {
 		return m.Has(k) && (!r.onlyQueues(m) || m.Covers(k, r.Wanted))
 	}
-	return m.Has(k) && (m.Archive.Target == r.Wanted.Archive.Target || r.Follows(k, m))
+	return m.Has(k) && !m.Backup && (m.Archive.Target == r.Wanted.Archive.Target || r.Follows(k, m))
 }
 
 // Keepers returns the members whose setting stands for the wish, apart from those that have been silent for long.
@@ -116,22 +130,48 @@ func (r Resource) Keepers(k Kind) []Member {
 	return lists.Filter(r.Members, func(m Member) bool { return r.holds(k, m) && m.Silence < m.patience() })
 }
 
-// Choose returns the member that has to begin with a setting; "" if none has to, or none can.
-func (r Resource) Choose(k Kind) string {
+// NeedsRelief reports whether the archive has writers, and all of them are about to go.
+func (r Resource) NeedsRelief() bool {
+	keepers := r.Keepers(Archive)
+	return len(keepers) > 0 && !slices.ContainsFunc(keepers, func(m Member) bool { return !m.departs() })
+}
+
+// Relieves returns the next value of that field of a member. It lasts while another member has an archive.
+func (r Resource) Relieves(m Member) bool {
+	if r.NeedsRelief() && r.Choose(Archive) == m.Host {
+		return true
+	}
+	return m.Relieves && slices.ContainsFunc(r.Members, func(other Member) bool { return other.Host != m.Host && other.Has(Archive) })
+}
+
+// candidates returns the members that could begin with a setting; none if the keepers suffice.
+func (r Resource) candidates(k Kind) []Member {
 	able := lists.Filter(r.Members, func(m Member) bool {
 		canRetain := k == Retention && !m.Protected
 		canArchive := k == Archive && m.HasTarget && !m.Has(k)
 		return m.Able && m.Silence < beginPatience && (canRetain || canArchive)
 	})
+	switch {
+	case len(r.Keepers(k)) == 0:
+		return able
+	case k == Archive && r.NeedsRelief():
+		return lists.Filter(able, func(m Member) bool { return m.CanRelieve && !m.departs() && !m.Hindered })
+	}
+	return nil
+}
+
+// Choose returns the member that has to begin with a setting; "" if none has to, or none can.
+func (r Resource) Choose(k Kind) string {
+	able := r.candidates(k)
 	// A member that hears no primary gets no writes, and can be the one that is cut off.
 	cutOff := slices.ContainsFunc(r.Members, func(m Member) bool { return m.Primary && m.Silence >= beginPatience })
-	if !r.Wanted.Has(k) || len(r.Keepers(k)) > 0 || len(able) == 0 || cutOff {
+	if !r.Wanted.Has(k) || len(able) == 0 || cutOff {
 		return ""
 	}
 	rank := func(m Member) (key []byte) {
 		// An archive reads the past, so one member should have both.
 		hasOther := m.Has(Retention) || (k == Retention && r.Choose(Archive) == m.Host)
-		for _, worse := range []bool{m.Hindered, m.Primary, m.Drained, !hasOther} {
+		for _, worse := range []bool{m.Hindered, !m.Succeeds, m.Primary, m.Drained, !hasOther} {
 			if worse {
 				key = append(key, 1)
 			} else {

@@ -29,6 +29,12 @@ var traits = map[string]func(*Member){
 	"hindered":   func(m *Member) { m.Hindered = true },
 	"drained":    func(m *Member) { m.Drained = true },
 	"protected":  func(m *Member) { m.Protected = true },
+	"of0.5":      func(m *Member) { m.CanRelieve = false },
+	"backup":     func(m *Member) { m.Backup = true },
+	"leaves":     func(m *Member) { m.Leaves = true },
+	"succeeds":   func(m *Member) { m.Succeeds = true },
+	"stored":     func(m *Member) { m.HasMoment = true },
+	"failing":    func(m *Member) { m.ArchiveProblem = "full" },
 	"down":       func(m *Member) { m.Silence = 10 * time.Minute },
 	"dead":       func(m *Member) { m.Silence = time.Hour },
 }
@@ -37,7 +43,7 @@ var traits = map[string]func(*Member){
 func resourceOf(members string) Resource {
 	r := Resource{Name: "r", Wanted: settingsOf(4, "t")}
 	for i, words := range strings.Split(members, ",") {
-		m := Member{Host: string(rune('a' + i)), Able: true, HasTarget: true}
+		m := Member{Host: string(rune('a' + i)), Able: true, HasTarget: true, CanRelieve: true}
 		for word := range strings.FieldsSeq(words) {
 			traits[word](&m)
 		}
@@ -61,7 +67,13 @@ func TestChoice(t *testing.T) {
 		"primary, drained,":               "+c +c",
 		"primary keeps,":                  " ",
 		"primary, keeps down,":            " ",
-		"primary, keeps dead drained,":    " ",
+		"primary, keeps dead drained,":    "+c +c", // c gets the queue
+		"primary, keeps drained":          "+a +a",
+		"primary of0.5, keeps drained":    " ",
+		"primary drained, keeps drained":  " ",
+		"primary keeps, keeps drained,":   " ",
+		"queue, keeps leaves, succeeds":   "+c +c",
+		"primary, keeps old backup,":      "+c +c",
 		"primary, keeps dead,":            "+c +c",
 		"primary dead, keeps dead,":       " ",
 		"primary, keeps wished, keeps":    " ",
@@ -91,6 +103,26 @@ func TestChoice(t *testing.T) {
 			}
 		}
 		if got[0]+" "+got[1] != want {
+			t.Errorf("%s: %q, want %q", members, got, want)
+		}
+	}
+}
+
+// The archive is judged without b.
+func TestJudgeArchive(t *testing.T) {
+	for members, want := range map[string]string{
+		"keeps stored, keeps stored drained": ": ",
+		"keeps, keeps stored drained":        "on its way: a stores its first image",
+		"primary, keeps stored drained":      "on its way: a has not begun yet",
+		"less wished stored,":                "on its way: a has not begun yet",
+		"less stored,":                       "not met: a has the archive t 2h",
+		"failing, keeps stored drained":      "not met: on a: full",
+		"primary, keeps stored down":         "not met: b does not answer",
+		"untargeted, keeps stored drained":   "not met: beside b, no working member has release 0.6 and the target t",
+		"untargeted, untargeted":             "not met: no member can begin it",
+	} {
+		j := resourceOf(members).Judge(Archive, func(host string) bool { return host == "b" })
+		if got := string(j.State) + ": " + j.Cause; got != want {
 			t.Errorf("%s: %q, want %q", members, got, want)
 		}
 	}

@@ -42,7 +42,9 @@ func Read(t readonly.Tree, r symlinktree.Resource, silence func(host string) tim
 		}
 	}
 	for _, h := range hosts {
-		_, moves := placed.Replacing(h)
+		successor, moves := placed.Replacing(h)
+		replica, _ := placed.On(h)
+		archive := schema.Archived.Of(r, h).Get(t)
 		taken := schema.Wishes.Of(r, h).Get(t)
 		isOff := func(f schema.Flag) bool { return f.Of(r, h).Is(t, false) }
 		res.Members = append(res.Members, Member{
@@ -54,6 +56,16 @@ func Read(t readonly.Tree, r symlinktree.Resource, silence func(host string) tim
 			Primary:   schema.Primary.Of(r).Get(t) == h,
 			Drained:   schema.Drained.Of(h).Get(t),
 			Protected: schema.Protected.Of(r, h).Get(t),
+			Backup:    trust.IsBackup(t, h),
+
+			Leaves:     moves && successor.Relieve,
+			Succeeds:   replica.Replaces != "" && replica.Relieve,
+			CanRelieve: buildtag.Has(t, h, buildtag.Level06),
+			Relieves:   taken.Relieves,
+
+			PastGrows:      schema.Retained.Of(r, h).Get(t).Growing,
+			HasMoment:      archive.From != 0,
+			ArchiveProblem: cmp.Or(archive.Problem, taken.Problem),
 		})
 	}
 	return res

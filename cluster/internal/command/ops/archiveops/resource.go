@@ -23,7 +23,7 @@ import (
 func (src Source) Order(s *control.Session, at, chain string) schema.CloneOrder {
 	return schema.CloneOrder{Source: src.address(s), Moment: src.At, Restore: schema.RestoreOrder{
 		At: at, Chain: chain, Resource: src.Resource, Branch: src.Branch, StoredBefore: src.StoredBefore,
-		KeyFile: lastingPath(src.KeyFile), CredentialsFile: lastingPath(src.CredentialsFile),
+		KeyFile: LastingPath(src.KeyFile), CredentialsFile: LastingPath(src.CredentialsFile),
 	}}
 }
 
@@ -33,11 +33,19 @@ func (src Source) Origin(p *archive.Place) *schema.ContentOrigin {
 	return &schema.ContentOrigin{Dir: dir, Last: symlinktree.Stamp(last.UnixNano()), Rehearsal: src.Rehearsal}
 }
 
+// LastingName returns how a later command can name the target: by its name, which brings its secrets, or by its address.
+func (t Target) LastingName(s *control.Session) string {
+	if n, _ := lookUp(s, t.Name); n.Revision == "" {
+		return n.Address
+	}
+	return t.Name
+}
+
 // maxPath is the length of the longest path in an order.
 const maxPath = 255
 
-// lastingPath returns how a later command can name a file. For a pipe that is a placeholder.
-func lastingPath(path string) string {
+// LastingPath returns how a later command can name a file. For a pipe that is a placeholder.
+func LastingPath(path string) string {
 	if path == "" {
 		return ""
 	}

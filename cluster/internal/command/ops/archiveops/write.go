@@ -236,13 +236,20 @@ func archivers(s *control.Session) []string {
 	return slices.DeleteFunc(symlinktree.Members(s.Tree, s.Res), func(m string) bool { return schema.Archived.Of(s.Res, m).Get(s.Tree).Keep == 0 })
 }
 
-// CheckHandOver refuses to move the replica of another node that writes an archive. Only that node can pass its
-// credentials on.
+// CheckHandOver refuses to move the replica of another node that writes an archive without a wish. Only that node can
+// pass its credentials on.
 func CheckHandOver(s *control.Session, from string) error {
-	if a := schema.Archived.Of(s.Res, from).Get(s.Tree); a.Keep > 0 && from != s.Node && !s.Force && !continued(s, from) {
+	if needsOtherWriter(s, from) && !canBeRelieved(s, from) {
+		a := schema.Archived.Of(s.Res, from).Get(s.Tree)
 		return refusal.New("run the command on "+from+"; --force ends the archive", "only %s itself can hand over its archive in %s", from, a.Target)
 	}
 	return nil
+}
+
+// needsOtherWriter reports whether a move has to save an archive that this node cannot hand over.
+func needsOtherWriter(s *control.Session, from string) bool {
+	archives := schema.Archived.Of(s.Res, from).Get(s.Tree).Keep > 0
+	return archives && from != s.Node && !s.Force && !continued(s, from)
 }
 
 // continued reports whether another member writes to the target of a member, and has a moment there.
@@ -257,6 +264,9 @@ func continued(s *control.Session, from string) bool {
 // HandOver lets the new replica of a move continue the archive of the old one, and waits until their moments overlap.
 func HandOver(ctx context.Context, s *control.Session, from, to string) error {
 	old, next := schema.Archived.Of(s.Res, from).Get(s.Tree), schema.Archived.Of(s.Res, to)
+	if needsOtherWriter(s, from) && canBeRelieved(s, from) {
+		return relieve(ctx, s, from, to)
+	}
 	if old.Keep == 0 || from != s.Node || s.Force {
 		return CheckHandOver(s, from)
 	}

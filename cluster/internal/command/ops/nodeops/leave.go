@@ -61,6 +61,9 @@ func (r *Run) Drain(ctx context.Context) error {
 	if slices.ContainsFunc(r.Rows, func(row Row) bool { return refusal.CodeOf(row.Err) == refusal.Timeout }) {
 		return r.end()
 	}
+	if err := r.relieveArchives(ctx); err != nil {
+		return r.end(err)
+	}
 	if !r.s.DryRun {
 		if err := r.ask(ctx, nil); err != nil {
 			return r.end(err)

@@ -203,6 +203,7 @@ func PlanEndMove(t status.Tree, r symlinktree.Resource, host string, release boo
 			p.Replicas[i].Replaces = ""
 			p.Replicas[i].Retention = ""
 			p.Replicas[i].Transfer = ""
+			p.Replicas[i].Relieve = false
 		}
 	}
 	batch = append(batch, rules.DeleteAll(t, schema.PoolReport.Of(r, host).Path)...)

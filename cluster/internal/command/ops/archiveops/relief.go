@@ -1,0 +1,105 @@
+package archiveops
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"mars/cluster/internal/command/control"
+	"mars/cluster/internal/command/rules"
+	"mars/cluster/internal/command/rules/poolrules"
+	"mars/cluster/internal/model/buildtag"
+	"mars/cluster/internal/model/pool"
+	"mars/cluster/internal/model/refusal"
+	"mars/cluster/internal/model/setting"
+	"mars/cluster/internal/model/wish"
+	"mars/internal/format/schema"
+	"mars/symlinktree"
+)
+
+// Before the writer of a wished archive goes, another member begins that archive with its own named target. No secret
+// passes between the two, so any node can order it.
+
+// WritesWished reports whether one of some hosts writes the wished archive, or is about to begin it.
+func WritesWished(s *control.Session, hosts ...string) bool {
+	if !wish.Wanted(s.Tree, s.Res).Has(wish.Archive) {
+		return false
+	}
+	res := rules.ReadWishes(s.Status())
+	isNamed := func(m wish.Member) bool { return slices.Contains(hosts, m.Host) }
+	return slices.ContainsFunc(res.Keepers(wish.Archive), isNamed) || slices.Contains(hosts, res.Choose(wish.Archive))
+}
+
+// JudgeWithout tells whether the wished archive is met when some hosts have gone.
+func JudgeWithout(s *control.Session, gone []string) setting.Judgment {
+	c := s.Status()
+	res := rules.ReadWishes(c)
+	for _, host := range gone {
+		res.Member(host).Leaves = true // a dry run has not marked it
+	}
+	return res.Judge(wish.Archive, func(host string) bool { return slices.Contains(gone, host) || c.Silent(host) })
+}
+
+// AwaitRelief waits while the wished archive is on its way without some hosts, and returns the last judgment. A problem
+// gets the time for a further attempt, counted from began.
+func AwaitRelief(ctx context.Context, s *control.Session, gone []string, began time.Time) (setting.Judgment, error) {
+	dirs := rules.ResourceDirs(s.Tree, s.Res)
+	for _, host := range symlinktree.Members(s.Tree, s.Res) {
+		dirs = append(dirs, schema.HostStatusDir.Of(host).Path)
+	}
+	lastPending := began
+	err := s.Await(ctx, s.Where(), "another member writes the archive of "+string(s.Res), dirs, func(*symlinktree.Snapshot) (bool, string) {
+		j := JudgeWithout(s, gone)
+		if j.State == setting.OnItsWay {
+			lastPending = s.Env.Clock()
+		}
+		givenUp := j.Final || s.Env.Clock().Sub(lastPending) > handOverPatience
+		return j.State == setting.Met || givenUp, j.Cause
+	})
+	return JudgeWithout(s, gone), err
+}
+
+// canBeRelieved reports whether a member writes the wished archive, and another node could do that.
+func canBeRelieved(s *control.Session, from string) bool {
+	target := wish.Wanted(s.Tree, s.Res).Archive.Target
+	return WritesWished(s, from) && slices.ContainsFunc(symlinktree.Hosts(s.Tree), func(host string) bool {
+		return host != from && buildtag.Has(s.Tree, host, buildtag.Level06) && schema.Target.Of(host, target).Exists(s.Tree)
+	})
+}
+
+// relieve is HandOver for a wished archive on another node.
+func relieve(ctx context.Context, s *control.Session, from, to string) error {
+	err := s.Alone(ctx, func() error {
+		return s.Apply(poolrules.PlanChangeReplica(s.Tree, s.Res, to, func(r *schema.PlacedReplica) { r.Relieve = true }))
+	})
+	if err != nil {
+		return err
+	}
+	j, err := AwaitRelief(ctx, s, []string{from}, s.Env.Clock())
+	if err != nil {
+		return err
+	}
+	if j.State != setting.Met {
+		return refusal.New("remove the cause and repeat the command, or run it on "+from+"; --force interrupts the archive",
+			"no member continues the archive: %s", j.Cause)
+	}
+	// The moments of the two overlap when the old writer has stored all writes up to now.
+	if schema.Archived.Of(s.Res, from).Get(s.Tree).Problem == "" && followsPrimary(s, from) {
+		if _, err := askOther(ctx, s, from); err != nil {
+			return err
+		}
+	}
+	s.Inform("the archive of %s continues without %s", s.Res, from)
+	return nil
+}
+
+// followsPrimary reports whether a member will have the present writes soon, and answers a question for them.
+func followsPrimary(s *control.Session, host string) bool {
+	for _, flag := range []schema.Flag{schema.IsAttached, schema.Connect, schema.AllowReplay} {
+		if !flag.Of(s.Res, host).Get(s.Tree) {
+			return false
+		}
+	}
+	isSound := slices.Contains(pool.Hosts(poolrules.CensusOf(s.Status()).In(pool.Sound)), host)
+	return isSound && schema.ReplayDelay.Of(s.Res, host).Get(s.Tree) == 0 && buildtag.Supports(s.Tree, host, schema.MeetsWishes)
+}

@@ -1,0 +1,76 @@
+package nodeops
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"mars/cluster/internal/command/ops/archiveops"
+	"mars/cluster/internal/command/rules"
+	"mars/cluster/internal/model/refusal"
+	"mars/cluster/internal/model/setting"
+	"mars/cluster/internal/model/takeover"
+	"mars/cluster/internal/model/wording"
+	"mars/internal/format/schema"
+	"mars/internal/sys/lists"
+	"mars/symlinktree"
+)
+
+// maxNamed is how many resources a message about archives names.
+const maxNamed = 5
+
+// relieveArchives waits until other members write the wished archives of the nodes. A first image can take days, so it
+// uses only half of the remaining time. Then it asks a person, and warns a script.
+func (r *Run) relieveArchives(ctx context.Context) error {
+	if slices.ContainsFunc(r.Rows, func(row Row) bool { return row.Err != nil }) {
+		return nil // the nodes have to stay anyway
+	}
+	wished, typed := r.archives()
+	if len(typed) > 0 {
+		r.s.Warn("the archive of %s has no wish, so it stands still while its member is off", wording.Names(typed, maxNamed))
+	}
+	patience := r.s.Timeout / 2
+	if end, ok := ctx.Deadline(); ok {
+		patience = time.Until(end) / 2
+	}
+	limited, cancel := r.s.Within(ctx, patience)
+	defer cancel()
+	gone := lists.Filter(symlinktree.Hosts(r.s.Tree), func(node string) bool {
+		return slices.Contains(r.Nodes, node) || takeover.Drained(r.s.Tree, node)
+	})
+	began := r.s.Env.Clock()
+	var stopping []string
+	var cause string
+	for _, res := range wished {
+		j, err := archiveops.AwaitRelief(limited, r.s.For(res), gone, began)
+		if err != nil && refusal.CodeOf(err) != refusal.Timeout {
+			return err
+		}
+		if j.State == setting.NotMet || (j.State == setting.OnItsWay && !r.s.DryRun) {
+			stopping = append(stopping, res)
+			cause = j.Cause
+		}
+	}
+	if len(stopping) > 0 {
+		return r.s.Caution("Go on, although the archive stands still?", "the archive of %s does not continue on another member yet: %s",
+			wording.Names(stopping, maxNamed), cause)
+	}
+	if len(wished) > 0 {
+		r.s.Done("the archive of %s continues on another member", wording.Names(wished, maxNamed))
+	}
+	return nil
+}
+
+// archives returns the resources whose archive one of the nodes writes, with and without a wish.
+func (r *Run) archives() (wished, typed []string) {
+	for _, res := range rules.Known(r.s.Tree) {
+		s := r.s.For(res)
+		writes := func(node string) bool { return schema.Archived.Of(s.Res, node).Get(s.Tree).Keep > 0 }
+		if archiveops.WritesWished(s, r.Nodes...) {
+			wished = append(wished, res)
+		} else if slices.ContainsFunc(r.Nodes, writes) {
+			typed = append(typed, res)
+		}
+	}
+	return wished, typed
+}
