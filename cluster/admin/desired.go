@@ -8,6 +8,7 @@ import (
 	"mars/cluster/internal/command/ops/desiredops"
 	"mars/cluster/internal/command/rules"
 	"mars/cluster/internal/model/desired"
+	"mars/cluster/status"
 )
 
 // ApplyResult is the result of Apply and RestoreAll. It is also valid with an error.
@@ -29,6 +30,16 @@ type Difference struct {
 // resource, and a failure of one does not stop the others. Several goroutines call the observer, one at a time.
 func (c *Client) Apply(ctx context.Context, file []byte, o Options) (ApplyResult, error) {
 	return c.converge(ctx, "apply", o, func(s *control.Session) ([]desiredops.Outcome, error) { return desiredops.Apply(ctx, s, file) })
+}
+
+// AwaitWishes waits until the voters and the resources of an applied file have all their wishes in fact. It fails early if
+// a wish needs a command. It returns those that are not met, with NoWait at once and without an error.
+func (c *Client) AwaitWishes(ctx context.Context, file []byte, o Options) (unmet []status.WishReport, err error) {
+	_, err = c.onCluster(ctx, "apply", rules.Access{ReadOnly: true}, o, func(ctx context.Context, s *control.Session) (err error) {
+		unmet, err = desiredops.AwaitWishes(ctx, s, file)
+		return err
+	})
+	return unmet, err
 }
 
 // Export returns the file for which Apply changes nothing. marsd need not run.

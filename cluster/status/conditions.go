@@ -17,6 +17,8 @@ var Conditions, byName = joinTables(
 	finding.ArchiveConditions,
 	finding.WishConditions,
 	finding.TargetConditions,
+	finding.UnfinishedConditions,
+	finding.DrainConditions,
 	finding.VerifyConditions,
 	finding.PoolConditions,
 	finding.AbsenceConditions,

@@ -13,6 +13,7 @@ import (
 	"mars/cluster/internal/model/wording"
 	"mars/internal/format/input"
 	"mars/internal/format/schema"
+	"mars/internal/sys/lists"
 )
 
 // finder searches for the conditions of one resource on one host, in the order in which they should be repaired.
@@ -29,11 +30,12 @@ func newFinder(c *Context, r *Report) *finder {
 
 // Findings returns the conditions of a resource, the one to repair first at the beginning: the worst one, and of equal
 // ones the cause. The list is never empty. NodeFindings has the conditions that concern all resources.
-func (c *Context) Findings(r *Report) []Finding {
-	x := newFinder(c, r)
+func (c *Context) Findings(r *Report) []Finding { return newFinder(c, r).findings() }
+
+func (x *finder) findings() []Finding {
 	x.find()
-	finding.ReviseFailoverAdvice(x.Finder, r.AutoFailover)
-	return c.excuseDrained(publicFindings(c.Res, x.Findings...))
+	finding.ReviseFailoverAdvice(x.Finder, x.r.AutoFailover)
+	return x.c.excuseDrained(publicFindings(x.c.Res, x.Findings...))
 }
 
 func (x *finder) find() {
@@ -78,13 +80,17 @@ func (x *finder) find() {
 	finding.FindArchives(x.Finder, r.Archives)
 	finding.FindWishes(x.Finder)
 	finding.FindVerify(x.Finder, r.Verify)
-	finding.FindCopies(x.Finder)
+	finding.FindCopies(x.Finder, r.Copies)
+	finding.FindOtherPools(x.Finder, r.Copies)
+	finding.FindUnconfigured(x.Finder)
 	x.unserved()
 	finding.FindKeptStates(x.Finder, r.KeptStates)
 	x.openings()
 	x.advisePrimaryFirst()
-	if len(x.Findings) == 0 {
+	if notes := lists.Filter(x.Findings, finding.IsLastingNote); len(notes) == len(x.Findings) {
+		x.Findings = nil
 		x.noProblem()
+		x.Findings = append(x.Findings, notes...)
 	}
 	finding.FindForecasts(x.Finder, r.Forecasts)
 	finding.FindTakeovers(x.Finder, r.AutoFailover)

@@ -22,6 +22,8 @@ func (c *Context) NodeFindings(n *NodeReport) []Finding {
 		finding.FindTargets(x.Finder)
 		finding.FindEndedMemberships(x.Finder)
 		finding.FindVoters(x.Finder, n.Voters)
+		finding.FindOverdueDrains(x.Finder, n.Hosts)
+		finding.FindUnfinishedCommands(x.Finder)
 	}
 	for _, h := range n.Hosts { // a wrong clock and an old secret concern all nodes
 		finding.FindOldSecret(x.Finder, h)

@@ -10,6 +10,7 @@ import (
 	"mars/cluster/internal/model/trust"
 	"mars/cluster/internal/model/wording"
 	"mars/internal/format/schema"
+	"mars/internal/sys/lists"
 )
 
 // nodesPerExtraSecond is the number of nodes in the cluster for which the interval between heartbeats to other nodes
@@ -109,14 +110,13 @@ func (x *finder) putOutageFirst() {
 	x.Findings = slices.Insert(slices.Delete(x.Findings, at, at+1), first, outage)
 }
 
-// archivePause is how long a drained node can be off until its archives are reported as behind.
-const archivePause = time.Hour
-
-// excuseDrained turns the expected effects of a drained node that is off into explanations, which come last.
+// excuseDrained turns the expected effects of a drained node that is off into explanations, which come last. After
+// takeover.DrainLimit they are warnings.
 func (c *Context) excuseDrained(list []Finding) []Finding {
 	var excused []Finding
 	list = slices.DeleteFunc(list, func(f Finding) bool {
-		if !f.in(drainConditions) && (f.Name != "archive-behind" || c.Contact(f.About).Silence > archivePause) {
+		expected := f.in(drainConditions) || (f.Name == "archive-behind" && c.view().ArchiveMayPause(f.About))
+		if !expected {
 			return false
 		}
 		node := c.outageOf(f)
@@ -124,12 +124,17 @@ func (c *Context) excuseDrained(list []Finding) []Finding {
 		if !otherIsDrained || (c.Res != "" && node == c.Designated()) {
 			return false
 		}
-		f.Severity = Info
+		f.Severity = Warning
+		if c.view().MayBeOff(node) {
+			f.Severity = Info
+		}
 		f.Problem += "; " + node + " is drained"
 		excused = append(excused, f)
 		return true
 	})
-	return append(list, excused...)
+	firstNote := len(Problems(list))
+	notes := lists.Filter(excused, func(f Finding) bool { return f.Severity == Info })
+	return append(slices.Insert(list, firstNote, Problems(excused)...), notes...)
 }
 
 // oldPrimarySilent reports, to the designated primary, that another actual primary is unreachable.

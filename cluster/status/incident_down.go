@@ -70,7 +70,7 @@ func (x incidentFinder) isDown(n NodeSummary) bool {
 		return false
 	}
 	l := x.c.checkConnection(x.c.Node, n.Host)
-	return !l.running && !l.rejected && (!n.Drained || len(x.designatedOn(n.Host)) > 0)
+	return !l.running && !l.rejected && (!x.c.view().MayBeOff(n.Host) || len(x.designatedOn(n.Host)) > 0)
 }
 
 // designatedOn returns the resources whose designated primary is one of the nodes.

@@ -61,7 +61,10 @@ type safetyCheck struct{ *Context }
 
 // safety derives the facts of a resource from its summary and its problems.
 func (c safetyCheck) safety(r ResourceSummary, problems []Finding) Safety {
-	copies := c.Copies()
+	copies := r.Copies
+	if copies == nil {
+		copies = c.Copies()
+	}
 	s := Safety{WantedCopies: copies.Wanted, Verify: verifyFact(r.Verify)}
 	if s.WantedCopies == 0 {
 		s.WantedCopies = len(copies.Replicas)

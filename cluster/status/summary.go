@@ -26,6 +26,8 @@ type Summary struct {
 	Resources []ResourceSummary `json:"resources"`
 	Notes     []string          `json:"notes,omitempty"` // about the rights of nodes, and missing users; they are no problems
 
+	UnmetWishes []WishReport `json:"unmet_wishes,omitempty"` // each other key of the file for apply holds in fact
+
 	BackupNodes map[string][]string `json:"backup_nodes,omitempty"` // by node: the resources that it may store
 	LastCopies  map[string][]string `json:"last_copies,omitempty"`  // by node: the deleted resources that it protects
 }
@@ -166,13 +168,31 @@ func (c *Context) MemberSummaries(r *Report) []MemberSummary {
 	return out
 }
 
-// reporter returns the host whose report stands for the resource: that of the context if it takes part, else the primary. If the
-// primary is silent, a member that answers tells more.
-func (c *Context) reporter() string {
-	members := Members(c.Tree, c.Res)
-	if len(members) == 0 || slices.Contains(Peers(c.Tree, c.Res), c.Host) {
-		return c.Host
+// examine returns the problems of a resource with their finder. The report of the context's host stands for the resource
+// if that host is a member, or a guest with problems of its own.
+func (c *Context) examine(res string) (x *finder, problems []Finding) {
+	reportOf := func(host string) (*finder, []Finding) {
+		one := c.about(res, c.Host)
+		one.Host = host
+		x := newFinder(one, one.Report(host))
+		return x, slices.DeleteFunc(Problems(Causes(x.findings())), func(f Finding) bool { return f.AboutDaemon() })
 	}
+	members := Members(c.Tree, res)
+	if len(members) == 0 || slices.Contains(members, c.Host) {
+		return reportOf(c.Host)
+	}
+	if slices.Contains(Peers(c.Tree, res), c.Host) {
+		x, problems = reportOf(c.Host)
+		if len(problems) > 0 || c.Silent(c.Host) {
+			return x, problems
+		}
+	}
+	return reportOf(c.about(res, c.Host).reporter(members))
+}
+
+// reporter returns the member whose report stands for the resource on other nodes. That is the primary. If it is silent,
+// a member that answers tells more.
+func (c *Context) reporter(members []string) string {
 	if p := c.Designated(); slices.Contains(members, p) {
 		members = append([]string{p}, members...)
 	}
@@ -183,11 +203,12 @@ func (c *Context) reporter() string {
 func (c *Context) Summary(resources []string) *Summary {
 	s := &Summary{Level: Info.String(), Nodes: []NodeSummary{}, Resources: make([]ResourceSummary, 0, len(resources))}
 	var found []Finding
+	targets := c.targetFindings()
 	for _, res := range resources {
-		one := c.about(res, c.Host)
-		one.Host = one.reporter()
-		r := one.Report(one.Host)
-		list := slices.DeleteFunc(Problems(Causes(one.Findings(r))), func(f Finding) bool { return f.AboutDaemon() })
+		x, list := c.examine(res)
+		one := x.c
+		r := x.r
+		s.UnmetWishes = append(s.UnmetWishes, x.unmetWishes(targets)...)
 		sum := ResourceSummary{Resource: res, SizeBytes: r.SizeBytes, Primary: r.DesignatedPrimary,
 			Members: one.MemberSummaries(r), Split: []string{}}
 		sum.KeptStates = r.KeptStates
@@ -223,6 +244,7 @@ func (c *Context) Summary(resources []string) *Summary {
 	s.addKeepers(c)
 	s.noteMissingUsers()
 	s.Voters = finding.Voters(c.view())
+	s.UnmetWishes = append(finding.UnmetVoters(c.view(), s.Voters), s.UnmetWishes...)
 	own := s.addNodes(c, found)
 	found = append(own, Besides(own, found)...)
 	all := Resources(c.Tree)

@@ -120,6 +120,9 @@ func (r ArchiveReport) String() string {
 // archiveBehindAfter is by how much the newest moment may be older than the interval of the uploads, in seconds.
 const archiveBehindAfter = 120
 
+// firstImageLimit is how long an archive can lack a moment without a cause. Its link does not change meanwhile.
+const firstImageLimit = 24 * time.Hour
+
 // FindArchives reports archives that are behind, fail, or have a gap, and backups that are damaged or old.
 func FindArchives(x *Finder, reports []ArchiveReport) {
 	for _, r := range reports {
@@ -135,6 +138,8 @@ func FindArchives(x *Finder, reports []ArchiveReport) {
 			findBackup(x, r, reports)
 		case r.NewestAge == nil && cause != "":
 			add("archive-behind", cause, "has no moment")
+		case r.NewestAge == nil && x.Age(x.Stamp(schema.Archived.Of(x.Res, r.Host).Path)) > firstImageLimit:
+			add("archive-behind", "its first image takes more than a day", "has no moment")
 		case r.NewestAge != nil && *r.NewestAge > float64(limit):
 			add("archive-behind", cmp.Or(cause, "the member lags, or the upload is slower than the writes"), "ends "+wording.RoughSpan(*r.NewestAge)+" ago")
 		case x.Silent(r.Host):

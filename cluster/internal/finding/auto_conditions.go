@@ -16,6 +16,8 @@ var AutoFailoverConditions = []Row{
 			"If these voters are lost for good, switch them off, then: marsadm set-voters --force none", "{command}", "{at}"},
 	{"voter-missing", Warning, "", "the voter {member} is missing: {cause}",
 		"a further failure can end the quorum. If it is lost for good, name another node with marsadm set-voters", "{command}", "{member}"},
+	{"voter-removed", Warning, "", "the voter {former} has left the cluster",
+		"a further failure can end the quorum. {hint}", "{command}", "{on}"},
 	{"fenced", Critical, "", "the primary {member} is fenced: it reaches neither all its standbys nor the voters",
 		"its requests wait, because a standby can have taken over. Restore the contact with one of the two", "{command}", "{at}"},
 	{"no-standby", Warning, "", "no member may take over by itself: {cause}", "nothing fails over{alone}", "{command}", "{host}"},
@@ -53,6 +55,8 @@ func FindAutoFailover(x *Finder, r *FailoverReport) {
 		x.Add("fenced", schema.FailoverState.Of(x.Res, r.Holder).Path, "member", r.Holder, "command", revive(x, at), "at", at)
 	case r.Holder != "" && !x.Silent(r.Holder) && len(r.Standbys) == 0 && set.Enabled():
 		findNoStandby(x, r, set)
+	case !r.Ready && set.Switch == schema.FailoverOn:
+		findUndecidable(x, r)
 	}
 	if set.Flapped && set.Switch == schema.FailoverPause {
 		x.Add("failover-paused", link.Path, "host", x.OrderingHost(x.Host, x.Members))
@@ -76,6 +80,13 @@ func findNoStandby(x *Finder, r *FailoverReport, set schema.FailoverSettings) {
 	}
 	x.Add("no-standby", schema.FailoverState.Of(x.Res, r.Holder).Path, "member", r.Holder, "cause", r.exclusions(x.Members),
 		"alone", alone, "command", command, "host", x.OrderingHost(x.Host, x.Members))
+}
+
+// findUndecidable reports voters that all work, but could not decide on a takeover. A missing one has its own condition.
+func findUndecidable(x *Finder, r *FailoverReport) {
+	if r.Obstacle == r.prospect(x.View).Obstacle && auto.QuorumOf(x.Tree, x.Silent).Settled {
+		x.Add("no-standby", schema.Voters.Path, "member", r.Holder, "cause", r.Obstacle, "alone", "", "command", "marsadm status")
+	}
 }
 
 // FindTakeovers explains the notable takeovers. r can be nil.

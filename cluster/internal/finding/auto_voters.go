@@ -5,7 +5,11 @@ import (
 	"strings"
 
 	"mars/cluster/internal/model/auto"
+	"mars/cluster/internal/model/desired"
+	"mars/cluster/internal/model/trust"
+	"mars/internal/format/input"
 	"mars/internal/format/schema"
+	"mars/internal/sys/lists"
 )
 
 // VotersReport is the state of the voters, as this node sees it.
@@ -38,22 +42,42 @@ func (r *VotersReport) String() string {
 
 // FindVoters reports a lost quorum, or else each missing voter.
 func FindVoters(x *Finder, r *VotersReport) {
-	switch {
-	case r == nil || x.Host != x.Node:
-	case r.Quorum:
-		for _, node := range r.Missing {
-			cause := cmp.Or(auto.VoterOf(x.Tree, node).Problem, "it does not follow the leader of the voters")
-			if x.Silent(node) {
-				cause = "it does not answer"
-			}
-			x.Add("voter-missing", schema.Voters.Path, "member", node, "cause", cause, "command", revive(x, node))
-		}
-	case len(r.Missing) == 0:
-		x.Add("no-quorum", schema.Voters.Path, "cause", "they have elected no leader", "command", revive(x, r.Nodes[0]), "at", r.Nodes[0])
-	default:
-		x.Add("no-quorum", schema.Voters.Path, "cause", "no vote from "+strings.Join(r.Missing, ", "),
-			"command", revive(x, r.Missing[0]), "at", r.Missing[0])
+	if r == nil || x.Host != x.Node {
+		return
 	}
+	removed := desired.RemovedVoters(x.Tree)
+	revivable := lists.Filter(r.Missing, func(node string) bool { return trust.StandingOf(x.Tree, node) != trust.Removed })
+	if !r.Quorum {
+		findNoQuorum(x, r, revivable)
+		return
+	}
+	for _, node := range revivable {
+		cause := cmp.Or(auto.VoterOf(x.Tree, node).Problem, "it does not follow the leader of the voters")
+		if x.Silent(node) {
+			cause = "it does not answer"
+		}
+		x.Add("voter-missing", schema.Voters.Path, "member", node, "cause", cause, "command", revive(x, node))
+	}
+	for _, node := range removed {
+		hint := "Add or start a node; then marsadm set-voters replaces the voter"
+		command := "marsadm view-cluster-members"
+		if next := desired.ReplacedVoters(x.Tree, x.Silent); next != nil {
+			hint = "The action replaces it, as apply does for a number of voters"
+			command = "marsadm set-voters " + input.ShellWords(next...)
+		}
+		x.Add("voter-removed", schema.Voters.Path, "former", node, "hint", hint, "command", command, "on", x.OrderingHost(x.Host, r.Nodes))
+	}
+}
+
+// findNoQuorum advises to bring back one of the missing voters that are still in the cluster.
+func findNoQuorum(x *Finder, r *VotersReport, revivable []string) {
+	cause := "they have elected no leader"
+	at := r.Nodes[0]
+	if len(r.Missing) > 0 {
+		cause = "no vote from " + strings.Join(r.Missing, ", ")
+		at = append(revivable, x.Host)[0]
+	}
+	x.Add("no-quorum", schema.Voters.Path, "cause", cause, "command", revive(x, at), "at", at)
 }
 
 // revive returns the command that brings a node back, or shows why it takes no part.

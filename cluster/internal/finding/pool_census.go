@@ -44,6 +44,16 @@ func Copies(c *View) *CopiesReport {
 	return r
 }
 
+// CensusOf returns the census from which a report was made.
+func CensusOf(t schema.Getter, r symlinktree.Resource, report *CopiesReport) pool.Census {
+	census := pool.Census{CopyPolicy: pool.PolicyOf(t, r)}
+	for _, x := range report.Replicas {
+		census.List = append(census.List, pool.Copy{Host: x.Host, State: pool.CopyState(x.State), For: x.For, Label: x.Label,
+			Drained: schema.Drained.Of(x.Host).Get(t)})
+	}
+	return census
+}
+
 func takeCensus(c *View) pool.Census {
 	t, r := c.Tree, c.Res
 	census := pool.Census{CopyPolicy: pool.PolicyOf(t, r)}

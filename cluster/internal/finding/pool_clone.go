@@ -38,12 +38,29 @@ func findRestore(x *Finder, order schema.CloneOrder, link, host string) {
 		x.Add("restore-running", link, "member", host, "source", order.Source)
 		return
 	}
-	r, command := order.Restore, fmt.Sprintf("marsadm restore %s --as %s", input.ShellWord(order.Source), x.Res)
+	options := RestoreOptions(order)
+	if schema.OriginOf(x.Tree, x.Res).Rehearsal {
+		options = append(options, "--rehearsal")
+	}
+	command := "marsadm restore " + input.ShellWords(append([]string{order.Source, "--as", string(x.Res)}, options...)...)
+	if schema.Unconfigured.Of(x.Res).Is(x.Tree, restoreCommand.verb) { // --as would leave out the settings and the other resources
+		args := append([]string{order.Source}, options...)
+		if record := restoreCommand.link.Get(x.Tree); record.Host == host && covers(record.Args, x.Res) {
+			args = record.Args
+		}
+		command = restoreCommand.line(args)
+	}
+	x.Add("restore-incomplete", link, "member", host, "source", order.Source, "command", command)
+}
+
+// RestoreOptions returns the options that a repeated restore needs.
+func RestoreOptions(order schema.CloneOrder) (words []string) {
+	r := order.Restore
 	for _, option := range [][2]string{{"resource", r.Resource}, {"branch", r.Branch}, {"at", order.Moment},
 		{"stored-before", r.StoredBefore}, {"key", r.KeyFile}, {"credentials", r.CredentialsFile}} {
 		if option[1] != "" {
-			command += fmt.Sprintf(" --%s %s", option[0], input.ShellWord(option[1]))
+			words = append(words, "--"+option[0], option[1])
 		}
 	}
-	x.Add("restore-incomplete", link, "member", host, "source", order.Source, "command", command)
+	return words
 }

@@ -26,6 +26,8 @@ var PoolConditions = []Row{
 		"one failure can hit several copies. {hint}", "{command}", "{on}"},
 	{"copies-surplus", Warning, "", "{res} has a surplus: {sound} sound copies instead of {wanted}",
 		"they take space and bandwidth. marsd removes no replica by itself", "{command}", "{on}"},
+	{"copy-in-other-pool", Info, "", "the copy on {member} stays in the pool {pool}, although {wanted} is asked for",
+		"marsd moves no copy by itself. {hint}", "{command}", "{on}"},
 	{"copy-stalled", Warning, "", "the new copy of {res} on {member} makes no progress",
 		"it counts as lost until it continues, so marsd chooses another node", "marsadm why {res}", "{member}"},
 	{"pool-order-unfinished", Warning, "",

@@ -9,7 +9,6 @@ import (
 	"mars/cluster/internal/model/exclusion"
 	"mars/cluster/internal/model/loss"
 	"mars/cluster/internal/model/pool"
-	"mars/cluster/internal/model/takeover"
 	"mars/internal/format/input"
 	"mars/internal/format/schema"
 	"mars/internal/sys/lists"
@@ -19,15 +18,16 @@ import (
 var CopyConditions = []string{"copies-missing", "copies-not-spread", "copies-surplus"}
 
 // FindCopies reports a number or a spread of sound copies that differs from the policy. A drained node may be off.
-func FindCopies(x *Finder) {
-	if pool.PolicyOf(x.Tree, x.Res).Copies <= 0 || beingCreated(x) {
+func FindCopies(x *Finder, report *CopiesReport) {
+	if report == nil || report.Wanted <= 0 || beingCreated(x) {
 		return
 	}
-	census, link := takeCensus(x.View), schema.WantedCopies.Of(x.Res).Path
+	census := CensusOf(x.Tree, x.Res, report)
+	link := schema.WantedCopies.Of(x.Res).Path
 	findStalled(x, census)
 	sound := census.In(pool.Sound)
 	values := []string{"sound", fmt.Sprint(len(sound)), "wanted", fmt.Sprint(census.Copies), "label", census.Spread}
-	expected := slices.Concat(sound, lists.Filter(census.In(pool.Silent), func(c pool.Copy) bool { return takeover.Drained(x.Tree, c.Host) }))
+	expected := slices.Concat(sound, lists.Filter(census.In(pool.Silent), func(c pool.Copy) bool { return x.MayBeOff(c.Host) }))
 	switch {
 	case len(expected) < census.Copies:
 		x.Add("copies-missing", link, append(values, howToAdd(x, census)...)...)
@@ -54,11 +54,20 @@ func findStalled(x *Finder, census pool.Census) {
 
 func isMove(op exclusion.Operation) bool { return op.Kind == exclusion.Move }
 
+// creationLimit is how long the first replicas can take to open their disks.
+const creationLimit = time.Hour
+
 // beingCreated reports whether one of the first replicas is about to open its disk.
 func beingCreated(x *Finder) bool {
+	if x.Age(x.Stamp(schema.Placed.Of(x.Res).Path)) > creationLimit {
+		return false
+	}
 	return slices.ContainsFunc(pool.Replicas(x.Tree, x.Res), func(r schema.PlacedReplica) bool {
+		if r.Added || x.Is(schema.IsAttached, r.Host) {
+			return false
+		}
 		state, _ := copyState(x.View, r.Host, r)
-		return !r.Added && state == pool.Arriving && !x.Is(schema.IsAttached, r.Host)
+		return state == pool.Arriving
 	})
 }
 

@@ -28,6 +28,8 @@ var WishConditions = []Row{
 	{"archive-twice", Warning, "", "{members} write the same archive in {name}",
 		"it takes more space and traffic. If one of them stops, its moments stay until they expire",
 		"marsadm set-archive {res} {address} off", "{member}"},
+	{"archive-relieved", Info, "", "{members} write the archive in {name} since a drain",
+		"so the next drain needs no full image. To save the space instead, on {member}: marsadm set-archive {res} {address} off", "", ""},
 	{"retention-ended", Warning, "", "the retention has ended with the replica on {former}",
 		"no member keeps the past. To accept that: marsadm set-retention {res} off",
 		"marsadm set-retention {res} {own}", "{on}"},
@@ -35,6 +37,11 @@ var WishConditions = []Row{
 		"it gets no further writes. Check the address, and add the usual --key and --credentials. " +
 			"To accept the end: marsadm set-archive {res} {address} off",
 		"marsadm set-archive {res} {own}", "{on}"},
+}
+
+// IsLastingNote reports whether a finding can stay for ever, so that it does not describe the present state.
+func IsLastingNote(f Finding) bool {
+	return f.Name == "archive-relieved" || f.Name == "copy-in-other-pool"
 }
 
 // wishGrace is how long the chosen member has for a new wish.
@@ -53,10 +60,18 @@ func FindWishes(x *Finder) {
 	} else if _, incomplete := schema.CloneOf(x.Tree, x.Res); incomplete {
 		return
 	}
-	res := wish.Read(x.Tree, x.Res, x.Silence)
+	res := x.wishes()
 	findUnmetWish(x, res, wish.Retention, schema.WantedRetention.Of(x.Res).Path)
 	findUnmetWish(x, res, wish.Archive, schema.WantedArchive.Of(x.Res).Path)
 	findArchiveTwice(x, res)
+}
+
+// wishes reads the wishes of the resource and its members once.
+func (x *Finder) wishes() wish.Resource {
+	if x.wished == nil {
+		x.wished = new(wish.Read(x.Tree, x.Res, x.Silence))
+	}
+	return *x.wished
 }
 
 // advisedMember returns the member on which a setting should be typed.
@@ -85,9 +100,13 @@ func findUnmetWish(x *Finder, res wish.Resource, k wish.Kind, link string) {
 			return
 		}
 	}
-	free := lists.Filter(res.Members, func(m wish.Member) bool { return m.Able && !x.Silent(m.Host) && !m.Has(k) })
+	free := lists.Filter(res.Members, func(m wish.Member) bool { return m.Able && !x.Silent(m.Host) && !m.Has(k) && !m.HasTarget })
+	keepers := res.Keepers(k)
+	if k == wish.Archive { // no other condition reports the silence of a drained node
+		keepers = slices.DeleteFunc(keepers, func(m wish.Member) bool { return m.Drained && x.Silent(m.Host) })
+	}
 	switch chosen := res.Choose(k); {
-	case !res.Wanted.Has(k) || len(res.Keepers(k)) > 0:
+	case !res.Wanted.Has(k) || len(keepers) > 0:
 	case chosen != "":
 		if x.Since(x.Stamp(link), link) > wishGrace {
 			unmet(chosen, chosen+" has not begun yet")
@@ -111,7 +130,11 @@ func findArchiveTwice(x *Finder, res wish.Resource) {
 	wished := lists.Filter(working, func(m wish.Member) bool { return res.Follows(wish.Archive, m) })
 	if res.Wanted.Has(wish.Archive) && len(working) > 1 && len(wished) > 0 {
 		m := slices.MaxFunc(wished, func(a, b wish.Member) int { return cmp.Compare(state(a).From, state(b).From) })
-		x.Add("archive-twice", schema.Archived.Of(x.Res, m.Host).Path, "member", m.Host, "members", memberNames(working),
+		name := "archive-twice"
+		if slices.ContainsFunc(working, func(m wish.Member) bool { return m.Relieves }) {
+			name = "archive-relieved"
+		}
+		x.Add(name, schema.Archived.Of(x.Res, m.Host).Path, "member", m.Host, "members", memberNames(working),
 			"name", m.Archive.Target, "address", state(m).Target)
 	}
 }

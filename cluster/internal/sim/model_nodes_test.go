@@ -169,6 +169,7 @@ func (m *model) switchOffDrained() {
 			m.w.violation("drain", "%q has succeeded, and without these nodes the user on %s %s", c, u.d.n.name, got)
 		}
 	}
+	m.checkExcuses()
 }
 
 func beginFailback(m *model, c *command) {

@@ -36,6 +36,7 @@ func (m *model) heal() {
 		m.checkClosed()
 		m.finishOperations()
 		m.checkWishes()
+		m.checkExcuses()
 	}
 }
 
@@ -146,6 +147,9 @@ func (m *model) followAdviceOn(n *node, asked map[*node]bool) bool {
 	}
 	asked[n] = true
 	for _, r := range n.why().Reasons {
+		if strings.HasSuffix(r.Next, "apply FILE") { // its text came from the standard input
+			continue
+		}
 		steps := n.parseSteps(r.Next)
 		if len(steps) == 0 || slices.ContainsFunc(steps, func(s step) bool { return !slices.Contains(adm.ChangingCommands(), s.verb()) }) {
 			m.w.note("marsadm why on %s recommends %q: %s", n.name, r.Next, r.Text)

@@ -172,6 +172,7 @@ func (m *model) perform(line string) {
 	m.checkMigrations()
 	m.checkRetiredDisks()
 	m.checkKeeping()
+	m.checkCalm()
 	m.checkAssets()
 	m.checkRightCopy()
 	m.checkKeptSnapshots()

@@ -25,6 +25,8 @@ type model struct {
 	rng        *rand.Rand
 	misread    func(*state) // of a mutant: changes what a snapshot, a replica or a read of a user shows
 	misrestore func(*state) // likewise for a restore
+	calm       calmWatch
+
 	// misrun replaces marsadm in a mutant. It gets the command line and the real marsadm, and returns the exit code.
 	misrun func(line []string, run func(...string) int) int
 

@@ -1,5 +1,7 @@
 package schema
 
+import "time"
+
 // The commands for all resources that have begun and not ended.
 var (
 	UnfinishedApply = single("defaults/unfinished-apply", unfinishedCommand, by("apply"), Ours,
@@ -10,8 +12,12 @@ var (
 
 var unfinishedCommand = jsonType[UnfinishedCommand]("JSON object")
 
+// UnfinishedLife is how long such a link shows that its command runs. The command renews it three times as often.
+const UnfinishedLife = time.Minute
+
 // UnfinishedCommand tells how to repeat a command.
 type UnfinishedCommand struct {
-	Host string   `json:"host"`           // on which its paths are valid
-	Args []string `json:"args,omitempty"` // the words after the verb; none if they are unknown
+	Host   string   `json:"host"`             // on which its paths are valid
+	Args   []string `json:"args,omitempty"`   // the words after the verb; none if they are unknown
+	Failed bool     `json:"failed,omitempty"` // it has tried all resources, and reported its errors
 }

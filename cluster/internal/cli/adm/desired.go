@@ -14,15 +14,18 @@ var optAll = switchOption(option{name: "all", strict: true, help: "make all reso
 
 var optRehearsal = switchOption(option{name: "rehearsal", strict: true, help: "it is a test: a later --all passes over its archives"})
 
+var optWait = switchOption(option{name: "wait", strict: true, help: "wait until each wish is met in fact"})
+
 func desiredVerbs() []verb {
 	return []verb{{
 		name: "apply", args: "FILE|-", suggestFor: "import diff",
 		help: "create, enlarge and set what a file in YAML describes",
 		about: "It checks the whole file first; --dry-run shows the difference. A key that neither a resource nor the defaults have " +
-			"stays as it is. It deletes nothing, and shortens a retention or an archive only with --force. A repetition does the rest.",
-		example:  "marsadm apply cluster.yaml",
-		complete: files,
-		min:      1, max: 1, mounted: true, unlimited: true, run: apply,
+			"stays as it is. It deletes nothing, and shortens a retention or an archive only with --force. A repetition does the rest. " +
+			"It lists the wishes that are not met yet; only with --wait do they change the exit code.",
+		example: "marsadm apply cluster.yaml",
+		options: uses(optWait), complete: files,
+		min: 1, max: 1, mounted: true, unlimited: true, run: apply,
 	}, {
 		name:     "export",
 		help:     "print the file for apply: voters, defaults and resources",
@@ -45,6 +48,7 @@ func apply(ctx context.Context, s *session, args []string) error {
 		}
 		defer f.Close()
 		from = f
+		s.InputFile = args[0]
 	}
 	var file []byte
 	read := make(chan error, 1)
@@ -64,7 +68,19 @@ func apply(ctx context.Context, s *session, args []string) error {
 	if err := s.recordDifferences(s.client().Apply(ctx, file, s.options())); err != nil {
 		return fileError{err}
 	}
-	return nil
+	return awaitWishes(ctx, s, file)
+}
+
+// awaitWishes carries out --wait, and records the unmet wishes for --json.
+func awaitWishes(ctx context.Context, s *session, file []byte) error {
+	o := s.options()
+	o.NoWait = !optWait.of(s)
+	if s.DryRun || (o.NoWait && !s.opt.json) {
+		return nil
+	}
+	unmet, err := s.client().AwaitWishes(ctx, file, o)
+	s.record(func(d *resultDocument) { d.UnmetWishes = unmet })
+	return err
 }
 
 func export(ctx context.Context, s *session, _ []string) error {

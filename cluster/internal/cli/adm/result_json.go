@@ -27,6 +27,7 @@ type resultDocument struct {
 	Verify      []verifyReport         `json:"verify,omitempty"`
 	Log         *logReport             `json:"log,omitempty"`
 	Differences []differenceReport     `json:"differences,omitempty"`
+	UnmetWishes []status.WishReport    `json:"unmet_wishes,omitempty"`
 	Opened      []openedReport         `json:"opened,omitempty"`
 	Version     *versionReport         `json:"version,omitempty"`
 

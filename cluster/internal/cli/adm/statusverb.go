@@ -146,6 +146,7 @@ func (p *page) render(sum *status.Summary) string {
 	for _, note := range sum.Notes {
 		p.note(note)
 	}
+	p.wishes(sum)
 	p.resources(sum.Resources, short)
 	p.forecasts(sum.Resources)
 	p.services(sum.Resources)

@@ -42,6 +42,7 @@ func Apply(ctx context.Context, s *control.Session, text []byte) (outcomes []Out
 		return nil, err
 	}
 	w.shorten = s.Force
+	w.file = &file
 	plan, err := desiredrules.NewPlan(s.Status(), file, w.silent, s.Force)
 	contended := len(w.rivals()) > 0 // then the plan rests on half of the work of another command
 	switch {
@@ -63,6 +64,8 @@ func Apply(ctx context.Context, s *control.Session, text []byte) (outcomes []Out
 // applyPlan carries out a plan. s is the session of the command.
 func (w worker) applyPlan(ctx context.Context, s *control.Session, plan desiredrules.Plan) (outcomes []Outcome, err error) {
 	w.guardCreations(ctx, plan.Resources)
+	endRecord := w.recordApply(ctx, plan.Changes())
+	defer func() { endRecord(err) }()
 	if len(plan.Cluster) > 0 {
 		err := w.setCluster(ctx, plan)
 		outcomes = []Outcome{{"", plan.Cluster, err}}

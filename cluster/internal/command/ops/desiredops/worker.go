@@ -10,8 +10,10 @@ import (
 	"mars/cluster/internal/command/rules"
 	"mars/cluster/internal/command/rules/desiredrules"
 	"mars/cluster/internal/command/rules/poolrules"
+	"mars/cluster/internal/model/desired"
 	"mars/cluster/internal/model/pool"
 	"mars/cluster/internal/model/refusal"
+	"mars/cluster/status"
 	"mars/internal/sys/lists"
 	"mars/symlinktree"
 )
@@ -22,6 +24,7 @@ type worker struct {
 	command *control.Session // for the messages of the command itself
 	silent  []string         // the nodes that have not answered at its start
 	told    *atomic.Bool     // a change was reported
+	file    *desired.State   // of apply; nil for other commands
 	shorten bool             // a retention or an archive can become shorter
 
 	startServices bool // restored services get no hold
@@ -53,13 +56,27 @@ func begin(ctx context.Context, s *control.Session) (w worker, err error) {
 	return w, err
 }
 
-// end passes the changes to the other nodes.
+// end passes the changes to the other nodes, and lists the wishes of the file that are not met yet.
 func (w worker) end(ctx context.Context, err error) {
-	if w.told.Load() || (w.Journal != nil && w.Journal.Changed(true)) {
+	changed := w.told.Load() || (w.Journal != nil && w.Journal.Changed(true))
+	if changed {
 		w.AskRunning(ctx)
-	} else if err == nil {
-		w.command.Done("nothing differs")
 	}
+	if err != nil || (changed && w.DryRun) {
+		return
+	}
+	var unmet []status.WishReport
+	if w.file != nil {
+		unmet = unmetOf(w.command, *w.file)
+	}
+	switch {
+	case changed:
+	case len(unmet) == 0:
+		w.command.Done("nothing differs")
+	default:
+		w.command.Done("nothing differs in the settings, but not all wishes are met")
+	}
+	w.tellUnmet(unmet)
 }
 
 func (w worker) on(r symlinktree.Resource) worker {

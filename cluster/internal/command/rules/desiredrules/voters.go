@@ -1,41 +1,26 @@
 package desiredrules
 
 import (
-	"cmp"
 	"slices"
 
 	"mars/cluster/internal/command/rules"
+	"mars/cluster/internal/model/auto"
 	"mars/cluster/internal/model/desired"
-	"mars/cluster/internal/model/pool"
 	"mars/cluster/internal/model/refusal"
 	"mars/cluster/internal/model/setting"
 	"mars/cluster/status"
 	"mars/internal/format/schema"
-	"mars/internal/sys/lists"
 	"mars/symlinktree"
 )
 
 // ChooseVoters returns count nodes that can vote: first the preferred ones, and then those of the sites with the fewest
 // voters.
 func ChooseVoters(t status.Tree, count int, preferred, silent []string) (chosen []string, err error) {
-	able := lists.Filter(symlinktree.Hosts(t), func(node string) bool { return rules.CheckVoters(t, []string{node}, silent) == nil })
+	able := desired.PossibleVoters(t, func(node string) bool { return slices.Contains(silent, node) })
 	if len(able) < count {
 		return nil, refusal.New("add or start nodes; a voter needs no pool", "%d nodes have to vote, but only %d can", count, len(able))
 	}
-	atSite := map[string]int{}
-	rank := func(node string) int {
-		if slices.Contains(preferred, node) {
-			return atSite[pool.SiteOf(t, node)] - count
-		}
-		return atSite[pool.SiteOf(t, node)]
-	}
-	for range count {
-		slices.SortFunc(able, func(a, b string) int { return cmp.Or(rank(a)-rank(b), cmp.Compare(a, b)) })
-		atSite[pool.SiteOf(t, able[0])]++
-		chosen, able = append(chosen, able[0]), able[1:]
-	}
-	slices.Sort(chosen)
-	return chosen, nil
+	return desired.SpreadVoters(t, able, count, preferred), nil
 }
 
 func (p *planner) planVoters(plan *Plan) {
@@ -46,6 +31,9 @@ func (p *planner) planVoters(plan *Plan) {
 	}
 	sameCount := want.Count > 0 && want.Count == len(old.Nodes)
 	sameNodes := want.Count == 0 && slices.Equal(want.Nodes, old.Nodes)
+	if sameCount {
+		p.replaceVoters(plan, old.Nodes)
+	}
 	if sameCount || sameNodes {
 		return
 	}
@@ -57,6 +45,17 @@ func (p *planner) planVoters(plan *Plan) {
 	p.hasVoters = true // checkKeepsVoters is for their end
 	if p.check("", "voters", err) {
 		plan.SetVoters(old.Nodes, nodes)
+	}
+}
+
+// replaceVoters replaces the voters that have left the cluster. If that is not possible now, the file has no mistake, and
+// the key is only not met.
+func (p *planner) replaceVoters(plan *Plan, old []string) {
+	away := func(node string) bool {
+		return slices.Contains(p.silent, node) || slices.Contains(desired.RemovedVoters(p.Tree), node)
+	}
+	if next := desired.ReplacedVoters(p.Tree, away); next != nil && auto.QuorumOf(p.Tree, away).Exists {
+		plan.SetVoters(old, next)
 	}
 }
 

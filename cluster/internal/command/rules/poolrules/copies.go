@@ -6,6 +6,7 @@ import (
 
 	"mars/cluster/internal/command/change"
 	"mars/cluster/internal/command/rules"
+	"mars/cluster/internal/finding"
 	"mars/cluster/internal/model/pool"
 	"mars/cluster/internal/model/refusal"
 	"mars/cluster/status"
@@ -24,12 +25,7 @@ const MaxReplacements = 2
 
 // CensusOf returns the copies of the resource of c.
 func CensusOf(c *status.Context) pool.Census {
-	census := pool.Census{CopyPolicy: pool.PolicyOf(c.Tree, c.Resource())}
-	for _, x := range c.Copies().Replicas {
-		census.List = append(census.List, pool.Copy{Host: x.Host, State: pool.CopyState(x.State), For: x.For, Label: x.Label,
-			Drained: schema.Drained.Of(x.Host).Get(c.Tree)})
-	}
-	return census
+	return finding.CensusOf(c.Tree, c.Resource(), c.Copies())
 }
 
 // CheckPolicy returns an error for a policy that makes no sense.

@@ -1,0 +1,23 @@
+package adm
+
+import (
+	"mars/cluster/internal/finding"
+	"mars/cluster/internal/model/desired"
+	"mars/cluster/status"
+	"mars/internal/sys/lists"
+)
+
+// wishes notes the wishes that are not met yet. Problems and incidents explain theirs, but none is about the pool.
+func (p *page) wishes(sum *status.Summary) {
+	hasProblem := map[string]bool{"": len(sum.Problems) > 0}
+	for _, r := range sum.Resources {
+		hasProblem[r.Resource] = r.Severity() > status.Info
+	}
+	unexplained := lists.Filter(sum.UnmetWishes, func(w status.WishReport) bool {
+		explained := hasProblem[w.Resource] || (len(sum.Incidents) > 0 && !p.all)
+		return !explained || w.Key == desired.Pool.Name
+	})
+	for _, sentence := range finding.WishSentences(unexplained) {
+		p.note(sentence)
+	}
+}

@@ -1,0 +1,94 @@
+package desiredops
+
+import (
+	"context"
+	"slices"
+	"strings"
+	"time"
+
+	"mars/cluster/internal/command/control"
+	"mars/cluster/internal/command/ops/operation"
+	"mars/cluster/internal/finding"
+	"mars/cluster/internal/model/desired"
+	"mars/cluster/internal/model/desired/desiredfile"
+	"mars/cluster/internal/model/refusal"
+	"mars/cluster/internal/model/setting"
+	"mars/cluster/status"
+	"mars/internal/sys/lists"
+	"mars/symlinktree"
+)
+
+// pollsPerJudgment makes the wait for wishes slower than others, because each of its rounds is a whole report.
+const pollsPerJudgment = 25
+
+// blockedPatience is how long a wish has to need a command until the wait fails. Reports lag behind the last changes.
+const blockedPatience = 5 * time.Second
+
+// unmetOf returns the judgments of status about the resources and the voters of a file.
+func unmetOf(s *control.Session, file desired.State) (list []status.WishReport) {
+	if _, err := s.Tree.Rescan(); err != nil {
+		s.Detail("look at the tree: %v", err)
+	}
+	c := s.Status().InForce()
+	var names []string
+	for _, r := range file.Resources {
+		if len(desired.SizesOf(c.Tree, r.Name)) > 0 {
+			names = append(names, string(r.Name))
+		} else {
+			list = append(list, status.WishReport{Resource: string(r.Name), Key: "size", State: string(setting.NotMet),
+				Cause: "the resource does not exist", NeedsCommand: true})
+		}
+	}
+	isInFile := func(w status.WishReport) bool { return w.Resource != "" || file.Voters != nil }
+	return append(list, lists.Filter(c.Summary(names).UnmetWishes, isInFile)...)
+}
+
+// tellUnmet lists wishes. Those that need a command are warnings.
+func (w worker) tellUnmet(list []status.WishReport) {
+	for _, sentence := range finding.WishSentences(slices.DeleteFunc(slices.Clone(list), needsCommand)) {
+		w.command.Inform("%s", sentence)
+	}
+	for _, sentence := range finding.WishSentences(lists.Filter(list, needsCommand)) {
+		w.command.Warn("%s", sentence)
+	}
+}
+
+func needsCommand(w status.WishReport) bool { return w.NeedsCommand }
+
+// AwaitWishes waits until the voters and the resources of an applied file have all their wishes, and returns those that
+// are not met. It fails early if one of them needs a command. With NoWait it only judges.
+func AwaitWishes(ctx context.Context, s *control.Session, text []byte) (unmet []status.WishReport, err error) {
+	file, err := desiredfile.Parse(text)
+	if err != nil {
+		return nil, err
+	}
+	if s.NoWait {
+		return unmetOf(s, file), nil
+	}
+	describe := func() string { return strings.Join(finding.WishSentences(unmet), "; ") }
+	slow := s.For("")
+	slow.Env.Poll *= pollsPerJudgment
+	if err := s.NeedDaemon(ctx); err != nil {
+		return nil, err
+	}
+	lastHopeful := s.Env.Clock()
+	err = slow.Await(ctx, s.Command+" on "+s.Node, "all wishes are met", nil, func(*symlinktree.Snapshot) (bool, string) {
+		ranBefore := s.DaemonRuns()
+		unmet = unmetOf(s, file)
+		if !ranBefore || !s.DaemonRuns() || s.Status().TreeFault(s.Node) != "" { // then status judges nothing
+			return false, s.Node + " has no current state of the cluster"
+		}
+		if !slices.ContainsFunc(unmet, needsCommand) {
+			lastHopeful = s.Env.Clock()
+		}
+		return len(unmet) == 0 || s.Env.Clock().Sub(lastHopeful) > blockedPatience, describe()
+	})
+	switch {
+	case err != nil:
+		return unmet, operation.WithHint(err, "marsd goes on; marsadm status shows the causes")
+	case len(unmet) > 0:
+		return unmet, refusal.New("marsadm status", "%s", describe())
+	}
+	s.Done("all wishes are met")
+	return nil, nil
+}

@@ -1,0 +1,69 @@
+package finding
+
+import (
+	"slices"
+	"time"
+
+	"mars/cluster/internal/model/pool"
+	"mars/cluster/internal/model/takeover"
+	"mars/cluster/internal/model/wish"
+	"mars/cluster/internal/model/wording"
+	"mars/internal/format/input"
+	"mars/internal/format/schema"
+	"mars/symlinktree"
+)
+
+// DrainConditions is the part of status.Conditions about drained nodes.
+var DrainConditions = []Row{
+	{"drain-overdue", Warning, "", "the drained node {member} has been silent for {age}",
+		"marsd does not replace it. Start it, and run marsadm failback {member}. If it is lost for good, {hint}", "{command}", "{on}"},
+}
+
+// MayBeOff reports whether a drain excuses the silence of a node.
+func (v *View) MayBeOff(node string) bool {
+	return takeover.Drained(v.Tree, node) && v.Silence(node) < takeover.DrainLimit
+}
+
+// archivePause is how long a drain excuses an archive that is not wished.
+const archivePause = time.Hour
+
+// ArchiveMayPause reports whether the archive of a drained member may be behind.
+func (v *View) ArchiveMayPause(member string) bool {
+	res := wish.Read(v.Tree, v.Res, v.Silence)
+	if res.Wanted.Has(wish.Archive) && res.Member(member).Archive.Target == res.Wanted.Archive.Target {
+		return slices.ContainsFunc(res.Keepers(wish.Archive), func(m wish.Member) bool { return m.HasMoment && !v.Silent(m.Host) })
+	}
+	return v.Silence(member) <= archivePause
+}
+
+// FindOverdueDrains reports the drained nodes whose excuse has ended.
+func FindOverdueDrains(x *Finder, hosts []string) {
+	if x.Host != x.Node || x.Silent(x.Node) {
+		return
+	}
+	for _, node := range hosts {
+		if !takeover.Drained(x.Tree, node) || x.MayBeOff(node) {
+			continue
+		}
+		hint, command := howToReplace(x, node)
+		x.Add("drain-overdue", schema.Drained.Of(node).Path, "member", node, "age", wording.RoughSpan(x.Silence(node).Seconds()),
+			"hint", hint, "command", command, "on", x.OrderingHost(x.Host, slices.DeleteFunc(slices.Clone(hosts), x.Silent)))
+	}
+}
+
+// howToReplace returns the next step for a node that is lost.
+func howToReplace(x *Finder, node string) (hint, command string) {
+	anyResource := func(has func(symlinktree.Resource) bool) bool {
+		return slices.ContainsFunc(symlinktree.Resources(x.Tree), has)
+	}
+	removal := "marsadm leave-cluster --host=" + input.ShellWord(node) + " --force"
+	switch {
+	case anyResource(func(r symlinktree.Resource) bool { return schema.Primary.Of(r).Is(x.Tree, node) }):
+		return "the action first moves its roles", "marsadm failover --from " + input.ShellWord(node)
+	case anyResource(func(r symlinktree.Resource) bool { return pool.IsMember(x.Tree, r, node) }):
+		return "the action replaces its copies in the pools of other nodes", "marsadm evacuate " + input.ShellWord(node) + " --force"
+	case anyResource(func(r symlinktree.Resource) bool { return schema.Disk.Of(r, node).Exists(x.Tree) }):
+		return "replace its copies with join-resource on another node; the action then removes it", removal
+	}
+	return "the action removes it", removal
+}

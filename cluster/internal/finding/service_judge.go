@@ -1,0 +1,52 @@
+package finding
+
+import (
+	"slices"
+
+	"mars/cluster/internal/model/desired"
+	"mars/cluster/internal/model/service"
+	"mars/cluster/internal/model/setting"
+	"mars/cluster/internal/model/trust"
+	"mars/internal/format/schema"
+)
+
+// service judges a key of the service, for all volumes. The members report on these keys together.
+func (j Judge) service(k *desired.Key) setting.Judgment {
+	if j.Service == nil || !hasServiceKey(service.Wanted(j.Tree, j.Res), k) {
+		return met
+	}
+	if f := j.found("service-held-archive", "service-held-restored", "service-unfit"); f != nil {
+		return setting.Blocked(f.Problem)
+	}
+	switch r := j.Service; {
+	case r.is(schema.ServiceStarting):
+		return setting.Pending(r.String())
+	case r.is(schema.ServiceFailed) && j.Failover == nil: // otherwise a standby tries it
+		return setting.Blocked(r.String())
+	case !r.Runs():
+		return setting.Failing(r.String())
+	}
+	for _, m := range j.Members {
+		_, answered := service.Answer(j.Tree, j.Res, m)
+		isAsked := service.Follows(j.Tree, j.Res) && !j.Silent(m) && !trust.IsBackup(j.Tree, m)
+		if isAsked && !answered {
+			return setting.Pending(m + " has not checked whether it could run the service")
+		}
+	}
+	if k == desired.Filesystem {
+		return j.unless("service-not-grown")
+	}
+	return met
+}
+
+func hasServiceKey(w service.Wish, k *desired.Key) bool {
+	switch k {
+	case desired.Filesystem:
+		return slices.ContainsFunc(w.Volumes, func(v service.Volume) bool { return v.Filesystem != "" })
+	case desired.Mount:
+		return slices.ContainsFunc(w.Volumes, func(v service.Volume) bool { return v.Path != "" })
+	case desired.Units:
+		return len(w.Units) > 0
+	}
+	return len(w.Addresses) > 0
+}

@@ -1,0 +1,120 @@
+package finding
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"mars/cluster/internal/model/desired"
+	"mars/cluster/internal/model/pool"
+	"mars/internal/format/input"
+	"mars/internal/format/schema"
+	"mars/internal/format/volume"
+	"mars/symlinktree"
+)
+
+// UnfinishedConditions is the part of status.Conditions about commands that give resources their settings.
+var UnfinishedConditions = []Row{
+	{"command-unfinished", Warning, "", "marsadm {verb} on {on} was interrupted",
+		"resources or settings can be missing. The action does the rest. To do without it: marsadm delete-file --force {link}",
+		"{command}", "{on}"},
+	{"settings-unfinished", Warning, "", "{res} lacks settings, because its {verb} has not finished",
+		"it can be without its archive, its retention or its failover. The action sets them", "{command}", "{on}"},
+}
+
+// repeatable is a command for all resources that records how to repeat it.
+type repeatable struct {
+	verb        string // as in schema.Unconfigured
+	link        *schema.Link[schema.UnfinishedCommand]
+	placeholder string // for unknown arguments
+	last        string // follows the arguments
+}
+
+var (
+	applyCommand   = repeatable{"apply", schema.UnfinishedApply, "FILE", ""}
+	restoreCommand = repeatable{"restore", schema.UnfinishedRestore, "TARGET", " --all"}
+)
+
+// line returns the command with some arguments.
+func (c repeatable) line(args []string) string {
+	return "marsadm " + c.verb + " " + cmp.Or(input.ShellWords(args...), c.placeholder) + c.last
+}
+
+// runs reports whether the command still renews its record.
+func (c repeatable) runs(v *View) bool {
+	record := c.link.Read(v.Tree)
+	return record.State == schema.Present && !record.V.Failed && v.Age(record.Stamp) < schema.UnfinishedLife
+}
+
+// covers reports whether recorded arguments are known, and do not limit their command to another resource.
+func covers(args []string, r symlinktree.Resource) bool {
+	i := slices.Index(args, "--resource")
+	if i < 0 || i+1 == len(args) {
+		return len(args) > 0
+	}
+	return args[i+1] == string(r) || strings.HasPrefix(args[i+1], string(r)+".")
+}
+
+// FindUnfinishedCommands reports an apply or a restore --all that has ended before it had tried all resources.
+func FindUnfinishedCommands(x *Finder) {
+	if x.Host != x.Node {
+		return
+	}
+	for _, c := range []repeatable{applyCommand, restoreCommand} {
+		record, exists := c.link.Lookup(x.Tree)
+		if exists && !record.Failed && !c.runs(x.View) {
+			x.Add("command-unfinished", c.link.Path, "verb", c.verb, "link", c.link.Path, "command", c.line(record.Args), "on", record.Host)
+		}
+	}
+}
+
+// FindUnconfigured reports a resource whose command has ended before it had set all settings.
+func FindUnconfigured(x *Finder) {
+	link := schema.Unconfigured.Of(x.Res)
+	verb, unconfigured := link.Lookup(x.Tree)
+	if !unconfigured {
+		return
+	}
+	if _, incomplete := schema.CloneOf(x.Tree, x.Res); incomplete {
+		return // findRestore advises the whole command
+	}
+	mayRun := x.Age(x.Stamp(link.Path)) < schema.UnfinishedLife
+	command := repeatedCreation(x)
+	on := cmp.Or(x.Designated(), x.Host)
+	for _, c := range []repeatable{applyCommand, restoreCommand} {
+		if c.verb != verb {
+			continue
+		}
+		record, exists := c.link.Lookup(x.Tree)
+		if !covers(record.Args, x.Res) {
+			record.Args = nil
+		}
+		command = c.line(record.Args)
+		if exists {
+			mayRun = c.runs(x.View)
+			on = record.Host
+		}
+	}
+	if !mayRun {
+		x.Add("settings-unfinished", link.Path, "verb", verb, "command", command, "on", on)
+	}
+}
+
+// repeatedCreation returns the create-resource that the primary accepts as a repetition.
+func repeatedCreation(x *Finder) string {
+	t, r := x.Tree, x.Res
+	if schema.Placed.Of(r).Get(t).Creator == "" {
+		disk := cmp.Or(schema.Disk.Of(r, x.Designated()).Get(t), "DISK")
+		return fmt.Sprintf("marsadm create-resource %s %s", r, input.ShellWord(disk))
+	}
+	policy := pool.PolicyOf(t, r)
+	args := []string{"--size", input.FormatSize(desired.SizesOf(t, r)[volume.First]), "--copies", fmt.Sprint(policy.Copies)}
+	if policy.Pool != "" {
+		args = append(args, "--pool", policy.Pool)
+	}
+	if policy.Spread != "" {
+		args = append(args, "--spread", policy.Spread)
+	}
+	return fmt.Sprintf("marsadm create-resource %s %s", r, input.ShellWords(args...))
+}

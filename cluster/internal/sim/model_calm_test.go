@@ -1,0 +1,210 @@
+package sim
+
+import (
+	"encoding/json"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"mars/cluster/internal/storage/archive"
+	"mars/cluster/status"
+	"mars/internal/format/schema"
+	"mars/internal/format/snapshot"
+	"mars/internal/sys/lists"
+	"mars/internal/testkit/testutil"
+	"mars/symlinktree"
+)
+
+// This file checks P30: while status has no problems, each wish holds in fact. The facts come from the machines, their
+// disks and the file server, and not from what the nodes publish about themselves.
+
+const (
+	noticeTime = 20 * time.Second // in which status has to notice a fault
+	excuseTime = 2 * time.Minute  // for which a wish can be on its way while no drained node is off
+)
+
+// calmWatch is the state of that check.
+type calmWatch struct {
+	faults    int // of the model, at the last step
+	lastFault time.Duration
+	misreport func(*status.Summary) // changes the report in a mutant
+}
+
+// brokenWish is a key that does not hold in fact.
+type brokenWish struct {
+	res       symlinktree.Resource
+	key, fact string
+}
+
+// checkCalm runs after each step: status has a problem, or lists each wish that does not hold. It lets no time pass just
+// after a fault, so that the next steps still meet that.
+func (m *model) checkCalm() {
+	if m.calm.faults != m.faults {
+		m.calm.faults = m.faults
+		m.calm.lastFault = m.w.now()
+	}
+	if !m.anyFault() || m.w.now()-m.calm.lastFault > noticeTime {
+		m.demandTruth("calm", noticeTime, true)
+	}
+}
+
+// checkExcuses: each listed wish comes to hold, or becomes a problem. Only a drained node that is off excuses it longer.
+func (m *model) checkExcuses() {
+	m.demandTruth("calm", noticeTime, true)
+	drainedIsOff := slices.ContainsFunc(m.w.nodes, func(n *node) bool { return m.drained(n) && m.faulty(n) })
+	m.demandTruth("excuse", excuseTime, drainedIsOff)
+}
+
+// demandTruth waits until no working node conceals a broken wish.
+func (m *model) demandTruth(rule string, patience time.Duration, listSuffices bool) {
+	if !m.scenario.drawsCluster() || m.running() > 0 {
+		return
+	}
+	end := m.w.now() + patience
+	for _, n := range m.w.nodes {
+		for m.works(n) && !m.faulty(n) && !m.w.failed() {
+			concealed := m.concealedWishes(n, listSuffices)
+			if len(concealed) == 0 {
+				break
+			}
+			if m.w.now() > end {
+				m.w.violation(rule, "status on %s has no problems, but %+v", n.name, concealed)
+			}
+			m.pass(patience / 10)
+		}
+	}
+}
+
+// works reports whether marsd runs on a node of the cluster.
+func (m *model) works(n *node) bool {
+	return n.snapshot() != nil && !m.machines[n].stopped && !m.machines[n].removed
+}
+
+// concealedWishes returns the broken wishes beside which status on a node has no problems.
+func (m *model) concealedWishes(n *node, listSuffices bool) []brokenWish {
+	broken := m.brokenWishes(n.snapshot())
+	if len(broken) == 0 {
+		return nil
+	}
+	m.demanded["broken wish"]++
+	var report status.Summary
+	_, text := n.marsadm(2*time.Second, "status", "--json")
+	if err := json.NewDecoder(strings.NewReader(text)).Decode(&report); err != nil {
+		m.w.violation("calm", "status fails on %s: %s", n.name, text)
+	}
+	if m.calm.misreport != nil {
+		m.calm.misreport(&report)
+	}
+	if len(report.Problems) > 0 {
+		return nil
+	}
+	return slices.DeleteFunc(broken, func(b brokenWish) bool {
+		isListed := slices.ContainsFunc(report.UnmetWishes, func(w status.WishReport) bool { return w.Resource == string(b.res) && w.Key == b.key })
+		return isListed && listSuffices
+	})
+}
+
+// brokenWishes compares the wishes of a tree with the facts.
+func (m *model) brokenWishes(t *symlinktree.Snapshot) (list []brokenWish) {
+	for _, voter := range schema.Voters.Get(t).Nodes {
+		if !m.works(m.w.named(voter)) {
+			list = append(list, brokenWish{"", "voters", voter + " does not run in the cluster"})
+		}
+	}
+	for _, r := range symlinktree.Resources(t) {
+		if schema.Size.Of(r).Exists(t) {
+			list = append(list, m.brokenWishesOf(t, r)...)
+		}
+	}
+	return list
+}
+
+func (m *model) brokenWishesOf(t *symlinktree.Snapshot, r symlinktree.Resource) (list []brokenWish) {
+	demand := func(key string, holds bool, format string, args ...any) {
+		if !holds {
+			list = append(list, brokenWish{r, key, fmt.Sprintf(format, args...)})
+		}
+	}
+	holders := lists.Filter(m.w.nodes, func(n *node) bool {
+		have, err := n.readReplicaOf(r)
+		return m.works(n) && err == nil && len(have.data) > 0
+	})
+	sites := map[string]bool{}
+	for _, n := range holders {
+		sites[n.site()] = true
+	}
+	policy := schema.WantedCopies.Of(r).Get(t)
+	demand("settings", !schema.Unconfigured.Of(r).Exists(t), "no command sets them")
+	demand("copies", len(holders) >= policy.Copies, "%d running nodes have its disks", len(holders))
+	if policy.Spread == "site" && len(holders) >= policy.Copies {
+		demand("spread", len(sites) >= policy.Copies, "its disks are at %v", slices.Sorted(maps.Keys(sites)))
+	}
+	if mode := schema.SyncMode.Of(r).Get(t); mode.Members > 0 {
+		demand("sync-mode", len(holders) > mode.Members, "%d running nodes have its disks", len(holders))
+	}
+	if schema.AutoFailover.Of(r).Get(t).Switch == schema.FailoverOn {
+		demand("auto-failover", len(holders) > 1, "no second running node has its disks")
+	}
+	if r != res { // the model opens neither the past nor the archive of the others
+		return list
+	}
+	if want := schema.WantedRetention.Of(r).Get(t); want.Keep > 0 {
+		keeps := func(n *node) bool {
+			return m.store(n) != nil && snapshot.PastOf(m.store(n)).Timeline().Policy.Keep >= want.Keep
+		}
+		demand("retention", slices.ContainsFunc(holders, keeps), "no running node keeps %v", want.Keep)
+	}
+	serverIsSound := m.mendServer == nil && len(m.spoiled) == 0 // an idle writer notices neither
+	if schema.WantedArchive.Of(r).Get(t).Keep > 0 && serverIsSound {
+		demand("archive", slices.ContainsFunc(holders, m.hasStoredMoment), "the target has no moment of a running writer")
+	}
+	return list
+}
+
+// hasStoredMoment reports whether a node archives the resource, and the file server has a moment of it.
+func (m *model) hasStoredMoment(n *node) bool {
+	a := m.openTarget(archiveTarget)
+	if a == nil || !n.archives() {
+		return false
+	}
+	return slices.ContainsFunc(a.Chains, func(c *archive.Chain) bool { return c.Host == n.name && len(c.Spans()) > 0 })
+}
+
+// Negative control: the rules notice a status that trusts stored values, and one whose excuse has no end.
+func TestCalmMutants(t *testing.T) {
+	testutil.Long(t)
+	// without leaves out the problems and the wishes whose names contain a word.
+	without := func(word string) func(*status.Summary) {
+		return func(s *status.Summary) {
+			s.Problems = slices.DeleteFunc(s.Problems, func(p status.Problem) bool { return strings.Contains(p.Condition+p.Text, word) })
+			s.UnmetWishes = slices.DeleteFunc(s.UnmetWishes, func(w status.WishReport) bool { return strings.Contains(w.Key, word) })
+		}
+	}
+	const archived = "must b: set-target offsite /server/archive;sleep 1s;must a: set-archive-wish r offsite 7d;sleep 8s;"
+	for name, c := range map[string]struct {
+		steps     string
+		misreport func(*status.Summary)
+	}{
+		"calm, a removed voter counts":   {"must a: set-voters a b c;stop c;sleep 8s;must a: leave-cluster --host=c --force;heal", without("voter")},
+		"calm, a drained writer counts":  {archived + "must a: drain b;switch-off", without("archive")},
+		"excuse, a killed apply goes on": {"kill-at 12 a: apply - < {resources: {web: {size: 72K, retention: 1h}}};heal", without("unfinished")},
+	} {
+		rule, _, _ := strings.Cut(name, ",")
+		t.Run(name, func(t *testing.T) {
+			once(t)
+			t.Parallel()
+			s := &scenario{seed: clusterSeeds + 2, nodes: 3, members: 2, steps: strings.Split(c.steps, ";")}
+			if r := s.play(t, options{}); len(r.found) > 0 {
+				t.Fatalf("without the mistake: %.1200v", r.found[0])
+			}
+			m := newModel(s)
+			m.calm.misreport = c.misreport
+			if r := s.play(t, options{model: m}); !r.has(rule) {
+				t.Errorf("findings %.600v, want %s", r.found, rule)
+			}
+		})
+	}
+}
