@@ -82,7 +82,8 @@ type machine struct {
 	grown    map[string]string // by volume: the size of the device at the last growth since the start
 	owners   map[string]bool   // those that are known to exist
 
-	templatesPrepared string // the start unit for which the templates were expanded
+	templatesPrepared string            // the start unit for which the templates were expanded
+	templateStart     symlinktree.Stamp // see services.Target; as of the last look
 }
 
 // files returns the mount units and guards that the resource has on the machine.

@@ -44,6 +44,10 @@ func (m *machine) lookAtTemplates(ctx context.Context, t services.Target) (plann
 	if !systemd.HasState(unit) {
 		return s, nil
 	}
+	if t.TemplateStart != m.templateStart {
+		m.templateStart = t.TemplateStart
+		m.units.expire()
+	}
 	seen, err := m.units.get(ctx, []string{unit})
 	if err != nil {
 		return s, err
