@@ -10,6 +10,7 @@ import (
 
 	"mars/cluster/internal/model/service"
 	"mars/cluster/internal/planning"
+	"mars/cluster/internal/planning/recordplan"
 	"mars/cluster/internal/planning/serviceplan"
 	"mars/internal/format/schema"
 	"mars/symlinktree"
@@ -232,6 +233,15 @@ func TestFailedServiceMoves(t *testing.T) {
 		switchedOn := linked("defaults/auto-failover", `{"switch":"on"}`)
 		return slices.Concat(given(hasStandbys, switchedOn, failedStep(planning.StepStart, 3, time.Minute)), changes)
 	}
+	onlyAStandsBy := func(lagOfC time.Duration, to ...string) serviceChange {
+		return func(c *serviceCase) {
+			facts := planning.PartsOf(&c.facts).Failover
+			facts.Record.Standbys = facts.Record.Standbys[:1]
+			facts.Record.Limits.After = 5 * time.Second
+			facts.Choice = &recordplan.Facts{Members: []recordplan.Member{{Standby: schema.Standby{Node: "c"}, Reported: true, Lag: lagOfC}}}
+			facts.Choice.Settings.To = to
+		}
+	}
 	tried := schema.ServiceReport{Failure: "exit 1"}
 	runServiceRows(t, []serviceRow{
 		{"the report comes first", failed(reportedBy("b", schema.ServiceReport{})), "", "failed"},
@@ -242,6 +252,9 @@ func TestFailedServiceMoves(t *testing.T) {
 		{"one is unfit", failed(reportedBy("a", schema.ServiceReport{Unfit: "no unit"})), "pass role to c", "failed"},
 		{"one has other keys", failed(reportedBy("a", schema.ServiceReport{Wish: "old"})), "pass role to c", "failed"},
 		{"one is drained", failed(linked("../"+schema.Drained.Of("a").Path, "1")), "pass role to c", "failed"},
+		{"a further member", failed(reportedBy("a", tried), onlyAStandsBy(0)), "pass role to c", "failed"},
+		{"it lags", failed(reportedBy("a", tried), onlyAStandsBy(time.Minute)), "", "failed"},
+		{"it is not named", failed(reportedBy("a", tried), onlyAStandsBy(0, "a", "b")), "", "failed"},
 		{"no circle", failed(partlyUp, reportedBy("a", tried), reportedBy("c", tried)), "", "failed"},
 		{"paused", failed(linked("defaults/auto-failover", `{"switch":"pause"}`)), "", "failed"},
 		{"another user", failed(func(c *serviceCase) { c.facts.OpenCount = 1 }), "", "failed"},

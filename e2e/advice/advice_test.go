@@ -75,13 +75,14 @@ func advisedPair(t *testing.T, size int, args ...string) (c *rig.Cluster, a, b *
 	return c, a, b
 }
 
-// TestAdviceIsTried: another file of this package names each condition that advises a command. So no new advice stays
-// untested.
+// TestAdviceIsTried: another file of this package, or TestServiceAdvice, names each condition that advises a command.
+// So no new advice stays untested.
 func TestAdviceIsTried(t *testing.T) {
 	files, err := filepath.Glob("*_test.go")
 	if err != nil {
 		t.Fatal(err)
 	}
+	files = append(files, "../../cluster/internal/sim/model_service_draw_test.go") // it needs units that fail on demand
 	var tests strings.Builder
 	for _, file := range files {
 		if file != "advice_test.go" && file != "shown_test.go" { // they name conditions without trying them

@@ -26,8 +26,8 @@ var ServiceConditions = []Row{
 	{"service-not-grown", Warning, "", "the file system on {member} has not grown with its volume: {cause}",
 		"the application cannot use the new space. marsd tries again each minute", "marsadm view --watch {res}", "{member}"},
 	{"service-held-archive", Warning, "", "the service is held back, because the target {name} has an archive of that name",
-		"nothing is formatted or started. The action begins with an empty volume. To get the data back instead, delete the " +
-			"resource and run marsadm restore --all", "marsadm start-service {res}", "{on}"},
+		"nothing is formatted or started. The action begins with an empty volume. To get the data back instead: " +
+			"marsadm restore {name} --all", "marsadm start-service {res}", "{on}"},
 	{"service-held-restored", Warning, "", "the units and the address are held back since the restore",
 		"clients cannot use the application. Before the action, make sure that the original does not run",
 		"marsadm start-service {res}", "{on}"},

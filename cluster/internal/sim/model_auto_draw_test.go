@@ -19,7 +19,7 @@ import (
 const autoSeeds = 290_000_000
 
 func (s *scenario) drawsAuto() bool {
-	mixedIn := (s.drawsCluster() && s.seed%5 < 2) || (s.drawsAbsence() && s.seed%5 == 4)
+	mixedIn := (s.drawsCluster() && s.seed%5 < 2) || (s.drawsAbsence() && s.seed%5 == 4) || (s.drawsService() && s.seed%5 < 3)
 	return (s.seed >= autoSeeds && s.seed < scenarioSeeds) || s.drawsStrains() || mixedIn
 }
 

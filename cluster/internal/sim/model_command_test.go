@@ -26,6 +26,7 @@ type command struct {
 	// What the model knew at its start.
 	first       int      // index of the first version that is newer
 	head        *version // of the primary
+	primary     *node
 	began       time.Duration
 	valid       bool       // it has to succeed unless it is disturbed
 	leaves      condition  // ... and has to leave the cluster so
@@ -116,7 +117,8 @@ func (m *model) start(n *node, killAt int, args []string) *command {
 	if t := n.snapshot(); t != nil {
 		c.copies = copies(t)
 	}
-	c.undisturbed = c.alone && !m.anyFault() && !m.anyDiskFailure()
+	c.undisturbed = c.alone && !m.anyFault() && !m.anyDiskFailure() && !m.sabotaged()
+	c.primary = p
 	line := slices.Clone(args)
 	if moment := c.moment(); moment != "" {
 		if at, noted := m.times[moment]; noted {
@@ -214,6 +216,7 @@ func (m *model) judge(c *command) {
 	switch {
 	case c.code == adm.ExitDone:
 		m.succeeded[c.args[0]]++
+		m.checkServiceMoved(c)
 		if op.done != nil {
 			op.done(m, c)
 		}

@@ -45,7 +45,7 @@ type health struct {
 // noteHealth updates the condition, and returns why the cluster is not at rest; "" if it is.
 func (m *model) noteHealth() string {
 	h := &m.health
-	if m.anyFault() || m.renewal != nil || m.mendServer != nil || m.corruption != nil || h.faults != m.faults {
+	if m.anyFault() || m.sabotaged() || m.renewal != nil || m.mendServer != nil || m.corruption != nil || h.faults != m.faults {
 		h.condition, h.faults, h.faultAt = troubled, m.faults, m.w.now()
 	}
 	m.releaseMoments()

@@ -74,7 +74,7 @@ func (d *modelDevice) OpenCount() int {
 	if d.hidden.Load() {
 		return 0
 	}
-	return int(d.users.Load())
+	return int(d.users.Load()) + d.n.system.mounts(d)
 }
 
 func (d *modelDevice) Stop(ctx context.Context) error {

@@ -121,7 +121,7 @@ func (m *model) checkError(n *node, err error) {
 		time.Sleep(50 * time.Millisecond)
 		m.observe()
 	}
-	x.excused = x.excused || (x.takeover && !m.seesPrimaryOf(n)) || passedOn.MatchString(err.Error())
+	x.excused = x.excused || (x.takeover && !m.seesPrimaryOf(n)) || passedOn.MatchString(err.Error()) || n.hasDeposedItself()
 	if u := m.user(n); u != nil && u.wrote && errors.Is(err, syscall.EPERM) && !x.taker && !x.takeover && !x.excused {
 		m.w.violation("writer", "the user on %s loses the right to write, although it has not ended (%+v)", n.name, *x)
 	}

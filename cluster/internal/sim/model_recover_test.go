@@ -18,6 +18,7 @@ const maxAdvice = 12
 // heal ends the faults and the limits that the scenario has set, and follows marsadm why until the cluster is at rest.
 func (m *model) heal() {
 	m.checkSettles()
+	m.settleService()
 	m.repair()
 	m.mend()
 	m.setServerFault("")
@@ -34,6 +35,7 @@ func (m *model) heal() {
 	if !m.w.failed() {
 		m.liftLimits() // without a primary, up has left the sync paused
 		m.checkClosed()
+		m.checkServiceRecovers()
 		m.finishOperations()
 		m.checkWishes()
 		m.checkExcuses()

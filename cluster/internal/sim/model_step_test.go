@@ -152,6 +152,8 @@ func (m *model) perform(line string) {
 		m.performAuto(f)
 	case "strain":
 		m.services = append(m.services, m.playStrain(span(1), f[2], f[3]))
+	case "service":
+		m.performService(f[1:])
 	case "switch-off":
 		m.switchOffDrained()
 	case "reapply":
@@ -332,6 +334,9 @@ func (m *model) breakMachine(fault string, n *node) {
 		inc.node.Abandon()
 		inc.cancel()
 		n.live(nil, img)
+		if power || fault == "stop" {
+			n.system.switchOff()
+		}
 	}
 	if fault == "hide" {
 		m.setDiskFault(n, fault)

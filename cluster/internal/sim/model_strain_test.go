@@ -239,6 +239,7 @@ func (m *model) shutDown(n *node) {
 	n.shutsDown.Store(true)
 	defer n.shutsDown.Store(false)
 	m.breakMachine("halt", n)
+	n.system.switchOff()
 }
 
 // checkContent lets the cluster recover, and notes whether the device has lost a write of the user.

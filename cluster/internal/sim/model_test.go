@@ -34,6 +34,7 @@ type model struct {
 	renewal    *renewal // nil: the resource exists
 	former     predecessors
 	away       absence
+	app        serviceModel
 	latest     *node          // on which a device has appeared last
 	rotten     map[int64]bool // addresses of blocks that a disk has corrupted; the past can have them
 	machines   map[*node]*machineState
@@ -173,6 +174,7 @@ func (m *model) observe() {
 	synctest.Wait()
 	m.observeTakeovers()
 	m.observeDesignations()
+	m.checkServiceOnce() // before a new device ends its takeover
 	for _, n := range m.w.nodes {
 		if d := m.device(n); d != nil && !m.w.failed() {
 			m.observeDevice(d)

@@ -77,7 +77,7 @@ func (m *model) noteValid(c *command) {
 	h, x := &m.health, contractOf(c.args[0])
 	c.leaves = x.leaves
 	switch {
-	case !c.undisturbed || c.on.snapshot() == nil:
+	case !c.undisturbed || c.on.snapshot() == nil || m.serviceForbids(c):
 	case m.continues(h.last, c):
 		c.valid, c.leaves = true, min(x.leaves, converging)
 	case h.condition == healthy && (!m.inUse() || x.leaves == healthy):

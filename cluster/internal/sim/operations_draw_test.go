@@ -34,6 +34,8 @@ func (m *model) draw() []string {
 		switch x := m.rng.IntN(100); {
 		case m.scenario.drawsStrains() && m.rng.IntN(10) == 0:
 			text = d.whenHealthy(d.strain())
+		case m.scenario.drawsService() && m.rng.IntN(4) == 0:
+			text = d.serviceSteps()
 		case m.scenario.drawsCluster() && m.rng.IntN(3) == 0:
 			text = d.clusterSteps()
 		case m.scenario.drawsAuto() && m.rng.IntN(3) == 0:
@@ -95,6 +97,9 @@ func (d drawer) opening() (text string) {
 	}
 	if d.scenario.drawsAuto() {
 		text += d.autoOpening()
+	}
+	if d.scenario.drawsService() {
+		text += d.serviceOpening()
 	}
 	for _, n := range d.members() {
 		if d.rng.IntN(3) > 0 && (!d.scenario.drawsCluster() || d.rng.IntN(3) == 0) { // a wish needs members without one

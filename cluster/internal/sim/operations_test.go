@@ -57,6 +57,9 @@ func init() { // the functions refer to the table
 		"apply": {begin: beginApply, inSteps: true}, "set-target": {begin: provideSecretDir},
 		"set-retention-wish": {}, "set-archive-wish": {inSteps: true},
 
+		// drawer.serviceOpening and serviceSteps draw these.
+		"set-mount": {inSteps: true}, "set-units": {inSteps: true}, "set-address": {inSteps: true},
+
 		// drawer.departure draws this.
 		"set-auto-resync": {},
 
@@ -115,6 +118,8 @@ var notDrawn = map[string]string{
 	`invite|set-(key|backup|admission)|rotate-secret`:                                                           "all simulated nodes have fixed keys",
 	`fake-sync|set-replay|set-link|delete-file`:                                                                 "an expert overrules the checks, so no result is promised",
 	`consistent|rehearse|bisect|set-activation|set-systemd-.*|systemd-.*|(at|de)tach-fuse`:                      "it needs other programs or the kernel",
+	`set-filesystem`:                  "a simulated volume has no file system",
+	`start-service`:                   "no drawn step holds a service back; TestServiceAdvice runs it",
 	`reset-pool`:                      "a simulated node keeps its storage",
 	`timeline|wait-.*|update-cluster`: "it only asks marsd for a fresh answer",
 	`(set-)?emergency-limit`:          "writes of emergency mode have no order; the seeds of TestSim cover that mode",

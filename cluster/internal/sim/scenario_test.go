@@ -38,10 +38,12 @@ type scenario struct {
 	allValid       bool // each command would succeed if it were not killed
 }
 
-func isScenario(seed uint64) bool { return seed >= absenceSeeds && seed < volumeSeeds }
+func isScenario(seed uint64) bool { return seed >= serviceSeeds && seed < volumeSeeds }
 
 // mixesAll reports whether some seeds of the range also draw openings, and the life of replicas.
-func (s *scenario) mixesAll() bool { return s.drawsAuto() || s.drawsCluster() || s.drawsAbsence() }
+func (s *scenario) mixesAll() bool {
+	return s.drawsAuto() || s.drawsCluster() || s.drawsAbsence() || s.drawsService()
+}
 
 func (s *scenario) drawsLife() bool { return s.seed >= lifeSeeds || (s.mixesAll() && s.seed%7 == 0) }
 
@@ -170,6 +172,7 @@ var shortScenarios = []string{
 	"renewal-under-client",
 	"replace-silent-member",
 	"rewind-to-snapshot",
+	"service-handover",
 	"site-relay-fails",
 	"sync-failover-unconfirmed-write",
 }

@@ -253,6 +253,7 @@ type node struct {
 	left map[logfile.Name]int
 
 	shutsDown atomic.Bool  // marsd stops because its machine does
+	system    system       // runs the service
 	installed atomic.Bool  // the machine was installed again, with other data on its disk
 	twinOf    *node        // this node is a clone of that one
 	unseen    atomic.Bool  // it has another disk, which marsd has not opened yet

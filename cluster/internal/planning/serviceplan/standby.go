@@ -1,8 +1,10 @@
 package serviceplan
 
 import (
+	"slices"
 	"time"
 
+	"mars/cluster/internal/model/auto"
 	"mars/cluster/internal/model/remote"
 	"mars/cluster/internal/model/service"
 	"mars/cluster/internal/model/takeover"
@@ -16,19 +18,36 @@ import (
 // commandGrace is how long a failed service stays, so that the command that has moved it here can return the role.
 const commandGrace = 3 * time.Second
 
-// successor returns the standby on which the service is tried next; "" if it stays.
+// successor returns the member on which the service is tried next; "" if it stays.
 func (p *planner) successor() string {
 	if !p.hasGivenUp() || !p.mayPassRole() {
 		return ""
 	}
-	for _, standby := range p.Parts.Failover.Record.Standbys {
-		report, ok := service.Answer(p.Tree, p.Res, standby.Node)
+	for _, m := range p.candidates() {
+		report, ok := service.Answer(p.Tree, p.Res, m)
 		untried := ok && report.Failure == ""
-		if untried && report.Unfit == "" && !report.Active && !takeover.Drained(p.Tree, standby.Node) {
-			return standby.Node
+		if untried && report.Unfit == "" && !report.Active && !takeover.Drained(p.Tree, m) {
+			return m
 		}
 	}
 	return ""
+}
+
+// candidates returns the standbys, and then the members that could replace them. Mode sync enrols only as many as it needs.
+func (p *planner) candidates() []string {
+	facts := p.Parts.Failover
+	list := auto.Names(facts.Record.Standbys)
+	if facts.Choice == nil {
+		return list
+	}
+	named := facts.Choice.Settings.To
+	for _, m := range facts.Choice.Members {
+		keepsUp := m.Reported && m.Unfit == "" && max(m.Unheard, m.Lag) < facts.Record.Limits.After
+		if keepsUp && (len(named) == 0 || slices.Contains(named, m.Node)) {
+			list = append(list, m.Node)
+		}
+	}
+	return list
 }
 
 // hasGivenUp reports whether this node has published a failure that still holds. So each successor knows of it.

@@ -420,10 +420,8 @@ func Secondary(ctx context.Context, s *control.Session) error {
 		}
 		return s.Apply(rolerules.PlanRelease(t, s.Res))
 	})
-	if err == nil && p == old && !s.NoWait && !s.Force {
-		if err = awaitServiceStopped(ctx, s.WhileWritable(old), old); err != nil {
-			return errors.Join(err, redesignate(s, old))
-		}
+	if err == nil && p == old {
+		err = stopOrReturn(ctx, s, old)
 	}
 	if err := ForgetHome(s, err); err != nil {
 		return err

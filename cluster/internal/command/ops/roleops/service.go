@@ -86,6 +86,17 @@ func awaitServiceStopped(ctx context.Context, s *control.Session, old string) er
 	return operation.AwaitUnused(ctx, s, old)
 }
 
+// stopOrReturn follows marsadm secondary. If the service does not leave the device unused, old is designated again.
+func stopOrReturn(ctx context.Context, s *control.Session, old string) error {
+	if s.NoWait || s.Force {
+		return nil
+	}
+	if err := awaitServiceStopped(ctx, s.WhileWritable(old), old); err != nil {
+		return errors.Join(err, redesignate(s, old))
+	}
+	return nil
+}
+
 // couldServe reports whether the service is better off on old than on a member where it does not start.
 func couldServe(s *control.Session, old string) bool {
 	report, ok := service.Answer(s.Tree, s.Res, old)

@@ -1,0 +1,222 @@
+package sim
+
+import (
+	"context"
+	"errors"
+	"net/netip"
+	"slices"
+	"sync"
+	"time"
+
+	"mars/cluster/internal/daemon/services"
+	realmachine "mars/cluster/internal/daemon/services/machine"
+	keys "mars/cluster/internal/model/service"
+	"mars/cluster/internal/planning"
+	"mars/internal/sys/wait"
+	"mars/symlinktree"
+)
+
+// This file has the operating system below the service of a simulated node.
+
+const (
+	unitStartTime = 200 * time.Millisecond
+	unitStopTime  = 700 * time.Millisecond // longer than a handover, so that one that does not wait shows
+	unitDeathTime = 500 * time.Millisecond // after its start, with the fault "dies"
+)
+
+func init() {
+	realmachine.NewHost = func(cfg services.Config) services.Host {
+		if fs, ok := cfg.FS.(modelFS); ok {
+			return &serviceHost{n: fs.n, inc: fs.n.life(), system: &fs.n.system}
+		}
+		return &serviceHost{system: &system{}}
+	}
+}
+
+// system is the part of a node that outlives marsd.
+type system struct {
+	mu     sync.Mutex
+	fault  string // lacks, start, dies, stop or grow; "": none
+	starts int
+	sinceBoot
+}
+
+// sinceBoot is the part of a system that a boot resets.
+type sinceBoot struct {
+	prepared  keys.Local
+	started   *keys.Local  // nil: none
+	mounted   *modelDevice // nil: none
+	unitsUp   bool
+	upSince   time.Duration
+	died      bool
+	address   netip.Prefix
+	expiresAt time.Time // by the clock of the leases; zero: never
+}
+
+// serviceHost is a system as one marsd uses it.
+type serviceHost struct {
+	*system
+	n   *node
+	inc *incarnation
+}
+
+var errSabotaged = errors.New("the scenario lets it fail")
+
+// For gives each other resource, such as a clone, a system of its own.
+func (h *serviceHost) For(r symlinktree.Resource) services.Machine {
+	if r != res {
+		return &serviceHost{n: h.n, inc: h.inc, system: &system{}}
+	}
+	return h
+}
+
+func (h *serviceHost) RunsTemplates() bool { return false }
+
+func (h *serviceHost) Left() []symlinktree.Resource {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if h.started == nil && h.prepared.IsZero() {
+		return nil
+	}
+	return []symlinktree.Resource{res}
+}
+
+// change applies a change of marsd, unless that has been killed.
+func (h *serviceHost) change(apply func() error) error {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if h.inc.isDead() {
+		return context.Canceled
+	}
+	return apply()
+}
+
+func (h *serviceHost) Look(_ context.Context, t services.Target) (s planning.ServiceState, _ error) {
+	device := h.n.w.model.anyExport(h.n)
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if h.fault == "dies" && h.unitsUp && h.n.w.now() >= h.upSince+unitDeathTime {
+		h.unitsUp = false
+		h.died = true
+	}
+	s.Prepared = h.prepared.Equal(t.Wish)
+	s.Active = h.unitsUp || h.mounted != nil || h.hasAddress(h.n)
+	s.DevicesReady = true
+	s.ShutsDown = h.n.shutsDown.Load()
+	if h.fault == "lacks" && !t.Wish.IsZero() {
+		s.Obstacles = []keys.Obstacle{{Kind: keys.Missing, Text: "the unit does not exist"}}
+	}
+	if h.started == nil {
+		return s, nil
+	}
+	s.Started = true
+	s.Running = h.unitsUp
+	lostDevice := h.mounted != nil && device != nil && h.mounted != device
+	otherKeys := !slices.Equal(h.started.Units, t.Wish.Units) || !slices.Equal(h.started.Volumes, t.Wish.Volumes)
+	s.Outdated = lostDevice || (otherKeys && len(s.Obstacles) == 0)
+	if h.died {
+		s.Died = "the unit has failed"
+	}
+	if h.fault == "grow" {
+		s.GrowDue = []string{""}
+	}
+	return s, nil
+}
+
+func (h *serviceHost) Prepare(_ context.Context, t services.Target) error {
+	return h.change(func() error {
+		h.prepared = t.Wish
+		return nil
+	})
+}
+
+func (h *serviceHost) Format(context.Context, services.Target, string) error {
+	h.n.w.violation("P30-format", "%s formats a volume that has data", h.n.name)
+	return nil
+}
+
+// Grow is due only with the fault "grow".
+func (h *serviceHost) Grow(context.Context, services.Target, string) error { return errSabotaged }
+
+func (h *serviceHost) Start(ctx context.Context, t services.Target) error {
+	if err := wait.Sleep(ctx, unitStartTime); err != nil {
+		return err
+	}
+	device := h.n.w.model.anyExport(h.n)
+	return h.change(func() error {
+		h.starts++
+		h.started = &t.Wish
+		if len(t.Wish.Volumes) > 0 {
+			h.mounted = device
+		}
+		if h.fault == "start" {
+			return errSabotaged
+		}
+		h.unitsUp = true
+		h.upSince = h.n.w.now()
+		h.died = false
+		return nil
+	})
+}
+
+func (h *serviceHost) Stop(ctx context.Context, _ bool) error {
+	if err := wait.Sleep(ctx, unitStopTime); err != nil {
+		return err
+	}
+	return h.change(func() error {
+		if h.fault == "stop" && h.unitsUp {
+			return errSabotaged
+		}
+		h.sinceBoot = sinceBoot{prepared: h.prepared, address: h.address, expiresAt: h.expiresAt}
+		return nil
+	})
+}
+
+func (h *serviceHost) SetAddress(address netip.Prefix, lifetime time.Duration) error {
+	return h.change(func() error {
+		h.address = address
+		h.expiresAt = time.Time{}
+		if lifetime != services.Forever {
+			h.expiresAt = h.n.leaseClock.now().Add(lifetime)
+		}
+		return nil
+	})
+}
+
+func (h *serviceHost) DropAddress() error { return h.SetAddress(netip.Prefix{}, services.Forever) }
+
+func (v sinceBoot) hasAddress(n *node) bool {
+	return v.address.IsValid() && (v.expiresAt.IsZero() || n.leaseClock.now().Before(v.expiresAt))
+}
+
+func (s *system) state() sinceBoot {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.sinceBoot
+}
+
+func (s *system) countStarts() int {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.starts
+}
+
+func (s *system) setFault(fault string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.fault = fault
+}
+
+func (s *system) switchOff() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.sinceBoot = sinceBoot{}
+}
+
+// mounts returns how often the service has a device open.
+func (s *system) mounts(d *modelDevice) int {
+	if s.state().mounted == d {
+		return 1
+	}
+	return 0
+}
