@@ -209,7 +209,9 @@ func (d *frontend) WantsFuse() bool {
 }
 
 func (d *frontend) fuseRequested() bool {
-	return schema.AttachFuse.Of(d.res, d.node).Get(d.tree) || len(service.Wanted(d.tree, d.res).Volumes) > 0
+	allowsServices := schema.Allowance.Of(d.node).Exists(d.tree)
+	forService := allowsServices && len(service.Wanted(d.tree, d.res).Volumes) > 0
+	return forService || schema.AttachFuse.Of(d.res, d.node).Get(d.tree)
 }
 
 func (d *frontend) blockState() owned.BlockState {

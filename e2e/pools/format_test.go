@@ -1,6 +1,8 @@
 package pools
 
 import (
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 
@@ -25,6 +27,9 @@ func TestFormatSparesData(t *testing.T) {
 		t.Fatal(err)
 	}
 	client.Close()
+	if _, err := os.Lstat(filepath.Join(a.NBDDir(), "fuse", "db")); err == nil {
+		t.Error("a node that allows nothing has attached a device")
+	}
 
 	restart := func() {
 		a.Stop()
