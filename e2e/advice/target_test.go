@@ -1,8 +1,10 @@
 package advice
 
 import (
+	"slices"
 	"testing"
 
+	"mars/e2e/internal/operator"
 	"mars/e2e/internal/rig"
 )
 
@@ -10,20 +12,27 @@ import (
 func TestAdviceTargetDiffers(t *testing.T) {
 	c, a, b := advisedPair(t, 4*rig.MiB)
 	target := a.Path("share")
-	mend(t, c, []trouble{{"mount missing", func() {
-		a.Adm("set-target", "t", target)
-		b.Adm("wait-cluster")
-		rig.Tool(t, "mv", target, target+".real")
-		rig.WantSaid(b, 0, "another directory", "set-target", "t", target)
-		b.Adm("set-archive-wish", "r0", "t", "7d")
-		b.Adm("archive", "wait", "r0")
-		c.Cure = func() {
-			rig.Tool(t, "mv", target, target+".hidden")
-			rig.Tool(t, "mv", target+".real", target)
-		}
-		c.Verify = func() {
-			b.Adm("archive", "wait", "r0")
-			a.Adm("restore", "t", a.Path("restored"))
-		}
-	}, a, []string{"target-differs"}}})
+	a.Adm("set-target", "t", target)
+	b.Adm("wait-cluster")
+	rig.Tool(t, "mv", target, target+".real")
+	rig.WantSaid(b, 0, "another directory", "set-target", "t", target)
+	b.Adm("set-archive-wish", "r0", "t", "7d")
+	b.Adm("archive", "wait", "r0")
+	showsProblem(a, "target-differs")
+	var action string
+	operator.Finds(a, "target-differs", func(p operator.Advice) bool {
+		action = p.Next
+		return true
+	})
+
+	rig.Tool(t, "mv", target, target+".hidden") // the effect asks for the mount first
+	rig.Tool(t, "mv", target+".real", target)
+	operator.Do(c, a, action)
+	a.WaitFor("can restore from the share", func() bool {
+		_, _, code := a.Try("restore", "t", a.Path("restored"), "--dry-run")
+		return code == 0
+	})
+	a.WaitFor("reports at most the moments that the share lacks", func() bool {
+		return !slices.ContainsFunc(operator.Problems(a), func(p operator.Advice) bool { return p.Condition != "archive-gap" })
+	})
 }

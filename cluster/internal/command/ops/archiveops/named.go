@@ -112,7 +112,9 @@ func SetTarget(ctx context.Context, s *control.Session, name string, t Target) e
 		return refusal.New("give --key FILE, or --no-encryption to go on without it", "the target %s is encrypted", name)
 	case len(users) > 0 && (n.Address != old.Address || n.Key != old.Key) && !s.Force:
 		return refusal.InUse.New("--force sets it anyway", "with another address or key, these archives begin again with a full image: %s", rules.Words(users))
-	case n.Address == old.Address && !t.Create && !s.Force:
+	case t.Create:
+		n.Identities = nil // a name in the place of the address has brought its own
+	case n.Address == old.Address && !s.Force:
 		n.Identities = old.Identities
 	}
 	if t.MaxLock == nil && n.Address == old.Address {
