@@ -63,12 +63,20 @@ func (f family) lineOf(c archiveops.Stored) family {
 	return line
 }
 
-// hasKnownOrigin reports whether the beginning of the line of a directory is recorded. A restore from a cluster's own
-// directory has replaced that record.
-func (f family) hasKnownOrigin(c archiveops.Stored) bool {
-	line := f.lineOf(c)
-	first := line[len(line)-1]
-	return first.Origin != nil && first.Origin.Dir != first.Dir
+// haveForked reports whether the origins prove that some directories are different branches: two lines share a directory,
+// or one has a recorded beginning. A restore from a cluster's own directory has replaced that record.
+func (f family) haveForked(branches family) bool {
+	seen := map[string]bool{}
+	for _, c := range branches {
+		line := f.lineOf(c)
+		first := line[len(line)-1]
+		recorded := first.Origin != nil && first.Origin.Dir != first.Dir
+		if recorded || seen[first.Dir] {
+			return true
+		}
+		seen[first.Dir] = true
+	}
+	return false
 }
 
 // heir chooses by descent. It passes over rehearsals, and over directories without data.
@@ -85,7 +93,7 @@ func (f family) heir() heir {
 	overlaps := func(c archiveops.Stored) bool { return c.Err != nil || c.Newest.After(chosen.Oldest) }
 	switch {
 	case len(others) == 0 || chosen.Err != nil:
-	case slices.ContainsFunc(branches, f.hasKnownOrigin) || slices.ContainsFunc(others, overlaps):
+	case f.haveForked(branches) || slices.ContainsFunc(others, overlaps):
 		chosen.Err = refusal.New("choose one with --resource; marsadm archive list shows their moments",
 			"two clusters have written it, and %s is no clear successor of %s", chosen.Dir, rules.Words(others.dirs()))
 	default: // version 0.5 has recorded no origin, and its scripts get the later directory

@@ -25,6 +25,18 @@ type placeholder struct {
 	spec  *desired.Spec // nil: it had no settings of its own, so those of the archive count
 }
 
+// over returns the settings of the restored resource. It gets the stored service unless the placeholder had one.
+func (p placeholder) over(stored desired.Spec) desired.Spec {
+	if p.spec == nil {
+		return stored
+	}
+	want := *p.spec
+	if len(want.ServiceKeys()) == 0 {
+		want.Service = stored.Service
+	}
+	return want
+}
+
 // removePlaceholder deletes the unwritten resource, after it has checked that the target has the moment.
 func (w worker) removePlaceholder(ctx context.Context, src archiveops.Source) (placeholder, error) {
 	old := placeholder{sizes: desired.SizesOf(w.Tree, w.Res), hosts: w.placedHosts()}

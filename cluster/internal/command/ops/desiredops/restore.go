@@ -96,10 +96,11 @@ func (w worker) restore(ctx context.Context, src archiveops.Source, c archiveops
 			return err
 		}
 	}
-	if replaced.spec != nil {
-		want = *replaced.spec
-	}
+	want = replaced.over(want)
 	if err := w.restoreData(ctx, src, want, replaced.hosts, roles); err != nil {
+		if replaced.spec != nil {
+			w.Warn("a repetition gives %s the settings and sizes of the archive, so apply your file again after it", w.Res)
+		}
 		return err
 	}
 	if want.Archive.Target == "" {

@@ -88,3 +88,13 @@ func TestRestoreNamesOlderDirectory(t *testing.T) {
 		t.Errorf("restores %v, after\n%s", due, said.text)
 	}
 }
+
+func TestFilledResourceKeepsItsSettings(t *testing.T) {
+	stored := desired.Spec{VerifyInterval: 1, Service: desired.Service{Units: "stored.service"}}
+	for own, want := range map[string]string{"": "stored.service", "own.service": "own.service"} {
+		old := placeholder{spec: &desired.Spec{VerifyInterval: 2, Service: desired.Service{Units: own}}}
+		if got := old.over(stored); got.VerifyInterval != 2 || got.Service.Units != want {
+			t.Errorf("with the units %q it gets %+v", own, got)
+		}
+	}
+}

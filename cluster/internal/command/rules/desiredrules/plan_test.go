@@ -131,7 +131,7 @@ func TestExportChangesNothing(t *testing.T) {
 }
 
 func TestObstacleHoldsBackOnlyItsResource(t *testing.T) {
-	for _, blocked := range []string{"r: {size: 2M}", "r: {copies: 4}", "r: {auto-failover: {max-loss: 5s}}", "big: {size: 1M, copies: 4}"} {
+	for _, blocked := range []string{"r: {size: 2M}", "r: {copies: 5}", "r: {auto-failover: {max-loss: 5s}}", "big: {size: 1M, copies: 4}"} {
 		plan, text := planOf(t, twoSites(), "voters: 3\nresources:\n "+blocked+"\n n: {size: 1.1M}", false, "c")
 		other := plan.Resources[1]
 		if !strings.HasPrefix(text, "held back") || other.Err != nil || other.Request == nil || len(other.Notes) != 1 {
