@@ -183,6 +183,8 @@ func TestCalmMutants(t *testing.T) {
 			s.UnmetWishes = slices.DeleteFunc(s.UnmetWishes, func(w status.WishReport) bool { return strings.Contains(w.Key, word) })
 		}
 	}
+	// The link is what a killed creation leaves behind, whichever number its last change has.
+	const killed = "must a: create-resource web --size 72K;must a: set-link apply resource-web/defaults/unconfigured --force;"
 	const archived = "must b: set-target offsite /server/archive;sleep 1s;must a: set-archive-wish r offsite 7d;sleep 8s;"
 	for name, c := range map[string]struct {
 		steps     string
@@ -190,7 +192,7 @@ func TestCalmMutants(t *testing.T) {
 	}{
 		"calm, a removed voter counts":   {"must a: set-voters a b c;stop c;sleep 8s;must a: leave-cluster --host=c --force;heal", without("voter")},
 		"calm, a drained writer counts":  {archived + "must a: drain b;switch-off", without("archive")},
-		"excuse, a killed apply goes on": {"kill-at 12 a: apply - < {resources: {web: {size: 72K, retention: 1h}}};heal", without("unfinished")},
+		"excuse, a killed apply goes on": {killed + "heal", without("unfinished")},
 	} {
 		rule, _, _ := strings.Cut(name, ",")
 		t.Run(name, func(t *testing.T) {
