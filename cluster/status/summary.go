@@ -275,7 +275,8 @@ func Causes(list []Finding) []Finding {
 	told := slices.DeleteFunc(slices.Clone(list), func(f Finding) bool { return f.in(lagConditions) })
 	if slices.ContainsFunc(Problems(told), func(f Finding) bool {
 		return !finding.IsAboutVerify(f.Name) && !aboutArchive(f) && !f.in(finding.CopyConditions) &&
-			!finding.IsAboutOpening(f.Name) && !finding.IsAboutAutoFailover(f.Name) && !finding.IsAboutService(f.Name)
+			!finding.IsAboutOpening(f.Name) && !finding.IsAboutAutoFailover(f.Name) && !finding.IsAboutService(f.Name) &&
+			f.Name != "settings-unfinished"
 	}) {
 		return told
 	}

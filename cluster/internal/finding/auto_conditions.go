@@ -82,10 +82,15 @@ func findNoStandby(x *Finder, r *FailoverReport, set schema.FailoverSettings) {
 		"alone", alone, "command", command, "host", x.OrderingHost(x.Host, x.Members))
 }
 
-// findUndecidable reports voters that all work, but could not decide on a takeover. A missing one has its own condition.
+// findUndecidable reports voters that all work, but could not decide on a takeover, or have not recorded the primary
+// within a minute. A missing voter has its own condition.
 func findUndecidable(x *Finder, r *FailoverReport) {
-	if r.Obstacle == r.prospect(x.View).Obstacle && auto.QuorumOf(x.Tree, x.Silent).Settled {
-		x.Add("no-standby", schema.Voters.Path, "member", r.Holder, "cause", r.Obstacle, "alone", "", "command", "marsadm status")
+	primary := x.Designated()
+	lastChange := max(x.Stamp(schema.AutoFailover.Of(x.Res).Path), x.Stamp(schema.Primary.Of(x.Res).Path), x.Stamp(schema.Voters.Path))
+	unrecorded := r.Holder == "" && x.Is(schema.IsPrimary, primary) && x.Age(lastChange) > wishGrace
+	undecidable := r.Obstacle == r.prospect(x.View).Obstacle
+	if (unrecorded || undecidable) && auto.QuorumOf(x.Tree, x.Silent).Settled {
+		x.Add("no-standby", schema.Voters.Path, "member", primary, "cause", r.Obstacle, "alone", "", "command", revive(x, x.Host))
 	}
 }
 

@@ -27,18 +27,21 @@ var UnfinishedConditions = []Row{
 type repeatable struct {
 	verb        string // as in schema.Unconfigured
 	link        *schema.Link[schema.UnfinishedCommand]
-	placeholder string // for unknown arguments
-	last        string // follows the arguments
+	placeholder string   // for unknown arguments
+	last        []string // follow the arguments
 }
 
 var (
-	applyCommand   = repeatable{"apply", schema.UnfinishedApply, "FILE", ""}
-	restoreCommand = repeatable{"restore", schema.UnfinishedRestore, "TARGET", " --all"}
+	applyCommand   = repeatable{"apply", schema.UnfinishedApply, "FILE", nil}
+	restoreCommand = repeatable{"restore", schema.UnfinishedRestore, "TARGET", []string{"--all"}}
 )
 
 // line returns the command with some arguments.
 func (c repeatable) line(args []string) string {
-	return "marsadm " + c.verb + " " + cmp.Or(input.ShellWords(args...), c.placeholder) + c.last
+	if len(args) == 0 {
+		args = []string{c.placeholder}
+	}
+	return "marsadm " + input.ShellWords(slices.Concat([]string{c.verb}, args, c.last)...)
 }
 
 // runs reports whether the command still renews its record.

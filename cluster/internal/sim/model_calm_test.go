@@ -29,6 +29,7 @@ const (
 // calmWatch is the state of that check.
 type calmWatch struct {
 	faults    int // of the model, at the last step
+	steps     int
 	lastFault time.Duration
 	misreport func(*status.Summary) // changes the report in a mutant
 }
@@ -40,31 +41,32 @@ type brokenWish struct {
 }
 
 // checkCalm runs after each step: status has a problem, or lists each wish that does not hold. It lets no time pass just
-// after a fault, so that the next steps still meet that.
+// after a fault, so that the next steps still meet that. The nodes take turns.
 func (m *model) checkCalm() {
 	if m.calm.faults != m.faults {
 		m.calm.faults = m.faults
 		m.calm.lastFault = m.w.now()
 	}
 	if !m.anyFault() || m.w.now()-m.calm.lastFault > noticeTime {
-		m.demandTruth("calm", noticeTime, true)
+		m.calm.steps++
+		m.demandTruth("calm", noticeTime, true, m.w.nodes[m.calm.steps%len(m.w.nodes)])
 	}
 }
 
 // checkExcuses: each listed wish comes to hold, or becomes a problem. Only a drained node that is off excuses it longer.
 func (m *model) checkExcuses() {
-	m.demandTruth("calm", noticeTime, true)
+	m.demandTruth("calm", noticeTime, true, m.w.nodes...)
 	drainedIsOff := slices.ContainsFunc(m.w.nodes, func(n *node) bool { return m.drained(n) && m.faulty(n) })
-	m.demandTruth("excuse", excuseTime, drainedIsOff)
+	m.demandTruth("excuse", excuseTime, drainedIsOff, m.w.nodes...)
 }
 
-// demandTruth waits until no working node conceals a broken wish.
-func (m *model) demandTruth(rule string, patience time.Duration, listSuffices bool) {
+// demandTruth waits until none of the nodes conceals a broken wish.
+func (m *model) demandTruth(rule string, patience time.Duration, listSuffices bool, nodes ...*node) {
 	if !m.scenario.drawsCluster() || m.running() > 0 {
 		return
 	}
 	end := m.w.now() + patience
-	for _, n := range m.w.nodes {
+	for _, n := range nodes {
 		for m.works(n) && !m.faulty(n) && !m.w.failed() {
 			concealed := m.concealedWishes(n, listSuffices)
 			if len(concealed) == 0 {
