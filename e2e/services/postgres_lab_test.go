@@ -44,6 +44,7 @@ func postgresSection(t testing.TB) (commands []step, file string) {
 
 // postgresMachine has the programs and a share. Its database is new, whatever this machine does with its own.
 const postgresMachine = container.InstallBuilt + `
+rm /etc/systemd/system/marsd.service # setup enables the unit
 mkdir -p /archive /srv/mars; mount --bind /srv/files /archive; mount -t tmpfs -o size=6G tmpfs /srv/mars
 rm -rf /etc/postgresql/* /var/lib/postgresql/*; pg_createcluster --port 5432 15 main -- --no-sync`
 
@@ -74,7 +75,7 @@ func (l *postgresLab) showFailure() {
 	}
 	for host := range l.machines {
 		out, _ := l.terminals[host].Run("marsadm status; readlink /mars/resource-db/actual-$HOSTNAME/service; " +
-			"journalctl --output=short-precise --lines=60; tail -n 5 /var/log/postgresql/*.log")
+			"journalctl --output=short-precise | grep -v blockdev@ | tail -n 40; tail -n 3 /var/log/postgresql/*.log")
 		l.t.Logf("--- %s\n%s", host, out)
 	}
 }
@@ -99,11 +100,14 @@ func (l *postgresLab) typeAll(commands []step) {
 // await repeats a command until it succeeds, and returns its output.
 func (l *postgresLab) await(host, command string) (out string) {
 	l.t.Helper()
-	testutil.WaitFor(l.t, 90*time.Second, host+"# "+command, func() bool {
+	err := testutil.Poll(90*time.Second, host+"# "+command, func() bool {
 		var status int
 		out, status = l.terminals[host].Run(command + " || { sleep 0.3; false; }")
 		return status == 0
 	})
+	if err != nil {
+		l.t.Fatalf("%v\n%s", err, out)
+	}
 	return strings.TrimSpace(out)
 }
 
@@ -142,6 +146,7 @@ func (l *postgresLab) query(limit time.Duration, sql string) (string, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), limit)
 	defer cancel()
 	server := "host=" + postgresAddress + " user=postgres password=secret sslmode=disable"
+	server += " tcp_user_timeout=1500" // else the growing pauses of TCP would count as a part of each outage
 	line := l.net.Enter(len(postgresHosts), []string{psqlProgram, "-XAtq", "-c", sql, server})
 	out, err := exec.CommandContext(ctx, line[0], line[1:]...).CombinedOutput()
 	return strings.TrimSpace(string(out)), err
@@ -178,7 +183,7 @@ func (c *ledger) write(l *postgresLab) (stop func()) {
 			c.next++
 			number := strconv.Itoa(c.next)
 			began := time.Now()
-			host, err := l.query(testutil.Extended(2*time.Second), "insert into ledger values ("+number+") returning pg_read_file('/etc/hostname')")
+			host, err := l.query(testutil.Extended(5*time.Second), "insert into ledger values ("+number+") returning pg_read_file('/etc/hostname')")
 			if err == nil {
 				c.mu.Lock()
 				c.committed = append(c.committed, commit{number, host, began})

@@ -186,6 +186,8 @@ func (s *postgresStory) killMachine() {
 
 func (s *postgresStory) restoreAll() {
 	s.stopWriting()
+	s.run(s.primary, "marsadm set-auto-failover db on")                 // the third takeover has paused it
+	s.run(s.primary, "marsadm leave-cluster --force --host="+s.standby) // it can have written the archive
 	s.await(s.primary, "marsadm archive wait db --timeout=30")
 	for host := range s.machines {
 		s.powerOff(host)
@@ -211,6 +213,7 @@ func (s *postgresStory) shutDown() {
 	s.run(s.standby, "truncate --size=0 "+log)
 	s.machines[s.primary].Loops()
 	s.run(s.primary, "systemctl --no-block exit")
+	s.terminals[s.primary].Close()
 	delete(s.machines, s.primary)
 	s.swapRoles()
 	s.expectService()

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"mars/e2e/internal/rig"
+	"mars/internal/sys/wait"
 	"mars/internal/testkit/realnode"
 	"mars/internal/testkit/testutil"
 )
@@ -120,6 +121,7 @@ func (c *Machine) Off() {
 		}
 	}
 	loops := c.Loops()
+	c.abortFuse()
 	_ = c.cmd.Process.Kill() // --kill-child ends the others
 	<-c.done
 	RemoveCgroup(c.T, c.cgroup)
@@ -128,6 +130,15 @@ func (c *Machine) Off() {
 			rig.Tool(c.T, "losetup", "-d", "/dev/"+l.Name)
 		}
 	}
+}
+
+// abortFuse fails the devices of marsd. An nbdfuse that is killed below a mounted file system can wait for itself.
+func (c *Machine) abortFuse() {
+	if c.pid == 0 || wait.TryReceive(c.done) {
+		return
+	}
+	line := append(c.Enter(), "sh", "-c", "umount --force --no-canonicalize /run/mars/fuse/*")
+	_ = exec.Command(line[0], line[1:]...).Run() // it aborts the connections, and then finds them in use
 }
 
 // Loops returns the loop devices whose backing file exists in the container. Devices of other containers can be among

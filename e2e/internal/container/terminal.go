@@ -18,7 +18,7 @@ import (
 // Terminal is a shell that stays open for several commands.
 type Terminal struct {
 	t    testing.TB
-	in   io.Writer
+	in   io.WriteCloser
 	out  *bufio.Reader
 	done string // printed after each command, with its exit status
 }
@@ -49,6 +49,9 @@ func NewTerminal(t testing.TB, env []string, enter ...string) *Terminal {
 	})
 	return &Terminal{t, in, bufio.NewReader(r), "end of " + filepath.Base(rig.WorkDir(t))}
 }
+
+// Close ends the shell. A shutdown would stop it together with nsenter, which nothing continues.
+func (m *Terminal) Close() { m.in.Close() }
 
 // Run runs a command and returns its output and its exit status.
 func (m *Terminal) Run(command string) (output string, status int) {

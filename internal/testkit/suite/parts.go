@@ -105,7 +105,7 @@ var shortParts = []part{
 
 // e2eGroups divides the tests with real programs by feature. The budgets are those of the tier all.
 var e2eGroups = []part{
-	{name: "services", budget: 4 * minute, tests: []string{"e2e/services"}},
+	{name: "services", budget: 6 * minute, tests: []string{"e2e/services"}},
 	{name: "advice", budget: 5 * minute, tests: []string{"e2e/advice"}},
 	{name: "cluster", budget: 5 * minute, tests: []string{"e2e/cli", "e2e/membership", "e2e/internal/rig"}},
 	{name: "roles", budget: 5 * minute, tests: []string{"e2e/role", "e2e/replication"}, except: slices.Concat(distance, auto, sites)},
