@@ -146,7 +146,7 @@ func (l *postgresLab) query(limit time.Duration, sql string) (string, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), limit)
 	defer cancel()
 	server := "host=" + postgresAddress + " user=postgres password=secret sslmode=disable"
-	server += " tcp_user_timeout=1500" // else the growing pauses of TCP would count as a part of each outage
+	server += " keepalives_idle=1 keepalives_interval=1 tcp_user_timeout=1500" // an address that leaves closes no connection
 	line := l.net.Enter(len(postgresHosts), []string{psqlProgram, "-XAtq", "-c", sql, server})
 	out, err := exec.CommandContext(ctx, line[0], line[1:]...).CombinedOutput()
 	return strings.TrimSpace(string(out)), err
