@@ -3,6 +3,7 @@ package finding
 import (
 	"cmp"
 	"fmt"
+	"slices"
 
 	"mars/internal/format/input"
 	"mars/internal/format/schema"
@@ -38,19 +39,38 @@ func findRestore(x *Finder, order schema.CloneOrder, link, host string) {
 		x.Add("restore-running", link, "member", host, "source", order.Source)
 		return
 	}
+	x.Add("restore-incomplete", link, "member", host, "source", order.Source, "command", repeatedRestore(x.View, order, host))
+}
+
+// repeatedRestore returns the command that completes a restore on its host.
+func repeatedRestore(v *View, order schema.CloneOrder, host string) string {
 	options := RestoreOptions(order)
-	if schema.OriginOf(x.Tree, x.Res).Rehearsal {
+	if origin := schema.OriginOf(v.Tree, v.Res); origin != nil && origin.Rehearsal { // version 0.5 records no origin
 		options = append(options, "--rehearsal")
 	}
-	command := "marsadm restore " + input.ShellWords(append([]string{order.Source, "--as", string(x.Res)}, options...)...)
-	if schema.Unconfigured.Of(x.Res).Is(x.Tree, restoreCommand.verb) { // --as would leave out the settings and the other resources
-		args := append([]string{order.Source}, options...)
-		if record := restoreCommand.link.Get(x.Tree); record.Host == host && covers(record.Args, x.Res) {
-			args = record.Args
-		}
-		command = restoreCommand.line(args)
+	if !schema.Unconfigured.Of(v.Res).Is(v.Tree, restoreCommand.verb) {
+		return "marsadm restore " + input.ShellWords(append([]string{order.Source, "--as", string(v.Res)}, options...)...)
 	}
-	x.Add("restore-incomplete", link, "member", host, "source", order.Source, "command", command)
+	// --as would leave out the settings and the other resources.
+	if record := restoreCommand.link.Get(v.Tree); record.Host == host && continuesRestore(v, record, order) {
+		return restoreCommand.line(record.Args)
+	}
+	return restoreCommand.line(append([]string{order.Source}, options...))
+}
+
+// continuesRestore reports whether the last restore --all has the target, the moment and the secrets of an order. It can
+// be a later command, which has failed for the lack of one.
+func continuesRestore(v *View, record schema.UnfinishedCommand, order schema.CloneOrder) bool {
+	if !covers(record.Args, v.Res) {
+		return false
+	}
+	target := record.Args[0]
+	if symlinktree.ValidName(target) == nil {
+		target = schema.Target.Of(record.Host, target).Get(v.Tree).Address
+	}
+	ordered := RestoreOptions(order)
+	differs := func(option string) bool { return optionValue(record.Args, option) != optionValue(ordered, option) }
+	return target == order.Source && !slices.ContainsFunc([]string{"--at", "--stored-before", "--key", "--credentials"}, differs)
 }
 
 // RestoreOptions returns the options that a repeated restore needs.

@@ -52,11 +52,20 @@ func (c repeatable) runs(v *View) bool {
 
 // covers reports whether recorded arguments are known, and do not limit their command to another resource.
 func covers(args []string, r symlinktree.Resource) bool {
-	i := slices.Index(args, "--resource")
-	if i < 0 || i+1 == len(args) {
+	only := optionValue(args, "--resource")
+	if only == "" {
 		return len(args) > 0
 	}
-	return args[i+1] == string(r) || strings.HasPrefix(args[i+1], string(r)+".")
+	return only == string(r) || strings.HasPrefix(only, string(r)+".")
+}
+
+// optionValue returns the word after an option; "" if there is none.
+func optionValue(args []string, option string) string {
+	i := slices.Index(args, option)
+	if i < 0 || i+1 == len(args) {
+		return ""
+	}
+	return args[i+1]
 }
 
 // FindUnfinishedCommands reports an apply or a restore --all that has ended before it had tried all resources.
