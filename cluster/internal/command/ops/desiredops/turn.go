@@ -3,6 +3,7 @@ package desiredops
 import (
 	"context"
 	"slices"
+	"time"
 
 	"mars/cluster/internal/command/control"
 	"mars/cluster/internal/command/rules"
@@ -13,9 +14,9 @@ import (
 	"mars/symlinktree"
 )
 
-// Commands on different nodes take turns without a clock or a majority. Each one sets its link, and then fetches the news
-// of all nodes. Of two commands at least one sees the link of the other. It waits for that link to end, and withdraws its
-// own meanwhile if the other node has the lower name.
+// Commands on different nodes take turns without a common clock or a majority. Each one sets its link, and then fetches
+// the news of all nodes. Of two commands at least one sees the link of the other. It waits for that link to end, and
+// withdraws its own meanwhile if the other node has the lower name.
 
 // inTurn calls run while no other apply changes the cluster, as far as its node answers. The tree has their results then.
 func (w worker) inTurn(ctx context.Context, run func() error) error {
@@ -96,9 +97,16 @@ func (w worker) awaitRivals(ctx context.Context, met func(rivals []string) bool)
 	})
 }
 
+// abandonedAfter is the age at which a link counts no more. A command with a short timeout cannot wait until the lease of
+// a killed one expires.
+const abandonedAfter = time.Minute
+
 // rivals returns the other nodes on which a command has the turn, or asks for it.
 func (w worker) rivals() []string {
-	return lists.Filter(w.answering(), func(host string) bool { return schema.Turn.Of(host).Exists(w.Tree) })
+	return lists.Filter(w.answering(), func(host string) bool {
+		claim := schema.Turn.Of(host).Read(w.Tree)
+		return claim.State == schema.Present && w.Age(claim.Stamp) < abandonedAfter
+	})
 }
 
 // answering returns the peers that have answered at the start of the command.

@@ -1,0 +1,29 @@
+package desiredops
+
+import (
+	"errors"
+	"slices"
+	"testing"
+	"time"
+
+	"mars/internal/format/schema"
+	"mars/symlinktree"
+)
+
+func TestKilledApplyIsNoRival(t *testing.T) {
+	s, _ := halfCreated(t, new(transcript))
+	if err := errors.Join(s.MakeDir("ips"), s.MakeDir(schema.DefaultsDir.Path)); err != nil {
+		t.Fatal(err)
+	}
+	for host, age := range map[string]time.Duration{"running": 0, "killed": time.Hour} {
+		if err := s.Tree.Set(schema.Address.Of(host).Path, "127.0.0.1"); err != nil {
+			t.Fatal(err)
+		}
+		if err := s.Tree.SetAt(schema.Turn.Of(host).Path, "apply", s.Tree.Clock().Now()-symlinktree.Stamp(age)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if got := newWorker(s).rivals(); !slices.Equal(got, []string{"running"}) {
+		t.Errorf("the rivals are %q", got)
+	}
+}
