@@ -83,7 +83,7 @@ func (w worker) confirmHeir(f family, chosen heir) error {
 // sourcesToFill returns the directories from which an existing resource can get its data. If there are none, it tells why
 // the resource stays.
 func (w worker) sourcesToFill(f family) family {
-	foreign := f.without(lacksData).without(w.stemsFromResource)
+	foreign := f.without(lacksData).without(f.hasOnlyTestData).without(w.stemsFromResource)
 	if _, descends := f.find(w.originDir()); descends || len(foreign) == 0 {
 		w.command.Inform("%s exists, and stays as it is", w.Res)
 		w.warnOfPredecessor(f)

@@ -48,6 +48,15 @@ func (f family) avoiding(match func(archiveops.Stored) bool) family {
 	return f
 }
 
+// hasOnlyTestData reports whether a directory is the rehearsal of a resource that was never written.
+func (f family) hasOnlyTestData(c archiveops.Stored) bool {
+	if !isRehearsal(c) {
+		return false
+	}
+	original, _ := f.find(c.Origin.Dir)
+	return original.Empty && !original.Newest.IsZero()
+}
+
 // lineOf returns a directory, and then those that it continues. It does not continue a parent that has got a moment since
 // the restore: these are two branches.
 func (f family) lineOf(c archiveops.Stored) family {
@@ -81,7 +90,7 @@ func (f family) haveForked(branches family) bool {
 
 // heir chooses by descent. It passes over rehearsals, and over directories without data.
 func (f family) heir() heir {
-	candidates := f.avoiding(lacksData).avoiding(isRehearsal)
+	candidates := f.avoiding(f.hasOnlyTestData).avoiding(lacksData).avoiding(isRehearsal)
 	var continued []string
 	for _, c := range candidates {
 		continued = append(continued, f.lineOf(c)[1:].dirs()...)

@@ -1,6 +1,7 @@
 package desiredops
 
 import (
+	"cmp"
 	"context"
 	"maps"
 	"slices"
@@ -8,10 +9,12 @@ import (
 	"mars/cluster/internal/command/ops/archiveops"
 	"mars/cluster/internal/command/ops/poolops"
 	"mars/cluster/internal/command/rules/desiredrules"
+	"mars/cluster/internal/command/rules/poolrules"
 	"mars/cluster/internal/model/desired"
 	"mars/cluster/internal/model/pool"
 	"mars/cluster/internal/model/refusal"
 	"mars/cluster/internal/storage/archive"
+	"mars/internal/format/schema"
 	"mars/internal/format/volume"
 )
 
@@ -20,9 +23,9 @@ import (
 
 // placeholder is what a restore keeps of the empty resource that it replaces. The zero value stands for no resource.
 type placeholder struct {
-	sizes map[string]int64
-	hosts []string
-	spec  *desired.Spec // nil: it had no settings of its own, so those of the archive count
+	sizes    map[string]int64
+	replicas []schema.PlacedReplica
+	spec     *desired.Spec // nil: it had no settings of its own, so those of the archive count
 }
 
 // over returns the settings of the restored resource. It gets the stored service unless the placeholder had one.
@@ -31,15 +34,34 @@ func (p placeholder) over(stored desired.Spec) desired.Spec {
 		return stored
 	}
 	want := *p.spec
+	want.Copies.Copies = cmp.Or(want.Copies.Copies, len(p.replicas))
 	if len(want.ServiceKeys()) == 0 {
 		want.Service = stored.Service
 	}
 	return want
 }
 
-// removePlaceholder deletes the unwritten resource, after it has checked that the target has the moment.
-func (w worker) removePlaceholder(ctx context.Context, src archiveops.Source) (placeholder, error) {
-	old := placeholder{sizes: desired.SizesOf(w.Tree, w.Res), hosts: w.placedHosts()}
+// checkRoom refuses a request that the pools could not meet even with the space of the placeholder, which it adds to offers.
+func (p placeholder) checkRoom(offers []pool.Offer, q pool.Request) error {
+	for i, o := range offers {
+		isInPool := func(r schema.PlacedReplica) bool { return r.Host == o.Host && r.Pool == o.Name }
+		if !slices.ContainsFunc(p.replicas, isInPool) {
+			continue
+		}
+		for _, size := range p.sizes {
+			offers[i].Free += size
+		}
+	}
+	if _, err := pool.Choose(offers, q); err != nil {
+		return refusal.NoSpace.New(noRoomHint, "it stays empty: %v", err)
+	}
+	return nil
+}
+
+// removePlaceholder deletes the unwritten resource, after it has checked that the target has the moment, and that the
+// pools can take it. stored has the settings of the archive.
+func (w worker) removePlaceholder(ctx context.Context, src archiveops.Source, stored desired.Spec) (placeholder, error) {
+	old := placeholder{sizes: desired.SizesOf(w.Tree, w.Res), replicas: pool.Replicas(w.Tree, w.Res)}
 	spec := desired.SpecOf(w.Tree, w.Res)
 	hasSettings := len(slices.DeleteFunc(spec.Differing(desired.Initial()), isOfDisks)) > 0
 	if hasSettings && !desiredrules.IsUnconfigured(w.Tree, w.Res) {
@@ -48,10 +70,15 @@ func (w worker) removePlaceholder(ctx context.Context, src archiveops.Source) (p
 	if err := poolops.CheckUnwritten(w.Session, w.silent); err != nil { // it can have changed while other resources were restored
 		return old, refusal.Exists.New("marsadm restore --as restores the archive under another name", "it stays as it is: %v", err)
 	}
-	if len(pool.OffersOf(w.Tree, w.Node)) == 0 {
-		return old, refusal.NoSpace.New("repeat the command on another node", "%s writes the data, and has no pool", w.Node)
-	}
 	err := src.WithPlace(ctx, w.Session, func(p *archive.Place) error {
+		q := desiredrules.RequestFor(old.over(stored), 0)
+		q.Nodes = []string{w.Node}
+		for _, v := range p.Layout.Volumes() {
+			q.Size += v.Size
+		}
+		if err := old.checkRoom(poolrules.Offers(w.Status()), q); err != nil {
+			return err
+		}
 		if w.DryRun {
 			w.tell("replace", "the empty resource by "+archiveops.Describe(w.Session, p), nil)
 		}

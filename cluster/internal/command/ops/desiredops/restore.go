@@ -12,6 +12,7 @@ import (
 	"mars/cluster/internal/command/ops/replicaops"
 	"mars/cluster/internal/command/rules"
 	"mars/cluster/internal/command/rules/desiredrules"
+	"mars/cluster/internal/command/rules/poolrules"
 	"mars/cluster/internal/model/desired"
 	"mars/cluster/internal/model/refusal"
 	"mars/internal/format/schema"
@@ -21,6 +22,9 @@ import (
 
 // parallelRestores is how many resources RestoreAll writes at a time. Each one has its own buffers for objects.
 const parallelRestores = 4
+
+// noRoomHint is the advice for a resource whose copies find no pools.
+const noRoomHint = "repeat the command on another node, or with more nodes; marsadm restore --as takes other --copies"
 
 // RestoreAll restores the resources of a target that the cluster lacks or has never written, with their settings. A
 // cluster without defaults or voters also gets these. With src.Resource it restores that one, even if it was deleted.
@@ -92,12 +96,12 @@ func (w worker) restore(ctx context.Context, src archiveops.Source, c archiveops
 	src.Resource = c.Dir
 	var replaced placeholder
 	if w.exists() && !w.isRestoring() {
-		if replaced, err = w.removePlaceholder(ctx, src); err != nil || w.DryRun {
+		if replaced, err = w.removePlaceholder(ctx, src, want); err != nil || w.DryRun {
 			return err
 		}
 	}
 	want = replaced.over(want)
-	if err := w.restoreData(ctx, src, want, replaced.hosts, roles); err != nil {
+	if err := w.restoreData(ctx, src, want, poolrules.HostsOf(replaced.replicas), roles); err != nil {
 		if replaced.spec != nil {
 			w.Warn("a repetition gives %s the settings and sizes of the archive, so apply your file again after it", w.Res)
 		}
@@ -154,7 +158,7 @@ func (w worker) restoreData(ctx context.Context, src archiveops.Source, want des
 	w.told.Store(true)
 	err := poolops.RestoreAs(ctx, w.command, src, q)
 	if refusal.CodeOf(err) == refusal.NoSpace {
-		return refusal.NoSpace.New("repeat the command on another node, or with more nodes; marsadm restore --as takes other --copies", "%v", err)
+		return refusal.NoSpace.New(noRoomHint, "%v", err)
 	}
 	if err == nil {
 		w.spreadRole(ctx, roles)

@@ -10,6 +10,7 @@ import (
 	"mars/cluster/internal/command/ops/archiveops"
 	"mars/cluster/internal/command/rules/desiredrules"
 	"mars/cluster/internal/model/desired"
+	"mars/cluster/internal/model/pool"
 	"mars/internal/format/schema"
 )
 
@@ -47,6 +48,35 @@ func TestHeir(t *testing.T) {
 		}
 		if got != tt.want {
 			t.Errorf("%s: %q, want %q: %v", name, got, tt.want, chosen.Err)
+		}
+	}
+}
+
+func TestRehearsalOfEmptyResourceIsPassedOver(t *testing.T) {
+	f := family{
+		{Dir: "real", Newest: time.Unix(1, 0), Empty: true},
+		{Dir: "test", Newest: time.Unix(2, 0), Origin: &schema.ContentOrigin{Dir: "real", Last: 1e9, Rehearsal: true}},
+	}
+	if chosen := f.heir(); chosen.Dir != "real" || chosen.Err != nil {
+		t.Errorf("it takes %s: %v", chosen.Dir, chosen.Err)
+	}
+}
+
+func TestPlaceholderStaysWithoutRoom(t *testing.T) {
+	old := placeholder{sizes: map[string]int64{"": 6, "wal": 2}, replicas: []schema.PlacedReplica{{Host: "a", Pool: "p"}}}
+	for name, tt := range map[string]struct {
+		request pool.Request
+		fits    bool
+	}{
+		"in its own space": {pool.Request{Size: 9, Copies: 1}, true},
+		"a larger archive": {pool.Request{Size: 10, Copies: 1}, false},
+		"on a full node":   {pool.Request{Size: 8, Copies: 1, Nodes: []string{"b"}}, false},
+		"an unknown pool":  {pool.Request{Size: 8, Copies: 1, Pool: "old"}, false},
+	} {
+		nearlyFull := schema.PoolState{Free: 1}
+		offers := []pool.Offer{{Host: "a", Name: "p", PoolState: nearlyFull}, {Host: "b", Name: "p", PoolState: nearlyFull}}
+		if err := old.checkRoom(offers, tt.request); (err == nil) != tt.fits {
+			t.Errorf("%s: %v", name, err)
 		}
 	}
 }
