@@ -17,14 +17,10 @@ func (m *machine) Format(ctx context.Context, t services.Target, volume string) 
 	if err := asError(m.refusals(t.Wish)); err != nil {
 		return err
 	}
-	done := make(chan error, 1)
-	go func() { done <- makeFilesystem(context.WithoutCancel(ctx), filesystemOf(t, volume), t.Devices[volume]) }()
-	select {
-	case err := <-done:
-		return err
-	case <-ctx.Done():
-		return context.Cause(ctx)
-	}
+	_, err := awaitOrAbandon(ctx, func() (string, error) {
+		return "", makeFilesystem(context.WithoutCancel(ctx), filesystemOf(t, volume), t.Devices[volume])
+	})
+	return err
 }
 
 func makeFilesystem(ctx context.Context, filesystem, device string) error {
@@ -40,7 +36,7 @@ func makeFilesystem(ctx context.Context, filesystem, device string) error {
 
 // signatures lists the types of content that a device shows. Unlike blkid, wipefs tells an empty device from an error.
 func signatures(ctx context.Context, device string) (string, error) {
-	out, err := systemd.Output(ctx, "wipefs", "--no-act", "--noheadings", "--output=TYPE", device)
+	out, err := runOnVolume(ctx, "wipefs", "--no-act", "--noheadings", "--output=TYPE", device)
 	return strings.Join(strings.Fields(out), ", "), err
 }
 
@@ -77,9 +73,9 @@ func (m *machine) Grow(ctx context.Context, t services.Target, volume string) er
 	}
 	size := sectorsOf(device)
 	if filesystemOf(t, volume) == servicespec.XFS {
-		err = systemd.Run(ctx, "xfs_growfs", "-d", mount.point)
+		_, err = runOnVolume(ctx, "xfs_growfs", "-d", mount.point)
 	} else {
-		err = systemd.Run(ctx, "resize2fs", device)
+		_, err = runOnVolume(ctx, "resize2fs", device)
 	}
 	if err == nil {
 		m.grown[volume] = size

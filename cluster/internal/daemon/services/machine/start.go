@@ -11,7 +11,6 @@ import (
 
 	"mars/cluster/internal/daemon/services"
 	"mars/cluster/internal/model/service"
-	"mars/internal/sys/systemd"
 	"mars/internal/sys/wait"
 )
 
@@ -87,7 +86,8 @@ func (m *machine) mount(ctx context.Context, v service.Volume, device string) er
 	if v.Owner == "" || slices.Contains(strings.Split(v.Options, ","), "ro") {
 		return nil
 	}
-	return systemd.Run(ctx, "chown", "--no-dereference", "--", v.Owner, v.Path)
+	_, err := runOnVolume(ctx, "chown", "--no-dereference", "--", v.Owner, v.Path)
+	return err
 }
 
 // Stop stops the units in the reverse order, and then unmounts the volumes.
