@@ -187,6 +187,26 @@ func TestObstaclesPreventAllChanges(t *testing.T) {
 	}
 }
 
+func TestNestedMountFollowsNoSymlink(t *testing.T) {
+	testutil.Program(t, "test")
+	b := newBench(t)
+	b.start()
+	b.expectCalls("mount, start a, start b")
+	b.write("srv/db/content", "")
+	b.must(os.Symlink(b.path("etc"), b.path("srv/db/var")))
+	logs := service.Volume{Name: "logs", Mount: schema.Mount{Path: b.path("srv/db/var/logs")}}
+	b.target.Wish.Volumes = append(b.target.Wish.Volumes, logs)
+	b.target.Devices["logs"] = "/dev/zero"
+	if err := b.Start(t.Context(), b.target); err == nil || !strings.Contains(err.Error(), "must have no symlink") {
+		t.Errorf("the start has ended with %v", err)
+	}
+	b.expectCalls("mount")
+
+	b.must(os.Remove(b.path("srv/db/var")))
+	b.start()
+	b.expectCalls("mount, mount, start a, start b")
+}
+
 func TestFormatSparesSignature(t *testing.T) {
 	testutil.Program(t, "wipefs")
 	testutil.Program(t, "mkfs.ext4")

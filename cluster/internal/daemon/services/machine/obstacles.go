@@ -101,7 +101,7 @@ func unitObstacles(unit string, state systemd.State) []service.Obstacle {
 	return missing("systemd cannot load the unit %s (%s)", unit, state.Load)
 }
 
-// pointObstacles checks a mount point. It does not look into a mounted volume; there systemd refuses a symlink.
+// pointObstacles checks a mount point. It does not look into a mounted volume; checkNestedPoint does that.
 func (v view) pointObstacles(point, device string) []service.Obstacle {
 	isInVolume := slices.ContainsFunc(v.start.Mounts, func(vol service.Volume) bool {
 		return servicespec.IsWithin(point, vol.Path) && v.mounts.at(vol.Path).exists()

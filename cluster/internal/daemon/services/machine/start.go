@@ -5,12 +5,14 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"time"
 
 	"mars/cluster/internal/daemon/services"
 	"mars/cluster/internal/model/service"
+	"mars/internal/format/servicespec"
 	"mars/internal/sys/wait"
 )
 
@@ -51,7 +53,10 @@ func (m *machine) Start(ctx context.Context, t services.Target) error {
 	if err := m.started.write(next); err != nil {
 		return err
 	}
-	for _, vol := range next.Mounts {
+	for i, vol := range next.Mounts {
+		if err := checkNestedPoint(ctx, vol.Path, next.Mounts[:i]); err != nil {
+			return err
+		}
 		if err := m.mount(ctx, vol, t.Devices[vol.Name]); err != nil {
 			return err
 		}
@@ -68,6 +73,21 @@ func (m *machine) Start(ctx context.Context, t services.Target) error {
 // strayUnits returns the live units that marsd has not started. They can be using the directory below a mount point.
 func (m *machine) strayUnits(v view) []string {
 	return slices.DeleteFunc(m.liveUnits(v), func(unit string) bool { return slices.Contains(v.start.Units, unit) })
+}
+
+// checkNestedPoint refuses a symlink in the path of a mount point that lies in an earlier mount. Other nodes can write
+// the content of that.
+func checkNestedPoint(ctx context.Context, point string, earlier []service.Volume) error {
+	hasPoint := func(v service.Volume) bool { return servicespec.IsWithin(point, v.Path) }
+	if !slices.ContainsFunc(earlier, hasPoint) {
+		return nil
+	}
+	for dir := point; dir != "/"; dir = filepath.Dir(dir) {
+		if _, err := runOnVolume(ctx, "test", "!", "-L", dir); err != nil {
+			return fmt.Errorf("the mount point %s must have no symlink in its path: %w", point, err)
+		}
+	}
+	return nil
 }
 
 func (m *machine) mount(ctx context.Context, v service.Volume, device string) error {
