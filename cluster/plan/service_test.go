@@ -223,6 +223,21 @@ func TestServiceStops(t *testing.T) {
 	})
 }
 
+func TestLeftAddressIsAdopted(t *testing.T) {
+	left := func(c *serviceCase) {
+		c.HoldsAddress = false
+		c.LeftAddress = netip.MustParsePrefix("192.0.2.9/24")
+	}
+	wishesNone := func(c *serviceCase) { c.Wish.Address = netip.Prefix{} }
+	runServiceRows(t, []serviceRow{
+		{"the service has failed", given(partlyUp, lacksUnit, left), "hold-address", "failed"},
+		{"a new address waits", given(allUp, lacksUnit, left), "hold-address", "running"},
+		{"the wish has none for this site", given(allUp, lacksUnit, wishesNone, left), "hold-address", "running"},
+		{"not before the node serves", given(allUp, left, onNode(detached)), "attach", "running"},
+		{"not without the role", given(allUp, left, linked("primary", "(none)")), "stop-service", "stopping"},
+	})
+}
+
 func TestFailedServiceMoves(t *testing.T) {
 	failed := func(changes ...serviceChange) []serviceChange {
 		hasStandbys := func(c *serviceCase) {

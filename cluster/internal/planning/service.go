@@ -1,6 +1,7 @@
 package planning
 
 import (
+	"net/netip"
 	"time"
 
 	"mars/cluster/internal/model/service"
@@ -22,6 +23,8 @@ type ServiceFacts struct {
 	HoldsAddress bool   // this marsd keeps the address of the wish for as long as the lease permits
 	AddressFault string // why it cannot do that
 
+	LeftAddress netip.Prefix // an earlier marsd has taken it, and this one does not hold it yet
+
 	FormatDue  []string // volumes
 	DeviceEnds bool     // marsd stops, and the devices below the mounts cannot wait for the next one
 }
@@ -36,6 +39,8 @@ type ServiceState struct {
 	Running  bool   // all mounts and units are up
 	Died     string // tells which mount or unit has ended since the start
 	Outdated bool   // what has been started has to stop before the wish can be met
+
+	TakenAddress netip.Prefix // by any marsd, and not dropped since; it can have expired
 
 	DevicesReady bool     // each volume of the wish has its block device
 	GrowDue      []string // volumes whose file system can be smaller than their device

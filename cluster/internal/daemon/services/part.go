@@ -131,6 +131,9 @@ func (p *Part) Collect(s *symlinktree.Snapshot, to *planning.Facts) {
 	keepsFormerAddress := len(f.Obstacles) > 0
 	f.HoldsAddress = held.IsValid() && (held == f.Wish.Address || keepsFormerAddress)
 	f.AddressFault = fault
+	if !held.IsValid() {
+		f.LeftAddress = f.TakenAddress
+	}
 	f.DeviceEnds = to.Closing && len(p.target.Devices) > 0 && !p.Devices.Outlives()
 	for _, v := range f.Wish.Volumes {
 		if service.FormatDue(s, p.Res, p.Node, v.Name) {
@@ -166,7 +169,7 @@ func (p *Part) Execute(_ *symlinktree.Snapshot, a planning.Action) (replica.Tran
 	case serviceplan.Grow:
 		p.runner.begin(step{name: planning.StepGrow, do: func(ctx context.Context) error { return p.machine.Grow(ctx, t, a.Volume) }})
 	case serviceplan.HoldAddress:
-		p.address.hold(t.Wish.Address)
+		p.address.hold(a.Address)
 	case serviceplan.Forget:
 		p.runner.forget()
 	case serviceplan.Report:

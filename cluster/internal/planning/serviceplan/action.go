@@ -1,6 +1,10 @@
 package serviceplan
 
-import "mars/internal/format/schema"
+import (
+	"net/netip"
+
+	"mars/internal/format/schema"
+)
 
 // Prepare generates the units that the wish or the templates need, and removes all others.
 type Prepare struct{}
@@ -17,8 +21,8 @@ type Start struct{}
 
 func (Start) String() string { return "start-service" }
 
-// HoldAddress takes the address, and keeps it for as long as the lease permits.
-type HoldAddress struct{}
+// HoldAddress takes an address, and keeps it for as long as the lease permits.
+type HoldAddress struct{ Address netip.Prefix }
 
 func (HoldAddress) String() string { return "hold-address" }
 

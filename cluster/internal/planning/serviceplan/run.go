@@ -10,6 +10,7 @@ import (
 
 // run takes the service of the designated primary one step toward running.
 func (p *planner) run() {
+	p.adoptAddress()
 	if to := p.successor(); to != "" {
 		p.leaveFor(to)
 		return
@@ -32,6 +33,15 @@ func (p *planner) run() {
 		p.fail(failure)
 	default:
 		p.start()
+	}
+}
+
+// adoptAddress lets the address of an earlier marsd follow the lease again, also if the service has failed, or if the
+// wish has another address that the node cannot take.
+func (p *planner) adoptAddress() {
+	if p.LeftAddress.IsValid() && p.Known && p.serves() {
+		p.Emit(HoldAddress{Address: p.LeftAddress})
+		p.HoldsAddress = true
 	}
 }
 
@@ -107,7 +117,7 @@ func (p *planner) keepRunning() {
 	lacksAddress := p.Wish.Address.IsValid() && !p.HoldsAddress
 	if p.serves() && p.Known && p.Prepared {
 		if lacksAddress {
-			p.Emit(HoldAddress{})
+			p.Emit(HoldAddress{Address: p.Wish.Address})
 		}
 		p.followVolumes()
 	}

@@ -38,7 +38,7 @@ func (m *machine) Look(ctx context.Context, t services.Target) (planning.Service
 		return planning.ServiceState{}, err
 	}
 	s := planning.ServiceState{
-		Obstacles: m.obstacles(ctx, t, v), Started: v.isStarted, Active: m.isActive(v),
+		Obstacles: m.obstacles(ctx, t, v), Started: v.isStarted, Active: m.isActive(v), TakenAddress: m.takenAddress(),
 		DevicesReady: len(t.Devices) == len(t.Wish.Volumes), ShutsDown: v.shutsDown,
 	}
 	// A wish that the node cannot meet, as after a typing error, leaves a started service as it is.
@@ -60,7 +60,7 @@ func (m *machine) Look(ctx context.Context, t services.Target) (planning.Service
 
 func (m *machine) isActive(v view) bool {
 	isMounted := func(vol service.Volume) bool { return v.mounts.at(vol.Path).exists() }
-	return len(m.liveUnits(v)) > 0 || slices.ContainsFunc(v.start.Mounts, isMounted) || m.hasAddress()
+	return len(m.liveUnits(v)) > 0 || slices.ContainsFunc(v.start.Mounts, isMounted) || m.takenAddress().IsValid()
 }
 
 // liveUnits returns the units of the resource that are not down, in the order of their start.

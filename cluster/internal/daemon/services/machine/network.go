@@ -107,10 +107,13 @@ func (n *network) drop() error {
 	return n.record.remove()
 }
 
-// hasAddress also counts an address that has expired.
-func (n *network) hasAddress() bool { return n.hasOtherAddress(netip.Prefix{}) }
+// takenAddress returns the address that marsd has added, also if that has expired.
+func (n *network) takenAddress() netip.Prefix {
+	taken, _ := n.record.read()
+	return taken.Prefix
+}
 
 func (n *network) hasOtherAddress(wished netip.Prefix) bool {
-	taken, exists := n.record.read()
-	return exists && taken.Prefix != wished
+	taken := n.takenAddress()
+	return taken.IsValid() && taken != wished
 }
