@@ -220,7 +220,10 @@ func (d *frontend) blockState() owned.BlockState {
 		return owned.BlockState{}
 	}
 	s := b.dev.State()
-	return owned.BlockState{Path: s.Link, InUse: s.Users.Count() > 0, VolumeSize: b.volumeSize.Load(), Outgrown: d.isOutgrown(b)}
+	return owned.BlockState{
+		Path: s.Link, InUse: s.Users.Count() > 0, OpenCount: b.OpenCount(),
+		VolumeSize: b.volumeSize.Load(), Outgrown: d.isOutgrown(b),
+	}
 }
 
 // isOutgrown reports whether a file system has to grow on a device of FUSE, which keeps its first size.

@@ -176,6 +176,18 @@ func TestServiceStarts(t *testing.T) {
 	})
 }
 
+func TestFormatWaitsForClients(t *testing.T) {
+	opened := func(volume string) serviceChange {
+		return func(c *serviceCase) { c.InUse = []string{volume} }
+	}
+	runServiceRows(t, []serviceRow{
+		{"before the start", given(unformatted, opened("")), "", "starting"},
+		{"beside the service", given(allUp, unformatted, opened("")), "", "running"},
+		{"a client of another volume", given(allUp, unformatted, opened("v")), "format", "running"},
+		{"no format is due", given(opened("")), "start-service", "starting"},
+	})
+}
+
 func TestServiceStops(t *testing.T) {
 	released := linked("primary", "(none)")
 	closes := func(c *serviceCase) { c.facts.Closing = true }

@@ -26,6 +26,7 @@ type ServiceFacts struct {
 	LeftAddress netip.Prefix // an earlier marsd has taken it, and this one does not hold it yet
 
 	FormatDue  []string // volumes
+	InUse      []string // volumes that a client has open
 	DeviceEnds bool     // marsd stops, and the devices below the mounts cannot wait for the next one
 }
 

@@ -77,6 +77,7 @@ type Volume struct {
 type BlockState struct {
 	Path       string // "": there is none
 	InUse      bool
+	OpenCount  int // of the volume; it includes the clients of the sockets
 	VolumeSize int64
 	Outgrown   bool // it is smaller than a volume whose file system has to grow, and is replaced when it has no user
 }

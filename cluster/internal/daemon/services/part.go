@@ -139,6 +139,9 @@ func (p *Part) Collect(s *symlinktree.Snapshot, to *planning.Facts) {
 		if service.FormatDue(s, p.Res, p.Node, v.Name) {
 			f.FormatDue = append(f.FormatDue, v.Name)
 		}
+		if p.Devices.Block(v.Name).OpenCount > 0 {
+			f.InUse = append(f.InUse, v.Name)
+		}
 		if f.Started && len(f.Obstacles) == 0 && p.blocksGrowth(v) {
 			f.Outdated = true
 		}

@@ -1,11 +1,14 @@
 package serviceplan
 
 import (
+	"slices"
+
 	"mars/cluster/internal/model/remote"
 	"mars/cluster/internal/model/service"
 	"mars/cluster/internal/model/takeover"
 	"mars/cluster/internal/planning"
 	"mars/internal/format/schema"
+	"mars/internal/format/volume"
 )
 
 // run takes the service of the designated primary one step toward running.
@@ -79,7 +82,7 @@ func (p *planner) start() {
 	}
 }
 
-// whyWaiting tells what keeps a serving primary from starting the service; "" if nothing does.
+// whyWaiting tells what keeps a serving primary from a format and from a start; "" if nothing does.
 func (p *planner) whyWaiting() string {
 	if other := p.predecessor(); other != "" {
 		return "it has not stopped on " + other
@@ -92,6 +95,11 @@ func (p *planner) whyWaiting() string {
 	}
 	if !p.DevicesReady {
 		return "a block device is missing"
+	}
+	for _, name := range p.FormatDue {
+		if slices.Contains(p.InUse, name) { // the client can have writes that the device has not seen yet
+			return volume.DeviceName(p.Res, name) + " is not formatted while a client has it open"
+		}
 	}
 	return ""
 }
@@ -138,7 +146,7 @@ func (p *planner) keepRunning() {
 func (p *planner) followVolumes() {
 	switch {
 	case p.Busy, !p.DevicesReady, len(p.Obstacles) > 0:
-	case len(p.FormatDue) > 0:
+	case len(p.FormatDue) > 0 && p.whyWaiting() == "":
 		p.begin(planning.StepFormat, Format{Volume: p.FormatDue[0]})
 	case len(p.GrowDue) > 0:
 		p.begin(planning.StepGrow, Grow{Volume: p.GrowDue[0]})
