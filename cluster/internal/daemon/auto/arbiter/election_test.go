@@ -96,6 +96,7 @@ func (w *world) forge(to string, m *pb.Message) {
 // A candidate does not lead before it has stored its term, and the others do not wait for a disk that they do not need.
 func TestDurableBeforeLeading(t *testing.T) {
 	inWorld(t, 1, 3, nil, func(w *world) {
+		w.pass(probation) // until then, a voter that has not met all others asks for no vote
 		leader := w.quorum().Leader
 		candidate := w.others(leader)[0]
 		w.slowDown(candidate, time.Hour)
