@@ -39,8 +39,8 @@ func TestScenariosOfDisks(t *testing.T) {
 // Negative control: the model notices a primary that returns the older block of a replica.
 func TestOlderBlockMutant(t *testing.T) {
 	testutil.Long(t)
-	testutil.Detects(t, overlay.Patch{File: "device/internal/rescue/overlay.go", Old: "append(older, ", New: "append(older[:0], "},
-		"-run=TestScenarioFiles/disk-fails-beside-lagging-replica")
+	mistake := overlay.Patch{File: "device/internal/rescue/overlay.go", Old: "append(older, ", New: "append(older[:0], "}
+	testutil.DetectsIn(t, testutil.TierAll, mistake, "-run=TestScenarioFiles/disk-fails-beside-lagging-replica")
 }
 
 // setDiskFault replaces the fault of all disks of a node by that of a step; "": none.
