@@ -65,6 +65,13 @@ func (c *Context) checkConnection(from, to string) connection {
 		if c.hasClusterSecret(from, to) {
 			l.wrongSecret = to
 		}
+	case code == message.KeyRejected:
+		others := slices.DeleteFunc(slices.Clone(Hosts(c.Tree)), func(h string) bool { return h == from })
+		l.running = true
+		l.reason = ": " + to + " refuses the key of " + from
+		l.hint = ". Run the action only if you know why " + from + " has a new key"
+		l.command = "marsadm set-key " + from + " " + input.ShellWord(m.Reason.Arg(message.NodeKey))
+		l.commandHost = c.view().OrderingHost(to, others)
 	case code == message.TimedOut: // the machine answers, but no message of marsd arrives
 		l.running = true
 		l.commandHost = from
