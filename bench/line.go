@@ -7,6 +7,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"slices"
 	"time"
 
 	"github.com/klauspost/compress/zstd"
@@ -34,7 +35,7 @@ func lineTable(ctx context.Context, o options, bin string, rep *report) (err err
 	defer db.stop()
 	t := &table{Title: "pgbench on the line, with compression = always",
 		Head: []string{"the replica", "WAL MB", "log MB", "line MB", "line / log", "goal"}}
-	var log string
+	var logs []string // of the latest row
 	for _, row := range []struct {
 		name, goal string
 		before     [][]string // commands on the replica
@@ -45,27 +46,33 @@ func lineTable(ctx context.Context, o options, bin string, rep *report) (err err
 		if err := errors.Join(db.settle(ctx), a.admAll(ctx, []string{"log-rotate", "r0"}), b.admAll(ctx, row.before...)); err != nil {
 			return err
 		}
+		before, _ := filepath.Glob(a.logs) // the pattern is valid
+		first := before[len(before)-1]
 		walBefore, errBefore := db.checkpoint(ctx)
 		sent := -loopbackBytes()
 		_, errLoad := db.pgbench(ctx, o.transactions)
 		wal, errAfter := db.checkpoint(ctx)
-		logs, _ := filepath.Glob(a.logs) // the pattern is valid
-		log = logs[len(logs)-1]
+		logs, _ = filepath.Glob(a.logs)
+		logs = slices.DeleteFunc(logs, func(log string) bool { return log < first })
+		size := float64(sumFiles(logs, fileLength)) // before writeBack, which deletes replayed logs
 		if err := errors.Join(errBefore, errLoad, errAfter, a.writeBack(ctx), b.admAll(ctx, []string{"resume-fetch", "r0"}),
 			b.view(ctx, "fetch-rest", "0")); err != nil {
 			return err
 		}
 		sent += loopbackBytes()
-		st, err := os.Stat(log)
-		if err != nil {
-			return err
-		}
-		size := float64(st.Size())
 		t.Rows = append(t.Rows, []string{row.name, figures(0, (wal-walBefore)/1e6), figures(0, size/1e6), figures(1, sent/1e6),
 			figures(3, sent/size), row.goal})
 	}
 	rep.add(t)
-	return keptLogTable(ctx, b, log, rep)
+	return keptLogTable(ctx, b, logs, rep)
+}
+
+func fileLength(name string) (int64, error) {
+	info, err := os.Stat(name)
+	if err != nil {
+		return 0, err
+	}
+	return info.Size(), nil
 }
 
 // loopbackBytes returns the counter of the loopback interface; 0 if it is not readable.
@@ -75,8 +82,8 @@ func loopbackBytes() (n float64) {
 	return n
 }
 
-// keptLogTable lets a replica with retention replay a fetched log, and shows what a compressed copy would save and cost.
-func keptLogTable(ctx context.Context, b *marsNode, log string, rep *report) error {
+// keptLogTable lets a replica with retention replay the fetched logs, and shows what a compressed copy would save and cost.
+func keptLogTable(ctx context.Context, b *marsNode, logs []string, rep *report) error {
 	begin := time.Now()
 	if err := errors.Join(b.admAll(ctx, []string{"resume-replay", "r0"}), b.view(ctx, "work-rest", "0")); err != nil {
 		return err
@@ -91,7 +98,7 @@ func keptLogTable(ctx context.Context, b *marsNode, log string, rep *report) err
 	}
 	for i, pack := range []func(p, buf []byte) []byte{func(p, _ []byte) []byte { return p }, packer.EncodeAll} {
 		begin = time.Now()
-		n, err := copyPieces(log, b.Path(fmt.Sprint("copy", i)), pack)
+		n, err := copyPieces(logs, b.Path(fmt.Sprint("copy", i)), pack)
 		if err != nil {
 			return err
 		}
@@ -101,13 +108,18 @@ func keptLogTable(ctx context.Context, b *marsNode, log string, rep *report) err
 	return nil
 }
 
-// copyPieces writes what pack makes of each MiB of a file, and returns the length of the copy.
-func copyPieces(from, to string, pack func(p, buf []byte) []byte) (length int, err error) {
-	src, err := os.Open(from)
-	if err != nil {
-		return 0, err
+// copyPieces writes what pack makes of each MiB of some files, and returns the length of the copy.
+func copyPieces(from []string, to string, pack func(p, buf []byte) []byte) (length int, err error) {
+	var files []io.Reader
+	for _, name := range from {
+		f, err := os.Open(name)
+		if err != nil {
+			return 0, err
+		}
+		defer f.Close()
+		files = append(files, f)
 	}
-	defer src.Close()
+	src := io.MultiReader(files...)
 	dst, err := os.Create(to)
 	if err != nil {
 		return 0, err
