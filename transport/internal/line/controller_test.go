@@ -1,8 +1,11 @@
 package line
 
 import (
+	"math/rand/v2"
 	"testing"
 	"time"
+
+	"mars/internal/testkit/testutil"
 )
 
 const (
@@ -16,6 +19,20 @@ type path struct {
 	now, busyUntil time.Duration
 	flight         []burst
 	underWay       int64
+	jitter         jitter
+}
+
+// jitter is a further delay that does not depend on the traffic, as on a radio link. Packets keep their order.
+type jitter struct {
+	most, lasts time.Duration // each delay is drawn up to most, and lasts that long
+	seed        uint64
+}
+
+func (j jitter) at(now time.Duration) time.Duration {
+	if j.most == 0 {
+		return 0
+	}
+	return time.Duration(rand.NewPCG(j.seed, uint64(now/j.lasts)).Uint64() % uint64(j.most))
 }
 
 type burst struct {
@@ -44,7 +61,7 @@ func (p *path) run(line shape, span time.Duration) (used float64, queue time.Dur
 		for p.underWay < p.allowed() {
 			bytes := int64(line.rate / 500)
 			p.busyUntil = max(p.busyUntil, p.now) + time.Second/500
-			p.flight = append(p.flight, burst{bytes, p.now, p.busyUntil + line.roundTrip})
+			p.flight = append(p.flight, burst{bytes, p.now, p.busyUntil + line.roundTrip + p.jitter.at(p.busyUntil)})
 			p.underWay += bytes
 		}
 		queue = max(queue, p.busyUntil-p.now)
@@ -71,6 +88,31 @@ func TestControllerFollowsLine(t *testing.T) {
 				t.Errorf("%s, %+v: %.2f of the line with a queue of %v", name, line, used, queue)
 			}
 		}
+	}
+}
+
+// The controller does not take a jitter of 30 ms for a queue.
+func TestControllerToleratesJitter(t *testing.T) {
+	seed := testutil.Seed(t)
+	for _, roundTrip := range []time.Duration{20 * time.Millisecond, distant} {
+		for _, lasts := range []time.Duration{time.Millisecond, 20 * time.Millisecond, 100 * time.Millisecond} {
+			line := shape{100 * mbit, roundTrip}
+			p := &path{controller: newController(), jitter: jitter{most: 30 * time.Millisecond, lasts: lasts, seed: seed}}
+			p.run(line, 30*time.Second)
+			if used, _ := p.run(line, 2*time.Minute); used < 0.85 {
+				t.Errorf("%v, with a new delay every %v: %.2f of the line", roundTrip, lasts, used)
+			}
+		}
+	}
+}
+
+// A line that has become much wider is full within seconds.
+func TestControllerDoublesAgain(t *testing.T) {
+	p := &path{controller: newController()}
+	p.run(shape{6 * mbit, distant}, 15*time.Second)
+	p.run(shape{10000 * mbit, distant}, 2*time.Second)
+	if used, _ := p.run(shape{10000 * mbit, distant}, time.Second); used < 0.9 {
+		t.Errorf("%.2f of the line", used)
 	}
 }
 

@@ -10,7 +10,8 @@
 // # Non-guarantees
 //
 // The queue that other senders cause is not shortened. A long line that drops packets without queuing them never counts
-// as full, so TCP shares it by connections. A connection without a State is not controlled.
+// as full, so TCP shares it by connections. A connection without a State is not controlled. Jitter of more than about
+// twice the intended queue counts as a queue, so such a line is not filled.
 package line
 
 import (

@@ -112,7 +112,7 @@ func TestCopiesGetWhatSlowLogLeaves(t *testing.T) {
 
 func TestStuckReceiversStopNoOther(t *testing.T) {
 	inWorld(t, distant, wide, func(w *world) {
-		for _, s := range w.endless(line.Log, 10) {
+		for _, s := range w.endless(line.Log, 100) {
 			w.path.Change(func() { s.conn.Stuck = true })
 		}
 		wantShares(t, shares(w.endless(line.Copy, 1)), 1)
