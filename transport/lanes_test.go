@@ -95,6 +95,41 @@ func TestLogLanesAreFasterWithLongDelay(t *testing.T) {
 	}
 }
 
+// The log that follows a bundle at once needs no new connection. A later one does not rely on a kept connection.
+func TestNextLogTakesLane(t *testing.T) {
+	const roundTrip = 100 * time.Millisecond
+	errComplete := errors.New("the copy has its final length") // a replica ends its subscription in this way
+	for pause, wantKept := range map[time.Duration]bool{roundTrip: true, 4 * time.Second: false} {
+		synctest.Test(t, func(t *testing.T) {
+			w := lossyWorld(t, 4, roundTrip/2)
+			fetch := func(size int) time.Duration {
+				l := w.h.log(randomBytes(29, size))
+				l.sealed = true
+				got := &copyOf{t: t, real: l}
+				begin := time.Now()
+				err := w.peer.Log(t.Context(), "r", testLog, 0, func(off int64, data []byte, durable int64, sealed bool) error {
+					err := got.deliver(off, data, durable, sealed)
+					if got.len() == size {
+						return errComplete
+					}
+					return err
+				})
+				if err != errComplete {
+					t.Fatalf("%d of %d bytes: %v", got.len(), size, err)
+				}
+				return time.Since(begin)
+			}
+			fetch(4 * portion)
+			time.Sleep(pause) // fake time
+			took := fetch(100)
+			if kept := took < 2*roundTrip; kept != wantKept {
+				t.Errorf("after a pause of %v, the next log takes %v", pause, took)
+			}
+			w.closeNow()
+		})
+	}
+}
+
 // A subscription that is only a little behind, or whose server is near, uses one connection. A running one gets more,
 // and they end when it has caught up.
 func TestLogLanesOnlyWhenFarBehind(t *testing.T) {

@@ -41,13 +41,15 @@ type Peer struct {
 	rtt              atomic.Int64 // duration of the latest TCP handshake, which is one round trip, in nanoseconds
 	minStripeBacklog int64        // bytes; stripeBacklog except in tests
 
+	bundleEnded atomic.Pointer[time.Time] // when a bundle has last completed its log; see claimLane
+
 	mu     sync.Mutex
 	closed bool
 	calls  sync.WaitGroup
 	idle   map[*timeoutConn]bool // idle log subscriptions, see expireIdleLogs
 
 	// Each class has its own pool, so that classes never share a TCP connection. A stream uses a connection of its own,
-	// which is closed with it.
+	// which is closed with it. That is a new one, except after claimLane.
 	pools   [numClasses]*http.Transport
 	dials   chan struct{} // a token for each connection being made
 	streams *http.Transport

@@ -8,6 +8,7 @@ import (
 	"math/rand/v2"
 	"net/url"
 	"strconv"
+	"time"
 
 	"mars/internal/sys/arrival"
 	"mars/transport/internal/bundle"
@@ -57,6 +58,10 @@ func (p *Peer) Log(ctx context.Context, resource, log string, off int64,
 		p.setIdle(x, f.flags&flagIdle != 0)
 		durable = f.durable
 		sealed := f.flags&flagSealed != 0
+		if sealed && lanes != nil { // before deliver, which can end the subscription with its last piece
+			now := time.Now()
+			p.bundleEnded.Store(&now)
+		}
 		if first || sealed || len(f.payload) > 0 {
 			if err := deliver(f.offset, f.payload, f.durable, sealed); err != nil {
 				return err
@@ -82,13 +87,20 @@ func (p *Peer) subscribe(ctx context.Context, e Error, query url.Values) (*excha
 	query.Set("offset", strconv.FormatInt(e.Offset, 10))
 	decoders := p.acceptCompressed(query)
 	x, err := p.start(ctx, request{
-		class: ClassLog, stream: true, method: "GET", path: "/v1/log/" + e.Resource + "/" + e.Log, query: query,
+		class: ClassLog, stream: !p.claimLane(), method: "GET", path: "/v1/log/" + e.Resource + "/" + e.Log, query: query,
 	})
 	if err != nil {
 		return nil, nil, err
 	}
 	x.setReadTimeout(silentHeartbeats * p.cfg.HeartbeatInterval)
 	return x, &frameReader{r: x.Body, decoders: decoders, arrived: arrival.ObserverOf(ctx)}, nil
+}
+
+// claimLane reports whether a subscription may take the connection of a former lane, which saves two round trips between
+// two logs. One may after each bundle, and only at once: a kept connection to a dead peer fails later than a new one.
+func (p *Peer) claimLane() bool {
+	ended := p.bundleEnded.Swap(nil)
+	return ended != nil && time.Since(*ended) < silentHeartbeats*p.cfg.HeartbeatInterval
 }
 
 // readBundle returns the rest of a subscription that has become a bundle.
