@@ -74,6 +74,8 @@ func TestSnapshotShortSpace(t *testing.T) {
 	rig.Settle(a, b)
 	b.Adm("snapshot", "r0", "new", "--writable")
 	b.WaitFor("lists the space of the snapshot", func() bool { return b.Snapshots()["old"].UsedBytes >= size })
+	a.Rotate()
+	rig.OnlyOneLog(b) // marsd would free the other logs first
 	foreign := &rig.Fill{N: b}
 	leave := func(bytes int64) {
 		var st syscall.Statfs_t
