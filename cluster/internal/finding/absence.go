@@ -18,7 +18,8 @@ var AbsenceConditions = []Row{
 	{"copy-holds-logs", Warning, "", "{keeper} runs a version before 0.5, and keeps logs of {res} for the given-up copy on {member}",
 		"its space for logs can run out. Upgrade it, or remove that copy", "marsadm leave-resource {res} --host {member} --force", "{on}"},
 	{"copy-sync-refused", Critical, "", "marsd does not sync the outdated copy of {res} on {member}, because that could lose data",
-		"it gets no new data until you run the action", "marsadm invalidate {res}", "{member}"},
+		"it gets no new data. If it only lacks space for its kept state, free some, and marsd tries again",
+		"marsadm invalidate {res}", "{member}"},
 	{"copy-outdated", Critical, "", "the copy of {res} on {member} was given up, and the logs that it needs are deleted",
 		"it gets no new data until it has copied the changed blocks. With set-auto-resync or --replace-after, marsd runs the action, " +
 			"unless the copy is held back or that could lose data",

@@ -172,22 +172,23 @@ func TestResyncBasis(t *testing.T) {
 	}
 }
 
-// TestAwaitsKeptState: beside the sound secondary b, only a sync without --replace-after waits, and is tried again.
+// TestAwaitsKeptState: beside the sound secondary b, only a sync without --replace-after waits. Each one that has a
+// state to keep is tried again.
 func TestAwaitsKeptState(t *testing.T) {
 	const autoResync = `defaults/copies {"copies":2} defaults/auto-resync 1 `
-	for links, want := range map[string]bool{
-		"":                       false,
-		"defaults/auto-resync 1": false,
-		autoResync:               true,
-		autoResync + "replay-c log-000000001-a,0,512": false,
+	for links, want := range map[string]struct{ waits, retries bool }{
+		"":                       {retries: true},
+		"defaults/auto-resync 1": {retries: true},
+		autoResync:               {waits: true, retries: true},
+		autoResync + "replay-c log-000000001-a,0,512": {},
 	} {
 		c := replacedByC("", links, 1, 100)
 		c.Node = "c"
-		if got := AwaitsKeptState(c); got != want {
-			t.Errorf("with %q it waits: %v, want %v", links, got, want)
+		if got := AwaitsKeptState(c); got != want.waits {
+			t.Errorf("with %q it waits: %v, want %v", links, got, want.waits)
 		}
-		if got := RetriesResync(c, ResyncBasis(c), time.Hour); got != want {
-			t.Errorf("with %q it tries again after an hour: %v, want %v", links, got, want)
+		if got := RetriesResync(c, ResyncBasis(c), time.Hour); got != want.retries {
+			t.Errorf("with %q it tries again after an hour: %v, want %v", links, got, want.retries)
 		}
 		if RetriesResync(c, ResyncBasis(c), time.Minute) || !RetriesResync(c, "another basis", 0) {
 			t.Errorf("with %q: want an early attempt exactly if the basis has changed", links)

@@ -82,10 +82,14 @@ func HasOtherSecondary(c *status.Context) bool {
 }
 
 // AwaitsKeptState reports whether the automatic sync of this node needs a kept state even beside another secondary. With
-// --replace-after the number of copies comes first. A disk that has only a part of its last writes has no state to keep.
+// --replace-after the number of copies comes first.
 func AwaitsKeptState(c *status.Context) bool {
-	t, r := c.Tree, c.Resource()
-	return pool.Patience(t, r) == 0 && schema.Replay.Of(r, c.Node).Get(t).Len == 0
+	return pool.Patience(c.Tree, c.Resource()) == 0 && hasStateToKeep(c)
+}
+
+// hasStateToKeep is false if the disk of this node has only a part of its last writes.
+func hasStateToKeep(c *status.Context) bool {
+	return schema.Replay.Of(c.Resource(), c.Node).Get(c.Tree).Len == 0
 }
 
 // keepAgainAfter is the time between two attempts to keep a state. Each one closes the disk for a moment.
@@ -94,7 +98,7 @@ const keepAgainAfter = 5 * time.Minute
 // RetriesResync reports whether an invalidation that was refused some time ago, with that ResyncBasis, is tried again. No
 // link tells when there is space for a kept state.
 func RetriesResync(c *status.Context, basis string, ago time.Duration) bool {
-	return basis != ResyncBasis(c) || (AwaitsKeptState(c) && ago >= keepAgainAfter)
+	return basis != ResyncBasis(c) || (hasStateToKeep(c) && ago >= keepAgainAfter)
 }
 
 // ResyncBasis returns a text that changes when a refused invalidation of the copy of this node deserves another attempt.
