@@ -7,6 +7,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"os"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -95,6 +96,32 @@ func holders(c *rig.Cluster, res string) []*rig.Node {
 	})
 }
 
+// hasSettledCopies reports whether n finds at least two sound copies of a resource, and none that is still arriving.
+func hasSettledCopies(n *rig.Node, res string) bool {
+	type replica struct{ State string }
+	var doc struct {
+		Resources [1]struct {
+			Copies struct {
+				Sound    int
+				Replicas []replica
+			}
+		}
+	}
+	out, _, _ := n.Try("status", res, "--json")
+	if json.Unmarshal([]byte(out), &doc) != nil {
+		return false
+	}
+	copies := doc.Resources[0].Copies
+	return copies.Sound >= 2 && !slices.Contains(copies.Replicas, replica{"arriving"})
+}
+
+// countStalls returns how often the logs of marsd say that a new copy of a resource has stood still for the span of
+// --replace-after. That happens on a busy machine, and marsd then orders a further copy.
+func countStalls(logs, res string) int {
+	verdict := regexp.MustCompile(`overdue copy" resource=` + res + ` .*stalled`)
+	return len(verdict.FindAllString(logs, -1))
+}
+
 // TestPoolReplaceAllNodes destroys each of four nodes in turn, under writes, and replaces it by an empty one. Every
 // second new node has the name of the old one.
 func TestPoolReplaceAllNodes(t *testing.T) {
@@ -112,22 +139,17 @@ func TestPoolReplaceAllNodes(t *testing.T) {
 	awaitCopies := func() {
 		for _, w := range writers {
 			testutil.WaitFor(t, 3*rig.WaitLimit, w.res+" has two sound copies", func() bool {
-				var doc struct {
-					Resources [1]struct{ Copies struct{ Sound int } }
-				}
-				if len(holders(cl, w.res)) < 2 {
-					return false
-				}
-				out, _, _ := w.on.Try("status", w.res, "--json")
-				return json.Unmarshal([]byte(out), &doc) == nil && doc.Resources[0].Copies.Sound == 2
+				return len(holders(cl, w.res)) >= 2 && hasSettledCopies(w.on, w.res)
 			})
 		}
 	}
+	logs := ""
 	for i, old := range slices.Clone(cl.Nodes) {
 		awaitCopies()
 		t.Log(time.Now().Format(time.TimeOnly), "destroying", old.Name)
 		old.Kill()
 		old.CheckLog()
+		logs += old.Log()
 		rig.Tool(t, "rm", "-r", old.Dir)
 		for _, w := range writers {
 			if w.on == old {
@@ -145,11 +167,16 @@ func TestPoolReplaceAllNodes(t *testing.T) {
 	for _, w := range writers {
 		w.stop()
 	}
+	for _, n := range cl.Nodes {
+		logs += n.Log()
+	}
 	for _, w := range writers {
 		content, holders := w.check(w.on, time.Now()), holders(cl, w.res)
-		if len(holders) != 2 {
-			t.Errorf("%s has %d copies", w.res, len(holders))
+		stalls := countStalls(logs, w.res)
+		if len(holders) < 2 || len(holders) > 2+stalls {
+			t.Fatalf("%s has %d copies after %d stalls", w.res, len(holders), stalls)
 		}
+		w.on.Adm("set-copies", w.res, fmt.Sprint(len(holders))) // check would report a surplus
 		for _, n := range holders {
 			n.WaitFor("has the content of "+w.res, func() bool {
 				disk, _ := os.ReadFile(n.Link("resource-" + w.res + "/data-" + n.Name))
