@@ -141,11 +141,18 @@ func (s *strain) burst(span time.Duration, event string) {
 	u.ask(flushRequest)
 	if event == "restart" {
 		s.pass(observeEvery)
-		s.breakMachine("restart", s.replica)
+		s.restartReplica()
 	}
 	if s.awaitAnswers(span + answerTime) {
 		s.lacks = s.missingCopies()
 	}
+}
+
+// restartReplica restarts marsd on the replica, whose disk appears a second later. So the primary hears of a member that
+// cannot be a standby, and has the time to drop it.
+func (s *strain) restartReplica() {
+	s.breakMachine("hide", s.replica)
+	s.setDiskFault(s.replica, "")
 }
 
 // awaitAnswers reports whether the requests of the user end within a limit, and notes how they have fared.
