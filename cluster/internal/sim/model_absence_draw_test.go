@@ -17,7 +17,7 @@ func (s *scenario) drawsAbsence() bool { return s.seed >= absenceSeeds && s.seed
 // the file absence-power-cut.
 func TestScenariosOfAbsence(t *testing.T) {
 	nth := func(n uint64) uint64 { return absenceSeeds + n%(strainSeeds-absenceSeeds) }
-	family{seed: nth, fixed: 4, onlyFixed: true}.test(t)
+	family{seed: nth, fixed: 4, faulty: []uint64{265509540}, onlyFixed: true}.test(t)
 }
 
 // Negative control: the rules find logs that stay for an absent member, and a member that waits for a command.

@@ -2,6 +2,7 @@ package sim
 
 import (
 	"slices"
+	"strings"
 	"time"
 
 	"mars/cluster/status"
@@ -96,11 +97,15 @@ func (m *model) keepsUp(n *node) bool {
 // expectReturn: a member gets the content of the device without a command, and has a consistent state at each moment.
 // After a split brain that is left to the administrator.
 func (m *model) expectReturn(n *node) {
+	if m.machines[n].stopped { // a shrunk scenario can lack the boot
+		return
+	}
 	if !m.await(reconnectTime, m.steady) || status.DetectSplit(m.primary().snapshot(), string(res)).Found {
 		return
 	}
+	excused := m.scenario.resizesWithContent() && !m.hasConsistentState(n)
 	returned := m.await(replacementTime, func() bool {
-		if status.Unsynced(n.snapshot(), res, n.name) != nil && m.store(n).Get(snapshot.KeptStateName) == nil {
+		if !excused && !m.hasConsistentState(n) {
 			m.w.violation("P28-return", "%s is inconsistent, and has no kept state", n.name)
 		}
 		return m.keepsUp(n)
@@ -116,6 +121,19 @@ func (m *model) expectReturn(n *node) {
 		m.w.violation("P28-content", "%s has returned, but %s", n.name, wrong)
 	}
 	m.demanded["return"]++
+}
+
+// hasConsistentState reports whether a member could take over, with its disk or with its kept state.
+func (m *model) hasConsistentState(n *node) bool {
+	return status.Unsynced(n.snapshot(), res, n.name) == nil || m.store(n).Get(snapshot.KeptStateName) != nil
+}
+
+// resizesWithContent reports whether a step is resize --keep-content. After it, no secondary can take over until it has
+// copied the new part.
+func (s *scenario) resizesWithContent() bool {
+	return slices.ContainsFunc(s.steps, func(step string) bool {
+		return strings.Contains(step, ": resize ") && strings.Contains(step, "--keep-content")
+	})
 }
 
 // explain returns the output of marsadm why.
