@@ -76,7 +76,8 @@ func sweepParts(t *testing.T, fs rig.FileSystem, mutant string, limit int64) (s 
 	}
 	n := rig.NewCluster(t, 1, rig.Apart(), rig.WithArgs(args...)).Nodes[0]
 	afterCut := n.Args
-	n.Bin, n.Args = rig.PlainBin(t), append(slices.Clone(n.Args), "--writeback-age", "1h")
+	n.Bin = rig.PlainBin(t)
+	n.Args = append(slices.Clone(n.Args), "--writeback-age", "1h", "--log-rotate-size", "0")
 	if mutant != "" {
 		n.UseVariant(overlay.Select(mutant))
 	}
@@ -87,11 +88,8 @@ func sweepParts(t *testing.T, fs rig.FileSystem, mutant string, limit int64) (s 
 	s.Gate.Limit(0)
 	s.Start(n)
 	// The log becomes longer than a part, and than the least limit. The last part overwrites only some of the one before.
-	for length := int64(0); length < max(partSize(limit), pagecache.MinLimit)+size/2; _, length = rig.NewestLog(n) {
-		s.More(n, 10)
-	}
+	old := s.growLog(n, max(partSize(limit), pagecache.MinLimit)+size/2)
 	s.Gate.Limit(2e6)
-	old, _ := rig.NewestLog(n)
 	s.p.rotate()
 	n.WaitFor("has written back "+old, func() bool { return !strings.HasPrefix(n.Res("replay-"+n.Name), old) })
 	s.More(n, 10)
@@ -111,6 +109,21 @@ func sweepParts(t *testing.T, fs rig.FileSystem, mutant string, limit int64) (s 
 	}
 	t.Fatal("no cycle of writeback was longer than a part")
 	return nil, 0
+}
+
+// growLog lets the load run until the current log has the given length, and returns its name.
+func (s *sweep) growLog(n *rig.Node, wanted int64) string {
+	first, _ := rig.NewestLog(n)
+	for {
+		name, length := rig.NewestLog(n)
+		if name != first {
+			n.T.Fatalf("marsd has ended %s before it had %d bytes", first, wanted)
+		}
+		if length >= wanted {
+			return name
+		}
+		s.More(n, 10)
+	}
 }
 
 // dirtyZone returns the length of the dirty zone in the value of a replay link.
