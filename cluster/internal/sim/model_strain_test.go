@@ -221,11 +221,12 @@ func (s *strain) drainLine(span time.Duration) {
 	}
 }
 
-// stallWithoutWitness stops a third voter in order. Later the line to the replica stands still.
+// stallWithoutWitness stops a third voter in order. Later the line to the replica stands still. If the primary is no voter,
+// the two other voters could still depose it, so it would have to wait (P27).
 func (s *strain) stallWithoutWitness() {
 	voters := s.serving.voters().Nodes
 	third := slices.IndexFunc(voters, func(name string) bool { return name != s.serving.name && name != s.replica.name })
-	if third < 0 {
+	if third < 0 || !slices.Contains(voters, s.serving.name) {
 		return
 	}
 	s.shutDown(s.w.named(voters[third]))
