@@ -74,7 +74,9 @@ func TestSnapshotShortSpace(t *testing.T) {
 	rig.Settle(a, b)
 	b.Adm("snapshot", "r0", "new", "--writable")
 	b.WaitFor("lists the space of the snapshot", func() bool { return b.Snapshots()["old"].UsedBytes >= size })
+	rig.WriteAt(t, a, 0, 'B') // an empty log is not rotated
 	a.Rotate()
+	rig.Settle(a, b)
 	rig.OnlyOneLog(b) // marsd would free the other logs first
 	foreign := &rig.Fill{N: b}
 	leave := func(bytes int64) {
