@@ -45,7 +45,9 @@ func TestFullSyncWithFaults(t *testing.T) {
 	inTheMiddle := 0
 	moving := func() {
 		from := watch.At()
+		c.Rate(b, rate)
 		b.WaitFor("the sync advances", func() bool { return watch.At() > from || watch.At() == size })
+		c.Rate(b, "2mbit") // the log takes most of that, so the sync does not end during slow commands
 		if watch.At() < size {
 			inTheMiddle++
 		}
@@ -66,6 +68,7 @@ func TestFullSyncWithFaults(t *testing.T) {
 		rig.Alive(b, "0")
 		c.Heal()
 	}
+	c.Rate(b, rate)
 	done := func() bool { return b.Res("syncstatus-"+b.Name) == strconv.FormatInt(size, 10) }
 	b.WaitFor("the sync is complete", done)
 	moved := c.Received(b) - before
