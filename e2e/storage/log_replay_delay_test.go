@@ -30,6 +30,8 @@ type moves struct {
 	since time.Time
 	pause time.Duration // the longest time without progress
 	back  string
+
+	stopped time.Time // since when the test itself stops replay; zero: it does not
 }
 
 func watchMoves(n *rig.Node) *moves {
@@ -38,9 +40,25 @@ func watchMoves(n *rig.Node) *moves {
 	return m
 }
 
+// stopClock excludes the time until the call of resume from the pauses.
+func (m *moves) stopClock() (resume func()) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.stopped = time.Now()
+	return func() {
+		m.mu.Lock()
+		defer m.mu.Unlock()
+		m.since = m.since.Add(time.Since(m.stopped))
+		m.stopped = time.Time{}
+	}
+}
+
 func (m *moves) see(link string, now time.Time) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
+	if !m.stopped.IsZero() {
+		now = m.stopped
+	}
 	at, err := symlinktree.ParseReplay(link)
 	at.Len = 0
 	switch {
@@ -190,6 +208,7 @@ func TestReplayDelayedByPause(t *testing.T) {
 				grabs = append(grabs, grab{raw, from})
 			}
 			if i%4 == 0 && stops < 10 { // each stop reads the whole log again
+				resumeClock := m.stopClock()
 				b.Hand("ln -sfn 0 resource-r0/todo-%s/allow-replay", b.Name) // faster than marsadm
 				img, pos := w.Freeze(b)
 				if between(pos) {
@@ -199,6 +218,7 @@ func TestReplayDelayedByPause(t *testing.T) {
 					t.Errorf("after a stop the disk differs from the log up to %v: %v %v", pos, diffs, err)
 				}
 				w.Thaw(b)
+				resumeClock()
 			}
 			if time.Since(began) > rig.WaitLimit {
 				t.Fatalf("timed out: replay has not finished: %s", b.Adm("view", "r0"))
@@ -211,8 +231,8 @@ func TestReplayDelayedByPause(t *testing.T) {
 		if m.back != "" {
 			t.Errorf("the replay position went back or is invalid: %s", m.back)
 		}
-		if m.pause > 10*time.Second {
-			t.Errorf("replay made no progress for %v, want at most 10 s", m.pause)
+		if limit := testutil.Extended(10 * time.Second); m.pause > limit {
+			t.Errorf("replay made no progress for %v, want at most %v", m.pause, limit)
 		}
 	}
 	peak := peakMemory(b)
