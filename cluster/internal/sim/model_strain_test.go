@@ -141,11 +141,18 @@ func (s *strain) burst(span time.Duration, event string) {
 	u.ask(flushRequest)
 	if event == "restart" {
 		s.pass(observeEvery)
-		s.breakMachine("restart", s.replica)
+		s.restartReplica()
 	}
 	if s.awaitAnswers(span + answerTime) {
 		s.lacks = s.missingCopies()
 	}
+}
+
+// restartReplica restarts marsd on the replica, whose disk appears a second later. So the primary hears of a member that
+// cannot be a standby, and has the time to drop it.
+func (s *strain) restartReplica() {
+	s.breakMachine("hide", s.replica)
+	s.setDiskFault(s.replica, "")
 }
 
 // awaitAnswers reports whether the requests of the user end within a limit, and notes how they have fared.
@@ -214,11 +221,12 @@ func (s *strain) drainLine(span time.Duration) {
 	}
 }
 
-// stallWithoutWitness stops a third voter in order. Later the line to the replica stands still.
+// stallWithoutWitness stops a third voter in order. Later the line to the replica stands still. If the primary is no voter,
+// the two other voters could still depose it, so it would have to wait (P27).
 func (s *strain) stallWithoutWitness() {
 	voters := s.serving.voters().Nodes
 	third := slices.IndexFunc(voters, func(name string) bool { return name != s.serving.name && name != s.replica.name })
-	if third < 0 {
+	if third < 0 || !slices.Contains(voters, s.serving.name) {
 		return
 	}
 	s.shutDown(s.w.named(voters[third]))
