@@ -99,7 +99,10 @@ func movesBothWays(t *testing.T, n *rig.Node, d diskContent, res string, size in
 	if through == before {
 		t.Errorf("the device looks as before, so the second half proves nothing:\n%s", through)
 	}
-	n.Adm("detach-fuse", res)
+	n.WaitFor("detaches the device, which the marsd of another test can open for a moment", func() bool {
+		_, _, code := n.Try("detach-fuse", res)
+		return code == 0
+	})
 	n.Adm("secondary", res)
 	n.Adm("down", res)
 	if got := found(t, disk, sector); got != through {
