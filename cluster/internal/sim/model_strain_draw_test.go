@@ -20,7 +20,7 @@ func (s *scenario) drawsStrains() bool { return s.seed >= strainSeeds && s.seed 
 // TestScenariosOfStrain plays scenarios that begin with strains, and later mix them with all other steps.
 func TestScenariosOfStrain(t *testing.T) {
 	nth := func(n uint64) uint64 { return strainSeeds + n%(clusterSeeds-strainSeeds) }
-	family{seed: nth, fixed: 4, faulty: []uint64{275395044}, onlyFixed: true}.test(t)
+	family{seed: nth, fixed: 4, faulty: []uint64{275395044, 277471675}, onlyFixed: true}.test(t)
 }
 
 // firstStrains follows autoOpening.
