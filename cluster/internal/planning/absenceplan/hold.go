@@ -37,8 +37,8 @@ func (p *planner) canHoldLogs() bool {
 	return outlastsBurst && !p.isUsedUp() && !otherIsFull
 }
 
-// hasUnreadLogs reports whether a record lacks the logs of a member that is given up. A primary deletes logs on all nodes,
-// so it also waits for the records of its secondaries.
+// hasUnreadLogs reports whether a node still has to record the logs that the given-up member m lacks. A primary deletes
+// logs on all nodes, so it also waits for the records of its secondaries.
 func (p *planner) hasUnreadLogs(m member) bool {
 	if !m.givenUp || schema.Overdue.Of(p.Res, m.name).Get(p.Tree).Outdated {
 		return false
@@ -51,7 +51,7 @@ func (p *planner) hasUnreadLogs(m member) bool {
 	})
 }
 
-// keepsRecord reports whether a secondary is going to read the logs of a member that is given up, and to report that.
+// keepsRecord reports whether the secondary m records the changed blocks for other members, and publishes its progress.
 func (p *planner) keepsRecord(m member) bool {
 	follows := !m.mayNeedSync() && !m.givenUp && schema.IsAttached.Of(p.Res, m.name).Get(p.Tree)
 	return follows && buildtag.Has(p.Tree, m.name, buildtag.Level06)

@@ -86,7 +86,7 @@ func (x *resync) printAmounts(s *control.Session, size int64) {
 		s.Res, size, status.HumanNumber(float64(size)), x.All, status.HumanNumber(float64(x.All)), x.writers(s.Host))
 }
 
-// writers tells who has written what can differ. On a replica that is only behind, Local counts writes of the primary.
+// writers names the nodes that wrote the changed blocks. On a replica that only lags, Local counts writes of the primary.
 func (x *resync) writers(host string) string {
 	if x.relation == history.Behind || x.relation == history.BeforeGap {
 		return "the primary has written them since " + x.base
