@@ -60,11 +60,11 @@ func (s *Service) swap(g *group) {
 	for wasSlow := false; g.ctx.Err() == nil; {
 		changes, sent := s.collect(g)
 		began := s.now()
-		changed, err := g.call(changes)
+		changed, delay, err := g.call(changes)
 		if g.ctx.Err() != nil {
 			return
 		}
-		slow := s.now().Sub(began) > slowSwap+g.arbiter.Delay()
+		slow := s.now().Sub(began) > slowSwap+delay
 		s.mu.Lock()
 		first, outage := !g.ready(), g.failed
 		g.failed = err != nil
@@ -91,20 +91,30 @@ func (s *Service) swap(g *group) {
 	}
 }
 
-// call is arbiter.Swap with a time limit, which grows if the disks of the voters turn out to be slow.
-func (g *group) call(changes []arbiter.Entry) ([]arbiter.Entry, error) {
+// call is arbiter.Swap with a time limit. It also returns the part of its time that slow disks of the voters explain.
+func (g *group) call(changes []arbiter.Entry) (changed []arbiter.Entry, delay time.Duration, err error) {
 	ctx, cancel := context.WithCancelCause(g.ctx)
-	defer cancel(nil)
+	delays := make(chan time.Duration, 1)
+	go func() {
+		delays <- awaitLimit(ctx, g.arbiter.Delay)
+		cancel(context.DeadlineExceeded)
+	}()
+	changed, err = g.arbiter.Swap(ctx, changes)
+	cancel(nil)
+	return changed, <-delays, err
+}
+
+// awaitLimit waits until a call has ended or has reached its time limit. It returns the largest delay during that time.
+// The last one is not enough, because a disk that has held up the call can be fast again at its end.
+func awaitLimit(call context.Context, currentDelay func() time.Duration) (delay time.Duration) {
 	began := time.Now()
-	g.wg.Go(func() {
-		defer cancel(context.DeadlineExceeded)
-		for pause := swapLimit; wait.Sleep(ctx, pause) == nil; pause = tick {
-			if time.Since(began) >= swapLimit+g.arbiter.Delay() {
-				return
-			}
+	for {
+		delay = max(delay, currentDelay())
+		if call.Err() != nil || time.Since(began) >= swapLimit+delay {
+			return delay
 		}
-	})
-	return g.arbiter.Swap(ctx, changes)
+		_ = wait.Sleep(call, tick)
+	}
 }
 
 // leaderPatience is arbiter.Config.Patience. An election ends before the holder has to drop a standby that was the leader.
