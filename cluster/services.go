@@ -25,6 +25,7 @@ func (n *Node) openServices(ctx context.Context) {
 	defer cancel()
 	for _, r := range n.services.Left() {
 		if n.needsWorker(n.tree.Snapshot(), r) {
+			n.auto.ContinueRestart(r, n.services.For(r).RestartRest())
 			continue
 		}
 		if err := services.Remove(ctx, n.services.For(r)); err != nil {
@@ -34,7 +35,10 @@ func (n *Node) openServices(ctx context.Context) {
 }
 
 func (w *worker) newServicePart() *services.Part {
-	return services.NewPart(services.PartConfig{Local: w.Local, Host: w.n.services, Devices: w.device, RestartLease: w.auto.RestartLease})
+	return services.NewPart(services.PartConfig{
+		Local: w.Local, Host: w.n.services, Devices: w.device, Exclude: w.clients.Exclude,
+		RestartLease: w.auto.RestartLease, EndRestart: func() { w.n.auto.EndRestart(w.Res) },
+	})
 }
 
 // retireService removes the service after the last round of a membership.

@@ -45,14 +45,7 @@ func TestResize(t *testing.T) {
 			} else {
 				n.Run("/bin/resize2fs", device)
 			}
-			total := func() int {
-				v, err := strconv.Atoi(strings.TrimSpace(n.Sh("df -m /mnt | awk 'END{print $2}'")))
-				if err != nil {
-					t.Fatal(err)
-				}
-				return v
-			}
-			if got := total(); got < 400 {
+			if got := n.mountedMiB(); got < 400 {
 				t.Errorf("the file system has %d MiB", got)
 			}
 			// The old part is nearly full, so new data lies at least in part in the new one.

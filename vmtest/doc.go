@@ -7,8 +7,8 @@
 // seconds from an initramfs and obeys package agent over a serial line. A node
 // (node_test.go) is a machine with marsd; its /mars and its disk are virtio disks that
 // outlive the machine. The guest has no systemd and no udev: its init is a shell script
-// of 40 lines, so each test here is also one of a start without both. Only TestInstalled
-// (systemd_test.go) lets systemd take over, to run what users install.
+// of 40 lines, so each test here is also one of a start without both. Some tests let systemd
+// take over (systemd_test.go), to run what users install.
 //
 // This package is not meant for other programs: use mars/cluster/admin. Its exported names stay, so that programs
 // written for a released version compile.

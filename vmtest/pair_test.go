@@ -86,11 +86,11 @@ func (w *Writer) Found() uint64 {
 }
 
 // TestHandover: a file system moves between two machines by planned handovers. While it is mounted they need --live.
-// They lose no record. Afterwards each machine is rebooted and returns to its role.
+// They lose no record. Afterwards each machine is rebooted and returns to its role. Last, they run a service.
 func TestHandover(t *testing.T) {
 	for _, fs := range filesystems[:short(1, 2)] {
 		t.Run(fs, func(t *testing.T) {
-			a, b := NewPair(t, pairSize(fs))
+			a, b := NewPair(t, pairSize(fs), withServices)
 			a.MakeFS(fs)
 			w := a.StartWriter()
 			w.More(20)
@@ -146,6 +146,7 @@ func TestHandover(t *testing.T) {
 			from.Mount(fs)
 			w.Verify()
 			from.Umount()
+			tryServiceKeys(t, fs, from, to)
 			from.NoKernelErrors()
 			to.NoKernelErrors()
 		})

@@ -182,7 +182,7 @@ func (d *frontend) attach(x *socketExport, parts []nbd.Handed) exported {
 	})
 	b := newBlockExport(x, dev, d.log)
 	b.adopted, b.wantedBlockSize = adopted, blockSize
-	b.firstSize = v.Size
+	b.firstSize = sizeAtAttach(dev, v.Size)
 	b.volumeSize.Store(v.Size)
 	if b.adopted {
 		b.dev.Refresh() // clients that have had the device open all the time are known at once
@@ -208,9 +208,10 @@ func (d *frontend) WantsFuse() bool {
 	return d.cfg.Block == nil && d.cfg.Fuse != nil && d.fuseRequested()
 }
 
+func (d *frontend) allowsServices() bool { return schema.Allowance.Of(d.node).Exists(d.tree) }
+
 func (d *frontend) fuseRequested() bool {
-	allowsServices := schema.Allowance.Of(d.node).Exists(d.tree)
-	forService := allowsServices && len(service.Wanted(d.tree, d.res).Volumes) > 0
+	forService := d.allowsServices() && len(service.Wanted(d.tree, d.res).Volumes) > 0
 	return forService || schema.AttachFuse.Of(d.res, d.node).Get(d.tree)
 }
 
@@ -229,7 +230,7 @@ func (d *frontend) blockState() owned.BlockState {
 // isOutgrown reports whether a file system has to grow on a device of FUSE, which keeps its first size.
 func (d *frontend) isOutgrown(b *blockExport) bool {
 	isTooSmall := !b.dev.Outlives() && b.volumeSize.Load() > b.firstSize
-	return isTooSmall && service.FilesystemLink(d.res, d.volume).Exists(d.tree)
+	return isTooSmall && d.allowsServices() && service.FilesystemLink(d.res, d.volume).Exists(d.tree)
 }
 
 // needsReplacement reports whether an unused device of FUSE is too small, or a reload has found the NBD driver.

@@ -2,6 +2,10 @@ package export
 
 import (
 	"context"
+	"os"
+	"path/filepath"
+	"strconv"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -116,8 +120,23 @@ type blockExport struct {
 	wantedBlockSize int64 // block size of the resource when the device was attached; 0: none
 	blockSizeStored bool  // the block size of the device was stored in the tree
 
-	firstSize  int64 // of the volume when the device was attached
+	firstSize  int64 // see sizeAtAttach
 	volumeSize atomic.Int64
+}
+
+// sysBlock is where the kernel describes its block devices. Tests replace it.
+var sysBlock = "/sys/block"
+
+// sizeAtAttach returns the size of a device that has just been attached. One of an earlier marsd can be smaller than its
+// volume.
+func sizeAtAttach(dev BlockDevice, volumeSize int64) int64 {
+	const sectorSize = 512
+	text, _ := os.ReadFile(filepath.Join(sysBlock, filepath.Base(dev.State().Path), "size"))
+	sectors, err := strconv.ParseInt(strings.TrimSpace(string(text)), 10, 64)
+	if err != nil { // it is still being made
+		return volumeSize
+	}
+	return sectors * sectorSize
 }
 
 func (b *blockExport) OpenCount() int {

@@ -41,7 +41,7 @@ func planService(t *testing.T, changes ...serviceChange) (steps string, report s
 	maps.Copy(c.links, leadingTree("defaults/service-units", "db.service"))
 	leading(&c.facts)
 	c.Wish = service.Local{Units: []string{"db.service"}, Address: netip.MustParsePrefix("192.0.2.10/24")}
-	c.Known = true
+	c.Fresh = true
 	c.ServiceState = planning.ServiceState{Prepared: true, DevicesReady: true}
 	for _, change := range changes {
 		change(&c)
@@ -117,42 +117,43 @@ func failedStep(step planning.ServiceStep, count int, age time.Duration) service
 func duringStep(step planning.ServiceStep) serviceChange {
 	return func(c *serviceCase) {
 		c.Step = step
-		c.Known = false
+		c.Fresh = false
 	}
 }
 
 func partlyUp(c *serviceCase) {
-	c.Started = true
-	c.Active = true
+	c.StartRecorded = true
+	c.AnyUp = true
 }
 
 func unitsUp(c *serviceCase) {
 	partlyUp(c)
-	c.Running = true
+	c.AllUp = true
 }
 
 func allUp(c *serviceCase) {
 	unitsUp(c)
-	c.Settled = true
-	c.HoldsAddress = true
+	c.StaysUp = true
+	c.HeldAddress = c.Wish.Address
 	c.reports["b"] = schema.ServiceReport{State: schema.ServiceRunning, Active: true}
 }
 
 func lacksUnit(c *serviceCase)   { c.Obstacles = []service.Obstacle{{Text: "it lacks db.service"}} }
 func unprepared(c *serviceCase)  { c.Prepared = false }
+func reserved(c *serviceCase)    { c.Reserved = []string{""} }
 func unformatted(c *serviceCase) { c.FormatDue = []string{""} }
 
 func TestServiceStarts(t *testing.T) {
-	outdated := func(c *serviceCase) { c.Outdated = true }
+	outdated := func(c *serviceCase) { c.WishNeedsStop = true }
 	stopsOnA := reportedBy("a", schema.ServiceReport{State: schema.ServiceStopping, Active: true})
 	gaveUp := failedStep(planning.StepStart, 3, time.Hour)
 	runServiceRows(t, []serviceRow{
 		{"no look yet", given(duringStep("")), "", ""},
 		{"prepare", given(unprepared), "prepare-service", "starting"},
-		{"format", given(unformatted), "format", "starting"},
+		{"format", given(unformatted, reserved), "format", "starting"},
 		{"start", nil, "start-service", "starting"},
 		{"the address comes last", given(unitsUp), "hold-address", "starting"},
-		{"it can still die", given(unitsUp, func(c *serviceCase) { c.HoldsAddress = true }), "", "starting"},
+		{"it can still die", given(unitsUp, func(c *serviceCase) { c.HeldAddress = c.Wish.Address }), "", "starting"},
 		{"runs", given(allUp), "", "running"},
 		{"grow", given(allUp, func(c *serviceCase) { c.GrowDue = []string{""} }), "grow-filesystem", "running"},
 
@@ -183,7 +184,8 @@ func TestFormatWaitsForClients(t *testing.T) {
 	runServiceRows(t, []serviceRow{
 		{"before the start", given(unformatted, opened("")), "", "starting"},
 		{"beside the service", given(allUp, unformatted, opened("")), "", "running"},
-		{"a client of another volume", given(allUp, unformatted, opened("v")), "format", "running"},
+		{"a client of another volume", given(allUp, unformatted, reserved, opened("v")), "format", "running"},
+		{"it came before the reservation", given(unformatted, reserved, opened("")), "release-volumes", "starting"},
 		{"no format is due", given(opened("")), "start-service", "starting"},
 	})
 }
@@ -194,8 +196,8 @@ func TestServiceStops(t *testing.T) {
 	deposed := func(c *serviceCase) { c.facts.Deposed = true }
 	deviceEnds := func(c *serviceCase) { c.DeviceEnds = true }
 	restarted := func(c *serviceCase) {
-		c.Settled = false
-		c.HoldsAddress = false
+		c.StaysUp = false
+		c.HeldAddress = netip.Prefix{}
 	}
 	succeeded := func(c *serviceCase) {
 		planning.PartsOf(&c.facts).Failover = &planning.FailoverFacts{Record: schema.RoleRecord{Holder: "a", Phase: schema.RoleHeld}}
@@ -237,8 +239,8 @@ func TestServiceStops(t *testing.T) {
 
 func TestLeftAddressIsAdopted(t *testing.T) {
 	left := func(c *serviceCase) {
-		c.HoldsAddress = false
-		c.LeftAddress = netip.MustParsePrefix("192.0.2.9/24")
+		c.HeldAddress = netip.Prefix{}
+		c.TakenAddress = netip.MustParsePrefix("192.0.2.9/24")
 	}
 	wishesNone := func(c *serviceCase) { c.Wish.Address = netip.Prefix{} }
 	runServiceRows(t, []serviceRow{
@@ -316,7 +318,7 @@ func TestTemplatesAreOnlyPrepared(t *testing.T) {
 	}
 	runs := func(c *serviceCase) {
 		allUp(c)
-		c.Started = false
+		c.StartRecorded = false
 	}
 	exited := func(code string) serviceChange { return linked("userspace/systemd-status-start-b", code) }
 	died := func(c *serviceCase) { c.Died = "app.service has failed" }

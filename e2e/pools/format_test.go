@@ -1,12 +1,14 @@
 package pools
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
 
 	"mars/e2e/internal/rig"
+	"mars/internal/sys/nbdclient"
 	"mars/internal/testkit/testutil"
 )
 
@@ -57,4 +59,64 @@ func TestFormatSparesData(t *testing.T) {
 		wantServiceLink(a, order, "")
 	}
 	rig.WantDevice(a, "db", wiped)
+}
+
+// slowMkfs waits for the file $0.go. It gives up when the test has removed its directory.
+const slowMkfs = `#!/bin/sh
+: >$0.runs
+until [ -e $0.go ]; do [ -e $0 ] || exit; sleep 0.05; done
+exec %s "$@"`
+
+// No client gets a volume during its mkfs, also after a reload. Status shows a volume on which mkfs has failed.
+func TestFormatExcludesClients(t *testing.T) {
+	testutil.Long(t)
+	rig.NeedBlockLayer(t)
+	t.Parallel()
+	a := rig.PoolCluster(t, []string{"limit=1G"}, "--block-device=off").Nodes[0]
+	bin := t.TempDir()
+	write := func(name, text string) {
+		if err := os.WriteFile(filepath.Join(bin, name), []byte(text), 0o700); err != nil {
+			t.Fatal(err)
+		}
+	}
+	exists := func(path string) bool {
+		_, err := os.Lstat(path)
+		return err == nil
+	}
+	reports := func(text string) {
+		t.Helper()
+		a.WaitFor("reports "+text, func() bool { return strings.Contains(a.Link("resource-db/actual-"+a.Name+"/service"), text) })
+	}
+	wantReserved := func() {
+		t.Helper()
+		_, err := nbdclient.Dial(t.Context(), nbdclient.Options{Network: "unix", Address: a.Socket("db"), Export: "db"})
+		if err == nil || !strings.Contains(err.Error(), "makes its file system") {
+			t.Fatalf("a client gets %v", err)
+		}
+		if exists(a.Path("dev/db")) {
+			t.Error("the block device has its link")
+		}
+		a.Dial("db.raw").Close()
+	}
+	write("mkfs.ext4", fmt.Sprintf(slowMkfs, testutil.Program(t, "mkfs.ext4")))
+	a.Stop()
+	a.Env = append(a.Env, "PATH="+bin+":"+os.Getenv("PATH"))
+	a.Args = append(a.Args, "--allow-services=/srv/db", "--dev-dir="+a.Path("dev"))
+	a.Start()
+	a.Adm("apply", fileOn(a, "resources: {db: {size: 8M, copies: 1, filesystem: ext4, volumes: {raw: 1M}}}"))
+	a.WaitFor("runs mkfs", func() bool { return exists(bin + "/mkfs.ext4.runs") })
+	wantReserved()
+	a.Reload()
+	reports("mkfs runs on db")
+	wantReserved()
+
+	write("mkfs.ext4.go", "")
+	reports(`"state":"running"`)
+	rig.Tool(t, "e2fsck", "-fn", a.Path("dev/db"))
+	a.Dial("db").Close()
+
+	write("mkfs.ext4", "#!/bin/sh\necho out of order; exit 1")
+	a.Adm("apply", fileOn(a, "resources: {db: {size: 8M, volumes: {raw: 1M, bad: {size: 8M, filesystem: ext4}}}}"))
+	reports("db.bad has no file system: out of order")
+	a.Dial("db.bad").Close()
 }

@@ -23,8 +23,9 @@ var ServiceConditions = []Row{
 	{"service-failed-before", Warning, "", "the last start of the service on {member} has failed: {cause}",
 		"it can fail there again after a takeover. Remove the cause first; the action moves the application there",
 		"marsadm primary {res}", "{member}"},
-	{"service-not-grown", Warning, "", "the file system on {member} has not grown with its volume: {cause}",
-		"the application cannot use the new space. marsd tries again each minute", "marsadm view --watch {res}", "{member}"},
+	{"service-filesystem", Warning, "", "a file system on {member} is missing or too small: {cause}",
+		"the application cannot use that space. marsd tries again each minute, but never repeats mkfs: run that yourself",
+		"marsadm view --watch {res}", "{member}"},
 	{"service-held-archive", Warning, "", "the service is held back, because the target {name} has an archive of that name",
 		"nothing is formatted or started. The action begins with an empty volume. To get the data back instead: " +
 			"marsadm restore {name} --all", "marsadm start-service {res}", "{on}"},
@@ -58,7 +59,7 @@ func FindService(x *Finder, r *ServiceReport) {
 	case r.is(schema.ServiceStarting) && wish.Exists() && x.Is(schema.DeviceOn, r.Host):
 		add("service-starting", r.Host, cmp.Or(r.Cause, "it is starting"))
 	case r.Runs() && r.Cause != "":
-		add("service-not-grown", r.Host, r.Cause)
+		add("service-filesystem", r.Host, r.Cause)
 	}
 	for _, m := range x.Members {
 		report, _ := service.Answer(x.Tree, x.Res, m)

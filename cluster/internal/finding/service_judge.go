@@ -34,7 +34,7 @@ func (j Judge) service(k *desired.Key) setting.Judgment {
 		}
 	}
 	if k == desired.Filesystem {
-		return j.unless("service-not-grown")
+		return j.unless("service-filesystem")
 	}
 	return met
 }

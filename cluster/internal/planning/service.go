@@ -12,38 +12,44 @@ type ServiceFacts struct {
 	Wish     service.Local
 	Template string // the start unit of set-systemd-unit, if the resource has none of the keys
 
-	// Known is set if ServiceState is newer than the last step, and than the last change of the wish or of the devices.
-	Known bool
+	// Fresh is set if ServiceState is newer than the last step, and than the last change of the wish or of the devices.
+	Fresh bool
 	ServiceState
-	Settled bool // Running has lasted long enough to show a program that ends at once
+	StaysUp bool // AllUp has lasted long enough since the last start to show a program that ends at once
 
 	Step    ServiceStep // the one that runs; "": none
 	Failure ServiceFailure
 
-	HoldsAddress bool   // this marsd keeps the address of the wish for as long as the lease permits
-	AddressFault string // why it cannot do that
-
-	LeftAddress netip.Prefix // an earlier marsd has taken it, and this one does not hold it yet
+	HeldAddress  netip.Prefix // this marsd keeps it for as long as the lease permits
+	AddressFault string       // why it cannot do that
 
 	FormatDue  []string // volumes
+	Reserved   []string // volumes that admit no client
 	InUse      []string // volumes that a client has open
+	Outgrown   []string // volumes that have become larger than their device of FUSE since the last start
 	DeviceEnds bool     // marsd stops, and the devices below the mounts cannot wait for the next one
 }
 
 // ServiceState is what the machine shows of a service.
 type ServiceState struct {
-	Prepared  bool // the generated units match the wish, as far as the node can follow it
+	Prepared  bool // the generated units match the wish, as far as the node allows it
 	Obstacles []service.Obstacle
 
-	Started  bool   // a start has begun since the last boot, and no stop has completed
-	Active   bool   // a mount, a unit or the address is up
-	Running  bool   // all mounts and units are up
-	Died     string // tells which mount or unit has ended since the start
-	Outdated bool   // what has been started has to stop before the wish can be met
+	StartRecorded bool   // a start has begun since the last boot, and no stop has completed
+	AnyUp         bool   // a mount, a unit or the address is up
+	Mounted       bool   // a mount of that start is up
+	AllUp         bool   // all mounts and units of that start are up
+	Died          string // tells which of them has ended
+
+	WishDiffers   bool // from that start
+	WishNeedsStop bool // it has other mounts than that start, or lacks one of its units
+	DeviceLost    bool // a mount is on a former device of its volume
 
 	TakenAddress netip.Prefix // by any marsd, and not dropped since; it can have expired
 
 	DevicesReady bool     // each volume of the wish has its block device
+	Formatting   []string // volumes on which mkfs runs; it can have outlasted an earlier marsd
+	Unproven     []string // volumes without a mount that have not shown a file system since the start
 	GrowDue      []string // volumes whose file system can be smaller than their device
 	ShutsDown    bool     // the machine stops
 }
@@ -57,6 +63,7 @@ const (
 	StepFormat  ServiceStep = "format"
 	StepStart   ServiceStep = "start"
 	StepStop    ServiceStep = "stop"
+	StepProbe   ServiceStep = "probe"
 	StepGrow    ServiceStep = "grow"
 )
 

@@ -130,9 +130,11 @@ func (m *model) losePrimary(fault string) {
 	}
 	old, end := m.primary(), m.loadPrimary()
 	limit := cmp.Or(old.failoverSettings().After, auto.DefaultAfter) + takeoverSlack + slackTrips*m.w.roundTrip
-	if fault == "halt" {
+	stillRestarts := old.system.state().expiresAt.After(old.leaseClock.now().Add(limit))
+	if fault == "halt" || stillRestarts {
 		limit += auto.RestartGrace
-	} else if fault == "fail" || fault == "fail-log" {
+	}
+	if fault == "fail" || fault == "fail-log" {
 		if u := m.user(old); u == nil || !u.busy || m.probe(old) != "writes" {
 			end()
 			return // only a write meets these faults

@@ -32,7 +32,7 @@ func TestServiceAdvice(t *testing.T) {
 		"service-starting":      "start b: primary r",
 		"service-unfit":         "service fault lacks b",
 		"service-failed-before": "service fault start b;refuse b: primary r",
-		"service-not-grown":     "service fault grow a",
+		"service-filesystem":    "service fault grow a",
 		"service-held-archive":  hold(`{"reason":"archive","target":"t"}`),
 		"service-held-restored": hold(`{"reason":"restored"}`),
 	} {

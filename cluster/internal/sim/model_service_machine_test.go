@@ -36,21 +36,22 @@ func init() {
 // system is the part of a node that outlives marsd.
 type system struct {
 	mu     sync.Mutex
-	fault  string // lacks, start, dies, stop or grow; "": none
+	fault  string // lacks, look, start, dies, stop or grow; "": none
 	starts int
 	sinceBoot
 }
 
 // sinceBoot is the part of a system that a boot resets.
 type sinceBoot struct {
-	prepared  keys.Local
-	started   *keys.Local  // nil: none
-	mounted   *modelDevice // nil: none
-	unitsUp   bool
-	upSince   time.Duration
-	died      bool
-	address   netip.Prefix
-	expiresAt time.Time // by the clock of the leases; zero: never
+	prepared   keys.Local
+	started    *keys.Local  // nil: none
+	mounted    *modelDevice // nil: none
+	unitsUp    bool
+	upSince    time.Duration
+	died       bool
+	address    netip.Prefix
+	expiresAt  time.Time // by the clock of the leases; zero: never
+	restartEnd time.Time // by the same clock
 }
 
 // serviceHost is a system as one marsd uses it.
@@ -95,12 +96,15 @@ func (h *serviceHost) Look(_ context.Context, t services.Target) (s planning.Ser
 	device := h.n.w.model.anyExport(h.n)
 	h.mu.Lock()
 	defer h.mu.Unlock()
+	if h.fault == "look" {
+		return s, errSabotaged
+	}
 	if h.fault == "dies" && h.unitsUp && h.n.w.now() >= h.upSince+unitDeathTime {
 		h.unitsUp = false
 		h.died = true
 	}
 	s.Prepared = h.prepared.Equal(t.Wish)
-	s.Active = h.unitsUp || h.mounted != nil || h.hasAddress(h.n)
+	s.AnyUp = h.unitsUp || h.mounted != nil || h.hasAddress(h.n)
 	s.DevicesReady = true
 	s.ShutsDown = h.n.shutsDown.Load()
 	if h.fault == "lacks" && !t.Wish.IsZero() {
@@ -109,11 +113,12 @@ func (h *serviceHost) Look(_ context.Context, t services.Target) (s planning.Ser
 	if h.started == nil {
 		return s, nil
 	}
-	s.Started = true
-	s.Running = h.unitsUp
-	lostDevice := h.mounted != nil && device != nil && h.mounted != device
-	otherKeys := !slices.Equal(h.started.Units, t.Wish.Units) || !slices.Equal(h.started.Volumes, t.Wish.Volumes)
-	s.Outdated = lostDevice || (otherKeys && len(s.Obstacles) == 0)
+	s.StartRecorded = true
+	s.AllUp = h.unitsUp
+	s.Mounted = h.mounted != nil
+	s.DeviceLost = s.Mounted && device != nil && h.mounted != device
+	s.WishDiffers = !slices.Equal(h.started.Units, t.Wish.Units) || !slices.Equal(h.started.Volumes, t.Wish.Volumes)
+	s.WishNeedsStop = s.WishDiffers
 	if h.died {
 		s.Died = "the unit has failed"
 	}
@@ -134,6 +139,11 @@ func (h *serviceHost) Format(context.Context, services.Target, string) error {
 	h.n.w.violation("P30-format", "%s formats a volume that has data", h.n.name)
 	return nil
 }
+
+func (h *serviceHost) Formatting() []string { return nil }
+
+// Probe is never due, because each volume of the model has a mount.
+func (h *serviceHost) Probe(context.Context, services.Target) error { return errSabotaged }
 
 // Grow is due only with the fault "grow".
 func (h *serviceHost) Grow(context.Context, services.Target, string) error { return errSabotaged }
@@ -167,7 +177,7 @@ func (h *serviceHost) Stop(ctx context.Context, _ bool) error {
 		if h.fault == "stop" && h.unitsUp {
 			return errSabotaged
 		}
-		h.sinceBoot = sinceBoot{prepared: h.prepared, address: h.address, expiresAt: h.expiresAt}
+		h.sinceBoot = sinceBoot{prepared: h.prepared, address: h.address, expiresAt: h.expiresAt, restartEnd: h.restartEnd}
 		return nil
 	})
 }
@@ -184,6 +194,21 @@ func (h *serviceHost) SetAddress(address netip.Prefix, lifetime time.Duration) e
 }
 
 func (h *serviceHost) DropAddress() error { return h.SetAddress(netip.Prefix{}, services.Forever) }
+
+func (h *serviceHost) NoteRestart(lifetime time.Duration) error {
+	return h.change(func() error {
+		h.restartEnd = h.n.leaseClock.now().Add(lifetime)
+		return nil
+	})
+}
+
+func (h *serviceHost) RestartRest() time.Duration {
+	state := h.state()
+	if !state.address.IsValid() {
+		return 0
+	}
+	return max(0, state.restartEnd.Sub(h.n.leaseClock.now()))
+}
 
 func (v sinceBoot) hasAddress(n *node) bool {
 	return v.address.IsValid() && (v.expiresAt.IsZero() || n.leaseClock.now().Before(v.expiresAt))

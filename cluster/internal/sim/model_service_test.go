@@ -20,6 +20,7 @@ var serviceMutants = map[string]struct{ scenario, rule string }{
 	"failed-start-ignored":  {"service-handover", "P30-done"},
 	"deposed-keeps-service": {"service-takeover", "P30-twice"},
 	"address-never-expires": {"service-takeover", "P30-address"},
+	"restart-ends-early":    {"service-dies-in-restart", "P30-address"},
 	"service-circles":       {"service-fails", "P30-circle"},
 }
 

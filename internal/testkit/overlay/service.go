@@ -8,6 +8,7 @@ var serviceMutants = []Mutant{
 	{"failed-start-ignored", "a command does not wait for the service on the new primary"},
 	{"deposed-keeps-service", "a node that has lost the role without a handover does not stop its service"},
 	{"address-never-expires", "the address of a service outlasts the lease"},
+	{"restart-ends-early", "the beacons stop announcing a restart while the address has its lifetime"},
 	{"service-circles", "a failed service moves to a standby on which it has failed before"},
 }
 
@@ -24,10 +25,11 @@ func servicePatches() (list []Patch) {
 	add := func(file, old, code string) Patch { return Patch{File: file, Old: old, New: old + code} }
 	return append(list,
 		add(plan+"plan.go", "func (p *planner) followKeys() {",
-			`if serviceMutant == "failed-stop-ignored" && p.Failure.Step == planning.StepStop { p.Active, p.Started = false, false }`),
+			`if serviceMutant == "failed-stop-ignored" && p.Failure.Step == planning.StepStop { p.AnyUp, p.StartRecorded = false, false }`),
 		add(command+"service.go", "|| incomplete || s.NoWait", ` || serviceMutant == "failed-start-ignored"`),
 		add(plan+"stop.go", "force := p.hasLostRole()", `; if force && serviceMutant == "deposed-keeps-service" { return }`),
 		add(daemon+"address.go", "if !rules.NeedsLease", ` || serviceMutant == "address-never-expires"`),
+		add(daemon+"part.go", "func (p *Part) begin() {", `if serviceMutant == "restart-ends-early" { p.EndRestart() }`),
 		add(plan+"standby.go", `untried := ok && report.Failure == ""`, ` || serviceMutant == "service-circles"`),
 	)
 }

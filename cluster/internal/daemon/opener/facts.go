@@ -22,7 +22,9 @@ const returnWindow = 2 * time.Minute
 func (p *Part) Collect(s *symlinktree.Snapshot, f *planning.Facts) {
 	p.logging = f.Mode == planning.ModeLogging
 	list := remote.Openings(s, p.Res)
-	unused := f.OpenCount == 0 && !f.HeldInUse && (f.Exported || !p.Clients.AwaitsAny())
+	service := planning.PartsOf(f).Service
+	formats := service != nil && len(service.Reserved) > 0
+	unused := f.OpenCount == 0 && !f.HeldInUse && !formats && (f.Exported || !p.Clients.AwaitsAny())
 	p.informGate(s, f, list, unused)
 	p.closes.Store(f.Busy == remoteplan.CloseDevice{}.String())
 	p.Devices.SetForwarded(p.own != nil && !p.logging)

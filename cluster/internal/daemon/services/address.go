@@ -19,6 +19,7 @@ type addressKeeper struct {
 	network      Network
 	guard        *guard.Guard
 	restartLease func() time.Time // see PartConfig
+	endRestart   func()           // likewise
 	changed      func()           // wakes the worker
 	due          chan struct{}
 
@@ -28,8 +29,11 @@ type addressKeeper struct {
 	fault     string
 }
 
-func newAddressKeeper(n Network, g *guard.Guard, restartLease func() time.Time, changed func()) *addressKeeper {
-	return &addressKeeper{network: n, guard: g, restartLease: restartLease, changed: changed, due: make(chan struct{}, 1)}
+func newAddressKeeper(n Network, g *guard.Guard, restartLease func() time.Time, endRestart, changed func()) *addressKeeper {
+	return &addressKeeper{
+		network: n, guard: g, restartLease: restartLease, endRestart: sync.OnceFunc(endRestart),
+		changed: changed, due: make(chan struct{}, 1),
+	}
 }
 
 func (k *addressKeeper) hold(address netip.Prefix) {
@@ -45,9 +49,8 @@ func (k *addressKeeper) release() error {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	k.address = netip.Prefix{}
-	k.permanent = false
 	k.fault = ""
-	return k.network.DropAddress()
+	return k.drop()
 }
 
 func (k *addressKeeper) state() (held netip.Prefix, fault string) {
@@ -95,16 +98,17 @@ func (k *addressKeeper) renew() (held bool) {
 // follow applies the rules of the guard to the address. The caller holds mu.
 func (k *addressKeeper) follow(rules guard.Rules, restartEnd time.Time) error {
 	if rules.Deposed || k.guard.Fence.Raised() {
-		k.permanent = false
-		return k.network.DropAddress()
+		return k.drop()
 	}
 	if !rules.NeedsLease {
 		return k.set(Forever)
 	}
-	if restartEnd.After(rules.LeaseEnd) {
-		rules.LeaseEnd = restartEnd
-	}
 	now := k.guard.Now()
+	if restartEnd.After(rules.LeaseEnd) {
+		if err := k.network.NoteRestart(restartEnd.Sub(now)); err == nil { // else the next marsd would not know of it
+			rules.LeaseEnd = restartEnd
+		}
+	}
 	rest := rules.LeaseEnd.Sub(now).Truncate(time.Second)
 	switch {
 	case rules.Leased(now) && rest > 0:
@@ -120,5 +124,15 @@ func (k *addressKeeper) set(lifetime time.Duration) error {
 		return err
 	}
 	k.permanent = lifetime == Forever
+	k.endRestart()
+	return nil
+}
+
+func (k *addressKeeper) drop() error {
+	k.permanent = false
+	if err := k.network.DropAddress(); err != nil {
+		return err
+	}
+	k.endRestart()
 	return nil
 }

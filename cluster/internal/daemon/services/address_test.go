@@ -3,6 +3,7 @@ package services
 import (
 	"net/netip"
 	"sync"
+	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -12,6 +13,8 @@ import (
 
 // fakeNetwork lets an address expire as the kernel does.
 type fakeNetwork struct {
+	Network
+	noteErr error
 	mu      sync.Mutex
 	expires time.Time
 }
@@ -26,6 +29,8 @@ func (n *fakeNetwork) SetAddress(_ netip.Prefix, lifetime time.Duration) error {
 }
 
 func (n *fakeNetwork) DropAddress() error { return n.expireIn(0) }
+
+func (n *fakeNetwork) NoteRestart(time.Duration) error { return n.noteErr }
 
 func (n *fakeNetwork) expireIn(d time.Duration) error {
 	n.mu.Lock()
@@ -54,7 +59,7 @@ func TestAddressFollowsTheLease(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := new(fakeNetwork)
 		g := &guard.Guard{Now: time.Now}
-		k := newAddressKeeper(n, g, func() time.Time { return time.Time{} }, func() {})
+		k := newAddressKeeper(n, g, func() time.Time { return time.Time{} }, func() {}, func() {})
 		go k.run(t.Context())
 		k.hold(testAddress)
 		n.expect(t, "without a standby", century)
@@ -85,13 +90,32 @@ func TestAddressOutlastsRestartButNotFence(t *testing.T) {
 		n := new(fakeNetwork)
 		g := &guard.Guard{Now: time.Now}
 		g.Set(leaseOf(4 * time.Second))
-		k := newAddressKeeper(n, g, func() time.Time { return time.Now().Add(54 * time.Second) }, func() {})
+		k := newAddressKeeper(n, g, func() time.Time { return time.Now().Add(54 * time.Second) }, func() {}, func() {})
 		k.hold(testAddress)
 		n.expect(t, "in a restart", 54*time.Second)
+		n.noteErr = syscall.ENOSPC
+		k.renew()
+		n.expect(t, "without a record of the restart", 4*time.Second)
 		if err := g.Fence.Raise(1); err != nil {
 			t.Fatal(err)
 		}
 		k.renew()
 		n.expect(t, "behind a fence", 0)
 	})
+}
+
+func TestRestartEndsWithFirstLifetime(t *testing.T) {
+	g := &guard.Guard{Now: time.Now}
+	g.Set(guard.Rules{NeedsLease: true})
+	ended := false
+	k := newAddressKeeper(new(fakeNetwork), g, func() time.Time { return time.Time{} }, func() { ended = true }, func() {})
+	k.hold(testAddress)
+	if ended {
+		t.Error("the restart has ended without a lease")
+	}
+	g.Set(leaseOf(time.Hour))
+	k.renew()
+	if !ended {
+		t.Error("the restart lasts under a lease")
+	}
 }

@@ -32,6 +32,9 @@ func (f *failures) noteResult(name planning.ServiceStep, err error) {
 	if name == planning.StepStart {
 		f.deathCounted = err != nil
 		f.clear(planning.StepStop)
+		f.clear(planning.StepProbe)
+	}
+	if name == planning.StepStart || name == planning.StepProbe { // a mount or a probe finds a missing file system again
 		f.clear(planning.StepFormat)
 	}
 	if err != nil {

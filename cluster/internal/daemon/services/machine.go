@@ -6,6 +6,7 @@
 //   - A round of the worker never waits for the machine.
 //   - The order to format is spent durably before mkfs begins, and before the first mount.
 //   - Under a lease, the address never gets a lifetime beyond that lease, except for the kernel's minimum of a second.
+//     An announced restart counts as a lease.
 //   - The end of marsd stops nothing.
 //
 // # Non-guarantees
@@ -48,16 +49,24 @@ type Host interface {
 // Machine runs the service of one resource. It refuses all that the node does not allow.
 type Machine interface {
 	Steps
+	Filesystems
 	Network
 }
 
-// Steps are called one at a time. Each can block until its context ends, and each but Format can be repeated.
+// Steps are called one at a time. Each can block until its context ends, and can be repeated.
 type Steps interface {
 	Look(context.Context, Target) (planning.ServiceState, error)
 	Prepare(context.Context, Target) error
-	Format(ctx context.Context, t Target, volume string) error
 	Start(context.Context, Target) error
 	Stop(ctx context.Context, force bool) error
+}
+
+// Filesystems has the further steps for the key filesystem. Each but Format can be repeated.
+type Filesystems interface {
+	Format(ctx context.Context, t Target, volume string) error
+	// Formatting returns the volumes on which mkfs runs. It does not block.
+	Formatting() []string
+	Probe(context.Context, Target) error
 	Grow(ctx context.Context, t Target, volume string) error
 }
 
@@ -67,6 +76,10 @@ type Network interface {
 	SetAddress(address netip.Prefix, lifetime time.Duration) error
 	// DropAddress removes it, also if an earlier marsd has added it.
 	DropAddress() error
+	// NoteRestart records for the next marsd that the address gets the lifetime of an announced restart.
+	NoteRestart(lifetime time.Duration) error
+	// RestartRest returns for how long the address can still live by that record.
+	RestartRest() time.Duration
 }
 
 // Forever is the lifetime of an address that does not expire.

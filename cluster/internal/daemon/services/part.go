@@ -21,6 +21,10 @@ type Devices interface {
 	Block(volume string) owned.BlockState
 	// Look counts the users now. It can be called from any goroutine.
 	Look()
+	// IsUnused counts the users of a volume now. It can be called from any goroutine.
+	IsUnused(volume string) bool
+	// ReserveVolumes refuses new clients of exactly these volumes, and removes the links to their block devices.
+	ReserveVolumes(volumes []string, reason string)
 	// Outlives reports whether the devices can wait for the next marsd.
 	Outlives() bool
 }
@@ -32,6 +36,10 @@ type PartConfig struct {
 	Devices Devices
 	// RestartLease returns until when the standbys wait for the next marsd; zero if they do not.
 	RestartLease func() time.Time
+	// EndRestart tells that the address has no lifetime of an earlier marsd any more.
+	EndRestart func()
+	// Exclude refuses each new connection to a volume until admit is called, also those of former clients.
+	Exclude func(volume, reason string) (admit func())
 }
 
 // Part is the replica.Part for the service of a resource. It costs nothing while the resource has never had one.
@@ -47,6 +55,7 @@ type Part struct {
 
 	target      Target
 	startedWith map[string]int64 // the sizes of the volumes at the last start
+	reserved    []string         // volumes
 	hasFailure  bool
 }
 
@@ -55,6 +64,7 @@ func NewPart(cfg PartConfig) *Part {
 	p := &Part{PartConfig: cfg}
 	if slices.Contains(cfg.Host.Left(), cfg.Res) {
 		p.machine = cfg.Host.For(cfg.Res)
+		p.reserve(p.machine.Formatting()) // the devices can appear before the first look
 	}
 	return p
 }
@@ -78,7 +88,7 @@ func (p *Part) begin() {
 	ctx, cancel := context.WithCancel(context.Background())
 	p.cancel = cancel
 	p.runner = newRunner(p.machine, p.target, p.Log, p.Wake)
-	p.address = newAddressKeeper(p.machine, &p.Guard, p.RestartLease, p.Wake)
+	p.address = newAddressKeeper(p.machine, &p.Guard, p.RestartLease, p.EndRestart, p.Wake)
 	p.wg.Go(func() { p.runner.run(ctx) })
 	p.wg.Go(func() { p.address.run(ctx) })
 }
@@ -123,37 +133,27 @@ func (p *Part) Collect(s *symlinktree.Snapshot, to *planning.Facts) {
 	p.runner.aimAt(p.target)
 	f := p.runner.facts()
 	p.hasFailure = f.Failure.Step != ""
-	if f.Known && isGone(p.target, f.ServiceState) && !p.reportLink().Exists(s) {
+	hasRemains := p.reportLink().Exists(s) || len(p.reserved) > 0
+	if f.Fresh && isGone(p.target, f.ServiceState) && !hasRemains {
 		return
 	}
 
-	held, fault := p.address.state()
-	keepsFormerAddress := len(f.Obstacles) > 0
-	f.HoldsAddress = held.IsValid() && (held == f.Wish.Address || keepsFormerAddress)
-	f.AddressFault = fault
-	if !held.IsValid() {
-		f.LeftAddress = f.TakenAddress
-	}
+	f.HeldAddress, f.AddressFault = p.address.state()
+	f.Reserved = p.reserved
 	f.DeviceEnds = to.Closing && len(p.target.Devices) > 0 && !p.Devices.Outlives()
 	for _, v := range f.Wish.Volumes {
 		if service.FormatDue(s, p.Res, p.Node, v.Name) {
 			f.FormatDue = append(f.FormatDue, v.Name)
 		}
-		if p.Devices.Block(v.Name).OpenCount > 0 {
+		b := p.Devices.Block(v.Name)
+		if b.OpenCount > 0 {
 			f.InUse = append(f.InUse, v.Name)
 		}
-		if f.Started && len(f.Obstacles) == 0 && p.blocksGrowth(v) {
-			f.Outdated = true
+		if b.Outgrown && b.VolumeSize != p.startedWith[v.Name] {
+			f.Outgrown = append(f.Outgrown, v.Name)
 		}
 	}
 	planning.PartsOf(to).Service = &f
-}
-
-// blocksGrowth reports whether the mount of a volume keeps a device that has to be replaced to grow. That holds once for
-// each size, because another program can keep the device, too.
-func (p *Part) blocksGrowth(v service.Volume) bool {
-	b := p.Devices.Block(v.Name)
-	return v.Path != "" && b.Outgrown && b.VolumeSize != p.startedWith[v.Name]
 }
 
 // Execute begins the step of an action.
@@ -171,6 +171,11 @@ func (p *Part) Execute(_ *symlinktree.Snapshot, a planning.Action) (replica.Tran
 		p.runner.begin(step{name: planning.StepStop, force: a.Force, do: func(ctx context.Context) error { return p.stop(ctx, a.Force) }})
 	case serviceplan.Grow:
 		p.runner.begin(step{name: planning.StepGrow, do: func(ctx context.Context) error { return p.machine.Grow(ctx, t, a.Volume) }})
+	case serviceplan.Probe:
+		p.runner.begin(step{name: planning.StepProbe, do: func(ctx context.Context) error { return p.probe(ctx, t) }})
+	case serviceplan.Reserve:
+		p.reserve(a.Volumes)
+		p.Wake()
 	case serviceplan.HoldAddress:
 		p.address.hold(a.Address)
 	case serviceplan.Forget:
@@ -181,6 +186,14 @@ func (p *Part) Execute(_ *symlinktree.Snapshot, a planning.Action) (replica.Tran
 		return nil, false
 	}
 	return nil, true
+}
+
+// formatReason is what a refused client learns.
+const formatReason = "marsd makes its file system"
+
+func (p *Part) reserve(volumes []string) {
+	p.reserved = volumes
+	p.Devices.ReserveVolumes(volumes, formatReason)
 }
 
 func (p *Part) noteSizes() {

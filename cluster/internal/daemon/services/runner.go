@@ -15,7 +15,7 @@ import (
 )
 
 const (
-	settleTime  = 2 * time.Second // see planning.ServiceFacts.Settled
+	settleTime  = 2 * time.Second // see planning.ServiceFacts.StaysUp
 	provenAfter = time.Minute     // a service that runs for so long has overcome its failed starts
 
 	lookInterval     = 3 * time.Second
@@ -54,10 +54,10 @@ type runner struct {
 	step         *step              // runs or is about to; nil: none
 	interrupt    context.CancelFunc // ends the present step or look
 	state        planning.ServiceState
-	known        bool
+	fresh        bool
 	failedLooks  int // in a row
 	runningSince time.Time
-	settled      bool
+	staysUp      bool
 	failures     failures
 }
 
@@ -76,7 +76,7 @@ func (r *runner) aimAt(t Target) {
 		r.failures.clearAll()
 	}
 	r.target = t
-	r.known = false
+	r.fresh = false
 	wait.TrySend(r.due)
 }
 
@@ -89,7 +89,7 @@ func (r *runner) begin(s step) {
 	}
 	r.interrupt()
 	r.step = &s
-	r.known = false
+	r.fresh = false
 	wait.TrySend(r.due)
 	r.changed()
 }
@@ -106,7 +106,7 @@ func (r *runner) facts() planning.ServiceFacts {
 	defer r.mu.Unlock()
 	f := planning.ServiceFacts{
 		Wish: r.target.Wish, Template: r.target.Template,
-		Known: r.known, ServiceState: r.state, Settled: r.settled, Failure: r.failures.last(),
+		Fresh: r.fresh, ServiceState: r.state, StaysUp: r.staysUp, Failure: r.failures.last(),
 	}
 	if r.step != nil {
 		f.Step = r.step.name
@@ -150,10 +150,10 @@ func (r *runner) work(ctx context.Context) (stepped bool) {
 func (r *runner) nextLook() <-chan time.Time {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.known && isGone(r.target, r.state) {
+	if r.fresh && isGone(r.target, r.state) {
 		return nil
 	}
-	if r.state.Running && !r.settled {
+	if r.state.AllUp && !r.staysUp {
 		return time.After(settlingInterval)
 	}
 	return time.After(lookInterval - time.Duration(time.Now().UnixNano())%lookInterval)
@@ -161,7 +161,7 @@ func (r *runner) nextLook() <-chan time.Time {
 
 // isGone reports whether there is no service, and the machine has nothing of a former one.
 func isGone(t Target, s planning.ServiceState) bool {
-	return t.isZero() && s.Prepared && !s.Active && !s.Started
+	return t.isZero() && s.Prepared && !s.AnyUp && !s.StartRecorded && len(s.Formatting) == 0
 }
 
 func (r *runner) carryOut(ctx context.Context, s *step) {
@@ -177,6 +177,9 @@ func (r *runner) carryOut(ctx context.Context, s *step) {
 		return
 	}
 	r.step = nil
+	if s.name == planning.StepStart {
+		r.runningSince = time.Now()
+	}
 	r.failures.noteResult(s.name, err)
 	if err != nil {
 		log.Error("failed", logkey.Err, err)
@@ -210,21 +213,21 @@ func (r *runner) look(ctx context.Context, t Target) {
 
 // note stores the result of a look. The caller holds mu.
 func (r *runner) note(state planning.ServiceState) {
-	if !state.Running || !r.state.Running {
+	if !state.AllUp || !r.state.AllUp {
 		r.runningSince = time.Now()
 	}
 	ranFor := time.Since(r.runningSince)
-	settled := state.Running && ranFor >= settleTime
+	staysUp := state.AllUp && ranFor >= settleTime
 	if ranFor >= provenAfter {
 		r.failures.clear(planning.StepStart)
 	}
 	if !state.ShutsDown && r.target.Template == "" {
 		r.failures.noteDeath(state.Died)
 	}
-	if !r.known || settled != r.settled || !reflect.DeepEqual(state, r.state) {
+	if !r.fresh || staysUp != r.staysUp || !reflect.DeepEqual(state, r.state) {
 		r.changed()
 	}
 	r.state = state
-	r.settled = settled
-	r.known = true
+	r.staysUp = staysUp
+	r.fresh = true
 }

@@ -63,7 +63,7 @@ func TestOnlyStopCancelsAStep(t *testing.T) {
 		if want := []int{0, 2, 4}; !slices.Equal(begun, want) {
 			t.Errorf("the steps %v have begun, want %v", begun, want)
 		}
-		if f := r.facts(); f.Known || f.Step != planning.StepStop || f.Failure.Count != 0 {
+		if f := r.facts(); f.Fresh || f.Step != planning.StepStop || f.Failure.Count != 0 {
 			t.Errorf("during the stop: %+v", f)
 		}
 	})
@@ -85,21 +85,21 @@ func TestEachDeathCountsOnce(t *testing.T) {
 		r.begin(step{name: planning.StepStart, do: func(context.Context) error { return nil }})
 		m.showFor(time.Minute, dead)
 		expect("after a start that dies at once", 2)
-		m.showFor(provenAfter/2, &planning.ServiceState{Running: true})
+		m.showFor(provenAfter/2, &planning.ServiceState{AllUp: true})
 		expect("after a short run", 2)
-		m.showFor(provenAfter, &planning.ServiceState{Running: true})
+		m.showFor(provenAfter, &planning.ServiceState{AllUp: true})
 		expect("after a long run", 0)
 	})
 }
 
 func TestSilentMachineKeepsItsState(t *testing.T) {
 	withRunner(t, func(t *testing.T, r *runner, m *shownState) {
-		m.showFor(lookInterval, &planning.ServiceState{Running: true})
-		if f := r.facts(); !f.Running || f.Settled {
+		m.showFor(lookInterval, &planning.ServiceState{AllUp: true})
+		if f := r.facts(); !f.AllUp || f.StaysUp {
 			t.Errorf("at the first look: %+v", f)
 		}
 		m.showFor(time.Minute, nil)
-		if f := r.facts(); !f.Running || len(f.Obstacles) != 1 {
+		if f := r.facts(); !f.AllUp || len(f.Obstacles) != 1 {
 			t.Errorf("without an answer: %+v", f)
 		}
 	})

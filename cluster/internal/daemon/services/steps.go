@@ -43,8 +43,19 @@ func (p *Part) stop(ctx context.Context, force bool) error {
 	return errors.Join(addressErr, p.machine.Stop(ctx, force))
 }
 
+func (p *Part) probe(ctx context.Context, t Target) error {
+	defer p.Devices.Look()
+	return p.machine.Probe(ctx, t)
+}
+
+// format needs a reserved volume. It leaves the order if a client has come before the reservation.
 func (p *Part) format(ctx context.Context, t Target, name string) error {
 	if !service.FormatDue(p.Tree.Snapshot(), p.Res, p.Node, name) {
+		return nil
+	}
+	admit := p.Exclude(name, formatReason)
+	defer admit()
+	if !p.Devices.IsUnused(name) {
 		return nil
 	}
 	empty, err := p.isEmpty(ctx, name)
@@ -58,5 +69,6 @@ func (p *Part) format(ctx context.Context, t Target, name string) error {
 		p.Log.Warn("the new volume has data, so marsd makes no file system", "volume", volume.DeviceName(p.Res, name))
 		return nil
 	}
+	defer p.Devices.Look()
 	return p.machine.Format(ctx, t, name)
 }

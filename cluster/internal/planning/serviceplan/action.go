@@ -11,6 +11,21 @@ type Prepare struct{}
 
 func (Prepare) String() string { return "prepare-service" }
 
+// Reserve keeps new clients from exactly these volumes, so that none writes before or during mkfs.
+type Reserve struct{ Volumes []string }
+
+func (r Reserve) String() string {
+	if len(r.Volumes) == 0 {
+		return "release-volumes"
+	}
+	return "reserve-volumes"
+}
+
+// Probe fails unless each volume without a mount has a file system.
+type Probe struct{}
+
+func (Probe) String() string { return "probe-filesystems" }
+
 // Format spends the order to format a volume, and makes its file system if the volume is empty.
 type Format struct{ Volume string }
 

@@ -4,6 +4,7 @@
 // # Guarantees
 //
 //   - Only the designated primary starts the service, and only while it serves the device.
+//   - A volume is formatted only while it is reserved, and is not mounted while mkfs runs.
 //   - In a handover the service stops before the role moves.
 //   - The end of marsd stops the service only if the machine or the device ends, too.
 //   - A failed service never moves by itself to a member on which its last start has failed.
@@ -30,6 +31,7 @@ var retryPauses = map[planning.ServiceStep]time.Duration{
 	planning.StepFormat:  time.Second,
 	planning.StepStart:   time.Second,
 	planning.StepStop:    5 * time.Second,
+	planning.StepProbe:   time.Minute,
 	planning.StepGrow:    time.Minute,
 }
 
@@ -39,6 +41,8 @@ type planner struct {
 	planning.ServiceFacts
 	last   schema.ServiceReport // as published
 	report schema.ServiceReport // of this round
+
+	toFormat []string // the volume that is formatted next, if nothing else delays that
 }
 
 // Plan adds the next step for the service, and sets Decision.ServiceHoldsRole.
@@ -48,11 +52,12 @@ func Plan(d *planning.Decision) {
 	}
 	p := planner{Decision: d, ServiceFacts: *d.Parts.Service}
 	p.beginReport()
-	if p.Template != "" && !p.Started { // else the service of former keys has to stop first
+	if p.Template != "" && !p.StartRecorded { // else the service of former keys has to stop first
 		p.followTemplate()
 	} else {
 		p.followKeys()
 	}
+	p.steerReservation()
 	p.publish()
 }
 
@@ -73,7 +78,7 @@ func (p *planner) followKeys() {
 
 // forgetOldFailures grants new attempts after each designation, and after a rewind has changed the content.
 func (p *planner) forgetOldFailures() {
-	canReport := p.Known && p.Intent.Member && !p.Parts.Fenced()
+	canReport := p.Fresh && p.Intent.Member && !p.Parts.Fenced()
 	redesignated := canReport && p.last.Designation != p.report.Designation
 	rewound := p.Facts.Withheld && p.Failure.Step == planning.StepStart
 	if p.Failure.Step != "" && (redesignated || rewound) {
@@ -88,7 +93,7 @@ func (p *planner) forget() {
 
 // prepare lets each member generate its units.
 func (p *planner) prepare() {
-	if !p.Prepared && !p.Outdated && !p.Facts.Closing {
+	if !p.isPrepared() && !p.isOutdated() && !p.Facts.Closing {
 		p.begin(planning.StepPrepare, Prepare{})
 	}
 }
@@ -96,7 +101,7 @@ func (p *planner) prepare() {
 // begin adds the action of a step, unless a step runs, the facts are outdated, or this step has just failed.
 func (p *planner) begin(step planning.ServiceStep, a planning.Action) {
 	pauses := p.Failure.Step == step && p.Failure.Age < retryPauses[step]
-	if p.Known && p.Step == "" && !pauses {
+	if p.Fresh && p.Step == "" && !pauses {
 		p.Emit(a)
 		p.Step = step
 	}
@@ -104,7 +109,7 @@ func (p *planner) begin(step planning.ServiceStep, a planning.Action) {
 
 // isUp reports whether a part of the service runs, or a step uses the device.
 func (p *planner) isUp() bool {
-	return p.Active || (p.Step != "" && p.Step != planning.StepPrepare)
+	return p.AnyUp || (p.Step != "" && p.Step != planning.StepPrepare)
 }
 
 // isEmpty reports whether a wish has nothing to start.

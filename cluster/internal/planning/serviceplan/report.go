@@ -29,7 +29,7 @@ func (p *planner) beginReport() {
 }
 
 func (p *planner) whyUnfit() string {
-	if len(p.Obstacles) == 0 && !p.Prepared && p.Failure.Step == planning.StepPrepare {
+	if len(p.Obstacles) == 0 && !p.isPrepared() && p.Failure.Step == planning.StepPrepare {
 		return p.Failure.Text
 	}
 	return strings.Join(lists.Map(p.Obstacles, func(o service.Obstacle) string { return o.Text }), "; ")
@@ -46,7 +46,7 @@ func (p *planner) setState(state schema.ServiceState, cause string) {
 // publish adds the report if it has changed. The round that begins a step has reported that step, and the next report
 // waits for fresh facts.
 func (p *planner) publish() {
-	if !p.Known {
+	if !p.Fresh {
 		return
 	}
 	hasService := p.report.Wish != "" || p.Template != "" || p.report.Active

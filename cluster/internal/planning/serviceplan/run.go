@@ -18,7 +18,7 @@ func (p *planner) run() {
 		p.leaveFor(to)
 		return
 	}
-	if p.Outdated {
+	if p.isOutdated() {
 		p.stop()
 		return
 	}
@@ -28,7 +28,7 @@ func (p *planner) run() {
 	switch failure := p.finalFailure(); {
 	case p.Step == planning.StepStop:
 		p.setState(schema.ServiceStarting, "it has to stop first")
-	case p.Running:
+	case p.runs():
 		p.keepRunning()
 	case !p.serves():
 		p.setState(schema.ServiceStarting, "the device is not there yet")
@@ -42,9 +42,10 @@ func (p *planner) run() {
 // adoptAddress lets the address of an earlier marsd follow the lease again, also if the service has failed, or if the
 // wish has another address that the node cannot take.
 func (p *planner) adoptAddress() {
-	if p.LeftAddress.IsValid() && p.Known && p.serves() {
-		p.Emit(HoldAddress{Address: p.LeftAddress})
-		p.HoldsAddress = true
+	isLeft := p.TakenAddress.IsValid() && !p.HeldAddress.IsValid()
+	if isLeft && p.Fresh && p.serves() {
+		p.Emit(HoldAddress{Address: p.TakenAddress})
+		p.HeldAddress = p.TakenAddress
 	}
 }
 
@@ -55,7 +56,8 @@ func (p *planner) serves() bool {
 
 // finalFailure returns why no further start is tried; "" if one is.
 func (p *planner) finalFailure() string {
-	if p.Failure.Count >= maxAttempts && p.Failure.Step != planning.StepGrow {
+	followsStart := p.Failure.Step == planning.StepGrow || p.Failure.Step == planning.StepProbe
+	if p.Failure.Count >= maxAttempts && !followsStart {
 		return p.Failure.Text
 	}
 	return p.report.Unfit
@@ -74,10 +76,10 @@ func (p *planner) start() {
 	}
 	p.setState(schema.ServiceStarting, p.Failure.Text)
 	switch {
-	case p.Busy, !p.Prepared: // a transition can be removing the device
+	case p.Busy, !p.isPrepared(): // a transition can be removing the device
 	case len(p.FormatDue) > 0:
-		p.begin(planning.StepFormat, Format{Volume: p.FormatDue[0]})
-	default:
+		p.format()
+	case len(p.Reserved) == 0:
 		p.begin(planning.StepStart, Start{})
 	}
 }
@@ -96,6 +98,9 @@ func (p *planner) whyWaiting() string {
 	if !p.DevicesReady {
 		return "a block device is missing"
 	}
+	if len(p.Formatting) > 0 {
+		return "mkfs runs on " + volume.DeviceName(p.Res, p.Formatting[0])
+	}
 	for _, name := range p.FormatDue {
 		if slices.Contains(p.InUse, name) { // the client can have writes that the device has not seen yet
 			return volume.DeviceName(p.Res, name) + " is not formatted while a client has it open"
@@ -108,7 +113,7 @@ func (p *planner) whyWaiting() string {
 // the units on a failed node may never end.
 func (p *planner) predecessor() string {
 	tookOver := schema.AcceptLoss.Of(p.Res, p.Facts.Node).Read(p.Tree).Stamp > p.report.Designation
-	if tookOver || p.Started {
+	if tookOver || p.StartRecorded {
 		return ""
 	}
 	for _, m := range p.Members {
@@ -122,8 +127,8 @@ func (p *planner) predecessor() string {
 
 // keepRunning adds the address to the mounts and units, and lets the file systems follow their volumes.
 func (p *planner) keepRunning() {
-	lacksAddress := p.Wish.Address.IsValid() && !p.HoldsAddress
-	if p.serves() && p.Known && p.Prepared {
+	lacksAddress := p.lacksAddress()
+	if p.serves() && p.Fresh && p.isPrepared() {
 		if lacksAddress {
 			p.Emit(HoldAddress{Address: p.Wish.Address})
 		}
@@ -133,22 +138,9 @@ func (p *planner) keepRunning() {
 	switch {
 	case p.AddressFault != "":
 		p.fail(p.AddressFault)
-	case !ranBefore && (lacksAddress || !p.Settled):
+	case !ranBefore && (lacksAddress || !p.StaysUp):
 		p.setState(schema.ServiceStarting, p.Failure.Text)
-	case p.Failure.Step == planning.StepGrow && len(p.GrowDue) > 0:
-		p.setState(schema.ServiceRunning, p.Failure.Text)
 	default:
-		p.setState(schema.ServiceRunning, "")
-	}
-}
-
-// followVolumes formats a new volume that has no mount, and grows the file systems.
-func (p *planner) followVolumes() {
-	switch {
-	case p.Busy, !p.DevicesReady, len(p.Obstacles) > 0:
-	case len(p.FormatDue) > 0 && p.whyWaiting() == "":
-		p.begin(planning.StepFormat, Format{Volume: p.FormatDue[0]})
-	case len(p.GrowDue) > 0:
-		p.begin(planning.StepGrow, Grow{Volume: p.GrowDue[0]})
+		p.setState(schema.ServiceRunning, p.filesystemProblem())
 	}
 }

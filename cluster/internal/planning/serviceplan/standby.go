@@ -53,7 +53,7 @@ func (p *planner) candidates() []string {
 // hasGivenUp reports whether this node has published a failure that still holds. So each successor knows of it.
 func (p *planner) hasGivenUp() bool {
 	isCurrent := p.last.Wish == p.report.Wish && p.last.Designation == p.report.Designation
-	recovered := p.Known && p.Running && p.AddressFault == ""
+	recovered := p.Fresh && p.runs() && p.AddressFault == ""
 	isRecent := p.Failure.Step == planning.StepStart && p.Failure.Age < commandGrace
 	return p.last.State == schema.ServiceFailed && isCurrent && !recovered && !isRecent
 }
@@ -69,7 +69,7 @@ func (p *planner) mayPassRole() bool {
 // leaveFor stops the rest of the service, and designates a standby once the device is unused.
 func (p *planner) leaveFor(standby string) {
 	p.stop()
-	stopped := p.Known && p.report.State == schema.ServiceStopped
+	stopped := p.Fresh && p.report.State == schema.ServiceStopped
 	unused := p.Facts.OpenCount == 0 && len(remote.Openings(p.Tree, p.Res)) == 0
 	if stopped && unused && !p.Busy {
 		p.Preempt(autoplan.PassRole{To: standby})

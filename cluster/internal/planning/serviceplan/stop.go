@@ -23,7 +23,7 @@ func (p *planner) hasLostRole() bool {
 	if p.Facts.Deposed || p.Parts.Fenced() {
 		return true
 	}
-	if p.Parts.Failover == nil || p.Facts.Mode == planning.ModeLogging || !p.Started {
+	if p.Parts.Failover == nil || p.Facts.Mode == planning.ModeLogging || !p.StartRecorded {
 		return false
 	}
 	// The service has outlasted an earlier marsd.
@@ -34,7 +34,7 @@ func (p *planner) hasLostRole() bool {
 
 // stop takes the service one step toward its end.
 func (p *planner) stop() {
-	if !p.isUp() && !p.Started {
+	if !p.isUp() && !p.StartRecorded {
 		p.setState(schema.ServiceStopped, "")
 		return
 	}
@@ -61,10 +61,16 @@ func (p *planner) holdsRole() bool {
 	case p.Facts.Closing:
 		return p.report.State == schema.ServiceStopping && p.mustStop()
 	}
-	return p.isUp() || !p.Known
+	return p.isUp() || len(p.Formatting) > 0 || !p.Fresh
 }
 
 // IsStopping reports whether it is worth waiting for a service that has to stop: it is up, and no attempt has failed.
 func IsStopping(d *planning.Decision) bool {
 	return d.ServiceHoldsRole && d.Parts.Service.Failure.Step != planning.StepStop
+}
+
+// HasFormerMount reports whether the keys name no volume any more, and the service has yet to unmount one.
+func HasFormerMount(d *planning.Decision) bool {
+	f := d.Parts.Service
+	return f != nil && f.Mounted && len(f.Wish.Volumes) == 0
 }

@@ -17,9 +17,9 @@ func (p *planner) followTemplate() {
 	switch {
 	case want.V != node || p.Primary != node || p.ShutsDown:
 		p.setState(schema.ServiceStopped, "")
-	case p.Settled:
+	case p.StaysUp:
 		p.setState(schema.ServiceRunning, "")
-	case p.Running, !tried, !p.serves():
+	case p.AllUp, !tried, !p.serves():
 		p.setState(schema.ServiceStarting, "")
 	case p.Died != "":
 		p.setState(schema.ServiceFailed, p.Died)
@@ -27,7 +27,7 @@ func (p *planner) followTemplate() {
 		p.setState(schema.ServiceFailed, fmt.Sprintf("the start of %s has ended with exit code %d", p.Template, exit.V))
 	case strings.HasSuffix(p.Template, ".script"): // only its exit code tells
 		p.setState(schema.ServiceRunning, "")
-	case p.Active:
+	case p.AnyUp:
 		p.setState(schema.ServiceStarting, "")
 	default:
 		p.setState(schema.ServiceStopped, p.Template+" has ended")

@@ -1,6 +1,9 @@
 package volumeplan
 
-import "mars/cluster/internal/planning"
+import (
+	"mars/cluster/internal/planning"
+	"mars/cluster/internal/planning/serviceplan"
+)
 
 // AttachFuse gives each exported volume the block device that it lacks.
 type AttachFuse struct{}
@@ -21,7 +24,7 @@ func (DetachFuse) String() string { return "detach-fuse" }
 
 // RemoveUnwantedFuse carries out marsadm detach-fuse.
 func RemoveUnwantedFuse(d *planning.Decision) {
-	if d.Parts.FuseUnwanted && d.MayTransition() {
+	if d.Parts.FuseUnwanted && d.MayTransition() && !serviceplan.HasFormerMount(d) {
 		d.Preempt(DetachFuse{})
 	}
 }

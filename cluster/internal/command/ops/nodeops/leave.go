@@ -90,7 +90,7 @@ func (r *Run) checkStop() {
 			}
 			row.Err = noderules.CheckStop(&c, r.Input)
 			if row.Err == nil && row.Target == "" { // an earlier run can have moved the role
-				row.Err = noderules.CheckServiceMoved(&c, r.Input)
+				row.Err = noderules.CheckServiceRunsElsewhere(&c, r.Input)
 			}
 		}
 	}

@@ -195,7 +195,7 @@ func giveRoleBack(ctx context.Context, s *control.Session, old, services string)
 	}
 	s.Warn("the handover of %s has failed: %s is designated again", s.Res, old)
 	err := s.Undoing().Apply(rolerules.PlanDesignate(s.Tree.Snapshot(), s.Res, old))
-	if err == nil && services != s.Host && rolerules.ServicesMove(s.Tree, s.Res) {
+	if err == nil && services != s.Host && rolerules.TemplatesMove(s.Tree, s.Res) {
 		restoreServices(ctx, s, s.Host, services)
 	}
 	return err
@@ -222,7 +222,7 @@ func awaitOldUnused(ctx context.Context, s *control.Session, old string) error {
 	if err := rules.CheckWritable(s.Status(), old); err != nil && !s.Force && !rolerules.SteppedDown(s.Tree, s.Res, old) {
 		return err
 	}
-	if rolerules.ServicesMove(s.Tree, s.Res) && !s.NoServices {
+	if rolerules.TemplatesMove(s.Tree, s.Res) && !s.NoServices {
 		return nil
 	}
 	return awaitOnlyService(ctx, s, old)
@@ -231,7 +231,7 @@ func awaitOldUnused(ctx context.Context, s *control.Session, old string) error {
 // takeOverWithServices waits until this host, which was designated without a handover, is primary and runs the services
 // that use the device.
 func takeOverWithServices(ctx context.Context, s *control.Session) error {
-	if rolerules.ServicesMove(s.Tree, s.Res) {
+	if rolerules.TemplatesMove(s.Tree, s.Res) {
 		if err := s.Apply([]change.Op{change.Set(schema.SystemdWant.Of(s.Res).To(s.Host))}); err != nil {
 			return err
 		}

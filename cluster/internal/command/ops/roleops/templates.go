@@ -23,7 +23,7 @@ import (
 // stopServices stops the services of a resource on holder, before the role or the disk goes, and waits until the device is closed. want
 // is the host on which they run next. It reports whether marsadm manages services of the resource.
 func stopServices(ctx context.Context, s *control.Session, want, holder string) (bool, error) {
-	if !rolerules.ServicesMove(s.Tree, s.Res) || s.NoServices {
+	if !rolerules.TemplatesMove(s.Tree, s.Res) || s.NoServices {
 		return false, nil
 	}
 	if err := s.Apply([]change.Op{change.Set(schema.SystemdWant.Of(s.Res).To(want))}); err != nil {
@@ -127,7 +127,7 @@ func startServices(ctx context.Context, s *control.Session) error {
 	if service.Follows(s.Tree, s.Res) {
 		return AwaitService(ctx, s)
 	}
-	if !rolerules.ServicesMove(s.Tree, s.Res) || s.NoServices {
+	if !rolerules.TemplatesMove(s.Tree, s.Res) || s.NoServices {
 		return nil
 	}
 	if err := s.Units.Update(ctx, s); err != nil {

@@ -96,8 +96,8 @@ func hasOtherCopy(c *status.Context, in Input, node string) bool {
 	})
 }
 
-// CheckServiceMoved refuses while the service of a role that has left one of the nodes does not run on its primary.
-func CheckServiceMoved(c *status.Context, in Input) error {
+// CheckServiceRunsElsewhere refuses while the service of a role that has left one of the nodes does not run on its primary.
+func CheckServiceRunsElsewhere(c *status.Context, in Input) error {
 	t, r := c.Tree, c.Resource()
 	cameFromNodes := slices.ContainsFunc(schema.Home.Of(r).Get(t).Holders, in.names)
 	if !cameFromNodes || c.Designated() == "" || !service.Follows(t, r) {

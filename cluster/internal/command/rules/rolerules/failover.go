@@ -267,7 +267,7 @@ func PlanTakeover(t status.Tree, r symlinktree.Resource, host string, f Failover
 		batch = append(batch, change.Set(schema.Lossless.Of(r, host).To(true)))
 	}
 	batch = append(batch, change.Set(schema.AcceptLoss.Of(r, host).To(f.End)))
-	if ServicesMove(t, r) {
+	if TemplatesMove(t, r) {
 		batch = append(batch, change.Set(schema.SystemdWant.Of(r).To(host)))
 	}
 	return batch

@@ -70,7 +70,7 @@ func checkOpenDevices(t status.Tree, r symlinktree.Resource, to string) error {
 		return refusal.New(fmt.Sprintf("marsadm set-replay-delay %s 0", r), "replay is delayed on %s", to)
 	case schema.Serving.Of(r, to).Get(t).Stops:
 		return refusal.New("repeat the command when it runs again", "marsd on %s stops", to)
-	case ServicesMove(t, r), service.IsActive(t, r, primary):
+	case TemplatesMove(t, r), service.IsActive(t, r, primary):
 		return refusal.New(fmt.Sprintf("marsadm primary %s stops and starts them", r), "its services move with the role")
 	}
 	return rules.CheckRunning(t, r, exclusion.Handover, AllowsHandover)

@@ -224,8 +224,8 @@ func Units(t status.Tree, r symlinktree.Resource) (start, stop string) {
 	return start, stop
 }
 
-// ServicesMove reports whether the services of a resource follow its primary: it has units, and the link with the host on which they run.
-func ServicesMove(t status.Tree, r symlinktree.Resource) bool {
+// TemplatesMove reports whether units of templates follow the primary: the resource has some, and the link with their host.
+func TemplatesMove(t status.Tree, r symlinktree.Resource) bool {
 	start, _ := Units(t, r)
 	return start != "" && schema.SystemdWant.Of(r).Exists(t)
 }

@@ -15,7 +15,7 @@ import (
 
 // HasApplication reports whether templates or keys start an application on the primary.
 func HasApplication(t status.Tree, r symlinktree.Resource) bool {
-	return ServicesMove(t, r) || service.Follows(t, r)
+	return TemplatesMove(t, r) || service.Follows(t, r)
 }
 
 // CheckService refuses a host that could not run the service.

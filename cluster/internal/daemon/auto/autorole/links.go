@@ -68,7 +68,7 @@ func (p *Part) takeOver(s *symlinktree.Snapshot, a autoplan.TakeOver) {
 func (p *Part) designateHolder(s *symlinktree.Snapshot) {
 	p.Log.Warn("the designated member cannot take the role, so this node is designated again", logkey.Peer, p.seen.Primary)
 	batch := rolerules.Designation{Host: p.Node, Stamp: p.collected.Record.Designation}.Links(p.Res)
-	if rolerules.ServicesMove(s, p.Res) {
+	if rolerules.TemplatesMove(s, p.Res) {
 		batch = append(batch, change.Set(schema.SystemdWant.Of(p.Res).To(p.Node)))
 	}
 	p.writeIntent(batch)

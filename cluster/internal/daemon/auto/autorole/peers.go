@@ -86,6 +86,7 @@ func (s *Service) nextBeacon() (beacon.Beacon, time.Time) {
 	defer s.mu.Unlock()
 	b := beacon.Beacon{Group: s.group.id}
 	s.stop.addTo(&b)
+	b.Restarts = b.Restarts || s.continuesRestart()
 	return b, s.now()
 }
 

@@ -60,6 +60,7 @@ type Service struct {
 	group     *group
 	parts     map[string]*Part // by key
 	stop      stopState
+	restarts  map[symlinktree.Resource]time.Time // the ends of ContinueRestart
 	treeFails bool
 }
 
@@ -80,7 +81,10 @@ type group struct {
 
 // New returns the service of a node.
 func New(cfg Config) *Service {
-	return &Service{cfg: cfg, now: ClockOf(cfg), regroup: make(chan struct{}, 1), group: &group{}, parts: map[string]*Part{}}
+	return &Service{
+		cfg: cfg, now: ClockOf(cfg), regroup: make(chan struct{}, 1), group: &group{},
+		parts: map[string]*Part{}, restarts: map[symlinktree.Resource]time.Time{},
+	}
 }
 
 // enter takes mu for a part. The parts queue before it, so that a beacon never waits behind hundreds of busy workers.

@@ -126,6 +126,34 @@ func (p *Part) RestartLease() (end time.Time) {
 	return end
 }
 
+// ContinueRestart lets the beacons go on announcing the restart of the last marsd, for a span or until EndRestart. The
+// address of a resource lives for so long, so the standbys must not return to their short patience. It precedes Run.
+func (s *Service) ContinueRestart(r symlinktree.Resource, span time.Duration) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if span > 0 {
+		s.restarts[r] = s.now().Add(span)
+	}
+}
+
+// EndRestart ends ContinueRestart, and tells the peers at once.
+func (s *Service) EndRestart(r symlinktree.Resource) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if _, continues := s.restarts[r]; !continues {
+		return
+	}
+	delete(s.restarts, r)
+	for _, p := range s.group.peers {
+		wait.TrySend(p.hurry)
+	}
+}
+
+// continuesRestart reports whether ContinueRestart still holds for a resource. mu is held.
+func (s *Service) continuesRestart() bool {
+	return slices.ContainsFunc(slices.Collect(maps.Values(s.restarts)), s.now().Before)
+}
+
 // closing is what the rounds of a worker have seen of its end.
 type closing struct {
 	since   time.Time        // zero: marsd does not stop

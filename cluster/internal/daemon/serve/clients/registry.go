@@ -24,6 +24,7 @@
 package clients
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -49,6 +50,7 @@ type Registry struct {
 	processes processes
 	addresses addresses
 	idle      idleTimer
+	excluded  map[string]error // by volume; see Exclude
 }
 
 // New returns the registry of a resource. It keeps the processes and the run in files in dir; "": in no file.
@@ -56,6 +58,7 @@ func New(r *local.Replica, dir string) *Registry {
 	g := &Registry{
 		r:         r,
 		log:       engineLog{r},
+		excluded:  map[string]error{},
 		processes: loadProcesses(r, dir),
 		addresses: addresses{r: r, open: map[string]*session{}},
 	}
@@ -132,6 +135,18 @@ func (g *Registry) AwaitsAny() bool {
 	return len(absent) > 0
 }
 
+// Exclude refuses each new connection to a volume until admit is called. A reserved device still admits former clients.
+func (g *Registry) Exclude(volume, reason string) (admit func()) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.excluded[volume] = errors.New(reason)
+	return func() {
+		g.mu.Lock()
+		defer g.mu.Unlock()
+		delete(g.excluded, volume)
+	}
+}
+
 // Volume returns the registry as the export of one volume uses it.
 func (g *Registry) Volume(name string) device.ClientRegistry {
 	return observer{volumeRegistry{g, name}}
@@ -160,6 +175,8 @@ func (g volumeRegistry) Admit(pid int, address string) error {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	switch {
+	case g.excluded[g.volume] != nil:
+		return g.excluded[g.volume]
 	case pid != 0:
 		return g.processes.admit(g.validity(), pid, g.volume)
 	case address != "":

@@ -3,6 +3,7 @@
 package devices
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -27,8 +28,9 @@ type Set struct {
 	layout func() volume.Layout
 	list   atomic.Pointer[[]*member] // that of the first volume first
 
-	reserved     string     // see Reserve
-	publishMu    sync.Mutex // held from counting the users to writing their links, so that the latest count wins
+	reserved     string            // see Reserve
+	reservedOnly map[string]string // the reasons of ReserveVolumes, by volume
+	publishMu    sync.Mutex        // held from counting the users to writing their links, so that the latest count wins
 	openCount    owned.Link[int64]
 	forwarded    bool  // see SetForwarded; changed under publishMu
 	counted      int64 // the value of openCount; guarded by publishMu
@@ -65,7 +67,7 @@ func (s *Set) newMember(name string) *member {
 	cfg.Volume = &owned.Volume{Name: name, OpenCount: &m.openCount, Block: &m.block, Users: &m.users}
 	m.Device = export.New(s.r, cfg)
 	m.blockState = cfg.Volume.BlockState
-	m.Reserve(s.reserved)
+	s.applyReservation(m)
 	return m
 }
 
@@ -193,7 +195,27 @@ func (s *Set) OldestRequest() (age time.Duration) {
 // Reserve refuses new clients with a reason; "" admits them again.
 func (s *Set) Reserve(reason string) {
 	s.reserved = reason
-	s.each(func(m *member) { m.Reserve(reason) })
+	s.each(s.applyReservation)
+}
+
+// ReserveVolumes refuses new clients of exactly these volumes, also while Reserve admits those of the others.
+func (s *Set) ReserveVolumes(names []string, reason string) {
+	s.reservedOnly = map[string]string{}
+	for _, name := range names {
+		s.reservedOnly[name] = reason
+	}
+	s.each(s.applyReservation)
+}
+
+func (s *Set) applyReservation(m *member) { m.Reserve(cmp.Or(s.reserved, s.reservedOnly[m.name])) }
+
+// IsUnused reports whether a volume has a device without a user now. It can be called from any goroutine.
+func (s *Set) IsUnused(name string) bool {
+	s.Look()
+	return s.any(func(m *member) bool {
+		x := m.Published()
+		return m.name == name && x != nil && x.OpenCount() == 0
+	})
 }
 
 // Resize gives each block device the size of its volume.

@@ -2,36 +2,36 @@ package machine
 
 import (
 	"context"
-	"fmt"
 	"os"
 	"strings"
 
 	"mars/cluster/internal/daemon/services"
 	"mars/internal/format/servicespec"
-	"mars/internal/sys/systemd"
 )
 
-// Format makes a file system on a device without a signature. The end of ctx does not end mkfs, because there is no second
-// attempt.
-func (m *machine) Format(ctx context.Context, t services.Target, volume string) error {
-	if err := asError(m.refusals(t.Wish)); err != nil {
-		return err
+// unproven returns the volumes whose file system neither a mount nor Probe shows.
+func (m *machine) unproven(t services.Target) (volumes []string) {
+	for _, v := range t.Wish.Volumes {
+		if v.Filesystem != "" && v.Path == "" && !m.proven[v.Name] {
+			volumes = append(volumes, v.Name)
+		}
 	}
-	_, err := awaitOrAbandon(ctx, func() (string, error) {
-		return "", makeFilesystem(context.WithoutCancel(ctx), filesystemOf(t, volume), t.Devices[volume])
-	})
-	return err
+	return volumes
 }
 
-func makeFilesystem(ctx context.Context, filesystem, device string) error {
-	found, err := signatures(ctx, device)
-	if err != nil {
-		return err
+// Probe looks for a signature on each unproven volume. So a failed mkfs also shows after a boot, and on a successor.
+func (m *machine) Probe(ctx context.Context, t services.Target) error {
+	for _, name := range m.unproven(t) {
+		found, err := signatures(ctx, t.Devices[name])
+		if err != nil {
+			return err
+		}
+		if found == "" {
+			return m.noFilesystem(name, t.Devices[name])
+		}
+		m.proven[name] = true
 	}
-	if found != "" {
-		return fmt.Errorf("%s has a signature of %s, so marsd does not format it", device, found)
-	}
-	return systemd.Run(ctx, "mkfs."+filesystem, "-q", device)
+	return nil
 }
 
 // signatures lists the types of content that a device shows. Unlike blkid, wipefs tells an empty device from an error.

@@ -48,7 +48,8 @@ func newHost(cfg services.Config, units systemd.Config) *host {
 	for res := range h.installed {
 		h.left = append(h.left, symlinktree.Resource(res))
 	}
-	started, _ := os.ReadDir(cfg.RunDir) // it is missing until the first start
+	h.removeFormerBoots()
+	started, _ := os.ReadDir(h.bootDir()) // it is missing until the first start
 	for _, dir := range started {
 		h.left = append(h.left, symlinktree.Resource(dir.Name()))
 	}
@@ -62,9 +63,9 @@ func (h *host) Left() []symlinktree.Resource { return h.left }
 func (h *host) RunsTemplates() bool { return h.bySystemd }
 
 func (h *host) For(r symlinktree.Resource) services.Machine {
-	dir := filepath.Join(h.RunDir, string(r))
+	dir := filepath.Join(h.bootDir(), string(r))
 	return &machine{
-		host: h, res: r, dir: dir, grown: map[string]string{}, owners: map[string]bool{},
+		host: h, res: r, dir: dir, grown: map[string]string{}, proven: map[string]bool{}, owners: map[string]bool{},
 		network: &network{allowed: h.Allowed, record: record[ipaddr.Address](filepath.Join(dir, "address"))},
 		started: record[start](filepath.Join(dir, "started")),
 	}
@@ -75,11 +76,12 @@ type machine struct {
 	*host
 	*network
 	res     symlinktree.Resource
-	dir     string // in RunDir
+	dir     string // in bootDir
 	started record[start]
 
 	unloaded bool              // systemd may not have read the installed files
 	grown    map[string]string // by volume: the size of the device at the last growth since the start
+	proven   map[string]bool   // the volumes on which Probe has found a signature since the start
 	owners   map[string]bool   // those that are known to exist
 
 	templatesPrepared string            // the start unit for which the templates were expanded

@@ -38,29 +38,32 @@ func (m *machine) Look(ctx context.Context, t services.Target) (planning.Service
 		return planning.ServiceState{}, err
 	}
 	s := planning.ServiceState{
-		Obstacles: m.obstacles(ctx, t, v), Started: v.isStarted, Active: m.isActive(v), TakenAddress: m.takenAddress(),
-		DevicesReady: len(t.Devices) == len(t.Wish.Volumes), ShutsDown: v.shutsDown,
+		Obstacles: m.obstacles(ctx, t, v), StartRecorded: v.isStarted, AnyUp: m.isAnyUp(v), TakenAddress: m.takenAddress(),
+		DevicesReady: len(t.Devices) == len(t.Wish.Volumes), ShutsDown: v.shutsDown, Formatting: m.Formatting(),
 	}
-	// A wish that the node cannot meet, as after a typing error, leaves a started service as it is.
-	keepsStart := v.isStarted && len(s.Obstacles) > 0
-	s.Prepared = keepsStart || len(m.refusals(t.Wish)) > 0 || m.isPrepared(t.Wish)
+	s.Prepared = len(m.refusals(t.Wish)) > 0 || m.isPrepared(t.Wish)
 	if !v.isStarted {
 		return s, nil
 	}
-	s.Outdated = v.hasLostDevice(t) || (!keepsStart && !v.start.leadsTo(t.Wish))
+	s.Mounted = v.hasMount()
+	s.DeviceLost = v.hasLostDevice(t)
+	s.WishDiffers = !v.start.meets(t.Wish)
+	s.WishNeedsStop = !v.start.leadsTo(t.Wish)
 	if v.start.Complete {
 		s.Died = v.firstEnded()
-		s.Running = s.Died == "" && (keepsStart || v.start.meets(t.Wish))
+		s.AllUp = s.Died == ""
 	}
-	if len(s.Obstacles) == 0 {
-		s.GrowDue = m.growDue(t, v.mounts)
-	}
+	s.Unproven = m.unproven(t)
+	s.GrowDue = m.growDue(t, v.mounts)
 	return s, nil
 }
 
-func (m *machine) isActive(v view) bool {
-	isMounted := func(vol service.Volume) bool { return v.mounts.at(vol.Path).exists() }
-	return len(m.liveUnits(v)) > 0 || slices.ContainsFunc(v.start.Mounts, isMounted) || m.takenAddress().IsValid()
+func (m *machine) isAnyUp(v view) bool {
+	return len(m.liveUnits(v)) > 0 || v.hasMount() || m.takenAddress().IsValid()
+}
+
+func (v view) hasMount() bool {
+	return slices.ContainsFunc(v.start.Mounts, func(vol service.Volume) bool { return v.mounts.at(vol.Path).exists() })
 }
 
 // liveUnits returns the units of the resource that are not down, in the order of their start.

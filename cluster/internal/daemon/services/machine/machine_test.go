@@ -120,7 +120,7 @@ func TestOrderAcrossRestart(t *testing.T) {
 	}
 
 	b.restart()
-	if s := b.look(); !s.Prepared || !s.Running || s.Outdated || !slices.Contains(b.host.Left(), "db") {
+	if s := b.look(); !s.Prepared || !s.AllUp || s.WishDiffers || s.DeviceLost || !slices.Contains(b.host.Left(), "db") {
 		t.Errorf("the next marsd finds %+v of %v", s, b.host.Left())
 	}
 	b.must(services.Remove(t.Context(), b))
@@ -132,26 +132,28 @@ func TestOrderAcrossRestart(t *testing.T) {
 }
 
 func TestChangesOfStartedService(t *testing.T) {
-	type result struct{ running, outdated, died bool }
+	type result struct{ died, lostDevice, differs, needsStop bool }
 	for name, c := range map[string]struct {
 		change func(*bench)
 		want   result
 	}{
 		"failed unit":    {func(b *bench) { b.write("a.service", "failed\n") }, result{died: true}},
-		"restarted unit": {func(b *bench) { b.write("a.service", "deactivating\n") }, result{running: true}},
+		"restarted unit": {func(b *bench) { b.write("a.service", "deactivating\n") }, result{}},
 		"lost mount":     {func(b *bench) { b.write("mounts", "") }, result{died: true}},
-		"new device":     {func(b *bench) { b.target.Devices[""] = "/dev/zero" }, result{running: true, outdated: true}},
-		"no device yet":  {func(b *bench) { b.target.Devices = nil }, result{running: true}},
-		"dropped unit":   {func(b *bench) { b.target.Wish.Units = []string{"a.service"} }, result{outdated: true}},
-		"other options":  {func(b *bench) { b.target.Wish.Volumes[0].Options = "ro" }, result{outdated: true}},
-		"other owner":    {func(b *bench) { b.target.Wish.Volumes[0].Owner = "7" }, result{}},
-		"misspelt unit":  {func(b *bench) { b.target.Wish.Units = []string{"c.service"} }, result{running: true}},
+		"new device":     {func(b *bench) { b.target.Devices[""] = "/dev/zero" }, result{lostDevice: true}},
+		"no device yet":  {func(b *bench) { b.target.Devices = nil }, result{}},
+		"dropped unit":   {func(b *bench) { b.target.Wish.Units = []string{"a.service"} }, result{differs: true, needsStop: true}},
+		"other options":  {func(b *bench) { b.target.Wish.Volumes[0].Options = "ro" }, result{differs: true, needsStop: true}},
+		"other owner":    {func(b *bench) { b.target.Wish.Volumes[0].Owner = "7" }, result{differs: true}},
+		"misspelt unit":  {func(b *bench) { b.target.Wish.Units = []string{"c.service"} }, result{differs: true, needsStop: true}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			b := newBench(t)
 			b.start()
 			c.change(b)
-			if s := b.look(); (result{s.Running, s.Outdated, s.Died != ""}) != c.want {
+			s := b.look()
+			got := result{s.Died != "", s.DeviceLost, s.WishDiffers, s.WishNeedsStop}
+			if got != c.want || s.AllUp == got.died {
 				t.Errorf("%+v, want %+v", s, c.want)
 			}
 		})

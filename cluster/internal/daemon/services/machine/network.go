@@ -1,6 +1,7 @@
 package machine
 
 import (
+	"errors"
 	"fmt"
 	"net/netip"
 	"slices"
@@ -9,6 +10,7 @@ import (
 
 	"mars/internal/format/servicespec"
 	"mars/internal/sys/ipaddr"
+	"mars/internal/sys/uptime"
 )
 
 // announceFor is how long the renewals of a new address announce it. A packet can get lost, and the kernel of the former
@@ -104,7 +106,23 @@ func (n *network) drop() error {
 	if err := taken.Remove(); err != nil {
 		return err
 	}
-	return n.record.remove()
+	return errors.Join(n.restartEnd().remove(), n.record.remove())
+}
+
+// restartEnd has the uptime at which the lifetime of the last announced restart ends.
+func (n *network) restartEnd() record[time.Duration] {
+	return record[time.Duration](n.record + "-restart")
+}
+
+// NoteRestart records the lifetime of an announced restart.
+func (n *network) NoteRestart(lifetime time.Duration) error {
+	return n.restartEnd().write(uptime.Now() + lifetime)
+}
+
+// RestartRest returns the rest of that lifetime.
+func (n *network) RestartRest() time.Duration {
+	end, _ := n.restartEnd().read()
+	return max(0, end-uptime.Now())
 }
 
 // takenAddress returns the address that marsd has added, also if that has expired.

@@ -31,6 +31,7 @@ func (m *machine) Prepare(ctx context.Context, t services.Target) error {
 		return err
 	}
 	if t.Wish.IsZero() {
+		m.removeFormatLogs()
 		_ = os.Remove(m.dir) // it stays while it has the record of a start
 	}
 	if t.Template != "" {
@@ -73,7 +74,7 @@ func (m *machine) filesFor(wish service.Local) (files []systemd.File) {
 		needs += "AssertPathIsMountPoint=" + v.Path + "\n"
 	}
 	if needs == "" {
-		needs = "AssertPathExists=" + systemd.Literal(string(m.started)) + "\n"
+		needs = "AssertPathExists=" + m.startedPattern() + "\n"
 	}
 	for _, unit := range wish.Units {
 		order := "After=" + strings.Join(after, " ") + "\n"

@@ -8,7 +8,7 @@ import (
 	"path/filepath"
 )
 
-// record is the path of a JSON file in the directory that a boot empties. It tells the next marsd what this one has done.
+// record is the path of a JSON file in the directory of this boot. It tells the next marsd what this one has done.
 type record[T any] string
 
 func (r record[T]) read() (value T, exists bool) {

@@ -99,7 +99,7 @@ func (m *machine) mount(ctx context.Context, v service.Volume, device string) er
 	}
 	if err := m.engine.StartNow(ctx, mountUnit(v)); err != nil {
 		if found, probeErr := signatures(ctx, device); probeErr == nil && found == "" {
-			return fmt.Errorf("mount %s: %s has no file system", v.Path, device)
+			return fmt.Errorf("mount %s: %w", v.Path, m.noFilesystem(v.Name, device))
 		}
 		return err
 	}
@@ -131,6 +131,7 @@ func (m *machine) Stop(ctx context.Context, force bool) error {
 		}
 	}
 	clear(m.grown)
+	clear(m.proven)
 	return m.started.remove()
 }
 

@@ -57,8 +57,8 @@ func (m *machine) lookAtTemplates(ctx context.Context, t services.Target) (plann
 		s.Obstacles = unitObstacles(unit, state)
 	}
 	s.ShutsDown = seen.shutsDown
-	s.Active = !state.Down()
-	s.Running = state.Up()
+	s.AnyUp = !state.Down()
+	s.AllUp = state.Up()
 	if state.Failed() {
 		s.Died = describeEnd(unit, state)
 	}

@@ -1,0 +1,37 @@
+package serviceplan
+
+import (
+	"slices"
+
+	"mars/cluster/internal/model/service"
+)
+
+// This file compares what has been started with the wish.
+
+// keepsStart reports whether a started service stays as it is, because the node cannot meet the wish, as after a typing
+// error.
+func (p *planner) keepsStart() bool { return p.StartRecorded && len(p.Obstacles) > 0 }
+
+func (p *planner) isPrepared() bool { return p.Prepared || p.keepsStart() }
+
+// runs reports whether no mount and no unit remains to be started.
+func (p *planner) runs() bool { return p.AllUp && (!p.WishDiffers || p.keepsStart()) }
+
+// isOutdated reports whether what has been started has to stop before the wish can be met.
+func (p *planner) isOutdated() bool {
+	if !p.StartRecorded || p.keepsStart() {
+		return p.DeviceLost
+	}
+	return p.DeviceLost || p.WishNeedsStop || slices.ContainsFunc(p.Wish.Volumes, p.blocksGrowth)
+}
+
+// blocksGrowth reports whether the mount of a volume keeps a device that has to be replaced to grow. That holds once for
+// each size, because another program can keep the device, too.
+func (p *planner) blocksGrowth(v service.Volume) bool {
+	return v.Path != "" && slices.Contains(p.Outgrown, v.Name)
+}
+
+func (p *planner) lacksAddress() bool {
+	keepsFormer := p.HeldAddress.IsValid() && p.keepsStart()
+	return p.Wish.Address.IsValid() && p.HeldAddress != p.Wish.Address && !keepsFormer
+}

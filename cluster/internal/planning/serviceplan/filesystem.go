@@ -1,0 +1,58 @@
+package serviceplan
+
+import (
+	"slices"
+
+	"mars/cluster/internal/planning"
+	"mars/internal/format/volume"
+)
+
+// This file makes, checks and grows the file systems.
+
+// format formats the first due volume, once an earlier round has reserved it.
+func (p *planner) format() {
+	name := p.FormatDue[0]
+	p.toFormat = []string{name}
+	if slices.Contains(p.Reserved, name) {
+		p.begin(planning.StepFormat, Format{Volume: name})
+	}
+}
+
+// steerReservation reserves a volume from before its format until a look has shown the end of mkfs.
+func (p *planner) steerReservation() {
+	wanted := slices.Concat(p.Formatting, p.toFormat)
+	if p.Fresh && !slices.Equal(wanted, p.Reserved) {
+		p.Emit(Reserve{Volumes: wanted})
+	}
+}
+
+// followVolumes tends the file systems beside a running service. A new volume without a mount needs no stop.
+func (p *planner) followVolumes() {
+	switch {
+	case p.Busy, !p.DevicesReady, len(p.Obstacles) > 0:
+	case len(p.FormatDue) > 0 && p.whyWaiting() == "":
+		p.format()
+	case len(p.Reserved) > 0:
+	case len(p.GrowDue) > 0:
+		p.begin(planning.StepGrow, Grow{Volume: p.GrowDue[0]})
+	case len(p.Unproven) > 0 && len(p.FormatDue) == 0:
+		p.begin(planning.StepProbe, Probe{})
+	}
+}
+
+// filesystemProblem tells which file system of a running service is missing or too small; "" if none is.
+func (p *planner) filesystemProblem() string {
+	unformatted := slices.Concat(p.Reserved, p.FormatDue)
+	switch {
+	case p.Failure.Step == planning.StepGrow && len(p.GrowDue) > 0,
+		p.Failure.Step == planning.StepProbe && len(p.Unproven) > 0,
+		p.Failure.Step == planning.StepFormat:
+		return p.Failure.Text
+	case len(unformatted) == 0:
+		return ""
+	}
+	if why := p.whyWaiting(); why != "" {
+		return why
+	}
+	return volume.DeviceName(p.Res, unformatted[0]) + " is not formatted yet"
+}
