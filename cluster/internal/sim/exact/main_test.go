@@ -69,6 +69,8 @@ func TestProductMutants(t *testing.T) {
 		"lag-drops-standby", "frames-hide-progress", "restart-ends-sync", "mark-unconfirmed", "lag-delays-enrolment",
 		"waits-without-witness", "failed-disk-stays-alone",
 		"shutdown-ignored", "stop-keeps-log", "reboot-not-awaited", "election-ignores-syncs",
+		"failed-stop-ignored", "failed-start-ignored", "deposed-keeps-service", "address-never-expires", "restart-ends-early",
+		"service-circles",
 	} {
 		t.Run(m, func(t *testing.T) {
 			cmd := exec.Command(binary, "-test.run=^TestProductMutant$", "-test.v", "-sim.share=0/1", "-sim.mutant="+m)
