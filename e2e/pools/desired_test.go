@@ -53,11 +53,10 @@ func TestApplyExample(t *testing.T) {
 	a := threeSites(t, filepath.Join(rig.WorkDir(t), "target")).Nodes[0]
 	converge(a, string(rig.ReadFile(t, "../../packaging/examples/cluster.yaml")))
 	wantExported(a, "db: size: 1G filesystem: ext4 mount: /srv/db .")
-	converge(a, "resources: {db: {filesystem: off, mount: off}}") // these nodes allow no service
 	a.WaitFor("has a standby", func() bool { return a.View("standbys", "db") != "" })
 	a.Adm("archive", "wait", "db")
 	a.Adm("create-resource", "web", "--size=1M", "--spread=off")
-	wantExported(a, "db: size: 1G web: size: 1M spread: off .")
+	wantExported(a, "db: size: 1G filesystem: ext4 mount: /srv/db web: size: 1M spread: off .")
 }
 
 func TestApplyChanges(t *testing.T) {

@@ -55,6 +55,48 @@ func TestOnlyCreationOrdersFormat(t *testing.T) {
 	wantServiceLink(a, "filesystem-wal", "")
 }
 
+// A script for version 0.5 allows no service, applies the shipped example, and uses the device itself.
+func TestExampleWithoutAllowance(t *testing.T) {
+	testutil.Long(t)
+	t.Parallel()
+	const size = 1 << 20
+	cl := threeSites(t, filepath.Join(rig.WorkDir(t), "target"))
+	a := cl.Nodes[0]
+	named := func(name string) *rig.Node {
+		return cl.Nodes[slices.IndexFunc(cl.Nodes, func(n *rig.Node) bool { return n.Name == name })]
+	}
+	standbyOf := func(primary *rig.Node) *rig.Node {
+		var name string
+		primary.WaitFor("has a standby", func() bool {
+			name = primary.View("standbys", "db")
+			return name != "" && name != primary.Name
+		})
+		return named(name)
+	}
+	example := string(rig.ReadFile(t, "../../packaging/examples/cluster.yaml"))
+	file := fileOn(a, strings.NewReplacer("size: 1G", "size: 1M", "after: 30s", "after: 5s").Replace(example))
+	a.Adm("apply", file)
+	first := named(a.Link("resource-db/primary"))
+	second := standbyOf(first)
+	rig.WantSaid(first, 0, "marsadm setup --allow-services /srv/db", "apply", file)
+	rig.WantDevice(first, "db", make([]byte, size))
+	content := first.FillDevice("db", size, 1)
+	first.WaitFor("has no problem", func() bool {
+		_, _, code := first.Try("check", "db")
+		return code == 0
+	})
+
+	first.Adm("drain", first.Name)
+	first.Adm("failback", first.Name)
+	second.Adm("primary", "db")
+	standbyOf(second)
+	first.WaitFor("could take over", func() bool { return strings.Contains(first.Adm("status"), "would fail over to "+first.Name) })
+	second.Kill()
+	first.WaitFor("takes over", func() bool { return first.View("is-primary", "db") == "1" })
+	first.Adm("wait-resource", "db", "is-device")
+	rig.WantDevice(first, "db", content)
+}
+
 func TestRestoreHoldsService(t *testing.T) {
 	testutil.Long(t)
 	for name, options := range map[string][]string{"held": nil, "started": {"--start-services"}} {

@@ -3,6 +3,7 @@ package finding
 import (
 	"cmp"
 	"slices"
+	"strings"
 
 	"mars/cluster/internal/model/service"
 	"mars/internal/format/schema"
@@ -26,6 +27,9 @@ var ServiceConditions = []Row{
 	{"service-filesystem", Warning, "", "a file system on {member} is missing or too small: {cause}",
 		"the application cannot use that space. marsd tries again each minute, but never repeats mkfs: run that yourself",
 		"marsadm view --watch {res}", "{member}"},
+	{"service-dormant", Info, "", "no member allows the service",
+		"marsd formats, mounts and starts nothing. " +
+			"To change that, run marsadm setup --allow-services {words} on each member, the primary first", "", ""},
 	{"service-held-archive", Warning, "", "the service is held back, because the target {name} has an archive of that name",
 		"nothing is formatted or started. The action begins with an empty volume. To get the data back instead: " +
 			"marsadm restore {name} --all", "marsadm start-service {res}", "{on}"},
@@ -46,6 +50,12 @@ func FindService(x *Finder, r *ServiceReport) {
 		return
 	}
 	wish := service.Wanted(x.Tree, x.Res)
+	if r.is(serviceDormant) {
+		x.Add("service-dormant", "", "words", strings.Join(wish.AllowanceWords(x.Res), ","))
+		if wish.HasOnlyVolumes() { // the administrator can mount them, so nothing has to be down
+			return
+		}
+	}
 	if wish.IsHeld() {
 		x.Add("service-held-"+string(wish.Hold.Reason), schema.ServiceHeld.Of(x.Res).Path,
 			"name", wish.Hold.Target, "on", x.OrderingHost(x.Host, x.Members))

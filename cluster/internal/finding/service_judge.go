@@ -12,8 +12,14 @@ import (
 
 // service judges a key of the service, for all volumes. The members report on these keys together.
 func (j Judge) service(k *desired.Key) setting.Judgment {
-	if j.Service == nil || !hasServiceKey(service.Wanted(j.Tree, j.Res), k) {
+	if j.Service == nil || !hasServiceKey(service.Declared(j.Tree, j.Res), k) {
 		return met
+	}
+	if !service.Wanted(j.Tree, j.Res).Exists() {
+		return setting.Blocked("the key has no effect while the resource has units from templates")
+	}
+	if f := j.found("service-dormant"); f != nil {
+		return setting.Blocked(f.Problem + ", so " + f.Effect)
 	}
 	if f := j.found("service-held-archive", "service-held-restored", "service-unfit"); f != nil {
 		return setting.Blocked(f.Problem)

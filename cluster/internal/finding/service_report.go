@@ -11,7 +11,7 @@ import (
 // ServiceReport tells where the application of a resource runs, and which members could not run it.
 type ServiceReport struct {
 	Host    string            `json:"host"`    // the designated primary; empty if there is none
-	State   string            `json:"state"`   // running, starting, stopping, stopped, failed, stuck, held or unknown
+	State   string            `json:"state"`   // running, starting, stopping, stopped, failed, stuck, held, dormant or unknown
 	Cause   string            `json:"cause"`   // of the state; can be empty
 	Mounts  []string          `json:"mounts"`  // the mount points
 	Units   []string          `json:"units"`   // in the order of their start
@@ -22,6 +22,7 @@ type ServiceReport struct {
 // The states that a ServiceReport has beside those of schema.ServiceState.
 const (
 	serviceHeld    schema.ServiceState = "held"
+	serviceDormant schema.ServiceState = "dormant"
 	serviceUnknown schema.ServiceState = "unknown"
 )
 
@@ -60,6 +61,8 @@ func serviceState(v *View, wish service.Wish) (state schema.ServiceState, cause 
 	primary := v.Designated()
 	_, reports := service.ReportOf(v.Tree, v.Res, primary)
 	switch {
+	case wish.Exists() && service.IsDormant(v.Tree, v.Res):
+		return serviceDormant, "no member allows it"
 	case primary == "":
 		return schema.ServiceStopped, "no primary is designated"
 	case v.Silent(primary):
@@ -87,7 +90,7 @@ func (r *ServiceReport) String() string {
 		serviceUnknown:        "has an unknown state",
 	}
 	text := "the service " + cmp.Or(verbs[schema.ServiceState(r.State)], "is "+r.State)
-	if r.Host != "" {
+	if r.Host != "" && !r.is(serviceDormant) {
 		text += " on " + r.Host
 	}
 	if r.Runs() && r.Address != "" {

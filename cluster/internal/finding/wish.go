@@ -41,7 +41,7 @@ var WishConditions = []Row{
 
 // IsLastingNote reports whether a finding can stay for ever, so that it does not describe the present state.
 func IsLastingNote(f Finding) bool {
-	return f.Name == "archive-relieved" || f.Name == "copy-in-other-pool"
+	return f.Name == "archive-relieved" || f.Name == "copy-in-other-pool" || f.Name == "service-dormant"
 }
 
 // wishGrace is how long the chosen member has for a new wish.

@@ -71,6 +71,7 @@ type ServiceReport struct {
 	Active      bool         `json:"active,omitempty"`      // a mount, a unit or the address can be up; never set for templates
 	Problem     string       `json:"problem,omitempty"`     // why it has this state
 	Unfit       string       `json:"unfit,omitempty"`       // why the member could not run it; a secondary tells that, too
+	AllowsNone  bool         `json:"allows_none,omitempty"` // the member allows no part of it, and runs none
 	Failure     string       `json:"failure,omitempty"`     // why it has failed here for good, until it runs here or the keys change
 	Designation value.Stamp  `json:"designation,omitempty"` // of the link primary that the report answers
 }

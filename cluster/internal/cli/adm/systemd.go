@@ -175,7 +175,9 @@ func setSystemdUnit(ctx context.Context, j *job, units setting.Units) error {
 	if err != nil {
 		return err
 	}
-	if start != "" && service.Wanted(j.Tree, j.Res).Exists() {
+	keys := service.Wanted(j.Tree, j.Res)
+	keysYield := keys.HasOnlyVolumes() && service.IsDormant(j.Tree, j.Res)
+	if start != "" && keys.Exists() && !keysYield {
 		return refusal.InUse.New("use set-units, or first end the keys filesystem, mount, units and address", "it has a service without templates")
 	}
 	if start == "" {

@@ -74,9 +74,10 @@ type ObstacleKind string
 
 // The kinds.
 const (
-	Incomplete ObstacleKind = "incomplete"  // in the keys
-	NotAllowed ObstacleKind = "not-allowed" // in the settings of the node
-	Missing    ObstacleKind = "missing"     // on the machine, which lacks a unit, a network, a user or a program
+	Incomplete  ObstacleKind = "incomplete"   // in the keys
+	NotAllowed  ObstacleKind = "not-allowed"  // in the settings of the node
+	NoneAllowed ObstacleKind = "none-allowed" // likewise, and they allow no part of the service
+	Missing     ObstacleKind = "missing"      // on the machine, which lacks a unit, a network, a user or a program
 )
 
 // Obstacles returns those that follow from the keys and from the allowance of the node.
@@ -86,7 +87,11 @@ func (l Local) Obstacles(allowed servicespec.Allowance) (list []Obstacle) {
 	}
 	if lacking := l.forbidden(allowed); len(lacking) > 0 {
 		text := fmt.Sprintf("the setting %s lacks %s", servicespec.AllowanceSetting, strings.Join(lacking, ", "))
-		list = append(list, Obstacle{NotAllowed, text})
+		kind := NoneAllowed
+		if l.HasAllowedPart(allowed) {
+			kind = NotAllowed
+		}
+		list = append(list, Obstacle{kind, text})
 	}
 	return list
 }

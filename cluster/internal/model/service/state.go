@@ -12,8 +12,11 @@ import (
 // This file tells what the reports of the members mean.
 
 // Follows reports whether a mount, a unit or an address has to move with the role.
-func Follows(t schema.Getter, r symlinktree.Resource) bool {
-	w := Wanted(t, r)
+func Follows(t readonly.Tree, r symlinktree.Resource) bool {
+	return Wanted(t, r).hasMovingPart() && !IsDormant(t, r)
+}
+
+func (w Wish) hasMovingPart() bool {
 	mounts := slices.ContainsFunc(w.Volumes, func(v Volume) bool { return v.Path != "" })
 	switch w.Hold.Reason {
 	case schema.HoldArchive:
@@ -31,7 +34,7 @@ func IsActive(t schema.Getter, r symlinktree.Resource, host string) bool {
 }
 
 // WhyUnfit returns why a member could not run the service; "" if it could, or has not checked the present keys yet.
-func WhyUnfit(t schema.Getter, r symlinktree.Resource, host string) string {
+func WhyUnfit(t readonly.Tree, r symlinktree.Resource, host string) string {
 	if Follows(t, r) && !buildtag.Has(t, host, buildtag.Level06) {
 		return "it runs an older release"
 	}

@@ -47,8 +47,17 @@ func MountLink(r symlinktree.Resource, name string) *schema.Link[schema.Mount] {
 	return schema.VolumeMount.Of(r, name)
 }
 
-// Wanted reads the service of a resource.
+// Wanted returns the keys that are in force. Templates take the place of keys that only describe volumes.
 func Wanted(t schema.Getter, r symlinktree.Resource) Wish {
+	w := Declared(t, r)
+	if w.HasOnlyVolumes() && schema.StartUnit.Of(r).Get(t) != "" {
+		return Wish{}
+	}
+	return w
+}
+
+// Declared reads the keys of a resource.
+func Declared(t schema.Getter, r symlinktree.Resource) Wish {
 	var w Wish
 	for _, name := range volumeNames(t, r) {
 		v := Volume{Name: name}
@@ -119,6 +128,11 @@ func (v Volume) HasKeys() bool { return v.Filesystem != "" || v.Path != "" }
 // Exists reports whether the resource has one of the keys.
 func (w Wish) Exists() bool {
 	return len(w.Volumes) > 0 || len(w.Units) > 0 || len(w.Addresses) > 0 || w.Broken != ""
+}
+
+// HasOnlyVolumes reports whether the resource has file systems or mounts, but neither units nor an address.
+func (w Wish) HasOnlyVolumes() bool {
+	return len(w.Volumes) > 0 && len(w.Units) == 0 && len(w.Addresses) == 0
 }
 
 // IsHeld reports whether a part of the service waits for marsadm start-service.

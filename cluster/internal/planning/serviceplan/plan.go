@@ -64,7 +64,7 @@ func Plan(d *planning.Decision) {
 func (p *planner) followKeys() {
 	p.forgetOldFailures()
 	switch {
-	case p.mustStop():
+	case p.mustStop(), p.isDormant():
 		p.stop()
 	case p.Facts.Closing:
 		p.report = p.last // the next marsd continues

@@ -23,6 +23,7 @@ func (p *planner) beginReport() {
 		Designation: schema.Primary.Of(p.Res).Read(p.Tree).Stamp,
 		Unfit:       shortened(p.whyUnfit()),
 	}
+	p.report.AllowsNone = p.allowsNone()
 	if p.last.Wish == p.report.Wish {
 		p.report.Failure = p.last.Failure
 	}

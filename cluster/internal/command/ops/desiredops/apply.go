@@ -64,6 +64,7 @@ func Apply(ctx context.Context, s *control.Session, text []byte) (outcomes []Out
 // applyPlan carries out a plan. s is the session of the command.
 func (w worker) applyPlan(ctx context.Context, s *control.Session, plan desiredrules.Plan) (outcomes []Outcome, err error) {
 	w.guardCreations(ctx, plan.Resources)
+	w.guardMounts(plan.Resources)
 	endRecord := w.recordApply(ctx, plan.Changes())
 	defer func() { endRecord(err) }()
 	if len(plan.Cluster) > 0 {
@@ -138,6 +139,9 @@ func (w worker) reach(ctx context.Context, g desiredrules.Goal) error {
 	unconfigured := desiredrules.IsUnconfigured(w.Tree, w.Res)
 	if err := w.carryOut(ctx, g); err != nil {
 		return err
+	}
+	if len(g.Differences) > 0 {
+		w.awaitServiceAnswers(ctx)
 	}
 	switch {
 	case unconfigured:

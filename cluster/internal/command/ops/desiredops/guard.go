@@ -51,6 +51,15 @@ func namesOf(goals []*desiredrules.Goal) []string {
 	return lists.Map(goals, func(g *desiredrules.Goal) string { return string(g.Name) })
 }
 
+// couldRunService leaves out mere mounts and file systems if this node allows no service.
+func (w worker) couldRunService(g *desiredrules.Goal) bool {
+	want := desired.Initial().With(g.Settings)
+	if schema.Allowance.Of(w.Node).Exists(w.Tree) {
+		return len(want.ServiceKeys()) > 0
+	}
+	return want.Service.Units != "" || want.Service.Address != ""
+}
+
 func (w worker) guardAgainstTwins(goals []*desiredrules.Goal) {
 	if len(goals) == 0 || len(w.silent) == 0 {
 		return
@@ -63,8 +72,7 @@ func (w worker) guardAgainstTwins(goals []*desiredrules.Goal) {
 		"If one does, it keeps the role, and writes to the new one cause a split brain", w.Node, rules.Words(gap.Hosts), rules.Words(namesOf(goals)))
 	for _, g := range goals {
 		g.Err = declined
-		hasService := len(desired.Initial().With(g.Settings).ServiceKeys()) > 0
-		if hasService && !w.command.Force {
+		if w.couldRunService(g) && !w.command.Force {
 			g.Err = refusal.New("repeat the command with contact, or add --force", "its service could run twice, so it is not created without contact")
 		}
 	}

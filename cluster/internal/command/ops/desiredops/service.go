@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"time"
 
 	"mars/cluster/internal/command/change"
 	"mars/cluster/internal/command/control"
@@ -22,17 +23,15 @@ import (
 
 // SetService gives one key of the session's service the value that it has in to. It never orders a file system.
 func SetService(s *control.Session, k *desired.Key, to desired.Service) error {
-	wish := service.Wanted(s.Tree, s.Res)
-	point := wish.Volume(k.Volume).Path
-	endsMount := k.Link == desired.Mount.Link && point != "" && to.Volumes[k.Volume].Path == ""
-	if endsMount && len(wish.Units) > 0 {
-		err := s.Caution("End the mount?", "the units of %s go on without %s, and nothing that they write there is replicated", s.Res, point)
-		if err != nil {
-			return err
-		}
-	}
-	if err := storeService(s, desired.Spec{Service: to}.Settings(k)); err != nil {
+	settings := desired.Spec{Service: to}.Settings(k)
+	if err := cautionLostMounts(s, settings); err != nil {
 		return err
+	}
+	if err := storeService(s, settings); err != nil {
+		return err
+	}
+	if service.Declared(s.Tree, s.Res).Exists() && !service.Wanted(s.Tree, s.Res).Exists() {
+		s.Warn("filesystem and mount have no effect while %s has units from templates", s.Res)
 	}
 	if to.Volumes[k.Volume].Filesystem != "" && !service.FormatLink(s.Res, k.Volume).Exists(s.Tree) {
 		s.Inform("marsd does not format %s, because it can have data. If it has no file system yet, make one on the primary",
@@ -40,6 +39,48 @@ func SetService(s *control.Session, k *desired.Key, to desired.Service) error {
 	}
 	tellHold(s)
 	return nil
+}
+
+// cautionLostMounts asks before some settings let units go on without a mount.
+func cautionLostMounts(s *control.Session, settings desired.Settings) error {
+	now := desired.SpecOf(s.Tree, s.Res)
+	points := desiredrules.LostMounts(now.Service, now.With(settings).Service)
+	if len(points) == 0 {
+		return nil
+	}
+	return s.Caution("End the mount?", "the units of %s go on without %s, and nothing that they write there is replicated",
+		s.Res, rules.Words(points))
+}
+
+// guardMounts sets Err in the goals whose end of a mount a person declines. It asks before the parallel work begins.
+func (w worker) guardMounts(goals []desiredrules.Goal) {
+	for i, g := range goals {
+		if g.Err == nil && len(g.Differences) > 0 {
+			goals[i].Err = cautionLostMounts(w.on(g.Name).command, g.Settings)
+		}
+	}
+}
+
+// answerPatience is how long apply waits for the members to check the keys of a service.
+const answerPatience = 3 * time.Second
+
+// awaitServiceAnswers lets apply, and each command after it, know whether the members allow the service.
+func (w worker) awaitServiceAnswers(ctx context.Context) {
+	if w.DryRun || !service.Wanted(w.Tree, w.Res).Exists() {
+		return
+	}
+	ctx, cancel := w.Within(ctx, answerPatience)
+	defer cancel()
+	err := w.AwaitChecked(ctx, "the members have checked the service", func(t *symlinktree.Snapshot) (bool, string, error) {
+		awaited := lists.Filter(symlinktree.Members(t, w.Res), func(m string) bool {
+			_, answered := service.Answer(t, w.Res, m)
+			return !answered && buildtag.Has(t, m, buildtag.Level06) && !slices.Contains(w.silent, m)
+		})
+		return len(awaited) == 0, "no answer from " + rules.Words(awaited), nil
+	})
+	if err != nil {
+		w.Detail("%v", err) // the wish counts as on its way
+	}
 }
 
 // storeService stores those of the settings that describe the service: all of them, or none.

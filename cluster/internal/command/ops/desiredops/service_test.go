@@ -25,3 +25,30 @@ func TestInterruptedRestoreHoldsServiceOnce(t *testing.T) {
 	expect("start-service", StartService(s), false)
 	expect("a repetition", newWorker(s).configure(t.Context(), units), false)
 }
+
+func TestApplyAsksBeforeUnitsLoseMount(t *testing.T) {
+	for _, c := range []struct {
+		settings desired.Settings
+		asks     bool
+	}{
+		{desired.Settings{"mount": "off"}, true},
+		{desired.Settings{"mount": "off", "units": "off"}, false},
+		{desired.Settings{"units": "db web"}, false},
+	} {
+		s, _ := halfCreated(t, new(transcript))
+		if err := storeService(s, desired.Settings{"mount": "/srv/r", "units": "db"}); err != nil {
+			t.Fatal(err)
+		}
+		asked := false
+		s.Consent = func(string) bool {
+			asked = true
+			return false
+		}
+		goal := desiredrules.Goal{Resource: desired.Resource{Name: s.Res, Settings: c.settings}, Differences: []desiredrules.Difference{{}}}
+		_, err := newWorker(s).applyPlan(t.Context(), s, desiredrules.Plan{Resources: []desiredrules.Goal{goal}})
+		refused := err != nil && schema.ServiceMount.Of(s.Res).Exists(s.Tree)
+		if asked != c.asks || refused != c.asks {
+			t.Errorf("%v: asked is %v, and the result %v", c.settings, asked, err)
+		}
+	}
+}

@@ -134,7 +134,7 @@ func admitRoleChange(ctx context.Context, s *control.Session, old string, dead [
 		return err
 	}
 	if !s.Force && !slices.Contains(dead, old) && !rules.DiskFails(s.Tree, s.Res, old) {
-		if err := rolerules.CheckServiceMove(s.Tree, s.Res, old, s.Host); err != nil {
+		if err := rolerules.CheckServiceCanFollow(s.Tree, s.Res, old, s.Host); err != nil {
 			return err
 		}
 	}

@@ -28,12 +28,13 @@ type ServiceChange struct {
 
 // Check refuses the value of a key. planned has the changes of other resources that are not in the tree yet.
 func (c ServiceChange) Check(t status.Tree, k *desired.Key, planned []ServiceChange) error {
+	excludesTemplates := k == desired.Units || k == desired.Address // see service.Wanted
 	switch {
 	case c.Want.Text(k) == desired.Off:
 		return nil
 	case c.Sizes[k.Volume] == 0:
 		return refusal.NotFound.New(fmt.Sprintf("marsadm list volumes %s", c.Res), "it has no volume %s", k.Volume)
-	case schema.StartUnit.Of(c.Res).Get(t) != "":
+	case excludesTemplates && schema.StartUnit.Of(c.Res).Get(t) != "":
 		return refusal.InUse.New(fmt.Sprintf("end those first: marsadm set-systemd-unit %s ''", c.Res), "it has units from templates")
 	}
 	if err := c.checkOwn(t, k); err != nil {
@@ -41,7 +42,7 @@ func (c ServiceChange) Check(t status.Tree, k *desired.Key, planned []ServiceCha
 	}
 	others := slices.Clone(planned)
 	for _, r := range symlinktree.Resources(t) {
-		if r != c.Res && service.Wanted(t, r).Exists() {
+		if r != c.Res && service.Declared(t, r).Exists() {
 			others = append(others, ServiceChange{Res: r, Want: desired.SpecOf(t, r)})
 		}
 	}
@@ -80,7 +81,7 @@ func (c ServiceChange) checkOwn(t status.Tree, k *desired.Key) error {
 const minXFS = 300 << 20
 
 func (c ServiceChange) checkFilesystem(t status.Tree, v service.Volume) error {
-	old := service.Wanted(t, c.Res).Volume(v.Name).Filesystem
+	old := service.Declared(t, c.Res).Volume(v.Name).Filesystem
 	isNew := desired.SizesOf(t, c.Res)[v.Name] == 0 || service.FormatLink(c.Res, v.Name).Exists(t)
 	switch {
 	case isNew && v.Filesystem == servicespec.XFS && c.Sizes[v.Name] < minXFS:
@@ -194,6 +195,21 @@ func (p *planner) checkService(g *Goal, now, want desired.Spec) {
 		}
 	}
 	p.services = append(p.services, c)
+}
+
+// LostMounts returns the mount points that a change takes from units that go on.
+func LostMounts(now, want desired.Service) (points []string) {
+	goesOn := func(unit string) bool { return slices.Contains(strings.Fields(want.Units), unit) }
+	if !slices.ContainsFunc(strings.Fields(now.Units), goesOn) {
+		return nil
+	}
+	for name, v := range now.Volumes {
+		if v.Path != "" && want.Volumes[name].Path == "" {
+			points = append(points, v.Path)
+		}
+	}
+	slices.Sort(points)
+	return points
 }
 
 // Formats reports whether a volume of the goal is created with the order for a file system.

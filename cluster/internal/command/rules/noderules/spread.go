@@ -131,7 +131,7 @@ func planHandover(c *status.Context, in Input) (s Step) {
 	default:
 		_, err := rules.CheckPositions(t, r, s.Old, c.Host)
 		s.Err = cmp.Or(rolerules.CheckPrimary(t, rolerules.PrimaryInput{Res: r, Host: c.Host, IgnoreSync: true}),
-			err, rolerules.CheckContent(t, r, c.Host), rolerules.CheckServiceMove(t, r, s.Old, c.Host))
+			err, rolerules.CheckContent(t, r, c.Host), rolerules.CheckServiceCanFollow(t, r, s.Old, c.Host))
 	}
 	return s
 }

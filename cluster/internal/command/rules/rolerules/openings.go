@@ -51,7 +51,7 @@ func checkOpenDevices(t status.Tree, r symlinktree.Resource, to string) error {
 	if err := CheckContent(t, r, to); err != nil {
 		return err
 	}
-	if err := CheckServiceMove(t, r, primary, to); err != nil {
+	if err := CheckServiceCanFollow(t, r, primary, to); err != nil {
 		return err
 	}
 	if _, err := rules.CheckPositions(t, r, primary, to); err != nil {

@@ -27,9 +27,9 @@ func CheckService(t status.Tree, r symlinktree.Resource, host string) error {
 	return refusal.New("remove the cause, or choose another member", "%s cannot run the service: %s", host, why)
 }
 
-// CheckServiceMove refuses a handover after which the service could not run, although it can on old. A service
+// CheckServiceCanFollow refuses a handover after which the service could not run, although it can on old. A service
 // that runs there counts, also with keys that no member could start.
-func CheckServiceMove(t status.Tree, r symlinktree.Resource, old, host string) error {
+func CheckServiceCanFollow(t status.Tree, r symlinktree.Resource, old, host string) error {
 	if old == "" || old == host {
 		return nil
 	}

@@ -32,7 +32,7 @@ func TestHandoverSparesRunningService(t *testing.T) {
 		{schema.ServiceRunning, "a", false},
 		{schema.ServiceFailed, "b", false},
 	} {
-		if err := CheckServiceMove(unfitPair(c.onA), "r", "a", c.to); (err != nil) != c.refused {
+		if err := CheckServiceCanFollow(unfitPair(c.onA), "r", "a", c.to); (err != nil) != c.refused {
 			t.Errorf("%+v: %v", c, err)
 		}
 	}

@@ -31,7 +31,8 @@ type host struct {
 	engine     *systemd.Engine
 	units      *unitStates
 	mountTable string // the path of the file
-	bySystemd  bool   // systemd has started marsd
+	devDir     string
+	bySystemd  bool // systemd has started marsd
 	left       []symlinktree.Resource
 
 	mu        sync.Mutex
@@ -41,7 +42,7 @@ type host struct {
 func newHost(cfg services.Config, units systemd.Config) *host {
 	engine := systemd.New(units)
 	h := &host{
-		Config: cfg, engine: engine, units: &unitStates{engine: engine}, mountTable: "/proc/self/mountinfo",
+		Config: cfg, engine: engine, units: &unitStates{engine: engine}, mountTable: "/proc/self/mountinfo", devDir: "/dev",
 		bySystemd: os.Getppid() == 1 && os.Getenv("INVOCATION_ID") != "" && engine.Available(),
 		installed: engine.Installed(cfg.Root),
 	}

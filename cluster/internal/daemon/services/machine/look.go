@@ -33,6 +33,9 @@ func (m *machine) Look(ctx context.Context, t services.Target) (planning.Service
 	if _, startedByKeys := m.started.read(); t.Template != "" && !startedByKeys {
 		return m.lookAtTemplates(ctx, t)
 	}
+	if m.isUninvolved(t.Wish) {
+		return planning.ServiceState{Prepared: true, Obstacles: t.Wish.Obstacles(m.Allowed)}, nil
+	}
 	v, err := m.view(ctx, t.Wish)
 	if err != nil {
 		return planning.ServiceState{}, err
@@ -41,7 +44,7 @@ func (m *machine) Look(ctx context.Context, t services.Target) (planning.Service
 		Obstacles: m.obstacles(ctx, t, v), StartRecorded: v.isStarted, AnyUp: m.isAnyUp(v), TakenAddress: m.takenAddress(),
 		DevicesReady: len(t.Devices) == len(t.Wish.Volumes), ShutsDown: v.shutsDown, Formatting: m.Formatting(),
 	}
-	s.Prepared = len(m.refusals(t.Wish)) > 0 || m.isPrepared(t.Wish)
+	s.Prepared = m.isPrepared(t.Wish)
 	if !v.isStarted {
 		return s, nil
 	}
@@ -68,7 +71,7 @@ func (v view) hasMount() bool {
 
 // liveUnits returns the units of the resource that are not down, in the order of their start.
 func (m *machine) liveUnits(v view) (live []string) {
-	for _, unit := range slices.Concat(v.start.Units, m.guardedUnits()) {
+	for _, unit := range slices.Concat(m.withActivated(v.start.Units), m.guardedUnits()) {
 		if !v.units[unit].Down() && !slices.Contains(live, unit) {
 			live = append(live, unit)
 		}

@@ -66,7 +66,7 @@ func newBench(t *testing.T) *bench {
 
 // restart continues as the next marsd.
 func (b *bench) restart() {
-	allowed, err := servicespec.ParseAllowance([]string{b.path("srv"), "a", "b", "c"})
+	allowed, err := servicespec.ParseAllowance([]string{b.path("srv"), "a", "b", "c", "*.timer"})
 	b.must(err)
 	b.host = newHost(services.Config{Root: "/mars", RunDir: b.path("run"), Allowed: allowed, HasDriver: true},
 		systemd.Config{UnitDir: b.path("units"), AdminDir: b.path("etc"), Systemctl: b.path("systemctl")})
@@ -177,7 +177,7 @@ func TestObstaclesPreventAllChanges(t *testing.T) {
 		t.Run(want, func(t *testing.T) {
 			b := newBench(t)
 			change(b)
-			_ = b.Prepare(t.Context(), b.target) // only some obstacles prevent that
+			b.must(b.Prepare(t.Context(), b.target))
 			for _, err := range []error{asError(b.look().Obstacles), b.Start(t.Context(), b.target)} {
 				if err == nil || !strings.Contains(err.Error(), want) {
 					t.Errorf("the obstacle is %v", err)

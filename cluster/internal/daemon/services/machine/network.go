@@ -81,6 +81,10 @@ func (n *network) place(prefix netip.Prefix) (address ipaddr.Address, isPresent 
 	if !best.Prefix.IsValid() {
 		return address, false, fmt.Errorf("no interface is in the network of the address %s", prefix)
 	}
+	// Another length would add a route, or make a neighbour a broadcast address.
+	if prefix.Bits() != best.Prefix.Bits() && !prefix.IsSingleIP() {
+		return address, false, fmt.Errorf("the address %s needs the length of its network %s", prefix, best.Prefix.Masked())
+	}
 	return ipaddr.Address{Interface: best.Interface, Prefix: prefix}, false, nil
 }
 

@@ -58,7 +58,13 @@ func TestAddressInKernel(t *testing.T) {
 
 			set(services.Forever)
 			forbidden := netip.PrefixFrom(address.Addr().Next(), address.Bits())
-			for want, other := range map[string]string{"already": c.own, "no interface": c.elsewhere, "lacks": forbidden.String()} {
+			for other, want := range map[string]string{
+				c.own:              "already",
+				c.elsewhere:        "no interface",
+				forbidden.String(): "lacks",
+				netip.PrefixFrom(address.Addr(), address.Bits()+6).String(): "needs the length",
+				netip.PrefixFrom(address.Addr(), address.Bits()-8).String(): "needs the length",
+			} {
 				err := n.SetAddress(netip.MustParsePrefix(other), time.Second)
 				if err == nil || !strings.Contains(err.Error(), want) || !isThere() {
 					t.Errorf("%s: %v", other, err)

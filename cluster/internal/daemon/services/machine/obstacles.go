@@ -29,7 +29,14 @@ func asError(obstacles []service.Obstacle) error {
 	return errors.New(obstacles[0].Text)
 }
 
-// refusals returns the obstacles with which the machine is not even prepared for a wish.
+// isUninvolved reports whether the node allows no part of a wish, and has nothing of a former one. It needs no systemd then.
+func (m *machine) isUninvolved(wish service.Local) bool {
+	_, isStarted := m.started.read()
+	hasRemains := isStarted || m.unloaded || len(m.files()) > 0 || m.takenAddress().IsValid()
+	return !hasRemains && !wish.HasAllowedPart(m.Allowed)
+}
+
+// refusals returns the obstacles with which the machine gets nothing of a wish but guards.
 func (m *machine) refusals(wish service.Local) []service.Obstacle {
 	if list := wish.Obstacles(m.Allowed); len(list) > 0 {
 		return list
@@ -60,6 +67,9 @@ func (m *machine) obstacles(ctx context.Context, t services.Target, v view) []se
 			list = append(list, missing("the program %s is not installed", program)...)
 		}
 	}
+	if !m.HasDriver && len(t.Devices) < len(t.Wish.Volumes) {
+		list = append(list, m.fuseObstacles()...)
+	}
 	for _, vol := range mounted(t.Wish.Volumes) {
 		list = append(list, v.pointObstacles(vol.Path, t.Devices[vol.Name])...)
 		if !m.hasOwner(ctx, vol.Owner) {
@@ -89,6 +99,19 @@ func (m *machine) programsFor(wish service.Local) (programs []string) {
 	}
 	slices.Sort(programs)
 	return slices.Compact(programs)
+}
+
+// fuseObstacles opens the files that a device of FUSE needs. They can also exist without a module or a permission.
+func (m *machine) fuseObstacles() (list []service.Obstacle) {
+	for _, name := range []string{"fuse", "loop-control"} {
+		file, err := os.OpenFile(filepath.Join(m.devDir, name), os.O_RDWR, 0)
+		if err != nil {
+			list = append(list, missing("no block device can be made: %v", err)...)
+			continue
+		}
+		file.Close()
+	}
+	return list
 }
 
 func unitObstacles(unit string, state systemd.State) []service.Obstacle {

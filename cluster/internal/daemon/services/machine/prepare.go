@@ -1,6 +1,7 @@
 package machine
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -13,14 +14,16 @@ import (
 	"mars/cluster/internal/model/service"
 	"mars/internal/format/servicespec"
 	"mars/internal/format/volume"
+	"mars/internal/sys/lists"
 	"mars/internal/sys/systemd"
 )
 
-// Prepare installs the mount units and the guards of a wish, and removes what belongs to a former one.
+// Prepare installs the mount units and the guards of a wish, and removes what belongs to a former one. For a wish that
+// the node refuses, it only adds guards.
 func (m *machine) Prepare(ctx context.Context, t services.Target) error {
 	defer m.units.expire()
-	if err := asError(m.refusals(t.Wish)); err != nil {
-		return err
+	if len(m.refusals(t.Wish)) > 0 {
+		return m.replaceFiles(ctx, nil, m.missingGuards(t.Wish))
 	}
 	if m.hasOtherAddress(t.Wish.Address) {
 		if err := m.DropAddress(); err != nil {
@@ -41,6 +44,9 @@ func (m *machine) Prepare(ctx context.Context, t services.Target) error {
 }
 
 func (m *machine) isPrepared(wish service.Local) bool {
+	if len(m.refusals(wish)) > 0 {
+		return !m.unloaded && len(m.missingGuards(wish)) == 0
+	}
 	return m.hasFiles(m.filesFor(wish)) && !m.hasOtherAddress(wish.Address)
 }
 
@@ -54,9 +60,15 @@ func (m *machine) install(ctx context.Context, want []systemd.File) error {
 	if m.hasFiles(want) {
 		return nil
 	}
+	return m.replaceFiles(ctx, m.files(), want)
+}
+
+// replaceFiles installs want in the place of old. The other files of the resource stay.
+func (m *machine) replaceFiles(ctx context.Context, old, want []systemd.File) error {
+	kept := lists.Filter(m.files(), func(f systemd.File) bool { return !slices.Contains(old, f) })
 	m.host.mu.Lock()
-	have, err := m.engine.Install(m.owner(), m.installed[string(m.res)], want)
-	m.installed[string(m.res)] = have
+	have, err := m.engine.Install(m.owner(), old, want)
+	m.installed[string(m.res)] = append(kept, have...)
 	m.host.mu.Unlock()
 
 	err = errors.Join(err, m.engine.Reload(ctx))
@@ -76,19 +88,52 @@ func (m *machine) filesFor(wish service.Local) (files []systemd.File) {
 	if needs == "" {
 		needs = "AssertPathExists=" + m.startedPattern() + "\n"
 	}
-	for _, unit := range wish.Units {
+	for _, unit := range m.withActivated(wish.Units) {
 		order := "After=" + strings.Join(after, " ") + "\n"
 		if startsEarly(unit) {
 			order = ""
 		}
 		files = append(files, m.guardFile(unit, needs+order))
-		after = append(after, unit)
+		if slices.Contains(wish.Units, unit) { // no unit has to wait for the job of a timer
+			after = append(after, unit)
+		}
 	}
-	for _, unit := range wish.Held {
-		never := filepath.Join(m.dir, "waits-for-start-service")
-		files = append(files, m.guardFile(unit, "AssertPathExists="+systemd.Literal(never)+"\n"))
+	for _, unit := range m.withActivated(wish.Held) {
+		files = append(files, m.blockingGuard(unit, "waits-for-start-service"))
 	}
 	return files
+}
+
+// missingGuards returns a guard for each allowed unit of a refused wish that has none.
+func (m *machine) missingGuards(wish service.Local) (files []systemd.File) {
+	if !m.engine.Available() {
+		return nil
+	}
+	for _, unit := range m.withActivated(slices.Concat(wish.Units, wish.Held)) {
+		isGuarded := slices.Contains(m.guardedUnits(), unit) || m.otherUser(unit) != ""
+		if m.Allowed.AllowsUnit(unit) && !isGuarded {
+			files = append(files, m.blockingGuard(unit, "node-cannot-run-service"))
+		}
+	}
+	return files
+}
+
+// blockingGuard prevents each start of a unit. It asserts a missing file, whose name shows the reason in the journal.
+func (m *machine) blockingGuard(unit, reason string) systemd.File {
+	return m.guardFile(unit, "AssertPathExists="+systemd.Literal(filepath.Join(m.dir, reason))+"\n")
+}
+
+// withActivated puts before each socket, timer and path unit the service of its name, if the node allows that.
+func (m *machine) withActivated(units []string) (all []string) {
+	for _, unit := range units {
+		activated := strings.TrimSuffix(unit, filepath.Ext(unit)) + ".service"
+		isListed := slices.Contains(units, activated) || slices.Contains(all, activated)
+		if startsEarly(unit) && !isListed && m.Allowed.AllowsUnit(activated) {
+			all = append(all, activated)
+		}
+		all = append(all, unit)
+	}
+	return all
 }
 
 // startsEarly reports whether systemd orders a unit before all services. An order after marsd would be a cycle.
@@ -118,9 +163,13 @@ Options=%[5]s
 TimeoutSec=30min
 `
 
+// usualTypes are tried for a volume without the key filesystem. Otherwise its content could choose any driver of the kernel.
+const usualTypes = "ext4,xfs,btrfs"
+
 func (m *machine) mountFile(v service.Volume) systemd.File {
 	name := systemd.Literal(volume.DeviceName(m.res, v.Name))
-	text := fmt.Sprintf(mountText, name, systemd.Literal(m.deviceLink(v)), v.Path, v.Filesystem, servicespec.MountOptions(v.Options))
+	types := cmp.Or(v.Filesystem, usualTypes)
+	text := fmt.Sprintf(mountText, name, systemd.Literal(m.deviceLink(v)), v.Path, types, servicespec.MountOptions(v.Options))
 	return systemd.File{Unit: mountUnit(v), Text: text}
 }
 

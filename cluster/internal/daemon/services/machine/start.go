@@ -72,7 +72,8 @@ func (m *machine) Start(ctx context.Context, t services.Target) error {
 
 // strayUnits returns the live units that marsd has not started. They can be using the directory below a mount point.
 func (m *machine) strayUnits(v view) []string {
-	return slices.DeleteFunc(m.liveUnits(v), func(unit string) bool { return slices.Contains(v.start.Units, unit) })
+	started := m.withActivated(v.start.Units)
+	return slices.DeleteFunc(m.liveUnits(v), func(unit string) bool { return slices.Contains(started, unit) })
 }
 
 // checkNestedPoint refuses a symlink in the path of a mount point that lies in an earlier mount. Other nodes can write
@@ -97,17 +98,24 @@ func (m *machine) mount(ctx context.Context, v service.Volume, device string) er
 	if err := os.Symlink(device, m.deviceLink(v)); err != nil {
 		return err
 	}
-	if err := m.engine.StartNow(ctx, mountUnit(v)); err != nil {
+	before, err := readMounts(m.mountTable)
+	if err != nil {
+		return err
+	}
+	startErr := m.engine.StartNow(ctx, mountUnit(v))
+	if err := m.undoDivertedMount(ctx, v.Path, device, before); err != nil {
+		return err
+	}
+	if startErr != nil {
 		if found, probeErr := signatures(ctx, device); probeErr == nil && found == "" {
 			return fmt.Errorf("mount %s: %w", v.Path, m.noFilesystem(v.Name, device))
 		}
-		return err
+		return startErr
 	}
 	if v.Owner == "" || slices.Contains(strings.Split(v.Options, ","), "ro") {
 		return nil
 	}
-	_, err := runOnVolume(ctx, "chown", "--no-dereference", "--", v.Owner, v.Path)
-	return err
+	return setOwner(ctx, v.Path, v.Owner)
 }
 
 // Stop stops the units in the reverse order, and then unmounts the volumes.

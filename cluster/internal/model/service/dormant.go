@@ -1,0 +1,62 @@
+package service
+
+import (
+	"slices"
+
+	"mars/cluster/internal/model/readonly"
+	"mars/internal/format/input"
+	"mars/internal/format/servicespec"
+	"mars/symlinktree"
+)
+
+// IsDormant reports whether no member allows any part of the service. The role then moves as if there were no keys.
+// Members without a report do not count, and a report about former keys does. So neither a new member nor a silent one
+// changes the result.
+func IsDormant(t readonly.Tree, r symlinktree.Resource) bool {
+	for _, m := range symlinktree.Members(t, r) {
+		if report, _ := ReportOf(t, r, m); report.AllowsNone {
+			return !IsAllowedElsewhere(t, r, m)
+		}
+	}
+	return false
+}
+
+// IsAllowedElsewhere reports whether another member than host allows or runs a part of the service.
+func IsAllowedElsewhere(t readonly.Tree, r symlinktree.Resource, host string) bool {
+	return slices.ContainsFunc(symlinktree.Members(t, r), func(m string) bool {
+		report, reports := ReportOf(t, r, m)
+		return m != host && reports && !report.AllowsNone
+	})
+}
+
+// HasAllowedPart reports whether a node allows one of the volumes or units, or the address.
+func (l Local) HasAllowedPart(allowed servicespec.Allowance) bool {
+	allowsVolume := func(v Volume) bool {
+		if v.Path == "" {
+			return allowed.AllowsFilesystems()
+		}
+		return allowed.AllowsPath(v.Path)
+	}
+	allowsUnit := slices.ContainsFunc(slices.Concat(l.Units, l.Held), allowed.AllowsUnit)
+	return allowsUnit || slices.ContainsFunc(l.Volumes, allowsVolume) || allowed.AllowsAddress(l.Address.Addr())
+}
+
+// AllowanceWords returns a value of the setting allow-services with which each node allows the service of r.
+func (w Wish) AllowanceWords(r symlinktree.Resource) (words []string) {
+	var nothing servicespec.Allowance
+	for _, v := range w.Volumes {
+		if v.Path != "" {
+			words = append(words, v.Path)
+		}
+		words = append(words, slices.DeleteFunc(input.Words(v.Options), nothing.AllowsOption)...)
+	}
+	if len(words) == 0 && len(w.Volumes) > 0 {
+		words = append(words, "/srv/"+string(r)) // any directory allows file systems
+	}
+	words = append(words, w.Units...)
+	for _, address := range w.Addresses {
+		words = append(words, address.Addr().String())
+	}
+	slices.Sort(words)
+	return slices.Compact(words)
+}
