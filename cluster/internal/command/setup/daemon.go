@@ -75,12 +75,16 @@ func identityOf(s *control.Session) map[string]string {
 	return map[string]string{"root": filepath.Clean(root), "node": node, "secret": secret}
 }
 
+func needsPlace() error {
+	return refusal.Usage("setup needs one place for the disks: --vg GROUP, or --dir DIRECTORY")
+}
+
 // choosePool prefers a pool that the settings have in the same place.
 func (r *run) choosePool() (err error) {
 	known := r.settings.pools
 	switch {
 	case r.Group != "" && r.Dir != "", r.Group+r.Dir == "" && len(known) == 0:
-		return refusal.Usage("setup needs one place for the disks: --vg GROUP, or --dir DIRECTORY")
+		return needsPlace()
 	case r.Dir != "":
 		r.pool, err = newPool(poolspec.Dir, r.Dir, cmp.Or(r.Site, r.node))
 	case strings.Contains(r.Group, "/"):

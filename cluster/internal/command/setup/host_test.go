@@ -219,8 +219,8 @@ func (h *host) stopDaemon() {
 
 // startDaemon gives the node a directory in the place of its volume group.
 func (h *host) startDaemon() {
-	_, text, _ := strings.Cut(h.read("marsd.conf"), "\npools = ")
-	text, allowed, _ := strings.Cut(text, "allow-services =")
+	text, allowed, _ := strings.Cut(h.read("marsd.conf"), "allow-services =")
+	_, text, _ = strings.Cut(text, "\npools = ")
 	h.allowed = strings.Fields(strings.ReplaceAll(allowed, "allow-services =", ""))
 	pools, err := poolspec.Append(nil, strings.NewReplacer("lvm=vg0", "dir="+h.dir, poolspec.Thin+"=vg0/thin", "dir="+h.dir).Replace(text))
 	must(h.t, err)

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"mars/cluster/internal/command/ops/archiveops"
 	"mars/cluster/internal/model/refusal"
 	"mars/cluster/internal/model/service"
 	"mars/internal/format/schema"
@@ -52,4 +53,25 @@ func (r *run) addAllowance(context.Context) error {
 // daemonHasAllowance reports whether marsd has started with the setting.
 func (r *run) daemonHasAllowance() bool {
 	return schema.Allowance.Of(r.node).Get(r.s.Tree) == service.AllowanceDigest(r.allowance())
+}
+
+// onlyAllows reports whether the command only allows services on a node without a pool, as one that was set up by hand.
+func (r *run) onlyAllows() bool {
+	describesNode := r.Group != "" || r.Dir != "" || r.Site != "" || r.Address != "" || r.LogSize != 0
+	concernsCluster := r.Join != "" || len(r.Invite) > 0 || r.Archive != archiveops.Target{}
+	return len(r.AllowServices) > 0 && len(r.settings.pools) == 0 && !describesNode && !concernsCluster
+}
+
+func (r *run) inspectReload(context.Context) (string, error) {
+	switch {
+	case !r.inCluster():
+		return "", needsPlace()
+	case r.daemonHasAllowance():
+		return "", nil
+	}
+	return "reload marsd with these settings", nil
+}
+
+func (r *run) reloadDaemon(ctx context.Context) error {
+	return r.call(ctx, "systemctl", "reload-or-restart", unit)
 }

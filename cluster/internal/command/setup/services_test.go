@@ -37,3 +37,14 @@ func TestInvitationPassesOnAllowance(t *testing.T) {
 	must(t, b.setup(join))
 	b.wantAllowed("/srv/db")
 }
+
+func TestNodeWithoutPoolGetsAllowance(t *testing.T) {
+	t.Parallel()
+	a := newHost(t, "hosta")
+	allow := Options{AllowServices: []string{"/srv/db"}}
+	a.refuses(allow, "one place for the disks")
+	must(t, a.setup(Options{Group: "vg0"}))
+	a.write("marsd.conf", a.ownSettings())
+	must(t, a.setup(allow))
+	a.wantAllowed("/srv/db")
+}

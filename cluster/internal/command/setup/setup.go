@@ -71,6 +71,9 @@ type run struct {
 }
 
 func (r *run) steps() []step {
+	if r.onlyAllows() {
+		return []step{{r.inspectAllowance, r.addAllowance}, {r.inspectReload, r.reloadDaemon}}
+	}
 	return []step{
 		{inspect: r.checkClock},
 		{inspect: r.checkDriver},
@@ -108,6 +111,9 @@ func newRun(s *control.Session, o Options, m machine) (r *run, err error) {
 	}
 	if err := r.readSettings(); err != nil {
 		return nil, err
+	}
+	if r.onlyAllows() {
+		return r, nil
 	}
 	return r, r.choosePool()
 }
