@@ -204,13 +204,15 @@ func (c *ledger) commits() []commit {
 	return slices.Clone(c.committed)
 }
 
+func (c *ledger) hasCommit(host string, since time.Time) bool {
+	return slices.ContainsFunc(c.commits(), func(x commit) bool { return x.host == host && x.began.After(since) })
+}
+
 // expectOn waits for a new commit on a host. Then only that host must have the address, and no commit may be missing.
 func (c *ledger) expectOn(l *postgresLab, host string) {
 	l.t.Helper()
 	since := time.Now()
-	testutil.WaitFor(l.t, 90*time.Second, "a commit on "+host, func() bool {
-		return slices.ContainsFunc(c.commits(), func(x commit) bool { return x.host == host && x.began.After(since) })
-	})
+	testutil.WaitFor(l.t, 90*time.Second, "a commit on "+host, func() bool { return c.hasCommit(host, since) })
 	l.t.Logf("a commit on %s after %.1f s", host, time.Since(since).Seconds())
 	for other := range l.machines {
 		if line := l.addressOn(other); other != host && line != "" {

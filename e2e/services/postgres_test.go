@@ -178,10 +178,14 @@ func (s *postgresStory) replaceStandby() {
 	s.await(s.primary, "marsadm status | grep 'would fail over to "+postgresHosts[spare]+"'")
 }
 
+// killMachine demands a commit within the span after of the page and 10 s. The small database recovers in a moment.
 func (s *postgresStory) killMachine() {
+	const goal = 5*time.Second + 10*time.Second
 	s.run("hosta", "cp -a /etc/mars/keys /archive/.keys")
 	s.powerOff(s.primary)
+	killed := time.Now()
 	s.swapRoles()
+	testutil.WaitFor(s.t, goal, "a commit on "+s.primary, func() bool { return s.client.hasCommit(s.primary, killed) })
 }
 
 func (s *postgresStory) restoreAll() {

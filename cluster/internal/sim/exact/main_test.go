@@ -47,6 +47,12 @@ func TestRepeatable(t *testing.T) {
 	}
 }
 
+// mutantsOfE2E show only with real programs, so the tests in e2e run them.
+var mutantsOfE2E = []string{
+	"merge-loses-blocks", "image-lacks-changes", "past-never-expires", "tombstones-stay",
+	"logs-not-synced", "dirs-not-synced", "sync-reads-stay-cached", "first-part-left-out",
+}
+
 // TestProductMutants runs the product with one mistake at a time. The simulation must detect each of them.
 func TestProductMutants(t *testing.T) {
 	testutil.Long(t)
@@ -54,24 +60,11 @@ func TestProductMutants(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, m := range []string{
-		"rejoin-keeps-lost-writes", "rejoin-skips-logs", "rejoin-logs-unchecked", "rejoin-logs-not-kept", "old-primary-takes-mode",
-		"state-not-kept", "sync-saves-nothing", "state-ends-with-copy", "state-never-released", "overwritten-disk-unknown",
-		"position-not-restored", "history-not-restored", "kept-links-deleted", "restore-not-flushed", "restore-keeps-cursor",
-		"lineage-not-restored", "lost-state-offered", "restore-not-resumed",
-		"wrong-copy-serves", "openers-not-asked", "count-proves-unused", "guest-takes-right", "idle-guest-stays", "migration-outlasts-boot",
-		"older-stamp-wins", "tombstones-lost", "sync-source-by-name", "peers-tell-membership", "peers-tell-position", "lost-log-ignored",
-		"any-disk", "names-identify-logs", "engine-admits-all", "new-part-not-zeroed", "successor-lacks-writes", "old-disk-first",
-		"clone-stays", "old-membership-counts", "wall-clock-stamps", "lag-by-stamps", "delay-by-stamps",
-		"record-forgets-block", "record-not-durable",
-		"lease-too-long", "loss-unbounded", "flush-unconfirmed", "drop-without-voters", "any-member-claims", "standby-outlasts-boot",
-		"start-without-voters", "bypass-keeps-standbys", "tail-not-saved",
-		"lag-drops-standby", "frames-hide-progress", "restart-ends-sync", "mark-unconfirmed", "lag-delays-enrolment",
-		"waits-without-witness", "failed-disk-stays-alone",
-		"shutdown-ignored", "stop-keeps-log", "reboot-not-awaited", "election-ignores-syncs",
-		"failed-stop-ignored", "failed-start-ignored", "deposed-keeps-service", "address-never-expires", "restart-ends-early",
-		"service-circles",
-	} {
+	for _, mutant := range overlay.Mutants {
+		m := mutant.Name
+		if slices.Contains(mutantsOfE2E, m) {
+			continue
+		}
 		t.Run(m, func(t *testing.T) {
 			cmd := exec.Command(binary, "-test.run=^TestProductMutant$", "-test.v", "-sim.share=0/1", "-sim.mutant="+m)
 			cmd.Dir, cmd.Env = "..", append(os.Environ(), overlay.Select(m))

@@ -52,3 +52,17 @@ func TestApplyAsksBeforeUnitsLoseMount(t *testing.T) {
 		}
 	}
 }
+
+func TestMountCouldRunTwiceOnlyWithAllowance(t *testing.T) {
+	s, _ := halfCreated(t, new(transcript))
+	couldRun := func(key, value string) bool {
+		return newWorker(s).couldRunService(&desiredrules.Goal{Resource: desired.Resource{Settings: desired.Settings{key: value}}})
+	}
+	if couldRun("mount", "/srv/r") || !couldRun("units", "db") {
+		t.Error("without an allowance, units have to count, and a mount must not")
+	}
+	err := s.Tree.Set(schema.Allowance.Of(s.Node).To("digest"))
+	if err != nil || !couldRun("mount", "/srv/r") {
+		t.Errorf("with an allowance (%v), a mount does not count", err)
+	}
+}
