@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"mars/cluster/fetch"
+	"mars/cluster/internal/daemon/markscan"
 	"mars/cluster/internal/daemon/opener"
 	"mars/cluster/internal/daemon/serve/clients"
 	"mars/cluster/space"
@@ -108,6 +109,9 @@ func (sw *switcher) startLogging(next logfile.Name) (apply func(), err error) {
 	}
 	// Delete links after next: a gap may have been announced without any write in it.
 	if err := sw.versions.deleteAfter(next); err != nil {
+		return nil, err
+	}
+	if err := markscan.WithdrawDiscarded(sw.Local, cur, next); err != nil {
 		return nil, err
 	}
 	if cur == next {

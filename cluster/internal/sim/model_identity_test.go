@@ -10,6 +10,7 @@ import (
 
 	"mars/cluster/internal/cli/adm"
 	"mars/internal/format/schema"
+	"mars/logfile"
 	"mars/symlinktree"
 )
 
@@ -22,6 +23,12 @@ type namesakes struct {
 	name    symlinktree.Resource
 	content []byte // the first block of the present resource; nil: there is none
 	stored  []byte // likewise, of the last backup
+}
+
+// identityMutants has the scenario and the rule that notice each mistake of overlay.Mutants about unwritten resources.
+var identityMutants = map[string]struct{ scenario, rule string }{
+	"writes-count-as-marks": {"namesake-with-data", "identity"},
+	"proof-outlives-log":    {"namesake-with-data", "identity"},
 }
 
 // staleTime is how long an isolated node needs to know that it has no contact.
@@ -66,6 +73,8 @@ func (x *namesakes) play(n *node, act string) {
 		x.applyEverywhere()
 	case "write":
 		x.fill(n)
+	case "reuse-log":
+		x.reuseLog(n)
 	case "lose":
 		x.lose(n)
 	case "restore":
@@ -124,6 +133,19 @@ func (x *namesakes) fill(n *node) {
 	if d := x.deviceKnownTo(n); d == nil || d.write(0, x.content) != nil || !d.flush() {
 		x.w.violation("identity", "%s takes no write", x.name)
 	}
+}
+
+// reuseLog writes data, and lets the primary begin a log whose name a discarded branch without data has had.
+func (x *namesakes) reuseLog(n *node) {
+	x.fill(n)
+	primary := x.w.named(n.get(x.name.PrimaryPath()))
+	x.require(primary, "secondary", string(x.name))
+	tree := primary.life().node.Tree()
+	next := logfile.Name{Seq: schema.Replay.Of(x.name, primary.name).Get(tree).Seq + 1, Host: primary.name}
+	if err := tree.Set(schema.Unwritten.Of(x.name, primary.name).To(logfile.Position{Log: next})); err != nil {
+		x.w.violation("scenario", "the link of the discarded branch: %v", err)
+	}
+	x.require(primary, "primary", string(x.name))
 }
 
 // lose leaves only a backup of new data.

@@ -333,7 +333,7 @@ func TestProductMutant(t *testing.T) {
 		noticeClockMutant(t)
 		return
 	}
-	for _, table := range []map[string]struct{ scenario, rule string }{rejoinMutants, handoverMutants, autoMutants, absenceMutants, serviceMutants} {
+	for _, table := range []map[string]struct{ scenario, rule string }{rejoinMutants, handoverMutants, autoMutants, absenceMutants, identityMutants, serviceMutants} {
 		if m, ok := table[*productMutant]; ok {
 			noticeInFile(t, m.scenario, m.rule)
 			return

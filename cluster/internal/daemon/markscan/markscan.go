@@ -58,6 +58,19 @@ func (p *Part) Finish(_ *symlinktree.Snapshot, f *planning.Facts, _ message.Set)
 	}
 }
 
+// WithdrawDiscarded deletes a published position that lies ahead of a replica, before that leaves the log current and
+// begins to write next. The position belongs to a discarded branch, and a log with data can get the same name. The caller
+// makes the deletion durable before the first write.
+func WithdrawDiscarded(local *replica.Local, current, next logfile.Name) error {
+	link := schema.Unwritten.Of(local.Res, local.Node)
+	proven := link.Get(local.Tree)
+	isAhead := proven.Log.Seq > current.Seq || (proven.Log == next && proven.Offset > 0)
+	if !isAhead {
+		return nil
+	}
+	return local.Tree.Delete(link.Path)
+}
+
 // scan returns nil if a log has only marks up to a position.
 func (p *Part) scan(end logfile.Position) error {
 	chain, _ := p.local.Storage()

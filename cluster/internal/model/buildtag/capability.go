@@ -1,6 +1,7 @@
 package buildtag
 
 import (
+	"mars/cluster/internal/model/readonly"
 	"mars/internal/format/schema"
 	"mars/symlinktree"
 )
@@ -36,6 +37,6 @@ func Has(t schema.Getter, host string, level Level) bool {
 
 // HasSince reports whether host has had a level without interruption since a stamp. Data that earlier releases do not
 // maintain counts only if this holds for the stamp of that data. Each change of the tag is an interruption.
-func HasSince(t *symlinktree.Snapshot, host string, level Level, since symlinktree.Stamp) bool {
+func HasSince(t readonly.Tree, host string, level Level, since symlinktree.Stamp) bool {
 	return Has(t, host, level) && schema.Capability.Of(host).Read(t).Stamp < since
 }

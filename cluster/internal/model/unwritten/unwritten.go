@@ -13,6 +13,7 @@ import (
 	"slices"
 
 	"mars/cluster/history"
+	"mars/cluster/internal/model/buildtag"
 	"mars/cluster/internal/model/growth"
 	"mars/cluster/internal/model/pool"
 	"mars/cluster/internal/model/readonly"
@@ -89,9 +90,13 @@ func provenPositions(t readonly.Tree, r symlinktree.Resource) (list []logfile.Po
 		if replica.ID == placement.Creator {
 			list = append(list, logfile.Position{Log: logfile.Name{Seq: placement.FirstLog, Host: replica.Host}})
 		}
-		at := schema.Unwritten.Of(r, replica.Host).Get(t)
-		if at.Log.Host == replica.Host && at.Log.Seq >= placement.FirstLog { // a lower number belongs to a deleted resource
-			list = append(list, at)
+		proof := schema.Unwritten.Of(r, replica.Host).Read(t)
+		log := proof.V.Log
+		if log.Host != replica.Host || log.Seq < placement.FirstLog { // a lower number belongs to a deleted resource
+			continue
+		}
+		if buildtag.HasSince(t, replica.Host, buildtag.Level06, proof.Stamp) { // version 0.5 withdraws no proof
+			list = append(list, proof.V)
 		}
 	}
 	return list

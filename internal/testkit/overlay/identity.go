@@ -1,0 +1,17 @@
+package overlay
+
+// identityMutants are mistakes in the proof that a resource was never written.
+var identityMutants = []Mutant{
+	{"writes-count-as-marks", "a log with a write proves that its resource is empty"},
+	{"proof-outlives-log", "the proof for a discarded log counts for the next log of that name"},
+}
+
+func identityPatches() []Patch {
+	const dir = "cluster/internal/daemon/markscan/"
+	add := func(old, code string) Patch { return Patch{File: dir + "markscan.go", Old: old, New: old + code} }
+	return []Patch{
+		{File: dir + "mutant.go", New: `package markscan; import "os"; var mutant = os.Getenv("MARS_MUTANT")`},
+		add(`extent.MarkOf(record) == ""`, ` && mutant != "writes-count-as-marks"`),
+		add("if !isAhead", ` || mutant == "proof-outlives-log"`),
+	}
+}
