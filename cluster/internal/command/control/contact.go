@@ -2,11 +2,14 @@ package control
 
 import (
 	"errors"
+	"slices"
 
 	"mars/cluster/internal/command/change"
 	"mars/cluster/internal/command/rules"
 	"mars/cluster/internal/model/trust"
+	"mars/cluster/status"
 	"mars/internal/format/schema"
+	"mars/internal/sys/lists"
 	"mars/symlinktree"
 )
 
@@ -17,30 +20,46 @@ import (
 type Gap struct {
 	Hosts []string
 	Since symlinktree.Stamp // each unknown link of these hosts is newer
+	// NoMajority is set if the hosts are at least half of the cluster.
+	NoMajority bool
 	// CutOff is set if the cluster can have gone on without this node: it hears no majority, or has not heard one of the
-	// hosts since its start.
+	// hosts since its start. That one can have run while all others were down, unless it is drained.
 	CutOff bool
 }
 
-// Gap returns what this node can have missed. Backup nodes do not count, because they give no orders.
-func (s *Session) Gap() (gap Gap) {
-	heard := 1
-	for _, peer := range rules.PeersOf(s.Tree, "", s.Node) {
-		beat := schema.Time.Of(peer).Get(s.Tree)
-		if beat == 0 || trust.IsBackup(s.Tree, peer) || schema.Key.Of(peer).Get(s.Tree).Revoked {
-			continue
-		}
-		if s.Follows([]string{peer}) {
-			heard++
-			continue
-		}
-		gap.Hosts = append(gap.Hosts, peer)
-		if gap.Since == 0 || beat < gap.Since {
-			gap.Since = beat
-		}
+// Gap returns what this node can have missed.
+func (s *Session) Gap() Gap {
+	peers := s.orderingPeers()
+	silent := lists.Filter(peers, func(peer string) bool { return !s.Follows([]string{peer}) })
+	return gapOf(s.Tree, peers, silent, s.Unheard(silent))
+}
+
+// gapOf returns the gap of a node whose marsd has not heard some of its silent peers since its start.
+func gapOf(t status.Tree, peers, silent, unheard []string) Gap {
+	if len(silent) == 0 {
+		return Gap{}
 	}
-	gap.CutOff = heard <= len(gap.Hosts) || len(s.Unheard(gap.Hosts)) > 0
+	lastBeat := func(host string) symlinktree.Stamp { return schema.Time.Of(host).Get(t) }
+	canHaveRunAlone := func(host string) bool { return !schema.Drained.Of(host).Get(t) }
+	heard := 1 + len(peers) - len(silent)
+	gap := Gap{Hosts: silent, Since: slices.Min(lists.Map(silent, lastBeat)), NoMajority: heard <= len(silent)}
+	gap.CutOff = gap.NoMajority || slices.ContainsFunc(unheard, canHaveRunAlone)
 	return gap
+}
+
+// KnowsAllUntil reports whether this node has each link that its peers have written up to a stamp. A heartbeat arrives
+// after all earlier links of its node.
+func (s *Session) KnowsAllUntil(stamp symlinktree.Stamp) bool {
+	lags := func(peer string) bool { return schema.Time.Of(peer).Get(s.Tree) <= stamp }
+	return !slices.ContainsFunc(s.orderingPeers(), lags)
+}
+
+// orderingPeers returns the peers that can have given orders. Backup nodes give none.
+func (s *Session) orderingPeers() []string {
+	return lists.Filter(rules.PeersOf(s.Tree, "", s.Node), func(peer string) bool {
+		hasRun := schema.Time.Of(peer).Get(s.Tree) != 0
+		return hasRun && !trust.IsBackup(s.Tree, peer) && !schema.Key.Of(peer).Get(s.Tree).Revoked
+	})
 }
 
 // backdating gives some links an earlier stamp than the present time.
@@ -58,7 +77,8 @@ func (s *Session) Backdating(stamp symlinktree.Stamp, concerns func(schema.Place
 }
 
 func (b *backdating) appliesTo(o change.Op) bool {
-	return b != nil && o.Kind <= change.KindDelete && b.concerns(schema.Find(o.Path))
+	writesLink := o.Kind == change.KindSet || o.Kind == change.KindSetAt || o.Kind == change.KindDelete
+	return b != nil && writesLink && b.concerns(schema.Find(o.Path))
 }
 
 func (b *backdating) perform(tree *symlinktree.Tree, o change.Op) error {

@@ -28,9 +28,11 @@ func SparingSuccessor(s *control.Session) *control.Session {
 	})
 }
 
-// DeleteRemains deletes the links that a deletion has spared, although they belong to the deleted resource.
+// DeleteRemains deletes the links that a deletion has spared, although they belong to the deleted resource. It does
+// nothing while links from before the deletion can be missing, because a part of a successor looks like remains.
 func DeleteRemains(s *control.Session) error {
-	if !membership.HasRemains(s.Tree, s.Res) {
+	decided := schema.Deleted.Of(s.Res).Read(s.Tree).Stamp
+	if !membership.HasRemains(s.Tree, s.Res) || !s.KnowsAllUntil(decided) {
 		return nil
 	}
 	if _, err := s.Tree.Rescan(rules.ResourceDirs(s.Tree, s.Res)...); err != nil {
@@ -40,5 +42,5 @@ func DeleteRemains(s *control.Session) error {
 	if !membership.HasRemains(t, s.Res) {
 		return nil
 	}
-	return applyAsDecided(SparingSuccessor(s), replicarules.PlanDelete(t, s.Res, nil), schema.Deleted.Of(s.Res).Read(t).Stamp)
+	return applyAsDecided(SparingSuccessor(s), replicarules.PlanDelete(t, s.Res, nil), decided)
 }
