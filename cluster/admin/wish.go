@@ -45,6 +45,7 @@ type TargetOptions struct {
 	CredentialsFile string // of a bucket; "": the environment has them
 	NoEncryption    bool
 	Create          bool // accept an empty or another directory in the place of the known one
+	Unshared        bool // other nodes have other directories on purpose; that lasts until Create or a new address
 
 	MaxLock *time.Duration // the longest lock that a wish can set; nil: it stays, and is 0 for a new address
 }
@@ -54,6 +55,6 @@ type TargetOptions struct {
 func (c *Client) SetTarget(ctx context.Context, name, address string, o TargetOptions) (Result, error) {
 	return c.set(ctx, setting.Target.Row, "", o.Options, func(ctx context.Context, s *control.Session) error {
 		return archiveops.SetTarget(ctx, s, name, archiveops.Target{Name: address, KeyFile: o.KeyFile, CredentialsFile: o.CredentialsFile,
-			NoEncryption: o.NoEncryption, MaxLock: o.MaxLock, Choices: archive.Choices{Create: o.Create}})
+			NoEncryption: o.NoEncryption, MaxLock: o.MaxLock, Unshared: o.Unshared, Choices: archive.Choices{Create: o.Create}})
 	})
 }

@@ -36,3 +36,20 @@ func TestAdviceTargetDiffers(t *testing.T) {
 		return !slices.ContainsFunc(operator.Problems(a), func(p operator.Advice) bool { return p.Condition != "archive-gap" })
 	})
 }
+
+// TestAdviceUnsharedTarget: the nodes have different directories at one path on purpose.
+func TestAdviceUnsharedTarget(t *testing.T) {
+	_, a, b := advisedPair(t, 4*rig.MiB)
+	target := a.Path("local")
+	a.Adm("set-target", "t", target)
+	rig.Tool(t, "mv", target, target+".of-a")
+	b.Adm("set-target", "t", target)
+	b.Adm("set-archive-wish", "r0", "t", "7d")
+	showsProblem(b, "target-differs")
+
+	b.Adm("set-target", "t", "t", "--unshared")
+	b.Adm("set-target", "t", target) // automation repeats its command
+	b.WaitFor("accepts the other directory", func() bool {
+		return !slices.ContainsFunc(operator.Problems(b), func(p operator.Advice) bool { return p.Condition == "target-differs" })
+	})
+}

@@ -16,7 +16,8 @@ import (
 // TargetConditions is the part of status.Conditions about named targets.
 var TargetConditions = []Row{
 	{"target-differs", Warning, "", "the target {name} is another directory on {on} than on {others}, although all have it at {address}",
-		"a restore from one of them lacks the archives in the other. Mount the share where it is missing, and run the action there",
+		"a restore from one of them lacks the archives in the other. Mount the share where it is missing, and run the action there. " +
+			"If the directories differ on purpose, add --unshared",
 		"marsadm set-target {name} {name} --create", "{on}"},
 }
 

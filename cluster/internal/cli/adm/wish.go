@@ -11,6 +11,8 @@ import (
 	"mars/internal/format/schema"
 )
 
+var optUnshared = switchOption(option{name: "unshared", strict: true, help: "other hosts have other directories on purpose"})
+
 var optMaxLock = newOption(0, input.Span, option{name: "max-lock", value: "SPAN", strict: true, complete: offer("30d"),
 	help: "the longest lock that a wish can set in the bucket (0 at first)"})
 
@@ -28,7 +30,7 @@ func wishVerbs() []verb {
 		about: "The name then stands for the address, the writer key and the credentials, which stay in a file beside the cluster secret. " +
 			"Running archives follow a change; another address or key needs --force.",
 		example:  "marsadm set-target offsite s3://backups/mars --key writer.key",
-		options:  uses(optKey, optCredentials, optNoEncryption, optMaxLock, optCreate),
+		options:  uses(optKey, optCredentials, optNoEncryption, optMaxLock, optCreate, optUnshared),
 		complete: files,
 	}), setVerb(setting.WantedArchive, setArchiveWish, verb{
 		help: "let marsd choose a member that archives in a named target",
@@ -46,7 +48,8 @@ func wishVerbs() []verb {
 
 func setTarget(ctx context.Context, j *job, t setting.Pair[string]) error {
 	return errorOf(j.client().SetTarget(ctx, t.Name, t.Value, admin.TargetOptions{Options: j.options(), KeyFile: optKey.of(j),
-		CredentialsFile: optCredentials.of(j), NoEncryption: optNoEncryption.of(j), MaxLock: maxLock(j), Create: optCreate.of(j)}))
+		CredentialsFile: optCredentials.of(j), NoEncryption: optNoEncryption.of(j), MaxLock: maxLock(j), Create: optCreate.of(j),
+		Unshared: optUnshared.of(j)}))
 }
 
 func setArchiveWish(ctx context.Context, j *job, typed setting.ArchiveWish) error {

@@ -25,6 +25,7 @@ type Named struct {
 	Access              // with the writer key
 	Identities []string `json:"identities,omitempty"` // that set-target has found there
 	Present    []string `json:"present,omitempty"`    // all identities of the place that it has found last; since version 0.6
+	Unshared   bool     `json:"unshared,omitempty"`   // other nodes have other places on purpose; since version 0.6
 	Revision   string   `json:"revision"`
 
 	MaxLock time.Duration `json:"max_lock,omitempty"` // the longest lock that a wish can set
@@ -38,6 +39,9 @@ const (
 
 // State returns what other nodes may know.
 func (n Named) State() schema.TargetState {
+	if n.Unshared { // without identities it differs from no other place
+		return schema.TargetState{Address: n.Address, Revision: n.Revision}
+	}
 	present := n.Present
 	if present == nil {
 		present = n.Identities

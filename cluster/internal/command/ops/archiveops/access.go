@@ -22,6 +22,7 @@ type Target struct {
 	KeyFile         string
 	CredentialsFile string // "": the environment has them
 	NoEncryption    bool
+	Unshared        bool           // of a named target; false: it stays, unless the place changes
 	MaxLock         *time.Duration // of a named target; nil: it stays
 	archive.Choices
 }

@@ -120,7 +120,10 @@ func SetTarget(ctx context.Context, s *control.Session, name string, t Target) e
 	if t.MaxLock == nil && n.Address == old.Address {
 		n.MaxLock = old.MaxLock
 	}
-	if n.Address != old.Address || n.Access != old.Access || n.MaxLock != old.MaxLock {
+	samePlace := n.Address == old.Address && !t.Create
+	n.Unshared = t.Unshared || (old.Unshared && samePlace)
+	sameOptions := n.MaxLock == old.MaxLock && n.Unshared == old.Unshared
+	if n.Address != old.Address || n.Access != old.Access || !sameOptions {
 		s.Summarize("let the target %s of %s be %s", name, s.Node, n.Address)
 	}
 	if s.DryRun {
@@ -151,7 +154,7 @@ func warnOtherPlace(s *control.Session, name string, own schema.TargetState) {
 	})
 	if len(others) > 0 {
 		s.Warn("%s is another directory or server than the target %s of %s, perhaps because a mount is missing; "+
-			"a restore from one of them lacks the archives in the other", own.Address, name, rules.Words(others))
+			"a restore from one of them lacks the archives in the other. If that is intended, add --unshared", own.Address, name, rules.Words(others))
 	}
 }
 
