@@ -55,3 +55,22 @@ func TestRestoreFollowsDescent(t *testing.T) {
 	rig.WantSaid(n, 1, "two clusters have written it", "restore", "offsite", "--all", key) // web has two branches
 	rig.WantDevice(n, "db.wal", production)
 }
+
+// TestEmptyResourceStaysWithoutRoom: restore --all deletes nothing if the pool cannot take the archive.
+func TestEmptyResourceStaysWithoutRoom(t *testing.T) {
+	testutil.Long(t)
+	t.Parallel()
+	target := filepath.Join(rig.WorkDir(t), "target")
+	lost := rig.PoolCluster(t, []string{"limit=1G"}).Nodes[0]
+	lost.Adm("apply", fileOn(lost, "resources: {db: {size: 32M, copies: 1}}"))
+	lost.FillDevice("db", rig.MiB, 1)
+	lost.Adm("backup", "db", target)
+
+	n := rig.PoolCluster(t, []string{"limit=16M"}).Nodes[0]
+	file := fileOn(n, "resources: {db: {size: 1M, copies: 1}}")
+	n.Adm("apply", file)
+	rig.WantSaid(n, 1, "it stays empty", "restore", target, "--all")
+	if changes(n, "apply", file) {
+		t.Error("the refused restore has deleted or changed the resource")
+	}
+}

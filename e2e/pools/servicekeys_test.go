@@ -117,6 +117,7 @@ func TestRestoreHoldsService(t *testing.T) {
 			a = threeSites(t, target).Nodes[0]
 			if options != nil { // the new nodes apply the file first
 				rig.WantSaid(a, 0, "neither formatted nor started", "apply", fileOn(a, serviceFile))
+				a.Adm("apply", fileOn(a, serviceFile))
 				wantServiceLink(a, "hold", "archive")
 			}
 			a.Adm(append([]string{"restore", "offsite", "--all"}, options...)...)

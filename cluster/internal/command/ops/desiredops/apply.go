@@ -74,6 +74,9 @@ func (w worker) applyPlan(ctx context.Context, s *control.Session, plan desiredr
 			return outcomes, err
 		}
 	}
+	if err := w.liftNeedlessHolds(ctx, plan.Resources); err != nil {
+		return outcomes, err
+	}
 	outcomes = append(outcomes, inParallel(plan.Resources, parallelResources, func(g desiredrules.Goal) Outcome {
 		one := w.on(g.Name)
 		return Outcome{string(g.Name), g.Differences, one.failure(one.reach(ctx, g))}

@@ -44,9 +44,9 @@ func (w worker) chooseIn(f family, named bool) (c archiveops.Stored, due bool) {
 		}
 	}
 	chosen := f.heir()
+	allEnded := len(f.without(hasEnded)) == 0 // then no choice between branches is needed
 	switch {
-	case chosen.Err != nil:
-	case !named && (chosen.Deleted || chosen.Off):
+	case !named && (allEnded || hasEnded(chosen.Stored)):
 		w.Warn("%s is left out, because it was deleted or its archive was ended; --resource %s restores it", w.Res, chosen.Dir)
 		for _, dir := range f.dirs() {
 			if dir != chosen.Dir {
@@ -54,8 +54,11 @@ func (w worker) chooseIn(f family, named bool) (c archiveops.Stored, due bool) {
 			}
 		}
 		return c, false
-	default:
+	case chosen.Err == nil:
 		chosen.Err = w.confirmHeir(f, chosen)
+	}
+	if chosen.Err == nil && w.exists() {
+		chosen.Err = w.confirmEndOfSettings()
 	}
 	return chosen.Stored, true
 }

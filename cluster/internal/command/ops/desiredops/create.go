@@ -67,15 +67,22 @@ func GiveDefaults(ctx context.Context, s *control.Session, except []string) erro
 
 func isOfDisks(k *desired.Key) bool { return k == desired.BlockSize || k.Link == desired.Copies.Link }
 
+// copiesForModes returns how many copies the sync mode and the automatic failover need.
+func copiesForModes(s desired.Spec) int {
+	copies := s.SyncMode.Members + 1
+	if s.Failover.Enabled() {
+		return max(copies, 2, s.Failover.MinCopies)
+	}
+	return copies
+}
+
 func giveDefaults(ctx context.Context, s *control.Session, members int, except []string) error {
 	defaults := desired.Defaults(s.Tree).Without(func(k *desired.Key) bool { return isOfDisks(k) || slices.Contains(except, k.Name) })
 	want := desired.Initial().With(defaults)
 	describe := func(keys []*desired.Key) string {
 		return strings.Join(lists.Map(keys, func(k *desired.Key) string { return k.Name + " " + want.Text(k) }), ", ")
 	}
-	tooFewForMode := members <= want.SyncMode.Members
-	tooFewForFailover := want.Failover.Enabled() && members < max(2, want.Failover.MinCopies)
-	if tooFewForMode || tooFewForFailover {
+	if members < copiesForModes(want) {
 		needsCopies := func(k *desired.Key) bool { return k == desired.SyncMode || k == desired.AutoFailover }
 		s.Warn("%s has too few copies for these defaults, so add it to the file of marsadm apply later: %s", s.Res, describe(lists.Filter(defaults.Keys(), needsCopies)))
 		defaults = defaults.Without(needsCopies)

@@ -23,6 +23,9 @@ func byNewest(a, b archiveops.Stored) int { return a.Newest.Compare(b.Newest) }
 
 func isRehearsal(c archiveops.Stored) bool { return c.Origin != nil && c.Origin.Rehearsal }
 
+// hasEnded reports whether the resource of a directory was deleted, or its archive was ended.
+func hasEnded(c archiveops.Stored) bool { return c.Err == nil && (c.Deleted || c.Off) }
+
 func lacksData(c archiveops.Stored) bool { return c.Err == nil && (c.Empty || c.Newest.IsZero()) }
 
 func (f family) dirs() []string {

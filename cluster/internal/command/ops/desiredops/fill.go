@@ -5,6 +5,8 @@ import (
 	"context"
 	"maps"
 	"slices"
+	"strings"
+	"time"
 
 	"mars/cluster/internal/command/ops/archiveops"
 	"mars/cluster/internal/command/ops/poolops"
@@ -13,6 +15,8 @@ import (
 	"mars/cluster/internal/model/desired"
 	"mars/cluster/internal/model/pool"
 	"mars/cluster/internal/model/refusal"
+	"mars/cluster/internal/model/setting"
+	"mars/cluster/internal/model/wish"
 	"mars/cluster/internal/storage/archive"
 	"mars/internal/format/schema"
 	"mars/internal/format/volume"
@@ -25,20 +29,74 @@ import (
 type placeholder struct {
 	sizes    map[string]int64
 	replicas []schema.PlacedReplica
-	spec     *desired.Spec // nil: it had no settings of its own, so those of the archive count
+	copies   schema.CopyPolicy
+	spec     *desired.Spec // nil: it had no other settings of its own, so those of the archive count
+}
+
+// readPlaceholder returns what a restore keeps of the session's resource.
+func (w worker) readPlaceholder() placeholder {
+	spec := desired.SpecOf(w.Tree, w.Res)
+	p := placeholder{sizes: desired.SizesOf(w.Tree, w.Res), replicas: pool.Replicas(w.Tree, w.Res), copies: spec.Copies}
+	p.copies.Copies = cmp.Or(p.copies.Copies, len(p.replicas)) // manual copies have no number
+	hasSettings := len(slices.DeleteFunc(spec.Differing(desired.Initial()), isOfDisks)) > 0
+	if hasSettings && !desiredrules.IsUnconfigured(w.Tree, w.Res) {
+		p.spec = &spec
+	}
+	return p
 }
 
 // over returns the settings of the restored resource. It gets the stored service unless the placeholder had one.
 func (p placeholder) over(stored desired.Spec) desired.Spec {
+	if p.copies.Copies == 0 {
+		return stored
+	}
 	if p.spec == nil {
+		needed := min(copiesForModes(stored), stored.Copies.Copies)
+		stored.Copies = p.copies
+		stored.Copies.Copies = max(p.copies.Copies, needed)
 		return stored
 	}
 	want := *p.spec
-	want.Copies.Copies = cmp.Or(want.Copies.Copies, len(p.replicas))
+	want.Copies = p.copies
 	if len(want.ServiceKeys()) == 0 {
 		want.Service = stored.Service
 	}
 	return want
+}
+
+// confirmEndOfSettings names the settings of the placeholder that no restore sets, and asks a person.
+func (w worker) confirmEndOfSettings() error {
+	var ending []string
+	for _, v := range setting.ResourceValues(w.Tree, w.Res) {
+		if v.IsDefault() || v.Row.Fates.Restore != setting.Named || w.followsFromKey(v) {
+			continue
+		}
+		command := v.Row.Command + " " + v.Words
+		if v.At.Host != "" {
+			command += " on " + v.At.Host
+		}
+		ending = append(ending, command)
+	}
+	if len(ending) == 0 {
+		return nil
+	}
+	return w.command.Caution("Fill it?", "%s loses these settings when it gets its data, so set them again afterwards: %s",
+		w.Res, strings.Join(ending, "; "))
+}
+
+// followsFromKey reports whether a value has a key in the file, or was taken from a wish.
+func (w worker) followsFromKey(v setting.Value) bool {
+	wished := wish.Read(w.Tree, w.Res, func(string) time.Duration { return 0 })
+	for _, m := range wished.Members {
+		switch {
+		case m.Host != v.At.Host:
+		case v.Row == setting.Retention.Row:
+			return wished.Follows(wish.Retention, m) || m.Retention == wish.Queue
+		case v.Row == setting.Archive.Row:
+			return wished.Follows(wish.Archive, m)
+		}
+	}
+	return slices.ContainsFunc(desired.Keys, func(k *desired.Key) bool { return k.Link == v.Row.Links[0].Row })
 }
 
 // checkRoom refuses a request that the pools could not meet even with the space of the placeholder, which it adds to offers.
@@ -61,12 +119,7 @@ func (p placeholder) checkRoom(offers []pool.Offer, q pool.Request) error {
 // removePlaceholder deletes the unwritten resource, after it has checked that the target has the moment, and that the
 // pools can take it. stored has the settings of the archive.
 func (w worker) removePlaceholder(ctx context.Context, src archiveops.Source, stored desired.Spec) (placeholder, error) {
-	old := placeholder{sizes: desired.SizesOf(w.Tree, w.Res), replicas: pool.Replicas(w.Tree, w.Res)}
-	spec := desired.SpecOf(w.Tree, w.Res)
-	hasSettings := len(slices.DeleteFunc(spec.Differing(desired.Initial()), isOfDisks)) > 0
-	if hasSettings && !desiredrules.IsUnconfigured(w.Tree, w.Res) {
-		old.spec = &spec
-	}
+	old := w.readPlaceholder()
 	if err := poolops.CheckUnwritten(w.Session, w.silent); err != nil { // it can have changed while other resources were restored
 		return old, refusal.Exists.New("marsadm restore --as restores the archive under another name", "it stays as it is: %v", err)
 	}

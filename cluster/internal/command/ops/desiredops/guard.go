@@ -10,9 +10,11 @@ import (
 	"mars/cluster/internal/command/rules/desiredrules"
 	"mars/cluster/internal/model/desired"
 	"mars/cluster/internal/model/refusal"
+	"mars/cluster/internal/model/wish"
 	"mars/internal/format/input"
 	"mars/internal/format/schema"
 	"mars/internal/sys/lists"
+	"mars/symlinktree"
 )
 
 // A name that this node does not know can still have data: on a silent node, or in the target of its archive. This file
@@ -72,7 +74,7 @@ func (w worker) guardAgainstTwins(goals []*desiredrules.Goal) {
 		"If one does, it keeps the role, and writes to the new one cause a split brain", w.Node, rules.Words(gap.Hosts), rules.Words(namesOf(goals)))
 	for _, g := range goals {
 		g.Err = declined
-		if w.couldRunService(g) && !w.command.Force {
+		if gap.NoMajority && w.couldRunService(g) && !w.command.Force {
 			g.Err = refusal.New("repeat the command with contact, or add --force", "its service could run twice, so it is not created without contact")
 		}
 	}
@@ -97,4 +99,43 @@ func (w worker) guardArchived(ctx context.Context, target string, goals []*desir
 			g.Err = declined
 		}
 	}
+}
+
+// liftNeedlessHolds starts the services that wait for an archive which does not exist. The apply that has created their
+// resources could not read the target, as on a node that lacks it.
+func (w worker) liftNeedlessHolds(ctx context.Context, goals []desiredrules.Goal) error {
+	held := map[string][]string{}
+	for _, g := range goals {
+		hold := schema.ServiceHeld.Of(g.Name).Get(w.Tree)
+		existed := g.Request == nil && g.Err == nil
+		waitsForTarget := hold.Reason == schema.HoldArchive && hold.Target == targetOf(&g)
+		if existed && waitsForTarget && w.seesAllOf(hold.Target) {
+			held[hold.Target] = append(held[hold.Target], string(g.Name))
+		}
+	}
+	for _, target := range slices.Sorted(maps.Keys(held)) {
+		stored, err := archiveops.WithData(ctx, w.Session, target, held[target])
+		if err != nil {
+			w.Detail("the services still wait for the target %s: %v", target, err)
+			continue
+		}
+		for _, name := range lists.Filter(held[target], func(name string) bool { return !slices.Contains(stored, name) }) {
+			one := w.on(symlinktree.Resource(name))
+			if err := one.Quietly().Apply(rules.DeleteAll(w.Tree, schema.ServiceHeld.Of(one.Res).Path)); err != nil {
+				return err
+			}
+			one.tell("release", "the service of "+name+", because the target "+target+" has no data of it", nil)
+		}
+	}
+	return nil
+}
+
+// seesAllOf reports whether each peer with a named target provably has the same place as this node.
+func (w worker) seesAllOf(target string) bool {
+	own := schema.Target.Of(w.Node, target).Get(w.Tree)
+	canDiffer := func(peer string) bool {
+		other, has := schema.Target.Of(peer, target).Lookup(w.Tree)
+		return has && (other.Identities == "" || wish.TargetsDiffer(own, other))
+	}
+	return own.Identities != "" && !slices.ContainsFunc(rules.PeersOf(w.Tree, "", w.Node), canDiffer)
 }

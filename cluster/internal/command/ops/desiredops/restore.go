@@ -38,6 +38,11 @@ func RestoreAll(ctx context.Context, s *control.Session, src archiveops.Source, 
 	if err != nil {
 		return nil, err
 	}
+	if !src.Rehearsal {
+		if err := w.endRehearsals(all); err != nil {
+			return nil, err
+		}
+	}
 	defer debug.SetGCPercent(debug.SetGCPercent(50)) // each restore does that, and they end in any order
 	due, roles := w.choose(all, src.Resource != ""), countRoles(w.Tree)
 	endRecord := w.recordRestore(ctx, src, len(due) > 0)

@@ -122,7 +122,7 @@ func TestRestoreNamesOlderDirectory(t *testing.T) {
 func TestFilledResourceKeepsItsSettings(t *testing.T) {
 	stored := desired.Spec{VerifyInterval: 1, Service: desired.Service{Units: "stored.service"}}
 	for own, want := range map[string]string{"": "stored.service", "own.service": "own.service"} {
-		old := placeholder{spec: &desired.Spec{VerifyInterval: 2, Service: desired.Service{Units: own}}}
+		old := placeholder{copies: desired.Initial().Copies, spec: &desired.Spec{VerifyInterval: 2, Service: desired.Service{Units: own}}}
 		if got := old.over(stored); got.VerifyInterval != 2 || got.Service.Units != want {
 			t.Errorf("with the units %q it gets %+v", own, got)
 		}

@@ -1,0 +1,42 @@
+package desiredops
+
+import (
+	"errors"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"mars/cluster/internal/command/ops/archiveops"
+	"mars/cluster/internal/command/rules/desiredrules"
+	"mars/cluster/internal/model/desired"
+	"mars/internal/format/schema"
+)
+
+// A node without the target has created r, and now apply runs on a node with it.
+func TestNeedlessHoldEnds(t *testing.T) {
+	for _, obstacle := range []string{"", "a missing mount", "another directory on b", "an unshared target", "another target in the file"} {
+		w, said := withPlaceholder(t)
+		w.Secret = filepath.Join(t.TempDir(), "secret")
+		target := archiveops.Target{Name: t.TempDir(), Unshared: strings.Contains(obstacle, "unshared")}
+		hold := schema.ServiceHeld.Of("r")
+		errs := []error{
+			archiveops.SetTarget(t.Context(), w.Session, "t", target),
+			w.Tree.Set(hold.To(schema.ServiceHold{Reason: schema.HoldArchive, Target: "t"})),
+			w.Tree.Set(schema.Address.Of("b").Path, "127.0.0.1"),
+		}
+		wanted := desired.Resource{Name: "r", Settings: desired.Settings{"archive": "t"}}
+		switch obstacle {
+		case "another target in the file":
+			wanted.Settings["archive"] = "u"
+		case "a missing mount":
+			errs = append(errs, os.RemoveAll(target.Name))
+		case "another directory on b":
+			errs = append(errs, w.Tree.Set(schema.Target.Of("b", "t").To(schema.TargetState{Address: target.Name, Identities: "other"})))
+		}
+		errs = append(errs, w.liftNeedlessHolds(t.Context(), []desiredrules.Goal{{Resource: wanted}}))
+		if err := errors.Join(errs...); err != nil || hold.Exists(w.Tree) != (obstacle != "") {
+			t.Errorf("with the obstacle %q: %v, after\n%s", obstacle, err, said.text)
+		}
+	}
+}
