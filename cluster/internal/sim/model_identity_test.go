@@ -139,13 +139,18 @@ func (x *namesakes) fill(n *node) {
 func (x *namesakes) reuseLog(n *node) {
 	x.fill(n)
 	primary := x.w.named(n.get(x.name.PrimaryPath()))
-	x.require(primary, "secondary", string(x.name))
+	become := func(role string) { // the model knows only the roles of r
+		if code, text := primary.marsadm(scenarioTimeout, role, string(x.name)); code != adm.ExitDone {
+			x.w.violation("unfinished", "%s does not become %s: %s", primary.name, role, text)
+		}
+	}
+	become("secondary")
 	tree := primary.life().node.Tree()
 	next := logfile.Name{Seq: schema.Replay.Of(x.name, primary.name).Get(tree).Seq + 1, Host: primary.name}
 	if err := tree.Set(schema.Unwritten.Of(x.name, primary.name).To(logfile.Position{Log: next})); err != nil {
 		x.w.violation("scenario", "the link of the discarded branch: %v", err)
 	}
-	x.require(primary, "primary", string(x.name))
+	become("primary")
 }
 
 // lose leaves only a backup of new data.
