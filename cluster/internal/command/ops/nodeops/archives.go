@@ -19,8 +19,19 @@ import (
 // maxNamed is how many resources a message about archives names.
 const maxNamed = 5
 
-// relieveArchives waits until other members write the wished archives of the nodes. A first image can take days, so it
-// uses only half of the remaining time. Then it asks a person, and warns a script.
+// maxReliefWait is the longest wait for first images, which can take days.
+const maxReliefWait = 5 * time.Minute
+
+// reliefPatience leaves at least half of the remaining time to the other steps of a drain.
+func reliefPatience(ctx context.Context, timeout time.Duration) time.Duration {
+	if end, ok := ctx.Deadline(); ok {
+		timeout = time.Until(end)
+	}
+	return min(timeout/2, maxReliefWait)
+}
+
+// relieveArchives waits for a while until other members write the wished archives of the nodes. Then it asks a person,
+// and warns a script.
 func (r *Run) relieveArchives(ctx context.Context) error {
 	if slices.ContainsFunc(r.Rows, func(row Row) bool { return row.Err != nil }) {
 		return nil // the nodes have to stay anyway
@@ -29,11 +40,7 @@ func (r *Run) relieveArchives(ctx context.Context) error {
 	if len(typed) > 0 {
 		r.s.Warn("the archive of %s has no wish, so it stands still while its member is off", wording.Names(typed, maxNamed))
 	}
-	patience := r.s.Timeout / 2
-	if end, ok := ctx.Deadline(); ok {
-		patience = time.Until(end) / 2
-	}
-	limited, cancel := r.s.Within(ctx, patience)
+	limited, cancel := r.s.Within(ctx, reliefPatience(ctx, r.s.Timeout))
 	defer cancel()
 	gone := lists.Filter(symlinktree.Hosts(r.s.Tree), func(node string) bool {
 		return slices.Contains(r.Nodes, node) || takeover.Drained(r.s.Tree, node)
@@ -56,7 +63,8 @@ func (r *Run) relieveArchives(ctx context.Context) error {
 			wording.Names(stopping, maxNamed), cause)
 	}
 	if len(wished) > 0 {
-		r.s.Done("the archive of %s continues on another member", wording.Names(wished, maxNamed))
+		r.s.Done("the archive of %s continues on another member. After the failback both write it; marsadm why tells how to end one",
+			wording.Names(wished, maxNamed))
 	}
 	return nil
 }
