@@ -52,7 +52,7 @@ var (
 		span("drop-after", func(s *Spec) *time.Duration { return &s.Failover.DropAfter }),
 		field("to", func(s *Spec) *[]string { return &s.Failover.To }, parseHosts,
 			func(hosts []string) string { return cmp.Or(strings.Join(hosts, " "), "all") }),
-		field("min-copies", func(s *Spec) *int { return &s.Failover.MinCopies }, positive,
+		field("min-copies", func(s *Spec) *int { return &s.Failover.MinCopies }, parseMinCopies,
 			func(n int) string { return strconv.Itoa(max(n, 1)) }))
 	AutoResync     = switchOf(setting.AutoResync, func(s *Spec) *bool { return &s.AutoResync })
 	Follow         = switchOf(setting.Follow, func(s *Spec) *bool { return &s.Follow })
@@ -171,6 +171,13 @@ func positive(text string) (int, error) {
 		err = errors.New("the least number is 1")
 	}
 	return n, err
+}
+
+func parseMinCopies(text string) (int, error) {
+	if setting.IsOff(text) {
+		return 0, nil
+	}
+	return positive(text)
 }
 
 func parseLimits(text string) (setting.Text, error) {

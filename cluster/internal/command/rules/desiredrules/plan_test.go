@@ -160,3 +160,25 @@ func TestWordsThatEndSettings(t *testing.T) {
 		t.Errorf("the name of a target is read as off: %s", text)
 	}
 }
+
+func TestWordsThatEndOptions(t *testing.T) {
+	tree := twoSites().With("sync-mode", "sync,1", "defaults/auto-failover", `{"switch":"on"}`)
+	valueOf := func(option, word string) string {
+		plan, text := planOf(t, tree, fmt.Sprintf("resources: {r: {auto-failover: {%s: %s}}}", option, word), true)
+		if len(plan.Resources) == 0 {
+			return text
+		}
+		return desired.Spec{}.With(plan.Resources[0].Settings).Text(desired.AutoFailover)
+	}
+	for _, option := range desired.AutoFailover.Fields[1:] {
+		for _, word := range []string{"off", "no", "None", "false"} {
+			if got := valueOf(option.Name, word); got != "on" {
+				t.Errorf("%s: %s gives %s", option.Name, word, got)
+			}
+		}
+	}
+	tree[schema.Address.Of("no").Path] = "192.0.2.1"
+	if got := valueOf("to", "no"); !strings.Contains(got, "to: no") {
+		t.Errorf("the name of a node is read as off: %s", got)
+	}
+}

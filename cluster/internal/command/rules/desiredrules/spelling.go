@@ -10,14 +10,20 @@ import (
 	"mars/cluster/internal/model/setting"
 	"mars/cluster/internal/model/wish"
 	"mars/internal/format/input"
+	"mars/symlinktree"
 )
 
-// resolveOff reads no and none as off in the keys that take a name, unless a pool, a label or a target has that name.
+// resolveOff reads no and none as off in the keys that take a name, unless a pool, a label, a target or a node has
+// that name.
 func (p *planner) resolveOff(s desired.Settings) {
 	for _, k := range []*desired.Key{desired.Pool, desired.Spread, desired.Archive} {
 		if word := s[k.Name]; setting.IsOff(word) && !p.isName(k, word) {
 			s[k.Name] = desired.Off
 		}
+	}
+	const successors = "auto-failover.to"
+	if word := s[successors]; setting.IsOff(word) && !slices.Contains(symlinktree.Hosts(p.Tree), word) {
+		delete(s, successors)
 	}
 }
 
