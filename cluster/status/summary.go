@@ -269,18 +269,22 @@ func (s *Summary) noteMissingUsers() {
 	}
 }
 
-// Causes removes findings that only say that a replica is behind, if there are other problems. Those of verify, of archives,
-// of openings, of services, of automatic failover and of the number of copies do not explain a lag.
+// Causes removes findings that only say that a replica is behind, if another problem can explain that.
 func Causes(list []Finding) []Finding {
 	told := slices.DeleteFunc(slices.Clone(list), func(f Finding) bool { return f.in(lagConditions) })
-	if slices.ContainsFunc(Problems(told), func(f Finding) bool {
-		return !finding.IsAboutVerify(f.Name) && !aboutArchive(f) && !f.in(finding.CopyConditions) &&
-			!finding.IsAboutOpening(f.Name) && !finding.IsAboutAutoFailover(f.Name) && !finding.IsAboutService(f.Name) &&
-			f.Name != "settings-unfinished"
-	}) {
+	if slices.ContainsFunc(Problems(told), canExplainLag) {
 		return told
 	}
 	return list
+}
+
+// canExplainLag is false for the problems of features that replication does not depend on.
+func canExplainLag(f Finding) bool {
+	aboutSafety := finding.IsAboutVerify(f.Name) || aboutArchive(f) || finding.IsAboutAutoFailover(f.Name)
+	aboutUsers := finding.IsAboutOpening(f.Name) || finding.IsAboutService(f.Name)
+	aboutSettings := f.in(finding.CopyConditions) || f.Name == "settings-unfinished"
+	unrelated := aboutSafety || aboutUsers || aboutSettings
+	return !unrelated
 }
 
 // addNodes adds the nodes of the cluster to s and returns their problems. It leaves out the silence of a host that

@@ -75,7 +75,10 @@ func findNoQuorum(x *Finder, r *VotersReport, revivable []string) {
 	at := r.Nodes[0]
 	if len(r.Missing) > 0 {
 		cause = "no vote from " + strings.Join(r.Missing, ", ")
-		at = append(revivable, x.Host)[0]
+		at = x.Host
+	}
+	if len(revivable) > 0 {
+		at = revivable[0]
 	}
 	x.Add("no-quorum", schema.Voters.Path, "cause", cause, "command", revive(x, at), "at", at)
 }
