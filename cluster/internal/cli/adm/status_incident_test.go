@@ -2,10 +2,18 @@ package adm
 
 import (
 	"fmt"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
 
+	"mars/cluster/internal/command/machine"
+	"mars/cluster/status"
+	"mars/internal/sys/uptime"
 	"mars/internal/testkit/treetext"
+	"mars/symlinktree"
 )
 
 // twoSites returns hostc of a cluster with hosta and hostb in the east, and hostc and hostd in the west. The primaries
@@ -70,6 +78,39 @@ CRITICAL site=east (hosta, hostb) has been silent for 35 s: 10 resources are not
 	if got := r.run("status", "r0").out; strings.Contains(got, "--from") || !strings.Contains(got, "failover r0") {
 		t.Errorf("the advice for one resource:\n%s", got)
 	}
+}
+
+// The lost connections must not seem older than the silence of the site, however long the command takes.
+func TestSlowStatusOfDeadSite(t *testing.T) {
+	r := twoSites(t, 8)
+	r.put(silentFor(35, "hosta", "hostb"))
+	measured := status.Measured{Silent: map[string]status.Silence{}}
+	for _, host := range []string{"hosta", "hostb"} {
+		measured.Silent[host] = status.Silence{For: 35 * time.Second}
+		r.put(fmt.Sprintf("actual-hostc/msg-needed-connection-with-%[1]s -> $NOW-33 $NOW-33 "+
+			"connection to '%[1]s' (10.9.0.1) could not be established: connect: no route to host @-33", host))
+	}
+	synctest.Test(t, func(t *testing.T) {
+		noted := machine.NewAges(r.fs, r.root, r.node, r.env.Now).Links()
+		for age := 40; age >= 0; age-- {
+			time.Sleep(time.Second)
+			must(t, noted.Note(at(fmt.Sprint("-", age))))
+		}
+		must(t, os.WriteFile(filepath.Join(r.root, symlinktree.DaemonLock), measured.Encode(uptime.Boot(), uptime.Now()), 0o600))
+		fast := r.run("status").out
+		r.env.DiskPresent = func(string) bool {
+			time.Sleep(5 * time.Second)
+			return true
+		}
+		began := time.Now()
+		slow := r.run("status").out
+		if took := time.Since(began); took < 20*time.Second {
+			t.Fatalf("the command has taken only %v", took)
+		}
+		if slow != fast || !strings.Contains(slow, "action: marsadm failover --from site=east") {
+			t.Errorf("got:\n%s\nwant the failover of the site, as in:\n%s", slow, fast)
+		}
+	})
 }
 
 func TestStatusOfIncidents(t *testing.T) {
