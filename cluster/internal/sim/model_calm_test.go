@@ -6,7 +6,6 @@ import (
 	"maps"
 	"slices"
 	"strings"
-	"testing"
 	"time"
 
 	"mars/cluster/internal/storage/archive"
@@ -14,7 +13,6 @@ import (
 	"mars/internal/format/schema"
 	"mars/internal/format/snapshot"
 	"mars/internal/sys/lists"
-	"mars/internal/testkit/testutil"
 	"mars/symlinktree"
 )
 
@@ -31,7 +29,6 @@ type calmWatch struct {
 	faults    int // of the model, at the last step
 	steps     int
 	lastFault time.Duration
-	misreport func(*status.Summary) // changes the report in a mutant
 }
 
 // brokenWish is a key that does not hold in fact.
@@ -97,10 +94,8 @@ func (m *model) concealedWishes(n *node, listSuffices bool) []brokenWish {
 	if err := json.NewDecoder(strings.NewReader(text)).Decode(&report); err != nil {
 		m.w.violation("calm", "status fails on %s: %s", n.name, text)
 	}
-	if m.calm.misreport != nil {
-		m.calm.misreport(&report)
-	}
-	if len(report.Problems) > 0 {
+	// The warning of a failed apply can last for the whole scenario, and must not end this check.
+	if slices.ContainsFunc(report.Problems, func(p status.Problem) bool { return p.Condition != "command-unfinished" }) {
 		return nil
 	}
 	return slices.DeleteFunc(broken, func(b brokenWish) bool {
@@ -175,40 +170,10 @@ func (m *model) hasStoredMoment(n *node) bool {
 	return slices.ContainsFunc(a.Chains, func(c *archive.Chain) bool { return c.Host == n.name && len(c.Spans()) > 0 })
 }
 
-// Negative control: the rules notice a status that trusts stored values, and one whose excuse has no end.
-func TestCalmMutants(t *testing.T) {
-	testutil.Long(t)
-	// without leaves out the problems and the wishes whose names contain a word.
-	without := func(word string) func(*status.Summary) {
-		return func(s *status.Summary) {
-			s.Problems = slices.DeleteFunc(s.Problems, func(p status.Problem) bool { return strings.Contains(p.Condition+p.Text, word) })
-			s.UnmetWishes = slices.DeleteFunc(s.UnmetWishes, func(w status.WishReport) bool { return strings.Contains(w.Key, word) })
-		}
-	}
-	// The link is what a killed creation leaves behind, whichever number its last change has.
-	const killed = "must a: create-resource web --size 72K;must a: set-link apply resource-web/defaults/unconfigured --force;"
-	const archived = "must b: set-target offsite /server/archive;sleep 1s;must a: set-archive-wish r offsite 7d;sleep 8s;"
-	for name, c := range map[string]struct {
-		steps     string
-		misreport func(*status.Summary)
-	}{
-		"calm, a removed voter counts":   {"must a: set-voters a b c;stop c;sleep 8s;must a: leave-cluster --host=c --force;heal", without("voter")},
-		"calm, a drained writer counts":  {archived + "must a: drain b;switch-off", without("archive")},
-		"excuse, a killed apply goes on": {killed + "heal", without("unfinished")},
-	} {
-		rule, _, _ := strings.Cut(name, ",")
-		t.Run(name, func(t *testing.T) {
-			once(t)
-			t.Parallel()
-			s := &scenario{seed: clusterSeeds + 2, nodes: 3, members: 2, steps: strings.Split(c.steps, ";")}
-			if r := s.play(t, options{}); len(r.found) > 0 {
-				t.Fatalf("without the mistake: %.1200v", r.found[0])
-			}
-			m := newModel(s)
-			m.calm.misreport = c.misreport
-			if r := s.play(t, options{model: m}); !r.has(rule) {
-				t.Errorf("findings %.600v, want %s", r.found, rule)
-			}
-		})
-	}
+// wishMutants has the scenario and the rule that notice each mistake of overlay.Mutants about wishes.
+var wishMutants = map[string]struct{ scenario, rule string }{
+	"removed-voter-counts":  {"calm-removed-voter", "calm"},
+	"drained-writer-counts": {"calm-drained-writer", "calm"},
+	"drained-copy-counts":   {"calm-drained-copy", "calm"},
+	"killed-apply-goes-on":  {"calm-killed-apply", "excuse"},
 }

@@ -333,7 +333,10 @@ func TestProductMutant(t *testing.T) {
 		noticeClockMutant(t)
 		return
 	}
-	for _, table := range []map[string]struct{ scenario, rule string }{rejoinMutants, handoverMutants, autoMutants, absenceMutants, identityMutants, serviceMutants} {
+	tables := []map[string]struct{ scenario, rule string }{
+		rejoinMutants, handoverMutants, autoMutants, absenceMutants, identityMutants, serviceMutants, wishMutants,
+	}
+	for _, table := range tables {
 		if m, ok := table[*productMutant]; ok {
 			noticeInFile(t, m.scenario, m.rule)
 			return
