@@ -86,6 +86,7 @@ func (x *finder) find() {
 	x.unserved()
 	finding.FindKeptStates(x.Finder, r.KeptStates)
 	x.openings()
+	finding.FindStalledSteps(x.Finder, r.AutoFailover, r.Service)
 	x.advisePrimaryFirst()
 	if notes := lists.Filter(x.Findings, finding.IsLastingNote); len(notes) == len(x.Findings) {
 		x.Findings = nil

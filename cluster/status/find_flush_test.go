@@ -77,6 +77,7 @@ func TestFlushCauses(t *testing.T) {
 
 func TestFlushConditions(t *testing.T) {
 	const paused = "todo-b/connect=0"
+	const inForce = "actual-a/sync-mode=sync,2"
 	sound, dead := []string{"a 1a100", "b 1a100", "c 1a100"}, []string{"a 1a100", "b 1a100 dead", "c 1a100"}
 	for _, c := range []struct {
 		name, node       string
@@ -86,10 +87,10 @@ func TestFlushConditions(t *testing.T) {
 		{"no mode", "a", dead, nil, "", ""},
 		{"async", "a", dead, []string{"sync-mode=async", "actual-a/sync-mode=sync,2"}, "", ""},
 		{"enough members are left", "a", dead, []string{"sync-mode=sync,1"}, "", ""},
-		{"a short wait is normal", "a", sound, []string{"sync-mode=sync,2", flushQueued}, "", ""},
+		{"a short wait is normal", "a", sound, []string{"sync-mode=sync,2", inForce, flushQueued}, "", ""},
 		{"paused replay", "a", sound, []string{"sync-mode=sync,2", "todo-b/allow-replay=0"}, "", ""},
 		{"near ends the wait itself", "a", dead, []string{"sync-mode=near,2,100", flushQueued}, "", ""},
-		{"the wait has ended", "a", sound, []string{"sync-mode=sync,2", "actual-a/msg-" + waitingMessage + "=OK"}, "", ""},
+		{"the wait has ended", "a", sound, []string{"sync-mode=sync,2", inForce, "actual-a/msg-" + waitingMessage + "=OK"}, "", ""},
 		{"silent primary", "b", []string{"a 1a100 dead", "b 1a100"}, []string{"sync-mode=sync,2", flushQueued, flushOverdue}, "", ""},
 		{"long wait in near", "c", dead, []string{"sync-mode=near,2,60000", flushOverdue}, "flush-waits", "b is silent"},
 		{"hopeless wait", "c", sound, []string{"sync-mode=sync,2", paused, flushQueued}, "flush-waits", "fetching is paused on b"},

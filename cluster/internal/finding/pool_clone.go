@@ -52,7 +52,7 @@ func repeatedRestore(v *View, order schema.CloneOrder, host string) string {
 		return "marsadm restore " + input.ShellWords(append([]string{order.Source, "--as", string(v.Res)}, options...)...)
 	}
 	// --as would leave out the settings and the other resources.
-	if record := restoreCommand.link.Get(v.Tree); record.Host == host && continuesRestore(v, record, order) {
+	if record, _ := restoreCommand.recordOf(v); record.Host == host && continuesRestore(v, record, order) {
 		return restoreCommand.line(record.Args)
 	}
 	return restoreCommand.line(append([]string{order.Source}, options...))

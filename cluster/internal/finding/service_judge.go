@@ -8,6 +8,7 @@ import (
 	"mars/cluster/internal/model/setting"
 	"mars/cluster/internal/model/trust"
 	"mars/internal/format/schema"
+	"mars/internal/sys/lists"
 )
 
 // service judges a key of the service, for all volumes. The members report on these keys together.
@@ -32,17 +33,24 @@ func (j Judge) service(k *desired.Key) setting.Judgment {
 	case !r.Runs():
 		return setting.Failing(r.String())
 	}
-	for _, m := range j.Members {
-		_, answered := service.Answer(j.Tree, j.Res, m)
-		isAsked := service.Follows(j.Tree, j.Res) && !j.Silent(m) && !trust.IsBackup(j.Tree, m)
-		if isAsked && !answered {
-			return setting.Pending(m + " has not checked whether it could run the service")
-		}
+	if unchecked := uncheckedMembers(j.Finder); len(unchecked) > 0 {
+		return setting.Pending(unchecked[0] + " has not checked whether it could run the service")
 	}
 	if k == desired.Filesystem {
 		return j.unless("service-filesystem")
 	}
 	return met
+}
+
+// uncheckedMembers returns the running members that have yet to report on the present keys.
+func uncheckedMembers(x *Finder) []string {
+	if !service.Follows(x.Tree, x.Res) {
+		return nil
+	}
+	return lists.Filter(x.Members, func(m string) bool {
+		_, answered := service.Answer(x.Tree, x.Res, m)
+		return !answered && !x.Silent(m) && !trust.IsBackup(x.Tree, m)
+	})
 }
 
 func hasServiceKey(w service.Wish, k *desired.Key) bool {

@@ -11,12 +11,13 @@ import (
 	"mars/internal/format/input"
 	"mars/internal/format/schema"
 	"mars/internal/format/volume"
+	"mars/internal/sys/lists"
 	"mars/symlinktree"
 )
 
 // UnfinishedConditions is the part of status.Conditions about commands that give resources their settings.
 var UnfinishedConditions = []Row{
-	{"command-unfinished", Warning, "", "marsadm {verb} on {on} was interrupted",
+	{"command-unfinished", Warning, "", "the command {verb} on {on} {end}",
 		"resources or settings can be missing. The action does the rest. To do without it: marsadm delete-file --force {link}",
 		"{command}", "{on}"},
 	{"settings-unfinished", Warning, "", "{res} lacks settings, because its {verb} has not finished",
@@ -25,10 +26,10 @@ var UnfinishedConditions = []Row{
 
 // repeatable is a command for all resources that records how to repeat it.
 type repeatable struct {
-	verb        string // as in schema.Unconfigured
-	link        *schema.Link[schema.UnfinishedCommand]
-	placeholder string   // for unknown arguments
-	last        []string // follow the arguments
+	verb    string // as in schema.Unconfigured
+	link    *schema.Link[schema.UnfinishedCommand]
+	operand string   // stands for unknown arguments
+	last    []string // follow the arguments
 }
 
 var (
@@ -39,7 +40,7 @@ var (
 // line returns the command with some arguments.
 func (c repeatable) line(args []string) string {
 	if len(args) == 0 {
-		args = []string{c.placeholder}
+		args = []string{c.operand}
 	}
 	return "marsadm " + input.ShellWords(slices.Concat([]string{c.verb}, args, c.last)...)
 }
@@ -48,6 +49,17 @@ func (c repeatable) line(args []string) string {
 func (c repeatable) runs(v *View) bool {
 	record := c.link.Read(v.Tree)
 	return record.State == schema.Present && !record.V.Failed && v.Age(record.Stamp) < schema.UnfinishedLife
+}
+
+// recordOf returns the command that has work left for the resource. A record can lack names, so the default is the newest.
+func (c repeatable) recordOf(v *View) (schema.UnfinishedCommand, bool) {
+	newest, exists := c.link.Lookup(v.Tree)
+	for _, record := range newest.All() {
+		if slices.Contains(record.Resources, string(v.Res)) {
+			return record, true
+		}
+	}
+	return newest, exists
 }
 
 // covers reports whether recorded arguments are known, and do not limit their command to another resource.
@@ -68,17 +80,36 @@ func optionValue(args []string, option string) string {
 	return args[i+1]
 }
 
-// FindUnfinishedCommands reports an apply or a restore --all that has ended before it had tried all resources.
+// FindUnfinishedCommands reports an apply or a restore --all that has failed, or was interrupted.
 func FindUnfinishedCommands(x *Finder) {
 	if x.Host != x.Node {
 		return
 	}
 	for _, c := range []repeatable{applyCommand, restoreCommand} {
-		record, exists := c.link.Lookup(x.Tree)
-		if exists && !record.Failed && !c.runs(x.View) {
-			x.Add("command-unfinished", c.link.Path, "verb", c.verb, "link", c.link.Path, "command", c.line(record.Args), "on", record.Host)
+		for _, record := range c.link.Get(x.Tree).All() {
+			if !record.Failed && c.runs(x.View) {
+				continue
+			}
+			x.Add("command-unfinished", c.link.Path, "verb", c.verb, "end", describeEnd(record), "link", c.link.Path,
+				"command", c.line(record.Args), "on", record.Host)
 		}
 	}
+}
+
+// describeEnd tells how a command has ended, and names some of the resources that it has left.
+func describeEnd(record schema.UnfinishedCommand) string {
+	text := "was interrupted"
+	if record.Failed {
+		text = "has failed"
+	}
+	names := lists.Filter(record.Resources, func(name string) bool { return name != "" })
+	if len(names) > maxWishNames {
+		names = append(names[:maxWishNames], "and others")
+	}
+	if len(names) > 0 {
+		text += ", and leaves work for " + strings.Join(names, ", ")
+	}
+	return text
 }
 
 // FindUnconfigured reports a resource whose command has ended before it had set all settings.
@@ -98,13 +129,13 @@ func FindUnconfigured(x *Finder) {
 		if c.verb != verb {
 			continue
 		}
-		record, exists := c.link.Lookup(x.Tree)
+		record, exists := c.recordOf(x.View)
 		if !covers(record.Args, x.Res) {
 			record.Args = nil
 		}
 		command = c.line(record.Args)
 		if exists {
-			mayRun = c.runs(x.View)
+			mayRun = !record.Failed && c.runs(x.View)
 			on = record.Host
 		}
 	}

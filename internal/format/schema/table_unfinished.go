@@ -19,5 +19,20 @@ const UnfinishedLife = time.Minute
 type UnfinishedCommand struct {
 	Host   string   `json:"host"`             // on which its paths are valid
 	Args   []string `json:"args,omitempty"`   // the words after the verb; none if they are unknown
-	Failed bool     `json:"failed,omitempty"` // it has tried all resources, and reported its errors
+	Failed bool     `json:"failed,omitempty"` // it has ended, and reported its errors
+
+	// Resources has those with work left, or as many of them as fit. An empty name stands for the voters and the defaults.
+	Resources []string `json:"resources,omitempty"`
+	// Earlier has the unfinished commands about other resources, the newest first.
+	Earlier []UnfinishedCommand `json:"earlier,omitempty"`
+}
+
+// All returns the command and the earlier ones, the newest first; none for the zero value.
+func (c UnfinishedCommand) All() []UnfinishedCommand {
+	if c.Host == "" {
+		return nil
+	}
+	earlier := c.Earlier
+	c.Earlier = nil
+	return append([]UnfinishedCommand{c}, earlier...)
 }

@@ -204,23 +204,32 @@ func (s *Session) Exclusively(ctx context.Context, dir string, run func() error)
 	if s.DryRun {
 		return run()
 	}
-	path := filepath.Join(s.Tree.Root(), dir)
-	for {
-		unlock, err := vfs.TryLock(s.Env.FS, path)
-		if err == nil {
-			defer unlock()
-			break
-		} else if !errors.Is(err, vfs.ErrLocked) {
-			return fmt.Errorf("lock %s: %w", path, err)
-		}
-		if err := wait.Sleep(ctx, s.Env.Poll); err != nil {
-			return fmt.Errorf("another marsadm is changing %s: %w", path, err)
-		}
-	}
-	if _, err := s.Tree.Rescan(); err != nil {
+	unlock, err := s.LockDir(ctx, dir)
+	if err != nil {
 		return err
 	}
+	defer unlock()
 	return run()
+}
+
+// LockDir waits for the lock of Exclusively, and then reads the tree again.
+func (s *Session) LockDir(ctx context.Context, dir string) (unlock func(), err error) {
+	path := filepath.Join(s.Tree.Root(), dir)
+	unlock, err = vfs.TryLock(s.Env.FS, path)
+	for errors.Is(err, vfs.ErrLocked) {
+		if err := wait.Sleep(ctx, s.Env.Poll); err != nil {
+			return nil, fmt.Errorf("another marsadm is changing %s: %w", path, err)
+		}
+		unlock, err = vfs.TryLock(s.Env.FS, path)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("lock %s: %w", path, err)
+	}
+	if _, err := s.Tree.Rescan(); err != nil {
+		unlock()
+		return nil, err
+	}
+	return unlock, nil
 }
 
 // Alone runs an operation that stops a replica to change its links, while no other one does so on this resource.

@@ -4,6 +4,7 @@ package desiredops
 
 import (
 	"context"
+	"slices"
 	"strings"
 
 	"mars/cluster/internal/command/change"
@@ -43,30 +44,79 @@ func Apply(ctx context.Context, s *control.Session, text []byte) (outcomes []Out
 	}
 	w.shorten = s.Force
 	w.file = &file
-	plan, err := desiredrules.NewPlan(s.Status(), file, w.silent, s.Force)
-	contended := len(w.rivals()) > 0 // then the plan rests on half of the work of another command
-	switch {
-	case err != nil && !contended:
+	plan, t, err := w.prepare(ctx)
+	if err != nil {
 		return nil, err
-	case !plan.Changes() && !contended:
-		return w.applyPlan(ctx, s, plan)
 	}
-	err = w.inTurn(ctx, func() error {
-		plan, err := desiredrules.NewPlan(s.Status(), file, w.silent, s.Force)
-		if err == nil {
-			outcomes, err = w.applyPlan(ctx, s, plan)
+	defer t.end()
+	return w.applyPlan(ctx, s, plan, t)
+}
+
+func (w worker) plan() (desiredrules.Plan, error) {
+	return desiredrules.NewPlan(w.Status(), *w.file, w.silent, w.command.Force)
+}
+
+// prepare returns the plan, and the turn if that changes anything. A file from which nothing differs never waits.
+func (w worker) prepare(ctx context.Context) (desiredrules.Plan, *turn, error) {
+	plan, err := w.plan()
+	hasChanges := err == nil && plan.Changes()
+	isRefused := err != nil || slices.ContainsFunc(plan.Resources, func(g desiredrules.Goal) bool { return g.Err != nil })
+	mayMeetHalfWork := isRefused && len(w.rivals()) > 0
+	if hasChanges || mayMeetHalfWork {
+		return w.planInTurn(ctx)
+	}
+	return plan, new(turn), err
+}
+
+// planInTurn takes the turn, and returns a plan that has passed the guards. A person answers outside the turn, and is
+// asked again if the differences have changed meanwhile.
+func (w worker) planInTurn(ctx context.Context) (desiredrules.Plan, *turn, error) {
+	var answered *desiredrules.Plan
+	for {
+		t, err := w.takeTurn(ctx)
+		if err != nil {
+			return desiredrules.Plan{}, nil, err
 		}
-		return err
-	})
-	return outcomes, err
+		plan, err := w.plan()
+		if err != nil {
+			t.end()
+			return plan, nil, err
+		}
+		if answered != nil && haveSameDifferences(*answered, plan) {
+			return *answered, t, nil
+		}
+		if asked := w.guard(ctx, plan, t); !asked {
+			return plan, t, nil
+		}
+		answered = &plan
+	}
+}
+
+// guard runs the guards on the goals of a plan. Their first question ends the turn.
+func (w worker) guard(ctx context.Context, plan desiredrules.Plan, t *turn) (asked bool) {
+	asker := w.on("")
+	if consent := w.command.Consent; consent != nil {
+		asker.command.Consent = func(question string) bool {
+			asked = true
+			t.end()
+			return consent(question)
+		}
+	}
+	asker.guardCreations(ctx, plan.Resources)
+	asker.guardMounts(plan.Resources)
+	return asked
+}
+
+// haveSameDifferences compares two plans for one file.
+func haveSameDifferences(a, b desiredrules.Plan) bool {
+	sameGoal := func(x, y desiredrules.Goal) bool { return slices.Equal(x.Differences, y.Differences) }
+	return slices.Equal(a.Cluster, b.Cluster) && slices.EqualFunc(a.Resources, b.Resources, sameGoal)
 }
 
 // applyPlan carries out a plan. s is the session of the command.
-func (w worker) applyPlan(ctx context.Context, s *control.Session, plan desiredrules.Plan) (outcomes []Outcome, err error) {
-	w.guardCreations(ctx, plan.Resources)
-	w.guardMounts(plan.Resources)
-	endRecord := w.recordApply(ctx, plan.Changes())
-	defer func() { endRecord(err) }()
+func (w worker) applyPlan(ctx context.Context, s *control.Session, plan desiredrules.Plan, t *turn) (outcomes []Outcome, err error) {
+	endRecord := w.recordApply(ctx, plan)
+	defer func() { endRecord(outcomes) }()
 	if len(plan.Cluster) > 0 {
 		err := w.setCluster(ctx, plan)
 		outcomes = []Outcome{{"", plan.Cluster, err}}
@@ -78,6 +128,7 @@ func (w worker) applyPlan(ctx context.Context, s *control.Session, plan desiredr
 		return outcomes, err
 	}
 	outcomes = append(outcomes, inParallel(plan.Resources, parallelResources, func(g desiredrules.Goal) Outcome {
+		t.noteBegin(len(plan.Resources))
 		one := w.on(g.Name)
 		return Outcome{string(g.Name), g.Differences, one.failure(one.reach(ctx, g))}
 	})...)

@@ -45,8 +45,8 @@ func RestoreAll(ctx context.Context, s *control.Session, src archiveops.Source, 
 	}
 	defer debug.SetGCPercent(debug.SetGCPercent(50)) // each restore does that, and they end in any order
 	due, roles := w.choose(all, src.Resource != ""), countRoles(w.Tree)
-	endRecord := w.recordRestore(ctx, src, len(due) > 0)
-	defer func() { endRecord(err) }()
+	endRecord := w.recordRestore(ctx, src, all, due)
+	defer func() { endRecord(outcomes) }()
 	if o := w.restoreCluster(ctx, all); o.Err != nil || len(o.Differences) > 0 {
 		outcomes = []Outcome{o}
 	}

@@ -45,7 +45,11 @@ func TestApplyAsksBeforeUnitsLoseMount(t *testing.T) {
 			return false
 		}
 		goal := desiredrules.Goal{Resource: desired.Resource{Name: s.Res, Settings: c.settings}, Differences: []desiredrules.Difference{{}}}
-		_, err := newWorker(s).applyPlan(t.Context(), s, desiredrules.Plan{Resources: []desiredrules.Goal{goal}})
+		plan := desiredrules.Plan{Resources: []desiredrules.Goal{goal}}
+		w := newWorker(s)
+		w.file = new(desired.State)
+		w.guard(t.Context(), plan, new(turn))
+		_, err := w.applyPlan(t.Context(), s, plan, new(turn))
 		refused := err != nil && schema.ServiceMount.Of(s.Res).Exists(s.Tree)
 		if asked != c.asks || refused != c.asks {
 			t.Errorf("%v: asked is %v, and the result %v", c.settings, asked, err)

@@ -3,6 +3,8 @@ package desiredops
 import (
 	"context"
 	"slices"
+	"sync"
+	"sync/atomic"
 	"time"
 
 	"mars/cluster/internal/command/control"
@@ -18,27 +20,61 @@ import (
 // the news of all nodes. Of two commands at least one sees the link of the other. It waits for that link to end, and
 // withdraws its own meanwhile if the other node has the lower name.
 
-// inTurn calls run while no other apply changes the cluster, as far as its node answers. The tree has their results then.
-func (w worker) inTurn(ctx context.Context, run func() error) error {
-	if w.DryRun || trust.IsBackup(w.Tree, w.Node) {
-		return run()
-	}
-	waiting, cancel := w.Within(ctx, w.Timeout)
-	defer cancel()
-	if err := w.MakeDir(schema.DefaultsDir.Path); err != nil {
-		return err
-	}
-	return w.Exclusively(waiting, schema.DefaultsDir.Path, func() error {
-		claim, err := w.takeTurn(waiting)
-		if err != nil {
-			return err
-		}
-		defer claim.Withdraw()
-		return run()
-	})
+// turn is the right to change the cluster. The zero value stands for a command that needs none.
+type turn struct {
+	release func() // it can be called again
+	begun   atomic.Int64
+	lapse   *time.Timer
 }
 
-func (w worker) takeTurn(ctx context.Context) (*control.Request, error) {
+// turnLimit is how long a turn lasts after its last resource has begun. By then the command has placed its disks, and
+// only waits for copies, which can take days.
+const turnLimit = 2 * time.Minute
+
+// noteBegin counts one of a total of resources.
+func (t *turn) noteBegin(total int) {
+	isLast := t.begun.Add(1) == int64(total)
+	if isLast && t.release != nil {
+		t.lapse = time.AfterFunc(turnLimit, t.release)
+	}
+}
+
+// end must not run beside noteBegin.
+func (t *turn) end() {
+	if t.lapse != nil {
+		t.lapse.Stop()
+	}
+	if t.release != nil {
+		t.release()
+	}
+}
+
+// takeTurn waits until no other apply changes the cluster, as far as its node answers. The tree has their results then.
+func (w worker) takeTurn(ctx context.Context) (*turn, error) {
+	if w.DryRun || trust.IsBackup(w.Tree, w.Node) {
+		return new(turn), nil
+	}
+	ctx, cancel := w.Within(ctx, w.Timeout)
+	defer cancel()
+	if err := w.MakeDir(schema.DefaultsDir.Path); err != nil {
+		return nil, err
+	}
+	unlock, err := w.LockDir(ctx, schema.DefaultsDir.Path)
+	if err != nil {
+		return nil, err
+	}
+	claim, err := w.claimTurn(ctx)
+	if err != nil {
+		unlock()
+		return nil, err
+	}
+	return &turn{release: sync.OnceFunc(func() {
+		claim.Withdraw()
+		unlock()
+	})}, nil
+}
+
+func (w worker) claimTurn(ctx context.Context) (*control.Request, error) {
 	precedes := func(host string) bool { return host < w.Node }
 	for {
 		if err := w.awaitRivals(ctx, func(rivals []string) bool { return !slices.ContainsFunc(rivals, precedes) }); err != nil {

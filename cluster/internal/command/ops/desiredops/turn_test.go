@@ -4,6 +4,7 @@ import (
 	"errors"
 	"slices"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"mars/internal/format/schema"
@@ -26,4 +27,18 @@ func TestKilledApplyIsNoRival(t *testing.T) {
 	if got := newWorker(s).rivals(); !slices.Equal(got, []string{"running"}) {
 		t.Errorf("the rivals are %q", got)
 	}
+}
+
+func TestTurnLapsesAfterLastResource(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		released := make(chan time.Time, 2)
+		held := turn{release: func() { released <- time.Now() }}
+		held.noteBegin(2)
+		time.Sleep(time.Hour)
+		held.noteBegin(2)
+		lastBegan := time.Now()
+		if got := (<-released).Sub(lastBegan); got != turnLimit {
+			t.Errorf("the turn ends %v after the last resource has begun, want %v", got, turnLimit)
+		}
+	})
 }

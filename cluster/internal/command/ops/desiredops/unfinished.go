@@ -6,31 +6,53 @@ import (
 	"sync"
 
 	"mars/cluster/internal/command/ops/archiveops"
+	"mars/cluster/internal/command/rules/desiredrules"
 	"mars/cluster/internal/finding"
-	"mars/cluster/internal/model/refusal"
 	"mars/internal/format/schema"
+	"mars/internal/sys/lists"
 	"mars/internal/sys/wait"
 	"mars/symlinktree"
 )
 
-// While apply or restore --all works, a link tells how to repeat it. status reports a link that is not renewed any more.
-// The link is no change of the cluster, so it bypasses the journal.
+// While apply or restore --all works, a link tells how to repeat it. status reports a command that has failed, or whose
+// link is not renewed any more. A later command takes over the resources that it concerns, and leaves the others in the
+// link. The link is no change of the cluster, so it bypasses the journal.
 
-// recordApply is record for apply.
-func (w worker) recordApply(ctx context.Context, hasWork bool) (end func(error)) {
-	var args []string
-	if w.InputFile != "" {
-		args = []string{archiveops.LastingPath(w.InputFile)}
-	}
-	return w.record(ctx, schema.UnfinishedApply, args, hasWork)
+// wholeCluster stands for the voters and the defaults in a list of resources, as in Outcome.
+const wholeCluster = ""
+
+// task is what a command records.
+type task struct {
+	link    *schema.Link[schema.UnfinishedCommand]
+	args    []string
+	scope   []string // the resources that it concerns
+	pending []string // those of them with work
+	begins  bool     // it can do some of that work
 }
 
-// recordRestore is record for restore --all. One for a single resource does not replace the record of one for all.
-func (w worker) recordRestore(ctx context.Context, src archiveops.Source, hasWork bool) (end func(error)) {
-	earlier, exists := schema.UnfinishedRestore.Lookup(w.Tree)
-	if exists && src.Resource != "" && !slices.Contains(earlier.Args, "--resource") {
-		return func(error) {}
+// recordApply is record for apply.
+func (w worker) recordApply(ctx context.Context, plan desiredrules.Plan) (end func([]Outcome)) {
+	t := task{link: schema.UnfinishedApply, begins: plan.Changes()}
+	if w.InputFile != "" {
+		t.args = []string{archiveops.LastingPath(w.InputFile)}
 	}
+	if w.file.Voters != nil || w.file.Defaults != nil {
+		t.scope = []string{wholeCluster}
+	}
+	if len(plan.Cluster) > 0 {
+		t.pending = []string{wholeCluster}
+	}
+	for _, g := range plan.Resources {
+		t.scope = append(t.scope, string(g.Name))
+		if g.Request != nil || len(g.Differences) > 0 {
+			t.pending = append(t.pending, string(g.Name))
+		}
+	}
+	return w.record(ctx, t)
+}
+
+// recordRestore is record for restore --all. due is a part of all directories of the source.
+func (w worker) recordRestore(ctx context.Context, src archiveops.Source, all, due []archiveops.Stored) (end func([]Outcome)) {
 	args := append([]string{src.LastingName(w.Session)}, finding.RestoreOptions(src.Order(w.Session, "", ""))...)
 	if src.Rehearsal {
 		args = append(args, "--rehearsal")
@@ -38,41 +60,106 @@ func (w worker) recordRestore(ctx context.Context, src archiveops.Source, hasWor
 	if w.startServices {
 		args = append(args, "--start-services")
 	}
-	return w.record(ctx, schema.UnfinishedRestore, args, hasWork)
+	name := func(c archiveops.Stored) string { return c.Resource }
+	return w.record(ctx, task{
+		link:    schema.UnfinishedRestore,
+		args:    args,
+		scope:   append(lists.Map(all, name), wholeCluster),
+		pending: lists.Map(due, name),
+		begins:  len(due) > 0,
+	})
 }
 
-// record keeps the link fresh until the call of end, which takes the result of the command. A command without work only
-// completes an earlier one.
-func (w worker) record(ctx context.Context, link *schema.Link[schema.UnfinishedCommand], args []string, hasWork bool) (end func(error)) {
-	if w.DryRun || (!hasWork && !link.Exists(w.Tree)) {
-		return func(error) {}
+// record keeps the link fresh until the call of end. A command that begins nothing only completes earlier ones.
+func (w worker) record(ctx context.Context, t task) (end func([]Outcome)) {
+	if w.DryRun {
+		return func([]Outcome) {}
 	}
-	own := schema.UnfinishedCommand{Host: w.Node, Args: args}
-	if _, text := link.To(schema.UnfinishedCommand{Host: w.Node, Args: args, Failed: true}); len(text) > symlinktree.MaxNewValue {
-		own.Args = nil
-	}
-	store := func(path, text string) {
-		if err := w.Tree.Touch(path, text); err != nil {
-			w.Detail("record the command: %v", err) // its changes fail, too
+	if !t.begins {
+		return func(outcomes []Outcome) {
+			recorded := t.link.Get(w.Tree).All()
+			if errorOf(outcomes) == nil && len(t.others(recorded)) < len(recorded) {
+				w.storeRecord(t, nil, false)
+			}
 		}
 	}
-	store(link.To(own))
+	w.storeRecord(t, t.pending, false)
 	running, stop := context.WithCancel(ctx)
 	var renewer sync.WaitGroup
 	renewer.Go(func() {
 		for wait.Sleep(running, schema.UnfinishedLife/3) == nil {
-			store(link.To(own))
+			w.storeRecord(t, t.pending, false)
 		}
 	})
-	return func(err error) {
+	return func(outcomes []Outcome) {
 		stop()
 		renewer.Wait()
-		switch {
-		case err == nil:
-			store(link.Path, symlinktree.Deleted)
-		case ctx.Err() == nil && refusal.CodeOf(err) != refusal.Timeout:
-			own.Failed = true
-			store(link.To(own))
+		w.storeRecord(t, t.left(outcomes), true)
+	}
+}
+
+// left returns the resources that have failed, or were not tried.
+func (t task) left(outcomes []Outcome) []string {
+	left := slices.Clone(t.pending)
+	for _, o := range outcomes {
+		left = slices.DeleteFunc(left, func(name string) bool { return name == o.Resource })
+		if o.Err != nil {
+			left = append(left, o.Resource)
 		}
 	}
+	return left
+}
+
+// others returns the recorded commands with the work that the task does not take over. A repetition takes over all of
+// it, also if its file has lost a resource.
+func (t task) others(recorded []schema.UnfinishedCommand) (list []schema.UnfinishedCommand) {
+	for _, c := range recorded {
+		isRepeated := len(t.args) > 0 && slices.Equal(c.Args, t.args)
+		c.Resources = lists.Filter(c.Resources, func(name string) bool { return !slices.Contains(t.scope, name) })
+		if !isRepeated && len(c.Resources) > 0 {
+			list = append(list, c)
+		}
+	}
+	return list
+}
+
+// storeRecord writes the link, with the task unless no resource is left.
+func (w worker) storeRecord(t task, left []string, ended bool) {
+	if _, err := w.Tree.Rescan(schema.DefaultsDir.Path); err != nil {
+		w.Detail("look at the tree: %v", err)
+	}
+	list := t.others(t.link.Get(w.Tree).All())
+	if len(left) > 0 {
+		list = slices.Insert(list, 0, schema.UnfinishedCommand{Host: w.Node, Args: t.args, Failed: ended, Resources: left})
+	}
+	if err := w.Tree.Touch(t.link.Path, t.encode(list)); err != nil {
+		w.Detail("record the command: %v", err) // its changes fail, too
+	}
+}
+
+// encode returns the value of the link. To make that fit, it leaves out the resources that are tried first, then old
+// commands, and at last the arguments.
+func (t task) encode(list []schema.UnfinishedCommand) string {
+	for len(list) > 0 {
+		newest := list[0]
+		newest.Earlier = list[1:]
+		if _, text := t.link.To(newest); len(text) <= symlinktree.MaxNewValue {
+			return text
+		}
+		largest := &list[0]
+		for i := range list {
+			if len(list[i].Resources) > len(largest.Resources) {
+				largest = &list[i]
+			}
+		}
+		switch count := len(largest.Resources); {
+		case count > 1:
+			largest.Resources = largest.Resources[count/2:]
+		case len(list) == 1 && newest.Args != nil:
+			list[0].Args = nil
+		default:
+			list = list[:len(list)-1]
+		}
+	}
+	return symlinktree.Deleted
 }

@@ -1,0 +1,58 @@
+package desiredops
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+
+	"mars/internal/format/schema"
+	"mars/symlinktree"
+)
+
+func TestRecordOutlastsOtherCommands(t *testing.T) {
+	s, _ := halfCreated(t, new(transcript))
+	w := newWorker(s)
+	for _, step := range []struct{ name, file, scope, pending, failing, want string }{
+		{"a failure", "a", "db web mail", "db web mail", "db web", "[a][db web]"},
+		{"another file without work", "b", "wiki", "", "", "[a][db web]"},
+		{"another file with work", "b", "wiki", "wiki", "", "[a][db web]"},
+		{"a second failure", "b", "wiki", "wiki", "wiki", "[b][wiki][a][db web]"},
+		{"a refused repetition", "b", "wiki", "", "wiki", "[b][wiki][a][db web]"},
+		{"a part of the work", "c", "db", "db", "", "[b][wiki][a][web]"},
+		{"the first file without that resource", "a", "db mail", "", "", "[b][wiki]"},
+		{"the second file under another name", "d", "wiki", "wiki", "", ""},
+	} {
+		job := task{schema.UnfinishedApply, []string{step.file}, strings.Fields(step.scope), strings.Fields(step.pending), step.pending != ""}
+		var outcomes []Outcome
+		for _, name := range job.scope {
+			o := Outcome{Resource: name}
+			if strings.Contains(step.failing, name) {
+				o.Err = errors.New("no space")
+			}
+			outcomes = append(outcomes, o)
+		}
+		w.record(t.Context(), job)(outcomes)
+		got := ""
+		for _, c := range job.link.Get(w.Tree).All() {
+			got += fmt.Sprintf("%v%v", c.Args, c.Resources)
+			if !c.Failed {
+				t.Errorf("after %s, %v seems to run", step.name, c.Args)
+			}
+		}
+		if got != step.want {
+			t.Fatalf("after %s: %s, want %s", step.name, got, step.want)
+		}
+	}
+}
+
+func TestRecordFitsIntoLink(t *testing.T) {
+	many := append(slices.Repeat([]string{"resource"}, 1000), "last")
+	for file, want := range map[string]string{"/short": `"/short"`, strings.Repeat("/long", 1000): `"host":"a"`} {
+		text := task{link: schema.UnfinishedApply}.encode([]schema.UnfinishedCommand{{Host: "a", Args: []string{file}, Resources: many}})
+		if len(text) > symlinktree.MaxNewValue || !strings.Contains(text, want) || !strings.Contains(text, `"last"`) {
+			t.Errorf("the link has %d bytes, and should have %s and the last resource: %s", len(text), want, text)
+		}
+	}
+}
