@@ -34,7 +34,7 @@ func (w *worker) listParts() []replica.Part {
 		w.service, // it closes before w.auto, whose lease its address needs
 		w.auto,
 		requestPart{resource: w.resource, devices: w.device, liftFence: w.liftFence},
-		w.remote, // it reads Facts.Deposed and the fence
+		w.remote, // it reads Facts.Deposed, the fence, and the volumes that w.service has reserved
 		w.syncMode,
 		&fusePart{devices: w.device},
 		snapshotPart{keeper: w.keeper},

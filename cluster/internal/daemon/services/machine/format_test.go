@@ -11,6 +11,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"mars/cluster/internal/daemon/services"
 	"mars/cluster/internal/model/service"
 	"mars/internal/testkit/testutil"
 )
@@ -38,6 +39,9 @@ func TestNextMarsdSeesFormat(t *testing.T) {
 	b.restart()
 	if got := b.look().Formatting; !slices.Equal(got, []string{"v"}) || !slices.Contains(b.host.Left(), "db") {
 		t.Errorf("the next marsd sees mkfs on %q of %q", got, b.host.Left())
+	}
+	if state, err := b.Look(t.Context(), services.Target{}); err != nil || len(state.Formatting) != 1 {
+		t.Errorf("after the end of the keys, marsd sees mkfs on %q: %v", state.Formatting, err)
 	}
 	b.must(os.WriteFile(b.path("image.pipe"), []byte("ext4\n"), 0o600))
 	testutil.WaitFor(t, time.Minute, "mkfs has ended", func() bool { return len(b.Formatting()) == 0 })

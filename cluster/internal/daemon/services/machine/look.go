@@ -28,8 +28,14 @@ func (m *machine) view(ctx context.Context, wish service.Local) (v view, err err
 	return v, err
 }
 
-// Look compares the machine with a target.
+// Look compares the machine with a target. It shows mkfs for each target, because that outlasts its key and its allowance.
 func (m *machine) Look(ctx context.Context, t services.Target) (planning.ServiceState, error) {
+	s, err := m.lookAtService(ctx, t)
+	s.Formatting = m.Formatting()
+	return s, err
+}
+
+func (m *machine) lookAtService(ctx context.Context, t services.Target) (planning.ServiceState, error) {
 	if _, startedByKeys := m.started.read(); t.Template != "" && !startedByKeys {
 		return m.lookAtTemplates(ctx, t)
 	}
@@ -42,7 +48,7 @@ func (m *machine) Look(ctx context.Context, t services.Target) (planning.Service
 	}
 	s := planning.ServiceState{
 		Obstacles: m.obstacles(ctx, t, v), StartRecorded: v.isStarted, AnyUp: m.isAnyUp(v), TakenAddress: m.takenAddress(),
-		DevicesReady: len(t.Devices) == len(t.Wish.Volumes), ShutsDown: v.shutsDown, Formatting: m.Formatting(),
+		DevicesReady: len(t.Devices) == len(t.Wish.Volumes), ShutsDown: v.shutsDown,
 	}
 	s.Prepared = m.isPrepared(t.Wish)
 	if !v.isStarted {
