@@ -10,6 +10,7 @@ import (
 	"mars/cluster/internal/command/ops/archiveops"
 	"mars/cluster/internal/command/rules/desiredrules"
 	"mars/cluster/internal/model/desired"
+	"mars/cluster/internal/model/desired/desiredfile"
 	"mars/internal/format/schema"
 )
 
@@ -38,5 +39,32 @@ func TestNeedlessHoldEnds(t *testing.T) {
 		if err := errors.Join(errs...); err != nil || hold.Exists(w.Tree) != (obstacle != "") {
 			t.Errorf("with the obstacle %q: %v, after\n%s", obstacle, err, said.text)
 		}
+	}
+}
+
+func TestApplyWithoutDifferenceEndsHold(t *testing.T) {
+	w, said := withPlaceholder(t)
+	w.Secret = filepath.Join(t.TempDir(), "secret")
+	file, err := desiredfile.Parse([]byte("resources: {r: {archive: {target: t, keep: 1d}}}"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	w.file = &file
+	hold := schema.ServiceHeld.Of("r")
+	err = errors.Join(
+		archiveops.SetTarget(t.Context(), w.Session, "t", archiveops.Target{Name: t.TempDir()}),
+		w.Tree.Set(schema.Size.Of("r").To(1<<20)),
+		w.Tree.Set(schema.WantedArchive.Of("r").To(desired.Initial().With(file.Resources[0].Settings).Archive)),
+		w.Tree.Set(hold.To(schema.ServiceHold{Reason: schema.HoldArchive, Target: "t"})),
+	)
+	if err != nil {
+		t.Fatal(err)
+	}
+	plan, noTurn, err := w.prepare(t.Context())
+	if err != nil || plan.Changes() {
+		t.Fatalf("the plan is %+v: %v", plan, err)
+	}
+	if _, err := w.applyPlan(t.Context(), w.command, plan, noTurn); err != nil || hold.Exists(w.Tree) {
+		t.Errorf("the hold has to end: %v, after\n%s", err, said.text)
 	}
 }

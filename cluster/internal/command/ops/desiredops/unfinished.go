@@ -61,12 +61,13 @@ func (w worker) recordRestore(ctx context.Context, src archiveops.Source, all, d
 		args = append(args, "--start-services")
 	}
 	name := func(c archiveops.Stored) string { return c.Resource }
+	canBegin := func(c archiveops.Stored) bool { return c.Err == nil }
 	return w.record(ctx, task{
 		link:    schema.UnfinishedRestore,
 		args:    args,
 		scope:   append(lists.Map(all, name), wholeCluster),
 		pending: lists.Map(due, name),
-		begins:  len(due) > 0,
+		begins:  slices.ContainsFunc(due, canBegin),
 	})
 }
 

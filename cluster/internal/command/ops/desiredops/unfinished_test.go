@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"mars/cluster/internal/command/ops/archiveops"
 	"mars/internal/format/schema"
 	"mars/symlinktree"
 )
@@ -44,6 +45,22 @@ func TestRecordOutlastsOtherCommands(t *testing.T) {
 		if got != step.want {
 			t.Fatalf("after %s: %s, want %s", step.name, got, step.want)
 		}
+	}
+}
+
+func TestRefusedRestoreLeavesNoRecord(t *testing.T) {
+	declined := archiveops.Stored{Resource: "db", Err: errors.New("the command was not confirmed")}
+	leavesRecord := func(due ...archiveops.Stored) bool {
+		s, _ := halfCreated(t, new(transcript))
+		end := newWorker(s).recordRestore(t.Context(), archiveops.Source{}, due, due)
+		end([]Outcome{{Resource: declined.Resource, Err: declined.Err}})
+		return schema.UnfinishedRestore.Exists(s.Tree)
+	}
+	if leavesRecord(declined) {
+		t.Error("a restore that has begun nothing counts as unfinished")
+	}
+	if !leavesRecord(declined, archiveops.Stored{Resource: "web"}) {
+		t.Error("a partial restore counts as finished")
 	}
 }
 
