@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"mars/cluster/internal/model/service"
+	"mars/cluster/internal/model/trust"
 	"mars/internal/format/schema"
 )
 
@@ -74,7 +75,7 @@ func FindService(x *Finder, r *ServiceReport) {
 	for _, m := range x.Members {
 		report, _ := service.Answer(x.Tree, x.Res, m)
 		switch {
-		case x.Silent(m), m == r.Host && r.is(schema.ServiceFailed):
+		case x.Silent(m), trust.IsBackup(x.Tree, m), m == r.Host && r.is(schema.ServiceFailed):
 		case r.Unfit[m] != "":
 			add("service-unfit", m, r.Unfit[m])
 		case report.Failure != "" && m != r.Host:
