@@ -23,15 +23,18 @@ import (
 
 // SetService gives one key of the session's service the value that it has in to. It never orders a file system.
 func SetService(s *control.Session, k *desired.Key, to desired.Service) error {
-	settings := desired.Spec{Service: to}.Settings(k)
+	want := desired.Spec{Service: to}
+	if want.Text(k) != desired.Off {
+		if err := desiredrules.CheckNoTemplates(s.Tree, s.Res); err != nil {
+			return err
+		}
+	}
+	settings := want.Settings(k)
 	if err := cautionLostMounts(s, settings); err != nil {
 		return err
 	}
 	if err := storeService(s, settings); err != nil {
 		return err
-	}
-	if service.Declared(s.Tree, s.Res).Exists() && !service.Wanted(s.Tree, s.Res).Exists() {
-		s.Warn("filesystem and mount have no effect while %s has units from templates", s.Res)
 	}
 	if to.Volumes[k.Volume].Filesystem != "" && !service.FormatLink(s.Res, k.Volume).Exists(s.Tree) {
 		s.Inform("marsd does not format %s, because it can have data. If it has no file system yet, make one on the primary",

@@ -28,14 +28,15 @@ type ServiceChange struct {
 
 // Check refuses the value of a key. planned has the changes of other resources that are not in the tree yet.
 func (c ServiceChange) Check(t status.Tree, k *desired.Key, planned []ServiceChange) error {
-	excludesTemplates := k == desired.Units || k == desired.Address // see service.Wanted
 	switch {
 	case c.Want.Text(k) == desired.Off:
 		return nil
 	case c.Sizes[k.Volume] == 0:
 		return refusal.NotFound.New(fmt.Sprintf("marsadm list volumes %s", c.Res), "it has no volume %s", k.Volume)
-	case excludesTemplates && schema.StartUnit.Of(c.Res).Get(t) != "":
-		return refusal.InUse.New(fmt.Sprintf("end those first: marsadm set-systemd-unit %s ''", c.Res), "it has units from templates")
+	case k == desired.Units, k == desired.Address: // a file may keep the other keys beside templates, see service.Wanted
+		if err := CheckNoTemplates(t, c.Res); err != nil {
+			return err
+		}
 	}
 	if err := c.checkOwn(t, k); err != nil {
 		return err
@@ -195,6 +196,14 @@ func (p *planner) checkService(g *Goal, now, want desired.Spec) {
 		}
 	}
 	p.services = append(p.services, c)
+}
+
+// CheckNoTemplates refuses a resource whose units come from templates.
+func CheckNoTemplates(t status.Tree, r symlinktree.Resource) error {
+	if schema.StartUnit.Of(r).Get(t) == "" {
+		return nil
+	}
+	return refusal.InUse.New(fmt.Sprintf("end those first: marsadm set-systemd-unit %s ''", r), "it has units from templates")
 }
 
 // LostMounts returns the mount points that a change takes from units that go on.
