@@ -59,7 +59,7 @@ func New(r *local.Replica, cfg Config) *Device {
 		retry: local.Backoff{Min: cfg.RetryMin, Max: cfg.RetryMax},
 	}}
 	if cfg.Volume != nil {
-		cfg.Volume.BlockState = d.blockState
+		owned.ProvideBlockState(cfg.Volume, d.blockState)
 	}
 	return d
 }

@@ -69,9 +69,14 @@ type Volume struct {
 	OpenCount    Setter[int64]
 	Block, Users Setter[string]
 
-	// BlockState is set by the device. It is for the goroutine of the worker.
-	BlockState func() BlockState
+	blockState func() BlockState
 }
+
+// ProvideBlockState lets the device of a volume answer BlockStateOf. Neither is a method, because public types lead to Volume.
+func ProvideBlockState(v *Volume, state func() BlockState) { v.blockState = state }
+
+// BlockStateOf asks the device of a volume. It is for the goroutine of the worker.
+func BlockStateOf(v *Volume) BlockState { return v.blockState() }
 
 // BlockState describes the block device of a volume to the service that mounts it.
 type BlockState struct {

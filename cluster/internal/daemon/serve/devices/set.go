@@ -44,7 +44,7 @@ type member struct {
 	closed       atomic.Bool // Close has succeeded, and Closed is due
 	openCount    status[int64]
 	block, users status[string]
-	blockState   func() owned.BlockState
+	volume       *owned.Volume
 }
 
 // New returns the devices of a resource; none is open yet. config returns the settings for a volume. left are the further
@@ -66,7 +66,7 @@ func (s *Set) newMember(name string) *member {
 	m, cfg := &member{name: name}, s.config(name)
 	cfg.Volume = &owned.Volume{Name: name, OpenCount: &m.openCount, Block: &m.block, Users: &m.users}
 	m.Device = export.New(s.r, cfg)
-	m.blockState = cfg.Volume.BlockState
+	m.volume = cfg.Volume
 	s.applyReservation(m)
 	return m
 }
@@ -149,7 +149,7 @@ func (s *Set) Attaching() bool { return s.any((*member).Attaching) }
 func (s *Set) Block(name string) owned.BlockState {
 	for _, m := range s.members() {
 		if m.name == name {
-			return m.blockState()
+			return owned.BlockStateOf(m.volume)
 		}
 	}
 	return owned.BlockState{}
