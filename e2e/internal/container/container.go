@@ -120,8 +120,9 @@ func (c *Machine) Off() {
 			c.T.Logf("--- console of %s\n%s", c.Name, text)
 		}
 	}
+	c.tryScript(freezeDaemon)
 	loops := c.Loops()
-	c.abortFuse()
+	c.tryScript(abortFuse)
 	_ = c.cmd.Process.Kill() // --kill-child ends the others
 	<-c.done
 	RemoveCgroup(c.T, c.cgroup)
@@ -132,13 +133,22 @@ func (c *Machine) Off() {
 	}
 }
 
-// abortFuse fails the devices of marsd. An nbdfuse that is killed below a mounted file system can wait for itself.
-func (c *Machine) abortFuse() {
+// The scripts that prepare Off.
+const (
+	// freezeDaemon keeps marsd from replacing the devices that abortFuse fails. Their new loop devices would stay.
+	freezeDaemon = "timeout 10 systemctl kill --kill-who=main --signal=STOP marsd"
+	// abortFuse fails the devices of marsd. An nbdfuse that is killed below a mounted file system can wait for itself.
+	// umount aborts the connections, and then finds them in use.
+	abortFuse = "umount --force --no-canonicalize /run/mars/fuse/*"
+)
+
+// tryScript runs a script if the machine is on, and ignores its result.
+func (c *Machine) tryScript(script string) {
 	if c.pid == 0 || wait.TryReceive(c.done) {
 		return
 	}
-	line := append(c.Enter(), "sh", "-c", "umount --force --no-canonicalize /run/mars/fuse/*")
-	_ = exec.Command(line[0], line[1:]...).Run() // it aborts the connections, and then finds them in use
+	line := append(c.Enter(), "sh", "-c", script)
+	_ = exec.Command(line[0], line[1:]...).Run()
 }
 
 // Loops returns the loop devices whose backing file exists in the container. Devices of other containers can be among
