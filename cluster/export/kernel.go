@@ -64,7 +64,7 @@ type BlockDevice interface {
 	// Outlives reports whether the device can be left to the next marsd.
 	Outlives() bool
 	// PID returns the process that connects the device to the export; 0 if there is none. It does not count as a
-	// client.
+	// client, also after Detach.
 	PID() int
 }
 

@@ -175,7 +175,7 @@ type FuseDevice struct {
 	mu    sync.Mutex
 	state State
 	loop  string // loopN
-	pid   int    // process of nbdfuse
+	pid   int    // see PID
 
 	reserved bool // Reserve has removed its link
 	searched lastSearch
@@ -200,7 +200,8 @@ func (d *FuseDevice) State() State {
 	return d.state
 }
 
-// PID returns the process of nbdfuse, which is a client of the export; 0 if there is none.
+// PID returns the last process of nbdfuse, which is a client of the export; 0 if none was started. It stays after the
+// removal of the device, because the connections of nbdfuse end later, and must not count as users until then.
 func (d *FuseDevice) PID() int {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -312,9 +313,6 @@ func (d *FuseDevice) make(ctx context.Context) (ended chan struct{}, err error) 
 		if err != nil {
 			unmount(d.f.mountPoint(r))
 			d.waitExit(cmd, end)
-			d.mu.Lock()
-			d.pid = 0
-			d.mu.Unlock()
 		}
 	}()
 	deadline := time.Now().Add(fuseTimeout)
@@ -508,9 +506,6 @@ func (d *FuseDevice) takeAway() error {
 	d.state = State{Index: -1, Since: time.Now()}
 	d.mu.Unlock()
 	err := d.f.remove(d.spec.Resource, loop)
-	d.mu.Lock()
-	d.pid = 0
-	d.mu.Unlock()
 	if loop != "" {
 		d.log.Info("block device taken away", keyPath, d.f.link(d.spec.Resource), keyDevice, loop)
 	}
