@@ -32,8 +32,8 @@ var ServiceConditions = []Row{
 		"marsd formats, mounts and starts nothing. " +
 			"To change that, run marsadm setup --allow-services {words} on each member, the primary first", "", ""},
 	{"service-held-archive", Warning, "", "the service is held back, because the target {name} has an archive of that name",
-		"nothing is formatted or started. The action begins with an empty volume. To get the data back instead: " +
-			"marsadm restore {name} --all", "marsadm start-service {res}", "{on}"},
+		"nothing is formatted or started. The action gets the data back. To begin with an empty volume instead: " +
+			"marsadm start-service {res}", "{command}", "{on}"},
 	{"service-held-restored", Warning, "", "the units and the address are held back since the restore",
 		"clients cannot use the application. Before the action, make sure that the original does not run",
 		"marsadm start-service {res}", "{on}"},
@@ -59,7 +59,7 @@ func FindService(x *Finder, r *ServiceReport) {
 	}
 	if wish.IsHeld() {
 		x.Add("service-held-"+string(wish.Hold.Reason), schema.ServiceHeld.Of(x.Res).Path,
-			"name", wish.Hold.Target, "on", x.OrderingHost(x.Host, x.Members))
+			"name", wish.Hold.Target, "command", RestoreCommandFor(wish.Hold), "on", x.OrderingHost(x.Host, x.Members))
 	}
 	add := func(name, member, cause string) {
 		x.Add(name, schema.Service.Of(x.Res, member).Path, "member", member, "cause", cause)

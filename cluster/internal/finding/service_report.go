@@ -72,6 +72,9 @@ func serviceState(v *View, wish service.Wish) (state schema.ServiceState, cause 
 	}
 	state, cause = service.StateOn(v.Tree, v.Res, primary)
 	if wish.IsHeld() && state != schema.ServiceFailed {
+		if wish.Hold.Reason == schema.HoldArchive {
+			return serviceHeld, "it waits for the restore of its data"
+		}
 		return serviceHeld, "it waits for marsadm start-service"
 	}
 	return state, cause

@@ -45,6 +45,15 @@ func (c repeatable) line(args []string) string {
 	return "marsadm " + input.ShellWords(slices.Concat([]string{c.verb}, args, c.last)...)
 }
 
+// RestoreCommandFor returns the command that gets the data for which a hold waits.
+func RestoreCommandFor(hold schema.ServiceHold) string {
+	command := restoreCommand.line([]string{cmp.Or(hold.Target, restoreCommand.operand)})
+	if hold.Encrypted {
+		command += " --key restore.key"
+	}
+	return command
+}
+
 // runs reports whether the command still renews its record.
 func (c repeatable) runs(v *View) bool {
 	record := c.link.Read(v.Tree)

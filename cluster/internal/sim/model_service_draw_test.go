@@ -19,7 +19,8 @@ func TestScenariosOfServices(t *testing.T) {
 	family{seed: nth, fixed: 6, onlyFixed: true}.test(t)
 }
 
-// TestServiceAdvice causes each condition of a service, and follows its advice.
+// TestServiceAdvice causes each condition of a service, and follows its advice. That of service-held-archive needs a lost
+// cluster, so TestAdviceAfterLoss of e2e/advice follows it.
 func TestServiceAdvice(t *testing.T) {
 	testutil.Long(t)
 	const opening = "must a: set-mount r /srv/r;must a: set-units r app;service on a;"
@@ -33,7 +34,6 @@ func TestServiceAdvice(t *testing.T) {
 		"service-unfit":         "service fault lacks b",
 		"service-failed-before": "service fault start b;refuse b: primary r",
 		"service-filesystem":    "service fault grow a",
-		"service-held-archive":  hold(`{"reason":"archive","target":"t"}`),
 		"service-held-restored": hold(`{"reason":"restored"}`),
 	} {
 		t.Run(condition, func(t *testing.T) {

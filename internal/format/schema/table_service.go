@@ -45,6 +45,8 @@ type Mount struct {
 type ServiceHold struct {
 	Reason HoldReason `json:"reason"`
 	Target string     `json:"target,omitempty"` // the name of the target, for HoldArchive
+
+	Encrypted bool `json:"encrypted,omitempty"` // the target has a key, so a restore needs one
 }
 
 // HoldReason is the cause of a ServiceHold.

@@ -109,6 +109,9 @@ func (a *Archive) Resource() string {
 	return name
 }
 
+// Last returns the time of the last moment of any key, by the names of the objects.
+func (a *Archive) Last() time.Time { return a.last }
+
 // Chain returns the chain with a name, which can be empty.
 func (a *Archive) Chain(name string) *Chain {
 	if i := slices.IndexFunc(a.Chains, func(c *Chain) bool { return c.Name == name }); i >= 0 {
@@ -129,5 +132,5 @@ func (a *Archive) KeyProblem() string {
 	case strings.Contains(subject, "."+unencrypted+"."):
 		return subject + " is not encrypted, so the key cannot prove its origin: leave out --key to read it"
 	}
-	return subject + " was written with another key"
+	return subject + " was written with another key: give --key with the restore.key of that time"
 }

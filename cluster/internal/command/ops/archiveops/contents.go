@@ -27,6 +27,9 @@ type Stored struct {
 	ID     int64                 // of the last resource that has written it; 0: it is not known
 	Origin *schema.ContentOrigin // of that resource; nil: it is not known
 	Empty  bool                  // all its moments have only zeroes
+
+	OtherKey   bool      // Err says that the key does not fit
+	LastListed time.Time // with OtherKey: the time of the last moment, by the names of the objects
 }
 
 // Contents lists a target.
@@ -47,9 +50,9 @@ func Contents(ctx context.Context, s *control.Session, src Source) (list []Store
 		}
 		list = append(list, c)
 		return nil
-	}, func(dir string, err error) error {
-		name, _, _ := strings.Cut(dir, ".")
-		list = append(list, Stored{Resource: name, Dir: dir, Err: err})
+	}, func(c Stored) error {
+		c.Resource, _, _ = strings.Cut(c.Dir, ".")
+		list = append(list, c)
 		return nil
 	})
 	return list, err

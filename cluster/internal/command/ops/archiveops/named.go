@@ -171,3 +171,9 @@ func removeTarget(s *control.Session, name string, users []string) error {
 	s.Done("%s has no target %s; the stored moments stay", s.Node, name)
 	return nil
 }
+
+// HasKey reports whether this node has a named target with a key.
+func HasKey(s *control.Session, target string) bool {
+	named, err := targetsOf(s).Read(target)
+	return err == nil && named.Key != ""
+}

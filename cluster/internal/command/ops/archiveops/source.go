@@ -33,12 +33,12 @@ func (src Source) each(ctx context.Context, s *control.Session, single bool, vis
 
 // eachWithAccess is each, and passes the name of the target and the secrets that marsd may get.
 func (src Source) eachWithAccess(ctx context.Context, s *control.Session, single bool, visit func(*archive.Archive, string, archive.Access) error) error {
-	return src.walk(ctx, s, single, visit, func(_ string, err error) error { return err })
+	return src.walk(ctx, s, single, visit, func(c Stored) error { return c.Err })
 }
 
 // walk is eachWithAccess, and passes a directory that cannot be opened to failed.
 func (src Source) walk(ctx context.Context, s *control.Session, single bool, visit func(*archive.Archive, string, archive.Access) error,
-	failed func(dir string, err error) error,
+	failed func(Stored) error,
 ) error {
 	n, key, err := src.resolve(s)
 	if err != nil {
@@ -66,10 +66,10 @@ func (src Source) walk(ctx context.Context, s *control.Session, single bool, vis
 	return refusal.Join(lists.Map(dirs, func(dir string) error {
 		a, err := archive.Open(ctx, st, dir, key, before.Time)
 		if err != nil {
-			return failed(dir, err)
+			return failed(Stored{Dir: dir, Err: err})
 		}
 		if problem := a.KeyProblem(); problem != "" && len(a.Chains) == 0 {
-			return failed(dir, refusal.New("", "%s", problem))
+			return failed(Stored{Dir: dir, Err: refusal.New("", "%s", problem), OtherKey: true, LastListed: a.Last()})
 		} else if problem != "" {
 			s.Warn("moments are left out: %s", problem)
 		}

@@ -56,6 +56,8 @@ func (w worker) chooseIn(f family, named bool) (c archiveops.Stored, due bool) {
 		return c, false
 	case chosen.Err == nil:
 		chosen.Err = w.confirmHeir(f, chosen)
+	case !w.exists() && slices.ContainsFunc(f, w.isOwn):
+		w.Warn("%s is the archive of the %s that this cluster has deleted", w.ownDir(chosen.Resource), w.Res)
 	}
 	if chosen.Err == nil && w.exists() {
 		chosen.Err = w.confirmEndOfSettings()
@@ -93,13 +95,25 @@ func (w worker) sourcesToFill(f family) family {
 		return nil
 	}
 	if err := poolops.CheckUnwritten(w.Session, w.silent); err != nil {
-		w.told.Store(true)
-		w.Warn("%s exists, and stays as it is, but is not known to descend from %s. It is not filled, because %v. "+
-			"The options --resource %s --as NAME, in the place of --all, restore the archive beside it",
-			w.Res, rules.Words(foreign.dirs()), err, foreign.heir().Dir)
+		w.warnUnfilled(foreign, err)
 		return nil
 	}
 	return foreign
+}
+
+// warnUnfilled names the two ways to the data of some directories, which the existing resource cannot take.
+func (w worker) warnUnfilled(foreign family, cause error) {
+	chosen := foreign.heir()
+	dir := chosen.Dir
+	if chosen.Err != nil && len(foreign) > 1 {
+		dir = "DIRECTORY" // a person has to choose
+	}
+	w.told.Store(true)
+	w.Warn("%s exists, and stays as it is, but is not known to descend from %s. It is not filled, because %v. "+
+		"The options --resource %s --as NAME, in the place of --all, restore the archive beside it",
+		w.Res, rules.Words(foreign.dirs()), cause, dir)
+	w.Warn("to discard the present data of %s, and get the archive under that name, run on its primary: "+
+		"marsadm secondary %[1]s; marsadm delete-resource %[1]s --force; then repeat the restore with --all --resource %s", w.Res, dir)
 }
 
 // warnOfPredecessor names the data of a deleted resource, which the archive of its empty successor hides.

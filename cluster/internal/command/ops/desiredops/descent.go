@@ -1,7 +1,9 @@
 package desiredops
 
 import (
+	"fmt"
 	"slices"
+	"time"
 
 	"mars/cluster/internal/command/ops/archiveops"
 	"mars/cluster/internal/command/rules"
@@ -27,6 +29,14 @@ func isRehearsal(c archiveops.Stored) bool { return c.Origin != nil && c.Origin.
 func hasEnded(c archiveops.Stored) bool { return c.Err == nil && (c.Deleted || c.Off) }
 
 func lacksData(c archiveops.Stored) bool { return c.Err == nil && (c.Empty || c.Newest.IsZero()) }
+
+// canHaveMomentAfter reports whether a directory is not known to end by some time. That needs no key.
+func canHaveMomentAfter(c archiveops.Stored, t time.Time) bool {
+	if c.OtherKey {
+		return c.LastListed.After(t)
+	}
+	return c.Err != nil || c.Newest.After(t)
+}
 
 func (f family) dirs() []string {
 	return lists.Map(f, func(c archiveops.Stored) string { return c.Dir })
@@ -66,7 +76,7 @@ func (f family) lineOf(c archiveops.Stored) family {
 	line := family{c}
 	for c.Origin != nil && !slices.Contains(line.dirs(), c.Origin.Dir) {
 		parent, found := f.find(c.Origin.Dir)
-		if !found || parent.Err != nil || parent.Newest.After(c.Origin.Last.Time()) {
+		if !found || canHaveMomentAfter(parent, c.Origin.Last.Time()) {
 			break
 		}
 		line = append(line, parent)
@@ -106,10 +116,26 @@ func (f family) heir() heir {
 	switch {
 	case len(others) == 0 || chosen.Err != nil:
 	case f.haveForked(branches) || slices.ContainsFunc(others, overlaps):
-		chosen.Err = refusal.New("choose one with --resource; marsadm archive list shows their moments",
-			"two clusters have written it, and %s is no clear successor of %s", chosen.Dir, rules.Words(others.dirs()))
+		chosen.Err = refuseChoice(chosen.Stored, others)
 	default: // version 0.5 has recorded no origin, and its scripts get the later directory
 		chosen.unproven = others.dirs()
 	}
 	return chosen
+}
+
+// refuseChoice returns the error that leaves the choice to a person. newest is the latest branch that the key can read.
+func refuseChoice(newest archiveops.Stored, others family) error {
+	reason := fmt.Sprintf("two clusters have written it, and %s is no clear successor of %s", newest.Dir, rules.Words(others.dirs()))
+	hint := "choose one with --resource; marsadm archive list shows their moments"
+	for _, c := range others {
+		switch {
+		case !c.OtherKey:
+		case canHaveMomentAfter(c, newest.Newest):
+			reason += fmt.Sprintf("; the key does not fit %s, which has later moments", c.Dir)
+			hint = "for the later data, give --key with the restore.key of that cluster; for the older data, add --resource " + newest.Dir
+		default:
+			reason += fmt.Sprintf("; the key does not fit %s, which ends earlier", c.Dir)
+		}
+	}
+	return refusal.New(hint, "%s", reason)
 }

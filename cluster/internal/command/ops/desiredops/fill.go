@@ -64,6 +64,19 @@ func (p placeholder) over(stored desired.Spec) desired.Spec {
 	return want
 }
 
+// leftOut returns the stored keys, with their values, that the restored resource does not get. The tree cannot tell
+// whether the file has omitted such a key or has ended it, as a rehearsal does with the address.
+func (p placeholder) leftOut(stored desired.Spec) (keys []string) {
+	initial := desired.Initial()
+	want := p.over(stored)
+	for _, k := range stored.Differing(want) {
+		if !isOfDisks(k) && want.Text(k) == initial.Text(k) {
+			keys = append(keys, k.Name+" "+stored.Text(k))
+		}
+	}
+	return keys
+}
+
 // confirmEndOfSettings names the settings of the placeholder that no restore sets, and asks a person.
 func (w worker) confirmEndOfSettings() error {
 	var ending []string
@@ -131,6 +144,10 @@ func (w worker) removePlaceholder(ctx context.Context, src archiveops.Source, st
 		}
 		if err := old.checkRoom(poolrules.Offers(w.Status()), q); err != nil {
 			return err
+		}
+		if keys := old.leftOut(stored); len(keys) > 0 {
+			w.Warn("%s keeps its own settings, which lack these keys of the archive: %s. To get them, add them to your file, and apply it",
+				w.Res, strings.Join(keys, ", "))
 		}
 		if w.DryRun {
 			w.tell("replace", "the empty resource by "+archiveops.Describe(w.Session, p), nil)

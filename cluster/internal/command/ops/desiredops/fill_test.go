@@ -104,3 +104,31 @@ func TestRehearsalEndsOnlyWithForce(t *testing.T) {
 		}
 	}
 }
+
+func TestFillNamesKeysThatItLeavesOut(t *testing.T) {
+	stored := desired.Initial().With(desired.Settings{
+		"pool": "old", "retention": "2h", "mount": "/srv/old", "units": "app.service", "address": "192.0.2.10/24",
+	})
+	for want, links := range map[string][]string{
+		"":             nil,
+		"retention 2h": {"verify-interval", "3600"},
+		"units app.service, address 192.0.2.10/24": {"defaults/retention", "3600,0,0", "defaults/service-mount", `{"path":"/srv/db"}`},
+	} {
+		w, _ := withPlaceholder(t, links...)
+		if got := strings.Join(w.readPlaceholder().leftOut(stored), ", "); got != want {
+			t.Errorf("with %q it names %q, want %q", links, got, want)
+		}
+	}
+}
+
+func TestUnfilledResourceHasWayBack(t *testing.T) {
+	old := archiveops.Stored{Dir: "r.1", Newest: time.Unix(1, 0)}
+	for dir, f := range map[string]family{"r.1": {old}, "DIRECTORY": {old, ofOtherKey("r.2", 2)}} {
+		w, said := withPlaceholder(t)
+		w.silent = []string{"a"}
+		want := "marsadm secondary r; marsadm delete-resource r --force; then repeat the restore with --all --resource " + dir
+		if _, due := w.chooseIn(f, false); due || !strings.Contains(said.text, want) {
+			t.Errorf("due: %v, after\n%s", due, said.text)
+		}
+	}
+}

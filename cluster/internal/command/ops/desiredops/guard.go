@@ -8,10 +8,10 @@ import (
 	"mars/cluster/internal/command/ops/archiveops"
 	"mars/cluster/internal/command/rules"
 	"mars/cluster/internal/command/rules/desiredrules"
+	"mars/cluster/internal/finding"
 	"mars/cluster/internal/model/desired"
 	"mars/cluster/internal/model/refusal"
 	"mars/cluster/internal/model/wish"
-	"mars/internal/format/input"
 	"mars/internal/format/schema"
 	"mars/internal/sys/lists"
 	"mars/symlinktree"
@@ -32,7 +32,7 @@ func (w worker) guardCreations(ctx context.Context, goals []desiredrules.Goal) {
 		case !schema.Placed.Of(g.Name).Exists(w.Tree):
 			creations = append(creations, g)
 		case schema.OriginOf(w.Tree, g.Name) != nil: // an interrupted command has asked already
-			g.Archived = targetOf(g)
+			g.Archived = w.holdFor(targetOf(g))
 		}
 	}
 	w.guardAgainstTwins(creations)
@@ -48,6 +48,14 @@ func (w worker) guardCreations(ctx context.Context, goals []desiredrules.Goal) {
 }
 
 func targetOf(g *desiredrules.Goal) string { return desired.Initial().With(g.Settings).Archive.Target }
+
+// holdFor returns the hold of a service whose data can be in a target; none without a target.
+func (w worker) holdFor(target string) schema.ServiceHold {
+	if target == "" {
+		return schema.ServiceHold{}
+	}
+	return schema.ServiceHold{Reason: schema.HoldArchive, Target: target, Encrypted: archiveops.HasKey(w.Session, target)}
+}
 
 func namesOf(goals []*desiredrules.Goal) []string {
 	return lists.Map(goals, func(g *desiredrules.Goal) string { return string(g.Name) })
@@ -83,7 +91,8 @@ func (w worker) guardAgainstTwins(goals []*desiredrules.Goal) {
 // guardArchived looks for the data of new resources in their target. If that cannot be read, each of them can have some.
 func (w worker) guardArchived(ctx context.Context, target string, goals []*desiredrules.Goal) {
 	stored, err := archiveops.WithData(ctx, w.Session, target, namesOf(goals))
-	restore := "marsadm restore " + input.ShellWord(target) + " --all"
+	hold := w.holdFor(target)
+	restore := finding.RestoreCommandFor(hold)
 	var declined error
 	if err != nil {
 		declined = w.command.Caution(createQuestion, "the target %s cannot be read (%v), and can have data of these new resources: %s. "+
@@ -94,7 +103,7 @@ func (w worker) guardArchived(ctx context.Context, target string, goals []*desir
 	}
 	for _, g := range goals {
 		if err != nil || slices.Contains(stored, string(g.Name)) {
-			g.Archived = target
+			g.Archived = hold
 			g.Request.Origin = new(schema.ContentOrigin)
 			g.Err = declined
 		}

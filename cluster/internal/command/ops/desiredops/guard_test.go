@@ -9,6 +9,7 @@ import (
 
 	"mars/cluster/internal/command/ops/archiveops"
 	"mars/cluster/internal/command/rules/desiredrules"
+	"mars/cluster/internal/finding"
 	"mars/cluster/internal/model/desired"
 	"mars/cluster/internal/model/desired/desiredfile"
 	"mars/internal/format/schema"
@@ -66,5 +67,28 @@ func TestApplyWithoutDifferenceEndsHold(t *testing.T) {
 	}
 	if _, err := w.applyPlan(t.Context(), w.command, plan, noTurn); err != nil || hold.Exists(w.Tree) {
 		t.Errorf("the hold has to end: %v, after\n%s", err, said.text)
+	}
+}
+
+func TestAdvisedRestoreNamesKey(t *testing.T) {
+	w, _ := withPlaceholder(t)
+	keys := t.TempDir()
+	w.Secret = filepath.Join(keys, "secret")
+	err := errors.Join(
+		archiveops.MakeKey(w.Session, keys),
+		archiveops.SetTarget(t.Context(), w.Session, "plain", archiveops.Target{Name: t.TempDir()}),
+		archiveops.SetTarget(t.Context(), w.Session, "sealed", archiveops.Target{Name: t.TempDir(), KeyFile: filepath.Join(keys, "writer.key")}),
+	)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for target, want := range map[string]string{
+		"plain":  "marsadm restore plain --all",
+		"sealed": "marsadm restore sealed --all --key restore.key",
+		"":       "marsadm restore TARGET --all",
+	} {
+		if got := finding.RestoreCommandFor(w.holdFor(target)); got != want {
+			t.Errorf("it advises %q, want %q", got, want)
+		}
 	}
 }

@@ -11,6 +11,7 @@ import (
 	"mars/cluster/internal/command/rules/desiredrules"
 	"mars/cluster/internal/model/desired"
 	"mars/cluster/internal/model/pool"
+	"mars/cluster/internal/model/refusal"
 	"mars/internal/format/schema"
 )
 
@@ -49,6 +50,46 @@ func TestHeir(t *testing.T) {
 		if got != tt.want {
 			t.Errorf("%s: %q, want %q: %v", name, got, tt.want, chosen.Err)
 		}
+	}
+}
+
+// ofOtherKey returns a directory that the key does not fit, and whose last moment is at some second.
+func ofOtherKey(dir string, last int64) archiveops.Stored {
+	return archiveops.Stored{Dir: dir, Err: refusal.New("", "another key"), OtherKey: true, LastListed: time.Unix(last, 0)}
+}
+
+func TestHeirAcrossKeys(t *testing.T) {
+	first := archiveops.Stored{Dir: "first", Newest: time.Unix(20, 0)}
+	second := archiveops.Stored{Dir: "second", Newest: time.Unix(30, 0), Origin: &schema.ContentOrigin{Dir: "first", Last: 20e9}}
+	if chosen := (family{ofOtherKey("first", 20), second}).heir(); chosen.Dir != "second" || chosen.Err != nil {
+		t.Errorf("with the new key it takes %s: %v", chosen.Dir, chosen.Err)
+	}
+	for name, tt := range map[string]struct {
+		family       family
+		reason, hint string
+	}{
+		"the old key":            {family{first, ofOtherKey("second", 30)}, "does not fit second, which has later", "give --key"},
+		"the first has lived on": {family{ofOtherKey("first", 21), second}, "does not fit first, which ends earlier", "choose one"},
+		"no known descent":       {family{ofOtherKey("other", 5), second}, "does not fit other", "choose one"},
+		"a failed listing":       {family{{Dir: "first", Err: io.EOF}, second}, "no clear successor", "choose one"},
+	} {
+		err := tt.family.heir().Err
+		if err == nil || !strings.Contains(err.Error(), tt.reason) || !strings.Contains(refusal.Hint(err), tt.hint) {
+			t.Errorf("%s: %v, with the hint %q", name, err, refusal.Hint(err))
+		}
+	}
+}
+
+func TestRefusedChoiceNamesDeletedResource(t *testing.T) {
+	w, said := withPlaceholder(t)
+	own := ofOtherKey(w.ownDir("db"), 2)
+	own.Resource = "db"
+	due := w.choose([]archiveops.Stored{{Resource: "db", Dir: "db.old", Newest: time.Unix(1, 0)}, own}, false)
+	if len(due) != 1 || !strings.Contains(refusal.Hint(due[0].Err), "--resource db.old") {
+		t.Errorf("it restores %v", due)
+	}
+	if !strings.Contains(said.text, own.Dir+" is the archive of the db that this cluster has deleted") {
+		t.Errorf("it says\n%s", said.text)
 	}
 }
 

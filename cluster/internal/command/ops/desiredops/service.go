@@ -10,11 +10,11 @@ import (
 	"mars/cluster/internal/command/control"
 	"mars/cluster/internal/command/rules"
 	"mars/cluster/internal/command/rules/desiredrules"
+	"mars/cluster/internal/finding"
 	"mars/cluster/internal/model/buildtag"
 	"mars/cluster/internal/model/desired"
 	"mars/cluster/internal/model/refusal"
 	"mars/cluster/internal/model/service"
-	"mars/internal/format/input"
 	"mars/internal/format/schema"
 	"mars/internal/format/volume"
 	"mars/internal/sys/lists"
@@ -140,7 +140,7 @@ func tellHold(s *control.Session) {
 		s.Warn("%s gets neither units nor an address, because its restore can be a rehearsal. To start them: marsadm start-service %[1]s", s.Res)
 	default:
 		s.Warn("%s is neither formatted nor started, because an archive can have its data. "+
-			"To get that data: marsadm restore %s --all. To begin empty: marsadm start-service %[1]s", s.Res, input.ShellWord(wish.Hold.Target))
+			"To get that data: %s. To begin empty: marsadm start-service %[1]s", s.Res, finding.RestoreCommandFor(wish.Hold))
 	}
 }
 

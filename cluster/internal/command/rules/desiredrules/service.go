@@ -229,8 +229,8 @@ func (g *Goal) Formats(name string) bool {
 // Hold returns the hold with which the service of a new resource begins.
 func (g *Goal) Hold() schema.ServiceHold {
 	want := desired.Spec{}.With(g.Settings)
-	if g.Archived == "" || len(want.ServiceKeys()) == 0 {
+	if len(want.ServiceKeys()) == 0 {
 		return schema.ServiceHold{}
 	}
-	return schema.ServiceHold{Reason: schema.HoldArchive, Target: g.Archived}
+	return g.Archived
 }
