@@ -1,6 +1,7 @@
 package plan
 
 import (
+	"strings"
 	"testing"
 	"time"
 
@@ -65,4 +66,16 @@ func TestStartedServiceFollowsChanges(t *testing.T) {
 		{"the unmount precedes the detach", given(allUp, needsStop, mounted, fuseUnwanted), "stop-service", "stopping"},
 		{"units need no device of FUSE", given(allUp, fuseUnwanted), "detach-fuse", "running"},
 	})
+}
+
+func TestServiceReportKeepsEndOfOutput(t *testing.T) {
+	notGrown := func(c *serviceCase) {
+		c.GrowDue = []string{""}
+		c.Failure = planning.ServiceFailure{Step: planning.StepGrow, Text: "resize2fs: " + strings.Repeat("ä", 300) + " Permission denied"}
+	}
+	_, report := planService(t, allUp, notGrown)
+	hasBothEnds := strings.HasPrefix(report.Problem, "resize2fs: ") && strings.HasSuffix(report.Problem, " Permission denied")
+	if !hasBothEnds || len([]rune(report.Problem)) != 200 {
+		t.Errorf("the problem is %q", report.Problem)
+	}
 }

@@ -271,6 +271,7 @@ func TestFailedServiceMoves(t *testing.T) {
 			facts.Choice.Settings.To = to
 		}
 	}
+	drained := linked("../"+schema.Drained.Of("a").Path, "1")
 	tried := schema.ServiceReport{Failure: "exit 1"}
 	runServiceRows(t, []serviceRow{
 		{"the report comes first", failed(reportedBy("b", schema.ServiceReport{})), "", "failed"},
@@ -280,7 +281,10 @@ func TestFailedServiceMoves(t *testing.T) {
 		{"one was tried", failed(reportedBy("a", tried)), "pass role to c", "failed"},
 		{"one is unfit", failed(reportedBy("a", schema.ServiceReport{Unfit: "no unit"})), "pass role to c", "failed"},
 		{"one has other keys", failed(reportedBy("a", schema.ServiceReport{Wish: "old"})), "pass role to c", "failed"},
-		{"one is drained", failed(linked("../"+schema.Drained.Of("a").Path, "1")), "pass role to c", "failed"},
+		{"one is drained", failed(drained), "pass role to c", "failed"},
+		{"only a drained one is left", failed(drained, reportedBy("c", tried)), "pass role to a", "failed"},
+		{"that is off", failed(drained, reportedBy("c", tried), func(c *serviceCase) { c.facts.Alive = nil }), "", "failed"},
+		{"that was tried", failed(drained, reportedBy("c", tried), reportedBy("a", tried)), "", "failed"},
 		{"a further member", failed(reportedBy("a", tried), onlyAStandsBy(0)), "pass role to c", "failed"},
 		{"it lags", failed(reportedBy("a", tried), onlyAStandsBy(time.Minute)), "", "failed"},
 		{"it is not named", failed(reportedBy("a", tried), onlyAStandsBy(0, "a", "b")), "", "failed"},

@@ -3,6 +3,7 @@ package status
 import (
 	"slices"
 
+	"mars/cluster/internal/model/service"
 	"mars/cluster/internal/model/takeover"
 	"mars/cluster/internal/model/wording"
 	"mars/internal/format/schema"
@@ -12,6 +13,12 @@ import (
 
 func (x incidentFinder) homeOf(r ResourceSummary) string {
 	return takeover.HomeOf(x.c.Tree, symlinktree.Resource(r.Resource))
+}
+
+// serviceHasFailed reports whether the last start on a node has failed. That has its own condition and advice.
+func (x incidentFinder) serviceHasFailed(r ResourceSummary, node string) bool {
+	report, _ := service.Answer(x.c.Tree, symlinktree.Resource(r.Resource), node)
+	return report.Failure != ""
 }
 
 // failback is what that command would do for the nodes that answer again.
@@ -29,7 +36,7 @@ func (x incidentFinder) returned() *Incident {
 	for _, r := range x.Resources {
 		node := x.homeOf(r)
 		homeIsBack := node != "" && !x.c.Silent(node) && !takeover.Drained(x.c.Tree, node)
-		if homeIsBack && r.Primary != nil && !x.c.Silent(*r.Primary) {
+		if homeIsBack && r.Primary != nil && !x.c.Silent(*r.Primary) && !x.serviceHasFailed(r, node) {
 			f.nodes = append(f.nodes, node)
 			f.roles++
 		}

@@ -117,6 +117,6 @@ func TestFormatExcludesClients(t *testing.T) {
 
 	write("mkfs.ext4", "#!/bin/sh\necho out of order; exit 1")
 	a.Adm("apply", fileOn(a, "resources: {db: {size: 8M, volumes: {raw: 1M, bad: {size: 8M, filesystem: ext4}}}}"))
-	reports("db.bad has no file system: out of order")
+	reports("db.bad has no file system: out of order; if the volume is new, run mkfs yourself")
 	a.Dial("db.bad").Close()
 }

@@ -7,13 +7,15 @@ import (
 
 	"mars/cluster/internal/model/service"
 	"mars/cluster/internal/model/trust"
+	"mars/internal/format/input"
 	"mars/internal/format/schema"
 )
 
 // ServiceConditions is the part of status.Conditions about the application of a resource.
 var ServiceConditions = []Row{
 	{"service-failed", Critical, "", "the service has failed on {member}: {cause}",
-		"the application is down. Remove the cause first; the action starts it again", "marsadm primary {res}", "{member}"},
+		"the application is down. Remove the cause first; the action starts it again. On another member, it moves it there",
+		"marsadm primary {res}", "{member}"},
 	{"service-stuck", Critical, "", "the service cannot be stopped on {member}: {cause}",
 		"a handover cannot start it elsewhere. Remove the cause, or reboot that node; marsd keeps trying",
 		"marsadm view --watch {res}", "{member}"},
@@ -22,11 +24,14 @@ var ServiceConditions = []Row{
 	{"service-unfit", Warning, "", "{member} could not start the service: {cause}",
 		"the application cannot fail over to {member}. marsd notices when the cause has ended; a changed setting needs a reload",
 		"marsadm view --watch {res}", "{member}"},
+	{"service-cannot-restart", Warning, "", "the service keeps running on {member}, but could not start again: {cause}",
+		"changed keys have no effect, and the next stop leaves the application down there. Correct the keys, or remove the cause",
+		"marsadm view --watch {res}", "{member}"},
 	{"service-failed-before", Warning, "", "the last start of the service on {member} has failed: {cause}",
 		"it can fail there again after a takeover. Remove the cause first; the action moves the application there",
 		"marsadm primary {res}", "{member}"},
-	{"service-filesystem", Warning, "", "a file system on {member} is missing or too small: {cause}",
-		"the application cannot use that space. marsd tries again each minute, but never repeats mkfs: run that yourself",
+	{"service-filesystem", Warning, "", "{member} cannot use all space of a volume: {cause}",
+		"the service runs without that space. Remove the cause; marsd checks again each minute",
 		"marsadm view --watch {res}", "{member}"},
 	{"service-dormant", Info, "", "no member allows the service",
 		"marsd formats, mounts and starts nothing. " +
@@ -62,7 +67,8 @@ func FindService(x *Finder, r *ServiceReport) {
 			"name", wish.Hold.Target, "command", RestoreCommandFor(wish.Hold), "on", x.OrderingHost(x.Host, x.Members))
 	}
 	add := func(name, member, cause string) {
-		x.Add(name, schema.Service.Of(x.Res, member).Path, "member", member, "cause", cause)
+		f := x.Add(name, schema.Service.Of(x.Res, member).Path, "member", member, "cause", cause)
+		f.Effect += allowanceAdvice(x, member, r.Unfit[member])
 	}
 	switch {
 	case r.is(schema.ServiceFailed):
@@ -76,12 +82,24 @@ func FindService(x *Finder, r *ServiceReport) {
 		report, _ := service.Answer(x.Tree, x.Res, m)
 		switch {
 		case x.Silent(m), trust.IsBackup(x.Tree, m), m == r.Host && r.is(schema.ServiceFailed):
+		case r.Unfit[m] != "" && m == r.Host && report.State == schema.ServiceRunning:
+			add("service-cannot-restart", m, r.Unfit[m])
 		case r.Unfit[m] != "":
 			add("service-unfit", m, r.Unfit[m])
 		case report.Failure != "" && m != r.Host:
 			add("service-failed-before", m, report.Failure)
 		}
 	}
+}
+
+// allowanceAdvice returns a further sentence if members are unfit because of their allowance, and otherwise "". It is no
+// action, because a typing error in the keys has the same effect.
+func allowanceAdvice(x *Finder, members, unfit string) string {
+	words := service.Wanted(x.Tree, x.Res).LackingWords(x.Res, unfit)
+	if len(words) == 0 {
+		return ""
+	}
+	return ". If the keys are right, run on " + members + ": marsadm setup --allow-services " + input.ShellWord(strings.Join(words, ","))
 }
 
 func findStuckService(x *Finder) {

@@ -1,7 +1,10 @@
 package finding
 
 import (
+	"cmp"
+	"maps"
 	"slices"
+	"strings"
 
 	"mars/cluster/internal/model/desired"
 	"mars/cluster/internal/model/service"
@@ -22,14 +25,19 @@ func (j Judge) service(k *desired.Key) setting.Judgment {
 	if f := j.found("service-dormant"); f != nil {
 		return setting.Blocked(f.Problem + ", so " + f.Effect)
 	}
-	if f := j.found("service-held-archive", "service-held-restored", "service-unfit"); f != nil {
+	if f := j.found("service-held-archive", "service-held-restored"); f != nil {
 		return setting.Blocked(f.Problem)
+	}
+	if f := j.found("service-unfit", "service-cannot-restart"); f != nil {
+		return setting.Blocked(cmp.Or(j.serviceObstacles(), f.Problem))
 	}
 	switch r := j.Service; {
 	case r.is(schema.ServiceStarting):
 		return setting.Pending(r.String())
 	case r.is(schema.ServiceFailed) && j.Failover == nil: // otherwise a standby tries it
-		return setting.Blocked(r.String())
+		return setting.Blocked(j.serviceObstacles())
+	case r.is(schema.ServiceFailed):
+		return setting.Failing(j.serviceObstacles())
 	case !r.Runs():
 		return setting.Failing(r.String())
 	}
@@ -40,6 +48,20 @@ func (j Judge) service(k *desired.Key) setting.Judgment {
 		return j.unless("service-filesystem")
 	}
 	return met
+}
+
+// serviceObstacles names the failure of the primary and all unfit members, with each cause once.
+func (j Judge) serviceObstacles() string {
+	r := j.Service
+	var parts []string
+	if r.is(schema.ServiceFailed) && (r.Unfit[r.Host] == "" || r.Unfit[r.Host] != r.Cause) {
+		parts = append(parts, r.String())
+	}
+	for _, cause := range slices.Compact(slices.Sorted(maps.Values(r.Unfit))) {
+		members := strings.Join(lists.Filter(j.Members, func(m string) bool { return r.Unfit[m] == cause }), ", ")
+		parts = append(parts, members+" cannot run the service with these keys: "+cause+allowanceAdvice(j.Finder, members, cause))
+	}
+	return strings.Join(parts, "; ")
 }
 
 // uncheckedMembers returns the running members that have yet to report on the present keys.

@@ -96,7 +96,7 @@ func (r *ServiceReport) String() string {
 	if r.Host != "" && !r.is(serviceDormant) {
 		text += " on " + r.Host
 	}
-	if r.Runs() && r.Address != "" {
+	if r.Runs() && r.Address != "" && r.Unfit[r.Host] == "" { // else it can have the address of former keys
 		text += " at " + r.Address
 	}
 	if r.Cause != "" {

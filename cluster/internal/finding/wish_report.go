@@ -3,6 +3,7 @@ package finding
 import (
 	"fmt"
 	"slices"
+	"strings"
 
 	"mars/cluster/internal/model/wording"
 	"mars/internal/sys/lists"
@@ -20,23 +21,46 @@ type WishReport struct {
 // maxWishNames is how many resources a sentence about wishes names.
 const maxWishNames = 3
 
-// WishSentences returns one sentence for each key and state, with the cause of its first resource.
-func WishSentences(list []WishReport) (sentences []string) {
+// WishSentences returns one sentence for each key and state, with the cause of its first resource. Keys of which it
+// would say the same share a sentence.
+func WishSentences(list []WishReport) []string {
+	var statements []wishStatement
+	keys := map[wishStatement][]string{}
 	for i, w := range list {
 		isSimilar := func(other WishReport) bool { return other.Key == w.Key && other.State == w.State }
 		if slices.ContainsFunc(list[:i], isSimilar) {
 			continue
 		}
-		similar := lists.Filter(list, isSimilar)
-		subject := "the wish for " + w.Key
-		if w.Resource != "" {
-			subject += " of " + wording.Names(lists.Map(similar, func(x WishReport) string { return x.Resource }), maxWishNames)
+		s := statementAbout(lists.Filter(list, isSimilar))
+		if keys[s] == nil {
+			statements = append(statements, s)
 		}
-		cause := w.Cause
-		if slices.ContainsFunc(similar, func(other WishReport) bool { return other.Cause != w.Cause }) {
-			cause = "for " + w.Resource + ", " + cause
-		}
-		sentences = append(sentences, fmt.Sprintf("%s is %s: %s", subject, w.State, cause))
+		keys[s] = append(keys[s], w.Key)
 	}
-	return sentences
+	return lists.Map(statements, func(s wishStatement) string { return s.sentence(keys[s]) })
+}
+
+// wishStatement is a sentence about wishes without its keys.
+type wishStatement struct{ ofResources, state, cause string }
+
+// statementAbout sums up reports that have the same key and state.
+func statementAbout(similar []WishReport) wishStatement {
+	first := similar[0]
+	s := wishStatement{state: first.State, cause: first.Cause}
+	if first.Resource != "" {
+		s.ofResources = " of " + wording.Names(lists.Map(similar, func(w WishReport) string { return w.Resource }), maxWishNames)
+	}
+	if slices.ContainsFunc(similar, func(w WishReport) bool { return w.Cause != first.Cause }) {
+		s.cause = "for " + first.Resource + ", " + s.cause
+	}
+	return s
+}
+
+func (s wishStatement) sentence(keys []string) string {
+	last := len(keys) - 1
+	subject := keys[last]
+	if last > 0 {
+		subject = strings.Join(keys[:last], ", ") + " and " + subject
+	}
+	return fmt.Sprintf("the wish for %s%s is %s: %s", subject, s.ofResources, s.state, s.cause)
 }

@@ -28,13 +28,14 @@ func TestServiceAdvice(t *testing.T) {
 		return "must a: set-link --force " + value + " " + root + "/resource-r/defaults/service-hold"
 	}
 	for condition, cause := range map[string]string{
-		"service-failed":        "service fault dies a",
-		"service-stuck":         "service fault stop a;a: secondary r --no-wait",
-		"service-starting":      "start b: primary r",
-		"service-unfit":         "service fault lacks b",
-		"service-failed-before": "service fault start b;refuse b: primary r",
-		"service-filesystem":    "service fault grow a",
-		"service-held-restored": hold(`{"reason":"restored"}`),
+		"service-failed":         "service fault dies a",
+		"service-stuck":          "service fault stop a;a: secondary r --no-wait",
+		"service-starting":       "start b: primary r",
+		"service-unfit":          "service fault lacks b",
+		"service-cannot-restart": "service fault lacks a",
+		"service-failed-before":  "service fault start b;refuse b: primary r",
+		"service-filesystem":     "service fault grow a",
+		"service-held-restored":  hold(`{"reason":"restored"}`),
 	} {
 		t.Run(condition, func(t *testing.T) {
 			once(t)

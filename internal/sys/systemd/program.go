@@ -29,7 +29,7 @@ func (e *ExitError) Error() string {
 
 func (e *ExitError) Unwrap() error { return e.Err }
 
-// maxOutput limits how much output of a failed program is kept, in bytes.
+// maxOutput limits how much output of a failed program is kept, in bytes. The end stays, because it has the cause.
 const maxOutput = 2000
 
 // Run runs a program that a service needs. It fails with an ExitError.
@@ -63,7 +63,7 @@ func execute(cmd *exec.Cmd) (string, error) {
 		return out.String(), nil
 	}
 	text := strings.Join(strings.Fields(out.String()+" "+complaints.String()), " ")
-	return out.String(), &ExitError{Command: strings.Join(cmd.Args, " "), Code: exitCode(err), Output: text[:min(len(text), maxOutput)], Err: err}
+	return out.String(), &ExitError{Command: strings.Join(cmd.Args, " "), Code: exitCode(err), Output: text[max(len(text)-maxOutput, 0):], Err: err}
 }
 
 func exitCode(err error) int {

@@ -81,4 +81,7 @@ func TestResizeBesideFuse(t *testing.T) {
 			t.Errorf("device of %d bytes: exit %d, %s", c.size, res.code, res.err)
 		}
 	}
+	must(t, os.Truncate(dev, 64<<20))
+	r.put(`resource-r0/defaults/service-mount -> {"path":"/srv/db"}`)
+	r.wantPhrases(map[string]int{"marsd restarts the service": 1, "detach-fuse": 0}, "resize", "r0")
 }

@@ -23,6 +23,7 @@ import (
 	"mars/cluster/status"
 	"mars/device"
 	"mars/device/kernel"
+	"mars/internal/format/servicespec"
 	"mars/internal/sys/conffile"
 	"mars/internal/sys/defaults"
 	"mars/internal/sys/imagelock"
@@ -46,6 +47,8 @@ type Env struct {
 	Settings string
 	// IsMountPoint reports whether path is the root of a mounted filesystem.
 	IsMountPoint func(path string) (bool, error)
+	// WorksInMount reports whether the working directory of this process keeps the mount at a path busy.
+	WorksInMount func(point string) bool
 	// Addresses lists the addresses of this machine, best first.
 	Addresses func() ([]string, error)
 	// Lookup resolves a host name.
@@ -78,7 +81,7 @@ func (e Env) WithDefaults() Env {
 		Getenv: getenv, Hostname: os.Hostname, Now: time.Now, Clock: time.Now, BlockGrace: time.Second, Poll: 20 * time.Millisecond,
 		FS: vfs.OS, IsMountPoint: isMountPoint, Mounts: machine.Mounts, Resolve: machine.Resolve, SyncAll: unix.Sync,
 		Addresses: interfaceAddresses, Lookup: net.DefaultResolver.LookupHost, Dial: new(net.Dialer).DialContext,
-		DiskSize: DiskSize, BlockSize: kernel.DiskBlockSize, DiskPresent: machine.DiskPresent,
+		DiskSize: DiskSize, BlockSize: kernel.DiskBlockSize, DiskPresent: machine.DiskPresent, WorksInMount: worksInMount,
 	}
 	real.DiskEmpty = func(path string) (bool, error) { return diskEmpty(cmp.Or(e.FS, vfs.OS), path) }
 	if e.Getenv == nil { // else the caller describes another machine
@@ -109,6 +112,20 @@ func isMountPoint(path string) (bool, error) {
 		}
 	}
 	return false, nil
+}
+
+// worksInMount also compares the devices, because a later mount can hide the working directory.
+func worksInMount(point string) bool {
+	dir, err := unix.Getwd()
+	if err != nil || !servicespec.IsWithin(dir, point) {
+		return false
+	}
+	var here, mount unix.Stat_t
+	if unix.Stat(".", &here) != nil || unix.Stat(point, &mount) != nil {
+		return false
+	}
+	mounted, _ := isMountPoint(point)
+	return mounted && here.Dev == mount.Dev
 }
 
 func interfaceAddresses() ([]string, error) {

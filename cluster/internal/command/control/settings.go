@@ -7,11 +7,14 @@ import (
 	"mars/internal/sys/conffile"
 )
 
+// SettingsFile returns the path of the settings of marsd; "" if there is none.
+func (e Env) SettingsFile() string { return cmp.Or(e.Getenv("MARS_CONFIG"), e.Settings) }
+
 // applySettings takes root, node and secret from the settings of marsd, where neither an option nor the environment
 // gives them. The file describes one node: it does not count for another root. Wrong lines are left to marsd --check,
 // and a file that cannot be read counts as empty.
 func (o *Options) applySettings(env Env) {
-	path := cmp.Or(env.Getenv("MARS_CONFIG"), env.Settings)
+	path := env.SettingsFile()
 	if path == "" {
 		return
 	}

@@ -53,7 +53,7 @@ func (r *run) checkDriver(ctx context.Context) (string, error) {
 	})
 	if !loaded && cmp.Or(r.settings.values["block-device"], "auto") == "auto" && r.call(ctx, "modprobe", "--dry-run", "nbd") != nil {
 		r.warn("the kernel has no driver for /dev/mars/RES: install its module nbd and restart marsd, " +
-			"or run marsadm attach-fuse RES on each member of a resource")
+			"or run marsadm attach-fuse RES on each member of a resource. A resource with the key mount or filesystem needs neither")
 	}
 	return "", nil
 }

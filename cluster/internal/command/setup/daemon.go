@@ -38,7 +38,7 @@ type settings struct {
 // readSettings refuses a session about another node than the one that systemd starts.
 func (r *run) readSettings() error {
 	env := r.out.Env
-	r.settings = settings{file: cmp.Or(env.Getenv("MARS_CONFIG"), env.Settings), values: make(map[string]string)}
+	r.settings = settings{file: env.SettingsFile(), values: make(map[string]string)}
 	lines, err := conffile.Read(r.settings.file)
 	if err != nil {
 		return refusal.New("install the package, and run setup as root", "read the settings of marsd: %v", err)

@@ -1,7 +1,6 @@
 package service
 
 import (
-	"fmt"
 	"net/netip"
 	"slices"
 	"strings"
@@ -80,13 +79,31 @@ const (
 	Missing     ObstacleKind = "missing"      // on the machine, which lacks a unit, a network, a user or a program
 )
 
+// allowanceLacks begins the text of an obstacle in the allowance.
+const allowanceLacks = "the setting " + servicespec.AllowanceSetting + " lacks "
+
+// LackingWords returns what a member has to add to its allowance, by the text of its obstacles; nil if it needs nothing.
+// The text comes from another node and can be shortened, so it only selects among the words of the wish.
+func (w Wish) LackingWords(r symlinktree.Resource, unfit string) []string {
+	_, list, lacks := strings.Cut(unfit, allowanceLacks)
+	if !lacks {
+		return nil
+	}
+	all := w.AllowanceWords(r)
+	named := strings.Split(list, ", ")
+	if slices.ContainsFunc(named, func(word string) bool { return !slices.Contains(all, word) }) {
+		return all
+	}
+	return named
+}
+
 // Obstacles returns those that follow from the keys and from the allowance of the node.
 func (l Local) Obstacles(allowed servicespec.Allowance) (list []Obstacle) {
 	if l.Problem != "" {
 		list = append(list, Obstacle{Incomplete, l.Problem})
 	}
 	if lacking := l.forbidden(allowed); len(lacking) > 0 {
-		text := fmt.Sprintf("the setting %s lacks %s", servicespec.AllowanceSetting, strings.Join(lacking, ", "))
+		text := allowanceLacks + strings.Join(lacking, ", ")
 		kind := NoneAllowed
 		if l.HasAllowedPart(allowed) {
 			kind = NotAllowed

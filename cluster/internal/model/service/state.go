@@ -13,10 +13,18 @@ import (
 
 // Follows reports whether a mount, a unit or an address has to move with the role.
 func Follows(t readonly.Tree, r symlinktree.Resource) bool {
-	return Wanted(t, r).hasMovingPart() && !IsDormant(t, r)
+	return Wanted(t, r).HasMovingPart() && !IsDormant(t, r)
 }
 
-func (w Wish) hasMovingPart() bool {
+// FollowsAfterHold is Follows for the time after marsadm start-service.
+func FollowsAfterHold(t readonly.Tree, r symlinktree.Resource) bool {
+	w := Wanted(t, r)
+	w.Hold = schema.ServiceHold{}
+	return w.HasMovingPart() && !IsDormant(t, r)
+}
+
+// HasMovingPart reports whether the wish has a mount, a unit or an address that is not held back.
+func (w Wish) HasMovingPart() bool {
 	mounts := slices.ContainsFunc(w.Volumes, func(v Volume) bool { return v.Path != "" })
 	switch w.Hold.Reason {
 	case schema.HoldArchive:

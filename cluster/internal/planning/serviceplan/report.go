@@ -1,7 +1,6 @@
 package serviceplan
 
 import (
-	"fmt"
 	"strings"
 
 	"mars/cluster/internal/model/service"
@@ -13,7 +12,19 @@ import (
 // maxText is the length at which each text of a report is cut, in characters, so that the report fits into a link.
 const maxText = 200
 
-func shortened(text string) string { return fmt.Sprintf("%.*s", maxText, text) }
+// shortened leaves out the middle of a long text. Its beginning names the program, and its end has the cause.
+func shortened(text string) string {
+	const (
+		gap  = " ... "
+		head = maxText / 4
+		tail = maxText - head - len(gap)
+	)
+	chars := []rune(text)
+	if len(chars) <= maxText {
+		return text
+	}
+	return string(chars[:head]) + gap + string(chars[len(chars)-tail:])
+}
 
 // beginReport reads the last report, and fills the fields of the next one that do not depend on the role.
 func (p *planner) beginReport() {

@@ -117,7 +117,7 @@ func (p *planner) predecessor() string {
 		return ""
 	}
 	for _, m := range p.Members {
-		answers := p.Facts.Alive[m] && !schema.Alive.Of(m).Is(p.Tree, false) && !takeover.CanFence(p.Tree, m)
+		answers := p.isAlive(m) && !takeover.CanFence(p.Tree, m)
 		if m != p.Facts.Node && answers && service.IsActive(p.Tree, p.Res, m) {
 			return m
 		}

@@ -18,19 +18,28 @@ import (
 // commandGrace is how long a failed service stays, so that the command that has moved it here can return the role.
 const commandGrace = 3 * time.Second
 
-// successor returns the member on which the service is tried next; "" if it stays.
+// successor returns the member on which the service is tried next; "" if it stays. Drained members come last.
 func (p *planner) successor() string {
 	if !p.hasGivenUp() || !p.mayPassRole() {
 		return ""
 	}
+	lastResort := ""
 	for _, m := range p.candidates() {
 		report, ok := service.Answer(p.Tree, p.Res, m)
 		untried := ok && report.Failure == ""
-		if untried && report.Unfit == "" && !report.Active && !takeover.Drained(p.Tree, m) {
+		switch {
+		case !untried, report.Unfit != "", report.Active:
+		case !takeover.Drained(p.Tree, m):
 			return m
+		case lastResort == "" && p.isAlive(m): // it can have been switched off a moment ago
+			lastResort = m
 		}
 	}
-	return ""
+	return lastResort
+}
+
+func (p *planner) isAlive(member string) bool {
+	return p.Facts.Alive[member] && !schema.Alive.Of(member).Is(p.Tree, false)
 }
 
 // candidates returns the standbys, and then the members that could replace them. Mode sync enrols only as many as it needs.

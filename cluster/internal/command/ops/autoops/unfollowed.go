@@ -7,6 +7,7 @@ import (
 	"mars/cluster/internal/command/control"
 	"mars/cluster/internal/command/rules/rolerules"
 	"mars/cluster/internal/model/remote"
+	"mars/cluster/internal/model/service"
 	"mars/internal/format/schema"
 	"mars/symlinktree"
 )
@@ -31,5 +32,5 @@ func TellUnfollowed(s *control.Session, resources ...symlinktree.Resource) {
 func isFollowed(t *symlinktree.Snapshot, r symlinktree.Resource) bool {
 	primary := schema.Primary.Of(r).Get(t)
 	openElsewhere := slices.ContainsFunc(remote.Openings(t, r), func(o remote.Opening) bool { return o.NeedsLineTo(primary) })
-	return rolerules.HasApplication(t, r) || openElsewhere || schema.Follow.Of(r).Get(t)
+	return rolerules.TemplatesMove(t, r) || service.FollowsAfterHold(t, r) || openElsewhere || schema.Follow.Of(r).Get(t)
 }

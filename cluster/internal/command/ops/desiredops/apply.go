@@ -153,10 +153,12 @@ func (w worker) applyPlan(ctx context.Context, s *control.Session, plan desiredr
 }
 
 // changedWithFailover returns the resources that a plan creates or changes, and that have automatic failover afterwards.
+// A dry run stores no keys, so it leaves out those whose keys would follow the role.
 func (w worker) changedWithFailover(plan desiredrules.Plan) (list []symlinktree.Resource) {
 	for _, g := range plan.Resources {
 		want := desired.SpecOf(w.Tree, g.Name).With(g.Settings)
-		if len(g.Differences) > 0 && want.Failover.Enabled() {
+		wouldFollow := w.DryRun && wishOf(want.Service).HasMovingPart()
+		if len(g.Differences) > 0 && want.Failover.Enabled() && !wouldFollow {
 			list = append(list, g.Name)
 		}
 	}
@@ -206,6 +208,9 @@ func (w worker) reach(ctx context.Context, g desiredrules.Goal) error {
 		w.tell("create", string(w.Res)+" on "+rules.Words(w.placedHosts()), g.Differences)
 	case len(g.Differences) > 0:
 		w.tell("change", string(w.Res), g.Differences)
+	}
+	if w.DryRun {
+		w.previewService(g)
 	}
 	return nil
 }

@@ -2,6 +2,7 @@ package desiredops
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"strings"
 	"time"
@@ -55,6 +56,10 @@ func (w worker) tellUnmet(list []status.WishReport) {
 
 func needsCommand(w status.WishReport) bool { return w.NeedsCommand }
 
+func describeWishes(list []status.WishReport) string {
+	return strings.Join(finding.WishSentences(list), "; ")
+}
+
 // AwaitWishes waits until the voters and the resources of an applied file have all their wishes, and returns those that
 // are not met. It fails early if one of them needs a command. With NoWait it only judges.
 func AwaitWishes(ctx context.Context, s *control.Session, text []byte) (unmet []status.WishReport, err error) {
@@ -65,7 +70,6 @@ func AwaitWishes(ctx context.Context, s *control.Session, text []byte) (unmet []
 	if s.NoWait {
 		return unmetOf(s, file), nil
 	}
-	describe := func() string { return strings.Join(finding.WishSentences(unmet), "; ") }
 	slow := s.For("")
 	slow.Env.Poll *= pollsPerJudgment
 	if err := s.NeedDaemon(ctx); err != nil {
@@ -81,13 +85,17 @@ func AwaitWishes(ctx context.Context, s *control.Session, text []byte) (unmet []
 		if !slices.ContainsFunc(unmet, needsCommand) {
 			lastHopeful = s.Env.Clock()
 		}
-		return len(unmet) == 0 || s.Env.Clock().Sub(lastHopeful) > blockedPatience, describe()
+		return len(unmet) == 0 || s.Env.Clock().Sub(lastHopeful) > blockedPatience, describeWishes(unmet)
 	})
+	var timeout *refusal.TimeoutError
+	if errors.As(err, &timeout) {
+		timeout.What = "the desired state" // the condition of the wait would contradict the list that follows it
+	}
 	switch {
 	case err != nil:
 		return unmet, operation.WithHint(err, "marsd goes on; marsadm status shows the causes")
 	case len(unmet) > 0:
-		return unmet, refusal.New("marsadm status", "%s", describe())
+		return unmet, refusal.New("marsadm status", "%s", describeWishes(lists.Filter(unmet, needsCommand)))
 	}
 	s.Done("all wishes are met")
 	return nil, nil

@@ -15,6 +15,7 @@ import (
 	"mars/cluster/internal/command/rules/volumerules"
 	"mars/cluster/internal/model/growth"
 	"mars/cluster/internal/model/refusal"
+	"mars/cluster/internal/model/service"
 	"mars/internal/format/schema"
 	"mars/internal/format/volume"
 	"mars/symlinktree"
@@ -113,7 +114,12 @@ func WarnOldSize(s *control.Session, name string, size int64) {
 		return
 	}
 	dev := BlockDevice(t, s.Res, s.Host, name)
-	if now, err := s.Env.DiskSize(dev, false); err == nil && now < size {
+	now, err := s.Env.DiskSize(dev, false)
+	switch {
+	case err != nil, now >= size:
+	case service.Follows(t, s.Res) && service.Wanted(t, s.Res).Volume(name).Path != "":
+		s.Warn("marsd restarts the service of %s, because %s is a device of FUSE, which cannot grow", s.Res, dev)
+	default:
 		s.Warn("%s has %d bytes as before until it is made again: umount it, then marsadm detach-fuse %s; "+
 			"marsadm attach-fuse %s", dev, now, s.Res, s.Res)
 	}

@@ -130,6 +130,9 @@ func checkRewind(ctx context.Context, s *control.Session) error {
 			rules.Words(older))
 	}
 	if service.IsActive(s.Tree, s.Res, s.Host) { // marsd refuses if the device has another user
+		if err := roleops.CheckOutsideMounts(s, s.Host); err != nil {
+			return err
+		}
 		s.Inform("the service of %s stops for the rewind, and starts again", s.Res)
 		return rules.CheckNoOpening(s.Tree, s.Res)
 	}

@@ -55,10 +55,26 @@ func awaitOnlyService(ctx context.Context, s *control.Session, holder string) er
 	if !service.IsActive(s.Tree, s.Res, holder) || s.Force {
 		return operation.AwaitUnused(ctx, s, holder)
 	}
+	if err := CheckOutsideMounts(s, holder); err != nil {
+		return err
+	}
 	if err := operation.AwaitOpenings(ctx, s); err != nil {
 		return err
 	}
 	return rules.CheckNoOpening(s.Tree, s.Res)
+}
+
+// CheckOutsideMounts refuses to stop the service on holder if this command would itself prevent an unmount.
+func CheckOutsideMounts(s *control.Session, holder string) error {
+	if holder != s.Node {
+		return nil
+	}
+	for _, v := range service.Wanted(s.Tree, s.Res).Volumes {
+		if v.Path != "" && s.Env.WorksInMount(v.Path) {
+			return refusal.InUse.New("run cd /, then repeat the command", "the working directory is in %s, which has to be unmounted", v.Path)
+		}
+	}
+	return nil
 }
 
 // awaitServiceStopped follows the removal of the designation. It waits until old has stopped the service, and refuses if

@@ -2,6 +2,7 @@ package machine
 
 import (
 	"context"
+	"fmt"
 	"os"
 	"strings"
 
@@ -27,7 +28,7 @@ func (m *machine) Probe(ctx context.Context, t services.Target) error {
 			return err
 		}
 		if found == "" {
-			return m.noFilesystem(name, t.Devices[name])
+			return fmt.Errorf("%w; if the volume is new, run mkfs yourself", m.noFilesystem(name, t.Devices[name]))
 		}
 		m.proven[name] = true
 	}

@@ -1,0 +1,61 @@
+package desiredops
+
+import (
+	"maps"
+	"slices"
+
+	"mars/cluster/internal/command/rules/desiredrules"
+	"mars/cluster/internal/model/desired"
+	"mars/cluster/internal/model/service"
+	"mars/internal/format/input"
+	"mars/internal/format/schema"
+	"mars/internal/format/servicespec"
+	"mars/internal/sys/conffile"
+	"mars/symlinktree"
+)
+
+// This file checks the keys of a service in a dry run. The members check only keys that are stored.
+
+// previewService compares changed keys with the allowance of this node, and tells what remains unchecked.
+func (w worker) previewService(g desiredrules.Goal) {
+	now := desired.SpecOf(w.Tree, w.Res)
+	want := now.With(g.Settings)
+	wish := wishOf(want.Service)
+	if !wish.Exists() || !slices.ContainsFunc(now.Differing(want), (*desired.Key).IsOfService) {
+		return
+	}
+	allowed, known := w.ownAllowance()
+	canBeMember := g.Request != nil || slices.Contains(symlinktree.Members(w.Tree, w.Res), w.Node)
+	if known && canBeMember {
+		for _, obstacle := range wish.On(w.Tree, w.Node).Obstacles(allowed) {
+			w.command.Warn("%s could not run the service of %s: %s", w.Node, w.Res, obstacle.Text)
+		}
+	}
+	w.command.Inform("%s: a dry run cannot check that each member allows the service, and has its units and its network", w.Res)
+}
+
+// ownAllowance returns the setting of this node, if its file has one and marsd has that in force.
+func (w worker) ownAllowance() (allowed servicespec.Allowance, known bool) {
+	lines, _ := conffile.Read(w.Env.SettingsFile()) // then the setting is unknown
+	var words []string
+	for _, l := range lines {
+		if l.Name == servicespec.AllowanceSetting {
+			words = append(words, input.Words(l.Value)...)
+		}
+	}
+	inForce := len(words) > 0 && schema.Allowance.Of(w.Node).Is(w.Tree, service.AllowanceDigest(words))
+	allowed, err := servicespec.ParseAllowance(words)
+	return allowed, inForce && err == nil
+}
+
+// wishOf returns the wish that checked keys will be once they are stored.
+func wishOf(keys desired.Service) service.Wish {
+	wish := service.Wish{Units: input.Words(keys.Units)}
+	wish.Addresses, _ = servicespec.ParseAddresses(keys.Address) // it fails only without an address
+	for _, name := range slices.Sorted(maps.Keys(keys.Volumes)) {
+		if v := keys.Volumes[name]; v.HasKeys() {
+			wish.Volumes = append(wish.Volumes, v)
+		}
+	}
+	return wish
+}
