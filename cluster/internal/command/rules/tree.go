@@ -96,6 +96,11 @@ func PeersOf(t status.Tree, res, node string) []string {
 	return lists.Filter(list, func(h string) bool { return h != node })
 }
 
+// MemberDirs returns the directories about a member, which do not exist yet if it is still joining.
+func MemberDirs(r symlinktree.Resource, host string) []string {
+	return []string{schema.StatusDir.Of(r, host).Path, schema.TodoDir.Of(r, host).Path, schema.HostStatusDir.Of(host).Path}
+}
+
 // ResourceDirs returns the directories of one resource.
 func ResourceDirs(t status.Tree, r symlinktree.Resource) []string {
 	dirs := []string{r.Dir()}

@@ -138,7 +138,7 @@ func (w worker) set(ctx context.Context, k *desired.Key, want desired.Spec) erro
 func (w worker) awaitCopies(ctx context.Context) error {
 	dirs := rules.ResourceDirs(w.Tree, w.Res)
 	for _, host := range append(w.placedHosts(), symlinktree.Members(w.Tree, w.Res)...) {
-		dirs = append(dirs, schema.StatusDir.Of(w.Res, host).Path, schema.HostStatusDir.Of(host).Path)
+		dirs = append(dirs, rules.MemberDirs(w.Res, host)...)
 	}
 	err := w.Await(ctx, w.Where(), "the new copies are complete", dirs, func(*symlinktree.Snapshot) (bool, string) {
 		arriving := pool.Hosts(poolrules.CensusOf(w.Status()).In(pool.Arriving))

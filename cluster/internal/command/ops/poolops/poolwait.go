@@ -40,7 +40,7 @@ func awaitReplicas(ctx context.Context, s *control.Session, what string, replica
 	missing func(schema.PlacedReplica) string) error {
 	dirs := []string{s.Res.Dir()}
 	for _, r := range replicas {
-		dirs = append(dirs, schema.StatusDir.Of(s.Res, r.Host).Path, schema.HostStatusDir.Of(r.Host).Path)
+		dirs = append(dirs, rules.MemberDirs(s.Res, r.Host)...)
 	}
 	s = s.Watching(func() error {
 		for _, r := range replicas {
