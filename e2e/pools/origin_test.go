@@ -63,7 +63,7 @@ func TestEmptyResourceStaysWithoutRoom(t *testing.T) {
 	target := filepath.Join(rig.WorkDir(t), "target")
 	lost := rig.PoolCluster(t, []string{"limit=1G"}).Nodes[0]
 	lost.Adm("apply", fileOn(lost, "resources: {db: {size: 32M, copies: 1}}"))
-	lost.FillDevice("db", rig.MiB, 1)
+	lost.FillDevice("db", 32*rig.MiB, 1)
 	lost.Adm("backup", "db", target)
 
 	n := rig.PoolCluster(t, []string{"limit=16M"}).Nodes[0]
