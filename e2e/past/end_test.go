@@ -78,12 +78,19 @@ func TestSnapshotShortSpace(t *testing.T) {
 	a.Rotate()
 	rig.Settle(a, b)
 	rig.OnlyOneLog(b) // marsd would free the other logs first
-	foreign := &rig.Fill{N: b}
-	leave := func(bytes int64) {
-		var st syscall.Statfs_t
+	statfs := func() (st syscall.Statfs_t) {
 		if err := syscall.Statfs(b.Root(), &st); err != nil {
 			t.Fatal(err)
 		}
+		return st
+	}
+	b.WaitFor("has freed the space of the deleted logs", func() bool {
+		st := statfs()
+		return int64(st.Blocks-st.Bfree)*st.Bsize < size+reserve
+	})
+	foreign := &rig.Fill{N: b}
+	leave := func(bytes int64) {
+		st := statfs()
 		foreign.Set(foreign.Size + int64(st.Bavail)*st.Bsize - bytes)
 	}
 

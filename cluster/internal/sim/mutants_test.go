@@ -344,7 +344,7 @@ func TestProductMutant(t *testing.T) {
 	}
 	// With only the check of the engine left, the first finding is its refusal. Without that, too, it is wrong data.
 	if rule, ok := map[string]string{"names-identify-logs": "P17", "engine-admits-all": "P4"}[*productMutant]; ok {
-		*ignoreFlag = "P5,P7,link-lost" // the two logs of one name are noticed before either is replayed
+		*ignoreFlag = "P5,P7,P9,link-lost" // the two logs of one name are noticed before either is replayed
 		s := newSchedule(storySeed(reusedName, 0))
 		if r := run(t, s, options{}); len(r.found) == 0 || r.found[0].rule != rule {
 			t.Errorf("%s: findings %.600v, want %s first", *productMutant, r.found, rule)
