@@ -15,9 +15,10 @@ import (
 	"mars/internal/sys/vfs"
 )
 
-// marsd tries several times, because marsadm takes the lock for a moment to see whether marsd holds it.
+// marsd tries several times, because marsadm takes the lock for a moment to see whether marsd holds it. On a busy
+// machine, that moment can last for a second.
 const (
-	lockTries = 10
+	lockTries = 200
 	lockPause = 10 * time.Millisecond
 )
 
