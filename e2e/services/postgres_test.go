@@ -186,6 +186,7 @@ func (s *postgresStory) killMachine() {
 	killed := time.Now()
 	s.swapRoles()
 	testutil.WaitFor(s.t, goal, "a commit on "+s.primary, func() bool { return s.client.hasCommit(s.primary, killed) })
+	s.t.Logf("a commit %.1f s after the kill", time.Since(killed).Seconds())
 }
 
 func (s *postgresStory) restoreAll() {
