@@ -87,7 +87,7 @@ func awaitArchiver(ctx context.Context, s *control.Session) (string, error) {
 // askOther lets another member carry out archive.Wait. The answer to a later question counts, too.
 func askOther(ctx context.Context, s *control.Session, host string) (archive.Stored, error) {
 	order, link := schema.ArchiveWait.Of(s.Res, host), schema.ArchiveWaited.Of(s.Res, host)
-	dirs := []string{schema.TodoDir.Of(s.Res, host).Path, schema.StatusDir.Of(s.Res, host).Path, schema.HostStatusDir.Of(host).Path}
+	dirs := rules.MemberDirs(s.Res, host)
 	s = s.Quietly().Watching(func() error {
 		if s.Status().Silent(host) || !slices.Contains(archivers(s), host) {
 			return refusal.New(whyHint(s), "%s does not answer, or has ended its archive", host)
