@@ -61,7 +61,7 @@ func TestFormatSparesData(t *testing.T) {
 	rig.WantDevice(a, "db", wiped)
 }
 
-// slowMkfs waits for the file $0.go. It gives up when the test has removed its directory.
+// slowMkfs waits for the file $0.go. It exits when the test has removed its directory.
 const slowMkfs = `#!/bin/sh
 : >$0.runs
 until [ -e $0.go ]; do [ -e $0 ] || exit; sleep 0.05; done

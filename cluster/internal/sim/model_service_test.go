@@ -29,7 +29,7 @@ const (
 	deposedStopTime = 15 * time.Second
 	// trialTime is how long a member may need to give a service up, and to pass it on.
 	trialTime = 15 * time.Second
-	// startsPerTrial is the number of starts after which a member gives up.
+	// startsPerTrial is the number of starts after which a member reports the service as failed.
 	startsPerTrial = 3
 )
 
@@ -149,7 +149,7 @@ func (m *model) sabotage(n *node, fault string) {
 	n.system.setFault(fault)
 }
 
-// mendService ends the faults. A service that was given up still needs the advice, which checkServiceRecovers follows.
+// mendService ends the faults. A service that has failed for good still needs the advice, which checkServiceRecovers follows.
 func (m *model) mendService() {
 	for _, n := range m.w.nodes {
 		n.system.setFault("")

@@ -22,7 +22,7 @@ import (
 // pollsPerJudgment makes the wait for wishes slower than others, because each of its rounds is a whole report.
 const pollsPerJudgment = 25
 
-// blockedPatience is how long a wish has to need a command until the wait fails. Reports lag behind the last changes.
+// blockedPatience is how long AwaitWishes tolerates a wish that needs a command, because reports lag behind changes.
 const blockedPatience = 5 * time.Second
 
 // unmetOf returns the judgments of status about the resources and the voters of a file.

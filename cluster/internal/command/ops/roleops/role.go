@@ -304,7 +304,7 @@ func releaseOldPrimary(ctx context.Context, s *control.Session, old, designated 
 	return err
 }
 
-// awaitDemotion waits until old has stopped its service and given up the role, and until passed holds.
+// awaitDemotion waits until old has stopped its service and released the role, and until passed returns true.
 func awaitDemotion(ctx context.Context, s *control.Session, old string, passed func(*symlinktree.Snapshot) (bool, string, error)) error {
 	if old != s.Host {
 		if err := awaitServiceStopped(ctx, s, old); err != nil {
