@@ -15,6 +15,8 @@ import (
 	"syscall"
 	"time"
 
+	"mars/internal/format/extent"
+	"mars/internal/format/lost"
 	"mars/internal/format/volume"
 	"mars/internal/sys/pagecache"
 	"mars/internal/sys/vfs"
@@ -28,6 +30,7 @@ type Disk struct {
 	table  atomic.Pointer[table]
 	budget *pagecache.Budget // may be nil
 	empty  atomic.Pointer[emptyTracker]
+	lost   *lost.Record // may be nil
 
 	refreshing atomic.Bool // TryRefresh has started a call
 }
@@ -59,8 +62,21 @@ func (d *Disk) Path() string { return d.first.path }
 // ReadAt fills p or fails.
 func (d *Disk) ReadAt(p []byte, off int64) (int, error) { return d.read(p, off, (*backing).ReadAt) }
 
-// read fills p with the results of readAt for each volume, and with zeroes for each hole.
-func (d *Disk) read(p []byte, off int64, readAt func(*backing, []byte, int64) (int, error)) (n int, err error) {
+// read is readVolumes that fails in lost ranges. A range can be written or become lost meanwhile, so it checks twice.
+func (d *Disk) read(p []byte, off int64, readAt func(*backing, []byte, int64) (int, error)) (int, error) {
+	span := extent.Range{Off: off, Len: int64(len(p))}
+	if err := d.lost.Check(span); err != nil {
+		return 0, err
+	}
+	n, err := d.readVolumes(p, off, readAt)
+	if err := d.lost.Check(span); err != nil {
+		return 0, err
+	}
+	return n, err
+}
+
+// readVolumes fills p with the results of readAt for each volume, and with zeroes for each hole.
+func (d *Disk) readVolumes(p []byte, off int64, readAt func(*backing, []byte, int64) (int, error)) (n int, err error) {
 	err = d.each(off, int64(len(p)), func(b *backing, pc volume.Piece) (err error) {
 		part := p[n:][:pc.Len]
 		got := len(part)
@@ -80,19 +96,33 @@ func (d *Disk) read(p []byte, off int64, readAt func(*backing, []byte, int64) (i
 
 // TryReadAt fills p if all of it is in the page cache. Otherwise it returns false without waiting for the disk.
 func (d *Disk) TryReadAt(p []byte, off int64) bool {
-	return d.each(off, int64(len(p)), func(b *backing, pc volume.Piece) error {
+	span := extent.Range{Off: off, Len: int64(len(p))}
+	if d.lost.Check(span) != nil {
+		return false
+	}
+	err := d.each(off, span.Len, func(b *backing, pc volume.Piece) error {
 		if b == nil || !b.TryReadAt(p[pc.Addr-off:][:pc.Len], pc.Off) {
 			return errEnough
 		}
 		return nil
-	}) == nil
+	})
+	return err == nil && d.lost.Check(span) == nil
 }
 
 // WriteAt writes all of p or fails.
 func (d *Disk) WriteAt(p []byte, off int64) (int, error) { return d.write(p, off, (*backing).WriteAt) }
 
-// write passes the part of p for each volume to writeAt.
-func (d *Disk) write(p []byte, off int64, writeAt func(*backing, []byte, int64) (int, error)) (int, error) {
+// write is writeVolumes that ends the loss of its range.
+func (d *Disk) write(p []byte, off int64, writeAt func(*backing, []byte, int64) (int, error)) (n int, err error) {
+	err = d.replace(off, int64(len(p)), func() (err error) {
+		n, err = d.writeVolumes(p, off, writeAt)
+		return err
+	})
+	return n, err
+}
+
+// writeVolumes passes the part of p for each volume to writeAt.
+func (d *Disk) writeVolumes(p []byte, off int64, writeAt func(*backing, []byte, int64) (int, error)) (int, error) {
 	done := len(p)
 	err := d.eachDisk(off, int64(len(p)), func(b *backing, pc volume.Piece) error {
 		n, err := writeAt(b, p[pc.Addr-off:][:pc.Len], pc.Off)
@@ -119,6 +149,10 @@ func (d *Disk) Flush() error { return d.FlushSince(d.Epoch()) }
 // page. So FlushSince also fails if a flush by another caller has failed since epoch. After an error the caller must
 // repeat all its writes since epoch.
 func (d *Disk) FlushSince(epoch uint64) error {
+	return d.lost.Flush(func() error { return d.flushSince(epoch) })
+}
+
+func (d *Disk) flushSince(epoch uint64) error {
 	if err := d.flushAll(); err != nil {
 		return err
 	}
@@ -183,7 +217,7 @@ func (d *Disk) zero(ctx context.Context, off, length int64, hole bool, between f
 
 // zeroIf is zero that asks for each disk whether the range may become a hole.
 func (d *Disk) zeroIf(ctx context.Context, off, length int64, hole func(*backing) bool, between func(at int64) error) error {
-	return d.eachDisk(off, length, func(b *backing, p volume.Piece) error {
+	return d.replaceOnEachDisk(off, length, func(b *backing, p volume.Piece) error {
 		if between == nil {
 			return b.zero(ctx, p.Off, p.Len, hole(b), nil)
 		}

@@ -124,7 +124,7 @@ func (d *backing) readWithin(p []byte, off int64, read func(*backing, []byte, in
 // ReadAt fills p or fails.
 func (d *backing) ReadAt(p []byte, off int64) (int, error) {
 	cached := d.readSoon(p, off)
-	n, err := d.readWithin(p[cached:], off+int64(cached), (*backing).readBlocking)
+	n, err := d.readWithin(p[cached:], off+int64(cached), (*backing).readSectorsBlocking)
 	return cached + n, err
 }
 

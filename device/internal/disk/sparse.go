@@ -7,11 +7,12 @@ import (
 
 	"mars/device/internal/request"
 	"mars/device/internal/watchdog"
+	"mars/internal/format/extent"
 	"mars/internal/format/volume"
 )
 
 // State returns the state at off, and how many bytes up to end have the same one. The map of empty ranges answers
-// for block devices. What is not known counts as data, and so does a volume without a disk.
+// for block devices. What is not known counts as data, and so do lost ranges and a volume without a disk.
 func State(d *Disk, off, end int64) (length int64, state request.State) {
 	return d.state(d.emptyTracker(), off, end)
 }
@@ -23,6 +24,13 @@ func ShownState(d *Disk, off, end int64) (length int64, state request.State) {
 
 func (d *Disk) state(t *emptyTracker, off, end int64) (length int64, state request.State) {
 	length = end - off
+	for first, missing := range Lost(d).Missing.Split(extent.Between(off, end)) {
+		if missing {
+			return first.Len, 0
+		}
+		length = first.Len
+		break
+	}
 	_ = d.each(off, length, func(b *backing, p volume.Piece) error { // it fails beyond the end, and so does a read
 		length = p.Len
 		switch {

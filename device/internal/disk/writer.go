@@ -63,6 +63,7 @@ type Writer struct {
 // NewWriter returns the Writer of a disk.
 func NewWriter(cfg WriterConfig) *Writer {
 	cfg.Disk.setDeviceSize(cfg.Size())
+	cfg.Disk.forgetLostInHoles(cfg.Size())
 	w := &Writer{cfg: cfg, dev: cfg.Disk}
 	w.guard.writeEnded.L = &w.guard.mu
 	return w
@@ -158,6 +159,7 @@ func (w *Writer) Resize(size, zeroed int64, change func()) {
 		w.bypassed.resize(size)
 	}
 	w.dev.emptyTracker().grown(extent.Between(w.cfg.Size(), min(size, zeroed)), w.zeroedWith.Swap(nil))
+	w.dev.forgetLostInHoles(size)
 	change()
 	w.cfg.Evidence.allowWide()
 	w.dev.setDeviceSize(size)

@@ -3,6 +3,7 @@ package syncer
 import (
 	"context"
 	"slices"
+	"sync"
 
 	"mars/device/internal/disk"
 	"mars/internal/format/extent"
@@ -63,12 +64,19 @@ func (r *run) differences(ctx context.Context, ranges extent.Ranges) (extent.Ran
 // comparePieces returns the pieces of ranges that differ and have data at the source. It zeroes the other ones that
 // differ.
 func (r *run) comparePieces(ctx context.Context, ranges extent.Ranges, piece int64) (differ extent.Ranges, err error) {
+	if len(ranges) == 0 {
+		return nil, nil
+	}
 	chunk := r.Writer.BeginChunk(ranges)
 	defer chunk.End()
 	q := syncquery.Query{Kind: syncquery.Digests, Ranges: ranges, Piece: piece, Key: r.key}
 	remote, err := r.ask(ctx, q, nil)
 	if err != nil {
-		return nil, err
+		rest, err := r.skipLost(chunk, ranges, err)
+		if err != nil {
+			return nil, err
+		}
+		return r.comparePieces(ctx, rest, piece)
 	}
 	for sum := range slices.Chunk(remote, syncquery.SumLen) {
 		if syncquery.IsUnkeyed(syncquery.Sum(sum)) {
@@ -76,7 +84,8 @@ func (r *run) comparePieces(ctx context.Context, ranges extent.Ranges, piece int
 		}
 	}
 	r.reading <- struct{}{}
-	defer func() { <-r.reading }()
+	endReading := sync.OnceFunc(func() { <-r.reading })
+	defer endReading()
 	if q.Ranges, remote, err = r.discardUnread(chunk, q, remote); err != nil {
 		return nil, r.noteDiskError(err)
 	}
@@ -85,7 +94,8 @@ func (r *run) comparePieces(ctx context.Context, ranges extent.Ranges, piece int
 		return nil, context.Cause(ctx)
 	}
 	if err != nil {
-		return nil, r.noteDiskError(err)
+		endReading()
+		return r.compareAroundBadBlocks(ctx, q.Ranges, piece, err)
 	}
 	var zeros, bothZero extent.Ranges
 	var same int64
@@ -115,7 +125,8 @@ func (r *run) comparePieces(ctx context.Context, ranges extent.Ranges, piece int
 	if err := chunk.Write(zeros, nil); err != nil {
 		return nil, r.noteDiskError(err)
 	}
-	chunk.FoundZeroes(r.readFromDisk(bothZero))
+	// If the index had a range during the read, writeback has touched the chunk since, or the disk had that content.
+	chunk.FoundZeroes(r.Index.Unlogged(bothZero))
 	r.count(same, zeros.Bytes())
 	return differ, nil
 }

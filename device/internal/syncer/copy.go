@@ -42,6 +42,13 @@ func (r *run) copyRanges(ctx context.Context, ranges extent.Ranges) error {
 	chunk := r.Writer.BeginChunk(ranges)
 	defer chunk.End()
 	data, err := r.ask(ctx, syncquery.Query{Kind: syncquery.Read, Ranges: ranges}, buf[:0])
+	if isLoss(err) {
+		rest, err := r.skipLost(chunk, ranges, err)
+		if rest == nil {
+			return err
+		}
+		return r.copyRanges(ctx, rest)
+	}
 	ranges = firstBytes(ranges, int64(len(data)))
 	if ranges == nil {
 		return err

@@ -38,18 +38,3 @@ func (r *run) discardUnread(chunk *disk.Chunk, q syncquery.Query, sums []byte) (
 	}
 	return rest, restSums, nil
 }
-
-// readFromDisk returns the parts of ranges that the index lacks. If it had one during the read, writeback has touched
-// the chunk since, or the disk had that content already.
-func (r *run) readFromDisk(ranges extent.Ranges) (parts extent.Ranges) {
-	for _, x := range ranges {
-		for off := x.Off; off < x.End(); {
-			p := r.Index.First(off, x.End())
-			if p.Log == nil {
-				parts.Add(extent.Between(off, p.End()))
-			}
-			off = p.End()
-		}
-	}
-	return parts
-}

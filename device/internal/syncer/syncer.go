@@ -155,6 +155,7 @@ func (p *pipeline) fail(err error) error {
 func (r *run) ask(ctx context.Context, q syncquery.Query, dst []byte) ([]byte, error) {
 	answer, end, err := r.src.Ask(ctx, q, dst)
 	switch n := int64(len(answer)); {
+	case isLoss(err): // it comes with the end of the log, too
 	case err != nil:
 		return answer, err
 	case q.Kind == syncquery.Digests && n != q.Pieces()*syncquery.SumLen:
@@ -167,7 +168,7 @@ func (r *run) ask(ctx context.Context, q syncquery.Query, dst []byte) ([]byte, e
 	if extent.After(end, r.now.End) {
 		r.now.End = end
 	}
-	return answer, nil
+	return answer, err
 }
 
 // count adds bytes that were equal, and bytes that were made equal.

@@ -112,3 +112,17 @@ func (l *Layer) Parts(window int64) iter.Seq[Part] {
 		}
 	}
 }
+
+// Unlogged returns the parts of ranges that the index lacks.
+func (x *Index) Unlogged(ranges Ranges) (parts Ranges) {
+	for _, r := range ranges {
+		for off := r.Off; off < r.End(); {
+			p := x.First(off, r.End())
+			if p.Log == nil {
+				parts.Add(Between(off, p.End()))
+			}
+			off = p.End()
+		}
+	}
+	return parts
+}

@@ -12,6 +12,7 @@ import (
 type Source interface {
 	// Ask appends the answer to dst. end is the end of the log, observed after the device was read, and durable. Ask
 	// blocks, is idempotent, and can be called concurrently. With an error it can return the beginning of the answer.
+	// If no member can supply a part of the ranges, it returns a *lost.Error, and end is valid.
 	Ask(ctx context.Context, q Query, dst []byte) (answer []byte, end logrecord.Position, err error)
 }
 

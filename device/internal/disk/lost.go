@@ -1,0 +1,181 @@
+package disk
+
+import (
+	"context"
+	"errors"
+	"syscall"
+
+	"mars/device/internal/report"
+	"mars/internal/format/extent"
+	"mars/internal/format/lost"
+	"mars/internal/format/volume"
+)
+
+// A range whose content no member could supply behaves like a bad sector: reads fail until it is written.
+
+// TrackLost gives d its record of lost ranges. It is called after d has got its volumes, and before d is used.
+func TrackLost(d *Disk, cfg lost.Config) (err error) {
+	d.lost, err = lost.Open(cfg, d.readIgnoringLoss)
+	return err
+}
+
+// Lost returns the lost ranges of d. It does not block.
+func Lost(d *Disk) lost.State { return d.lost.State() }
+
+// readIgnoringLoss is the lost.ReadFunc of d.
+func (d *Disk) readIgnoringLoss(p []byte, off int64) error {
+	if d.isHole(off) {
+		return syscall.ENXIO
+	}
+	_, err := d.readVolumes(p, off, (*backing).ReadAt)
+	return err
+}
+
+// replace calls write, which gives a range new content, and ends the loss there.
+func (d *Disk) replace(off, length int64, write func() error) error {
+	span := extent.Range{Off: off, Len: length}
+	if err := d.lost.BeforeWrite(span); err != nil {
+		return err
+	}
+	if err := write(); err != nil {
+		return err
+	}
+	d.lost.Written(span)
+	return nil
+}
+
+// replaceOnEachDisk is eachDisk for a function that gives its piece new content.
+func (d *Disk) replaceOnEachDisk(off, length int64, write func(*backing, volume.Piece) error) error {
+	return d.replace(off, length, func() error { return d.eachDisk(off, length, write) })
+}
+
+// forgetLostInHoles ends the loss in removed volumes, for a device of size bytes.
+func (d *Disk) forgetLostInHoles(size int64) {
+	for p := range Layout(d, size).Pieces(0, size) {
+		if p.Hole {
+			d.lost.Written(extent.Range{Off: p.Addr, Len: p.Len})
+		}
+	}
+}
+
+// checkAlive fails if errors of d can have another cause than single bad sectors.
+func checkAlive(d *Disk) error {
+	if err := errors.Join(Hang(d), Refresh(d), Truncated(d)); err != nil {
+		return err
+	}
+	return Probe(d)
+}
+
+// isBadSector reports whether a read has failed as it does at a bad sector. Direct reads of a medium error give ENODATA,
+// and those of a wrong integrity tag EILSEQ.
+func isBadSector(err error) bool {
+	ofMedium := errors.Is(err, syscall.EIO) || errors.Is(err, syscall.ENODATA) || errors.Is(err, syscall.EILSEQ)
+	return ofMedium && !report.IsHang(err)
+}
+
+// BadSectors returns the parts of ranges that d cannot read or has lost. It fails if the disk has failed as a whole.
+func BadSectors(ctx context.Context, d *Disk, ranges extent.Ranges) (extent.Ranges, error) {
+	if err := checkAlive(d); err != nil {
+		return nil, err
+	}
+	buf := Buffers.Get().(*[MaxRun]byte)
+	defer Buffers.Put(buf)
+	missing := ranges.Intersect(Lost(d).Missing)
+	bad, err := lost.Find(ctx, ranges.Subtract(missing), lost.Sector, func(r extent.Range) (bool, error) {
+		_, err := d.ReadAt(buf[:r.Len], r.Off)
+		if isBadSector(err) {
+			return false, nil
+		}
+		return true, err
+	})
+	if err == nil {
+		err = checkAlive(d)
+	}
+	if err != nil {
+		return nil, err
+	}
+	d.lost.FoundReadable(ranges.Subtract(bad))
+	return bad.Union(missing), nil
+}
+
+// NoteLost records that neither d nor a replica could supply a range, unless the disk has failed as a whole. Reads still
+// try the disk there.
+func NoteLost(d *Disk, r extent.Range) {
+	known := Lost(d).All().Overlaps(r) // a known sector explains the failure of its whole block
+	if d.lost == nil || (known && r.Len <= lost.Block) {
+		return
+	}
+	if checkAlive(d) == nil {
+		d.lost.AddUnreadable(extent.Ranges{r})
+	}
+}
+
+// MarkLost makes reads of ranges fail until they are written. The disk keeps its bytes there. The Hook has been called
+// for the ranges, and nothing writes to them meanwhile.
+func MarkLost(d *Disk, ranges extent.Ranges) error {
+	return d.lost.AddMissing(ranges, d.readIgnoringLoss)
+}
+
+// FillLost rewrites a block with bad sectors that no member can supply, so that the kernel accepts writes to a part of
+// it. The bad sectors become lost, and the others keep their content. Nothing writes to the block meanwhile.
+func FillLost(d *Disk, block extent.Range) error {
+	content := make([]byte, block.Len)
+	var bad extent.Ranges
+	for sector := range lost.Aligned(block, lost.Sector) {
+		part := content[sector.Off-block.Off:][:sector.Len]
+		_, err := d.readVolumes(part, sector.Off, (*backing).ReadAt)
+		if isBadSector(err) {
+			clear(part)
+			bad.Add(sector)
+		} else if err != nil {
+			return err
+		}
+	}
+	if err := checkAlive(d); err != nil {
+		return err
+	}
+	readZeroes := func(p []byte, _ int64) error {
+		clear(p)
+		return nil
+	}
+	if err := d.lost.AddMissing(bad, readZeroes); err != nil {
+		return err
+	}
+	_, err := d.writeVolumes(content, block.Off, (*backing).WriteAt)
+	return err
+}
+
+// MarkLost makes ranges of the chunk lost, because the source has lost them. Like Write, it leaves out the bytes that
+// replay or writeback has touched.
+func (c *Chunk) MarkLost(ranges extent.Ranges) error {
+	untouched, err := c.beginWrite(ranges)
+	defer c.endWrite()
+	if err != nil {
+		return err
+	}
+	added := untouched.Subtract(Lost(c.w.dev).Missing)
+	if err := c.w.announceAll(ByFullSync, added); err != nil {
+		return err
+	}
+	return MarkLost(c.w.dev, added)
+}
+
+// readSectorsBlocking is readBlocking that also reads the sound sectors of a block with a bad one. The page cache reads
+// only whole blocks. p is aligned for direct I/O.
+func (d *backing) readSectorsBlocking(p []byte, off int64) (int, error) {
+	n, err := d.readBlocking(p, off)
+	if err == nil {
+		return n, nil
+	}
+	borders := off | int64(len(p))
+	cutsBlock := borders%lost.Sector == 0 && borders%lost.Block != 0
+	if !cutsBlock || !isBadSector(err) {
+		return n, err
+	}
+	if f := d.direct.open(d.fd); f != nil {
+		if _, directErr := f.ReadAt(p, off); directErr == nil {
+			return len(p), nil
+		}
+	}
+	return 0, err
+}

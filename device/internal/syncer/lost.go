@@ -1,0 +1,53 @@
+package syncer
+
+import (
+	"context"
+	"errors"
+
+	"mars/device/internal/disk"
+	"mars/internal/format/extent"
+	"mars/internal/format/lost"
+)
+
+// skipLost handles an error of the source about the ranges of a chunk. If the source has lost some of them, these become
+// lost here, too, and skipLost returns the others. Otherwise it returns the error.
+func (r *run) skipLost(chunk *disk.Chunk, ranges extent.Ranges, err error) (rest extent.Ranges, _ error) {
+	var gone extent.Ranges
+	if loss, ok := errors.AsType[*lost.Error](err); ok {
+		gone = ranges.Intersect(loss.Ranges)
+	}
+	if gone == nil {
+		return nil, err
+	}
+	if err := chunk.MarkLost(gone); err != nil {
+		return nil, r.noteDiskError(err)
+	}
+	for _, x := range gone {
+		r.Report.Log.Error("no member can supply a range, so it is lost; the sync goes on", "offset", x.Off, "bytes", x.Len)
+	}
+	r.count(0, gone.Bytes())
+	return ranges.Subtract(gone), nil
+}
+
+func isLoss(err error) bool {
+	_, ok := errors.AsType[*lost.Error](err)
+	return ok
+}
+
+// compareAroundBadBlocks is comparePieces after a read of this node has failed with readErr. Blocks with bad or lost
+// sectors count as different, so that the copy heals them.
+func (r *run) compareAroundBadBlocks(ctx context.Context, ranges extent.Ranges, piece int64, readErr error) (extent.Ranges, error) {
+	sectors, err := disk.BadSectors(ctx, r.Disk, r.Index.Unlogged(ranges))
+	if ctx.Err() != nil {
+		return nil, context.Cause(ctx)
+	}
+	if err != nil || sectors == nil {
+		return nil, r.noteDiskError(readErr)
+	}
+	var blocks extent.Ranges
+	for _, x := range sectors {
+		blocks.Add(extent.Between(x.Off/blockSize*blockSize, (x.End()+blockSize-1)/blockSize*blockSize))
+	}
+	differ, err := r.comparePieces(ctx, ranges.Subtract(blocks), piece)
+	return differ.Union(ranges.Intersect(blocks)), err
+}

@@ -1,0 +1,42 @@
+package device
+
+import (
+	"context"
+	"errors"
+
+	"mars/device/internal/disk"
+	"mars/internal/format/extent"
+	"mars/internal/format/lost"
+)
+
+// TrackLost gives a disk its record of lost ranges, which no member could supply. Reads fail there until the range is
+// written. It is called after SetVolumes, and before the disk is used. Without it, a full sync fails at such a range.
+func TrackLost(d *Disk, setup lost.Setup) error { return disk.TrackLost(d, lost.ConfigOf(setup)) }
+
+// Lost returns the lost ranges of the disk that have no newer content in the logs. It does not block.
+func (b backend) Lost() extent.Ranges {
+	inDevice := disk.Lost(b.disk).All().Intersect(extent.Ranges{{Len: b.Size()}})
+	return b.idx.Unlogged(inDevice)
+}
+
+// findLost returns the parts of ranges that neither this node nor a replica can supply, and records them.
+func (e *Engine) findLost(ctx context.Context, ranges extent.Ranges) (extent.Ranges, error) {
+	bad, err := disk.BadSectors(ctx, e.disk, e.idx.Unlogged(ranges))
+	if err != nil {
+		return nil, err
+	}
+	found, err := lost.Find(ctx, bad, lost.Sector, func(r extent.Range) (bool, error) {
+		err := e.ReadAt(make([]byte, r.Len), r.Off)
+		return err == nil, errors.Join(context.Cause(e.ctx), disk.Hang(e.disk))
+	})
+	for _, r := range found {
+		disk.NoteLost(e.disk, r)
+	}
+	return found, err
+}
+
+// HealLost reads the lost ranges again, which heals those that a member can supply by now.
+func (b backend) HealLost(ctx context.Context) error {
+	_, err := b.findLost(ctx, b.Lost())
+	return err
+}
