@@ -78,6 +78,9 @@ func (w *worker) attach(ctx context.Context) (func(), error) {
 		w.snapshots.EndForeign(ctx, s, in, adopted, changed, w.disk.contentReplaced(s, in)), w.doubtProof(s, adopted)); err != nil {
 		return nil, errors.Join(err, chain.Close(), disk.Close())
 	}
+	if err := w.disk.trackLost(disk); err != nil {
+		return nil, errors.Join(err, chain.Close(), disk.Close())
+	}
 	size := layout.Size()
 	if size <= disk.Size() { // otherwise OpenEngine reports the cause
 		if err := w.resizer.RecordLayout(layout); err != nil {

@@ -11,6 +11,7 @@ import (
 	"mars/cluster/plan"
 	"mars/device"
 	"mars/internal/format/emptymap"
+	"mars/internal/format/lost"
 	"mars/internal/format/schema"
 	"mars/internal/format/snapshot"
 	"mars/internal/sys/logkey"
@@ -31,6 +32,8 @@ type checkedDisk struct {
 	adopted  atomic.Bool     // it differs, the administrator has accepted it, and other members do not know that yet
 	lostFrom int64           // the published value of Engine.LostFrom
 	fault    diskFault
+
+	setIncomplete func(bool) error // see lost.Config
 }
 
 // errOtherDisk: the disk does not have the data that this node has written.
@@ -129,6 +132,13 @@ func (d *checkedDisk) emptyMapConfig(s *symlinktree.Snapshot, in plan.Intent, ad
 		return ""
 	}
 	return emptymap.For(o)
+}
+
+// trackLost gives a disk its record of lost ranges. The disk has passed its check, because the record would take the
+// sectors of another disk for written.
+func (d *checkedDisk) trackLost(disk *device.Disk) error {
+	cfg := lost.Config{FS: d.FS, Path: d.Path(schema.LostFile), SetIncomplete: d.setIncomplete, Changed: d.Wake}
+	return device.TrackLost(disk, lost.For(cfg))
 }
 
 // finishAdoption removes the evidence of the former disk. It is called when other members know that they have to copy

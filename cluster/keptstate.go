@@ -34,6 +34,8 @@ func (d *checkedDisk) openWithoutEngine(s *symlinktree.Snapshot, in plan.Intent,
 		err = fmt.Errorf("%s has %d of %d bytes", in.Disk, disk.Size(), l.Size())
 	case !replaced && device.OpenEvidence(d.FS, d.Path(schema.SamplesFile), in.DiskPosition(), in.Pos.End()).Check(disk).Differ > 0:
 		err = fmt.Errorf("%s: %w", in.Disk, errOtherDisk)
+	default:
+		err = d.trackLost(disk)
 	}
 	if err != nil {
 		return nil, false, errors.Join(err, disk.Close())

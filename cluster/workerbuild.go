@@ -79,6 +79,7 @@ func (w *worker) buildDisk() {
 	n := w.n
 	fault := w.messages().Current(msgDisk) // published before marsd was restarted
 	w.disk = &checkedDisk{resource: w.resource, lostFrom: math.MaxInt64, fault: diskFault{msg: fault.Message, at: fault.Lamport}}
+	w.disk.setIncomplete = func(incomplete bool) error { return w.n.merger.SetIncomplete(w.Res, incomplete) }
 	w.switcher = &switcher{resource: w.resource, versions: w.versions, own: w.own, disk: w.disk,
 		fetch: w.fetch, clients: w.clients, space: n.space}
 	w.sync = fullsync.New(w.ctx, w.Replica, &n.slots, fullsync.Config{

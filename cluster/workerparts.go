@@ -7,6 +7,7 @@ import (
 	"mars/cluster/fullsync"
 	"mars/cluster/internal/daemon/archiver"
 	"mars/cluster/internal/daemon/backlog"
+	"mars/cluster/internal/daemon/healer"
 	"mars/cluster/internal/daemon/markscan"
 	"mars/cluster/internal/daemon/past/snapshots"
 	"mars/cluster/internal/daemon/relay"
@@ -49,6 +50,7 @@ func (w *worker) listParts() []replica.Part {
 		w.damagedEnd,
 		syncPart{syncer: w.sync, limit: w.n.syncLimit},
 		rescuePart{replicas: w.replicas},
+		healer.New(w.ctx, w.Local, w.cfg.RetryMax),
 		w.recorder,
 		markscan.New(w.ctx, w.Local),
 	}

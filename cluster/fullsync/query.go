@@ -7,6 +7,7 @@ import (
 
 	"mars/device"
 	"mars/internal/format/extent"
+	"mars/internal/format/lost"
 	"mars/internal/format/syncquery"
 	"mars/internal/sys/wait"
 	"mars/logfile"
@@ -20,6 +21,9 @@ type querySource struct{ *source }
 func (s *source) open(ctx context.Context) (device.SyncSource, logfile.Position, error) {
 	const sector = 512
 	_, end, err := querySource{s}.Ask(ctx, syncquery.Query{Kind: syncquery.Read, Ranges: extent.Ranges{{Len: sector}}}, nil)
+	if lost.IsLoss(err) { // only the end of the log counts here
+		err = nil
+	}
 	if !errors.Is(err, errors.ErrUnsupported) {
 		return newSiteSource(querySource{s}), end, err
 	}
@@ -27,11 +31,16 @@ func (s *source) open(ctx context.Context) (device.SyncSource, logfile.Position,
 	return s, end, err
 }
 
-// Ask implements syncquery.Source. If the primary cannot read a part, it asks for each range on its own.
+// Ask implements syncquery.Source. If the primary cannot read a part that it does not call lost, Ask asks for each range
+// on its own, also of other members.
 func (s querySource) Ask(ctx context.Context, q syncquery.Query, dst []byte) ([]byte, logfile.Position, error) {
 	if q.Kind == syncquery.Extents || !slices.ContainsFunc(q.Ranges, func(r extent.Range) bool { return s.isUnreadable(r.Off, r.Len) }) {
 		if answer, end, err := s.askPrimary(ctx, q, dst); !isReadError(err) {
 			return answer, end, err
+		}
+		// An older release refuses this question, and a disk that has failed as a whole cannot answer it.
+		if end, err := syncquery.CheckLost(ctx, s.askPrimary, q.Ranges); lost.IsLoss(err) {
+			return dst, end, err
 		}
 	}
 	if q.Kind == syncquery.Digests {

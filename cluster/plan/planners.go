@@ -5,6 +5,7 @@ import (
 	"mars/cluster/internal/planning/absenceplan"
 	"mars/cluster/internal/planning/autoplan"
 	"mars/cluster/internal/planning/keptplan"
+	"mars/cluster/internal/planning/lostplan"
 	"mars/cluster/internal/planning/pastplan"
 	"mars/cluster/internal/planning/remoteplan"
 	"mars/cluster/internal/planning/roleplan"
@@ -41,6 +42,7 @@ var planners = []planner{
 	always((*decision).reportRestored),
 	always((*decision).relink),
 	feature(absenceplan.Plan),
+	feature(lostplan.Plan),
 	(*decision).rewriteUnsynced,
 	(*decision).discard,
 	(*decision).detachAfterLostLog,

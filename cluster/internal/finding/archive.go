@@ -64,6 +64,9 @@ func Archives(c *View, hosts ...string) (list []ArchiveReport) {
 			if at, err := logfile.ParsePosition(s.At); backup && err == nil && verifystate.CheckPast(c.Tree, c.Res, host, at) != nil {
 				s.Problem = cmp.Or(s.Problem, "verify has found the copy of "+host+" different")
 			}
+			if s.LostBytes > 0 && s.Problem == "" {
+				s.Problem = archivestate.LacksSectors
+			}
 			if s.Keep == 0 && s.To == 0 && (s.Problem == "" || !backup) {
 				continue
 			}

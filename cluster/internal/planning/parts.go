@@ -15,6 +15,7 @@ type PartFacts struct {
 	Failover *FailoverFacts // nil: the resource needs no role record
 	Remote   *RemoteFacts   // nil: unknown
 	Absence  *AbsenceFacts  // nil: the disk is closed
+	Lost     *LostFacts     // nil: the disk is closed, or has no lost range
 	Site     *SiteFacts     // nil: unknown
 	Service  *ServiceFacts  // nil: the resource has no service, and this node has nothing of a former one
 	Rewind   RewindFacts

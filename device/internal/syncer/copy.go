@@ -5,6 +5,7 @@ import (
 
 	"mars/device/internal/disk"
 	"mars/internal/format/extent"
+	"mars/internal/format/lost"
 	"mars/internal/format/syncquery"
 	"mars/internal/sys/window"
 )
@@ -42,7 +43,7 @@ func (r *run) copyRanges(ctx context.Context, ranges extent.Ranges) error {
 	chunk := r.Writer.BeginChunk(ranges)
 	defer chunk.End()
 	data, err := r.ask(ctx, syncquery.Query{Kind: syncquery.Read, Ranges: ranges}, buf[:0])
-	if isLoss(err) {
+	if lost.IsLoss(err) {
 		rest, err := r.skipLost(chunk, ranges, err)
 		if rest == nil {
 			return err

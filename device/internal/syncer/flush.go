@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"mars/internal/format/extent"
+	"mars/internal/format/lost"
 	"mars/internal/format/syncquery"
 	"mars/internal/sys/wait"
 )
@@ -87,7 +88,7 @@ func (f *flusher) finish(ctx context.Context, err error) error {
 func (f *flusher) report(ctx context.Context, done int64) error {
 	if !f.endCoversReplay() { // each answer brings the end
 		q := syncquery.Query{Kind: syncquery.Read, Ranges: extent.Ranges{{Len: min(512, f.size)}}}
-		if _, err := f.ask(ctx, q, nil); err != nil && !isLoss(err) {
+		if _, err := f.ask(ctx, q, nil); err != nil && !lost.IsLoss(err) {
 			return err
 		}
 	}

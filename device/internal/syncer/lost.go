@@ -22,16 +22,8 @@ func (r *run) skipLost(chunk *disk.Chunk, ranges extent.Ranges, err error) (rest
 	if err := chunk.MarkLost(gone); err != nil {
 		return nil, r.noteDiskError(err)
 	}
-	for _, x := range gone {
-		r.Report.Log.Error("no member can supply a range, so it is lost; the sync goes on", "offset", x.Off, "bytes", x.Len)
-	}
 	r.count(0, gone.Bytes())
 	return ranges.Subtract(gone), nil
-}
-
-func isLoss(err error) bool {
-	_, ok := errors.AsType[*lost.Error](err)
-	return ok
 }
 
 // compareAroundBadBlocks is comparePieces after a read of this node has failed with readErr. Blocks with bad or lost

@@ -11,6 +11,7 @@ import (
 	"mars/device/internal/disk"
 	"mars/device/internal/report"
 	"mars/internal/format/extent"
+	"mars/internal/format/lost"
 	"mars/internal/format/snapshot"
 	"mars/internal/format/syncquery"
 	"mars/internal/sys/wait"
@@ -155,7 +156,7 @@ func (p *pipeline) fail(err error) error {
 func (r *run) ask(ctx context.Context, q syncquery.Query, dst []byte) ([]byte, error) {
 	answer, end, err := r.src.Ask(ctx, q, dst)
 	switch n := int64(len(answer)); {
-	case isLoss(err): // it comes with the end of the log, too
+	case lost.IsLoss(err): // it comes with the end of the log, too
 	case err != nil:
 		return answer, err
 	case q.Kind == syncquery.Digests && n != q.Pieces()*syncquery.SumLen:

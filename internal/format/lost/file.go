@@ -28,8 +28,7 @@ var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
 // document is the content of the file.
 type document struct {
-	Version int   `json:"version"`
-	Member  int64 `json:"member"`
+	Version int `json:"version"`
 	State
 	// Sums has the CRC-32C of what the disk has in missing sectors, by address.
 	Sums map[int64]uint32 `json:"sums,omitempty"`
@@ -49,7 +48,7 @@ func (d document) withoutSums(ranges extent.Ranges) document {
 
 // load reads the file. It repairs a damaged half, and makes durable what a killed process has written.
 func load(cfg Config) (document, error) {
-	empty := document{Version: fileVersion, Member: cfg.Member}
+	empty := document{Version: fileVersion}
 	content, err := vfs.ReadFile(cfg.FS, cfg.Path, maxFileBytes)
 	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ENOTDIR) {
 		return empty, nil
@@ -60,9 +59,6 @@ func load(cfg Config) (document, error) {
 	doc, err := decode(content)
 	if err != nil {
 		return empty, fmt.Errorf("read the lost ranges from %s: %w", cfg.Path, err)
-	}
-	if doc.Member != cfg.Member {
-		doc = empty
 	}
 	_ = doc.save(cfg) // the file stays valid, and a file system that takes no writes must not keep the disk closed
 	return doc, nil

@@ -11,6 +11,7 @@ package lost
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"iter"
 	"syscall"
@@ -41,6 +42,12 @@ func (e *Error) Error() string {
 }
 
 func (e *Error) Unwrap() error { return syscall.EIO }
+
+// IsLoss reports whether err wraps an *Error.
+func IsLoss(err error) bool {
+	_, ok := errors.AsType[*Error](err)
+	return ok
+}
 
 // Probe reports whether a range of up to 1 MiB can be read. An error says that this cannot be found out.
 type Probe func(extent.Range) (readable bool, err error)

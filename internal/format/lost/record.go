@@ -36,9 +36,8 @@ func (s State) intersect(other State) State {
 
 // Config says where a Record is stored.
 type Config struct {
-	FS     vfs.FS
-	Path   string
-	Member int64 // the ID of the membership; the file of another one is ignored
+	FS   vfs.FS
+	Path string
 
 	// SetIncomplete durably keeps older releases from the disk, or admits them again. It is idempotent, and may block.
 	SetIncomplete func(bool) error

@@ -45,6 +45,7 @@ type ArchiveState struct {
 	StoredAs   string `json:"stored_as,omitempty"`  // the position by which the target knows At, if only empty logs lie between them
 	MaxAge     int64  `json:"max_age,omitempty"`    // seconds after which the next backup is overdue; 0: never
 	Comparable bool   `json:"comparable,omitempty"` // the member answers a verify with an ArchiveComparison
+	LostBytes  int64  `json:"lost_bytes,omitempty"` // that the newest image lacks, because no member could read them
 }
 
 // ArchiveComparison tells whether the targets of a member equal its disk.

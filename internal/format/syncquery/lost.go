@@ -6,17 +6,24 @@ import (
 
 	"mars/internal/format/extent"
 	"mars/internal/format/logrecord"
+	"mars/internal/format/lost"
 )
 
-// AskLost returns the parts of ranges that neither the source nor one of its replicas can supply.
-func AskLost(ctx context.Context, src Source, ranges extent.Ranges) (lost extent.Ranges, end logrecord.Position, err error) {
-	answer, end, err := src.Ask(ctx, Query{Kind: Lost, Ranges: ranges}, nil)
+// AskFunc is Source.Ask.
+type AskFunc func(ctx context.Context, q Query, dst []byte) ([]byte, logrecord.Position, error)
+
+// CheckLost returns a *lost.Error with the parts of ranges that neither the source nor one of its replicas can supply.
+func CheckLost(ctx context.Context, ask AskFunc, ranges extent.Ranges) (end logrecord.Position, err error) {
+	answer, end, err := ask(ctx, Query{Kind: Lost, Ranges: ranges}, nil)
 	if err != nil || len(answer) == 0 {
-		return nil, end, err
+		return end, err
 	}
-	lost, _, err = DecodeExtents(answer, extent.Between(ranges[0].Off, ranges[len(ranges)-1].End()))
+	named, _, err := DecodeExtents(answer, extent.Between(ranges[0].Off, ranges[len(ranges)-1].End()))
 	if err != nil {
-		return nil, end, fmt.Errorf("read the lost ranges of the source: %w", err)
+		return end, fmt.Errorf("read the lost ranges of the source: %w", err)
 	}
-	return lost.Intersect(ranges), end, nil
+	if found := named.Intersect(ranges); found != nil {
+		return end, &lost.Error{Ranges: found}
+	}
+	return end, nil
 }

@@ -17,7 +17,7 @@ const (
 	Read    Kind = "read"    // the content of the ranges
 	Digests Kind = "digests" // a Sum for each piece of the ranges
 	Extents Kind = "extents" // the parts of one range that are not known to be zero; see DecodeExtents
-	Lost    Kind = "lost"    // the parts of the ranges that no member can supply; see AskLost. Since version 0.6
+	Lost    Kind = "lost"    // the parts of the ranges that no member can supply; see CheckLost. Since version 0.6
 )
 
 // Limits of a Query. No answer has more than MaxAnswer bytes.

@@ -42,7 +42,7 @@ var (
 		help: "ignore later uploads, after a break-in"})
 	optAs      = textOption(option{name: "as", value: "RES", strict: true, help: "make this new resource in the pools"})
 	optRead    = switchOption(option{name: "read", help: "check: read all data"})
-	optSalvage = switchOption(option{name: "salvage", strict: true, help: "go on without lost objects"})
+	optSalvage = switchOption(option{name: "salvage", strict: true, help: "go on without lost objects or sectors"})
 	optMaxAge  = newOption(0, input.Span, option{name: "max-age", value: "SPAN", strict: true, complete: offer("26h", "8d"),
 		help: "from now on, warn when the last backup is older; 0: never"})
 
@@ -254,6 +254,7 @@ func (j *job) openArchive(ctx context.Context, src archiveops.Source) (err error
 			return refusal.New("", "%v", err)
 		}
 	}
+	src.ForView = true
 	return src.WithPlace(ctx, j.Session, func(p *archive.Place) error {
 		j.err.write(printable(archiveops.Describe(j.Session, p)) + "\n") // the standard output belongs to the command
 		if j.DryRun {

@@ -152,10 +152,15 @@ func (w *writer) digestUpTo(ctx context.Context, end int64) (err error) {
 		return snapshot.ErrEnded
 	case end <= d.End:
 		return nil
+	case len(img.Lost) > 0: // the digests begin again, because these blocks have none
+		d.Origin = img.ID
+		d.Whole = false
 	case img.Below == "":
 		d.Origin = img.ID
 		d.Whole = true
 		err = h.add(ctx, snap, d.End, end)
+	case len(w.Step.Lost) > 0:
+		d.Origin = img.ID
 	case last == nil || snapshot.PeriodOf(last) > snapshot.PeriodOf(snap) || !leadsTo(w.Step.Layout, img.Layout):
 		d.Origin = img.ID
 	case d.Origin == "" && h.addChanges(ctx, last, snap, d.End, end) != nil:

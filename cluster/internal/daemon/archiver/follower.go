@@ -388,6 +388,7 @@ func (f *follower) show() {
 	s.Oldest = stampOf(f.Oldest)
 	s.To = stampOf(f.complete)
 	s.Comparable = true
+	s.LostBytes = f.Step.Lost.Bytes()
 	p := &followerState{
 		served:   f.served,
 		tip:      f.Tip,

@@ -203,7 +203,7 @@ func (w *writer) loadUnchanged(ctx context.Context) error {
 	if w.unchanged != nil {
 		return nil
 	}
-	ranges := archive.NewUnion(w.Again)
+	ranges := archive.NewUnion(w.Again.Union(w.lostBelow()))
 	if img := w.Pending; img.Onto != "" {
 		if err := w.store.Check(ctx); err != nil {
 			return err
@@ -251,10 +251,15 @@ func (w *writer) fillPart(ctx context.Context, b *archive.Builder, src content, 
 				}
 			}
 			p := buf[:min(int64(len(buf)), end-at)]
-			if err := src.ReadAt(p, at); err != nil {
+			err := src.ReadAt(p, at)
+			if err == nil {
+				b.AddBlocks(at, p)
+			} else if errors.Is(err, snapshot.ErrUnreadable) {
+				err = w.addReadable(ctx, b, src, extent.Range{Off: at, Len: int64(len(p))})
+			}
+			if err != nil {
 				return err
 			}
-			b.AddBlocks(at, p)
 			at += int64(len(p))
 			zeroes = extent.AllZero(p)
 		}

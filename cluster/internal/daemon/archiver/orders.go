@@ -382,6 +382,7 @@ func (a *Archiver) backUp(ctx context.Context, o archive.Order, access archive.A
 	result.At = next.At.String()
 	result.Time = next.Time
 	result.Bytes = w.uploaded
+	result.LostBytes = w.Step.Lost.Bytes()
 	if o.Full {
 		result.Full = "the command asks for it"
 	}
@@ -393,6 +394,7 @@ func (a *Archiver) backUp(ctx context.Context, o archive.Order, access archive.A
 		At:         result.At,
 		Comparable: true,
 		MaxAge:     w.Backup.MaxAge,
+		LostBytes:  result.LostBytes,
 	}
 	if o.MaxAge != nil {
 		s.MaxAge = int64(*o.MaxAge / time.Second)

@@ -78,6 +78,8 @@ type target struct {
 
 	Oldest, From   time.Time // see schema.ArchiveState
 	Pruned, Locked time.Time // when that was done last
+
+	Withheld *target `json:",omitempty"` // only in the file; see forOlderReleases
 }
 
 // state is one content of the device.
@@ -108,7 +110,8 @@ type image struct {
 	Onto    string // it merges the images above this one, up to Below; "": it merges none
 	Volumes string // see archive.Header
 
-	SameLayoutSince string `json:"Alike"` // see archive.Header
+	SameLayoutSince string        `json:"Alike"`      // see archive.Header
+	Lost            extent.Ranges `json:",omitempty"` // likewise
 }
 
 // parent returns the ID of the image on which it lies.
@@ -163,6 +166,7 @@ func (a *Archiver) readTargets(res symlinktree.Resource) (stored storedTargets, 
 	if err == nil && (json.Unmarshal(text, &stored) != nil || stored.Version != fileVersion) {
 		return storedTargets{}, errors.New("it is damaged, or of a later release")
 	}
+	stored.Targets = lists.Map(stored.Targets, target.unwrapped)
 	return stored, err
 }
 
@@ -190,7 +194,7 @@ func (a *Archiver) saveTargets(remove func(target) bool, add ...target) error {
 		removed = append(removed, list[i])
 		list = slices.Delete(list, i, i+1)
 	}
-	text, err := json.Marshal(storedTargets{fileVersion, list})
+	text, err := json.Marshal(storedTargets{fileVersion, lists.Map(list, target.forOlderReleases)})
 	if err == nil && len(list) > 0 {
 		err = vfs.WriteFile(a.r.FS, a.filePath(), text, true)
 	} else if err == nil {

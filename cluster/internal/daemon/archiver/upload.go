@@ -4,9 +4,11 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"slices"
 	"time"
 
 	"mars/cluster/internal/storage/archive"
+	"mars/internal/format/extent"
 	"mars/internal/format/snapshot"
 )
 
@@ -22,6 +24,9 @@ const (
 func (w *writer) storePart(ctx context.Context) error {
 	err := w.storeRound(ctx, func(b *archive.Builder, start int64) (int64, error) {
 		end, err := w.readPart(ctx, b, start)
+		if err == nil {
+			err = w.saveLost(extent.Between(start, end))
+		}
 		if err == nil {
 			err = w.digestUpTo(ctx, end)
 		}
@@ -149,11 +154,13 @@ func (r *round) finish(ctx context.Context, b *archive.Builder, name archive.Nam
 	before := r.uploaded
 	h.Parts = r.parts.Refs
 	h.Gap = img.Gap
+	h.Lost = img.Lost
 	if img.Below != "" {
 		h.Covers = r.Covers.With(img.ID, r.Again)
 	}
 	img.Volumes = h.Volumes()
-	if img.Kind == archive.Backup && img.Below == r.Step.ID && img.Volumes == r.Step.Volumes {
+	alike := img.Volumes == r.Step.Volumes && slices.Equal(img.Lost, r.Step.Lost)
+	if img.Kind == archive.Backup && img.Below == r.Step.ID && alike {
 		img.SameLayoutSince = cmp.Or(r.Step.SameLayoutSince, r.Step.ID)
 	}
 	h.SameLayoutSince = img.SameLayoutSince

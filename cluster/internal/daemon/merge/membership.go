@@ -1,6 +1,7 @@
 package merge
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"io/fs"
@@ -22,11 +23,23 @@ import (
 type memberNote struct {
 	Disk  string            `json:"disk,omitempty"`  // the disk with which this node has become a member
 	Peers symlinktree.Stamp `json:"peers,omitempty"` // stamp of the newest link data-H that has come from a peer only
+
+	// Incomplete takes the place of Disk while that disk lacks lost ranges. Releases before 0.6 would serve the bytes that
+	// it has there. They do not know this field, so they take the membership for unconfirmed, and leave the disk closed.
+	Incomplete string `json:"incomplete,omitempty"`
 }
 
 // confirms reports whether the link data-H was made on this node.
 func (note memberNote) confirms(data symlinktree.Entry) bool {
-	return data.Value == note.Disk || data.Stamp > note.Peers
+	return data.Value == cmp.Or(note.Incomplete, note.Disk) || data.Stamp > note.Peers
+}
+
+// naming returns the note for the disk of a link that it confirms.
+func (note memberNote) naming(data symlinktree.Entry, incomplete bool) memberNote {
+	if incomplete {
+		return memberNote{Incomplete: data.Value, Peers: max(note.Peers, data.Stamp)}
+	}
+	return memberNote{Disk: data.Value, Peers: note.Peers}
 }
 
 // afterLocal returns the note for the link in this node's tree. A link that is older than Peers may be about to be
@@ -36,7 +49,7 @@ func (note memberNote) afterLocal(data symlinktree.Entry) memberNote {
 	case data.IsDeleted() && data.Stamp > note.Peers:
 		return memberNote{}
 	case !data.IsDeleted() && note.confirms(data):
-		note.Disk = data.Value
+		return note.naming(data, note.Incomplete != "")
 	}
 	return note
 }
@@ -44,7 +57,7 @@ func (note memberNote) afterLocal(data symlinktree.Entry) memberNote {
 // afterPeer returns the note for a peer's link that is about to replace this node's.
 func (note memberNote) afterPeer(own, link symlinktree.Entry) memberNote {
 	if own.IsDeleted() {
-		note.Disk = "" // the disk may be in other use since
+		note = memberNote{Peers: note.Peers} // the disk may be in other use since
 	}
 	if link.Value != note.Disk && !link.IsDeleted() {
 		note.Peers = max(note.Peers, link.Stamp)
@@ -106,7 +119,8 @@ func (m *Merger) changeMemberNote(r symlinktree.Resource, change func(memberNote
 	} else {
 		var b []byte
 		if b, err = json.Marshal(now); err == nil {
-			err = local.WriteFile(m.cfg.FS, m.memberFile(r), append(b, '\n'), now.Peers > was.Peers)
+			durable := now.Peers > was.Peers || now.Incomplete != ""
+			err = local.WriteFile(m.cfg.FS, m.memberFile(r), append(b, '\n'), durable)
 		}
 	}
 	if err == nil {
@@ -124,6 +138,20 @@ func (m *Merger) NoteMembership(r symlinktree.Resource) {
 	if err := m.changeMemberNote(r, func(note memberNote) memberNote { return note.afterLocal(data) }); err != nil {
 		m.log.Error("cannot note the membership", logkey.Path, m.memberFile(r), logkey.Err, err)
 	}
+}
+
+// SetIncomplete is lost.Config.SetIncomplete for the disk of a resource.
+func (m *Merger) SetIncomplete(r symlinktree.Resource, incomplete bool) error {
+	data, known := m.tree.Entry(schema.Disk.Of(r, m.cfg.Node).Path)
+	if !known || data.IsDeleted() {
+		return nil
+	}
+	return m.changeMemberNote(r, func(note memberNote) memberNote {
+		if !note.confirms(data) {
+			return note
+		}
+		return note.naming(data, incomplete)
+	})
 }
 
 // NoteMemberships updates the notes of all resources. It is called before the first links of a peer are merged.

@@ -5,6 +5,7 @@ import (
 
 	"mars/cluster/internal/daemon/serve/guard"
 	"mars/device"
+	"mars/internal/format/extent"
 	"mars/logfile"
 )
 
@@ -21,6 +22,9 @@ type Controls interface {
 	RecordFrom(ctx context.Context, first int, logsUpTo func(last logfile.Name) ([]device.LogPart, error)) error
 	Recorded() (regions, granules int)
 	RecordedBytes(first int) (int64, error)
+
+	Lost() extent.Ranges
+	HealLost(ctx context.Context) error
 }
 
 // ControlsOf returns the controls of an engine. TestEngineHasControls checks the conversion.

@@ -15,6 +15,9 @@ import (
 // Away is the problem of a backup whose target cannot be listed.
 const Away = "the target is missing, unreadable or another one"
 
+// LacksSectors is the problem of a target with schema.ArchiveState.LostBytes.
+const LacksSectors = "its newest image lacks sectors that no member could read"
+
 // Backup is the last backup of a member in one target.
 type Backup struct {
 	schema.ArchiveState
@@ -52,7 +55,7 @@ func (b Backup) due() int64 {
 	switch {
 	case b.Problem == Away && b.MaxAge == 0: // deleted directories must not displace the backups that follow them
 		return math.MaxInt64
-	case b.Problem != "":
+	case b.Problem != "", b.LostBytes > 0:
 		return 0
 	case b.MaxAge > 0:
 		return int64(b.To)/int64(time.Second) + b.MaxAge

@@ -81,4 +81,6 @@ type Stored struct {
 	Full  string    `json:"full,omitempty"`  // why a backup has all blocks; "": it has the changes
 	Lost  string    `json:"lost,omitempty"`  // of Learn: what the target has lost
 	Stale string    `json:"stale,omitempty"` // why the moment can lack writes of the primary
+
+	LostBytes int64 `json:"lost_bytes,omitempty"` // that a backup lacks, because no member could read them
 }

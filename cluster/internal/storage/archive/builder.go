@@ -198,6 +198,9 @@ func (b *Builder) Finish(dir string, n *Name, h Header) (_ []byte, err error) {
 	if n.Kind == Index || len(h.Covers) > 0 || hasGroups(h.Parts) {
 		h.Version = groupsVersion
 	}
+	if len(h.Lost) > 0 {
+		h.Version = lostVersion
+	}
 	for i, p := range blobs {
 		b.sealers.Go(func() error {
 			h.Blobs[i] = blob{int64(len(p)), hashOf(p)}

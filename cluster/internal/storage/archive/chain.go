@@ -226,7 +226,8 @@ func (s Span) Headers(ctx context.Context) (first, last Header, err error) {
 	return first, last, err
 }
 
-// summary returns the volumes and the gap of an object. Of backups that are alike, it reads only the newest one.
+// summary returns the volumes, the gap and the lost ranges of an object. Of backups that are alike, it reads only the
+// newest one.
 func (c *Chain) summary(ctx context.Context, e *entry) (Header, error) {
 	if c.summaries == nil {
 		c.summaries = make(map[*entry]Header)
@@ -246,7 +247,7 @@ func (c *Chain) summary(ctx context.Context, e *entry) (Header, error) {
 	if err != nil {
 		return Header{}, err
 	}
-	h := Header{Layout: o.Layout, BlockSizes: o.BlockSizes, Gap: o.Gap}
+	h := Header{Layout: o.Layout, BlockSizes: o.BlockSizes, Gap: o.Gap, Lost: o.Lost}
 	c.summaries[e] = h
 	if o.SameLayoutSince == "" {
 		return h, nil

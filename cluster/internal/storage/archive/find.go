@@ -3,6 +3,7 @@ package archive
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -53,6 +54,7 @@ type Query struct {
 	First           string       // the chain that decides what the moment means; "": all of the branch
 	Earlier         bool         // a time after a backup, or after the end of the archive, means the last moment before it
 	Damaged         bool         // a moment with lost objects counts, if it has no sound source
+	ForView         bool         // a moment with lost sectors counts likewise, because only their reads fail
 	Warn            func(string) // gets what the user of the moment has to know, also during its restore; can be nil
 }
 
@@ -72,10 +74,17 @@ func (a *Archive) Search(ctx context.Context, q Query) (*Place, error) {
 		return nil, err
 	}
 	p, err := s.choose(ctx)
-	if isFault(err) && q.Damaged {
+	viewable := q.ForView && errors.Is(err, errSectorsLost)
+	if viewable {
+		s.warn("%v", err)
+	}
+	if viewable || (isFault(err) && q.Damaged) {
 		if err = s.found[0].loadRemains(ctx, err); err == nil {
 			p = s.adopt(ctx, s.found[0])
 		}
+	}
+	if errors.Is(err, errSectorsLost) { // the nearest moment without a faulty object is this one
+		return nil, err
 	}
 	if err != nil {
 		return nil, s.withNearest(ctx, err, s.found[0].Time)

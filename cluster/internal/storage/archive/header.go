@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"mars/cluster/internal/storage/archive/store"
+	"mars/internal/format/extent"
 	"mars/internal/format/volume"
 )
 
@@ -13,7 +14,8 @@ import (
 const (
 	firstVersion  = 1
 	groupsVersion = 2 // an index, and an image with indexes or covers
-	formatVersion = groupsVersion
+	lostVersion   = 3 // an image with lost ranges
+	formatVersion = lostVersion
 )
 
 // Limits of an object.
@@ -35,9 +37,10 @@ type Header struct {
 	Parts      []PartRef        `json:"parts,omitempty"`       // of an image, which has the last range itself, or of an index
 	Covers     Covers           `json:"covers,omitempty"`      // of an image
 	Outline    []byte           `json:"outline,omitempty"`     // of an image with a parent, and of its parts
+	Lost       extent.Ranges    `json:"lost,omitempty"`        // of an image: the blocks that no member could read
 
 	// SameLayoutSince is the ID of the oldest backup in this chain from which on all backups up to this one have the
-	// same layout and block sizes.
+	// same layout, block sizes and lost ranges.
 	SameLayoutSince string `json:"alike,omitempty"`
 
 	Gap     string   `json:"gap,omitempty"`     // why no log leads to an image
@@ -124,7 +127,7 @@ func (h *Header) validate(kind Kind, bytes int64, anySize bool) (volume.Layout, 
 	if len(h.Blobs) == 0 || len(h.Blobs) > 1+maxFrames {
 		return nil, errMalformed
 	}
-	if !ascend(h.Parts, 0, layout.Size()) {
+	if !ascend(h.Parts, 0, layout.Size()) || !validLost(h.Lost, layout.Size()) {
 		return nil, errMalformed
 	}
 	return layout, nil

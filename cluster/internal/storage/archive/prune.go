@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"mars/cluster/internal/storage/archive/store"
+	"mars/internal/format/extent"
 	"mars/internal/sys/lists"
 	"mars/logfile"
 )
@@ -52,27 +53,22 @@ type Pruned struct {
 	Deleted   Amount `json:"deleted"`
 	Announced Amount `json:"announced"` // a later call deletes them
 	Locked    Amount `json:"locked"`
+	Spared    Amount `json:"spared,omitzero"` // images and logs with sectors that the newest image lacks
 }
 
 // Prune announces the deletion of the objects that no kept moment needs, and deletes those that were announced a day ago.
 // The listing is out of date afterwards.
 func (a *Archive) Prune(ctx context.Context, o Pruning) (result Pruned, err error) {
-	var ends []*Place
-	for _, c := range a.Chains {
-		if spans := c.Spans(); len(spans) > 0 {
-			ends = append(ends, c.placeOf(c.states[spans[len(spans)-1].To.State]))
-		}
-	}
-	if ends != nil {
-		ends = newest(ends)
-	}
+	ends := a.newestEnds()
+	var lost extent.Ranges
 	for _, end := range ends { // nothing expires in favour of a moment that cannot be restored
 		id := end.state.entry().State
-		_, err := end.Chain.recipe(ctx, id)
+		objects, err := end.Chain.recipe(ctx, id)
 		soundErr := end.Chain.CheckSound(ctx, id)
 		if err := cmp.Or(err, soundErr); err != nil {
 			return result, err
 		}
+		lost = lost.Union(objects.newestImage().Lost)
 	}
 	notes := a.allFacts(ctx)
 	for _, n := range notes {
@@ -83,13 +79,13 @@ func (a *Archive) Prune(ctx context.Context, o Pruning) (result Pruned, err erro
 			err = cmp.Or(err, n.err)
 			continue
 		}
-		p := pruner{Pruning: o, Chain: n.Chain, result: &result, needed: make(map[*entry]bool)}
+		p := pruner{Pruning: o, Chain: n.Chain, result: &result, lost: lost, needed: make(map[*entry]bool)}
 		hasNewest := slices.ContainsFunc(ends, func(end *Place) bool { return end.Chain == n.Chain })
 		if err := p.run(ctx, n.facts, hasNewest); err != nil {
 			return result, err
 		}
 	}
-	if ends != nil {
+	if ends != nil && lost == nil { // this key cannot tell which images of another one have the lost ranges
 		othersErr := a.pruneOtherKeys(ctx, o, notes, ends, &result)
 		err = cmp.Or(err, othersErr)
 	}
@@ -100,6 +96,19 @@ func (a *Archive) Prune(ctx context.Context, o Pruning) (result Pruned, err erro
 		}
 	}
 	return result, err
+}
+
+// newestEnds returns the newest moments whose objects are listed.
+func (a *Archive) newestEnds() (ends []*Place) {
+	for _, c := range a.Chains {
+		if spans := c.Spans(); len(spans) > 0 {
+			ends = append(ends, c.placeOf(c.states[spans[len(spans)-1].To.State]))
+		}
+	}
+	if ends == nil {
+		return nil
+	}
+	return newest(ends)
 }
 
 // Expired reports whether a chain that has ended at a time is as Prune leaves it: it has no state, and another chain has a
@@ -116,6 +125,7 @@ type pruner struct {
 	*Chain
 	result *Pruned
 	needed map[*entry]bool
+	lost   extent.Ranges // that the newest image of the archive lacks
 
 	active map[string]bool  // the states of images that are being stored
 	swept  map[string]error // the results of deleteGroups, by directory
@@ -257,6 +267,9 @@ func (p *pruner) run(ctx context.Context, facts Facts, hasNewest bool) error {
 		return err
 	}
 	p.choose(facts, hasNewest)
+	if err := p.keepLostRanges(ctx); err != nil {
+		return err
+	}
 	var announce []string
 	due := func(e *entry) bool {
 		at, announced := since[e.noticeKey()]

@@ -129,14 +129,7 @@ func (p *Place) Salvage(ctx context.Context, disks map[string]Disk, resumed bool
 			return nil, err
 		}
 	}
-	var missing extent.Ranges
-	for _, r := range s.missing {
-		for piece := range p.Layout.Pieces(r.Off, r.Len) {
-			if !piece.Hole {
-				missing.Add(extent.Range{Off: piece.Addr, Len: piece.Len})
-			}
-		}
-	}
+	missing := p.withinVolumes(s.missing)
 	for _, other := range p.search.found {
 		if other.Chain != p.Chain && missing != nil {
 			p.search.warn("--branch %s is damaged, too, but can have the missing ranges", other.Chain.Name)
@@ -199,6 +192,15 @@ func (s *salvager) apply(o salvaged) error {
 	}
 	for _, r := range o.unknown {
 		s.missing.Add(r)
+	}
+	for _, r := range o.Lost {
+		s.missing.Add(r)
+		if o.Parent != "" {
+			continue // the disks have the older content
+		}
+		if err := s.write(r.Off, r.Len, nil); err != nil {
+			return err
+		}
 	}
 	if len(o.records) == 0 {
 		return nil

@@ -3,6 +3,7 @@ package archive
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -110,16 +111,22 @@ func (p *Place) load(ctx context.Context, avoid faultSet) error {
 			return cmp.Or(failed, avoid[logs[n-1].stored.Name])
 		}
 		failed = cmp.Or(failed, broken[s])
-		if s.whole && broken[s] == nil {
+		usable := s.whole && broken[s] == nil
+		if usable && errors.Is(failed, errSectorsLost) { // an image from before the loss gives the moment with its logs
+			usable = !s.image.hasLost(ctx)
+		}
+		if usable {
 			if p.recipe, err = c.recipe(ctx, s.image.State); err == nil {
-				slices.Reverse(logs)
-				p.logs = logs
-				err = p.loadLayout(ctx)
-				avoid.add(err)
-				return err
+				err = p.loadLogs(ctx, logs)
+				if !errors.Is(err, errSectorsLost) {
+					avoid.add(err)
+					return err
+				}
 			}
 			failed = cmp.Or(failed, err)
-			if avoid.add(err) {
+			if errors.Is(err, errSectorsLost) {
+				err = nil
+			} else if avoid.add(err) {
 				broken, err = c.brokenImages(ctx, avoid)
 			}
 		}
@@ -130,15 +137,18 @@ func (p *Place) load(ctx context.Context, avoid faultSet) error {
 	return err
 }
 
-func (p *Place) loadLayout(ctx context.Context) (err error) {
-	last := p.images[len(p.images)-1]
+// loadLogs completes a place that has its images. It gets the newest log first.
+func (p *Place) loadLogs(ctx context.Context, logs []*entry) (err error) {
+	p.logs = slices.Clone(logs)
+	slices.Reverse(p.logs)
+	last := p.newestImage()
 	if len(p.logs) > 0 {
 		if last, err = p.logs[len(p.logs)-1].open(ctx); err != nil {
 			return err
 		}
 	}
 	p.Layout, p.BlockSizes = last.layout, last.BlockSizes
-	return nil
+	return p.checkNothingLost(ctx)
 }
 
 // withNearest adds the nearest moments without a known fault to an error.

@@ -61,8 +61,7 @@ func (v *View) ReadAt(ctx context.Context, p []byte, addr int64) (err error) {
 	clear(p)
 	for _, piece := range v.writes.Lookup(nil, addr, addr+int64(len(p))) {
 		if part := p[piece.Off-addr:][:piece.Len]; piece.Log == nil {
-			v.fetchMaps(ctx, piece.Off)
-			err = v.readImage(ctx, len(v.place.images)-1, part, piece.Off)
+			err = v.readImages(ctx, part, piece.Off)
 		} else if piece.HasData() {
 			err = v.readData(ctx, v.logs[piece.Pos>>objectShift], part, piece.Pos%(1<<objectShift))
 		}
@@ -71,6 +70,17 @@ func (v *View) ReadAt(ctx context.Context, p []byte, addr int64) (err error) {
 		}
 	}
 	return nil
+}
+
+// readImages fills p, which has zeroes, with the content of the newest image.
+func (v *View) readImages(ctx context.Context, p []byte, addr int64) error {
+	image := v.place.newestImage()
+	wanted := extent.Ranges{{Off: addr, Len: int64(len(p))}}
+	if lost := wanted.Intersect(image.Lost); lost != nil {
+		return image.lacks(lost)
+	}
+	v.fetchMaps(ctx, addr)
+	return v.readImage(ctx, len(v.place.images)-1, p, addr)
 }
 
 // partAt returns the part of an image that has an address. The last one has all addresses after the others.

@@ -39,6 +39,7 @@ func Check(ctx context.Context, s *control.Session, src Source, read bool) error
 		if marks := a.MissingMarks(ctx); marks != nil {
 			s.Warn("the archive does not have these marks: %s", strings.Join(marks, ", "))
 		}
+		lostBytes := a.LostInNewest(ctx).Bytes()
 		switch doubt := a.Doubt(ctx); {
 		case err != nil || faults != nil:
 			const hint = "the next backup, or the running archive, stores the affected blocks again. " +
@@ -49,6 +50,9 @@ func Check(ctx context.Context, s *control.Session, src Source, read bool) error
 			return refusal.New("", "%s has no complete moment", a.Resource())
 		case doubt != "":
 			return refusal.New("when verify finds the copies equal, run backup or archive wait", "the newest moment is not sound: %s", doubt)
+		case lostBytes > 0:
+			return refusal.New("the next image has them if they are healed or written; restore --salvage gives the rest",
+				"the newest image lacks %s that no member could read", status.SizeText(lostBytes))
 		case len(a.OtherKeys) > 0:
 			return refusal.Incomplete.New("check each --branch with its own key",
 				"%d objects have no fault, but these branches were not checked: %s", checked.Objects, strings.Join(a.OtherKeys, ", "))

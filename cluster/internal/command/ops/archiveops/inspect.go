@@ -34,7 +34,8 @@ type SpanReport struct {
 	To        MomentReport   `json:"to"`
 	Gap       string         `json:"gap_before"`
 	Discarded float64        `json:"discarded_after_seconds,omitempty"`
-	Volumes   []VolumeReport `json:"volumes"` // at its end
+	Volumes   []VolumeReport `json:"volumes"`              // at its end
+	LostBytes int64          `json:"lost_bytes,omitempty"` // that its first image lacks
 }
 
 // MomentReport is one moment.
@@ -85,6 +86,9 @@ func List(ctx context.Context, s *control.Session, src Source) ([]Listing, error
 		}
 		for _, span := range spans {
 			report, err := reportSpan(ctx, span, facts[span.Chain])
+			if report.LostBytes > 0 {
+				s.Warn("the image of %s lacks %s that no member could read", timeText(s, span.From.Time), status.SizeText(report.LostBytes))
+			}
 			l.Spans = append(l.Spans, report)
 			failed = cmp.Or(failed, err)
 		}
@@ -97,7 +101,7 @@ func List(ctx context.Context, s *control.Session, src Source) ([]Listing, error
 func reportSpan(ctx context.Context, span archive.Span, facts archive.Facts) (SpanReport, error) {
 	first, last, err := span.Headers(ctx)
 	layout, _ := volume.Parse(last.Layout) // it is checked, or missing after an error
-	r := SpanReport{Branch: span.Chain.Name, Kind: span.From.Kind, Gap: first.Gap,
+	r := SpanReport{Branch: span.Chain.Name, Kind: span.From.Kind, Gap: first.Gap, LostBytes: first.Lost.Bytes(),
 		From: MomentReport{span.From.At.String(), seconds(span.From.Time)}, To: MomentReport{span.To.At.String(), seconds(span.To.Time)},
 		Volumes: lists.Map(layout.Volumes(), func(v volume.Volume) VolumeReport { return VolumeReport{v.Name, v.Size, last.BlockSizes[v.Name]} })}
 	for _, d := range facts.Discarded {
@@ -129,8 +133,9 @@ func Prune(ctx context.Context, s *control.Session, src Source, p archive.Policy
 		if s.DryRun {
 			say, verb = s.Plan, "would be deleted"
 		}
-		texts := []string{verb, "have expired: a prune after one day deletes them, or --force now", "have expired, and are still locked"}
-		for i, amount := range []archive.Amount{result.Deleted, result.Announced, result.Locked} {
+		texts := []string{verb, "have expired: a prune after one day deletes them, or --force now", "have expired, and are still locked",
+			"stay, because they have sectors that the newest image lacks"}
+		for i, amount := range []archive.Amount{result.Deleted, result.Announced, result.Locked, result.Spared} {
 			if amount.Objects > 0 {
 				say("%s: %d objects with %s %s", a.Resource(), amount.Objects, status.SizeText(amount.Bytes), texts[i])
 			}

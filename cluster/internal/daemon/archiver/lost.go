@@ -1,0 +1,78 @@
+package archiver
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"mars/cluster/internal/model/archivestate"
+	"mars/cluster/internal/storage/archive"
+	"mars/internal/format/extent"
+	"mars/internal/format/lost"
+	"mars/internal/format/snapshot"
+)
+
+// maxLostRanges is how many ranges one image can leave out. The file of the targets has to hold them.
+const maxLostRanges = 512
+
+// addReadable adds those blocks of a range that some member can read, and notes the others in the pending image.
+func (w *writer) addReadable(ctx context.Context, b *archive.Builder, src content, span extent.Range) error {
+	buf := make([]byte, lost.Block)
+	for block := range lost.Aligned(span, lost.Block) {
+		if ctx.Err() != nil {
+			return context.Cause(ctx)
+		}
+		switch err := src.ReadAt(buf[:block.Len], block.Off); {
+		case err == nil:
+			b.AddBlocks(block.Off, buf[:block.Len])
+		case errors.Is(err, snapshot.ErrUnreadable):
+			w.Pending.Lost = w.Pending.Lost.Union(extent.Ranges{block})
+		default:
+			return err
+		}
+	}
+	if len(w.Pending.Lost) > maxLostRanges || w.Pending.Lost.Bytes() > lost.MaxBytes {
+		return fmt.Errorf("%w: no member can read %d ranges with %d bytes", errUnusable, len(w.Pending.Lost), w.Pending.Lost.Bytes())
+	}
+	return nil
+}
+
+// saveLost saves the target before a part is stored that leaves out blocks. After a restart that part is not read again.
+func (w *writer) saveLost(part extent.Range) error {
+	if !w.Pending.Lost.Overlaps(part) {
+		return nil
+	}
+	return w.save()
+}
+
+// lostBelow returns the ranges that the pending image has to read again, because the image below it lacks them.
+func (t *target) lostBelow() extent.Ranges {
+	switch t.Pending.Below {
+	case "":
+		return nil
+	case t.Day.ID:
+		return t.Day.Lost
+	}
+	return t.Step.Lost
+}
+
+// forOlderReleases returns the target as its file has it. Version 0.5 would take an image with lost ranges for a whole
+// one, and build on it. So it finds a target without images.
+func (t target) forOlderReleases() target {
+	if len(t.Day.Lost)+len(t.Step.Lost)+len(t.Pending.Lost) == 0 {
+		return t
+	}
+	shown := target{settings: t.settings, Key: t.Key, Secret: t.Secret, Chain: t.Chain, Number: t.Number, Backup: t.Backup, Withheld: &t}
+	if t.Backup.LostBytes > 0 {
+		shown.Backup.Problem = archivestate.LacksSectors
+	}
+	return shown
+}
+
+// unwrapped is the inverse of forOlderReleases.
+func (t target) unwrapped() target {
+	if t.Withheld != nil {
+		return *t.Withheld
+	}
+	return t
+}
