@@ -25,7 +25,7 @@ func (e *Engine) findLost(ctx context.Context, ranges extent.Ranges) (extent.Ran
 	if err != nil {
 		return nil, err
 	}
-	found, err := lost.Find(ctx, bad, lost.Sector, func(r extent.Range) (bool, error) {
+	found, err := lost.Find(ctx, bad, func(r extent.Range) (bool, error) {
 		err := e.ReadAt(make([]byte, r.Len), r.Off)
 		return err == nil, errors.Join(context.Cause(e.ctx), disk.Hang(e.disk))
 	})

@@ -2,6 +2,7 @@ package device
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -17,6 +18,7 @@ import (
 	"mars/device/internal/disk"
 	"mars/device/nbd"
 	"mars/internal/format/emptymap"
+	"mars/internal/format/lost"
 	"mars/internal/sys/vfs"
 	"mars/internal/testkit/crashfs"
 	"mars/internal/testkit/testutil"
@@ -108,6 +110,8 @@ type world struct {
 	tune  func(*EngineConfig)
 	m     *mutant   // nil: none
 	hook  disk.Hook // for the next open; nil: none
+
+	diskFS vfs.FS // from which the next open takes the disk; nil: the usual files
 }
 
 func newWorld(t testing.TB, seed uint64, size int64, base []byte, tune func(*EngineConfig)) *world {
@@ -166,8 +170,10 @@ func (w *world) config() EngineConfig {
 func (w *world) open() {
 	w.t.Helper()
 	var err error
-	w.disk, err = OpenDisk(w.files(), diskPath)
+	w.disk, err = OpenDisk(cmp.Or(w.diskFS, w.files()), diskPath)
 	must(w.t, err)
+	record := lost.Config{FS: w.files(), Path: logDir + "/local-a/lost", SetIncomplete: func(bool) error { return nil }, Changed: func() {}}
+	must(w.t, TrackLost(w.disk, lost.For(record)))
 	w.chain, err = logfile.OpenChain(w.files(), logDir)
 	must(w.t, err)
 	pos, end := w.jour.get()

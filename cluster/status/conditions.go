@@ -19,6 +19,7 @@ var Conditions, byName = joinTables(
 	finding.TargetConditions,
 	finding.UnfinishedConditions,
 	finding.DrainConditions,
+	finding.LostConditions,
 	finding.VerifyConditions,
 	finding.PoolConditions,
 	finding.AbsenceConditions,

@@ -26,6 +26,8 @@ type (
 	PoolReport           = finding.PoolReport
 	CopiesReport         = finding.CopiesReport
 	ForecastReport       = finding.ForecastReport
+	LostReport           = finding.LostReport
+	LostRange            = finding.LostRange
 	ServiceReport        = finding.ServiceReport
 	CopyReport           = finding.CopyReport
 )

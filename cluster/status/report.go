@@ -74,6 +74,7 @@ type Report struct {
 
 	AutoFailover *AutoFailoverReport `json:"auto_failover,omitempty"` // missing while it is off
 	Forecasts    []ForecastReport    `json:"forecasts,omitempty"`     // of the members that do not keep up
+	Lost         []LostReport        `json:"lost,omitempty"`          // of the copies with lost ranges
 	Service      *ServiceReport      `json:"service,omitempty"`       // missing without keys or templates
 }
 
@@ -224,6 +225,7 @@ func (c *Context) Report(host string) *Report {
 	}
 	r.addSplit(c)
 	r.Forecasts = finding.Forecasts(c.view(), r.Members)
+	r.Lost = finding.Lost(c.view(), r.Members)
 	r.AutoFailover = finding.AutoFailover(c.view(), r.Members)
 	r.Service = finding.Service(c.view(), r.Members)
 	r.KeptStates = finding.KeptStates(c.view(), r.Members)

@@ -90,6 +90,7 @@ type ResourceSummary struct {
 
 	AutoFailover *AutoFailoverReport `json:"auto_failover,omitempty"` // missing while it is off
 	Forecasts    []ForecastReport    `json:"forecasts,omitempty"`     // of the members that do not keep up
+	Lost         []LostReport        `json:"lost,omitempty"`          // of the copies with lost ranges
 	Service      *ServiceReport      `json:"service,omitempty"`       // missing without keys or templates
 }
 
@@ -224,6 +225,7 @@ func (c *Context) Summary(resources []string) *Summary {
 		sum.Copies = r.Copies
 		sum.Service = r.Service
 		sum.Forecasts = r.Forecasts
+		sum.Lost = r.Lost
 		for i, members := range one.SplitSides() {
 			if i == 0 {
 				members = members[:1] // the others follow the primary, and have no problem

@@ -107,6 +107,11 @@ func (d modelDisk) fault() *readFault {
 }
 
 func (d modelDisk) ReadAt(p []byte, off int64) (int, error) {
+	for i := off / blockSize; i*blockSize < off+int64(len(p)); i++ {
+		if _, bad := d.n.w.model.worn.Load(wornBlock{d.n, diskBlock{d.name, i}}); bad {
+			return 0, syscall.EIO
+		}
+	}
 	switch f := d.fault(); {
 	case f == nil || d.n.w.model.looking.Load():
 	case f.hang != nil:
@@ -125,8 +130,12 @@ func (d modelDisk) WriteAt(p []byte, off int64) (int, error) { return d.WritevAt
 
 func (d modelDisk) WritevAt(bufs [][]byte, off int64) (int, error) {
 	n, err := d.File.WritevAt(bufs, off)
-	for i, f := (off+blockSize-1)/blockSize, d.fault(); f != nil && (i+1)*blockSize <= off+int64(n); i++ {
-		f.written.Store(diskBlock{d.name, i}, true)
+	f := d.fault()
+	for i := (off + blockSize - 1) / blockSize; (i+1)*blockSize <= off+int64(n); i++ {
+		d.n.w.model.worn.Delete(wornBlock{d.n, diskBlock{d.name, i}})
+		if f != nil {
+			f.written.Store(diskBlock{d.name, i}, true)
+		}
 	}
 	return n, err
 }

@@ -192,11 +192,15 @@ func (x *namesakes) staleDelete(n *node) {
 
 // deviceKnownTo returns the device on the primary that a node knows; nil if there is none.
 func (x *namesakes) deviceKnownTo(n *node) *modelDevice {
-	primary := n.get(x.name.PrimaryPath())
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	for _, d := range x.otherDevices {
-		if d.name == string(x.name) && d.n.name == primary && !d.closed.Load() && !d.inc.isDead() {
+	return x.otherDevice(x.name, n.get(x.name.PrimaryPath()))
+}
+
+// otherDevice returns the device of a further resource on a host; nil if there is none.
+func (m *model) otherDevice(name symlinktree.Resource, host string) *modelDevice {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for _, d := range m.otherDevices {
+		if d.name == string(name) && d.n.name == host && !d.closed.Load() && !d.inc.isDead() {
 			return d
 		}
 	}

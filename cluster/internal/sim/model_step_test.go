@@ -160,6 +160,8 @@ func (m *model) perform(line string) {
 		m.reapply(on(1), on(2))
 	case "namesakes":
 		m.playNamesakes(f[1:])
+	case "sectors":
+		m.playSectors(f[1:])
 	case "restore-all":
 		m.restoreAll(on(1), int(number(2)))
 	case "boot":

@@ -53,6 +53,7 @@ type model struct {
 
 	mu           sync.Mutex
 	looking      atomic.Bool // the model reads a device, so its disks have no fault
+	worn         sync.Map    // has each wornBlock
 	devices      map[*node]*modelDevice
 	otherDevices []*modelDevice // of further volumes and resources, also the closed ones
 	stores       map[*node]*snapshot.Store

@@ -40,6 +40,8 @@ func (m *model) draw() []string {
 			text = d.clusterSteps()
 		case m.scenario.drawsAuto() && m.rng.IntN(3) == 0:
 			text = d.autoSteps()
+		case m.scenario.drawsSectors() && m.rng.IntN(3) == 0:
+			text = d.sectorSteps()
 		case m.scenario.drawsDisks() && m.rng.IntN(3) == 0:
 			text = d.failingDisk()
 		case m.scenario.drawsLife() && m.rng.IntN(5) == 0:

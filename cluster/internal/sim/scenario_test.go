@@ -38,7 +38,7 @@ type scenario struct {
 	allValid       bool // each command would succeed if it were not killed
 }
 
-func isScenario(seed uint64) bool { return seed >= serviceSeeds && seed < volumeSeeds }
+func isScenario(seed uint64) bool { return seed >= sectorSeeds && seed < volumeSeeds }
 
 // mixesAll reports whether some seeds of the range also draw openings, and the life of replicas.
 func (s *scenario) mixesAll() bool {
@@ -172,6 +172,7 @@ var shortScenarios = []string{
 	"renewal-under-client",
 	"replace-silent-member",
 	"rewind-to-snapshot",
+	"sector-of-absent-member",
 	"service-handover",
 	"site-relay-fails",
 	"sync-failover-unconfirmed-write",

@@ -223,6 +223,7 @@ func (c *collector) Collect(to chan<- prometheus.Metric) {
 		if r.Kind == "member" {
 			o.resource(r.Report)
 			o.forecasts(r.Report)
+			o.lost(r.Report)
 			o.service(r.Resource, r.Service)
 			o.copies(r.Report)
 			o.autoFailover(r.Resource, r.AutoFailover)

@@ -81,7 +81,7 @@ func BadSectors(ctx context.Context, d *Disk, ranges extent.Ranges) (extent.Rang
 	buf := Buffers.Get().(*[MaxRun]byte)
 	defer Buffers.Put(buf)
 	missing := ranges.Intersect(Lost(d).Missing)
-	bad, err := lost.Find(ctx, ranges.Subtract(missing), lost.Sector, func(r extent.Range) (bool, error) {
+	bad, err := lost.Find(ctx, ranges.Subtract(missing), func(r extent.Range) (bool, error) {
 		_, err := d.ReadAt(buf[:r.Len], r.Off)
 		if isBadSector(err) {
 			return false, nil

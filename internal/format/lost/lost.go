@@ -52,10 +52,10 @@ func IsLoss(err error) bool {
 // Probe reports whether a range of up to 1 MiB can be read. An error says that this cannot be found out.
 type Probe func(extent.Range) (readable bool, err error)
 
-// Find returns the parts of ranges that cannot be read. unit is Sector or Block. A disk needs seconds for each failed
-// read, so Find does not bisect: it tries a bad sector at most three times.
-func Find(ctx context.Context, ranges extent.Ranges, unit int64, probe Probe) (extent.Ranges, error) {
-	f := finder{probe: probe, unit: unit}
+// Find returns the parts of ranges that cannot be read. A disk needs seconds for each failed read, so Find does not
+// bisect: it tries a bad sector at most three times.
+func Find(ctx context.Context, ranges extent.Ranges, probe Probe) (extent.Ranges, error) {
+	f := finder{probe: probe}
 	for _, r := range ranges {
 		if err := f.search(ctx, r, []int64{longestRead, Block, Sector}); err != nil {
 			return nil, err
@@ -67,7 +67,6 @@ func Find(ctx context.Context, ranges extent.Ranges, unit int64, probe Probe) (e
 // finder is one call of Find.
 type finder struct {
 	probe Probe
-	unit  int64
 	found extent.Ranges
 }
 
@@ -80,7 +79,7 @@ func (f *finder) search(ctx context.Context, r extent.Range, sizes []int64) erro
 		readable, err := f.probe(part)
 		switch {
 		case err != nil, readable:
-		case part.Off%f.unit+part.Len <= f.unit:
+		case part.Off%Sector+part.Len <= Sector:
 			err = f.add(part)
 		default:
 			err = f.search(ctx, part, sizes[1:])

@@ -60,7 +60,8 @@ var (
 
 	seeds = []string{sim + ":TestSim", sim + ":TestRounds", sim + ":TestVolumes", sim + ":TestScenarios", sim + ":TestScenariosOfLife",
 		sim + ":TestScenariosOfDisks", sim + ":TestScenariosOfAutoFailover", sim + ":TestScenariosOfCluster",
-		sim + ":TestScenariosOfStrain", sim + ":TestScenariosOfAbsence", sim + ":TestScenariosOfServices"}
+		sim + ":TestScenariosOfStrain", sim + ":TestScenariosOfAbsence", sim + ":TestScenariosOfServices",
+		sim + ":TestScenariosOfSectors"}
 	stories = []string{sim + ":TestStories", sim + ":TestRoundStories"}
 
 	// longScripts and verifyAndPast each take half of the time of a part that would run for more than 10 minutes.

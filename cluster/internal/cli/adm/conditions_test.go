@@ -24,6 +24,7 @@ var elsewhere = map[string]string{
 	"key-differs": "e2e TestAdviceTrust", "key-revoked": "e2e TestAdviceTrust", "own-key-revoked": "e2e TestAdviceTrust",
 	"links-refused": "e2e TestAdviceTrust", "many-links": "e2e TestAdviceTrust", "protection-holds": "e2e TestAdviceTrust",
 	"kept-state-full": "e2e TestAdviceKeptStateFull", "shorter-by-sync": "e2e TestAdviceShorterWay",
+	"sectors-lost": "e2e TestAdviceLostSectors", "copy-lacks-sectors": "e2e TestAdviceLostSectors",
 	"target-differs":     "e2e TestAdviceTargetDiffers",
 	"mark-not-kept":      "e2e TestAdvicePast",
 	"former-device-open": "e2e TestDeleteUnderClient",

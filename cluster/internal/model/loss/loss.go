@@ -12,9 +12,11 @@ import (
 	"mars/cluster/history"
 	"mars/cluster/internal/model/buildtag"
 	"mars/cluster/internal/model/growth"
+	"mars/cluster/internal/model/loststate"
 	"mars/cluster/internal/model/readonly"
 	"mars/cluster/internal/model/trust"
 	"mars/cluster/internal/model/verifystate"
+	"mars/internal/format/extent"
 	"mars/internal/format/schema"
 	"mars/internal/format/timeline"
 	"mars/internal/format/volume"
@@ -34,8 +36,10 @@ const (
 	Past        // moments and marks
 	Retention   // no member keeps or archives future moments
 	KeptSectors // that a repair without a majority has overwritten
+	LostSectors // that all remaining copies have lost
 
-	Content    = Volumes | RightBlocks | TiedBlocks
+	Blocks     = RightBlocks | TiedBlocks | LostSectors
+	Content    = Volumes | Blocks
 	Everything = Content | Snapshots | Past | Retention | KeptSectors
 )
 
@@ -48,7 +52,7 @@ type Step struct {
 // Replacement returns the step by which a move removes the old replica. The new one has all volumes by then, and gets the
 // retention. It also gets the snapshots and the past, unless their transfer is impossible or has failed.
 func Replacement(t readonly.Tree, r symlinktree.Resource, by schema.PlacedReplica) Step {
-	step := Step{[]string{by.Replaces}, RightBlocks | TiedBlocks}
+	step := Step{[]string{by.Replaces}, Blocks}
 	if CheckTransfer(t, r, by) != nil || schema.TransferTo(t, r, by).Phase == schema.TransferFailed {
 		step.Destroys |= Snapshots | Past
 	}
@@ -99,6 +103,7 @@ func Of(t readonly.Tree, r symlinktree.Resource, step Step, now time.Time) Accou
 	x.volumes()
 	for _, m := range x.gone {
 		x.blocks(m)
+		x.lostSectors(m)
 		x.snapshots(m)
 		x.past(m)
 		if token, kept := schema.RepairKept.Of(r, m).Lookup(t); kept {
@@ -154,7 +159,9 @@ func (x *counter) blocks(m string) {
 	for _, other := range x.rest {
 		for _, span := range verdicts[other].Defect.Spans {
 			sound := func(m string) bool { return x.hasCopied(m, span.Off) && !verifystate.Touches(verdicts[m].Defect, span) }
+			onlyLost := !verifystate.HasWrongContent(verdicts[other]) && loststate.Of(x.t, x.r, other).First.Overlaps(span)
 			switch {
+			case onlyLost: // lostSectors counts it
 			case slices.ContainsFunc(x.rest, sound) || !schema.Layout.Of(x.r).Get(x.t).HasVolumeIn(span.Off, span.Len):
 			case sound(m):
 				x.add(RightBlocks, "the last right copy, on %s, of ranges that verify has found wrong on %s", m, other)
@@ -164,6 +171,17 @@ func (x *counter) blocks(m string) {
 				return
 			}
 		}
+	}
+}
+
+// lostSectors looks for ranges that each remaining copy has lost, and m has not.
+func (x *counter) lostSectors(m string) {
+	copies := lists.Filter(x.rest, func(other string) bool { return x.hasCopied(other, 0) })
+	defect := schema.Verified.Of(x.r, m).Get(x.t).Defect
+	ranges := loststate.OnlyOn(x.t, x.r, m, copies)
+	ranges = slices.DeleteFunc(ranges, func(r extent.Range) bool { return verifystate.Touches(defect, r) })
+	if len(ranges) > 0 && x.hasCopied(m, ranges[0].Off) {
+		x.add(LostSectors, "the last right copy, on %s, of %d bytes that the other members have lost", m, ranges.Bytes())
 	}
 }
 

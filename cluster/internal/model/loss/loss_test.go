@@ -36,7 +36,11 @@ func TestOf(t *testing.T) {
 	base := memtree.Tree{}.With("size", "65536", "replay-b", "log-000000001-b,900,0")
 	for _, m := range []string{"a", "b", "c"} {
 		base = base.With("data-"+m, "/dev/x", "syncstatus-"+m, "65536")
+		path, level := schema.Capability.Of(m).To(schema.Capable{Level: 6, Tag: "tag"})
+		base[path] = level
+		base[schema.Buildtag.Of(m).Path] = "tag"
 	}
+	const sector = `{"bytes":512,"first":[{"Off":1024,"Len":512}]}`
 	for name, c := range map[string]struct {
 		links []string
 		want  Kind
@@ -49,6 +53,9 @@ func TestOf(t *testing.T) {
 		"in different ranges":          {[]string{"verified-a", odd, "verified-c", defect(schema.DefectOdd, 8192)}, 0},
 		"b is wrong":                   {[]string{"verified-b", odd}, 0},
 		"no majority":                  {[]string{"verified-a", tie, "verified-b", tie, "verified-c", tie}, TiedBlocks},
+		"both have lost a sector":      {[]string{"actual-a/lost", sector, "actual-c/lost", sector}, LostSectors},
+		"one has lost it":              {[]string{"actual-a/lost", sector}, 0},
+		"all have lost it":             {[]string{"actual-a/lost", sector, "actual-b/lost", sector, "actual-c/lost", sector}, 0},
 		"kept sectors":                 {[]string{"actual-b/repair-kept", "7"}, KeptSectors},
 		"the only past":                {[]string{onB, past(30, 30, 0)}, Past | Retention},
 		"a longer past stays":          {[]string{onB, past(30, 30, 0), onA, past(40, 40, 0)}, 0},

@@ -402,9 +402,9 @@ func TestStoredSample(t *testing.T) {
 	w.groupedImage()
 	w.open()
 	if *writeSample {
-		must(t, os.CopyFS(fmt.Sprint("testdata/format-", formatVersion), os.DirFS(w.root)))
+		must(t, os.CopyFS(fmt.Sprint("testdata/format-", groupsVersion), os.DirFS(w.root)))
 	}
-	for version := firstVersion; version <= formatVersion; version++ {
+	for version := firstVersion; version <= groupsVersion; version++ {
 		w.root = t.TempDir()
 		must(t, os.CopyFS(w.root, os.DirFS(fmt.Sprint("testdata/format-", version))))
 		for _, m := range w.moments {

@@ -52,7 +52,7 @@ func RefuseLoss(s *control.Session, lost loss.Account, obstacle error) error {
 	for _, item := range lost {
 		s.Observer.Notify(s, control.AvoidedLoss, fmt.Sprintf("%s loses %s", s.Res, item.Text))
 	}
-	if lost.Has(loss.RightBlocks | loss.TiedBlocks) {
+	if lost.Has(loss.Blocks) {
 		return refusal.WouldLoseData.New(fmt.Sprintf("marsadm verify --repair %s; --force accepts the loss", s.Res), "it would lose %v", lost)
 	}
 	return refusal.WouldLoseData.New("remove the cause, and repeat the command; --force accepts the loss",

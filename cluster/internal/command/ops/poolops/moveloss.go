@@ -60,7 +60,7 @@ func presentStatus(s *control.Session) *status.Context {
 
 // checkMoveLoss refuses to begin a move that is known to lose data.
 func checkMoveLoss(s *control.Session, to schema.PlacedReplica) error {
-	kinds, obstacle := loss.RightBlocks|loss.TiedBlocks, transferObstacle(s, to)
+	kinds, obstacle := loss.Blocks, transferObstacle(s, to)
 	if obstacle != nil {
 		kinds |= loss.Snapshots | loss.Past
 	}
@@ -100,7 +100,7 @@ func transferPast(ctx context.Context, s *control.Session, m poolrules.Move) err
 	if !moving || !schema.Disk.Of(s.Res, m.From).Exists(s.Tree) {
 		return nil
 	}
-	if err := operation.RefuseLoss(s, operation.LossOn(s, loss.RightBlocks|loss.TiedBlocks, m.From), nil); err != nil || !hasPast(s, m.From) {
+	if err := operation.RefuseLoss(s, operation.LossOn(s, loss.Blocks, m.From), nil); err != nil || !hasPast(s, m.From) {
 		return err
 	}
 	obstacle := transferObstacle(s, to)
@@ -186,7 +186,7 @@ func awaitProtection(ctx context.Context, s *control.Session, host string) error
 
 // planOldDisks releases the pool disks of the old replica, or keeps them if they can have the only right content.
 func planOldDisks(s *control.Session, m poolrules.Move) []change.Op {
-	if poolrules.NeedsComparison(s.Tree, s.Res, m) || len(operation.LossOn(s, loss.RightBlocks|loss.TiedBlocks, m.From)) > 0 {
+	if poolrules.NeedsComparison(s.Tree, s.Res, m) || len(operation.LossOn(s, loss.Blocks, m.From)) > 0 {
 		s.Warn("%s keeps its disks of %s, because verify has not proven the copy of %s equal to them", m.From, s.Res, m.To)
 		return poolrules.PlanKeepMoved(s.Tree, s.Res, m.From)
 	}

@@ -90,7 +90,11 @@ func invalidate(ctx context.Context, s *control.Session, asked scope, u Unattend
 	if err != nil {
 		return err
 	}
-	if err := operation.RefuseLoss(s, operation.LossOn(s, loss.RightBlocks, s.Host), nil); err != nil {
+	discarded := loss.RightBlocks
+	if asked.full { // an outdated member needs the other kind of sync to bring lost sectors back
+		discarded |= loss.LostSectors
+	}
+	if err := operation.RefuseLoss(s, operation.LossOn(s, discarded, s.Host), nil); err != nil {
 		return err
 	}
 	u.warnOfLoss(s)

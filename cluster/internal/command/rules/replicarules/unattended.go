@@ -27,7 +27,8 @@ func CheckUnattended(c *status.Context, copies status.Tree) error {
 	if err := rules.CheckUnprotected(t, r, c.Node, "sync by itself"); err != nil {
 		return err
 	}
-	step := loss.Step{Hosts: []string{c.Node}, Destroys: loss.Content}
+	// Only after its sync can this member supply the sectors that the others have lost.
+	step := loss.Step{Hosts: []string{c.Node}, Destroys: loss.Content &^ loss.LostSectors}
 	if !growth.Layout(t, r, c.Node).Reads(schema.Layout.Of(r).Get(t)) {
 		step.Destroys |= loss.Snapshots | loss.Past
 	}

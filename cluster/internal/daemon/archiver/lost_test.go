@@ -1,0 +1,48 @@
+package archiver
+
+import (
+	"encoding/json"
+	"slices"
+	"testing"
+
+	"mars/cluster/internal/storage/archive"
+	"mars/internal/format/extent"
+	"mars/internal/format/snapshot"
+	"mars/internal/format/volume"
+)
+
+var secondBlock = extent.Ranges{{Off: testBlock, Len: testBlock}}
+
+// withBadBlock is a content that cannot read secondBlock.
+type withBadBlock struct{ sparse }
+
+func (c *withBadBlock) ReadAt(p []byte, off int64) error {
+	if secondBlock.Overlaps(extent.Range{Off: off, Len: int64(len(p))}) {
+		return snapshot.ErrUnreadable
+	}
+	return c.sparse.ReadAt(p, off)
+}
+
+func TestImageLeavesOutLostBlock(t *testing.T) {
+	const size = 1 << 20
+	w := &writer{}
+	w.Pending.Layout = volume.Plain(size)
+	b := archive.NewBuilder(archive.Key{})
+	whole := func(visit func(addr, end int64) error) error { return visit(0, size) }
+	_, err := w.fillPart(t.Context(), b, &withBadBlock{sparse{data: size}}, whole)
+	if err != nil || b.Bytes() != size-testBlock || !slices.Equal(w.Pending.Lost, secondBlock) {
+		t.Errorf("the image has %d bytes, and names %v: %v", b.Bytes(), w.Pending.Lost, err)
+	}
+}
+
+func TestOlderReleaseFindsNoImageWithLoss(t *testing.T) {
+	incomplete := image{state: state{ID: "1"}, Lost: secondBlock}
+	text, _ := json.Marshal(target{Tip: incomplete.state, Day: incomplete, Step: incomplete}.forOlderReleases())
+	var stored target
+	if err := json.Unmarshal(text, &stored); err != nil {
+		t.Fatal(err)
+	}
+	if stored.Tip.ID+stored.Day.ID+stored.Step.ID != "" || !slices.Equal(stored.unwrapped().Step.Lost, secondBlock) {
+		t.Errorf("the file has %s", text)
+	}
+}

@@ -1,0 +1,176 @@
+package device
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"io/fs"
+	"math/rand/v2"
+	"slices"
+	"sync"
+	"syscall"
+	"testing"
+	"testing/synctest"
+
+	"mars/device/nbd"
+	"mars/internal/format/extent"
+	"mars/internal/format/lost"
+	"mars/internal/format/syncquery"
+	"mars/internal/sys/vfs"
+	"mars/internal/testkit/crashfs"
+	"mars/logfile"
+)
+
+const agedSize = 256 << 10
+
+// agedFS opens a disk whose bad ranges cannot be read until they are written.
+type agedFS struct {
+	vfs.FS
+	mu  sync.Mutex
+	bad extent.Ranges
+}
+
+type agedFile struct {
+	vfs.File
+	of *agedFS
+}
+
+func (a *agedFS) OpenFile(name string, flag int, perm fs.FileMode) (vfs.File, error) {
+	f, err := a.FS.OpenFile(name, flag, perm)
+	return agedFile{f, a}, err
+}
+
+func (f agedFile) ReadAt(p []byte, off int64) (int, error) {
+	f.of.mu.Lock()
+	defer f.of.mu.Unlock()
+	if f.of.bad.Overlaps(extent.Range{Off: off, Len: int64(len(p))}) {
+		return 0, syscall.EIO
+	}
+	return f.File.ReadAt(p, off)
+}
+
+func (f agedFile) WriteAt(p []byte, off int64) (int, error) {
+	f.of.mu.Lock()
+	defer f.of.mu.Unlock()
+	f.of.bad = f.of.bad.Subtract(extent.Ranges{{Off: off, Len: int64(len(p))}})
+	return f.File.WriteAt(p, off)
+}
+
+// agedWorld returns a world whose disk is filled with a byte, and has bad ranges.
+func agedWorld(t *testing.T, value byte, bad extent.Ranges) *world {
+	w := newWorld(t, 1, agedSize, bytes.Repeat([]byte{value}, agedSize), nil)
+	w.close()
+	w.diskFS = &agedFS{FS: w.fs, bad: bad}
+	w.open()
+	return w
+}
+
+// lossSource asks its engine for the lost ranges after a read error, as marsd does.
+type lossSource struct{ *lineSource }
+
+func (s lossSource) Ask(ctx context.Context, q syncquery.Query, dst []byte) ([]byte, logfile.Position, error) {
+	answer, end, err := s.lineSource.Ask(ctx, q, dst)
+	if errors.Is(err, syscall.EIO) {
+		if end, err := syncquery.CheckLost(ctx, s.lineSource.Ask, q.Ranges); lost.IsLoss(err) {
+			return dst, end, err
+		}
+	}
+	return answer, end, err
+}
+
+func (w *world) syncAroundLoss(from *world) error {
+	src := lossSource{&lineSource{engineSource: &engineSource{e: from.e}}}
+	_, err := w.e.FullSync(w.t.Context(), src, nil, 0, agedSize, func(SyncProgress) {})
+	return err
+}
+
+// wantLost checks that exactly some ranges are listed and fail, and that all other sectors are filled with a byte.
+func (w *world) wantLost(want extent.Ranges, value byte) {
+	w.t.Helper()
+	if got := (backend{w.e}).Lost(); !slices.Equal(got, want) {
+		w.t.Fatalf("%v are lost, want %v", got, want)
+	}
+	got := make([]byte, lost.Sector)
+	for sector := range lost.Aligned(extent.Range{Len: agedSize}, lost.Sector) {
+		err := w.e.Backend().ReadAt(got, sector.Off)
+		if !want.Overlaps(sector) {
+			must(w.t, errors.Join(err, diff(got, bytes.Repeat([]byte{value}, lost.Sector))))
+			continue
+		}
+		wantErr(w.t, err, syscall.EIO, "")
+		if extents, _ := w.e.Extents(nil, sector.Off, sector.End(), 1); extents[0].State != 0 {
+			w.t.Fatalf("the lost sector at %d counts as empty", sector.Off)
+		}
+	}
+}
+
+var agedSectors = extent.Ranges{{Len: 512}, {Off: 70<<10 + 512, Len: 1024}}
+
+func TestSyncPassesLossOn(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		source := agedWorld(t, 7, agedSectors)
+		source.primary()
+		target := agedWorld(t, 9, nil)
+		must(t, target.syncAroundLoss(source))
+		source.wantLost(agedSectors, 7)
+		target = target.at(target.fs.Crash(crashfs.LoseAll, rand.New(rand.NewPCG(1, 1))), target.jour.clone())
+		target.wantLost(agedSectors, 7)
+		if raw, _ := target.fs.ReadFile(diskPath); raw[0] != 9 {
+			t.Error("the loss has overwritten readable data of the target")
+		}
+
+		target.primary()
+		third := agedWorld(t, 0, nil)
+		must(t, third.syncAroundLoss(target))
+		third.wantLost(agedSectors, 7)
+
+		sound := agedWorld(t, 7, nil)
+		sound.primary()
+		must(t, third.syncAroundLoss(sound))
+		third.wantLost(nil, 7)
+	})
+}
+
+// The disk has zeroes below the lost ranges, so its content cannot show these writes.
+func TestWriteEndsLoss(t *testing.T) {
+	for what, op := range map[string]nbd.Op{"write": write(0, 0, 512), "trim": {Kind: nbd.OpTrim, Len: 8192}} {
+		for _, bypass := range []bool{false, true} {
+			synctest.Test(t, func(t *testing.T) {
+				t.Logf("%s; emergency mode: %v", what, bypass)
+				source := agedWorld(t, 0, agedSectors)
+				source.primary()
+				w := agedWorld(t, 0, nil)
+				must(t, w.syncAroundLoss(source))
+				w.primary()
+				if bypass {
+					must(t, w.e.StartBypass(t.Context(), name(4, "a"), func() error { return nil }))
+				}
+				must(t, w.e.Submit(ops(op)))
+				w.wantLost(agedSectors[1:], 0)
+				w.close()
+				w.open()
+				w.wantLost(agedSectors[1:], 0)
+			})
+		}
+	}
+}
+
+func TestSyncHealsItsTarget(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		source := agedWorld(t, 7, nil)
+		source.primary()
+		target := agedWorld(t, 7, agedSectors)
+		must(t, target.syncAroundLoss(source))
+		target.wantLost(nil, 7)
+	})
+}
+
+func TestFailedDiskLosesNothing(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		source := agedWorld(t, 7, extent.Ranges{{Len: agedSize}})
+		source.primary()
+		target := agedWorld(t, 9, nil)
+		wantErr(t, target.syncAroundLoss(source), syscall.EIO, "")
+		target.wantLost(nil, 9)
+	})
+}
