@@ -120,7 +120,7 @@ func MutantPatches() []Patch {
 		{File: "cluster/history/needed.go", Old: "rel.Kind == Diverged &&", New: "!forkNotNeeded && rel.Kind == Diverged &&"},
 		{File: "cluster/history/mutant.go", New: historyMutants},
 		{File: "cluster/fullsync/mutant.go", New: syncMutants},
-		{File: "cluster/internal/daemon/merge/membership.go", Old: "return data.Value == note.Disk ||", New: "return peersTellMembership || data.Value == note.Disk ||"},
+		{File: "cluster/internal/daemon/merge/membership.go", Old: "return data.Value ==", New: "return peersTellMembership || data.Value =="},
 		{File: "cluster/internal/daemon/merge/position.go", Old: "keepPosition(link *incoming) bool {", New: "keepPosition(link *incoming) bool { if peersTellPosition { return true }"},
 		{File: "cluster/internal/daemon/merge/position.go", Old: "noticeLostLog(link *incoming) bool {", New: "noticeLostLog(link *incoming) bool { if lostLogIgnored { return true }"},
 		{File: "cluster/internal/daemon/peers/instances.go", Old: "return l.choose(in.epoch, c)", New: "if cloneStays { return instanceAdmitted }; return l.choose(in.epoch, c)"},
