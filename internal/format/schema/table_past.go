@@ -32,6 +32,7 @@ var (
 	_ = other("resource-R/local-H/snapshot-KEY.old", file, marsd, 0,
 		"the blocks that were overwritten after a snapshot, unless `--snapshot-dir` names another place")
 	_ = other("resource-R/local-H/snapshot-KEY.new", file, marsd, 0, "the writes to a writable snapshot, likewise")
+	_ = other("resource-R/local-H/snapshot-KEY.sum", file, marsd, 0, "the checksums of these writes, likewise")
 	_ = other("resource-R/local-H/snapshot-KEY.log", file, marsd, 0, "a part of a log that retention keeps, likewise")
 )
 

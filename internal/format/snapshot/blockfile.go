@@ -68,7 +68,8 @@ type blockFile struct {
 	file    vfs.File // nil: not opened
 	id      uint64
 	size    int64      // of the device
-	inPlace bool       // slots are overwritten, so checksums do not cover their data
+	inPlace bool       // slots are overwritten, so the checksums of entries do not cover their data
+	sums    *sumFile   // covers that data; nil for a period
 	list    *entryList // nil: the file has a table
 
 	mapStart, dataStart int64
@@ -146,6 +147,7 @@ func (f *blockFile) open(fsys vfs.FS) error {
 
 // close closes the file if it is open.
 func (f *blockFile) close() error {
+	f.sums.close()
 	if f.file == nil {
 		return nil
 	}
@@ -244,7 +246,14 @@ func (f *blockFile) readSlots(p []byte, first int64, places []place) error {
 			return f.damaged(block)
 		}
 	}
-	return nil
+	return f.sums.check(p, first, places[0].slot)
+}
+
+// writeSlots writes whole blocks to consecutive slots.
+func (f *blockFile) writeSlots(p []byte, first uint32) error {
+	_, err := f.file.WriteAt(p, f.slotOffset(first))
+	f.sums.noteSlots(p, first, err)
+	return err
 }
 
 // appendSlots writes whole blocks to new slots, and returns the first slot.
@@ -253,7 +262,7 @@ func (f *blockFile) appendSlots(p []byte) (uint32, error) {
 	if first+n > math.MaxUint32 {
 		return 0, fmt.Errorf("%s has reached its limit of 16 TiB: %w", f.path, syscall.ENOSPC)
 	}
-	if _, err := f.file.WriteAt(p, f.slotOffset(uint32(first))); err != nil {
+	if err := f.writeSlots(p, uint32(first)); err != nil {
 		return 0, err
 	}
 	f.slots.Add(n)

@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"hash/crc32"
 	"io/fs"
 	"path/filepath"
 	"slices"
@@ -24,9 +25,10 @@ const (
 	positionName = "snapshots-position"
 	oldSuffix    = "old" // of a period
 	newSuffix    = "new" // of scratch space
+	sumSuffix    = "sum" // of its checksums
 )
 
-var blockFileName = input.Pattern(`^snapshot-[0-9]+\.(old|new|log)$`)
+var blockFileName = input.Pattern(`^snapshot-[0-9]+\.(old|new|sum|log)$`)
 
 // maxCatalog is the most bytes that are read of a catalog: twice as much as maxPoints and MaxMarks need with maxSegments
 // each.
@@ -173,8 +175,9 @@ func (s *Store) writeCatalogAs(c catalog, names ...string) error {
 	if err != nil {
 		return err
 	}
+	b = withChecksum(append(b, '\n'))
 	for _, name := range names {
-		if err := vfs.WriteFile(s.cfg.FS, filepath.Join(s.cfg.StateDir, name), append(b, '\n'), true); err != nil {
+		if err := vfs.WriteFile(s.cfg.FS, filepath.Join(s.cfg.StateDir, name), b, true); err != nil {
 			return err
 		}
 	}
@@ -201,6 +204,28 @@ func (s *Store) removeStateFile(name string) error {
 	return err
 }
 
+// checksumStart begins a catalog with a checksum. Earlier releases ignore that key, and drop it when they write the catalog.
+const checksumStart = "{\n\t\"checksum\": "
+
+var errChecksum = errors.New("its checksum is wrong")
+
+// withChecksum gives a JSON object a first key with the CRC-32C of its text.
+func withChecksum(object []byte) []byte {
+	return fmt.Appendf(nil, `%s"%08x",%s`, checksumStart, crc32.Checksum(object, castagnoli), object[1:])
+}
+
+// verifyChecksum returns errChecksum if a catalog has a checksum that does not fit.
+func verifyChecksum(text []byte) error {
+	if !bytes.HasPrefix(text, []byte(checksumStart)) {
+		return nil
+	}
+	_, rest, _ := bytes.Cut(text, []byte(","))
+	if !bytes.Equal(text, withChecksum(append([]byte("{"), rest...))) {
+		return errChecksum
+	}
+	return nil
+}
+
 // errVersion: a later release has written the catalog.
 var errVersion = errors.New("unknown format version")
 
@@ -208,7 +233,7 @@ var errVersion = errors.New("unknown format version")
 // copy counts.
 func readCatalog(fsys vfs.FS, dir string) (catalog, error) {
 	c, err := readCatalogFile(fsys, filepath.Join(dir, catalogName))
-	if c.Version != 0 || errors.Is(err, errVersion) {
+	if c.Version != 0 || (errors.Is(err, errVersion) && !errors.Is(err, errChecksum)) {
 		return c, err
 	}
 	_, positionErr := fsys.Lstat(filepath.Join(dir, positionName))
@@ -259,7 +284,7 @@ func readCatalogFile(fsys vfs.FS, path string) (c catalog, err error) {
 		err = json.Unmarshal(b, &c)
 	}
 	if err == nil || c.Version > listVersion { // a later version can give a key another type
-		err = c.check()
+		err = errors.Join(c.check(), verifyChecksum(b))
 	}
 	if err != nil {
 		return catalog{}, fmt.Errorf("%s: %w", path, err)

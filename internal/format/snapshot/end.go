@@ -112,6 +112,7 @@ func (s *Store) release(snaps []*Snapshot) (unused []*blockFile) {
 func (s *Store) removeFiles(files []*blockFile) {
 	for _, f := range files {
 		f.leaveIndex()
+		f.sums.remove()
 		if err := errors.Join(f.close(), s.cfg.FS.Remove(f.path)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			s.cfg.Log.Warn("cannot remove the file of a snapshot", "path", f.path, "error", err)
 		}

@@ -90,7 +90,9 @@ func (s *Store) fileOf(p *period) *blockFile {
 
 // scratchFileOf returns the file of a writable snapshot, which is not open yet.
 func (s *Store) scratchFileOf(snap *Snapshot) *blockFile {
-	return newTableFile(s.path(snap.period, snap.id, newSuffix), snap.id, snap.Size(), true)
+	f := newTableFile(s.path(snap.period, snap.id, newSuffix), snap.id, snap.Size(), true)
+	f.sums = &sumFile{cfg: &s.cfg, of: f, path: s.path(snap.period, snap.id, sumSuffix)}
+	return f
 }
 
 // openFiles opens the files of all snapshots. It ends those that lack a file, and deletes the temporary ones. change is
@@ -139,6 +141,9 @@ func (s *Store) openBlockFiles() map[*Snapshot]error {
 			broken[snap] = cause
 		} else if snap.scratch != nil {
 			broken[snap] = snap.scratch.file.open(s.cfg.FS)
+			if broken[snap] == nil {
+				snap.scratch.file.sums.open()
+			}
 		}
 	}
 	return broken
@@ -171,6 +176,7 @@ func (s *Store) removeOrphans() {
 	}
 	for _, snap := range s.live() {
 		used[s.path(snap.period, snap.id, newSuffix)] = true
+		used[s.path(snap.period, snap.id, sumSuffix)] = true
 	}
 	maps.Copy(used, s.past.segmentFiles)
 	for _, dir := range s.ownDirs() {

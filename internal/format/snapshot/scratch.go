@@ -7,6 +7,8 @@ import (
 	"path/filepath"
 	"sync"
 	"syscall"
+
+	"mars/internal/sys/wait"
 )
 
 // roomStep is how many bytes a scratch file grows between two questions to Config.Room.
@@ -17,7 +19,7 @@ const roomStep = 1 << 20
 type scratch struct {
 	file *blockFile
 
-	mu      sync.RWMutex // held for writing by writes and flushes; guards the fields below
+	mu      wait.RWMutex // held for writing by writes and flushes; guards the fields below
 	pending map[int64]entry
 	room    int64 // bytes by which the file may grow without another question
 	dirty   bool  // written since the last flush
@@ -97,7 +99,9 @@ func (snap *Snapshot) modify(off, length int64, write func() error) error {
 		if err != nil {
 			return err
 		}
-		snap.scratch.dirty = true
+		if err := snap.scratch.beginChange(); err != nil {
+			return err
+		}
 		return write()
 	})
 }
@@ -172,8 +176,7 @@ func (c *scratch) overwrite(p []byte, first int64, run []place) error {
 	if run[0].sum != c.file.checksum(first, run[0].slot, nil) { // the slot may belong to another block
 		return c.file.damaged(first)
 	}
-	_, err := c.file.file.WriteAt(p, c.file.slotOffset(run[0].slot))
-	return err
+	return c.file.writeSlots(p, run[0].slot)
 }
 
 // addBlocks gives blocks that have no slot new ones.
@@ -207,7 +210,7 @@ func (snap *Snapshot) zeroBlocks(blocks span) error {
 		case run[0].slot >= slotFirst:
 			err = c.overwrite(make([]byte, len(run)*blockSize), first, run)
 		case run[0].slot == slotZero:
-		case blocks.n == regionBlocks:
+		case blocks.n == regionBlocks && run[0].slot == slotNone:
 			err = table{c.file}.markZero(blocks)
 		default:
 			for block := first; block < first+int64(len(run)); block++ {
@@ -226,15 +229,29 @@ func (c *scratch) limitPending() error {
 	if len(c.pending) < batchUpdates {
 		return nil
 	}
-	err := c.flush()
-	c.dirty = true // the caller may go on
-	return err
+	return c.commit()
+}
+
+// beginChange is called before the file is written.
+func (c *scratch) beginChange() error {
+	c.dirty = true
+	return c.file.sums.beginChange()
 }
 
 func (c *scratch) flush() error {
 	if !c.dirty {
 		return nil
 	}
+	if err := c.commit(); err != nil {
+		return err
+	}
+	c.file.sums.endChange()
+	c.dirty = false
+	return nil
+}
+
+// commit makes the slots and the waiting entries durable.
+func (c *scratch) commit() error {
 	updates := make([]update, 0, len(c.pending))
 	for block, e := range c.pending {
 		updates = append(updates, update{span{block, 1}, e})
@@ -243,6 +260,5 @@ func (c *scratch) flush() error {
 		return lostWritesError{err}
 	}
 	clear(c.pending)
-	c.dirty = false
 	return nil
 }

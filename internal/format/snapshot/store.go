@@ -39,6 +39,8 @@ type Config struct {
 	// Uptime returns a time that setting the clock does not change; nil: Now never jumps.
 	Uptime func() time.Duration
 	Log    *slog.Logger
+	// Era has another value after another release has run, which may have written to snapshots without their checksums.
+	Era int64
 }
 
 // Store has the snapshots of one resource on one node. It is safe for concurrent use. Locks are taken in the order
@@ -305,7 +307,9 @@ func (s *Store) createScratch(snap *Snapshot) error {
 		if err := f.create(s.cfg.FS); err != nil {
 			return err
 		}
-		files, snap.scratch = append(files, f), newScratch(f)
+		f.sums.open()
+		files = append(files, f)
+		snap.scratch = newScratch(f)
 	}
 	err := s.cfg.FS.SyncDir(s.dir(snap.period))
 	if err != nil {

@@ -62,7 +62,7 @@ func (f table) stretch(blocks span) (int64, content, error) {
 		return blocks.n, absent, nil
 	}
 	flags := page[:min(blockSize, (blocks.end()-1)/regionBlocks+1-region, f.regions()-region)]
-	if err := f.readAt(flags, blockSize+region); err != nil {
+	if err := f.readFlags(flags, region); err != nil {
 		return 0, absent, err
 	}
 	if flags[0]&^regionZero != 0 {
@@ -104,14 +104,32 @@ func (f table) commit(updates []update, readers sync.Locker) error {
 
 // markZero sets regionZero for whole regions.
 func (f table) markZero(blocks span) error {
-	flags, off := make([]byte, blocks.n/regionBlocks), blockSize+blocks.first/regionBlocks
-	if err := f.readAt(flags, off); err != nil {
+	flags := make([]byte, blocks.n/regionBlocks)
+	region := blocks.first / regionBlocks
+	if err := f.readFlags(flags, region); err != nil {
 		return err
 	}
 	for i := range flags {
 		flags[i] |= regionZero
 	}
-	_, err := f.file.WriteAt(flags, off)
+	return f.writeFlags(flags, region)
+}
+
+// readFlags reads the flags of the regions from first on.
+func (f table) readFlags(flags []byte, first int64) error {
+	if err := f.readAt(flags, blockSize+first); err != nil {
+		return err
+	}
+	if f.sums.correctFlags(flags, first) {
+		_, _ = f.file.WriteAt(flags, blockSize+first) // after an error the next read corrects them again
+	}
+	return nil
+}
+
+// writeFlags writes the flags of the regions from first on.
+func (f table) writeFlags(flags []byte, first int64) error {
+	_, err := f.file.WriteAt(flags, blockSize+first)
+	f.sums.noteFlags(flags, first, err)
 	return err
 }
 
@@ -121,7 +139,7 @@ func (f table) flags(block int64) (byte, error) {
 	if block*blockSize >= f.size {
 		return 0, nil
 	}
-	err := f.readAt(b[:], blockSize+block/regionBlocks)
+	err := f.readFlags(b[:], block/regionBlocks)
 	if err == nil && b[0]&^(regionMapped|regionZero) != 0 {
 		err = f.damaged(block)
 	}
@@ -135,8 +153,7 @@ func (f table) markMapped(block int64) error {
 		return err
 	}
 	f.mapped.Add(1)
-	_, err = f.file.WriteAt([]byte{flags | regionMapped}, blockSize+block/regionBlocks)
-	return err
+	return f.writeFlags([]byte{flags | regionMapped}, block/regionBlocks)
 }
 
 func (f table) locate(first int64, places []place) error {

@@ -176,9 +176,10 @@ func (s *Store) scratchDigests() (map[string]string, error) {
 			continue
 		}
 		err := snap.withScratch(func() (err error) {
-			if err = snap.scratch.flush(); err == nil {
-				digests[info.Name], err = snap.scratch.file.digest()
+			if err := snap.scratch.markDamage(); err != nil {
+				return err
 			}
+			digests[info.Name], err = snap.scratch.file.digest()
 			return err
 		})
 		if err != nil {

@@ -195,6 +195,7 @@ func (c *copier) copyBlocks(ctx context.Context, f fileCopy) error {
 		if err := c.complete(ctx, f.blockFile); err != nil || f.snap == nil {
 			return err
 		}
+		f.sums.open()
 		return c.checkScratch(f.snap)
 	})
 }

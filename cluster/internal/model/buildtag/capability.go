@@ -39,3 +39,9 @@ func Has(t schema.Getter, host string, level Level) bool {
 func HasSince(t *symlinktree.Snapshot, host string, level Level, since symlinktree.Stamp) bool {
 	return Has(t, host, level) && schema.Capability.Of(host).Read(t).Stamp < since
 }
+
+// Era returns a number that changes with each interruption of the level of host. It is HasSince for a file, which stores
+// the number and counts only while that stays the same.
+func Era(t *symlinktree.Snapshot, host string) int64 {
+	return int64(schema.Capability.Of(host).Read(t).Stamp)
+}

@@ -6,6 +6,7 @@ import (
 	"errors"
 
 	"mars/cluster/internal/model/branch"
+	"mars/cluster/internal/model/buildtag"
 	"mars/cluster/internal/model/setting"
 	"mars/cluster/local"
 	"mars/cluster/plan"
@@ -29,6 +30,7 @@ func OpenStorage(r *local.Replica, room *Room, cfg snapshot.Config) *Storage {
 	st := &Storage{r: r, dir: cfg.DataDir, room: room}
 	cfg.FS = r.FS
 	cfg.Log = r.Log
+	cfg.Era = buildtag.Era(r.Links(), r.Node)
 	cfg.Room = room.Check
 	cfg.Protected = st.Protected
 	cfg.SparesKeptState = func() bool { return schema.SpareKeptState.Of(r.Res, r.Node).Get(r.Tree) }
