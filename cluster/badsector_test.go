@@ -46,7 +46,7 @@ func (f *badSectorFile) ReadAt(p []byte, off int64) (int, error) {
 	return f.File.ReadAt(p, off)
 }
 
-// A new member copies the sectors that the primary cannot read from another member, while clients write. The primary
+// A new member gets the sectors that the primary has to read from another member, while clients write. The primary
 // reports the error until it is acknowledged.
 func TestSyncAroundBadSectors(t *testing.T) {
 	testutil.Long(t)
@@ -76,8 +76,8 @@ func TestSyncAroundBadSectors(t *testing.T) {
 		}
 		return c.get("resource-r0/syncstatus-c") == b.get("resource-r0/syncstatus-b")
 	})
-	if !strings.Contains(c.logs.String(), "another member is asked") {
-		t.Error("c has asked no other member: the primary had no bad sector to read")
+	if !strings.Contains(a.logs.String(), "a replica has answered a read") {
+		t.Error("a has asked no other member: it had no bad sector to read")
 	}
 	disk.sick.Store(false)
 	want := contentSum(t, cl)

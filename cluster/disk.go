@@ -98,7 +98,7 @@ func (w *worker) attach(ctx context.Context) (func(), error) {
 		w.disk.writtenInvalidReason(s, in))
 	if adopted {
 		written = nil // the disk was changed without it
-		if err := w.Remove(w.Path(schema.WrittenFile)); err != nil {
+		if err := errors.Join(w.Remove(w.Path(schema.WrittenFile)), w.Remove(w.Path(schema.HealedFile))); err != nil {
 			return nil, errors.Join(err, chain.Close(), disk.Close())
 		}
 	}

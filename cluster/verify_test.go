@@ -310,13 +310,15 @@ func TestFakeSyncWithdrawsProof(t *testing.T) {
 // weakSector is a file layer whose disk has a sector that cannot be read until it is written.
 type weakSector struct {
 	*eventfs.FS
-	bad atomic.Int64 // its offset; 0: none
+	bad   atomic.Int64 // its offset; 0: none
+	stuck atomic.Bool  // writes leave it unreadable
 }
 
 // weakFile has no descriptor, so direct reads pass through it.
 type weakFile struct {
 	vfs.File
-	bad *atomic.Int64
+	bad   *atomic.Int64
+	stuck *atomic.Bool
 }
 
 func (w *weakSector) OpenFile(name string, flag int, perm fs.FileMode) (vfs.File, error) {
@@ -324,7 +326,7 @@ func (w *weakSector) OpenFile(name string, flag int, perm fs.FileMode) (vfs.File
 	if err != nil || filepath.Base(name) != "disk" {
 		return f, err
 	}
-	return weakFile{f, &w.bad}, nil
+	return weakFile{f, &w.bad, &w.stuck}, nil
 }
 
 func (f weakFile) covers(p []byte, off int64) bool {
@@ -340,13 +342,13 @@ func (f weakFile) ReadAt(p []byte, off int64) (int, error) {
 }
 
 func (f weakFile) WriteAt(p []byte, off int64) (int, error) {
-	if f.covers(p, off) {
+	if f.covers(p, off) && !f.stuck.Load() {
 		f.bad.Store(0)
 	}
 	return f.File.WriteAt(p, off)
 }
 
-// A sector that the primary cannot read is reported, and repaired from the only other copy.
+// A sector that the primary cannot read is healed from the only other copy. If that fails, it is reported.
 func TestVerifyUnreadable(t *testing.T) {
 	testutil.Long(t)
 	fakeTime(t, func(t *testing.T) {
@@ -359,11 +361,15 @@ func TestVerifyUnreadable(t *testing.T) {
 		a := v.nodes[0]
 		a.flip(5<<20 + 512)
 		disk.bad.Store(5<<20 + 512)
-		a.verify(schema.VerifyCompare, "a different unreadable, b unproven alone")
-		a.verify(schema.VerifyRepair, "a repaired, b equal")
+		a.verify(schema.VerifyCompare, "a equal, b equal")
 		if a.byteAt(5<<20+512) != 'A' {
 			t.Error("the sector does not have the content of b")
 		}
+		disk.stuck.Store(true)
+		disk.bad.Store(5<<20 + 512)
+		a.verify(schema.VerifyCompare, "a different unreadable, b unproven alone")
+		disk.stuck.Store(false)
+		a.verify(schema.VerifyRepair, "a equal, b equal")
 	})
 }
 

@@ -80,7 +80,7 @@ const (
 	EventReplayError = report.EventReplayError // replay stopped at a torn or damaged record
 	EventCheckpoint  = report.EventCheckpoint  // the replay position has moved
 	EventTornTail    = report.EventTornTail    // recovery has cut a torn tail off the log
-	EventHealed      = report.EventHealed      // bad blocks were logged again with the data of a replica
+	EventHealed      = report.EventHealed      // bad blocks were rewritten with the data of a replica
 )
 
 // EngineConfig has the parts and settings of an Engine. The caller closes Disk and Chain, after Engine.Close.
@@ -98,7 +98,7 @@ type EngineConfig struct {
 	Snapshots *snapshot.Store    // keeps the old content of the disk for snapshots; nil: there are none
 	PageCache *pagecache.Budget  // limits what writes to Disk leave in the page cache, and sizes the steps of writeback; nil: no limit
 	Transfers *window.Budget     // limits the memory of full syncs, together with other transfers; nil: each has its own limit
-	Replicas  replicaread.Config // answer the reads of clients that the disk cannot; zero: these fail
+	Replicas  replicaread.Config // answer the reads that the disk or a log cannot; zero: these fail
 	Now       func() time.Time   // wall clock, for the stamps of records
 	Log       *slog.Logger
 

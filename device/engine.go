@@ -47,7 +47,10 @@ type Engine struct {
 	replay     *replay.Replayer
 	rescue     *rescue.Reader // nil: there are no replicas
 	syncer     *syncer.Syncer
-	reader     logio.Reader // for clients
+	rescuer    rescuer
+	logs       logio.Logs   // never waits for another member
+	reader     logio.Reader // gets bad sectors from replicas
+	ownReader  logio.Reader // reads the disk as it is
 	syncReader logio.Reader // for a full sync, whose reads must not keep its writes in the page cache
 	warmBytes  int64        // how much of the end of the current log is assumed to be in the page cache
 	idx        *extent.Index
@@ -193,6 +196,7 @@ func (e *Engine) stop(clean bool) {
 	defer e.recording.Unlock()
 	e.grow.stopAnd(func(int64) {})
 	e.diskWriter.EndHold(report.ErrClosed)
+	e.diskWriter.CancelMendings()
 	e.bypass.Close()
 	e.logging.Abandon()
 	e.replay.Close()

@@ -29,10 +29,15 @@ func (f follower) limitLayers() {
 }
 
 func (f follower) BeforeLayer(l *extent.Layer) error {
+	f.e.rescue.BeforeLayer(l)
 	if f.past() == nil {
 		return nil
 	}
 	f.limitLayers()
+	if f.past().On() && f.e.rescue != nil {
+		// The scan mends damaged records before the past copies them. Writeback and the past notice those that remain.
+		_ = f.e.reader.Logs.Scan(f.e.ctx, l.Log.Name, l.Start, l.End, f.e.Size(), func(*logfile.Record) error { return nil })
+	}
 	return f.past().Keep(f.e.ctx, snapshot.Records{
 		Log: l.Log.Name, Start: l.Start, End: l.End, Writes: l.Extents.Count > 0, Size: f.e.Size(), File: chainFile{f.e.cfg.Chain, l.Log.Name},
 	})

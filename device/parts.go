@@ -26,11 +26,15 @@ import (
 func (e *Engine) assemble(from logfile.Position, dirtyEnd int64, beforeOverwrite disk.Hook) {
 	cfg := &e.cfg
 	logs := logio.Logs{Chain: cfg.Chain, Mode: cfg.ReaderMode}
+	e.logs = logs
+	mendedLogs := logs
+	mendedLogs.Spare = e.rescuer.soundRecord
 	e.idx = extent.NewIndex(from, cfg.indexLimits())
 	e.rep = report.New(cfg.Resource, cfg.Log.With("resource", cfg.Resource), cfg.Events, e.ctx.Done())
 	e.patience = report.NewPatience(e.ctx)
-	e.reader = logio.Reader{Index: e.idx, Logs: logs, Base: disk.ForClients(cfg.Disk)}
-	e.syncReader = logio.Reader{Index: e.idx, Logs: logs, Base: cfg.Disk}
+	e.ownReader = logio.Reader{Index: e.idx, Logs: mendedLogs, Base: disk.ForClients(cfg.Disk)}
+	e.reader = logio.Reader{Index: e.idx, Logs: mendedLogs, Base: rescuedDisk{e.ownReader.Base, &e.rescuer}}
+	e.syncReader = logio.Reader{Index: e.idx, Logs: mendedLogs, Base: cfg.Disk}
 	e.warmBytes = min(cmp.Or(pagecache.Window(cfg.PageCache), maxWarmBytes), maxWarmBytes)
 	e.diskWriter = disk.NewWriter(disk.WriterConfig{
 		Disk: cfg.Disk, Regions: cfg.Written, Evidence: cfg.Evidence, BeforeOverwrite: beforeOverwrite,
@@ -41,7 +45,7 @@ func (e *Engine) assemble(from logfile.Position, dirtyEnd int64, beforeOverwrite
 	})
 	e.diskWriter.TrackEmpty(emptymap.OwnerOf(cfg.Empty), from, dirtyEnd, e.rep.Log)
 	e.wb = writeback.New(e.ctx, writeback.Config{
-		Report: e.rep, Index: e.idx, Logs: logs, Disk: cfg.Disk, Writer: e.diskWriter, Journal: cfg.Journal, Lineage: cfg.Lineage,
+		Report: e.rep, Index: e.idx, Logs: mendedLogs, Disk: cfg.Disk, Writer: e.diskWriter, Journal: cfg.Journal, Lineage: cfg.Lineage,
 		Age: cfg.WritebackAge, Jobs: cfg.WritebackJobs, Window: pagecache.Window(cfg.PageCache), RetryMin: cfg.RetryMin,
 		RetryMax:     cfg.RetryMax,
 		HoldPatience: cfg.HoldPatience, FullPatience: cfg.FullPatience, FailurePatience: cfg.failurePatience(),
@@ -49,6 +53,7 @@ func (e *Engine) assemble(from logfile.Position, dirtyEnd int64, beforeOverwrite
 		LogFull:   func() bool { full, _ := e.logging.Failure(); return full },
 		Primary:   func() bool { return !e.inMode(Idle, Replaying) },
 		Yield:     func(ctx context.Context) { e.logging.YieldToClientSync(ctx) },
+		Fetch:     e.rescuer.fetch,
 		Snapshots: follower{e},
 	}, from, dirtyEnd)
 	e.replay = replay.New(e.ctx, replay.Config{
@@ -97,6 +102,8 @@ func (e *Engine) prepareForFailure(logs logio.Logs) {
 			Report: e.rep, Index: e.idx, Logs: logs, Disk: cfg.Disk, Lineage: cfg.Lineage, Replicas: replicas,
 			IndexLimit: cfg.IndexLimit, DiskDeadline: cfg.DiskDeadline, Unlogged: e.bypass.On, ReadOwn: e.readOwn, Rewrite: e.Rewrite,
 			Layout:     func() volume.Layout { return LayoutOf(e) },
+			Writer:     e.diskWriter,
+			Read:       e.readRescued,
 			Unreadable: func() bool { return e.prober.failed.Load() && disk.Hang(e.disk) == nil },
 		})
 	}
@@ -105,4 +112,5 @@ func (e *Engine) prepareForFailure(logs logio.Logs) {
 	if disk.Hang(cfg.Disk) != nil {
 		e.prober.hangChanged()
 	}
+	e.rescuer.reader.Store(e.rescue)
 }

@@ -18,13 +18,21 @@ import (
 // maxWarmBytes is the most of the end of the current log that is assumed to be in the page cache.
 const maxWarmBytes = 256 << 20
 
-// ReadAt fills p with the newest content of the device, from the logs and the disk of this node.
-func (e *Engine) ReadAt(p []byte, off int64) error { return e.readWith(e.readOwn, p, off) }
+// ReadAt fills p with the newest content of the device, from the logs and the disk of this node. Bad sectors and
+// damaged records come from EngineConfig.Replicas, and are healed.
+func (e *Engine) ReadAt(p []byte, off int64) error { return e.readWith(e.readRescued, p, off) }
 
-func (e *Engine) readOwn(p []byte, off int64) error {
+// ReadOwn is Engine.ReadAt that fails at a bad sector. It is for callers that compare the copies of members.
+func ReadOwn(e *Engine, p []byte, off int64) error { return e.readWith(e.readOwn, p, off) }
+
+func (e *Engine) readRescued(p []byte, off int64) error { return e.readFrom(&e.reader, p, off) }
+
+func (e *Engine) readOwn(p []byte, off int64) error { return e.readFrom(&e.ownReader, p, off) }
+
+func (e *Engine) readFrom(reader *logio.Reader, p []byte, off int64) error {
 	err := e.checkLost(off, int64(len(p)))
 	if err == nil {
-		err = e.reader.ReadAt(e.ctx, p, off)
+		err = reader.ReadAt(e.ctx, p, off)
 	}
 	if err != nil {
 		wait.TrySend(e.prober.suspect)
@@ -77,7 +85,7 @@ func (e *Engine) TryReadAt(p []byte, off int64) (done bool, err error) {
 			if w == nil || pc.Kind != extent.Plain || w.End()-pc.Pos > e.warmBytes {
 				return false, nil
 			}
-			if err := e.reader.ReadPiece(e.ctx, b, &pc); err != nil {
+			if err := e.logs.Read(e.ctx, b, pc.Log.Name, nil, &pc.Extent); err != nil {
 				return false, nil // ReadAt reports the error
 			}
 		}
@@ -140,7 +148,7 @@ func (e *Engine) ReadReplica(ctx context.Context, p []byte, off int64, since log
 	if err != nil {
 		return end, fmt.Errorf("resource %s: replay up to %v: %w", e.cfg.Resource, since, err)
 	}
-	if err := e.ReadAt(p, off); err != nil {
+	if err := ReadOwn(e, p, off); err != nil {
 		return end, err
 	}
 	return e.idx.End(), nil

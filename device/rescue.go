@@ -1,16 +1,56 @@
 package device
 
 import (
+	"context"
 	"fmt"
+	"io"
+	"sync/atomic"
 
+	"mars/device/internal/rescue"
 	"mars/internal/format/extent"
 	"mars/internal/format/lineage"
 	"mars/internal/format/replicaread"
 	"mars/logfile"
 )
 
-// ReadAt is Engine.ReadAt for clients: what the disk cannot answer comes from a replica. While the disk hangs and no
-// replica has the data, it waits for either.
+// rescuer leads to the rescue.Reader from the parts that exist before it. Snapshots can be read at that time already.
+type rescuer struct{ reader atomic.Pointer[rescue.Reader] }
+
+func (r *rescuer) ReadDisk(p []byte, off int64, failure error) error {
+	return r.reader.Load().ReadDisk(p, off, failure)
+}
+
+func (r *rescuer) HealDisk(span extent.Range, failure error) bool {
+	return r.reader.Load().HealDisk(span, failure)
+}
+
+func (r *rescuer) fetch(ctx context.Context, p []byte, off int64, parts extent.Ranges, at logfile.Position) (extent.Ranges, error) {
+	return r.reader.Load().Fetch(ctx, p, off, parts, at)
+}
+
+func (r *rescuer) soundRecord(ctx context.Context, at logfile.Position) ([]byte, error) {
+	return r.reader.Load().SoundRecord(ctx, at)
+}
+
+// rescuedDisk is a disk whose bad sectors come from replicas.
+type rescuedDisk struct {
+	own     io.ReaderAt
+	rescuer *rescuer
+}
+
+func (d rescuedDisk) ReadAt(p []byte, off int64) (int, error) {
+	_, err := d.own.ReadAt(p, off)
+	if err != nil {
+		err = d.rescuer.ReadDisk(p, off, err)
+	}
+	if err != nil {
+		return 0, err
+	}
+	return len(p), nil
+}
+
+// ReadAt is Engine.ReadAt for clients: replicas also stand in for a disk that has failed or is wrong. While the disk hangs
+// and no replica has the data, it waits for either.
 func (b backend) ReadAt(p []byte, off int64) error { return b.readWith(b.readForClient, p, off) }
 
 func (e *Engine) readForClient(p []byte, off int64) error {
@@ -31,9 +71,46 @@ func (e *Engine) doubts(pc *extent.Piece) bool {
 // ReadForPrimary returns the answer of a secondary to a primary that cannot read a range: its content as it is, and its
 // position. It does not wait for replay. The caller checks that the disk is consistent.
 func ReadForPrimary(e *Engine, off, length int64) ([]byte, error) {
+	a, err := e.answer(off, length, Idle, Replaying)
+	if err != nil {
+		return nil, err
+	}
+	return a.Encode(), nil
+}
+
+// ReadForMember is ReadForPrimary for any member that wants the content at the position since, which has the form
+// LOG,OFFSET,IDENTITY. A primary answers, too. The answer names the bytes that this node has written after that position.
+// With an empty since it is ReadForPrimary.
+func ReadForMember(ctx context.Context, e *Engine, off, length int64, since string) ([]byte, error) {
+	if since == "" {
+		return ReadForPrimary(e, off, length)
+	}
+	wanted, err := lineage.ParseMark(since)
+	if err != nil {
+		return nil, fmt.Errorf("read resource %s: %w", e.cfg.Resource, err)
+	}
+	var a replicaread.Answer
+	if e.inMode(Logging) {
+		_, err = e.writes.Stable(ctx, func() (err error) {
+			a, err = e.answer(off, length, Logging)
+			return err
+		})
+	} else {
+		a, err = e.answer(off, length, Idle, Replaying)
+	}
+	if err != nil {
+		return nil, err
+	}
+	a.Changed, err = e.rescue.Written(ctx, wanted, a.To, extent.Range{Off: off, Len: length})
+	a.Ahead = err == nil // otherwise the member uses its own logs
+	return a.Encode(), nil
+}
+
+// answer reads a range for another member, if the engine is in one of the modes.
+func (e *Engine) answer(off, length int64, modes ...Mode) (a replicaread.Answer, err error) {
 	check := func() error {
-		if !e.inMode(Idle, Replaying) || e.diskWriter.Syncing() {
-			return e.rep.StateErr("read for the primary", "this node is primary, or a full sync runs")
+		if !e.inMode(modes...) || e.diskWriter.Syncing() {
+			return e.rep.StateErr("read for another member", "this node is primary, or a full sync runs")
 		}
 		for pc := range LayoutOf(e).Pieces(off, length) {
 			if pc.Hole {
@@ -43,11 +120,11 @@ func ReadForPrimary(e *Engine, off, length int64) ([]byte, error) {
 		return e.checkRange(off, length)
 	}
 	if err := check(); err != nil {
-		return nil, err
+		return a, err
 	}
-	a := replicaread.Answer{From: e.contentAt(e.idx.End), Data: make([]byte, length)}
-	if err := e.ReadAt(a.Data, off); err != nil {
-		return nil, err
+	a = replicaread.Answer{From: e.contentAt(e.idx.End), Data: make([]byte, length)}
+	if err := ReadOwn(e, a.Data, off); err != nil {
+		return a, err
 	}
 	a.To = e.contentAt(func() logfile.Position {
 		applied, dirtyEnd := e.wb.Position()
@@ -57,7 +134,7 @@ func ReadForPrimary(e *Engine, off, length int64) ([]byte, error) {
 		}
 		return end
 	})
-	return a.Encode(), check()
+	return a, check()
 }
 
 // contentAt is lineage.ContentAt for a position that moves. The Tracker forgets a log that the disk has left.

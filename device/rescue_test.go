@@ -13,29 +13,44 @@ import (
 	"mars/internal/format/extent"
 	"mars/internal/format/lineage"
 	"mars/internal/format/replicaread"
+	"mars/internal/sys/vfs"
 	"mars/internal/testkit/crashfs"
 	"mars/internal/testkit/testutil"
 	"mars/logfile"
 )
 
-// pair is a primary and the replica from which it reads.
+// pair is a primary and a replica that read from each other.
 type pair struct {
-	a, b     *world
-	defects  atomic.Pointer[replicaread.Defects]
-	requests atomic.Int64
-	onTheWay func(*replicaread.Answer) // nil: nothing happens while an answer travels
+	a, b         *world
+	defects      atomic.Pointer[replicaread.Defects]
+	requests     atomic.Int64
+	apart        atomic.Bool
+	inconsistent atomic.Bool
+	onTheWay     func(*replicaread.Answer) // nil: nothing happens while an answer travels
 }
 
 const pairSize = 128 << 10
 
-func newPair(t *testing.T) *pair {
+func newPair(t *testing.T) *pair { return newPairOf(t, pairSize) }
+
+func newPairOf(t *testing.T, size int64) *pair {
 	p := &pair{}
 	open := func(host string) *world {
-		return newWorld(t, 1, pairSize, bytes.Repeat([]byte{7}, pairSize), func(c *EngineConfig) {
-			c.Lineage = lineage.Open(lineage.Store{FS: crashfs.New(1), Path: "/lineage"}, c.Chain, name(1, "a"), false)
+		state := crashfs.New(1)
+		tune := func(c *EngineConfig) {
+			c.Lineage = lineage.Open(lineage.Store{FS: state, Path: "/state/local/lineage"}, c.Chain, name(1, "a"), false)
 			c.Lineage.Expect(name(1, "a"), lineage.Link{})
-			c.Host, c.Replicas, c.IndexLimit, c.RetryMax = host, replicaread.For(p), 64, time.Second
-		})
+			c.Host = host
+			c.Replicas = replicaread.For(partner{p, host, state})
+			c.IndexLimit = 64
+			c.RetryMax = time.Second
+		}
+		w := newWorld(t, 1, size, bytes.Repeat([]byte{7}, pairSize), nil)
+		w.close()
+		w.tune = tune
+		w.medium = &medium{FS: w.fs}
+		w.open()
+		return w
 	}
 	p.a, p.b = open("a"), open("b")
 	p.a.primary()
@@ -44,15 +59,42 @@ func newPair(t *testing.T) *pair {
 	return p
 }
 
-func (p *pair) Defects() *replicaread.Defects { return p.defects.Load() }
+// partner is the replicaread.Source of one host of a pair.
+type partner struct {
+	*pair
+	host  string
+	state vfs.FS
+}
 
-func (p *pair) Read(_ context.Context, r extent.Range, use func(replicaread.Answer) error) error {
+func (p partner) other() *world {
+	if p.host == "a" {
+		return p.b
+	}
+	return p.a
+}
+
+func (p partner) Defects() *replicaread.Defects { return p.defects.Load() }
+
+func (p partner) Consistent() bool { return !p.inconsistent.Load() }
+
+func (p partner) HealedFile() replicaread.File {
+	return replicaread.File{FS: p.state, Path: "/state/local/healed"}
+}
+
+func (p partner) Read(ctx context.Context, q replicaread.Request, use func(replicaread.Answer) error) error {
 	p.requests.Add(1)
-	encoded, err := ReadForPrimary(p.b.e, r.Off, r.Len)
+	if p.apart.Load() {
+		return syscall.EHOSTUNREACH
+	}
+	since := ""
+	if !q.WantsPresent() {
+		since = q.Since.String()
+	}
+	encoded, err := ReadForMember(ctx, p.other().e, q.Off, q.Len, since)
 	if err != nil {
 		return err
 	}
-	a, err := replicaread.Decode(encoded, r.Len)
+	a, err := replicaread.Decode(encoded, q.Len)
 	if err != nil {
 		return err
 	}
@@ -60,6 +102,18 @@ func (p *pair) Read(_ context.Context, r extent.Range, use func(replicaread.Answ
 		p.onTheWay(&a)
 	}
 	return use(a)
+}
+
+func (p partner) ReadLog(_ context.Context, log logfile.Name, r extent.Range, use func(replicaread.LogCopy) error) error {
+	if p.apart.Load() {
+		return syscall.EHOSTUNREACH
+	}
+	read := func(off, length int64) []byte {
+		data := make([]byte, length)
+		n, _ := p.other().chain.ReadAt(log, data, off)
+		return data[:n]
+	}
+	return use(replicaread.LogCopy{Start: read(0, lineage.MaxEncoded), Data: read(r.Off, r.Len)})
 }
 
 // follow lets the replica replay the rest of its log, and enter the next one.

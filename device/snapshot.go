@@ -43,7 +43,7 @@ func (e *Engine) attachSnapshots(at snapshot.Zone, next disk.Hook) (disk.Hook, e
 	if store == nil {
 		return next, nil
 	}
-	if err := store.Attach(disk.ForSnapshots(e.disk), at); err != nil {
+	if err := store.Attach(disk.ForSnapshots(e.disk, &e.rescuer), at); err != nil {
 		return nil, err
 	}
 	e.cfg.Journal = snapshotJournal{e.cfg.Journal, store}
@@ -65,7 +65,7 @@ func (e *Engine) attachSnapshots(at snapshot.Zone, next disk.Hook) (disk.Hook, e
 }
 
 // SnapshotDisk returns d as the disk of a store of snapshots, for the time in which no engine uses it.
-func SnapshotDisk(d *Disk) snapshot.Disk { return disk.ForSnapshots(d) }
+func SnapshotDisk(d *Disk) snapshot.Disk { return disk.ForSnapshots(d, nil) }
 
 // detachSnapshots returns when no snapshot reads the disk.
 func (e *Engine) detachSnapshots() {

@@ -44,7 +44,7 @@ type Counters struct {
 	WriterWaits             int64 // writers that waited for room in the index
 	WriterWaited            time.Duration
 	ReplicaReads            int64 // reads of clients that a replica has answered
-	HealedBytes             int64 // of bad blocks that were rewritten afterwards
+	HealedBytes             int64 // of bad blocks and damaged records that were rewritten
 }
 
 // Status is a snapshot of an Engine.

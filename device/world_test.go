@@ -111,7 +111,8 @@ type world struct {
 	m     *mutant   // nil: none
 	hook  disk.Hook // for the next open; nil: none
 
-	diskFS vfs.FS // from which the next open takes the disk; nil: the usual files
+	diskFS vfs.FS  // from which the next open takes the disk; nil: the usual files
+	medium *medium // for all files of the next open; nil: they have no bad sectors
 }
 
 func newWorld(t testing.TB, seed uint64, size int64, base []byte, tune func(*EngineConfig)) *world {
@@ -134,6 +135,9 @@ func newMutantWorld(t testing.TB, seed uint64, size int64, base []byte, tune fun
 
 // files returns the file layer of the engine.
 func (w *world) files() vfs.FS {
+	if w.medium != nil {
+		return w.medium
+	}
 	if w.m != nil {
 		return mutantFS{w.fs, w.m}
 	}

@@ -43,13 +43,7 @@ func (b backend) LogLimit() int64 { return b.logging.Limit() }
 // and reads see them. After an error none is acknowledged, and each may or may not have happened.
 //
 // In emergency mode they go to the disk instead (StartBypass).
-func (e *Engine) Submit(ops []request.Op) error {
-	err := e.writes.Submit(ops)
-	if err == nil && e.rescue != nil {
-		e.rescue.Overwritten(ops)
-	}
-	return err
-}
+func (e *Engine) Submit(ops []request.Op) error { return e.writes.Submit(ops) }
 
 // minBlock is the size of the smallest request that clients may send, in bytes.
 func (e *Engine) minBlock() uint32 {

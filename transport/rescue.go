@@ -10,10 +10,10 @@ import (
 	"mars/internal/format/replicaread"
 )
 
-// rescuer is a Handler that also answers reads for a primary. Without it such requests fail with errors.ErrUnsupported.
+// rescuer is a Handler that also answers reads for another member. Without it such requests fail with errors.ErrUnsupported.
 type rescuer interface {
-	// ReadForPrimary returns an encoded replicaread.Answer.
-	ReadForPrimary(peer, resource string, off, length int64) ([]byte, error)
+	// ReadForMember returns an encoded replicaread.Answer.
+	ReadForMember(ctx context.Context, peer, resource string, off, length int64, since string) ([]byte, error)
 }
 
 // rescue is a request of the class tree, because an application waits for it. It takes no slot of that class: a disk that
@@ -30,8 +30,8 @@ func (c *call) rescue() error {
 	if !ok {
 		return fmt.Errorf("this node does not read for a primary: %w", errors.ErrUnsupported)
 	}
-	return c.bulk(0, func(context.Context) ([]byte, Position, error) {
-		answer, err := h.ReadForPrimary(c.peer, resource, off, length)
+	return c.bulk(0, func(ctx context.Context) ([]byte, Position, error) {
+		answer, err := h.ReadForMember(ctx, c.peer, resource, off, length, c.r.URL.Query().Get("since"))
 		return answer, Position{}, err
 	})
 }
@@ -39,7 +39,16 @@ func (c *call) rescue() error {
 // ReadForPrimary returns the answer of a secondary to a read of up to 1 MiB that the disk of this node cannot answer. The
 // error is errors.ErrUnsupported if the version of the peer does not know the request.
 func (p *Peer) ReadForPrimary(ctx context.Context, resource string, off, length int64) (answer []byte, err error) {
+	return p.ReadForMember(ctx, resource, off, length, "")
+}
+
+// ReadForMember is ReadForPrimary for any member that wants the content at the position since, which has the form
+// LOG,OFFSET,IDENTITY. A peer of version 0.5 ignores since.
+func (p *Peer) ReadForMember(ctx context.Context, resource string, off, length int64, since string) (answer []byte, err error) {
 	q := url.Values{"offset": {strconv.FormatInt(off, 10)}, "length": {strconv.FormatInt(length, 10)}}
+	if since != "" {
+		q.Set("since", since)
+	}
 	e := Error{Op: "read", Resource: resource, Offset: off}
 	_, err = p.frames(ctx, e, request{method: "GET", path: "/v1/rescue/", query: q}, func(fr *frameReader) (Position, error) {
 		return readReply(fr, 0, func(data []byte) error {

@@ -32,7 +32,12 @@ func TestAdviceVerify(t *testing.T) {
 	}
 	mend(t, c, []trouble{
 		{"odd primary", func() { rig.FlipBit(t, disks[a], 77); compare() }, b, []string{"copy-differs"}},
-		{"bad sector", func() { spoil(); compare() }, a, []string{"copy-unreadable"}},
+		{"bad sector", func() {
+			spoil()
+			sick.Fail("remap") // otherwise the comparison heals the sector
+			compare()
+			sick.Heal()
+		}, a, []string{"copy-unreadable"}},
 		{"no majority", func() {
 			rig.FlipBit(t, disks[b], 78)
 			rig.FlipBit(t, disks[third], 79)

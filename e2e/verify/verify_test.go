@@ -195,8 +195,8 @@ func TestVerifyResumes(t *testing.T) {
 	leavesNothing(c)
 }
 
-// TestVerifyUnreadableSector: with two members, a sector that the primary or the secondary cannot read is reported, and
-// repaired from the other member.
+// TestVerifyUnreadableSector: with two members, a sector that the primary or the secondary cannot read is healed from
+// the other member. It is reported as long as that fails.
 func TestVerifyUnreadableSector(t *testing.T) {
 	testutil.Long(t)
 	t.Parallel()
@@ -212,9 +212,12 @@ func TestVerifyUnreadableSector(t *testing.T) {
 		primary.Primary()
 		l := rig.StartLoadOn(primary, "r0", image[:verifyChunk], 5*time.Millisecond)
 		spoil()
+		sick.Fail("remap")
 		runVerify(a, rig.VerifyDifferent, "unproven alone, "+differentAt(bad))
 		operator.Tells(b, "copy-unreadable")
-		runVerify(a, rig.VerifyEqual, "equal, repaired", "--repair")
+		sick.Heal()
+		spoil()
+		runVerify(a, rig.VerifyEqual, "equal, equal")
 		l.Finish()
 	}
 	rig.EqualDisks(t, image, b, disks)

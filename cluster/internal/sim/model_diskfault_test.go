@@ -39,7 +39,7 @@ func TestScenariosOfDisks(t *testing.T) {
 // Negative control: the model notices a primary that returns the older block of a replica.
 func TestOlderBlockMutant(t *testing.T) {
 	testutil.Long(t)
-	mistake := overlay.Patch{File: "device/internal/rescue/overlay.go", Old: "append(older, ", New: "append(older[:0], "}
+	mistake := overlay.Patch{File: "device/internal/rescue/search.go", Old: "append(older, ", New: "append(older[:0], "}
 	testutil.DetectsIn(t, testutil.TierAll, mistake, "-run=TestScenarioFiles/disk-fails-beside-lagging-replica")
 }
 
@@ -129,6 +129,9 @@ func (d modelDisk) ReadAt(p []byte, off int64) (int, error) {
 func (d modelDisk) WriteAt(p []byte, off int64) (int, error) { return d.WritevAt([][]byte{p}, off) }
 
 func (d modelDisk) WritevAt(bufs [][]byte, off int64) (int, error) {
+	if d.cutsWornBlock(bufs, off) {
+		return 0, syscall.EIO
+	}
 	n, err := d.File.WritevAt(bufs, off)
 	f := d.fault()
 	for i := (off + blockSize - 1) / blockSize; (i+1)*blockSize <= off+int64(n); i++ {
@@ -208,7 +211,7 @@ func (m *model) readAsClient() {
 	case m.lacksData(p):
 	case err != nil || m.w.now()-begin > diskDeadline+2*time.Second:
 		m.w.violation("P26", "the log and a replica have the data, and a read on %s returns %v after %v", p.name, err, m.w.now()-begin)
-	case heals && !m.await(answerTime, func() bool { return eng.ReadAt(got.data, 0) == nil }):
+	case heals && !m.await(answerTime, func() bool { return device.ReadOwn(eng, got.data, 0) == nil }):
 		m.w.violation("P26", "%s does not rewrite the bad sectors that a client has read", p.name)
 	}
 }

@@ -45,7 +45,8 @@ func (d drawer) wornSteps() string {
 	step := "heal\nsectors"
 	for range 3 + d.rng.IntN(4) {
 		where := d.pick(onPrimary, onSecondary, onAll, onAll, onPresent)
-		operation := d.pick("join", "move", "resync", "handover", "rewind", "backup", "backup", "power-loss", "write")
+		operation := d.pick("join", "move", "resync", "handover", "rewind", "backup", "backup", "power-loss", "write",
+			"small-write", "flip-own-log", "flip-copied-log")
 		if where == onPresent {
 			operation = d.pick("join", "backup")
 		}

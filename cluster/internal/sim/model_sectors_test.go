@@ -128,13 +128,18 @@ func (x *wornResource) awaitCopies() {
 
 // overwrite gives a range new content.
 func (x *wornResource) overwrite(r extent.Range) {
-	data := blocksOf(x.unique("write "), r.Len/blockSize)
+	x.write(r)
+	x.awaitCopies()
+}
+
+// write is overwrite that does not wait for the disks.
+func (x *wornResource) write(r extent.Range) {
+	data := blocksOf(x.unique("write "), max(1, r.Len/blockSize))[:r.Len]
 	if d := x.served(); d == nil || d.write(r.Off, data) != nil || !d.flush() {
 		x.w.violation("P31-blocks", "%s takes no write at %d", x.name, r.Off)
 	}
 	copy(x.content[r.Off:], data)
 	x.lost = x.lost.Subtract(extent.Ranges{r})
-	x.awaitCopies()
 }
 
 func (x *wornResource) wear(block extent.Range, nodes ...*node) {
@@ -205,6 +210,12 @@ func (x *wornResource) operate(block extent.Range, operation string) {
 	case "power-loss":
 		x.breakMachine(operation, x.holders[len(x.holders)-1])
 		x.pass(reconnectTime)
+	case "small-write":
+		x.writeSector(block)
+	case "flip-own-log":
+		x.flipInOwnLog(block)
+	case "flip-copied-log":
+		x.flipInCopiedLog(block)
 	case "write":
 		x.overwrite(block)
 	default:
@@ -238,7 +249,7 @@ func (x *wornResource) writeAndRewind(block extent.Range) {
 	before := slices.Clone(x.content)
 	name := x.unique("s")
 	x.must(x.leader, "snapshot", name)
-	x.overwrite(block)
+	x.overwriteAhead(block)
 	x.must(x.leader, "rewind", "--to", name)
 	x.must(x.leader, "snapshot-delete", name)
 	x.content = before

@@ -18,6 +18,7 @@ func (w *Writer) BeginBypass(left, next int, granule int64) error {
 		return err
 	}
 	w.EndHold(report.ErrDirect)
+	w.CancelMendings()
 	w.bypassed.start(left, w.cfg.Size(), granule)
 	return nil
 }

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"iter"
 
+	"mars/internal/format/extent"
 	"mars/internal/format/volume"
 	"mars/logfile"
 )
@@ -42,10 +43,24 @@ func (w *Writer) BeginCycle(ranges iter.Seq2[int64, int64], dirtyEnd logfile.Pos
 }
 
 // Write writes p at off.
-func (c Cycle) Write(p []byte, off int64) error {
+func (c Cycle) Write(p []byte, off int64) error { return c.WriteExcept(p, off, nil) }
+
+// WriteExcept is Write for data of which some ranges are lost.
+func (c Cycle) WriteExcept(p []byte, off int64, lost extent.Ranges) error {
 	c.w.guard.beginWriteback(off, int64(len(p)))
 	defer c.w.guard.endWriteback(off, int64(len(p)))
+	return c.write(p, off, lost)
+}
+
+// write is WriteExcept inside the range guard.
+func (c Cycle) write(p []byte, off int64, lost extent.Ranges) error {
 	c.w.dev.emptyTracker().writing(off, int64(len(p)))
+	if len(lost) > 0 {
+		if err := MarkLost(c.w.dev, lost); err != nil {
+			return err
+		}
+		return c.w.dev.writeAround(p, off, lost)
+	}
 	_, err := c.w.dev.write(p, off, (*backing).writeRun)
 	return err
 }

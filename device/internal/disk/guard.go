@@ -14,7 +14,7 @@ import (
 //   - full sync leaves these bytes to them;
 //   - writeback and full sync never write to the same range at the same time (beginWriteback, Chunk.beginWrite).
 //
-// A record that arrives while its chunk is being written is written back afterwards.
+// A record that arrives while its chunk is being written is written back afterwards. A Mending is guarded like a chunk.
 type rangeGuard struct {
 	active     atomic.Int32 // number of chunks
 	mu         sync.Mutex
@@ -29,11 +29,16 @@ type Chunk struct {
 	ranges  extent.Ranges
 	touched extent.Ranges
 	writing extent.Ranges
+	mends   bool // it belongs to a Mending, and not to a full sync
 }
 
 // BeginChunk registers a chunk. That comes before the source reads anything of it. End follows.
 func (w *Writer) BeginChunk(ranges extent.Ranges) *Chunk {
-	g, c := &w.guard, &Chunk{w: w, ranges: ranges}
+	return w.register(&Chunk{w: w, ranges: ranges})
+}
+
+func (w *Writer) register(c *Chunk) *Chunk {
+	g := &w.guard
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.chunks = append(g.chunks, c)
@@ -75,11 +80,38 @@ func (g *rangeGuard) beginWriteback(off, length int64) {
 	r := extent.Range{Off: off, Len: length}
 	g.mu.Lock()
 	defer g.mu.Unlock()
+	g.reserve(r)
+	g.touch(r)
+}
+
+// beginMend is beginWriteback that marks nothing.
+func (g *rangeGuard) beginMend(r extent.Range) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.reserve(r)
+}
+
+// reserve waits until no chunk is written in a range, and keeps chunks out of it. mu is held.
+func (g *rangeGuard) reserve(r extent.Range) {
 	for slices.ContainsFunc(g.chunks, func(c *Chunk) bool { return c.writing.Overlaps(r) }) {
 		g.writeEnded.Wait()
 	}
-	g.touch(r)
 	g.writebacks = append(g.writebacks, r)
+}
+
+// CancelMendings returns when no Mending that has begun can write any more. It is called before writes that mark no chunk.
+func (w *Writer) CancelMendings() {
+	g := &w.guard
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	for _, c := range g.chunks {
+		if c.mends {
+			c.touched = slices.Clone(c.ranges)
+		}
+	}
+	for slices.ContainsFunc(g.chunks, func(c *Chunk) bool { return c.mends && c.writing != nil }) {
+		g.writeEnded.Wait()
+	}
 }
 
 func (g *rangeGuard) endWriteback(off, length int64) {

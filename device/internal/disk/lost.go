@@ -66,13 +66,6 @@ func checkAlive(d *Disk) error {
 	return Probe(d)
 }
 
-// isBadSector reports whether a read has failed as it does at a bad sector. Direct reads of a medium error give ENODATA,
-// and those of a wrong integrity tag EILSEQ.
-func isBadSector(err error) bool {
-	ofMedium := errors.Is(err, syscall.EIO) || errors.Is(err, syscall.ENODATA) || errors.Is(err, syscall.EILSEQ)
-	return ofMedium && !report.IsHang(err)
-}
-
 // BadSectors returns the parts of ranges that d cannot read or has lost. It fails if the disk has failed as a whole.
 func BadSectors(ctx context.Context, d *Disk, ranges extent.Ranges) (extent.Ranges, error) {
 	if err := checkAlive(d); err != nil {
@@ -83,7 +76,7 @@ func BadSectors(ctx context.Context, d *Disk, ranges extent.Ranges) (extent.Rang
 	missing := ranges.Intersect(Lost(d).Missing)
 	bad, err := lost.Find(ctx, ranges.Subtract(missing), func(r extent.Range) (bool, error) {
 		_, err := d.ReadAt(buf[:r.Len], r.Off)
-		if isBadSector(err) {
+		if report.IsMediumError(err) {
 			return false, nil
 		}
 		return true, err
@@ -124,7 +117,7 @@ func FillLost(d *Disk, block extent.Range) error {
 	for sector := range lost.Aligned(block, lost.Sector) {
 		part := content[sector.Off-block.Off:][:sector.Len]
 		_, err := d.readVolumes(part, sector.Off, (*backing).ReadAt)
-		if isBadSector(err) {
+		if report.IsMediumError(err) {
 			clear(part)
 			bad.Add(sector)
 		} else if err != nil {
@@ -169,7 +162,7 @@ func (d *backing) readSectorsBlocking(p []byte, off int64) (int, error) {
 	}
 	borders := off | int64(len(p))
 	cutsBlock := borders%lost.Sector == 0 && borders%lost.Block != 0
-	if !cutsBlock || !isBadSector(err) {
+	if !cutsBlock || !report.IsMediumError(err) {
 		return n, err
 	}
 	if f := d.direct.open(d.fd); f != nil {

@@ -9,12 +9,14 @@ import (
 	"hash/crc32"
 	"io/fs"
 	"iter"
+	"math"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 	"sync/atomic"
 
+	"mars/internal/format/extent"
 	"mars/internal/format/granule"
 	"mars/internal/sys/vfs"
 	"mars/internal/sys/wait"
@@ -343,6 +345,26 @@ func AddSince(w *RegionTracker, kind WriteKind, seq int, m *DirtyBitmap) error {
 		}
 	}
 	return nil
+}
+
+// UnwrittenFrom returns the number of a log from which on writeback has written nothing to a range; math.MaxInt if the
+// marks do not tell.
+func (w *Writer) UnwrittenFrom(r extent.Range) int {
+	regions := w.cfg.Regions
+	if regions == nil {
+		return math.MaxInt
+	}
+	regions.mu.Lock()
+	defer regions.mu.Unlock()
+	t := regions.table
+	if regions.invalidReason != nil || r.End() > t.Size {
+		return math.MaxInt
+	}
+	seq := t.From
+	for i := r.Off / t.Region; i*t.Region < r.End(); i++ {
+		seq = max(seq, int(t.marks[i][InLog])+1)
+	}
+	return seq
 }
 
 // allSectors are the numbers of all sectors of the file.

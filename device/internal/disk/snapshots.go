@@ -6,16 +6,29 @@ import (
 
 	"mars/device/internal/report"
 	"mars/device/internal/request"
+	"mars/internal/format/extent"
 	"mars/internal/format/snapshot"
 )
 
-// ForSnapshots returns d as the disk of a store of snapshots.
-func ForSnapshots(d *Disk) snapshot.Disk { return snapshotDisk{d} }
+// ForSnapshots returns d as the disk of a store of snapshots. rescue may be nil.
+func ForSnapshots(d *Disk, rescue Rescuer) snapshot.Disk { return snapshotDisk{d, rescue} }
 
-type snapshotDisk struct{ d *Disk }
+// Rescuer gets bad sectors from other members after a read has failed. Its methods block; rescue.Reader describes them.
+type Rescuer interface {
+	ReadDisk(p []byte, off int64, failure error) error
+	HealDisk(span extent.Range, failure error) bool
+}
+
+type snapshotDisk struct {
+	d      *Disk
+	rescue Rescuer
+}
 
 func (s snapshotDisk) ReadAt(p []byte, off int64) error {
 	_, err := s.d.ReadAt(p, off)
+	if err != nil && s.rescue != nil {
+		err = s.rescue.ReadDisk(p, off, err)
+	}
 	if err != nil && s.isAway(err) {
 		return fmt.Errorf("%w: %w", snapshot.ErrDiskAway, err)
 	}
@@ -53,8 +66,17 @@ func (s snapshotDisk) Removed(off int64) bool { return s.d.isHole(off) }
 
 func (s snapshotDisk) Prefetch(off, length int64) { Prefetch(s.d, off, length) }
 
-// ReadDirect reads past the page cache. Verify uses it, so it also checks the map of empty ranges.
+// ReadDirect reads past the page cache. Verify uses it, so it also checks the map of empty ranges. It returns
+// only what the disk has, so a bad sector has to be healed first.
 func (s snapshotDisk) ReadDirect(p []byte, off int64) error {
+	err := s.readDirect(p, off)
+	if err != nil && s.rescue != nil && s.rescue.HealDisk(extent.Range{Off: off, Len: int64(len(p))}, err) {
+		return s.readDirect(p, off)
+	}
+	return err
+}
+
+func (s snapshotDisk) readDirect(p []byte, off int64) error {
 	err := s.d.emptyTracker().checkRead(p, off, func() error {
 		_, err := s.d.read(p, off, (*backing).readDirect)
 		return err

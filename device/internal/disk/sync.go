@@ -12,6 +12,7 @@ func (w *Writer) BeginSync(first int64) error {
 	w.syncCursor.Store(first)
 	w.fullSyncs.Add(1) // set before the rest: Hold and stableEnd check it
 	w.EndHold(errors.New("a full sync begins"))
+	w.CancelMendings()
 	return errors.Join(w.cfg.Regions.invalidateForFullSync(), w.cfg.Evidence.dropFrom(first))
 }
 

@@ -2,12 +2,12 @@
 package logio
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
 	"io"
 
+	"mars/device/internal/report"
 	"mars/internal/format/extent"
 	"mars/logfile"
 )
@@ -20,8 +20,8 @@ type Reader struct {
 }
 
 // ReadAt fills p from the logs, and from the disk where the index has nothing. Pieces on the disk stay valid, because the
-// disk only gets newer. But writeback may move a piece from the log to the disk, and its log may be removed: then the
-// read starts again.
+// disk only gets newer. But writeback may move a piece from the log to the disk, and its log may be removed; or a write
+// may replace a bad sector. Then the read starts again.
 func (r *Reader) ReadAt(ctx context.Context, p []byte, off int64) error {
 	var arr [8]extent.Piece
 	for {
@@ -31,7 +31,7 @@ func (r *Reader) ReadAt(ctx context.Context, p []byte, off int64) error {
 			if err == nil {
 				continue
 			}
-			if pc.Log == nil || r.stillIndexed(&pc) {
+			if r.stillIndexed(&pc) {
 				return err
 			}
 			moved = true
@@ -63,38 +63,63 @@ func (r *Reader) ReadPiece(ctx context.Context, p []byte, pc *extent.Piece) erro
 type Logs struct {
 	Chain *logfile.Chain
 	Mode  logfile.Mode // how strictly records are read
+	// Spare returns a checked copy of a damaged record, and mends the log if it can. It waits for other members. It may be nil.
+	Spare func(ctx context.Context, at logfile.Position) (record []byte, err error)
 }
 
-// Read fills p with the content of an extent of log. It reads through view if that is not nil.
+// Read fills p with the content of an extent of log, and checks its record. It reads through view if that is not nil.
+// The error is a *logfile.CorruptError if the record is damaged, and Spare has no sound copy.
 func (s Logs) Read(ctx context.Context, p []byte, log logfile.Name, view *logfile.View, x *extent.Extent) error {
-	switch x.Kind {
-	case extent.Plain:
-		n, err := s.readPayload(p, log, view, x.Pos)
-		zeroes := n == len(p) && bytes.Equal(p[:min(len(p), 8)], make([]byte, min(len(p), 8)))
-		if (n < len(p) && s.Chain.Truncated(log)) || (zeroes && s.Chain.Lost(log, x.Pos)) {
-			return fmt.Errorf("read %s at %d: %w", log, x.Pos, logfile.ErrTruncated)
+	err := x.Read(p, log, s.Mode, func(record []byte, off int64) error {
+		if view != nil && view.Read(record, off) {
+			return nil
 		}
-		if n < len(p) {
-			return fmt.Errorf("read %s at %d, length %d: got %d bytes: %w", log, x.Pos, len(p), n, err)
+		if n, err := s.Chain.ReadAt(log, record, off); n < len(record) {
+			return fmt.Errorf("read %s at %d, length %d: got %d bytes: %w", log, off, len(record), n, err)
 		}
-	case extent.Packed:
-		r, err := s.Chain.NewReader(log, logfile.ReaderOptions{Mode: s.Mode, Start: x.Pos, End: -1})
-		if err != nil {
-			return fmt.Errorf("read %s at %d: %w", log, x.Pos, err)
-		}
-		defer r.Close()
-		return x.Unpack(ctx, p, log, r)
-	default:
-		clear(p)
+		return nil
+	})
+	if err == nil {
+		return nil
 	}
-	return nil
+	if s.Chain.Truncated(log) || (isDamage(err) && s.Chain.Lost(log, x.Pos)) {
+		return fmt.Errorf("read %s at %d: %w", log, x.Pos, logfile.ErrTruncated)
+	}
+	record, err := s.replace(ctx, logfile.Position{Log: log, Offset: x.Record().Off}, err)
+	if err != nil {
+		return err
+	}
+	return x.Extract(p, log, s.Mode, record)
 }
 
-func (s Logs) readPayload(p []byte, log logfile.Name, view *logfile.View, off int64) (int, error) {
-	if view != nil && view.Read(p, off) {
-		return len(p), nil
+// isDamage reports whether a flipped bit or a bad sector can be the cause of err.
+func isDamage(err error) bool {
+	_, corrupt := errors.AsType[*logfile.CorruptError](err)
+	return corrupt || report.IsMediumError(err)
+}
+
+// replace returns a sound copy of a record whose read has failed. Its error wraps failure.
+func (s Logs) replace(ctx context.Context, at logfile.Position, failure error) ([]byte, error) {
+	if s.Spare == nil || !isDamage(failure) {
+		return nil, failure
 	}
-	return s.Chain.ReadAt(log, p, off)
+	record, err := s.Spare(ctx, at)
+	if err != nil {
+		return nil, fmt.Errorf("%w; no replica has the record: %v", failure, err)
+	}
+	return record, nil
+}
+
+// next returns the next record of r, which reads log. It lets Spare mend a damaged one.
+func (s Logs) next(ctx context.Context, log logfile.Name, r *logfile.Reader) (*logfile.Record, error) {
+	rec, err := r.Next(ctx)
+	if err == nil || (isDamage(err) && s.Chain.Truncated(log)) {
+		return rec, err
+	}
+	if _, err := s.replace(ctx, logfile.Position{Log: log, Offset: r.Offset()}, err); err != nil {
+		return nil, err
+	}
+	return r.Next(ctx)
 }
 
 // Scan calls f for the records [from, to) of a log of a device of size bytes.
@@ -108,7 +133,7 @@ func (s Logs) Scan(ctx context.Context, log logfile.Name, from, to, size int64, 
 	}
 	defer r.Close()
 	for {
-		rec, err := r.Next(ctx)
+		rec, err := s.next(ctx, log, r)
 		if err == nil {
 			err = f(rec)
 		}

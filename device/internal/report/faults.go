@@ -18,6 +18,13 @@ func (r *Reporter) NoteFault(err error) {
 	}
 }
 
+// Healed reports that a range of the disk has its right content again.
+func (r *Reporter) Healed(off, length int64, pos logfile.Position) {
+	r.Counters.HealedBytes.Add(length)
+	r.Log.Warn("bad blocks were rewritten with the data of a replica", "offset", off, "bytes", length)
+	r.Event(EventHealed, pos, nil)
+}
+
 // readFailure is an error that a client or a full sync got. It is kept until the same operation works again or
 // readErrorAge has passed.
 type readFailure struct {
@@ -111,6 +118,15 @@ type LogError struct {
 func (f LogError) Unwrap() error { return f.Err }
 
 func (f LogError) Error() string { return f.Err.Error() }
+
+// IsMediumError reports whether a bad sector can be the cause of err. Direct I/O and file systems with checksums have
+// error numbers of their own for it.
+func IsMediumError(err error) bool {
+	if err == nil || IsHang(err) {
+		return false
+	}
+	return errors.Is(err, syscall.EIO) || errors.Is(err, syscall.ENODATA) || errors.Is(err, syscall.EILSEQ) || errors.Is(err, syscall.EBADE)
+}
 
 // NoSpace reports whether err is a lack of space.
 func NoSpace(err error) bool {

@@ -93,7 +93,7 @@ const (
 	EventReplayError                  // replay stopped at a torn or damaged record
 	EventCheckpoint                   // the replay position has moved
 	EventTornTail                     // recovery has cut a torn tail off the log
-	EventHealed                       // bad blocks were logged again with the data of a replica
+	EventHealed                       // bad blocks were rewritten with the data of a replica
 )
 
 func (k EventKind) String() string {

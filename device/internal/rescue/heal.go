@@ -3,11 +3,12 @@ package rescue
 import (
 	"bytes"
 	"context"
+	"errors"
 	"time"
 
 	"mars/device/internal/disk"
-	"mars/device/internal/report"
 	"mars/internal/format/extent"
+	"mars/internal/format/lost"
 	"mars/internal/format/replicaread"
 	"mars/internal/sys/wait"
 	"mars/logfile"
@@ -27,12 +28,20 @@ func (r *Reader) noteRescue(span extent.Range, own error) {
 	if r.rep.Failure() != nil {
 		return
 	}
+	r.noteFault(own)
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if len(r.toHeal) < maxRanges {
-		r.toHeal.Add(extent.Between(span.Off&^(blockSize-1), min((span.End()+blockSize-1)&^(blockSize-1), r.cfg.Layout().Size())))
+		r.toHeal.Add(r.cfg.Writer.Blocks(span))
 	}
-	if own != nil && time.Since(r.reported) > reportInterval {
+}
+
+// noteFault reports an error of the disk that no reader gets. own may be nil.
+func (r *Reader) noteFault(own error) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	ofDisk := own != nil && !errors.As(own, new(*lost.Error))
+	if ofDisk && time.Since(r.reported) > reportInterval {
 		r.reported = time.Now()
 		r.rep.NoteFault(own)
 		r.rep.Log.Error("a replica has answered a read that the disk could not; check the disk", "error", own)
@@ -72,8 +81,10 @@ func (r *Reader) healAll() {
 	}
 }
 
-// heal rewrites those blocks of a range that this node cannot read, or has wrong.
+// heal rewrites those blocks of a range that this node cannot read, or has wrong. The latter change their content,
+// so they go through the log.
 func (r *Reader) heal(span extent.Range) error {
+	r.healBlocks(span)
 	read := func(ctx context.Context, p []byte, off int64, _ logfile.Position) error {
 		ctx, cancel := context.WithTimeout(ctx, r.cfg.DiskDeadline)
 		defer cancel()
@@ -95,22 +106,20 @@ func (r *Reader) heal(span extent.Range) error {
 		if err := r.cfg.Rewrite(r.ctx, bad.Off, bad.Len, read); err != nil {
 			return err
 		}
-		r.rep.Counters.HealedBytes.Add(bad.Len)
-		r.rep.Log.Warn("bad blocks were rewritten with the data of a replica", "offset", bad.Off, "bytes", bad.Len)
-		r.rep.Event(report.EventHealed, r.cfg.Index.End(), nil)
+		r.rep.Healed(bad.Off, bad.Len, r.cfg.Index.End())
 	}
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if right != nil && r.findings == found && len(r.sound) < maxRanges {
-		r.sound.Add(span)
+	if right != nil && found != nil {
+		// Other logged parts say nothing about the disk, and a crash can lose their records.
+		logged := rangesOf(r.cfg.Index.Lookup(nil, span.Off, span.End()))
+		r.noteSound(found, extent.Ranges{span}.Subtract(logged.Subtract(list)))
 	}
 	return nil
 }
 
 // badBlocks returns the blocks of a range that cannot be read, or differ from right unless that is nil.
 func (r *Reader) badBlocks(span extent.Range, right []byte) (bad extent.Ranges, err error) {
-	buf := make([]byte, blockSize)
-	for block := range (extent.Ranges{span}).Pieces(blockSize) {
+	buf := make([]byte, disk.BlockSize)
+	for block := range (extent.Ranges{span}).Pieces(disk.BlockSize) {
 		own := buf[:block.Len]
 		unreadable := r.cfg.ReadOwn(own, block.Off) != nil
 		if unreadable || (right != nil && !bytes.Equal(own, right[block.Off-span.Off:][:block.Len])) {

@@ -26,36 +26,36 @@ type lagIndex struct {
 const minSegments = 16
 
 type segment struct {
-	section
+	extent.Section
 	index *extent.Index
 }
 
-// lookup returns the pieces of the records of path that overlap a range, older ones first. It can add those of adjacent
-// records. size is that of the device.
-func (x *lagIndex) lookup(ctx context.Context, path []section, r extent.Range, size int64) (pieces []extent.Piece, err error) {
-	if len(path) == 0 {
-		return nil, nil
-	}
+// dropBefore drops the segments that a replica at a position has passed.
+func (x *lagIndex) dropBefore(first logfile.Position) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	first := logfile.Position{Log: path[0].log, Offset: path[0].start}
 	x.segments = slices.DeleteFunc(x.segments, func(s *segment) bool { return extent.After(first, s.index.End()) })
-	for _, rest := range path {
-		for rest.start < rest.end {
-			s, err := x.segmentAt(ctx, rest, size)
-			if err != nil {
-				return nil, err
-			}
-			pieces, rest.start = append(pieces, s.index.Lookup(nil, r.Off, r.End())...), s.end
-			x.mu.Unlock() // the answer of a replica with less lag need not wait for the whole scan
-			x.mu.Lock()
+}
+
+// lookup is a finder that can add the pieces of adjacent records. size is that of the device.
+func (x *lagIndex) lookup(ctx context.Context, rest extent.Section, r extent.Range, size int64) (pieces []extent.Piece, err error) {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	for rest.Start < rest.End {
+		s, err := x.segmentAt(ctx, rest, size)
+		if err != nil {
+			return nil, err
 		}
+		pieces = append(pieces, s.index.Lookup(nil, r.Off, r.End())...)
+		rest.Start = s.End
+		x.mu.Unlock() // the answer of a replica with less lag need not wait for the whole scan
+		x.mu.Lock()
 	}
 	return pieces, nil
 }
 
 // segmentAt returns a segment that has the first record of want.
-func (x *lagIndex) segmentAt(ctx context.Context, want section, size int64) (*segment, error) {
+func (x *lagIndex) segmentAt(ctx context.Context, want extent.Section, size int64) (*segment, error) {
 	var open *segment
 	held := 0
 	most := x.limit / minSegments
@@ -63,36 +63,36 @@ func (x *lagIndex) segmentAt(ctx context.Context, want section, size int64) (*se
 		extents := s.index.Stats().Extents
 		held += extents
 		switch {
-		case s.log != want.log:
-		case s.start <= want.start && want.start < s.end:
+		case s.Log != want.Log:
+		case s.Start <= want.Start && want.Start < s.End:
 			return s, nil
-		case s.start > want.start:
-			want.end = min(want.end, s.start)
-		case s.end == want.start && extents < most:
+		case s.Start > want.Start:
+			want.End = min(want.End, s.Start)
+		case s.End == want.Start && extents < most:
 			open = s
 		}
 	}
 	if open == nil {
-		from := logfile.Position{Log: want.log, Offset: want.start}
-		open = &segment{section{want.log, want.start, want.start}, extent.NewIndex(from, extent.Limits{})}
+		from := logfile.Position{Log: want.Log, Offset: want.Start}
+		open = &segment{extent.Section{Log: want.Log, Start: want.Start, End: want.Start}, extent.NewIndex(from, extent.Limits{})}
 		if held < x.limit {
 			x.segments = append(x.segments, open)
 		}
 	}
-	return open, x.extend(ctx, open, want.end, most, size)
+	return open, x.extend(ctx, open, want.End, most, size)
 }
 
 var errSegmentFull = errors.New("the segment is full")
 
 // extend adds the records up to end to a segment, until it has most extents.
 func (x *lagIndex) extend(ctx context.Context, s *segment, end int64, most int, size int64) error {
-	err := x.logs.Scan(ctx, s.log, s.end, end, size, func(rec *logfile.Record) error {
-		ext, err := extent.FromRecord(rec, s.log)
+	err := x.logs.Scan(ctx, s.Log, s.End, end, size, func(rec *logfile.Record) error {
+		ext, err := extent.FromRecord(rec, s.Log)
 		if err != nil {
 			return err
 		}
-		s.end = rec.End()
-		s.index.Add(ext, "", s.end)
+		s.End = rec.End()
+		s.index.Add(ext, "", s.End)
 		if s.index.Stats().Extents >= most {
 			return errSegmentFull
 		}
@@ -101,8 +101,8 @@ func (x *lagIndex) extend(ctx context.Context, s *segment, end int64, most int, 
 	switch {
 	case errors.Is(err, errSegmentFull):
 		return nil
-	case err == nil && s.end < end:
-		return fmt.Errorf("%s ends at %d, before %d", s.log, s.end, end)
+	case err == nil && s.End < end:
+		return fmt.Errorf("%s ends at %d, before %d", s.Log, s.End, end)
 	}
 	return err
 }

@@ -20,44 +20,80 @@ func (r *Reader) overlay(p []byte, off int64, a replicaread.Answer) error {
 	if r.cfg.Unlogged() {
 		return report.ErrDirect
 	}
-	path, err := r.pathFrom(a.From, end)
+	path, err := r.pathFrom(a.From, lineage.Mark{Position: end})
 	if err == nil && a.To != a.From {
-		_, err = r.pathFrom(a.To, end)
+		_, err = r.pathFrom(a.To, lineage.Mark{Position: end})
 	}
 	if err != nil {
 		return err
 	}
-	older, err := r.lag.lookup(r.ctx, before(path, start), extent.Range{Off: off, Len: int64(len(p))}, r.cfg.Layout().Size())
-	for _, pc := range append(older, pieces...) {
-		if pc.Log != nil && err == nil {
-			err = r.cfg.Logs.Read(r.ctx, p[pc.Off-off:pc.End()-off], pc.Log.Name, nil, &pc.Extent)
-		}
+	lag := before(path, start)
+	if len(lag) > 0 {
+		r.lag.dropBefore(a.From.Position)
 	}
+	pieces, err = r.search(r.ctx, lag, extent.Range{Off: off, Len: int64(len(p))}, pieces, r.lag.lookup)
 	if err != nil {
-		return fmt.Errorf("%w: %v", errNoLog, err)
+		return err
+	}
+	return r.apply(p, off, pieces)
+}
+
+// moveTo turns the data of an answer into the content at q.Since. It returns the parts for which that is not possible,
+// because the replica has later writes.
+func (r *Reader) moveTo(q replicaread.Request, a replicaread.Answer) (unknown extent.Ranges, err error) {
+	switch {
+	case a.Ahead:
+		unknown = a.Changed
+	case extent.After(a.To.Position, q.Since.Position): // it has an older release, or has deleted these logs
+		unknown, err = r.Written(r.ctx, q.Since, a.To, q.Range)
+	default:
+		_, err = r.pathFrom(a.To, q.Since)
+	}
+	if err != nil || !extent.After(q.Since.Position, a.From.Position) {
+		return unknown, err
+	}
+	lacking, err := r.writesBetween(r.ctx, a.From, q.Since, q.Range)
+	if err != nil {
+		return nil, err
+	}
+	return unknown.Subtract(rangesOf(lacking)), r.apply(a.Data, q.Off, lacking)
+}
+
+// apply puts logged pieces over p, which begins at off.
+func (r *Reader) apply(p []byte, off int64, pieces []extent.Piece) error {
+	for _, pc := range pieces {
+		if pc.Log == nil {
+			continue
+		}
+		if err := r.logs.Read(r.ctx, p[pc.Off-off:pc.End()-off], pc.Log.Name, nil, &pc.Extent); err != nil {
+			return fmt.Errorf("%w: %v", errNoLog, err)
+		}
 	}
 	return nil
 }
 
-// section is the records [start, end) of a log.
-type section struct {
-	log        logfile.Name
-	start, end int64
+// lineageOf returns the lineage of a log of this node; zero if it is unknown.
+func (r *Reader) lineageOf(log logfile.Name) lineage.Record {
+	if rec, entered := r.cfg.Lineage.Record(log); entered {
+		return rec
+	}
+	return lineage.ReadFirst(r.logs.Chain, log).Record
 }
 
-// pathFrom returns the records between the position of a replica and a position of this node, oldest first. It follows
-// the lineage back, so it fails for a replica on another branch or before a gap.
-func (r *Reader) pathFrom(from lineage.Mark, to logfile.Position) (path []section, err error) {
-	for at := (lineage.Mark{Position: to}); ; {
-		rec, entered := r.cfg.Lineage.Record(at.Log)
-		if !entered {
-			rec = lineage.ReadFirst(r.cfg.Logs.Chain, at.Log).Record
-		}
+func (r *Reader) contentAt(at logfile.Position) lineage.Mark {
+	return lineage.ContentAt(r.lineageOf(at.Log), at)
+}
+
+// pathFrom returns the records between two positions, oldest first. It follows the lineage of the logs of this node
+// back, so it fails for a replica on another branch or before a gap.
+func (r *Reader) pathFrom(from, to lineage.Mark) (path []extent.Section, err error) {
+	for at := to; ; {
+		rec := r.lineageOf(at.Log)
 		if rec.ID.Differs(at.ID) {
 			return nil, fmt.Errorf("%w: the file %s is another log of that name", errNoLog, at.Log)
 		}
 		if at.Log == from.Log && from.Offset <= at.Offset && !from.ID.Differs(max(rec.ID, at.ID)) {
-			path = append(path, section{at.Log, from.Offset, at.Offset})
+			path = append(path, extent.Section{Log: at.Log, Start: from.Offset, End: at.Offset})
 			slices.Reverse(path)
 			return path, nil
 		}
@@ -68,17 +104,18 @@ func (r *Reader) pathFrom(from lineage.Mark, to logfile.Position) (path []sectio
 		case prev.Log.Seq >= at.Log.Seq:
 			return nil, fmt.Errorf("%w: nothing leads from %v to %s", errNoLog, from.Position, at.Log)
 		}
-		path, at = append(path, section{at.Log, 0, at.Offset}), prev
+		path = append(path, extent.Section{Log: at.Log, Start: 0, End: at.Offset})
+		at = prev
 	}
 }
 
 // before returns the part of a path before a position.
-func before(path []section, limit logfile.Position) (part []section) {
+func before(path []extent.Section, limit logfile.Position) (part []extent.Section) {
 	for _, s := range path {
-		if s.log == limit.Log {
-			s.end = min(s.end, limit.Offset)
+		if s.Log == limit.Log {
+			s.End = min(s.End, limit.Offset)
 		}
-		if s.log.Seq <= limit.Log.Seq && s.start < s.end {
+		if s.Log.Seq <= limit.Log.Seq && s.Start < s.End {
 			part = append(part, s)
 		}
 	}

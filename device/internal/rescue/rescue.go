@@ -1,5 +1,5 @@
-// Package rescue answers the reads of a primary's clients that its disk cannot answer, from a replica and this node's
-// logs, and rewrites such blocks.
+// Package rescue answers the reads that the disk or a log of this node cannot answer, from other members, and heals
+// such places.
 package rescue
 
 import (
@@ -13,7 +13,6 @@ import (
 	"mars/device/internal/disk"
 	"mars/device/internal/logio"
 	"mars/device/internal/report"
-	"mars/device/internal/request"
 	"mars/internal/format/extent"
 	"mars/internal/format/lineage"
 	"mars/internal/format/replicaread"
@@ -27,6 +26,7 @@ type Config struct {
 	Index    *extent.Index
 	Logs     logio.Logs
 	Disk     *disk.Disk
+	Writer   *disk.Writer
 	Lineage  *lineage.Tracker
 	Replicas replicaread.Source
 
@@ -37,36 +37,44 @@ type Config struct {
 	Unlogged   func() bool                     // emergency mode is on
 	Unreadable func() bool                     // the disk fails all reads
 	ReadOwn    func(p []byte, off int64) error // from the logs and the disk
+	Read       func(p []byte, off int64) error // likewise, with ReadDisk after an error of the disk
 	Rewrite    func(ctx context.Context, off, length int64, read func(context.Context, []byte, int64, logfile.Position) error) error
 }
 
-// Reader reads the present content of a primary. It is safe for concurrent use.
+// Reader reads from replicas: the present for the clients of a primary, and bad sectors and damaged records for all
+// readers of any member. It is safe for concurrent use.
 type Reader struct {
-	cfg Config
-	ctx context.Context
-	rep *report.Reporter
-	lag lagIndex
+	cfg   Config
+	ctx   context.Context
+	rep   *report.Reporter
+	logs  logio.Logs // with SoundRecord
+	lag   lagIndex
+	sound soundRanges
 
-	rescued chan struct{} // wakes Run
+	rescued    chan struct{} // wakes Run
+	readingLog chan struct{} // holds the one request for a log, which a second one would supersede
 
 	mu       sync.Mutex
 	toHeal   extent.Ranges
-	findings *replicaread.Defects
-	sound    extent.Ranges // parts of findings that were rewritten or found right since
-	reported time.Time     // when an error of the disk was reported last
+	reported time.Time // when an error of the disk was reported last
 }
 
 // New returns a Reader that works until ctx ends. The caller starts Run.
 func New(ctx context.Context, cfg Config) *Reader {
-	return &Reader{cfg: cfg, ctx: ctx, rep: cfg.Report, lag: lagIndex{logs: cfg.Logs, limit: cfg.IndexLimit}, rescued: make(chan struct{}, 1)}
+	r := &Reader{cfg: cfg, ctx: ctx, rep: cfg.Report, logs: cfg.Logs, rescued: make(chan struct{}, 1), readingLog: make(chan struct{}, 1)}
+	r.logs.Spare = r.SoundRecord
+	r.lag = lagIndex{logs: r.logs, limit: cfg.IndexLimit}
+	r.sound.load(cfg.Replicas.HealedFile())
+	cfg.Index.KeepOutline()
+	return r
 }
 
-// blockSize is the unit in which the kernel reads and writes a disk, in bytes.
-const blockSize = 4096
+// patience is how long replicas are waited for at least.
+func (r *Reader) patience() time.Duration { return r.cfg.DiskDeadline / 3 }
 
 var errWrong = errors.New("verify has found the disk wrong there")
 
-// ReadAt fills p with the present content, or fails.
+// ReadAt fills p with the present content of a primary, or fails. It also works while the disk has failed or is wrong.
 func (r *Reader) ReadAt(p []byte, off int64) error {
 	return r.read(p, off, time.Now())
 }
@@ -81,7 +89,7 @@ func (r *Reader) read(p []byte, off int64, begin time.Time) error {
 			return nil
 		}
 	}
-	ctx, cancel := context.WithTimeout(r.ctx, max(r.cfg.DiskDeadline-time.Since(begin), r.cfg.DiskDeadline/3))
+	ctx, cancel := context.WithTimeout(r.ctx, max(r.cfg.DiskDeadline-time.Since(begin), r.patience()))
 	defer cancel()
 	err := r.readReplicas(ctx, p, off)
 	switch {
@@ -97,12 +105,16 @@ func (r *Reader) read(p []byte, off int64, begin time.Time) error {
 		}
 	}
 	// The copies can have their bad blocks in different places.
-	half := max(off+span.Len/2, off+blockSize)&^(blockSize-1) - off
+	half := max(off+span.Len/2, off+disk.BlockSize)&^(disk.BlockSize-1) - off
 	if errors.Is(err, syscall.EIO) && half < span.Len && ctx.Err() == nil {
 		if err := r.read(p[:half], off, begin); err != nil {
 			return err
 		}
 		return r.read(p[half:], off+half, begin)
+	}
+	// The range can lie beside the bad sector of its block.
+	if report.IsMediumError(own) && ctx.Err() == nil && !r.cfg.Unreadable() && r.cfg.Read(p, off) == nil {
+		return nil
 	}
 	return fmt.Errorf("%w; no replica has the data: %v", own, err)
 }
@@ -129,41 +141,14 @@ func (r *Reader) Doubts(span extent.Range) (suspect, wrong bool) {
 	if found == nil || !found.Suspect.Overlaps(span) || r.cfg.Unlogged() {
 		return false, false
 	}
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	r.adopt(found)
 	for _, pc := range r.cfg.Index.Lookup(nil, span.Off, span.End()) {
-		for part, sound := range r.sound.Split(extent.Range{Off: pc.Off, Len: pc.Len}) {
+		for part, sound := range r.sound.of(found).Split(pc.Range()) {
 			if pc.Log == nil && !sound {
 				suspect, wrong = suspect || found.Suspect.Overlaps(part), wrong || found.Wrong.Overlaps(part)
 			}
 		}
 	}
 	return suspect, wrong
-}
-
-// adopt forgets what was sound under other findings. mu is held.
-func (r *Reader) adopt(found *replicaread.Defects) {
-	if r.findings != found {
-		r.findings, r.sound = found, nil
-	}
-}
-
-// Overwritten notes that a client has replaced ranges, so that the disk is no longer wrong there.
-func (r *Reader) Overwritten(ops []request.Op) {
-	found := r.cfg.Replicas.Defects()
-	if found == nil {
-		return
-	}
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	r.adopt(found)
-	for i := range ops {
-		span := extent.Range{Off: ops[i].Off, Len: ops[i].Len}
-		if ops[i].Kind == request.OpWrite && found.Wrong.Overlaps(span) && len(r.sound) < maxRanges {
-			r.sound.Add(span)
-		}
-	}
 }
 
 // readReplicas fills p without the disk. It asks for all parts at the same time.
@@ -193,15 +178,20 @@ func (r *Reader) readReplicas(ctx context.Context, p []byte, off int64) error {
 	return failure
 }
 
+func (r *Reader) readPart(ctx context.Context, p []byte, part extent.Range) error {
+	return r.ask(ctx, replicaread.Request{Range: part}, func(a replicaread.Answer) error {
+		copy(p, a.Data)
+		return r.overlay(p, part.Off, a)
+	})
+}
+
 // attempts is how often a part is asked for. While an answer travels, its replica goes on, and a log can be deleted.
 const attempts = 3
 
-func (r *Reader) readPart(ctx context.Context, p []byte, part extent.Range) (err error) {
+// ask is replicaread.Source.Read with several attempts.
+func (r *Reader) ask(ctx context.Context, q replicaread.Request, use func(replicaread.Answer) error) (err error) {
 	for range attempts {
-		err = r.cfg.Replicas.Read(ctx, part, func(a replicaread.Answer) error {
-			copy(p, a.Data)
-			return r.overlay(p, part.Off, a)
-		})
+		err = r.cfg.Replicas.Read(ctx, q, use)
 		if !errors.Is(err, errNoLog) {
 			break
 		}

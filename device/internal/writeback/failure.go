@@ -16,6 +16,7 @@ func (w *Writeback) judgeDisk(err error) {
 	switch {
 	case err == nil:
 		w.failingSince = time.Time{}
+		w.lackingSince = time.Time{}
 		w.rep.SetFailure(report.ByWriteback, nil)
 	case errors.As(err, new(volume.DiskError)):
 		if w.failingSince.IsZero() {

@@ -3,7 +3,6 @@ package writeback
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"sync"
 
 	"mars/device/internal/disk"
@@ -134,7 +133,7 @@ func (w *Writeback) writeUnits(ctx context.Context, out disk.Cycle, src *source,
 		if ctx.Err() != nil {
 			break
 		}
-		if err := w.writeUnit(out, src, u, buf[:]); err != nil {
+		if err := w.writeUnit(ctx, out, src, u, buf[:]); err != nil {
 			return err
 		}
 		if err := w.waitUnit(out, last); err != nil {
@@ -164,12 +163,13 @@ func (w *Writeback) viewOf(log logfile.Name, p extent.Part) *logfile.View {
 	return view
 }
 
-func (w *Writeback) writeUnit(out disk.Cycle, src *source, u unit, buf []byte) error {
+func (w *Writeback) writeUnit(ctx context.Context, out disk.Cycle, src *source, u unit, buf []byte) error {
 	c := u.at
 	for range u.runs {
-		r, next, err := w.loadRun(src, c, buf)
+		var lost extent.Ranges
+		r, next, err := w.loadRun(ctx, src, c, buf, &lost)
 		if err == nil {
-			err = w.writeRun(out, r, buf)
+			err = w.writeRun(ctx, out, r, buf, lost)
 		}
 		if err != nil {
 			return err
@@ -215,8 +215,8 @@ func nextRun(m *extent.Map, c extent.Cursor) (run, extent.Cursor) {
 
 func (r run) hasData() bool { return r.kind == extent.Plain || r.kind == extent.Packed }
 
-// loadRun is nextRun, and reads the data of the run into buf.
-func (w *Writeback) loadRun(src *source, c extent.Cursor, buf []byte) (run, extent.Cursor, error) {
+// loadRun is nextRun, and reads the data of the run into buf; see load.
+func (w *Writeback) loadRun(ctx context.Context, src *source, c extent.Cursor, buf []byte, lost *extent.Ranges) (run, extent.Cursor, error) {
 	src.mu.RLock()
 	defer src.mu.RUnlock()
 	if src.extents == nil {
@@ -225,17 +225,29 @@ func (w *Writeback) loadRun(src *source, c extent.Cursor, buf []byte) (run, exte
 	r, next := nextRun(src.extents, c)
 	for i := 0; i < r.n && r.hasData(); i, c = i+1, src.extents.Next(c) {
 		x := src.extents.At(c)
-		if err := w.cfg.Logs.Read(w.ctx, buf[x.Off-r.off:x.End()-r.off], src.log, src.view, x); err != nil {
-			return r, next, fmt.Errorf("writeback: %w", err)
+		if err := w.load(ctx, buf[x.Off-r.off:x.End()-r.off], src.log, src.view, x, lost); err != nil {
+			return r, next, err
 		}
 	}
 	return r, next, nil
 }
 
-func (w *Writeback) writeRun(out disk.Cycle, r run, buf []byte) (err error) {
+// writeRun writes a run, also beside bad sectors.
+func (w *Writeback) writeRun(ctx context.Context, out disk.Cycle, r run, buf []byte, lost extent.Ranges) error {
+	failure := w.tryRun(out, r, buf, lost)
+	if failure == nil {
+		return nil
+	}
+	if err := w.mendEdges(ctx, out, r, failure); err != nil {
+		return err
+	}
+	return w.tryRun(out, r, buf, lost)
+}
+
+func (w *Writeback) tryRun(out disk.Cycle, r run, buf []byte, lost extent.Ranges) (err error) {
 	switch {
 	case r.hasData():
-		err = out.Write(buf[:r.len], r.off)
+		err = out.WriteExcept(buf[:r.len], r.off, lost)
 		w.rep.Counters.WritebackBytes.Add(r.len)
 	default:
 		err = out.Zero(w.ctx, r.off, r.len, r.kind == extent.Discard, func(int64) error {

@@ -47,6 +47,8 @@ type Config struct {
 	LogFull func() bool
 	// Primary reports whether those that wait for room in the index are clients or recovery, and not replay.
 	Primary func() bool
+	// Fetch fills parts of p, which begins at off, with their content at a position, and returns those that no member has.
+	Fetch func(ctx context.Context, p []byte, off int64, parts extent.Ranges, at logfile.Position) (missing extent.Ranges, why error)
 	// Yield waits for a short time while clients wait for a sync of the log.
 	Yield     func(context.Context)
 	Snapshots Snapshots
@@ -77,6 +79,7 @@ type Writeback struct {
 	kick    chan struct{}
 	forced  atomic.Int32 // callers that wait until the disk has everything
 	hurried atomic.Bool  // the next cycle is wanted at once
+	mending wait.Mutex   // held while a job mends blocks
 
 	// used only by the holder of Writer.Turn.
 	announced    int64         // end of the dirty zone that was published, in the log of applied
@@ -89,6 +92,7 @@ type Writeback struct {
 	diskErr       error
 	diskFullSince time.Time // since when diskErr is a lack of space
 	failingSince  time.Time // first error of the disk since the last complete cycle; zero: none
+	lackingSince  time.Time // likewise for data that no member has supplied
 	journalErr    error
 }
 

@@ -181,15 +181,18 @@ func FlipBit(t testing.TB, path string, off int64) {
 	}
 }
 
-// NewBadSectorDisk returns a disk whose sector at off cannot be read after spoil, until it is written.
+// NewBadSectorDisk returns a disk whose sector at off cannot be read after spoil, until it is written. After
+// Fail("remap"), writes leave it unreadable.
 func NewBadSectorDisk(n *Node, size, off int64) (d *SickDisk, spoil func()) {
 	n.T.Helper()
 	d = &SickDisk{Backing: n.Disk("backing", size), trigger: map[string]string{"pread": n.Path("bad-sector")}}
+	d.trigger["remap"] = n.Path("no-spare-sector")
 	covers := fmt.Sprintf("[ $4 -le %d ] && [ $(($4+$3)) -gt %d ]", off, off)
 	d.mount(n, size, "eval", fmt.Sprint("get_size=echo ", size), "flush=true",
 		fmt.Sprintf("pread=if [ -e '%s' ] && %s; then echo EIO bad sector >&2; exit 1; fi; dd if='%s' bs=1M skip=$4 count=$3 iflag=skip_bytes,count_bytes status=none",
 			d.trigger["pread"], covers, d.Backing),
-		fmt.Sprintf("pwrite=dd of='%s' bs=1M seek=$4 oflag=seek_bytes conv=notrunc status=none && if %s; then rm -f '%s'; fi", d.Backing, covers, d.trigger["pread"]))
+		fmt.Sprintf("pwrite=dd of='%s' bs=1M seek=$4 oflag=seek_bytes conv=notrunc status=none && if %s && [ ! -e '%s' ]; then rm -f '%s'; fi",
+			d.Backing, covers, d.trigger["remap"], d.trigger["pread"]))
 	return d, func() { d.Fail("pread") }
 }
 

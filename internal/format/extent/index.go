@@ -47,8 +47,9 @@ type Piece struct {
 // Index knows where the newest content of each range is. It is a stack of layers, newest last. A range that is in
 // no layer is on the disk.
 type Index struct {
-	mu   sync.RWMutex
-	list []*Layer // at least one
+	mu      sync.RWMutex
+	list    []*Layer // at least one
+	outline outline
 
 	limit         int64
 	ThrottleStart int64        // number of extents from which on writers are slowed down
@@ -121,6 +122,7 @@ func (x *Index) add(e Extent, end int64) (wake bool) {
 		l.DirtySince = time.Now()
 	}
 	wasLarge := x.Large(l)
+	x.outline.add(Section{l.Log.Name, l.End, end}, e.Range())
 	l.End = end
 	if e.Len > 0 {
 		before := l.Extents.Count

@@ -21,6 +21,13 @@ func (x *Index) LookupWithBounds(off, end int64) (pieces []Piece, from, to logre
 	return x.lookupFrom(nil, len(x.list)-1, off, end), logrecord.Position{Log: x.list[0].Log.Name, Offset: x.list[0].Start}, x.newest().EndPos()
 }
 
+// LookupOldest is Lookup in the oldest layer alone, and returns the end of that layer.
+func (x *Index) LookupOldest(off, end int64) ([]Piece, logrecord.Position) {
+	x.mu.RLock()
+	defer x.mu.RUnlock()
+	return x.lookupFrom(nil, 0, off, end), x.list[0].EndPos()
+}
+
 // lookupFrom is Lookup in layer li and the older ones.
 func (x *Index) lookupFrom(dst []Piece, li int, off, end int64) []Piece {
 	for ; li >= 0; li-- {

@@ -21,21 +21,25 @@ const (
 type Extent struct {
 	Off, Len int64
 	Pos      int64
-	skip     uint16
+	skip     uint16 // bytes of the payload before Off
+	total    uint16 // length of the record in the log
 	Kind     Kind
 }
 
 // End is the device offset after the extent.
 func (x *Extent) End() int64 { return x.Off + x.Len }
 
+// Range is the part of the device that the extent covers.
+func (x *Extent) Range() Range { return Range{x.Off, x.Len} }
+
 // cutFront removes the part before off.
 func (x *Extent) cutFront(off int64) {
 	d := off - x.Off
 	x.Off, x.Len = off, x.Len-d
-	switch x.Kind {
-	case Plain:
+	if x.Kind == Plain {
 		x.Pos += d
-	case Packed:
+	}
+	if x.HasData() {
 		x.skip += uint16(d) // payloads are below 32 KiB
 	}
 }

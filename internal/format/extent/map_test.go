@@ -135,10 +135,10 @@ func FuzzExtentMap(f *testing.F) {
 	})
 }
 
-// cutFront moves the log position or the offset in the packed data, as the kind of the extent requires.
+// cutFront moves the log position and the offset in the payload, as the kind of the extent requires.
 func TestExtentCut(t *testing.T) {
 	for _, c := range []struct{ in, want Extent }{
-		{Extent{Off: 0, Len: 100, Pos: 1000}, Extent{Off: 40, Len: 60, Pos: 1040}},
+		{Extent{Off: 0, Len: 100, Pos: 1000}, Extent{Off: 40, Len: 60, Pos: 1040, skip: 40}},
 		{Extent{Off: 0, Len: 100, Pos: 1000, Kind: Packed, skip: 5}, Extent{Off: 40, Len: 60, Pos: 1000, Kind: Packed, skip: 45}},
 		{Extent{Off: 0, Len: 100, Pos: 1000, Kind: Discard}, Extent{Off: 40, Len: 60, Pos: 1000, Kind: Discard}},
 	} {

@@ -2,7 +2,6 @@ package extent
 
 import (
 	"bytes"
-	"context"
 	"fmt"
 
 	"mars/internal/format/logrecord"
@@ -11,7 +10,7 @@ import (
 // FromRecord returns the device range that a record changes, and where its content is. It is empty if the record
 // changes nothing.
 func FromRecord(rec *logrecord.Record, log logrecord.Name) (Extent, error) {
-	x := Extent{Off: rec.Pos, Len: int64(len(rec.Data)), Pos: rec.DataOffset}
+	x := Extent{Off: rec.Pos, Len: int64(len(rec.Data)), Pos: rec.DataOffset, total: uint16(rec.Total)}
 	switch rec.Code {
 	case logrecord.CodeWrite:
 		if rec.DataOffset >= 0 {
@@ -55,6 +54,8 @@ func placedExtent(p *logrecord.Placed) Extent {
 		x.Kind = Zero
 	case p.Code == logrecord.CodeDiscard, p.DataOffset < 0: // compressed zeros
 		x.Kind = Discard
+	default:
+		x.total = uint16(logrecord.Overhead + p.Len)
 	}
 	return x
 }
@@ -71,16 +72,4 @@ func AllZero(p []byte) bool {
 		p = p[n:]
 	}
 	return true
-}
-
-// Unpack fills p with the content of a Packed extent of log. Its record is the next one of r.
-func (x *Extent) Unpack(ctx context.Context, p []byte, log logrecord.Name, r *logrecord.Reader) error {
-	rec, err := r.Next(ctx)
-	if err != nil {
-		return err
-	}
-	if copy(p, rec.Data[min(int(x.skip), len(rec.Data)):]) < len(p) {
-		return fmt.Errorf("read %s at %d: the compressed record has changed", log, x.Pos)
-	}
-	return nil
 }

@@ -216,6 +216,9 @@ func (r *Reader) fill(avail int64) error {
 		if err == nil && n > 0 {
 			continue
 		}
+		if have >= MaxTotal { // a bad sector does not hide the records long before it
+			break
+		}
 		if err == nil {
 			err = io.ErrNoProgress
 		}

@@ -63,6 +63,8 @@ var (
 			"counts, also by hand, by the original's `marsadm` or before this file existed; one that only peers have sent does not")
 	ResyncFile = ofMember("resource-R/local-H/resync", file, marsd, EndsWithMember,
 		"which parts of the disk of H can differ from that of the primary")
+	HealedFile = ofMember("resource-R/local-H/healed", file, marsd, EndsWithMember,
+		"the parts of the ranges that verify has found wrong on H which are right again")
 	WrittenFile = ofMember("resource-R/local-H/written", file, marsd, EndsWithMember,
 		"in sectors of 512 bytes: in which log or gap each part of the disk was last written. A sync compares what the file cannot tell "+
 			"for sure")

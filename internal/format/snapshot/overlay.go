@@ -221,20 +221,15 @@ func (o *logIndex) apply(p []byte, off, base int64) error {
 	var buf [8]extent.Piece
 	for _, piece := range o.index.Lookup(buf[:0], off, off+int64(len(p))) {
 		part, f := p[piece.Off-off:piece.End()-off], o.files[piece.Log]
-		var err error
-		switch {
-		case f == nil:
-		case piece.Kind == extent.Plain:
-			if n, readErr := f.ReadAt(part, piece.Pos); n < len(part) {
-				err = readErr
-			}
-		case piece.Kind == extent.Packed:
-			r := f.Records(piece.Pos, f.End)
-			err = piece.Unpack(context.Background(), part, f.Log, r)
-			r.Close()
-		default:
-			clear(part)
+		if f == nil {
+			continue
 		}
+		err := piece.Read(part, f.Log, logrecord.Compat, func(record []byte, off int64) error {
+			if n, err := f.ReadAt(record, off); n < len(record) {
+				return err
+			}
+			return nil
+		})
 		if err != nil {
 			return fmt.Errorf("%w: read the kept %s at %d: %v", syscall.EIO, f.Log, piece.Pos, err)
 		}

@@ -1,4 +1,4 @@
-// Package rescue lets a primary read from its replicas where its own disk fails or is wrong. See DESIGN.md.
+// Package rescue lets a member read from the others where its own disk or log fails or is wrong. See DESIGN.md.
 package rescue
 
 import (
@@ -28,6 +28,8 @@ type Config struct {
 	Alive   func() map[string]bool
 	GivenUp func() bool   // this disk can have writes that its log has lost
 	Retry   time.Duration // pause before an unreachable member is asked again
+
+	HealedFile string // path
 }
 
 const (
@@ -45,7 +47,6 @@ type Replicas struct {
 
 	last    atomic.Value // name of the member that has answered last
 	defects atomic.Pointer[replicaread.Defects]
-	found   schema.VerifyToken // of defects
 }
 
 // New returns the Replicas of a resource.
@@ -54,10 +55,22 @@ func New(r *local.Replica, cfg Config) *Replicas {
 }
 
 // Read is that of replicaread.Source.
-func (x *Replicas) Read(ctx context.Context, r extent.Range, use func(replicaread.Answer) error) error {
+func (x *Replicas) Read(ctx context.Context, q replicaread.Request, use func(replicaread.Answer) error) error {
+	sources := func() ([]string, error) { return x.sources(q) }
+	return x.askUntilUsed(ctx, sources, func(ctx context.Context, m string) (func() error, error) {
+		answer, err := x.ask(ctx, m, q)
+		return func() error { return use(answer) }, err
+	})
+}
+
+// question asks one member, and returns the function that uses its answer.
+type question func(ctx context.Context, member string) (use func() error, err error)
+
+// askUntilUsed asks the members of sources until an answer was used, or none of them is expected back.
+func (x *Replicas) askUntilUsed(ctx context.Context, sources func() (list []string, refusals error), ask question) error {
 	for {
-		list, refusals := x.sources(r)
-		again, err := x.askInTurn(ctx, list, r, use)
+		list, refusals := sources()
+		again, err := x.askInTurn(ctx, list, ask)
 		if err == nil {
 			return nil
 		}
@@ -69,14 +82,12 @@ func (x *Replicas) Read(ctx context.Context, r extent.Range, use func(replicarea
 
 type reply struct {
 	member string
-	answer replicaread.Answer
+	use    func() error
 	err    error
 }
 
 // askInTurn asks one member after the other. again: one of them may answer soon.
-func (x *Replicas) askInTurn(
-	ctx context.Context, list []string, r extent.Range, use func(replicaread.Answer) error,
-) (again bool, err error) {
+func (x *Replicas) askInTurn(ctx context.Context, list []string, ask question) (again bool, err error) {
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	ctx, cancel := context.WithCancel(ctx)
@@ -94,8 +105,8 @@ func (x *Replicas) askInTurn(
 			m := list[0]
 			list = list[1:]
 			wg.Go(func() {
-				answer, err := x.ask(ctx, m, r)
-				replies <- reply{m, answer, err}
+				use, err := ask(ctx, m)
+				replies <- reply{m, use, err}
 			})
 		}
 		patience := nextAfter
@@ -109,7 +120,7 @@ func (x *Replicas) askInTurn(
 				again = again || (isTemporary(got.err) && x.cfg.Alive()[got.member])
 			} else {
 				free() // use can scan logs for long
-				got.err = use(got.answer)
+				got.err = got.use()
 			}
 			if got.err == nil {
 				x.last.Store(got.member)
@@ -128,19 +139,25 @@ func isTemporary(err error) bool {
 	return ofNetwork || errors.Is(err, transport.ErrBusy) || errors.Is(err, transport.ErrClosing)
 }
 
+var errNoConnection = errors.New("there is no connection")
+
 // ask makes one request.
-func (x *Replicas) ask(ctx context.Context, m string, r extent.Range) (replicaread.Answer, error) {
+func (x *Replicas) ask(ctx context.Context, m string, q replicaread.Request) (replicaread.Answer, error) {
 	peer := x.cfg.Peer(m)
 	if peer == nil {
-		return replicaread.Answer{}, errors.New("there is no connection")
+		return replicaread.Answer{}, errNoConnection
 	}
-	encoded, err := peer.ReadForPrimary(ctx, string(x.r.Res), r.Off, r.Len)
+	since := ""
+	if !q.WantsPresent() {
+		since = q.Since.String()
+	}
+	encoded, err := peer.ReadForMember(ctx, string(x.r.Res), q.Off, q.Len, since)
 	if errors.Is(err, errors.ErrUnsupported) {
-		return x.askOlder(ctx, peer, m, r)
+		return x.askOlder(ctx, peer, m, q.Range)
 	} else if err != nil {
 		return replicaread.Answer{}, err
 	}
-	return replicaread.Decode(encoded, r.Len)
+	return replicaread.Decode(encoded, q.Len)
 }
 
 // askOlder is ask for an older release, which tells neither its position before the read nor the identity of its log. Its

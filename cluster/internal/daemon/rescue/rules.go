@@ -1,6 +1,7 @@
 package rescue
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"math"
@@ -9,6 +10,7 @@ import (
 	"syscall"
 
 	"mars/cluster/history"
+	"mars/cluster/internal/model/buildtag"
 	"mars/cluster/internal/model/growth"
 	"mars/cluster/internal/model/trust"
 	"mars/cluster/internal/model/verifystate"
@@ -22,16 +24,19 @@ import (
 )
 
 // sources returns the members to ask for a range, the best first, and why the others are left out.
-func (x *Replicas) sources(r extent.Range) (list []string, refusals error) {
+func (x *Replicas) sources(q replicaread.Request) (list []string, refusals error) {
 	s, res := x.r.Links(), x.r.Res
 	members := symlinktree.Members(s, res)
 	verdicts := verifystate.Verdicts(s, res, members)
+	alive := x.cfg.Alive()
 	for _, m := range members {
 		switch {
 		case m == x.r.Node:
 		case !trust.MaySupply(s, res, m):
 			refusals = errors.Join(refusals, fmt.Errorf("%s is a backup node", m))
-		case differs(verdicts[m], r): // with EIO, the engine asks for smaller ranges
+		case !alive[m] && !q.WantsPresent(): // writeback can wait behind such a read
+			refusals = errors.Join(refusals, fmt.Errorf("%s is unreachable", m))
+		case differs(verdicts[m], q.Range): // with EIO, the engine asks for smaller ranges
 			refusals = errors.Join(refusals, fmt.Errorf("verify has found %s different there: %w", m, syscall.EIO))
 		default:
 			list = append(list, m)
@@ -58,8 +63,8 @@ func checkOlder(s *symlinktree.Snapshot, h *history.History, res symlinktree.Res
 	return nil
 }
 
-// Answer answers the read of a primary.
-func (x *Replicas) Answer(primary string, r extent.Range) ([]byte, error) {
+// Answer answers the read of another member; see device.ReadForMember.
+func (x *Replicas) Answer(ctx context.Context, member string, r extent.Range, since string) ([]byte, error) {
 	eng := x.r.Engine()
 	if err := x.checkOwn(eng, r); err != nil {
 		return nil, err
@@ -68,11 +73,11 @@ func (x *Replicas) Answer(primary string, r extent.Range) ([]byte, error) {
 	old := extent.Between(min(r.Off, own.Size()), min(r.End(), own.Size()))
 	added := extent.Between(r.Off+old.Len, r.End())
 	if added.Len > 0 {
-		if err := checkNewPart(x.r.Links(), x.r.Res, x.r.Node, primary, own, added); err != nil {
+		if err := checkNewPart(x.r.Links(), x.r.Res, x.r.Node, member, own, added); err != nil {
 			return nil, err
 		}
 	}
-	answer, err := device.ReadForPrimary(eng, old.Off, old.Len)
+	answer, err := device.ReadForMember(ctx, eng, old.Off, old.Len, since)
 	if ownErr := x.checkOwn(eng, r); ownErr != nil {
 		return nil, ownErr
 	}
@@ -103,15 +108,26 @@ func (x *Replicas) checkOwn(eng *device.Engine, r extent.Range) error {
 	return nil
 }
 
+// Consistent is that of replicaread.Source.
+func (x *Replicas) Consistent() bool {
+	in := plan.ReadIntent(x.r.Links(), x.r.Res, x.r.Node)
+	return in.Usable() && in.Consistent() && !in.OtherDisk
+}
+
+// HealedFile is that of replicaread.Source.
+func (x *Replicas) HealedFile() replicaread.File {
+	return replicaread.File{FS: x.r.FS, Path: x.cfg.HealedFile}
+}
+
 // Defects is that of replicaread.Source.
 func (x *Replicas) Defects() *replicaread.Defects { return x.defects.Load() }
 
 // Round updates the Defects. The worker calls it before it acts.
 func (x *Replicas) Round(s *symlinktree.Snapshot) {
 	own := schema.Verified.Of(x.r.Res, x.r.Node).Get(s)
-	if now := defects(s, x.r.Res, x.r.Node, own); own.Defect.Found != x.found || !reflect.DeepEqual(now, x.Defects()) {
+	now := defects(s, x.r.Res, x.r.Node, own)
+	if !reflect.DeepEqual(now, x.Defects()) {
 		x.defects.Store(now)
-		x.found = own.Defect.Found
 	}
 }
 
@@ -121,7 +137,7 @@ func defects(s *symlinktree.Snapshot, res symlinktree.Resource, node string, own
 	if !verifystate.HasWrongContent(own) || own.Defect.Kind == schema.DefectTie || len(spans) == 0 {
 		return nil
 	}
-	var d replicaread.Defects
+	d := replicaread.Defects{Key: replicaread.Key{Mark: int64(own.Defect.Found), Era: buildtag.Era(s, node)}}
 	h := history.Read(s, res)
 	for m, v := range verifystate.Verdicts(s, res, symlinktree.Members(s, res)) {
 		compared := v.Equal != 0 || v.Outcome == schema.CopyDifferent

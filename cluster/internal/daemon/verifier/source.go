@@ -12,6 +12,7 @@ import (
 	"mars/cluster/history"
 	"mars/cluster/internal/daemon/past/snapshots"
 	"mars/cluster/internal/model/trust"
+	"mars/device"
 	"mars/internal/format/schema"
 	"mars/internal/sys/wait"
 	"mars/logfile"
@@ -39,7 +40,7 @@ func (r *repairer) read(ctx context.Context, m string, spare []string, p []byte,
 
 // readOwn reads from this node. Without a spare member it waits for a hanging disk as long as for a member that lags.
 func (r *repairer) readOwn(ctx context.Context, spare []string, p []byte, off int64) error {
-	read := func() error { return r.eng.ReadAt(p, off) }
+	read := func() error { return device.ReadOwn(r.eng, p, off) }
 	if len(spare) > 0 {
 		return read()
 	}

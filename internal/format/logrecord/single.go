@@ -1,0 +1,32 @@
+package logrecord
+
+import "hash/crc32"
+
+// DecodeOne checks and decodes the record at the start of b, which is at a position of a log. Its error is a
+// *CorruptError.
+func DecodeOne(b []byte, at Position, mode Mode) (Record, error) {
+	d := decoder{mode: mode}
+	rec := Record{Offset: at.Offset}
+	if f := d.decode(b, int64(len(b)), &rec); f != nil {
+		return rec, &CorruptError{Defect{
+			Log: at.Log, Offset: at.Offset, Reason: f.reason, Errno: f.errno, MarsCode: f.mars, RepeatedByte: f.repeated,
+		}}
+	}
+	return rec, nil
+}
+
+// IsSealedWrite reports whether b is exactly one uncompressed write to the device offset pos, with a right seal. It is
+// faster than DecodeOne, because the seal makes the other checks unnecessary for a record that has passed them before.
+// It changes b during the call.
+func IsSealedWrite(b []byte, pos int64) bool {
+	h := parseHeader(b)
+	if h.total != len(b) || h.code != CodeWrite || h.pos != pos || h.raw != 0 {
+		return false
+	}
+	field := (*[crc32.Size]byte)(b[offSeal:])
+	seal := *field
+	clear(field[:])
+	sum := crc32.Checksum(b, Castagnoli)
+	*field = seal
+	return sum == h.seal
+}

@@ -1,0 +1,29 @@
+package logfile
+
+import "fmt"
+
+// Mend replaces damaged bytes of a logfile by those of a sound copy. It never lengthens the file. It does not sync,
+// because that could take the report of a lost write away from the Writer.
+func (c *Chain) Mend(name Name, p []byte, off int64) error {
+	f, err := c.acquire(name)
+	if err != nil {
+		return err
+	}
+	defer c.release(f)
+	f.appendMu.Lock() // excludes Truncate
+	defer f.appendMu.Unlock()
+	size, err := f.file.Size()
+	if err != nil {
+		return fmt.Errorf("mend %s: %w", name, err)
+	}
+	if w := c.writerOf(f); w != nil {
+		size = min(size, w.End())
+	}
+	if off+int64(len(p)) > size {
+		return fmt.Errorf("mend %s at %d: it has only %d bytes", name, off, size)
+	}
+	if _, err := f.file.WriteAt(p, off); err != nil {
+		return fmt.Errorf("mend %s at %d: %w", name, off, err)
+	}
+	return nil
+}
