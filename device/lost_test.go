@@ -4,63 +4,31 @@ import (
 	"bytes"
 	"context"
 	"errors"
-	"io/fs"
 	"math/rand/v2"
 	"slices"
-	"sync"
 	"syscall"
 	"testing"
 	"testing/synctest"
 
+	"mars/device/internal/disk"
 	"mars/device/nbd"
 	"mars/internal/format/extent"
 	"mars/internal/format/lost"
 	"mars/internal/format/syncquery"
-	"mars/internal/sys/vfs"
 	"mars/internal/testkit/crashfs"
 	"mars/logfile"
 )
 
 const agedSize = 256 << 10
 
-// agedFS opens a disk whose bad ranges cannot be read until they are written.
-type agedFS struct {
-	vfs.FS
-	mu  sync.Mutex
-	bad extent.Ranges
-}
-
-type agedFile struct {
-	vfs.File
-	of *agedFS
-}
-
-func (a *agedFS) OpenFile(name string, flag int, perm fs.FileMode) (vfs.File, error) {
-	f, err := a.FS.OpenFile(name, flag, perm)
-	return agedFile{f, a}, err
-}
-
-func (f agedFile) ReadAt(p []byte, off int64) (int, error) {
-	f.of.mu.Lock()
-	defer f.of.mu.Unlock()
-	if f.of.bad.Overlaps(extent.Range{Off: off, Len: int64(len(p))}) {
-		return 0, syscall.EIO
-	}
-	return f.File.ReadAt(p, off)
-}
-
-func (f agedFile) WriteAt(p []byte, off int64) (int, error) {
-	f.of.mu.Lock()
-	defer f.of.mu.Unlock()
-	f.of.bad = f.of.bad.Subtract(extent.Ranges{{Off: off, Len: int64(len(p))}})
-	return f.File.WriteAt(p, off)
-}
-
 // agedWorld returns a world whose disk is filled with a byte, and has bad ranges.
 func agedWorld(t *testing.T, value byte, bad extent.Ranges) *world {
 	w := newWorld(t, 1, agedSize, bytes.Repeat([]byte{value}, agedSize), nil)
 	w.close()
-	w.diskFS = &agedFS{FS: w.fs, bad: bad}
+	w.medium = &medium{FS: w.fs}
+	for sector := range bad.Pieces(lost.Sector) {
+		w.medium.spoil(diskPath, sector.Off)
+	}
 	w.open()
 	return w
 }
@@ -172,5 +140,36 @@ func TestFailedDiskLosesNothing(t *testing.T) {
 		target := agedWorld(t, 9, nil)
 		wantErr(t, target.syncAroundLoss(source), syscall.EIO, "")
 		target.wantLost(nil, 9)
+	})
+}
+
+// The disk that has lost the sectors becomes the target. It takes the rest of their blocks only as whole blocks.
+func TestSyncOntoSameBadSectors(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		source := agedWorld(t, 7, agedSectors)
+		source.primary()
+		target := agedWorld(t, 9, agedSectors)
+		must(t, target.syncAroundLoss(source))
+		target.wantLost(agedSectors, 7)
+	})
+}
+
+func TestReturnHealsLoss(t *testing.T) {
+	onEachMember(t, func(t *testing.T, p *pair, w *world) {
+		p.settle(write(wornBlock, 1, 4096))
+		want := p.a.content()
+		p.apart.Store(true)
+		must(t, disk.MarkLost(w.disk, agedSectors))
+		w.medium.spoil(diskPath, wornSector)
+		wantErr(t, w.e.ReadAt(make([]byte, 4096), wornBlock), syscall.EIO, "")
+		p.restart(w)
+		controls := backend{w.e}
+		must(t, controls.HealLost(t.Context()))
+		if got := controls.Lost(); !slices.Equal(got, agedSectors.Union(extent.Ranges{{Off: wornSector, Len: 512}})) {
+			t.Fatalf("%v are lost while the other member is absent", got)
+		}
+		p.apart.Store(false)
+		must(t, controls.HealLost(t.Context()))
+		w.wantHealed(want)
 	})
 }

@@ -2,7 +2,6 @@ package device
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -111,7 +110,6 @@ type world struct {
 	m     *mutant   // nil: none
 	hook  disk.Hook // for the next open; nil: none
 
-	diskFS vfs.FS  // from which the next open takes the disk; nil: the usual files
 	medium *medium // for all files of the next open; nil: they have no bad sectors
 }
 
@@ -174,7 +172,7 @@ func (w *world) config() EngineConfig {
 func (w *world) open() {
 	w.t.Helper()
 	var err error
-	w.disk, err = OpenDisk(cmp.Or(w.diskFS, w.files()), diskPath)
+	w.disk, err = OpenDisk(w.files(), diskPath)
 	must(w.t, err)
 	record := lost.Config{FS: w.files(), Path: logDir + "/local-a/lost", SetIncomplete: func(bool) error { return nil }, Changed: func() {}}
 	must(w.t, TrackLost(w.disk, lost.For(record)))

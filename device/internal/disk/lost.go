@@ -150,7 +150,30 @@ func (c *Chunk) MarkLost(ranges extent.Ranges) error {
 	if err := c.w.announceAll(ByFullSync, added); err != nil {
 		return err
 	}
-	return MarkLost(c.w.dev, added)
+	if err := MarkLost(c.w.dev, added); err != nil {
+		return err
+	}
+	return c.w.fillCutBlocks(untouched)
+}
+
+// fillCutBlocks calls FillLost for the unreadable blocks in which ranges begin or end, so that a sync can copy their
+// rest. Until then the kernel takes only writes of such a whole block, and those wait for the chunk.
+func (w *Writer) fillCutBlocks(ranges extent.Ranges) error {
+	var cut extent.Ranges
+	for _, r := range ranges {
+		cut.Add(w.Blocks(extent.Range{Off: r.Off}))
+		cut.Add(w.Blocks(extent.Range{Off: r.End()}))
+	}
+	for block := range cut.Pieces(BlockSize) {
+		err := w.dev.readIgnoringLoss(make([]byte, block.Len), block.Off)
+		if report.IsMediumError(err) {
+			err = FillLost(w.dev, block)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // readSectorsBlocking is readBlocking that also reads the sound sectors of a block with a bad one. The page cache reads
