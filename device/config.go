@@ -9,6 +9,7 @@ import (
 
 	"mars/device/internal/disk"
 	"mars/device/internal/report"
+	"mars/internal/format/agreed"
 	"mars/internal/format/emptymap"
 	"mars/internal/format/extent"
 	"mars/internal/format/lineage"
@@ -94,6 +95,7 @@ type EngineConfig struct {
 	Written   *RegionTracker     // regions written, for an incremental sync when logs are gone; nil: not recorded
 	Evidence  *Evidence          // digests that recognise the disk; nil: not collected
 	Empty     emptymap.Config    // for the map of empty ranges of block devices; zero: none is kept
+	Agreed    agreed.Handle      // the digests that verify has remembered; zero: there are none
 	Lineage   *lineage.Tracker   // checks and records what each log continues; nil: neither is done
 	Snapshots *snapshot.Store    // keeps the old content of the disk for snapshots; nil: there are none
 	PageCache *pagecache.Budget  // limits what writes to Disk leave in the page cache, and sizes the steps of writeback; nil: no limit

@@ -100,7 +100,9 @@ func openEngine(ctx context.Context, cfg EngineConfig, from logfile.Position, di
 		e.cancel(err)
 		return nil, fmt.Errorf("open engine: resource %s: %w", cfg.Resource, err)
 	}
+	beforeOverwrite = e.connectLedger(beforeOverwrite)
 	e.assemble(from, dirtyEnd, beforeOverwrite)
+	e.attachLedger(from, dirtyEnd)
 	follower{e}.limitLayers()
 	for _, loop := range []func(){e.writes.Run, e.replay.Run, e.wb.Run, e.prober.run} {
 		e.wg.Go(loop)
@@ -204,5 +206,6 @@ func (e *Engine) stop(clean bool) {
 	e.confirm.Close(report.ErrClosed)
 	e.diskWriter.CloseEmpty(clean) // first, so that the snapshots sample the same blocks as at their next Attach
 	e.detachSnapshots()
+	e.detachLedger(clean)
 	e.setMode(Closed)
 }

@@ -9,8 +9,8 @@ import (
 	"mars/logfile"
 )
 
-// follower tells the store of snapshots what writeback does. It is a writeback.Snapshots, and does nothing for an engine
-// without a store.
+// follower tells the store of snapshots and the ledger of digests what writeback does, if the engine has them. It is a
+// writeback.Snapshots.
 type follower struct{ e *Engine }
 
 // past returns the past of the store; nil if the engine has none.
@@ -30,6 +30,9 @@ func (f follower) limitLayers() {
 
 func (f follower) BeforeLayer(l *extent.Layer) error {
 	f.e.rescue.BeforeLayer(l)
+	if ledger := f.e.ledger(); ledger != nil {
+		ledger.Writing(l.Extents.Ranges())
+	}
 	if f.past() == nil {
 		return nil
 	}
@@ -90,6 +93,9 @@ func (f follower) AtMark(token string, at logfile.Position, exact bool) error {
 	spec, wanted := e.cfg.AtMark(token)
 	if !wanted {
 		return nil
+	}
+	if ledger := e.ledger(); ledger != nil {
+		ledger.Mark(token, e.onBranch(at.Log, at.Offset), e.Size())
 	}
 	err := disk.Truncated(e.disk)
 	if err == nil {

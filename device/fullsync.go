@@ -76,7 +76,7 @@ func AnswerQuery(ctx context.Context, e *Engine, valid syncquery.Valid, dst []by
 		if err := e.checkRange(0, q.Ranges[len(q.Ranges)-1].End()); err != nil {
 			return err
 		}
-		answer, err = syncer.Content{ReadAt: e.ReadAt, Extent: e.soundExtent, FindLost: e.findLost}.Answer(ctx, q, dst)
+		answer, err = e.syncSource(ctx).Answer(ctx, q, dst)
 		return err
 	})
 	return answer, end, err

@@ -55,12 +55,12 @@ func (t *emptyTracker) doubt(stored emptymap.Label, size int64) error {
 	}
 	counted := false // the kernel would have seen a write
 	if was := stored.Seal; was != (emptymap.Seal{}) {
-		now, err := sealOf(t.dev)
+		now, err := sealOf(t.dev, (*backing).hidesHoles)
 		if err != nil {
 			return err
 		}
-		counted = now.Devices == was.Devices && now.Devices != emptymap.Digest{}
-		if now.Heads != was.Heads || (counted && now.Writes != was.Writes) {
+		counted = was.Counts(now)
+		if was.BrokenBy(now) {
 			return errors.New("another program has written to the disk")
 		}
 	}
@@ -112,7 +112,7 @@ func (w *Writer) CloseEmpty(seal bool) {
 // seal requires mu.
 func (t *emptyTracker) seal() (err error) {
 	label := t.label()
-	if label.Seal, err = sealOf(t.dev); err != nil {
+	if label.Seal, err = sealOf(t.dev, (*backing).hidesHoles); err != nil {
 		return t.known.Drop(err)
 	}
 	return t.known.Update(label, noChanges)
@@ -120,15 +120,25 @@ func (t *emptyTracker) seal() (err error) {
 
 // label returns the label of the open disk. mu is held.
 func (t *emptyTracker) label() emptymap.Label {
-	names := []string{t.owner.Member}
-	if t.owner.Accepted != nil {
-		names = append(names, t.owner.Accepted())
+	return emptymap.Label{Disks: disksDigest(t.dev, t.owner),
+		Ends: [2]emptymap.Digest{digestOf(t.owner.Start, t.ends[0].String()), digestOf(t.owner.Start, t.ends[1].String())}}
+}
+
+// disksDigest changes with the membership and with the disks, and when these are accepted without a comparison.
+func disksDigest(d *Disk, owner emptymap.Owner) emptymap.Digest {
+	names := []string{owner.Member}
+	if owner.Accepted != nil {
+		names = append(names, owner.Accepted())
 	}
-	for _, b := range t.dev.disks() {
+	for _, b := range d.disks() {
 		names = append(names, b.volume, b.name, b.uuid)
 	}
-	return emptymap.Label{Disks: digestOf(names...),
-		Ends: [2]emptymap.Digest{digestOf(t.owner.Start, t.ends[0].String()), digestOf(t.owner.Start, t.ends[1].String())}}
+	return digestOf(names...)
+}
+
+// Identity returns a text that changes when a disk, its content or its position is replaced.
+func Identity(d *Disk, owner emptymap.Owner) string {
+	return fmt.Sprintf("%x,%s", disksDigest(d, owner), owner.Start)
 }
 
 // uuidIn returns what identifies the block device of a sysfs directory across reboots; "" if nothing does.
@@ -146,14 +156,17 @@ func digestOf(parts ...string) (d emptymap.Digest) {
 	return emptymap.Digest(sum[:len(d)])
 }
 
-// sealOf flushes the disks, and describes those that show no holes.
-func sealOf(d *Disk) (s emptymap.Seal, err error) {
+// SealAll flushes the disks, and returns what reveals a later write to any of them.
+func SealAll(d *Disk) (emptymap.Seal, error) { return sealOf(d, func(*backing) bool { return true }) }
+
+// sealOf flushes the disks, and describes some of them.
+func sealOf(d *Disk, wanted func(*backing) bool) (s emptymap.Seal, err error) {
 	if err := errors.Join(Truncated(d), d.Flush()); err != nil {
 		return s, err
 	}
 	var heads, devices, writes []string
 	for _, b := range d.disks() {
-		if !b.hidesHoles() {
+		if !wanted(b) {
 			continue
 		}
 		head := make([]byte, min(headBytes, b.deviceSize.Load()))

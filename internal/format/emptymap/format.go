@@ -42,6 +42,14 @@ type Seal struct {
 	Writes  Digest // the kernel's counts of their written and discarded sectors
 }
 
+// Counts reports whether the kernel has counted all writes between s and a later seal.
+func (s Seal) Counts(now Seal) bool { return now.Devices == s.Devices && now.Devices != Digest{} }
+
+// BrokenBy reports whether a later seal shows a write.
+func (s Seal) BrokenBy(now Seal) bool {
+	return now.Heads != s.Heads || (s.Counts(now) && now.Writes != s.Writes)
+}
+
 // header is the beginning of the file; a CRC-32C follows.
 type header struct {
 	Magic     [8]byte

@@ -1,0 +1,117 @@
+package device
+
+import (
+	"context"
+	"iter"
+
+	"mars/device/internal/disk"
+	"mars/device/internal/syncer"
+	"mars/internal/format/agreed"
+	"mars/internal/format/emptymap"
+	"mars/internal/format/extent"
+	"mars/internal/format/lineage"
+	"mars/logfile"
+)
+
+// This file tells the ledger of remembered digests what changes the disk, and lets it check the source of a sync.
+
+// ledger returns nil if the engine has none.
+func (e *Engine) ledger() *agreed.Ledger { return agreed.LedgerOf(e.cfg.Agreed) }
+
+// onBranch returns a position with the identity of its log. An empty log has none yet.
+func (e *Engine) onBranch(log logfile.Name, offset int64) lineage.Mark {
+	at := lineage.Mark{Position: logfile.Position{Log: log, Offset: offset}}
+	if offset > 0 {
+		record, _ := e.cfg.Lineage.Record(log)
+		at.ID = record.ID
+	}
+	return at
+}
+
+// connectLedger lets the ledger see each position of the disk. It returns the hook that tells it of unlogged writes and
+// then calls next, which may be nil.
+func (e *Engine) connectLedger(next disk.Hook) disk.Hook {
+	if e.ledger() == nil {
+		return next
+	}
+	e.cfg.Journal = ledgerJournal{e.cfg.Journal, e}
+	return func(why disk.Cause, ranges iter.Seq2[int64, int64]) error {
+		if why == disk.ByEmergency || why == disk.ByFullSync {
+			e.ledger().WritingUnlogged(ranges)
+		}
+		if next == nil {
+			return nil
+		}
+		return next(why, ranges)
+	}
+}
+
+// attachLedger is called when the parts exist, and before they run.
+func (e *Engine) attachLedger(from logfile.Position, dirtyEnd int64) {
+	if l := e.ledger(); l != nil {
+		owner := emptymap.OwnerOf(e.cfg.Empty)
+		l.Attach(ledgerDisk{e}, e.onBranch(from.Log, max(from.Offset, dirtyEnd)), owner.Unlogged || owner.Replaced)
+	}
+}
+
+// detachLedger is called when nothing writes to the disk. clean: the disk has everything.
+func (e *Engine) detachLedger(clean bool) {
+	if l := e.ledger(); l != nil {
+		l.Detach(clean)
+	}
+}
+
+// ledgerJournal lets the ledger store its record of writes before a position is published.
+type ledgerJournal struct {
+	Journal
+	e *Engine
+}
+
+func (j ledgerJournal) Dirty(log logfile.Name, min, end int64) error {
+	j.e.ledger().Move(j.e.onBranch(log, end))
+	return j.Journal.Dirty(log, min, end)
+}
+
+func (j ledgerJournal) Checkpoint(log logfile.Name, min, end int64) error {
+	j.e.ledger().Move(j.e.onBranch(log, end))
+	return j.Journal.Checkpoint(log, min, end)
+}
+
+// ledgerDisk is the agreed.Disk of an engine.
+type ledgerDisk struct{ e *Engine }
+
+func (d ledgerDisk) Identity() string {
+	return disk.Identity(d.e.disk, emptymap.OwnerOf(d.e.cfg.Empty))
+}
+
+func (d ledgerDisk) Seal() (emptymap.Seal, error) { return disk.SealAll(d.e.disk) }
+
+func (d ledgerDisk) HasPresent(r extent.Range) bool {
+	for piece := range LayoutOf(d.e).Pieces(r.Off, r.Len) {
+		if piece.Hole {
+			return false
+		}
+	}
+	return d.e.idx.Unlogged(extent.Ranges{r}).Bytes() == r.Len
+}
+
+// presentContent is the agreed.Content of a device.
+type presentContent struct{ *Engine }
+
+func (c presentContent) Extent(off, end int64) (length int64, zero bool, err error) {
+	length, zero = c.soundExtent(off, end)
+	return length, zero, nil
+}
+
+// syncSource returns the device as the full sync of another member reads it.
+func (e *Engine) syncSource(ctx context.Context) syncer.Content {
+	checked := e.ledger().CheckDevice(ctx, presentContent{e})
+	return syncer.Content{
+		ReadAt:   checked.ReadAt,
+		FindLost: e.findLost,
+		Extent: func(off, end int64) (int64, bool) {
+			length, zero, _ := checked.Extent(off, end) // presentContent returns no error
+			return length, zero
+		},
+	}
+}

@@ -1,0 +1,205 @@
+package agreed
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"iter"
+	"log/slog"
+	"slices"
+
+	"mars/internal/format/emptymap"
+	"mars/internal/format/extent"
+	"mars/internal/format/lineage"
+	"mars/internal/sys/logkey"
+	"mars/internal/sys/vfs"
+	"mars/internal/sys/wait"
+)
+
+// Config describes the member that keeps a Ledger.
+type Config struct {
+	FS  vfs.FS
+	Log *slog.Logger
+
+	// The paths of the files, which share a directory.
+	Record     string // the record of writes
+	Remembered string // the table of the agreed digests
+	Scanned    string // the table of the last scan
+	Temporary  string // the next Remembered
+
+	Era     int64 // changes when another release has run on this node
+	Cluster Cluster
+}
+
+// Disk is what a Ledger needs of an open disk. Only Seal blocks.
+type Disk interface {
+	// Identity changes when the disk, its content or its position is replaced.
+	Identity() string
+	// Seal returns what reveals writes of other programs.
+	Seal() (emptymap.Seal, error)
+	// HasPresent reports whether all of a range belongs to volumes, and has no logged write that the disk lacks.
+	HasPresent(extent.Range) bool
+}
+
+// Ledger has the remembered digests of one member. It is safe for concurrent use. Its engine calls the methods in this
+// file.
+type Ledger struct {
+	cfg Config
+
+	renewing wait.Mutex // held while the next table is written
+	checks   checkState
+
+	mu     wait.Mutex // also held while the record is stored
+	disk   Disk       // nil: closed
+	record record     // zero while the disk is closed
+}
+
+// New returns a Ledger that knows nothing before Attach.
+func New(cfg Config) *Ledger { return &Ledger{cfg: cfg} }
+
+// Handle carries a Ledger through a public package, without making its methods public.
+type Handle struct{ ledger *Ledger }
+
+// For returns the Handle of a Ledger.
+func For(l *Ledger) Handle { return Handle{l} }
+
+// LedgerOf is the inverse of For. It returns nil for the zero Handle.
+func LedgerOf(h Handle) *Ledger { return h.ledger }
+
+var (
+	errReplaced = errors.New("the disk or its content was replaced, or another release has run")
+	errEdited   = errors.New("another program has written to the disk")
+	errUnlogged = errors.New("the disk gets writes that are in no log")
+)
+
+// Attach reads the record of a disk whose dirty zone has an end. unlogged: the disk can have changed at that position.
+func (l *Ledger) Attach(disk Disk, end lineage.Mark, unlogged bool) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.disk = disk
+	file, err := vfs.ReadFile(l.cfg.FS, l.cfg.Record, maxRecord)
+	if errors.Is(err, fs.ErrNotExist) {
+		return
+	}
+	l.record = parseRecord(file)
+	table, closeTable := openTable(l.cfg.FS, l.cfg.Remembered)
+	closeTable()
+	if table != nil {
+		l.record.dropBefore(table.mark) // a crash can have interrupted install
+	}
+	why := l.findGap(end, unlogged)
+	if why == errEdited || why == errReplaced {
+		l.record.Edited = why == errEdited
+	}
+	if why != nil {
+		l.void(why)
+	}
+	if why == nil || l.record.Edited {
+		l.record.Ends = [2]string{end.String(), end.String()}
+		l.record.Seal = emptymap.Seal{}
+		l.store(l.record.replaceFile)
+	}
+}
+
+// findGap returns why the stored record can lack writes. mu is held.
+func (l *Ledger) findGap(end lineage.Mark, unlogged bool) error {
+	stored := l.record.label
+	switch {
+	case stored.Identity != l.identity():
+		return errReplaced
+	case unlogged:
+		return errUnlogged
+	case !slices.Contains(stored.Ends[:], end.String()):
+		return fmt.Errorf("the record of writes ends at %s, and the disk is at %v", stored.Ends[1], end)
+	case stored.Seal == emptymap.Seal{}:
+		return nil
+	}
+	now, err := l.disk.Seal()
+	if err == nil && stored.Seal.BrokenBy(now) {
+		return errEdited
+	}
+	return err
+}
+
+func (l *Ledger) identity() string { return fmt.Sprintf("%s,%d", l.disk.Identity(), l.cfg.Era) }
+
+// Detach is called when the disk is not written any more. With seal, the next Attach notices writes of other programs.
+func (l *Ledger) Detach(seal bool) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if seal && l.record.newest() != nil {
+		l.record.Seal, _ = l.disk.Seal() // without one, the record counts as after a crash
+		l.store(l.record.appendToFile)
+	}
+	l.disk = nil
+	l.record = record{}
+}
+
+// Mark is called when the disk of a device of size bytes is exactly at a mark of verify.
+func (l *Ledger) Mark(mark string, at lineage.Mark, size int64) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.record.since(mark) != nil { // a crash has come before the checkpoint
+		return
+	}
+	l.record.begin(newPeriod(mark, at.String(), size))
+	l.record.Ends = [2]string{at.String(), at.String()}
+	l.store(l.record.replaceFile)
+}
+
+// Writing notes the ranges (offset and length) of the next cycle of writeback. Move makes that durable.
+func (l *Ledger) Writing(ranges iter.Seq2[int64, int64]) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	p := l.record.newest()
+	if p == nil {
+		return
+	}
+	for off, length := range ranges {
+		p.add(extent.Range{Off: off, Len: length})
+	}
+}
+
+// Move is called before an end of the dirty zone is published.
+func (l *Ledger) Move(end lineage.Mark) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.record.newest() == nil || l.record.Ends[1] == end.String() {
+		return
+	}
+	l.record.Ends = [2]string{l.record.Ends[1], end.String()}
+	l.store(l.record.appendToFile)
+}
+
+// WritingUnlogged is called before emergency mode or a sync writes ranges. That voids the digests, unless the ranges were
+// added to the device after the last mark.
+func (l *Ledger) WritingUnlogged(ranges iter.Seq2[int64, int64]) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for off := range ranges {
+		if p := l.record.newest(); p != nil && off < p.written.size {
+			l.void(errUnlogged)
+		}
+	}
+}
+
+// store writes the record in one of its two ways, or else voids it. mu is held.
+func (l *Ledger) store(write func(vfs.FS, string) error) {
+	l.record.Identity = l.identity()
+	if err := write(l.cfg.FS, l.cfg.Record); err != nil {
+		l.void(err)
+	}
+}
+
+// void forgets all digests. If the files stay, the next Attach finds the gap by their label. mu is held.
+func (l *Ledger) void(why error) {
+	if l.record.newest() != nil {
+		l.cfg.Log.Info("the remembered digests are void until the next verify", logkey.Err, why)
+	}
+	l.record.periods = nil
+	for _, path := range []string{l.cfg.Record, l.cfg.Remembered} {
+		if err := vfs.RemoveDurably(l.cfg.FS, path); err != nil {
+			l.cfg.Log.Warn("cannot remove a file", logkey.Path, path, logkey.Err, err)
+		}
+	}
+}
