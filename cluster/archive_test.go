@@ -204,6 +204,7 @@ func TestArchiveOfWrongCopy(t *testing.T) {
 		backup := x
 		backup.target = t.TempDir()
 		order := archive.Order{Action: archive.BackUp, Target: backup.target}
+		x.agree("a equal, b equal, c equal") // so each copy has a vote
 		x.writer.flip(5 << 20)
 		x.nodes[0].verify(schema.VerifyCompare, "a equal, b equal, c different odd")
 		at := x.store(1)

@@ -17,6 +17,7 @@ import (
 	"mars/cluster/plan"
 	"mars/device"
 	"mars/device/kernel"
+	"mars/internal/format/agreed"
 	"mars/internal/format/replicaread"
 	"mars/internal/format/schema"
 	"mars/internal/format/snapshot"
@@ -110,6 +111,7 @@ func (w *worker) attach(ctx context.Context) (func(), error) {
 		Written:        written,
 		Evidence:       evidence,
 		Empty:          w.disk.emptyMapConfig(s, in, adopted),
+		Agreed:         agreed.For(w.ledger),
 		Lineage:        tracker,
 		Transfers:      w.n.transfers,
 		PageCache:      w.n.pageCache,

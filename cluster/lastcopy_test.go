@@ -54,7 +54,7 @@ func TestRepairByLog(t *testing.T) {
 		v.wantByte(off, 'Y')
 		v.wantByte(off+512, 'Y')
 		v.wantByte(off+8192, 'A')
-		a.order("restore-kept,a,ro,at="+a.get(schema.RepairKept.Of("r0", "a").Path), "done,1 of 1 kept sectors")
+		a.order("restore-kept,a,ro,at="+a.get(schema.RepairKept.Of("r0", "a").Path), "done,3 of 3 kept sectors")
 	})
 }
 
@@ -116,6 +116,7 @@ func TestUndoKeepsWrongContentBack(t *testing.T) {
 	fakeTime(t, func(t *testing.T) {
 		r := newRewound(t)
 		r.allHave(r.sum, r.nodes...)
+		r.a.verify(schema.VerifyCompare, "a equal, b equal, c equal") // so each copy has a vote
 		r.b.flip(0)
 		r.b.flip(1)
 		r.a.verify(schema.VerifyCompare, "a equal, b different odd, c equal")

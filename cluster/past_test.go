@@ -258,6 +258,7 @@ func TestRewindAfterRepair(t *testing.T) {
 			b.awaitPast(a.logEnd())
 			return a.logEnd()
 		}
+		a.verify(schema.VerifyCompare, "a equal, b equal, c equal") // so each copy has a vote
 		b.retain()
 		onlyOnB := writeMoment()
 		c.awaitLink(d0+"replay-c", writeMoment().String()+",0")

@@ -46,7 +46,7 @@ func (w *worker) openSnapshots(left map[schema.SnapshotPart]snapshots.Leftover) 
 		Store: w.snapshots.Store, Now: n.cfg.Now, Peer: n.peers.Client, Alive: n.peers.Alive, BeforeRewind: w.clients.NewEpoch,
 		Room: w.snapshots.CheckRoom, ReadRate: n.verifiers.Share, Poll: n.cfg.Scan, Patience: pastPatienceScans * n.cfg.Scan,
 		Transfers: n.transfers, LogsShort: w.logsShort, Ends: w.Closing.Load, ListenFeed: w.listenFeed, Fenced: w.Guard.Fenced,
-		AwaitStandbys: w.Guard.AwaitConfirmed,
+		AwaitStandbys: w.Guard.AwaitConfirmed, Ledger: w.ledger,
 		Other: func(r symlinktree.Resource) *past.Past {
 			if other := n.worker(r); other != nil && other.Engine() != nil {
 				return other.past
@@ -56,7 +56,7 @@ func (w *worker) openSnapshots(left map[schema.SnapshotPart]snapshots.Leftover) 
 	})
 	w.archiver = archiver.New(w.Replica, archiver.Config{
 		Store: w.snapshots.Store, Past: w.past, Now: n.cfg.Now, Peer: n.peers.Client, Turns: n.archiveTurns, Poll: n.cfg.Scan,
-		SecretDir: filepath.Dir(n.cfg.SecretFile), ReadRate: n.verifiers.Share, FirstImages: n.firstImages,
+		SecretDir: filepath.Dir(n.cfg.SecretFile), ReadRate: n.verifiers.Share, FirstImages: n.firstImages, Ledger: w.ledger,
 	})
 	w.wisher = &wisher.Wisher{Local: w.Local, Storage: w.snapshots, Archiver: w.archiver, Silences: n.peers.Silences, Scan: n.cfg.Scan}
 	w.keeper = snapshots.New(w.Replica, snapshots.Config{

@@ -18,15 +18,16 @@ import (
 	"mars/symlinktree"
 )
 
-// snapshotOrder is a request about a snapshot of r0, as marsadm makes it.
+// snapshotOrder is a request about a snapshot, as marsadm makes it.
 type snapshotOrder struct {
 	n     *testNode
+	res   string
 	token string
 }
 
-func (n *testNode) newOrder() snapshotOrder { return snapshotOrder{n, rand.Text()} }
+func (n *testNode) newOrder() snapshotOrder { return snapshotOrder{n, "r0", rand.Text()} }
 
-func (o snapshotOrder) path() string { return schema.SnapshotAsk.Of(o.n.name, "r0", o.token).Path }
+func (o snapshotOrder) path() string { return schema.SnapshotAsk.Of(o.n.name, o.res, o.token).Path }
 
 func (o snapshotOrder) touch(text string) {
 	o.n.t.Helper()
@@ -34,7 +35,7 @@ func (o snapshotOrder) touch(text string) {
 }
 
 func (o snapshotOrder) answer() string {
-	return o.n.get(schema.SnapshotReply.Of(o.n.name, "r0", o.token).Path)
+	return o.n.get(schema.SnapshotReply.Of(o.n.name, o.res, o.token).Path)
 }
 
 // await renews the request until its answer begins with want.

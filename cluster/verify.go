@@ -21,11 +21,12 @@ const (
 func (w *worker) newVerifier() *verifier.Verifier {
 	n := w.n
 	return verifier.New(w.ctx, w.Replica, verifier.Config{
-		Snapshots: w.snapshots.Store, Shared: &n.verifiers, Transfers: n.transfers,
+		Snapshots: w.snapshots.Store, Ledger: w.ledger, Shared: &n.verifiers, Transfers: n.transfers,
 		Grace: verifyGraceScans * n.cfg.Scan, Patience: verifyPatienceScans * n.cfg.Scan, Publish: n.cfg.Scan,
 		RetryMin: n.cfg.RetryMin, RetryMax: n.cfg.RetryMax,
 		Peer: n.peers.Client, Alive: n.peers.Alive, Room: w.roomForRepair, KeptWrites: w.past.KeptWrites,
-		Age: func(s symlinktree.Stamp) time.Duration { return n.linkAges.Age(s, n.tree.Clock().Now()) },
+		Spare: func(bytes int64) error { return n.snapshotRoom.Check(w.Dir(), bytes) },
+		Age:   func(s symlinktree.Stamp) time.Duration { return n.linkAges.Age(s, n.tree.Clock().Now()) },
 	})
 }
 

@@ -263,6 +263,7 @@ func TestVerifyTie(t *testing.T) {
 			t.Error("the primary has not won")
 		}
 
+		v.writeBlock(6<<20+4096, 'X') // so no digest decides
 		b.flip(6 << 20)
 		a.verify(schema.VerifyCompare, "a different tie, b different tie")
 		b.put("resource-r0/todo-b/attach", "0")
@@ -413,6 +414,7 @@ func TestVerifyRestartAndHandover(t *testing.T) {
 	fakeTime(t, func(t *testing.T) {
 		v := newVerified(t, func(n *testNode) { n.cfg.VerifyRate = size / 16 }, "a", "b", "c")
 		a, b, c := v.nodes[0], v.nodes[1], v.nodes[2]
+		v.agree("a equal, b equal, c equal") // so each copy has a vote
 		c.flip(1<<20 + loadEnd)
 		stop := v.load(a)
 		defer stop()

@@ -28,6 +28,7 @@ import (
 	"mars/cluster/internal/planning"
 	"mars/cluster/local"
 	"mars/cluster/plan"
+	"mars/internal/format/agreed"
 	"mars/internal/format/schema"
 	"mars/internal/sys/logkey"
 	"mars/symlinktree"
@@ -77,6 +78,7 @@ type worker struct {
 	kept      *keptstate.Keeper
 	resizer   *resizer.Resizer
 	verify    *verifier.Verifier
+	ledger    *agreed.Ledger
 	replicas  *rescue.Replicas
 	syncMode  *syncmode.Part
 	recorder  *recorder.Recorder

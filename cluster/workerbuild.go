@@ -13,6 +13,7 @@ import (
 	"mars/cluster/internal/daemon/recorder"
 	"mars/cluster/internal/daemon/resizer"
 	"mars/cluster/internal/daemon/serve/syncmode"
+	"mars/cluster/internal/daemon/verifier"
 	"mars/cluster/local"
 	"mars/symlinktree"
 )
@@ -27,6 +28,7 @@ func (w *worker) buildParts() {
 	w.buildDevices(leftVolumes)
 	w.auto = w.newAutoPart()
 	w.service = w.newServicePart()
+	w.ledger = verifier.NewLedger(w.Replica, w.n.peers)
 	w.openSnapshots(leftSnapshots)
 	w.hold = &past.Holder{Replica: w.Replica}
 	w.buildLogs()

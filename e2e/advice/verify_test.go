@@ -42,7 +42,22 @@ func TestAdviceVerify(t *testing.T) {
 			rig.FlipBit(t, disks[b], 78)
 			rig.FlipBit(t, disks[third], 79)
 			compare()
+		}, b, []string{"copy-changed"}},
+		{"no majority and no digest", func() {
+			a.QemuWrite(image, 7, 4096)
+			rig.Settle(a, b)
+			rig.Settle(a, third)
+			rig.FlipBit(t, disks[b], 78)
+			rig.FlipBit(t, disks[third], 79)
+			compare()
 		}, b, []string{"copies-differ"}},
+		{"all copies have changed", func() {
+			for _, disk := range disks {
+				rig.FlipBit(t, disk, size-1)
+			}
+			image[size-1] = rig.ReadFile(t, disks[a])[size-1]
+			rig.WantSaid(a, 0, "has changed without a write", "verify", "r0")
+		}, a, []string{"content-changed"}},
 		{"each verify is stopped", func() {
 			a.WaitFor("finds the copies overdue", func() bool {
 				a.SpoilLink("resource-r0/verify", fmt.Sprint(time.Now().UnixNano(), ",stop,"))

@@ -26,7 +26,7 @@ func TestForeignWriteInTrimmedRange(t *testing.T) {
 	}
 
 	spoil()
-	runVerify(a, rig.VerifyDifferent, differentAt(off)+", "+differentAt(off))
+	runVerify(a, rig.VerifyDifferent, "equal, "+differentAt(off))
 	a.Adm("verify", "--repair", "r0")
 	runVerify(a, rig.VerifyEqual, "equal, equal")
 

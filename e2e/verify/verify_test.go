@@ -223,7 +223,8 @@ func TestVerifyUnreadableSector(t *testing.T) {
 	rig.EqualDisks(t, image, b, disks)
 }
 
-// TestVerifyTwoMembers: two members have no majority. Both are reported, and a repair keeps the content of the primary.
+// TestVerifyTwoMembers: two members have no majority. At first both are reported, and a repair keeps the content of the
+// primary. Afterwards the remembered digests tell the right copy.
 func TestVerifyTwoMembers(t *testing.T) {
 	testutil.Long(t)
 	t.Parallel()
@@ -231,11 +232,24 @@ func TestVerifyTwoMembers(t *testing.T) {
 	a, b := c.Nodes[0], c.Nodes[1]
 	image, disks := rig.Replicate(a, b, 64*rig.MiB)
 	l := rig.StartLoadOn(a, "r0", image[:rig.MiB], time.Millisecond)
-	runVerify(b, rig.VerifyEqual, "equal, equal")
 	rig.FlipBit(t, disks[b], 40*rig.MiB) // in a hole of the primary
 	runVerify(b, rig.VerifyDifferent, differentAt(40*rig.MiB)+", "+differentAt(40*rig.MiB))
 	operator.Tells(a, "copies-differ")
 	runVerify(b, rig.VerifyEqual, "repaired, repaired", "--repair")
+	runVerify(b, rig.VerifyEqual, "equal, equal")
+	rig.FlipBit(t, disks[a], 41*rig.MiB)
+	runVerify(b, rig.VerifyDifferent, differentAt(41*rig.MiB)+", equal")
+	operator.Tells(a, "copy-changed")
+	runVerify(b, rig.VerifyEqual, "repaired, equal", "--repair")
+
+	// The administrator overrules the digests without --force.
+	for i, order := range []string{"verify r0 --repair --from hosta", "invalidate r0 --full --watch"} {
+		off := int64(42+i) * rig.MiB
+		rig.FlipBit(t, disks[a], off)
+		image[off] = rig.ReadFile(t, disks[a])[off]
+		runVerify(b, rig.VerifyDifferent, differentAt(off)+", equal")
+		b.Adm(strings.Fields(order)...)
+	}
 	l.Finish()
 	operator.IsFine(c)
 	rig.EqualDisks(t, image, a, disks)
@@ -272,7 +286,7 @@ func TestRewindAfterRepair(t *testing.T) {
 
 	// A full sync also leaves the wrong content in the past, up to its start.
 	rig.FlipBit(t, disks[b], 6*rig.MiB)
-	runVerify(b, rig.VerifyDifferent, differentAt(6*rig.MiB)+", "+differentAt(6*rig.MiB))
+	runVerify(b, rig.VerifyDifferent, "equal, "+differentAt(6*rig.MiB))
 	rig.FillDevice(a, "r0", image, 0, 1)
 	rig.Settle(a, b)
 	b.Adm("mark", "r0", "found")

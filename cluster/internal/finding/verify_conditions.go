@@ -8,6 +8,14 @@ var VerifyConditions = []Row{
 		"as primary, {member} needs a replica for right data there. " +
 			"The action writes the content of the majority to these ranges",
 		"marsadm verify --repair {res}", "{host}"},
+	{"copy-changed", Critical, "", "the copy of {member} has changed without a write in {ranges}, and another copy has not",
+		"as primary, {member} needs a replica for right data there. The action restores the content that was verified last. " +
+			"To keep the change, add --from {member}",
+		"marsadm verify --repair {res}", "{host}"},
+	{"content-changed", Warning, "", "the copy of {member} has changed without a write in {ranges}",
+		"its disk has corrupted these data, or another program has written there. The action restores the content that was " +
+			"verified last. If all members take part and none has that content, it accepts the change",
+		"marsadm verify --repair {res}", "{host}"},
 	{"copies-differ", Critical, "", "the copies of {members} differ in {ranges}, and no majority tells which one is right",
 		"a handover changes the data there. The action keeps the copy that agrees with the log, or else that of the primary " +
 			"{primary}. To keep that of another member, add --from HOST",

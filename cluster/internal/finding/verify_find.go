@@ -3,6 +3,8 @@ package finding
 import (
 	"strings"
 
+	"mars/cluster/internal/model/buildtag"
+	"mars/cluster/internal/model/verifystate"
 	"mars/cluster/internal/model/wording"
 	"mars/internal/format/schema"
 	"mars/internal/format/verifyreport"
@@ -17,6 +19,9 @@ func FindVerify(x *Finder, r *verifyreport.Report) {
 	var tied, overdue []verifyreport.Copy
 	for _, c := range r.Copies {
 		link := schema.Verified.Of(x.Res, c.Host).Path
+		if c.Defect == nil {
+			findChanged(x, c.Host)
+		}
 		switch {
 		case c.Overdue:
 			overdue = append(overdue, c)
@@ -25,6 +30,8 @@ func FindVerify(x *Finder, r *verifyreport.Report) {
 			tied = append(tied, c)
 		case c.Defect.Kind == schema.DefectUnreadable:
 			x.Add("copy-unreadable", link, "member", c.Host, "defect", defectText(c.Defect))
+		case c.Defect.Kind == schema.DefectChanged:
+			x.Add("copy-changed", link, "member", c.Host, "ranges", rangesText(c.Defect))
 		default:
 			x.Add("copy-differs", link, "member", c.Host, "ranges", rangesText(c.Defect))
 		}
@@ -43,6 +50,14 @@ func FindVerify(x *Finder, r *verifyreport.Report) {
 		}
 		x.Add("verify-overdue", schema.VerifyInterval.Of(x.Res).Path, "members", hostsOf(overdue),
 			"interval", verifyreport.Days(*r.Interval, wording.SpanText), "hint", hint)
+	}
+}
+
+// findChanged reports a copy that contradicts its remembered digests.
+func findChanged(x *Finder, member string) {
+	change := defectReport(x.Tree, x.Res, verifystate.Changed(x.Tree, x.Res, member))
+	if change != nil && buildtag.Has(x.Tree, member, buildtag.Level06) { // an older release would never withdraw it
+		x.Add("content-changed", schema.ContentChanged.Of(x.Res, member).Path, "member", member, "ranges", rangesText(change))
 	}
 }
 

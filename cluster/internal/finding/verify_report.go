@@ -9,6 +9,7 @@ import (
 	"mars/cluster/internal/model/verifystate"
 	"mars/cluster/internal/model/wording"
 	"mars/cluster/internal/storage/lastwrite"
+	"mars/internal/format/extent"
 	"mars/internal/format/schema"
 	"mars/internal/format/verifyreport"
 	"mars/internal/format/volume"
@@ -37,7 +38,7 @@ func Verify(c *View) *verifyreport.Report {
 		if v.Equal.Stamp().Time().Sub(c.Now.Time()) > time.Hour {
 			v.Equal = 0 // a clock was far ahead, so the age of the proof is unknown
 		}
-		defect := defectReport(c, v.Defect)
+		defect := defectReport(c.Tree, c.Res, v.Defect)
 		one := verifyreport.Copy{Host: m, Outcome: v.Outcome, Reason: v.Reason, Text: verdictText(v, defect),
 			Repaired: v.Repaired, Defect: defect, Order: int64(v.Order)}
 		if v.Equal != 0 {
@@ -93,7 +94,7 @@ func logPassesText(order schema.VerifyOrder, verdicts map[string]schema.VerifyVe
 // CopyDiffers reports whether verify has found the copy of a member different or unreadable.
 func CopyDiffers(c *View, member string) bool {
 	return schema.Verified.Of(c.Res, member).Get(c.Tree).Defect.Kind != "" &&
-		defectReport(c, verifystate.Verdicts(c.Tree, c.Res, symlinktree.Members(c.Tree, c.Res))[member].Defect) != nil
+		defectReport(c.Tree, c.Res, verifystate.Verdicts(c.Tree, c.Res, symlinktree.Members(c.Tree, c.Res))[member].Defect) != nil
 }
 
 // unprovenFor returns for how many seconds a scheduled verify could have proven a copy equal, and has not.
@@ -106,12 +107,12 @@ func unprovenFor(c *View, member string, v schema.VerifyVerdict) float64 {
 
 // defectReport describes a defect by volumes. It leaves out ranges in removed volumes, and returns nil if no other one is
 // known.
-func defectReport(c *View, d schema.Defect) *verifyreport.Defect {
+func defectReport(t schema.Getter, res symlinktree.Resource, d schema.Defect) *verifyreport.Defect {
 	if d.Kind == "" {
 		return nil
 	}
 	r := &verifyreport.Defect{Kind: d.Kind, Bytes: d.Bytes, Unreadable: d.Unreadable, Count: d.Count, Ranges: []verifyreport.Range{}}
-	l := schema.Layout.Of(c.Res).Get(c.Tree)
+	l := schema.Layout.Of(res).Get(t)
 	for _, s := range d.Spans {
 		if l.IsPlain() || s.Off >= l.Size() { // the link with the layout can arrive later
 			r.Ranges = append(r.Ranges, verifyreport.Range{Off: s.Off, Len: s.Len})
@@ -121,7 +122,7 @@ func defectReport(c *View, d schema.Defect) *verifyreport.Defect {
 			if p.Hole {
 				r.Bytes = max(0, r.Bytes-p.Len)
 			} else {
-				r.Ranges = append(r.Ranges, verifyreport.Range{Off: p.Off, Len: p.Len, Device: volume.DeviceName(c.Res, p.Volume)})
+				r.Ranges = append(r.Ranges, verifyreport.Range{Off: p.Off, Len: p.Len, Device: volume.DeviceName(res, p.Volume)})
 			}
 		}
 	}
@@ -167,7 +168,7 @@ func verdictText(v schema.VerifyVerdict, d *verifyreport.Defect) string {
 		return "differed from a copy that has been replaced"
 	case v.Outcome == schema.CopyDifferent && v.Reason == "":
 		return defect
-	case v.Outcome == schema.CopyDifferent && v.Reason == schema.ReasonNotRepaired:
+	case v.Outcome == schema.CopyDifferent && (v.Reason == schema.ReasonNotRepaired || v.Reason == schema.ReasonUnverified):
 		return defect + "; " + why
 	case v.Outcome == schema.CopyDifferent:
 		return defect + "; the repair was not checked: " + why
@@ -186,10 +187,21 @@ func defectText(d *verifyreport.Defect) string {
 		return "is unreadable or differs in " + rangesText(d)
 	case d.Kind == schema.DefectUnreadable:
 		return "is unreadable in " + rangesText(d)
+	case d.Kind == schema.DefectChanged:
+		return "differs from the content that was verified last in " + rangesText(d)
 	case d.Kind == schema.DefectTie:
 		return "differs from another copy in " + rangesText(d)
 	}
 	return "differs from the majority in " + rangesText(d)
+}
+
+// SpansText returns the amount of some ranges of a resource, and their offsets in its volumes.
+func SpansText(t schema.Getter, res symlinktree.Resource, spans schema.Spans) string {
+	all := schema.Defect{Kind: schema.DefectChanged, Bytes: extent.Ranges(spans).Bytes(), Count: int64(len(spans)), Spans: spans}
+	if d := defectReport(t, res, all); d != nil {
+		return rangesText(d)
+	}
+	return "a removed volume"
 }
 
 // rangesText returns the amount of a defect, and the offsets of its first ranges.
@@ -231,5 +243,6 @@ var verifyReasons = map[schema.VerifyReason]string{
 	schema.ReasonReplaced:     "its disk was accepted without a comparison",
 	schema.ReasonCopied:       "it was copied from a copy that differs",
 	schema.ReasonAlone:        "no other sound copy took part",
+	schema.ReasonUnverified:   "most copies agree, and win a repair where no log decides, but one was not verified since its sync",
 	schema.ReasonNotRepaired:  "the repair has failed",
 }

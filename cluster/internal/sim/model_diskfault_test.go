@@ -216,8 +216,10 @@ func (m *model) readAsClient() {
 	}
 }
 
-// outvoted reports whether a corrupted block has a majority against it.
-func (m *model) outvoted() bool { return m.corruption != nil && len(m.rightCopies()) >= 2 }
+// outvoted reports whether verify has found a majority against a corrupted block.
+func (m *model) outvoted() bool {
+	return m.corruption != nil && m.corruption.unseenOn == nil && len(m.rightCopies()) >= 2
+}
 
 // anyDiskFailure reports whether a disk counts as failed. That outlasts its fault until writeback tries again.
 func (m *model) anyDiskFailure() bool {

@@ -2,15 +2,22 @@ package sim
 
 import (
 	"errors"
+	"fmt"
 	"os"
 	"regexp"
 	"slices"
 	"strings"
+	"testing"
 	"time"
 
 	"mars/cluster/internal/cli/adm"
 	growlinks "mars/cluster/internal/model/growth"
+	"mars/cluster/internal/model/trust"
+	"mars/cluster/internal/model/verifystate"
+	"mars/internal/format/schema"
 	"mars/internal/format/volume"
+	"mars/internal/testkit/overlay"
+	"mars/internal/testkit/testutil"
 )
 
 // This file checks P22 for blocks: while a disk has a corrupted block, no command destroys its last right copy.
@@ -19,17 +26,48 @@ import (
 type corruption struct {
 	addr  int64
 	right string
+	// unseenOn is the member whose disk has changed, if no verify has run since, and all members remember the right digest.
+	unseenOn *node
 }
 
 // corrupt changes a block on the disk of a member of a healthy cluster, and lets verify find that.
 func (m *model) corrupt(n *node, block int64) {
+	remembered := m.nextVerifyIsRemembered()
+	if !m.changeBlock(n, block) {
+		return
+	}
+	c := m.run(m.primary(), 0, "verify", string(res))
+	for _, other := range m.members() {
+		blamed := schema.Verified.Of(res, other.name).Get(m.primary().snapshot()).Defect.Kind != ""
+		if remembered && blamed && other != n {
+			m.w.violation("P31", "the block at %d has changed on %s, and %q blames %s", m.corruption.addr, n.name, c, other.name)
+		}
+	}
+}
+
+// corruptUnseen is corrupt without the verify, so only the remembered digests protect the next copies.
+func (m *model) corruptUnseen(n *node, block int64) {
+	if m.nextVerifyIsRemembered() && m.changeBlock(n, block) {
+		m.corruption.unseenOn = n
+	}
+}
+
+// nextVerifyIsRemembered reports whether a verify would cover all writes, and any member could supply a block.
+func (m *model) nextVerifyIsRemembered() bool {
+	return m.running() == 0 && !slices.ContainsFunc(m.members(), func(n *node) bool {
+		return verifystate.Read(n.snapshot(), res).Active() || trust.IsBackup(n.snapshot(), n.name)
+	})
+}
+
+// changeBlock verifies a healthy cluster, and then changes a block on the disk of a member. It reports whether it has.
+func (m *model) changeBlock(n *node, block int64) bool {
 	if m.anyFault() || !m.steady() || !n.isMember() || len(m.members()) < 2 || len(m.rotten) > 0 || m.inUse() ||
 		!m.await(5*time.Second, func() bool { return m.unhealthy() == "" }) ||
 		m.run(m.primary(), 0, "verify", string(res)).code != adm.ExitDone {
-		return
+		return false
 	}
 	addr := block % (scenarioSize / blockSize) * blockSize
-	m.corruption = &corruption{addr, m.heads[m.primary()].block(addr)}
+	m.corruption = &corruption{addr: addr, right: m.heads[m.primary()].block(addr)}
 	f, err := n.files().OpenFile(growlinks.Disk(n.snapshot(), res, n.name, volume.Volume{}).Path, os.O_RDWR, 0)
 	if err == nil {
 		_, err = f.WriteAt([]byte("rot"), addr+100)
@@ -39,14 +77,16 @@ func (m *model) corrupt(n *node, block int64) {
 		panic(err)
 	}
 	m.rotten[addr], m.machines[n].corrupted, m.machines[n].mayLosePast = true, true, true
-	m.run(m.primary(), 0, "verify", string(res))
+	return true
 }
 
 // rightCopies returns the members whose disks have the right content of the corrupted block.
-func (m *model) rightCopies() []*node {
+func (m *model) rightCopies() []*node { return m.copiesWith(m.corruption) }
+
+func (m *model) copiesWith(c *corruption) []*node {
 	return slices.DeleteFunc(m.members(), func(n *node) bool {
 		have, err := n.readReplica()
-		return err != nil || have.block(m.corruption.addr) != m.corruption.right
+		return err != nil || have.block(c.addr) != c.right
 	})
 }
 
@@ -67,7 +107,9 @@ func (m *model) repair() {
 		return
 	}
 	right := m.rightCopies()[0]
+	m.checkNotCopied()
 	c := m.run(m.primary(), 0, "verify", string(res), "--repair")
+	m.checkUndo(c, right)
 	repaired := func() bool { return len(m.rightCopies()) == len(m.members()) }
 	if choice := regexp.MustCompile("verify r --from " + right.name + " --kept [0-9]+").FindString(c.text); choice != "" && !repaired() {
 		m.run(c.on, 0, strings.Fields(choice)...)
@@ -77,4 +119,65 @@ func (m *model) repair() {
 	}
 	m.checkRightCopy()
 	m.corruption = nil
+}
+
+// checkNotCopied: no sync has copied a block that contradicts its remembered digest.
+func (m *model) checkNotCopied() {
+	source := m.corruption.unseenOn
+	if source == nil || m.unhealthy() != "" {
+		return
+	}
+	for _, n := range m.members() {
+		if n != source && !slices.Contains(m.rightCopies(), n) {
+			m.w.violation("P31", "%s has copied the block at %d that has changed on %s", n.name, m.corruption.addr, source.name)
+		}
+	}
+}
+
+// checkUndo: the repair of an unseen corruption chooses the right copy, and prints a command that undoes it. The same
+// command with a right member brings the right block back.
+func (m *model) checkUndo(repair *command, right *node) {
+	wrong := m.corruption.unseenOn
+	if wrong == nil || repair.code != adm.ExitDone || !strings.Contains(repair.text, wrong.name+": equal after the repair") {
+		return
+	}
+	undo := regexp.MustCompile("verify r --from " + wrong.name + " --kept ([0-9]+)").FindStringSubmatch(repair.text)
+	if undo == nil || len(m.rightCopies()) < len(m.members()) {
+		m.w.violation("P31", "%q has chosen the wrong copy, or cannot be undone: %s", repair, repair.text)
+		return
+	}
+	known := m.corruption
+	choose := func(n *node, rightCopies int) {
+		m.corruption = nil // the right block can exist only among the kept sectors
+		c := m.run(repair.on, 0, "verify", string(res), "--from", n.name, "--kept", undo[1])
+		if !m.await(5*time.Second, func() bool { return len(m.copiesWith(known)) == rightCopies }) {
+			m.w.violation("P31", "%q has not written the former block of %s: %s", c, n.name, c.text)
+		}
+		m.corruption = known
+	}
+	choose(wrong, 0)
+	choose(right, len(m.members()))
+}
+
+// unseenRot corrupts a block, and copies or moves the resource before a verify finds that.
+func (d drawer) unseenRot() string {
+	rot := fmt.Sprint("heal\nrot-unseen ", d.pick(d.primary().name, d.member()), " ", d.rng.IntN(16))
+	copying := d.pick(drawJoin(d), drawMove(d), d.member()+": backup r "+backupTarget)
+	if copying == "" {
+		return rot + "\nrepair"
+	}
+	return rot + "\n" + copying + "\nrepair"
+}
+
+// Negative control: the model notices a digest that does not decide, a sync without its check, and a repair without undo.
+func TestDigestMutants(t *testing.T) {
+	testutil.Long(t)
+	const verifier = "cluster/internal/daemon/verifier/"
+	for name, mistake := range map[string]overlay.Patch{
+		"digest-of-two-copies": {File: verifier + "steps.go", Old: "if e.digestsDecide(", New: "if !e.digestsDecide("},
+		"digest-checks-join":   {File: verifier + "supplier.go", Old: "if x.pauses() {", New: "if !x.pauses() {"},
+		"undo-of-majority":     {File: verifier + "repair.go", Old: "r.kept.keepDecided(decided)", New: "_ = decided"},
+	} {
+		t.Run(name, func(t *testing.T) { testutil.DetectsIn(t, testutil.TierAll, mistake, "-run=TestScenarioFiles/"+name) })
+	}
 }

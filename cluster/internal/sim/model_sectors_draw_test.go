@@ -36,7 +36,7 @@ func TestLostSectorMutants(t *testing.T) {
 
 // sectorSteps draws a bad sector or a flipped bit, with the commands that meet it.
 func (d drawer) sectorSteps() string {
-	draws := []func() string{d.wornSteps, d.rot, d.failingDisk}
+	draws := []func() string{d.wornSteps, d.rot, d.unseenRot, d.failingDisk}
 	return draws[d.rng.IntN(len(draws))]()
 }
 

@@ -131,6 +131,8 @@ func (m *model) perform(line string) {
 		m.expectCondition(on(1), f[2])
 	case "rot":
 		m.corrupt(on(1), number(2))
+	case "rot-unseen":
+		m.corruptUnseen(on(1), number(2))
 	case "store":
 		m.setServerFault(f[1])
 	case "spoil":

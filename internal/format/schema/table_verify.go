@@ -21,21 +21,41 @@ var (
 	VerifyOnly = ofMember("resource-R/actual-H/verify-only", jsonType[LogLengths]("JSON object"), marsd, Ours,
 		"logs of H that begin with so many bytes of marks of verify. These count as no writes in a split brain")
 	RepairKept = ofMember("resource-R/actual-H/repair-kept", text, marsdAnd("cron"), Ours,
-		"the token of the last repair for which H has kept the overwritten sectors")
+		"the token of the last repair for which H has kept sectors that nothing has decided")
+	RepairUndoable = ofMember("resource-R/actual-H/repair-undo", jsonType[RepairUndo]("JSON object"), marsdAnd("cron"), Ours,
+		"whose overwritten sectors H has kept in its last repair, and why not all of them; since version 0.6")
 	RepairWaits = ofMember("resource-R/actual-H/repair-waits", text, marsd, Ours,
 		"the members for whose content the repair of the primary H waits")
 	RepairFile = ofMemberKey("resource-R/local-H/repair-TOKEN", file, marsd, 0,
-		"the sectors that a repair without a majority has overwritten. `cron` deletes it after `--keep-backup-hours`")
+		"the sectors that a repair has overwritten. `cron` deletes it after `--keep-backup-hours`")
 	DigestsFile = ofMember("resource-R/local-H/verify-digests", file, marsd, EndsWithMember,
 		"a digest of each chunk of the disk of H, while a verify runs")
+
+	VerifyAgreed = ofResource("resource-R/verify-agreed", jsonType[Agreement]("JSON object"), marsd, Ours,
+		"which members remember the digests of the last comparison, and which ranges they leave out; since version 0.6")
+	ContentChanged = ofMember("resource-R/actual-H/content-changed", contentChange, marsd, Ours,
+		"where the copy of H contradicts its remembered digests; since version 0.6")
+	CopiedFrom = ofMember("resource-R/actual-H/copied-from", jsonType[CopyOrigin]("JSON object"), marsd, Ours,
+		"the source of the last sync that has compared the whole disk of H; since version 0.6")
+	CopyAsIs = ofMember("resource-R/todo-H/copy-as-is", onOff, by("invalidate"), Ours,
+		"1: the sync of H copies the primary also where that contradicts its remembered digests; since version 0.6")
+	AgreedFile = ofMember("resource-R/local-H/agreed", file, marsd, EndsWithMember,
+		"the digests on which all copies have agreed")
+	NextAgreedFile = ofMember("resource-R/local-H/agreed-new", file, marsd, EndsWithMember,
+		"the next `agreed`, while it is written")
+	AgreedWritesFile = ofMember("resource-R/local-H/agreed-writes", file, marsd, EndsWithMember,
+		"the chunks that were written since the last marks of verify")
+	ScannedFile = ofMember("resource-R/local-H/agreed-scan", file, marsd, EndsWithMember,
+		"the digests of the last scan, until the copies have agreed on them")
 )
 
 var (
 	verifyOrder = record(Format{Syntax: "TOKEN,MODE,HOST", tolerant: true}, parseVerifyOrder)
-	verifyRun   = newType(Format{Syntax: "TOKEN,MODE,HOST,PHASE,BEGAN,MARK,TRIES,POSITION,RANGES", tolerant: true},
+	verifyRun   = newType(Format{Syntax: "TOKEN,MODE,HOST,PHASE,BEGAN,MARK,TRIES,POSITION,RANGES[,KEY,KEYONLY]", tolerant: true},
 		parseVerifyRun, VerifyRun.String)
 	verifyScan = record(Format{Syntax: "MARK,STATE,READ,TOTAL,SIZE,UNREADABLE,DIGEST,REASON,TEXT", tolerant: true}, parseVerifyScan)
 
+	contentChange = newType(Format{Syntax: "FOUND,BYTES,COUNT,RANGES", tolerant: true}, parseChange, formatChange)
 	verifyVerdict = newType(
 		Format{Syntax: "TOKEN,OUTCOME,EQUAL,REPAIRED,KIND,FOUND,BYTES,UNREADABLE,COUNT,RANGES,REASON,TEXT", tolerant: true},
 		parseVerifyVerdict, VerifyVerdict.String)

@@ -67,6 +67,9 @@ type VerifyRun struct {
 	Tries int64       // marks that were written for this phase
 	At    logrecord.Position
 	Only  Spans // what the members read; empty: everything
+
+	Key     VerifyToken // of the digests that members remember; 0: the primary has a version before 0.6
+	KeyOnly bool        // all members know Key, so they compute no second digest
 }
 
 func (r VerifyRun) String() string {
@@ -74,12 +77,23 @@ func (r VerifyRun) String() string {
 	if !r.At.Log.IsZero() {
 		at = r.At.String()
 	}
-	return joinFields(r.Order, r.Phase, r.Began, r.Mark, r.Tries, at, r.Only)
+	text := joinFields(r.Order, r.Phase, r.Began, r.Mark, r.Tries, at, r.Only)
+	if r.Key == 0 {
+		return text
+	}
+	return joinFields(text, r.Key, r.KeyOnly)
 }
 
 func parseVerifyRun(v string) (VerifyRun, error) {
 	f := fields{rest: v}
-	return whole(VerifyRun{f.order(), VerifyPhase(f.word()), f.token(), f.token(), f.number(), f.position(), f.spans()}, &f)
+	r := VerifyRun{Order: f.order(), Phase: VerifyPhase(f.word()), Began: f.token(), Mark: f.token(), Tries: f.number(),
+		At: f.position(), Only: f.spans()}
+	optional := f // its errors do not count
+	if key := optional.token(); key != 0 && optional.err == nil {
+		r.Key = key
+		r.KeyOnly = optional.word() == "true"
+	}
+	return whole(r, &f)
 }
 
 // VerifyReason tells why a copy was not compared, or not repaired. Package status has the words for each.
@@ -103,6 +117,7 @@ const (
 	ReasonReplaced     VerifyReason = "replaced"
 	ReasonCopied       VerifyReason = "copied"
 	ReasonAlone        VerifyReason = "alone"
+	ReasonUnverified   VerifyReason = "unverified"
 	ReasonNotRepaired  VerifyReason = "not-repaired"
 )
 
@@ -161,6 +176,7 @@ type DefectKind string
 const (
 	DefectUnreadable DefectKind = "unreadable" // the disk cannot read a part
 	DefectOdd        DefectKind = "odd"        // it differs from the majority
+	DefectChanged    DefectKind = "changed"    // no majority is against it, but it contradicts the remembered digests
 	DefectTie        DefectKind = "tie"        // it differs from another copy, and there is no majority
 )
 

@@ -26,6 +26,8 @@ var elsewhere = map[string]string{
 	"kept-state-full": "e2e TestAdviceKeptStateFull", "shorter-by-sync": "e2e TestAdviceShorterWay",
 	"sectors-lost": "e2e TestAdviceLostSectors", "copy-lacks-sectors": "e2e TestAdviceLostSectors",
 	"target-differs":     "e2e TestAdviceTargetDiffers",
+	"copy-changed":       "e2e TestAdviceVerify",
+	"content-changed":    "e2e TestAdviceVerify",
 	"mark-not-kept":      "e2e TestAdvicePast",
 	"former-device-open": "e2e TestDeleteUnderClient",
 	"create-unfinished":  "why/create-unfinished.txt", // of a second resource

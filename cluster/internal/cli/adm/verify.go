@@ -27,9 +27,10 @@ func verifyVerbs() []verb {
 		about: "Each member reads its disk at the same log position. The command waits for the result without a time limit unless " +
 			"--timeout is given; --watch shows the progress, --no-wait only starts it. Exit code 0: all copies are equal; " +
 			"4: a copy differs or is unreadable; 5: a member was not compared. " +
-			"--repair writes the content of the majority to the ranges that differ, also on the primary. " +
+			"--repair writes the right content to the ranges that differ, also on the primary. " +
+			"That is the content of the last verify if the range was not written since, or else that of the majority. " +
 			"Without a majority, as with two members, the copy that agrees with the log wins, or else the primary. " +
-			"The repair then keeps the overwritten sectors, and prints the command with --kept that chooses them instead. " +
+			"The repair keeps the overwritten sectors, and prints the command with --kept that chooses them instead. " +
 			"With --repair --force the primary always wins, and with --repair --from HOST that member.",
 		example: "marsadm verify r0 --watch",
 		options: uses(optRepair, optFromHost, optKept, optWatch.withHelp("show the progress (2)")),

@@ -82,6 +82,7 @@ var wordings = map[*schema.Row]struct{ on, off string }{
 	schema.DiskErrorSeen.Row:  {on: "clear the disk error of {res} on {host}"},
 	schema.GiveUp.Row:         {on: "let {host} go on with the present content of its disk of {res}"},
 	schema.KeptStateOrder.Row: {on: "{value} the state of {res} that {host} had before its sync"},
+	schema.RepairUndoable.Row: {off: "forget how to undo the last repair of {res} on {host}"},
 	schema.RepairKept.Row:     {off: "forget what repairs of {res} have overwritten on {host}"},
 }
 

@@ -4,11 +4,13 @@ import (
 	"fmt"
 	"slices"
 
+	"mars/cluster/internal/command/change"
 	"mars/cluster/internal/model/buildtag"
 	"mars/cluster/internal/model/refusal"
 	"mars/cluster/internal/model/verifystate"
 	"mars/cluster/status"
 	"mars/internal/format/schema"
+	"mars/symlinktree"
 )
 
 // CheckVerifier returns an error unless the resource has a primary that can lead a verify now.
@@ -52,4 +54,13 @@ func CheckRepairSource(c *status.Context, from string, force bool) error {
 		return refusal.WouldLoseData.New("leave out --from; --force accepts that content", "the copy of %s differs from the majority", from)
 	}
 	return nil
+}
+
+// PlanCopyAsIs tells whether the next sync of a host overrules the remembered digests, as that of invalidate --full does.
+func PlanCopyAsIs(t status.Tree, r symlinktree.Resource, host string, full bool) []change.Op {
+	link := schema.CopyAsIs.Of(r, host)
+	if full && schema.VerifyAgreed.Of(r).Exists(t) {
+		return []change.Op{change.Set(link.To(true))}
+	}
+	return DeleteAll(t, link.Path)
 }

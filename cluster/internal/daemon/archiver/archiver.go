@@ -16,6 +16,7 @@ import (
 
 	"mars/cluster/internal/daemon/past"
 	"mars/cluster/local"
+	"mars/internal/format/agreed"
 	"mars/internal/format/schema"
 	"mars/internal/format/snapshot"
 	"mars/internal/format/timeline"
@@ -27,6 +28,7 @@ import (
 // Config connects an Archiver with its node.
 type Config struct {
 	Store       *snapshot.Store
+	Ledger      *agreed.Ledger // checks the source of an image; may be nil
 	Past        *past.Past
 	Now         func() time.Time
 	Peer        func(name string) *transport.Peer // nil: it is not known

@@ -145,7 +145,7 @@ func (w *writer) readPart(ctx context.Context, b *archive.Builder, start int64) 
 	if snap == nil || (below == nil && img.Below != "") {
 		return 0, fmt.Errorf("%w: its hidden snapshot has ended, as snapshots do when space is short", errUnusable)
 	}
-	return w.fillPart(ctx, b, snap, func(visit func(addr, end int64) error) error {
+	return w.fillPart(ctx, b, w.cfg.Ledger.CheckSnapshot(ctx, snap), func(visit func(addr, end int64) error) error {
 		inVolumes := func(addr, length int64) error {
 			for piece := range img.Layout.Pieces(addr, length) {
 				if piece.Hole {

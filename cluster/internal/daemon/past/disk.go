@@ -5,6 +5,7 @@ import (
 
 	"mars/cluster/internal/daemon/past/snapshots"
 	"mars/device"
+	"mars/internal/format/agreed"
 	"mars/internal/format/snapshot"
 	"mars/logfile"
 )
@@ -43,7 +44,7 @@ func (p *Past) readPresent(ctx context.Context, eng *device.Engine, data []byte,
 type readFunc func(data []byte, off int64) error
 
 // readerOf returns the function that reads a snapshot of this resource.
-func (p *Past) readerOf(ctx context.Context, snap *snapshot.Snapshot) readFunc {
+func (p *Past) readerOf(ctx context.Context, snap agreed.Content) readFunc {
 	return func(data []byte, off int64) error {
 		return snapshots.AwaitDisk(ctx, p.r, p.r.Engine(), func() error { return snap.ReadAt(data, off) })
 	}

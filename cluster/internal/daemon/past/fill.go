@@ -8,8 +8,8 @@ import (
 
 	"mars/cluster/internal/model/progress"
 	"mars/device"
+	"mars/internal/format/agreed"
 	"mars/internal/format/schema"
-	"mars/internal/format/snapshot"
 	"mars/internal/format/timeline"
 	"mars/internal/format/volume"
 	"mars/internal/sys/wait"
@@ -62,7 +62,7 @@ type filler struct {
 	*Past
 	token  string
 	report func(string)
-	from   *snapshot.Snapshot
+	from   agreed.Content
 	read   readFunc // of from
 	to     *applier
 
@@ -95,14 +95,16 @@ func (f *filler) copyVolumes(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if f.from, err = source.userSnapshot(order.Snapshot); err != nil {
+	snap, err := source.userSnapshot(order.Snapshot)
+	if err != nil {
 		return err
 	}
+	f.from = source.cfg.Ledger.CheckSnapshot(ctx, snap)
 	f.read = source.readerOf(ctx, f.from)
 	if err := f.skipCopy(); err != nil {
 		return err
 	}
-	from, to := device.LayoutOf(eng).Cut(f.from.Size()), device.LayoutOf(f.to.eng)
+	from, to := device.LayoutOf(eng).Cut(snap.Size()), device.LayoutOf(f.to.eng)
 	for _, v := range from.Volumes() {
 		f.total += v.Size
 		if to.SizeOf(v.Name) < v.Size {
@@ -119,7 +121,7 @@ func (f *filler) copyVolumes(ctx context.Context) error {
 			}
 		}
 	}
-	if source.r.Engine() != eng || len(device.LayoutOf(eng).Cut(f.from.Size()).Volumes()) != len(to.Volumes()) { // a hole reads as zeroes
+	if source.r.Engine() != eng || len(device.LayoutOf(eng).Cut(snap.Size()).Volumes()) != len(to.Volumes()) { // a hole reads as zeroes
 		return fmt.Errorf("the volumes of %s have changed meanwhile", order.Source)
 	}
 	return nil

@@ -16,6 +16,7 @@ import (
 	"mars/cluster/internal/model/job"
 	"mars/cluster/local"
 	"mars/device"
+	"mars/internal/format/agreed"
 	"mars/internal/format/schema"
 	"mars/internal/format/snapshot"
 	"mars/internal/format/timeline"
@@ -31,6 +32,8 @@ import (
 type Config struct {
 	// BeforeRewind is called before a rewind changes the content. An error ends the rewind.
 	BeforeRewind func() error
+	// Ledger checks the source of a clone. It may be nil.
+	Ledger *agreed.Ledger
 
 	Store *snapshot.Store
 	Now   func() time.Time

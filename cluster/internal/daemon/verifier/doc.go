@@ -5,7 +5,7 @@
 // of the chunks. It publishes a verdict for each member. A repair logs the right content again, and a second mark
 // checks those ranges.
 //
-// planScan, planLead, judge and sources decide, without I/O or clock. scanner and leader execute.
+// planScan, planLead, judge, sources and agreement decide, without I/O or clock. scanner and leader execute.
 //
 // # Guarantees
 //
@@ -13,11 +13,12 @@
 //   - All state that a run needs is in links, snapshots and digest files. A member resumes after a restart, and a new
 //     primary continues the run, with another mark if the first one is not in its history.
 //   - No member holds a run up for longer than Config.Patience without making progress.
-//   - A repair writes the content of the majority where there is one, unless the order forces another. Without a
-//     majority, the copy that agrees with the log of the primary wins.
+//   - A repair writes the content that has the remembered digest, or else that of the majority, unless the order forces
+//     another. Without both, the copy that agrees with the log of the primary wins.
+//   - A repair stores what it overwrites before it logs that range, or publishes that it has not.
 //   - A copy that was found wrong, and the copies that were made from it, never outvote a sound one.
 //   - A removed volume is never a difference. If it is removed while members read it, they read again at another mark.
-//   - Without a run there is no snapshot, file or goroutine.
+//   - Without a run there is no snapshot, digest file or goroutine.
 //
 // # Non-guarantees
 //

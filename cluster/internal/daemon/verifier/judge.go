@@ -27,6 +27,9 @@ func judge(run schema.VerifyRun, c census, diffs verify.Differences, before verd
 		case defect.Kind != "":
 			v.Outcome = schema.CopyDifferent
 			v.Defect = keepOdd(defect, before[m].Defect, c)
+			if v.Defect.Kind == schema.DefectTie && onlyOriginsTie(diffs) {
+				v.Reason = schema.ReasonUnverified
+			}
 		case !compared || oneSided:
 			v.Outcome = schema.CopyUnproven
 			v.Defect = before[m].Defect
@@ -49,13 +52,24 @@ func judge(run schema.VerifyRun, c census, diffs verify.Differences, before verd
 	return after
 }
 
+// onlyOriginsTie reports whether each difference would have a majority if no copy voted with its source.
+func onlyOriginsTie(diffs verify.Differences) bool {
+	for d := range diffs {
+		if len(d.Good) == 0 && len(d.Most) == 0 {
+			return false
+		}
+	}
+	return true
+}
+
 // isOneSided reports whether all participants have differed from copies that are absent now. Then they do not clear
 // each other. If these copies have left the resource, a repair accepts the remaining content.
 func isOneSided(order schema.VerifyOrder, c census, before verdicts) bool {
 	absentTie := slices.ContainsFunc(c.absent, func(a absentee) bool { return before[a.name].Defect.Kind == schema.DefectTie })
 	return (len(c.absent) > 0 || !order.Mode.Repairs()) && !slices.ContainsFunc(c.names(), func(m string) bool {
 		kind := before[m].Defect.Kind
-		return kind != schema.DefectOdd && (kind != schema.DefectTie || !absentTie)
+		lacksOtherSide := (kind == schema.DefectTie && absentTie) || (kind == schema.DefectChanged && len(c.absent) > 0)
+		return kind != schema.DefectOdd && !lacksOtherSide
 	})
 }
 
@@ -93,19 +107,21 @@ func judgeRecheck(run schema.VerifyRun, c census, diffs verify.Differences, befo
 }
 
 // keepOdd returns the defect now. A copy that has differed from the majority stays odd while a part of that majority is
-// absent.
+// absent. A changed copy does not become odd, because it has lost its vote only by a digest.
 func keepOdd(now, before schema.Defect, c census) schema.Defect {
 	if now.Kind == schema.DefectTie && before.Kind == schema.DefectOdd && len(c.absent) > 0 {
 		now.Kind = schema.DefectOdd
+	}
+	if now.Kind == schema.DefectOdd && before.Kind == schema.DefectChanged {
+		now.Kind = schema.DefectChanged
 	}
 	return now
 }
 
 // defectOf sums up where the copy of m is wrong. compared is false if a part of it was compared with no other copy.
-func defectOf(m string, participants []string, diffs verify.Differences, mark schema.VerifyToken) (d schema.Defect, compared bool) {
+func defectOf(m string, participants []string, diffs verify.Differences, mark schema.VerifyToken) (_ schema.Defect, compared bool) {
 	compared = len(participants) > 1
-	strength := []schema.DefectKind{"", schema.DefectTie, schema.DefectOdd, schema.DefectUnreadable}
-	end := int64(-1)
+	var d defectBuilder
 	for diff := range diffs {
 		kind := schema.DefectOdd
 		switch {
@@ -119,22 +135,35 @@ func defectOf(m string, participants []string, diffs verify.Differences, mark sc
 			continue
 		case len(diff.Good) == 0:
 			kind = schema.DefectTie
+		case diff.ByDigest:
+			kind = schema.DefectChanged
 		}
-		d.Kind = strength[max(slices.Index(strength, d.Kind), slices.Index(strength, kind))]
-		d.Found = mark
-		d.Bytes += diff.Len
-		if diff.Off != end {
-			d.Count++
-			if d.Count <= schema.MaxDefectSpans {
-				d.Spans = append(d.Spans, extent.Range{Off: diff.Off})
-			}
-		}
-		end = diff.Off + diff.Len
+		d.add(kind, mark, diff.Range)
+	}
+	return d.Defect, compared
+}
+
+// defectBuilder sums up ranges in ascending order.
+type defectBuilder struct {
+	schema.Defect
+	end int64 // of the last range
+}
+
+func (d *defectBuilder) add(kind schema.DefectKind, found schema.VerifyToken, r extent.Range) {
+	strength := []schema.DefectKind{"", schema.DefectTie, schema.DefectChanged, schema.DefectOdd, schema.DefectUnreadable}
+	d.Kind = strength[max(slices.Index(strength, d.Kind), slices.Index(strength, kind))]
+	d.Found = found
+	d.Bytes += r.Len
+	if d.Count == 0 || r.Off != d.end {
+		d.Count++
 		if d.Count <= schema.MaxDefectSpans {
-			d.Spans[d.Count-1].Len += diff.Len
+			d.Spans = append(d.Spans, extent.Range{Off: r.Off})
 		}
 	}
-	return d, compared
+	d.end = r.End()
+	if d.Count <= schema.MaxDefectSpans {
+		d.Spans[d.Count-1].Len += r.Len
+	}
 }
 
 // sources returns the members whose content repairs a range, in the order in which node, the primary, asks them. They
@@ -151,6 +180,8 @@ func sources(order schema.VerifyOrder, node string, participants []string, d ver
 		return append([]string{node}, slices.DeleteFunc(slices.Clone(d.Good), func(m string) bool { return m == node })...)
 	case len(d.Good) > 0:
 		return d.Good
+	case len(d.Most) > 0:
+		return d.Most
 	case absent:
 		return nil
 	case preferred:
@@ -182,10 +213,14 @@ func cover(diffs verify.Differences) (list schema.Spans) {
 
 // voteOf returns how a copy with a verdict counts. copied: a move has just made it from another copy, or the reverse.
 func voteOf(before schema.VerifyVerdict, copied bool) func(extent.Range) verify.Vote {
+	if before.Reason == schema.ReasonUnverified { // the origins make that tie again, and a repair needs Difference.Most
+		before = schema.VerifyVerdict{}
+	}
 	listed := schema.Defect{Spans: before.Defect.Spans} // after these it is not known where the copy has differed
+	wasWrong := before.Defect.Kind == schema.DefectOdd || before.Defect.Kind == schema.DefectChanged
 	return func(r extent.Range) verify.Vote {
 		switch differed := verifystate.HasWrongContent(before) && verifystate.Touches(before.Defect, r); {
-		case differed && before.Defect.Kind == schema.DefectOdd && verifystate.Touches(listed, r):
+		case differed && wasWrong && verifystate.Touches(listed, r):
 			return verify.Suspect
 		case differed || copied:
 			return verify.Shared

@@ -6,7 +6,6 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"hash/crc32"
 	"io"
@@ -17,7 +16,6 @@ import (
 	"slices"
 
 	"mars/cluster/internal/daemon/owned"
-	"mars/cluster/internal/model/trust"
 	"mars/cluster/internal/model/verifystate"
 	"mars/cluster/internal/storage/lastwrite"
 	"mars/device"
@@ -27,8 +25,7 @@ import (
 	"mars/logfile"
 )
 
-// A repair without a majority can choose the wrong copy. So the primary first stores the sectors that differ, as each
-// member has them. docs/internals/VERIFY-FORMAT.md describes the file.
+// This file reads the sectors that a repair has kept. docs/internals/VERIFY-FORMAT.md describes their file.
 
 const (
 	keptVersion = 1
@@ -58,67 +55,6 @@ func parseKept(line []byte) (k keptSectors, ok bool) {
 
 func (e *env) keptFile(order string) string {
 	return filepath.Join(e.r.Root, schema.RepairFile.Of(e.r.Res, e.r.Node, order).Path)
-}
-
-// keep stores the sectors of a piece that differ without a majority, durably. It reads no untrusted backup node.
-func (r *repairer) keep(ctx context.Context, p piece) error {
-	members := slices.DeleteFunc(slices.Concat(p.from, p.rivals), func(m string) bool { return !trust.MaySupply(r.r.Tree, r.r.Res, m) })
-	for off := p.Off; off < p.End() && len(p.rivals) > 0; off += keptWindow {
-		k, err := r.differing(ctx, members, p.logged, off, min(keptWindow, p.End()-off))
-		if err == nil && len(k.Offsets) > 0 {
-			err = r.appendKept(k)
-		}
-		if err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// differing returns the sectors of a range in which members differ, and which no log decides. It reads the first member
-// again at the end, and so leaves out what clients write meanwhile.
-func (r *repairer) differing(ctx context.Context, members []string, logged lastwrite.Sums, off, length int64) (keptSectors, error) {
-	k := keptSectors{Version: keptVersion, Copies: make(map[string][]byte)}
-	copies := make([][]byte, len(members)+1)
-	for i := range copies {
-		copies[i] = make([]byte, length)
-		if err := r.read(ctx, members[i%len(members)], nil, copies[i], off, r.eng.Status().IngestEnd); err != nil {
-			return k, err
-		}
-	}
-	for at := int64(0); at+sectorSize <= length; at += sectorSize {
-		differs := func(other []byte) bool { return !bytes.Equal(copies[0][at:][:sectorSize], other[at:][:sectorSize]) }
-		proven := func(c []byte) bool { return logged.Confirms(c[at:][:sectorSize], off+at) }
-		if differs(copies[len(members)]) || !slices.ContainsFunc(copies, differs) || slices.ContainsFunc(copies, proven) {
-			continue
-		}
-		k.Offsets = append(k.Offsets, off+at)
-		for i, m := range members {
-			k.Copies[m] = append(k.Copies[m], copies[i][at:][:sectorSize]...)
-		}
-	}
-	return k, nil
-}
-
-func (r *repairer) appendKept(k keptSectors) error {
-	r.keeping.Lock()
-	defer r.keeping.Unlock()
-	path := r.keptFile(r.order.String())
-	f, err := r.r.FS.OpenFile(path, os.O_RDWR|os.O_CREATE, 0o600)
-	if err != nil {
-		return err
-	}
-	end, err := f.Size()
-	if end > maxKeptFile {
-		err = fmt.Errorf("%s has reached its limit of 1 GiB", path)
-	} else if err == nil {
-		_, err = f.WriteAt(k.encode(), end)
-	}
-	if err := errors.Join(err, f.Datasync(), f.Close(), r.r.FS.SyncDir(filepath.Dir(path))); err != nil {
-		return err
-	}
-	r.r.Put(schema.RepairKept.Of(r.r.Res, r.r.Node).To(r.order.String()))
-	return nil
 }
 
 // RestoreKept logs the sectors that a repair has kept of a member, except those that have got new content since. It

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"mars/cluster/internal/daemon/owned"
+	"mars/cluster/internal/model/buildtag"
 	"mars/cluster/internal/model/exclusion"
 	"mars/cluster/internal/model/verifystate"
 	"mars/cluster/local"
@@ -127,6 +128,7 @@ func (l *leader) facts(s *symlinktree.Snapshot, state verifystate.State) leadFac
 			l.watches[name] = w
 		}
 		m := member{name: name, scan: view.scan(name, state.Run.Mark), obstacle: view.obstacle(name), lost: w.lost, lacks: view.lacks(name)}
+		m.lacksKey = !buildtag.Has(s, name, buildtag.Level06)
 		if now := view.progress(name, state.Run); now != w.progress {
 			w.progress, w.stalled = now, stopwatch{}
 		}

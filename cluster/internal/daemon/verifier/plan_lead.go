@@ -20,7 +20,11 @@ type member struct {
 	stalled  time.Duration       // for how long it has made no progress
 	lost     string              // why its digests cannot be fetched for good
 	lacks    string              // see survey.lacks
+	lacksKey bool                // its version does not know VerifyRun.Key
 }
+
+// isSilent reports whether the digests of the member cannot be fetched.
+func (m member) isSilent() bool { return m.obstacle == schema.ReasonUnreachable || m.lost != "" }
 
 // leadFacts is what the primary knows when it decides about a run.
 type leadFacts struct {
@@ -64,6 +68,7 @@ type participant struct {
 	name   string
 	scan   schema.VerifyScan
 	source string // the member to ask for the digests of its chunks: itself, or one with the same digest
+	silent bool   // it cannot be asked itself
 }
 
 // absentee is a member that does not take part.
@@ -92,6 +97,8 @@ func planLead(f leadFacts) leadPlan {
 		return m.name == f.node && m.scan.Reason == schema.ReasonMissedMark
 	}):
 		return f.markAgain(run) // the mark was lost in a failover
+	case run.KeyOnly && slices.ContainsFunc(f.members, func(m member) bool { return m.lacksKey }):
+		return f.markAgain(run) // a member went back to an earlier version, and computes other digests
 	case f.failure != "" && f.failing >= f.patience:
 		return f.abort(run)
 	}
@@ -154,7 +161,7 @@ func (f leadFacts) takeCensus() (c census, settled bool) {
 	for _, m := range done {
 		switch source := f.sourceOf(m, done); {
 		case source != "" || agreed:
-			c.participants = append(c.participants, participant{m.name, m.scan, source})
+			c.participants = append(c.participants, participant{m.name, m.scan, source, m.isSilent()})
 		case m.lost != "":
 			c.absent = append(c.absent, absentee{m.name, schema.ReasonFailed, m.lost})
 		case m.blocked >= f.patience:
@@ -203,8 +210,7 @@ func (f leadFacts) commonSize(done []member) (size int64) {
 // sourceOf returns a reachable member that has the same digests as m, this node if possible; "" if there is none.
 func (f leadFacts) sourceOf(m member, done []member) (source string) {
 	for _, other := range done {
-		usable := other.obstacle != schema.ReasonUnreachable && other.lost == "" &&
-			(other.name == m.name || sameContent(other.scan, m.scan))
+		usable := !other.isSilent() && (other.name == m.name || sameContent(other.scan, m.scan))
 		if usable && (source == "" || other.name == f.node) {
 			source = other.name
 		}

@@ -31,9 +31,11 @@ const (
 // piece is a part of a difference.
 type piece struct {
 	extent.Range
-	from   []string       // see sources
-	rivals []string       // without a majority: the other members, which win where they agree with the log
-	logged lastwrite.Sums // with rivals: the last writes, from the start of its repair on
+	from    []string       // see sources
+	others  []string       // the other members that can read it
+	guesses bool           // from wins only because it is the primary
+	rivals  []string       // without a majority: the other members, which win where they agree with the log
+	logged  lastwrite.Sums // with rivals: the last writes, from the start of its repair on
 }
 
 // planRepair divides the differences into pieces. node is the primary, and l its layout.
@@ -41,8 +43,10 @@ func planRepair(order schema.VerifyOrder, node string, l volume.Layout, c census
 	return func(yield func(piece) bool) {
 		for d := range diffs {
 			p := piece{from: sources(order, node, c.names(), d, len(c.absent) > 0)}
+			p.others = slices.DeleteFunc(c.names(), func(m string) bool { return slices.Contains(p.from, m) || slices.Contains(d.Unreadable, m) })
 			if len(d.Good) == 0 && len(p.from) > 0 && order.Mode != schema.VerifyForce {
-				p.rivals = slices.DeleteFunc(c.names(), func(m string) bool { return m == p.from[0] || slices.Contains(d.Unreadable, m) })
+				p.rivals = p.others
+				p.guesses = len(d.Most) == 0
 			}
 			for _, s := range withoutHoles(l, d.Range) { // a member can still have a disk there
 				for off := s.Off; off < s.End(); off += repairPiece {
@@ -85,10 +89,8 @@ type repairer struct {
 	*env
 	eng   *device.Engine
 	mark  schema.VerifyToken
-	order schema.VerifyToken
+	kept  *keeper
 	first error // of the first job without a source
-
-	keeping sync.Mutex // held while the file of kept sectors is written
 
 	mu      sync.Mutex
 	failed  map[string]error // members that are not asked again
@@ -98,13 +100,17 @@ type repairer struct {
 // repair logs the right content of the ranges that differ, many at a time. It goes on after a range without a source, and
 // returns the first error.
 func (e *env) repair(ctx context.Context, run schema.VerifyRun, c census, diffs verify.Differences) error {
-	r := repairer{env: e, eng: e.r.Engine(), mark: run.Mark, order: run.Order.Token,
-		failed: make(map[string]error), waiting: make(map[string]int)}
+	r := repairer{env: e, eng: e.r.Engine(), mark: run.Mark, failed: make(map[string]error), waiting: make(map[string]int)}
 	if r.eng == nil {
 		return errDetached
 	}
 	e.publishWaiting("")
 	pieces := planRepair(run.Order, e.r.Node, device.LayoutOf(r.eng), c, diffs)
+	var bytes int64
+	for p := range pieces {
+		bytes += p.Len
+	}
+	r.kept = e.newKeeper(run.Order.Token, bytes)
 	jobs := window.New(ctx, e.cfg.Transfers, repairDepth)
 	nextGroup, stop := iter.Pull(contested(pieces))
 	defer stop()
@@ -151,19 +157,18 @@ func (r *repairer) startJobs(ctx context.Context, jobs *window.Window, p piece) 
 
 // job returns the job that repairs a piece of at most repairJob bytes.
 func (r *repairer) job(p piece) window.Job {
-	copies := 1
-	if len(p.rivals) > 0 {
-		copies += len(p.from) + len(p.rivals) // see differing
-	}
+	copies := 3 + len(p.others) // the new content, and those of readCopies
 	var failure error
 	run := func(ctx context.Context) error {
 		if !device.LayoutOf(r.eng).HasVolumeIn(p.Off, p.Len) {
 			return nil // its volume was removed meanwhile
 		}
-		if err := r.keep(ctx, p); err != nil {
-			return fmt.Errorf("keep the content that the repair overwrites (--from HOST does without that): %w", err)
+		err := r.rewrite(ctx, p)
+		r.kept.noteLogged(p.Len)
+		if errors.Is(err, errCannotKeep) {
+			return err
 		}
-		if err := r.rewrite(ctx, p); err != nil {
+		if err != nil {
 			failure = fmt.Errorf("repair offset %d: %w", p.Off, err)
 		}
 		return nil
@@ -175,18 +180,37 @@ func (r *repairer) job(p piece) window.Job {
 func (r *repairer) rewrite(ctx context.Context, p piece) error {
 	err := errors.New("no majority tells the right content; if a member was not compared, bring it back, " +
 		"or name the right member with --from")
-	for i, m := range p.from {
+	for source := range p.from {
 		err = r.eng.Rewrite(ctx, p.Off, p.Len, func(ctx context.Context, data []byte, off int64, since logfile.Position) error {
-			if err := r.read(ctx, m, p.from[i+1:], data, off, since); err != nil {
-				return err
-			}
-			return r.correct(ctx, p, data, off, since)
+			return r.prepare(ctx, p, source, data, off, since)
 		})
 		if err == nil {
 			return nil
 		}
 	}
 	return err
+}
+
+// prepare fills data with the new content from the source with an index, and keeps what that overwrites.
+func (r *repairer) prepare(ctx context.Context, p piece, source int, data []byte, off int64, since logfile.Position) error {
+	keeps := p.guesses || (len(p.others) > 0 && !r.kept.isFull())
+	if !keeps {
+		if err := r.read(ctx, p.from[source], p.from[source+1:], data, off, since); err != nil {
+			return err
+		}
+		return r.correct(ctx, p, data, off, since)
+	}
+	old, err := r.readCopies(ctx, p, source, off, len(data))
+	if err != nil {
+		return err
+	}
+	copy(data, old.copies[p.from[source]])
+	if err := r.correct(ctx, p, data, off, since); err != nil {
+		return err
+	}
+	guessed, decided := old.overwrittenBy(data, p)
+	r.kept.keepDecided(decided)
+	return r.kept.keepGuessed(guessed)
 }
 
 // correct replaces the sectors of data that the log contradicts by those of a rival that agrees with the log.

@@ -41,6 +41,9 @@ type scanner struct {
 	removing *job                             // the last one that deletes snapshots
 	seen     map[schema.VerifyToken]time.Time // when this marsd saw each snapshot first
 	noFile   bool                             // the digest file is known to be removed
+
+	adoption    *job               // the last one that adopts an agreement
+	sumsRemoved schema.VerifyToken // the last mark whose sums were removed
 }
 
 // reading is a running scan.
@@ -79,6 +82,7 @@ func (c *scanner) round(s *symlinktree.Snapshot, state verifystate.State) {
 		c.startReading(state.Run, f.own)
 	}
 	c.removeSnapshots(p.remove)
+	c.followAgreement(s, state)
 	if !state.Running() && state.Run.Mark != 0 {
 		c.removeDigests()
 	}
@@ -164,7 +168,7 @@ func (c *scanner) startReading(run schema.VerifyRun, own schema.VerifyScan) {
 	r.job = c.start(func(ctx context.Context) error {
 		c.cfg.Shared.readers.Add(1)
 		defer c.cfg.Shared.readers.Add(-1)
-		sum, err := verify.Scan(ctx, scan)
+		sum, err := c.scanAndReview(ctx, run, scan)
 		if err == nil {
 			r.result = &sum
 		}

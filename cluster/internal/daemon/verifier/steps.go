@@ -12,6 +12,7 @@ import (
 	"mars/cluster/internal/daemon/owned"
 	"mars/cluster/internal/model/verifystate"
 	"mars/cluster/internal/storage/verify"
+	"mars/internal/format/agreed"
 	"mars/internal/format/extent"
 	"mars/internal/format/schema"
 	"mars/internal/sys/logkey"
@@ -41,7 +42,11 @@ func (e *env) execute(ctx context.Context, p leadPlan) error {
 		return err
 	}
 	found := judge(run, p.census, diffs, e.verdicts())
+	result := comparison{census: p.census, run: run, diffs: diffs, found: found}
 	if verify.IsEmpty(diffs) || !run.Order.Mode.Repairs() || run.Phase == schema.PhaseRecheck {
+		if err := e.publishAgreement(ctx, result); err != nil {
+			return err
+		}
 		run.Phase = schema.PhaseDone
 		run.Mark = max(run.Mark, verifystate.Read(e.r.Tree, e.r.Res).Run.Mark)
 		return e.publish(ctx, run, found)
@@ -61,6 +66,9 @@ func (e *env) execute(ctx context.Context, p leadPlan) error {
 				found[m] = v
 			}
 		}
+	}
+	if err := e.publishAgreement(ctx, result); err != nil {
+		return err
 	}
 	run.Phase = schema.PhaseRecheck
 	run.Tries = 0
@@ -83,6 +91,7 @@ func (e *env) mark(ctx context.Context, run schema.VerifyRun) (_ schema.VerifyRu
 	now := e.r.Tree.Clock().Now()
 	run.Mark = verifystate.Read(e.r.Tree, e.r.Res).NextToken(now)
 	run.Tries++
+	run = e.withKey(run)
 	if run.Phase == schema.PhaseCompare {
 		run.Began = schema.VerifyToken(now)
 	}
@@ -210,12 +219,17 @@ func (e *env) compare(ctx context.Context, mark schema.VerifyToken, c census) (v
 	var failed error
 	before, placement := e.verdicts(), schema.Placed.Of(e.r.Res).Get(e.r.Tree)
 	for _, p := range c.participants {
-		digests, err := e.fetchDigests(ctx, p.source, mark)
+		digests, err := e.fetchDigests(ctx, p.source, mark.String())
 		if err != nil {
 			return nil, &fetchError{p.source, err}
 		}
-		members = append(members, verify.Member{Name: p.name, Digests: digestStream{digests, p.source, &failed},
-			Vote: voteOf(before[p.name], copiedByMove(placement, p.name, e.r.Node))})
+		m := verify.Member{Name: p.name, Digests: digestStream{digests, p.source, &failed},
+			Vote: voteOf(before[p.name], copiedByMove(placement, p.name, e.r.Node)), Origin: e.origin(p.name, before[p.name])}
+		if e.digestsDecide(before[e.r.Node]) {
+			m.Remembered = e.fetchTable(ctx, p, mark, agreed.Remembered, &failed)
+			m.Scanned = e.fetchTable(ctx, p, mark, agreed.Scanned, &failed)
+		}
+		members = append(members, m)
 	}
 	diffs, err := verify.Compare(ctx, members)
 	switch {
@@ -227,18 +241,18 @@ func (e *env) compare(ctx context.Context, mark schema.VerifyToken, c census) (v
 	return diffs, err
 }
 
-// fetchDigests returns the digest file of a member.
-func (e *env) fetchDigests(ctx context.Context, member string, mark schema.VerifyToken) (io.Reader, error) {
+// fetchDigests returns the digest file of a member, or one of its tables; see readDigests.
+func (e *env) fetchDigests(ctx context.Context, member, token string) (io.Reader, error) {
 	if member == e.r.Node {
-		own := ownDigests{e, mark.String()}
-		length, err := verify.ReadAt(e.r.FS, e.digestFile(), own.token, nil, 0)
+		own := ownDigests{e, token}
+		length, err := e.readDigests(token, nil, 0)
 		return bufio.NewReaderSize(io.NewSectionReader(own, 0, length), 1<<20), err
 	}
 	peer := e.cfg.Peer(member)
 	if peer == nil {
 		return nil, errNoPeer
 	}
-	return peer.DigestFile(ctx, string(e.r.Res), mark.String())
+	return peer.DigestFile(ctx, string(e.r.Res), token)
 }
 
 // ownDigests is the digest file of this node.
@@ -248,7 +262,7 @@ type ownDigests struct {
 }
 
 func (d ownDigests) ReadAt(p []byte, off int64) (int, error) {
-	if _, err := verify.ReadAt(d.r.FS, d.digestFile(), d.token, p, off); err != nil {
+	if _, err := d.readDigests(d.token, p, off); err != nil {
 		return 0, err
 	}
 	return len(p), nil

@@ -14,6 +14,7 @@ import (
 	"mars/cluster/internal/storage/lastwrite"
 	"mars/cluster/internal/storage/verify"
 	"mars/cluster/local"
+	"mars/internal/format/agreed"
 	"mars/internal/format/extent"
 	"mars/internal/format/schema"
 	"mars/internal/format/snapshot"
@@ -27,6 +28,7 @@ import (
 // Config connects a Verifier with its node.
 type Config struct {
 	Snapshots *snapshot.Store
+	Ledger    *agreed.Ledger
 	Shared    *Shared
 	Transfers *window.Budget // bounds the memory of all transfers of the node
 
@@ -41,6 +43,7 @@ type Config struct {
 	Alive func() map[string]bool                // reachable peers
 	Age   func(symlinktree.Stamp) time.Duration // real time since a Lamport time
 	Room  func() error                          // why a repair must not log more; nil: it may
+	Spare func(bytes int64) error               // why the file system of the logs cannot spare so much; nil: it can
 	// KeptWrites returns the last writes to ranges from the kept log of a member that has reached a position.
 	KeptWrites func(ctx context.Context, member string, ranges []extent.Range, since logfile.Position) (lastwrite.Sums, error)
 }
@@ -82,6 +85,9 @@ type env struct {
 	ctx  context.Context
 	stop context.CancelFunc
 	jobs sync.WaitGroup
+
+	adopting wait.Mutex
+	adopted  atomic.Int64 // the mark of the last agreement that this marsd has carried out
 }
 
 // New returns a Verifier that does nothing before Round. Its work in the background ends with ctx.
@@ -142,12 +148,25 @@ func (v *Verifier) AtMark(token string) (snapshot.Spec, bool) {
 // ReadDigests fills p from the complete digest file of a mark, and returns the length of the file. It can be called from
 // any goroutine.
 func (v *Verifier) ReadDigests(token string, p []byte, off int64) (length int64, err error) {
-	return verify.ReadAt(v.r.FS, v.digestFile(), token, p, off)
+	return v.readDigests(token, p, off)
+}
+
+// readDigests reads a table of the ledger instead of the digest file if its name follows the mark in the token.
+func (e *env) readDigests(token string, p []byte, off int64) (length int64, err error) {
+	if mark, table, found := strings.Cut(token, tableSeparator); found {
+		return e.cfg.Ledger.ReadTable(agreed.Table(table), mark, p, off)
+	}
+	return verify.ReadAt(e.r.FS, e.digestFile(), token, p, off)
 }
 
 // Forget replaces the verdict about this copy by that about the primary, because a full sync copies all of it. It can be
 // called from any goroutine.
 func (v *Verifier) Forget() error {
+	source := schema.Primary.Of(v.r.Res).Get(v.r.Tree)
+	if err := v.publishOrigin(source); err != nil {
+		return err
+	}
+	publishChange(v.r, schema.Defect{})
 	all := v.verdicts()
 	if verifystate.HasWrongContent(all[v.r.Node]) {
 		if err := v.recordDiffered(v.r.Node, v.afterOwnPast()); err != nil {
@@ -155,7 +174,7 @@ func (v *Verifier) Forget() error {
 		}
 	}
 	link := owned.By(v.r, schema.Verified.Of(v.r.Res, v.r.Node))
-	if verdict, wrong := inherited(all, v.r.Node, schema.Primary.Of(v.r.Res).Get(v.r.Tree)); wrong {
+	if verdict, wrong := inherited(all, v.r.Node, source); wrong {
 		return link.Set(verdict)
 	}
 	if link.Read().State != schema.Missing {
@@ -186,8 +205,11 @@ func (v *Verifier) Doubt(accepted symlinktree.Stamp) (err error) {
 func (e *env) limits() limits { return limits{e.cfg.Grace, e.cfg.Patience} }
 
 // digestFile returns the path of the digests of this node.
-func (e *env) digestFile() string {
-	return filepath.Join(e.r.Root, schema.DigestsFile.Of(e.r.Res, e.r.Node).Path)
+func (e *env) digestFile() string { return localFile(e.r, schema.DigestsFile) }
+
+// localFile returns the path of a file of this member.
+func localFile(r *local.Replica, file schema.Row2[symlinktree.Resource, string, string]) string {
+	return filepath.Join(r.Root, file.Of(r.Res, r.Node).Path)
 }
 
 // job is work in the background. A round cancels it without waiting, because it can hang in a disk.

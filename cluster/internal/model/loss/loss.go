@@ -164,7 +164,11 @@ func (x *counter) blocks(m string) {
 			case onlyLost: // lostSectors counts it
 			case slices.ContainsFunc(x.rest, sound) || !schema.Layout.Of(x.r).Get(x.t).HasVolumeIn(span.Off, span.Len):
 			case sound(m):
-				x.add(RightBlocks, "the last right copy, on %s, of ranges that verify has found wrong on %s", m, other)
+				kind := RightBlocks
+				if verdicts[other].Defect.Kind == schema.DefectChanged { // the administrator can overrule a digest
+					kind = TiedBlocks
+				}
+				x.add(kind, "the last right copy, on %s, of ranges that verify has found wrong on %s", m, other)
 				return
 			case x.hasCopied(m, span.Off) && verdicts[m].Defect.Kind == schema.DefectTie:
 				x.add(TiedBlocks, "the copy on %s of ranges that differ from %s without a majority", m, other)

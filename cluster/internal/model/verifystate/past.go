@@ -46,8 +46,9 @@ func CheckPast(s Links, r symlinktree.Resource, member string, at logfile.Positi
 // Obsolete returns the links about the copy of a member that lose their meaning when it leaves. What is known to be wrong
 // stays: the member can join again with its disk and its past.
 func Obsolete(t schema.Getter, r symlinktree.Resource, member string) []string {
+	paths := []string{schema.CopyAsIs.Of(r, member).Path}
 	if link := schema.Verified.Of(r, member); !HasWrongContent(link.Get(t)) {
-		return []string{link.Path}
+		paths = append(paths, link.Path)
 	}
-	return nil
+	return paths
 }

@@ -57,7 +57,7 @@ func (s State) OldestNeeded() schema.VerifyToken {
 }
 
 // Verdicts returns what is known about the copy of each member. A tie needs two sides: when the other side has left or
-// was copied again, the remaining copy has no defect.
+// was copied again, the remaining copy has no defect. The same holds for a copy that only a digest has found wrong.
 func Verdicts(t schema.Getter, r symlinktree.Resource, members []string) map[string]schema.VerifyVerdict {
 	all := make(map[string]schema.VerifyVerdict, len(members))
 	var defective []string
@@ -69,10 +69,13 @@ func Verdicts(t schema.Getter, r symlinktree.Resource, members []string) map[str
 			}
 		}
 	}
-	if len(defective) == 1 && all[defective[0]].Defect.Kind == schema.DefectTie {
-		v := all[defective[0]]
-		v.Defect = schema.Defect{}
-		all[defective[0]] = v
+	isLastSide := len(defective) == 1 && all[defective[0]].Defect.Kind == schema.DefectTie
+	if isLastSide || isOnlyContent(all, members) {
+		for _, m := range defective {
+			v := all[m]
+			v.Defect = schema.Defect{}
+			all[m] = v
+		}
 	}
 	return all
 }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 
+	"mars/internal/format/agreed"
 	"mars/internal/format/extent"
 )
 
@@ -15,17 +16,10 @@ type Member struct {
 	Digests io.Reader // the content of its digest file
 	// Vote returns how the member counts in a chunk; nil: as Independent.
 	Vote func(extent.Range) Vote
+	Origin
+	// Scanned has the sums of its scan, and Remembered those that the chunks should have. Both can be nil.
+	Scanned, Remembered *agreed.Reader
 }
-
-// Vote tells how much the content of a member counts for the majority.
-type Vote int
-
-// The votes.
-const (
-	Independent Vote = iota // the member has a vote of its own
-	Shared                  // such members can be copies of each other, so those with equal content have one vote together
-	Suspect                 // the content was found wrong before; it only decides between equal numbers of votes
-)
 
 // ErrIncomparable: the members have scanned different positions, sizes or ranges, for example during a resize.
 var ErrIncomparable = errors.New("the scans cannot be compared")
@@ -113,47 +107,4 @@ func (c *cursor) take(off int64) entry {
 	e := c.entries[0]
 	c.entries = c.entries[1:]
 	return e
-}
-
-// attribute finds the majority for one chunk, of which chunks has the entry of each member.
-func attribute(members []Member, chunks []entry, r extent.Range) Difference {
-	d := Difference{Range: r}
-	votes, total := countVotes(members, chunks, r)
-	for i, m := range members {
-		if 2*votes[chunks[i]] > total {
-			d.Good = append(d.Good, m.Name)
-		} else {
-			d.Odd = append(d.Odd, m.Name)
-		}
-		if chunks[i].unreadable {
-			d.Unreadable = append(d.Unreadable, m.Name)
-		}
-	}
-	return d
-}
-
-// countVotes returns the weight of each content of a chunk, and the sum of the weights.
-func countVotes(members []Member, chunks []entry, r extent.Range) (votes map[entry]int, total int) {
-	type group struct {
-		content entry
-		vote    Vote
-	}
-	votes, counted := make(map[entry]int), make(map[group]bool)
-	for i, m := range members {
-		g := group{content: chunks[i]}
-		weight := len(members) + 1
-		if m.Vote != nil {
-			g.vote = m.Vote(r)
-		}
-		if chunks[i].unreadable || (g.vote != Independent && counted[g]) {
-			continue
-		}
-		counted[g] = true
-		if g.vote == Suspect {
-			weight = 1
-		}
-		votes[g.content] += weight
-		total += weight
-	}
-	return votes, total
 }

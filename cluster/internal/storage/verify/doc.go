@@ -12,5 +12,5 @@
 // # Non-guarantees
 //
 //   - Differences and unreadable parts are found in whole chunks.
-//   - Digests resist deliberate collisions only as long as clients of the device cannot know the token.
+//   - Digests resist deliberate collisions only as long as clients of the device cannot know the token or the key.
 package verify

@@ -8,6 +8,7 @@ import (
 	"hash/crc32"
 	"io"
 
+	"mars/internal/format/agreed"
 	"mars/logfile"
 )
 
@@ -28,13 +29,6 @@ const (
 	trailerMagic    = "VRFY-END"
 )
 
-// Sizes of a chunk, in bytes. It doubles until the device has at most maxChunks of them.
-const (
-	minChunk  = 64 << 10
-	maxChunk  = 4 << 20
-	maxChunks = 4 << 20
-)
-
 // maxSize keeps sums of offsets from overflowing.
 const maxSize = 1 << 61
 
@@ -48,15 +42,6 @@ var (
 
 // sum is a digest.
 type sum [sumSize]byte
-
-// chunkSize is the size of the chunks of a device, in bytes.
-func chunkSize(size int64) int64 {
-	chunk := int64(minChunk)
-	for chunk < maxChunk && size > chunk*maxChunks {
-		chunk *= 2
-	}
-	return chunk
-}
 
 // header says what a file has digests of. Files can be compared if their headers are equal.
 type header struct {
@@ -121,6 +106,7 @@ type entry struct {
 	off        int64
 	unreadable bool
 	sum        sum
+	lasting    agreed.Sum // for Job.Sums; the digest file does not have it
 }
 
 func (e entry) appendTo(b []byte) []byte {

@@ -37,6 +37,7 @@ func (s *scanner) plan(ctx context.Context, scope []extent.Range, off int64, toR
 			}
 		}
 		st := &step{Range: extent.Range{Off: off, Len: end - off}, done: make(chan struct{})}
+		st.inScope = len(scope) > 0 && off >= scope[0].Off
 		if read {
 			if err := limit.wait(ctx, st.Len); err != nil {
 				return err

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 
+	"mars/internal/format/agreed"
 	"mars/internal/format/extent"
 	"mars/internal/format/snapshot"
 )
@@ -17,6 +18,9 @@ type chunkReader struct {
 	mac  cipher.AEAD
 	buf  []byte
 	zero sum // of a chunk of zeroes
+
+	lasting     *agreed.Hasher // nil: the job has no Sums
+	sumsSuffice bool
 }
 
 func (s *scanner) newChunkReader() (*chunkReader, error) {
@@ -26,6 +30,10 @@ func (s *scanner) newChunkReader() (*chunkReader, error) {
 		return nil, err
 	}
 	r := &chunkReader{header: s.header, src: s.src, buf: snapshot.AlignedBuffer(int(min(max(readSize, s.chunk), s.size+s.chunk)))}
+	if s.job.Sums != nil {
+		r.lasting = new(agreed.NewHasher(s.job.Sums.Key()))
+		r.sumsSuffice = s.job.SumsSuffice
+	}
 	if r.mac, err = cipher.NewGCM(block); err != nil {
 		return nil, err
 	}
@@ -54,6 +62,20 @@ func (r *chunkReader) digest(p []byte) (s sum) {
 	return s
 }
 
+// entryOf returns the entry of the chunk at an offset, and whether it has other bytes than zeroes.
+func (r *chunkReader) entryOf(chunk []byte, off int64) (e entry, hasData bool) {
+	e.off = off
+	if r.lasting != nil {
+		e.lasting = r.lasting.SumOf(chunk[:r.length(off)], off)
+	}
+	if r.sumsSuffice {
+		le.PutUint64(e.sum[:], uint64(e.lasting))
+		return e, e.lasting != 0
+	}
+	e.sum = r.digest(chunk)
+	return e, e.sum != r.zero
+}
+
 // read appends the entries of a range of whole chunks. If the disk cannot read the range, it tries each chunk alone.
 func (r *chunkReader) read(entries []entry, rg extent.Range) ([]entry, error) {
 	err := r.src.ReadDirect(r.buf[:rg.Len], rg.Off)
@@ -61,15 +83,15 @@ func (r *chunkReader) read(entries []entry, rg extent.Range) ([]entry, error) {
 	case err == nil:
 		clear(r.buf[rg.Len : (rg.Len+r.chunk-1)/r.chunk*r.chunk]) // zeroes fill up the last chunk of the device
 		for at := int64(0); at < rg.Len; at += r.chunk {
-			if s := r.digest(r.buf[at:][:r.chunk]); s != r.zero {
-				entries = append(entries, entry{off: rg.Off + at, sum: s})
+			if e, hasData := r.entryOf(r.buf[at:][:r.chunk], rg.Off+at); hasData {
+				entries = append(entries, e)
 			}
 		}
 		return entries, nil
 	case !errors.Is(err, snapshot.ErrUnreadable):
 		return nil, fmt.Errorf("read %d bytes at %d: %w", rg.Len, rg.Off, err)
 	case rg.Len <= r.chunk:
-		return append(entries, entry{off: rg.Off, unreadable: true}), nil
+		return append(entries, entry{off: rg.Off, unreadable: true, lasting: agreed.Unknown}), nil
 	}
 	for off := rg.Off; off < rg.End(); off += r.chunk {
 		if entries, err = r.read(entries, extent.Range{Off: off, Len: r.length(off)}); err != nil {

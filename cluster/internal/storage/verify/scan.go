@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"mars/internal/format/agreed"
 	"mars/internal/format/extent"
 	"mars/internal/format/snapshot"
 	"mars/internal/sys/vfs"
@@ -25,6 +26,9 @@ type Job struct {
 	Holes    []extent.Range   // of removed volumes, in order, the same on all members; they count as zeroes
 	Rate     func() int64     // bytes to read in a second; nil or 0: no limit. It may change at any time
 	Progress func(done int64) // called often with the offset before which everything is scanned; may be nil
+	Sums     *agreed.Writer   // gets digests that do not depend on the token, so that they can be remembered; may be nil
+	// SumsSuffice makes the digest file repeat the Sums, so the data is hashed once. It is the same on all members.
+	SumsSuffice bool
 
 	// HidesHoles is device.HidesHoles. The scan reads all of such a disk, also where the snapshot reports zeroes. May be nil.
 	HidesHoles func(off, end int64) (length int64, hides bool)
@@ -52,7 +56,7 @@ func Scan(ctx context.Context, job Job) (Summary, error) {
 
 // scan is Scan for any source.
 func scan(ctx context.Context, job Job, src source, at logfile.Position, size int64) (s Summary, err error) {
-	h := header{size: size, chunk: chunkSize(size), at: at, token: derive("token", job.Token)}
+	h := header{size: size, chunk: agreed.ChunkSize(size), at: at, token: derive("token", job.Token)}
 	scope := h.wholeChunks(job.Only)
 	h.scope = derive("ranges", fmt.Sprint(scope))
 	if job.HidesHoles != nil {
@@ -61,6 +65,9 @@ func scan(ctx context.Context, job Job, src source, at logfile.Position, size in
 	if len(job.Holes) > 0 {
 		h.scope = derive("ranges", fmt.Sprint(scope, job.Holes))
 		src = masked{src, job.Holes}
+	}
+	if job.SumsSuffice {
+		h.scope = derive("sums", fmt.Sprintf("%x %d", h.scope, job.Sums.Key()))
 	}
 	if f, err := openComplete(job.FS, job.File, job.Token); err == nil {
 		f.Close()
@@ -124,6 +131,7 @@ type scanner struct {
 // step is a range of whole chunks that is read at once, or skipped.
 type step struct {
 	extent.Range
+	inScope bool
 	done    chan struct{} // closed when entries and err are set
 	entries []entry
 	err     error
@@ -156,6 +164,7 @@ func (s *scanner) run(ctx context.Context, scope []extent.Range) error {
 		if err := s.out.add(st.entries, st.End()); err != nil {
 			return err
 		}
+		s.addSums(st)
 		s.progress(st.End())
 		if time.Since(lastSync) >= syncInterval {
 			if err := s.sync(); err != nil {
@@ -167,6 +176,18 @@ func (s *scanner) run(ctx context.Context, scope []extent.Range) error {
 	return errors.Join(planErr, s.sync())
 }
 
+// addSums passes a step to Job.Sums. A chunk without an entry has zeroes.
+func (s *scanner) addSums(st *step) {
+	if s.job.Sums == nil || !st.inScope {
+		return
+	}
+	for _, e := range st.entries {
+		s.job.Sums.Add(extent.Between(st.Off, e.off), 0)
+		s.job.Sums.Add(extent.Range{Off: e.off, Len: s.chunk}, e.lasting)
+	}
+	s.job.Sums.Add(st.Range, 0)
+}
+
 func (s *scanner) progress(done int64) {
 	if s.job.Progress != nil {
 		s.job.Progress(done)
@@ -175,6 +196,9 @@ func (s *scanner) progress(done int64) {
 
 // sync makes the progress durable, and then releases the snapshot up to there.
 func (s *scanner) sync() error {
+	if s.job.Sums != nil {
+		s.job.Sums.Sync()
+	}
 	if err := s.out.sync(); err != nil {
 		return err
 	}

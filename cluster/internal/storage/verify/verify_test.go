@@ -19,6 +19,7 @@ import (
 
 	"go.uber.org/goleak"
 
+	"mars/internal/format/agreed"
 	"mars/internal/format/extent"
 	"mars/internal/format/snapshot"
 	"mars/internal/sys/vfs"
@@ -35,7 +36,8 @@ const (
 	testToken = "5f1d0c3a9b7e4a62"
 	testSize  = 3<<20 + 4096 + 512 // the last chunk is short
 	page      = 4096
-	chunk     = minChunk
+	chunk     = agreed.MinChunk
+	maxChunk  = 4 << 20
 )
 
 var testAt = logfile.Position{Log: logfile.Name{Seq: 3, Host: "hosta"}, Offset: 8192}
@@ -156,7 +158,7 @@ func compareFiles(files ...[]byte) ([]Difference, error) {
 // difference returns a Difference. Each letter is a member.
 func difference(off, length int64, odd, good, unreadable string) Difference {
 	names := func(s string) []string { return append([]string(nil), strings.Split(s, "")...) }
-	return Difference{extent.Range{Off: off, Len: length}, names(odd), names(good), names(unreadable)}
+	return Difference{Range: extent.Range{Off: off, Len: length}, Odd: names(odd), Good: names(good), Unreadable: names(unreadable)}
 }
 
 func TestScanAndCompare(t *testing.T) {
@@ -421,7 +423,7 @@ func TestManyDifferences(t *testing.T) {
 
 // The most differences that 10 TiB can have take 8 MiB.
 func TestMemoryOfDifferences(t *testing.T) {
-	l := differenceList{header: header{size: 10 << 40, chunk: chunkSize(10 << 40)}}
+	l := differenceList{header: header{size: 10 << 40, chunk: agreed.ChunkSize(10 << 40)}}
 	kinds := []Difference{difference(0, l.chunk, "a", "bc", ""), difference(0, l.chunk, "b", "ac", "")}
 	for i := range l.size / l.chunk {
 		d := kinds[i%2]
@@ -463,7 +465,9 @@ func TestMutants(t *testing.T) {
 		"release before the sync": {File: "scan.go", Old: "\tif err := s.out.sync(); err != nil {", New: "\ts.src.Release(s.out.scanned)\n\tif err := s.out.sync(); err != nil {"},
 		"hole rounded up":         {File: "plan.go", Old: "zero && s.roundDown(off+n) > off {\n\t\treturn min(s.roundDown(", New: "zero {\n\t\treturn min(s.roundUp("},
 		"distant ranges joined":   {File: "differences.go", Old: "l.open.End() == d.Off && ", New: ""},
-		"half is a majority":      {File: "compare.go", Old: "2*votes[chunks[i]] > total", New: "2*votes[chunks[i]] >= total"},
+		"half is a majority":      {File: "vote.go", Old: "2*votes[b.content] > total", New: "2*votes[b.content] >= total"},
+		"digests do not count":    {File: "vote.go", Old: "matching(ballots, remembered(members, r))", New: "ballots"},
+		"a new copy has a vote":   {File: "vote.go", Old: "majority(candidates, voterOf)", New: "majority(candidates, itself)"},
 	} {
 		m.File = "cluster/internal/storage/verify/" + m.File
 		t.Run(name, func(t *testing.T) { testutil.Detects(t, m, "-failfast") })

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"mars/cluster/internal/command/control"
+	"mars/cluster/internal/command/ops/operation"
 	"mars/cluster/internal/command/ops/pastops"
 	"mars/cluster/internal/command/rules"
 	"mars/cluster/internal/finding"
@@ -107,6 +108,7 @@ func Backup(ctx context.Context, s *control.Session, t Target, maxAge *time.Dura
 		return err
 	}
 	s.Summarize("store a backup of %s in %s", s.Res, name)
+	operation.WarnChangedSource(s)
 	if stored.Stale != "" {
 		s.Warn("the backup has the position of %s, and can lack later writes: %s", s.Node, stored.Stale)
 	}

@@ -171,7 +171,7 @@ func WarnPurge(s *control.Session, batch []change.Op, logs []logfile.Info) {
 // warnDefect warns if verify has found the copy of a host wrong. effect tells what the command makes of that.
 func warnDefect(s *control.Session, host, effect string) {
 	d := verifystate.Verdicts(s.Tree, s.Res, symlinktree.Members(s.Tree, s.Res))[host].Defect
-	if d.Kind == schema.DefectOdd || d.Kind == schema.DefectUnreadable {
+	if d.Kind != "" && d.Kind != schema.DefectTie {
 		s.Warn("verify has found %s of the copy of %s on %s wrong or unreadable: %s. "+
 			"marsadm verify --repair %s corrects the copy", status.SizeText(d.Bytes), s.Res, host, effect, s.Res)
 	}
@@ -183,4 +183,13 @@ func WarnServesDefect(s *control.Session) { warnDefect(s, s.Host, "applications 
 // WarnCopiesDefect is warnDefect for the source of a full sync.
 func WarnCopiesDefect(s *control.Session) {
 	warnDefect(s, schema.Primary.Of(s.Res).Get(s.Tree), "a full sync copies wrong content")
+}
+
+// WarnChangedSource warns after a clone or a backup if the copy of this node contradicts its remembered digests.
+func WarnChangedSource(s *control.Session) {
+	_, _ = s.Tree.Rescan(schema.StatusDir.Of(s.Res, s.Node).Path) // after an error, only marsadm status tells it
+	if change := verifystate.Changed(s.Tree, s.Res, s.Node); change.Kind != "" {
+		s.Warn("%s of %s have changed on %s without a write; they were copied as they are unless another member had them right. "+
+			"marsadm verify --repair %[2]s corrects or accepts the change", status.SizeText(change.Bytes), s.Res, s.Node)
+	}
 }

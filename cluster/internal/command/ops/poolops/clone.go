@@ -8,6 +8,7 @@ import (
 
 	"mars/cluster/internal/command/change"
 	"mars/cluster/internal/command/control"
+	"mars/cluster/internal/command/ops/operation"
 	"mars/cluster/internal/command/ops/pastops"
 	"mars/cluster/internal/command/rules"
 	"mars/cluster/internal/command/rules/poolrules"
@@ -51,6 +52,7 @@ func Clone(ctx context.Context, s *control.Session, name, at string, q pool.Requ
 		if complete {
 			s.Done("%s has the content of %s on %s at %s", name, s.Res, s.Node, snap.Position)
 			tellUncloned(s, target.Res)
+			operation.WarnChangedSource(s)
 		}
 	})
 	switch {

@@ -124,7 +124,7 @@ func invalidate(ctx context.Context, s *control.Session, asked scope, u Unattend
 	s.Summarize("discard the replica of %s on %s, and copy what differs from %s", s.Res, s.Host, src.Host)
 	x.printAmounts(s, volumerules.DataSize(s.Tree, s.Res))
 	for range joinRounds {
-		again, err := u.invalidateOnce(ctx, s, x)
+		again, err := u.invalidateOnce(ctx, s, x, asked.full)
 		if err != nil || !again {
 			return err
 		}
@@ -263,7 +263,7 @@ func closeDiskAt(ctx context.Context, s *control.Session, stamp symlinktree.Stam
 
 // invalidateOnce discards the replica and starts a new copy at the fork, or at the present log of the primary. again is true if that
 // log was deleted meanwhile.
-func (u Unattended) invalidateOnce(ctx context.Context, s *control.Session, x resync) (again bool, err error) {
+func (u Unattended) invalidateOnce(ctx context.Context, s *control.Session, x resync, full bool) (again bool, err error) {
 	src, err := replicarules.FindSource(s.Tree, s.Res, s.Host)
 	if err != nil {
 		return false, err
@@ -277,6 +277,7 @@ func (u Unattended) invalidateOnce(ctx context.Context, s *control.Session, x re
 	if u.Stamp == 0 { // a sync that an administrator has ordered does not pause
 		start = append(start, rules.DeleteAll(s.Tree, schema.SpareKeptState.Of(s.Res, s.Host).Path)...)
 	}
+	start = append(start, rules.PlanCopyAsIs(s.Tree, s.Res, s.Host, full)...)
 	// The sync reads at its start what it has to compare.
 	if err := s.Apply(append(x.ops(s.Tree, s.Res, s.Host), replicarules.PlanDiscardReplica(s.Tree.Snapshot(), s.Res, s.Host, src)...)); err != nil {
 		return false, err

@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"path/filepath"
+	"slices"
 	"strconv"
 
 	"mars/cluster/internal/command/change"
@@ -14,22 +15,33 @@ import (
 	"mars/cluster/internal/model/exclusion"
 	"mars/cluster/internal/model/job"
 	"mars/cluster/internal/model/refusal"
+	"mars/cluster/status"
 	"mars/internal/format/schema"
 	"mars/internal/format/verifyreport"
 	"mars/symlinktree"
 )
 
-// This file is about the sectors that a repair without a majority has overwritten and kept.
+// This file is about the sectors that a repair has overwritten and kept.
 
 // tellKept prints the commands that choose another copy than a repair has chosen.
 func tellKept(s *control.Session, order schema.VerifyOrder, copies []verifyreport.Copy) {
 	for _, keeper := range copies {
-		if !schema.RepairKept.Of(s.Res, keeper.Host).Is(s.Tree, order.Token.String()) {
-			continue
+		undo := schema.RepairUndoable.Of(s.Res, keeper.Host).Get(s.Tree)
+		if undo.Order != order.Token {
+			undo = schema.RepairUndo{}
 		}
-		s.Inform("no majority and no log has decided some sectors, so %s has won; %s keeps what was overwritten", order.Host, keeper.Host)
+		if undo.Partial != "" {
+			s.Warn("%s has not kept all that the repair has overwritten: %s", keeper.Host, status.Printable(undo.Partial))
+		}
+		guessed := schema.RepairKept.Of(s.Res, keeper.Host).Is(s.Tree, order.Token.String())
+		if guessed {
+			s.Inform("no majority and no log has decided some sectors, so %s has won; %s keeps what was overwritten", order.Host, keeper.Host)
+		} else if len(undo.Members) > 0 {
+			s.Inform("%s keeps the sectors that were overwritten", keeper.Host)
+		}
 		for _, c := range copies {
-			if c.Host != order.Host && c.Outcome != schema.CopySkipped {
+			lostGuess := guessed && c.Host != order.Host && c.Outcome != schema.CopySkipped
+			if lostGuess || slices.Contains(undo.Members, c.Host) {
 				s.Inform("to choose those of %s, on %s: marsadm verify %s --from %[1]s --kept %[4]v", c.Host, keeper.Host, s.Res, order.Token)
 			}
 		}
@@ -73,6 +85,9 @@ func DeleteKept(s *control.Session) error {
 			if info, err := e.Info(); err == nil && !info.ModTime().After(s.TimeBefore(s.KeepBackups)) {
 				batch = append(batch, change.RemoveFile(path))
 				if link := schema.RepairKept.Of(s.Res, s.Node); link.Is(s.Tree, schema.Find(path).Key) {
+					batch = append(batch, change.Delete(link.Path))
+				}
+				if link := schema.RepairUndoable.Of(s.Res, s.Node); link.Get(s.Tree).Order.String() == schema.Find(path).Key {
 					batch = append(batch, change.Delete(link.Path))
 				}
 			}

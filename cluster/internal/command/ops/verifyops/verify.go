@@ -14,6 +14,7 @@ import (
 	"mars/cluster/internal/command/control"
 	"mars/cluster/internal/command/ops/operation"
 	"mars/cluster/internal/command/rules"
+	"mars/cluster/internal/finding"
 	"mars/cluster/internal/model/buildtag"
 	"mars/cluster/internal/model/exclusion"
 	"mars/cluster/internal/model/refusal"
@@ -172,6 +173,7 @@ func reportVerify(s *control.Session, order schema.VerifyOrder) ([]verifyreport.
 		}
 		s.Inform("%s: %s", one.Host, status.Printable(one.Text))
 	}
+	warnUnmatched(s, order)
 	tellKept(s, order, copies)
 	switch {
 	case len(different) > 0:
@@ -184,6 +186,8 @@ func reportVerify(s *control.Session, order schema.VerifyOrder) ([]verifyreport.
 			hint = fmt.Sprintf("there is no majority; marsadm verify --repair %s keeps the copy that agrees with the log, "+
 				"or else the content of the primary %s; --from HOST names the right copy",
 				s.Res, c.Designated())
+		} else if slices.ContainsFunc(copies, hasChanged) {
+			hint = fmt.Sprintf("marsadm verify --repair %s restores the content that was verified last; --from HOST chooses another copy", s.Res)
 		}
 		return copies, refusal.Different.New(hint, "copies differ or are unreadable: %s", strings.Join(different, ", "))
 	case len(open) > 0:
@@ -192,6 +196,20 @@ func reportVerify(s *control.Session, order schema.VerifyOrder) ([]verifyreport.
 	}
 	s.Inform("all %d copies of %s are equal", len(copies), s.Res)
 	return copies, nil
+}
+
+func hasChanged(c verifyreport.Copy) bool {
+	return c.Defect != nil && c.Defect.Kind == schema.DefectChanged
+}
+
+// warnUnmatched warns if a finished order has found no copy with the remembered digest of a range.
+func warnUnmatched(s *control.Session, order schema.VerifyOrder) {
+	a := schema.VerifyAgreed.Of(s.Res).Get(s.Tree)
+	if a.Order != order.Token || len(a.Unmatched) == 0 {
+		return
+	}
+	s.Warn("%s has changed without a write in %s, and no compared copy has the content that was verified last; check these data",
+		s.Res, finding.SpansText(s.Tree, s.Res, a.Unmatched))
 }
 
 // StopVerify ends the verify that is pending or running. What it has found or repaired stays.

@@ -1,0 +1,274 @@
+package cluster
+
+import (
+	"bytes"
+	"os"
+	"slices"
+	"testing"
+
+	"mars/cluster/internal/model/verifystate"
+	"mars/cluster/internal/storage/archive"
+	"mars/internal/format/schema"
+	"mars/internal/format/snapshot"
+	"mars/internal/testkit/overlay"
+	"mars/internal/testkit/testutil"
+)
+
+// oldData is an offset that no test in this file writes, so no log knows its content.
+const oldData = 5 << 20
+
+// agree verifies equal copies, and waits until all members remember the digests.
+func (v verified) agree(want string) {
+	v.t.Helper()
+	v.nodes[0].verify(schema.VerifyCompare, want)
+	for _, n := range v.nodes {
+		n.await("has adopted its scan", func() bool { return !isRegular(n.node.worker("r0").Path(schema.ScannedFile)) })
+	}
+}
+
+// whileDetached closes the disk of n, calls change, and opens the disk again.
+func (n *testNode) whileDetached(change func()) {
+	n.put(schema.Attach.Of("r0", n.name).To(false))
+	n.awaitLink(schema.IsAttached.Of("r0", n.name).Path, "0")
+	change()
+	n.put(schema.Attach.Of("r0", n.name).To(true))
+	n.awaitLink(schema.IsAttached.Of("r0", n.name).Path, "1")
+}
+
+// syncAgain lets n copy all of the primary.
+func (v verified) syncAgain(n *testNode) {
+	cursor := schema.SyncStatus.Of("r0", n.name)
+	n.whileDetached(func() {
+		n.put(cursor.To(0))
+		v.nodes[0].awaitLink(cursor.To(0))
+	})
+	v.nodes[0].awaitLink(cursor.To(size))
+	n.await("is settled", func() bool { return settled(v.nodes[0], n, "r0") })
+}
+
+func (n *testNode) hasChanged() bool {
+	return verifystate.Changed(n.node.tree, "r0", n.name).Kind != ""
+}
+
+// undoRepair writes the only sector that the last repair has kept of a member.
+func (v verified) undoRepair(member string) {
+	a := v.nodes[0]
+	undo := schema.RepairUndoable.Of("r0", a.name).Get(a.node.tree)
+	a.order("restore-kept,"+member+",ro,at="+undo.Order.String(), "done,1 of 1 kept sectors")
+}
+
+// Two copies know the right one, also after writes, another log and a restart. A write voids the digest of its chunk.
+func TestDigestChoosesOfTwo(t *testing.T) {
+	fakeTime(t, func(t *testing.T) {
+		v := newVerified(t, nil, "a", "b")
+		a, b := v.nodes[0], v.nodes[1]
+		v.agree("a equal, b equal")
+		v.writeBlock(0, 'X')
+		for _, n := range v.nodes {
+			n.stop()
+			n.start()
+		}
+		v.writeBlock(0, 'Y')
+		a.flip(oldData)
+		a.verify(schema.VerifyCompare, "a different changed, b equal")
+		a.verify(schema.VerifyRepair, "a repaired, b equal")
+		v.wantByte(oldData, 'A')
+		if a.hasChanged() {
+			t.Error("the repaired copy counts as changed")
+		}
+		v.writeBlock(0, 'Z')
+		b.flip(8192)
+		a.verify(schema.VerifyCompare, "a different tie, b different tie")
+	})
+}
+
+// A digest wins against a majority, and a forced repair against a digest. Both can be undone.
+func TestDigestAgainstMajority(t *testing.T) {
+	fakeTime(t, func(t *testing.T) {
+		v := newVerified(t, nil, "a", "b", "c")
+		a, c := v.nodes[0], v.nodes[2]
+		v.agree("a equal, b equal, c equal")
+		a.flip(oldData)
+		c.flip(oldData)
+		a.verify(schema.VerifyRepair, "a repaired, b equal, c repaired")
+		v.wantByte(oldData, 'A')
+		v.undoRepair("c")
+		v.wantByte(oldData, 'A'^1)
+
+		a.flip(oldData + mib)
+		a.verify(schema.VerifyForce, "a repaired, b equal, c equal")
+		v.wantByte(oldData+mib, 'A'^1)
+		v.undoRepair("b")
+		v.wantByte(oldData+mib, 'A')
+	})
+}
+
+func TestUndoOfMajority(t *testing.T) {
+	fakeTime(t, func(t *testing.T) {
+		v := newVerified(t, nil, "a", "b", "c")
+		a := v.nodes[0]
+		a.flip(oldData)
+		a.verify(schema.VerifyRepair, "a repaired, b equal, c equal")
+		if undo := schema.RepairUndoable.Of("r0", "a").Get(a.node.tree); !slices.Equal(undo.Members, []string{"a"}) || undo.Partial != "" {
+			t.Errorf("the repair has kept %+v", undo)
+		}
+		for i, member := range []string{"c", "a"} {
+			v.undoRepair(member)
+			v.wantByte(oldData, 'A'^byte(i))
+		}
+	})
+}
+
+// A repair by a majority goes on if it cannot keep anything.
+func TestRepairWithoutUndo(t *testing.T) {
+	fakeTime(t, func(t *testing.T) {
+		v := newVerified(t, slowly, "a", "b", "c")
+		a := v.nodes[0]
+		a.flip(oldData)
+		token := a.orderVerify(schema.VerifyRepair)
+		if err := os.MkdirAll(a.cfg.Root+"/"+schema.RepairFile.Of("r0", "a", token.String()).Path, 0o700); err != nil {
+			t.Fatal(err)
+		}
+		a.awaitOutcomes(token, "a repaired, b equal, c equal")
+		if undo := schema.RepairUndoable.Of("r0", "a").Get(a.node.tree); undo.Members != nil || undo.Partial == "" {
+			t.Errorf("the repair reports %+v", undo)
+		}
+	})
+}
+
+// The only copy reports its corruption until a repair accepts it.
+func TestDigestOfSingleCopy(t *testing.T) {
+	fakeTime(t, func(t *testing.T) {
+		v := newVerified(t, nil, "a")
+		a := v.nodes[0]
+		v.agree("a unproven alone")
+		a.flip(oldData)
+		for i, mode := range []schema.VerifyMode{schema.VerifyCompare, schema.VerifyCompare, schema.VerifyRepair, schema.VerifyCompare} {
+			a.verify(mode, "a unproven alone")
+			warns := schema.VerifyAgreed.Of("r0").Get(a.node.tree).Unmatched != nil
+			if a.hasChanged() != (i < 2) || warns != (i < 3) {
+				t.Errorf("after verify %d the copy counts as changed: %v, and the command warns: %v", i, a.hasChanged(), warns)
+			}
+		}
+	})
+}
+
+// After an offline fsck the primary wins, although the other member has the remembered content.
+func TestEditedPrimaryWins(t *testing.T) {
+	fakeTime(t, func(t *testing.T) {
+		v := newVerified(t, nil, "a", "b")
+		a := v.nodes[0]
+		v.agree("a equal, b equal")
+		samples := a.node.worker("r0").Path(schema.SamplesFile) // by chance they could refuse the disk
+		a.stop()
+		if err := os.RemoveAll(samples); err != nil {
+			t.Fatal(err)
+		}
+		a.flip(1024) // the superblock
+		a.flip(oldData)
+		a.start()
+		v.writeBlock(mib, 'X')
+		a.verify(schema.VerifyRepair, "a repaired, b repaired")
+		v.wantByte(oldData, 'A'^1)
+	})
+}
+
+// A sync gets a corrupted chunk from another member, unless invalidate --full has ordered it.
+func TestSyncChecksSource(t *testing.T) {
+	fakeTime(t, func(t *testing.T) {
+		v := newVerified(t, nil, "a", "b", "c")
+		a, c := v.nodes[0], v.nodes[2]
+		v.agree("a equal, b equal, c equal")
+		a.flip(oldData)
+		c.flip(oldData)
+		v.syncAgain(c)
+		if c.byteAt(oldData) != 'A' || !a.hasChanged() {
+			t.Error("the sync has copied the flipped bit, or has not reported it")
+		}
+		a.put(schema.CopyAsIs.Of("r0", "c").To(true))
+		v.syncAgain(c)
+		if c.byteAt(oldData) == 'A' || a.hasChanged() {
+			t.Error("the digest has overruled invalidate --full")
+		}
+	})
+}
+
+// A new copy votes with its source, so the log decides against both. Without a log they still win against the primary.
+func TestNewCopyVotesWithSource(t *testing.T) {
+	fakeTime(t, func(t *testing.T) {
+		v := newVerified(t, nil, "a", "b", "c")
+		a, b, c := v.nodes[0], v.nodes[1], v.nodes[2]
+		v.writeBlock(0, 'X')
+		a.flip(0)
+		c.put(schema.SkipCheck.Of("r0", "c").To(schema.FirstLog{Seq: 1})) // as invalidate does
+		v.syncAgain(c)
+		b.flip(oldData)
+		b.handOver().Close()
+		b.verify(schema.VerifyCompare, "a different tie unverified, b different tie unverified, c different tie unverified")
+		b.verify(schema.VerifyRepair, "a repaired, b repaired, c repaired")
+		v.awaitSameDisks(b)
+		if b.byteAt(0) != 'X' || b.byteAt(oldData) != 'A' {
+			t.Error("a flipped bit has won")
+		}
+	})
+}
+
+func TestBackupChecksSource(t *testing.T) {
+	fakeTime(t, func(t *testing.T) {
+		x := archived{verified: newVerified(t, nil, "a", "b"), target: t.TempDir()}
+		x.writer = x.nodes[1]
+		x.agree("a equal, b equal")
+		x.writeBlock(4096, 1)
+		x.writer.flip(oldData)
+		x.order(archive.Order{Action: archive.BackUp, Target: x.target}, "done")
+		if !x.has(x.nodes[0].logEnd(), 1) || !x.writer.hasChanged() {
+			t.Error("the backup is missing, or has not reported the flipped bit")
+		}
+	})
+}
+
+// A clone gets a corrupted chunk from another member. It keeps the older content of its snapshot, and the writes to that.
+func TestCloneChecksSource(t *testing.T) {
+	fakeTime(t, func(t *testing.T) {
+		v := newVerified(t, nil, "a", "b")
+		a := v.nodes[0]
+		snap, err := a.node.worker("r0").Engine().TakeSnapshot(t.Context(), snapshot.Spec{Name: "s", Writable: true})
+		if err == nil {
+			err = snap.WriteAt(pattern('W'), mib)
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+		v.writeBlock(0, 'X')
+		v.agree("a equal, b equal")
+		a.flip(oldData)
+
+		a.disk += "-clone"
+		a.makeDisk('C')
+		a.create("clone")
+		a.device("clone").Close()
+		a.put(schema.Incomplete.Of("clone").To(schema.CloneOrder{Source: "r0", Snapshot: "s", Token: "T"}))
+		order := a.newOrder()
+		order.res = "clone"
+		order.await("fill,T,ro", "done,")
+		want := bytes.Repeat([]byte{'A'}, size)
+		copy(want[mib:], pattern('W'))
+		if a.diskSum() != digestOf(want) {
+			t.Error("the clone does not have the right content of the snapshot")
+		}
+	})
+}
+
+// TestAgreedMutants is the negative control of the tests above, and of TestSingleFaults.
+func TestAgreedMutants(t *testing.T) {
+	testutil.Soak(t)
+	const daemon = "cluster/internal/daemon/"
+	for test, p := range map[string]overlay.Patch{
+		"TestSingleFaults":       {File: daemon + "verifier/steps.go", Old: "if e.digestsDecide(", New: "if !e.digestsDecide("},
+		"TestEditedPrimaryWins":  {File: daemon + "verifier/remember.go", Old: " && !e.cfg.Ledger.Edited()", New: ""},
+		"TestBackupChecksSource": {File: daemon + "archiver/image.go", Old: "w.cfg.Ledger.CheckSnapshot(ctx, snap)", New: "snap"},
+		"TestCloneChecksSource":  {File: "internal/format/snapshot/shared.go", Old: "shared := false", New: "shared := true"},
+	} {
+		t.Run(test, func(t *testing.T) { testutil.DetectsIn(t, testutil.TierAll, p, "-run=^"+test+"$") })
+	}
+}

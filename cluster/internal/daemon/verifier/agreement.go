@@ -1,0 +1,58 @@
+package verifier
+
+import (
+	"cmp"
+	"slices"
+
+	"mars/cluster/internal/storage/verify"
+	"mars/internal/format/schema"
+)
+
+// comparison is the result of one mark.
+type comparison struct {
+	census
+	run     schema.VerifyRun
+	diffs   verify.Differences
+	found   verdicts
+	changes map[string]schema.Defect // where each member has found that its copy contradicts its digests
+}
+
+// agreement decides what the members remember of a comparison. last is the published agreement.
+func (c comparison) agreement(last schema.Agreement) schema.Agreement {
+	a := schema.Agreement{Order: c.run.Order.Token, Mark: c.run.Mark, Key: cmp.Or(c.run.Key, last.Key)}
+	if c.hasAllCopies() {
+		a.Members = c.names()
+		a.Disputed = cover(c.diffs)
+		a.Accepts = c.run.Order.Mode.Repairs()
+	}
+	for _, m := range c.names() {
+		if a.Accepts || c.found[m].Outcome == schema.CopyRepaired {
+			a.Settled = append(a.Settled, m)
+		}
+	}
+	switch {
+	case c.run.Phase != schema.PhaseRecheck:
+		a.Unmatched = c.unmatched()
+	case last.Order == a.Order:
+		a.Unmatched = last.Unmatched
+	}
+	return a
+}
+
+// hasAllCopies reports whether no absent member could contradict the participants. One with a long replay delay never
+// takes part, so two others suffice then.
+func (c census) hasAllCopies() bool {
+	return !slices.ContainsFunc(c.absent, func(a absentee) bool { return a.reason != schema.ReasonDelayed || len(c.participants) < 2 })
+}
+
+// unmatched returns ranges in which a copy has changed, although no other one was found right.
+func (c comparison) unmatched() schema.Spans {
+	for _, m := range c.names() {
+		kind := c.found[m].Defect.Kind
+		isOverruled := kind != "" && kind != schema.DefectTie
+		if change := c.changes[m]; change.Kind != "" && !isOverruled {
+			return change.Spans
+		}
+	}
+	return nil
+}

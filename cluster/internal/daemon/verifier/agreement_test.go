@@ -1,0 +1,52 @@
+package verifier
+
+import (
+	"fmt"
+	"slices"
+	"testing"
+
+	"mars/cluster/internal/storage/verify"
+	"mars/internal/format/schema"
+)
+
+// In each case the copy of a contradicts its digest in the first chunk.
+func TestAgreement(t *testing.T) {
+	byDigest := chunk(0, "b", "")
+	byDigest.ByDigest = true
+	for name, c := range map[string]struct {
+		mode   schema.VerifyMode
+		absent schema.VerifyReason // of a third member
+		diffs  []verify.Difference
+		want   string // the defect of a; members; disputed; accepts; settled; unmatched
+	}{
+		"both have changed":   {schema.VerifyCompare, "", nil, ";[a b];;false;[];0+100"},
+		"a repair accepts":    {schema.VerifyRepair, "", nil, ";[a b];;true;[a b];0+100"},
+		"a copy is absent":    {schema.VerifyRepair, schema.ReasonUnreachable, nil, ";[];;false;[];0+100"},
+		"a copy is delayed":   {schema.VerifyCompare, schema.ReasonDelayed, nil, ";[a b];;false;[];0+100"},
+		"the other one is ok": {schema.VerifyCompare, "", []verify.Difference{byDigest}, "changed;[a b];0+100;false;[];"},
+	} {
+		x := comparison{run: running().Run, diffs: slices.Values(c.diffs)}
+		x.run.Order.Mode = c.mode
+		x.participants = []participant{{name: "a"}, {name: "b"}}
+		if c.absent != "" {
+			x.absent = []absentee{{name: "c", reason: c.absent}}
+		}
+		x.found = judge(x.run, x.census, x.diffs, nil)
+		x.changes = map[string]schema.Defect{"a": {Kind: schema.DefectChanged, Spans: schema.Spans{byDigest.Range}}}
+		a := x.agreement(schema.Agreement{})
+		got := fmt.Sprintf("%s;%v;%v;%v;%v;%v", x.found["a"].Defect.Kind, a.Members, a.Disputed, a.Accepts, a.Settled, a.Unmatched)
+		if got != c.want {
+			t.Errorf("%s: got %q, want %q", name, got, c.want)
+		}
+	}
+}
+
+func TestMemberGoesBackDuringRun(t *testing.T) {
+	f := leadFacts{State: running(), limits: limits{grace: 1, patience: 1}, members: []member{{name: "b", lacksKey: true}}}
+	for keyOnly, want := range map[bool]step{false: stepWait, true: stepMark} {
+		f.Run.KeyOnly = keyOnly
+		if got := planLead(f).step; got != want {
+			t.Errorf("key only %v: the step is %v, want %v", keyOnly, got, want)
+		}
+	}
+}

@@ -1,0 +1,173 @@
+package verifier
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"io/fs"
+	"slices"
+
+	"mars/cluster/internal/daemon/owned"
+	"mars/cluster/internal/model/buildtag"
+	"mars/cluster/internal/model/trust"
+	"mars/cluster/internal/model/verifystate"
+	"mars/cluster/internal/storage/verify"
+	"mars/cluster/local"
+	"mars/internal/format/agreed"
+	"mars/internal/format/extent"
+	"mars/internal/format/schema"
+	"mars/internal/sys/logkey"
+	"mars/symlinktree"
+)
+
+// This file has the steps of a run that use and renew the remembered digests. A run goes on if they cannot be stored.
+
+// withKey returns a run that has a new mark with the key of the last agreement. The first mark becomes the key.
+func (e *env) withKey(run schema.VerifyRun) schema.VerifyRun {
+	s := e.r.Tree.Snapshot()
+	run.Key = cmp.Or(schema.VerifyAgreed.Of(e.r.Res).Get(s).Key, run.Mark)
+	run.KeyOnly = !slices.ContainsFunc(symlinktree.Members(s, e.r.Res), func(m string) bool { return !buildtag.Has(s, m, buildtag.Level06) })
+	return run
+}
+
+// scanAndReview scans the disk, and publishes where it contradicts the remembered digests.
+func (e *env) scanAndReview(ctx context.Context, run schema.VerifyRun, scan verify.Job) (verify.Summary, error) {
+	e.adopt() // the scan replaces the sums of the last one
+	if run.Key == 0 {
+		return verify.Scan(ctx, scan)
+	}
+	scan.SumsSuffice = run.KeyOnly
+	scan.Sums = e.cfg.Ledger.Scan(scan.Token, agreed.Key(run.Key), scan.Snapshot.Size())
+	summary, err := verify.Scan(ctx, scan)
+	closeErr := scan.Sums.Close()
+	if err != nil {
+		return summary, err
+	}
+	var change defectBuilder
+	reviewErr := e.cfg.Ledger.Review(scan.Token, scan.Holes, func(r extent.Range) { change.add(schema.DefectChanged, run.Mark, r) })
+	e.warnOfLedger(errors.Join(closeErr, reviewErr))
+	if len(run.Only) == 0 {
+		publishChange(e.r, change.Defect)
+	}
+	return summary, nil
+}
+
+func (e *env) warnOfLedger(err error) {
+	if err != nil {
+		e.r.Log.Warn("verify: cannot remember the digests; the next verify tries again", logkey.Err, err)
+	}
+}
+
+// publishChange publishes where this copy contradicts the remembered digests. The zero Defect withdraws that.
+func publishChange(r *local.Replica, change schema.Defect) {
+	link := owned.By(r, schema.ContentChanged.Of(r.Res, r.Node))
+	if change.Kind != "" {
+		r.Log.Warn("this copy has changed without a write; marsadm verify --repair corrects or accepts that",
+			"bytes", change.Bytes, "ranges", change.Spans.String())
+		link.Put(change)
+	} else if link.Read().State != schema.Missing {
+		_ = link.Delete() // the next verify tries again
+	}
+}
+
+// publishAgreement tells the members what to remember. This node does that at once, so it has the digests when the
+// command ends.
+func (e *env) publishAgreement(ctx context.Context, c comparison) error {
+	if ctx.Err() != nil {
+		return context.Cause(ctx)
+	}
+	c.changes = make(map[string]schema.Defect)
+	for _, m := range c.names() {
+		c.changes[m] = verifystate.Changed(e.r.Tree, e.r.Res, m)
+	}
+	link := owned.By(e.r, schema.VerifyAgreed.Of(e.r.Res))
+	if err := link.Set(c.agreement(link.Read().V)); err != nil {
+		return err
+	}
+	e.adopt()
+	return nil
+}
+
+// adopt carries out the published agreement, unless that is done or the disk is closed.
+func (e *env) adopt() {
+	e.adopting.Lock()
+	defer e.adopting.Unlock()
+	a := schema.VerifyAgreed.Of(e.r.Res).Get(e.r.Tree)
+	if e.hasAdopted(a.Mark) || e.r.Engine() == nil {
+		return
+	}
+	if slices.Contains(a.Members, e.r.Node) {
+		e.warnOfLedger(e.cfg.Ledger.Adopt(a.Mark.String(), extent.Ranges(a.Disputed), a.Accepts))
+	}
+	if verifystate.Changed(e.r.Tree, e.r.Res, e.r.Node).Kind == "" {
+		publishChange(e.r, schema.Defect{})
+	}
+	e.adopted.Store(int64(a.Mark))
+}
+
+func (e *env) hasAdopted(mark schema.VerifyToken) bool { return e.adopted.Load() == int64(mark) }
+
+// followAgreement adopts a new agreement in the background, and removes the sums of a finished run afterwards.
+func (c *scanner) followAgreement(s *symlinktree.Snapshot, state verifystate.State) {
+	if c.adoption != nil && !c.adoption.ended() {
+		return
+	}
+	mark := schema.VerifyAgreed.Of(c.r.Res).Get(s).Mark
+	isFinished := !state.Running() && mark == state.Run.Mark && c.reading == nil
+	switch {
+	case mark == 0 || c.r.Engine() == nil:
+	case !c.hasAdopted(mark):
+		c.adoption = c.start(func(context.Context) error {
+			c.adopt()
+			return nil
+		})
+	case isFinished && c.sumsRemoved != mark:
+		c.sumsRemoved = mark
+		_ = c.r.Remove(localFile(c.r, schema.ScannedFile)) // the next scan replaces it
+	}
+}
+
+// tableSeparator stands between the mark and the name of a table, in a request for a digest file.
+const tableSeparator = "-"
+
+// digestsDecide reports whether remembered digests may overrule this primary. They may not after the administrator has
+// given it other content.
+func (e *env) digestsDecide(own schema.VerifyVerdict) bool {
+	isFaked := schema.Faked.Of(e.r.Res, e.r.Node).Get(e.r.Tree).All && own.Equal == 0
+	return !isFaked && !e.cfg.Ledger.Edited()
+}
+
+// fetchTable returns a table of a participant; nil if that has none. It notes an error in failed, also a later one.
+func (e *env) fetchTable(ctx context.Context, p participant, mark schema.VerifyToken, table agreed.Table, failed *error) *agreed.Reader {
+	isTrusted := p.name == e.r.Node || trust.MaySupply(e.r.Tree, e.r.Res, p.name)
+	if p.silent || !isTrusted || !buildtag.Has(e.r.Tree, p.name, buildtag.Level06) {
+		return nil
+	}
+	file, err := e.fetchDigests(ctx, p.name, mark.String()+tableSeparator+string(table))
+	if err == nil {
+		return agreed.NewReader(digestStream{file, p.name, failed})
+	}
+	if !errors.Is(err, fs.ErrNotExist) {
+		*failed = &fetchError{p.name, err}
+	}
+	return nil
+}
+
+// origin returns where the copy of a member comes from. A join or an invalidation has begun it.
+func (e *env) origin(m string, verdict schema.VerifyVerdict) verify.Origin {
+	joined := schema.Disk.Of(e.r.Res, m).Read(e.r.Tree).Stamp
+	origin := verify.Origin{Made: int64(joined), Proven: int64(verdict.Equal)}
+	if copied, known := schema.CopiedFrom.Of(e.r.Res, m).Lookup(e.r.Tree); known {
+		origin.Source = copied.Source
+		origin.Made = int64(copied.Ordered)
+	}
+	return origin
+}
+
+// publishOrigin publishes that a full sync copies all of a source.
+func (e *env) publishOrigin(source string) error {
+	joined := schema.Disk.Of(e.r.Res, e.r.Node).Read(e.r.Tree).Stamp
+	invalidated := schema.SkipCheck.Of(e.r.Res, e.r.Node).Read(e.r.Tree).Stamp
+	origin := schema.CopyOrigin{Source: source, Ordered: schema.VerifyToken(max(joined, invalidated))}
+	return owned.By(e.r, schema.CopiedFrom.Of(e.r.Res, e.r.Node)).Set(origin)
+}

@@ -1,0 +1,218 @@
+package cluster
+
+import (
+	"bytes"
+	"errors"
+	"io/fs"
+	"math/rand/v2"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync/atomic"
+	"syscall"
+	"testing"
+
+	"mars/cluster/internal/model/verifystate"
+	"mars/internal/format/extent"
+	"mars/internal/format/schema"
+	"mars/internal/format/snapshot"
+	"mars/internal/sys/vfs"
+	"mars/internal/testkit/eventfs"
+	"mars/internal/testkit/testutil"
+	"mars/symlinktree"
+)
+
+// fileSector is a sector of a file.
+type fileSector struct {
+	path string
+	extent.Range
+}
+
+// wornFS is a file layer in which one sector of any file cannot be read until all of it is written.
+type wornFS struct {
+	*eventfs.FS
+	bad *atomic.Pointer[fileSector]
+}
+
+// wornFile has no descriptor, so all reads pass through it.
+type wornFile struct {
+	vfs.File
+	path string
+	bad  *atomic.Pointer[fileSector]
+}
+
+func (w wornFS) OpenFile(name string, flag int, perm fs.FileMode) (vfs.File, error) {
+	f, err := w.FS.OpenFile(name, flag, perm)
+	base := filepath.Base(name)
+	hasData := base == "disk" || strings.HasPrefix(base, "log-") || strings.HasPrefix(base, "snapshot-")
+	if err != nil || !hasData {
+		return f, err
+	}
+	return wornFile{f, name, w.bad}, nil
+}
+
+func (f wornFile) ReadAt(p []byte, off int64) (int, error) {
+	if bad := f.bad.Load(); bad != nil && bad.path == f.path && bad.Overlaps(off, int64(len(p))) {
+		return 0, syscall.EIO
+	}
+	return f.File.ReadAt(p, off)
+}
+
+func (f wornFile) WriteAt(p []byte, off int64) (int, error) {
+	n, err := f.File.WriteAt(p, off)
+	if bad := f.bad.Load(); bad != nil && bad.path == f.path && off <= bad.Off && bad.End() <= off+int64(n) {
+		f.bad.Store(nil)
+	}
+	return n, err
+}
+
+// singleFaults damages one place of a resource with two copies at a time.
+type singleFaults struct {
+	verified
+	rng        *rand.Rand
+	image      []byte // the right content
+	bad        atomic.Pointer[fileSector]
+	unreadable bool // the next fault is a bad sector, and not a flipped bit
+}
+
+// A flipped bit or a bad sector in a disk, a log or a snapshot of either member never reaches the other copy, and a repair
+// leaves both disks right.
+func TestSingleFaults(t *testing.T) {
+	testutil.Long(t)
+	fakeTime(t, func(t *testing.T) {
+		x := &singleFaults{rng: rand.New(rand.NewPCG(testutil.Seed(t), 0)), image: bytes.Repeat([]byte{'A'}, size)}
+		x.verified = newVerified(t, func(n *testNode) { n.cfg.FS = wornFS{n.cfg.FS.(*eventfs.FS), &x.bad} }, "a", "b")
+		x.agree("a equal, b equal")
+		places := []func(*testNode){x.inDisk, x.inDisk, x.inLog, x.inSnapshot}
+		for i := range 200 {
+			x.unreadable = x.rng.IntN(2) == 0
+			places[i%len(places)](x.nodes[x.rng.IntN(2)])
+			x.bad.Store(nil)
+		}
+	})
+}
+
+func (x *singleFaults) must(err error) {
+	x.t.Helper()
+	if err != nil {
+		x.t.Fatal(err)
+	}
+}
+
+// damage flips a bit. A bad sector also has one, so that it is right only if it gets the data of another member.
+func (x *singleFaults) damage(path string, off int64) {
+	x.t.Logf("damage at %d of %s, unreadable: %v", off, path, x.unreadable)
+	if x.unreadable {
+		x.bad.Store(&fileSector{path, extent.Range{Off: off - off%512, Len: 512}})
+	}
+	f, err := os.OpenFile(path, os.O_RDWR, 0)
+	x.must(err)
+	b := make([]byte, 1)
+	_, readErr := f.ReadAt(b, off)
+	b[0] ^= 1 << x.rng.IntN(8)
+	_, writeErr := f.WriteAt(b, off)
+	x.must(errors.Join(readErr, writeErr, f.Close()))
+}
+
+// damageBlock waits until a file of a member has a block, and damages a sector that lies within that.
+func (x *singleFaults) damageBlock(n *testNode, files string, block []byte) {
+	n.await("has the block in "+files, func() bool {
+		for _, path := range mustGlob(x.t, filepath.Join(n.cfg.Root, d0, files)) {
+			content, _ := os.ReadFile(path) // it can be removed meanwhile
+			if at := bytes.Index(content, block); at >= 0 {
+				x.damage(path, int64(at+512+x.rng.IntN(len(block)-1024)))
+				return true
+			}
+		}
+		return false
+	})
+}
+
+func (x *singleFaults) noise() []byte {
+	block := make([]byte, 4096)
+	for i := range block {
+		block[i] = byte(x.rng.Uint32())
+	}
+	return block
+}
+
+// writeNoise writes a block to the device, and returns it when the disk of a member has it.
+func (x *singleFaults) writeNoise(off int64, on *testNode) []byte {
+	block := x.noise()
+	copy(x.image[off:], block)
+	c := x.nodes[0].device("r0")
+	defer c.Close()
+	write(x.t, c, off, block)
+	flush(x.t, c)
+	on.awaitLink(d0+"replay-"+on.name, x.nodes[0].logEnd().String()+",0")
+	return block
+}
+
+func (x *singleFaults) someBlock() int64 { return 4096 * x.rng.Int64N(loadEnd/4096) }
+
+func (x *singleFaults) inDisk(n *testNode) {
+	x.damage(n.disk, x.rng.Int64N(size))
+	x.repair()
+	if x.bad.Load() != nil {
+		x.t.Fatal("the sector is still unreadable")
+	}
+}
+
+// inLog damages a record that waits for writeback, and that the other member has.
+func (x *singleFaults) inLog(n *testNode) {
+	other := x.nodes[0]
+	if n == other {
+		other = x.nodes[1]
+	}
+	request := symlinktree.LocalPath(n.name, symlinktree.HoldRequest+"r0")
+	answer := symlinktree.LocalPath(n.name, symlinktree.HoldAnswer+"r0")
+	holds := func() bool { return strings.HasPrefix(n.get(answer), symlinktree.HoldStands+",") }
+	n.put(request, x.nodes[0].node.tree.Clock().Now().String())
+	n.await("holds its disk", holds)
+	x.damageBlock(n, "log-*", x.writeNoise(x.someBlock(), other))
+	n.edit(func(tr *symlinktree.Tree) error { return tr.Unlink(request) })
+	n.await("releases its disk", func() bool { return !holds() })
+	x.repair()
+}
+
+// inSnapshot damages a saved block or an own write of a snapshot. No other copy of these exists, so an error is right.
+func (x *singleFaults) inSnapshot(n *testNode) {
+	off := x.someBlock()
+	want := x.writeNoise(off, n)
+	snap, err := n.node.worker("r0").Engine().TakeSnapshot(x.t.Context(), snapshot.Spec{Name: "s", Writable: true})
+	x.must(err)
+	x.writeNoise(off, n)
+	if x.rng.IntN(2) == 0 {
+		want = x.noise()
+		x.must(errors.Join(snap.WriteAt(want, off), snap.Flush()))
+	}
+	x.damageBlock(n, "local-*/snapshot-*", want)
+	got := make([]byte, len(want))
+	if snap.ReadAt(got, off) == nil && !bytes.Equal(got, want) {
+		x.t.Fatal("the snapshot gives wrong data")
+	}
+	x.repair()
+	n.order("force-delete,s,ro", "deleted,")
+}
+
+// repair verifies and repairs, and demands that both disks are right and proven equal.
+func (x *singleFaults) repair() {
+	x.t.Helper()
+	a := x.nodes[0]
+	for _, mode := range []schema.VerifyMode{schema.VerifyCompare, schema.VerifyRepair} {
+		token := a.orderVerify(mode)
+		a.await("the verify has ended", func() bool {
+			run := verifystate.Read(a.node.tree, "r0").Run
+			return run.Order.Token == token && run.Phase == schema.PhaseDone
+		})
+	}
+	for _, n := range x.nodes {
+		disk, err := os.ReadFile(n.disk)
+		x.must(err)
+		verdict := a.verdicts()[n.name]
+		isProven := verdict.Outcome == schema.CopyEqual || verdict.Outcome == schema.CopyRepaired
+		if isRight := bytes.Equal(disk, x.image); !isRight || !isProven {
+			x.t.Fatalf("the disk of %s is right: %v; its verdict is %v", n.name, isRight, verdict)
+		}
+	}
+}
