@@ -9,6 +9,7 @@ import (
 	"syscall"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"mars/device/internal/disk"
 	"mars/device/nbd"
@@ -16,6 +17,7 @@ import (
 	"mars/internal/format/lost"
 	"mars/internal/format/syncquery"
 	"mars/internal/testkit/crashfs"
+	"mars/internal/testkit/testutil"
 	"mars/logfile"
 )
 
@@ -170,6 +172,40 @@ func TestReturnHealsLoss(t *testing.T) {
 		}
 		p.apart.Store(false)
 		must(t, controls.HealLost(t.Context()))
+		w.wantHealed(want)
+	})
+}
+
+// An incremental sync keeps the map of empty ranges. A range that it has lost must not count as zeroes after its healing.
+func TestHealedRangeIsNotEmpty(t *testing.T) {
+	w := trimmedWorld(t)
+	block := extent.Range{Off: wornBlock, Len: disk.BlockSize}
+	chunk := w.e.diskWriter.BeginChunk(extent.Ranges{block})
+	must(t, chunk.MarkLost(extent.Ranges{block}))
+	chunk.End()
+	mending := w.e.diskWriter.BeginMending(block)
+	must(t, mending.Write(bytes.Repeat([]byte{1}, disk.BlockSize), nil))
+	mending.End()
+	w.wantEmpty(trimmedSize - block.Len)
+}
+
+// Half of the only disk is away for a minute. Writeback waits, and overwrites none of the data that comes back.
+func TestPartialOutageLosesNothing(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const size = 4 << 20
+		p := newPairOf(t, size)
+		w := p.a
+		p.apart.Store(true)
+		want := w.content()
+		for block := range lost.Aligned(extent.Range{Len: size / 2}, lost.Block) {
+			w.medium.spoil(diskPath, block.Off+lost.Sector)
+		}
+		op := write(wornBlock, 2, lost.Sector)
+		apply(want, &op)
+		must(t, w.e.Submit(ops(op)))
+		time.Sleep(time.Minute) // fake time
+		w.medium.recoverAll()
+		testutil.WaitFor(t, time.Minute, "writeback", func() bool { return w.e.WriteBack(t.Context()) == nil })
 		w.wantHealed(want)
 	})
 }

@@ -33,6 +33,13 @@ func (m *medium) spoil(path string, off int64) {
 	m.bad = append(m.bad, sectorOf{path, off &^ 511})
 }
 
+// recoverAll makes the bad sectors readable again, with their content.
+func (m *medium) recoverAll() {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.bad = nil
+}
+
 func (m *medium) badCount() int {
 	m.mu.Lock()
 	defer m.mu.Unlock()

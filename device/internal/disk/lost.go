@@ -3,6 +3,7 @@ package disk
 import (
 	"context"
 	"errors"
+	"fmt"
 	"syscall"
 
 	"mars/device/internal/report"
@@ -109,6 +110,33 @@ func MarkLost(d *Disk, ranges extent.Ranges) error {
 	return d.lost.AddMissing(ranges, d.readIgnoringLoss)
 }
 
+// maxScratch is how far from a bad block a disk has to be readable again, in bytes.
+const maxScratch = 1 << 20
+
+// checkConfined fails if the errors at a block reach further than bad sectors do. Then a part of the disk can be away,
+// such as one of the devices below a logical volume, and can come back with its data.
+func (d *Disk) checkConfined(block extent.Range) error {
+	if d.errorsEnd(block.Off, -1) && d.errorsEnd(block.Off, 1) {
+		return checkAlive(d)
+	}
+	return fmt.Errorf("more than %d MiB beside the offset %d cannot be read: %w", maxScratch>>20, block.Off, syscall.EIO)
+}
+
+// errorsEnd reports whether a readable block or an end of the disk is near the block at off, in the direction 1 or -1.
+func (d *Disk) errorsEnd(off, direction int64) bool {
+	buf := make([]byte, BlockSize)
+	for distance := int64(BlockSize); distance <= maxScratch; distance *= 2 {
+		at := off + direction*distance
+		if at < 0 || at+BlockSize > d.Size() {
+			return true
+		}
+		if _, err := d.readVolumes(buf, at, (*backing).readDirect); err == nil {
+			return true
+		}
+	}
+	return false
+}
+
 // FillLost rewrites a block with bad sectors that no member can supply, so that the kernel accepts writes to a part of
 // it. The bad sectors become lost, and the others keep their content. Nothing writes to the block meanwhile.
 func FillLost(d *Disk, block extent.Range) error {
@@ -124,7 +152,7 @@ func FillLost(d *Disk, block extent.Range) error {
 			return err
 		}
 	}
-	if err := checkAlive(d); err != nil {
+	if err := d.checkConfined(block); err != nil {
 		return err
 	}
 	readZeroes := func(p []byte, _ int64) error {
@@ -148,6 +176,9 @@ func (c *Chunk) MarkLost(ranges extent.Ranges) error {
 	}
 	added := untouched.Subtract(Lost(c.w.dev).Missing)
 	if err := c.w.announceAll(ByFullSync, added); err != nil {
+		return err
+	}
+	if err := c.w.dev.emptyTracker().forget(added...); err != nil { // their healing does not tell the map
 		return err
 	}
 	if err := MarkLost(c.w.dev, added); err != nil {
