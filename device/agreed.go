@@ -74,6 +74,7 @@ func (j ledgerJournal) Dirty(log logfile.Name, min, end int64) error {
 
 func (j ledgerJournal) Checkpoint(log logfile.Name, min, end int64) error {
 	j.e.ledger().Move(j.e.onBranch(log, end))
+	j.e.ledger().Settle()
 	return j.Journal.Checkpoint(log, min, end)
 }
 
@@ -85,6 +86,8 @@ func (d ledgerDisk) Identity() string {
 }
 
 func (d ledgerDisk) Seal() (emptymap.Seal, error) { return disk.SealAll(d.e.disk) }
+
+func (d ledgerDisk) Heads() extent.Ranges { return disk.Heads(LayoutOf(d.e)) }
 
 func (d ledgerDisk) HasPresent(r extent.Range) bool {
 	for piece := range LayoutOf(d.e).Pieces(r.Off, r.Len) {

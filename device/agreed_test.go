@@ -88,11 +88,32 @@ func TestSyncSourceIsChecked(t *testing.T) {
 	}
 }
 
+// A logged write to the superblock does not look like an fsck.
+func TestCrashKeepsDigests(t *testing.T) {
+	w := newAgreedWorld(t)
+	w.verify()
+	w.writeBack(write(1024, 1, 512))
+	want := w.content()
+	w.e.abandon()
+	w.close()
+	w.flip(agreedSize - 1)
+	w.open()
+	must(t, diff(w.synced(), want))
+}
+
 func TestUnloggedWritesVoidDigests(t *testing.T) {
 	for cause, change := range map[string]func(*agreedWorld){
 		"emergency mode": func(w *agreedWorld) {
 			must(t, w.e.StartBypass(t.Context(), name(gapSeq, "a"), func() error { return nil }))
 			must(t, w.e.Submit([]nbd.Op{write(0, 1, 512)}))
+		},
+		"fsck after a crash": func(w *agreedWorld) {
+			w.writeBack(write(0, 1, 512))
+			w.e.abandon()
+			w.close()
+			w.flip(1024)
+			w.flip(agreedSize - 1)
+			w.open()
 		},
 		"fsck": func(w *agreedWorld) {
 			w.close()

@@ -311,6 +311,9 @@ func TestRescueMutants(t *testing.T) {
 		"TestBadSectorOverwrittenMeanwhile": {File: dir + "disk/mend.go", Old: "untouched.Bytes() < int64(len(p))", New: "untouched.Bytes() < 0"},
 		"TestBadSectorBesideWrites":         {File: dir + "writeback/mend.go", Old: "bad.Subtract(logged)", New: "logged[:0]"},
 		"TestHealedAcrossRestart":           {File: dir + "rescue/sound.go", Old: "decodeSound(b))", New: "decodeSound(b[:0]))"},
+		"TestHealedRangeIsNotEmpty":         {File: dir + "disk/lost.go", Old: "forget(added...)", New: "forget()"},
+		"TestPartialOutageLosesNothing":     {File: dir + "disk/lost.go", Old: "d.checkConfined(block)", New: "checkAlive(d)"},
+		"TestReadSparesBlockForRepair":      {File: dir + "rescue/heal.go", Old: "list.Subtract(spared)", New: "list"},
 		"TestLagIsNotScanned":               {File: dir + "rescue/rescue.go", Old: "cfg.Index.KeepOutline()", New: ""},
 		"TestDamagedRecord":                 {File: dir + "logio/read.go", Old: "return x.Extract(p, log, s.Mode, record)", New: "clear(record); return nil"},
 	} {

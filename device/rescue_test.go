@@ -240,3 +240,21 @@ func TestReadFromReplicaHealsWrongBlock(t *testing.T) {
 		}
 	})
 }
+
+// Clients get the content of the replica, and a forced repair still finds that of the disk.
+func TestReadSparesBlockForRepair(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := newPair(t)
+		want := p.a.content()
+		_, err := p.a.disk.WriteAt([]byte("fsck"), 5000)
+		must(t, err)
+		edited := p.a.content()
+		wrong := extent.Ranges{{Len: 64 << 10}}
+		p.defects.Store(&replicaread.Defects{Suspect: wrong, Wrong: wrong, AwaitsRepair: true})
+		for range 2 {
+			p.wantRead(want)
+			time.Sleep(time.Second) // fake time: until a healing would have ended
+		}
+		must(t, diff(p.a.content(), edited))
+	})
+}

@@ -14,6 +14,7 @@ import (
 
 	"mars/internal/format/emptymap"
 	"mars/internal/format/extent"
+	"mars/internal/format/volume"
 	"mars/logfile"
 )
 
@@ -158,6 +159,16 @@ func digestOf(parts ...string) (d emptymap.Digest) {
 
 // SealAll flushes the disks, and returns what reveals a later write to any of them.
 func SealAll(d *Disk) (emptymap.Seal, error) { return sealOf(d, func(*backing) bool { return true }) }
+
+// Heads returns the ranges of a device whose content SealAll covers.
+func Heads(l volume.Layout) (heads extent.Ranges) {
+	for p := range l.Pieces(0, l.Size()) {
+		if !p.Hole && p.Off < headBytes {
+			heads.Add(extent.Range{Off: p.Addr, Len: min(p.Len, headBytes-p.Off)})
+		}
+	}
+	return heads
+}
 
 // sealOf flushes the disks, and describes some of them.
 func sealOf(d *Disk, wanted func(*backing) bool) (s emptymap.Seal, err error) {

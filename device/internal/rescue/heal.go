@@ -102,7 +102,11 @@ func (r *Reader) heal(span extent.Range) error {
 	if err != nil {
 		return err
 	}
-	for _, bad := range list {
+	var spared extent.Ranges
+	if found != nil && found.AwaitsRepair {
+		spared = list.Intersect(found.Suspect)
+	}
+	for _, bad := range list.Subtract(spared) {
 		if err := r.cfg.Rewrite(r.ctx, bad.Off, bad.Len, read); err != nil {
 			return err
 		}
@@ -111,7 +115,7 @@ func (r *Reader) heal(span extent.Range) error {
 	if right != nil && found != nil {
 		// Other logged parts say nothing about the disk, and a crash can lose their records.
 		logged := rangesOf(r.cfg.Index.Lookup(nil, span.Off, span.End()))
-		r.noteSound(found, extent.Ranges{span}.Subtract(logged.Subtract(list)))
+		r.noteSound(found, extent.Ranges{span}.Subtract(logged.Subtract(list)).Subtract(spared))
 	}
 	return nil
 }

@@ -11,6 +11,6 @@
 //
 // # Non-guarantees
 //
-//   - A write of another program looks like corruption, unless the seal of the closed disk reveals it.
+//   - A write of another program looks like corruption, unless the seal of the disk reveals it.
 //   - Digests resist deliberate collisions only as long as clients of the device cannot know the Key.
 package agreed

@@ -37,6 +37,8 @@ type Disk interface {
 	Identity() string
 	// Seal returns what reveals writes of other programs.
 	Seal() (emptymap.Seal, error)
+	// Heads returns the ranges whose content a seal covers.
+	Heads() extent.Ranges
 	// HasPresent reports whether all of a range belongs to volumes, and has no logged write that the disk lacks.
 	HasPresent(extent.Range) bool
 }
@@ -52,6 +54,8 @@ type Ledger struct {
 	mu     wait.Mutex // also held while the record is stored
 	disk   Disk       // nil: closed
 	record record     // zero while the disk is closed
+
+	headsOf string // the identity of the disk whose present heads the record has; "": they are outdated
 }
 
 // New returns a Ledger that knows nothing before Attach.
@@ -67,8 +71,9 @@ func For(l *Ledger) Handle { return Handle{l} }
 func LedgerOf(h Handle) *Ledger { return h.ledger }
 
 var (
-	errReplaced = errors.New("the disk or its content was replaced, or another release has run")
-	errEdited   = errors.New("another program has written to the disk")
+	errReplaced = errors.New("the disk or its content was replaced")
+	errRelease  = errors.New("another release has run")
+	errEdited   = errors.New("another program can have written to the disk")
 	errUnlogged = errors.New("the disk gets writes that are in no log")
 )
 
@@ -87,7 +92,8 @@ func (l *Ledger) Attach(disk Disk, end lineage.Mark, unlogged bool) {
 	if table != nil {
 		l.record.dropBefore(table.mark) // a crash can have interrupted install
 	}
-	why := l.findGap(end, unlogged)
+	now, _ := disk.Seal() // the zero Seal proves nothing
+	why := l.findGap(end, now, unlogged)
 	if why == errEdited || why == errReplaced {
 		l.record.Edited = why == errEdited
 	}
@@ -96,42 +102,59 @@ func (l *Ledger) Attach(disk Disk, end lineage.Mark, unlogged bool) {
 	}
 	if why == nil || l.record.Edited {
 		l.record.Ends = [2]string{end.String(), end.String()}
-		l.record.Seal = emptymap.Seal{}
+		l.noteHeads(now)
 		l.store(l.record.replaceFile)
 	}
 }
 
-// findGap returns why the stored record can lack writes. mu is held.
-func (l *Ledger) findGap(end lineage.Mark, unlogged bool) error {
+// findGap returns why the stored record can lack writes. An edit counts beside any other gap of the same disk, because
+// it also outdates the digests of other members. mu is held.
+func (l *Ledger) findGap(end lineage.Mark, now emptymap.Seal, unlogged bool) error {
 	stored := l.record.label
 	switch {
-	case stored.Identity != l.identity():
+	case stored.Identity != l.disk.Identity():
 		return errReplaced
+	case now == emptymap.Seal{}, stored.Seal.BrokenBy(now):
+		return errEdited
+	case stored.Era != l.cfg.Era:
+		return errRelease
 	case unlogged:
 		return errUnlogged
 	case !slices.Contains(stored.Ends[:], end.String()):
 		return fmt.Errorf("the record of writes ends at %s, and the disk is at %v", stored.Ends[1], end)
-	case stored.Seal == emptymap.Seal{}:
-		return nil
 	}
-	now, err := l.disk.Seal()
-	if err == nil && stored.Seal.BrokenBy(now) {
-		return errEdited
-	}
-	return err
+	return nil
 }
 
-func (l *Ledger) identity() string { return fmt.Sprintf("%s,%d", l.disk.Identity(), l.cfg.Era) }
+// noteHeads keeps the part of a seal that outlasts other writes, so it reveals an fsck after a crash. mu is held.
+func (l *Ledger) noteHeads(now emptymap.Seal) {
+	l.record.Seal = emptymap.Seal{Heads: now.Heads}
+	l.headsOf = l.disk.Identity()
+}
 
-// Detach is called when the disk is not written any more. With seal, the next Attach notices writes of other programs.
+// Settle is called after each cycle of writeback. It renews the seal if the heads of the disk have changed. After a crash
+// before that, the disk counts as edited.
+func (l *Ledger) Settle() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.record.newest() == nil || l.headsOf == l.disk.Identity() {
+		return
+	}
+	now, _ := l.disk.Seal() // the zero Seal proves nothing
+	l.noteHeads(now)
+	l.store(l.record.appendToFile)
+}
+
+// Detach is called when the disk is not written any more. With seal, the next Attach also gets the count of its writes.
 func (l *Ledger) Detach(seal bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if seal && l.record.newest() != nil {
-		l.record.Seal, _ = l.disk.Seal() // without one, the record counts as after a crash
+		l.record.Seal, _ = l.disk.Seal() // the zero Seal proves nothing
 		l.store(l.record.appendToFile)
 	}
 	l.disk = nil
+	l.headsOf = ""
 	l.record = record{}
 }
 
@@ -142,6 +165,8 @@ func (l *Ledger) Mark(mark string, at lineage.Mark, size int64) {
 	if l.record.since(mark) != nil { // a crash has come before the checkpoint
 		return
 	}
+	now, _ := l.disk.Seal() // the zero Seal proves nothing
+	l.noteHeads(now)
 	l.record.begin(newPeriod(mark, at.String(), size))
 	l.record.Ends = [2]string{at.String(), at.String()}
 	l.store(l.record.replaceFile)
@@ -155,8 +180,13 @@ func (l *Ledger) Writing(ranges iter.Seq2[int64, int64]) {
 	if p == nil {
 		return
 	}
+	heads := l.disk.Heads()
 	for off, length := range ranges {
-		p.add(extent.Range{Off: off, Len: length})
+		r := extent.Range{Off: off, Len: length}
+		p.add(r)
+		if heads.Overlaps(r) {
+			l.headsOf = ""
+		}
 	}
 }
 
@@ -185,7 +215,8 @@ func (l *Ledger) WritingUnlogged(ranges iter.Seq2[int64, int64]) {
 
 // store writes the record in one of its two ways, or else voids it. mu is held.
 func (l *Ledger) store(write func(vfs.FS, string) error) {
-	l.record.Identity = l.identity()
+	l.record.Identity = l.disk.Identity()
+	l.record.Era = l.cfg.Era
 	if err := write(l.cfg.FS, l.cfg.Record); err != nil {
 		l.void(err)
 	}

@@ -96,7 +96,15 @@ func TestGapsVoidAll(t *testing.T) {
 		"another release":  closed(func(w *world) { w.era++ }),
 		"unfinished sync":  closed(func(w *world) { w.unlogged = true }),
 		"fsck":             closed(func(w *world) { w.seal.Heads[0]++ }),
-		"emergency mode":   func(w *world) { w.ledger.WritingUnlogged(oneByte(0)) },
+		"fsck in an upgrade": closed(func(w *world) {
+			w.era++
+			w.seal.Heads[0]++
+		}),
+		"fsck after a crash": func(w *world) {
+			w.seal.Heads[0]++
+			w.start()
+		},
+		"emergency mode": func(w *world) { w.ledger.WritingUnlogged(oneByte(0)) },
 		"no space": func(w *world) {
 			w.fs.SetCapacity(1)
 			for range 100 { // until the file needs another block
@@ -116,7 +124,7 @@ func TestGapsVoidAll(t *testing.T) {
 			w.write(0)
 			w.start()
 			w.wantKnown("")
-			if edited := w.ledger.Edited(); edited != (name == "fsck") {
+			if edited := w.ledger.Edited(); edited != strings.HasPrefix(name, "fsck") {
 				t.Errorf("the disk counts as edited: %v", edited)
 			}
 			w.verify(false)

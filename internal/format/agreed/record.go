@@ -33,9 +33,10 @@ type record struct {
 // label tells for which disk a record is complete.
 type label struct {
 	Identity string `json:"identity"`
+	Era      int64  `json:"era"`
 	// Ends are the last two ends of the dirty zone, with the identities of their logs. One of them is published.
 	Ends [2]string     `json:"ends"`
-	Seal emptymap.Seal `json:"seal,omitzero"` // zero while the disk is open
+	Seal emptymap.Seal `json:"seal,omitzero"` // only its heads while the disk is open
 	// Edited tells that another program has written the disk, and that the copies have not been equal since.
 	Edited bool `json:"edited,omitempty"`
 }

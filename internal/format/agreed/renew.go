@@ -47,7 +47,7 @@ func (l *Ledger) Adopt(mark string, disputed extent.Ranges, accept bool) error {
 	})
 }
 
-// Edited reports whether another program has written the closed disk since the copies were last equal.
+// Edited reports whether another program can have written the closed disk since the copies were last equal.
 func (l *Ledger) Edited() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()

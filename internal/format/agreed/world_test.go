@@ -69,6 +69,7 @@ func (w *world) start() {
 
 func (w *world) Identity() string               { return w.identity }
 func (w *world) Seal() (emptymap.Seal, error)   { return w.seal, nil }
+func (w *world) Heads() extent.Ranges           { return extent.Ranges{{Off: 1024, Len: 512}} }
 func (w *world) HasPresent(r extent.Range) bool { return !w.logged.Overlaps(r) }
 func (w *world) Overrule(extent.Range) bool     { return w.overrules }
 
