@@ -204,11 +204,19 @@ func TestNewCopyVotesWithSource(t *testing.T) {
 		v.syncAgain(c)
 		b.flip(oldData)
 		b.handOver().Close()
-		b.verify(schema.VerifyCompare, "a different tie unverified, b different tie unverified, c different tie unverified")
+		b.verify(schema.VerifyCompare, "a equal, b different outnumbered, c equal")
+		moment := b.logEnd()
+		checkPast := func() error { return verifystate.CheckPast(b.node.tree.Snapshot(), "r0", "a", moment) }
+		if err := checkPast(); err != nil {
+			t.Errorf("a backup of most copies is refused: %v", err)
+		}
 		b.verify(schema.VerifyRepair, "a repaired, b repaired, c repaired")
 		v.awaitSameDisks(b)
 		if b.byteAt(0) != 'X' || b.byteAt(oldData) != 'A' {
 			t.Error("a flipped bit has won")
+		}
+		if checkPast() == nil {
+			t.Error("a rewind would take the flipped bit from the past of a")
 		}
 	})
 }

@@ -112,6 +112,9 @@ func defectReport(t schema.Getter, res symlinktree.Resource, d schema.Defect) *v
 		return nil
 	}
 	r := &verifyreport.Defect{Kind: d.Kind, Bytes: d.Bytes, Unreadable: d.Unreadable, Count: d.Count, Ranges: []verifyreport.Range{}}
+	if d.Kind == schema.DefectOutnumbered { // scripts know such a copy as odd
+		r.Kind = schema.DefectOdd
+	}
 	l := schema.Layout.Of(res).Get(t)
 	for _, s := range d.Spans {
 		if l.IsPlain() || s.Off >= l.Size() { // the link with the layout can arrive later
@@ -155,6 +158,9 @@ func verdictText(v schema.VerifyVerdict, d *verifyreport.Defect) string {
 		why += ": " + v.Detail
 	}
 	defect := defectText(d)
+	if d != nil && v.Defect.Kind == schema.DefectOutnumbered {
+		defect += "; it can still be right, because a copy of that majority was not verified since its sync"
+	}
 	switch {
 	case v.Outcome == "":
 		return "not verified"
@@ -168,7 +174,7 @@ func verdictText(v schema.VerifyVerdict, d *verifyreport.Defect) string {
 		return "differed from a copy that has been replaced"
 	case v.Outcome == schema.CopyDifferent && v.Reason == "":
 		return defect
-	case v.Outcome == schema.CopyDifferent && (v.Reason == schema.ReasonNotRepaired || v.Reason == schema.ReasonUnverified):
+	case v.Outcome == schema.CopyDifferent && v.Reason == schema.ReasonNotRepaired:
 		return defect + "; " + why
 	case v.Outcome == schema.CopyDifferent:
 		return defect + "; the repair was not checked: " + why
@@ -243,6 +249,5 @@ var verifyReasons = map[schema.VerifyReason]string{
 	schema.ReasonReplaced:     "its disk was accepted without a comparison",
 	schema.ReasonCopied:       "it was copied from a copy that differs",
 	schema.ReasonAlone:        "no other sound copy took part",
-	schema.ReasonUnverified:   "most copies agree, and win a repair where no log decides, but one was not verified since its sync",
 	schema.ReasonNotRepaired:  "the repair has failed",
 }

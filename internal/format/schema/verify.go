@@ -117,7 +117,6 @@ const (
 	ReasonReplaced     VerifyReason = "replaced"
 	ReasonCopied       VerifyReason = "copied"
 	ReasonAlone        VerifyReason = "alone"
-	ReasonUnverified   VerifyReason = "unverified"
 	ReasonNotRepaired  VerifyReason = "not-repaired"
 )
 
@@ -174,10 +173,11 @@ type DefectKind string
 
 // The kinds, the strongest first. A copy with several has the strongest.
 const (
-	DefectUnreadable DefectKind = "unreadable" // the disk cannot read a part
-	DefectOdd        DefectKind = "odd"        // it differs from the majority
-	DefectChanged    DefectKind = "changed"    // no majority is against it, but it contradicts the remembered digests
-	DefectTie        DefectKind = "tie"        // it differs from another copy, and there is no majority
+	DefectUnreadable  DefectKind = "unreadable"  // the disk cannot read a part
+	DefectOdd         DefectKind = "odd"         // it differs from the majority
+	DefectChanged     DefectKind = "changed"     // no majority is against it, but it contradicts the remembered digests
+	DefectOutnumbered DefectKind = "outnumbered" // it differs from a majority that needs the vote of an unverified copy
+	DefectTie         DefectKind = "tie"         // it differs from another copy, and there is no majority
 )
 
 // MaxDefectSpans is the number of ranges that a Defect lists.

@@ -27,9 +27,6 @@ func judge(run schema.VerifyRun, c census, diffs verify.Differences, before verd
 		case defect.Kind != "":
 			v.Outcome = schema.CopyDifferent
 			v.Defect = keepOdd(defect, before[m].Defect, c)
-			if v.Defect.Kind == schema.DefectTie && onlyOriginsTie(diffs) {
-				v.Reason = schema.ReasonUnverified
-			}
 		case !compared || oneSided:
 			v.Outcome = schema.CopyUnproven
 			v.Defect = before[m].Defect
@@ -52,14 +49,21 @@ func judge(run schema.VerifyRun, c census, diffs verify.Differences, before verd
 	return after
 }
 
-// onlyOriginsTie reports whether each difference would have a majority if no copy voted with its source.
-func onlyOriginsTie(diffs verify.Differences) bool {
-	for d := range diffs {
-		if len(d.Good) == 0 && len(d.Most) == 0 {
-			return false
+// withoutMost returns the differences with ties in the place of the majorities that need unverified copies.
+func withoutMost(diffs verify.Differences) verify.Differences {
+	return func(yield func(verify.Difference) bool) {
+		for d := range diffs {
+			d.Most = nil
+			if !yield(d) {
+				return
+			}
 		}
 	}
-	return true
+}
+
+// isMinority reports whether most copies have differed from one with such a defect.
+func isMinority(kind schema.DefectKind) bool {
+	return kind == schema.DefectOdd || kind == schema.DefectOutnumbered
 }
 
 // isOneSided reports whether all participants have differed from copies that are absent now. Then they do not clear
@@ -69,7 +73,7 @@ func isOneSided(order schema.VerifyOrder, c census, before verdicts) bool {
 	return (len(c.absent) > 0 || !order.Mode.Repairs()) && !slices.ContainsFunc(c.names(), func(m string) bool {
 		kind := before[m].Defect.Kind
 		lacksOtherSide := (kind == schema.DefectTie && absentTie) || (kind == schema.DefectChanged && len(c.absent) > 0)
-		return kind != schema.DefectOdd && !lacksOtherSide
+		return !isMinority(kind) && !lacksOtherSide
 	})
 }
 
@@ -109,8 +113,8 @@ func judgeRecheck(run schema.VerifyRun, c census, diffs verify.Differences, befo
 // keepOdd returns the defect now. A copy that has differed from the majority stays odd while a part of that majority is
 // absent. A changed copy does not become odd, because it has lost its vote only by a digest.
 func keepOdd(now, before schema.Defect, c census) schema.Defect {
-	if now.Kind == schema.DefectTie && before.Kind == schema.DefectOdd && len(c.absent) > 0 {
-		now.Kind = schema.DefectOdd
+	if now.Kind == schema.DefectTie && isMinority(before.Kind) && len(c.absent) > 0 {
+		now.Kind = before.Kind
 	}
 	if now.Kind == schema.DefectOdd && before.Kind == schema.DefectChanged {
 		now.Kind = schema.DefectChanged
@@ -131,8 +135,10 @@ func defectOf(m string, participants []string, diffs verify.Differences, mark sc
 		case len(participants)-len(diff.Unreadable) < 2:
 			compared = false
 			continue
-		case slices.Contains(diff.Good, m):
+		case slices.Contains(diff.Good, m), slices.Contains(diff.Most, m):
 			continue
+		case len(diff.Most) > 0:
+			kind = schema.DefectOutnumbered
 		case len(diff.Good) == 0:
 			kind = schema.DefectTie
 		case diff.ByDigest:
@@ -150,7 +156,9 @@ type defectBuilder struct {
 }
 
 func (d *defectBuilder) add(kind schema.DefectKind, found schema.VerifyToken, r extent.Range) {
-	strength := []schema.DefectKind{"", schema.DefectTie, schema.DefectChanged, schema.DefectOdd, schema.DefectUnreadable}
+	strength := []schema.DefectKind{
+		"", schema.DefectTie, schema.DefectOutnumbered, schema.DefectChanged, schema.DefectOdd, schema.DefectUnreadable,
+	}
 	d.Kind = strength[max(slices.Index(strength, d.Kind), slices.Index(strength, kind))]
 	d.Found = found
 	d.Bytes += r.Len
@@ -213,15 +221,14 @@ func cover(diffs verify.Differences) (list schema.Spans) {
 
 // voteOf returns how a copy with a verdict counts. copied: a move has just made it from another copy, or the reverse.
 func voteOf(before schema.VerifyVerdict, copied bool) func(extent.Range) verify.Vote {
-	if before.Reason == schema.ReasonUnverified { // the origins make that tie again, and a repair needs Difference.Most
-		before = schema.VerifyVerdict{}
-	}
 	listed := schema.Defect{Spans: before.Defect.Spans} // after these it is not known where the copy has differed
 	wasWrong := before.Defect.Kind == schema.DefectOdd || before.Defect.Kind == schema.DefectChanged
 	return func(r extent.Range) verify.Vote {
 		switch differed := verifystate.HasWrongContent(before) && verifystate.Touches(before.Defect, r); {
 		case differed && wasWrong && verifystate.Touches(listed, r):
 			return verify.Suspect
+		case differed && before.Defect.Kind == schema.DefectOutnumbered && verifystate.Touches(listed, r):
+			return verify.Outnumbered
 		case differed || copied:
 			return verify.Shared
 		}

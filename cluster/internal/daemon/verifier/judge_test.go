@@ -33,6 +33,8 @@ func TestJudge(t *testing.T) {
 		}
 		return v
 	}
+	unverified := chunk(1, "", "")
+	unverified.Most = letters("ac")
 	odd, tie := earlier(schema.DefectOdd), earlier(schema.DefectTie)
 	found := verdicts{"a": first(schema.CopyEqual), "b": first(schema.CopyDifferent), "c": first(schema.CopySkipped)}
 	for name, c := range map[string]struct {
@@ -44,6 +46,7 @@ func TestJudge(t *testing.T) {
 	}{
 		"equal":              {false, "ab", "", nil, nil, "a equal 20; b equal 20"},
 		"odd one":            {false, "abc", "", diffs{chunk(1, "bc", "")}, nil, "a different 0 odd; b equal 20; c equal 20"},
+		"outnumbered":        {false, "abc", "", diffs{unverified}, nil, "a equal 20; b different 0 outnumbered; c equal 20"},
 		"two odd ones":       {false, "abc", "", diffs{chunk(1, "bc", ""), chunk(5, "ac", "")}, nil, "a different 0 odd; b different 0 odd; c equal 20"},
 		"tie":                {false, "ab", "", diffs{chunk(1, "", "")}, nil, "a different 0 tie; b different 0 tie"},
 		"unreadable":         {false, "abc", "", diffs{chunk(1, "ac", "b"), chunk(2, "ac", "")}, nil, "a equal 20; b different 0 unreadable; c equal 20"},

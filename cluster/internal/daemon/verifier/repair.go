@@ -8,6 +8,7 @@ import (
 	"iter"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"mars/cluster/internal/storage/lastwrite"
@@ -92,17 +93,19 @@ type repairer struct {
 	kept  *keeper
 	first error // of the first job without a source
 
+	overruled atomic.Bool // see repair
+
 	mu      sync.Mutex
 	failed  map[string]error // members that are not asked again
 	waiting map[string]int   // reads that are being repeated, by member
 }
 
 // repair logs the right content of the ranges that differ, many at a time. It goes on after a range without a source, and
-// returns the first error.
-func (e *env) repair(ctx context.Context, run schema.VerifyRun, c census, diffs verify.Differences) error {
+// returns the first error. overruled: the log has decided a sector against most copies.
+func (e *env) repair(ctx context.Context, run schema.VerifyRun, c census, diffs verify.Differences) (overruled bool, err error) {
 	r := repairer{env: e, eng: e.r.Engine(), mark: run.Mark, failed: make(map[string]error), waiting: make(map[string]int)}
 	if r.eng == nil {
-		return errDetached
+		return false, errDetached
 	}
 	e.publishWaiting("")
 	pieces := planRepair(run.Order, e.r.Node, device.LayoutOf(r.eng), c, diffs)
@@ -116,7 +119,6 @@ func (e *env) repair(ctx context.Context, run schema.VerifyRun, c census, diffs 
 	defer stop()
 	var logged lastwrite.Sums
 	var loggedEnd int64 // of the group that logged is about
-	var err error
 	for p := range pieces {
 		if len(p.rivals) > 0 && p.Off >= loggedEnd {
 			group, _ := nextGroup() // it begins with p
@@ -128,10 +130,7 @@ func (e *env) repair(ctx context.Context, run schema.VerifyRun, c census, diffs 
 		}
 	}
 	jobsErr := jobs.Wait()
-	if err := cmp.Or(err, jobsErr); err != nil {
-		return err
-	}
-	return r.first
+	return r.overruled.Load(), cmp.Or(err, jobsErr, r.first)
 }
 
 // startJobs starts the jobs of a piece, at the rate of verify.
@@ -216,7 +215,8 @@ func (r *repairer) prepare(ctx context.Context, p piece, source int, data []byte
 // correct replaces the sectors of data that the log contradicts by those of a rival that agrees with the log.
 func (r *repairer) correct(ctx context.Context, p piece, data []byte, off int64, since logfile.Position) error {
 	for _, m := range p.rivals {
-		if p.logged.Contradicted(data, off) == nil {
+		contradicted := p.logged.Contradicted(data, off)
+		if contradicted == nil {
 			break
 		}
 		other := make([]byte, len(data))
@@ -224,6 +224,10 @@ func (r *repairer) correct(ctx context.Context, p piece, data []byte, off int64,
 			return err
 		}
 		p.logged.Correct(data, other, off)
+		corrected := len(p.logged.Contradicted(data, off)) < len(contradicted)
+		if corrected && !p.guesses {
+			r.overruled.Store(true)
+		}
 	}
 	return nil
 }

@@ -41,7 +41,8 @@ func (e *env) execute(ctx context.Context, p leadPlan) error {
 	if err != nil {
 		return err
 	}
-	found := judge(run, p.census, diffs, e.verdicts())
+	before := e.verdicts()
+	found := judge(run, p.census, diffs, before)
 	result := comparison{census: p.census, run: run, diffs: diffs, found: found}
 	if verify.IsEmpty(diffs) || !run.Order.Mode.Repairs() || run.Phase == schema.PhaseRecheck {
 		if err := e.publishAgreement(ctx, result); err != nil {
@@ -55,7 +56,11 @@ func (e *env) execute(ctx context.Context, p leadPlan) error {
 	if err := e.publish(ctx, run, found); err != nil {
 		return err
 	}
-	if err := e.repair(ctx, run, p.census, diffs); err != nil {
+	overruled, err := e.repair(ctx, run, p.census, diffs)
+	if overruled { // so the past of these copies is wrong, too
+		maps.Copy(found, judge(run, p.census, withoutMost(diffs), before))
+	}
+	if err != nil {
 		if ctx.Err() != nil {
 			return err
 		}

@@ -17,6 +17,7 @@ const (
 	Independent Vote = iota // the member has a vote of its own
 	Shared                  // such members can be copies of each other, so those with equal content have one vote together
 	Suspect                 // the content was found wrong before; it only decides between equal numbers of votes
+	Outnumbered             // only unverified copies have outvoted it before: Shared, but Suspect for Difference.Most
 )
 
 // Origin tells where a copy comes from. Its times are Lamport times.
@@ -53,7 +54,7 @@ func attribute(members []Member, chunks []entry, r extent.Range) Difference {
 	d.Good = majority(candidates, voterOf)
 	d.ByDigest = len(candidates) < len(ballots) && !slices.Equal(d.Good, majority(ballots, voterOf))
 	if d.Good == nil {
-		d.Most = majority(candidates, itself)
+		d.Most = majority(candidates, byNumber)
 	}
 	for _, m := range members {
 		if !slices.Contains(d.Good, m.Name) {
@@ -115,10 +116,21 @@ type voter struct {
 
 // itself returns the voter of a ballot without regard to the origin of its copy.
 func itself(b ballot, _ []ballot) voter {
+	if b.vote == Outnumbered {
+		b.vote = Shared
+	}
 	if b.vote != Independent {
 		return voter{content: b.content, vote: b.vote}
 	}
 	return voter{content: b.content, name: b.Name}
+}
+
+// byNumber is itself for a count in which unverified copies have votes, and had them in earlier verifies.
+func byNumber(b ballot, all []ballot) voter {
+	if b.vote == Outnumbered {
+		b.vote = Suspect
+	}
+	return itself(b, all)
 }
 
 // voterOf returns the voter of a ballot. A copy votes with its source if it can have inherited its difference: another

@@ -140,6 +140,24 @@ func TestAttribute(t *testing.T) {
 	}
 }
 
+// A copy that unverified ones have outnumbered neither loses its vote, nor wins by a copy of itself.
+func TestOutnumberedCopy(t *testing.T) {
+	outnumbered := func(extent.Range) Vote { return Outnumbered }
+	members := []Member{
+		{Name: "a", Origin: Origin{Made: 1}},
+		{Name: "b", Origin: Origin{Made: 2, Source: "a"}, Vote: outnumbered},
+		{Name: "c", Origin: Origin{Made: 3, Source: "a"}},
+		{Name: "d", Origin: Origin{Made: 4, Source: "b"}, Vote: outnumbered},
+	}
+	chunks := []entry{{sum: sum{1}}, {sum: sum{2}}, {sum: sum{1}}, {sum: sum{2}}}
+	for n, want := range map[int]string{2: "a", 3: "ac", 4: "ac"} {
+		d := attribute(members[:n], chunks[:n], extent.Range{Len: chunk})
+		if d.Good != nil || strings.Join(d.Most, "") != want {
+			t.Errorf("of %d members %v are right, and %v are the most; want none and %s", n, d.Good, d.Most, want)
+		}
+	}
+}
+
 // memoryDisk is a source that is as fast as memory.
 type memoryDisk []byte
 
