@@ -1,42 +1,78 @@
 package finding
 
 import (
+	"cmp"
+	"maps"
 	"slices"
+	"strings"
 
 	"mars/cluster/internal/model/desired"
 	"mars/cluster/internal/model/service"
 	"mars/cluster/internal/model/setting"
 	"mars/cluster/internal/model/trust"
 	"mars/internal/format/schema"
+	"mars/internal/sys/lists"
 )
 
 // service judges a key of the service, for all volumes. The members report on these keys together.
 func (j Judge) service(k *desired.Key) setting.Judgment {
-	if j.Service == nil || !hasServiceKey(service.Wanted(j.Tree, j.Res), k) {
+	if j.Service == nil || !hasServiceKey(service.Declared(j.Tree, j.Res), k) {
 		return met
 	}
-	if f := j.found("service-held-archive", "service-held-restored", "service-unfit"); f != nil {
+	if !service.Wanted(j.Tree, j.Res).Exists() {
+		return setting.Blocked("the key has no effect while the resource has units from templates")
+	}
+	if f := j.found("service-dormant"); f != nil {
+		return setting.Blocked(f.Problem + ", so " + f.Effect)
+	}
+	if f := j.found("service-held-archive", "service-held-restored"); f != nil {
 		return setting.Blocked(f.Problem)
+	}
+	if f := j.found("service-unfit", "service-cannot-restart"); f != nil {
+		return setting.Blocked(cmp.Or(j.serviceObstacles(), f.Problem))
 	}
 	switch r := j.Service; {
 	case r.is(schema.ServiceStarting):
 		return setting.Pending(r.String())
 	case r.is(schema.ServiceFailed) && j.Failover == nil: // otherwise a standby tries it
-		return setting.Blocked(r.String())
+		return setting.Blocked(j.serviceObstacles())
+	case r.is(schema.ServiceFailed):
+		return setting.Failing(j.serviceObstacles())
 	case !r.Runs():
 		return setting.Failing(r.String())
 	}
-	for _, m := range j.Members {
-		_, answered := service.Answer(j.Tree, j.Res, m)
-		isAsked := service.Follows(j.Tree, j.Res) && !j.Silent(m) && !trust.IsBackup(j.Tree, m)
-		if isAsked && !answered {
-			return setting.Pending(m + " has not checked whether it could run the service")
-		}
+	if unchecked := uncheckedMembers(j.Finder); len(unchecked) > 0 {
+		return setting.Pending(unchecked[0] + " has not checked whether it could run the service")
 	}
 	if k == desired.Filesystem {
-		return j.unless("service-not-grown")
+		return j.unless("service-filesystem")
 	}
 	return met
+}
+
+// serviceObstacles names the failure of the primary and all unfit members, with each cause once.
+func (j Judge) serviceObstacles() string {
+	r := j.Service
+	var parts []string
+	if r.is(schema.ServiceFailed) && (r.Unfit[r.Host] == "" || r.Unfit[r.Host] != r.Cause) {
+		parts = append(parts, r.String())
+	}
+	for _, cause := range slices.Compact(slices.Sorted(maps.Values(r.Unfit))) {
+		members := strings.Join(lists.Filter(j.Members, func(m string) bool { return r.Unfit[m] == cause }), ", ")
+		parts = append(parts, members+" cannot run the service with these keys: "+cause+allowanceAdvice(j.Finder, members, cause))
+	}
+	return strings.Join(parts, "; ")
+}
+
+// uncheckedMembers returns the running members that have yet to report on the present keys.
+func uncheckedMembers(x *Finder) []string {
+	if !service.Follows(x.Tree, x.Res) {
+		return nil
+	}
+	return lists.Filter(x.Members, func(m string) bool {
+		_, answered := service.Answer(x.Tree, x.Res, m)
+		return !answered && !x.Silent(m) && !trust.IsBackup(x.Tree, m)
+	})
 }
 
 func hasServiceKey(w service.Wish, k *desired.Key) bool {

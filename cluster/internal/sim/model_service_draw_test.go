@@ -19,7 +19,8 @@ func TestScenariosOfServices(t *testing.T) {
 	family{seed: nth, fixed: 6, onlyFixed: true}.test(t)
 }
 
-// TestServiceAdvice causes each condition of a service, and follows its advice.
+// TestServiceAdvice causes each condition of a service, and follows its advice. That of service-held-archive needs a lost
+// cluster, so TestAdviceAfterLoss of e2e/advice follows it.
 func TestServiceAdvice(t *testing.T) {
 	testutil.Long(t)
 	const opening = "must a: set-mount r /srv/r;must a: set-units r app;service on a;"
@@ -27,14 +28,14 @@ func TestServiceAdvice(t *testing.T) {
 		return "must a: set-link --force " + value + " " + root + "/resource-r/defaults/service-hold"
 	}
 	for condition, cause := range map[string]string{
-		"service-failed":        "service fault dies a",
-		"service-stuck":         "service fault stop a;a: secondary r --no-wait",
-		"service-starting":      "start b: primary r",
-		"service-unfit":         "service fault lacks b",
-		"service-failed-before": "service fault start b;refuse b: primary r",
-		"service-not-grown":     "service fault grow a",
-		"service-held-archive":  hold(`{"reason":"archive","target":"t"}`),
-		"service-held-restored": hold(`{"reason":"restored"}`),
+		"service-failed":         "service fault dies a",
+		"service-stuck":          "service fault stop a;a: secondary r --no-wait",
+		"service-starting":       "start b: primary r",
+		"service-unfit":          "service fault lacks b",
+		"service-cannot-restart": "service fault lacks a",
+		"service-failed-before":  "service fault start b;refuse b: primary r",
+		"service-filesystem":     "service fault grow a",
+		"service-held-restored":  hold(`{"reason":"restored"}`),
 	} {
 		t.Run(condition, func(t *testing.T) {
 			once(t)

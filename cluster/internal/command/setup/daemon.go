@@ -38,7 +38,7 @@ type settings struct {
 // readSettings refuses a session about another node than the one that systemd starts.
 func (r *run) readSettings() error {
 	env := r.out.Env
-	r.settings = settings{file: cmp.Or(env.Getenv("MARS_CONFIG"), env.Settings), values: make(map[string]string)}
+	r.settings = settings{file: env.SettingsFile(), values: make(map[string]string)}
 	lines, err := conffile.Read(r.settings.file)
 	if err != nil {
 		return refusal.New("install the package, and run setup as root", "read the settings of marsd: %v", err)
@@ -75,12 +75,16 @@ func identityOf(s *control.Session) map[string]string {
 	return map[string]string{"root": filepath.Clean(root), "node": node, "secret": secret}
 }
 
+func needsPlace() error {
+	return refusal.Usage("setup needs one place for the disks: --vg GROUP, or --dir DIRECTORY")
+}
+
 // choosePool prefers a pool that the settings have in the same place.
 func (r *run) choosePool() (err error) {
 	known := r.settings.pools
 	switch {
 	case r.Group != "" && r.Dir != "", r.Group+r.Dir == "" && len(known) == 0:
-		return refusal.Usage("setup needs one place for the disks: --vg GROUP, or --dir DIRECTORY")
+		return needsPlace()
 	case r.Dir != "":
 		r.pool, err = newPool(poolspec.Dir, r.Dir, cmp.Or(r.Site, r.node))
 	case strings.Contains(r.Group, "/"):

@@ -12,8 +12,19 @@ import (
 // This file tells what the reports of the members mean.
 
 // Follows reports whether a mount, a unit or an address has to move with the role.
-func Follows(t schema.Getter, r symlinktree.Resource) bool {
+func Follows(t readonly.Tree, r symlinktree.Resource) bool {
+	return Wanted(t, r).HasMovingPart() && !IsDormant(t, r)
+}
+
+// FollowsAfterHold is Follows for the time after marsadm start-service.
+func FollowsAfterHold(t readonly.Tree, r symlinktree.Resource) bool {
 	w := Wanted(t, r)
+	w.Hold = schema.ServiceHold{}
+	return w.HasMovingPart() && !IsDormant(t, r)
+}
+
+// HasMovingPart reports whether the wish has a mount, a unit or an address that is not held back.
+func (w Wish) HasMovingPart() bool {
 	mounts := slices.ContainsFunc(w.Volumes, func(v Volume) bool { return v.Path != "" })
 	switch w.Hold.Reason {
 	case schema.HoldArchive:
@@ -31,7 +42,7 @@ func IsActive(t schema.Getter, r symlinktree.Resource, host string) bool {
 }
 
 // WhyUnfit returns why a member could not run the service; "" if it could, or has not checked the present keys yet.
-func WhyUnfit(t schema.Getter, r symlinktree.Resource, host string) string {
+func WhyUnfit(t readonly.Tree, r symlinktree.Resource, host string) string {
 	if Follows(t, r) && !buildtag.Has(t, host, buildtag.Level06) {
 		return "it runs an older release"
 	}

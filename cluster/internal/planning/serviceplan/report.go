@@ -1,7 +1,6 @@
 package serviceplan
 
 import (
-	"fmt"
 	"strings"
 
 	"mars/cluster/internal/model/service"
@@ -13,7 +12,19 @@ import (
 // maxText is the length at which each text of a report is cut, in characters, so that the report fits into a link.
 const maxText = 200
 
-func shortened(text string) string { return fmt.Sprintf("%.*s", maxText, text) }
+// shortened leaves out the middle of a long text. Its beginning names the program, and its end has the cause.
+func shortened(text string) string {
+	const (
+		gap  = " ... "
+		head = maxText / 4
+		tail = maxText - head - len(gap)
+	)
+	chars := []rune(text)
+	if len(chars) <= maxText {
+		return text
+	}
+	return string(chars[:head]) + gap + string(chars[len(chars)-tail:])
+}
 
 // beginReport reads the last report, and fills the fields of the next one that do not depend on the role.
 func (p *planner) beginReport() {
@@ -23,13 +34,14 @@ func (p *planner) beginReport() {
 		Designation: schema.Primary.Of(p.Res).Read(p.Tree).Stamp,
 		Unfit:       shortened(p.whyUnfit()),
 	}
+	p.report.AllowsNone = p.allowsNone()
 	if p.last.Wish == p.report.Wish {
 		p.report.Failure = p.last.Failure
 	}
 }
 
 func (p *planner) whyUnfit() string {
-	if len(p.Obstacles) == 0 && !p.Prepared && p.Failure.Step == planning.StepPrepare {
+	if len(p.Obstacles) == 0 && !p.isPrepared() && p.Failure.Step == planning.StepPrepare {
 		return p.Failure.Text
 	}
 	return strings.Join(lists.Map(p.Obstacles, func(o service.Obstacle) string { return o.Text }), "; ")
@@ -46,7 +58,7 @@ func (p *planner) setState(state schema.ServiceState, cause string) {
 // publish adds the report if it has changed. The round that begins a step has reported that step, and the next report
 // waits for fresh facts.
 func (p *planner) publish() {
-	if !p.Known {
+	if !p.Fresh {
 		return
 	}
 	hasService := p.report.Wish != "" || p.Template != "" || p.report.Active

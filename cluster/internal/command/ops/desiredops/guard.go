@@ -8,11 +8,13 @@ import (
 	"mars/cluster/internal/command/ops/archiveops"
 	"mars/cluster/internal/command/rules"
 	"mars/cluster/internal/command/rules/desiredrules"
+	"mars/cluster/internal/finding"
 	"mars/cluster/internal/model/desired"
 	"mars/cluster/internal/model/refusal"
-	"mars/internal/format/input"
+	"mars/cluster/internal/model/wish"
 	"mars/internal/format/schema"
 	"mars/internal/sys/lists"
+	"mars/symlinktree"
 )
 
 // A name that this node does not know can still have data: on a silent node, or in the target of its archive. This file
@@ -30,7 +32,7 @@ func (w worker) guardCreations(ctx context.Context, goals []desiredrules.Goal) {
 		case !schema.Placed.Of(g.Name).Exists(w.Tree):
 			creations = append(creations, g)
 		case schema.OriginOf(w.Tree, g.Name) != nil: // an interrupted command has asked already
-			g.Archived = targetOf(g)
+			g.Archived = w.holdFor(targetOf(g))
 		}
 	}
 	w.guardAgainstTwins(creations)
@@ -47,8 +49,25 @@ func (w worker) guardCreations(ctx context.Context, goals []desiredrules.Goal) {
 
 func targetOf(g *desiredrules.Goal) string { return desired.Initial().With(g.Settings).Archive.Target }
 
+// holdFor returns the hold of a service whose data can be in a target; none without a target.
+func (w worker) holdFor(target string) schema.ServiceHold {
+	if target == "" {
+		return schema.ServiceHold{}
+	}
+	return schema.ServiceHold{Reason: schema.HoldArchive, Target: target, Encrypted: archiveops.HasKey(w.Session, target)}
+}
+
 func namesOf(goals []*desiredrules.Goal) []string {
 	return lists.Map(goals, func(g *desiredrules.Goal) string { return string(g.Name) })
+}
+
+// couldRunService leaves out mere mounts and file systems if this node allows no service.
+func (w worker) couldRunService(g *desiredrules.Goal) bool {
+	want := desired.Initial().With(g.Settings)
+	if schema.Allowance.Of(w.Node).Exists(w.Tree) {
+		return len(want.ServiceKeys()) > 0
+	}
+	return want.Service.Units != "" || want.Service.Address != ""
 }
 
 func (w worker) guardAgainstTwins(goals []*desiredrules.Goal) {
@@ -63,8 +82,7 @@ func (w worker) guardAgainstTwins(goals []*desiredrules.Goal) {
 		"If one does, it keeps the role, and writes to the new one cause a split brain", w.Node, rules.Words(gap.Hosts), rules.Words(namesOf(goals)))
 	for _, g := range goals {
 		g.Err = declined
-		hasService := len(desired.Initial().With(g.Settings).ServiceKeys()) > 0
-		if hasService && !w.command.Force {
+		if gap.NoMajority && w.couldRunService(g) && !w.command.Force {
 			g.Err = refusal.New("repeat the command with contact, or add --force", "its service could run twice, so it is not created without contact")
 		}
 	}
@@ -73,7 +91,8 @@ func (w worker) guardAgainstTwins(goals []*desiredrules.Goal) {
 // guardArchived looks for the data of new resources in their target. If that cannot be read, each of them can have some.
 func (w worker) guardArchived(ctx context.Context, target string, goals []*desiredrules.Goal) {
 	stored, err := archiveops.WithData(ctx, w.Session, target, namesOf(goals))
-	restore := "marsadm restore " + input.ShellWord(target) + " --all"
+	hold := w.holdFor(target)
+	restore := finding.RestoreCommandFor(hold)
 	var declined error
 	if err != nil {
 		declined = w.command.Caution(createQuestion, "the target %s cannot be read (%v), and can have data of these new resources: %s. "+
@@ -84,9 +103,48 @@ func (w worker) guardArchived(ctx context.Context, target string, goals []*desir
 	}
 	for _, g := range goals {
 		if err != nil || slices.Contains(stored, string(g.Name)) {
-			g.Archived = target
+			g.Archived = hold
 			g.Request.Origin = new(schema.ContentOrigin)
 			g.Err = declined
 		}
 	}
+}
+
+// liftNeedlessHolds starts the services that wait for an archive which does not exist. The apply that has created their
+// resources could not read the target, as on a node that lacks it.
+func (w worker) liftNeedlessHolds(ctx context.Context, goals []desiredrules.Goal) error {
+	held := map[string][]string{}
+	for _, g := range goals {
+		hold := schema.ServiceHeld.Of(g.Name).Get(w.Tree)
+		existed := g.Request == nil && g.Err == nil
+		waitsForTarget := hold.Reason == schema.HoldArchive && hold.Target == targetOf(&g)
+		if existed && waitsForTarget && w.seesAllOf(hold.Target) {
+			held[hold.Target] = append(held[hold.Target], string(g.Name))
+		}
+	}
+	for _, target := range slices.Sorted(maps.Keys(held)) {
+		stored, err := archiveops.WithData(ctx, w.Session, target, held[target])
+		if err != nil {
+			w.Detail("the services still wait for the target %s: %v", target, err)
+			continue
+		}
+		for _, name := range lists.Filter(held[target], func(name string) bool { return !slices.Contains(stored, name) }) {
+			one := w.on(symlinktree.Resource(name))
+			if err := one.Quietly().Apply(rules.DeleteAll(w.Tree, schema.ServiceHeld.Of(one.Res).Path)); err != nil {
+				return err
+			}
+			one.tell("release", "the service of "+name+", because the target "+target+" has no data of it", nil)
+		}
+	}
+	return nil
+}
+
+// seesAllOf reports whether each peer with a named target provably has the same place as this node.
+func (w worker) seesAllOf(target string) bool {
+	own := schema.Target.Of(w.Node, target).Get(w.Tree)
+	canDiffer := func(peer string) bool {
+		other, has := schema.Target.Of(peer, target).Lookup(w.Tree)
+		return has && (other.Identities == "" || wish.TargetsDiffer(own, other))
+	}
+	return own.Identities != "" && !slices.ContainsFunc(rules.PeersOf(w.Tree, "", w.Node), canDiffer)
 }

@@ -25,3 +25,48 @@ func TestInterruptedRestoreHoldsServiceOnce(t *testing.T) {
 	expect("start-service", StartService(s), false)
 	expect("a repetition", newWorker(s).configure(t.Context(), units), false)
 }
+
+func TestApplyAsksBeforeUnitsLoseMount(t *testing.T) {
+	for _, c := range []struct {
+		settings desired.Settings
+		asks     bool
+	}{
+		{desired.Settings{"mount": "off"}, true},
+		{desired.Settings{"mount": "off", "units": "off"}, false},
+		{desired.Settings{"units": "db web"}, false},
+	} {
+		s, _ := halfCreated(t, new(transcript))
+		if err := storeService(s, desired.Settings{"mount": "/srv/r", "units": "db"}); err != nil {
+			t.Fatal(err)
+		}
+		asked := false
+		s.Consent = func(string) bool {
+			asked = true
+			return false
+		}
+		goal := desiredrules.Goal{Resource: desired.Resource{Name: s.Res, Settings: c.settings}, Differences: []desiredrules.Difference{{}}}
+		plan := desiredrules.Plan{Resources: []desiredrules.Goal{goal}}
+		w := newWorker(s)
+		w.file = new(desired.State)
+		w.guard(t.Context(), plan, new(turn))
+		_, err := w.applyPlan(t.Context(), s, plan, new(turn))
+		refused := err != nil && schema.ServiceMount.Of(s.Res).Exists(s.Tree)
+		if asked != c.asks || refused != c.asks {
+			t.Errorf("%v: asked is %v, and the result %v", c.settings, asked, err)
+		}
+	}
+}
+
+func TestMountCouldRunTwiceOnlyWithAllowance(t *testing.T) {
+	s, _ := halfCreated(t, new(transcript))
+	couldRun := func(key, value string) bool {
+		return newWorker(s).couldRunService(&desiredrules.Goal{Resource: desired.Resource{Settings: desired.Settings{key: value}}})
+	}
+	if couldRun("mount", "/srv/r") || !couldRun("units", "db") {
+		t.Error("without an allowance, units have to count, and a mount must not")
+	}
+	err := s.Tree.Set(schema.Allowance.Of(s.Node).To("digest"))
+	if err != nil || !couldRun("mount", "/srv/r") {
+		t.Errorf("with an allowance (%v), a mount does not count", err)
+	}
+}

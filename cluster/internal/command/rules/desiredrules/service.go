@@ -33,15 +33,17 @@ func (c ServiceChange) Check(t status.Tree, k *desired.Key, planned []ServiceCha
 		return nil
 	case c.Sizes[k.Volume] == 0:
 		return refusal.NotFound.New(fmt.Sprintf("marsadm list volumes %s", c.Res), "it has no volume %s", k.Volume)
-	case schema.StartUnit.Of(c.Res).Get(t) != "":
-		return refusal.InUse.New(fmt.Sprintf("end those first: marsadm set-systemd-unit %s ''", c.Res), "it has units from templates")
+	case k == desired.Units, k == desired.Address: // a file may keep the other keys beside templates, see service.Wanted
+		if err := CheckNoTemplates(t, c.Res); err != nil {
+			return err
+		}
 	}
 	if err := c.checkOwn(t, k); err != nil {
 		return err
 	}
 	others := slices.Clone(planned)
 	for _, r := range symlinktree.Resources(t) {
-		if r != c.Res && service.Wanted(t, r).Exists() {
+		if r != c.Res && service.Declared(t, r).Exists() {
 			others = append(others, ServiceChange{Res: r, Want: desired.SpecOf(t, r)})
 		}
 	}
@@ -80,7 +82,7 @@ func (c ServiceChange) checkOwn(t status.Tree, k *desired.Key) error {
 const minXFS = 300 << 20
 
 func (c ServiceChange) checkFilesystem(t status.Tree, v service.Volume) error {
-	old := service.Wanted(t, c.Res).Volume(v.Name).Filesystem
+	old := service.Declared(t, c.Res).Volume(v.Name).Filesystem
 	isNew := desired.SizesOf(t, c.Res)[v.Name] == 0 || service.FormatLink(c.Res, v.Name).Exists(t)
 	switch {
 	case isNew && v.Filesystem == servicespec.XFS && c.Sizes[v.Name] < minXFS:
@@ -196,6 +198,29 @@ func (p *planner) checkService(g *Goal, now, want desired.Spec) {
 	p.services = append(p.services, c)
 }
 
+// CheckNoTemplates refuses a resource whose units come from templates.
+func CheckNoTemplates(t status.Tree, r symlinktree.Resource) error {
+	if schema.StartUnit.Of(r).Get(t) == "" {
+		return nil
+	}
+	return refusal.InUse.New(fmt.Sprintf("end those first: marsadm set-systemd-unit %s ''", r), "it has units from templates")
+}
+
+// LostMounts returns the mount points that a change takes from units that go on.
+func LostMounts(now, want desired.Service) (points []string) {
+	goesOn := func(unit string) bool { return slices.Contains(strings.Fields(want.Units), unit) }
+	if !slices.ContainsFunc(strings.Fields(now.Units), goesOn) {
+		return nil
+	}
+	for name, v := range now.Volumes {
+		if v.Path != "" && want.Volumes[name].Path == "" {
+			points = append(points, v.Path)
+		}
+	}
+	slices.Sort(points)
+	return points
+}
+
 // Formats reports whether a volume of the goal is created with the order for a file system.
 func (g *Goal) Formats(name string) bool {
 	return desired.Spec{}.With(g.Settings).Service.Volumes[name].Filesystem != ""
@@ -204,8 +229,8 @@ func (g *Goal) Formats(name string) bool {
 // Hold returns the hold with which the service of a new resource begins.
 func (g *Goal) Hold() schema.ServiceHold {
 	want := desired.Spec{}.With(g.Settings)
-	if g.Archived == "" || len(want.ServiceKeys()) == 0 {
+	if len(want.ServiceKeys()) == 0 {
 		return schema.ServiceHold{}
 	}
-	return schema.ServiceHold{Reason: schema.HoldArchive, Target: g.Archived}
+	return g.Archived
 }

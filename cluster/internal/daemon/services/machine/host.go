@@ -31,7 +31,8 @@ type host struct {
 	engine     *systemd.Engine
 	units      *unitStates
 	mountTable string // the path of the file
-	bySystemd  bool   // systemd has started marsd
+	devDir     string
+	bySystemd  bool // systemd has started marsd
 	left       []symlinktree.Resource
 
 	mu        sync.Mutex
@@ -41,14 +42,15 @@ type host struct {
 func newHost(cfg services.Config, units systemd.Config) *host {
 	engine := systemd.New(units)
 	h := &host{
-		Config: cfg, engine: engine, units: &unitStates{engine: engine}, mountTable: "/proc/self/mountinfo",
+		Config: cfg, engine: engine, units: &unitStates{engine: engine}, mountTable: "/proc/self/mountinfo", devDir: "/dev",
 		bySystemd: os.Getppid() == 1 && os.Getenv("INVOCATION_ID") != "" && engine.Available(),
 		installed: engine.Installed(cfg.Root),
 	}
 	for res := range h.installed {
 		h.left = append(h.left, symlinktree.Resource(res))
 	}
-	started, _ := os.ReadDir(cfg.RunDir) // it is missing until the first start
+	h.removeFormerBoots()
+	started, _ := os.ReadDir(h.bootDir()) // it is missing until the first start
 	for _, dir := range started {
 		h.left = append(h.left, symlinktree.Resource(dir.Name()))
 	}
@@ -62,9 +64,9 @@ func (h *host) Left() []symlinktree.Resource { return h.left }
 func (h *host) RunsTemplates() bool { return h.bySystemd }
 
 func (h *host) For(r symlinktree.Resource) services.Machine {
-	dir := filepath.Join(h.RunDir, string(r))
+	dir := filepath.Join(h.bootDir(), string(r))
 	return &machine{
-		host: h, res: r, dir: dir, grown: map[string]string{}, owners: map[string]bool{},
+		host: h, res: r, dir: dir, grown: map[string]string{}, proven: map[string]bool{}, owners: map[string]bool{},
 		network: &network{allowed: h.Allowed, record: record[ipaddr.Address](filepath.Join(dir, "address"))},
 		started: record[start](filepath.Join(dir, "started")),
 	}
@@ -75,11 +77,12 @@ type machine struct {
 	*host
 	*network
 	res     symlinktree.Resource
-	dir     string // in RunDir
+	dir     string // in bootDir
 	started record[start]
 
 	unloaded bool              // systemd may not have read the installed files
 	grown    map[string]string // by volume: the size of the device at the last growth since the start
+	proven   map[string]bool   // the volumes on which Probe has found a signature since the start
 	owners   map[string]bool   // those that are known to exist
 
 	templatesPrepared string            // the start unit for which the templates were expanded
