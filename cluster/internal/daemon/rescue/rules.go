@@ -138,7 +138,7 @@ func defects(s *symlinktree.Snapshot, res symlinktree.Resource, node string, own
 		return nil
 	}
 	d := replicaread.Defects{Key: replicaread.Key{Mark: int64(own.Defect.Found), Era: buildtag.Era(s, node)}}
-	d.AwaitsRepair = own.Defect.Kind == schema.DefectChanged || own.Defect.Kind == schema.DefectOutnumbered
+	d.AwaitsRepair = own.Defect.Kind != schema.DefectOdd // an unreadable range hides the kind of the wrong ones
 	h := history.Read(s, res)
 	for m, v := range verifystate.Verdicts(s, res, symlinktree.Members(s, res)) {
 		compared := v.Equal != 0 || v.Outcome == schema.CopyDifferent

@@ -38,6 +38,9 @@ const (
 	KeptSectors // that a repair without a majority has overwritten
 	LostSectors // that all remaining copies have lost
 
+	// OutnumberedBlocks can be right, although most copies differ. They only cause a warning, so Everything lacks them.
+	OutnumberedBlocks
+
 	Blocks     = RightBlocks | TiedBlocks | LostSectors
 	Content    = Volumes | Blocks
 	Everything = Content | Snapshots | Past | Retention | KeptSectors
@@ -103,6 +106,7 @@ func Of(t readonly.Tree, r symlinktree.Resource, step Step, now time.Time) Accou
 	x.volumes()
 	for _, m := range x.gone {
 		x.blocks(m)
+		x.outnumbered(m)
 		x.lostSectors(m)
 		x.snapshots(m)
 		x.past(m)
@@ -175,6 +179,13 @@ func (x *counter) blocks(m string) {
 				return
 			}
 		}
+	}
+}
+
+func (x *counter) outnumbered(m string) {
+	defect := verifystate.Verdicts(x.t, x.r, slices.Concat(x.gone, x.rest))[m].Defect
+	if defect.Kind == schema.DefectOutnumbered && x.hasCopied(m, 0) {
+		x.add(OutnumberedBlocks, "the copy on %s of ranges in which it can be right, because an unverified copy has outvoted it", m)
 	}
 }
 

@@ -53,6 +53,7 @@ func TestOf(t *testing.T) {
 		"in different ranges":          {[]string{"verified-a", odd, "verified-c", defect(schema.DefectOdd, 8192)}, 0},
 		"b is wrong":                   {[]string{"verified-b", odd}, 0},
 		"no majority":                  {[]string{"verified-a", tie, "verified-b", tie, "verified-c", tie}, TiedBlocks},
+		"b is outnumbered":             {[]string{"verified-b", defect(schema.DefectOutnumbered, 0)}, OutnumberedBlocks},
 		"both have lost a sector":      {[]string{"actual-a/lost", sector, "actual-c/lost", sector}, LostSectors},
 		"one has lost it":              {[]string{"actual-a/lost", sector}, 0},
 		"all have lost it":             {[]string{"actual-a/lost", sector, "actual-b/lost", sector, "actual-c/lost", sector}, 0},
@@ -72,7 +73,7 @@ func TestOf(t *testing.T) {
 		"it has a part of the past": {[]string{onB, past(30, 30, 0), archive, stored("s3://b", 7200, 20, "900")}, Past | Retention},
 	} {
 		var got Kind
-		account := Of(base.With(c.links...), "r", Step{[]string{"b"}, Everything}, now)
+		account := Of(base.With(c.links...), "r", Step{[]string{"b"}, Everything | OutnumberedBlocks}, now)
 		for _, item := range account {
 			got |= item.Kind
 		}

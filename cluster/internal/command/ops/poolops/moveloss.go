@@ -69,7 +69,7 @@ func checkMoveLoss(s *control.Session, to schema.PlacedReplica) error {
 		return err
 	}
 	if s.DryRun || s.NoWait { // else the end of the membership states it
-		operation.WarnLoss(s, operation.LossOn(s, kinds|loss.KeptSectors, to.Replaces))
+		operation.WarnLoss(s, operation.LossOn(s, kinds|loss.KeptSectors|loss.OutnumberedBlocks, to.Replaces))
 	}
 	if s.DryRun && obstacle == nil && hasPast(s, to.Replaces) {
 		s.Plan("would copy the snapshots and the past of %s to %s", to.Replaces, to.Host)

@@ -162,7 +162,7 @@ func checkInvalidate(s *control.Session) error {
 
 // warnOfLoss tells what the invalidation discards or puts at risk.
 func (u Unattended) warnOfLoss(s *control.Session) {
-	operation.WarnLoss(s, operation.LossOn(s, loss.RightBlocks|loss.TiedBlocks, s.Host))
+	operation.WarnLoss(s, operation.LossOn(s, loss.RightBlocks|loss.TiedBlocks|loss.OutnumberedBlocks, s.Host))
 	if u.SaveLost == nil {
 		operation.WarnOnlyHere(s, rules.OthersOf(s.Tree, s.Res, s.Host), "")
 		roleops.WarnStopsConfirming(s, []change.Op{change.Set(schema.SyncStatus.Of(s.Res, s.Host).To(0))})

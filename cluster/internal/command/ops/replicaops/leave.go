@@ -83,7 +83,8 @@ func RemoveMember(ctx context.Context, s *control.Session) error {
 	}
 	disk := rules.DiskWords(s.Tree, s.Res, s.Host)
 	operation.WarnOnlyHere(s, rules.OthersOf(s.Tree, s.Res, s.Host), disk)
-	operation.WarnLoss(s, operation.LossOn(s, loss.Everything&^loss.Volumes, s.Host)) // warnOnlyHere has named the last replica
+	const unnamed = (loss.Everything | loss.OutnumberedBlocks) &^ loss.Volumes // warnOnlyHere has named the last replica
+	operation.WarnLoss(s, operation.LossOn(s, unnamed, s.Host))
 	warnEndsKeptState(s)
 	roleops.WarnStopsConfirming(s, planLeave(s))
 	end := schema.Ending{ID: schema.MemberID.Of(s.Res, s.Host).Get(s.Tree).ID, Node: s.Node}
