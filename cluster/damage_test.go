@@ -152,16 +152,15 @@ func TestDamagedOwnLog(t *testing.T) {
 	}
 }
 
-// After a full sync from another member, damage in this node's log is irrelevant and no longer reported.
-func TestDamagedOwnLogReplaced(t *testing.T) { fakeTime(t, testDamagedOwnLogReplaced) }
-
-func testDamagedOwnLogReplaced(t *testing.T) {
+// stoppedBeforeWriteback returns a stopped primary whose disk lacks the record at a position, a replica that has it, and
+// the sum of the content.
+func stoppedBeforeWriteback(t *testing.T) (a, b *testNode, at logfile.Position, want digest) {
 	a, b, bad, c := brokenPair(t)
 	write(t, c, 0, bytes.Repeat([]byte("1"), 4096))
 	flush(t, c)
-	want := contentSum(t, c)
+	want = contentSum(t, c)
 	b.await("is settled", func() bool { return settled(a, b, "r0") && b.diskSum() == want })
-	at := a.node.worker("r0").Engine().Status().IngestEnd
+	at = a.node.worker("r0").Engine().Status().IngestEnd
 	bad.disk.Store(true) // no writeback: the restart needs the log
 	write(t, c, 8192, bytes.Repeat([]byte("2"), 4096))
 	flush(t, c)
@@ -170,7 +169,31 @@ func testDamagedOwnLogReplaced(t *testing.T) {
 	c.Close()
 	a.stop()
 	bad.disk.Store(false)
+	return a, b, at, want
+}
+
+// A primary takes a damaged record of its own log from the replica, and serves without a command.
+func TestDamagedOwnLogMended(t *testing.T) { fakeTime(t, testDamagedOwnLogMended) }
+
+func testDamagedOwnLogMended(t *testing.T) {
+	a, b, at, want := stoppedBeforeWriteback(t)
 	flip(t, filepath.Join(a.cfg.Root, "resource-r0", at.Log.String()), at.Offset+200)
+	a.start()
+	c := a.device("r0")
+	defer c.Close()
+	a.await("has everything", func() bool { return settled(a, b, "r0") && a.diskSum() == want })
+	a.awaitLink("resource-r0/actual-a/log-damage", "0")
+	noSplit(t, a, b)
+}
+
+// After a full sync from another member, damage in this node's log is irrelevant and no longer reported.
+func TestDamagedOwnLogReplaced(t *testing.T) { fakeTime(t, testDamagedOwnLogReplaced) }
+
+func testDamagedOwnLogReplaced(t *testing.T) {
+	a, b, at, want := stoppedBeforeWriteback(t)
+	if err := os.Truncate(filepath.Join(a.cfg.Root, "resource-r0", at.Log.String()), at.Offset+200); err != nil {
+		t.Fatal(err)
+	}
 	a.start()
 	a.await("names the damage", func() bool { return strings.HasPrefix(a.get("resource-r0/actual-a/log-damage"), at.String()+",") })
 	b.force()

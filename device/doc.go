@@ -34,8 +34,8 @@
 //   - A failed write or flush of the disk never moves the position. All that was
 //     written since the last good flush is written again, until it works.
 //   - A torn or damaged record is never applied. Replay stops before it, reports
-//     an error, and continues when the log has been repaired. If an own log is damaged or
-//     ends before a length that is known to be durable, Recover changes nothing. It returns
+//     an error, and continues when the log has been repaired. If an own log has damage
+//     that no replica mends, or ends before a length that is known to be durable, Recover returns
 //     where, why and how much is after that (DamageError), and discards it only by force.
 //   - TRIM and WRITE_ZEROES read as zeros afterwards, here and on every secondary.
 //   - Memory is bounded by EngineConfig.IndexLimit, about 64 bytes an extent; writers

@@ -57,7 +57,7 @@ func (e *Engine) assemble(from logfile.Position, dirtyEnd int64, beforeOverwrite
 		Snapshots: follower{e},
 	}, from, dirtyEnd)
 	e.replay = replay.New(e.ctx, replay.Config{
-		Report: e.rep, Index: e.idx, Logs: logs, Writeback: e.wb, Writer: e.diskWriter, Lineage: cfg.Lineage,
+		Report: e.rep, Index: e.idx, Logs: mendedLogs, Writeback: e.wb, Writer: e.diskWriter, Lineage: cfg.Lineage,
 		Host: cfg.Host, Now: cfg.Now, RecordAge: cfg.RecordAge, IndexLimit: cfg.IndexLimit, RepairInterval: cfg.RepairInterval,
 		Size:       e.Size,
 		Layout:     func() volume.Layout { return LayoutOf(e) },

@@ -17,7 +17,8 @@ type DamageError = replay.DamageError
 // Recover prepares the engine of a designated primary for reads and StartLogging. It indexes the records from the
 // replay position to the end of this node's own logs, and writes nothing to the disk. It syncs each log before it uses
 // its records. It cuts a torn tail off and returns the length of that. If the torn part was known to be durable, or a
-// record before the end is damaged, it returns a *DamageError; with force it ends the log there instead.
+// record before the end is damaged and no replica has a sound copy, it returns a *DamageError; with force it ends the
+// log there instead.
 //
 // After an error Recover can be called again. Another call after a successful one changes nothing.
 func (e *Engine) Recover(ctx context.Context, force bool) (end logfile.Position, torn int64, err error) {

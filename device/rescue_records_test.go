@@ -124,3 +124,79 @@ func TestDamagedRecordInScan(t *testing.T) {
 		p.a.wantHealed(p.b.content())
 	})
 }
+
+// kill ends the engine without writeback. open uses the same files again.
+func (w *world) kill() {
+	w.e.abandon()
+	must(w.t, errors.Join(w.chain.Close(), w.disk.Close()))
+}
+
+// crashBeforeWriteback returns a pair whose primary was killed with two writes in its dirty zone, the content, and the
+// end of the log. The replica has these writes.
+func crashBeforeWriteback(t *testing.T) (p *pair, want []byte, known []logfile.Position) {
+	p = newPair(t)
+	p.a.jour.setFail(syscall.EROFS, nil)
+	want = p.logOnBoth()
+	known = knownTo(LogEnd(p.a.e))
+	p.a.kill()
+	p.a.jour = &memJournal{pos: logfile.Position{Log: known[0].Log}, end: known[0].Offset}
+	return p, want, known
+}
+
+// Recovery refuses a damaged log while the other member is absent, and then mends it.
+func TestRecoveryMendsLog(t *testing.T) {
+	for what, damage := range map[string]func(*world){
+		"two flipped bits": func(w *world) {
+			w.flipInLog(inFirstRecord)
+			w.flipInLog(20000)
+		},
+		"flipped identity": func(w *world) { w.flipInLog(60) },
+		"bad sector":       func(w *world) { w.medium.spoil(firstLogPath, inFirstRecord) },
+		"bad first sector": func(w *world) { w.medium.spoil(firstLogPath, 0) },
+		"bad sector in a filled log": func(w *world) {
+			f, err := w.fs.OpenFile(firstLogPath, os.O_RDWR, 0)
+			must(w.t, err)
+			must(w.t, errors.Join(f.Truncate(64<<10), f.Close()))
+			w.medium.spoil(firstLogPath, inFirstRecord)
+		},
+	} {
+		t.Run(what, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				p, want, known := crashBeforeWriteback(t)
+				damage(p.a)
+				p.apart.Store(true)
+				p.a.open()
+				if _, _, err := p.a.e.RecoverKnown(t.Context(), known, false); err == nil {
+					t.Fatal("recovery has not met the damage")
+				}
+				p.apart.Store(false)
+				_, _, err := p.a.e.RecoverKnown(t.Context(), known, false)
+				must(t, err)
+				must(t, diff(p.a.logBytes(name(1, "a")), p.b.logBytes(name(1, "a"))))
+				must(t, p.a.e.WriteBack(t.Context()))
+				p.a.wantHealed(want)
+			})
+		})
+	}
+}
+
+// Another log of the same name mends nothing, also if the damage hides the identity of the own one.
+func TestRecoveryRefusesNamesake(t *testing.T) {
+	for _, off := range []int64{60, inFirstRecord} {
+		synctest.Test(t, func(t *testing.T) {
+			p, _, known := crashBeforeWriteback(t)
+			time.Sleep(time.Second) // fake time
+			other := newPair(t)
+			other.logOnBoth()
+			p.b = other.b
+			p.a.flipInLog(off)
+			p.a.open()
+			damaged := p.a.logBytes(name(1, "a"))
+			_, _, err := p.a.e.RecoverKnown(t.Context(), known, false)
+			if _, refused := errors.AsType[*DamageError](err); !refused {
+				t.Errorf("recovery of a log with damage at %d: %v, want a DamageError", off, err)
+			}
+			must(t, diff(p.a.logBytes(name(1, "a")), damaged))
+		})
+	}
+}

@@ -38,8 +38,11 @@ func newPairOf(t *testing.T, size int64) *pair {
 	open := func(host string) *world {
 		state := crashfs.New(1)
 		tune := func(c *EngineConfig) {
-			c.Lineage = lineage.Open(lineage.Store{FS: state, Path: "/state/local/lineage"}, c.Chain, name(1, "a"), false)
-			c.Lineage.Expect(name(1, "a"), lineage.Link{})
+			at, _ := c.Journal.(*memJournal).get()
+			c.Lineage = lineage.Open(lineage.Store{FS: state, Path: "/state/local/lineage"}, c.Chain, at.Log, at.Offset > 0)
+			if at.Log == name(1, "a") {
+				c.Lineage.Expect(at.Log, lineage.Link{})
+			}
 			c.Host = host
 			c.Replicas = replicaread.For(partner{p, host, state})
 			c.IndexLimit = 64

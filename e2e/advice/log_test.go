@@ -16,7 +16,7 @@ var _ = "replay-stalled"
 
 // crashDamaged kills marsd on a primary whose last writes are only in its log, damages the first of them in the log,
 // and starts marsd again.
-func crashDamaged(n *rig.Node, write func()) {
+func crashDamaged(n *rig.Node, damage func(t testing.TB, path string, at int64), write func()) {
 	n.T.Helper()
 	h := n.Hold("echo 1 >begun; until [ -e go ]; do sleep 0.01; done", "begun") // pauses the writeback
 	write()
@@ -31,8 +31,16 @@ func crashDamaged(n *rig.Node, write func()) {
 	})
 	n.Kill()
 	h.End()
-	damageFile(n.T, path, rep.Min+1000)
+	damage(n.T, path, rep.Min+1000)
 	n.Start()
+}
+
+// cutFile ends the file at an offset. Unlike a flipped bit, that is not mended from another member.
+func cutFile(t testing.TB, path string, at int64) {
+	t.Helper()
+	if err := os.Truncate(path, at); err != nil {
+		t.Fatal(err)
+	}
 }
 
 // damageFile flips a bit of the file at an offset.
@@ -131,20 +139,20 @@ func TestAdviceLogs(t *testing.T) {
 			holds("2")
 		}, b, []string{"log-missing"}},
 		{"own log damaged, the other member has everything", func() {
-			crashDamaged(a, func() { put("abc"); rig.AwaitLog(a, b) })
+			crashDamaged(a, cutFile, func() { put("abc"); rig.AwaitLog(a, b) })
 			holds("abc")
 		}, a, []string{"log-damaged-elsewhere"}},
 		{"own log damaged, the other member was off", func() {
 			a.Primary()
 			put("123")
 			rig.Settle(a, b)
-			crashDamaged(a, func() { b.Stop(); put("456") })
+			crashDamaged(a, damageFile, func() { b.Stop(); put("456") })
 			b.Start()
 			holds("123")
 		}, a, []string{"log-damaged-primary"}},
 		{"own log damaged, after a failover", func() {
 			a.Primary()
-			crashDamaged(a, func() { put("abc"); rig.AwaitLog(a, b) })
+			crashDamaged(a, cutFile, func() { put("abc"); rig.AwaitLog(a, b) })
 			a.Stop()
 			b.Adm("pause-fetch", "r0")
 			b.Adm("primary", "--force", "r0")

@@ -110,6 +110,12 @@ func (s Logs) replace(ctx context.Context, at logfile.Position, failure error) (
 	return record, nil
 }
 
+// Mend lets Spare mend a record whose read has failed. It reports whether another read is worthwhile.
+func (s Logs) Mend(ctx context.Context, at logfile.Position, failure error) bool {
+	_, err := s.replace(ctx, at, failure)
+	return err == nil
+}
+
 // next returns the next record of r, which reads log. It lets Spare mend a damaged one.
 func (s Logs) next(ctx context.Context, log logfile.Name, r *logfile.Reader) (*logfile.Record, error) {
 	rec, err := r.Next(ctx)

@@ -44,7 +44,7 @@ func (r *Replayer) Recover(ctx context.Context, known []logfile.Position, force 
 	defer r.Turn.Unlock()
 	r.closeReader()
 	defer r.closeReader()
-	return (&recovery{r, known, force}).run(ctx)
+	return (&recovery{Replayer: r, known: known, force: force}).run(ctx)
 }
 
 // recovery is one run of Recover.
@@ -52,6 +52,8 @@ type recovery struct {
 	*Replayer
 	known []logfile.Position
 	force bool
+
+	mended logfile.Position // of the last record that another member has supplied
 }
 
 // confirmedLength is the known length of a log, -1 if there is none.
@@ -79,7 +81,7 @@ func (r *recovery) run(ctx context.Context) (torn int64, err error) {
 	if err := r.chain.CutExcess(); err != nil {
 		return 0, err
 	}
-	if err := r.chain.CutFill(r.cfg.Host); err != nil {
+	if err := r.cutFill(ctx); err != nil {
 		return 0, err
 	}
 	if err := r.chain.RemoveUnnamed(r.cfg.Host); err != nil {
@@ -246,7 +248,7 @@ func (r *recovery) readLog(ctx context.Context) (cut int64, ended bool, err erro
 		if err = r.idx.Reserve(ctx, n, r.wb.HurryOrFail); err != nil {
 			return 0, false, err
 		}
-		err = r.ingest(ctx, size, opt)
+		err = r.ingestMending(ctx, size, opt)
 		r.idx.Release(n)
 	}
 	pos := r.idx.End()

@@ -1,6 +1,7 @@
 package rescue
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -27,13 +28,12 @@ func (r *Reader) SoundRecord(ctx context.Context, at logfile.Position) (record [
 	case <-ctx.Done():
 		return nil, context.Cause(ctx)
 	}
-	own := r.lineageOf(at.Log).ID
 	blocks := extent.Range{Off: at.Offset &^ (disk.BlockSize - 1), Len: logrecord.MaxTotal + 2*disk.BlockSize}
 	err = r.cfg.Replicas.ReadLog(ctx, at.Log, blocks, func(c replicaread.LogCopy) error {
-		if lineage.ParseFirst(at.Log, c.Start).ID != own {
+		rest := c.Data[min(at.Offset-blocks.Off, int64(len(c.Data))):]
+		if !r.isSameLog(lineage.ParseFirst(at.Log, c.Start).ID, at, rest) {
 			return fmt.Errorf("its %s is another log of that name", at.Log)
 		}
-		rest := c.Data[min(at.Offset-blocks.Off, int64(len(c.Data))):]
 		rec, err := logrecord.DecodeOne(rest, at, r.logs.Mode)
 		if err != nil {
 			return err
@@ -48,6 +48,28 @@ func (r *Reader) SoundRecord(ctx context.Context, at logfile.Position) (record [
 		r.rep.Log.Error("a damaged record of the log was read from a replica; check the memory, and the disk of the logs", "position", at.String())
 	}
 	return record, err
+}
+
+// isSameLog reports whether a log with an identity, and with some records from a position on, is the log of this node.
+// If damage hides the own identity, an equal header of a record decides, because that has its time and its checksum.
+func (r *Reader) isSameLog(id lineage.ID, at logfile.Position, records []byte) bool {
+	own := r.lineageOf(at.Log).ID
+	if own != 0 || id == 0 {
+		return own == id
+	}
+	header := make([]byte, logrecord.HeaderSize)
+	for {
+		n, _ := r.logs.Chain.ReadAt(at.Log, header, at.Offset) // a short read shows the error
+		if n == len(header) && bytes.HasPrefix(records, header) {
+			return true
+		}
+		rec, err := logrecord.DecodeOne(records, at, r.logs.Mode)
+		if err != nil {
+			return false
+		}
+		records = records[rec.Total:]
+		at.Offset = rec.End()
+	}
 }
 
 // mendLog overwrites a record with sound, which begins at the block at off. It replaces all of each block that cannot
