@@ -165,15 +165,20 @@ func (h *handler) Zeros(ctx context.Context, peer, resource string, off, length 
 }
 
 func (h *handler) Changes(ctx context.Context, peer, resource string, size int64, since transport.Position) ([]byte, error) {
+	bitmap, _, err := h.ChangedSectors(ctx, peer, resource, size, since)
+	return bitmap, err
+}
+
+func (h *handler) ChangedSectors(ctx context.Context, peer, resource string, size int64, since transport.Position) (bitmap, sectors []byte, err error) {
 	w, err := h.content(peer, resource)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	base, err := fullsync.Position(since)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
-	return w.sync.Changes(ctx, size, base)
+	return w.sync.ChangedSectors(ctx, size, base)
 }
 
 // Received handles the report of a member that its copy of a log has length bytes.

@@ -17,6 +17,12 @@ import (
 // written in emergency mode, and the RegionTracker does not cover that. The whole device has to be compared.
 var ErrChangesUnknown = disk.ErrChangesUnknown
 
+// EncodeSectors returns which sectors of its granules a bitmap has got. DirtyBitmap.Encode has only the granules.
+func EncodeSectors(m *DirtyBitmap) []byte { return disk.EncodeSectors(m) }
+
+// DecodeSectors gives a decoded bitmap the result of EncodeSectors. If that is empty or damaged, whole granules count.
+func DecodeSectors(m *DirtyBitmap, b []byte) { disk.DecodeSectors(m, b) }
+
 // LogPart is a part of a logfile: the records of [From, To), or all from From on if To is negative.
 type LogPart struct {
 	Name     logfile.Name

@@ -207,5 +207,8 @@ func (e *Engine) stop(clean bool) {
 	e.diskWriter.CloseEmpty(clean) // first, so that the snapshots sample the same blocks as at their next Attach
 	e.detachSnapshots()
 	e.detachLedger(clean)
+	if clean {
+		e.diskWriter.SaveSectors()
+	}
 	e.setMode(Closed)
 }

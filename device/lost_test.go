@@ -57,14 +57,20 @@ func (w *world) syncAroundLoss(from *world) error {
 // wantLost checks that exactly some ranges are listed and fail, and that all other sectors are filled with a byte.
 func (w *world) wantLost(want extent.Ranges, value byte) {
 	w.t.Helper()
+	w.wantLostOf(want, bytes.Repeat([]byte{value}, agedSize))
+}
+
+// wantLostOf is wantLost for any content.
+func (w *world) wantLostOf(want extent.Ranges, content []byte) {
+	w.t.Helper()
 	if got := (backend{w.e}).Lost(); !slices.Equal(got, want) {
 		w.t.Fatalf("%v are lost, want %v", got, want)
 	}
 	got := make([]byte, lost.Sector)
-	for sector := range lost.Aligned(extent.Range{Len: agedSize}, lost.Sector) {
+	for sector := range lost.Aligned(extent.Range{Len: w.size}, lost.Sector) {
 		err := w.e.Backend().ReadAt(got, sector.Off)
 		if !want.Overlaps(sector) {
-			must(w.t, errors.Join(err, diff(got, bytes.Repeat([]byte{value}, lost.Sector))))
+			must(w.t, errors.Join(err, diff(got, content[sector.Off:sector.End()])))
 			continue
 		}
 		wantErr(w.t, err, syscall.EIO, "")
@@ -181,7 +187,7 @@ func TestHealedRangeIsNotEmpty(t *testing.T) {
 	w := trimmedWorld(t)
 	block := extent.Range{Off: wornBlock, Len: disk.BlockSize}
 	chunk := w.e.diskWriter.BeginChunk(extent.Ranges{block})
-	must(t, chunk.MarkLost(extent.Ranges{block}))
+	must(t, chunk.MarkLost(extent.Ranges{block}, nil))
 	chunk.End()
 	mending := w.e.diskWriter.BeginMending(block)
 	must(t, mending.Write(bytes.Repeat([]byte{1}, disk.BlockSize), nil))
@@ -191,13 +197,26 @@ func TestHealedRangeIsNotEmpty(t *testing.T) {
 
 // Half of the only disk is away for a minute. Writeback waits, and overwrites none of the data that comes back.
 func TestPartialOutageLosesNothing(t *testing.T) {
+	testPartialOutage(t, 4<<20, extent.Ranges{{Len: 2 << 20}})
+}
+
+// The same holds for one of the three devices below a striped volume.
+func TestStripeOutageLosesNothing(t *testing.T) {
+	const size, stripe = 8 << 20, 64 << 10
+	var away extent.Ranges
+	for off := int64(0); off < size; off += 3 * stripe {
+		away.Add(extent.Range{Off: off, Len: stripe})
+	}
+	testPartialOutage(t, size, away)
+}
+
+func testPartialOutage(t *testing.T, size int64, away extent.Ranges) {
 	synctest.Test(t, func(t *testing.T) {
-		const size = 4 << 20
 		p := newPairOf(t, size)
 		w := p.a
 		p.apart.Store(true)
 		want := w.content()
-		for block := range lost.Aligned(extent.Range{Len: size / 2}, lost.Block) {
+		for block := range away.Pieces(lost.Block) {
 			w.medium.spoil(diskPath, block.Off+lost.Sector)
 		}
 		op := write(wornBlock, 2, lost.Sector)

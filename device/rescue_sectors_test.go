@@ -314,6 +314,11 @@ func TestRescueMutants(t *testing.T) {
 		"TestHealedRangeIsNotEmpty":         {File: dir + "disk/lost.go", Old: "forget(added...)", New: "forget()"},
 		"TestPartialOutageLosesNothing":     {File: dir + "disk/lost.go", Old: "d.checkConfined(block)", New: "checkAlive(d)"},
 		"TestReadSparesBlockForRepair":      {File: dir + "rescue/heal.go", Old: "list.Subtract(spared)", New: "list"},
+		"TestStripeOutageLosesNothing":      {File: dir + "disk/confined.go", Old: "d.errorsRepeat(block.Off)", New: "false"},
+		"TestReturnBySyncHealsLoss":         {File: dir + "syncer/lost.go", Old: "r.only", New: "nil"},
+		"TestReturnBySyncAfterCrash":        {File: dir + "disk/writer.go", Old: "cfg.Regions.dropSavedSectors()", New: ""},
+		"TestRecoveryMendsLog":              {File: dir + "replay/recover.go", Old: "r.cutFill(ctx)", New: "r.chain.CutFill(r.cfg.Host)"},
+		"TestRecoveryRefusesNamesake":       {File: dir + "rescue/records.go", Old: "HasPrefix(records, header)", New: "HasPrefix(records, nil)"},
 		"TestLagIsNotScanned":               {File: dir + "rescue/rescue.go", Old: "cfg.Index.KeepOutline()", New: ""},
 		"TestDamagedRecord":                 {File: dir + "logio/read.go", Old: "return x.Extract(p, log, s.Mode, record)", New: "clear(record); return nil"},
 	} {

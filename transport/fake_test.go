@@ -149,6 +149,7 @@ type fakeHandler struct {
 	received []string
 	slow     time.Duration // duration of a range read
 	touched  func(size int64, since Position) ([]byte, error)
+	sectors  []byte // of ChangedSectors
 	open     atomic.Int64
 }
 
@@ -255,6 +256,11 @@ func (h *fakeHandler) Changes(_ context.Context, _, resource string, size int64,
 		return nil, fmt.Errorf("no map of %s: %w", resource, fs.ErrNotExist)
 	}
 	return h.touched(size, since)
+}
+
+func (h *fakeHandler) ChangedSectors(ctx context.Context, peer, resource string, size int64, since Position) (bitmap, sectors []byte, err error) {
+	bitmap, err = h.Changes(ctx, peer, resource, size, since)
+	return bitmap, h.sectors, err
 }
 
 func (h *fakeHandler) Zeros(_ context.Context, _, resource string, off, length int64) (int64, Position, error) {

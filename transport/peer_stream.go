@@ -256,24 +256,25 @@ func (p *Peer) Zeros(ctx context.Context, resource string, off, length int64) (i
 	return int64(n), pos, nil
 }
 
-// Changes returns which parts of the peer's device can have changed since a position of its log, as a bitmap of length
-// bytes (device.DirtyBitmapLen). fs.ErrNotExist: the peer does not know it.
-func (p *Peer) Changes(ctx context.Context, resource string, size, length int64, since Position) ([]byte, error) {
-	e := Error{Op: "fetch the map of changes", Resource: resource}
-	if length < 1 || length > MaxChanges {
-		return nil, p.wrapError(ctx, e, fmt.Errorf("%w: map of %d bytes", ErrRefused, length))
-	}
-	q := url.Values{"size": {strconv.FormatInt(size, 10)}, "log": {since.Log}, "at": {strconv.FormatInt(since.Offset, 10)}}
-	b := make([]byte, length)
-	_, err := p.bulk(ctx, e, "/v1/changes/", q, b)
-	return b, err
-}
-
 // bulk sends a request and fills b from the frames of the reply.
 func (p *Peer) bulk(ctx context.Context, e Error, path string, q url.Values, b []byte) (Position, error) {
 	return p.frames(ctx, e, request{method: "GET", path: path, query: q}, func(fr *frameReader) (Position, error) {
 		return readBulk(fr, e.Offset, b)
 	})
+}
+
+// bulkUpTo sends a request and returns its reply, which has at most limit bytes.
+func (p *Peer) bulkUpTo(ctx context.Context, e Error, path string, q url.Values, limit int64) (reply []byte, err error) {
+	_, err = p.frames(ctx, e, request{method: "GET", path: path, query: q}, func(fr *frameReader) (Position, error) {
+		return readReply(fr, 0, func(data []byte) error {
+			reply = append(reply, data...)
+			if int64(len(reply)) > limit {
+				return fmt.Errorf("%w: more than the %d bytes asked for", ErrCorrupt, limit)
+			}
+			return nil
+		})
+	})
+	return reply, err
 }
 
 // frames sends a request of the class sync about e.Resource, which it appends to the path. read takes the reply.

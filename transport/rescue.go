@@ -50,14 +50,5 @@ func (p *Peer) ReadForMember(ctx context.Context, resource string, off, length i
 		q.Set("since", since)
 	}
 	e := Error{Op: "read", Resource: resource, Offset: off}
-	_, err = p.frames(ctx, e, request{method: "GET", path: "/v1/rescue/", query: q}, func(fr *frameReader) (Position, error) {
-		return readReply(fr, 0, func(data []byte) error {
-			answer = append(answer, data...)
-			if int64(len(answer)) > length+replicaread.MaxHeader {
-				return fmt.Errorf("%w: more than the %d bytes asked for", ErrCorrupt, length)
-			}
-			return nil
-		})
-	})
-	return answer, err
+	return p.bulkUpTo(ctx, e, "/v1/rescue/", q, length+replicaread.MaxHeader)
 }

@@ -139,10 +139,7 @@ func (c *call) changes() error {
 		return fmt.Errorf("%w: changes of %d bytes since %q", ErrRefused, size, since.Log)
 	}
 	return c.bulk(0, func(ctx context.Context) ([]byte, Position, error) {
-		data, err := c.s.h.Changes(ctx, c.peer, resource, size, since)
-		if err == nil && len(data) > MaxChanges {
-			err = fmt.Errorf("handler returned a map of %d bytes, at most %d", len(data), MaxChanges)
-		}
+		data, err := c.changesReply(ctx, resource, size, since)
 		return data, since, err
 	})
 }

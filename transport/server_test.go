@@ -564,6 +564,13 @@ func TestChanges(t *testing.T) {
 		}
 		return want, nil
 	}
+	for _, known := range []string{"", "sectors"} {
+		w.h.sectors = []byte(known)
+		bitmap, sectors, err := w.peer.ChangedSectors(ctx, "r", 1<<41, int64(len(want)), since)
+		if err != nil || !bytes.Equal(bitmap, want) || string(sectors) != known {
+			t.Errorf("ChangedSectors: %d bytes and %q, %v; want the bitmap and %q", len(bitmap), sectors, err, known)
+		}
+	}
 	got, err := w.peer.Changes(ctx, "r", 1<<41, int64(len(want)), since)
 	if err != nil || !bytes.Equal(got, want) {
 		t.Errorf("the received bitmap differs: %v", err)

@@ -9,11 +9,13 @@ import (
 	"fmt"
 	"io/fs"
 	"path/filepath"
+	"syscall"
 
 	"mars/cluster/history"
 	"mars/cluster/local"
 	"mars/device"
 	"mars/internal/format/schema"
+	"mars/internal/format/sectorset"
 	"mars/internal/sys/logkey"
 	"mars/logfile"
 	"mars/transport"
@@ -39,6 +41,8 @@ type changeMap struct {
 	// Copied is set if the disk has the complete copy of a sync whose end replay has not reached. It can have parts of
 	// all writes from Base up to there, so the source must have these writes.
 	Copied logfile.Position `json:"copied,omitzero"`
+	// Sectors is device.EncodeSectors of the map. Version 0.5 drops it when it adds to the map.
+	Sectors []byte `json:"sectors,omitempty"`
 
 	changes *device.DirtyBitmap
 }
@@ -50,12 +54,12 @@ func (s *syncer) mapFile() string {
 // token returns the token of the map that the sync has to use; "" if it has to compare everything.
 func (s *syncer) token() string { return schema.Resync.Of(s.res, s.node).Get(s.r.Links()) }
 
-// maxMapFile is the largest file of a map, in bytes.
-const maxMapFile = transport.MaxChanges + 4096
+// maxMapFile is the largest file of a map, in bytes. The sectors are in base64.
+const maxMapFile = transport.MaxChanges + sectorset.MaxEncoded*4/3 + 4096
 
 // addChanges adds the regions that the source has written. fs.ErrNotExist: the source does not know them.
 func (s *syncer) addChanges(ctx context.Context, p *transport.Peer, m *changeMap) error {
-	b, err := p.Changes(ctx, string(s.res), m.Size, device.DirtyBitmapLen(m.Size, s.cfg.Sizes.Fine),
+	b, sectors, err := p.ChangedSectors(ctx, string(s.res), m.Size, device.DirtyBitmapLen(m.Size, s.cfg.Sizes.Fine),
 		transport.Position{Log: m.Base.Log.String(), Offset: m.Base.Offset})
 	if err != nil {
 		return err
@@ -64,6 +68,7 @@ func (s *syncer) addChanges(ctx context.Context, p *transport.Peer, m *changeMap
 	if err != nil {
 		return err
 	}
+	device.DecodeSectors(theirs, sectors)
 	return m.changes.Union(theirs)
 }
 
@@ -121,7 +126,18 @@ func (s *syncer) VoidMap() {
 	}
 }
 
+// saveMap stores a map durably. Without space for its sectors, the granules still spare the sync a full comparison.
 func (s *syncer) saveMap(m *changeMap) error {
+	m.Sectors = device.EncodeSectors(m.changes)
+	err := s.writeMap(m)
+	if errors.Is(err, syscall.ENOSPC) {
+		m.Sectors = nil
+		return s.writeMap(m)
+	}
+	return err
+}
+
+func (s *syncer) writeMap(m *changeMap) error {
 	b := m.changes.Encode()
 	m.Sum = sha256.Sum256(b)
 	head, err := json.Marshal(m)
@@ -152,21 +168,31 @@ func (s *syncer) loadMap(token string) (*changeMap, error) {
 		return nil, fmt.Errorf("the map of what can differ is of %q, and the disk is %q now", m.Disk, disk)
 	}
 	m.changes, err = device.DecodeDirtyBitmap(m.Size, s.cfg.Sizes.Fine, b)
-	return m, err
+	if err != nil {
+		return nil, err
+	}
+	device.DecodeSectors(m.changes, m.Sectors)
+	return m, nil
 }
 
 // Changes returns the regions that this primary has written since base. fs.ErrNotExist: they are unknown. It can be
 // called from any goroutine.
 func (s *syncer) Changes(ctx context.Context, size int64, base logfile.Position) ([]byte, error) {
+	bitmap, _, err := s.ChangedSectors(ctx, size, base)
+	return bitmap, err
+}
+
+// ChangedSectors is Changes that also returns the result of device.EncodeSectors.
+func (s *syncer) ChangedSectors(ctx context.Context, size int64, base logfile.Position) (bitmap, sectors []byte, err error) {
 	eng := s.r.Engine()
 	if eng == nil || eng.Status().Mode != device.Logging {
-		return nil, fmt.Errorf("%s does not write %s now", s.node, s.res)
+		return nil, nil, fmt.Errorf("%s does not write %s now", s.node, s.res)
 	}
 	if size > eng.Size() { // a smaller replica compares all that lies after its map
-		return nil, fmt.Errorf("%s has %d bytes on %s: %w", s.res, eng.Size(), s.node, fs.ErrNotExist)
+		return nil, nil, fmt.Errorf("%s has %d bytes on %s: %w", s.res, eng.Size(), s.node, fs.ErrNotExist)
 	}
 	m := device.NewDirtyBitmap(size, s.cfg.Sizes.Fine)
-	err := device.ErrChangesUnknown
+	err = device.ErrChangesUnknown
 	if !s.cfg.GivenUp() { // discarded writes can be on the disk, but are in no log
 		var parts []device.LogPart
 		if parts, err = changedSince(s.r.History(), s.node, eng.Status().Current, base); err == nil {
@@ -174,9 +200,9 @@ func (s *syncer) Changes(ctx context.Context, size int64, base logfile.Position)
 		}
 	}
 	if errors.Is(err, device.ErrChangesUnknown) {
-		return nil, fmt.Errorf("%s of %s since %s: %w: %w", s.res, s.node, base, err, fs.ErrNotExist)
+		return nil, nil, fmt.Errorf("%s of %s since %s: %w: %w", s.res, s.node, base, err, fs.ErrNotExist)
 	}
-	return m.Encode(), err
+	return m.Encode(), device.EncodeSectors(m), err
 }
 
 // changedSince returns the parts of logs with the writes of host from base up to its log current.

@@ -23,7 +23,7 @@ func TestScenariosOfSectors(t *testing.T) {
 func TestLostSectorMutants(t *testing.T) {
 	testutil.Long(t)
 	for name, mistake := range map[string]overlay.Patch{
-		"sync-forgets-loss":   {File: "device/internal/syncer/lost.go", Old: "chunk.MarkLost(gone)", New: "chunk.MarkLost(nil)"},
+		"sync-forgets-loss":   {File: "device/internal/syncer/lost.go", Old: "chunk.MarkLost(gone,", New: "chunk.MarkLost(nil,"},
 		"backup-forgets-loss": {File: "cluster/internal/daemon/archiver/upload.go", Old: "h.Lost = img.Lost", New: "h.Lost = nil"},
 		"return-heals-nothing": {
 			File: "cluster/internal/planning/lostplan/plan.go", Old: "changed || !facts.Pausing", New: "false"},

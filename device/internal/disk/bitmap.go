@@ -6,16 +6,23 @@ import (
 	"iter"
 	"math/bits"
 
+	"mars/internal/format/extent"
 	"mars/internal/format/granule"
+	"mars/internal/format/lost"
+	"mars/internal/format/sectorset"
 )
 
 // DirtyBitmap marks the parts of a device that may have changed. It may mark too much, never too little. Each bit
 // stands for a granule: DefaultGranule bytes by default, more on devices beyond 2 TiB, so that a bitmap takes at most 4
 // MiB. It is not safe for concurrent use.
+//
+// It also remembers which sectors of the granules were added, in up to 8 MiB of further bits. So a sync can tell that its
+// target still has the present content of a sector that the source has lost.
 type DirtyBitmap struct {
 	size    int64 // of the device; a range beyond it has no bits and counts as changed
 	granule int64
 	bits    []byte
+	sectors *sectorset.Set // nil: only the granules are known
 }
 
 // DefaultGranule is the smallest part that a full sync compares and a DirtyBitmap marks, in bytes.
@@ -24,7 +31,7 @@ const DefaultGranule = granule.MinFine
 // NewDirtyBitmap returns an empty bitmap for a device of size bytes. If granule is 0, it is DefaultGranule.
 func NewDirtyBitmap(size, granule int64) *DirtyBitmap {
 	granule = bitmapGranule(size, granule)
-	return &DirtyBitmap{size: size, granule: granule, bits: make([]byte, DirtyBitmapLen(size, granule))}
+	return &DirtyBitmap{size: size, granule: granule, bits: make([]byte, DirtyBitmapLen(size, granule)), sectors: sectorset.New()}
 }
 
 func bitmapGranule(size, smallest int64) int64 {
@@ -44,17 +51,32 @@ func DecodeDirtyBitmap(size, granule int64, b []byte) (*DirtyBitmap, error) {
 		return nil, fmt.Errorf("map of changes has %d bytes, a device of %d needs %d", len(b), size, len(m.bits))
 	}
 	copy(m.bits, b)
+	m.sectors = nil
 	return m, nil
 }
 
 // Encode returns one bit for each granule, lowest bit first.
 func (m *DirtyBitmap) Encode() []byte { return append([]byte(nil), m.bits...) }
 
+// EncodeSectors returns what m knows beyond the granules of Encode.
+func EncodeSectors(m *DirtyBitmap) []byte { return m.sectors.Encode() }
+
+// DecodeSectors gives a decoded bitmap the result of EncodeSectors. If that is empty or damaged, whole granules count.
+func DecodeSectors(m *DirtyBitmap, b []byte) { m.sectors = sectorset.Decode(b) }
+
 // Size is the size of the device that the bitmap was made for, in bytes.
 func (m *DirtyBitmap) Size() int64 { return m.size }
 
 // Add marks [off, off+length).
 func (m *DirtyBitmap) Add(off, length int64) {
+	m.addGranules(off, length)
+	if off >= 0 {
+		m.sectors.Add(extent.Between(off, min(off+length, m.size)))
+	}
+}
+
+// addGranules is Add for a caller that adds the sectors itself.
+func (m *DirtyBitmap) addGranules(off, length int64) {
 	end := min(off+length, m.size)
 	if off < 0 || off >= end {
 		return
@@ -72,6 +94,7 @@ func (m *DirtyBitmap) Union(o *DirtyBitmap) error {
 	for i, b := range o.bits {
 		m.bits[i] |= b
 	}
+	m.sectors = m.sectors.Join(o.sectors)
 	return nil
 }
 
@@ -81,8 +104,37 @@ func (m *DirtyBitmap) addAll(o *DirtyBitmap) {
 		return
 	}
 	for off, length := range o.ranges() {
-		m.Add(off, length)
+		m.addGranules(off, length)
 	}
+	m.sectors = m.sectors.Join(o.sectors)
+}
+
+// addWithin adds the marks that o has in some ranges. A nil bitmap marks everything.
+func (m *DirtyBitmap) addWithin(o *DirtyBitmap, ranges extent.Ranges) {
+	add := m.Add
+	if o != nil && len(ranges) > 0 {
+		add = m.addGranules
+		m.sectors = m.sectors.Join(o.sectors)
+	}
+	for _, r := range ranges {
+		for off := r.Off; off < r.End(); {
+			start := NextMarked(o, off, r.End())
+			off = NextUnmarked(o, start, r.End())
+			add(start, off-start)
+		}
+	}
+}
+
+// changedSectors returns the parts of a few marked ranges whose sectors can have changed. See NextMarked.
+func (m *DirtyBitmap) changedSectors(ranges extent.Ranges) (changed extent.Ranges) {
+	for _, r := range ranges {
+		for sector := range lost.Aligned(r, lost.Sector) {
+			if m == nil || sector.End() > m.size || m.sectors.Has(sector.Off) {
+				changed.Add(sector)
+			}
+		}
+	}
+	return changed
 }
 
 // resized returns the marks of m in a new bitmap.

@@ -76,6 +76,7 @@ func decodeBitmapFile(b []byte) (*DirtyBitmap, error) {
 		return nil, fmt.Errorf("%d bytes do not fit a device of %d with granules of %d", len(b), size, unit)
 	}
 	m := NewDirtyBitmap(size, unit)
+	m.sectors = nil
 	for n := 1; n < len(b)/sectorSize; n++ {
 		s := b[n*sectorSize:]
 		if !isSector(s, n) {

@@ -82,7 +82,7 @@ func (w *Writer) EndBypass(next int) error {
 // Emergency mode is off.
 func (w *Writer) ForgetGaps() error {
 	w.bypassed.forget()
-	return w.cfg.Regions.update((*writtenTable).endBitmap)
+	return w.cfg.Regions.update(w.cfg.Regions.endBitmap)
 }
 
 // AddBypassed marks in m all writes in emergency mode since the log of number after. It reports whether the Writer

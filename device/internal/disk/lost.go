@@ -3,7 +3,6 @@ package disk
 import (
 	"context"
 	"errors"
-	"fmt"
 	"syscall"
 
 	"mars/device/internal/report"
@@ -110,33 +109,6 @@ func MarkLost(d *Disk, ranges extent.Ranges) error {
 	return d.lost.AddMissing(ranges, d.readIgnoringLoss)
 }
 
-// maxScratch is how far from a bad block a disk has to be readable again, in bytes.
-const maxScratch = 1 << 20
-
-// checkConfined fails if the errors at a block reach further than bad sectors do. Then a part of the disk can be away,
-// such as one of the devices below a logical volume, and can come back with its data.
-func (d *Disk) checkConfined(block extent.Range) error {
-	if d.errorsEnd(block.Off, -1) && d.errorsEnd(block.Off, 1) {
-		return checkAlive(d)
-	}
-	return fmt.Errorf("more than %d MiB beside the offset %d cannot be read: %w", maxScratch>>20, block.Off, syscall.EIO)
-}
-
-// errorsEnd reports whether a readable block or an end of the disk is near the block at off, in the direction 1 or -1.
-func (d *Disk) errorsEnd(off, direction int64) bool {
-	buf := make([]byte, BlockSize)
-	for distance := int64(BlockSize); distance <= maxScratch; distance *= 2 {
-		at := off + direction*distance
-		if at < 0 || at+BlockSize > d.Size() {
-			return true
-		}
-		if _, err := d.readVolumes(buf, at, (*backing).readDirect); err == nil {
-			return true
-		}
-	}
-	return false
-}
-
 // FillLost rewrites a block with bad sectors that no member can supply, so that the kernel accepts writes to a part of
 // it. The bad sectors become lost, and the others keep their content. Nothing writes to the block meanwhile.
 func FillLost(d *Disk, block extent.Range) error {
@@ -167,14 +139,15 @@ func FillLost(d *Disk, block extent.Range) error {
 }
 
 // MarkLost makes ranges of the chunk lost, because the source has lost them. Like Write, it leaves out the bytes that
-// replay or writeback has touched.
-func (c *Chunk) MarkLost(ranges extent.Ranges) error {
+// replay or writeback has touched. It also leaves out the sectors that cannot differ by the map of an incremental sync,
+// because this disk has their last copy. differing is that map, or nil.
+func (c *Chunk) MarkLost(ranges extent.Ranges, differing *DirtyBitmap) error {
 	untouched, err := c.beginWrite(ranges)
 	defer c.endWrite()
 	if err != nil {
 		return err
 	}
-	added := untouched.Subtract(Lost(c.w.dev).Missing)
+	added := differing.changedSectors(untouched).Subtract(Lost(c.w.dev).Missing)
 	if err := c.w.announceAll(ByFullSync, added); err != nil {
 		return err
 	}

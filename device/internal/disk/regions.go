@@ -18,6 +18,7 @@ import (
 
 	"mars/internal/format/extent"
 	"mars/internal/format/granule"
+	"mars/internal/format/sectorset"
 	"mars/internal/sys/vfs"
 	"mars/internal/sys/wait"
 	"mars/logfile"
@@ -54,6 +55,7 @@ type RegionTracker struct {
 	durable atomic.Pointer[writtenHead] // as it was last written; nil: nothing is known
 
 	bitmap       bitmapFile
+	sectors      *sectorset.Set        // the writes of bitmap; nil: not known
 	bitmapsBegun int                   // how often bitmap was started empty
 	minGranule   int64                 // smallest granule of bitmap, in bytes
 	bitmapErr    atomic.Pointer[error] // of bitmap, until it is reported
@@ -76,6 +78,8 @@ type writtenHead struct {
 
 	BitmapLogs int `json:"fine,omitempty"` // number of the first log that the bitmap has; 0: it is not in use
 	BitmapGaps int `json:"gaps,omitempty"` // it has the gap before the log of this number, and all later ones
+
+	SectorsSaved bool `json:"saved,omitempty"` // see regions_sectors.go
 }
 
 // mark has two log numbers of a region: that of the last log with a record for it, and that of the log after the last
@@ -117,6 +121,7 @@ func ReadRegionTracker(fsys vfs.FS, path string, size int64, at logfile.Name) *R
 		w.invalidReason = fmt.Errorf("the disk was moved to %v without replay", at)
 	default:
 		w.table = t
+		w.loadSectors()
 	}
 	return w
 }
@@ -139,6 +144,7 @@ func OpenRegionTracker(fsys vfs.FS, path string, size, region int64, end logfile
 		return w
 	}
 	w.mustDelete = true
+	w.sectors = nil
 	if w.remove() != nil { // first, because a power cut must not leave parts of both files
 		return w
 	}
@@ -293,6 +299,7 @@ func (w *RegionTracker) invalidate(why error) {
 		w.invalidReason = why
 		w.mustDelete = true
 		w.table = nil
+		w.sectors = nil
 		w.durable.Store(nil)
 	}
 }
@@ -334,16 +341,13 @@ func AddSince(w *RegionTracker, kind WriteKind, seq int, m *DirtyBitmap) error {
 		m.addAll(bitmap)
 		return nil
 	}
+	var regions extent.Ranges
 	for r, k := range t.marks {
-		if k[kind] < uint32(seq) {
-			continue
-		}
-		for off, end := int64(r)*t.Region, int64(r+1)*t.Region; off < end; {
-			start := NextMarked(bitmap, off, end)
-			off = NextUnmarked(bitmap, start, end)
-			m.Add(start, off-start)
+		if k[kind] >= uint32(seq) {
+			regions.Add(extent.Range{Off: int64(r) * t.Region, Len: t.Region})
 		}
 	}
+	m.addWithin(bitmap, regions)
 	return nil
 }
 

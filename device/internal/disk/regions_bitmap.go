@@ -3,7 +3,9 @@ package disk
 import (
 	"iter"
 
+	"mars/internal/format/extent"
 	"mars/internal/format/granule"
+	"mars/internal/format/sectorset"
 )
 
 // The bitmap of a RegionTracker is a bitmapFile with all writes, logged or not, that some member may have to get by a
@@ -47,6 +49,7 @@ func (w *RegionTracker) beginBitmap(seq int) {
 		return
 	}
 	w.bitmapsBegun++
+	w.sectors = sectorset.New()
 	lastGap := t.UnmarkedGap
 	for _, m := range t.marks {
 		lastGap = max(lastGap, int(m[InGap]))
@@ -73,7 +76,12 @@ func (w *RegionTracker) updateBitmap(change func() error) error {
 
 // markBitmap takes mu, and stores durably that ranges are going to be written.
 func (w *RegionTracker) markBitmap(kind WriteKind, ranges iter.Seq2[int64, int64]) error {
-	return w.updateBitmap(func() error { return w.bitmap.mark(ranges, kind == InGap) })
+	return w.updateBitmap(func() error {
+		for off, length := range ranges {
+			w.sectors.Add(extent.Range{Off: off, Len: length})
+		}
+		return w.bitmap.mark(ranges, kind == InGap)
+	})
 }
 
 // dropBitmapAfter ends the bitmap durably if err is not nil.
@@ -82,11 +90,12 @@ func (w *RegionTracker) dropBitmapAfter(err error) error {
 		return nil
 	}
 	w.reportBitmapError(err)
-	return w.write(0, w.table.endBitmap())
+	return w.write(0, w.endBitmap(w.table))
 }
 
 // endBitmap marks the bitmap as unused, and returns the sectors to write.
-func (t *writtenTable) endBitmap() (sectors []int) {
+func (w *RegionTracker) endBitmap(t *writtenTable) (sectors []int) {
+	w.sectors = nil
 	if t.BitmapLogs == 0 {
 		return nil
 	}
@@ -104,7 +113,9 @@ func (w *RegionTracker) loadBitmap(kind WriteKind, seq int) *DirtyBitmap {
 	m, err := w.bitmap.load()
 	if err != nil {
 		w.reportBitmapError(err)
+		return nil
 	}
+	m.sectors = w.sectors
 	return m
 }
 

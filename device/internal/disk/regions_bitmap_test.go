@@ -144,7 +144,7 @@ func TestFineRecordEnds(t *testing.T) {
 	must(t, g.mark(InLog, 10, ranges(0, 1<<20)))
 	g.written.Add(0, 1<<20)
 	g.want(g.files, InLog, 10, 0)
-	must(t, g.update((*writtenTable).endBitmap))
+	must(t, g.update(g.endBitmap))
 	must(t, g.beginLogGap(20))
 	g.want(g.files, InLog, 10, 3<<20)
 	g.written = NewDirtyBitmap(1<<30, 0)
@@ -156,7 +156,7 @@ func TestFineRecordEnds(t *testing.T) {
 // A bitmap that can lack writes is not used: a gap that has ended counts in whole regions, and another one is unknown.
 func TestFineRecordIsLost(t *testing.T) {
 	for cause, lose := range map[string]func(*gapRecord){
-		"version 0.4 has opened the disk": func(g *gapRecord) { must(g.t, g.update((*writtenTable).endBitmap)) },
+		"version 0.4 has opened the disk": func(g *gapRecord) { must(g.t, g.update(g.endBitmap)) },
 		"removed":                         func(g *gapRecord) { must(g.t, g.files.Remove(bitmapPath)) },
 		"damaged": func(g *gapRecord) {
 			f, err := g.files.OpenFile(bitmapPath, os.O_RDWR, 0)

@@ -64,6 +64,7 @@ func (w *RegionTracker) addEarlier(earlier *DirtyBitmap, first, begun int) error
 	if w.invalidReason != nil || w.table.BitmapLogs == 0 || w.bitmapsBegun != begun {
 		return errBitmapEnded
 	}
+	w.sectors = w.sectors.Join(earlier.sectors)
 	all, err := w.bitmap.load()
 	if err == nil {
 		all.addAll(earlier)

@@ -64,7 +64,7 @@ func TestExtendEndedBitmap(t *testing.T) {
 	g := scatteredLog(t)
 	err := ExtendBitmap(g.RegionTracker, 5, func(m *DirtyBitmap, _ int) error {
 		m.addAll(g.written)
-		must(t, g.update((*writtenTable).endBitmap))
+		must(t, g.update(g.endBitmap))
 		g.writeBack(10, 1<<20)
 		return g.beginLogGap(20)
 	})

@@ -64,6 +64,7 @@ type Writer struct {
 func NewWriter(cfg WriterConfig) *Writer {
 	cfg.Disk.setDeviceSize(cfg.Size())
 	cfg.Disk.forgetLostInHoles(cfg.Size())
+	cfg.Regions.dropSavedSectors()
 	w := &Writer{cfg: cfg, dev: cfg.Disk}
 	w.guard.writeEnded.L = &w.guard.mu
 	return w

@@ -70,6 +70,8 @@ var (
 			"for sure")
 	WrittenFineFile = ofMember("resource-R/local-H/written-fine", file, marsd, EndsWithMember,
 		"likewise: a bitmap of the writes that some member may have to get by a sync. It counts only while `written` says so")
+	WrittenSectorsFile = ofMember("resource-R/local-H/written-sectors", file, marsd, EndsWithMember,
+		"the same writes by sectors, while the disk is closed ([LOST-FORMAT](LOST-FORMAT.md))")
 	SamplesFile = ofMember("resource-R/local-H/disk", file, marsd, 0,
 		"in two slots of 2048 bytes: digests of sampled blocks. A disk that does not fit them is not that of H ([DISKS](../storage/DISKS.md))")
 	EmptyFile = ofMember("resource-R/local-H/empty", file, marsd, EndsWithMember,
