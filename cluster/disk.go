@@ -17,6 +17,7 @@ import (
 	"mars/cluster/plan"
 	"mars/device"
 	"mars/device/kernel"
+	"mars/internal/format/agreed"
 	"mars/internal/format/replicaread"
 	"mars/internal/format/schema"
 	"mars/internal/format/snapshot"
@@ -78,6 +79,9 @@ func (w *worker) attach(ctx context.Context) (func(), error) {
 		w.snapshots.EndForeign(ctx, s, in, adopted, changed, w.disk.contentReplaced(s, in)), w.doubtProof(s, adopted)); err != nil {
 		return nil, errors.Join(err, chain.Close(), disk.Close())
 	}
+	if err := w.disk.trackLost(disk); err != nil {
+		return nil, errors.Join(err, chain.Close(), disk.Close())
+	}
 	size := layout.Size()
 	if size <= disk.Size() { // otherwise OpenEngine reports the cause
 		if err := w.resizer.RecordLayout(layout); err != nil {
@@ -95,7 +99,7 @@ func (w *worker) attach(ctx context.Context) (func(), error) {
 		w.disk.writtenInvalidReason(s, in))
 	if adopted {
 		written = nil // the disk was changed without it
-		if err := w.Remove(w.Path(schema.WrittenFile)); err != nil {
+		if err := errors.Join(w.Remove(w.Path(schema.WrittenFile)), w.Remove(w.Path(schema.HealedFile))); err != nil {
 			return nil, errors.Join(err, chain.Close(), disk.Close())
 		}
 	}
@@ -107,6 +111,7 @@ func (w *worker) attach(ctx context.Context) (func(), error) {
 		Written:        written,
 		Evidence:       evidence,
 		Empty:          w.disk.emptyMapConfig(s, in, adopted),
+		Agreed:         agreed.For(w.ledger),
 		Lineage:        tracker,
 		Transfers:      w.n.transfers,
 		PageCache:      w.n.pageCache,

@@ -13,6 +13,7 @@ import (
 	"mars/cluster/internal/daemon/recorder"
 	"mars/cluster/internal/daemon/resizer"
 	"mars/cluster/internal/daemon/serve/syncmode"
+	"mars/cluster/internal/daemon/verifier"
 	"mars/cluster/local"
 	"mars/symlinktree"
 )
@@ -27,6 +28,7 @@ func (w *worker) buildParts() {
 	w.buildDevices(leftVolumes)
 	w.auto = w.newAutoPart()
 	w.service = w.newServicePart()
+	w.ledger = verifier.NewLedger(w.Replica, w.n.peers)
 	w.openSnapshots(leftSnapshots)
 	w.hold = &past.Holder{Replica: w.Replica}
 	w.buildLogs()
@@ -79,6 +81,7 @@ func (w *worker) buildDisk() {
 	n := w.n
 	fault := w.messages().Current(msgDisk) // published before marsd was restarted
 	w.disk = &checkedDisk{resource: w.resource, lostFrom: math.MaxInt64, fault: diskFault{msg: fault.Message, at: fault.Lamport}}
+	w.disk.setIncomplete = func(incomplete bool) error { return w.n.merger.SetIncomplete(w.Res, incomplete) }
 	w.switcher = &switcher{resource: w.resource, versions: w.versions, own: w.own, disk: w.disk,
 		fetch: w.fetch, clients: w.clients, space: n.space}
 	w.sync = fullsync.New(w.ctx, w.Replica, &n.slots, fullsync.Config{

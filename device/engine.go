@@ -47,7 +47,10 @@ type Engine struct {
 	replay     *replay.Replayer
 	rescue     *rescue.Reader // nil: there are no replicas
 	syncer     *syncer.Syncer
-	reader     logio.Reader // for clients
+	rescuer    rescuer
+	logs       logio.Logs   // never waits for another member
+	reader     logio.Reader // gets bad sectors from replicas
+	ownReader  logio.Reader // reads the disk as it is
 	syncReader logio.Reader // for a full sync, whose reads must not keep its writes in the page cache
 	warmBytes  int64        // how much of the end of the current log is assumed to be in the page cache
 	idx        *extent.Index
@@ -97,7 +100,9 @@ func openEngine(ctx context.Context, cfg EngineConfig, from logfile.Position, di
 		e.cancel(err)
 		return nil, fmt.Errorf("open engine: resource %s: %w", cfg.Resource, err)
 	}
+	beforeOverwrite = e.connectLedger(beforeOverwrite)
 	e.assemble(from, dirtyEnd, beforeOverwrite)
+	e.attachLedger(from, dirtyEnd)
 	follower{e}.limitLayers()
 	for _, loop := range []func(){e.writes.Run, e.replay.Run, e.wb.Run, e.prober.run} {
 		e.wg.Go(loop)
@@ -193,6 +198,7 @@ func (e *Engine) stop(clean bool) {
 	defer e.recording.Unlock()
 	e.grow.stopAnd(func(int64) {})
 	e.diskWriter.EndHold(report.ErrClosed)
+	e.diskWriter.CancelMendings()
 	e.bypass.Close()
 	e.logging.Abandon()
 	e.replay.Close()
@@ -200,5 +206,9 @@ func (e *Engine) stop(clean bool) {
 	e.confirm.Close(report.ErrClosed)
 	e.diskWriter.CloseEmpty(clean) // first, so that the snapshots sample the same blocks as at their next Attach
 	e.detachSnapshots()
+	e.detachLedger(clean)
+	if clean {
+		e.diskWriter.SaveSectors()
+	}
 	e.setMode(Closed)
 }

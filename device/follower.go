@@ -9,8 +9,8 @@ import (
 	"mars/logfile"
 )
 
-// follower tells the store of snapshots what writeback does. It is a writeback.Snapshots, and does nothing for an engine
-// without a store.
+// follower tells the store of snapshots and the ledger of digests what writeback does, if the engine has them. It is a
+// writeback.Snapshots.
 type follower struct{ e *Engine }
 
 // past returns the past of the store; nil if the engine has none.
@@ -29,10 +29,18 @@ func (f follower) limitLayers() {
 }
 
 func (f follower) BeforeLayer(l *extent.Layer) error {
+	f.e.rescue.BeforeLayer(l)
+	if ledger := f.e.ledger(); ledger != nil {
+		ledger.Writing(l.Extents.Ranges())
+	}
 	if f.past() == nil {
 		return nil
 	}
 	f.limitLayers()
+	if f.past().On() && f.e.rescue != nil {
+		// The scan mends damaged records before the past copies them. Writeback and the past notice those that remain.
+		_ = f.e.reader.Logs.Scan(f.e.ctx, l.Log.Name, l.Start, l.End, f.e.Size(), func(*logfile.Record) error { return nil })
+	}
 	return f.past().Keep(f.e.ctx, snapshot.Records{
 		Log: l.Log.Name, Start: l.Start, End: l.End, Writes: l.Extents.Count > 0, Size: f.e.Size(), File: chainFile{f.e.cfg.Chain, l.Log.Name},
 	})
@@ -85,6 +93,9 @@ func (f follower) AtMark(token string, at logfile.Position, exact bool) error {
 	spec, wanted := e.cfg.AtMark(token)
 	if !wanted {
 		return nil
+	}
+	if ledger := e.ledger(); ledger != nil {
+		ledger.Mark(token, e.onBranch(at.Log, at.Offset), e.Size())
 	}
 	err := disk.Truncated(e.disk)
 	if err == nil {

@@ -17,6 +17,7 @@ import (
 	"mars/device/internal/disk"
 	"mars/device/nbd"
 	"mars/internal/format/emptymap"
+	"mars/internal/format/lost"
 	"mars/internal/sys/vfs"
 	"mars/internal/testkit/crashfs"
 	"mars/internal/testkit/testutil"
@@ -108,6 +109,8 @@ type world struct {
 	tune  func(*EngineConfig)
 	m     *mutant   // nil: none
 	hook  disk.Hook // for the next open; nil: none
+
+	medium *medium // for all files of the next open; nil: they have no bad sectors
 }
 
 func newWorld(t testing.TB, seed uint64, size int64, base []byte, tune func(*EngineConfig)) *world {
@@ -130,6 +133,9 @@ func newMutantWorld(t testing.TB, seed uint64, size int64, base []byte, tune fun
 
 // files returns the file layer of the engine.
 func (w *world) files() vfs.FS {
+	if w.medium != nil {
+		return w.medium
+	}
 	if w.m != nil {
 		return mutantFS{w.fs, w.m}
 	}
@@ -168,6 +174,8 @@ func (w *world) open() {
 	var err error
 	w.disk, err = OpenDisk(w.files(), diskPath)
 	must(w.t, err)
+	record := lost.Config{FS: w.files(), Path: logDir + "/local-a/lost", SetIncomplete: func(bool) error { return nil }, Changed: func() {}}
+	must(w.t, TrackLost(w.disk, lost.For(record)))
 	w.chain, err = logfile.OpenChain(w.files(), logDir)
 	must(w.t, err)
 	pos, end := w.jour.get()

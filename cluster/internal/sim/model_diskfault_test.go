@@ -39,7 +39,7 @@ func TestScenariosOfDisks(t *testing.T) {
 // Negative control: the model notices a primary that returns the older block of a replica.
 func TestOlderBlockMutant(t *testing.T) {
 	testutil.Long(t)
-	mistake := overlay.Patch{File: "device/internal/rescue/overlay.go", Old: "append(older, ", New: "append(older[:0], "}
+	mistake := overlay.Patch{File: "device/internal/rescue/search.go", Old: "append(older, ", New: "append(older[:0], "}
 	testutil.DetectsIn(t, testutil.TierAll, mistake, "-run=TestScenarioFiles/disk-fails-beside-lagging-replica")
 }
 
@@ -107,6 +107,11 @@ func (d modelDisk) fault() *readFault {
 }
 
 func (d modelDisk) ReadAt(p []byte, off int64) (int, error) {
+	for i := off / blockSize; i*blockSize < off+int64(len(p)); i++ {
+		if _, bad := d.n.w.model.worn.Load(wornBlock{d.n, diskBlock{d.name, i}}); bad {
+			return 0, syscall.EIO
+		}
+	}
 	switch f := d.fault(); {
 	case f == nil || d.n.w.model.looking.Load():
 	case f.hang != nil:
@@ -124,9 +129,16 @@ func (d modelDisk) ReadAt(p []byte, off int64) (int, error) {
 func (d modelDisk) WriteAt(p []byte, off int64) (int, error) { return d.WritevAt([][]byte{p}, off) }
 
 func (d modelDisk) WritevAt(bufs [][]byte, off int64) (int, error) {
+	if d.cutsWornBlock(bufs, off) {
+		return 0, syscall.EIO
+	}
 	n, err := d.File.WritevAt(bufs, off)
-	for i, f := (off+blockSize-1)/blockSize, d.fault(); f != nil && (i+1)*blockSize <= off+int64(n); i++ {
-		f.written.Store(diskBlock{d.name, i}, true)
+	f := d.fault()
+	for i := (off + blockSize - 1) / blockSize; (i+1)*blockSize <= off+int64(n); i++ {
+		d.n.w.model.worn.Delete(wornBlock{d.n, diskBlock{d.name, i}})
+		if f != nil {
+			f.written.Store(diskBlock{d.name, i}, true)
+		}
 	}
 	return n, err
 }
@@ -199,13 +211,15 @@ func (m *model) readAsClient() {
 	case m.lacksData(p):
 	case err != nil || m.w.now()-begin > diskDeadline+2*time.Second:
 		m.w.violation("P26", "the log and a replica have the data, and a read on %s returns %v after %v", p.name, err, m.w.now()-begin)
-	case heals && !m.await(answerTime, func() bool { return eng.ReadAt(got.data, 0) == nil }):
+	case heals && !m.await(answerTime, func() bool { return device.ReadOwn(eng, got.data, 0) == nil }):
 		m.w.violation("P26", "%s does not rewrite the bad sectors that a client has read", p.name)
 	}
 }
 
-// outvoted reports whether a corrupted block has a majority against it.
-func (m *model) outvoted() bool { return m.corruption != nil && len(m.rightCopies()) >= 2 }
+// outvoted reports whether verify has found a majority against a corrupted block.
+func (m *model) outvoted() bool {
+	return m.corruption != nil && m.corruption.unseenOn == nil && len(m.rightCopies()) >= 2
+}
 
 // anyDiskFailure reports whether a disk counts as failed. That outlasts its fault until writeback tries again.
 func (m *model) anyDiskFailure() bool {

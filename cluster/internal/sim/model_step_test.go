@@ -131,6 +131,8 @@ func (m *model) perform(line string) {
 		m.expectCondition(on(1), f[2])
 	case "rot":
 		m.corrupt(on(1), number(2))
+	case "rot-unseen":
+		m.corruptUnseen(on(1), number(2))
 	case "store":
 		m.setServerFault(f[1])
 	case "spoil":
@@ -160,6 +162,8 @@ func (m *model) perform(line string) {
 		m.reapply(on(1), on(2))
 	case "namesakes":
 		m.playNamesakes(f[1:])
+	case "sectors":
+		m.playSectors(f[1:])
 	case "restore-all":
 		m.restoreAll(on(1), int(number(2)))
 	case "boot":

@@ -11,6 +11,7 @@ import (
 	"mars/device/internal/disk"
 	"mars/device/internal/report"
 	"mars/internal/format/extent"
+	"mars/internal/format/lost"
 	"mars/internal/format/snapshot"
 	"mars/internal/format/syncquery"
 	"mars/internal/sys/wait"
@@ -155,6 +156,7 @@ func (p *pipeline) fail(err error) error {
 func (r *run) ask(ctx context.Context, q syncquery.Query, dst []byte) ([]byte, error) {
 	answer, end, err := r.src.Ask(ctx, q, dst)
 	switch n := int64(len(answer)); {
+	case lost.IsLoss(err): // it comes with the end of the log, too
 	case err != nil:
 		return answer, err
 	case q.Kind == syncquery.Digests && n != q.Pieces()*syncquery.SumLen:
@@ -167,7 +169,7 @@ func (r *run) ask(ctx context.Context, q syncquery.Query, dst []byte) ([]byte, e
 	if extent.After(end, r.now.End) {
 		r.now.End = end
 	}
-	return answer, nil
+	return answer, err
 }
 
 // count adds bytes that were equal, and bytes that were made equal.

@@ -63,11 +63,15 @@ var (
 			"counts, also by hand, by the original's `marsadm` or before this file existed; one that only peers have sent does not")
 	ResyncFile = ofMember("resource-R/local-H/resync", file, marsd, EndsWithMember,
 		"which parts of the disk of H can differ from that of the primary")
+	HealedFile = ofMember("resource-R/local-H/healed", file, marsd, EndsWithMember,
+		"the parts of the ranges that verify has found wrong on H which are right again")
 	WrittenFile = ofMember("resource-R/local-H/written", file, marsd, EndsWithMember,
 		"in sectors of 512 bytes: in which log or gap each part of the disk was last written. A sync compares what the file cannot tell "+
 			"for sure")
 	WrittenFineFile = ofMember("resource-R/local-H/written-fine", file, marsd, EndsWithMember,
 		"likewise: a bitmap of the writes that some member may have to get by a sync. It counts only while `written` says so")
+	WrittenSectorsFile = ofMember("resource-R/local-H/written-sectors", file, marsd, EndsWithMember,
+		"the same writes by sectors, while the disk is closed ([LOST-FORMAT](LOST-FORMAT.md))")
 	SamplesFile = ofMember("resource-R/local-H/disk", file, marsd, 0,
 		"in two slots of 2048 bytes: digests of sampled blocks. A disk that does not fit them is not that of H ([DISKS](../storage/DISKS.md))")
 	EmptyFile = ofMember("resource-R/local-H/empty", file, marsd, EndsWithMember,

@@ -90,7 +90,11 @@ func invalidate(ctx context.Context, s *control.Session, asked scope, u Unattend
 	if err != nil {
 		return err
 	}
-	if err := operation.RefuseLoss(s, operation.LossOn(s, loss.RightBlocks, s.Host), nil); err != nil {
+	discarded := loss.RightBlocks
+	if asked.full { // an outdated member needs the other kind of sync to bring lost sectors back
+		discarded |= loss.LostSectors
+	}
+	if err := operation.RefuseLoss(s, operation.LossOn(s, discarded, s.Host), nil); err != nil {
 		return err
 	}
 	u.warnOfLoss(s)
@@ -120,7 +124,7 @@ func invalidate(ctx context.Context, s *control.Session, asked scope, u Unattend
 	s.Summarize("discard the replica of %s on %s, and copy what differs from %s", s.Res, s.Host, src.Host)
 	x.printAmounts(s, volumerules.DataSize(s.Tree, s.Res))
 	for range joinRounds {
-		again, err := u.invalidateOnce(ctx, s, x)
+		again, err := u.invalidateOnce(ctx, s, x, asked.full)
 		if err != nil || !again {
 			return err
 		}
@@ -158,7 +162,7 @@ func checkInvalidate(s *control.Session) error {
 
 // warnOfLoss tells what the invalidation discards or puts at risk.
 func (u Unattended) warnOfLoss(s *control.Session) {
-	operation.WarnLoss(s, operation.LossOn(s, loss.RightBlocks|loss.TiedBlocks, s.Host))
+	operation.WarnLoss(s, operation.LossOn(s, loss.RightBlocks|loss.TiedBlocks|loss.OutnumberedBlocks, s.Host))
 	if u.SaveLost == nil {
 		operation.WarnOnlyHere(s, rules.OthersOf(s.Tree, s.Res, s.Host), "")
 		roleops.WarnStopsConfirming(s, []change.Op{change.Set(schema.SyncStatus.Of(s.Res, s.Host).To(0))})
@@ -259,7 +263,7 @@ func closeDiskAt(ctx context.Context, s *control.Session, stamp symlinktree.Stam
 
 // invalidateOnce discards the replica and starts a new copy at the fork, or at the present log of the primary. again is true if that
 // log was deleted meanwhile.
-func (u Unattended) invalidateOnce(ctx context.Context, s *control.Session, x resync) (again bool, err error) {
+func (u Unattended) invalidateOnce(ctx context.Context, s *control.Session, x resync, full bool) (again bool, err error) {
 	src, err := replicarules.FindSource(s.Tree, s.Res, s.Host)
 	if err != nil {
 		return false, err
@@ -273,6 +277,7 @@ func (u Unattended) invalidateOnce(ctx context.Context, s *control.Session, x re
 	if u.Stamp == 0 { // a sync that an administrator has ordered does not pause
 		start = append(start, rules.DeleteAll(s.Tree, schema.SpareKeptState.Of(s.Res, s.Host).Path)...)
 	}
+	start = append(start, rules.PlanCopyAsIs(s.Tree, s.Res, s.Host, full)...)
 	// The sync reads at its start what it has to compare.
 	if err := s.Apply(append(x.ops(s.Tree, s.Res, s.Host), replicarules.PlanDiscardReplica(s.Tree.Snapshot(), s.Res, s.Host, src)...)); err != nil {
 		return false, err

@@ -1,0 +1,29 @@
+package syncquery
+
+import (
+	"context"
+	"fmt"
+
+	"mars/internal/format/extent"
+	"mars/internal/format/logrecord"
+	"mars/internal/format/lost"
+)
+
+// AskFunc is Source.Ask.
+type AskFunc func(ctx context.Context, q Query, dst []byte) ([]byte, logrecord.Position, error)
+
+// CheckLost returns a *lost.Error with the parts of ranges that neither the source nor one of its replicas can supply.
+func CheckLost(ctx context.Context, ask AskFunc, ranges extent.Ranges) (end logrecord.Position, err error) {
+	answer, end, err := ask(ctx, Query{Kind: Lost, Ranges: ranges}, nil)
+	if err != nil || len(answer) == 0 {
+		return end, err
+	}
+	named, _, err := DecodeExtents(answer, extent.Between(ranges[0].Off, ranges[len(ranges)-1].End()))
+	if err != nil {
+		return end, fmt.Errorf("read the lost ranges of the source: %w", err)
+	}
+	if found := named.Intersect(ranges); found != nil {
+		return end, &lost.Error{Ranges: found}
+	}
+	return end, nil
+}
