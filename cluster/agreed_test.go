@@ -126,9 +126,11 @@ func TestRepairWithoutUndo(t *testing.T) {
 		a := v.nodes[0]
 		a.flip(oldData)
 		token := a.orderVerify(schema.VerifyRepair)
-		if err := os.MkdirAll(a.cfg.Root+"/"+schema.RepairFile.Of("r0", "a", token.String()).Path, 0o700); err != nil {
+		obstacle := a.cfg.Root + "/" + schema.RepairFile.Of("r0", "a", token.String()).Path
+		if err := os.MkdirAll(obstacle, 0o700); err != nil {
 			t.Fatal(err)
 		}
+		defer func() { _ = os.Remove(obstacle) }()
 		a.awaitOutcomes(token, "a repaired, b equal, c equal")
 		if undo := schema.RepairUndoable.Of("r0", "a").Get(a.node.tree); undo.Members != nil || undo.Partial == "" {
 			t.Errorf("the repair reports %+v", undo)

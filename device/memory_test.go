@@ -66,7 +66,7 @@ func resident(tb testing.TB) int64 {
 }
 
 // TestMemoryBound fills the index with 4 KiB extents while the disk blocks, and checks the memory per extent. By
-// default writers slow down at 1 GiB, in the tier soak at 100 GiB. The file system below keeps no content, so only the
+// default writers slow down at 1 GiB, in the tier soak at 100 GiB. No content of a file is in the heap, so only the
 // engine's own memory counts. Writers are slowed down from extent.ThrottleStartPercent on, then wait without an error, and
 // continue when the disk does.
 func TestMemoryBound(t *testing.T) {
@@ -84,7 +84,7 @@ func TestMemoryBound(t *testing.T) {
 	g := &gate{FS: null, open: make(chan struct{})}
 	disk, err := OpenDisk(g, "/disk")
 	must(t, err)
-	chain, err := logfile.OpenChain(null, "/log")
+	chain, err := logfile.OpenChain(&packedLogs{FS: null, dir: t.TempDir()}, "/log")
 	must(t, err)
 	from := logfile.Position{Log: name(1, "a")}
 	cfg := EngineConfig{Resource: "r", Host: "a", Disk: disk, Chain: chain, Size: size, Journal: &memJournal{pos: from},
