@@ -113,7 +113,7 @@ func TestSnapshotLife(t *testing.T) {
 	b.await("has the write", func() bool { return settled(a, b, "r0") && diskHas(t, b, 0, "1") })
 	b.order("take,s,rw", "taken,")
 	b.order("take,s,rw", "exists,")
-	if len(mustGlob(t, dir+"/r0.b/snapshot-*")) != 2 {
+	if len(mustGlob(t, dir+"/r0.b/snapshot-*")) != 3 { // the saved blocks, its own writes and their checksums
 		t.Errorf("the files of the snapshot are not in its directory: %v", b.snapshotFiles())
 	}
 	s := b.dialSnapshot("s")
