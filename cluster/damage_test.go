@@ -292,3 +292,27 @@ func TestForceOverDamagedCopy(t *testing.T) {
 		t.Errorf("%d cases, want 9", ran)
 	}
 }
+
+// A flipped bit at the end of either copy of a log is no split brain when the fetch continues.
+func TestFlippedBitWhereFetchContinues(t *testing.T) {
+	t.Parallel()
+	for damaged, role := range []string{"primary", "secondary"} {
+		runInFakeTime(t, role, func(t *testing.T) {
+			a, b, _, c := brokenPair(t)
+			defer c.Close()
+			write(t, c, 0, pattern('1'))
+			flush(t, c)
+			b.await("has the first write", func() bool { return settled(a, b, "r0") && diskHas(t, a, 0, "1") && diskHas(t, b, 0, "1") })
+			b.pauseFetch()
+			end := a.node.worker("r0").Engine().Status().IngestEnd
+			root := []*testNode{a, b}[damaged].cfg.Root
+			flip(t, filepath.Join(root, "resource-r0", end.Log.String()), end.Offset-200)
+
+			write(t, c, 0, pattern('2'))
+			flush(t, c)
+			b.put("resource-r0/todo-b/connect", "1")
+			b.await("has the second write", func() bool { return settled(a, b, "r0") && diskHas(t, b, 0, "2") })
+			noSplit(t, a, b)
+		})
+	}
+}

@@ -352,7 +352,7 @@ func (f *fetcher) copyLog(ctx context.Context, client *transport.Peer, chain *lo
 	}
 	j.start = off
 	j.pos.Store(off)
-	existing := &overlap{chain, log, off}
+	existing := &overlap{chain: chain, log: log, have: off}
 	syncer := newSyncer(chain, log, j.cancel)
 	defer func() { err = errors.Join(err, syncer.close()) }()
 	store := f.store(chain, j, existing, syncer)

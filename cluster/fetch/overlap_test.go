@@ -24,7 +24,7 @@ func TestOverlap(t *testing.T) {
 	if err := chain.AppendRaw(name, 0, mine); err != nil {
 		t.Fatal(err)
 	}
-	j := &overlap{chain, name, int64(len(mine))}
+	j := &overlap{chain: chain, log: name, have: int64(len(mine))}
 	for published, want := range map[int64]int64{10000: 10000 - overlapBytes, 12000: 10000 - overlapBytes, 6000: 6000 - overlapBytes, 100: 0} {
 		if got := j.startAt(published); got != want {
 			t.Errorf("source with %d bytes: begins at %d, want %d", published, got, want)
@@ -44,6 +44,10 @@ func TestOverlap(t *testing.T) {
 	}
 	if string(got) != "more" {
 		t.Errorf("the new bytes are %q, want more", got)
+	}
+	source[8999]++
+	if _, _, err := j.skipKnown(8000, source[8000:9000]); err != nil {
+		t.Errorf("a source with one damaged byte: %v, want no error", err)
 	}
 	source[9999]++
 	if _, _, err := j.skipKnown(9000, source[9000:]); !errors.Is(err, errOtherLog) {
