@@ -1,6 +1,7 @@
 package device
 
 import (
+	"context"
 	"errors"
 	"os"
 	"syscall"
@@ -8,6 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"mars/device/internal/disk"
 	"mars/internal/format/extent"
 	"mars/internal/format/snapshot"
 	"mars/internal/format/timeline"
@@ -88,6 +90,31 @@ func TestDamagedRecordWithoutCopy(t *testing.T) {
 			})
 		})
 	}
+}
+
+// A bad sector in the only copy of a log costs the range of its record. A log that fails everywhere loses nothing.
+func TestBadSectorInOnlyLog(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := newPair(t)
+		resume := p.a.pauseWriteback()
+		want := p.logOnBoth()
+		p.apart.Store(true)
+		for off := int64(0); off < LogEnd(p.a.e).Offset; off += 512 {
+			p.a.medium.spoil(firstLogPath, off)
+		}
+		resume()
+		time.Sleep(time.Minute) // fake time
+		if lost := disk.Lost(p.a.disk).All(); len(lost) > 0 {
+			t.Errorf("the outage has cost %v", lost)
+		}
+		p.a.medium.recoverAll()
+		p.a.medium.spoil(firstLogPath, inFirstRecord)
+		ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
+		defer cancel()
+		must(t, p.a.e.WriteBack(ctx))
+		p.a.wantMissing(extent.Range{Len: 16384})
+		must(t, diff(p.a.diskContent()[16384:], want[16384:]))
+	})
 }
 
 // The past gets the sound record, although writeback does not read one that was overwritten.
@@ -178,6 +205,23 @@ func TestRecoveryMendsLog(t *testing.T) {
 			})
 		})
 	}
+}
+
+// A bad sector in the only copy of the log is damage, so force can go on.
+func TestRecoveryAtBadSectorWithoutCopy(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p, want, known := crashBeforeWriteback(t)
+		p.apart.Store(true)
+		p.a.medium.spoil(firstLogPath, 22000)
+		p.a.open()
+		_, _, err := p.a.e.RecoverKnown(t.Context(), known, false)
+		if _, refused := errors.AsType[*DamageError](err); !refused {
+			t.Fatalf("recovery gives %v, want a DamageError", err)
+		}
+		_, _, err = p.a.e.RecoverKnown(t.Context(), known, true)
+		must(t, err)
+		must(t, diff(p.a.content()[:16384], want[:16384]))
+	})
 }
 
 // Another log of the same name mends nothing, also if the damage hides the identity of the own one.

@@ -246,11 +246,11 @@ func TestBadSectorOnBothMembers(t *testing.T) {
 	})
 }
 
-// A wrong range that was overwritten or healed needs no replica after a restart, until verify finds it wrong again.
+// A wrong range that was overwritten or found right needs no replica after a restart, until verify finds it wrong again.
 func TestHealedAcrossRestart(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := newPair(t)
-		_, err := p.a.disk.WriteAt([]byte("rot"), 5000)
+		_, err := p.a.disk.WriteAt([]byte("rot"), 1000)
 		must(t, err)
 		wrong := extent.Ranges{{Len: 64 << 10}}
 		p.defects.Store(&replicaread.Defects{Key: replicaread.Key{Mark: 1}, Suspect: wrong, Wrong: wrong})
@@ -317,8 +317,9 @@ func TestRescueMutants(t *testing.T) {
 		"TestStripeOutageLosesNothing":      {File: dir + "disk/confined.go", Old: "d.errorsRepeat(block.Off)", New: "false"},
 		"TestReturnBySyncHealsLoss":         {File: dir + "syncer/lost.go", Old: "r.only", New: "nil"},
 		"TestReturnBySyncAfterCrash":        {File: dir + "disk/writer.go", Old: "cfg.Regions.dropSavedSectors()", New: ""},
-		"TestRecoveryMendsLog":              {File: dir + "replay/recover.go", Old: "r.cutFill(ctx)", New: "r.chain.CutFill(r.cfg.Host)"},
+		"TestRecoveryMendsLog":              {File: "logfile/fill.go", Old: "(f, size, block)", New: "(f, size, fillStep)"},
 		"TestRecoveryRefusesNamesake":       {File: dir + "rescue/records.go", Old: "HasPrefix(records, header)", New: "HasPrefix(records, nil)"},
+		"TestBadSectorInOnlyLog":            {File: dir + "logio/sector.go", Old: "if !confined {", New: "if !confined && size < 0 {"},
 		"TestLagIsNotScanned":               {File: dir + "rescue/rescue.go", Old: "cfg.Index.KeepOutline()", New: ""},
 		"TestDamagedRecord":                 {File: dir + "logio/read.go", Old: "return x.Extract(p, log, s.Mode, record)", New: "clear(record); return nil"},
 	} {

@@ -225,7 +225,17 @@ func Length(f io.ReaderAt, size int64) (int64, error) {
 	if size%fillAlign != 0 {
 		return size, nil
 	}
-	buf := make([]byte, fillStep)
+	length, err := lengthInSteps(f, size, fillStep)
+	if err != nil { // a bad sector before the last block must not hide the end
+		const block = 4096
+		return lengthInSteps(f, size, block)
+	}
+	return length, nil
+}
+
+// lengthInSteps is Length with reads of step bytes.
+func lengthInSteps(f io.ReaderAt, size int64, step int) (int64, error) {
+	buf := make([]byte, step)
 	for end := size; end > 0 && size-end < maxFill; {
 		buf = buf[:min(end, int64(cap(buf)))]
 		end -= int64(len(buf))

@@ -2,9 +2,10 @@ package replay
 
 import (
 	"context"
-	"errors"
 
 	"mars/device/internal/report"
+	"mars/internal/format/extent"
+	"mars/internal/format/logrecord"
 	"mars/logfile"
 )
 
@@ -29,16 +30,7 @@ func (r *recovery) ingestMending(ctx context.Context, size int64, opt logfile.Re
 	return nil
 }
 
-// cutFill is Chain.CutFill. That reads the last records, and so can be the first to meet a bad sector.
-func (r *recovery) cutFill(ctx context.Context) error {
-	failure := r.chain.CutFill(r.cfg.Host)
-	if !report.IsMediumError(failure) {
-		return failure
-	}
-	last := r.newestKnown()
-	ignore := func(*logfile.Record) error { return nil }
-	if err := r.cfg.Logs.Scan(ctx, last, 0, r.confirmedLength(last), r.cfg.Size(), ignore); err != nil {
-		return errors.Join(failure, err)
-	}
-	return r.chain.CutFill(r.cfg.Host)
+// isBadSector reports whether the read of the record at a position has failed because of damage, and not of an outage.
+func (r *recovery) isBadSector(at logfile.Position, failure error) bool {
+	return report.IsMediumError(failure) && r.cfg.Logs.HasBadSector(at.Log, extent.Range{Off: at.Offset, Len: logrecord.MaxTotal})
 }

@@ -81,7 +81,7 @@ func (r *recovery) run(ctx context.Context) (torn int64, err error) {
 	if err := r.chain.CutExcess(); err != nil {
 		return 0, err
 	}
-	if err := r.cutFill(ctx); err != nil {
+	if err := r.chain.CutFill(r.cfg.Host); err != nil {
 		return 0, err
 	}
 	if err := r.chain.RemoveUnnamed(r.cfg.Host); err != nil {
@@ -272,7 +272,7 @@ func (r *recovery) readLog(ctx context.Context) (cut int64, ended bool, err erro
 		} else if ended {
 			return r.cutLog(pos, size, fmt.Errorf("%w; later logs have data, so this one was complete once", err), true)
 		}
-	case errors.As(err, &bad), errors.As(err, &refused):
+	case errors.As(err, &bad), errors.As(err, &refused), r.isBadSector(pos, err):
 		ended = true
 	default:
 		return 0, false, err

@@ -97,6 +97,9 @@ func (w *Writeback) load(ctx context.Context, p []byte, log logfile.Name, view *
 		return nil
 	}
 	_, damaged := errors.AsType[*logfile.CorruptError](err)
+	if report.IsMediumError(err) {
+		damaged = w.cfg.Logs.HasBadSector(log, x.Record())
+	}
 	if !damaged || !w.mayLose(ctx) {
 		return fmt.Errorf("writeback: %w", err)
 	}

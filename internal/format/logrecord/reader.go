@@ -216,7 +216,7 @@ func (r *Reader) fill(avail int64) error {
 		if err == nil && n > 0 {
 			continue
 		}
-		if have >= MaxTotal { // a bad sector does not hide the records long before it
+		if have >= MaxTotal || beginsWithRecord(r.chunk[:have], r.opt.Mode) { // a bad sector does not hide the records before it
 			break
 		}
 		if err == nil {

@@ -15,6 +15,12 @@ func DecodeOne(b []byte, at Position, mode Mode) (Record, error) {
 	return rec, nil
 }
 
+// beginsWithRecord reports whether b has all of a sound record at its start.
+func beginsWithRecord(b []byte, mode Mode) bool {
+	_, err := DecodeOne(b, Position{}, mode)
+	return err == nil
+}
+
 // IsSealedWrite reports whether b is exactly one uncompressed write to the device offset pos, with a right seal. It is
 // faster than DecodeOne, because the seal makes the other checks unnecessary for a record that has passed them before.
 // It changes b during the call.
