@@ -13,6 +13,7 @@ import (
 	"testing"
 
 	"mars/cluster/internal/model/verifystate"
+	"mars/cluster/internal/storage/archive"
 	"mars/internal/format/extent"
 	"mars/internal/format/schema"
 	"mars/internal/format/snapshot"
@@ -75,15 +76,54 @@ type singleFaults struct {
 	unreadable bool // the next fault is a bad sector, and not a flipped bit
 }
 
+func newSingleFaults(t *testing.T) *singleFaults {
+	x := &singleFaults{rng: rand.New(rand.NewPCG(testutil.Seed(t), 0)), image: bytes.Repeat([]byte{'A'}, size)}
+	x.verified = newVerified(t, func(n *testNode) { n.cfg.FS = wornFS{n.cfg.FS.(*eventfs.FS), &x.bad} }, "a", "b")
+	return x
+}
+
+// A snapshot gets a damaged block from a snapshot of the other member, or from its past.
+func TestSnapshotIsHealed(t *testing.T) {
+	fakeTime(t, func(t *testing.T) {
+		x := newSingleFaults(t)
+		a, b := x.nodes[0], x.nodes[1]
+		x.inSnapshotOfBoth(b)
+		b.retain()
+		x.unreadable = true
+		x.wantHealedSnapshot(a, func() {})
+	})
+}
+
+// A backup reads again what the last one lacks, although no client has written it.
+func TestBackupReadsLostBlockAgain(t *testing.T) {
+	fakeTime(t, func(t *testing.T) {
+		faults := newSingleFaults(t)
+		x := archived{verified: faults.verified, target: t.TempDir(), writer: faults.nodes[0]}
+		backUp := func(block byte) (complete bool) {
+			x.writeBlock(int64(block)*4096, block)
+			x.order(archive.Order{Action: archive.BackUp, Target: x.target}, "done")
+			return x.has(x.writer.logEnd(), block)
+		}
+		x.nodes[1].whileDetached(func() {
+			faults.bad.Store(&fileSector{x.writer.disk, extent.Range{Off: oldData, Len: 512}})
+			if backUp(1) {
+				t.Error("the backup counts as complete without the sector")
+			}
+		})
+		if !backUp(2) {
+			t.Error("the backup lacks a sector that the other member has")
+		}
+	})
+}
+
 // A flipped bit or a bad sector in a disk, a log or a snapshot of either member never reaches the other copy, and a repair
 // leaves both disks right.
 func TestSingleFaults(t *testing.T) {
 	testutil.Long(t)
 	fakeTime(t, func(t *testing.T) {
-		x := &singleFaults{rng: rand.New(rand.NewPCG(testutil.Seed(t), 0)), image: bytes.Repeat([]byte{'A'}, size)}
-		x.verified = newVerified(t, func(n *testNode) { n.cfg.FS = wornFS{n.cfg.FS.(*eventfs.FS), &x.bad} }, "a", "b")
+		x := newSingleFaults(t)
 		x.agree("a equal, b equal")
-		places := []func(*testNode){x.inDisk, x.inDisk, x.inLog, x.inSnapshot}
+		places := []func(*testNode){x.inDisk, x.inDisk, x.inLog, x.inSnapshot, x.inSnapshotOfBoth}
 		for i := range 200 {
 			x.unreadable = x.rng.IntN(2) == 0
 			places[i%len(places)](x.nodes[x.rng.IntN(2)])
@@ -158,18 +198,21 @@ func (x *singleFaults) inDisk(n *testNode) {
 	}
 }
 
+func (x *singleFaults) other(n *testNode) *testNode {
+	if n == x.nodes[0] {
+		return x.nodes[1]
+	}
+	return x.nodes[0]
+}
+
 // inLog damages a record that waits for writeback, and that the other member has.
 func (x *singleFaults) inLog(n *testNode) {
-	other := x.nodes[0]
-	if n == other {
-		other = x.nodes[1]
-	}
 	request := symlinktree.LocalPath(n.name, symlinktree.HoldRequest+"r0")
 	answer := symlinktree.LocalPath(n.name, symlinktree.HoldAnswer+"r0")
 	holds := func() bool { return strings.HasPrefix(n.get(answer), symlinktree.HoldStands+",") }
 	n.put(request, x.nodes[0].node.tree.Clock().Now().String())
 	n.await("holds its disk", holds)
-	x.damageBlock(n, "log-*", x.writeNoise(x.someBlock(), other))
+	x.damageBlock(n, "log-*", x.writeNoise(x.someBlock(), x.other(n)))
 	n.edit(func(tr *symlinktree.Tree) error { return tr.Unlink(request) })
 	n.await("releases its disk", func() bool { return !holds() })
 	x.repair()
@@ -192,6 +235,35 @@ func (x *singleFaults) inSnapshot(n *testNode) {
 		x.t.Fatal("the snapshot gives wrong data")
 	}
 	x.repair()
+	n.order("force-delete,s,ro", "deleted,")
+}
+
+// inSnapshotOfBoth damages a saved block that a snapshot of the other member has, too.
+func (x *singleFaults) inSnapshotOfBoth(n *testNode) {
+	other := x.other(n)
+	x.wantHealedSnapshot(n, func() {
+		_, err := other.node.worker("r0").Engine().TakeSnapshot(x.t.Context(), snapshot.Spec{Name: "s"})
+		x.must(err)
+	})
+	other.order("force-delete,s,ro", "deleted,")
+	x.repair()
+}
+
+// wantHealedSnapshot damages a saved block, and demands its content. It calls keep when the other member has that.
+func (x *singleFaults) wantHealedSnapshot(n *testNode, keep func()) {
+	off := x.someBlock()
+	want := x.writeNoise(off, x.other(n))
+	n.awaitLink(d0+"replay-"+n.name, x.nodes[0].logEnd().String()+",0")
+	keep()
+	snap, err := n.node.worker("r0").Engine().TakeSnapshot(x.t.Context(), snapshot.Spec{Name: "s"})
+	x.must(err)
+	x.writeNoise(off, n)
+	x.damageBlock(n, "local-*/snapshot-*", want)
+	got := make([]byte, len(want))
+	x.must(snap.ReadAt(got, off))
+	if !bytes.Equal(got, want) || x.bad.Load() != nil {
+		x.t.Fatal("the snapshot is not healed")
+	}
 	n.order("force-delete,s,ro", "deleted,")
 }
 

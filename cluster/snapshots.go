@@ -3,6 +3,7 @@ package cluster
 import (
 	"errors"
 	"io/fs"
+	"iter"
 	"os"
 	"path/filepath"
 	"strings"
@@ -24,6 +25,7 @@ import (
 	"mars/internal/sys/vfs"
 	"mars/internal/sys/vfs/timedfs"
 	"mars/internal/sys/wait"
+	"mars/logfile"
 	"mars/symlinktree"
 )
 
@@ -41,6 +43,7 @@ func (w *worker) openSnapshots(left map[schema.SnapshotPart]snapshots.Leftover) 
 	if n.cfg.SnapshotDir != "" {
 		cfg.DataDir = filepath.Join(n.cfg.SnapshotDir, string(w.Res)+"."+w.Node) // no name has a dot
 	}
+	cfg.Spare = func(at logfile.Position, off int64) iter.Seq[[]byte] { return w.past.Spare(at, off) }
 	w.snapshots = snapshots.OpenStorage(w.Replica, n.snapshotRoom, cfg)
 	w.past = past.New(w.Replica, past.Config{
 		Store: w.snapshots.Store, Now: n.cfg.Now, Peer: n.peers.Client, Alive: n.peers.Alive, BeforeRewind: w.clients.NewEpoch,

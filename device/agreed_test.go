@@ -42,6 +42,8 @@ func newAgreedWorld(t *testing.T) *agreedWorld {
 	return w
 }
 
+func (w *agreedWorld) MayJudge() bool { return false }
+
 func (w *agreedWorld) Overrule(extent.Range) bool { return false }
 
 func (w *agreedWorld) Replace(_ context.Context, p []byte, off int64, isRight func() bool) bool {

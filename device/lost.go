@@ -7,6 +7,7 @@ import (
 	"mars/device/internal/disk"
 	"mars/internal/format/extent"
 	"mars/internal/format/lost"
+	"mars/logfile"
 )
 
 // TrackLost gives a disk its record of lost ranges, which no member could supply. Reads fail there until the range is
@@ -39,4 +40,16 @@ func (e *Engine) findLost(ctx context.Context, ranges extent.Ranges) (extent.Ran
 func (b backend) HealLost(ctx context.Context) error {
 	_, err := b.findLost(ctx, b.Lost())
 	return err
+}
+
+// InheritLost makes ranges lost that the source of a clone lacks. No client has the device.
+func (b backend) InheritLost(ctx context.Context, ranges extent.Ranges) error {
+	for _, r := range ranges {
+		if err := b.checkRange(r.Off, r.Len); err != nil {
+			return err
+		}
+	}
+	return b.wb.AtExactPosition(ctx, b.hasPosition("record lost ranges"), func(logfile.Position) error {
+		return b.diskWriter.Lose(disk.ByWriteback, ranges)
+	})
 }

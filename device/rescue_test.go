@@ -219,7 +219,8 @@ func TestReadFromReplicaWhileDiskHangs(t *testing.T) {
 	})
 }
 
-func TestReadFromReplicaHealsWrongBlock(t *testing.T) {
+// A wrong block comes from the replica until it is written. The right ones beside it need the replica only once.
+func TestReadFromReplicaReplacesWrongBlock(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := newPair(t)
 		want := p.a.content()
@@ -236,10 +237,11 @@ func TestReadFromReplicaHealsWrongBlock(t *testing.T) {
 		p.onTheWay = nil
 		p.wantRead(want)
 		time.Sleep(time.Second)
+		p.settle(write(4096, 7, 4096))
 		p.wantRead(want)
 		must(t, diff(p.a.diskContent(), want))
-		if c := p.a.e.Counters(); c.ReplicaReads != 1 || c.HealedBytes != 4096 {
-			t.Errorf("%d reads from the replica and %d bytes healed, want 1 and 4096", c.ReplicaReads, c.HealedBytes)
+		if c := p.a.e.Counters(); c.ReplicaReads != 1 || c.HealedBytes != 0 {
+			t.Errorf("%d reads from the replica and %d bytes healed, want 1 and 0", c.ReplicaReads, c.HealedBytes)
 		}
 	})
 }
@@ -253,7 +255,7 @@ func TestReadSparesBlockForRepair(t *testing.T) {
 		must(t, err)
 		edited := p.a.content()
 		wrong := extent.Ranges{{Len: 64 << 10}}
-		p.defects.Store(&replicaread.Defects{Suspect: wrong, Wrong: wrong, AwaitsRepair: true})
+		p.defects.Store(&replicaread.Defects{Suspect: wrong, Wrong: wrong})
 		for range 2 {
 			p.wantRead(want)
 			time.Sleep(time.Second) // fake time: until a healing would have ended

@@ -5,4 +5,6 @@ type LostFacts struct {
 	Healing bool     // an attempt runs
 	Pausing bool     // the pause after the last attempt has not ended
 	Asked   []string // the members that could supply data when the last attempt began
+
+	Inherited string // the token of the last schema.LossOrder that was carried out
 }

@@ -128,6 +128,7 @@ func TestMetrics(t *testing.T) {
 		},
 	}
 	o.Resources[0].Verify = someVerify()
+	o.Resources[0].Lost = []status.LostReport{{Host: "hosta", Bytes: 512}, {Host: "hostb", Bytes: 4096}}
 	o.Resources[0].Volumes, o.Resources[1].Volumes = someVolumes("hosta"), someVolumes("hostb")
 	s := testServer(t, func(c *Config) {
 		c.Counts, c.Report = counted{}, func() (*status.Overview, error) { return o, nil }

@@ -147,17 +147,22 @@ func (c *Chunk) MarkLost(ranges extent.Ranges, differing *DirtyBitmap) error {
 	if err != nil {
 		return err
 	}
-	added := differing.changedSectors(untouched).Subtract(Lost(c.w.dev).Missing)
-	if err := c.w.announceAll(ByFullSync, added); err != nil {
-		return err
-	}
-	if err := c.w.dev.emptyTracker().forget(added...); err != nil { // their healing does not tell the map
-		return err
-	}
-	if err := MarkLost(c.w.dev, added); err != nil {
+	if err := c.w.Lose(ByFullSync, differing.changedSectors(untouched)); err != nil {
 		return err
 	}
 	return c.w.fillCutBlocks(untouched)
+}
+
+// Lose is MarkLost for ranges that no cycle has announced.
+func (w *Writer) Lose(why Cause, ranges extent.Ranges) error {
+	added := ranges.Subtract(Lost(w.dev).Missing)
+	if err := w.announceAll(why, added); err != nil {
+		return err
+	}
+	if err := w.dev.emptyTracker().forget(added...); err != nil { // their healing does not tell the map
+		return err
+	}
+	return MarkLost(w.dev, added)
 }
 
 // fillCutBlocks calls FillLost for the unreadable blocks in which ranges begin or end, so that a sync can copy their

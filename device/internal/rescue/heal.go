@@ -81,8 +81,8 @@ func (r *Reader) healAll() {
 	}
 }
 
-// heal rewrites those blocks of a range that this node cannot read, or has wrong. The latter change their content,
-// so they go through the log.
+// heal rewrites those blocks of a range that this node cannot read. It leaves the blocks that verify has found wrong to
+// a repair, because only that can be undone.
 func (r *Reader) heal(span extent.Range) error {
 	r.healBlocks(span)
 	read := func(ctx context.Context, p []byte, off int64, _ logfile.Position) error {
@@ -103,7 +103,7 @@ func (r *Reader) heal(span extent.Range) error {
 		return err
 	}
 	var spared extent.Ranges
-	if found != nil && found.AwaitsRepair {
+	if found != nil {
 		spared = list.Intersect(found.Suspect)
 	}
 	for _, bad := range list.Subtract(spared) {

@@ -8,13 +8,15 @@ import (
 	"mars/internal/format/snapshot"
 )
 
-// Cluster is what a check needs when this copy contradicts a digest. Its methods can be called concurrently.
+// Cluster is what a Ledger needs of the other members. Its methods can be called concurrently.
 type Cluster interface {
 	// Replace reports the chunk at an offset as changed, and fills p from one member after the other until isRight returns
 	// true. It returns whether that has happened, and blocks for a limited time.
 	Replace(ctx context.Context, p []byte, off int64, isRight func() bool) bool
 	// Overrule reports whether the administrator has ordered a sync to copy the chunk as it is. It does not block.
 	Overrule(chunk extent.Range) bool
+	// MayJudge reports whether the digests of other members can apply to the present content of the disk. It does not block.
+	MayJudge() bool
 }
 
 // Content is a device or a snapshot.

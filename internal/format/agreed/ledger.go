@@ -84,6 +84,7 @@ func (l *Ledger) Attach(disk Disk, end lineage.Mark, unlogged bool) {
 	l.disk = disk
 	file, err := vfs.ReadFile(l.cfg.FS, l.cfg.Record, maxRecord)
 	if errors.Is(err, fs.ErrNotExist) {
+		l.record.Edited = l.cfg.Cluster.MayJudge() // nothing tells what has happened to the closed disk
 		return
 	}
 	l.record = parseRecord(file)

@@ -136,6 +136,23 @@ func TestGapsVoidAll(t *testing.T) {
 	}
 }
 
+// Without a record, nothing would reveal an fsck of the closed disk. So the digests of others must not revert one.
+func TestClosedWithoutRecord(t *testing.T) {
+	w := newWorld(t)
+	w.judges = true
+	w.ledger.WritingUnlogged(oneByte(0))
+	w.start()
+	w.conclude(w.scan(), extent.Ranges{{Len: 1}}, false)
+	w.start()
+	if !w.ledger.Edited() {
+		t.Error("the disk does not count as edited while the copies differ")
+	}
+	w.verify(false)
+	if w.ledger.Edited() {
+		t.Error("the disk counts as edited after an agreement")
+	}
+}
+
 // No power cut gives a wrong digest, or costs that of a chunk that is never written.
 func TestPowerCuts(t *testing.T) {
 	r := rand.New(rand.NewPCG(testutil.Seed(t), 0))

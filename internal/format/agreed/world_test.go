@@ -44,6 +44,7 @@ type world struct {
 	seal       emptymap.Seal
 	unlogged   bool
 
+	judges    bool
 	overrules bool
 	asked     int // calls of Replace
 }
@@ -71,6 +72,7 @@ func (w *world) Identity() string               { return w.identity }
 func (w *world) Seal() (emptymap.Seal, error)   { return w.seal, nil }
 func (w *world) Heads() extent.Ranges           { return extent.Ranges{{Off: 1024, Len: 512}} }
 func (w *world) HasPresent(r extent.Range) bool { return !w.logged.Overlaps(r) }
+func (w *world) MayJudge() bool                 { return w.judges }
 func (w *world) Overrule(extent.Range) bool     { return w.overrules }
 
 func (w *world) Replace(_ context.Context, p []byte, off int64, isRight func() bool) bool {

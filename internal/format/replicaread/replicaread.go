@@ -108,8 +108,6 @@ type Defects struct {
 	Suspect extent.Ranges // the disk counts only if no replica answers
 	Wrong   extent.Ranges // the parts of Suspect in which it never counts
 
-	// AwaitsRepair says that the administrator can still choose the content of the disk, so no read rewrites it.
-	AwaitsRepair bool
 }
 
 // Source is the replicas of a resource. Its methods are called concurrently.

@@ -2,6 +2,7 @@ package snapshot
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -213,7 +214,7 @@ func (f *blockFile) damaged(block int64) error {
 	return damagedError{fmt.Errorf("%w: %s is damaged at device offset %d", syscall.EIO, f.path, block*blockSize)}
 }
 
-// damagedError: a checksum of a file is wrong.
+// damagedError: a checksum of a file is wrong, or it has a bad sector.
 type damagedError struct{ error }
 
 func (e damagedError) Unwrap() error { return e.error }
@@ -239,14 +240,32 @@ func (f *blockFile) slotOffset(slot uint32) int64 {
 // readSlots fills p with the blocks from first on, which have places in consecutive slots.
 func (f *blockFile) readSlots(p []byte, first int64, places []place) error {
 	if err := f.readAt(p, f.slotOffset(places[0].slot)); err != nil {
-		return err
+		return cmp.Or(f.findBadSlot(first, places), err)
 	}
 	for i, at := range places {
 		if block := first + int64(i); at.sum != f.checksum(block, at.slot, p[i*blockSize:][:blockSize]) {
-			return f.damaged(block)
+			return slotError{f.damaged(block), block, at}
 		}
 	}
 	return f.sums.check(p, first, places[0].slot)
+}
+
+// findBadSlot returns the error for the first of some slots that has a bad sector; nil if none has, or if the whole file
+// fails.
+func (f *blockFile) findBadSlot(first int64, places []place) error {
+	page := make([]byte, blockSize)
+	for i, at := range places {
+		_, err := f.file.ReadAt(page, f.slotOffset(at.slot))
+		if err == nil {
+			continue
+		}
+		if !errors.Is(err, syscall.EIO) || f.readAt(page, 0) != nil {
+			return nil
+		}
+		block := first + int64(i)
+		return slotError{f.damaged(block), block, at}
+	}
+	return nil
 }
 
 // writeSlots writes whole blocks to consecutive slots.

@@ -32,7 +32,7 @@ func changes(ctx context.Context, snap, until *Snapshot, from int64, visit func(
 	for from < snap.Size() {
 		var found []byteRange
 		err := snap.viewed(ctx, func() (err error) {
-			found, from, err = snap.appendChanges(found, until, from)
+			found, from, err = snap.appendSaved(found, until, from, func(has content) bool { return has != absent })
 			return err
 		})
 		if err := cmp.Or(context.Cause(ctx), err); err != nil {
@@ -50,9 +50,10 @@ func changes(ctx context.Context, snap, until *Snapshot, from int64, visit func(
 // changeLookups is how many lookups Changes makes at a time, besides two for each layer. Writeback waits meanwhile.
 const changeLookups = 1024
 
-// appendChanges appends the next ranges from an offset on that were overwritten since the start of the snapshot's
-// period, or lie after the end that the device had then. It returns where it has stopped. Store.view is held.
-func (snap *Snapshot) appendChanges(found []byteRange, until *Snapshot, at int64) ([]byteRange, int64, error) {
+// appendSaved appends the next ranges from an offset on that were saved with wanted content since the start of the
+// snapshot's period. What lies after the end that the device had then counts as zeroes. It returns where it has stopped.
+// Store.view is held.
+func (snap *Snapshot) appendSaved(found []byteRange, until *Snapshot, at int64, wanted func(content) bool) ([]byteRange, int64, error) {
 	if err := snap.check(at, 0); err != nil {
 		return found, at, err
 	}
@@ -75,7 +76,7 @@ func (snap *Snapshot) appendChanges(found []byteRange, until *Snapshot, at int64
 		if err != nil {
 			return found, at, err
 		}
-		if has != absent {
+		if wanted(has) {
 			found = appendRange(found, at, to-at)
 		}
 		at = to
@@ -83,7 +84,10 @@ func (snap *Snapshot) appendChanges(found []byteRange, until *Snapshot, at int64
 	if at < end || at == snap.Size() {
 		return found, at, nil
 	}
-	return appendRange(found, at, snap.Size()-at), snap.Size(), nil
+	if wanted(zeroes) {
+		found = appendRange(found, at, snap.Size()-at)
+	}
+	return found, snap.Size(), nil
 }
 
 // remembering is a layer for ascending calls of stretch. It keeps its last answer, so that a chain of many layers asks

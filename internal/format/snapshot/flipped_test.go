@@ -147,9 +147,10 @@ func TestFlippedMutants(t *testing.T) {
 	testutil.Long(t)
 	const dir = "internal/format/"
 	for test, mistake := range map[string]overlay.Patch{
-		"TestFlippedOwnWrite": {File: dir + "snapshot/sumfile.go", Old: "want != noSum &&", New: "want == noSum &&"},
-		"TestFlippedCatalog":  {File: dir + "snapshot/catalog.go", Old: "\t\treturn errChecksum", New: "\t\treturn nil"},
-		"TestFlippedKeptLog":  {File: dir + "logrecord/single.go", Old: "sum == h.seal", New: "sum != 0"},
+		"TestFlippedOwnWrite":      {File: dir + "snapshot/sumfile.go", Old: "want != noSum &&", New: "want == noSum &&"},
+		"TestDamagedBlockIsHealed": {File: dir + "snapshot/heal.go", Old: "version) == at.sum", New: "version) != 0"},
+		"TestFlippedCatalog":       {File: dir + "snapshot/catalog.go", Old: "\t\treturn errChecksum", New: "\t\treturn nil"},
+		"TestFlippedKeptLog":       {File: dir + "logrecord/single.go", Old: "sum == h.seal", New: "sum != 0"},
 	} {
 		t.Run(test, func(t *testing.T) { testutil.Detects(t, mistake, "-run", "^"+test+"$") })
 	}

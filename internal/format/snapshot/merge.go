@@ -236,7 +236,7 @@ func (m *merger) copy(blocks span) error {
 	return nil
 }
 
-// copyAroundDamage is copy after a read has failed with err. A wrong checksum makes only its own block unreadable.
+// copyAroundDamage is copy after a read has failed with err. Damage makes only its own block unreadable.
 func (m *merger) copyAroundDamage(blocks span, err error) error {
 	if _, damaged := errors.AsType[damagedError](err); !damaged {
 		return err

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"iter"
 	"log/slog"
 	"slices"
 	"sync"
@@ -41,6 +42,8 @@ type Config struct {
 	Log    *slog.Logger
 	// Era has another value after another release has run, which may have written to snapshots without their checksums.
 	Era int64
+	// Spare yields the Versions that other members have of a block. It blocks for a limited time, and may be nil.
+	Spare func(at logrecord.Position, off int64) iter.Seq[[]byte]
 }
 
 // Store has the snapshots of one resource on one node. It is safe for concurrent use. Locks are taken in the order
@@ -59,7 +62,8 @@ type Store struct {
 	open      context.Context   // ends when Close begins
 	endOpen   context.CancelFunc
 	syncSaver syncSaver
-	later     error // see keepLaterVersion; only Open sets it
+	unhealed  blockSet // at which reads have met damage
+	later     error    // see keepLaterVersion; only Open sets it
 
 	change   wait.Mutex // held by everything that writes periods or the catalog; guards the fields below
 	lastID   uint64

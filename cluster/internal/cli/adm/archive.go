@@ -254,7 +254,7 @@ func (j *job) openArchive(ctx context.Context, src archiveops.Source) (err error
 			return refusal.New("", "%v", err)
 		}
 	}
-	src.ForView = true
+	src.WithLoss = true
 	return src.WithPlace(ctx, j.Session, func(p *archive.Place) error {
 		j.err.write(printable(archiveops.Describe(j.Session, p)) + "\n") // the standard output belongs to the command
 		if j.DryRun {

@@ -24,7 +24,6 @@ var elsewhere = map[string]string{
 	"key-differs": "e2e TestAdviceTrust", "key-revoked": "e2e TestAdviceTrust", "own-key-revoked": "e2e TestAdviceTrust",
 	"links-refused": "e2e TestAdviceTrust", "many-links": "e2e TestAdviceTrust", "protection-holds": "e2e TestAdviceTrust",
 	"kept-state-full": "e2e TestAdviceKeptStateFull", "shorter-by-sync": "e2e TestAdviceShorterWay",
-	"sectors-lost": "e2e TestAdviceLostSectors", "copy-lacks-sectors": "e2e TestAdviceLostSectors",
 	"target-differs":     "e2e TestAdviceTargetDiffers",
 	"copy-changed":       "e2e TestAdviceVerify",
 	"content-changed":    "e2e TestAdviceVerify",

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"mars/cluster/internal/daemon/replica"
+	"mars/cluster/internal/model/loststate"
 	"mars/cluster/internal/model/message"
 	"mars/cluster/internal/planning"
 	"mars/cluster/internal/planning/lostplan"
@@ -32,11 +33,14 @@ type Healer struct {
 	attempts sync.WaitGroup
 	last     *attempt      // nil: there was none since the last range was lost
 	logged   extent.Ranges // the lost ranges as the log of marsd has them
+
+	inherited atomic.Value // see planning.LostFacts
 }
 
-// attempt is one execution of lostplan.Heal, and the pause after it.
+// attempt is one execution of an action of package lostplan, and the pause after it.
 type attempt struct {
-	suppliers []string
+	suppliers []string // of a Heal
+	order     string   // the token of an Inherit
 	pause     time.Duration
 	cancel    context.CancelFunc
 	ended     atomic.Bool
@@ -48,43 +52,74 @@ func New(ctx context.Context, r *replica.Local, firstPause time.Duration) *Heale
 	return &Healer{r: r, ctx: ctx, firstPause: firstPause}
 }
 
-// Collect adds the facts for package lostplan while the open disk has lost ranges.
-func (h *Healer) Collect(_ *symlinktree.Snapshot, f *planning.Facts) {
+// Collect adds the facts for package lostplan while the open disk has lost ranges, or is going to inherit some.
+func (h *Healer) Collect(s *symlinktree.Snapshot, f *planning.Facts) {
 	eng := h.r.Engine()
-	if eng == nil || len(replica.ControlsOf(eng).Lost()) == 0 {
+	if eng == nil {
+		return
+	}
+	order, inherits := loststate.Inherited(s, h.r.Res)
+	if !inherits && len(replica.ControlsOf(eng).Lost()) == 0 {
 		return
 	}
 	facts := &planning.LostFacts{}
 	if h.last != nil {
+		isNewOrder := inherits && order.Token != h.last.order
 		facts.Healing = !h.last.ended.Load()
-		facts.Pausing = !h.last.paused.Load()
+		facts.Pausing = !h.last.paused.Load() && !isNewOrder
 		facts.Asked = h.last.suppliers
 	}
+	facts.Inherited = h.inheritedToken()
 	planning.PartsOf(f).Lost = facts
+}
+
+func (h *Healer) inheritedToken() string {
+	token, _ := h.inherited.Load().(string)
+	return token
 }
 
 // Execute begins an attempt.
 func (h *Healer) Execute(_ *symlinktree.Snapshot, a planning.Action) (background replica.Transition, handled bool) {
-	heal, handled := a.(lostplan.Heal)
-	eng := h.r.Engine()
-	if !handled || eng == nil {
-		return nil, handled
+	switch a := a.(type) {
+	case lostplan.Heal:
+		next := &attempt{suppliers: a.Suppliers, pause: h.firstPause}
+		if h.last != nil && !a.Changed {
+			next.pause = min(2*h.last.pause, longestPause)
+		}
+		h.begin(next, func(ctx context.Context, eng replica.Controls) error { return eng.HealLost(ctx) })
+	case lostplan.Inherit:
+		h.begin(&attempt{order: a.Order.Token, pause: h.firstPause}, func(ctx context.Context, eng replica.Controls) error {
+			err := eng.InheritLost(ctx, a.Order.Ranges)
+			if err == nil {
+				h.inherited.Store(a.Order.Token)
+			}
+			return err
+		})
+	default:
+		return nil, false
 	}
-	ctx, cancel := context.WithCancel(h.ctx)
-	next := &attempt{suppliers: heal.Suppliers, pause: h.firstPause, cancel: cancel}
-	if h.last != nil && !heal.Changed {
-		next.pause = min(2*h.last.pause, longestPause)
-	}
-	h.forgetAttempt()
-	h.last = next
-	h.attempts.Go(func() { h.run(ctx, next, replica.ControlsOf(eng)) })
 	return nil, true
 }
 
-func (h *Healer) run(ctx context.Context, a *attempt, eng replica.Controls) {
-	if err := eng.HealLost(ctx); err != nil && ctx.Err() == nil {
-		h.r.Log.Warn("cannot read the lost ranges again; marsd repeats that later", logkey.Err, err)
+// begin starts an attempt, unless the disk is closed.
+func (h *Healer) begin(next *attempt, work func(context.Context, replica.Controls) error) {
+	eng := h.r.Engine()
+	if eng == nil {
+		return
 	}
+	ctx, cancel := context.WithCancel(h.ctx)
+	next.cancel = cancel
+	h.forgetAttempt()
+	h.last = next
+	h.attempts.Go(func() {
+		if err := work(ctx, replica.ControlsOf(eng)); err != nil && ctx.Err() == nil {
+			h.r.Log.Warn("cannot read or record the lost ranges; marsd repeats that later", logkey.Err, err)
+		}
+		h.pauseAfter(ctx, next)
+	})
+}
+
+func (h *Healer) pauseAfter(ctx context.Context, a *attempt) {
 	a.ended.Store(true)
 	h.r.Wake()
 	if wait.Sleep(ctx, a.pause) == nil {
@@ -111,10 +146,14 @@ func (h *Healer) Finish(s *symlinktree.Snapshot, _ *planning.Facts, _ message.Se
 	h.logChanges(lost)
 	link := schema.Lost.Of(h.r.Res, h.r.Node)
 	if len(lost) > 0 {
-		h.r.Put(link.To(schema.LostRangesOf(lost)))
+		published := schema.LostRangesOf(lost)
+		published.Inherited = h.inheritedToken()
+		h.r.Put(link.To(published))
 		return
 	}
-	h.forgetAttempt()
+	if _, inherits := loststate.Inherited(s, h.r.Res); !inherits {
+		h.forgetAttempt()
+	}
 	if link.Exists(s) {
 		h.r.Delete(link.Path)
 	}

@@ -6,14 +6,15 @@ import (
 	"fmt"
 	"time"
 
+	"mars/cluster/internal/model/job"
 	"mars/cluster/internal/model/progress"
 	"mars/device"
 	"mars/internal/format/agreed"
+	"mars/internal/format/extent"
 	"mars/internal/format/schema"
 	"mars/internal/format/timeline"
 	"mars/internal/format/volume"
 	"mars/internal/sys/wait"
-	"mars/logfile"
 	"mars/symlinktree"
 )
 
@@ -22,7 +23,7 @@ var errOtherFill = errors.New("another command has taken the copy over, or has d
 // fill carries out job.Fill: it gives each volume of this primary the content of the volume of that name in a
 // snapshot of another resource, or in the feed of a restore. It writes only what differs, so a repetition continues an
 // interrupted copy.
-func (p *Past) fill(ctx context.Context, token string, report func(string)) (at logfile.Position, err error) {
+func (p *Past) fill(ctx context.Context, token string, report func(string)) (result job.Filled, err error) {
 	f := filler{Past: p, token: token, report: report}
 	begin := time.Now()
 	err = p.rewinder.await(ctx, func() (bool, error) { // the request can overtake its order
@@ -32,21 +33,22 @@ func (p *Past) fill(ctx context.Context, token string, report func(string)) (at 
 		return false, nil
 	})
 	if err != nil {
-		return at, err
+		return result, err
 	}
 	eng, err := p.rewinder.begin(ctx, report) // the copy of an earlier command ends first
 	if err != nil {
-		return at, err
+		return result, err
 	}
 	f.to = newApplier(eng, func(int64) {})
 	if err = f.copyVolumes(ctx); err == nil {
-		at, err = p.awaitWriteBack(ctx, eng)
+		result.Lost = f.lost
+		result.End, err = p.awaitWriteBack(ctx, eng)
 	}
 	p.rewinder.finish()
 	if err != nil {
-		return at, err
+		return result, err
 	}
-	return at, awaitConfirmed(ctx, eng, "the copy")
+	return result, awaitConfirmed(ctx, eng, "the copy")
 }
 
 // skipCopy interrupts the timeline of a resource that has become an incomplete clone. A part of a copy is no moment.
@@ -65,6 +67,7 @@ type filler struct {
 	from   agreed.Content
 	read   readFunc // of from
 	to     *applier
+	lost   extent.Ranges // of the clone
 
 	meter       progress.Meter
 	done, total int64 // bytes
@@ -157,7 +160,7 @@ func (f *filler) copyRange(ctx context.Context, from, to, length int64) error {
 func (f *filler) copyData(ctx context.Context, from, to, length int64) error {
 	for off := int64(0); off < length; off += pieceSize {
 		data := f.to.want[:min(pieceSize, length-off)]
-		if err := f.read(data, from+off); err != nil {
+		if err := f.readAroundLoss(data, from+off, to+off); err != nil {
 			return err
 		}
 		if err := f.advance(ctx, int64(len(data))); err != nil {

@@ -7,8 +7,10 @@ import (
 	"net"
 	"time"
 
+	"mars/cluster/internal/daemon/replica"
 	"mars/cluster/internal/storage/feed"
 	"mars/device"
+	"mars/internal/format/extent"
 	"mars/internal/format/schema"
 	"mars/internal/format/volume"
 	"mars/internal/sys/wait"
@@ -110,9 +112,15 @@ func (t feedTarget) each(name string, off, length int64, visit func(volume.Piece
 	return nil
 }
 
+// Read gives zeroes for a piece in which an earlier attempt has left a lost range, so that the restore sends it again.
 func (t feedTarget) Read(name string, p []byte, off int64) error {
 	return t.each(name, off, int64(len(p)), func(x volume.Piece) error {
-		return t.readPresent(t.ctx, t.to.eng, p[x.Off-off:][:x.Len], x.Addr)
+		part := p[x.Off-off:][:x.Len]
+		if replica.ControlsOf(t.to.eng).Lost().Overlaps(extent.Range{Off: x.Addr, Len: x.Len}) {
+			clear(part)
+			return nil
+		}
+		return t.readPresent(t.ctx, t.to.eng, part, x.Addr)
 	})
 }
 

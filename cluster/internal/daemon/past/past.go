@@ -223,9 +223,8 @@ func (p *Past) Jobs() job.Handlers {
 			at, err := p.awaitPosition(ctx)
 			return job.Position{Position: at}, err
 		}),
-		job.Fill.Handler(func(ctx context.Context, args job.FillArgs, r job.Run) (job.Position, error) {
-			at, err := p.fill(ctx, args.Order, r.Progress)
-			return job.Position{Position: at}, err
+		job.Fill.Handler(func(ctx context.Context, args job.FillArgs, r job.Run) (job.Filled, error) {
+			return p.fill(ctx, args.Order, r.Progress)
 		}),
 	}
 }

@@ -29,7 +29,7 @@ type query struct {
 	Moment string
 	Since  logfile.Position // of the primary; the member has to reach it first
 	Token  string           // of the mark at Since that has begun a rewind; "": only the amount is wanted
-	Force  bool             // the space of the member does not matter
+	Force  bool             // the risks are accepted; the rewind leaves out what the moment lacks
 	Digest bool             // the amount comes with a digest
 }
 
@@ -39,7 +39,7 @@ func (q query) values() url.Values {
 }
 
 // Serve answers the query of a primary: with a schema.RewindResult, or during a rewind with the stream of the moment.
-// It also answers the questions about the present, a transfer and the kept log.
+// It also answers the questions about the present, a transfer, a damaged block and the kept log.
 func (p *Past) Serve(ctx context.Context, peer string, values url.Values, w io.Writer) error {
 	switch {
 	case values.Has(confirmKey):
@@ -52,6 +52,9 @@ func (p *Past) Serve(ctx context.Context, peer string, values url.Values, w io.W
 	since, err := logfile.ParsePosition(cmp.Or(values.Get("since"), values.Get(reachKey)))
 	if err != nil {
 		return err
+	}
+	if values.Has(blockKey) {
+		return p.serveVersions(ctx, values.Get(blockKey), since, w)
 	}
 	if values.Has(writesKey) {
 		return p.serveWrites(ctx, values.Get(writesKey), since, w)
@@ -98,7 +101,7 @@ func (p *Past) serve(ctx context.Context, q query, w io.Writer) (err error) {
 		return err
 	}
 	if q.Token != "" {
-		return p.send(ctx, snap, device.LayoutOf(eng), w)
+		return p.send(ctx, snap, device.LayoutOf(eng), q.Force, w)
 	}
 	result, err := p.describe(ctx, eng, snap, q)
 	if err != nil {
@@ -120,7 +123,7 @@ func (p *Past) openReached(ctx context.Context, spec snapshot.Spec, moment strin
 }
 
 // describe returns the amount of a rewind to a snapshot. Unless the query is forced, it fails if the rewind does not fit,
-// or if the kept log contradicts the snapshot.
+// if the snapshot lacks blocks, or if the kept log contradicts it.
 func (p *Past) describe(ctx context.Context, eng *device.Engine, snap *snapshot.Snapshot, q query) (schema.RewindResult, error) {
 	info := snap.Info()
 	result := schema.RewindResult{Source: p.r.Node, At: info.At.String(), Time: info.Time, Size: info.Size}
@@ -135,7 +138,11 @@ func (p *Past) describe(ctx context.Context, eng *device.Engine, snap *snapshot.
 		}
 		return eachWithData(ctx, eng, f.Off, f.Off+f.Len, func(off, length int64) error { return add(&result.Zeroes, off, length) })
 	})
-	if err == nil && q.Digest {
+	if err != nil {
+		return result, err
+	}
+	lacking, err := snapshot.Lacking(ctx, snap)
+	if err == nil && q.Digest && len(lacking) == 0 {
 		result.Digest, err = p.digestOf(ctx, eng, snap)
 	}
 	if err != nil {
@@ -147,6 +154,9 @@ func (p *Past) describe(ctx context.Context, eng *device.Engine, snap *snapshot.
 	}
 	if err := p.checkByLog(ctx, snap, ranges); err != nil {
 		risk, result.Digest = err, "" // it is no witness
+	}
+	if len(lacking) > 0 {
+		risk = p.lackError(lacking, risk)
 	}
 	if risk != nil && q.Force {
 		result.Risk, risk = risk.Error(), nil

@@ -103,11 +103,19 @@ func (r *nearReader) flush() error {
 	start, last := r.near[0].Off, r.near[len(r.near)-1]
 	length := int(last.Off + last.Len - start)
 	r.buf = slices.Grow(r.buf[:0], length)[:length]
-	if err := r.read(r.buf, start); err != nil {
+	err := r.read(r.buf, start)
+	oneByOne := snapshot.IsBlockError(err) // that block can lie between the frames
+	if err != nil && !oneByOne {
 		return err
 	}
 	for _, f := range r.near {
-		if err := r.take(f, r.buf[f.Off-start:][:f.Len]); err != nil {
+		data := r.buf[f.Off-start:][:f.Len]
+		if oneByOne {
+			if err := r.read(data, f.Off); err != nil {
+				return err
+			}
+		}
+		if err := r.take(f, data); err != nil {
 			return err
 		}
 	}
@@ -115,8 +123,12 @@ func (r *nearReader) flush() error {
 	return nil
 }
 
-// send writes the stream of a snapshot.
-func (p *Past) send(ctx context.Context, snap *snapshot.Snapshot, l volume.Layout, w io.Writer) error {
+// send writes the stream of a snapshot. See leftOut for force.
+func (p *Past) send(ctx context.Context, snap *snapshot.Snapshot, l volume.Layout, force bool, w io.Writer) error {
+	leftOut, err := p.leftOut(ctx, snap, force)
+	if err != nil {
+		return err
+	}
 	out := bufio.NewWriterSize(w, pieceSize)
 	r := nearReader{read: p.readerOf(ctx, snap), take: func(f frame, data []byte) error {
 		_ = binary.Write(out, binary.BigEndian, f) // out keeps its first error
@@ -132,7 +144,7 @@ func (p *Past) send(ctx context.Context, snap *snapshot.Snapshot, l volume.Layou
 		}
 		return r.take(f, nil)
 	}
-	if err := changes(ctx, snap, l, 0, add); err != nil {
+	if err := changes(ctx, snap, l, 0, except(leftOut, add)); err != nil {
 		return err
 	}
 	if err := add(frame{Kind: kindEnd}); err != nil {
@@ -144,11 +156,11 @@ func (p *Past) send(ctx context.Context, snap *snapshot.Snapshot, l volume.Layou
 // maxListed is how many frames sendList writes at most. Their data fills a window.
 const maxListed = 16384
 
-// sendList writes a part of the stream of a snapshot from an offset on, without the data.
-func sendList(ctx context.Context, snap *snapshot.Snapshot, l volume.Layout, from int64, w io.Writer) error {
+// sendList writes a part of the stream of a moment from an offset on, without the data.
+func sendList(ctx context.Context, m *openMoment, l volume.Layout, from int64, w io.Writer) error {
 	var list []frame
 	errFull, last := errors.New("the list is full"), frame{Kind: kindEnd}
-	err := changes(ctx, snap, l, from, func(f frame) error {
+	err := changes(ctx, m.snap, l, from, except(m.leftOut, func(f frame) error {
 		if len(list) == maxListed {
 			return errFull
 		}
@@ -157,7 +169,7 @@ func sendList(ctx context.Context, snap *snapshot.Snapshot, l volume.Layout, fro
 		}
 		list = append(list, f)
 		return nil
-	})
+	}))
 	if err == errFull {
 		last.Kind = kindMore
 	} else if err != nil {

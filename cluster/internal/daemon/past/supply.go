@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"mars/device"
+	"mars/internal/format/extent"
 	"mars/internal/format/snapshot"
 	"mars/internal/sys/logkey"
 	"mars/internal/sys/wait"
@@ -34,13 +35,14 @@ type supply struct {
 }
 
 type openMoment struct {
-	query query
-	snap  *snapshot.Snapshot
-	asked time.Time
+	query   query
+	snap    *snapshot.Snapshot
+	leftOut extent.Ranges
+	asked   time.Time
 }
 
-// moment returns the snapshot for the query of a running rewind.
-func (s *supply) moment(ctx context.Context, q query) (*snapshot.Snapshot, error) {
+// moment returns the moment for the query of a running rewind.
+func (s *supply) moment(ctx context.Context, q query) (*openMoment, error) {
 	select {
 	case s.turn <- struct{}{}:
 		defer func() { <-s.turn }()
@@ -54,13 +56,18 @@ func (s *supply) moment(ctx context.Context, q query) (*snapshot.Snapshot, error
 			return nil, err
 		}
 		s.open = &openMoment{query: q, snap: snap}
+		s.open.leftOut, err = s.leftOut(ctx, snap, q.Force)
+		if err != nil {
+			s.drop()
+			return nil, err
+		}
 		if m := s.open; !s.spawn(func() { s.expire(m) }) {
 			s.drop()
 			return nil, snapshot.ErrDetached
 		}
 	}
 	s.open.asked = time.Now()
-	return s.open.snap, nil
+	return s.open, nil
 }
 
 // expire drops a moment when its rewind has ended, or the primary has given up.
@@ -97,7 +104,7 @@ func (s *supply) serveList(ctx context.Context, q query, text string, w io.Write
 	if err != nil {
 		return err
 	}
-	snap, err := s.moment(ctx, q)
+	m, err := s.moment(ctx, q)
 	if err != nil {
 		return err
 	}
@@ -105,7 +112,7 @@ func (s *supply) serveList(ctx context.Context, q query, text string, w io.Write
 	if err != nil {
 		return err
 	}
-	return sendList(ctx, snap, device.LayoutOf(eng), int64(from), w)
+	return sendList(ctx, m, device.LayoutOf(eng), int64(from), w)
 }
 
 // serveRanges answers a request with rangesKey.
@@ -114,12 +121,12 @@ func (s *supply) serveRanges(ctx context.Context, q query, text string, w io.Wri
 	if err != nil {
 		return err
 	}
-	snap, err := s.moment(ctx, q)
+	m, err := s.moment(ctx, q)
 	if err != nil {
 		return err
 	}
 	answer := make([]byte, 0, pieceSize)
-	r := nearReader{read: s.readerOf(ctx, snap), take: func(_ frame, data []byte) error { answer = append(answer, data...); return nil }}
+	r := nearReader{read: s.readerOf(ctx, m.snap), take: func(_ frame, data []byte) error { answer = append(answer, data...); return nil }}
 	for _, f := range frames {
 		if err := r.add(f); err != nil {
 			return err

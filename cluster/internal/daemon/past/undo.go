@@ -126,7 +126,11 @@ func (w *rewinder) writeUndo() error {
 	a := newApplier(eng, w.reporter(0, w.teller(schema.RewindUndoing, func(string) {})))
 	ctx, cancel := w.whilePrimary(w.ctx)
 	defer cancel(nil)
-	if err := a.apply(ctx, func(ctx context.Context, out io.Writer) error { return w.send(ctx, before, device.LayoutOf(eng), out) }); err != nil {
+	const force = true // a block that was lost before the rewind must not keep the device away
+	send := func(ctx context.Context, out io.Writer) error {
+		return w.send(ctx, before, device.LayoutOf(eng), force, out)
+	}
+	if err := a.apply(ctx, send); err != nil {
 		return err
 	}
 	_, _, err = w.logMark(w.ctx, eng, snapshot.EndRewind)

@@ -25,6 +25,7 @@ type Controls interface {
 
 	Lost() extent.Ranges
 	HealLost(ctx context.Context) error
+	InheritLost(ctx context.Context, ranges extent.Ranges) error
 }
 
 // ControlsOf returns the controls of an engine. TestEngineHasControls checks the conversion.

@@ -12,6 +12,7 @@ import (
 	"mars/cluster/history"
 	"mars/cluster/internal/model/buildtag"
 	"mars/cluster/internal/model/growth"
+	"mars/cluster/internal/model/loststate"
 	"mars/cluster/internal/model/trust"
 	"mars/cluster/internal/model/verifystate"
 	"mars/cluster/plan"
@@ -26,6 +27,9 @@ import (
 // sources returns the members to ask for a range, the best first, and why the others are left out.
 func (x *Replicas) sources(q replicaread.Request) (list []string, refusals error) {
 	s, res := x.r.Links(), x.r.Res
+	if _, inherits := loststate.Inherited(s, res); inherits { // a member that has yet to record them would supply zeroes
+		return nil, errors.New("the members are recording the lost ranges of their source")
+	}
 	members := symlinktree.Members(s, res)
 	verdicts := verifystate.Verdicts(s, res, members)
 	alive := x.cfg.Alive()
@@ -138,7 +142,6 @@ func defects(s *symlinktree.Snapshot, res symlinktree.Resource, node string, own
 		return nil
 	}
 	d := replicaread.Defects{Key: replicaread.Key{Mark: int64(own.Defect.Found), Era: buildtag.Era(s, node)}}
-	d.AwaitsRepair = own.Defect.Kind != schema.DefectOdd // an unreadable range hides the kind of the wrong ones
 	h := history.Read(s, res)
 	for m, v := range verifystate.Verdicts(s, res, symlinktree.Members(s, res)) {
 		compared := v.Equal != 0 || v.Outcome == schema.CopyDifferent

@@ -77,6 +77,13 @@ func (x *supplier) Overrule(chunk extent.Range) bool {
 	return ordered
 }
 
+// MayJudge is that of agreed.Cluster. A sync replaces the content of a disk that is not consistent.
+func (x *supplier) MayJudge() bool {
+	s := x.r.Links()
+	in := plan.ReadIntent(s, x.r.Res, x.r.Node)
+	return schema.VerifyAgreed.Of(x.r.Res).Exists(s) && in.Consistent()
+}
+
 // Replace is that of agreed.Cluster. The digest proves an answer, so the position of its member does not matter.
 func (x *supplier) Replace(ctx context.Context, p []byte, off int64, isRight func() bool) bool {
 	x.report(extent.Range{Off: off, Len: int64(len(p))})

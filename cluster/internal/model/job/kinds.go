@@ -19,8 +19,8 @@ const (
 	Rewind Kind[RewindArgs, schema.RewindResult] = "rewind"
 	// EndRewind ends the unfinished rewind of other members as it is.
 	EndRewind Kind[EndRewindArgs, None] = "end-rewind"
-	// Fill copies a snapshot into a clone, and returns the position after the copy.
-	Fill Kind[FillArgs, Position] = "fill"
+	// Fill copies a snapshot into a clone.
+	Fill Kind[FillArgs, Filled] = "fill"
 	// RestoreKept writes the sectors that a repair has kept, and returns the amounts in words.
 	RestoreKept Kind[RestoreKeptArgs, string] = "restore-kept"
 )

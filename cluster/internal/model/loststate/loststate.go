@@ -2,8 +2,11 @@
 package loststate
 
 import (
+	"fmt"
+
 	"mars/cluster/internal/model/buildtag"
 	"mars/internal/format/extent"
+	"mars/internal/format/lost"
 	"mars/internal/format/schema"
 	"mars/symlinktree"
 )
@@ -28,4 +31,23 @@ func OnlyOn(t schema.Getter, r symlinktree.Resource, host string, others []strin
 		ranges = ranges.Intersect(Of(t, r, other).First)
 	}
 	return ranges.Subtract(Of(t, r, host).First)
+}
+
+// Inherited returns the ranges that the members of an incomplete clone have to record as lost, if there are any.
+func Inherited(t schema.Getter, r symlinktree.Resource) (schema.LossOrder, bool) {
+	order, ordered := schema.InheritedLoss.Of(r).Lookup(t)
+	if !ordered {
+		return order, false
+	}
+	clone, incomplete := schema.CloneOf(t, r)
+	order.Ranges = extent.Ranges(nil).Union(order.Ranges) // a link can have them in any order
+	return order, incomplete && clone.Token == order.Token
+}
+
+// CheckInheritable fails if a clone cannot get so many lost ranges.
+func CheckInheritable(ranges extent.Ranges) error {
+	if len(ranges) > schema.MaxLostRanges || ranges.Bytes() > lost.MaxBytes {
+		return fmt.Errorf("the source has lost more than %d ranges or %d MiB, the first at %d", schema.MaxLostRanges, lost.MaxBytes>>20, ranges[0].Off)
+	}
+	return nil
 }

@@ -4,6 +4,7 @@ package lostplan
 import (
 	"slices"
 
+	"mars/cluster/internal/model/loststate"
 	"mars/cluster/internal/model/trust"
 	"mars/cluster/internal/planning"
 	"mars/internal/format/schema"
@@ -18,10 +19,22 @@ type Heal struct {
 
 func (Heal) String() string { return "heal lost ranges" }
 
-// Plan orders an attempt after each pause, and at once if a member has come or gone.
+// Inherit records the ranges that the source of a clone lacks as lost.
+type Inherit struct{ Order schema.LossOrder }
+
+func (Inherit) String() string { return "record the lost ranges of the source" }
+
+// Plan orders an attempt after each pause, and at once if a member has come or gone. An incomplete clone
+// first gets the lost ranges of its source.
 func Plan(d *planning.Decision) {
 	facts := d.Parts.Lost
 	if facts == nil || facts.Healing || d.Facts.Closing || !d.Intent.Usable() {
+		return
+	}
+	if order, inherits := loststate.Inherited(d.Tree, d.Res); inherits {
+		if order.Token != facts.Inherited && d.Intent.Consistent() && !facts.Pausing {
+			d.Emit(Inherit{order})
+		}
 		return
 	}
 	present := suppliers(d)

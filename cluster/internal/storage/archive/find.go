@@ -54,7 +54,7 @@ type Query struct {
 	First           string       // the chain that decides what the moment means; "": all of the branch
 	Earlier         bool         // a time after a backup, or after the end of the archive, means the last moment before it
 	Damaged         bool         // a moment with lost objects counts, if it has no sound source
-	ForView         bool         // a moment with lost sectors counts likewise, because only their reads fail
+	WithLoss        bool         // a moment with lost sectors counts likewise, because only their reads fail
 	Warn            func(string) // gets what the user of the moment has to know, also during its restore; can be nil
 }
 
@@ -74,7 +74,7 @@ func (a *Archive) Search(ctx context.Context, q Query) (*Place, error) {
 		return nil, err
 	}
 	p, err := s.choose(ctx)
-	viewable := q.ForView && errors.Is(err, errSectorsLost)
+	viewable := q.WithLoss && errors.Is(err, errSectorsLost)
 	if viewable {
 		s.warn("%v", err)
 	}

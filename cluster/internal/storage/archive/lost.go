@@ -17,7 +17,36 @@ var errSectorsLost = errors.New("no member could read them")
 
 // lacks returns the fault for ranges that an image has left out.
 func (o *object) lacks(ranges extent.Ranges) error {
-	return o.fault(fmt.Errorf("lacks %d bytes, the first at %d: %w", ranges.Bytes(), ranges[0].Off, errSectorsLost))
+	return o.fault(&lackError{ranges})
+}
+
+// lackError has the ranges that a moment lacks.
+type lackError struct{ ranges extent.Ranges }
+
+func (e *lackError) Error() string {
+	return fmt.Sprintf("lacks %d bytes, the first at %d: %v", e.ranges.Bytes(), e.ranges[0].Off, errSectorsLost)
+}
+
+func (e *lackError) Unwrap() error { return errSectorsLost }
+
+// Lost returns the ranges of the moment that no member could read.
+func (p *Place) Lost() extent.Ranges {
+	if lack, ok := errors.AsType[*lackError](p.fault); ok {
+		return lack.ranges
+	}
+	return nil
+}
+
+// RestoreExceptLost is Restore that leaves arbitrary bytes in the ranges of Lost.
+func (p *Place) RestoreExceptLost(ctx context.Context, disks map[string]Disk, resumed bool, progress Progress) error {
+	if p.Lost() == nil {
+		return p.Restore(ctx, disks, resumed, progress)
+	}
+	missing, err := p.Salvage(ctx, disks, resumed, progress)
+	if more := missing.Subtract(p.Lost()); len(more) > 0 {
+		return fmt.Errorf("faulty objects have cost %d more bytes of the moment, the first at %d", more.Bytes(), more[0].Off)
+	}
+	return err
 }
 
 // validLost reports whether ranges ascend within a device of size bytes.

@@ -45,7 +45,7 @@ func TestStoredSampleWithLoss(t *testing.T) {
 		if err := restore(t, w.open(), timeline.Moment{}, nil); !errors.Is(err, errSectorsLost) {
 			t.Fatalf("a plain restore gives %v", err)
 		}
-		p, err := w.open().Search(t.Context(), Query{ForView: true})
+		p, err := w.open().Search(t.Context(), Query{WithLoss: true})
 		must(t, err)
 		if version := p.newestImage().Version; version != lostVersion {
 			t.Errorf("older releases accept the format %d", version)

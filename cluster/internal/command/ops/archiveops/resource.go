@@ -11,6 +11,7 @@ import (
 	"mars/cluster/internal/command/control"
 	"mars/cluster/internal/command/ops/pastops"
 	"mars/cluster/internal/command/ops/restoremark"
+	"mars/cluster/internal/model/loststate"
 	"mars/cluster/internal/model/refusal"
 	"mars/cluster/internal/model/remote"
 	"mars/cluster/internal/storage/archive"
@@ -67,6 +68,17 @@ func (src Source) Continuing(s *control.Session, o schema.CloneOrder) Source {
 	return src
 }
 
+// ForResource is WithPlace for a moment that becomes a resource. That inherits its lost ranges.
+func (src Source) ForResource(ctx context.Context, s *control.Session, use func(*archive.Place) error) error {
+	src.WithLoss = true
+	return src.WithPlace(ctx, s, func(p *archive.Place) error {
+		if err := loststate.CheckInheritable(p.Lost()); err != nil {
+			return refusal.New("restore it to a disk with --salvage, or choose another moment", "%v", err)
+		}
+		return use(p)
+	})
+}
+
 // Content returns the content of a moment. With resumed, and from its second call on, it fetches only what the resource lacks.
 func Content(p *archive.Place, resumed bool) pastops.Content {
 	return func(ctx context.Context, c *feed.Client) error {
@@ -75,7 +87,7 @@ func Content(p *archive.Place, resumed bool) pastops.Content {
 		for _, v := range p.Layout.Volumes() {
 			disks[v.Name] = c.Volume(v.Name)
 		}
-		return p.Restore(ctx, disks, resumed, c.Progress)
+		return p.RestoreExceptLost(ctx, disks, resumed, c.Progress)
 	}
 }
 

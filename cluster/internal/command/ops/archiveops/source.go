@@ -21,7 +21,7 @@ type Source struct {
 	Resource, Branch string
 	At, StoredBefore string
 	Salvage          bool // a moment with lost objects counts, too
-	ForView          bool // a moment with lost sectors counts, too
+	WithLoss         bool // a moment with lost sectors counts, too
 	Rehearsal        bool // a resource that is made of it is only a test
 
 	chain string // in which an interrupted restore has found its moment
@@ -95,7 +95,7 @@ func (src Source) WithPlace(ctx context.Context, s *control.Session, use func(*a
 	}
 	return src.each(ctx, s, true, func(a *archive.Archive) error {
 		p, err := a.Search(ctx, archive.Query{Moment: m, Branch: src.Branch, First: src.chain, Earlier: true, Damaged: src.Salvage,
-			ForView: src.ForView, Warn: func(text string) { s.Warn("%s", text) }})
+			WithLoss: src.WithLoss, Warn: func(text string) { s.Warn("%s", text) }})
 		if _, faulty := errors.AsType[*archive.ObjectError](err); faulty && !src.Salvage {
 			return refusal.NotFound.New("--salvage gives what is left of the moment; marsadm archive list shows the other ones", "%v", err)
 		} else if err != nil {

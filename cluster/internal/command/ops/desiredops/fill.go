@@ -136,7 +136,7 @@ func (w worker) removePlaceholder(ctx context.Context, src archiveops.Source, st
 	if err := poolops.CheckUnwritten(w.Session, w.silent); err != nil { // it can have changed while other resources were restored
 		return old, refusal.Exists.New("marsadm restore --as restores the archive under another name", "it stays as it is: %v", err)
 	}
-	err := src.WithPlace(ctx, w.Session, func(p *archive.Place) error {
+	err := src.ForResource(ctx, w.Session, func(p *archive.Place) error {
 		q := desiredrules.RequestFor(old.over(stored), 0)
 		q.Nodes = []string{w.Node}
 		for _, v := range p.Layout.Volumes() {

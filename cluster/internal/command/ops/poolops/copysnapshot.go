@@ -68,6 +68,7 @@ type copying struct {
 	token      string
 	designated symlinktree.Stamp // of the link primary; a takeover can lose a part of the copy
 	end        logfile.Position
+	lost       extent.Ranges // that the source lacks
 }
 
 func newCopying(s *control.Session) *copying {
@@ -92,44 +93,66 @@ func (c *copying) run(ctx context.Context, order schema.CloneOrder, overwrite bo
 		return err
 	}
 	why := fmt.Sprintf("marsadm why %s", c.Res)
-	end, err := control.RunJob(ctx, c.Session, fmt.Sprintf("%s has the data", c.Res), job.Fill, job.FillArgs{Order: c.token},
+	filled, err := control.RunJob(ctx, c.Session, fmt.Sprintf("%s has the data", c.Res), job.Fill, job.FillArgs{Order: c.token},
 		control.Advice{job.Failed: why, job.Untold: why, job.NotPrimary: why})
-	c.end = end.Position
+	c.end = filled.End
+	c.lost = filled.Lost
 	return err
 }
 
 // finish declares the clone complete when all its disks have the copy, because a part of a copy is no moment of the
 // source. It returns when the device is there.
 func (c *copying) finish(ctx context.Context) error {
+	err := c.awaitEachReplica(ctx, "has the data", func(host string) string {
+		if at := position.Start(schema.Replay.Of(c.Res, host).Get(c.Tree)); extent.After(c.end, at) {
+			return fmt.Sprintf("%s is at %v of %v", host, at, c.end)
+		}
+		return missingReplica(c.Session, host)
+	})
+	if err != nil {
+		return err
+	}
+	if err := c.passOnLoss(ctx); err != nil {
+		return err
+	}
+	batch := []change.Op{change.Delete(schema.Incomplete.Of(c.Res).Path)}
+	if loss := schema.InheritedLoss.Of(c.Res); loss.Exists(c.Tree) {
+		batch = append(batch, change.Delete(loss.Path))
+	}
+	if err := c.applyIfUnchanged(ctx, batch...); err != nil {
+		return err
+	}
+	return c.AwaitLinks(ctx, "the device is present", control.Reads(schema.DeviceOn.Of(c.Res, c.Node), true))
+}
+
+// awaitEachReplica waits until lacks returns "" for the host of each replica. state is what such a host has reached.
+func (c *copying) awaitEachReplica(ctx context.Context, state string, lacks func(host string) string) error {
 	missing := func(r schema.PlacedReplica) string {
 		if r.ID == "" && !schema.Disk.Of(c.Res, r.Host).Exists(c.Tree) {
 			return "" // it has left
 		}
-		if at := position.Start(schema.Replay.Of(c.Res, r.Host).Get(c.Tree)); extent.After(c.end, at) {
-			return fmt.Sprintf("%s is at %v of %v", r.Host, at, c.end)
-		}
-		return missingReplica(c.Session, r.Host)
+		return lacks(r.Host)
 	}
 	for done := map[string]bool{}; ; {
 		all := pool.AllReplicas(c.Tree, c.Res) // a member can join during a wait
 		i := slices.IndexFunc(all, func(r schema.PlacedReplica) bool { return !done[r.Host] })
 		if i < 0 {
-			break
+			return nil
 		}
 		r := all[i]
 		done[r.Host] = true
-		if err := awaitReplicas(ctx, c.Measuring(control.CatchUp(r.Host)), r.Host+" has the data", []schema.PlacedReplica{r}, missing); err != nil {
+		if err := awaitReplicas(ctx, c.Measuring(control.CatchUp(r.Host)), r.Host+" "+state, []schema.PlacedReplica{r}, missing); err != nil {
 			return operation.WithHint(err, fmt.Sprintf("marsadm why %s", c.Res))
 		}
 	}
-	err := c.Alone(ctx, func() error {
+}
+
+// applyIfUnchanged applies a batch unless another attempt has begun, or another primary was designated.
+func (c *copying) applyIfUnchanged(ctx context.Context, batch ...change.Op) error {
+	return c.Alone(ctx, func() error {
 		if order, _ := schema.CloneOf(c.Tree, c.Res); order.Token != c.token || schema.Primary.Of(c.Res).Read(c.Tree).Stamp != c.designated {
 			return refusal.New("repeat the command", "another command has changed %s meanwhile", c.Res)
 		}
-		return c.Quietly().Apply([]change.Op{change.Delete(schema.Incomplete.Of(c.Res).Path)})
+		return c.Quietly().Apply(batch)
 	})
-	if err != nil {
-		return err
-	}
-	return c.AwaitLinks(ctx, "the device is present", control.Reads(schema.DeviceOn.Of(c.Res, c.Node), true))
 }

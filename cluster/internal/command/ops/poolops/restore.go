@@ -37,7 +37,7 @@ func RestoreAs(ctx context.Context, s *control.Session, src archiveops.Source, q
 	if err := checkClonePrimary(s, begun); err != nil {
 		return err
 	}
-	return src.Continuing(s, begun).WithPlace(ctx, s, func(p *archive.Place) error {
+	return src.Continuing(s, begun).ForResource(ctx, s, func(p *archive.Place) error {
 		q.Clone = src.Order(s, p.At.String(), p.Chain.Name)
 		q.Origin = src.Origin(p)
 		if begun.IsRestore() && !q.Clone.Continues(begun) {
@@ -71,6 +71,7 @@ func restorePlace(ctx context.Context, s *control.Session, p *archive.Place, q p
 			if err := c.run(ctx, q.Clone, false); err != nil {
 				return err
 			}
+			c.lost = translated(p.Lost(), p.Layout, schema.Layout.Of(s.Res).Get(s.Tree))
 			c.Timeout = s.Timeout
 			return c.finish(ctx)
 		})

@@ -1,0 +1,77 @@
+package past
+
+import (
+	"context"
+	"fmt"
+
+	"mars/cluster/internal/model/job"
+	"mars/cluster/internal/model/loststate"
+	"mars/internal/format/extent"
+	"mars/internal/format/lost"
+	"mars/internal/format/schema"
+	"mars/internal/format/snapshot"
+)
+
+// A moment can lack blocks. A rewind leaves their present content alone, and a clone has them as lost ranges.
+
+// namedRanges is how many ranges a message names.
+const namedRanges = 4
+
+// lackError returns why a rewind to a moment that lacks ranges needs --force. other is a further risk, or nil.
+func (p *Past) lackError(lacking extent.Ranges, other error) error {
+	text := fmt.Sprintf("%s lacks %d bytes of that moment, first %v; they keep their present content (--force accepts that)",
+		p.r.Node, lacking.Bytes(), schema.Spans(lacking[:min(len(lacking), namedRanges)]))
+	if other != nil {
+		return job.NeedsForce.Errorf("%s; %w", text, other)
+	}
+	return job.NeedsForce.Errorf("%s", text)
+}
+
+// leftOut returns the ranges of a moment that a rewind does not write, and logs them. Without force there are none, so the
+// rewind fails at a block that the moment lacks.
+func (p *Past) leftOut(ctx context.Context, snap *snapshot.Snapshot, force bool) (extent.Ranges, error) {
+	if !force {
+		return nil, nil
+	}
+	lacking, err := snapshot.Lacking(ctx, snap)
+	for _, r := range lacking {
+		p.r.Log.Error("a rewind or its undo leaves a range as it is, because its earlier content is lost", "offset", r.Off, "bytes", r.Len)
+	}
+	return lacking, err
+}
+
+// except returns a function that passes the parts of frames outside of some ranges to yield.
+func except(ranges extent.Ranges, yield func(frame) error) func(frame) error {
+	return func(f frame) error {
+		for part, inside := range ranges.Split(extent.Range{Off: f.Off, Len: f.Len}) {
+			if inside {
+				continue
+			}
+			if err := yield(frame{f.Kind, part.Off, part.Len}); err != nil {
+				return err
+			}
+		}
+		return nil
+	}
+}
+
+// readAroundLoss fills data from an address of the snapshot. It notes the blocks that no member can read as lost, for the
+// address to of the clone, and gives them zeroes.
+func (f *filler) readAroundLoss(data []byte, from, to int64) error {
+	if err := f.read(data, from); !snapshot.IsBlockError(err) {
+		return err
+	}
+	for block := range lost.Aligned(extent.Range{Off: from, Len: int64(len(data))}, lost.Block) {
+		part := data[block.Off-from:][:block.Len]
+		err := f.read(part, block.Off)
+		if snapshot.IsBlockError(err) {
+			clear(part)
+			f.lost.Add(extent.Range{Off: to + block.Off - from, Len: block.Len})
+			err = loststate.CheckInheritable(f.lost)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
