@@ -94,22 +94,37 @@ func TestSnapshotIsHealed(t *testing.T) {
 	})
 }
 
+// A fetch continues a copy of a log that has a bad sector near its end.
+func TestBadSectorWhereFetchContinues(t *testing.T) {
+	fakeTime(t, func(t *testing.T) {
+		x := newSingleFaults(t)
+		b := x.nodes[1]
+		x.unreadable = true
+		written := x.writeNoise(0, b)
+		b.pauseFetch()
+		x.damageBlock(b, "log-*", written[:2048])
+		b.put(schema.Connect.Of("r0", "b").To(true))
+		x.writeNoise(0, b)
+	})
+}
+
 // A backup reads again what the last one lacks, although no client has written it.
 func TestBackupReadsLostBlockAgain(t *testing.T) {
 	fakeTime(t, func(t *testing.T) {
 		faults := newSingleFaults(t)
 		x := archived{verified: faults.verified, target: t.TempDir(), writer: faults.nodes[0]}
 		backUp := func(block byte) (complete bool) {
-			x.writeBlock(int64(block)*4096, block)
 			x.order(archive.Order{Action: archive.BackUp, Target: x.target}, "done")
 			return x.has(x.writer.logEnd(), block)
 		}
+		x.writeBlock(4096, 1)
 		x.nodes[1].whileDetached(func() {
 			faults.bad.Store(&fileSector{x.writer.disk, extent.Range{Off: oldData, Len: 512}})
 			if backUp(1) {
 				t.Error("the backup counts as complete without the sector")
 			}
 		})
+		x.writeBlock(2*4096, 2)
 		if !backUp(2) {
 			t.Error("the backup lacks a sector that the other member has")
 		}

@@ -152,6 +152,24 @@ func TestDamagedRecordInScan(t *testing.T) {
 	})
 }
 
+// Replay gets a bad sector in its copy of the log from the other member.
+func TestBadSectorBeforeReplay(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := newPair(t)
+		must(t, p.b.e.SetReplay(t.Context(), false))
+		must(t, p.a.e.Submit(ops(write(0, 1, 16384), write(32768, 2, 8192))))
+		must(t, p.a.flush())
+		from, to := LogEnd(p.b.e), LogEnd(p.a.e)
+		must(t, p.b.chain.AppendRaw(to.Log, from.Offset, p.a.logBytes(to.Log)[from.Offset:to.Offset]))
+		_, err := p.b.chain.SyncRaw(to.Log)
+		must(t, err)
+		p.b.medium.spoil(firstLogPath, inFirstRecord)
+		must(t, p.b.e.SetReplay(t.Context(), true))
+		time.Sleep(time.Minute) // fake time
+		p.b.wantHealed(p.a.content())
+	})
+}
+
 // kill ends the engine without writeback. open uses the same files again.
 func (w *world) kill() {
 	w.e.abandon()

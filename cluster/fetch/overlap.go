@@ -5,9 +5,13 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"syscall"
 
 	"mars/cluster/plan"
+	"mars/internal/format/extent"
 	"mars/internal/format/lineage"
+	"mars/internal/format/logrecord"
+	"mars/internal/format/lost"
 	"mars/internal/format/schema"
 	"mars/internal/sys/logkey"
 	"mars/logfile"
@@ -45,7 +49,7 @@ func (j *overlap) skipKnown(off int64, data []byte) (int64, []byte, error) {
 	}
 	known := data[:min(int64(len(data)), j.have-off)]
 	mine := make([]byte, len(known))
-	if _, err := j.chain.ReadAt(j.log, mine, off); err != nil {
+	if err := j.readOwn(mine, known, off); err != nil {
 		return off, nil, fmt.Errorf("compare %s with its source at %d: %w", j.log, off, err)
 	}
 	for i := range known {
@@ -57,6 +61,26 @@ func (j *overlap) skipKnown(off int64, data []byte) (int64, []byte, error) {
 		return off, nil, fmt.Errorf("%w: %s differs between %d and %d", errOtherLog, j.log, off, off+int64(len(known)))
 	}
 	return j.have, data[len(known):], nil
+}
+
+// readOwn fills mine from the copy. A bad sector gets the bytes of theirs, unless it has the end of the last record, which
+// tells two logs apart.
+func (j *overlap) readOwn(mine, theirs []byte, off int64) error {
+	if _, err := j.chain.ReadAt(j.log, mine, off); !errors.Is(err, syscall.EIO) {
+		return err
+	}
+	for sector := range lost.Aligned(extent.Range{Off: off, Len: int64(len(mine))}, lost.Sector) {
+		part := mine[sector.Off-off:][:sector.Len]
+		_, err := j.chain.ReadAt(j.log, part, sector.Off)
+		if err == nil {
+			continue
+		}
+		if sector.End() > j.have-logrecord.TrailerSize {
+			return err
+		}
+		copy(part, theirs[sector.Off-off:])
+	}
+	return nil
 }
 
 // errIdentity: the source has a copy of an earlier log of this name, or the lineage link here is out of date.
