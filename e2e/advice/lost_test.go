@@ -14,7 +14,11 @@ import (
 func TestAdviceLostSectors(t *testing.T) {
 	testutil.Long(t)
 	t.Parallel()
-	const size, bad, salvaged = 2 * rig.MiB, rig.MiB, 6
+	const (
+		bad      = rig.MiB
+		size     = bad + 32<<10 // the chunk of a bad sector is read block by block, and this disk starts a shell for each
+		salvaged = 6
+	)
 	c := rig.NewCluster(t, 2, rig.WithArgs(rig.FastArgs...))
 	a, b := c.Nodes[0], c.Nodes[1]
 	finds := func(n *rig.Node, condition string) (next string) {
