@@ -232,7 +232,8 @@ func (w *world) wantMissing(r extent.Range) {
 	wantErr(w.t, w.e.ReadAt(make([]byte, r.Len), r.Off), syscall.EIO, "no replica has the data")
 }
 
-// Of two bad sectors in a block, the other member supplies the one that it can read.
+// Of two bad sectors in a block, the other member supplies the one that it can read. That one is rewritten as soon as the
+// other one is known as lost.
 func TestBadSectorOnBothMembers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := newPair(t)
@@ -242,7 +243,20 @@ func TestBadSectorOnBothMembers(t *testing.T) {
 		got := make([]byte, 1024)
 		must(t, p.a.e.ReadAt(got, wornBlock))
 		must(t, diff(got, bytes.Repeat([]byte{7}, 1024)))
+		if n := p.a.medium.badCount(); n != 2 {
+			t.Fatalf("%d sectors are bad, so one was overwritten at its first error", n)
+		}
 		p.a.wantMissing(extent.Range{Off: wornSector, Len: 512})
+
+		p.apart.Store(true)
+		clear(got)
+		must(t, p.a.e.ReadAt(got, wornBlock))
+		must(t, diff(got, bytes.Repeat([]byte{7}, 1024)))
+		p.a.wantMissing(extent.Range{Off: wornSector, Len: 512})
+
+		p.a.medium.spoil(diskPath, wornSector+512)
+		wantErr(t, p.a.e.ReadAt(got, wornSector), syscall.EIO, "no replica has the data")
+		p.a.wantMissing(extent.Range{Off: wornSector, Len: 1024})
 	})
 }
 

@@ -122,13 +122,14 @@ func (g *rangeGuard) endWriteback(off, length int64) {
 	g.writeEnded.Broadcast()
 }
 
-// beginWrite waits until writeback does not write to some ranges of the chunk, and returns their parts that are not
-// marked. It fails if that write hangs. endWrite follows.
+// beginWrite waits until neither writeback nor a Mending writes to some ranges of the chunk, and returns their parts that
+// are not marked. It fails if that write hangs. endWrite follows.
 func (c *Chunk) beginWrite(ranges extent.Ranges) (extent.Ranges, error) {
 	g := &c.w.guard
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	for slices.ContainsFunc(g.writebacks, ranges.Overlaps) {
+	isMending := func(other *Chunk) bool { return other.mends && slices.ContainsFunc(other.writing, ranges.Overlaps) }
+	for slices.ContainsFunc(g.writebacks, ranges.Overlaps) || slices.ContainsFunc(g.chunks, isMending) {
 		if err := Hang(c.w.dev); err != nil {
 			return nil, err
 		}

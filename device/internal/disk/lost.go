@@ -94,7 +94,7 @@ func BadSectors(ctx context.Context, d *Disk, ranges extent.Ranges) (extent.Rang
 // NoteLost records that neither d nor a replica could supply a range, unless the disk has failed as a whole. Reads still
 // try the disk there.
 func NoteLost(d *Disk, r extent.Range) {
-	known := Lost(d).All().Overlaps(r) // a known sector explains the failure of its whole block
+	known := Lost(d).Unreadable.Overlaps(r) // a known bad sector explains the failure of its whole block
 	if d.lost == nil || (known && r.Len <= lost.Block) {
 		return
 	}
@@ -165,7 +165,7 @@ func (w *Writer) Lose(why Cause, ranges extent.Ranges) error {
 	return MarkLost(w.dev, added)
 }
 
-// fillCutBlocks calls FillLost for the unreadable blocks in which ranges begin or end, so that a sync can copy their
+// fillCutBlocks calls FillLost for the unreadable blocks in which ranges begin or end, so that a chunk can write their
 // rest. Until then the kernel takes only writes of such a whole block, and those wait for the chunk.
 func (w *Writer) fillCutBlocks(ranges extent.Ranges) error {
 	var cut extent.Ranges

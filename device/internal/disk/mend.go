@@ -110,6 +110,13 @@ func (m Mending) writeUntouched(p []byte, missing extent.Ranges) error {
 	if untouched.Bytes() < int64(len(p)) {
 		return ErrOvertaken
 	}
+	// The kernel writes the other sectors only after the bad ones were overwritten, which one failed read does not justify.
+	knownAsLost := len(missing.Subtract(Lost(c.w.dev).All())) == 0
+	if knownAsLost {
+		if err := c.w.fillCutBlocks(missing); err != nil {
+			return err
+		}
+	}
 	return c.w.dev.writeAround(p, c.ranges[0].Off, missing)
 }
 
