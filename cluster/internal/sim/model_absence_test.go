@@ -10,12 +10,14 @@ import (
 	"mars/internal/format/schema"
 	"mars/internal/format/snapshot"
 	"mars/logfile"
+	"mars/symlinktree"
 )
 
 // This file checks P28: the absence of a member stops no other, and that member returns by the changed blocks.
 
 const (
-	smallRoot = 8 << 20 // bytes that the logs of a node can take
+	smallRoot   = 8 << 20 // bytes that the logs of a node can take
+	crowdedRoot = 2 << 20 // the same while the step "sectors" lets a member become outdated
 
 	// A flood writes the first blocks of the device again and again, with about 1 MiB/s.
 	floodBlocks = 4
@@ -32,15 +34,24 @@ var absenceMutants = map[string]struct{ scenario, rule string }{
 // FreeSpace gives the scenarios of absences a small /mars. Only the logs count, so that the past need not end.
 func (f modelFS) FreeSpace(name string) (free, total int64, err error) {
 	free, total, err = f.FS.FreeSpace(name)
-	if err != nil || name != root || !f.n.w.model.scenario.drawsAbsence() {
-		return free, total, err
+	m := f.n.w.model
+	crowding := m.crowding.Load()
+	switch {
+	case err != nil || name != root:
+	case crowding != nil:
+		return max(0, crowdedRoot-f.logBytes(*crowding)), crowdedRoot, nil
+	case m.scenario.drawsAbsence():
+		return max(0, smallRoot-f.logBytes(res)), smallRoot, nil
 	}
-	free = smallRoot
-	list, _ := logfile.List(f.FS, root+"/"+res.Dir()) // a node without the directory has no logs
+	return free, total, err
+}
+
+func (f modelFS) logBytes(name symlinktree.Resource) (sum int64) {
+	list, _ := logfile.List(f.FS, root+"/"+name.Dir()) // a node without the directory has no logs
 	for _, log := range list {
-		free -= log.Size
+		sum += log.Size
 	}
-	return max(0, free), smallRoot, nil
+	return sum
 }
 
 // flood writes some MiB of log. The primary must log all of it, and each member that has kept up so far must get it.

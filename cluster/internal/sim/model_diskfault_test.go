@@ -16,8 +16,6 @@ import (
 	"mars/internal/format/schema"
 	"mars/internal/sys/vfs"
 	"mars/internal/testkit/crashfs"
-	"mars/internal/testkit/overlay"
-	"mars/internal/testkit/testutil"
 )
 
 // This file has the faults of disks, which outlast a restart, and checks P26: clients get the data that the log and a
@@ -34,13 +32,6 @@ func (s *scenario) drawsDisks() bool { return s.seed >= diskSeeds && s.seed < op
 func TestScenariosOfDisks(t *testing.T) {
 	nth := func(n uint64) uint64 { return diskSeeds + n%(openingSeeds-diskSeeds) }
 	family{seed: nth, fixed: 6, faulty: []uint64{345267701, 345708714, 345780458, 346975979, 348280872}, onlyFixed: true}.test(t)
-}
-
-// Negative control: the model notices a primary that returns the older block of a replica.
-func TestOlderBlockMutant(t *testing.T) {
-	testutil.Long(t)
-	mistake := overlay.Patch{File: "device/internal/rescue/search.go", Old: "append(older, ", New: "append(older[:0], "}
-	testutil.DetectsIn(t, testutil.TierAll, mistake, "-run=TestScenarioFiles/disk-fails-beside-lagging-replica")
 }
 
 // setDiskFault replaces the fault of all disks of a node by that of a step; "": none.

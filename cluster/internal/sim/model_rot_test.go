@@ -7,7 +7,6 @@ import (
 	"regexp"
 	"slices"
 	"strings"
-	"testing"
 	"time"
 
 	"mars/cluster/internal/cli/adm"
@@ -16,8 +15,6 @@ import (
 	"mars/cluster/internal/model/verifystate"
 	"mars/internal/format/schema"
 	"mars/internal/format/volume"
-	"mars/internal/testkit/overlay"
-	"mars/internal/testkit/testutil"
 )
 
 // This file checks P22 for blocks: while a disk has a corrupted block, no command destroys its last right copy.
@@ -40,16 +37,19 @@ func (m *model) corrupt(n *node, block int64) {
 	for _, other := range m.members() {
 		blamed := schema.Verified.Of(res, other.name).Get(m.primary().snapshot()).Defect.Kind != ""
 		if remembered && blamed && other != n {
-			m.w.violation("P31", "the block at %d has changed on %s, and %q blames %s", m.corruption.addr, n.name, c, other.name)
+			m.w.violation("P31-vote", "the block at %d has changed on %s, and %q blames %s", m.corruption.addr, n.name, c, other.name)
 		}
 	}
 }
 
 // corruptUnseen is corrupt without the verify, so only the remembered digests protect the next copies.
 func (m *model) corruptUnseen(n *node, block int64) {
-	if m.nextVerifyIsRemembered() && m.changeBlock(n, block) {
-		m.corruption.unseenOn = n
+	if !m.nextVerifyIsRemembered() || !m.changeBlock(n, block) {
+		m.w.violation("scenario", "no block can change on %s, because the cluster is not healthy and verified", n.name)
+		return
 	}
+	m.corruption.unseenOn = n
+	m.demanded["unseen rot"]++
 }
 
 // nextVerifyIsRemembered reports whether a verify would cover all writes, and any member could supply a block.
@@ -59,9 +59,14 @@ func (m *model) nextVerifyIsRemembered() bool {
 	})
 }
 
+// mayCorrupt reports whether the model could follow a corrupted block. A scenario has at most one.
+func (m *model) mayCorrupt() bool {
+	return !m.anyFault() && m.steady() && len(m.members()) >= 2 && len(m.rotten) == 0 && !m.inUse()
+}
+
 // changeBlock verifies a healthy cluster, and then changes a block on the disk of a member. It reports whether it has.
 func (m *model) changeBlock(n *node, block int64) bool {
-	if m.anyFault() || !m.steady() || !n.isMember() || len(m.members()) < 2 || len(m.rotten) > 0 || m.inUse() ||
+	if !m.mayCorrupt() || !n.isMember() ||
 		!m.await(5*time.Second, func() bool { return m.unhealthy() == "" }) ||
 		m.run(m.primary(), 0, "verify", string(res)).code != adm.ExitDone {
 		return false
@@ -108,8 +113,12 @@ func (m *model) repair() {
 	}
 	right := m.rightCopies()[0]
 	m.checkNotCopied()
+	unseenOn := m.corruption.unseenOn
+	stillUnseen := slices.Contains(m.members(), unseenOn) && !slices.Contains(m.rightCopies(), unseenOn)
 	c := m.run(m.primary(), 0, "verify", string(res), "--repair")
-	m.checkUndo(c, right)
+	if stillUnseen {
+		m.checkUndo(c, right)
+	}
 	repaired := func() bool { return len(m.rightCopies()) == len(m.members()) }
 	if choice := regexp.MustCompile("verify r --from " + right.name + " --kept [0-9]+").FindString(c.text); choice != "" && !repaired() {
 		m.run(c.on, 0, strings.Fields(choice)...)
@@ -129,7 +138,7 @@ func (m *model) checkNotCopied() {
 	}
 	for _, n := range m.members() {
 		if n != source && !slices.Contains(m.rightCopies(), n) {
-			m.w.violation("P31", "%s has copied the block at %d that has changed on %s", n.name, m.corruption.addr, source.name)
+			m.w.violation("P31-copied", "%s has copied the block at %d that has changed on %s", n.name, m.corruption.addr, source.name)
 		}
 	}
 }
@@ -138,20 +147,22 @@ func (m *model) checkNotCopied() {
 // command with a right member brings the right block back.
 func (m *model) checkUndo(repair *command, right *node) {
 	wrong := m.corruption.unseenOn
-	if wrong == nil || repair.code != adm.ExitDone || !strings.Contains(repair.text, wrong.name+": equal after the repair") {
+	if repair.code != adm.ExitDone || len(m.rightCopies()) < len(m.members()) {
+		m.w.violation("P31-vote", "%q has not chosen the right copy: %s", repair, repair.text)
 		return
 	}
 	undo := regexp.MustCompile("verify r --from " + wrong.name + " --kept ([0-9]+)").FindStringSubmatch(repair.text)
-	if undo == nil || len(m.rightCopies()) < len(m.members()) {
-		m.w.violation("P31", "%q has chosen the wrong copy, or cannot be undone: %s", repair, repair.text)
+	if undo == nil {
+		m.w.violation("P31-undo", "%q cannot be undone: %s", repair, repair.text)
 		return
 	}
+	m.demanded["undo"]++
 	known := m.corruption
 	choose := func(n *node, rightCopies int) {
 		m.corruption = nil // the right block can exist only among the kept sectors
 		c := m.run(repair.on, 0, "verify", string(res), "--from", n.name, "--kept", undo[1])
 		if !m.await(5*time.Second, func() bool { return len(m.copiesWith(known)) == rightCopies }) {
-			m.w.violation("P31", "%q has not written the former block of %s: %s", c, n.name, c.text)
+			m.w.violation("P31-undo", "%q has not written the former block of %s: %s", c, n.name, c.text)
 		}
 		m.corruption = known
 	}
@@ -161,23 +172,10 @@ func (m *model) checkUndo(repair *command, right *node) {
 
 // unseenRot corrupts a block, and copies or moves the resource before a verify finds that.
 func (d drawer) unseenRot() string {
-	rot := fmt.Sprint("heal\nrot-unseen ", d.pick(d.primary().name, d.member()), " ", d.rng.IntN(16))
+	rot := fmt.Sprint("rot-unseen ", d.pick(d.primary().name, d.member()), " ", d.rng.IntN(16))
 	copying := d.pick(drawJoin(d), drawMove(d), d.member()+": backup r "+backupTarget)
 	if copying == "" {
 		return rot + "\nrepair"
 	}
 	return rot + "\n" + copying + "\nrepair"
-}
-
-// Negative control: the model notices a digest that does not decide, a sync without its check, and a repair without undo.
-func TestDigestMutants(t *testing.T) {
-	testutil.Long(t)
-	const verifier = "cluster/internal/daemon/verifier/"
-	for name, mistake := range map[string]overlay.Patch{
-		"digest-of-two-copies": {File: verifier + "steps.go", Old: "if e.digestsDecide(", New: "if !e.digestsDecide("},
-		"digest-checks-join":   {File: verifier + "supplier.go", Old: "if x.pauses() {", New: "if !x.pauses() {"},
-		"undo-of-majority":     {File: verifier + "repair.go", Old: "r.kept.keepDecided(decided)", New: "_ = decided"},
-	} {
-		t.Run(name, func(t *testing.T) { testutil.DetectsIn(t, testutil.TierAll, mistake, "-run=TestScenarioFiles/"+name) })
-	}
 }

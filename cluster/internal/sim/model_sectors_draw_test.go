@@ -2,10 +2,10 @@ package sim
 
 import (
 	"fmt"
+	"maps"
+	"slices"
+	"strings"
 	"testing"
-
-	"mars/internal/testkit/overlay"
-	"mars/internal/testkit/testutil"
 )
 
 // sectorSeeds is the first seed with single bad sectors and flipped bits. The range ends at serviceSeeds.
@@ -19,38 +19,72 @@ func TestScenariosOfSectors(t *testing.T) {
 	family{seed: nth, fixed: 6, onlyFixed: true}.test(t)
 }
 
-// Negative control: the model notices a lost sector that is served, restored as if it was whole, or never healed.
-func TestLostSectorMutants(t *testing.T) {
-	testutil.Long(t)
-	for name, mistake := range map[string]overlay.Patch{
-		"sync-forgets-loss":   {File: "device/internal/syncer/lost.go", Old: "chunk.MarkLost(gone,", New: "chunk.MarkLost(nil,"},
-		"backup-forgets-loss": {File: "cluster/internal/daemon/archiver/upload.go", Old: "h.Lost = img.Lost", New: "h.Lost = nil"},
-		"return-heals-nothing": {
-			File: "cluster/internal/planning/lostplan/plan.go", Old: "changed || !facts.Pausing", New: "false"},
-	} {
-		t.Run(name, func(t *testing.T) {
-			testutil.DetectsIn(t, testutil.TierAll, mistake, "-run=TestScenarioFiles/sector-of-absent-member")
-		})
-	}
+// sectorMutants has the scenario and the rule that notice each mistake of overlay.Mutants about sectors and bits.
+var sectorMutants = map[string]struct{ scenario, rule string }{
+	"older-block-served":      {"disk-fails-beside-lagging-replica", "read"},
+	"block-not-completed":     {"sector-beside-write-and-flipped-log", "P31-silent"},
+	"snapshot-not-rescued":    {"sector-under-rewind", "P31-blocks"},
+	"sync-forgets-loss":       {"sector-lost-everywhere", "P31-silent"},
+	"backup-forgets-loss":     {"sector-of-absent-member", "P31-silent"},
+	"return-heals-nothing":    {"sector-of-absent-member", "P31-heals"},
+	"return-drops-last-copy":  {"sector-returns-by-sync", "P31-heals"},
+	"return-keeps-old-sector": {"sector-returns-by-sync", "P31-silent"},
+	"record-not-checked":      {"sector-beside-write-and-flipped-log", "P31-silent"},
+	"digests-do-not-decide":   {"digest-of-two-copies", "P31-vote"},
+	"source-not-checked":      {"digest-checks-join", "P31-copied"},
+	"repair-without-undo":     {"undo-of-majority", "P31-undo"},
 }
 
-// sectorSteps draws a bad sector or a flipped bit, with the commands that meet it.
+// owesSectors reports whether the next steps have to be those of sectorSteps. So each scenario begins with them.
+func (d drawer) owesSectors() bool {
+	isSectors := func(step string) bool { return strings.HasPrefix(step, "sectors ") }
+	return d.scenario.drawsSectors() && (d.sectorsDue || !slices.ContainsFunc(d.scenario.steps, isSectors))
+}
+
+// sectorSteps draws a bad sector or a flipped bit, with the commands that meet it; "" if none is possible. It first draws
+// the step "heal" alone, to see which faults the healed cluster allows.
 func (d drawer) sectorSteps() string {
-	draws := []func() string{d.wornSteps, d.rot, d.unseenRot, d.failingDisk}
+	d.sectorsDue = !d.sectorsDue
+	if d.sectorsDue {
+		d.scenario.length++
+		return "heal"
+	}
+	if d.owesSectors() {
+		return d.wornSteps()
+	}
+	draws := []func() string{d.failingDisk}
+	if d.obstacleToSectors() == "" {
+		draws = append(draws, d.wornSteps)
+	}
+	if d.mayCorrupt() && d.nextVerifyIsRemembered() {
+		draws = append(draws, d.rot, d.unseenRot, d.unseenRot)
+	}
 	return draws[d.rng.IntN(len(draws))]()
+}
+
+// operationsWith returns the operations that are drawn with a fault of the step "sectors".
+func operationsWith(fault string) []string {
+	const copying = "join move backup rewind-over rewind-beside handover power-loss "
+	const writing = "write small-write flip-own-log flip-and-crash flip-copied-log "
+	return strings.Fields(map[string]string{
+		"primary":        copying + writing + "rewind", // a resync would discard the only sound copy
+		"secondary":      copying + writing + "rewind resync",
+		"all":            copying + writing + "resync",
+		"down":           "none join backup restart power-loss",
+		"outdated":       "none join backup restart", // a crash ends the record of written sectors
+		"diverged":       "none backup restart power-loss",
+		"flip-primary":   copying,
+		"flip-secondary": copying + "resync",
+	}[fault])
 }
 
 // wornSteps draws the step "sectors".
 func (d drawer) wornSteps() string {
-	step := "heal\nsectors"
+	step := "sectors"
+	faults := append(slices.Sorted(maps.Keys(wornFaults)), "primary", "all", "all")
 	for range 3 + d.rng.IntN(4) {
-		where := d.pick(onPrimary, onSecondary, onAll, onAll, onPresent)
-		operation := d.pick("join", "move", "resync", "handover", "rewind", "backup", "backup", "power-loss", "write",
-			"small-write", "flip-own-log", "flip-copied-log")
-		if where == onPresent {
-			operation = d.pick("join", "backup")
-		}
-		step += fmt.Sprintf(" %s:%d:%s", where, d.rng.IntN(wornBlocks), operation)
+		fault := d.pick(faults...)
+		step += fmt.Sprintf(" %s:%d:%s", fault, d.rng.IntN(wornBlocks), d.pick(operationsWith(fault)...))
 	}
 	return step
 }

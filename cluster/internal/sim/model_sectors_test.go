@@ -2,7 +2,6 @@ package sim
 
 import (
 	"bytes"
-	"context"
 	"fmt"
 	"slices"
 	"strconv"
@@ -12,9 +11,10 @@ import (
 	"mars/cluster/internal/cli/adm"
 	growlinks "mars/cluster/internal/model/growth"
 	"mars/cluster/internal/model/loststate"
-	"mars/cluster/internal/storage/archive"
 	"mars/cluster/status"
+	"mars/internal/format/agreed"
 	"mars/internal/format/extent"
+	"mars/internal/format/lost"
 	"mars/internal/format/schema"
 	"mars/internal/format/volume"
 	"mars/internal/sys/lists"
@@ -24,16 +24,40 @@ import (
 // This file checks that a bad sector costs only itself (P31). The step "sectors" uses a resource of its own, because the
 // rest of the model expects that it can read each block of a device.
 
-// The members whose disks get a bad block.
-const (
-	onPrimary   = "primary"
-	onSecondary = "secondary"
-	onAll       = "all"
-	onPresent   = "present" // all but a secondary, which is down during the operation
-)
+// wornFaults has the faults of the step "sectors". Each one hits a block, and calls operate before any read has found it.
+var wornFaults = map[string]func(x *wornResource, block extent.Range, operate func()){
+	"primary": func(x *wornResource, block extent.Range, operate func()) {
+		x.wear(block, x.leader)
+		operate()
+	},
+	"secondary": func(x *wornResource, block extent.Range, operate func()) {
+		x.wear(block, x.follower())
+		operate()
+	},
+	"all": func(x *wornResource, block extent.Range, operate func()) {
+		x.wear(block, x.holders...)
+		operate()
+	},
+	"down":     (*wornResource).loseWhileDown,
+	"outdated": (*wornResource).loseWhileOutdated,
+	"diverged": (*wornResource).loseWhileDiverged,
+	"flip-primary": func(x *wornResource, block extent.Range, operate func()) {
+		x.flipAndRepair(x.leader, block, operate)
+	},
+	"flip-secondary": func(x *wornResource, block extent.Range, operate func()) {
+		x.flipAndRepair(x.follower(), block, operate)
+	},
+}
 
 // wornBlocks is how many of the first blocks can go bad. The others show that the disk has not failed as a whole.
 const wornBlocks = 8
+
+// farBlock never goes bad, and has another digest than the wornBlocks.
+var farBlock = extent.Range{Off: agreed.MinChunk, Len: blockSize}
+
+func firstSector(block extent.Range) extent.Range {
+	return extent.Range{Off: block.Off, Len: lost.Sector}
+}
 
 // wornBlock is a block that cannot be read until it is written. It outlasts restarts and the step "mend".
 type wornBlock struct {
@@ -49,12 +73,24 @@ type wornResource struct {
 	lost    extent.Ranges // that no running member has
 	leader  *node         // the primary
 	holders []*node       // the running members
-	spare   []*node       // the nodes that have never been members
+	moment  wornMoment    // to which the next rewind goes
 }
 
-// playSectors plays acts of the form WHERE:BLOCK:OPERATION in a healthy cluster.
+// obstacleToSectors tells why the step "sectors" cannot be played now; "" if it can.
+func (m *model) obstacleToSectors() string {
+	switch {
+	case m.inUse():
+		return "a device is open"
+	case len(m.withPool()) < max(3, len(m.w.nodes)):
+		return "too few nodes can get a replica"
+	}
+	return m.noteHealth()
+}
+
+// playSectors plays acts of the form FAULT:BLOCK:OPERATION in a healthy cluster.
 func (m *model) playSectors(acts []string) {
-	if m.noteHealth() != "" || m.inUse() || len(m.withPool()) < max(3, len(m.w.nodes)) {
+	if why := m.obstacleToSectors(); why != "" {
+		m.w.violation("scenario", "no sector can go bad, because %s", why)
 		return
 	}
 	x := &wornResource{model: m, name: symlinktree.Resource(m.unique("w")), content: make([]byte, scenarioSize)}
@@ -63,10 +99,7 @@ func (m *model) playSectors(acts []string) {
 		if m.w.failed() {
 			return
 		}
-		m.w.note("ACT %s", act)
-		words := strings.Split(act, ":")
-		block, _ := strconv.ParseInt(words[1], 10, 64)
-		x.playAct(words[0], extent.Range{Off: block * blockSize, Len: blockSize}, words[2])
+		x.playAct(act)
 	}
 	m.worn.Clear()
 	x.must(x.leader, "delete-resource", "--force")
@@ -97,15 +130,28 @@ func (x *wornResource) create() {
 	x.pass(2 * time.Second)
 	x.leader = x.w.named(first.get(x.name.PrimaryPath()))
 	x.holders = lists.Map(symlinktree.Members(first.snapshot(), x.name), x.w.named)
-	x.spare = lists.Filter(x.w.nodes, func(n *node) bool { return !slices.Contains(x.holders, n) })
 	x.awaitCopies()
 	x.overwrite(extent.Range{Len: scenarioSize})
 }
 
 func (x *wornResource) served() *modelDevice { return x.otherDevice(x.name, x.leader.name) }
 
-func (x *wornResource) follower() *node {
-	return x.holders[slices.IndexFunc(x.holders, func(n *node) bool { return n != x.leader })]
+func (x *wornResource) followers() []*node { return x.holdersWithout(x.leader) }
+
+func (x *wornResource) follower() *node { return x.followers()[0] }
+
+func (x *wornResource) holdersWithout(other *node) []*node {
+	return lists.Filter(x.holders, func(n *node) bool { return n != other })
+}
+
+func (x *wornResource) onFollowers(verb string) {
+	for _, n := range x.followers() {
+		x.must(n, verb)
+	}
+}
+
+func (x *wornResource) diskOf(n *node) string {
+	return growlinks.Disk(n.snapshot(), x.name, n.name, volume.Volume{}).Path
 }
 
 // awaitCopies waits until the device exists, and the disks of the running members have all writes.
@@ -120,10 +166,20 @@ func (x *wornResource) awaitCopies() {
 		return at.Seq != end.Log.Seq || at.Min != end.Offset
 	}
 	x.pass(time.Second)
-	if !x.await(settleTime, func() bool { return x.served() != nil && !slices.ContainsFunc(x.holders, lags) }) {
-		x.w.violation("P31-blocks", "the members of %s do not get consistent copies", x.name)
+	complete := func() bool { return x.served() != nil && !slices.ContainsFunc(x.holders, lags) }
+	if !x.await(settleTime, complete) && !x.w.failed() {
+		x.w.violation("P31-blocks", "the members of %s do not get consistent copies: %s", x.name, x.explain())
 	}
 	x.pass(time.Second) // for the links
+}
+
+// explain returns the output of marsadm why on the running members.
+func (x *wornResource) explain() (text string) {
+	for _, n := range x.holders {
+		_, why := x.try(n, "why")
+		text += "\n" + why
+	}
+	return text
 }
 
 // overwrite gives a range new content.
@@ -144,163 +200,135 @@ func (x *wornResource) write(r extent.Range) {
 
 func (x *wornResource) wear(block extent.Range, nodes ...*node) {
 	for _, n := range nodes {
-		disk := growlinks.Disk(n.snapshot(), x.name, n.name, volume.Volume{}).Path
-		x.worn.Store(wornBlock{n, diskBlock{disk, block.Off / blockSize}}, true)
+		x.worn.Store(wornBlock{n, diskBlock{x.diskOf(n), block.Off / blockSize}}, true)
 	}
 	if len(nodes) == len(x.holders) {
 		x.lost = x.lost.Union(extent.Ranges{block})
 	}
 }
 
-// playAct lets a block go bad, and runs an operation before any read has found it.
-func (x *wornResource) playAct(where string, block extent.Range, operation string) {
-	switch {
-	case where == onPresent:
-		x.operateWithout(x.follower(), block, operation)
-	case where == onAll:
-		x.wear(block, x.holders...)
-	case where == onSecondary, operation == "resync": // invalidate --full would discard the only sound copy
-		x.wear(block, x.follower())
-	default:
-		x.wear(block, x.leader)
-	}
-	if where != onPresent {
-		x.operate(block, operation)
-	}
-	x.checkDevice()
-	if x.w.failed() {
+// playAct lets an operation meet a fault. Afterwards the copies are equal again, and lack only the lost ranges.
+func (x *wornResource) playAct(act string) {
+	x.w.note("ACT %s", act)
+	words := strings.Split(act, ":")
+	fault := wornFaults[words[0]]
+	index, err := strconv.ParseInt(words[1], 10, 64)
+	operation := wornOperations[words[2]]
+	if fault == nil || err != nil || operation.run == nil {
+		x.w.violation("scenario", "unknown act %q", act)
 		return
 	}
-	// A verify reads and heals each copy, so the next act begins with equal ones.
+	block := extent.Range{Off: index * blockSize, Len: blockSize}
+	if needsWholeCopies(words[0]) {
+		x.endLoss(extent.Range{Len: scenarioSize})
+	}
+	if operation.prepare != nil {
+		operation.prepare(x, block)
+	}
+	x.dropLogs()
+	fault(x, block, func() {
+		if !x.w.failed() {
+			operation.run(x, block)
+			x.awaitCopies()
+		}
+	})
+	for _, check := range []func(){x.checkDevice, x.checkVerify, x.checkPublished, x.checkDisks} {
+		if !x.w.failed() {
+			check()
+		}
+	}
+	x.demanded["sector fault "+words[0]]++
+	x.demanded["sector operation "+words[2]]++
+}
+
+// dropLogs leaves the content only on the disks. Otherwise a new member or a repair would take a block from a log.
+func (x *wornResource) dropLogs() {
+	x.must(x.leader, "log-rotate")
+	x.awaitCopies()
+	x.must(x.leader, "log-delete-all")
+}
+
+// endLoss overwrites the lost parts of a range.
+func (x *wornResource) endLoss(r extent.Range) {
+	for block := range (extent.Ranges{r}).Pieces(blockSize) {
+		if x.lost.Overlaps(block) {
+			x.overwrite(block)
+		}
+	}
+}
+
+// lostWholeBlocks returns the blocks with a lost sector.
+func (x *wornResource) lostWholeBlocks() (blocks extent.Ranges) {
+	for block := range (extent.Ranges{{Len: scenarioSize}}).Pieces(blockSize) {
+		if x.lost.Overlaps(block) {
+			blocks.Add(block)
+		}
+	}
+	return blocks
+}
+
+// checkDevice: a client gets an error only for lost sectors, and never other content.
+func (x *wornResource) checkDevice() {
+	for block := range (extent.Ranges{{Len: scenarioSize}}).Pieces(blockSize) {
+		for part, isLost := range x.lost.Split(block) {
+			if x.w.failed() {
+				return
+			}
+			have := make([]byte, part.Len)
+			switch err := x.served().replica.Engine().Backend().ReadAt(have, part.Off); {
+			case err != nil && !isLost:
+				x.w.violation("P31-blocks", "a member has %v of %s, and its read fails: %v", part, x.name, err)
+			case err == nil && !bytes.Equal(have, x.content[part.Off:part.End()]):
+				x.w.violation("P31-silent", "%v of %s is wrong; it begins with %s", part, x.name, describeBlock(string(have)))
+			}
+		}
+	}
+}
+
+// checkVerify: a verify heals each copy, and finds them equal unless a range is lost.
+func (x *wornResource) checkVerify() {
 	if code, text := x.try(x.leader, "verify"); (code == adm.ExitDone) != (x.lost == nil) {
 		x.w.violation("P31-heals", "%s has lost %v, and verify ends with %d: %s", x.name, x.lost, code, text)
 	}
 	x.awaitCopies()
-	x.checkPublished()
 }
 
-// operateWithout loses a block on all members but one, which is down. Its return has to heal all copies without a read.
-func (x *wornResource) operateWithout(absent *node, block extent.Range, operation string) {
-	before := x.lost
-	x.must(absent, "down")
-	x.holders = lists.Filter(x.holders, func(n *node) bool { return n != absent })
-	x.wear(block, x.holders...)
-	x.operate(block, operation)
-	x.checkDevice()
-	x.must(absent, "up")
-	x.holders = append(x.holders, absent)
-	x.lost = before
-	x.awaitCopies()
-	x.checkPublished()
-}
-
-func (x *wornResource) operate(block extent.Range, operation string) {
-	switch operation {
-	case "join", "move":
-		x.addMember(operation)
-	case "resync":
-		x.must(x.follower(), "invalidate", "--full")
-	case "handover":
-		x.leader = x.follower()
-		x.must(x.leader, "primary")
-	case "rewind":
-		x.writeAndRewind(block)
-	case "backup":
-		x.backUp()
-	case "power-loss":
-		x.breakMachine(operation, x.holders[len(x.holders)-1])
-		x.pass(reconnectTime)
-	case "small-write":
-		x.writeSector(block)
-	case "flip-own-log":
-		x.flipInOwnLog(block)
-	case "flip-copied-log":
-		x.flipInCopiedLog(block)
-	case "write":
-		x.overwrite(block)
-	default:
-		x.w.violation("scenario", "unknown operation %q", operation)
-	}
-	x.awaitCopies()
-}
-
-// addMember gives a spare node a copy. A move takes that of a secondary.
-func (x *wornResource) addMember(operation string) {
-	if len(x.spare) == 0 {
-		return
-	}
-	to := x.spare[0]
-	x.spare = x.spare[1:]
-	if operation == "join" {
-		x.must(to, "join-resource", "--pool", "default")
-	} else {
-		from := x.follower()
-		x.must(x.leader, "move", from.name, to.name)
-		x.holders = lists.Filter(x.holders, func(n *node) bool { return n != from })
-	}
-	x.holders = append(x.holders, to)
-}
-
-// writeAndRewind undoes a write to a block, or to a sound one if that block is lost.
-func (x *wornResource) writeAndRewind(block extent.Range) {
-	if x.lost.Overlaps(block) {
-		block.Off = wornBlocks * blockSize
-	}
-	before := slices.Clone(x.content)
-	name := x.unique("s")
-	x.must(x.leader, "snapshot", name)
-	x.overwriteAhead(block)
-	x.must(x.leader, "rewind", "--to", name)
-	x.must(x.leader, "snapshot-delete", name)
-	x.content = before
-}
-
-// backUp: a backup has all that is not lost, and neither it nor its restore passes a loss in silence.
-func (x *wornResource) backUp() {
-	target := serverMount + "/" + string(x.name)
-	code, text := x.try(x.leader, "backup", target)
-	if code != adm.ExitDone && (code != adm.ExitSalvaged || x.lost == nil) {
-		x.w.violation("P31-blocks", "%s has lost %v, and its backup ends with %d: %s", x.name, x.lost, code, text)
-		return
-	}
-	ctx := context.Background()
-	disk := make(memoryDisk, scenarioSize)
-	var missing extent.Ranges
-	place, err := x.openTarget(target).Search(ctx, archive.Query{Branch: x.leader.name, Damaged: code != adm.ExitDone})
-	if err == nil {
-		missing, err = place.Salvage(ctx, map[string]archive.Disk{volume.First: disk}, false, func(_, _ int64) {})
-	}
-	for _, r := range missing.Intersect(x.lost) {
-		copy(disk[r.Off:r.End()], x.content[r.Off:])
-	}
-	if err != nil || !bytes.Equal(disk, x.content) {
-		x.w.violation("P31-silent", "%s has lost %v; its restore names %v, and is wrong elsewhere: %v", x.name, x.lost, missing, err)
-	}
-}
-
-// checkDevice: a client gets an error for each lost block, and the content of each other one.
-func (x *wornResource) checkDevice() {
-	x.demanded["bad sector"]++
-	have := make([]byte, blockSize)
-	for block := range (extent.Ranges{{Len: scenarioSize}}).Pieces(blockSize) {
-		if x.w.failed() {
-			return
-		}
-		switch err := x.served().replica.Engine().Backend().ReadAt(have, block.Off); {
-		case err != nil && !x.lost.Overlaps(block):
-			x.w.violation("P31-blocks", "a member has the block at %d of %s, and its read fails: %v", block.Off, x.name, err)
-		case err == nil && !bytes.Equal(have, x.content[block.Off:block.End()]):
-			x.w.violation("P31-silent", "the block at %d of %s has %s", block.Off, x.name, describeBlock(string(have)))
+// checkDisks: the disk of each member has all that is not lost, and can read it.
+func (x *wornResource) checkDisks() {
+	for _, n := range x.holders {
+		if wrong := x.wrongOn(n); wrong != nil {
+			x.w.violation("P31-heals", "the disk of %s on %s is unreadable or wrong in %v", x.name, n.name, wrong)
 		}
 	}
 }
 
-// checkPublished: each member lists exactly the lost blocks.
+// wrongOn returns the sectors that are not lost, and that the disk of a member cannot read or has wrong.
+func (x *wornResource) wrongOn(n *node) (wrong extent.Ranges) {
+	kept := extent.Ranges{{Len: scenarioSize}}.Subtract(x.lost)
+	disk := x.diskOf(n)
+	have, err := n.files().ReadFile(disk)
+	if err != nil {
+		return kept
+	}
+	for sector := range kept.Pieces(lost.Sector) {
+		_, bad := x.worn.Load(wornBlock{n, diskBlock{disk, sector.Off / blockSize}})
+		if bad || !bytes.Equal(have[sector.Off:sector.End()], x.content[sector.Off:sector.End()]) {
+			wrong.Add(sector)
+		}
+	}
+	return wrong
+}
+
+// listedOn returns the ranges that a member publishes as lost.
+func (x *wornResource) listedOn(n *node) extent.Ranges {
+	return loststate.Of(n.snapshot(), x.name, n.name).First
+}
+
+// checkPublished: each member lists exactly the lost ranges.
 func (x *wornResource) checkPublished() {
 	for _, n := range x.holders {
-		listed := func() extent.Ranges { return loststate.Of(n.snapshot(), x.name, n.name).First }
-		if !x.w.failed() && !x.await(settleTime, func() bool { return slices.Equal(listed(), x.lost) }) {
-			x.w.violation("P31-heals", "%s has lost %v, and %s lists %v", x.name, x.lost, n.name, listed())
+		if !x.w.failed() && !x.await(settleTime, func() bool { return slices.Equal(x.listedOn(n), x.lost) }) {
+			x.w.violation("P31-heals", "%s has lost %v, and %s lists %v", x.name, x.lost, n.name, x.listedOn(n))
 		}
 	}
 }

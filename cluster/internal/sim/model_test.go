@@ -34,6 +34,7 @@ type model struct {
 	renewal    *renewal // nil: the resource exists
 	former     predecessors
 	away       absence
+	sectorsDue bool // a step "heal" was drawn for the next step of drawer.sectorSteps
 	app        serviceModel
 	latest     *node          // on which a device has appeared last
 	rotten     map[int64]bool // addresses of blocks that a disk has corrupted; the past can have them
@@ -52,8 +53,9 @@ type model struct {
 	demanded   map[string]int // successes that the model has insisted on
 
 	mu           sync.Mutex
-	looking      atomic.Bool // the model reads a device, so its disks have no fault
-	worn         sync.Map    // has each wornBlock
+	looking      atomic.Bool                          // the model reads a device, so its disks have no fault
+	worn         sync.Map                             // has each wornBlock
+	crowding     atomic.Pointer[symlinktree.Resource] // its logs have only crowdedRoot; nil: none
 	devices      map[*node]*modelDevice
 	otherDevices []*modelDevice // of further volumes and resources, also the closed ones
 	stores       map[*node]*snapshot.Store

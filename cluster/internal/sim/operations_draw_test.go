@@ -26,6 +26,11 @@ func (m *model) draw() []string {
 			return strings.Split(text, "\n")
 		}
 	}
+	if d.owesSectors() {
+		if text := d.sectorSteps(); text != "" {
+			return strings.Split(text, "\n")
+		}
+	}
 	if text := d.healing(); text != "" {
 		return strings.Split(text, "\n")
 	}
@@ -40,7 +45,7 @@ func (m *model) draw() []string {
 			text = d.clusterSteps()
 		case m.scenario.drawsAuto() && m.rng.IntN(3) == 0:
 			text = d.autoSteps()
-		case m.scenario.drawsSectors() && m.rng.IntN(3) == 0:
+		case m.scenario.drawsSectors() && m.rng.IntN(4) == 0:
 			text = d.sectorSteps()
 		case m.scenario.drawsDisks() && m.rng.IntN(3) == 0:
 			text = d.failingDisk()
