@@ -64,12 +64,12 @@ func (d drawer) sectorSteps() string {
 
 // operationsWith returns the operations that are drawn with a fault of the step "sectors".
 func operationsWith(fault string) []string {
-	const copying = "join move backup rewind-over rewind-beside handover power-loss "
+	const copying = "join move backup clone restore-as rewind-over rewind-beside handover power-loss "
 	const writing = "write small-write flip-own-log flip-and-crash flip-copied-log "
 	return strings.Fields(map[string]string{
 		"primary":        copying + writing + "rewind", // a resync would discard the only sound copy
 		"secondary":      copying + writing + "rewind resync",
-		"all":            copying + writing + "resync",
+		"all":            copying + writing + "rewind-to-loss resync",
 		"down":           "none join backup restart power-loss",
 		"outdated":       "none join backup restart", // a crash ends the record of written sectors
 		"diverged":       "none backup restart power-loss",

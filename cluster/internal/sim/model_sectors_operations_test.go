@@ -34,6 +34,10 @@ var wornOperations = map[string]wornOperation{
 	"rewind-over":   {prepare: (*wornResource).leaveMoment, run: (*wornResource).rewind},
 	"rewind-beside": {prepare: (*wornResource).leaveMomentFarAway, run: (*wornResource).rewind},
 
+	"clone":          {run: (*wornResource).cloneWithLoss},
+	"restore-as":     {run: (*wornResource).restoreWithLoss},
+	"rewind-to-loss": {run: (*wornResource).rewindToLoss},
+
 	"small-write":     {run: (*wornResource).writeSector},
 	"flip-own-log":    {run: (*wornResource).flipInOwnLog},
 	"flip-and-crash":  {run: (*wornResource).flipAndCrash},
@@ -112,16 +116,20 @@ func (x *wornResource) leaveMoment(block extent.Range) {
 
 func (x *wornResource) leaveMomentFarAway(extent.Range) { x.leaveMoment(farBlock) }
 
-// writeAndRewind undoes a write to a bad block, whose old content the snapshot has to get from a replica. The primary
-// writes first, because the others do not keep that content.
+// writeAndRewind undoes a write to a bad block, whose old content the snapshot has to get from a replica.
 func (x *wornResource) writeAndRewind(block extent.Range) {
+	x.overwriteAhead(block)
+	x.rewind(block)
+}
+
+// overwriteAhead lets the primary overwrite a block while the other members still have its old content.
+func (x *wornResource) overwriteAhead(block extent.Range) {
 	x.onFollowers("pause-replay")
 	x.pass(time.Second)
 	x.write(block)
 	x.pass(5 * time.Second)
 	x.onFollowers("resume-replay")
 	x.awaitCopies()
-	x.rewind(block)
 }
 
 // rewind goes back to the moment. That ends a loss of its block.
