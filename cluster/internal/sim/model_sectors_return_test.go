@@ -105,9 +105,10 @@ func (x *wornResource) expectHealing(returned *node, remaining extent.Ranges) {
 	x.holders = append(x.holders, returned)
 	x.lost = remaining
 	x.awaitCopies()
+	limit := time.Duration(len(x.followers())) * settleTime // the members are asked in turn
 	for _, n := range x.holders {
 		excess := func() extent.Ranges { return x.listedOn(n).Subtract(remaining) }
-		if !x.await(settleTime, func() bool { return excess() == nil }) && !x.w.failed() {
+		if !x.await(limit, func() bool { return excess() == nil }) && !x.w.failed() {
 			x.w.violation("P31-heals", "%s has returned with %v of %s, which %s still lists as lost", returned.name, excess(), x.name, n.name)
 		}
 	}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"iter"
 	"slices"
+	"sync"
 	"syscall"
 
 	"mars/device/internal/disk"
@@ -151,12 +152,23 @@ func (r *Reader) Fetch(ctx context.Context, p []byte, off int64, parts extent.Ra
 		return missing, why
 	}
 	// The copies can have their bad sectors in different places.
-	var rest extent.Ranges
-	for sector := range missing.Pieces(lost.Sector) {
-		lacking, _ := r.fetchTogether(ctx, p, off, extent.Ranges{sector}, since) // why has the reason
-		rest = rest.Union(lacking)
+	return r.fetchSectors(ctx, p, off, missing, since), why
+}
+
+// fetchSectors is Fetch with one request for each sector of a block. They share a round trip.
+func (r *Reader) fetchSectors(ctx context.Context, p []byte, off int64, parts extent.Ranges, since lineage.Mark) (missing extent.Ranges) {
+	var requests sync.WaitGroup
+	var mu sync.Mutex
+	for sector := range parts.Pieces(lost.Sector) {
+		requests.Go(func() {
+			lacking, _ := r.fetchTogether(ctx, p, off, extent.Ranges{sector}, since) // the caller knows the reason
+			mu.Lock()
+			defer mu.Unlock()
+			missing = missing.Union(lacking)
+		})
 	}
-	return rest, why
+	requests.Wait()
+	return missing
 }
 
 // fetchTogether is Fetch with one request for all parts.
