@@ -10,6 +10,7 @@ import (
 	"mars/device/internal/logio"
 	"mars/device/internal/report"
 	"mars/internal/format/extent"
+	"mars/internal/format/lost"
 	"mars/internal/format/position"
 	"mars/internal/sys/wait"
 	"mars/logfile"
@@ -45,8 +46,9 @@ func (e *Engine) readWith(read func([]byte, int64) error, p []byte, off int64) e
 	if err := e.checkRange(off, int64(len(p))); err != nil {
 		return err
 	}
+	lostBefore := disk.Lost(e.disk)
 	if err := read(p, off); err != nil {
-		e.rep.ReadFailed(e.disk.Path(), e.idx.End(), err)
+		e.reportFailedRead(extent.Range{Off: off, Len: int64(len(p))}, lostBefore, err)
 		if errors.Is(err, ErrDiskFailed) {
 			return fmt.Errorf("%w: resource %s: %w: %v", syscall.EIO, e.cfg.Resource, ErrDiskFailed, err)
 		}
@@ -56,6 +58,17 @@ func (e *Engine) readWith(read func([]byte, int64) error, p []byte, off int64) e
 	e.rep.Counters.ReadOps.Add(1)
 	e.rep.Counters.ReadBytes.Add(int64(len(p)))
 	return nil
+}
+
+// reportFailedRead lets the disk count as failing, unless a known loss explains the error. All members read such ranges
+// again and again, and a sound disk can have got them by a sync.
+func (e *Engine) reportFailedRead(span extent.Range, known lost.State, err error) {
+	switch {
+	case !report.IsMediumError(err) || !known.All().Overlaps(span):
+		e.rep.ReadFailed(e.disk.Path(), e.idx.End(), err)
+	case !known.Missing.Overlaps(span):
+		e.rep.NoteFault(err)
+	}
 }
 
 // DiskFault is an error of the disk.

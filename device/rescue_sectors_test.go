@@ -260,6 +260,19 @@ func TestBadSectorOnBothMembers(t *testing.T) {
 	})
 }
 
+// Only the read that finds a loss lets the disk count as failing.
+func TestKnownLossIsNoDiskError(t *testing.T) {
+	onEachMember(t, func(t *testing.T, p *pair, w *world) {
+		p.apart.Store(true)
+		w.medium.spoil(diskPath, wornSector)
+		wantErr(t, w.e.ReadAt(make([]byte, 512), wornSector), syscall.EIO, "no replica has the data")
+		wantErr(t, w.e.Status().DiskErr, syscall.EIO, "read disk")
+		w.e.ForgetReadErrors()
+		w.wantMissing(extent.Range{Off: wornSector, Len: 512})
+		must(t, w.e.Status().DiskErr)
+	})
+}
+
 // A wrong range that was overwritten or found right needs no replica after a restart, until verify finds it wrong again.
 func TestHealedAcrossRestart(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

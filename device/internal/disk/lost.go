@@ -94,7 +94,8 @@ func BadSectors(ctx context.Context, d *Disk, ranges extent.Ranges) (extent.Rang
 // NoteLost records that neither d nor a replica could supply a range, unless the disk has failed as a whole. Reads still
 // try the disk there.
 func NoteLost(d *Disk, r extent.Range) {
-	known := Lost(d).Unreadable.Overlaps(r) // a known bad sector explains the failure of its whole block
+	state := Lost(d)
+	known := state.Unreadable.Subtract(state.Missing).Overlaps(r) // a known bad sector explains the failure of its whole block
 	if d.lost == nil || (known && r.Len <= lost.Block) {
 		return
 	}
