@@ -30,7 +30,7 @@ import (
 // restless reports whether marsd changes a link by itself, without a command.
 func restless(path string) bool {
 	base := filepath.Base(path)
-	for _, suffix := range []string{"_rate", "rest-space", "log-room", "used-inodes", "if-flying", "open-count"} {
+	for _, suffix := range []string{"_rate", "rest-space", "log-room", "used-inodes", "if-flying", "open-count", "unflushed-boot"} {
 		if strings.HasSuffix(base, suffix) {
 			return true
 		}
