@@ -20,13 +20,14 @@ const (
 	CodeWouldLoseData Code = "would-lose-data" // the operation could discard writes that the caller has not agreed to lose
 	CodeDifferent     Code = "different"       // Verify has found a copy that differs or cannot be read
 	CodeIncomplete    Code = "incomplete"      // Verify has not compared all copies
+	CodeSalvaged      Code = "salvaged"        // the copy is finished, but lacks the sectors that its source has lost
 	CodeNoSpace       Code = "no-space"        // too few pools have room for the disks
 	CodeInvalid       Code = "invalid"         // an argument is wrong
 	CodeFailed        Code = "failed"          // any other error, for example of I/O, or a cancelled context
 )
 
 // Error is the error of every operation. If several resources have failed, the fields describe the first failure that
-// is no timeout, and the text describes all.
+// is no timeout, and the text describes all. CodeSalvaged hides no other code.
 type Error struct {
 	Code     Code
 	Resource string // empty if the error is not about one resource

@@ -2,6 +2,7 @@ package sim
 
 import (
 	"slices"
+	"strings"
 
 	"mars/cluster/internal/cli/adm"
 	"mars/internal/format/extent"
@@ -11,24 +12,43 @@ import (
 
 // This file has the operations of the step "sectors" that copy a moment with lost blocks.
 
+// exitOfCopy returns the exit code of a command that copies the present content.
+func (x *wornResource) exitOfCopy() int {
+	if len(x.lost) > 0 {
+		return adm.ExitSalvaged
+	}
+	return adm.ExitDone
+}
+
 func (x *wornResource) cloneWithLoss(extent.Range) {
 	name := x.unique("w")
-	x.must(x.leader, "clone", name)
+	if code, text := x.try(x.leader, "clone", name); code != x.exitOfCopy() {
+		x.w.violation("P31-blocks", "%s has lost %v, and its clone ends with %d: %s", x.name, x.lost, code, text)
+	}
 	x.checkCopy(name)
 }
 
-// restoreWithLoss uses a new target, because an earlier backup could have a block that is lost now.
+// storeOutdated gives a target outdated content of a block. The target is new, because an earlier backup could have the
+// present content of a block that is lost now.
+func (x *wornResource) storeOutdated(block extent.Range) {
+	x.target = serverMount + "/" + x.unique("w")
+	if code, text := x.try(x.leader, "backup", x.target); code != x.exitOfCopy() {
+		x.w.violation("P31-blocks", "%s has lost %v, and its backup ends with %d: %s", x.name, x.lost, code, text)
+	}
+	x.overwrite(block)
+}
+
 func (x *wornResource) restoreWithLoss(extent.Range) {
 	name := x.unique("w")
-	target := serverMount + "/" + name
-	_, backup := x.try(x.leader, "backup", target)
-	if code, text := x.leader.marsadm(5*scenarioTimeout, "restore", target, "--as", name); code != adm.ExitDone {
+	_, backup := x.try(x.leader, "backup", x.target)
+	if code, text := x.leader.marsadm(5*scenarioTimeout, "restore", x.target, "--as", name); code != x.exitOfCopy() {
 		x.w.violation("P31-blocks", "the restore of %s ends with %d: %s; its backup has said: %s", x.name, code, text, backup)
 	}
 	x.checkCopy(name)
 }
 
 // checkCopy: each member of a new resource has the content and the lost blocks of this one, until a write ends the loss.
+// That includes a member that joins right after the copy.
 func (x *wornResource) checkCopy(name string) {
 	if x.w.failed() {
 		return
@@ -37,6 +57,10 @@ func (x *wornResource) checkCopy(name string) {
 	made.lost = x.lostWholeBlocks()
 	made.holders = lists.Map(symlinktree.Members(x.leader.snapshot(), made.name), x.w.named)
 	made.awaitCopies()
+	if len(made.lost) > 0 && len(made.holders) < len(x.w.nodes) {
+		made.join(extent.Range{})
+		made.awaitCopies()
+	}
 	made.checkDevice()
 	made.checkPublished()
 	made.checkDisks()
@@ -69,7 +93,10 @@ func (x *wornResource) rewindToLoss(block extent.Range) {
 			x.w.violation("P31-silent", "a rewind of %s passes the lost block at %d: %s", x.name, block.Off, text)
 		}
 		x.awaitCopies()
-		x.must(x.leader, "rewind", "--to", name, "--force")
+		code, text := x.try(x.leader, "rewind", "--to", name, "--force")
+		if code != adm.ExitDone || !strings.Contains(text, "the rewind has left out") {
+			x.w.violation("P31-silent", "a forced rewind of %s over the lost block at %d ends with %d: %s", x.name, block.Off, code, text)
+		}
 	}
 	x.must(x.leader, "snapshot-delete", name)
 	x.content = before

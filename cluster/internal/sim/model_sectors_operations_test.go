@@ -35,7 +35,7 @@ var wornOperations = map[string]wornOperation{
 	"rewind-beside": {prepare: (*wornResource).leaveMomentFarAway, run: (*wornResource).rewind},
 
 	"clone":          {run: (*wornResource).cloneWithLoss},
-	"restore-as":     {run: (*wornResource).restoreWithLoss},
+	"restore-as":     {prepare: (*wornResource).storeOutdated, run: (*wornResource).restoreWithLoss},
 	"rewind-to-loss": {run: (*wornResource).rewindToLoss},
 
 	"small-write":     {run: (*wornResource).writeSector},

@@ -74,6 +74,7 @@ type wornResource struct {
 	leader  *node         // the primary
 	holders []*node       // the running members
 	moment  wornMoment    // to which the next rewind goes
+	target  string        // from which the next restore comes
 }
 
 // obstacleToSectors tells why the step "sectors" cannot be played now; "" if it can.

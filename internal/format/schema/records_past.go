@@ -160,4 +160,6 @@ type RewindResult struct {
 	Undo   string `json:"undo,omitempty"`   // the snapshot of the primary with the former content, if it keeps no past
 	Risk   string `json:"risk,omitempty"`   // why the source refuses the rewind without --force
 	Digest string `json:"digest,omitempty"` // of what the rewind would write; only if the primary has asked for it
+
+	Lacking int64 `json:"lacking,omitempty"` // bytes of the moment that the source lacks, and that the rewind leaves out
 }

@@ -128,7 +128,9 @@ func (snap *Snapshot) viewed(ctx context.Context, look func() error) error {
 				continue
 			}
 		}
-		s.past.noteDamage(err)
+		if _, healable := errors.AsType[slotError](err); !healable { // the caller of read notes what stays damaged
+			s.past.noteDamage(err)
+		}
 		return err
 	}
 }

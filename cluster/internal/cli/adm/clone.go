@@ -36,7 +36,7 @@ func clone(ctx context.Context, j *job) error {
 	}
 	j.liftTimeout()
 	_, err := j.client().Clone(ctx, string(j.Res), j.args[0], o)
-	if err == nil {
+	if refusal.IsFinished(err) {
 		j.recordState(j.args[0])
 	}
 	return err

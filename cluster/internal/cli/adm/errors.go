@@ -17,7 +17,7 @@ const (
 	// Results of verify.
 	ExitDifferent  = 4
 	ExitIncomplete = 5
-	// ExitSalvaged is that of a backup or restore that has left out lost ranges.
+	// ExitSalvaged is that of a backup, clone or restore that has left out lost ranges.
 	ExitSalvaged = 6
 	// ExitPipe is the exit code that shells use for a program killed by SIGPIPE.
 	ExitPipe = 128 + int(syscall.SIGPIPE)

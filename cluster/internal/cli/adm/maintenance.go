@@ -7,6 +7,7 @@ import (
 	"mars/cluster/admin"
 	"mars/cluster/internal/command/change"
 	"mars/cluster/internal/command/ops/replicaops"
+	"mars/cluster/internal/model/message"
 	"mars/cluster/status"
 	"mars/internal/format/input"
 	"mars/internal/format/schema"
@@ -107,7 +108,8 @@ func diskErrorVerbs() []verb {
 }
 
 func clearDiskError(_ context.Context, j *job) error {
-	if status.DiskFault(j.Tree, j.Res, j.Host) == "" {
+	undoLoss := message.Of(j.Res, j.Host).Get(j.Tree, message.KeyUndoLoss)
+	if status.DiskFault(j.Tree, j.Res, j.Host) == "" && undoLoss.Text == "" {
 		j.Detail("no error of the disk of %s on %s is known", j.Res, j.Host)
 		return nil
 	}

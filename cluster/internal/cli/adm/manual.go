@@ -77,7 +77,7 @@ var exitMeanings = []struct {
 	{ExitTimeout, "What was waited for did not come within --timeout. A timeout is never reported as success."},
 	{ExitDifferent, "verify has found a copy that differs or is unreadable."},
 	{ExitIncomplete, "verify has not compared all copies, or archive check has left out a branch."},
-	{ExitSalvaged, "backup or restore --salvage has left out lost ranges."},
+	{ExitSalvaged, "backup, clone or restore has left out lost ranges."},
 }
 
 func manualEnd(p *roff.Page) {

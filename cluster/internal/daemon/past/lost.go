@@ -6,6 +6,7 @@ import (
 
 	"mars/cluster/internal/model/job"
 	"mars/cluster/internal/model/loststate"
+	"mars/cluster/internal/model/message"
 	"mars/internal/format/extent"
 	"mars/internal/format/lost"
 	"mars/internal/format/schema"
@@ -17,10 +18,14 @@ import (
 // namedRanges is how many ranges a message names.
 const namedRanges = 4
 
+func firstSpans(ranges extent.Ranges) schema.Spans {
+	return schema.Spans(ranges[:min(len(ranges), namedRanges)])
+}
+
 // lackError returns why a rewind to a moment that lacks ranges needs --force. other is a further risk, or nil.
 func (p *Past) lackError(lacking extent.Ranges, other error) error {
 	text := fmt.Sprintf("%s lacks %d bytes of that moment, first %v; they keep their present content (--force accepts that)",
-		p.r.Node, lacking.Bytes(), schema.Spans(lacking[:min(len(lacking), namedRanges)]))
+		p.r.Node, lacking.Bytes(), firstSpans(lacking))
 	if other != nil {
 		return job.NeedsForce.Errorf("%s; %w", text, other)
 	}
@@ -38,6 +43,35 @@ func (p *Past) leftOut(ctx context.Context, snap *snapshot.Snapshot, force bool)
 		p.r.Log.Error("a rewind or its undo leaves a range as it is, because its earlier content is lost", "offset", r.Off, "bytes", r.Len)
 	}
 	return lacking, err
+}
+
+// noteIncompleteUndo orders the warning of ReportUndo, if an undo leaves ranges out.
+func (p *Past) noteIncompleteUndo(leftOut extent.Ranges) {
+	if len(leftOut) == 0 {
+		return
+	}
+	text := fmt.Sprintf("the undo of a rewind of %s has left out %d lost bytes, first %v, so reads can return outdated content there; "+
+		"restore their files, and then run on %s: marsadm clear-disk-error %s",
+		p.r.Res, leftOut.Bytes(), firstSpans(leftOut), p.r.Node, p.r.Res)
+	p.undoWarning.Store(&text)
+	p.r.Wake()
+}
+
+// ReportUndo adds the warning about an undo that has left ranges out. Its link keeps it across restarts, until the
+// administrator has confirmed it.
+func (p *Past) ReportUndo(msgs message.Set) {
+	published := message.Of(p.r.Res, p.r.Node).Get(p.r.Tree, message.KeyUndoLoss)
+	confirmed := schema.DiskErrorSeen.Of(p.r.Res, p.r.Node).Read(p.r.Tree).Stamp > published.Lamport
+	if text := p.undoWarning.Load(); text != nil {
+		if *text != published.Text {
+			msgs.Say(message.KeyUndoLoss, *text)
+			return
+		}
+		p.undoWarning.CompareAndSwap(text, nil)
+	}
+	if published.Text != "" && !confirmed {
+		msgs.Say(message.KeyUndoLoss, published.Text)
+	}
 }
 
 // except returns a function that passes the parts of frames outside of some ranges to yield.

@@ -52,10 +52,15 @@ func (w *rewinder) measure(ctx context.Context, eng *device.Engine, moment strin
 			return result, w.checkRoom(result)
 		}
 	}
-	if rest := append(risky, doubtful...); force && len(rest) > 0 {
+	if rest := append(wholeFirst(risky), wholeFirst(doubtful)...); force && len(rest) > 0 {
 		return rest[0], nil
 	}
 	return schema.RewindResult{}, job.NoMoment.Wrap(cmp.Or(errors.Join(reasons...), errors.New("no member keeps the past")))
+}
+
+// wholeFirst sorts sources by how much of the moment they lack. Equal ones keep their order.
+func wholeFirst(sources []schema.RewindResult) []schema.RewindResult {
+	return slices.SortedStableFunc(slices.Values(sources), func(a, b schema.RewindResult) int { return cmp.Compare(a.Lacking, b.Lacking) })
 }
 
 // momentOn returns how a member finds a moment whose position is known: by its snapshot, or else by that position.

@@ -78,6 +78,8 @@ type Past struct {
 	mover    mover
 	supply   supply
 	feed     atomic.Pointer[schema.FeedState] // nil: no restore runs
+
+	undoWarning atomic.Pointer[string] // nil: there is none that the tree lacks
 }
 
 // New returns the Past of a resource. Close has to follow.

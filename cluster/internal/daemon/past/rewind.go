@@ -269,7 +269,7 @@ func (w *rewinder) overwrite(ctx context.Context, eng *device.Engine, moment str
 	w.r.Log.Warn("rewind begins", "to", result.At, "source", result.Source, logkey.Pos, at.String())
 	tell := w.teller(schema.RewindRunning, progress)
 	a := newApplier(eng, w.reporter(result.Data+result.Zeroes, tell))
-	q := query{Moment: momentOn(result.Source, moment, result.At), Since: at, Token: token, Force: result.Risk != ""}
+	q := query{Moment: momentOn(result.Source, moment, result.At), Since: at, Token: token, Force: result.Lacking > 0}
 	if result.Source == w.r.Node {
 		err = a.apply(ctx, func(ctx context.Context, out io.Writer) error { return w.serve(ctx, q, out) })
 	} else {

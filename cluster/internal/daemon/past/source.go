@@ -29,7 +29,7 @@ type query struct {
 	Moment string
 	Since  logfile.Position // of the primary; the member has to reach it first
 	Token  string           // of the mark at Since that has begun a rewind; "": only the amount is wanted
-	Force  bool             // the risks are accepted; the rewind leaves out what the moment lacks
+	Force  bool             // the amount names its risks instead of failing; the stream leaves out what the moment lacks
 	Digest bool             // the amount comes with a digest
 }
 
@@ -101,7 +101,11 @@ func (p *Past) serve(ctx context.Context, q query, w io.Writer) (err error) {
 		return err
 	}
 	if q.Token != "" {
-		return p.send(ctx, snap, device.LayoutOf(eng), q.Force, w)
+		leftOut, err := p.leftOut(ctx, snap, q.Force)
+		if err != nil {
+			return err
+		}
+		return p.send(ctx, snap, device.LayoutOf(eng), leftOut, w)
 	}
 	result, err := p.describe(ctx, eng, snap, q)
 	if err != nil {
@@ -156,6 +160,7 @@ func (p *Past) describe(ctx context.Context, eng *device.Engine, snap *snapshot.
 		risk, result.Digest = err, "" // it is no witness
 	}
 	if len(lacking) > 0 {
+		result.Lacking = lacking.Bytes()
 		risk = p.lackError(lacking, risk)
 	}
 	if risk != nil && q.Force {

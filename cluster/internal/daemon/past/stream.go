@@ -11,6 +11,7 @@ import (
 	"sync"
 	"syscall"
 
+	"mars/internal/format/extent"
 	"mars/internal/format/snapshot"
 	"mars/internal/format/volume"
 )
@@ -123,12 +124,8 @@ func (r *nearReader) flush() error {
 	return nil
 }
 
-// send writes the stream of a snapshot. See leftOut for force.
-func (p *Past) send(ctx context.Context, snap *snapshot.Snapshot, l volume.Layout, force bool, w io.Writer) error {
-	leftOut, err := p.leftOut(ctx, snap, force)
-	if err != nil {
-		return err
-	}
+// send writes the stream of a snapshot, without some ranges.
+func (p *Past) send(ctx context.Context, snap *snapshot.Snapshot, l volume.Layout, leftOut extent.Ranges, w io.Writer) error {
 	out := bufio.NewWriterSize(w, pieceSize)
 	r := nearReader{read: p.readerOf(ctx, snap), take: func(f frame, data []byte) error {
 		_ = binary.Write(out, binary.BigEndian, f) // out keeps its first error

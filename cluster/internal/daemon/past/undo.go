@@ -127,8 +127,13 @@ func (w *rewinder) writeUndo() error {
 	ctx, cancel := w.whilePrimary(w.ctx)
 	defer cancel(nil)
 	const force = true // a block that was lost before the rewind must not keep the device away
+	leftOut, err := w.leftOut(ctx, before, force)
+	if err != nil {
+		return err
+	}
+	w.noteIncompleteUndo(leftOut)
 	send := func(ctx context.Context, out io.Writer) error {
-		return w.send(ctx, before, device.LayoutOf(eng), force, out)
+		return w.send(ctx, before, device.LayoutOf(eng), leftOut, out)
 	}
 	if err := a.apply(ctx, send); err != nil {
 		return err

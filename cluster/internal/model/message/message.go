@@ -15,6 +15,7 @@ const (
 	KeyManyLinks    = "wrn-many-links"
 	KeyProtected    = "wrn-protected"
 	KeyKeptState    = "wrn-kept-state"
+	KeyUndoLoss     = "wrn-undo-incomplete"
 	KeyTree         = "err-tree"
 	KeyFenced       = "err-fenced"
 	KeySecret       = "err-secret"

@@ -53,15 +53,11 @@ func Titled(err error, title string) error {
 	return err
 }
 
-// CodeOf returns the code of an error. Of a List it returns the first code other than Timeout, if there is one.
+// CodeOf returns the code of an error. Of a List it returns the first one, but Timeout counts less than other codes, and
+// Salvaged counts least.
 func CodeOf(err error) Code {
 	if list, ok := as[List](err); ok {
-		for _, e := range list {
-			if code := CodeOf(e); code != Timeout {
-				return code
-			}
-		}
-		return Timeout
+		return list.code()
 	}
 	r, refused := as[*Error](err)
 	switch {
@@ -120,3 +116,20 @@ func is[T error](err error) bool {
 	_, ok := as[T](err)
 	return ok
 }
+
+func (l List) code() Code {
+	result := Salvaged
+	for _, e := range l {
+		switch code := CodeOf(e); code {
+		case Salvaged:
+		case Timeout:
+			result = Timeout
+		default:
+			return code
+		}
+	}
+	return result
+}
+
+// IsFinished reports whether an operation with this result has done all its work, although it may have left out lost ranges.
+func IsFinished(err error) bool { return err == nil || CodeOf(err) == Salvaged }

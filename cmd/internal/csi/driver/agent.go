@@ -220,6 +220,15 @@ func (a *agent) copySnapshot(ctx context.Context, t task) error {
 		return cmp.Or(err, refused("%s is not being created, so it is not overwritten", t.For))
 	}
 	_, err = a.Admin.CopySnapshot(ctx, from, t.For, admin.Options{Force: true, Timeout: copyTime})
+	return copyError(t, err)
+}
+
+// copyError returns the result of a task that copies. A copy with lost sectors has failed, so its volume never becomes ready,
+// and each repetition copies again.
+func copyError(t task, err error) error {
+	if admin.CodeOf(err) == admin.CodeSalvaged {
+		return refused("this moment of %s has lost sectors, so it is not copied; marsadm clone copies the rest", t.Volume)
+	}
 	return err
 }
 

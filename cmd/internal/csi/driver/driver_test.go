@@ -116,3 +116,10 @@ func TestLargestVolume(t *testing.T) {
 		}
 	}
 }
+
+func TestCopyWithLossFails(t *testing.T) {
+	got := statusOf(copyError(task{Volume: "db"}, &admin.Error{Code: admin.CodeSalvaged}))
+	if got.Code() != codes.FailedPrecondition || !strings.Contains(got.Message(), "db has lost sectors") {
+		t.Errorf("the copy ends with %v", got)
+	}
+}

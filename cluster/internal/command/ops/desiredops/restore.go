@@ -14,6 +14,7 @@ import (
 	"mars/cluster/internal/command/rules/desiredrules"
 	"mars/cluster/internal/command/rules/poolrules"
 	"mars/cluster/internal/model/desired"
+	"mars/cluster/internal/model/loststate"
 	"mars/cluster/internal/model/refusal"
 	"mars/internal/format/schema"
 	"mars/internal/sys/lists"
@@ -106,11 +107,12 @@ func (w worker) restore(ctx context.Context, src archiveops.Source, c archiveops
 		}
 	}
 	want = replaced.over(want)
-	if err := w.restoreData(ctx, src, want, poolrules.HostsOf(replaced.replicas), roles); err != nil {
+	dataErr := w.restoreData(ctx, src, want, poolrules.HostsOf(replaced.replicas), roles)
+	if !refusal.IsFinished(dataErr) {
 		if replaced.spec != nil {
 			w.Warn("a repetition gives %s the settings and sizes of the archive, so apply your file again after it", w.Res)
 		}
-		return err
+		return dataErr
 	}
 	if want.Archive.Target == "" {
 		w.Warn("%s has no wish for an archive, so its archive does not continue: marsadm set-archive-wish %[1]s NAME SPAN", w.Res)
@@ -128,9 +130,9 @@ func (w worker) restore(ctx context.Context, src archiveops.Source, c archiveops
 	}
 	if err := w.configureRestored(ctx, want); err != nil {
 		w.Warn("%s has its data, but lacks some settings; a repetition sets them", w.Res)
-		return err
+		return refusal.Join([]error{err, dataErr})
 	}
-	return w.markConfigured()
+	return refusal.Join([]error{w.markConfigured(), dataErr})
 }
 
 // storedSpec returns the settings that a directory has for its resource.
@@ -151,7 +153,8 @@ func (w worker) storedSpec(c archiveops.Stored) (want desired.Spec, err error) {
 func (w worker) restoreData(ctx context.Context, src archiveops.Source, want desired.Spec, hosts []string, roles *roleCount) error {
 	if _, incomplete := schema.CloneOf(w.Tree, w.Res); !incomplete && w.exists() && w.isRestoring() {
 		w.tell("continue", "the restore of "+string(w.Res), nil)
-		return nil
+		primary := schema.DesignatedOrLast(w.Tree, w.Res)
+		return poolops.LossError(w.Res, loststate.Of(w.Tree, w.Res, primary).Bytes)
 	}
 	if err := replicaops.FinishDeletion(w.Session); err != nil {
 		return err
@@ -165,7 +168,7 @@ func (w worker) restoreData(ctx context.Context, src archiveops.Source, want des
 	if refusal.CodeOf(err) == refusal.NoSpace {
 		return refusal.NoSpace.New(noRoomHint, "%v", err)
 	}
-	if err == nil {
+	if refusal.IsFinished(err) {
 		w.spreadRole(ctx, roles)
 	}
 	return err

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"mars/cluster/internal/command/ops/archiveops"
+	"mars/cluster/internal/command/ops/poolops"
 	"mars/internal/format/schema"
 	"mars/symlinktree"
 )
@@ -61,6 +62,14 @@ func TestRefusedRestoreLeavesNoRecord(t *testing.T) {
 	}
 	if !leavesRecord(declined, archiveops.Stored{Resource: "web"}) {
 		t.Error("a partial restore counts as finished")
+	}
+}
+
+func TestRestoreWithLossIsFinished(t *testing.T) {
+	restore := task{pending: []string{"db", "web"}}
+	left := restore.left([]Outcome{{Resource: "db", Err: poolops.LossError("db", 4096)}})
+	if !slices.Equal(left, []string{"web"}) {
+		t.Errorf("%v are left, want only web", left)
 	}
 }
 

@@ -76,6 +76,10 @@ func Rewind(ctx context.Context, s *control.Session, to string) (result schema.R
 		s.Warn("the moment came from %s instead of %s, whose past differs from the majority or was not available", result.Source, planned)
 		warnWrongPast(s, result.Source, at)
 	}
+	if result.Lacking > 0 {
+		s.Warn("the rewind has left out %s that %s lacks of that moment; the log of marsd there lists the ranges",
+			status.SizeText(result.Lacking), result.Source)
+	}
 	s.Done("%s has the content of %s again; %s have differed", s.Res, result.At, status.SizeText(result.Written))
 	if result.Undo != "" {
 		s.Inform("to undo this: marsadm rewind %s --to %s", s.Res, input.ShellWord(result.Undo))

@@ -48,7 +48,7 @@ func Clone(ctx context.Context, s *control.Session, name, at string, q pool.Requ
 		if failed == nil {
 			failed = copySnapshot(ctx, target, q.Clone, false)
 		}
-		complete = failed == nil
+		complete = refusal.IsFinished(failed)
 		if complete {
 			s.Done("%s has the content of %s on %s at %s", name, s.Res, s.Node, snap.Position)
 			tellUncloned(s, target.Res)
@@ -57,7 +57,7 @@ func Clone(ctx context.Context, s *control.Session, name, at string, q pool.Requ
 	})
 	switch {
 	case complete:
-		return nil // marsd has read the whole snapshot, so its later end does not matter
+		return failed // marsd has read the whole snapshot, so its later end does not matter
 	case s.DryRun && err == nil:
 		return planClone(ctx, s, target, q)
 	}

@@ -2,8 +2,10 @@ package poolops
 
 import (
 	"context"
+	"fmt"
 
 	"mars/cluster/internal/command/change"
+	"mars/cluster/internal/command/rules/replicarules"
 	"mars/cluster/internal/model/buildtag"
 	"mars/cluster/internal/model/loststate"
 	"mars/cluster/internal/model/pool"
@@ -12,6 +14,7 @@ import (
 	"mars/internal/format/extent"
 	"mars/internal/format/schema"
 	"mars/internal/format/volume"
+	"mars/symlinktree"
 )
 
 // passOnLoss makes the ranges that the source lacks lost on all replicas. Their disks have the copy, so no later write
@@ -26,21 +29,50 @@ func (c *copying) passOnLoss(ctx context.Context) error {
 				"the source has lost sectors, and the older release on %s would serve zeroes for them", r.Host)
 		}
 	}
+	if err := c.leaveLog(ctx); err != nil {
+		return err
+	}
 	order := schema.LossOrder{Token: c.token, Ranges: c.lost}
 	if err := c.applyIfUnchanged(ctx, change.Set(schema.InheritedLoss.Of(c.Res).To(order))); err != nil {
 		return err
 	}
-	err := c.awaitEachReplica(ctx, "has recorded the lost ranges", func(host string) string {
+	return c.awaitEachReplica(ctx, "has recorded the lost ranges", func(host string) string {
 		if loststate.Of(c.Tree, c.Res, host).Inherited != c.token {
 			return host + " has not recorded them"
 		}
 		return ""
 	})
-	if err == nil {
-		c.Warn("the source lacks %s, so reads of %s fail there until they are written; marsadm why %[2]s lists the ranges",
-			status.SizeText(c.lost.Bytes()), c.Res)
+}
+
+// leaveLog returns when all replicas are in a log that has no part of the copy. The copy can have written arbitrary bytes
+// to the lost ranges. A new member replays the current log from its start, and such a write would end the loss.
+func (c *copying) leaveLog(ctx context.Context) error {
+	if c.end.Offset == 0 {
+		return nil
 	}
-	return err
+	err := c.ifUnchanged(ctx, func() error {
+		input := replicarules.RotateInput{Res: c.Res, Host: c.Node, Logs: c.Logs().List(string(c.Res)), Force: true}
+		batch, _ := replicarules.PlanRotate(c.Tree.Snapshot(), input) // it is empty if marsd has rotated by itself
+		return c.Apply(batch)
+	})
+	if err != nil {
+		return err
+	}
+	return c.awaitEachReplica(ctx, "has begun the next log", func(host string) string {
+		if schema.Replay.Of(c.Res, host).Get(c.Tree).Seq <= c.end.Log.Seq {
+			return host + " is still in " + c.end.Log.String()
+		}
+		return ""
+	})
+}
+
+// LossError is the result of a complete copy whose source lacks so many bytes. It is nil for none.
+func LossError(r symlinktree.Resource, lacking int64) error {
+	if lacking == 0 {
+		return nil
+	}
+	return refusal.Salvaged.New(fmt.Sprintf("marsadm why %s lists the ranges", r),
+		"the source lacks %s, so reads of %s fail there until they are written", status.SizeText(lacking), r)
 }
 
 // translated returns the addresses that ranges of one layout have in another one with the same volumes.

@@ -101,7 +101,7 @@ func (c *copying) run(ctx context.Context, order schema.CloneOrder, overwrite bo
 }
 
 // finish declares the clone complete when all its disks have the copy, because a part of a copy is no moment of the
-// source. It returns when the device is there.
+// source. It returns when the device is there, with a LossError if the source lacks ranges.
 func (c *copying) finish(ctx context.Context) error {
 	err := c.awaitEachReplica(ctx, "has the data", func(host string) string {
 		if at := position.Start(schema.Replay.Of(c.Res, host).Get(c.Tree)); extent.After(c.end, at) {
@@ -122,7 +122,10 @@ func (c *copying) finish(ctx context.Context) error {
 	if err := c.applyIfUnchanged(ctx, batch...); err != nil {
 		return err
 	}
-	return c.AwaitLinks(ctx, "the device is present", control.Reads(schema.DeviceOn.Of(c.Res, c.Node), true))
+	if err := c.AwaitLinks(ctx, "the device is present", control.Reads(schema.DeviceOn.Of(c.Res, c.Node), true)); err != nil {
+		return err
+	}
+	return LossError(c.Res, c.lost.Bytes())
 }
 
 // awaitEachReplica waits until lacks returns "" for the host of each replica. state is what such a host has reached.
@@ -147,12 +150,17 @@ func (c *copying) awaitEachReplica(ctx context.Context, state string, lacks func
 	}
 }
 
-// applyIfUnchanged applies a batch unless another attempt has begun, or another primary was designated.
+// applyIfUnchanged is ifUnchanged for a batch.
 func (c *copying) applyIfUnchanged(ctx context.Context, batch ...change.Op) error {
+	return c.ifUnchanged(ctx, func() error { return c.Quietly().Apply(batch) })
+}
+
+// ifUnchanged calls apply unless another attempt has begun, or another primary was designated.
+func (c *copying) ifUnchanged(ctx context.Context, apply func() error) error {
 	return c.Alone(ctx, func() error {
 		if order, _ := schema.CloneOf(c.Tree, c.Res); order.Token != c.token || schema.Primary.Of(c.Res).Read(c.Tree).Stamp != c.designated {
 			return refusal.New("repeat the command", "another command has changed %s meanwhile", c.Res)
 		}
-		return c.Quietly().Apply(batch)
+		return apply()
 	})
 }

@@ -76,11 +76,11 @@ func restorePlace(ctx context.Context, s *control.Session, p *archive.Place, q p
 			return c.finish(ctx)
 		})
 	}
-	if err == nil {
+	if refusal.IsFinished(err) {
 		s.Reached(p.At.String())
 		s.Done("restored %s, as the resource %s", archiveops.Describe(s, p), s.Res)
 		tellUnrestored(s, q)
-		return nil
+		return err
 	}
 	warnIncomplete(s)
 	if _, faulty := errors.AsType[*archive.ObjectError](err); faulty {
