@@ -242,7 +242,7 @@ func TestRecoveryAtBadSectorWithoutCopy(t *testing.T) {
 	})
 }
 
-// Another log of the same name mends nothing, also if the damage hides the identity of the own one.
+// Another log of the same name mends nothing, also if the damage hides the identity of the local log.
 func TestRecoveryRefusesNamesake(t *testing.T) {
 	for _, off := range []int64{60, inFirstRecord} {
 		synctest.Test(t, func(t *testing.T) {

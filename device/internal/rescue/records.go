@@ -51,7 +51,7 @@ func (r *Reader) SoundRecord(ctx context.Context, at logfile.Position) (record [
 }
 
 // isSameLog reports whether a log with an identity, and with some records from a position on, is the log of this node.
-// If damage hides the own identity, an equal header of a record decides, because that has its time and its checksum.
+// If damage hides the identity of the local log, an equal record header decides, because it has a time and a checksum.
 func (r *Reader) isSameLog(id lineage.ID, at logfile.Position, records []byte) bool {
 	own := r.lineageOf(at.Log).ID
 	if own != 0 || id == 0 {
