@@ -22,7 +22,9 @@ const imageVersion = 2
 // modules are drivers of the kernel, without those that they depend on.
 var modules = []string{
 	"virtio_pci", "virtio_blk", "virtio_net", "virtio_rng", "virtio_console", "nbd", "xfs", "drbd", "loop",
-	"sch_netem", "sch_tbf", "sch_htb", "dm-mod", "dm-flakey", "dm-thin-pool", "libcrc32c", "ublk_drv",
+	"sch_netem", "sch_tbf", "sch_htb", "dm-mod", "dm-flakey", "dm-thin-pool", "libcrc32c", "ublk_drv", "fuse",
+	"dm-crypt", "xts", "ecb", "algif_skcipher", "md-mod", "raid1",
+	"configfs", "nvmet", "nvme-loop", "target_core_mod", "target_core_iblock", "target_core_file", "iscsi_target_mod",
 }
 
 // programs of the guest beside those of busybox; a name with a slash is installed there.
