@@ -17,12 +17,14 @@ import (
 	"golang.org/x/sys/unix"
 
 	"mars/internal/sys/procfd"
+	"mars/internal/sys/stuck"
 )
 
 // Users are the known users of a block device.
 type Users struct {
 	Mounts  []Mount  // mounted file systems in all mount namespaces, each once
 	Holders []string // devices on top of it: dm, md, loop
+	Targets []string // NVMe and SCSI targets of the kernel that export it
 	Swap    bool     // a swap area is on it, also through a file system or a holder
 	Openers []Opener // processes that have the device itself open
 	Writing bool     // it is closed, but the kernel still writes cached data
@@ -34,6 +36,7 @@ type Mount struct {
 	Point  string
 	FSType string
 	Flags  string // mount options as in /proc/mounts
+	PID    int    // a process of the mount namespace that has Point; 0: that of this process
 
 	dev uint64
 }
@@ -44,10 +47,10 @@ type Opener struct {
 	Name string
 }
 
-// Count returns the open count: one for each mounted file system, holder, swap area and opening process, one if the
-// kernel still writes, and one for a hidden user.
+// Count returns the open count: one for each mounted file system, holder, target, swap area and opening process, one
+// if the kernel still writes, and one for a hidden user.
 func (u Users) Count() int {
-	n := len(u.Mounts) + len(u.Holders) + len(u.Openers)
+	n := len(u.Mounts) + len(u.Holders) + len(u.Targets) + len(u.Openers)
 	if u.Swap {
 		n++
 	}
@@ -75,6 +78,9 @@ func (u Users) String() string {
 	for _, h := range u.Holders {
 		s = append(s, "held by "+h)
 	}
+	for _, t := range u.Targets {
+		s = append(s, "exported by "+t)
+	}
 	for _, o := range u.Openers {
 		s = append(s, fmt.Sprintf("open in %s (process %d)", o.Name, o.PID))
 	}
@@ -91,9 +97,10 @@ func (u Users) String() string {
 type files struct {
 	sys, proc, dev string
 
-	exe         string   // this program
-	claimants   sync.Map // PIDs of our claimants, which do not count as users
-	loopSources sync.Map // *loopSource, by the name of the loop device
+	exe         string      // this program
+	claimants   sync.Map    // PIDs of our claimants, which do not count as users
+	loopSources sync.Map    // *loopSource, by the name of the loop device
+	lookups     stuck.Guard // of the paths of targets
 }
 
 func kernelFiles() *files {
@@ -144,6 +151,10 @@ func parseDev(s string) (uint64, error) {
 	return unix.Mkdev(uint32(a), uint32(b)), nil
 }
 
+// UsersOf returns the users of any disks of this machine, such as nbd0 and dm-3, by their names. It does not find the
+// users that only a claim shows (Users.Hidden).
+func UsersOf(names ...string) map[string]Users { return kernelFiles().Users(names) }
+
 // Users returns the users of each device. Processes that this one may not inspect are left out.
 func (f *files) Users(devices []string) map[string]Users {
 	var disks []disk
@@ -168,6 +179,7 @@ func (f *files) users(disks []disk) map[string]*Users {
 	}
 	f.swaps(disks, out)
 	f.loops(disks, out)
+	f.targets(disks, out)
 	seen := make(map[string]bool) // mount namespaces
 	self := strconv.Itoa(os.Getpid())
 	entries, err := os.ReadDir(f.proc)
@@ -320,6 +332,7 @@ func (f *files) mounts(dir string, seen map[string]bool, disks []disk, out map[s
 			d = f.diskOf(m.source, disks)
 		}
 		if d != nil {
+			m.PID, _ = strconv.Atoi(filepath.Base(dir)) // 0 for self
 			out[d.name].addMount(m)
 		}
 	}
@@ -355,7 +368,8 @@ func parseMountinfo(line string) (m mountinfo, ok bool) {
 	if len(r) > 2 {
 		flags += "," + r[2]
 	}
-	return mountinfo{Mount{procfd.UnescapeMountPath(l[4]), r[0], flags, dev}, procfd.UnescapeMountPath(r[1])}, true
+	mount := Mount{Point: procfd.UnescapeMountPath(l[4]), FSType: r[0], Flags: flags, dev: dev}
+	return mountinfo{mount, procfd.UnescapeMountPath(r[1])}, true
 }
 
 func (f *files) openers(dir, pid string, disks []disk, out map[string]*Users) {

@@ -100,6 +100,9 @@ func TestUsers(t *testing.T) {
 	if m := got["nbd0"].Mounts; len(m) != 1 || m[0].Flags != "rw,noatime,rw,errors=continue" {
 		t.Errorf("mounts of nbd0: %+v", m)
 	}
+	if m := got["nbd1"].Mounts; len(m) != 2 || m[0].PID != 0 || m[1].PID != 17 {
+		t.Errorf("mounts of nbd1: %+v, want one here and one in the namespace of process 17", m)
+	}
 	if _, ok := got["nbd7"]; ok {
 		t.Error("a device that does not exist has users")
 	}

@@ -22,6 +22,12 @@ const (
 
 func markPath(id int) string { return markPrefix + strconv.Itoa(id) }
 
+// Mark returns the mark of a device without asking the driver; "" if there is none.
+func Mark(id int) string {
+	mark, _ := os.ReadFile(markPath(id))
+	return string(mark)
+}
+
 // Names returns the names of the block devices of a node, by their marks alone.
 func Names(node string) (names []string) {
 	paths, _ := filepath.Glob(markPrefix + "*") // the pattern is valid

@@ -217,14 +217,14 @@ func (x *served) detachUnused() (users string) {
 	return err.Error()
 }
 
-// close removes the block device, even if it is in use, and ends the export. It returns the users that stay: mounts and
-// other devices.
+// close removes the block device, even if it is in use, and ends the export. It returns the users that stay: mounts,
+// other devices and targets.
 func (x *served) close() (users string) {
 	if x.dev != nil {
 		if err := x.detach(patience); err != nil {
 			u := x.dev.Refresh()
 			x.k.r.Log.Warn("removing the block device of a snapshot by force", keySnapshot, x.name, "users", u.String(), logkey.Err, err)
-			if len(u.Mounts)+len(u.Holders) > 0 {
+			if len(u.Mounts)+len(u.Holders)+len(u.Targets) > 0 {
 				users = u.String()
 			}
 			x.drop()
