@@ -23,21 +23,21 @@ func openKernel(s *settings.Settings) error {
 		return err
 	}
 	c.FuseDevices = cluster.FuseDevices(fuse)
-	unprotected := becomeFlusher() // nbdfuse inherits it
+	risks := protectFromMemoryPressure()
 	warn := sync.OnceFunc(func() {
-		c.Log.Warn("no protection against deadlocks when memory is short: avoid heavy writes to block devices of this node",
-			"err", unprotected)
+		for _, risk := range risks {
+			c.Log.Warn("no protection against deadlocks when memory is short: avoid heavy writes to block devices of this node",
+				"err", risk)
+		}
 	})
-	if unprotected != nil {
+	if len(risks) > 0 {
 		c.FuseDevices = warningFuse{fuse, warn}
 	}
 	found, err := findDriver(s)
 	if found == nil {
 		return err
 	}
-	if unprotected != nil {
-		warn()
-	}
+	warn()
 	c.BlockDevices = cluster.KernelDevices(found)
 	return nil
 }

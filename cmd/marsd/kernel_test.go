@@ -33,8 +33,9 @@ func TestKernelMode(t *testing.T) {
 	if err != nil || off.BlockDevices != nil || off.FuseDevices == nil || said != "" {
 		t.Errorf("off: %v, %+v, %s", err, off.BlockDevices, said)
 	}
-	if _, warns := off.FuseDevices.(warningFuse); warns != (becomeFlusher() != nil) {
-		t.Errorf("FUSE devices have a warning: %v; marsd cannot become an I/O flusher: %v; want the same", warns, becomeFlusher())
+	risks := protectFromMemoryPressure()
+	if _, warns := off.FuseDevices.(warningFuse); warns != (len(risks) > 0) {
+		t.Errorf("FUSE devices have a warning: %v; want one only with risks, which are %v", warns, risks)
 	}
 	// FUSE devices also need an I/O flusher (PR_GET_IO_FLUSHER).
 	if on, err := unix.PrctlRetInt(58, 0, 0, 0, 0); err == nil && on != 1 && becomeFlusher() == nil {

@@ -35,7 +35,7 @@ spec:
           securityContext: {privileged: true} # it makes block devices
           terminationMessagePath: /tmp/termination-log # /dev is that of the node
           resources:
-            requests: {cpu: 100m, memory: 256Mi}
+            requests: {cpu: 100m, memory: 256Mi} # no limit: at its limit, marsd cannot write for the other pods
           readinessProbe: # new nodes join a node that is ready
             exec: {command: [marscsi, ready]}
             timeoutSeconds: 10
