@@ -101,16 +101,24 @@ func (m *image) close() error {
 	return errors.Join(m.err, m.w.Flush())
 }
 
-// makeImage builds the part of the initramfs that the packages determine, with the kernel below root.
-func (l *lab) makeImage(root string) (err error) {
+// moduleDir returns the directory with the modules of the kernel below root.
+func moduleDir(root string) (string, error) {
 	found, _ := filepath.Glob(filepath.Join(root, "lib/modules/*/kernel"))
 	if len(found) == 0 {
 		found, _ = filepath.Glob(filepath.Join(root, "usr/lib/modules/*/kernel"))
 	}
 	if len(found) != 1 {
-		return fmt.Errorf("%d kernels in %s", len(found), root)
+		return "", fmt.Errorf("%d kernels in %s", len(found), root)
 	}
-	top := filepath.Dir(found[0])
+	return filepath.Dir(found[0]), nil
+}
+
+// makeImage builds the part of the initramfs that the packages determine, with the kernel below root.
+func (l *lab) makeImage(root string) (err error) {
+	top, err := moduleDir(root)
+	if err != nil {
+		return err
+	}
 	data, err := os.ReadFile(filepath.Join(top, "vmlinuz"))
 	if err != nil {
 		data, err = os.ReadFile(filepath.Join(root, "boot", "vmlinuz-"+filepath.Base(top)))

@@ -39,6 +39,7 @@ type VM struct {
 	id      int // on the cable, 0: none
 	cable   *Cable
 	options []string          // more of QEMU
+	cmdline string            // more options of the kernel
 	disks   []string          // names
 	drive   map[string]string // more options of QEMU for some of them
 	device  map[string]string
@@ -255,7 +256,7 @@ func (v *VM) arguments(sock string) []string {
 	}
 	args = append(args, "-M", "pc", "-cpu", processor(), "-m", fmt.Sprint(max(v.memory, v.leastMemory())+kernelMemory()), "-smp", cmp.Or(os.Getenv("VMTEST_CORES"), "1"), "-accel", "tcg",
 		"-kernel", v.lab.kernel, "-initrd", v.initrd,
-		"-append", fmt.Sprintf("console=ttyS0 quiet norandmaps no_timer_check panic=-1 oops=panic vm_name=%s vm_id=%d", v.name, v.id),
+		"-append", fmt.Sprintf("console=ttyS0 quiet norandmaps no_timer_check panic=-1 oops=panic vm_name=%s vm_id=%d %s", v.name, v.id, v.cmdline),
 		"-serial", "file:"+v.console(),
 		"-device", "virtio-rng-pci", "-device", "virtio-serial-pci",
 		"-chardev", "socket,id=agent,path="+sock, "-device", "virtserialport,chardev=agent,name=mars.agent")

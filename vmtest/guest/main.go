@@ -8,6 +8,7 @@
 //	guest costs /dev/zero                 prints the time for a checksum, for TLS and for other steps of a request
 //	guest load DEVICE BYTES DEPTH READ FLUSH_AFTER   sends requests until SIGTERM, and prints their number
 //	guest kill-at-open PREFIX MICROSECONDS           runs marsd, and kills it so long after it has opened /dev/PREFIX*
+//	guest hog /proc/meminfo KIB                      takes all available memory but KIB; with 0, until it is killed
 package main
 
 import (
@@ -33,7 +34,7 @@ func main() {
 
 func run(args []string) error {
 	if len(args) < 2 {
-		return errors.New("usage: guest agent|write|verify|users|costs|load|kill-at-open FILE [NUMBER]")
+		return errors.New("usage: guest agent|write|verify|users|costs|load|kill-at-open|hog FILE [NUMBER]")
 	}
 	n := make([]uint64, 0, 4)
 	for _, a := range args[2:] {
@@ -52,6 +53,8 @@ func run(args []string) error {
 		return load(args[1], n[0], n[1], n[2] != 0, n[3])
 	case args[0] == "kill-at-open" && len(n) == 1:
 		return killAtOpen(args[1], time.Duration(n[0])*time.Microsecond)
+	case args[0] == "hog" && len(n) == 1:
+		return hog(args[1], n[0])
 	case args[0] == "users":
 		return users(args[1])
 	case args[0] == kernel.ClaimCommand: // of users
