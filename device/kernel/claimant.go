@@ -29,12 +29,15 @@ const (
 	claimWriting = "writing"
 )
 
-// claimLook asks the claimant for claimWriting if the kernel has data to write for the device, without waiting for
-// that.
-const claimLook = "look"
+// Orders to a claimant.
+const (
+	claimFlush    = ""         // write the kernel's cached data
+	claimLook     = "look"     // answer claimWriting if there is such data, without waiting for it
+	claimWritable = "writable" // undo blockdev --setro
+)
 
 // Claim runs a claimant: it opens the device so that no other process can mount it or build on it, and reports the
-// result. For each empty line that it reads it writes the kernel's cached data. It ends at the end of its input.
+// result. Then it answers each line that it reads, which is an order. It ends at the end of its input.
 func Claim(device string, in io.Reader, out io.Writer) error {
 	fd, err := unix.Open(device, unix.O_RDONLY|unix.O_EXCL|unix.O_CLOEXEC|unix.O_NONBLOCK, 0)
 	if errors.Is(err, unix.EBUSY) {
@@ -48,22 +51,31 @@ func Claim(device string, in io.Reader, out io.Writer) error {
 	defer unix.Close(fd)
 	answer := claimDone
 	for lines := bufio.NewScanner(in); ; {
-		if err != nil {
-			answer = fmt.Sprintf("%s: what was written before it was closed is lost: %v", device, err)
-		}
 		if _, err := fmt.Fprintln(out, answer); err != nil || !lines.Scan() {
 			return err
 		}
-		answer = claimDone
-		if lines.Text() == claimLook {
-			if unwrittenPages(fd) {
-				answer = claimWriting
-			}
-			continue
-		}
-		// Unlike fsync this sends no FLUSH if there is nothing to write.
-		err = unix.SyncFileRange(fd, 0, 0, unix.SYNC_FILE_RANGE_WRITE_AND_WAIT)
+		answer = executeOrder(lines.Text(), fd, device)
 	}
+}
+
+// executeOrder returns the answer of a claimant that has the device open as fd.
+func executeOrder(order string, fd int, device string) string {
+	switch order {
+	case claimLook:
+		if unwrittenPages(fd) {
+			return claimWriting
+		}
+	case claimWritable:
+		if err := unix.IoctlSetPointerInt(fd, unix.BLKROSET, 0); err != nil {
+			return fmt.Sprintf("make %s writable: %v", device, err)
+		}
+	default:
+		// Unlike fsync this sends no FLUSH if there is nothing to write.
+		if err := unix.SyncFileRange(fd, 0, 0, unix.SYNC_FILE_RANGE_WRITE_AND_WAIT); err != nil {
+			return fmt.Sprintf("%s: what was written before it was closed is lost: %v", device, err)
+		}
+	}
+	return claimDone
 }
 
 // unwrittenPages reports whether the kernel has unwritten data in the cache of an open device. Linux before 6.5 does
@@ -153,6 +165,15 @@ func (f *files) startClaim(device string) (in io.WriteCloser, out io.Reader, wai
 // Exclusive starts a claimant that opens a block device so that no other process can mount it or build on it until
 // release. It fails with ErrInUse if a process has done so.
 func (f *files) Exclusive(name string) (flush func() error, release func(), err error) {
+	order, release, err := f.openByClaimant(name)
+	if err != nil {
+		return nil, nil, err
+	}
+	return func() error { return order(claimFlush) }, release, nil
+}
+
+// openByClaimant is Exclusive with a function for any order.
+func (f *files) openByClaimant(name string) (order func(string) error, release func(), err error) {
 	in, out, wait, err := f.startClaim(filepath.Join(f.dev, name))
 	if err != nil {
 		return nil, nil, fmt.Errorf("claim %s: %w", name, err)
@@ -179,11 +200,11 @@ func (f *files) Exclusive(name string) (flush func() error, release func(), err 
 		release()
 		return nil, nil, err
 	}
-	flush = func() error {
-		if _, err := fmt.Fprintln(in); err != nil {
+	order = func(line string) error {
+		if _, err := fmt.Fprintln(in, line); err != nil {
 			return fmt.Errorf("claim %s: %w", name, err)
 		}
 		return answer()
 	}
-	return flush, release, nil
+	return order, release, nil
 }

@@ -16,6 +16,7 @@ func (d *Device) connect(index int, size int64) error {
 		return err
 	}
 	d.sizeErr = nil
+	d.needsReset = true
 	d.mu.Lock()
 	d.kernelSize = size
 	d.mu.Unlock()

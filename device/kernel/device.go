@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"mars/device/nbd"
+	"mars/internal/sys/stuck"
 	"mars/internal/sys/wait"
 )
 
@@ -85,6 +86,9 @@ type Device struct {
 	driver  driver
 	sizeErr error // why the device keeps its old size; belongs to run
 
+	needsReset bool // it may have the settings of an earlier device with its number; belongs to run
+	resets     stuck.Guard
+
 	stop context.CancelCauseFunc
 	done chan struct{}
 	wake chan struct{}
@@ -116,6 +120,7 @@ func (k *Kernel) Attach(spec Spec) *Device {
 		d.state.Index = -1
 	} else {
 		d.state.Path, d.state.paused = k.cfg.Files.Node(deviceName(spec.Index)), true
+		d.needsReset = !k.linksTo(spec.Resource, spec.Index) // the earlier marsd may have ended before the reset
 		if !spec.Down.IsZero() {
 			d.state.Since = spec.Down
 		}

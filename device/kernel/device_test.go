@@ -148,6 +148,24 @@ func TestDisconnectedWhileOpen(t *testing.T) {
 	testutil.WaitFor(t, patience, "device", func() bool { _, n := w.kernel.get(0); return n == 4 && d.State().Err == nil })
 }
 
+// The next marsd does not take over a device that was removed under a user. One that another program has disconnected
+// still has its link, and stays the device of its resource.
+func TestHeldOmitsRemovedDevice(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	for index, mark := range []string{"a/removed", "a/disconnected", "a/reserved"} {
+		w.kernel.stale(index, mark, 8192, true)
+		w.kernel.devices[index].unbound = mark != "a/reserved"
+	}
+	if err := w.k.link("disconnected", 1); err != nil {
+		t.Fatal(err)
+	}
+	held, err := w.k.Held(nil)
+	if err != nil || len(held) != 2 || held["disconnected"] != 1 || held["reserved"] != 2 {
+		t.Errorf("held %v, %v; want the devices 1 and 2", held, err)
+	}
+}
+
 // A link that another program has removed is made again.
 func TestLinkRemoved(t *testing.T) {
 	t.Parallel()

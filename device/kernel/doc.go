@@ -16,6 +16,7 @@
 //   - Both timeouts of the driver are always set, never only one of them.
 //   - Detach fails with ErrInUse and changes nothing while the kernel reports a user of the device, or still writes cached data
 //     of a former user. The link is removed before the device.
+//   - A new writable device gets its link only when it accepts writes and passes FLUSH on, whatever was set for its number.
 //   - Only devices with the mark of this node are changed.
 //   - State.Err contains the reason why a device does not work, and the failed step is repeated.
 //   - A device has the logical block size of its Spec, and keeps it as long as the Spec is attached.
@@ -28,4 +29,5 @@
 //   - A process that opens the device between the last check and the disconnect gets EIO.
 //   - A FuseDevice ends with its server, and keeps its size.
 //   - Processes whose descriptors this process may not inspect do not count as users.
+//   - Neither do users inside the kernel that are not exclusive, except loop devices and the targets that configfs shows.
 package kernel

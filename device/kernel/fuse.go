@@ -342,6 +342,12 @@ func (d *FuseDevice) make(ctx context.Context) (ended chan struct{}, err error) 
 		return nil, err
 	}
 	d.f.dead.remove(r, loop)
+	if !d.spec.ReadOnly {
+		if err := resetQueue(d.f.files, loop); err != nil {
+			d.f.freeLoop(loop)
+			return nil, err
+		}
+	}
 	if err := d.f.cfg.linkTo(r, d.f.files.Node(loop)); err != nil {
 		d.f.freeLoop(loop)
 		return nil, fmt.Errorf("name of the block device: %w", err)

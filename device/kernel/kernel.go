@@ -216,8 +216,8 @@ func (k *Kernel) Link(resource string) string { return k.cfg.link(resource) }
 // may be open, with users that wait. On a kernel without marks (before Linux 5.14) only the devices in remembered are
 // found.
 //
-// A device that was removed while in use keeps its mark until it is closed. If two devices have the same mark, the link
-// of the resource decides.
+// A device that was removed while in use keeps its mark until it is closed. It is left out if the kernel tells that it
+// is disconnected. If two devices have the same mark all the same, the link of the resource decides.
 func (k *Kernel) Held(remembered map[string]SavedIndex) (map[string]int, error) {
 	held := make(map[string]int)
 	if !k.cfg.Files.Marks() {
@@ -241,7 +241,7 @@ func (k *Kernel) Held(remembered map[string]SavedIndex) (map[string]int, error) 
 	}
 	for index, mark := range marks {
 		resource, ok := strings.CutPrefix(mark, k.cfg.Node+"/")
-		if !ok {
+		if !ok || k.wasRemoved(resource, index) {
 			continue
 		}
 		if _, twice := held[resource]; !twice || k.linksTo(resource, index) {

@@ -10,6 +10,9 @@ func (d *Device) publish(index int) error {
 			s.BlockSize = d.k.number(index, "queue/logical_block_size")
 		}
 	})
+	if err := d.reset(index); err != nil {
+		return fmt.Errorf("reset the settings of the block device: %w", err)
+	}
 	if err := d.setLink(index); err != nil {
 		return fmt.Errorf("name of the block device: %w", err)
 	}

@@ -81,6 +81,16 @@ func (d *Device) serve(nc net.Conn, received []byte) error {
 var errDisconnected = errors.New("it was disconnected while it was open (nbd-client -d) and gives only I/O errors; " +
 	"umount or close it, then marsd attaches it again")
 
+// wasRemoved reports whether a marsd has removed this NBD device under a user, who keeps it and its mark in the kernel.
+// It can never be served again, so its resource needs a new device.
+func (k *Kernel) wasRemoved(resource string, index int) bool {
+	if index >= firstUblk || k.linksTo(resource, index) {
+		return false
+	}
+	err := k.cfg.Netlink.Reconfigure(k.setup(resource, index, nil))
+	return errors.Is(err, unix.EINVAL)
+}
+
 // reconnect gives new connections to a device that lacks some. The kernel takes them only in place of connections that
 // it knows to be dead. It drops the others, and run tries again.
 func (d nbdDriver) reconnect(index, missing int) error {
@@ -88,7 +98,7 @@ func (d nbdDriver) reconnect(index, missing int) error {
 	if err != nil {
 		return err
 	}
-	s := d.setup(index, fds)
+	s := d.k.setup(d.spec.Resource, index, fds)
 	err = d.k.cfg.Netlink.Reconfigure(s)
 	free()
 	if errors.Is(err, unix.EINVAL) { // the driver still reports it as connected, with its mark
@@ -108,7 +118,7 @@ func (d nbdDriver) create(index int, size, block int64) (int, error) {
 		return 0, err
 	}
 	defer free()
-	s := d.setup(index, fds)
+	s := d.k.setup(d.spec.Resource, index, fds)
 	s.Size = size
 	s.BlockSize = block
 	s.ServerFlags = d.spec.serverFlags()
@@ -136,8 +146,8 @@ func (s *Spec) serverFlags() uint16 {
 	return TransmissionFlags
 }
 
-func (d nbdDriver) setup(index int, fds []int) *Setup {
-	return &Setup{Index: index, Timeout: d.k.cfg.Timeout, DeadConn: d.k.cfg.DeadConn, Backend: d.k.backend(d.spec.Resource), Sockets: fds}
+func (k *Kernel) setup(resource string, index int, fds []int) *Setup {
+	return &Setup{Index: index, Timeout: k.cfg.Timeout, DeadConn: k.cfg.DeadConn, Backend: k.backend(resource), Sockets: fds}
 }
 
 func (d nbdDriver) resize(index int, size int64) error {
