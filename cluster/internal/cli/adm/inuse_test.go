@@ -53,6 +53,29 @@ local-` + c.node + `/trigger=3 => resource-r0/actual-hosta/if-flying=0
 	}
 }
 
+// marsd meets a hidden user only during the demotion. A person is refused, and a script waits until its timeout. Both
+// leave the primary designated.
+func TestHiddenUserKeepsTheRole(t *testing.T) {
+	t.Parallel()
+	hidden := kernel.Users{Hidden: true}.String()
+	for node, command := range map[string]string{"hosta": "secondary", "hostb": "primary"} {
+		for person, want := range map[bool]int{true: ExitFailed, false: ExitTimeout} {
+			r := newRig(t, node)
+			r.use("pair")
+			r.startDaemon("resource-r0/primary=(none) => resource-r0/actual-hosta/open-count=1\n" +
+				"resource-r0/primary=(none) => resource-r0/actual-hosta/device-users=" + hidden)
+			r.env.Person = person
+			res := r.run(command, "r0", "--timeout=15")
+			if res.code != want || strings.Count(res.err, hidden) != 1 {
+				t.Errorf("%s, person %v: exit %d, want %d and the user once: %s", command, person, res.code, want, res.err)
+			}
+			if got := r.link("resource-r0/primary"); got != "hosta" {
+				t.Errorf("%s, person %v: %s is designated, want hosta", command, person, got)
+			}
+		}
+	}
+}
+
 // A replica whose device is in use keeps its data, also with --force: marsd could not close the disk.
 func TestForceKeepsTheContentOfADeviceInUse(t *testing.T) {
 	for _, line := range []string{"invalidate r0 --force", "join-resource r0 $DIR/new --force"} {

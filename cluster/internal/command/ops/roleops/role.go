@@ -311,7 +311,8 @@ func awaitDemotion(ctx context.Context, s *control.Session, old string, passed f
 			return err
 		}
 	}
-	err := s.AwaitChecked(ctx, old+" is no longer primary and everything is replayed here",
+	hidden := hiddenUserWatch{s: s, old: old}
+	err := s.Watching(hidden.check).AwaitChecked(ctx, old+" is no longer primary and everything is replayed here",
 		func(t *symlinktree.Snapshot) (bool, string, error) {
 			if err := rolerules.CheckDesignated(t, s.Res, symlinktree.NoHost); err != nil {
 				return false, "", err
@@ -435,12 +436,26 @@ func Secondary(ctx context.Context, s *control.Session) error {
 		s.Warn("marsd is not running on %s: the role counts from its next start", s.Node)
 		return nil
 	}
+	return awaitSecondary(ctx, s, old, p == old, before)
+}
+
+// awaitSecondary waits until the device has disappeared. If a hidden user prevents that, and old was designated, it gets
+// the designation back, and with it the name of its device. services is the host on which the services were wanted.
+func awaitSecondary(ctx context.Context, s *control.Session, old string, wasDesignated bool, services string) error {
 	links := []control.LinkIs{control.Reads(schema.DeviceOn.Of(s.Res, s.Host), false)}
 	if old != "" && old != s.Host {
 		links = append(links, control.Reads(schema.IsPrimary.Of(s.Res, old), false))
 	}
-	return WarnServicesStopped(s, untilDesignated(s, old).WhileWritable(old).AwaitLinks(ctx, "the device has disappeared",
-		links...), before)
+	hidden := hiddenUserWatch{s: s, old: old}
+	err := untilDesignated(s, old).WhileWritable(old).Watching(hidden.check).AwaitLinks(ctx, "the device has disappeared", links...)
+	if err == nil || !wasDesignated || !hidden.keepsRole() {
+		return WarnServicesStopped(s, err, services)
+	}
+	err = errors.Join(err, redesignate(s.Undoing(), old))
+	if services != symlinktree.NoHost && rolerules.TemplatesMove(s.Tree, s.Res) {
+		restoreServices(ctx, s, symlinktree.NoHost, services)
+	}
+	return err
 }
 
 // untilDesignated returns a copy of the session whose waits end when host is designated.
