@@ -37,6 +37,8 @@ type Config struct {
 	Open  func(*device.Engine) (Exported, error)
 	Space device.Space // what Open serves; nil: the engine
 
+	ReadOnly func() bool // the device belongs to a read-only opening; may be nil
+
 	Volume *owned.Volume // nil: the first one, and the device writes its links itself
 
 	Left      int                 // index of the block device that an earlier marsd has left; -1: none
@@ -89,7 +91,7 @@ func (d *frontend) Open() error {
 	}
 	x := newSocketExport(opened, d.log)
 	x.Reserve(d.reserved) // before resume: new clients can wait on an inherited socket
-	d.current = d.attach(x, d.resume(x))
+	d.current = d.attach(x, d.resume(x), d.wantsReadOnly())
 	d.leftover = leftover{index: -1}
 	d.log.Info("device appears", logkey.Path, x.Path())
 	d.r.Wake()
@@ -152,7 +154,7 @@ func (d *frontend) block() *blockExport {
 }
 
 // attach creates a block device for an export, or adopts the one that an earlier marsd has left.
-func (d *frontend) attach(x *socketExport, parts []nbd.Handed) exported {
+func (d *frontend) attach(x *socketExport, parts []nbd.Handed, readOnly bool) exported {
 	maker := d.maker()
 	if slices.ContainsFunc(parts, func(h nbd.Handed) bool { return h.Kind == handover.Fuse }) {
 		maker = d.cfg.Fuse // it may be in use; it is removed later if it is not wanted
@@ -174,7 +176,7 @@ func (d *frontend) attach(x *socketExport, parts []nbd.Handed) exported {
 	}
 	dev := maker.Attach(kernel.Spec{
 		Socket: x.Path(), Resource: d.name, Size: v.Size, Index: d.leftover.index, Serve: x.conns.Join,
-		Oldest: x.OldestRequest, Changed: d.r.Wake,
+		Oldest: x.OldestRequest, Changed: d.r.Wake, ReadOnly: readOnly,
 		BlockSize: blockSize, NoTrim: !space.Trims(d.volume), Head: func(p []byte) error {
 			return space.ReadAt(p, v.Start)
 		}, Disk: disk,
@@ -182,6 +184,7 @@ func (d *frontend) attach(x *socketExport, parts []nbd.Handed) exported {
 	})
 	b := newBlockExport(x, dev, d.log)
 	b.adopted, b.wantedBlockSize = adopted, blockSize
+	b.readOnly = readOnly
 	b.firstSize = sizeAtAttach(dev, v.Size)
 	b.volumeSize.Store(v.Size)
 	if b.adopted {
@@ -255,7 +258,7 @@ func (d *frontend) FuseSteps() (attach func(), detach func(context.Context) (app
 	case d.cfg.Fuse == nil || d.current == nil || d.cfg.Ends():
 	case b == nil:
 		if x := d.export(); x.conns != nil && d.maker() != nil {
-			return func() { d.current = d.attach(x, nil) }, nil
+			return func() { d.current = d.attach(x, nil, d.wantsReadOnly()) }, nil
 		}
 	case b.dev.Outlives():
 	case !d.fuseRequested(), d.needsReplacement(b):

@@ -117,6 +117,7 @@ type blockExport struct {
 	devHandOver handable // nil: Leave is enough, or all that it can do
 
 	adopted         bool  // an earlier marsd has created the device
+	readOnly        bool  // kernel.Spec.ReadOnly
 	wantedBlockSize int64 // block size of the resource when the device was attached; 0: none
 	blockSizeStored bool  // the block size of the device was stored in the tree
 

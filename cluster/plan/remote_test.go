@@ -155,6 +155,37 @@ func TestLiveHandover(t *testing.T) {
 	}
 }
 
+// A read-only opening on the primary replaces its block devices, and ends when they are writable again.
+func TestReadOnlyOpening(t *testing.T) {
+	type own = planning.OwnOpening
+	open := []string{"open-b", `{"id":"5","read_only":true}`}
+	closing := []string{"open-b", `{"id":"5","read_only":true,"closing":true}`}
+	writable := func(o *own) { o.WritableBlock = true }
+	readOnly := func(o *own) { o.ReadOnlyBlock = true }
+	reader := func(unused bool, block func(*own)) func(*remoteFacts) {
+		return func(r *remoteFacts) {
+			r.Unused = unused
+			r.Claimed = unused
+			r.Own.ReadOnly = true
+			r.Own.Writes = false
+			block(r.Own)
+		}
+	}
+	leftover := all(leading, func(f *Facts) { f.Held = true })
+	for _, r := range []remoteRow{
+		{"begins", open, leading, reader(true, writable), "serve opening; remake-block-device"},
+		{"begins under a user", open, leading, reader(false, writable), "serve opening"},
+		{"has begun", open, leading, reader(true, readOnly), "serve opening"},
+		{"closing", closing, leading, reader(true, readOnly), "remake-block-device"},
+		{"closing under a user", closing, leading, reader(false, readOnly), "serve opening"},
+		{"closing after a restart", closing, leftover, reader(true, func(*own) {}), "serve opening"},
+		{"the writable device appears", closing, leading, reader(true, func(o *own) { o.Attaching = true }), ""},
+		{"ends", closing, leading, reader(true, writable), "end opening"},
+	} {
+		t.Run(r.name, r.run)
+	}
+}
+
 func TestOpening(t *testing.T) {
 	open := []string{"open-b", `{"id":"5"}`}
 	closing := []string{"open-b", `{"id":"5","closing":true}`}

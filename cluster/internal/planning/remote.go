@@ -18,7 +18,7 @@ type RemoteFacts struct {
 	NextWriter uint64 // the one that the next log has to name ...
 	WriterDue  bool   // ... if that is another one
 	LogWorks   bool   // with WriterDue: the engine writes its log without a failure
-	RetryWaits bool   // a grant or the removal of a volume has just failed
+	RetryWaits bool   // a grant or the removal of a volume or block device has just failed
 
 	Claimed    bool   // the devices have had no request since a claim proved that they have no hidden user
 	ClaimWaits bool   // a claim has just failed
@@ -49,6 +49,7 @@ type OwnOpening struct {
 	ID       uint64
 	Primary  string // that gets its requests; "": there is no connection
 	Writes   bool   // it has the right to write
+	ReadOnly bool   // by its order
 	Stale    bool
 	Overdue  bool // requests fail at once, because there is no primary
 	Rebooted bool // it began in an earlier boot
@@ -59,6 +60,10 @@ type OwnOpening struct {
 	DiskOpen      bool // this node has an engine
 	LayoutChanged bool // the primary has another layout than the devices
 	EpochFailed   bool // the last attempt to store the epoch of the primary has failed
+
+	WritableBlock bool // a volume has a writable block device
+	ReadOnlyBlock bool // a volume has a read-only one
+	Attaching     bool // a block device is about to appear
 }
 
 // HandoverCause is why the role should move.

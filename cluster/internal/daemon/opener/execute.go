@@ -20,6 +20,8 @@ func (p *Part) Execute(s *symlinktree.Snapshot, a planning.Action) (background r
 		background = p.closeVolumes()
 	case remoteplan.CloseDevice:
 		background = p.closeDevices(a.Leftover)
+	case remoteplan.RemakeBlock:
+		background = p.remakeBlock(a.ReadOnly)
 	case remoteplan.FlushOpening:
 		if p.own.Drained() { // otherwise the end of the flush wakes the worker
 			p.Wake()

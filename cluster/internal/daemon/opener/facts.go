@@ -26,7 +26,7 @@ func (p *Part) Collect(s *symlinktree.Snapshot, f *planning.Facts) {
 	formats := service != nil && len(service.Reserved) > 0
 	unused := f.OpenCount == 0 && !f.HeldInUse && !formats && (f.Exported || !p.Clients.AwaitsAny())
 	p.informGate(s, f, list, unused)
-	p.closes.Store(f.Busy == remoteplan.CloseDevice{}.String())
+	p.closes.Store(f.Busy == remoteplan.CloseDevice{}.String() || f.Busy == remoteplan.RemakeBlock{}.String())
 	p.Devices.SetForwarded(p.own != nil && !p.logging)
 
 	facts := &planning.RemoteFacts{
@@ -88,6 +88,7 @@ func (p *Part) ownFacts(s *symlinktree.Snapshot, f *planning.Facts, unused bool)
 		ID:            p.own.id,
 		Primary:       state.Primary,
 		Writes:        state.Writes,
+		ReadOnly:      p.own.readOnly,
 		Stale:         state.Stale,
 		Overdue:       state.Overdue,
 		Rebooted:      state.Rebooted,
@@ -104,6 +105,9 @@ func (p *Part) ownFacts(s *symlinktree.Snapshot, f *planning.Facts, unused bool)
 		p.Devices.Look()
 	}
 	facts.DeviceStays = f.Closing && p.Devices.Leaves()
+	facts.WritableBlock = p.Devices.HasWritableBlock()
+	facts.ReadOnlyBlock = p.Devices.HasReadOnlyBlock()
+	facts.Attaching = p.Devices.Attaching()
 	return facts
 }
 

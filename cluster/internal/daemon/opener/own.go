@@ -95,6 +95,22 @@ func (p *Part) closeDevices(leftover bool) replica.Transition {
 	}
 }
 
+// remakeBlock returns the transition that replaces an unused block device with a read-only or a writable one.
+func (p *Part) remakeBlock(readOnly bool) replica.Transition {
+	remake := p.Devices.RemakeBlock(readOnly)
+	if remake == nil {
+		return nil
+	}
+	p.closes.Store(true)
+	return func(ctx context.Context) (func(), error) {
+		apply, err := remake(ctx)
+		if err != nil {
+			return func() { p.Retry.Fail(err.Error(), p.Wake) }, nil
+		}
+		return apply, nil
+	}
+}
+
 // serve exports the volumes of the primary.
 func (p *Part) serve() {
 	p.problem = p.adoptEpoch(p.own.seen)
@@ -137,9 +153,9 @@ func (p *Part) adoptEpoch(state forward.State) error {
 	return p.Clients.AdoptEpoch(symlinktree.Stamp(state.Epoch), symlinktree.Stamp(proven))
 }
 
-// endOpening ends the opening, unless a request has come since the decision.
+// endOpening ends the opening, unless a request or a read-only block device has come since the decision.
 func (p *Part) endOpening(needsClaim bool) {
-	if !p.own.Drained() || (needsClaim && !p.Gate.Claimed()) {
+	if !p.own.Drained() || (needsClaim && !p.Gate.Claimed()) || p.Devices.HasReadOnlyBlock() {
 		p.Wake()
 		return
 	}
@@ -235,6 +251,10 @@ func (p *Part) publishOwn(s *symlinktree.Snapshot, msgs message.Set) {
 	state.Counted = p.claims.counted
 	if p.closes.Load() { // commands wait for an unused opening that ends, and refuse a used one
 		state.OpenCount, state.Users = 0, ""
+	}
+	awaitsRemake := p.own.readOnly && state.OpenCount == 0 && p.Devices.HasWritableBlock()
+	if awaitsRemake { // open-device waits for the paths
+		state.Socket, state.Device = "", ""
 	}
 	p.probe.describe(&state)
 	p.Put(link.To(state))

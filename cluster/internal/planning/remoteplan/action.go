@@ -89,6 +89,8 @@ type (
 	CloseVolumes struct{}
 	// CloseDevice removes the unused devices. Leftover: an earlier marsd has left them.
 	CloseDevice struct{ Leftover bool }
+	// RemakeBlock replaces an unused block device with a read-only or a writable one.
+	RemakeBlock struct{ ReadOnly bool }
 	// FlushOpening makes the writes of an ending opening durable.
 	FlushOpening struct{}
 	// EndOpening deletes the opening, unless a request has come since the decision.
@@ -146,6 +148,7 @@ func (AllowStop) String() string       { return "allow stop" }
 func (ServeOpening) String() string { return "serve opening" }
 func (CloseVolumes) String() string { return "close-volumes" }
 func (CloseDevice) String() string  { return "close-device" }
+func (RemakeBlock) String() string  { return "remake-block-device" }
 func (FlushOpening) String() string { return "flush opening" }
 func (EndOpening) String() string   { return "end opening" }
 func (Leave) String() string        { return "leave" }

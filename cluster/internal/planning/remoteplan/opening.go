@@ -17,6 +17,8 @@ func (p *planner) steerOpening() {
 		p.leave()
 	case !p.openingEnds() || !p.Unused:
 		p.serve()
+	case primaryKeepsDevices && p.awaitsWritableBlocks():
+		p.restoreWritableBlocks()
 	case primaryKeepsDevices:
 		p.passDevicesToPrimary()
 	case !p.Own.HasDevice && !p.Own.Flushed:
@@ -59,8 +61,30 @@ func (p *planner) serve() {
 		return
 	}
 	p.Emit(ServeOpening{})
-	if p.Own.LayoutChanged && !p.Own.EpochFailed && !p.RetryWaits {
+	if p.Own.EpochFailed || p.RetryWaits {
+		return
+	}
+	looksWritable := p.Own.ReadOnly && p.Own.WritableBlock // the opening has got the devices of the primary
+	switch {
+	case p.Own.LayoutChanged:
 		p.Preempt(CloseVolumes{})
+	case looksWritable && p.Unused:
+		p.Preempt(RemakeBlock{ReadOnly: true})
+	}
+}
+
+// awaitsWritableBlocks reports whether the end of a read-only opening would leave the primary without a writable device.
+func (p *planner) awaitsWritableBlocks() bool {
+	return p.Own.ReadOnly && (p.Facts.Held || p.Own.ReadOnlyBlock || p.Own.Attaching)
+}
+
+// restoreWritableBlocks replaces the read-only block devices. Those of an earlier marsd have to be served first.
+func (p *planner) restoreWritableBlocks() {
+	switch {
+	case p.Facts.Held:
+		p.serve()
+	case p.Own.ReadOnlyBlock && !p.RetryWaits:
+		p.Preempt(RemakeBlock{ReadOnly: false})
 	}
 }
 

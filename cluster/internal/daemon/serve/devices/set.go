@@ -241,6 +241,23 @@ func (s *Set) FuseSteps() (attach []func(), detach func(context.Context) (apply 
 	return attach, detach
 }
 
+// RemakeBlock returns the transition for the next block device that has to become read-only or writable; nil if there is
+// none.
+func (s *Set) RemakeBlock(readOnly bool) func(context.Context) (apply func(), err error) {
+	for _, m := range s.members() {
+		if remake := m.RemakeBlock(readOnly); remake != nil {
+			return remake
+		}
+	}
+	return nil
+}
+
+// HasWritableBlock reports whether a volume has a block device that was made writable.
+func (s *Set) HasWritableBlock() bool { return s.RemakeBlock(true) != nil }
+
+// HasReadOnlyBlock reports whether a volume has a block device that was made read-only.
+func (s *Set) HasReadOnlyBlock() bool { return s.RemakeBlock(false) != nil }
+
 // RemoveLeftover removes the devices of an earlier marsd.
 func (s *Set) RemoveLeftover(ctx context.Context) (apply func(), err error) {
 	var applies []func()

@@ -1,0 +1,25 @@
+package export
+
+import "context"
+
+// RemakeBlock returns a transition that replaces the block device with a read-only or a writable one; nil if there is
+// nothing to replace. The transition fails with kernel.ErrInUse if the device has a user. The sockets stay.
+//
+// blockdev --setro would need no new device, but its effect stays on the number of the device, also for other programs.
+func (d *frontend) RemakeBlock(readOnly bool) func(context.Context) (apply func(), err error) {
+	b := d.block()
+	if b == nil || b.readOnly == readOnly {
+		return nil
+	}
+	return func(ctx context.Context) (func(), error) {
+		ctx, cancel := context.WithTimeout(ctx, Patience)
+		defer cancel()
+		if err := b.dev.Detach(ctx); err != nil {
+			return nil, err
+		}
+		return func() { d.current = d.attach(b.socketExport, nil, readOnly) }, nil
+	}
+}
+
+// wantsReadOnly reports whether a new block device has to be read-only.
+func (d *frontend) wantsReadOnly() bool { return d.cfg.ReadOnly != nil && d.cfg.ReadOnly() }
