@@ -10,7 +10,7 @@ import (
 const (
 	inQueue        = "cd /sys/block/$(basename $(readlink $dev))/queue; "
 	showSettings   = inQueue + "readlink $dev; grep . ../ro write_cache iostats discard_max_bytes"
-	changeSettings = inQueue + "blockdev --setro $dev; echo write through >write_cache; echo 0 >iostats; echo 0 >discard_max_bytes"
+	changeSettings = inQueue + "blockdev --setro $dev; echo write through >write_cache; echo 0 >iostats; echo 4096 >discard_max_bytes"
 )
 
 // TestFreshDevice: a device has no settings of its predecessor, and is read-only exactly as long as its opening is. That
@@ -34,6 +34,7 @@ func TestFreshDevice(t *testing.T) {
 func (n *Node) checkFreshSettings() {
 	fresh := n.onDevice(showSettings)
 	n.onDevice(changeSettings)
+	n.waitUsers(noUsers)
 	n.Adm("secondary", "r0")
 	n.WaitNoDevice()
 	n.Adm("primary", "r0")
@@ -46,6 +47,7 @@ func (n *Node) checkFreshSettings() {
 // checkReadOnlyOpening does not wait for the device after a command, because a script does not either.
 func (n *Node) checkReadOnlyOpening() {
 	const isReadOnly = "test $(blockdev --getro $dev) = 1; dd if=$dev of=/dev/null bs=4096 count=1 iflag=direct"
+	n.waitUsers(noUsers)
 	n.Adm("open-device", "r0", "--read-only")
 	n.onDevice(isReadOnly)
 

@@ -50,6 +50,7 @@ func TestKernelUsers(t *testing.T) {
 	n.Sh("mount -t configfs none " + configfs)
 	for _, user := range kernelUsers {
 		n.onDevice(user.start)
+		n.waitUsers(user.named)
 		if r := n.TryAdm("secondary", "r0"); r.Code != 1 || !strings.Contains(r.Stderr, user.named) {
 			t.Fatalf("secondary: exit code %d, want a refusal with %q: %s", r.Code, user.named, r.Stderr)
 		}
@@ -70,12 +71,24 @@ func (n *Node) onDevice(script string) string {
 	return n.Sh("dev=" + device + "\n" + script)
 }
 
+const noUsers = "(none)"
+
+// waitUsers waits until marsd reports these words about the users of r0.
+func (n *Node) waitUsers(words string) {
+	n.t.Helper()
+	n.WaitFor(patience, "the users of r0: "+words, func() bool {
+		return strings.Contains(n.Link("resource-r0/actual-"+n.name+"/device-users"), words)
+	})
+}
+
 // checkHiddenUser: a demotion that meets a file system after umount -l fails, and gives the device its name back.
 func (n *Node) checkHiddenUser() {
 	n.Mount("ext4")
 	user := n.Start(nil, "/bin/bash", "-euc", "cd /mnt; mkfifo /tmp/wake; read </tmp/wake; hostname | dd conv=fsync of=file")
 	n.WaitFor(patience, "a process uses the file system", func() bool { return n.Exists("/tmp/wake") })
+	n.waitUsers("mounted on")
 	n.Sh("busybox umount -l /mnt")
+	n.waitUsers(noUsers)
 
 	command := n.Start(nil, "/bin/marsadm", "secondary", "r0")
 	n.WaitFor(patience, "secondary names the user", func() bool {
@@ -108,6 +121,7 @@ func (n *Node) checkTargetWithoutLink() {
 // new device, also from a marsd that finds the old one in the kernel. The target cannot write to it.
 func (n *Node) checkMissedTarget() {
 	n.Sh("umount " + configfs)
+	n.waitUsers(noUsers)
 	n.Adm("secondary", "r0")
 	n.StopMarsd()
 	n.StartMarsd()

@@ -3,6 +3,7 @@ package kernel
 import (
 	"fmt"
 	"os"
+	"strconv"
 )
 
 // The kernel keeps an NBD or loop device after its use, with the settings of its last user. This file resets those that
@@ -28,11 +29,20 @@ func resetQueue(f settable, device string) error {
 		return f.Set(device, attr, value)
 	}
 	_ = reset("queue/iostats", "1") // the search for users reads the counters of requests
-	_ = reset("queue/discard_max_bytes", f.Get(device, "queue/discard_max_hw_bytes"))
+	if f.Get(device, "queue/discard_max_bytes") != f.Get(device, "queue/discard_max_hw_bytes") {
+		_ = reset("queue/discard_max_bytes", largestDiscard(f, device)) // Linux 6.12 accepts no other limit after 0
+	}
 	if err := reset("queue/write_cache", "write back"); err != nil {
 		return fmt.Errorf("%s is set to write through, so the kernel would send no FLUSH: %w", device, err)
 	}
 	return nil
+}
+
+// largestDiscard returns the highest limit for a discard that the kernel accepts, in bytes.
+func largestDiscard(f settable, device string) string {
+	limit, _ := strconv.ParseInt(f.Get(device, "queue/discard_max_hw_bytes"), 10, 64)
+	unit, _ := strconv.ParseInt(f.Get(device, "queue/discard_granularity"), 10, 64)
+	return strconv.FormatInt(limit-limit%max(unit, 1), 10)
 }
 
 // reset gives an NBD device fresh settings, once and before it gets its link. What its own users set later stays.

@@ -24,7 +24,8 @@ func (k *fakeKernel) MakeWritable(device string) error {
 }
 
 func (w *world) changeSettings() {
-	_ = w.kernel.Set("nbd0", "queue/discard_max_hw_bytes", "4096")
+	_ = w.kernel.Set("nbd0", "queue/discard_max_hw_bytes", "4608")
+	_ = w.kernel.Set("nbd0", "queue/discard_granularity", "4096")
 	for attr, value := range usedSettings {
 		_ = w.kernel.Set("nbd0", attr, value)
 	}
