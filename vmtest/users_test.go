@@ -94,7 +94,7 @@ func (n *Node) checkHiddenUser() {
 	n.WaitFor(patience, "secondary names the user", func() bool {
 		return strings.Contains(command.Output().Stderr, "the kernel does not list")
 	})
-	command.Signal(syscall.SIGINT) // in place of a timeout, which a slow machine could reach before the demotion
+	command.Signal(syscall.SIGTERM) // in place of a timeout, which a slow machine could reach before the demotion
 	if r := command.Wait(patience); r.Code == 0 {
 		n.t.Fatalf("secondary succeeds under a hidden user: %s", r.Stderr)
 	}
