@@ -119,3 +119,6 @@ func (d directory) remove(_ context.Context, n pool.Name) error {
 	}
 	return d.fs.SyncDir(d.name)
 }
+
+// activate has nothing to do, because no file is inactive.
+func (directory) activate(context.Context, []pool.Name) error { return nil }

@@ -15,8 +15,14 @@ type Memory interface {
 	Save(schema.PoolIdentity) error
 }
 
-// scan reads the pool. A broken pool has no content. The caller holds mu.
+// scan reads the pool, and activates its disks. The caller holds mu.
 func (s *Store) scan(ctx context.Context) {
+	s.read(ctx)
+	s.activate(ctx)
+}
+
+// read reads the pool. A broken pool has no content, unless it is only incomplete.
+func (s *Store) read(ctx context.Context) {
 	known := s.memory.Load()
 	if known.Place != s.spec.Place {
 		known = schema.PoolIdentity{}
@@ -26,7 +32,9 @@ func (s *Store) scan(ctx context.Context) {
 	}
 	if s.err != nil {
 		s.content = content{}
+		return
 	}
+	s.err = s.content.incomplete
 }
 
 // recognise returns an error unless the content is that of the known pool, or of a new one.

@@ -65,6 +65,18 @@ func (r row) sizes() (size, allocated int64) {
 	return int64(r.number("lv_size")), int64(r.number("lv_size") * r.number("data_percent") / 100)
 }
 
+// isPartial reports whether a group lacks a physical volume.
+func (r row) isPartial() bool { return r["vg_partial"] != "0" }
+
+// isDamaged reports whether a volume has data only on a missing physical volume. LVM activates a RAID that lacks some of
+// its devices only if the others suffice.
+func (r row) isDamaged() bool {
+	degraded := strings.HasPrefix(r["segtype"], "raid") && !strings.HasPrefix(r["segtype"], "raid0") && !r.isInactive()
+	return r["lv_health_status"] == "partial" && !degraded
+}
+
+func (r row) isInactive() bool { return r["lv_active_locally"] == "0" }
+
 // report returns the rows of the group. kind is "lv" or "vg".
 func (g *volumeGroup) report(ctx context.Context, kind, fields string) ([]row, error) {
 	return report(ctx, kind, fields, g.onlyOwnDevices(), g.group)
@@ -84,7 +96,7 @@ func report(ctx context.Context, kind, fields string, args ...string) ([]row, er
 
 func (g *volumeGroup) scan(ctx context.Context, id string) (content, error) {
 	group, err := g.describe(ctx)
-	if err != nil || group["vg_uuid"] != id { // the group can have got another device
+	if err != nil || group["vg_uuid"] != id || group.isPartial() { // the group can have got another device
 		if err = g.findDevices(ctx, id); err == nil {
 			group, err = g.describe(ctx)
 		}
@@ -92,16 +104,19 @@ func (g *volumeGroup) scan(ctx context.Context, id string) (content, error) {
 	if err != nil {
 		return content{}, err
 	}
-	volumes, err := g.report(ctx, "lv", "lv_name,lv_size,lv_tags,pool_lv,segtype,zero,data_percent,metadata_percent")
+	volumes, err := g.report(ctx, "lv", "lv_name,lv_size,lv_tags,pool_lv,segtype,zero,data_percent,metadata_percent,lv_active_locally,lv_health_status")
 	c := content{disks: g.disks(volumes), total: int64(group.number("vg_size")), free: int64(group.number("vg_free"))}
 	if err == nil && g.thin != "" {
 		c, err = g.thinContent(volumes)
 	}
 	c.id = group["vg_uuid"]
+	if group.isPartial() {
+		c.incomplete = fmt.Errorf("a physical volume of the volume group %s is missing", g.group)
+	}
 	return c, err
 }
 
-// describe returns the row of the group, if that is complete on the known devices.
+// describe returns the row of the group, as the known devices show it.
 func (g *volumeGroup) describe(ctx context.Context) (row, error) {
 	groups, err := g.report(ctx, "vg", "vg_uuid,vg_size,vg_free,vg_partial")
 	switch {
@@ -109,8 +124,6 @@ func (g *volumeGroup) describe(ctx context.Context) (row, error) {
 		return nil, err
 	case len(groups) != 1:
 		return nil, fmt.Errorf("%d volume groups have the name %s", len(groups), g.group)
-	case groups[0]["vg_partial"] != "0":
-		return nil, fmt.Errorf("a physical volume of the volume group %s is missing", g.group)
 	}
 	return groups[0], nil
 }
@@ -146,7 +159,7 @@ func (g *volumeGroup) disks(volumes []row) map[pool.Name]disk {
 		if g.thin == "" {
 			allocated = size
 		}
-		disks[n] = disk{size, allocated, slices.Contains(tags, rawTag)}
+		disks[n] = disk{size: size, allocated: allocated, raw: slices.Contains(tags, rawTag), inactive: r.isInactive(), damaged: r.isDamaged()}
 	}
 	return disks
 }
@@ -170,8 +183,17 @@ func (g *volumeGroup) change(ctx context.Context, n pool.Name, args ...string) e
 	return err
 }
 
+func (g *volumeGroup) activate(ctx context.Context, names []pool.Name) error {
+	args := []string{"lvchange", "--activate=y", g.onlyOwnDevices()}
+	for _, n := range names {
+		args = append(args, g.group+"/"+n.String())
+	}
+	_, err := lvm(ctx, args...)
+	return err
+}
+
 func (g *volumeGroup) zero(ctx context.Context, n pool.Name) error {
-	err := g.change(ctx, n, "lvchange", "--activate=y") // an interrupted lvcreate leaves an inactive volume
+	err := g.activate(ctx, []pool.Name{n}) // an interrupted lvcreate leaves an inactive volume
 	if err == nil && g.thin == "" {
 		err = writeZeroes(ctx, g.path(n))
 	}

@@ -91,6 +91,30 @@ func TestDevicesOfVolumeGroup(t *testing.T) {
 	want("without that device", s, 0, "is missing")
 }
 
+// A missing physical volume fails only the disks on it, and none counts as deleted.
+func TestIncompleteVolumeGroup(t *testing.T) {
+	ctx := t.Context()
+	l := newLab(t)
+	l.show(l.first, l.second)
+	l.run("vgcreate marstest " + l.first + " " + l.second)
+	sound, damaged := newName(), newName()
+	const create = "lvcreate --zero=n --size=4m --addtag=mars.node=a marstest --name="
+	l.run(create + sound.String() + " " + l.first)
+	l.run(create + damaged.String() + " " + l.second)
+	l.show(l.first)
+	s := l.open(groupSpec, "a", &testMemory{})
+	must(t, s.Grow(ctx, sound, unit))
+	if s.Grow(ctx, damaged, unit) == nil || s.Lacks(s.Path(damaged)) {
+		t.Error("the disk on the missing volume counts as sound, or as deleted")
+	}
+	if s.Grow(ctx, sound, 2*unit) == nil || s.Remove(ctx, sound) == nil || s.State().Problem == "" {
+		t.Errorf("an incomplete group accepts changes: %+v", s.State())
+	}
+	l.show(l.first, l.second)
+	s.Scan(ctx)
+	must(t, s.Grow(ctx, damaged, 2*unit))
+}
+
 func TestVolumeGroup(t *testing.T) {
 	ctx, l := t.Context(), newLab(t)
 	s, own, foreign := l.open(groupSpec, "a", &testMemory{}), newName(), newName()

@@ -7,6 +7,7 @@
 //   - A store sees only the disks that it has made for its node: regular files in a directory of that node, or logical
 //     volumes with its tag, whose name is a pool.Name. It changes no other disk.
 //   - A store changes nothing while another directory or volume group is in the place of the one that it knows.
+//   - A missing physical volume stops all changes, but only the disks on it count as failed.
 //
 // # Non-guarantees
 //
@@ -37,6 +38,8 @@ type disk struct {
 	size      int64
 	allocated int64
 	raw       bool // it has not been zeroed completely
+	inactive  bool // it has no device
+	damaged   bool // a part of it is on storage that is missing
 }
 
 // content is what a pool has at one moment.
@@ -47,6 +50,7 @@ type content struct {
 	disks       map[pool.Name]disk
 	total, free int64 // of the file system, volume group or thin pool
 	low         bool  // something other than free space runs out
+	incomplete  error // a part of the storage is missing
 }
 
 // backend is one kind of pool. Each change is durable when it returns.
@@ -55,6 +59,8 @@ type backend interface {
 	scan(ctx context.Context, id string) (content, error)
 	// setID gives the storage an ID if scan has found none.
 	setID(id string) error
+	// activate makes the devices of inactive disks. The failure of one does not stop the others.
+	activate(ctx context.Context, names []pool.Name) error
 	create(ctx context.Context, n pool.Name, size int64) error
 	// zero makes a raw disk read as zeroes. It can take long, and runs concurrently with the other methods.
 	zero(ctx context.Context, n pool.Name) error
@@ -72,6 +78,9 @@ type Store struct {
 	mu      sync.Mutex
 	content content // of the last scan
 	err     error   // of the last scan
+
+	wasActive     map[pool.Name]bool // the disks that have had a device since the pool was found
+	activationErr error              // of the last scan
 }
 
 // New returns the store of a node. Call Scan first.
@@ -205,7 +214,7 @@ func (s *Store) allocate(ctx context.Context, n pool.Name, size int64, mayCreate
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if d := s.content.disks[n]; d.size >= size {
-		return d, nil
+		return d, s.problemOf(n)
 	}
 	s.scan(ctx)
 	d, exists := s.content.disks[n]
@@ -230,7 +239,7 @@ func (s *Store) Remove(ctx context.Context, n pool.Name) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.scan(ctx)
-	if _, exists := s.content.disks[n]; !exists {
+	if _, exists := s.content.disks[n]; !exists || s.err != nil {
 		return s.err
 	}
 	defer s.scan(ctx)

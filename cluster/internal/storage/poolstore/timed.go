@@ -38,6 +38,10 @@ func (t *timed) scan(ctx context.Context, id string) (content, error) {
 
 func (t *timed) setID(id string) error { return t.do(func() error { return t.backend.setID(id) }) }
 
+func (t *timed) activate(ctx context.Context, names []pool.Name) error {
+	return t.do(func() error { return t.backend.activate(ctx, names) })
+}
+
 func (t *timed) create(ctx context.Context, n pool.Name, size int64) error {
 	return t.do(func() error { return t.backend.create(ctx, n, size) })
 }
