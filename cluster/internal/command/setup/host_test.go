@@ -33,6 +33,7 @@ type host struct {
 	fail               func(point string) bool // before and after each step and each program that changes something
 
 	volume           []string // the name and the tags of the logical volume
+	poolMount        string   // the type and the options of the file system of the pool
 	hasFS, hasData   bool
 	signature        string        // of its content
 	ahead            time.Duration // of the clock of marsd
@@ -155,6 +156,8 @@ func (h *host) output(_ context.Context, line ...string) (string, error) {
 			return kind, succeedsIf(exists)
 		}
 		return "home,\n  " + strings.Join(h.volume, ","), nil
+	case "findmnt --mtab":
+		return h.poolMount, nil
 	case "modprobe --dry-run":
 		return "", succeedsIf(false)
 	case "ss -Htn", "systemctl show-environment":

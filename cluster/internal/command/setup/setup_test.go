@@ -86,6 +86,18 @@ func invited(t *testing.T) (a, b *host, join Options) {
 	return a, b, Options{Group: "vg0", Join: a.token()}
 }
 
+func TestImageOnNetworkStorage(t *testing.T) {
+	for mount, want := range map[string]bool{"xfs rw": false, "xfs rw,_netdev": true, "nfs4 rw": true, "autofs rw\ncifs rw": true} {
+		h := newHost(t, "hosta")
+		h.poolMount = mount
+		h.write("mars-root.img", "")
+		fields, err := imageFile{machine{output: h.output}, h.dir}.prepare(t.Context())
+		if err != nil || strings.Contains(fields, "_netdev") != want {
+			t.Errorf("on %q, the line ends with %q: %v", mount, fields, err)
+		}
+	}
+}
+
 func TestRepeatAfterEachFailure(t *testing.T) {
 	t.Parallel()
 	a, b := newHost(t, "hosta"), newHost(t, "hostb")

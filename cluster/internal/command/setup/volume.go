@@ -13,9 +13,9 @@ import (
 	"strconv"
 	"strings"
 
-	"golang.org/x/sys/unix"
-
+	"mars/cluster/internal/command/ops/archiveops"
 	"mars/cluster/internal/model/refusal"
+	"mars/cluster/internal/storage/rootimage"
 	"mars/internal/sys/vfs"
 )
 
@@ -118,7 +118,7 @@ type imageFile struct {
 // labelOffset is the place of the label in an ext4 file system.
 const labelOffset = 1024 + 120
 
-func (v imageFile) path() string { return filepath.Join(v.dir, "mars-root.img") }
+func (v imageFile) path() string { return filepath.Join(v.dir, rootimage.Name) }
 
 func (v imageFile) inspect(context.Context) (volumeState, int64, error) {
 	free, _, err := vfs.OS.FreeSpace(v.dir)
@@ -156,17 +156,20 @@ func (v imageFile) create(ctx context.Context, _ volumeState, size int64) error 
 }
 
 // prepare allocates the file, so that the disks of the pool cannot take the space of the logs.
-func (v imageFile) prepare(context.Context) (string, error) {
-	f, err := os.OpenFile(v.path(), os.O_RDWR, 0)
-	if err != nil {
-		return "", err
+func (v imageFile) prepare(ctx context.Context) (string, error) {
+	fields := "loop,nofail,X-fstrim.notrim 0 0"
+	if v.needsNetwork(ctx) {
+		fields = "_netdev," + fields
 	}
-	st, err := f.Stat()
-	if err == nil {
-		err = os.NewSyscallError("fallocate", unix.Fallocate(int(f.Fd()), 0, 0, st.Size()))
-	}
-	if errors.Is(err, errors.ErrUnsupported) {
-		err = nil
-	}
-	return "loop,nofail,X-fstrim.notrim 0 0", errors.Join(err, f.Sync(), f.Close())
+	return fields, rootimage.Allocate(v.path())
+}
+
+// needsNetwork reports whether the directory is mounted from the network. The generator of the package finds that out
+// by itself only for the mounts of fstab.
+func (v imageFile) needsNetwork(ctx context.Context) bool {
+	text, _ := v.output(ctx, "findmnt", "--mtab", "--noheadings", "--raw", "--output=FSTYPE,OPTIONS", "--target", v.dir)
+	return slices.ContainsFunc(strings.Split(text, "\n"), func(line string) bool { // an automount has two
+		kind, options, _ := strings.Cut(line, " ")
+		return archiveops.IsNetworkMount(kind, strings.Split(options, ","))
+	})
 }

@@ -25,6 +25,11 @@ const beforeDaemon = "x-systemd.before=marsd.service"
 
 var networkType = input.Pattern(`^(fuse\.)?(ceph|cifs|davfs|glusterfs|lustre|nfs4?|smb3|sshfs)$`)
 
+// IsNetworkMount reports whether systemd takes a file system of this type and with these options for one of the network.
+func IsNetworkMount(kind string, options []string) bool {
+	return networkType().MatchString(kind) || slices.Contains(options, "_netdev")
+}
+
 // mountOf returns the zero mount for a bucket, for the root file system, and if the tables cannot be read.
 func mountOf(s *control.Session, target string) mount {
 	fstab, _ := vfs.ReadFile(s.Env.FS, "/etc/fstab", 1<<20)
@@ -52,7 +57,7 @@ func findMount(fstab, mounted, target string) mount {
 	if dir == "" {
 		return mount{}
 	}
-	m := mount{dir: dir, leavesEarly: (networkType().MatchString(kind) || slices.Contains(options, "_netdev")) && !slices.Contains(options, beforeDaemon)}
+	m := mount{dir: dir, leavesEarly: IsNetworkMount(kind, options) && !slices.Contains(options, beforeDaemon)}
 	if present, _, _ := innermost(mounted, target); len(present) < len(dir) {
 		resolved, _ := filepath.EvalSymlinks(dir) // the kernel lists no symbolic links
 		present, _, _ = innermost(mounted, resolved)

@@ -17,6 +17,7 @@ import (
 	"mars/cluster/internal/command/rules/replicarules"
 	"mars/cluster/internal/model/membership"
 	"mars/cluster/internal/model/refusal"
+	"mars/cluster/internal/storage/rootimage"
 	"mars/cluster/status"
 	"mars/internal/format/lineage"
 	"mars/internal/format/schema"
@@ -43,6 +44,7 @@ func Cron(ctx context.Context, s *control.Session, list []string, autoclean time
 		planLinkPurge(s, replicarules.GlobalDirs(s.Tree))...)), "")
 	note(s.Apply(rules.PlanDeparted(s.Tree.Snapshot(), s.Node, s.StampBefore(2*s.Window))), "")
 	note(removeTemps(s), "")
+	keepLogSpace(s)
 	for _, res := range status.Resources(s.Tree) { // also those that this node has left
 		if all || slices.Contains(list, res) {
 			note(errors.Join(deleteDiscarded(s.For(res)), verifyops.DeleteKept(s.For(res))), res)
@@ -168,4 +170,15 @@ func removeTemps(s *control.Session) error {
 		s.Detail("removed %d temporary links", n)
 	}
 	return err
+}
+
+// keepLogSpace takes back the space that discards have freed in the image of the root, if setup has made one.
+func keepLogSpace(s *control.Session) {
+	image := rootimage.Below(s.Tree.Root())
+	if image == "" || s.DryRun {
+		return
+	}
+	if err := rootimage.Allocate(image); err != nil {
+		s.Warn("the space for the logs is not reserved, so they fail when the pool is full; make room there: %v", err)
+	}
 }
