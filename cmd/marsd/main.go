@@ -76,5 +76,6 @@ are its user interface. "marsd demo" shows everything on this machine.`,
 	cmd.Flags().BoolVar(&check, "check", false, "name everything that would keep marsd from starting, and end")
 	cmd.Flags().BoolVar(&show, "print", false, "print the effective value of each setting, and go on as with --check")
 	cmd.AddCommand(demo.Command(), nbdClientCommand(&s.Node), reloadCommand(), claimCommand(), dropCommand(), libvirtCommand())
+	cmd.AddCommand(shutdownCommands()...)
 	return cmd
 }

@@ -137,12 +137,14 @@ func TestPackageScripts(t *testing.T) {
 func TestGenerator(t *testing.T) {
 	t.Parallel()
 	r := newScratchRoot(t)
-	r.sh("", "cp /srv/units/* /usr/lib/systemd/system")
+	r.sh("", "cp /srv/units/* /usr/lib/systemd/system; mkdir /etc/systemd/system/marsd.service.d")
 	const srv = "/dev/sdb /srv xfs _netdev 0 0\n"
 	for i, c := range []struct {
 		name, fstab, conf, defaults string
 		remote                      bool
 		root                        string
+		poolMount, activates        string
+		dropIn                      string // of the administrator
 	}{
 		{name: "no files"},
 		{name: "local", fstab: "/dev/sdb /mars ext4 defaults 0 2\nserver:/ /mars2 nfs rw\nserver:/ /mars/x nfs rw\n", conf: string(rig.ReadFile(t, "../../packaging/marsd.conf"))},
@@ -152,6 +154,14 @@ func TestGenerator(t *testing.T) {
 		{name: "FUSE", fstab: "server:/v /mars fuse.glusterfs defaults\n", remote: true},
 		{name: "target", fstab: "server:/ /archive nfs rw,x-systemd.before=marsd.service\n", remote: true},
 		{name: "local target", fstab: srv + "/dev/sdc /archive xfs x-systemd.before=marsd.service\n/dev/sdd none swap x-systemd.before=marsd.service\n"},
+		{name: "image", fstab: srv + "/srv/pool/mars-root.img /mars ext4 loop,nofail 0 0\n", remote: true},
+		{name: "local image", fstab: srv + "/pool/mars-root.img /mars ext4 loop,nofail 0 0\n"},
+		{name: "two sources", fstab: srv + `/srv/a /my\040pool none bind` + "\n" + `/my\040pool/img /mars ext4 loop`, remote: true},
+		{name: "bound to itself", fstab: "/mars /mars none bind\n"},
+		{name: "pool", fstab: srv, conf: "pools = a dir=/pool, b dir=/srv/pool site=x\n", remote: true, poolMount: "srv.mount"},
+		{name: "logical volume", fstab: "/dev/my-vg/mars /mars ext4 nofail 0 2\n", activates: `mars-activate@my\x2dvg.service`},
+		{name: "other mapping", fstab: "/dev/mapper/mars /mars ext4 nofail 0 2\n"},
+		{name: "own order", fstab: "server:/ /mars nfs rw\n", dropIn: "[Unit]\nAfter=remote-fs.target\n", remote: true},
 		{name: "comment", fstab: "#/dev/sdb /mars ext4 _netdev 0 2\n  # /mars nfs rw\n"},
 		{name: "remote root file system", fstab: "server:/ / nfs rw\n"},
 		{name: "other root", fstab: srv, conf: "root = /srv/mars/ # here\n", remote: true, root: "/srv/mars"},
@@ -161,7 +171,11 @@ func TestGenerator(t *testing.T) {
 		{name: "file wins", fstab: srv, conf: "root=/data\n", defaults: "MARS_ROOT='/srv'\n", root: "/data"},
 		{name: "flag wins", fstab: srv, conf: "root=/data\n", defaults: `MARSD_OPTIONS="--node a --root /srv/m"`, remote: true, root: "/srv/m"},
 	} {
-		for path, text := range map[string]string{"/etc/fstab": c.fstab, "/etc/mars/marsd.conf": c.conf, "/etc/default/marsd": c.defaults} {
+		files := map[string]string{
+			"/etc/fstab": c.fstab, "/etc/mars/marsd.conf": c.conf, "/etc/default/marsd": c.defaults,
+			"/etc/systemd/system/marsd.service.d/own.conf": c.dropIn,
+		}
+		for path, text := range files {
 			os.Remove(filepath.Join(r.dir, path))
 			if text != "" {
 				r.write(path, text)
@@ -174,6 +188,17 @@ func TestGenerator(t *testing.T) {
 		unit, _ := os.ReadFile(filepath.Join(r.dir, out, "marsd.service"))
 		if remote := strings.Contains(string(unit), "ExecStart=") && !strings.Contains(string(unit), "remote-fs-pre"); remote != c.remote {
 			t.Errorf("%s: a unit without remote-fs-pre.target: %v, want %v", c.name, remote, c.remote)
+		}
+		beforeGuests := strings.Contains(string(unit), "\nBefore=remote-fs.target\n")
+		if beforeGuests != (c.remote && c.dropIn == "") {
+			t.Errorf("%s: the unit precedes remote-fs.target: %v", c.name, beforeGuests)
+		}
+		pools, _ := os.ReadFile(filepath.Join(r.dir, out, "marsd.service.d/pools.conf"))
+		if got := strings.TrimSpace(strings.TrimPrefix(string(pools), "[Unit]\nAfter=")); got != c.poolMount {
+			t.Errorf("%s: marsd starts after %q, want %q", c.name, got, c.poolMount)
+		}
+		if got := strings.TrimSpace(r.sh("", "ls "+out+"/marsd.service.wants 2>/dev/null || true")); got != c.activates {
+			t.Errorf("%s: marsd wants %q, want %q", c.name, got, c.activates)
 		}
 		want := ""
 		if c.root != "" {

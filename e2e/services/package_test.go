@@ -293,7 +293,10 @@ func TestUmountDevices(t *testing.T) {
 	if err := os.Symlink(loop, filepath.Join(links, "r0")); err != nil {
 		t.Fatal(err)
 	}
-	rig.Tool(t, "../../packaging/scripts/umount-devices", links)
+	script := filepath.Join(dir, "lib/mars/umount-devices")
+	rig.Tool(t, "install", "-D", "../../packaging/scripts/umount-devices", script)
+	rig.Tool(t, "ln", "-s", rig.Bin, filepath.Join(dir, "sbin"))
+	rig.Tool(t, script, links)
 	if mounts, err := os.ReadFile("/proc/mounts"); err != nil || strings.Contains(string(mounts), point) {
 		t.Errorf("the file system on a partition is still mounted (%v)", err)
 	}

@@ -75,7 +75,7 @@ func (l *postgresLab) showFailure() {
 	}
 	for host := range l.machines {
 		out, _ := l.terminals[host].Run("marsadm status; readlink /mars/resource-db/actual-$HOSTNAME/service; " +
-			"journalctl --output=short-precise | grep -v blockdev@ | tail -n 40; tail -n 3 /var/log/postgresql/*.log")
+			"journalctl --output=short-precise | tail -n 40; tail -n 3 /var/log/postgresql/*.log")
 		l.t.Logf("--- %s\n%s", host, out)
 	}
 }

@@ -1,0 +1,65 @@
+package shutdown
+
+import (
+	"context"
+	"errors"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"syscall"
+
+	"mars/internal/sys/systemd"
+)
+
+// host is the real machine.
+type host struct{ devices []string }
+
+func (h host) search() stack {
+	s := stackOn(h.devices)
+	if !s.empty() {
+		return s
+	}
+	for _, name := range h.devices {
+		if hasExclusiveUser(name) {
+			s.layers = append(s.layers, hiddenLayer(name))
+		}
+	}
+	return s
+}
+
+func hasExclusiveUser(device string) bool {
+	f, err := os.OpenFile("/dev/"+device, os.O_RDONLY|os.O_EXCL, 0)
+	if err == nil {
+		f.Close()
+	}
+	return errors.Is(err, syscall.EBUSY)
+}
+
+func (host) shutsDown(ctx context.Context) bool {
+	return systemd.New(systemd.DefaultConfig()).ShutsDown(ctx)
+}
+
+func (host) stopsOtherUnits(ctx context.Context) bool {
+	jobs, _ := systemd.Output(ctx, "systemctl", "list-jobs", "--no-legend", "--full")
+	return runningStops(jobs) > 1 // the unit that runs this program is one
+}
+
+// runningStops counts the units that stop at the moment, in the output of "systemctl list-jobs". It leaves devices out,
+// because their jobs can wait for marsd.
+func runningStops(jobs string) (count int) {
+	for line := range strings.Lines(jobs) {
+		f := strings.Fields(line) // JOB UNIT TYPE STATE
+		stops := len(f) == 4 && slices.Equal(f[2:], []string{"stop", "running"})
+		if stops && filepath.Ext(f[1]) != ".device" {
+			count++
+		}
+	}
+	return count
+}
+
+func (host) signal(pid int, sig syscall.Signal) {
+	_ = syscall.Kill(pid, sig) // the process can have ended
+}
+
+func (host) flush() { syscall.Sync() }

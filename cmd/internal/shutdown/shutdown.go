@@ -1,0 +1,136 @@
+// Package shutdown ends the use of block devices while marsd still serves them.
+//
+// systemd stops most users before marsd, by the order of the units. It stops others at the same time as marsd, and
+// leaves mappings and stray processes to its last stage. There they would lose their cached writes, or wait for ever.
+//
+// # Guarantees
+//
+//   - While systemd stops other units, file systems and their processes are left alone, for up to 20 minutes.
+//   - Only a process that has a device or one of its files in use gets a signal, and only during a shutdown.
+//   - The cached writes of a user that cannot be stopped are written.
+//
+// # Non-guarantees
+//
+// An unmount waits as long as its device does. The time limit of the unit ends that.
+package shutdown
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"syscall"
+	"time"
+
+	"mars/internal/sys/wait"
+)
+
+const (
+	pause         = 500 * time.Millisecond // between two searches, if nothing has changed
+	unitsPatience = 20 * time.Minute       // systemd cuts the whole shutdown off after 30 minutes
+	killAfter     = 30 * time.Second       // from SIGTERM to SIGKILL
+	giveUpAfter   = 45 * time.Second       // without any progress
+)
+
+// machine has the devices and their users.
+type machine interface {
+	// search returns the current users.
+	search() stack
+	shutsDown(ctx context.Context) bool
+	// stopsOtherUnits reports whether systemd waits for the end of another unit than that of marsd.
+	stopsOtherUnits(ctx context.Context) bool
+	signal(pid int, sig syscall.Signal)
+	// flush writes all cached data. It blocks while a device does.
+	flush()
+}
+
+// release is one run of Release.
+type release struct {
+	machine
+	out        io.Writer
+	alive      func()
+	terminated map[int]time.Time // when each process has got SIGTERM
+	removed    map[string]bool   // the names of layers
+}
+
+// Release takes everything off the block devices with these names, such as nbd0. It reports each step to out, and calls
+// alive before each search. The error names the users that stay.
+func Release(ctx context.Context, devices []string, out io.Writer, alive func()) error {
+	return releaseOn(ctx, host{devices}, out, alive)
+}
+
+func releaseOn(ctx context.Context, m machine, out io.Writer, alive func()) error {
+	r := &release{machine: m, out: out, alive: alive, terminated: make(map[int]time.Time), removed: make(map[string]bool)}
+	shutsDown := r.shutsDown(ctx)
+	if shutsDown {
+		r.awaitUnits(ctx)
+	}
+	for progress := time.Now(); ; {
+		r.alive()
+		users := r.search()
+		if users.empty() {
+			return nil
+		}
+		if shutsDown {
+			r.endProcesses(users)
+		}
+		removed, err := r.removeLayers(ctx, users)
+		if removed {
+			progress = time.Now()
+		}
+		if time.Since(progress) > giveUpAfter || wait.Sleep(ctx, pause) != nil {
+			r.flush()
+			return errors.Join(fmt.Errorf("still in use: %s", users), err)
+		}
+	}
+}
+
+// awaitUnits gives the applications the time that their units allow for a stop.
+func (r *release) awaitUnits(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, unitsPatience)
+	defer cancel()
+	const enough = 2 // a single look can fall between two jobs
+	for idleLooks := 0; idleLooks < enough && r.search().servesApplications(); {
+		r.alive()
+		idleLooks++
+		if r.stopsOtherUnits(ctx) {
+			idleLooks = 0
+		}
+		if wait.Sleep(ctx, pause) != nil {
+			return
+		}
+	}
+}
+
+// endProcesses sends the signals that the last stage of systemd would send too late.
+func (r *release) endProcesses(users stack) {
+	for _, p := range users.processes {
+		since, terminated := r.terminated[p.PID]
+		switch {
+		case !terminated:
+			fmt.Fprintf(r.out, "terminating %s\n", p)
+			r.terminated[p.PID] = time.Now()
+			r.signal(p.PID, syscall.SIGTERM)
+			r.signal(p.PID, syscall.SIGCONT)
+		case time.Since(since) >= killAfter:
+			fmt.Fprintf(r.out, "killing %s\n", p)
+			r.signal(p.PID, syscall.SIGKILL)
+		}
+	}
+}
+
+// removeLayers tries each layer once, from the top. It reports whether it has removed one for the first time: the
+// kernel accepts the removal of a busy loop device again and again.
+func (r *release) removeLayers(ctx context.Context, users stack) (progress bool, err error) {
+	for _, l := range slices.Backward(users.layers) {
+		if failure := l.remove(ctx); failure != nil {
+			err = errors.Join(err, failure)
+		} else if !r.removed[l.name] {
+			fmt.Fprintf(r.out, "removed the %s\n", l.name)
+			r.removed[l.name] = true
+			progress = true
+		}
+	}
+	return progress, err
+}
