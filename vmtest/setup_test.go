@@ -25,11 +25,11 @@ func (l *lab) addLVM(m *image) error {
 }
 
 // TestSetup: setup --vg refuses a foreign volume, continues after a failed mkfs, and makes a node that serves its data
-// again after a reboot.
+// again after a reboot. The host activates nothing then, and the group has lost an unused physical volume.
 func TestSetup(t *testing.T) {
 	testutil.Soak(t)
 	testutil.Program(t, "lvm")
-	n := &Node{VM: NewVM(t, "hosta", withImage((*lab).addLVM), WithDisk("pv", 512*mib, "", ""))}
+	n := &Node{VM: NewVM(t, "hosta", withImage((*lab).addLVM), WithDisk("pv", 512*mib, "", ""), WithDisk("spare", 16*mib, "", ""))}
 	boot := func() {
 		n.VM.Boot()
 		n.install()
@@ -55,19 +55,47 @@ func TestSetup(t *testing.T) {
 	n.Adm("create-resource", "r0", "--size=4M", "--copies=1")
 	n.WaitDevice()
 	n.Sh("echo written | dd of=" + device + " conv=fsync; tar -C / -cf /tmp/etc.tar etc/fstab etc/mars etc/systemd/system")
+	n.Sh("lvm vgextend vg0 $(readlink -f /dev/disk/spare)")
+	n.tryRootImage()
 	etc := n.Read("/tmp/etc.tar") // the machine has /etc in its memory
 	n.endBy("/bin/systemctl", "poweroff")
 
 	boot()
 	n.Write("/tmp/etc.tar", etc, 0o600)
-	n.Sh("tar -C / -xf /tmp/etc.tar")
+	n.Sh("tar -C / -xf /tmp/etc.tar; dd if=/dev/disk/spare of=/tmp/spare bs=4k count=1; dd if=/dev/zero of=/dev/disk/spare bs=4k count=1")
+	n.Write("/etc/lvm/lvm.conf", []byte("activation { monitoring=0 auto_activation_volume_list=[] }\n"), 0o644)
 	n.Systemd()
 	n.WaitDevice()
 	if got := n.Sh("head -c 7 " + device); got != "written" {
 		t.Errorf("after the reboot, the device begins with %q", got)
 	}
+	poolIsBroken := func() bool { return strings.Contains(n.Link("actual-hosta/pool-main"), "missing") }
+	n.WaitFor(patience, "the pool reports its missing volume", poolIsBroken)
+	if got := n.TryAdm("why", "r0", "--json").Stdout; strings.Contains(got, "pool-disk-failed") || !strings.Contains(got, "r0") {
+		t.Errorf("a disk on the remaining volume counts as failed:\n%s", got)
+	}
+	n.Sh("dd if=/tmp/spare of=/dev/disk/spare conv=fsync")
+	n.WaitFor(patience, "the pool is complete", func() bool { return !poolIsBroken() })
 	if got := n.Sh(setup); got != "hosta is set up\n" {
 		t.Errorf("after the reboot, setup has more to do:\n%s", got)
 	}
 	t.Log(n.Sh("cat /etc/fstab; lvm lvs -o +tags; grep vg0-mars /proc/mounts"))
+}
+
+// tryRootImage checks the udev rule for the image of setup --dir: its loop device has no discard until it gets another file.
+func (n *Node) tryRootImage() {
+	n.t.Helper()
+	n.Write("/etc/udev/rules.d/62-mars-root.rules", []byte(packaged(n.t, "packaging/udev/62-mars-root.rules")), 0o644)
+	n.Sh("modprobe loop; udevadm control --reload")
+	discards := func(file string) bool {
+		n.Sh("truncate -s 1M " + file + "; losetup /dev/loop0 " + file + "; udevadm settle")
+		defer n.Sh("udevadm settle; losetup -d /dev/loop0; udevadm settle")
+		return n.Try(stepLimit, "/bin/blkdiscard", "/dev/loop0").Code == 0
+	}
+	if discards("/tmp/mars-root.img") {
+		n.t.Error("a discard frees the space of the logs")
+	}
+	if !discards("/tmp/other.img") {
+		n.t.Error("the next file of the loop device has no discard")
+	}
 }

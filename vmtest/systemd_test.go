@@ -15,11 +15,12 @@ import (
 var systemdPrograms = []string{
 	"lib/systemd/systemd", "lib/systemd/systemd-shutdown", "lib/systemd/system-generators/systemd-fstab-generator",
 	"systemctl", "systemd-analyze", "udevadm", "mount", "umount", "lsblk",
+	"findmnt", "systemd-escape", "realpath", "sed", // for the generator
 }
 
 // systemdFiles are the units and rules of a host that matter to block devices.
 var systemdFiles = []string{
-	"systemd/system/*.target", "systemd/system/systemd-udev*", "systemd/system/systemd-poweroff.service",
+	"systemd/system/*.target", "systemd/system/systemd-udev*", "systemd/system/systemd-poweroff.service", "systemd/system/systemd-reboot.service",
 	"udev/rules.d/50-udev-default.rules", "udev/rules.d/60-block.rules", "udev/rules.d/60-persistent-storage.rules", "udev/rules.d/99-systemd.rules",
 }
 
@@ -87,7 +88,7 @@ func (n *Node) Systemd() {
 		}
 	}()
 	n.WaitFor(2*patience, "systemd is up", func() bool {
-		r := n.Try(stepLimit, "/bin/systemctl", "is-system-running")
+		r := n.Try(stepLimit, "/bin/sh", "-c", "sleep 1; systemctl is-system-running") // each look takes the processor from the boot
 		state = strings.TrimSpace(r.Stdout + r.Stderr)
 		return state == "running" || state == "degraded"
 	})
@@ -111,13 +112,15 @@ const (
 	byMars   = "/dev/disk/by-mars/hosta/r0"
 )
 
-// install installs the unmodified marsd.service and udev rule.
+// install installs the unmodified units of marsd, their generator and the udev rule.
 func (n *Node) install() {
 	n.t.Helper()
-	n.Sh("mkdir -p /usr/lib/mars /etc/default /etc/mars /etc/udev/rules.d /etc/systemd/system")
-	n.Write("/usr/lib/mars/umount-devices", []byte(packaged(n.t, "packaging/scripts/umount-devices")), 0o755)
+	n.Sh("mkdir -p /etc/default /etc/mars /etc/udev/rules.d /etc/systemd/system")
+	n.Write("/lib/systemd/system-generators/mars", []byte(packaged(n.t, "packaging/generator/mars")), 0o755)
 	n.Write("/etc/mars/marsd.conf", []byte(packaged(n.t, "packaging/marsd.conf")), 0o644)
-	n.Write("/etc/systemd/system/marsd.service", []byte(packaged(n.t, "packaging/systemd/marsd.service")), 0o644)
+	for _, unit := range []string{"marsd.service", "mars-shutdown.service", "mars-activate@.service"} {
+		n.Write("/lib/systemd/system/"+unit, []byte(packaged(n.t, "packaging/systemd/"+unit)), 0o644)
+	}
 	options := "MARSD_OPTIONS=\"--block-device " + driver() + " --nbd-timeout " + nbdTimeout.String() + "\"\n"
 	n.Write("/etc/default/marsd", []byte(options), 0o644)
 	n.Write(ruleFile, []byte(packaged(n.t, "packaging/udev/61-mars.rules")), 0o644)
@@ -152,9 +155,8 @@ func TestInstalled(t *testing.T) {
 	w.Verify()
 
 	// Without _netdev the mount is one of the local file systems after which systemd starts marsd, so at shutdown
-	// systemd stops marsd first. Together with the order by blockdev@ that is a cycle, which systemd breaks at an
-	// arbitrary place. So this part runs without blockdev@. Unwritten data must not be lost.
-	n.Sh("umount /mnt; rm /etc/fstab; sed -i /blockdev@/d /etc/systemd/system/marsd.service; systemctl daemon-reload")
+	// systemd stops marsd first. Unwritten data must not be lost.
+	n.Sh("umount /mnt; rm /etc/fstab; systemctl daemon-reload")
 	n.Sh("/bin/mount " + device + " /mnt; echo late > /mnt/late")
 	n.shutdown(true)
 	n.StartMarsd()
@@ -291,15 +293,27 @@ func (n *Node) tryRestarts() *Writer {
 // whether marsd.service has to do that.
 func (n *Node) shutdown(byUnit bool) {
 	n.t.Helper()
+	if got := strings.Contains(n.systemctlEnd("poweroff"), "removed the mount /mnt"); got != byUnit {
+		n.t.Errorf("marsd.service has unmounted /mnt itself: %v, want %v\n%s", got, byUnit, n.tail())
+	}
+	n.Boot()
+}
+
+// stuckShutdown matches the messages of systemd about a wrong order, and about a step that it has given up.
+var stuckShutdown = regexp.MustCompile(`(?im)^.*(ordering cycle|timed out\. |timed out, |still in use: ).*$`)
+
+// systemctlEnd ends the machine by poweroff or reboot, and returns the console of this boot.
+func (n *Node) systemctlEnd(verb string) string {
+	n.t.Helper()
 	begin := time.Now()
-	n.endBy("/bin/systemctl", "poweroff")
-	n.t.Logf("shutdown in %.1f s", time.Since(begin).Seconds())
+	n.endBy("/bin/systemctl", verb)
+	n.t.Logf("%s of %s in %.1f s", verb, n.name, time.Since(begin).Seconds())
 	said, err := os.ReadFile(n.console())
 	if err != nil {
 		n.t.Fatal(err)
 	}
-	if got := strings.Contains(string(said), "umount: /mnt"); got != byUnit { // marsd.service logs the umount, also if the file system is busy
-		n.t.Errorf("marsd.service has tried to unmount /mnt itself: %v, want %v\n%s", got, byUnit, n.tail())
+	if line := stuckShutdown.Find(said); line != nil {
+		n.t.Errorf("%s of %s: %s\n%s", verb, n.name, line, n.tail())
 	}
-	n.Boot()
+	return string(said)
 }

@@ -307,7 +307,7 @@ func (v *VM) endBy(args ...string) {
 	v.agent.Start(agent.Request{Op: agent.OpRun, Args: args}, nil)
 	select {
 	case <-v.gone:
-	case <-time.After(stepLimit):
+	case <-time.After(testutil.Extended(stepLimit)):
 		v.t.Fatalf("%s does not power off\n%s", v.name, v.tail())
 	}
 	v.gone = nil
@@ -376,7 +376,7 @@ func (v *VM) Start(lines func(string), args ...string) *Proc {
 // Wait waits for its end. A machine that ends or hangs ends the test.
 func (p *Proc) Wait(limit time.Duration) agent.Result {
 	p.v.t.Helper()
-	ctx, cancel := context.WithTimeout(context.Background(), limit)
+	ctx, cancel := context.WithTimeout(context.Background(), testutil.Extended(limit))
 	defer cancel()
 	r, err := p.call.Wait(ctx)
 	if err != nil {
