@@ -82,7 +82,7 @@ func TestSetup(t *testing.T) {
 	t.Log(n.Sh("cat /etc/fstab; lvm lvs -o +tags; grep vg0-mars /proc/mounts"))
 }
 
-// tryRootImage checks the udev rule for the image of setup --dir: its loop device has no discard until it gets another file.
+// tryRootImage checks the udev rule for the image of setup --dir: only its loop device has no discard.
 func (n *Node) tryRootImage() {
 	n.t.Helper()
 	n.Write("/etc/udev/rules.d/62-mars-root.rules", []byte(packaged(n.t, "packaging/udev/62-mars-root.rules")), 0o644)
@@ -92,10 +92,10 @@ func (n *Node) tryRootImage() {
 		defer n.Sh("udevadm settle; losetup -d /dev/loop0; udevadm settle")
 		return n.Try(stepLimit, "/bin/blkdiscard", "/dev/loop0").Code == 0
 	}
+	if !discards("/tmp/other.img") {
+		n.t.Error("the loop device of another file has no discard")
+	}
 	if discards("/tmp/mars-root.img") {
 		n.t.Error("a discard frees the space of the logs")
-	}
-	if !discards("/tmp/other.img") {
-		n.t.Error("the next file of the loop device has no discard")
 	}
 }
