@@ -28,7 +28,7 @@ const (
 		openLUKS + `lvm vgcreate app /dev/mapper/secret; lvm lvcreate -y -L 20m -n data app
 mkfs.xfs -q --unsupported /dev/app/data; mount /dev/app/data /mnt`
 	openStack  = loadCrypt + openLUKS + "lvm vgchange -ay app; udevadm settle; mount /dev/app/data /mnt"
-	closeStack = "umount /mnt; xfs_repair -n /dev/app/data; udevadm settle; lvm vgchange -an app; cryptsetup close secret"
+	closeStack = "umount /mnt; xfs_repair -n -o force_geometry /dev/app/data; udevadm settle; lvm vgchange -an app; cryptsetup close secret"
 )
 
 // TestStack: XFS on LVM on LUKS on the device is written during a reload, live handovers, a reboot and a power-off. Each
