@@ -288,16 +288,19 @@ func TestUmountDevices(t *testing.T) {
 		t.Cleanup(func() { os.Remove(volume) })
 	}
 	rig.Tool(t, "mke2fs", "-q", "-F", volume)
-	rig.Tool(t, "mount", volume, point)
 	t.Cleanup(func() { syscall.Unmount(point, syscall.MNT_DETACH) })
 	if err := os.Symlink(loop, filepath.Join(links, "r0")); err != nil {
 		t.Fatal(err)
 	}
-	script := filepath.Join(dir, "lib/mars/umount-devices")
-	rig.Tool(t, "install", "-D", "../../packaging/scripts/umount-devices", script)
-	rig.Tool(t, "ln", "-s", rig.Bin, filepath.Join(dir, "sbin"))
-	rig.Tool(t, script, links)
-	if mounts, err := os.ReadFile("/proc/mounts"); err != nil || strings.Contains(string(mounts), point) {
-		t.Errorf("the file system on a partition is still mounted (%v)", err)
+	for _, command := range [][]string{
+		{"../../packaging/scripts/umount-devices", links},
+		// With the default name, it would also release the devices of a real node on this machine.
+		{filepath.Join(rig.Bin, "marsd"), "release-devices", "--node=test-umount", "--dev-dir=" + links},
+	} {
+		rig.Tool(t, "mount", volume, point)
+		rig.Tool(t, command[0], command[1:]...)
+		if mounts, err := os.ReadFile("/proc/mounts"); err != nil || strings.Contains(string(mounts), point) {
+			t.Fatalf("after %q, the file system on a partition is still mounted (%v)", command, err)
+		}
 	}
 }
