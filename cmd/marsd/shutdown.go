@@ -4,7 +4,9 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"time"
 
@@ -12,7 +14,6 @@ import (
 
 	"mars/cmd/internal/settings"
 	"mars/cmd/internal/shutdown"
-	"mars/internal/sys/procfd"
 	"mars/symlinktree"
 )
 
@@ -46,13 +47,18 @@ func releaseDevices(cmd *cobra.Command, s *settings.Settings) error {
 	return shutdown.Release(cmd.Context(), devices, cmd.OutOrStdout(), alive)
 }
 
-// linkedDevices returns the names of the devices to which the links in some directories lead.
+// deviceName matches the kinds of devices that marsd makes.
+var deviceName = regexp.MustCompile(`^(nbd|ublkb|loop)[0-9]+$`)
+
+// linkedDevices returns the names of the devices to which the links of marsd in some directories lead. A directory can
+// also have other entries, for example if dev-dir is /dev.
 func linkedDevices(dirs ...string) (names []string) {
 	for _, dir := range dirs {
 		links, _ := filepath.Glob(filepath.Join(dir, "*"))
 		for _, link := range links {
-			if node, err := filepath.EvalSymlinks(link); err == nil {
-				names = append(names, filepath.Base(node))
+			node, _ := os.Readlink(link)
+			if name := filepath.Base(node); deviceName.MatchString(name) {
+				names = append(names, name)
 			}
 		}
 	}
@@ -61,9 +67,10 @@ func linkedDevices(dirs ...string) (names []string) {
 }
 
 // dropLeftDevices removes the devices that wait for a next marsd, so that their users get errors and the shutdown goes on.
+// It refuses while any marsd runs: one of another unit or of a container can serve this node from another root.
 func dropLeftDevices(cmd *cobra.Command, s *settings.Settings) error {
-	if running, ok := procfd.LockHolder(filepath.Join(s.Node.Root, symlinktree.DaemonLock)); ok {
-		return fmt.Errorf("%s still serves the devices", running)
+	if running, ok := shutdown.AnyLockHolder(symlinktree.DaemonLock); ok {
+		return fmt.Errorf("%s still runs, and may serve the devices", running)
 	}
 	s.Node.Log = slog.New(slog.DiscardHandler)
 	driver, err := findDriver(s)

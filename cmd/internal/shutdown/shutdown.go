@@ -65,6 +65,7 @@ func releaseOn(ctx context.Context, m machine, out io.Writer, alive func()) erro
 	shutsDown := r.shutsDown(ctx)
 	if shutsDown {
 		r.awaitUnits(ctx)
+		r.awaitProcesses(ctx)
 	}
 	for progress := time.Now(); ; {
 		r.alive()
@@ -98,6 +99,19 @@ func (r *release) awaitUnits(ctx context.Context) {
 			idleLooks = 0
 		}
 		if wait.Sleep(ctx, pause) != nil {
+			return
+		}
+	}
+}
+
+// awaitProcesses terminates the remaining applications, and leaves all layers in place meanwhile. For its last writes, a
+// process can need a file system on which it has nothing open yet.
+func (r *release) awaitProcesses(ctx context.Context) {
+	for begin := time.Now(); time.Since(begin) < killAfter; {
+		r.alive()
+		users := r.search()
+		r.endProcesses(users)
+		if len(users.processes) == 0 || wait.Sleep(ctx, pause) != nil {
 			return
 		}
 	}

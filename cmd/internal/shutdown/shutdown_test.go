@@ -20,6 +20,7 @@ type model struct {
 	layers     []string       // from the bottom; "mount", "loop" or another mapping
 	endsBy     syscall.Signal // of the process; 0: there is none
 	endsItself bool           // the process ends with the other units
+	elsewhere  bool           // the process uses another device, so it keeps no layer busy
 
 	began  time.Time
 	events map[string]time.Duration // when each has happened first
@@ -48,7 +49,7 @@ func (m *model) search() (s stack) {
 func (m *model) remove(name string) error {
 	top := len(m.layers) - 1
 	switch {
-	case m.endsBy == 0 && m.layers[top] == name:
+	case (m.endsBy == 0 || m.elsewhere) && m.layers[top] == name:
 		m.layers = m.layers[:top]
 		m.note(name)
 	case name != "loop":
@@ -87,8 +88,11 @@ func TestRelease(t *testing.T) {
 		"a stray process":       {model{layers: mounted, endsBy: syscall.SIGTERM}, events{"terminated": 0, "mount": 0, "luks": 0}},
 		"it ignores SIGTERM": {
 			model{layers: mounted, endsBy: syscall.SIGKILL}, events{"terminated": 0, "killed": killAfter, "mount": killAfter, "luks": killAfter}},
+		"a process can still need an idle mount": {
+			model{layers: mounted, endsBy: syscall.SIGKILL, elsewhere: true},
+			events{"terminated": 0, "killed": killAfter, "mount": killAfter, "luks": killAfter}},
 		"a busy loop device stays": {
-			model{layers: []string{"loop"}, endsBy: never}, events{"terminated": 0, "killed": killAfter, "flush": giveUpAfter}},
+			model{layers: []string{"loop"}, endsBy: never}, events{"terminated": 0, "killed": killAfter, "flush": killAfter + giveUpAfter}},
 		"no signal without a shutdown": {model{running: true, layers: mounted, endsBy: syscall.SIGTERM}, events{"flush": giveUpAfter}},
 	} {
 		t.Run(name, func(t *testing.T) {

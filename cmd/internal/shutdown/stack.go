@@ -5,7 +5,6 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strconv"
 	"strings"
 
 	"golang.org/x/sys/unix"
@@ -153,9 +152,8 @@ func (s storage) processes() (list []procfd.Process) {
 		if !slices.ContainsFunc(append(files, dir+"/cwd", dir+"/root", dir+"/exe"), s.has) {
 			continue
 		}
-		pid, _ := strconv.Atoi(filepath.Base(dir))
-		if pid > 1 && !runsThisProgram(dir) {
-			list = append(list, procfd.Process{PID: pid, Name: readLine(dir + "/comm")})
+		if p := processIn(dir); p.PID > 1 && !runsThisProgram(dir) {
+			list = append(list, p)
 		}
 	}
 	return list

@@ -1,0 +1,35 @@
+package shutdown
+
+import (
+	"os"
+	"path/filepath"
+	"regexp"
+	"strconv"
+
+	"mars/internal/sys/procfd"
+)
+
+// exclusiveLock matches the entry in /proc/PID/fdinfo of a descriptor with an exclusive flock.
+var exclusiveLock = regexp.MustCompile(`(?m)^lock:.* FLOCK .* WRITE `)
+
+// AnyLockHolder finds a process that holds the exclusive flock of a file with this name, in any directory or container.
+func AnyLockHolder(name string) (procfd.Process, bool) {
+	files, _ := filepath.Glob("/proc/[1-9]*/fd/*")
+	for _, file := range files {
+		if target, _ := os.Readlink(file); filepath.Base(target) != name {
+			continue
+		}
+		dir := filepath.Dir(filepath.Dir(file))
+		info := readLine(filepath.Join(dir, "fdinfo", filepath.Base(file)))
+		if exclusiveLock.MatchString(info) {
+			return processIn(dir), true
+		}
+	}
+	return procfd.Process{}, false
+}
+
+// processIn returns the process with this directory in /proc.
+func processIn(dir string) procfd.Process {
+	pid, _ := strconv.Atoi(filepath.Base(dir))
+	return procfd.Process{PID: pid, Name: readLine(dir + "/comm")}
+}
