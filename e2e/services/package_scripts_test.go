@@ -145,6 +145,7 @@ func TestGenerator(t *testing.T) {
 		root                        string
 		poolMount, activates        string
 		dropIn                      string // of the administrator
+		ownOrder                    bool   // marsd must not precede remote-fs.target
 	}{
 		{name: "no files"},
 		{name: "local", fstab: "/dev/sdb /mars ext4 defaults 0 2\nserver:/ /mars2 nfs rw\nserver:/ /mars/x nfs rw\n", conf: string(rig.ReadFile(t, "../../packaging/marsd.conf"))},
@@ -161,7 +162,10 @@ func TestGenerator(t *testing.T) {
 		{name: "pool", fstab: srv, conf: "pools = a dir=/pool, b dir=/srv/pool site=x\n", remote: true, poolMount: "srv.mount"},
 		{name: "logical volume", fstab: "/dev/my-vg/mars /mars ext4 nofail 0 2\n", activates: `mars-activate@my\x2dvg.service`},
 		{name: "other mapping", fstab: "/dev/mapper/mars /mars ext4 nofail 0 2\n"},
-		{name: "own order", fstab: "server:/ /mars nfs rw\n", dropIn: "[Unit]\nAfter=remote-fs.target\n", remote: true},
+		{name: "own order", fstab: "server:/ /mars nfs rw\n", dropIn: "[Unit]\nAfter=autofs.service\n", remote: true, ownOrder: true},
+		{name: "own limit", fstab: "server:/ /mars nfs rw\n", dropIn: "[Service]\nTimeoutStopSec=60\n", remote: true},
+		{name: "share of a guest", fstab: "guest:/ /mars nfs nofail,x-systemd.after=libvirtd.service\n", remote: true, ownOrder: true},
+		{name: "pool on a device", fstab: "/dev/mars/r0 /srv xfs _netdev\n", conf: "pools = a dir=/srv/pool\n"},
 		{name: "comment", fstab: "#/dev/sdb /mars ext4 _netdev 0 2\n  # /mars nfs rw\n"},
 		{name: "remote root file system", fstab: "server:/ / nfs rw\n"},
 		{name: "other root", fstab: srv, conf: "root = /srv/mars/ # here\n", remote: true, root: "/srv/mars"},
@@ -190,11 +194,11 @@ func TestGenerator(t *testing.T) {
 			t.Errorf("%s: a unit without remote-fs-pre.target: %v, want %v", c.name, remote, c.remote)
 		}
 		beforeGuests := strings.Contains(string(unit), "\nBefore=remote-fs.target\n")
-		if beforeGuests != (c.remote && c.dropIn == "") {
+		if beforeGuests != (c.remote && !c.ownOrder) {
 			t.Errorf("%s: the unit precedes remote-fs.target: %v", c.name, beforeGuests)
 		}
-		pools, _ := os.ReadFile(filepath.Join(r.dir, out, "marsd.service.d/pools.conf"))
-		if got := strings.TrimSpace(strings.TrimPrefix(string(pools), "[Unit]\nAfter=")); got != c.poolMount {
+		_, pools, _ := strings.Cut(string(unit), "[Unit]\nAfter=")
+		if got := strings.TrimSpace(pools); got != c.poolMount {
 			t.Errorf("%s: marsd starts after %q, want %q", c.name, got, c.poolMount)
 		}
 		if got := strings.TrimSpace(r.sh("", "ls "+out+"/marsd.service.wants 2>/dev/null || true")); got != c.activates {
