@@ -159,7 +159,7 @@ func TestGenerator(t *testing.T) {
 		{name: "local image", fstab: srv + "/pool/mars-root.img /mars ext4 loop,nofail 0 0\n"},
 		{name: "two sources", fstab: srv + `/srv/a /my\040pool none bind` + "\n" + `/my\040pool/img /mars ext4 loop`, remote: true},
 		{name: "bound to itself", fstab: "/mars /mars none bind\n"},
-		{name: "pool", fstab: srv, conf: "pools = a dir=/pool, b dir=/srv/pool site=x\n", remote: true, poolMount: "srv.mount"},
+		{name: "pool", fstab: srv, conf: "pools = a dir=/pool site=x, b dir=/srv/pool", remote: true, poolMount: "srv.mount"},
 		{name: "logical volume", fstab: "/dev/my-vg/mars /mars ext4 nofail 0 2\n", activates: `mars-activate@my\x2dvg.service`},
 		{name: "other mapping", fstab: "/dev/mapper/mars /mars ext4 nofail 0 2\n"},
 		{name: "own order", fstab: "server:/ /mars nfs rw\n", dropIn: "[Unit]\nAfter=autofs.service\n", remote: true, ownOrder: true},
