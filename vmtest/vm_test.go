@@ -39,6 +39,7 @@ type VM struct {
 	id      int // on the cable, 0: none
 	cable   *Cable
 	options []string          // more of QEMU
+	cmdline string            // more options of the kernel
 	disks   []string          // names
 	drive   map[string]string // more options of QEMU for some of them
 	device  map[string]string
@@ -255,7 +256,7 @@ func (v *VM) arguments(sock string) []string {
 	}
 	args = append(args, "-M", "pc", "-cpu", processor(), "-m", fmt.Sprint(max(v.memory, v.leastMemory())+kernelMemory()), "-smp", cmp.Or(os.Getenv("VMTEST_CORES"), "1"), "-accel", "tcg",
 		"-kernel", v.lab.kernel, "-initrd", v.initrd,
-		"-append", fmt.Sprintf("console=ttyS0 quiet norandmaps no_timer_check panic=-1 oops=panic vm_name=%s vm_id=%d", v.name, v.id),
+		"-append", fmt.Sprintf("console=ttyS0 quiet norandmaps no_timer_check panic=-1 oops=panic vm_name=%s vm_id=%d %s", v.name, v.id, v.cmdline),
 		"-serial", "file:"+v.console(),
 		"-device", "virtio-rng-pci", "-device", "virtio-serial-pci",
 		"-chardev", "socket,id=agent,path="+sock, "-device", "virtserialport,chardev=agent,name=mars.agent")
@@ -306,7 +307,7 @@ func (v *VM) endBy(args ...string) {
 	v.agent.Start(agent.Request{Op: agent.OpRun, Args: args}, nil)
 	select {
 	case <-v.gone:
-	case <-time.After(stepLimit):
+	case <-time.After(testutil.Extended(stepLimit)):
 		v.t.Fatalf("%s does not power off\n%s", v.name, v.tail())
 	}
 	v.gone = nil
@@ -375,7 +376,7 @@ func (v *VM) Start(lines func(string), args ...string) *Proc {
 // Wait waits for its end. A machine that ends or hangs ends the test.
 func (p *Proc) Wait(limit time.Duration) agent.Result {
 	p.v.t.Helper()
-	ctx, cancel := context.WithTimeout(context.Background(), limit)
+	ctx, cancel := context.WithTimeout(context.Background(), testutil.Extended(limit))
 	defer cancel()
 	r, err := p.call.Wait(ctx)
 	if err != nil {
