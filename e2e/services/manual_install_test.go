@@ -14,7 +14,12 @@ import (
 	"mars/internal/testkit/testutil"
 )
 
-const installPage = "docs/start/INSTALL.md"
+// The pages that create a cluster.
+const (
+	installPage = "docs/start/INSTALL.md"
+	byHandPage  = "docs/start/BY-HAND.md"
+	trialPage   = "docs/start/TRY.md"
+)
 
 // setupSteps returns the commands that lead from the package to a volume.
 func setupSteps(t testing.TB) []step {

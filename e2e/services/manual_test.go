@@ -164,7 +164,7 @@ func manualFiles(t testing.TB) []string {
 	return list
 }
 
-// TestManualQuickStart runs the commands of the README's quick start in a network namespace.
+// TestManualQuickStart runs the commands of the trial with two nodes in a network namespace.
 func TestManualQuickStart(t *testing.T) {
 	t.Parallel()
 	rig.NeedBlockLayer(t, "nbdfuse", "mkfs.ext4")
@@ -176,7 +176,7 @@ func TestManualQuickStart(t *testing.T) {
 	m := container.NewTerminal(t, append(os.Environ(), "TMPDIR="+dir), w.Enter(0, []string{"unshare", "--mount", "env", "-C", dir})...)
 	// TestMain has already built the programs, so this replaces the page's first command.
 	m.Run(`go() { [ "$*" = "build -o bin/ ./cmd/marsd ./cmd/marsadm" ]; }`)
-	list, _ := manualPage(t, "README.md", "Five minutes with two nodes")
+	list, _ := manualPage(t, trialPage, "Five minutes with two nodes")
 	typeSteps(t, list, func(_, command string) (string, int) { return m.Run(command) })
 }
 
@@ -218,7 +218,7 @@ func TestManual(t *testing.T) {
 	testutil.Long(t)
 	t.Parallel()
 	for _, file := range manualFiles(t) {
-		if list, _ := manualPage(t, file, ""); len(list) == 0 || file == "README.md" {
+		if list, _ := manualPage(t, file, ""); len(list) == 0 || file == trialPage {
 			continue
 		}
 		t.Run(strings.TrimSuffix(filepath.Base(file), ".md"), func(t *testing.T) { typePage(t, file) })
@@ -230,13 +230,14 @@ var manualHosts = []string{"hosta", "hostb", "hostc", "hostx", "vmhost7"}
 
 var manualEnv = []string{"HOME=/root", "GORACE=atexit_sleep_ms=0", "PATH=/usr/local/sbin:/usr/sbin:/usr/bin:/sbin:/bin"}
 
-// typePage runs the commands of a page. All other pages start with the cluster that INSTALL.md creates by hand.
+// typePage runs the commands of a page. Each page starts with the cluster that BY-HAND.md creates.
 func typePage(t *testing.T, file string) {
 	list, _ := manualPage(t, file, "")
 	if file == installPage {
 		list = list[len(setupSteps(t)):] // TestManualInstall types those
-	} else {
-		first, _ := manualPage(t, installPage, "A cluster by hand")
+	}
+	if file != byHandPage {
+		first, _ := manualPage(t, byHandPage, "A cluster by hand")
 		list = append(first, list...)
 	}
 	w := rig.NewNetwork(t, len(manualHosts))
