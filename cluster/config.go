@@ -359,7 +359,7 @@ func (c *Config) secretAdvice(err error) string {
 }
 
 // WriteNBDClient writes the certificate files that an NBD client of another program needs for the NBD ports of this
-// cluster, under the names that such clients expect. See docs/storage/DEVICES.md.
+// cluster, under the names that such clients expect. See docs/reference/NBD.md.
 func (c *Config) WriteNBDClient(dir, name string) error {
 	list, err := c.secrets()
 	if err != nil {

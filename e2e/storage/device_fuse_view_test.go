@@ -114,10 +114,10 @@ func TestFuseShowsSocket(t *testing.T) {
 		}
 	}
 
-	// The commands of docs/storage/DEVICES.md create such a device without marsd.
-	block := regexp.MustCompile("(?s)```sh\n(mkdir[^`]*nbdfuse .*?losetup[^\n]*\n)").FindSubmatch(rig.ReadFile(t, "../../docs/storage/DEVICES.md"))
+	// The commands of docs/reference/NBD.md create such a device without marsd.
+	block := regexp.MustCompile("(?s)```sh\n(mkdir[^`]*nbdfuse .*?losetup[^\n]*\n)").FindSubmatch(rig.ReadFile(t, "../../docs/reference/NBD.md"))
 	if block == nil {
-		t.Fatal("docs/storage/DEVICES.md has no commands with nbdfuse and losetup")
+		t.Fatal("docs/reference/NBD.md has no commands with nbdfuse and losetup")
 	}
 	point := a.Path("by-hand")
 	script := strings.NewReplacer("/run/mars/r0.sock", a.Socket("r0"), "/run/r0.fuse", point, " &", " >/dev/null 2>&1 &").Replace(string(block[1]))
