@@ -21,7 +21,7 @@ import (
 
 // The names in the section PostgreSQL of the manual.
 const (
-	servicesPage    = "docs/integrate/SERVICES.md"
+	databasesPage   = "docs/integrate/DATABASES.md"
 	postgresUnit    = "postgresql@15-main"
 	postgresDir     = "/var/lib/postgresql/15/main"
 	postgresAddress = "10.0.0.10"
@@ -30,13 +30,13 @@ const (
 
 // postgresSection returns the commands and the file of that section.
 func postgresSection(t testing.TB) (commands []step, file string) {
-	_, text, _ := strings.Cut(string(rig.ReadFile(t, filepath.Join(rig.Repository, servicesPage))), "\n## PostgreSQL\n")
+	_, text, _ := strings.Cut(string(rig.ReadFile(t, filepath.Join(rig.Repository, databasesPage))), "\n## PostgreSQL\n")
 	text, _, _ = strings.Cut(text, "\n## ")
 	for _, block := range regexp.MustCompile("(?s)```(\\w+)\n(.*?)```").FindAllStringSubmatch(text, -1) {
 		if block[1] == "yaml" {
 			file = block[2]
 		} else {
-			commands = append(commands, blockSteps(servicesPage, 0, strings.Split(block[2], "\n"))...)
+			commands = append(commands, blockSteps(databasesPage, 0, strings.Split(block[2], "\n"))...)
 		}
 	}
 	return commands, file

@@ -22,7 +22,7 @@ type postgresStory struct {
 	primary, standby string
 }
 
-// TestManualPostgres types the section PostgreSQL of SERVICES. After each event, a client commits at the same address, and
+// TestManualPostgres types the section PostgreSQL of DATABASES. After each event, a client commits at the same address, and
 // finds all its earlier commits.
 func TestManualPostgres(t *testing.T) {
 	testutil.Long(t)
@@ -73,7 +73,7 @@ func (s *postgresStory) swapRoles() { s.primary, s.standby = s.standby, s.primar
 func (s *postgresStory) install() {
 	commands, file := postgresSection(s.t)
 	if len(commands) != 10 {
-		s.t.Fatalf("%s needs %d commands", servicesPage, len(commands))
+		s.t.Fatalf("%s needs %d commands", databasesPage, len(commands))
 	}
 	s.setup = commands[:4]
 	s.primary = "hosta"

@@ -30,7 +30,7 @@ func (w *world) secondary(n, p, except *node) *node {
 	return nil
 }
 
-// takeRole types the commands of docs/operate/FAILOVER.md that make n primary by force.
+// takeRole types the commands of docs/reference/ROLES.md that make n primary by force.
 func (n *node) takeRole() bool {
 	ok := n.failover(commandTime)
 	n.succeeds(commandTime, []string{"resume-fetch"})

@@ -19,7 +19,7 @@ var mergeRules = []struct {
 	trait      schema.Traits
 	word, text string
 }{
-	{schema.Authored, "authored", "A value counts only if H, or ORIGIN, has written it ([SECURITY](../operate/SECURITY.md)). " +
+	{schema.Authored, "authored", "A value counts only if H, or ORIGIN, has written it ([TRUST](../reference/TRUST.md)). " +
 		"In a directory this holds for all links."},
 	{schema.Orderable, "orderable", "H sets the link when a member orders that with `todo-H/links`."},
 	{schema.MergedFirst, "first", "The link is merged before the other entries that arrive with it."},
@@ -34,7 +34,7 @@ var mergeRules = []struct {
 		"While H has its disk open, H answers another value with its value and a newer stamp, " +
 			"except in its first exchange with a peer."},
 	{schema.OwnPosition, "position", "A value from before the start of H does not replace that of H, " +
-		"which may have been restored ([MACHINES](../operate/MACHINES.md))."},
+		"which may have been restored ([MEMBERSHIP](../reference/MEMBERSHIP.md))."},
 	{schema.ProvesLog, "proof",
 		"If a value from before the start of H names a log of H that is missing or shorter, H does not use its disk."},
 	{schema.Membership, "member", "H notes in `local-H/member` that the link came from a peer."},

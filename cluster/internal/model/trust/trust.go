@@ -1,4 +1,4 @@
-// Package trust reads from the tree what each node may do. Its functions are pure. docs/operate/SECURITY.md has the rules as a
+// Package trust reads from the tree what each node may do. Its functions are pure. docs/reference/TRUST.md has the rules as a
 // table.
 //
 // A member can give every order, and delete every link. The value of a link with the trait schema.Authored counts only
