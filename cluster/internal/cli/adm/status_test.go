@@ -125,7 +125,7 @@ func TestStatusOfManual(t *testing.T) {
 			{Host: "hosta", Primary: true, State: &status.ReplicaState{WriteRate: writes}}, {Host: "hostb", Lag: &lag, Rest: &rest, State: &status.ReplicaState{Sync: sync, DiskState: "UpToDate", ReplicationState: "Replaying"}}}}
 	}
 	left := 200.0
-	sum := &status.Summary{Level: "WARNING", Nodes: []status.NodeSummary{node("hosta", 3, 76, "0.4.0"), node("hostb", 0, 71, "older")},
+	sum := &status.Summary{Level: "WARNING", Nodes: []status.NodeSummary{node("hosta", 3, 76, "0.6.0"), node("hostb", 0, 71, "0.6.0")},
 		Problems: []status.Problem{{Level: "WARNING", Resources: []string{"r2"}, Text: "the full sync of hostb is running, 12.500 GiB left, about 3 min at 64.000 MiB/s",
 			Effect: "hostb cannot take over until then", Command: "marsadm view --watch r2", On: "hostb"}},
 		Resources: []status.ResourceSummary{
