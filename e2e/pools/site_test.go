@@ -3,6 +3,7 @@ package pools
 import (
 	"encoding/json"
 	"errors"
+	"slices"
 	"testing"
 
 	"mars/e2e/internal/rig"
@@ -15,7 +16,9 @@ func TestPoolMoveWithinSite(t *testing.T) {
 	testutil.Long(t)
 	t.Parallel()
 	const size = 8 * rig.MiB
-	cl := rig.PoolCluster(t, []string{"limit=64M site=east", "limit=64M site=west", "limit=64M site=west"}, rig.FastArgs...)
+	// A sync takes the line if its neighbour is silent, and a busy machine must not look like that.
+	patient := slices.Concat(rig.FastArgs, []string{"--retry-max=15s", "--alive-window=30s"})
+	cl := rig.PoolCluster(t, []string{"limit=64M site=east", "limit=64M site=west", "limit=64M site=west"}, patient...)
 	a, b, c := cl.Nodes[0], cl.Nodes[1], cl.Nodes[2]
 	a.Adm("create-resource", "r0", "--size=8M", "--on=hosta,hostb")
 	image := rig.RandomFile(t, a.Path("image"), size, 1)
