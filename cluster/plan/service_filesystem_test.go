@@ -64,8 +64,18 @@ func TestStartedServiceFollowsChanges(t *testing.T) {
 		{"it could not start again", given(allUp, outgrown("/srv"), lacksUnit), "", "running"},
 		{"a small device without a mount", given(allUp, outgrown(""), mounted, fuseUnwanted), "detach-fuse", "running"},
 		{"the unmount precedes the detach", given(allUp, needsStop, mounted, fuseUnwanted), "stop-service", "stopping"},
+		{"the kernel still unmounts", given(duringStep(planning.StepStop), fuseUnwanted), "", ""},
+		{"the kernel already mounts", given(duringStep(planning.StepStart), fuseUnwanted), "", ""},
+		{"new units need no device", given(duringStep(planning.StepPrepare), fuseUnwanted), "detach-fuse", ""},
 		{"units need no device of FUSE", given(allUp, fuseUnwanted), "detach-fuse", "running"},
 	})
+}
+
+func TestServiceShowsDeviceThatCouldNotGrow(t *testing.T) {
+	steps, report := planService(t, allUp, func(c *serviceCase) { c.KeptSmall = []string{""} })
+	if steps != "" || !strings.HasPrefix(report.Problem, "r0 has kept its size") {
+		t.Errorf("got %q and %+v, want no step and a problem", steps, report)
+	}
 }
 
 func TestServiceReportKeepsEndOfOutput(t *testing.T) {

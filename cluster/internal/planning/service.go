@@ -27,6 +27,7 @@ type ServiceFacts struct {
 	Reserved   []string // volumes that admit no client
 	InUse      []string // volumes that a client has open
 	Outgrown   []string // volumes that have become larger than their device of FUSE since the last start
+	KeptSmall  []string // volumes that were larger than their device of FUSE already at the last start
 	DeviceEnds bool     // marsd stops, and the devices below the mounts cannot wait for the next one
 }
 
@@ -66,6 +67,9 @@ const (
 	StepProbe   ServiceStep = "probe"
 	StepGrow    ServiceStep = "grow"
 )
+
+// UsesDevice reports whether the step can open, mount or unmount a block device.
+func (s ServiceStep) UsesDevice() bool { return s != "" && s != StepPrepare }
 
 // ServiceFailure describes the last step that has failed. A service that dies counts as a failed start.
 type ServiceFailure struct {

@@ -149,7 +149,12 @@ func (p *Part) Collect(s *symlinktree.Snapshot, to *planning.Facts) {
 		if b.OpenCount > 0 {
 			f.InUse = append(f.InUse, v.Name)
 		}
-		if b.Outgrown && b.VolumeSize != p.startedWith[v.Name] {
+		if !b.Outgrown {
+			continue
+		}
+		if b.VolumeSize == p.startedWith[v.Name] {
+			f.KeptSmall = append(f.KeptSmall, v.Name)
+		} else {
 			f.Outgrown = append(f.Outgrown, v.Name)
 		}
 	}

@@ -109,7 +109,7 @@ func (p *planner) begin(step planning.ServiceStep, a planning.Action) {
 
 // isUp reports whether a part of the service runs, or a step uses the device.
 func (p *planner) isUp() bool {
-	return p.AnyUp || (p.Step != "" && p.Step != planning.StepPrepare)
+	return p.AnyUp || p.Step.UsesDevice()
 }
 
 // isEmpty reports whether a wish has nothing to start.

@@ -69,8 +69,13 @@ func IsStopping(d *planning.Decision) bool {
 	return d.ServiceHoldsRole && d.Parts.Service.Failure.Step != planning.StepStop
 }
 
-// HasFormerMount reports whether the keys name no volume any more, and the service has yet to unmount one.
-func HasFormerMount(d *planning.Decision) bool {
+// HoldsBlockDevice reports whether the service can be using a block device that is due for removal. The kernel lists no
+// user while it mounts or unmounts a file system, so each step counts.
+func HoldsBlockDevice(d *planning.Decision) bool {
 	f := d.Parts.Service
-	return f != nil && f.Mounted && len(f.Wish.Volumes) == 0
+	if f == nil {
+		return false
+	}
+	hasFormerMount := f.Mounted && len(f.Wish.Volumes) == 0
+	return hasFormerMount || f.Step.UsesDevice()
 }

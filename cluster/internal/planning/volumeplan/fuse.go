@@ -24,7 +24,7 @@ func (DetachFuse) String() string { return "detach-fuse" }
 
 // RemoveUnwantedFuse carries out marsadm detach-fuse.
 func RemoveUnwantedFuse(d *planning.Decision) {
-	if d.Parts.FuseUnwanted && d.MayTransition() && !serviceplan.HasFormerMount(d) {
+	if d.Parts.FuseUnwanted && d.MayTransition() && !serviceplan.HoldsBlockDevice(d) {
 		d.Preempt(DetachFuse{})
 	}
 }
