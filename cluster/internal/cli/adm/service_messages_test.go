@@ -78,6 +78,24 @@ func TestServiceWaitTimesOut(t *testing.T) {
 		"apply", "--wait", "--timeout=1", fileWithText(t, "resources: {r0: {units: [app]}}"))
 }
 
+// A failover waits for the service, unless that cannot start before the administrator has changed the sync mode.
+func TestServiceAfterTakeover(t *testing.T) {
+	for mode, want := range map[string]map[string]int{
+		"async":  {"ERROR": 1, "the service runs": 1, "until a FLUSH is answered": 0},
+		"sync,1": {"ERROR": 0, "set-sync-mode r0 async": 1, "until a FLUSH is answered": 1},
+	} {
+		r := currentPair(t, "hostb")
+		r.put(`actual-hosta/time -> $NOW-300
+resource-r0/defaults/service-units -> app.service
+resource-r0/sync-mode -> ` + mode)
+		r.putServiceReports(serviceRuns, serviceStopped)
+		r.startDaemon(`dead hosta
+resource-r0/primary=hostb => resource-r0/actual-hostb/if-on=1
+resource-r0/primary=hostb => resource-r0/actual-hostb/is-primary=1`)
+		r.wantPhrases(want, "failover", "r0", "--timeout=30")
+	}
+}
+
 func TestServiceInDryRun(t *testing.T) {
 	const allowed = "/srv/db app web 192.0.2.10"
 	r := pairWithService(t, "/srv/db")

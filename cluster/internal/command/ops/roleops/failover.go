@@ -15,6 +15,7 @@ import (
 	"mars/cluster/internal/command/rules/rolerules"
 	"mars/cluster/internal/command/rules/volumerules"
 	"mars/cluster/internal/model/refusal"
+	"mars/cluster/internal/model/service"
 	"mars/cluster/status"
 	"mars/internal/format/schema"
 	"mars/internal/sys/lists"
@@ -337,6 +338,11 @@ func finishTakeover(ctx context.Context, s *control.Session, x *Outcome) error {
 	if !s.NoWait && replacesOther && mayHaveLost {
 		s.Done("%s: if %s returns with writes that %s lacks, marsadm why %s reports a split brain and tells how to end it",
 			s.Res, x.Old, s.Host, s.Res)
+	}
+	if x.FlushBlocks && service.Follows(s.Tree, s.Res) {
+		// Its mount waits for a FLUSH, and only the next command of the administrator can end that.
+		s.Warn("the service of %s waits on %s until a FLUSH is answered; marsadm status shows when it runs", s.Res, s.Host)
+		return nil
 	}
 	return startServices(ctx, s)
 }
