@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"mars/cluster/internal/model/pool"
 	"mars/cluster/internal/model/wording"
 	"mars/internal/format/schema"
 	"mars/internal/sys/lists"
@@ -181,7 +182,7 @@ func (x incidentFinder) lostRoles(nodes []string) (l lostRoles) {
 
 // addLoss adds the log that the best copy of a resource is known to lack.
 func (l *lostRoles) addLoss(c *Context, primary string) {
-	switch best, _ := (safetyCheck{c}).bestStandby(primary, c.Copies()); {
+	switch best, _ := (safetyCheck{c}).bestStandby(primary, c.Copies(), pool.Sound); {
 	case best.host == "" || c.is(schema.HasEmergency, primary) || c.history().HasUnlogged(primary, best.host):
 		l.unmeasured = append(l.unmeasured, c.Res)
 	case best.lacks > 0:

@@ -21,6 +21,9 @@ type Safety struct {
 	SoundCopies  *int   `json:"sound_copies"`  // without backup nodes; null: unknown
 	WantedCopies int    `json:"wanted_copies"` // the number of members if no number was asked for
 	LossBytes    *int64 `json:"loss_bytes"`    // of log; null: unknown, or no copy can take over
+
+	// SilentLossBytes is the log that the best silent copy lacks by its last report, if no other copy can take over.
+	SilentLossBytes int64 `json:"silent_loss_bytes,omitzero"`
 }
 
 // Fact is one answer of Safety.
@@ -41,6 +44,11 @@ const (
 
 // Facts returns the facts in the order of their fields.
 func (s Safety) Facts() []Fact { return []Fact{s.Runs, s.Copies, s.Loss, s.Past, s.Verify, s.Archive} }
+
+// FactHeadings returns the names of the columns that show [Safety.Facts].
+func FactHeadings() []string {
+	return []string{"Runs on", "Copies", "Would lose", "Past", "Verified", "Archive"}
+}
 
 // State returns FactRisk or else FactUnknown if a fact has that state, and otherwise FactGood.
 func (s Safety) State() string {
@@ -89,7 +97,10 @@ func (c safetyCheck) safety(r ResourceSummary, problems []Finding) Safety {
 		s.Runs = c.runsFact(r)
 		s.Copies = copiesFact(copies, s.WantedCopies)
 		s.SoundCopies = &copies.Sound
-		s.Loss, s.LossBytes = c.lossFact(r, copies)
+		l := c.loss(r, copies)
+		s.Loss = l.Fact
+		s.LossBytes = l.bytes
+		s.SilentLossBytes = l.silentBytes
 		s.Past = c.pastFact(r)
 		s.Archive = archiveFact(r, problems)
 	}

@@ -12,47 +12,97 @@ import (
 	"mars/logfile"
 )
 
-// standby is a sound copy that can take over.
+// standby is a copy that can take over if its node answers.
 type standby struct {
 	host  string
 	lacks int64            // bytes of log
 	end   logfile.Position // of its logs
 }
 
-// lossFact tells what a failover to the best copy would lose. bytes is nil unless that is known.
-func (c safetyCheck) lossFact(r ResourceSummary, copies *CopiesReport) (f Fact, bytes *int64) {
-	p, running := c.designatedOrLast(), runningPrimaries(r)
-	switch {
-	case !IsMember(c.Tree, c.Res, p) || Unconfirmed(c.Tree, c.Res, p):
-		return unknownFact("no member is known to have the newest writes"), nil
-	case len(r.Members) == 1 && !slices.ContainsFunc(r.Archives, func(a ArchiveReport) bool { return a.NewestAge != nil }):
-		return fact(FactRisk, "all data", p+" has the only copy, and no archive is known"), nil
-	case c.Silent(p):
-		return unknownFact(p + " does not answer, and may have written since the last contact"), nil
-	case slices.ContainsFunc(running, func(h string) bool { return h != p }), len(running) == 0 && c.Designated() != "":
-		return unknownFact(p + " is designated, but is not primary, or not the only one"), nil
-	case c.is(schema.HasEmergency, p):
-		return fact(FactRisk, "unknown", p+" is in emergency mode: its writes reach no other copy"), nil
-	}
-	switch best, doubt := c.bestStandby(p, copies); {
-	case best.host != "":
-		return c.lossAt(best, p), &best.lacks
-	case doubt != "":
-		return unknownFact(doubt), nil
-	}
-	return fact(FactRisk, "no standby", "no other member has a sound copy that can take over"), nil
+// possibleLoss is what the death of the primary would lose. Its amounts are those of Safety.
+type possibleLoss struct {
+	Fact
+	bytes       *int64
+	silentBytes int64
 }
 
-// bestStandby returns the copy that lacks least of the log of a primary; of equal ones, one without an obstacle.
+// noStandby is the text of the loss if no copy can take over, and no amount is known.
+const noStandby = "no standby"
+
+// loss tells what a failover to the best copy would lose.
+func (c safetyCheck) loss(r ResourceSummary, copies *CopiesReport) possibleLoss {
+	primary := c.designatedOrLast()
+	if f, ok := c.lossByPrimary(r, primary); ok {
+		return possibleLoss{Fact: f}
+	}
+	best, doubt := c.bestStandby(primary, copies, pool.Sound)
+	someAreSilent := slices.ContainsFunc(copies.Replicas, func(x CopyReport) bool { return x.State == string(pool.Silent) })
+	switch {
+	case best.host != "":
+		return possibleLoss{Fact: c.lossAt(best, primary), bytes: &best.lacks}
+	case doubt != "":
+		return possibleLoss{Fact: unknownFact(doubt)}
+	case someAreSilent:
+		return c.silentLoss(primary, copies)
+	}
+	return possibleLoss{Fact: fact(FactRisk, noStandby, "no other member has a sound copy that can take over")}
+}
+
+// lossByPrimary returns the loss if the state of the primary decides it, whatever logs the other copies have.
+func (c safetyCheck) lossByPrimary(r ResourceSummary, p string) (Fact, bool) {
+	running := runningPrimaries(r)
+	switch {
+	case !IsMember(c.Tree, c.Res, p) || Unconfirmed(c.Tree, c.Res, p):
+		return unknownFact("no member is known to have the newest writes"), true
+	case len(r.Members) == 1 && !slices.ContainsFunc(r.Archives, func(a ArchiveReport) bool { return a.NewestAge != nil }):
+		return fact(FactRisk, "all data", p+" has the only copy, and no archive is known"), true
+	case c.Silent(p):
+		return unknownFact(p + " does not answer, and may have written since the last contact"), true
+	case slices.ContainsFunc(running, func(h string) bool { return h != p }), len(running) == 0 && c.Designated() != "":
+		return unknownFact(p + " is designated, but is not primary, or not the only one"), true
+	case c.is(schema.HasEmergency, p):
+		return c.emergencyLoss(r, p), true
+	}
+	return Fact{}, false
+}
+
+// emergencyLoss describes the writes of a primary in emergency mode. No log counts their bytes, but they have a span.
+func (c safetyCheck) emergencyLoss(r ResourceSummary, primary string) Fact {
+	f := fact(FactRisk, "new writes", primary+" is in emergency mode: its writes reach no other copy")
+	var spans []float64
+	for _, m := range r.Members {
+		if c.BehindHole(m.Host) != "" {
+			lag, _ := c.Lag(m.Host, "fetch")
+			spans = append(spans, lag)
+		}
+	}
+	if len(spans) > 0 {
+		f.Seconds = new(slices.Min(spans))
+		f.Text = lossSpan(*f.Seconds)
+	}
+	return f
+}
+
+// silentLoss counts the writes since the last report of the best silent copy. The state is unknown, because that copy
+// may never return.
+func (c safetyCheck) silentLoss(primary string, copies *CopiesReport) possibleLoss {
+	best, _ := c.bestStandby(primary, copies, pool.Silent)
+	if best.lacks == 0 {
+		return possibleLoss{Fact: fact(FactUnknown, noStandby, "no member that answers has a copy that can take over")}
+	}
+	f := c.lossAt(best, primary)
+	f.State = FactUnknown
+	f.Detail += ", and no other copy can take over"
+	return possibleLoss{Fact: f, silentBytes: best.lacks}
+}
+
+// bestStandby returns the copy in a state that lacks least of the log of a primary; of equal ones, one without an obstacle.
 // doubt tells why another copy cannot be judged.
-func (c safetyCheck) bestStandby(primary string, copies *CopiesReport) (best standby, doubt string) {
+func (c safetyCheck) bestStandby(primary string, copies *CopiesReport, state pool.CopyState) (best standby, doubt string) {
 	hindered := func(m string) bool { return c.Context.obstacleOf(primary, m).text != "" }
 	for _, x := range copies.Replicas {
 		m := x.Host
-		if x.State == string(pool.Silent) {
-			doubt = m + " does not answer, and no other copy can take over"
-		}
-		if m == primary || x.State != string(pool.Sound) || !hasUsableDisk(c.Tree, c.Resource(), m) ||
+		if m == primary || x.State != string(state) || !hasUsableDisk(c.Tree, c.Resource(), m) ||
 			schema.ReplayCode.Of(c.Resource(), m).Get(c.Tree).Code < 0 {
 			continue
 		}

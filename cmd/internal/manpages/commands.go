@@ -8,5 +8,9 @@ func commandsPage(reference string) string {
 ` + "`marsadm help COMMAND`" + ` prints the same texts. [Options](#options) can stand before or after the command.
 [VALUES](VALUES.md) explains spans, moments and sizes, and [CLI-JSON](CLI-JSON.md) the output for programs.
 
+The [main commands](#main-commands) suffice to run a cluster. The groups after them are for rarer tasks and for scripts.
+The [commands of the original MARS](#commands-of-the-original-mars) come last. You need some of them for resources on
+your own disks, and when the status advises them.
+
 ` + reference
 }

@@ -20,7 +20,7 @@ var When = map[string]string{
 	"nbd-tls-ca":                   "with `nbd-tls-cert`",
 	"nbd-max-clients":              "the log says that the limit was reached",
 	"nbd-client-memory":            "the log says that clients wait for memory",
-	"kernel-nbd":                   "the same file also serves version 0.1 or 0.2",
+	"kernel-nbd":                   "the same file also serves a marsd without `block-device`",
 	"block-device":                 "only sockets are wanted, or marsd has to use a certain driver",
 	"dev-dir":                      "programs look for the devices elsewhere",
 	"nbd-timeout":                  "the stall after a killed marsd is too long",

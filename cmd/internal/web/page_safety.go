@@ -12,9 +12,6 @@ import (
 	"mars/internal/sys/lists"
 )
 
-// factHeads are the headings of status.Safety.Facts.
-var factHeads = []string{"Runs on", "Copies", "Loss if primary dies", "Goes back", "Verified", "Archive"}
-
 var factMarks = map[string]mark{status.FactGood: fine, status.FactNone: absent, status.FactUnknown: unknown, status.FactRisk: warning}
 
 // resourceMark is fine only if the resource has no problem, no risk and no unknown fact.
@@ -28,7 +25,7 @@ func resourceTable(sum *status.Summary, m marks) *table {
 	slices.SortStableFunc(list, func(a, b status.ResourceSummary) int {
 		return cmp.Or(cmp.Compare(b.Severity(), a.Severity()), slices.Index(ranks, resourceMark(b))-slices.Index(ranks, resourceMark(a)))
 	})
-	t := newTable("Resources", slices.Concat([]string{"Resource"}, factHeads, []string{"Size"})...)
+	t := newTable("Resources", slices.Concat([]string{"Resource"}, status.FactHeadings(), []string{"Size"})...)
 	for i, r := range list {
 		cells := lists.Map(r.Safety.Facts(), func(f status.Fact) cell { return cell{Text: f.Text, Hint: f.Detail, Mark: factMarks[f.State]} })
 		cells[0].Note = replicaNote(sum, r, m)
@@ -96,7 +93,7 @@ func verdict(list []status.ResourceSummary) string {
 func factTable(s status.Safety) *table {
 	t := newTable("Is the data safe?", "Question", "Answer", "Why")
 	for i, f := range s.Facts() {
-		t.add(row{Name: factHeads[i], Mark: factMarks[f.State]}, cell{Text: f.Text, Mark: factMarks[f.State]}, plain(f.Detail))
+		t.add(row{Name: status.FactHeadings()[i], Mark: factMarks[f.State]}, cell{Text: f.Text, Mark: factMarks[f.State]}, plain(f.Detail))
 	}
 	return t
 }

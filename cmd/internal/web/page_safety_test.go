@@ -80,9 +80,11 @@ func TestSafetyOfTrees(t *testing.T) {
 		{"a backup node does not", holds("hostb", 2) + backupC, "fine: hosta | 2 of 2 | 6.0 MiB" + plain},
 		{"fetched and not replayed", rotated + ofR0("actual-hostc/fetched -> log-000000002-hosta,3072"), "fine: hosta | 3 of 3 | 1.0 KiB" + plain},
 		{"dead primary", dead("hosta"), "critical: unknown | 2 of 3 | unknown" + plain},
-		{"dead replicas", dead("hostb") + dead("hostc"), "critical: hosta | 1 of 3 | unknown" + plain},
+		{"dead replicas", dead("hostb") + dead("hostc"), "critical: hosta | 1 of 3 | no standby" + plain},
+		{"writes since their death", dead("hostb") + dead("hostc") + rotated, "critical: hosta | 1 of 3 | 4.0 KiB" + plain},
+		{"dead during a full sync", backupC + dead("hostb") + rotated + ofR0("syncstatus-hostb -> 0"), "critical: hosta | 1 of 2 | no standby" + plain},
 		{"short silence", "actual-hosta/time -> 999990.000000000", "warning: unknown | 2 of 3 | unknown" + plain},
-		{"emergency mode", ofR0("actual-hosta/has-emergency -> 1"), "critical: hosta | 3 of 3 | unknown" + plain},
+		{"emergency mode", ofR0("actual-hosta/has-emergency -> 1"), "critical: hosta | 3 of 3 | new writes" + plain},
 		{"full sync", backupC + ofR0("syncstatus-hostb -> 0"), "warning: hosta | 1 of 2 | no standby" + plain},
 		{"one copy", ofR0("data-hostb -> -", "data-hostc -> -"), "warning: hosta | 1 of 1 | all data" + plain},
 		{"more wanted", ofR0(`defaults/copies -> {"copies":4}`), "warning: hosta | 3 of 4 | none known" + plain},
@@ -95,7 +97,7 @@ func TestSafetyOfTrees(t *testing.T) {
 	} {
 		sum := summaryOn("hostd", healthyLinks(t, "r0")+outsider+c.links)
 		r := resourceTable(sum, nil).Rows[0]
-		texts := lists.Map(r.Cells[:len(factHeads)], func(c cell) string { return c.Text })
+		texts := lists.Map(r.Cells[:len(status.FactHeadings())], func(c cell) string { return c.Text })
 		if got := string(r.Mark) + ": " + strings.Join(texts, " | "); got != c.want {
 			t.Errorf("%s:\n got %s\nwant %s\n%+v", c.name, got, c.want, sum.Problems)
 		}
@@ -153,6 +155,16 @@ func TestLossPrefersCopyThatFetches(t *testing.T) {
 			t.Errorf("%s is paused: %+v", paused, loss)
 		}
 	}
+}
+
+// A program must not take the amount that a silent copy lacks for a copy that can take over.
+func TestLossOfSilentCopies(t *testing.T) {
+	sum := summaryOn("hosta", healthyLinks(t, "r0")+holds("hostb", 2)+holds("hostc", 5)+dead("hostb")+dead("hostc"))
+	s := sum.Resources[0].Safety
+	if s.SilentLossBytes != 3<<20 || s.LossBytes != nil || s.Loss.State != status.FactUnknown {
+		t.Errorf("got %+v, want the 3 MiB that hostc lacks, and no known loss", s)
+	}
+	wantWords(t, sum, "/", "Resource Runs on Copies Would lose Past Verified Archive", "1 of 3 3.0 MiB")
 }
 
 func TestTextOfOneResourceIsExample(t *testing.T) {

@@ -128,7 +128,7 @@ func (c *completer) resources(v *verb) []string {
 	return out
 }
 
-// commandNames returns the commands that the short help lists.
+// commandNames returns the commands that are not hidden.
 func commandNames() []string {
 	var out []string
 	for _, g := range groups() {

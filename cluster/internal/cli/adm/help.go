@@ -11,7 +11,7 @@ import (
 
 func help(_ context.Context, s *session, args []string) error {
 	if len(args) == 0 {
-		text := overview
+		text := overview()
 		if s.opt.verbose > 0 {
 			text = allCommands()
 		}
@@ -109,37 +109,14 @@ func helpLine(b *strings.Builder, usage, help string) {
 	fmt.Fprintf(b, "  %-34s %s\n", usage, help)
 }
 
-// overview is the help for the everyday commands. It fits a screen of 24 lines.
-const overview = `marsadm [options] COMMAND [RESOURCE | RESOURCE,RESOURCE | all] [ARGS]
-
-  status, top, why RES           show the cluster, and explain its problems
-  list KIND                      resources, nodes, pools, snapshots, settings
-  primary RES                    move the primary to this node, without a loss
-  failover RES                   take over, also if the old primary is dead
-  invalidate RES                 discard this replica, and copy what differs
-  verify RES [--repair]          compare the disks of all members
-  snapshot RES NAME [--at TIME]  open the present or a past state as a device
-  set-retention RES SPAN         keep every moment of the past on this node
-  timeline, mark, bisect, rewind, snapshot-delete
-  backup RES TARGET              store it in a directory or a bucket
-  restore TARGET DISK            write a stored moment to a disk
-  create-resource RES --size 8G  make a resource with disks in pools
-  resize, clone, move, evacuate, set-copies, delete-resource
-  create-resource RES DISK, join-resource RES DISK, leave-resource RES
-  up RES, down RES               start or stop replication on this node
-  setup, create-cluster, invite NODE, join-cluster PEER, leave-cluster
-
-Options: --dry-run, --json, --timeout=SECONDS, --force
-Exit codes: 0 done, 1 refused or failed, 2 usage, 3 timed out
-marsadm help COMMAND explains a command, with an example and its options.
-marsadm help --verbose lists all commands and options.
-`
+// synopsis is the first line of the help.
+const synopsis = "marsadm [options] COMMAND [RESOURCE | RESOURCE,RESOURCE | all] [ARGS]\n"
 
 // allCommands returns the help that lists all commands and options.
 func allCommands() string {
 	var b strings.Builder
-	b.WriteString("marsadm [options] COMMAND [RESOURCE | RESOURCE,RESOURCE | all] [ARGS]\n")
-	for _, g := range groups() {
+	b.WriteString(synopsis)
+	for _, g := range helpGroups() {
 		fmt.Fprintf(&b, "\n%s\n", g.title)
 		for _, v := range g.verbs {
 			helpLine(&b, strings.TrimSpace(v.name+" "+v.args), v.help)

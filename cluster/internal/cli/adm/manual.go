@@ -36,7 +36,7 @@ func Manual() string {
 		"A command that changes something refuses it if it would limit the change, as --at, --on and --max-loss do.")
 	p.Para("Accepted without an effect, for scripts of the original: " + strings.Join(names, ", ") + ".")
 	p.Section("COMMANDS")
-	for _, g := range groups() {
+	for _, g := range helpGroups() {
 		p.Sub(g.title)
 		for i := range g.verbs {
 			manualVerb(p, &g.verbs[i])

@@ -11,7 +11,7 @@ import (
 func Reference() string {
 	var index, body strings.Builder
 	index.WriteString("| subject | commands |\n|---|---|\n")
-	for _, g := range groups() {
+	for _, g := range helpGroups() {
 		fmt.Fprintf(&body, "\n## %s\n", g.title)
 		var links []string
 		for i := range g.verbs {

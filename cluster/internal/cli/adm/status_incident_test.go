@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -77,6 +78,21 @@ CRITICAL site=east (hosta, hostb) has been silent for 35 s: 10 resources are not
 	}
 	if got := r.run("status", "r0").out; strings.Contains(got, "--from") || !strings.Contains(got, "failover r0") {
 		t.Errorf("the advice for one resource:\n%s", got)
+	}
+}
+
+func TestHealthyStatusNamesEachResource(t *testing.T) {
+	got := twoSites(t, 20).ok("status").out
+	t.Log("\n" + got)
+	words := strings.Fields(strings.ReplaceAll(got, ",", ""))
+	for i := range 20 {
+		if name := fmt.Sprint("r", i); !slices.Contains(words, name) {
+			t.Errorf("%s is missing", name)
+		}
+	}
+	lines := strings.Split(got, "\n")
+	if len(lines) > 24 || widest(lines) > pageWidth {
+		t.Errorf("%d lines of up to %d columns, want one screen", len(lines), widest(lines))
 	}
 }
 

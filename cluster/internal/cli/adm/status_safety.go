@@ -17,12 +17,14 @@ var factColours = map[string]string{status.FactRisk: yellow, status.FactUnknown:
 // safetyRow is the safety of a resource, or the worst values of several that are alike.
 type safetyRow struct {
 	status.ResourceSummary
-	others   int
+	others   []string          // the further resources of the row
+	lost     int64             // the most bytes of log that one of them would lose
 	replicas map[cell][]string // hosts by their state, which is empty if it is the usual one
 }
 
-// resources writes the table of resources: those with problems first, then those with risks.
-func (p *page) resources(list []status.ResourceSummary, short bool) {
+// resources writes the table of resources: those with problems first, then those with risks. With short, similar
+// ones share a row, below which allNames lists them.
+func (p *page) resources(list []status.ResourceSummary, short, allNames bool) {
 	if len(list) == 0 {
 		p.b.WriteString("no resources: marsadm create-resource RES DISK\n")
 		return
@@ -32,7 +34,7 @@ func (p *page) resources(list []status.ResourceSummary, short bool) {
 	slices.SortStableFunc(rows, func(a, b *safetyRow) int {
 		return cmp.Or(cmp.Compare(b.Severity(), a.Severity()), cmp.Compare(rank[b.Safety.State()], rank[a.Safety.State()]))
 	})
-	t := table{page: p, head: []string{"RESOURCE", "RUNS ON", "COPIES", "WOULD LOSE", "PAST", "VERIFIED", "ARCHIVE"}}
+	t := table{page: p, head: append([]string{"RESOURCE"}, lists.Map(status.FactHeadings(), strings.ToUpper)...)}
 	for _, column := range []int{5, 4, 6} { // features that no resource uses
 		if !slices.ContainsFunc(rows, func(r *safetyRow) bool { return r.Safety.Facts()[column-1].State != status.FactNone }) {
 			t.optional = append(t.optional, column)
@@ -45,16 +47,19 @@ func (p *page) resources(list []status.ResourceSummary, short bool) {
 	}
 	for _, r := range rows {
 		cells := []cell{{r.Resource, levelColours[r.Level]}}
-		if r.others > 0 {
-			cells[0].text += fmt.Sprintf(" and %d more", r.others)
+		if len(r.others) > 0 {
+			cells[0].text += fmt.Sprintf(" and %d more", len(r.others))
 		}
 		for _, f := range r.Safety.Facts() {
 			cells = append(cells, cell{f.Text, factColours[f.State]})
 		}
 		t.add(append(cells, r.replicaCell())...)
+		if allNames && len(r.others) > 0 {
+			t.note("also: " + strings.Join(r.others, ", "))
+		}
 	}
 	t.write()
-	if len(rows) < len(list) {
+	if len(rows) < len(list) && !allNames {
 		p.b.WriteString("marsadm status --verbose lists all resources.\n")
 	}
 }
@@ -99,6 +104,7 @@ func (p *page) safetyRows(list []status.ResourceSummary, short bool) (rows []*sa
 		key := safetyKey(r) + fmt.Sprint(slices.Sorted(slices.Values(lists.Map(states, func(c cell) string { return c.text }))))
 		row := alike[key]
 		if short && row != nil {
+			row.others = append(row.others, r.Resource)
 			row.add(r.Safety)
 		} else {
 			row = &safetyRow{ResourceSummary: r, replicas: make(map[cell][]string)}
@@ -114,7 +120,8 @@ func (p *page) safetyRows(list []status.ResourceSummary, short bool) (rows []*sa
 // safetyKey returns the facts of a resource without their amounts and ages.
 func safetyKey(r status.ResourceSummary) string {
 	key := r.Level
-	if r.Safety.LossBytes != nil {
+	if lostBytes(r.Safety) != nil {
+		key += " with an amount"
 		r.Safety.Loss.Text = ""
 	}
 	for _, f := range r.Safety.Facts() {
@@ -128,7 +135,6 @@ func safetyKey(r status.ResourceSummary) string {
 
 // add keeps the larger loss, the shorter past, and the older verify and archive.
 func (r *safetyRow) add(s status.Safety) {
-	r.others++
 	worst := &r.Safety
 	r.addLoss(s)
 	if exceeds(worst.Past.Seconds, s.Past.Seconds) {
@@ -146,14 +152,29 @@ func (r *safetyRow) add(s status.Safety) {
 // the row has none.
 func (r *safetyRow) addLoss(s status.Safety) {
 	worst := &r.Safety
-	if worst.LossBytes == nil || s.LossBytes == nil || *s.LossBytes == 0 {
+	first, added := lostBytes(*worst), lostBytes(s)
+	if first == nil || added == nil {
+		if exceeds(s.Loss.Seconds, worst.Loss.Seconds) {
+			worst.Loss = s.Loss
+		}
+		return
+	}
+	if *added == 0 {
 		return
 	}
 	if s.Loss.Seconds == nil || exceeds(s.Loss.Seconds, worst.Loss.Seconds) {
 		worst.Loss.Seconds = s.Loss.Seconds
 	}
-	worst.LossBytes = new(max(*worst.LossBytes, *s.LossBytes))
-	worst.Loss.Text = status.LossText(*worst.LossBytes, worst.Loss.Seconds)
+	r.lost = max(r.lost, *first, *added)
+	worst.Loss.Text = status.LossText(r.lost, worst.Loss.Seconds)
+}
+
+// lostBytes returns the amount that the loss of a resource shows; nil if it shows none.
+func lostBytes(s status.Safety) *int64 {
+	if s.SilentLossBytes > 0 {
+		return &s.SilentLossBytes
+	}
+	return s.LossBytes
 }
 
 // exceeds reports whether both numbers are known, and a is the larger one.

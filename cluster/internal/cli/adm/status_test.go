@@ -3,6 +3,7 @@ package adm
 import (
 	"fmt"
 	"os"
+	"slices"
 	"strings"
 	"testing"
 	"unicode/utf8"
@@ -47,6 +48,25 @@ func TestSafetyRowsKeepWorst(t *testing.T) {
 	rows := new(page).safetyRows(list, true)
 	if s := rows[0].Safety; len(rows) != 1 || s.Loss.Text != "60 s, 3.0 MiB" || s.Past.Text+s.Verify.Text+s.Archive.Text != "133" {
 		t.Errorf("%d rows, the first with %+v", len(rows), s)
+	}
+}
+
+// Resources also share a row if their copies are silent, or if their loss has only a span.
+func TestSafetyRowsWithoutStandby(t *testing.T) {
+	var list []status.ResourceSummary
+	for _, n := range []int64{2, 3, 1} {
+		silent := safetyOf("1 of 2", size(n<<20), "", "", "")
+		silent.SilentLossBytes = n << 20
+		emergency := safetyOf("1 of 2", fmt.Sprint(n, " s"), "", "", "")
+		emergency.Loss.Seconds = new(float64(n))
+		list = append(list, status.ResourceSummary{Safety: silent}, status.ResourceSummary{Safety: emergency})
+	}
+	var got []string
+	for _, row := range new(page).safetyRows(list, true) {
+		got = append(got, row.Safety.Loss.Text)
+	}
+	if want := []string{"3.0 MiB", "3 s"}; !slices.Equal(got, want) {
+		t.Errorf("the rows would lose %q, want %q", got, want)
 	}
 }
 

@@ -93,6 +93,9 @@ const pageWidth = 80
 // manyResources is the number of resources above which similar ones share a row.
 const manyResources = 8
 
+// maxNamedResources is the number of resources up to which a shared row names all of its resources.
+const maxNamedResources = 50
+
 // manyProblems is the number of problems that are shown with their effects. Each one has its action.
 const manyProblems = 5
 
@@ -140,14 +143,16 @@ func (p *page) render(sum *status.Summary) string {
 	}
 	p.nodes(sum.Nodes)
 	short := !p.all && len(sum.Resources) > manyResources
-	if !short || len(sum.Incidents) == 0 || len(sum.Problems) == 0 { // else the incident needs the room
+	incidentNeedsRoom := short && len(sum.Incidents) > 0 && len(sum.Problems) > 0
+	if !incidentNeedsRoom {
 		p.pools(sum.Pools)
 	}
 	for _, note := range sum.Notes {
 		p.note(note)
 	}
 	p.wishes(sum)
-	p.resources(sum.Resources, short)
+	allNames := !incidentNeedsRoom && len(sum.Resources) <= maxNamedResources
+	p.resources(sum.Resources, short, allNames)
 	p.forecasts(sum.Resources)
 	p.services(sum.Resources)
 	p.autoFailover(sum)

@@ -55,7 +55,8 @@ type table struct {
 	page     *page
 	head     []string
 	rows     [][]cell
-	optional []int // columns to leave out if the table is too wide, in this order
+	optional []int          // columns to leave out if the table is too wide, in this order
+	notes    map[int]string // by the index of the row below which they stand
 }
 
 func (t *table) add(row ...cell) {
@@ -63,6 +64,14 @@ func (t *table) add(row ...cell) {
 		row[i].text = printable(row[i].text)
 	}
 	t.rows = append(t.rows, row)
+}
+
+// note adds an indented text below the last row.
+func (t *table) note(text string) {
+	if t.notes == nil {
+		t.notes = make(map[int]string)
+	}
+	t.notes[len(t.rows)-1] = printable(text)
 }
 
 // widths returns the width of each column, and of the whole table.
@@ -121,8 +130,11 @@ func (t *table) write() {
 		h := strings.TrimPrefix(t.head[i], ">")
 		return h, t.page.paint(bold, h)
 	})
-	for _, row := range t.rows {
+	for n, row := range t.rows {
 		line(func(i int) (string, string) { return row[i].text, t.page.paint(row[i].colour, row[i].text) })
+		if note := t.notes[n]; note != "" {
+			t.page.b.WriteString(wrapAt("  ", note, "    ", t.page.columns()))
+		}
 	}
 }
 

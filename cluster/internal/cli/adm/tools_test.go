@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -65,13 +66,13 @@ func TestLogTools(t *testing.T) {
 	}
 }
 
-// TestOverview: the help fits a screen, and names only commands that exist.
+// TestOverview: the help fits a screen, and names the main commands.
 func TestOverview(t *testing.T) {
 	lines := strings.Split(newRig(t, "hosta").ok("help").out, "\n")
 	if len(lines) > 24 {
 		t.Errorf("%d lines, want at most 24", len(lines))
 	}
-	named := 0
+	var named []string
 	for _, line := range lines {
 		if len(line) > helpWidth {
 			t.Errorf("wider than %d columns: %s", helpWidth, line)
@@ -79,15 +80,17 @@ func TestOverview(t *testing.T) {
 		if usages, ok := strings.CutPrefix(line, "  "); ok {
 			usages, _, _ = strings.Cut(usages, "  ")
 			for usage := range strings.SplitSeq(usages, ", ") {
-				named++
+				named = append(named, strings.Fields(usage)[0])
 				if findVerb(strings.Fields(usage)[0]) == nil {
 					t.Errorf("no such command: %s", usage)
 				}
 			}
 		}
 	}
-	if named < 20 {
-		t.Errorf("only %d commands were found", named)
+	want := strings.Fields("setup apply export status why drain failover failback evacuate leave-cluster " +
+		"timeline snapshot snapshot-delete rewind verify archive restore")
+	if !slices.Equal(named, want) {
+		t.Errorf("the help names %q, want %q", named, want)
 	}
 }
 

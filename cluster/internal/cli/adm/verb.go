@@ -29,7 +29,7 @@ const (
 // verb declares one command: its words, help, options and action.
 type verb struct {
 	name, args string
-	aliases    []string // further names, which the short help leaves out
+	aliases    []string // further names, which are hidden
 	aliasOf    string   // set by withAliases
 	suggestFor string   // the names that products such as ZFS, LVM and DRBD have for it
 	forms      []form
@@ -50,7 +50,7 @@ type verb struct {
 	offers      resOffer
 	complete    completion // of the words after RES
 
-	hidden      bool // not in the short help
+	hidden      bool // the completion does not offer it
 	readOnly    bool // never writes
 	noTree      bool // does not open the tree
 	writesFiles bool // although it has noTree
@@ -137,14 +137,14 @@ func declaredGroups() []group {
 		{"Resources", slices.Concat(resourceVerbs(), volumeVerbs(), poolVerbs(), cloneVerbs(), guestVerbs())},
 		{"Switches", switchVerbs()},
 		{"Roles", slices.Concat(failoverVerbs(), nodeVerbs(), roleVerbs(), autoFailoverVerbs(), remoteVerbs(), clientVerbs())},
-		{"Consistency and size", slices.Concat(dataVerbs(), verifyVerbs(), consistentVerbs(), diskErrorVerbs())},
+		{"Consistency", slices.Concat(dataVerbs(), verifyVerbs(), consistentVerbs(), diskErrorVerbs())},
 		{"Snapshots", snapshotVerbs()},
 		{"The past", pastVerbs()},
 		{"Backup and restore", append(archiveVerbs(), wishVerbs()...)},
 		{"Waiting", waitVerbs()},
 		{"Logs and housekeeping", maintenanceVerbs()},
 		{"Services", append(serviceVerbs(), systemdVerbs()...)},
-		{"Parameters and links", slices.Concat(paramVerbs(), trafficVerbs(), fuseVerbs(), defaultExportVerbs(), linkVerbs())},
+		{"Parameters", slices.Concat(paramVerbs(), trafficVerbs(), fuseVerbs(), defaultExportVerbs(), linkVerbs())},
 		{"Views", slices.Concat(statusVerbs(), listVerbs(), topVerbs(), historyVerbs(), viewVerbs(), explainVerbs(), checkVerbs(),
 			treeVerbs(), legacyVerbs())},
 		{"Tools", toolVerbs()},

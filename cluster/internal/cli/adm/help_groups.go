@@ -1,0 +1,99 @@
+package adm
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+)
+
+// task is a line of the overview: the usual form of a command, and what it is for.
+type task struct{ command, args, purpose string }
+
+// mainTasks has the commands with which the manual runs a cluster, from its setup to its restore.
+var mainTasks = []task{
+	{"setup", "", "make this machine a node of a cluster"},
+	{"apply", "FILE", "create, grow and set what a file describes"},
+	{"export", "", "print the cluster as such a file"},
+	{"status", "", "show the problems, nodes and resources"},
+	{"why", "RES", "explain a resource, and what to type next"},
+	{"drain", "NODE", "move its services away before you stop it"},
+	{"failover", "--from NODE", "move them away after it has failed"},
+	{"failback", "NODE", "return them when it is back"},
+	{"evacuate", "NODE", "move its copies to other nodes"},
+	{"leave-cluster", "", "remove this node, or with --host a dead one"},
+	{"timeline", "RES", "show which moments of the past are kept"},
+	{"snapshot", "RES NAME --at TIME", "open such a moment as a device"},
+	{"snapshot-delete", "RES NAME", "delete that device"},
+	{"rewind", "RES --to TIME", "make such a moment the present"},
+	{"verify", "RES", "compare the copies; --repair corrects them"},
+	{"archive", "key|list|check|open", "make the keys of an archive, or look into it"},
+	{"restore", "TARGET --all", "bring all resources back from their archive"},
+}
+
+// overview returns the help for the main commands. It fits a screen of 24 lines.
+func overview() string {
+	var b strings.Builder
+	b.WriteString(synopsis + "\n")
+	for _, t := range mainTasks {
+		fmt.Fprintf(&b, "  %-28s %s\n", t.command+" "+t.args, t.purpose)
+	}
+	b.WriteString(`
+Options: --dry-run, --json, --timeout=SECONDS, --force
+marsadm help COMMAND explains a command, with an example and its options.
+marsadm help --verbose lists all commands, also those of the original MARS.
+`)
+	return b.String()
+}
+
+// originalCommands returns the names of the commands that come from the original, and of those that read its settings.
+func originalCommands() []string {
+	names := strings.Fields(`
+		create-cluster join-cluster merge-cluster merge-cluster-check merge-cluster-list create-uuid
+		lowlevel-ls-host-ips lowlevel-set-host-ip lowlevel-delete-host
+		create-resource join-resource leave-resource delete-resource activate-guest deactivate-guest
+		primary secondary invalidate fake-sync set-replay resize
+		set-connect-pref-list get-connect-pref-list set-disabled-digests get-disabled-digests
+		set-global-enabled-log-compressions get-global-enabled-log-compressions
+		set-global-enabled-net-compressions get-global-enabled-net-compressions
+		set-global-disabled-log-digests get-global-disabled-log-digests
+		set-global-disabled-net-digests get-global-disabled-net-digests
+		set-emergency-limit get-emergency-limit set-global-sync-limit-value get-global-sync-limit-value
+		set-link get-link delete-file`)
+	for _, v := range slices.Concat(switchVerbs(), waitVerbs(), maintenanceVerbs(), systemdVerbs(), viewVerbs(), legacyVerbs()) {
+		names = append(names, v.name)
+	}
+	return names
+}
+
+// helpGroups returns all commands in the order of the help and the reference: the main commands, the further ones by
+// their subjects, and those of the original.
+func helpGroups() []group {
+	main := group{title: "Main commands"}
+	for _, t := range mainTasks {
+		main.verbs = append(main.verbs, *findVerb(t.command))
+	}
+	list := []group{main}
+	original := group{title: "Commands of the original MARS"}
+	originalNames := originalCommands()
+	for _, subject := range groups() {
+		further := group{title: subject.title}
+		for _, v := range subject.verbs {
+			switch {
+			case isMainCommand(v.name):
+			case slices.Contains(originalNames, cmp.Or(v.aliasOf, v.name)):
+				original.verbs = append(original.verbs, v)
+			default:
+				further.verbs = append(further.verbs, v)
+			}
+		}
+		if len(further.verbs) > 0 {
+			list = append(list, further)
+		}
+	}
+	return append(list, original)
+}
+
+func isMainCommand(name string) bool {
+	return slices.ContainsFunc(mainTasks, func(t task) bool { return t.command == name })
+}
