@@ -11,6 +11,7 @@ import (
 	"mars/cluster/internal/model/diskstate"
 	"mars/cluster/internal/model/message"
 	"mars/cluster/internal/model/remote"
+	"mars/cluster/internal/model/service"
 	"mars/internal/format/input"
 	"mars/internal/format/schema"
 	"mars/internal/format/volume"
@@ -106,7 +107,8 @@ func (x *finder) liveOption(primary string) string {
 	t, r := x.Tree, x.Res
 	used := schema.OpenCount.Of(r, primary).Get(t) > 0 || len(remote.Openings(t, r)) > 0
 	older := slices.ContainsFunc(x.Members, func(m string) bool { return !buildtag.Supports(t, m, schema.Forwards) })
-	if !used || older || schema.StartUnit.Of(r).Get(t) != "" {
+	hasService := schema.StartUnit.Of(r).Get(t) != "" || service.IsActive(t, r, primary)
+	if !used || older || hasService {
 		return ""
 	}
 	return " --live"
