@@ -19,7 +19,7 @@ import (
 
 // shutdownCommands returns the hidden commands that the packaged units run in a shutdown, before and after marsd stops.
 func shutdownCommands() []*cobra.Command {
-	return []*cobra.Command{shutdownCommand("release-devices", releaseDevices), shutdownCommand("drop-left-devices", dropLeftDevices)}
+	return []*cobra.Command{shutdownCommand(shutdown.ReleaseCommand, releaseDevices), shutdownCommand("drop-left-devices", dropLeftDevices)}
 }
 
 // shutdownCommand returns a command with the flags of marsd. A mistake in the file of settings does not stop it, because
@@ -40,11 +40,12 @@ func shutdownCommand(name string, run func(*cobra.Command, *settings.Settings) e
 // releaseStepLimit is the time that systemd gives to one step of release-devices, such as an unmount with much to write.
 const releaseStepLimit = 5 * time.Minute
 
+func extendTimeout() { notify(fmt.Sprint("EXTEND_TIMEOUT_USEC=", releaseStepLimit.Microseconds())) }
+
 func releaseDevices(cmd *cobra.Command, s *settings.Settings) error {
-	alive := func() { notify(fmt.Sprint("EXTEND_TIMEOUT_USEC=", releaseStepLimit.Microseconds())) }
 	// A device that refuses new users has only the link of udev.
 	devices := linkedDevices(s.Kernel.Dir, filepath.Join("/dev/disk/by-mars", s.Node.Node))
-	return shutdown.Release(cmd.Context(), devices, cmd.OutOrStdout(), alive)
+	return shutdown.Release(cmd.Context(), devices, cmd.OutOrStdout(), extendTimeout)
 }
 
 // deviceName matches the kinds of devices that marsd makes.
@@ -67,9 +68,9 @@ func linkedDevices(dirs ...string) (names []string) {
 }
 
 // dropLeftDevices removes the devices that wait for a next marsd, so that their users get errors and the shutdown goes on.
-// It refuses while any marsd runs: one of another unit or of a container can serve this node from another root.
+// It refuses if any marsd stays: one of another unit or of a container can serve this node from another root.
 func dropLeftDevices(cmd *cobra.Command, s *settings.Settings) error {
-	if running, ok := shutdown.AnyLockHolder(symlinktree.DaemonLock); ok {
+	if running, ok := shutdown.LastingLockHolder(cmd.Context(), symlinktree.DaemonLock, extendTimeout); ok {
 		return fmt.Errorf("%s still runs, and may serve the devices", running)
 	}
 	s.Node.Log = slog.New(slog.DiscardHandler)

@@ -41,8 +41,25 @@ func (host) shutsDown(ctx context.Context) bool {
 }
 
 func (host) stopsOtherUnits(ctx context.Context) bool {
+	return stoppingUnits(ctx) > releasingUnits("/proc")
+}
+
+// releasingUnits counts the units that run ReleaseCommand. With several nodes on one machine, these must not wait for
+// each other.
+func releasingUnits(procDir string) (count int) {
+	files, _ := filepath.Glob(procDir + "/[1-9]*/cmdline")
+	for _, file := range files {
+		args := strings.Split(readLine(file), "\x00")
+		if len(args) > 1 && args[1] == ReleaseCommand {
+			count++
+		}
+	}
+	return count
+}
+
+func stoppingUnits(ctx context.Context) int {
 	jobs, _ := systemd.Output(ctx, "systemctl", "list-jobs", "--no-legend", "--full")
-	return runningStops(jobs) > 1 // the unit that runs this program is one
+	return runningStops(jobs)
 }
 
 // runningStops counts the units that stop at the moment, in the output of "systemctl list-jobs". It leaves devices out,

@@ -1,6 +1,7 @@
 package shutdown
 
 import (
+	"context"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -12,8 +13,23 @@ import (
 // exclusiveLock matches the entry in /proc/PID/fdinfo of a descriptor with an exclusive flock.
 var exclusiveLock = regexp.MustCompile(`(?m)^lock:.* FLOCK .* WRITE `)
 
-// AnyLockHolder finds a process that holds the exclusive flock of a file with this name, in any directory or container.
-func AnyLockHolder(name string) (procfd.Process, bool) {
+// LastingLockHolder finds a process that holds the exclusive flock of a file with this name, and that does not end with
+// the units that systemd stops. It calls alive while it waits for these.
+func LastingLockHolder(ctx context.Context, name string, alive func()) (procfd.Process, bool) {
+	return lockHolderAfter(ctx, func(ctx context.Context) bool { return stoppingUnits(ctx) > 0 }, name, alive)
+}
+
+func lockHolderAfter(ctx context.Context, unitsStop func(context.Context) bool, name string, alive func()) (procfd.Process, bool) {
+	isHeld := func() bool {
+		_, found := anyLockHolder(name)
+		return found
+	}
+	awaitUnits(ctx, unitsStop, isHeld, alive)
+	return anyLockHolder(name)
+}
+
+// anyLockHolder finds a process that holds the exclusive flock of a file with this name, in any directory or container.
+func anyLockHolder(name string) (procfd.Process, bool) {
 	files, _ := filepath.Glob("/proc/[1-9]*/fd/*")
 	for _, file := range files {
 		if target, _ := os.Readlink(file); filepath.Base(target) != name {

@@ -26,6 +26,9 @@ import (
 	"mars/internal/sys/wait"
 )
 
+// ReleaseCommand is the first argument with which the unit of marsd runs Release.
+const ReleaseCommand = "release-devices"
+
 const (
 	pause         = 500 * time.Millisecond // between two searches, if nothing has changed
 	unitsPatience = 20 * time.Minute       // systemd cuts the whole shutdown off after 30 minutes
@@ -38,7 +41,7 @@ type machine interface {
 	// search returns the current users.
 	search() stack
 	shutsDown(ctx context.Context) bool
-	// stopsOtherUnits reports whether systemd waits for the end of another unit than that of marsd.
+	// stopsOtherUnits reports whether systemd waits for the end of a unit that does not run Release.
 	stopsOtherUnits(ctx context.Context) bool
 	signal(pid int, sig syscall.Signal)
 	// flush writes all cached data. It blocks while a device does.
@@ -64,7 +67,7 @@ func releaseOn(ctx context.Context, m machine, out io.Writer, alive func()) erro
 	r := &release{machine: m, out: out, alive: alive, terminated: make(map[int]time.Time), removed: make(map[string]bool)}
 	shutsDown := r.shutsDown(ctx)
 	if shutsDown {
-		r.awaitUnits(ctx)
+		awaitUnits(ctx, r.stopsOtherUnits, func() bool { return r.search().servesApplications() }, alive)
 		r.awaitProcesses(ctx)
 	}
 	for progress := time.Now(); ; {
@@ -87,15 +90,15 @@ func releaseOn(ctx context.Context, m machine, out io.Writer, alive func()) erro
 	}
 }
 
-// awaitUnits gives the applications the time that their units allow for a stop.
-func (r *release) awaitUnits(ctx context.Context) {
+// awaitUnits gives a program the time that its unit allows for a stop. It waits while units stop and the program remains.
+func awaitUnits(ctx context.Context, unitsStop func(context.Context) bool, remains func() bool, alive func()) {
 	ctx, cancel := context.WithTimeout(ctx, unitsPatience)
 	defer cancel()
 	const enough = 2 // a single look can fall between two jobs
-	for idleLooks := 0; idleLooks < enough && r.search().servesApplications(); {
-		r.alive()
+	for idleLooks := 0; idleLooks < enough && remains(); {
+		alive()
 		idleLooks++
-		if r.stopsOtherUnits(ctx) {
+		if unitsStop(ctx) {
 			idleLooks = 0
 		}
 		if wait.Sleep(ctx, pause) != nil {

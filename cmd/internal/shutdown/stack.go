@@ -148,8 +148,7 @@ func (s storage) swapAreas() (paths []string) {
 func (s storage) processes() (list []procfd.Process) {
 	dirs, _ := filepath.Glob("/proc/[1-9]*")
 	for _, dir := range dirs {
-		files, _ := filepath.Glob(dir + "/fd/*")
-		if !slices.ContainsFunc(append(files, dir+"/cwd", dir+"/root", dir+"/exe"), s.has) {
+		if !s.isOpenIn(dir) && !s.isMappedIn(dir) {
 			continue
 		}
 		if p := processIn(dir); p.PID > 1 && !runsThisProgram(dir) {
@@ -157,6 +156,30 @@ func (s storage) processes() (list []procfd.Process) {
 		}
 	}
 	return list
+}
+
+// isOpenIn reports whether the process with this directory has a device, a file or a directory of the storage open.
+func (s storage) isOpenIn(dir string) bool {
+	files, _ := filepath.Glob(dir + "/fd/*")
+	return slices.ContainsFunc(append(files, dir+"/cwd", dir+"/root", dir+"/exe"), s.has)
+}
+
+// isMappedIn reports whether the process has a device or a file of the storage in its memory, which needs no descriptor.
+func (s storage) isMappedIn(dir string) bool {
+	for line := range strings.Lines(readLine(dir + "/maps")) {
+		f := strings.Fields(line) // ADDRESSES MODE OFFSET DEVICE INODE [PATH]
+		if len(f) < 6 {
+			continue
+		}
+		var major, minor uint32
+		_, err := fmt.Sscanf(f[3], "%x:%x", &major, &minor)
+		isFile := err == nil && s[unix.Mkdev(major, minor)]
+		isDevice := strings.HasPrefix(f[5], "/dev/") && s.has(f[5])
+		if isFile || isDevice {
+			return true
+		}
+	}
+	return false
 }
 
 // runsThisProgram reports whether the process with this directory runs marsd, also a version that has been replaced.
