@@ -3,6 +3,7 @@ package adm
 import (
 	"strings"
 	"testing"
+	"time"
 
 	"mars/device/kernel"
 )
@@ -72,6 +73,31 @@ func TestHiddenUserKeepsTheRole(t *testing.T) {
 			if got := r.link("resource-r0/primary"); got != "hosta" {
 				t.Errorf("%s, person %v: %s is designated, want hosta", command, person, got)
 			}
+		}
+	}
+}
+
+// A demotion that is merely slow goes on after the timeout of secondary, also if it has met a hidden user at its start.
+func TestSlowDemotionKeepsItsOrder(t *testing.T) {
+	t.Parallel()
+	for _, atFirst := range []kernel.Users{{Writing: true}, {Hidden: true}} {
+		r := newRig(t, "hosta")
+		r.use("pair")
+		r.startDaemon("resource-r0/primary=(none) => resource-r0/actual-hosta/open-count=1")
+		tree := r.tree()
+		begin := r.clock()
+		r.env.Clock = func() time.Time {
+			now := r.clock()
+			users := atFirst.String()
+			if now.Sub(begin) > 3*time.Second {
+				users = kernel.StillWrites
+			}
+			must(t, tree.Set("resource-r0/actual-hosta/device-users", users))
+			return now
+		}
+		res := r.run("secondary", "r0", "--timeout=15")
+		if got := r.link("resource-r0/primary"); res.code != ExitTimeout || got != "(none)" {
+			t.Errorf("at first %s: exit %d, and %s is designated; want a timeout and none: %s", atFirst, res.code, got, res.err)
 		}
 	}
 }

@@ -13,12 +13,16 @@ import (
 // hiddenPatience is how long a hidden user may take to end by itself, as a file system after umount -l usually does.
 const hiddenPatience = 10 * time.Second
 
+// reportGap is how long the reports of marsd can lack a hidden user that stays: each attempt to demote has to meet it again.
+const reportGap = 10 * time.Second
+
 // hiddenUserWatch follows a demotion. marsd meets a user that the kernel does not list only when it tries to remove the
 // device, so after the command has checked the users and removed the designation.
 type hiddenUserWatch struct {
 	s      *control.Session
 	old    string    // the primary
 	since  time.Time // when it first reported such a user; zero: never
+	seen   time.Time // when it last did
 	warned bool
 }
 
@@ -30,12 +34,14 @@ func (w *hiddenUserWatch) check() error {
 	}
 	t := s.Tree.Snapshot()
 	users := schema.DeviceUsers.Of(s.Res, w.old).Get(t)
-	isHidden := strings.Contains(users, kernel.Users{Hidden: true}.String())
-	mayBeHidden := schema.OnlyKernelWrites(users) // a hidden user looks like that while it has requests in flight
-	if w.since.IsZero() && (isHidden || mayBeHidden) {
-		w.since = s.Env.Clock()
+	if !strings.Contains(users, kernel.Users{Hidden: true}.String()) {
+		return nil
 	}
-	if !isHidden || s.Env.Clock().Sub(w.since) < hiddenPatience {
+	w.seen = s.Env.Clock()
+	if w.since.IsZero() {
+		w.since = w.seen
+	}
+	if w.seen.Sub(w.since) < hiddenPatience {
 		return nil
 	}
 	if s.Consent != nil {
@@ -48,7 +54,8 @@ func (w *hiddenUserWatch) check() error {
 	return nil
 }
 
-// keepsRole reports whether a hidden user has prevented the demotion.
+// keepsRole reports whether a hidden user still prevents the demotion. A slow demotion goes on after the command.
 func (w *hiddenUserWatch) keepsRole() bool {
-	return !w.since.IsZero() && schema.IsPrimary.Of(w.s.Res, w.old).Get(w.s.Tree)
+	isBlocked := !w.seen.IsZero() && w.s.Env.Clock().Sub(w.seen) < reportGap
+	return isBlocked && schema.IsPrimary.Of(w.s.Res, w.old).Get(w.s.Tree)
 }
