@@ -10,7 +10,6 @@ import (
 
 // withStackTools makes a machine with systemd, LVM and LUKS.
 func withStackTools(t *testing.T) VMOption {
-	testutil.Long(t)
 	testutil.Program(t, "lvm")
 	testutil.Program(t, "cryptsetup")
 	return withImage(func(l *lab, m *image) error {
@@ -36,6 +35,7 @@ mkfs.xfs -q --unsupported /dev/app/data; mount /dev/app/data /mnt`
 //
 // Both nodes run in one machine whose clock counts instructions. So a busy host lets no time limit of marsd or systemd expire.
 func TestStack(t *testing.T) {
+	testutil.Soak(t)
 	const size = 28 * mib
 	n := NewNode(t, "hosta", size, withStackTools(t), countInstructions, WithDisk("replica", 2*gib, "", ""), WithDisk("copy", size, "", ""))
 	n.Create("127.0.0.1")

@@ -344,6 +344,10 @@ func (v *VM) tail() string {
 	return fmt.Sprintf("console of %s, boot %d:\n  %s", v.name, v.boots, strings.Join(lines[max(0, len(lines)-tailLines):], "\n  "))
 }
 
+// evidenceScript prints the last messages of the kernel, and the stack of each process that waits for a device.
+const evidenceScript = `dmesg | tail -n 40
+for status in $(grep -l '^State:.D' /proc/[0-9]*/status); do cat ${status%/*}/comm ${status%/*}/stack; done`
+
 func (v *VM) close() {
 	if v.gone == nil {
 		return
@@ -353,9 +357,9 @@ func (v *VM) close() {
 		v.t.Errorf("%s has ended without being told to\n%s", v.name, v.tail())
 	case v.t.Failed():
 		ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
-		r, _ := v.agent.Do(ctx, agent.Request{Op: agent.OpRun, Args: []string{"/bin/busybox", "sh", "-c", "dmesg | tail -n 40"}})
+		r, _ := v.agent.Do(ctx, agent.Request{Op: agent.OpRun, Args: []string{"/bin/busybox", "sh", "-c", evidenceScript}})
 		cancel()
-		v.t.Logf("kernel messages of %s:\n%s", v.name, r.Stdout)
+		v.t.Logf("kernel messages and waiting processes of %s:\n%s%s", v.name, r.Stdout, v.tail())
 	}
 	v.kill()
 	v.judge()
