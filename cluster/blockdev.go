@@ -107,7 +107,7 @@ func (n *Node) newDevices(w *worker, left map[string]snapshots.Leftover) *device
 			delete(left, name) // a later volume of this name has nothing to take over
 		}
 		return export.Config{
-			Block: n.cfg.BlockDevices, Fuse: n.cfg.FuseDevices, Space: w.remote.Route, ReadOnly: w.remote.IsReadOnly,
+			Block: n.cfg.BlockDevices, Fuse: n.cfg.FuseDevices, Space: w.remote.Route, ReadOnly: w.remote.LooksReadOnly,
 			Open: func(eng *device.Engine) (Exported, error) {
 				cfg := device.ExportConfig{Engine: eng, Space: w.remote.Route, Resource: string(dev), Volume: name, Clients: w.clients.Volume(name)}
 				return n.exports.open(cfg, waiting)

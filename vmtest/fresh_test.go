@@ -1,6 +1,7 @@
 package vmtest
 
 import (
+	"strings"
 	"testing"
 
 	"mars/internal/testkit/testutil"
@@ -13,20 +14,20 @@ const (
 	changeSettings = inQueue + "blockdev --setro $dev; echo write through >write_cache; echo 0 >iostats; echo 4096 >discard_max_bytes"
 )
 
-// TestFreshDevice: a device has no settings of its predecessor, and is read-only exactly as long as its opening is. That
-// holds for the driver of the kernel and for attach-fuse.
+// TestFreshDevice: a device has no settings of its predecessor, and is read-only exactly as long as its opening is.
 func TestFreshDevice(t *testing.T) {
-	testutil.Program(t, "nbdfuse")
-	n := NewPrimary(t, 8*mib, WithProgram("nbdfuse"))
+	n := NewPrimary(t, 8*mib)
 	n.checkFreshSettings()
 	n.checkReadOnlyOpening()
+}
 
-	n.StopMarsd()
+// TestFreshFuseDevice is TestFreshDevice for attach-fuse.
+func TestFreshFuseDevice(t *testing.T) {
+	testutil.Soak(t)
+	testutil.Program(t, "nbdfuse")
+	n := NewNode(t, "hosta", 8*mib, WithProgram("nbdfuse"))
 	n.Sh("modprobe loop; test -e /dev/fuse || modprobe fuse")
-	n.Args = []string{"--block-device", "off"}
-	n.StartMarsd()
-	n.Adm("attach-fuse", "r0")
-	n.WaitDevice()
+	n.MakeFusePrimary()
 	n.checkFreshSettings()
 	n.checkReadOnlyOpening()
 }
@@ -46,16 +47,25 @@ func (n *Node) checkFreshSettings() {
 
 // checkReadOnlyOpening does not wait for the device after a command, because a script does not either.
 func (n *Node) checkReadOnlyOpening() {
+	const write = "dd if=/dev/zero of=$dev bs=4096 count=1 oflag=direct conv=fsync"
 	const isReadOnly = "test $(blockdev --getro $dev) = 1; dd if=$dev of=/dev/null bs=4096 count=1 iflag=direct"
 	n.waitUsers(noUsers)
+	if r := n.TryAdm("open-device", "r0", "--read-only"); r.Code != 0 || !strings.Contains(r.Stderr, "set-read-only-devices on") {
+		n.t.Fatalf("open-device: exit code %d, want 0 and the name of the setting: %s", r.Code, r.Stderr)
+	}
+	n.onDevice("test $(blockdev --getro $dev) = 0; ! " + write)
+	n.Adm("close-device", "r0")
+
+	n.Adm("set-read-only-devices", "on")
 	n.Adm("open-device", "r0", "--read-only")
 	n.onDevice(isReadOnly)
 
+	n.Adm("set-read-only-devices", "off") // it counts only for later openings
 	n.KillMarsd()
 	n.StartMarsd()
 	n.WaitDevice()
 	n.onDevice(isReadOnly)
 
 	n.Adm("close-device", "r0")
-	n.onDevice("test -b $dev; dd if=/dev/zero of=$dev bs=4096 count=1 oflag=direct conv=fsync")
+	n.onDevice("test -b $dev; " + write)
 }

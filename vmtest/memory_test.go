@@ -52,12 +52,7 @@ func TestOutOfMemory(t *testing.T) {
 	})
 	t.Run("fuse", func(t *testing.T) {
 		n := newPressedNode(t, "e2fsck", "nbdfuse")
-		n.Args = []string{"--block-device", "off"}
-		n.Create("127.0.0.1")
-		n.StartMarsd()
-		n.Adm("create-resource", "r0", n.DiskPath("data"))
-		n.Adm("attach-fuse", "r0")
-		n.WaitDevice()
+		n.MakeFusePrimary()
 		n.runOutOfMemory()
 	})
 }

@@ -75,6 +75,17 @@ func (n *Node) MakePrimary(size ...string) {
 	n.WaitDevice()
 }
 
+// MakeFusePrimary is MakePrimary with a device of attach-fuse.
+func (n *Node) MakeFusePrimary() {
+	n.t.Helper()
+	n.Args = []string{"--block-device", "off"}
+	n.Create("127.0.0.1")
+	n.StartMarsd()
+	n.Adm("create-resource", "r0", n.DiskPath("data"))
+	n.Adm("attach-fuse", "r0")
+	n.WaitDevice()
+}
+
 // Boot is the start of the machine on disks that were used before. marsd is not started.
 func (n *Node) Boot() {
 	n.t.Helper()

@@ -37,7 +37,7 @@ type Config struct {
 	Open  func(*device.Engine) (Exported, error)
 	Space device.Space // what Open serves; nil: the engine
 
-	ReadOnly func() bool // the device belongs to a read-only opening; may be nil
+	ReadOnly func() bool // a new block device has to be read-only; may be nil
 
 	Volume *owned.Volume // nil: the first one, and the device writes its links itself
 

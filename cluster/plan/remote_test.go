@@ -162,11 +162,15 @@ func TestReadOnlyOpening(t *testing.T) {
 	closing := []string{"open-b", `{"id":"5","read_only":true,"closing":true}`}
 	writable := func(o *own) { o.WritableBlock = true }
 	readOnly := func(o *own) { o.ReadOnlyBlock = true }
+	withoutSetting := func(o *own) {
+		o.WritableBlock = true
+		o.LooksReadOnly = false
+	}
 	reader := func(unused bool, block func(*own)) func(*remoteFacts) {
 		return func(r *remoteFacts) {
 			r.Unused = unused
 			r.Claimed = unused
-			r.Own.ReadOnly = true
+			r.Own.LooksReadOnly = true
 			r.Own.Writes = false
 			block(r.Own)
 		}
@@ -175,6 +179,7 @@ func TestReadOnlyOpening(t *testing.T) {
 	for _, r := range []remoteRow{
 		{"begins", open, leading, reader(true, writable), "serve opening; remake-block-device"},
 		{"begins under a user", open, leading, reader(false, writable), "serve opening"},
+		{"begins without the setting", open, leading, reader(true, withoutSetting), "serve opening"},
 		{"has begun", open, leading, reader(true, readOnly), "serve opening"},
 		{"closing", closing, leading, reader(true, readOnly), "remake-block-device"},
 		{"closing under a user", closing, leading, reader(false, readOnly), "serve opening"},

@@ -49,7 +49,6 @@ type OwnOpening struct {
 	ID       uint64
 	Primary  string // that gets its requests; "": there is no connection
 	Writes   bool   // it has the right to write
-	ReadOnly bool   // by its order
 	Stale    bool
 	Overdue  bool // requests fail at once, because there is no primary
 	Rebooted bool // it began in an earlier boot
@@ -61,6 +60,7 @@ type OwnOpening struct {
 	LayoutChanged bool // the primary has another layout than the devices
 	EpochFailed   bool // the last attempt to store the epoch of the primary has failed
 
+	LooksReadOnly bool // its order asks for read-only block devices
 	WritableBlock bool // a volume has a writable block device
 	ReadOnlyBlock bool // a volume has a read-only one
 	Attaching     bool // a block device is about to appear

@@ -16,6 +16,8 @@ var (
 		"the primary hands its role over under open devices. It counts while it is newer than the link `primary`")
 	Follow = ofResource("resource-R/defaults/follow", onOff, by("set-follow"), Ours,
 		"the primary hands its role over to the opener that writes, if that has a replica")
+	ReadOnlyDevices = single("defaults/read-only-devices", onOff, by("setup, set-read-only-devices"), Ours,
+		"`open-device --read-only` orders read-only block devices")
 	Serving = ofMember("resource-R/actual-H/serving", jsonType[ServingState]("JSON object"), marsd, Ours,
 		"which opening may write to the primary H, and the state of its live handover")
 	Forwards  = ofHost("actual-H/forwards", text, marsd, Ours, "H can forward requests, and serve those of others, while this link equals `buildtag`")
@@ -33,6 +35,10 @@ type Opening struct {
 	Owner       string `json:"owner,omitempty"`        // the guest that migrates. Without one, the first write also takes the right
 	FromPrimary bool   `json:"from_primary,omitempty"` // the source uses the device of the primary, and has no opening
 	ReadOnly    bool   `json:"read_only,omitempty"`
+
+	// LooksReadOnly makes the block devices of a ReadOnly opening read-only. It is the setting ReadOnlyDevices at the
+	// time of the order, so that a later marsd knows which kind of device it takes over.
+	LooksReadOnly bool `json:"looks_read_only,omitempty"`
 }
 
 // OpenedState is the state of an Opening.

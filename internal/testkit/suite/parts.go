@@ -182,8 +182,9 @@ var (
 	ublkOnly     = []string{"vmtest/ublk_*"}
 	measurements = []string{"vmtest/speed_*"}
 	// withoutUblk has the tests of virtual machines that do not depend on the driver, or need that of NBD.
-	withoutUblk = []string{"vmtest/boot_*", "vmtest:TestPacemaker", "vmtest:TestFromDRBD", "vmtest:TestCSI", "vmtest:TestExpiry"}
-	vmReads     = []string{"docs/start/FROM-DRBD.md", "cmd/marsd/", "device/internal/ublk/", "e2e/csi/"}
+	withoutUblk = []string{"vmtest/boot_*", "vmtest:TestPacemaker", "vmtest:TestFromDRBD", "vmtest:TestCSI", "vmtest:TestExpiry",
+		"vmtest:TestFreshFuseDevice"}
+	vmReads = []string{"docs/start/FROM-DRBD.md", "cmd/marsd/", "device/internal/ublk/", "e2e/csi/"}
 )
 
 var soakParts = slices.Concat([]part{

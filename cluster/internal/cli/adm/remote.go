@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"mars/cluster/admin"
+	"mars/cluster/internal/command/ops/remoteops"
 	"mars/cluster/internal/model/setting"
 )
 
@@ -39,6 +40,12 @@ func remoteVerbs() []verb {
 			"replica. Requests then no longer cross the network. A primary whose device only other nodes use also hands over " +
 			"before its marsd stops.",
 		example: "marsadm set-follow r0 on",
+	}), setVerb(setting.ReadOnlyDevices, setReadOnlyDevices, verb{
+		help: "whether open-device --read-only makes a read-only block device",
+		about: "With off, that block device looks writable, and each write fails. With on, QEMU needs readonly=on for it. " +
+			"The setting counts for later openings on all nodes from version 0.6 on. " +
+			"It is off by default, and setup turns it on when it creates a cluster.",
+		example: "marsadm set-read-only-devices on",
 	})}
 }
 
@@ -49,4 +56,8 @@ func openDevice(ctx context.Context, j *job) error {
 
 func setFollow(ctx context.Context, j *job, on bool) error {
 	return errorOf(j.client().SetFollow(ctx, string(j.Res), on, j.options()))
+}
+
+func setReadOnlyDevices(_ context.Context, j *job, on bool) error {
+	return remoteops.SetReadOnlyDevices(j.Session, on)
 }

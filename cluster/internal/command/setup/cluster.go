@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"mars/cluster/internal/command/ops/admissionops"
+	"mars/cluster/internal/command/ops/remoteops"
 	"mars/cluster/internal/command/rules/admissionrules"
 	"mars/cluster/internal/model/refusal"
 	"mars/internal/format/input"
@@ -60,7 +61,7 @@ func (r *run) enterCluster(ctx context.Context) error {
 		}
 		return r.s.Apply(admissionrules.HostDefaults(r.node))
 	case r.invitation == nil:
-		return admissionops.CreateCluster(ctx, r.s, address)
+		return r.createCluster(ctx, address)
 	}
 	if err := r.s.NeedDaemon(ctx); err != nil {
 		return refusal.New(seeJournal+thenRepeat, "%v", err)
@@ -74,6 +75,14 @@ func (r *run) enterCluster(ctx context.Context) error {
 		return admissionops.JoinCluster(ctx, r.s, in.Peer, in.Address, address, "")
 	}
 	return refusal.New(r.inviteAgain(), "%v", err)
+}
+
+// createCluster also turns on what is off by default only for the clients of an upgraded cluster.
+func (r *run) createCluster(ctx context.Context, address string) error {
+	if err := admissionops.CreateCluster(ctx, r.s, address); err != nil {
+		return err
+	}
+	return remoteops.SetReadOnlyDevices(r.s, true)
 }
 
 // redeemed reports whether the inviting node has accepted a token of this one.

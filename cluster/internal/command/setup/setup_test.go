@@ -86,6 +86,23 @@ func invited(t *testing.T) (a, b *host, join Options) {
 	return a, b, Options{Group: "vg0", Join: a.token()}
 }
 
+func TestOnlyNewClusterGetsReadOnlyDevices(t *testing.T) {
+	t.Parallel()
+	h := newHost(t, "hosta")
+	o := Options{Group: "vg0"}
+	link := h.path("mars/" + schema.ReadOnlyDevices.Path)
+	must(t, h.setup(o))
+	if value, err := os.Readlink(link); value != "1" {
+		t.Fatalf("a new cluster has the setting %q: %v", value, err)
+	}
+	h.stopDaemon()
+	must(t, os.Remove(link)) // as in a cluster of version 0.5
+	must(t, h.setup(o))
+	if value, err := os.Readlink(link); err == nil {
+		t.Errorf("an existing cluster has got the setting %q", value)
+	}
+}
+
 func TestImageOnNetworkStorage(t *testing.T) {
 	for mount, want := range map[string]bool{"xfs rw": false, "xfs rw,_netdev": true, "nfs4 rw": true, "autofs rw\ncifs rw": true} {
 		h := newHost(t, "hosta")

@@ -88,7 +88,7 @@ func (p *Part) ownFacts(s *symlinktree.Snapshot, f *planning.Facts, unused bool)
 		ID:            p.own.id,
 		Primary:       state.Primary,
 		Writes:        state.Writes,
-		ReadOnly:      p.own.readOnly,
+		LooksReadOnly: p.own.looksReadOnly,
 		Stale:         state.Stale,
 		Overdue:       state.Overdue,
 		Rebooted:      state.Rebooted,

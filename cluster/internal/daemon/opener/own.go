@@ -30,9 +30,10 @@ type opening struct {
 	adopted forward.State // the records of the clients have its epoch
 	seen    forward.State // on which the plan of this round rests
 
-	readOnly    bool // by its order
-	revoked     bool // by a plan
-	epochFailed bool // the last adoptEpoch has failed
+	readOnly      bool // by its order
+	looksReadOnly bool // by its order, its block devices are read-only
+	revoked       bool // by a plan
+	epochFailed   bool // the last adoptEpoch has failed
 }
 
 func (p *Part) memoryPath() string { return filepath.Join(p.Memory, "."+string(p.Res)+".opening") }
@@ -62,7 +63,8 @@ func (p *Part) open(s *symlinktree.Snapshot, a remoteplan.BeginOpening) error {
 	c, err := forward.NewClient(forward.Config{Opening: id, Gate: p.Gate, Layout: layout, FS: p.MemoryFS, Path: p.memoryPath(),
 		ReadOnly: a.ReadOnly, Again: again, Connect: p.connect, Patience: p.Patience, Wake: p.Wake})
 	if err == nil {
-		p.own = &opening{Client: c, id: id, layout: layout, adopted: c.State(), readOnly: order.ReadOnly}
+		p.own = &opening{Client: c, id: id, layout: layout, adopted: c.State(),
+			readOnly: order.ReadOnly, looksReadOnly: order.LooksReadOnly}
 		p.Route.UseClient(c)
 	}
 	return err
@@ -252,7 +254,7 @@ func (p *Part) publishOwn(s *symlinktree.Snapshot, msgs message.Set) {
 	if p.closes.Load() { // commands wait for an unused opening that ends, and refuse a used one
 		state.OpenCount, state.Users = 0, ""
 	}
-	awaitsRemake := p.own.readOnly && state.OpenCount == 0 && p.Devices.HasWritableBlock()
+	awaitsRemake := p.own.looksReadOnly && state.OpenCount == 0 && p.Devices.HasWritableBlock()
 	if awaitsRemake { // open-device waits for the paths
 		state.Socket, state.Device = "", ""
 	}

@@ -68,8 +68,8 @@ func New(cfg Config) *Part {
 // IsOpener reports whether the devices of this node belong to an opening, and so do not depend on its role.
 func (p *Part) IsOpener() bool { return p.own != nil }
 
-// IsReadOnly reports whether the devices of this node belong to a read-only opening.
-func (p *Part) IsReadOnly() bool { return p.own != nil && p.own.readOnly }
+// LooksReadOnly reports whether the opening of this node needs read-only block devices.
+func (p *Part) LooksReadOnly() bool { return p.own != nil && p.own.looksReadOnly }
 
 // IsStale reports whether the devices of this node fail all requests.
 func (p *Part) IsStale() bool { return p.own != nil && p.own.State().Stale }

@@ -64,18 +64,18 @@ func (p *planner) serve() {
 	if p.Own.EpochFailed || p.RetryWaits {
 		return
 	}
-	looksWritable := p.Own.ReadOnly && p.Own.WritableBlock // the opening has got the devices of the primary
+	needsRemake := p.Own.LooksReadOnly && p.Own.WritableBlock // the opening has got the devices of the primary
 	switch {
 	case p.Own.LayoutChanged:
 		p.Preempt(CloseVolumes{})
-	case looksWritable && p.Unused:
+	case needsRemake && p.Unused:
 		p.Preempt(RemakeBlock{ReadOnly: true})
 	}
 }
 
 // awaitsWritableBlocks reports whether the end of a read-only opening would leave the primary without a writable device.
 func (p *planner) awaitsWritableBlocks() bool {
-	return p.Own.ReadOnly && (p.Facts.Held || p.Own.ReadOnlyBlock || p.Own.Attaching)
+	return p.Own.LooksReadOnly && (p.Facts.Held || p.Own.ReadOnlyBlock || p.Own.Attaching)
 }
 
 // restoreWritableBlocks replaces the read-only block devices. Those of an earlier marsd have to be served first.

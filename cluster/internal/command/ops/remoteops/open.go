@@ -1,4 +1,4 @@
-// Package remoteops carries out open-device, close-device, set-follow and primary --live.
+// Package remoteops carries out open-device, close-device, their settings and primary --live.
 package remoteops
 
 import (
@@ -59,6 +59,7 @@ func Open(ctx context.Context, s *control.Session, wanted schema.Opening) error 
 		order = wanted
 		order.ID = uint64(s.Tree.Clock().Now()) // the Lamport clock is ahead of all orders that this node knows
 		order.FromPrimary = wanted.Migrate && primaryInUse
+		order.LooksReadOnly = wanted.ReadOnly && schema.ReadOnlyDevices.Get(s.Tree)
 	}
 	order.Auto = false
 	order.Closing = false
@@ -131,6 +132,7 @@ func finishOpen(ctx context.Context, s *control.Session, order schema.Opening, i
 	}
 	state := schema.Opened.Of(s.Res, s.Host).Get(s.Tree)
 	primary := schema.Primary.Of(s.Res).Get(s.Tree)
+	warnLooksWritable(s, order, state.Device)
 	s.Done("%s is open on %s as %s; the primary is %s", s.Res, s.Host, cmp.Or(state.Device, state.Socket), primary)
 	return nil
 }
