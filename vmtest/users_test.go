@@ -81,7 +81,7 @@ func (n *Node) waitUsers(words string) {
 	})
 }
 
-// checkHiddenUser: a demotion that meets a file system after umount -l fails, and gives the device its name back.
+// checkHiddenUser: a demotion that meets a file system after umount -l fails, and gives the designation back.
 func (n *Node) checkHiddenUser() {
 	n.Mount("ext4")
 	user := n.Start(nil, "/bin/bash", "-euc", "cd /mnt; mkfifo /tmp/wake; read </tmp/wake; hostname | dd conv=fsync of=file")
@@ -98,16 +98,20 @@ func (n *Node) checkHiddenUser() {
 	if r := command.Wait(patience); r.Code == 0 {
 		n.t.Fatalf("secondary succeeds under a hidden user: %s", r.Stderr)
 	}
-	n.WaitDevice()
+	if got := n.Link("resource-r0/primary"); got != n.name {
+		n.t.Fatalf("after the failed demotion, %s is designated", got)
+	}
 	n.Sh("echo >/tmp/wake")
 	if r := user.Wait(patience); r.Code != 0 {
 		n.t.Fatalf("the hidden user cannot write: %s", r.Stderr)
 	}
 }
 
-// checkTargetWithoutLink: a forced demotion removes the link that the target has opened. The target counts all the same.
+// checkTargetWithoutLink: a forced takeover by another node removes the link that the target has opened. The target counts
+// all the same.
 func (n *Node) checkTargetWithoutLink() {
-	n.Adm("secondary", "r0", "--force", "--no-wait")
+	n.Adm("lowlevel-set-host-ip", "hostb", "127.0.0.2")
+	n.Adm("set-link", "hostb", "resource-r0/primary", "--force")
 	n.WaitNoDevice()
 	if got := n.Run("/bin/guest", "users", "r0"); !strings.Contains(got, "NVMe target") {
 		n.t.Errorf("users of the device without its link: %q", got)

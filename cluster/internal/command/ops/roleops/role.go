@@ -440,7 +440,7 @@ func Secondary(ctx context.Context, s *control.Session) error {
 }
 
 // awaitSecondary waits until the device has disappeared. If a hidden user prevents that, and old was designated, it gets
-// the designation back, and with it the name of its device. services is the host on which the services were wanted.
+// the designation back. services is the host on which the services were wanted.
 func awaitSecondary(ctx context.Context, s *control.Session, old string, wasDesignated bool, services string) error {
 	links := []control.LinkIs{control.Reads(schema.DeviceOn.Of(s.Res, s.Host), false)}
 	if old != "" && old != s.Host {
