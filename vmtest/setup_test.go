@@ -12,7 +12,7 @@ var lvmRules = []string{"55-dm", "56-lvm", "60-persistent-storage-dm", "69-lvm",
 
 // addLVM adds systemd, and LVM as a host has it.
 func (l *lab) addLVM(m *image) error {
-	for _, program := range []string{"lvm", "systemd-run"} {
+	for _, program := range []string{"lvm", "systemd-run", "wipefs"} {
 		if err := l.addProgram(m, program); err != nil {
 			return err
 		}
