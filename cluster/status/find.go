@@ -265,6 +265,11 @@ func (x *finder) noProblem() {
 // closeCommand returns the command that ends the use of the devices of a host, or shows their users.
 func (x *finder) closeCommand(host string) string {
 	r := x.c.Report(host)
+	users := x.c.DeviceUsers(host)
+	hasUserInKernel := strings.Contains(users, "held by ") || strings.Contains(users, "exported by ")
+	if hasUserInKernel { // neither a mount nor the socket shows it
+		return "marsadm view-known-device-users " + input.ShellWord(string(x.Res))
+	}
 	var commands []string
 	for _, v := range slices.Backward(r.Volumes) { // a later volume is often mounted inside an earlier one
 		if v.OpenCount > 0 {
