@@ -300,7 +300,7 @@ func (n *Node) shutdown(byUnit bool) {
 }
 
 // stuckShutdown matches the messages of systemd about a wrong order, and about a step that it has given up.
-var stuckShutdown = regexp.MustCompile(`(?im)^.*(ordering cycle|timed out\. |timed out, |still in use: ).*$`)
+var stuckShutdown = regexp.MustCompile(`(?im)^.*(ordering cycle|timed out\. |timed out, issuing |still in use: ).*$`)
 
 // systemctlEnd ends the machine by poweroff or reboot, and returns the console of this boot.
 func (n *Node) systemctlEnd(verb string) string {
