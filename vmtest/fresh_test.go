@@ -23,13 +23,20 @@ func TestFreshDevice(t *testing.T) {
 
 // TestFreshFuseDevice is TestFreshDevice for attach-fuse.
 func TestFreshFuseDevice(t *testing.T) {
+	n := newFusePrimary(t)
+	n.checkFreshSettings()
+	n.checkReadOnlyOpening()
+}
+
+// newFusePrimary is NewPrimary with a device of attach-fuse, for a test of the tier soak.
+func newFusePrimary(t *testing.T) *Node {
+	t.Helper()
 	testutil.Soak(t)
 	testutil.Program(t, "nbdfuse")
 	n := NewNode(t, "hosta", 8*mib, WithProgram("nbdfuse"))
 	n.Sh("modprobe loop; test -e /dev/fuse || modprobe fuse")
 	n.MakeFusePrimary()
-	n.checkFreshSettings()
-	n.checkReadOnlyOpening()
+	return n
 }
 
 func (n *Node) checkFreshSettings() {

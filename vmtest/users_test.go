@@ -17,6 +17,7 @@ echo $dev >device_path; echo 1 >enable`
 	connectByNVMe  = `echo 1 >` + nvmeSubsystem + `/attr_allow_any_host
 cd ` + configfs + `/nvmet/ports; mkdir 1; echo loop >1/addr_trtype; ln -s ` + nvmeSubsystem + ` 1/subsystems/s
 echo transport=loop,nqn=s >/dev/nvme-fabrics`
+	writeByNVMe = "printf target | dd of=/dev/nvme0n1 bs=4096 conv=sync,fsync"
 
 	inLIO = "cd " + configfs + "/target/core; "
 
@@ -58,11 +59,27 @@ func TestKernelUsers(t *testing.T) {
 	}
 	n.checkHiddenUser()
 
-	n.onDevice(exportByNVMe + "\n" + connectByNVMe)
-	n.WaitFor(patience, "the initiator has a device", func() bool { return n.Exists("/dev/nvme0n1") })
+	n.connectInitiator()
 	n.checkTargetWithoutLink()
 	n.NoKernelErrors()
 	n.checkMissedTarget()
+}
+
+// TestMissedFuseUser: a user that marsd does not find costs no device of attach-fuse either.
+func TestMissedFuseUser(t *testing.T) {
+	n := newFusePrimary(t)
+	n.Sh("modprobe nvme-loop; mount -t configfs none " + configfs)
+	n.connectInitiator()
+	n.waitUsers("NVMe target")
+	n.Sh(writeByNVMe)
+	n.checkMissedTarget()
+}
+
+// connectInitiator exports r0 by NVMe to this machine.
+func (n *Node) connectInitiator() {
+	n.t.Helper()
+	n.onDevice(exportByNVMe + "\n" + connectByNVMe)
+	n.WaitFor(patience, "the initiator has a device", func() bool { return n.Exists("/dev/nvme0n1") })
 }
 
 // onDevice is Sh with the link to r0 in $dev.
@@ -116,7 +133,7 @@ func (n *Node) checkTargetWithoutLink() {
 	if got := n.Run("/bin/guest", "users", "r0"); !strings.Contains(got, "NVMe target") {
 		n.t.Errorf("users of the device without its link: %q", got)
 	}
-	n.Sh("printf target | dd of=/dev/nvme0n1 bs=4096 conv=sync,fsync")
+	n.Sh(writeByNVMe)
 	n.Adm("primary", "r0")
 	n.WaitDevice()
 }

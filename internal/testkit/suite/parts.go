@@ -183,7 +183,7 @@ var (
 	measurements = []string{"vmtest/speed_*"}
 	// withoutUblk has the tests of virtual machines that do not depend on the driver, or need that of NBD.
 	withoutUblk = []string{"vmtest/boot_*", "vmtest:TestPacemaker", "vmtest:TestFromDRBD", "vmtest:TestCSI", "vmtest:TestExpiry",
-		"vmtest:TestFreshFuseDevice"}
+		"vmtest:TestFreshFuseDevice", "vmtest:TestMissedFuseUser"}
 	vmReads = []string{"docs/start/FROM-DRBD.md", "cmd/marsd/", "device/internal/ublk/", "e2e/csi/"}
 )
 
