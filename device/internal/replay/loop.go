@@ -91,12 +91,8 @@ func (r *Replayer) UpTo(waitCtx context.Context, limit, durable int64, sealed bo
 		}
 		r.Turn.Unlock()
 		r.idx.Release(n)
-		if report.IsMediumError(err) { // fetching the log again repairs only what can be read
-			at := r.idx.End()
-			if at != mended && r.cfg.Logs.Mend(waitCtx, at, err) {
-				mended = at
-				continue
-			}
+		if report.IsMediumError(err) && r.mendOnce(waitCtx, &mended, err) { // fetching the log again repairs only what can be read
+			continue
 		}
 		var cut *logfile.TornError
 		switch {

@@ -14,20 +14,29 @@ import (
 // ingestMending is ingest for a log of size bytes. It returns nil if it has mended the record at which that has failed.
 func (r *recovery) ingestMending(ctx context.Context, size int64, opt logfile.ReaderOptions) error {
 	failure := r.ingest(ctx, size, opt)
-	at := r.idx.End()
-	shortened := size < r.confirmedLength(at.Log)
-	if failure == nil || shortened || at == r.mended {
+	shortened := size < r.confirmedLength(r.idx.End().Log)
+	if failure == nil || shortened {
 		return failure
 	}
-	if !r.cfg.Logs.Mend(ctx, at, failure) {
+	if !r.mendOnce(ctx, &r.mended, failure) {
 		if ctx.Err() != nil { // force must not discard what a member was about to supply
 			return context.Cause(ctx)
 		}
 		return failure
 	}
-	r.mended = at
 	r.closeReader()
 	return nil
+}
+
+// mendOnce mends the next record after its read has failed, and reports whether another read is worthwhile. last keeps the
+// position of that record, so that one which fails again is not mended for ever.
+func (r *Replayer) mendOnce(ctx context.Context, last *logfile.Position, failure error) bool {
+	at := r.idx.End()
+	if at == *last || !r.cfg.Logs.Mend(ctx, at, failure) {
+		return false
+	}
+	*last = at
+	return true
 }
 
 // isBadSector reports whether the read of the record at a position has failed because of damage, and not of an outage.
