@@ -26,7 +26,8 @@ func (e *Engine) findLost(ctx context.Context, ranges extent.Ranges) (extent.Ran
 	if err != nil {
 		return nil, err
 	}
-	found, err := lost.Find(ctx, bad, func(r extent.Range) (bool, error) {
+	recorded := func() lost.State { return disk.Lost(e.disk) }
+	found, err := lost.Find(ctx, bad, recorded, func(r extent.Range) (bool, error) {
 		err := e.ReadAt(make([]byte, r.Len), r.Off)
 		return err == nil, errors.Join(context.Cause(e.ctx), disk.Hang(e.disk))
 	})

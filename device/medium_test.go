@@ -16,7 +16,9 @@ import (
 // the whole block heals them.
 type medium struct {
 	vfs.FS
-	logReads atomic.Int64 // bytes read from other files than the disk
+	logReads    atomic.Int64 // bytes read from other files than the disk
+	diskReads   atomic.Int64 // calls
+	failedReads atomic.Int64
 
 	mu  sync.Mutex
 	bad []sectorOf
@@ -63,6 +65,8 @@ type mediumFile struct {
 func (f mediumFile) ReadAt(p []byte, off int64) (int, error) {
 	if f.path != diskPath {
 		f.m.logReads.Add(int64(len(p)))
+	} else {
+		f.m.diskReads.Add(1)
 	}
 	span := extent.Range{Off: off, Len: int64(len(p))}
 	f.m.mu.Lock()
@@ -74,6 +78,7 @@ func (f mediumFile) ReadAt(p []byte, off int64) (int, error) {
 	}
 	f.m.mu.Unlock()
 	if end < span.End() {
+		f.m.failedReads.Add(1)
 		n, _ := f.File.ReadAt(p[:end-off], off)
 		return n, syscall.EIO
 	}

@@ -60,7 +60,12 @@ func (d *Disk) Size() int64 {
 func (d *Disk) Path() string { return d.first.path }
 
 // ReadAt fills p or fails.
-func (d *Disk) ReadAt(p []byte, off int64) (int, error) { return d.read(p, off, (*backing).ReadAt) }
+func (d *Disk) ReadAt(p []byte, off int64) (int, error) {
+	if d.touchesBadBlock(extent.Range{Off: off, Len: int64(len(p))}) {
+		return d.read(p, off, (*backing).readSector)
+	}
+	return d.read(p, off, (*backing).ReadAt)
+}
 
 // read is readVolumes that fails in lost ranges. A range can be written or become lost meanwhile, so it checks twice.
 func (d *Disk) read(p []byte, off int64, readAt func(*backing, []byte, int64) (int, error)) (int, error) {

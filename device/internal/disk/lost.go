@@ -22,6 +22,13 @@ func TrackLost(d *Disk, cfg lost.Config) (err error) {
 // Lost returns the lost ranges of d. It does not block.
 func Lost(d *Disk) lost.State { return d.lost.State() }
 
+// touchesBadBlock reports whether the page cache would need a recorded bad sector for a range. It would try that several
+// times, also for the sound sectors of its block.
+func (d *Disk) touchesBadBlock(span extent.Range) bool {
+	bad := Lost(d).Unreadable
+	return len(bad) > 0 && bad.Overlaps(lost.Blocks(span))
+}
+
 // readIgnoringLoss is the lost.ReadFunc of d.
 func (d *Disk) readIgnoringLoss(p []byte, off int64) error {
 	if d.isHole(off) {
@@ -74,7 +81,7 @@ func BadSectors(ctx context.Context, d *Disk, ranges extent.Ranges) (extent.Rang
 	buf := Buffers.Get().(*[MaxRun]byte)
 	defer Buffers.Put(buf)
 	missing := ranges.Intersect(Lost(d).Missing)
-	bad, err := lost.Find(ctx, ranges.Subtract(missing), func(r extent.Range) (bool, error) {
+	bad, err := lost.Find(ctx, ranges.Subtract(missing), d.lost.State, func(r extent.Range) (bool, error) {
 		_, err := d.ReadAt(buf[:r.Len], r.Off)
 		if report.IsMediumError(err) {
 			return false, nil

@@ -2,10 +2,12 @@ package disk
 
 import (
 	"errors"
+	"io"
 	"syscall"
 
 	"mars/device/internal/report"
 	"mars/internal/format/extent"
+	"mars/internal/format/lost"
 )
 
 // BlockSize is the unit in which the kernel reads and writes a disk, in bytes. It cannot change a part of a block that it
@@ -33,9 +35,27 @@ func ReadSectors(d *Disk, p []byte, off int64) (bad extent.Ranges, cause error) 
 	if !report.IsMediumError(cause) {
 		return block, cause
 	}
+	return d.readEachSector(p, off, nil, cause)
+}
+
+// ReadAroundLoss is ReadSectors that does not try the sectors that are recorded as lost. It follows a read that has failed.
+func ReadAroundLoss(d *Disk, p []byte, off int64) (bad extent.Ranges, cause error) {
+	known := Lost(d).All().Intersect(extent.Ranges{{Off: off, Len: int64(len(p))}})
+	if len(known) == 0 {
+		return ReadSectors(d, p, off)
+	}
+	return d.readEachSector(p, off, known, &lost.Error{Ranges: known})
+}
+
+// readEachSector is ReadSectors for a block that fails with cause. The sectors that known touches count as unreadable.
+func (d *Disk) readEachSector(p []byte, off int64, known extent.Ranges, cause error) (bad extent.Ranges, _ error) {
+	block := extent.Ranges{{Off: off, Len: int64(len(p))}}
 	for sector := range block.Pieces(sectorSize) {
 		part := p[sector.Off-off:][:sector.Len]
-		_, err := d.read(part, sector.Off, (*backing).readSector)
+		err := cause
+		if !known.Overlaps(sector) {
+			_, err = d.read(part, sector.Off, (*backing).readSector)
+		}
 		if err == nil {
 			continue
 		}
@@ -58,7 +78,7 @@ func (d *backing) readSectorBlocking(p []byte, off int64) (int, error) {
 		return d.readBlocking(p, off)
 	}
 	n, err := f.ReadAt(p, off)
-	if errors.Is(err, syscall.EINVAL) { // the sectors of this disk are larger
+	if errors.Is(err, syscall.EINVAL) || err == io.EOF { // the sectors of this disk are larger, or it is truncated
 		return d.readBlocking(p, off)
 	}
 	if err != nil {
@@ -111,8 +131,7 @@ func (m Mending) writeUntouched(p []byte, missing extent.Ranges) error {
 		return ErrOvertaken
 	}
 	// The kernel writes the other sectors only after the bad ones were overwritten, which one failed read does not justify.
-	knownAsLost := len(missing.Subtract(Lost(c.w.dev).All())) == 0
-	if knownAsLost {
+	if Lost(c.w.dev).Covers(missing) {
 		if err := c.w.fillCutBlocks(missing); err != nil {
 			return err
 		}

@@ -7,6 +7,7 @@ import (
 	"syscall"
 	"time"
 
+	"mars/internal/format/lost"
 	"mars/logfile"
 )
 
@@ -21,7 +22,7 @@ func (r *Reporter) NoteFault(err error) {
 // Healed reports that a range of the disk has its right content again.
 func (r *Reporter) Healed(off, length int64, pos logfile.Position) {
 	r.Counters.HealedBytes.Add(length)
-	r.Log.Warn("bad blocks were rewritten with the data of a replica", "offset", off, "bytes", length)
+	r.Log.Warn("bad blocks were rewritten with data from a replica or the log", "offset", off, "bytes", length)
 	r.Event(EventHealed, pos, nil)
 }
 
@@ -82,7 +83,7 @@ func (r *Reporter) LastReadError() error {
 // ReadWorked ends the error of ReadFailed.
 func (r *Reporter) ReadWorked(disk string) {
 	if r.readErr.Load() != nil && r.readErr.Swap(nil) != nil {
-		r.Log.Warn("reads work again", "disk", disk)
+		r.Log.Warn("a later read has worked; the range of the failed one can still be bad", "disk", disk)
 		r.Notify()
 	}
 }
@@ -119,13 +120,12 @@ func (f LogError) Unwrap() error { return f.Err }
 
 func (f LogError) Error() string { return f.Err.Error() }
 
-// IsMediumError reports whether a bad sector can be the cause of err. Direct I/O and file systems with checksums have
-// error numbers of their own for it.
+// IsMediumError reports whether a bad sector can be the cause of err.
 func IsMediumError(err error) bool {
 	if err == nil || IsHang(err) {
 		return false
 	}
-	return errors.Is(err, syscall.EIO) || errors.Is(err, syscall.ENODATA) || errors.Is(err, syscall.EILSEQ) || errors.Is(err, syscall.EBADE)
+	return lost.IsMediumError(err)
 }
 
 // NoSpace reports whether err is a lack of space.

@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"syscall"
 	"time"
@@ -82,9 +83,15 @@ func (r *Reader) ReadAt(p []byte, off int64) error {
 func (r *Reader) read(p []byte, off int64, begin time.Time) error {
 	span := extent.Range{Off: off, Len: int64(len(p))}
 	suspect, wrong := r.Doubts(span)
+	// A read of a lost sector probably fails, so its only attempt is the one that also gets single sectors from replicas.
+	lastAttempt := !suspect && r.needsLost(span)
+	readHere := r.cfg.ReadOwn
+	if lastAttempt {
+		readHere = r.cfg.Read
+	}
 	var own error
 	if !suspect && !(r.cfg.Unreadable() && r.needsDisk(span)) { // an error can take a disk many seconds
-		own = r.cfg.ReadOwn(p, off)
+		own = readHere(p, off)
 		if own == nil {
 			return nil
 		}
@@ -103,6 +110,8 @@ func (r *Reader) read(p []byte, off int64, begin time.Time) error {
 		if own == nil {
 			return nil
 		}
+	case lastAttempt:
+		return own
 	}
 	// The copies can have their bad blocks in different places.
 	half := max(off+span.Len/2, off+disk.BlockSize)&^(disk.BlockSize-1) - off
@@ -117,6 +126,15 @@ func (r *Reader) read(p []byte, off int64, begin time.Time) error {
 		return nil
 	}
 	return fmt.Errorf("%w; no replica has the data: %v", own, err)
+}
+
+// needsLost reports whether a range has a sector that is lost because this disk cannot read it, and is not in the index.
+func (r *Reader) needsLost(span extent.Range) bool {
+	bad := disk.Lost(r.cfg.Disk).Unreadable
+	if !bad.Overlaps(span) {
+		return false
+	}
+	return slices.ContainsFunc(bad.Intersect(extent.Ranges{span}), r.needsDisk)
 }
 
 // needsDisk reports whether a part of a range is not in the index.

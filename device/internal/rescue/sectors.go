@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"iter"
 	"slices"
 	"sync"
 	"syscall"
@@ -25,7 +24,7 @@ func (r *Reader) ReadDisk(p []byte, off int64, failure error) error {
 		return failure
 	}
 	wanted := extent.Range{Off: off, Len: int64(len(p))}
-	for block := range r.blocksOf(wanted) {
+	for _, block := range r.blocksOf(wanted) {
 		got := r.readBlock(block)
 		if got.missing.Overlaps(wanted) {
 			return fmt.Errorf("%w; no replica has the data: %v", failure, got.why)
@@ -50,13 +49,24 @@ func (r *Reader) canHelp(failure error) bool {
 	return r != nil && r.ctx.Err() == nil && !r.cfg.Unreadable() && disk.IsBadSector(r.cfg.Disk, failure)
 }
 
-func (r *Reader) blocksOf(span extent.Range) iter.Seq[extent.Range] {
-	return extent.Ranges{r.cfg.Writer.Blocks(span)}.Pieces(disk.BlockSize)
+// blocksOf returns the blocks of a range. Those with lost sectors come first, so that a read which needs one fails without
+// reading the others.
+func (r *Reader) blocksOf(span extent.Range) []extent.Range {
+	known := disk.Lost(r.cfg.Disk).All()
+	var withLoss, others []extent.Range
+	for block := range lost.Aligned(r.cfg.Writer.Blocks(span), disk.BlockSize) {
+		if known.Overlaps(block) {
+			withLoss = append(withLoss, block)
+		} else {
+			others = append(others, block)
+		}
+	}
+	return append(withLoss, others...)
 }
 
 // healBlocks heals the bad sectors of a range as far as possible.
 func (r *Reader) healBlocks(span extent.Range) {
-	for block := range r.blocksOf(span) {
+	for _, block := range r.blocksOf(span) {
 		if r.ctx.Err() != nil {
 			return
 		}
@@ -82,7 +92,7 @@ func (r *Reader) readBlock(block extent.Range) (got blockContent) {
 	pieces, at, _ := r.cfg.Index.LookupWithBounds(block.Off, block.End())
 	logged := slices.ContainsFunc(pieces, func(pc extent.Piece) bool { return pc.Log != nil })
 	got.data = make([]byte, block.Len)
-	got.missing, got.cause = disk.ReadSectors(r.cfg.Disk, got.data, block.Off)
+	got.missing, got.cause = disk.ReadAroundLoss(r.cfg.Disk, got.data, block.Off)
 	if !report.IsMediumError(got.cause) {
 		got.why = got.cause
 		return got
@@ -98,7 +108,7 @@ func (r *Reader) readBlock(block extent.Range) (got blockContent) {
 	if improved && !logged && r.ctx.Err() == nil {
 		r.mend(mending, block, got)
 	}
-	if !complete {
+	if !complete && !disk.Lost(r.cfg.Disk).Covers(got.missing) { // a write would have ended their loss
 		return r.readAgain(block, got)
 	}
 	return got

@@ -49,16 +49,35 @@ func IsLoss(err error) bool {
 	return ok
 }
 
+// IsMediumError reports whether err has an error number that a bad sector causes. Direct I/O and file systems with
+// checksums have numbers of their own for it.
+func IsMediumError(err error) bool {
+	return errors.Is(err, syscall.EIO) || errors.Is(err, syscall.ENODATA) || errors.Is(err, syscall.EILSEQ) || errors.Is(err, syscall.EBADE)
+}
+
+// Blocks returns the blocks that a range touches.
+func Blocks(r extent.Range) extent.Range {
+	return extent.Between(r.Off&^(Block-1), (r.End()+Block-1)&^(Block-1))
+}
+
 // Probe reports whether a range of up to 1 MiB can be read. An error says that this cannot be found out.
 type Probe func(extent.Range) (readable bool, err error)
 
 // Find returns the parts of ranges that cannot be read. A disk needs seconds for each failed read, so Find does not
-// bisect: it tries a bad sector at most three times.
-func Find(ctx context.Context, ranges extent.Ranges, probe Probe) (extent.Ranges, error) {
-	f := finder{probe: probe}
+// bisect: it tries a bad sector at most three times, and neighbouring recorded sectors of a block once for all. A probe
+// can change the result of recorded.
+func Find(ctx context.Context, ranges extent.Ranges, recorded func() State, probe Probe) (extent.Ranges, error) {
+	f := finder{probe: probe, recorded: recorded}
+	known := recorded().All()
 	for _, r := range ranges {
-		if err := f.search(ctx, r, []int64{longestRead, Block, Sector}); err != nil {
-			return nil, err
+		for part, isKnown := range known.Split(r) {
+			sizes := []int64{longestRead, Block, Sector}
+			if isKnown || Blocks(part).Len == Block {
+				sizes = sizes[1:]
+			}
+			if err := f.search(ctx, part, sizes); err != nil {
+				return nil, err
+			}
 		}
 	}
 	return f.found, nil
@@ -66,8 +85,9 @@ func Find(ctx context.Context, ranges extent.Ranges, probe Probe) (extent.Ranges
 
 // finder is one call of Find.
 type finder struct {
-	probe Probe
-	found extent.Ranges
+	probe    Probe
+	recorded func() State
+	found    extent.Ranges
 }
 
 // search reads r in parts of the first size, and the parts that fail in the following sizes.
@@ -79,7 +99,7 @@ func (f *finder) search(ctx context.Context, r extent.Range, sizes []int64) erro
 		readable, err := f.probe(part)
 		switch {
 		case err != nil, readable:
-		case part.Off%Sector+part.Len <= Sector:
+		case part.Off%Sector+part.Len <= Sector, part.Len <= Block && f.recorded().Covers(extent.Ranges{part}):
 			err = f.add(part)
 		default:
 			err = f.search(ctx, part, sizes[1:])

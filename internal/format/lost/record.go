@@ -24,6 +24,11 @@ type State struct {
 // All returns the ranges of both kinds.
 func (s State) All() extent.Ranges { return s.Missing.Union(s.Unreadable) }
 
+// Covers reports whether all of some ranges is lost.
+func (s State) Covers(ranges extent.Ranges) bool {
+	return len(ranges.Subtract(s.Missing).Subtract(s.Unreadable)) == 0
+}
+
 func (s State) isEmpty() bool { return len(s.Missing) == 0 && len(s.Unreadable) == 0 }
 
 func (s State) union(other State) State {

@@ -172,7 +172,8 @@ func TestStoredFormat(t *testing.T) {
 func TestFind(t *testing.T) {
 	bad := sectors(3, 1).Union(sectors(5000, 1))
 	failures := 0
-	got, err := Find(t.Context(), sectors(1, 8000), func(r extent.Range) (bool, error) {
+	var none *Record
+	got, err := Find(t.Context(), sectors(1, 8000), none.State, func(r extent.Range) (bool, error) {
 		if bad.Overlaps(r) {
 			failures++
 		}
@@ -182,7 +183,7 @@ func TestFind(t *testing.T) {
 		t.Errorf("found %v with %d failed reads: %v", got, failures, err)
 	}
 	nothing := func(extent.Range) (bool, error) { return false, nil }
-	if _, err := Find(t.Context(), sectors(0, 1<<30), nothing); err != ErrTooMuch {
+	if _, err := Find(t.Context(), sectors(0, 1<<30), none.State, nothing); err != ErrTooMuch {
 		t.Errorf("a disk without a readable sector gives %v", err)
 	}
 }
