@@ -1,6 +1,11 @@
 package logfile
 
-import "fmt"
+import (
+	"errors"
+	"fmt"
+
+	"mars/internal/format/lost"
+)
 
 // Mend replaces damaged bytes of a logfile by those of a sound copy. It never lengthens the file. It does not sync,
 // because that could take the report of a lost write away from the Writer.
@@ -23,7 +28,20 @@ func (c *Chain) Mend(name Name, p []byte, off int64) error {
 		return fmt.Errorf("mend %s at %d: it has only %d bytes", name, off, size)
 	}
 	if _, err := f.file.WriteAt(p, off); err != nil {
+		isLastBlock := off%lost.Block == 0 && len(p) < lost.Block && off+int64(len(p)) == size
+		if isLastBlock && c.writerOf(f) == nil && f.replaceLastBlock(p, off) == nil {
+			return nil
+		}
 		return fmt.Errorf("mend %s at %d: %w", name, off, err)
 	}
 	return nil
+}
+
+// replaceLastBlock writes the incomplete block at the end of a file. The kernel takes only the whole of a block that it
+// cannot read, so zeroes follow p for a moment. A crash can leave them, as it can after an append. appendMu is held.
+func (f *chainFile) replaceLastBlock(p []byte, off int64) error {
+	block := make([]byte, lost.Block)
+	copy(block, p)
+	_, err := f.file.WriteAt(block, off)
+	return errors.Join(err, f.file.Truncate(off+int64(len(p))))
 }

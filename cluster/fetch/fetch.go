@@ -172,7 +172,7 @@ func (f *fetcher) finished(j *job, err error) {
 		return
 	}
 	f.log.Warn("fetch interrupted", logkey.Log, log.String(), logkey.Peer, peer, logkey.Err, err)
-	f.failure = fmt.Sprintf("fetch of %s from %s fails: %v", log, peer, rootCause(err))
+	f.failure = f.describeFailure(j.fetch, err)
 	f.timedOut = errors.Is(err, syscall.ETIMEDOUT)
 	lacksLog := false
 	switch {
@@ -189,6 +189,17 @@ func (f *fetcher) finished(j *job, err error) {
 		}
 	}
 	f.sources.fail(peer, err.Error(), lacksLog)
+}
+
+// describeFailure returns the text for the error of a subscription.
+func (f *fetcher) describeFailure(what plan.FetchFact, err error) string {
+	text := fmt.Sprintf("fetch of %s from %s fails: %v", what.Log, what.Peer, rootCause(err))
+	remote, isRemote := errors.AsType[*transport.RemoteError](err)
+	if !isRemote || !errors.Is(remote, syscall.EIO) {
+		return text
+	}
+	return fmt.Sprintf("%s. Check the disk of the logs on %s. If it has a bad sector and no other member has this log, "+
+		"run marsadm log-rotate %s on the primary, and then marsadm invalidate %s on %s", text, what.Peer, f.res, f.res, f.node)
 }
 
 // rootCause returns the innermost error. Outer ones contain port numbers, which change with each attempt.

@@ -5,12 +5,9 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"syscall"
 
 	"mars/cluster/plan"
-	"mars/internal/format/extent"
 	"mars/internal/format/lineage"
-	"mars/internal/format/logrecord"
 	"mars/internal/format/lost"
 	"mars/internal/format/schema"
 	"mars/internal/sys/logkey"
@@ -36,11 +33,24 @@ type overlap struct {
 	log   logfile.Name
 	have  int64 // length of the copy
 
-	different int // how many of the compared bytes differ
+	different int      // how many of the compared bytes differ
+	worn      *wornEnd // nil: the compared part has no bad sector
 }
 
 // startAt returns the offset at which a subscription starts if the source has the log up to end.
-func (j *overlap) startAt(end int64) int64 { return max(0, min(j.have, end)-overlapBytes) }
+func (j *overlap) startAt(end int64) int64 {
+	end = min(j.have, end)
+	start := max(0, end-overlapBytes)
+	j.worn = nil
+	if start == end {
+		return start
+	}
+	if _, err := j.chain.ReadAt(j.log, make([]byte, end-start), start); !lost.IsMediumError(err) {
+		return start // skipKnown reports other errors
+	}
+	j.worn = newWornEnd(j.chain, j.log, end)
+	return j.worn.start
+}
 
 // skipKnown compares the part of data that the copy already has. It returns the rest and its offset.
 func (j *overlap) skipKnown(off int64, data []byte) (int64, []byte, error) {
@@ -60,27 +70,21 @@ func (j *overlap) skipKnown(off int64, data []byte) (int64, []byte, error) {
 	if j.different > 1 {
 		return off, nil, fmt.Errorf("%w: %s differs between %d and %d", errOtherLog, j.log, off, off+int64(len(known)))
 	}
+	if j.worn != nil && off+int64(len(known)) == j.have {
+		if err := j.worn.mend(); err != nil {
+			return off, nil, fmt.Errorf("compare the end of %s with its source: %w", j.log, err)
+		}
+	}
 	return j.have, data[len(known):], nil
 }
 
-// readOwn fills mine from the copy. A bad sector gets the bytes of theirs, unless it has the end of the last record, which
-// tells two logs apart.
+// readOwn fills mine from the copy. A bad sector gets the bytes of theirs.
 func (j *overlap) readOwn(mine, theirs []byte, off int64) error {
-	if _, err := j.chain.ReadAt(j.log, mine, off); !errors.Is(err, syscall.EIO) {
-		return err
+	if j.worn != nil {
+		return j.worn.read(mine, theirs, off)
 	}
-	for sector := range lost.Aligned(extent.Range{Off: off, Len: int64(len(mine))}, lost.Sector) {
-		part := mine[sector.Off-off:][:sector.Len]
-		_, err := j.chain.ReadAt(j.log, part, sector.Off)
-		if err == nil {
-			continue
-		}
-		if sector.End() > j.have-logrecord.TrailerSize {
-			return err
-		}
-		copy(part, theirs[sector.Off-off:])
-	}
-	return nil
+	_, err := j.chain.ReadAt(j.log, mine, off)
+	return err
 }
 
 // errIdentity: the source has a copy of an earlier log of this name, or the lineage link here is out of date.

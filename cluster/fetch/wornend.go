@@ -1,0 +1,72 @@
+package fetch
+
+import (
+	"mars/internal/format/extent"
+	"mars/internal/format/logrecord"
+	"mars/internal/format/lost"
+	"mars/logfile"
+)
+
+// wornOverlapBytes is overlapBytes for a copy with a bad sector there. It has room for a whole record before that.
+const wornOverlapBytes = 2 * logrecord.MaxTotal
+
+// wornEnd is the end of a copy that has bad sectors. They get the bytes of the source if the rest shows that this has the
+// same log. The kernel cannot append to a block that it cannot read.
+type wornEnd struct {
+	chain *logfile.Chain
+	log   logfile.Name
+	start int64 // offset of content, at the start of a block
+
+	content []byte        // of the copy, and of the source in bad
+	bad     extent.Ranges // the copy cannot be read there
+	failure error         // of a read in bad
+}
+
+func newWornEnd(chain *logfile.Chain, log logfile.Name, end int64) *wornEnd {
+	compared := extent.Between(max(0, end-wornOverlapBytes), end)
+	return &wornEnd{chain: chain, log: log, start: lost.Blocks(compared).Off}
+}
+
+// read fills mine with the next bytes of the copy, and with those of theirs for each bad sector.
+func (w *wornEnd) read(mine, theirs []byte, off int64) error {
+	for sector := range lost.Aligned(extent.Range{Off: off, Len: int64(len(mine))}, lost.Sector) {
+		part := mine[sector.Off-off:][:sector.Len]
+		_, err := w.chain.ReadAt(w.log, part, sector.Off)
+		if lost.IsMediumError(err) {
+			copy(part, theirs[sector.Off-off:])
+			w.bad.Add(sector)
+			w.failure = err
+		} else if err != nil {
+			return err
+		}
+	}
+	w.content = append(w.content, mine...)
+	return nil
+}
+
+// mend rewrites the blocks with bad sectors, after the rest was found equal. It fails if that rest proves nothing.
+func (w *wornEnd) mend() error {
+	compared := extent.Range{Off: w.start, Len: int64(len(w.content))}
+	if len(w.bad) > 0 && !w.identifiesLog(compared) {
+		return w.failure
+	}
+	for block := range lost.Aligned(compared, lost.Block) {
+		if w.bad.Overlaps(block) {
+			_ = w.chain.Mend(w.log, w.content[block.Off-w.start:][:block.Len], block.Off) // an append that needs the block fails, too
+		}
+	}
+	return nil
+}
+
+// identifiesLog reports whether the readable part of a range at the end of the copy has the header or the trailer of a
+// record. These differ between two logs, and data alone can be equal.
+func (w *wornEnd) identifiesLog(compared extent.Range) bool {
+	for _, sound := range (extent.Ranges{compared}).Subtract(w.bad) {
+		hasFirstHeader := sound.Off == 0 && sound.Len >= logrecord.HeaderSize
+		hasLastTrailer := sound.End() == compared.End() && sound.Len >= logrecord.TrailerSize
+		if hasFirstHeader || hasLastTrailer || sound.Len > logrecord.MaxTotal {
+			return true
+		}
+	}
+	return false
+}
