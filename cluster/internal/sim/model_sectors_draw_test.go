@@ -26,6 +26,7 @@ var sectorMutants = map[string]struct{ scenario, rule string }{
 	"snapshot-not-rescued":    {"sector-under-rewind", "P31-blocks"},
 	"sync-forgets-loss":       {"sector-lost-everywhere", "P31-silent"},
 	"backup-forgets-loss":     {"sector-of-absent-member", "P31-silent"},
+	"copy-stays-in-its-log":   {"sector-lost-in-moment", "P31-silent"},
 	"return-heals-nothing":    {"sector-of-absent-member", "P31-heals"},
 	"return-drops-last-copy":  {"sector-returns-by-sync", "P31-heals"},
 	"return-keeps-old-sector": {"sector-returns-by-sync", "P31-silent"},

@@ -12,6 +12,7 @@ var sectorMutants = []Mutant{
 	{"snapshot-not-rescued", "a snapshot does not get a bad sector from a replica"},
 	{"sync-forgets-loss", "a sync does not mark the sectors that its source has lost"},
 	{"backup-forgets-loss", "a backup does not name the blocks that it lacks"},
+	{"copy-stays-in-its-log", "a member that joins a restored resource replays outdated data over its lost sectors"},
 	{"return-heals-nothing", "lost sectors are not read again when a member returns"},
 	{"return-drops-last-copy", "a member that returns by a sync takes over the loss of a sector that it has"},
 	{"return-keeps-old-sector", "a member that returns by a sync supplies a lost sector that was written meanwhile"},
@@ -50,6 +51,8 @@ func sectorPatches() []Patch {
 	return mistaken("return-keeps-old-sector", nil, untouched)
 }())`},
 		{File: daemon + "archiver/upload.go", Old: "h.Lost = img.Lost", New: `h.Lost = mistaken("backup-forgets-loss", nil, img.Lost)`},
+		{File: "cluster/internal/command/ops/poolops/copyloss.go", Old: "c.end.Offset == 0",
+			New: `mistaken("copy-stays-in-its-log", true, c.end.Offset == 0)`},
 		{File: "cluster/internal/planning/lostplan/plan.go", Old: "changed || !facts.Pausing",
 			New: `mistaken("return-heals-nothing", false, changed || !facts.Pausing)`},
 		{File: "internal/format/logrecord/single.go", Old: "sum == h.seal", New: `mistaken("record-not-checked", true, sum == h.seal)`},
