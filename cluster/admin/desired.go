@@ -22,7 +22,7 @@ type Difference struct {
 	Resource string // empty for the voters and the defaults
 	Key      string // like size, volumes.wal or defaults.copies; content for a restore
 	From, To string // empty: no value
-	Failed   bool   // the resource has had an error, so the difference can remain
+	Failed   bool   // the resource has had an error, so the difference can remain; lost sectors alone are none
 }
 
 // Apply creates, enlarges and sets what a file in YAML describes: voters, defaults and resources. It runs on any node, checks
@@ -102,7 +102,7 @@ func (c *Client) converge(ctx context.Context, name string, o Options, run func(
 		outcomes, err := run(s)
 		for _, one := range outcomes {
 			for _, d := range one.Differences {
-				r.Differences = append(r.Differences, Difference{one.Resource, d.Key, d.From, d.To, one.Err != nil})
+				r.Differences = append(r.Differences, Difference{one.Resource, d.Key, d.From, d.To, one.Failed()})
 			}
 		}
 		return err

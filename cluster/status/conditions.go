@@ -122,7 +122,7 @@ var replicationConditions = []finding.Row{
 		finding.ForcedTakeover, "{sound}"},
 	{"primary-without-disk-alone",
 		Critical, "", "no node serves {res}: the designated primary {lost} cannot use its disk{reason}",
-		"applications have no device, and no other member has a sound copy. Give {lost} its disk back",
+		"applications have no device, and no other reachable member has a sound copy. Give {lost} its disk back",
 		"ls -l {lostdisk}", "{lost}"},
 	{"disk-full", Critical, "", "disk {disk}: no space left in its file system or thin pool",
 		"new writes stay in the log{reserve}. Enlarge that file system or pool, or free space in it{escape}",
@@ -135,9 +135,9 @@ var replicationConditions = []finding.Row{
 		"{host} cannot take over. Replace the disk: leave-resource, then join-resource with the new one. " +
 			"If it is sound again: marsadm clear-disk-error {res}",
 		"dmesg | tail", "{host}"},
-	{"disk-failed-last", Critical, "", "disk {disk} of {host} failed: {error}. No other member has a sound copy",
-		"a total loss is possible{reserve}. Let another member join before you replace the disk. If it is sound again: " +
-			"marsadm clear-disk-error {res}",
+	{"disk-failed-last", Critical, "", "disk {disk} of {host} failed: {error}. No other reachable member has a sound copy",
+		"a total loss is possible{reserve}. Bring an absent member back, or let another one join, before you replace the disk. " +
+			"If it is sound again: marsadm clear-disk-error {res}",
 		"dmesg | tail", "{host}"},
 	{"disk-exchanged", Critical, "disk",
 		"the disk {disk} is not the one that {host} has written: {differ} of {places} sampled places differ",
@@ -261,7 +261,7 @@ var replicationConditions = []finding.Row{
 	{"sync-waiting", Critical, "disk", "the full sync of {host} waits, {left} left{reason}",
 		"{host} cannot take over{hint}", "{command}", "{at}"},
 	{"source-unreadable", Critical, "",
-		"disk {sourcedisk} of the primary {primary} failed: {error}. No other member has a sound copy of these parts",
+		"disk {sourcedisk} of the primary {primary} failed: {error}. No other reachable member has a sound copy of these parts",
 		"the full sync of {host} stops there", "dmesg | tail", "{primary}"},
 	{"source-failing", Warning, "", "disk {sourcedisk} of the primary {primary} failed: {error}",
 		"the full sync takes these parts from {sound}, whose copy is sound", "marsadm primary {res}{live}", "{sound}"},

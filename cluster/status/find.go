@@ -198,7 +198,7 @@ const longRequest = 10 * time.Second
 func (x *finder) device() {
 	d := x.r.Device
 	if d.Error != 0 {
-		x.Add("device-failed", schema.LogError.Of(x.Res, x.Host).Path, "device", d.Path, "error", ErrnoText(fmt.Sprint(d.Error)))
+		x.Add("device-failed", schema.LogError.Of(x.Res, x.Host).Path, "device", d.Path, "error", errnoPhrase(d.Error))
 	}
 	if x.c.DevicePresent(x.Host) {
 		finding.FindRefusedClients(x.Finder)

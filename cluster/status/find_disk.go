@@ -38,7 +38,7 @@ func (x *finder) disk() bool {
 	case failure == diskstate.Hanging:
 		x.diskFailed(x.Source().Link(message.KeyDiskState), "it does not answer")
 	case r.Disk.Error != 0:
-		x.diskFailed(schema.DiskError.Of(x.Res, x.Host).Path, ErrnoText(fmt.Sprint(r.Disk.Error)))
+		x.diskFailed(schema.DiskError.Of(x.Res, x.Host).Path, errnoPhrase(r.Disk.Error))
 	case !r.Wanted.Attach && r.Active.Attach:
 		x.Add("detaching", attach)
 	case !r.Wanted.Attach:

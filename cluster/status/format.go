@@ -63,6 +63,15 @@ func ErrnoText(codes string) string {
 	return b.String()
 }
 
+// errnoPhrase is ErrnoText for a sentence, as in "input/output error (EIO)".
+func errnoPhrase(code int64) string {
+	errno := syscall.Errno(max(code, -code))
+	if name := unix.ErrnoName(errno); name != "" {
+		return fmt.Sprintf("%v (%s)", errno, name)
+	}
+	return ErrnoText(fmt.Sprint(code))
+}
+
 func errnoWords(n int64) string {
 	text := syscall.Errno(n).Error()
 	r, size := utf8.DecodeRuneInString(text)

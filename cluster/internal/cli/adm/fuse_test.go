@@ -85,3 +85,16 @@ func TestResizeBesideFuse(t *testing.T) {
 	r.put(`resource-r0/defaults/service-mount -> {"path":"/srv/db"}`)
 	r.wantPhrases(map[string]int{"marsd restarts the service": 1, "detach-fuse": 0}, "resize", "r0")
 }
+
+// Also without a terminal, attach-fuse tells once why it still waits.
+func TestAttachFuseShowsError(t *testing.T) {
+	t.Parallel()
+	r := newRig(t, "hosta")
+	r.use("pair")
+	r.put("resource-r0/actual-hosta/msg-err-block-device -> $NOW-9 $NOW-9 nbdfuse is missing")
+	r.startDaemon("")
+	res := r.run("attach-fuse", "r0", "--timeout=1")
+	if res.code != ExitTimeout || strings.Count(res.err, "nbdfuse is missing; marsd tries it again") != 1 {
+		t.Errorf("got %+v", res)
+	}
+}

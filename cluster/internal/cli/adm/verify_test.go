@@ -70,6 +70,30 @@ func TestVerifyResults(t *testing.T) {
 	}
 }
 
+// A repair is advised for an unreadable sector, unless no member has it.
+func TestVerifyOfLostSector(t *testing.T) {
+	t.Parallel()
+	defect := schema.Defect{Kind: schema.DefectUnreadable, Bytes: 65536, Unreadable: 65536, Count: 1, Spans: schema.Spans{{Len: 65536}}}
+	r := verifyRig(t, map[string]schema.VerifyVerdict{"hosta": {Outcome: schema.CopyDifferent, Defect: defect}})
+	if res := r.run("verify", "r0"); res.code != ExitDifferent || !strings.Contains(res.err, "--repair") {
+		t.Errorf("with a source: %+v", res)
+	}
+	r.put(`actual-hosta/capability -> {"level":6,"tag":"marsd-userspace[v1]"}
+resource-r0/actual-hosta/lost -> {"bytes":512,"first":[{"Off":8192,"Len":512}]}`)
+	if res := r.run("verify", "r0"); res.code != ExitDifferent || strings.Contains(res.err, "--repair") {
+		t.Errorf("without a source: %+v", res)
+	}
+}
+
+func TestKeptNamesItsNode(t *testing.T) {
+	t.Parallel()
+	r := verifyRig(t, nil)
+	r.put(schema.RepairKept.Of("r0", "hostc").Path + " -> 5")
+	if res := r.run("verify", "r0", "--from", "hostb", "--kept", "5"); res.code != ExitFailed || !strings.Contains(res.err, "run it on hostc") {
+		t.Errorf("got %+v", res)
+	}
+}
+
 // A verdict of an earlier verify does not count as a result.
 func TestVerifyIgnoresOldVerdict(t *testing.T) {
 	t.Parallel()

@@ -106,6 +106,9 @@ func (a *Archiver) compare(ctx context.Context, name string, v schema.VerifyVerd
 			defer cancel()
 			listErr = w.revisit(limited, archive.Access{})
 		}
+		if outcome != schema.CopyDifferent && ctx.Err() != nil {
+			return context.Cause(ctx) // a stop says nothing about the target, so the next marsd compares it
+		}
 		if outcome != schema.CopyDifferent && (listErr != nil || w.hasLostTip()) {
 			a.r.Log.Warn("verify: a target cannot be restored", logkey.Path, name, logkey.Err, cmp.Or(listErr, errors.New(gapLostObject)))
 			outcome = schema.CopySkipped

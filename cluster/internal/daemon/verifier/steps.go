@@ -180,7 +180,7 @@ func (e *env) publish(ctx context.Context, run schema.VerifyRun, found verdicts)
 func (e *env) logVerdict(m string, v schema.VerifyVerdict) {
 	switch v.Outcome {
 	case schema.CopyDifferent:
-		e.r.Log.Error("verify: a copy differs; marsadm verify --repair corrects it",
+		e.r.Log.Error("verify: a copy differs or is unreadable; marsadm status tells what to do",
 			logkey.Peer, m, "kind", v.Defect.Kind, "bytes", v.Defect.Bytes, "ranges", v.Defect.Spans.String())
 	case schema.CopyEqual, schema.CopyRepaired:
 		e.r.Log.Info("verify: a copy is equal", logkey.Peer, m, "repaired", v.Repaired)

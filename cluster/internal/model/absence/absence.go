@@ -11,7 +11,6 @@ import (
 	"mars/cluster/internal/model/takeover"
 	"mars/cluster/internal/model/trust"
 	"mars/cluster/internal/model/verifystate"
-	"mars/internal/format/extent"
 	"mars/internal/format/position"
 	"mars/internal/format/schema"
 	"mars/symlinktree"
@@ -114,16 +113,7 @@ func CanSkipLog(t history.Tree, r symlinktree.Resource, member string) bool {
 		return false
 	}
 	defect := verifystate.Verdicts(t, r, symlinktree.Members(t, r))[member].Defect
-	return defect.Kind == "" || isOnlyLoss(defect, loststate.Of(t, r, member).First)
-}
-
-// isOnlyLoss reports whether lost sectors explain a defect. They heal without a sync, and a comparison of the whole disk
-// would keep the member from supplying those that the others have lost meanwhile.
-func isOnlyLoss(defect schema.Defect, lost extent.Ranges) bool {
-	for _, span := range defect.Spans {
-		if !lost.Overlaps(span) {
-			return false
-		}
-	}
-	return len(lost) > 0 && defect.Kind == schema.DefectUnreadable && defect.Unreadable == defect.Bytes
+	// Lost sectors heal without a sync, and a comparison of the whole disk would keep the member from supplying those that
+	// the others have lost meanwhile.
+	return defect.Kind == "" || loststate.Explains(loststate.Of(t, r, member).First, defect)
 }

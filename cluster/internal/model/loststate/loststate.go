@@ -33,6 +33,24 @@ func OnlyOn(t schema.Getter, r symlinktree.Resource, host string, others []strin
 	return ranges.Subtract(Of(t, r, host).First)
 }
 
+// Explains reports whether some lost ranges explain a defect that verify has found.
+func Explains(ranges extent.Ranges, defect schema.Defect) bool {
+	for _, span := range defect.Spans {
+		if !ranges.Overlaps(span) {
+			return false
+		}
+	}
+	return len(ranges) > 0 && defect.Kind == schema.DefectUnreadable && defect.Unreadable == defect.Bytes
+}
+
+// BeyondRepair reports whether verify has found only sectors on host that the primary has lost, too. A repair has no source
+// for them.
+func BeyondRepair(t schema.Getter, r symlinktree.Resource, host string) bool {
+	primary := schema.DesignatedOrLast(t, r)
+	common := Of(t, r, host).First.Intersect(Of(t, r, primary).First)
+	return Explains(common, schema.Verified.Of(r, host).Get(t).Defect)
+}
+
 // Inherited returns the ranges that the members of an incomplete clone have to record as lost, if there are any.
 func Inherited(t schema.Getter, r symlinktree.Resource) (schema.LossOrder, bool) {
 	order, ordered := schema.InheritedLoss.Of(r).Lookup(t)

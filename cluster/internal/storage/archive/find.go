@@ -157,6 +157,7 @@ func (s *search) locate(ctx context.Context, a *Archive) (err error) {
 // locateParts is locate for a branch without any image.
 func (s *search) locateParts(a *Archive) error {
 	branch := cmp.Or(s.First, s.Branch)
+	hasParts := false
 	for _, c := range a.Chains {
 		p := c.headless()
 		if p == nil || !onBranch(c.Name, branch) {
@@ -166,9 +167,15 @@ func (s *search) locateParts(a *Archive) error {
 			s.found = []*Place{p}
 			return nil
 		}
+		hasParts = true
 	}
-	if branch != "" {
+	switch {
+	case !hasParts && branch != "":
 		return fmt.Errorf("%s has no branch %s", a.Resource(), branch)
+	case !hasParts:
+		return fmt.Errorf("the target has no data of %s, because its first image has not stored any", a.Resource())
+	case s.Damaged:
+		return fmt.Errorf("the first image of %s is not complete, and is not of that moment", a.Resource())
 	}
 	return fmt.Errorf("the first image of %s is not complete; restore --salvage gives its parts", a.Resource())
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"os"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -106,4 +107,16 @@ func TestPruneSparesLostBlock(t *testing.T) {
 	w.nextDay()
 	w.image(Backup, moment{})
 	pruneTo(1)
+}
+
+// A salvage is not advised while a target has nothing to salvage.
+func TestNothingToSalvage(t *testing.T) {
+	w := newAuthor(t, 1, 4*blockSize)
+	w.note(Facts{})
+	for _, salvage := range []bool{false, true} {
+		_, err := w.open().Search(t.Context(), Query{Damaged: salvage})
+		if err == nil || !strings.Contains(err.Error(), "has no data") {
+			t.Errorf("salvage %v: the search gives %v", salvage, err)
+		}
+	}
 }

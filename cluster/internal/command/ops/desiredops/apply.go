@@ -28,6 +28,9 @@ type Outcome struct {
 	Err         error
 }
 
+// Failed reports whether a part of the work can remain. A restore that lacks only lost sectors is complete.
+func (o Outcome) Failed() bool { return !refusal.IsFinished(o.Err) }
+
 // parallelResources is how many resources Apply changes at a time.
 const parallelResources = 16
 

@@ -8,7 +8,6 @@ import (
 	"mars/cluster/internal/command/ops/archiveops"
 	"mars/cluster/internal/command/rules/desiredrules"
 	"mars/cluster/internal/finding"
-	"mars/cluster/internal/model/refusal"
 	"mars/internal/format/schema"
 	"mars/internal/sys/lists"
 	"mars/internal/sys/wait"
@@ -105,7 +104,7 @@ func (t task) left(outcomes []Outcome) []string {
 	left := slices.Clone(t.pending)
 	for _, o := range outcomes {
 		left = slices.DeleteFunc(left, func(name string) bool { return name == o.Resource })
-		if !refusal.IsFinished(o.Err) {
+		if o.Failed() {
 			left = append(left, o.Resource)
 		}
 	}

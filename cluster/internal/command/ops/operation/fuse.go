@@ -52,14 +52,21 @@ func BlockDevice(t schema.Getter, r symlinktree.Resource, host, name string) str
 }
 
 // DeviceKeys are the keys of the messages in which marsd tells why it cannot make or remove a block device.
-var DeviceKeys = []string{"err-transition", "err-block-device"}
+var DeviceKeys = []string{"err-transition", keyBlockDevice}
 
-// AwaitBlockDevice waits until the block devices of all volumes can be opened on this node.
+const keyBlockDevice = "err-block-device"
+
+// AwaitBlockDevice waits until the block devices of all volumes can be opened on this node. marsd repeats a failed
+// attempt, so its first error is only a warning.
 func AwaitBlockDevice(ctx context.Context, s *control.Session) error {
+	warned := false
 	return s.Await(ctx, s.Where(), "the block device can be opened", []string{s.Res.Dir(), schema.StatusDir.Of(s.Res, s.Host).Path},
 		func(t *symlinktree.Snapshot) (bool, string) {
 			for _, name := range volumesOn(t, s.Res, s.Host) {
 				dev := BlockDevice(t, s.Res, s.Host, name)
+				if dev == "" && !warned {
+					warned = warnOfFailedAttempt(s, t)
+				}
 				if dev == "" && name != volume.First {
 					return false, cmp.Or(strings.Join(s.Reasons(t, DeviceKeys), "; "), volume.DeviceName(s.Res, name)+" has none yet")
 				}
@@ -73,6 +80,15 @@ func AwaitBlockDevice(ctx context.Context, s *control.Session) error {
 			}
 			return true, ""
 		})
+}
+
+// warnOfFailedAttempt warns if marsd has failed to make a block device, and reports whether it has.
+func warnOfFailedAttempt(s *control.Session, t *symlinktree.Snapshot) bool {
+	reasons := s.Reasons(t, []string{keyBlockDevice})
+	for _, reason := range reasons {
+		s.Warn("%s; marsd tries it again", reason)
+	}
+	return len(reasons) > 0
 }
 
 // fusePatience limits how long a command waits for the device of attach-fuse after the socket is ready.

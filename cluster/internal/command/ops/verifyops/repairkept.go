@@ -54,7 +54,7 @@ func RestoreKept(ctx context.Context, s *control.Session, token, from string) er
 		return refusal.Usage("--kept needs the number that the repair has printed, and --from HOST")
 	}
 	if s.Host != s.Node || !schema.Primary.Of(s.Res).Is(s.Tree, s.Node) {
-		return refusal.New("run it on the node that the repair has named, while that is primary", "only the primary can write kept sectors")
+		return refusal.New(fmt.Sprintf("run it on %s, while that is primary", keeperOf(s, token)), "only the primary can write kept sectors")
 	}
 	daemonErr := s.NeedDaemon(ctx)
 	admitErr := operation.Admit(ctx, s, exclusion.Repair)
@@ -73,6 +73,17 @@ func RestoreKept(ctx context.Context, s *control.Session, token, from string) er
 		s.Done("%s", amounts)
 	}
 	return err
+}
+
+// keeperOf names the node that keeps the sectors of a repair. The links know only the last repair of each node.
+func keeperOf(s *control.Session, token string) string {
+	for _, m := range symlinktree.Members(s.Tree.Snapshot(), s.Res) {
+		undo := schema.RepairUndoable.Of(s.Res, m).Get(s.Tree)
+		if undo.Order.String() == token || schema.RepairKept.Of(s.Res, m).Is(s.Tree, token) {
+			return m
+		}
+	}
+	return "the node that the repair has named"
 }
 
 // DeleteKept deletes the sectors that repairs have kept more than --keep-backup-hours ago.

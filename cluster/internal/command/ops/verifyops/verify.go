@@ -17,6 +17,7 @@ import (
 	"mars/cluster/internal/finding"
 	"mars/cluster/internal/model/buildtag"
 	"mars/cluster/internal/model/exclusion"
+	"mars/cluster/internal/model/loststate"
 	"mars/cluster/internal/model/refusal"
 	"mars/cluster/internal/model/setting"
 	"mars/cluster/internal/model/verifystate"
@@ -178,7 +179,10 @@ func reportVerify(s *control.Session, order schema.VerifyOrder) ([]verifyreport.
 	switch {
 	case len(different) > 0:
 		hint := fmt.Sprintf("marsadm verify --repair %s writes the content of the majority to these ranges", s.Res)
-		if tie && len(open) > 0 {
+		hasSource := func(host string) bool { return !loststate.BeyondRepair(s.Tree, s.Res, host) }
+		if !slices.ContainsFunc(different, hasSource) {
+			hint = fmt.Sprintf("no reachable member has these sectors; bring absent members back, or see marsadm why %s for the lost ranges", s.Res)
+		} else if tie && len(open) > 0 {
 			hint = fmt.Sprintf("there is no majority without %s; repeat the verify when all members take part", strings.Join(open, ", "))
 		} else if order.Mode.Repairs() {
 			hint = "look for errors of the disk with dmesg on that host; a disk that fails again needs to be replaced"
