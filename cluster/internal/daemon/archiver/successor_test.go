@@ -14,11 +14,13 @@ import (
 
 // withTarget returns the archiver of a node c that has the target t.
 func withTarget(t *testing.T, n archive.Named) *Archiver {
-	tree, err := symlinktree.Open(t.TempDir(), symlinktree.Options{Node: "c", Create: true, Passive: true})
+	root := t.TempDir()
+	tree, err := symlinktree.Open(root, symlinktree.Options{Node: "c", Create: true, Passive: true})
 	if err != nil {
 		t.Fatal(err)
 	}
-	a := &Archiver{r: &local.Replica{Node: "c", Res: "r0", Tree: tree, FS: vfs.OS}, cfg: Config{Now: time.Now, SecretDir: t.TempDir()}}
+	replica := &local.Replica{Node: "c", Res: "r0", Root: root, Tree: tree, FS: vfs.OS}
+	a := &Archiver{r: replica, cfg: Config{Now: time.Now, SecretDir: t.TempDir()}}
 	if _, err := a.named().Store(t.Context(), "t", n, time.Now); err != nil {
 		t.Fatal(err)
 	}
