@@ -43,7 +43,7 @@ func remoteVerbs() []verb {
 	}), setVerb(setting.ReadOnlyDevices, setReadOnlyDevices, verb{
 		help: "whether open-device --read-only makes a read-only block device",
 		about: "With off, that block device looks writable, and each write fails. With on, QEMU needs readonly=on for it. " +
-			"The setting counts for later openings on all nodes from version 0.6 on. " +
+			"The setting counts for later openings on all nodes. " +
 			"It is off by default, and setup turns it on when it creates a cluster.",
 		example: "marsadm set-read-only-devices on",
 	})}
