@@ -44,7 +44,7 @@ func remoteVerbs() []verb {
 		help: "whether open-device --read-only makes a read-only block device",
 		about: "With off, that block device looks writable, and each write fails. With on, QEMU needs readonly=on for it. " +
 			"The setting counts for later openings on all nodes. " +
-			"It is off by default, and setup turns it on when it creates a cluster.",
+			"It is off by default, and setup turns it on if you create a cluster at a terminal.",
 		example: "marsadm set-read-only-devices on",
 	})}
 }

@@ -77,10 +77,13 @@ func (r *run) enterCluster(ctx context.Context) error {
 	return refusal.New(r.inviteAgain(), "%v", err)
 }
 
-// createCluster also turns on what is off by default only for the clients of an upgraded cluster.
+// createCluster also turns read-only devices on for a person. A script can start clients that need the default.
 func (r *run) createCluster(ctx context.Context, address string) error {
 	if err := admissionops.CreateCluster(ctx, r.s, address); err != nil {
 		return err
+	}
+	if r.out.Consent == nil {
+		return nil
 	}
 	return remoteops.SetReadOnlyDevices(r.s, true)
 }

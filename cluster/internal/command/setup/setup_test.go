@@ -90,6 +90,7 @@ func TestOnlyNewClusterGetsReadOnlyDevices(t *testing.T) {
 	t.Parallel()
 	h := newHost(t, "hosta")
 	o := Options{Group: "vg0"}
+	h.consent = func(string) bool { return true }
 	link := h.path("mars/" + schema.ReadOnlyDevices.Path)
 	must(t, h.setup(o))
 	if value, err := os.Readlink(link); value != "1" {
@@ -100,6 +101,15 @@ func TestOnlyNewClusterGetsReadOnlyDevices(t *testing.T) {
 	must(t, h.setup(o))
 	if value, err := os.Readlink(link); err == nil {
 		t.Errorf("an existing cluster has got the setting %q", value)
+	}
+}
+
+func TestScriptGetsNoReadOnlyDevices(t *testing.T) {
+	t.Parallel()
+	h := newHost(t, "hosta")
+	must(t, h.setup(Options{Group: "vg0"}))
+	if value, err := os.Readlink(h.path("mars/" + schema.ReadOnlyDevices.Path)); err == nil {
+		t.Errorf("the cluster has got the setting %q", value)
 	}
 }
 
