@@ -103,7 +103,7 @@ func (n *node) giveDisks() bool {
 	return ok
 }
 
-// removeVolume lets the application release a disk, removes that on the primary, and reports success.
+// removeVolume lets the application release a volume, removes that on the primary, and reports success.
 func (w *world) removeVolume(name string) bool {
 	p := w.primary()
 	if p == nil {
