@@ -19,7 +19,8 @@ func statusVerbs() []verb {
 		help: "the whole cluster on one page: problems, nodes and resources",
 		about: "Problems come first, each with its effect and the command that ends it. " +
 			"WOULD LOSE is what the best other copy lacks if the primary dies now. " +
-			"PAST is the age of the oldest moment that can be restored. Similar resources share a row if there are many. " +
+			"PAST is the age of the oldest moment that a present member keeps or has archived. " +
+			"Similar resources share a row if there are many. " +
 			"For a replica that does not keep up, a note tells when it will have caught up, or when the space for logs will be full. " +
 			"RES or --verbose adds replicas, volumes, verify results, snapshots and archives. " +
 			"--watch[=SECONDS] shows it again and again, --json is for programs.",

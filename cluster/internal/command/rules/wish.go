@@ -36,6 +36,24 @@ func CheckWishOff(c *status.Context, k wish.Kind) error {
 		"%s has a wish for the %s %s, so %s would begin again", c.Res, k, res.Wanted.Words(k), c.Node)
 }
 
+// NextArchiveWriter returns the member that writes the archive of host by the wish once host has left, with the settings
+// that marsd gives it. ok is false if the archive ends, or becomes shorter.
+func NextArchiveWriter(c *status.Context, host string) (next wish.Member, ok bool) {
+	res := ReadWishes(c)
+	old := *res.Member(host)
+	if !old.Has(wish.Archive) || old.Backup || old.Archive.Target != res.Wanted.Archive.Target {
+		return wish.Member{}, false
+	}
+	res.Members = lists.Filter(res.Members, func(m wish.Member) bool { return m.Host != host })
+	for _, m := range res.Members {
+		m.Settings = res.Next(m)
+		if m.Able && m.Covers(wish.Archive, old.Settings) {
+			return m, true
+		}
+	}
+	return wish.Member{}, false
+}
+
 // PlanTypedSetting records that a command has decided about a setting of a member: it is not from a wish, and none has ended unnoticed.
 func PlanTypedSetting(t status.Tree, r symlinktree.Resource, host string, k wish.Kind) []change.Op {
 	batch, link := DeleteAll(t, wish.Ended(k, r).Path), schema.Wishes.Of(r, host)

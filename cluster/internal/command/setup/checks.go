@@ -19,6 +19,7 @@ import (
 	"mars/cluster/status"
 	"mars/internal/format/schema"
 	"mars/internal/sys/wait"
+	"mars/symlinktree"
 )
 
 const (
@@ -47,6 +48,9 @@ func (r *run) checkClock(context.Context) (string, error) {
 
 // checkDriver leaves the loading to marsd, which also refuses to start without a driver that its settings name.
 func (r *run) checkDriver(ctx context.Context) (string, error) {
+	if r.inCluster() && len(r.settings.pools) > 0 { // the first setup has warned
+		return "", nil
+	}
 	loaded := slices.ContainsFunc([]string{"nbd", "ublk_drv"}, func(name string) bool {
 		_, err := os.Stat(filepath.Join(r.modules, name))
 		return err == nil
@@ -108,11 +112,12 @@ func (r *run) checkPeers(ctx context.Context) error {
 	if err := r.s.Trigger(control.ExchangeChanges); err != nil {
 		return err
 	}
+	begun := r.s.Tree.Clock().Now()
 	for end := time.Now().Add(r.peerPatience); ; {
 		if _, err := r.s.Tree.Rescan(); err != nil {
 			return err
 		}
-		if time.Now().After(end) || !slices.ContainsFunc(r.peers(), func(p string) bool { return !r.connected(ctx, p) }) {
+		if time.Now().After(end) || !slices.ContainsFunc(r.peers(), func(p string) bool { return !r.connected(ctx, p, begun) }) {
 			break
 		}
 		if err := wait.Sleep(ctx, 10*r.s.Env.Poll); err != nil {
@@ -128,7 +133,7 @@ func (r *run) checkPeers(ctx context.Context) error {
 	faults := make([]error, len(peers))
 	var checking sync.WaitGroup
 	for i, p := range peers {
-		checking.Go(func() { faults[i] = r.checkPeer(ctx, p) })
+		checking.Go(func() { faults[i] = r.checkPeer(ctx, p, begun) })
 	}
 	checking.Wait()
 	return refusal.Join(faults)
@@ -141,18 +146,23 @@ func (r *run) complaint(peer string) string {
 }
 
 // connected reports whether a peer is known to have a connection to the data port. NAT can hide that.
-func (r *run) connected(ctx context.Context, peer string) bool {
+func (r *run) connected(ctx context.Context, peer string, since symlinktree.Stamp) bool {
 	list, _ := r.output(ctx, "ss", "-Htn", "state", "established", // without ss, checkPeers takes its whole time
 		fmt.Sprintf("sport = :%d and dst [%s]", r.bind().Port()+1, endpoint(schema.Address.Of(peer).Get(r.s.Tree)).Addr()))
-	return list != "" && r.complaint(peer) == "" && r.alive(peer)
+	return list != "" && r.complaint(peer) == "" && r.alive(peer, since)
 }
 
-func (r *run) alive(peer string) bool { return r.s.Contact(r.s.Tree, peer).Within(r.peerPatience) }
+// alive reports whether a peer runs, and has written a heartbeat since a stamp. The contact alone does not prove that:
+// a node that joins receives the last heartbeat of a dead peer, and measures the silence from then on.
+func (r *run) alive(peer string, since symlinktree.Stamp) bool {
+	hasNewHeartbeat := schema.Time.Of(peer).Get(r.s.Tree) > since
+	return hasNewHeartbeat && r.s.Contact(r.s.Tree, peer).Within(r.peerPatience)
+}
 
 // checkPeer only warns of a silent peer, because this node may be its replacement.
-func (r *run) checkPeer(ctx context.Context, peer string) error {
+func (r *run) checkPeer(ctx context.Context, peer string, since symlinktree.Stamp) error {
 	address := schema.Address.Of(peer).Get(r.s.Tree)
-	alive := r.alive(peer) // the tree becomes older during the attempt
+	alive := r.alive(peer, since) // the tree becomes older during the attempt
 	if _, err := r.dial(ctx, dataPort(endpoint(address))); err != nil {
 		err = closedPort(r.node, peer, address, err)
 		if alive {

@@ -287,6 +287,42 @@ func TestNodeThatPeersCannotReach(t *testing.T) {
 	testutil.WaitFor(t, time.Minute, "--ip repairs that", func() bool { return b.setup(join) == nil })
 }
 
+// marsd has only just received the last heartbeat of hostb, as after a join.
+func TestDeadPeerGivesWarning(t *testing.T) {
+	t.Parallel()
+	h := newHost(t, "hosta")
+	must(t, h.setup(Options{Group: "vg0"}))
+	r, err := h.newRun(Options{})
+	must(t, err)
+	must(t, r.open(rules.Access{}))
+	must(t, os.Mkdir(h.path("mars/"+schema.HostStatusDir.Of("hostb").Path), 0o755))
+	must(t, r.s.Tree.Set(schema.Address.Of("hostb").To(testutil.Loopback())))
+	must(t, r.s.Tree.Set(schema.Time.Of("hostb").To(r.s.Tree.Clock().Now())))
+
+	must(t, h.setup(Options{}))
+	if said := fmt.Sprint(h.said); !strings.Contains(said, "hosta cannot reach hostb") {
+		t.Errorf("no warning in %s", said)
+	}
+}
+
+func TestClosedPortOfRunningPeer(t *testing.T) {
+	_, b, join := invited(t)
+	must(t, b.setup(join))
+	b.env.Dial = func(context.Context, string, string) (net.Conn, error) { return nil, syscall.ETIMEDOUT }
+	testutil.WaitFor(t, time.Minute, "setup fails", func() bool { return names(b.setup(Options{}), "hostb cannot reach hosta") })
+}
+
+func TestOnlyFirstSetupWarnsOfDriver(t *testing.T) {
+	t.Parallel()
+	h := newHost(t, "hosta")
+	for i, o := range []Options{{Group: "vg0"}, {Invite: []string{"hostb"}}, {AllowServices: []string{"/srv/db"}}} {
+		must(t, h.setup(o))
+		if warned := strings.Contains(fmt.Sprint(h.said), "no driver"); warned != (i == 0) {
+			t.Errorf("setup with %+v says %q", o, h.said)
+		}
+	}
+}
+
 func TestFindAddress(t *testing.T) {
 	for _, c := range []struct{ own, named, bind, want string }{
 		{"192.0.2.1 2001:db8::1", "127.0.1.1", "", "192.0.2.1"},

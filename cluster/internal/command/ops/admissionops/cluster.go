@@ -270,7 +270,7 @@ func LeaveCluster(ctx context.Context, s *control.Session) error {
 		}
 	}
 	if auto.IsVoter(s.Tree, s.Host) {
-		s.Warn("%s is a voter, and its vote is missing until marsadm set-voters replaces it", s.Host)
+		s.Warn("%s is a voter, and its vote is missing until marsadm apply FILE or marsadm set-voters replaces it", s.Host)
 	}
 	if s.Host != s.Node { // first, so that the host cannot set its links again
 		if err := s.Apply(admissionrules.PlanRevoke(s.Tree, s.Host)); err != nil {

@@ -14,6 +14,7 @@ import (
 	"mars/cluster/internal/command/rules"
 	"mars/cluster/internal/command/rules/noderules"
 	"mars/cluster/internal/command/rules/replicarules"
+	"mars/cluster/internal/command/rules/rolerules"
 	"mars/cluster/internal/model/refusal"
 	"mars/cluster/internal/model/rejoin"
 	"mars/internal/format/schema"
@@ -24,6 +25,10 @@ import (
 
 // startGrace is how long a failback waits for a node whose marsd may just have been started.
 const startGrace = 15 * time.Second
+
+// bootGrace is how long a failback waits for a node that cannot run a service. After a boot, marsd can answer before
+// the machine has all its addresses.
+const bootGrace = 20 * time.Second
 
 // Failback ends the drain of the nodes, rejoins their replicas that need it, and returns their roles.
 func (r *Run) Failback(ctx context.Context) error {
@@ -81,7 +86,27 @@ func (r *Run) failBack(ctx context.Context, s *control.Session, step *noderules.
 	if step.Target == "" {
 		return nil
 	}
+	if err := r.awaitFit(ctx, s.On(step.Target), step.Old); err != nil {
+		return err
+	}
 	return roleops.ForgetHome(s, handOver(ctx, s.On(step.Target), r.options))
+}
+
+// awaitFit gives the host some time to become able to run the service. If it does not, the handover refuses.
+func (r *Run) awaitFit(ctx context.Context, s *control.Session, old string) error {
+	if s.DryRun || rolerules.CheckServiceCanFollow(s.Tree, s.Res, old, s.Host) == nil {
+		return nil
+	}
+	s, resume := r.yielding(s)
+	defer resume()
+	end := s.Env.Clock().Add(min(bootGrace, s.Timeout/2))
+	return s.AwaitChecked(ctx, s.Host+" can run the service", func(t *symlinktree.Snapshot) (bool, string, error) {
+		unfit := rolerules.CheckServiceCanFollow(t, s.Res, old, s.Host)
+		if unfit != nil && s.Env.Clock().Before(end) {
+			return false, unfit.Error(), nil
+		}
+		return true, "", nil
+	})
 }
 
 // awaitSettled waits while the marsd of one of the nodes starts, or rejoins.

@@ -17,6 +17,7 @@ import (
 	"mars/cluster/internal/model/refusal"
 	"mars/cluster/internal/model/verifystate"
 	"mars/cluster/status"
+	"mars/internal/format/input"
 	"mars/internal/format/schema"
 	"mars/internal/format/snapshot"
 	"mars/internal/format/timeline"
@@ -49,6 +50,21 @@ func TakeSnapshot(ctx context.Context, s *control.Session, name string, o Snapsh
 	return taken, nil
 }
 
+// momentHint tells where to look for a moment that this node lacks. An archive can have moments of former writers,
+// which no member reports.
+func momentHint(s *control.Session) string {
+	hint := fmt.Sprintf("marsadm timeline %s shows the moments and marks", s.Res)
+	if others := otherKeepers(s); len(others) > 0 {
+		hint += "; other members with a past: " + rules.Words(others)
+	}
+	for _, m := range symlinktree.Members(s.Tree, s.Res) {
+		if a := schema.Archived.Of(s.Res, m).Get(s.Tree); a.Target != "" {
+			return hint + "; the archive can have further moments: marsadm archive list " + input.ShellWord(cmp.Or(a.Name, a.Target))
+		}
+	}
+	return hint
+}
+
 // takeSnapshot waits until marsd has taken a snapshot. It returns the request, which is nil after an error and in a dry
 // run.
 func takeSnapshot(
@@ -68,10 +84,7 @@ func takeSnapshot(
 		if order.Moment, err = ownMoment(s, order.Moment); err != nil {
 			return nil, taken, err
 		}
-		hint = fmt.Sprintf("marsadm timeline %s shows the moments and marks", s.Res)
-		if others := otherKeepers(s); len(others) > 0 {
-			hint += "; other members with a past: " + rules.Words(others)
-		}
+		hint = momentHint(s)
 	}
 	what := "take snapshot " + order.Name
 	if order.Order == schema.OrderBorrow {

@@ -17,6 +17,7 @@ import (
 	"mars/cluster/internal/model/membership"
 	"mars/cluster/internal/model/refusal"
 	"mars/cluster/internal/model/setting"
+	"mars/cluster/internal/model/wish"
 	"mars/cluster/status"
 	"mars/internal/format/schema"
 	"mars/symlinktree"
@@ -83,8 +84,7 @@ func RemoveMember(ctx context.Context, s *control.Session) error {
 	}
 	disk := rules.DiskWords(s.Tree, s.Res, s.Host)
 	operation.WarnOnlyHere(s, rules.OthersOf(s.Tree, s.Res, s.Host), disk)
-	const unnamed = (loss.Everything | loss.OutnumberedBlocks) &^ loss.Volumes // warnOnlyHere has named the last replica
-	operation.WarnLoss(s, operation.LossOn(s, unnamed, s.Host))
+	warnLossOfMember(s)
 	warnEndsKeptState(s)
 	roleops.WarnStopsConfirming(s, planLeave(s))
 	end := schema.Ending{ID: schema.MemberID.Of(s.Res, s.Host).Get(s.Tree).ID, Node: s.Node}
@@ -93,6 +93,20 @@ func RemoveMember(ctx context.Context, s *control.Session) error {
 	}
 	writeBackOwnLog(ctx, s)
 	return deleteMember(ctx, s)
+}
+
+// warnLossOfMember states what the resource loses with the session's host, apart from its writes.
+func warnLossOfMember(s *control.Session) {
+	kinds := (loss.Everything | loss.OutnumberedBlocks) &^ loss.Volumes // WarnOnlyHere has named the last replica
+	wishes := rules.ReadWishes(s.Status())
+	next, continues := rules.NextArchiveWriter(s.Status(), s.Host)
+	if continues && next.Covers(wish.Retention, wishes.Member(s.Host).Settings) {
+		kinds &^= loss.Retention
+	}
+	operation.WarnLoss(s, operation.LossOn(s, kinds, s.Host))
+	if continues && !wishes.Member(next.Host).Has(wish.Archive) {
+		s.WarnOfLoss("the archive of %s has a gap until %s continues it with a full image", s.Res, next.Host)
+	}
 }
 
 // writeBackOwnLog closes the disk of a primary that leaves by force, unless the device is open. It warns unless the host

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"mars/cluster/internal/command/change"
+	"mars/cluster/internal/command/rules"
 	"mars/cluster/internal/model/pool"
 	"mars/cluster/internal/model/setting"
 	"mars/cluster/internal/model/trust"
@@ -16,7 +17,7 @@ import (
 )
 
 // Inherited is what a new replica or resource gets of the settings of another one, by the fates in their rows. It leaves out
-// the settings that are setting.Passed.
+// the settings that are setting.Passed, and an archive that the wish continues.
 type Inherited struct {
 	Batch  []change.Op
 	Copied []setting.Value // by Batch
@@ -50,6 +51,7 @@ func PlanReplacedSettings(c *status.Context, replica schema.PlacedReplica) Inher
 
 // inherit plans the settings in force of one replica for another one. That keeps the values that it has already.
 func inherit(c status.Context, from, to string, fateOf func(*setting.Row) setting.Fate) (in Inherited) {
+	_, archiveContinues := rules.NextArchiveWriter(&c, from)
 	c.Host = from
 	t, r := c.InForce().Tree, c.Resource()
 	for _, v := range replicaValues(t, r, from) {
@@ -57,6 +59,7 @@ func inherit(c status.Context, from, to string, fateOf func(*setting.Row) settin
 		own, hasOwn := t.Get(op.Path)
 		switch fate := fateOf(v.Row); {
 		case fate != setting.Named && !fate.Copies(), own == op.Value:
+		case v.Row == setting.Archive.Row && archiveContinues:
 		case fate == setting.Named, v.Broken, hasOwn, fate == setting.CopiedToSecondary && takesRole(t, r, from, to),
 			fate == setting.Copied && trust.IsBackup(t, from): // it must not decide whom a member trusts, or when that stops logging
 			in.Left = append(in.Left, v)

@@ -78,6 +78,18 @@ func TestMovedSettings(t *testing.T) {
 	}
 }
 
+func TestWishedArchiveIsNotLeft(t *testing.T) {
+	const all = sources + emergency + delay + traffic
+	c := withSettings("actual-b/archive", `{"target":"/x","name":"far","keep":3600}`, "defaults/archive", `{"target":"far","keep":3600}`)
+	move := Move{From: "b", To: "c"}
+	tree := c.Tree.(memtree.Tree)
+	tree[schema.MeetsWishes.Of("a").Path] = "x"
+	wantInherited(t, c, PlanMovedSettings(c, move, true), all, "set-archive far 1h")
+
+	tree[schema.Target.Of("a", "far").Path] = `{"address":"/x"}`
+	wantInherited(t, c, PlanMovedSettings(c, move, true), all, "")
+}
+
 // Of two new replicas, one inherits from the missing copy.
 func TestReplacedSettings(t *testing.T) {
 	c := withSettings("defaults/copies", `{"copies":3,"replace_after":60}`)
