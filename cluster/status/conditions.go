@@ -73,7 +73,7 @@ var replicationConditions = []finding.Row{
 		"marsadm join-cluster {peer} {addr}", "{host}"},
 	{"guest", Info, "", "{host} is a guest of {res}: it has no disk for it", "{host} cannot take over",
 		"marsadm join-resource {res} {disks}", "{host}"},
-	{"outsider", Info, "", "{host} has nothing to do with {res}. Members: {members}",
+	{"outsider", Info, "", "{host} has no copy of {res}. Members: {members}",
 		"", "marsadm join-resource {res} {disks}", "{host}"},
 	{"unconfirmed", Critical, "disk", "the disk of {member} is not known to be a replica: " +
 		"the machine was installed again or restored, or an old tree came back",

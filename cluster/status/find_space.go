@@ -20,9 +20,9 @@ func (n *NodeReport) Space() (used, left float64, known bool) {
 	if n.RestSpace == nil || n.TotalSpace == nil || *n.TotalSpace == 0 {
 		return 0, 0, false
 	}
-	const unit, coarse = 1 << 30, 20 << 30
+	const unit = 1 << 30
 	total, left := float64(*n.TotalSpace), float64(*n.RestSpace)
-	if total < coarse && !n.exactSpace {
+	if total < smallSpace && !n.exactSpace {
 		left = min(total, left+unit)
 	}
 	return 100 * (1 - left/total), left, true

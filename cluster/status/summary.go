@@ -65,6 +65,8 @@ type NodeSummary struct {
 	SentBytes  int64    `json:"sent_bytes,omitempty"` // of logs and syncs since marsd started
 	LineBytes  int64    `json:"line_bytes,omitempty"` // the same after compression
 	Drained    bool     `json:"drained,omitempty"`
+
+	spaceBound string
 }
 
 // ResourceSummary is one resource with all its members.
@@ -308,7 +310,7 @@ func (s *Summary) addNodes(c *Context, found []Finding) []Finding {
 			version := buildtag.Version(tag)
 			n.Version = &version
 		}
-		n.RestSpace, n.TotalSpace = node.spaceForLogs(r)
+		n.setSpace(node.Tree, r)
 		switch {
 		case !k.Heard, h != c.Node && c.TreeFault(c.Node) != "":
 			n.State = "unknown"
@@ -357,16 +359,6 @@ func (s *Summary) addKeepers(c *Context) {
 			s.LastCopies[h] = list
 		}
 	}
-}
-
-// spaceForLogs returns the space for logs, without the reserves of marsd. The links have it in GiB. For a small file
-// system the measured space is used instead.
-func (c *Context) spaceForLogs(r *NodeReport) (free, total *int64) {
-	const coarse = 20 << 30
-	if r.TotalSpace == nil || *r.TotalSpace < coarse {
-		return r.RestSpace, r.TotalSpace
-	}
-	return optional(c.Tree, schema.RestSpace.Of(c.Host), 1<<30), optional(c.Tree, schema.TotalSpace.Of(c.Host), 1<<30)
 }
 
 // Progress returns how much of a full sync is done, from 0 to 1.

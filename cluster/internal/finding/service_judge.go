@@ -32,7 +32,7 @@ func (j Judge) service(k *desired.Key) setting.Judgment {
 		return setting.Blocked(cmp.Or(j.serviceObstacles(), f.Problem))
 	}
 	switch r := j.Service; {
-	case r.is(schema.ServiceStarting):
+	case r.is(schema.ServiceStarting), r.is(schema.ServiceStopping): // a restart begins with a stop
 		return setting.Pending(r.String())
 	case r.is(schema.ServiceFailed) && j.Failover == nil: // otherwise a standby tries it
 		return setting.Blocked(j.serviceObstacles())

@@ -183,7 +183,13 @@ func (j Judge) flush(*desired.Key) setting.Judgment {
 	if verdict := j.suffice(enough, fmt.Sprintf("it needs %d sound copies", mode.Members+1)); verdict != met {
 		return verdict
 	}
-	if f := j.found("flush-waits", "flush-will-wait", "no-standby", "no-primary"); f != nil {
+	if f := j.found("flush-waits", "flush-will-wait", "no-primary"); f != nil {
+		return setting.Failing(f.Problem)
+	}
+	if f := j.found("no-standby"); f != nil {
+		if verdict := j.standbys(desired.AutoFailover); verdict.State == setting.OnItsWay {
+			return verdict
+		}
 		return setting.Failing(f.Problem)
 	}
 	primary := j.Designated()

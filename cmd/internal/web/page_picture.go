@@ -23,7 +23,8 @@ type box struct {
 	Away    bool   // unreachable, or not in the cluster
 	State   string // empty: there is nothing to say
 	Space   string
-	Used    int // percent of the file system of its logs
+	Used    int  // percent of the file system of its logs
+	HasBar  bool // Used is known
 }
 
 // link is one of the other nodes of a flow, with its arrows.
@@ -292,7 +293,11 @@ func newBox(n status.NodeSummary, r *role, m marks) box {
 	if r != nil && r.emergency {
 		b.State, b.Mark = "emergency mode", critical
 	}
-	if n.RestSpace != nil && n.TotalSpace != nil && *n.TotalSpace > 0 {
+	switch {
+	case n.SpaceBound() != "":
+		b.Space = n.SpaceBound() + " free for logs"
+	case n.RestSpace != nil && n.TotalSpace != nil && *n.TotalSpace > 0:
+		b.HasBar = true
 		b.Space = status.SizeText(*n.RestSpace) + " free for logs"
 		b.Used = int(100 - 100*float64(*n.RestSpace)/float64(*n.TotalSpace))
 	}

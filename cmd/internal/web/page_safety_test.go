@@ -174,3 +174,16 @@ func TestTextOfOneResourceIsExample(t *testing.T) {
 		}
 	}
 }
+
+func TestPageShowsNoRoundedSpaceAsFull(t *testing.T) {
+	render := func(freeGiB string) string {
+		links := healthyLinks(t, "r0") + "actual-hostb/total-space -> 1\nactual-hostb/rest-space -> " + freeGiB
+		return pageOf(t, summaryOn("hosta", links)).get("/").Body.String()
+	}
+	if page := render("0"); !strings.Contains(page, "less than 1 GiB free for logs</p>\n") {
+		t.Errorf("want a bound without a bar: %s", page)
+	}
+	if page := render("1"); !strings.Contains(page, "1.0 GiB free for logs</p><") {
+		t.Errorf("want an amount with a bar: %s", page)
+	}
+}

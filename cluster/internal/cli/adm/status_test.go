@@ -9,6 +9,7 @@ import (
 	"unicode/utf8"
 
 	"mars/cluster/status"
+	"mars/internal/format/schema"
 	"mars/internal/testkit/testutil"
 	"mars/internal/testkit/treetext"
 )
@@ -169,5 +170,31 @@ func TestStatusHasEachAction(t *testing.T) {
 	}
 	if got := new(page).render(sum); strings.Count(got, "action: ") != len(sum.Problems) {
 		t.Errorf("actions are missing:\n%s", got)
+	}
+}
+
+func TestStatusOfSmallSpaceOnPeer(t *testing.T) {
+	roomy := schema.Room{Bytes: 1 << 30, Total: 1100 << 20}
+	short := roomy
+	short.Short = true
+	for _, c := range []struct {
+		freeGiB, totalGiB int
+		room              schema.Room
+		links, want       string
+	}{
+		{0, 1, roomy, "", "at least 448 MiB free"},
+		{0, 0, roomy, "", "at least 448 MiB free"},
+		{0, 1, short, "", "less than 1 GiB free"},
+		{0, 1, roomy, "actual-hostb/buildtag -> old", "less than 1 GiB free"},
+		{0, 80, roomy, "", "less than 1 GiB free"},
+		{71, 80, roomy, "", "71 GiB of 80 GiB free"},
+	} {
+		r := currentPair(t, "hosta")
+		path, room := schema.LogRoom.Of("hostb").To(c.room)
+		r.put(path + " -> " + room)
+		r.put(fmt.Sprintf("actual-hostb/rest-space -> %d\nactual-hostb/total-space -> %d\n%s", c.freeGiB, c.totalGiB, c.links))
+		if out := r.run("status").out; !strings.Contains(out, c.want) {
+			t.Errorf("%+v:\n%s", c, out)
+		}
 	}
 }

@@ -90,6 +90,18 @@ resource-r0/actual-hostb/wishes -> {"retention":{"Keep":3600000000000}}`, day, 3
 	}
 }
 
+func TestSyncModeAwaitsFirstStandby(t *testing.T) {
+	const record = `{"holder":"hosta","phase":"held","term":1,"limits":{"sync":1,"after":5000000000},"group":"7","version":2}`
+	for seconds, want := range map[int]string{55: "on its way", 65: "not met"} {
+		r := currentPair(t, "hosta", "auto")
+		r.put("resource-r0/actual-hosta/role-record -> " + record)
+		r.put(fmt.Sprintf(`resource-r0/defaults/auto-failover -> {"switch":"on"} @-%d`, seconds))
+		if conditions, wish := r.judged("sync-mode"); wish.State != want || !slices.Contains(conditions, "no-standby") {
+			t.Errorf("after %d s: %v, %+v, want %s", seconds, conditions, wish, want)
+		}
+	}
+}
+
 const thirdNode = "ips/ip-hostc -> 10.9.0.3\nactual-hostc/time -> $NOW\nactual-hostc/alive -> 1\n"
 
 func TestJudgmentOfService(t *testing.T) {
@@ -105,6 +117,8 @@ func TestJudgmentOfService(t *testing.T) {
 	}{
 		"it runs":               {"", "", running, stopped, "units", "met", false},
 		"it starts":             {"", "", `"state":"starting"`, stopped, "units", "on its way", false},
+		"it restarts":           {"", "", `"state":"stopping"`, stopped, "units", "on its way", false},
+		"it cannot stop":        {"", "", `"state":"stuck"`, stopped, "units", "not met", false},
 		"it is stopped":         {"", "", stopped, stopped, "units", "not met", false},
 		"it has failed":         {"", "", failed, stopped, "units", "not met", true},
 		"a standby tries it":    {"auto", "", failed, stopped, "units", "not met", false},

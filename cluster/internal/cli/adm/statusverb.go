@@ -197,8 +197,8 @@ func (p *page) nodes(list []status.NodeSummary) {
 		space, full := "-", ""
 		switch {
 		case n.RestSpace == nil || n.TotalSpace == nil:
-		case *n.TotalSpace == 0: // other nodes publish whole GiB
-			space = "less than 1 GiB"
+		case n.SpaceBound() != "":
+			space = n.SpaceBound() + " free"
 		default:
 			space = size(*n.RestSpace) + " of " + size(*n.TotalSpace) + " free"
 		}

@@ -3,6 +3,7 @@ package adm
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -92,20 +93,35 @@ func whyVerb(_ context.Context, j *job) error {
 		list := reasons(c, findingsByNode(causes(c, r)))
 		return j.printJSON(j.out.write, whyDocument{j.jsonHead(), r.Resource, r.Host, r.Role, r.DiskState, r.ReplicationState, list, r.AutoFailover})
 	}
-	j.print("%s", whyText(r, reasons(c, causes(c, r))))
+	list := reasons(c, causes(c, r))
+	if slices.ContainsFunc(list, isOutsider) {
+		j.print("%s", outsiderText(c, r, list))
+		return nil
+	}
+	j.print("%s", whyText(r, list))
 	return nil
 }
 
 // whyText returns the output of `marsadm why`.
 func whyText(r *status.Report, list []reason) string {
 	var b strings.Builder
-	fmt.Fprintf(&b, "%s on %s is %s: disk %s, replication %s\n", r.Resource, r.Host, r.Role, r.DiskState, r.ReplicationState)
+	b.WriteString(stateLine(r))
 	if r.AutoFailover != nil {
 		fmt.Fprintf(&b, "it %s\n", printable(r.AutoFailover.String()))
 	}
 	for _, o := range r.Openings {
 		fmt.Fprintf(&b, "the device is %s\n", printable(o.String()))
 	}
+	return b.String() + reasonsText(list)
+}
+
+func stateLine(r *status.Report) string {
+	return fmt.Sprintf("%s on %s is %s: disk %s, replication %s\n", r.Resource, r.Host, r.Role, r.DiskState, r.ReplicationState)
+}
+
+// reasonsText returns a paragraph for each reason.
+func reasonsText(list []reason) string {
+	var b strings.Builder
 	for _, e := range list {
 		label := "problem"
 		if e.Level == status.Info.String() {

@@ -179,5 +179,12 @@ func (w worker) configureRestored(ctx context.Context, want desired.Spec) error 
 		w.Warn("the restored moment of %s lacks a volume of its service, so that does not start", w.Res)
 		w.startServices = false
 	}
-	return w.configure(ctx, want.Settings(want.StoredKeys()...).Without(isOfDisks).Without(isMissing))
+	settings := want.Settings(want.StoredKeys()...).Without(isOfDisks).Without(isMissing)
+	if err := w.configure(ctx, settings); err != nil {
+		return err
+	}
+	if wish := service.Wanted(w.Tree, w.Res); wish.Exists() && !wish.IsHeld() {
+		w.command.Inform("the restore does not wait for the service of %s to start; marsadm status shows when it runs", w.Res)
+	}
+	return nil
 }

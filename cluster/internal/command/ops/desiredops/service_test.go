@@ -1,6 +1,7 @@
 package desiredops
 
 import (
+	"strings"
 	"testing"
 
 	"mars/cluster/internal/command/change"
@@ -24,6 +25,25 @@ func TestInterruptedRestoreHoldsServiceOnce(t *testing.T) {
 	expect("apply", newWorker(s).configure(t.Context(), units), true)
 	expect("start-service", StartService(s), false)
 	expect("a repetition", newWorker(s).configure(t.Context(), units), false)
+}
+
+func TestRestoreTellsOfStartingService(t *testing.T) {
+	for _, c := range []struct {
+		units        string
+		start, tells bool
+	}{{"db", true, true}, {"db", false, false}, {"off", true, false}} {
+		said := new(transcript)
+		s, _ := halfCreated(t, said)
+		if err := s.Tree.Set(schema.Unconfigured.Of(s.Res).To(desiredrules.Restoring)); err != nil {
+			t.Fatal(err)
+		}
+		w := newWorker(s)
+		w.startServices = c.start
+		err := w.configureRestored(t.Context(), desired.SpecOf(s.Tree, s.Res).With(desired.Settings{"units": c.units}))
+		if err != nil || strings.Contains(said.text, "does not wait for the service of r") != c.tells {
+			t.Errorf("%+v: %v, %s", c, err, said.text)
+		}
+	}
 }
 
 func TestApplyAsksBeforeUnitsLoseMount(t *testing.T) {
