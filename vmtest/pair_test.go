@@ -37,7 +37,14 @@ func NewCluster(t testing.TB, dataSize int64, opts ...VMOption) (a, b *Node) {
 // joinCluster lets b join a, and saves the keys that they have pinned for their next boot.
 func joinCluster(a, b *Node) {
 	b.t.Helper()
-	b.Adm("join-cluster", "hosta", "10.77.0.1", "--ip=10.77.0.2")
+	b.WaitFor(patience, "it has joined the cluster", func() bool {
+		r := b.TryAdm("join-cluster", "hosta", "10.77.0.1", "--ip=10.77.0.2")
+		stillStarts := strings.Contains(r.Stderr, "may still be reading its tree") // on a busy host; marsadm advises to try again
+		if r.Code != 0 && !stillStarts {
+			b.t.Fatalf("join-cluster: exit code %d: %s", r.Code, r.Stderr)
+		}
+		return r.Code == 0
+	})
 	a.key, b.key = a.Read(a.keyFile()), b.Read(b.keyFile())
 }
 
