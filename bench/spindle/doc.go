@@ -18,7 +18,7 @@
 //
 // # Non-guarantees
 //
-//   - Content is not kept: files have a size, and read as zeros.
+//   - The files of AddFile and of NewNull keep no content: they have a size, and read as ones.
 //   - The model has no zones of different density, remapped sectors or track buffers. Reads of logged data that is still in
 //     the page cache take no time.
 //   - Processor time is not included: the figures are what the disk allows.

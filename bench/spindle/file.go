@@ -13,18 +13,21 @@ type file struct {
 	name string
 }
 
-// ReadAt takes no time: data that is read soon after it was written is in the page cache. It returns ones, because no
-// content is kept, and zeros in a log mean that another program has truncated it.
+// ReadAt takes no time: data that is read soon after it was written is in the page cache. A file that keeps no
+// content reads as ones, because zeros in a log mean that another program has truncated it.
 func (h *file) ReadAt(p []byte, off int64) (int, error) {
 	h.fs.mu.Lock()
-	size := h.n.size
-	h.fs.mu.Unlock()
+	defer h.fs.mu.Unlock()
 	if off < 0 {
 		return 0, pathErr("read", h.name, syscall.EINVAL)
 	}
-	k := int(max(0, min(int64(len(p)), size-off)))
-	for i := range p[:k] {
-		p[i] = 1
+	k := int(max(0, min(int64(len(p)), h.n.size-off)))
+	if h.n.content != nil {
+		h.n.content.read(p[:k], off)
+	} else {
+		for i := range p[:k] {
+			p[i] = 1
+		}
 	}
 	if k < len(p) {
 		return k, io.EOF
@@ -34,23 +37,22 @@ func (h *file) ReadAt(p []byte, off int64) (int, error) {
 
 // WriteAt implements vfs.File.
 func (h *file) WriteAt(p []byte, off int64) (int, error) {
-	return len(p), h.write(off, int64(len(p)))
+	return h.WritevAt([][]byte{p}, off)
 }
 
 // WritevAt implements vfs.File.
 func (h *file) WritevAt(bufs [][]byte, off int64) (int, error) {
-	total := 0
-	for _, b := range bufs {
-		total += len(b)
-	}
-	return total, h.write(off, int64(total))
-}
-
-func (h *file) write(off, n int64) error {
 	if off < 0 {
-		return pathErr("write", h.name, syscall.EINVAL)
+		return 0, pathErr("write", h.name, syscall.EINVAL)
 	}
 	h.fs.mu.Lock()
+	var n int64
+	for _, b := range bufs {
+		if h.n.content != nil {
+			h.n.content.write(b, off+n)
+		}
+		n += int64(len(b))
+	}
 	h.n.size = max(h.n.size, off+n)
 	direct := h.n.direct
 	if h.fs.disk != nil && !direct && n > 0 {
@@ -60,7 +62,7 @@ func (h *file) write(off, n int64) error {
 	if h.fs.disk != nil && direct {
 		h.submit(Background, span{off, off + n})
 	}
-	return nil
+	return int(n), nil
 }
 
 // mark adds a dirty range, or extends the last one.
@@ -144,6 +146,9 @@ func (h *file) Truncate(size int64) error {
 		return pathErr("truncate", h.name, syscall.EINVAL)
 	}
 	h.n.size = size
+	if h.n.content != nil {
+		h.n.content.truncate(size)
+	}
 	h.n.dirty = slices.DeleteFunc(h.n.dirty, func(s span) bool { return s.off >= size })
 	return nil
 }

@@ -46,6 +46,7 @@ type node struct {
 	base         int64 // offset on the disk
 	direct       bool  // has a region of its own and is written at once
 	dirty        []span
+	content      content // nil: none is kept
 
 	under int // requests in flight
 	room  chan struct{}
@@ -96,6 +97,9 @@ func (f *FS) OpenFile(name string, flag int, perm fs.FileMode) (vfs.File, error)
 			return nil, pathErr("open", name, err)
 		}
 		n = &node{mode: perm, base: f.space, mtime: time.Now()}
+		if f.disk != nil {
+			n.content = make(content) // writeback checks the records of a log
+		}
 		f.space += fileSpace
 		f.nodes[name] = n
 	case flag&(os.O_CREATE|os.O_EXCL) == os.O_CREATE|os.O_EXCL && !n.direct:
