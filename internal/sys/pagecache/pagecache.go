@@ -3,13 +3,15 @@
 // fresh pages for each write, which costs several times as much as reusing pages that were just freed.
 //
 // Files report the ranges that they bring into the cache. When the sum comes near the limit, the Budget asks the kernel to
-// drop the oldest ones.
+// drop the oldest ones. The Budget also lends the buffers in which the recent log stays, and counts them like pages.
 //
 // # Guarantees
 //
 //   - The content of a file never changes: the kernel keeps dirty and mapped pages, and reads dropped ones again.
 //   - Add never waits for I/O.
 //   - Logs can always use half of the limit, and disks the other half without the reserve. Each can use what the other leaves.
+//   - Buffers take at most half of the limit. Their first Window counts for the logs, and the rest for the disks, so that
+//     the files of logs always keep a Window.
 //
 // # Non-guarantees
 //
@@ -55,6 +57,7 @@ type Budget struct {
 	queues   [2]queue // by Kind
 	pinned   int64    // bytes that are mapped; at most a Window of them counts, so that fresh parts of logs always have room
 	dropping bool     // a goroutine runs dropOldest
+	buffers  bufferPool
 }
 
 // queue has the cached chunks of one kind of files, oldest first.
@@ -76,7 +79,11 @@ func New(limit int64) *Budget {
 	if limit <= 0 {
 		return nil
 	}
-	return &Budget{limit: limit, reserve: min(limit/8, max(0, limit-MinLimit))}
+	return &Budget{
+		limit:   limit,
+		reserve: min(limit/8, max(0, limit-MinLimit)),
+		buffers: bufferPool{limit: min(limit/2, usableMemory()/memoryShare)},
+	}
 }
 
 // Window returns how many bytes of a log a resource should collect, or map, at a time: half of what logs can always use.
@@ -182,10 +189,12 @@ func (f *File) Keep(off int64) {
 // overLimit returns the queue that has to lose a chunk; nil if none has to. mu is held.
 func (b *Budget) overLimit() *queue {
 	logs, disks := &b.queues[Log], &b.queues[Disk]
+	held := max(b.buffers.bytes, min(b.pinned, Window(b))) // a mapping leaves out what the buffers have
+	diskShare := b.limit/2 - b.reserve - max(0, held-Window(b))
 	switch {
-	case logs.bytes+disks.bytes+min(b.pinned, Window(b)) <= b.limit-b.reserve:
+	case logs.bytes+disks.bytes+held <= b.limit-b.reserve:
 		return nil
-	case disks.bytes > b.limit/2-b.reserve:
+	case disks.bytes > diskShare:
 		return disks
 	}
 	return logs
