@@ -46,13 +46,18 @@ func (f follower) BeforeLayer(l *extent.Layer) error {
 	})
 }
 
-// chainFile reads one log of a chain.
+// chainFile reads one log of a chain, from memory where that has it.
 type chainFile struct {
 	chain *logfile.Chain
 	log   logfile.Name
 }
 
-func (c chainFile) ReadAt(p []byte, off int64) (int, error) { return c.chain.ReadAt(c.log, p, off) }
+func (c chainFile) ReadAt(p []byte, off int64) (int, error) {
+	if c.chain.Tail().Copy(c.log, p, off) == len(p) {
+		return len(p), nil
+	}
+	return c.chain.ReadAt(c.log, p, off)
+}
 
 func (f follower) AtPosition(at logfile.Position) {
 	if past := f.past(); past != nil && past.On() && f.unusable(true) == nil {

@@ -1,12 +1,20 @@
 package logfile
 
 import (
+	"mars/internal/format/logtail"
 	"mars/internal/sys/pagecache"
 	"mars/internal/sys/vfs"
 )
 
 // LimitCache makes the logfiles count against a budget of the page cache. It has to be called before they are used.
-func (c *Chain) LimitCache(b *pagecache.Budget) { c.budget = b }
+func (c *Chain) LimitCache(b *pagecache.Budget) {
+	c.budget = b
+	c.tail = logtail.New(b)
+}
+
+// Tail returns the recent part of the logs, which stays in memory within the budget of LimitCache. The methods of the
+// chain always read the files.
+func (c *Chain) Tail() *logtail.Tail { return c.tail }
 
 // newAccount returns the account of a logfile in the budget.
 func (c *Chain) newAccount(name Name) *pagecache.File {

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"mars/internal/format/logrecord"
+	"mars/internal/format/logtail"
 	"mars/internal/sys/pagecache"
 	"mars/internal/sys/vfs"
 	"mars/internal/sys/wait"
@@ -67,6 +68,7 @@ type Chain struct {
 	fs     vfs.FS
 	dir    string
 	budget *pagecache.Budget // nil: no limit
+	tail   *logtail.Tail
 
 	// createMu serialises Create, Remove and the creation of fetched files, which wait
 	// for the disk; it is taken before everything else.
@@ -118,7 +120,7 @@ func OpenChain(fsys vfs.FS, dir string) (*Chain, error) {
 	if !st.IsDir() {
 		return nil, fmt.Errorf("open log chain: %s is not a directory", dir)
 	}
-	return &Chain{fs: fsys, dir: dir, files: map[Name]*chainFile{}, used: map[Name]bool{}}, nil
+	return &Chain{fs: fsys, dir: dir, tail: logtail.New(nil), files: map[Name]*chainFile{}, used: map[Name]bool{}}, nil
 }
 
 // List is List for the directory of the chain. The size of a file with a Writer is that of its records.
@@ -262,6 +264,7 @@ func (c *Chain) evict() {
 func (c *Chain) forget(f *chainFile) {
 	c.used[f.name] = true
 	delete(c.files, f.name)
+	c.tail.Drop(f.name)
 	f.removed = true
 	if f.refs == 0 && f.file != nil {
 		f.file.Close()

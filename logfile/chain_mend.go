@@ -22,6 +22,7 @@ func (c *Chain) Mend(name Name, p []byte, off int64) error {
 	if off+int64(len(p)) > size {
 		return fmt.Errorf("mend %s at %d: it has only %d bytes", name, off, size)
 	}
+	c.tail.Drop(name)
 	if _, err := f.file.WriteAt(p, off); err != nil {
 		return fmt.Errorf("mend %s at %d: %w", name, off, err)
 	}

@@ -51,11 +51,13 @@ func (c *Chain) AppendRaw(name Name, off int64, p []byte) error {
 		err = io.ErrShortWrite
 	}
 	if err != nil {
+		c.tail.Drop(name)
 		if f.file.Truncate(off) != nil {
 			f.size.Store(-1) // unknown; learnSize reads it again
 		}
 		return fmt.Errorf("append to %s: %d of %d bytes written: %w", Position{Log: name, Offset: off}, n, len(p), err)
 	}
+	c.tail.KeepCopy(name, off, p)
 	f.size.Store(off + int64(n))
 	return nil
 }
@@ -70,6 +72,7 @@ func (c *Chain) createRaw(name Name) (*chainFile, error) {
 	}
 	// ErrNotEmpty: another caller has created it meanwhile.
 	if err == nil {
+		c.tail.Drop(name) // an append can have ended after the removal of an earlier file
 		if err := file.Close(); err != nil {
 			return nil, fmt.Errorf("create %s: %w", name, err)
 		}
@@ -161,6 +164,7 @@ func (c *Chain) Rewrite(name Name, durable int64) (size int64, err error) {
 		return 0, err
 	}
 	defer done()
+	c.tail.Drop(name) // readers have to check what the file has kept
 	if size, err = f.file.Size(); err != nil {
 		return 0, fmt.Errorf("rewrite %s: %w", name, err)
 	}
@@ -226,6 +230,7 @@ func (c *Chain) Truncate(name Name, size int64) error {
 		return fmt.Errorf("truncate %s to %d bytes: only %d are known to be on the disk: %w",
 			name, size, max(f.durable.Load(), 0), f.syncErr)
 	}
+	c.tail.Drop(name)
 	// Callers of Wait must not take the old length for durable any more.
 	f.size.Store(size)
 	if f.durable.Load() > size {
@@ -272,6 +277,7 @@ func (c *Chain) Restore(name Name, size int64) error {
 		return err
 	}
 	defer done()
+	c.tail.Drop(name)
 	have, err := f.file.Size()
 	if err == nil && have < size {
 		err = f.file.Truncate(size)

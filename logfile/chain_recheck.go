@@ -40,6 +40,7 @@ func (c *Chain) Recheck(name Name) (changed bool, err error) {
 	case known < 0 || size >= known:
 		return false, nil
 	}
+	c.tail.Drop(name)
 	f.size.Store(size)
 	f.durable.Store(min(f.durable.Load(), size))
 	c.mu.Lock()

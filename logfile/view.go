@@ -7,6 +7,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"mars/internal/format/extent"
 	"mars/internal/sys/vfs"
 )
 
@@ -21,8 +22,8 @@ type View struct {
 // populateStep is how many bytes one system call maps. During the call no other thread can map memory.
 const populateStep = 4 << 20
 
-// View maps the bytes [start, end) of a logfile, and reads those that are not in the page cache. Where the file layer
-// or the kernel does not support that (Linux before 5.14), it fails with errors.ErrUnsupported.
+// View maps the bytes [start, end) of a logfile, and reads those that neither the page cache nor the Tail has. Where
+// the file layer or the kernel does not support that (Linux before 5.14), it fails with errors.ErrUnsupported.
 func (c *Chain) View(name Name, start, end int64) (*View, error) {
 	f, err := c.acquire(name)
 	if err != nil {
@@ -31,14 +32,14 @@ func (c *Chain) View(name Name, start, end int64) (*View, error) {
 	v := &View{start: start - start%int64(unix.Getpagesize())}
 	unpin := f.cached.Pin(v.start, end-v.start)
 	v.releaseFile = func() { unpin(); c.release(f) }
-	if err := v.open(f.file, end); err != nil {
+	if err := v.open(f.file, end, c.tail.Held(name)); err != nil {
 		v.Close()
 		return nil, fmt.Errorf("map %s: %w", Position{Log: name, Offset: start}, err)
 	}
 	return v, nil
 }
 
-func (v *View) open(f vfs.File, end int64) (err error) {
+func (v *View) open(f vfs.File, end int64, inTail extent.Ranges) (err error) {
 	fd, ok := f.(vfs.Fd)
 	if !ok {
 		return errors.ErrUnsupported
@@ -46,9 +47,11 @@ func (v *View) open(f vfs.File, end int64) (err error) {
 	if v.mem, err = unix.Mmap(int(fd.Fd()), v.start, int(end-v.start), unix.PROT_READ, unix.MAP_SHARED); err != nil {
 		return err
 	}
-	for at := 0; at < len(v.mem); at += populateStep {
+	wanted := extent.Ranges{extent.Between(v.start, end)}.Subtract(inTail)
+	for step := range wanted.Pieces(populateStep) {
+		from := step.Off - step.Off%int64(unix.Getpagesize())
 		// Without this the disk would be read in page faults, during which the Go runtime cannot run other goroutines in this thread's place.
-		err := unix.Madvise(v.mem[at:min(at+populateStep, len(v.mem))], unix.MADV_POPULATE_READ)
+		err := unix.Madvise(v.mem[from-v.start:step.End()-v.start], unix.MADV_POPULATE_READ)
 		if errors.Is(err, unix.EINVAL) {
 			return errors.ErrUnsupported
 		}

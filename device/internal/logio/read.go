@@ -9,6 +9,7 @@ import (
 
 	"mars/device/internal/report"
 	"mars/internal/format/extent"
+	"mars/internal/format/logtail"
 	"mars/logfile"
 )
 
@@ -67,9 +68,13 @@ type Logs struct {
 	Spare func(ctx context.Context, at logfile.Position) (record []byte, err error)
 }
 
-// Read fills p with the content of an extent of log, and checks its record. It reads through view if that is not nil.
+// Read fills p with the content of an extent of log, and checks its record unless that has stayed in memory since its
+// last check. It reads the file through view if that is not nil.
 // The error is a *logfile.CorruptError if the record is damaged, and Spare has no sound copy.
 func (s Logs) Read(ctx context.Context, p []byte, log logfile.Name, view *logfile.View, x *extent.Extent) error {
+	if s.Chain.Tail().ReadExtent(p, log, s.Mode, x) {
+		return nil
+	}
 	err := x.Read(p, log, s.Mode, func(record []byte, off int64) error {
 		if view != nil && view.Read(record, off) {
 			return nil
@@ -117,7 +122,7 @@ func (s Logs) Mend(ctx context.Context, at logfile.Position, failure error) bool
 }
 
 // next returns the next record of r, which reads log. It lets Spare mend a damaged one.
-func (s Logs) next(ctx context.Context, log logfile.Name, r *logfile.Reader) (*logfile.Record, error) {
+func (s Logs) next(ctx context.Context, log logfile.Name, r *logtail.Cursor) (*logfile.Record, error) {
 	rec, err := r.Next(ctx)
 	if err == nil || (isDamage(err) && s.Chain.Truncated(log)) {
 		return rec, err
@@ -138,8 +143,10 @@ func (s Logs) Scan(ctx context.Context, log logfile.Name, from, to, size int64, 
 		return err
 	}
 	defer r.Close()
+	records := s.Chain.Tail().Cursor(log, r)
+	defer records.Close()
 	for {
-		rec, err := s.next(ctx, log, r)
+		rec, err := s.next(ctx, log, &records)
 		if err == nil {
 			err = f(rec)
 		}

@@ -169,8 +169,10 @@ func (r *Replayer) ingest(ctx context.Context, limit int64, opt logfile.ReaderOp
 		r.held = nil
 		wake = r.indexRecord(&y.rec, y.x, y.mark)
 	}
+	records := r.chain.Tail().Cursor(pos.Log, r.reader)
+	defer records.Close()
 	for range r.PortionSize() {
-		rec, err := r.reader.Next(ctx)
+		rec, err := records.Next(ctx)
 		if err == nil && rec.Offset == 0 {
 			err = r.cfg.Lineage.Admit(pos.Log, rec, !r.wb.Repaired())
 		}

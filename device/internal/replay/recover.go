@@ -44,6 +44,7 @@ func (r *Replayer) Recover(ctx context.Context, known []logfile.Position, force 
 	defer r.Turn.Unlock()
 	r.closeReader()
 	defer r.closeReader()
+	r.chain.Tail().Clear() // recovery judges the files
 	return (&recovery{Replayer: r, known: known, force: force}).run(ctx)
 }
 

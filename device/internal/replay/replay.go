@@ -116,7 +116,15 @@ func (r *Replayer) SetOn(on bool) {
 	r.mu.Lock()
 	r.on = on
 	r.mu.Unlock()
+	r.adjustTail()
 	r.Retry()
+}
+
+// adjustTail lets fetched records stay in memory while they are replayed at once.
+func (r *Replayer) adjustTail() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.chain.Tail().WantCopies(r.on && r.delay.Load() == 0)
 }
 
 // Retry clears an error, because the log may have been repaired.
@@ -156,8 +164,10 @@ func (r *Replayer) wakeableContext(ctx context.Context) (context.Context, contex
 	return ctx, cancel
 }
 
-// Close closes the log that is being read.
+// Close closes the log that is being read. The next engine finds no records in memory, and so checks the files.
 func (r *Replayer) Close() {
+	r.chain.Tail().WantCopies(false)
+	r.chain.Tail().Clear()
 	r.Turn.Lock()
 	defer r.Turn.Unlock()
 	r.closeReader()
@@ -182,6 +192,7 @@ func (r *Replayer) next() int64 {
 // SetDelay makes replay leave out records that are younger than d; see device.Engine.SetReplayDelay.
 func (r *Replayer) SetDelay(d time.Duration) {
 	if r.delay.Swap(int64(d)) != int64(d) {
+		r.adjustTail()
 		r.Wake()
 	}
 }

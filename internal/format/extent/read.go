@@ -51,3 +51,13 @@ func (x *Extent) Extract(p []byte, log logrecord.Name, mode logrecord.Mode, reco
 	copy(p, rec.Data[x.skip:])
 	return nil
 }
+
+// ExtractChecked is Extract for a record whose checksum is known to be right. It does not change record, and reports
+// false unless that is the whole, uncompressed record of the extent.
+func (x *Extent) ExtractChecked(p, record []byte) bool {
+	if len(record) != int(x.total) || !logrecord.IsPlainWrite(record, x.Off-int64(x.skip)) {
+		return false
+	}
+	copy(p, record[logrecord.HeaderSize+int(x.skip):])
+	return true
+}

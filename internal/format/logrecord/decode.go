@@ -99,7 +99,7 @@ type decoder struct {
 }
 
 // decode decodes the record at the start of b. avail is the length of the rest of the log; b may be shorter only if it
-// has at least MaxTotal bytes. The caller has set rec.Offset. The checks are in the original's order
+// has the whole record. The caller has set rec.Offset. The checks are in the original's order
 // (docs/internals/LOG-FORMAT.md, "Reader rules").
 func (d *decoder) decode(b []byte, avail int64, rec *Record) *fault {
 	if avail <= Overhead {
@@ -226,11 +226,9 @@ func (d *decoder) checkSeal(b []byte, h *header, t *trailer) *fault {
 // lostMarker reports whether b is a sealed record with a damaged marker. The original writes zeros to both fields, and
 // ignores them.
 func lostMarker(b []byte, sum uint32) bool {
-	t := b[len(b)-TrailerSize:]
-	was := t[offMarker]
-	t[offMarker] = sealMarker
-	crc, _ := recordCRC(b)
-	t[offMarker] = was
+	marked := bytes.Clone(b) // other goroutines can be reading b
+	marked[len(b)-TrailerSize+offMarker] = sealMarker
+	crc, _ := recordCRC(marked)
 	return crc == sum
 }
 

@@ -151,8 +151,13 @@ func (r *Reader) Next(ctx context.Context) (*Record, error) {
 		if err := r.fill(avail); err != nil {
 			return nil, err
 		}
-		avail = r.avail()
 	}
+	return r.decodeNext()
+}
+
+// decodeNext returns the record at the start of r.buf.
+func (r *Reader) decodeNext() (*Record, error) {
+	avail := r.avail()
 	r.rec.Offset = r.off
 	if f := r.dec.decode(r.buf, avail, &r.rec); f != nil {
 		torn, err := r.torn(f, avail)

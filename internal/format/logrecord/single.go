@@ -20,7 +20,7 @@ func DecodeOne(b []byte, at Position, mode Mode) (Record, error) {
 // It changes b during the call.
 func IsSealedWrite(b []byte, pos int64) bool {
 	h := parseHeader(b)
-	if h.total != len(b) || h.code != CodeWrite || h.pos != pos || h.raw != 0 {
+	if !h.isPlainWrite(len(b), pos) {
 		return false
 	}
 	field := (*[crc32.Size]byte)(b[offSeal:])
@@ -29,4 +29,14 @@ func IsSealedWrite(b []byte, pos int64) bool {
 	sum := crc32.Checksum(b, Castagnoli)
 	*field = seal
 	return sum == h.seal
+}
+
+// IsPlainWrite reports whether the header of b describes exactly one uncompressed write to the device offset pos.
+func IsPlainWrite(b []byte, pos int64) bool {
+	h := parseHeader(b)
+	return h.isPlainWrite(len(b), pos)
+}
+
+func (h *header) isPlainWrite(total int, pos int64) bool {
+	return h.total == total && h.code == CodeWrite && h.pos == pos && h.raw == 0
 }
