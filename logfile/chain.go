@@ -14,6 +14,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"mars/internal/format/extent"
 	"mars/internal/format/logrecord"
 	"mars/internal/format/logtail"
 	"mars/internal/sys/pagecache"
@@ -107,6 +108,8 @@ type chainFile struct {
 	durable atomic.Int64
 	syncErr error       // of a failed sync, after which no later sync can be trusted
 	dirty   atomic.Bool // unsynced bytes: the descriptor stays open, because it would report their loss
+	// uncached has the unsynced ranges that were written directly.
+	uncached extent.Ranges
 }
 
 // OpenChain opens the logfiles in dir. It reads and syncs nothing: an existing file counts as durable when Durable,
@@ -402,6 +405,9 @@ func (c *Chain) Size(name Name) (int64, error) {
 	defer c.release(f)
 	if w := c.writerOf(f); w != nil {
 		return w.End(), nil
+	}
+	if size := f.size.Load(); size >= 0 {
+		return size, nil // an append can hold appendMu while it waits for the disk
 	}
 	f.appendMu.Lock()
 	defer f.appendMu.Unlock()

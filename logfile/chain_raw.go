@@ -3,12 +3,12 @@ package logfile
 import (
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
 	"strings"
 
+	"mars/internal/format/extent"
 	"mars/internal/format/logrecord"
 )
 
@@ -46,10 +46,11 @@ func (c *Chain) AppendRaw(name Name, off int64, p []byte) error {
 		return nil
 	}
 	f.dirty.Store(true)
-	n, err := f.file.WriteAt(p, off)
-	if err == nil && n != len(p) {
-		err = io.ErrShortWrite
+	write := f.appendCached
+	if c.tail.BypassesCache(name, off, p) {
+		write = f.appendDirect
 	}
+	n, err := write(p, off)
 	if err != nil {
 		c.tail.Drop(name)
 		if f.file.Truncate(off) != nil {
@@ -131,7 +132,7 @@ func (c *Chain) sync(f *chainFile) (int64, error) {
 		f.durable.Store(size)
 		f.dirty.Store(f.size.Load() != size)
 		if durable >= 0 {
-			f.cached.Add(durable, size-durable)
+			f.countSynced(extent.Between(durable, size))
 		}
 	}
 	f.appendMu.Unlock()

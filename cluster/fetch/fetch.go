@@ -20,6 +20,7 @@ import (
 	"mars/cluster/local"
 	"mars/cluster/plan"
 	"mars/cluster/space"
+	"mars/internal/format/logtail"
 	"mars/internal/format/schema"
 	"mars/internal/sys/logkey"
 	"mars/internal/sys/wait"
@@ -78,6 +79,7 @@ type job struct {
 	cancel   context.CancelCauseFunc
 	done     chan struct{}
 	pos      atomic.Int64 // length of the copy
+	received atomic.Int64 // end of the received data; beyond pos while that is written in the background
 	lastData atomic.Int64 // time of the last data, in nanoseconds since started
 	storing  atomic.Bool  // received data is being written
 	delivers atomic.Bool  // the source has sent data, or has no more; initially true unless its last subscription failed
@@ -283,7 +285,8 @@ func (f *fetcher) watch(ctx context.Context, j *job, limit time.Duration) {
 
 // checkProgress checks a subscription once. again is false if the next check can wait until the links change.
 func (f *fetcher) checkProgress(j *job, limit time.Duration) (again bool) {
-	quiet := time.Since(j.started)-time.Duration(j.lastData.Load()) >= limit && !j.storing.Load()
+	storing := j.storing.Load() || j.received.Load() > j.pos.Load()
+	quiet := time.Since(j.started)-time.Duration(j.lastData.Load()) >= limit && !storing
 	if !quiet {
 		j.stalled.Store(false)
 		return true
@@ -343,7 +346,7 @@ func (f *fetcher) Recheck(chain *logfile.Chain, name logfile.Name) (changed bool
 }
 
 // copyLog appends the data from the peer to the local copy until the log is complete, the history leaves it, or the
-// connection ends. A second goroutine calls fdatasync; the next frames collect meanwhile.
+// connection ends. Other goroutines write large pieces and call fdatasync; the next frames arrive meanwhile.
 func (f *fetcher) copyLog(ctx context.Context, client *transport.Peer, chain *logfile.Chain, j *job) (err error) {
 	log := j.fetch.Log
 	off, err := chain.Size(log)
@@ -355,11 +358,15 @@ func (f *fetcher) copyLog(ctx context.Context, client *transport.Peer, chain *lo
 	existing := &overlap{chain, log, off}
 	syncer := newSyncer(chain, log, j.cancel)
 	defer func() { err = errors.Join(err, syncer.close()) }()
-	store := f.store(chain, j, existing, syncer)
+	intake := f.newIntake(chain, j, syncer)
+	store := f.store(chain, j, existing, intake)
 	err = client.Log(ctx, string(f.res), log.String(), existing.startAt(off), store)
 	if published, _ := f.r.History().Holds(j.fetch.Peer, log); errors.Is(err, transport.ErrBeyond) && published > 0 && published < off {
 		// The source has less than this node. Compare the common part to find out whether it is the same log.
 		err = client.Log(ctx, string(f.res), log.String(), existing.startAt(published), store)
+	}
+	if failure := intake.Close(); failure != nil {
+		return failure
 	}
 	if errors.Is(err, errOtherLog) {
 		j.validEnd = f.validUpTo(ctx, chain, log, off)
@@ -371,7 +378,7 @@ func (f *fetcher) copyLog(ctx context.Context, client *transport.Peer, chain *lo
 }
 
 // store returns the function that receives the pieces of a log.
-func (f *fetcher) store(chain *logfile.Chain, j *job, existing *overlap, syncer *syncer) func(int64, []byte, int64, bool) error {
+func (f *fetcher) store(chain *logfile.Chain, j *job, existing *overlap, intake *logtail.Intake) func(int64, []byte, int64, bool) error {
 	stop, limit := space.LevelFetch, j.fetch.Limit
 	if schema.Primary.Of(f.res).Get(f.r.Links()) == f.node {
 		stop = space.LevelEmergency // it has to catch up before it can become primary
@@ -398,15 +405,10 @@ func (f *fetcher) store(chain *logfile.Chain, j *job, existing *overlap, syncer 
 			if err := f.cfg.Room(len(data), stop); err != nil {
 				return err
 			}
-			if err := chain.AppendRaw(j.fetch.Log, off, data); err != nil {
+			if err := intake.Add(off, data); err != nil {
 				return fmt.Errorf("append to %s at %d: %w", j.fetch.Log, off, err)
 			}
-			if err := syncer.requestSync(); err != nil {
-				return err
-			}
-			j.pos.Store(off + int64(len(data)))
-			f.bytes.Add(int64(len(data)))
-			wait.TrySend(j.progress)
+			j.received.Store(off + int64(len(data)))
 		}
 		if (len(data) > 0 || durable <= off) && !j.delivers.Swap(true) {
 			f.r.Wake()

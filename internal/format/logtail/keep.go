@@ -45,8 +45,11 @@ func (t *Tail) KeepCopy(log logrecord.Name, off int64, p []byte) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.noteAppend(len(p))
-	if t.wantsCopies {
-		t.keep(log, extent.Range{Off: off, Len: int64(len(p))}, &vectors{first: p}, false)
+	appended := extent.Range{Off: off, Len: int64(len(p))}
+	if b := t.ownerOf(log, off, p); b != nil {
+		b.noteWritten(appended) // an Intake has filled it
+	} else if t.wantsCopies {
+		t.keep(log, appended, &vectors{first: p}, false)
 	}
 }
 

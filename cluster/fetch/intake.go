@@ -1,0 +1,34 @@
+package fetch
+
+import (
+	"mars/cluster/space"
+	"mars/internal/format/lineage"
+	"mars/internal/format/logtail"
+	"mars/internal/sys/wait"
+	"mars/logfile"
+)
+
+// newIntake returns what appends the pieces of a subscription to the copy. Progress counts only what the file has.
+func (f *fetcher) newIntake(chain *logfile.Chain, j *job, syncer *syncer) *logtail.Intake {
+	return chain.Tail().NewIntake(logtail.IntakeConfig{
+		Log:    j.fetch.Log,
+		Append: chain.AppendRaw,
+		Urgent: f.isUrgent,
+		Failed: j.cancel,
+		Stored: func(end int64) {
+			if syncer.requestSync() != nil {
+				return // the syncer ends the subscription
+			}
+			f.bytes.Add(end - j.pos.Swap(end))
+			wait.TrySend(j.progress)
+		},
+	})
+}
+
+// isUrgent reports whether the piece at an offset must reach the file without waiting for the disk.
+func (f *fetcher) isUrgent(off int64) bool {
+	hasIdentity := off < lineage.MaxEncoded // checkIdentity reads it from the file
+	watched := f.cfg.Watcher != nil && f.cfg.Watcher.Active()
+	spaceIsLow := f.cfg.Room(0, space.LevelWarn) != nil // the check of the space does not see queued pieces
+	return hasIdentity || spaceIsLow || watched || f.reportsOn.Load()
+}
