@@ -342,6 +342,7 @@ func (c *Chain) Create(name Name, opt WriterOptions) (*Writer, error) {
 			f.inode = inodeOf(st)
 		}
 		f.writer = w
+		w.tail = c.tail
 		counted := int64(0)
 		w.onSync = func() {
 			durable := w.Durable()

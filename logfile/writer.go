@@ -11,7 +11,9 @@ import (
 	"sync/atomic"
 	"time"
 
+	"mars/internal/format/extent"
 	"mars/internal/format/logrecord"
+	"mars/internal/format/logtail"
 	"mars/internal/sys/vfs"
 )
 
@@ -62,6 +64,7 @@ type Writer struct {
 	name Name
 	opt  WriterOptions
 	file vfs.File
+	tail *logtail.Tail // of the Chain, which sets it before first use; nil without one
 
 	// onSync tells the Chain that the durable length has changed or a sync has failed. It is
 	// set before first use, and called with syncMu held. onClose reports the end of Close.
@@ -314,6 +317,9 @@ func (w *Writer) write(calls []*appendCall) error {
 	}
 	if err := w.writeBatch(start); err != nil {
 		return err
+	}
+	if w.tail != nil {
+		w.tail.KeepOwn(w.name, extent.Between(start, b.End), b.Vectors())
 	}
 	if w.opt.OnAppend != nil {
 		w.opt.OnAppend(b.Placed)

@@ -53,6 +53,14 @@ func (t *Tail) KeepCopy(log logrecord.Name, off int64, p []byte) {
 	}
 }
 
+// KeepOwn is told the records that this node has encoded, and appended to a logfile in that range.
+func (t *Tail) KeepOwn(log logrecord.Name, appended extent.Range, records [][]byte) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.noteAppend(int(appended.Len))
+	t.keep(log, appended, &vectors{rest: records}, true)
+}
+
 // keep copies a written range of a log into blocks, as far as there are any. mu is held, except during the copies.
 func (t *Tail) keep(log logrecord.Name, r extent.Range, source *vectors, checked bool) {
 	for off := r.Off; off < r.End(); {
