@@ -54,18 +54,32 @@ func (h *handler) OpenLog(_ context.Context, peer, resource, log string) (transp
 		return nil, err
 	}
 	urgent := func() bool { return schema.SyncMode.Of(w.Res).Get(h.n.tree).Members > 0 }
-	return memberLog{&pacedLog{LogSource: source, urgent: urgent}, urgent, func() error { return h.checkReader(peer, w.Res) }}, nil
+	return memberLog{
+		LogSource: &pacedLog{LogSource: source, urgent: urgent},
+		served:    source,
+		urgent:    urgent,
+		check:     func() error { return h.checkReader(peer, w.Res) },
+	}, nil
 }
 
 // memberLog ends a subscription as soon as its reader is no member any more.
 type memberLog struct {
 	transport.LogSource
+	served *servedLog
 	urgent func() bool
 	check  func() error
 }
 
 // Awaited lets the log go first on a full line while a FLUSH waits for it.
 func (l memberLog) Awaited() bool { return l.urgent() }
+
+// Lend lets the transport send recent bytes from where they are.
+func (l memberLog) Lend(off int64, n int) (p []byte, done func()) {
+	if l.check() != nil {
+		return nil, nil // ReadAt reports it
+	}
+	return l.served.lend(off, n)
+}
 
 func (l memberLog) ReadAt(p []byte, off int64) (int, error) {
 	if err := l.check(); err != nil {

@@ -12,7 +12,7 @@ import (
 )
 
 // openLog returns a logfile of this node for a peer: an own log or a copy.
-func (w *worker) openLog(name logfile.Name) (transport.LogSource, error) {
+func (w *worker) openLog(name logfile.Name) (*servedLog, error) {
 	chain := w.Chain()
 	if chain == nil {
 		return nil, fmt.Errorf("%s is not open on %s: %w", w.Res, w.Node, transport.ErrBusy)
@@ -33,6 +33,12 @@ type servedLog struct {
 }
 
 func (s *servedLog) ReadAt(p []byte, off int64) (int, error) { return s.chain.ReadAt(s.name, p, off) }
+
+// lend returns up to n bytes from off on if they are in memory. They are valid until done is called.
+func (s *servedLog) lend(off int64, n int) (p []byte, done func()) {
+	loan := s.chain.Tail().Lend(s.name, off, n)
+	return loan.Bytes, loan.Return
+}
 
 func (s *servedLog) Wait(ctx context.Context, beyond int64) (int64, bool, error) {
 	for s.name.Host != s.own.Node || !s.own.recovered.Load() {

@@ -162,16 +162,16 @@ func (fw *frameWriter) compressZstd(dst, raw []byte) ([]byte, error) {
 	return out, err
 }
 
-// compress returns the frame in buf after its compression into room, and its flag; buf and 0 if that does not pay.
-func (fw *frameWriter) compress(m method, room, buf []byte) (_ []byte, flag uint32, _ error) {
+// compress returns a payload after its compression into room, and its flag; raw and 0 if that does not pay.
+func (fw *frameWriter) compress(m method, room, raw []byte) (_ []byte, flag uint32, _ error) {
 	if m == withLZ4 {
-		if n := fw.compressor.compress(room[frameHeader:len(buf)], buf[frameHeader:]); n > 0 {
-			return room[:frameHeader+n], flagCompressed, nil
+		if n := fw.compressor.compress(room[:len(raw)], raw); n > 0 {
+			return room[:n], flagCompressed, nil
 		}
-	} else if out, err := fw.compressZstd(room[:frameHeader], buf[frameHeader:]); out != nil || err != nil {
+	} else if out, err := fw.compressZstd(room[:0], raw); out != nil || err != nil {
 		return out, flagZstd, err
 	}
-	return buf, 0, nil
+	return raw, 0, nil
 }
 
 // compressBlock writes the payload of a compressed frame to dst and returns its length; 0 if that is more than seven

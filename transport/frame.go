@@ -74,7 +74,7 @@ type frame struct {
 	payload []byte
 }
 
-// putHeader writes the header of a frame whose payload follows it in buf.
+// putHeader writes the header of a frame to the start of buf.
 func putHeader(buf []byte, f frame) {
 	le := binary.LittleEndian
 	le.PutUint16(buf[0:], frameMagic)

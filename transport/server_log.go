@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"slices"
 	"strings"
 	"time"
@@ -154,45 +153,45 @@ func (fw *frameWriter) heartbeat() error {
 	return fw.sendRaw(fw.header[:])
 }
 
-// sendData sends a frame whose payload is in buf from frameHeader on, compressed if that is faster. It waits until the
-// rates allow it.
-func (fw *frameWriter) sendData(buf []byte, f frame) error {
-	raw := len(buf) - frameHeader
+// sendData sends a frame, compressed if that is faster. It waits until the rates allow it, and does not change the
+// payload.
+func (fw *frameWriter) sendData(f frame) error {
+	raw := len(f.payload)
 	if m := fw.compressor.choose(raw, fw.accepted, fw.c.rateLimit()); m != uncompressed {
-		room := getBuffer(min(len(buf)+zstdGrowth, frameHeader+MaxFrame))
+		room := getBuffer(min(raw+zstdGrowth, MaxFrame))
 		defer putBuffer(room)
-		packed, flag, err := fw.compress(m, *room, buf)
+		packed, flag, err := fw.compress(m, *room, f.payload)
 		if err != nil {
 			return err
 		}
-		buf = packed
+		f.payload = packed
 		f.flags |= flag
 		if flag != 0 {
 			fw.c.s.sending.compression.used.Add(1)
 		}
 	}
-	f.payload = buf[frameHeader:]
+	size := frameHeader + len(f.payload)
 	begin := time.Now()
-	if err := fw.c.waitRate(fw.ctx, len(buf), fw.heartbeat); err != nil {
+	if err := fw.c.waitRate(fw.ctx, size, fw.heartbeat); err != nil {
 		return err
 	}
 	limited := time.Since(begin)
 	fw.throttled = limited > time.Millisecond
-	if fw.c.class == ClassSync && fw.lineHasRoom(len(buf)) {
+	if fw.c.class == ClassSync && fw.lineHasRoom(size) {
 		f.durable = roomOnLine
 	}
 	fw.reviewHistory()
 	f.flags |= fw.history.flag()
-	putHeader(buf, f)
-	if err := fw.sendInTurns(buf, max(f.durable-f.offset-int64(raw), 0)); err != nil {
+	putHeader(fw.header[:], f)
+	if err := fw.sendInTurns(frameBytes{fw.header[:], f.payload}, max(f.durable-f.offset-int64(raw), 0)); err != nil {
 		return err
 	}
 	total := time.Since(begin)
 	sendTime := total - limited
 	sent := &fw.c.s.sending.sent[fw.c.class]
 	sent.raw.Add(int64(raw))
-	sent.wire.Add(int64(len(buf)))
-	fw.compressor.recordSend(len(buf), total, fw.conn)
+	sent.wire.Add(int64(size))
+	fw.compressor.recordSend(size, total, fw.conn)
 	switch {
 	case sendTime < quickSend:
 		fw.piece = min(2*fw.piece, maxZstdContent)
@@ -284,23 +283,19 @@ func (ls *logStream) send() (last bool, err error) {
 		return false, err
 	}
 	n := ls.nextSize(min(ls.durable-ls.off, ls.part.room(ls.off)))
-	b := getBuffer(frameHeader + n)
-	defer putBuffer(b)
-	buf := (*b)[:frameHeader+n]
-	if m, err := ls.src.ReadAt(buf[frameHeader:], ls.off); m < n {
-		if err == nil || err == io.EOF {
-			err = fmt.Errorf("log has %d bytes, but its durable length is %d", ls.off+int64(m), ls.durable)
-		}
-		return false, fmt.Errorf("read log at %d: %w", ls.off, err)
+	payload, done, err := ls.nextPayload(n)
+	if err != nil {
+		return false, err
 	}
-	f := frame{offset: ls.off, durable: ls.durable}
-	end := ls.off + int64(n)
+	defer done()
+	f := frame{offset: ls.off, durable: ls.durable, payload: payload}
+	end := ls.off + int64(len(payload))
 	last = ls.sealed && end == ls.durable
 	if last {
 		f.flags = flagSealed
 	}
 	ls.off = ls.part.next(end)
-	return last, ls.sendData(buf, f)
+	return last, ls.sendData(f)
 }
 
 // wait waits until the log grows or is sealed, or sends a heartbeat.

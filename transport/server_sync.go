@@ -204,12 +204,7 @@ func (c *call) bulk(off int64, work func(context.Context) ([]byte, Position, err
 func (fw *frameWriter) sendAll(off int64, data []byte) error {
 	for len(data) > 0 {
 		n := fw.nextSize(int64(len(data)))
-		b := getBuffer(frameHeader + n)
-		buf := (*b)[:frameHeader+n]
-		copy(buf[frameHeader:], data[:n])
-		err := fw.sendData(buf, frame{offset: off})
-		putBuffer(b)
-		if err != nil {
+		if err := fw.sendData(frame{offset: off, payload: data[:n]}); err != nil {
 			return err
 		}
 		data = data[n:]

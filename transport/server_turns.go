@@ -3,6 +3,7 @@ package transport
 import (
 	"errors"
 	"net/http"
+	"slices"
 	"time"
 
 	"mars/transport/internal/line"
@@ -34,10 +35,36 @@ func (fw *frameWriter) lineHasRoom(bytes int) bool {
 	return fw.flow.Starved() && !fw.throttled
 }
 
+// frameBytes are consecutive bytes of a reply in two places, so that a payload is sent from where it is.
+type frameBytes struct{ header, payload []byte }
+
+func (b frameBytes) len() int { return len(b.header) + len(b.payload) }
+
+// cut returns the first n bytes, and the others.
+func (b frameBytes) cut(n int) (first, rest frameBytes) {
+	inHeader := min(n, len(b.header))
+	first = frameBytes{b.header[:inHeader], b.payload[:n-inHeader]}
+	rest = frameBytes{b.header[inHeader:], b.payload[n-inHeader:]}
+	return first, rest
+}
+
+// joined returns the bytes in one slice.
+func (b frameBytes) joined() []byte {
+	if len(b.header) == 0 {
+		return b.payload
+	}
+	return slices.Concat(b.header, b.payload)
+}
+
 // send writes a part of the reply, and passes it to the network in one piece.
-func (c *call) send(p []byte) error {
+func (c *call) send(p []byte) error { return c.sendBytes(frameBytes{payload: p}) }
+
+func (c *call) sendBytes(b frameBytes) error {
 	c.conn.cork()
-	_, err := c.w.Write(p)
+	_, err := c.w.Write(b.header)
+	if err == nil {
+		_, err = c.w.Write(b.payload)
+	}
 	if err == nil {
 		err = http.NewResponseController(c.w).Flush()
 	}
@@ -51,43 +78,47 @@ func (c *call) send(p []byte) error {
 }
 
 // sendInTurns sends a frame in the portions that the line to the peer allows. So many bytes wait behind it.
-func (fw *frameWriter) sendInTurns(b []byte, behind int64) error {
+func (fw *frameWriter) sendInTurns(b frameBytes, behind int64) error {
 	inTurns := fw.flow.Begin(fw.rank)
 	if !inTurns && fw.bundle == nil {
-		return fw.sendRaw(b)
+		return fw.sendNow(b)
 	}
-	for len(b) > 0 {
+	for b.len() > 0 {
 		if fw.bundle != nil {
-			fw.askForLanes(len(b))
+			fw.askForLanes(b.len())
 		}
-		grant, err := fw.flow.Acquire(fw.ctx, len(b), int64(len(b))+behind)
+		grant, err := fw.flow.Acquire(fw.ctx, b.len(), int64(b.len())+behind)
 		if err != nil {
-			return errors.Join(err, fw.sendRaw(b)) // the frame with the error can only follow a whole one
+			return errors.Join(err, fw.sendNow(b)) // the frame with the error can only follow a whole one
 		}
-		if err := fw.sendGranted(grant, b[:grant.Bytes]); err != nil {
+		granted, rest := b.cut(grant.Bytes)
+		if err := fw.sendGranted(grant, granted); err != nil {
 			return err
 		}
-		b = b[grant.Bytes:]
+		b = rest
 	}
 	return nil
 }
 
-func (fw *frameWriter) sendGranted(grant line.Grant, b []byte) error {
+func (fw *frameWriter) sendGranted(grant line.Grant, b frameBytes) error {
 	if fw.bundle != nil {
-		fw.bundle.Send(grant, b)
+		fw.bundle.Send(grant, b.joined())
 		return nil
 	}
 	defer fw.flow.Written(grant)
-	return fw.sendRaw(b)
+	return fw.sendNow(b)
 }
 
-// sendRaw sends bytes of a frame without waiting for a turn. A bundle reports its errors by the end of fw.ctx.
-func (fw *frameWriter) sendRaw(b []byte) error {
+// sendNow sends bytes of a frame without waiting for a turn. A bundle reports its errors by the end of fw.ctx.
+func (fw *frameWriter) sendNow(b frameBytes) error {
 	fw.start()
 	fw.sentAt = time.Now()
 	if fw.bundle != nil {
-		fw.bundle.SendOutOfTurn(b)
+		fw.bundle.SendOutOfTurn(b.joined())
 		return nil
 	}
-	return fw.c.send(b)
+	return fw.c.sendBytes(b)
 }
+
+// sendRaw is sendNow for a frame in one slice.
+func (fw *frameWriter) sendRaw(p []byte) error { return fw.sendNow(frameBytes{payload: p}) }
