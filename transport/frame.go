@@ -74,6 +74,11 @@ type frame struct {
 	payload []byte
 }
 
+// isPlainData reports whether the payload has the bytes of the file as they are.
+func (f frame) isPlainData() bool {
+	return f.flags&(flagHeartbeat|flagError|flagCompressed|flagZstd) == 0
+}
+
 // putHeader writes the header of a frame to the start of buf.
 func putHeader(buf []byte, f frame) {
 	le := binary.LittleEndian
@@ -99,6 +104,7 @@ type frameReader struct {
 	hdr      [frameHeader]byte
 	buf      *[]byte
 	arrived  arrival.Observer
+	place    arrival.Placer // may be nil
 
 	lineHasRoom func() // is told of roomOnLine; may be nil
 }
@@ -137,8 +143,7 @@ func (fr *frameReader) next() (frame, error) {
 		return frame{}, fmt.Errorf("%w: negative frame position", ErrCorrupt)
 	}
 	if size > 0 {
-		fr.buf = getBuffer(int(size))
-		f.payload = (*fr.buf)[:size]
+		f.payload = fr.roomFor(f, int(size))
 		if err := fr.arrived.Fill(fr.r, f.payload, f.offset); err != nil {
 			return frame{}, truncated(err, fmt.Sprintf("in a frame of %d bytes", size))
 		}
@@ -149,6 +154,17 @@ func (fr *frameReader) next() (frame, error) {
 		return frame{}, fmt.Errorf("%w: frame checksum %08x, want %08x", ErrCorrupt, got, want)
 	}
 	return fr.decompress(f)
+}
+
+// roomFor returns the memory for the payload of a frame.
+func (fr *frameReader) roomFor(f frame, size int) []byte {
+	if fr.place != nil && f.isPlainData() {
+		if room := fr.place(f.offset, size); room != nil {
+			return room
+		}
+	}
+	fr.buf = getBuffer(size)
+	return (*fr.buf)[:size]
 }
 
 // decompress returns a frame as it would be without compression.

@@ -42,6 +42,7 @@ func (p *Peer) Log(ctx context.Context, resource, log string, off int64,
 	defer x.done()
 	defer fr.release()
 	defer p.setIdle(x, false)
+	fr.place = arrival.PlacerOf(ctx)
 	var lanes *bundle.Reader
 	defer func() {
 		if lanes != nil {

@@ -22,6 +22,7 @@ import (
 	"mars/cluster/space"
 	"mars/internal/format/logtail"
 	"mars/internal/format/schema"
+	"mars/internal/sys/arrival"
 	"mars/internal/sys/logkey"
 	"mars/internal/sys/wait"
 	"mars/logfile"
@@ -359,6 +360,7 @@ func (f *fetcher) copyLog(ctx context.Context, client *transport.Peer, chain *lo
 	syncer := newSyncer(chain, log, j.cancel)
 	defer func() { err = errors.Join(err, syncer.close()) }()
 	intake := f.newIntake(chain, j, syncer)
+	ctx = arrival.WithPlacer(ctx, intake.Place)
 	store := f.store(chain, j, existing, intake)
 	err = client.Log(ctx, string(f.res), log.String(), existing.startAt(off), store)
 	if published, _ := f.r.History().Holds(j.fetch.Peer, log); errors.Is(err, transport.ErrBeyond) && published > 0 && published < off {

@@ -30,8 +30,10 @@ type IntakeConfig struct {
 // Intake appends fetched pieces to the copy of a log. Large ones wait in blocks of the Tail, from which a goroutine
 // writes them while the next ones arrive. One goroutine calls its methods.
 type Intake struct {
-	tail *Tail
-	cfg  IntakeConfig
+	tail   *Tail
+	cfg    IntakeConfig
+	next   int64 // the end of the last piece; 0 before the first one
+	placed Loan  // the result of Place, until Add gets it
 
 	mu      sync.Mutex
 	changed sync.Cond // signalled when pending falls
@@ -47,9 +49,29 @@ func (t *Tail) NewIntake(cfg IntakeConfig) *Intake {
 	return in
 }
 
+// Place returns memory in which the next piece can arrive, so that Add need not copy it; or nil. The memory is valid
+// until the next call of a method.
+func (in *Intake) Place(off int64, n int) []byte {
+	in.placed.Return()
+	inOneBlock := off%in.tail.blockSize+int64(n) <= in.tail.blockSize
+	continues := off > 0 && off == in.next
+	if continues && inOneBlock && in.queues(off, n) {
+		in.placed = in.tail.claimForCopy(in.cfg.Log, off, n)
+	}
+	return in.placed.Bytes
+}
+
 // Add appends the next piece, now or in the background. It does not keep p, and waits while the disk is behind. The
 // error can be that of an earlier piece; no later one is appended then.
 func (in *Intake) Add(off int64, p []byte) error {
+	in.next = off + int64(len(p))
+	if off == in.placed.off && sameStart(in.placed.Bytes, p) {
+		piece := in.placed
+		piece.Bytes = p // the caller can have cut its end off
+		in.placed = Loan{}
+		return in.enqueue(piece)
+	}
+	defer in.placed.Return()
 	queues := in.queues(off, len(p))
 	for queues {
 		room := in.tail.claimForCopy(in.cfg.Log, off, len(p))
@@ -151,6 +173,7 @@ func (in *Intake) drain() error {
 
 // Close waits until the file has all pieces, or returns the error of an append in the background.
 func (in *Intake) Close() error {
+	in.placed.Return()
 	return in.drain()
 }
 
