@@ -22,7 +22,7 @@ import (
 //	 3  u8   reserved, 0
 //	 4  u32  flags
 //	 8  u32  payload length
-//	12  u32  CRC-32C of the header with this field zero, and the payload
+//	12  u32  CRC-32C of the header with this field zero, and of the payload unless there is flagHeaderSum
 //	16  u64  offset of the first payload byte in the file or device
 //	24  u64  durable length of the file
 const (
@@ -54,8 +54,11 @@ const (
 	// flagBundle, with flagHeartbeat: the following frames come in the segments of a bundle. Only for clients that offer
 	// lanes.
 	flagBundle
+	// flagHeaderSum: the checksum leaves out the payload, which is plain data of a log. TLS protects it on the line, and
+	// its records have their own checksums. Only for clients that ask for it.
+	flagHeaderSum
 
-	flagsKnown = flagSealed | flagHeartbeat | flagError | flagCompressed | flagIdle | flagZstd | flagHistory | flagBundle
+	flagsKnown = flagSealed | flagHeartbeat | flagError | flagCompressed | flagIdle | flagZstd | flagHistory | flagBundle | flagHeaderSum
 )
 
 // roomOnLine, as the durable length in a frame of a copy, says that more requests at a time would carry more. Clients
@@ -64,6 +67,9 @@ const (
 	roomOnLine   = 1
 	roomInterval = 64 << 10
 )
+
+// sumOfHeader is the value of the query parameter "sum" with which a subscription asks for flagHeaderSum.
+const sumOfHeader = "header"
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
@@ -89,11 +95,15 @@ func putHeader(buf []byte, f frame) {
 	le.PutUint32(buf[12:], 0)
 	le.PutUint64(buf[16:], uint64(f.offset))
 	le.PutUint64(buf[24:], uint64(f.durable))
-	le.PutUint32(buf[12:], frameSum(buf[:frameHeader], f.payload))
+	le.PutUint32(buf[12:], frameSum(buf[:frameHeader], f))
 }
 
-func frameSum(header, payload []byte) uint32 {
-	return crc32.Update(crc32.Checksum(header, castagnoli), castagnoli, payload)
+func frameSum(header []byte, f frame) uint32 {
+	sum := crc32.Checksum(header, castagnoli)
+	if f.flags&flagHeaderSum != 0 {
+		return sum
+	}
+	return crc32.Update(sum, castagnoli, f.payload)
 }
 
 // frameReader decodes a stream of frames. The payload of a frame is valid until release or the next call of next.
@@ -150,7 +160,7 @@ func (fr *frameReader) next() (frame, error) {
 	}
 	want := le.Uint32(h[12:])
 	le.PutUint32(h[12:], 0)
-	if got := frameSum(h, f.payload); got != want {
+	if got := frameSum(h, f); got != want {
 		return frame{}, fmt.Errorf("%w: frame checksum %08x, want %08x", ErrCorrupt, got, want)
 	}
 	return fr.decompress(f)

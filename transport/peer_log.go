@@ -86,6 +86,7 @@ func (p *Peer) Log(ctx context.Context, resource, log string, off int64,
 // subscribe requests a logfile. It adds the offset to the query.
 func (p *Peer) subscribe(ctx context.Context, e Error, query url.Values) (*exchange, *frameReader, error) {
 	query.Set("offset", strconv.FormatInt(e.Offset, 10))
+	query.Set("sum", sumOfHeader)
 	decoders := p.acceptCompressed(query)
 	x, err := p.start(ctx, request{
 		class: ClassLog, stream: !p.claimLane(), method: "GET", path: "/v1/log/" + e.Resource + "/" + e.Log, query: query,

@@ -84,6 +84,7 @@ func (c *call) log() error {
 	}
 	fw := c.newFrameWriter(ctx)
 	defer fw.history.end()
+	fw.headerSum = c.r.URL.Query().Get("sum") == sumOfHeader
 	ls := &logStream{frameWriter: fw, src: src, part: part, off: part.next(off), durable: durable, sealed: sealed,
 		idle: idleState{intervals: idle}, offer: offer, fail: fail}
 	defer ls.endBundle()
@@ -107,6 +108,7 @@ type frameWriter struct {
 	piece         int
 	compressor    *compressor
 	accepted      method // the best one that the peer accepts
+	headerSum     bool   // the peer has asked for flagHeaderSum
 	history       history
 	sentAt        time.Time // when the latest frame was sent
 	header        [frameHeader]byte
@@ -169,6 +171,9 @@ func (fw *frameWriter) sendData(f frame) error {
 		if flag != 0 {
 			fw.c.s.sending.compression.used.Add(1)
 		}
+	}
+	if fw.headerSum && f.isPlainData() {
+		f.flags |= flagHeaderSum
 	}
 	size := frameHeader + len(f.payload)
 	begin := time.Now()
