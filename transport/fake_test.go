@@ -310,6 +310,9 @@ type fakeLog struct {
 	lie     int64 // added to the durable length that Wait reports
 	sealed  bool
 	fail    error
+
+	lends          bool
+	lent, returned atomic.Int64 // numbers of loans
 }
 
 func (l *fakeLog) change(f func()) {
