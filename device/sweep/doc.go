@@ -16,6 +16,9 @@
 // Each workload also runs with snapshots. In each state, before and after recovery, they must have the log up to their
 // positions.
 //
+// Five workloads keep the recent log in memory, two of them in less than they need. One fetches pieces that are written
+// in the three steps of a direct append.
+//
 // In each state the map of empty ranges has to survive, and must not name a block that has data.
 //
 // Three workloads have three volumes on separate disks, one of them with two segments. All checks cover their common

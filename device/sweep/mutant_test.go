@@ -29,6 +29,7 @@ type mutant struct {
 	datasync func(m *mutant, f *mutantFile) error
 	syncDir  func(m *mutant, fs *crashfs.FS, dir string) error
 	keepSize bool // logs are never truncated
+	noDirect bool // whole pages of a fetched log stay in memory only
 	late     bool // writes to the log return before they are carried out
 	dirty    func(log logfile.Name, min, end int64) bool
 	recover  func(e *device.Engine, known []logfile.Position) (logfile.Position, int64, error)
@@ -112,6 +113,14 @@ func (f *mutantFile) Truncate(size int64) error {
 	return f.File.Truncate(size)
 }
 
+func (f *mutantFile) WriteAt(p []byte, off int64) (int, error) {
+	wholePages := (int(off)|len(p))%os.Getpagesize() == 0
+	if f.m.noDirect && f.isLog() && wholePages {
+		return len(p), nil
+	}
+	return f.File.WriteAt(p, off)
+}
+
 func (f *mutantFile) WritevAt(bufs [][]byte, off int64) (int, error) {
 	if !f.m.late || !f.isLog() {
 		return f.File.WritevAt(bufs, off)
@@ -167,6 +176,8 @@ func mutants() []*mutant {
 		{name: "the log is not synced with durability always", workload: "overlap", mode: device.DurabilityAlways, datasync: skipLog},
 		{name: "the disk is not flushed", workload: "mixed", datasync: skipDisk},
 		{name: "the disk is not flushed by a secondary", workload: "replay", datasync: skipDisk},
+		{name: "a directly written log is not synced", workload: "replay-direct", datasync: skipLog},
+		{name: "records are replayed from memory that the file lacks", workload: "replay-direct", noDirect: true},
 		{name: "only the first disk is flushed", workload: "volumes", datasync: skipDisksOf("wal", "index")},
 		{name: "a secondary does not flush the last disk", workload: "replay-volumes", datasync: skipDisksOf("index")},
 		{name: "the disk of an added volume is not flushed", workload: "reshape", datasync: skipDisksOf("wal")},

@@ -1,6 +1,7 @@
 package sweep
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -17,6 +18,7 @@ import (
 
 	"mars/device"
 	"mars/device/nbd"
+	"mars/internal/format/logtail"
 	"mars/internal/format/volume"
 	"mars/internal/sys/pagecache"
 	"mars/internal/sys/vfs"
@@ -43,6 +45,8 @@ type workload struct {
 	indexLimit        int
 	wbBytes           int64
 	window            int64 // bytes of log that writeback takes at a time; 0: the whole layer
+	tail              int64 // bytes of memory for the recent log; 0: none
+	piece             int   // most bytes that a secondary fetches at a time; 0: 6 KiB
 	zeroesAsWrites    bool
 	recordSectorsZero bool // the log may split a zeroing into several records
 	fill              bool // zero-fill the log ahead of its end, from the second sync on
@@ -59,6 +63,7 @@ func (w *workload) tune(mode device.Durability) func(*device.EngineConfig) {
 			c.LogFill = logfile.Fill{Syncs: 1, Window: time.Hour, PerSync: 1 << 30, Ahead: 4 * kib, Anywhere: true}
 		}
 		c.PageCache = pagecache.New(4 * w.window)
+		c.Chain.LimitCache(pagecache.New(2 * w.tail))
 		if w.wbBytes > 0 {
 			c.WritebackBytes = w.wbBytes
 		}
@@ -68,14 +73,15 @@ func (w *workload) tune(mode device.Durability) func(*device.EngineConfig) {
 const kib = 1 << 10
 
 var workloads = []*workload{
-	{name: "mixed", size: 48 * kib, longest: 6 * kib, batch: 3, zero: 5, trim: 5, fua: 15, rotate: 12, flush: 25, push: 15, publish: 20, batches: 30, fill: true},
-	{name: "overlap", window: 2 * kib, size: 32 * kib, longest: 4 * kib, area: 6 * kib, batch: 2, zero: 8, trim: 8, fua: 10, rotate: 10, flush: 20, push: 20, publish: 15, batches: 34},
+	{name: "mixed", tail: 64 * kib, size: 48 * kib, longest: 6 * kib, batch: 3, zero: 5, trim: 5, fua: 15, rotate: 12, flush: 25, push: 15, publish: 20, batches: 30, fill: true},
+	{name: "overlap", tail: 64 * kib, window: 2 * kib, size: 32 * kib, longest: 4 * kib, area: 6 * kib, batch: 2, zero: 8, trim: 8, fua: 10, rotate: 10, flush: 20, push: 20, publish: 15, batches: 34},
 	{name: "zeroes", window: 3 * kib, size: 48 * kib, longest: 16 * kib, batch: 2, zero: 30, trim: 30, fua: 10, rotate: 12, flush: 20, push: 20, publish: 15, batches: 30},
 	{name: "rotate", size: 32 * kib, longest: 2 * kib, batch: 2, zero: 5, trim: 5, fua: 10, rotate: 45, flush: 15, push: 12, publish: 30, batches: 24, fill: true},
-	{name: "large", size: 64 * kib, longest: 24 * kib, batch: 2, zero: 5, trim: 5, fua: 15, rotate: 15, flush: 20, push: 15, publish: 15, batches: 16, maxRecord: 4096, fill: true},
+	{name: "large", tail: 32 * kib, size: 64 * kib, longest: 24 * kib, batch: 2, zero: 5, trim: 5, fua: 15, rotate: 15, flush: 20, push: 15, publish: 15, batches: 16, maxRecord: 4096, fill: true},
 	{name: "crowded", size: 48 * kib, longest: 3 * kib, batch: 3, zero: 10, trim: 10, fua: 10, rotate: 15, flush: 15, push: 5, publish: 15, batches: 30, indexLimit: 64, wbBytes: 8 * kib, zeroesAsWrites: true, recordSectorsZero: true},
 	{name: "replay", window: 4 * kib, size: 48 * kib, longest: 6 * kib, batch: 2, zero: 8, trim: 8, rotate: 15, push: 20, pause: 15, batches: 24, secondary: true},
-	{name: "replay-crowded", size: 48 * kib, longest: 3 * kib, batch: 3, zero: 10, trim: 10, rotate: 15, push: 5, pause: 10, batches: 26, secondary: true, indexLimit: 64, wbBytes: 8 * kib},
+	{name: "replay-direct", tail: 256 * kib, piece: 24 * kib, window: 16 * kib, size: 64 * kib, longest: 16 * kib, batch: 2, zero: 5, trim: 5, rotate: 10, push: 25, pause: 5, batches: 14, secondary: true},
+	{name: "replay-crowded", tail: 8 * kib, size: 48 * kib, longest: 3 * kib, batch: 3, zero: 10, trim: 10, rotate: 15, push: 5, pause: 10, batches: 26, secondary: true, indexLimit: 64, wbBytes: 8 * kib},
 	{name: "volumes", volumes: threeVolumes, size: 48 * kib, longest: 8 * kib, batch: 3, zero: 8, trim: 8, fua: 10, rotate: 12, flush: 25, push: 20, publish: 15, batches: 26},
 	{name: "reshape", volumes: threeVolumes, reshapes: true, size: 48 * kib, longest: 8 * kib, batch: 2, zero: 8, trim: 8, fua: 10, rotate: 10, flush: 20, push: 20, publish: 15, batches: 24},
 	{name: "replay-volumes", volumes: threeVolumes, window: 8 * kib, size: 48 * kib, longest: 8 * kib, batch: 2, zero: 8, trim: 8, rotate: 15, push: 20, pause: 15, batches: 20, secondary: true},
@@ -545,7 +551,7 @@ func (r *run) driveSecondary(t testing.TB) {
 			data := r.source[seq-1]
 			switch {
 			case off < len(data):
-				n := min(1+r.rng.IntN(6*kib), len(data)-off)
+				n := min(1+r.rng.IntN(cmp.Or(r.w.piece, 6*kib)), len(data)-off)
 				log, at, piece := logName(seq), int64(off), data[off:off+n]
 				off += n
 				// The first piece creates the log and syncs it. Replay does the same if it reads the log at that time,
@@ -587,7 +593,14 @@ func (r *run) driveSecondary(t testing.TB) {
 
 // feed appends a piece to a log, as fetch does.
 func feed(n *node, log logfile.Name, off int64, p []byte) error {
-	if err := n.chain.AppendRaw(log, off, p); err != nil {
+	intake := n.chain.Tail().NewIntake(logtail.IntakeConfig{
+		Log:    log,
+		Append: n.chain.AppendRaw,
+		Urgent: func(off int64) bool { return off == 0 },
+		Stored: func(int64) {},
+		Failed: func(error) {},
+	})
+	if err := errors.Join(intake.Add(off, p), intake.Close()); err != nil {
 		return err
 	}
 	if _, err := n.chain.SyncRaw(log); err != nil {

@@ -34,7 +34,7 @@ var (
 	// concurrent has the tests in which many goroutines share state. make test runs them with the race detector.
 	concurrent = []string{
 		"device/nbd", "logfile", "symlinktree", "cluster/internal/daemon/peers", "device/internal/request", "device/internal/writeback",
-		"internal/sys/window",
+		"internal/sys/window", "internal/format/logtail",
 		"transport:TestLog*", "transport:TestTree*", "transport:TestLimits*", "transport:TestServerRestart", "transport:TestClose",
 		"device:TestConcurrentUse", "device:TestModel", "device:TestHotSectorsAreLinearizable", "device:TestReplayAsRecordsArrive",
 		"device:TestSyncWhileReplaying", "device:TestFlushWhileLoggingStops", "device:TestSnapshotsUnderLoad", "device:TestConfirm*",
