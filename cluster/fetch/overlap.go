@@ -1,14 +1,17 @@
 package fetch
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
 	"io/fs"
+	"syscall"
 
 	"mars/cluster/plan"
+	"mars/internal/format/extent"
 	"mars/internal/format/lineage"
+	"mars/internal/format/logrecord"
+	"mars/internal/format/lost"
 	"mars/internal/format/schema"
 	"mars/internal/sys/logkey"
 	"mars/logfile"
@@ -17,7 +20,8 @@ import (
 
 // A writer that was restored from a snapshot uses the names of its lost logs again. So a copy is continued only if its
 // end equals the same bytes of the source. Each record ends with the time at which it was written, so two logs differ
-// there.
+// there, in the seconds and in the nanoseconds. A single different byte is therefore damage in one of the two copies,
+// which the reader of that record finds and mends.
 
 // overlapBytes is how much of a copy is compared with its source before it is continued. It includes the end of the
 // last record.
@@ -31,6 +35,8 @@ type overlap struct {
 	chain *logfile.Chain
 	log   logfile.Name
 	have  int64 // length of the copy
+
+	different int // how many of the compared bytes differ
 }
 
 // startAt returns the offset at which a subscription starts if the source has the log up to end.
@@ -43,13 +49,38 @@ func (j *overlap) skipKnown(off int64, data []byte) (int64, []byte, error) {
 	}
 	known := data[:min(int64(len(data)), j.have-off)]
 	mine := make([]byte, len(known))
-	if _, err := j.chain.ReadAt(j.log, mine, off); err != nil {
+	if err := j.readOwn(mine, known, off); err != nil {
 		return off, nil, fmt.Errorf("compare %s with its source at %d: %w", j.log, off, err)
 	}
-	if !bytes.Equal(mine, known) {
+	for i := range known {
+		if mine[i] != known[i] {
+			j.different++
+		}
+	}
+	if j.different > 1 {
 		return off, nil, fmt.Errorf("%w: %s differs between %d and %d", errOtherLog, j.log, off, off+int64(len(known)))
 	}
 	return j.have, data[len(known):], nil
+}
+
+// readOwn fills mine from the copy. A bad sector gets the bytes of theirs, unless it has the end of the last record, which
+// tells two logs apart.
+func (j *overlap) readOwn(mine, theirs []byte, off int64) error {
+	if _, err := j.chain.ReadAt(j.log, mine, off); !errors.Is(err, syscall.EIO) {
+		return err
+	}
+	for sector := range lost.Aligned(extent.Range{Off: off, Len: int64(len(mine))}, lost.Sector) {
+		part := mine[sector.Off-off:][:sector.Len]
+		_, err := j.chain.ReadAt(j.log, part, sector.Off)
+		if err == nil {
+			continue
+		}
+		if sector.End() > j.have-logrecord.TrailerSize {
+			return err
+		}
+		copy(part, theirs[sector.Off-off:])
+	}
+	return nil
 }
 
 // errIdentity: the source has a copy of an earlier log of this name, or the lineage link here is out of date.
