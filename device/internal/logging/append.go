@@ -25,6 +25,9 @@ const SectorSize = 512
 // everything else on the same disk.
 const maxUnsynced = 32 << 20
 
+// earlySync is how many bytes of log start a sync at once, whatever the interval of background syncs is.
+const earlySync = 8 << 20
+
 // maxEntries is how many compressed payloads of zeros are appended at a time.
 const maxEntries = 256
 
@@ -137,13 +140,16 @@ func (l *Log) append(b *batch) error {
 	if _, err := w.Append(b.entries); err != nil {
 		return l.Fail(w, err)
 	}
-	if l.cfg.SyncAlways || w.End()-w.Durable() > maxUnsynced {
+	switch unsynced := w.End() - w.Durable(); {
+	case l.cfg.SyncAlways || unsynced > maxUnsynced:
 		l.sync.clientSyncs.Add(1)
 		defer l.sync.clientSyncDone()
 		if err := l.syncWriter(w); err != nil {
 			return err
 		}
-	} else {
+	case unsynced > earlySync:
+		l.sync.hurry()
+	default:
 		l.sync.arm()
 	}
 	b.entries = b.entries[:0]

@@ -96,6 +96,9 @@ func (r *Router) Run() {
 	interval := r.cfg.SyncInterval
 	covered := int64(0)
 	for {
+		if s.hurried.Swap(false) {
+			due = true
+		}
 		waiting, armed := s.take(due)
 		if len(waiting) > 0 || (due && armed) {
 			due = false
@@ -122,9 +125,9 @@ func (r *Router) Run() {
 			case <-timer.C:
 				due, waitMore = true, false
 			case <-s.kick:
-				// While the timer runs, only a FLUSH needs a sync at once.
+				// While the timer runs, only a FLUSH or much unsynced log needs a sync at once.
 				s.mu.Lock()
-				waitMore = len(s.waiting) == 0 && armed
+				waitMore = len(s.waiting) == 0 && armed && !s.hurried.Load()
 				s.mu.Unlock()
 			}
 		}

@@ -11,8 +11,8 @@ import (
 	"mars/logfile"
 )
 
-// syncer makes the log durable: at once for FLUSH and FUA, and SyncInterval after a write, because peers get only
-// durable bytes.
+// syncer makes the log durable: at once for FLUSH and FUA or if much is unsynced, and otherwise SyncInterval after a
+// write, because peers get only durable bytes.
 type syncer struct {
 	mu      sync.Mutex
 	waiting []confirm.Request // FLUSH requests
@@ -20,6 +20,8 @@ type syncer struct {
 	armed   bool              // a write needs a background sync
 	closed  error
 	kick    chan struct{}
+
+	hurried atomic.Bool // the background sync must not wait for its interval
 
 	clientSyncs     atomic.Int32 // running syncs for which clients wait
 	clientSyncEnded wait.Signal  // fires when one of them has ended
@@ -59,6 +61,14 @@ func (s *syncer) arm() {
 	s.armed = true
 	s.mu.Unlock()
 	if first {
+		s.wake()
+	}
+}
+
+// hurry requests a background sync at once, or right after the running one.
+func (s *syncer) hurry() {
+	s.arm()
+	if !s.hurried.Swap(true) {
 		s.wake()
 	}
 }
