@@ -64,3 +64,28 @@ func TestOverload(t *testing.T) {
 		})
 	}
 }
+
+// TestLogOverload writes faster than the log can be synced, while the index has room. A stop of all writers at the limit
+// of the unsynced log would exceed these times.
+func TestLogOverload(t *testing.T) {
+	testutil.Long(t)
+	for _, c := range []struct {
+		depth   int
+		block   int64
+		longest time.Duration
+	}{
+		{8, 1 << 20, 500 * time.Millisecond},
+		{16, 16 << 10, 150 * time.Millisecond},
+	} {
+		l := newLoad(c.depth, 1<<30, c.block)
+		l.time = 5 * time.Second
+		out, _, _ := engine(t, spindle.HDD7200(), l, nil)
+		t.Logf("%d KiB: %v", c.block>>10, out)
+		if out.max > c.longest {
+			t.Errorf("%d KiB: the longest request took %v, want at most %v", c.block>>10, out.max, c.longest)
+		}
+		if rate := out.iops * float64(c.block) / 1e6; rate < 60 {
+			t.Errorf("%d KiB: %.0f MB/s, want at least 60", c.block>>10, rate)
+		}
+	}
+}

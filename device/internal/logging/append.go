@@ -8,6 +8,7 @@ import (
 	"syscall"
 	"time"
 
+	"mars/device/internal/admit"
 	"mars/device/internal/report"
 	"mars/device/internal/request"
 	"mars/internal/format/extent"
@@ -20,13 +21,6 @@ const BlockSize = 4096
 
 // SectorSize is the smallest unit that the original writes.
 const SectorSize = 512
-
-// maxUnsynced is how many bytes of log may wait for a sync. Beyond it writers wait: a larger sync would block
-// everything else on the same disk.
-const maxUnsynced = 32 << 20
-
-// earlySync is how many bytes of log start a sync at once, whatever the interval of background syncs is.
-const earlySync = 8 << 20
 
 // maxEntries is how many compressed payloads of zeros are appended at a time.
 const maxEntries = 256
@@ -123,6 +117,7 @@ func (l *Log) append(b *batch) error {
 		return err
 	}
 	defer l.idx.Release(n)
+	l.admit(b)
 	l.mu.RLock()
 	defer l.mu.RUnlock()
 	w := l.writer
@@ -141,13 +136,13 @@ func (l *Log) append(b *batch) error {
 		return l.Fail(w, err)
 	}
 	switch unsynced := w.End() - w.Durable(); {
-	case l.cfg.SyncAlways || unsynced > maxUnsynced:
+	case l.cfg.SyncAlways || unsynced > admit.Limit:
 		l.sync.clientSyncs.Add(1)
 		defer l.sync.clientSyncDone()
 		if err := l.syncWriter(w); err != nil {
 			return err
 		}
-	case unsynced > earlySync:
+	case unsynced > admit.Free:
 		l.sync.hurry()
 	default:
 		l.sync.arm()

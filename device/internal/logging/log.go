@@ -12,6 +12,7 @@ import (
 	"syscall"
 	"time"
 
+	"mars/device/internal/admit"
 	"mars/device/internal/confirm"
 	"mars/device/internal/disk"
 	"mars/device/internal/logio"
@@ -81,6 +82,7 @@ type Log struct {
 
 	limit   atomic.Pointer[sizeLimit]
 	sync    syncer
+	gate    *admit.Gate
 	watches watches // of rewrites
 }
 
@@ -88,11 +90,13 @@ type logFailure struct{ err report.LogError }
 
 // NewLog returns a Log that refuses writes until Start. It works until ctx ends.
 func NewLog(ctx context.Context, cfg Config) *Log {
-	return &Log{
+	l := &Log{
 		parts:       parts{cfg: &cfg, ctx: ctx, rep: cfg.Report, idx: cfg.Index, chain: cfg.Logs.Chain, wb: cfg.Writeback},
 		noWriterErr: fmt.Errorf("resource %s: not primary: %w", cfg.Report.Resource, syscall.ESHUTDOWN),
 		sync:        syncer{kick: make(chan struct{}, 1)},
 	}
+	l.gate = admit.New(l.unsynced)
+	return l
 }
 
 // Writer returns the writer of the open log, nil if there is none.
