@@ -72,19 +72,25 @@ func (n *Node) dispatchChanges(ctx context.Context, list []symlinktree.Entry, sy
 		n.wakeAll() // this node may have been taken out of the cluster
 	}
 	touched := make(map[symlinktree.Resource]bool)
+	urgent := make(map[symlinktree.Resource]bool) // by more than progress
 	for i, at := range places {
 		if n.dispatchNodeLink(ctx, at) || at.Res == "" {
 			continue
 		}
 		touched[at.Res] = true
 		systemd.noteChange(at, list[i].Value)
+		if w := n.worker(at.Res); w != nil && isProgress(at, list[i]) {
+			w.noteProgress()
+			continue
+		}
+		urgent[at.Res] = true
 		refollow = refollow || at.Row == schema.Disk.Row || at.Row == schema.OpenOrder.Row
 		if at.Row == schema.Disk.Row && at.Host == n.cfg.Node {
 			n.merger.NoteMembership(at.Res)
 		}
 	}
 	if len(touched) > 0 {
-		n.refreshWorkers(touched)
+		n.refreshWorkers(urgent)
 		n.finishEnds(ctx, touched)
 	}
 	if refollow {

@@ -36,6 +36,9 @@ type schedule struct {
 	idle      atomic.Pointer[idle] // nil: there is something to do
 	rounds    atomic.Uint64        // how many have begun
 	needsTurn atomic.Bool          // it needs a full sync, and their number is limited
+
+	progressed   chan struct{} // see noteProgress
+	lastUnsteady time.Time     // see noteUnsteady
 }
 
 // quiet reports whether nothing has woken the worker for quietAfter.

@@ -129,7 +129,8 @@ func newWorker(n *Node, r symlinktree.Resource) *worker {
 	}}
 	w := &worker{
 		resource: res, n: n, done: make(chan struct{}), calls: make(chan func(), 4), settled: make(chan struct{}),
-		step: step{ready: make(chan completion, 1), backoff: local.Backoff{Min: n.cfg.RetryMin, Max: maxHoldoff}},
+		step:     step{ready: make(chan completion, 1), backoff: local.Backoff{Min: n.cfg.RetryMin, Max: maxHoldoff}},
+		schedule: schedule{progressed: make(chan struct{}, 1)},
 	}
 	if held, ok := schema.Held.Of(r, w.Node).Lookup(n.tree); ok {
 		w.held.HeldMember = held
@@ -147,8 +148,6 @@ func (w *worker) run() (removable bool) {
 	defer w.closeSnapshots()
 	defer w.closeParts()
 	defer w.cancel()
-	look := time.NewTimer(w.cfg.Scan)
-	defer look.Stop()
 	for unchanged := false; ; {
 		if w.device.Left() {
 			w.abandon()
@@ -171,31 +170,18 @@ func (w *worker) run() (removable bool) {
 			w.logs.closeChain()
 			return false
 		}
-		pause := minRound
-		woken := true
-		look.Reset(w.pollInterval())
-		select {
-		case <-w.ctx.Done():
+		woken := w.awaitChange()
+		if w.ctx.Err() != nil {
 			w.abandon()
 			return false
-		case <-w.Woken():
-		case <-look.C:
-			woken = false
-		case <-w.engineChanged():
-			pause = progressRound
-			if w.device.Exported() && w.remote.IsPrimary() {
-				pause = max(pause, w.cfg.Publish) // more rounds would publish nothing
-			}
-		case c := <-w.step.ready:
-			w.complete(c)
-		case f := <-w.calls:
-			f()
 		}
 		if woken {
 			w.schedule.lastWoken = time.Now()
 		}
 		unchanged = !woken && w.unchanged()
-		w.pace(pause)
+		if !unchanged {
+			w.pace()
+		}
 	}
 }
 
@@ -203,32 +189,6 @@ func (w *worker) closeParts() {
 	for _, p := range w.parts {
 		p.Close()
 	}
-}
-
-// pace limits the rounds of a busy resource: progress is published a few times a second, not for every record.
-func (w *worker) pace(pause time.Duration) {
-	if wait := pause - time.Since(w.schedule.lastRound); wait > 0 {
-		select {
-		case <-time.After(wait):
-		case <-w.Woken():
-			w.pace(minRound)
-		case c := <-w.step.ready:
-			w.complete(c)
-		}
-	}
-}
-
-// Shortest time between two rounds of a resource; progressRound if only the engine has made progress.
-const (
-	minRound      = 10 * time.Millisecond
-	progressRound = 50 * time.Millisecond
-)
-
-func (w *worker) engineChanged() <-chan struct{} {
-	if e := w.Engine(); e != nil {
-		return e.Changed()
-	}
-	return nil
 }
 
 // round collects the facts, executes the plan that follows from them, and publishes the results.
@@ -279,6 +239,7 @@ func (w *worker) round() {
 		p.Finish(s, &f, msgs)
 	}
 	w.noteIdle(before, &f, planned.Actions, msgs)
+	w.noteUnsteady(s, &f)
 	w.schedule.lastRound = time.Now()
 }
 
