@@ -15,27 +15,14 @@ import (
 // databaseSize is the size of the device below PostgreSQL, in bytes.
 const databaseSize = 640 << 20
 
-// databaseTable runs pgbench on marsd and the bare server, with and without a replica, and on nbdkit. They take turns.
+// databaseTable runs pgbench on marsd, with and without a replica, and on nbdkit. They take turns.
 func databaseTable(ctx context.Context, o options, bin string, rep *report) (err error) {
 	if !o.rows.MatchString("pgbench") {
 		return nil
 	}
 	o.size = databaseSize
-	bare := func(replicated bool) starter {
-		return starter{start: func(ctx context.Context, o options, dir string) (*server, error) {
-			disk, err := preparedDisk(o, "bare")
-			if err != nil {
-				return nil, err
-			}
-			if replicated {
-				o.replicaApart = true
-				return startBarePair(ctx, o, bin, dir, disk)
-			}
-			return startBare(ctx, bin, dir, disk)
-		}}
-	}
 	var databases []*database
-	for _, st := range []starter{starters(bin)[0], withReplica(bin, true), starters(bin)[1], bare(false), bare(true)} {
+	for _, st := range []starter{starters(bin)[0], withReplica(bin, true), starters(bin)[1]} {
 		own := o
 		if own.dir, err = os.MkdirTemp(o.dir, "pgbench-"); err != nil {
 			return err
@@ -53,7 +40,7 @@ func databaseTable(ctx context.Context, o options, bin string, rep *report) (err
 		defer db.stop()
 		databases = append(databases, db)
 	}
-	var rates [5][]float64
+	var rates [3][]float64
 	for turn := range o.rounds * len(rates) {
 		i := (turn + turn/len(rates)) % len(rates)
 		rate, err := databases[i].pgbench(ctx, o.transactions)
@@ -63,8 +50,7 @@ func databaseTable(ctx context.Context, o options, bin string, rep *report) (err
 		rates[i] = append(rates[i], rate)
 	}
 	rep.add(&table{Title: "pgbench on ext4, a loop device and nbdfuse", Head: []string{"transactions/s", "marsd", "nbdkit", "ratio", "goal"},
-		Rows: [][]string{comparedRow("alone", rates[0], rates[2], "1.0"), comparedRow("with a replica on tmpfs", rates[1], rates[2], "0.9"),
-			comparedRow("bare log and writeback", rates[3], rates[2], "-"), comparedRow("bare with a replica", rates[4], rates[2], "-")}})
+		Rows: [][]string{comparedRow("alone", rates[0], rates[2], "1.0"), comparedRow("with a replica on tmpfs", rates[1], rates[2], "0.9")}})
 	return nil
 }
 

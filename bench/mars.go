@@ -14,20 +14,20 @@ import (
 	"mars/internal/testkit/realnode"
 )
 
-// build compiles marsd, marsadm, the bare server and the server of go-nbd, without the race detector.
+// build compiles marsd, marsadm and the server of go-nbd, without the race detector.
 func build(ctx context.Context, o options) (string, error) {
 	bin := filepath.Join(o.dir, "bin")
 	var flags []string
 	if o.profile != "" {
 		flags = []string{"-tags=profile"}
 	}
-	programs := []string{"mars/bench/bare"}
+	var err error
 	if o.programs == "" {
-		programs = append(programs, realnode.Marsd, realnode.Marsadm)
-	} else if err := errors.Join(os.RemoveAll(bin), os.CopyFS(bin, os.DirFS(o.programs))); err != nil {
-		return "", err
+		err = realnode.Build(bin, flags, realnode.Marsd, realnode.Marsadm)
+	} else {
+		err = errors.Join(os.RemoveAll(bin), os.CopyFS(bin, os.DirFS(o.programs)))
 	}
-	if err := realnode.Build(bin, flags, programs...); err != nil {
+	if err != nil {
 		return "", err
 	}
 	cmd := exec.CommandContext(ctx, "go", "build", "-C", filepath.Join("bench", "gonbd"), "-o", filepath.Join(bin, "gonbd"), ".")
@@ -183,12 +183,20 @@ func (n *marsNode) follow(ctx context.Context, primary *marsNode) (err error) {
 	return n.view(ctx, "is-consistent", "1")
 }
 
+// replicaDir returns the directory for the replica of a primary whose own files are in dir.
+func (o options) replicaDir(dir string) string {
+	if o.replicaApart {
+		return filepath.Join(o.tmpfs, fmt.Sprintf("mars-bench-%d", os.Getpid()))
+	}
+	return filepath.Join(dir, "replica")
+}
+
 // startPairNodes returns a primary and its replica. stop and settle of the primary cover both.
 func startPairNodes(ctx context.Context, o options, bin, dir string) (a, b *marsNode, err error) {
 	if a, err = startNode(ctx, o, bin, dir); err != nil {
 		return nil, nil, err
 	}
-	replicaDir := o.replicaDir(dir, "marsd")
+	replicaDir := o.replicaDir(dir)
 	b, err = newMarsNode(bin, replicaDir, "nodeb", "127.0.0.62", a.Secret)
 	if err == nil {
 		err = makeDisk(b.disk, o.size)

@@ -41,13 +41,10 @@ type sustained struct {
 	cacheMiB float64 // most that the server's files had in the page cache, in the second half of the load; 0: unknown
 }
 
-// contender has the results of a server with a log for one load.
-type contender struct{ alone, replicated sustained }
-
 // comparison has the results of all servers for one load.
 type comparison struct {
-	mars, bare contender
-	nbdkit     sustained
+	alone, replicated sustained // marsd
+	nbdkit            sustained
 }
 
 // place is a directory in which the sustained loads are measured.
@@ -60,7 +57,7 @@ type place struct {
 // tmpfsLogFactor limits a load on tmpfs, where the log takes memory, to so many times the size of the device.
 const tmpfsLogFactor = 2
 
-// sustainedTables measures marsd, the bare server and nbdkit on a large device, in the directory and on tmpfs.
+// sustainedTables measures marsd and nbdkit on a large device, in the directory and on tmpfs.
 func sustainedTables(ctx context.Context, o options, bin string, rep *report) error {
 	if !o.rows.MatchString("sustained") {
 		return nil
@@ -116,22 +113,8 @@ func (p *place) measure(ctx context.Context, o options, bin string) (err error) 
 		return err
 	}
 	defer os.RemoveAll(o.dir)
-	disk, err := preparedDisk(o, "")
-	if err != nil {
-		return err
-	}
 	var results [][]sustained
-	for _, st := range []starter{
-		withReplica(bin, false),
-		starters(bin)[0],
-		starters(bin)[1],
-		{name: "bare", start: func(ctx context.Context, _ options, dir string) (*server, error) {
-			return startBare(ctx, bin, dir, disk)
-		}},
-		{name: "bare with a replica", start: func(ctx context.Context, o options, dir string) (*server, error) {
-			return startBarePair(ctx, o, bin, dir, disk)
-		}},
-	} {
+	for _, st := range []starter{withReplica(bin, false), starters(bin)[0], starters(bin)[1]} {
 		list, err := p.run(ctx, o, st)
 		if err != nil {
 			return fmt.Errorf("sustained loads on %s, %s: %w", p.name, st.name, err)
@@ -139,8 +122,7 @@ func (p *place) measure(ctx context.Context, o options, bin string) (err error) 
 		results = append(results, list)
 	}
 	for i := range sustainedLoads() {
-		p.results = append(p.results, comparison{mars: contender{results[1][i], results[0][i]}, nbdkit: results[2][i],
-			bare: contender{results[3][i], results[4][i]}})
+		p.results = append(p.results, comparison{replicated: results[0][i], alone: results[1][i], nbdkit: results[2][i]})
 	}
 	return nil
 }

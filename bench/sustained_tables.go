@@ -9,16 +9,16 @@ import (
 // table has all figures of a place.
 func (p *place) table(o options) *table {
 	t := &table{Title: fmt.Sprintf("Sustained loads on %s: %v on %d MiB", p.name, o.runtime, o.size>>20),
-		Head: []string{"load", "MB/s: marsd, bare, nbdkit", "CPU s/GB: marsd, bare, nbdkit", "page cache MiB: marsd, bare, nbdkit",
-			"with a replica, MB/s: marsd, bare", "CPU s/GB of the primary: marsd, bare"}}
+		Head: []string{"load", "MB/s: marsd, nbdkit", "CPU s/GB: marsd, nbdkit", "page cache MiB: marsd, nbdkit",
+			"with a replica, MB/s", "CPU s/GB of the primary"}}
 	for i, l := range sustainedLoads() {
 		c := p.results[i]
 		t.Rows = append(t.Rows, []string{l.name,
-			figures(0, c.mars.alone.rate, c.bare.alone.rate, c.nbdkit.rate),
-			figures(1, c.mars.alone.cpu, c.bare.alone.cpu, c.nbdkit.cpu),
-			figures(0, c.mars.alone.cacheMiB, c.bare.alone.cacheMiB, c.nbdkit.cacheMiB),
-			figures(0, c.mars.replicated.rate, c.bare.replicated.rate),
-			figures(1, c.mars.replicated.cpu, c.bare.replicated.cpu)})
+			figures(0, c.alone.rate, c.nbdkit.rate),
+			figures(1, c.alone.cpu, c.nbdkit.cpu),
+			figures(0, c.alone.cacheMiB, c.nbdkit.cacheMiB),
+			figures(0, c.replicated.rate),
+			figures(1, c.replicated.cpu)})
 	}
 	return t
 }
@@ -39,7 +39,7 @@ type measure struct {
 	name     string
 	decimals int
 	cost     bool // less is better
-	of       func(s contender, c comparison) float64
+	of       func(c comparison) float64
 }
 
 // goal is the value that a measure of marsd should reach under a load.
@@ -51,16 +51,14 @@ type goal struct {
 }
 
 func sustainedGoals() []goal {
-	ofNbdkit := measure{"MB/s, of nbdkit", 2, false, func(s contender, c comparison) float64 { return s.alone.rate / c.nbdkit.rate }}
-	ofBare := measure{"MB/s, of bare", 2, false, func(s contender, c comparison) float64 { return s.alone.rate / c.bare.alone.rate }}
-	cpu := measure{"CPU s/GB", 2, true, func(s contender, _ comparison) float64 { return s.alone.cpu }}
-	cache := measure{"page cache MiB", 0, true, func(s contender, _ comparison) float64 { return s.alone.cacheMiB }}
-	primary := measure{"CPU with a replica, of alone", 2, true, func(s contender, _ comparison) float64 {
-		return s.replicated.cpu / s.alone.cpu
+	ofNbdkit := measure{"MB/s, of nbdkit", 2, false, func(c comparison) float64 { return c.alone.rate / c.nbdkit.rate }}
+	cpu := measure{"CPU s/GB", 2, true, func(c comparison) float64 { return c.alone.cpu }}
+	cache := measure{"page cache MiB", 0, true, func(c comparison) float64 { return c.alone.cacheMiB }}
+	primary := measure{"CPU with a replica, of alone", 2, true, func(c comparison) float64 {
+		return c.replicated.cpu / c.alone.cpu
 	}}
 	return []goal{
 		{largeWrites, ofNbdkit, 0.5, false, true},
-		{largeWrites, ofBare, 0.9, true, false},
 		{largeWrites, cpu, 1.3, true, false},
 		{largeWrites, cache, 512, true, false},
 		{largeWrites, primary, 1.25, true, true},
@@ -72,25 +70,31 @@ func sustainedGoals() []goal {
 	}
 }
 
-// result says whether marsd reaches the goal, and if not, whether the bare server shows a limit that prevents it.
-func (g goal) result(mars, bare float64) string {
-	reaches := func(v, target float64) bool { return v == target || v < target == g.measure.cost }
+// result says whether a value reaches the goal.
+func (g goal) result(value float64) string { return verdict(value, g.value, g.measure.cost) }
+
+// verdict says whether a value reaches a target, which is an upper limit for a cost, and otherwise a lower one.
+func verdict(value, target float64, isCost bool) string {
 	switch {
-	case mars == 0:
+	case value == 0:
 		return "not measured"
-	case reaches(mars, g.value):
+	case isCost && value <= target, !isCost && value >= target:
 		return "met"
-	case reaches(bare, g.value):
-		return "**missed**"
-	case reaches(bare, mars):
-		return "missed, beyond the bare limit"
 	}
-	return "missed, and bare is worse"
+	return "**missed**"
 }
 
-// goalTable compares marsd and the bare server with each goal.
+// targetText names the target of verdict.
+func targetText(target float64, isCost bool) string {
+	if isCost {
+		return fmt.Sprint("at most ", target)
+	}
+	return fmt.Sprint("at least ", target)
+}
+
+// goalTable compares marsd with each goal.
 func goalTable(places []*place) *table {
-	t := &table{Title: "Goals of sustained loads", Head: []string{"load", "on", "figure", "goal", "marsd", "bare limit", "result"}}
+	t := &table{Title: "Goals of sustained loads", Head: []string{"load", "on", "figure", "goal", "marsd", "result"}}
 	for _, g := range sustainedGoals() {
 		for _, p := range places {
 			applies := g.disk
@@ -101,14 +105,9 @@ func goalTable(places []*place) *table {
 				continue
 			}
 			m := g.measure
-			c := p.results[g.load]
-			bound := "at least"
-			if m.cost {
-				bound = "at most"
-			}
-			mars, bare := m.of(c.mars, c), m.of(c.bare, c)
-			t.Rows = append(t.Rows, []string{sustainedLoads()[g.load].name, p.name, m.name, fmt.Sprint(bound, " ", g.value),
-				figures(m.decimals, mars), figures(m.decimals, bare), g.result(mars, bare)})
+			value := m.of(p.results[g.load])
+			t.Rows = append(t.Rows, []string{sustainedLoads()[g.load].name, p.name, m.name, targetText(g.value, m.cost),
+				figures(m.decimals, value), g.result(value)})
 		}
 	}
 	return t
