@@ -1,14 +1,9 @@
 package rig
 
 import (
-	"errors"
-	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
-	"runtime"
 	"slices"
-	"strings"
 	"sync"
 	"testing"
 
@@ -42,47 +37,13 @@ func ReleasedBin(t testing.TB, version string) string {
 	if _, err := os.Stat(dir); err == nil {
 		return dir
 	}
-	if exec.Command("git", "cat-file", "-e", version+"^{commit}").Run() != nil {
+	if _, ok := realnode.FindCommit(Repository, version); !ok {
 		testutil.Skip(t, "this clone does not have the released version "+version)
 	}
-	cache, err := os.UserCacheDir()
+	cached, err := realnode.BuildCommit(Repository, version, Bin)
 	if err != nil {
-		cache = Bin
-	}
-	cached := filepath.Join(cache, "mars-released", strings.Join([]string{version, runtime.Version(), runtime.GOARCH}, "-"))
-	if err := buildOnce(cached, func(to string) error { return buildReleased(version, t.TempDir(), to) }); err != nil {
-		t.Fatalf("build %s: %v", version, err)
+		t.Fatal(err)
 	}
 	Tool(t, "cp", "-r", cached, dir)
 	return dir
-}
-
-// buildReleased builds the programs of a version from the history of the repository. src is an empty directory.
-func buildReleased(version, src, to string) error {
-	script := `git -C "$0" archive "$1" | tar -x -C "$2" && cd "$2" && go build -trimpath -o "$3/" ./cmd/marsd ./cmd/marsadm && sync "$3"/*`
-	if out, err := exec.Command("bash", "-o", "pipefail", "-c", script, Repository, version, src, to).CombinedOutput(); err != nil {
-		return fmt.Errorf("%w\n%s", err, out)
-	}
-	return nil
-}
-
-// buildOnce lets build create the directory dir, unless that exists. Other processes wait meanwhile. dir appears only
-// when it is complete.
-func buildOnce(dir string, build func(to string) error) error {
-	lock, err := realnode.Lock(dir)
-	if err != nil {
-		return err
-	}
-	defer lock.Close()
-	if _, err := os.Stat(dir); !errors.Is(err, os.ErrNotExist) {
-		return err
-	}
-	partial := dir + ".partial"
-	if err := errors.Join(os.RemoveAll(partial), os.Mkdir(partial, 0o700)); err != nil {
-		return err
-	}
-	if err := build(partial); err != nil {
-		return err
-	}
-	return os.Rename(partial, dir)
 }
