@@ -17,6 +17,8 @@ type result struct {
 	rss            float64       // peak memory of the server in bytes
 	bytes          int64         // that fio has read and written
 	runtime        time.Duration // of fio
+
+	worstP99, longest float64 // of reads, writes or FLUSH, whichever is slowest; only from fio
 }
 
 // load is one row of the table.
@@ -130,19 +132,29 @@ func fio(ctx context.Context, args []string) (result, error) {
 	if err != nil {
 		return result{}, fmt.Errorf("fio: %w: %s", err, out)
 	}
+	return parseFio(out)
+}
+
+// parseFio reads the output of fio.
+func parseFio(out []byte) (result, error) {
 	// fio may print messages before the JSON document.
 	if i := strings.IndexByte(string(out), '{'); i > 0 {
 		out = out[i:]
 	}
+	type latency struct {
+		Max        float64
+		Percentile map[string]float64
+	}
 	type dir struct {
 		Iops    float64
-		Bytes   int64 `json:"io_bytes"`
-		Runtime int64 // in ms
-		Clat    struct {
-			Percentile map[string]float64
-		} `json:"clat_ns"`
+		Bytes   int64   `json:"io_bytes"`
+		Runtime int64   // in ms
+		Clat    latency `json:"clat_ns"`
+		Lat     latency `json:"lat_ns"` // FLUSH has only this
 	}
-	var doc struct{ Jobs []struct{ Read, Write dir } }
+	var doc struct {
+		Jobs []struct{ Read, Write, Sync dir }
+	}
 	if err := json.Unmarshal(out, &doc); err != nil || len(doc.Jobs) == 0 {
 		return result{}, fmt.Errorf("fio output: %w", err)
 	}
@@ -152,17 +164,26 @@ func fio(ctx context.Context, args []string) (result, error) {
 		d = j.Read
 	}
 	pc := d.Clat.Percentile
-	return result{iops: j.Read.Iops + j.Write.Iops, bytes: j.Read.Bytes + j.Write.Bytes, runtime: time.Duration(d.Runtime) * time.Millisecond,
-		p50: pc["50.000000"] / 1e3, p99: pc["99.000000"] / 1e3, p999: pc["99.900000"] / 1e3}, nil
+	r := result{iops: j.Read.Iops + j.Write.Iops, bytes: j.Read.Bytes + j.Write.Bytes, runtime: time.Duration(d.Runtime) * time.Millisecond,
+		p50: pc["50.000000"] / 1e3, p99: pc["99.000000"] / 1e3, p999: pc["99.900000"] / 1e3}
+	for _, l := range []latency{j.Read.Clat, j.Write.Clat, j.Sync.Lat} {
+		r.worstP99 = max(r.worstP99, l.Percentile["99.000000"]/1e3)
+		r.longest = max(r.longest, l.Max/1e3)
+	}
+	return r, nil
 }
 
 // foreign runs the load with fio's own NBD client, as a cross-check of this one.
 func (l load) foreign(ctx context.Context, s *server, o options) (result, error) {
-	args := append(l.fioArgs(o), "--ioengine=nbd", "--uri="+s.uri())
+	return fio(ctx, overNBD(l.fioArgs(o), s))
+}
+
+// overNBD changes options of fio so that it sends their load to a server.
+func overNBD(args []string, s *server) []string {
 	for i, a := range args {
 		args[i] = strings.Replace(a, "--fdatasync=", "--fsync=", 1) // fio's NBD engine supports only --fsync
 	}
-	return fio(ctx, args)
+	return append(args, "--ioengine=nbd", "--uri="+s.uri())
 }
 
 // rawFile runs the load on a file without a server, which shows the limits of disk and page cache.

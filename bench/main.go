@@ -26,6 +26,10 @@ func main() {
 	flag.Int64Var(&o.backupSize, "backup-size", 1<<30, "bytes that are backed up and restored, and then four and ten times as many")
 	flag.Int64Var(&o.sustainedSize, "sustained-size", 2<<30, "device size of the sustained rows, in bytes; a multiple of 1 MiB")
 	flag.DurationVar(&o.sustainedTime, "sustained-time", 6*time.Second, "time of one sustained load; half of it on tmpfs")
+	flag.StringVar(&o.costBase, "cost-base", costRelease, "commit, or directory with marsd and marsadm, that the cost rows compare with")
+	flag.Int64Var(&o.costSize, "cost-size", 512<<20, "device size of the cost rows, in bytes; a multiple of 1 MiB")
+	flag.DurationVar(&o.costTime, "cost-time", 3*time.Second, "time of one load of the cost rows")
+	flag.IntVar(&o.costRounds, "cost-rounds", 3, "rounds of the cost rows")
 	flag.DurationVar(&o.distanceTime, "distance-time", 25*time.Second, "the distance rows copy as much as their line carries in this time")
 	flag.Int64Var(&o.distanceMbit, "distance-mbit", 100, "Mbit/s of the rows distance-scattered, -rejoin, -rewind and -move")
 	flag.StringVar(&o.distanceTCP, "distance-tcp", "cubic", "congestion control of the distance rows, which need root")
@@ -56,6 +60,9 @@ func main() {
 	}
 	if o.distanceMbit < 1 || o.distanceWrites < 1 || o.autoResources < 1 {
 		err = errors.New("-distance-mbit, -distance-writes and -auto-resources must be positive")
+	}
+	if o.costSize < 1<<20 || o.costTime < time.Second || o.costRounds < 1 {
+		err = errors.New("-cost-size must be at least 1 MiB, -cost-time at least 1s, and -cost-rounds positive")
 	}
 	if o.absenceRoot < 32<<20 {
 		err = errors.New("-absence-root must be at least 32 MiB")
@@ -95,6 +102,12 @@ type options struct {
 	autoResources int
 	programs      string
 	marsdArgs     []string // of the primary
+
+	// The tables of costs beside another version.
+	costBase   string
+	costSize   int64
+	costTime   time.Duration
+	costRounds int
 
 	// The table of the long line.
 	distanceTime   time.Duration
@@ -143,6 +156,7 @@ func run(ctx context.Context, o options) error {
 		func() error { return userTable(ctx, o, bin, rep) },
 		func() error { return serverTable(ctx, o, bin, rep) },
 		func() error { return sustainedTables(ctx, o, bin, rep) },
+		func() error { return costTables(ctx, o, bin, rep) },
 		func() error { return flushTable(ctx, o, bin, rep) },
 		func() error { return databaseTable(ctx, o, bin, rep) },
 		func() error { return lineTable(ctx, o, bin, rep) },

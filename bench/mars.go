@@ -201,6 +201,9 @@ func startPairNodes(ctx context.Context, o options, bin, dir string) (a, b *mars
 	if err == nil {
 		err = makeDisk(b.disk, o.size)
 	}
+	if err == nil && o.profile != "" {
+		b.pprof = filepath.Join(replicaDir, "pprof")
+	}
 	if err == nil {
 		err = b.follow(ctx, a)
 	}

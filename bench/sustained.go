@@ -70,7 +70,7 @@ func sustainedTables(ctx context.Context, o options, bin string, rep *report) er
 		if p.tmpfs {
 			o.dir, o.runtime = o.tmpfs, o.runtime/2
 			if err := checkTmpfs(o.dir, 2*(1+tmpfsLogFactor)*o.size); err != nil { // disk and log of two nodes
-				fmt.Printf("\nNo sustained loads on tmpfs: %v\n", err)
+				fmt.Printf("\nNo sustained loads on tmpfs: %v; see -sustained-size\n", err)
 				continue
 			}
 		}
@@ -101,7 +101,7 @@ func checkTmpfs(dir string, need int64) error {
 		return fmt.Errorf("available memory: %w", err)
 	}
 	if room := min(int64(fs.Bavail)*int64(fs.Bsize), availableKiB<<10); room < need {
-		return fmt.Errorf("they need %d MiB in %s, and %d MiB are available; lower -sustained-size", need>>20, dir, room>>20)
+		return fmt.Errorf("they need %d MiB in %s, and %d MiB are available", need>>20, dir, room>>20)
 	}
 	return nil
 }

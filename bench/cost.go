@@ -1,0 +1,110 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"os"
+
+	"mars/internal/sys/lists"
+	"mars/internal/testkit/realnode"
+)
+
+// costRelease is the version to which the goals of the cost rows refer.
+const costRelease = "f9df46d"
+
+// costRow is a load under which a primary and its replica are compared with those of another version.
+type costRow struct {
+	load
+	cold  bool                   // reads miss the page cache
+	tmpfs bool                   // disks and logs are in memory
+	goals map[costFigure]float64 // as multiples of the figures of costRelease
+}
+
+func costRows() []costRow {
+	type goals = map[costFigure]float64
+	const primary, secondary, third = 0.7, 0.45, 0.33
+	return []costRow{
+		{load: load{name: "cost-write", block: 1 << 20, seq: true, depth: 8, conns: 1},
+			goals: goals{primaryTime: primary, secondaryTime: secondary, p99Request: third, longestRequest: 1}},
+		{load: load{name: "cost-read", block: 1 << 20, reads: 100, seq: true, depth: 8, conns: 1},
+			goals: goals{clientRate: 1.6, longestRequest: 1}},
+		{load: load{name: "cost-mixed", block: 16 << 10, reads: 50, depth: 16, conns: 1},
+			goals: goals{primaryTime: primary, secondaryTime: secondary, clientRate: 1.4, longestRequest: 1}},
+		{load: load{name: "cost-small", block: 4 << 10, depth: 32, conns: 1},
+			goals: goals{primaryTime: primary, secondaryTime: secondary, settledRate: 1.5, longestRequest: third}},
+		{load: load{name: "cost-flush", block: 4 << 10, flush: 1, depth: 1, conns: 1},
+			goals: goals{clientRate: 1.2, longestRequest: 1}},
+		{load: load{name: "cost-cold", block: 4 << 10, reads: 100, depth: 32, conns: 1}, cold: true,
+			goals: goals{clientRate: 1.25, longestRequest: 1}},
+		{load: load{name: "cost-tmpfs", block: 1 << 20, seq: true, depth: 8, conns: 1}, tmpfs: true,
+			goals: goals{clientRate: 1.6, longestRequest: 1}},
+	}
+}
+
+func (r costRow) writes() bool { return r.reads < 100 }
+
+// costTables measures the selected cost rows, each with new nodes.
+func costTables(ctx context.Context, o options, bin string, rep *report) error {
+	rows := lists.Filter(costRows(), func(r costRow) bool { return o.rows.MatchString(r.name) })
+	if len(rows) == 0 {
+		return nil
+	}
+	base := o.costBase
+	if info, err := os.Stat(base); err != nil || !info.IsDir() {
+		commit, ok := realnode.FindCommit(".", base)
+		if !ok {
+			fmt.Printf("\nNo cost rows: -cost-base %s is neither a directory nor a commit of this clone\n", base)
+			return nil
+		}
+		if base, err = realnode.BuildCommit(".", commit, o.dir); err != nil {
+			return err
+		}
+	}
+	o.size = o.costSize
+	o.runtime = o.costTime
+	for _, row := range rows {
+		own := o
+		if row.tmpfs {
+			own.dir = o.tmpfs
+			if err := checkTmpfs(own.dir, (4+2*tmpfsLogFactor)*o.size); err != nil { // four disks, and the logs of one pair
+				fmt.Printf("\nNo row %s: %v; see -cost-size\n", row.name, err)
+				continue
+			}
+		}
+		rounds, err := row.alternate(ctx, own, bin, base)
+		if err != nil {
+			return fmt.Errorf("%s: %w", row.name, err)
+		}
+		rep.add(row.table(o, rounds))
+	}
+	return nil
+}
+
+// alternate lets the programs in bin and in base take turns.
+func (r costRow) alternate(ctx context.Context, o options, bin, base string) ([]costRound, error) {
+	ours, err := startCostPair(ctx, o, bin)
+	if err != nil {
+		return nil, err
+	}
+	defer ours.close()
+	o.profile = "" // the other version is built without profiles
+	theirs, err := startCostPair(ctx, o, base)
+	if err != nil {
+		return nil, err
+	}
+	defer theirs.close()
+
+	pairs := [2]*costPair{ours, theirs}
+	rounds := make([]costRound, o.costRounds)
+	for round := range rounds {
+		var samples [2]costSample
+		for turn := range pairs {
+			i := (round + turn) % len(pairs) // the first version changes with each round
+			if samples[i], err = pairs[i].measure(ctx, r); err != nil {
+				return nil, err
+			}
+		}
+		rounds[round] = costRound{ours: samples[0], base: samples[1]}
+	}
+	return rounds, ours.compareDisks(ctx)
+}
