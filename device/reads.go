@@ -52,10 +52,15 @@ func (e *Engine) readWith(read func([]byte, int64) error, p []byte, off int64) e
 		}
 		return fmt.Errorf("%w: resource %s: %v", syscall.EIO, e.cfg.Resource, err)
 	}
+	e.countRead(int64(len(p)))
+	return nil
+}
+
+// countRead notes the success of a read that could wait for the disk.
+func (e *Engine) countRead(length int64) {
 	e.rep.ReadWorked(e.disk.Path())
 	e.rep.Counters.ReadOps.Add(1)
-	e.rep.Counters.ReadBytes.Add(int64(len(p)))
-	return nil
+	e.rep.Counters.ReadBytes.Add(length)
 }
 
 // DiskFault is an error of the disk.

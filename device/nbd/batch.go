@@ -198,12 +198,37 @@ func (j readJob) serve() {
 }
 
 func (c *conn) serveRead(r command, ticket request.Ticket) {
+	b := c.splicedReply(r)
+	if b == nil {
+		b = c.copiedReply(r)
+	}
+	ticket.Done()
+	c.out.post(b, 1, int64(r.length)+replyRoom)
+}
+
+// splicedReply returns a reply that refers to the page cache; nil if that is not possible, or the read is too short to
+// gain from it.
+func (c *conn) splicedReply(r command) *buffer {
+	if r.length <= maxInlineRead || !takesPages(c.out.w) {
+		return nil
+	}
+	pages := c.exp.dev.Splice(int64(r.off), int(r.length))
+	if pages == nil {
+		return nil
+	}
+	b := getBuffer(replyRoom)
+	putDataHeader(b, c.structured, r)
+	b.pages = pages
+	return b
+}
+
+// copiedReply returns a reply with the data or the error of Backend.ReadAt.
+func (c *conn) copiedReply(r command) *buffer {
 	b := getBuffer(int(r.length) + replyRoom)
 	p := putData(b, c.structured, r)
 	if err := c.exp.Backend.ReadAt(p, int64(r.off)); err != nil {
 		b.n = 0
 		putError(b, c.structured, r.handle, Errno(err), errorText(err.Error()))
 	}
-	ticket.Done()
-	c.out.post(b, 1, int64(r.length)+replyRoom)
+	return b
 }

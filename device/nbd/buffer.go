@@ -4,6 +4,7 @@ import (
 	"sync"
 
 	"mars/internal/format/nbdproto"
+	"mars/internal/sys/splice"
 )
 
 // replyRoom is an upper bound for the headers and the error text of a reply, in bytes.
@@ -29,6 +30,7 @@ type buffer struct {
 	b     []byte // mem, or its end after alignAfter
 	n     int
 	class int
+	pages splice.Pages // the data of a read, which is sent after the bytes; nil: none
 }
 
 // bufferClass is the smallest class that holds size bytes.
@@ -66,7 +68,14 @@ func (b *buffer) alignAfter(header, length int) {
 }
 
 // free returns the buffer to its pool. The caller must be its only user.
-func (b *buffer) free() { bufferPools[b.class].Put(b) }
+func (b *buffer) free() {
+	b.pages.Close()
+	b.pages = nil
+	bufferPools[b.class].Put(b)
+}
+
+// size returns the number of bytes to send.
+func (b *buffer) size() int64 { return int64(b.n + b.pages.Len()) }
 
 // take reserves the next n bytes, or returns nil if they do not fit.
 func (b *buffer) take(n int) []byte {

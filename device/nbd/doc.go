@@ -30,6 +30,7 @@
 // # Non-guarantees
 //
 //   - Requests in flight at the same time have no order, not even on one connection, as the protocol says.
+//     A read is in flight until the client has received its reply.
 //   - Writes larger than the unit of the Backend are not atomic.
 //   - A connection may stay idle, or stop in the middle of a request, for any time: only the handshake has a deadline.
 //   - Without ServeTLS there is no authentication: every client that can connect can write. Protect the unix socket by the

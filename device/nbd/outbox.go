@@ -174,7 +174,7 @@ func (o *outbox) enqueue(list []*buffer) bool {
 	}
 	for _, b := range list {
 		o.queue = append(o.queue, b)
-		o.addHeld(int64(b.n))
+		o.addHeld(b.size())
 	}
 	if o.writing || len(o.queue) == 0 {
 		return false
@@ -190,19 +190,23 @@ const maxVec = 512
 // of the client, so it must be possible on a slow line within StallTimeout.
 const maxBatch = 1 << 20
 
-// nextBatch returns how many buffers of the queue are sent together, at least one. The caller holds o.mu.
+// nextBatch returns how many buffers of the queue are sent together, at least one. Only the last can have pages. The
+// caller holds o.mu.
 func (o *outbox) nextBatch() (n int) {
-	for size := 0; n < min(len(o.queue), maxVec); n++ {
-		size += o.queue[n].n
+	for size := int64(0); n < min(len(o.queue), maxVec); n++ {
+		size += o.queue[n].size()
 		if n > 0 && size > maxBatch {
 			break
+		}
+		if o.queue[n].pages != nil {
+			return n + 1
 		}
 	}
 	return n
 }
 
-// writeQueue sends the queue until it is empty. The caller is the writer. If wait is false and the socket is full, a
-// new goroutine continues.
+// writeQueue sends the queue until it is empty. The caller is the writer. If wait is false and the socket is full, or
+// pages have to follow, a new goroutine continues.
 func (o *outbox) writeQueue(wait bool) {
 	var sent int64
 	for {
@@ -229,7 +233,7 @@ func (o *outbox) writeQueue(wait bool) {
 		sent = 0
 		for _, b := range o.batch {
 			o.vec = append(o.vec, b.bytes())
-			sent += int64(b.n)
+			sent += b.size()
 		}
 		if !wait {
 			n, err := o.w.TryWritev(o.vec)
@@ -240,7 +244,7 @@ func (o *outbox) writeQueue(wait bool) {
 			o.batchDone(err)
 			continue
 		}
-		o.batchDone(o.w.Writev(o.vec))
+		o.batchDone(o.writeRest(o.vec))
 	}
 }
 
@@ -250,11 +254,22 @@ func (o *outbox) finishBatch(n int, sent int64) {
 	for _, b := range o.batch {
 		o.vec = append(o.vec, b.bytes())
 	}
-	o.batchDone(o.w.Writev(consume(o.vec, n)))
+	o.batchDone(o.writeRest(consume(o.vec, n)))
 	o.mu.Lock()
 	o.addHeld(-sent)
 	o.mu.Unlock()
 	o.writeQueue(true)
+}
+
+// writeRest sends the remaining bytes of the batch, and then its pages.
+func (o *outbox) writeRest(vec [][]byte) error {
+	if err := o.w.Writev(vec); err != nil {
+		return err
+	}
+	if pages := o.batch[len(o.batch)-1].pages; pages != nil {
+		return sendPages(o.w, pages)
+	}
+	return nil
 }
 
 // batchDone frees the batch and records an error of the socket.
@@ -274,7 +289,7 @@ func (o *outbox) fail(err error) {
 	if o.err == nil {
 		o.err = err
 		for i, b := range o.queue {
-			o.addHeld(-int64(b.n))
+			o.addHeld(-b.size())
 			b.free()
 			o.queue[i] = nil
 		}

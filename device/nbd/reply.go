@@ -61,23 +61,26 @@ func dataReplySize(structured bool, length int) int {
 // before the reply is sent. A read is never fragmented.
 func putData(b *buffer, structured bool, r command) []byte {
 	n := int(r.length)
-	size := dataReplySize(structured, n)
-	b.alignAfter(size-n, n)
-	p := b.take(size)
+	b.alignAfter(dataReplySize(structured, n)-n, n)
+	putDataHeader(b, structured, r)
+	return b.take(n)
+}
+
+// putDataHeader writes what precedes the data in the reply to a read.
+func putDataHeader(b *buffer, structured bool, r command) {
 	if !structured {
-		nbdproto.PutSimpleReply(p, 0, r.handle)
-		return p[nbdproto.SimpleReplySize:]
+		putOK(b, r.handle)
+		return
 	}
 	h := nbdproto.ChunkHeader{Magic: nbdproto.MagicStructuredReply, Flags: nbdproto.ChunkDone, Handle: r.handle}
-	if n > 0 { // a data chunk must not be empty
-		h.Type, h.Length = nbdproto.ChunkOffsetData, uint32(nbdproto.ChunkOffsetSize+n)
+	if r.length == 0 { // a data chunk must not be empty
+		nbdproto.PutChunkHeader(b.take(nbdproto.ChunkHeaderSize), h)
+		return
 	}
-	nbdproto.PutChunkHeader(p, h)
-	if n == 0 {
-		return nil
-	}
-	binary.BigEndian.PutUint64(p[nbdproto.ChunkHeaderSize:], r.off)
-	return p[nbdproto.ChunkHeaderSize+nbdproto.ChunkOffsetSize:]
+	h.Type = nbdproto.ChunkOffsetData
+	h.Length = nbdproto.ChunkOffsetSize + r.length
+	nbdproto.PutChunkHeader(b.take(nbdproto.ChunkHeaderSize), h)
+	binary.BigEndian.PutUint64(b.take(nbdproto.ChunkOffsetSize), r.off)
 }
 
 // replies are the replies that the connection's goroutine has composed and not passed to the outbox yet.

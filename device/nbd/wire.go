@@ -14,6 +14,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"mars/internal/sys/splice"
 )
 
 // wire is the socket of a connection in the transmission phase. One goroutine reads, and at most one writes at any
@@ -301,6 +303,15 @@ func (w *sockWire) Writev(bufs [][]byte) error {
 }
 
 func (w *sockWire) TryWritev(bufs [][]byte) (int, error) { return w.send(bufs, false) }
+
+// takesPages reports whether w is a plain unix socket. On TCP, sendPages would wait a round trip for each reply.
+func takesPages(w wire) bool {
+	s, ok := w.(*sockWire)
+	return ok && s.isUnix
+}
+
+// sendPages is Writev for pages, on a wire that takes them.
+func sendPages(w wire, pages splice.Pages) error { return pages.Send(w.(*sockWire).fd) }
 
 func (w *sockWire) shut(how int) {
 	w.stopped.Store(true)

@@ -63,6 +63,7 @@ type backing struct {
 	writes      writeGate
 	inMemory    bool   // a file on tmpfs
 	remote      bool   // see isRemote
+	native      bool   // a local disk of vfs.OS, so that I/O on the descriptor bypasses no file layer
 	pool        uint64 // device number of the pool of a thin volume, else 0
 
 	// flushMu is held for reading during sync_file_range, which may get the only report of a lost write.
@@ -119,6 +120,7 @@ func openBacking(fsys vfs.FS, path string, deadline time.Duration) (_ *backing, 
 	if h, ok := f.(vfs.Fd); ok {
 		d.fd = int(h.Fd())
 		d.remote = !block && isRemote(d.fd)
+		d.native = fsys == vfs.OS && !d.remote
 		if sys, ok := st.Sys().(*syscall.Stat_t); ok && block {
 			d.uuid = uuidIn(sysfsDir(sys.Rdev))
 			d.stat = sysfsDir(sys.Rdev) + "stat"

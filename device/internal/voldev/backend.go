@@ -11,6 +11,7 @@ import (
 
 	"mars/device/internal/request"
 	"mars/internal/format/volume"
+	"mars/internal/sys/inplace"
 )
 
 // Backend translates the offsets of a volume to the addresses of the backend that it embeds.
@@ -56,6 +57,17 @@ func (b *Backend) TryReadAt(p []byte, off int64) (done bool, err error) {
 		return done, err
 	})
 	return done, err
+}
+
+// Locate implements inplace.Locator, for a range whose addresses follow each other.
+func (b *Backend) Locate(off, length int64) (place inplace.Place, ok bool) {
+	_ = b.each(off, length, func(pc volume.Piece) (more bool, err error) { // a wrong range has no place
+		if pc.Len == length {
+			place, ok = inplace.Locate(b.SparseBackend, pc.Addr, length)
+		}
+		return false, nil
+	})
+	return place, ok
 }
 
 // batches holds values of type *[]request.Op.

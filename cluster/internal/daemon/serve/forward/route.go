@@ -7,6 +7,7 @@ import (
 	"mars/device"
 	"mars/device/nbd"
 	"mars/internal/format/volume"
+	"mars/internal/sys/inplace"
 )
 
 // Route is the device.Space of all exports of a resource, so all volumes switch together. It leads to a Client, or else
@@ -62,6 +63,13 @@ func (r *Route) ReadAt(p []byte, off int64) error {
 		return err
 	}
 	return r.ReadAt(p, off)
+}
+
+// Locate implements inplace.Locator. A Client is none: its connections outlast a failover, after which the disk of this
+// node can go back in time.
+func (r *Route) Locate(off, length int64) (inplace.Place, bool) {
+	r.Gate.noteUse()
+	return inplace.Locate(r.to.Load().Space, off, length)
 }
 
 // Sync calls done when all answered writes are durable.

@@ -7,6 +7,7 @@ import (
 
 	"mars/device"
 	"mars/device/nbd"
+	"mars/internal/sys/inplace"
 )
 
 // hookedEngine succeeds in each request, after it has called during.
@@ -44,6 +45,16 @@ func TestNoRequestSucceeds(t *testing.T) {
 		if before != nil || during == nil || after == nil {
 			t.Errorf("%s: results before, during and after Raise: %v, %v, %v", name, before, during, after)
 		}
+	}
+}
+
+func TestNoReadInPlaceBehindFence(t *testing.T) {
+	var g Guard
+	s := g.Around(&engine{})
+	_, before := inplace.Locate(s, 0, 1)
+	_ = g.Fence.Raise(1)
+	if _, after := inplace.Locate(s, 0, 1); !before || after {
+		t.Errorf("a range has a place before Raise: %v, and after it: %v", before, after)
 	}
 }
 

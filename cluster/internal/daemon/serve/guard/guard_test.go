@@ -11,6 +11,7 @@ import (
 
 	"mars/device"
 	"mars/device/nbd"
+	"mars/internal/sys/inplace"
 	"mars/logfile"
 )
 
@@ -30,6 +31,8 @@ func (e *engine) Submit([]nbd.Op) error               { e.length.Add(1); return 
 func (*engine) ReadAt([]byte, int64) error            { return nil }
 func (*engine) TryReadAt([]byte, int64) (bool, error) { return true, nil }
 func (*engine) SyncNow() (bool, error)                { return true, nil }
+
+func (*engine) Locate(int64, int64) (inplace.Place, bool) { return inplace.Place{}, true }
 
 func (e *engine) SyncWhen(allowed func() (bool, error), done func(error)) {
 	if ok, err := allowed(); ok || err != nil {
@@ -59,7 +62,9 @@ func send(s device.Space) (r requests) {
 	} else {
 		s.Sync(func(err error) { r[2] <- err })
 	}
-	if done, err := s.TryReadAt(nil, 0); done {
+	if _, ok := inplace.Locate(s, 0, 1); ok {
+		r[0] <- nil
+	} else if done, err := s.TryReadAt(nil, 0); done {
 		r[0] <- err
 	} else {
 		go func() { r[0] <- s.ReadAt(nil, 0) }()

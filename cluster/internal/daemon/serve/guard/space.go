@@ -3,6 +3,7 @@ package guard
 import (
 	"mars/device"
 	"mars/device/nbd"
+	"mars/internal/sys/inplace"
 	"mars/logfile"
 )
 
@@ -64,6 +65,14 @@ func (s space) TryReadAt(p []byte, off int64) (done bool, err error) {
 	}
 	done, err = s.Engine.TryReadAt(p, off)
 	return done && !s.guard.Fence.Raised(), err
+}
+
+// Locate implements inplace.Locator. A front end calls it again after the read.
+func (s space) Locate(off, length int64) (inplace.Place, bool) {
+	if s.guard.Fenced() || s.guard.Fence.Raised() {
+		return inplace.Place{}, false
+	}
+	return inplace.Locate(s.Engine, off, length)
 }
 
 func (s space) Sync(done func(error)) {

@@ -1,0 +1,24 @@
+package device
+
+import (
+	"mars/device/internal/disk"
+	"mars/internal/sys/inplace"
+)
+
+// Locate implements inplace.Locator, for ranges without logged, lost or distrusted blocks.
+func (b backend) Locate(off, length int64) (inplace.Place, bool) {
+	if b.checkRange(off, length) != nil || b.prober.failed.Load() {
+		return inplace.Place{}, false
+	}
+	first := b.idx.First(off, off+length)
+	logged := first.Log != nil || first.Len < length
+	if logged || b.doubts(&first) {
+		return inplace.Place{}, false
+	}
+	place, ok := disk.Locate(b.disk, first.Range())
+	place.Counter = b
+	return place, ok
+}
+
+// CountRead implements inplace.Counter.
+func (b backend) CountRead(length int64) { b.countRead(length) }

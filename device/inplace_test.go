@@ -1,0 +1,208 @@
+package device
+
+import (
+	"bytes"
+	"context"
+	"io"
+	"log/slog"
+	"math/rand/v2"
+	"os"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"mars/device/internal/disk"
+	"mars/device/nbd"
+	"mars/internal/format/extent"
+	"mars/internal/format/lost"
+	"mars/internal/format/nbdproto"
+	"mars/internal/format/replicaread"
+	"mars/internal/sys/inplace"
+	"mars/internal/sys/nbdclient"
+	"mars/internal/sys/vfs"
+	"mars/internal/testkit/crashfs"
+	"mars/internal/testkit/mutants"
+	"mars/internal/testkit/testutil"
+)
+
+const (
+	servedSize = 4 << 20
+	largeRead  = 320 << 10
+)
+
+// servedFile is a primary on a real file with random content, and its export. Its replica cannot be reached.
+type servedFile struct {
+	backend
+	t       *testing.T
+	export  *Export
+	path    string
+	model   []byte
+	replica pair
+
+	inPlace atomic.Int64           // reads that clients have got in place
+	located atomic.Pointer[func()] // is called once, when a range has been located
+}
+
+func newServedFile(t *testing.T, tune func(*EngineConfig)) *servedFile {
+	s := &servedFile{t: t, model: make([]byte, servedSize)}
+	s.replica.apart.Store(true)
+	record := lost.Config{FS: vfs.OS, Path: t.TempDir() + "/lost", SetIncomplete: func(bool) error { return nil }, Changed: func() {}}
+	s.Engine, s.path = fileEngine(t, servedSize, func(c *EngineConfig) {
+		c.Replicas = replicaread.For(partner{&s.replica, "a", crashfs.New(1)})
+		must(t, TrackLost(c.Disk, lost.For(record)))
+		if tune != nil {
+			tune(c)
+		}
+	})
+	if _, ok := disk.Locate(s.disk, extent.Range{Len: 1}); !ok {
+		testutil.Skip(t, "the temporary directory is on no local file system")
+	}
+	fill(rand.New(rand.NewPCG(1, 2)), s.model)
+	_, err := s.disk.WriteAt(s.model, 0)
+	must(t, err)
+	quiet := nbd.Config{Log: slog.New(slog.DiscardHandler), DrainTimeout: time.Millisecond}
+	s.export, err = OpenExport(ExportConfig{Space: s, Resource: "r", Dir: testutil.MemoryDir(t), Config: quiet})
+	must(t, err)
+	t.Cleanup(func() { s.export.Stop(context.Background()) })
+	return s
+}
+
+func (s *servedFile) Locate(off, length int64) (inplace.Place, bool) {
+	place, ok := s.backend.Locate(off, length)
+	place.Counter = s
+	if located := s.located.Swap(nil); located != nil {
+		(*located)()
+	}
+	return place, ok
+}
+
+func (s *servedFile) CountRead(int64) { s.inPlace.Add(1) }
+
+func (s *servedFile) write(off, length int64, value byte) {
+	op := nbd.Op{Off: off, Len: length, Data: bytes.Repeat([]byte{value}, int(length))}
+	apply(s.model, &op)
+	must(s.t, s.Submit([]nbd.Op{op}))
+}
+
+// connect returns a client that gets simple replies.
+func (s *servedFile) connect() *nbdclient.Raw {
+	r, err := nbdclient.DialRaw(s.t.Context(), "unix", s.export.Path())
+	must(s.t, err)
+	s.t.Cleanup(func() { r.Close() })
+	r.Conn.SetDeadline(time.Now().Add(testutil.Patience))
+	_, err = r.Go("r", false)
+	must(s.t, err)
+	return r
+}
+
+// beginRead sends a large read of the start of the device, and receives the header of its reply.
+func (s *servedFile) beginRead() (data io.Reader, errno uint32) {
+	r := s.connect()
+	must(s.t, r.Send(nbdclient.RequestHeader(nbdproto.CmdRead, 0, 1, 0, largeRead)))
+	reply, err := r.ReadReply()
+	must(s.t, err)
+	return io.LimitReader(r.Conn, largeRead), reply.Errno
+}
+
+func TestInPlaceOnlyWithoutLoggedBlocks(t *testing.T) {
+	const logged = 3 << 20
+	s := newServedFile(t, nil)
+	s.write(logged, largeRead, 1)
+	c, err := nbdclient.Dial(t.Context(), nbdclient.Options{Network: "unix", Address: s.export.Path()})
+	must(t, err)
+	defer c.Close()
+	for _, r := range []struct{ off, length, inPlace int64 }{
+		{0, 1 << 20, 1}, {513, logged - 513, 1}, {logged + largeRead, largeRead, 1},
+		{logged - largeRead + 1, largeRead, 0}, {logged, largeRead, 0}, {0, 4096, 0},
+	} {
+		got := make([]byte, r.length)
+		must(t, c.Read(t.Context(), got, r.off))
+		must(t, diff(got, s.model[r.off:][:r.length]))
+		if n := s.inPlace.Swap(0); n != r.inPlace {
+			t.Errorf("%+v: %d reads in place", r, n)
+		}
+	}
+}
+
+// A defect at the end of a large read gives an error reply, also if it comes up after the range was located.
+func TestInPlaceErrorsPrecedeReply(t *testing.T) {
+	last := extent.Ranges{{Off: largeRead - 4096, Len: 4096}}
+	for name, damage := range map[string]func(*servedFile) error{
+		"lost":      func(s *servedFile) error { return disk.MarkLost(s.disk, last) },
+		"truncated": func(s *servedFile) error { return os.Truncate(s.path, last[0].Off) },
+		"truncated and grown": func(s *servedFile) error {
+			if err := os.Truncate(s.path, last[0].Off); err != nil {
+				return err
+			}
+			s.DiskSize()
+			return os.Truncate(s.path, servedSize)
+		},
+		"wrong": func(s *servedFile) error {
+			s.replica.defects.Store(&replicaread.Defects{Suspect: last, Wrong: last})
+			return nil
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := newServedFile(t, nil)
+			s.located.Store(new(func() {
+				if err := damage(s); err != nil {
+					t.Error(err)
+				}
+			}))
+			for _, when := range []string{"during", "before"} {
+				if _, errno := s.beginRead(); errno != nbdproto.EIO {
+					t.Errorf("a defect from %s the read gives the errno %d", when, errno)
+				}
+			}
+		})
+	}
+}
+
+// A client that stalls in a reply delays neither writeback nor other readers, and gets only bytes that the device has
+// had since its request.
+func TestInPlaceStalledReaderUnderOverwrites(t *testing.T) {
+	s := newServedFile(t, nil)
+	var readers []io.Reader
+	const versions = 4
+	for version := range byte(versions) {
+		s.write(0, largeRead, version)
+		must(t, s.WriteBack(t.Context()))
+		data, _ := s.beginRead()
+		readers = append(readers, data)
+	}
+	if n := s.inPlace.Load(); n != versions {
+		t.Errorf("%d of %d reads are in place", n, versions)
+	}
+	for oldest, data := range readers {
+		got := make([]byte, largeRead)
+		_, err := io.ReadFull(data, got)
+		must(t, err)
+		for off, version := range got {
+			if int(version) < oldest || version >= versions {
+				t.Fatalf("a read after version %d has version %d at %d", oldest, version, off)
+			}
+		}
+	}
+}
+
+// A stalled client does not keep its export from ending, and cannot complete its read with what the disk gets then.
+func TestInPlaceStalledReaderAfterExport(t *testing.T) {
+	s := newServedFile(t, nil)
+	data, _ := s.beginRead()
+	must(t, s.export.Stop(t.Context()))
+	_, err := s.disk.WriteAt(make([]byte, largeRead), 0)
+	must(t, err)
+	got := make([]byte, largeRead)
+	if _, err := io.ReadFull(data, got); err == nil {
+		must(t, diff(got, s.model[:largeRead]))
+	}
+}
+
+func TestMutantsOfLocate(t *testing.T) {
+	testutil.Long(t)
+	mutants.Check(t, "device", "^TestInPlace", []mutants.Mutant{
+		{Name: "a logged range has a place", File: "inplace.go", Old: "first.Log != nil", New: "(OLD && !ON)"},
+		{Name: "only the start of a range counts", File: "inplace.go", Old: "first.Len < length", New: "(OLD && !ON)"},
+		{Name: "a distrusted range has a place", File: "inplace.go", Old: "b.doubts(&first)", New: "(OLD && !ON)"},
+	})
+}

@@ -1,0 +1,43 @@
+package disk
+
+import (
+	"sync/atomic"
+
+	"mars/internal/format/extent"
+	"mars/internal/format/volume"
+	"mars/internal/sys/inplace"
+	"mars/internal/sys/splice"
+)
+
+// Locate returns the place of a range that lies on one disk, and of which nothing is lost. The place has no Counter.
+func Locate(d *Disk, span extent.Range) (place inplace.Place, ok bool) {
+	if d.lost.Check(span) != nil || span.End() > LostFrom(d) {
+		return place, false
+	}
+	_ = d.eachDisk(span.Off, span.Len, func(b *backing, p volume.Piece) error { // a wrong range has no place
+		if b.native && p.Len == span.Len {
+			place = inplace.Place{File: b, Off: p.Off}
+		}
+		return nil
+	})
+	return place, place.File != nil
+}
+
+// Splice implements inplace.File.
+func (d *backing) Splice(off int64, length int) *splice.Pipe {
+	d.account.Keep(off)
+	var pipe *splice.Pipe
+	var oneEnded atomic.Bool // of the call and the wait for it; the pipe belongs to the second that ends
+	_ = d.reading.Run(func() (err error) {
+		pipe, err = splice.Read(d.fd, off, length)
+		leftBehind := oneEnded.Swap(true)
+		if leftBehind && err == nil {
+			pipe.Close()
+		}
+		return err
+	})
+	if returned := oneEnded.Swap(true); !returned {
+		return nil
+	}
+	return pipe
+}

@@ -1,0 +1,42 @@
+// Package inplace lets the front end of a block device read straight from the disk that has the data.
+//
+// The layers between them only tell where a range lies, or refuse. The front end asks before and after the read, and
+// uses the data only if both answers are equal. After any refusal or failure it reads through all layers instead. So
+// errors are reported, and bad sectors are healed, in one place.
+package inplace
+
+import "mars/internal/sys/splice"
+
+// Locator is a device that can tell where its data lies.
+type Locator interface {
+	// Locate returns the place of a range, if one file has all of its present content, and clients may read that now.
+	// It does not block.
+	Locate(off, length int64) (Place, bool)
+}
+
+// Locate is Locator.Locate for a device of any type. One that is no Locator refuses.
+func Locate(device any, off, length int64) (Place, bool) {
+	if l, ok := device.(Locator); ok {
+		return l.Locate(off, length)
+	}
+	return Place{}, false
+}
+
+// Place is the start of a range in a file. Places can be compared.
+type Place struct {
+	File    File
+	Off     int64
+	Counter Counter
+}
+
+// Counter keeps the statistics of a device.
+type Counter interface {
+	// CountRead notes that a client gets length bytes. It does not block.
+	CountRead(length int64)
+}
+
+// File is a disk. Its methods may be called concurrently, also after it was closed.
+type File interface {
+	// Splice is splice.Read within the deadline of the disk. It returns nil if it fails.
+	Splice(off int64, length int) *splice.Pipe
+}
