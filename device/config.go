@@ -124,7 +124,7 @@ type EngineConfig struct {
 	// Default 2 s
 	WritebackAge   time.Duration
 	WritebackBytes int64         // logged bytes that start writeback at once. Default 256 MiB
-	WritebackJobs  int           // disk writes in flight. Default 4
+	WritebackJobs  int           // batches of disk writes in flight. Default 4
 	SyncInterval   time.Duration // the log is synced at latest this long after a write. Default 10 ms
 	RetryMin       time.Duration // first pause after a failed writeback; doubles. Default 100 ms
 	RetryMax       time.Duration // longest pause. Default 10 s

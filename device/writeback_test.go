@@ -7,10 +7,13 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"mars/device/nbd"
+	"mars/internal/sys/pagecache"
 	"mars/internal/sys/vfs"
+	"mars/internal/testkit/testutil"
 	"mars/logfile"
 )
 
@@ -72,4 +75,29 @@ func TestWritebackReadsLogInRuns(t *testing.T) {
 	_, err = w.disk.ReadAt(got, 0)
 	must(t, err)
 	must(t, diff(got, model))
+}
+
+// Scattered requests of all kinds reach a real disk. In fake time the disk counts as fast, and so gets long units.
+func TestWritebackInBatches(t *testing.T) {
+	const size = 32 << 20
+	r := rand.New(rand.NewPCG(testutil.Seed(t), 3))
+	synctest.Test(t, func(t *testing.T) {
+		e, path := fileEngine(t, size, func(c *EngineConfig) { c.PageCache = pagecache.New(1 << 30) })
+		model := make([]byte, size)
+		for i := range 1000 {
+			op := nbd.Op{Off: 4096 * r.Int64N(size/4096), Len: 4096, Data: make([]byte, 4096)}
+			fill(r, op.Data)
+			if i%200 == 0 {
+				op = randomOp(r, size, 2<<20, 4096)
+			} else if i%20 == 0 {
+				op = randomOp(r, size, 16<<10, 512)
+			}
+			apply(model, &op)
+			must(t, e.Submit([]nbd.Op{op}))
+		}
+		must(t, e.WriteBack(t.Context()))
+		got, err := os.ReadFile(path)
+		must(t, err)
+		must(t, diff(got, model))
+	})
 }

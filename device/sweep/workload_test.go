@@ -78,6 +78,7 @@ var workloads = []*workload{
 	{name: "zeroes", window: 3 * kib, size: 48 * kib, longest: 16 * kib, batch: 2, zero: 30, trim: 30, fua: 10, rotate: 12, flush: 20, push: 20, publish: 15, batches: 30},
 	{name: "rotate", size: 32 * kib, longest: 2 * kib, batch: 2, zero: 5, trim: 5, fua: 10, rotate: 45, flush: 15, push: 12, publish: 30, batches: 24, fill: true},
 	{name: "large", tail: 32 * kib, size: 64 * kib, longest: 24 * kib, batch: 2, zero: 5, trim: 5, fua: 15, rotate: 15, flush: 20, push: 15, publish: 15, batches: 16, maxRecord: 4096, fill: true},
+	{name: "scattered", size: 64 * kib, longest: kib / 2, batch: 16, zero: 2, trim: 2, fua: 2, rotate: 5, flush: 20, push: 15, publish: 15, batches: 10},
 	{name: "crowded", size: 48 * kib, longest: 3 * kib, batch: 3, zero: 10, trim: 10, fua: 10, rotate: 15, flush: 15, push: 5, publish: 15, batches: 30, indexLimit: 64, wbBytes: 8 * kib, zeroesAsWrites: true, recordSectorsZero: true},
 	{name: "replay", window: 4 * kib, size: 48 * kib, longest: 6 * kib, batch: 2, zero: 8, trim: 8, rotate: 15, push: 20, pause: 15, batches: 24, secondary: true},
 	{name: "replay-direct", tail: 256 * kib, piece: 24 * kib, window: 16 * kib, size: 64 * kib, longest: 16 * kib, batch: 2, zero: 5, trim: 5, rotate: 10, push: 25, pause: 5, batches: 14, secondary: true},

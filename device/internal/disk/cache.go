@@ -3,6 +3,8 @@ package disk
 import (
 	"io"
 
+	"golang.org/x/sys/unix"
+
 	"mars/internal/format/volume"
 	"mars/internal/sys/pagecache"
 )
@@ -25,6 +27,13 @@ func (d *backing) limitCache(b *pagecache.Budget) {
 // dropCached counts as a write, because the kernel begins to write the dirty pages of the range.
 func (d *backing) dropCached(off, length int64) {
 	advise(&d.writing, func() { pagecache.Drop(d.fd, off, length) })
+}
+
+// uncached reports whether the page cache has no part of a range, and loads none. Before Linux 6.5 it returns false.
+func (d *backing) uncached(off int64, length int) bool {
+	var pages unix.Cachestat_t
+	err := unix.Cachestat(uint(d.fd), &unix.CachestatRange{Off: uint64(off), Len: uint64(length)}, &pages, 0)
+	return err == nil && pages.Cache == 0
 }
 
 // DropCached frees the clean pages of a range, if the page cache of d has a limit.

@@ -11,8 +11,8 @@ import (
 )
 
 // Cycle writes the ranges that BeginCycle was called with. Its methods may be called concurrently, for ranges that do
-// not overlap. Write, StartWriteOut and WaitWriteOut do not return while the disk hangs, which saves a switch of goroutines
-// for each of them. So the caller runs them in goroutines that it can leave behind.
+// not overlap. Write, WriteBatch, StartWriteOut and WaitWriteOut do not return while the disk hangs, which saves a switch
+// of goroutines for each of them. So the caller runs them in goroutines that it can leave behind.
 type Cycle struct{ w *Writer }
 
 // ExpectWrites removes the ranges that the next cycle fills from the map of empty ranges. It is called before the end of

@@ -47,29 +47,8 @@ func (d *backing) readDirectBlocking(p []byte, off int64) (int, error) {
 	return d.readBlocking(p, off)
 }
 
-// writeRun is writeBlocking for writeback. If the page cache is limited, a large run bypasses it.
-func (d *backing) writeRun(p []byte, off int64) (int, error) {
-	call, err := d.writing.Begin()
-	if err != nil {
-		return 0, err
-	}
-	defer d.writing.End(call)
-	if len(p) < minDirectWrite || (off|int64(len(p)))%directAlign != 0 || d.account == nil || d.inMemory {
-		return d.writeBlocking(p, off)
-	}
-	if err := d.checkWrite(off, len(p)); err != nil {
-		return 0, err
-	}
-	if f := d.direct.open(d.fd); f != nil {
-		d.writes.enter(directWrite)
-		n, err := f.WriteAt(p, off)
-		d.writes.leave()
-		if !errors.Is(err, syscall.EINVAL) {
-			return d.writeResult(n, err, off, len(p))
-		}
-	}
-	return d.writeBlocking(p, off)
-}
+// isAligned reports whether direct I/O is possible in a range.
+func isAligned(off int64, length int) bool { return (off|int64(length))%directAlign == 0 }
 
 // writeKind says whether a write bypasses the page cache.
 type writeKind bool

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"sync"
+	"time"
 
 	"mars/device/internal/disk"
 	"mars/internal/format/extent"
@@ -25,21 +26,21 @@ type unit struct {
 	off, end int64
 }
 
-// Bounds of a unit. Each job has at most two units in flight, so these also bound what a
-// FLUSH of a client has to wait for.
-const (
-	unitRuns  = 8
-	unitBytes = disk.MaxRun
-)
-
-func nextUnit(m *extent.Map, c extent.Cursor) (unit, extent.Cursor) {
+// nextUnit returns the unit that starts at c and the place after it. Its data fits into a buffer of disk.MaxRun bytes.
+func nextUnit(m *extent.Map, c extent.Cursor, maxRuns int) (unit, extent.Cursor) {
 	u := unit{at: c, off: m.At(c).Off}
-	for bytes := int64(0); u.runs < unitRuns && bytes < unitBytes && m.At(c) != nil; u.runs++ {
-		var r run
-		r, c = nextRun(m, c)
+	var bytes, room int64
+	for u.runs < maxRuns && bytes < disk.MaxRun && m.At(c) != nil {
+		r, next := nextRun(m, c)
+		room += r.room()
+		if u.runs > 0 && room > disk.MaxRun {
+			break
+		}
+		u.runs++
 		u.extents += r.n
 		u.end = r.off + r.len
 		bytes += r.len
+		c = next
 	}
 	return u, c
 }
@@ -81,13 +82,13 @@ func (s *source) close() {
 }
 
 // unitAt is nextUnit. The unit is empty at the end of the source.
-func (s *source) unitAt(c extent.Cursor) (unit, extent.Cursor) {
+func (s *source) unitAt(c extent.Cursor, maxRuns int) (unit, extent.Cursor) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	if s.extents == nil || s.extents.At(c) == nil {
 		return unit{}, c
 	}
-	return nextUnit(s.extents, c)
+	return nextUnit(s.extents, c, maxRuns)
 }
 
 // writePart writes extents in device order, several units at a time, and closes src. If the disk hangs, it leaves its
@@ -105,8 +106,13 @@ func (w *Writeback) writePart(out disk.Cycle, src *source, pace *pacer) error {
 			}
 		})
 	}
-	go func(first extent.Cursor) {
-		for u, c := src.unitAt(first); u.runs > 0 && ctx.Err() == nil; u, c = src.unitAt(c) {
+	go func(c extent.Cursor) {
+		for ctx.Err() == nil {
+			u, next := src.unitAt(c, w.sizer.maxRuns())
+			if u.runs == 0 {
+				break
+			}
+			c = next
 			pace.pause(ctx)
 			select {
 			case units <- u:
@@ -134,11 +140,15 @@ func (w *Writeback) writeUnits(ctx context.Context, out disk.Cycle, src *source,
 		if ctx.Err() != nil {
 			break
 		}
+		began := time.Now()
 		if err := w.writeUnit(ctx, out, src, u, buf[:]); err != nil {
 			return err
 		}
 		if err := w.waitUnit(out, last); err != nil {
 			return err
+		}
+		if last.runs > 0 { // the first unit can have gone no further than the page cache
+			w.sizer.observe(u.runs, time.Since(began))
 		}
 		last = u
 	}
@@ -162,22 +172,6 @@ func (w *Writeback) viewOf(log logfile.Name, p extent.Part) *logfile.View {
 		return nil
 	}
 	return view
-}
-
-func (w *Writeback) writeUnit(ctx context.Context, out disk.Cycle, src *source, u unit, buf []byte) error {
-	c := u.at
-	for range u.runs {
-		var lost extent.Ranges
-		r, next, err := w.loadRun(ctx, src, c, buf, &lost)
-		if err == nil {
-			err = w.writeRun(ctx, out, r, buf, lost)
-		}
-		if err != nil {
-			return err
-		}
-		c = next
-	}
-	return out.StartWriteOut(u.off, u.end-u.off)
 }
 
 // waitUnit waits until the device has a unit. The zero unit is empty.
@@ -239,6 +233,11 @@ func (w *Writeback) writeRun(ctx context.Context, out disk.Cycle, r run, buf []b
 	if failure == nil {
 		return nil
 	}
+	return w.repeatRun(ctx, out, r, buf, lost, failure)
+}
+
+// repeatRun writes a run again if bad sectors have caused its failure.
+func (w *Writeback) repeatRun(ctx context.Context, out disk.Cycle, r run, buf []byte, lost extent.Ranges, failure error) error {
 	if err := w.mendEdges(ctx, out, r, failure); err != nil {
 		return err
 	}
@@ -249,13 +248,20 @@ func (w *Writeback) tryRun(out disk.Cycle, r run, buf []byte, lost extent.Ranges
 	switch {
 	case r.hasData():
 		err = out.WriteExcept(buf[:r.len], r.off, lost)
-		w.rep.Counters.WritebackBytes.Add(r.len)
 	default:
 		err = out.Zero(w.ctx, r.off, r.len, r.kind == extent.Discard, func(int64) error {
 			w.cfg.Yield(w.ctx)
 			return nil
 		})
 	}
-	w.rep.Counters.WritebackOps.Add(1)
+	w.countRun(r)
 	return err
+}
+
+// countRun counts an attempt to write a run.
+func (w *Writeback) countRun(r run) {
+	w.rep.Counters.WritebackOps.Add(1)
+	if r.hasData() {
+		w.rep.Counters.WritebackBytes.Add(r.len)
+	}
 }

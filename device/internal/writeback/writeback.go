@@ -34,7 +34,7 @@ type Config struct {
 	Lineage *lineage.Tracker
 
 	Age                time.Duration // of the oldest dirty data at which a cycle starts
-	Jobs               int           // disk writes in flight
+	Jobs               int           // batches of disk writes in flight
 	Window             int64         // bytes of log that a cycle needs in the page cache at a time; 0: no limit
 	RetryMin, RetryMax time.Duration
 	HoldPatience       time.Duration
@@ -80,6 +80,7 @@ type Writeback struct {
 	forced  atomic.Int32 // callers that wait until the disk has everything
 	hurried atomic.Bool  // the next cycle is wanted at once
 	mending wait.Mutex   // held while a job mends blocks
+	sizer   unitSizer
 
 	// used only by the holder of Writer.Turn.
 	announced    int64         // end of the dirty zone that was published, in the log of applied

@@ -1,0 +1,207 @@
+package disk
+
+import (
+	"errors"
+	"slices"
+	"syscall"
+	"time"
+
+	"mars/internal/format/extent"
+	"mars/internal/format/volume"
+	"mars/internal/sys/aio"
+)
+
+// Run is one write of a batch.
+type Run struct {
+	Data    []byte // it can bypass the page cache only if it begins at a multiple of BlockSize in memory
+	Off     int64
+	Written bool  // set by the write
+	Err     error // set if the batch has ended at this run
+}
+
+// Range returns the range that the run writes.
+func (r *Run) Range() extent.Range { return extent.Range{Off: r.Off, Len: int64(len(r.Data))} }
+
+// WriteBatch is Write for runs in device order. It stops at the first error, and writes nothing unless all runs lie in
+// one part of a volume. The caller writes the remaining ones singly.
+func (c Cycle) WriteBatch(runs []Run) {
+	d := c.w.dev
+	for _, r := range runs {
+		c.w.guard.beginWriteback(r.Off, int64(len(r.Data)))
+	}
+	defer func() {
+		for _, r := range runs {
+			if r.Written {
+				d.lost.Written(r.Range())
+			}
+			c.w.guard.endWriteback(r.Off, int64(len(r.Data)))
+		}
+	}()
+	for i, r := range runs {
+		d.emptyTracker().writing(r.Off, int64(len(r.Data)))
+		if err := d.lost.BeforeWrite(r.Range()); err != nil {
+			runs[i].Err = err
+			return
+		}
+	}
+	span := extent.Between(runs[0].Off, runs[len(runs)-1].Range().End())
+	_ = d.eachDisk(span.Off, span.Len, func(b *backing, p volume.Piece) error { // Write reports a wrong range
+		if p.Len == span.Len {
+			batch{disk: b, runs: runs, shift: p.Off - p.Addr}.write()
+		}
+		return nil
+	})
+}
+
+// writeRun writes a batch of one run.
+func (d *backing) writeRun(p []byte, off int64) (int, error) {
+	runs := []Run{{Data: p, Off: off}}
+	batch{disk: d, runs: runs}.write()
+	if err := runs[0].Err; err != nil {
+		return 0, err
+	}
+	return len(p), nil
+}
+
+// batch has runs for one disk. Its methods that return ok have set the error of a run if that is false.
+type batch struct {
+	disk  *backing
+	runs  []Run
+	shift int64 // from the offset of a run to that on the disk
+}
+
+// minDirectRuns is the number of small runs from which on they are cheaper past the page cache.
+const minDirectRuns = 12
+
+// write is one call for the watchdog, which does not return while the disk hangs.
+func (b batch) write() {
+	call, err := b.disk.writing.Begin()
+	if err != nil {
+		b.runs[0].Err = err
+		return
+	}
+	defer b.disk.writing.End(call)
+	if ok := b.writeDirect(); ok {
+		b.writeCached()
+	}
+}
+
+// directRuns returns the runs that should bypass the page cache. A small one whose range is cached does not: clients
+// read there, and the kernel would drop its neighbours, too.
+func (b batch) directRuns() (large, small []*Run) {
+	d := b.disk
+	if d.account == nil || d.inMemory {
+		return nil, nil
+	}
+	wantsSmall := d.native && len(b.runs) >= minDirectRuns
+	for i := range b.runs {
+		r := &b.runs[i]
+		switch {
+		case !isAligned(r.Off+b.shift, len(r.Data)):
+		case len(r.Data) >= minDirectWrite:
+			large = append(large, r)
+		case wantsSmall && d.uncached(r.Off+b.shift, len(r.Data)):
+			small = append(small, r)
+		}
+	}
+	if len(small) < minDirectRuns {
+		return large, nil
+	}
+	return large, small[:min(len(small), aio.Depth)]
+}
+
+// writeDirect writes the directRuns, as far as the kernel takes them.
+func (b batch) writeDirect() (ok bool) {
+	large, small := b.directRuns()
+	if large == nil && small == nil {
+		return true
+	}
+	f := b.disk.direct.open(b.disk.fd)
+	if f == nil {
+		return true
+	}
+	b.disk.writes.enter(directWrite)
+	defer b.disk.writes.leave()
+	if !b.checkEnd() {
+		return false
+	}
+	for _, r := range large {
+		n, err := f.WriteAt(r.Data, r.Off+b.shift)
+		if errors.Is(err, syscall.EINVAL) {
+			continue
+		}
+		if !b.noteResult(r, n, err) {
+			return false
+		}
+	}
+	if small != nil {
+		b.writeTogether(int(f.Fd()), small)
+	}
+	return true
+}
+
+// progressInterval is the most by which the watchdog learns late that a write of a batch has completed.
+const progressInterval = 50 * time.Millisecond
+
+// writeTogether starts direct writes with one system call, and waits for all. writeCached repeats those that fail.
+func (b batch) writeTogether(fd int, runs []*Run) {
+	queue := aio.Take()
+	if queue == nil {
+		return
+	}
+	defer queue.Release()
+	requests := make([]aio.Request, len(runs))
+	for i, r := range runs {
+		requests[i] = aio.Request{Slot: i, Data: r.Data, Off: r.Off + b.shift}
+	}
+	for left := queue.Submit(aio.Write, fd, requests); left > 0; {
+		for _, result := range queue.Wait(left, progressInterval) {
+			r := runs[result.Slot]
+			r.Written = result.Bytes == int64(len(r.Data)) && !b.hasStalePages(r)
+			b.disk.answers.Add(1)
+			left--
+		}
+	}
+}
+
+// hasStalePages reports whether a read ahead can have cached the old content of a run during its asynchronous write. A
+// file system drops such pages, but a block device does not.
+func (b batch) hasStalePages(r *Run) bool {
+	return b.disk.block && !b.disk.uncached(r.Off+b.shift, len(r.Data))
+}
+
+// writeCached writes all runs that are left.
+func (b batch) writeCached() {
+	if !slices.ContainsFunc(b.runs, func(r Run) bool { return !r.Written }) {
+		return
+	}
+	b.disk.writes.enter(cachedWrite)
+	defer b.disk.writes.leave()
+	if !b.checkEnd() {
+		return
+	}
+	for i := range b.runs {
+		r := &b.runs[i]
+		if r.Written {
+			continue
+		}
+		n, err := b.disk.file.WriteAt(r.Data, r.Off+b.shift)
+		b.disk.account.Add(r.Off+b.shift, int64(n))
+		if !b.noteResult(r, n, err) {
+			return
+		}
+	}
+}
+
+// checkEnd is checkWrite for the last run, and so for all.
+func (b batch) checkEnd() (ok bool) {
+	last := &b.runs[len(b.runs)-1]
+	last.Err = b.disk.checkWrite(last.Off+b.shift, len(last.Data))
+	return last.Err == nil
+}
+
+func (b batch) noteResult(r *Run, n int, err error) (ok bool) {
+	_, r.Err = b.disk.writeResult(n, err, r.Off+b.shift, len(r.Data))
+	r.Written = r.Err == nil
+	return r.Written
+}

@@ -1,0 +1,30 @@
+package writeback
+
+import (
+	"testing"
+	"time"
+)
+
+// A spindle whose cache takes some units at once keeps short units.
+func TestUnitsFollowSpeedOfDisk(t *testing.T) {
+	var s unitSizer
+	for _, step := range []struct {
+		units int
+		took  time.Duration
+		want  int
+	}{
+		{fastStreak - 1, time.Millisecond, slowUnitRuns},
+		{1, 100 * time.Millisecond, slowUnitRuns},
+		{fastStreak - 1, time.Millisecond, slowUnitRuns},
+		{1, time.Millisecond, fastUnitRuns},
+		{1, 20 * time.Millisecond, fastUnitRuns},
+		{1, 100 * time.Millisecond, slowUnitRuns},
+	} {
+		for range step.units {
+			s.observe(s.maxRuns(), step.took)
+		}
+		if got := s.maxRuns(); got != step.want {
+			t.Fatalf("after %+v a unit has %d runs", step, got)
+		}
+	}
+}
