@@ -60,11 +60,16 @@ func newServedFile(t *testing.T, tune func(*EngineConfig)) *servedFile {
 	fill(rand.New(rand.NewPCG(1, 2)), s.model)
 	_, err := s.disk.WriteAt(s.model, 0)
 	must(t, err)
-	quiet := nbd.Config{Log: slog.New(slog.DiscardHandler), DrainTimeout: time.Millisecond}
-	s.export, err = OpenExport(ExportConfig{Space: s, Resource: "r", Dir: testutil.MemoryDir(t), Config: quiet})
-	must(t, err)
-	t.Cleanup(func() { s.export.Stop(context.Background()) })
+	s.serve(s)
 	return s
+}
+
+func (s *servedFile) serve(space Space) {
+	server := nbd.Config{Log: slog.New(slog.DiscardHandler), DrainTimeout: time.Millisecond, MaxInFlightBytes: 512 << 10}
+	export, err := OpenExport(ExportConfig{Space: space, Resource: "r", Dir: testutil.MemoryDir(s.t), Config: server})
+	must(s.t, err)
+	s.t.Cleanup(func() { export.Stop(context.Background()) })
+	s.export = export
 }
 
 func (s *servedFile) Locate(off, length int64) (inplace.Place, bool) {

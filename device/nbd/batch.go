@@ -148,6 +148,10 @@ func (c *conn) read(r command) {
 		c.replyData(r)
 		return
 	}
+	if place, cold := c.batch.queue.LocateCold(int64(r.off), n); cold {
+		c.readCold(r, place)
+		return
+	}
 	if n <= maxInlineRead {
 		done, err := c.batch.queue.Read(c.replyData(r), int64(r.off))
 		if done && err == nil {
@@ -159,12 +163,19 @@ func (c *conn) read(r command) {
 			return
 		}
 	}
-	c.delegate(r, int64(n+replyRoom))
+	c.delegate(r, r.readRoom())
 }
 
 // delegate leaves a request to a worker, or drops it if the client has been cut off. reserved is the largest size of
 // its reply in bytes.
 func (c *conn) delegate(r command, reserved int64) {
+	if job, ok := c.reserveJob(r, reserved); ok {
+		c.exp.readers.Add(job)
+	}
+}
+
+// reserveJob takes a request out of the batch, and waits for the memory of its reply.
+func (c *conn) reserveJob(r command, reserved int64) (job readJob, ok bool) {
 	ticket := c.batch.queue.Delegate()
 	if !c.out.fits(reserved) {
 		c.flushReplies() // the wait for memory must not delay replies that are ready
@@ -174,13 +185,13 @@ func (c *conn) delegate(r command, reserved int64) {
 		if shared.acquire(c, reserved) != nil {
 			if c.severed.Load() {
 				ticket.Done()
-				return
+				return job, false
 			}
 			shared.add(reserved) // the connection is stopping: it sends at most MaxInFlightBytes more
 		}
 	}
 	c.out.reserve(reserved)
-	c.exp.readers.Add(readJob{c, r, ticket})
+	return readJob{c, r, ticket}, true
 }
 
 // serve executes the request. It runs in a worker.
@@ -203,7 +214,7 @@ func (c *conn) serveRead(r command, ticket request.Ticket) {
 		b = c.copiedReply(r)
 	}
 	ticket.Done()
-	c.out.post(b, 1, int64(r.length)+replyRoom)
+	c.out.post(r.readRoom(), b)
 }
 
 // splicedReply returns a reply that refers to the page cache; nil if that is not possible, or the read is too short to

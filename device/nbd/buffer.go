@@ -63,9 +63,12 @@ const minAligned = 16 << 10
 // processors copy several times slower to a place that is a few bytes further in its page than the source.
 func (b *buffer) alignAfter(header, length int) {
 	if b.n == 0 && length >= minAligned && replyRoom+length <= len(b.mem) {
-		b.b = b.mem[replyRoom-header:]
+		b.align(header)
 	}
 }
+
+// align is alignAfter for data of any length, in an empty buffer that has replyRoom bytes more.
+func (b *buffer) align(header int) { b.b = b.mem[replyRoom-header:] }
 
 // free returns the buffer to its pool. The caller must be its only user.
 func (b *buffer) free() {

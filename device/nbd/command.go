@@ -19,6 +19,9 @@ type command struct {
 
 func (r command) fua() bool { return r.flags&nbdproto.CmdFlagFUA != 0 }
 
+// readRoom is an upper bound for the size of the reply to a read, in bytes.
+func (r command) readRoom() int64 { return int64(r.length) + replyRoom }
+
 // payload returns the number of bytes that follow the header on the wire. Only a WRITE has any, whatever the length
 // field of other commands says. So the server finds the next request also after one that it refuses.
 func (r command) payload() int {

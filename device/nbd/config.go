@@ -39,7 +39,7 @@ type Config struct {
 	// MaxInFlightBytes limits the replies of one connection that the backend has not produced or the client has not
 	// read, in bytes. One request is always admitted. Default 64 MiB.
 	MaxInFlightBytes int64
-	// ReadWorkers is the maximum of reads of one export that wait for its disk at the same time. Default 32.
+	// ReadWorkers is the maximum of goroutines in which reads of one export wait for its disk. Default 32.
 	ReadWorkers int
 	// ReceiveBuffer is the maximum that one receive reads, in bytes, and so the maximum of a batch. Default 512 KiB:
 	// more than a unix socket holds.

@@ -54,6 +54,7 @@ type conn struct {
 	rx             receiver
 	batch          batch
 	replies        replies
+	cold           request.ColdReads[coldJob]
 }
 
 func newConn(s *Server, nc net.Conn, l *listener, id uint64) *conn {
@@ -148,6 +149,7 @@ func (c *conn) transmit(secure *tls.Conn) error {
 	c.stopForHandOver()
 	c.stopMu.Unlock()
 	c.batch.queue = c.exp.dev.NewQueueOf(c.user, c)
+	c.cold = request.ColdReads[coldJob]{Device: c.exp.dev, Answer: c.answerCold, Repeat: c.repeatCold}
 	if c.flushFailed {
 		c.batch.queue.FailNextSync = errFlushFailed
 	}

@@ -132,7 +132,7 @@ func (o *outbox) postSync(b *buffer, s *request.Wait) {
 	o.syncWaits[s.Index], o.syncWaits[last].Index = o.syncWaits[last], s.Index
 	o.syncWaits = o.syncWaits[:last]
 	o.syncs -= len(s.Tags)
-	o.deliver(b, len(s.Tags))
+	o.deliver(len(s.Tags), b)
 }
 
 // send queues replies of the connection's goroutine and sends them, unless another goroutine is the writer.
@@ -145,18 +145,17 @@ func (o *outbox) send(list []*buffer) {
 	}
 }
 
-// post queues a reply to requests that reserve has counted with `reserved` bytes. It never waits.
-func (o *outbox) post(b *buffer, requests int, reserved int64) {
+// post queues one reply each to requests that reserve has counted with `reserved` bytes in all. It never waits.
+func (o *outbox) post(reserved int64, replies ...*buffer) {
 	o.mu.Lock()
 	o.addHeld(-reserved)
-	o.deliver(b, requests)
+	o.deliver(len(replies), replies...)
 }
 
-// deliver queues the reply to waiting requests. The caller holds o.mu, and deliver unlocks it.
-func (o *outbox) deliver(b *buffer, requests int) {
+// deliver queues the replies to waiting requests. The caller holds o.mu, and deliver unlocks it.
+func (o *outbox) deliver(requests int, replies ...*buffer) {
 	o.waiting -= requests
-	one := [1]*buffer{b}
-	isWriter := o.enqueue(one[:])
+	isWriter := o.enqueue(replies)
 	o.cond.Signal()
 	o.mu.Unlock()
 	if isWriter {

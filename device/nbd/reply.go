@@ -134,8 +134,9 @@ func (c *conn) replyData(r command) []byte {
 	return putData(c.space(dataReplySize(c.structured, int(r.length))), c.structured, r)
 }
 
-// flushReplies passes all composed replies to the outbox.
+// flushReplies starts the cold reads, and passes all composed replies to the outbox. It precedes each wait.
 func (c *conn) flushReplies() {
+	c.cold.Start()
 	q := &c.replies
 	k := len(q.list)
 	if k > 0 && q.list[k-1].n == 0 { // its only reply was undone

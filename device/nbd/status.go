@@ -35,7 +35,7 @@ func (c *conn) serveStatus(r command, ticket request.Ticket) {
 		putStatus(b, r.handle, id, list, left == 0)
 	}
 	ticket.Done()
-	c.out.post(b, 1, room)
+	c.out.post(room, b)
 }
 
 // lookUp asks the backend for the extents of a meta context.
@@ -161,5 +161,5 @@ func (c *conn) servePrefetch(r command, ticket request.Ticket) {
 		putOK(b, r.handle)
 	}
 	ticket.Done()
-	c.out.post(b, 1, replyRoom)
+	c.out.post(replyRoom, b)
 }

@@ -60,6 +60,7 @@ type backing struct {
 	account     *pagecache.File // in the budget of the page cache
 	direct      directFile
 	poller      poller
+	reads       directReads
 	writes      writeGate
 	inMemory    bool   // a file on tmpfs
 	remote      bool   // see isRemote

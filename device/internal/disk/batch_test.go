@@ -196,6 +196,14 @@ func pausableDevice(t *testing.T) (dev, dir string) {
 	return dev, dir
 }
 
+func awaitWritesInFlight(t *testing.T, d *Disk, n int) {
+	testutil.WaitFor(t, testutil.Patience, "writes in the device", func() bool {
+		counts, err := os.ReadFile(filepath.Join(filepath.Dir(d.first.stat), "inflight"))
+		must(t, err)
+		return string(bytes.Fields(counts)[1]) == strconv.Itoa(n)
+	})
+}
+
 // hangInBatch starts a batch on a pausableDevice, and waits until that counts as a hang. resume completes the batch.
 func hangInBatch(t *testing.T, cycle Cycle, dir string, runs []Run) (resume func()) {
 	d := cycle.w.dev
@@ -203,11 +211,8 @@ func hangInBatch(t *testing.T, cycle Cycle, dir string, runs []Run) (resume func
 	var wg sync.WaitGroup
 	Watch(d, 50*time.Millisecond, func() {})
 	wg.Go(func() { cycle.WriteBatch(runs) })
-	testutil.WaitFor(t, testutil.Patience, "a hang with all writes in flight", func() bool {
-		counts, err := os.ReadFile(filepath.Join(filepath.Dir(d.first.stat), "inflight"))
-		must(t, err)
-		return string(bytes.Fields(counts)[1]) == strconv.Itoa(len(runs)) && Hang(d) != nil
-	})
+	awaitWritesInFlight(t, d, len(runs))
+	testutil.WaitFor(t, testutil.Patience, "a hang", func() bool { return Hang(d) != nil })
 	return func() {
 		Watch(d, DefaultDeadline, func() {})
 		thaw()

@@ -18,7 +18,8 @@ import (
 )
 
 // A system call on a disk that hangs cannot be interrupted. So it runs in another goroutine, with a buffer of its own, and
-// the caller returns at the deadline. The exceptions are reads from the page cache, and the calls of a Cycle.
+// the caller returns at the deadline. The exceptions are reads from the page cache, those of a readQueue, and the calls
+// of a Cycle.
 
 // DefaultDeadline is how long a disk may give no answer.
 const DefaultDeadline = 30 * time.Second

@@ -29,6 +29,8 @@ type Queue struct {
 	checked time.Time    // when checkClient last found the client connected
 	inline  inlineSyncPolicy
 
+	coldChecks int // reads that LocateCold still checks
+
 	ops     []Op
 	tags    []uint64      // of ops
 	flushes []uint64      // tags
@@ -169,7 +171,11 @@ func (q *Queue) Read(p []byte, off int64) (done bool, err error) {
 	if q.inline.singleRequest() { // nothing else can wait, so a worker would only cost its wake-up
 		return true, q.dev.ReadAt(p, off)
 	}
-	return q.dev.backend.TryReadAt(p, off)
+	done, err = q.dev.backend.TryReadAt(p, off)
+	if !done {
+		q.coldChecks = coldWindow
+	}
+	return done, err
 }
 
 // Delegate takes one of the other requests out of the batch. It stays in flight until Ticket.Done.

@@ -30,6 +30,7 @@ type queue struct {
 
 	batch   *request.Queue
 	reads   []uint64 // tags of the batch
+	cold    request.ColdReads[coldJob]
 	readers sync.WaitGroup
 	mail    mailbox
 	awaited int // answers that will arrive in mail
@@ -41,6 +42,7 @@ const mailTag = maxDepth
 func newQueue(ctx context.Context, dev *request.Device, info deviceInfo, fd int, number uint16) *queue {
 	q := &queue{ctx: ctx, dev: dev, info: info, fd: fd, number: number, mail: mailbox{fd: -1}}
 	q.batch = dev.NewQueue(q)
+	q.cold = request.ColdReads[coldJob]{Device: dev, Answer: q.answerCold, Repeat: q.repeatCold}
 	return q
 }
 
@@ -190,22 +192,43 @@ func (q *queue) execute() {
 		d := &q.descriptors[tag]
 		q.read(tag, q.buffer(tag)[:d.length()], d.offset())
 	}
+	q.cold.Start()
 	q.batch.End()
 }
 
-// read executes a read, in a goroutine if it has to wait. The depth of the queue limits their number.
+// read executes a read, in a goroutine if it has to wait and is not cold. The depth of the queue limits their number.
 func (q *queue) read(tag uint64, p []byte, off int64) {
+	if place, cold := q.batch.LocateCold(off, len(p)); cold {
+		q.readCold(q.delegate(tag, p, off), place)
+		return
+	}
 	if done, err := q.batch.Read(p, off); done {
 		q.Answer(tag, err)
 		return
 	}
-	ticket := q.batch.Delegate()
+	go q.serveRead(q.delegate(tag, p, off))
+}
+
+// delegatedRead is a read for which another goroutine calls answerRead.
+type delegatedRead struct {
+	tag    uint64
+	p      []byte
+	off    int64
+	ticket request.Ticket
+}
+
+func (q *queue) delegate(tag uint64, p []byte, off int64) delegatedRead {
 	q.awaited++
-	q.readers.Go(func() {
-		err := q.dev.ReadAt(p, off)
-		ticket.Done()
-		q.mail.post(err, tag)
-	})
+	q.readers.Add(1)
+	return delegatedRead{tag, p, off, q.batch.Delegate()}
+}
+
+func (q *queue) serveRead(r delegatedRead) { q.answerRead(r, q.dev.ReadAt(r.p, r.off)) }
+
+func (q *queue) answerRead(r delegatedRead, err error) {
+	r.ticket.Done()
+	q.mail.post(err, r.tag)
+	q.readers.Done()
 }
 
 func (q *queue) buffer(tag uint64) []byte {

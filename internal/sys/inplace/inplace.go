@@ -39,4 +39,12 @@ type Counter interface {
 type File interface {
 	// Splice is splice.Read within the deadline of the disk. It returns nil if it fails.
 	Splice(off int64, length int) *splice.Pipe
+	// Cold reports whether a range should be read by Start, and notes that it is read. It does not block.
+	Cold(off int64, length int) bool
+	// Start begins reads that are Cold, and passes each to Finish within the deadline of the disk. It can block in the
+	// first second of a hang.
+	Start(reads []Read)
 }
+
+// MaxCold is the length of the largest range that can be Cold, in bytes.
+const MaxCold = 64 << 10
