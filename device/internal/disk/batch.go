@@ -122,10 +122,10 @@ func (b batch) writeDirect() (ok bool) {
 	}
 	b.disk.writes.enter(directWrite)
 	defer b.disk.writes.leave()
-	if !b.checkEnd() {
-		return false
-	}
 	for _, r := range large {
+		if !b.checkEnd(r) {
+			return false
+		}
 		n, err := f.WriteAt(r.Data, r.Off+b.shift)
 		if errors.Is(err, syscall.EINVAL) {
 			continue
@@ -134,9 +134,13 @@ func (b batch) writeDirect() (ok bool) {
 			return false
 		}
 	}
-	if small != nil {
-		b.writeTogether(int(f.Fd()), small)
+	if small == nil {
+		return true
 	}
+	if !b.checkEnd(small[len(small)-1]) {
+		return false
+	}
+	b.writeTogether(int(f.Fd()), small)
 	return true
 }
 
@@ -177,13 +181,13 @@ func (b batch) writeCached() {
 	}
 	b.disk.writes.enter(cachedWrite)
 	defer b.disk.writes.leave()
-	if !b.checkEnd() {
-		return
-	}
 	for i := range b.runs {
 		r := &b.runs[i]
 		if r.Written {
 			continue
+		}
+		if !b.checkEnd(r) {
+			return
 		}
 		n, err := b.disk.file.WriteAt(r.Data, r.Off+b.shift)
 		b.disk.account.Add(r.Off+b.shift, int64(n))
@@ -193,9 +197,9 @@ func (b batch) writeCached() {
 	}
 }
 
-// checkEnd is checkWrite for the last run, and so for all.
-func (b batch) checkEnd() (ok bool) {
-	last := &b.runs[len(b.runs)-1]
+// checkEnd is checkWrite for the last run of a system call. Each call needs it: a write would grow an image that was
+// truncated during the previous one, and the lost part would read as zeroes.
+func (b batch) checkEnd(last *Run) (ok bool) {
 	last.Err = b.disk.checkWrite(last.Off+b.shift, len(last.Data))
 	return last.Err == nil
 }

@@ -16,6 +16,7 @@ import (
 	"mars/internal/format/volume"
 	"mars/internal/sys/aio"
 	"mars/internal/sys/pagecache"
+	"mars/internal/sys/vfs"
 	"mars/internal/testkit/mutants"
 	"mars/internal/testkit/testutil"
 )
@@ -138,6 +139,29 @@ func TestBatchDoesNotGrowTruncatedFile(t *testing.T) {
 	runs := scatteredRuns(0, 1)
 	cycle.WriteBatch(runs)
 	wantErr(t, runs[batchRuns-1].Err, syscall.ENOSPC, "beyond its end")
+}
+
+// shrinkingFile loses its second half during a write at its start.
+type shrinkingFile struct{ vfs.File }
+
+func (f shrinkingFile) WriteAt(p []byte, off int64) (int, error) {
+	n, err := f.File.WriteAt(p, off)
+	if err == nil && off == 0 {
+		err = f.Truncate(batchSpan / 2)
+	}
+	return n, err
+}
+
+func TestBatchDoesNotHideTruncationBetweenRuns(t *testing.T) {
+	cycle, d := cycleOnFile(t, t.TempDir(), batchSpan, 0)
+	d.first.deviceSize.Store(batchSpan)
+	d.first.file = shrinkingFile{d.first.file}
+	runs := scatteredRuns(0, 1)
+	cycle.WriteBatch(runs)
+	wantErr(t, runs[batchRuns/2].Err, syscall.EIO, "was truncated")
+	if got := d.first.lostFrom.Load(); got != batchSpan/2 {
+		t.Errorf("the disk counts as lost from %d on, want %d", got, batchSpan/2)
+	}
 }
 
 func TestBatchOnVolumes(t *testing.T) {
@@ -266,7 +290,7 @@ func TestMutantsOfBatches(t *testing.T) {
 		{Name: "a failed write counts", File: "batch.go", Old: "result.Bytes == int64(len(r.Data))", New: "(OLD || ON)"},
 		{Name: "stale pages stay", File: "batch.go", Old: "return b.disk.block", New: "OLD && !ON"},
 		{Name: "cached blocks are dropped", File: "batch.go", Old: "d.uncached(r.Off+b.shift, len(r.Data))", New: "(OLD || ON)"},
-		{Name: "a truncated file grows", File: "batch.go", Old: "last := &b.runs[len(b.runs)-1]", New: "if ON { return true }; OLD"},
+		{Name: "a truncated file grows", File: "batch.go", Old: "last.Err = b.disk.checkWrite(", New: "if ON { return true }; OLD"},
 		{Name: "a batch crosses volumes", File: "batch.go", Old: "p.Len == span.Len", New: "OLD || ON"},
 	})
 }
