@@ -7,6 +7,7 @@ import (
 	"mars/cluster/status"
 	"mars/device"
 	"mars/internal/sys/latency"
+	"mars/internal/sys/pagecache"
 	"mars/symlinktree"
 )
 
@@ -36,6 +37,9 @@ func (n *Node) Load(r symlinktree.Resource) (l Load, ok bool) {
 
 // ClockOffsets returns how far the clock of each reachable node was ahead of this node's when they last connected.
 func (n *Node) ClockOffsets() map[string]time.Duration { return n.peers.ClockOffsets() }
+
+// CacheUsage returns how much memory the recent logs take, and how much was written past the page cache.
+func (n *Node) CacheUsage() pagecache.Usage { return pagecache.UsageOf(n.pageCache) }
 
 // StatusContext returns the inputs for one report about the node that has its tree on this machine.
 func StatusContext(tree *symlinktree.Tree, node string) *status.Context {

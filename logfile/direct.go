@@ -42,6 +42,7 @@ func (f *chainFile) appendDirect(p []byte, off int64) (int, error) {
 		return done, err
 	}
 	f.uncached.Add(extent.Range{Off: off + int64(head), Len: int64(direct)})
+	f.cached.CountDirect(direct)
 	rest, err := f.appendCached(p[done:], off+int64(done))
 	return done + rest, err
 }

@@ -15,6 +15,7 @@ import (
 	"mars/cluster/status"
 	"mars/internal/sys/build"
 	"mars/internal/sys/latency"
+	"mars/internal/sys/pagecache"
 	"mars/symlinktree"
 )
 
@@ -24,6 +25,8 @@ type Counts interface {
 	Load(r symlinktree.Resource) (l cluster.Load, ok bool)
 	// ClockOffsets returns how far the clocks of other nodes are ahead.
 	ClockOffsets() map[string]time.Duration
+	// CacheUsage returns how much the node does without the page cache.
+	CacheUsage() pagecache.Usage
 }
 
 // serveMetrics answers Prometheus.
@@ -98,6 +101,8 @@ var (
 	clockAhead  = gauge("peer_clock_offset_seconds", "How far the clock of another node was ahead when it was last connected.", "peer")
 	sentBytes   = counter("sent_bytes", "Logs and syncs that this node has sent, before compression.")
 	lineBytes   = counter("line_bytes", "The same after compression.")
+	logMemory   = gauge("log_memory_bytes", "Memory in which marsd keeps the recent logs of busy resources.")
+	directBytes = counter("direct_written_bytes", "Bytes written past the page cache, to a log or to a disk.", "to")
 
 	resourceInfo = gauge("resource_info", "State of a resource on this node, in the words of marsadm view; always 1.",
 		"resource", "role", "disk", "replication")
@@ -187,6 +192,12 @@ func (o out) histogram(d *prometheus.Desc, c latency.Counts, labels ...string) {
 	o <- prometheus.MustNewConstHistogram(d, sum, c.Sum.Seconds(), buckets, labels...)
 }
 
+func (o out) cacheUsage(u pagecache.Usage) {
+	o.put(logMemory, float64(u.Buffers))
+	o.put(directBytes, float64(u.DirectLog), "log")
+	o.put(directBytes, float64(u.DirectDisk), "disk")
+}
+
 // Collect implements prometheus.Collector.
 func (c *collector) Collect(to chan<- prometheus.Metric) {
 	o, n := out(to), c.Node
@@ -200,6 +211,7 @@ func (c *collector) Collect(to chan<- prometheus.Metric) {
 	o.put(emergencyLevel, float64(n.Emergency))
 	o.put(sentBytes, float64(n.SentBytes))
 	o.put(lineBytes, float64(n.LineBytes))
+	o.cacheUsage(c.counts.CacheUsage())
 	putIfKnown(o, spaceFree, n.RestSpace)
 	putIfKnown(o, spaceSize, n.TotalSpace)
 	if n.UsedInodes != nil {

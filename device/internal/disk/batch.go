@@ -130,6 +130,7 @@ func (b batch) writeDirect() (ok bool) {
 		if errors.Is(err, syscall.EINVAL) {
 			continue
 		}
+		b.disk.account.CountDirect(n)
 		if !b.noteResult(r, n, err) {
 			return false
 		}
@@ -162,6 +163,9 @@ func (b batch) writeTogether(fd int, runs []*Run) {
 		for _, result := range queue.Wait(left, progressInterval) {
 			r := runs[result.Slot]
 			r.Written = result.Bytes == int64(len(r.Data)) && !b.hasStalePages(r)
+			if r.Written {
+				b.disk.account.CountDirect(len(r.Data))
+			}
 			b.disk.answers.Add(1)
 			left--
 		}

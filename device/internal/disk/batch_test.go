@@ -112,6 +112,10 @@ func TestBatchBypassesCache(t *testing.T) {
 			t.Errorf("run %d has bypassed the cache: %v", i, direct)
 		}
 	}
+	want := pagecache.Usage{DirectDisk: (batchRuns - 3) * BlockSize}
+	if got := pagecache.UsageOf(d.budget); got != want {
+		t.Errorf("the usage is %+v, want %+v", got, want)
+	}
 	wantWritten(t, d, runs)
 }
 

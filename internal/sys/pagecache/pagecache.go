@@ -24,6 +24,7 @@ package pagecache
 
 import (
 	"sync"
+	"sync/atomic"
 
 	"golang.org/x/sys/unix"
 )
@@ -52,6 +53,8 @@ const MinLimit = 64 << 20
 type Budget struct {
 	limit   int64
 	reserve int64 // part of the limit for pages that are reported late, or that the kernel has not dropped yet
+
+	direct [2]atomic.Int64 // by Kind; see CountDirect
 
 	mu       sync.Mutex
 	queues   [2]queue // by Kind
