@@ -103,6 +103,8 @@ type Config struct {
 	OpenExport func(resource string, eng *device.Engine) (Exported, error) // instead of an NBD export
 	// sizes of the parts that full syncs compare and copy; equal on all nodes
 	SyncSizes device.SyncSizes
+	// instead of one of PageCache bytes; it may be smaller than these can be
+	CacheBudget *pagecache.Budget
 	// BlockDevices are the devices of the kernel; nil: none, clients use the sockets.
 	BlockDevices BlockDevices
 	FuseDevices  FuseMaker     // makes devices for marsadm attach-fuse where there are no BlockDevices; nil: none

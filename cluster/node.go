@@ -118,7 +118,10 @@ func NewNode(cfg Config) (*Node, error) {
 	n.filter.Log = n.log
 	n.filter.KeepIn(cfg.FS, cfg.Root, schema.HostLastValidFile.Of(cfg.Node).Path)
 	n.peers = peers.New(n.peersConfig())
-	n.pageCache = pagecache.New(cfg.PageCache)
+	n.pageCache = cfg.CacheBudget
+	if n.pageCache == nil {
+		n.pageCache = pagecache.New(cfg.PageCache)
+	}
 	n.transfers = window.NewBudget(window.NodeBytes)
 	n.archiveTurns, n.firstImages = archiver.NewTurns(), archiver.NewFirstImages()
 	n.snapshotRoom = &snapshots.Room{FS: cfg.roomFS(), Root: cfg.Root, Reserve: n.space.SnapshotReserve}

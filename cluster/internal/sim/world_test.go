@@ -19,6 +19,7 @@ import (
 
 	"mars/cluster"
 	"mars/device"
+	"mars/internal/sys/pagecache"
 	"mars/internal/sys/vfs"
 	"mars/internal/testkit/crashfs"
 	"mars/internal/testkit/faultnet"
@@ -76,6 +77,7 @@ type world struct {
 	confirmed int             // FLUSHes that have waited for all members
 	twins     []*node         // clones of nodes
 	links     *links
+	budgets   []*pagecache.Budget // of each run of marsd with a small cache
 	tally     stats
 	work      sync.WaitGroup
 	running   atomic.Int32  // events whose commands have not ended
@@ -96,6 +98,8 @@ type result struct {
 	found []finding
 	trace []string
 	stats stats
+
+	directLog int64 // see world.directLog
 }
 
 type stats struct {
@@ -174,8 +178,8 @@ func (w *world) play(script func(w *world)) *result {
 	}
 	w.work.Wait()
 	time.Sleep(time.Minute) // in fake time: the probes of memberlist time out
-	r := &result{found: w.found, trace: w.trace, stats: w.count()}
-	return r
+	w.checkBuffersFreed()
+	return &result{found: w.found, trace: w.trace, stats: w.count(), directLog: w.directLog()}
 }
 
 func (w *world) now() time.Duration { return time.Since(w.begin) }
@@ -448,6 +452,9 @@ func (w *world) config(n *node, inc *incarnation, fs vfs.FS) cluster.Config {
 		c.OpenExport = inc.openModelDevice
 	}
 	c.Gossip = w.s.gossip
+	if hasSmallCache(w.s.seed) {
+		c.CacheBudget = w.newSmallCache()
+	}
 	c.TreePoll = 5 * time.Second
 	c.Heartbeat, c.AliveWindow, c.FirstContact = time.Second, 6*time.Second, 3*time.Second
 	if w.hasty {
