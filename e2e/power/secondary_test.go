@@ -64,17 +64,7 @@ func TestPowerCutOfSecondary(t *testing.T) {
 		cuts = 60
 	}
 	s := prepareSweep(t, b, rig.Ext4)
-	s.Disks[a] = a.Path("disk")
-	if err := os.WriteFile(s.Disks[a], s.Base, 0o600); err != nil {
-		t.Fatal(err)
-	}
-	a.Adm("create-cluster", "--ip="+a.Addr)
-	a.Start()
-	b.CopySecret(a)
-	b.Start()
-	b.Adm("join-cluster", a.Name, a.Addr, "--ip="+b.Addr)
-	a.CreateResource(s.Disks[a])
-	b.JoinResource(s.Disks[b])
+	s.joinPrimary(a, b)
 	s.p.watch()
 	s.Start(a)
 	var list []snapshot
@@ -99,6 +89,34 @@ func TestPowerCutOfSecondary(t *testing.T) {
 	}
 	list = append(list, peerSnapshot(s.p, a, cuts))
 	s.More(a, 10)
+	s.cutSecondary(list, a, b)
+	// Negative control: at the time of the last cut the secondary has only what it had at the first one.
+	s.p.restore(s.h.Cutter().Cut(list[0].index, crashdisk.None, s.rnd))
+	defer s.p.drop()
+	if err := s.notBack(b, list[cuts].index); err == nil {
+		t.Error("notBack accepts a secondary that has lost replayed data")
+	}
+}
+
+// joinPrimary creates the cluster and the resource on a. The node b, which has the crash disks, joins them.
+func (s *sweep) joinPrimary(a, b *rig.Node) {
+	s.T.Helper()
+	s.Disks[a] = a.Path("disk")
+	if err := os.WriteFile(s.Disks[a], s.Base, 0o600); err != nil {
+		s.T.Fatal(err)
+	}
+	a.Adm("create-cluster", "--ip="+a.Addr)
+	a.Start()
+	b.CopySecret(a)
+	b.Start()
+	b.Adm("join-cluster", a.Name, a.Addr, "--ip="+b.Addr)
+	a.CreateResource(s.Disks[a])
+	b.JoinResource(s.Disks[b])
+}
+
+// cutSecondary ends the load, and checks a power cut of b at each snapshot of its primary a.
+func (s *sweep) cutSecondary(list []snapshot, a, b *rig.Node) {
+	s.T.Helper()
 	s.Finish()
 	a.Kill()
 	s.h = s.p.end()
@@ -109,16 +127,10 @@ func TestPowerCutOfSecondary(t *testing.T) {
 		snap.back(a)
 		s.p.restore(cutter.Cut(snap.index, policy, s.rnd))
 		if err := s.secondaryCut(snap.index, a, b); err != nil {
-			t.Fatalf("cut at %d of %d, %v: %v", snap.index, len(s.h.Entries), policy, err)
+			s.T.Fatalf("cut at %d of %d, %v: %v", snap.index, len(s.h.Entries), policy, err)
 		}
 		a.Kill()
 		s.p.drop()
-	}
-	// Negative control: at the time of the last cut the secondary has only what it had at the first one.
-	s.p.restore(s.h.Cutter().Cut(list[0].index, crashdisk.None, s.rnd))
-	defer s.p.drop()
-	if err := s.notBack(b, list[cuts].index); err == nil {
-		t.Error("notBack accepts a secondary that has lost replayed data")
 	}
 }
 

@@ -16,7 +16,7 @@ import (
 // variantPatches returns the changes of the programs that tests need, except those of the clocks. A variable of the
 // environment activates each of them, because a build for each would take a minute.
 func variantPatches() []overlay.Patch {
-	return slices.Concat(overlay.MutantPatches(), fillPatches, memoryPatches, rotationPatches())
+	return slices.Concat(overlay.MutantPatches(), fillPatches, batchPatches, memoryPatches, rotationPatches())
 }
 
 // buildVariants builds the programs with variantPatches into dir. On a known release of Go, it patches the clocks, too.
@@ -57,6 +57,15 @@ var fillPatches = []overlay.Patch{
 	{File: "logfile/fill.go", Old: "func DefaultFill() Fill {\n",
 		New: "func DefaultFill() Fill {\n	if alwaysFill { return Fill{Syncs: 1, Window: time.Hour, PerSync: 1 << 30, Ahead: 256 << 10} }\n"},
 	{File: "logfile/alwaysfill.go", New: "package logfile\n\nimport \"os\"\n\nvar alwaysFill = os.Getenv(\"ALWAYS_FILL\") != \"\"\n"},
+}
+
+// AlwaysBatch lets a variant take each disk for fast, so that writeback forms batches also on a busy machine.
+const AlwaysBatch = "ALWAYS_BATCH=1"
+
+var batchPatches = []overlay.Patch{
+	{File: "device/internal/writeback/batch.go", Old: "s.streak.Load() >= fastStreak", New: "alwaysBatch || s.streak.Load() >= fastStreak"},
+	{File: "device/internal/writeback/alwaysbatch.go",
+		New: "package writeback\n\nimport \"os\"\n\nvar alwaysBatch = os.Getenv(\"ALWAYS_BATCH\") != \"\"\n"},
 }
 
 // LiveMemory lets a variant free its garbage and its pooled buffers before it reports the metrics of its heap.
