@@ -22,7 +22,9 @@ const imageVersion = 2
 // modules are drivers of the kernel, without those that they depend on.
 var modules = []string{
 	"virtio_pci", "virtio_blk", "virtio_net", "virtio_rng", "virtio_console", "nbd", "xfs", "drbd", "loop",
-	"sch_netem", "sch_tbf", "sch_htb", "dm-mod", "dm-flakey", "dm-thin-pool", "libcrc32c", "ublk_drv",
+	"sch_netem", "sch_tbf", "sch_htb", "dm-mod", "dm-flakey", "dm-thin-pool", "libcrc32c", "ublk_drv", "fuse",
+	"dm-crypt", "xts", "ecb", "algif_skcipher", "md-mod", "raid1",
+	"configfs", "nvmet", "nvme-loop", "target_core_mod", "target_core_iblock", "target_core_file", "iscsi_target_mod",
 }
 
 // programs of the guest beside those of busybox; a name with a slash is installed there.
@@ -99,16 +101,24 @@ func (m *image) close() error {
 	return errors.Join(m.err, m.w.Flush())
 }
 
-// makeImage builds the part of the initramfs that the packages determine, with the kernel below root.
-func (l *lab) makeImage(root string) (err error) {
+// moduleDir returns the directory with the modules of the kernel below root.
+func moduleDir(root string) (string, error) {
 	found, _ := filepath.Glob(filepath.Join(root, "lib/modules/*/kernel"))
 	if len(found) == 0 {
 		found, _ = filepath.Glob(filepath.Join(root, "usr/lib/modules/*/kernel"))
 	}
 	if len(found) != 1 {
-		return fmt.Errorf("%d kernels in %s", len(found), root)
+		return "", fmt.Errorf("%d kernels in %s", len(found), root)
 	}
-	top := filepath.Dir(found[0])
+	return filepath.Dir(found[0]), nil
+}
+
+// makeImage builds the part of the initramfs that the packages determine, with the kernel below root.
+func (l *lab) makeImage(root string) (err error) {
+	top, err := moduleDir(root)
+	if err != nil {
+		return err
+	}
 	data, err := os.ReadFile(filepath.Join(top, "vmlinuz"))
 	if err != nil {
 		data, err = os.ReadFile(filepath.Join(root, "boot", "vmlinuz-"+filepath.Base(top)))
