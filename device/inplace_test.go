@@ -3,6 +3,7 @@ package device
 import (
 	"bytes"
 	"context"
+	"errors"
 	"io"
 	"log/slog"
 	"math/rand/v2"
@@ -203,11 +204,45 @@ func TestInPlaceStalledReaderAfterExport(t *testing.T) {
 	}
 }
 
+// A live handover keeps the connection of a stalled client. Its read completes, unless the disk can go back in time.
+func TestInPlaceStalledReaderAfterHandover(t *testing.T) {
+	older := bytes.Repeat([]byte{7}, servedSize)
+	for _, event := range []string{"nothing", "sync", "detach"} {
+		t.Run(event, func(t *testing.T) {
+			s := newServedFile(t, nil)
+			data, _ := s.beginRead()
+			must(t, s.StopLogging(t.Context()))
+			switch event {
+			case "sync":
+				source := newWorld(t, 1, servedSize, older, nil)
+				source.primary()
+				_, err := s.FullSync(t.Context(), &engineSource{e: source.e}, nil, 0, servedSize, func(SyncProgress) {})
+				must(t, err)
+			case "detach":
+				must(t, errors.Join(s.Close(), s.disk.Close()))
+				image, err := os.OpenFile(s.path, os.O_WRONLY, 0)
+				must(t, err)
+				_, err = image.Write(older)
+				must(t, errors.Join(err, image.Close()))
+			}
+			got := make([]byte, largeRead)
+			_, err := io.ReadFull(data, got)
+			if event != "nothing" && errors.Is(err, io.ErrUnexpectedEOF) {
+				return
+			}
+			must(t, err)
+			must(t, diff(got, s.model[:largeRead]))
+		})
+	}
+}
+
 func TestMutantsOfLocate(t *testing.T) {
 	testutil.Long(t)
 	mutants.Check(t, "device", "^TestInPlace", []mutants.Mutant{
 		{Name: "a logged range has a place", File: "inplace.go", Old: "first.Log != nil", New: "(OLD && !ON)"},
 		{Name: "only the start of a range counts", File: "inplace.go", Old: "first.Len < length", New: "(OLD && !ON)"},
 		{Name: "a distrusted range has a place", File: "inplace.go", Old: "b.doubts(&first)", New: "(OLD && !ON)"},
+		{Name: "a reply outlasts a sync", File: "internal/disk/sync.go", Old: "w.dev.revokeSplices()", New: "if !ON { OLD }"},
+		{Name: "a reply outlasts its disk", File: "internal/disk/backing.go", Old: "d.spliced.Revoke()", New: "if !ON { OLD }"},
 	})
 }

@@ -17,6 +17,7 @@ import (
 	"mars/internal/format/volume"
 	"mars/internal/sys/imagelock"
 	"mars/internal/sys/pagecache"
+	"mars/internal/sys/splice"
 	"mars/internal/sys/vfs"
 )
 
@@ -61,6 +62,7 @@ type backing struct {
 	direct      directFile
 	poller      poller
 	reads       directReads
+	spliced     splice.Source
 	writes      writeGate
 	inMemory    bool   // a file on tmpfs
 	remote      bool   // see isRemote
@@ -368,6 +370,7 @@ func (d *backing) fileRangeBlocking(off, length int64, flags int) error {
 
 func (d *backing) closeBlocking() error {
 	d.noWait.Store(true) // another file can get the number of the descriptor
+	d.spliced.Revoke()   // the next user of the disk can write anything
 	d.direct.close()
 	if err := d.file.Close(); err != nil {
 		return d.errorf("close disk %s: %w", d.label, err)

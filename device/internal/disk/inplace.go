@@ -23,13 +23,20 @@ func Locate(d *Disk, span extent.Range) (place inplace.Place, ok bool) {
 	return place, place.File != nil
 }
 
+// revokeSplices is called before the disks can get older content, which a reply that refers to their pages would show.
+func (d *Disk) revokeSplices() {
+	for _, b := range d.disks() {
+		b.spliced.Revoke()
+	}
+}
+
 // Splice implements inplace.File.
 func (d *backing) Splice(off int64, length int) *splice.Pipe {
 	d.account.Keep(off)
 	var pipe *splice.Pipe
 	var oneEnded atomic.Bool // of the call and the wait for it; the pipe belongs to the second that ends
 	_ = d.reading.Run(func() (err error) {
-		pipe, err = splice.Read(d.fd, off, length)
+		pipe, err = d.spliced.Read(d.fd, off, length)
 		leftBehind := oneEnded.Swap(true)
 		if leftBehind && err == nil {
 			pipe.Close()

@@ -13,6 +13,7 @@ func (w *Writer) BeginSync(first int64) error {
 	w.fullSyncs.Add(1) // set before the rest: Hold and stableEnd check it
 	w.EndHold(errors.New("a full sync begins"))
 	w.CancelMendings()
+	w.dev.revokeSplices()
 	return errors.Join(w.cfg.Regions.invalidateForFullSync(), w.cfg.Evidence.dropFrom(first))
 }
 

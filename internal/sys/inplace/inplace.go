@@ -37,7 +37,7 @@ type Counter interface {
 
 // File is a disk. Its methods may be called concurrently, also after it was closed.
 type File interface {
-	// Splice is splice.Read within the deadline of the disk. It returns nil if it fails.
+	// Splice is splice.Source.Read within the deadline of the disk. It returns nil if it fails.
 	Splice(off int64, length int) *splice.Pipe
 	// Cold reports whether a range should be read by Start, and notes that it is read. It does not block.
 	Cold(off int64, length int) bool

@@ -4,10 +4,13 @@ import (
 	"errors"
 	"io"
 	"os"
+	"slices"
 	"time"
 
 	"golang.org/x/sys/unix"
 )
+
+var errRevoked = errors.New("the disk was closed or began a sync before the client had read its reply")
 
 // Send writes the pages to a unix stream socket, to which nothing else writes meanwhile. It waits for the peer until
 // the socket is shut down. pages is not empty. Close has to follow.
@@ -30,7 +33,14 @@ func (pages Pages) Send(socket int) error {
 	if err := awaitReceipt(socket); err != nil {
 		return err
 	}
-	return last.copyByte(socket)
+	lastByte, err := last.readByte()
+	if err != nil {
+		return err
+	}
+	if slices.ContainsFunc(pages, (*Pipe).isRevoked) {
+		return errRevoked
+	}
+	return os.NewSyscallError("send", unix.Send(socket, lastByte, unix.MSG_DONTWAIT|unix.MSG_NOSIGNAL))
 }
 
 // setSendBuffer asks for a size in bytes. Only the speed depends on the result.
@@ -58,13 +68,11 @@ func (p *Pipe) send(socket, length int) error {
 	return nil
 }
 
-// copyByte sends a copy of the next byte to an empty socket.
-func (p *Pipe) copyByte(socket int) error {
-	var b [1]byte
-	if _, err := unix.Read(p.readEnd, b[:]); err != nil {
-		return os.NewSyscallError("read", err)
-	}
-	return os.NewSyscallError("send", unix.Send(socket, b[:], unix.MSG_DONTWAIT|unix.MSG_NOSIGNAL))
+// readByte returns a copy of the next byte.
+func (p *Pipe) readByte() ([]byte, error) {
+	b := make([]byte, 1)
+	_, err := unix.Read(p.readEnd, b)
+	return b, os.NewSyscallError("read", err)
 }
 
 // awaitRoom waits until three quarters of the send buffer are free.

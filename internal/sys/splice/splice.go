@@ -3,8 +3,8 @@
 // # Guarantees
 //
 //   - All errors of the file come from Read, and so before the first byte is sent.
-//   - The peer gets the last byte only after it has read all others. So if the socket is shut down before the file
-//     changes, the peer gets either the old content or an incomplete one.
+//   - The peer gets the last byte only after it has read all others. So if Revoke or a shutdown of the socket
+//     precedes a change of the file, the peer gets either the old content or an incomplete one.
 //   - The process has at most maxPipes pipes, and keeps none that is not in use.
 //
 // # Non-guarantees
@@ -17,6 +17,7 @@ import (
 	"errors"
 	"io"
 	"os"
+	"sync/atomic"
 
 	"golang.org/x/sys/unix"
 
@@ -34,14 +35,24 @@ var openPipes = make(chan struct{}, maxPipes)
 
 var errNoPipe = errors.New("all pipes are in use")
 
+// Source is the origin of the pipes of one file. The zero Source is ready, and safe for concurrent use.
+type Source struct{ generation atomic.Uint64 }
+
+// Revoke makes Send fail for all pages that were read so far, unless their peer has received them already.
+func (s *Source) Revoke() { s.generation.Add(1) }
+
 // Pipe refers to the pages of a range of a file.
 type Pipe struct {
-	readEnd int
-	length  int
+	readEnd    int
+	length     int
+	source     *Source
+	generation uint64 // of the source, before the pages were read
 }
 
+func (p *Pipe) isRevoked() bool { return p.source.generation.Load() != p.generation }
+
 // Read loads the start of a range of a file, as far as one Pipe holds it. It waits for the disk. length is not 0.
-func Read(file int, off int64, length int) (*Pipe, error) {
+func (s *Source) Read(file int, off int64, length int) (*Pipe, error) {
 	if !wait.TrySend(openPipes) {
 		return nil, errNoPipe
 	}
@@ -52,7 +63,7 @@ func Read(file int, off int64, length int) (*Pipe, error) {
 	}
 	defer unix.Close(ends[1])
 	unused := int(off % int64(os.Getpagesize())) // of the first page
-	p := &Pipe{readEnd: ends[0], length: min(length, capacity-unused)}
+	p := &Pipe{readEnd: ends[0], length: min(length, capacity-unused), source: s, generation: s.generation.Load()}
 	if err := fill(ends[1], file, off, p.length); err != nil {
 		p.Close()
 		return nil, err

@@ -41,7 +41,7 @@ type transfer struct {
 func startTransfer(t *testing.T, f *os.File, off, length, socketFlags int) transfer {
 	var pages Pages
 	for have := 0; have < length; have = pages.Len() {
-		p, err := Read(int(f.Fd()), int64(off+have), length-have)
+		p, err := new(Source).Read(int(f.Fd()), int64(off+have), length-have)
 		must(t, err)
 		pages = append(pages, p)
 	}
@@ -115,12 +115,12 @@ func TestSendToStalledPeer(t *testing.T) {
 
 func TestPipesAreLimitedAndReturned(t *testing.T) {
 	file := int(newFile(t, []byte{1}).Fd())
-	if _, err := Read(file, 0, 2); err != io.ErrUnexpectedEOF {
+	if _, err := new(Source).Read(file, 0, 2); err != io.ErrUnexpectedEOF {
 		t.Errorf("a read beyond the end: %v", err)
 	}
 	var pages Pages
 	for range maxPipes + 1 {
-		if p, err := Read(file, 0, 1); err == nil {
+		if p, err := new(Source).Read(file, 0, 1); err == nil {
 			pages = append(pages, p)
 		}
 	}
@@ -135,6 +135,6 @@ func TestMutants(t *testing.T) {
 	mutants.Check(t, "internal/sys/splice", "^TestSend", []mutants.Mutant{
 		{Name: "the last byte does not wait", File: "send.go", Old: "setSendBuffer(socket, 0)", New: "if ON { return nil }; OLD"},
 		{Name: "a few bytes count as none", File: "send.go", Old: "memory <= 1", New: "OLD || ON"},
-		{Name: "the last byte is no copy", File: "send.go", Old: "var b [1]byte", New: "if ON { return p.send(socket, 1) }; OLD"},
+		{Name: "the last byte is no copy", File: "send.go", Old: "lastByte, err := last.readByte()", New: "if ON { return last.send(socket, 1) }; OLD"},
 	})
 }

@@ -8,6 +8,7 @@ import (
 	"os/exec"
 	"path"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -40,14 +41,24 @@ func Check(t *testing.T, dir, pattern string, list []Mutant) {
 	}
 }
 
+// selectorOf returns the file from which the package in dir learns the active mutant.
+func selectorOf(dir string) overlay.Patch {
+	text := fmt.Sprintf(`package %s; import "os"; var mutant = os.Getenv("MARS_MUTANT")`, path.Base(dir))
+	return overlay.Patch{File: path.Join(dir, "mutant.go"), New: text}
+}
+
 // build compiles the tests with all mutants, and returns the program. The variable MARS_MUTANT activates one of them.
 func build(t *testing.T, dir string, list []Mutant) (program string) {
 	t.Helper()
-	selector := fmt.Sprintf(`package %s; import "os"; var mutant = os.Getenv("MARS_MUTANT")`, path.Base(dir))
-	patches := []overlay.Patch{{File: path.Join(dir, "mutant.go"), New: selector}}
+	var patches []overlay.Patch
 	for _, m := range list {
+		file := path.Join(dir, m.File)
+		selector := selectorOf(path.Dir(file))
+		if !slices.Contains(patches, selector) {
+			patches = append(patches, selector)
+		}
 		text := strings.NewReplacer("OLD", m.Old, "ON", fmt.Sprintf("(mutant == %q)", m.Name)).Replace(m.New)
-		patches = append(patches, overlay.Patch{File: path.Join(dir, m.File), Old: m.Old, New: text})
+		patches = append(patches, overlay.Patch{File: file, Old: m.Old, New: text})
 	}
 	flag, err := overlay.Write(t.TempDir(), patches)
 	if err != nil {
