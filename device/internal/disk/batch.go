@@ -22,6 +22,11 @@ type Run struct {
 // Range returns the range that the run writes.
 func (r *Run) Range() extent.Range { return extent.Range{Off: r.Off, Len: int64(len(r.Data))} }
 
+// spanOf returns the range from the first to the last of some runs in device order.
+func spanOf(runs []Run) extent.Range {
+	return extent.Between(runs[0].Off, runs[len(runs)-1].Range().End())
+}
+
 // WriteBatch is Write for runs in device order. It stops at the first error, and writes nothing unless all runs lie in
 // one part of a volume. The caller writes the remaining ones singly.
 func (c Cycle) WriteBatch(runs []Run) {
@@ -44,7 +49,7 @@ func (c Cycle) WriteBatch(runs []Run) {
 			return
 		}
 	}
-	span := extent.Between(runs[0].Off, runs[len(runs)-1].Range().End())
+	span := spanOf(runs)
 	_ = d.eachDisk(span.Off, span.Len, func(b *backing, p volume.Piece) error { // Write reports a wrong range
 		if p.Len == span.Len {
 			batch{disk: b, runs: runs, shift: p.Off - p.Addr}.write()
@@ -94,13 +99,14 @@ func (b batch) directRuns() (large, small []*Run) {
 		return nil, nil
 	}
 	wantsSmall := d.native && len(b.runs) >= minDirectRuns
+	noneCached := wantsSmall && b.spanIsUncached()
 	for i := range b.runs {
 		r := &b.runs[i]
 		switch {
 		case !isAligned(r.Off+b.shift, len(r.Data)):
 		case len(r.Data) >= minDirectWrite:
 			large = append(large, r)
-		case wantsSmall && d.uncached(r.Off+b.shift, len(r.Data)):
+		case noneCached, wantsSmall && d.uncached(r.Off+b.shift, len(r.Data)):
 			small = append(small, r)
 		}
 	}
@@ -108,6 +114,15 @@ func (b batch) directRuns() (large, small []*Run) {
 		return large, nil
 	}
 	return large, small[:min(len(small), aio.Depth)]
+}
+
+// maxCheckedSpan bounds the range of spanIsUncached in bytes, because the kernel visits each cached page in it.
+const maxCheckedSpan = 4 << 20
+
+// spanIsUncached reports whether one system call shows that no run is cached.
+func (b batch) spanIsUncached() bool {
+	span := spanOf(b.runs)
+	return span.Len <= maxCheckedSpan && b.disk.uncached(span.Off+b.shift, int(span.Len))
 }
 
 // writeDirect writes the directRuns, as far as the kernel takes them.

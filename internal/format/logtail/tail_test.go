@@ -25,7 +25,7 @@ func withTail(t *testing.T, test func(*testing.T, *Tail)) {
 		tail := New(pagecache.New(2 * testMemory))
 		tail.WantCopies(true)
 		test(t, tail)
-		time.Sleep(10 * time.Second)
+		time.Sleep(time.Minute)
 		if n := pagecache.BufferBytes(tail.budget); n != 0 {
 			t.Errorf("an idle tail holds %d bytes", n)
 		}

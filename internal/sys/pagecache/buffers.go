@@ -14,8 +14,9 @@ const (
 	hugePage = 2 << 20
 	// memoryShare: buffers take at most one in so many bytes of the memory, because the kernel cannot reclaim them.
 	memoryShare = 16
-	// spareTime is how long an unused Buffer waits at least for another user.
-	spareTime = 2 * time.Second
+	// spareTime is how long an unused Buffer waits at least for another user. It spans the pause between two bursts: in
+	// a virtual machine, fresh memory can cost more than all other work on its bytes.
+	spareTime = 20 * time.Second
 )
 
 // Buffer is memory that takes the place of cached pages of a log. It lies outside of the heap, where the garbage
