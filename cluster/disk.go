@@ -178,6 +178,10 @@ func (n *Node) writebackBytes() int64 {
 }
 
 func (w *worker) onEngineEvent(e device.Event) {
+	if e.Kind == device.EventCheckpoint {
+		w.noteProgress()
+		return
+	}
 	if e.Err != nil {
 		w.Log.Warn("engine", "event", e.Kind.String(), logkey.Pos, e.Position.String(), logkey.Err, e.Err)
 	}

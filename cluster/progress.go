@@ -40,7 +40,7 @@ func isProgress(at schema.Place, e symlinktree.Entry) bool {
 	return false
 }
 
-// noteProgress is Wake for a change of which isProgress is true. It can be called from any goroutine.
+// noteProgress is Wake for a checkpoint, or a change of which isProgress is true. It can be called from any goroutine.
 func (w *worker) noteProgress() { wait.TrySend(w.schedule.progressed) }
 
 // noteUnsteady notes after a round whether a transition runs, or the role is about to move.
