@@ -52,9 +52,10 @@ func testTruncatedLog(t *testing.T) {
 	a.truncate("resource-r0/log-000000001-a")
 	fillBlocks(t, c, "y")
 	a.await("continues in the next log", func() bool { return a.get("resource-r0/version-000000002-a") != "" })
-	if said := a.get("resource-r0/actual-a/msg-err-log-removed") + a.get("resource-r0/actual-a/msg-wrn-log-removed"); !strings.Contains(said, "log-000000001-a") {
-		t.Errorf("the truncation is not reported: %q", said)
-	}
+	a.await("reports the truncation", func() bool {
+		said := a.get("resource-r0/actual-a/msg-err-log-removed") + a.get("resource-r0/actual-a/msg-wrn-log-removed")
+		return strings.Contains(said, "log-000000001-a")
+	})
 	want := contentSum(t, c)
 	b.await("is settled again", func() bool { return settled(a, b, "r0") && b.diskSum() == want })
 }
