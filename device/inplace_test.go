@@ -130,6 +130,17 @@ func TestInPlaceOnlyWithoutLoggedBlocks(t *testing.T) {
 	}
 }
 
+// The page cache would try a recorded bad sector again, also for the other sectors of its block.
+func TestInPlaceAvoidsBadBlocks(t *testing.T) {
+	s := newServedFile(t, nil)
+	disk.NoteLost(s.disk, extent.Range{Off: 512, Len: 512})
+	for off, want := range map[int64]bool{0: false, 512: false, 4096: true} {
+		if _, got := s.Locate(off, 512); got != want {
+			t.Errorf("the sector at %d has a place: %v", off, got)
+		}
+	}
+}
+
 // A defect at the end of a large read gives an error reply, also if it comes up after the range was located.
 func TestInPlaceErrorsPrecedeReply(t *testing.T) {
 	last := extent.Ranges{{Off: largeRead - 4096, Len: 4096}}
