@@ -43,7 +43,7 @@ func Check(t *testing.T, dir, pattern string, list []Mutant) {
 
 // selectorOf returns the file from which the package in dir learns the active mutant.
 func selectorOf(dir string) overlay.Patch {
-	text := fmt.Sprintf(`package %s; import "os"; var mutant = os.Getenv("MARS_MUTANT")`, path.Base(dir))
+	text := fmt.Sprintf(`package %s; import "os"; var activeMutant = os.Getenv("MARS_MUTANT")`, path.Base(dir))
 	return overlay.Patch{File: path.Join(dir, "mutant.go"), New: text}
 }
 
@@ -57,7 +57,7 @@ func build(t *testing.T, dir string, list []Mutant) (program string) {
 		if !slices.Contains(patches, selector) {
 			patches = append(patches, selector)
 		}
-		text := strings.NewReplacer("OLD", m.Old, "ON", fmt.Sprintf("(mutant == %q)", m.Name)).Replace(m.New)
+		text := strings.NewReplacer("OLD", m.Old, "ON", fmt.Sprintf("(activeMutant == %q)", m.Name)).Replace(m.New)
 		patches = append(patches, overlay.Patch{File: file, Old: m.Old, New: text})
 	}
 	flag, err := overlay.Write(t.TempDir(), patches)
