@@ -195,7 +195,7 @@ func (t *Tail) claimForCopy(log logrecord.Name, off int64, n int) Loan {
 	if !t.wantsCopies {
 		return Loan{}
 	}
-	return t.claim(log, off, off+int64(n))
+	return t.claim(log, off, off+int64(n), fetched)
 }
 
 // BypassesCache reports whether the append of p at off should bypass the page cache. If so, p is aligned in memory as off

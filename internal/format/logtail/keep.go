@@ -8,6 +8,14 @@ import (
 	"mars/internal/sys/pagecache"
 )
 
+// origin says where the bytes of a log come from.
+type origin int
+
+const (
+	fetched origin = iota
+	own            // this node has encoded them
+)
+
 // growth tells whether logs grow fast enough for a block. Otherwise many resources with few writes would take all blocks,
 // and leave them nearly empty.
 type growth struct {
@@ -49,7 +57,7 @@ func (t *Tail) KeepCopy(log logrecord.Name, off int64, p []byte) {
 	if b := t.ownerOf(log, off, p); b != nil {
 		b.noteWritten(appended) // an Intake has filled it
 	} else if t.wantsCopies {
-		t.keep(log, appended, &vectors{first: p}, false)
+		t.keep(log, appended, &vectors{first: p}, fetched)
 	}
 }
 
@@ -58,13 +66,13 @@ func (t *Tail) KeepOwn(log logrecord.Name, appended extent.Range, records [][]by
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.noteAppend(int(appended.Len))
-	t.keep(log, appended, &vectors{rest: records}, true)
+	t.keep(log, appended, &vectors{rest: records}, own)
 }
 
 // keep copies a written range of a log into blocks, as far as there are any. mu is held, except during the copies.
-func (t *Tail) keep(log logrecord.Name, r extent.Range, source *vectors, checked bool) {
+func (t *Tail) keep(log logrecord.Name, r extent.Range, source *vectors, from origin) {
 	for off := r.Off; off < r.End(); {
-		room := t.claim(log, off, r.End())
+		room := t.claim(log, off, r.End(), from)
 		if room.block == nil {
 			return
 		}
@@ -73,7 +81,7 @@ func (t *Tail) keep(log logrecord.Name, r extent.Range, source *vectors, checked
 		t.mu.Lock()
 		filled := extent.Between(off, room.end())
 		room.block.noteWritten(filled)
-		if checked {
+		if from == own {
 			room.block.noteChecked(filled)
 		}
 		room.block.leave()
@@ -83,7 +91,7 @@ func (t *Tail) keep(log logrecord.Name, r extent.Range, source *vectors, checked
 
 // claim lends the memory for a range of a log, or for its part in the first block, so that the caller fills it. The Loan
 // is empty if there is no block. mu is held.
-func (t *Tail) claim(log logrecord.Name, off, end int64) Loan {
+func (t *Tail) claim(log logrecord.Name, off, end int64, from origin) Loan {
 	at := t.placeOf(log, off)
 	b := t.blocks[at]
 	if b != nil && b.claimed != off {
@@ -91,7 +99,7 @@ func (t *Tail) claim(log logrecord.Name, off, end int64) Loan {
 		b = nil
 	}
 	if b == nil {
-		b = t.addBlock(at, off)
+		b = t.addBlock(at, off, from)
 	}
 	if b == nil {
 		return Loan{}
@@ -101,10 +109,13 @@ func (t *Tail) claim(log logrecord.Name, off, end int64) Loan {
 }
 
 // addBlock returns a new block that is filled from off on; nil if the logs get none. mu is held.
-func (t *Tail) addBlock(at place, off int64) *block {
+func (t *Tail) addBlock(at place, off int64, from origin) *block {
 	now := time.Now()
 	if now.After(t.growth.busyUntil) {
 		return nil
+	}
+	if from == own && !pagecache.LogsHaveBuffer(t.budget) {
+		return nil // the clients of a primary gain more from the cached pages of its disk
 	}
 	buffer := pagecache.TakeBuffer(t.budget)
 	if buffer == nil {

@@ -7,6 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"mars/internal/format/extent"
 	"mars/internal/format/logrecord"
 	"mars/internal/sys/pagecache"
 )
@@ -56,6 +57,18 @@ func TestTailKeepsWhatFits(t *testing.T) {
 		}
 		if n := tail.Copy(testLog, got, start-1); n != 0 {
 			t.Errorf("got %d bytes from before the first append", n)
+		}
+	})
+}
+
+// The log of a primary leaves the disks their share of the page cache, and uses its blocks again after writeback.
+func TestTailOfPrimaryKeepsOneWindow(t *testing.T) {
+	withTail(t, func(t *testing.T, tail *Tail) {
+		for _, off := range []int64{0, testMemory} {
+			appended := extent.Range{Off: off, Len: testMemory}
+			tail.KeepOwn(testLog, appended, [][]byte{make([]byte, testMemory)})
+			wantHeld(t, tail, testLog, pagecache.Window(tail.budget))
+			tail.Release(logrecord.Position{Log: testLog, Offset: appended.End()})
 		}
 	})
 }

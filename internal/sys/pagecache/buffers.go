@@ -53,6 +53,17 @@ func BufferBytes(b *Budget) int64 {
 	return b.buffers.bytes
 }
 
+// LogsHaveBuffer reports whether one more Buffer would still count for the logs, and so leave the disks their share.
+func LogsHaveBuffer(b *Budget) bool {
+	if b == nil {
+		return false
+	}
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	inUse := b.buffers.bytes - int64(len(b.buffers.spare))*BufferSize(b)
+	return inUse+BufferSize(b) <= Window(b)
+}
+
 // TakeBuffer returns a Buffer with any content, or nil if the budget has none left. It never waits for one. A nil
 // Budget has no buffers.
 func TakeBuffer(b *Budget) *Buffer {
