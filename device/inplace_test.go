@@ -114,6 +114,9 @@ func TestInPlaceOnlyWithoutLoggedBlocks(t *testing.T) {
 	const logged = 3 << 20
 	s := newServedFile(t, nil)
 	s.write(logged, largeRead, 1)
+	if _, ok := s.Locate(logged, 4096); ok {
+		t.Error("a range inside one logged record has a place")
+	}
 	c, err := nbdclient.Dial(t.Context(), nbdclient.Options{Network: "unix", Address: s.export.Path()})
 	must(t, err)
 	defer c.Close()
