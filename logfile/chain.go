@@ -14,7 +14,9 @@ import (
 	"sync/atomic"
 	"time"
 
+	"mars/internal/format/extent"
 	"mars/internal/format/logrecord"
+	"mars/internal/format/logtail"
 	"mars/internal/sys/pagecache"
 	"mars/internal/sys/vfs"
 	"mars/internal/sys/wait"
@@ -67,6 +69,7 @@ type Chain struct {
 	fs     vfs.FS
 	dir    string
 	budget *pagecache.Budget // nil: no limit
+	tail   *logtail.Tail
 
 	// createMu serialises Create, Remove and the creation of fetched files, which wait
 	// for the disk; it is taken before everything else.
@@ -105,6 +108,8 @@ type chainFile struct {
 	durable atomic.Int64
 	syncErr error       // of a failed sync, after which no later sync can be trusted
 	dirty   atomic.Bool // unsynced bytes: the descriptor stays open, because it would report their loss
+	// uncached has the unsynced ranges that were written directly.
+	uncached extent.Ranges
 }
 
 // OpenChain opens the logfiles in dir. It reads and syncs nothing: an existing file counts as durable when Durable,
@@ -118,7 +123,7 @@ func OpenChain(fsys vfs.FS, dir string) (*Chain, error) {
 	if !st.IsDir() {
 		return nil, fmt.Errorf("open log chain: %s is not a directory", dir)
 	}
-	return &Chain{fs: fsys, dir: dir, files: map[Name]*chainFile{}, used: map[Name]bool{}}, nil
+	return &Chain{fs: fsys, dir: dir, tail: logtail.New(nil), files: map[Name]*chainFile{}, used: map[Name]bool{}}, nil
 }
 
 // List is List for the directory of the chain. The size of a file with a Writer is that of its records.
@@ -262,6 +267,7 @@ func (c *Chain) evict() {
 func (c *Chain) forget(f *chainFile) {
 	c.used[f.name] = true
 	delete(c.files, f.name)
+	c.tail.Drop(f.name)
 	f.removed = true
 	if f.refs == 0 && f.file != nil {
 		f.file.Close()
@@ -336,6 +342,7 @@ func (c *Chain) Create(name Name, opt WriterOptions) (*Writer, error) {
 			f.inode = inodeOf(st)
 		}
 		f.writer = w
+		w.tail = c.tail
 		counted := int64(0)
 		w.onSync = func() {
 			durable := w.Durable()
@@ -399,6 +406,9 @@ func (c *Chain) Size(name Name) (int64, error) {
 	defer c.release(f)
 	if w := c.writerOf(f); w != nil {
 		return w.End(), nil
+	}
+	if size := f.size.Load(); size >= 0 {
+		return size, nil // an append can hold appendMu while it waits for the disk
 	}
 	f.appendMu.Lock()
 	defer f.appendMu.Unlock()

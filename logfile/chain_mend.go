@@ -27,6 +27,7 @@ func (c *Chain) Mend(name Name, p []byte, off int64) error {
 	if off+int64(len(p)) > size {
 		return fmt.Errorf("mend %s at %d: it has only %d bytes", name, off, size)
 	}
+	c.tail.Drop(name)
 	if _, err := f.file.WriteAt(p, off); err != nil {
 		isLastBlock := off%lost.Block == 0 && len(p) < lost.Block && off+int64(len(p)) == size
 		if isLastBlock && c.writerOf(f) == nil && f.replaceLastBlock(p, off) == nil {

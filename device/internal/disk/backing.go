@@ -17,6 +17,7 @@ import (
 	"mars/internal/format/volume"
 	"mars/internal/sys/imagelock"
 	"mars/internal/sys/pagecache"
+	"mars/internal/sys/splice"
 	"mars/internal/sys/vfs"
 )
 
@@ -60,9 +61,12 @@ type backing struct {
 	account     *pagecache.File // in the budget of the page cache
 	direct      directFile
 	poller      poller
+	reads       directReads
+	spliced     splice.Source
 	writes      writeGate
 	inMemory    bool   // a file on tmpfs
 	remote      bool   // see isRemote
+	native      bool   // a local disk of vfs.OS, so that I/O on the descriptor bypasses no file layer
 	pool        uint64 // device number of the pool of a thin volume, else 0
 
 	// flushMu is held for reading during sync_file_range, which may get the only report of a lost write.
@@ -119,6 +123,7 @@ func openBacking(fsys vfs.FS, path string, deadline time.Duration) (_ *backing, 
 	if h, ok := f.(vfs.Fd); ok {
 		d.fd = int(h.Fd())
 		d.remote = !block && isRemote(d.fd)
+		d.native = fsys == vfs.OS && !d.remote
 		if sys, ok := st.Sys().(*syscall.Stat_t); ok && block {
 			d.uuid = uuidIn(sysfsDir(sys.Rdev))
 			d.stat = sysfsDir(sys.Rdev) + "stat"
@@ -365,6 +370,7 @@ func (d *backing) fileRangeBlocking(off, length int64, flags int) error {
 
 func (d *backing) closeBlocking() error {
 	d.noWait.Store(true) // another file can get the number of the descriptor
+	d.spliced.Revoke()   // the next user of the disk can write anything
 	d.direct.close()
 	if err := d.file.Close(); err != nil {
 		return d.errorf("close disk %s: %w", d.label, err)

@@ -96,12 +96,17 @@ func (r *Router) Run() {
 	interval := r.cfg.SyncInterval
 	covered := int64(0)
 	for {
+		if s.hurried.Swap(false) {
+			due = true
+		}
 		waiting, armed := s.take(due)
 		if len(waiting) > 0 || (due && armed) {
 			due = false
 			start := time.Now()
 			logged := r.rep.Counters.LogBytes.Load()
+			r.log.gate.BeginSync()
 			err := r.syncAll(len(waiting) > 0)
+			r.log.gate.EndSync()
 			interval = pace.next(time.Since(start), logged-covered)
 			covered = logged
 			r.cfg.Confirm.Answer(waiting, err)
@@ -122,9 +127,9 @@ func (r *Router) Run() {
 			case <-timer.C:
 				due, waitMore = true, false
 			case <-s.kick:
-				// While the timer runs, only a FLUSH needs a sync at once.
+				// While the timer runs, only a FLUSH or much unsynced log needs a sync at once.
 				s.mu.Lock()
-				waitMore = len(s.waiting) == 0 && armed
+				waitMore = len(s.waiting) == 0 && armed && !s.hurried.Load()
 				s.mu.Unlock()
 			}
 		}

@@ -34,7 +34,7 @@ var (
 	// concurrent has the tests in which many goroutines share state. make test runs them with the race detector.
 	concurrent = []string{
 		"device/nbd", "logfile", "symlinktree", "cluster/internal/daemon/peers", "device/internal/request", "device/internal/writeback",
-		"internal/sys/window",
+		"internal/sys/window", "internal/format/logtail",
 		"transport:TestLog*", "transport:TestTree*", "transport:TestLimits*", "transport:TestServerRestart", "transport:TestClose",
 		"device:TestConcurrentUse", "device:TestModel", "device:TestHotSectorsAreLinearizable", "device:TestReplayAsRecordsArrive",
 		"device:TestSyncWhileReplaying", "device:TestFlushWhileLoggingStops", "device:TestSnapshotsUnderLoad", "device:TestConfirm*",
@@ -61,7 +61,7 @@ var (
 	seeds = []string{sim + ":TestSim", sim + ":TestRounds", sim + ":TestVolumes", sim + ":TestScenarios", sim + ":TestScenariosOfLife",
 		sim + ":TestScenariosOfDisks", sim + ":TestScenariosOfAutoFailover", sim + ":TestScenariosOfCluster",
 		sim + ":TestScenariosOfStrain", sim + ":TestScenariosOfAbsence", sim + ":TestScenariosOfServices",
-		sim + ":TestScenariosOfSectors"}
+		sim + ":TestScenariosOfSectors", sim + ":TestSmallCacheSeeds"}
 	stories = []string{sim + ":TestStories", sim + ":TestRoundStories"}
 
 	// longScripts and verifyAndPast each take half of the time of a part that would run for more than 10 minutes.
