@@ -265,9 +265,8 @@ func (x *finder) noProblem() {
 // closeCommand returns the command that ends the use of the devices of a host, or shows their users.
 func (x *finder) closeCommand(host string) string {
 	r := x.c.Report(host)
-	users := x.c.DeviceUsers(host)
-	hasUserInKernel := strings.Contains(users, "held by ") || strings.Contains(users, "exported by ")
-	if hasUserInKernel { // neither a mount nor the socket shows it
+	blockDeviceInUse := x.c.DeviceUsers(host) != ""
+	if blockDeviceInUse && lacksMountPoint(r.Device, r.Volumes) { // the socket does not show the users of a block device
 		return "marsadm view-known-device-users " + input.ShellWord(string(x.Res))
 	}
 	var commands []string
@@ -277,6 +276,14 @@ func (x *finder) closeCommand(host string) string {
 		}
 	}
 	return cmp.Or(strings.Join(commands, "; "), closeDevice(r.Device))
+}
+
+// lacksMountPoint reports whether a device in use has no known mount point. volumes is empty if first is the only device.
+func lacksMountPoint(first DeviceReport, volumes []VolumeReport) bool {
+	if len(volumes) == 0 {
+		return first.MountPoint == ""
+	}
+	return slices.ContainsFunc(volumes, func(v VolumeReport) bool { return v.OpenCount > 0 && v.MountPoint == "" })
 }
 
 func closeDevice(d DeviceReport) string {
