@@ -82,9 +82,8 @@ func (s storage) addDisk(name string) {
 	dir := filepath.Join("/sys/block", name)
 	partitions, _ := filepath.Glob(filepath.Join(dir, name+"p*"))
 	for _, device := range append(partitions, dir) {
-		var major, minor uint32
-		if _, err := fmt.Sscanf(readLine(device+"/dev"), "%d:%d", &major, &minor); err == nil {
-			s[unix.Mkdev(major, minor)] = true
+		if number, ok := parseNumber(readLine(device+"/dev"), "%d:%d"); ok {
+			s[number] = true
 		}
 	}
 }
@@ -120,6 +119,13 @@ func numberOf(path string) (number uint64, ok bool) {
 		return unix.Mkdev(st.Rdev_major, st.Rdev_minor), true
 	}
 	return unix.Mkdev(st.Dev_major, st.Dev_minor), true
+}
+
+// parseNumber reads a device number. The format has a verb each for the major and the minor number.
+func parseNumber(text, format string) (number uint64, ok bool) {
+	var major, minor uint32
+	_, err := fmt.Sscanf(text, format, &major, &minor)
+	return unix.Mkdev(major, minor), err == nil
 }
 
 // loops returns the loop devices whose files are in the storage.
@@ -171,9 +177,8 @@ func (s storage) isMappedIn(dir string) bool {
 		if len(f) < 6 {
 			continue
 		}
-		var major, minor uint32
-		_, err := fmt.Sscanf(f[3], "%x:%x", &major, &minor)
-		isFile := err == nil && s[unix.Mkdev(major, minor)]
+		number, ok := parseNumber(f[3], "%x:%x")
+		isFile := ok && s[number]
 		isDevice := strings.HasPrefix(f[5], "/dev/") && s.has(f[5])
 		if isFile || isDevice {
 			return true
