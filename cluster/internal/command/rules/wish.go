@@ -38,8 +38,7 @@ func CheckWishOff(c *status.Context, k wish.Kind) error {
 
 // NextArchiveWriter returns the member that writes the archive of host by the wish once host has left, with the settings
 // that marsd gives it. ok is false if the archive ends, or becomes shorter.
-func NextArchiveWriter(c *status.Context, host string) (next wish.Member, ok bool) {
-	res := ReadWishes(c)
+func NextArchiveWriter(res wish.Resource, host string) (next wish.Member, ok bool) {
 	old := *res.Member(host)
 	if !old.Has(wish.Archive) || old.Backup || old.Archive.Target != res.Wanted.Archive.Target {
 		return wish.Member{}, false

@@ -99,7 +99,7 @@ func RemoveMember(ctx context.Context, s *control.Session) error {
 func warnLossOfMember(s *control.Session) {
 	kinds := (loss.Everything | loss.OutnumberedBlocks) &^ loss.Volumes // WarnOnlyHere has named the last replica
 	wishes := rules.ReadWishes(s.Status())
-	next, continues := rules.NextArchiveWriter(s.Status(), s.Host)
+	next, continues := rules.NextArchiveWriter(wishes, s.Host)
 	if continues && next.Covers(wish.Retention, wishes.Member(s.Host).Settings) {
 		kinds &^= loss.Retention
 	}
