@@ -12,8 +12,7 @@ import (
 	"mars/cluster/internal/command/rules"
 	"mars/cluster/internal/command/rules/poolrules"
 	"mars/cluster/internal/command/rules/replicarules"
-	"mars/cluster/internal/model/growth"
-	"mars/cluster/status"
+	"mars/cluster/internal/command/rules/rolerules"
 	"mars/internal/format/schema"
 	"mars/internal/sys/logkey"
 )
@@ -128,6 +127,6 @@ func (g *lossGuard) Confirm([]string) error { return g.loss }
 // needsKept is replicaops.Unattended.NeedsKept: the replica is consistent, and no other secondary is. With always the
 // other secondaries do not count.
 func (x *resyncer) needsKept(s *control.Session, always bool) func() bool {
-	consistent := status.Unsynced(s.Tree, x.res, x.node) == nil || growth.ConsistentSize(s.Tree, x.res, x.node) > 0
+	consistent := rolerules.Usable(s.Tree, x.res, x.node)
 	return func() bool { return consistent && (always || !poolrules.HasOtherSecondary(x.session(x.res).Status())) }
 }

@@ -10,8 +10,8 @@ import (
 	"mars/cluster/internal/command/change"
 	"mars/cluster/internal/command/rules"
 	"mars/cluster/internal/command/rules/replicarules"
+	"mars/cluster/internal/command/rules/rolerules"
 	"mars/cluster/internal/model/absence"
-	"mars/cluster/internal/model/growth"
 	"mars/cluster/internal/model/pool"
 	"mars/cluster/status"
 	"mars/internal/format/position"
@@ -34,7 +34,7 @@ func ResyncDue(c *status.Context, unchanged Unchanged) bool {
 		return false
 	}
 	// An inconsistent replica before a gap starts over without an invalidation.
-	usable := status.Unsynced(t, r, c.Node) == nil || growth.ConsistentSize(t, r, c.Node) > 0
+	usable := rolerules.Usable(t, r, c.Node)
 	cannotReplay := pool.Outdated(t, r, c.Node) || (usable && c.BehindHole(c.Node) != "")
 	return cannotReplay && unchanged(c.Node, schema.Replay.Of(r, c.Node).Text(t)) >= resyncAfter
 }
