@@ -73,7 +73,8 @@ var (
 	WrittenSectorsFile = ofMember("resource-R/local-H/written-sectors", file, marsd, EndsWithMember,
 		"the same writes by sectors, while the disk is closed ([LOST-FORMAT](LOST-FORMAT.md))")
 	SamplesFile = ofMember("resource-R/local-H/disk", file, marsd, 0,
-		"in two slots of 2048 bytes: digests of sampled blocks. A disk that does not fit them is not that of H ([DISKS](../storage/DISKS.md))")
+		"in two slots of 2048 bytes: digests of sampled blocks. A disk that does not fit them is not that of H "+
+			"([DISK-DETAILS](../reference/DISK-DETAILS.md))")
 	EmptyFile = ofMember("resource-R/local-H/empty", file, marsd, EndsWithMember,
 		"which blocks of a block device read as zeroes ([EMPTY-FORMAT](EMPTY-FORMAT.md))")
 	NewEmptyFile = ofMember("resource-R/local-H/empty-new", file, marsd, EndsWithMember, "the next `empty`, while it is written")

@@ -22,7 +22,7 @@ var (
 	WantedCopies = ofResource("resource-R/defaults/copies", jsonType[CopyPolicy]("JSON object"), by("create-resource --size, set-copies"), Ours,
 		"how many copies R has to have, where, and when the primary replaces one. Missing: as many as `placement` has")
 	Overdue = ofResourceKey("resource-R/defaults/overdue-KEY", jsonType[OverdueCopy]("JSON object"), marsd, Ours,
-		"the primary does not wait for the copy on the node KEY any more ([COPIES](../storage/COPIES.md)); since version 0.5")
+		"the primary does not wait for the copy on the node KEY any more ([POOL-DETAILS](../reference/POOL-DETAILS.md)); since version 0.5")
 	Resyncing = ofMember("resource-R/local-H/resyncing", boolean, marsd, EndsWithMember,
 		"1: marsd invalidates its outdated copy, and has to turn the switches on again; "+
 			"0: it has taken that back, because data could be lost; since version 0.5")
