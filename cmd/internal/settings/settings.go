@@ -176,7 +176,8 @@ func (s *Settings) logFlags(f *pflag.FlagSet) {
 		"disks that read zeroes after a discard although the kernel does not say so, as patterns like /dev/ssd/*; "+
 			"TRIM frees their space. Thin volumes and disks with an efficient command for zeroes need none")
 	f.Var(size(&c.PageCache, pagecache.MinLimit), "page-cache",
-		"how much of the page cache writes to all logs and disks may fill, at least 64M; 0 = no limit")
+		"how much of the page cache writes to all logs and disks may fill, at least 64M; "+
+			"marsd uses up to half of it as buffers for the recent logs; 0 = no limit and no such buffers")
 	f.Var(size(&c.VerifyRate, 0), "verify-rate",
 		"how much marsadm verify reads in a second, of all disks of this node together, "+
 			"and how much it repairs; 0 = no limit")
