@@ -8,7 +8,9 @@ import (
 	"time"
 
 	"mars/cluster/internal/model/auto"
+	"mars/cluster/internal/model/pool"
 	"mars/internal/format/schema"
+	"mars/internal/sys/lists"
 )
 
 // FailoverReport tells what would happen if the primary failed now.
@@ -27,6 +29,7 @@ type FailoverReport struct {
 	VotersDelay    float64 `json:"voters_delay_seconds,omitempty"` // that slow disks of the voters add to After
 	NoStandbyShare float64 `json:"no_standby_day_ratio"`           // the share of the last day without a standby, from 0 to 1
 	UserMissing    bool    `json:"user_missing,omitempty"`         // the device had a user before the takeover of Holder, and has none now
+	MajoritySite   string  `json:"majority_site,omitempty"`        // the site of Holder, if it has most voters and a standby is elsewhere
 }
 
 // AutoFailover returns nil for a resource without automatic failover.
@@ -44,6 +47,7 @@ func AutoFailover(v *View, members []string) *FailoverReport {
 		r.Fenced = !v.Silent(r.Holder) && schema.FailoverState.Of(v.Res, r.Holder).Get(v.Tree).Fenced
 		r.addMembers(v, record, members)
 		r.UserMissing = lacksFormerUser(v, record)
+		r.MajoritySite = r.majoritySite(v)
 	}
 	r.NoStandbyShare = noStandbyShare(v, record)
 	r.After = limits.After.Seconds()
@@ -76,6 +80,18 @@ func (r *FailoverReport) addMembers(v *View, record schema.RoleRecord, members [
 // prospect tells whether the voters could decide without the holder.
 func (r *FailoverReport) prospect(v *View) auto.Prospect {
 	return auto.QuorumOf(v.Tree, v.Silent).Without(v.Tree, r.Holder)
+}
+
+// majoritySite returns the site of the holder if a standby would survive its loss, but no majority of the voters.
+func (r *FailoverReport) majoritySite(v *View) string {
+	site := pool.SiteOf(v.Tree, r.Holder)
+	isElsewhere := func(node string) bool { return pool.SiteOf(v.Tree, node) != site }
+	voters := auto.QuorumOf(v.Tree, v.Silent).Voters
+	hasMajority := 2*len(lists.Filter(voters, isElsewhere)) < len(voters)
+	if hasMajority && slices.ContainsFunc(r.Standbys, isElsewhere) {
+		return site
+	}
+	return ""
 }
 
 // obstacle returns why no standby would take over; "" if one would.
@@ -122,7 +138,11 @@ func (r *FailoverReport) String() string {
 	if !r.Ready {
 		return "would not fail over: " + r.Obstacle
 	}
-	return fmt.Sprintf("would fail over to %s after %s, and lose %s", strings.Join(r.Standbys, " or "), r.afterText(), lossText(r.MaxLoss))
+	text := fmt.Sprintf("would fail over to %s after %s, and lose %s", strings.Join(r.Standbys, " or "), r.afterText(), lossText(r.MaxLoss))
+	if r.MajoritySite != "" {
+		text += fmt.Sprintf("; nothing fails over if all of site %s is lost, because it has the majority of the voters", r.MajoritySite)
+	}
+	return text
 }
 
 func (r *FailoverReport) afterText() string {
