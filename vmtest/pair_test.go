@@ -92,6 +92,24 @@ func (w *Writer) Found() uint64 {
 	return uint64(newest + 1)
 }
 
+// takeRoleLive makes n primary while w writes. marsd refuses that if n does not answer a new connection within 5 seconds,
+// and a busy host can stall a machine for longer. Only that refusal is repeated, and the writer has to survive it.
+func (n *Node) takeRoleLive(w *Writer) {
+	n.t.Helper()
+	n.WaitFor(2*patience, "it has taken the role under an open device", func() bool {
+		r := n.TryAdm("primary", "r0", "--live", "--max-pause=1m") // emulated machines are slow
+		if r.Code == 0 {
+			return true
+		}
+		if !strings.Contains(r.Stderr, "which cannot reach "+n.name) {
+			n.t.Fatalf("live handover to %s: exit code %d\n%s%s", n.name, r.Code, r.Stdout, r.Stderr)
+		}
+		n.t.Logf("the live handover is repeated: %s", r.Stderr)
+		w.More(20)
+		return false
+	})
+}
+
 // TestHandover: a file system moves between two machines by planned handovers. While it is mounted they need --live.
 // They lose no record. Afterwards each machine is rebooted and returns to its role. Last, they run a service.
 func TestHandover(t *testing.T) {
@@ -110,7 +128,7 @@ func TestHandover(t *testing.T) {
 				w.More(20) // the file system still works
 				w.Longest()
 				for _, n := range []*Node{to, from} {
-					n.Adm("primary", "r0", "--live", "--max-pause=1m") // emulated machines are slow
+					n.takeRoleLive(w)
 					w.More(20)
 					t.Logf("live handover to %s: the slowest record took %v", n.name, w.Longest())
 				}
