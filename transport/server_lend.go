@@ -12,7 +12,8 @@ type lendingLog interface {
 	Lend(off int64, n int) (p []byte, done func())
 }
 
-// nextPayload returns at most n bytes from ls.off on, which are valid until done is called.
+// nextPayload returns at most n bytes from ls.off on, which are valid until done is called. Whatever sends them later
+// or in another goroutine has to copy them, as a bundle does.
 func (ls *logStream) nextPayload(n int) (p []byte, done func(), err error) {
 	if log, ok := ls.src.(lendingLog); ok {
 		if p, done := log.Lend(ls.off, n); len(p) > 0 {

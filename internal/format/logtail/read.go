@@ -7,9 +7,10 @@ import (
 	"mars/internal/format/logrecord"
 )
 
-// Loan is a range of a log in memory. The zero Loan is empty.
+// Loan is a range of a log in memory. The zero Loan is empty. Of a Loan and its copies, exactly one must be returned.
 type Loan struct {
-	// Bytes must not be changed, nor used after Return.
+	// Bytes must not be changed, nor used after Return: the memory is then reused or unmapped, even if a slice still
+	// refers to it.
 	Bytes []byte
 
 	tail    *Tail
