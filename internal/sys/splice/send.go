@@ -43,9 +43,12 @@ func (pages Pages) Send(socket int) error {
 	return os.NewSyscallError("send", unix.Send(socket, lastByte, unix.MSG_DONTWAIT|unix.MSG_NOSIGNAL))
 }
 
-// setSendBuffer asks for a size in bytes. Only the speed depends on the result.
+// setSendBuffer asks for a size in bytes. Only the speed depends on the result. A privileged process can exceed
+// net.core.wmem_max, as the sockets of the kernel's NBD driver do.
 func setSendBuffer(socket, size int) {
-	_ = unix.SetsockoptInt(socket, unix.SOL_SOCKET, unix.SO_SNDBUF, size)
+	if err := unix.SetsockoptInt(socket, unix.SOL_SOCKET, unix.SO_SNDBUFFORCE, size); err != nil {
+		_ = unix.SetsockoptInt(socket, unix.SOL_SOCKET, unix.SO_SNDBUF, size)
+	}
 }
 
 // send moves the next length bytes to a socket.

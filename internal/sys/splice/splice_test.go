@@ -113,6 +113,26 @@ func TestSendToStalledPeer(t *testing.T) {
 	}
 }
 
+func TestForcedSendBufferStays(t *testing.T) {
+	const forced = 512 << 20 // above net.core.wmem_max
+	ends, err := unix.Socketpair(unix.AF_UNIX, unix.SOCK_STREAM, 0)
+	must(t, err)
+	defer unix.Close(ends[0])
+	defer unix.Close(ends[1])
+	if err := unix.SetsockoptInt(ends[0], unix.SOL_SOCKET, unix.SO_SNDBUFFORCE, forced); err != nil {
+		testutil.Skip(t, "cannot force the size of a send buffer: "+err.Error())
+	}
+	pipe, err := new(Source).Read(int(newFile(t, []byte{1}).Fd()), 0, 1)
+	must(t, err)
+	defer pipe.Close()
+	must(t, Pages{pipe}.Send(ends[0]))
+	size, err := unix.GetsockoptInt(ends[0], unix.SOL_SOCKET, unix.SO_SNDBUF)
+	must(t, err)
+	if size != 2*forced {
+		t.Errorf("the send buffer has %d bytes, want %d", size, 2*forced)
+	}
+}
+
 func TestPipesAreLimitedAndReturned(t *testing.T) {
 	file := int(newFile(t, []byte{1}).Fd())
 	if _, err := new(Source).Read(file, 0, 2); err != io.ErrUnexpectedEOF {
