@@ -9,6 +9,7 @@ import (
 	"mars/device/internal/disk"
 	"mars/internal/format/extent"
 	"mars/internal/format/nbdproto"
+	"mars/internal/sys/aio"
 	"mars/internal/sys/inplace"
 	"mars/internal/sys/nbdclient"
 	"mars/internal/sys/pagecache"
@@ -46,6 +47,11 @@ func (s coldSpace) Locate(off, length int64) (inplace.Place, bool) {
 // replies is used up.
 func TestColdReads(t *testing.T) {
 	const reads, block, logged, lostBlock = 200, 4096, 30, 1
+	queue := aio.Take()
+	if queue == nil {
+		testutil.Skip(t, "the kernel has no AIO")
+	}
+	queue.Release()
 	s := newServedFile(t, func(c *EngineConfig) { c.PageCache = pagecache.New(pagecache.MinLimit) })
 	s.write(logged*block+512, 512, 1)
 	must(t, errors.Join(testutil.DropCached(s.path), s.export.Stop(t.Context())))

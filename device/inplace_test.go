@@ -56,7 +56,7 @@ func newServedFile(t *testing.T, tune func(*EngineConfig)) *servedFile {
 		}
 	})
 	if _, ok := disk.Locate(s.disk, extent.Range{Len: 1}); !ok {
-		testutil.Skip(t, "the temporary directory is on no local file system")
+		testutil.Skip(t, "the file system of the temporary directory allows no reads in place")
 	}
 	fill(rand.New(rand.NewPCG(1, 2)), s.model)
 	_, err := s.disk.WriteAt(s.model, 0)

@@ -123,7 +123,7 @@ func openBacking(fsys vfs.FS, path string, deadline time.Duration) (_ *backing, 
 	if h, ok := f.(vfs.Fd); ok {
 		d.fd = int(h.Fd())
 		d.remote = !block && isRemote(d.fd)
-		d.native = fsys == vfs.OS && !d.remote
+		d.native = fsys == vfs.OS && !d.remote && (block || !isOnOverlay(d.fd))
 		if sys, ok := st.Sys().(*syscall.Stat_t); ok && block {
 			d.uuid = uuidIn(sysfsDir(sys.Rdev))
 			d.stat = sysfsDir(sys.Rdev) + "stat"

@@ -119,6 +119,23 @@ func TestBatchBypassesCache(t *testing.T) {
 	wantWritten(t, d, runs)
 }
 
+func TestBatchKeepsCacheOfOverlay(t *testing.T) {
+	dir := t.TempDir()
+	options := "lowerdir=" + t.TempDir() + ",upperdir=" + t.TempDir() + ",workdir=" + t.TempDir()
+	if err := syscall.Mount("overlay", dir, "overlay", 0, options); err != nil {
+		testutil.Skip(t, "cannot mount overlayfs: "+err.Error())
+	}
+	t.Cleanup(func() { testutil.Unmount(t, dir) })
+	cycle, d := cycleOnFile(t, dir, batchSpan, pagecache.MinLimit)
+	must(t, readsAs(d, make([]byte, batchSpan), 0))
+	runs := scatteredRuns(0, 1)
+	cycle.WriteBatch(runs)
+	if n := pagecache.UsageOf(d.budget).DirectDisk; n != 0 {
+		t.Errorf("%d cached bytes were written directly", n)
+	}
+	wantWritten(t, d, runs)
+}
+
 func TestBatchRepeatsRefusedRuns(t *testing.T) {
 	cycle, d := batchesOnFile(t, t.TempDir())
 	runs := scatteredRuns(0, 1)

@@ -36,6 +36,12 @@ func (d *backing) uncached(off int64, length int) bool {
 	return err == nil && pages.Cache == 0
 }
 
+// isOnOverlay reports whether a file is on overlayfs. Its pages belong to the file below it, so uncached cannot see them.
+func isOnOverlay(fd int) bool {
+	var st unix.Statfs_t
+	return unix.Fstatfs(fd, &st) == nil && st.Type == unix.OVERLAYFS_SUPER_MAGIC
+}
+
 // DropCached frees the clean pages of a range, if the page cache of d has a limit.
 func DropCached(d *Disk, off, length int64) {
 	_ = d.eachDisk(off, length, func(b *backing, p volume.Piece) error { // it is only advice

@@ -10,7 +10,7 @@ import (
 )
 
 // CachedBytes returns how many bytes of a file are in the page cache. The error is errors.ErrUnsupported where the kernel
-// cannot tell (before Linux 6.5), or where files exist only there.
+// cannot tell (before Linux 6.5, and on overlayfs), or where files exist only there.
 func CachedBytes(name string) (int64, error) {
 	f, err := os.Open(name)
 	if err != nil {
@@ -20,7 +20,7 @@ func CachedBytes(name string) (int64, error) {
 	var fs unix.Statfs_t
 	var st unix.Cachestat_t
 	err = errors.Join(unix.Fstatfs(int(f.Fd()), &fs), unix.Cachestat(uint(f.Fd()), &unix.CachestatRange{}, &st, 0))
-	if err != nil || fs.Type == unix.TMPFS_MAGIC {
+	if err != nil || fs.Type == unix.TMPFS_MAGIC || fs.Type == unix.OVERLAYFS_SUPER_MAGIC {
 		return 0, fmt.Errorf("measure the page cache of %s (file system %#x): %w", name, fs.Type, errors.Join(errors.ErrUnsupported, err))
 	}
 	return int64(st.Cache) * int64(os.Getpagesize()), nil
