@@ -106,6 +106,7 @@ func (b batch) directRuns() (large, small []*Run) {
 		case !isAligned(r.Off+b.shift, len(r.Data)):
 		case len(r.Data) >= minDirectWrite:
 			large = append(large, r)
+		case d.reachesEndOfImage(r.Range().End() + b.shift):
 		case noneCached, wantsSmall && d.uncached(r.Off+b.shift, len(r.Data)):
 			small = append(small, r)
 		}

@@ -162,6 +162,18 @@ func TestBatchDoesNotGrowTruncatedFile(t *testing.T) {
 	wantErr(t, runs[batchRuns-1].Err, syscall.ENOSPC, "beyond its end")
 }
 
+// The last block of an image is not part of the direct requests, which share one check of the size.
+func TestBatchWritesEndOfImageSingly(t *testing.T) {
+	cycle, d := batchesOnFile(t, t.TempDir())
+	d.first.deviceSize.Store(batchSpan)
+	runs := scatteredRuns(batchStride-BlockSize, 1)
+	cycle.WriteBatch(runs)
+	if d.first.uncached(batchSpan-BlockSize, BlockSize) {
+		t.Error("the last block was written with the others")
+	}
+	wantWritten(t, d, runs)
+}
+
 // shrinkingFile loses its second half during a write at its start.
 type shrinkingFile struct{ vfs.File }
 

@@ -7,6 +7,9 @@ import (
 
 // If a disk is truncated below the size of its device while marsd uses it, the data after its new end is lost. If it grows
 // again, it reads as zeroes there. This stays an error until a full sync has copied the lost part.
+//
+// Linux has no write that refuses to grow a file. If an image is truncated between checkWrite and the write, the loss is
+// noted only from the end of that write on.
 
 // noteSize stores the present size of the disk, and whether a part was lost.
 func (d *backing) noteSize(n int64) {
@@ -18,6 +21,10 @@ func (d *backing) noteSize(n int64) {
 		at = d.lostFrom.Load()
 	}
 }
+
+// reachesEndOfImage reports whether a write up to end would give a truncated image the size of its device again. That
+// would hide the loss, so such a write needs a check of the size immediately before it.
+func (d *backing) reachesEndOfImage(end int64) bool { return !d.block && end == d.deviceSize.Load() }
 
 // Truncated returns an error if a part of a disk was lost.
 func Truncated(d *Disk) error {
