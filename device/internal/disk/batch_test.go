@@ -292,6 +292,31 @@ func TestBatchOnHangingDevice(t *testing.T) {
 	wantWritten(t, d, runs)
 }
 
+// The kernel reports a failed direct write only in its result. The flush has to fail nevertheless, so that the cycle is
+// repeated.
+func TestBatchWithDeviceErrors(t *testing.T) {
+	testutil.Long(t)
+	chattr := testutil.Program(t, "chattr")
+	dev, dir := pausableDevice(t)
+	cycle, d := batchesOnDevice(t, dev)
+	image := filepath.Join(dir, "image")
+	mustRun(t, chattr, "+i", image) // ext4 then refuses the writes of the loop device
+	_, err := d.first.direct.file.WriteAt(snapshot.AlignedBuffer(BlockSize), 0)
+	wantErr(t, err, syscall.EIO, "")
+	cycle.WriteBatch(scatteredRuns(0, 1))
+	wantErr(t, d.Flush(), syscall.EIO, "flush disk")
+
+	mustRun(t, chattr, "-i", image)
+	runs := scatteredRuns(0, 1)
+	cycle.WriteBatch(runs)
+	must(t, d.Flush())
+	content, err := os.ReadFile(image)
+	must(t, err)
+	for _, r := range runs {
+		must(t, diff(content[r.Off:][:BlockSize], r.Data))
+	}
+}
+
 // After a flush, a batch is in the image that a power cut would leave of its file system.
 func TestFlushCoversBatch(t *testing.T) {
 	testutil.Long(t)
