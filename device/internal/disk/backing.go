@@ -178,7 +178,7 @@ func (d *backing) claim() error {
 	if err := imagelock.Take(d.fd); err != nil {
 		return fmt.Errorf("open disk %s: %w: %w", d.path, ErrInUse, err)
 	}
-	if err := checkDiskUse(d.fd, d.block); err != nil {
+	if err := checkDiskUse(d.fd, d.path, d.block); err != nil {
 		return fmt.Errorf("open disk %s: %w", d.path, err)
 	}
 	return nil

@@ -15,7 +15,7 @@ import (
 
 // checkDiskUse refuses disks that must not be written, although the kernel lets this process open them for writing: a
 // write-protected block device, and an image file that is mounted through a loop device.
-func checkDiskUse(fd int, block bool) error {
+func checkDiskUse(fd int, path string, block bool) error {
 	if block {
 		readOnly, err := unix.IoctlGetInt(fd, unix.BLKROGET)
 		if err == nil && readOnly != 0 {
@@ -23,7 +23,7 @@ func checkDiskUse(fd int, block bool) error {
 		}
 		return nil
 	}
-	if loop := claimedLoop(fd); loop != "" {
+	if loop := claimedLoop(fd, path); loop != "" {
 		return fmt.Errorf("%w: mounted through the loop device %s, or part of a volume group, RAID or mapping there", ErrInUse, loop)
 	}
 	return nil
@@ -31,7 +31,7 @@ func checkDiskUse(fd int, block bool) error {
 
 // claimedLoop returns the loop device that shows the regular file fd and has an exclusive user, "" if there is none. A
 // loop device without such a user does not count: no file system depends on its content.
-func claimedLoop(fd int) string {
+func claimedLoop(fd int, path string) string {
 	var file unix.Stat_t
 	if unix.Fstat(fd, &file) != nil {
 		return ""
@@ -39,7 +39,7 @@ func claimedLoop(fd int) string {
 	bound, _ := filepath.Glob("/sys/block/loop*/loop/backing_file")
 	return loopChecks.first(bound, loopTimeout, func(attr string) bool {
 		dev := loopName(attr)
-		return isLoopOf(dev, attr, &file) && isClaimed(dev)
+		return isLoopOf(dev, attr, path, &file) && isClaimed(dev)
 	})
 }
 
@@ -115,15 +115,19 @@ func (l *loopChecker) end(attr string) {
 // isLoopOf reports whether loop device dev shows file. It compares the path that sysfs has, and the inode where that
 // path cannot be resolved here. On btrfs only the path works: the driver reports another device number than stat. The
 // loop device is opened only if necessary: that keeps its cache alive, while another program may close and open it to
-// see new content.
-func isLoopOf(dev, attr string, file *unix.Stat_t) bool {
-	path, err := os.ReadFile(attr)
-	if err != nil || isOtherFuseMount(filepath.Dir(string(path)), file.Dev) {
+// see new content. It also counts as a user, so that another marsd would refuse to detach the device.
+func isLoopOf(dev, attr, path string, file *unix.Stat_t) bool {
+	line, err := os.ReadFile(attr)
+	backingFile := strings.TrimSuffix(string(line), "\n")
+	if err != nil || isOtherFuseMount(filepath.Dir(backingFile), file.Dev) {
 		return false
 	}
 	var st unix.Stat_t
-	if unix.Stat(strings.TrimSuffix(string(path), "\n"), &st) == nil {
+	if unix.Stat(backingFile, &st) == nil {
 		return st.Dev == file.Dev && st.Ino == file.Ino
+	}
+	if isOtherExportFile(backingFile, path) {
+		return false
 	}
 	f, err := os.Open(dev)
 	if err != nil {
@@ -132,6 +136,13 @@ func isLoopOf(dev, attr string, file *unix.Stat_t) bool {
 	defer f.Close()
 	info, err := unix.IoctlLoopGetStatus64(int(f.Fd()))
 	return err == nil && info.Device == file.Dev && info.Inode == file.Ino
+}
+
+// isOtherExportFile reports whether backingFile has the form DIR/RESOURCE/RESOURCE, as below a FUSE device of marsd, and
+// another name than the image at path. The name alone proves nothing, because a container can bind an image to any name.
+func isOtherExportFile(backingFile, path string) bool {
+	dir, name := filepath.Split(backingFile)
+	return name == filepath.Base(dir) && name != filepath.Base(path)
 }
 
 // isOtherFuseMount reports whether dir is the mount point of a FUSE file system that does not have the number dev. It

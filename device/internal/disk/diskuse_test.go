@@ -31,3 +31,16 @@ func TestHungLoopFile(t *testing.T) {
 		t.Errorf("the hanging file was checked %d times, want once", n)
 	}
 }
+
+func TestOtherExportFile(t *testing.T) {
+	for backingFile, want := range map[string]bool{
+		"/run/mars/fuse/r0/r0": true,
+		"/host/image/image":    false,
+		"/container/bound":     false,
+		"/":                    false, // a bound file whose mount is gone
+	} {
+		if got := isOtherExportFile(backingFile, "/srv/image"); got != want {
+			t.Errorf("%s counts as the file of another export: %v", backingFile, got)
+		}
+	}
+}
