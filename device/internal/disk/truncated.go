@@ -9,7 +9,7 @@ import (
 // again, it reads as zeroes there. This stays an error until a full sync has copied the lost part.
 //
 // Linux has no write that refuses to grow a file. If an image is truncated between checkWrite and the write, the loss is
-// noted only from the end of that write on.
+// noted only from the end of that write on. The next full sync still repairs it, because it compares everything.
 
 // noteSize stores the present size of the disk, and whether a part was lost.
 func (d *backing) noteSize(n int64) {
