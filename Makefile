@@ -24,7 +24,7 @@ INSTALL := install -D -m 644
 DOCDIR   = $(DESTDIR)$(PREFIX)/share/doc/mars
 # The manual, and the sources to which it links. They keep their paths, so that the links work.
 MANUAL   = README.md CHANGELOG.md CONTRIBUTING.md docs/*.md docs/*/*.md docs/*.png \
-           $(shell find cluster/internal -name DESIGN.md) internal/format/lost/DESIGN.md \
+           $(shell find cluster/internal -name DESIGN.md) internal/format/lost/DESIGN.md internal/format/logtail/DESIGN.md \
            cluster/status/DESIGN.md internal/format/snapshot/DESIGN.md cluster/admin/doc.go cluster/admin/example_test.go \
            cluster/internal/cli/adm/differences.md
 
