@@ -71,7 +71,7 @@ func costTables(ctx context.Context, o options, bin string, rep *report) error {
 				continue
 			}
 		}
-		rounds, err := row.alternate(ctx, own, bin, base)
+		rounds, err := row.measureRounds(ctx, own, bin, base)
 		if err != nil {
 			return fmt.Errorf("%s: %w", row.name, err)
 		}
@@ -80,8 +80,25 @@ func costTables(ctx context.Context, o options, bin string, rep *report) error {
 	return nil
 }
 
-// alternate lets the programs in bin and in base take turns.
-func (r costRow) alternate(ctx context.Context, o options, bin, base string) ([]costRound, error) {
+// measureRounds measures all rounds of the row. Cold reads get new nodes in each round, because marsd remembers the
+// places that were read, and does not take them for cold again.
+func (r costRow) measureRounds(ctx context.Context, o options, bin, base string) ([]costRound, error) {
+	if !r.cold {
+		return r.alternate(ctx, o, bin, base, 0, o.costRounds)
+	}
+	var rounds []costRound
+	for round := range o.costRounds {
+		measured, err := r.alternate(ctx, o, bin, base, round, round+1)
+		if err != nil {
+			return nil, err
+		}
+		rounds = append(rounds, measured...)
+	}
+	return rounds, nil
+}
+
+// alternate starts the programs in bin and in base, and lets them take turns from round first to the one before end.
+func (r costRow) alternate(ctx context.Context, o options, bin, base string, first, end int) ([]costRound, error) {
 	ours, err := startCostPair(ctx, o, bin)
 	if err != nil {
 		return nil, err
@@ -95,8 +112,8 @@ func (r costRow) alternate(ctx context.Context, o options, bin, base string) ([]
 	defer theirs.close()
 
 	pairs := [2]*costPair{ours, theirs}
-	rounds := make([]costRound, o.costRounds)
-	for round := range rounds {
+	var rounds []costRound
+	for round := first; round < end; round++ {
 		var samples [2]costSample
 		for turn := range pairs {
 			i := (round + turn) % len(pairs) // the first version changes with each round
@@ -104,7 +121,7 @@ func (r costRow) alternate(ctx context.Context, o options, bin, base string) ([]
 				return nil, err
 			}
 		}
-		rounds[round] = costRound{ours: samples[0], base: samples[1]}
+		rounds = append(rounds, costRound{ours: samples[0], base: samples[1]})
 	}
 	return rounds, ours.compareDisks(ctx)
 }

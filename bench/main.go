@@ -29,7 +29,7 @@ func main() {
 	flag.StringVar(&o.costBase, "cost-base", costRelease, "commit, or directory with marsd and marsadm, that the cost rows compare with")
 	flag.Int64Var(&o.costSize, "cost-size", 512<<20, "device size of the cost rows, in bytes; a multiple of 1 MiB")
 	flag.DurationVar(&o.costTime, "cost-time", 3*time.Second, "time of one load of the cost rows")
-	flag.IntVar(&o.costRounds, "cost-rounds", 3, "rounds of the cost rows")
+	flag.IntVar(&o.costRounds, "cost-rounds", 6, "rounds of the cost rows")
 	flag.DurationVar(&o.distanceTime, "distance-time", 25*time.Second, "the distance rows copy as much as their line carries in this time")
 	flag.Int64Var(&o.distanceMbit, "distance-mbit", 100, "Mbit/s of the rows distance-scattered, -rejoin, -rewind and -move")
 	flag.StringVar(&o.distanceTCP, "distance-tcp", "cubic", "congestion control of the distance rows, which need root")
