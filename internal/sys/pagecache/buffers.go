@@ -110,7 +110,9 @@ func (buf *Buffer) allocate(size int64) (err error) {
 	}
 	padding := -uintptr(unsafe.Pointer(&buf.mapping[0])) & uintptr(size-1)
 	buf.Bytes = buf.mapping[padding:][:size:size]
-	_ = unix.Madvise(buf.Bytes, unix.MADV_HUGEPAGE) // it is only advice
+	if size == hugePage {
+		_ = unix.Madvise(buf.Bytes, unix.MADV_HUGEPAGE) // it is only advice
+	}
 	return nil
 }
 
