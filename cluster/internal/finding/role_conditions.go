@@ -24,7 +24,7 @@ var RoleConditions = []Row{
 	{"kept-state-only", Warning, "", "the best reachable copy is the state of {age} ago, which {member} keeps during its sync",
 		"if {primary} is lost for good, marsadm failover --force {res} on {member} returns to that state. The action shows what that loses",
 		"marsadm failover --force --dry-run {res}", "{member}"},
-	{"kept-state-restoring", Warning, "", "{member} has given up its sync, and restores its state of {age} ago",
+	{"kept-state-restoring", Warning, "", "{member} has cancelled its sync, and restores its state of {age} ago",
 		"afterwards {member} is consistent, and marsadm failover --force {res} takes over", "marsadm wait-resource {res} is-consistent", "{member}"},
 	{"kept-state-failed", Warning, "", "{member} could not restore its state of {age} ago: {cause}",
 		"marsadm failover --force {res} on {member} tries again. If {primary} is back, the action begins a new sync",

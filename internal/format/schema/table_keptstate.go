@@ -11,7 +11,7 @@ var (
 	KeepsState = ofHost("actual-H/keeps-state", text, marsd, Ours,
 		"H obeys `todo-H/kept-state` while this link equals `buildtag`")
 	KeptStateOrder = ofMember("resource-R/todo-H/kept-state", text, marsdAnd("invalidate, failover --force"), Ours,
-		"`keep`: H keeps the state of its closed disk. `restore`: H gives up its sync, and restores that state. "+
+		"`keep`: H keeps the state of its closed disk. `restore`: H cancels its sync, and restores that state. "+
 			"marsd deletes the link when it has published the result")
 	KeptState = ofMember("resource-R/actual-H/kept-state", keptState, marsd, Ours,
 		"the state that H keeps until it is consistent again, or why it is lost")
