@@ -57,6 +57,7 @@ func run(ctx context.Context, s *settings.Settings) error {
 	go announce(ctx, node, up)
 	go up.watch(ctx, usr2, node, end, log)
 	go recordTrend(ctx, s, node)
+	go trimHeap(ctx, trimInterval)
 	go func() {
 		if awaitReady(ctx, node) {
 			cli.Maintain(ctx, node.Tree(), s.Pools.String(), s.Cron, s.Node.AliveWindow, log)
