@@ -84,7 +84,8 @@ func giveDefaults(ctx context.Context, s *control.Session, members int, except [
 	}
 	if members < copiesForModes(want) {
 		needsCopies := func(k *desired.Key) bool { return k == desired.SyncMode || k == desired.AutoFailover }
-		s.Warn("%s has too few copies for these defaults, so add it to the file of marsadm apply later: %s", s.Res, describe(lists.Filter(defaults.Keys(), needsCopies)))
+		s.Warn("%s has too few copies for these defaults, so give it these keys later in the file of marsadm apply: %s",
+			s.Res, describe(lists.Filter(defaults.Keys(), needsCopies)))
 		defaults = defaults.Without(needsCopies)
 	}
 	if len(defaults) > 0 && s.DryRun {

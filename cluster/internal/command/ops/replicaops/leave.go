@@ -126,7 +126,7 @@ func writeBackOwnLog(ctx context.Context, s *control.Session) {
 	}
 	unconfirmed := schema.LogRecovered.Of(r, h).Is(t, false) || schema.IsPrimary.Of(r, h).Get(t)
 	if unconfirmed || (wasPrimary && s.Status().Amounts(h).ReplayRest() > 0) {
-		s.WarnOfLoss("the disk of %s can lack the last writes, because %[1]s has not confirmed their writeback", h)
+		s.WarnOfLoss("the disk of %s can lack the last writes to %s, because %[1]s has not confirmed their writeback", h, r)
 	}
 }
 
