@@ -45,4 +45,6 @@
 // # Non-guarantees
 //
 //   - Locks are not interleaved, operations are: races are what -race is for.
+//   - crashfs has no descriptors, so no write uses O_DIRECT or AIO. TestEnginePowerCuts in e2e/power sweeps those on
+//     real file systems.
 package sweep

@@ -8,8 +8,6 @@ import (
 	"strings"
 	"testing"
 
-	"golang.org/x/sys/unix"
-
 	"mars/e2e/internal/crashdisk"
 	"mars/e2e/internal/rig"
 	"mars/internal/testkit/oracle"
@@ -41,7 +39,7 @@ func TestPowerCutInBatches(t *testing.T) {
 	s.lo = s.p.rec.Len()
 	for range 3 {
 		s.More(n, 200)
-		s.p.dropCachedDisk()
+		dropCleanPages(s.T, n.Path("disk"))
 		before := s.p.metric(directDisk)
 		s.p.rotate() // starts writeback
 		s.p.awaitAbove(directDisk, before)
@@ -92,7 +90,7 @@ func (s *sweep) fetchBacklogs(primary *rig.Node, metric string) {
 	for range attempts {
 		n.Adm("pause-fetch", "r0")
 		s.More(primary, 400)
-		s.p.dropCachedDisk()
+		dropCleanPages(s.T, n.Path("disk"))
 		before := s.p.metric(metric)
 		hasRisen := func() bool { return s.p.metric(metric) > before }
 		log, end := rig.NewestLog(primary)
@@ -110,11 +108,12 @@ func (s *sweep) fetchBacklogs(primary *rig.Node, metric string) {
 }
 
 // prepareDirectSweep is prepareSweep for the load scattered. Until the cuts, the disk of n is a block device, because a
-// file of FUSE gets no batches.
+// file of FUSE gets no batches. /mars has sectors of 4,096 bytes.
 func prepareDirectSweep(t *testing.T, n *rig.Node, fs rig.FileSystem) *sweep {
 	t.Helper()
 	n.UseVariant(rig.AlwaysBatch)
 	n.Args = append(slices.Clone(n.Args), "--http", n.Addr+rig.WebPort)
+	fs = withLargeSectors(fs)
 	fs.Size = 1024 * rig.MiB
 	s := prepareSweepOf(t, n, fs, 32*rig.MiB, scattered)
 	s.Gate.Limit(4e6)
@@ -123,32 +122,8 @@ func prepareDirectSweep(t *testing.T, n *rig.Node, fs rig.FileSystem) *sweep {
 	if err := errors.Join(os.Remove(n.Path("disk")), os.Symlink(disk.Loop, n.Path("disk"))); err != nil {
 		t.Fatal(err)
 	}
-	err := s.p.withDisk(func(fd int) error {
-		return unix.Cachestat(uint(fd), &unix.CachestatRange{}, &unix.Cachestat_t{}, 0)
-	})
-	if errors.Is(err, unix.ENOSYS) || errors.Is(err, unix.EPERM) {
-		testutil.Skip(t, "the kernel has no cachestat")
-	}
+	needBatches(t, disk.Loop)
 	return s
-}
-
-// dropCachedDisk frees the clean pages of the disk, because batches leave cached blocks out. It flushes nothing.
-func (p *power) dropCachedDisk() {
-	p.t.Helper()
-	err := p.withDisk(func(fd int) error { return unix.Fadvise(fd, 0, 0, unix.FADV_DONTNEED) })
-	if err != nil {
-		p.t.Fatal(err)
-	}
-}
-
-// withDisk calls use with a descriptor of the disk of the node.
-func (p *power) withDisk(use func(fd int) error) error {
-	f, err := os.Open(p.n.Path("disk"))
-	if err != nil {
-		return err
-	}
-	defer f.Close()
-	return use(int(f.Fd()))
 }
 
 // metric returns the value of a metric of the node. The name includes the labels.

@@ -3,7 +3,6 @@ package power
 import (
 	"bytes"
 	"fmt"
-	"log/slog"
 	"math/rand/v2"
 	"os"
 	"strings"
@@ -238,19 +237,10 @@ func bareSweep(t *testing.T, list map[string]workload, tick func() uint64, rnd *
 	if err := rec.AddDisk("fs", fileSystemImage(t, rig.Ext4, dir+"/img", 48*rig.MiB)); err != nil {
 		t.Fatal(err)
 	}
-	stop, err := rec.Serve(dir+"/sock", slog.New(slog.DiscardHandler))
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() {
-		if err := stop(); err != nil {
-			t.Error(err)
-		}
-	})
+	serveCrashDisks(t, rec, dir+"/sock")
 	m := rig.FuseFile(t, "nbd+unix:///fs?socket="+dir+"/sock", dir+"/mnt", dir+"/fuse")
-	m.Loop = rig.LoopDevice(t, m.File)
-	rig.Tool(t, "mount", "-t", "ext4", m.Loop, m.Dir)
-	m.Up = true
+	attachLoop(m, rig.Ext4, m.File)
+	mountLoop(m, rig.Ext4)
 	crew := startCrew(t, m.Dir, list)
 	lo, end := rec.Len(), time.Now().Add(1500*time.Millisecond)
 	testutil.WaitFor(t, rig.WaitLimit, "all workloads have made progress", func() bool { return time.Now().After(end) && crew.least() > 10 })

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"log/slog"
 	"math/rand/v2"
 	"os"
 	"path/filepath"
@@ -62,21 +61,11 @@ func newPower(t testing.TB, n *rig.Node, fs rig.FileSystem, content io.Reader, c
 		}
 	}
 	socket := n.Path("crash.sock")
-	stop, err := p.rec.Serve(socket, slog.New(slog.DiscardHandler))
-	if err != nil {
-		t.Fatal(err)
-	}
-	p.stop = sync.OnceValue(stop)
-	t.Cleanup(func() {
-		if err := p.stop(); err != nil {
-			t.Error(err)
-		}
-	})
+	p.stop = serveCrashDisks(t, p.rec, socket)
 	uri := func(disk string) string { return "nbd+unix:///" + disk + "?socket=" + socket }
 	p.mars = rig.FuseFile(t, uri("mars"), n.Root(), n.Path("fuse-mars"))
-	p.mars.Loop = rig.LoopDevice(t, p.mars.File)
-	rig.Tool(t, "mount", "-t", fs.Name, p.mars.Loop, p.mars.Dir)
-	p.mars.Up = true
+	attachLoop(p.mars, fs, p.mars.File)
+	mountLoop(p.mars, fs)
 	p.disk = rig.FuseFile(t, uri("disk"), n.Path("unused"), n.Path("fuse-disk"))
 	if err := errors.Join(os.Chmod(n.Root(), 0o700), os.Symlink(p.disk.File, n.Path("disk"))); err != nil {
 		t.Fatal(err)
@@ -178,10 +167,9 @@ func loopMount(t testing.TB, fs rig.FileSystem, img, dir string) *rig.Mount {
 		t.Fatal(err)
 	}
 	m := &rig.Mount{T: t, Dir: dir, Fuse: img}
-	m.Loop = rig.LoopDevice(t, img)
+	attachLoop(m, fs, img)
 	t.Cleanup(m.TearDown)
-	rig.Tool(t, "mount", "-t", fs.Name, m.Loop, dir)
-	m.Up = true
+	mountLoop(m, fs)
 	return m
 }
 

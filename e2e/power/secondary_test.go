@@ -121,7 +121,8 @@ func (s *sweep) cutSecondary(list []snapshot, a, b *rig.Node) {
 	a.Kill()
 	s.h = s.p.end()
 	a.Bin = b.Bin
-	cutter, policies := s.h.Cutter(), crashdisk.Policies()
+	cutter := cutterFor(s.h, s.p.fs)
+	policies := crashdisk.Policies()
 	for k, snap := range list {
 		policy := policies[(2*k)%len(policies)]
 		snap.back(a)

@@ -136,7 +136,7 @@ func (s *sweep) judgeCut(state *crashdisk.State, index int, dur oracle.Durabilit
 // each makes n cuts with alternating policies until f returns false.
 func (s *sweep) each(n int, dur oracle.Durability, f func(what string, v *oracle.Verdict, err error) bool) {
 	s.T.Helper()
-	cutter := s.h.Cutter()
+	cutter := cutterFor(s.h, s.p.fs)
 	list := crashdisk.Policies()
 	for i, index := range indexes(s.h, s.rnd, s.lo, s.hi, n) {
 		policy := list[i%len(list)]

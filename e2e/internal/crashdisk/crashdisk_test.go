@@ -142,6 +142,21 @@ func TestRandomPolicies(t *testing.T) {
 	}
 }
 
+func TestLargeSectorsAreNotTorn(t *testing.T) {
+	r, m, _ := recorder(t)
+	write(t, m, 'a', 0, 6)
+	cutter := r.History().Cutter()
+	cutter.SectorSize = 4 * SectorSize
+	rng := rand.New(rand.NewPCG(3, 4))
+	seen := map[string]bool{}
+	for range 100 {
+		seen[picture(cutter.Cut(1, Torn, rng).Image("m"))] = true
+	}
+	if len(seen) != 4 {
+		t.Errorf("outcomes %v, want the 4 of two sectors", seen)
+	}
+}
+
 // The disks can be used through NBD, and the history has the requests of both in one order.
 func TestServe(t *testing.T) {
 	r, m, d := recorder(t)

@@ -73,6 +73,9 @@ func (h *History) Near(lo, hi, dist int, pass func(text string) bool) []int {
 
 // Cutter rebuilds disks; indexes must not descend.
 type Cutter struct {
+	// SectorSize is the unit in which Torn tears a write, in bytes. It begins as the constant of that name.
+	SectorSize int64
+
 	h      *History
 	at     int
 	stable []*image // per disk: up to its last flush
@@ -81,7 +84,7 @@ type Cutter struct {
 
 // Cutter starts at the beginning of the history.
 func (h *History) Cutter() *Cutter {
-	c := &Cutter{h: h, volat: make([][]int, len(h.disks))}
+	c := &Cutter{SectorSize: SectorSize, h: h, volat: make([][]int, len(h.disks))}
 	for _, d := range h.disks {
 		c.stable = append(c.stable, d.base.clone())
 	}
@@ -146,7 +149,7 @@ func (c *Cutter) survive(img *image, list []int, p Policy, rng *rand.Rand) (whol
 		case Torn:
 			keep = !last
 			if last {
-				e.tear(img, rng)
+				e.tear(img, c.SectorSize, rng)
 			}
 		}
 		if keep {
@@ -158,12 +161,12 @@ func (c *Cutter) survive(img *image, list []int, p Policy, rng *rand.Rand) (whol
 }
 
 // tear applies a random half of the sectors.
-func (e *Entry) tear(img *image, rng *rand.Rand) {
-	for at := int64(0); at < e.Len; at += SectorSize {
+func (e *Entry) tear(img *image, sectorSize int64, rng *rand.Rand) {
+	for at := int64(0); at < e.Len; at += sectorSize {
 		if rng.IntN(2) == 0 {
-			part := Entry{Kind: e.Kind, Off: e.Off + at, Len: SectorSize}
+			part := Entry{Kind: e.Kind, Off: e.Off + at, Len: min(sectorSize, e.Len-at)}
 			if e.Kind == Write {
-				part.Data = e.Data[at : at+SectorSize]
+				part.Data = e.Data[at : at+part.Len]
 			}
 			part.apply(img)
 		}

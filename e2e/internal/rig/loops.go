@@ -40,11 +40,11 @@ func LoopNumber(name string) string {
 	return string(b)
 }
 
-// LoopDevice creates a loop device for a file. It waits if none is free.
-func LoopDevice(t testing.TB, file string) (loop string) {
+// LoopDevice creates a loop device for a file, with further options of losetup. It waits if none is free.
+func LoopDevice(t testing.TB, file string, options ...string) (loop string) {
 	t.Helper()
 	testutil.WaitFor(t, WaitLimit, "a loop device is free", func() bool {
-		out, err := TryTool(t, "losetup", "-f", "--show", file)
+		out, err := TryTool(t, "losetup", append([]string{"-f", "--show", file}, options...)...)
 		loop = strings.TrimSpace(out)
 		return err == nil
 	})

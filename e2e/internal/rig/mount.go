@@ -180,15 +180,16 @@ func (m *Mount) Fsck() {
 
 // FileSystem is a file system for a crash disk.
 type FileSystem struct {
-	Name string
-	Size int64    // of the crash disk for /mars
-	Mkfs []string // command, without the path of the image
+	Name       string
+	Size       int64    // of the crash disk for /mars
+	SectorSize int64    // of that disk, in bytes
+	Mkfs       []string // command, without the path of the image
 }
 
 var (
-	Ext4  = FileSystem{"ext4", 160 * MiB, []string{"mke2fs", "-q", "-F", "-t", "ext4", "-E", "lazy_itable_init=0,lazy_journal_init=0,nodiscard"}}
-	XFS   = FileSystem{"xfs", 320 * MiB, []string{"mkfs.xfs", "-q", "-f", "-K"}}
-	Btrfs = FileSystem{"btrfs", 320 * MiB, []string{"mkfs.btrfs", "-q", "-f", "-K", "-m", "single"}}
+	Ext4  = FileSystem{"ext4", 160 * MiB, 512, []string{"mke2fs", "-q", "-F", "-t", "ext4", "-E", "lazy_itable_init=0,lazy_journal_init=0,nodiscard"}}
+	XFS   = FileSystem{"xfs", 320 * MiB, 512, []string{"mkfs.xfs", "-q", "-f", "-K"}}
+	Btrfs = FileSystem{"btrfs", 320 * MiB, 512, []string{"mkfs.btrfs", "-q", "-f", "-K", "-m", "single"}}
 )
 
 // MountFuse mounts a new file system on the device of attach-fuse.
