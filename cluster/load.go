@@ -38,8 +38,15 @@ func (n *Node) Load(r symlinktree.Resource) (l Load, ok bool) {
 // ClockOffsets returns how far the clock of each reachable node was ahead of this node's when they last connected.
 func (n *Node) ClockOffsets() map[string]time.Duration { return n.peers.ClockOffsets() }
 
+// CacheUsage says how much a node does without the page cache, in bytes.
+type CacheUsage struct {
+	Buffers    int64 // memory that has recent logs
+	DirectLog  int64 // written to logs past the page cache so far
+	DirectDisk int64 // the same for disks
+}
+
 // CacheUsage returns how much memory the recent logs take, and how much was written past the page cache.
-func (n *Node) CacheUsage() pagecache.Usage { return pagecache.UsageOf(n.pageCache) }
+func (n *Node) CacheUsage() CacheUsage { return CacheUsage(pagecache.UsageOf(n.pageCache)) }
 
 // StatusContext returns the inputs for one report about the node that has its tree on this machine.
 func StatusContext(tree *symlinktree.Tree, node string) *status.Context {

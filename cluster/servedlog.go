@@ -6,6 +6,7 @@ import (
 
 	"mars/cluster/fetch"
 	"mars/cluster/plan"
+	"mars/internal/format/logtail"
 	"mars/internal/sys/wait"
 	"mars/logfile"
 	"mars/transport"
@@ -36,7 +37,7 @@ func (s *servedLog) ReadAt(p []byte, off int64) (int, error) { return s.chain.Re
 
 // lend returns up to n bytes from off on if they are in memory. They are valid until done is called.
 func (s *servedLog) lend(off int64, n int) (p []byte, done func()) {
-	loan := s.chain.Tail().Lend(s.name, off, n)
+	loan := logtail.Of(s.chain).Lend(s.name, off, n)
 	return loan.Bytes, loan.Return
 }
 

@@ -5,6 +5,7 @@ import (
 
 	"mars/device/internal/disk"
 	"mars/internal/format/extent"
+	"mars/internal/format/logtail"
 	"mars/internal/format/snapshot"
 	"mars/logfile"
 )
@@ -53,7 +54,7 @@ type chainFile struct {
 }
 
 func (c chainFile) ReadAt(p []byte, off int64) (int, error) {
-	if c.chain.Tail().Copy(c.log, p, off) == len(p) {
+	if logtail.Of(c.chain).Copy(c.log, p, off) == len(p) {
 		return len(p), nil
 	}
 	return c.chain.ReadAt(c.log, p, off)

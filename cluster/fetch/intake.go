@@ -10,7 +10,7 @@ import (
 
 // newIntake returns what appends the pieces of a subscription to the copy. Progress counts only what the file has.
 func (f *fetcher) newIntake(chain *logfile.Chain, j *job, syncer *syncer) *logtail.Intake {
-	return chain.Tail().NewIntake(logtail.IntakeConfig{
+	return logtail.Of(chain).NewIntake(logtail.IntakeConfig{
 		Log:    j.fetch.Log,
 		Append: chain.AppendRaw,
 		Urgent: f.isUrgent,

@@ -12,7 +12,6 @@ import (
 
 	"mars/cluster"
 	"mars/cluster/status"
-	"mars/internal/sys/pagecache"
 	"mars/internal/testkit/alerttest"
 	"mars/internal/testkit/testutil"
 	"mars/internal/testkit/treetext"
@@ -24,7 +23,7 @@ type noCounts struct{}
 
 func (noCounts) Load(symlinktree.Resource) (l cluster.Load, ok bool) { return l, false }
 func (noCounts) ClockOffsets() map[string]time.Duration              { return nil }
-func (noCounts) CacheUsage() pagecache.Usage                         { return pagecache.Usage{} }
+func (noCounts) CacheUsage() cluster.CacheUsage                      { return cluster.CacheUsage{} }
 
 // cases has the trees with which the output of marsadm is tested.
 const cases = "../../../cluster/internal/cli/adm/testdata/"

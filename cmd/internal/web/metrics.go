@@ -15,7 +15,6 @@ import (
 	"mars/cluster/status"
 	"mars/internal/sys/build"
 	"mars/internal/sys/latency"
-	"mars/internal/sys/pagecache"
 	"mars/symlinktree"
 )
 
@@ -26,7 +25,7 @@ type Counts interface {
 	// ClockOffsets returns how far the clocks of other nodes are ahead.
 	ClockOffsets() map[string]time.Duration
 	// CacheUsage returns how much the node does without the page cache.
-	CacheUsage() pagecache.Usage
+	CacheUsage() cluster.CacheUsage
 }
 
 // serveMetrics answers Prometheus.
@@ -192,7 +191,7 @@ func (o out) histogram(d *prometheus.Desc, c latency.Counts, labels ...string) {
 	o <- prometheus.MustNewConstHistogram(d, sum, c.Sum.Seconds(), buckets, labels...)
 }
 
-func (o out) cacheUsage(u pagecache.Usage) {
+func (o out) cacheUsage(u cluster.CacheUsage) {
 	o.put(logMemory, float64(u.Buffers))
 	o.put(directBytes, float64(u.DirectLog), "log")
 	o.put(directBytes, float64(u.DirectDisk), "disk")

@@ -21,7 +21,6 @@ import (
 	"mars/cluster/status"
 	"mars/internal/sys/build"
 	"mars/internal/sys/latency"
-	"mars/internal/sys/pagecache"
 	"mars/symlinktree"
 )
 
@@ -39,8 +38,8 @@ func (counted) ClockOffsets() map[string]time.Duration {
 	return map[string]time.Duration{"hostb": -2 * time.Second}
 }
 
-func (counted) CacheUsage() pagecache.Usage {
-	return pagecache.Usage{Buffers: 4096, DirectLog: 8192, DirectDisk: 16384}
+func (counted) CacheUsage() cluster.CacheUsage {
+	return cluster.CacheUsage{Buffers: 4096, DirectLog: 8192, DirectDisk: 16384}
 }
 
 // bigTree returns a tree with n healthy resources of hosta and hostb.

@@ -10,6 +10,7 @@ import (
 
 	"mars/device/internal/report"
 	"mars/internal/format/extent"
+	"mars/internal/format/logtail"
 	"mars/internal/sys/wait"
 	"mars/logfile"
 )
@@ -173,7 +174,7 @@ func (r *Replayer) ingest(ctx context.Context, limit int64, opt logfile.ReaderOp
 		r.held = nil
 		wake = r.indexRecord(&y.rec, y.x, y.mark)
 	}
-	records := r.chain.Tail().Cursor(pos.Log, r.reader)
+	records := logtail.Of(r.chain).Cursor(pos.Log, r.reader)
 	defer records.Close()
 	for range r.PortionSize() {
 		rec, err := records.Next(ctx)

@@ -10,6 +10,7 @@ import (
 	"mars/device/internal/report"
 	"mars/internal/format/extent"
 	"mars/internal/format/lineage"
+	"mars/internal/format/logtail"
 	"mars/logfile"
 )
 
@@ -44,7 +45,7 @@ func (r *Replayer) Recover(ctx context.Context, known []logfile.Position, force 
 	defer r.Turn.Unlock()
 	r.closeReader()
 	defer r.closeReader()
-	r.chain.Tail().Clear() // recovery judges the files
+	logtail.Of(r.chain).Clear() // recovery judges the files
 	return (&recovery{Replayer: r, known: known, force: force}).run(ctx)
 }
 

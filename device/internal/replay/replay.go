@@ -17,6 +17,7 @@ import (
 	"mars/device/internal/writeback"
 	"mars/internal/format/extent"
 	"mars/internal/format/lineage"
+	"mars/internal/format/logtail"
 	"mars/internal/format/volume"
 	"mars/internal/sys/wait"
 	"mars/logfile"
@@ -124,7 +125,7 @@ func (r *Replayer) SetOn(on bool) {
 func (r *Replayer) adjustTail() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.chain.Tail().WantCopies(r.on && r.delay.Load() == 0)
+	logtail.Of(r.chain).WantCopies(r.on && r.delay.Load() == 0)
 }
 
 // Retry clears an error, because the log may have been repaired.
@@ -166,8 +167,8 @@ func (r *Replayer) wakeableContext(ctx context.Context) (context.Context, contex
 
 // Close closes the log that is being read. The next engine finds no records in memory, and so checks the files.
 func (r *Replayer) Close() {
-	r.chain.Tail().WantCopies(false)
-	r.chain.Tail().Clear()
+	logtail.Of(r.chain).WantCopies(false)
+	logtail.Of(r.chain).Clear()
 	r.Turn.Lock()
 	defer r.Turn.Unlock()
 	r.closeReader()

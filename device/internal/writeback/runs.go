@@ -8,6 +8,7 @@ import (
 
 	"mars/device/internal/disk"
 	"mars/internal/format/extent"
+	"mars/internal/format/logtail"
 	"mars/logfile"
 )
 
@@ -57,7 +58,7 @@ func (w *Writeback) writeExtents(out disk.Cycle, l *extent.Layer) error {
 		if err := w.writePart(out, &source{log: l.Log.Name, extents: part.Extents, view: w.viewOf(l.Log.Name, part)}, pace); err != nil {
 			return err
 		}
-		w.cfg.Logs.Chain.Tail().Release(logfile.Position{Log: l.Log.Name, Offset: part.End})
+		logtail.Of(w.cfg.Logs.Chain).Release(logfile.Position{Log: l.Log.Name, Offset: part.End})
 	}
 	return nil
 }
