@@ -224,6 +224,21 @@ func TestSnapshotOutlastsDiskFailure(t *testing.T) {
 	}
 }
 
+// A disk that returns between a failed read and its probe costs the snapshot no block.
+func TestSnapshotOutlastsOneFailedRead(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		base := bytes.Repeat([]byte{7}, failureSize)
+		w, _ := newSnapshotWorld(t, base)
+		w.primary()
+		snap := w.takeSnapshot("s")
+		synctest.Wait()
+		defer w.fs.Inject(crashfs.Fault{Ops: crashfs.OpRead, Path: diskPath, Err: syscall.EIO, Count: 1})()
+		must(t, w.e.Submit(ops(write(0, 1, 4096))))
+		must(t, w.e.WriteBack(t.Context()))
+		must(t, diff(snapshotContent(t, snap), base[:w.size]))
+	})
+}
+
 // A secondary goes on with replay, can be paused, and catches up when its disk returns.
 func TestDiskFailureOfSecondary(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

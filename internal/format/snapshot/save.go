@@ -241,7 +241,7 @@ func (w *saver) copyMissing() error {
 // copy adds blocks to the batch. A block that the disk cannot read gives errors in the snapshots, which stay: the write
 // that follows often repairs the disk.
 func (w *saver) copy(blocks span) error {
-	err := w.add(blocks, func(p []byte) error { return readDisk(w.disk.ReadAt, p, blocks.first*blockSize, w.to.Size) })
+	err := w.add(blocks, func(p []byte) error { return w.read(p, blocks) })
 	switch half := blocks.n / 2; {
 	case !errors.Is(err, ErrUnreadable) || len(w.unreadable) == maxUnreadable:
 		return err
@@ -254,4 +254,15 @@ func (w *saver) copy(blocks span) error {
 	w.store.cfg.Log.Warn("a block of the snapshots is lost", "offset", blocks.first*blockSize, "error", err)
 	w.unreadable = append(w.unreadable, blocks.first*blockSize)
 	return w.addEmpty(blocks, slotUnreadable)
+}
+
+// read reads blocks from the disk. It tries a single block twice, because its failure is final: a disk that has returned
+// just after the first attempt passes for a sound one with a bad sector.
+func (w *saver) read(p []byte, blocks span) error {
+	attempt := func() error { return readDisk(w.disk.ReadAt, p, blocks.first*blockSize, w.to.Size) }
+	err := attempt()
+	if blocks.n == 1 && errors.Is(err, ErrUnreadable) {
+		return attempt()
+	}
+	return err
 }
