@@ -58,7 +58,8 @@ func (p *costPair) measure(ctx context.Context, row costRow) (costSample, error)
 	return sample, err
 }
 
-// prepareCache leaves nothing dirty in the page cache, and of the disks only what the reads of a row shall find there.
+// prepareCache syncs the file system, and drops both disks from the page cache. If the row measures cached reads, it then
+// reads the primary's disk into the cache.
 func (p *costPair) prepareCache(row costRow) error {
 	disk, err := os.Open(p.primary.disk)
 	if err != nil {

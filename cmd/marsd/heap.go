@@ -14,7 +14,7 @@ const (
 	trimInterval = 15 * time.Second
 	// minTrim is the least number of unused bytes that is worth a collection.
 	minTrim = 16 << 20
-	// trimShare: the unused bytes also have to be one in so many of the live ones, which a collection must scan.
+	// trimShare divides the live bytes. At least that many have to be unused, because a collection scans all live ones.
 	trimShare = 4
 )
 
