@@ -1,7 +1,6 @@
 package sim
 
 import (
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -166,8 +165,6 @@ func (m *model) supplies(n, p *node) bool {
 		len(growlinks.Lacks(t, res, n.name)) == 0
 }
 
-var errStillWaits = errors.New("no answer")
-
 // readAsClient reads the primary, through its users if it has any.
 func (m *model) readAsClient() {
 	for _, u := range m.activeUsers() {
@@ -183,14 +180,7 @@ func (m *model) readAsClient() {
 	got := state{want.layout, make([]byte, want.layout.Size())}
 	// A disk that still counts as failed is healed only by a later read.
 	heals := m.machines[p].diskFault == "bad-sectors" && !m.anyOtherFault(p) && eng.Status().DiskFailure == nil
-	answer := make(chan error, 1)
-	go func() { answer <- eng.Backend().ReadAt(got.data, 0) }()
-	var err error
-	select {
-	case err = <-answer:
-	case <-time.After(3 * diskDeadline):
-		err = errStillWaits
-	}
+	err := m.device(p).readAsClient(got.data)
 	hangs := m.machines[p].diskFault == "hang"
 	switch {
 	case err == errStillWaits && !hangs:

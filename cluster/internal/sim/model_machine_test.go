@@ -44,6 +44,8 @@ type modelDevice struct {
 	hidden  atomic.Bool // OpenCount lacks the users
 	closed  atomic.Bool
 	seen    bool // the model has read it since the node became primary
+
+	waitingReads atomic.Int32 // reads of readAsClient that have no answer yet
 }
 
 // openModelDevice is Config.OpenExport.
@@ -127,10 +129,30 @@ func (d *modelDevice) read() (state, error) {
 	m.looking.Store(true)
 	err := d.eng.ReadAt(s.data, 0)
 	m.looking.Store(false)
-	if err != nil && d.eng.Status().DiskFailure != nil { // an earlier read hangs
-		err = d.eng.Backend().ReadAt(s.data, 0)
+	if err != nil && d.eng.Status().DiskFailure != nil && d.waitingReads.Load() == 0 { // the disk hangs in an earlier read
+		err = d.readAsClient(s.data)
 	}
 	return s, err
+}
+
+var errStillWaits = errors.New("no answer")
+
+// readAsClient fills p from the start of the device. If the disk hangs and no replica has the data, the read waits until
+// a later step mends the disk. readAsClient then leaves p to it, and returns errStillWaits.
+func (d *modelDevice) readAsClient(p []byte) error {
+	answer := make(chan error, 1)
+	d.waitingReads.Add(1)
+	go func() {
+		err := d.eng.Backend().ReadAt(p, 0)
+		d.waitingReads.Add(-1)
+		answer <- err
+	}()
+	select {
+	case err := <-answer:
+		return err
+	case <-time.After(3 * diskDeadline):
+		return errStillWaits
+	}
 }
 
 func (d *modelDevice) write(addr int64, p []byte) error {

@@ -324,8 +324,8 @@ func (m *model) unexplained(was, now state, takeover bool) string {
 // difference describes the first block that differs in the volumes that both states have; "" if there is none.
 func (m *model) difference(want, have state) string {
 	for _, addr := range commonBlocks(want, have) {
-		if a, b := want.block(addr), have.block(addr); a != b && !m.rotten[addr] {
-			return fmt.Sprintf("the block at %d has %s instead of %s", addr, describeBlock(b), describeBlock(a))
+		if !have.sameBlock(want, addr) && !m.rotten[addr] {
+			return fmt.Sprintf("the block at %d has %s instead of %s", addr, describeBlock(have.block(addr)), describeBlock(want.block(addr)))
 		}
 	}
 	return ""

@@ -28,6 +28,11 @@ func (s state) has(v volume.Volume) bool {
 
 func (s state) block(addr int64) string { return string(s.data[addr:][:blockSize]) }
 
+// sameBlock compares a block of two states without copying it. An exact run collects no garbage.
+func (s state) sameBlock(other state, addr int64) bool {
+	return bytes.Equal(s.data[addr:][:blockSize], other.data[addr:][:blockSize])
+}
+
 // zeroFrom reports whether a volume has only zeroes from an offset on.
 func (s state) zeroFrom(v volume.Volume, off int64) bool {
 	for p := range s.layout.PiecesOf(v.Name, off, v.Size-off) {
