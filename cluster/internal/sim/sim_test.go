@@ -102,7 +102,9 @@ func variantsOf(about string, n uint64) (seeds []uint64) {
 }
 
 // faulty has the seeds above fixedSeeds that have found a fault. Each fault has one story.
-var faulty = slices.Concat(oldFaulty, []uint64{718, 797, 1798330828038674394, 1798330828038675361, 1798330828038675952})
+var faulty = slices.Concat(oldFaulty, []uint64{
+	718, 797, 1798330828038674394, 1798330828038675361, 1798330828038675952, 1798925472673438949,
+})
 
 // oldFaulty has those that found their fault without marsadm failover. They keep their schedules, as the fixed
 // seeds do, on which mutants depend.
