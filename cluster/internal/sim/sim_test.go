@@ -101,7 +101,7 @@ func variantsOf(about string, n uint64) (seeds []uint64) {
 	return seeds
 }
 
-// faulty has the seeds above fixedSeeds that have found a fault. Each fault has one story.
+// faulty has the seeds above fixedSeeds that have found a fault. Each fault of the product has one story.
 var faulty = slices.Concat(oldFaulty, []uint64{
 	718, 797, 1798330828038674394, 1798330828038675361, 1798330828038675952, 1798925472673438949,
 })
