@@ -159,7 +159,7 @@ func (n *node) beginForce() {
 // endForce notes the end of the command that beginForce has announced. before is the device that n had until then.
 func (n *node) endForce(before *session, began time.Duration, ok bool) {
 	// A command that fails may already have designated the node.
-	if v, err := n.files().Readlink(root + "/" + res.PrimaryPath()); !ok && err == nil && v != n.name {
+	if v, err := n.storedLink(res.PrimaryPath()); !ok && err == nil && v != n.name {
 		n.takeForce()
 	}
 	if before != nil && before == n.serving() {
@@ -194,7 +194,7 @@ func (n *node) primary(timeout time.Duration) bool {
 // designated checks whether a command has designated n. Then forced failovers to other nodes that were ordered before
 // the command began are void, unless their command still runs.
 func (n *node) designated(began time.Duration) {
-	if v, err := n.files().Readlink(root + "/" + res.PrimaryPath()); err != nil || v != n.name {
+	if v, err := n.storedLink(res.PrimaryPath()); err != nil || v != n.name {
 		return
 	}
 	for _, x := range n.w.nodes {

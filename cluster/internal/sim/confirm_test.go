@@ -129,7 +129,7 @@ func (n *node) received(p promise) bool {
 	if lost || len(logs(n.files())[p.end.Log]) >= int(p.end.Offset) {
 		return true
 	}
-	link, _ := n.files().Readlink(root + "/" + res.ReplayPath(n.name)) // its marsd can be down; a missing link does not parse
+	link, _ := n.storedLink(res.ReplayPath(n.name)) // a missing link does not parse
 	rep, err := symlinktree.ParseReplay(link)
 	return err == nil && rep.Seq > p.end.Log.Seq
 }

@@ -151,7 +151,7 @@ func (m *model) start(n *node, killAt int, args []string) *command {
 				watching.Lock()
 				defer watching.Unlock()
 				if _, known := c.changed[link]; !known {
-					c.changed[link], _ = n.files().Readlink(root + "/" + link)
+					c.changed[link], _ = n.storedLink(link)
 				}
 			}, line...)
 			return code
@@ -247,7 +247,7 @@ func isIntent(link, resource string) bool {
 func (m *model) checkUnchanged(c *command) {
 	value := func(text string) string { return strings.TrimPrefix(text, ".deleted") }
 	for link, was := range c.changed {
-		now, _ := c.on.files().Readlink(root + "/" + link)
+		now, _ := c.on.storedLink(link)
 		at := schema.Find(link)
 		if value(now) != value(was) && isIntent(link, string(res)) &&
 			(at.Row != schema.LiveOrder.Row || value(now) != "") { // it can withdraw the order of a killed command

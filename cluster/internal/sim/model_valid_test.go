@@ -240,7 +240,7 @@ func (m *model) anyRemoved() bool {
 // storedOn is allOn for the file system. The watcher of marsd can lack the last links of a command that has just ended.
 func storedOn(n *node) bool {
 	return !slices.ContainsFunc([]schema.Flag{schema.Attach, schema.Connect, schema.AllowSync, schema.AllowReplay}, func(sw schema.Flag) bool {
-		text, _ := n.files().Readlink(root + "/" + sw.Of(res, n.name).Path)
+		text, _ := n.storedLink(sw.Of(res, n.name).Path)
 		return !isOn(text)
 	})
 }

@@ -528,6 +528,9 @@ func (n *node) files() *crashfs.FS {
 	return n.fs
 }
 
+// storedLink reads a link of the tree from the files of the node, also while its marsd is down.
+func (n *node) storedLink(path string) (string, error) { return n.files().Readlink(root + "/" + path) }
+
 // snapshot returns the tree of a running node; nil if it is down.
 func (n *node) snapshot() *symlinktree.Snapshot {
 	inc := n.life()
