@@ -45,19 +45,19 @@ func newLoad(depth int, span, block int64) load {
 
 // outcome has the results of a load.
 type outcome struct {
-	iops           float64
-	burst          float64 // IOPS of the first second
-	p50, p99, p999 time.Duration
-	max            time.Duration // longest request
-	gap            time.Duration // longest time without any completion
-	perSecond      []int
-	written        []int64 // bytes written back by the end of each second
-	trace          []string
+	iops                float64
+	burst               float64       // IOPS of the first second
+	p50, p99, p999, max time.Duration // of writes, each with its FLUSH if one follows
+	longest             time.Duration // of all requests; a FLUSH is one of its own
+	gap                 time.Duration // longest time without any completion
+	perSecond           []int
+	written             []int64 // bytes written back by the end of each second
+	trace               []string
 }
 
 func (o outcome) String() string {
-	return fmt.Sprintf("%.0f IOPS, burst %.0f, p50 %v p99 %v p99.9 %v max %v, longest silence %v", o.iops, o.burst,
-		round(o.p50), round(o.p99), round(o.p999), round(o.max), round(o.gap))
+	return fmt.Sprintf("%.0f IOPS, burst %.0f, p50 %v p99 %v p99.9 %v, longest request %v, longest silence %v", o.iops, o.burst,
+		round(o.p50), round(o.p99), round(o.p999), round(o.longest), round(o.gap))
 }
 
 func round(d time.Duration) time.Duration { return d.Round(10 * time.Microsecond) }
@@ -76,7 +76,7 @@ func (l load) run(tb testing.TB, write func(off int64) error, flush func() error
 		first int
 	)
 	stop := make(chan struct{})
-	note := func(began time.Time) {
+	note := func(began, wrote time.Time) {
 		now := time.Now()
 		mu.Lock()
 		defer mu.Unlock()
@@ -86,6 +86,7 @@ func (l load) run(tb testing.TB, write func(off int64) error, flush func() error
 		}
 		if now.Sub(start) >= l.warm {
 			out.gap = max(out.gap, now.Sub(last))
+			out.longest = max(out.longest, wrote.Sub(began), now.Sub(wrote))
 			times = append(times, now.Sub(began))
 			ops++
 		}
@@ -107,13 +108,14 @@ func (l load) run(tb testing.TB, write func(off int64) error, flush func() error
 					tb.Error(err)
 					return
 				}
+				wrote := time.Now()
 				if l.flush > 0 && n%l.flush == 0 {
 					if err := flush(); err != nil {
 						tb.Error(err)
 						return
 					}
 				}
-				note(began)
+				note(began, wrote)
 			}
 		})
 	}

@@ -37,8 +37,8 @@ func TestOverload(t *testing.T) {
 				}
 			})
 			t.Logf("%v\n%+v\n%+v", out, st.Counters, ds)
-			if out.max > time.Second || out.gap > time.Second {
-				t.Errorf("the longest request took %v, the longest silence %v; want at most a second each", out.max, out.gap)
+			if out.longest > time.Second || out.gap > time.Second {
+				t.Errorf("the longest request took %v, the longest silence %v; want at most a second each", out.longest, out.gap)
 			}
 			// In the second half the buffers are full, so writers get the rate of the disk.
 			half := len(out.perSecond) / 2
@@ -81,11 +81,26 @@ func TestLogOverload(t *testing.T) {
 		l.time = 5 * time.Second
 		out, _, _ := engine(t, spindle.HDD7200(), l, nil)
 		t.Logf("%d KiB: %v", c.block>>10, out)
-		if out.max > c.longest {
-			t.Errorf("%d KiB: the longest request took %v, want at most %v", c.block>>10, out.max, c.longest)
+		if out.longest > c.longest {
+			t.Errorf("%d KiB: the longest request took %v, want at most %v", c.block>>10, out.longest, c.longest)
 		}
 		if rate := out.iops * float64(c.block) / 1e6; rate < 60 {
 			t.Errorf("%d KiB: %.0f MB/s, want at least 60", c.block>>10, rate)
 		}
+	}
+}
+
+// TestFlushBesideWriteback: frequent FLUSH requests make writeback pause. If it then took the spindle for a fast disk,
+// the requests would wait for long units.
+func TestFlushBesideWriteback(t *testing.T) {
+	const limit = 250 * time.Millisecond
+	l := newLoad(8, 2<<30, 4096)
+	l.flush = 4
+	l.warm = 5 * time.Second
+	l.time = 25 * time.Second
+	out, _, _ := engine(t, spindle.HDD7200(), l, func(cfg *device.EngineConfig) { cfg.IndexLimit = 1 << 15 })
+	t.Log(out)
+	if out.p99 > limit {
+		t.Errorf("p99 is %v, want at most %v", out.p99, limit)
 	}
 }

@@ -16,7 +16,7 @@ const (
 	fastUnitRuns = 32
 )
 
-// A disk is fast while each of the last fastStreak units has taken its job less than fastRunTime for each run.
+// A disk is fast once fastStreak units have taken less than fastRunTime for each run, and until a unit takes longer.
 const (
 	fastStreak  = 16
 	fastRunTime = time.Millisecond
@@ -25,12 +25,15 @@ const (
 // unitSizer chooses the length of units by the speed of the disk. It is safe for concurrent use.
 type unitSizer struct{ streak atomic.Int64 }
 
-// observe takes the time in which a job has written some runs and waited for its previous unit.
-func (s *unitSizer) observe(runs int, took time.Duration) {
-	if took < time.Duration(max(runs, slowUnitRuns))*fastRunTime {
-		s.streak.Add(1)
-	} else {
+// observe takes the times of a job: it was idle, and then busy with writing some runs and waiting for its previous unit.
+// A short wait after a long idle time proves nothing, because a slow disk has also written that unit by then.
+func (s *unitSizer) observe(runs int, idle, busy time.Duration) {
+	limit := time.Duration(max(runs, slowUnitRuns)) * fastRunTime
+	switch {
+	case busy >= limit:
 		s.streak.Store(0)
+	case idle+busy < limit:
+		s.streak.Add(1)
 	}
 }
 

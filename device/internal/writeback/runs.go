@@ -137,6 +137,7 @@ func (w *Writeback) writeUnits(ctx context.Context, out disk.Cycle, src *source,
 	buf := disk.Buffers.Get().(*[disk.MaxRun]byte)
 	defer disk.Buffers.Put(buf)
 	var last unit
+	var idleSince time.Time
 	for u := range units {
 		if ctx.Err() != nil {
 			break
@@ -149,9 +150,10 @@ func (w *Writeback) writeUnits(ctx context.Context, out disk.Cycle, src *source,
 			return err
 		}
 		if last.runs > 0 { // the first unit can have gone no further than the page cache
-			w.sizer.observe(u.runs, time.Since(began))
+			w.sizer.observe(u.runs, began.Sub(idleSince), time.Since(began))
 		}
 		last = u
+		idleSince = time.Now()
 	}
 	if ctx.Err() != nil {
 		return nil
