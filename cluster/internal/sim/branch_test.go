@@ -75,13 +75,19 @@ func (w *world) upToDate(serving map[*history]*session) {
 	}
 }
 
+// continues reports whether h is other, or descends from it.
+func (h *history) continues(other *history) bool {
+	for h != nil && h != other {
+		h = h.parent
+	}
+	return h == other
+}
+
 // newest reports whether h continues the last branch.
 func (w *world) newest(h *history) bool {
 	for _, f := range slices.Backward(w.histories()) {
 		if f.forced {
-			for ; h != nil && h != f; h = h.parent {
-			}
-			return h == f
+			return h.continues(f)
 		}
 	}
 	return !h.closed.Load()

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"mars/internal/testkit/oracle"
+	"mars/logfile"
 	"mars/symlinktree"
 )
 
@@ -28,7 +29,7 @@ type failoverRun struct {
 	devices map[*node]*session
 	branch  *history          // of the primary
 	has     map[*node]changes // of the consistent replicas on that branch, including their logs
-	ready   map[*node]bool    // fetch and replay are neither paused nor delayed
+	ready   map[*node]bool    // fetch and replay are neither paused nor delayed, nor in a log of another branch
 
 	ordered bool // it has designated n without a handover
 	ok      bool
@@ -77,7 +78,8 @@ func (w *world) beginFailover(n *node, options []string) *failoverRun {
 			continue
 		}
 		f.lives[m], f.devices[m] = inc, m.serving()
-		f.ready[m] = allOn(m) && symlinktree.LeadingInt(m.get(res.TodoPath(m.name, symlinktree.ReplayDelay))) == 0
+		delayed := symlinktree.LeadingInt(m.get(res.TodoPath(m.name, symlinktree.ReplayDelay))) != 0
+		f.ready[m] = allOn(m) && !delayed && !m.hasLeft(f.branch)
 		if img, ok := m.replica(); ok {
 			if has, ok := f.branch.changesIn(img); ok {
 				f.has[m] = has
@@ -85,6 +87,19 @@ func (w *world) beginFailover(n *node, options []string) *failoverRun {
 		}
 	}
 	return f
+}
+
+// hasLeft reports whether n replays the first log of a device whose history h does not continue. That is a split brain
+// even if the log is empty, so that the disk of n is still a prefix of h.
+func (n *node) hasLeft(h *history) bool {
+	rep, err := symlinktree.ParseReplay(n.get(res.ReplayPath(n.name)))
+	if err != nil {
+		return false
+	}
+	n.w.mu.Lock()
+	defer n.w.mu.Unlock()
+	device := n.w.beganWith(logfile.Name{Seq: rep.Seq, Host: rep.Origin})
+	return device != nil && !h.continues(device.hist)
 }
 
 func (f *failoverRun) forced() bool { return slices.Contains(f.options, "--force") }

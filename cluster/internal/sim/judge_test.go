@@ -97,21 +97,23 @@ func isAckedChange(r oracle.Request) bool {
 	return r.Complete != 0 && r.Kind != oracle.KindFlush && !r.Void
 }
 
+// beganWith returns the last device that began with a log, or nil. Devices of closed histories do not count. mu is held.
+func (w *world) beganWith(log logfile.Name) *session {
+	for _, s := range slices.Backward(w.sessions) {
+		if s.log == log && !s.hist.closed.Load() {
+			return s
+		}
+	}
+	return nil
+}
+
 // before returns the device whose log the log of s continues, by the version links of its node; nil for the first one.
 // Devices of closed histories do not count.
 func (w *world) before(s *session) *session {
-	at := func(l logfile.Name) *session {
-		for i := len(w.sessions) - 1; i >= 0; i-- {
-			if w.sessions[i].log == l && !w.sessions[i].hist.closed.Load() {
-				return w.sessions[i]
-			}
-		}
-		return nil
-	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	log := s.log
-	if x := at(log); x != nil {
+	if x := w.beganWith(log); x != nil {
 		return x // it continues the log that it had begun, without writes
 	}
 	for range 100 {
@@ -121,7 +123,7 @@ func (w *world) before(s *session) *session {
 			break
 		}
 		log = logfile.Name{Seq: prev.Seq, Host: prev.Origin}
-		if x := at(log); x != nil {
+		if x := w.beganWith(log); x != nil {
 			return x
 		}
 	}

@@ -20,7 +20,7 @@ const (
 )
 
 // faultyRounds has the other seeds with several rounds that have found a fault.
-var faultyRounds = slices.Concat(oldFaultyRounds, []uint64{538674508, 683526844, 683527225})
+var faultyRounds = slices.Concat(oldFaultyRounds, []uint64{504626229, 538674508, 683526844, 683527225})
 
 // oldFaultyRounds has those that found their fault without marsadm failover. They keep their schedules.
 var oldFaultyRounds = []uint64{591371154}
