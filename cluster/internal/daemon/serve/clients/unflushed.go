@@ -29,7 +29,8 @@ func resends(t schema.Getter, r symlinktree.Resource, host string) bool {
 // primary proves nothing: it can have started again without contact.
 func mayLoseUnflushed(s *symlinktree.Snapshot, r symlinktree.Resource, node string, current logfile.Name) bool {
 	_, forced := takeover.Accepted(s, r, node, current)
-	return forced && isLossless(s, r, node) && slices.ContainsFunc(symlinktree.Members(s, r), func(m string) bool {
+	takesOver := forced || current.Host != node // the link accept-loss can come after the promotion
+	return takesOver && isLossless(s, r, node) && slices.ContainsFunc(symlinktree.Members(s, r), func(m string) bool {
 		return m != node && schema.SyncModeInForce.Of(r, m).Get(s).Members > 0
 	})
 }

@@ -54,6 +54,28 @@ func TestTakeoverRefusesUnflushed(t *testing.T) {
 	}
 }
 
+// If the old primary is dead, marsd can act on the designation before it has seen the other links of the failover. The
+// client of the old primary is refused whichever of them are missing.
+func TestEarlyTakeoverRefusesUnflushed(t *testing.T) {
+	for name, links := range map[string][]string{
+		"only the designation": nil,
+		"without accept-loss":  {"todo-b/lossless", "1"},
+		"without lossless":     {"todo-b/accept-loss", "log-000000001-a,0"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			g, set := registryOfB(t)
+			set("actual-a/is-primary", "1", "actual-a/sync-mode", "sync,1", "actual-a/client-"+address, "0")
+			set(links...)
+			if err := g.BecomePrimary(logfile.Name{Seq: 1, Host: "a"}, logfile.Name{Seq: 2, Host: "b"}); err != nil {
+				t.Fatal(err)
+			}
+			if g.Volume("").Admit(0, address) == nil {
+				t.Error("the client of the old primary is admitted")
+			}
+		})
+	}
+}
+
 // A client continues after a kill of marsd and after an orderly reboot, but not after a power cut.
 func TestPowerCutRefusesUnflushed(t *testing.T) {
 	for _, event := range []string{"kill", "reboot", "power cut"} {
