@@ -41,8 +41,14 @@ func (l *links) ignore(n *node) {
 	delete(l.seen, n)
 }
 
-// forget allows tombstones to disappear from now on.
+// forget allows tombstones to disappear from now on. It first looks at the trees, because a link would count as lost
+// if its tombstone came and went between two looks.
 func (l *links) forget() {
+	for _, n := range l.w.nodes {
+		if s := n.snapshot(); s != nil && n != l.rogue {
+			l.look(n, s, "before a purge")
+		}
+	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.purged = true
