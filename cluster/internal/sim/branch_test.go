@@ -209,13 +209,9 @@ func (w *world) checkEmergencyDisk(n *node, h *history, img []byte, next int, wh
 
 // divided reports whether there is a forced failover between two histories.
 func divided(a, b *history) bool {
-	line := map[*history]bool{}
-	for h := a; h != nil; h = h.parent {
-		line[h] = true
-	}
 	forced := false
 	common := b
-	for ; common != nil && !line[common]; common = common.parent {
+	for ; common != nil && !a.continues(common); common = common.parent {
 		forced = forced || common.forced
 	}
 	for h := a; h != nil && h != common; h = h.parent {

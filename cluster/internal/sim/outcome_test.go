@@ -135,11 +135,7 @@ func (w *world) checkOutcome() {
 
 // bypassedSince reports whether a device was in emergency mode in this round, on a branch that leads to h and not to other.
 func (h *history) bypassedSince(other *history) bool {
-	common := map[*history]bool{}
-	for ; other != nil; other = other.parent {
-		common[other] = true
-	}
-	for ; h != nil && !common[h]; h = h.parent {
+	for ; h != nil && !other.continues(h); h = h.parent {
 		if h.bypassed.Load() {
 			return true
 		}
