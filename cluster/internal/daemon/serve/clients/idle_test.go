@@ -2,6 +2,7 @@ package clients
 
 import (
 	"bytes"
+	"fmt"
 	"log/slog"
 	"os"
 	"path"
@@ -13,6 +14,7 @@ import (
 
 	"mars/cluster/internal/model/buildtag"
 	"mars/cluster/local"
+	"mars/internal/format/lineage"
 	"mars/internal/format/position"
 	"mars/internal/format/schema"
 	"mars/internal/sys/vfs"
@@ -89,6 +91,8 @@ func (s *story) step(name string) {
 		s.set(s.a, "actual-a/sync-mode", name)
 	case "write":
 		s.write()
+	case "other-client": // it writes on the socket
+		s.log.end.Offset += 100
 	case "flush":
 		s.flush()
 	case "write-during-flush":
@@ -106,7 +110,9 @@ func (s *story) step(name string) {
 		s.registry.Report(true)
 		s.log.onCheck = nil
 	case "rotate":
-		s.log.end = logfile.Position{Log: logfile.Name{Seq: s.log.end.Log.Seq + 1, Host: "a"}}
+		s.rotate(false)
+	case "gap":
+		s.rotate(true)
 	case "stop":
 		s.registry.Flushed()
 	case "restart":
@@ -192,6 +198,15 @@ func (s *story) start() {
 	s.registry = New(s.a, "")
 	s.registry.log = &s.log
 	s.must(s.client().Admit(0, address))
+}
+
+// rotate begins the next log of a. gap: writes have bypassed the log.
+func (s *story) rotate(gap bool) {
+	next := logfile.Name{Seq: s.log.end.Log.Seq + 1, Host: "a"}
+	link := lineage.Link{Record: lineage.Record{ID: 1, Gap: gap}}
+	link.Prev.Position = s.log.end
+	s.set(s.a, fmt.Sprintf("lineage-%09d-a", next.Seq), link.String())
+	s.log.end = logfile.Position{Log: next}
 }
 
 func (s *story) client() observer { return s.registry.Volume("").(observer) }
@@ -294,6 +309,13 @@ func TestIdleClientAfterFailover(t *testing.T) {
 		"idle go-back":                  false,
 		"idle go-back restart":          false,
 		"idle hand-over-to-c":           false,
+
+		"idle rotate idle":                 true, // b lacks only an empty log
+		"idle restart idle":                true,
+		"idle gap idle":                    false,
+		"idle other-client rotate idle":    false,
+		"idle rotate other-client idle":    false,
+		"idle rotate idle write cut write": false,
 
 		"idle restart-b idle":                              true,
 		"join-c idle restart-c idle":                       true,

@@ -1,6 +1,7 @@
 package clients
 
 import (
+	"mars/cluster/history"
 	"mars/cluster/internal/model/buildtag"
 	"mars/internal/format/schema"
 	"mars/logfile"
@@ -95,5 +96,17 @@ func (g *Registry) keepsAnswered(s *symlinktree.Snapshot, end logfile.Position) 
 		return false
 	}
 	runs[g.r.Node] = g.run // the link can still be that of an earlier marsd
-	return isPromised(s, g.r.Res, end, runs)
+	if isPromised(s, g.r.Res, end, runs) {
+		return true
+	}
+	start, follows := startOfNextLog(s, g.r.Res, end) // its promise can arrive before an empty log does
+	return follows && isPromised(s, g.r.Res, start, runs)
+}
+
+// startOfNextLog returns the start of the next log of the same writer. follows is set if no write lies between end and
+// that start.
+func startOfNextLog(s *symlinktree.Snapshot, r symlinktree.Resource, end logfile.Position) (start logfile.Position, follows bool) {
+	next := logfile.Name{Seq: end.Log.Seq + 1, Host: end.Log.Host}
+	link, begun := history.Read(s, r).Lineage(next)
+	return logfile.Position{Log: next}, begun && !link.Gap && link.Prev.Position == end
 }
