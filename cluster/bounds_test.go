@@ -25,7 +25,8 @@ func TestDocumentedBounds(t *testing.T) {
 	known := testutil.Durations(c)
 	delete(known, "TreePoll") // only the simulation sets it
 	maps.Copy(known, map[string]time.Duration{
-		"nudgeTimeout": peers.NudgeTimeout, "lastReportTimeout": fetch.LastReportTimeout, "mergeProbeTimeout": peers.ProbeTimeout,
+		"takeoverLinksDelay": takeoverLinksDelay,
+		"nudgeTimeout":       peers.NudgeTimeout, "lastReportTimeout": fetch.LastReportTimeout, "mergeProbeTimeout": peers.ProbeTimeout,
 		"offerDeadline": fullsync.OfferDeadline, "maxHoldoff": maxHoldoff,
 		"feedDrainTimeout": peers.DrainTimeout, "gossipLeaveTimeout": peers.LeaveTimeout, "leavePatience": export.LeavePatience, "exportPatience": export.Patience,
 		"shutdownTimeout": shutdownTimeout, "RejoinInterval": peers.RejoinRetries * c.RetryMax,

@@ -73,7 +73,7 @@ type Config struct {
 	RetryMin    time.Duration // first pause before a retry; it doubles, with jitter ...
 	RetryMax    time.Duration // ... up to this
 	// a starting node waits this long for silent members before it becomes primary, and at least 2 x RetryMax; 0 = not
-	// at all
+	// at all. It also limits the wait for the links that follow the designation of a takeover
 	FirstContact  time.Duration
 	SyncInterval  time.Duration // the log is synced this often in the background; peers can fetch only what is synced
 	SpaceInterval time.Duration // free space is checked this often

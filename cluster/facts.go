@@ -52,7 +52,9 @@ func (w *worker) facts(s *symlinktree.Snapshot) plan.Facts {
 				f.Unheard = n.peers.PendingMember(members, "")
 			}
 		}
-		f.Awaited = n.peers.Awaited(asked, w.designationSettled(s))
+		recent, settled := w.designationAge(s)
+		planning.PartsOf(&f).RecentDesignation = recent
+		f.Awaited = n.peers.Awaited(asked, settled)
 		f.TailCutAt = w.logs.tailCutAt
 	}
 	return f

@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"mars/internal/format/schema"
 	"mars/internal/sys/vfs"
 	"mars/internal/testkit/faultnet"
 	"mars/symlinktree"
@@ -118,7 +119,7 @@ func testDesignationsDuringCut(t *testing.T) {
 	})
 }
 
-// A new primary does not wait for a member that was stopped.
+// A new primary does not wait for the answer of a member that was stopped.
 func TestDesignationAfterStop(t *testing.T) { fakeTime(t, testDesignationAfterStop) }
 
 func testDesignationAfterStop(t *testing.T) {
@@ -130,6 +131,24 @@ func testDesignationAfterStop(t *testing.T) {
 	b.await("serves", func() bool { return serves(b) })
 	if took := time.Since(begin); took > deadline/4 {
 		t.Errorf("b serves the device after %v, want at most a quarter of the deadline", took)
+	}
+}
+
+// The links of a takeover arrive one by one. The new primary waits for the accepted loss, and so begins a new epoch.
+func TestSlowTakeoverOrder(t *testing.T) { fakeTime(t, testSlowTakeoverOrder) }
+
+func testSlowTakeoverOrder(t *testing.T) {
+	a, b := pairWithoutPrimary(t, func(_, b *testNode) { b.cfg.FirstContact = takeoverLinksDelay })
+	a.stop()
+	b.awaitLink("actual-a/alive", "0")
+	b.put("resource-r0/primary", "b")
+	b.await("has seen its designation", func() bool {
+		return serves(b) || strings.Contains(b.get("resource-r0/actual-b/msg-inf-primary"), "waits a moment")
+	})
+	b.put("resource-r0/todo-b/accept-loss", "log-000000001-a,0")
+	b.await("serves", func() bool { return serves(b) })
+	if b.get(schema.Epoch.Of("r0", "b").Path) == "" {
+		t.Error("b has begun no epoch, so it admits the clients of a")
 	}
 }
 

@@ -267,22 +267,6 @@ func (w *worker) limitReplay(p plan.Plan) {
 	}
 }
 
-// designation is the stamp of the link primary, and since when this node knows it.
-type designation struct {
-	stamp symlinktree.Stamp
-	since time.Time
-}
-
-// designationSettled reports whether this node has known the present designation for FirstContact.
-func (w *worker) designationSettled(s *symlinktree.Snapshot) bool {
-	patience := w.cfg.FirstContact
-	if e := schema.Primary.Of(w.Res).Read(s); e.Stamp != w.designation.stamp {
-		w.designation = designation{e.Stamp, time.Now()}
-		time.AfterFunc(patience, w.Wake)
-	}
-	return time.Since(w.designation.since) >= patience
-}
-
 // callLater runs f in the run goroutine, unless that has ended.
 func (w *worker) callLater(f func()) { w.inRun(context.Background(), f) }
 

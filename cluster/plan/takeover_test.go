@@ -3,6 +3,7 @@ package plan
 import (
 	"testing"
 
+	"mars/cluster/internal/planning"
 	"mars/logfile"
 )
 
@@ -40,6 +41,32 @@ func TestTakeoverRows(t *testing.T) {
 			f.Ingested, f.Logs[0].Size, f.TailCutAt = 90, 90, logfile.Position{Log: f.Current, Offset: 90}
 		}, "start logging log-000000002-b"},
 		{"the old primary has just started", with(accept, here), func(f *Facts) { idle(f); f.Unheard = "a" }, "say:inf-primary"},
+	} {
+		t.Run(r.name, r.run)
+	}
+}
+
+// TestRecentDesignationRows: without a handover, a designated member waits a moment for the other links of a takeover.
+func TestRecentDesignationRows(t *testing.T) {
+	alone := func(f *Facts) {
+		f.Mode, f.Fetch = ModeIdle, nil
+		f.Alive, f.Awaited = nil, nil
+	}
+	recent := func(f *Facts) {
+		alone(f)
+		planning.PartsOf(f).RecentDesignation = true
+	}
+	designated := map[string]string{"primary": "b"}
+	confirmed := merged(designated, map[string]string{"actual-a/is-primary": "0", "actual-a/known-order": "9000000000.000000000"})
+	const waits, begins = "say:inf-primary; replay true", "start logging log-000000002-b"
+	for _, r := range []row{
+		{"the old primary is dead", designated, recent, waits},
+		{"it was demoted before", merged(designated, map[string]string{"actual-a/is-primary": "0"}), recent, waits},
+		{"lossless is not the last link", merged(designated, map[string]string{"todo-b/lossless": "1"}), recent, waits},
+		{"accept-loss is", merged(designated, map[string]string{"todo-b/accept-loss": "log-000000001-a,100"}), recent, begins},
+		{"no link has followed", designated, alone, begins},
+		{"a handover does not wait for a silent secondary", confirmed, recent, begins},
+		{"the silent member was designated last", merged(confirmed, map[string]string{"userspace/prev-primary": "c"}), recent, waits},
 	} {
 		t.Run(r.name, r.run)
 	}

@@ -32,6 +32,9 @@ type PartFacts struct {
 	// DamagedEnd is the end of the valid records in a copy that a fetch could not continue; zero: there is none.
 	DamagedEnd logfile.Position
 
+	// RecentDesignation is set if this node has just learned of its designation, so that more links can follow.
+	RecentDesignation bool
+
 	// FuseMissing is set if an exported volume lacks the block device that marsadm attach-fuse or a reload has made due.
 	FuseMissing bool
 	// FuseUnwanted is set if a device of marsadm attach-fuse is not requested any more, or the kernel can replace it.

@@ -119,7 +119,8 @@ func reportInconsistent(d *planning.Decision, logs Logs) {
 		d.Facts.Node, d.Res, d.Intent.Pos, d.Intent.SyncPos)
 }
 
-// awaitsMembers reports whether another member is primary or can still become that, and publishes the reason.
+// awaitsMembers reports whether another member is primary, can still become that, or has not handed the role over. It
+// publishes the reason.
 func awaitsMembers(d *planning.Decision) bool {
 	if p := otherPrimary(d); p != "" {
 		d.Say(message.KeyPrimary, "%s waits: %s is still actual primary of %s", d.Facts.Node, p, d.Res)
@@ -127,6 +128,10 @@ func awaitsMembers(d *planning.Decision) bool {
 	}
 	if m := memberWithOldDesignation(d); m != "" {
 		d.Say(message.KeyPrimary, "%s waits: %s may not know yet that %s is to be primary of %s", d.Facts.Node, m, d.Facts.Node, d.Res)
+		return true
+	}
+	if m := memberInPossibleTakeover(d); m != "" {
+		d.Say(message.KeyPrimary, "%s waits a moment before it becomes primary of %s without the answer of %s", d.Facts.Node, d.Res, m)
 		return true
 	}
 	return false

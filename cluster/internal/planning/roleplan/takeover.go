@@ -83,8 +83,8 @@ func otherPrimary(d *planning.Decision) string {
 // follow an older designation and become primary at the same moment, if two administrators have designated two nodes.
 func memberWithOldDesignation(d *planning.Decision) string {
 	order := schema.Primary.Of(d.Res).Read(d.Tree)
-	if slices.ContainsFunc(d.Members, func(m string) bool { return remote.HandedOver(d.Tree, d.Res, m) }) {
-		return "" // the role comes straight from the actual primary, and an application waits
+	if byLiveHandover(d) {
+		return ""
 	}
 	for _, m := range d.Members {
 		known, ok := schema.KnownOrder.Of(d.Res, m).Lookup(d.Tree)
@@ -94,4 +94,28 @@ func memberWithOldDesignation(d *planning.Decision) string {
 		}
 	}
 	return ""
+}
+
+// memberInPossibleTakeover returns a former primary that has not confirmed a recent designation, or that a failover has
+// fenced. That designation can be the first link of a takeover. Its later links, of which accept-loss is the last, tell
+// which clients may continue.
+func memberInPossibleTakeover(d *planning.Decision) string {
+	if !d.Parts.RecentDesignation || d.Forced || byLiveHandover(d) {
+		return ""
+	}
+	designated := schema.Primary.Of(d.Res).Read(d.Tree).Stamp
+	for _, m := range d.Members {
+		wasPrimary := m == d.Facts.Current.Host || schema.PrevPrimary.Of(d.Res).Is(d.Tree, m)
+		confirms := schema.KnownOrder.Of(d.Res, m).Get(d.Tree) >= designated
+		fenced := takeover.FenceOf(d.Tree, d.Res, m).Order != 0
+		if m != d.Facts.Node && wasPrimary && (!confirms || fenced) {
+			return m
+		}
+	}
+	return ""
+}
+
+// byLiveHandover reports whether the role comes straight from the actual primary, while an application waits.
+func byLiveHandover(d *planning.Decision) bool {
+	return slices.ContainsFunc(d.Members, func(m string) bool { return remote.HandedOver(d.Tree, d.Res, m) })
 }

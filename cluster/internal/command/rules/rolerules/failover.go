@@ -260,7 +260,8 @@ func PlanResume(t status.Tree, r symlinktree.Resource, host string) []change.Op 
 	return append(fetch, replay...)
 }
 
-// PlanTakeover designates host, accepts the loss of all writes after the end of f, and lets the services follow.
+// PlanTakeover designates host, accepts the loss of all writes after the end of f, and lets the services follow. marsd
+// acts on the link accept-loss, so lossless comes before it.
 func PlanTakeover(t status.Tree, r symlinktree.Resource, host string, f Failover) []change.Op {
 	batch := slices.Concat(PlanHome(t, r, host), planRevoke(t, r, host), PlanDesignate(t, r, host))
 	if f.KeepsFlushed() {

@@ -8,6 +8,7 @@ import (
 	"mars/cluster/internal/model/remote"
 	"mars/cluster/internal/model/takeover"
 	"mars/internal/format/schema"
+	"mars/internal/sys/logkey"
 	"mars/logfile"
 	"mars/symlinktree"
 )
@@ -48,7 +49,7 @@ func (g *Registry) setEpoch(epoch symlinktree.Stamp) error {
 
 // BecomePrimary sets the epoch before this node begins the log next after the log current.
 func (g *Registry) BecomePrimary(current, next logfile.Name) error {
-	s := g.r.Links()
+	s := g.linksForPromotion()
 	res := g.r.Res
 	node := g.r.Node
 	g.noteConnected()
@@ -72,6 +73,16 @@ func (g *Registry) BecomePrimary(current, next logfile.Name) error {
 		return g.setEpoch(previous)
 	}
 	return nil
+}
+
+// linksForPromotion returns the links. It first reads those of a takeover from the file system, because memory gets
+// them late and in any order.
+func (g *Registry) linksForPromotion() *symlinktree.Snapshot {
+	_, err := g.r.Tree.Rescan(schema.TodoDir.Of(g.r.Res, g.r.Node).Path, schema.ResourceUserspaceDir.Of(g.r.Res).Path)
+	if err != nil {
+		g.r.Log.Warn("cannot read the links", logkey.Err, err)
+	}
+	return g.r.Links()
 }
 
 func (g *Registry) hasProcessBefore(stamp symlinktree.Stamp) bool {

@@ -29,7 +29,7 @@ func resends(t schema.Getter, r symlinktree.Resource, host string) bool {
 // primary proves nothing: it can have started again without contact.
 func mayLoseUnflushed(s *symlinktree.Snapshot, r symlinktree.Resource, node string, current logfile.Name) bool {
 	_, forced := takeover.Accepted(s, r, node, current)
-	takesOver := forced || current.Host != node // the link accept-loss can come after the promotion
+	takesOver := forced || current.Host != node // marsadm can have been killed before it wrote accept-loss
 	return takesOver && isLossless(s, r, node) && slices.ContainsFunc(symlinktree.Members(s, r), func(m string) bool {
 		return m != node && schema.SyncModeInForce.Of(r, m).Get(s).Members > 0
 	})

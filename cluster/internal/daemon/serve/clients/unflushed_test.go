@@ -54,7 +54,26 @@ func TestTakeoverRefusesUnflushed(t *testing.T) {
 	}
 }
 
-// If the old primary is dead, marsd can act on the designation before it has seen the other links of the failover. The
+// A takeover finds the link lossless, also if the watcher has delivered only accept-loss so far.
+func TestTakeoverReadsItsOrders(t *testing.T) {
+	g, set := registryOfB(t)
+	marsadm, err := symlinktree.Open(g.r.Tree.Root(), symlinktree.Options{Node: "b", Log: g.r.Log})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := marsadm.Set(schema.Lossless.Of("r", "b").To(true)); err != nil {
+		t.Fatal(err)
+	}
+	set("todo-b/accept-loss", "log-000000001-a,0")
+	if err := g.BecomePrimary(logfile.Name{Seq: 1, Host: "a"}, logfile.Name{Seq: 2, Host: "b"}); err != nil {
+		t.Fatal(err)
+	}
+	if epoch := g.validity().epoch; epoch != 0 {
+		t.Errorf("a takeover without a loss has begun the epoch %v", epoch)
+	}
+}
+
+// If the old primary is dead, marsd also acts on the designation of a failover that has not written its other links. The
 // client of the old primary is refused whichever of them are missing.
 func TestEarlyTakeoverRefusesUnflushed(t *testing.T) {
 	for name, links := range map[string][]string{
