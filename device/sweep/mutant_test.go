@@ -222,26 +222,38 @@ func TestMutants(t *testing.T) {
 				testutil.Long(t)
 			}
 			t.Parallel()
-			points := 0
-			for round := range uint64(20) {
-				for _, meta := range []crashfs.Metadata{crashfs.Unordered, crashfs.Journaled} {
-					r := newRun(seed+round, workloadNamed(m.workload), m.mode, meta)
-					if m.snapshots {
-						r = newSnapshotRun(seed+round, r.w, meta)
-					}
-					r.mutant, m.run = m, r
-					found := ""
-					r.every = 3
-					synctest.Test(t, func(t *testing.T) {
-						found = sweepRun(t, r, &tally{}, &points)
-					})
-					if found != "" {
-						t.Logf("found at point %d of the sweep, %s", points, found)
-						return
-					}
-				}
-			}
-			t.Errorf("the fault was not found in %d points", points)
+			m.mustBeFound(t, seed)
 		})
 	}
+}
+
+// With this seed, writeback needs records that the file lacks, and tries again for ever. The sweep ends all the same.
+func TestMutantThatNeverDrains(t *testing.T) {
+	testutil.Long(t)
+	m := &mutant{workload: "replay-direct", noDirect: true}
+	m.mustBeFound(t, 1798957455661459223)
+}
+
+// mustBeFound sweeps runs with the mutant until one of them shows its fault.
+func (m *mutant) mustBeFound(t *testing.T, seed uint64) {
+	points := 0
+	for round := range uint64(20) {
+		for _, meta := range []crashfs.Metadata{crashfs.Unordered, crashfs.Journaled} {
+			r := newRun(seed+round, workloadNamed(m.workload), m.mode, meta)
+			if m.snapshots {
+				r = newSnapshotRun(seed+round, r.w, meta)
+			}
+			r.mutant, m.run = m, r
+			found := ""
+			r.every = 3
+			synctest.Test(t, func(t *testing.T) {
+				found = sweepRun(t, r, &tally{}, &points)
+			})
+			if found != "" {
+				t.Logf("found at point %d of the sweep, %s", points, found)
+				return
+			}
+		}
+	}
+	t.Errorf("the fault was not found in %d points", points)
 }

@@ -231,9 +231,13 @@ func (r *run) step(parked []*parkedOp, begin func() bool) bool {
 	return false
 }
 
+// maxScriptTime limits a script, in time of the bubble. A node that repeats a failing step is never idle for long.
+const maxScriptTime = 2 * time.Minute
+
 // drive makes steps of a script until it is done and all goroutines have ended.
 func (r *run) drive(t testing.TB, next func() (begin func() bool)) {
 	t.Helper()
+	began := time.Now()
 	for idle := 0; ; {
 		parked := r.s.settle()
 		r.cut(parked)
@@ -249,11 +253,11 @@ func (r *run) drive(t testing.TB, next func() (begin func() bool)) {
 			return
 		}
 		idle++
-		if idle > 1000 {
+		if idle > 1000 || time.Since(began) > maxScriptTime {
 			if r.mutant != nil {
-				return // a faulty node may deadlock
+				return // a faulty node may deadlock, or repeat a step for ever
 			}
-			t.Fatalf("%v: all goroutines are blocked; first error: %v", r, r.s.failed())
+			t.Fatalf("%v: the script does not end; first error: %v", r, r.s.failed())
 		}
 		time.Sleep(10 * time.Millisecond) // in time of the bubble: a goroutine waits for a timer
 	}
