@@ -215,6 +215,33 @@ func TestReplayStopsAtDamage(t *testing.T) {
 	}
 }
 
+// A damaged copy is cut while replay reads it again, and the sound copy has the same length. Replay continues, although
+// the log does not grow beyond the length that it has taken for torn.
+func TestReplayAfterCutDuringRead(t *testing.T) {
+	const size = 128 << 10
+	names, data, final := logsOf(t, 1, size, 60, 0)
+	log, good := names[0], data[0]
+	damaged := bytes.Clone(good)
+	damaged[len(damaged)/2] ^= 1
+	w := newWorld(t, 1, size, nil, func(c *EngineConfig) { c.Host = "b" })
+	must(t, w.e.SetReplay(context.Background(), true))
+	w.feed(log, 0, damaged)
+	w.until("written back up to the damage", func(s Status) bool { return s.ReplayErr != nil && s.Applied == s.IngestEnd })
+	at := w.e.Status().Applied.Offset
+
+	cut := func(crashfs.Op) {
+		if err := w.chain.Truncate(log, at); err != nil {
+			t.Error(err)
+		}
+	}
+	w.fs.Inject(crashfs.Fault{Ops: crashfs.OpRead, Path: log.String(), Count: 1, Delay: cut})
+	w.until("replay has read the cut copy", func(s Status) bool { return s.ReplayErr == nil })
+	w.feed(log, at, good[at:])
+	w.until("repaired", func(s Status) bool { return s.IngestEnd.Offset == int64(len(good)) })
+	w.pause()
+	must(t, diff(w.diskContent(), final))
+}
+
 // NextLog, Follow, Rotate, StartLogging and SetReplay refuse in states in which they would lose data, for example when
 // a log is not replayed to its end.
 func TestReplayRefusals(t *testing.T) {

@@ -39,10 +39,12 @@ func (r *Replayer) Run() {
 // repaired without growing. torn and the result are the durable length if that ends inside a record, else 0.
 func (r *Replayer) once(waitCtx context.Context, limit, torn int64) (tornNow int64) {
 	pos := r.idx.End()
-	beyond := max(pos.Offset, torn)
+	beyond := pos.Offset
 	if _, err := r.State(); err != nil {
 		wait.Sleep(waitCtx, r.cfg.RepairInterval)
 		beyond = -1
+	} else if torn > 0 {
+		r.awaitRestOfRecord(waitCtx, pos.Log, torn)
 	}
 	durable, sealed, err := r.chain.Wait(waitCtx, pos.Log, beyond)
 	switch {
@@ -58,6 +60,14 @@ func (r *Replayer) once(waitCtx context.Context, limit, torn int64) (tornNow int
 		return r.UpTo(waitCtx, min(durable, limit), durable, sealed)
 	}
 	return 0
+}
+
+// awaitRestOfRecord waits until a log grows beyond its torn end, but at most for RepairInterval. A copy that was cut
+// during a read seems torn, too, and its sound replacement can have the same length.
+func (r *Replayer) awaitRestOfRecord(waitCtx context.Context, log logfile.Name, torn int64) {
+	ctx, cancel := context.WithTimeout(waitCtx, r.cfg.RepairInterval)
+	defer cancel()
+	r.chain.Wait(ctx, log, torn) // the next Wait returns a lasting error again
 }
 
 // presentLimit is the log offset up to which records may be replayed. want: there may be some.
