@@ -229,7 +229,8 @@ func (r *rig) step(args []string, long string) string {
 	for _, state := range []map[string]entry{before, after} {
 		for p := range state {
 			host, rest, _ := strings.Cut(strings.TrimPrefix(p, "actual-"), "/")
-			if strings.HasPrefix(p, "probe-") || (strings.HasPrefix(p, "actual-") && (rest == "time" || (rest == "" && host != r.node))) {
+			heartbeat := rest == "time" || rest == "answered" || (rest == "" && host != r.node)
+			if strings.HasPrefix(p, "probe-") || (strings.HasPrefix(p, "actual-") && heartbeat) {
 				delete(before, p)
 				delete(after, p)
 			}

@@ -10,7 +10,9 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"sort"
+	"strconv"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -20,6 +22,7 @@ import (
 	"mars/cluster/internal/command/control"
 	"mars/cluster/status"
 	"mars/device"
+	"mars/internal/format/schema"
 	"mars/internal/sys/vfs"
 	"mars/internal/testkit/eventfs"
 	"mars/internal/testkit/schematest"
@@ -328,6 +331,16 @@ func (r *rig) startDaemon(text string) *daemon {
 			}
 		}
 	}
+	// A heartbeat can be the reaction to an earlier trigger. If a rule depends on a request for changes, the simulated
+	// marsd therefore publishes when it has answered one, as marsd does.
+	trigger := schema.Trigger.Of(r.node).Path
+	answers := slices.ContainsFunc(rules, func(u rule) bool { return u.ifPath == trigger })
+	publishAnswer := func() {
+		if answers {
+			_ = tree.Touch(schema.Answered.Of(r.node).To(tree.Clock().Now()))
+		}
+	}
+	publishAnswer()
 	beat()
 	quit := make(chan struct{})
 	d := new(daemon)
@@ -348,8 +361,11 @@ func (r *rig) startDaemon(text string) *daemon {
 				}
 			}
 			// A heartbeat follows the changes that it covers.
-			if p := symlinktree.LocalPath(r.node, "trigger"); hasLink(tree, p) {
-				_ = tree.Unlink(p)
+			if code, ok := tree.Get(trigger); ok {
+				_ = tree.Unlink(trigger)
+				if code == strconv.Itoa(control.ExchangeChanges) || code == strconv.Itoa(control.ExchangeTrees) {
+					publishAnswer()
+				}
 				beat()
 				acted = true
 			}
