@@ -194,8 +194,9 @@ func (u *upgrade) watch(ctx context.Context, usr2 <-chan os.Signal, node *cluste
 	}
 }
 
-// checkTimeout limits the check of a new program.
-const checkTimeout = 10 * time.Second
+// checkTimeout limits the check of a new program. A busy machine can need many seconds to load it. Together with the
+// stop of the node, the check has to fit into reloadTimeout.
+const checkTimeout = 40 * time.Second
 
 // checkProgram runs the program at u.program with --check: it returns an error if the program does not start or refuses the settings.
 func (u *upgrade) checkProgram(ctx context.Context, args []string) error {
@@ -213,6 +214,10 @@ func (u *upgrade) checkProgram(ctx context.Context, args []string) error {
 	if strings.Contains(string(out), "unknown flag: --check") { // an older marsd
 		args = []string{"--help"}
 		out, err = exec.CommandContext(ctx, u.program, args...).CombinedOutput()
+	}
+	if err != nil && errors.Is(ctx.Err(), context.DeadlineExceeded) {
+		return fmt.Errorf("%s %s has not ended within %s; if the machine is busy, repeat the reload",
+			u.program, strings.Join(args, " "), checkTimeout)
 	}
 	if err != nil {
 		return fmt.Errorf("%s %s: %w: %.1000s", u.program, strings.Join(args, " "), err, out)

@@ -256,3 +256,18 @@ func TestUpgradeTriesFirst(t *testing.T) {
 		t.Errorf("context ended: %v, handover: %v; want both", ctx.Err(), node.HandsOver())
 	}
 }
+
+// If the check of the new program takes too long, the error says so, and does not only name the signal that ended it.
+func TestUpgradeCheckTimesOut(t *testing.T) {
+	u := newUpgrade(t.TempDir())
+	u.program = filepath.Join(t.TempDir(), "marsd")
+	if err := os.WriteFile(u.program, []byte("#!/bin/sh\nexec sleep 600\n"), 0o700); err != nil {
+		t.Fatal(err)
+	}
+	ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
+	defer cancel()
+	err := u.checkProgram(ctx, nil)
+	if err == nil || !strings.Contains(err.Error(), "--check has not ended within") {
+		t.Errorf("error %v, want one that names the time limit", err)
+	}
+}
