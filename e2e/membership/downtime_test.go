@@ -16,7 +16,10 @@ import (
 func TestDowntimeIsNoSilence(t *testing.T) {
 	cl, a, b, _ := rig.AdvisedThree(t)
 	const window = "--window=12"
-	const grace = 3 * time.Second // for which a command waits for a peer that seems to be down
+	const (
+		peerGrace  = 3 * time.Second // for which a command waits for a peer that seems to be down
+		startGrace = time.Second     // for which it waits until marsd of its own node has locked the tree
+	)
 	restart := func(n *rig.Node, stop func()) {
 		stop()
 		testutil.WaitFor(t, rig.WaitLimit, n.Name+" has been down for more than half a window", func() bool {
@@ -33,8 +36,12 @@ func TestDowntimeIsNoSilence(t *testing.T) {
 			restart(c.down, c.stop)
 			began := time.Now()
 			_, errs, code := b.Try(command...)
+			silent, grace := strings.Contains(errs, "does not answer"), peerGrace
+			if c.down == b {
+				silent = strings.Contains(errs, "marsd is not running") || strings.Contains(errs, "marsd runs on "+b.Name+", but")
+				grace = startGrace
+			}
 			lateStart := time.Since(began) >= grace // on a busy machine that marsd really has not answered
-			silent := (c.down != b && strings.Contains(errs, "does not answer")) || (c.down == b && strings.Contains(errs, "marsd is not running"))
 			if (silent && !lateStart) || (!silent && (code != 0 || strings.Contains(errs, "does not answer"))) {
 				t.Errorf("%v on %s at the start of %s: exit code %d: %s", command, b.Name, c.down.Name, code, errs)
 			}
