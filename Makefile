@@ -109,7 +109,7 @@ test: deps compile ## for every change, in 9 minutes, with the same answer each 
 
 test-all soak: MORE = chromium btrfs-progs postgresql libvirt-daemon libvirt-clients qemu-system-x86 openssl procps strace
 
-test-all: deps compile ## for a change of the data path or of roles, in about 100 minutes; it skips the parts that have passed
+test-all: deps compile ## for a change of the data path or of roles, in 100 to 150 minutes; it skips the parts that have passed
 	@$(SUITE) -parts '$(PARTS)' all
 
 soak: deps compile ## bulk seeds, long runs with the race detector, all virtual machines and Kubernetes, for TIME
