@@ -1,12 +1,14 @@
 package membership
 
 import (
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
 
 	"mars/e2e/internal/operator"
 	"mars/e2e/internal/rig"
+	"mars/internal/sys/procfd"
 	"mars/internal/testkit/testutil"
 	"mars/symlinktree"
 )
@@ -16,10 +18,7 @@ import (
 func TestDowntimeIsNoSilence(t *testing.T) {
 	cl, a, b, _ := rig.AdvisedThree(t)
 	const window = "--window=12"
-	const (
-		peerGrace  = 3 * time.Second // for which a command waits for a peer that seems to be down
-		startGrace = time.Second     // for which it waits until marsd of its own node has locked the tree
-	)
+	const grace = 3 * time.Second // for which a command waits for a peer that seems to be down
 	restart := func(n *rig.Node, stop func()) {
 		stop()
 		testutil.WaitFor(t, rig.WaitLimit, n.Name+" has been down for more than half a window", func() bool {
@@ -34,12 +33,16 @@ func TestDowntimeIsNoSilence(t *testing.T) {
 	}{{b, b.Kill}, {b, b.Stop}, {a, a.Kill}, {a, a.Stop}} {
 		for _, command := range [][]string{{"wait-cluster", window}, {"invalidate", "r0", window}} {
 			restart(c.down, c.stop)
+			// A command waits for the marsd of its own node only if that marsd has locked the tree within a second.
+			testutil.WaitFor(t, rig.WaitLimit, "marsd of "+b.Name+" has locked its tree", func() bool {
+				_, locked := procfd.LockHolder(filepath.Join(b.Root(), symlinktree.DaemonLock))
+				return locked
+			})
 			began := time.Now()
 			_, errs, code := b.Try(command...)
-			silent, grace := strings.Contains(errs, "does not answer"), peerGrace
+			silent := strings.Contains(errs, "does not answer")
 			if c.down == b {
-				silent = strings.Contains(errs, "marsd is not running") || strings.Contains(errs, "marsd runs on "+b.Name+", but")
-				grace = startGrace
+				silent = strings.Contains(errs, "marsd runs on "+b.Name+", but")
 			}
 			lateStart := time.Since(began) >= grace // on a busy machine that marsd really has not answered
 			if (silent && !lateStart) || (!silent && (code != 0 || strings.Contains(errs, "does not answer"))) {
