@@ -200,11 +200,12 @@ func (c *conn) loop() error {
 		if err := c.receive(room); err != nil {
 			return err
 		}
-		if err := c.execute(); err != nil {
-			return err
-		}
+		err = c.execute()
 		if c.rx.large != nil {
-			c.freeLarge() // an idle connection holds no large buffer
+			c.freeLarge() // neither an idle connection nor one that has ended holds a large buffer
+		}
+		if err != nil {
+			return err
 		}
 		if c.batch.disc {
 			return errDisconnected

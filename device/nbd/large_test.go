@@ -6,6 +6,7 @@ import (
 
 	"mars/internal/format/nbdproto"
 	"mars/internal/sys/nbdclient"
+	"mars/internal/testkit/testutil"
 )
 
 // A large write that follows another one is received directly into its own buffer. Any other request ends the series.
@@ -42,4 +43,29 @@ func TestSeriesOfLargeWrites(t *testing.T) {
 		}
 	}
 	inStep(t, r)
+}
+
+// The server drops a large write whose client has hung up. The memory of that write returns to the budget.
+func TestDroppedLargeWriteFreesItsMemory(t *testing.T) {
+	const large = 96 << 10 // larger than the receive buffer, and small enough for the buffer of the socket
+	disk := NewMemory(large)
+	ts := startServer(t, Config{ReceiveBuffer: smallReceiveBuffer}, Export{Name: "disk", Backend: disk})
+	r := ts.rawGo("disk", false)
+	ts.mu.Lock()
+	ofSocket := ts.exports["disk"].connList()[0].listener.budget
+	ts.mu.Unlock()
+
+	// While other clients of the socket hold the whole budget, the server cannot receive the write.
+	ofSocket.add(ts.local.max)
+	check(t, r.Send(nbdclient.RequestHeader(nbdproto.CmdWrite, 0, 1, 0, large), bytesOf(large, []byte("x"))))
+	r.Close()
+	ofSocket.add(-ts.local.max)
+
+	testutil.WaitFor(t, patience, "the connection ends", func() bool { return ts.OpenCount("disk") == 0 })
+	if strings.Contains(content(t, disk, 0, large), "x") {
+		t.Error("the write was executed after its client had hung up")
+	}
+	if held := ts.local.data.Load(); held != 0 {
+		t.Errorf("the budget counts %d bytes without a client, want 0", held)
+	}
 }
