@@ -109,6 +109,7 @@ func TestAdviceUnfinishedApply(t *testing.T) {
 	cl, a, _, _ := rig.ThreePools(t)
 	a.Adm("create-resource", "r0", "--size=8M", "--on=hosta")
 	rig.Tool(t, "nbdcopy", "--flush", a.RandomDisk("image", 8*rig.MiB), a.URI("r0"))
+	a.WriteBack()
 	a.Adm("set-traffic-limit", "sync", "16")
 	file := describe(a, "resources: {r0: {copies: 2, sync-mode: sync 1}}")
 	rig.WantSaid(a, 3, "repeat", "apply", file, "--timeout=8")

@@ -30,6 +30,15 @@ func (n *Node) JoinResource(disk string) {
 	n.WaitView("is-consistent", "1")
 }
 
+// WriteBack rotates the log of r0 on its primary, and waits until writeback has left the log in which it was. A full sync
+// copies only the disk, so its traffic limit does not delay writes that are still only in a log.
+func (n *Node) WriteBack() {
+	n.T.Helper()
+	log, _, _ := strings.Cut(n.Res("replay-"+n.Name), ",")
+	n.Adm("log-rotate", "r0")
+	n.WaitFor("has written "+log+" back to its disk", func() bool { return !strings.HasPrefix(n.Res("replay-"+n.Name), log) })
+}
+
 // Replicate creates r0 on new disks of a, the primary, and b. image is the initial content of the device.
 func Replicate(a, b *Node, size int) (image []byte, disks map[*Node]string) {
 	a.T.Helper()
