@@ -23,6 +23,7 @@ const (
 	KindMkdir
 	KindRmdir
 	KindLog
+	KindNextLog
 )
 
 // Op is one step of a batch. Paths are relative to the root.
@@ -61,6 +62,9 @@ func Rmdir(path string) Op { return Op{Kind: KindRmdir, Path: path} }
 
 // CreateLog creates an empty logfile.
 func CreateLog(path string) Op { return Op{Kind: KindLog, Path: path} }
+
+// CreateNextLog is CreateLog for a rotation. If marsd or another command has just created that logfile, it stays as it is.
+func CreateNextLog(path string) Op { return Op{Kind: KindNextLog, Path: path} }
 
 // JustAfter returns the weakest stamp that replaces a link with stamp s.
 func JustAfter(s symlinktree.Stamp) symlinktree.Stamp { return s + 1 }

@@ -145,6 +145,8 @@ func (s *Session) perform(o change.Op) error {
 			s.Detail("leave directory %s: %v", o.Path, err)
 		}
 		return nil
+	case change.KindNextLog:
+		return s.makeNextLog(o.Path, abs)
 	}
 	return s.makeLog(o.Path, abs)
 }
@@ -184,6 +186,19 @@ func (s *Session) makeLog(rel, abs string) error {
 		return fmt.Errorf("create logfile %s: %w", rel, err)
 	}
 	if err := f.Close(); err != nil {
+		return err
+	}
+	return s.Env.FS.SyncDir(filepath.Dir(abs))
+}
+
+// makeNextLog is makeLog, but accepts a logfile that has appeared since the rotation was planned: marsd also rotates by
+// itself.
+func (s *Session) makeNextLog(rel, abs string) error {
+	err := s.makeLog(rel, abs)
+	if !errors.Is(err, fs.ErrExist) {
+		return err
+	}
+	if found, statErr := s.Env.FS.Lstat(abs); statErr != nil || !found.Mode().IsRegular() {
 		return err
 	}
 	return s.Env.FS.SyncDir(filepath.Dir(abs))

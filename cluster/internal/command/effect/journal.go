@@ -78,7 +78,7 @@ func editOf(t schema.Getter, o change.Op) *edit {
 	e := &edit{Place: schema.Find(o.Path), path: o.Path}
 	e.before, _ = t.Get(o.Path)
 	switch {
-	case o.Kind == change.KindLog:
+	case o.Kind == change.KindLog, o.Kind == change.KindNextLog:
 		e.after = file
 	case o.Kind == change.KindRemove, o.Kind == change.KindDelete && e.Row == schema.Log.Row:
 		e.before = file

@@ -60,7 +60,7 @@ func PlanRotate(t status.Tree, in RotateInput) (batch []change.Op, why string) {
 	if next > logfile.MaxRotated {
 		return nil, "its log numbers are used up"
 	}
-	return []change.Op{change.CreateLog(schema.Log.Of(r, next, h).Path), change.Set(schema.MaxNr.Of(r).To(int64(next)))}, ""
+	return []change.Op{change.CreateNextLog(schema.Log.Of(r, next, h).Path), change.Set(schema.MaxNr.Of(r).To(int64(next)))}, ""
 }
 
 // DeleteInput has what a deletion of logs depends on beside the tree.
