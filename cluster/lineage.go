@@ -1,6 +1,8 @@
 package cluster
 
 import (
+	"slices"
+
 	"mars/cluster/history"
 	"mars/internal/format/lineage"
 	"mars/internal/format/schema"
@@ -54,6 +56,13 @@ func (vs *versionLinks) comesNext(log, next logfile.Name) bool {
 		return link.Prev.Log == log
 	}
 	return log.Seq+1 == next.Seq
+}
+
+// endsBy reports whether the history that this node follows is known to leave a log at a position, or before it.
+func (vs *versionLinks) endsBy(at logfile.Position) bool {
+	return slices.ContainsFunc(vs.History().Ahead(vs.Node, false), func(p history.Part) bool {
+		return p.Log == at.Log && p.End >= 0 && p.End <= at.Offset
+	})
 }
 
 // gapBefore returns the version link that marks a gap before a log of this node, or the creation of the resource.

@@ -198,9 +198,6 @@ func (w *worker) replayPausedStamp(s *symlinktree.Snapshot, f plan.Facts, st dev
 
 // replayStopErr returns why replay or recovery has stopped; nil if it has not.
 func (w *worker) replayStopErr(st device.Status, f plan.Facts) error {
-	m := w.fetch.Missing()
-	lacksRest := !m.Log.IsZero() && f.SizeOf(m.Log) <= m.Offset
-	replayedAll := f.Ingested == f.SizeOf(f.Current)
 	switch {
 	case w.own.damage != nil:
 		return errors.Join(w.own.damageErr, syscall.EBADMSG)
@@ -208,8 +205,26 @@ func (w *worker) replayStopErr(st device.Status, f plan.Facts) error {
 		return st.ReplayErr
 	case w.refusedLog(st) != nil:
 		return w.refusedLog(st)
-	case lacksRest && replayedAll && (f.Current == m.Log || w.versions.comesNext(f.Current, m.Log)):
-		return fs.ErrNotExist // no member has sent the rest of it
+	case w.waitsForMissingLog(f):
+		return fs.ErrNotExist
 	}
 	return w.logs.sourceDamage(f)
+}
+
+// waitsForMissingLog reports whether replay needs the rest of a log that the primary has deleted, and that no other
+// member has sent.
+func (w *worker) waitsForMissingLog(f plan.Facts) bool {
+	missing := w.fetch.Missing()
+	if missing.Log.IsZero() {
+		return false
+	}
+	own, here := f.FindLog(missing.Log)
+	if own.Size > missing.Offset {
+		return false // more of it has arrived
+	}
+	if here && w.versions.endsBy(missing) {
+		return false // this node has asked for more before it knew the end
+	}
+	replayedAll := f.Ingested == f.SizeOf(f.Current)
+	return replayedAll && (f.Current == missing.Log || w.versions.comesNext(f.Current, missing.Log))
 }

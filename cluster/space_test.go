@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"mars/cluster/plan"
 	"mars/device"
 	"mars/internal/sys/vfs"
 	"mars/internal/testkit/testutil"
@@ -216,6 +217,32 @@ func testEmergencyLimit(t *testing.T) {
 	a.awaitLink(d0+"actual-a/is-emergency", "1")
 	a.put(d0+"todo-a/emergency-limit", "0") // without a limit
 	a.awaitLink(d0+"actual-a/is-emergency", "0")
+}
+
+// The primary deletes the log before a gap as soon as the secondary has replayed it. If the secondary learns of the gap
+// late, it asks for more of that log in vain. When it knows the gap, it no longer reports that log as missing.
+func TestDeletedLogBeforeGapIsNotMissing(t *testing.T) {
+	fakeTime(t, func(t *testing.T) {
+		storage := &brokenFS{FS: vfs.OS}
+		a, b := newPair(t, func(_, b *testNode) { b.cfg.FS = storage })
+		a.create("r0")
+		b.join("r0", "a")
+		c := a.device("r0")
+		defer c.Close()
+		write(t, c, 0, pattern('1'))
+		flush(t, c)
+		b.await("follows", func() bool { return settled(a, b, "r0") })
+
+		late := "replay-a" // this link shows that the primary is after the gap
+		storage.link.Store(&late)
+		a.put(d0+"todo-a/emergency-limit", "100")
+		missing := func() bool { return strings.HasPrefix(b.get(d0+"actual-b/replay-code"), "-") }
+		b.await("has asked for the deleted log", missing)
+
+		storage.link.Store(nil)
+		b.awaitMessage(plan.ReasonHole, "in no log")
+		b.await("misses no log", func() bool { return !missing() })
+	})
 }
 
 // has-emergency stays while a slow disk delays the beginning or the end of emergency mode, although its cause has gone.
