@@ -49,8 +49,10 @@ func TestCleanupJob(t *testing.T) {
 	rig.EqualDisks(t, image, a, disks)
 }
 
-// TestCleanupJobOnReleased: the first released version replicates such removed links as tombstones. The primary sets its
-// links again and keeps its device. Later versions write the links back themselves.
+// TestCleanupJobOnReleased: the first released version replicates such removed links as tombstones, in any order. The
+// primary sets its links again and keeps its device. If the tombstone of the secondary's address arrives first, the
+// secondary has left the cluster, and the primary ignores the other tombstones. Later versions write the links back
+// themselves.
 func TestCleanupJobOnReleased(t *testing.T) {
 	testutil.Long(t)
 	t.Parallel()
@@ -66,8 +68,9 @@ func TestCleanupJobOnReleased(t *testing.T) {
 		l := rig.StartLoad(a, image)
 		l.More(a, 10)
 		b.Hand("find . -ignore_readdir_race -type l -delete") // marsd renames its links while find reads the directory
-		a.WaitFor("has set its links again, or hostb has written them back", func() bool {
-			return strings.Contains(a.Log(), "set again") || strings.Contains(b.Log(), "written back")
+		a.WaitFor("has set its links again or ignores hostb, or hostb has written the links back", func() bool {
+			ignoresB := a.Link("ips/ip-hostb") == ""
+			return strings.Contains(a.Log(), "set again") || ignoresB || strings.Contains(b.Log(), "written back")
 		})
 		l.More(a, 100)
 		l.Finish()
