@@ -55,8 +55,7 @@ func TestReturnWithoutCommand(t *testing.T) {
 	x.WantExactSync()
 
 	foreign := rig.Fill{N: a}
-	foreign.Set(large)
-	a.WaitUnlogged()
+	foreign.TakeAllSpace()
 	x.Change(a, rig.MiB, 4096)
 	foreign.Remove()
 	x.AwaitReturn(a)

@@ -186,12 +186,11 @@ func TestForeignFileInLogSpace(t *testing.T) {
 	t.Cleanup(func() { os.Remove(foreign.Path()) })
 	w.Start(a)
 	w.More(a, 100)
-	foreign.Set(mars)
+	foreign.TakeAllSpace()
 	if foreign.Size == mars {
 		t.Error("the file of the other program has reached its full size, so /mars is not full")
 	}
 	emergency := func() bool { return a.Res("actual-"+a.Name+"/is-emergency") == "1" }
-	a.WaitFor("is in emergency mode", emergency)
 	w.More(a, 200)
 	w.Slowest("with a full /mars")
 	w.Finish()

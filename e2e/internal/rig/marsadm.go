@@ -165,7 +165,12 @@ func (n *Node) waitViewOf(res, macro, want string) {
 // WaitUnlogged waits until writes to r0 bypass the log. view-is-emergency is 1 earlier, as soon as they have to.
 func (n *Node) WaitUnlogged() {
 	n.T.Helper()
-	n.WaitFor("bypasses the log", func() bool { return n.Res("actual-"+n.Name+"/is-emergency") == "1" })
+	n.WaitFor("bypasses the log", n.isUnlogged)
+}
+
+// isUnlogged reports whether writes to r0 bypass the log.
+func (n *Node) isUnlogged() bool {
+	return n.Res("actual-"+n.Name+"/is-emergency") == "1"
 }
 
 // Primary makes this node primary of r0 by a handover.

@@ -73,3 +73,16 @@ func (f *Fill) Set(bytes int64) {
 	}
 	f.Size = bytes
 }
+
+// TakeAllSpace grows the file until writes to r0 bypass the log. It also takes the space that marsd frees meanwhile:
+// marsd deletes logs when space gets low, which can spare it emergency mode.
+func (f *Fill) TakeAllSpace() {
+	f.N.T.Helper()
+	if !f.N.HasOwnSpace() {
+		f.N.T.Fatalf("/mars of %s is not a file system of its own", f.N.Name)
+	}
+	f.N.WaitFor("bypasses the log", func() bool {
+		f.Set(f.N.Cluster.opt.mars[f.N.Index])
+		return f.N.isUnlogged()
+	})
+}
