@@ -72,7 +72,7 @@ var (
 		"the software of H: `marsd-userspace[v0.3.0]`, with no digit directly before `(` or at the end. Older releases all write "+
 			"`marsd-userspace-v0.1.x`")
 	Capability = ofHost("actual-H/capability", jsonType[Capable]("JSON object"), marsd, Ours,
-		"`level` is one number for all features of a release: 6 for version 0.6. It is valid while `tag` equals `buildtag`. "+
+		"`level` is one number for all features of a release: 6 for version 0.6, 7 for 0.7. It is valid while `tag` equals `buildtag`. "+
 			"The stamp tells since when no other release has run on H")
 	CompatAlivelinks = ofHost("actual-H/compat-alivelinks", onOff, marsd, 0,
 		"0: the links of old versions in the root may be removed")

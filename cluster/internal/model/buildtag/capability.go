@@ -12,9 +12,11 @@ type Level int
 const (
 	// Level06 stands for the features of version 0.6. Earlier versions have no level.
 	Level06 Level = 6
+	// Level07 stands for the features of version 0.7.
+	Level07 Level = 7
 
 	// currentLevel is the level of this program.
-	currentLevel = Level06
+	currentLevel = Level07
 )
 
 // Announce publishes the level of this program, which has tag. It must succeed before the link buildtag gets that tag,
