@@ -102,6 +102,7 @@ func (w *worker) buildDisk() {
 func (w *worker) newSyncMode() *syncmode.Part {
 	return syncmode.New(syncmode.Config{
 		Local: w.Local, Scan: w.cfg.Scan, Messages: w.messages(), SendReports: w.fetch.Report, EndKnown: w.own.endKnown,
-		HasOwnDevice: func() bool { return w.device.Exists() && !w.remote.IsOpener() },
+		HasOwnDevice:  func() bool { return w.device.Exists() && !w.remote.IsOpener() },
+		LeasedMembers: w.clients.LeasedMembers,
 	})
 }

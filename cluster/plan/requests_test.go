@@ -59,6 +59,9 @@ func TestSyncMode(t *testing.T) {
 		}
 	}
 	primary := all(leading, promised(1))
+	leased := func(members int) func(*Facts) {
+		return all(primary, func(f *Facts) { planning.PartsOf(f).SyncMode.LeasedMembers = members })
+	}
 	record := func(r schema.RoleRecord) func(*Facts) {
 		return all(primary, func(f *Facts) { planning.PartsOf(f).Failover = &planning.FailoverFacts{Record: r, HasRules: true} })
 	}
@@ -73,6 +76,9 @@ func TestSyncMode(t *testing.T) {
 		{"async", leadingTree(), primary, "flush awaits 0 members"},
 		{"before the device appears", manual, all(primary, func(f *Facts) { f.Exported = false }), counts + "; export"},
 		{"the promise outlasts the designation", leadingTree("primary", "a"), primary, "flush awaits 1 members; demote"},
+		{"a lease delays a weaker mode", leadingTree(), leased(1), "flush awaits 1 members"},
+		{"a lease delays fewer members", manual, leased(2), "flush awaits 2 members, report"},
+		{"a lease allows more members", leadingTree("sync-mode", "sync,2"), leased(1), "flush awaits 2 members, report"},
 		{"it ends on a secondary", nil, promised(1), "flush awaits 0 members"},
 		{"successor", leadingTree("primary", "a", "replay-a", "log-000000002-a,10,0", "version-000000002-a", version(2, "a", 10, v1)), primary,
 			"flush awaits 1 members, fails for a; demote"},

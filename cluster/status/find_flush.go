@@ -8,6 +8,7 @@ import (
 	"mars/cluster/internal/finding"
 	"mars/cluster/internal/model/auto"
 	"mars/cluster/internal/model/message"
+	"mars/cluster/internal/model/takeover"
 	"mars/internal/format/schema"
 	"mars/internal/sys/lists"
 	"mars/symlinktree"
@@ -35,16 +36,32 @@ func (x *finder) syncMode() {
 }
 
 // modeAt returns the sync mode of a primary. The earlier mode stays in force while the link is broken, and can do so
-// while another member is designated.
+// while another member is designated, or while members have a lease on idle clients.
 func (x *finder) modeAt(primary string) symlinktree.SyncMode {
 	mode := schema.SyncMode.Of(x.Res).Read(x.Tree)
 	if mode.State == schema.Broken || (mode.V.Members == 0 && primary != x.Designated()) {
+		return schema.SyncModeInForce.Of(x.Res, primary).Get(x.Tree)
+	}
+	if x.awaitsLeases(primary) {
 		return schema.SyncModeInForce.Of(x.Res, primary).Get(x.Tree)
 	}
 	if limits := auto.Limits(x.Tree, x.Res); limits.Sync > 0 && auto.Enabled(x.Tree, x.Res) {
 		mode.V.Members = max(0, limits.MinCopies-1) // the primary drops the standbys that fail
 	}
 	return mode.V
+}
+
+// awaitsLeases reports whether a FLUSH still waits on the designated primary although a weaker mode is set.
+func (x *finder) awaitsLeases(primary string) bool {
+	recalled := primary == x.Designated() && takeover.LeaseRecall(x.Tree, x.Res, primary) != 0
+	return recalled && !auto.Enabled(x.Tree, x.Res) && x.hasWaitedLong(primary)
+}
+
+// hasWaitedLong reports whether a FLUSH on primary has waited for members for some seconds.
+func (x *finder) hasWaitedLong(primary string) bool {
+	return slices.ContainsFunc(x.c.reportMessages(message.Of(x.Res, primary)), func(m MessageReport) bool {
+		return m.Key == waitingMessage
+	})
 }
 
 func (x *finder) flush(primary string, mode symlinktree.SyncMode) {
@@ -63,12 +80,9 @@ func (x *finder) flush(primary string, mode symlinktree.SyncMode) {
 	}
 	unmet := mode.Patience == 0 && len(able) < mode.Members
 	certain := primary == x.Node || !slices.ContainsFunc(obstacles, func(o obstacle) bool { return o.silent })
-	long := slices.ContainsFunc(x.c.reportMessages(message.Of(x.Res, primary)), func(m MessageReport) bool {
-		return m.Key == waitingMessage
-	})
 	name, link := "flush-waits", schema.SyncWaiting.Of(x.Res, primary).Path
 	switch {
-	case long, unmet && certain && schema.SyncWaiting.Of(x.Res, primary).Get(x.Tree) != 0:
+	case x.hasWaitedLong(primary), unmet && certain && schema.SyncWaiting.Of(x.Res, primary).Get(x.Tree) != 0:
 		if primary == x.Host { // an effect, whose advice is to look at the disk
 			x.Findings = slices.DeleteFunc(x.Findings, func(f finding.Finding) bool { return f.Name == "device-hangs" })
 		}
@@ -105,6 +119,9 @@ func (x *finder) flushAdvice(primary string, mode symlinktree.SyncMode, obstacle
 		if next := x.Designated(); x.Silent(next) && !x.c.is(schema.IsPrimary, next) {
 			hint += ". Or, if " + next + " stays dead, on " + primary + ": marsadm failover " + res + "; " + async
 		}
+	case x.awaitsLeases(primary):
+		hint = ". The new sync mode " + takeover.LeaseDelay
+		command = "marsadm view --watch " + res
 	case others < mode.Members:
 		count := "no other member"
 		if others > 0 {

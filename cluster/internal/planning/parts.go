@@ -97,4 +97,6 @@ func (p *PartFacts) Fenced() bool { return p.Requests != nil && p.Requests.Fence
 type SyncModeFacts struct {
 	Promise      schema.Promise // to its clients
 	HasOwnDevice bool           // it has a device that belongs to no opening
+	// LeasedMembers is for how many members a FLUSH has to wait until a lease on idle clients expires; 0: there is none.
+	LeasedMembers int
 }

@@ -8,14 +8,20 @@ var (
 		"when the content that H has served last went back in time, by a rewind or a loss of writes. A handover passes it on; missing: 0")
 	Client = ofMemberKey("resource-R/actual-H/client-ADDR", stampOrZero, marsd, Ours,
 		"a client at this address has had the device in this epoch, and has not closed it. A primary in another epoch refuses the address. "+
-			"0.000000001 is no epoch: unflushed writes of the client can be gone")
+			"0.000000001 is no epoch: unflushed writes of the client can be gone. 0.000000002 counts as the epoch of H until `reconnect-by`")
 	UnflushedBoot = ofMember("resource-R/local-H/unflushed-boot", text, marsd, EndsWithMember,
 		"the boot in which such clients can have writes that are not durable; since version 0.5")
 	FlushedAt = ofMember("resource-R/actual-H/flushed-at", jsonType[Flushed]("JSON object"), marsd, Ours,
 		"in mode `sync`, H answers no further write of such a client before the confirming members have a record after `at`. "+
-			"It counts if it is newer than a valid `capability` of H, and `runs` has the link `run` of each other member; since version 0.6")
+			"It counts if it is newer than a valid `capability` of H, and `runs` has the link `run` of each other member; since version 0.6. "+
+			"From version 0.7 on, without voters it counts for a member only until 60 s after the time in `leases`")
+	LeaseRequest = ofMember("resource-R/actual-H/lease-request", stampOrZero, marsd, Ours,
+		"the time by the clock of H at which it has last asked the primary for a lease on `flushed-at`; 0: it needs none. Since version 0.7")
+	ReconnectBy = ofMember("resource-R/local-H/reconnect-by", stampOrZero, marsd, EndsWithMember,
+		"until when H admits the idle clients of the previous primary, by the clock of H; since version 0.7")
 	MemberRun = ofMember("resource-R/actual-H/run", stampOrZero, marsd, Ours,
-		"since when marsd has served R on H without a crash, a reboot or a stop of more than 30 s; only if R has had mode `sync`. Since version 0.6")
+		"since when marsd has served R on H without a crash, a reboot or a stop of more than 30 s; only if R has had mode `sync`. Since version 0.6. "+
+			"From version 0.7 on, H also begins a new run to return its lease")
 	AbsentClients = ofMember("resource-R/actual-H/absent-clients", textOrNone, marsd, Ours,
 		"the processes that have lost their connection to a socket of H, and count in `open-count`")
 	RefusedClients = ofMember("resource-R/actual-H/refused-clients", textOrNone, marsd, Ours,
@@ -30,4 +36,6 @@ var (
 type Flushed struct {
 	At   string                 `json:"at"`             // a position in a log of the primary
 	Runs map[string]value.Stamp `json:"runs,omitempty"` // the link MemberRun of each other member
+	// Leases has the link LeaseRequest of each member that has one; since version 0.7.
+	Leases map[string]value.Stamp `json:"leases,omitempty"`
 }

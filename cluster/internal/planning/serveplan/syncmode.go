@@ -74,11 +74,15 @@ func hasObsoleteRules(d *planning.Decision) bool {
 	return failover != nil && failover.HasRules && !failover.Record.Active() && !d.Facts.Deposed
 }
 
-// keepPromise returns the mode of this node, which in mode sync outlasts the designation of another member.
+// keepPromise returns the mode of this node, which in mode sync outlasts the designation of another member. A weaker
+// mode also waits for the end of the leases on idle clients.
 func keepPromise(d *planning.Decision) SetSyncMode {
 	set := SetSyncMode{Mode: schema.SyncMode.Of(d.Res).Get(d.Tree)}
 	if mayAnswerFlush(d) {
 		set.Mode, set.Promise = takeover.ModeOf(d.Tree, d.Res, d.Facts.Node, d.Parts.SyncMode.Promise)
+		if leased := d.Parts.SyncMode.LeasedMembers; leased > 0 && !takeover.WaitsFor(set.Mode, leased) {
+			set.Mode = symlinktree.SyncMode{Members: leased}
+		}
 	}
 	if set.Promise.Members > 0 && set.Promise.Ended == 0 {
 		set.Successor = takeover.Successor(d.Tree, d.Res, d.Facts.Node)

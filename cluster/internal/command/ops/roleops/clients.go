@@ -7,6 +7,8 @@ import (
 	"mars/cluster/internal/command/control"
 	"mars/cluster/internal/command/ops/operation"
 	"mars/cluster/internal/model/auto"
+	"mars/cluster/internal/model/buildtag"
+	"mars/cluster/internal/model/takeover"
 	"mars/internal/format/schema"
 	"mars/symlinktree"
 )
@@ -46,19 +48,25 @@ func WarnRefusedClients(s *control.Session) {
 	}
 }
 
-// warnIdleClients names the members that do not learn that the primary leaves mode sync, and so keep its promise about
-// idle clients. With automatic failover they learn it from the voters.
-func warnIdleClients(s *control.Session) {
+// warnIdleClients tells what a weaker sync mode means for the members that expect idle clients. With automatic failover
+// they learn of the mode from the voters.
+func warnIdleClients(s *control.Session, mode symlinktree.SyncMode) {
 	c := s.Status()
 	primary := c.Designated()
-	if primary == "" || !schema.FlushedAt.Of(s.Res, primary).Exists(s.Tree) {
+	if primary == "" || c.Silent(primary) || auto.Enabled(s.Tree, s.Res) {
 		return
 	}
-	if c.Silent(primary) || auto.Enabled(s.Tree, s.Res) {
+	promise, isIdle := schema.FlushedAt.Of(s.Res, primary).Lookup(s.Tree)
+	inForce := schema.SyncModeInForce.Of(s.Res, primary).Get(s.Tree)
+	if !isIdle || takeover.WaitsFor(mode, inForce.Members) {
 		return
+	}
+	if len(promise.Leases) > 0 {
+		s.Warn("the new sync mode of %s %s", s.Res, takeover.LeaseDelay)
 	}
 	for _, m := range symlinktree.Members(s.Tree, s.Res) {
-		if c.Silent(m) {
+		// A member of version 0.6 relies on the promise without a lease.
+		if c.Silent(m) && !buildtag.Has(s.Tree, m, buildtag.Level07) {
 			s.Warn("%s does not learn that %s leaves mode sync. Until it has contact again, stop the clients of the NBD port "+
 				"before a failover to %s: it can admit them without their later writes", m, s.Res, m)
 		}

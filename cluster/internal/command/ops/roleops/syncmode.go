@@ -48,9 +48,7 @@ func SetSyncMode(s *control.Session, m symlinktree.SyncMode) error {
 	if err := checkBound(s, auto.Limits(change.After(s.Tree, batch...), s.Res)); err != nil {
 		return err
 	}
-	if m.Members == 0 || m.Patience > 0 {
-		warnIdleClients(s)
-	}
+	warnIdleClients(s, m)
 	return s.Apply(batch)
 }
 

@@ -12,6 +12,7 @@ import (
 	"mars/cluster/internal/command/rules/volumerules"
 	"mars/cluster/internal/model/refusal"
 	"mars/cluster/internal/model/remote"
+	"mars/cluster/internal/model/takeover"
 	"mars/cluster/internal/model/trust"
 	"mars/cluster/status"
 	"mars/internal/format/schema"
@@ -37,7 +38,7 @@ func (f *Failover) describeUnknown(c *status.Context, silent []string) {
 	f.KeepsConfirmed = f.SyncMode && degraded == 0 && getsAll &&
 		missingConfirmers(t, r, c.Host, f.Old, silent) < mode.Members
 	f.boundByRecord(t, r, c.Host)
-	f.idleClients = schema.FlushedAt.Of(r, f.Old).Exists(t)
+	f.idleLease = takeover.LeaseExpiry(t, r, f.Old, c.Host).Sub(c.Real)
 	if f.KeepsConfirmed || SteppedDown(t, r, f.Old) {
 		return
 	}
@@ -249,9 +250,9 @@ func (f Failover) Statement() []string {
 	} else if f.SyncMode {
 		lines = append(lines, "mode sync: writes that a FLUSH has confirmed can be lost, because a member that confirms is missing")
 	}
-	if f.KeepsConfirmed && f.idleClients && !f.standbyOf.Active() {
-		lines = append(lines, fmt.Sprintf("idle clients of the NBD port can continue; stop them if you have given %s "+
-			"another sync mode or an earlier version since its last contact", f.Old))
+	if f.KeepsConfirmed && f.idleLease > 0 && !f.standbyOf.Active() {
+		lines = append(lines, fmt.Sprintf("idle clients of the NBD port can continue if they reconnect within %s; "+
+			"later they are refused, because %s can then answer them alone", f.idleLease.Round(time.Second), f.Old))
 	}
 	if f.forced && f.standbyOf.Active() {
 		lines = append(lines, "that holds only if the voters still list this node as a standby; without --force they check that first")

@@ -62,7 +62,8 @@ func (a *addresses) records(v validity) (list []record) {
 // staleAddresses returns the addresses that have a record of another epoch.
 func staleAddresses(v validity, records []record) (list []string) {
 	for _, r := range records {
-		if r.epoch != v.epoch {
+		isAwaited := r.epoch == mustReconnect && r.host == v.awaitsAt
+		if r.epoch != v.epoch && !isAwaited {
 			list = append(list, r.address)
 		}
 	}

@@ -14,7 +14,12 @@ import (
 )
 
 // NewEpoch records that the content is about to go back in time.
-func (g *Registry) NewEpoch() error { return g.setEpoch(g.r.Tree.Clock().Now()) }
+func (g *Registry) NewEpoch() error {
+	if err := g.endReconnects(); err != nil {
+		return err
+	}
+	return g.setEpoch(g.r.Tree.Clock().Now())
+}
 
 // AdoptEpoch gives an opener the epoch of its primary. The clients of the epoch proven pass into it, because the opening
 // has checked that none of their writes is gone.
@@ -54,8 +59,9 @@ func (g *Registry) BecomePrimary(current, next logfile.Name) error {
 	node := g.r.Node
 	g.noteConnected()
 	end := g.log.End()
-	keepsAnswered := g.keepsAnswered(s, end)
-	if mayLoseUnflushed(s, res, node, current) && !keepsAnswered {
+	keepsAnswered, leaseExpiry := g.keepsAnswered(s, end)
+	needsProof := mayLoseUnflushed(s, res, node, current)
+	if needsProof && !keepsAnswered {
 		if err := g.refuseInherited(); err != nil {
 			return err
 		}
@@ -70,7 +76,12 @@ func (g *Registry) BecomePrimary(current, next logfile.Name) error {
 	case current.Host == node && (replaced || recreated), mayLoseWrites(s, res, node, current, lossless):
 		return g.NewEpoch()
 	case current.Host != node && (previous != own.V || replaced):
-		return g.setEpoch(previous)
+		if err := g.setEpoch(previous); err != nil {
+			return err
+		}
+	}
+	if needsProof && keepsAnswered && !leaseExpiry.IsZero() {
+		return g.limitInherited(leaseExpiry)
 	}
 	return nil
 }

@@ -25,22 +25,19 @@ type activity struct {
 type idleTimer struct {
 	last  activity
 	since time.Time // zero: the measurement has not begun
-	timer *time.Timer
 }
 
-// isIdle reports whether now has lasted for idleSpan. Otherwise wake is called when that can be so.
-func (t *idleTimer) isIdle(now activity, wake func()) bool {
-	if now == t.last && !t.since.IsZero() {
-		return time.Since(t.since) >= idleSpan
+// isIdle reports whether now has lasted for idleSpan. Otherwise it sets an alarm to when that can be so.
+func (t *idleTimer) isIdle(now activity, a *alarm) bool {
+	if now != t.last || t.since.IsZero() {
+		t.last = now
+		t.since = time.Now()
 	}
-	t.last = now
-	t.since = time.Now()
-	if t.timer == nil {
-		t.timer = time.AfterFunc(idleSpan, wake)
-	} else {
-		t.timer.Reset(idleSpan)
+	left := idleSpan - time.Since(t.since)
+	if left > 0 {
+		a.wakeIn(left)
 	}
-	return false
+	return left <= 0
 }
 
 // restart makes the next call of isIdle begin the measurement again.
@@ -54,7 +51,7 @@ func (g *Registry) noteIdle() {
 	// The count comes first: as long as it stays the same, the log up to end has all writes of the addresses.
 	batches, flushed := g.writes.count()
 	end := g.log.End()
-	idle := g.idle.isIdle(activity{batches, end}, g.r.Wake)
+	idle := g.idle.isIdle(activity{batches, end}, &g.alarm)
 	if !idle || !flushed || !g.log.IsDurable() {
 		return
 	}

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"mars/cluster/internal/model/buildtag"
+	"mars/cluster/internal/model/takeover"
 	"mars/cluster/local"
 	"mars/internal/format/lineage"
 	"mars/internal/format/position"
@@ -76,19 +77,46 @@ func play(t *testing.T, steps string) *story {
 	s.start()
 	s.announce(s.b, "b")
 	s.successor = New(s.b, s.runDir)
+	s.continueWith(steps)
+	return s
+}
+
+// continueWith plays steps, each followed by a round of a and b.
+func (s *story) continueWith(steps string) {
 	for name := range strings.FieldsSeq(steps) {
 		s.step(name)
+		s.applyMode()
 		s.registry.Report(true)
 		s.replicate()
 	}
-	return s
+}
+
+// applyMode puts the mode of a in force, as the planner of the sync mode does.
+func (s *story) applyMode() {
+	mode := schema.SyncMode.Of("r").Get(s.a.Tree)
+	if leased := s.registry.LeasedMembers(); leased > 0 && !takeover.WaitsFor(mode, leased) {
+		return
+	}
+	s.must(s.a.Tree.Set(schema.SyncModeInForce.Of("r", "a").To(mode)))
 }
 
 func (s *story) step(name string) {
 	switch name {
-	case "async", "sync,1", "near,1,50":
+	case "async", "sync,1", "sync,2", "near,1,50":
 		s.set(s.a, "sync-mode", name)
-		s.set(s.a, "actual-a/sync-mode", name)
+	case "renewal":
+		time.Sleep(leaseRenewal)
+	case "round":
+	case "lease-expires":
+		time.Sleep(takeover.ClientLease)
+	case "voters":
+		record := schema.RoleRecord{Holder: "a", Phase: schema.RoleHeld, Limits: schema.RoleLimits{Sync: 1}}
+		s.must(s.a.Tree.Set(schema.Role.Of("r", "a").To(record)))
+		s.must(s.b.Tree.Set(schema.Role.Of("r", "b").To(record)))
+	case "promise-of-0.6": // it has no lease
+		promise := s.registry.flushedAt().Get(s.b.Tree)
+		promise.Leases = nil
+		s.must(s.b.Tree.Set(s.registry.flushedAt().To(promise)))
 	case "write":
 		s.write()
 	case "other-client": // it writes on the socket
@@ -227,10 +255,11 @@ func (s *story) write() {
 
 func (s *story) flush() (answered bool) {
 	succeeded := s.client().BeginSync()
-	if s.cut || s.paused {
+	if !s.cut && !s.paused {
+		s.received = s.log.end
+	} else if isSync(s.registry.modeInForce()) || s.registry.awaitsStandbys() {
 		return false
 	}
-	s.received = s.log.end
 	succeeded()
 	return true
 }
@@ -253,11 +282,11 @@ func (s *story) copyLinks(from, to *local.Replica, dirs ...string) {
 	}
 }
 
-// failOver makes b primary as a lossless failover does, and returns its answer to the client.
-func (s *story) failOver() error { return s.takeOver(schema.Lossless.Of("r", "b").To(true)) }
+// failOver makes b primary as a lossless failover does.
+func (s *story) failOver() { s.promote(schema.Lossless.Of("r", "b").To(true)) }
 
-// takeOver makes b primary with a link that describes the loss, and returns its answer to the client.
-func (s *story) takeOver(link, value string) error {
+// promote makes b primary with a link that describes the loss.
+func (s *story) promote(link, value string) {
 	time.Sleep(time.Millisecond)
 	last := schema.LastPrimary.Of("r").Get(s.b.Tree)
 	s.must(s.b.Tree.Set(schema.PrevPrimary.Of("r").To(last)))
@@ -267,7 +296,18 @@ func (s *story) takeOver(link, value string) error {
 	g := s.successor
 	g.log = &fakeLog{end: s.received}
 	s.must(g.BecomePrimary(s.received.Log, logfile.Name{Seq: s.received.Log.Seq + 1, Host: "b"}))
-	return g.Volume("").Admit(0, address)
+}
+
+// wantContinues connects the client to b. If b admits it, b must have all answered writes.
+func (s *story) wantContinues(want bool) {
+	s.t.Helper()
+	err := s.successor.Volume("").Admit(0, address)
+	if (err == nil) != want {
+		s.t.Errorf("the successor answers: %v", err)
+	}
+	if err == nil && position.Passed(s.answered, s.received) {
+		s.t.Errorf("the client continues at %v, but has written up to %v", s.received, s.answered)
+	}
 }
 
 // cutPower restarts a in another boot, and returns its answer to the client.
@@ -300,15 +340,15 @@ func TestIdleClientAfterFailover(t *testing.T) {
 		"idle cut restart write":              true,
 		"idle cut restart-without-link write": true,
 
-		"cut write":                     false,
-		"write idle":                    false,
-		"write stop":                    false,
-		"idle write cut write":          false,
-		"pause write-during-round":      false,
-		"idle pause async write sync,1": false,
-		"idle go-back":                  false,
-		"idle go-back restart":          false,
-		"idle hand-over-to-c":           false,
+		"cut write":                           false,
+		"write idle":                          false,
+		"write stop":                          false,
+		"idle write cut write":                false,
+		"pause write-during-round":            false,
+		"idle pause async round write sync,1": false,
+		"idle go-back":                        false,
+		"idle go-back restart":                false,
+		"idle hand-over-to-c":                 false,
 
 		"idle rotate idle":                 true, // b lacks only an empty log
 		"idle restart idle":                true,
@@ -328,15 +368,19 @@ func TestIdleClientAfterFailover(t *testing.T) {
 		"idle cut stop-b async write reboot-b":             false,
 		"idle cut stop-b restart-b async write restart-b":  false,
 		"join-c idle cut c-goes-back":                      false,
+
+		"idle cut async write":               true, // a keeps its mode, so the write waits
+		"idle cut near,1,50 write":           true,
+		"idle cut async restart write":       true,
+		"idle cut much-later":                false,
+		"idle lease-expires round cut":       true, // b has renewed the lease
+		"idle cut async lease-expires write": false,
+		"idle cut lease-expires async write": false,
+		"idle cut promise-of-0.6":            false,
 	}
 	forStories(t, "sync,1 write flush", continues, func(t *testing.T, s *story, continues bool) {
-		err := s.failOver()
-		if (err == nil) != continues {
-			t.Errorf("the successor answers: %v", err)
-		}
-		if err == nil && position.Passed(s.answered, s.received) {
-			t.Errorf("the client continues at %v, but has written up to %v", s.received, s.answered)
-		}
+		s.failOver()
+		s.wantContinues(continues)
 	})
 }
 
@@ -352,13 +396,16 @@ func TestIdleClientAfterAutomaticTakeover(t *testing.T) {
 		"cut write":            {},
 		"idle write cut write": {},
 		"idle cut async write": {maxLoss: time.Second},
+
+		"idle cut lease-expires":     {continues: true},
+		"idle cut async round write": {continues: true}, // the role record still makes the write wait
 	}
-	forStories(t, "sync,1 write flush", outcomes, func(t *testing.T, s *story, want outcome) {
+	forStories(t, "voters sync,1 write flush", outcomes, func(t *testing.T, s *story, want outcome) {
 		event := schema.Takeover{Term: 2, From: "a", To: "b", End: s.received.String(), MaxLoss: want.maxLoss}
-		record := schema.RoleRecord{Term: 2, Holder: "b", Takeovers: []schema.Takeover{event}}
-		if err := s.takeOver(schema.Role.Of("r", "b").To(record)); (err == nil) != want.continues {
-			t.Errorf("the successor answers: %v", err)
-		}
+		record := schema.RoleRecord{Term: 2, Holder: "b", Phase: schema.RoleClaimed, Takeovers: []schema.Takeover{event}}
+		s.promote(schema.Role.Of("r", "b").To(record))
+		time.Sleep(takeover.ClientLease)
+		s.wantContinues(want.continues)
 	})
 }
 
@@ -371,9 +418,8 @@ func TestIdleClientWithOutdatedLink(t *testing.T) {
 		if !schema.FlushedAt.Of("r", "a").Exists(s.b.Tree) {
 			t.Fatal("b lacks the link")
 		}
-		if s.failOver() == nil {
-			t.Error("the client continues without its last write")
-		}
+		s.failOver()
+		s.wantContinues(false)
 	})
 }
 
@@ -405,7 +451,7 @@ func TestIdleClientWaitsOnce(t *testing.T) {
 		"sync,1 write flush idle rotate flush write":         1,
 		"sync,1 write flush write":                           0,
 		"sync,1 write idle write":                            0,
-		"sync,1 write flush idle near,1,50 write":            0,
+		"sync,1 write flush idle near,1,50 round write":      0,
 		"near,1,50 write flush idle write":                   0,
 		"async write flush idle restart write":               0,
 		"async idle tree-fails write write tree-works write": 2,

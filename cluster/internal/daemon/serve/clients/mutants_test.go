@@ -18,6 +18,10 @@ func TestMutants(t *testing.T) {
 		{"a restart forgets the promise", "registry.go", "g.inheritPromise()", "if !ON { OLD }"},
 		{"a promise counts for any position", "promise.go", "link.V.At == end.String()", "(ON && link.State == schema.Present || OLD)"},
 		{"a promise counts for any run", "promise.go", "link.V.Runs[member] != run", "OLD && !ON"},
+		{"a lease never expires", "promise.go", "return left > 0", "return (ON || left > 0)"},
+		{"a late client continues", "epoch.go", "!leaseExpiry.IsZero()", "OLD && !ON"},
+		{"the primary does not keep a lease", "lease.go", "if left == 0", "OLD || ON"},
+		{"a restart forgets the leases", "promise.go", "if inForce {", "if inForce && !ON {"},
 		{"any automatic takeover keeps the epoch", "epoch.go", "event.MaxLoss == 0", "(ON || OLD)"},
 	}
 	mutants.Check(t, "cluster/internal/daemon/serve/clients", "^TestIdleClient", list)

@@ -1,8 +1,12 @@
 package clients
 
 import (
+	"maps"
+	"time"
+
 	"mars/cluster/history"
 	"mars/cluster/internal/model/buildtag"
+	"mars/cluster/internal/model/takeover"
 	"mars/internal/format/schema"
 	"mars/logfile"
 	"mars/symlinktree"
@@ -13,7 +17,7 @@ import (
 // A successor that has all confirmed records, and whose log ends exactly there, therefore has each answered write.
 //
 // The log withdraws the promise, so it does no harm if the link is deleted late. It also ends with the run of a
-// member; see run.go.
+// member (run.go), and without voters when its lease expires (lease.go).
 
 func (g *Registry) flushedAt() *schema.Link[schema.Flushed] {
 	return schema.FlushedAt.Of(g.r.Res, g.r.Node)
@@ -26,8 +30,7 @@ func (g *Registry) promise(batches uint64, end logfile.Position) {
 	if resends(t, g.r.Res, g.r.Node) {
 		return // the clients of an opening need no promise. An earlier one stays, because a successor may rely on it
 	}
-	ordered, inForce := g.modeSync()
-	if !ordered || !inForce || end.Log.Host != g.r.Node || !buildtag.Has(t, g.r.Node, buildtag.Level06) {
+	if !g.staysInModeSync() || end.Log.Host != g.r.Node || !buildtag.Has(t, g.r.Node, buildtag.Level06) {
 		return
 	}
 	s := t.Snapshot()
@@ -35,8 +38,9 @@ func (g *Registry) promise(batches uint64, end logfile.Position) {
 	if !known || !g.writes.promise(batches, end) {
 		return
 	}
-	if !isPromised(s, g.r.Res, end, runs) {
-		g.addresses.logFailure(t.Touch(g.flushedAt().To(schema.Flushed{At: end.String(), Runs: runs})))
+	granted := g.grantLeases(runs, g.modeInForce().Members)
+	if !isPromised(s, g.r.Res, end, runs) || !maps.Equal(granted, g.flushedAt().Get(s).Leases) {
+		g.addresses.logFailure(t.Touch(g.flushedAt().To(schema.Flushed{At: end.String(), Runs: runs, Leases: granted})))
 	}
 }
 
@@ -47,15 +51,23 @@ func (g *Registry) inheritPromise() {
 	if !ordered && !inForce {
 		return
 	}
-	if g.flushedAt().Exists(g.r.Tree) || g.addresses.anyRecorded() {
-		g.writes.promise(0, logfile.Position{}) // each record that this marsd writes comes after the promised position
+	if !g.flushedAt().Exists(g.r.Tree) && !g.addresses.anyRecorded() {
+		return
+	}
+	g.writes.promise(0, logfile.Position{}) // each record that this marsd writes comes after the promised position
+	if inForce {
+		// The age of the requests is unknown, so their leases begin again.
+		g.noteRequests()
+		runs, _ := runsOf(g.r.Tree.Snapshot(), g.r.Res, g.r.Node)
+		g.grantLeases(runs, g.modeInForce().Members)
 	}
 }
 
-// expirePromise ends the promise with mode sync, and deletes the link of a promise that has ended. g.mu is held.
+// expirePromise ends the promise when no FLUSH waits for members any more, and deletes the link of a promise that has
+// ended. g.mu is held.
 func (g *Registry) expirePromise() {
 	if g.writes.isPromised() {
-		if ordered, inForce := g.modeSync(); ordered || inForce {
+		if ordered, inForce := g.modeSync(); ordered || inForce || g.awaitsStandbys() {
 			return
 		}
 		g.writes.dropPromise()
@@ -67,10 +79,23 @@ func (g *Registry) expirePromise() {
 
 // modeSync reports whether mode sync is ordered, and whether it is in force on this node.
 func (g *Registry) modeSync() (ordered, inForce bool) {
-	t := g.r.Tree
-	ordered = isSync(schema.SyncMode.Of(g.r.Res).Get(t))
-	inForce = isSync(schema.SyncModeInForce.Of(g.r.Res, g.r.Node).Get(t))
-	return ordered, inForce
+	return isSync(schema.SyncMode.Of(g.r.Res).Get(g.r.Tree)), isSync(g.modeInForce())
+}
+
+func (g *Registry) modeInForce() symlinktree.SyncMode {
+	return schema.SyncModeInForce.Of(g.r.Res, g.r.Node).Get(g.r.Tree)
+}
+
+// staysInModeSync reports whether mode sync is in force, and no mode with fewer members or with a timeout is set.
+func (g *Registry) staysInModeSync() bool {
+	inForce := g.modeInForce()
+	return isSync(inForce) && takeover.WaitsFor(schema.SyncMode.Of(g.r.Res).Get(g.r.Tree), inForce.Members)
+}
+
+// awaitsStandbys reports whether the role record makes a FLUSH wait. It does until the voters have accepted another mode.
+func (g *Registry) awaitsStandbys() bool {
+	record := schema.Role.Of(g.r.Res, g.r.Node).Get(g.r.Tree)
+	return record.Active() && record.Limits.Sync > 0
 }
 
 func isSync(mode symlinktree.SyncMode) bool { return mode.Members > 0 && mode.Patience == 0 }
@@ -88,9 +113,24 @@ func isPromised(s *symlinktree.Snapshot, r symlinktree.Resource, end logfile.Pos
 	return link.V.At == end.String() && buildtag.HasSince(s, writer, buildtag.Level06, link.Stamp)
 }
 
-// keepsAnswered reports whether a takeover at end, which keeps all flushed writes, also keeps all other answered writes
-// of addresses. Only the promise of the last primary proves that.
-func (g *Registry) keepsAnswered(s *symlinktree.Snapshot, end logfile.Position) bool {
+// keepsAnswered reports whether a failover at end, which keeps all flushed writes, also keeps all other answered writes
+// of addresses. Only the promise of the last primary proves that. expiry is when the proof ends; it is zero if the voters
+// have given this node the role, because the old primary then cannot answer again.
+func (g *Registry) keepsAnswered(s *symlinktree.Snapshot, end logfile.Position) (keeps bool, expiry time.Time) {
+	if !g.hasPromiseFor(s, end) {
+		return false, time.Time{}
+	}
+	if schema.Role.Of(g.r.Res, g.r.Node).Get(s).HeldBy(g.r.Node) {
+		return true, time.Time{}
+	}
+	expiry = takeover.LeaseExpiry(s, g.r.Res, end.Log.Host, g.r.Node)
+	left := time.Until(expiry)
+	clockWentBack := left > takeover.ClientLease
+	return left > 0 && !clockWentBack, expiry
+}
+
+// hasPromiseFor reports whether the last primary has promised to this run that its log up to end has all answered writes.
+func (g *Registry) hasPromiseFor(s *symlinktree.Snapshot, end logfile.Position) bool {
 	runs, known := runsOf(s, g.r.Res, end.Log.Host)
 	if !known || !schema.PrevPrimary.Of(g.r.Res).Is(s, end.Log.Host) {
 		return false

@@ -11,14 +11,14 @@
 //   - Addresses that have flushed all their writes and are idle continue after a power cut, and after a takeover that
 //     mode sync has made lossless, unless a member has been down since its last contact with the old primary. Only in
 //     mode sync does their next write wait for members.
+//   - Without voters, they must reach the successor before a lease expires. A cut-off primary keeps mode sync until then.
 //   - The epoch is durable before the content changes.
 //
 // # Non-guarantees
 //
 //   - The record of an address is replicated asynchronously. A takeover does not know a client that has connected after
 //     the last contact with the old primary, until that node returns.
-//   - Without automatic failover, a member that keeps running cannot tell a dead primary from one that is cut off, and
-//     that an administrator then gives another mode or version 0.5. set-sync-mode and failover warn of that.
+//   - A cut-off primary does not keep its lease if it goes back to an earlier release before the lease has expired.
 //   - The addresses of a resource are idle only together, and only while its log does not grow.
 //   - Clients behind one address are one client. A process in a PID namespace that marsd cannot see is not recorded.
 package clients
@@ -50,6 +50,8 @@ type Registry struct {
 	processes processes
 	addresses addresses
 	idle      idleTimer
+	leases    leases
+	alarm     alarm
 	excluded  map[string]error // by volume; see Exclude
 }
 
@@ -61,6 +63,8 @@ func New(r *local.Replica, dir string) *Registry {
 		excluded:  map[string]error{},
 		processes: loadProcesses(r, dir),
 		addresses: addresses{r: r, open: map[string]*session{}},
+		leases:    leases{requests: map[string]leaseRequest{}, granted: map[string]lease{}},
+		alarm:     alarm{wake: r.Wake},
 	}
 	g.inheritPromise()
 	g.beginRun(dir)
@@ -72,10 +76,18 @@ func New(r *local.Replica, dir string) *Registry {
 type validity struct {
 	epoch    symlinktree.Stamp // of the content on this node
 	admitted symlinktree.Stamp // older records do not count
+	awaitsAt string            // this node, while it admits the clients that must reconnect; else ""
 }
 
 func (g *Registry) validity() validity {
-	return validity{schema.Epoch.Of(g.r.Res, g.r.Node).Get(g.r.Tree), schema.AdmitClients.Of(g.r.Res).Read(g.r.Tree).Stamp}
+	v := validity{
+		epoch:    schema.Epoch.Of(g.r.Res, g.r.Node).Get(g.r.Tree),
+		admitted: schema.AdmitClients.Of(g.r.Res).Read(g.r.Tree).Stamp,
+	}
+	if g.reconnectLeft() > 0 {
+		v.awaitsAt = g.r.Node
+	}
+	return v
 }
 
 // Report updates the records, and publishes the absent and the refused clients. serves: this node has a device.
@@ -85,8 +97,13 @@ func (g *Registry) Report(serves bool) {
 	v := g.validity()
 	g.processes.update(v)
 	g.addresses.update(v)
+	g.watchReconnects()
+	g.returnLease()
 	g.publishRun()
+	g.requestLease(v)
+	g.noteRequests()
 	g.expirePromise()
+	g.recallLeases()
 	var absent, refused []string
 	if serves {
 		records := g.addresses.records(v)

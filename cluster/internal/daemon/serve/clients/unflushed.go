@@ -36,12 +36,17 @@ func mayLoseUnflushed(s *symlinktree.Snapshot, r symlinktree.Resource, node stri
 }
 
 // refuseInherited refuses the addresses that earlier primaries have recorded.
-func (g *Registry) refuseInherited() (err error) {
+func (g *Registry) refuseInherited() error {
 	g.mu.Lock()
 	defer g.mu.Unlock()
+	return g.markInherited(func(string) symlinktree.Stamp { return noEpoch })
+}
+
+// markInherited durably records an epoch for each address of earlier primaries that is not connected here. g.mu is held.
+func (g *Registry) markInherited(epochOf func(address string) symlinktree.Stamp) (err error) {
 	for _, r := range g.addresses.records(g.validity()) {
 		if !resends(g.r.Tree, g.r.Res, r.host) && g.addresses.open[r.address] == nil {
-			err = errors.Join(err, g.r.Tree.Touch(g.addresses.link(r.address).To(noEpoch)))
+			err = errors.Join(err, g.r.Tree.Touch(g.addresses.link(r.address).To(epochOf(r.address))))
 		}
 	}
 	return errors.Join(err, g.addresses.sync())
@@ -128,7 +133,7 @@ func (a *addresses) noteBoot() error {
 }
 
 func (a *addresses) writeBoot() error {
-	return errors.Join(a.r.Tree.Touch(a.boot().To(uptime.Boot())), a.syncBoot())
+	return errors.Join(a.r.Tree.Touch(a.boot().To(uptime.Boot())), a.syncLocal())
 }
 
 // checkBoot refuses the recorded addresses if the machine has stopped before their writes were durable.
@@ -143,14 +148,14 @@ func (a *addresses) checkBoot() error {
 }
 
 func (a *addresses) forgetBoot() error {
-	return errors.Join(a.r.Tree.Unlink(a.boot().Path), a.syncBoot())
+	return errors.Join(a.r.Tree.Unlink(a.boot().Path), a.syncLocal())
 }
 
 func (a *addresses) sync() error {
 	return a.r.Tree.SyncDir(schema.StatusDir.Of(a.r.Res, a.r.Node).Path)
 }
 
-func (a *addresses) syncBoot() error {
+func (a *addresses) syncLocal() error {
 	return a.r.Tree.SyncDir(schema.MemberLocalDir.Of(a.r.Res, a.r.Node).Path)
 }
 

@@ -22,11 +22,12 @@ import (
 // Config connects a Part with the worker of its resource.
 type Config struct {
 	*replica.Local
-	Scan         time.Duration // see cluster.Config
-	Messages     message.Board
-	SendReports  func(on bool)                    // to the primary
-	HasOwnDevice func() bool                      // there is a device that belongs to no opening
-	EndKnown     func(*symlinktree.Snapshot) bool // this node knows where its own logs end
+	Scan          time.Duration // see cluster.Config
+	Messages      message.Board
+	SendReports   func(on bool)                    // to the primary
+	HasOwnDevice  func() bool                      // there is a device that belongs to no opening
+	EndKnown      func(*symlinktree.Snapshot) bool // this node knows where its own logs end
+	LeasedMembers func() int                       // see planning.SyncModeFacts
 }
 
 // Part is used by the goroutine of the worker.
@@ -49,8 +50,9 @@ func New(cfg Config) *Part {
 // Collect adds the facts for serveplan.SteerSyncMode.
 func (p *Part) Collect(_ *symlinktree.Snapshot, f *planning.Facts) {
 	planning.PartsOf(f).SyncMode = &planning.SyncModeFacts{
-		Promise:      p.promise,
-		HasOwnDevice: p.HasOwnDevice(),
+		Promise:       p.promise,
+		HasOwnDevice:  p.HasOwnDevice(),
+		LeasedMembers: p.LeasedMembers(),
 	}
 }
 
