@@ -29,11 +29,26 @@ func (d *decision) shortRooms() map[string]schema.Room {
 	for _, m := range d.Members {
 		room, known := logroom.Of(d.Tree, m)
 		alive := m == d.Facts.Node || d.Peers.Alive[m]
-		if known && room.Short && alive {
+		if known && alive && d.countsAsShort(m, room) {
 			rooms[m] = room
 		}
 	}
 	return rooms
+}
+
+// rotatesOnDemand reports whether log-rotate-size is 0. The administrator then rotates and deletes the logs, and a script
+// can still need the replayed ones. So marsd does either only if a member would otherwise run out of space.
+func (d *decision) rotatesOnDemand() bool { return d.Facts.RotateSize == 0 }
+
+// countsAsShort reports whether logs are rotated and deleted for the room of a member.
+func (d *decision) countsAsShort(member string, room schema.Room) bool {
+	switch {
+	case !room.Short || !d.rotatesOnDemand():
+		return room.Short
+	case member == d.Facts.Node:
+		return d.isSpaceLow()
+	}
+	return schema.SpaceLevel.Of(member).Get(d.Tree) >= space.LevelWarn
 }
 
 // isSpaceLow reports whether this node has reached a level, or is near an emergency limit. Unlike shortRooms it needs no
@@ -47,7 +62,8 @@ func (d *decision) isSpaceLow() bool {
 func (d *decision) isSpaceShort() bool { return d.isSpaceLow() || len(d.shortRooms()) > 0 }
 
 // fittingLogSize returns the size up to which a log suits the member with the least room; 0 if no room is known. An
-// explicit log-rotate-size holds until space is short, or until the log alone would make it short on a member.
+// explicit log-rotate-size holds until space is short, or until the log alone would make it short on a member. A log
+// that is rotated on demand may grow as long as each member can hold it.
 func (d *decision) fittingLogSize() int64 {
 	size := int64(math.MaxInt64)
 	for _, m := range d.Members {
@@ -58,7 +74,11 @@ func (d *decision) fittingLogSize() int64 {
 	if size == math.MaxInt64 {
 		return 0
 	}
-	if d.Facts.RotateSize != planning.DefaultRotateSize && !d.isSpaceShort() {
+	switch {
+	case d.Facts.RotateSize == planning.DefaultRotateSize || d.isSpaceShort():
+	case d.rotatesOnDemand():
+		size *= logroom.LogsPerRoom / 4 * 3
+	default:
 		size *= logroom.LogsPerRoom / 2
 	}
 	return max(size, d.leastLogSize())
@@ -164,7 +184,7 @@ func (d *decision) shouldPurge() bool {
 		return d.isSpaceShort() || d.isFilled()
 	}
 	own, _ := logroom.Of(d.Tree, d.Facts.Node)
-	return own.Short || d.Facts.Space.Level >= space.LevelPurge
+	return d.countsAsShort(d.Facts.Node, own) || d.Facts.Space.Level >= space.LevelPurge
 }
 
 // isFilled reports whether all data of a clone or a restore passes through the log. Such logs are small and deleted

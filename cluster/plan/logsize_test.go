@@ -46,6 +46,7 @@ func TestLogSize(t *testing.T) {
 	follows := func(f *Facts) {
 		inThirdLog(f)
 		f.Space.Level = 0
+		f.RotateSize = planning.DefaultRotateSize
 	}
 	for _, r := range []row{
 		{"below a sixteenth of the room", large, written(63), ""},
@@ -57,8 +58,11 @@ func TestLogSize(t *testing.T) {
 		{"a smaller setting holds", small, written(2, setting(2)), rotate},
 		{"a larger setting holds", small, written(39, setting(40)), ""},
 		{"... until space is short", behind, written(8, setting(40)), rotate},
-		{"only on demand", small, written(63, setting(0)), ""},
-		{"... until the log takes half of a room", small, written(64, setting(0)), rotate},
+		{"... or the log takes half of a room", small, written(64, setting(100)), rotate},
+		{"only on demand", small, written(95, setting(0)), ""},
+		{"... also while logs take half of a room", short, written(95, setting(0)), ""},
+		{"... until a member reaches a level", with(short, "../actual-c/emergency", "1"), written(1, setting(0)), purge},
+		{"... or could soon not hold the log", small, written(96, setting(0)), rotate},
 		{"a member is short of space", short, written(1), purge},
 		{"... but is away", short, written(1, away), ""},
 		{"... and the log exceeds the share of its resource", short, written(2), purge + "; " + rotate},
@@ -75,6 +79,7 @@ func TestLogSize(t *testing.T) {
 		{"a rewind has no limit", small, written(9, limited(8), rewinds), "limit log to 0"},
 		{"a secondary keeps its copies", withRoom(replayed, "b", 128, false), follows, ""},
 		{"... until its space is short", withRoom(replayed, "b", 128, true), follows, "purge 2 logs up to log-000000002-a everywhere=false"},
+		{"... unless logs are rotated on demand", withRoom(replayed, "b", 128, true), all(follows, setting(0)), ""},
 	} {
 		t.Run(r.name, r.run)
 	}
