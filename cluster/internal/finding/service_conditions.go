@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"mars/cluster/internal/model/auto"
 	"mars/cluster/internal/model/service"
 	"mars/cluster/internal/model/trust"
 	"mars/internal/format/input"
@@ -24,6 +25,8 @@ var ServiceConditions = []Row{
 	{"service-unfit", Warning, "", "{member} could not start the service: {cause}",
 		"the application cannot fail over to {member}. marsd notices when the cause has ended; a changed setting needs a reload",
 		"marsadm view --watch {res}", "{member}"},
+	{"service-not-installed", Info, "", "{member} could not start the service: {cause}",
+		"the data is replicated, but install the units there before you move {res} to {member}", "", ""},
 	{"service-cannot-restart", Warning, "", "the service keeps running on {member}, but could not start again: {cause}",
 		"changed keys have no effect, and the next stop leaves the application down there. Correct the keys, or remove the cause",
 		"marsadm view --watch {res}", "{member}"},
@@ -78,12 +81,16 @@ func FindService(x *Finder, r *ServiceReport) {
 	case r.Runs() && r.Cause != "":
 		add("service-filesystem", r.Host, r.Cause)
 	}
+	// Templates are installed node by node, so a replica that only keeps the data can lack them on purpose.
+	movesOnlyByHand := !wish.Exists() && !auto.Enabled(x.Tree, x.Res)
 	for _, m := range x.Members {
 		report, _ := service.Answer(x.Tree, x.Res, m)
 		switch {
 		case x.Silent(m), trust.IsBackup(x.Tree, m), m == r.Host && r.is(schema.ServiceFailed):
 		case r.Unfit[m] != "" && m == r.Host && report.State == schema.ServiceRunning:
 			add("service-cannot-restart", m, r.Unfit[m])
+		case r.Unfit[m] != "" && m != r.Host && movesOnlyByHand:
+			add("service-not-installed", m, r.Unfit[m])
 		case r.Unfit[m] != "":
 			add("service-unfit", m, r.Unfit[m])
 		case report.Failure != "" && m != r.Host:

@@ -16,6 +16,7 @@ type State struct {
 	active, sub string
 	oneshot     bool
 	hasJob      bool
+	exitStatus  string // of the main process
 }
 
 // Up reports whether the unit has completed its start.
@@ -30,6 +31,12 @@ func (s State) Down() bool {
 func (s State) Failed() bool {
 	awaitsRestart := strings.HasPrefix(s.sub, "auto-restart") && s.Result != "success"
 	return awaitsRestart || (s.active == "failed" && !s.hasJob)
+}
+
+// Terminated reports whether a failed unit has only obeyed SIGTERM. Shells and Java then exit with 143, which systemd
+// takes for a failure, also after systemctl stop.
+func (s State) Terminated() bool {
+	return s.active == "failed" && s.Result == "exit-code" && s.exitStatus == "143"
 }
 
 // Ended reports whether a started unit is gone. One that an administrator restarts is not, nor one that only runs once.
@@ -48,7 +55,7 @@ func (e *Engine) States(ctx context.Context, units []string) (map[string]State, 
 	if len(units) == 0 {
 		return states, nil
 	}
-	args := append([]string{"show", "--property=LoadState,ActiveState,SubState,Result,Type,Job", "--"}, units...)
+	args := append([]string{"show", "--property=LoadState,ActiveState,SubState,Result,Type,Job,ExecMainStatus", "--"}, units...)
 	out, err := Output(ctx, e.cfg.Systemctl, args...)
 	if err != nil {
 		return nil, err
@@ -71,7 +78,7 @@ func parseState(block string) State {
 	}
 	return State{
 		Load: values["LoadState"], Result: values["Result"], active: values["ActiveState"], sub: values["SubState"],
-		oneshot: values["Type"] == "oneshot", hasJob: values["Job"] != "",
+		oneshot: values["Type"] == "oneshot", hasJob: values["Job"] != "", exitStatus: values["ExecMainStatus"],
 	}
 }
 

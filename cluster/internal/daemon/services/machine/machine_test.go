@@ -25,8 +25,8 @@ show:*)
 	shift 3
 	for unit; do
 		state=inactive load=not-found
-		[ ! -e $unit ] || { read state <$unit; load=loaded; }
-		printf 'LoadState=%s\nActiveState=%s\nResult=exit-code\n\n' $load $state
+		[ ! -e $unit ] || { read state status <$unit; load=loaded; }
+		printf 'LoadState=%s\nActiveState=%s\nResult=exit-code\nExecMainStatus=%s\n\n' $load $state "$status"
 	done ;;
 start:*.mount) echo mount >>calls; echo "9 1 1:3 / $PWD/srv/db rw - ext4 /dev/null rw" >mounts ;;
 stop:*.mount) echo unmount >>calls; : >mounts ;;
@@ -220,5 +220,17 @@ func TestFormatSparesSignature(t *testing.T) {
 	b.must(b.Format(t.Context(), b.target, ""))
 	if err := b.Format(t.Context(), b.target, ""); err == nil || !strings.Contains(err.Error(), "signature of ext4") {
 		t.Errorf("the second format: %v", err)
+	}
+}
+
+// systemctl stop leaves a unit failed if its program exits with 143. That is no failure of a template.
+func TestStoppedTemplateHasNotDied(t *testing.T) {
+	for status, died := range map[string]bool{"143": false, "1": true} {
+		b := newBench(t)
+		b.target = services.Target{Template: "a.service", TemplateNamed: true}
+		b.write("a.service", "failed "+status+"\n")
+		if s := b.look(); (s.Died != "") != died || s.AnyUp {
+			t.Errorf("after exit code %s: %+v", status, s)
+		}
 	}
 }

@@ -59,7 +59,7 @@ func (m *machine) lookAtTemplates(ctx context.Context, t services.Target) (plann
 	s.ShutsDown = seen.shutsDown
 	s.AnyUp = !state.Down()
 	s.AllUp = state.Up()
-	if state.Failed() {
+	if state.Failed() && !state.Terminated() { // an administrator may stop the unit of a template
 		s.Died = describeEnd(unit, state)
 	}
 	return s, nil
