@@ -8,6 +8,7 @@ import (
 
 	"mars/cluster/internal/model/desired"
 	"mars/cluster/internal/model/pool"
+	"mars/cluster/internal/model/readonly"
 	"mars/internal/format/input"
 	"mars/internal/format/schema"
 	"mars/internal/format/volume"
@@ -30,11 +31,13 @@ type repeatable struct {
 	link    *schema.Link[schema.UnfinishedCommand]
 	operand string   // stands for unknown arguments
 	last    []string // follow the arguments
+	// left returns the resources of a record whose work is still missing.
+	left func(readonly.Tree, schema.UnfinishedCommand) []string
 }
 
 var (
-	applyCommand   = repeatable{"apply", schema.UnfinishedApply, "FILE", nil}
-	restoreCommand = repeatable{"restore", schema.UnfinishedRestore, "TARGET", []string{"--all"}}
+	applyCommand   = repeatable{"apply", schema.UnfinishedApply, "FILE", nil, desired.LeftByApply}
+	restoreCommand = repeatable{"restore", schema.UnfinishedRestore, "TARGET", []string{"--all"}, desired.LeftByRestore}
 )
 
 // line returns the command with some arguments.
@@ -89,7 +92,8 @@ func optionValue(args []string, option string) string {
 	return args[i+1]
 }
 
-// FindUnfinishedCommands reports an apply or a restore --all that has failed, or was interrupted.
+// FindUnfinishedCommands reports an apply or a restore --all that has failed or was interrupted, while its work is
+// still missing.
 func FindUnfinishedCommands(x *Finder) {
 	if x.Host != x.Node {
 		return
@@ -97,6 +101,10 @@ func FindUnfinishedCommands(x *Finder) {
 	for _, c := range []repeatable{applyCommand, restoreCommand} {
 		for _, record := range c.link.Get(x.Tree).All() {
 			if !record.Failed && c.runs(x.View) {
+				continue
+			}
+			record.Resources = c.left(x.Tree, record)
+			if len(record.Resources) == 0 {
 				continue
 			}
 			x.Add("command-unfinished", c.link.Path, "verb", c.verb, "end", describeEnd(record), "link", c.link.Path,
@@ -111,7 +119,7 @@ func describeEnd(record schema.UnfinishedCommand) string {
 	if record.Failed {
 		text = "has failed"
 	}
-	names := lists.Filter(record.Resources, func(name string) bool { return name != "" })
+	names := lists.Filter(record.Resources, func(name string) bool { return name != desired.WholeCluster })
 	if len(names) > maxWishNames {
 		names = append(names[:maxWishNames], "and others")
 	}

@@ -4,9 +4,9 @@ import "time"
 
 // The commands for all resources that have begun and not ended.
 var (
-	UnfinishedApply = single("defaults/unfinished-apply", unfinishedCommand, by("apply"), Ours,
-		"this `apply` runs, or has left work for its repetition")
-	UnfinishedRestore = single("defaults/unfinished-restore", unfinishedCommand, by("restore --all"), Ours,
+	UnfinishedApply = single("defaults/unfinished-apply", unfinishedCommand, by("apply, cron"), Ours,
+		"this `apply` runs, or has left work for its repetition. From version 0.7 on, `wants` has the values of that work")
+	UnfinishedRestore = single("defaults/unfinished-restore", unfinishedCommand, by("restore --all, cron"), Ours,
 		"this `restore --all` runs, or has left work for its repetition")
 )
 
@@ -23,6 +23,8 @@ type UnfinishedCommand struct {
 
 	// Resources has those with work left, or as many of them as fit. An empty name stands for the voters and the defaults.
 	Resources []string `json:"resources,omitempty"`
+	// Wants has the values that apply was to give to the keys of each of Resources; since version 0.7.
+	Wants map[string]map[string]string `json:"wants,omitempty"`
 	// Earlier has the unfinished commands about other resources, the newest first.
 	Earlier []UnfinishedCommand `json:"earlier,omitempty"`
 }

@@ -3,23 +3,22 @@ package desiredops
 import (
 	"context"
 	"slices"
+	"strconv"
 	"sync"
 
 	"mars/cluster/internal/command/ops/archiveops"
 	"mars/cluster/internal/command/rules/desiredrules"
 	"mars/cluster/internal/finding"
+	"mars/cluster/internal/model/desired"
 	"mars/internal/format/schema"
 	"mars/internal/sys/lists"
 	"mars/internal/sys/wait"
 	"mars/symlinktree"
 )
 
-// While apply or restore --all works, a link tells how to repeat it. status reports a command that has failed, or whose
-// link is not renewed any more. A later command takes over the resources that it concerns, and leaves the others in the
-// link. The link is no change of the cluster, so it bypasses the journal.
-
-// wholeCluster stands for the voters and the defaults in a list of resources, as in Outcome.
-const wholeCluster = ""
+// While apply or restore --all works, a link tells how to repeat it. When the command has failed, or no longer
+// renews the link, status reports the work that is still missing. A later command takes over the resources that it
+// concerns, and leaves the others in the link. The link is no change of the cluster, so it bypasses the journal.
 
 // task is what a command records.
 type task struct {
@@ -28,27 +27,48 @@ type task struct {
 	scope   []string // the resources that it concerns
 	pending []string // those of them with work
 	begins  bool     // it can do some of that work
+
+	wants map[string]map[string]string // see schema.UnfinishedCommand
 }
 
 // recordApply is record for apply.
 func (w worker) recordApply(ctx context.Context, plan desiredrules.Plan) (end func([]Outcome)) {
-	t := task{link: schema.UnfinishedApply, begins: plan.Changes()}
+	t := task{link: schema.UnfinishedApply, begins: plan.Changes(), wants: map[string]map[string]string{}}
 	if w.InputFile != "" {
 		t.args = []string{archiveops.LastingPath(w.InputFile)}
 	}
 	if w.file.Voters != nil || w.file.Defaults != nil {
-		t.scope = []string{wholeCluster}
+		t.scope = []string{desired.WholeCluster}
 	}
 	if len(plan.Cluster) > 0 {
-		t.pending = []string{wholeCluster}
+		t.pending = []string{desired.WholeCluster}
+		t.wants[desired.WholeCluster] = w.clusterWants(plan)
 	}
 	for _, g := range plan.Resources {
 		t.scope = append(t.scope, string(g.Name))
 		if g.Request != nil || len(g.Differences) > 0 {
 			t.pending = append(t.pending, string(g.Name))
+			t.wants[string(g.Name)] = wantsOf(g.Differences)
 		}
 	}
 	return w.record(ctx, t)
+}
+
+func wantsOf(differences []desiredrules.Difference) map[string]string {
+	wants := map[string]string{}
+	for _, d := range differences {
+		wants[d.Key] = d.To
+	}
+	return wants
+}
+
+// clusterWants returns the values for the voters and the defaults. If the file only counts the voters, any nodes will do.
+func (w worker) clusterWants(plan desiredrules.Plan) map[string]string {
+	wants := wantsOf(plan.Cluster)
+	if plan.Voters != nil && w.file.Voters.Count > 0 {
+		wants[desired.VotersKey] = strconv.Itoa(w.file.Voters.Count)
+	}
+	return wants
 }
 
 // recordRestore is record for restore --all. due is a part of all directories of the source.
@@ -65,7 +85,7 @@ func (w worker) recordRestore(ctx context.Context, src archiveops.Source, all, d
 	return w.record(ctx, task{
 		link:    schema.UnfinishedRestore,
 		args:    args,
-		scope:   append(lists.Map(all, name), wholeCluster),
+		scope:   append(lists.Map(all, name), desired.WholeCluster),
 		pending: lists.Map(due, name),
 		begins:  slices.ContainsFunc(due, canBegin),
 	})
@@ -101,14 +121,16 @@ func (w worker) record(ctx context.Context, t task) (end func([]Outcome)) {
 
 // left returns the resources that have failed, or were not tried.
 func (t task) left(outcomes []Outcome) []string {
-	left := slices.Clone(t.pending)
+	tried := map[string]bool{}
+	var failed []string
 	for _, o := range outcomes {
-		left = slices.DeleteFunc(left, func(name string) bool { return name == o.Resource })
+		tried[o.Resource] = true
 		if o.Failed() {
-			left = append(left, o.Resource)
+			failed = append(failed, o.Resource)
 		}
 	}
-	return left
+	untried := lists.Filter(t.pending, func(name string) bool { return !tried[name] })
+	return append(untried, failed...)
 }
 
 // others returns the recorded commands with the work that the task does not take over. A repetition takes over all of
@@ -131,7 +153,7 @@ func (w worker) storeRecord(t task, left []string, ended bool) {
 	}
 	list := t.others(t.link.Get(w.Tree).All())
 	if len(left) > 0 {
-		list = slices.Insert(list, 0, schema.UnfinishedCommand{Host: w.Node, Args: t.args, Failed: ended, Resources: left})
+		list = slices.Insert(list, 0, schema.UnfinishedCommand{Host: w.Node, Args: t.args, Failed: ended, Resources: left, Wants: t.wants})
 	}
 	if err := w.Tree.Touch(t.link.Path, t.encode(list)); err != nil {
 		w.Detail("record the command: %v", err) // its changes fail, too
@@ -139,9 +161,12 @@ func (w worker) storeRecord(t task, left []string, ended bool) {
 }
 
 // encode returns the value of the link. To make that fit, it leaves out the resources that are tried first, then old
-// commands, and at last the arguments.
+// commands, the values of the last resource, and at last the arguments.
 func (t task) encode(list []schema.UnfinishedCommand) string {
 	for len(list) > 0 {
+		for i := range list {
+			list[i].Wants = wantsFor(list[i].Resources, list[i].Wants)
+		}
 		newest := list[0]
 		newest.Earlier = list[1:]
 		if _, text := t.link.To(newest); len(text) <= symlinktree.MaxNewValue {
@@ -156,6 +181,8 @@ func (t task) encode(list []schema.UnfinishedCommand) string {
 		switch count := len(largest.Resources); {
 		case count > 1:
 			largest.Resources = largest.Resources[count/2:]
+		case len(list) == 1 && len(newest.Wants) > 0:
+			list[0].Wants = nil
 		case len(list) == 1 && newest.Args != nil:
 			list[0].Args = nil
 		default:
@@ -163,4 +190,15 @@ func (t task) encode(list []schema.UnfinishedCommand) string {
 		}
 	}
 	return symlinktree.Deleted
+}
+
+// wantsFor returns the values of some resources only.
+func wantsFor(names []string, all map[string]map[string]string) map[string]map[string]string {
+	wants := map[string]map[string]string{}
+	for _, name := range names {
+		if len(all[name]) > 0 {
+			wants[name] = all[name]
+		}
+	}
+	return wants
 }

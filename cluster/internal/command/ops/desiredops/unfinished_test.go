@@ -26,7 +26,13 @@ func TestRecordOutlastsOtherCommands(t *testing.T) {
 		{"the first file without that resource", "a", "db mail", "", "", "[b][wiki]"},
 		{"the second file under another name", "d", "wiki", "wiki", "", ""},
 	} {
-		job := task{schema.UnfinishedApply, []string{step.file}, strings.Fields(step.scope), strings.Fields(step.pending), step.pending != ""}
+		job := task{
+			link:    schema.UnfinishedApply,
+			args:    []string{step.file},
+			scope:   strings.Fields(step.scope),
+			pending: strings.Fields(step.pending),
+			begins:  step.pending != "",
+		}
 		var outcomes []Outcome
 		for _, name := range job.scope {
 			o := Outcome{Resource: name}
@@ -75,8 +81,9 @@ func TestRestoreWithLossIsFinished(t *testing.T) {
 
 func TestRecordFitsIntoLink(t *testing.T) {
 	many := append(slices.Repeat([]string{"resource"}, 1000), "last")
-	for file, want := range map[string]string{"/short": `"/short"`, strings.Repeat("/long", 1000): `"host":"a"`} {
-		text := task{link: schema.UnfinishedApply}.encode([]schema.UnfinishedCommand{{Host: "a", Args: []string{file}, Resources: many}})
+	wants := map[string]map[string]string{"resource": {"size": "1G"}, "last": {"copies": "3"}}
+	for file, want := range map[string]string{"/short": `"last":{"copies":"3"}`, strings.Repeat("/long", 1000): `"host":"a"`} {
+		text := task{link: schema.UnfinishedApply}.encode([]schema.UnfinishedCommand{{Host: "a", Args: []string{file}, Resources: many, Wants: wants}})
 		if len(text) > symlinktree.MaxNewValue || !strings.Contains(text, want) || !strings.Contains(text, `"last"`) {
 			t.Errorf("the link has %d bytes, and should have %s and the last resource: %s", len(text), want, text)
 		}

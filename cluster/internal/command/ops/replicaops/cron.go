@@ -13,6 +13,7 @@ import (
 	"mars/cluster/internal/command/ops/verifyops"
 	"mars/cluster/internal/command/rules"
 	"mars/cluster/internal/command/rules/admissionrules"
+	"mars/cluster/internal/command/rules/desiredrules"
 	"mars/cluster/internal/command/rules/poolrules"
 	"mars/cluster/internal/command/rules/replicarules"
 	"mars/cluster/internal/model/membership"
@@ -43,6 +44,7 @@ func Cron(ctx context.Context, s *control.Session, list []string, autoclean time
 	note(s.Apply(append([]change.Op{change.Set(schema.AdmVersion.Of(s.Node).To(admissionrules.Version))},
 		planLinkPurge(s, replicarules.GlobalDirs(s.Tree))...)), "")
 	note(s.Apply(rules.PlanDeparted(s.Tree.Snapshot(), s.Node, s.StampBefore(2*s.Window))), "")
+	note(s.Apply(desiredrules.PlanForgetFinished(s.Tree.Snapshot(), s.Node, s.StampBefore(schema.UnfinishedLife))), "")
 	note(removeTemps(s), "")
 	keepLogSpace(s)
 	for _, res := range status.Resources(s.Tree) { // also those that this node has left
