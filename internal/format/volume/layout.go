@@ -32,6 +32,24 @@ func ValidName(name string) error {
 	return value.ValidName(name)
 }
 
+// CheckNames returns an error if a resource cannot have volumes of all these names. They include First.
+func CheckNames(names []string) error {
+	if len(names) > Max {
+		return fmt.Errorf("it would have %d volumes, and no resource can have more than %d", len(names), Max)
+	}
+	byVariable := map[string]string{}
+	for _, name := range names {
+		if other, taken := byVariable[VariableName(name)]; taken {
+			return fmt.Errorf("scripts could not tell the volume %s from %s", other, name)
+		}
+		byVariable[VariableName(name)] = name
+	}
+	return nil
+}
+
+// VariableName returns the name of a volume as a part of the name of an environment variable.
+func VariableName(name string) string { return strings.ReplaceAll(name, "-", "_") }
+
 // DeviceName returns the name of the export and of the block device of a volume: db, or db.wal.
 func DeviceName(r value.Resource, name string) string {
 	if name == First {

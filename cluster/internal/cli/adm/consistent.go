@@ -12,7 +12,6 @@ import (
 	"syscall"
 
 	"mars/cluster/internal/command/control"
-	"mars/cluster/internal/command/rules/volumerules"
 	"mars/cluster/internal/model/growth"
 	"mars/cluster/internal/model/refusal"
 	"mars/internal/format/schema"
@@ -86,7 +85,7 @@ func diskVariables(j *job) []string {
 	var names []string
 	for _, v := range growth.Layout(j.Tree, j.Res, j.Host).Volumes() {
 		if disk := growth.Disk(j.Tree, j.Res, j.Host, v).Path; v.Name != volume.First && disk != "" {
-			names, env = append(names, v.Name), append(env, "MARS_DISK_"+volumerules.VariableName(v.Name)+"="+disk)
+			names, env = append(names, v.Name), append(env, "MARS_DISK_"+volume.VariableName(v.Name)+"="+disk)
 		}
 	}
 	return append(env, "MARS_VOLUMES="+strings.Join(names, " "))

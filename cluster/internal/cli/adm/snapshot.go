@@ -11,7 +11,6 @@ import (
 
 	"mars/cluster/admin"
 	"mars/cluster/internal/command/ops/pastops"
-	"mars/cluster/internal/command/rules/volumerules"
 	"mars/cluster/internal/model/refusal"
 	"mars/cluster/status"
 	"mars/internal/format/timeline"
@@ -123,7 +122,7 @@ func snapshotEnv(s admin.Snapshot) []string {
 		"MARS_SOCKET=" + s.Socket, "MARS_URI=" + s.URI}
 	var names []string
 	for _, v := range s.Volumes {
-		suffix := "_" + volumerules.VariableName(v.Name) + "="
+		suffix := "_" + volume.VariableName(v.Name) + "="
 		names, env = append(names, v.Name), append(env, "MARS_DEVICE"+suffix+v.Device, "MARS_SOCKET"+suffix+v.Socket,
 			"MARS_URI"+suffix+v.URI)
 	}

@@ -55,13 +55,13 @@ func Apply(ctx context.Context, s *control.Session, text []byte) (outcomes []Out
 	return w.applyPlan(ctx, s, plan, t)
 }
 
-func (w worker) plan() (desiredrules.Plan, error) {
-	return desiredrules.NewPlan(w.Status(), *w.file, w.silent, w.command.Force)
+func (w worker) plan(ctx context.Context) (desiredrules.Plan, error) {
+	return desiredrules.NewPlan(ctx, w.Status(), *w.file, w.silent, w.command.Force)
 }
 
 // prepare returns the plan, and the turn if that changes anything. A file from which nothing differs never waits.
 func (w worker) prepare(ctx context.Context) (desiredrules.Plan, *turn, error) {
-	plan, err := w.plan()
+	plan, err := w.plan(ctx)
 	hasChanges := err == nil && plan.Changes()
 	isRefused := err != nil || slices.ContainsFunc(plan.Resources, func(g desiredrules.Goal) bool { return g.Err != nil })
 	mayMeetHalfWork := isRefused && len(w.rivals()) > 0
@@ -80,7 +80,7 @@ func (w worker) planInTurn(ctx context.Context) (desiredrules.Plan, *turn, error
 		if err != nil {
 			return desiredrules.Plan{}, nil, err
 		}
-		plan, err := w.plan()
+		plan, err := w.plan(ctx)
 		if err != nil {
 			t.end()
 			return plan, nil, err
@@ -195,6 +195,7 @@ func (w worker) reach(ctx context.Context, g desiredrules.Goal) error {
 	for _, note := range g.Notes {
 		w.command.Inform("%s", note)
 	}
+	warnUnknownSites(w.command, w.Res, g.Settings)
 	unconfigured := desiredrules.IsUnconfigured(w.Tree, w.Res)
 	if err := w.carryOut(ctx, g); err != nil {
 		return err

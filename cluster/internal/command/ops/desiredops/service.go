@@ -3,7 +3,9 @@ package desiredops
 import (
 	"context"
 	"fmt"
+	"maps"
 	"slices"
+	"sync"
 	"time"
 
 	"mars/cluster/internal/command/change"
@@ -13,9 +15,11 @@ import (
 	"mars/cluster/internal/finding"
 	"mars/cluster/internal/model/buildtag"
 	"mars/cluster/internal/model/desired"
+	"mars/cluster/internal/model/pool"
 	"mars/cluster/internal/model/refusal"
 	"mars/cluster/internal/model/service"
 	"mars/internal/format/schema"
+	"mars/internal/format/servicespec"
 	"mars/internal/format/volume"
 	"mars/internal/sys/lists"
 	"mars/symlinktree"
@@ -40,8 +44,27 @@ func SetService(s *control.Session, k *desired.Key, to desired.Service) error {
 		s.Inform("marsd does not format %s, because it can have data. If it has no file system yet, make one on the primary",
 			volume.DeviceName(s.Res, k.Volume))
 	}
+	warnUnknownSites(s, s.Res, settings)
 	tellHold(s)
 	return nil
+}
+
+// warnUnknownSites warns of addresses for sites without a node. People also write a mapping like {ipv4: ...}, which reads
+// as such a site. It is no error, because the nodes of a site can join later.
+func warnUnknownSites(s *control.Session, r symlinktree.Resource, settings desired.Settings) {
+	bySite, _ := servicespec.ParseAddresses(settings[desired.Address.Name]) // it fails only for off
+	delete(bySite, servicespec.AllSites)
+	if len(bySite) == 0 {
+		return
+	}
+	t := s.Tree.Snapshot()
+	for _, host := range symlinktree.Hosts(t) {
+		delete(bySite, pool.SiteOf(t, host))
+	}
+	for _, site := range slices.Sorted(maps.Keys(bySite)) {
+		s.Warn("%s has a virtual IP for the site %s, but no node is at that site. If all sites are to use it, write only %s",
+			r, site, bySite[site])
+	}
 }
 
 // cautionLostMounts asks before some settings let units go on without a mount.
@@ -91,8 +114,9 @@ func storeService(s *control.Session, settings desired.Settings) error {
 	t := s.Tree.Snapshot()
 	now := desired.SpecOf(t, s.Res)
 	c := desiredrules.ServiceChange{Res: s.Res, Want: now.With(settings), Sizes: desired.SizesOf(t, s.Res)}
+	others := sync.OnceValue(func() *desiredrules.ServiceIndex { return desiredrules.NewServiceIndex(t) })
 	for _, k := range lists.Filter(now.Differing(c.Want), (*desired.Key).IsOfService) {
-		if err := c.Check(t, k, nil); err != nil {
+		if err := c.Check(t, k, others()); err != nil {
 			return err
 		}
 	}

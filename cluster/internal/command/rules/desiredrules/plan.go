@@ -3,6 +3,7 @@ package desiredrules
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"maps"
 	"slices"
@@ -60,7 +61,7 @@ type planner struct {
 	pools          map[string]change.Op // by path
 	primaries      map[string]int       // by host
 	hasVoters      bool
-	services       []ServiceChange
+	services       *ServiceIndex // of the tree and of those goals
 
 	file     desired.State
 	silent   []string
@@ -72,18 +73,23 @@ type planner struct {
 
 // NewPlan returns the plan for a file, or an error for each key that the cluster cannot reach. A resource that only
 // has to wait gets Goal.Err instead. With force a retention or an archive can become shorter.
-func NewPlan(c *status.Context, file desired.State, silent []string, force bool) (plan Plan, err error) {
+func NewPlan(ctx context.Context, c *status.Context, file desired.State, silent []string, force bool) (plan Plan, err error) {
 	p := &planner{Context: *c, base: c.Tree, pools: map[string]change.Op{}, primaries: map[string]int{}, file: file, silent: silent, force: force}
+	p.services = NewServiceIndex(c.Tree)
 	p.resolveOff(file.Defaults)
 	p.planVoters(&plan)
 	p.planDefaults(&plan)
 	if len(p.mistakes) > 0 { // each resource would repeat them
 		return plan, refusal.Join(p.mistakes)
 	}
+	listed := map[symlinktree.Resource]bool{}
+	for _, r := range file.Resources {
+		listed[r.Name] = true
+	}
 	var unlisted []string
 	for _, r := range symlinktree.Resources(p.Tree) {
 		p.primaries[schema.Primary.Of(r).Get(p.Tree)]++
-		if schema.Size.Of(r).Exists(p.Tree) && !slices.ContainsFunc(file.Resources, func(x desired.Resource) bool { return x.Name == r }) {
+		if schema.Size.Of(r).Exists(p.Tree) && !listed[r] {
 			unlisted = append(unlisted, string(r))
 			p.checkKeepsVoters(plan, r, desired.SpecOf(p.Tree, r))
 		}
@@ -97,6 +103,9 @@ func NewPlan(c *status.Context, file desired.State, silent []string, force bool)
 	}
 	slices.SortStableFunc(order, func(a, b *Goal) int { return cmp.Compare(b.total(), a.total()) }) // small ones fill the gaps
 	for _, g := range order {
+		if ctx.Err() != nil {
+			return Plan{}, context.Cause(ctx)
+		}
 		p.obstacles = nil
 		p.resolveOff(g.Settings)
 		p.planResource(g)
@@ -148,7 +157,7 @@ func (plan *Plan) SetDefaults(old, next desired.Settings) {
 	plan.Defaults = next
 	for _, k := range desired.Keys {
 		if from, to := old.Text(k, strings.Clone), next.Text(k, strings.Clone); from != to {
-			plan.Cluster = append(plan.Cluster, Difference{"defaults." + k.Name, from, to})
+			plan.Cluster = append(plan.Cluster, Difference{desired.DefaultsPrefix + k.Name, from, to})
 		}
 	}
 }

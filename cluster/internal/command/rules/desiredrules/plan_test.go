@@ -1,6 +1,8 @@
 package desiredrules
 
 import (
+	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -11,6 +13,7 @@ import (
 	"mars/cluster/internal/model/desired/desiredfile"
 	"mars/cluster/status"
 	"mars/internal/format/schema"
+	"mars/internal/format/volume"
 	"mars/internal/testkit/memtree"
 )
 
@@ -39,7 +42,7 @@ func planOf(t *testing.T, tree memtree.Tree, file string, force bool, silent ...
 	if err != nil {
 		t.Fatal(err)
 	}
-	plan, err := NewPlan(&status.Context{Tree: tree, Node: "b", Host: "b", Now: 2000e9, Real: time.Unix(2000, 0), Window: time.Minute}, st, silent, force)
+	plan, err := NewPlan(t.Context(), &status.Context{Tree: tree, Node: "b", Host: "b", Now: 2000e9, Real: time.Unix(2000, 0), Window: time.Minute}, st, silent, force)
 	if err != nil {
 		return plan, err.Error()
 	}
@@ -51,6 +54,46 @@ func planOf(t *testing.T, tree memtree.Tree, file string, force bool, silent ...
 		all = append(all, g.Differences...)
 	}
 	return plan, fmt.Sprint(all)
+}
+
+func TestPlanStopsWhenCancelled(t *testing.T) {
+	ctx, cancel := context.WithCancel(t.Context())
+	cancel()
+	file := desired.State{Resources: []desired.Resource{{Name: "r"}}}
+	if _, err := NewPlan(ctx, &status.Context{Tree: twoSites()}, file, nil, false); !errors.Is(err, context.Canceled) {
+		t.Errorf("the plan ends with %v", err)
+	}
+}
+
+// The volumes that a file lacks stay, so they count for the limit.
+func TestPlanCountsPresentVolumes(t *testing.T) {
+	layout := volume.Layout{}.Grow(volume.First, 1<<20)
+	for i := range volume.Max - 1 {
+		layout = layout.Grow(fmt.Sprint("v", i), 1<<20)
+	}
+	tree := twoSites().With("size", layout.String())
+	if _, got := planOf(t, tree, "resources: {r: {volumes: {wal: 1M}}}", false); !strings.Contains(got, "it would have 33 volumes") {
+		t.Errorf("the plan is %s", got)
+	}
+}
+
+// Allocations stand for the work, because time varies with the load of the machine.
+func TestPlanGrowsLinearly(t *testing.T) {
+	work := func(services int) float64 {
+		var file strings.Builder
+		file.WriteString("resources:\n")
+		for i := range services {
+			fmt.Fprintf(&file, " n%d: {size: 128K, mount: /srv/%[1]d, units: [u%[1]d], address: 10.1.%d.%d/16}\n", i, i/200, i%200+1)
+		}
+		return testing.AllocsPerRun(1, func() {
+			if plan, text := planOf(t, twoSites(), file.String(), false); !strings.HasPrefix(text, "[") || len(plan.Resources) != services {
+				t.Fatalf("the plan is %.200s", text)
+			}
+		})
+	}
+	if few, many := work(50), work(500); many > 12*few {
+		t.Errorf("ten times the services take %.1f times the work", many/few)
+	}
 }
 
 func TestPlan(t *testing.T) {
@@ -67,6 +110,7 @@ func TestPlan(t *testing.T) {
 		{file: "defaults: {verify-interval: 7d, block-size: 4K}\n" + res + "r:", want: "[defaults.block-size 4096 verify-interval off -> 7d]"},
 		{file: res + "r: {size: 2M, volumes: {v: 1M}, copies: 3, sync-mode: sync 2}", want: "[size 1M -> 2M volumes.v 1M copies 2 -> 3 sync-mode async -> sync 2]"},
 		{file: res + "r:\n  size: 512K", force: true, want: "line 3: size: it cannot shrink"},
+		{file: res + strings.Repeat("n", 60) + ": {size: 1M, volumes: {wal: 1M}}", want: "has more than 63 characters"},
 		{file: res + "r: {size: 2M}", silent: "c", want: "c does not answer"},
 		{file: res + "r: {block-size: 4K}", force: true, want: "unusable"},
 		{file: res + "r: {retention: 1h}", want: "keeps less"},

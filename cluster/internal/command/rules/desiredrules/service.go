@@ -26,8 +26,8 @@ type ServiceChange struct {
 	Sizes map[string]int64 // of the volumes that the resource has by then
 }
 
-// Check refuses the value of a key. planned has the changes of other resources that are not in the tree yet.
-func (c ServiceChange) Check(t status.Tree, k *desired.Key, planned []ServiceChange) error {
+// Check refuses the value of a key. others has the services of the cluster.
+func (c ServiceChange) Check(t status.Tree, k *desired.Key, others *ServiceIndex) error {
 	switch {
 	case c.Want.Text(k) == desired.Off:
 		return nil
@@ -41,17 +41,9 @@ func (c ServiceChange) Check(t status.Tree, k *desired.Key, planned []ServiceCha
 	if err := c.checkOwn(t, k); err != nil {
 		return err
 	}
-	others := slices.Clone(planned)
-	for _, r := range symlinktree.Resources(t) {
-		if r != c.Res && service.Declared(t, r).Exists() {
-			others = append(others, ServiceChange{Res: r, Want: desired.SpecOf(t, r)})
-		}
-	}
-	for _, other := range others {
-		if shared := sharedPart(k, c.Want.Service, other.Want.Service); shared != "" {
-			return refusal.InUse.New("choose another one, or first take it from that resource",
-				"%s has %s, and both can be primary on one node", other.Res, shared)
-		}
+	if other, found := others.conflict(c.Res, k, c.Want.Service); found {
+		return refusal.InUse.New("choose another one, or first take it from that resource",
+			"%s has %s, and both can be primary on one node", other.res, other.text)
 	}
 	return nil
 }
@@ -92,33 +84,6 @@ func (c ServiceChange) checkFilesystem(t status.Tree, v service.Volume) error {
 			"%s has %s, and marsd never formats a volume again", volume.DeviceName(c.Res, v.Name), old)
 	}
 	return nil
-}
-
-// sharedPart describes the part of another service that excludes the value of a key; "" if there is none.
-func sharedPart(k *desired.Key, own, other desired.Service) string {
-	switch k.Link {
-	case desired.Mount.Link:
-		ours := own.Volumes[k.Volume].Path
-		for _, name := range slices.Sorted(maps.Keys(other.Volumes)) {
-			theirs := other.Volumes[name].Path
-			if theirs != "" && (servicespec.IsWithin(ours, theirs) || servicespec.IsWithin(theirs, ours)) {
-				return "the mount point " + theirs
-			}
-		}
-	case desired.Units.Link:
-		for unit := range strings.FieldsSeq(own.Units) {
-			if slices.Contains(strings.Fields(other.Units), unit) {
-				return "the unit " + unit
-			}
-		}
-	case desired.Address.Link:
-		for _, address := range addressesOf(own) {
-			if slices.Contains(addressesOf(other), address) {
-				return "the address " + address.String()
-			}
-		}
-	}
-	return ""
 }
 
 func addressesOf(s desired.Service) (list []netip.Addr) {
@@ -195,7 +160,7 @@ func (p *planner) checkService(g *Goal, now, want desired.Spec) {
 			p.check(g.Name, k.Name, c.Check(p.Tree, k, p.services))
 		}
 	}
-	p.services = append(p.services, c)
+	p.services.add(g.Name, want.Service)
 }
 
 // CheckNoTemplates refuses a resource whose units come from templates.

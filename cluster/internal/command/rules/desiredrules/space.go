@@ -31,6 +31,11 @@ func (p *planner) compareSizes(g *Goal, sizes map[string]int64) {
 	if _, given := g.Sizes[volume.First]; !given && len(sizes) == 0 {
 		p.check(g.Name, "size", refusal.NotFound.New("add one, like size: 20G", "the resource does not exist, so it needs a size"))
 	}
+	all := maps.Clone(sizes) // the volumes that the file lacks stay
+	maps.Copy(all, g.Sizes)
+	if err := volume.CheckNames(slices.Sorted(maps.Keys(all))); err != nil {
+		p.check(g.Name, "volumes", refusal.New("marsadm list volumes "+string(g.Name), "with its present volumes, %v", err))
+	}
 	for _, name := range slices.Sorted(maps.Keys(g.Sizes)) {
 		g.roundSize(name, sizes[name])
 		old, size := sizes[name], g.Sizes[name]
@@ -44,6 +49,9 @@ func (p *planner) compareSizes(g *Goal, sizes map[string]int64) {
 		case size == old && old > 0:
 		case size <= rules.MinDisk:
 			p.check(g.Name, d.Key, refusal.Usage("%d bytes are too few; write a unit, as in 20G", size))
+		case old == 0 && name != volume.First:
+			p.check(g.Name, d.Key, volumerules.CheckDeviceName(g.Name, name))
+			g.Differences = append(g.Differences, d)
 		default:
 			g.Differences = append(g.Differences, d)
 		}

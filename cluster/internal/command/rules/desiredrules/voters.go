@@ -62,7 +62,7 @@ func (p *planner) replaceVoters(plan *Plan, old []string) {
 // SetVoters adds a change of the voters.
 func (plan *Plan) SetVoters(old, next []string) {
 	names := func(nodes []string) string { return setting.VoterNames(schema.VoterGroup{Nodes: nodes}) }
-	plan.Voters, plan.Cluster = &desired.Voters{Nodes: next}, append(plan.Cluster, Difference{"voters", names(old), names(next)})
+	plan.Voters, plan.Cluster = &desired.Voters{Nodes: next}, append(plan.Cluster, Difference{desired.VotersKey, names(old), names(next)})
 }
 
 // EndsVoters reports whether the cluster loses its voters.

@@ -4,7 +4,6 @@ package volumerules
 import (
 	"fmt"
 	"slices"
-	"strings"
 
 	"mars/cluster/internal/command/change"
 	"mars/cluster/internal/command/rules"
@@ -93,15 +92,15 @@ func NewLayout(t status.Tree, r symlinktree.Resource, name string, size int64) (
 		return nil, refusal.New(fmt.Sprintf("marsadm why %s", r), "its size is not known")
 	case size <= rules.MinDisk:
 		return nil, refusal.New("", "%d bytes are too few for a volume: more than %d are needed", size, rules.MinDisk)
-	case len(volume.DeviceName(r, name)) > symlinktree.MaxName: // the paths of its sockets have a limit
-		return nil, refusal.New("choose a shorter name", "%s has more than %d characters",
-			volume.DeviceName(r, name), symlinktree.MaxName)
 	case len(now.Volumes()) >= volume.Max:
 		return nil, refusal.New("remove a volume, or create another resource",
 			"it has %d volumes, and no resource can have more", volume.Max)
 	}
+	if err := CheckDeviceName(r, name); err != nil {
+		return nil, err
+	}
 	for _, v := range now.Volumes() {
-		if VariableName(v.Name) == VariableName(name) {
+		if volume.VariableName(v.Name) == volume.VariableName(name) {
 			return nil, refusal.Exists.New("choose another name",
 				"it has the volume %s, and scripts could not tell that from %s", v.Name, name)
 		}
@@ -110,8 +109,13 @@ func NewLayout(t status.Tree, r symlinktree.Resource, name string, size int64) (
 	return next, CheckLayoutText(next)
 }
 
-// VariableName returns the name of a volume as a part of the name of an environment variable.
-func VariableName(name string) string { return strings.ReplaceAll(name, "-", "_") }
+// CheckDeviceName refuses a new volume whose name is too long for the paths of its sockets.
+func CheckDeviceName(r symlinktree.Resource, name string) error {
+	if device := volume.DeviceName(r, name); len(device) > symlinktree.MaxName {
+		return refusal.New("choose a shorter name", "%s has more than %d characters", device, symlinktree.MaxName)
+	}
+	return nil
+}
 
 // CheckLayoutText refuses a layout that the link size cannot hold.
 func CheckLayoutText(l volume.Layout) error {

@@ -89,9 +89,7 @@ func (r *reader) resource(of entry) desired.Resource {
 		case "size":
 			r.size(e, res, volume.First)
 		case "volumes":
-			for _, v := range r.entries(e, strings.Clone) {
-				r.volume(v, res)
-			}
+			r.volumes(e, res)
 		default:
 			r.setting(e, res.Settings, "size", "volumes")
 		}
@@ -113,6 +111,10 @@ func (r *reader) setting(e entry, to desired.Settings, others ...string) {
 func (r *reader) value(e entry, k *desired.Key, to desired.Settings) {
 	if k == desired.Address && e.value.Kind == yaml.MappingNode {
 		r.addressesBySite(e, to)
+		return
+	}
+	if k == desired.Units && e.value.Kind == yaml.SequenceNode && len(e.value.Content) == 0 {
+		to[k.Name] = desired.Off
 		return
 	}
 	set := func(e entry, f desired.Field) {

@@ -77,6 +77,33 @@ func TestFilesAsPeopleSaveThem(t *testing.T) {
 	}
 }
 
+// volumesKey returns the key volumes with so many further volumes, each with a mount.
+func volumesKey(count int) string {
+	var text strings.Builder
+	for i := range count {
+		fmt.Fprintf(&text, "v%d: {size: 1M, mount: /srv/%[1]d},", i)
+	}
+	return "volumes: {" + text.String() + "}"
+}
+
+func TestLimitOfVolumesIsAllowed(t *testing.T) {
+	st, err := Parse([]byte("resources:\n  db:\n    " + volumesKey(31)))
+	if err != nil || len(st.Resources[0].Sizes) != 31 {
+		t.Errorf("a resource with 31 further volumes: %v, %v", st.Resources, err)
+	}
+}
+
+func TestEmptyListRemovesUnits(t *testing.T) {
+	st, err := Parse([]byte("resources: {db: {units: []}}"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	now := desired.Spec{Service: desired.Service{Units: "db.service"}}
+	if units := now.With(st.Resources[0].Settings).Service.Units; units != "" {
+		t.Errorf("the units are %q", units)
+	}
+}
+
 func TestMistakes(t *testing.T) {
 	bomb := "x-0: &0 {copies: 2}\n"
 	for i := range 7 {
@@ -101,6 +128,11 @@ func TestMistakes(t *testing.T) {
 		{db + "retention: ~", "the value is missing"},
 		{db + "verify-interval: 7", "line 3"},
 		{db + "pool: !vault x", "a plain value"},
+		{db + "units: [[a, b]]", "without a nested list"},
+		{db + "units: [" + strings.Repeat("a", 501) + "]", "at most 500 bytes"},
+		{db + "volumes: {a-b: 1G, a_b: 1G}", "could not tell the volume a-b from a_b"},
+		{db + volumesKey(32), "line 3: resources.db.volumes: it would have 33 volumes, and no resource can have more than 32"},
+		{db + volumesKey(20000), "it would have 20001 volumes"},
 		{db + "max-loss: 5s", "auto-failover: {max-loss: VALUE}"},
 		{db + "replay-delay: 5s", "use marsadm set-replay-delay"},
 		{db + "encryption: on", "set-target --key"},

@@ -11,6 +11,22 @@ import (
 	"mars/internal/sys/lists"
 )
 
+// volumes reads the further volumes of a resource, unless no resource can have them.
+func (r *reader) volumes(of entry, res desired.Resource) {
+	entries := r.entries(of, strings.Clone)
+	names := []string{volume.First}
+	for _, e := range entries {
+		names = append(names, e.name)
+	}
+	if err := volume.CheckNames(names); err != nil {
+		r.fail(of, "rename the volume, or move volumes to another resource", "%v", err)
+		return
+	}
+	for _, e := range entries {
+		r.volume(e, res)
+	}
+}
+
 // volume reads a further volume: its size, or a mapping with the size and its keys.
 func (r *reader) volume(of entry, res desired.Resource) {
 	r.check(of, volume.ValidName(of.name))

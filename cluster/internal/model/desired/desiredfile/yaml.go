@@ -162,7 +162,10 @@ func (r *reader) text(e entry, parse func(string) error) {
 	var text string
 	for _, n := range r.items(e.value) {
 		switch {
-		case n.Kind != yaml.ScalarNode, !strings.HasPrefix(n.Tag, "!!"), len(text)+len(n.Value) > maxText:
+		case n.Kind != yaml.ScalarNode, !strings.HasPrefix(n.Tag, "!!"):
+			r.fail(e, formHint, "a plain value is expected, without a nested list, a mapping or a tag")
+			return
+		case len(text)+len(n.Value) > maxText:
 			r.fail(e, formHint, "a plain value of at most %d bytes is expected", maxText)
 			return
 		case !isNull(n):
