@@ -54,6 +54,13 @@ func (e *Engine) attachLedger(from logfile.Position, dirtyEnd int64) {
 	}
 }
 
+// noteIdle lets the ledger store the times of the image files, unless writeback has yet to finish a dirty zone.
+func (e *Engine) noteIdle(offset, dirtyEnd int64) {
+	if l := e.ledger(); l != nil && dirtyEnd <= offset {
+		l.Idle()
+	}
+}
+
 // detachLedger is called when nothing writes to the disk. clean: the disk has everything.
 func (e *Engine) detachLedger(clean bool) {
 	if l := e.ledger(); l != nil {
@@ -75,6 +82,7 @@ func (j ledgerJournal) Dirty(log logfile.Name, min, end int64) error {
 func (j ledgerJournal) Checkpoint(log logfile.Name, min, end int64) error {
 	j.e.ledger().Move(j.e.onBranch(log, end))
 	j.e.ledger().Settle()
+	j.e.noteIdle(min, end)
 	return j.Journal.Checkpoint(log, min, end)
 }
 
@@ -86,6 +94,10 @@ func (d ledgerDisk) Identity() string {
 }
 
 func (d ledgerDisk) Seal() (emptymap.Seal, error) { return disk.SealAll(d.e.disk) }
+
+func (d ledgerDisk) Images() ([]agreed.ImageTimes, error) { return disk.ImageTimes(d.e.disk) }
+
+func (d ledgerDisk) FinalImages() ([]agreed.ImageTimes, error) { return disk.FinalImageTimes(d.e.disk) }
 
 func (d ledgerDisk) Heads() extent.Ranges { return disk.Heads(LayoutOf(d.e)) }
 

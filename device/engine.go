@@ -103,6 +103,9 @@ func openEngine(ctx context.Context, cfg EngineConfig, from logfile.Position, di
 	beforeOverwrite = e.connectLedger(beforeOverwrite)
 	e.assemble(from, dirtyEnd, beforeOverwrite)
 	e.attachLedger(from, dirtyEnd)
+	// The probe changes the times that the ledger has just compared. If the disk hangs, its status reports that.
+	_ = disk.ProbeImages(e.disk)
+	e.noteIdle(from.Offset, dirtyEnd)
 	follower{e}.limitLayers()
 	for _, loop := range []func(){e.writes.Run, e.replay.Run, e.wb.Run, e.prober.run} {
 		e.wg.Go(loop)

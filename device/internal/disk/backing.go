@@ -140,7 +140,9 @@ func openBacking(fsys vfs.FS, path string, deadline time.Duration) (_ *backing, 
 	if err := d.refreshBlocking(); err != nil {
 		return nil, err
 	}
-	d.probeZeroing()
+	if d.fd >= 0 && d.block {
+		d.probeBlockDevice()
+	}
 	if n := d.Size(); n < MinSize {
 		return nil, fmt.Errorf("open disk %s: %w: %d bytes, need at least %d", path, ErrTooSmall, n, MinSize)
 	}
@@ -327,11 +329,13 @@ func (d *backing) writeResult(n int, err error, off int64, want int) (int, error
 // flush makes completed writes durable, and counts a failure.
 func (d *backing) flush() error { return d.writing.Run(d.flushBlocking) }
 
-func (d *backing) flushBlocking() error {
+func (d *backing) flushBlocking() error { return d.flushWith(d.file.Datasync) }
+
+func (d *backing) flushWith(syncFile func() error) error {
 	defer d.answers.Add(1)
 	d.flushMu.Lock()
 	defer d.flushMu.Unlock()
-	if err := d.file.Datasync(); err != nil {
+	if err := syncFile(); err != nil {
 		d.failedFlushes.Add(1)
 		return d.errorf("flush disk %s: %w", d.label, err)
 	}

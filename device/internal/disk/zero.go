@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"sync"
 	"sync/atomic"
 	"syscall"
 	"time"
@@ -13,10 +14,12 @@ import (
 
 // zeroing is how a disk can make a range read as zeroes.
 type zeroing struct {
-	punches      bool  // a punched hole frees its space and reads as zeroes
+	punches      bool  // a punched hole frees its space and reads as zeroes; see canPunch
 	writesZeroes bool  // the block device has a command for writing zeroes
 	granule      int64 // size of the parts that are free and read as zeroes after a discard; 0: not known
 	granuleStart int64 // offset of a granule
+
+	imageProbe sync.Once
 
 	noPunch, noRange, noDiscard atomic.Bool // the kernel does not support it
 }
@@ -24,7 +27,7 @@ type zeroing struct {
 // canTrim is Disk.CanTrim.
 func (d *backing) canTrim() bool {
 	z := &d.zeroing
-	punches := z.punches && !z.noPunch.Load()
+	punches := d.canPunch() && !z.noPunch.Load()
 	discards := z.granule > 0 && !z.noDiscard.Load()
 	return punches || discards
 }
@@ -96,7 +99,7 @@ func (d *backing) free(ctx context.Context, off, length int64) {
 		z := &d.zeroing
 		switch {
 		case d.fd < 0:
-		case z.punches:
+		case d.canPunch():
 			if from, to := wholeGranules(off, to, zeroAlign, 0); from < to {
 				d.punch(from, to-from)
 			}
@@ -154,7 +157,7 @@ func (d *backing) stepEnd(off, step int64, hole bool) int64 {
 // zeroStep zeroes a range by the cheapest way that works.
 func (d *backing) zeroStep(off, end int64, hole bool) error {
 	z := &d.zeroing
-	if hole && z.punches {
+	if hole && d.canPunch() {
 		if done, err := d.zeroGranules(off, end, zeroAlign, 0, hole, d.punch); done || err != nil {
 			return err
 		}

@@ -17,20 +17,34 @@ import (
 	"mars/device/internal/report"
 )
 
-// probeZeroing finds out how the disk can make ranges read as zeroes.
-func (d *backing) probeZeroing() {
-	switch {
-	case d.fd < 0:
-	case d.block:
-		d.probeBlockDevice()
-	default:
-		// Tried after the end, where there is no data.
-		err := unix.Fallocate(d.fd, unix.FALLOC_FL_PUNCH_HOLE|unix.FALLOC_FL_KEEP_SIZE,
-			(d.Size()+zeroAlign-1)/zeroAlign*zeroAlign, zeroAlign)
-		d.zeroing.punches = err == nil
+// canPunch reports whether a punched hole frees its space and reads as zeroes. An image file is not probed before the
+// first call, because the probe changes its times, and merely opening it must not look like an edit.
+func (d *backing) canPunch() bool {
+	if d.isImage() {
+		d.zeroing.imageProbe.Do(d.probeImage)
 	}
+	return d.zeroing.punches
 }
 
+// probeImage punches a hole after the end of the file, where there is no data.
+func (d *backing) probeImage() {
+	end := (d.Size() + zeroAlign - 1) / zeroAlign * zeroAlign
+	err := unix.Fallocate(d.fd, unix.FALLOC_FL_PUNCH_HOLE|unix.FALLOC_FL_KEEP_SIZE, end, zeroAlign)
+	d.zeroing.punches = err == nil
+}
+
+// ProbeImages finds out how the image files can make ranges read as zeroes, so that no request has to. That changes
+// their times.
+func ProbeImages(d *Disk) error {
+	return eachImage(d, func(b *backing) error {
+		return b.writing.Run(func() error {
+			b.canPunch()
+			return nil
+		})
+	})
+}
+
+// probeBlockDevice finds out how the block device can make ranges read as zeroes.
 func (d *backing) probeBlockDevice() {
 	var st unix.Stat_t
 	if unix.Fstat(d.fd, &st) != nil {

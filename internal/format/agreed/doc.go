@@ -11,6 +11,7 @@
 //
 // # Non-guarantees
 //
-//   - A write of another program looks like corruption, unless the seal of the disk reveals it.
+//   - A write of another program looks like corruption, unless the seal of the disk or the times of its
+//     image files reveal it.
 //   - Digests resist deliberate collisions only as long as clients of the device cannot know the Key.
 package agreed

@@ -31,12 +31,17 @@ type Config struct {
 	Cluster Cluster
 }
 
-// Disk is what a Ledger needs of an open disk. Only Seal blocks.
+// Disk is what a Ledger needs of an open disk. Only Seal, Images and FinalImages block.
 type Disk interface {
 	// Identity changes when the disk, its content or its position is replaced.
 	Identity() string
 	// Seal returns what reveals writes of other programs.
 	Seal() (emptymap.Seal, error)
+	// Images returns the times of the volumes that are image files.
+	Images() ([]ImageTimes, error)
+	// FinalImages is Images for a disk that is not written any more. The times are durable, and each later write changes
+	// them.
+	FinalImages() ([]ImageTimes, error)
 	// Heads returns the ranges whose content a seal covers.
 	Heads() extent.Ranges
 	// HasPresent reports whether all of a range belongs to volumes, and has no logged write that the disk lacks.
@@ -44,7 +49,7 @@ type Disk interface {
 }
 
 // Ledger has the remembered digests of one member. It is safe for concurrent use. Its engine calls the methods in this
-// file.
+// file, and Idle.
 type Ledger struct {
 	cfg Config
 
@@ -102,7 +107,7 @@ func (l *Ledger) Attach(disk Disk, end lineage.Mark, unlogged bool) {
 		l.void(why)
 	}
 	if why == nil || l.record.Edited {
-		l.record.Ends = [2]string{end.String(), end.String()}
+		l.expectWrites(end.String(), end)
 		l.noteHeads(now)
 		l.store(l.record.replaceFile)
 	}
@@ -115,7 +120,7 @@ func (l *Ledger) findGap(end lineage.Mark, now emptymap.Seal, unlogged bool) err
 	switch {
 	case stored.Identity != l.disk.Identity():
 		return errReplaced
-	case now == emptymap.Seal{}, stored.Seal.BrokenBy(now):
+	case now == emptymap.Seal{}, stored.Seal.BrokenBy(now), l.imagesEdited():
 		return errEdited
 	case stored.Era != l.cfg.Era:
 		return errRelease
@@ -125,6 +130,13 @@ func (l *Ledger) findGap(end lineage.Mark, now emptymap.Seal, unlogged bool) err
 		return fmt.Errorf("the record of writes ends at %s, and the disk is at %v", stored.Ends[1], end)
 	}
 	return nil
+}
+
+// expectWrites notes the last two ends of the dirty zone. It drops the times of the images, which writeback is going to
+// change. mu is held.
+func (l *Ledger) expectWrites(previous string, end lineage.Mark) {
+	l.record.Ends = [2]string{previous, end.String()}
+	l.record.Images = new(imageSeal)
 }
 
 // noteHeads keeps the part of a seal that outlasts other writes, so it reveals an fsck after a crash. mu is held.
@@ -146,12 +158,14 @@ func (l *Ledger) Settle() {
 	l.store(l.record.appendToFile)
 }
 
-// Detach is called when the disk is not written any more. With seal, the next Attach also gets the count of its writes.
+// Detach is called when the disk is not written any more. With seal, the next Attach also gets the count of its writes,
+// or the final times of its image files.
 func (l *Ledger) Detach(seal bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if seal && l.record.newest() != nil {
 		l.record.Seal, _ = l.disk.Seal() // the zero Seal proves nothing
+		l.sealImages()
 		l.store(l.record.appendToFile)
 	}
 	l.disk = nil
@@ -169,7 +183,7 @@ func (l *Ledger) Mark(mark string, at lineage.Mark, size int64) {
 	now, _ := l.disk.Seal() // the zero Seal proves nothing
 	l.noteHeads(now)
 	l.record.begin(newPeriod(mark, at.String(), size))
-	l.record.Ends = [2]string{at.String(), at.String()}
+	l.expectWrites(at.String(), at)
 	l.store(l.record.replaceFile)
 }
 
@@ -198,7 +212,7 @@ func (l *Ledger) Move(end lineage.Mark) {
 	if l.record.newest() == nil || l.record.Ends[1] == end.String() {
 		return
 	}
-	l.record.Ends = [2]string{l.record.Ends[1], end.String()}
+	l.expectWrites(l.record.Ends[1], end)
 	l.store(l.record.appendToFile)
 }
 

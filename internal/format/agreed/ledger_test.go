@@ -224,7 +224,7 @@ func TestRecordStaysSmall(t *testing.T) {
 func TestMutants(t *testing.T) {
 	testutil.Long(t)
 	for name, m := range map[string]overlay.Patch{
-		"the record is not synced":    {File: "record.go", Old: "file.Datasync(), ", New: ""},
+		"the record is not synced":    {File: "record.go", Old: "vfs.File.Datasync", New: "func(vfs.File) error { return nil }"},
 		"a dropped mark loses writes": {File: "record.go", Old: "r.periods[0].written.addSet(r.periods[1].written)", New: ""},
 		"the position does not count": {File: "ledger.go", Old: "!slices.Contains(stored.Ends[:], end.String())", New: `slices.Contains(stored.Ends[:], "")`},
 		"a difference is remembered":  {File: "renew.go", Old: " && !disputed.Overlaps(chunk)", New: ""},

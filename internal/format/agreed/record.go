@@ -37,6 +37,8 @@ type label struct {
 	// Ends are the last two ends of the dirty zone, with the identities of their logs. One of them is published.
 	Ends [2]string     `json:"ends"`
 	Seal emptymap.Seal `json:"seal,omitzero"` // only its heads while the disk is open
+	// Images is nil if version 0.6 has written the line.
+	Images *imageSeal `json:"images,omitempty"`
 	// Edited tells that another program has written the disk, and that the copies have not been equal since.
 	Edited bool `json:"edited,omitempty"`
 }
@@ -140,6 +142,15 @@ func (r *record) replaceFile(fsys vfs.FS, path string) error {
 
 // appendToFile stores the label and the unsaved chunks durably.
 func (r *record) appendToFile(fsys vfs.FS, path string) error {
+	return r.appendLine(fsys, path, vfs.File.Datasync)
+}
+
+// appendWithoutSync is appendToFile for a line that a power cut may lose. The next durable line makes it durable.
+func (r *record) appendWithoutSync(fsys vfs.FS, path string) error {
+	return r.appendLine(fsys, path, func(vfs.File) error { return nil })
+}
+
+func (r *record) appendLine(fsys vfs.FS, path string, syncFile func(vfs.File) error) error {
 	if r.length-r.firstLine > max(minAppended, r.firstLine) {
 		return r.replaceFile(fsys, path)
 	}
@@ -149,7 +160,7 @@ func (r *record) appendToFile(fsys vfs.FS, path string) error {
 	}
 	n, err := file.WriteAt(r.takeLine(false), r.length)
 	r.length += int64(n)
-	return errors.Join(err, file.Datasync(), file.Close())
+	return errors.Join(err, syncFile(file), file.Close())
 }
 
 // parseRecord reads a file up to its first damaged line. The label then shows whether writes are missing.

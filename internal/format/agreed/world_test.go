@@ -7,6 +7,7 @@ import (
 	"iter"
 	"log/slog"
 	"math/rand/v2"
+	"slices"
 	"testing"
 
 	"mars/internal/format/emptymap"
@@ -42,6 +43,7 @@ type world struct {
 	identity   string
 	era        int64
 	seal       emptymap.Seal
+	images     []ImageTimes
 	unlogged   bool
 
 	judges    bool
@@ -74,6 +76,9 @@ func (w *world) Heads() extent.Ranges           { return extent.Ranges{{Off: 102
 func (w *world) HasPresent(r extent.Range) bool { return !w.logged.Overlaps(r) }
 func (w *world) MayJudge() bool                 { return w.judges }
 func (w *world) Overrule(extent.Range) bool     { return w.overrules }
+
+func (w *world) Images() ([]ImageTimes, error)      { return slices.Clone(w.images), nil }
+func (w *world) FinalImages() ([]ImageTimes, error) { return w.Images() }
 
 func (w *world) Replace(_ context.Context, p []byte, off int64, isRight func() bool) bool {
 	w.asked++
