@@ -39,6 +39,18 @@ func CanJoinVerify(s verifystate.State, wanted schema.VerifyOrder) bool {
 	return s.Active() && (wanted.Mode == schema.VerifyCompare || sameOrder)
 }
 
+// PrimaryCannotResume reports whether the primary has gone back to a release that cannot continue the running verify,
+// because it computes other digests.
+func PrimaryCannotResume(c *status.Context, s verifystate.State) bool {
+	p := c.Designated()
+	if p == "" || !s.Running() || !s.Run.KeyOnly {
+		return false
+	}
+	// A marsd that starts publishes its level before its tag, and seems to have no level in between.
+	isStarting := schema.Capability.Of(p).Read(c.Tree).Stamp > schema.Buildtag.Of(p).Read(c.Tree).Stamp
+	return !isStarting && !buildtag.Has(c.Tree, p, buildtag.Level06)
+}
+
 // CheckRepairSource refuses a member that cannot be the source of a repair; "" names none.
 func CheckRepairSource(c *status.Context, from string, force bool) error {
 	r, members := c.Resource(), status.Members(c.Tree, c.Res)

@@ -48,7 +48,12 @@ func Verify(ctx context.Context, s *control.Session, repair bool, from string) (
 		s.Done("the verify of %s runs; marsadm status %s shows its progress and result", s.Res, s.Res)
 		return nil, nil
 	}
-	if err := AwaitVerify(ctx, s, order.Token); err != nil || s.DryRun {
+	err = AwaitVerify(ctx, s, order.Token)
+	if _, ok := errors.AsType[cannotResumeError](err); ok {
+		s.Warn("%v, so it starts over", err)
+		return Verify(ctx, s, repair, from)
+	}
+	if err != nil || s.DryRun {
 		return nil, err
 	}
 	copies, err := reportVerify(s, order)
@@ -80,7 +85,7 @@ func OrderVerify(ctx context.Context, s *control.Session, mode schema.VerifyMode
 	if mode == schema.VerifyForce {
 		s.Warn("where the copies differ, the content of %s replaces that of the others, even if they are the majority", order.Host)
 	}
-	if rules.CanJoinVerify(state, order) {
+	if rules.CanJoinVerify(state, order) && !rules.PrimaryCannotResume(c, state) {
 		s.Inform("a verify of %s has been running for %s; this command follows it",
 			s.Res, status.SpanText(c.Age(schema.Verify.Of(s.Res).Read(c.Tree).Stamp).Seconds()))
 		return state.Latest(), nil
@@ -99,6 +104,11 @@ func statusDirs(s *control.Session) []string {
 
 // verdictGrace is how long the verdicts of a finished verify may take to arrive.
 const verdictGrace = 2 * time.Second
+
+// cannotResumeError is the refusal of AwaitVerify if the primary has gone back to a release that has to start over.
+type cannotResumeError struct{ error }
+
+func (e cannotResumeError) Unwrap() error { return e.error }
 
 // AwaitVerify waits until the order with that token, or one that has replaced it, is finished. It tolerates a change of
 // the primary that takes less than the window.
@@ -125,6 +135,9 @@ func AwaitVerify(ctx context.Context, s *control.Session, token schema.VerifyTok
 			finished = now
 		case !state.Active():
 			failure = refusal.Incomplete.New(fmt.Sprintf("marsadm verify %s", s.Res), "the verify was stopped")
+		case rules.PrimaryCannotResume(c, state):
+			failure = cannotResumeError{refusal.Incomplete.New("repeat the command",
+				"the primary %s has gone back to a release that cannot continue the verify of %s", c.Designated(), s.Res)}
 		default:
 			if err := rules.CheckVerifier(c); err == nil {
 				led = now
