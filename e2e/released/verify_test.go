@@ -1,0 +1,108 @@
+package released
+
+import (
+	"bytes"
+	"os"
+	"strings"
+	"testing"
+
+	"mars/e2e/internal/rig"
+	"mars/internal/testkit/realnode"
+	"mars/internal/testkit/testutil"
+)
+
+// The last release without scrub checksums, and the first one with them.
+const (
+	withoutChecksums = "f9df46d"
+	firstChecksums   = "e04bd93"
+)
+
+// pairOfVersion returns a primary and a secondary that run a version, with random content in their images.
+func pairOfVersion(t *testing.T, version string, size int64, args ...string) (a, b *rig.Node, disks map[*rig.Node]string) {
+	c := rig.NewCluster(t, 2, rig.Apart(), rig.WithArgs(append(args, rig.FastArgs...)...))
+	a, b = c.Nodes[0], c.Nodes[1]
+	install(a, version)
+	install(b, version)
+	c.Form()
+	disks = map[*rig.Node]string{a: a.RandomDisk("disk", size), b: b.Disk("disk", size)}
+	a.CreateResource(disks[a])
+	b.JoinResource(disks[b])
+	return a, b, disks
+}
+
+// TestReleasedOfflineEdit: the verified image of the primary is edited while it is detached, and invalidate runs on the
+// secondary. Both copies then have the edit.
+func TestReleasedOfflineEdit(t *testing.T) {
+	testutil.Long(t)
+	t.Parallel()
+	const size, editAt = 2 * rig.MiB, rig.MiB + 77
+	for _, c := range []struct {
+		name     string
+		first    string   // the version that verifies and detaches
+		later    []string // the versions that the primary runs after the edit; the last one attaches
+		wantEdit bool
+	}{
+		{"0.5", withoutChecksums, nil, true},
+		{"0.6 as the negative control", firstChecksums, nil, false},
+		{"today", current, nil, true},
+		{"detached by 0.6", firstChecksums, []string{current}, true},
+		{"back to 0.6 and up again", current, []string{firstChecksums, current}, true},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			t.Parallel()
+			a, b, disks := pairOfVersion(t, c.first, size)
+			a.Adm("verify", "r0")
+			a.Adm("secondary", "r0")
+			a.Adm("detach", "r0")
+			if err := os.RemoveAll(a.Root() + "/resource-r0/local-hosta/disk"); err != nil { // its samples could refuse the edit
+				t.Fatal(err)
+			}
+			rig.FlipBit(t, disks[a], editAt)
+			edited := rig.ReadFile(t, disks[a])
+			for _, version := range c.later {
+				reloadTo(a, version)
+			}
+			a.Adm("attach", "r0")
+			a.Primary()
+			if c.later != nil { // the checksums of the secondary must not decide against the edit
+				rig.WantSaid(a, rig.VerifyDifferent, "there is no majority", "verify", "r0")
+			}
+
+			b.Adm("invalidate", "r0", "--force")
+			b.WaitView("is-consistent", "1")
+			if hasEdit := bytes.Equal(rig.ReadFile(t, disks[b]), edited); hasEdit != c.wantEdit {
+				t.Fatalf("the secondary has the edit: %v", hasEdit)
+			}
+			if c.wantEdit {
+				a.Adm("verify", "r0")
+				rig.Same(t, "the device of the primary", a.Content("r0"), edited)
+			}
+		})
+	}
+}
+
+// TestReleasedGoBackInVerify: the primary goes back to an earlier release while it reads its disk. The command that waits
+// for the verify finds the copies equal.
+func TestReleasedGoBackInVerify(t *testing.T) {
+	testutil.Long(t)
+	t.Parallel()
+	for _, version := range []string{withoutChecksums, firstChecksums} {
+		t.Run(version, func(t *testing.T) {
+			t.Parallel()
+			rig.ReleasedBin(t, version) // its build must not take the time of the verify
+			a, b, _ := pairOfVersion(t, current, 16*rig.MiB, "--verify-rate=1M")
+			var said strings.Builder
+			verify := b.Marsadm(t.Context(), "verify", "r0")
+			verify.Stdout = &said
+			verify.Stderr = &said
+			if err := realnode.Spawn(verify); err != nil {
+				t.Fatal(err)
+			}
+			a.WaitFor("reads its disk", func() bool { return strings.Contains(a.Log(), "verify: reading the disk") })
+			reloadTo(a, version)
+			if err := verify.Wait(); err != nil {
+				t.Errorf("verify: %v:\n%s", err, said.String())
+			}
+		})
+	}
+}
