@@ -21,11 +21,16 @@ func (n *testNode) editImage() {
 
 // A sync copies an offline edit of the primary's image, and a repair keeps it.
 func TestEditedImageWins(t *testing.T) {
+	t.Run("after a stop", func(t *testing.T) { editedImageWins(t, (*testNode).stop) })
+	t.Run("after a crash", func(t *testing.T) { editedImageWins(t, (*testNode).kill) })
+}
+
+func editedImageWins(t *testing.T, stop func(*testNode)) {
 	fakeTime(t, func(t *testing.T) {
 		v := newVerified(t, nil, "a", "b")
 		a, b := v.nodes[0], v.nodes[1]
 		v.agree("a equal, b equal")
-		a.stop()
+		stop(a)
 		a.editImage()
 		a.start()
 		v.writeBlock(mib, 'X')
@@ -48,7 +53,7 @@ func TestEditedSecondaryLoses(t *testing.T) {
 	})
 }
 
-// A backup of the closed image, a change of its mode, and its exact copy leave the protection against bit rot.
+// A change of the mode of the closed image, a hard link and an exact copy leave the protection against bit rot.
 func TestUneditedImageKeepsDigests(t *testing.T) {
 	fakeTime(t, func(t *testing.T) {
 		v := newVerified(t, nil, "a", "b")
@@ -66,6 +71,26 @@ func TestUneditedImageKeepsDigests(t *testing.T) {
 			a.start()
 			v.writeBlock(mib, 'X')
 		}
+		a.flip(oldData)
+		a.verify(schema.VerifyRepair, "a repaired, b equal")
+		v.wantByte(oldData, 'A')
+	})
+}
+
+// The writes of marsd before a crash or a reload are no edit, and neither is its probe of the image after a start.
+func TestRestartsKeepDigests(t *testing.T) {
+	fakeTime(t, func(t *testing.T) {
+		v := newVerified(t, nil, "a", "b")
+		a := v.nodes[0]
+		v.agree("a equal, b equal")
+		v.writeBlock(mib, 'X')
+		for range 3 {
+			a.kill()
+			a.start()
+			a.device("r0").Close()
+		}
+		a.reloadMarsd()
+		v.writeBlock(mib, 'Y')
 		a.flip(oldData)
 		a.verify(schema.VerifyRepair, "a repaired, b equal")
 		v.wantByte(oldData, 'A')
