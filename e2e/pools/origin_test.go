@@ -52,8 +52,9 @@ func TestRestoreFollowsDescent(t *testing.T) {
 	production = n.FillDevice("db.wal", rig.MiB, 4)
 
 	replaceCluster()
-	rig.WantSaid(n, 1, "two clusters have written it", "restore", "offsite", "--all", key) // web has two branches
+	rig.WantSaid(n, 0, "does not continue that data", "restore", "offsite", "--all", key) // web has two branches
 	rig.WantDevice(n, "db.wal", production)
+	rig.WantDevice(n, "web", other)
 }
 
 // TestEmptyResourceStaysWithoutRoom: restore --all deletes nothing if the pool cannot take the archive.

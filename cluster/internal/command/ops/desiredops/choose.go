@@ -76,9 +76,12 @@ func (w worker) confirmHeir(f family, chosen heir) error {
 	switch {
 	case isRehearsal(chosen.Stored):
 		return w.command.Caution(question, "%s is a rehearsal, and can have test data", chosen.Dir)
-	case len(chosen.unproven) > 0:
+	case chosen.forked:
+		return w.command.Caution(question, "%s is later than %s, but does not continue that data, and can lack some of it; --resource chooses a directory",
+			chosen.Dir, rules.Words(chosen.earlier))
+	case len(chosen.earlier) > 0:
 		return w.command.Caution(question, "%s is later than %s, but can be a rehearsal or another resource; --resource chooses a directory",
-			chosen.Dir, rules.Words(chosen.unproven))
+			chosen.Dir, rules.Words(chosen.earlier))
 	case len(chosen.ancestors) > 0:
 		w.Warn("%s is taken, because it continues %s; if it was only a rehearsal, restore with --resource %[2]s", chosen.Dir, chosen.ancestors[0])
 	}

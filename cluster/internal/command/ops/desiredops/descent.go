@@ -18,7 +18,8 @@ type family []archiveops.Stored
 type heir struct {
 	archiveops.Stored
 	ancestors []string // the directories that it continues
-	unproven  []string // those that it seems to continue, although no descent is recorded
+	earlier   []string // the others, which have ended before it began
+	forked    bool     // the origins prove that it does not continue all of these
 }
 
 func byNewest(a, b archiveops.Stored) int { return a.Newest.Compare(b.Newest) }
@@ -115,10 +116,11 @@ func (f family) heir() heir {
 	overlaps := func(c archiveops.Stored) bool { return c.Err != nil || c.Newest.After(chosen.Oldest) }
 	switch {
 	case len(others) == 0 || chosen.Err != nil:
-	case f.haveForked(branches) || slices.ContainsFunc(others, overlaps):
+	case slices.ContainsFunc(others, overlaps):
 		chosen.Err = refuseChoice(chosen.Stored, others)
-	default: // version 0.5 has recorded no origin, and its scripts get the later directory
-		chosen.unproven = others.dirs()
+	default: // the clusters have followed each other, so a script gets the later one, as in version 0.5
+		chosen.earlier = others.dirs()
+		chosen.forked = f.haveForked(branches)
 	}
 	return chosen
 }

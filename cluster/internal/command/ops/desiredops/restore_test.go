@@ -15,6 +15,7 @@ import (
 	"mars/internal/format/schema"
 )
 
+// In a result, ? stands for an earlier directory that is passed over, and ! for the proof that it is another branch.
 func TestHeir(t *testing.T) {
 	dir := func(name string, from, to int64, origin *schema.ContentOrigin) archiveops.Stored {
 		return archiveops.Stored{Dir: name, Oldest: time.Unix(from, 0), Newest: time.Unix(to, 0), Origin: origin}
@@ -33,17 +34,21 @@ func TestHeir(t *testing.T) {
 		"... without moments":      {family{{Dir: "other", Origin: restored}}, "first"},
 		"... not readable":         {family{{Dir: "other", Err: io.EOF}}, byPerson},
 		"... twice in a row":       {family{dir("other", 21, 30, restored), dir("third", 3, 4, &schema.ContentOrigin{Dir: "other", Last: 30e9})}, "third"},
-		"... twice from the first": {family{dir("other", 21, 30, restored), dir("third", 31, 40, restored)}, byPerson},
-		"the first has lived on":   {family{dir("other", 21, 30, &schema.ContentOrigin{Dir: "first", Last: 19e9})}, byPerson},
+		"... twice from the first": {family{dir("other", 21, 30, restored), dir("third", 31, 40, restored)}, "third?!"},
+		"the first has lived on":   {family{dir("other", 21, 30, &schema.ContentOrigin{Dir: "first", Last: 19e9})}, "other?!"},
+		"... beside the other":     {family{dir("other", 19, 30, &schema.ContentOrigin{Dir: "first", Last: 19e9})}, byPerson},
 		"a rehearsal":              {family{dir("other", 21, 30, rehearsed)}, "first"},
 		"... and a real restore":   {family{dir("other", 21, 50, rehearsed), dir("third", 31, 40, restored)}, "third"},
 		"created again":            {family{empty}, "first"},
-		"... and written":          {family{dir("other", 21, 30, empty.Origin)}, byPerson},
+		"... and written":          {family{dir("other", 21, 30, empty.Origin)}, "other?!"},
 		"no recorded origin":       {family{dir("other", 21, 30, nil)}, "other?"},
 		"... at the same time":     {family{dir("other", 15, 30, nil)}, byPerson},
 	} {
 		chosen := append(tt.others, dir("first", 10, 20, nil)).heir()
-		got := chosen.Dir + strings.Repeat("?", len(chosen.unproven))
+		got := chosen.Dir + strings.Repeat("?", len(chosen.earlier))
+		if chosen.forked {
+			got += "!"
+		}
 		if chosen.Err != nil {
 			got = byPerson
 		}
@@ -90,6 +95,23 @@ func TestRefusedChoiceNamesDeletedResource(t *testing.T) {
 	}
 	if !strings.Contains(said.text, own.Dir+" is the archive of the db that this cluster has deleted") {
 		t.Errorf("it says\n%s", said.text)
+	}
+}
+
+// A cluster was set up again with new data. A script gets the later directory, as from version 0.5, and a person is asked.
+func TestLaterClusterIsRestored(t *testing.T) {
+	all := []archiveops.Stored{
+		{Resource: "db", Dir: "db.old", Oldest: time.Unix(1, 0), Newest: time.Unix(2, 0)},
+		{Resource: "db", Dir: "db.new", Oldest: time.Unix(3, 0), Newest: time.Unix(4, 0), Origin: new(schema.ContentOrigin)},
+	}
+	w, said := withPlaceholder(t)
+	due := w.choose(all, false)
+	if len(due) != 1 || due[0].Dir != "db.new" || due[0].Err != nil || !strings.Contains(said.text, "does not continue that data") {
+		t.Errorf("a script restores %v, after\n%s", due, said.text)
+	}
+	w.command.Consent = func(string) bool { return false }
+	if due := w.choose(all, false); due[0].Err == nil {
+		t.Error("it restores although the person has said no")
 	}
 }
 
