@@ -48,6 +48,7 @@ func (c *Context) notes() (list []string) {
 	finding.FindRightsNotes(x)
 	finding.FindEvacuationNotes(x)
 	finding.FindProtectionNotes(x)
+	finding.FindTargetNotes(x)
 	for _, f := range x.Findings {
 		list = append(list, f.Problem+"; "+f.Effect)
 	}

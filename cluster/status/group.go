@@ -14,12 +14,15 @@ const maxSimilar = 4
 // maxListed is how many resources a command names, if it could say "all" instead.
 const maxListed = 8
 
+// reportedByEachNode has the conditions of the cluster that the findings of all nodes repeat.
+var reportedByEachNode = []string{"broken-link", "key-differs", "target-differs"}
+
 // group merges the findings that several resources have in common, the worst first. An action for several nodes gives
 // one problem for each node. total is the number of resources in the cluster.
 func group(found []Finding, total int) []Problem {
 	type key struct{ name, about, on, outage string }
 	keyOf := func(f Finding) key {
-		if (f.Name == "broken-link" || f.Name == "key-differs") && f.Resource == "" { // each node reports it
+		if slices.Contains(reportedByEachNode, f.Name) && f.Resource == "" {
 			return key{name: f.Name}
 		}
 		return key{f.Name, f.About, f.On, f.outage}

@@ -2,6 +2,7 @@ package advice
 
 import (
 	"slices"
+	"strings"
 	"testing"
 
 	"mars/e2e/internal/operator"
@@ -10,12 +11,15 @@ import (
 
 // TestAdviceTargetDiffers: a node has set its target while the share was not mounted.
 func TestAdviceTargetDiffers(t *testing.T) {
-	c, a, b := advisedPair(t, 4*rig.MiB)
+	c, a, b, third := rig.AdvisedThree(t)
+	c.ServeWeb()
 	target := a.Path("share")
 	a.Adm("set-target", "t", target)
+	third.Adm("set-target", "t", target)
 	b.Adm("wait-cluster")
 	rig.Tool(t, "mv", target, target+".real")
 	rig.WantSaid(b, 0, "another directory", "set-target", "t", target)
+	b.Adm("set-archive", "r0", "t", "7d")
 	b.Adm("set-archive-wish", "r0", "t", "7d")
 	b.Adm("archive", "wait", "r0")
 	showsProblem(a, "target-differs")
@@ -45,11 +49,10 @@ func TestAdviceUnsharedTarget(t *testing.T) {
 	rig.Tool(t, "mv", target, target+".of-a")
 	b.Adm("set-target", "t", target)
 	b.Adm("set-archive-wish", "r0", "t", "7d")
-	showsProblem(b, "target-differs")
+	isNoted := func() bool { return strings.Contains(b.Adm("status"), "--unshared") }
+	b.WaitFor("tells of the other directory", isNoted)
 
 	b.Adm("set-target", "t", "t", "--unshared")
 	b.Adm("set-target", "t", target) // automation repeats its command
-	b.WaitFor("accepts the other directory", func() bool {
-		return !slices.ContainsFunc(operator.Problems(b), func(p operator.Advice) bool { return p.Condition == "target-differs" })
-	})
+	b.WaitFor("accepts the other directory", func() bool { return !isNoted() })
 }

@@ -10,6 +10,7 @@ import (
 	"mars/cluster/internal/model/trust"
 	"mars/cluster/internal/model/wish"
 	"mars/internal/format/schema"
+	"mars/internal/sys/lists"
 	"mars/symlinktree"
 )
 
@@ -19,11 +20,48 @@ var TargetConditions = []Row{
 		"a restore from one of them lacks the archives in the other. Mount the share where it is missing, and run the action there. " +
 			"If the directories differ on purpose, add --unshared",
 		"marsadm set-target {name} {name} --create", "{on}"},
+	{"target-unshared", Info, "", "the backup target {name} is another directory on {on} than on {others}, although all have it at {address}",
+		"a restore from one of them lacks the archives in the other. If a share was not mounted, mount it and run on that node: " +
+			"marsadm set-target {name} {name} --create. If the directories differ on purpose, use --unshared instead of --create", "", ""},
 }
 
-// FindTargets reports the wished targets whose path leads to different directories. That points to a missing mount,
-// whereas other addresses were chosen.
+// FindTargets warns of a node that writes archives to a directory of its own, while the others share one at that path.
+// That points to a missing mount, whereas other addresses were chosen.
 func FindTargets(x *Finder) {
+	for _, d := range differingTargets(x) {
+		if d.missesShare {
+			d.report(x, "target-differs")
+		}
+	}
+}
+
+// FindTargetNotes explains the other targets whose path leads to different directories. Each node can have its own
+// one on purpose. They concern the cluster, so only the report of this node has them.
+func FindTargetNotes(x *Finder) {
+	if x.Host != x.Node {
+		return
+	}
+	for _, d := range differingTargets(x) {
+		if !d.missesShare {
+			d.report(x, "target-unshared")
+		}
+	}
+}
+
+// targetDifference is a wished target whose path leads to another directory on one host than on some others.
+type targetDifference struct {
+	name, address string
+	host          string
+	others        []string
+	missesShare   bool // the host archives there, and only the others share their directory
+}
+
+func (d targetDifference) report(x *Finder, condition string) {
+	x.Add(condition, schema.Target.Of(d.host, d.name).Path, "name", d.name, "address", d.address,
+		"on", d.host, "others", strings.Join(d.others, ", "))
+}
+
+func differingTargets(x *Finder) (list []targetDifference) {
 	hostsOf := map[string][]string{}
 	for _, host := range symlinktree.Hosts(x.Tree) {
 		for at := range schema.Target.Row.In(x.Tree.List(schema.HostStatusDir.Of(host).Path)) {
@@ -33,33 +71,55 @@ func FindTargets(x *Finder) {
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(hostsOf)) {
-		findOtherDirectory(x, name, hostsOf[name])
+		if d, found := differenceOf(x, name, hostsOf[name]); found {
+			list = append(list, d)
+		}
 	}
+	return list
 }
 
-// findOtherDirectory blames the host that differs from the most others, and of these the last one to set the target.
-func findOtherDirectory(x *Finder, name string, hosts []string) {
+// differenceOf names a host that misses a share. Otherwise it names the one that differs from the most others, and of
+// these the last one to set the target.
+func differenceOf(x *Finder, name string, hosts []string) (d targetDifference, found bool) {
 	stampOf := func(host string) symlinktree.Stamp { return x.Stamp(schema.Target.Of(host, name).Path) }
 	states := map[string]schema.TargetState{}
 	for _, host := range hosts {
 		states[host] = schema.Target.Of(host, name).Get(x.Tree)
 	}
 	opponents := map[string][]string{}
+	shares := map[string]bool{}
 	for _, host := range hosts {
 		for _, other := range hosts {
 			samePath := states[host].Address == states[other].Address && filepath.IsAbs(states[host].Address)
-			if samePath && wish.TargetsDiffer(states[host], states[other]) {
+			switch {
+			case !samePath || host == other:
+			case wish.TargetsDiffer(states[host], states[other]):
 				opponents[host] = append(opponents[host], other)
+			case states[host].Identities != "" && states[other].Identities != "":
+				shares[host] = true
 			}
 		}
 	}
 	wishes := func(r symlinktree.Resource) bool { return wish.Wanted(x.Tree, r).Archive.Target == name }
 	if len(opponents) == 0 || !slices.ContainsFunc(symlinktree.Resources(x.Tree), wishes) {
-		return
+		return d, false
+	}
+	missing := lists.Filter(hosts, func(host string) bool {
+		othersShare := slices.ContainsFunc(opponents[host], func(other string) bool { return shares[other] })
+		return !shares[host] && othersShare && archivesIn(x, host, states[host].Address)
+	})
+	if len(missing) > 0 {
+		hosts = missing
 	}
 	odd := slices.MaxFunc(hosts, func(a, b string) int {
 		return cmp.Or(len(opponents[a])-len(opponents[b]), cmp.Compare(stampOf(a), stampOf(b)))
 	})
-	x.Add("target-differs", schema.Target.Of(odd, name).Path, "name", name, "address", states[odd].Address,
-		"on", odd, "others", strings.Join(opponents[odd], ", "))
+	return targetDifference{name: name, address: states[odd].Address, host: odd, others: opponents[odd], missesShare: len(missing) > 0}, true
+}
+
+// archivesIn reports whether a host writes the archive of any resource to an address.
+func archivesIn(x *Finder, host, address string) bool {
+	return slices.ContainsFunc(symlinktree.Resources(x.Tree), func(r symlinktree.Resource) bool {
+		return schema.Archived.Of(r, host).Get(x.Tree).Target == address
+	})
 }

@@ -232,7 +232,7 @@ func (j Judge) archive(*desired.Key) setting.Judgment {
 	for _, f := range j.Targets {
 		for _, m := range j.wishes().Keepers(wish.Archive) {
 			if f.Link == schema.Target.Of(m.Host, m.Archive.Target).Path {
-				return setting.Blocked(f.Problem)
+				return setting.Blocked(m.Host + " writes it outside of the shared directory")
 			}
 		}
 	}

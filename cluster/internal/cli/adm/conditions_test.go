@@ -25,6 +25,7 @@ var elsewhere = map[string]string{
 	"links-refused": "e2e TestAdviceTrust", "many-links": "e2e TestAdviceTrust", "protection-holds": "e2e TestAdviceTrust",
 	"kept-state-full": "e2e TestAdviceKeptStateFull", "shorter-by-sync": "e2e TestAdviceShorterWay",
 	"target-differs":     "e2e TestAdviceTargetDiffers",
+	"target-unshared":    "status/target-directories.txt", // only status shows it
 	"copy-changed":       "e2e TestAdviceVerify",
 	"content-changed":    "e2e TestAdviceVerify",
 	"mark-not-kept":      "e2e TestAdvicePast",
