@@ -7,7 +7,9 @@ import (
 	"testing"
 	"time"
 
+	"mars/e2e/internal/operator"
 	"mars/e2e/internal/rig"
+	"mars/internal/testkit/testutil"
 )
 
 // TestAdviceArchive follows the advice for a target that is away or has lost objects, for a damaged or old backup, and for
@@ -51,4 +53,35 @@ func TestAdviceArchive(t *testing.T) {
 			b.Adm("attach", "r0")
 		}, a, []string{"archive-behind"}},
 	})
+}
+
+// TestAdviceArchivePaused: the writer is drained and off, and the backup target has no room for a second archive.
+func TestAdviceArchivePaused(t *testing.T) {
+	testutil.Long(t)
+	t.Parallel()
+	target := rig.WorkDir(t) + "/target"
+	rig.Tool(t, "mkdir", target)
+	rig.SmallFS(t, target, 7*rig.MiB)
+	c := rig.NewCluster(t, 2, rig.WithArgs(rig.FastArgs...))
+	a, b := c.Nodes[0], c.Nodes[1]
+	a.CreateResource(a.RandomDisk("disk", 4*rig.MiB))
+	b.JoinResource(b.Disk("disk", 4*rig.MiB))
+	rig.Settle(a, b)
+	b.Adm("set-target", "t", target)
+	b.Adm("set-archive-wish", "r0", "t", "7d", "--interval=1s")
+	b.Adm("archive", "wait", "r0")
+	a.Adm("set-target", "t", target)
+	a.Adm("wait-cluster")
+	a.Adm("drain", b.Name)
+	b.Stop()
+	var action string
+	operator.Finds(a, "archive-paused", func(p operator.Advice) bool {
+		action = p.Next
+		return true
+	})
+
+	b.Start()
+	operator.Do(c, a, action)
+	a.Adm("archive", "wait", "r0")
+	operator.IsFine(c)
 }

@@ -19,6 +19,9 @@ var WishConditions = []Row{
 		"marsadm set-retention {res} {wish}", "{on}"},
 	{"archive-unmet", Warning, "", "no member writes the wished archive {wish}: {cause}",
 		"writes can be lost if all members are. marsd tries again", "marsadm archive wait {res}", "{on}"},
+	{"archive-paused", Warning, "", "{cause}",
+		"later writes are lost if all members are. The archive catches up when {writer} runs again. Start it, and then run the action",
+		"marsadm failback {writer}", ""},
 	{"target-missing", Warning, "", "no member that could write the wished archive has the target {name}",
 		"writes are lost if all members are. Check the address, and add the usual --key and --credentials",
 		"marsadm set-target {name} {address}", "{on}"},
@@ -107,6 +110,8 @@ func findUnmetWish(x *Finder, res wish.Resource, k wish.Kind, link string) {
 	}
 	switch chosen := res.Choose(k); {
 	case !res.Wanted.Has(k) || len(keepers) > 0:
+	case k == wish.Archive && res.PauseCause() != "":
+		x.Add("archive-paused", schema.Wishes.Of(x.Res, chosen).Path, "cause", res.PauseCause(), "writer", res.Keepers(k)[0].Host)
 	case chosen != "":
 		if x.Since(x.Stamp(link), link) > wishGrace {
 			unmet(chosen, chosen+" has not begun yet")

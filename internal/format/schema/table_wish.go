@@ -52,6 +52,11 @@ type WishState struct {
 	Problem   string          `json:"problem,omitempty"` // why the archive cannot begin or change
 
 	Relieves bool `json:"relieves,omitempty"` // the archive has begun because the other writers were about to go
+
+	// These describe such a second archive; since version 0.7.
+	Reserved int64  `json:"reserved,omitempty"` // bytes of the backup target that it is still expected to take
+	NoRoom   string `json:"no_room,omitempty"`  // why it does not begin
+	Filled   bool   `json:"filled,omitempty"`   // it has filled the backup target, so it does not begin again in this drain
 }
 
 // EndedSetting is the retention or the archive of a former member.

@@ -90,6 +90,7 @@ type Archiver struct {
 	successor  atomic.Pointer[string] // see archive.HandOver
 	answering  atomic.Bool            // see answerWait
 	wished     wished
+	second     second
 
 	comparing       Turns                  // one comparison with the disk runs at a time
 	pinned          atomic.Pointer[string] // the anchor that it reads
@@ -183,6 +184,8 @@ func (a *Archiver) Round() {
 	switch t, set := a.file.continuous(); {
 	case a.hasEnded():
 		work = func() error { return a.switchOff("") }
+	case t.Withdrawal != "":
+		work = a.withdraw
 	case set && a.continuous.Load() == nil:
 		a.follow(t)
 	case !set && a.predecessor() != "":

@@ -59,6 +59,7 @@ type followerState struct {
 
 	current  logfile.Position // the archive is published as current at this position; zero: it is not current
 	hindered bool             // a failure, or the image after a gap, comes before the next writes
+	room     roomDemand       // zero unless it is a second archive
 }
 
 // noticeWrites wakes the follower if it has published as current an archive that lacks writes now.
@@ -91,9 +92,9 @@ const maxRetry = 30 * time.Second
 func (f *follower) run(ctx context.Context) {
 	defer close(f.done)
 	defer f.releaseFirstImage()
-	for retry := f.cfg.Poll; ; {
+	for retry := f.cfg.Poll; f.Withdrawal == ""; {
 		more, err := f.step(ctx)
-		if ctx.Err() != nil {
+		if ctx.Err() != nil || f.withdrawIfDue(ctx, err) {
 			break
 		}
 		if err != nil || f.Pending.ID == "" {
@@ -135,6 +136,9 @@ func (f *follower) step(ctx context.Context) (more bool, err error) {
 	}
 	if err := f.queueFirstImage(ctx); err != nil {
 		return false, err
+	}
+	if f.dueWithdrawal(ctx, nil) != "" {
+		return false, nil
 	}
 	d := f.demand.Load()
 	if f.Pending.Gap == "" && (d != f.served || time.Since(f.collected) >= f.interval()) {
@@ -394,6 +398,7 @@ func (f *follower) show() {
 		tip:      f.Tip,
 		text:     f.describe(),
 		hindered: f.problem != nil || f.Pending.Gap != "" || f.needsFirstTurn(),
+		room:     f.demandOnRoom(),
 	}
 	if f.Tip.ID != "" {
 		s.From = stampOf(f.From)
@@ -422,7 +427,9 @@ func (f *follower) show() {
 		s.Problem += "; " + fullAdvice
 	}
 	f.publish(f.link(), s)
-	f.progress.Store(p)
+	if before := f.progress.Swap(p); before != nil && before.room != p.room {
+		f.r.Wake()
+	}
 }
 
 // describe tells how far the pending image is.

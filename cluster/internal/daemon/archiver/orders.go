@@ -216,6 +216,7 @@ func (a *Archiver) set(ctx context.Context, s settings, access archive.Access, o
 	w.Pruned = cmp.Or(w.Pruned, a.cfg.Now())
 	w.Locked = time.Time{}
 	w.Gap = ""
+	w.Withdrawal = ""
 	if err := a.saveTargets(func(t target) bool { return t.Target == s.Target || t.Policy.Keep > 0 }, w.target); err != nil {
 		return err
 	}

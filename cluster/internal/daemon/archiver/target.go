@@ -79,6 +79,8 @@ type target struct {
 	Oldest, From   time.Time // see schema.ArchiveState
 	Pruned, Locked time.Time // when that was done last
 
+	Withdrawal withdrawal `json:",omitempty"` // why this second archive ends; "": it does not
+
 	Withheld *target `json:",omitempty"` // only in the file; see forOlderReleases
 }
 

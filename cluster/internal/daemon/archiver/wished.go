@@ -48,6 +48,9 @@ func (a *Archiver) IsWished() bool {
 	return t.Wished
 }
 
+// IsBusy reports whether the targets are being changed.
+func (a *Archiver) IsBusy() bool { return len(a.orders) > 0 }
+
 func (s settings) state() schema.ArchiveState {
 	return schema.ArchiveState{Target: s.Target, Name: s.Name, Keep: wish.Seconds(s.Policy.Keep), Daily: s.Policy.Daily,
 		Lock: wish.Seconds(s.Policy.Lock), Interval: wish.Seconds(s.Interval)}

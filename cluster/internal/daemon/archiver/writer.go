@@ -32,6 +32,7 @@ type writer struct {
 	objects  int            // in the target: those of the last listing, and the uploads since
 	uploaded int64          // bytes
 	meter    progress.Meter // of Pending
+	usage    usage          // of the last listing
 }
 
 // newWriter returns the writer for a target. A target that is new, or has another key, gets a new chain.
@@ -78,6 +79,7 @@ func (w *writer) list(ctx context.Context) (*archive.Archive, error) {
 	}
 	w.objects = a.Objects
 	c := a.Chain(w.Chain)
+	w.usage = usage{byHost: a.BytesByHost(), own: c.Bytes(), restorable: len(c.Spans()) > 0}
 	if err := w.forgetLosses(ctx, c); err != nil {
 		return nil, err
 	} else if err := w.avoidFaults(ctx, a, c); err != nil {

@@ -41,6 +41,8 @@ func (w *Wisher) Round(s *symlinktree.Snapshot) {
 	var order schema.ArchiveWish
 	if wish.Concerns(s, w.Res, w.Node) && w.Member() {
 		state, order = w.meet(s)
+	} else {
+		w.Archiver.Relieve(wish.Relief{})
 	}
 	state.Problem = w.Archiver.Want(order)
 	past.Publish(w.Replica, schema.Wishes.Of(w.Res, w.Node), state)
@@ -48,6 +50,7 @@ func (w *Wisher) Round(s *symlinktree.Snapshot) {
 
 // meet sets the retention, and returns the archive that has to begin or to grow, if any.
 func (w *Wisher) meet(s *symlinktree.Snapshot) (state schema.WishState, order schema.ArchiveWish) {
+	mayBegin := w.Archiver.IsBusy() // read before the setting, so that a beginning archive shows in one of them
 	silences := w.Silences()
 	res := wish.Read(s, w.Res, func(host string) time.Duration { return silences[host].For })
 	own := res.Member(w.Node) // other nodes can delete what this one has published
@@ -59,7 +62,15 @@ func (w *Wisher) meet(s *symlinktree.Snapshot) (state schema.WishState, order sc
 	if res.Follows(wish.Archive, *own) || w.Archiver.IsWished() {
 		state.Archive, own.Taken.Archive = own.Archive, own.Archive
 	}
+	own.Relieves = own.Relieves && (own.Has(wish.Archive) || mayBegin)
 	state.Relieves = res.Relieves(*own)
+	room := w.Archiver.Relieve(res.Relief(s, *own))
+	state.Reserved = room.Reserved
+	state.NoRoom = room.NoRoom
+	state.Filled = room.Filled
+	if room.Waits {
+		own.HasTarget = false // so it is not chosen, and begins neither the archive nor the retention for that
+	}
 	if !w.settled(s, res) {
 		return state, order
 	}

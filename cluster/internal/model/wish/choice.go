@@ -3,8 +3,9 @@
 // # Guarantees
 //
 //   - A member that has a setting stays its keeper through handovers, restarts and drains.
-//   - If all writers of the archive are about to go, a further member begins it.
+//   - If all writers of the archive are about to go, a further member is chosen for a second archive.
 //   - No result ends, shortens or redirects a setting, or changes a typed or protected one: each node can write a wish.
+//     Only a second archive without a recovery point can end; see Relief.
 //
 // # Non-guarantees
 //
@@ -72,10 +73,11 @@ type Member struct {
 	Protected bool
 	Backup    bool // a backup node, whose targets are its own
 
-	Leaves     bool // a move waits until another member writes its archive
-	Succeeds   bool // it is the new replica of that move
-	CanRelieve bool // its release begins an archive beside writers that are about to go
-	Relieves   bool // see schema.WishState
+	Leaves     bool   // a move waits until another member writes its archive
+	Succeeds   bool   // it is the new replica of that move
+	CanRelieve bool   // its release begins an archive beside writers that are about to go
+	Relieves   bool   // see schema.WishState
+	NoRoom     string // likewise
 
 	PastGrows      bool
 	HasMoment      bool   // in its archive

@@ -34,6 +34,9 @@ var traits = map[string]func(*Member){
 	"leaves":     func(m *Member) { m.Leaves = true },
 	"succeeds":   func(m *Member) { m.Succeeds = true },
 	"stored":     func(m *Member) { m.HasMoment = true },
+	"second":     func(m *Member) { m.Relieves = true },
+	"cramped":    func(m *Member) { m.NoRoom = "full" },
+	"gone":       func(m *Member) { m.Silence = 25 * time.Hour },
 	"failing":    func(m *Member) { m.ArchiveProblem = "full" },
 	"down":       func(m *Member) { m.Silence = 10 * time.Minute },
 	"dead":       func(m *Member) { m.Silence = time.Hour },
@@ -111,15 +114,17 @@ func TestChoice(t *testing.T) {
 // The archive is judged without b.
 func TestJudgeArchive(t *testing.T) {
 	for members, want := range map[string]string{
-		"keeps stored, keeps stored drained": ": ",
-		"keeps, keeps stored drained":        "on its way: a stores its first image",
-		"primary, keeps stored drained":      "on its way: a has not begun yet",
-		"less wished stored,":                "on its way: a has not begun yet",
-		"less stored,":                       "not met: a has the archive t 2h",
-		"failing, keeps stored drained":      "not met: on a: full",
-		"primary, keeps stored down":         "not met: b does not answer",
-		"untargeted, keeps stored drained":   "not met: beside b, no working member has release 0.6 and the target t",
-		"untargeted, untargeted":             "not met: no member can begin it",
+		"keeps stored, keeps stored drained":   ": ",
+		"keeps, keeps stored drained":          "on its way: a stores its first image",
+		"primary, keeps stored drained":        "on its way: a has not begun yet",
+		"less wished stored,":                  "on its way: a has not begun yet",
+		"less stored,":                         "not met: a has the archive t 2h",
+		"failing, keeps stored drained":        "not met: on a: full",
+		"cramped, keeps stored drained":        "not met: archiving pauses until b is back, because the backup target has no room for a second archive by a (full)",
+		"cramped, keeps stored drained leaves": "on its way: a has not begun yet",
+		"primary, keeps stored down":           "not met: b does not answer",
+		"untargeted, keeps stored drained":     "not met: beside b, no working member has release 0.6 and the target t",
+		"untargeted, untargeted":               "not met: no member can begin it",
 	} {
 		j := resourceOf(members).Judge(Archive, func(host string) bool { return host == "b" })
 		if got := string(j.State) + ": " + j.Cause; got != want {

@@ -40,6 +40,8 @@ func (r Resource) judgeMember(k Kind, m Member) setting.Judgment {
 	covers := m.Covers(k, r.Wanted)
 	works := (k == Retention && m.PastGrows) || (k == Archive && m.HasMoment)
 	switch {
+	case k == Archive && !m.Has(k) && r.PauseCause() != "":
+		return setting.Blocked(r.PauseCause())
 	case !r.Next(m).Covers(k, r.Wanted):
 		return setting.Blocked(fmt.Sprintf("%s has the %s %s", m.Host, k, m.Words(k)))
 	case k == Archive && m.Able && m.ArchiveProblem != "": // an older release leaves a problem of its wishes as it was

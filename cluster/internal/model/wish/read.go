@@ -62,6 +62,7 @@ func Read(t readonly.Tree, r symlinktree.Resource, silence func(host string) tim
 			Succeeds:   replica.Replaces != "" && replica.Relieve,
 			CanRelieve: buildtag.Has(t, h, buildtag.Level06),
 			Relieves:   taken.Relieves,
+			NoRoom:     taken.NoRoom,
 
 			PastGrows:      schema.Retained.Of(r, h).Get(t).Growing,
 			HasMoment:      archive.From != 0,

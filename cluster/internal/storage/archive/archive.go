@@ -120,6 +120,15 @@ func (a *Archive) Chain(name string) *Chain {
 	return &Chain{Name: name, archive: a}
 }
 
+// BytesByHost returns the size of the largest chain of each writer, whatever its key.
+func (a *Archive) BytesByHost() map[string]int64 {
+	sizes := make(map[string]int64)
+	for _, c := range slices.Concat(a.Chains, a.others) {
+		sizes[c.Host] = max(sizes[c.Host], c.Bytes())
+	}
+	return sizes
+}
+
 // KeyProblem tells why the key does not fit some chains; "" if it fits all.
 func (a *Archive) KeyProblem() string {
 	if len(a.OtherKeys) == 0 {

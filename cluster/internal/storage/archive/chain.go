@@ -70,6 +70,15 @@ func (c *Chain) add(e *entry) {
 // Dir returns the directory of the chain in its target.
 func (c *Chain) Dir() string { return c.archive.Dir + "/" + c.Name }
 
+// Bytes returns the stored size of the chain, without the parts that have no index yet.
+func (c *Chain) Bytes() int64 {
+	var sum Amount
+	for _, e := range c.entries {
+		sum.addAll(e)
+	}
+	return sum.Bytes
+}
+
 // LastNumber returns the highest number in the IDs of the chain.
 func (c *Chain) LastNumber() (last int64) {
 	const limit = 1e9 // a foreign name must not make the next IDs longer

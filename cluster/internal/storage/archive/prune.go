@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"maps"
+	"path"
 	"slices"
 	"time"
 
@@ -345,6 +346,30 @@ func (p *pruner) deleteGroups(ctx context.Context, e *entry) error {
 	}
 	p.swept[dir] = forAll(ctx, lists.Map(objects, func(o store.Object) *entry { return &entry{stored: o} }), p.archive.store.Delete)
 	return p.swept[dir]
+}
+
+// DeleteIncomplete deletes the parts of the incomplete images of the chain, and the files of its interrupted uploads.
+// No recovery point needs them. Only the writer of the chain may call it, after it has durably given up these images.
+// Locked objects are left to Prune.
+func (c *Chain) DeleteIncomplete(ctx context.Context) error {
+	p := pruner{Chain: c}
+	for _, e := range slices.Backward(c.entries) {
+		if !e.Kind.isPart() || c.states[e.State].image != nil {
+			continue
+		}
+		if err := p.delete(ctx, e); err != nil && !errors.Is(err, store.ErrLocked) {
+			return err
+		}
+	}
+	for _, file := range c.archive.unknown {
+		if !file.IsUnfinished() || path.Dir(file.Name) != c.Dir() {
+			continue
+		}
+		if err := c.archive.store.Delete(ctx, file); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // forAll makes a request for each object, several at a time, up to the first error.

@@ -35,7 +35,9 @@ func JudgeWithout(s *control.Session, gone []string) setting.Judgment {
 	c := s.Status()
 	res := rules.ReadWishes(c)
 	for _, host := range gone {
-		res.Member(host).Leaves = true // a dry run has not marked it
+		if m := res.Member(host); !m.Drained {
+			m.Leaves = true // a dry run has not marked it
+		}
 	}
 	return res.Judge(wish.Archive, func(host string) bool { return slices.Contains(gone, host) || c.Silent(host) })
 }

@@ -34,11 +34,11 @@ func Wait(ctx context.Context, s *control.Session) error {
 	} else if err := checkHost(ctx, s); err != nil {
 		return err
 	}
-	var stored archive.Stored
-	if host == s.Node || s.DryRun {
-		stored, err = ask(ctx, s, "the archive has all writes", archive.Order{Action: archive.Wait}, archive.Access{})
-	} else {
-		stored, err = askOther(ctx, s, host)
+	first := firstWriterBeside(s, host)
+	stored, err := askWriter(ctx, s, host)
+	if err != nil && first != "" && ctx.Err() == nil && refusal.CodeOf(err) != refusal.Timeout {
+		host = first
+		stored, err = askWriter(ctx, s, host)
 	}
 	if err != nil {
 		return err
@@ -49,6 +49,30 @@ func Wait(ctx context.Context, s *control.Session) error {
 		return refusal.New(whyHint(s), "the archive has all writes of %s, but can lack later ones: %s", host, stored.Stale)
 	}
 	return nil
+}
+
+// firstWriterBeside returns the member to ask if host ends its archive, as a second writer without a recovery point can.
+// It returns "" if there is none.
+func firstWriterBeside(s *control.Session, host string) string {
+	res := rules.ReadWishes(s.Status())
+	second := *res.Member(host)
+	if second.HasMoment {
+		return ""
+	}
+	for _, first := range res.Relief(s.Tree, second).FirstWriters {
+		if !s.Status().Silent(first) {
+			return first
+		}
+	}
+	return ""
+}
+
+// askWriter lets a member carry out archive.Wait.
+func askWriter(ctx context.Context, s *control.Session, host string) (archive.Stored, error) {
+	if host == s.Node || s.DryRun {
+		return ask(ctx, s, "the archive has all writes", archive.Order{Action: archive.Wait}, archive.Access{})
+	}
+	return askOther(ctx, s, host)
 }
 
 func whyHint(s *control.Session) string { return fmt.Sprintf("marsadm why %s", s.Res) }
@@ -63,7 +87,8 @@ func awaitArchiver(ctx context.Context, s *control.Session) (string, error) {
 		}
 		err := s.Await(ctx, s.Where(), "a member begins the archive", append(dirs, s.Res.Dir()), func(t *symlinktree.Snapshot) (bool, string) {
 			chosen := rules.ReadWishes(s.Status()).Choose(wish.Archive)
-			return chosen == "", cmp.Or(schema.Wishes.Of(s.Res, chosen).Get(t).Problem, chosen+" is chosen")
+			state := schema.Wishes.Of(s.Res, chosen).Get(t)
+			return chosen == "" || state.NoRoom != "", cmp.Or(state.Problem, chosen+" is chosen")
 		})
 		if err != nil {
 			return "", err

@@ -2,7 +2,9 @@ package nodeops
 
 import (
 	"context"
+	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"mars/cluster/internal/command/ops/archiveops"
@@ -46,21 +48,31 @@ func (r *Run) relieveArchives(ctx context.Context) error {
 		return slices.Contains(r.Nodes, node) || takeover.Drained(r.s.Tree, node)
 	})
 	began := r.s.Env.Clock()
-	var stopping []string
-	var cause string
+	var stopping, pausing []string
+	var cause, pauseCause string
 	for _, res := range wished {
 		j, err := archiveops.AwaitRelief(limited, r.s.For(res), gone, began)
 		if err != nil && refusal.CodeOf(err) != refusal.Timeout {
 			return err
 		}
-		if j.State == setting.NotMet || (j.State == setting.OnItsWay && !r.s.DryRun) {
+		switch pause := rules.ReadWishes(r.s.For(res).Status()).PauseCause(); {
+		case j.State == setting.NotMet && pause != "":
+			pausing = append(pausing, res)
+			pauseCause = pause
+		case j.State == setting.NotMet || (j.State == setting.OnItsWay && !r.s.DryRun):
 			stopping = append(stopping, res)
 			cause = j.Cause
 		}
 	}
+	var warnings []string
+	if len(pausing) > 0 {
+		warnings = append(warnings, wording.Names(pausing, maxNamed)+": "+pauseCause)
+	}
 	if len(stopping) > 0 {
-		return r.s.Caution("Go on, although the archive stands still?", "the archive of %s does not continue on another member yet: %s",
-			wording.Names(stopping, maxNamed), cause)
+		warnings = append(warnings, fmt.Sprintf("the archive of %s does not continue on another member yet: %s", wording.Names(stopping, maxNamed), cause))
+	}
+	if len(warnings) > 0 {
+		return r.s.Caution("Go on, although the archive stands still?", "%s", strings.Join(warnings, "; "))
 	}
 	if len(wished) > 0 {
 		r.s.Done("the archive of %s continues on another member. After the failback both write it; marsadm why tells how to end one",
