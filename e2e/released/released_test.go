@@ -94,7 +94,7 @@ func TestReleasedTree(t *testing.T) {
 	for _, version := range rig.Released {
 		for _, killed := range []bool{false, true} {
 			t.Run(fmt.Sprintf("%s/killed=%v", version, killed), func(t *testing.T) {
-				isOldestOrNewest := version == rig.Released[0] || version == rig.Released[len(rig.Released)-1]
+				isOldestOrNewest := version == rig.Released[0] || version == rig.PreviousRelease
 				if !killed || !isOldestOrNewest {
 					testutil.Long(t)
 				}

@@ -28,7 +28,14 @@ defaults:
 func TestReleasedRollingUpgrade(t *testing.T) {
 	testutil.Long(t)
 	t.Parallel()
-	c := desiredCluster(t, rig.PreviousRelease)
+	for _, release := range rig.DowngradeReleases {
+		t.Run(release, func(t *testing.T) { rollingUpgrade(t, release) })
+	}
+}
+
+func rollingUpgrade(t *testing.T, release string) {
+	t.Parallel()
+	c := desiredCluster(t, release)
 	a, b, witness := c.Nodes[0], c.Nodes[1], c.Nodes[2]
 	b.Adm("create-resource", "r1", "--size=1M", "--on=hostb,hosta")
 	awaitStandby(b, "r1")
@@ -45,7 +52,7 @@ func TestReleasedRollingUpgrade(t *testing.T) {
 		change(n, current)
 	}
 	for _, n := range c.Nodes {
-		change(n, rig.PreviousRelease)
+		change(n, release)
 		change(n, current)
 	}
 	for _, w := range writers {

@@ -13,10 +13,13 @@ import (
 
 // Released lists the versions with which today's version must stay compatible: it opens their trees, logs and disks,
 // and works with them in one cluster.
-var Released = []string{"9cf02c3", "a87efb3", "f0946ea", "45bfaed", "f9df46d"}
+var Released = []string{"9cf02c3", "a87efb3", "f0946ea", "45bfaed", "f9df46d", "e04bd93"}
 
 // PreviousRelease is the version to which a node can go back without any loss.
 var PreviousRelease = Released[len(Released)-1]
+
+// DowngradeReleases are the versions from 0.5 on, which open the snapshots and archives that today's version writes.
+var DowngradeReleases = ReleasedSince("f9df46d")
 
 // OlderReleases are the versions 0.1 and 0.2, which status calls "older". They have no node keys, volumes, pools,
 // snapshots or verify, and a reload disconnects their clients.
