@@ -99,7 +99,7 @@ type LogCopy struct {
 // Key identifies findings across restarts.
 type Key struct {
 	Mark int64 // the token of the comparison
-	Era  int64 // changes when another release has run on this node
+	Era  int64 // changes when an older release has run on this node
 }
 
 // Defects has the ranges in which the disk of the primary can be read, but must not be trusted. It does not change.

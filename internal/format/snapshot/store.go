@@ -40,7 +40,7 @@ type Config struct {
 	// Uptime returns a time that setting the clock does not change; nil: Now never jumps.
 	Uptime func() time.Duration
 	Log    *slog.Logger
-	// Era has another value after another release has run, which may have written to snapshots without their checksums.
+	// Era has another value after an older release has run, which may have written to snapshots without their checksums.
 	Era int64
 	// Spare yields the Versions that other members have of a block. It blocks for a limited time, and may be nil.
 	Spare func(at logrecord.Position, off int64) iter.Seq[[]byte]

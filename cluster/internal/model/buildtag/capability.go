@@ -1,6 +1,8 @@
 package buildtag
 
 import (
+	"cmp"
+
 	"mars/cluster/internal/model/readonly"
 	"mars/internal/format/schema"
 	"mars/symlinktree"
@@ -20,12 +22,15 @@ const (
 )
 
 // Announce publishes the level of this program, which has tag. It must succeed before the link buildtag gets that tag,
-// because only the old value shows that another release has run on node.
+// because only the old value shows which release has run on node. The era continues if that release had a level.
 func Announce(t *symlinktree.Tree, node, tag string) error {
 	link := schema.Capability.Of(node)
 	own := schema.Capable{Level: int(currentLevel), Tag: tag}
-	if link.Is(t, own) && schema.Buildtag.Of(node).Is(t, tag) {
-		return nil
+	if Has(t, node, Level06) {
+		if last := link.Get(t); last.Level == own.Level && last.Tag == own.Tag {
+			return nil
+		}
+		own.Era = Era(t.Snapshot(), node)
 	}
 	return t.Touch(link.To(own))
 }
@@ -37,14 +42,21 @@ func Has(t schema.Getter, host string, level Level) bool {
 	return Level(announced.Level) >= level && schema.Buildtag.Of(host).Is(t, announced.Tag)
 }
 
-// HasSince reports whether host has had a level without interruption since a stamp. Data that earlier releases do not
-// maintain counts only if this holds for the stamp of that data. Each change of the tag is an interruption.
+// HasSince reports whether host has run the same program with a level since a stamp. Each change of the tag is an
+// interruption. Version 0.6 judges in this way, too, so it suits a link that its writer renews after each start.
 func HasSince(t readonly.Tree, host string, level Level, since symlinktree.Stamp) bool {
 	return Has(t, host, level) && schema.Capability.Of(host).Read(t).Stamp < since
 }
 
-// Era returns a number that changes with each interruption of the level of host. It is HasSince for a file, which stores
-// the number and counts only while that stays the same.
-func Era(t *symlinktree.Snapshot, host string) int64 {
-	return int64(schema.Capability.Of(host).Read(t).Stamp)
+// Era returns the stamp since which only releases with a level have run on host. A file that all of them maintain
+// stores the number, and counts only while that stays the same. Each start of version 0.6 after another program begins
+// a new era, because that version knows only the stamp of the link.
+func Era(t readonly.Tree, host string) int64 {
+	link := schema.Capability.Of(host).Read(t)
+	return cmp.Or(link.V.Era, int64(link.Stamp))
+}
+
+// InEra reports whether a link of host with this stamp was written in its present Era.
+func InEra(t readonly.Tree, host string, written symlinktree.Stamp) bool {
+	return Has(t, host, Level06) && Era(t, host) < int64(written)
 }

@@ -46,3 +46,50 @@ func TestLevelAcrossReleases(t *testing.T) {
 		}
 	}
 }
+
+// An era outlasts an upgrade from version 0.6 and each later one. It ends when version 0.5 or 0.6 starts again.
+func TestEraAcrossReleases(t *testing.T) {
+	tree, err := symlinktree.Open(t.TempDir(), symlinktree.Options{Node: "a", Log: slog.New(slog.DiscardHandler)})
+	if err != nil {
+		t.Fatal(err)
+	}
+	announce := func(version string) error {
+		switch version {
+		case "v0.5":
+			return nil
+		case "v0.6":
+			return tree.Touch(schema.Capability.Of("a").To(schema.Capable{Level: int(Level06), Tag: Of(version)}))
+		}
+		return Announce(tree, "a", Of(version))
+	}
+	for _, step := range []struct {
+		versions  []string
+		continues bool
+	}{
+		{[]string{"v0.6"}, false},
+		{[]string{"v0.7"}, true},
+		{[]string{"v0.7"}, true},
+		{[]string{"v0.7.1"}, true},
+		{[]string{"v0.5", "v0.7.1"}, false},
+		{[]string{"v0.7"}, true},
+		{[]string{"v0.6", "v0.7"}, false},
+		{[]string{"v0.6", "v0.5", "v0.7"}, false},
+	} {
+		before := Era(tree.Snapshot(), "a")
+		written := tree.Clock().Now()
+		for _, version := range step.versions {
+			if err := announce(version); err != nil {
+				t.Fatal(err)
+			}
+			if err := tree.Set(schema.Buildtag.Of("a").To(Of(version))); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if got := Era(tree.Snapshot(), "a") == before; got != step.continues {
+			t.Errorf("after %v the era continues: %v, want %v", step.versions, got, step.continues)
+		}
+		if got := InEra(tree.Snapshot(), "a", written); got != step.continues {
+			t.Errorf("after %v InEra returns %v, want %v", step.versions, got, step.continues)
+		}
+	}
+}

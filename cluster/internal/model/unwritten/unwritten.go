@@ -95,7 +95,7 @@ func provenPositions(t readonly.Tree, r symlinktree.Resource) (list []logfile.Po
 		if log.Host != replica.Host || log.Seq < placement.FirstLog { // a lower number belongs to a deleted resource
 			continue
 		}
-		if buildtag.HasSince(t, replica.Host, buildtag.Level06, proof.Stamp) { // version 0.5 withdraws no proof
+		if buildtag.InEra(t, replica.Host, proof.Stamp) { // version 0.5 withdraws no proof
 			list = append(list, proof.V)
 		}
 	}
