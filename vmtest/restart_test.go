@@ -88,7 +88,7 @@ func TestRestart(t *testing.T) {
 }
 
 // TestUpgrade: SIGUSR2 replaces the program of a running marsd, and SIGTERM with a new start does so with a stall, both
-// under load.
+// under load. The reloaded marsd follows the users of further devices.
 func TestUpgrade(t *testing.T) {
 	testutil.Soak(t)
 	const timeout = 40 * time.Second // a lost request stalls for that long, which a slow host does not
@@ -96,6 +96,11 @@ func TestUpgrade(t *testing.T) {
 	n.Args = []string{"--nbd-timeout", timeout.String()}
 	n.MakePrimary()
 	n.MakeFS("ext4")
+	further := []string{"r1", "r2", "r3"}
+	for _, res := range further {
+		n.Sh("truncate -s 1M /tmp/" + res)
+		n.Adm("create-resource", res, "/tmp/"+res)
+	}
 	w := n.StartWriter()
 	load := n.fio(60)
 	w.More(20)
@@ -108,6 +113,9 @@ func TestUpgrade(t *testing.T) {
 		n.WaitFor(patience, "the new marsd runs in the process of the old one", func() bool { return starts() > before && n.marsd.Running() })
 		w.More(20)
 		upgrade = max(upgrade, w.Longest())
+	}
+	for _, res := range further {
+		n.checkUsersFollow(res)
 	}
 	for range 3 {
 		n.StopMarsd()
@@ -125,6 +133,21 @@ func TestUpgrade(t *testing.T) {
 	n.Umount()
 	n.CheckFS("ext4")
 	n.NoKernelErrors()
+}
+
+// checkUsersFollow opens and closes the device of a resource, and waits until marsd has counted each change.
+func (n *Node) checkUsersFollow(res string) {
+	n.t.Helper()
+	awaitCount := func(want string) {
+		n.WaitFor(patience, "the count of the users of "+res+" is "+want, func() bool {
+			return n.Link("resource-"+res+"/actual-"+n.name+"/open-count") == want
+		})
+	}
+	n.Adm("wait-resource", res, "is-device")
+	user := n.Start(nil, "/bin/busybox", "sh", "-c", "exec /bin/busybox sleep 3600 </dev/mars/"+res)
+	awaitCount("1")
+	user.Signal(syscall.SIGKILL)
+	awaitCount("0")
 }
 
 // TestExpiry: if no marsd starts in time, the kernel returns EIO, as documented. The next marsd serves a device again,

@@ -30,6 +30,7 @@ type Fuse struct {
 	made   *sync.Map // diskseq of each loop device that makeLoop has made, also before a reload
 
 	adopted *sync.Map // resources whose device was taken over at a reload
+	devices *fuseDevices
 	search  *fuseSearch
 }
 
@@ -45,7 +46,8 @@ func OpenFuse(cfg Config, dir string) (*Fuse, error) {
 		cfg.Files = f
 	}
 	return &Fuse{cfg: cfg, dir: dir, files: f, claims: newClaims(cfg.Files),
-		dead: &deadLoops{list: make(map[string][]deadLoop)}, made: new(sync.Map), adopted: new(sync.Map), search: new(fuseSearch)}, nil
+		dead: &deadLoops{list: make(map[string][]deadLoop)}, made: new(sync.Map), adopted: new(sync.Map),
+		devices: new(fuseDevices), search: new(fuseSearch)}, nil
 }
 
 func (f *Fuse) mountPoint(resource string) string { return filepath.Join(f.dir, resource) }
@@ -167,30 +169,51 @@ func unmount(point string) error {
 // FuseDevice is a device of Fuse. It is made in the background, and again when it is lost.
 type FuseDevice struct {
 	f    *Fuse
-	spec Spec
 	log  *slog.Logger
 	stop context.CancelFunc
 	done chan struct{}
 
-	mu    sync.Mutex
-	state State
-	loop  string // loopN
-	pid   int    // see PID
+	// These belong to run. Attach sets them before run starts.
+	spec  Spec
+	ended chan struct{} // closed at the end of nbdfuse; nil while there is no device
+
+	mu      sync.Mutex
+	state   State
+	changed func() // Spec.Changed, for the searches of other goroutines
+	loop    string // loopN
+	pid     int    // see PID
 
 	reserved bool // Reserve has removed its link
 	searched lastSearch
 }
 
 // Attach begins to make the device of a resource, or takes over the one in Spec.Inherited. It returns at once. Without
-// Spec.Socket it makes no new device.
+// Spec.Socket it makes no new device. If this Fuse has handed that device over itself, Attach returns the same object.
 func (f *Fuse) Attach(spec Spec) *FuseDevice {
-	ctx, stop := context.WithCancel(context.Background())
-	d := &FuseDevice{f: f, spec: spec, log: f.cfg.Log.With(keyResource, spec.Resource), stop: stop, done: make(chan struct{}),
-		state: State{Index: -1, Since: time.Now()}}
-	ended := d.adopt()
-	f.search.devices.Store(d, nil)
-	go d.run(ctx, ended)
+	d := f.adopt(spec)
+	if d == nil {
+		d = f.newDevice(spec.Resource)
+	} else {
+		spec.BlockSize = d.State().BlockSize // a device that is made again keeps its block size
+	}
+	d.start(spec)
 	return d
+}
+
+func (f *Fuse) newDevice(resource string) *FuseDevice {
+	return &FuseDevice{f: f, log: f.cfg.Log.With(keyResource, resource), state: State{Index: -1, Since: time.Now()}}
+}
+
+// start manages the device by spec. An earlier run must have ended.
+func (d *FuseDevice) start(spec Spec) {
+	d.mu.Lock()
+	d.changed = spec.Changed
+	d.mu.Unlock()
+	ctx, stop := context.WithCancel(context.Background())
+	d.spec = spec
+	d.stop = stop
+	d.done = make(chan struct{})
+	go d.run(ctx)
 }
 
 // State returns the current state. Its Connections is always 0.
@@ -224,22 +247,21 @@ func (d *FuseDevice) Resize(size int64) {
 		"size", size, keyHint, "umount, marsadm detach-fuse, marsadm attach-fuse")
 }
 
-// run makes the device, checks it regularly, and makes it again when it is lost. If the device exists already, ended
-// is closed at the end of its nbdfuse.
-func (d *FuseDevice) run(ctx context.Context, ended chan struct{}) {
+// run makes the device, checks it regularly, and makes it again when it is lost.
+func (d *FuseDevice) run(ctx context.Context) {
 	defer close(d.done)
-	for pause := retryMin; ctx.Err() == nil && (ended != nil || d.spec.Socket != ""); {
-		if ended != nil {
-			if err := d.watch(ctx, ended); err != nil {
+	for pause := retryMin; ctx.Err() == nil && (d.ended != nil || d.spec.Socket != ""); {
+		if d.ended != nil {
+			if err := d.watch(ctx, d.ended); err != nil {
 				d.log.Error("the block device is lost and is made again; programs that still use the old one get errors", keyErr, err)
 				d.takeAway()
+				d.ended = nil
 			}
 			pause = retryMin
-			ended = nil
 			continue
 		}
 		var err error
-		if ended, err = d.make(ctx); err != nil {
+		if d.ended, err = d.make(ctx); err != nil {
 			d.update(func(s *State) { s.Err = err })
 			d.log.Warn("cannot make the block device", keyErr, err, keyRetry, pause)
 			wait.Sleep(ctx, pause)
@@ -353,6 +375,7 @@ func (d *FuseDevice) make(ctx context.Context) (ended chan struct{}, err error) 
 		return nil, fmt.Errorf("name of the block device: %w", err)
 	}
 	d.log.Info("block device made", keyPath, d.f.link(r), keyDevice, loop)
+	d.f.devices.add(loop, d)
 	d.update(func(s *State) {
 		d.loop, d.reserved = loop, false
 		s.Path = d.f.files.Node(loop)
@@ -501,7 +524,6 @@ func (d *FuseDevice) Detach(ctx context.Context) error {
 func (d *FuseDevice) Leave() error {
 	d.stop()
 	<-d.done
-	d.f.search.devices.Delete(d)
 	return d.takeAway()
 }
 
@@ -511,6 +533,7 @@ func (d *FuseDevice) takeAway() error {
 	d.loop = ""
 	d.state = State{Index: -1, Since: time.Now()}
 	d.mu.Unlock()
+	d.f.devices.remove(loop, d)
 	err := d.f.remove(d.spec.Resource, loop)
 	if loop != "" {
 		d.log.Info("block device taken away", keyPath, d.f.link(d.spec.Resource), keyDevice, loop)

@@ -36,34 +36,48 @@ func (d *FuseDevice) HandOver(context.Context) []nbd.Handed {
 	return []nbd.Handed{{Kind: handover.Fuse, State: string(state)}}
 }
 
-// adopt takes over the device in Spec.Inherited. It returns a channel that is closed when nbdfuse has ended; nil if
-// there is no such device.
-func (d *FuseDevice) adopt() (ended chan struct{}) {
-	i := slices.IndexFunc(d.spec.Inherited, func(h nbd.Handed) bool { return h.Kind == handover.Fuse })
+// adopt returns the object of the device in Spec.Inherited; nil if there is no such device. After a reload a device is
+// attached twice: first to watch its users, and again when its export is open.
+func (f *Fuse) adopt(spec Spec) *FuseDevice {
+	i := slices.IndexFunc(spec.Inherited, func(h nbd.Handed) bool { return h.Kind == handover.Fuse })
 	if i < 0 {
 		return nil
 	}
 	var h handedFuse
-	if err := json.Unmarshal([]byte(d.spec.Inherited[i].State), &h); err != nil || h.PID <= 0 {
-		d.log.Warn("cannot take over the block device of an earlier marsd", keyErr, err)
+	if err := json.Unmarshal([]byte(spec.Inherited[i].State), &h); err != nil || h.PID <= 0 {
+		f.cfg.Log.Warn("cannot take over the block device of an earlier marsd", keyResource, spec.Resource, keyErr, err)
 		return nil
 	}
-	f := *d.f
-	f.dir = h.Dir // a mount point in use cannot move to another --nbd-dir
+	if d := f.devices.get(h.Loop); d != nil && d.PID() == h.PID {
+		return d
+	}
+	return f.deviceOf(spec.Resource, h)
+}
+
+// deviceOf creates the object for a device of an earlier marsd.
+func (f *Fuse) deviceOf(resource string, h handedFuse) *FuseDevice {
 	f.made.Store(h.Loop, h.Seq)
-	f.adopted.Store(d.spec.Resource, true)
-	link := f.link(d.spec.Resource)
+	f.adopted.Store(resource, true)
+	link := f.link(resource)
 	if h.Link != link {
 		os.Remove(h.Link) // --dev-dir has changed
 	}
-	d.f = &f
+	former := *f
+	former.dir = h.Dir // a mount point in use cannot move to another --nbd-dir
+	d := former.newDevice(resource)
 	d.loop = h.Loop
 	d.pid = h.PID
-	d.spec.BlockSize = h.BlockSize
+	d.ended = watchProcess(h.PID)
 	d.state = State{Index: -1, Since: time.Now(), Path: f.files.Node(h.Loop), Link: link, BlockSize: h.BlockSize}
-	ended = make(chan struct{})
+	f.devices.add(h.Loop, d)
+	return d
+}
+
+// watchProcess returns a channel that is closed when a child of this process has ended.
+func watchProcess(pid int) chan struct{} {
+	ended := make(chan struct{})
 	go func() {
-		if p, err := os.FindProcess(h.PID); err == nil {
+		if p, err := os.FindProcess(pid); err == nil {
 			p.Wait()
 		}
 		close(ended)

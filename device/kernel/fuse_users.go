@@ -1,25 +1,17 @@
 package kernel
 
 import (
-	"sync"
 	"sync/atomic"
 	"time"
 )
 
 // fuseSearch lets the devices of a Fuse share the search for users, which reads the descriptors of all processes.
 type fuseSearch struct {
-	devices sync.Map                  // the keys are the attached *FuseDevice
-	began   atomic.Pointer[time.Time] // start of the last regular search
+	began atomic.Pointer[time.Time] // start of the last regular search
 }
 
 // Look determines the users of all devices now, in one search.
-func (f *Fuse) Look() {
-	var all []*FuseDevice
-	for d := range f.search.devices.Range {
-		all = append(all, d.(*FuseDevice))
-	}
-	f.updateUsers(all...)
-}
+func (f *Fuse) Look() { f.updateUsers(f.devices.all()) }
 
 // lookIfDue is the regular Look of each device. It does nothing shortly after that of another device.
 func (f *Fuse) lookIfDue() {
@@ -31,20 +23,17 @@ func (f *Fuse) lookIfDue() {
 
 // Refresh determines the users of the device now.
 func (d *FuseDevice) Refresh() Users {
-	d.f.updateUsers(d)
+	d.mu.Lock()
+	loop := d.loop
+	d.mu.Unlock()
+	if loop != "" {
+		d.f.updateUsers(map[string]*FuseDevice{loop: d})
+	}
 	return d.State().Users
 }
 
 // updateUsers updates the users in the state of each device.
-func (f *Fuse) updateUsers(devices ...*FuseDevice) {
-	byName := make(map[string]*FuseDevice)
-	for _, d := range devices {
-		d.mu.Lock()
-		if d.loop != "" {
-			byName[d.loop] = d
-		}
-		d.mu.Unlock()
-	}
+func (f *Fuse) updateUsers(byName map[string]*FuseDevice) {
 	search := searchUsers(f.claims, byName)
 	for name, d := range byName {
 		d.noteUsers(name, search)
@@ -58,8 +47,9 @@ func (d *FuseDevice) noteUsers(name string, s userSearch) {
 	if d.loop == name {
 		changed = d.searched.update(&d.state.Users, s.found[name], s.began)
 	}
+	notify := d.changed
 	d.mu.Unlock()
-	if changed && d.spec.Changed != nil {
-		d.spec.Changed()
+	if changed && notify != nil {
+		notify()
 	}
 }

@@ -26,10 +26,10 @@ func (f *swapFiles) Users([]string) map[string]Users {
 
 // fuseWithLoops returns a Fuse with the devices loop0 to loop2, which exist only for the search.
 func fuseWithLoops(files Files) (f *Fuse, devices []*FuseDevice) {
-	f = &Fuse{cfg: Config{Look: time.Hour}, claims: newClaims(files), search: new(fuseSearch)}
+	f = &Fuse{cfg: Config{Look: time.Hour}, claims: newClaims(files), devices: new(fuseDevices), search: new(fuseSearch)}
 	for i := range 3 {
 		devices = append(devices, &FuseDevice{f: f, loop: fmt.Sprint("loop", i)})
-		f.search.devices.Store(devices[i], nil)
+		f.devices.add(devices[i].loop, devices[i])
 	}
 	return f, devices
 }
