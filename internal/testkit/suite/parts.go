@@ -71,7 +71,8 @@ var (
 	// releasedManuals has the tests that type the command lines of released versions.
 	releasedManuals = []string{"e2e/released/manual_*"}
 	// upgrades has the tests that change the release of a cluster, or compare releases under faults.
-	upgrades = []string{"e2e/released/upgrade_*", "e2e/released/downgrade_*", "e2e/released/faults_*"}
+	upgrades = []string{"e2e/released/upgrade_*", "e2e/released/downgrade_*", "e2e/released/faults_*",
+		"e2e/released/stored_*", "e2e/released/service_*", "e2e/released/fuse_*"}
 	// distance has the tests of real programs over a long line.
 	distance = []string{"e2e/replication/distance_*"}
 	// auto has the tests of real programs with automatic failover.
@@ -120,7 +121,7 @@ var e2eGroups = []part{
 	{name: "archive", budget: 2 * minute, tests: []string{"e2e/archive"}},
 	{name: "power", budget: 4 * minute, tests: []string{"e2e/power"}},
 	{name: "trust", budget: 4 * minute, tests: []string{"e2e/released", "e2e/admission", "e2e/status"}, except: slices.Concat(releasedManuals, upgrades)},
-	{name: "upgrades", budget: 2 * minute, tests: upgrades},
+	{name: "upgrades", budget: 3 * minute, tests: upgrades},
 	{name: "manuals", budget: 3 * minute, tests: releasedManuals},
 	{name: "csi", budget: 3 * minute, tests: []string{"e2e/csi"}},
 }
