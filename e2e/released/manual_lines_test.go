@@ -16,8 +16,9 @@ var (
 	separator = regexp.MustCompile(` && |; `)
 	// shellPart is a pipe, a redirection or a comment.
 	shellPart = regexp.MustCompile(` +(\||2?>|#).*`)
-	program   = regexp.MustCompile(` -- .*`)
-	synopsis  = regexp.MustCompile(`\[|\.\.\.| (RES|FILE|PATH)\b`)
+	// program is the program that marsadm starts, also on a continuation line.
+	program  = regexp.MustCompile(` -- .*| \\$`)
+	synopsis = regexp.MustCompile(`\[|\.\.\.| (RES|FILE|PATH)\b`)
 )
 
 // manualLines returns the arguments of marsadm in the pages of a version and in the examples of its help. A program
@@ -86,6 +87,8 @@ const (
 	stored  = "a set-archive r0 /archive 7d --interval=1s; a archive wait r0; a mark r0 before-upgrade; a WRITE; a archive wait r0; a backup r0 /backup;"
 	voters  = "a set-voters hosta hostb hostc;"
 	offsite = "a set-target offsite /archive;"
+	keyed   = "a archive key /; a set-target offsite /archive --key /writer.key;" // also writes restore.key
+	shipped = "a set-archive r0 offsite 7d --interval=1s; a archive wait r0; a mark r0 before-upgrade; a WRITE; a archive wait r0;"
 	same    = ";" // a value of again
 )
 
@@ -95,11 +98,16 @@ var situations = []situation{
 	{`join-cluster.*3$`, "c", alone + "c START", ""},
 	{`join-cluster`, "b", alone + "b START", ""},
 	{`merge-cluster(-check)? `, "a", alone + "x SECRET; x create-cluster --ip=10.0.0.4; x START", ""},
+	{`apply .*--wait`, "a", joined + "a PLAIN", same},
 	{`apply`, "a", joined + third + offsite + "a EXAMPLE", same},
 	{`export|get-voters|get-auto-failover`, "a", pair + third + voters + "a set-auto-failover r0 on --max-loss=5s", same},
 	{`set-voters`, "a", joined + third, same},
 	{`set-auto-failover`, "a", pair + third + voters, ""},
+	{`set-target .*--key`, "a", alone + "a archive key /etc/mars/keys", ""},
 	{`set-target`, "a", alone, ""},
+	{`(archive|restore) .*offsite .*--key restore.key`, "a", joined + created + keyed + shipped, same},
+	{`archive check offsite`, "a", single + offsite + shipped, same},
+	{`set-(address|filesystem|mount|units)|start-service`, "a", single, same},
 	{`set-(archive|retention)-wish`, "a", single + offsite, same},
 	{`drain`, "a", pair, ""},
 	{`failback`, "a", pair + "a drain hosta", ""},

@@ -162,6 +162,8 @@ func (s *stage) prepare(steps string) {
 			example := rig.Tool(s.T, "git", "-C", rig.Repository, "show", s.version+":packaging/examples/cluster.yaml")
 			rig.WriteFile(s.T, n.Path("cluster.yaml"), 0o600, example)
 			rig.WriteFile(s.T, n.Path("usr/share/doc/mars/examples/cluster.yaml"), 0o600, example)
+		case "PLAIN": // a file without a service, which the nodes of a stage do not allow
+			rig.WriteFile(s.T, n.Path("cluster.yaml"), 0o600, "resources: {db: {size: 4M, copies: 2, retention: 1h}}\n")
 		case "WRITE":
 			s.writes++
 			c := n.Client()
@@ -197,8 +199,9 @@ func (s *stage) arguments(n *rig.Node, line string) (args []string) {
 	if strings.HasPrefix(line, "check") { // the free space of the machine must not matter
 		line += " --check-free=1:0 --check-used=100:100"
 	}
+	isOnlyStored := strings.HasPrefix(line, "set-address") // the nodes allow no service, so they never use a virtual IP
 	for _, w := range word.FindAllString(s.toTest.Replace(line), -1) {
-		if m := address.FindStringSubmatch(w); m != nil && m[1] != "127" {
+		if m := address.FindStringSubmatch(w); m != nil && m[1] != "127" && !isOnlyStored {
 			s.T.Fatalf("%s: no machine has the address %s", line, m[0])
 		}
 		if m := path.FindStringSubmatch(w); m != nil {
@@ -241,7 +244,7 @@ var (
 	// orderLink matches the links whose values are compared, and objectLink those of which only the existence is.
 	orderLink = regexp.MustCompile(`^(ips|userspace)/|defaults|todo-\w+/(attach|connect|sync|allow-replay|replay-delay|emergency-limit)$|` +
 		`/(primary|retention|protected|verify-interval|sync-mode|token-required|backup-host.|is-primary|connect-\w+|device-host.)$`)
-	objectLink = regexp.MustCompile(`/(size$|deleted$|data-|mark|snapshot-[a-z-]+$|rehearsed|target-)`)
+	objectLink = regexp.MustCompile(`/(size$|deleted$|data-|mark|snapshot-[a-z-]+$|rehearsed|target-|origin$)`)
 	// uniqueID matches the identity of a group of voters, which differs between clusters.
 	uniqueID = regexp.MustCompile(`"id":"\d+"`)
 )
