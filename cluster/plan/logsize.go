@@ -29,26 +29,11 @@ func (d *decision) shortRooms() map[string]schema.Room {
 	for _, m := range d.Members {
 		room, known := logroom.Of(d.Tree, m)
 		alive := m == d.Facts.Node || d.Peers.Alive[m]
-		if known && alive && d.countsAsShort(m, room) {
+		if known && room.Short && alive {
 			rooms[m] = room
 		}
 	}
 	return rooms
-}
-
-// rotatesOnDemand reports whether log-rotate-size is 0. The administrator then rotates and deletes the logs, and a script
-// can still need the replayed ones. So marsd does either only if a member would otherwise run out of space.
-func (d *decision) rotatesOnDemand() bool { return d.Facts.RotateSize == 0 }
-
-// countsAsShort reports whether logs are rotated and deleted for the room of a member.
-func (d *decision) countsAsShort(member string, room schema.Room) bool {
-	switch {
-	case !room.Short || !d.rotatesOnDemand():
-		return room.Short
-	case member == d.Facts.Node:
-		return d.isSpaceLow()
-	}
-	return schema.SpaceLevel.Of(member).Get(d.Tree) >= space.LevelWarn
 }
 
 // isSpaceLow reports whether this node has reached a level, or is near an emergency limit. Unlike shortRooms it needs no
@@ -62,8 +47,7 @@ func (d *decision) isSpaceLow() bool {
 func (d *decision) isSpaceShort() bool { return d.isSpaceLow() || len(d.shortRooms()) > 0 }
 
 // fittingLogSize returns the size up to which a log suits the member with the least room; 0 if no room is known. An
-// explicit log-rotate-size holds until space is short, or until the log alone would make it short on a member. A log
-// that is rotated on demand may grow as long as each member can hold it.
+// explicit log-rotate-size holds until space is short, or until the log alone would make it short on a member.
 func (d *decision) fittingLogSize() int64 {
 	size := int64(math.MaxInt64)
 	for _, m := range d.Members {
@@ -74,11 +58,7 @@ func (d *decision) fittingLogSize() int64 {
 	if size == math.MaxInt64 {
 		return 0
 	}
-	switch {
-	case d.Facts.RotateSize == planning.DefaultRotateSize || d.isSpaceShort():
-	case d.rotatesOnDemand():
-		size *= logroom.LogsPerRoom / 4 * 3
-	default:
+	if d.Facts.RotateSize != planning.DefaultRotateSize && !d.isSpaceShort() {
 		size *= logroom.LogsPerRoom / 2
 	}
 	return max(size, d.leastLogSize())
@@ -181,10 +161,25 @@ func (d *decision) purge() {
 // shouldPurge reports whether replayed logs cannot wait for marsadm cron.
 func (d *decision) shouldPurge() bool {
 	if d.Facts.Mode == ModeLogging {
-		return d.isSpaceShort() || d.isFilled()
+		return d.isSpaceLow() || d.isFilled() || d.anyMemberNeedsPurge()
 	}
 	own, _ := logroom.Of(d.Tree, d.Facts.Node)
-	return d.countsAsShort(d.Facts.Node, own) || d.Facts.Space.Level >= space.LevelPurge
+	needsRoom := own.Short && (!d.keepsReplayedLogs() || d.isSpaceLow())
+	return needsRoom || d.Facts.Space.Level >= space.LevelPurge
+}
+
+// keepsReplayedLogs reports whether log-rotate-size is 0. The administrator then manages the logs, and a script can still
+// need the replayed ones. So they stay until a member reaches a level, although its space is short before that.
+func (d *decision) keepsReplayedLogs() bool { return d.Facts.RotateSize == 0 }
+
+// anyMemberNeedsPurge reports whether the primary deletes replayed logs for the sake of a living member.
+func (d *decision) anyMemberNeedsPurge() bool {
+	for m := range d.shortRooms() {
+		if !d.keepsReplayedLogs() || schema.SpaceLevel.Of(m).Get(d.Tree) >= space.LevelWarn {
+			return true
+		}
+	}
+	return false
 }
 
 // isFilled reports whether all data of a clone or a restore passes through the log. Such logs are small and deleted
