@@ -25,6 +25,8 @@ type UnfinishedCommand struct {
 	Resources []string `json:"resources,omitempty"`
 	// Wants has the values that apply was to give to the keys of each of Resources; since version 0.7.
 	Wants map[string]map[string]string `json:"wants,omitempty"`
+	// Partial is set if some of these names or values did not fit into the link; since version 0.7.
+	Partial bool `json:"partial,omitempty"`
 	// Earlier has the unfinished commands about other resources, the newest first.
 	Earlier []UnfinishedCommand `json:"earlier,omitempty"`
 }

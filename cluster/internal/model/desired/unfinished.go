@@ -27,7 +27,7 @@ const (
 
 // LeftByApply returns the resources of a record that are missing, or still differ from the applied file.
 func LeftByApply(t readonly.Tree, record schema.UnfinishedCommand) []string {
-	return lists.Filter(record.Resources, func(name string) bool {
+	return left(record, func(name string) bool {
 		if name == WholeCluster {
 			return !clusterHas(t, record.Wants[name])
 		}
@@ -37,12 +37,22 @@ func LeftByApply(t readonly.Tree, record schema.UnfinishedCommand) []string {
 
 // LeftByRestore returns the resources of a record that still lack their data or their settings.
 func LeftByRestore(t readonly.Tree, record schema.UnfinishedCommand) []string {
-	return lists.Filter(record.Resources, func(name string) bool {
+	return left(record, func(name string) bool {
 		if name == WholeCluster {
 			return len(schema.Voters.Get(t).Nodes) == 0 && len(Defaults(t)) == 0
 		}
 		return !isRestored(t, symlinktree.Resource(name))
 	})
+}
+
+// left returns the resources of a record that have work. A partial record cannot show that all work is done, so its
+// resources count until the command is repeated.
+func left(record schema.UnfinishedCommand, hasWork func(name string) bool) []string {
+	names := lists.Filter(record.Resources, hasWork)
+	if len(names) == 0 && record.Partial {
+		return record.Resources
+	}
+	return names
 }
 
 func isRestored(t readonly.Tree, r symlinktree.Resource) bool {

@@ -54,6 +54,12 @@ func TestLeftWithoutValues(t *testing.T) {
 	}
 }
 
+func TestPartialRecordStays(t *testing.T) {
+	if left := LeftByApply(finishedByHand(), schema.UnfinishedCommand{Resources: []string{"r"}, Partial: true}); len(left) == 0 {
+		t.Error("the resources that did not fit into the record count as finished")
+	}
+}
+
 func TestLeftByRestore(t *testing.T) {
 	empty := finishedByHand().With("placement", `{"creator":"aaaaaaaa"}`)
 	for name, c := range map[string]struct {

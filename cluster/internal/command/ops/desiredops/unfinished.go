@@ -181,8 +181,10 @@ func (t task) encode(list []schema.UnfinishedCommand) string {
 		switch count := len(largest.Resources); {
 		case count > 1:
 			largest.Resources = largest.Resources[count/2:]
+			largest.Partial = true
 		case len(list) == 1 && len(newest.Wants) > 0:
 			list[0].Wants = nil
+			list[0].Partial = true
 		case len(list) == 1 && newest.Args != nil:
 			list[0].Args = nil
 		default:

@@ -84,7 +84,7 @@ func TestRecordFitsIntoLink(t *testing.T) {
 	wants := map[string]map[string]string{"resource": {"size": "1G"}, "last": {"copies": "3"}}
 	for file, want := range map[string]string{"/short": `"last":{"copies":"3"}`, strings.Repeat("/long", 1000): `"host":"a"`} {
 		text := task{link: schema.UnfinishedApply}.encode([]schema.UnfinishedCommand{{Host: "a", Args: []string{file}, Resources: many, Wants: wants}})
-		if len(text) > symlinktree.MaxNewValue || !strings.Contains(text, want) || !strings.Contains(text, `"last"`) {
+		if len(text) > symlinktree.MaxNewValue || !strings.Contains(text, want) || !strings.Contains(text, `"last"],`) || !strings.Contains(text, `"partial"`) {
 			t.Errorf("the link has %d bytes, and should have %s and the last resource: %s", len(text), want, text)
 		}
 	}
