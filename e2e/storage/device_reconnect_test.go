@@ -12,6 +12,7 @@ import (
 	"mars/internal/format/schema"
 	"mars/internal/sys/nbdclient"
 	"mars/internal/testkit/testutil"
+	"mars/symlinktree"
 )
 
 // TestIdleClient: a QEMU that has not noticed a restart of marsd still counts as a user, until it ends.
@@ -148,16 +149,23 @@ func TestFlushedClientAfterTakeover(t *testing.T) {
 			vm := rig.OpenQemuIO(t, options)
 			vm.Works(a, "write -f -P 2 0 4k")
 			promised := func() string {
-				return schema.FlushedAt.Of("r0", a.Name).Parse(b.Res("actual-hosta/flushed-at")).V.At
+				promise := schema.FlushedAt.Of("r0", a.Name).Parse(b.Res("actual-hosta/flushed-at")).V
+				if promise.Leases[b.Name] == 0 {
+					return ""
+				}
+				return promise.At
 			}
 			inEmptyLog := func() bool { return strings.HasSuffix(promised(), ",0") }
 			b.WaitFor("has the promise", func() bool { return strings.HasPrefix(promised(), "log-") && !inEmptyLog() })
 			switch event {
 			case "crash":
-				before := b.Res("actual-hosta/flushed-at")
+				promisedRun := func() symlinktree.Stamp {
+					return schema.FlushedAt.Of("r0", a.Name).Parse(b.Res("actual-hosta/flushed-at")).V.Runs[b.Name]
+				}
+				before := promisedRun()
 				b.Kill()
 				b.Start()
-				b.WaitFor("has the promise for its new run", func() bool { return b.Res("actual-hosta/flushed-at") != before })
+				b.WaitFor("has the promise for its new run", func() bool { return promisedRun() != before && promised() != "" })
 			case "restart":
 				a.Kill()
 				a.Start()

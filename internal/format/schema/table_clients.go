@@ -1,6 +1,10 @@
 package schema
 
-import "mars/internal/format/schema/value"
+import (
+	"time"
+
+	"mars/internal/format/schema/value"
+)
 
 // NBD clients that can reconnect, and the content that they have seen.
 var (
@@ -17,6 +21,8 @@ var (
 			"From version 0.7 on, without voters it counts for a member only until 60 s after the time in `leases`")
 	LeaseRequest = ofMember("resource-R/actual-H/lease-request", stampOrZero, marsd, Ours,
 		"the time by the clock of H at which it has last asked the primary for a lease on `flushed-at`; 0: it needs none. Since version 0.7")
+	Leases = ofMember("resource-R/local-H/leases", jsonType[GrantedLeases]("JSON object"), marsd, EndsWithMember,
+		"the leases that H has granted in `flushed-at`, for the next marsd in the same boot; since version 0.7")
 	ReconnectBy = ofMember("resource-R/local-H/reconnect-by", stampOrZero, marsd, EndsWithMember,
 		"until when H admits the idle clients of the previous primary, by the clock of H; since version 0.7")
 	MemberRun = ofMember("resource-R/actual-H/run", stampOrZero, marsd, Ours,
@@ -38,4 +44,18 @@ type Flushed struct {
 	Runs map[string]value.Stamp `json:"runs,omitempty"` // the link MemberRun of each other member
 	// Leases has the link LeaseRequest of each member that has one; since version 0.7.
 	Leases map[string]value.Stamp `json:"leases,omitempty"`
+}
+
+// GrantedLeases is the value of the link Leases.
+type GrantedLeases struct {
+	Boot     string                  `json:"boot"`
+	Members  int                     `json:"members"` // for how many a FLUSH waits until the leases have expired
+	ByMember map[string]GrantedLease `json:"by_member,omitempty"`
+}
+
+// GrantedLease is the lease of one member.
+type GrantedLease struct {
+	Request value.Stamp   `json:"request"` // its link LeaseRequest
+	Run     value.Stamp   `json:"run"`     // its link MemberRun
+	Expiry  time.Duration `json:"expiry"`  // since the boot
 }

@@ -65,10 +65,9 @@ func warnIdleClients(s *control.Session, mode symlinktree.SyncMode) {
 		s.Warn("the new sync mode of %s %s", s.Res, takeover.LeaseDelay)
 	}
 	for _, m := range symlinktree.Members(s.Tree, s.Res) {
-		// A member of version 0.6 relies on the promise without a lease.
-		if c.Silent(m) && !buildtag.Has(s.Tree, m, buildtag.Level07) {
-			s.Warn("%s does not learn that %s leaves mode sync. Until it has contact again, stop the clients of the NBD port "+
-				"before a failover to %s: it can admit them without their later writes", m, s.Res, m)
+		if m != primary && !buildtag.Has(s.Tree, m, buildtag.Level07) { // it relies on the promise without a lease
+			s.Warn("%s runs an older release. If it is cut off from %s now, stop the NBD clients of %s before a failover to it, "+
+				"because it can admit them without their later writes", m, primary, s.Res)
 		}
 	}
 }

@@ -70,12 +70,14 @@ type Failover struct {
 	unwitnessed bool
 	// neverHeard is set if the tree has no heartbeat of the old primary, so that the age of its links is unknown.
 	neverHeard bool
-	// idleLease is how long the idle clients of the port can still reconnect; it is not positive if they cannot.
-	idleLease  time.Duration
-	standbyOf  schema.RoleRecord // the record whose limits bound the loss; zero if the host is no standby
-	forced     bool              // the claim also succeeds if standbyOf is outdated
-	backupHint string            // see backupHint
-	openings   []string          // see describeOpenings
+	// idleClients is set if the clients of the port were idle at the last contact with the old primary. idleLease is how
+	// long they can still reconnect; it is not positive if they cannot.
+	idleClients bool
+	idleLease   time.Duration
+	standbyOf   schema.RoleRecord // the record whose limits bound the loss; zero if the host is no standby
+	forced      bool              // the claim also succeeds if standbyOf is outdated
+	backupHint  string            // see backupHint
+	openings    []string          // see describeOpenings
 }
 
 // PlanFailover decides how the host of c becomes primary, or refuses. For a handover the checks of CheckPrimary and

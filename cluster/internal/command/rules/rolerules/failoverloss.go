@@ -38,6 +38,7 @@ func (f *Failover) describeUnknown(c *status.Context, silent []string) {
 	f.KeepsConfirmed = f.SyncMode && degraded == 0 && getsAll &&
 		missingConfirmers(t, r, c.Host, f.Old, silent) < mode.Members
 	f.boundByRecord(t, r, c.Host)
+	f.idleClients = schema.FlushedAt.Of(r, f.Old).Exists(t)
 	f.idleLease = takeover.LeaseExpiry(t, r, f.Old, c.Host).Sub(c.Real)
 	if f.KeepsConfirmed || SteppedDown(t, r, f.Old) {
 		return
@@ -250,12 +251,20 @@ func (f Failover) Statement() []string {
 	} else if f.SyncMode {
 		lines = append(lines, "mode sync: writes that a FLUSH has confirmed can be lost, because a member that confirms is missing")
 	}
-	if f.KeepsConfirmed && f.idleLease > 0 && !f.standbyOf.Active() {
-		lines = append(lines, fmt.Sprintf("idle clients of the NBD port can continue if they reconnect within %s; "+
-			"later they are refused, because %s can then answer them alone", f.idleLease.Round(time.Second), f.Old))
+	if f.KeepsConfirmed && f.idleClients && !f.standbyOf.Active() {
+		lines = append(lines, f.idleClientsText())
 	}
 	if f.forced && f.standbyOf.Active() {
 		lines = append(lines, "that holds only if the voters still list this node as a standby; without --force they check that first")
 	}
 	return append(lines, f.openings...)
+}
+
+// idleClientsText tells whether the idle clients of the NBD port can continue after a failover without voters.
+func (f Failover) idleClientsText() string {
+	remedy := fmt.Sprintf("marsadm admit-clients admits them if %s has not been set to another sync mode", f.Old)
+	if f.idleLease > 0 {
+		return fmt.Sprintf("idle NBD clients can continue if they reconnect within %s. After that, %s", f.idleLease.Round(time.Second), remedy)
+	}
+	return "idle NBD clients are refused, because this node has no valid lease for them. " + remedy
 }

@@ -58,6 +58,9 @@ func (g *Registry) BecomePrimary(current, next logfile.Name) error {
 	res := g.r.Res
 	node := g.r.Node
 	g.noteConnected()
+	if current.Host != node {
+		g.forgetLeases()
+	}
 	end := g.log.End()
 	keepsAnswered, leaseExpiry := g.keepsAnswered(s, end)
 	needsProof := mayLoseUnflushed(s, res, node, current)

@@ -107,6 +107,11 @@ func (s *story) step(name string) {
 	case "renewal":
 		time.Sleep(leaseRenewal)
 	case "round":
+	case "request-ends": // b has learned of the new mode, but a cannot recall the lease any more
+		s.must(s.a.Tree.Set(schema.LeaseRequest.Of("r", "b").To(0)))
+	case "reboot":
+		s.must(s.a.Tree.Unlink(s.registry.storedLeases().Path))
+		s.step("restart")
 	case "lease-expires":
 		time.Sleep(takeover.ClientLease)
 	case "voters":

@@ -18,14 +18,16 @@ const leaseRenewal = 10 * time.Second
 
 // leaseRequest is the last request of a member.
 type leaseRequest struct {
-	value   symlinktree.Stamp
+	value symlinktree.Stamp
+	// arrived is zero if the request is from before this marsd or this primary. Its member can be long gone, so it gets no
+	// new lease.
 	arrived time.Time
 }
 
 // lease is what a primary has granted to one run of a member.
 type lease struct {
-	run    symlinktree.Stamp
-	expiry time.Time
+	request, run symlinktree.Stamp
+	expiry       time.Time
 }
 
 // leases is the side of the primary.
@@ -33,6 +35,13 @@ type leases struct {
 	requests map[string]leaseRequest // by member
 	granted  map[string]lease        // by member
 	members  int                     // for how many a FLUSH has to wait until the leases have expired
+}
+
+// dropRequests makes the members renew their requests before they get a lease.
+func (l *leases) dropRequests() {
+	for m, request := range l.requests {
+		l.requests[m] = leaseRequest{value: request.value}
+	}
 }
 
 // hasVoters reports whether a role record decides about the failovers of the resource. A primary then cannot stop waiting
@@ -52,8 +61,9 @@ func (g *Registry) requestLease(v validity) {
 		return
 	}
 	age := time.Since(last.Time())
-	if age < 0 || age >= leaseRenewal {
-		owned.By(g.r, link).Put(stampOf(time.Now()))
+	hasNewPrimary := link.Read(g.r.Tree).Stamp < schema.IsPrimary.Of(g.r.Res, g.lastPrimary()).Read(g.r.Tree).Stamp
+	if age < 0 || age >= leaseRenewal || hasNewPrimary {
+		g.addresses.logFailure(g.r.Tree.Touch(link.To(stampOf(time.Now()))))
 		age = 0
 	}
 	g.alarm.wakeIn(leaseRenewal - age)
@@ -64,13 +74,14 @@ func (g *Registry) needsLease(v validity) bool {
 	if !ordered || !g.r.Member() || g.hasVoters() {
 		return false
 	}
-	isLastPrimary := schema.LastPrimary.Of(g.r.Res).Is(g.r.Tree, g.r.Node)
-	return !isLastPrimary && len(g.addresses.records(v)) > 0
+	return g.lastPrimary() != g.r.Node && len(g.addresses.records(v)) > 0
 }
+
+func (g *Registry) lastPrimary() string { return schema.LastPrimary.Of(g.r.Res).Get(g.r.Tree) }
 
 // noteRequests records when the request of each member has arrived. g.mu is held.
 func (g *Registry) noteRequests() {
-	if ordered, inForce := g.modeSync(); !ordered && !inForce {
+	if !schema.SyncMode.Of(g.r.Res).Exists(g.r.Tree) {
 		return
 	}
 	s := g.r.Tree.Snapshot()
@@ -84,21 +95,32 @@ func (g *Registry) noteRequests() {
 
 // grantLeases grants the requests of some runs, and returns their values for the promise. members is the number of
 // members in the promised mode. g.mu is held.
-func (g *Registry) grantLeases(runs map[string]symlinktree.Stamp, members int) map[string]symlinktree.Stamp {
+func (g *Registry) grantLeases(runs map[string]symlinktree.Stamp, members int) (map[string]symlinktree.Stamp, error) {
 	if g.hasVoters() {
-		return nil
+		return nil, nil
 	}
 	g.leases.members = members
 	values := make(map[string]symlinktree.Stamp)
 	for m, run := range runs {
 		request := g.leases.requests[m]
-		if request.value == 0 {
-			continue
+		if request.value != 0 && !request.arrived.IsZero() {
+			g.leases.granted[m] = lease{request: request.value, run: run, expiry: request.arrived.Add(takeover.ClientLease)}
 		}
-		values[m] = request.value
-		g.leases.granted[m] = lease{run: run, expiry: request.arrived.Add(takeover.ClientLease)}
+		if granted := g.leases.granted[m]; granted.request != 0 && granted.run == run {
+			values[m] = granted.request
+		}
 	}
-	return values
+	return values, g.storeLeases()
+}
+
+// forgetLeases is called when this node follows another primary. The requests so far were meant for that one, and the
+// leases that this node has granted before concern an earlier log.
+func (g *Registry) forgetLeases() {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.noteRequests()
+	g.leases.dropRequests()
+	clear(g.leases.granted)
 }
 
 // leaseLeft returns the time until no member can rely on a lease any more. g.mu is held.
@@ -142,7 +164,7 @@ func (g *Registry) recallLeases() {
 // primary that reaches its members changes the mode at once. g.mu is held.
 func (g *Registry) returnLease() {
 	t := g.r.Tree
-	primary := schema.LastPrimary.Of(g.r.Res).Get(t)
+	primary := g.lastPrimary()
 	if primary != "" && primary != g.r.Node && g.run < takeover.LeaseRecall(t, g.r.Res, primary) {
 		g.run = t.Clock().Now()
 	}

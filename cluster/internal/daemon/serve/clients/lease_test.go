@@ -7,25 +7,29 @@ import (
 
 	"mars/cluster/internal/model/takeover"
 	"mars/internal/format/schema"
+	"mars/logfile"
 )
 
 // A primary keeps mode sync only while a member can rely on its lease.
 func TestIdleClientDelaysWeakerMode(t *testing.T) {
 	inForce := map[string]string{
-		"idle cut async":                          "sync,1",
-		"idle cut async renewal renewal":          "sync,1",
-		"idle cut async restart":                  "sync,1",
-		"idle cut restart-without-link async":     "sync,1",
-		"sync,2 idle cut sync,1":                  "sync,2",
-		"idle cut sync,2":                         "sync,2",
-		"idle cut async lease-expires":            "async",
-		"idle cut lease-expires async":            "async",
-		"idle async round":                        "async", // b has returned the lease
-		"idle restart-without-link async round":   "async",
-		"sync,2 idle sync,1 round":                "sync,1",
-		"idle write cut async":                    "async", // the client is not idle
-		"voters round round idle cut async":       "async",
-		"idle async round sync,1 round cut async": "sync,1",
+		"idle cut async":                            "sync,1",
+		"idle cut async renewal renewal":            "sync,1",
+		"idle cut async restart":                    "sync,1",
+		"idle cut restart-without-link async":       "sync,1",
+		"idle cut async request-ends restart":       "sync,1",
+		"idle cut lease-expires restart idle async": "async", // a restart renews no lease
+		"idle cut reboot lease-expires async":       "async",
+		"sync,2 idle cut sync,1":                    "sync,2",
+		"idle cut sync,2":                           "sync,2",
+		"idle cut async lease-expires":              "async",
+		"idle cut lease-expires async":              "async",
+		"idle async round":                          "async", // b has returned the lease
+		"idle restart-without-link async round":     "async",
+		"sync,2 idle sync,1 round":                  "sync,1",
+		"idle write cut async":                      "async", // the client is not idle
+		"voters round round idle cut async":         "async",
+		"idle async round sync,1 round cut async":   "sync,1",
 	}
 	forStories(t, "sync,1 write flush", inForce, func(t *testing.T, s *story, want string) {
 		if got := s.registry.modeInForce().String(); got != want {
@@ -51,6 +55,24 @@ func TestIdleClientLeaseWakesWorkers(t *testing.T) {
 		}
 		if waited := time.Since(start); waited > takeover.ClientLease {
 			t.Errorf("a has kept its mode for %v", waited)
+		}
+	})
+}
+
+// A member that was lost together with the old primary does not delay the next mode of the new one.
+func TestIdleClientLeasesEndWithFailover(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := play(t, "sync,1 write flush join-c idle cut")
+		s.must(s.b.Tree.Set(schema.LeaseRequest.Of("r", "c").To(stampOf(time.Now()))))
+		s.successor.Report(false)
+		s.failOver()
+		s.set(s.b, "actual-b/sync-mode", "sync,1")
+		s.successor.log = &fakeLog{end: logfile.Position{Log: logfile.Name{Seq: 2, Host: "b"}}}
+		s.successor.Report(true)
+		s.step("idle")
+		s.successor.Report(true)
+		if !s.successor.flushedAt().Exists(s.b.Tree) || s.successor.LeasedMembers() != 0 {
+			t.Errorf("b promises %+v, and waits for %d members", s.successor.flushedAt().Get(s.b.Tree), s.successor.LeasedMembers())
 		}
 	})
 }

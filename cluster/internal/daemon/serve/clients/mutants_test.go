@@ -21,7 +21,7 @@ func TestMutants(t *testing.T) {
 		{"a lease never expires", "promise.go", "return left > 0", "return (ON || left > 0)"},
 		{"a late client continues", "epoch.go", "!leaseExpiry.IsZero()", "OLD && !ON"},
 		{"the primary does not keep a lease", "lease.go", "if left == 0", "OLD || ON"},
-		{"a restart forgets the leases", "promise.go", "if inForce {", "if inForce && !ON {"},
+		{"a restart forgets the leases", "promise.go", "g.inheritLeases()", "if !ON { OLD }"},
 		{"any automatic takeover keeps the epoch", "epoch.go", "event.MaxLoss == 0", "(ON || OLD)"},
 	}
 	mutants.Check(t, "cluster/internal/daemon/serve/clients", "^TestIdleClient", list)

@@ -38,7 +38,11 @@ func (g *Registry) promise(batches uint64, end logfile.Position) {
 	if !known || !g.writes.promise(batches, end) {
 		return
 	}
-	granted := g.grantLeases(runs, g.modeInForce().Members)
+	granted, err := g.grantLeases(runs, g.modeInForce().Members)
+	if err != nil {
+		g.addresses.logFailure(err)
+		return
+	}
 	if !isPromised(s, g.r.Res, end, runs) || !maps.Equal(granted, g.flushedAt().Get(s).Leases) {
 		g.addresses.logFailure(t.Touch(g.flushedAt().To(schema.Flushed{At: end.String(), Runs: runs, Leases: granted})))
 	}
@@ -55,12 +59,7 @@ func (g *Registry) inheritPromise() {
 		return
 	}
 	g.writes.promise(0, logfile.Position{}) // each record that this marsd writes comes after the promised position
-	if inForce {
-		// The age of the requests is unknown, so their leases begin again.
-		g.noteRequests()
-		runs, _ := runsOf(g.r.Tree.Snapshot(), g.r.Res, g.r.Node)
-		g.grantLeases(runs, g.modeInForce().Members)
-	}
+	g.inheritLeases()
 }
 
 // expirePromise ends the promise when no FLUSH waits for members any more, and deletes the link of a promise that has

@@ -66,6 +66,8 @@ func New(r *local.Replica, dir string) *Registry {
 		leases:    leases{requests: map[string]leaseRequest{}, granted: map[string]lease{}},
 		alarm:     alarm{wake: r.Wake},
 	}
+	g.noteRequests()
+	g.leases.dropRequests()
 	g.inheritPromise()
 	g.beginRun(dir)
 	g.publishRun()
