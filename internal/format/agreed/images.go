@@ -51,9 +51,9 @@ func (l *Ledger) imagesEdited() bool {
 	if seal := l.record.Images; seal != nil {
 		return seal.brokenBy(images)
 	}
-	// Version 0.6 stores no times, but writes the record after it has closed the disk.
+	// Version 0.6 stores no times. It writes the record after it has closed the disk, but not at a reload.
 	file, err := l.cfg.FS.Lstat(l.cfg.Record)
-	return err != nil || modifiedAfter(images, file.ModTime())
+	return err != nil || (modifiedAfter(images, file.ModTime()) && modifiedAfter(images, l.cfg.LastWriteback))
 }
 
 // Idle is called when the dirty zone is empty, so that writeback calls Move before its next write. It stores the times of

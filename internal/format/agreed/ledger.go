@@ -7,6 +7,7 @@ import (
 	"iter"
 	"log/slog"
 	"slices"
+	"time"
 
 	"mars/internal/format/emptymap"
 	"mars/internal/format/extent"
@@ -29,6 +30,8 @@ type Config struct {
 
 	Era     int64 // changes when another release has run on this node
 	Cluster Cluster
+
+	LastWriteback time.Time // when the previous marsd has last published the position of the disk
 }
 
 // Disk is what a Ledger needs of an open disk. Only Seal, Images and FinalImages block.

@@ -38,6 +38,8 @@ func NewLedger(r *local.Replica, peers Peers) *agreed.Ledger {
 		Temporary:  localFile(r, schema.NextAgreedFile),
 		Era:        buildtag.Era(r.Links(), r.Node),
 		Cluster:    &supplier{r: r, peers: peers},
+
+		LastWriteback: schema.Replay.Of(r.Res, r.Node).Read(r.Links()).Stamp.Time(),
 	})
 }
 
