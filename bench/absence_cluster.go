@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"mars/internal/sys/nbdclient"
-	"mars/internal/testkit/packetline"
+	"mars/internal/testkit/packetpath"
 	"mars/internal/testkit/realnode"
 )
 
@@ -22,7 +22,7 @@ type smallCluster struct {
 	table     *table
 	size      int64 // of the device
 	dir       string
-	line      *packetline.Line
+	line      *packetpath.Line
 	a, b, far *marsNode
 	mounts    []string
 	lastSeed  byte // of the last burst
@@ -31,19 +31,19 @@ type smallCluster struct {
 // prepare creates the machines. Call remove also after an error.
 func (c *smallCluster) prepare(bin string) (err error) {
 	c.size = 8 * c.o.absenceRoot
-	c.line = packetline.New("cubic")
+	c.line = packetpath.New("cubic")
 	c.dir, err = tempIn(c.o, "absence")
 	if err != nil {
 		return err
 	}
 	var errA, errB, errFar error
-	c.a, errA = c.newNode(bin, "nodea", packetline.East)
-	c.b, errB = c.newNode(bin, "nodeb", packetline.East)
-	c.far, errFar = c.newNode(bin, "nodec", packetline.West)
+	c.a, errA = c.newNode(bin, "nodea", packetpath.East)
+	c.b, errB = c.newNode(bin, "nodeb", packetpath.East)
+	c.far, errFar = c.newNode(bin, "nodec", packetpath.West)
 	return errors.Join(errA, errB, errFar)
 }
 
-func (c *smallCluster) newNode(bin, name string, site packetline.Site) (*marsNode, error) {
+func (c *smallCluster) newNode(bin, name string, site packetpath.Site) (*marsNode, error) {
 	host, err := c.line.Add(site)
 	if err != nil {
 		return nil, err

@@ -9,7 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"mars/internal/testkit/packetline"
+	"mars/internal/testkit/packetpath"
 	"mars/internal/testkit/realnode"
 )
 
@@ -94,33 +94,33 @@ type distantPair struct {
 	pair
 	o         options
 	bin, name string
-	shape     packetline.Shape
-	line      *packetline.Line
-	hosts     map[*marsNode]*packetline.Host
+	shape     packetpath.Shape
+	line      *packetpath.Line
+	hosts     map[*marsNode]*packetpath.Host
 }
 
 func newDistantPair(o options, bin, name string, mbit int64) *distantPair {
-	return &distantPair{o: o, bin: bin, name: name, hosts: map[*marsNode]*packetline.Host{},
-		shape: packetline.Shape{RoundTrip: packetline.Distant, Rate: mbit * packetline.Mbit}}
+	return &distantPair{o: o, bin: bin, name: name, hosts: map[*marsNode]*packetpath.Host{},
+		shape: packetpath.Shape{RoundTrip: packetpath.Distant, Rate: mbit * packetpath.Mbit}}
 }
 
 // start forms a cluster without a resource. Each node has a pool. Call stop also after an error.
 func (p *distantPair) start(ctx context.Context) (err error) {
-	p.line = packetline.New(p.o.distanceTCP)
+	p.line = packetpath.New(p.o.distanceTCP)
 	if p.dir, err = tempIn(p.o, "distance"); err != nil {
 		return err
 	}
-	if p.a, err = p.newNode("nodea", packetline.East); err != nil {
+	if p.a, err = p.newNode("nodea", packetpath.East); err != nil {
 		return err
 	}
-	if p.b, err = p.newNode("nodeb", packetline.West); err != nil {
+	if p.b, err = p.newNode("nodeb", packetpath.West); err != nil {
 		return err
 	}
 	return inOrder(ctx, p.a.command("create-cluster", "--ip="+p.a.Addr), p.a.daemon, p.b.daemon,
 		p.b.command("join-cluster", p.a.Name, p.a.Addr, "--ip="+p.b.Addr))
 }
 
-func (p *distantPair) newNode(name string, site packetline.Site) (*marsNode, error) {
+func (p *distantPair) newNode(name string, site packetpath.Site) (*marsNode, error) {
 	host, err := p.line.Add(site)
 	if err != nil {
 		return nil, err
@@ -153,7 +153,7 @@ func (p *distantPair) amount() int64 {
 func (p *distantPair) timed(cost *transfer, steps ...step) step {
 	return func(ctx context.Context) error {
 		p.line.Set(p.shape)
-		defer p.line.Set(packetline.Shape{})
+		defer p.line.Set(packetpath.Shape{})
 		p.line.Reset()
 		begin := time.Now()
 		var early atomic.Int64
@@ -166,7 +166,7 @@ func (p *distantPair) timed(cost *transfer, steps ...step) step {
 }
 
 func (p *distantPair) carried() int64 {
-	return p.line.Carried(packetline.East, packetline.West).Bytes + p.line.Carried(packetline.West, packetline.East).Bytes
+	return p.line.Carried(packetpath.East, packetpath.West).Bytes + p.line.Carried(packetpath.West, packetpath.East).Bytes
 }
 
 // profiled runs a step, and with -profile records both nodes for the time of one transfer.

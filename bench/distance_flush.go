@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"mars/internal/sys/wait"
-	"mars/internal/testkit/packetline"
+	"mars/internal/testkit/packetpath"
 )
 
 // distantFlushTable measures how long applications in mode sync wait for a distant replica.
@@ -93,7 +93,7 @@ func (p *distantPair) flushBesideOverload(ctx context.Context) ([]float64, error
 	load, stop := context.WithCancel(ctx)
 	ended := make(chan error)
 	go func() { ended <- together(load, writers...) }()
-	seconds, err := p.flushes(ctx, 1+int(p.o.distanceTime/packetline.Distant), 8<<10, 50*time.Millisecond)
+	seconds, err := p.flushes(ctx, 1+int(p.o.distanceTime/packetpath.Distant), 8<<10, 50*time.Millisecond)
 	stop()
 	if loadErr := <-ended; !errors.Is(loadErr, context.Canceled) {
 		err = errors.Join(err, loadErr)

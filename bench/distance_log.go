@@ -12,7 +12,7 @@ import (
 
 	"mars/internal/sys/nbdclient"
 	"mars/internal/sys/wait"
-	"mars/internal/testkit/packetline"
+	"mars/internal/testkit/packetpath"
 )
 
 // logDisk is the size of the disks of the rows that measure logs.
@@ -38,7 +38,7 @@ func (p *distantPair) catchUp(ctx context.Context) (ours, line transfer, err err
 func (p *distantPair) twoReplicas(ctx context.Context) (two, one transfer, err error) {
 	a := p.a
 	b := p.b
-	c, err := p.newNode("nodec", packetline.West)
+	c, err := p.newNode("nodec", packetpath.West)
 	if err == nil {
 		err = c.daemon(ctx)
 	}

@@ -13,7 +13,7 @@ import (
 	"strings"
 	"time"
 
-	"mars/internal/format/snapshot"
+	"mars/internal/storage/snapshot"
 	"mars/internal/sys/nbdclient"
 	"mars/internal/sys/vfs"
 	"mars/internal/testkit/realnode"

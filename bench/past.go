@@ -12,8 +12,8 @@ import (
 	"syscall"
 	"time"
 
-	"mars/internal/format/snapshot"
-	"mars/internal/format/timeline"
+	"mars/internal/storage/snapshot"
+	"mars/internal/storage/timeline"
 	"mars/internal/sys/vfs"
 )
 

@@ -10,7 +10,7 @@ import (
 	"syscall"
 	"time"
 
-	"mars/internal/format/snapshot"
+	"mars/internal/storage/snapshot"
 )
 
 // verifyTable compares marsadm verify of two members with a plain direct read of their disks. Both disks are on one file

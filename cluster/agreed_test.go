@@ -9,7 +9,7 @@ import (
 	"mars/cluster/internal/model/verifystate"
 	"mars/cluster/internal/storage/archive"
 	"mars/internal/format/schema"
-	"mars/internal/format/snapshot"
+	"mars/internal/storage/snapshot"
 	"mars/internal/testkit/overlay"
 	"mars/internal/testkit/testutil"
 )
@@ -276,9 +276,9 @@ func TestAgreedMutants(t *testing.T) {
 	for test, p := range map[string]overlay.Patch{
 		"TestSingleFaults":       {File: daemon + "verifier/steps.go", Old: "if e.digestsDecide(", New: "if !e.digestsDecide("},
 		"TestEditedPrimaryWins":  {File: daemon + "verifier/remember.go", Old: " && !e.cfg.Ledger.Edited()", New: ""},
-		"TestEditedImageWins":    {File: "internal/format/agreed/ledger.go", Old: ", l.imagesEdited():", New: ":"},
+		"TestEditedImageWins":    {File: "internal/storage/scrubsums/ledger.go", Old: ", l.imagesEdited():", New: ":"},
 		"TestBackupChecksSource": {File: daemon + "archiver/image.go", Old: "w.cfg.Ledger.CheckSnapshot(ctx, snap)", New: "snap"},
-		"TestCloneChecksSource":  {File: "internal/format/snapshot/shared.go", Old: "shared := false", New: "shared := true"},
+		"TestCloneChecksSource":  {File: "internal/storage/snapshot/shared.go", Old: "shared := false", New: "shared := true"},
 	} {
 		t.Run(test, func(t *testing.T) { testutil.DetectsIn(t, testutil.TierAll, p, "-run=^"+test+"$") })
 	}

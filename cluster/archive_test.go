@@ -12,8 +12,8 @@ import (
 
 	"mars/cluster/internal/storage/archive"
 	"mars/internal/format/schema"
-	"mars/internal/format/snapshot"
-	"mars/internal/format/timeline"
+	"mars/internal/storage/snapshot"
+	"mars/internal/storage/timeline"
 	"mars/internal/sys/vfs"
 	"mars/logfile"
 )

@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"mars/cluster/export"
-	"mars/cluster/internal/daemon/past/snapshots"
+	"mars/cluster/internal/daemon/pitr/snapshots"
 	"mars/cluster/internal/daemon/serve/devices"
 	"mars/cluster/internal/daemon/serve/inherited"
 	"mars/cluster/internal/model/growth"

@@ -6,7 +6,7 @@ import (
 
 	"mars/cluster/internal/model/job"
 	"mars/internal/format/schema"
-	"mars/internal/format/snapshot"
+	"mars/internal/storage/snapshot"
 	"mars/symlinktree"
 )
 

@@ -13,7 +13,7 @@ import (
 	"mars/device"
 	"mars/internal/format/lineage"
 	"mars/internal/format/schema"
-	"mars/internal/format/timeline"
+	"mars/internal/storage/timeline"
 	"mars/internal/sys/logkey"
 	"mars/logfile"
 )

@@ -17,11 +17,11 @@ import (
 	"mars/cluster/plan"
 	"mars/device"
 	"mars/device/kernel"
-	"mars/internal/format/agreed"
 	"mars/internal/format/replicaread"
 	"mars/internal/format/schema"
-	"mars/internal/format/snapshot"
 	"mars/internal/format/volume"
+	"mars/internal/storage/scrubsums"
+	"mars/internal/storage/snapshot"
 	"mars/internal/sys/logkey"
 	"mars/logfile"
 	"mars/symlinktree"
@@ -111,7 +111,7 @@ func (w *worker) attach(ctx context.Context) (func(), error) {
 		Written:        written,
 		Evidence:       evidence,
 		Empty:          w.disk.emptyMapConfig(s, in, adopted),
-		Agreed:         agreed.For(w.ledger),
+		Agreed:         scrubsums.For(w.ledger),
 		Lineage:        tracker,
 		Transfers:      w.n.transfers,
 		PageCache:      w.n.pageCache,

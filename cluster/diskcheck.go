@@ -10,10 +10,10 @@ import (
 	"mars/cluster/internal/model/growth"
 	"mars/cluster/plan"
 	"mars/device"
-	"mars/internal/format/emptymap"
-	"mars/internal/format/lost"
 	"mars/internal/format/schema"
-	"mars/internal/format/snapshot"
+	"mars/internal/storage/badblocks"
+	"mars/internal/storage/emptymap"
+	"mars/internal/storage/snapshot"
 	"mars/internal/sys/logkey"
 	"mars/logfile"
 	"mars/symlinktree"
@@ -33,7 +33,7 @@ type checkedDisk struct {
 	lostFrom int64           // the published value of Engine.LostFrom
 	fault    diskFault
 
-	setIncomplete func(bool) error // see lost.Config
+	setIncomplete func(bool) error // see badblocks.Config
 }
 
 // errOtherDisk: the disk does not have the data that this node has written.
@@ -137,8 +137,8 @@ func (d *checkedDisk) emptyMapConfig(s *symlinktree.Snapshot, in plan.Intent, ad
 // trackLost gives a disk its record of lost ranges. The disk has passed its check, because the record would take the
 // sectors of another disk for written.
 func (d *checkedDisk) trackLost(disk *device.Disk) error {
-	cfg := lost.Config{FS: d.FS, Path: d.Path(schema.LostFile), SetIncomplete: d.setIncomplete, Changed: d.Wake}
-	return device.TrackLost(disk, lost.For(cfg))
+	cfg := badblocks.Config{FS: d.FS, Path: d.Path(schema.LostFile), SetIncomplete: d.setIncomplete, Changed: d.Wake}
+	return device.TrackLost(disk, badblocks.For(cfg))
 }
 
 // finishAdoption removes the evidence of the former disk. It is called when other members know that they have to copy

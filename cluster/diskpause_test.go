@@ -15,7 +15,7 @@ import (
 	"mars/cluster/internal/storage/archive"
 	"mars/device/nbd"
 	"mars/internal/format/schema"
-	"mars/internal/format/snapshot"
+	"mars/internal/storage/snapshot"
 	"mars/internal/sys/vfs"
 	"mars/symlinktree"
 )

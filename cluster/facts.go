@@ -3,7 +3,7 @@ package cluster
 import (
 	"errors"
 
-	"mars/cluster/internal/model/takeover"
+	"mars/cluster/internal/model/failover"
 	"mars/cluster/internal/planning"
 	"mars/cluster/plan"
 	"mars/device"
@@ -45,7 +45,7 @@ func (w *worker) facts(s *symlinktree.Snapshot) plan.Facts {
 	f.Refused = n.peers.RefusedMember(members)
 	if schema.Primary.Of(w.Res).Get(s) == f.Node && f.Mode != plan.ModeLogging {
 		asked := f.Alive
-		if _, ok := takeover.Accepted(s, w.Res, f.Node, f.Current); ok {
+		if _, ok := failover.Accepted(s, w.Res, f.Node, f.Current); ok {
 			silence := min(n.cfg.AliveWindow, takeoverBeats*n.cfg.Heartbeat)
 			asked = n.peers.HeardWithin(silence)
 			if n.peers.OutOfContact(f.Current.Host, silence) { // the rest of its changes may never arrive

@@ -12,15 +12,15 @@ import (
 	"time"
 
 	"mars/cluster/fullsync"
-	"mars/cluster/internal/daemon/admission/gate"
-	"mars/cluster/internal/daemon/admission/proof"
+	"mars/cluster/internal/daemon/admission/auth"
 	"mars/cluster/internal/daemon/admission/secrets"
+	"mars/cluster/internal/daemon/admission/signing"
 	"mars/cluster/internal/daemon/archiver"
 	"mars/cluster/internal/daemon/auto/autorole"
 	"mars/cluster/internal/daemon/backlog"
 	"mars/cluster/internal/daemon/merge"
-	"mars/cluster/internal/daemon/past/snapshots"
 	"mars/cluster/internal/daemon/peers"
+	"mars/cluster/internal/daemon/pitr/snapshots"
 	"mars/cluster/internal/daemon/serve/inherited"
 	"mars/cluster/internal/daemon/services"
 	"mars/cluster/internal/daemon/verifier"
@@ -69,8 +69,8 @@ type Node struct {
 	peers        *peers.Set
 	secrets      *secrets.Keeper // nil: there is no file that can change
 	merger       *merge.Merger
-	proofs       *proof.Keeper
-	gate         *gate.Gate
+	proofs       *signing.Keeper
+	gate         *auth.Gate
 	auto         *autorole.Service
 	services     services.Host
 	space        *space.Watch
@@ -358,8 +358,8 @@ func (n *Node) openTree() error {
 		return fmt.Errorf("open tree %s: %w", n.cfg.Root, err)
 	}
 	n.tree = tree
-	n.proofs = proof.Open(proof.Config{Node: n.cfg.Node, FS: n.cfg.FS, Log: n.log, Tree: tree})
-	n.gate = &gate.Gate{Node: n.cfg.Node, Tree: tree, Now: n.cfg.Now, Log: n.log, Secrets: n.cfg.secrets}
+	n.proofs = signing.Open(signing.Config{Node: n.cfg.Node, FS: n.cfg.FS, Log: n.log, Tree: tree})
+	n.gate = &auth.Gate{Node: n.cfg.Node, Tree: tree, Now: n.cfg.Now, Log: n.log, Secrets: n.cfg.secrets}
 	n.merger = merge.New(n.mergeConfig())
 	n.peers.Attach(tree, n.merger, n.proofs, n.gate)
 	n.auto = n.newAutoService()

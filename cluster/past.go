@@ -9,8 +9,8 @@ import (
 	"path/filepath"
 
 	"mars/cluster/internal/daemon/archiver"
-	"mars/cluster/internal/daemon/past"
-	"mars/cluster/internal/daemon/past/snapshots"
+	"mars/cluster/internal/daemon/pitr"
+	"mars/cluster/internal/daemon/pitr/snapshots"
 	"mars/cluster/internal/daemon/replica"
 	"mars/cluster/internal/daemon/serve/devices"
 	"mars/cluster/internal/model/buildtag"
@@ -18,10 +18,10 @@ import (
 	"mars/cluster/internal/model/message"
 	"mars/cluster/internal/model/remote"
 	"mars/cluster/internal/planning"
-	"mars/cluster/internal/planning/pastplan"
+	"mars/cluster/internal/planning/pitrplan"
 	"mars/cluster/plan"
 	"mars/internal/format/schema"
-	"mars/internal/format/snapshot"
+	"mars/internal/storage/snapshot"
 	"mars/symlinktree"
 	"mars/transport"
 )
@@ -30,7 +30,7 @@ import (
 type pastPart struct {
 	replica.NopPart
 	resource
-	past    *past.Past
+	past    *pitr.Past
 	devices *devices.Set
 	step    *step
 	alone   func() bool // no member can take over by itself
@@ -44,7 +44,7 @@ func (p pastPart) Collect(_ *symlinktree.Snapshot, f *plan.Facts) {
 	if f.Busy != "" || !awaitsClose || !p.devices.Exported() {
 		return
 	}
-	p.devices.Reserve(pastplan.RewindReason)
+	p.devices.Reserve(pitrplan.RewindReason)
 	var now plan.Facts // counted again, because no client can connect any more
 	p.devices.Facts(&now)
 	facts.AwaitsClose = true
@@ -53,9 +53,9 @@ func (p pastPart) Collect(_ *symlinktree.Snapshot, f *plan.Facts) {
 
 func (p pastPart) Execute(_ *symlinktree.Snapshot, a plan.Action) (replica.Transition, bool) {
 	switch a.(type) {
-	case pastplan.CloseDevice:
+	case pitrplan.CloseDevice:
 		return p.closeDevice, true
-	case pastplan.RefuseRewind:
+	case pitrplan.RefuseRewind:
 		p.past.DeviceInUse()
 		return nil, true
 	}
@@ -75,10 +75,10 @@ func (p pastPart) closeDevice(context.Context) (apply func(), err error) {
 func (p pastPart) Finish(s *symlinktree.Snapshot, f *plan.Facts, _ message.Set) {
 	primary := leads(s, p.Res, f)
 	deviceGone := f.Withheld && p.step.name == "" && !p.devices.Exists()
-	p.past.Round(past.Device{Primary: primary, Log: f.Current, Hidden: primary && deviceGone && p.alone()})
+	p.past.Round(pitr.Device{Primary: primary, Log: f.Current, Hidden: primary && deviceGone && p.alone()})
 }
 
-// listenFeed is past.Config.ListenFeed.
+// listenFeed is pitr.Config.ListenFeed.
 func (w *worker) listenFeed() (net.Listener, error) {
 	path := filepath.Join(w.cfg.NBDDir, string(w.Res)+".feed")                    // as long as the path of the device's socket
 	if listen := w.cfg.Network.Listen; listen != nil && w.cfg.OpenExport != nil { // there is no directory of sockets
@@ -129,7 +129,7 @@ func (c *Config) disownSnapshots(s *symlinktree.Snapshot) error {
 var _ transport.PastSender = (*handler)(nil)
 
 func (h *handler) SendPast(ctx context.Context, peer, resource string, query url.Values, out io.Writer) error {
-	if w, err := h.resource(resource); err == nil && past.AsksPresent(query) {
+	if w, err := h.resource(resource); err == nil && pitr.AsksPresent(query) {
 		if _, opens := remote.OpeningOn(h.n.tree, w.Res, peer); opens { // it can set a mark without being a member
 			return w.past.Serve(ctx, peer, query, out)
 		}

@@ -12,7 +12,7 @@ import (
 
 	"mars/cluster/internal/model/verifystate"
 	"mars/internal/format/schema"
-	"mars/internal/format/snapshot"
+	"mars/internal/storage/snapshot"
 	"mars/internal/testkit/faultnet"
 	"mars/internal/testkit/testutil"
 )

@@ -12,8 +12,8 @@ import (
 
 	"mars/cluster/internal/model/job"
 	"mars/internal/format/schema"
-	"mars/internal/format/snapshot"
-	"mars/internal/format/timeline"
+	"mars/internal/storage/snapshot"
+	"mars/internal/storage/timeline"
 	"mars/internal/sys/nbdclient"
 	"mars/internal/testkit/overlay"
 	"mars/internal/testkit/testutil"
@@ -430,7 +430,7 @@ func TestPastMutants(t *testing.T) {
 		test string
 	}{
 		"the device appears inside a rewind": {overlay.Patch{File: "cluster/plan/primary.go", Old: "!d.Facts.Exported && !d.Facts.Withheld", New: "!d.Facts.Exported && (!d.Facts.Withheld || d.Facts.Node == \"b\")"}, "TestRewindIsInterrupted"},
-		"a moment lacks its last write":      {overlay.Patch{File: "internal/format/snapshot/overlay.go", Old: "refused == nil {", New: "refused == nil && rec.End() < seg.End {"}, "TestPastIsExact"},
+		"a moment lacks its last write":      {overlay.Patch{File: "internal/storage/snapshot/overlay.go", Old: "refused == nil {", New: "refused == nil && rec.End() < seg.End {"}, "TestPastIsExact"},
 	} {
 		t.Run(name, func(t *testing.T) { testutil.Detects(t, c.Patch, "-run=^"+c.test+"$") })
 	}

@@ -1,7 +1,7 @@
 package cluster
 
 import (
-	"mars/cluster/internal/daemon/past/snapshots"
+	"mars/cluster/internal/daemon/pitr/snapshots"
 	"mars/cluster/internal/daemon/serve/inherited"
 	"mars/cluster/internal/model/remote"
 	"mars/device/kernel"

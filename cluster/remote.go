@@ -8,7 +8,7 @@ import (
 	"io/fs"
 	"sync"
 
-	"mars/cluster/internal/daemon/opener"
+	"mars/cluster/internal/daemon/diskless"
 	"mars/cluster/internal/model/trust"
 	"mars/cluster/local"
 	"mars/device/kernel"
@@ -24,14 +24,14 @@ import (
 var _ transport.DeviceServer = (*handler)(nil)
 
 // newRemote returns the part for openings.
-func (w *worker) newRemote(retry local.Backoff) *opener.Part {
-	cfg := opener.Config{Local: w.Local, Clients: w.clients, Peer: w.n.peers.Client, Retry: retry,
+func (w *worker) newRemote(retry local.Backoff) *diskless.Part {
+	cfg := diskless.Config{Local: w.Local, Clients: w.clients, Peer: w.n.peers.Client, Retry: retry,
 		Lineage: func() *lineage.Tracker { return w.versions.lineage }, Rotate: func(next logfile.Name) error { return w.switcher.rotate(next) },
 		MemoryFS: vfs.OS, Memory: w.cfg.NBDDir, Patience: cmp.Or(w.cfg.NBDDeadTimeout, kernel.DefaultConfig().DeadConn)}
 	if w.cfg.OpenExport != nil { // there is no directory of sockets
 		cfg.MemoryFS, cfg.Memory = w.FS, w.Path(schema.MemberLocalDir)
 	}
-	return opener.New(cfg)
+	return diskless.New(cfg)
 }
 
 // handOverRoles moves the roles on which applications of other nodes depend, before marsd stops. If the machine shuts
@@ -40,7 +40,7 @@ func (n *Node) handOverRoles(shutsDown bool) {
 	if n.HandsOver() {
 		return
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), opener.StopPatience)
+	ctx, cancel := context.WithTimeout(context.Background(), diskless.StopPatience)
 	defer cancel()
 	var wg sync.WaitGroup
 	for _, w := range n.allWorkers() {

@@ -3,14 +3,14 @@ package cluster
 import (
 	"context"
 
-	"mars/cluster/internal/daemon/rescue"
-	"mars/internal/format/extent"
+	"mars/cluster/internal/daemon/readrepair"
 	"mars/internal/format/schema"
+	"mars/internal/storage/extent"
 )
 
 // newReplicas connects the reads from replicas with this node.
-func (w *worker) newReplicas() *rescue.Replicas {
-	return rescue.New(w.Replica, rescue.Config{
+func (w *worker) newReplicas() *readrepair.Replicas {
+	return readrepair.New(w.Replica, readrepair.Config{
 		Peer: w.n.peers.Client, Alive: w.n.peers.Alive, Retry: w.cfg.RetryMin,
 		GivenUp:    func() bool { return w.own.lastDiscarded() > 0 },
 		HealedFile: w.Path(schema.HealedFile),

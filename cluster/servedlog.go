@@ -6,7 +6,7 @@ import (
 
 	"mars/cluster/fetch"
 	"mars/cluster/plan"
-	"mars/internal/format/logtail"
+	"mars/internal/storage/logtail"
 	"mars/internal/sys/wait"
 	"mars/logfile"
 	"mars/transport"

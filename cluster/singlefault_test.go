@@ -14,9 +14,9 @@ import (
 
 	"mars/cluster/internal/model/verifystate"
 	"mars/cluster/internal/storage/archive"
-	"mars/internal/format/extent"
 	"mars/internal/format/schema"
-	"mars/internal/format/snapshot"
+	"mars/internal/storage/extent"
+	"mars/internal/storage/snapshot"
 	"mars/internal/sys/vfs"
 	"mars/internal/testkit/eventfs"
 	"mars/internal/testkit/testutil"

@@ -10,16 +10,16 @@ import (
 	"time"
 
 	"mars/cluster/internal/daemon/archiver"
-	"mars/cluster/internal/daemon/past"
-	"mars/cluster/internal/daemon/past/snapshots"
+	"mars/cluster/internal/daemon/pitr"
+	"mars/cluster/internal/daemon/pitr/snapshots"
+	"mars/cluster/internal/daemon/policyctl"
 	"mars/cluster/internal/daemon/serve/clients"
 	"mars/cluster/internal/daemon/serve/inherited"
-	"mars/cluster/internal/daemon/wisher"
 	"mars/cluster/plan"
 	"mars/device"
 	"mars/device/nbd"
 	"mars/internal/format/schema"
-	"mars/internal/format/snapshot"
+	"mars/internal/storage/snapshot"
 	"mars/internal/sys/logkey"
 	"mars/internal/sys/uptime"
 	"mars/internal/sys/vfs"
@@ -29,7 +29,7 @@ import (
 	"mars/symlinktree"
 )
 
-// pastPatienceScans is past.Config.Patience in multiples of Config.Scan.
+// pastPatienceScans is pitr.Config.Patience in multiples of Config.Scan.
 const pastPatienceScans = 30
 
 // openSnapshots opens the store of the resource's snapshots, and creates their Keeper. Both stay while the disk is
@@ -45,12 +45,12 @@ func (w *worker) openSnapshots(left map[schema.SnapshotPart]snapshots.Leftover) 
 	}
 	cfg.Spare = func(at logfile.Position, off int64) iter.Seq[[]byte] { return w.past.Spare(at, off) }
 	w.snapshots = snapshots.OpenStorage(w.Replica, n.snapshotRoom, cfg)
-	w.past = past.New(w.Replica, past.Config{
+	w.past = pitr.New(w.Replica, pitr.Config{
 		Store: w.snapshots.Store, Now: n.cfg.Now, Peer: n.peers.Client, Alive: n.peers.Alive, BeforeRewind: w.clients.NewEpoch,
 		Room: w.snapshots.CheckRoom, ReadRate: n.verifiers.Share, Poll: n.cfg.Scan, Patience: pastPatienceScans * n.cfg.Scan,
 		Transfers: n.transfers, LogsShort: w.logsShort, Ends: w.Closing.Load, ListenFeed: w.listenFeed, Fenced: w.Guard.Fenced,
 		AwaitStandbys: w.Guard.AwaitConfirmed, Ledger: w.ledger,
-		Other: func(r symlinktree.Resource) *past.Past {
+		Other: func(r symlinktree.Resource) *pitr.Past {
 			if other := n.worker(r); other != nil && other.Engine() != nil {
 				return other.past
 			}
@@ -61,7 +61,7 @@ func (w *worker) openSnapshots(left map[schema.SnapshotPart]snapshots.Leftover) 
 		Store: w.snapshots.Store, Past: w.past, Now: n.cfg.Now, Peer: n.peers.Client, Turns: n.archiveTurns, Poll: n.cfg.Scan,
 		SecretDir: filepath.Dir(n.cfg.SecretFile), ReadRate: n.verifiers.Share, FirstImages: n.firstImages, Ledger: w.ledger,
 	})
-	w.wisher = &wisher.Wisher{Local: w.Local, Storage: w.snapshots, Archiver: w.archiver, Silences: n.peers.Silences, Scan: n.cfg.Scan}
+	w.wisher = &policyctl.Wisher{Local: w.Local, Storage: w.snapshots, Archiver: w.archiver, Silences: n.peers.Silences, Scan: n.cfg.Scan}
 	w.keeper = snapshots.New(w.Replica, snapshots.Config{
 		OpenPast: w.past.Open,
 		Store:    w.snapshots.Store, Changed: changed, Open: n.exports.snapshotOpener(w.clients), Block: n.cfg.BlockDevices, Fuse: n.cfg.FuseDevices,

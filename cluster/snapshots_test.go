@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"mars/internal/format/schema"
-	"mars/internal/format/snapshot"
+	"mars/internal/storage/snapshot"
 	"mars/internal/sys/nbdclient"
 	"mars/internal/testkit/overlay"
 	"mars/internal/testkit/testutil"
@@ -375,7 +375,7 @@ func TestSnapshotDirIsChecked(t *testing.T) {
 func TestKeeperMutants(t *testing.T) {
 	testutil.Long(t)
 	for _, m := range []struct{ name, file, old, new, test string }{
-		{"a writable device survives a kill", "cluster/internal/daemon/past/snapshots/steer.go", "(saved.Flushed || !s.Writable)", `s.Name != ""`, "TestSnapshotKernelDevices"},
+		{"a writable device survives a kill", "cluster/internal/daemon/pitr/snapshots/steer.go", "(saved.Flushed || !s.Writable)", `s.Name != ""`, "TestSnapshotKernelDevices"},
 		{"snapshots end after the level has risen", "cluster/space.go", "n.snapshotRoom.Make(", "defer n.snapshotRoom.Make(", "TestSnapshotYieldsSpace"},
 	} {
 		t.Run(m.name, func(t *testing.T) {

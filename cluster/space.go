@@ -78,7 +78,7 @@ func (n *Node) lookAtSpace() {
 	}
 }
 
-// logsShort is past.Config.LogsShort. It is true before snapshots have to give their space back.
+// logsShort is pitr.Config.LogsShort. It is true before snapshots have to give their space back.
 func (w *worker) logsShort() bool {
 	w.n.lookAtSpace()
 	st := w.n.space.State(string(w.Res), w.emergencyLimit())

@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"mars/cluster/fetch"
-	"mars/cluster/internal/daemon/markscan"
-	"mars/cluster/internal/daemon/opener"
+	"mars/cluster/internal/daemon/blankcheck"
+	"mars/cluster/internal/daemon/diskless"
 	"mars/cluster/internal/daemon/serve/clients"
 	"mars/cluster/space"
 	"mars/device"
@@ -111,14 +111,14 @@ func (sw *switcher) startLogging(next logfile.Name) (apply func(), err error) {
 	if err := sw.versions.deleteAfter(next); err != nil {
 		return nil, err
 	}
-	if err := markscan.WithdrawDiscarded(sw.Local, cur, next); err != nil {
+	if err := blankcheck.WithdrawDiscarded(sw.Local, cur, next); err != nil {
 		return nil, err
 	}
 	if cur == next {
 		sw.versions.enterEmptyLog(next)
 	}
 	tracker := sw.versions.lineage
-	defer lineage.SetWriter(tracker, next, lineage.WriterOf(opener.RecordOf(sw.Links(), sw.Res, tracker, cur)))()
+	defer lineage.SetWriter(tracker, next, lineage.WriterOf(diskless.RecordOf(sw.Links(), sw.Res, tracker, cur)))()
 	if err := eng.StartLogging(next); err != nil {
 		return nil, err
 	}

@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
+	"mars/cluster/internal/model/failover"
 	"mars/cluster/internal/model/message"
-	"mars/cluster/internal/model/takeover"
 	"mars/cluster/status"
 	"mars/internal/format/schema"
 	"mars/internal/sys/vfs"
@@ -136,7 +136,7 @@ func testFence(t *testing.T) {
 			t.Fatalf("the result of a read is %v", err)
 		}
 	}
-	fenced := func() bool { return takeover.FenceOf(b.node.tree, "r0", "a").Order != 0 }
+	fenced := func() bool { return failover.FenceOf(b.node.tree, "r0", "a").Order != 0 }
 	b.awaitLink(link, "a")
 	b.put(link, symlinktree.NoHost)
 	a.awaitLink(link, symlinktree.NoHost)

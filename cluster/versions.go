@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"mars/cluster/fetch"
-	"mars/cluster/internal/daemon/markscan"
+	"mars/cluster/internal/daemon/blankcheck"
 	"mars/cluster/plan"
 	"mars/device"
 	"mars/internal/format/lineage"
@@ -206,7 +206,7 @@ func (vs *versionLinks) announceGap(next logfile.Name) error {
 	if err := vs.deleteAfter(logfile.Name{Seq: eng.Status().Current.Seq, Host: node}); err != nil {
 		return err
 	}
-	if err := markscan.WithdrawDiscarded(vs.Local, eng.Status().Current, next); err != nil {
+	if err := blankcheck.WithdrawDiscarded(vs.Local, eng.Status().Current, next); err != nil {
 		return err
 	}
 	gap := vs.gapBefore(next)

@@ -3,7 +3,7 @@ package cluster
 import (
 	"path/filepath"
 
-	"mars/cluster/internal/model/wish"
+	"mars/cluster/internal/model/policy"
 	"mars/cluster/internal/storage/archive"
 	"mars/internal/format/schema"
 	"mars/symlinktree"
@@ -29,7 +29,7 @@ func (n *Node) publishTargets() {
 // wakeWishes wakes the resources with a wish or an archive, after a change of a node.
 func (n *Node) wakeWishes() {
 	for _, w := range n.allWorkers() {
-		if wish.Concerns(n.tree, w.Res) || schema.Archived.Of(w.Res, w.Node).Exists(n.tree) {
+		if policy.Concerns(n.tree, w.Res) || schema.Archived.Of(w.Res, w.Node).Exists(n.tree) {
 			w.Wake()
 		}
 	}

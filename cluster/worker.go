@@ -9,27 +9,27 @@ import (
 	"mars/cluster/fullsync"
 	"mars/cluster/internal/daemon/archiver"
 	"mars/cluster/internal/daemon/auto/autorole"
+	"mars/cluster/internal/daemon/changetracking"
+	"mars/cluster/internal/daemon/diskless"
 	"mars/cluster/internal/daemon/jobrunner"
-	"mars/cluster/internal/daemon/keptstate"
-	"mars/cluster/internal/daemon/opener"
-	"mars/cluster/internal/daemon/past"
-	"mars/cluster/internal/daemon/past/snapshots"
-	"mars/cluster/internal/daemon/recorder"
+	"mars/cluster/internal/daemon/pitr"
+	"mars/cluster/internal/daemon/pitr/snapshots"
+	"mars/cluster/internal/daemon/policyctl"
+	"mars/cluster/internal/daemon/preresync"
+	"mars/cluster/internal/daemon/readrepair"
 	"mars/cluster/internal/daemon/replica"
-	"mars/cluster/internal/daemon/rescue"
 	"mars/cluster/internal/daemon/resizer"
 	"mars/cluster/internal/daemon/serve/clients"
 	"mars/cluster/internal/daemon/serve/devices"
 	"mars/cluster/internal/daemon/serve/syncmode"
 	"mars/cluster/internal/daemon/services"
 	"mars/cluster/internal/daemon/verifier"
-	"mars/cluster/internal/daemon/wisher"
 	"mars/cluster/internal/model/message"
 	"mars/cluster/internal/planning"
 	"mars/cluster/local"
 	"mars/cluster/plan"
-	"mars/internal/format/agreed"
 	"mars/internal/format/schema"
+	"mars/internal/storage/scrubsums"
 	"mars/internal/sys/logkey"
 	"mars/symlinktree"
 )
@@ -56,16 +56,16 @@ type worker struct {
 
 	// The parts. Each is given parts before it, and single functions of the worker, but never the worker.
 	clients   *clients.Registry
-	remote    *opener.Part
+	remote    *diskless.Part
 	device    *devices.Set
 	auto      *autorole.Part
 	snapshots *snapshots.Storage
-	past      *past.Past
+	past      *pitr.Past
 	archiver  *archiver.Archiver
-	wisher    *wisher.Wisher
+	wisher    *policyctl.Wisher
 	keeper    *snapshots.Keeper // of the snapshots of users
 	jobs      *jobrunner.Runner
-	hold      *past.Holder
+	hold      *pitr.Holder
 	fetch     *fetch.Fetcher
 	logs      *logFiles
 	room      *roomPart
@@ -75,13 +75,13 @@ type worker struct {
 	disk      *checkedDisk
 	switcher  *switcher
 	sync      *fullsync.Syncer
-	kept      *keptstate.Keeper
+	kept      *preresync.Keeper
 	resizer   *resizer.Resizer
 	verify    *verifier.Verifier
-	ledger    *agreed.Ledger
-	replicas  *rescue.Replicas
+	ledger    *scrubsums.Ledger
+	replicas  *readrepair.Replicas
 	syncMode  *syncmode.Part
-	recorder  *recorder.Recorder
+	recorder  *changetracking.Recorder
 	service   *services.Part
 
 	damagedEnd *damagedEndPart

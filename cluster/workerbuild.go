@@ -7,10 +7,10 @@ import (
 
 	"mars/cluster/fetch"
 	"mars/cluster/fullsync"
-	"mars/cluster/internal/daemon/keptstate"
-	"mars/cluster/internal/daemon/past"
-	"mars/cluster/internal/daemon/past/snapshots"
-	"mars/cluster/internal/daemon/recorder"
+	"mars/cluster/internal/daemon/changetracking"
+	"mars/cluster/internal/daemon/pitr"
+	"mars/cluster/internal/daemon/pitr/snapshots"
+	"mars/cluster/internal/daemon/preresync"
 	"mars/cluster/internal/daemon/resizer"
 	"mars/cluster/internal/daemon/serve/syncmode"
 	"mars/cluster/internal/daemon/verifier"
@@ -30,13 +30,13 @@ func (w *worker) buildParts() {
 	w.service = w.newServicePart()
 	w.ledger = verifier.NewLedger(w.Replica, w.n.peers)
 	w.openSnapshots(leftSnapshots)
-	w.hold = &past.Holder{Replica: w.Replica}
+	w.hold = &pitr.Holder{Replica: w.Replica}
 	w.buildLogs()
 	w.buildDisk()
 	w.syncMode = w.newSyncMode()
 	w.verify = w.newVerifier()
 	w.replicas = w.newReplicas()
-	w.recorder = recorder.New(w.Local, recorder.Config{
+	w.recorder = changetracking.New(w.Local, changetracking.Config{
 		Reserves: w.cfg.Reserves,
 		Scan:     w.cfg.Scan,
 		Retry:    local.Backoff{Min: w.cfg.RetryMax, Max: maxHoldoff},
@@ -91,7 +91,7 @@ func (w *worker) buildDisk() {
 		}, Next: n.wakeQueuedSyncs,
 		CheckDisk: w.disk.checkClosed, GivenUp: func() bool { return w.own.lastDiscarded() > 0 }, ForgetDoubts: w.forgetOldContent,
 	})
-	w.kept = keptstate.New(w.Local, keptstate.Config{
+	w.kept = preresync.New(w.Local, preresync.Config{
 		Storage: w.snapshots, Open: w.disk.openWithoutEngine, ErrOtherDisk: errOtherDisk,
 		Tainted: w.own.hasDiscardedTail, ForgetMap: w.sync.ForgetMap,
 	})

@@ -7,15 +7,15 @@ import (
 	"mars/cluster/fullsync"
 	"mars/cluster/internal/daemon/archiver"
 	"mars/cluster/internal/daemon/backlog"
-	"mars/cluster/internal/daemon/healer"
-	"mars/cluster/internal/daemon/markscan"
-	"mars/cluster/internal/daemon/past/snapshots"
+	"mars/cluster/internal/daemon/badblockrepair"
+	"mars/cluster/internal/daemon/blankcheck"
+	"mars/cluster/internal/daemon/pitr/snapshots"
+	"mars/cluster/internal/daemon/policyctl"
+	"mars/cluster/internal/daemon/readrepair"
 	"mars/cluster/internal/daemon/relay"
 	"mars/cluster/internal/daemon/replica"
-	"mars/cluster/internal/daemon/rescue"
 	"mars/cluster/internal/daemon/serve/devices"
 	"mars/cluster/internal/daemon/verifier"
-	"mars/cluster/internal/daemon/wisher"
 	"mars/cluster/internal/model/message"
 	"mars/cluster/internal/planning"
 	"mars/cluster/internal/planning/serveplan"
@@ -50,9 +50,9 @@ func (w *worker) listParts() []replica.Part {
 		w.damagedEnd,
 		syncPart{syncer: w.sync, limit: w.n.syncLimit},
 		rescuePart{replicas: w.replicas},
-		healer.New(w.ctx, w.Local, w.cfg.RetryMax),
+		badblockrepair.New(w.ctx, w.Local, w.cfg.RetryMax),
 		w.recorder,
-		markscan.New(w.ctx, w.Local),
+		blankcheck.New(w.ctx, w.Local),
 	}
 }
 
@@ -166,7 +166,7 @@ func (p verifyPart) Close()     { p.verifier.Close() }
 // wishPart applies the wishes for retention and archive.
 type wishPart struct {
 	replica.NopPart
-	wisher *wisher.Wisher
+	wisher *policyctl.Wisher
 }
 
 func (p wishPart) Finish(s *symlinktree.Snapshot, _ *plan.Facts, _ message.Set) { p.wisher.Round(s) }
@@ -250,7 +250,7 @@ func (p syncPart) Busy() bool { return p.syncer.Running() }
 // rescuePart reads which ranges of the disk are defective, before an action can export them.
 type rescuePart struct {
 	replica.NopPart
-	replicas *rescue.Replicas
+	replicas *readrepair.Replicas
 }
 
 func (p rescuePart) Prepare(s *symlinktree.Snapshot) { p.replicas.Round(s) }

@@ -6,17 +6,17 @@ import (
 
 	"mars/device/internal/disk"
 	"mars/device/internal/syncer"
-	"mars/internal/format/agreed"
-	"mars/internal/format/emptymap"
-	"mars/internal/format/extent"
 	"mars/internal/format/lineage"
+	"mars/internal/storage/emptymap"
+	"mars/internal/storage/extent"
+	"mars/internal/storage/scrubsums"
 	"mars/logfile"
 )
 
 // This file tells the ledger of remembered digests what changes the disk, and lets it check the source of a sync.
 
 // ledger returns nil if the engine has none.
-func (e *Engine) ledger() *agreed.Ledger { return agreed.LedgerOf(e.cfg.Agreed) }
+func (e *Engine) ledger() *scrubsums.Ledger { return scrubsums.LedgerOf(e.cfg.Agreed) }
 
 // onBranch returns a position with the identity of its log. An empty log has none yet.
 func (e *Engine) onBranch(log logfile.Name, offset int64) lineage.Mark {
@@ -86,7 +86,7 @@ func (j ledgerJournal) Checkpoint(log logfile.Name, min, end int64) error {
 	return j.Journal.Checkpoint(log, min, end)
 }
 
-// ledgerDisk is the agreed.Disk of an engine.
+// ledgerDisk is the scrubsums.Disk of an engine.
 type ledgerDisk struct{ e *Engine }
 
 func (d ledgerDisk) Identity() string {
@@ -95,9 +95,11 @@ func (d ledgerDisk) Identity() string {
 
 func (d ledgerDisk) Seal() (emptymap.Seal, error) { return disk.SealAll(d.e.disk) }
 
-func (d ledgerDisk) Images() ([]agreed.ImageTimes, error) { return disk.ImageTimes(d.e.disk) }
+func (d ledgerDisk) Images() ([]scrubsums.ImageTimes, error) { return disk.ImageTimes(d.e.disk) }
 
-func (d ledgerDisk) FinalImages() ([]agreed.ImageTimes, error) { return disk.FinalImageTimes(d.e.disk) }
+func (d ledgerDisk) FinalImages() ([]scrubsums.ImageTimes, error) {
+	return disk.FinalImageTimes(d.e.disk)
+}
 
 func (d ledgerDisk) Heads() extent.Ranges { return disk.Heads(LayoutOf(d.e)) }
 
@@ -110,7 +112,7 @@ func (d ledgerDisk) HasPresent(r extent.Range) bool {
 	return d.e.idx.Unlogged(extent.Ranges{r}).Bytes() == r.Len
 }
 
-// presentContent is the agreed.Content of a device.
+// presentContent is the scrubsums.Content of a device.
 type presentContent struct{ *Engine }
 
 func (c presentContent) Extent(off, end int64) (length int64, zero bool, err error) {

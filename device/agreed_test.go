@@ -8,17 +8,17 @@ import (
 	"testing"
 
 	"mars/device/nbd"
-	"mars/internal/format/agreed"
-	"mars/internal/format/extent"
-	"mars/internal/format/snapshot"
+	"mars/internal/storage/extent"
+	"mars/internal/storage/scrubsums"
+	"mars/internal/storage/snapshot"
 )
 
-const agreedSize = 6 * agreed.MinChunk
+const agreedSize = 6 * scrubsums.MinChunk
 
-// agreedWorld is a primary with a ledger. It is the agreed.Cluster of that, with a member that stays at the last verify.
+// agreedWorld is a primary with a ledger. It is the scrubsums.Cluster of that, with a member that stays at the last verify.
 type agreedWorld struct {
 	*world
-	ledger   *agreed.Ledger
+	ledger   *scrubsums.Ledger
 	verified []byte
 }
 
@@ -29,12 +29,12 @@ func newAgreedWorld(t *testing.T) *agreedWorld {
 	log := slog.New(slog.DiscardHandler)
 	store := snapshot.Open(snapshot.Config{FS: w.fs, StateDir: dir, Log: log})
 	t.Cleanup(func() { store.Close() })
-	w.ledger = agreed.New(agreed.Config{FS: w.fs, Log: log, Cluster: w,
+	w.ledger = scrubsums.New(scrubsums.Config{FS: w.fs, Log: log, Cluster: w,
 		Record: dir + "/writes", Remembered: dir + "/agreed", Scanned: dir + "/scan", Temporary: dir + "/new"})
 	w.tune = func(c *EngineConfig) {
 		lazyWriteback(c)
 		c.Snapshots = store
-		c.Agreed = agreed.For(w.ledger)
+		c.Agreed = scrubsums.For(w.ledger)
 		c.AtMark = func(token string) (snapshot.Spec, bool) { return snapshot.Spec{Name: token}, true }
 	}
 	w.open()
@@ -56,8 +56,8 @@ func (w *agreedWorld) verify() {
 	must(w.t, errors.Join(err, w.e.WriteBack(w.t.Context())))
 	w.verified = w.diskContent()
 	sums := w.ledger.Scan("m", 1, agreedSize)
-	for r := range (extent.Ranges{{Len: agreedSize}}).Pieces(agreed.MinChunk) {
-		sums.Add(r, agreed.NewHasher(1).SumOf(w.verified[r.Off:r.End()], r.Off))
+	for r := range (extent.Ranges{{Len: agreedSize}}).Pieces(scrubsums.MinChunk) {
+		sums.Add(r, scrubsums.NewHasher(1).SumOf(w.verified[r.Off:r.End()], r.Off))
 	}
 	must(w.t, errors.Join(sums.Close(), w.ledger.Adopt("m", nil, false)))
 }
@@ -75,8 +75,8 @@ func TestSyncSourceIsChecked(t *testing.T) {
 	want := w.content()
 	w.flip(agreedSize - 1)
 	for i, stop := range []func(){w.close, func() { w.e.abandon(); w.close() }} {
-		off := int64(2*i) * agreed.MinChunk
-		for _, op := range []nbd.Op{write(off, 1, 512), {Kind: nbd.OpTrim, Off: off + agreed.MinChunk, Len: 4096}} {
+		off := int64(2*i) * scrubsums.MinChunk
+		for _, op := range []nbd.Op{write(off, 1, 512), {Kind: nbd.OpTrim, Off: off + scrubsums.MinChunk, Len: 4096}} {
 			w.rotate()
 			apply(want, &op)
 			must(t, w.e.Submit([]nbd.Op{op}))
@@ -139,9 +139,9 @@ func TestSnapshotIsChecked(t *testing.T) {
 	want := w.content()
 	snap, err := w.e.TakeSnapshot(t.Context(), snapshot.Spec{Name: "s", Writable: true})
 	must(t, err)
-	own := want[agreed.MinChunk+8192:][:4096]
+	own := want[scrubsums.MinChunk+8192:][:4096]
 	own[0] = 'W'
-	must(t, snap.WriteAt(own, agreed.MinChunk+8192))
+	must(t, snap.WriteAt(own, scrubsums.MinChunk+8192))
 	must(t, w.e.Submit([]nbd.Op{write(8192, 1, 512)}))
 	w.verify()
 	w.flip(agreedSize - 1)

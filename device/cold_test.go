@@ -7,8 +7,8 @@ import (
 	"testing"
 
 	"mars/device/internal/disk"
-	"mars/internal/format/extent"
 	"mars/internal/format/nbdproto"
+	"mars/internal/storage/extent"
 	"mars/internal/sys/aio"
 	"mars/internal/sys/inplace"
 	"mars/internal/sys/nbdclient"

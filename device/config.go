@@ -9,12 +9,12 @@ import (
 
 	"mars/device/internal/disk"
 	"mars/device/internal/report"
-	"mars/internal/format/agreed"
-	"mars/internal/format/emptymap"
-	"mars/internal/format/extent"
 	"mars/internal/format/lineage"
 	"mars/internal/format/replicaread"
-	"mars/internal/format/snapshot"
+	"mars/internal/storage/emptymap"
+	"mars/internal/storage/extent"
+	"mars/internal/storage/scrubsums"
+	"mars/internal/storage/snapshot"
 	"mars/internal/sys/defaults"
 	"mars/internal/sys/pagecache"
 	"mars/internal/sys/window"
@@ -95,7 +95,7 @@ type EngineConfig struct {
 	Written   *RegionTracker     // regions written, for an incremental sync when logs are gone; nil: not recorded
 	Evidence  *Evidence          // digests that recognise the disk; nil: not collected
 	Empty     emptymap.Config    // for the map of empty ranges of block devices; zero: none is kept
-	Agreed    agreed.Handle      // the digests that verify has remembered; zero: there are none
+	Agreed    scrubsums.Handle   // the digests that verify has remembered; zero: there are none
 	Lineage   *lineage.Tracker   // checks and records what each log continues; nil: neither is done
 	Snapshots *snapshot.Store    // keeps the old content of the disk for snapshots; nil: there are none
 	PageCache *pagecache.Budget  // limits what writes to Disk leave in the page cache, and sizes the steps of writeback; nil: no limit

@@ -16,7 +16,7 @@ import (
 	"time"
 
 	"mars/device/nbd"
-	"mars/internal/format/extent"
+	"mars/internal/storage/extent"
 	"mars/internal/sys/vfs"
 	"mars/internal/testkit/testutil"
 	"mars/logfile"

@@ -12,7 +12,7 @@ import (
 	"mars/device/internal/request"
 	"mars/device/internal/snapdev"
 	"mars/internal/format/replicaread"
-	"mars/internal/format/snapshot"
+	"mars/internal/storage/snapshot"
 	"mars/internal/testkit/crashfs"
 )
 

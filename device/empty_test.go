@@ -10,8 +10,8 @@ import (
 	"testing"
 
 	"mars/device/nbd"
-	"mars/internal/format/emptymap"
-	"mars/internal/format/extent"
+	"mars/internal/storage/emptymap"
+	"mars/internal/storage/extent"
 	"mars/internal/sys/vfs"
 	"mars/internal/testkit/crashfs"
 )

@@ -11,14 +11,14 @@ import (
 	"mars/device/internal/disk"
 	"mars/device/internal/logging"
 	"mars/device/internal/logio"
+	"mars/device/internal/readrepair"
 	"mars/device/internal/replay"
 	"mars/device/internal/report"
-	"mars/device/internal/rescue"
 	"mars/device/internal/syncer"
 	"mars/device/internal/writeback"
-	"mars/internal/format/extent"
-	"mars/internal/format/snapshot"
 	"mars/internal/format/volume"
+	"mars/internal/storage/extent"
+	"mars/internal/storage/snapshot"
 	"mars/internal/sys/wait"
 	"mars/logfile"
 )
@@ -45,7 +45,7 @@ type Engine struct {
 	bypass     *logging.Bypass
 	confirm    *confirm.Waiter
 	replay     *replay.Replayer
-	rescue     *rescue.Reader // nil: there are no replicas
+	rescue     *readrepair.Reader // nil: there are no replicas
 	syncer     *syncer.Syncer
 	rescuer    rescuer
 	logs       logio.Logs   // never waits for another member

@@ -20,8 +20,8 @@ import (
 	"mars/device/kernel"
 	"mars/device/nbd"
 	"mars/internal/format/handover"
-	"mars/internal/format/snapshot"
 	"mars/internal/format/volume"
+	"mars/internal/storage/snapshot"
 )
 
 // ExportConfig are the parts and settings of an Export.

@@ -18,7 +18,7 @@ import (
 	"mars/device/internal/snapdev"
 	"mars/device/nbd"
 	"mars/internal/format/nbdproto"
-	"mars/internal/format/snapshot"
+	"mars/internal/storage/snapshot"
 	"mars/internal/sys/nbdclient"
 	"mars/internal/sys/vfs"
 	"mars/internal/testkit/testutil"

@@ -14,8 +14,8 @@ import (
 	"time"
 
 	"mars/device/nbd"
-	"mars/internal/format/extent"
 	"mars/internal/format/nbdproto"
+	"mars/internal/storage/extent"
 	"mars/internal/sys/nbdclient"
 	"mars/internal/testkit/testutil"
 )

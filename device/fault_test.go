@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"mars/device/nbd"
-	"mars/internal/format/extent"
+	"mars/internal/storage/extent"
 	"mars/internal/testkit/crashfs"
 	"mars/internal/testkit/testutil"
 	"mars/logfile"

@@ -4,9 +4,9 @@ import (
 	"errors"
 
 	"mars/device/internal/disk"
-	"mars/internal/format/extent"
-	"mars/internal/format/logtail"
-	"mars/internal/format/snapshot"
+	"mars/internal/storage/extent"
+	"mars/internal/storage/logtail"
+	"mars/internal/storage/snapshot"
 	"mars/logfile"
 )
 

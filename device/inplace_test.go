@@ -14,10 +14,10 @@ import (
 
 	"mars/device/internal/disk"
 	"mars/device/nbd"
-	"mars/internal/format/extent"
-	"mars/internal/format/lost"
 	"mars/internal/format/nbdproto"
 	"mars/internal/format/replicaread"
+	"mars/internal/storage/badblocks"
+	"mars/internal/storage/extent"
 	"mars/internal/sys/inplace"
 	"mars/internal/sys/nbdclient"
 	"mars/internal/sys/vfs"
@@ -47,10 +47,10 @@ type servedFile struct {
 func newServedFile(t *testing.T, tune func(*EngineConfig)) *servedFile {
 	s := &servedFile{t: t, model: make([]byte, servedSize)}
 	s.replica.apart.Store(true)
-	record := lost.Config{FS: vfs.OS, Path: t.TempDir() + "/lost", SetIncomplete: func(bool) error { return nil }, Changed: func() {}}
+	record := badblocks.Config{FS: vfs.OS, Path: t.TempDir() + "/lost", SetIncomplete: func(bool) error { return nil }, Changed: func() {}}
 	s.Engine, s.path = fileEngine(t, servedSize, func(c *EngineConfig) {
 		c.Replicas = replicaread.For(partner{&s.replica, "a", crashfs.New(1)})
-		must(t, TrackLost(c.Disk, lost.For(record)))
+		must(t, TrackLost(c.Disk, badblocks.For(record)))
 		if tune != nil {
 			tune(c)
 		}

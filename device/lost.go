@@ -5,14 +5,16 @@ import (
 	"errors"
 
 	"mars/device/internal/disk"
-	"mars/internal/format/extent"
-	"mars/internal/format/lost"
+	"mars/internal/storage/badblocks"
+	"mars/internal/storage/extent"
 	"mars/logfile"
 )
 
 // TrackLost gives a disk its record of lost ranges, which no member could supply. Reads fail there until the range is
 // written. It is called after SetVolumes, and before the disk is used. Without it, a full sync fails at such a range.
-func TrackLost(d *Disk, setup lost.Setup) error { return disk.TrackLost(d, lost.ConfigOf(setup)) }
+func TrackLost(d *Disk, setup badblocks.Setup) error {
+	return disk.TrackLost(d, badblocks.ConfigOf(setup))
+}
 
 // Lost returns the lost ranges of the disk that have no newer content in the logs. It does not block.
 func (b backend) Lost() extent.Ranges {
@@ -26,8 +28,8 @@ func (e *Engine) findLost(ctx context.Context, ranges extent.Ranges) (extent.Ran
 	if err != nil {
 		return nil, err
 	}
-	recorded := func() lost.State { return disk.Lost(e.disk) }
-	found, err := lost.Find(ctx, bad, recorded, func(r extent.Range) (bool, error) {
+	recorded := func() badblocks.State { return disk.Lost(e.disk) }
+	found, err := badblocks.Find(ctx, bad, recorded, func(r extent.Range) (bool, error) {
 		err := e.ReadAt(make([]byte, r.Len), r.Off)
 		return err == nil, errors.Join(context.Cause(e.ctx), disk.Hang(e.disk))
 	})

@@ -5,8 +5,8 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"mars/internal/format/extent"
-	"mars/internal/format/lost"
+	"mars/internal/storage/badblocks"
+	"mars/internal/storage/extent"
 )
 
 // A disk needs seconds for each failed read. Most disks lose the eight sectors of a block together.
@@ -15,8 +15,8 @@ func TestCostOfLostBlock(t *testing.T) {
 		p := newPairOf(t, agedSize)
 		w := p.a
 		want := w.content()
-		block := extent.Ranges{{Off: pairSize - lost.Block, Len: lost.Block}}
-		for sector := range block.Pieces(lost.Sector) {
+		block := extent.Ranges{{Off: pairSize - badblocks.Block, Len: badblocks.Block}}
+		for sector := range block.Pieces(badblocks.Sector) {
 			w.medium.spoil(diskPath, sector.Off)
 			p.b.medium.spoil(diskPath, sector.Off)
 		}

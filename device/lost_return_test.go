@@ -4,15 +4,15 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"mars/internal/format/extent"
-	"mars/internal/format/lost"
+	"mars/internal/storage/badblocks"
+	"mars/internal/storage/extent"
 	"mars/logfile"
 )
 
 // During an absence the primary writes one of these sectors, and then loses both. They share a granule.
 var (
-	unchangedSector = extent.Range{Off: wornBlock, Len: lost.Sector}
-	changedSector   = extent.Range{Off: wornBlock + lost.Block, Len: lost.Sector}
+	unchangedSector = extent.Range{Off: wornBlock, Len: badblocks.Sector}
+	changedSector   = extent.Range{Off: wornBlock + badblocks.Block, Len: badblocks.Sector}
 )
 
 // absence is a pair whose replica has the first log and misses what follows.
@@ -24,7 +24,7 @@ type absence struct {
 
 func newAbsence(t *testing.T) *absence {
 	x := &absence{pair: newPair(t), t: t}
-	x.settle(write(wornBlock, 1, lost.Block))
+	x.settle(write(wornBlock, 1, badblocks.Block))
 	x.apart.Store(true)
 	x.a.rotate()
 	return x
@@ -32,7 +32,7 @@ func newAbsence(t *testing.T) *absence {
 
 // change writes the rest of the block of unchangedSector, and changedSector.
 func (x *absence) change() {
-	must(x.t, x.a.e.Submit(ops(write(unchangedSector.End(), 2, lost.Block))))
+	must(x.t, x.a.e.Submit(ops(write(unchangedSector.End(), 2, badblocks.Block))))
 }
 
 func (x *absence) changeInLog() {
@@ -84,7 +84,7 @@ func (x *absence) returnBySync() {
 	src := lossSource{&lineSource{engineSource: &engineSource{e: x.a.e}}}
 	_, err = x.b.e.FullSync(t.Context(), src, only, 0, pairSize, func(SyncProgress) {})
 	must(t, err)
-	x.settle(write(0, 7, lost.Sector))
+	x.settle(write(0, 7, badblocks.Sector))
 	x.apart.Store(false)
 }
 

@@ -13,9 +13,9 @@ import (
 
 	"mars/device/internal/disk"
 	"mars/device/nbd"
-	"mars/internal/format/extent"
-	"mars/internal/format/lost"
 	"mars/internal/format/syncquery"
+	"mars/internal/storage/badblocks"
+	"mars/internal/storage/extent"
 	"mars/internal/testkit/crashfs"
 	"mars/internal/testkit/testutil"
 	"mars/logfile"
@@ -28,7 +28,7 @@ func agedWorld(t *testing.T, value byte, bad extent.Ranges) *world {
 	w := newWorld(t, 1, agedSize, bytes.Repeat([]byte{value}, agedSize), nil)
 	w.close()
 	w.medium = &medium{FS: w.fs}
-	for sector := range bad.Pieces(lost.Sector) {
+	for sector := range bad.Pieces(badblocks.Sector) {
 		w.medium.spoil(diskPath, sector.Off)
 	}
 	w.open()
@@ -41,7 +41,7 @@ type lossSource struct{ *lineSource }
 func (s lossSource) Ask(ctx context.Context, q syncquery.Query, dst []byte) ([]byte, logfile.Position, error) {
 	answer, end, err := s.lineSource.Ask(ctx, q, dst)
 	if errors.Is(err, syscall.EIO) {
-		if end, err := syncquery.CheckLost(ctx, s.lineSource.Ask, q.Ranges); lost.IsLoss(err) {
+		if end, err := syncquery.CheckLost(ctx, s.lineSource.Ask, q.Ranges); badblocks.IsLoss(err) {
 			return dst, end, err
 		}
 	}
@@ -66,8 +66,8 @@ func (w *world) wantLostOf(want extent.Ranges, content []byte) {
 	if got := (backend{w.e}).Lost(); !slices.Equal(got, want) {
 		w.t.Fatalf("%v are lost, want %v", got, want)
 	}
-	got := make([]byte, lost.Sector)
-	for sector := range lost.Aligned(extent.Range{Len: w.size}, lost.Sector) {
+	got := make([]byte, badblocks.Sector)
+	for sector := range badblocks.Aligned(extent.Range{Len: w.size}, badblocks.Sector) {
 		err := w.e.Backend().ReadAt(got, sector.Off)
 		if !want.Overlaps(sector) {
 			must(w.t, errors.Join(err, diff(got, content[sector.Off:sector.End()])))
@@ -216,10 +216,10 @@ func testPartialOutage(t *testing.T, size int64, away extent.Ranges) {
 		w := p.a
 		p.apart.Store(true)
 		want := w.content()
-		for block := range away.Pieces(lost.Block) {
-			w.medium.spoil(diskPath, block.Off+lost.Sector)
+		for block := range away.Pieces(badblocks.Block) {
+			w.medium.spoil(diskPath, block.Off+badblocks.Sector)
 		}
-		op := write(wornBlock, 2, lost.Sector)
+		op := write(wornBlock, 2, badblocks.Sector)
 		apply(want, &op)
 		must(t, w.e.Submit(ops(op)))
 		time.Sleep(time.Minute) // fake time

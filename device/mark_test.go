@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"mars/device/nbd"
-	"mars/internal/format/snapshot"
+	"mars/internal/storage/snapshot"
 	"mars/internal/testkit/crashfs"
 	"mars/internal/testkit/overlay"
 	"mars/internal/testkit/testutil"
@@ -331,7 +331,7 @@ func TestMarkInDump(t *testing.T) {
 // The tests of marks and rewrites detect each of these mistakes.
 func TestVerifyMutants(t *testing.T) {
 	testutil.Long(t)
-	const extent, logging = "internal/format/extent/", "device/internal/logging/"
+	const extent, logging = "internal/storage/extent/", "device/internal/logging/"
 	for name, m := range map[string]overlay.Patch{
 		"snapshot one record late": {File: extent + "mark.go", Old: "\tif token == \"\" {\n\t\treturn false\n\t}\n\tl := x.newest()\n\tl.Mark = token\n",
 			New: "\tl := x.newest()\n\tif token != \"\" || l.Mark == \"\" {\n\t\tl.Mark = token\n\t\treturn false\n\t}\n"},

@@ -8,7 +8,7 @@ import (
 	"syscall"
 
 	"mars/device/internal/disk"
-	"mars/internal/format/extent"
+	"mars/internal/storage/extent"
 	"mars/internal/sys/vfs"
 )
 

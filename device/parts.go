@@ -8,15 +8,15 @@ import (
 	"mars/device/internal/disk"
 	"mars/device/internal/logging"
 	"mars/device/internal/logio"
+	"mars/device/internal/readrepair"
 	"mars/device/internal/replay"
 	"mars/device/internal/report"
-	"mars/device/internal/rescue"
 	"mars/device/internal/syncer"
 	"mars/device/internal/writeback"
-	"mars/internal/format/emptymap"
-	"mars/internal/format/extent"
 	"mars/internal/format/replicaread"
 	"mars/internal/format/volume"
+	"mars/internal/storage/emptymap"
+	"mars/internal/storage/extent"
 	"mars/internal/sys/pagecache"
 	"mars/logfile"
 )
@@ -98,7 +98,7 @@ func (e *Engine) assemble(from logfile.Position, dirtyEnd int64, beforeOverwrite
 func (e *Engine) prepareForFailure(logs logio.Logs) {
 	cfg := &e.cfg
 	if replicas := replicaread.SourceOf(cfg.Replicas); replicas != nil {
-		e.rescue = rescue.New(e.ctx, rescue.Config{
+		e.rescue = readrepair.New(e.ctx, readrepair.Config{
 			Report: e.rep, Index: e.idx, Logs: logs, Disk: cfg.Disk, Lineage: cfg.Lineage, Replicas: replicas,
 			IndexLimit: cfg.IndexLimit, DiskDeadline: cfg.DiskDeadline, Unlogged: e.bypass.On, ReadOwn: e.readOwn, Rewrite: e.Rewrite,
 			Layout:     func() volume.Layout { return LayoutOf(e) },

@@ -9,9 +9,9 @@ import (
 	"mars/device/internal/disk"
 	"mars/device/internal/logio"
 	"mars/device/internal/report"
-	"mars/internal/format/extent"
-	"mars/internal/format/lost"
 	"mars/internal/format/position"
+	"mars/internal/storage/badblocks"
+	"mars/internal/storage/extent"
 	"mars/internal/sys/wait"
 	"mars/logfile"
 )
@@ -67,7 +67,7 @@ func (e *Engine) countRead(length int64) {
 
 // reportFailedRead lets the disk count as failing, unless a known loss explains the error. All members read such ranges
 // again and again, and a sound disk can have got them by a sync.
-func (e *Engine) reportFailedRead(span extent.Range, known lost.State, err error) {
+func (e *Engine) reportFailedRead(span extent.Range, known badblocks.State, err error) {
 	switch {
 	case !report.IsMediumError(err) || !known.All().Overlaps(span):
 		e.rep.ReadFailed(e.disk.Path(), e.idx.End(), err)

@@ -6,15 +6,17 @@ import (
 	"io"
 	"sync/atomic"
 
-	"mars/device/internal/rescue"
-	"mars/internal/format/extent"
+	"mars/device/internal/readrepair"
 	"mars/internal/format/lineage"
 	"mars/internal/format/replicaread"
+	"mars/internal/storage/extent"
 	"mars/logfile"
 )
 
-// rescuer leads to the rescue.Reader from the parts that exist before it. Snapshots can be read at that time already.
-type rescuer struct{ reader atomic.Pointer[rescue.Reader] }
+// rescuer leads to the readrepair.Reader from the parts that exist before it. Snapshots can be read at that time already.
+type rescuer struct {
+	reader atomic.Pointer[readrepair.Reader]
+}
 
 func (r *rescuer) ReadDisk(p []byte, off int64, failure error) error {
 	return r.reader.Load().ReadDisk(p, off, failure)

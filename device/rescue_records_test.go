@@ -10,9 +10,9 @@ import (
 	"time"
 
 	"mars/device/internal/disk"
-	"mars/internal/format/extent"
-	"mars/internal/format/snapshot"
-	"mars/internal/format/timeline"
+	"mars/internal/storage/extent"
+	"mars/internal/storage/snapshot"
+	"mars/internal/storage/timeline"
 	"mars/logfile"
 )
 

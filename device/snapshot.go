@@ -7,7 +7,7 @@ import (
 	"iter"
 
 	"mars/device/internal/disk"
-	"mars/internal/format/snapshot"
+	"mars/internal/storage/snapshot"
 	"mars/logfile"
 )
 

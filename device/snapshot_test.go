@@ -12,7 +12,7 @@ import (
 
 	"mars/device/internal/disk"
 	"mars/device/nbd"
-	"mars/internal/format/snapshot"
+	"mars/internal/storage/snapshot"
 	"mars/internal/sys/vfs"
 	"mars/internal/testkit/crashfs"
 	"mars/internal/testkit/testutil"

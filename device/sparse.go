@@ -4,7 +4,7 @@ import (
 	"mars/device/internal/disk"
 	"mars/device/internal/request"
 	"mars/device/internal/syncer"
-	"mars/internal/format/extent"
+	"mars/internal/storage/extent"
 )
 
 // Extents reports which parts of [off, end) have data, which read as zeroes, and which of those take no space. The

@@ -5,7 +5,7 @@ import (
 
 	"mars/device/internal/disk"
 	"mars/device/internal/report"
-	"mars/internal/format/snapshot"
+	"mars/internal/storage/snapshot"
 	"mars/logfile"
 )
 

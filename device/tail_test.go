@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"mars/device/nbd"
-	"mars/internal/format/logtail"
+	"mars/internal/storage/logtail"
 	"mars/internal/sys/pagecache"
 	"mars/internal/sys/vfs"
 	"mars/logfile"

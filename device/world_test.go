@@ -16,8 +16,8 @@ import (
 
 	"mars/device/internal/disk"
 	"mars/device/nbd"
-	"mars/internal/format/emptymap"
-	"mars/internal/format/lost"
+	"mars/internal/storage/badblocks"
+	"mars/internal/storage/emptymap"
 	"mars/internal/sys/vfs"
 	"mars/internal/testkit/crashfs"
 	"mars/internal/testkit/testutil"
@@ -174,8 +174,8 @@ func (w *world) open() {
 	var err error
 	w.disk, err = OpenDisk(w.files(), diskPath)
 	must(w.t, err)
-	record := lost.Config{FS: w.files(), Path: logDir + "/local-a/lost", SetIncomplete: func(bool) error { return nil }, Changed: func() {}}
-	must(w.t, TrackLost(w.disk, lost.For(record)))
+	record := badblocks.Config{FS: w.files(), Path: logDir + "/local-a/lost", SetIncomplete: func(bool) error { return nil }, Changed: func() {}}
+	must(w.t, TrackLost(w.disk, badblocks.For(record)))
 	w.chain, err = logfile.OpenChain(w.files(), logDir)
 	must(w.t, err)
 	pos, end := w.jour.get()

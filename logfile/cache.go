@@ -1,7 +1,7 @@
 package logfile
 
 import (
-	"mars/internal/format/logtail"
+	"mars/internal/storage/logtail"
 	"mars/internal/sys/pagecache"
 	"mars/internal/sys/vfs"
 )

@@ -14,9 +14,9 @@ import (
 	"sync/atomic"
 	"time"
 
-	"mars/internal/format/extent"
 	"mars/internal/format/logrecord"
-	"mars/internal/format/logtail"
+	"mars/internal/storage/extent"
+	"mars/internal/storage/logtail"
 	"mars/internal/sys/pagecache"
 	"mars/internal/sys/vfs"
 	"mars/internal/sys/wait"

@@ -4,7 +4,7 @@ import (
 	"errors"
 	"fmt"
 
-	"mars/internal/format/lost"
+	"mars/internal/storage/badblocks"
 )
 
 // Mend replaces damaged bytes of a logfile by those of a sound copy. It never lengthens the file. It does not sync,
@@ -29,7 +29,7 @@ func (c *Chain) Mend(name Name, p []byte, off int64) error {
 	}
 	c.tail.Drop(name)
 	if _, err := f.file.WriteAt(p, off); err != nil {
-		isLastBlock := off%lost.Block == 0 && len(p) < lost.Block && off+int64(len(p)) == size
+		isLastBlock := off%badblocks.Block == 0 && len(p) < badblocks.Block && off+int64(len(p)) == size
 		if isLastBlock && c.writerOf(f) == nil && f.replaceLastBlock(p, off) == nil {
 			return nil
 		}
@@ -41,7 +41,7 @@ func (c *Chain) Mend(name Name, p []byte, off int64) error {
 // replaceLastBlock writes the incomplete block at the end of a file. The kernel takes only the whole of a block that it
 // cannot read, so zeroes follow p for a moment. A crash can leave them, as it can after an append. appendMu is held.
 func (f *chainFile) replaceLastBlock(p []byte, off int64) error {
-	block := make([]byte, lost.Block)
+	block := make([]byte, badblocks.Block)
 	copy(block, p)
 	_, err := f.file.WriteAt(block, off)
 	return errors.Join(err, f.file.Truncate(off+int64(len(p))))

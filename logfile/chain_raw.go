@@ -8,8 +8,8 @@ import (
 	"path/filepath"
 	"strings"
 
-	"mars/internal/format/extent"
 	"mars/internal/format/logrecord"
+	"mars/internal/storage/extent"
 )
 
 // AppendRaw appends a fetched piece of a logfile. If off is not the local size, it returns an *OffsetError with that

@@ -13,7 +13,7 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"mars/internal/format/logtail"
+	"mars/internal/storage/logtail"
 	"mars/internal/sys/pagecache"
 	"mars/internal/sys/vfs"
 	"mars/internal/testkit/crashfs"

@@ -11,9 +11,9 @@ import (
 	"sync/atomic"
 	"time"
 
-	"mars/internal/format/extent"
 	"mars/internal/format/logrecord"
-	"mars/internal/format/logtail"
+	"mars/internal/storage/extent"
+	"mars/internal/storage/logtail"
 	"mars/internal/sys/vfs"
 )
 

@@ -6,7 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"mars/transport/internal/line"
+	"mars/transport/internal/netpath"
 )
 
 // timeoutConn is the connection below TLS. It limits how long the network may make no progress in a direction. So it
@@ -29,8 +29,8 @@ type timeoutConn struct {
 	class Class // class of the latest request; on the server only
 
 	// The line to the client, and this connection as a part of it; on the server only, from the first request on.
-	line   *line.Line
-	socket *line.Socket
+	line   *netpath.Line
+	socket *netpath.Socket
 
 	in  inBuffer
 	out outBuffer

@@ -12,8 +12,8 @@ import (
 	"time"
 
 	"mars/internal/testkit/faultnet"
-	"mars/transport/internal/line"
-	"mars/transport/internal/line/linetest"
+	"mars/transport/internal/netpath"
+	"mars/transport/internal/netpath/netpathtest"
 )
 
 // portion is more than a connection of a lossyWorld sends in a round trip.
@@ -22,20 +22,20 @@ const portion = 256 << 10
 // modelListener gives its connections the state of TCP on a path.
 type modelListener struct {
 	net.Listener
-	path *linetest.Path
+	path *netpathtest.Path
 }
 
 func (l modelListener) Accept() (net.Conn, error) {
 	c, err := l.Listener.Accept()
-	return modelConn{c, &linetest.Conn{Path: l.path}}, err
+	return modelConn{c, &netpathtest.Conn{Path: l.path}}, err
 }
 
 type modelConn struct {
 	net.Conn
-	model *linetest.Conn
+	model *netpathtest.Conn
 }
 
-func (c modelConn) State() (line.State, bool) { return c.model.State() }
+func (c modelConn) State() (netpath.State, bool) { return c.model.State() }
 
 func (c modelConn) Write(p []byte) (int, error) {
 	c.model.Add(len(p))
@@ -56,7 +56,7 @@ func lossyWorld(t *testing.T, n int, delay time.Duration) *world {
 	if err != nil {
 		t.Fatal(err)
 	}
-	w := serveWorld(t, cfg, modelListener{l, &linetest.Path{RoundTrip: 2 * delay, Rate: 10e6, Window: 32 << 10}})
+	w := serveWorld(t, cfg, modelListener{l, &netpathtest.Path{RoundTrip: 2 * delay, Rate: 10e6, Window: 32 << 10}})
 	w.net = network
 	w.peer.minStripeBacklog = 1 // it must prefer lanes
 	return w

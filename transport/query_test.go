@@ -10,8 +10,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"mars/internal/format/extent"
 	"mars/internal/format/syncquery"
+	"mars/internal/storage/extent"
 	"mars/internal/sys/window"
 )
 

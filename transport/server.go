@@ -23,7 +23,7 @@ import (
 	"mars/internal/sys/crowd"
 	"mars/internal/sys/quietlog"
 	"mars/internal/sys/wait"
-	"mars/transport/internal/line"
+	"mars/transport/internal/netpath"
 )
 
 // Server serves a Handler to the peers that hold the cluster secret, or that the Gate of its Identity admits.
@@ -273,7 +273,7 @@ func (s *Server) serve(w http.ResponseWriter, r *http.Request, class Class, boun
 	c.peerSend = s.sending.peer(c.peer)
 	if c.conn.line != c.peerSend.line {
 		c.conn.line = c.peerSend.line
-		c.conn.socket = line.NewSocket(gaugeOf(c.conn.Conn))
+		c.conn.socket = netpath.NewSocket(gaugeOf(c.conn.Conn))
 	}
 	c.limits = append(c.limits, s.sending.bucket(bucketKey{class: class, peer: c.peer}))
 	if bounded {

@@ -11,7 +11,7 @@ import (
 
 	"mars/internal/sys/wait"
 	"mars/transport/internal/bundle"
-	"mars/transport/internal/line"
+	"mars/transport/internal/netpath"
 )
 
 // Frames grow while sending is fast and shrink while it is slow, so that little is lost with a broken frame on a slow
@@ -113,8 +113,8 @@ type frameWriter struct {
 	sentAt        time.Time // when the latest frame was sent
 	header        [frameHeader]byte
 
-	flow        *line.Flow
-	rank        line.Rank
+	flow        *netpath.Flow
+	rank        netpath.Rank
 	throttled   bool           // a limit of traffic has delayed the latest frame
 	sinceRoom   int            // bytes since the latest chance for roomOnLine
 	bundle      *bundle.Writer // nil while the reply has one connection

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"mars/transport/internal/line"
+	"mars/transport/internal/netpath"
 )
 
 // awaitedLog is a LogSource that knows whether applications wait for it. Such a log goes first on a full line.
@@ -16,13 +16,13 @@ type awaitedLog interface {
 }
 
 // ranks has the place of the frames of each class on a full line. Those of the class tree answer reads of applications.
-var ranks = [numClasses]line.Rank{ClassTree: line.Awaited, ClassLog: line.Log, ClassSync: line.Copy}
+var ranks = [numClasses]netpath.Rank{ClassTree: netpath.Awaited, ClassLog: netpath.Log, ClassSync: netpath.Copy}
 
-func rankOf(src LogSource) line.Rank {
+func rankOf(src LogSource) netpath.Rank {
 	if log, ok := src.(awaitedLog); ok && log.Awaited() {
-		return line.Awaited
+		return netpath.Awaited
 	}
-	return line.Log
+	return netpath.Log
 }
 
 // lineHasRoom reports whether the next frame of a copy, of so many bytes, should have roomOnLine.
@@ -100,7 +100,7 @@ func (fw *frameWriter) sendInTurns(b frameBytes, behind int64) error {
 	return nil
 }
 
-func (fw *frameWriter) sendGranted(grant line.Grant, b frameBytes) error {
+func (fw *frameWriter) sendGranted(grant netpath.Grant, b frameBytes) error {
 	if fw.bundle != nil {
 		fw.bundle.Send(grant, b.joined())
 		return nil

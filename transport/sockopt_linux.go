@@ -9,7 +9,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"mars/transport/internal/line"
+	"mars/transport/internal/netpath"
 )
 
 // tune applies the settings to a TCP connection; it ignores others. The connection works even if the kernel refuses a
@@ -80,23 +80,23 @@ func deliveryRate(c net.Conn) float64 {
 }
 
 // gaugeOf returns the gauge of a connection. A simulated connection can bring its own.
-func gaugeOf(c net.Conn) line.Gauge {
-	if simulated, ok := c.(interface{ State() (line.State, bool) }); ok {
+func gaugeOf(c net.Conn) netpath.Gauge {
+	if simulated, ok := c.(interface{ State() (netpath.State, bool) }); ok {
 		return simulated.State
 	}
-	return func() (line.State, bool) { return tcpState(c) }
+	return func() (netpath.State, bool) { return tcpState(c) }
 }
 
-// tcpState is the line.Gauge of a TCP connection.
-func tcpState(c net.Conn) (line.State, bool) {
+// tcpState is the netpath.Gauge of a TCP connection.
+func tcpState(c net.Conn) (netpath.State, bool) {
 	info, ok := tcpInfo(c)
 	if !ok || info.Bytes_sent == 0 { // Linux counts them from 4.19 on
-		return line.State{}, false
+		return netpath.State{}, false
 	}
 	return stateOf(info), true
 }
 
-func stateOf(info *unix.TCPInfo) line.State {
+func stateOf(info *unix.TCPInfo) netpath.State {
 	const initialWindow = 10 // packets
 	packets := info.Snd_cwnd
 	if info.Unacked == 0 && info.Last_data_sent > info.Rto/1000 { // the next write begins a new slow start
@@ -105,7 +105,7 @@ func stateOf(info *unix.TCPInfo) line.State {
 	// Bytes_sent counts a packet twice if this machine has dropped it, as a full queue of a traffic shaper does.
 	sent := min(info.Bytes_sent-info.Bytes_retrans, info.Bytes_acked+uint64(info.Unacked)*uint64(info.Snd_mss))
 	receiverIsFull := info.Unacked == 0 && info.Notsent_bytes > 0
-	return line.State{
+	return netpath.State{
 		Sent:         int64(sent),
 		Acked:        int64(info.Bytes_acked),
 		Sacked:       int64(info.Sacked) * int64(info.Snd_mss),

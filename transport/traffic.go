@@ -5,7 +5,7 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"mars/transport/internal/line"
+	"mars/transport/internal/netpath"
 )
 
 // Traffic limits what a server sends, in bytes per second. All rates that apply to a frame must allow it.
@@ -80,7 +80,7 @@ type sendState struct {
 type peerSendState struct {
 	compressors  [numClasses]compressor
 	syncRequests chan struct{} // a token for each running one
-	line         *line.Line
+	line         *netpath.Line
 }
 
 // maxSendStates is the maximum size of the maps. Peers are authenticated and resources known, so the maps are small
@@ -95,7 +95,7 @@ func (s *sendState) peer(peer string) *peerSendState {
 		if s.peers == nil || len(s.peers) > maxSendStates {
 			s.peers = map[string]*peerSendState{}
 		}
-		p = &peerSendState{syncRequests: make(chan struct{}, s.peerRequests), line: line.New()}
+		p = &peerSendState{syncRequests: make(chan struct{}, s.peerRequests), line: netpath.New()}
 		for i := range p.compressors {
 			p.compressors[i].off, p.compressors[i].always = &s.compression.off, s.compression.always
 		}

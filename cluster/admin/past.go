@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"mars/cluster/internal/command/control"
-	"mars/cluster/internal/command/ops/pastops"
+	"mars/cluster/internal/command/ops/pitrops"
 	"mars/cluster/internal/command/rules"
 	"mars/cluster/internal/model/setting"
 	"mars/internal/format/schema"
@@ -22,7 +22,7 @@ type Retention struct {
 // that deletes a part of the past.
 func (c *Client) SetRetention(ctx context.Context, res string, r Retention, o Options) (Result, error) {
 	return c.set(ctx, setting.Retention.Row, res, o, func(ctx context.Context, s *control.Session) error {
-		return pastops.SetRetention(ctx, s, schema.RetentionPolicy(r))
+		return pitrops.SetRetention(ctx, s, schema.RetentionPolicy(r))
 	})
 }
 
@@ -30,21 +30,21 @@ func (c *Client) SetRetention(ctx context.Context, res string, r Retention, o Op
 // retention without MaxSize, on a secondary.
 func (c *Client) SetProtection(ctx context.Context, res string, on bool, o Options) (Result, error) {
 	return c.set(ctx, setting.Protection.Row, res, o, func(ctx context.Context, s *control.Session) error {
-		return pastops.SetProtection(ctx, s, on)
+		return pitrops.SetProtection(ctx, s, on)
 	})
 }
 
 // Mark gives the present position of this node a name that all members know. It always waits for marsd.
 func (c *Client) Mark(ctx context.Context, res, name string, o Options) (Result, error) {
 	return c.onResource(ctx, "mark", res, rules.Access{Openers: true}, o, func(ctx context.Context, s *control.Session) error {
-		return pastops.Mark(ctx, s, name)
+		return pitrops.Mark(ctx, s, name)
 	})
 }
 
 // DeleteMark deletes the name of a mark on all members, and its content on this node.
 func (c *Client) DeleteMark(ctx context.Context, res, name string, o Options) (Result, error) {
 	return c.onResource(ctx, "mark", res, rules.Access{Openers: true}, o, func(ctx context.Context, s *control.Session) error {
-		return pastops.DeleteMark(ctx, s, name)
+		return pitrops.DeleteMark(ctx, s, name)
 	})
 }
 
@@ -63,7 +63,7 @@ type Rewound struct {
 // closed. Any member can have the past. If ctx or the timeout ends first, marsd undoes the rewind.
 func (c *Client) Rewind(ctx context.Context, res, to string, o Options) (r Rewound, err error) {
 	r.Result, err = c.onResource(ctx, "rewind", res, rules.Access{}, o, func(ctx context.Context, s *control.Session) error {
-		done, err := pastops.Rewind(ctx, s, to)
+		done, err := pitrops.Rewind(ctx, s, to)
 		r = Rewound{Position: done.At, Time: done.Time, Changed: done.Data + done.Zeroes, Written: done.Written, Before: done.Before, Undo: done.Undo}
 		return err
 	})

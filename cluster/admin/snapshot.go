@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"mars/cluster/internal/command/control"
-	"mars/cluster/internal/command/ops/pastops"
+	"mars/cluster/internal/command/ops/pitrops"
 	"mars/cluster/internal/command/rules"
 	"mars/cluster/status"
 )
@@ -64,15 +64,15 @@ type SnapshotOptions struct {
 	At string
 }
 
-func (o SnapshotOptions) spec() pastops.SnapshotOptions {
-	return pastops.SnapshotOptions{Writable: o.Writable, At: o.At}
+func (o SnapshotOptions) spec() pitrops.SnapshotOptions {
+	return pitrops.SnapshotOptions{Writable: o.Writable, At: o.At}
 }
 
 // TakeSnapshot takes a snapshot on this node, which has to have a consistent disk. It returns when the snapshot can be
 // used. A name that exists is refused with CodeExists, because that snapshot has an older content.
 func (c *Client) TakeSnapshot(ctx context.Context, res, name string, o SnapshotOptions) (snap Snapshot, result Result, err error) {
 	result, err = c.onResource(ctx, "snapshot", res, rules.Access{}, o.Options, func(ctx context.Context, s *control.Session) error {
-		taken, err := pastops.TakeSnapshot(ctx, s, name, o.spec())
+		taken, err := pitrops.TakeSnapshot(ctx, s, name, o.spec())
 		snap = snapshotOf(taken)
 		return err
 	})
@@ -87,7 +87,7 @@ func (c *Client) WithSnapshot(
 ) (Result, error) {
 	return c.onResource(ctx, "snapshot", res, rules.Access{}, o.Options, func(limited context.Context, s *control.Session) error {
 		var failed error
-		err := pastops.WithSnapshot(limited, s, o.spec(), func(r status.SnapshotReport) { failed = use(ctx, snapshotOf(r)) })
+		err := pitrops.WithSnapshot(limited, s, o.spec(), func(r status.SnapshotReport) { failed = use(ctx, snapshotOf(r)) })
 		return cmp.Or(err, failed)
 	})
 }
@@ -98,7 +98,7 @@ func (c *Client) WithSnapshot(
 func (c *Client) Rehearse(ctx context.Context, res string, o Options, test func(context.Context, Snapshot) error) (Result, error) {
 	return c.onResource(ctx, "rehearse", res, rules.Access{}, o, func(limited context.Context, s *control.Session) error {
 		var failed error
-		err := pastops.Rehearse(limited, s, func(r status.SnapshotReport) (code int, valid bool) {
+		err := pitrops.Rehearse(limited, s, func(r status.SnapshotReport) (code int, valid bool) {
 			failed = cmp.Or(test(ctx, snapshotOf(r)), context.Cause(ctx))
 			return exitCodeOf(failed), ctx.Err() == nil
 		})
@@ -120,7 +120,7 @@ func exitCodeOf(err error) int {
 // DeleteSnapshot deletes a snapshot of this node. Without Force it refuses one that is in use. It always waits for marsd.
 func (c *Client) DeleteSnapshot(ctx context.Context, res, name string, o Options) (Result, error) {
 	return c.onResource(ctx, "snapshot-delete", res, rules.Access{}, o, func(ctx context.Context, s *control.Session) error {
-		return pastops.DeleteSnapshot(ctx, s, name)
+		return pitrops.DeleteSnapshot(ctx, s, name)
 	})
 }
 

@@ -7,8 +7,8 @@ import (
 	"mars/cluster/internal/command/control"
 	"mars/cluster/internal/command/ops/archiveops"
 	"mars/cluster/internal/command/ops/desiredops"
+	"mars/cluster/internal/model/policy"
 	"mars/cluster/internal/model/setting"
-	"mars/cluster/internal/model/wish"
 	"mars/cluster/internal/storage/archive"
 	"mars/internal/format/schema"
 )
@@ -33,8 +33,8 @@ type ArchiveWish struct {
 // SetArchiveWish is SetRetentionWish for the archive.
 func (c *Client) SetArchiveWish(ctx context.Context, res string, w ArchiveWish, o Options) (Result, error) {
 	return c.set(ctx, setting.WantedArchive.Row, res, o, func(ctx context.Context, s *control.Session) error {
-		return desiredops.SetArchive(ctx, s, schema.ArchiveWish{Target: w.Target, Keep: wish.Seconds(w.Keep), Daily: w.Daily,
-			Lock: wish.Seconds(w.Lock), Interval: wish.Seconds(w.Interval)})
+		return desiredops.SetArchive(ctx, s, schema.ArchiveWish{Target: w.Target, Keep: policy.Seconds(w.Keep), Daily: w.Daily,
+			Lock: policy.Seconds(w.Lock), Interval: policy.Seconds(w.Interval)})
 	})
 }
 

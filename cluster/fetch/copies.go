@@ -9,7 +9,7 @@ import (
 	"slices"
 	"sync"
 
-	"mars/cluster/internal/model/takeover"
+	"mars/cluster/internal/model/failover"
 	"mars/cluster/plan"
 	"mars/internal/format/position"
 	"mars/internal/format/schema"
@@ -128,7 +128,7 @@ func (c *Copies) Vouched(log logfile.Name, size int64) int64 {
 		if v, ok := schema.Version.Of(c.res, log.Seq, c.node).Lookup(s); ok && plan.NameOf(v) == log {
 			known.published = v.Pos
 		} else if _, ok := schema.Fetched.Of(c.res, c.node).Lookup(s); ok {
-			known.published, _ = takeover.Holds(s, c.res, c.r.History(), c.node, log)
+			known.published, _ = failover.Holds(s, c.res, c.r.History(), c.node, log)
 		}
 	}
 	if _, eng := c.r.Storage(); eng != nil {

@@ -3,7 +3,7 @@ package fetch
 import (
 	"mars/cluster/space"
 	"mars/internal/format/lineage"
-	"mars/internal/format/logtail"
+	"mars/internal/storage/logtail"
 	"mars/internal/sys/wait"
 	"mars/logfile"
 )

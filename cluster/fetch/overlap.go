@@ -8,8 +8,8 @@ import (
 
 	"mars/cluster/plan"
 	"mars/internal/format/lineage"
-	"mars/internal/format/lost"
 	"mars/internal/format/schema"
+	"mars/internal/storage/badblocks"
 	"mars/internal/sys/logkey"
 	"mars/logfile"
 	"mars/symlinktree"
@@ -45,7 +45,7 @@ func (j *overlap) startAt(end int64) int64 {
 	if start == end {
 		return start
 	}
-	if _, err := j.chain.ReadAt(j.log, make([]byte, end-start), start); !lost.IsMediumError(err) {
+	if _, err := j.chain.ReadAt(j.log, make([]byte, end-start), start); !badblocks.IsMediumError(err) {
 		return start // skipKnown reports other errors
 	}
 	j.worn = newWornEnd(j.chain, j.log, end)

@@ -6,7 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"mars/cluster/internal/model/takeover"
+	"mars/cluster/internal/model/failover"
 	"mars/internal/sys/logkey"
 	"mars/internal/sys/wait"
 	"mars/logfile"
@@ -72,7 +72,7 @@ func (f *fetcher) report(ctx context.Context, j *job, reported int64) int64 {
 	if in := f.r.Intent(); !in.Usable() {
 		return reported
 	}
-	if takeover.Successor(f.r.Links(), f.res, j.fetch.Log.Host) != "" { // the writer may not know that yet
+	if failover.Successor(f.r.Links(), f.res, j.fetch.Log.Host) != "" { // the writer may not know that yet
 		return reported
 	}
 	p := f.cfg.Peer(j.fetch.Log.Host)

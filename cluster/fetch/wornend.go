@@ -1,9 +1,9 @@
 package fetch
 
 import (
-	"mars/internal/format/extent"
 	"mars/internal/format/logrecord"
-	"mars/internal/format/lost"
+	"mars/internal/storage/badblocks"
+	"mars/internal/storage/extent"
 	"mars/logfile"
 )
 
@@ -24,15 +24,15 @@ type wornEnd struct {
 
 func newWornEnd(chain *logfile.Chain, log logfile.Name, end int64) *wornEnd {
 	compared := extent.Between(max(0, end-wornOverlapBytes), end)
-	return &wornEnd{chain: chain, log: log, start: lost.Blocks(compared).Off}
+	return &wornEnd{chain: chain, log: log, start: badblocks.Blocks(compared).Off}
 }
 
 // read fills mine with the next bytes of the copy, and with those of theirs for each bad sector.
 func (w *wornEnd) read(mine, theirs []byte, off int64) error {
-	for sector := range lost.Aligned(extent.Range{Off: off, Len: int64(len(mine))}, lost.Sector) {
+	for sector := range badblocks.Aligned(extent.Range{Off: off, Len: int64(len(mine))}, badblocks.Sector) {
 		part := mine[sector.Off-off:][:sector.Len]
 		_, err := w.chain.ReadAt(w.log, part, sector.Off)
-		if lost.IsMediumError(err) {
+		if badblocks.IsMediumError(err) {
 			copy(part, theirs[sector.Off-off:])
 			w.bad.Add(sector)
 			w.failure = err
@@ -50,7 +50,7 @@ func (w *wornEnd) mend() error {
 	if len(w.bad) > 0 && !w.identifiesLog(compared) {
 		return w.failure
 	}
-	for block := range lost.Aligned(compared, lost.Block) {
+	for block := range badblocks.Aligned(compared, badblocks.Block) {
 		if w.bad.Overlaps(block) {
 			_ = w.chain.Mend(w.log, w.content[block.Off-w.start:][:block.Len], block.Off) // an append that needs the block fails, too
 		}

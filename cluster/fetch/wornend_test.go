@@ -12,8 +12,8 @@ import (
 	"testing"
 
 	"mars/cluster/plan"
-	"mars/internal/format/extent"
-	"mars/internal/format/lost"
+	"mars/internal/storage/badblocks"
+	"mars/internal/storage/extent"
 	"mars/internal/sys/vfs"
 	"mars/logfile"
 	"mars/transport"
@@ -46,7 +46,7 @@ func (f wornFile) ReadAt(p []byte, off int64) (int, error) {
 func (f wornFile) WriteAt(p []byte, off int64) (int, error) {
 	span := extent.Range{Off: off, Len: int64(len(p))}
 	rest := f.fs.bad.Subtract(extent.Ranges{span})
-	if rest.Overlaps(lost.Blocks(span)) {
+	if rest.Overlaps(badblocks.Blocks(span)) {
 		return 0, f.fs.errno
 	}
 	f.fs.bad = rest
@@ -55,7 +55,7 @@ func (f wornFile) WriteAt(p []byte, off int64) (int, error) {
 
 // continueCopy passes a source in small pieces to a copy, as a subscription does.
 func continueCopy(j *overlap, source []byte) error {
-	for piece := range lost.Aligned(extent.Between(j.startAt(j.have), int64(len(source))), 3000) {
+	for piece := range badblocks.Aligned(extent.Between(j.startAt(j.have), int64(len(source))), 3000) {
 		off, rest, err := j.skipKnown(piece.Off, source[piece.Off:piece.End()])
 		if err == nil {
 			err = j.chain.AppendRaw(j.log, off, rest)
@@ -84,7 +84,7 @@ func TestBadSectorAtEndOfCopy(t *testing.T) {
 	} {
 		t.Run(what, func(t *testing.T) {
 			source := bytes.Repeat([]byte("records"), 16_000)
-			bad := lost.Blocks(extent.Between(c.badFrom, c.length))
+			bad := badblocks.Blocks(extent.Between(c.badFrom, c.length))
 			mine := slices.Clone(source[:c.length])
 			clear(mine[bad.Off:])
 			if c.otherLog {

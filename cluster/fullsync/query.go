@@ -6,9 +6,9 @@ import (
 	"slices"
 
 	"mars/device"
-	"mars/internal/format/extent"
-	"mars/internal/format/lost"
 	"mars/internal/format/syncquery"
+	"mars/internal/storage/badblocks"
+	"mars/internal/storage/extent"
 	"mars/internal/sys/wait"
 	"mars/logfile"
 	"mars/transport"
@@ -21,7 +21,7 @@ type querySource struct{ *source }
 func (s *source) open(ctx context.Context) (device.SyncSource, logfile.Position, error) {
 	const sector = 512
 	_, end, err := querySource{s}.Ask(ctx, syncquery.Query{Kind: syncquery.Read, Ranges: extent.Ranges{{Len: sector}}}, nil)
-	if lost.IsLoss(err) { // only the end of the log counts here
+	if badblocks.IsLoss(err) { // only the end of the log counts here
 		err = nil
 	}
 	if !errors.Is(err, errors.ErrUnsupported) {
@@ -39,7 +39,7 @@ func (s querySource) Ask(ctx context.Context, q syncquery.Query, dst []byte) ([]
 			return answer, end, err
 		}
 		// An older release refuses this question, and a disk that has failed as a whole cannot answer it.
-		if end, err := syncquery.CheckLost(ctx, s.askPrimary, q.Ranges); lost.IsLoss(err) {
+		if end, err := syncquery.CheckLost(ctx, s.askPrimary, q.Ranges); badblocks.IsLoss(err) {
 			return dst, end, err
 		}
 	}

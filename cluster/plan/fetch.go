@@ -4,8 +4,8 @@ import (
 	"slices"
 
 	"mars/cluster/history"
+	"mars/cluster/internal/model/failover"
 	"mars/cluster/internal/model/message"
-	"mars/cluster/internal/model/takeover"
 	"mars/cluster/internal/model/trust"
 	"mars/cluster/internal/planning/siteplan"
 	"mars/cluster/space"
@@ -164,7 +164,7 @@ func (d *decision) source(log logfile.Name, have int64) string {
 
 // holds returns how much of a log a member can send.
 func (d *decision) holds(m string, log logfile.Name) (int64, bool) {
-	return takeover.Holds(d.Tree, d.Res, d.History, m, log)
+	return failover.Holds(d.Tree, d.Res, d.History, m, log)
 }
 
 // reachable reports whether a peer answers requests for logs.

@@ -4,9 +4,9 @@ import (
 	"mars/cluster/internal/planning"
 	"mars/cluster/internal/planning/absenceplan"
 	"mars/cluster/internal/planning/autoplan"
-	"mars/cluster/internal/planning/keptplan"
-	"mars/cluster/internal/planning/lostplan"
-	"mars/cluster/internal/planning/pastplan"
+	"mars/cluster/internal/planning/badblockplan"
+	"mars/cluster/internal/planning/pitrplan"
+	"mars/cluster/internal/planning/preresyncplan"
 	"mars/cluster/internal/planning/remoteplan"
 	"mars/cluster/internal/planning/roleplan"
 	"mars/cluster/internal/planning/serveplan"
@@ -17,7 +17,7 @@ import (
 
 // preliminaries are asked before the planners. The first action that one of them returns is the whole plan.
 var preliminaries = []func(*planning.Decision) planning.PreliminaryAction{
-	keptplan.Review,
+	preresyncplan.Review,
 	remoteplan.ChangeRoute,
 }
 
@@ -29,11 +29,11 @@ var planners = []planner{
 	feature(remoteplan.FollowPrimary),
 	always((*decision).refetchDamagedEnd),
 	feature(volumeplan.AddMissingFuse),
-	feature(keptplan.Plan),
+	feature(preresyncplan.Plan),
 	feature(serviceplan.Plan),
 	feature(remoteplan.Plan),
 	feature(volumeplan.RemoveUnwantedFuse),
-	feature(pastplan.PrepareRewind),
+	feature(pitrplan.PrepareRewind),
 	feature(autoplan.FollowRecord),
 	feature(siteplan.ChooseRelay),
 	always((*decision).reportHoldoff),
@@ -42,7 +42,7 @@ var planners = []planner{
 	always((*decision).reportRestored),
 	always((*decision).relink),
 	feature(absenceplan.Plan),
-	feature(lostplan.Plan),
+	feature(badblockplan.Plan),
 	(*decision).rewriteUnsynced,
 	(*decision).discard,
 	(*decision).detachAfterLostLog,
@@ -168,11 +168,11 @@ func (d *decision) reportMembership() {
 
 // protectPast stops a replica whose orders would end its protected past.
 func (d *decision) protectPast() (done bool) {
-	threat := pastplan.Threat(d.Decision)
+	threat := pitrplan.Threat(d.Decision)
 	if threat == "" || !d.shouldAttach() {
 		return false
 	}
-	pastplan.StandStill(d.Decision, threat)
+	pitrplan.StandStill(d.Decision, threat)
 	if d.Facts.Mode == ModeDetached {
 		d.attach() // so that snapshots can be read
 	}

@@ -7,8 +7,8 @@ import (
 
 	"mars/cluster/history"
 	"mars/cluster/internal/planning"
-	"mars/cluster/internal/planning/keptplan"
-	"mars/cluster/internal/planning/pastplan"
+	"mars/cluster/internal/planning/pitrplan"
+	"mars/cluster/internal/planning/preresyncplan"
 	"mars/cluster/internal/planning/volumeplan"
 	"mars/internal/format/schema"
 	"mars/logfile"
@@ -18,7 +18,7 @@ import (
 // follow handles an attached node that is not designated: it fetches, syncs and replays.
 func (d *decision) follow() {
 	d.purge()
-	if keptplan.PausesSync(d.Decision) {
+	if preresyncplan.PausesSync(d.Decision) {
 		d.replay(d.ReplayOn)
 		return
 	}
@@ -29,7 +29,7 @@ func (d *decision) follow() {
 	if (d.Primary != "" && d.Primary != symlinktree.NoHost) || d.Facts.Syncing != "" {
 		d.sync()
 	}
-	d.replay(d.ReplayOn || pastplan.FinishesRewind(d.Decision))
+	d.replay(d.ReplayOn || pitrplan.FinishesRewind(d.Decision))
 	d.reportUnreachableGap()
 }
 

@@ -4,8 +4,8 @@ import (
 	"testing"
 
 	"mars/cluster/internal/model/auto"
+	"mars/cluster/internal/model/failover"
 	"mars/cluster/internal/model/message"
-	"mars/cluster/internal/model/takeover"
 	"mars/cluster/internal/planning"
 	"mars/internal/format/schema"
 	"mars/symlinktree"
@@ -14,7 +14,7 @@ import (
 // fencedBy gives the node a device, and the fence for a designation; 0: no fence.
 func fencedBy(order symlinktree.Stamp) func(*Facts) {
 	return func(f *Facts) {
-		planning.PartsOf(f).Requests = &planning.RequestFacts{Fence: takeover.Fenced{Order: order}, HasDevice: true}
+		planning.PartsOf(f).Requests = &planning.RequestFacts{Fence: failover.Fenced{Order: order}, HasDevice: true}
 	}
 }
 

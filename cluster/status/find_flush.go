@@ -7,8 +7,8 @@ import (
 
 	"mars/cluster/internal/finding"
 	"mars/cluster/internal/model/auto"
+	"mars/cluster/internal/model/failover"
 	"mars/cluster/internal/model/message"
-	"mars/cluster/internal/model/takeover"
 	"mars/internal/format/schema"
 	"mars/internal/sys/lists"
 	"mars/symlinktree"
@@ -53,7 +53,7 @@ func (x *finder) modeAt(primary string) symlinktree.SyncMode {
 
 // awaitsLeases reports whether a FLUSH still waits on the designated primary although a weaker mode is set.
 func (x *finder) awaitsLeases(primary string) bool {
-	recalled := primary == x.Designated() && takeover.LeaseRecall(x.Tree, x.Res, primary) != 0
+	recalled := primary == x.Designated() && failover.LeaseRecall(x.Tree, x.Res, primary) != 0
 	return recalled && !auto.Enabled(x.Tree, x.Res) && x.hasWaitedLong(primary)
 }
 
@@ -120,7 +120,7 @@ func (x *finder) flushAdvice(primary string, mode symlinktree.SyncMode, obstacle
 			hint += ". Or, if " + next + " stays dead, on " + primary + ": marsadm failover " + res + "; " + async
 		}
 	case x.awaitsLeases(primary):
-		hint = ". The new sync mode " + takeover.LeaseDelay
+		hint = ". The new sync mode " + failover.LeaseDelay
 		command = "marsadm view --watch " + res
 	case others < mode.Members:
 		count := "no other member"

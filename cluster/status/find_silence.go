@@ -6,7 +6,7 @@ import (
 
 	"mars/cluster/history"
 	"mars/cluster/internal/finding"
-	"mars/cluster/internal/model/takeover"
+	"mars/cluster/internal/model/failover"
 	"mars/cluster/internal/model/trust"
 	"mars/cluster/internal/model/wording"
 	"mars/internal/format/schema"
@@ -111,7 +111,7 @@ func (x *finder) putOutageFirst() {
 }
 
 // excuseDrained turns the expected effects of a drained node that is off into explanations, which come last. After
-// takeover.DrainLimit they are warnings.
+// failover.DrainLimit they are warnings.
 func (c *Context) excuseDrained(list []Finding) []Finding {
 	var excused []Finding
 	list = slices.DeleteFunc(list, func(f Finding) bool {
@@ -120,7 +120,7 @@ func (c *Context) excuseDrained(list []Finding) []Finding {
 			return false
 		}
 		node := c.outageOf(f)
-		otherIsDrained := node != "" && node != c.Node && takeover.Drained(c.Tree, node)
+		otherIsDrained := node != "" && node != c.Node && failover.Drained(c.Tree, node)
 		if !otherIsDrained || (c.Res != "" && node == c.Designated()) {
 			return false
 		}

@@ -6,8 +6,8 @@ import (
 	"slices"
 
 	"mars/cluster/internal/finding"
+	"mars/cluster/internal/model/failover"
 	"mars/cluster/internal/model/message"
-	"mars/cluster/internal/model/takeover"
 	"mars/cluster/internal/model/treefault"
 	"mars/internal/format/schema"
 )
@@ -48,7 +48,7 @@ func (x *finder) unwritableMember(member string) bool {
 	if f == nil {
 		return false
 	}
-	if sound := x.SoundCopy(member); sound != "" && x.c.designatedOrLast() == member && takeover.CanFence(x.Tree, member) {
+	if sound := x.SoundCopy(member); sound != "" && x.c.designatedOrLast() == member && failover.CanFence(x.Tree, member) {
 		f.Effect += fmt.Sprintf(". Or stop its device and take over, on %s: marsadm failover %s", sound, x.Res)
 	}
 	x.Findings = append(x.Findings, *f)
@@ -57,7 +57,7 @@ func (x *finder) unwritableMember(member string) bool {
 
 // actualPrimaries returns the members that serve the resource. A fenced one cannot publish its demotion.
 func (c *Context) actualPrimaries() []string {
-	return slices.DeleteFunc(c.membersThat(schema.IsPrimary), func(m string) bool { return takeover.FenceOf(c.Tree, c.Resource(), m).Order != 0 })
+	return slices.DeleteFunc(c.membersThat(schema.IsPrimary), func(m string) bool { return failover.FenceOf(c.Tree, c.Resource(), m).Order != 0 })
 }
 
 // usedInodes returns the percentage of the inodes that the host of the context uses; nil if it is unknown.

@@ -3,8 +3,8 @@ package status
 import (
 	"slices"
 
+	"mars/cluster/internal/model/failover"
 	"mars/cluster/internal/model/service"
-	"mars/cluster/internal/model/takeover"
 	"mars/cluster/internal/model/wording"
 	"mars/internal/format/schema"
 	"mars/internal/sys/lists"
@@ -12,7 +12,7 @@ import (
 )
 
 func (x incidentFinder) homeOf(r ResourceSummary) string {
-	return takeover.HomeOf(x.c.Tree, symlinktree.Resource(r.Resource))
+	return failover.HomeOf(x.c.Tree, symlinktree.Resource(r.Resource))
 }
 
 // serviceHasFailed reports whether the last start on a node has failed. That has its own condition and advice.
@@ -35,7 +35,7 @@ func (x incidentFinder) returned() *Incident {
 	var f failback
 	for _, r := range x.Resources {
 		node := x.homeOf(r)
-		homeIsBack := node != "" && !x.c.Silent(node) && !takeover.Drained(x.c.Tree, node)
+		homeIsBack := node != "" && !x.c.Silent(node) && !failover.Drained(x.c.Tree, node)
 		if homeIsBack && r.Primary != nil && !x.c.Silent(*r.Primary) && !x.serviceHasFailed(r, node) {
 			f.nodes = append(f.nodes, node)
 			f.roles++

@@ -1,6 +1,6 @@
 package status
 
-import "mars/cluster/internal/model/takeover"
+import "mars/cluster/internal/model/failover"
 
 // Overview is the state of a node and of its resources at one moment.
 type Overview struct {
@@ -35,7 +35,7 @@ func (c *Context) Overview(resources []string) *Overview {
 	o.Findings = append(o.Findings, node.NodeFindings(o.Node)...)
 	for _, h := range o.Node.Hosts {
 		if k := c.Contact(h); h != c.Host && c.TreeFault(c.Node) == "" {
-			o.Peers = append(o.Peers, PeerOverview{h, !c.Silent(h), k.seconds(), takeover.Drained(c.Tree, h)})
+			o.Peers = append(o.Peers, PeerOverview{h, !c.Silent(h), k.seconds(), failover.Drained(c.Tree, h)})
 		}
 	}
 	for _, res := range resources {

@@ -5,8 +5,8 @@ import (
 	"slices"
 
 	"mars/cluster/history"
+	"mars/cluster/internal/model/failover"
 	"mars/cluster/internal/model/pool"
-	"mars/cluster/internal/model/takeover"
 	"mars/cluster/internal/model/wording"
 	"mars/internal/format/schema"
 	"mars/logfile"
@@ -132,7 +132,7 @@ func (c safetyCheck) standby(host string) standby {
 		if part.Log.Seq <= a.FetchNr {
 			continue
 		}
-		n, ok := takeover.Holds(c.Tree, c.Resource(), h, host, part.Log)
+		n, ok := failover.Holds(c.Tree, c.Resource(), h, host, part.Log)
 		if !ok {
 			break
 		}

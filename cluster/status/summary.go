@@ -8,7 +8,7 @@ import (
 
 	"mars/cluster/internal/finding"
 	"mars/cluster/internal/model/buildtag"
-	"mars/cluster/internal/model/takeover"
+	"mars/cluster/internal/model/failover"
 	"mars/cluster/internal/model/trust"
 	"mars/internal/format/schema"
 	"mars/internal/format/verifyreport"
@@ -304,7 +304,7 @@ func (s *Summary) addNodes(c *Context, found []Finding) []Finding {
 		node := c.about("", h)
 		r, k := node.NodeReport(), c.Contact(h)
 		n := NodeSummary{Host: h, Address: schema.Address.Of(h).Get(c.Tree), State: "alive", NewsAge: r.NewsAge,
-			Emergency: r.Emergency, SentBytes: r.SentBytes, LineBytes: r.LineBytes, Drained: takeover.Drained(c.Tree, h)}
+			Emergency: r.Emergency, SentBytes: r.SentBytes, LineBytes: r.LineBytes, Drained: failover.Drained(c.Tree, h)}
 		s.Pools = append(s.Pools, r.Pools...)
 		if tag, ok := schema.Buildtag.Of(h).Lookup(c.Tree); ok {
 			version := buildtag.Version(tag)

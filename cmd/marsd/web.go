@@ -12,8 +12,8 @@ import (
 	"mars/cmd/internal/settings"
 	"mars/cmd/internal/web"
 	"mars/internal/format/schema"
-	"mars/internal/format/snapshot"
-	"mars/internal/format/timeline"
+	"mars/internal/storage/snapshot"
+	"mars/internal/storage/timeline"
 	"mars/symlinktree"
 )
 

@@ -5,7 +5,7 @@ import (
 	"strings"
 
 	"mars/device"
-	"mars/internal/format/extent"
+	"mars/internal/storage/extent"
 	"mars/internal/testkit/crashfs"
 )
 

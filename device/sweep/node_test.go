@@ -11,10 +11,10 @@ import (
 	"time"
 
 	"mars/device"
-	"mars/internal/format/emptymap"
 	"mars/internal/format/lineage"
-	"mars/internal/format/snapshot"
 	"mars/internal/format/volume"
+	"mars/internal/storage/emptymap"
+	"mars/internal/storage/snapshot"
 	"mars/internal/sys/vfs"
 	"mars/internal/testkit/crashfs"
 	"mars/logfile"

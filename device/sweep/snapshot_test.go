@@ -12,8 +12,8 @@ import (
 	"time"
 
 	"mars/device"
-	"mars/internal/format/snapshot"
-	"mars/internal/format/timeline"
+	"mars/internal/storage/snapshot"
+	"mars/internal/storage/timeline"
 	"mars/internal/testkit/crashfs"
 	"mars/internal/testkit/overlay"
 	"mars/internal/testkit/testutil"
@@ -125,9 +125,9 @@ func TestSnapshotMutants(t *testing.T) {
 	for name, mistake := range map[string]overlay.Patch{
 		"old data is saved too late": {File: "device/internal/disk/cycle.go", Old: "	if hook := w.cfg.BeforeOverwrite; hook != nil {",
 			New: "	if hook := w.cfg.BeforeOverwrite; hook != nil {\nfor off := range ranges { w.dev.WriteAt(make([]byte, 512), off); break }"},
-		"old data is saved twice":  {File: "internal/format/snapshot/save.go", Old: "has == absent && part.n > 0", New: "has <= withData && part.n > 0"},
+		"old data is saved twice":  {File: "internal/storage/snapshot/save.go", Old: "has == absent && part.n > 0", New: "has <= withData && part.n > 0"},
 		"the log is kept too late": {File: "device/follower.go", Old: "End: l.End, Writes", New: "End: l.Start, Writes"},
-		"the position is published before it is recorded": {File: "internal/format/snapshot/position.go", Old: "	s.change.Lock()\n	var err error\n",
+		"the position is published before it is recorded": {File: "internal/storage/snapshot/position.go", Old: "	s.change.Lock()\n	var err error\n",
 			New: "	err := publish()\n	s.change.Lock()\n"},
 	} {
 		t.Run(name, func(t *testing.T) { testutil.Detects(t, mistake, "-run", "^TestSweep$/././snapshots") })

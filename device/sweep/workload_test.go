@@ -18,8 +18,8 @@ import (
 
 	"mars/device"
 	"mars/device/nbd"
-	"mars/internal/format/logtail"
 	"mars/internal/format/volume"
+	"mars/internal/storage/logtail"
 	"mars/internal/sys/pagecache"
 	"mars/internal/sys/vfs"
 	"mars/internal/testkit/crashfs"

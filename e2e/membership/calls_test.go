@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"mars/e2e/internal/rig"
-	"mars/internal/testkit/packetline"
+	"mars/internal/testkit/packetpath"
 	"mars/internal/testkit/testutil"
 )
 
@@ -13,9 +13,9 @@ import (
 func TestNodeThatCannotBeCalled(t *testing.T) {
 	testutil.Long(t)
 	t.Parallel()
-	cl := rig.NewCluster(t, 2, rig.Apart(), rig.AtSites(packetline.East, packetline.West))
+	cl := rig.NewCluster(t, 2, rig.Apart(), rig.AtSites(packetpath.East, packetpath.West))
 	a, b := cl.Nodes[0], cl.Nodes[1]
-	cl.Packets.BlockCalls(packetline.East, packetline.West)
+	cl.Packets.BlockCalls(packetpath.East, packetpath.West)
 	a.Adm("create-cluster", "--ip="+a.Addr)
 	a.Start()
 	a.CreateResource(a.RandomDisk("disk", rig.MiB))

@@ -15,7 +15,7 @@ import (
 
 	"mars/device/nbd"
 	"mars/e2e/internal/rig"
-	"mars/internal/format/logtail"
+	"mars/internal/storage/logtail"
 	"mars/internal/sys/pagecache"
 	"mars/internal/testkit/realnode"
 	"mars/internal/testkit/testutil"

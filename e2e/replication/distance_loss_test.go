@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	"mars/e2e/internal/rig"
-	"mars/internal/testkit/packetline"
+	"mars/internal/testkit/packetpath"
 	"mars/internal/testkit/testutil"
 )
 
@@ -22,7 +22,7 @@ func TestDistantLogOnLossyLine(t *testing.T) {
 	p.Packets.Reset()
 	p.a.WriteScattered(written/4096, 1)
 	p.wantEqual(p.a, p.b)
-	if got := p.Packets.Carried(packetline.West, packetline.East).Connections; got < 16 {
+	if got := p.Packets.Carried(packetpath.West, packetpath.East).Connections; got < 16 {
 		t.Errorf("the replica has opened %d connections, want at least 16", got)
 	}
 }

@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	"mars/e2e/internal/rig"
-	"mars/internal/testkit/packetline"
+	"mars/internal/testkit/packetpath"
 	"mars/internal/testkit/testutil"
 )
 
@@ -26,10 +26,10 @@ func TestDistantSyncThroughOutage(t *testing.T) {
 			p.b.Adm("join-resource", "r0", p.b.Disk("disk", size))
 			p.b.WaitFor("has two thirds", func() bool { return p.carried() > size*2/3 })
 			if silent.target {
-				p.Packets.Stall(packetline.West, packetline.East)
+				p.Packets.Stall(packetpath.West, packetpath.East)
 			}
 			if silent.source {
-				p.Packets.Stall(packetline.East, packetline.West)
+				p.Packets.Stall(packetpath.East, packetpath.West)
 				awaitSilence(p.b, p.a)
 			} else {
 				awaitSilence(p.a, p.b)

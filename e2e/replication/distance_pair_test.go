@@ -5,7 +5,7 @@ import (
 
 	"mars/e2e/internal/rig"
 	"mars/internal/testkit/faultnet"
-	"mars/internal/testkit/packetline"
+	"mars/internal/testkit/packetpath"
 )
 
 // distantPair is two nodes at the ends of a line. Each has its copy of r0 in the file "disk".
@@ -18,10 +18,10 @@ type distantPair struct {
 func newDistantPair(t *testing.T) distantPair { return startPair(t, rig.WithLine()) }
 
 // twoSites is a line of packets, with a in the east and b in the west.
-var twoSites = rig.AtSites(packetline.East, packetline.West)
+var twoSites = rig.AtSites(packetpath.East, packetpath.West)
 
 // longLine is a line between continents.
-var longLine = packetline.Shape{RoundTrip: packetline.Distant, Rate: 100 * packetline.Mbit}
+var longLine = packetpath.Shape{RoundTrip: packetpath.Distant, Rate: 100 * packetpath.Mbit}
 
 // startPair starts a parallel test. prepare can change the nodes before they start.
 func startPair(t *testing.T, line rig.Option, prepare ...func(distantPair)) distantPair {
@@ -46,7 +46,7 @@ func (p distantPair) join(disk string) faultnet.Traffic {
 
 // carried returns the bytes on the line of packets, in both directions.
 func (p distantPair) carried() int64 {
-	return p.Packets.Carried(packetline.East, packetline.West).Bytes + p.Packets.Carried(packetline.West, packetline.East).Bytes
+	return p.Packets.Carried(packetpath.East, packetpath.West).Bytes + p.Packets.Carried(packetpath.West, packetpath.East).Bytes
 }
 
 // failOver makes b primary by force, and lets it write. a returns with writes that b lacks. All writes are scattered.

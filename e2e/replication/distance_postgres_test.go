@@ -5,7 +5,7 @@ import (
 
 	"mars/e2e/internal/postgres"
 	"mars/e2e/internal/rig"
-	"mars/internal/testkit/packetline"
+	"mars/internal/testkit/packetpath"
 )
 
 // TestDistantPostgreSQL: a replica joins over the long line while pgbench runs. The primary dies with transactions
@@ -32,7 +32,7 @@ func TestDistantPostgreSQL(t *testing.T) {
 	replicated := follows(a, b)
 	b.Adm("attach-fuse", "r0")
 
-	c.Packets.Isolate(packetline.East)
+	c.Packets.Isolate(packetpath.East)
 	committed := p.Commit(100)
 	a.Kill()
 	p.Abort()

@@ -15,7 +15,7 @@ import (
 	"time"
 
 	"mars/e2e/internal/rig"
-	"mars/internal/testkit/packetline"
+	"mars/internal/testkit/packetpath"
 	"mars/internal/testkit/testutil"
 )
 
@@ -39,11 +39,11 @@ func TestHighLatency(t *testing.T) {
 	testutil.Long(t)
 	t.Parallel()
 	const size, written = 64 * rig.MiB, 48 * rig.MiB
-	c := rig.NewCluster(t, 2, rig.AtSites(packetline.East, packetline.West), rig.WithArgs(rig.FastArgs...))
+	c := rig.NewCluster(t, 2, rig.AtSites(packetpath.East, packetpath.West), rig.WithArgs(rig.FastArgs...))
 	a, b := c.Nodes[0], c.Nodes[1]
 	a.CreateResource(a.Disk("r0", size))
 	b.JoinResource(b.Disk("r0", size))
-	c.Packets.Set(packetline.Shape{RoundTrip: 50 * time.Millisecond})
+	c.Packets.Set(packetpath.Shape{RoundTrip: 50 * time.Millisecond})
 	ca := a.Client()
 	image, rnd := make([]byte, size), rand.NewChaCha8([32]byte{1})
 	for _, connections := range []int{1, 4} {

@@ -12,7 +12,7 @@ import (
 	"mars/e2e/internal/postgres"
 	"mars/e2e/internal/rig"
 	"mars/internal/sys/wait"
-	"mars/internal/testkit/packetline"
+	"mars/internal/testkit/packetpath"
 	"mars/internal/testkit/testutil"
 )
 
@@ -21,10 +21,10 @@ import (
 func TestAutoPostgreSQLOnALongLine(t *testing.T) {
 	testutil.Soak(t)
 	// The line is thin, so that a small load exceeds it for longer than the primary would wait for a silent standby.
-	shape := packetline.Shape{RoundTrip: packetline.Distant, Rate: 2 * packetline.Mbit, Queue: 300 * time.Millisecond, Loss: 0.001}
+	shape := packetpath.Shape{RoundTrip: packetpath.Distant, Rate: 2 * packetpath.Mbit, Queue: 300 * time.Millisecond, Loss: 0.001}
 	const minBurst = 14 * time.Second
 	const commitsPerRound = 100
-	sites := []packetline.Site{packetline.East, packetline.West, packetline.North}
+	sites := []packetpath.Site{packetpath.East, packetpath.West, packetpath.North}
 
 	c, db := postgres.NewCluster(t, 3, "r0", "r0.wal", rig.AtSites(sites...))
 	a, b := c.Nodes[0], c.Nodes[1]
@@ -99,7 +99,7 @@ func rewriteNoise(db *postgres.TwoDisks, round int) {
 }
 
 // stallRepeatedly cuts one of the sites off for 3 s, about three times a minute.
-func stallRepeatedly(c *rig.Cluster, sites []packetline.Site) (end func()) {
+func stallRepeatedly(c *rig.Cluster, sites []packetpath.Site) (end func()) {
 	const stall, minPause = 3 * time.Second, 12 * time.Second
 	rnd := rig.Seeded(c.T)
 	ctx, cancel := context.WithCancel(c.T.Context())

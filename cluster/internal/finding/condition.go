@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"mars/cluster/internal/model/message"
-	"mars/cluster/internal/model/wish"
+	"mars/cluster/internal/model/policy"
 )
 
 // Severity rates a condition. The numbers are the exit codes of monitoring plugins.
@@ -68,7 +68,7 @@ type Finder struct {
 	// Explained: a cause of the replication problem was found. Its effects are left out.
 	Explained bool
 
-	wished *wish.Resource // see wishes
+	wished *policy.Resource // see wishes
 }
 
 // Add adds the condition of that name. link shows it; values are pairs of a word and its value. The result is valid

@@ -4,9 +4,9 @@ import (
 	"slices"
 	"time"
 
+	"mars/cluster/internal/model/failover"
+	"mars/cluster/internal/model/policy"
 	"mars/cluster/internal/model/pool"
-	"mars/cluster/internal/model/takeover"
-	"mars/cluster/internal/model/wish"
 	"mars/cluster/internal/model/wording"
 	"mars/internal/format/input"
 	"mars/internal/format/schema"
@@ -21,7 +21,7 @@ var DrainConditions = []Row{
 
 // MayBeOff reports whether a drain excuses the silence of a node.
 func (v *View) MayBeOff(node string) bool {
-	return takeover.Drained(v.Tree, node) && v.Silence(node) < takeover.DrainLimit
+	return failover.Drained(v.Tree, node) && v.Silence(node) < failover.DrainLimit
 }
 
 // archivePause is how long a drain excuses an archive that is not wished.
@@ -29,9 +29,9 @@ const archivePause = time.Hour
 
 // ArchiveMayPause reports whether the archive of a drained member may be behind.
 func (v *View) ArchiveMayPause(member string) bool {
-	res := wish.Read(v.Tree, v.Res, v.Silence)
-	if res.Wanted.Has(wish.Archive) && res.Member(member).Archive.Target == res.Wanted.Archive.Target {
-		return slices.ContainsFunc(res.Keepers(wish.Archive), func(m wish.Member) bool { return m.HasMoment && !v.Silent(m.Host) })
+	res := policy.Read(v.Tree, v.Res, v.Silence)
+	if res.Wanted.Has(policy.Archive) && res.Member(member).Archive.Target == res.Wanted.Archive.Target {
+		return slices.ContainsFunc(res.Keepers(policy.Archive), func(m policy.Member) bool { return m.HasMoment && !v.Silent(m.Host) })
 	}
 	return v.Silence(member) <= archivePause
 }
@@ -42,7 +42,7 @@ func FindOverdueDrains(x *Finder, hosts []string) {
 		return
 	}
 	for _, node := range hosts {
-		if !takeover.Drained(x.Tree, node) || x.MayBeOff(node) {
+		if !failover.Drained(x.Tree, node) || x.MayBeOff(node) {
 			continue
 		}
 		hint, command := howToReplace(x, node)

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"strings"
 
-	"mars/cluster/internal/model/loststate"
+	"mars/cluster/internal/model/badblockstate"
 	"mars/cluster/internal/model/wording"
 	"mars/internal/format/schema"
 	"mars/internal/format/volume"
@@ -38,7 +38,7 @@ type LostRange struct {
 // Lost returns a report for each member whose copy has lost ranges.
 func Lost(c *View, members []string) (list []LostReport) {
 	for _, m := range members {
-		published := loststate.Of(c.Tree, c.Res, m)
+		published := badblockstate.Of(c.Tree, c.Res, m)
 		if published.Bytes <= 0 {
 			continue
 		}
@@ -78,7 +78,7 @@ func FindLost(x *Finder, reports []LostReport) {
 		values := []string{"member", r.Host, "amount", wording.Bytes(r.Bytes), "ranges", r.rangesText()}
 		if r.Host == primary {
 			x.Add("sectors-lost", link, values...)
-		} else if loststate.OnlyOn(x.Tree, x.Res, primary, []string{r.Host}) != nil && !x.Silent(r.Host) {
+		} else if badblockstate.OnlyOn(x.Tree, x.Res, primary, []string{r.Host}) != nil && !x.Silent(r.Host) {
 			x.Add("copy-lacks-sectors", link, values...)
 		}
 	}

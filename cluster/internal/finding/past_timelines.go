@@ -8,8 +8,8 @@ import (
 	"mars/cluster/internal/model/wording"
 	"mars/internal/format/input"
 	"mars/internal/format/schema"
-	"mars/internal/format/snapshot"
-	"mars/internal/format/timeline"
+	"mars/internal/storage/snapshot"
+	"mars/internal/storage/timeline"
 )
 
 // TimelineReport is the past that one member keeps, as it has published it. Ages are null while the timeline is empty.

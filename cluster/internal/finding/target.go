@@ -7,8 +7,8 @@ import (
 	"slices"
 	"strings"
 
+	"mars/cluster/internal/model/policy"
 	"mars/cluster/internal/model/trust"
-	"mars/cluster/internal/model/wish"
 	"mars/internal/format/schema"
 	"mars/internal/sys/lists"
 	"mars/symlinktree"
@@ -93,14 +93,14 @@ func differenceOf(x *Finder, name string, hosts []string) (d targetDifference, f
 			samePath := states[host].Address == states[other].Address && filepath.IsAbs(states[host].Address)
 			switch {
 			case !samePath || host == other:
-			case wish.TargetsDiffer(states[host], states[other]):
+			case policy.TargetsDiffer(states[host], states[other]):
 				opponents[host] = append(opponents[host], other)
 			case states[host].Identities != "" && states[other].Identities != "":
 				shares[host] = true
 			}
 		}
 	}
-	wishes := func(r symlinktree.Resource) bool { return wish.Wanted(x.Tree, r).Archive.Target == name }
+	wishes := func(r symlinktree.Resource) bool { return policy.Wanted(x.Tree, r).Archive.Target == name }
 	if len(opponents) == 0 || !slices.ContainsFunc(symlinktree.Resources(x.Tree), wishes) {
 		return d, false
 	}

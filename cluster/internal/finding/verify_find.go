@@ -3,8 +3,8 @@ package finding
 import (
 	"strings"
 
+	"mars/cluster/internal/model/badblockstate"
 	"mars/cluster/internal/model/buildtag"
-	"mars/cluster/internal/model/loststate"
 	"mars/cluster/internal/model/verifystate"
 	"mars/cluster/internal/model/wording"
 	"mars/internal/format/schema"
@@ -29,7 +29,7 @@ func FindVerify(x *Finder, r *verifyreport.Report) {
 		case c.Defect == nil:
 		case c.Defect.Kind == schema.DefectTie:
 			tied = append(tied, c)
-		case loststate.BeyondRepair(x.Tree, x.Res, c.Host): // FindLost reports it
+		case badblockstate.BeyondRepair(x.Tree, x.Res, c.Host): // FindLost reports it
 		case c.Defect.Kind == schema.DefectUnreadable:
 			x.Add("copy-unreadable", link, "member", c.Host, "defect", defectText(c.Defect))
 		case c.Defect.Kind == schema.DefectChanged:

@@ -9,10 +9,10 @@ import (
 	"mars/cluster/internal/model/verifystate"
 	"mars/cluster/internal/model/wording"
 	"mars/cluster/internal/storage/lastwrite"
-	"mars/internal/format/extent"
 	"mars/internal/format/schema"
 	"mars/internal/format/verifyreport"
 	"mars/internal/format/volume"
+	"mars/internal/storage/extent"
 	"mars/symlinktree"
 )
 

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"mars/cluster/internal/model/wish"
+	"mars/cluster/internal/model/policy"
 	"mars/internal/format/input"
 	"mars/internal/format/schema"
 	"mars/internal/sys/lists"
@@ -52,27 +52,27 @@ const wishGrace = time.Minute
 
 // FindWishes reports unmet wishes, and ended settings.
 func FindWishes(x *Finder) {
-	for _, k := range []wish.Kind{wish.Retention, wish.Archive} {
-		link := wish.Ended(k, x.Res)
-		if ended, ok := link.Lookup(x.Tree); ok && !wish.Continues(x.Tree, x.Res, k, ended, x.Members...) {
+	for _, k := range []policy.Kind{policy.Retention, policy.Archive} {
+		link := policy.Ended(k, x.Res)
+		if ended, ok := link.Lookup(x.Tree); ok && !policy.Continues(x.Tree, x.Res, k, ended, x.Members...) {
 			x.Add(string(k)+"-ended", link.Path, "former", ended.Host, "own", endedWords(ended), "address", ended.Target, "on", advisedMember(x))
 		}
 	}
-	if !wish.Concerns(x.Tree, x.Res, x.Members...) {
+	if !policy.Concerns(x.Tree, x.Res, x.Members...) {
 		return
 	} else if _, incomplete := schema.CloneOf(x.Tree, x.Res); incomplete {
 		return
 	}
 	res := x.wishes()
-	findUnmetWish(x, res, wish.Retention, schema.WantedRetention.Of(x.Res).Path)
-	findUnmetWish(x, res, wish.Archive, schema.WantedArchive.Of(x.Res).Path)
+	findUnmetWish(x, res, policy.Retention, schema.WantedRetention.Of(x.Res).Path)
+	findUnmetWish(x, res, policy.Archive, schema.WantedArchive.Of(x.Res).Path)
 	findArchiveTwice(x, res)
 }
 
 // wishes reads the wishes of the resource and its members once.
-func (x *Finder) wishes() wish.Resource {
+func (x *Finder) wishes() policy.Resource {
 	if x.wished == nil {
-		x.wished = new(wish.Read(x.Tree, x.Res, x.Silence))
+		x.wished = new(policy.Read(x.Tree, x.Res, x.Silence))
 	}
 	return *x.wished
 }
@@ -82,11 +82,11 @@ func advisedMember(x *Finder) string {
 	return cmp.Or(x.SoundCopy(x.Designated()), x.Designated(), x.Host)
 }
 
-func memberNames(members []wish.Member) string {
-	return strings.Join(lists.Map(members, func(m wish.Member) string { return m.Host }), ", ")
+func memberNames(members []policy.Member) string {
+	return strings.Join(lists.Map(members, func(m policy.Member) string { return m.Host }), ", ")
 }
 
-func findUnmetWish(x *Finder, res wish.Resource, k wish.Kind, link string) {
+func findUnmetWish(x *Finder, res policy.Resource, k policy.Kind, link string) {
 	words, name := res.Wanted.Words(k), res.Wanted.Archive.Target
 	unmet := func(on, cause string) { x.Add(string(k)+"-unmet", link, "wish", words, "cause", cause, "on", on) }
 	for _, m := range res.Differing(k) {
@@ -94,7 +94,7 @@ func findUnmetWish(x *Finder, res wish.Resource, k wish.Kind, link string) {
 	}
 	for _, m := range x.Members {
 		problem := schema.Wishes.Of(x.Res, m).Get(x.Tree).Problem // an older release leaves this link as it was
-		if k == wish.Archive && problem != "" && res.Member(m).Able && !x.Silent(m) {
+		if k == policy.Archive && problem != "" && res.Member(m).Able && !x.Silent(m) {
 			if res.Member(m).Has(k) {
 				x.Add("archive-failing", link, "member", m, "target", schema.Archived.Of(x.Res, m).Get(x.Tree).Target, "cause", problem)
 			} else {
@@ -103,14 +103,14 @@ func findUnmetWish(x *Finder, res wish.Resource, k wish.Kind, link string) {
 			return
 		}
 	}
-	free := lists.Filter(res.Members, func(m wish.Member) bool { return m.Able && !x.Silent(m.Host) && !m.Has(k) && !m.HasTarget })
+	free := lists.Filter(res.Members, func(m policy.Member) bool { return m.Able && !x.Silent(m.Host) && !m.Has(k) && !m.HasTarget })
 	keepers := res.Keepers(k)
-	if k == wish.Archive { // no other condition reports the silence of a drained node
-		keepers = slices.DeleteFunc(keepers, func(m wish.Member) bool { return m.Drained && x.Silent(m.Host) })
+	if k == policy.Archive { // no other condition reports the silence of a drained node
+		keepers = slices.DeleteFunc(keepers, func(m policy.Member) bool { return m.Drained && x.Silent(m.Host) })
 	}
 	switch chosen := res.Choose(k); {
 	case !res.Wanted.Has(k) || len(keepers) > 0:
-	case k == wish.Archive && res.PauseCause() != "":
+	case k == policy.Archive && res.PauseCause() != "":
 		x.Add("archive-paused", schema.Wishes.Of(x.Res, chosen).Path, "cause", res.PauseCause(), "writer", res.Keepers(k)[0].Host)
 	case chosen != "":
 		if x.Since(x.Stamp(link), link) > wishGrace {
@@ -118,25 +118,25 @@ func findUnmetWish(x *Finder, res wish.Resource, k wish.Kind, link string) {
 		}
 	case x.Designated() != "" && x.Silent(x.Designated()):
 		unmet(advisedMember(x), "the primary does not answer")
-	case k == wish.Archive && len(free) > 0:
-		x.Add("target-missing", link, "name", name, "address", append(wish.Addresses(x.Tree, name), "ADDRESS")[0], "on", memberNames(free))
+	case k == policy.Archive && len(free) > 0:
+		x.Add("target-missing", link, "name", name, "address", append(policy.Addresses(x.Tree, name), "ADDRESS")[0], "on", memberNames(free))
 	default:
 		unmet(advisedMember(x), "each member is silent, is a backup node, runs an older release, or has its own "+string(k))
 	}
 }
 
 // findArchiveTwice advises to end one of two archives for a wish. The one that has each write of the longest time stays.
-func findArchiveTwice(x *Finder, res wish.Resource) {
-	state := func(m wish.Member) schema.ArchiveState { return schema.Archived.Of(x.Res, m.Host).Get(x.Tree) }
-	working := lists.Filter(res.Keepers(wish.Archive), func(m wish.Member) bool {
+func findArchiveTwice(x *Finder, res policy.Resource) {
+	state := func(m policy.Member) schema.ArchiveState { return schema.Archived.Of(x.Res, m.Host).Get(x.Tree) }
+	working := lists.Filter(res.Keepers(policy.Archive), func(m policy.Member) bool {
 		_, moves := schema.Placed.Of(x.Res).Get(x.Tree).Replacing(m.Host)
-		return m.Covers(wish.Archive, res.Wanted) && !moves && !x.Silent(m.Host) && state(m).From != 0 && state(m).Problem == ""
+		return m.Covers(policy.Archive, res.Wanted) && !moves && !x.Silent(m.Host) && state(m).From != 0 && state(m).Problem == ""
 	})
-	wished := lists.Filter(working, func(m wish.Member) bool { return res.Follows(wish.Archive, m) })
-	if res.Wanted.Has(wish.Archive) && len(working) > 1 && len(wished) > 0 {
-		m := slices.MaxFunc(wished, func(a, b wish.Member) int { return cmp.Compare(state(a).From, state(b).From) })
+	wished := lists.Filter(working, func(m policy.Member) bool { return res.Follows(policy.Archive, m) })
+	if res.Wanted.Has(policy.Archive) && len(working) > 1 && len(wished) > 0 {
+		m := slices.MaxFunc(wished, func(a, b policy.Member) int { return cmp.Compare(state(a).From, state(b).From) })
 		name := "archive-twice"
-		if slices.ContainsFunc(working, func(m wish.Member) bool { return m.Relieves }) {
+		if slices.ContainsFunc(working, func(m policy.Member) bool { return m.Relieves }) {
 			name = "archive-relieved"
 		}
 		x.Add(name, schema.Archived.Of(x.Res, m.Host).Path, "member", m.Host, "members", memberNames(working),

@@ -6,9 +6,9 @@ import (
 
 	"mars/cluster/internal/model/auto"
 	"mars/cluster/internal/model/desired"
+	"mars/cluster/internal/model/policy"
 	"mars/cluster/internal/model/pool"
 	"mars/cluster/internal/model/setting"
-	"mars/cluster/internal/model/wish"
 	"mars/cluster/internal/model/wording"
 	"mars/internal/format/schema"
 	"mars/internal/sys/lists"
@@ -225,23 +225,23 @@ func (j Judge) standbys(*desired.Key) setting.Judgment {
 func (j Judge) proofs(*desired.Key) setting.Judgment { return j.unless("verify-overdue") }
 
 func (j Judge) past(*desired.Key) setting.Judgment {
-	return j.keeping(wish.Retention, "retention-short", "retention-damaged", "snapshot-dir-missing")
+	return j.keeping(policy.Retention, "retention-short", "retention-damaged", "snapshot-dir-missing")
 }
 
 func (j Judge) archive(*desired.Key) setting.Judgment {
 	for _, f := range j.Targets {
-		for _, m := range j.wishes().Keepers(wish.Archive) {
+		for _, m := range j.wishes().Keepers(policy.Archive) {
 			if f.Link == schema.Target.Of(m.Host, m.Archive.Target).Path {
 				return setting.Blocked(m.Host + " writes it outside of the shared directory")
 			}
 		}
 	}
-	return j.keeping(wish.Archive, "archive-behind")
+	return j.keeping(policy.Archive, "archive-behind")
 }
 
 // keeping judges a retention or an archive. A member with one of the faults does not meet it.
-func (j Judge) keeping(k wish.Kind, faults ...string) setting.Judgment {
-	if !wish.Concerns(j.Tree, j.Res, j.Members...) {
+func (j Judge) keeping(k policy.Kind, faults ...string) setting.Judgment {
+	if !policy.Concerns(j.Tree, j.Res, j.Members...) {
 		return met
 	}
 	res := j.wishes()
@@ -251,7 +251,7 @@ func (j Judge) keeping(k wish.Kind, faults ...string) setting.Judgment {
 	if f := j.found(string(k) + "-unmet"); f != nil {
 		return setting.Failing(f.Problem)
 	}
-	if f := j.found("target-missing"); f != nil && k == wish.Archive {
+	if f := j.found("target-missing"); f != nil && k == policy.Archive {
 		return setting.Blocked(f.Problem)
 	}
 	isFaulty := func(host string) bool {

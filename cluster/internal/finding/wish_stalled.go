@@ -4,8 +4,8 @@ import (
 	"slices"
 	"time"
 
+	"mars/cluster/internal/model/policy"
 	"mars/cluster/internal/model/service"
-	"mars/cluster/internal/model/wish"
 	"mars/internal/format/schema"
 	"mars/internal/format/volume"
 )
@@ -22,8 +22,8 @@ func FindStalledSteps(x *Finder, failover *FailoverReport, app *ServiceReport) {
 	if _, incomplete := schema.CloneOf(x.Tree, x.Res); incomplete {
 		return
 	}
-	findStalledKeepers(x, wish.Retention, schema.WantedRetention.Of(x.Res).Path)
-	findStalledKeepers(x, wish.Archive, schema.WantedArchive.Of(x.Res).Path)
+	findStalledKeepers(x, policy.Retention, schema.WantedRetention.Of(x.Res).Path)
+	findStalledKeepers(x, policy.Archive, schema.WantedArchive.Of(x.Res).Path)
 	if failover == nil { // otherwise the role record has the mode
 		findStalledSyncMode(x)
 	}
@@ -48,13 +48,13 @@ func isOverdue(x *Finder, member string, links ...string) bool {
 }
 
 // findStalledKeepers reports the keepers that have not taken a longer wish, or whose past does not grow.
-func findStalledKeepers(x *Finder, k wish.Kind, link string) {
-	if !wish.Wanted(x.Tree, x.Res).Has(k) {
+func findStalledKeepers(x *Finder, k policy.Kind, link string) {
+	if !policy.Wanted(x.Tree, x.Res).Has(k) {
 		return
 	}
 	res := x.wishes()
 	keepers := res.Keepers(k)
-	hasBegun := func(m wish.Member) bool { return m.Covers(k, res.Wanted) && (k == wish.Archive || m.PastGrows) }
+	hasBegun := func(m policy.Member) bool { return m.Covers(k, res.Wanted) && (k == policy.Archive || m.PastGrows) }
 	if slices.ContainsFunc(keepers, hasBegun) {
 		return
 	}

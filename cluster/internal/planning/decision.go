@@ -27,7 +27,7 @@ type Decision struct {
 	Peers   Peers
 	Primary string // the designated member; see roleplan.Designated
 	Relay   string // the neighbour from which logs are fetched; see siteplan.ChooseRelay
-	Forced  bool   // this node is designated, and may become primary with the logs that it has; see package takeover
+	Forced  bool   // this node is designated, and may become primary with the logs that it has; see package failover
 	// Facts.TornAt, Damaged and DamagedAt, corrected by what the writer of the log has published.
 	TornAt    int64
 	Damaged   string

@@ -127,7 +127,7 @@ type Facts struct {
 	Heard         bool   // since the start, each member has answered once, or was found unreachable
 	Unheard       string // a member that has connected and whose changes have not arrived yet
 	Refused       string // a member whose changes are refused, because the clocks differ too much
-	Protected     bool   // no order of another node may end the past; see package pastplan
+	Protected     bool   // no order of another node may end the past; see package pitrplan
 	PastLacksRoom string // why a protected past must not grow
 
 	Alive   map[string]bool // reachable peers

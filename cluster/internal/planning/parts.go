@@ -1,7 +1,7 @@
 package planning
 
 import (
-	"mars/cluster/internal/model/takeover"
+	"mars/cluster/internal/model/failover"
 	"mars/internal/format/schema"
 	"mars/internal/format/volume"
 	"mars/logfile"
@@ -86,7 +86,7 @@ type KeptReviewFacts struct {
 
 // RequestFacts describes what the requests of clients pass on their way to the engine.
 type RequestFacts struct {
-	Fence     takeover.Fenced // zero: it is not raised
+	Fence     failover.Fenced // zero: it is not raised
 	HasDevice bool            // of this marsd or of an earlier one
 }
 

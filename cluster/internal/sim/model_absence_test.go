@@ -8,7 +8,7 @@ import (
 	"mars/cluster/status"
 	"mars/device"
 	"mars/internal/format/schema"
-	"mars/internal/format/snapshot"
+	"mars/internal/storage/snapshot"
 	"mars/logfile"
 	"mars/symlinktree"
 )

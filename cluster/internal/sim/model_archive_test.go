@@ -13,7 +13,7 @@ import (
 	"mars/cluster/internal/cli/adm"
 	"mars/cluster/internal/storage/archive"
 	"mars/internal/format/schema"
-	"mars/internal/format/timeline"
+	"mars/internal/storage/timeline"
 	"mars/internal/sys/vfs"
 	"mars/internal/testkit/crashfs"
 )

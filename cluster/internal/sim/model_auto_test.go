@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"mars/cluster/internal/daemon/replica"
-	"mars/cluster/internal/daemon/serve/guard"
+	"mars/cluster/internal/daemon/serve/fencing"
 	"mars/cluster/internal/model/auto"
 	"mars/cluster/status"
 	"mars/device"
@@ -265,7 +265,7 @@ func (m *model) noteFlushed(v *version) {
 }
 
 // willingSpace answers each read at once.
-type willingSpace struct{ guard.Engine }
+type willingSpace struct{ fencing.Engine }
 
 func (willingSpace) TryReadAt([]byte, int64) (bool, error) { return true, nil }
 

@@ -11,7 +11,7 @@ import (
 	"mars/cluster/internal/storage/archive"
 	"mars/cluster/status"
 	"mars/internal/format/schema"
-	"mars/internal/format/snapshot"
+	"mars/internal/storage/snapshot"
 	"mars/internal/sys/lists"
 	"mars/symlinktree"
 )

@@ -12,7 +12,7 @@ import (
 	"mars/cluster/internal/model/exclusion"
 	"mars/cluster/internal/model/pool"
 	"mars/internal/format/schema"
-	"mars/internal/format/snapshot"
+	"mars/internal/storage/snapshot"
 	"mars/symlinktree"
 )
 

@@ -15,7 +15,7 @@ import (
 	"mars/cluster/internal/cli/adm"
 	"mars/cluster/status"
 	"mars/internal/format/schema"
-	"mars/internal/format/snapshot"
+	"mars/internal/storage/snapshot"
 	"mars/internal/testkit/crashfs"
 )
 

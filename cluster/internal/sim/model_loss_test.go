@@ -9,9 +9,9 @@ import (
 
 	"mars/cluster/internal/cli/adm"
 	"mars/cluster/internal/storage/archive"
-	"mars/internal/format/extent"
-	"mars/internal/format/snapshot"
-	"mars/internal/format/timeline"
+	"mars/internal/storage/extent"
+	"mars/internal/storage/snapshot"
+	"mars/internal/storage/timeline"
 	"mars/logfile"
 )
 

@@ -17,7 +17,7 @@ import (
 	"mars/device"
 	"mars/device/nbd"
 	"mars/internal/format/poolspec"
-	"mars/internal/format/snapshot"
+	"mars/internal/storage/snapshot"
 	"mars/internal/sys/vfs"
 	"mars/internal/testkit/crashfs"
 	"mars/symlinktree"

@@ -8,8 +8,8 @@ import (
 
 	"mars/cluster/internal/cli/adm"
 	"mars/internal/format/schema"
-	"mars/internal/format/snapshot"
-	"mars/internal/format/timeline"
+	"mars/internal/storage/snapshot"
+	"mars/internal/storage/timeline"
 )
 
 // This file checks that a member lists the moments of its retention, and opens those that it lists.

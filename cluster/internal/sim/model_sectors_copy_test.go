@@ -5,7 +5,7 @@ import (
 	"strings"
 
 	"mars/cluster/internal/cli/adm"
-	"mars/internal/format/extent"
+	"mars/internal/storage/extent"
 	"mars/internal/sys/lists"
 	"mars/symlinktree"
 )

@@ -5,7 +5,7 @@ import (
 	"os"
 	"strings"
 
-	"mars/internal/format/extent"
+	"mars/internal/storage/extent"
 )
 
 // This file has the faults of the step "sectors" in which a bit of a verified disk flips. Unlike the step "rot", they

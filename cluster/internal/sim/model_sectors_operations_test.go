@@ -8,8 +8,8 @@ import (
 
 	"mars/cluster/internal/cli/adm"
 	"mars/cluster/internal/storage/archive"
-	"mars/internal/format/extent"
 	"mars/internal/format/volume"
+	"mars/internal/storage/extent"
 	"mars/symlinktree"
 )
 

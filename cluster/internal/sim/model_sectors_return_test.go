@@ -4,8 +4,8 @@ import (
 	"slices"
 	"time"
 
-	"mars/internal/format/extent"
 	"mars/internal/format/schema"
+	"mars/internal/storage/extent"
 )
 
 // This file has the faults of the step "sectors" in which only an absent member has a block. Its return has to heal all

@@ -9,14 +9,14 @@ import (
 	"time"
 
 	"mars/cluster/internal/cli/adm"
+	"mars/cluster/internal/model/badblockstate"
 	growlinks "mars/cluster/internal/model/growth"
-	"mars/cluster/internal/model/loststate"
 	"mars/cluster/status"
-	"mars/internal/format/agreed"
-	"mars/internal/format/extent"
-	"mars/internal/format/lost"
 	"mars/internal/format/schema"
 	"mars/internal/format/volume"
+	"mars/internal/storage/badblocks"
+	"mars/internal/storage/extent"
+	"mars/internal/storage/scrubsums"
 	"mars/internal/sys/lists"
 	"mars/symlinktree"
 )
@@ -53,10 +53,10 @@ var wornFaults = map[string]func(x *wornResource, block extent.Range, operate fu
 const wornBlocks = 8
 
 // farBlock never goes bad, and has another digest than the wornBlocks.
-var farBlock = extent.Range{Off: agreed.MinChunk, Len: blockSize}
+var farBlock = extent.Range{Off: scrubsums.MinChunk, Len: blockSize}
 
 func firstSector(block extent.Range) extent.Range {
-	return extent.Range{Off: block.Off, Len: lost.Sector}
+	return extent.Range{Off: block.Off, Len: badblocks.Sector}
 }
 
 // wornBlock is a block that cannot be read until it is written. It outlasts restarts and the step "mend".
@@ -311,7 +311,7 @@ func (x *wornResource) wrongOn(n *node) (wrong extent.Ranges) {
 	if err != nil {
 		return kept
 	}
-	for sector := range kept.Pieces(lost.Sector) {
+	for sector := range kept.Pieces(badblocks.Sector) {
 		_, bad := x.worn.Load(wornBlock{n, diskBlock{disk, sector.Off / blockSize}})
 		if bad || !bytes.Equal(have[sector.Off:sector.End()], x.content[sector.Off:sector.End()]) {
 			wrong.Add(sector)
@@ -322,7 +322,7 @@ func (x *wornResource) wrongOn(n *node) (wrong extent.Ranges) {
 
 // listedOn returns the ranges that a member publishes as lost.
 func (x *wornResource) listedOn(n *node) extent.Ranges {
-	return loststate.Of(n.snapshot(), x.name, n.name).First
+	return badblockstate.Of(n.snapshot(), x.name, n.name).First
 }
 
 // checkPublished: each member lists exactly the lost ranges.

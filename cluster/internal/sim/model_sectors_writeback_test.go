@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"mars/device"
-	"mars/internal/format/extent"
+	"mars/internal/storage/extent"
 )
 
 // This file has the operations of the step "sectors" in which writeback meets a fault.

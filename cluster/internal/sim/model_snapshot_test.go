@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	growlinks "mars/cluster/internal/model/growth"
-	"mars/internal/format/snapshot"
+	"mars/internal/storage/snapshot"
 )
 
 type snapshotName struct {

@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"mars/internal/format/schema"
-	"mars/internal/format/snapshot"
 	"mars/internal/format/volume"
+	"mars/internal/storage/snapshot"
 	"mars/internal/testkit/crashfs"
 	"mars/symlinktree"
 )

@@ -8,7 +8,7 @@ import (
 
 	"mars/cluster/internal/command/control"
 	"mars/internal/format/schema"
-	"mars/internal/format/snapshot"
+	"mars/internal/storage/snapshot"
 )
 
 // This file checks the wishes for a retention and an archive.

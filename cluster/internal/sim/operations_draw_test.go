@@ -8,8 +8,8 @@ import (
 
 	growlinks "mars/cluster/internal/model/growth"
 	"mars/internal/format/schema"
-	"mars/internal/format/snapshot"
 	"mars/internal/format/volume"
+	"mars/internal/storage/snapshot"
 )
 
 // drawer draws the steps of a scenario. It looks at the cluster, so that most commands make sense.

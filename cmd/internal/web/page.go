@@ -11,7 +11,7 @@ import (
 
 	"mars/cluster/status"
 	"mars/cluster/trend"
-	"mars/internal/format/timeline"
+	"mars/internal/storage/timeline"
 )
 
 // PageSource has the data of the page.

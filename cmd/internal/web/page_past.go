@@ -6,7 +6,7 @@ import (
 
 	"mars/cluster/status"
 	"mars/internal/format/input"
-	"mars/internal/format/timeline"
+	"mars/internal/storage/timeline"
 )
 
 // past is the timeline that this node keeps of a resource.

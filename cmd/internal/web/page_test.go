@@ -17,7 +17,7 @@ import (
 
 	"mars/cluster/status"
 	"mars/cluster/trend"
-	"mars/internal/format/timeline"
+	"mars/internal/storage/timeline"
 	"mars/internal/sys/vfs"
 )
 

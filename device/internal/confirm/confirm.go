@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"mars/device/internal/report"
-	"mars/internal/format/extent"
+	"mars/internal/storage/extent"
 	"mars/logfile"
 )
 

@@ -6,8 +6,8 @@ import (
 	"syscall"
 	"time"
 
-	"mars/internal/format/extent"
 	"mars/internal/format/volume"
+	"mars/internal/storage/extent"
 	"mars/internal/sys/aio"
 )
 

@@ -12,8 +12,8 @@ import (
 	"testing"
 	"time"
 
-	"mars/internal/format/snapshot"
 	"mars/internal/format/volume"
+	"mars/internal/storage/snapshot"
 	"mars/internal/sys/aio"
 	"mars/internal/sys/pagecache"
 	"mars/internal/sys/vfs"

@@ -6,10 +6,10 @@ import (
 	"iter"
 	"math/bits"
 
-	"mars/internal/format/extent"
 	"mars/internal/format/granule"
-	"mars/internal/format/lost"
 	"mars/internal/format/sectorset"
+	"mars/internal/storage/badblocks"
+	"mars/internal/storage/extent"
 )
 
 // DirtyBitmap marks the parts of a device that may have changed. It may mark too much, never too little. Each bit
@@ -128,7 +128,7 @@ func (m *DirtyBitmap) addWithin(o *DirtyBitmap, ranges extent.Ranges) {
 // changedSectors returns the parts of a few marked ranges whose sectors can have changed. See NextMarked.
 func (m *DirtyBitmap) changedSectors(ranges extent.Ranges) (changed extent.Ranges) {
 	for _, r := range ranges {
-		for sector := range lost.Aligned(r, lost.Sector) {
+		for sector := range badblocks.Aligned(r, badblocks.Sector) {
 			if m == nil || sector.End() > m.size || m.sectors.Has(sector.Off) {
 				changed.Add(sector)
 			}

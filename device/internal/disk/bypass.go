@@ -7,7 +7,7 @@ import (
 
 	"mars/device/internal/report"
 	"mars/device/internal/request"
-	"mars/internal/format/extent"
+	"mars/internal/storage/extent"
 	"mars/internal/sys/wait"
 )
 

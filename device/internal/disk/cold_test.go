@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"mars/internal/format/snapshot"
+	"mars/internal/storage/snapshot"
 	"mars/internal/sys/aio"
 	"mars/internal/sys/inplace"
 	"mars/internal/testkit/mutants"

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"syscall"
 
-	"mars/internal/format/extent"
+	"mars/internal/storage/extent"
 )
 
 // maxScratch is how far from a bad block a disk has to be readable again, in bytes.

@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"iter"
 
-	"mars/internal/format/extent"
 	"mars/internal/format/volume"
+	"mars/internal/storage/extent"
 	"mars/logfile"
 )
 

@@ -8,7 +8,7 @@ import (
 	"sync"
 	"syscall"
 
-	"mars/internal/format/snapshot"
+	"mars/internal/storage/snapshot"
 	"mars/internal/sys/pagecache"
 )
 

@@ -13,7 +13,7 @@ import (
 	"syscall"
 	"testing"
 
-	"mars/internal/format/snapshot"
+	"mars/internal/storage/snapshot"
 	"mars/internal/sys/pagecache"
 	"mars/internal/testkit/testutil"
 )

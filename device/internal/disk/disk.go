@@ -15,9 +15,9 @@ import (
 	"syscall"
 	"time"
 
-	"mars/internal/format/extent"
-	"mars/internal/format/lost"
 	"mars/internal/format/volume"
+	"mars/internal/storage/badblocks"
+	"mars/internal/storage/extent"
 	"mars/internal/sys/pagecache"
 	"mars/internal/sys/vfs"
 )
@@ -30,7 +30,7 @@ type Disk struct {
 	table  atomic.Pointer[table]
 	budget *pagecache.Budget // may be nil
 	empty  atomic.Pointer[emptyTracker]
-	lost   *lost.Record // may be nil
+	lost   *badblocks.Record // may be nil
 
 	refreshing atomic.Bool // TryRefresh has started a call
 }

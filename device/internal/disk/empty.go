@@ -8,9 +8,9 @@ import (
 	"slices"
 	"sync/atomic"
 
-	"mars/internal/format/emptymap"
-	"mars/internal/format/extent"
 	"mars/internal/format/volume"
+	"mars/internal/storage/emptymap"
+	"mars/internal/storage/extent"
 	"mars/internal/sys/wait"
 	"mars/logfile"
 )

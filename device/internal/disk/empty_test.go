@@ -9,8 +9,8 @@ import (
 	"syscall"
 	"testing"
 
-	"mars/internal/format/emptymap"
-	"mars/internal/format/extent"
+	"mars/internal/storage/emptymap"
+	"mars/internal/storage/extent"
 	"mars/internal/sys/vfs"
 	"mars/internal/testkit/crashfs"
 	"mars/internal/testkit/overlay"

@@ -12,9 +12,9 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"mars/internal/format/emptymap"
-	"mars/internal/format/extent"
 	"mars/internal/format/volume"
+	"mars/internal/storage/emptymap"
+	"mars/internal/storage/extent"
 	"mars/logfile"
 )
 

@@ -16,7 +16,7 @@ import (
 	"time"
 
 	"mars/internal/format/blocksample"
-	"mars/internal/format/extent"
+	"mars/internal/storage/extent"
 	"mars/internal/sys/vfs"
 	"mars/logfile"
 )

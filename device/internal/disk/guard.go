@@ -5,7 +5,7 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"mars/internal/format/extent"
+	"mars/internal/storage/extent"
 )
 
 // rangeGuard keeps full sync from overwriting newer data with older. Full sync copies a chunk as of some log position,

@@ -13,7 +13,7 @@ import (
 
 	"mars/device/internal/report"
 	"mars/device/internal/watchdog"
-	"mars/internal/format/snapshot"
+	"mars/internal/storage/snapshot"
 	"mars/internal/sys/vfs"
 )
 

@@ -7,7 +7,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"mars/device/internal/watchdog"
-	"mars/internal/format/agreed"
+	"mars/internal/storage/scrubsums"
 )
 
 // Steps of the timestamps of files. Two writes within one step can leave the same times.
@@ -20,13 +20,13 @@ const (
 func (d *backing) isImage() bool { return d.fd >= 0 && !d.block }
 
 // ImageTimes returns the times of the disks that are image files, in the order of their volumes.
-func ImageTimes(d *Disk) ([]agreed.ImageTimes, error) {
+func ImageTimes(d *Disk) ([]scrubsums.ImageTimes, error) {
 	return timesOfImages(d, (*backing).timesBlocking)
 }
 
 // FinalImageTimes is ImageTimes for disks that marsd does not write any more. The times are durable, and each later write
 // changes them.
-func FinalImageTimes(d *Disk) ([]agreed.ImageTimes, error) {
+func FinalImageTimes(d *Disk) ([]scrubsums.ImageTimes, error) {
 	images, err := timesOfImages(d, (*backing).durableTimesBlocking)
 	var pause time.Duration
 	for _, image := range images {
@@ -46,9 +46,9 @@ func restOfTimeStep(changed, now time.Time) time.Duration {
 	return min(step, changed.Add(step).Sub(now))
 }
 
-func timesOfImages(d *Disk, read func(*backing) (agreed.ImageTimes, error)) (images []agreed.ImageTimes, err error) {
+func timesOfImages(d *Disk, read func(*backing) (scrubsums.ImageTimes, error)) (images []scrubsums.ImageTimes, err error) {
 	err = eachImage(d, func(b *backing) error {
-		times, err := watchdog.Do(&b.writing, func() (agreed.ImageTimes, error) { return read(b) })
+		times, err := watchdog.Do(&b.writing, func() (scrubsums.ImageTimes, error) { return read(b) })
 		images = append(images, times)
 		return err
 	})
@@ -73,19 +73,19 @@ func eachImage(d *Disk, f func(*backing) error) error {
 	return nil
 }
 
-func (d *backing) timesBlocking() (agreed.ImageTimes, error) {
+func (d *backing) timesBlocking() (scrubsums.ImageTimes, error) {
 	var st unix.Stat_t
 	if err := unix.Fstat(d.fd, &st); err != nil {
-		return agreed.ImageTimes{}, d.errorf("read the times of disk %s: %w", d.label, err)
+		return scrubsums.ImageTimes{}, d.errorf("read the times of disk %s: %w", d.label, err)
 	}
 	inode := fmt.Sprintf("%d %o %d %d %d", st.Ino, st.Mode, st.Uid, st.Gid, st.Nlink)
-	return agreed.ImageTimes{Modified: st.Mtim.Nano(), Changed: st.Ctim.Nano(), Inode: inode}, nil
+	return scrubsums.ImageTimes{Modified: st.Mtim.Nano(), Changed: st.Ctim.Nano(), Inode: inode}, nil
 }
 
 // durableTimesBlocking calls fsync first, because fdatasync leaves the times in memory.
-func (d *backing) durableTimesBlocking() (agreed.ImageTimes, error) {
+func (d *backing) durableTimesBlocking() (scrubsums.ImageTimes, error) {
 	if err := d.flushWith(func() error { return unix.Fsync(d.fd) }); err != nil {
-		return agreed.ImageTimes{}, err
+		return scrubsums.ImageTimes{}, err
 	}
 	return d.timesBlocking()
 }

@@ -9,11 +9,11 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"mars/internal/format/agreed"
+	"mars/internal/storage/scrubsums"
 )
 
 // sealedImage returns a closed image file with its final times.
-func sealedImage(t *testing.T) (path string, times []agreed.ImageTimes) {
+func sealedImage(t *testing.T) (path string, times []scrubsums.ImageTimes) {
 	path = filepath.Join(t.TempDir(), "image")
 	must(t, os.WriteFile(path, make([]byte, MinSize), 0o600))
 	d := openDisk(t, path)
@@ -24,7 +24,7 @@ func sealedImage(t *testing.T) (path string, times []agreed.ImageTimes) {
 	return path, times
 }
 
-func timesOfClosed(t *testing.T, path string) []agreed.ImageTimes {
+func timesOfClosed(t *testing.T, path string) []scrubsums.ImageTimes {
 	d := openDisk(t, path)
 	defer d.Close()
 	times, err := ImageTimes(d)

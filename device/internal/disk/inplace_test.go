@@ -3,8 +3,8 @@ package disk
 import (
 	"testing"
 
-	"mars/internal/format/extent"
 	"mars/internal/format/volume"
+	"mars/internal/storage/extent"
 	"mars/internal/sys/inplace"
 	"mars/internal/testkit/testutil"
 )

@@ -6,30 +6,30 @@ import (
 	"syscall"
 
 	"mars/device/internal/report"
-	"mars/internal/format/extent"
-	"mars/internal/format/lost"
 	"mars/internal/format/volume"
+	"mars/internal/storage/badblocks"
+	"mars/internal/storage/extent"
 )
 
 // A range whose content no member could supply behaves like a bad sector: reads fail until it is written.
 
 // TrackLost gives d its record of lost ranges. It is called after d has got its volumes, and before d is used.
-func TrackLost(d *Disk, cfg lost.Config) (err error) {
-	d.lost, err = lost.Open(cfg, d.readIgnoringLoss)
+func TrackLost(d *Disk, cfg badblocks.Config) (err error) {
+	d.lost, err = badblocks.Open(cfg, d.readIgnoringLoss)
 	return err
 }
 
 // Lost returns the lost ranges of d. It does not block.
-func Lost(d *Disk) lost.State { return d.lost.State() }
+func Lost(d *Disk) badblocks.State { return d.lost.State() }
 
 // touchesBadBlock reports whether the page cache would need a recorded bad sector for a range. It would try that several
 // times, also for the sound sectors of its block.
 func (d *Disk) touchesBadBlock(span extent.Range) bool {
 	bad := Lost(d).Unreadable
-	return len(bad) > 0 && bad.Overlaps(lost.Blocks(span))
+	return len(bad) > 0 && bad.Overlaps(badblocks.Blocks(span))
 }
 
-// readIgnoringLoss is the lost.ReadFunc of d.
+// readIgnoringLoss is the badblocks.ReadFunc of d.
 func (d *Disk) readIgnoringLoss(p []byte, off int64) error {
 	if d.isHole(off) {
 		return syscall.ENXIO
@@ -81,7 +81,7 @@ func BadSectors(ctx context.Context, d *Disk, ranges extent.Ranges) (extent.Rang
 	buf := Buffers.Get().(*[MaxRun]byte)
 	defer Buffers.Put(buf)
 	missing := ranges.Intersect(Lost(d).Missing)
-	bad, err := lost.Find(ctx, ranges.Subtract(missing), d.lost.State, func(r extent.Range) (bool, error) {
+	bad, err := badblocks.Find(ctx, ranges.Subtract(missing), d.lost.State, func(r extent.Range) (bool, error) {
 		_, err := d.ReadAt(buf[:r.Len], r.Off)
 		if report.IsMediumError(err) {
 			return false, nil
@@ -103,7 +103,7 @@ func BadSectors(ctx context.Context, d *Disk, ranges extent.Ranges) (extent.Rang
 func NoteLost(d *Disk, r extent.Range) {
 	state := Lost(d)
 	known := state.Unreadable.Subtract(state.Missing).Overlaps(r) // a known bad sector explains the failure of its whole block
-	if d.lost == nil || (known && r.Len <= lost.Block) {
+	if d.lost == nil || (known && r.Len <= badblocks.Block) {
 		return
 	}
 	if checkAlive(d) == nil {
@@ -122,7 +122,7 @@ func MarkLost(d *Disk, ranges extent.Ranges) error {
 func FillLost(d *Disk, block extent.Range) error {
 	content := make([]byte, block.Len)
 	var bad extent.Ranges
-	for sector := range lost.Aligned(block, lost.Sector) {
+	for sector := range badblocks.Aligned(block, badblocks.Sector) {
 		part := content[sector.Off-block.Off:][:sector.Len]
 		_, err := d.readVolumes(part, sector.Off, (*backing).ReadAt)
 		if report.IsMediumError(err) {
@@ -201,7 +201,7 @@ func (d *backing) readSectorsBlocking(p []byte, off int64) (int, error) {
 		return n, nil
 	}
 	borders := off | int64(len(p))
-	cutsBlock := borders%lost.Sector == 0 && borders%lost.Block != 0
+	cutsBlock := borders%badblocks.Sector == 0 && borders%badblocks.Block != 0
 	if !cutsBlock || !report.IsMediumError(err) {
 		return n, err
 	}

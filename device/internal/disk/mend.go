@@ -6,8 +6,8 @@ import (
 	"syscall"
 
 	"mars/device/internal/report"
-	"mars/internal/format/extent"
-	"mars/internal/format/lost"
+	"mars/internal/storage/badblocks"
+	"mars/internal/storage/extent"
 )
 
 // BlockSize is the unit in which the kernel reads and writes a disk, in bytes. It cannot change a part of a block that it
@@ -44,7 +44,7 @@ func ReadAroundLoss(d *Disk, p []byte, off int64) (bad extent.Ranges, cause erro
 	if len(known) == 0 {
 		return ReadSectors(d, p, off)
 	}
-	return d.readEachSector(p, off, known, &lost.Error{Ranges: known})
+	return d.readEachSector(p, off, known, &badblocks.Error{Ranges: known})
 }
 
 // readEachSector is ReadSectors for a block that fails with cause. The sectors that known touches count as unreadable.

@@ -16,9 +16,9 @@ import (
 	"strings"
 	"sync/atomic"
 
-	"mars/internal/format/extent"
 	"mars/internal/format/granule"
 	"mars/internal/format/sectorset"
+	"mars/internal/storage/extent"
 	"mars/internal/sys/vfs"
 	"mars/internal/sys/wait"
 	"mars/logfile"

@@ -3,9 +3,9 @@ package disk
 import (
 	"iter"
 
-	"mars/internal/format/extent"
 	"mars/internal/format/granule"
 	"mars/internal/format/sectorset"
+	"mars/internal/storage/extent"
 )
 
 // The bitmap of a RegionTracker is a bitmapFile with all writes, logged or not, that some member may have to get by a

@@ -6,14 +6,14 @@ import (
 
 	"mars/device/internal/report"
 	"mars/device/internal/request"
-	"mars/internal/format/extent"
-	"mars/internal/format/snapshot"
+	"mars/internal/storage/extent"
+	"mars/internal/storage/snapshot"
 )
 
 // ForSnapshots returns d as the disk of a store of snapshots. rescue may be nil.
 func ForSnapshots(d *Disk, rescue Rescuer) snapshot.Disk { return snapshotDisk{d, rescue} }
 
-// Rescuer gets bad sectors from other members after a read has failed. Its methods block; rescue.Reader describes them.
+// Rescuer gets bad sectors from other members after a read has failed. Its methods block; readrepair.Reader describes them.
 type Rescuer interface {
 	ReadDisk(p []byte, off int64, failure error) error
 	HealDisk(span extent.Range, failure error) bool

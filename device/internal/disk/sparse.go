@@ -7,8 +7,8 @@ import (
 
 	"mars/device/internal/request"
 	"mars/device/internal/watchdog"
-	"mars/internal/format/extent"
 	"mars/internal/format/volume"
+	"mars/internal/storage/extent"
 )
 
 // State returns the state at off, and how many bytes up to end have the same one. The map of empty ranges answers

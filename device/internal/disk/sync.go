@@ -3,7 +3,7 @@ package disk
 import (
 	"errors"
 
-	"mars/internal/format/extent"
+	"mars/internal/storage/extent"
 )
 
 // BeginSync prepares a full sync that writes nothing before offset first. It ends a hold, and drops the region marks and

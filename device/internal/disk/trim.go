@@ -3,8 +3,8 @@ package disk
 import (
 	"context"
 
-	"mars/internal/format/extent"
 	"mars/internal/format/volume"
+	"mars/internal/storage/extent"
 )
 
 // minSkippedDiscard is the length in bytes from which an empty range is left out of a discard. One long discard is cheaper

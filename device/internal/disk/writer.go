@@ -6,7 +6,7 @@ import (
 	"sync/atomic"
 
 	"mars/device/internal/request"
-	"mars/internal/format/extent"
+	"mars/internal/storage/extent"
 	"mars/internal/sys/wait"
 )
 

@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"mars/internal/format/extent"
+	"mars/internal/storage/extent"
 	"mars/internal/sys/vfs"
 	"mars/internal/testkit/testutil"
 )

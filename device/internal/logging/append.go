@@ -11,7 +11,7 @@ import (
 	"mars/device/internal/admit"
 	"mars/device/internal/report"
 	"mars/device/internal/request"
-	"mars/internal/format/extent"
+	"mars/internal/storage/extent"
 	"mars/logfile"
 )
 

@@ -11,7 +11,7 @@ import (
 	"mars/device/internal/logio"
 	"mars/device/internal/report"
 	"mars/device/internal/request"
-	"mars/internal/format/extent"
+	"mars/internal/storage/extent"
 	"mars/logfile"
 )
 

@@ -18,8 +18,8 @@ import (
 	"mars/device/internal/logio"
 	"mars/device/internal/report"
 	"mars/device/internal/writeback"
-	"mars/internal/format/extent"
 	"mars/internal/format/lineage"
+	"mars/internal/storage/extent"
 	"mars/logfile"
 )
 

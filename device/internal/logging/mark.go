@@ -6,7 +6,7 @@ import (
 	"fmt"
 
 	"mars/device/internal/report"
-	"mars/internal/format/extent"
+	"mars/internal/storage/extent"
 	"mars/logfile"
 )
 

@@ -4,7 +4,7 @@ import (
 	"fmt"
 
 	"mars/device/internal/logio"
-	"mars/internal/format/extent"
+	"mars/internal/storage/extent"
 	"mars/logfile"
 )
 

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"syscall"
 
-	"mars/internal/format/extent"
+	"mars/internal/storage/extent"
 	"mars/logfile"
 )
 

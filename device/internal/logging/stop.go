@@ -7,7 +7,7 @@ import (
 
 	"mars/device/internal/logio"
 	"mars/device/internal/report"
-	"mars/internal/format/extent"
+	"mars/internal/storage/extent"
 )
 
 // maxFinalBacklog is how much log may be left to write back when writers are stopped, in bytes.

@@ -6,7 +6,7 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"mars/internal/format/extent"
+	"mars/internal/storage/extent"
 	"mars/logfile"
 )
 

@@ -6,7 +6,7 @@ import (
 	"math/rand/v2"
 	"testing"
 
-	"mars/internal/format/extent"
+	"mars/internal/storage/extent"
 	"mars/internal/sys/vfs"
 	"mars/internal/testkit/testutil"
 	"mars/logfile"

@@ -8,8 +8,8 @@ import (
 	"io"
 
 	"mars/device/internal/report"
-	"mars/internal/format/extent"
-	"mars/internal/format/logtail"
+	"mars/internal/storage/extent"
+	"mars/internal/storage/logtail"
 	"mars/logfile"
 )
 

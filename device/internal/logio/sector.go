@@ -2,8 +2,8 @@ package logio
 
 import (
 	"mars/device/internal/report"
-	"mars/internal/format/extent"
-	"mars/internal/format/lost"
+	"mars/internal/storage/badblocks"
+	"mars/internal/storage/extent"
 	"mars/logfile"
 )
 
@@ -30,7 +30,7 @@ func (s Logs) HasBadSector(log logfile.Name, record extent.Range) bool {
 // worksNear looks for a readable byte from off on, in the direction 1 or -1 of a log of size bytes. It also reports
 // whether it has come to the border of the log instead.
 func (s Logs) worksNear(log logfile.Name, size, off, direction int64) (works, atBorder bool) {
-	for distance := int64(lost.Block); distance <= maxScratch; distance *= 2 {
+	for distance := int64(badblocks.Block); distance <= maxScratch; distance *= 2 {
 		wanted := off + direction*distance
 		at := max(0, min(wanted, size-1))
 		if n, _ := s.Chain.ReadAt(log, make([]byte, 1), at); n == 1 {

@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"mars/device/internal/report"
-	"mars/internal/format/extent"
-	"mars/internal/format/logtail"
+	"mars/internal/storage/extent"
+	"mars/internal/storage/logtail"
 	"mars/internal/sys/wait"
 	"mars/logfile"
 )

@@ -4,8 +4,8 @@ import (
 	"context"
 
 	"mars/device/internal/report"
-	"mars/internal/format/extent"
 	"mars/internal/format/logrecord"
+	"mars/internal/storage/extent"
 	"mars/logfile"
 )
 

@@ -8,9 +8,9 @@ import (
 	"io/fs"
 
 	"mars/device/internal/report"
-	"mars/internal/format/extent"
 	"mars/internal/format/lineage"
-	"mars/internal/format/logtail"
+	"mars/internal/storage/extent"
+	"mars/internal/storage/logtail"
 	"mars/logfile"
 )
 

@@ -15,10 +15,10 @@ import (
 	"mars/device/internal/logio"
 	"mars/device/internal/report"
 	"mars/device/internal/writeback"
-	"mars/internal/format/extent"
 	"mars/internal/format/lineage"
-	"mars/internal/format/logtail"
 	"mars/internal/format/volume"
+	"mars/internal/storage/extent"
+	"mars/internal/storage/logtail"
 	"mars/internal/sys/wait"
 	"mars/logfile"
 )

@@ -7,7 +7,7 @@ import (
 	"syscall"
 	"time"
 
-	"mars/internal/format/lost"
+	"mars/internal/storage/badblocks"
 	"mars/logfile"
 )
 
@@ -125,7 +125,7 @@ func IsMediumError(err error) bool {
 	if err == nil || IsHang(err) {
 		return false
 	}
-	return lost.IsMediumError(err)
+	return badblocks.IsMediumError(err)
 }
 
 // NoSpace reports whether err is a lack of space.

@@ -20,7 +20,7 @@ import (
 
 	"mars/device/internal/report"
 	"mars/device/internal/request"
-	"mars/internal/format/snapshot"
+	"mars/internal/storage/snapshot"
 )
 
 // Backend is a snapshot as a request.SparseBackend and a request.BitmapBackend.

@@ -6,8 +6,8 @@ import (
 	"sync"
 
 	"mars/device/internal/disk"
-	"mars/internal/format/extent"
 	"mars/internal/format/syncquery"
+	"mars/internal/storage/extent"
 	"mars/internal/sys/window"
 )
 

@@ -6,8 +6,8 @@ import (
 
 	"mars/device/internal/disk"
 	"mars/device/internal/request"
-	"mars/internal/format/extent"
 	"mars/internal/format/syncquery"
+	"mars/internal/storage/extent"
 )
 
 // Content is the device of this node. The source and the target of a sync both read it by queries.

@@ -4,9 +4,9 @@ import (
 	"context"
 
 	"mars/device/internal/disk"
-	"mars/internal/format/extent"
-	"mars/internal/format/lost"
 	"mars/internal/format/syncquery"
+	"mars/internal/storage/badblocks"
+	"mars/internal/storage/extent"
 	"mars/internal/sys/window"
 )
 
@@ -43,7 +43,7 @@ func (r *run) copyRanges(ctx context.Context, ranges extent.Ranges) error {
 	chunk := r.Writer.BeginChunk(ranges)
 	defer chunk.End()
 	data, err := r.ask(ctx, syncquery.Query{Kind: syncquery.Read, Ranges: ranges}, buf[:0])
-	if lost.IsLoss(err) {
+	if badblocks.IsLoss(err) {
 		rest, err := r.skipLost(chunk, ranges, err)
 		if rest == nil {
 			return err

@@ -2,8 +2,8 @@ package syncer
 
 import (
 	"mars/device/internal/disk"
-	"mars/internal/format/extent"
 	"mars/internal/format/syncquery"
+	"mars/internal/storage/extent"
 )
 
 // discardUnread discards the ranges of a query that are zero at the source, where that is cheaper than reading them. They

@@ -6,9 +6,9 @@ import (
 	"fmt"
 	"time"
 
-	"mars/internal/format/extent"
-	"mars/internal/format/lost"
 	"mars/internal/format/syncquery"
+	"mars/internal/storage/badblocks"
+	"mars/internal/storage/extent"
 	"mars/internal/sys/wait"
 )
 
@@ -88,7 +88,7 @@ func (f *flusher) finish(ctx context.Context, err error) error {
 func (f *flusher) report(ctx context.Context, done int64) error {
 	if !f.endCoversReplay() { // each answer brings the end
 		q := syncquery.Query{Kind: syncquery.Read, Ranges: extent.Ranges{{Len: min(512, f.size)}}}
-		if _, err := f.ask(ctx, q, nil); err != nil && !lost.IsLoss(err) {
+		if _, err := f.ask(ctx, q, nil); err != nil && !badblocks.IsLoss(err) {
 			return err
 		}
 	}

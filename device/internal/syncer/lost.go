@@ -5,15 +5,15 @@ import (
 	"errors"
 
 	"mars/device/internal/disk"
-	"mars/internal/format/extent"
-	"mars/internal/format/lost"
+	"mars/internal/storage/badblocks"
+	"mars/internal/storage/extent"
 )
 
 // skipLost handles an error of the source about the ranges of a chunk. If the source has lost some of them, skipLost passes
 // these to Chunk.MarkLost, and returns the others. Otherwise it returns the error.
 func (r *run) skipLost(chunk *disk.Chunk, ranges extent.Ranges, err error) (rest extent.Ranges, _ error) {
 	var gone extent.Ranges
-	if loss, ok := errors.AsType[*lost.Error](err); ok {
+	if loss, ok := errors.AsType[*badblocks.Error](err); ok {
 		gone = ranges.Intersect(loss.Ranges)
 	}
 	if gone == nil {

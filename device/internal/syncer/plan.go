@@ -4,8 +4,8 @@ import (
 	"context"
 
 	"mars/device/internal/disk"
-	"mars/internal/format/extent"
 	"mars/internal/format/syncquery"
+	"mars/internal/storage/extent"
 )
 
 // plan passes the ranges that can differ to compare, in order.

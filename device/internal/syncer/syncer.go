@@ -10,10 +10,10 @@ import (
 
 	"mars/device/internal/disk"
 	"mars/device/internal/report"
-	"mars/internal/format/extent"
-	"mars/internal/format/lost"
-	"mars/internal/format/snapshot"
 	"mars/internal/format/syncquery"
+	"mars/internal/storage/badblocks"
+	"mars/internal/storage/extent"
+	"mars/internal/storage/snapshot"
 	"mars/internal/sys/wait"
 	"mars/internal/sys/window"
 	"mars/logfile"
@@ -156,7 +156,7 @@ func (p *pipeline) fail(err error) error {
 func (r *run) ask(ctx context.Context, q syncquery.Query, dst []byte) ([]byte, error) {
 	answer, end, err := r.src.Ask(ctx, q, dst)
 	switch n := int64(len(answer)); {
-	case lost.IsLoss(err): // it comes with the end of the log, too
+	case badblocks.IsLoss(err): // it comes with the end of the log, too
 	case err != nil:
 		return answer, err
 	case q.Kind == syncquery.Digests && n != q.Pieces()*syncquery.SumLen:

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"mars/device/internal/disk"
-	"mars/internal/format/extent"
+	"mars/internal/storage/extent"
 )
 
 // The most runs of a unit. A FLUSH or read of a client can have to wait for two units of each job, so only a fast disk

@@ -10,8 +10,8 @@ import (
 	"mars/device/internal/disk"
 	"mars/device/internal/logio"
 	"mars/device/internal/report"
-	"mars/internal/format/extent"
-	"mars/internal/format/snapshot"
+	"mars/internal/storage/extent"
+	"mars/internal/storage/snapshot"
 	"mars/logfile"
 )
 

@@ -8,7 +8,7 @@ import (
 
 	"mars/device/internal/disk"
 	"mars/device/internal/report"
-	"mars/internal/format/extent"
+	"mars/internal/storage/extent"
 )
 
 // A full disk (the file system below an image file, or the pool of a thin volume) cannot take the oldest layer, while the

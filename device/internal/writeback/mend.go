@@ -9,7 +9,7 @@ import (
 
 	"mars/device/internal/disk"
 	"mars/device/internal/report"
-	"mars/internal/format/extent"
+	"mars/internal/storage/extent"
 	"mars/logfile"
 )
 

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"mars/device/internal/logio"
-	"mars/internal/format/extent"
+	"mars/internal/storage/extent"
 	"mars/internal/sys/wait"
 )
 

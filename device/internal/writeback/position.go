@@ -5,7 +5,7 @@ import (
 	"errors"
 	"fmt"
 
-	"mars/internal/format/extent"
+	"mars/internal/storage/extent"
 	"mars/logfile"
 )
 

@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"mars/device/internal/disk"
-	"mars/internal/format/extent"
-	"mars/internal/format/logtail"
+	"mars/internal/storage/extent"
+	"mars/internal/storage/logtail"
 	"mars/logfile"
 )
 

@@ -11,8 +11,8 @@ import (
 	"mars/device/internal/disk"
 	"mars/device/internal/logio"
 	"mars/device/internal/report"
-	"mars/internal/format/extent"
 	"mars/internal/format/lineage"
+	"mars/internal/storage/extent"
 	"mars/internal/sys/wait"
 	"mars/logfile"
 )

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"mars/device/internal/report"
-	"mars/internal/format/extent"
+	"mars/internal/storage/extent"
 	"mars/logfile"
 )
 

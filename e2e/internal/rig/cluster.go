@@ -12,7 +12,7 @@ import (
 	"testing"
 
 	"mars/internal/testkit/faultnet"
-	"mars/internal/testkit/packetline"
+	"mars/internal/testkit/packetpath"
 	"mars/internal/testkit/schematest"
 	"mars/internal/testkit/testutil"
 )
@@ -42,8 +42,8 @@ type Cluster struct {
 	Line  *faultnet.LongLine // nil without WithLine
 	opt   clusterOptions
 
-	Packets *packetline.Line   // nil without AtSites
-	hosts   []*packetline.Host // by node
+	Packets *packetpath.Line   // nil without AtSites
+	hosts   []*packetpath.Host // by node
 
 	Cure   func() // removes the cause of a trouble; an operator does so after a command that why advises has shown it
 	Verify func() // checks the data after the trouble has ended
@@ -52,7 +52,7 @@ type Cluster struct {
 type clusterOptions struct {
 	netns bool
 	line  bool
-	sites []packetline.Site // by node
+	sites []packetpath.Site // by node
 	args  []string          // further arguments of every marsd
 	apart bool              // only directories, no cluster and no marsd
 	mars  []int64           // size of the filesystem for each node's /mars; 0 = a directory

@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	"mars/internal/testkit/faultnet"
-	"mars/internal/testkit/packetline"
+	"mars/internal/testkit/packetpath"
 	"mars/internal/testkit/realnode"
 )
 
@@ -13,11 +13,11 @@ const TiB = 1 << 40
 
 // AtSites puts the nodes, in their order, at these sites of Cluster.Packets. That line has no delay until the test sets
 // one. The nodes do not know their sites.
-func AtSites(sites ...packetline.Site) Option { return func(o *clusterOptions) { o.sites = sites } }
+func AtSites(sites ...packetpath.Site) Option { return func(o *clusterOptions) { o.sites = sites } }
 
 // layPacketLine creates the hosts of n nodes, and returns their addresses.
 func (c *Cluster) layPacketLine(n int) (addrs []string) {
-	c.Packets, c.hosts = packetline.ForTest(c.T, c.opt.sites[:n]...)
+	c.Packets, c.hosts = packetpath.ForTest(c.T, c.opt.sites[:n]...)
 	for _, h := range c.hosts {
 		addrs = append(addrs, h.Addr)
 	}

@@ -143,7 +143,7 @@ func TestAdviceQuotesItsValues(t *testing.T) {
 		}
 		return nil
 	}
-	for _, dir := range []string{"cluster", "cmd", "device", "internal/format", "internal/sys", "logfile", "symlinktree", "transport"} {
+	for _, dir := range []string{"cluster", "cmd", "device", "internal/format", "internal/storage", "internal/sys", "logfile", "symlinktree", "transport"} {
 		if err := filepath.WalkDir(dir, check); err != nil {
 			t.Fatal(err)
 		}

@@ -8,9 +8,9 @@ import (
 	"errors"
 	"fmt"
 
-	"mars/internal/format/extent"
 	"mars/internal/format/lineage"
 	"mars/internal/format/logrecord"
+	"mars/internal/storage/extent"
 	"mars/internal/sys/vfs"
 )
 

@@ -1,6 +1,6 @@
 package schema
 
-import "mars/internal/format/extent"
+import "mars/internal/storage/extent"
 
 // The ranges whose content no member could supply.
 var (

@@ -5,9 +5,9 @@ import (
 	"strconv"
 	"strings"
 
-	"mars/internal/format/extent"
 	"mars/internal/format/logrecord"
 	"mars/internal/format/schema/value"
+	"mars/internal/storage/extent"
 	"mars/internal/sys/lists"
 )
 

@@ -11,7 +11,7 @@
 // their number grows with that of the writes.
 package sectorset
 
-import "mars/internal/format/extent"
+import "mars/internal/storage/extent"
 
 const (
 	sector    = 512

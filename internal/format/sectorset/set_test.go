@@ -7,7 +7,7 @@ import (
 	"slices"
 	"testing"
 
-	"mars/internal/format/extent"
+	"mars/internal/storage/extent"
 	"mars/internal/testkit/testutil"
 )
 

@@ -4,15 +4,15 @@ import (
 	"context"
 	"fmt"
 
-	"mars/internal/format/extent"
 	"mars/internal/format/logrecord"
-	"mars/internal/format/lost"
+	"mars/internal/storage/badblocks"
+	"mars/internal/storage/extent"
 )
 
 // AskFunc is Source.Ask.
 type AskFunc func(ctx context.Context, q Query, dst []byte) ([]byte, logrecord.Position, error)
 
-// CheckLost returns a *lost.Error with the parts of ranges that neither the source nor one of its replicas can supply.
+// CheckLost returns a *badblocks.Error with the parts of ranges that neither the source nor one of its replicas can supply.
 func CheckLost(ctx context.Context, ask AskFunc, ranges extent.Ranges) (end logrecord.Position, err error) {
 	answer, end, err := ask(ctx, Query{Kind: Lost, Ranges: ranges}, nil)
 	if err != nil || len(answer) == 0 {
@@ -23,7 +23,7 @@ func CheckLost(ctx context.Context, ask AskFunc, ranges extent.Ranges) (end logr
 		return end, fmt.Errorf("read the lost ranges of the source: %w", err)
 	}
 	if found := named.Intersect(ranges); found != nil {
-		return end, &lost.Error{Ranges: found}
+		return end, &badblocks.Error{Ranges: found}
 	}
 	return end, nil
 }

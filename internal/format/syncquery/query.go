@@ -6,7 +6,7 @@ import (
 	"encoding/binary"
 	"fmt"
 
-	"mars/internal/format/extent"
+	"mars/internal/storage/extent"
 )
 
 // Kind says what a Query asks for.

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"testing"
 
-	"mars/internal/format/extent"
+	"mars/internal/storage/extent"
 )
 
 func TestCheckRefuses(t *testing.T) {

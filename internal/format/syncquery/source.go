@@ -4,15 +4,15 @@ import (
 	"context"
 	"slices"
 
-	"mars/internal/format/extent"
 	"mars/internal/format/logrecord"
+	"mars/internal/storage/extent"
 )
 
 // Source is the device that a full sync copies from.
 type Source interface {
 	// Ask appends the answer to dst. end is the end of the log, observed after the device was read, and durable. Ask
 	// blocks, is idempotent, and can be called concurrently. With an error it can return the beginning of the answer.
-	// If no member can supply a part of the ranges, it returns a *lost.Error, and end is valid.
+	// If no member can supply a part of the ranges, it returns a *badblocks.Error, and end is valid.
 	Ask(ctx context.Context, q Query, dst []byte) (answer []byte, end logrecord.Position, err error)
 }
 

@@ -6,7 +6,7 @@ import (
 	"crypto/sha256"
 	"fmt"
 
-	"mars/internal/format/extent"
+	"mars/internal/storage/extent"
 )
 
 // Lengths of a digest and of its key, in bytes.

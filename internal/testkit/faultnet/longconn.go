@@ -35,7 +35,7 @@ type longConn struct {
 	ctx    context.Context // ends when the connection breaks
 	cancel context.CancelFunc
 	server Site
-	asked  int // chain of the last request that has reached the server; under line.mu
+	asked  int // chain of the last request that has reached the server; under netpath.mu
 }
 
 // flow is one direction of a longConn.
@@ -44,7 +44,7 @@ type flow struct {
 	from     Site
 	src, dst *net.TCPConn
 	pieces   chan piece
-	inFlight int64 // under line.mu
+	inFlight int64 // under netpath.mu
 }
 
 // carry connects a client with the server at target, until both directions have ended.

@@ -14,12 +14,12 @@ func agePatches() []Patch {
 			New: "package " + pkg + "\n\nimport \"mars/internal/sys/vfs\"\n\nvar " + variable + " = vfs.Mutant == \"" + name + "\"\n"}
 	}
 	return []Patch{
-		active("internal/format/", "snapshot", "mergeLoses", "merge-loses-blocks"),
-		{File: "internal/format/snapshot/merge.go", Old: "case run[0].file != from.file:", New: "case mergeLoses || run[0].file != from.file:"},
-		active("internal/format/", "snapshot", "neverExpires", "past-never-expires"),
-		{File: "internal/format/snapshot/retention.go", Old: "expire() error {", New: "expire() error { if neverExpires { return nil }"},
-		active("internal/format/", "snapshot", "noChanges", "image-lacks-changes"),
-		{File: "internal/format/snapshot/changes.go", Old: "if err := changes(ctx, older,", New: "if noChanges { return nil }; if err := changes(ctx, older,"},
+		active("internal/storage/", "snapshot", "mergeLoses", "merge-loses-blocks"),
+		{File: "internal/storage/snapshot/merge.go", Old: "case run[0].file != from.file:", New: "case mergeLoses || run[0].file != from.file:"},
+		active("internal/storage/", "snapshot", "neverExpires", "past-never-expires"),
+		{File: "internal/storage/snapshot/retention.go", Old: "expire() error {", New: "expire() error { if neverExpires { return nil }"},
+		active("internal/storage/", "snapshot", "noChanges", "image-lacks-changes"),
+		{File: "internal/storage/snapshot/changes.go", Old: "if err := changes(ctx, older,", New: "if noChanges { return nil }; if err := changes(ctx, older,"},
 		active("cluster/internal/command/rules/", "replicarules", "tombstonesStay", "tombstones-stay"),
 		{File: "cluster/internal/command/rules/replicarules/cron.go", Old: "if e.IsDeleted() &&", New: "if !tombstonesStay && e.IsDeleted() &&"},
 	}

@@ -34,11 +34,11 @@ var autoMutants = []Mutant{
 func autoPatches() (list []Patch) {
 	const (
 		resync = "cluster/internal/command/ops/resyncops/"
-		guard  = "cluster/internal/daemon/serve/guard/"
+		guard  = "cluster/internal/daemon/serve/fencing/"
 		plan   = "cluster/internal/planning/autoplan/"
 		record = "cluster/internal/planning/recordplan/"
 		role   = "cluster/internal/daemon/auto/autorole/"
-		voters = "cluster/internal/daemon/auto/arbiter/"
+		voters = "cluster/internal/daemon/auto/raftstore/"
 	)
 	for _, dir := range []string{guard, plan, record, role, resync, voters} {
 		list = append(list, Patch{File: dir + "auto_mutants.go",

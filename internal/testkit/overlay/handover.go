@@ -16,7 +16,7 @@ func handoverPatches() (list []Patch) {
 	const (
 		rules   = "cluster/internal/command/rules/rolerules/"
 		forward = "cluster/internal/daemon/serve/forward/"
-		opener  = "cluster/internal/daemon/opener/"
+		opener  = "cluster/internal/daemon/diskless/"
 	)
 	const plan = "cluster/internal/planning/remoteplan/"
 	for _, dir := range []string{rules, forward, opener, plan} {

@@ -19,8 +19,8 @@ var keptStateMutants = []Mutant{
 
 func keptStatePatches() []Patch {
 	const (
-		keeper = "cluster/internal/daemon/keptstate/"
-		store  = "internal/format/snapshot/"
+		keeper = "cluster/internal/daemon/preresync/"
+		store  = "internal/storage/snapshot/"
 		rules  = "cluster/internal/command/rules/replicarules/"
 	)
 	const selector = "\nimport \"mars/internal/sys/vfs\"\nfunc keptMutant(name string) bool { return vfs.Mutant == name }\n"
@@ -29,7 +29,7 @@ func keptStatePatches() []Patch {
 		return Patch{File: file, Old: head, New: head + ` if keptMutant("` + mutant + `") { ` + statement + " };"}
 	}
 	return []Patch{
-		{File: keeper + "keptmutant.go", New: "package keptstate" + selector},
+		{File: keeper + "keptmutant.go", New: "package preresync" + selector},
 		{File: store + "keptmutant.go", New: "package snapshot" + selector},
 		{File: rules + "keptmutant.go", New: "package replicarules" + selector},
 		first(keeper+"keep.go", "in plan.Intent, n note) error {", "state-not-kept", "return nil"),

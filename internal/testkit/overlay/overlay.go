@@ -149,8 +149,8 @@ func MutantPatches() []Patch {
 		{File: "symlinktree/mutant.go", New: treeMutants},
 		{File: "device/internal/syncer/compare.go", Old: "if d.Len >= r.Chunk {", New: "if !syncReadsStayCached && d.Len >= r.Chunk {"},
 		{File: "device/internal/syncer/mutant.go", New: syncerMutants},
-		{File: "internal/format/extent/lookup.go", Old: "start := l.Start; start < l.End;", New: "start := l.Start + leftOut(window); start < l.End;"},
-		{File: "internal/format/extent/mutant.go", New: extentMutants},
+		{File: "internal/storage/extent/lookup.go", Old: "start := l.Start; start < l.End;", New: "start := l.Start + leftOut(window); start < l.End;"},
+		{File: "internal/storage/extent/mutant.go", New: extentMutants},
 	})
 }
 

@@ -39,7 +39,7 @@ func sectorPatches() []Patch {
 	const device = "device/internal/"
 	const daemon = "cluster/internal/daemon/"
 	patches := []Patch{
-		{File: device + "rescue/search.go", Old: "append(older, ", New: `append(mistaken("older-block-served", nil, older), `},
+		{File: device + "readrepair/search.go", Old: "append(older, ", New: `append(mistaken("older-block-served", nil, older), `},
 		{File: device + "writeback/mend.go", Old: "bad.Subtract(logged)", New: `mistaken("block-not-completed", nil, bad.Subtract(logged))`},
 		{File: device + "disk/snapshots.go", Old: "if err != nil && s.rescue != nil {",
 			New: `if mistaken("snapshot-not-rescued", false, err != nil && s.rescue != nil) {`},
@@ -53,7 +53,7 @@ func sectorPatches() []Patch {
 		{File: daemon + "archiver/upload.go", Old: "h.Lost = img.Lost", New: `h.Lost = mistaken("backup-forgets-loss", nil, img.Lost)`},
 		{File: "cluster/internal/command/ops/poolops/copyloss.go", Old: "c.end.Offset == 0",
 			New: `mistaken("copy-stays-in-its-log", true, c.end.Offset == 0)`},
-		{File: "cluster/internal/planning/lostplan/plan.go", Old: "changed || !facts.Pausing",
+		{File: "cluster/internal/planning/badblockplan/plan.go", Old: "changed || !facts.Pausing",
 			New: `mistaken("return-heals-nothing", false, changed || !facts.Pausing)`},
 		{File: "internal/format/logrecord/single.go", Old: "sum == h.seal", New: `mistaken("record-not-checked", true, sum == h.seal)`},
 		{File: daemon + "verifier/steps.go", Old: "if e.digestsDecide(", New: `if mistaken("digests-do-not-decide", false, true) && e.digestsDecide(`},

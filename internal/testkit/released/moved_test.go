@@ -64,7 +64,7 @@ func (m moved) resolve(text string) string {
 
 var internalPlace = regexp.MustCompile(`mars/(\w+/)*internal/(\w+/)*`)
 
-// joined gives one name to each internal type that a release has exposed in another package than today.
+// joined gives one name to each internal type that a release has exposed in another package, or under another name, than today.
 var joined = strings.NewReplacer(
 	"/verifystate.", "/verifyreport.",
 	"/logstate.State", "/planning.LogState",
@@ -76,6 +76,8 @@ var joined = strings.NewReplacer(
 	"/remotestatus.", "/finding.",
 	"/rolestatus.", "/finding.",
 	"/volumestatus.", "/finding.",
+	"/agreed.", "/scrubsums.",
+	"/lost.", "/badblocks.",
 )
 
 // withoutPlace removes the directories of internal packages from a text. No program can name them, so they may move.

@@ -34,7 +34,7 @@ var (
 	// concurrent has the tests in which many goroutines share state. make test runs them with the race detector.
 	concurrent = []string{
 		"device/nbd", "logfile", "symlinktree", "cluster/internal/daemon/peers", "device/internal/request", "device/internal/writeback",
-		"internal/sys/window", "internal/format/logtail",
+		"internal/sys/window", "internal/storage/logtail",
 		"transport:TestLog*", "transport:TestTree*", "transport:TestLimits*", "transport:TestServerRestart", "transport:TestClose",
 		"device:TestConcurrentUse", "device:TestModel", "device:TestHotSectorsAreLinearizable", "device:TestReplayAsRecordsArrive",
 		"device:TestSyncWhileReplaying", "device:TestFlushWhileLoggingStops", "device:TestSnapshotsUnderLoad", "device:TestConfirm*",
@@ -46,7 +46,7 @@ var (
 	// concurrentFeatures adds to concurrent in make test-all. make soak runs all other tests with the race detector.
 	concurrentFeatures = []string{
 		"device:TestSyncOverLongLine", "device:TestSyncFlushError",
-		"transport:TestGossip*", "internal/format/snapshot:TestReadersDuringSavesAndMerges",
+		"transport:TestGossip*", "internal/storage/snapshot:TestReadersDuringSavesAndMerges",
 		"cluster:TestSplitBrainByLinks", "cluster:TestResizeByLinks", "cluster:TestBlockDeviceHandover", "cluster:TestSlowStart",
 		"cluster:TestEmergencyByFullLog", "cluster:TestRewind", "cluster:TestVerifyVolumes",
 		"cluster:TestVolumeIsAddedInUse", "cluster:TestMergeByLinks", "cluster:TestDamagedCopyHeals",
@@ -54,7 +54,7 @@ var (
 		"cluster/fetch", "cluster/fullsync", "cluster/export", "device/kernel",
 		"cluster/internal/model/pool", "cluster/internal/command/agent",
 		"cluster/internal/command/rules/poolrules", "cluster/internal/storage/poolstore",
-		"cluster/internal/daemon/auto/arbiter:TestRandomFaults",
+		"cluster/internal/daemon/auto/raftstore:TestRandomFaults",
 		sim + ":TestSnapshots", sim + ":TestLiveHandoverFaults",
 	}
 
@@ -81,7 +81,7 @@ var (
 	sites = []string{"e2e/role/sites_*"}
 
 	// year has the tests of a year on a shifted clock.
-	year = []string{"e2e/past/year_*"}
+	year = []string{"e2e/pitr/year_*"}
 
 	// everything is the value of part.reads for a part that reads all documents and tests.
 	everything = []string{""}
@@ -114,7 +114,7 @@ var e2eGroups = []part{
 	{name: "sites", budget: 3 * minute, tests: sites},
 	{name: "auto", budget: 2 * minute, tests: auto},
 	{name: "storage", budget: 4 * minute, tests: []string{"e2e/storage"}},
-	{name: "past", budget: 4 * minute, tests: []string{"e2e/past", "e2e/verify"}},
+	{name: "past", budget: 4 * minute, tests: []string{"e2e/pitr", "e2e/verify"}},
 	{name: "volumes", budget: 4 * minute, tests: []string{"e2e/pools", "e2e/volumes"}},
 	{name: "remote", budget: 2 * minute, tests: []string{"e2e/remote"}},
 	{name: "distance", budget: 2 * minute, tests: distance},
@@ -206,9 +206,9 @@ var soakParts = slices.Concat([]part{
 	{name: "no-takeover", about: "automatic failover: 20 minutes of full load beside four busy processes", budget: 22 * minute,
 		tests: []string{"e2e/role:TestAutoStaysUnderLoad"}, env: []string{"MARS_SOAK=20m"}, alone: true},
 	{name: "year", about: "a year of XFS with marks, backups and fstrim, on a shifted clock", budget: 20 * minute,
-		tests: []string{"e2e/past:TestYear"}, waits: true},
+		tests: []string{"e2e/pitr:TestYear"}, waits: true},
 	{name: "year-mutants", about: "mistakes that the year must find", budget: 10 * minute,
-		tests: []string{"e2e/past:TestYearMutants"}, waits: true},
+		tests: []string{"e2e/pitr:TestYearMutants"}, waits: true},
 	{name: "sim-variants", about: "all variants of the stories and scripts", budget: 30 * minute,
 		tests: []string{sim}, except: seeds, exact: true},
 	{name: "kubernetes", about: "the image and the manifests on Kubernetes", budget: 20 * minute,

@@ -128,11 +128,11 @@ func TestStructureFinds(t *testing.T) {
 		"finding":                 "planning",
 		"planning/roleplan":       "command/rules",
 		"command/rules/poolrules": "command/control",
-		"command/ops/pastops":     "daemon/past",
+		"command/ops/pitrops":     "daemon/pitr",
 		"daemon/peers":            "cli/macro",
 		// a lower layer that is avoided
 		"command/ops/poolops": "planning/roleplan",
-		"daemon/past":         "command/ops/pastops",
+		"daemon/pitr":         "command/ops/pitrops",
 		"cli/adm":             "daemon/archiver",
 		// no layer
 		"new":       "model/pool",

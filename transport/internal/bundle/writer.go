@@ -5,7 +5,7 @@ import (
 	"sync"
 	"time"
 
-	"mars/transport/internal/line"
+	"mars/transport/internal/netpath"
 )
 
 const (
@@ -17,7 +17,7 @@ const (
 
 // Lane is one connection of a bundle.
 type Lane struct {
-	Socket *line.Socket
+	Socket *netpath.Socket
 	// Send blocks until the connection has taken the bytes.
 	Send func([]byte) error
 }
@@ -32,7 +32,7 @@ type outbox struct {
 // parcel is an encoded segment.
 type parcel struct {
 	encoded []byte
-	grant   line.Grant // zero if it is sent out of turn
+	grant   netpath.Grant // zero if it is sent out of turn
 }
 
 func newOutbox(l Lane) *outbox {
@@ -41,7 +41,7 @@ func newOutbox(l Lane) *outbox {
 
 // Writer is the sending end of a bundle. One goroutine calls its methods, except for Serve.
 type Writer struct {
-	flow      *line.Flow
+	flow      *netpath.Flow
 	maxIdle   time.Duration
 	fail      func(error)
 	first     *outbox
@@ -57,7 +57,7 @@ type Writer struct {
 
 // NewWriter begins a bundle on the first socket of a flow. Further lanes are released after maxIdle without use. fail
 // gets the error of each lane that breaks, and has to end the stream.
-func NewWriter(flow *line.Flow, first Lane, maxIdle time.Duration, fail func(error)) *Writer {
+func NewWriter(flow *netpath.Flow, first Lane, maxIdle time.Duration, fail func(error)) *Writer {
 	w := &Writer{flow: flow, first: newOutbox(first), maxIdle: maxIdle, fail: fail}
 	w.firstDone.Go(func() { w.drain(w.first) })
 	return w
@@ -114,13 +114,13 @@ func (w *Writer) Ask(lanes int) {
 // SendOutOfTurn queues the next bytes of the stream for the first lane.
 func (w *Writer) SendOutOfTurn(p []byte) {
 	for data := range slices.Chunk(p, maxSegment) {
-		w.Send(line.Grant{}, data)
+		w.Send(netpath.Grant{}, data)
 	}
 }
 
 // Send queues the next bytes of the stream for the lane of a grant, which ends when they are written. Then it releases
 // the lanes that are not needed.
-func (w *Writer) Send(grant line.Grant, data []byte) {
+func (w *Writer) Send(grant netpath.Grant, data []byte) {
 	w.use(grant.Socket).queue <- parcel{segment{position: w.position, data: data}.encode(), grant}
 	w.position += uint64(len(data))
 	w.mu.Lock()
@@ -128,7 +128,7 @@ func (w *Writer) Send(grant line.Grant, data []byte) {
 	w.keep(w.flow.Share() - 1)
 }
 
-func (w *Writer) use(socket *line.Socket) *outbox {
+func (w *Writer) use(socket *netpath.Socket) *outbox {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for _, out := range w.further {

@@ -14,14 +14,14 @@ import (
 	"mars/cluster/admin"
 	"mars/cluster/internal/command/ops/archiveops"
 	"mars/cluster/internal/command/ops/poolops"
+	"mars/cluster/internal/model/policy"
 	"mars/cluster/internal/model/pool"
 	"mars/cluster/internal/model/refusal"
 	"mars/cluster/internal/model/setting"
-	"mars/cluster/internal/model/wish"
 	"mars/cluster/internal/storage/archive"
 	"mars/internal/format/input"
 	"mars/internal/format/schema"
-	"mars/internal/format/timeline"
+	"mars/internal/storage/timeline"
 	"mars/internal/sys/lists"
 )
 
@@ -33,7 +33,7 @@ var (
 	optNoEncryption = switchOption(option{name: "no-encryption", help: "write to a bucket without a key"})
 	optLock         = newOption(0, input.Span, option{name: "lock", value: "SPAN", strict: true, complete: offer("30d"),
 		help: "nobody can delete a moment from the bucket for so long"})
-	optInterval = newOption(wish.DefaultInterval, input.Span, option{name: "interval", value: "SPAN", complete: offer("10s", "1m"),
+	optInterval = newOption(policy.DefaultInterval, input.Span, option{name: "interval", value: "SPAN", complete: offer("10s", "1m"),
 		help: "time between two uploads (10s)"})
 	optResource = textOption(option{name: "resource", value: "NAME", nonEmpty: true, strict: true, help: "one of several in the target"})
 	optBranch   = textOption(option{name: "branch", value: "NAME", nonEmpty: true, strict: true,

@@ -9,11 +9,11 @@ import (
 	"strings"
 
 	"mars/cluster/admin"
-	"mars/cluster/internal/command/ops/pastops"
+	"mars/cluster/internal/command/ops/pitrops"
 	"mars/cluster/internal/model/refusal"
 	"mars/internal/format/schema"
-	"mars/internal/format/timeline"
 	"mars/internal/format/volume"
+	"mars/internal/storage/timeline"
 	"mars/logfile"
 )
 
@@ -77,7 +77,7 @@ func bisect(ctx context.Context, j *job) error {
 func (j *job) bisectRange(ctx context.Context) (line timeline.Timeline, from, to timeline.Place, err error) {
 	ctx, cancel := j.deadline(ctx)
 	defer cancel()
-	if line, err = pastops.CurrentTimeline(ctx, j.Session); err != nil {
+	if line, err = pitrops.CurrentTimeline(ctx, j.Session); err != nil {
 		return line, from, to, err
 	}
 	if len(line.Points) == 0 {
@@ -91,7 +91,7 @@ func (j *job) bisectRange(ctx context.Context) (line timeline.Timeline, from, to
 		if end.text == "" {
 			continue
 		}
-		m, err := pastops.LocalMoment(j.Session, end.text)
+		m, err := pitrops.LocalMoment(j.Session, end.text)
 		if err != nil {
 			return line, from, to, err
 		}

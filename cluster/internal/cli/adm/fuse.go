@@ -6,7 +6,7 @@ import (
 
 	"mars/cluster/internal/command/change"
 	"mars/cluster/internal/command/ops/operation"
-	"mars/cluster/internal/command/ops/pastops"
+	"mars/cluster/internal/command/ops/pitrops"
 	"mars/cluster/internal/model/refusal"
 	"mars/cluster/internal/model/remote"
 	"mars/internal/format/schema"
@@ -56,7 +56,7 @@ func attachFuse(ctx context.Context, j *job) error {
 	if !repeated && len(symlinktree.Members(j.snap(), j.Res)) > 1 { // the link is local, so that of the others is unknown
 		j.err.write(fmt.Sprintf("NOTE: each other member without an NBD driver needs marsadm attach-fuse %s, too\n", j.Res))
 	}
-	if err := pastops.AwaitSnapshotDevices(ctx, j.Session); err != nil {
+	if err := pitrops.AwaitSnapshotDevices(ctx, j.Session); err != nil {
 		return err
 	}
 	runs := false

@@ -7,14 +7,14 @@ import (
 	"slices"
 	"strings"
 
-	"mars/cluster/internal/command/ops/pastops"
+	"mars/cluster/internal/command/ops/pitrops"
 	"mars/cluster/internal/command/rules"
 	"mars/cluster/internal/model/refusal"
 	"mars/cluster/status"
 	"mars/internal/format/poolspec"
 	"mars/internal/format/schema"
-	"mars/internal/format/timeline"
 	"mars/internal/format/volume"
+	"mars/internal/storage/timeline"
 	"mars/internal/sys/lists"
 	"mars/symlinktree"
 )
@@ -216,7 +216,7 @@ func (l *lister) listMarks() error {
 	l.doc.Marks, l.table.head = []listedMark{}, []string{"RESOURCE", "MARK", "TIME", "POSITION", "HERE"}
 	for _, res := range l.resources {
 		j := l.s.job(res, nil)
-		line, err := pastops.ReadTimeline(j.Session)
+		line, err := pitrops.ReadTimeline(j.Session)
 		if err != nil {
 			return err
 		}

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"mars/cluster/admin"
-	"mars/cluster/internal/command/ops/pastops"
+	"mars/cluster/internal/command/ops/pitrops"
 	"mars/cluster/internal/model/refusal"
 	"mars/cluster/internal/model/setting"
 	"mars/cluster/status"
@@ -71,7 +71,7 @@ func pastVerbs() []verb {
 func (s *session) local(t time.Time) time.Time { return t.In(s.env.Now().Location()) }
 
 func setProtection(ctx context.Context, j *job, on bool) error {
-	return pastops.SetProtection(ctx, j.Session, on)
+	return pitrops.SetProtection(ctx, j.Session, on)
 }
 
 // retention adds the options to a span.
@@ -123,7 +123,7 @@ func rewind(ctx context.Context, j *job) error {
 	case optKeepContent.of(j):
 		ctx, cancel := j.deadline(ctx)
 		defer cancel()
-		return pastops.KeepMixture(ctx, j.Session)
+		return pitrops.KeepMixture(ctx, j.Session)
 	}
 	r, err := j.client().Rewind(ctx, string(j.Res), optTo.of(j), j.options())
 	if err == nil && j.result != nil {

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"mars/internal/format/schema"
-	"mars/internal/format/timeline"
+	"mars/internal/storage/timeline"
 	"mars/internal/sys/vfs"
 	"mars/logfile"
 )

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"mars/cluster/internal/command/ops/pastops"
+	"mars/cluster/internal/command/ops/pitrops"
 	"mars/cluster/internal/model/refusal"
 	"mars/internal/format/input"
 	"mars/internal/format/schema"
@@ -29,7 +29,7 @@ type readings struct {
 }
 
 // resolve replaces the ambiguous values of a script by their released meanings, so that all parsers can be strict. It
-// leaves those of a person for the parsers to refuse. pastops does the same for moments.
+// leaves those of a person for the parsers to refuse. pitrops does the same for moments.
 func (n *normalised) resolve(person bool) (readings, error) {
 	r := readings{twice: n.twice}
 	for _, name := range slices.Sorted(maps.Keys(n.twice)) {
@@ -122,7 +122,7 @@ func (j *job) checkRetentionReadings(p schema.RetentionPolicy) error {
 	}
 	wanted := schema.Retention.Of(j.Res, j.Host).Get(j.Tree)
 	applied := schema.Retained.Of(j.Res, j.Host).Get(j.Tree).Policy()
-	lost, err := pastops.RetentionLoss(j.Session, p)
+	lost, err := pitrops.RetentionLoss(j.Session, p)
 	mayLose := err != nil && (shortens(wanted) || shortens(applied))
 	if lost != "" || mayLose {
 		return j.refuseAmbiguous()

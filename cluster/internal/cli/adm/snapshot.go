@@ -10,11 +10,11 @@ import (
 	"strings"
 
 	"mars/cluster/admin"
-	"mars/cluster/internal/command/ops/pastops"
+	"mars/cluster/internal/command/ops/pitrops"
 	"mars/cluster/internal/model/refusal"
 	"mars/cluster/status"
-	"mars/internal/format/timeline"
 	"mars/internal/format/volume"
+	"mars/internal/storage/timeline"
 	"mars/internal/sys/lists"
 	"mars/symlinktree"
 )
@@ -105,7 +105,7 @@ func snapshotVerb(ctx context.Context, j *job) error {
 
 func rehearse(ctx context.Context, j *job) error {
 	if _, err := exec.LookPath(j.args[0]); err != nil {
-		return pastops.FailRehearsal(j.Session, refusal.New("", "%v", err))
+		return pitrops.FailRehearsal(j.Session, refusal.New("", "%v", err))
 	}
 	err := j.onSnapshot(false, func(test func(context.Context, admin.Snapshot) error) error {
 		return errorOf(j.client().Rehearse(ctx, string(j.Res), j.options(), test))

@@ -8,11 +8,11 @@ import (
 	"strings"
 	"time"
 
-	"mars/cluster/internal/command/ops/pastops"
+	"mars/cluster/internal/command/ops/pitrops"
 	"mars/cluster/internal/model/branch"
 	"mars/cluster/status"
 	"mars/internal/format/schema"
-	"mars/internal/format/timeline"
+	"mars/internal/storage/timeline"
 )
 
 func timelineVerb() verb {
@@ -68,7 +68,7 @@ type markReport struct {
 const rateBuckets = 60
 
 func showTimeline(ctx context.Context, j *job) error {
-	line, err := pastops.ReadTimeline(j.Session)
+	line, err := pitrops.ReadTimeline(j.Session)
 	if err != nil {
 		return err
 	}

@@ -6,12 +6,12 @@ import (
 	"strings"
 
 	"mars/cluster/internal/model/exclusion"
+	"mars/cluster/internal/model/failover"
 	"mars/cluster/internal/model/growth"
 	"mars/cluster/internal/model/membership"
 	"mars/cluster/internal/model/refusal"
 	"mars/cluster/internal/model/remote"
 	"mars/cluster/internal/model/setting"
-	"mars/cluster/internal/model/takeover"
 	"mars/cluster/status"
 	"mars/internal/format/schema"
 	"mars/internal/format/volume"
@@ -174,7 +174,7 @@ func CheckWritable(c *status.Context, hosts ...string) error {
 		hint := fmt.Sprintf("%s (on %s: %s)", strings.ToLower(repair), h, command)
 		if h != c.Node && c.Res != "" && schema.IsPrimary.Of(c.Resource(), h).Get(c.Tree) {
 			hint += ". If that takes too long"
-			if !takeover.CanFence(c.Tree, h) {
+			if !failover.CanFence(c.Tree, h) {
 				hint += ", stop the applications and marsd on " + h + ", then"
 			}
 			hint += ": marsadm failover " + c.Res

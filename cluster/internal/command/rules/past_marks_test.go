@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"mars/internal/format/schema"
-	"mars/internal/format/snapshot"
+	"mars/internal/storage/snapshot"
 	"mars/internal/testkit/memtree"
 )
 

@@ -5,32 +5,32 @@ import (
 	"time"
 
 	"mars/cluster/internal/command/change"
+	"mars/cluster/internal/model/policy"
 	"mars/cluster/internal/model/refusal"
-	"mars/cluster/internal/model/wish"
 	"mars/cluster/status"
 	"mars/internal/format/schema"
 	"mars/internal/sys/lists"
 	"mars/symlinktree"
 )
 
-// ReadWishes is wish.Read for a command.
-func ReadWishes(c *status.Context) wish.Resource {
-	return wish.Read(c.Tree, c.Resource(), func(host string) time.Duration { return c.Contact(host).Silence })
+// ReadWishes is policy.Read for a command.
+func ReadWishes(c *status.Context) policy.Resource {
+	return policy.Read(c.Tree, c.Resource(), func(host string) time.Duration { return c.Contact(host).Silence })
 }
 
 // CheckWishOff refuses to end a setting of this node that marsd would begin again.
-func CheckWishOff(c *status.Context, k wish.Kind) error {
+func CheckWishOff(c *status.Context, k policy.Kind) error {
 	res := ReadWishes(c)
 	own := res.Member(c.Node)
 	had := own.Has(k)
 	own.Archive = schema.ArchiveWish{}
-	if k == wish.Retention {
+	if k == policy.Retention {
 		own.Retention = schema.RetentionPolicy{}
 	}
 	if !had || !res.Next(*own).Has(k) {
 		return nil
 	} else if res.Choose(k) != c.Node { // the retention is the queue of an archive that has not begun
-		k = wish.Archive
+		k = policy.Archive
 	}
 	return refusal.InUse.New(fmt.Sprintf("run set-%s on another member first, or end the wish: marsadm set-%[1]s-wish %s off --force", k, c.Res),
 		"%s has a wish for the %s %s, so %s would begin again", c.Res, k, res.Wanted.Words(k), c.Node)
@@ -38,26 +38,26 @@ func CheckWishOff(c *status.Context, k wish.Kind) error {
 
 // NextArchiveWriter returns the member that writes the archive of host by the wish once host has left, with the settings
 // that marsd gives it. ok is false if the archive ends, or becomes shorter.
-func NextArchiveWriter(res wish.Resource, host string) (next wish.Member, ok bool) {
+func NextArchiveWriter(res policy.Resource, host string) (next policy.Member, ok bool) {
 	old := *res.Member(host)
-	if !old.Has(wish.Archive) || old.Backup || old.Archive.Target != res.Wanted.Archive.Target {
-		return wish.Member{}, false
+	if !old.Has(policy.Archive) || old.Backup || old.Archive.Target != res.Wanted.Archive.Target {
+		return policy.Member{}, false
 	}
-	res.Members = lists.Filter(res.Members, func(m wish.Member) bool { return m.Host != host })
+	res.Members = lists.Filter(res.Members, func(m policy.Member) bool { return m.Host != host })
 	for _, m := range res.Members {
 		m.Settings = res.Next(m)
-		if m.Able && m.Covers(wish.Archive, old.Settings) {
+		if m.Able && m.Covers(policy.Archive, old.Settings) {
 			return m, true
 		}
 	}
-	return wish.Member{}, false
+	return policy.Member{}, false
 }
 
 // PlanTypedSetting records that a command has decided about a setting of a member: it is not from a wish, and none has ended unnoticed.
-func PlanTypedSetting(t status.Tree, r symlinktree.Resource, host string, k wish.Kind) []change.Op {
-	batch, link := DeleteAll(t, wish.Ended(k, r).Path), schema.Wishes.Of(r, host)
+func PlanTypedSetting(t status.Tree, r symlinktree.Resource, host string, k policy.Kind) []change.Op {
+	batch, link := DeleteAll(t, policy.Ended(k, r).Path), schema.Wishes.Of(r, host)
 	state := link.Get(t)
-	if k == wish.Retention {
+	if k == policy.Retention {
 		state.Retention = schema.RetentionPolicy{}
 	} else {
 		state.Archive = schema.ArchiveWish{}
@@ -76,17 +76,17 @@ func PlanEndedSettings(c *status.Context, host string) (batch []change.Op) {
 	res := ReadWishes(c)
 	m := *res.Member(host)
 	others := lists.Filter(symlinktree.Members(t, r), func(m string) bool { return m != host })
-	record := func(k wish.Kind, target string) {
+	record := func(k policy.Kind, target string) {
 		ended := schema.EndedSetting{Host: host, Words: m.Words(k), Target: target}
-		if m.Has(k) && !res.Follows(k, m) && len(others) > 0 && !wish.Continues(t, r, k, ended, others...) {
-			batch = append(batch, change.Set(wish.Ended(k, r).To(ended)))
+		if m.Has(k) && !res.Follows(k, m) && len(others) > 0 && !policy.Continues(t, r, k, ended, others...) {
+			batch = append(batch, change.Set(policy.Ended(k, r).To(ended)))
 		}
 	}
-	if !res.Wanted.Has(wish.Retention) && (m.Retention != wish.Queue || !m.Has(wish.Archive)) {
-		record(wish.Retention, "")
+	if !res.Wanted.Has(policy.Retention) && (m.Retention != policy.Queue || !m.Has(policy.Archive)) {
+		record(policy.Retention, "")
 	}
 	if m.Archive.Target != res.Wanted.Archive.Target {
-		record(wish.Archive, schema.Archived.Of(r, host).Get(t).Target)
+		record(policy.Archive, schema.Archived.Of(r, host).Get(t).Target)
 	}
 	return batch
 }

@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"mars/cluster/internal/daemon/past"
+	"mars/cluster/internal/daemon/pitr"
 	"mars/internal/format/schema"
 )
 
@@ -40,7 +40,7 @@ func (a *Archiver) answerWait() {
 		if err == nil {
 			answer = schema.ArchiveAnswer{Asked: asked, At: stored.At, Time: stampOf(stored.Time), Stale: stored.Stale}
 		}
-		past.Publish(a.r, link, answer)
+		pitr.Publish(a.r, link, answer)
 		a.answering.Store(false)
 		a.r.Wake()
 	})

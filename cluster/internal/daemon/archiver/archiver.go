@@ -14,12 +14,12 @@ import (
 	"sync/atomic"
 	"time"
 
-	"mars/cluster/internal/daemon/past"
+	"mars/cluster/internal/daemon/pitr"
 	"mars/cluster/local"
-	"mars/internal/format/agreed"
 	"mars/internal/format/schema"
-	"mars/internal/format/snapshot"
-	"mars/internal/format/timeline"
+	"mars/internal/storage/scrubsums"
+	"mars/internal/storage/snapshot"
+	"mars/internal/storage/timeline"
 	"mars/internal/sys/logkey"
 	"mars/internal/sys/wait"
 	"mars/transport"
@@ -28,8 +28,8 @@ import (
 // Config connects an Archiver with its node.
 type Config struct {
 	Store       *snapshot.Store
-	Ledger      *agreed.Ledger // checks the source of an image; may be nil
-	Past        *past.Past
+	Ledger      *scrubsums.Ledger // checks the source of an image; may be nil
+	Past        *pitr.Past
 	Now         func() time.Time
 	Peer        func(name string) *transport.Peer // nil: it is not known
 	Turns       Turns
@@ -238,7 +238,7 @@ func (a *Archiver) timeline() timeline.Timeline { return snapshot.PastOf(a.cfg.S
 // publish sets a status link, or deletes it if the value is zero. A former member publishes nothing.
 func (a *Archiver) publish(link *schema.Link[schema.ArchiveState], s schema.ArchiveState) {
 	s.Problem = shortened(s.Problem)
-	past.Publish(a.r, link, s)
+	pitr.Publish(a.r, link, s)
 }
 
 // shortened returns the end of a long problem, which has its cause.

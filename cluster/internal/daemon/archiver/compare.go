@@ -7,13 +7,13 @@ import (
 	"slices"
 	"time"
 
-	"mars/cluster/internal/daemon/past"
+	"mars/cluster/internal/daemon/pitr"
 	"mars/cluster/internal/model/archivestate"
 	"mars/cluster/internal/model/verifystate"
 	"mars/cluster/internal/storage/archive"
 	"mars/device"
 	"mars/internal/format/schema"
-	"mars/internal/format/snapshot"
+	"mars/internal/storage/snapshot"
 	"mars/internal/sys/logkey"
 	"mars/internal/sys/wait"
 )
@@ -40,7 +40,7 @@ func (a *Archiver) startComparison() {
 	wanted := slices.ContainsFunc(a.file.all(), due) && !verifystate.Read(a.r.Tree, a.r.Res).Active()
 	if !wanted || a.r.Engine() == nil || a.ctx.Err() != nil {
 		if link.Get(a.r.Tree).Running { // of an earlier marsd
-			past.Publish(a.r, link, schema.ArchiveComparison{})
+			pitr.Publish(a.r, link, schema.ArchiveComparison{})
 		}
 		a.comparing.release()
 		return
@@ -49,7 +49,7 @@ func (a *Archiver) startComparison() {
 		defer a.r.Wake()
 		defer a.comparing.release()
 		result := schema.ArchiveComparison{Order: v.Order}
-		past.Publish(a.r, link, schema.ArchiveComparison{Order: v.Order, Running: true})
+		pitr.Publish(a.r, link, schema.ArchiveComparison{Order: v.Order, Running: true})
 		for _, t := range a.file.all() {
 			outcome, err := a.compare(a.ctx, t.Target, v)
 			a.report(err)
@@ -63,7 +63,7 @@ func (a *Archiver) startComparison() {
 		if list := archivestate.Backups(a.r.Tree, a.r.Res, a.r.Node); list != nil {
 			result.Backup = list[0].Compared
 		}
-		past.Publish(a.r, link, result)
+		pitr.Publish(a.r, link, result)
 	})
 }
 

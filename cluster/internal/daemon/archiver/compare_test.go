@@ -9,7 +9,7 @@ import (
 
 	"mars/cluster/internal/storage/archive"
 	"mars/internal/format/schema"
-	"mars/internal/format/snapshot"
+	"mars/internal/storage/snapshot"
 	"mars/internal/sys/vfs"
 )
 

@@ -6,9 +6,9 @@ import (
 	"math/bits"
 	"sort"
 
-	"mars/internal/format/extent"
-	"mars/internal/format/snapshot"
 	"mars/internal/format/volume"
+	"mars/internal/storage/extent"
+	"mars/internal/storage/snapshot"
 )
 
 // The writer key cannot decrypt, so marsd cannot compare the data in a target with a disk. It keeps digests of what it has

@@ -13,7 +13,7 @@ import (
 	"mars/cluster/internal/model/job"
 	"mars/cluster/internal/storage/archive"
 	"mars/cluster/internal/storage/archive/store"
-	"mars/internal/format/extent"
+	"mars/internal/storage/extent"
 	"mars/internal/sys/lists"
 	"mars/internal/sys/logkey"
 )

@@ -11,9 +11,9 @@ import (
 	"mars/cluster/internal/model/verifystate"
 	"mars/cluster/internal/storage/archive"
 	"mars/device"
-	"mars/internal/format/extent"
-	"mars/internal/format/snapshot"
 	"mars/internal/format/volume"
+	"mars/internal/storage/extent"
+	"mars/internal/storage/snapshot"
 )
 
 const (

@@ -9,9 +9,9 @@ import (
 
 	"mars/cluster/internal/storage/archive"
 	"mars/device"
-	"mars/internal/format/extent"
-	"mars/internal/format/timeline"
 	"mars/internal/format/volume"
+	"mars/internal/storage/extent"
+	"mars/internal/storage/timeline"
 	"mars/logfile"
 )
 

@@ -7,7 +7,7 @@ import (
 
 	"mars/cluster/internal/model/archivestate"
 	"mars/cluster/internal/storage/archive"
-	"mars/internal/format/extent"
+	"mars/internal/storage/extent"
 	"mars/internal/sys/lists"
 	"mars/internal/sys/logkey"
 )

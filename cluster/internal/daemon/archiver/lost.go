@@ -7,9 +7,9 @@ import (
 
 	"mars/cluster/internal/model/archivestate"
 	"mars/cluster/internal/storage/archive"
-	"mars/internal/format/extent"
-	"mars/internal/format/lost"
-	"mars/internal/format/snapshot"
+	"mars/internal/storage/badblocks"
+	"mars/internal/storage/extent"
+	"mars/internal/storage/snapshot"
 )
 
 // maxLostRanges is how many ranges one image can leave out. The file of the targets has to hold them.
@@ -17,8 +17,8 @@ const maxLostRanges = 512
 
 // addReadable adds those blocks of a range that some member can read, and notes the others in the pending image.
 func (w *writer) addReadable(ctx context.Context, b *archive.Builder, src content, span extent.Range) error {
-	buf := make([]byte, lost.Block)
-	for block := range lost.Aligned(span, lost.Block) {
+	buf := make([]byte, badblocks.Block)
+	for block := range badblocks.Aligned(span, badblocks.Block) {
 		if ctx.Err() != nil {
 			return context.Cause(ctx)
 		}
@@ -31,7 +31,7 @@ func (w *writer) addReadable(ctx context.Context, b *archive.Builder, src conten
 			return err
 		}
 	}
-	if len(w.Pending.Lost) > maxLostRanges || w.Pending.Lost.Bytes() > lost.MaxBytes {
+	if len(w.Pending.Lost) > maxLostRanges || w.Pending.Lost.Bytes() > badblocks.MaxBytes {
 		return fmt.Errorf("%w: no member can read %d ranges with %d bytes", errUnusable, len(w.Pending.Lost), w.Pending.Lost.Bytes())
 	}
 	return nil

@@ -6,9 +6,9 @@ import (
 	"testing"
 
 	"mars/cluster/internal/storage/archive"
-	"mars/internal/format/extent"
-	"mars/internal/format/snapshot"
 	"mars/internal/format/volume"
+	"mars/internal/storage/extent"
+	"mars/internal/storage/snapshot"
 )
 
 var secondBlock = extent.Ranges{{Off: testBlock, Len: testBlock}}

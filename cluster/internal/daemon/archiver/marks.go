@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"mars/internal/format/timeline"
+	"mars/internal/storage/timeline"
 	"mars/logfile"
 )
 

@@ -6,7 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"mars/cluster/internal/model/wish"
+	"mars/cluster/internal/model/policy"
 	"mars/cluster/internal/model/wording"
 	"mars/cluster/internal/storage/archive"
 	"mars/cluster/internal/storage/archive/store"
@@ -19,8 +19,8 @@ import (
 
 // second is the state of a second archive.
 type second struct {
-	relief atomic.Pointer[wish.Relief] // nil: this member has none, and has to begin none
-	filled atomic.Bool                 // see schema.WishState
+	relief atomic.Pointer[policy.Relief] // nil: this member has none, and has to begin none
+	filled atomic.Bool                   // see schema.WishState
 
 	// These belong to the worker of the resource.
 	survey   *survey // nil: none runs
@@ -75,7 +75,7 @@ type Room struct {
 }
 
 // Relieve passes the facts about the second archive of this member, or zero. Only the worker of the resource calls it.
-func (a *Archiver) Relieve(relief wish.Relief) Room {
+func (a *Archiver) Relieve(relief policy.Relief) Room {
 	x := &a.second
 	if relief.Target == "" {
 		x.relief.Store(nil)
@@ -115,7 +115,7 @@ func (a *Archiver) reservedByFollower() int64 {
 }
 
 // roomToBegin judges by the last result of the survey, which it starts if necessary.
-func (a *Archiver) roomToBegin(relief wish.Relief) Room {
+func (a *Archiver) roomToBegin(relief policy.Relief) Room {
 	if a.second.survey == nil {
 		a.second.survey = a.startSurvey(relief)
 	}
@@ -145,7 +145,7 @@ type surveyResult struct {
 
 // startSurvey looks at the free space once in each Config.Poll. That is more often than a choice takes to settle, so
 // the space that another resource has taken is known before its smaller reservation lets this archive begin.
-func (a *Archiver) startSurvey(relief wish.Relief) *survey {
+func (a *Archiver) startSurvey(relief policy.Relief) *survey {
 	ctx, cancel := context.WithCancel(a.ctx)
 	s := &survey{cancel: cancel}
 	a.wg.Go(func() {
@@ -166,7 +166,7 @@ func (a *Archiver) startSurvey(relief wish.Relief) *survey {
 }
 
 // measure returns the space of a target. It lists the archive only if the demand is not known yet.
-func (a *Archiver) measure(ctx context.Context, relief wish.Relief, demand roomDemand) (surveyResult, error) {
+func (a *Archiver) measure(ctx context.Context, relief policy.Relief, demand roomDemand) (surveyResult, error) {
 	n, err := a.named().Read(relief.Target)
 	if err != nil {
 		return surveyResult{}, err

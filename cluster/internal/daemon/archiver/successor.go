@@ -11,7 +11,7 @@ import (
 	"strings"
 	"time"
 
-	"mars/cluster/internal/daemon/past"
+	"mars/cluster/internal/daemon/pitr"
 	"mars/cluster/internal/model/trust"
 	"mars/cluster/internal/storage/archive"
 	"mars/cluster/internal/storage/archive/store"
@@ -66,7 +66,7 @@ func (a *Archiver) succeed() error {
 	ctx, cancel := context.WithTimeout(a.ctx, 10*time.Minute)
 	defer cancel()
 	var answer bytes.Buffer
-	if err := peer.Past(ctx, string(a.r.Res), url.Values{SuccessorKey: {""}}, past.LimitedWriter(&answer, maxFile)); err != nil {
+	if err := peer.Past(ctx, string(a.r.Res), url.Values{SuccessorKey: {""}}, pitr.LimitedWriter(&answer, maxFile)); err != nil {
 		return err
 	}
 	var l handover

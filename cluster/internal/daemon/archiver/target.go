@@ -14,9 +14,9 @@ import (
 
 	"mars/cluster/internal/model/archivestate"
 	"mars/cluster/internal/storage/archive"
-	"mars/internal/format/extent"
 	"mars/internal/format/schema"
 	"mars/internal/format/volume"
+	"mars/internal/storage/extent"
 	"mars/internal/sys/lists"
 	"mars/internal/sys/logkey"
 	"mars/internal/sys/vfs"

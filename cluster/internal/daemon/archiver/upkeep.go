@@ -12,12 +12,12 @@ import (
 
 	"mars/cluster/internal/model/branch"
 	"mars/cluster/internal/model/desired"
+	"mars/cluster/internal/model/policy"
 	"mars/cluster/internal/model/verifystate"
-	"mars/cluster/internal/model/wish"
 	"mars/cluster/internal/storage/archive"
 	"mars/cluster/internal/storage/archive/store"
 	"mars/internal/format/schema"
-	"mars/internal/format/timeline"
+	"mars/internal/storage/timeline"
 	"mars/internal/sys/lists"
 	"mars/symlinktree"
 )
@@ -131,7 +131,7 @@ func (f *follower) storeEnd() error {
 		return nil
 	case f.ending.Load() && f.deleted.Load():
 		facts.End = archive.Deleted
-	case !f.r.Member() || wish.Continues(t, r, wish.Archive, schema.EndedSetting{Target: f.Target}, others...):
+	case !f.r.Member() || policy.Continues(t, r, policy.Archive, schema.EndedSetting{Target: f.Target}, others...):
 		return nil
 	default:
 		facts.End = archive.SwitchedOff

@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"mars/cluster/internal/storage/archive"
-	"mars/internal/format/extent"
-	"mars/internal/format/snapshot"
+	"mars/internal/storage/extent"
+	"mars/internal/storage/snapshot"
 )
 
 const (

@@ -9,7 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"mars/cluster/internal/model/wish"
+	"mars/cluster/internal/model/policy"
 	"mars/cluster/internal/storage/archive"
 	"mars/cluster/internal/storage/archive/store"
 	"mars/internal/format/input"
@@ -52,8 +52,8 @@ func (a *Archiver) IsWished() bool {
 func (a *Archiver) IsBusy() bool { return len(a.orders) > 0 }
 
 func (s settings) state() schema.ArchiveState {
-	return schema.ArchiveState{Target: s.Target, Name: s.Name, Keep: wish.Seconds(s.Policy.Keep), Daily: s.Policy.Daily,
-		Lock: wish.Seconds(s.Policy.Lock), Interval: wish.Seconds(s.Interval)}
+	return schema.ArchiveState{Target: s.Target, Name: s.Name, Keep: policy.Seconds(s.Policy.Keep), Daily: s.Policy.Daily,
+		Lock: policy.Seconds(s.Policy.Lock), Interval: policy.Seconds(s.Interval)}
 }
 
 // Want lets the next Round begin or lengthen the archive; with zero it does not. It returns why the last attempt has
@@ -123,9 +123,9 @@ func (a *Archiver) applyWish(w schema.ArchiveWish) error {
 		s.Name = w.Target
 	}
 	if w.Keep > 0 {
-		w = wish.LongerArchive(wish.ArchiveOf(a.r.Tree, t.state(), w.Target), w) // a command can have changed t since the choice
-		s.Policy = archive.Policy{Keep: wish.Span(w.Keep), Daily: w.Daily, Lock: wish.Span(w.Lock)}
-		s.Interval, s.Wished = wish.Span(w.Interval), true
+		w = policy.LongerArchive(policy.ArchiveOf(a.r.Tree, t.state(), w.Target), w) // a command can have changed t since the choice
+		s.Policy = archive.Policy{Keep: policy.Span(w.Keep), Daily: w.Daily, Lock: policy.Span(w.Lock)}
+		s.Interval, s.Wished = policy.Span(w.Interval), true
 	}
 	access, err := a.accessOf(t)
 	if s.Name != "" {

@@ -9,8 +9,8 @@ import (
 
 	"mars/cluster/history"
 	"mars/cluster/internal/daemon/replica"
+	"mars/cluster/internal/model/failover"
 	"mars/cluster/internal/model/message"
-	"mars/cluster/internal/model/takeover"
 	"mars/cluster/internal/planning"
 	"mars/cluster/space"
 	"mars/internal/format/schema"
@@ -101,7 +101,7 @@ func (m *Meter) measure(s *symlinktree.Snapshot, h *history.History) {
 		if member == m.r.Node || schema.GivenUp(s, res, member) {
 			continue
 		}
-		fetched := takeover.FetchedEnd(s, res, h, member)
+		fetched := failover.FetchedEnd(s, res, h, member)
 		replayed, _ := h.Stands(member)
 		if schema.ReplayDelay.Of(res, member).Get(s) > 0 {
 			replayed = fetched // it stays behind on purpose

@@ -10,7 +10,7 @@ import (
 	"slices"
 	"testing"
 
-	"mars/cluster/internal/daemon/admission/proof"
+	"mars/cluster/internal/daemon/admission/signing"
 	"mars/cluster/internal/model/buildtag"
 	"mars/internal/format/schema"
 	"mars/internal/sys/vfs"
@@ -74,7 +74,7 @@ func (p *pinned) batch(sender string, list ...transport.TreeEntry) Batch {
 func (p *pinned) takes(sender string, e transport.TreeEntry) bool {
 	got, err := p.Merge(p.Context(), p.batch(sender, e))
 	have, _ := p.tree.Entry(e.Path)
-	taken := have == proof.EntryOf(e)
+	taken := have == signing.EntryOf(e)
 	if err != nil || (taken && len(got.Refused) > 0) {
 		p.Errorf("%s from %s: %v, refused %v", e.Path, sender, err, got.Refused)
 	}
@@ -350,7 +350,7 @@ func TestEntryBeforeIsStillProven(t *testing.T) {
 	first := p.entry("c", r0+"replay-c", ownReplay)
 	p.takes("c", first)
 	p.cfg.Proofs.Check("c", "c", p.entry("c", r0+"replay-c", later))
-	if sent := p.cfg.Proofs.Attach(p.ids["a"], []symlinktree.Entry{proof.EntryOf(first)}); !slices.Equal(sent, []transport.TreeEntry{first}) {
+	if sent := p.cfg.Proofs.Attach(p.ids["a"], []symlinktree.Entry{signing.EntryOf(first)}); !slices.Equal(sent, []transport.TreeEntry{first}) {
 		t.Errorf("it sends %+v", sent)
 	}
 }
@@ -373,8 +373,8 @@ func TestProofsSurviveRestart(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	again := proof.Open(proof.Config{Node: "a", FS: vfs.OS, Log: slog.New(slog.DiscardHandler), Tree: p.tree})
-	sent := again.Attach(p.ids["a"], []symlinktree.Entry{proof.EntryOf(second)})
+	again := signing.Open(signing.Config{Node: "a", FS: vfs.OS, Log: slog.New(slog.DiscardHandler), Tree: p.tree})
+	sent := again.Attach(p.ids["a"], []symlinktree.Entry{signing.EntryOf(second)})
 	if len(sent) != 2 || !sent[0].Proof.Covers(first) || !sent[0].Proof.SignedBy(p.ids["c"].Key()) || sent[1].Proof != nil {
 		t.Errorf("it sends %+v", sent)
 	}
@@ -396,7 +396,7 @@ func BenchmarkMergeProven(b *testing.B) {
 					signed := p.ids["c"].Prove(list)
 					var plain []symlinktree.Entry
 					for i := range list {
-						list[i].Proof, plain = signed, append(plain, proof.EntryOf(list[i]))
+						list[i].Proof, plain = signed, append(plain, signing.EntryOf(list[i]))
 					}
 					b.StartTimer()
 					var err error

@@ -140,7 +140,7 @@ func (m *Merger) NoteMembership(r symlinktree.Resource) {
 	}
 }
 
-// SetIncomplete is lost.Config.SetIncomplete for the disk of a resource.
+// SetIncomplete is badblocks.Config.SetIncomplete for the disk of a resource.
 func (m *Merger) SetIncomplete(r symlinktree.Resource, incomplete bool) error {
 	data, known := m.tree.Entry(schema.Disk.Of(r, m.cfg.Node).Path)
 	if !known || data.IsDeleted() {

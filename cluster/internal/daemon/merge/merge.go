@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"mars/cluster/internal/daemon/admission/proof"
+	"mars/cluster/internal/daemon/admission/signing"
 	"mars/cluster/internal/model/elapsed"
 	"mars/cluster/local"
 	"mars/device"
@@ -25,7 +25,7 @@ type Config struct {
 	Log         *slog.Logger
 	Tree        *symlinktree.Tree
 	Ages        *elapsed.Links
-	Proofs      *proof.Keeper
+	Proofs      *signing.Keeper
 	AliveWindow time.Duration // a tombstone that is older was delayed
 	MaxLinks    int           // see limit.go
 
@@ -106,7 +106,7 @@ func (m *Merger) Merge(ctx context.Context, b Batch) (result Result, err error) 
 	received := make([]incoming, len(b.Entries))
 	for i, e := range b.Entries {
 		link := &received[i]
-		*link = incoming{proof.EntryOf(e), schema.Find(e.Path), b.From}
+		*link = incoming{signing.EntryOf(e), schema.Find(e.Path), b.From}
 		if link.at.Traits.Has(schema.MergedFirst) && auth.maySend(link) && m.keepProtected(link) && limit.allows(link) {
 			m.mergeFirst(link)
 		}

@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"mars/cluster/internal/daemon/admission/proof"
+	"mars/cluster/internal/daemon/admission/signing"
 	"mars/cluster/internal/model/elapsed"
 	"mars/device"
 	"mars/internal/format/schema"
@@ -80,7 +80,7 @@ func newMerger(t testing.TB, s *situation) *Merger {
 	}
 	m := New(Config{
 		Node: "a", Root: root, FS: vfs.OS, Log: log, Tree: s.tree, AliveWindow: time.Hour, MaxLinks: 1000,
-		Proofs:  proof.Open(proof.Config{Node: "a", FS: vfs.OS, Log: log, Tree: s.tree}),
+		Proofs:  signing.Open(signing.Config{Node: "a", FS: vfs.OS, Log: log, Tree: s.tree}),
 		Ages:    elapsed.OpenLinks(elapsed.File{FS: vfs.OS, Path: filepath.Join(t.TempDir(), "ages"), Now: time.Now}),
 		Replica: func(symlinktree.Resource) Replica { return s }, HasOpenDisk: s.Open,
 	})

@@ -3,7 +3,7 @@ package peers
 import (
 	"context"
 
-	"mars/cluster/internal/daemon/admission/proof"
+	"mars/cluster/internal/daemon/admission/signing"
 	"mars/cluster/internal/model/trust"
 	"mars/internal/format/schema"
 	"mars/internal/sys/lists"
@@ -26,7 +26,7 @@ func (s *Set) WatchDesignations(ctx context.Context, name string, found func(sym
 		}
 		at = next
 		for _, wire := range list {
-			e := proof.EntryOf(wire)
+			e := signing.EntryOf(wire)
 			if link, ok := schema.Primary.Row.Match(e.Path); ok && s.tree.Clock().Observe(e.Stamp) == nil {
 				found(link.Res, e)
 			}

@@ -11,8 +11,8 @@ import (
 	"sync"
 	"time"
 
-	"mars/cluster/internal/daemon/admission/gate"
-	"mars/cluster/internal/daemon/admission/proof"
+	"mars/cluster/internal/daemon/admission/auth"
+	"mars/cluster/internal/daemon/admission/signing"
 	"mars/cluster/internal/daemon/merge"
 	"mars/cluster/internal/model/message"
 	"mars/internal/format/schema"
@@ -55,8 +55,8 @@ type Set struct {
 	quiet    *quietlog.Logger
 	tree     *symlinktree.Tree
 	merger   *merge.Merger
-	proofs   *proof.Keeper
-	gate     *gate.Gate
+	proofs   *signing.Keeper
+	gate     *auth.Gate
 	messages message.Board // about the node
 	id       *transport.Identity
 	server   *transport.Server
@@ -83,7 +83,7 @@ func New(cfg Config) *Set {
 
 // Attach sets the tree of the node, the merger through which the links of peers get into it, their proofs, and the gate
 // that admits peers.
-func (s *Set) Attach(tree *symlinktree.Tree, merger *merge.Merger, proofs *proof.Keeper, g *gate.Gate) {
+func (s *Set) Attach(tree *symlinktree.Tree, merger *merge.Merger, proofs *signing.Keeper, g *auth.Gate) {
 	s.tree = tree
 	s.merger = merger
 	s.proofs = proofs

@@ -9,7 +9,7 @@ import (
 	"mars/cluster/history"
 	"mars/cluster/internal/daemon/replica"
 	"mars/cluster/internal/daemon/samples"
-	"mars/cluster/internal/model/takeover"
+	"mars/cluster/internal/model/failover"
 	"mars/cluster/internal/planning"
 	"mars/cluster/internal/planning/siteplan"
 	"mars/internal/format/schema"
@@ -62,7 +62,7 @@ func (p *Part) readEnds(s *symlinktree.Snapshot) planning.LogEnds {
 	h := history.Read(s, p.r.Res)
 	ends := planning.LogEnds{primary: h.Newest(primary)}
 	for _, m := range append(neighbours, p.r.Node) {
-		ends[m] = takeover.FetchedEnd(s, p.r.Res, h, m)
+		ends[m] = failover.FetchedEnd(s, p.r.Res, h, m)
 	}
 	return ends
 }

@@ -3,16 +3,16 @@ package replica
 import (
 	"context"
 
-	"mars/cluster/internal/daemon/serve/guard"
+	"mars/cluster/internal/daemon/serve/fencing"
 	"mars/device"
-	"mars/internal/format/extent"
+	"mars/internal/storage/extent"
 	"mars/logfile"
 )
 
 // Controls has the methods by which only marsd steers an engine. Package device documents them at its type backend. It
 // does not export them, because a released name can never change.
 type Controls interface {
-	guard.Engine
+	fencing.Engine
 
 	WaitForDisk(waits bool)
 

@@ -7,7 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"mars/cluster/internal/daemon/serve/guard"
+	"mars/cluster/internal/daemon/serve/fencing"
 	"mars/cluster/local"
 	"mars/device"
 	"mars/internal/format/schema"
@@ -25,7 +25,7 @@ type Local struct {
 	// Confirmed reports whether all members have sent their links or are silent, and the disk still counts as the replica.
 	Confirmed func(*symlinktree.Snapshot) bool
 	Closing   atomic.Bool // marsd is stopping
-	Guard     guard.Guard
+	Guard     fencing.Guard
 }
 
 // Space returns an engine as clients and openers use it.

@@ -4,8 +4,8 @@ import (
 	"context"
 
 	"mars/device"
-	"mars/internal/format/snapshot"
 	"mars/internal/format/volume"
+	"mars/internal/storage/snapshot"
 	"mars/internal/sys/logkey"
 	"mars/logfile"
 )

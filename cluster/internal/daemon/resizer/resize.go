@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"mars/cluster/fullsync"
-	"mars/cluster/internal/daemon/past/snapshots"
+	"mars/cluster/internal/daemon/pitr/snapshots"
 	"mars/cluster/internal/daemon/replica"
 	"mars/cluster/internal/daemon/serve/devices"
 	"mars/cluster/internal/model/growth"
@@ -17,8 +17,8 @@ import (
 	"mars/cluster/plan"
 	"mars/device"
 	"mars/internal/format/schema"
-	"mars/internal/format/snapshot"
 	"mars/internal/format/volume"
+	"mars/internal/storage/snapshot"
 	"mars/internal/sys/logkey"
 	"mars/symlinktree"
 )

@@ -6,7 +6,7 @@ import (
 	"sync"
 	"time"
 
-	"mars/cluster/internal/daemon/serve/guard"
+	"mars/cluster/internal/daemon/serve/fencing"
 	"mars/internal/sys/wait"
 )
 
@@ -17,7 +17,7 @@ const renewInterval = 500 * time.Millisecond
 // at the end of the lease, also if marsd is frozen or dead.
 type addressKeeper struct {
 	network      Network
-	guard        *guard.Guard
+	guard        *fencing.Guard
 	restartLease func() time.Time // see PartConfig
 	endRestart   func()           // likewise
 	changed      func()           // wakes the worker
@@ -29,7 +29,7 @@ type addressKeeper struct {
 	fault     string
 }
 
-func newAddressKeeper(n Network, g *guard.Guard, restartLease func() time.Time, endRestart, changed func()) *addressKeeper {
+func newAddressKeeper(n Network, g *fencing.Guard, restartLease func() time.Time, endRestart, changed func()) *addressKeeper {
 	return &addressKeeper{
 		network: n, guard: g, restartLease: restartLease, endRestart: sync.OnceFunc(endRestart),
 		changed: changed, due: make(chan struct{}, 1),
@@ -96,7 +96,7 @@ func (k *addressKeeper) renew() (held bool) {
 }
 
 // follow applies the rules of the guard to the address. The caller holds mu.
-func (k *addressKeeper) follow(rules guard.Rules, restartEnd time.Time) error {
+func (k *addressKeeper) follow(rules fencing.Rules, restartEnd time.Time) error {
 	if rules.Deposed || k.guard.Fence.Raised() {
 		return k.drop()
 	}

@@ -8,7 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"mars/cluster/internal/daemon/serve/guard"
+	"mars/cluster/internal/daemon/serve/fencing"
 )
 
 // fakeNetwork lets an address expire as the kernel does.
@@ -51,20 +51,20 @@ func (n *fakeNetwork) expect(t *testing.T, when string, want time.Duration) {
 
 var testAddress = netip.MustParsePrefix("192.0.2.10/24")
 
-func leaseOf(d time.Duration) guard.Rules {
-	return guard.Rules{NeedsLease: true, LeaseEnd: time.Now().Add(d)}
+func leaseOf(d time.Duration) fencing.Rules {
+	return fencing.Rules{NeedsLease: true, LeaseEnd: time.Now().Add(d)}
 }
 
 func TestAddressFollowsTheLease(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := new(fakeNetwork)
-		g := &guard.Guard{Now: time.Now}
+		g := &fencing.Guard{Now: time.Now}
 		k := newAddressKeeper(n, g, func() time.Time { return time.Time{} }, func() {}, func() {})
 		go k.run(t.Context())
 		k.hold(testAddress)
 		n.expect(t, "without a standby", century)
 
-		g.Set(guard.Rules{NeedsLease: true})
+		g.Set(fencing.Rules{NeedsLease: true})
 		n.expect(t, "before the first promise", time.Second)
 		g.Set(leaseOf(4400 * time.Millisecond))
 		time.Sleep(renewInterval)
@@ -72,15 +72,15 @@ func TestAddressFollowsTheLease(t *testing.T) {
 		time.Sleep(4 * time.Second)
 		n.expect(t, "after the lease", 0)
 
-		g.Set(guard.Rules{})
+		g.Set(fencing.Rules{})
 		n.expect(t, "after the standby was dropped", century)
-		g.Set(guard.Rules{Deposed: true})
+		g.Set(fencing.Rules{Deposed: true})
 		n.expect(t, "on a deposed node", 0)
 
 		if err := k.release(); err != nil {
 			t.Fatal(err)
 		}
-		g.Set(guard.Rules{})
+		g.Set(fencing.Rules{})
 		n.expect(t, "after a stop", 0)
 	})
 }
@@ -88,7 +88,7 @@ func TestAddressFollowsTheLease(t *testing.T) {
 func TestAddressOutlastsRestartButNotFence(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := new(fakeNetwork)
-		g := &guard.Guard{Now: time.Now}
+		g := &fencing.Guard{Now: time.Now}
 		g.Set(leaseOf(4 * time.Second))
 		k := newAddressKeeper(n, g, func() time.Time { return time.Now().Add(54 * time.Second) }, func() {}, func() {})
 		k.hold(testAddress)
@@ -105,8 +105,8 @@ func TestAddressOutlastsRestartButNotFence(t *testing.T) {
 }
 
 func TestRestartEndsWithFirstLifetime(t *testing.T) {
-	g := &guard.Guard{Now: time.Now}
-	g.Set(guard.Rules{NeedsLease: true})
+	g := &fencing.Guard{Now: time.Now}
+	g.Set(fencing.Rules{NeedsLease: true})
 	ended := false
 	k := newAddressKeeper(new(fakeNetwork), g, func() time.Time { return time.Time{} }, func() { ended = true }, func() {})
 	k.hold(testAddress)

@@ -5,8 +5,8 @@ import (
 
 	"mars/cluster/internal/model/verifystate"
 	"mars/cluster/internal/storage/verify"
-	"mars/internal/format/extent"
 	"mars/internal/format/schema"
+	"mars/internal/storage/extent"
 )
 
 // verdicts has a verdict for each member.

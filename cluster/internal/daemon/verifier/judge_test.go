@@ -8,8 +8,8 @@ import (
 
 	"mars/cluster/internal/storage/lastwrite"
 	"mars/cluster/internal/storage/verify"
-	"mars/internal/format/extent"
 	"mars/internal/format/schema"
+	"mars/internal/storage/extent"
 )
 
 // letters returns the members of a table: each letter is one.

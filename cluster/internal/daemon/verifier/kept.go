@@ -19,9 +19,9 @@ import (
 	"mars/cluster/internal/model/verifystate"
 	"mars/cluster/internal/storage/lastwrite"
 	"mars/device"
-	"mars/internal/format/extent"
 	"mars/internal/format/schema"
-	"mars/internal/format/snapshot"
+	"mars/internal/storage/extent"
+	"mars/internal/storage/snapshot"
 	"mars/logfile"
 )
 

@@ -8,8 +8,8 @@ import (
 
 	"mars/cluster/history"
 	"mars/cluster/internal/storage/lastwrite"
-	"mars/internal/format/extent"
 	"mars/internal/format/schema"
+	"mars/internal/storage/extent"
 	"mars/internal/sys/logkey"
 	"mars/logfile"
 )

@@ -13,9 +13,9 @@ import (
 	"mars/cluster/internal/model/verifystate"
 	"mars/cluster/internal/storage/verify"
 	"mars/cluster/local"
-	"mars/internal/format/agreed"
-	"mars/internal/format/extent"
 	"mars/internal/format/schema"
+	"mars/internal/storage/extent"
+	"mars/internal/storage/scrubsums"
 	"mars/internal/sys/logkey"
 	"mars/symlinktree"
 )
@@ -37,7 +37,7 @@ func (e *env) scanAndReview(ctx context.Context, run schema.VerifyRun, scan veri
 		return verify.Scan(ctx, scan)
 	}
 	scan.SumsSuffice = run.KeyOnly
-	scan.Sums = e.cfg.Ledger.Scan(scan.Token, agreed.Key(run.Key), scan.Snapshot.Size())
+	scan.Sums = e.cfg.Ledger.Scan(scan.Token, scrubsums.Key(run.Key), scan.Snapshot.Size())
 	summary, err := verify.Scan(ctx, scan)
 	closeErr := scan.Sums.Close()
 	if err != nil {
@@ -138,14 +138,14 @@ func (e *env) digestsDecide(own schema.VerifyVerdict) bool {
 }
 
 // fetchTable returns a table of a participant; nil if that has none. It notes an error in failed, also a later one.
-func (e *env) fetchTable(ctx context.Context, p participant, mark schema.VerifyToken, table agreed.Table, failed *error) *agreed.Reader {
+func (e *env) fetchTable(ctx context.Context, p participant, mark schema.VerifyToken, table scrubsums.Table, failed *error) *scrubsums.Reader {
 	isTrusted := p.name == e.r.Node || trust.MaySupply(e.r.Tree, e.r.Res, p.name)
 	if p.silent || !isTrusted || !buildtag.Has(e.r.Tree, p.name, buildtag.Level06) {
 		return nil
 	}
 	file, err := e.fetchDigests(ctx, p.name, mark.String()+tableSeparator+string(table))
 	if err == nil {
-		return agreed.NewReader(digestStream{file, p.name, failed})
+		return scrubsums.NewReader(digestStream{file, p.name, failed})
 	}
 	if !errors.Is(err, fs.ErrNotExist) {
 		*failed = &fetchError{p.name, err}

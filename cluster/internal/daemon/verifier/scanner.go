@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"mars/cluster/internal/daemon/owned"
-	"mars/cluster/internal/daemon/past/snapshots"
+	"mars/cluster/internal/daemon/pitr/snapshots"
 	"mars/cluster/internal/model/verifystate"
 	"mars/cluster/internal/storage/verify"
 	"mars/cluster/local"
@@ -18,7 +18,7 @@ import (
 	"mars/device"
 	"mars/internal/format/position"
 	"mars/internal/format/schema"
-	"mars/internal/format/snapshot"
+	"mars/internal/storage/snapshot"
 	"mars/internal/sys/lists"
 	"mars/internal/sys/logkey"
 	"mars/internal/sys/wait"

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"mars/cluster/history"
-	"mars/cluster/internal/daemon/past/snapshots"
+	"mars/cluster/internal/daemon/pitr/snapshots"
 	"mars/cluster/internal/model/trust"
 	"mars/device"
 	"mars/internal/format/schema"

@@ -12,9 +12,9 @@ import (
 	"mars/cluster/internal/daemon/owned"
 	"mars/cluster/internal/model/verifystate"
 	"mars/cluster/internal/storage/verify"
-	"mars/internal/format/agreed"
-	"mars/internal/format/extent"
 	"mars/internal/format/schema"
+	"mars/internal/storage/extent"
+	"mars/internal/storage/scrubsums"
 	"mars/internal/sys/logkey"
 	"mars/logfile"
 	"mars/symlinktree"
@@ -231,8 +231,8 @@ func (e *env) compare(ctx context.Context, mark schema.VerifyToken, c census) (v
 		m := verify.Member{Name: p.name, Digests: digestStream{digests, p.source, &failed},
 			Vote: voteOf(before[p.name], copiedByMove(placement, p.name, e.r.Node)), Origin: e.origin(p.name, before[p.name])}
 		if e.digestsDecide(before[e.r.Node]) {
-			m.Remembered = e.fetchTable(ctx, p, mark, agreed.Remembered, &failed)
-			m.Scanned = e.fetchTable(ctx, p, mark, agreed.Scanned, &failed)
+			m.Remembered = e.fetchTable(ctx, p, mark, scrubsums.Remembered, &failed)
+			m.Scanned = e.fetchTable(ctx, p, mark, scrubsums.Scanned, &failed)
 		}
 		members = append(members, m)
 	}

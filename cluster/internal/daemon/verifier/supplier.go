@@ -11,10 +11,10 @@ import (
 	"mars/cluster/internal/model/verifystate"
 	"mars/cluster/local"
 	"mars/cluster/plan"
-	"mars/internal/format/agreed"
-	"mars/internal/format/extent"
 	"mars/internal/format/replicaread"
 	"mars/internal/format/schema"
+	"mars/internal/storage/extent"
+	"mars/internal/storage/scrubsums"
 	"mars/internal/sys/logkey"
 	"mars/internal/sys/wait"
 	"mars/symlinktree"
@@ -28,8 +28,8 @@ type Peers interface {
 }
 
 // NewLedger returns the remembered digests of a resource on this node.
-func NewLedger(r *local.Replica, peers Peers) *agreed.Ledger {
-	return agreed.New(agreed.Config{
+func NewLedger(r *local.Replica, peers Peers) *scrubsums.Ledger {
+	return scrubsums.New(scrubsums.Config{
 		FS:         r.FS,
 		Log:        r.Log,
 		Record:     localFile(r, schema.AgreedWritesFile),
@@ -55,7 +55,7 @@ const (
 	maxReported = 16 << 20 // bytes of changed chunks that checks publish; a verify finds all
 )
 
-// supplier is the agreed.Cluster of a resource. It gets chunks for a sync, a clone or a backup whose source has changed.
+// supplier is the scrubsums.Cluster of a resource. It gets chunks for a sync, a clone or a backup whose source has changed.
 type supplier struct {
 	r     *local.Replica
 	peers Peers
@@ -65,7 +65,7 @@ type supplier struct {
 	lastMiss time.Time
 }
 
-// Overrule is that of agreed.Cluster.
+// Overrule is that of scrubsums.Cluster.
 func (x *supplier) Overrule(chunk extent.Range) bool {
 	s := x.r.Links()
 	ordered := slices.ContainsFunc(symlinktree.Members(s, x.r.Res), func(m string) bool {
@@ -79,14 +79,14 @@ func (x *supplier) Overrule(chunk extent.Range) bool {
 	return ordered
 }
 
-// MayJudge is that of agreed.Cluster. A sync replaces the content of a disk that is not consistent.
+// MayJudge is that of scrubsums.Cluster. A sync replaces the content of a disk that is not consistent.
 func (x *supplier) MayJudge() bool {
 	s := x.r.Links()
 	in := plan.ReadIntent(s, x.r.Res, x.r.Node)
 	return schema.VerifyAgreed.Of(x.r.Res).Exists(s) && in.Consistent()
 }
 
-// Replace is that of agreed.Cluster. The digest proves an answer, so the position of its member does not matter.
+// Replace is that of scrubsums.Cluster. The digest proves an answer, so the position of its member does not matter.
 func (x *supplier) Replace(ctx context.Context, p []byte, off int64, isRight func() bool) bool {
 	x.report(extent.Range{Off: off, Len: int64(len(p))})
 	if x.pauses() {

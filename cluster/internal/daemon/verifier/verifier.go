@@ -14,10 +14,10 @@ import (
 	"mars/cluster/internal/storage/lastwrite"
 	"mars/cluster/internal/storage/verify"
 	"mars/cluster/local"
-	"mars/internal/format/agreed"
-	"mars/internal/format/extent"
 	"mars/internal/format/schema"
-	"mars/internal/format/snapshot"
+	"mars/internal/storage/extent"
+	"mars/internal/storage/scrubsums"
+	"mars/internal/storage/snapshot"
 	"mars/internal/sys/wait"
 	"mars/internal/sys/window"
 	"mars/logfile"
@@ -28,7 +28,7 @@ import (
 // Config connects a Verifier with its node.
 type Config struct {
 	Snapshots *snapshot.Store
-	Ledger    *agreed.Ledger
+	Ledger    *scrubsums.Ledger
 	Shared    *Shared
 	Transfers *window.Budget // bounds the memory of all transfers of the node
 
@@ -154,7 +154,7 @@ func (v *Verifier) ReadDigests(token string, p []byte, off int64) (length int64,
 // readDigests reads a table of the ledger instead of the digest file if its name follows the mark in the token.
 func (e *env) readDigests(token string, p []byte, off int64) (length int64, err error) {
 	if mark, table, found := strings.Cut(token, tableSeparator); found {
-		return e.cfg.Ledger.ReadTable(agreed.Table(table), mark, p, off)
+		return e.cfg.Ledger.ReadTable(scrubsums.Table(table), mark, p, off)
 	}
 	return verify.ReadAt(e.r.FS, e.digestFile(), token, p, off)
 }

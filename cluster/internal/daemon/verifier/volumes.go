@@ -4,9 +4,9 @@ import (
 	"strings"
 
 	"mars/cluster/internal/model/growth"
-	"mars/internal/format/extent"
 	"mars/internal/format/schema"
 	"mars/internal/format/volume"
+	"mars/internal/storage/extent"
 	"mars/internal/sys/lists"
 )
 

@@ -4,11 +4,11 @@ package absence
 
 import (
 	"mars/cluster/history"
+	"mars/cluster/internal/model/badblockstate"
 	"mars/cluster/internal/model/buildtag"
-	"mars/cluster/internal/model/loststate"
+	"mars/cluster/internal/model/failover"
 	"mars/cluster/internal/model/message"
 	"mars/cluster/internal/model/pool"
-	"mars/cluster/internal/model/takeover"
 	"mars/cluster/internal/model/trust"
 	"mars/cluster/internal/model/verifystate"
 	"mars/internal/format/position"
@@ -67,7 +67,7 @@ func Unfetched(t history.Tree, r symlinktree.Resource, h *history.History, membe
 		if part.To < 0 {
 			part.To = newest.Offset
 		}
-		held, exists := takeover.Holds(t, r, h, member, part.Log)
+		held, exists := failover.Holds(t, r, h, member, part.Log)
 		part.From = max(part.From, held)
 		if exists && part.From >= part.To && part.Log != newest.Log {
 			break // a member fetches the logs in their order
@@ -115,5 +115,5 @@ func CanSkipLog(t history.Tree, r symlinktree.Resource, member string) bool {
 	defect := verifystate.Verdicts(t, r, symlinktree.Members(t, r))[member].Defect
 	// Lost sectors heal without a sync, and a comparison of the whole disk would keep the member from supplying those that
 	// the others have lost meanwhile.
-	return defect.Kind == "" || loststate.Explains(loststate.Of(t, r, member).First, defect)
+	return defect.Kind == "" || badblockstate.Explains(badblockstate.Of(t, r, member).First, defect)
 }

@@ -9,7 +9,7 @@ import (
 
 	"mars/cluster/history"
 	"mars/internal/format/schema"
-	"mars/internal/format/timeline"
+	"mars/internal/storage/timeline"
 	"mars/logfile"
 	"mars/symlinktree"
 )

@@ -6,10 +6,10 @@ import (
 	"slices"
 	"strings"
 
+	"mars/cluster/internal/model/policy"
 	"mars/cluster/internal/model/pool"
 	"mars/cluster/internal/model/service"
 	"mars/cluster/internal/model/setting"
-	"mars/cluster/internal/model/wish"
 	"mars/internal/format/schema"
 	"mars/symlinktree"
 )
@@ -78,7 +78,7 @@ func (s Spec) With(settings Settings) Spec {
 
 // Settings returns the texts of keys.
 func (s Spec) Settings(keys ...*Key) Settings {
-	if wish.Span(s.Archive.Interval) == wish.DefaultInterval {
+	if policy.Span(s.Archive.Interval) == policy.DefaultInterval {
 		s.Archive.Interval = 0
 	}
 	texts := Settings{}

@@ -4,9 +4,9 @@ import (
 	"fmt"
 	"strings"
 
-	"mars/internal/format/extent"
 	"mars/internal/format/logrecord"
 	"mars/internal/format/schema"
+	"mars/internal/storage/extent"
 )
 
 // Filled is the result of Fill. In JSON it is a text: the lost ranges as OFFSET+LENGTH, and then the position. A marsadm

@@ -7,7 +7,7 @@ import (
 
 	"mars/internal/format/position"
 	"mars/internal/format/schema"
-	"mars/internal/format/timeline"
+	"mars/internal/storage/timeline"
 )
 
 // targetsOf returns the archive and the last backup of a member, as far as they have a moment.

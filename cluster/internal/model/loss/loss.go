@@ -10,16 +10,16 @@ import (
 	"time"
 
 	"mars/cluster/history"
+	"mars/cluster/internal/model/badblockstate"
 	"mars/cluster/internal/model/buildtag"
 	"mars/cluster/internal/model/growth"
-	"mars/cluster/internal/model/loststate"
 	"mars/cluster/internal/model/readonly"
 	"mars/cluster/internal/model/trust"
 	"mars/cluster/internal/model/verifystate"
-	"mars/internal/format/extent"
 	"mars/internal/format/schema"
-	"mars/internal/format/timeline"
 	"mars/internal/format/volume"
+	"mars/internal/storage/extent"
+	"mars/internal/storage/timeline"
 	"mars/internal/sys/lists"
 	"mars/symlinktree"
 )
@@ -163,7 +163,7 @@ func (x *counter) blocks(m string) {
 	for _, other := range x.rest {
 		for _, span := range verdicts[other].Defect.Spans {
 			sound := func(m string) bool { return x.hasCopied(m, span.Off) && !verifystate.Touches(verdicts[m].Defect, span) }
-			onlyLost := !verifystate.HasWrongContent(verdicts[other]) && loststate.Of(x.t, x.r, other).First.Overlaps(span)
+			onlyLost := !verifystate.HasWrongContent(verdicts[other]) && badblockstate.Of(x.t, x.r, other).First.Overlaps(span)
 			switch {
 			case onlyLost: // lostSectors counts it
 			case slices.ContainsFunc(x.rest, sound) || !schema.Layout.Of(x.r).Get(x.t).HasVolumeIn(span.Off, span.Len):
@@ -193,7 +193,7 @@ func (x *counter) outnumbered(m string) {
 func (x *counter) lostSectors(m string) {
 	copies := lists.Filter(x.rest, func(other string) bool { return x.hasCopied(other, 0) })
 	defect := schema.Verified.Of(x.r, m).Get(x.t).Defect
-	ranges := loststate.OnlyOn(x.t, x.r, m, copies)
+	ranges := badblockstate.OnlyOn(x.t, x.r, m, copies)
 	ranges = slices.DeleteFunc(ranges, func(r extent.Range) bool { return verifystate.Touches(defect, r) })
 	if len(ranges) > 0 && x.hasCopied(m, ranges[0].Off) {
 		x.add(LostSectors, "the last right copy, on %s, of %d bytes that the other members have lost", m, ranges.Bytes())

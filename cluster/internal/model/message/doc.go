@@ -12,7 +12,7 @@
 //
 //	needed-connection-with-P  WrongSecret, TimedOut, OtherAddress, OtherNode, Refused, Other; each with Cause
 //	err-tree                  NoInodes, TreeFull, TreeFails, TreeHangs, TreeSlow (package treefault)
-//	err-fenced                Fenced (package takeover)
+//	err-fenced                Fenced (package failover)
 //	wrn-old-secret            OldSecret (oldsecret.go)
 //	err-broken-link           BrokenLinks
 //	err-disk                  DiskError

@@ -3,8 +3,8 @@ package verifystate
 import (
 	"fmt"
 
-	"mars/internal/format/extent"
 	"mars/internal/format/schema"
+	"mars/internal/storage/extent"
 	"mars/logfile"
 	"mars/symlinktree"
 )

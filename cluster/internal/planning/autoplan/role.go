@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"mars/cluster/internal/model/auto"
+	"mars/cluster/internal/model/failover"
 	"mars/cluster/internal/model/message"
-	"mars/cluster/internal/model/takeover"
 	"mars/cluster/internal/planning"
 	"mars/cluster/internal/planning/recordplan"
 	"mars/internal/format/schema"
@@ -106,7 +106,7 @@ func leaveFailedDisk(d *planning.Decision, standbys []schema.Standby) {
 	if len(standbys) == 0 || schema.AutoFailover.Of(d.Res).Get(d.Tree).Switch != schema.FailoverOn {
 		return
 	}
-	stays := slices.IndexFunc(standbys, func(s schema.Standby) bool { return !takeover.Drained(d.Tree, s.Node) })
+	stays := slices.IndexFunc(standbys, func(s schema.Standby) bool { return !failover.Drained(d.Tree, s.Node) })
 	to := standbys[max(0, stays)].Node
 	d.Emit(OrderHandover{schema.LiveHandover{To: to, MaxPause: handoverPatience / 4, Patience: handoverPatience, IgnoreSync: true}})
 }

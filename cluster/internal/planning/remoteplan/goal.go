@@ -5,8 +5,8 @@ import (
 	"time"
 
 	"mars/cluster/internal/model/auto"
+	"mars/cluster/internal/model/failover"
 	"mars/cluster/internal/model/remote"
-	"mars/cluster/internal/model/takeover"
 	"mars/cluster/internal/planning"
 	"mars/internal/format/schema"
 )
@@ -70,7 +70,7 @@ func (p *planner) beforeStop() (none schema.LiveHandover) {
 	members := p.Members
 	if !followsOpeners {
 		members = auto.Names(p.Parts.Failover.Record.Standbys)
-		members = slices.DeleteFunc(members, func(m string) bool { return takeover.Drained(p.Tree, m) })
+		members = slices.DeleteFunc(members, func(m string) bool { return failover.Drained(p.Tree, m) })
 	}
 	members = slices.DeleteFunc(slices.Clone(members), func(m string) bool {
 		return m == p.node || slices.Contains(p.Stop.Failed, m) || p.check(urgent(m)) != nil

@@ -1,4 +1,4 @@
-// Package remoteplan decides on the opening of a node, on the right to write, and on live handovers. Package opener
+// Package remoteplan decides on the opening of a node, on the right to write, and on live handovers. Package diskless
 // collects its facts and executes its actions.
 package remoteplan
 

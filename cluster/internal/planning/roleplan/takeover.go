@@ -3,9 +3,9 @@ package roleplan
 import (
 	"slices"
 
+	"mars/cluster/internal/model/failover"
 	"mars/cluster/internal/model/message"
 	"mars/cluster/internal/model/remote"
-	"mars/cluster/internal/model/takeover"
 	"mars/cluster/internal/model/trust"
 	"mars/cluster/internal/planning"
 	"mars/internal/format/schema"
@@ -14,7 +14,7 @@ import (
 // TakesOver reports whether this node is designated with an accepted loss, and has replayed all that must not be lost.
 // Until then it fetches, and repairs its copies, like any designated member.
 func TakesOver(d *planning.Decision) bool {
-	from, accepted := takeover.Accepted(d.Tree, d.Res, d.Facts.Node, d.Facts.Current)
+	from, accepted := failover.Accepted(d.Tree, d.Res, d.Facts.Node, d.Facts.Current)
 	if own, begun := d.History.Lineage(from.Log); begun && from.Log.Host == d.Facts.Node && d.Facts.SizeOf(from.Log) >= from.Offset &&
 		own.Prev.Log == d.Facts.Current {
 		from = own.Prev.Position // the failover is repeated: marsd has crashed before its position named its new log
@@ -72,7 +72,7 @@ func ReplaceFormerMember(d *planning.Decision) {
 func otherPrimary(d *planning.Decision) string {
 	for _, m := range d.Members {
 		serves := m != d.Facts.Node && d.Peers.Alive[m] && d.IsPrimary(m)
-		if serves && !passesOver(d, m) && takeover.FenceOf(d.Tree, d.Res, m).Order == 0 {
+		if serves && !passesOver(d, m) && failover.FenceOf(d.Tree, d.Res, m).Order == 0 {
 			return m
 		}
 	}
@@ -107,7 +107,7 @@ func memberInPossibleTakeover(d *planning.Decision) string {
 	for _, m := range d.Members {
 		wasPrimary := m == d.Facts.Current.Host || schema.PrevPrimary.Of(d.Res).Is(d.Tree, m)
 		confirms := schema.KnownOrder.Of(d.Res, m).Get(d.Tree) >= designated
-		fenced := takeover.FenceOf(d.Tree, d.Res, m).Order != 0
+		fenced := failover.FenceOf(d.Tree, d.Res, m).Order != 0
 		if m != d.Facts.Node && wasPrimary && (!confirms || fenced) {
 			return m
 		}

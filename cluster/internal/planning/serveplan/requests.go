@@ -6,7 +6,7 @@ import (
 
 	"mars/cluster/internal/model/message"
 	"mars/cluster/internal/planning"
-	"mars/cluster/internal/planning/pastplan"
+	"mars/cluster/internal/planning/pitrplan"
 	"mars/cluster/internal/planning/remoteplan"
 	"mars/internal/format/schema"
 	"mars/symlinktree"
@@ -82,8 +82,8 @@ func refusal(d *planning.Decision) string {
 	switch {
 	case otherDesignated && !staysOpener(d):
 		return "the primary is " + primary
-	case d.Parts.Rewind.Wanted && !planning.Plans[pastplan.RefuseRewind](d):
-		return pastplan.RewindReason
+	case d.Parts.Rewind.Wanted && !planning.Plans[pitrplan.RefuseRewind](d):
+		return pitrplan.RewindReason
 	}
 	return ""
 }

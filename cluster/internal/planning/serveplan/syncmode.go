@@ -4,7 +4,7 @@ import (
 	"fmt"
 
 	"mars/cluster/internal/model/auto"
-	"mars/cluster/internal/model/takeover"
+	"mars/cluster/internal/model/failover"
 	"mars/cluster/internal/planning"
 	"mars/internal/format/schema"
 	"mars/symlinktree"
@@ -65,7 +65,7 @@ func SteerSyncMode(d *planning.Decision) {
 	}
 	set := keepPromise(d)
 	set.Standbys = standbys(d)
-	set.Reports = set.Standbys.Wanted == 0 && takeover.AwaitsReports(d.Tree, d.Res)
+	set.Reports = set.Standbys.Wanted == 0 && failover.AwaitsReports(d.Tree, d.Res)
 	d.EmitFirst(set)
 }
 
@@ -79,13 +79,13 @@ func hasObsoleteRules(d *planning.Decision) bool {
 func keepPromise(d *planning.Decision) SetSyncMode {
 	set := SetSyncMode{Mode: schema.SyncMode.Of(d.Res).Get(d.Tree)}
 	if mayAnswerFlush(d) {
-		set.Mode, set.Promise = takeover.ModeOf(d.Tree, d.Res, d.Facts.Node, d.Parts.SyncMode.Promise)
-		if leased := d.Parts.SyncMode.LeasedMembers; leased > 0 && !takeover.WaitsFor(set.Mode, leased) {
+		set.Mode, set.Promise = failover.ModeOf(d.Tree, d.Res, d.Facts.Node, d.Parts.SyncMode.Promise)
+		if leased := d.Parts.SyncMode.LeasedMembers; leased > 0 && !failover.WaitsFor(set.Mode, leased) {
 			set.Mode = symlinktree.SyncMode{Members: leased}
 		}
 	}
 	if set.Promise.Members > 0 && set.Promise.Ended == 0 {
-		set.Successor = takeover.Successor(d.Tree, d.Res, d.Facts.Node)
+		set.Successor = failover.Successor(d.Tree, d.Res, d.Facts.Node)
 	}
 	return set
 }

@@ -3,9 +3,9 @@ package serviceplan
 import (
 	"slices"
 
+	"mars/cluster/internal/model/failover"
 	"mars/cluster/internal/model/remote"
 	"mars/cluster/internal/model/service"
-	"mars/cluster/internal/model/takeover"
 	"mars/cluster/internal/planning"
 	"mars/internal/format/schema"
 	"mars/internal/format/volume"
@@ -117,7 +117,7 @@ func (p *planner) predecessor() string {
 		return ""
 	}
 	for _, m := range p.Members {
-		answers := p.isAlive(m) && !takeover.CanFence(p.Tree, m)
+		answers := p.isAlive(m) && !failover.CanFence(p.Tree, m)
 		if m != p.Facts.Node && answers && service.IsActive(p.Tree, p.Res, m) {
 			return m
 		}

@@ -5,9 +5,9 @@ import (
 	"time"
 
 	"mars/cluster/internal/model/auto"
+	"mars/cluster/internal/model/failover"
 	"mars/cluster/internal/model/remote"
 	"mars/cluster/internal/model/service"
-	"mars/cluster/internal/model/takeover"
 	"mars/cluster/internal/planning"
 	"mars/cluster/internal/planning/autoplan"
 	"mars/internal/format/schema"
@@ -29,7 +29,7 @@ func (p *planner) successor() string {
 		untried := ok && report.Failure == ""
 		switch {
 		case !untried, report.Unfit != "", report.Active:
-		case !takeover.Drained(p.Tree, m):
+		case !failover.Drained(p.Tree, m):
 			return m
 		case lastResort == "" && p.isAlive(m): // it can have been switched off a moment ago
 			lastResort = m

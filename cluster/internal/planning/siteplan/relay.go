@@ -4,9 +4,9 @@ import (
 	"slices"
 
 	"mars/cluster/internal/model/buildtag"
+	"mars/cluster/internal/model/failover"
 	"mars/cluster/internal/model/message"
 	"mars/cluster/internal/model/pool"
-	"mars/cluster/internal/model/takeover"
 	"mars/cluster/internal/planning"
 	"mars/internal/format/position"
 	"mars/internal/format/schema"
@@ -59,7 +59,7 @@ func mayUseRelay(d *planning.Decision) bool {
 	if !follows || d.Parts.Site.Now == nil || len(d.Prefer) > 0 {
 		return false
 	}
-	flushWaits := takeover.AwaitsReports(d.Tree, d.Res) && !confirmedBesidePrimary(d)
+	flushWaits := failover.AwaitsReports(d.Tree, d.Res) && !confirmedBesidePrimary(d)
 	return !flushWaits && !failoverForbidsRelay(d, d.Facts.Node)
 }
 

@@ -4,13 +4,13 @@ import (
 	"slices"
 
 	"mars/cluster/history"
+	"mars/cluster/internal/model/failover"
 	"mars/cluster/internal/model/growth"
-	"mars/cluster/internal/model/takeover"
 	"mars/cluster/internal/planning"
-	"mars/internal/format/extent"
 	"mars/internal/format/position"
 	"mars/internal/format/schema"
 	"mars/internal/format/volume"
+	"mars/internal/storage/extent"
 	"mars/logfile"
 )
 
@@ -33,7 +33,7 @@ func passLayoutRecord(d *planning.Decision) (done bool) {
 		return false
 	case !next.LeadsTo(published):
 		// The writer can have failed before it has announced its change of the volumes. A member that takes over does that.
-		_, takesOver := takeover.Accepted(d.Tree, d.Res, d.Facts.Node, d.Facts.Current)
+		_, takesOver := failover.Accepted(d.Tree, d.Res, d.Facts.Node, d.Facts.Current)
 		return takesOver && d.Primary == d.Facts.Node && changesVolumes(d, next) && beginReshape(d, planning.Reshape{Layout: next.String()})
 	case next.Size() > d.Intent.Size && next.Size() <= d.Sizes.ZeroTo:
 		return markZeroed(d, next.Size())

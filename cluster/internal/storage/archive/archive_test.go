@@ -14,9 +14,9 @@ import (
 	"time"
 
 	"mars/cluster/internal/storage/archive/store"
-	"mars/internal/format/extent"
-	"mars/internal/format/timeline"
 	"mars/internal/format/volume"
+	"mars/internal/storage/extent"
+	"mars/internal/storage/timeline"
 	"mars/internal/sys/vfs"
 	"mars/internal/testkit/testutil"
 	"mars/logfile"

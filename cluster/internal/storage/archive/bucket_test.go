@@ -9,7 +9,7 @@ import (
 
 	"mars/cluster/internal/storage/archive/store"
 	"mars/cluster/internal/storage/archive/store/storetest"
-	"mars/internal/format/timeline"
+	"mars/internal/storage/timeline"
 )
 
 // Each object has a bad upload below the right one, and the server falters.

@@ -16,7 +16,7 @@ import (
 	"github.com/klauspost/compress/zstd"
 	"golang.org/x/sync/errgroup"
 
-	"mars/internal/format/extent"
+	"mars/internal/storage/extent"
 )
 
 // Record is a write of a log, or a range of an image. A record of a log that changes nothing has no length.

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"mars/internal/format/extent"
+	"mars/internal/storage/extent"
 	"mars/internal/sys/lists"
 	"mars/logfile"
 )

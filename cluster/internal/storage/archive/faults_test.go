@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
-	"mars/internal/format/extent"
-	"mars/internal/format/timeline"
+	"mars/internal/storage/extent"
+	"mars/internal/storage/timeline"
 	"mars/internal/testkit/testutil"
 )
 

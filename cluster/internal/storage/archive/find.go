@@ -9,9 +9,9 @@ import (
 	"strings"
 	"time"
 
-	"mars/internal/format/extent"
-	"mars/internal/format/timeline"
 	"mars/internal/format/volume"
+	"mars/internal/storage/extent"
+	"mars/internal/storage/timeline"
 	"mars/internal/sys/lists"
 	"mars/logfile"
 )

@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"mars/cluster/internal/storage/archive/store"
-	"mars/internal/format/extent"
 	"mars/internal/format/volume"
+	"mars/internal/storage/extent"
 )
 
 // An object has the lowest version whose readers can restore it.

@@ -4,7 +4,7 @@ import (
 	"os"
 	"testing"
 
-	"mars/internal/format/timeline"
+	"mars/internal/storage/timeline"
 )
 
 func TestPruneKeepsMarkWithoutNote(t *testing.T) {

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"mars/internal/format/extent"
+	"mars/internal/storage/extent"
 	"mars/internal/sys/lists"
 )
 

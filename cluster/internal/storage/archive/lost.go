@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"slices"
 
-	"mars/internal/format/extent"
+	"mars/internal/storage/extent"
 )
 
 // An image leaves out the blocks that no member could read, and names them in Header.Lost. The next image reads them

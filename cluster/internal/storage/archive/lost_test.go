@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
-	"mars/internal/format/extent"
-	"mars/internal/format/timeline"
+	"mars/internal/storage/extent"
+	"mars/internal/storage/timeline"
 )
 
 var lostBlock = extent.Range{Off: blockSize, Len: blockSize}

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"mars/internal/format/extent"
+	"mars/internal/storage/extent"
 	"mars/logfile"
 )
 

@@ -16,8 +16,8 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"mars/cluster/internal/storage/archive/store"
-	"mars/internal/format/extent"
 	"mars/internal/format/volume"
+	"mars/internal/storage/extent"
 )
 
 // entry is an object as the listing shows it. Only open proves its name.

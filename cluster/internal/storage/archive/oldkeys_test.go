@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"mars/internal/format/timeline"
+	"mars/internal/storage/timeline"
 )
 
 // A chain of another key expires only in favour of a whole moment, and if its successor or the caller names it.

@@ -9,7 +9,7 @@ import (
 	"encoding/binary"
 	"slices"
 
-	"mars/internal/format/extent"
+	"mars/internal/storage/extent"
 	"mars/internal/sys/lists"
 )
 

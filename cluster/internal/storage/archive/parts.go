@@ -10,7 +10,7 @@ import (
 	"strings"
 
 	"mars/cluster/internal/storage/archive/store"
-	"mars/internal/format/extent"
+	"mars/internal/storage/extent"
 )
 
 // The first parts of an image lie in its chain. The others lie in groups outside of the directory of the resource, and the

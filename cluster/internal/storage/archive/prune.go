@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"mars/cluster/internal/storage/archive/store"
-	"mars/internal/format/extent"
+	"mars/internal/storage/extent"
 	"mars/internal/sys/lists"
 	"mars/logfile"
 )

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"sort"
 
-	"mars/internal/format/extent"
+	"mars/internal/storage/extent"
 	"mars/internal/sys/lists"
 )
 

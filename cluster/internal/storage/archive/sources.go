@@ -9,7 +9,7 @@ import (
 	"slices"
 	"time"
 
-	"mars/internal/format/timeline"
+	"mars/internal/storage/timeline"
 	"mars/internal/sys/lists"
 )
 

@@ -7,7 +7,7 @@ import (
 
 	"github.com/hashicorp/golang-lru/simplelru"
 
-	"mars/internal/format/extent"
+	"mars/internal/storage/extent"
 )
 
 // View reads a moment on demand. It is safe for concurrent use.

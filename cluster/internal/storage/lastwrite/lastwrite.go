@@ -6,7 +6,7 @@ import (
 	"hash/crc64"
 	"sort"
 
-	"mars/internal/format/extent"
+	"mars/internal/storage/extent"
 	"mars/logfile"
 )
 

@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"io"
 
-	"mars/internal/format/agreed"
-	"mars/internal/format/extent"
+	"mars/internal/storage/extent"
+	"mars/internal/storage/scrubsums"
 )
 
 // Member is a replica whose scan is complete.
@@ -18,7 +18,7 @@ type Member struct {
 	Vote func(extent.Range) Vote
 	Origin
 	// Scanned has the sums of its scan, and Remembered those that the chunks should have. Both can be nil.
-	Scanned, Remembered *agreed.Reader
+	Scanned, Remembered *scrubsums.Reader
 }
 
 // ErrIncomparable: the members have scanned different positions, sizes or ranges, for example during a resize.

@@ -5,7 +5,7 @@ import (
 	"iter"
 	"slices"
 
-	"mars/internal/format/extent"
+	"mars/internal/storage/extent"
 )
 
 // Difference is a range in which the members are not proven equal.

@@ -8,7 +8,7 @@ import (
 	"hash/crc32"
 	"io"
 
-	"mars/internal/format/agreed"
+	"mars/internal/storage/scrubsums"
 	"mars/logfile"
 )
 
@@ -106,7 +106,7 @@ type entry struct {
 	off        int64
 	unreadable bool
 	sum        sum
-	lasting    agreed.Sum // for Job.Sums; the digest file does not have it
+	lasting    scrubsums.Sum // for Job.Sums; the digest file does not have it
 }
 
 func (e entry) appendTo(b []byte) []byte {

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"time"
 
-	"mars/internal/format/extent"
+	"mars/internal/storage/extent"
 	"mars/internal/sys/wait"
 )
 

@@ -6,9 +6,9 @@ import (
 	"errors"
 	"fmt"
 
-	"mars/internal/format/agreed"
-	"mars/internal/format/extent"
-	"mars/internal/format/snapshot"
+	"mars/internal/storage/extent"
+	"mars/internal/storage/scrubsums"
+	"mars/internal/storage/snapshot"
 )
 
 // chunkReader reads chunks and computes their digests: GMAC (NIST SP 800-38D) with a nonce of zeroes.
@@ -19,7 +19,7 @@ type chunkReader struct {
 	buf  []byte
 	zero sum // of a chunk of zeroes
 
-	lasting     *agreed.Hasher // nil: the job has no Sums
+	lasting     *scrubsums.Hasher // nil: the job has no Sums
 	sumsSuffice bool
 }
 
@@ -31,7 +31,7 @@ func (s *scanner) newChunkReader() (*chunkReader, error) {
 	}
 	r := &chunkReader{header: s.header, src: s.src, buf: snapshot.AlignedBuffer(int(min(max(readSize, s.chunk), s.size+s.chunk)))}
 	if s.job.Sums != nil {
-		r.lasting = new(agreed.NewHasher(s.job.Sums.Key()))
+		r.lasting = new(scrubsums.NewHasher(s.job.Sums.Key()))
 		r.sumsSuffice = s.job.SumsSuffice
 	}
 	if r.mac, err = cipher.NewGCM(block); err != nil {
@@ -91,7 +91,7 @@ func (r *chunkReader) read(entries []entry, rg extent.Range) ([]entry, error) {
 	case !errors.Is(err, snapshot.ErrUnreadable):
 		return nil, fmt.Errorf("read %d bytes at %d: %w", rg.Len, rg.Off, err)
 	case rg.Len <= r.chunk:
-		return append(entries, entry{off: rg.Off, unreadable: true, lasting: agreed.Unknown}), nil
+		return append(entries, entry{off: rg.Off, unreadable: true, lasting: scrubsums.Unknown}), nil
 	}
 	for off := rg.Off; off < rg.End(); off += r.chunk {
 		if entries, err = r.read(entries, extent.Range{Off: off, Len: r.length(off)}); err != nil {

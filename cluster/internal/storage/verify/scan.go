@@ -9,9 +9,9 @@ import (
 	"sync"
 	"time"
 
-	"mars/internal/format/agreed"
-	"mars/internal/format/extent"
-	"mars/internal/format/snapshot"
+	"mars/internal/storage/extent"
+	"mars/internal/storage/scrubsums"
+	"mars/internal/storage/snapshot"
 	"mars/internal/sys/vfs"
 	"mars/logfile"
 )
@@ -22,11 +22,11 @@ type Job struct {
 	File     string // the digest file; its directory is created if the parent of that exists
 	Token    string // the same on all members, and not predictable: the key of the digests is derived from it
 	Snapshot *snapshot.Snapshot
-	Only     []extent.Range   // what to scan, the same on all members; it is extended to whole chunks. nil: everything
-	Holes    []extent.Range   // of removed volumes, in order, the same on all members; they count as zeroes
-	Rate     func() int64     // bytes to read in a second; nil or 0: no limit. It may change at any time
-	Progress func(done int64) // called often with the offset before which everything is scanned; may be nil
-	Sums     *agreed.Writer   // gets digests that do not depend on the token, so that they can be remembered; may be nil
+	Only     []extent.Range    // what to scan, the same on all members; it is extended to whole chunks. nil: everything
+	Holes    []extent.Range    // of removed volumes, in order, the same on all members; they count as zeroes
+	Rate     func() int64      // bytes to read in a second; nil or 0: no limit. It may change at any time
+	Progress func(done int64)  // called often with the offset before which everything is scanned; may be nil
+	Sums     *scrubsums.Writer // gets digests that do not depend on the token, so that they can be remembered; may be nil
 	// SumsSuffice makes the digest file repeat the Sums, so the data is hashed once. It is the same on all members.
 	SumsSuffice bool
 
@@ -56,7 +56,7 @@ func Scan(ctx context.Context, job Job) (Summary, error) {
 
 // scan is Scan for any source.
 func scan(ctx context.Context, job Job, src source, at logfile.Position, size int64) (s Summary, err error) {
-	h := header{size: size, chunk: agreed.ChunkSize(size), at: at, token: derive("token", job.Token)}
+	h := header{size: size, chunk: scrubsums.ChunkSize(size), at: at, token: derive("token", job.Token)}
 	scope := h.wholeChunks(job.Only)
 	h.scope = derive("ranges", fmt.Sprint(scope))
 	if job.HidesHoles != nil {

@@ -19,9 +19,9 @@ import (
 
 	"go.uber.org/goleak"
 
-	"mars/internal/format/agreed"
-	"mars/internal/format/extent"
-	"mars/internal/format/snapshot"
+	"mars/internal/storage/extent"
+	"mars/internal/storage/scrubsums"
+	"mars/internal/storage/snapshot"
 	"mars/internal/sys/vfs"
 	"mars/internal/testkit/crashfs"
 	"mars/internal/testkit/overlay"
@@ -36,7 +36,7 @@ const (
 	testToken = "5f1d0c3a9b7e4a62"
 	testSize  = 3<<20 + 4096 + 512 // the last chunk is short
 	page      = 4096
-	chunk     = agreed.MinChunk
+	chunk     = scrubsums.MinChunk
 	maxChunk  = 4 << 20
 )
 
@@ -423,7 +423,7 @@ func TestManyDifferences(t *testing.T) {
 
 // The most differences that 10 TiB can have take 8 MiB.
 func TestMemoryOfDifferences(t *testing.T) {
-	l := differenceList{header: header{size: 10 << 40, chunk: agreed.ChunkSize(10 << 40)}}
+	l := differenceList{header: header{size: 10 << 40, chunk: scrubsums.ChunkSize(10 << 40)}}
 	kinds := []Difference{difference(0, l.chunk, "a", "bc", ""), difference(0, l.chunk, "b", "ac", "")}
 	for i := range l.size / l.chunk {
 		d := kinds[i%2]

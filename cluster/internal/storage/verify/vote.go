@@ -3,8 +3,8 @@ package verify
 import (
 	"slices"
 
-	"mars/internal/format/agreed"
-	"mars/internal/format/extent"
+	"mars/internal/storage/extent"
+	"mars/internal/storage/scrubsums"
 )
 
 // This file decides which content of a chunk is right: that with the remembered digest, or else that of the majority.
@@ -32,7 +32,7 @@ type ballot struct {
 	*Member
 	content entry
 	vote    Vote
-	sum     agreed.Sum
+	sum     scrubsums.Sum
 }
 
 // attribute finds the right copies of one chunk, of which chunks has the entry of each member.
@@ -65,27 +65,27 @@ func attribute(members []Member, chunks []entry, r extent.Range) Difference {
 }
 
 // remembered returns the digest that members remember for a chunk. It is unknown if they remember different ones.
-func remembered(members []Member, r extent.Range) agreed.Sum {
-	found := agreed.Unknown
+func remembered(members []Member, r extent.Range) scrubsums.Sum {
+	found := scrubsums.Unknown
 	for _, m := range members {
 		switch sum := m.Remembered.Of(r); {
-		case found == agreed.Unknown:
+		case found == scrubsums.Unknown:
 			found = sum
-		case sum != agreed.Unknown && sum != found:
-			return agreed.Unknown
+		case sum != scrubsums.Unknown && sum != found:
+			return scrubsums.Unknown
 		}
 	}
 	return found
 }
 
 // matching returns the ballots whose content has a digest, or else those that may have it, or else all.
-func matching(ballots []ballot, digest agreed.Sum) []ballot {
-	if digest == agreed.Unknown {
+func matching(ballots []ballot, digest scrubsums.Sum) []ballot {
+	if digest == scrubsums.Unknown {
 		return ballots
 	}
 	matches := make(map[entry]bool) // a member of version 0.5 has no sums, but can have the content of another one
 	for _, b := range ballots {
-		if b.sum != agreed.Unknown {
+		if b.sum != scrubsums.Unknown {
 			matches[b.content] = b.sum == digest
 		}
 	}

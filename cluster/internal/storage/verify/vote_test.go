@@ -9,8 +9,8 @@ import (
 	"strings"
 	"testing"
 
-	"mars/internal/format/agreed"
-	"mars/internal/format/extent"
+	"mars/internal/storage/extent"
+	"mars/internal/storage/scrubsums"
 	"mars/internal/testkit/crashfs"
 )
 
@@ -19,16 +19,16 @@ const (
 	testKey  = 5
 )
 
-func newSums(fs *crashfs.FS, size int64) *agreed.Writer {
-	return agreed.New(agreed.Config{FS: fs, Scanned: sumsFile}).Scan(testToken, testKey, size)
+func newSums(fs *crashfs.FS, size int64) *scrubsums.Writer {
+	return scrubsums.New(scrubsums.Config{FS: fs, Scanned: sumsFile}).Scan(testToken, testKey, size)
 }
 
 // readSums closes a Writer of newSums, and returns its table.
-func readSums(t testing.TB, fs *crashfs.FS, w *agreed.Writer) *agreed.Reader {
+func readSums(t testing.TB, fs *crashfs.FS, w *scrubsums.Writer) *scrubsums.Reader {
 	must(t, w.Close())
 	file, err := fs.ReadFile(sumsFile)
 	must(t, err)
-	return agreed.NewReader(bytes.NewReader(file))
+	return scrubsums.NewReader(bytes.NewReader(file))
 }
 
 // A scan gives the sum of each chunk that it has read or knows as a hole, and of no other.
@@ -43,9 +43,9 @@ func TestScanGivesSums(t *testing.T) {
 	r.digests(t, Job{Sums: sums, Only: []extent.Range{extent.Between(chunk, testSize)}})
 	table := readSums(t, r.fs, sums)
 	for c := range (extent.Ranges{{Len: testSize}}).Pieces(chunk) {
-		want := agreed.NewHasher(testKey).SumOf(content[c.Off:c.End()], c.Off)
+		want := scrubsums.NewHasher(testKey).SumOf(content[c.Off:c.End()], c.Off)
 		if c.Off == 0 || c.Off == 2*chunk {
-			want = agreed.Unknown
+			want = scrubsums.Unknown
 		}
 		if got := table.Of(c); got != want {
 			t.Errorf("the sum of %v is %x, want %x", c, got, want)
@@ -79,13 +79,13 @@ func TestSumsSuffice(t *testing.T) {
 
 func TestAttribute(t *testing.T) {
 	r := extent.Range{Len: chunk}
-	tableOf := func(content byte) *agreed.Reader {
+	tableOf := func(content byte) *scrubsums.Reader {
 		if content == '-' {
 			return nil
 		}
 		fs := crashfs.New(1)
 		w := newSums(fs, chunk)
-		w.Add(r, agreed.Sum(content))
+		w.Add(r, scrubsums.Sum(content))
 		return readSums(t, fs, w)
 	}
 	// Each text has a letter for each of the members a, b, c and so on, which have joined in this order. "-" is none.

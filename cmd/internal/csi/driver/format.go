@@ -14,8 +14,8 @@ import (
 
 	"mars/cluster/admin"
 	"mars/cmd/internal/csi/mounts"
-	"mars/internal/format/extent"
 	"mars/internal/format/nbdproto"
+	"mars/internal/storage/extent"
 )
 
 // Records of the table formats that name no file system.

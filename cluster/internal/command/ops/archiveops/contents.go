@@ -11,7 +11,7 @@ import (
 	"mars/cluster/internal/storage/archive"
 	"mars/cluster/internal/storage/archive/store"
 	"mars/internal/format/schema"
-	"mars/internal/format/timeline"
+	"mars/internal/storage/timeline"
 	"mars/internal/sys/lists"
 )
 

@@ -11,10 +11,10 @@ import (
 	"golang.org/x/sys/unix"
 
 	"mars/cluster/internal/command/control"
-	"mars/cluster/internal/command/ops/restoremark"
+	"mars/cluster/internal/command/ops/restoremarker"
 	"mars/cluster/internal/model/refusal"
 	"mars/device"
-	"mars/internal/format/extent"
+	"mars/internal/storage/extent"
 	"mars/internal/sys/vfs"
 )
 
@@ -30,7 +30,7 @@ func (d *disk) isDevice() bool { return d.info != nil && d.info.Mode().Type() ==
 
 // check refuses a disk that is in use or too small, and with empty one that has data. It changes nothing.
 func (d *disk) check(s *control.Session, empty bool) (err error) {
-	if d.info, err = os.Stat(d.path); errors.Is(err, fs.ErrNotExist) && !restoremark.IsInDev(d.path) {
+	if d.info, err = os.Stat(d.path); errors.Is(err, fs.ErrNotExist) && !restoremarker.IsInDev(d.path) {
 		_, err = os.Stat(filepath.Dir(d.path))
 		return err
 	} else if err != nil {

@@ -14,8 +14,8 @@ import (
 	"mars/cluster/internal/command/control"
 	"mars/cluster/internal/command/ops/admissionops"
 	"mars/cluster/internal/command/rules"
+	"mars/cluster/internal/model/policy"
 	"mars/cluster/internal/model/refusal"
-	"mars/cluster/internal/model/wish"
 	"mars/cluster/internal/storage/archive"
 	"mars/cluster/internal/storage/archive/store"
 	"mars/cluster/status"
@@ -38,7 +38,7 @@ func lookUp(s *control.Session, word string) (archive.Named, error) {
 	switch {
 	case !errors.Is(err, fs.ErrNotExist) && !errors.Is(err, fs.ErrPermission):
 		return n, err
-	case s.Tree != nil && symlinktree.ValidName(word) == nil && wish.Addresses(s.Tree, word) != nil:
+	case s.Tree != nil && symlinktree.ValidName(word) == nil && policy.Addresses(s.Tree, word) != nil:
 		return n, errNoTarget(s, word)
 	}
 	if n.Address, err = store.ParseTarget(word); err != nil {
@@ -85,8 +85,8 @@ func SetNamed(ctx context.Context, s *control.Session, w schema.ArchiveWish, c a
 	if !slices.Contains(targetsOf(s).Names(), w.Target) {
 		return errNoTarget(s, w.Target)
 	}
-	p := archive.Policy{Keep: wish.Span(w.Keep), Daily: w.Daily, Lock: wish.Span(w.Lock)}
-	return Set(ctx, s, Target{Name: w.Target, Choices: c}, p, wish.Span(w.Interval))
+	p := archive.Policy{Keep: policy.Span(w.Keep), Daily: w.Daily, Lock: policy.Span(w.Lock)}
+	return Set(ctx, s, Target{Name: w.Target, Choices: c}, p, policy.Span(w.Interval))
 }
 
 // SetTarget gives a target a name on this node; one without an address removes the name. marsd applies a change to the
@@ -150,7 +150,7 @@ func StoreTarget(ctx context.Context, s *control.Session, name string, n archive
 // warnOtherPlace names the nodes that have another directory or server under the name of a target.
 func warnOtherPlace(s *control.Session, name string, own schema.TargetState) {
 	others := lists.Filter(rules.PeersOf(s.Tree, "", s.Node), func(host string) bool {
-		return wish.TargetsDiffer(own, schema.Target.Of(host, name).Get(s.Tree))
+		return policy.TargetsDiffer(own, schema.Target.Of(host, name).Get(s.Tree))
 	})
 	if len(others) > 0 {
 		s.Warn("%s is another directory or server than the target %s of %s, perhaps because a mount is missing; "+

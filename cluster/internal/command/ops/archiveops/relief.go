@@ -9,10 +9,10 @@ import (
 	"mars/cluster/internal/command/rules"
 	"mars/cluster/internal/command/rules/poolrules"
 	"mars/cluster/internal/model/buildtag"
+	"mars/cluster/internal/model/policy"
 	"mars/cluster/internal/model/pool"
 	"mars/cluster/internal/model/refusal"
 	"mars/cluster/internal/model/setting"
-	"mars/cluster/internal/model/wish"
 	"mars/internal/format/schema"
 	"mars/symlinktree"
 )
@@ -22,12 +22,12 @@ import (
 
 // WritesWished reports whether one of some hosts writes the wished archive, or is about to begin it.
 func WritesWished(s *control.Session, hosts ...string) bool {
-	if !wish.Wanted(s.Tree, s.Res).Has(wish.Archive) {
+	if !policy.Wanted(s.Tree, s.Res).Has(policy.Archive) {
 		return false
 	}
 	res := rules.ReadWishes(s.Status())
-	isNamed := func(m wish.Member) bool { return slices.Contains(hosts, m.Host) }
-	return slices.ContainsFunc(res.Keepers(wish.Archive), isNamed) || slices.Contains(hosts, res.Choose(wish.Archive))
+	isNamed := func(m policy.Member) bool { return slices.Contains(hosts, m.Host) }
+	return slices.ContainsFunc(res.Keepers(policy.Archive), isNamed) || slices.Contains(hosts, res.Choose(policy.Archive))
 }
 
 // JudgeWithout tells whether the wished archive is met when some hosts have gone.
@@ -39,7 +39,7 @@ func JudgeWithout(s *control.Session, gone []string) setting.Judgment {
 			m.Leaves = true // a dry run has not marked it
 		}
 	}
-	return res.Judge(wish.Archive, func(host string) bool { return slices.Contains(gone, host) || c.Silent(host) })
+	return res.Judge(policy.Archive, func(host string) bool { return slices.Contains(gone, host) || c.Silent(host) })
 }
 
 // AwaitRelief waits while the wished archive is on its way without some hosts, and returns the last judgment. A problem
@@ -63,7 +63,7 @@ func AwaitRelief(ctx context.Context, s *control.Session, gone []string, began t
 
 // canBeRelieved reports whether a member writes the wished archive, and another node could do that.
 func canBeRelieved(s *control.Session, from string) bool {
-	target := wish.Wanted(s.Tree, s.Res).Archive.Target
+	target := policy.Wanted(s.Tree, s.Res).Archive.Target
 	return WritesWished(s, from) && slices.ContainsFunc(symlinktree.Hosts(s.Tree), func(host string) bool {
 		return host != from && buildtag.Has(s.Tree, host, buildtag.Level06) && schema.Target.Of(host, target).Exists(s.Tree)
 	})

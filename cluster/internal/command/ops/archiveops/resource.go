@@ -9,9 +9,9 @@ import (
 
 	"mars/cluster/internal/command/change"
 	"mars/cluster/internal/command/control"
-	"mars/cluster/internal/command/ops/pastops"
-	"mars/cluster/internal/command/ops/restoremark"
-	"mars/cluster/internal/model/loststate"
+	"mars/cluster/internal/command/ops/pitrops"
+	"mars/cluster/internal/command/ops/restoremarker"
+	"mars/cluster/internal/model/badblockstate"
 	"mars/cluster/internal/model/refusal"
 	"mars/cluster/internal/model/remote"
 	"mars/cluster/internal/storage/archive"
@@ -51,7 +51,7 @@ func LastingPath(path string) string {
 		return ""
 	}
 	path, _ = filepath.Abs(path) // then Stat fails, too
-	if info, err := os.Stat(path); err != nil || !info.Mode().IsRegular() || restoremark.IsInDev(path) || len(path) > maxPath {
+	if info, err := os.Stat(path); err != nil || !info.Mode().IsRegular() || restoremarker.IsInDev(path) || len(path) > maxPath {
 		return "FILE"
 	}
 	return path
@@ -72,7 +72,7 @@ func (src Source) Continuing(s *control.Session, o schema.CloneOrder) Source {
 func (src Source) ForResource(ctx context.Context, s *control.Session, use func(*archive.Place) error) error {
 	src.WithLoss = true
 	return src.WithPlace(ctx, s, func(p *archive.Place) error {
-		if err := loststate.CheckInheritable(p.Lost()); err != nil {
+		if err := badblockstate.CheckInheritable(p.Lost()); err != nil {
 			return refusal.New("restore it to a disk with --salvage, or choose another moment", "%v", err)
 		}
 		return use(p)
@@ -80,7 +80,7 @@ func (src Source) ForResource(ctx context.Context, s *control.Session, use func(
 }
 
 // Content returns the content of a moment. With resumed, and from its second call on, it fetches only what the resource lacks.
-func Content(p *archive.Place, resumed bool) pastops.Content {
+func Content(p *archive.Place, resumed bool) pitrops.Content {
 	return func(ctx context.Context, c *feed.Client) error {
 		defer func() { resumed = true }()
 		disks := make(map[string]archive.Disk)
@@ -96,7 +96,7 @@ func Content(p *archive.Place, resumed bool) pastops.Content {
 func (src Source) Unfinished(s *control.Session) (schema.CloneOrder, error) {
 	order, recorded := schema.CloneOf(s.Tree, s.Res)
 	meant := src
-	m, marked := resume(restoremark.CachePath(s.Tree.Root()+"/"+string(s.Res)), src.address(s), &meant, schema.UUID.Get(s.Tree))
+	m, marked := resume(restoremarker.CachePath(s.Tree.Root()+"/"+string(s.Res)), src.address(s), &meant, schema.UUID.Get(s.Tree))
 	if !marked || m.Owner != schema.Placed.Of(s.Res).Get(s.Tree).Creator {
 		return order, nil
 	}

@@ -15,12 +15,12 @@ import (
 	"time"
 
 	"mars/cluster/internal/command/control"
-	"mars/cluster/internal/command/ops/restoremark"
+	"mars/cluster/internal/command/ops/restoremarker"
 	"mars/cluster/internal/model/refusal"
 	"mars/cluster/internal/storage/archive"
 	"mars/cluster/status"
-	"mars/internal/format/extent"
 	"mars/internal/format/volume"
+	"mars/internal/storage/extent"
 	"mars/internal/sys/lists"
 	"mars/internal/sys/vfs"
 	"mars/internal/sys/wait"
@@ -29,7 +29,7 @@ import (
 // marker is a file that exists while a restore to disks is unfinished. It lets the same command continue with the same moment,
 // without --force. It says nothing about the content of the disks: the restore compares that.
 type marker struct {
-	restoremark.Content
+	restoremarker.Content
 	path   string
 	copies []string // the paths for further disks, which only show that these are incomplete
 }
@@ -43,14 +43,14 @@ func resume(path, target string, src *Source, destination any) (m marker, resume
 	info, err := os.Stat(path)
 	recent := err == nil && time.Since(info.ModTime()) < markerLife
 	if recent {
-		m.Content = restoremark.Read(path)
+		m.Content = restoremarker.Read(path)
 	}
 	if m.Command == command {
 		src.At = m.At
 		src.chain = m.Branch
 		resumed = true
 	}
-	return marker{Content: restoremark.Content{Command: command, Owner: m.Owner}, path: path}, resumed
+	return marker{Content: restoremarker.Content{Command: command, Owner: m.Owner}, path: path}, resumed
 }
 
 // during runs the restore of a place while the marker exists.
@@ -123,14 +123,14 @@ func Restore(ctx context.Context, s *control.Session, src Source, words []string
 		return err
 	}
 	typed := src
-	m, resumed := resume(restoremark.PathOf(paths[volume.First]), src.address(s), &src, paths)
+	m, resumed := resume(restoremarker.PathOf(paths[volume.First]), src.address(s), &src, paths)
 	for name, path := range paths {
 		if name != volume.First {
-			m.copies = append(m.copies, restoremark.PathOf(path))
+			m.copies = append(m.copies, restoremarker.PathOf(path))
 		}
 	}
 	identities := func() string {
-		return strings.Join(lists.Map(slices.Sorted(maps.Values(paths)), restoremark.IdentityOf), ",")
+		return strings.Join(lists.Map(slices.Sorted(maps.Values(paths)), restoremarker.IdentityOf), ",")
 	}
 	resumed = resumed && m.Owner == identities()
 	if s.Force || !resumed { // the user starts over

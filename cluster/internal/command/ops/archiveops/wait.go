@@ -10,9 +10,9 @@ import (
 	"mars/cluster/internal/command/control"
 	"mars/cluster/internal/command/rules"
 	"mars/cluster/internal/model/buildtag"
+	"mars/cluster/internal/model/policy"
 	"mars/cluster/internal/model/refusal"
 	"mars/cluster/internal/model/trust"
-	"mars/cluster/internal/model/wish"
 	"mars/cluster/internal/storage/archive"
 	"mars/internal/format/schema"
 	"mars/symlinktree"
@@ -79,14 +79,14 @@ func whyHint(s *control.Session) string { return fmt.Sprintf("marsadm why %s", s
 
 // awaitArchiver returns the member to ask. It waits for one that has to begin.
 func awaitArchiver(ctx context.Context, s *control.Session) (string, error) {
-	wished := wish.Wanted(s.Tree, s.Res).Has(wish.Archive)
+	wished := policy.Wanted(s.Tree, s.Res).Has(policy.Archive)
 	if wished && !slices.Contains(archivers(s), s.Node) {
 		var dirs []string
 		for _, m := range rules.ReadWishes(s.Status()).Members {
 			dirs = append(dirs, schema.StatusDir.Of(s.Res, m.Host).Path, schema.HostStatusDir.Of(m.Host).Path)
 		}
 		err := s.Await(ctx, s.Where(), "a member begins the archive", append(dirs, s.Res.Dir()), func(t *symlinktree.Snapshot) (bool, string) {
-			chosen := rules.ReadWishes(s.Status()).Choose(wish.Archive)
+			chosen := rules.ReadWishes(s.Status()).Choose(policy.Archive)
 			state := schema.Wishes.Of(s.Res, chosen).Get(t)
 			return chosen == "" || state.NoRoom != "", cmp.Or(state.Problem, chosen+" is chosen")
 		})

@@ -13,19 +13,19 @@ import (
 
 	"mars/cluster/internal/command/control"
 	"mars/cluster/internal/command/ops/operation"
-	"mars/cluster/internal/command/ops/pastops"
+	"mars/cluster/internal/command/ops/pitrops"
 	"mars/cluster/internal/command/rules"
 	"mars/cluster/internal/finding"
 	"mars/cluster/internal/model/buildtag"
+	"mars/cluster/internal/model/policy"
 	"mars/cluster/internal/model/refusal"
 	"mars/cluster/internal/model/setting"
-	"mars/cluster/internal/model/wish"
 	"mars/cluster/internal/storage/archive"
 	"mars/cluster/internal/storage/archive/store"
 	"mars/cluster/status"
 	"mars/internal/format/input"
 	"mars/internal/format/schema"
-	"mars/internal/format/timeline"
+	"mars/internal/storage/timeline"
 	"mars/internal/sys/vfs"
 	"mars/symlinktree"
 )
@@ -131,7 +131,7 @@ func Backup(ctx context.Context, s *control.Session, t Target, maxAge *time.Dura
 
 // Set begins or changes the continuous archive of this member.
 func Set(ctx context.Context, s *control.Session, t Target, p archive.Policy, interval time.Duration) error {
-	if err := wish.CheckSpans(p.Keep, p.Daily, p.Lock, interval); err != nil {
+	if err := policy.CheckSpans(p.Keep, p.Daily, p.Lock, interval); err != nil {
 		return err
 	}
 	order, access, err := t.forWriting(ctx, s, archive.Set)
@@ -141,20 +141,20 @@ func Set(ctx context.Context, s *control.Session, t Target, p archive.Policy, in
 	name, was := order.Target, schema.Archived.Of(s.Res, s.Node).Get(s.Tree)
 	switch shorter := p.Keep < time.Duration(was.Keep)*time.Second || p.Daily < was.Daily; {
 	case p.Lock > 0 && !store.IsS3(name):
-		return wish.ErrLockedDirectory
+		return policy.ErrLockedDirectory
 	case was.Target == name && shorter && !s.Force && !t.Shorten:
 		return refusal.WouldLoseData.New("--shorten sets it anyway; a --daily that is left out is reset", "this deletes moments that the archive keeps now")
 	case was.Target == name && shorter:
 		s.WarnOfLoss("this deletes moments of %s in %s, which so far keeps %s", s.Res, name,
 			finding.ArchivePolicyText(time.Duration(was.Keep)*time.Second, was.Daily))
 	}
-	if was.Target != name || was.Keep != wish.Seconds(p.Keep) || was.Daily != p.Daily || was.Lock != wish.Seconds(p.Lock) || was.Interval != wish.Seconds(interval) {
+	if was.Target != name || was.Keep != policy.Seconds(p.Keep) || was.Daily != p.Daily || was.Lock != policy.Seconds(p.Lock) || was.Interval != policy.Seconds(interval) {
 		s.Summarize("let %s archive %s in %s: %s", s.Node, s.Res, name, policyText(p))
 	}
 	needsPast := setting.Retention.InForce(s.Tree, s.Res, s.Node).Keep == 0
 	if needsPast {
-		s.Summarize("set retention of %s on %s to %s, which the archive needs", s.Res, s.Node, input.FormatSpan(wish.Queue.Keep))
-		if err := pastops.SetRetention(ctx, s, wish.Queue); err != nil {
+		s.Summarize("set retention of %s on %s to %s, which the archive needs", s.Res, s.Node, input.FormatSpan(policy.Queue.Keep))
+		if err := pitrops.SetRetention(ctx, s, policy.Queue); err != nil {
 			return err
 		}
 	}
@@ -163,7 +163,7 @@ func Set(ctx context.Context, s *control.Session, t Target, p archive.Policy, in
 	if _, refused := errors.AsType[*refusal.Error](err); refused && needsPast {
 		undo := s.Undoing()
 		undo.Force = true
-		_ = pastops.SetRetention(ctx, undo, schema.RetentionPolicy{}) // the refusal is the error to report
+		_ = pitrops.SetRetention(ctx, undo, schema.RetentionPolicy{}) // the refusal is the error to report
 		return err
 	} else if err == nil {
 		if was.Keep > 0 && was.Target != name {
@@ -179,7 +179,7 @@ func Set(ctx context.Context, s *control.Session, t Target, p archive.Policy, in
 // noteTyped applies rules.PlanTypedSetting, and reads what marsd has published for an order.
 func noteTyped(s *control.Session) error {
 	_, err := s.Tree.Rescan(schema.StatusDir.Of(s.Res, s.Node).Path)
-	if batch := rules.PlanTypedSetting(s.Tree, s.Res, s.Node, wish.Archive); err == nil && len(batch) > 0 {
+	if batch := rules.PlanTypedSetting(s.Tree, s.Res, s.Node, policy.Archive); err == nil && len(batch) > 0 {
 		err = s.Apply(batch)
 	}
 	return err
@@ -213,7 +213,7 @@ func Off(ctx context.Context, s *control.Session, target string) (err error) {
 	if ended := schema.EndedArchive.Of(s.Res); !continuous && target == ended.Get(s.Tree).Target {
 		s.Done("no member archives %s in %s; the stored moments stay", s.Res, target)
 		return s.Apply(rules.DeleteAll(s.Tree, ended.Path))
-	} else if err := rules.CheckWishOff(s.Status(), wish.Archive); err != nil && continuous {
+	} else if err := rules.CheckWishOff(s.Status(), policy.Archive); err != nil && continuous {
 		return err
 	}
 	if err := checkHost(ctx, s); err != nil {

@@ -13,10 +13,10 @@ import (
 	"mars/cluster/internal/command/rules/desiredrules"
 	"mars/cluster/internal/command/rules/poolrules"
 	"mars/cluster/internal/model/desired"
+	"mars/cluster/internal/model/policy"
 	"mars/cluster/internal/model/pool"
 	"mars/cluster/internal/model/refusal"
 	"mars/cluster/internal/model/setting"
-	"mars/cluster/internal/model/wish"
 	"mars/cluster/internal/storage/archive"
 	"mars/internal/format/schema"
 	"mars/internal/format/volume"
@@ -99,14 +99,14 @@ func (w worker) confirmEndOfSettings() error {
 
 // followsFromKey reports whether a value has a key in the file, or was taken from a wish.
 func (w worker) followsFromKey(v setting.Value) bool {
-	wished := wish.Read(w.Tree, w.Res, func(string) time.Duration { return 0 })
+	wished := policy.Read(w.Tree, w.Res, func(string) time.Duration { return 0 })
 	for _, m := range wished.Members {
 		switch {
 		case m.Host != v.At.Host:
 		case v.Row == setting.Retention.Row:
-			return wished.Follows(wish.Retention, m) || m.Retention == wish.Queue
+			return wished.Follows(policy.Retention, m) || m.Retention == policy.Queue
 		case v.Row == setting.Archive.Row:
-			return wished.Follows(wish.Archive, m)
+			return wished.Follows(policy.Archive, m)
 		}
 	}
 	return slices.ContainsFunc(desired.Keys, func(k *desired.Key) bool { return k.Link == v.Row.Links[0].Row })

@@ -10,8 +10,8 @@ import (
 	"mars/cluster/internal/command/rules/desiredrules"
 	"mars/cluster/internal/finding"
 	"mars/cluster/internal/model/desired"
+	"mars/cluster/internal/model/policy"
 	"mars/cluster/internal/model/refusal"
-	"mars/cluster/internal/model/wish"
 	"mars/internal/format/schema"
 	"mars/internal/sys/lists"
 	"mars/symlinktree"
@@ -144,7 +144,7 @@ func (w worker) seesAllOf(target string) bool {
 	own := schema.Target.Of(w.Node, target).Get(w.Tree)
 	canDiffer := func(peer string) bool {
 		other, has := schema.Target.Of(peer, target).Lookup(w.Tree)
-		return has && (other.Identities == "" || wish.TargetsDiffer(own, other))
+		return has && (other.Identities == "" || policy.TargetsDiffer(own, other))
 	}
 	return own.Identities != "" && !slices.ContainsFunc(rules.PeersOf(w.Tree, "", w.Node), canDiffer)
 }

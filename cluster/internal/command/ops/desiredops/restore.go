@@ -13,8 +13,8 @@ import (
 	"mars/cluster/internal/command/rules"
 	"mars/cluster/internal/command/rules/desiredrules"
 	"mars/cluster/internal/command/rules/poolrules"
+	"mars/cluster/internal/model/badblockstate"
 	"mars/cluster/internal/model/desired"
-	"mars/cluster/internal/model/loststate"
 	"mars/cluster/internal/model/refusal"
 	"mars/internal/format/schema"
 	"mars/internal/sys/lists"
@@ -154,7 +154,7 @@ func (w worker) restoreData(ctx context.Context, src archiveops.Source, want des
 	if _, incomplete := schema.CloneOf(w.Tree, w.Res); !incomplete && w.exists() && w.isRestoring() {
 		w.tell("continue", "the restore of "+string(w.Res), nil)
 		primary := schema.DesignatedOrLast(w.Tree, w.Res)
-		return poolops.LossError(w.Res, loststate.Of(w.Tree, w.Res, primary).Bytes)
+		return poolops.LossError(w.Res, badblockstate.Of(w.Tree, w.Res, primary).Bytes)
 	}
 	if err := replicaops.FinishDeletion(w.Session); err != nil {
 		return err

@@ -8,10 +8,10 @@ import (
 	"mars/cluster/internal/command/change"
 	"mars/cluster/internal/command/control"
 	"mars/cluster/internal/command/ops/archiveops"
-	"mars/cluster/internal/command/ops/pastops"
+	"mars/cluster/internal/command/ops/pitrops"
 	"mars/cluster/internal/command/rules"
+	"mars/cluster/internal/model/policy"
 	"mars/cluster/internal/model/refusal"
-	"mars/cluster/internal/model/wish"
 	"mars/cluster/internal/storage/archive"
 	"mars/internal/format/input"
 	"mars/internal/format/schema"
@@ -20,44 +20,44 @@ import (
 // SetRetention stores the wish for a retention; the zero one ends it. A shorter wish needs Force, which also applies the
 // wish to this node if marsd may not.
 func SetRetention(ctx context.Context, s *control.Session, p schema.RetentionPolicy) error {
-	if err := wish.CheckRetention(p); err != nil {
+	if err := policy.CheckRetention(p); err != nil {
 		return err
 	}
-	next := wish.Wanted(s.Tree, s.Res)
+	next := policy.Wanted(s.Tree, s.Res)
 	next.Retention = p
-	return setWish(s, wish.Retention, next, change.Set(schema.WantedRetention.Of(s.Res).To(p)), func(own wish.Member) error {
-		if own.Has(wish.Archive) {
-			p = cmp.Or(p, wish.Queue)
+	return setWish(s, policy.Retention, next, change.Set(schema.WantedRetention.Of(s.Res).To(p)), func(own policy.Member) error {
+		if own.Has(policy.Archive) {
+			p = cmp.Or(p, policy.Queue)
 		}
-		return pastops.SetRetention(ctx, s.On(s.Node), p)
+		return pitrops.SetRetention(ctx, s.On(s.Node), p)
 	})
 }
 
 // SetArchive is SetRetention for the archive.
 func SetArchive(ctx context.Context, s *control.Session, w schema.ArchiveWish) error {
-	next := wish.Wanted(s.Tree, s.Res)
-	if err := wish.CheckArchive(w); err != nil {
+	next := policy.Wanted(s.Tree, s.Res)
+	if err := policy.CheckArchive(w); err != nil {
 		return err
-	} else if err := wish.CheckTarget(s.Tree, w); err != nil && next.Archive != wish.WithInterval(w) {
+	} else if err := policy.CheckTarget(s.Tree, w); err != nil && next.Archive != policy.WithInterval(w) {
 		return err
 	}
-	next.Archive = wish.WithInterval(w)
-	return setWish(s, wish.Archive, next, change.Set(schema.WantedArchive.Of(s.Res).To(w)), func(own wish.Member) error {
+	next.Archive = policy.WithInterval(w)
+	return setWish(s, policy.Archive, next, change.Set(schema.WantedArchive.Of(s.Res).To(w)), func(own policy.Member) error {
 		local := s.On(s.Node)
-		if next.Has(wish.Archive) {
+		if next.Has(policy.Archive) {
 			local.Force = false // it would store a full image, and accept a missing mount
 			return archiveops.SetNamed(ctx, local, next.Archive, archive.Choices{Shorten: true})
 		}
 		err := archiveops.Off(ctx, local, schema.Archived.Of(s.Res, s.Node).Get(s.Tree).Target)
-		if err != nil || next.Has(wish.Retention) || own.Protected || own.Retention != wish.Queue || own.Taken.Retention != wish.Queue {
+		if err != nil || next.Has(policy.Retention) || own.Protected || own.Retention != policy.Queue || own.Taken.Retention != policy.Queue {
 			return err
 		}
-		return pastops.SetRetention(ctx, local, schema.RetentionPolicy{}) // marsd has begun it for the archive
+		return pitrops.SetRetention(ctx, local, schema.RetentionPolicy{}) // marsd has begun it for the archive
 	})
 }
 
 // setWish stores a wish. conform applies it to this node.
-func setWish(s *control.Session, k wish.Kind, next wish.Settings, store change.Op, conform func(own wish.Member) error) error {
+func setWish(s *control.Session, k policy.Kind, next policy.Settings, store change.Op, conform func(own policy.Member) error) error {
 	res := rules.ReadWishes(s.Status())
 	if !next.Covers(k, res.Wanted) && !s.Force {
 		return refusal.WouldLoseData.New("--force sets it anyway; options that are left out are reset",
@@ -70,7 +70,7 @@ func setWish(s *control.Session, k wish.Kind, next wish.Settings, store change.O
 		batch = append(change.Mkdirs(schema.ResourceDefaultsDir.Of(s.Res)), store)
 	}
 	if len(batch) > 0 {
-		if err := s.Quietly().Apply(append(batch, rules.DeleteAll(s.Tree, wish.Ended(k, s.Res).Path)...)); err != nil {
+		if err := s.Quietly().Apply(append(batch, rules.DeleteAll(s.Tree, policy.Ended(k, s.Res).Path)...)); err != nil {
 			return err
 		}
 		s.Done("the wished %s of %s is %s", k, s.Res, next.Words(k))

@@ -9,9 +9,9 @@ import (
 
 	"mars/cluster/internal/command/ops/archiveops"
 	"mars/cluster/internal/command/rules"
+	"mars/cluster/internal/model/failover"
 	"mars/cluster/internal/model/refusal"
 	"mars/cluster/internal/model/setting"
-	"mars/cluster/internal/model/takeover"
 	"mars/cluster/internal/model/wording"
 	"mars/internal/format/schema"
 	"mars/internal/sys/lists"
@@ -45,7 +45,7 @@ func (r *Run) relieveArchives(ctx context.Context) error {
 	limited, cancel := r.s.Within(ctx, reliefPatience(ctx, r.s.Timeout))
 	defer cancel()
 	gone := lists.Filter(symlinktree.Hosts(r.s.Tree), func(node string) bool {
-		return slices.Contains(r.Nodes, node) || takeover.Drained(r.s.Tree, node)
+		return slices.Contains(r.Nodes, node) || failover.Drained(r.s.Tree, node)
 	})
 	began := r.s.Env.Clock()
 	var stopping, pausing []string

@@ -6,7 +6,7 @@ import (
 	"os"
 
 	"mars/cluster/internal/command/control"
-	"mars/cluster/internal/command/ops/restoremark"
+	"mars/cluster/internal/command/ops/restoremarker"
 	"mars/cluster/internal/command/rules"
 	"mars/cluster/internal/model/pool"
 	"mars/cluster/status"
@@ -39,7 +39,7 @@ func ConfirmOverwrite(s *control.Session, a rules.Disk) error {
 // ConfirmContent cautions against a disk for a new resource or volume whose content would not work on the device.
 func ConfirmContent(s *control.Session, a rules.Disk) error {
 	content, question := contentOf(s, a), fmt.Sprintf("Use %s in this way?", a.Path)
-	if marker := restoremark.Find(a.Path); marker != "" && s.Host == s.Node {
+	if marker := restoremarker.Find(a.Path); marker != "" && s.Host == s.Node {
 		return s.Caution(question, "%s is incomplete, because its restore has not ended: repeat that marsadm restore first. "+
 			"If the disk has got another content since, remove %s", a.Path, marker)
 	}

@@ -9,15 +9,15 @@ import (
 	"mars/cluster/internal/command/change"
 	"mars/cluster/internal/command/control"
 	"mars/cluster/internal/command/ops/operation"
-	"mars/cluster/internal/command/ops/pastops"
+	"mars/cluster/internal/command/ops/pitrops"
 	"mars/cluster/internal/command/rules"
 	"mars/cluster/internal/command/rules/poolrules"
 	"mars/cluster/internal/model/pool"
 	"mars/cluster/internal/model/refusal"
 	"mars/cluster/status"
 	"mars/internal/format/schema"
-	"mars/internal/format/timeline"
 	"mars/internal/format/volume"
+	"mars/internal/storage/timeline"
 	"mars/internal/sys/lists"
 	"mars/symlinktree"
 )
@@ -36,7 +36,7 @@ func Clone(ctx context.Context, s *control.Session, name, at string, q pool.Requ
 	q.Clone.Source = string(s.Res)
 	var failed error
 	complete := false
-	err := pastops.WithSnapshot(ctx, s, pastops.SnapshotOptions{At: at}, func(snap status.SnapshotReport) {
+	err := pitrops.WithSnapshot(ctx, s, pitrops.SnapshotOptions{At: at}, func(snap status.SnapshotReport) {
 		q.Size = snap.SizeBytes
 		q.Clone.Snapshot = snap.Name
 		q.Clone.Moment = repeatable(s, at, snap)

@@ -6,14 +6,14 @@ import (
 
 	"mars/cluster/internal/command/change"
 	"mars/cluster/internal/command/rules/replicarules"
+	"mars/cluster/internal/model/badblockstate"
 	"mars/cluster/internal/model/buildtag"
-	"mars/cluster/internal/model/loststate"
 	"mars/cluster/internal/model/pool"
 	"mars/cluster/internal/model/refusal"
 	"mars/cluster/status"
-	"mars/internal/format/extent"
 	"mars/internal/format/schema"
 	"mars/internal/format/volume"
+	"mars/internal/storage/extent"
 	"mars/symlinktree"
 )
 
@@ -37,7 +37,7 @@ func (c *copying) passOnLoss(ctx context.Context) error {
 		return err
 	}
 	return c.awaitEachReplica(ctx, "has recorded the lost ranges", func(host string) string {
-		if loststate.Of(c.Tree, c.Res, host).Inherited != c.token {
+		if badblockstate.Of(c.Tree, c.Res, host).Inherited != c.token {
 			return host + " has not recorded them"
 		}
 		return ""

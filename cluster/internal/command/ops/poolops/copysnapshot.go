@@ -12,9 +12,9 @@ import (
 	"mars/cluster/internal/model/job"
 	"mars/cluster/internal/model/pool"
 	"mars/cluster/internal/model/refusal"
-	"mars/internal/format/extent"
 	"mars/internal/format/position"
 	"mars/internal/format/schema"
+	"mars/internal/storage/extent"
 	"mars/logfile"
 	"mars/symlinktree"
 )

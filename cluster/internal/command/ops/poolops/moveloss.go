@@ -9,7 +9,7 @@ import (
 	"mars/cluster/internal/command/change"
 	"mars/cluster/internal/command/control"
 	"mars/cluster/internal/command/ops/operation"
-	"mars/cluster/internal/command/ops/pastops"
+	"mars/cluster/internal/command/ops/pitrops"
 	"mars/cluster/internal/command/ops/verifyops"
 	"mars/cluster/internal/command/rules"
 	"mars/cluster/internal/command/rules/poolrules"
@@ -158,7 +158,7 @@ func passProtection(ctx context.Context, s *control.Session, m poolrules.Move) e
 			return err
 		}
 	}
-	return pastops.SetProtection(ctx, s.On(m.From), false)
+	return pitrops.SetProtection(ctx, s.On(m.From), false)
 }
 
 // awaitProtection waits until a new replica has taken the protection over, and then withdraws that order.

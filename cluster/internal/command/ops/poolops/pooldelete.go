@@ -7,7 +7,7 @@ import (
 
 	"mars/cluster/internal/command/control"
 	"mars/cluster/internal/command/ops/operation"
-	"mars/cluster/internal/command/ops/pastops"
+	"mars/cluster/internal/command/ops/pitrops"
 	"mars/cluster/internal/command/ops/replicaops"
 	"mars/cluster/internal/command/rules"
 	"mars/cluster/internal/command/rules/poolrules"
@@ -42,7 +42,7 @@ func DeleteResource(ctx context.Context, s *control.Session, inUse bool) error {
 		return err
 	}
 	for _, m := range members {
-		if err := pastops.CheckSnapshotsUnused(ctx, s.On(m)); err != nil {
+		if err := pitrops.CheckSnapshotsUnused(ctx, s.On(m)); err != nil {
 			return err
 		}
 	}

@@ -7,7 +7,7 @@ import (
 
 	"mars/cluster/internal/command/control"
 	"mars/cluster/internal/command/ops/archiveops"
-	"mars/cluster/internal/command/ops/pastops"
+	"mars/cluster/internal/command/ops/pitrops"
 	"mars/cluster/internal/command/rules"
 	"mars/cluster/internal/model/buildtag"
 	"mars/cluster/internal/model/pool"
@@ -67,7 +67,7 @@ func restorePlace(ctx context.Context, s *control.Session, p *archive.Place, q p
 	if err = provisionClone(ctx, whileReplicasLive(s), q, volumes[1:]); err == nil {
 		c := newCopying(s)
 		c.Timeout = control.NoTimeout // the feed limits each pause instead
-		err = pastops.WithFeed(ctx, s, c.token, archiveops.Content(p, begun), func(ctx context.Context) error {
+		err = pitrops.WithFeed(ctx, s, c.token, archiveops.Content(p, begun), func(ctx context.Context) error {
 			if err := c.run(ctx, q.Clone, false); err != nil {
 				return err
 			}

@@ -6,7 +6,7 @@ import (
 
 	"mars/cluster/internal/command/change"
 	"mars/cluster/internal/command/control"
-	"mars/cluster/internal/command/ops/pastops"
+	"mars/cluster/internal/command/ops/pitrops"
 	"mars/cluster/internal/command/rules"
 	"mars/cluster/internal/command/rules/replicarules"
 	"mars/cluster/internal/command/rules/volumerules"
@@ -29,13 +29,13 @@ func fakeSync(ctx context.Context, s *control.Session) error {
 		s.Done("%s is primary of %s: fake-sync is for secondaries", s.Host, s.Res)
 		return nil
 	}
-	if err := errors.Join(s.AwaitDaemonIfLocked(ctx), s.NeedHost(), pastops.CheckOrderable(s), volumerules.CheckAllDisks(s.Tree, s.Res, s.Host)); err != nil {
+	if err := errors.Join(s.AwaitDaemonIfLocked(ctx), s.NeedHost(), pitrops.CheckOrderable(s), volumerules.CheckAllDisks(s.Tree, s.Res, s.Host)); err != nil {
 		return err
 	}
 	if schema.KeptStateOrder.Of(s.Res, s.Host).Is(s.Tree, schema.RestoreState) {
 		return refusal.InUse.New("wait until that has ended", "%s restores its kept state", s.Host)
 	}
-	pastops.TellSnapshots(s, s.Warn, "can end when the disk is attached the next time")
+	pitrops.TellSnapshots(s, s.Warn, "can end when the disk is attached the next time")
 	warnEndsKeptState(s)
 	todo := schema.AllowSync.Of(s.Res, s.Host)
 	before := todo.Read(s.Tree)

@@ -9,7 +9,7 @@ import (
 	"mars/cluster/internal/command/change"
 	"mars/cluster/internal/command/control"
 	"mars/cluster/internal/command/ops/operation"
-	"mars/cluster/internal/command/ops/pastops"
+	"mars/cluster/internal/command/ops/pitrops"
 	"mars/cluster/internal/command/ops/roleops"
 	"mars/cluster/internal/command/rules"
 	"mars/cluster/internal/command/rules/replicarules"
@@ -154,7 +154,7 @@ func (u Unattended) admit(ctx context.Context, s *control.Session) error {
 
 // checkInvalidate refuses an invalidation that the links on this node forbid.
 func checkInvalidate(s *control.Session) error {
-	if err := pastops.CheckOrderable(s); err != nil {
+	if err := pitrops.CheckOrderable(s); err != nil {
 		return err
 	}
 	return replicarules.CheckInvalidate(s.Tree, s.Res, s.Host, s.Force)
@@ -234,7 +234,7 @@ func closeDiskAt(ctx context.Context, s *control.Session, stamp symlinktree.Stam
 			return err // --force does not apply here: the device has users
 		}
 	}
-	if err := pastops.CheckSnapshotsUnused(ctx, s); err != nil {
+	if err := pitrops.CheckSnapshotsUnused(ctx, s); err != nil {
 		return err
 	}
 	back := replicarules.PlanRestoreSwitches(s.Tree, s.Res, s.Host)

@@ -9,7 +9,7 @@ import (
 	"mars/cluster/internal/command/change"
 	"mars/cluster/internal/command/control"
 	"mars/cluster/internal/command/ops/operation"
-	"mars/cluster/internal/command/ops/pastops"
+	"mars/cluster/internal/command/ops/pitrops"
 	"mars/cluster/internal/command/rules"
 	"mars/cluster/internal/command/rules/replicarules"
 	"mars/cluster/internal/command/rules/volumerules"
@@ -36,7 +36,7 @@ func JoinResource(ctx context.Context, s *control.Session, a rules.Disk) error {
 		return err
 	}
 	if replicarules.SameMember(s.Tree, s.Res, s.Host, a) && !s.Force && !replicarules.MustStartOver(s.Tree, s.Res, s.Host, schema.JoinCommand) {
-		if err := pastops.CheckOrderable(s); err != nil {
+		if err := pitrops.CheckOrderable(s); err != nil {
 			return err
 		}
 		return repeatedJoin(s)
@@ -70,7 +70,7 @@ func joinWithDisk(ctx context.Context, s *control.Session, a rules.Disk) error {
 			return err
 		}
 	}
-	if err := pastops.CheckNotDeleted(s); err != nil {
+	if err := pitrops.CheckNotDeleted(s); err != nil {
 		return err
 	}
 	if err := replicarules.CheckJoin(s.Tree, in); err != nil {
@@ -86,7 +86,7 @@ func joinWithDisk(ctx context.Context, s *control.Session, a rules.Disk) error {
 	member := schema.Disk.Of(s.Res, s.Host).Exists(s.Tree) // with --force
 	err = activateForJoin(ctx, s, in)
 	if err == nil {
-		err = pastops.CheckNotDeleted(s)
+		err = pitrops.CheckNotDeleted(s)
 	}
 	if err == nil {
 		err = replicarules.CheckJoin(s.Tree, in)

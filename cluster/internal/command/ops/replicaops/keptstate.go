@@ -7,7 +7,7 @@ import (
 	"mars/cluster/internal/command/change"
 	"mars/cluster/internal/command/control"
 	"mars/cluster/internal/command/ops/operation"
-	"mars/cluster/internal/command/ops/pastops"
+	"mars/cluster/internal/command/ops/pitrops"
 	"mars/cluster/internal/command/rules"
 	"mars/cluster/internal/model/buildtag"
 	"mars/cluster/internal/model/loss"
@@ -64,9 +64,9 @@ func orderKeep(ctx context.Context, s *control.Session) error {
 func tellFateOfPast(s *control.Session, kept, sameVolumes bool) {
 	switch retains := schema.Retained.Of(s.Res, s.Host).Exists(s.Tree); {
 	case !retains && kept && sameVolumes:
-		pastops.TellSnapshots(s, s.Inform, "stay")
+		pitrops.TellSnapshots(s, s.Inform, "stay")
 	case !retains:
-		pastops.TellSnapshots(s, s.WarnOfLoss, "end with the replica")
+		pitrops.TellSnapshots(s, s.WarnOfLoss, "end with the replica")
 	case !sameVolumes:
 		s.Warn("the sync ends the past and the snapshots on %s, because the primary has other volumes", s.Host)
 		operation.WarnLoss(s, operation.LossOn(s, loss.Snapshots|loss.Past, s.Host))

@@ -15,9 +15,9 @@ import (
 	"mars/cluster/internal/command/rules/replicarules"
 	"mars/cluster/internal/model/loss"
 	"mars/cluster/internal/model/membership"
+	"mars/cluster/internal/model/policy"
 	"mars/cluster/internal/model/refusal"
 	"mars/cluster/internal/model/setting"
-	"mars/cluster/internal/model/wish"
 	"mars/cluster/status"
 	"mars/internal/format/schema"
 	"mars/symlinktree"
@@ -100,11 +100,11 @@ func warnLossOfMember(s *control.Session) {
 	kinds := (loss.Everything | loss.OutnumberedBlocks) &^ loss.Volumes // WarnOnlyHere has named the last replica
 	wishes := rules.ReadWishes(s.Status())
 	next, continues := rules.NextArchiveWriter(wishes, s.Host)
-	if continues && next.Covers(wish.Retention, wishes.Member(s.Host).Settings) {
+	if continues && next.Covers(policy.Retention, wishes.Member(s.Host).Settings) {
 		kinds &^= loss.Retention
 	}
 	operation.WarnLoss(s, operation.LossOn(s, kinds, s.Host))
-	if continues && !wishes.Member(next.Host).Has(wish.Archive) {
+	if continues && !wishes.Member(next.Host).Has(policy.Archive) {
 		s.WarnOfLoss("the archive of %s has a gap until %s continues it with a full image", s.Res, next.Host)
 	}
 }

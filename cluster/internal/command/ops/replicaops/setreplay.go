@@ -5,7 +5,7 @@ import (
 	"errors"
 
 	"mars/cluster/internal/command/control"
-	"mars/cluster/internal/command/ops/pastops"
+	"mars/cluster/internal/command/ops/pitrops"
 	"mars/cluster/internal/command/rules/replicarules"
 	"mars/internal/format/schema"
 )
@@ -16,7 +16,7 @@ func SetReplay(ctx context.Context, s *control.Session, n int) error {
 }
 
 func setReplay(ctx context.Context, s *control.Session, n int) error {
-	if err := errors.Join(s.AwaitDaemonIfLocked(ctx), s.NeedHost(), pastops.CheckOrderable(s)); err != nil {
+	if err := errors.Join(s.AwaitDaemonIfLocked(ctx), s.NeedHost(), pitrops.CheckOrderable(s)); err != nil {
 		return err
 	}
 	to, err := replicarules.CheckSetReplay(s.Tree, s.Res, s.Host, n, s.Force)

@@ -10,7 +10,7 @@ import (
 	"mars/cluster/internal/command/change"
 	"mars/cluster/internal/command/control"
 	"mars/cluster/internal/command/ops/operation"
-	"mars/cluster/internal/command/ops/pastops"
+	"mars/cluster/internal/command/ops/pitrops"
 	"mars/cluster/internal/command/ops/roleops"
 	"mars/cluster/internal/command/rules"
 	"mars/cluster/internal/command/rules/replicarules"
@@ -149,10 +149,10 @@ func Up(ctx context.Context, s *control.Session) error {
 // closeDevice applies a batch that closes the device, and waits until it is closed. Before that it stops the services that marsadm
 // manages. Any other user of the device is an error.
 func closeDevice(ctx context.Context, s *control.Session, batch []change.Op) error {
-	if err := pastops.CheckSnapshotsUnused(ctx, s); err != nil {
+	if err := pitrops.CheckSnapshotsUnused(ctx, s); err != nil {
 		return err
 	}
-	pastops.TellSnapshots(s, s.Inform, "stay, and can be read again after attach")
+	pitrops.TellSnapshots(s, s.Inform, "stay, and can be read again after attach")
 	roleops.WarnStopsConfirming(s, batch)
 	act := func(moving bool) error {
 		if !(s.DryRun && moving) {

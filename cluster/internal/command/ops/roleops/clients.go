@@ -8,7 +8,7 @@ import (
 	"mars/cluster/internal/command/ops/operation"
 	"mars/cluster/internal/model/auto"
 	"mars/cluster/internal/model/buildtag"
-	"mars/cluster/internal/model/takeover"
+	"mars/cluster/internal/model/failover"
 	"mars/internal/format/schema"
 	"mars/symlinktree"
 )
@@ -58,11 +58,11 @@ func warnIdleClients(s *control.Session, mode symlinktree.SyncMode) {
 	}
 	promise, isIdle := schema.FlushedAt.Of(s.Res, primary).Lookup(s.Tree)
 	inForce := schema.SyncModeInForce.Of(s.Res, primary).Get(s.Tree)
-	if !isIdle || takeover.WaitsFor(mode, inForce.Members) {
+	if !isIdle || failover.WaitsFor(mode, inForce.Members) {
 		return
 	}
 	if len(promise.Leases) > 0 {
-		s.Warn("the new sync mode of %s %s", s.Res, takeover.LeaseDelay)
+		s.Warn("the new sync mode of %s %s", s.Res, failover.LeaseDelay)
 	}
 	for _, m := range symlinktree.Members(s.Tree, s.Res) {
 		if m != primary && !buildtag.Has(s.Tree, m, buildtag.Level07) { // it relies on the promise without a lease

@@ -38,15 +38,15 @@ type Outcome struct {
 	s        *control.Session
 	claim    claim
 	restored *rolerules.KeptState // by this failover; nil: none
-	absent   []string             // as of the plan; see failover.absent
+	absent   []string             // as of the plan; see failoverRun.absent
 	released string               // the primary whose designation orderFence has removed
 	fenced   bool                 // the old primary has confirmed its fence
 	hasLog   bool                 // ... and its whole durable log is here
 	ended    bool                 // its last step has run
 }
 
-// failover is the run of Failover.
-type failover struct {
+// failoverRun is the run of Failover.
+type failoverRun struct {
 	FailoverOptions
 	s       *control.Session
 	list    []Outcome
@@ -66,7 +66,7 @@ func Failover(ctx context.Context, s *control.Session, resources []string, o Fai
 	if s.Host != s.Node {
 		return nil, refusal.New("run it on "+s.Host, "only %s itself can tell which members it reaches", s.Host)
 	}
-	f := &failover{FailoverOptions: o, s: s}
+	f := &failoverRun{FailoverOptions: o, s: s}
 	for _, res := range resources {
 		f.list = append(f.list, Outcome{Res: symlinktree.Resource(res), s: s.For(res)})
 	}
@@ -77,7 +77,7 @@ func Failover(ctx context.Context, s *control.Session, resources []string, o Fai
 // answers. silent is the result of FindSilent for all nodes. The host can be another node: it has answered, and has passed
 // on each heartbeat that it has received.
 func TakeOver(ctx context.Context, s *control.Session, silent []string, o FailoverOptions) (Outcome, error) {
-	f := &failover{FailoverOptions: o, s: s, list: []Outcome{{Res: s.Res, s: s}}, silent: silent, forNode: true}
+	f := &failoverRun{FailoverOptions: o, s: s, list: []Outcome{{Res: s.Res, s: s}}, silent: silent, forNode: true}
 	c := s.Status()
 	f.asked = !slices.ContainsFunc(symlinktree.Members(c.Tree, s.Res), func(m string) bool { return c.Silent(m) != slices.Contains(silent, m) })
 	err := f.run(ctx)
@@ -85,7 +85,7 @@ func TakeOver(ctx context.Context, s *control.Session, silent []string, o Failov
 }
 
 // run repeats attempt until its plan holds, and takes back what a failed one has prepared.
-func (f *failover) run(ctx context.Context) error {
+func (f *failoverRun) run(ctx context.Context) error {
 	err := f.attempt(ctx)
 	for errors.Is(err, errReplan) {
 		err = f.attempt(ctx)
@@ -102,7 +102,7 @@ func (f *failover) run(ctx context.Context) error {
 }
 
 // attempt runs the steps of a failover once, each for all resources that are left.
-func (f *failover) attempt(ctx context.Context) (err error) {
+func (f *failoverRun) attempt(ctx context.Context) (err error) {
 	if !f.asked {
 		if f.silent, err = findSilent(ctx, f.s, f.list); err != nil {
 			return err
@@ -130,7 +130,7 @@ func (f *failover) attempt(ctx context.Context) (err error) {
 }
 
 // plan plans one resource. For a handover it also makes the checks of Primary.
-func (f *failover) plan(ctx context.Context, x *Outcome) (err error) {
+func (f *failoverRun) plan(ctx context.Context, x *Outcome) (err error) {
 	s, before := x.s, x.Failover
 	x.absent = f.absent(s)
 	x.Failover, err = rolerules.PlanFailover(s.Status(),
@@ -172,7 +172,7 @@ func unforced(s *control.Session) *control.Session {
 
 // fetch waits until the host has the logs of the members that answer. That can take long, and the time of the loss is
 // exact only with these logs, so it asks for a new plan afterwards.
-func (f *failover) fetch(ctx context.Context, x *Outcome) error {
+func (f *failoverRun) fetch(ctx context.Context, x *Outcome) error {
 	if x.Method != rolerules.Takeover || !x.FetchFirst {
 		return nil
 	}
@@ -209,7 +209,7 @@ func (f *failover) fetch(ctx context.Context, x *Outcome) error {
 }
 
 // resume turns fetch and replay on, until the failover fails.
-func (f *failover) resume(s *control.Session) error {
+func (f *failoverRun) resume(s *control.Session) error {
 	batch := rolerules.PlanResume(s.Tree, s.Res, s.Host)
 	for _, o := range batch {
 		f.resumed = append(f.resumed, change.Set(o.Path, schema.Off))
@@ -218,7 +218,7 @@ func (f *failover) resume(s *control.Session) error {
 }
 
 // state tells what the failover of a resource is about to do, and what that loses.
-func (f *failover) state(_ context.Context, x *Outcome) error {
+func (f *failoverRun) state(_ context.Context, x *Outcome) error {
 	s := x.s
 	switch {
 	case x.Method == rolerules.Unchanged:
@@ -265,7 +265,7 @@ func orderClaim(_ context.Context, x *Outcome) error {
 }
 
 // order designates the host for a takeover, and accepts its loss.
-func (f *failover) order(ctx context.Context, x *Outcome) error {
+func (f *failoverRun) order(ctx context.Context, x *Outcome) error {
 	if x.Method != rolerules.Takeover {
 		return nil
 	}
@@ -286,7 +286,7 @@ func (f *failover) order(ctx context.Context, x *Outcome) error {
 }
 
 // finish waits for the device of a takeover, or makes a handover.
-func (f *failover) finish(ctx context.Context, x *Outcome) (err error) {
+func (f *failoverRun) finish(ctx context.Context, x *Outcome) (err error) {
 	s := unforced(x.s)
 	switch x.Method {
 	case rolerules.Unchanged:
@@ -348,7 +348,7 @@ func finishTakeover(ctx context.Context, s *control.Session, x *Outcome) error {
 }
 
 // checkDesignations returns an error if another command has moved one resource while this one has moved the next.
-func (f *failover) checkDesignations() error {
+func (f *failoverRun) checkDesignations() error {
 	var errs []error
 	for i := range f.list {
 		if x := &f.list[i]; x.Done && len(f.list) > 1 {
@@ -363,7 +363,7 @@ func (f *failover) checkDesignations() error {
 }
 
 // warnSeparate warns if several resources were taken over: each has lost its own span of time.
-func (f *failover) warnSeparate() {
+func (f *failoverRun) warnSeparate() {
 	names := lists.Map(f.list, func(x Outcome) string { return string(x.Res) })
 	if len(names) > 1 && slices.ContainsFunc(f.list, func(x Outcome) bool { return x.Method == rolerules.Takeover }) {
 		f.s.Warn("%s", volumerules.SeparateOrders(names))
@@ -371,7 +371,7 @@ func (f *failover) warnSeparate() {
 }
 
 // warnPartial warns after an error if the host is designated for some of the resources only.
-func (f *failover) warnPartial() {
+func (f *failoverRun) warnPartial() {
 	var here, elsewhere []string
 	for _, x := range f.list {
 		if schema.Primary.Of(x.Res).Get(f.s.Tree) == f.s.Host {

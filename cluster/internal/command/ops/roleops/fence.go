@@ -8,9 +8,9 @@ import (
 	"mars/cluster/internal/command/ops/operation"
 	"mars/cluster/internal/command/rules"
 	"mars/cluster/internal/command/rules/rolerules"
+	"mars/cluster/internal/model/failover"
 	"mars/cluster/internal/model/message"
 	"mars/cluster/internal/model/refusal"
-	"mars/cluster/internal/model/takeover"
 	"mars/cluster/status"
 	"mars/internal/format/position"
 	"mars/internal/format/schema"
@@ -22,7 +22,7 @@ import (
 
 // cannotHandOver reports whether a failover has to fence host in place of a handover.
 func cannotHandOver(s *control.Session, host string) bool {
-	return host != s.Node && takeover.CanFence(s.Tree, host) && !s.Status().Silent(host)
+	return host != s.Node && failover.CanFence(s.Tree, host) && !s.Status().Silent(host)
 }
 
 // awaitSlowTree waits until a slow tree of the old primary works again, or hangs.
@@ -40,7 +40,7 @@ func awaitSlowTree(ctx context.Context, x *Outcome) error {
 
 // absent returns the members on which the plan of a resource cannot count: the silent ones, primaries that cannot write
 // their trees, and members whose logs hang.
-func (f *failover) absent(s *control.Session) []string {
+func (f *failoverRun) absent(s *control.Session) []string {
 	list := slices.Clone(f.silent)
 	for _, m := range symlinktree.Members(s.Tree, s.Res) {
 		leads := schema.IsPrimary.Of(s.Res, m).Get(s.Tree) || m == rules.OldPrimary(s.Tree, s.Res)
@@ -58,7 +58,7 @@ func (x *Outcome) needsFence() bool {
 }
 
 // orderFence removes the designation, which the old primary reads from its peers. Only a new stamp counts there.
-func (f *failover) orderFence(_ context.Context, x *Outcome) error {
+func (f *failoverRun) orderFence(_ context.Context, x *Outcome) error {
 	s := x.s
 	if !x.needsFence() {
 		return nil
@@ -74,7 +74,7 @@ func (f *failover) orderFence(_ context.Context, x *Outcome) error {
 }
 
 // awaitFence waits until the old primary answers no request any more, and fetches the rest of its log.
-func (f *failover) awaitFence(ctx context.Context, x *Outcome) error {
+func (f *failoverRun) awaitFence(ctx context.Context, x *Outcome) error {
 	if !x.needsFence() {
 		if !slices.Equal(x.absent, f.absent(x.s)) {
 			return errReplan // a tree has just been repaired
@@ -87,10 +87,10 @@ func (f *failover) awaitFence(ctx context.Context, x *Outcome) error {
 		}
 		return errReplan
 	})
-	var fence takeover.Fenced
+	var fence failover.Fenced
 	began := s.Env.Clock()
 	err := s.AwaitChecked(ctx, x.Old+" has stopped its device", func(t *symlinktree.Snapshot) (bool, string, error) {
-		fence = takeover.FenceOf(t, s.Res, x.Old)
+		fence = failover.FenceOf(t, s.Res, x.Old)
 		gaveUp := s.Force && s.Env.Clock().Sub(began) > deadAfter(s)
 		stopped := fence.Order >= schema.Primary.Of(s.Res).Read(t).Stamp || !schema.IsPrimary.Of(s.Res, x.Old).Get(t)
 		return stopped || gaveUp, "no answer from " + x.Old, nil
@@ -106,7 +106,7 @@ func (f *failover) awaitFence(ctx context.Context, x *Outcome) error {
 }
 
 // fetchFenced waits for the log up to end as long as it grows here. The links of the old primary do not show that part.
-func (f *failover) fetchFenced(ctx context.Context, s *control.Session, x *Outcome, end logfile.Position) error {
+func (f *failoverRun) fetchFenced(ctx context.Context, s *control.Session, x *Outcome, end logfile.Position) error {
 	var has logfile.Position
 	grown := s.Env.Clock()
 	err := s.AwaitChecked(ctx, "the log of "+x.Old+" is here", func(t *symlinktree.Snapshot) (bool, string, error) {
@@ -124,7 +124,7 @@ func (f *failover) fetchFenced(ctx context.Context, s *control.Session, x *Outco
 }
 
 // liftFences designates the old primaries again whose successor was not designated.
-func (f *failover) liftFences() (errs []error) {
+func (f *failoverRun) liftFences() (errs []error) {
 	for _, x := range f.list {
 		if x.released != "" {
 			errs = append(errs, redesignate(x.s.Undoing(), x.released))

@@ -15,7 +15,7 @@ import (
 )
 
 // orderRestore lets marsd give up the sync of the host, and restore its kept state.
-func (f *failover) orderRestore(_ context.Context, x *Outcome) error {
+func (f *failoverRun) orderRestore(_ context.Context, x *Outcome) error {
 	s := x.s
 	if x.Kept != nil && x.restored == nil {
 		s.Inform("%s: no better copy is reachable: %s returns to %v", s.Res, s.Host, x.Kept)
@@ -27,7 +27,7 @@ func (f *failover) orderRestore(_ context.Context, x *Outcome) error {
 }
 
 // awaitRestore waits until the host is consistent. That can take long, so it asks for a new plan afterwards.
-func (f *failover) awaitRestore(ctx context.Context, x *Outcome) error {
+func (f *failoverRun) awaitRestore(ctx context.Context, x *Outcome) error {
 	s := x.s
 	if !x.Restore || s.DryRun {
 		return nil

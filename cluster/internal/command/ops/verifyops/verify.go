@@ -15,9 +15,9 @@ import (
 	"mars/cluster/internal/command/ops/operation"
 	"mars/cluster/internal/command/rules"
 	"mars/cluster/internal/finding"
+	"mars/cluster/internal/model/badblockstate"
 	"mars/cluster/internal/model/buildtag"
 	"mars/cluster/internal/model/exclusion"
-	"mars/cluster/internal/model/loststate"
 	"mars/cluster/internal/model/refusal"
 	"mars/cluster/internal/model/setting"
 	"mars/cluster/internal/model/verifystate"
@@ -192,7 +192,7 @@ func reportVerify(s *control.Session, order schema.VerifyOrder) ([]verifyreport.
 	switch {
 	case len(different) > 0:
 		hint := fmt.Sprintf("marsadm verify --repair %s writes the content of the majority to these ranges", s.Res)
-		hasSource := func(host string) bool { return !loststate.BeyondRepair(s.Tree, s.Res, host) }
+		hasSource := func(host string) bool { return !badblockstate.BeyondRepair(s.Tree, s.Res, host) }
 		if !slices.ContainsFunc(different, hasSource) {
 			hint = fmt.Sprintf("no reachable member has these sectors; bring absent members back, or see marsadm why %s for the lost ranges", s.Res)
 		} else if tie && len(open) > 0 {

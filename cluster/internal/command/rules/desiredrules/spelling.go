@@ -6,9 +6,9 @@ import (
 
 	"mars/cluster/internal/command/rules"
 	"mars/cluster/internal/model/desired"
+	"mars/cluster/internal/model/policy"
 	"mars/cluster/internal/model/pool"
 	"mars/cluster/internal/model/setting"
-	"mars/cluster/internal/model/wish"
 	"mars/internal/format/input"
 	"mars/symlinktree"
 )
@@ -29,7 +29,7 @@ func (p *planner) resolveOff(s desired.Settings) {
 
 func (p *planner) isName(k *desired.Key, word string) bool {
 	if k == desired.Archive {
-		return wish.Addresses(p.Tree, word) != nil
+		return policy.Addresses(p.Tree, word) != nil
 	}
 	return slices.ContainsFunc(pool.Offers(p.Tree), func(o pool.Offer) bool {
 		if k == desired.Pool {

@@ -8,8 +8,8 @@ import (
 	"mars/cluster/internal/command/rules/poolrules"
 	"mars/cluster/internal/command/rules/rolerules"
 	"mars/cluster/internal/model/desired"
+	"mars/cluster/internal/model/policy"
 	"mars/cluster/internal/model/refusal"
-	"mars/cluster/internal/model/wish"
 	"mars/internal/format/schema"
 )
 
@@ -20,8 +20,8 @@ func (p *planner) checkChange(k *desired.Key, now, want desired.Spec) error {
 		return refusal.New(fmt.Sprintf("marsadm set-block-size %s %s", p.Res, want.Text(k)),
 			"it is %s, and another one can make the content unusable", now.Text(k))
 	case p.force:
-	case k == desired.Retention && wish.ShortensRetention(now.Retention, want.Retention),
-		k == desired.Archive && wish.ShortensArchive(now.Archive, want.Archive):
+	case k == desired.Retention && policy.ShortensRetention(now.Retention, want.Retention),
+		k == desired.Archive && policy.ShortensArchive(now.Archive, want.Archive):
 		return refusal.WouldLoseData.New("--force accepts that", "%s keeps less than the present %s", want.Text(k), now.Text(k))
 	}
 	return nil
@@ -59,14 +59,14 @@ func (p *planner) checkValue(k *desired.Key, want desired.Spec, members int) err
 	case k == desired.Follow && want.Follow:
 		return rolerules.CheckRelease(p.Tree, schema.Forwards)
 	case k == desired.Retention:
-		return wish.CheckRetention(want.Retention)
+		return policy.CheckRetention(want.Retention)
 	case k == desired.Archive && want.Archive.Target != "" && want.Archive.Keep == 0:
 		return refusal.Usage("it needs a target and a span, as in {target: offsite, keep: 30d}")
 	case k == desired.Archive && want.Archive.Target != "":
-		if err := wish.CheckArchive(want.Archive); err != nil {
+		if err := policy.CheckArchive(want.Archive); err != nil {
 			return err
 		}
-		return wish.CheckTarget(p.Tree, want.Archive)
+		return policy.CheckTarget(p.Tree, want.Archive)
 	case k == desired.AutoFailover && want.Failover.Enabled():
 		return p.checkFailover(want, members)
 	}

@@ -13,10 +13,10 @@ import (
 	"mars/cluster/internal/command/rules/replicarules"
 	"mars/cluster/internal/command/rules/rolerules"
 	"mars/cluster/internal/model/buildtag"
+	"mars/cluster/internal/model/failover"
 	"mars/cluster/internal/model/refusal"
 	"mars/cluster/internal/model/rejoin"
 	"mars/cluster/internal/model/service"
-	"mars/cluster/internal/model/takeover"
 	"mars/cluster/status"
 	"mars/internal/format/schema"
 	"mars/internal/sys/lists"
@@ -95,7 +95,7 @@ func checkReplica(t status.Tree, r symlinktree.Resource, node string) error {
 func PlanReturn(c *status.Context, in Input) Step {
 	t, r := c.Tree, c.Resource()
 	s := Step{Res: r, Failover: rolerules.Failover{Old: rules.OldPrimary(t, r), Method: rolerules.Unchanged}}
-	if node := takeover.HomeOf(t, r); in.names(node) {
+	if node := failover.HomeOf(t, r); in.names(node) {
 		s.Target, s.Method = node, rolerules.Handover
 	}
 	for _, node := range in.secondaries(t, r) {
@@ -142,7 +142,7 @@ func (s *Step) checkRejoin(t status.Tree, node string, fork rejoin.Fork, in Inpu
 		err := refusal.WouldLoseData.New(fmt.Sprintf("marsadm why %s", r),
 			"%s has %s of writes that %s lacks", node, status.SizeText(fork.Bytes()), fork.Holder)
 		s.needsForce = cmp.Or(s.needsForce, err)
-		s.disputed = s.disputed || onlyNew || takeover.HomeOf(t, r) == ""
+		s.disputed = s.disputed || onlyNew || failover.HomeOf(t, r) == ""
 		return err
 	}
 	return nil

@@ -11,9 +11,9 @@ import (
 	"mars/cluster/internal/command/change"
 	"mars/cluster/internal/command/rules/rolerules"
 	"mars/cluster/internal/command/rules/rulestest"
+	"mars/cluster/internal/model/failover"
 	"mars/cluster/internal/model/refusal"
 	"mars/cluster/internal/model/rejoin"
-	"mars/cluster/internal/model/takeover"
 	"mars/cluster/status"
 	"mars/internal/testkit/memtree"
 	"mars/logfile"
@@ -171,7 +171,7 @@ func TestHomeAcrossChains(t *testing.T) {
 			}
 			tree = change.After(tree, rolerules.PlanDesignate(tree, "r", to)...)
 		}
-		if got := takeover.HomeOf(tree, "r"); got != want {
+		if got := failover.HomeOf(tree, "r"); got != want {
 			t.Errorf("after %s the home is %q, want %q", chain, got, want)
 		}
 	}

@@ -10,9 +10,9 @@ import (
 	"mars/cluster/internal/command/rules"
 	"mars/cluster/internal/command/rules/rolerules"
 	"mars/cluster/internal/model/buildtag"
+	"mars/cluster/internal/model/failover"
 	"mars/cluster/internal/model/refusal"
 	"mars/cluster/internal/model/service"
-	"mars/cluster/internal/model/takeover"
 	"mars/cluster/internal/model/trust"
 	"mars/cluster/status"
 	"mars/internal/format/schema"
@@ -96,9 +96,9 @@ func rankOf(t status.Tree, s Step, old string) []int64 {
 		flag(s.Err != nil), flag(s.Method == ""), flag(s.Forced), int64(len(s.Lacks)), flag(s.Unlogged), s.Lost,
 		flag(m != old), // an interrupted command has designated it
 		flag(rolerules.CheckContent(t, r, m) != nil), flag(rolerules.CheckService(t, r, m) != nil), flag(report.Failure != ""),
-		flag(takeover.Drained(t, m)), flag(rolerules.CheckStandby(t, r, m) != nil),
+		flag(failover.Drained(t, m)), flag(rolerules.CheckStandby(t, r, m) != nil),
 		flag(!schema.IsAttached.Of(r, m).Get(t)), flag(schema.ReplayDelay.Of(r, m).Get(t) > 0), flag(schema.Evacuated.Of(m).Get(t)),
-		int64(bits.Len64(uint64(backlog / smallBacklog))), flag(m != takeover.HomeOf(t, r)),
+		int64(bits.Len64(uint64(backlog / smallBacklog))), flag(m != failover.HomeOf(t, r)),
 	}
 }
 
@@ -106,7 +106,7 @@ func rankOf(t status.Tree, s Step, old string) []int64 {
 func planTakeover(c *status.Context, in Input) (s Step) {
 	t, old := c.Tree, rules.OldPrimary(c.Tree, c.Resource())
 	q := rolerules.FailoverInput{Silent: in.Silent, MaxLoss: in.MaxLoss, SparesPrimary: true}
-	if takeover.CanFence(t, old) {
+	if failover.CanFence(t, old) {
 		q.Silent = append(slices.Clone(q.Silent), old)
 	}
 	if s.Failover, s.Err = rolerules.PlanFailover(c, q); s.Err != nil && in.Force {
@@ -126,7 +126,7 @@ func planHandover(c *status.Context, in Input) (s Step) {
 	switch {
 	case rolerules.CheckReachable(t, r, s.Old, in.Silent) != nil:
 		s.Err = refusal.WouldLoseData.New("if it is switched off: marsadm failover --from "+s.Old, "its primary %s does not answer", s.Old)
-	case takeover.Drained(t, c.Host):
+	case failover.Drained(t, c.Host):
 		s.Err = refusal.New("marsadm failback "+c.Host, "%s is drained, too", c.Host)
 	default:
 		_, err := rules.CheckPositions(t, r, s.Old, c.Host)

@@ -10,10 +10,10 @@ import (
 	"mars/cluster/internal/command/rules/poolrules"
 	"mars/cluster/internal/command/rules/rolerules"
 	"mars/cluster/internal/model/auto"
+	"mars/cluster/internal/model/failover"
 	"mars/cluster/internal/model/pool"
 	"mars/cluster/internal/model/refusal"
 	"mars/cluster/internal/model/service"
-	"mars/cluster/internal/model/takeover"
 	"mars/cluster/status"
 	"mars/internal/format/schema"
 	"mars/internal/sys/lists"
@@ -22,7 +22,7 @@ import (
 
 // off reports whether a node is off, or may be switched off at any time.
 func (in Input) off(t status.Tree, node string) bool {
-	return in.names(node) || in.silent(node) || takeover.Drained(t, node)
+	return in.names(node) || in.silent(node) || failover.Drained(t, node)
 }
 
 // CheckQuorum refuses to stop voters without which the others have no majority.
@@ -52,7 +52,7 @@ func checkArrival(c *status.Context, in Input, node string) error {
 	p, live := schema.Primary.Of(r).Read(t), schema.LiveOrder.Of(r).Read(t)
 	switch {
 	case !schema.Disk.Of(r, node).Exists(t):
-	case takeover.Drained(t, p.V) && !in.names(p.V):
+	case failover.Drained(t, p.V) && !in.names(p.V):
 		return refusal.New(fmt.Sprintf("complete marsadm drain %s, or cancel it with marsadm failback %[1]s", p.V),
 			"its primary %s is drained, too", p.V)
 	case p.V == symlinktree.NoHost && slices.Contains(schema.Home.Of(r).Get(t).Holders, node),

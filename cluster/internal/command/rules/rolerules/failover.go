@@ -11,10 +11,10 @@ import (
 	"mars/cluster/internal/command/change"
 	"mars/cluster/internal/command/rules"
 	"mars/cluster/internal/command/rules/volumerules"
+	"mars/cluster/internal/model/failover"
 	"mars/cluster/internal/model/growth"
 	"mars/cluster/internal/model/pool"
 	"mars/cluster/internal/model/refusal"
-	"mars/cluster/internal/model/takeover"
 	"mars/cluster/status"
 	"mars/internal/format/position"
 	"mars/internal/format/schema"
@@ -282,7 +282,7 @@ func PlanHome(t status.Tree, r symlinktree.Resource, host string) []change.Op {
 	if old == "" || old == host {
 		return nil
 	}
-	return []change.Op{change.Set(schema.Home.Of(r).To(schema.RoleHome{Node: cmp.Or(takeover.HomeOf(t, r), old), Holders: []string{old, host}}))}
+	return []change.Op{change.Set(schema.Home.Of(r).To(schema.RoleHome{Node: cmp.Or(failover.HomeOf(t, r), old), Holders: []string{old, host}}))}
 }
 
 // PlanForce is the batch of primary --force. With fetch paused it accepts the loss of all logs that are not here. With

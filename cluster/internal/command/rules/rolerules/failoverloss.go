@@ -10,9 +10,9 @@ import (
 	"mars/cluster/internal/command/change"
 	"mars/cluster/internal/command/rules"
 	"mars/cluster/internal/command/rules/volumerules"
+	"mars/cluster/internal/model/failover"
 	"mars/cluster/internal/model/refusal"
 	"mars/cluster/internal/model/remote"
-	"mars/cluster/internal/model/takeover"
 	"mars/cluster/internal/model/trust"
 	"mars/cluster/status"
 	"mars/internal/format/schema"
@@ -39,7 +39,7 @@ func (f *Failover) describeUnknown(c *status.Context, silent []string) {
 		missingConfirmers(t, r, c.Host, f.Old, silent) < mode.Members
 	f.boundByRecord(t, r, c.Host)
 	f.idleClients = schema.FlushedAt.Of(r, f.Old).Exists(t)
-	f.idleLease = takeover.LeaseExpiry(t, r, f.Old, c.Host).Sub(c.Real)
+	f.idleLease = failover.LeaseExpiry(t, r, f.Old, c.Host).Sub(c.Real)
 	if f.KeepsConfirmed || SteppedDown(t, r, f.Old) {
 		return
 	}

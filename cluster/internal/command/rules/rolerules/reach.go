@@ -8,8 +8,8 @@ import (
 	"mars/cluster/internal/command/change"
 	"mars/cluster/internal/command/rules"
 	"mars/cluster/internal/model/elapsed"
+	"mars/cluster/internal/model/failover"
 	"mars/cluster/internal/model/pool"
-	"mars/cluster/internal/model/takeover"
 	"mars/cluster/internal/model/trust"
 	"mars/cluster/status"
 	"mars/internal/format/schema"
@@ -129,7 +129,7 @@ func (x *reachWalk) canSend(m string, log logfile.Name) bool {
 
 // holds returns how many bytes of a part of the history a member has; -1 if it lacks that log.
 func (x *reachWalk) holds(m string, p history.Part) int64 {
-	n, ok := takeover.Holds(x.tree, x.res, x.history, m, p.Log)
+	n, ok := failover.Holds(x.tree, x.res, x.history, m, p.Log)
 	// A new replica copies the version link of the log before its first one, but not that log.
 	if !ok || !x.history.SameBefore(m, p.Log) || p.Log.Seq < schema.SkipCheck.Of(x.res, m).Get(x.tree).Seq {
 		return -1

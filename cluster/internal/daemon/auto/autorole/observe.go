@@ -11,9 +11,9 @@ import (
 	"mars/cluster/internal/model/auto"
 	"mars/cluster/internal/model/buildtag"
 	"mars/cluster/internal/model/diskstate"
+	"mars/cluster/internal/model/failover"
 	"mars/cluster/internal/model/remote"
 	"mars/cluster/internal/model/service"
-	"mars/cluster/internal/model/takeover"
 	"mars/cluster/internal/model/trust"
 	"mars/cluster/internal/planning"
 	"mars/cluster/internal/planning/recordplan"
@@ -135,11 +135,11 @@ func (p *Part) readIntent(s *symlinktree.Snapshot, r schema.RoleRecord) recordpl
 	settings, primary := schema.AutoFailover.Of(p.Res).Read(s), schema.Primary.Of(p.Res).Read(s)
 	in := recordplan.Intent{Now: p.Tree.Clock().Now(), Settings: settings.V, SettingsStamp: settings.Stamp, Limits: auto.Limits(s, p.Res),
 		Primary: primary.V, Designation: primary.Stamp, HolderLeft: r.Active() && r.Holder != "" && planning.HasLeft(s, p.Res, r.Holder)}
-	in.Drained = lists.Filter(symlinktree.Members(s, p.Res), func(m string) bool { return takeover.Drained(s, m) })
+	in.Drained = lists.Filter(symlinktree.Members(s, p.Res), func(m string) bool { return failover.Drained(s, m) })
 	in.HolderDiskFails = r.Phase == schema.RoleReleased && diskstate.Of(s, p.Res, r.Holder).Lasting && remote.HandedOver(s, p.Res, r.Holder)
 	in.InUse = r.Holder != "" && r.Holder != p.Node && remote.HasUser(s, p.Res, r.Holder)
 	if primary.State == schema.Present {
-		_, in.LossAccepted = takeover.Accepted(s, p.Res, primary.V, position.Log(schema.Replay.Of(p.Res, primary.V).Get(s)))
+		_, in.LossAccepted = failover.Accepted(s, p.Res, primary.V, position.Log(schema.Replay.Of(p.Res, primary.V).Get(s)))
 		in.OtherBranch = r.Holder == p.Node && primary.V != p.Node && history.Read(s, p.Res).Relate(primary.V, p.Node).Kind == history.Diverged
 	}
 	if order := schema.ClaimOrder.Of(p.Res, p.Node).Read(s); order.State == schema.Present && time.Duration(in.Now-order.Stamp) < auto.ClaimLife {

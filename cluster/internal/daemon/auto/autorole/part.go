@@ -6,9 +6,9 @@ import (
 
 	"mars/cluster/internal/command/change"
 	"mars/cluster/internal/command/rules/rolerules"
-	"mars/cluster/internal/daemon/auto/beacon"
+	"mars/cluster/internal/daemon/auto/heartbeat"
 	"mars/cluster/internal/daemon/replica"
-	"mars/cluster/internal/daemon/serve/guard"
+	"mars/cluster/internal/daemon/serve/fencing"
 	"mars/cluster/internal/model/auto"
 	"mars/cluster/internal/model/trust"
 	"mars/cluster/internal/planning"
@@ -105,7 +105,7 @@ func (p *Part) failoverFacts() planning.FailoverFacts {
 		ShutsDown:       p.service.stop.kind == shuttingDown,
 		NoQuorum:        p.service.group.failed,
 		Alone:           len(p.enrolled()) == 0,
-		HasRules:        p.rules != guard.Rules{},
+		HasRules:        p.rules != fencing.Rules{},
 		TakeoverWritten: p.designated == event,
 		DiskFailed:      p.seen.trouble.cause == schema.CauseDisk && p.seen.trouble.since != p.moved,
 	}
@@ -132,7 +132,7 @@ func (p *Part) follow(s *symlinktree.Snapshot, key string, serves bool) schema.R
 	g := p.service.group
 	r := g.known[key].RoleRecord
 	missing := g.ready() && g.id == own.Group && r.Phase == ""
-	enforces := p.deposed || p.proposed != nil || p.rules != guard.Rules{}
+	enforces := p.deposed || p.proposed != nil || p.rules != fencing.Rules{}
 	needed := wanted || (remembered && !missing) || r.Active() || enforces
 	takesPart := isMember || (serves && p.key != "" && !isDeleted(s, key)) // a former member, until it stops serving
 	if !needed || !takesPart {
@@ -177,7 +177,7 @@ func (p *Part) register(key string) {
 func (p *Part) unregister() {
 	if p.service.parts[p.key] == p {
 		delete(p.service.parts, p.key)
-		p.service.group.send(p.key, beacon.Report{}, func(string) bool { return true })
+		p.service.group.send(p.key, heartbeat.Report{}, func(string) bool { return true })
 	}
 }
 

@@ -6,7 +6,7 @@ import (
 	"io"
 	"time"
 
-	"mars/cluster/internal/daemon/auto/beacon"
+	"mars/cluster/internal/daemon/auto/heartbeat"
 	"mars/internal/sys/logkey"
 	"mars/internal/sys/wait"
 )
@@ -16,10 +16,10 @@ const reportDelay = 100 * time.Millisecond
 
 // peer is what a node knows of another one.
 type peer struct {
-	heard    time.Time     // when this node has last promised. Its start counts as a promise
-	beacon   beacon.Beacon // the last one
-	answered time.Time     // when this node has sent the last beacon that the peer has answered
-	reports  beacon.Reports
+	heard    time.Time        // when this node has last promised. Its start counts as a promise
+	beacon   heartbeat.Beacon // the last one
+	answered time.Time        // when this node has sent the last beacon that the peer has answered
+	reports  heartbeat.Reports
 	reported time.Time // when a report has last changed
 	hurry    chan struct{}
 	cancel   context.CancelFunc // ends the beacons to the peer; nil: there are none
@@ -64,8 +64,8 @@ func (s *Service) keepConnections(g *group, needed map[string]bool) {
 func (s *Service) sendBeacons(ctx context.Context, node string, p *peer) {
 	for ; ctx.Err() == nil; _ = wait.Sleep(ctx, tick) {
 		attempt, cancel := context.WithCancel(ctx)
-		connecting, reports := time.AfterFunc(beacon.Silence, cancel), beacon.Reports{}
-		sender := beacon.Sender{Next: s.nextBeacon, Hurry: p.hurry, Take: func(changed beacon.Reports, sent time.Time) {
+		connecting, reports := time.AfterFunc(heartbeat.Silence, cancel), heartbeat.Reports{}
+		sender := heartbeat.Sender{Next: s.nextBeacon, Hurry: p.hurry, Take: func(changed heartbeat.Reports, sent time.Time) {
 			s.mu.Lock()
 			defer s.mu.Unlock()
 			connecting.Stop()
@@ -74,30 +74,30 @@ func (s *Service) sendBeacons(ctx context.Context, node string, p *peer) {
 				s.takeReply(node, p, changed, sent)
 			}
 		}}
-		err := s.connect(attempt, node, beaconChannel, beacon.Silence, sender.Run)
+		err := s.connect(attempt, node, beaconChannel, heartbeat.Silence, sender.Run)
 		connecting.Stop()
 		cancel()
 		s.cfg.Log.Debug("the connection for beacons has ended", logkey.Peer, node, logkey.Err, err)
 	}
 }
 
-func (s *Service) nextBeacon() (beacon.Beacon, time.Time) {
+func (s *Service) nextBeacon() (heartbeat.Beacon, time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	b := beacon.Beacon{Group: s.group.id}
+	b := heartbeat.Beacon{Group: s.group.id}
 	s.stop.addTo(&b)
 	b.Restarts = b.Restarts || s.continuesRestart()
 	return b, s.now()
 }
 
-// takeReply is beacon.Sender.Take. mu is held.
-func (s *Service) takeReply(node string, from *peer, changed beacon.Reports, sent time.Time) {
+// takeReply is heartbeat.Sender.Take. mu is held.
+func (s *Service) takeReply(node string, from *peer, changed heartbeat.Reports, sent time.Time) {
 	if len(changed) > 0 {
 		from.reported = s.now()
 	}
 	for key, report := range changed {
 		from.reports[key] = report
-		if report == (beacon.Report{}) {
+		if report == (heartbeat.Report{}) {
 			delete(from.reports, key)
 		}
 		if p := s.parts[key]; p != nil {
@@ -119,7 +119,7 @@ func (s *Service) takeReply(node string, from *peer, changed beacon.Reports, sen
 // listener is a connection on which a peer gets the reports of this node.
 type listener struct {
 	node    string
-	changed beacon.Reports
+	changed heartbeat.Reports
 	hurry   chan struct{}
 	delayed bool // a timer will send on hurry
 }
@@ -127,15 +127,15 @@ type listener struct {
 // promise answers the beacons of a peer.
 func (s *Service) promise(g *group, node string, conn io.ReadWriteCloser) {
 	defer context.AfterFunc(g.ctx, func() { conn.Close() })()
-	l := &listener{node: node, changed: beacon.Reports{}, hurry: make(chan struct{}, 1)}
+	l := &listener{node: node, changed: heartbeat.Reports{}, hurry: make(chan struct{}, 1)}
 	s.mu.Lock()
 	g.listeners[l] = true
 	for key, p := range s.parts {
 		l.changed[key] = p.reported
 	}
 	s.mu.Unlock()
-	err := beacon.Responder{Hurry: l.hurry,
-		Hear: func(b beacon.Beacon) error {
+	err := heartbeat.Responder{Hurry: l.hurry,
+		Hear: func(b heartbeat.Beacon) error {
 			s.mu.Lock()
 			defer s.mu.Unlock()
 			if b.Group != g.id || s.group != g {
@@ -145,11 +145,11 @@ func (s *Service) promise(g *group, node string, conn io.ReadWriteCloser) {
 			p.heard, p.beacon = s.now(), b
 			return nil
 		},
-		Changed: func() (changed beacon.Reports) {
+		Changed: func() (changed heartbeat.Reports) {
 			s.mu.Lock()
 			defer s.mu.Unlock()
 			changed = l.changed
-			l.changed = beacon.Reports{}
+			l.changed = heartbeat.Reports{}
 			l.delayed = false
 			return changed
 		},
@@ -161,7 +161,7 @@ func (s *Service) promise(g *group, node string, conn io.ReadWriteCloser) {
 }
 
 // send passes a report to all peers, and at once to those for which it is urgent. mu is held.
-func (g *group) send(key string, report beacon.Report, urgent func(node string) bool) {
+func (g *group) send(key string, report heartbeat.Report, urgent func(node string) bool) {
 	for l := range g.listeners {
 		l.changed[key] = report
 		if urgent(l.node) {

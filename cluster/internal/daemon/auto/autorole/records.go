@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"mars/cluster/internal/daemon/auto/arbiter"
+	"mars/cluster/internal/daemon/auto/raftstore"
 	"mars/cluster/internal/model/auto"
 	"mars/internal/format/schema"
 	"mars/internal/sys/logkey"
@@ -91,8 +91,8 @@ func (s *Service) swap(g *group) {
 	}
 }
 
-// call is arbiter.Swap with a time limit. It also returns the part of its time that slow disks of the voters explain.
-func (g *group) call(changes []arbiter.Entry) (changed []arbiter.Entry, delay time.Duration, err error) {
+// call is raftstore.Store.Swap with a time limit. It also returns the part of its time that slow disks of the voters explain.
+func (g *group) call(changes []raftstore.Entry) (changed []raftstore.Entry, delay time.Duration, err error) {
 	ctx, cancel := context.WithCancelCause(g.ctx)
 	delays := make(chan time.Duration, 1)
 	go func() {
@@ -117,8 +117,8 @@ func awaitLimit(call context.Context, currentDelay func() time.Duration) (delay 
 	}
 }
 
-// leaderPatience is arbiter.Config.Patience. An election ends before the holder has to drop a standby that was the leader.
-func (s *Service) leaderPatience(e arbiter.Entry) time.Duration {
+// leaderPatience is raftstore.Config.Patience. An election ends before the holder has to drop a standby that was the leader.
+func (s *Service) leaderPatience(e raftstore.Entry) time.Duration {
 	var r schema.RoleRecord
 	if json.Unmarshal(e.Value, &r) != nil || !r.Active() {
 		return 0
@@ -130,7 +130,7 @@ func (s *Service) leaderPatience(e arbiter.Entry) time.Duration {
 
 // collect returns the changes for the next call, and the parts that have proposed them. It adds the deletion of the
 // records that have outlived their resources.
-func (s *Service) collect(g *group) (changes []arbiter.Entry, sent []*Part) {
+func (s *Service) collect(g *group) (changes []raftstore.Entry, sent []*Part) {
 	tree := s.cfg.Tree.Snapshot()
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -139,13 +139,13 @@ func (s *Service) collect(g *group) (changes []arbiter.Entry, sent []*Part) {
 			sent = append(sent, p)
 			if !g.failed { // otherwise the call only decides it, because its cause can have ended
 				value, _ := json.Marshal(p.proposed) // it cannot fail for this type
-				changes = append(changes, arbiter.Entry{Key: key, Version: p.proposed.Version, Value: value})
+				changes = append(changes, raftstore.Entry{Key: key, Version: p.proposed.Version, Value: value})
 			}
 		}
 	}
 	for key, r := range g.known {
 		if s.parts[key] == nil && !g.failed && isDeleted(tree, key) {
-			changes = append(changes, arbiter.Entry{Key: key, Version: r.Version})
+			changes = append(changes, raftstore.Entry{Key: key, Version: r.Version})
 			delete(g.known, key)
 		}
 	}
@@ -153,7 +153,7 @@ func (s *Service) collect(g *group) (changes []arbiter.Entry, sent []*Part) {
 }
 
 // learn takes the answer to a call, which has decided the proposals of sent. mu is held.
-func (s *Service) learn(g *group, changed []arbiter.Entry, sent []*Part) {
+func (s *Service) learn(g *group, changed []raftstore.Entry, sent []*Part) {
 	for _, p := range sent {
 		p.proposed = nil
 	}

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"mars/cluster/internal/daemon/serve/guard"
+	"mars/cluster/internal/daemon/serve/fencing"
 	"mars/cluster/internal/model/auto"
 	"mars/internal/format/schema"
 	"mars/logfile"
@@ -25,11 +25,11 @@ func (p *Part) enrolled() []schema.Standby {
 func (p *Part) enforce() {
 	switch r := p.record(); {
 	case p.deposed || (r.Active() && !r.HeldBy(p.Node)):
-		p.rules = guard.Rules{Deposed: true}
+		p.rules = fencing.Rules{Deposed: true}
 	case r.Active():
 		p.rules = p.holderRules(r.Limits)
 	case p.rules.Deposed:
-		p.rules = guard.Rules{}
+		p.rules = fencing.Rules{}
 	}
 	p.Guard.Set(p.rules)
 }
@@ -37,13 +37,13 @@ func (p *Part) enforce() {
 // liftRules ends the rules of a record that no longer applies, unless another one has come since the plan.
 func (p *Part) liftRules() {
 	if !p.record().Active() && !p.deposed {
-		p.rules = guard.Rules{}
+		p.rules = fencing.Rules{}
 		p.Guard.Set(p.rules)
 		p.Wake()
 	}
 }
 
-func (p *Part) holderRules(limits schema.RoleLimits) (rules guard.Rules) {
+func (p *Part) holderRules(limits schema.RoleLimits) (rules fencing.Rules) {
 	enrolled := p.enrolled()
 	for _, s := range enrolled {
 		var end time.Time

@@ -10,7 +10,7 @@ import (
 	"sync"
 	"time"
 
-	"mars/cluster/internal/daemon/auto/arbiter"
+	"mars/cluster/internal/daemon/auto/raftstore"
 	"mars/cluster/internal/model/auto"
 	"mars/cluster/internal/model/trust"
 	"mars/internal/format/schema"
@@ -68,10 +68,10 @@ type Service struct {
 type group struct {
 	id      int64
 	ctx     context.Context
-	arbiter *arbiter.Arbiter // nil: there are no voters
+	arbiter *raftstore.Arbiter // nil: there are no voters
 	started time.Time
 	awake   time.Time // since then this node has not stood still
-	// majoritySilence is arbiter.MajoritySilence at the last tick.
+	// majoritySilence is raftstore.Store.MajoritySilence at the last tick.
 	majoritySilence time.Duration
 	records
 	peers     map[string]*peer
@@ -118,7 +118,7 @@ func (s *Service) join(ctx context.Context, voters schema.VoterGroup) (stop func
 	ctx, cancel := context.WithCancel(ctx)
 	g := &group{id: voters.ID, ctx: ctx, started: s.now(), awake: s.now(), peers: map[string]*peer{}, listeners: map[*listener]bool{},
 		records: records{known: map[string]record{}, ask: make(chan struct{}, 1)}}
-	a := arbiter.New(arbiter.Config{Node: s.cfg.Node, Group: g.id, Tree: s.cfg.Tree, FS: s.cfg.FS, Log: s.cfg.Log, Patience: s.leaderPatience,
+	a := raftstore.New(raftstore.Config{Node: s.cfg.Node, Group: g.id, Tree: s.cfg.Tree, FS: s.cfg.FS, Log: s.cfg.Log, Patience: s.leaderPatience,
 		Connect: func(ctx context.Context, node string, silence time.Duration, use func(io.ReadWriteCloser) error) error {
 			return s.connect(ctx, node, voterChannel, silence, use)
 		}})

@@ -4,8 +4,8 @@ import (
 	"slices"
 	"time"
 
-	"mars/cluster/internal/daemon/auto/beacon"
-	"mars/cluster/internal/daemon/serve/guard"
+	"mars/cluster/internal/daemon/auto/heartbeat"
+	"mars/cluster/internal/daemon/serve/fencing"
 	"mars/internal/format/position"
 	"mars/internal/format/schema"
 	"mars/internal/sys/wait"
@@ -25,8 +25,8 @@ type shared struct {
 	proposed *schema.RoleRecord // undecided; with the version that it replaces
 	expected uint64             // the highest version that a member has named
 	deposed  bool               // the present users of the device must never be served again
-	rules    guard.Rules
-	reported beacon.Report
+	rules    fencing.Rules
+	reported heartbeat.Report
 	outcome  outcome // of the last round
 	term     term
 }
@@ -37,12 +37,12 @@ type term struct {
 
 	// On the holder:
 	candidates []schema.Standby
-	durable    guard.Ages // of the log
-	written    guard.Ages // of the log, from before its syncs
+	durable    fencing.Ages // of the log
+	written    fencing.Ages // of the log, from before its syncs
 
 	// On the other members:
 	stored, confirmed logfile.Position // in the logs of the holder
-	arriving          logfile.Position // see beacon.Report
+	arriving          logfile.Position // see heartbeat.Report
 	completed         logfile.Name     // the last log that has arrived up to its end
 	claims            bool             // see recordplan.Plan
 }
@@ -118,7 +118,7 @@ func (f *other) holdOff(now time.Time) {
 }
 
 // takePromise extends the lease, unless the member knows another term.
-func (p *Part) takePromise(node string, report beacon.Report, sent time.Time) {
+func (p *Part) takePromise(node string, report heartbeat.Report, sent time.Time) {
 	if r := p.record(); r.Holder == p.Node && report.Term == r.Term {
 		f := p.term.other(node)
 		f.instance, f.promised = report.Instance, sent
@@ -127,7 +127,7 @@ func (p *Part) takePromise(node string, report beacon.Report, sent time.Time) {
 }
 
 // reportOf returns the report of a member. It confirms nothing unless it is of the present term.
-func (p *Part) reportOf(node string) (report beacon.Report, ok bool) {
+func (p *Part) reportOf(node string) (report heartbeat.Report, ok bool) {
 	report, ok = p.service.group.peer(node).reports[p.key]
 	if report.Term != p.record().Term {
 		report.Has, report.Failure = logfile.Position{}, ""
@@ -149,7 +149,7 @@ func (p *Part) report() {
 		p.term.confirmed = p.term.stored
 	}
 	last := p.reported
-	p.reported = beacon.Report{Term: r.Term, Version: r.Version, Instance: p.seen.Instance, Has: p.term.confirmed,
+	p.reported = heartbeat.Report{Term: r.Term, Version: r.Version, Instance: p.seen.Instance, Has: p.term.confirmed,
 		Unfit: p.unfit(), Failure: p.failure()}
 	p.reported.ChangesLog = !p.term.completed.IsZero() && p.term.completed == p.term.confirmed.Log
 	if position.Passed(p.term.arriving, p.term.confirmed) {

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"mars/cluster/history"
-	"mars/cluster/internal/daemon/auto/beacon"
+	"mars/cluster/internal/daemon/auto/heartbeat"
 	"mars/cluster/internal/model/auto"
 	"mars/cluster/internal/planning"
 	"mars/cluster/internal/planning/recordplan"
@@ -39,13 +39,13 @@ const (
 // stopState is the state of an orderly stop. Service.mu guards it.
 type stopState struct {
 	kind    stopKind
-	unsent  map[string]logfile.Position // see beacon.Beacon
+	unsent  map[string]logfile.Position // see heartbeat.Beacon
 	began   time.Time
 	changed time.Time
 }
 
 // addTo adds the stop to a beacon. A standby of version 0.5 knows only Restarts.
-func (s *stopState) addTo(b *beacon.Beacon) {
+func (s *stopState) addTo(b *heartbeat.Beacon) {
 	b.ShutsDown = s.kind == shuttingDown
 	b.Restarts = s.kind == reloading || s.kind == stopping || len(s.unsent) > 0
 	b.Unsent = maps.Clone(s.unsent)
@@ -87,7 +87,7 @@ func (s *Service) uninformed() (list []*peer) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, p := range s.group.peers {
-		connected := len(p.reports) > 0 && s.now().Sub(p.answered) < beacon.Silence
+		connected := len(p.reports) > 0 && s.now().Sub(p.answered) < heartbeat.Silence
 		if connected && !p.answered.After(s.stop.changed) {
 			list = append(list, p)
 		}

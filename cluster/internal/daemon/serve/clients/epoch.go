@@ -5,8 +5,8 @@ import (
 
 	"mars/cluster/internal/model/auto"
 	"mars/cluster/internal/model/buildtag"
+	"mars/cluster/internal/model/failover"
 	"mars/cluster/internal/model/remote"
-	"mars/cluster/internal/model/takeover"
 	"mars/internal/format/schema"
 	"mars/internal/sys/logkey"
 	"mars/logfile"
@@ -119,7 +119,7 @@ func epochOf(s *symlinktree.Snapshot, r symlinktree.Resource, host string) (epoc
 // not known any more. current is the last log of node. lossless: its takeover is known to keep the flushed writes.
 func mayLoseWrites(s *symlinktree.Snapshot, r symlinktree.Resource, node string, current logfile.Name, lossless bool) bool {
 	designated := schema.Primary.Of(r).Read(s).Stamp
-	_, forced := takeover.Accepted(s, r, node, current)
+	_, forced := failover.Accepted(s, r, node, current)
 	switch {
 	case !schema.Disk.Of(r, current.Host).Exists(s):
 		return true

@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"mars/cluster/internal/model/buildtag"
-	"mars/cluster/internal/model/takeover"
+	"mars/cluster/internal/model/failover"
 	"mars/cluster/local"
 	"mars/internal/format/lineage"
 	"mars/internal/format/position"
@@ -94,7 +94,7 @@ func (s *story) continueWith(steps string) {
 // applyMode puts the mode of a in force, as the planner of the sync mode does.
 func (s *story) applyMode() {
 	mode := schema.SyncMode.Of("r").Get(s.a.Tree)
-	if leased := s.registry.LeasedMembers(); leased > 0 && !takeover.WaitsFor(mode, leased) {
+	if leased := s.registry.LeasedMembers(); leased > 0 && !failover.WaitsFor(mode, leased) {
 		return
 	}
 	s.must(s.a.Tree.Set(schema.SyncModeInForce.Of("r", "a").To(mode)))
@@ -113,7 +113,7 @@ func (s *story) step(name string) {
 		s.must(s.a.Tree.Unlink(s.registry.storedLeases().Path))
 		s.step("restart")
 	case "lease-expires":
-		time.Sleep(takeover.ClientLease)
+		time.Sleep(failover.ClientLease)
 	case "voters":
 		record := schema.RoleRecord{Holder: "a", Phase: schema.RoleHeld, Limits: schema.RoleLimits{Sync: 1}}
 		s.must(s.a.Tree.Set(schema.Role.Of("r", "a").To(record)))
@@ -409,7 +409,7 @@ func TestIdleClientAfterAutomaticTakeover(t *testing.T) {
 		event := schema.Takeover{Term: 2, From: "a", To: "b", End: s.received.String(), MaxLoss: want.maxLoss}
 		record := schema.RoleRecord{Term: 2, Holder: "b", Phase: schema.RoleClaimed, Takeovers: []schema.Takeover{event}}
 		s.promote(schema.Role.Of("r", "b").To(record))
-		time.Sleep(takeover.ClientLease)
+		time.Sleep(failover.ClientLease)
 		s.wantContinues(want.continues)
 	})
 }

@@ -4,12 +4,12 @@ import (
 	"time"
 
 	"mars/cluster/internal/daemon/owned"
-	"mars/cluster/internal/model/takeover"
+	"mars/cluster/internal/model/failover"
 	"mars/internal/format/schema"
 	"mars/symlinktree"
 )
 
-// Without voters, the promise of promise.go is a lease; see takeover.ClientLease. A secondary requests it by publishing
+// Without voters, the promise of promise.go is a lease; see failover.ClientLease. A secondary requests it by publishing
 // the time of its own clock, and the primary repeats that value in the promise. The secondary counts from the request,
 // and the primary from its arrival. So the primary keeps the lease for longer, whatever the two clocks show.
 
@@ -104,7 +104,7 @@ func (g *Registry) grantLeases(runs map[string]symlinktree.Stamp, members int) (
 	for m, run := range runs {
 		request := g.leases.requests[m]
 		if request.value != 0 && !request.arrived.IsZero() {
-			g.leases.granted[m] = lease{request: request.value, run: run, expiry: request.arrived.Add(takeover.ClientLease)}
+			g.leases.granted[m] = lease{request: request.value, run: run, expiry: request.arrived.Add(failover.ClientLease)}
 		}
 		if granted := g.leases.granted[m]; granted.request != 0 && granted.run == run {
 			values[m] = granted.request
@@ -155,7 +155,7 @@ func (g *Registry) LeasedMembers() int {
 func (g *Registry) recallLeases() {
 	t := g.r.Tree
 	waits := isSync(g.modeInForce()) && !g.staysInModeSync() && g.leaseLeft() > 0
-	if waits && takeover.LeaseRecall(t, g.r.Res, g.r.Node) == 0 {
+	if waits && failover.LeaseRecall(t, g.r.Res, g.r.Node) == 0 {
 		g.addresses.logFailure(t.Touch(g.flushedAt().Path, symlinktree.Deleted))
 	}
 }
@@ -165,7 +165,7 @@ func (g *Registry) recallLeases() {
 func (g *Registry) returnLease() {
 	t := g.r.Tree
 	primary := g.lastPrimary()
-	if primary != "" && primary != g.r.Node && g.run < takeover.LeaseRecall(t, g.r.Res, primary) {
+	if primary != "" && primary != g.r.Node && g.run < failover.LeaseRecall(t, g.r.Res, primary) {
 		g.run = t.Clock().Now()
 	}
 }

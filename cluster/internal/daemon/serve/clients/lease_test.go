@@ -5,7 +5,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"mars/cluster/internal/model/takeover"
+	"mars/cluster/internal/model/failover"
 	"mars/internal/format/schema"
 	"mars/logfile"
 )
@@ -53,7 +53,7 @@ func TestIdleClientLeaseWakesWorkers(t *testing.T) {
 		for s.registry.LeasedMembers() > 0 {
 			<-s.a.Woken()
 		}
-		if waited := time.Since(start); waited > takeover.ClientLease {
+		if waited := time.Since(start); waited > failover.ClientLease {
 			t.Errorf("a has kept its mode for %v", waited)
 		}
 	})

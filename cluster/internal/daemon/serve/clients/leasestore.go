@@ -3,7 +3,7 @@ package clients
 import (
 	"time"
 
-	"mars/cluster/internal/model/takeover"
+	"mars/cluster/internal/model/failover"
 	"mars/internal/format/schema"
 	"mars/internal/sys/uptime"
 	"mars/symlinktree"
@@ -34,7 +34,7 @@ func (g *Registry) storeLeases() error {
 // inheritLeases continues the leases that an earlier marsd can have granted.
 func (g *Registry) inheritLeases() {
 	expiryOf := func(sinceBoot time.Duration) time.Time {
-		return time.Now().Add(min(sinceBoot-uptime.Now(), takeover.ClientLease))
+		return time.Now().Add(min(sinceBoot-uptime.Now(), failover.ClientLease))
 	}
 	stored := g.storedLeases().Get(g.r.Tree)
 	if stored.Boot != "" && stored.Boot == uptime.Boot() {
@@ -52,7 +52,7 @@ func (g *Registry) inheritLeases() {
 	s := g.r.Tree.Snapshot()
 	for _, m := range symlinktree.Members(s, g.r.Res) {
 		if m != g.r.Node && schema.LeaseRequest.Of(g.r.Res, m).Exists(s) {
-			g.leases.granted[m] = lease{run: schema.MemberRun.Of(g.r.Res, m).Get(s), expiry: expiryOf(takeover.ClientLease)}
+			g.leases.granted[m] = lease{run: schema.MemberRun.Of(g.r.Res, m).Get(s), expiry: expiryOf(failover.ClientLease)}
 		}
 	}
 }

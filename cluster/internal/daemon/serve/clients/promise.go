@@ -6,7 +6,7 @@ import (
 
 	"mars/cluster/history"
 	"mars/cluster/internal/model/buildtag"
-	"mars/cluster/internal/model/takeover"
+	"mars/cluster/internal/model/failover"
 	"mars/internal/format/schema"
 	"mars/logfile"
 	"mars/symlinktree"
@@ -88,7 +88,7 @@ func (g *Registry) modeInForce() symlinktree.SyncMode {
 // staysInModeSync reports whether mode sync is in force, and no mode with fewer members or with a timeout is set.
 func (g *Registry) staysInModeSync() bool {
 	inForce := g.modeInForce()
-	return isSync(inForce) && takeover.WaitsFor(schema.SyncMode.Of(g.r.Res).Get(g.r.Tree), inForce.Members)
+	return isSync(inForce) && failover.WaitsFor(schema.SyncMode.Of(g.r.Res).Get(g.r.Tree), inForce.Members)
 }
 
 // awaitsStandbys reports whether the role record makes a FLUSH wait. It does until the voters have accepted another mode.
@@ -122,9 +122,9 @@ func (g *Registry) keepsAnswered(s *symlinktree.Snapshot, end logfile.Position) 
 	if schema.Role.Of(g.r.Res, g.r.Node).Get(s).HeldBy(g.r.Node) {
 		return true, time.Time{}
 	}
-	expiry = takeover.LeaseExpiry(s, g.r.Res, end.Log.Host, g.r.Node)
+	expiry = failover.LeaseExpiry(s, g.r.Res, end.Log.Host, g.r.Node)
 	left := time.Until(expiry)
-	clockWentBack := left > takeover.ClientLease
+	clockWentBack := left > failover.ClientLease
 	return left > 0 && !clockWentBack, expiry
 }
 

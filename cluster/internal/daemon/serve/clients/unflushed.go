@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"mars/cluster/history"
-	"mars/cluster/internal/model/takeover"
+	"mars/cluster/internal/model/failover"
 	"mars/internal/format/schema"
 	"mars/internal/sys/logkey"
 	"mars/internal/sys/uptime"
@@ -28,7 +28,7 @@ func resends(t schema.Getter, r symlinktree.Resource, host string) bool {
 // mayLoseUnflushed reports whether node takes over in mode sync. current is its last log. An orderly stop of the old
 // primary proves nothing: it can have started again without contact.
 func mayLoseUnflushed(s *symlinktree.Snapshot, r symlinktree.Resource, node string, current logfile.Name) bool {
-	_, forced := takeover.Accepted(s, r, node, current)
+	_, forced := failover.Accepted(s, r, node, current)
 	takesOver := forced || current.Host != node // marsadm can have been killed before it wrote accept-loss
 	return takesOver && isLossless(s, r, node) && slices.ContainsFunc(symlinktree.Members(s, r), func(m string) bool {
 		return m != node && schema.SyncModeInForce.Of(r, m).Get(s).Members > 0

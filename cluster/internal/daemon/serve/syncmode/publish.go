@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"mars/cluster/internal/model/auto"
+	"mars/cluster/internal/model/failover"
 	"mars/cluster/internal/model/message"
-	"mars/cluster/internal/model/takeover"
 	"mars/device"
 	"mars/internal/format/schema"
 	"mars/symlinktree"
@@ -101,8 +101,8 @@ func (p *Part) unansweredFlush(s *symlinktree.Snapshot, c device.ConfirmStatus) 
 		advice = fmt.Sprintf("marsadm why %s tells how to end that", p.Res)
 	} else if !schema.Primary.Of(p.Res).Is(s, p.Node) {
 		advice += " once " + p.Node + " is designated again"
-	} else if !takeover.WaitsFor(schema.SyncMode.Of(p.Res).Get(s), c.Members) {
-		advice = "the new sync mode " + takeover.LeaseDelay
+	} else if !failover.WaitsFor(schema.SyncMode.Of(p.Res).Get(s), c.Members) {
+		advice = "the new sync mode " + failover.LeaseDelay
 	}
 	return fmt.Sprintf("FLUSH of %s on %s is not answered until %d of the other members have the log (%s); %s",
 		p.Res, p.Node, c.Members, advice, cause)

@@ -1,0 +1,67 @@
+package pitrops
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"sync"
+
+	"mars/cluster/internal/command/control"
+	"mars/cluster/internal/model/refusal"
+	"mars/cluster/internal/storage/feed"
+	"mars/internal/format/schema"
+	"mars/internal/sys/wait"
+)
+
+// Content sends the whole content of a resource. It is called again after a restart of marsd.
+type Content func(context.Context, *feed.Client) error
+
+// WithFeed calls fill, which waits for job.Fill with the token, and meanwhile sends the content to marsd. An error
+// of the content ends fill, and is the result.
+func WithFeed(ctx context.Context, s *control.Session, token string, content Content, fill func(context.Context) error) error {
+	ctx, cancel := context.WithCancel(ctx)
+	var failed error
+	var feeding sync.WaitGroup
+	feeding.Go(func() {
+		defer cancel()
+		for failed == nil && wait.Sleep(ctx, s.Env.Poll) == nil {
+			if state := schema.Feed.Of(s.Res, s.Node).Get(s.Tree); state.Token == token { // fill reads the tree
+				failed = feedOnce(ctx, s, state, content)
+			}
+		}
+	})
+	err := fill(ctx)
+	cancel()
+	feeding.Wait()
+	if failed != nil {
+		return failed
+	}
+	return err
+}
+
+// feedOnce returns when one connection has ended. If marsd has ended it, the answer to the order has the cause.
+func feedOnce(ctx context.Context, s *control.Session, state schema.FeedState, content Content) error {
+	conn, err := s.Env.Dial(ctx, "unix", state.Socket)
+	if errors.Is(err, os.ErrPermission) {
+		return err
+	} else if err != nil {
+		return nil // the link can be of an earlier marsd
+	}
+	defer conn.Close()
+	defer context.AfterFunc(ctx, func() { conn.Close() })()
+	client := feed.NewClient(conn, state.Token, s.Timeout)
+	if err = content(ctx, client); err == nil {
+		err = client.End()
+	}
+	switch {
+	case err == nil:
+		feed.AwaitClose(conn)
+	case ctx.Err() != nil:
+	case !errors.Is(err, feed.ErrBroken):
+		return err
+	case errors.Is(err, os.ErrDeadlineExceeded):
+		return refusal.New(fmt.Sprintf("marsadm why %s", s.Res), "marsd has taken no data for %v", s.Timeout)
+	}
+	return nil
+}

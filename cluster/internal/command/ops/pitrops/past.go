@@ -1,0 +1,306 @@
+package pitrops
+
+import (
+	"context"
+	"fmt"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"mars/cluster/internal/command/change"
+	"mars/cluster/internal/command/control"
+	"mars/cluster/internal/command/rules"
+	"mars/cluster/internal/model/job"
+	"mars/cluster/internal/model/policy"
+	"mars/cluster/internal/model/refusal"
+	"mars/cluster/status"
+	"mars/internal/format/schema"
+	"mars/internal/storage/snapshot"
+	"mars/internal/storage/timeline"
+	"mars/symlinktree"
+)
+
+// SetRetention sets how much of the past this node keeps, and waits until its timeline has begun. Without Force it
+// refuses a policy that deletes a part of the past.
+func SetRetention(ctx context.Context, s *control.Session, p schema.RetentionPolicy) error {
+	if err := policy.CheckRetention(p); err != nil {
+		return err
+	} else if s.Host != s.Node {
+		return refusal.New("run it on "+s.Host, "only %s itself can set its retention", s.Host)
+	}
+	if err := rules.CheckSnapshotSupport(s.Tree, s.Node); err != nil {
+		return err
+	}
+	if p.Keep == 0 && schema.Archived.Of(s.Res, s.Host).Get(s.Tree).Keep > 0 {
+		return refusal.InUse.New(fmt.Sprintf("marsadm set-archive %s off", s.Res), "the archive of %s reads its past", s.Host)
+	}
+	if err := rules.CheckWishOff(s.Status(), policy.Retention); err != nil && p.Keep == 0 {
+		return err
+	}
+	if p.Keep == 0 || p.MaxSize != 0 {
+		if err := rules.CheckUnprotected(s.Tree, s.Res, s.Host, "end or limit its retention"); err != nil {
+			return err
+		}
+	}
+	if lost, err := RetentionLoss(s, p); err == nil && lost != "" {
+		if !s.Force {
+			return refusal.WouldLoseData.New("--force sets it anyway; --daily and --max-size that are left out are reset",
+				"this retention deletes %s", lost)
+		}
+		s.WarnOfLoss("this retention of %s deletes %s", s.Res, lost)
+	}
+	batch := append(change.Mkdirs(schema.MemberLocalDir.Of(s.Res, s.Host)), change.Set(schema.Retention.Of(s.Res, s.Host).To(p)))
+	if err := s.Apply(append(batch, rules.PlanTypedSetting(s.Tree, s.Res, s.Host, policy.Retention)...)); err != nil {
+		return err
+	}
+	if !s.NoWait && !s.DryRun && s.DaemonRuns() {
+		if err := awaitRetention(ctx, s, p); err != nil {
+			return err
+		}
+	}
+	if p.Keep == 0 {
+		s.Done("%s keeps no past of %s", s.Host, s.Res)
+	} else {
+		s.Done("%s keeps of %s: %s", s.Host, s.Res,
+			status.TimelineReport{Keep: int64(p.Keep / time.Second), Daily: p.Daily, MaxSize: p.MaxSize}.Wanted())
+	}
+	return nil
+}
+
+// RetentionLoss returns in words what a policy deletes at once of the past of this node; "" if nothing.
+func RetentionLoss(s *control.Session, p schema.RetentionPolicy) (string, error) {
+	line, err := ReadTimeline(s)
+	if err != nil {
+		return "", err
+	}
+	return snapshot.Deletes(timeline.Policy(p), line, schema.Retained.Of(s.Res, s.Node).Get(s.Tree).Bytes, s.Env.Now()), nil
+}
+
+// awaitRetention waits until marsd applies a policy, and has a point if the disk allows one.
+func awaitRetention(ctx context.Context, s *control.Session, p schema.RetentionPolicy) error {
+	var state schema.TimelineState
+	var obstacle error
+	err := s.Await(ctx, s.Where(), "marsd applies the retention", []string{schema.StatusDir.Of(s.Res, s.Host).Path},
+		func(t *symlinktree.Snapshot) (bool, string) {
+			state = schema.Retained.Of(s.Res, s.Host).Get(t)
+			obstacle = rules.CheckDiskHasPosition(t, s.Res, s.Host)
+			if state.Policy() != p {
+				return false, "marsd has not answered yet"
+			}
+			return p.Keep == 0 || state.Growing || state.Short != "" || obstacle != nil, "marsd takes the first point"
+		})
+	switch {
+	case err != nil || p.Keep == 0 || state.Growing:
+	case obstacle != nil:
+		s.Warn("the timeline begins later: %v", obstacle)
+	default:
+		s.Warn("the timeline has not begun: %s", state.Why)
+	}
+	return err
+}
+
+// ReadTimeline reads the past that this node keeps.
+func ReadTimeline(s *control.Session) (timeline.Timeline, error) {
+	return snapshot.ReadTimeline(s.Env.FS, filepath.Join(s.Tree.Root(), schema.MemberLocalDir.Of(s.Res, s.Node).Path))
+}
+
+// keepers returns the members that keep the past.
+func keepers(s *control.Session) []string {
+	return slices.DeleteFunc(status.Members(s.Tree, string(s.Res)), func(m string) bool {
+		return !schema.Retained.Of(s.Res, m).Exists(s.Tree)
+	})
+}
+
+func otherKeepers(s *control.Session) []string {
+	return slices.DeleteFunc(keepers(s), func(m string) bool { return m == s.Host })
+}
+
+// NeedRetention refuses unless this node keeps the past.
+func NeedRetention(s *control.Session) error {
+	switch others := keepers(s); {
+	case slices.Contains(others, s.Node):
+		return nil
+	case len(others) > 0:
+		return refusal.NotFound.New("run it on "+rules.Words(others), "%s keeps no past of %s", s.Node, s.Res)
+	}
+	return noRetention(s)
+}
+
+func noRetention(s *control.Session) error {
+	return refusal.NotFound.New(fmt.Sprintf("marsadm set-retention %s 24h keeps it from now on", s.Res),
+		"no member keeps the past of %s", s.Res)
+}
+
+// parseMoment reads a moment that a user has typed. It adds the position of a mark if the tree has that.
+func parseMoment(s *control.Session, text string) (timeline.Moment, error) {
+	now := s.Env.Now()
+	m, err := timeline.ParseMoment(text, now)
+	switch {
+	case err != nil:
+		return m, refusal.Usage("%v", err)
+	case m.Time.After(now):
+		return m, refusal.NotFound.New(fmt.Sprintf("marsadm timeline %s", s.Res), "%s is in the future: it is %s now",
+			m.Text(), timeline.TimeText(now))
+	case m.Mark != "":
+		m.At = schema.Mark.Of(s.Res, m.Mark).Get(s.Tree).At
+	}
+	return m, nil
+}
+
+// readMoment is parseMoment, but takes the age 6M from a script, with a warning.
+func readMoment(s *control.Session, text string) (timeline.Moment, error) {
+	if m, warning, _ := timeline.ParseScriptMoment(text, s.Env.Now()); warning != "" && s.Consent == nil {
+		s.Warn("%s", warning)
+		return m, nil
+	}
+	return parseMoment(s, text)
+}
+
+// lagTolerance is by how much a time may lie after what a member has replayed.
+const lagTolerance = 5 * time.Second
+
+// LocalMoment reads a moment of the timeline of this node. A snapshot stands for its position.
+func LocalMoment(s *control.Session, text string) (timeline.Moment, error) {
+	list, err := namedSnapshots(s, text)
+	if len(list) > 0 {
+		var x status.SnapshotReport
+		x, err = oneSnapshot(s, list)
+		text = x.Position
+	}
+	if err != nil {
+		return timeline.Moment{}, err
+	}
+	return keptMoment(s, text)
+}
+
+// keptMoment is LocalMoment for a moment that is no snapshot.
+func keptMoment(s *control.Session, text string) (timeline.Moment, error) {
+	m, err := readMoment(s, text)
+	if err == nil {
+		err = NeedRetention(s)
+	}
+	if lag := s.Status().Report(s.Node).Replay.Lag; err == nil && lag != nil {
+		if end := s.Env.Now().Add(-time.Duration(*lag * float64(time.Second))); m.Time.After(end.Add(lagTolerance)) {
+			err = refusal.NotFound.New(fmt.Sprintf("marsadm why %s", s.Res),
+				"%s is outside the timeline: %s lags, and has the writes up to %s",
+				m.Text(), s.Node, timeline.TimeText(end))
+		}
+	}
+	return m, err
+}
+
+// jobAdvice returns the hints for a job about the past that has failed without a known cause.
+func jobAdvice(s *control.Session) control.Advice {
+	why := fmt.Sprintf("marsadm why %s", s.Res)
+	return control.Advice{job.Failed: why, job.Untold: fmt.Sprintf("marsadm timeline %s; %s", s.Res, why)}
+}
+
+// Mark gives the present position of the primary a name. If no primary answers, it takes that of this node.
+func Mark(ctx context.Context, s *control.Session, name string) error {
+	if err := timeline.CheckMarkName(name); err != nil {
+		return refusal.Usage("%v", err)
+	}
+	link := schema.Mark.Of(s.Res, name)
+	if link.Exists(s.Tree) {
+		return refusal.Exists.New("choose another name for the present moment", "mark %s exists already, at %v", name, link.Get(s.Tree).At)
+	}
+	if err := checkSnapshotHost(ctx, s); err != nil {
+		return err
+	}
+	if err := rules.CheckRoomForMark(s.Tree, s.Res); err != nil {
+		return err
+	}
+	primary := schema.Primary.Of(s.Res).Get(s.Tree)
+	if !rules.Serves(s.Tree, s.Res, primary) || s.Status().Silent(primary) {
+		primary = s.Host
+		if !schema.Disk.Of(s.Res, s.Host).Exists(s.Tree) {
+			return refusal.New("run it on a member", "no primary answers, and %s has no replica", s.Host)
+		}
+	}
+	if err := rules.CheckDiskHasPosition(s.Tree, s.Res, primary); err != nil {
+		return err
+	}
+	if len(keepers(s)) == 0 {
+		s.Warn("no member keeps the past of %s, so the mark cannot be opened: marsadm set-retention %s 24h", s.Res, s.Res)
+	}
+	if s.DryRun {
+		s.Journal.NoteChange()
+		s.Plan("would give the present position of %s on %s the name %s", s.Res, primary, name)
+		return nil
+	}
+	m, err := control.RunJob(ctx, s, "the log has the mark", job.Mark, job.MarkArgs{Name: name}, jobAdvice(s))
+	if err != nil {
+		return err
+	}
+	at := markTime(s, m)
+	if err := s.Apply([]change.Op{change.Set(link.To(schema.MarkedPosition{Time: symlinktree.Stamp(at.UnixNano()), At: m.At.Position}))}); err != nil {
+		return err
+	}
+	s.Reached(m.At.String())
+	s.Done("mark %s of %s is at %v, %s", name, s.Res, m.At, timeline.TimeText(at))
+	return nil
+}
+
+// markTime returns the time whose content a new mark has. It warns if that is not the present.
+func markTime(s *control.Session, m job.MarkResult) time.Time {
+	now := s.Env.Now()
+	const local = "no primary has given its position, so the mark has the position of %s, "
+	switch {
+	case !m.Local || (m.At.Log.Host == s.Host && rules.Serves(s.Tree, s.Res, s.Host)): // an older marsd does not tell
+	case m.Until.IsZero():
+		s.Warn(local+"which can lag by an unknown time", s.Host)
+	default:
+		s.Warn(local+"which is up to %s old", s.Host, status.SpanText(max(0, now.Sub(m.Until).Seconds())))
+		return m.Until.In(now.Location())
+	}
+	return now
+}
+
+// DeleteMark deletes the name of a mark on all members, and its content on this node.
+func DeleteMark(ctx context.Context, s *control.Session, name string) error {
+	if err := timeline.CheckMarkName(name); err != nil {
+		return refusal.Usage("%v", err)
+	}
+	line, _ := ReadTimeline(s) // a timeline that cannot be read has no marks
+	_, keeps := line.Mark(name)
+	if !keeps && !schema.Mark.Of(s.Res, name).Exists(s.Tree) {
+		s.Done("%s has no mark %s on %s", s.Res, name, s.Host)
+		return nil
+	}
+	keeps = slices.Contains(keepers(s), s.Host) // marsd may be about to keep it
+	if keeps {
+		if err := checkSnapshotHost(ctx, s); err != nil {
+			return err
+		}
+	}
+	if err := s.Apply(rules.DeleteAll(s.Tree, schema.Mark.Of(s.Res, name).Path)); err != nil {
+		return err
+	}
+	if keeps && !s.DryRun {
+		if _, err := control.RunJob(ctx, s, "the mark is deleted", job.Unmark, job.MarkArgs{Name: name}, jobAdvice(s)); err != nil {
+			return err
+		}
+	}
+	s.Summarize("delete the mark %s of %s", name, s.Res)
+	s.Done("deleted mark %s of %s", name, s.Res)
+	if others := otherKeepers(s); len(others) > 0 {
+		s.Inform("a member with retention keeps its content until the same command is run there: %s", rules.Words(others))
+	}
+	return nil
+}
+
+// CurrentTimeline is ReadTimeline after the timeline has got everything that this node has acknowledged or replayed.
+func CurrentTimeline(ctx context.Context, s *control.Session) (timeline.Timeline, error) {
+	if err := checkSnapshotHost(ctx, s); err != nil {
+		return timeline.Timeline{}, err
+	}
+	if err := NeedRetention(s); err != nil {
+		return timeline.Timeline{}, err
+	}
+	if !s.DryRun && rules.CheckDiskHasPosition(s.Tree, s.Res, s.Host) == nil {
+		if _, err := control.RunJob(ctx, s, "the disk is at a log position", job.WriteBack, job.None{}, jobAdvice(s)); err != nil {
+			return timeline.Timeline{}, err
+		}
+	}
+	return ReadTimeline(s)
+}

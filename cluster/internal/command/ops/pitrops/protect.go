@@ -1,0 +1,81 @@
+package pitrops
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"mars/cluster/internal/command/change"
+	"mars/cluster/internal/command/control"
+	"mars/cluster/internal/command/rules"
+	"mars/cluster/internal/command/rules/replicarules"
+	"mars/cluster/internal/model/refusal"
+	"mars/cluster/internal/model/setting"
+	"mars/cluster/internal/model/trust"
+	"mars/internal/format/schema"
+	"mars/symlinktree"
+)
+
+// SetProtection sets whether this node protects its past and its snapshots against all orders of other nodes.
+func SetProtection(ctx context.Context, s *control.Session, on bool) error {
+	if s.Host != s.Node {
+		return refusal.New("run it on "+s.Host, "only %s itself can set its protection", s.Host)
+	}
+	switch retention := setting.Retention.InForce(s.Tree, s.Res, s.Host); {
+	case !on:
+	case replicarules.CheckNotPrimary(s.Tree, s.Res, s.Host, false) != nil:
+		return refusal.New("protect the past on a secondary",
+			"%s is primary, and a primary deletes its past when its log needs the space", s.Host)
+	case retention.Keep == 0 || retention.MaxSize != 0:
+		return refusal.New(fmt.Sprintf("marsadm set-retention %s 7d", s.Res),
+			"it needs a retention without --max-size: otherwise a full sync or many writes end the past")
+	}
+	batch := append(change.Mkdirs(schema.MemberLocalDir.Of(s.Res, s.Host)), change.Set(schema.Protect.Of(s.Res, s.Host).To(on)))
+	if link := schema.LastCopy.Of(s.Res, s.Host); on && link.Exists(s.Tree) && !trust.KeepsDeleted(s.Tree, s.Res, s.Host) {
+		batch = slices.Insert(batch, 0, change.Unlink(link.Path)) // of an earlier protection
+	}
+	if err := s.Apply(batch); err != nil {
+		return err
+	}
+	if !s.NoWait && s.DaemonRuns() {
+		shown := schema.Protected.Of(s.Res, s.Host)
+		err := s.Await(ctx, s.Where(), "marsd knows it", []string{s.Res.Dir(), schema.StatusDir.Of(s.Res, s.Host).Path},
+			func(t *symlinktree.Snapshot) (bool, string) {
+				return shown.Get(t) == on, "marsd has not read it yet"
+			})
+		if err != nil && (on ||
+			schema.Disk.Of(s.Res, s.Host).Exists(s.Tree)) { // else it has followed an order to leave
+			return err
+		}
+	}
+	if on {
+		s.Done("%s protects its past and its snapshots of %s against other nodes", s.Host, s.Res)
+	} else {
+		s.Done("%s follows all orders for %s", s.Host, s.Res)
+	}
+	return nil
+}
+
+// CheckNotDeleted refuses to change the protected last copy of a deleted resource.
+func CheckNotDeleted(s *control.Session) error {
+	if _, err := s.Tree.Rescan(schema.MemberLocalDir.Of(s.Res, s.Node).Path); err != nil || !trust.KeepsDeleted(s.Tree, s.Res, s.Host) {
+		return err
+	}
+	return refusal.WouldLoseData.New(fmt.Sprintf("marsadm why %s", s.Res), "it was deleted, and %s protects its last copy", s.Host)
+}
+
+// CheckOrderable refuses to change the replica of another host that protects its past, and a protected replica to which no
+// member sends data: its sync would never end, and its past cannot be opened meanwhile.
+func CheckOrderable(s *control.Session) error {
+	if err := CheckNotDeleted(s); err != nil {
+		return err
+	}
+	if trust.KeepsRemoved(s.Tree, s.Res, s.Host) {
+		return refusal.WouldLoseData.New(fmt.Sprintf("marsadm why %s", s.Res),
+			"another node has removed %s from it, so %[1]s gets no data, and only protects its past", s.Host)
+	}
+	if s.Host == s.Node {
+		return nil
+	}
+	return rules.CheckUnprotected(s.Tree, s.Res, s.Host, "let other nodes change its replica")
+}

@@ -1,0 +1,158 @@
+// Package signing signs the links of a node, and keeps the signatures of other nodes, so that their links can be passed
+// on. One signature covers the links that are sent together.
+//
+// # Guarantees
+//
+// A proof that a relay has sent is kept only after it was checked, unless the key of its author is not known yet.
+//
+// # Non-guarantees
+//
+// Proofs are stored within a second after their links. After a crash a link can lack its proof: then peers get the last
+// value that has one, and this node asks them for the missing proof (DirsWithout).
+package signing
+
+import (
+	"log/slog"
+	"slices"
+	"sync"
+
+	"mars/cluster/internal/model/trust"
+	"mars/internal/format/schema"
+	"mars/internal/sys/vfs"
+	"mars/symlinktree"
+	"mars/transport"
+)
+
+// Config is what a Keeper needs of its node.
+type Config struct {
+	Node string
+	FS   vfs.FS
+	Log  *slog.Logger
+	Tree *symlinktree.Tree
+}
+
+// Keeper has the newest proven entry of each link. Its methods may be called concurrently.
+type Keeper struct {
+	cfg        Config
+	file       file
+	signatures signatures
+
+	mu     sync.Mutex
+	proven map[string]provenEntry // by path
+	queue  []provenEntry          // not stored yet
+}
+
+// provenEntry is an entry with its proof.
+type provenEntry struct {
+	transport.TreeEntry
+	key string // that has made the proof; "" if no key was pinned when it arrived
+
+	// before is the entry that this one has replaced. A proof is kept before its entry is merged, so the tree can still
+	// have that one.
+	before transport.TreeEntry
+}
+
+// Open returns a Keeper with the stored proofs. Run stores new ones.
+func Open(cfg Config) *Keeper {
+	k := &Keeper{cfg: cfg, proven: make(map[string]provenEntry)}
+	k.load()
+	return k
+}
+
+// EntryOf returns the link that an entry on the wire stands for.
+func EntryOf(e transport.TreeEntry) symlinktree.Entry {
+	return symlinktree.Entry{Path: e.Path, Value: e.Value, Stamp: symlinktree.Stamp(e.Stamp)}
+}
+
+// Attach returns entries with their proofs, for a peer. It signs those of this node.
+func (k *Keeper) Attach(id *transport.Identity, list []symlinktree.Entry) []transport.TreeEntry {
+	out := make([]transport.TreeEntry, 0, len(list))
+	var own []int // indexes in out
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	for _, e := range list {
+		p, has := k.proven[e.Path]
+		switch {
+		case has && EntryOf(p.TreeEntry) == e:
+			out = append(out, p.TreeEntry)
+			continue
+		case has && EntryOf(p.before) == e:
+			out = append(out, p.before)
+			continue
+		case trust.Author(e, schema.Find(e.Path)) == k.cfg.Node:
+			own = append(own, len(out))
+		case has && !e.IsDeleted() && p.Stamp < int64(e.Stamp):
+			out = append(out, p.TreeEntry) // the peer may refuse e
+		}
+		out = append(out, transport.TreeEntry{Path: e.Path, Value: e.Value, Stamp: int64(e.Stamp)})
+	}
+	for some := range slices.Chunk(own, transport.MaxProven) {
+		entries := make([]transport.TreeEntry, len(some))
+		for i, at := range some {
+			entries[i] = out[at]
+		}
+		signed := id.Prove(entries)
+		for _, at := range some {
+			out[at].Proof = signed
+			k.proven[out[at].Path] = provenEntry{TreeEntry: out[at]}
+		}
+	}
+	return out
+}
+
+// Check reports whether author has written an entry that sender has sent, and keeps its proof. If both are the same
+// node, the connection proves that.
+func (k *Keeper) Check(sender, author string, e transport.TreeEntry) bool {
+	key, direct := schema.Key.Of(author).Get(k.cfg.Tree).Key, author == sender
+	k.mu.Lock()
+	was := k.proven[e.Path]
+	k.mu.Unlock()
+	switch {
+	case key != "" && was.key == key && EntryOf(was.TreeEntry) == EntryOf(e):
+		return true
+	case !e.Proof.Covers(e):
+		return direct
+	case !direct && key != "" && !k.signatures.valid(e.Proof, key):
+		return false
+	case author != k.cfg.Node:
+		k.keep(provenEntry{TreeEntry: e, key: key})
+	}
+	return direct || key != ""
+}
+
+// keep notes a proof, unless a newer entry has one by the same key.
+func (k *Keeper) keep(p provenEntry) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	was, has := k.proven[p.Path]
+	if has && was.key == p.key && was.Stamp >= p.Stamp {
+		return
+	}
+	p.before = was.TreeEntry
+	k.proven[p.Path] = p
+	if !schema.Time.Row.Matches(p.Path) { // an idle node writes nothing
+		k.enqueue(p)
+	}
+}
+
+// Newest returns the newest entry of a link that has a proof.
+func (k *Keeper) Newest(path string) symlinktree.Entry {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return EntryOf(k.proven[path].TreeEntry)
+}
+
+// DirsWithout returns the directories with links of other nodes that have a key, for which there is no proof by it.
+func (k *Keeper) DirsWithout(s *symlinktree.Snapshot) []string {
+	lacks := func(e symlinktree.Entry) bool {
+		author := trust.Author(e, schema.Find(e.Path))
+		if author == "" || author == k.cfg.Node || !trust.CanProve(s, author) || schema.Time.Row.Matches(e.Path) {
+			return false
+		}
+		k.mu.Lock()
+		p := k.proven[e.Path]
+		k.mu.Unlock()
+		return EntryOf(p.TreeEntry) != e || p.key != schema.Key.Of(author).Get(s).Key
+	}
+	return slices.DeleteFunc(s.AllDirs(), func(dir string) bool { return !slices.ContainsFunc(s.Dir(dir), lacks) })
+}

@@ -1,0 +1,181 @@
+package raftstore
+
+import (
+	"bufio"
+	"context"
+	"io"
+	"sync"
+	"time"
+
+	"mars/internal/sys/wait"
+)
+
+const (
+	keepAlive = time.Second
+	// silence ends a connection or a dial, because TCP waits ever longer before it repeats a packet.
+	silence = 2500 * time.Millisecond
+	// The time between two dials doubles from minRedial to keepAlive.
+	minRedial = 100 * time.Millisecond
+	// lineLife is how long a line to a node that is no voter stays unused.
+	lineLife = 10 * time.Second
+)
+
+// line keeps a connection to another node.
+type line struct {
+	queue  chan frame
+	redial chan struct{} // the node has connected, so it runs
+	unused *time.Timer
+	ctx    context.Context
+}
+
+// delivery is a frame for the voter.
+type delivery struct {
+	frame
+	from  string
+	reply chan<- frame
+}
+
+// offer drops v if the queue is full or nil. Raft and Swap repeat what is lost.
+func offer[T any](queue chan<- T, v T) {
+	select {
+	case queue <- v:
+	default:
+	}
+}
+
+func (a *Arbiter) deliver(d delivery) {
+	if a.greeting.Load() != nil {
+		offer(a.inbox, d)
+	}
+}
+
+// queueTo returns the queue of the line to another node, and starts that line if necessary.
+func (a *Arbiter) queueTo(node string) chan<- frame {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if node == "" || node == a.cfg.Node || a.ctx.Err() != nil {
+		return nil
+	}
+	l := a.lines[node]
+	if l == nil || l.ctx.Err() != nil {
+		ctx, cancel := context.WithCancel(a.ctx)
+		l = &line{make(chan frame, queueLength), make(chan struct{}, 1), time.AfterFunc(lineLife, cancel), ctx}
+		a.lines[node] = l
+		a.dialers.Go(func() { a.dial(node, l) })
+	}
+	l.unused.Reset(lineLife)
+	return l.queue
+}
+
+func (a *Arbiter) dial(node string, l *line) {
+	defer l.unused.Stop()
+	for pause := minRedial; l.ctx.Err() == nil; pause = min(2*pause, keepAlive) {
+		ctx, cancel := context.WithCancel(l.ctx)
+		next, limit := time.After(pause), time.AfterFunc(silence, cancel)
+		_ = a.cfg.Connect(ctx, node, silence, func(conn io.ReadWriteCloser) error { // the exchange of links reports a failed peer
+			limit.Stop()
+			a.exchange(node, conn, l.queue, true)
+			return nil
+		})
+		limit.Stop()
+		cancel()
+		for len(l.queue) > 0 {
+			<-l.queue
+		}
+		select {
+		case <-next:
+		case <-l.redial:
+		case <-l.ctx.Done():
+		}
+	}
+}
+
+// Serve answers a connection of a full member until that or Run ends.
+func (a *Arbiter) Serve(peer string, conn io.ReadWriteCloser) {
+	a.exchange(peer, conn, make(chan frame, queueLength), false)
+}
+
+// exchange sends the queue and receives frames until the connection fails.
+func (a *Arbiter) exchange(peer string, conn io.ReadWriteCloser, queue chan frame, dialed bool) {
+	var writer sync.WaitGroup
+	defer writer.Wait()
+	ctx, cancel := context.WithCancel(a.ctx)
+	defer cancel()
+	context.AfterFunc(ctx, func() { _ = conn.Close() })
+	limit := time.AfterFunc(silence, cancel)
+	defer limit.Stop()
+	write := func() {
+		defer cancel()
+		a.write(ctx, conn, queue)
+	}
+	if dialed {
+		writer.Go(write)
+	}
+	r := bufio.NewReader(watchedReader{conn, limit})
+	for first := true; ; first = false {
+		f, _, err := readFrame(r)
+		if err != nil || f.Group != a.cfg.Group {
+			return
+		}
+		a.timing.take(peer, f, first)
+		if first && !dialed {
+			writer.Go(write)
+			a.redial(peer)
+		}
+		if f.Answer != nil {
+			offer(a.answers, f)
+		}
+		if f.ID != 0 || f.Call != nil {
+			a.deliver(delivery{f, peer, queue})
+		}
+	}
+}
+
+func (a *Arbiter) redial(node string) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if l := a.lines[node]; l != nil {
+		wait.TrySend(l.redial)
+	}
+}
+
+// write sends the queue. It sends only the greeting at first, and when it has been idle.
+func (a *Arbiter) write(ctx context.Context, conn io.Writer, queue <-chan frame) {
+	idle := time.NewTimer(0)
+	defer idle.Stop()
+	for {
+		var f frame
+		select {
+		case f = <-queue:
+		case <-idle.C:
+		case <-ctx.Done():
+			return
+		}
+		f.Group = a.cfg.Group
+		f.news = a.timing.own()
+		if g := a.greeting.Load(); g != nil {
+			f.greeting = *g
+		}
+		if _, err := conn.Write(f.encode()); err != nil {
+			return
+		}
+		idle.Reset(untilBeat())
+	}
+}
+
+// untilBeat returns about keepAlive. All such waits end together, so that they need one wake-up.
+func untilBeat() time.Duration {
+	now := time.Now()
+	return now.Add(keepAlive).Round(keepAlive).Sub(now)
+}
+
+// watchedReader restarts a timer with each read, so that a long frame is no silence.
+type watchedReader struct {
+	io.Reader
+	limit *time.Timer
+}
+
+func (r watchedReader) Read(p []byte) (int, error) {
+	r.limit.Reset(silence)
+	return r.Reader.Read(p)
+}

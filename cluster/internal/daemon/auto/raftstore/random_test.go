@@ -1,0 +1,257 @@
+package raftstore
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"sync"
+	"syscall"
+	"testing"
+	"time"
+
+	"mars/internal/sys/wait"
+	"mars/internal/testkit/crashfs"
+	"mars/internal/testkit/faultnet"
+	"mars/internal/testkit/overlay"
+	"mars/internal/testkit/testutil"
+)
+
+const sharedKey = "shared"
+
+// oracle checks the contract of Swap. Each node changes sharedKey, and the key of its name. A value has the number of its
+// call and the version that it replaces.
+type oracle struct {
+	mu        sync.Mutex
+	calls     int
+	newest    map[string]uint64 // by key, of all answers
+	successor map[string]string // by key and version
+	succeeded map[string]int    // by node, its last successful call
+	own       map[string]uint64 // by node, the version of its key after that call
+	faults    []string
+}
+
+func newOracle() *oracle {
+	return &oracle{newest: map[string]uint64{}, successor: map[string]string{}, succeeded: map[string]int{}, own: map[string]uint64{}}
+}
+
+func (o *oracle) client(ctx context.Context, a *Arbiter) {
+	known := map[string]uint64{}
+	for reads := 2; wait.Sleep(ctx, 400*time.Millisecond) == nil; reads-- { // a change would hide a late call
+		o.mu.Lock()
+		o.calls++
+		number, least := o.calls, maps.Clone(o.newest)
+		o.mu.Unlock()
+		var changes []Entry
+		for _, key := range []string{sharedKey, a.cfg.Node} {
+			if reads <= 0 {
+				changes = append(changes, Entry{key, known[key], fmt.Append(nil, number, known[key])})
+				least[key] = max(least[key], known[key]+1)
+			}
+		}
+		short, cancel := context.WithTimeout(ctx, time.Second)
+		got, err := a.Swap(short, changes)
+		cancel()
+		if err != nil {
+			reads = 6
+			continue
+		}
+		o.check(a.cfg.Node, number, got, known, least)
+	}
+}
+
+func (o *oracle) check(node string, number int, got []Entry, known, least map[string]uint64) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	fault := func(key, text string) {
+		o.faults = append(o.faults, fmt.Sprintf("call %d of %s: key %s %s", number, node, key, text))
+	}
+	for _, e := range got {
+		var writer, replaced int
+		_, _ = fmt.Sscan(string(e.Value), &writer, &replaced)
+		from, to := fmt.Sprint(e.Key, replaced), fmt.Sprint(e.Version, writer)
+		switch other, seen := o.successor[from]; {
+		case e.Version <= known[e.Key]:
+			fault(e.Key, "has not changed")
+		case seen && other != to:
+			fault(e.Key, "has two successors of one version")
+		case e.Key == node && e.Version != o.own[node] && writer <= o.succeeded[node]:
+			fault(e.Key, "was changed by a call before the last success")
+		}
+		known[e.Key], o.successor[from], o.newest[e.Key] = e.Version, to, max(o.newest[e.Key], e.Version)
+	}
+	for key, version := range least {
+		if known[key] < version {
+			fault(key, "is outdated")
+		}
+	}
+	o.succeeded[node], o.own[node] = number, known[node]
+}
+
+// recover ends all faults, and waits until a new call of each node has succeeded.
+func (o *oracle) recover(w *world) {
+	w.net.Heal()
+	w.start(w.names...)
+	o.mu.Lock()
+	last := o.calls
+	o.mu.Unlock()
+	w.await("all calls succeed", func() bool {
+		o.mu.Lock()
+		defer o.mu.Unlock()
+		return !slices.ContainsFunc(w.names, func(name string) bool { return o.succeeded[name] <= last })
+	})
+	w.settle()
+}
+
+func (w *world) cutPower(name string) {
+	n := w.nodes[name]
+	n.disk.PowerCut()
+	w.stop(name)
+	n.disk = n.disk.Crash(crashfs.Policies[w.rand.IntN(len(crashfs.Policies))], w.rand)
+}
+
+// disturb causes a fault that destroys no store.
+func (w *world) disturb() {
+	name := w.pick(w.names)
+	if leader := w.quorum().Leader; leader != "" && w.rand.IntN(2) == 0 {
+		name = leader
+	}
+	switch n := w.nodes[name]; w.rand.IntN(13) {
+	case 0:
+		n.disk.CutAt(n.disk.Ops() + 1 + w.rand.Uint64N(4))
+		w.pass(time.Second)
+		w.cutPower(name)
+	case 1:
+		for _, name := range w.names {
+			w.cutPower(name)
+		}
+		w.start(w.names...)
+	case 2:
+		w.stop(name)
+		w.start(name)
+	case 3:
+		w.isolate(name)
+	case 4:
+		for range 4 {
+			w.net.SetLink(address(name), address(w.pick(w.others(name))), faultnet.Link{Silent: true})
+		}
+	case 5:
+		w.net.SetAll(faultnet.Link{Delay: faultnet.Distant / 2, Jitter: tick, BreakEvery: 20_000})
+	case 6:
+		n.disk.Inject(crashfs.Fault{Ops: crashfs.OpWrite | crashfs.OpDatasync, After: w.rand.IntN(2), Count: 1, Err: syscall.EIO, Short: true})
+	case 7:
+		if w.quorum().Settled {
+			w.group.Nodes, w.group.Founders = nil, nil
+			for _, i := range w.rand.Perm(len(w.names))[:3+2*w.rand.IntN(2)] {
+				w.group.Nodes = append(w.group.Nodes, w.names[i])
+			}
+		}
+	case 8:
+		w.repeatCalls(name, 300)
+	case 9:
+		n.disk.Inject(crashfs.Fault{Ops: crashfs.OpDatasync, Count: 5, Delay: w.delay(time.Duration(w.rand.IntN(9)) * tick)})
+	default:
+		w.net.Heal()
+		w.start(w.names...)
+	}
+}
+
+// The seed repeats the faults, but not the time-outs of Raft.
+func TestRandomFaults(t *testing.T) {
+	first := testutil.Seed(t)
+	for seed := first; seed < first+testutil.ByTier[uint64](1, 20, 500) && !t.Failed(); seed++ {
+		t.Log("seed", seed)
+		o := newOracle()
+		inWorld(t, seed, 6, o.client, func(w *world) {
+			for range 4 {
+				victim := w.pick(w.group.Nodes)
+				backup := w.nodes[victim].disk.KillState()
+				for range 10 {
+					w.disturb()
+					w.pass(time.Duration(w.rand.IntN(30)) * tick)
+				}
+				o.recover(w)
+				w.stop(victim)
+				w.install(victim)
+				if w.rand.IntN(2) == 0 {
+					w.nodes[victim].disk = backup
+				}
+				o.recover(w)
+			}
+		})
+		if len(o.faults) > 0 {
+			t.Error(o.faults[0])
+		}
+	}
+}
+
+// A lost change arrives after a later success, at a leader that has seen neither.
+func TestDelayedCall(t *testing.T) {
+	for _, restart := range []bool{false, true} {
+		inWorld(t, 1, 4, nil, func(w *world) {
+			o := newOracle()
+			read := func(number int) { o.check("d", number, w.swap("d", time.Minute), map[string]uint64{}, nil) }
+			read(1)
+			w.net.SetAll(faultnet.Link{Silent: true})
+			_, _ = w.try("d", tick, Entry{Key: "d", Value: []byte("2 0")})
+			if restart {
+				w.stop("d")
+			}
+			w.net.Heal()
+			w.start("d")
+			read(3)
+			w.stop(w.group.Nodes...)
+			w.start(w.group.Nodes...)
+			w.settle()
+			w.repeatCalls(w.quorum().Leader, 300)
+			read(4)
+			if len(o.faults) > 0 {
+				w.Errorf("restart %v: %s", restart, o.faults[0])
+			}
+		})
+	}
+}
+
+// The voters cannot detect that all of them were restored together. The oracle has to report the lost changes.
+func TestOracleFindsLostChanges(t *testing.T) {
+	o := newOracle()
+	inWorld(t, 1, 3, o.client, func(w *world) {
+		backups := map[*node]*crashfs.FS{}
+		w.stop(w.names...)
+		for _, n := range w.nodes {
+			backups[n] = n.disk.KillState()
+		}
+		w.start(w.names...)
+		w.await("a change has succeeded", func() bool {
+			o.mu.Lock()
+			defer o.mu.Unlock()
+			return len(o.newest) > 0
+		})
+		w.stop(w.names...)
+		for n, backup := range backups {
+			n.disk = backup
+		}
+		o.recover(w)
+	})
+	if len(o.faults) == 0 {
+		t.Error("the oracle accepts lost changes")
+	}
+}
+
+func TestMutants(t *testing.T) {
+	testutil.Long(t)
+	const dir = "cluster/internal/daemon/auto/raftstore/"
+	for name, m := range map[string]overlay.Patch{
+		"no comparison":  {File: dir + "table.go", Old: "t.Entries[e.Key].Version != e.Version", New: "false"},
+		"late calls":     {File: dir + "table.go", Old: " || c.Number <= s.Number", New: ""},
+		"earlier starts": {File: dir + "table.go", Old: " && s.Index == c.Session", New: ""},
+		"no sync":        {File: dir + "store.go", Old: "s.files[file].Datasync()", New: "nil"},
+		"early answers":  {File: dir + "saver.go", Old: "done := make(chan error, 1)", New: "done := make(chan error, 1); v.send(b.held)"},
+		"early leader":   {File: dir + "voter.go", Old: "kind == pb.MsgVoteResp", New: "false"},
+		"restored store": {File: dir + "members.go", Old: "d.Serials[v.id] > v.serials[v.id]", New: "false"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			testutil.Detects(t, m, "-run=^Test(RandomFaults|Forgetful|Delayed|LateCalls|Durable)", "-count=3", "-failfast")
+		})
+	}
+}

@@ -1,0 +1,177 @@
+// Package badblockrepair is the part of a worker that publishes the lost ranges of its disk, and tries to heal them. Package
+// badblockplan decides, and internal/storage/badblocks has the design.
+package badblockrepair
+
+import (
+	"context"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"mars/cluster/internal/daemon/replica"
+	"mars/cluster/internal/model/badblockstate"
+	"mars/cluster/internal/model/message"
+	"mars/cluster/internal/planning"
+	"mars/cluster/internal/planning/badblockplan"
+	"mars/internal/format/schema"
+	"mars/internal/storage/extent"
+	"mars/internal/sys/logkey"
+	"mars/internal/sys/wait"
+	"mars/symlinktree"
+)
+
+// longestPause lies between two attempts while nothing changes. Each read of a bad sector holds up a disk for seconds.
+const longestPause = time.Hour
+
+// Healer is a replica.Part.
+type Healer struct {
+	replica.NopPart
+	r          *replica.Local
+	ctx        context.Context
+	firstPause time.Duration
+
+	attempts sync.WaitGroup
+	last     *attempt      // nil: there was none since the last range was lost
+	logged   extent.Ranges // the lost ranges as the log of marsd has them
+
+	inherited atomic.Value // see planning.LostFacts
+}
+
+// attempt is one execution of an action of package badblockplan, and the pause after it.
+type attempt struct {
+	suppliers []string // of a Heal
+	order     string   // the token of an Inherit
+	pause     time.Duration
+	cancel    context.CancelFunc
+	ended     atomic.Bool
+	paused    atomic.Bool // the pause has ended, too
+}
+
+// New returns the Healer of a resource. Its pauses begin with firstPause, and double.
+func New(ctx context.Context, r *replica.Local, firstPause time.Duration) *Healer {
+	return &Healer{r: r, ctx: ctx, firstPause: firstPause}
+}
+
+// Collect adds the facts for package badblockplan while the open disk has lost ranges, or is going to inherit some.
+func (h *Healer) Collect(s *symlinktree.Snapshot, f *planning.Facts) {
+	eng := h.r.Engine()
+	if eng == nil {
+		return
+	}
+	order, inherits := badblockstate.Inherited(s, h.r.Res)
+	if !inherits && len(replica.ControlsOf(eng).Lost()) == 0 {
+		return
+	}
+	facts := &planning.LostFacts{}
+	if h.last != nil {
+		isNewOrder := inherits && order.Token != h.last.order
+		facts.Healing = !h.last.ended.Load()
+		facts.Pausing = !h.last.paused.Load() && !isNewOrder
+		facts.Asked = h.last.suppliers
+	}
+	facts.Inherited = h.inheritedToken()
+	planning.PartsOf(f).Lost = facts
+}
+
+func (h *Healer) inheritedToken() string {
+	token, _ := h.inherited.Load().(string)
+	return token
+}
+
+// Execute begins an attempt.
+func (h *Healer) Execute(_ *symlinktree.Snapshot, a planning.Action) (background replica.Transition, handled bool) {
+	switch a := a.(type) {
+	case badblockplan.Heal:
+		next := &attempt{suppliers: a.Suppliers, pause: h.firstPause}
+		if h.last != nil && !a.Changed {
+			next.pause = min(2*h.last.pause, longestPause)
+		}
+		h.begin(next, func(ctx context.Context, eng replica.Controls) error { return eng.HealLost(ctx) })
+	case badblockplan.Inherit:
+		h.begin(&attempt{order: a.Order.Token, pause: h.firstPause}, func(ctx context.Context, eng replica.Controls) error {
+			err := eng.InheritLost(ctx, a.Order.Ranges)
+			if err == nil {
+				h.inherited.Store(a.Order.Token)
+			}
+			return err
+		})
+	default:
+		return nil, false
+	}
+	return nil, true
+}
+
+// begin starts an attempt, unless the disk is closed.
+func (h *Healer) begin(next *attempt, work func(context.Context, replica.Controls) error) {
+	eng := h.r.Engine()
+	if eng == nil {
+		return
+	}
+	ctx, cancel := context.WithCancel(h.ctx)
+	next.cancel = cancel
+	h.forgetAttempt()
+	h.last = next
+	h.attempts.Go(func() {
+		if err := work(ctx, replica.ControlsOf(eng)); err != nil && ctx.Err() == nil {
+			h.r.Log.Warn("cannot read or record the lost ranges; marsd repeats that later", logkey.Err, err)
+		}
+		h.pauseAfter(ctx, next)
+	})
+}
+
+func (h *Healer) pauseAfter(ctx context.Context, a *attempt) {
+	a.ended.Store(true)
+	h.r.Wake()
+	if wait.Sleep(ctx, a.pause) == nil {
+		a.paused.Store(true)
+		h.r.Wake()
+	}
+}
+
+func (h *Healer) forgetAttempt() {
+	if h.last != nil {
+		h.last.cancel()
+		h.last = nil
+	}
+}
+
+// Finish publishes the lost ranges. The link of a closed disk stays as it is.
+func (h *Healer) Finish(s *symlinktree.Snapshot, _ *planning.Facts, _ message.Set) {
+	eng := h.r.Engine()
+	if eng == nil || !h.r.Member() {
+		h.forgetAttempt()
+		return
+	}
+	lost := replica.ControlsOf(eng).Lost()
+	h.logChanges(lost)
+	link := schema.Lost.Of(h.r.Res, h.r.Node)
+	if len(lost) > 0 {
+		published := schema.LostRangesOf(lost)
+		published.Inherited = h.inheritedToken()
+		h.r.Put(link.To(published))
+		return
+	}
+	if _, inherits := badblockstate.Inherited(s, h.r.Res); !inherits {
+		h.forgetAttempt()
+	}
+	if link.Exists(s) {
+		h.r.Delete(link.Path)
+	}
+}
+
+// logChanges names each range, because the link has only the first ones.
+func (h *Healer) logChanges(lost extent.Ranges) {
+	for _, r := range lost.Subtract(h.logged) {
+		h.r.Log.Error("a range is lost, because no reachable member can read it; see marsadm why", "offset", r.Off, "bytes", r.Len)
+	}
+	for _, r := range h.logged.Subtract(lost) {
+		h.r.Log.Info("a lost range was healed or overwritten", "offset", r.Off, "bytes", r.Len)
+	}
+	h.logged = lost
+}
+
+// Close ends the running attempt.
+func (h *Healer) Close() {
+	h.forgetAttempt()
+	h.attempts.Wait()
+}

@@ -1,0 +1,101 @@
+// Package blankcheck is the part of marsd that publishes up to which position the logs of a new resource have only marks.
+// Package unwritten reads the result. The part rests for good after the first write.
+package blankcheck
+
+import (
+	"context"
+	"errors"
+	"io"
+
+	"mars/cluster/history"
+	"mars/cluster/internal/daemon/replica"
+	"mars/cluster/internal/model/message"
+	"mars/cluster/internal/model/unwritten"
+	"mars/cluster/internal/planning"
+	"mars/internal/format/schema"
+	"mars/internal/storage/extent"
+	"mars/logfile"
+	"mars/symlinktree"
+)
+
+// maxScan is the length of the longest log that a round reads, in bytes. A longer one counts as written.
+const maxScan = 256 << 10
+
+var errWritten = errors.New("the log has a write")
+
+// Part scans the logs that this node writes for one resource.
+type Part struct {
+	replica.NopPart
+	ctx     context.Context
+	local   *replica.Local
+	scanned logfile.Position
+	written bool
+}
+
+// New returns the part of a replica. ctx ends its reads.
+func New(ctx context.Context, local *replica.Local) *Part { return &Part{ctx: ctx, local: local} }
+
+// Finish extends the published position to the published length of the current log, which is durable.
+func (p *Part) Finish(_ *symlinktree.Snapshot, f *planning.Facts, _ message.Set) {
+	if p.written || f.Mode != planning.ModeLogging {
+		return
+	}
+	t := p.local.Tree.Snapshot()
+	r := p.local.Res
+	version, published := schema.Version.Of(r, f.Current.Seq, f.Node).Lookup(t)
+	end := logfile.Position{Log: f.Current, Offset: version.Pos}
+	if !published || end == p.scanned {
+		return
+	}
+	p.scanned = end
+	if schema.Placed.Of(r).Get(t).Creator == "" {
+		return
+	}
+	err := p.scan(end)
+	p.written = errors.Is(err, errWritten)
+	if err == nil && unwritten.Until(t, r, history.Read(t, r), f.Node, logfile.Position{Log: end.Log}) {
+		p.local.Put(schema.Unwritten.Of(r, f.Node).To(end))
+	}
+}
+
+// WithdrawDiscarded deletes a published position that lies ahead of a replica, before that leaves the log current and
+// begins to write next. The position belongs to a discarded branch, and a log with data can get the same name. The caller
+// makes the deletion durable before the first write.
+func WithdrawDiscarded(local *replica.Local, current, next logfile.Name) error {
+	link := schema.Unwritten.Of(local.Res, local.Node)
+	proven := link.Get(local.Tree)
+	isAhead := proven.Log.Seq > current.Seq || (proven.Log == next && proven.Offset > 0)
+	if !isAhead {
+		return nil
+	}
+	return local.Tree.Delete(link.Path)
+}
+
+// scan returns nil if a log has only marks up to a position.
+func (p *Part) scan(end logfile.Position) error {
+	chain, _ := p.local.Storage()
+	switch {
+	case end.Offset == 0:
+		return nil
+	case end.Offset > maxScan:
+		return errWritten
+	case chain == nil:
+		return errors.New("the logs are closed")
+	}
+	reader, err := chain.NewReader(end.Log, logfile.ReaderOptions{End: end.Offset})
+	if err != nil {
+		return err
+	}
+	defer reader.Close()
+	for {
+		record, err := reader.Next(p.ctx)
+		switch {
+		case err == io.EOF:
+			return nil
+		case err != nil:
+			return err
+		case record.Code != logfile.CodeLineage && extent.MarkOf(record) == "":
+			return errWritten
+		}
+	}
+}

@@ -1,0 +1,140 @@
+// Package changetracking is the part of a worker that keeps the record of changed blocks for members that are far behind.
+// Package absenceplan decides, and model/absence has the design.
+package changetracking
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"time"
+
+	"mars/cluster/internal/daemon/replica"
+	"mars/cluster/internal/model/message"
+	"mars/cluster/internal/planning"
+	"mars/cluster/internal/planning/absenceplan"
+	"mars/cluster/local"
+	"mars/cluster/space"
+	"mars/device"
+	"mars/internal/format/schema"
+	"mars/internal/sys/logkey"
+	"mars/logfile"
+	"mars/symlinktree"
+)
+
+// Config has the settings of the node that a Recorder needs.
+type Config struct {
+	Reserves space.Reserves
+	Scan     time.Duration // the least time between two measurements
+	Retry    local.Backoff // after a failed job
+}
+
+// Recorder is a replica.Part. It runs one job at a time, beside the transitions of the worker.
+type Recorder struct {
+	r   *replica.Local
+	cfg Config
+
+	job    *job // nil: none runs
+	failed bool // the last job has failed
+	gauge  gauge
+
+	watch    absenceplan.Watch // of the last round
+	planned  absenceplan.Watch // of this round
+	skipped  logfile.Position  // see planning.AbsenceFacts
+	measured measurement
+}
+
+// New returns the Recorder of a resource.
+func New(r *replica.Local, cfg Config) *Recorder { return &Recorder{r: r, cfg: cfg} }
+
+// Prepare takes the result of a job that has ended.
+func (c *Recorder) Prepare(*symlinktree.Snapshot) {
+	c.planned = absenceplan.Watch{}
+	c.finishJob()
+}
+
+// Collect adds the facts for package absenceplan while the disk is open.
+func (c *Recorder) Collect(_ *symlinktree.Snapshot, f *planning.Facts) {
+	eng := c.r.Engine()
+	if eng == nil {
+		return
+	}
+	facts := &planning.AbsenceFacts{
+		Working:    c.job != nil || c.cfg.Retry.Reason() != "",
+		Failed:     c.failed,
+		Trailing:   c.watch.Trailing,
+		Changed:    c.measured.changed,
+		MeasureDue: c.measured.isDue(eng),
+		Skipped:    c.skipped,
+	}
+	facts.RegionsFrom, facts.GranulesFrom = replica.ControlsOf(eng).Recorded()
+	c.addSpace(facts, f.Space.Free)
+	planning.PartsOf(f).Absence = facts
+}
+
+// Execute carries out the actions of package absenceplan.
+func (c *Recorder) Execute(s *symlinktree.Snapshot, a planning.Action) (background replica.Transition, handled bool) {
+	switch a := a.(type) {
+	case absenceplan.Record:
+		c.start(a, func(ctx context.Context, eng *device.Engine) (func(), error) { return nil, c.extend(ctx, eng, a.From) })
+	case absenceplan.EndRecord:
+		c.start(a, func(_ context.Context, eng *device.Engine) (func(), error) { return nil, device.ForgetGaps(eng) })
+	case absenceplan.Measure:
+		c.start(a, func(_ context.Context, eng *device.Engine) (func(), error) { return c.measure(eng, a) })
+	case absenceplan.Judge:
+		c.publishVerdict(s, a)
+	case absenceplan.Watch:
+		c.planned = a
+	default:
+		return nil, false
+	}
+	return nil, true
+}
+
+// publishVerdict writes the link durably, because the next round deletes logs by it.
+func (c *Recorder) publishVerdict(s *symlinktree.Snapshot, a absenceplan.Judge) {
+	link := schema.Overdue.Of(c.r.Res, a.Member)
+	if a.Verdict == (schema.OverdueCopy{}) {
+		c.r.Delete(link.Path)
+		return
+	}
+	if err := c.r.Tree.SetDurable(link.To(a.Verdict)); err != nil {
+		c.r.Log.Error("cannot write link", logkey.Path, link.Path, logkey.Err, err)
+		return
+	}
+	if a.Verdict.GivenUp && !link.Get(s).GivenUp {
+		c.r.Log.Warn("keeping no more logs for a member, because space runs out; a sync will copy the changed blocks",
+			logkey.Peer, a.Member)
+	}
+	c.r.Wake()
+}
+
+// Finish remembers and publishes which members the plan has named.
+func (c *Recorder) Finish(s *symlinktree.Snapshot, f *planning.Facts, _ message.Set) {
+	if slices.ContainsFunc(c.planned.Skipping, func(m string) bool { return !slices.Contains(c.watch.Skipping, m) }) {
+		c.skipped = logfile.Position{Log: f.Current, Offset: f.LogSize}
+		c.r.Wake()
+	}
+	c.watch = c.planned
+	report := c.watch.Report
+	c.measured.changed = maps.Clone(report.Changed) // without the members that have caught up
+	link := schema.Trailing.Of(c.r.Res, c.r.Node)
+	switch {
+	case len(report.Crowding) > 0 || len(report.Recorded) > 0 || len(report.Changed) > 0:
+		c.r.Put(link.To(report))
+	case link.Exists(s):
+		c.r.Delete(link.Path)
+	}
+}
+
+// Busy reports whether a job runs, or a measurement waits for its time.
+func (c *Recorder) Busy() bool {
+	return c.job != nil || (len(c.measured.changed) > 0 && time.Now().Before(c.measured.next))
+}
+
+// Close ends the running job.
+func (c *Recorder) Close() {
+	if c.job != nil {
+		c.job.cancel()
+		<-c.job.done
+	}
+}

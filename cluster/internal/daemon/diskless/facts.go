@@ -1,0 +1,159 @@
+package diskless
+
+import (
+	"errors"
+	"time"
+
+	"mars/cluster/internal/command/rules/remoterules"
+	"mars/cluster/internal/command/rules/rolerules"
+	"mars/cluster/internal/daemon/serve/forward"
+	"mars/cluster/internal/model/remote"
+	"mars/cluster/internal/planning"
+	"mars/cluster/internal/planning/remoteplan"
+	"mars/device"
+	"mars/internal/format/schema"
+	"mars/symlinktree"
+)
+
+// returnWindow is how long after a live handover the role can return.
+const returnWindow = 2 * time.Minute
+
+// Collect adds the facts for package remoteplan.
+func (p *Part) Collect(s *symlinktree.Snapshot, f *planning.Facts) {
+	p.logging = f.Mode == planning.ModeLogging
+	list := remote.Openings(s, p.Res)
+	service := planning.PartsOf(f).Service
+	formats := service != nil && len(service.Reserved) > 0
+	unused := f.OpenCount == 0 && !f.HeldInUse && !formats && (f.Exported || !p.Clients.AwaitsAny())
+	p.informGate(s, f, list, unused)
+	p.closes.Store(f.Busy == remoteplan.CloseDevice{}.String() || f.Busy == remoteplan.RemakeBlock{}.String())
+	p.Devices.SetForwarded(p.own != nil && !p.logging)
+
+	facts := &planning.RemoteFacts{
+		Openings:   list,
+		Own:        p.ownFacts(s, f, unused),
+		Opened:     schema.Opened.Of(p.Res, p.Node).Exists(s),
+		Unused:     unused,
+		Writer:     p.Gate.Writer(),
+		RetryWaits: p.Retry.Reason() != "",
+		Claimed:    p.Gate.Claimed(),
+		ClaimWaits: p.claims.retry.Reason() != "",
+		Counted:    p.claims.counted,
+		Live:       p.liveFacts(s, list),
+		Stop:       p.stopFacts(f),
+	}
+	facts.NextWriter, facts.WriterDue = p.Gate.NextWriter()
+	if eng := p.Engine(); eng != nil && facts.WriterDue {
+		facts.LogWorks = eng.Status().Mode == device.Logging
+	}
+	planning.PartsOf(f).Remote = facts
+	planning.PartsOf(f).Route = p.routeFacts()
+
+	justHanded := time.Since(p.live.since) < returnWindow && remote.HandedBy(s, p.Res, p.Node) != ""
+	roleCanReturn := justHanded && (!p.logging || len(list) > 0)
+	p.live.polls = roleCanReturn || facts.Stop.Wanted
+}
+
+// routeFacts describes the gate and the route. It follows ownFacts, which reads the state of the opening.
+func (p *Part) routeFacts() *planning.RouteFacts {
+	layout, open := p.Gate.Layout()
+	facts := &planning.RouteFacts{
+		HasDevice: p.Devices.Exists(),
+		Outdated:  p.Gate.Outdated(),
+		GateOpen:  open,
+		OpenTried: p.tried,
+		Hurries:   p.live.hurry != nil,
+	}
+	if eng := p.Engine(); eng != nil && open {
+		facts.LayoutChanged = !device.LayoutOf(eng).Same(layout)
+	}
+	if p.own != nil {
+		facts.Revoked = p.own.revoked
+		facts.AwaitsWriter = errors.Is(p.own.seen.Problem, forward.ErrAwaitsWriter)
+	}
+	if p.probe != nil {
+		facts.Probed = p.probe.handover
+	}
+	return facts
+}
+
+// ownFacts describes the opening of this node; nil if there is none.
+func (p *Part) ownFacts(s *symlinktree.Snapshot, f *planning.Facts, unused bool) *planning.OwnOpening {
+	if p.own == nil {
+		return nil
+	}
+	state := p.own.State()
+	p.own.seen = state
+	facts := &planning.OwnOpening{
+		ID:            p.own.id,
+		Primary:       state.Primary,
+		Writes:        state.Writes,
+		LooksReadOnly: p.own.looksReadOnly,
+		Stale:         state.Stale,
+		Overdue:       state.Overdue,
+		Rebooted:      state.Rebooted,
+		Flushed:       p.own.Flushed(),
+		HasDevice:     p.Devices.Exists(),
+		DiskOpen:      p.Engine() != nil,
+		LayoutChanged: !p.own.Layout().Same(p.own.layout),
+		EpochFailed:   p.own.epochFailed,
+	}
+	if f.Busy != "" {
+		return facts // the transition can be closing the devices
+	}
+	if order, _ := remote.OpeningOn(s, p.Res, p.Node); order.Closing && !unused {
+		p.Devices.Look()
+	}
+	facts.DeviceStays = f.Closing && p.Devices.Leaves()
+	facts.WritableBlock = p.Devices.HasWritableBlock()
+	facts.ReadOnlyBlock = p.Devices.HasReadOnlyBlock()
+	facts.Attaching = p.Devices.Attaching()
+	return facts
+}
+
+func (p *Part) liveFacts(s *symlinktree.Snapshot, list []remote.Opening) planning.LiveFacts {
+	facts := planning.LiveFacts{
+		Refusal: func(h schema.LiveHandover) error {
+			return rolerules.CheckPrimary(s, rolerules.PrimaryInput{Res: p.Res, Host: h.To, IgnoreSync: h.IgnoreSync, Live: true})
+		},
+		Outcome:    p.live.published,
+		Retried:    p.live.retry.Pause > 0,
+		RetryWaits: p.live.retry.Reason() != "",
+		Followed:   p.live.followed,
+	}
+	if p.live.running != nil {
+		facts.Running = p.live.running.facts()
+	}
+	for _, o := range list {
+		if o.ID == p.Gate.Writer() && o.Host != p.Node && remoterules.IsFollowed(s, p.Res, o) {
+			facts.FollowTo = o.Host
+			break
+		}
+	}
+	if old := remote.HandedBy(s, p.Res, p.Node); old != "" && p.returnDue() {
+		facts.ReturnDue = true
+		facts.MayReturn = rolerules.MayReturn(s, p.Res, p.Node, old)
+		for _, o := range list {
+			if time.Since(p.Gate.Greeted(o.Host)) > remoterules.ReturnAfter/2 {
+				facts.Absent = append(facts.Absent, o.Host)
+			}
+		}
+	}
+	return facts
+}
+
+// returnDue reports whether the last handover has had its time to succeed, and is still recent.
+func (p *Part) returnDue() bool {
+	// The stamp is that of the start of the handover. It tells a marsd that has started later that the handover is old.
+	began := time.Duration(p.Tree.Clock().Now() - p.live.designation)
+	known := time.Since(p.live.since)
+	return known > remoterules.ReturnAfter && known < returnWindow && began < 2*returnWindow
+}
+
+func (p *Part) stopFacts(f *planning.Facts) planning.StopFacts {
+	if !p.stop.wanted.Load() {
+		return planning.StopFacts{}
+	}
+	p.stop.unused = p.stop.unused || f.OpenCount == 0
+	return planning.StopFacts{Wanted: true, Failed: p.stop.failed, Unused: p.stop.unused}
+}

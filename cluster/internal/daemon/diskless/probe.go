@@ -1,0 +1,50 @@
+package diskless
+
+import (
+	"context"
+
+	"mars/cluster/internal/daemon/serve/forward"
+	"mars/cluster/internal/planning/remoteplan"
+	"mars/internal/format/schema"
+	"mars/internal/sys/wait"
+	"mars/symlinktree"
+)
+
+// probePatience is how long a handover waits for the probe of an opener. After that the opener counts as silent.
+const probePatience = 2 * forward.Silence
+
+// probe is the test whether this opener reaches the next primary of a live handover. Its methods accept nil.
+type probe struct {
+	handover symlinktree.Stamp // see schema.ServingState.Began
+	cancel   context.CancelFunc
+	done     chan struct{}
+	reached  bool // valid when done is closed
+}
+
+func (x *probe) stop() {
+	if x != nil {
+		x.cancel()
+	}
+}
+
+func (x *probe) describe(state *schema.OpenedState) {
+	if x != nil && wait.TryReceive(x.done) {
+		state.Probed, state.Unreached = x.handover, !x.reached
+	}
+}
+
+// startProbe tries in the background to reach the next primary.
+func (p *Part) startProbe(a remoteplan.StartProbe) {
+	ctx, cancel := context.WithTimeout(context.Background(), forward.Silence)
+	p.probe = &probe{handover: a.Handover, cancel: cancel, done: make(chan struct{})}
+	go func(x *probe, c *forward.Client) {
+		defer p.Wake()
+		defer close(x.done)
+		for !c.Reaches(ctx, a.To) {
+			if wait.Sleep(ctx, forward.Silence/10) != nil {
+				return
+			}
+		}
+		x.reached = true
+	}(p.probe, p.own.Client)
+}

@@ -1,0 +1,42 @@
+package diskless
+
+import (
+	"sync/atomic"
+
+	"mars/cluster/internal/model/remote"
+	"mars/cluster/internal/planning/remoteplan"
+	"mars/internal/format/schema"
+	"mars/internal/sys/wait"
+)
+
+// StopPatience is how long a stopping marsd waits for its handovers.
+const StopPatience = remoteplan.Patience
+
+// stopState is the state of the handover before marsd stops.
+type stopState struct {
+	wanted atomic.Bool
+	failed []string // the members that have not got the role
+	unused bool     // the device had no users at some time. While it closes, its own connections count as users
+	done   chan struct{}
+}
+
+func (s *stopState) end() {
+	if !wait.TryReceive(s.done) {
+		close(s.done)
+	}
+}
+
+// PrepareStop hands the role over if this node does not use the device, and either set-follow is on and other nodes use
+// it, or a takeover would follow the stop. The channel is closed when marsd may stop; it is nil if there is nothing to wait
+// for. PrepareStop can be called from any goroutine.
+func (p *Part) PrepareStop(takeoverFollows bool) <-chan struct{} {
+	s := p.Tree.Snapshot()
+	followsOpeners := schema.Follow.Of(p.Res).Get(s) && len(remote.Openings(s, p.Res)) > 0
+	if !followsOpeners && !takeoverFollows {
+		return nil
+	}
+	p.Devices.Look()
+	p.stop.wanted.Store(true)
+	p.Wake()
+	return p.stop.done
+}

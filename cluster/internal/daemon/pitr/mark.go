@@ -1,0 +1,67 @@
+package pitr
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"mars/cluster/internal/model/job"
+	"mars/device"
+	"mars/internal/sys/logkey"
+	"mars/logfile"
+)
+
+// markPrefix begins the token of the record for marsadm mark. The name follows.
+const markPrefix = "mark-"
+
+// mark carries out job.Mark.
+func (p *Past) mark(ctx context.Context, args job.MarkArgs, _ job.Run) (job.MarkResult, error) {
+	at, err := p.AskPrimary(ctx, args.Name)
+	if err == nil {
+		err = p.confirmMark(ctx, at)
+	}
+	if eng := p.logging(); err == nil && eng != nil && p.store.On() {
+		err = p.drain(ctx, eng) // the timeline has the mark when the command ends
+	}
+	if !errors.Is(err, errNoPrimary) {
+		return job.MarkResult{At: job.Position{Position: at}}, err
+	}
+	p.r.Log.Info("the mark gets the position of this node", logkey.Err, err)
+	if at, err = p.awaitPosition(ctx); err != nil {
+		return job.MarkResult{}, fmt.Errorf("no primary answers, and this node has no position: %w", err)
+	}
+	return job.MarkResult{At: job.Position{Position: at}, Local: true, Until: p.CompleteUntil(at)}, nil
+}
+
+// markLog writes the record of a mark into the log of this primary, and returns the position after it. That position has
+// the present layout, also if no client has written since the layout has changed.
+func (p *Past) markLog(ctx context.Context, eng *device.Engine, name string) (logfile.Position, error) {
+	rewinds := func() bool { return p.WantsClosed() || eng.Status().RewindMark || p.Unfinished() }
+	if rewinds() {
+		return logfile.Position{}, p.errUnfinished()
+	}
+	if p.cfg.Fenced() {
+		return logfile.Position{}, job.Busy.Errorf("%s is fenced, so another member can have taken %s over", p.r.Node, p.r.Res)
+	}
+	at, err := eng.Mark(ctx, markPrefix+name)
+	if err == nil && rewinds() {
+		err = p.errUnfinished()
+	}
+	return at, err
+}
+
+func (p *Past) errUnfinished() error { return job.Busy.Errorf("a rewind of %s is unfinished", p.r.Res) }
+
+// Position returns a position that covers everything acknowledged or replayed on this node before the call, and that no
+// crash can take back.
+func (p *Past) Position(ctx context.Context) (logfile.Position, error) {
+	eng, err := p.ConsistentEngine()
+	if err != nil {
+		return logfile.Position{}, err
+	}
+	at, err := writeBack(ctx, eng)
+	if err == nil && p.Unfinished() {
+		err = p.errUnfinished()
+	}
+	return at, err
+}

@@ -1,0 +1,77 @@
+package pitr
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net/url"
+	"time"
+
+	"mars/cluster/internal/model/auto"
+	"mars/cluster/internal/model/job"
+	"mars/logfile"
+)
+
+// In mode sync with automatic failover, a mark waits for the standbys as a FLUSH does, so that no takeover loses it. That
+// can take longer than a request may, so a secondary asks the primary repeatedly.
+
+const (
+	// confirmKey is the parameter of that question. Its value is the position of the mark.
+	confirmKey = "confirm"
+	// stillWaiting is the answer after confirmWait. Any other one is a confirmation.
+	stillWaiting = "waiting"
+	confirmWait  = time.Second
+)
+
+// confirmMark waits until no automatic takeover can lose the mark at a position, if the sync mode promises that.
+func (p *Past) confirmMark(ctx context.Context, at logfile.Position) error {
+	if !auto.Enabled(p.r.Tree, p.r.Res) || auto.Limits(p.r.Tree, p.r.Res).Sync == 0 {
+		return nil
+	}
+	await := p.cfg.AwaitStandbys
+	if at.Log.Host != p.r.Node {
+		await = p.askForConfirmation
+	}
+	if err := await(ctx, at); err != nil {
+		return job.Busy.Errorf("the standbys of %s have not confirmed the mark: %v", p.r.Res, err)
+	}
+	return nil
+}
+
+// askForConfirmation is Config.AwaitStandbys on the writer of a log. A primary of release 0.5 sees only the question about
+// the present, and answers at once.
+func (p *Past) askForConfirmation(ctx context.Context, at logfile.Position) error {
+	peer := p.cfg.Peer(at.Log.Host)
+	if peer == nil {
+		return errNoPrimary
+	}
+	for {
+		answer, err := p.askBriefly(ctx, peer, url.Values{presentKey: {""}, confirmKey: {at.String()}})
+		if err != nil || answer != stillWaiting {
+			return err
+		}
+	}
+}
+
+// serveConfirm answers askForConfirmation.
+func (p *Past) serveConfirm(ctx context.Context, position string, w io.Writer) error {
+	at, err := logfile.ParsePosition(position)
+	if err != nil {
+		return err
+	}
+	if p.logging() == nil {
+		return fmt.Errorf("%s is not the primary", p.r.Node)
+	}
+	ctx, cancel := context.WithTimeout(ctx, confirmWait)
+	defer cancel()
+	answer := position
+	err = p.cfg.AwaitStandbys(ctx, at)
+	if errors.Is(err, context.DeadlineExceeded) {
+		answer = stillWaiting
+	} else if err != nil {
+		return err
+	}
+	_, err = io.WriteString(w, answer)
+	return err
+}

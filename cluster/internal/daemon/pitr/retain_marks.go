@@ -1,0 +1,80 @@
+package pitr
+
+import (
+	"errors"
+	"fmt"
+	"time"
+
+	"mars/internal/format/schema"
+	"mars/internal/storage/snapshot"
+	"mars/internal/storage/timeline"
+	"mars/logfile"
+)
+
+// markKey identifies a mark. The name of a deleted mark can be used again.
+type markKey struct {
+	name string
+	at   logfile.Position
+}
+
+// refusedMark is a failure to keep a mark.
+type refusedMark struct {
+	why   string
+	tried time.Time // each attempt reads a log, so the next one waits
+}
+
+// pinMarks keeps the positions of the marks that the timeline has. A mark that fails counts as refused until it is kept
+// or deleted, also after its position has expired.
+func (t *retainer) pinMarks() (err error) {
+	line := t.store.Timeline()
+	before := t.refused
+	t.refused = make(map[markKey]refusedMark)
+	if line.Policy.Keep == 0 {
+		return nil
+	}
+	if u := t.stateLink().Get(t.r.Tree).Unkept; before == nil && timeline.CheckMarkName(u.Name) == nil { // marsd has restarted
+		before = map[markKey]refusedMark{{u.Name, schema.Mark.Of(t.r.Res, u.Name).Get(t.r.Tree).At}: {why: u.Why}}
+	}
+	kept := make(map[markKey]bool, len(line.Marks))
+	for _, m := range line.Marks {
+		kept[markKey{m.Name, m.At}] = true
+	}
+	for at := range schema.Mark.Row.In(t.r.Tree.List(t.r.Res.Dir())) {
+		m, ok := schema.Mark.Of(t.r.Res, at.Key).Lookup(t.r.Tree)
+		key := markKey{at.Key, m.At}
+		if !ok || kept[key] || timeline.CheckMarkName(key.name) != nil {
+			continue
+		}
+		last, failed := before[key]
+		if failed {
+			t.refused[key] = last
+		}
+		if _, reachable := line.Cut(m.At); reachable && t.r.Engine() != nil && time.Since(last.tried) >= t.cfg.Patience {
+			err = errors.Join(err, t.pin(key, m.Time.Time()))
+		}
+	}
+	return err
+}
+
+// pin keeps a mark that was set at a time, or notes the failure.
+func (t *retainer) pin(key markKey, set time.Time) error {
+	switch err := t.store.Pin(t.ctx, timeline.Mark{Name: key.name, Place: timeline.Place{At: key.at, Time: set}}); {
+	case err == nil:
+		delete(t.refused, key)
+	case t.ctx.Err() == nil && !errors.Is(err, snapshot.ErrDetached):
+		t.refused[key] = refusedMark{err.Error(), time.Now()}
+		return fmt.Errorf("keep mark %s: %w", key.name, err)
+	}
+	return nil
+}
+
+// unkept sums up the refused marks.
+func (t *retainer) unkept() (u schema.UnkeptMarks) {
+	for key, r := range t.refused {
+		u.Count++
+		if u.Name == "" || key.name < u.Name {
+			u.Name, u.Why = key.name, r.why
+		}
+	}
+	return u
+}

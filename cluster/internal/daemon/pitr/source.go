@@ -1,0 +1,223 @@
+package pitr
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net/url"
+	"time"
+
+	"mars/cluster/internal/model/job"
+	"mars/cluster/internal/model/message"
+	"mars/cluster/internal/model/trust"
+	"mars/device"
+	"mars/internal/format/schema"
+	"mars/internal/storage/extent"
+	"mars/internal/storage/snapshot"
+	"mars/internal/storage/timeline"
+	"mars/internal/sys/wait"
+	"mars/logfile"
+	"mars/transport"
+)
+
+// query is what a primary asks a member that keeps the past or a snapshot.
+type query struct {
+	Moment string
+	Since  logfile.Position // of the primary; the member has to reach it first
+	Token  string           // of the mark at Since that has begun a rewind; "": only the amount is wanted
+	Force  bool             // the amount names its risks instead of failing; the stream leaves out what the moment lacks
+	Digest bool             // the amount comes with a digest
+}
+
+func (q query) values() url.Values {
+	return url.Values{"moment": {q.Moment}, "since": {q.Since.String()}, "token": {q.Token}, "force": {fmt.Sprint(q.Force)},
+		"digest": {fmt.Sprint(q.Digest)}}
+}
+
+// Serve answers the query of a primary: with a schema.RewindResult, or during a rewind with the stream of the moment.
+// It also answers the questions about the present, a transfer, a damaged block and the kept log.
+func (p *Past) Serve(ctx context.Context, peer string, values url.Values, w io.Writer) error {
+	switch {
+	case values.Has(confirmKey):
+		return p.serveConfirm(ctx, values.Get(confirmKey), w)
+	case values.Has(presentKey):
+		return p.servePresent(ctx, values.Get(presentKey), !trust.IsBackup(p.r.Tree, peer), w)
+	case values.Has(transferKey):
+		return p.mover.serve(ctx, peer, values.Get(transferKey), w)
+	}
+	since, err := logfile.ParsePosition(cmp.Or(values.Get("since"), values.Get(reachKey)))
+	if err != nil {
+		return err
+	}
+	if values.Has(blockKey) {
+		return p.serveVersions(ctx, values.Get(blockKey), since, w)
+	}
+	if values.Has(writesKey) {
+		return p.serveWrites(ctx, values.Get(writesKey), since, w)
+	}
+	q := query{Moment: values.Get("moment"), Since: since, Token: values.Get("token"),
+		Force: values.Get("force") == "true", Digest: values.Get("digest") == "true"}
+	switch {
+	case q.Token != "" && values.Has(fromKey):
+		err = p.supply.serveList(ctx, q, values.Get(fromKey), w)
+	case q.Token != "" && values.Has(rangesKey):
+		err = p.supply.serveRanges(ctx, q, values.Get(rangesKey), w)
+	default:
+		err = p.serve(ctx, q, w)
+	}
+	if err != nil && p.cfg.Ends() {
+		return transport.ErrClosing // the primary waits for the next marsd
+	}
+	return err
+}
+
+// openSource takes a temporary snapshot of the moment of a query. The caller deletes it.
+func (p *Past) openSource(ctx context.Context, q query) (*snapshot.Snapshot, error) {
+	if _, ofSnapshot := schema.ParseSnapshotMoment(q.Moment); !ofSnapshot && !p.store.On() {
+		return nil, errors.New("retention is off")
+	}
+	if err := snapshot.MissingDir(p.cfg.Store); err != nil {
+		return nil, err
+	}
+	if err := p.reach(ctx, q); err != nil {
+		return nil, err
+	}
+	return p.openReached(ctx, snapshot.Spec{Name: ".source-" + rand.Text(), Temporary: true}, q.Moment)
+}
+
+// serve answers a query with the amount, or with the whole stream.
+func (p *Past) serve(ctx context.Context, q query, w io.Writer) (err error) {
+	snap, err := p.openSource(ctx, q)
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, p.cfg.Store.Delete(snap.Info().Name)) }()
+	eng, err := p.engine()
+	if err != nil {
+		return err
+	}
+	if q.Token != "" {
+		leftOut, err := p.leftOut(ctx, snap, q.Force)
+		if err != nil {
+			return err
+		}
+		return p.send(ctx, snap, device.LayoutOf(eng), leftOut, w)
+	}
+	result, err := p.describe(ctx, eng, snap, q)
+	if err != nil {
+		return err
+	}
+	return json.NewEncoder(w).Encode(result)
+}
+
+// openReached is Open after reach.
+func (p *Past) openReached(ctx context.Context, spec snapshot.Spec, moment string) (*snapshot.Snapshot, error) {
+	if m, ok := schema.ParseSnapshotMoment(moment); ok {
+		return p.reopen(ctx, spec, m)
+	}
+	m, err := timeline.ParseMoment(moment, p.cfg.Now())
+	if err != nil {
+		return nil, err
+	}
+	return p.open(ctx, spec, m)
+}
+
+// describe returns the amount of a rewind to a snapshot. Unless the query is forced, it fails if the rewind does not fit,
+// if the snapshot lacks blocks, or if the kept log contradicts it.
+func (p *Past) describe(ctx context.Context, eng *device.Engine, snap *snapshot.Snapshot, q query) (schema.RewindResult, error) {
+	info := snap.Info()
+	result := schema.RewindResult{Source: p.r.Node, At: info.At.String(), Time: info.Time, Size: info.Size}
+	var ranges []extent.Range
+	add := func(sum *int64, off, length int64) error {
+		*sum, ranges = *sum+length, append(ranges, extent.Range{Off: off, Len: length})
+		return nil
+	}
+	err := changes(ctx, snap, device.LayoutOf(eng), 0, func(f frame) error {
+		if f.Kind == kindData {
+			return add(&result.Data, f.Off, f.Len)
+		}
+		return eachWithData(ctx, eng, f.Off, f.Off+f.Len, func(off, length int64) error { return add(&result.Zeroes, off, length) })
+	})
+	if err != nil {
+		return result, err
+	}
+	lacking, err := snapshot.Lacking(ctx, snap)
+	if err == nil && q.Digest && len(lacking) == 0 {
+		result.Digest, err = p.digestOf(ctx, eng, snap)
+	}
+	if err != nil {
+		return result, err
+	}
+	risk := p.checkRoom(result)
+	if err := p.store.CheckMaxSize(snap, result.Data+result.Zeroes); err != nil {
+		risk = job.NeedsForce.Errorf("the rewind can push its target and its undo out of the past of %s (--force accepts that): %w", p.r.Node, err)
+	}
+	if err := p.checkByLog(ctx, snap, ranges); err != nil {
+		risk, result.Digest = err, "" // it is no witness
+	}
+	if len(lacking) > 0 {
+		result.Lacking = lacking.Bytes()
+		risk = p.lackError(lacking, risk)
+	}
+	if risk != nil && q.Force {
+		result.Risk, risk = risk.Error(), nil
+	}
+	return result, risk
+}
+
+// checkRoom returns an error if this member may lose snapshots during a rewind. It saves what the rewind overwrites, and
+// needs the log of the rewind and that of an undo.
+func (p *Past) checkRoom(r schema.RewindResult) error {
+	if err := p.cfg.Room(r.Data+r.Zeroes, 2*r.Data+r.Zeroes); err != nil {
+		return job.NeedsForce.Errorf("the space on %s may not suffice for the rewind (--force tries it): %w", p.r.Node, err)
+	}
+	return nil
+}
+
+// drainFor writes the log to the disk for a query. It waits for a hanging disk unless the primary can still choose
+// another member.
+func (p *Past) drainFor(ctx context.Context, eng *device.Engine, q query) error {
+	_, ofSnapshot := schema.ParseSnapshotMoment(q.Moment)
+	chosen := q.Token != "" || ofSnapshot
+	if chosen || p.logging() != nil {
+		return p.drain(ctx, eng)
+	}
+	return eng.WriteBack(ctx)
+}
+
+// reach waits until the disk has everything that the primary has written. Only then the blocks that were overwritten
+// here since a moment are all that differ.
+func (p *Past) reach(ctx context.Context, q query) error {
+	var last logfile.Position
+	begin := time.Now()
+	for moved := time.Now(); ; wait.Sleep(ctx, p.cfg.Poll/minPause/5) {
+		eng, err := p.ConsistentEngine()
+		if err == nil && snapshot.Full(p.cfg.Store) == nil {
+			err = p.drainFor(ctx, eng, q)
+			if err == nil {
+				err = context.Cause(ctx)
+			}
+		}
+		if err != nil {
+			return err
+		}
+		at, open := eng.Status().Applied, p.store.Rewinding()
+		protection := message.Of(p.r.Res, p.r.Node).Get(p.r.Tree, message.KeyProtected)
+		switch {
+		case q.Token == "" && !extent.After(q.Since, at), q.Token != "" && open != nil && open.Info().Token == q.Token:
+			return nil
+		case protection.Text != "":
+			return fmt.Errorf("it stands still to protect its past; copy from marsadm snapshot --at there, or see marsadm why %s", p.r.Res)
+		case q.Digest && time.Since(begin) > witnessPolls*p.cfg.Poll:
+			return errors.New("it lags")
+		case at != last:
+			last, moved = at, time.Now()
+		case time.Since(moved) > p.cfg.Patience:
+			return fmt.Errorf("its replay stands at %v, and does not reach %v; marsadm why %s there names the cause", at, q.Since, p.r.Res)
+		}
+	}
+}

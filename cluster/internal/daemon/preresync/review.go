@@ -1,0 +1,80 @@
+package preresync
+
+import (
+	"mars/cluster/internal/planning"
+	"mars/cluster/internal/planning/preresyncplan"
+	"mars/device"
+	"mars/internal/format/schema"
+	"mars/internal/storage/snapshot"
+	"mars/internal/sys/logkey"
+	"mars/symlinktree"
+)
+
+// reviewFacts returns the facts for preresyncplan.Review.
+func (k *Keeper) reviewFacts(s *symlinktree.Snapshot) *planning.KeptReviewFacts {
+	store := k.cfg.Storage.Store
+	hasSnapshot := store.Get(snapshot.KeptStateName) != nil
+	if k.reviewed || (k.note == nil && !hasSnapshot) {
+		return nil
+	}
+	eng := k.r.Engine()
+	if eng == nil {
+		return &planning.KeptReviewFacts{HasSnapshot: hasSnapshot}
+	}
+	content, _ := k.content()
+	facts := &planning.KeptReviewFacts{
+		HasSnapshot: hasSnapshot,
+		DiskOpen:    true,
+		Exists:      content != nil,
+		Superseded:  k.superseded(s),
+		Layout:      device.LayoutOf(eng),
+		RetainsPast: snapshot.PastOf(store).On(),
+	}
+	if !facts.Layout.IsPlain() {
+		facts.Disks = device.DiskSizes(eng)
+	}
+	if k.note != nil {
+		st := eng.Status()
+		facts.JustRestored = k.note.Restored && st.Applied == k.note.at && st.Mode != device.Logging
+		facts.Size = k.note.Size
+		facts.KeptLayout = k.note.layout
+	}
+	return facts
+}
+
+// noteReview takes the result of release or end. After a failure the next round tries again.
+func (k *Keeper) noteReview(err error) {
+	k.reviewed = true
+	if err != nil {
+		k.r.Log.Error("cannot release the kept state", logkey.Err, err)
+	}
+}
+
+func (k *Keeper) release(a preresyncplan.Release) error {
+	if a.Snapshot {
+		if err := k.r.Sync(); err != nil { // a power cut must not make the replica inconsistent again
+			return err
+		}
+		if err := k.cfg.Storage.Store.Delete(snapshot.KeptStateName); err != nil {
+			return err
+		}
+	}
+	if !a.Note {
+		return nil
+	}
+	k.note = nil
+	k.failure = ""
+	return k.r.Remove(k.r.Path(schema.KeptStateFile))
+}
+
+func (k *Keeper) end(a preresyncplan.End) error {
+	store := k.cfg.Storage.Store
+	cause := snapshot.ByFullSync
+	if a.OtherDisk {
+		cause = snapshot.ByOtherDisk
+	}
+	if a.AllSnapshots {
+		return store.EndAll(cause, a.Why)
+	}
+	return snapshot.EndKeptState(store, cause, a.Why)
+}

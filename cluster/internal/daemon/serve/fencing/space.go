@@ -1,0 +1,101 @@
+package fencing
+
+import (
+	"mars/device"
+	"mars/device/nbd"
+	"mars/internal/sys/inplace"
+	"mars/logfile"
+)
+
+// Engine is an engine whose requests the guard checks. The methods that it adds to a Space do not block.
+type Engine interface {
+	device.Space
+	// LogEnd returns a position that is not before any write whose Submit has returned.
+	LogEnd() logfile.Position
+	// SyncWhen is Sync whose answer also waits until allowed returns true or an error.
+	SyncWhen(allowed func() (bool, error), done func(error))
+	// RecheckFlushes calls allowed again for each FLUSH that waits.
+	RecheckFlushes()
+}
+
+// Around wraps e so that its requests obey the fence and the rules. Two wrappers of one engine compare equal.
+func (g *Guard) Around(e Engine) device.Space { return space{e, g} }
+
+type space struct {
+	Engine
+	guard *Guard
+}
+
+func (s space) Submit(ops []nbd.Op) error {
+	if s.guard.Fence.Raised() {
+		return errFenced
+	}
+	began, err := s.guard.admit(true)
+	if err == nil {
+		err = s.Engine.Submit(ops)
+		s.guard.noteWrite(s.Engine, began)
+	}
+	if r := s.guard.rules.Load(); r != nil && r.Deposed {
+		err = errDeposed // the log has stalled for longer than the takeover
+	}
+	return s.guard.result(err)
+}
+
+func (s space) ReadAt(p []byte, off int64) error {
+	if s.guard.Fence.Raised() {
+		return errFenced
+	}
+	_, err := s.guard.admit(false)
+	if err == nil {
+		err = s.Engine.ReadAt(p, off)
+	}
+	return s.guard.result(err)
+}
+
+func (s space) Extents(dst []nbd.Extent, off, end int64, limit int) ([]nbd.Extent, error) {
+	if _, err := s.guard.admit(false); err != nil {
+		return dst, err
+	}
+	return s.Engine.Extents(dst, off, end, limit)
+}
+
+func (s space) TryReadAt(p []byte, off int64) (done bool, err error) {
+	if s.guard.Fenced() {
+		return false, nil
+	}
+	done, err = s.Engine.TryReadAt(p, off)
+	return done && !s.guard.Fence.Raised(), err
+}
+
+// Locate implements inplace.Locator. A front end calls it again after the read.
+func (s space) Locate(off, length int64) (inplace.Place, bool) {
+	if s.guard.Fenced() || s.guard.Fence.Raised() {
+		return inplace.Place{}, false
+	}
+	return inplace.Locate(s.Engine, off, length)
+}
+
+func (s space) Sync(done func(error)) {
+	if s.guard.Fence.Raised() {
+		done(errFenced)
+		return
+	}
+	end := s.LogEnd()
+	allowed := func() (bool, error) { return s.guard.judgeFlush(s.Engine, end) }
+	s.SyncWhen(allowed, func(err error) { done(s.guard.result(err)) })
+}
+
+// SyncNow leaves a FLUSH to Sync if it may have to wait.
+func (s space) SyncNow() (done bool, err error) {
+	if s.guard.Fence.Raised() || s.guard.delaysFlush() {
+		return false, nil
+	}
+	done, err = s.Engine.SyncNow()
+	if !done {
+		return false, err
+	}
+	if err == nil && s.guard.delaysFlush() {
+		return false, nil
+	}
+	return true, s.guard.result(err)
+}

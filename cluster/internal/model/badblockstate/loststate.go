@@ -1,0 +1,71 @@
+// Package badblockstate reads from the links which ranges the copies of a resource have lost.
+package badblockstate
+
+import (
+	"fmt"
+
+	"mars/cluster/internal/model/buildtag"
+	"mars/internal/format/schema"
+	"mars/internal/storage/badblocks"
+	"mars/internal/storage/extent"
+	"mars/symlinktree"
+)
+
+// Of returns what host has published. It is zero for a host that went back to a release that does not maintain the link.
+func Of(t schema.Getter, r symlinktree.Resource, host string) schema.LostRanges {
+	published, ok := schema.Lost.Of(r, host).Lookup(t)
+	if !ok || !buildtag.Has(t, host, buildtag.Level06) {
+		return schema.LostRanges{}
+	}
+	published.First = extent.Ranges(nil).Union(published.First) // a link can have them in any order
+	return published
+}
+
+// OnlyOn returns the ranges that all of others have lost, and that host can still have.
+func OnlyOn(t schema.Getter, r symlinktree.Resource, host string, others []string) extent.Ranges {
+	if len(others) == 0 {
+		return nil
+	}
+	ranges := Of(t, r, others[0]).First
+	for _, other := range others[1:] {
+		ranges = ranges.Intersect(Of(t, r, other).First)
+	}
+	return ranges.Subtract(Of(t, r, host).First)
+}
+
+// Explains reports whether some lost ranges explain a defect that verify has found.
+func Explains(ranges extent.Ranges, defect schema.Defect) bool {
+	for _, span := range defect.Spans {
+		if !ranges.Overlaps(span) {
+			return false
+		}
+	}
+	return len(ranges) > 0 && defect.Kind == schema.DefectUnreadable && defect.Unreadable == defect.Bytes
+}
+
+// BeyondRepair reports whether verify has found only sectors on host that the primary has lost, too. A repair has no source
+// for them.
+func BeyondRepair(t schema.Getter, r symlinktree.Resource, host string) bool {
+	primary := schema.DesignatedOrLast(t, r)
+	common := Of(t, r, host).First.Intersect(Of(t, r, primary).First)
+	return Explains(common, schema.Verified.Of(r, host).Get(t).Defect)
+}
+
+// Inherited returns the ranges that the members of an incomplete clone have to record as lost, if there are any.
+func Inherited(t schema.Getter, r symlinktree.Resource) (schema.LossOrder, bool) {
+	order, ordered := schema.InheritedLoss.Of(r).Lookup(t)
+	if !ordered {
+		return order, false
+	}
+	clone, incomplete := schema.CloneOf(t, r)
+	order.Ranges = extent.Ranges(nil).Union(order.Ranges) // a link can have them in any order
+	return order, incomplete && clone.Token == order.Token
+}
+
+// CheckInheritable fails if a clone cannot get so many lost ranges.
+func CheckInheritable(ranges extent.Ranges) error {
+	if len(ranges) > schema.MaxLostRanges || ranges.Bytes() > badblocks.MaxBytes {
+		return fmt.Errorf("the source has lost more than %d ranges or %d MiB, the first at %d", schema.MaxLostRanges, badblocks.MaxBytes>>20, ranges[0].Off)
+	}
+	return nil
+}

@@ -1,0 +1,59 @@
+// Package badblockplan decides when a member tries to heal its lost ranges. internal/storage/badblocks has the design.
+package badblockplan
+
+import (
+	"slices"
+
+	"mars/cluster/internal/model/badblockstate"
+	"mars/cluster/internal/model/trust"
+	"mars/cluster/internal/planning"
+	"mars/internal/format/schema"
+	"mars/symlinktree"
+)
+
+// Heal reads the lost ranges again, from this disk and from the other members.
+type Heal struct {
+	Suppliers []string // the members that can supply data now
+	Changed   bool     // the last attempt had others, so the pauses begin again with the shortest one
+}
+
+func (Heal) String() string { return "heal lost ranges" }
+
+// Inherit records the ranges that the source of a clone lacks as lost.
+type Inherit struct{ Order schema.LossOrder }
+
+func (Inherit) String() string { return "record the lost ranges of the source" }
+
+// Plan orders an attempt after each pause, and at once if a member has come or gone. An incomplete clone
+// first gets the lost ranges of its source.
+func Plan(d *planning.Decision) {
+	facts := d.Parts.Lost
+	if facts == nil || facts.Healing || d.Facts.Closing || !d.Intent.Usable() {
+		return
+	}
+	if order, inherits := badblockstate.Inherited(d.Tree, d.Res); inherits {
+		if order.Token != facts.Inherited && d.Intent.Consistent() && !facts.Pausing {
+			d.Emit(Inherit{order})
+		}
+		return
+	}
+	present := suppliers(d)
+	changed := !slices.Equal(present, facts.Asked)
+	if changed || !facts.Pausing {
+		d.Emit(Heal{Suppliers: present, Changed: changed})
+	}
+}
+
+// suppliers returns the other members that answer, and have a consistent disk open.
+func suppliers(d *planning.Decision) (list []string) {
+	for _, m := range symlinktree.Members(d.Tree, d.Res) {
+		if m == d.Facts.Node || !d.Facts.Alive[m] || !trust.MaySupply(d.Tree, d.Res, m) {
+			continue
+		}
+		intent := planning.ReadIntent(d.Tree, d.Res, m)
+		if intent.Usable() && schema.IsAttached.Of(d.Res, m).Get(d.Tree) {
+			list = append(list, m)
+		}
+	}
+	return list
+}

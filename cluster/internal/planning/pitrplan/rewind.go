@@ -1,0 +1,37 @@
+package pitrplan
+
+import (
+	"mars/cluster/internal/planning"
+	"mars/cluster/internal/planning/remoteplan"
+	"mars/cluster/internal/planning/serviceplan"
+)
+
+// RewindReason is why a device refuses new clients before a rewind.
+const RewindReason = "the device is being rewound"
+
+// The actions before a rewind.
+type (
+	// CloseDevice removes the unused device.
+	CloseDevice struct{}
+	// RefuseRewind tells the rewind that the device is in use.
+	RefuseRewind struct{}
+)
+
+func (CloseDevice) String() string  { return "close-device" }
+func (RefuseRewind) String() string { return "refuse rewind" }
+
+// PrepareRewind removes the device for a rewind, unless it is in use after the service has stopped.
+func PrepareRewind(d *planning.Decision) {
+	if !d.Parts.Rewind.AwaitsClose || d.Busy {
+		return
+	}
+	if serviceplan.IsStopping(d) {
+		return
+	}
+	getsOpening := planning.Plans[remoteplan.StartHandover](d)
+	if d.Parts.Rewind.InUse || getsOpening || d.ServiceHoldsRole {
+		d.Emit(RefuseRewind{})
+		return
+	}
+	d.Preempt(CloseDevice{})
+}

@@ -1,0 +1,88 @@
+// Package preresyncplan decides when a replica keeps, restores or releases its state from before an invalidation. Package
+// preresync collects its facts and executes its actions.
+package preresyncplan
+
+import (
+	"mars/cluster/internal/model/message"
+	"mars/cluster/internal/planning"
+	"mars/internal/format/schema"
+)
+
+// The actions on the kept state. Keep and Restore need the disk closed.
+type (
+	// Keep keeps the state of a consistent replica. With Again the replica still syncs, so its older state stays.
+	Keep struct{ Again bool }
+	// Restore gives the sync up, and makes the replica as it was.
+	Restore struct{}
+	// DropOrder deletes an order that cannot be carried out, or is overruled.
+	DropOrder struct{}
+)
+
+func (Keep) String() string      { return "keep-state" }
+func (Restore) String() string   { return "restore-state" }
+func (DropOrder) String() string { return "drop order of kept state" }
+
+// Plan carries out the orders of marsadm invalidate and failover --force.
+func Plan(d *planning.Decision) {
+	kept := d.Parts.Kept
+	if kept == nil || d.Busy || d.Facts.Closing {
+		return
+	}
+	restorable := kept.Exists && !kept.Superseded && !d.Facts.Protected
+	if !kept.Ordered {
+		// A sync cannot go on from the links of an unfinished restore.
+		if kept.Unfinished && restorable && d.Intent.Attach {
+			restore(d)
+		}
+		return
+	}
+	order := schema.KeptStateOrder.Of(d.Res, d.Facts.Node).Read(d.Tree)
+	keeps := order.V == schema.KeepState && (kept.Exists || kept.Superseded)
+	restores := order.V == schema.RestoreState && restorable
+	switchedLater := schema.Attach.Of(d.Res, d.Facts.Node).Read(d.Tree).Stamp > order.Stamp
+	switch {
+	case keeps && !d.Intent.Attach:
+		if !kept.DiskOpen {
+			begin(d, Keep{Again: !kept.Superseded})
+		}
+	case restores && d.Intent.Attach:
+		restore(d)
+	case (keeps || restores) && !switchedLater:
+		// The command has yet to set the switch attach.
+	default:
+		d.Emit(DropOrder{})
+	}
+}
+
+// PausesSync stops sync and fetch of a member that would otherwise lose its kept state. Replay goes on, because it frees
+// the space of logs.
+func PausesSync(d *planning.Decision) (paused bool) {
+	cause := d.Parts.KeptLacksRoom
+	if cause == "" || d.Intent.Consistent() {
+		return false
+	}
+	d.Explain(message.KeyKeptState, message.Other.With(message.Cause, cause),
+		"the automatic sync of %s on %s pauses for its kept state: %s; free space there, or run marsadm resume-sync %s",
+		d.Res, d.Facts.Node, cause, d.Res)
+	d.StopSync()
+	d.StopFetch()
+	return true
+}
+
+// restore closes the disk, and then restores the state. The failure of another transition does not delay that.
+func restore(d *planning.Decision) {
+	detachFailed := d.Facts.Holdoff != "" && d.Parts.Step.Failed == planning.Detach{}.String()
+	switch {
+	case !d.Parts.Kept.DiskOpen:
+		begin(d, Restore{})
+	case !detachFailed:
+		begin(d, planning.Detach{})
+	}
+}
+
+// begin adds a transition beside which nothing may be copied.
+func begin(d *planning.Decision, a planning.Action) {
+	d.StopSync()
+	d.StopFetch()
+	d.Preempt(a)
+}

@@ -1,0 +1,75 @@
+package preresyncplan
+
+import (
+	"fmt"
+
+	"mars/cluster/internal/planning"
+	"mars/internal/format/schema"
+)
+
+// The actions that end a kept state.
+type (
+	// Release ends a kept state that the replica does not need any more.
+	Release struct {
+		planning.Preliminary
+		Snapshot bool // delete its content
+		Note     bool // delete its description
+	}
+	// End marks a state as lost, because its restore would give no usable replica.
+	End struct {
+		planning.Preliminary
+		Why          string
+		OtherDisk    bool // a disk can have been exchanged
+		AllSnapshots bool // the other snapshots end, too
+	}
+)
+
+func (a Release) String() string {
+	return fmt.Sprintf("release kept state snapshot=%t note=%t", a.Snapshot, a.Note)
+}
+
+func (a End) String() string {
+	if a.AllSnapshots {
+		return "end all snapshots: " + a.Why
+	}
+	return "end kept state: " + a.Why
+}
+
+// Review returns the end of a state that the open replica does not need any more, or cannot return to; nil if it stays.
+func Review(d *planning.Decision) planning.PreliminaryAction {
+	kept := d.Parts.KeptReview
+	switch {
+	case kept == nil:
+		return nil
+	case planning.HasLeft(d.Tree, d.Res, d.Facts.Node):
+		return Release{Note: true}
+	case !kept.DiskOpen:
+		return nil
+	case !kept.Superseded:
+		return checkVolumes(d, kept)
+	case !kept.JustRestored:
+		return Release{Snapshot: kept.HasSnapshot, Note: true}
+	case kept.HasSnapshot:
+		return Release{Snapshot: true} // the note tells a repeated failover of the restore
+	}
+	return nil
+}
+
+// checkVolumes ends a state that does not fit the volumes and disks of the replica.
+func checkVolumes(d *planning.Decision, kept *planning.KeptReviewFacts) planning.PreliminaryAction {
+	if !kept.Exists {
+		return nil
+	}
+	now := kept.Layout
+	zeroed := schema.GrownByZeroes.Of(d.Res).Get(d.Tree)
+	newPartIsZero := zeroed.From <= kept.Size && zeroed.To >= now.Size()
+	switch {
+	case !now.Cut(kept.Size).Same(kept.KeptLayout.Cut(kept.Size)):
+		return End{Why: "the volumes have changed"}
+	case now.IsPlain() && now.Size() > kept.Size && !newPartIsZero:
+		return End{Why: "the device has grown by content that only the primary had"}
+	case !now.IsPlain() && now.FirstWithout(kept.Disks) < kept.Size: // the engine would accept any disk for it later
+		return End{Why: "the disk of a volume was missing during the sync", OtherDisk: true, AllSnapshots: !kept.RetainsPast}
+	}
+	return nil
+}

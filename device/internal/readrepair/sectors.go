@@ -1,0 +1,204 @@
+package readrepair
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"syscall"
+
+	"mars/device/internal/disk"
+	"mars/device/internal/report"
+	"mars/internal/format/lineage"
+	"mars/internal/format/replicaread"
+	"mars/internal/storage/badblocks"
+	"mars/internal/storage/extent"
+	"mars/logfile"
+)
+
+// ReadDisk is called after a read of the disk has failed. If bad sectors are the cause, it fills p with the content at
+// the position of the disk, and heals them. Its error wraps failure, which a nil Reader returns as it is.
+func (r *Reader) ReadDisk(p []byte, off int64, failure error) error {
+	if !r.canHelp(failure) {
+		return failure
+	}
+	wanted := extent.Range{Off: off, Len: int64(len(p))}
+	for _, block := range r.blocksOf(wanted) {
+		got := r.readBlock(block)
+		if got.missing.Overlaps(wanted) {
+			return fmt.Errorf("%w; no replica has the data: %v", failure, got.why)
+		}
+		r.noteFault(got.cause)
+		start := max(off, block.Off)
+		copy(p[start-off:], got.data[start-block.Off:])
+	}
+	return nil
+}
+
+// HealDisk is ReadDisk for a caller that reads the disk again. It reports whether that is worthwhile.
+func (r *Reader) HealDisk(span extent.Range, failure error) bool {
+	if !r.canHelp(failure) {
+		return false
+	}
+	r.healBlocks(span)
+	return true
+}
+
+func (r *Reader) canHelp(failure error) bool {
+	return r != nil && r.ctx.Err() == nil && !r.cfg.Unreadable() && disk.IsBadSector(r.cfg.Disk, failure)
+}
+
+// blocksOf returns the blocks of a range. Those with lost sectors come first, so that a read which needs one fails without
+// reading the others.
+func (r *Reader) blocksOf(span extent.Range) []extent.Range {
+	known := disk.Lost(r.cfg.Disk).All()
+	var withLoss, others []extent.Range
+	for block := range badblocks.Aligned(r.cfg.Writer.Blocks(span), disk.BlockSize) {
+		if known.Overlaps(block) {
+			withLoss = append(withLoss, block)
+		} else {
+			others = append(others, block)
+		}
+	}
+	return append(withLoss, others...)
+}
+
+// healBlocks heals the bad sectors of a range as far as possible.
+func (r *Reader) healBlocks(span extent.Range) {
+	for _, block := range r.blocksOf(span) {
+		if r.ctx.Err() != nil {
+			return
+		}
+		r.readBlock(block)
+	}
+}
+
+// blockContent is the result of readBlock.
+type blockContent struct {
+	data    []byte
+	cause   error         // of the disk; nil: it has read the block
+	missing extent.Ranges // data lacks them
+	why     error         // they are missing
+}
+
+var errInconsistent = errors.New("this disk is not at a position of the log")
+
+// readBlock reads a block from the disk, and its bad sectors from replicas. It heals the block unless writeback is going
+// to write to it, and so to heal it.
+func (r *Reader) readBlock(block extent.Range) (got blockContent) {
+	mending := r.cfg.Writer.BeginMending(block)
+	defer mending.End()
+	pieces, at, _ := r.cfg.Index.LookupWithBounds(block.Off, block.End())
+	logged := slices.ContainsFunc(pieces, func(pc extent.Piece) bool { return pc.Log != nil })
+	got.data = make([]byte, block.Len)
+	got.missing, got.cause = disk.ReadAroundLoss(r.cfg.Disk, got.data, block.Off)
+	if !report.IsMediumError(got.cause) {
+		got.why = got.cause
+		return got
+	}
+	if r.cfg.Writer.Syncing() || !r.cfg.Replicas.Consistent() {
+		got.why = errInconsistent
+		return got
+	}
+	bad := got.missing
+	got.missing, got.why = r.Fetch(r.ctx, got.data, block.Off, bad, at)
+	complete := len(got.missing) == 0
+	improved := complete || got.missing.Bytes() < bad.Bytes()
+	if improved && !logged && r.ctx.Err() == nil {
+		r.mend(mending, block, got)
+	}
+	if !complete && !disk.Lost(r.cfg.Disk).Covers(got.missing) { // a write would have ended their loss
+		return r.readAgain(block, got)
+	}
+	return got
+}
+
+func (r *Reader) mend(mending disk.Mending, block extent.Range, got blockContent) {
+	err := mending.Write(got.data, got.missing)
+	if err == nil {
+		r.noteFault(got.cause)
+		r.rep.Healed(block.Off, block.Len-got.missing.Bytes(), r.cfg.Index.End())
+	} else if !errors.Is(err, disk.ErrOvertaken) {
+		r.rep.Log.Warn("cannot rewrite a bad block; its next read tries it again", "offset", block.Off, "error", err)
+	}
+}
+
+// readAgain is the last attempt for a block with missing sectors. Writeback can have overwritten them meanwhile.
+func (r *Reader) readAgain(block extent.Range, got blockContent) blockContent {
+	data := make([]byte, block.Len)
+	if _, err := r.cfg.Disk.ReadAt(data, block.Off); err == nil {
+		return blockContent{data: data}
+	}
+	if r.ctx.Err() == nil && !errors.Is(got.why, errOverwritten) {
+		for _, part := range r.cfg.Index.Unlogged(got.missing) {
+			disk.NoteLost(r.cfg.Disk, part)
+		}
+	}
+	return got
+}
+
+var (
+	errNoReplicas  = errors.New("there are no replicas")
+	errOverwritten = errors.New("it has overwritten the range since the position of this disk")
+)
+
+// Fetch fills some parts of p, which begins at off, with their content at a position of this node. It returns those that
+// no replica has, and why. A nil Reader has no replicas.
+func (r *Reader) Fetch(ctx context.Context, p []byte, off int64, parts extent.Ranges, at logfile.Position) (missing extent.Ranges, why error) {
+	switch {
+	case len(parts) == 0:
+		return nil, nil
+	case r == nil:
+		return parts, errNoReplicas
+	case r.cfg.Unlogged():
+		return parts, report.ErrDirect
+	}
+	ctx, cancel := context.WithTimeout(ctx, r.patience())
+	defer cancel()
+	since := r.contentAt(at)
+	missing, why = r.fetchTogether(ctx, p, off, parts, since)
+	if !errors.Is(why, syscall.EIO) || parts.Bytes() <= badblocks.Sector {
+		return missing, why
+	}
+	// The copies can have their bad sectors in different places.
+	return r.fetchSectors(ctx, p, off, missing, since), why
+}
+
+// fetchSectors is Fetch with one request for each sector of a block. They share a round trip.
+func (r *Reader) fetchSectors(ctx context.Context, p []byte, off int64, parts extent.Ranges, since lineage.Mark) (missing extent.Ranges) {
+	var requests sync.WaitGroup
+	var mu sync.Mutex
+	for sector := range parts.Pieces(badblocks.Sector) {
+		requests.Go(func() {
+			lacking, _ := r.fetchTogether(ctx, p, off, extent.Ranges{sector}, since) // the caller knows the reason
+			mu.Lock()
+			defer mu.Unlock()
+			missing = missing.Union(lacking)
+		})
+	}
+	requests.Wait()
+	return missing
+}
+
+// fetchTogether is Fetch with one request for all parts.
+func (r *Reader) fetchTogether(ctx context.Context, p []byte, off int64, parts extent.Ranges, since lineage.Mark) (missing extent.Ranges, why error) {
+	missing = parts
+	q := replicaread.Request{Range: extent.Between(parts[0].Off, parts[len(parts)-1].End()), Since: since}
+	why = r.ask(ctx, q, func(a replicaread.Answer) error {
+		unknown, err := r.moveTo(q, a)
+		if err != nil {
+			return err
+		}
+		supplied := missing.Subtract(unknown)
+		for _, part := range supplied {
+			copy(p[part.Off-off:][:part.Len], a.Data[part.Off-q.Off:])
+		}
+		missing = missing.Subtract(supplied)
+		if len(missing) > 0 {
+			return errOverwritten
+		}
+		return nil
+	})
+	return missing, why
+}

@@ -1,0 +1,136 @@
+package readrepair
+
+import (
+	"bytes"
+	"encoding/binary"
+	"hash/crc32"
+	"slices"
+	"sync/atomic"
+
+	"mars/internal/format/logrecord"
+	"mars/internal/format/replicaread"
+	"mars/internal/storage/extent"
+	"mars/internal/sys/vfs"
+	"mars/internal/sys/wait"
+)
+
+// soundRanges has the parts of the findings of verify that were written, or found right, since. Its file keeps them
+// across a restart; docs/internals/VERIFY-FORMAT.md has the layout.
+type soundRanges struct {
+	file    replicaread.File
+	adding  wait.Mutex
+	current atomic.Pointer[soundList]
+}
+
+// soundList does not change.
+type soundList struct {
+	key    replicaread.Key
+	ranges extent.Ranges
+}
+
+// soundHeader is the start of the file. The ranges and a CRC-32C follow.
+type soundHeader struct {
+	Magic   [8]byte
+	Version uint32
+	Count   uint32
+	Key     replicaread.Key
+}
+
+func (l *soundList) encode() []byte {
+	header := soundHeader{Magic: [8]byte([]byte("MARSHEAL")), Version: 1, Count: uint32(len(l.ranges)), Key: l.key}
+	b, _ := binary.Append(nil, binary.LittleEndian, header) // all fields have fixed sizes
+	b, _ = binary.Append(b, binary.LittleEndian, l.ranges)
+	return binary.LittleEndian.AppendUint32(b, crc32.Checksum(b, logrecord.Castagnoli))
+}
+
+// decodeSound is the inverse of encode. For anything else it returns an empty list.
+func decodeSound(b []byte) *soundList {
+	var header soundHeader
+	n, err := binary.Decode(b, binary.LittleEndian, &header)
+	if err != nil || header.Count > maxRanges {
+		return &soundList{}
+	}
+	l := &soundList{header.Key, make(extent.Ranges, header.Count)}
+	_, err = binary.Decode(b[n:], binary.LittleEndian, l.ranges)
+	if err != nil || !bytes.Equal(l.encode(), b) {
+		return &soundList{}
+	}
+	return l
+}
+
+// load reads the file. Without it, the ranges come from a replica once more.
+func (s *soundRanges) load(file replicaread.File) {
+	const maxFile = 1 << 20
+	s.file = file
+	var b []byte
+	if file.FS != nil {
+		b, _ = vfs.ReadFile(file.FS, file.Path, maxFile)
+	}
+	s.current.Store(decodeSound(b))
+}
+
+// of returns the sound parts of some findings. It does not block.
+func (s *soundRanges) of(found *replicaread.Defects) extent.Ranges {
+	l := s.current.Load()
+	if l.key != found.Key {
+		return nil
+	}
+	return l.ranges
+}
+
+// add adds ranges whose right content is durable. After an error they count until the next restart.
+func (s *soundRanges) add(found *replicaread.Defects, more extent.Ranges) error {
+	s.adding.Lock()
+	defer s.adding.Unlock()
+	before := s.of(found)
+	l := &soundList{found.Key, slices.Clone(before)}
+	for _, r := range more {
+		if len(l.ranges) < maxRanges {
+			l.ranges.Add(r)
+		}
+	}
+	if slices.Equal(l.ranges, before) {
+		return nil
+	}
+	s.current.Store(l)
+	if s.file.FS == nil {
+		return nil
+	}
+	return vfs.WriteFile(s.file.FS, s.file.Path, l.encode(), true)
+}
+
+// BeforeLayer is called before writeback writes a layer whose records are durable. A nil Reader ignores it.
+func (r *Reader) BeforeLayer(l *extent.Layer) {
+	if r == nil {
+		return
+	}
+	if l.Start == 0 {
+		r.cfg.Index.TrimOutline(func(log logrecord.Name) bool {
+			_, exists := r.logs.Chain.Look(log)
+			return !exists
+		})
+	}
+	found := r.cfg.Replicas.Defects()
+	if found == nil || !r.cfg.Replicas.Consistent() { // a restore of the kept state would undo the layer
+		return
+	}
+	var written extent.Ranges
+	for c := l.Extents.First(); l.Extents.At(c) != nil; c = l.Extents.Next(c) {
+		x := l.Extents.At(c)
+		if x.HasData() && found.Wrong.Overlaps(x.Range()) {
+			written.Add(x.Range())
+		}
+	}
+	r.noteSound(found, written)
+}
+
+// noteSound records that the disk is no longer wrong in some ranges, unless newer findings have replaced found.
+func (r *Reader) noteSound(found *replicaread.Defects, ranges extent.Ranges) {
+	now := r.cfg.Replicas.Defects()
+	if now == nil || now.Key != found.Key {
+		return
+	}
+	if err := r.sound.add(found, ranges); err != nil {
+		r.rep.Log.Warn("cannot store which wrong ranges are healed; after a restart they need a replica again", "error", err)
+	}
+}

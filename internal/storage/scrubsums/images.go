@@ -1,0 +1,78 @@
+package scrubsums
+
+import (
+	"slices"
+	"time"
+)
+
+// ImageTimes is the metadata of an image file that reveals a write of another program. Bit rot does not change it. Times
+// are nanoseconds since 1970.
+type ImageTimes struct {
+	Modified int64  `json:"mtime"`
+	Changed  int64  `json:"ctime"`
+	Inode    string `json:"inode"` // its number, mode, owner, group and count of links
+}
+
+// showsWriteSince reports whether the content can have changed. A program can set the modification time back, but not
+// the change time. So a new change time counts, too, unless chmod, chown, a hard link or a copy explains it.
+func (now ImageTimes) showsWriteSince(was ImageTimes) bool {
+	return now.Modified != was.Modified || (now.Changed != was.Changed && now.Inode == was.Inode)
+}
+
+// imageSeal has the times of the image files after the last write of marsd. The zero value reveals nothing.
+type imageSeal struct {
+	Times  []ImageTimes `json:"times,omitempty"`  // missing while writeback runs
+	Closed bool         `json:"closed,omitempty"` // the disk was closed, and the times are durable
+}
+
+// brokenBy reports whether the present times of the same images show a write.
+func (s imageSeal) brokenBy(images []ImageTimes) bool {
+	for i, now := range images[:min(len(images), len(s.Times))] {
+		was := s.Times[i]
+		lostInPowerCut := !s.Closed && now.Changed < was.Changed
+		if !lostInPowerCut && now.showsWriteSince(was) {
+			return true
+		}
+	}
+	return false
+}
+
+// modifiedAfter reports whether any image was written after a point in time.
+func modifiedAfter(images []ImageTimes, t time.Time) bool {
+	return slices.ContainsFunc(images, func(image ImageTimes) bool { return image.Modified > t.UnixNano() })
+}
+
+// imagesEdited reports whether another program can have written to an image file since the record was stored. mu is held.
+func (l *Ledger) imagesEdited() bool {
+	images, err := l.disk.Images()
+	if err != nil {
+		return true
+	}
+	if seal := l.record.Images; seal != nil {
+		return seal.brokenBy(images)
+	}
+	// Version 0.6 stores no times. It writes the record after it has closed the disk, but not at a reload.
+	file, err := l.cfg.FS.Lstat(l.cfg.Record)
+	return err != nil || (modifiedAfter(images, file.ModTime()) && modifiedAfter(images, l.cfg.LastWriteback))
+}
+
+// Idle is called when the dirty zone is empty, so that writeback calls Move before its next write. It stores the times of
+// the image files, which reveal an edit after a crash. That needs no fsync: without the times, no edit is assumed.
+func (l *Ledger) Idle() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.record.newest() == nil {
+		return
+	}
+	if images, err := l.disk.Images(); err == nil && len(images) > 0 {
+		l.record.Images = &imageSeal{Times: images}
+		l.store(l.record.appendWithoutSync)
+	}
+}
+
+// sealImages notes the times of the image files of a disk that is not written any more. mu is held.
+func (l *Ledger) sealImages() {
+	if images, err := l.disk.FinalImages(); err == nil {
+		l.record.Images = &imageSeal{Times: images, Closed: true}
+	}
+}

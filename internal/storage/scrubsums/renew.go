@@ -1,0 +1,160 @@
+package scrubsums
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+
+	"mars/internal/storage/extent"
+)
+
+// A verify calls Scan, Review and Adopt on each member, in this order. Each call can be repeated.
+
+// Scan returns the Writer for the sums that this member reads at a mark. It continues an interrupted scan.
+func (l *Ledger) Scan(mark string, key Key, size int64) *Writer {
+	return openWriter(l.cfg.FS, l.cfg.Scanned, 0, header{gridOf(size), mark, key})
+}
+
+// Review moves the remembered digests to the mark of a scan. It drops those of the chunks that were written before the
+// mark, or that touch removed volumes. It calls changed for each chunk in which the scan contradicts its digest.
+func (l *Ledger) Review(mark string, removed extent.Ranges, changed func(extent.Range)) error {
+	return l.renew(mark, func(chunk extent.Range, remembered, scanned Sum) Sum {
+		if removed.Overlaps(chunk) {
+			return Unknown
+		}
+		if remembered.contradicts(scanned) {
+			changed(chunk)
+		}
+		return remembered
+	})
+}
+
+// Adopt remembers the sums of the scan at a mark, because all copies have agreed outside of the disputed ranges. A digest
+// that the scan contradicts is replaced only with accept.
+func (l *Ledger) Adopt(mark string, disputed extent.Ranges, accept bool) error {
+	if len(disputed) == 0 {
+		l.clearEdited(mark)
+	}
+	return l.renew(mark, func(chunk extent.Range, remembered, scanned Sum) Sum {
+		isAgreed := scanned != Unknown && !disputed.Overlaps(chunk)
+		if isAgreed && (accept || remembered == Unknown) {
+			return scanned
+		}
+		return remembered
+	})
+}
+
+// Edited reports whether another program can have written the closed disk since the copies were last equal.
+func (l *Ledger) Edited() bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.record.Edited
+}
+
+func (l *Ledger) clearEdited(mark string) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.record.since(mark) != nil { // else the edit has come after the mark
+		l.record.Edited = false
+	}
+}
+
+// renew replaces the remembered digests by a table for a mark, with the sums that choose returns. It does nothing without
+// the scan at that mark, or if the record of writes has had a gap since.
+func (l *Ledger) renew(mark string, choose func(chunk extent.Range, remembered, scanned Sum) Sum) error {
+	l.renewing.Lock()
+	defer l.renewing.Unlock()
+	scanned, closeScanned := openTable(l.cfg.FS, l.cfg.Scanned)
+	defer closeScanned()
+	if scanned == nil || scanned.mark != mark || !l.reachesBackTo(mark) {
+		return nil
+	}
+	old, closeOld := openTable(l.cfg.FS, l.cfg.Remembered)
+	defer closeOld()
+	written, recorded := l.writtenBetween(old, scanned.header)
+	next := openWriter(l.cfg.FS, l.cfg.Temporary, os.O_TRUNC, scanned.header)
+	for i := range scanned.count() {
+		chunk := scanned.rangeOf(i)
+		remembered := Unknown
+		if recorded && old.key == scanned.key && !written.has(i) {
+			remembered = old.Of(chunk)
+		}
+		next.Add(chunk, choose(chunk, remembered, scanned.Of(chunk)))
+	}
+	if err := next.Close(); err != nil {
+		return errors.Join(err, l.cfg.FS.Remove(l.cfg.Temporary))
+	}
+	return l.install(mark)
+}
+
+func (l *Ledger) reachesBackTo(mark string) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.record.since(mark) != nil
+}
+
+// writtenBetween returns the chunks that were written between the marks of two tables, and whether that is recorded.
+func (l *Ledger) writtenBetween(old *Reader, next header) (written chunkSet, recorded bool) {
+	if old == nil {
+		return written, false
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	written = newChunkSet(next.size)
+	for _, p := range l.record.since(old.mark) {
+		if p.mark == next.mark {
+			return written, true
+		}
+		written.addSet(p.written)
+	}
+	return written, false
+}
+
+// install makes the temporary table the remembered one, and then drops the writes before its mark.
+func (l *Ledger) install(mark string) error {
+	if err := l.replaceTable(); err != nil {
+		return err
+	}
+	if err := l.cfg.FS.SyncDir(filepath.Dir(l.cfg.Remembered)); err != nil {
+		return err
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.record.dropBefore(mark) {
+		l.store(l.record.replaceFile)
+	}
+	return nil
+}
+
+// Table names one of the two tables of a member.
+type Table string
+
+// The tables.
+const (
+	Remembered Table = "remembered"
+	Scanned    Table = "scanned"
+)
+
+// ReadTable fills p from the file of a table, and returns the length of the file. The error is fs.ErrNotExist unless the
+// table belongs to the mark.
+func (l *Ledger) ReadTable(table Table, mark string, p []byte, off int64) (length int64, err error) {
+	missing := fmt.Errorf("table %q at the mark %s: %w", table, mark, fs.ErrNotExist)
+	path, known := map[Table]string{Remembered: l.cfg.Remembered, Scanned: l.cfg.Scanned}[table]
+	if !known {
+		return 0, missing
+	}
+	file, err := l.cfg.FS.OpenFile(path, os.O_RDONLY, 0)
+	if err != nil {
+		return 0, err
+	}
+	defer file.Close()
+	if h, ok := readHeader(io.NewSectionReader(file, 0, headerSize)); !ok || h.mark != mark {
+		return 0, missing
+	}
+	n, _ := file.ReadAt(p, off) // a bad sector must not stop the verify, so the Reader gets it as a damaged frame
+	clear(p[n:])
+	return file.Size()
+}

@@ -1,0 +1,134 @@
+package snapshot
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+
+	"mars/internal/storage/timeline"
+)
+
+// Changes calls visit for the ranges in which the disk can differ from a snapshot, in order.
+func Changes(ctx context.Context, snap *Snapshot, visit func(off, length int64) error) error {
+	return changes(ctx, snap, nil, 0, visit)
+}
+
+// ChangesFrom is Changes from an offset on.
+func ChangesFrom(ctx context.Context, snap *Snapshot, from int64, visit func(off, length int64) error) error {
+	return changes(ctx, snap, nil, from, visit)
+}
+
+// ChangesBetween calls visit for the ranges from an offset on in which two anchors can differ, in order. They include
+// the part by which the device has grown.
+func ChangesBetween(ctx context.Context, older, newer *Snapshot, from int64, visit func(off, length int64) error) error {
+	if err := changes(ctx, older, newer, from, visit); err != nil || max(from, older.Size()) >= newer.Size() {
+		return err
+	}
+	return visit(max(from, older.Size()), newer.Size()-max(from, older.Size()))
+}
+
+// changes is Changes up to the period of another snapshot, unless that is nil.
+func changes(ctx context.Context, snap, until *Snapshot, from int64, visit func(off, length int64) error) error {
+	for from < snap.Size() {
+		var found []byteRange
+		err := snap.viewed(ctx, func() (err error) {
+			found, from, err = snap.appendSaved(found, until, from, func(has content) bool { return has != absent })
+			return err
+		})
+		if err := cmp.Or(context.Cause(ctx), err); err != nil {
+			return err
+		}
+		for _, r := range found {
+			if err := visit(r[0], r[1]); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// changeLookups is how many lookups Changes makes at a time, besides two for each layer. Writeback waits meanwhile.
+const changeLookups = 1024
+
+// appendSaved appends the next ranges from an offset on that were saved with wanted content since the start of the
+// snapshot's period. What lies after the end that the device had then counts as zeroes. It returns where it has stopped.
+// Store.view is held.
+func (snap *Snapshot) appendSaved(found []byteRange, until *Snapshot, at int64, wanted func(content) bool) ([]byteRange, int64, error) {
+	if err := snap.check(at, 0); err != nil {
+		return found, at, err
+	}
+	periods, end := periodsFrom(snap.period), snap.Size()
+	if until != nil {
+		if until.period == nil || until.period.ID < snap.period.ID {
+			return found, at, fmt.Errorf("snapshot %s: %w", until.Info().Name, ErrEnded)
+		}
+		periods.Before = until.period.ID
+	}
+	if base := snap.period.Size; base < end {
+		end = base - base%blockSize
+	}
+	layers, lookups := snap.store.chainOf(periods, true), 0
+	for i, l := range layers {
+		layers[i] = &remembering{layer: l, end: spanOf(0, end).n, lookups: &lookups}
+	}
+	for at < end && lookups < changeLookups+2*len(layers) {
+		to, has, err := layers.stretchEnd(at, end)
+		if err != nil {
+			return found, at, err
+		}
+		if wanted(has) {
+			found = appendRange(found, at, to-at)
+		}
+		at = to
+	}
+	if at < end || at == snap.Size() {
+		return found, at, nil
+	}
+	if wanted(zeroes) {
+		found = appendRange(found, at, snap.Size()-at)
+	}
+	return found, snap.Size(), nil
+}
+
+// remembering is a layer for ascending calls of stretch. It keeps its last answer, so that a chain of many layers asks
+// each one only at the borders of its own blocks.
+type remembering struct {
+	layer
+	end     int64 // block
+	lookups *int
+
+	known span
+	has   content
+}
+
+func (r *remembering) stretch(blocks span) (n int64, has content, err error) {
+	if blocks.first >= r.known.end() {
+		n, r.has, err = r.layer.stretch(span{blocks.first, r.end - blocks.first})
+		r.known = span{blocks.first, n}
+		*r.lookups++
+	}
+	return min(blocks.n, r.known.end()-blocks.first), r.has, err
+}
+
+// An anchor is a read-only snapshot at the beginning of a period: one that the engine has taken, or one of Anchor.
+
+// Anchor keeps the content of a point under a name, also after the point has expired.
+func Anchor(s *Store, name string, point timeline.Point) (*Snapshot, error) {
+	s.change.Lock()
+	defer s.change.Unlock()
+	return s.past.insert(Spec{Name: name}, point.Start())
+}
+
+// PeriodOf returns the number of the period of a snapshot, which can be compared with timeline.Point.ID; 0 if the
+// snapshot is nil or has ended.
+func PeriodOf(snap *Snapshot) uint64 {
+	if snap == nil {
+		return 0
+	}
+	snap.store.view.RLock()
+	defer snap.store.view.RUnlock()
+	if snap.period == nil {
+		return 0
+	}
+	return snap.period.ID
+}

@@ -1,0 +1,192 @@
+package snapshot
+
+import (
+	"cmp"
+	"errors"
+	"maps"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"mars/internal/storage/snapshot/blockindex"
+)
+
+// load opens what the catalog names, and removes other files. change is held.
+func (s *Store) load() error {
+	c, err := readCatalog(s.cfg.FS, s.cfg.StateDir)
+	c, err = s.keepLaterVersion(c, err)
+	if err == nil && c.Version != 0 { // a killed process can have left the catalog without making it durable
+		err = s.cfg.FS.SyncDir(s.cfg.StateDir)
+	}
+	if err != nil { // the disk is going to change without these snapshots, so they must never be opened again
+		failed := s.store()
+		s.openIndex(nil)
+		s.removeOrphans()
+		s.past.damage.Store(new(s.past.notice(string(ByFileError), err)))
+		return errors.Join(err, failed)
+	}
+	if _, err := s.cfg.FS.Lstat(s.positionPath()); err == nil && c.Version == 0 && s.later == nil {
+		// A killed process has removed the catalog, perhaps not durably. A power cut must not bring it back.
+		if err := s.store(); err != nil {
+			return err
+		}
+	}
+	s.past.policy = c.Retention
+	s.past.loss = c.Loss
+	s.past.samples = c.Samples
+	s.past.clock = clockReading{wall: c.Clock, stored: true}
+	periods, list := s.buildLists(c)
+	s.setPeriods(periods)
+	s.lastID = slices.Max(append(c.ids(), 0))
+	s.list.Store(&list)
+	if s.spareDiffers() {
+		if err := s.writeCatalog(); err != nil {
+			s.cfg.Log.Warn("cannot write both copies of the list of snapshots", "error", err)
+		}
+	}
+	if err := s.checkDirs(); err != nil {
+		s.missing.Store(&missingDir{err, time.Now().Add(mountPatience)})
+		s.past.stored()
+		return err
+	}
+	return s.openFiles()
+}
+
+// buildLists returns the periods and snapshots of a catalog. It opens no file.
+func (s *Store) buildLists(c catalog) (periods []*period, list []*Snapshot) {
+	byID := make(map[uint64]*period)
+	for _, p := range c.Periods {
+		periods = append(periods, &p)
+		byID[p.ID] = &p
+		p.file = s.fileOf(&p)
+	}
+	for _, r := range c.Snapshots {
+		snap := &Snapshot{store: s, id: r.fileID(), released: r.Released, past: r.pastFields, insideRewind: r.Mixture}
+		snap.info.Store(&r.Info)
+		list = append(list, snap)
+		if r.Ended != "" {
+			continue
+		}
+		snap.period = byID[r.Period]
+		if r.ID == 0 {
+			snap.own = snap.period.file
+		} else {
+			snap.overlay = new(logIndex)
+		}
+		if r.Writable {
+			snap.scratch = newScratch(s.scratchFileOf(snap))
+		}
+	}
+	return periods, list
+}
+
+// fileOf returns the file of a period, which is not open yet.
+func (s *Store) fileOf(p *period) *blockFile {
+	if p.Format == listFormat {
+		return newListFile(s.path(p, p.ID, oldSuffix), p.ID, p.Size, s.index)
+	}
+	return newTableFile(s.path(p, p.ID, oldSuffix), p.ID, p.Size, false)
+}
+
+// scratchFileOf returns the file of a writable snapshot, which is not open yet.
+func (s *Store) scratchFileOf(snap *Snapshot) *blockFile {
+	f := newTableFile(s.path(snap.period, snap.id, newSuffix), snap.id, snap.Size(), true)
+	f.sums = &sumFile{cfg: &s.cfg, of: f, path: s.path(snap.period, snap.id, sumSuffix)}
+	return f
+}
+
+// openFiles opens the files of all snapshots. It ends those that lack a file, and deletes the temporary ones. change is
+// held.
+func (s *Store) openFiles() error {
+	broken := s.openBlockFiles()
+	temporary := slices.DeleteFunc(slices.Clone(s.all()), func(snap *Snapshot) bool { return !snap.info.Load().Temporary })
+	changed := s.past.openSegments() || len(temporary) > 0
+	unused := s.release(temporary)
+	for _, snap := range s.live() {
+		if err := broken[snap]; err != nil {
+			unused, changed = append(unused, s.markEnded([]*Snapshot{snap}, ByFileError, err.Error())...), true
+		}
+	}
+	s.unlist(func(snap *Snapshot) bool { return snap.info.Load().Temporary })
+	s.missing.Store(nil)
+	if changed || len(unused) > 0 {
+		if err := s.store(unused...); err != nil {
+			return err
+		}
+	}
+	s.past.stored()
+	s.startMerging()
+	s.removeOrphans()
+	return nil
+}
+
+// openBlockFiles opens periods and scratch files. It returns the snapshots that lack one, with the reason.
+func (s *Store) openBlockFiles() map[*Snapshot]error {
+	var bad uint64 // the newest period that cannot be opened
+	var cause error
+	var lists []*blockindex.Period
+	for _, p := range s.periods {
+		if err := p.file.open(s.cfg.FS); err != nil {
+			bad = p.ID
+			cause = err
+			lists = nil
+		} else if p.file.list != nil {
+			lists = append(lists, &p.file.list.period)
+		}
+	}
+	s.openIndex(lists)
+	broken := make(map[*Snapshot]error)
+	for _, snap := range s.live() {
+		if snap.period.ID <= bad { // it reads that period
+			broken[snap] = cause
+		} else if snap.scratch != nil {
+			broken[snap] = snap.scratch.file.open(s.cfg.FS)
+			if broken[snap] == nil {
+				snap.scratch.file.sums.open()
+			}
+		}
+	}
+	return broken
+}
+
+// ownDirs returns the directories from which the Store may remove files that its catalog does not name.
+func (s *Store) ownDirs() []string {
+	if s.later != nil {
+		return nil
+	}
+	return slices.Compact([]string{s.cfg.StateDir, cmp.Or(s.cfg.DataDir, s.cfg.StateDir)})
+}
+
+// openIndex opens the index of the periods with these lists.
+func (s *Store) openIndex(lists []*blockindex.Period) {
+	dirs := s.ownDirs()
+	for _, p := range s.periods {
+		if !slices.Contains(dirs, s.dir(p)) {
+			dirs = append(dirs, s.dir(p))
+		}
+	}
+	s.index.Open(dirs, lists)
+}
+
+// removeOrphans removes files of snapshots that the catalog does not name. A crash leaves them.
+func (s *Store) removeOrphans() {
+	used := make(map[string]bool)
+	for _, p := range s.periods {
+		used[p.file.path] = true
+	}
+	for _, snap := range s.live() {
+		used[s.path(snap.period, snap.id, newSuffix)] = true
+		used[s.path(snap.period, snap.id, sumSuffix)] = true
+	}
+	maps.Copy(used, s.past.segmentFiles)
+	for _, dir := range s.ownDirs() {
+		entries, _ := s.cfg.FS.ReadDir(dir) // the directory is missing before the first snapshot
+		for _, e := range entries {
+			if path := filepath.Join(dir, e.Name()); blockFileName().MatchString(e.Name()) && !used[path] {
+				if err := s.cfg.FS.Remove(path); err != nil {
+					s.cfg.Log.Warn("cannot remove the file of a snapshot", "path", path, "error", err)
+				}
+			}
+		}
+	}
+}

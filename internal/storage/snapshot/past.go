@@ -1,0 +1,196 @@
+package snapshot
+
+import (
+	"errors"
+	"io/fs"
+	"os"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"mars/internal/format/logrecord"
+	"mars/internal/storage/timeline"
+	"mars/internal/sys/vfs"
+)
+
+// Past is the part of a Store that keeps past positions. A point is a snapshot that also keeps a copy of the log that
+// follows it. A mark, or a user's snapshot of the past, shares the period and a part of the log of a point.
+type Past struct {
+	s        *Store
+	timeline atomic.Pointer[timeline.Timeline]
+	damage   atomic.Pointer[timeline.Loss] // that a read has found; it is not stored
+	zeroed   atomic.Pointer[[2]int64]      // see GrewByZeroes
+
+	// Guarded by Store.change.
+	policy       timeline.Policy
+	loss         timeline.Loss
+	followed     logrecord.Position    // up to here writeback has announced the log
+	open         *timeline.SegmentFile // the last segment that was written; nil: none
+	segmentFiles map[string]bool       // the paths that the stored catalog names
+	syncs        bool                  // see ExpectSync
+	vouched      bool                  // see Vouch
+	samples      *samples              // nil: none
+	clock        clockReading          // the last one
+}
+
+// pastFields are the fields of snapshots that belong to the past.
+type pastFields struct {
+	Log       []timeline.Segment `json:"log,omitempty"` // of a point: what follows it. Of others: from their period up to them
+	Taken     time.Time          `json:"taken,omitzero"`
+	Gap       timeline.Gap       `json:"gap,omitempty"`
+	Discarded time.Time          `json:"discarded,omitzero"` // see timeline.Point
+}
+
+// Prefixes of the names of the snapshots that retention keeps.
+const (
+	pointPrefix = ".point-"
+	markPrefix  = ".mark-" // then NAME@POSITION
+)
+
+// PastOf returns the past of a Store.
+func PastOf(s *Store) *Past { return &s.past }
+
+func (p *Past) init(s *Store) {
+	p.s = s
+	p.publish()
+}
+
+func (snap *Snapshot) isPoint() bool  { return strings.HasPrefix(snap.info.Load().Name, pointPrefix) }
+func (snap *Snapshot) isMark() bool   { return strings.HasPrefix(snap.info.Load().Name, markPrefix) }
+func (snap *Snapshot) retained() bool { return snap.isPoint() || snap.isMark() }
+func (snap *Snapshot) overlaid() bool { return snap.overlay != nil }
+
+// points returns the points, oldest first. change is held.
+func (p *Past) points() []*Snapshot {
+	return slices.DeleteFunc(p.s.live(), func(snap *Snapshot) bool { return !snap.isPoint() })
+}
+
+// growing returns the newest point if new writes extend its log; else nil. change is held.
+func (p *Past) growing() *Snapshot {
+	for _, snap := range slices.Backward(p.s.all()) {
+		if snap.isPoint() && snap.period != nil && snap.past.Gap == "" {
+			return snap
+		}
+		if snap.isPoint() {
+			break
+		}
+	}
+	return nil
+}
+
+func (p *Past) files() timeline.Files { return timeline.Files{FS: p.s.cfg.FS, Dir: p.s.cfg.StateDir} }
+
+// Timeline describes the past. It does not wait for I/O.
+func (p *Past) Timeline() timeline.Timeline {
+	t := *p.timeline.Load()
+	if damage := p.damage.Load(); damage != nil && damage.Until.After(t.Loss.Until) {
+		t.Loss = *damage
+	}
+	if err := p.s.later; err != nil {
+		t.Loss = p.notice(string(ByFileError), err)
+	}
+	if err := MissingDir(p.s); err != nil {
+		t.Loss = p.notice(string(timeline.GapNoDirectory), err)
+	}
+	return t
+}
+
+// On reports whether retention is switched on.
+func (p *Past) On() bool { return p.timeline.Load().Policy.Keep > 0 }
+
+// publish updates what Timeline returns. change is held.
+func (p *Past) publish() {
+	t := timeline.Timeline{Files: p.files(), Policy: p.policy, Loss: p.loss}
+	for _, snap := range p.s.live() {
+		addToTimeline(&t, snap.period.ID, *snap.info.Load(), snap.past)
+	}
+	t.Bytes = p.bytesFrom(0)
+	p.timeline.Store(&t)
+}
+
+// addToTimeline adds a snapshot to a timeline if it is a point or a mark.
+func addToTimeline(t *timeline.Timeline, period uint64, info Info, f pastFields) {
+	if strings.HasPrefix(info.Name, pointPrefix) {
+		t.Points = append(t.Points, timeline.Point{ID: period, At: info.At, Time: info.Time, Taken: f.Taken,
+			Size: info.Size, Log: f.Log, Gap: f.Gap, Discarded: f.Discarded})
+	} else if rest, ok := strings.CutPrefix(info.Name, markPrefix); ok {
+		name, _, _ := strings.Cut(rest, "@")
+		t.Marks = append(t.Marks, timeline.Mark{Name: name,
+			Place: timeline.Place{Point: period, Log: f.Log, At: info.At, Time: info.Time, Size: info.Size}})
+	}
+}
+
+// bytesFrom returns the space that the points and marks from a period on need: their logs, and all periods from the
+// oldest one on. A period that is being merged does not count. change is held.
+func (p *Past) bytesFrom(first uint64) (n int64) {
+	logs := make(map[uint64]int64)
+	var last *period
+	for _, snap := range p.s.live() {
+		if snap.period.ID < first {
+			continue
+		}
+		if snap.period != last && (last != nil || snap.retained()) {
+			n, last = n+snap.period.file.bytes(), snap.period
+		}
+		for _, seg := range snap.past.Log {
+			if more := seg.Length() - logs[seg.ID]; more > 0 && snap.retained() {
+				n, logs[seg.ID] = n+more, seg.Length()
+			}
+		}
+	}
+	return n
+}
+
+// stored removes the segments that the catalog no longer names, after it was written or read. change is held.
+func (p *Past) stored() {
+	used := make(map[string]bool)
+	for _, snap := range p.s.live() {
+		for _, seg := range snap.past.Log {
+			if seg.ID != 0 {
+				used[p.files().Path(seg)] = true
+			}
+		}
+	}
+	if p.open != nil && !used[p.files().Path(p.open.Segment)] {
+		p.closeSegment()
+	}
+	for path := range p.segmentFiles {
+		if used[path] {
+			continue
+		}
+		if err := p.s.cfg.FS.Remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
+			p.s.cfg.Log.Warn("cannot remove a kept log", "path", path, "error", err)
+		}
+	}
+	p.segmentFiles = used
+	p.publish()
+}
+
+// ReadTimeline reads the past that a Store keeps in a directory, for other programs than marsd.
+func ReadTimeline(fsys vfs.FS, stateDir string) (timeline.Timeline, error) {
+	c, err := readCatalog(fsys, stateDir)
+	t := c.timeline()
+	t.Files = timeline.Files{FS: fsys, Dir: stateDir}
+	if !t.Growing() {
+		return t, err
+	}
+	log := t.Points[len(t.Points)-1].Log
+	if last := len(log) - 1; last >= 0 && log[last].ID != 0 { // only its file says how far it has grown
+		if f, err := t.Files.Open(log[last], os.O_RDONLY); err == nil { // marsd reports a damage
+			log[last] = f.Segment
+			return t, f.Close()
+		}
+	}
+	return t, nil
+}
+
+// Oldest returns when the oldest snapshot of a Store was taken that has not ended, including those of the past.
+func Oldest(s *Store) (taken time.Time, ok bool) {
+	for _, snap := range s.all() {
+		if info := snap.info.Load(); info.Ended == "" {
+			return info.Time, true
+		}
+	}
+	return time.Time{}, false
+}

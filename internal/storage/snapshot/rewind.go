@@ -1,0 +1,110 @@
+package snapshot
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+
+	"mars/internal/format/logrecord"
+	"mars/internal/storage/timeline"
+)
+
+// The writes of a rewind lie between two marks of the log. Each member takes a snapshot at the first mark, and deletes it
+// at the second one. So a member knows from its own disk that a rewind is unfinished, and can undo it.
+
+// Prefixes of the tokens of these marks.
+const (
+	BeginRewind    = "rewind-begin-"
+	ContinueRewind = "rewind-continue-" // a member that has missed the first mark cannot undo the rewind
+	EndRewind      = "rewind-end-"
+)
+
+// rewindName is the name of the snapshot. Its token is that of the last mark that has begun or continued the rewind, and
+// its position is in the log of that mark.
+const rewindName = ".rewind"
+
+// IsRewindMark reports whether a mark begins, continues or ends a rewind.
+func IsRewindMark(token string) bool {
+	return strings.HasPrefix(token, BeginRewind) || strings.HasPrefix(token, ContinueRewind) || strings.HasPrefix(token, EndRewind)
+}
+
+// Rewinding returns the snapshot from before an unfinished rewind; nil if there is none. If it has ended, this member
+// cannot undo the rewind.
+func (p *Past) Rewinding() *Snapshot { return p.s.Get(rewindName) }
+
+// InsideRewind reports whether Store.Take has returned a mixture of two states.
+func InsideRewind(snap *Snapshot) bool { return snap.insideRewind }
+
+// AtRewindMark is called by the engine when the disk has reached a mark of a rewind, also again after a crash. unusable
+// is why the disk does not have exactly the content at that position; nil if it has. After an error the disk must not
+// advance.
+func (p *Past) AtRewindMark(token string, at logrecord.Position, size int64, unusable error) error {
+	s := p.s
+	defer s.hurry()()
+	s.change.Lock()
+	defer s.change.Unlock()
+	open := s.Get(rewindName)
+	if strings.HasPrefix(token, EndRewind) {
+		if open == nil {
+			return nil
+		}
+		if err := s.remove(open); err != nil || unusable != nil {
+			return err
+		}
+		_ = p.takePoint(at, size) // WantsPoint asks for it again
+		return nil
+	}
+	if err := p.interrupt(timeline.GapRewind); err != nil {
+		return err
+	}
+	info := Info{Spec: Spec{Name: rewindName, Token: token}, At: at, Time: s.cfg.Now(), Size: size}
+	if open != nil {
+		info = *open.info.Load()
+		info.Token, info.At = token, at
+		open.info.Store(&info)
+		return p.storeRewind()
+	}
+	if unusable == nil && strings.HasPrefix(token, ContinueRewind) {
+		unusable = errors.New("the disk was copied after the rewind had begun")
+	}
+	if unusable == nil {
+		unusable = s.take(s.newSnapshot(info))
+		if unusable == nil {
+			return nil
+		}
+	}
+	info.Ended, info.Detail = causeOf(unusable), unusable.Error()
+	list := append(s.all()[:len(s.all()):len(s.all())], s.newSnapshot(info))
+	s.list.Store(&list)
+	return p.storeRewind()
+}
+
+// storeRewind stores the catalog. Unlike Store.store it fails unless the catalog shows the unfinished rewind.
+func (p *Past) storeRewind() error {
+	s := p.s
+	if err := s.makeDir(s.cfg.StateDir); err != nil {
+		return err
+	}
+	if err := s.writeCatalog(); err != nil {
+		return fmt.Errorf("store that a rewind has begun: %w", err)
+	}
+	s.cfg.Changed()
+	return nil
+}
+
+// checkRewindLog forbids the undo of a rewind if records can be writes of clients. A primary that knows of the rewind
+// writes a mark first in each log; one of an older release exports the device instead. change is held.
+func (p *Past) checkRewindLog(r Records) error {
+	if open := p.s.Get(rewindName); open == nil || !r.Writes || open.Info().At.Log == r.Log {
+		return nil
+	}
+	return p.loseUndo(ByOtherDisk, fmt.Sprintf("%s has writes that may be those of clients", r.Log))
+}
+
+// loseUndo ends the snapshot of an unfinished rewind, if there is one. change is held.
+func (p *Past) loseUndo(why Cause, detail string) error {
+	if open := p.s.Get(rewindName); open != nil && open.period != nil {
+		return p.s.end([]*Snapshot{open}, why, detail)
+	}
+	return nil
+}

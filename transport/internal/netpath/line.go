@@ -1,0 +1,128 @@
+// Package netpath shares the line to one peer among all logs and copies that a node sends there. It measures what all
+// connections together deliver, and how their round trip rises. From that it decides how many bytes may be under way,
+// whose turn it is, and whether more connections would carry more.
+//
+// # Guarantees
+//
+// The queue of a full line stays near a quarter of its round trip, so other messages pass quickly. On a full line each
+// Rank gets a ninth of the bytes of those before it. No flow waits for another one while the line has room.
+//
+// # Non-guarantees
+//
+// The queue that other senders cause is not shortened. A long line that drops packets without queuing them never counts
+// as full, so TCP shares it by connections. A connection without a State is not controlled. Jitter of more than about
+// twice the intended queue counts as a queue, so such a line is not filled.
+package netpath
+
+import (
+	"slices"
+	"sync"
+	"time"
+)
+
+const minTick = 4 * time.Millisecond
+
+// Line is the way to one peer. It is safe for concurrent use, and has a timer only while bytes are under way or wait.
+type Line struct {
+	mu       sync.Mutex
+	control  controller
+	ranks    [numRanks]rankState
+	watched  []*Socket // have bytes under way, or a flow that waits
+	underWay int64     // of those
+	places   int64     // the latest Flow.place
+
+	ticking   bool
+	sampledAt time.Time
+	sample    sample // since then
+
+	further int                 // connections of all flows beyond their first
+	needy   map[*Flow]time.Time // when a flow last had too few connections
+}
+
+// New returns a Line about which nothing is known.
+func New() *Line { return &Line{control: newController(), needy: map[*Flow]time.Time{}} }
+
+// Rate returns what all connections have delivered in the latest round trip, in bytes a second; 0 on an idle line.
+func (l *Line) Rate() float64 {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	latest := l.control.previous
+	if !l.ticking || latest.elapsed == 0 {
+		return 0
+	}
+	return float64(latest.delivered) / latest.elapsed.Seconds()
+}
+
+// interval returns the time between two ticks.
+func (l *Line) interval() time.Duration { return min(max(l.control.base/20, minTick), minQueue) }
+
+// watch includes a socket in the measurements.
+func (l *Line) watch(s *Socket, now time.Time) {
+	if s.watched {
+		return
+	}
+	s.probes = nil
+	s.update(now, false, &l.sample)
+	s.watched = true
+	l.watched = append(l.watched, s)
+	l.underWay += s.underWay()
+	if !l.ticking {
+		l.ticking = true
+		l.sampledAt = now
+		time.AfterFunc(l.interval(), l.tick)
+	}
+}
+
+// update reads the state of a watched socket, after so many granted bytes were written.
+func (l *Line) update(s *Socket, written int64, now time.Time) {
+	alone := l.underWay-written < minGrant
+	l.underWay -= s.underWay()
+	s.granted -= written
+	s.update(now, alone, &l.sample)
+	l.underWay += s.underWay()
+}
+
+// tick passes a sample to the controller, and hands out the room that has become free.
+func (l *Line) tick() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	now := time.Now()
+	l.sample.elapsed = now.Sub(l.sampledAt)
+	l.sample.underWay = l.underWay
+	for _, s := range l.watched {
+		l.update(s, 0, now)
+		if s.state.Stuck {
+			continue
+		}
+		l.sample.unsent += s.state.Unsent + s.granted
+		if s.state.Unsent > 0 && !s.state.far() { // one connection fills a short line
+			l.ranks[s.rank].heldAt = now
+		}
+	}
+	l.control.observe(l.sample)
+	l.sample = sample{}
+	l.sampledAt = now
+	l.dispatch(now)
+	l.forgetIdle()
+	l.ticking = len(l.watched) > 0
+	if l.ticking {
+		time.AfterFunc(l.interval(), l.tick)
+	} else {
+		l.control.pause()
+	}
+}
+
+// forgetIdle stops watching the sockets that have nothing under way, unless their flow waits.
+func (l *Line) forgetIdle() {
+	for _, s := range l.watched {
+		s.watched = s.underWay() > 0 || s.granted > 0
+	}
+	for _, rank := range l.ranks {
+		for _, f := range rank.waiting {
+			for _, s := range f.sockets {
+				s.watched = true
+			}
+		}
+	}
+	l.watched = slices.DeleteFunc(l.watched, func(s *Socket) bool { return !s.watched })
+}

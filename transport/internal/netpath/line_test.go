@@ -1,0 +1,163 @@
+package netpath_test
+
+import (
+	"context"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"mars/transport/internal/netpath"
+	"mars/transport/internal/netpath/netpathtest"
+)
+
+const (
+	rate    = 1 << 20
+	distant = 150 * time.Millisecond
+	wide    = 4 << 20 // a window with which one connection fills the line
+)
+
+// world has flows on one line, in fake time.
+type world struct {
+	ctx  context.Context
+	line *netpath.Line
+	path *netpathtest.Path
+	work sync.WaitGroup
+}
+
+func inWorld(t *testing.T, roundTrip time.Duration, window int64, test func(*world)) {
+	synctest.Test(t, func(t *testing.T) {
+		w := &world{ctx: t.Context(), line: netpath.New(), path: &netpathtest.Path{RoundTrip: roundTrip, Rate: rate, Window: window}}
+		t.Cleanup(w.work.Wait)
+		test(w)
+	})
+}
+
+// sender is a flow with one connection.
+type sender struct {
+	*netpath.Flow
+	conn *netpathtest.Conn
+	sent atomic.Int64
+}
+
+func (w *world) newSender() *sender {
+	conn := &netpathtest.Conn{Path: w.path}
+	return &sender{Flow: w.line.NewFlow(netpath.NewSocket(conn.State), time.Second), conn: conn}
+}
+
+func (s *sender) send(ctx context.Context, rank netpath.Rank, bytes int) {
+	for bytes > 0 {
+		s.Begin(rank)
+		grant, err := s.Acquire(ctx, bytes, int64(bytes))
+		if err != nil {
+			return
+		}
+		s.conn.Add(grant.Bytes)
+		s.Written(grant)
+		s.sent.Add(int64(grant.Bytes))
+		bytes -= grant.Bytes
+	}
+}
+
+// endless starts flows that always have something to send.
+func (w *world) endless(rank netpath.Rank, count int) (group []*sender) {
+	for range count {
+		s := w.newSender()
+		w.work.Go(func() { s.send(w.ctx, rank, 1<<30) })
+		group = append(group, s)
+	}
+	return group
+}
+
+// shares returns the part of the line that each group gets once it has settled.
+func shares(groups ...[]*sender) []float64 {
+	const seconds = 5
+	result := make([]float64, len(groups))
+	for range 2 {
+		time.Sleep(seconds * time.Second)
+		clear(result)
+		for i, group := range groups {
+			for _, s := range group {
+				result[i] += float64(s.sent.Swap(0)) / rate / seconds
+			}
+		}
+	}
+	return result
+}
+
+func wantShares(t *testing.T, got []float64, want ...float64) {
+	t.Helper()
+	for i := range want {
+		if got[i] < want[i]*0.85 || got[i] > want[i]*1.15 {
+			t.Errorf("shares of the line: %.3f, want %.3f", got, want)
+			return
+		}
+	}
+}
+
+func TestRanksShareFullLine(t *testing.T) {
+	for _, roundTrip := range []time.Duration{time.Millisecond, distant} {
+		inWorld(t, roundTrip, wide, func(w *world) {
+			wantShares(t, shares(w.endless(netpath.Copy, 20), w.endless(netpath.Log, 3), w.endless(netpath.Awaited, 1)), 0.1, 0.09, 0.81)
+		})
+	}
+}
+
+func TestCopiesGetWhatSlowLogLeaves(t *testing.T) {
+	inWorld(t, distant, 20<<10, func(w *world) {
+		wantShares(t, shares(w.endless(netpath.Log, 1), w.endless(netpath.Copy, 20)), 0.11, 0.89)
+	})
+}
+
+func TestStuckReceiversStopNoOther(t *testing.T) {
+	inWorld(t, distant, wide, func(w *world) {
+		for _, s := range w.endless(netpath.Log, 100) {
+			w.path.Change(func() { s.conn.Stuck = true })
+		}
+		wantShares(t, shares(w.endless(netpath.Copy, 1)), 1)
+	})
+}
+
+// 200 logs overload the line. Each gets its part, and a small FLUSH meets only a short queue.
+func TestSmallFlushPassesManyLogs(t *testing.T) {
+	for _, others := range []netpath.Rank{netpath.Log, netpath.Awaited} {
+		inWorld(t, distant, wide, func(w *world) {
+			logs := w.endless(others, 200)
+			wantShares(t, shares(logs[:20], logs[180:]), 0.1, 0.1)
+			database := w.newSender()
+			for range 10 {
+				begin := time.Now()
+				database.send(w.ctx, netpath.Awaited, 16<<10)
+				if delay := time.Since(begin) + w.path.Queue(); delay > distant*2/3 {
+					t.Errorf("beside logs of rank %d, a FLUSH is delayed by %v", others, delay)
+				}
+				time.Sleep(2 * distant)
+			}
+		})
+	}
+}
+
+func TestWaitingFlowShowsLife(t *testing.T) {
+	inWorld(t, distant, wide, func(w *world) {
+		last := w.endless(netpath.Copy, 10)[9:]
+		if got := shares(last)[0]; got == 0 || got > 0.001 {
+			t.Errorf("the youngest copy has got %g of the line, want a few bytes", got)
+		}
+	})
+}
+
+// More connections are wanted only if they would carry more.
+func TestConnectionsOnlyWhileLineHasRoom(t *testing.T) {
+	for window, want := range map[int64]bool{20 << 10: true, wide: false} {
+		inWorld(t, distant, window, func(w *world) {
+			s := w.newSender()
+			s.send(w.ctx, netpath.Log, 4*rate)
+			needs := s.Needs(1 << 30)
+			starved := s.Starved()
+			if (needs > 1) != want || starved != want {
+				t.Errorf("with a window of %d bytes, the flow needs %d connections; starved: %v", window, needs, starved)
+			}
+		})
+	}
+}

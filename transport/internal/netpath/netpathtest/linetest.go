@@ -1,0 +1,79 @@
+// Package netpathtest models TCP connections that share a line, for tests in fake time. It counts bytes, and carries none.
+package netpathtest
+
+import (
+	"sync"
+	"time"
+
+	"mars/transport/internal/netpath"
+)
+
+const packet = 4 << 10
+
+// Path is a line with an endless queue. Change its fields only through Change.
+type Path struct {
+	RoundTrip time.Duration
+	Rate      int64 // bytes a second
+	Window    int64 // that each connection sends in a round trip
+
+	mu        sync.Mutex
+	busyUntil time.Time
+}
+
+// Change calls f, which may set the fields.
+func (p *Path) Change(f func()) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	f()
+}
+
+// Queue returns how long a packet would wait now.
+func (p *Path) Queue() time.Duration {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return max(time.Until(p.busyUntil), 0)
+}
+
+// Conn is a connection over a Path. It advances only when its state is read.
+type Conn struct {
+	Path  *Path
+	Stuck bool // the receiver does not read
+
+	state  netpath.State
+	flight []sentPacket
+}
+
+type sentPacket struct {
+	bytes           int64
+	sentAt, ackedAt time.Time
+}
+
+// Add writes so many bytes.
+func (c *Conn) Add(bytes int) { c.Path.Change(func() { c.state.Unsent += int64(bytes) }) }
+
+// State is a netpath.Gauge.
+func (c *Conn) State() (netpath.State, bool) {
+	p := c.Path
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	s := &c.state
+	now := time.Now()
+	for len(c.flight) > 0 && !c.flight[0].ackedAt.After(now) {
+		s.Acked += c.flight[0].bytes
+		s.RoundTrip = c.flight[0].ackedAt.Sub(c.flight[0].sentAt)
+		c.flight = c.flight[1:]
+	}
+	for !c.Stuck && s.Unsent > 0 && s.Sent-s.Acked < p.Window {
+		bytes := min(s.Unsent, packet)
+		s.Unsent -= bytes
+		s.Sent += bytes
+		p.busyUntil = now.Add(max(p.busyUntil.Sub(now), 0) + time.Duration(bytes)*time.Second/time.Duration(p.Rate))
+		c.flight = append(c.flight, sentPacket{bytes, now, p.busyUntil.Add(p.RoundTrip)})
+	}
+	s.Window = p.Window
+	s.Stuck = c.Stuck && s.Unsent > 0
+	s.RoundTrip = max(s.RoundTrip, p.RoundTrip)
+	s.Deviation = s.RoundTrip / 8
+	s.MinRoundTrip = p.RoundTrip
+	return *s, true
+}
