@@ -224,7 +224,7 @@ func TestLastCopyMutants(t *testing.T) {
 		"TestRepairByLog":         {File: "cluster/internal/storage/lastwrite/lastwrite.go", Old: "copy(p[at:], sector)", New: ""},
 		"TestKeptLogDecides":      {File: "cluster/internal/daemon/verifier/logged.go", Old: "maps.Copy(sums, kept)", New: "maps.Copy(kept, sums)"},
 		"TestCopyIsNoSecondVote":  {File: "cluster/internal/daemon/verifier/judge.go", Old: "stays && verifystate", New: "!stays && verifystate"},
-		"TestRewindAsksWitnesses": {File: "cluster/internal/daemon/pitr/witness.go", Old: "sum.Write(then[at:end])", New: ""},
+		"TestRewindAsksWitnesses": {File: "cluster/internal/daemon/pitr/crosscheck.go", Old: "sum.Write(then[at:end])", New: ""},
 	} {
 		t.Run(test, func(t *testing.T) { testutil.Detects(t, p, "-run=^"+test+"$") })
 	}

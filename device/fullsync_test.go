@@ -213,7 +213,7 @@ func TestSyncWhileReplaying(t *testing.T) {
 // Negative control: if full sync ignores the marks of replay and writeback, it overwrites newer writes.
 func TestSyncWhileReplayingMutant(t *testing.T) {
 	testutil.Long(t)
-	ignoreMarks := overlay.Patch{File: "device/internal/disk/guard.go", Old: "if !touched {", New: "if !touched || true {"}
+	ignoreMarks := overlay.Patch{File: "device/internal/disk/overwritefilter.go", Old: "if !touched {", New: "if !touched || true {"}
 	testutil.Detects(t, ignoreMarks, "-run=TestSyncWhileReplaying$", "-count=5", "-failfast")
 }
 

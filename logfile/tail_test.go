@@ -195,7 +195,7 @@ func TestMutantsOfTheTail(t *testing.T) {
 	testutil.Long(t)
 	mutants.Check(t, "logfile", "^TestTail", []mutants.Mutant{
 		{Name: "the memory outlives a removed file", File: "chain.go", Old: "c.tail.Drop(f.name)", New: "if !ON { OLD }"},
-		{Name: "the memory hides a mended record", File: "chain_mend.go", Old: "c.tail.Drop(name)", New: "if !ON { OLD }"},
+		{Name: "the memory hides a mended record", File: "chain_repair.go", Old: "c.tail.Drop(name)", New: "if !ON { OLD }"},
 		{Name: "the last page stays in memory only", File: "direct.go",
 			Old: "rest, err := f.appendCached(", New: "if ON { return len(p), nil }; OLD"},
 		{Name: "a failed direct write counts", File: "direct.go",

@@ -28,7 +28,7 @@ func absencePatches() []Patch {
 	const disk = "device/internal/disk/"
 	return []Patch{
 		{File: disk + "absence_mutants.go", New: recordMutants},
-		{File: disk + "regions_extend.go", Old: "all.addAll(earlier)", New: "all.addAll(forgetBlock(earlier))"},
+		{File: disk + "changetracker_extend.go", Old: "all.addAll(earlier)", New: "all.addAll(forgetBlock(earlier))"},
 		{File: disk + "bitmapfile.go", Old: "err = h.Datasync()", New: "if !recordNotDurable || m.Bytes() == 0 { err = h.Datasync() }"},
 	}
 }

@@ -51,8 +51,8 @@ func autoPatches() (list []Patch) {
 	const isStandby = "schema.Standby{Node: f.Node, Instance: f.Instance})"
 	return append(list,
 		add("lease-too-long", role+"rules.go", "Add(auto.WithMargin(limits.After))", "; if ACTIVE { end = end.Add(limits.After) }"),
-		add("loss-unbounded", guard+"guard.go", "<= r.MaxLoss", " || ACTIVE"),
-		add("flush-unconfirmed", guard+"guard.go", "(!r.Sync", " || ACTIVE"),
+		add("loss-unbounded", guard+"enforcer.go", "<= r.MaxLoss", " || ACTIVE"),
+		add("flush-unconfirmed", guard+"enforcer.go", "(!r.Sync", " || ACTIVE"),
 		add("drop-without-voters", role+"rules.go", "enrolled := p.enrolled()", "; if ACTIVE && len(p.outcome.Excluded) > 0 { enrolled = nil }"),
 		add("any-member-claims", record+"claim.go", isStandby, " || ACTIVE"),
 		add("standby-outlasts-boot", record+"claim.go", isStandby, " || ACTIVE && slices.Contains(auto.Names(old.Standbys), f.Node)"),

@@ -28,10 +28,10 @@ func handoverPatches() (list []Patch) {
 		return Patch{File: file, Old: condition, New: condition + ` && handoverMutant != "` + mutant + `"`}
 	}
 	return append(list,
-		unless("wrong-copy-serves", rules+"openings.go", "ontent(t, r, to); err != nil"),
-		unless("openers-not-asked", rules+"openings.go", "o.State.Unreached"),
+		unless("wrong-copy-serves", rules+"attachments.go", "ontent(t, r, to); err != nil"),
+		unless("openers-not-asked", rules+"attachments.go", "o.State.Unreached"),
 		unless("idle-guest-stays", forward+"rights.go", "(c.local || r.unused)"),
-		unless("migration-outlasts-boot", plan+"opening.go", "p.Own.Rebooted"),
+		unless("migration-outlasts-boot", plan+"attachment.go", "p.Own.Rebooted"),
 		Patch{File: forward + "rights.go", Old: `order.Owner == ""`, New: `order.Owner == "" || handoverMutant == "guest-takes-right"`},
 		Patch{File: opener + "claim.go", Old: "return p.Devices.Claim(ctx)",
 			New: `if handoverMutant == "count-proves-unused" { return nil }; return p.Devices.Claim(ctx)`},

@@ -8,7 +8,7 @@ var identityMutants = []Mutant{
 
 func identityPatches() []Patch {
 	const dir = "cluster/internal/daemon/blankcheck/"
-	add := func(old, code string) Patch { return Patch{File: dir + "markscan.go", Old: old, New: old + code} }
+	add := func(old, code string) Patch { return Patch{File: dir + "blankcheck.go", Old: old, New: old + code} }
 	return []Patch{
 		{File: dir + "mutant.go", New: `package blankcheck; import "os"; var mutant = os.Getenv("MARS_MUTANT")`},
 		add(`extent.MarkOf(record) == ""`, ` && mutant != "writes-count-as-marks"`),

@@ -276,7 +276,7 @@ func TestAgreedMutants(t *testing.T) {
 	for test, p := range map[string]overlay.Patch{
 		"TestSingleFaults":       {File: daemon + "verifier/steps.go", Old: "if e.digestsDecide(", New: "if !e.digestsDecide("},
 		"TestEditedPrimaryWins":  {File: daemon + "verifier/remember.go", Old: " && !e.cfg.Ledger.Edited()", New: ""},
-		"TestEditedImageWins":    {File: "internal/storage/scrubsums/ledger.go", Old: ", l.imagesEdited():", New: ":"},
+		"TestEditedImageWins":    {File: "internal/storage/scrubsums/store.go", Old: ", l.imagesEdited():", New: ":"},
 		"TestBackupChecksSource": {File: daemon + "archiver/image.go", Old: "w.cfg.Ledger.CheckSnapshot(ctx, snap)", New: "snap"},
 		"TestCloneChecksSource":  {File: "internal/storage/snapshot/shared.go", Old: "shared := false", New: "shared := true"},
 	} {

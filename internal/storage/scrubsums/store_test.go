@@ -226,8 +226,8 @@ func TestMutants(t *testing.T) {
 	for name, m := range map[string]overlay.Patch{
 		"the record is not synced":    {File: "record.go", Old: "vfs.File.Datasync", New: "func(vfs.File) error { return nil }"},
 		"a dropped mark loses writes": {File: "record.go", Old: "r.periods[0].written.addSet(r.periods[1].written)", New: ""},
-		"the position does not count": {File: "ledger.go", Old: "!slices.Contains(stored.Ends[:], end.String())", New: `slices.Contains(stored.Ends[:], "")`},
-		"writeback is an edit":        {File: "ledger.go", Old: "l.record.Images = new(imageSeal)", New: ""},
+		"the position does not count": {File: "store.go", Old: "!slices.Contains(stored.Ends[:], end.String())", New: `slices.Contains(stored.Ends[:], "")`},
+		"writeback is an edit":        {File: "store.go", Old: "l.record.Images = new(imageSeal)", New: ""},
 		"a difference is remembered":  {File: "renew.go", Old: " && !disputed.Overlaps(chunk)", New: ""},
 		"a sync is not corrected":     {File: "check.go", Old: "copy(part, right[common.Off-d.Off:])", New: ""},
 	} {

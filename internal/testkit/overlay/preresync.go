@@ -44,7 +44,7 @@ func keptStatePatches() []Patch {
 		{File: keeper + "keeper.go", Old: `Ended != "":`, New: `Ended != "" && !keptMutant("lost-state-offered"):`},
 		{File: keeper + "keeper.go", Old: "attach.Stamp != k.tried", New: `attach.Stamp != k.tried && !keptMutant("restore-not-resumed")`},
 		{File: rules + "maintenance.go", Old: "kept.Restorable() {", New: `kept.Restorable() && !keptMutant("kept-links-deleted") {`},
-		{File: store + "keptstate.go", Old: "flushErr := disk.Flush()",
+		{File: store + "preresync.go", Old: "flushErr := disk.Flush()",
 			New: `flushErr := func() error { if keptMutant("restore-not-flushed") { return nil }; return disk.Flush() }()`},
 	}
 }

@@ -312,7 +312,7 @@ func TestPastModelFindsMistakes(t *testing.T) {
 		"the end of a kept log is not durable": {File: "internal/storage/timeline/segment.go", Old: "	if err := f.file.Datasync(); err != nil {\n		return err\n	}\n	f.End,", New: "	f.End,"},
 		"a grown part shows later writes":      {File: "internal/storage/snapshot/overlay.go", Old: "clear(p[min(max(0, base-off), int64(len(p))):])", New: ""},
 		"TRIM is not applied":                  {File: "internal/storage/snapshot/overlay.go", Old: "if f == nil {", New: "if f == nil || !piece.HasData() {"},
-		"the log of a mark is removed":         {File: "internal/storage/snapshot/past.go", Old: "if seg.ID != 0 {\n				used", New: "if seg.ID != 0 && snap.isPoint() {\n				used"},
+		"the log of a mark is removed":         {File: "internal/storage/snapshot/recoverywindow.go", Old: "if seg.ID != 0 {\n				used", New: "if seg.ID != 0 && snap.isPoint() {\n				used"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			testutil.DetectsIn(t, testutil.TierAll, mistake, "-run", "^TestPastModel$", "-failfast")

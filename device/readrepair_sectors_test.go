@@ -335,19 +335,19 @@ func TestRescueMutants(t *testing.T) {
 	const dir = "device/internal/"
 	for test, mistake := range map[string]overlay.Patch{
 		"TestBadSectorAtOwnPosition":        {File: dir + "readrepair/overlay.go", Old: "unknown = a.Changed", New: "unknown = nil"},
-		"TestBadSectorOverwrittenMeanwhile": {File: dir + "disk/mend.go", Old: "untouched.Bytes() < int64(len(p))", New: "untouched.Bytes() < 0"},
-		"TestBadSectorBesideWrites":         {File: dir + "writeback/mend.go", Old: "bad.Subtract(logged)", New: "logged[:0]"},
+		"TestBadSectorOverwrittenMeanwhile": {File: dir + "disk/repair.go", Old: "untouched.Bytes() < int64(len(p))", New: "untouched.Bytes() < 0"},
+		"TestBadSectorBesideWrites":         {File: dir + "writeback/repair.go", Old: "bad.Subtract(logged)", New: "logged[:0]"},
 		"TestHealedAcrossRestart":           {File: dir + "readrepair/sound.go", Old: "decodeSound(b))", New: "decodeSound(b[:0]))"},
-		"TestHealedRangeIsNotEmpty":         {File: dir + "disk/lost.go", Old: "forget(added...)", New: "forget()"},
-		"TestPartialOutageLosesNothing":     {File: dir + "disk/lost.go", Old: "d.checkConfined(block)", New: "checkAlive(d)"},
-		"TestReadSparesBlockForRepair":      {File: dir + "readrepair/heal.go", Old: "list.Subtract(spared)", New: "list"},
+		"TestHealedRangeIsNotEmpty":         {File: dir + "disk/badblocks.go", Old: "forget(added...)", New: "forget()"},
+		"TestPartialOutageLosesNothing":     {File: dir + "disk/badblocks.go", Old: "d.checkConfined(block)", New: "checkAlive(d)"},
+		"TestReadSparesBlockForRepair":      {File: dir + "readrepair/repair.go", Old: "list.Subtract(spared)", New: "list"},
 		"TestStripeOutageLosesNothing":      {File: dir + "disk/confined.go", Old: "d.errorsRepeat(block.Off)", New: "false"},
-		"TestReturnBySyncHealsLoss":         {File: dir + "syncer/lost.go", Old: "r.only", New: "nil"},
+		"TestReturnBySyncHealsLoss":         {File: dir + "syncer/badblocks.go", Old: "r.only", New: "nil"},
 		"TestReturnBySyncAfterCrash":        {File: dir + "disk/writer.go", Old: "cfg.Regions.dropSavedSectors()", New: ""},
 		"TestRecoveryMendsLog":              {File: "logfile/fill.go", Old: "(f, size, block)", New: "(f, size, fillStep)"},
 		"TestRecoveryRefusesNamesake":       {File: dir + "readrepair/records.go", Old: "HasPrefix(records, header)", New: "HasPrefix(records, nil)"},
 		"TestBadSectorInOnlyLog":            {File: dir + "logio/sector.go", Old: "if !confined {", New: "if !confined && size < 0 {"},
-		"TestLagIsNotScanned":               {File: dir + "readrepair/rescue.go", Old: "cfg.Index.KeepOutline()", New: ""},
+		"TestLagIsNotScanned":               {File: dir + "readrepair/readrepair.go", Old: "cfg.Index.KeepOutline()", New: ""},
 		"TestDamagedRecord":                 {File: dir + "logio/read.go", Old: "return x.Extract(p, log, s.Mode, record)", New: "clear(record); return nil"},
 	} {
 		t.Run(test, func(t *testing.T) { testutil.Detects(t, mistake, "-run", "^"+test+"$") })

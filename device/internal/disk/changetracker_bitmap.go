@@ -9,7 +9,7 @@ import (
 )
 
 // The bitmap of a RegionTracker is a bitmapFile with all writes, logged or not, that some member may have to get by a
-// sync. It begins with emergency mode, or for a member that is far behind (regions_extend.go). It outlasts a change of
+// sync. It begins with emergency mode, or for a member that is far behind (changetracker_extend.go). It outlasts a change of
 // the primary, and ends when every member has these writes.
 //
 // The bitmap counts only while writtenHead.BitmapLogs is set. Version 0.4 does not maintain it, and drops that field

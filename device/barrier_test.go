@@ -333,7 +333,7 @@ func TestVerifyMutants(t *testing.T) {
 	testutil.Long(t)
 	const extent, logging = "internal/storage/extent/", "device/internal/logging/"
 	for name, m := range map[string]overlay.Patch{
-		"snapshot one record late": {File: extent + "mark.go", Old: "\tif token == \"\" {\n\t\treturn false\n\t}\n\tl := x.newest()\n\tl.Mark = token\n",
+		"snapshot one record late": {File: extent + "barrier.go", Old: "\tif token == \"\" {\n\t\treturn false\n\t}\n\tl := x.newest()\n\tl.Mark = token\n",
 			New: "\tl := x.newest()\n\tif token != \"\" || l.Mark == \"\" {\n\t\tl.Mark = token\n\t\treturn false\n\t}\n"},
 		"snapshot in a dirty zone":    {File: "device/internal/writeback/cycle.go", Old: "l.EndPos(), l.End == w.announced)", New: "l.EndPos(), true)"},
 		"joined layers keep the mark": {File: extent + "index.go", Old: "l.Mark = y.Mark", New: ""},

@@ -33,7 +33,7 @@ var ErrChangesUnknown = errors.New("not known what has changed")
 // few. A region is marked durably before a record of a log is written there; later records of the same log need no
 // other mark. Writes of emergency mode are marked when that ends. That a gap is not marked yet is stored before
 // emergency mode begins. From then on, and while a member is far behind, a second file has each write more exactly,
-// also after a crash (regions_bitmap.go).
+// also after a crash (changetracker_bitmap.go).
 //
 // A file that cannot be written is removed, and then nothing is known. Only if that fails, too, an error is returned,
 // and the disk must not be written. A nil *RegionTracker knows nothing. All methods are safe for concurrent use.
@@ -79,7 +79,7 @@ type writtenHead struct {
 	BitmapLogs int `json:"fine,omitempty"` // number of the first log that the bitmap has; 0: it is not in use
 	BitmapGaps int `json:"gaps,omitempty"` // it has the gap before the log of this number, and all later ones
 
-	SectorsSaved bool `json:"saved,omitempty"` // see regions_sectors.go
+	SectorsSaved bool `json:"saved,omitempty"` // see changetracker_sectors.go
 }
 
 // mark has two log numbers of a region: that of the last log with a record for it, and that of the log after the last
