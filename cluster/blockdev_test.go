@@ -418,7 +418,7 @@ func TestUnwrittenAtHandover(t *testing.T) {
 func TestBlockDeviceTimeouts(t *testing.T) {
 	t.Parallel()
 	n := &Node{cfg: Config{Node: "a", DiskPatience: 20 * time.Second, Emergency: true}}
-	if got := n.bypassPatience(); got != 40*time.Second {
+	if got := n.bypassTimeout(); got != 40*time.Second {
 		t.Errorf("without block devices the patience is %v, want 40s", got)
 	}
 	made, err := kernel.Open(kernel.Config{Node: "a", DeadConn: 10 * time.Minute, Netlink: newFakeKernel(t), Files: newFakeKernel(t)})
@@ -426,7 +426,7 @@ func TestBlockDeviceTimeouts(t *testing.T) {
 		t.Fatal(err)
 	}
 	n.cfg.BlockDevices = KernelDevices(made)
-	if got := n.bypassPatience(); got != 10*time.Minute {
+	if got := n.bypassTimeout(); got != 10*time.Minute {
 		t.Errorf("with block devices the patience is %v, want 10m", got)
 	}
 }
@@ -465,7 +465,7 @@ func TestBlockDeviceIsStuck(t *testing.T) {
 func TestRetryWhileProgress(t *testing.T) {
 	const turns = 4
 	for _, closing := range []bool{false, true} {
-		w := &replica.Local{DiskPatience: 5 * time.Millisecond}
+		w := &replica.Local{DiskGracePeriod: 5 * time.Millisecond}
 		want := turns + 1 // the last try makes no progress
 		if closing {
 			w.Closing.Store(true)

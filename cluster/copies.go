@@ -42,7 +42,7 @@ func (ls *logFiles) sourceDamage(f plan.Facts) error {
 func (ls *logFiles) truncateCopy(ctx context.Context, log logfile.Name, at int64) error {
 	chain, eng := ls.Storage()
 	ls.Log.Warn("cutting a damaged part off a copy of a logfile", logkey.Log, log.String(), logkey.Pos, at)
-	ctx, cancel := context.WithTimeout(ctx, ls.DiskPatience)
+	ctx, cancel := context.WithTimeout(ctx, ls.DiskGracePeriod)
 	defer cancel()
 	if err := eng.SetReplay(ctx, false); err != nil && eng.Status().ReplayErr == nil {
 		return err // after a replay error the disk may be between two records; replay of the new copy repairs that

@@ -116,7 +116,7 @@ func (w *worker) attach(ctx context.Context) (func(), error) {
 		Transfers:      w.n.transfers,
 		PageCache:      w.n.pageCache,
 		Snapshots:      w.snapshots.Store,
-		DirectPatience: w.n.bypassPatience(), FullFails: !w.cfg.Emergency, Throttle: w.cfg.Throttle,
+		DirectPatience: w.n.bypassTimeout(), FullFails: !w.cfg.Emergency, Throttle: w.cfg.Throttle,
 		Durability: w.cfg.Durability, SyncInterval: w.cfg.SyncInterval, WritebackAge: w.cfg.WritebackAge,
 		WritebackBytes: w.n.writebackBytes(),
 		IndexLimit:     max(minIndex, int(w.cfg.IndexMemory/device.ExtentBytes)),
@@ -150,16 +150,16 @@ func (w *worker) attach(ctx context.Context) (func(), error) {
 	}, nil
 }
 
-// bypassPatience is how long clients wait for the next log after a failed one, or for the start of emergency mode,
+// bypassTimeout is how long clients wait for the next log after a failed one, or for the start of emergency mode,
 // while the disk completes no writes. With block devices it is at least as long as the kernel waits for the next marsd:
 // after an I/O error a file system would stop.
-func (n *Node) bypassPatience() time.Duration {
-	patience := 2 * n.cfg.DiskPatience
+func (n *Node) bypassTimeout() time.Duration {
+	timeout := 2 * n.cfg.DiskPatience
 	if n.cfg.BlockDevices != nil {
 		_, dead := n.cfg.BlockDevices.Timeouts()
-		return max(patience, dead)
+		return max(timeout, dead)
 	}
-	return patience
+	return timeout
 }
 
 // writebackBytes returns how much log a primary under load collects before it writes back: 1/16 of the memory, so that
@@ -193,7 +193,7 @@ func (w *worker) detach(ctx context.Context) (func(), error) {
 	eng := w.Engine()
 	var err error
 	if w.Member() {
-		ctx, cancel := context.WithTimeout(ctx, w.DiskPatience)
+		ctx, cancel := context.WithTimeout(ctx, w.DiskGracePeriod)
 		err = exceptDiskFailure(eng.SetReplay(ctx, false))
 		cancel()
 	} else if plan.HasLeft(w.Links(), w.Res, w.Node) {

@@ -27,7 +27,7 @@ var _ transport.DeviceServer = (*handler)(nil)
 func (w *worker) newRemote(retry local.Backoff) *diskless.Part {
 	cfg := diskless.Config{Local: w.Local, Clients: w.clients, Peer: w.n.peers.Client, Retry: retry,
 		Lineage: func() *lineage.Tracker { return w.versions.lineage }, Rotate: func(next logfile.Name) error { return w.switcher.rotate(next) },
-		MemoryFS: vfs.OS, Memory: w.cfg.NBDDir, Patience: cmp.Or(w.cfg.NBDDeadTimeout, kernel.DefaultConfig().DeadConn)}
+		MemoryFS: vfs.OS, Memory: w.cfg.NBDDir, Timeout: cmp.Or(w.cfg.NBDDeadTimeout, kernel.DefaultConfig().DeadConn)}
 	if w.cfg.OpenExport != nil { // there is no directory of sockets
 		cfg.MemoryFS, cfg.Memory = w.FS, w.Path(schema.MemberLocalDir)
 	}
@@ -40,7 +40,7 @@ func (n *Node) handOverRoles(shutsDown bool) {
 	if n.HandsOver() {
 		return
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), diskless.StopPatience)
+	ctx, cancel := context.WithTimeout(context.Background(), diskless.StopTimeout)
 	defer cancel()
 	var wg sync.WaitGroup
 	for _, w := range n.allWorkers() {

@@ -26,7 +26,7 @@ func (w *worker) openExport() {
 }
 
 // demote ends the primary role. The device disappears only when the disk has everything, because another program can
-// wait for that and use the disk then. A disk that completes no writes delays it only by DiskPatience: the log has
+// wait for that and use the disk then. A disk that completes no writes delays it only by DiskGracePeriod: the log has
 // them.
 func (w *worker) demote(ctx context.Context) (apply func(), err error) {
 	eng := w.Engine()
@@ -72,7 +72,7 @@ func (w *worker) closeDevice(eng *device.Engine) (used bool, err error) {
 func (w *worker) detachKeepingDevice(ctx context.Context) (apply func(), err error) {
 	chain, eng := w.Storage()
 	w.keeper.Detach()
-	patient, cancel := context.WithTimeout(ctx, w.DiskPatience)
+	patient, cancel := context.WithTimeout(ctx, w.DiskGracePeriod)
 	if err := eng.WriteBack(patient); err != nil {
 		w.Log.Warn("not everything is on the disk, the rest is in the log", logkey.Err, err)
 	}

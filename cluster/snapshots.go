@@ -29,8 +29,8 @@ import (
 	"mars/symlinktree"
 )
 
-// pastPatienceScans is pitr.Config.Patience in multiples of Config.Scan.
-const pastPatienceScans = 30
+// pastTimeoutScans is pitr.Config.Timeout in multiples of Config.Scan.
+const pastTimeoutScans = 30
 
 // openSnapshots opens the store of the resource's snapshots, and creates their Keeper. Both stay while the disk is
 // detached.
@@ -47,7 +47,7 @@ func (w *worker) openSnapshots(left map[schema.SnapshotPart]snapshots.Leftover) 
 	w.snapshots = snapshots.OpenStorage(w.Replica, n.snapshotRoom, cfg)
 	w.past = pitr.New(w.Replica, pitr.Config{
 		Store: w.snapshots.Store, Now: n.cfg.Now, Peer: n.peers.Client, Alive: n.peers.Alive, BeforeRewind: w.clients.NewEpoch,
-		Room: w.snapshots.CheckRoom, ReadRate: n.verifiers.Share, Poll: n.cfg.Scan, Patience: pastPatienceScans * n.cfg.Scan,
+		Room: w.snapshots.CheckRoom, ReadRate: n.verifiers.Share, Poll: n.cfg.Scan, Timeout: pastTimeoutScans * n.cfg.Scan,
 		Transfers: n.transfers, LogsShort: w.logsShort, Ends: w.Closing.Load, ListenFeed: w.listenFeed, Fenced: w.Guard.Fenced,
 		AwaitStandbys: w.Guard.AwaitConfirmed, Ledger: w.ledger,
 		Other: func(r symlinktree.Resource) *pitr.Past {
@@ -152,13 +152,13 @@ func (c *Config) checkSnapshotDir() error {
 	return nil
 }
 
-// roomPatience limits the wait for the free space of SnapshotDir. Without an answer the space counts as sufficient.
-const roomPatience = 5 * time.Second
+// roomTimeout limits the wait for the free space of SnapshotDir. Without an answer the space counts as sufficient.
+const roomTimeout = 5 * time.Second
 
 // roomFS returns the file layer that tells the free space for snapshots.
 func (c *Config) roomFS() vfs.FS {
 	if c.SnapshotDir == "" {
 		return c.FS
 	}
-	return timedfs.New(c.FS, c.SnapshotDir, roomPatience, func() bool { return true })
+	return timedfs.New(c.FS, c.SnapshotDir, roomTimeout, func() bool { return true })
 }

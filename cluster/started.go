@@ -44,7 +44,7 @@ func (w *worker) awaitRecovery(ctx context.Context) {
 			return
 		case <-ctx.Done():
 			return
-		case <-time.After(w.DiskPatience):
+		case <-time.After(w.DiskGracePeriod):
 		}
 		var now recoveryProgress
 		if eng := w.Engine(); eng != nil {

@@ -145,7 +145,7 @@ func (sw *switcher) rotate(next logfile.Name) error {
 // bypassLog begins emergency mode. The gap is durable in the tree before the first write that is not logged.
 func (sw *switcher) bypassLog(ctx context.Context, next logfile.Name) error {
 	chain, eng := sw.Storage()
-	ctx, cancel := context.WithTimeout(ctx, sw.DiskPatience)
+	ctx, cancel := context.WithTimeout(ctx, sw.DiskGracePeriod)
 	defer cancel()
 	sw.space.Bypass(string(sw.Res), time.Now().Add(sw.cfg.EmergencyHold))
 	if err := eng.StartBypass(ctx, next, func() error { return sw.versions.announceGap(next) }); err != nil {

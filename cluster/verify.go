@@ -13,8 +13,8 @@ import (
 
 // How long a verify waits for a member, in multiples of Config.Scan: see verifier.Config.
 const (
-	verifyGraceScans    = 10
-	verifyPatienceScans = 600
+	verifyGraceScans   = 10
+	verifyTimeoutScans = 600
 )
 
 // newVerifier connects the verifier of a resource with this node.
@@ -22,7 +22,7 @@ func (w *worker) newVerifier() *verifier.Verifier {
 	n := w.n
 	return verifier.New(w.ctx, w.Replica, verifier.Config{
 		Snapshots: w.snapshots.Store, Ledger: w.ledger, Shared: &n.verifiers, Transfers: n.transfers,
-		Grace: verifyGraceScans * n.cfg.Scan, Patience: verifyPatienceScans * n.cfg.Scan, Publish: n.cfg.Scan,
+		Grace: verifyGraceScans * n.cfg.Scan, Timeout: verifyTimeoutScans * n.cfg.Scan, Publish: n.cfg.Scan,
 		RetryMin: n.cfg.RetryMin, RetryMax: n.cfg.RetryMax,
 		Peer: n.peers.Client, Alive: n.peers.Alive, Room: w.roomForRepair, KeptWrites: w.past.KeptWrites,
 		Spare: func(bytes int64) error { return n.snapshotRoom.Check(w.Dir(), bytes) },

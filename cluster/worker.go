@@ -122,7 +122,7 @@ func newWorker(n *Node, r symlinktree.Resource) *worker {
 	res := resource{cfg: &n.cfg, Local: &replica.Local{
 		Replica: (&local.Replica{Node: n.cfg.Node, Res: r, Root: n.cfg.Root, Tree: n.tree, FS: n.cfg.FS,
 			Log: n.log.With(logkey.Resource, string(r))}).Init(),
-		DiskPatience: n.cfg.DiskPatience, DiskDeadline: n.cfg.DiskDeadline, DiscardZeroes: n.cfg.discardZeroes,
+		DiskGracePeriod: n.cfg.DiskPatience, DiskDeadline: n.cfg.DiskDeadline, DiscardZeroes: n.cfg.discardZeroes,
 		Confirmed: func(s *symlinktree.Snapshot) bool {
 			return n.peers.FirstContactDone(symlinktree.Members(s, r)) && !n.merger.Unconfirmed(s, r)
 		},

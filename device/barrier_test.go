@@ -276,7 +276,7 @@ func TestMarkWithoutSnapshot(t *testing.T) {
 			makeRoom := w.fs.Inject(crashfs.Fault{Ops: crashfs.OpWrite, Path: diskPath, Err: syscall.ENOSPC})
 			all := marks{}
 			w.mark(all)
-			testutil.WaitFor(t, testutil.Patience, "the disk is full", w.e.wb.DiskFull)
+			testutil.WaitFor(t, testutil.Timeout, "the disk is full", w.e.wb.DiskFull)
 			must(t, w.e.Submit([]nbd.Op{{Kind: nbd.OpTrim, Len: 512}}))
 			end := w.e.Status().IngestEnd
 			w.until("the TRIM has joined the layer of the mark", func(s Status) bool { return s.DirtyEnd == end.Offset })

@@ -108,13 +108,13 @@ func TestConfirmSync(t *testing.T) {
 // not wait, until the members have caught up.
 func TestConfirmNear(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		const patience = 100 * time.Millisecond
-		w, more := confirmWorld(t, Confirm{Members: 1, Patience: patience})
+		const timeout = 100 * time.Millisecond
+		w, more := confirmWorld(t, Confirm{Members: 1, Patience: timeout})
 		defer w.e.Close()
 		must(t, w.e.Received("b", w.e.idx.End()))
 		more()
 		f := flushing(w.e)
-		time.Sleep(patience - time.Millisecond)
+		time.Sleep(timeout - time.Millisecond)
 		isWaiting(t, f, "a FLUSH before its time limit")
 		time.Sleep(2 * time.Millisecond)
 		isAnswered(t, f, "a FLUSH after its time limit")
@@ -131,7 +131,7 @@ func TestConfirmNear(t *testing.T) {
 			t.Fatal("not degraded although the member is an hour behind")
 		}
 		isAnswered(t, flushing(w.e), "a FLUSH while the member is behind")
-		time.Sleep(patience / 2)
+		time.Sleep(timeout / 2)
 		must(t, w.e.Received("b", w.e.idx.End()))
 		if w.e.Status().Confirm.Degraded {
 			t.Fatal("still degraded although the member has everything")
@@ -148,8 +148,8 @@ func TestConfirmNear(t *testing.T) {
 		f = flushing(w.e)
 		time.Sleep(time.Hour)
 		isWaiting(t, f, "a FLUSH without a limit")
-		w.e.SetConfirm(Confirm{Members: 1, Patience: patience})
-		time.Sleep(2 * patience)
+		w.e.SetConfirm(Confirm{Members: 1, Patience: timeout})
+		time.Sleep(2 * timeout)
 		isAnswered(t, f, "that FLUSH after a limit was set")
 	})
 }
@@ -193,8 +193,8 @@ func TestConfirmRotation(t *testing.T) {
 // data leaves.
 func TestConfirmAlone(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		const patience = 100 * time.Millisecond
-		near := Confirm{Members: 1, Patience: patience}
+		const timeout = 100 * time.Millisecond
+		near := Confirm{Members: 1, Patience: timeout}
 		w, more := confirmWorld(t, Confirm{})
 		alone := func(want bool, when string) {
 			t.Helper()
@@ -220,7 +220,7 @@ func TestConfirmAlone(t *testing.T) {
 
 		more()
 		f := flushing(w.e)
-		time.Sleep(2 * patience)
+		time.Sleep(2 * timeout)
 		isAnswered(t, f, "a FLUSH after its time limit")
 		caught := w.e.idx.End()
 		more()

@@ -142,7 +142,7 @@ func checkRegions(s crashState, base []byte) error {
 
 // checkCrash restarts from a snapshot and checks the promises P2 (FLUSH), P3 (prefix on the primary) and P4 (prefix on
 // a secondary).
-func checkCrash(t testing.TB, s crashState, h *history, base []byte, patience time.Duration) error {
+func checkCrash(t testing.TB, s crashState, h *history, base []byte, timeout time.Duration) error {
 	if err := checkRegions(s, base); err != nil {
 		return err
 	}
@@ -153,7 +153,7 @@ func checkCrash(t testing.TB, s crashState, h *history, base []byte, patience ti
 	// P4: replay of the dirty zone alone gives an exact prefix.
 	sec := &world{t: t, fs: s.fs.KillState(), jour: s.jour.clone(), size: crashSize, host: "a"}
 	sec.open()
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
 	if err := sec.e.SetReplay(ctx, false); err != nil {
 		return fmt.Errorf("replay of the dirty zone: %w", err)

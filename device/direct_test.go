@@ -189,7 +189,7 @@ func TestFullLogStartsEmergencyMode(t *testing.T) {
 	}
 	w.direct()
 	before := w.e.Status().Counters.DirectBytes
-	testutil.WaitFor(t, testutil.Patience, "writes continue in emergency mode", func() bool { return w.e.Status().Counters.DirectBytes > before+1<<20 })
+	testutil.WaitFor(t, testutil.Timeout, "writes continue in emergency mode", func() bool { return w.e.Status().Counters.DirectBytes > before+1<<20 })
 	close(stop)
 	wg.Wait()
 	select {
@@ -208,11 +208,11 @@ func TestFullLogStartsEmergencyMode(t *testing.T) {
 // When the log has no space and a new log is started, waiting writes continue there. Without DirectPatience they get
 // ENOSPC at once.
 func TestFullLogThenNextLog(t *testing.T) {
-	for _, patience := range []time.Duration{0, 20 * time.Second} {
-		t.Run(patience.String(), func(t *testing.T) {
+	for _, timeout := range []time.Duration{0, 20 * time.Second} {
+		t.Run(timeout.String(), func(t *testing.T) {
 			failed := make(chan struct{}, 1)
 			w, model := emergency(t, 4, func(c *EngineConfig) {
-				c.DirectPatience = patience
+				c.DirectPatience = timeout
 				c.Events = func(e Event) {
 					if e.Kind == EventLogError {
 						failed <- struct{}{}
@@ -225,7 +225,7 @@ func TestFullLogThenNextLog(t *testing.T) {
 			op := nbd.Op{Off: 0, Len: 16 << 10, Data: bytes.Repeat([]byte{2}, 16<<10)}
 			go func() { done <- w.e.Submit([]nbd.Op{op}) }()
 			<-failed
-			if patience == 0 {
+			if timeout == 0 {
 				if err := <-done; !errors.Is(err, syscall.ENOSPC) {
 					t.Fatalf("write to a full log: %v, want ENOSPC", err)
 				}
@@ -316,9 +316,9 @@ func TestLoggingResumesDuringTrim(t *testing.T) {
 }
 
 // DirectPatience of a waiting write starts again whenever writeback makes progress.
-func TestDirectPatienceRestartsWithProgress(t *testing.T) {
-	const patience = time.Second
-	w, model := emergency(t, 5, func(c *EngineConfig) { c.DirectPatience = patience })
+func TestDirectTimeoutRestartsWithProgress(t *testing.T) {
+	const timeout = time.Second
+	w, model := emergency(t, 5, func(c *EngineConfig) { c.DirectPatience = timeout })
 	w.put(model, 0, 1, 4096)
 	if err := w.e.StartBypass(context.Background(), name(gapSeq, "a"), func() error { return errors.New("no") }); err == nil {
 		t.Fatal("StartBypass returned no error although the announcement failed")
@@ -326,9 +326,9 @@ func TestDirectPatienceRestartsWithProgress(t *testing.T) {
 	done := make(chan error, 1)
 	go func() { done <- w.e.Submit([]nbd.Op{{Off: 0, Len: 512, Data: make([]byte, 512)}}) }()
 	begin := time.Now()
-	testutil.WaitFor(t, testutil.Patience, "four times DirectPatience have passed", func() bool {
+	testutil.WaitFor(t, testutil.Timeout, "four times DirectPatience have passed", func() bool {
 		w.e.idx.AddWrittenBack(1)
-		return time.Since(begin) > 4*patience
+		return time.Since(begin) > 4*timeout
 	})
 	select {
 	case err := <-done:
@@ -339,7 +339,7 @@ func TestDirectPatienceRestartsWithProgress(t *testing.T) {
 }
 
 // When DirectPatience ends, the waiting write gets an error that names the reason.
-func TestDirectPatienceEnds(t *testing.T) {
+func TestDirectTimeoutEnds(t *testing.T) {
 	w, model := emergency(t, 5, func(c *EngineConfig) { c.DirectPatience = 10 * time.Millisecond })
 	w.put(model, 0, 1, 4096)
 	err := w.e.StartBypass(context.Background(), name(gapSeq, "a"), func() error { return errors.New("links cannot be written") })
@@ -523,7 +523,7 @@ func directRun(t testing.TB, seed uint64, m *mutant, cuts int) ([]directCut, *di
 	}))
 	if m != nil {
 		m.from.Store(true)
-		testutil.WaitFor(t, testutil.Patience, "writes in emergency mode", func() bool { return w.e.rep.Counters.DirectBytes.Load() > 16<<10 })
+		testutil.WaitFor(t, testutil.Timeout, "writes in emergency mode", func() bool { return w.e.rep.Counters.DirectBytes.Load() > 16<<10 })
 		m.release()
 		gapAnnounced.Store(true)
 	}

@@ -51,10 +51,10 @@ var ErrDiskFailed = report.ErrDiskFailed
 
 // WaitForDisk says whether requests wait during a DiskFailure, as they do at first, or fail with EIO. It also applies to
 // those that are waiting already.
-func (b backend) WaitForDisk(waits bool) { b.patience.Set(waits) }
+func (b backend) WaitForDisk(waits bool) { b.gracePeriod.Set(waits) }
 
-// failurePatience is how long errors must last to be a DiskFailure.
-func (c *EngineConfig) failurePatience() time.Duration { return min(c.FullPatience, c.DiskDeadline) }
+// failureTimeout is how long errors must last to be a DiskFailure.
+func (c *EngineConfig) failureTimeout() time.Duration { return min(c.FullPatience, c.DiskDeadline) }
 
 // prober reads the disk after a failed read or a hang, until that works. Writeback finds the other failures.
 type prober struct {
@@ -88,11 +88,11 @@ func (p *prober) report(err error) {
 }
 
 func (p *prober) run() {
-	ctx, patience := p.e.ctx, p.e.cfg.failurePatience()
+	ctx, timeout := p.e.ctx, p.e.cfg.failureTimeout()
 	for wait.For(ctx, p.suspect) == nil {
-		for since := time.Now(); wait.Sleep(ctx, patience/10) == nil; {
+		for since := time.Now(); wait.Sleep(ctx, timeout/10) == nil; {
 			err := disk.Probe(p.e.disk)
-			if p.failed.Load() || time.Since(since) >= patience {
+			if p.failed.Load() || time.Since(since) >= timeout {
 				p.report(err)
 			}
 			if err == nil {

@@ -19,7 +19,7 @@ const (
 
 func awaitSoundDisk(t *testing.T, e *Engine) {
 	t.Helper()
-	testutil.WaitFor(t, testutil.Patience, "the disk works", func() bool { return e.Status().DiskErr == nil })
+	testutil.WaitFor(t, testutil.Timeout, "the disk works", func() bool { return e.Status().DiskErr == nil })
 }
 
 // hang blocks calls on the disk. They take effect after end.

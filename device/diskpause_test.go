@@ -178,7 +178,7 @@ func TestSnapshotClientWaitsForPausingDisk(t *testing.T) {
 		w.primary()
 		snap, err := w.e.TakeSnapshot(t.Context(), snapshot.Spec{Name: "s", Writable: true})
 		must(t, err)
-		b := snapdev.New(snap, report.NewPatience(t.Context()))
+		b := snapdev.New(snap, report.NewGracePeriod(t.Context()))
 		synctest.Wait()
 		end := w.hang(crashfs.OpRead)
 		got := make([]byte, 4096)

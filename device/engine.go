@@ -39,27 +39,27 @@ type Engine struct {
 	wg     sync.WaitGroup
 
 	// The parts, from the clients down to the disk.
-	throttle   throttler
-	writes     *logging.Router
-	logging    *logging.Log
-	bypass     *logging.Bypass
-	confirm    *confirm.Waiter
-	replay     *replay.Replayer
-	rescue     *readrepair.Reader // nil: there are no replicas
-	syncer     *syncer.Syncer
-	rescuer    rescuer
-	logs       logio.Logs   // never waits for another member
-	reader     logio.Reader // gets bad sectors from replicas
-	ownReader  logio.Reader // reads the disk as it is
-	syncReader logio.Reader // for a full sync, whose reads must not keep its writes in the page cache
-	warmBytes  int64        // how much of the end of the current log is assumed to be in the page cache
-	idx        *extent.Index
-	wb         *writeback.Writeback
-	grow       grower
-	prober     prober
-	patience   *report.Patience
-	diskWriter *disk.Writer
-	rep        *report.Reporter
+	throttle    throttler
+	writes      *logging.Router
+	logging     *logging.Log
+	bypass      *logging.Bypass
+	confirm     *confirm.Waiter
+	replay      *replay.Replayer
+	rescue      *readrepair.Reader // nil: there are no replicas
+	syncer      *syncer.Syncer
+	rescuer     rescuer
+	logs        logio.Logs   // never waits for another member
+	reader      logio.Reader // gets bad sectors from replicas
+	ownReader   logio.Reader // reads the disk as it is
+	syncReader  logio.Reader // for a full sync, whose reads must not keep its writes in the page cache
+	warmBytes   int64        // how much of the end of the current log is assumed to be in the page cache
+	idx         *extent.Index
+	wb          *writeback.Writeback
+	grow        grower
+	prober      prober
+	gracePeriod *report.GracePeriod
+	diskWriter  *disk.Writer
+	rep         *report.Reporter
 
 	ctl     wait.Mutex // one control operation at a time
 	damaged error      // this node's logs could not be recovered; guarded by ctl

@@ -63,13 +63,13 @@ type ClientRegistry interface {
 // the default export. An Export of a snapshot exists on any member, and is
 // the default export only of its own socket.
 type Export struct {
-	name      string
-	path      string
-	group     int
-	requests  *request.Device // for all front ends
-	server    *nbd.Server
-	ownServer bool
-	patience  *report.Patience // of the requests for a snapshot
+	name        string
+	path        string
+	group       int
+	requests    *request.Device // for all front ends
+	server      *nbd.Server
+	ownServer   bool
+	gracePeriod *report.GracePeriod // of the requests for a snapshot
 
 	mu     sync.Mutex
 	socket *socket // nil after Stop or HandOver
@@ -77,18 +77,18 @@ type Export struct {
 
 // OpenExport starts to serve. It replaces a socket that no process listens on, and fails with ErrInUse if one does.
 func OpenExport(cfg ExportConfig) (*Export, error) {
-	patience := report.NewPatience(context.Background())
-	served, err := cfg.served(patience)
+	timeout := report.NewGracePeriod(context.Background())
+	served, err := cfg.served(timeout)
 	if err != nil {
 		return nil, fmt.Errorf("export %q: %w", cfg.Resource, err)
 	}
 	x := &Export{
-		name:     cfg.Resource,
-		path:     SocketPath(cfg.Dir, cfg.Resource),
-		requests: request.NewDevice(served.Backend),
-		server:   cfg.Server,
-		group:    cfg.Group,
-		patience: patience,
+		name:        cfg.Resource,
+		path:        SocketPath(cfg.Dir, cfg.Resource),
+		requests:    request.NewDevice(served.Backend),
+		server:      cfg.Server,
+		group:       cfg.Group,
+		gracePeriod: timeout,
 	}
 	x.requests.Registry = cfg.Clients
 	if len(x.path) > maxSocketPath {
@@ -120,7 +120,7 @@ func OpenExport(cfg ExportConfig) (*Export, error) {
 }
 
 // served returns what clients get.
-func (cfg *ExportConfig) served(patience *report.Patience) (nbd.Export, error) {
+func (cfg *ExportConfig) served(timeout *report.GracePeriod) (nbd.Export, error) {
 	name := cfg.Resource
 	if cfg.Space == nil && cfg.Engine != nil {
 		cfg.Space = SpaceOf(cfg.Engine)
@@ -147,7 +147,7 @@ func (cfg *ExportConfig) served(patience *report.Patience) (nbd.Export, error) {
 	if !strings.Contains(name, "@") { // clients must not take a snapshot for a resource
 		return nbd.Export{}, fmt.Errorf("%w: the export of a snapshot needs a name RESOURCE@NAME", syscall.EINVAL)
 	}
-	b := snapdev.New(cfg.Snapshot, patience)
+	b := snapdev.New(cfg.Snapshot, timeout)
 	e.Description = "MARS snapshot " + name
 	e.Backend = voldev.WithBitmaps(b, cfg.Volume, layout)
 	e.ReadOnly = !b.Writable()
@@ -260,7 +260,7 @@ func (x *Export) Cut() { x.server.Cut(x.name) }
 // Stop removes the socket, disconnects the clients and returns when their requests in flight are done, or with the
 // cause of ctx. It can be repeated.
 func (x *Export) Stop(ctx context.Context) error {
-	x.patience.Set(false)
+	x.gracePeriod.Set(false)
 	if err := x.closeSocket(); err != nil {
 		return fmt.Errorf("stop export %s: %w", x.name, err)
 	}

@@ -178,7 +178,7 @@ func TestSnapshotMaps(t *testing.T) {
 	}
 
 	// A new snapshot with the name of a deleted one is not older.
-	b := snapdev.New(s.store.Get("wed"), report.NewPatience(t.Context()))
+	b := snapdev.New(s.store.Get("wed"), report.NewGracePeriod(t.Context()))
 	must(t, s.store.Delete("tue"))
 	s.take(snapshot.Spec{Name: "tue"})
 	_, err = b.DirtyExtents("tue", nil, 0, 4096, 1)

@@ -332,7 +332,7 @@ func TestBackgroundSync(t *testing.T) {
 	w.primary()
 	must(t, w.e.Submit([]nbd.Op{write(0, 1, 4096)}))
 	end := w.e.Status().LogEnd
-	testutil.WaitFor(t, testutil.Patience, "log durable", func() bool { return w.e.Status().LogDurable >= end })
+	testutil.WaitFor(t, testutil.Timeout, "log durable", func() bool { return w.e.Status().LogDurable >= end })
 }
 
 // P5: ReadStable returns only data that the primary cannot lose any more.

@@ -177,7 +177,7 @@ func syncRace(t testing.TB, seed uint64) error {
 		}
 		end := src.e.Status().IngestEnd
 		if r.IntN(2) == 0 {
-			testutil.WaitFor(t, testutil.Patience, "overtaking write on the disk", func() bool {
+			testutil.WaitFor(t, testutil.Timeout, "overtaking write on the disk", func() bool {
 				applied, _ := w.e.wb.Position()
 				return applied == end || (w.e.idx.End() == end && r.IntN(3) == 0)
 			})
@@ -364,7 +364,7 @@ func testSyncInterruptedBeforeLoss(t *testing.T) {
 	s := &engineSource{e: src.e}
 	s.hook = func(off int64) {
 		if off >= size/2 {
-			testutil.WaitFor(t, testutil.Patience, "the first half", func() bool { return w.e.Status().Counters.SyncDifferent >= size/2 })
+			testutil.WaitFor(t, testutil.Timeout, "the first half", func() bool { return w.e.Status().Counters.SyncDifferent >= size/2 })
 			cancel()
 		}
 	}

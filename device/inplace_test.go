@@ -95,7 +95,7 @@ func (s *servedFile) connect() *nbdclient.Raw {
 	r, err := nbdclient.DialRaw(s.t.Context(), "unix", s.export.Path())
 	must(s.t, err)
 	s.t.Cleanup(func() { r.Close() })
-	r.Conn.SetDeadline(time.Now().Add(testutil.Patience))
+	r.Conn.SetDeadline(time.Now().Add(testutil.Timeout))
 	_, err = r.Go("r", false)
 	must(s.t, err)
 	return r

@@ -31,7 +31,7 @@ func (e *Engine) assemble(from logfile.Position, dirtyEnd int64, beforeOverwrite
 	mendedLogs.Spare = e.rescuer.soundRecord
 	e.idx = extent.NewIndex(from, cfg.indexLimits())
 	e.rep = report.New(cfg.Resource, cfg.Log.With("resource", cfg.Resource), cfg.Events, e.ctx.Done())
-	e.patience = report.NewPatience(e.ctx)
+	e.gracePeriod = report.NewGracePeriod(e.ctx)
 	e.ownReader = logio.Reader{Index: e.idx, Logs: mendedLogs, Base: disk.ForClients(cfg.Disk)}
 	e.reader = logio.Reader{Index: e.idx, Logs: mendedLogs, Base: rescuedDisk{e.ownReader.Base, &e.rescuer}}
 	e.syncReader = logio.Reader{Index: e.idx, Logs: mendedLogs, Base: cfg.Disk}
@@ -47,8 +47,8 @@ func (e *Engine) assemble(from logfile.Position, dirtyEnd int64, beforeOverwrite
 	e.wb = writeback.New(e.ctx, writeback.Config{
 		Report: e.rep, Index: e.idx, Logs: mendedLogs, Disk: cfg.Disk, Writer: e.diskWriter, Journal: cfg.Journal, Lineage: cfg.Lineage,
 		Age: cfg.WritebackAge, Jobs: cfg.WritebackJobs, Window: pagecache.Window(cfg.PageCache), RetryMin: cfg.RetryMin,
-		RetryMax:     cfg.RetryMax,
-		HoldPatience: cfg.HoldPatience, FullPatience: cfg.FullPatience, FailurePatience: cfg.failurePatience(),
+		RetryMax:    cfg.RetryMax,
+		HoldTimeout: cfg.HoldPatience, FullTimeout: cfg.FullPatience, FailureTimeout: cfg.failureTimeout(),
 		LogFailed: func(w *logfile.Writer, err error) error { return e.logging.Fail(w, err) },
 		LogFull:   func() bool { full, _ := e.logging.Failure(); return full },
 		Primary:   func() bool { return !e.inMode(Idle, Replaying) },
@@ -81,8 +81,8 @@ func (e *Engine) assemble(from logfile.Position, dirtyEnd int64, beforeOverwrite
 		Confirm: e.confirm, Lineage: cfg.Lineage,
 		Host: cfg.Host, Now: cfg.Now, MaxRecord: cfg.MaxRecord, LogFill: cfg.LogFill, ZeroesAsWrites: cfg.ZeroesAsWrites,
 		SyncAlways: cfg.Durability == DurabilityAlways, SyncNever: cfg.Durability == DurabilityNone, SyncInterval: cfg.SyncInterval,
-		RotateTimeout: cfg.RotateTimeout, DirectPatience: cfg.DirectPatience, FullFails: cfg.FullFails, Granule: cfg.FullSync.Fine,
-		Patience:   e.patience,
+		RotateTimeout: cfg.RotateTimeout, DirectTimeout: cfg.DirectPatience, FullFails: cfg.FullFails, Granule: cfg.FullSync.Fine,
+		Timeout:    e.gracePeriod,
 		Size:       e.Size,
 		CheckRange: e.checkRange,
 		Draining:   func() bool { return e.inMode(Draining) },

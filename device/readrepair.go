@@ -56,7 +56,7 @@ func (d rescuedDisk) ReadAt(p []byte, off int64) (int, error) {
 func (b backend) ReadAt(p []byte, off int64) error { return b.readWith(b.readForClient, p, off) }
 
 func (e *Engine) readForClient(p []byte, off int64) error {
-	return e.patience.RetryWhileHanging(func() error {
+	return e.gracePeriod.RetryWhileHanging(func() error {
 		if e.rescue == nil {
 			return e.readOwn(p, off)
 		}

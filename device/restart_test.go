@@ -247,7 +247,7 @@ func TestModeIsSetBeforeWritesStart(t *testing.T) {
 	w.fs.Inject(crashfs.Fault{Ops: crashfs.OpRename, Count: 1, Delay: func(crashfs.Op) { w.e.mu.Lock() }}) // the engine cannot report
 	started := make(chan error, 1)
 	go func() { started <- w.e.StartLogging(name(2, "a")) }()
-	testutil.WaitFor(t, testutil.Patience, "the new log", func() bool { _, err := w.e.logging.Failure(); return err == nil })
+	testutil.WaitFor(t, testutil.Timeout, "the new log", func() bool { _, err := w.e.logging.Failure(); return err == nil })
 	open := make(chan struct{})
 	go func() { w.e.logging.Writer(); close(open) }() // waits for the same lock as a request
 	select {
@@ -323,7 +323,7 @@ func TestFlushWaitsForNextLog(t *testing.T) {
 		_, err := w.e.FlushNow()
 		done <- err
 	}()
-	testutil.WaitFor(t, testutil.Patience, "both", func() bool { return w.e.rep.Counters.FlushOps.Load() == flushes+2 })
+	testutil.WaitFor(t, testutil.Timeout, "both", func() bool { return w.e.rep.Counters.FlushOps.Load() == flushes+2 })
 	w.restart()
 	must(t, <-done)
 	must(t, <-done)

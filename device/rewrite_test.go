@@ -133,7 +133,7 @@ func TestRewriteWaitsForAppend(t *testing.T) {
 		entered := make(chan struct{})
 		w.fs.Inject(crashfs.Fault{Ops: crashfs.OpWrite, Path: "log-*", Count: 1, Delay: func(crashfs.Op) {
 			close(entered)
-			testutil.WaitFor(t, testutil.Patience, "the rewrite waits for this append", func() bool { return isBlockedIn("(*rewrite).appendPiece") })
+			testutil.WaitFor(t, testutil.Timeout, "the rewrite waits for this append", func() bool { return isBlockedIn("(*rewrite).appendPiece") })
 		}})
 		client.Go(func() { w.put(model, 512, 9, 512) })
 		<-entered

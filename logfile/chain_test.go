@@ -355,7 +355,7 @@ func TestChainWait(t *testing.T) {
 	}
 	parked := func(name Name) {
 		t.Helper()
-		testutil.WaitFor(t, testutil.Patience, "the waiter to park", func() bool {
+		testutil.WaitFor(t, testutil.Timeout, "the waiter to park", func() bool {
 			c.mu.Lock()
 			defer c.mu.Unlock()
 			return c.files[name] != nil && c.files[name].changed != nil
@@ -465,7 +465,7 @@ func TestChainUnclosedReader(t *testing.T) {
 	must(t, c.AppendRaw(testName, 0, make([]byte, 10)))
 	must(t, errOf(c.NewReader(testName, ReaderOptions{End: -1})))
 	must(t, c.Remove(testName))
-	testutil.WaitFor(t, testutil.Patience, "the descriptor to be closed", func() bool {
+	testutil.WaitFor(t, testutil.Timeout, "the descriptor to be closed", func() bool {
 		runtime.GC()
 		return fsys.count(&fsys.open) == 0
 	})

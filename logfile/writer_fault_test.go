@@ -91,7 +91,7 @@ func TestAppendFailureReachesAll(t *testing.T) {
 	for range 20 {
 		wg.Go(call)
 	}
-	testutil.WaitFor(t, testutil.Patience, "all callers to wait", func() bool {
+	testutil.WaitFor(t, testutil.Timeout, "all callers to wait", func() bool {
 		w.mu.Lock()
 		defer w.mu.Unlock()
 		return len(w.waiting) == 20

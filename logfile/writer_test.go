@@ -343,7 +343,7 @@ func TestAppendBatches(t *testing.T) {
 			}
 		})
 	}
-	testutil.WaitFor(t, testutil.Patience, "all callers to wait", func() bool {
+	testutil.WaitFor(t, testutil.Timeout, "all callers to wait", func() bool {
 		w.mu.Lock()
 		defer w.mu.Unlock()
 		return len(w.waiting) == callers
@@ -379,14 +379,14 @@ func TestAppendLeaderChanges(t *testing.T) {
 			}
 			if left > 0 {
 				wg.Go(appendOne)
-				testutil.WaitFor(t, testutil.Patience, "the next caller to wait", func() bool {
+				testutil.WaitFor(t, testutil.Timeout, "the next caller to wait", func() bool {
 					w.mu.Lock()
 					defer w.mu.Unlock()
 					return len(w.waiting) > 0
 				})
 			}
 			if left == leaderRounds {
-				testutil.WaitFor(t, testutil.Patience, "the first caller to return", first.Load)
+				testutil.WaitFor(t, testutil.Timeout, "the first caller to return", first.Load)
 			}
 			return n, nil
 		}
@@ -458,7 +458,7 @@ func TestWriterClose(t *testing.T) {
 			t.Error(err)
 		}
 	})
-	testutil.WaitFor(t, testutil.Patience, "Close to begin", func() bool {
+	testutil.WaitFor(t, testutil.Timeout, "Close to begin", func() bool {
 		w.mu.Lock()
 		defer w.mu.Unlock()
 		return w.closed

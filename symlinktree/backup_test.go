@@ -31,7 +31,7 @@ func TestRestoredBackup(t *testing.T) {
 				"resource-q/size", "1", "defaults/sync-limit", "3")
 			watching(t, tr)
 			byHand(t, root+"/ready", "1", tr.Clock().Now())
-			testutil.WaitFor(t, testutil.Patience, "Watch is running", is(tr, "ready", "1"))
+			testutil.WaitFor(t, testutil.Timeout, "Watch is running", is(tr, "ready", "1"))
 			run(t, root, "tar cf "+saved+" --mtime='1 hour ago' .")
 			beat()
 			set(t, tr, "resource-r/primary", "b", "defaults/sync-limit", "4", "resource-r/data-z", "/dev/z2")
@@ -42,13 +42,13 @@ func TestRestoredBackup(t *testing.T) {
 			run(t, root, fmt.Sprintf("saved=%s; dir=%s; (%s) 2>/dev/null || true", saved, t.TempDir(), unpack))
 			for path, want := range map[string]string{"resource-r/primary": "b", "defaults/sync-limit": "4", "resource-r/size": "1",
 				"resource-r/data-x": Deleted, "resource-r/data-y": "/dev/y", "resource-r/data-z": "/dev/z2"} {
-				testutil.WaitFor(t, testutil.Patience, path+" is "+want, func() bool {
+				testutil.WaitFor(t, testutil.Timeout, path+" is "+want, func() bool {
 					v, _ := os.Readlink(root + "/" + path)
 					e, _ := tr.Entry(path)
 					return v == want && e.Value == want
 				})
 			}
-			testutil.WaitFor(t, testutil.Patience, "a deleted link without a tombstone stays deleted", func() bool {
+			testutil.WaitFor(t, testutil.Timeout, "a deleted link without a tombstone stays deleted", func() bool {
 				v, err := os.Readlink(root + "/resource-q/size")
 				_, live := tr.Get("resource-q/size")
 				return (err != nil || v == Deleted) && !live

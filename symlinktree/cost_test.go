@@ -35,7 +35,7 @@ func TestRescanSkipsUnchanged(t *testing.T) {
 	lazy.RootDigest()
 	for i := range 300 {
 		if i%100 == 0 {
-			testutil.WaitFor(t, testutil.Patience, "a rescan reads nothing", func() bool {
+			testutil.WaitFor(t, testutil.Timeout, "a rescan reads nothing", func() bool {
 				clear(reads.whole)
 				_, err := lazy.Rescan()
 				return err == nil && len(reads.whole) == 0
@@ -55,7 +55,7 @@ func TestCatchUpFollowsEvents(t *testing.T) {
 	daemon := open(t, root, Options{RescanInterval: time.Hour})
 	must(t, daemon.Set("resource-r/size", "1"))
 	watching(t, daemon)
-	testutil.WaitFor(t, testutil.Patience, "Watch gets events", func() bool { return daemon.watcher.Load() != nil })
+	testutil.WaitFor(t, testutil.Timeout, "Watch gets events", func() bool { return daemon.watcher.Load() != nil })
 	command := open(t, root, Options{Lazy: true})
 	for i := range 20 {
 		w, dir := daemon.watcher.Load(), fmt.Sprint("resource-r/todo-h", i)
@@ -88,5 +88,5 @@ func TestWatcherQueuesOnlyForForeignChanges(t *testing.T) {
 		w.rescanAll()
 		done.Store(true)
 	}()
-	testutil.WaitFor(t, testutil.Patience, "the watcher has compared the tree", done.Load)
+	testutil.WaitFor(t, testutil.Timeout, "the watcher has compared the tree", done.Load)
 }

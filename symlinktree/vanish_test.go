@@ -106,7 +106,7 @@ func TestCleanupJob(t *testing.T) {
 		if watched {
 			watching(t, r.Tree)
 			byHand(t, r.Root()+"/ready", "1", r.Clock().Now())
-			testutil.WaitFor(t, testutil.Patience, "Watch is running", is(r.Tree, "ready", "1"))
+			testutil.WaitFor(t, testutil.Timeout, "Watch is running", is(r.Tree, "ready", "1"))
 		}
 		before, seq := disk(t, r.Root()), r.Seq()
 		run(t, r.Root(), "find . -type l -delete")
@@ -115,7 +115,7 @@ func TestCleanupJob(t *testing.T) {
 				t.Errorf("rescan: changed %v, %v; want no change", changed, err)
 			}
 		}
-		testutil.WaitFor(t, testutil.Patience, "the links are restored", func() bool { return diff(before, disk(t, r.Root())) == "" })
+		testutil.WaitFor(t, testutil.Timeout, "the links are restored", func() bool { return diff(before, disk(t, r.Root())) == "" })
 		if r.Seq() != seq {
 			t.Errorf("%d changes for peers (watched: %v), want 0", r.Seq()-seq, watched)
 		}

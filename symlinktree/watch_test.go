@@ -53,7 +53,7 @@ func TestWatchByHand(t *testing.T) {
 	set(t, tr, "resource-r/primary", "a", "resource-r/size", "1", "resource-r/systemd-want", "h", "local-me/request", "x")
 	watching(t, tr)
 	byHand(t, root+"/ready", "1", tr.Clock().Now())
-	testutil.WaitFor(t, testutil.Patience, "Watch is running", is(tr, "ready", "1"))
+	testutil.WaitFor(t, testutil.Timeout, "Watch is running", is(tr, "ready", "1"))
 
 	want, _ := tr.Entry("resource-r/systemd-want")
 	for _, tc := range []struct {
@@ -80,9 +80,9 @@ func TestWatchByHand(t *testing.T) {
 		{"link in the one made again", "ln -s 1 resource-p/todo-h/connect", is(tr, "resource-p/todo-h/connect", "1")},
 	} {
 		run(t, root, tc.script)
-		testutil.WaitFor(t, testutil.Patience, tc.name, tc.then)
+		testutil.WaitFor(t, testutil.Timeout, tc.name, tc.then)
 	}
-	testutil.WaitFor(t, testutil.Patience, "disk and memory agree", func() bool { return diff(disk(t, root), memory(tr)) == "" })
+	testutil.WaitFor(t, testutil.Timeout, "disk and memory agree", func() bool { return diff(disk(t, root), memory(tr)) == "" })
 }
 
 // ln creates a link under a temporary name. Such a name is ignored if it no longer exists at the second check.
@@ -130,11 +130,11 @@ func TestWatchRemovedDirectory(t *testing.T) {
 	}
 	watching(t, tr)
 	byHand(t, root+"/ready", "1", tr.Clock().Now())
-	testutil.WaitFor(t, testutil.Patience, "Watch is running", is(tr, "ready", "1"))
+	testutil.WaitFor(t, testutil.Timeout, "Watch is running", is(tr, "ready", "1"))
 	run(t, root, "rm -rf resource-r")
-	testutil.WaitFor(t, testutil.Patience, "the loss is reported", func() bool { return strings.Contains(log.String(), "resource-r") })
+	testutil.WaitFor(t, testutil.Timeout, "the loss is reported", func() bool { return strings.Contains(log.String(), "resource-r") })
 	run(t, root, "mkdir resource-r; ln -s 2 resource-r/new")
-	testutil.WaitFor(t, testutil.Patience, "the directory is restored", func() bool {
+	testutil.WaitFor(t, testutil.Timeout, "the directory is restored", func() bool {
 		_, ok := tr.Get("resource-r/new")
 		return ok && diff(disk(t, root), memory(tr)) == ""
 	})
@@ -149,7 +149,7 @@ func TestWatchOwnWrites(t *testing.T) {
 	tr := open(t, root, Options{RescanInterval: time.Hour})
 	watching(t, tr)
 	byHand(t, root+"/ready", "1", tr.Clock().Now())
-	testutil.WaitFor(t, testutil.Patience, "Watch is running", is(tr, "ready", "1"))
+	testutil.WaitFor(t, testutil.Timeout, "Watch is running", is(tr, "ready", "1"))
 	start := tr.Seq()
 	const writes = 500
 	for i := range writes {
@@ -158,7 +158,7 @@ func TestWatchOwnWrites(t *testing.T) {
 	before := memory(tr)
 	// Watch handles events in order, so after this edit all events of the writes are handled.
 	byHand(t, root+"/resource-r/todo-h/last", "1", tr.Clock().Now())
-	testutil.WaitFor(t, testutil.Patience, "the last event", is(tr, "resource-r/todo-h/last", "1"))
+	testutil.WaitFor(t, testutil.Timeout, "the last event", is(tr, "resource-r/todo-h/last", "1"))
 	if n := tr.Seq() - start; n != writes+1 {
 		t.Errorf("%d changes, want %d", n, writes+1)
 	}
@@ -207,13 +207,13 @@ func TestWatchLostEvents(t *testing.T) {
 	tr.testNotifier = n
 	set(t, tr, "resource-r/a", "1")
 	watching(t, tr)
-	testutil.WaitFor(t, testutil.Patience, "the tree is watched", func() bool { return n.watches(root) > 0 && n.watches(root+"/resource-r") > 0 })
+	testutil.WaitFor(t, testutil.Timeout, "the tree is watched", func() bool { return n.watches(root) > 0 && n.watches(root+"/resource-r") > 0 })
 	byHand(t, root+"/resource-r/a", "2", tr.Clock().Now())
 	os.Mkdir(root+"/ips", 0o700)
 	byHand(t, root+"/ips/ip-h", "10.0.0.1", tr.Clock().Now())
 	n.errs <- fsnotify.ErrEventOverflow
-	testutil.WaitFor(t, testutil.Patience, "overflow: full rescan", func() bool { return is(tr, "resource-r/a", "2")() && is(tr, "ips/ip-h", "10.0.0.1")() })
-	testutil.WaitFor(t, testutil.Patience, "the new directory is watched", func() bool { return n.watches(root+"/ips") > 0 })
+	testutil.WaitFor(t, testutil.Timeout, "overflow: full rescan", func() bool { return is(tr, "resource-r/a", "2")() && is(tr, "ips/ip-h", "10.0.0.1")() })
+	testutil.WaitFor(t, testutil.Timeout, "the new directory is watched", func() bool { return n.watches(root+"/ips") > 0 })
 
 	// Events for unknown paths have no effect. An event for one link leads to a check of that link only.
 	seq := tr.Seq()
@@ -233,7 +233,7 @@ func TestWatchLostEvents(t *testing.T) {
 	}
 	byHand(t, root+"/resource-r/a", "3", tr.Clock().Now())
 	n.events <- fsnotify.Event{Name: root + "/resource-r/a", Op: fsnotify.Chmod}
-	testutil.WaitFor(t, testutil.Patience, "the event of a", is(tr, "resource-r/a", "3"))
+	testutil.WaitFor(t, testutil.Timeout, "the event of a", is(tr, "resource-r/a", "3"))
 	if got := tr.Seq() - seq; got != 1 {
 		t.Errorf("%d changes, want 1", got)
 	}
@@ -242,7 +242,7 @@ func TestWatchLostEvents(t *testing.T) {
 	for i := range 2 * maxNames {
 		n.events <- fsnotify.Event{Name: fmt.Sprintf("%s/resource-r/n%d", root, i), Op: fsnotify.Create}
 	}
-	testutil.WaitFor(t, testutil.Patience, "b is found", is(tr, "resource-r/b", "unseen"))
+	testutil.WaitFor(t, testutil.Timeout, "b is found", is(tr, "resource-r/b", "unseen"))
 }
 
 // The periodic rescan skips a directory that has not changed, and detects each change without an event.
@@ -263,14 +263,14 @@ func TestWatchUnchanged(t *testing.T) {
 		func() { run(t, dir, "rm new") },
 	} {
 		if i < 2 { // the last edit follows at once
-			testutil.WaitFor(t, testutil.Patience, "the directory is skipped", func() bool {
+			testutil.WaitFor(t, testutil.Timeout, "the directory is skipped", func() bool {
 				was := n.watches(dir) // incremented each time before the directory is read
 				time.Sleep(10 * interval)
 				return was > 0 && n.watches(dir) == was
 			})
 		}
 		edit()
-		testutil.WaitFor(t, testutil.Patience, "an edit without an event", func() bool {
+		testutil.WaitFor(t, testutil.Timeout, "an edit without an event", func() bool {
 			_, there := tr.Get("resource-r/todo-h/new")
 			return is(tr, "resource-r/todo-h/sync", "0")() && there == (i == 1)
 		})
@@ -292,7 +292,7 @@ func TestWatchPolls(t *testing.T) {
 			for i := range 3 {
 				v := fmt.Sprint(i)
 				byHand(t, root+"/x", v, tr.Clock().Now())
-				testutil.WaitFor(t, testutil.Patience, "polled", is(tr, "x", v))
+				testutil.WaitFor(t, testutil.Timeout, "polled", is(tr, "x", v))
 			}
 			if strings.Count(log.String(), "polling") != 1 {
 				t.Errorf("want one log line about polling: %s", log.String())
@@ -313,7 +313,7 @@ func TestWatchOtherProcess(t *testing.T) {
 		p := fmt.Sprintf("resource-r%d/todo-h/attach", i%3)
 		v := fmt.Sprint(i)
 		set(t, cmd, p, v, LocalPath("me", "trigger"), v)
-		testutil.WaitFor(t, testutil.Patience, "the daemon knows", func() bool { return is(daemon, p, v)() && is(daemon, LocalPath("me", "trigger"), v)() })
+		testutil.WaitFor(t, testutil.Timeout, "the daemon knows", func() bool { return is(daemon, p, v)() && is(daemon, LocalPath("me", "trigger"), v)() })
 		select {
 		case <-cue:
 		case <-time.After(2 * time.Second):
@@ -322,7 +322,7 @@ func TestWatchOtherProcess(t *testing.T) {
 		if err := daemon.Unlink(LocalPath("me", "trigger")); err != nil {
 			t.Fatal(err)
 		}
-		testutil.WaitFor(t, testutil.Patience, "the command knows", func() bool {
+		testutil.WaitFor(t, testutil.Timeout, "the command knows", func() bool {
 			cmd.Rescan("local-me")
 			_, ok := cmd.Get(LocalPath("me", "trigger"))
 			return !ok

@@ -332,19 +332,19 @@ func TestGossipRealSockets(t *testing.T) {
 	a := start("a", "127.0.0.1", 0)
 	b := start("b", "127.0.0.2", 0, "a/"+a.Addr())
 	c := start("c", "127.0.0.3", 0, a.Addr())
-	testutil.WaitFor(t, testutil.Patience, "three members", func() bool {
+	testutil.WaitFor(t, testutil.Timeout, "three members", func() bool {
 		return a.sees("a", "b", "c") && b.sees("a", "b", "c") && c.sees("a", "b", "c")
 	})
 	b.tell(Hint{Epoch: 1, Seq: 2})
-	testutil.WaitFor(t, testutil.Patience, "a hint", func() bool { return a.hint("b").Seq == 2 && c.hint("b").Seq == 2 })
+	testutil.WaitFor(t, testutil.Timeout, "a hint", func() bool { return a.hint("b").Seq == 2 && c.hint("b").Seq == 2 })
 	addr := b.Addr()
 	b.Close()
-	testutil.WaitFor(t, testutil.Patience, "a death", func() bool { return !a.Alive()["b"] && !c.Alive()["b"] })
+	testutil.WaitFor(t, testutil.Timeout, "a death", func() bool { return !a.Alive()["b"] && !c.Alive()["b"] })
 	ap := strings.Split(addr, ":")
 	var port int
 	fmt.Sscan(ap[1], &port)
 	b = start("b", ap[0], port, a.Addr())
-	testutil.WaitFor(t, testutil.Patience, "a return", func() bool { return a.Alive()["b"] && c.Alive()["b"] })
+	testutil.WaitFor(t, testutil.Timeout, "a return", func() bool { return a.Alive()["b"] && c.Alive()["b"] })
 	for _, n := range []*gossipNode{a, b, c} {
 		n.Leave(time.Second)
 		begin := time.Now()

@@ -306,7 +306,7 @@ func connectAs(t *testing.T, secret Secret, me, want string) ([]string, error) {
 	defer p.Close()
 	_, err := p.Hello(t.Context(), Hello{Node: me})
 	if err != nil {
-		testutil.WaitFor(t, testutil.Patience, "a line in the server's log", func() bool { return len(lines.all()) > 0 })
+		testutil.WaitFor(t, testutil.Timeout, "a line in the server's log", func() bool { return len(lines.all()) > 0 })
 	}
 	return lines.all(), err
 }
@@ -387,7 +387,7 @@ func TestServerChecksTheClient(t *testing.T) {
 			c.Close()
 		}
 	}
-	testutil.WaitFor(t, testutil.Patience, "the refusal in the log", func() bool {
+	testutil.WaitFor(t, testutil.Timeout, "the refusal in the log", func() bool {
 		return strings.Contains(strings.Join(lines.all(), ""), "node hostb does not hold the same cluster secret")
 	})
 }

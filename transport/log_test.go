@@ -73,9 +73,9 @@ func TestLogFollowsGrowthToItsEnd(t *testing.T) {
 	got := &copyOf{t: t, real: l}
 	done := make(chan error, 1)
 	go func() { done <- w.peer.Log(t.Context(), "r", testLog, 0, got.deliver) }()
-	testutil.WaitFor(t, testutil.Patience, "the first durable bytes", func() bool { return got.len() == 1000 })
+	testutil.WaitFor(t, testutil.Timeout, "the first durable bytes", func() bool { return got.len() == 1000 })
 	l.change(func() { l.durable = 2 << 20 })
-	testutil.WaitFor(t, testutil.Patience, "the next durable bytes", func() bool { return got.len() == 2<<20 })
+	testutil.WaitFor(t, testutil.Timeout, "the next durable bytes", func() bool { return got.len() == 2<<20 })
 	if got.sealed {
 		t.Error("the log was reported as complete before its end")
 	}
@@ -405,7 +405,7 @@ func TestLogDeliverError(t *testing.T) {
 	if err := w.peer.Log(t.Context(), "r", testLog, 0, func(int64, []byte, int64, bool) error { return full }); err != full {
 		t.Errorf("%v, want the error of deliver", err)
 	}
-	testutil.WaitFor(t, testutil.Patience, "the server's side to end", func() bool { return w.h.open.Load() == 0 })
+	testutil.WaitFor(t, testutil.Timeout, "the server's side to end", func() bool { return w.h.open.Load() == 0 })
 }
 
 // checkLogFrame refuses frames that do not continue the log.

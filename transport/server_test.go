@@ -157,7 +157,7 @@ func TestForeignConnections(t *testing.T) {
 	cfg.Log = lines.logger(slog.LevelWarn)
 	cfg.MaxHandshakes = 50
 	cfg.HandshakeTimeout = 5 * time.Second
-	cfg.RequestTimeout, cfg.LogInterval = testutil.Patience, time.Hour
+	cfg.RequestTimeout, cfg.LogInterval = testutil.Timeout, time.Hour
 	w := newRealWorld(t, cfg)
 	if err := w.peer.Nudge(t.Context()); err != nil {
 		t.Fatal(err)
@@ -198,7 +198,7 @@ func TestForeignConnections(t *testing.T) {
 		}
 	}
 	wg.Wait()
-	testutil.WaitFor(t, testutil.Patience, "descriptors and goroutines as before", func() bool {
+	testutil.WaitFor(t, testutil.Timeout, "descriptors and goroutines as before", func() bool {
 		return descriptors(t) <= fds && runtime.NumGoroutine() <= goroutines
 	})
 	w.server.mu.Lock()
@@ -343,7 +343,7 @@ func TestLimitsOfConnectionsAndRequests(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	var wg sync.WaitGroup
 	wg.Go(func() { w.peer.ReadRange(ctx, "r", 0, make([]byte, 10)) })
-	testutil.WaitFor(t, testutil.Patience, "a running request", func() bool { return len(w.server.requests[ClassSync]) == 1 })
+	testutil.WaitFor(t, testutil.Timeout, "a running request", func() bool { return len(w.server.requests[ClassSync]) == 1 })
 	if _, err := w.peer.ReadRange(t.Context(), "r", 0, make([]byte, 10)); !errors.Is(err, ErrBusy) {
 		t.Errorf("second request of the sync class: %v, want ErrBusy", err)
 	}
@@ -389,7 +389,7 @@ func TestClose(t *testing.T) {
 			_, err := w.peer.ReadRange(t.Context(), "r", 0, make([]byte, 10))
 			errs <- err
 		}()
-		testutil.WaitFor(t, testutil.Patience, "three running calls", func() bool {
+		testutil.WaitFor(t, testutil.Timeout, "three running calls", func() bool {
 			w.server.mu.Lock()
 			defer w.server.mu.Unlock()
 			return len(w.server.streams) == 2 && len(w.server.requests[ClassSync]) == 1

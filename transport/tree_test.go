@@ -218,7 +218,7 @@ func TestTreeLeft(t *testing.T) {
 	<-begun
 	cancel()
 	<-ended
-	testutil.WaitFor(t, testutil.Patience, "the peer has left", func() bool { return left() == 1 })
+	testutil.WaitFor(t, testutil.Timeout, "the peer has left", func() bool { return left() == 1 })
 }
 
 type spurious struct {

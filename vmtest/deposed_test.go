@@ -15,13 +15,13 @@ func (n *Node) startWitness(name, address string) {
 	root := "/mars-" + name
 	n.Sh("mkdir " + root)
 	witness := n.Start(nil, "/bin/marsd", "--root", root, "--node", name, "--bind", address, "--nbd-dir", "/tmp/"+name, "--kernel-nbd", "off")
-	n.WaitFor(patience, "the witness runs", func() bool { return strings.Contains(witness.Output().Stderr, "no cluster here yet") })
+	n.WaitFor(waitTimeout, "the witness runs", func() bool { return strings.Contains(witness.Output().Stderr, "no cluster here yet") })
 	n.Adm("--root="+root, "--node="+name, "join-cluster", "hosta", "10.77.0.1", "--ip="+address)
 }
 
 func (n *Node) waitStandby(standby *Node) {
 	n.t.Helper()
-	n.WaitFor(patience, standby.name+" is a standby", func() bool {
+	n.WaitFor(waitTimeout, standby.name+" is a standby", func() bool {
 		record := n.Link("resource-r0/actual-" + n.name + "/role-record")
 		return strings.Contains(record, `"node":"`+standby.name)
 	})
@@ -48,7 +48,7 @@ func TestDeposed(t *testing.T) {
 		fail()
 		next.WaitDevice()
 		resume()
-		if r := w.proc.Wait(patience); !regexp.MustCompile("input/output error|read-only").MatchString(r.Stderr) {
+		if r := w.proc.Wait(waitTimeout); !regexp.MustCompile("input/output error|read-only").MatchString(r.Stderr) {
 			t.Errorf("the writer on %s has ended with code %d: %q", old.name, r.Code, r.Stderr)
 		}
 		next.Mount("ext4")

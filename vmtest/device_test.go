@@ -27,7 +27,7 @@ func TestResize(t *testing.T) {
 			w.More(20)
 			n.Adm("resize", "r0")
 			if n.limitedUblk() {
-				n.WaitFor(patience, "marsd reports the old size", func() bool {
+				n.WaitFor(waitTimeout, "marsd reports the old size", func() bool {
 					return size() == fmt.Sprint(after) || strings.Contains(n.TryAdm("why", "r0").Stdout, "cannot enlarge")
 				})
 				w.More(20)
@@ -39,7 +39,7 @@ func TestResize(t *testing.T) {
 				n.Mount(fs)
 				w.start()
 			}
-			n.WaitFor(patience, "the kernel knows the new size", func() bool { return size() == fmt.Sprint(after) })
+			n.WaitFor(waitTimeout, "the kernel knows the new size", func() bool { return size() == fmt.Sprint(after) })
 			if fs == "xfs" {
 				n.Run("/bin/xfs_growfs", "-d", "/mnt")
 			} else {
@@ -121,22 +121,22 @@ func unwritten(t *testing.T, kill bool) {
 	n := NewPrimary(t, dataSize)
 	n.Sh("echo 90 > /proc/sys/vm/dirty_ratio; echo 80 > /proc/sys/vm/dirty_background_ratio; dd if=/dev/urandom of=/tmp/data bs=1M count=48")
 	writer := n.Start(nil, "/bin/bash", "-c", "exec 3> "+device+"; dd if=/tmp/data bs=1M >&3; touch /tmp/written; while [ ! -e /tmp/close ]; do sleep 0.1; done")
-	n.WaitFor(patience, "all is in the cache", func() bool { return n.Exists("/tmp/written") })
+	n.WaitFor(waitTimeout, "all is in the cache", func() bool { return n.Exists("/tmp/written") })
 	n.Adm("--force", "set-link", "(none)", "resource-r0/primary")
-	n.WaitFor(patience, "the role waits for the writer", func() bool { return strings.Contains(n.Link("resource-r0/actual-hosta/msg-inf-primary"), "remains") })
+	n.WaitFor(waitTimeout, "the role waits for the writer", func() bool { return strings.Contains(n.Link("resource-r0/actual-hosta/msg-inf-primary"), "remains") })
 	n.Sh("touch /tmp/close")
 	if kill {
 		n.KillMarsd()
 		n.StartMarsd()
 	}
 	n.WaitNoDevice()
-	if r := writer.Wait(patience); r.Code != 0 {
+	if r := writer.Wait(waitTimeout); r.Code != 0 {
 		t.Errorf("the writer has ended with %d: %s", r.Code, r.Stderr)
 	}
 	n.Adm("primary", "r0")
 	n.WaitDevice()
 	n.Sh("echo 3 > /proc/sys/vm/drop_caches")
-	if r := n.Try(4*patience, "/bin/busybox", "cmp", "-n", fmt.Sprint(48*mib), "/tmp/data", device); r.Code != 0 {
+	if r := n.Try(4*waitTimeout, "/bin/busybox", "cmp", "-n", fmt.Sprint(48*mib), "/tmp/data", device); r.Code != 0 {
 		t.Errorf("the device has something else: %s%s", r.Stdout, r.Stderr)
 	}
 	n.NoKernelErrors()

@@ -91,7 +91,7 @@ func (n *Node) attachDRBD(minor int, disk string) {
 // promoteDRBD makes the node primary of /dev/drbd0, whose disks are both empty.
 func (n *Node) promoteDRBD() {
 	n.t.Helper()
-	n.WaitFor(patience, "DRBD is connected", func() bool {
+	n.WaitFor(waitTimeout, "DRBD is connected", func() bool {
 		return strings.HasPrefix(n.Sh(drbdsetup+" cstate 0"), "Connected")
 	})
 	n.Sh(drbdsetup + " new-current-uuid 0 --clear-bitmap; " + drbdsetup + " primary 0")
@@ -153,7 +153,7 @@ func TestSlowLine(t *testing.T) {
 			t.Errorf("%s: fio: %s", r.name, load.Output().Stderr)
 		}
 		load.Signal(syscall.SIGINT)
-		load.Wait(patience)
+		load.Wait(waitTimeout)
 		flap, flapInconsistent := r.waitUpToDate()
 		ratio := slow / fast
 		t.Logf("%s: %.0f writes/s; on the slow line %.0f, ratio %.2f, longest write %.2f s",

@@ -56,7 +56,7 @@ func driverBlockSize(t *testing.T, n *Node) {
 			n.Sh("test $(blockdev --getss " + device + ") = " + block)
 			return
 		}
-		n.WaitFor(patience, "the partition exists", func() bool { return n.Exists("/dev/" + name + "p1") })
+		n.WaitFor(waitTimeout, "the partition exists", func() bool { return n.Exists("/dev/" + name + "p1") })
 		got := strings.Fields(n.Sh("cat /sys/block/" + name + "/queue/logical_block_size /sys/block/" + name + "/" + name + "p1/start"))
 		if !slices.Equal(got, []string{block, start}) {
 			t.Errorf("%s: block size and start of the partition in units of 512 bytes are %q, want %s and %s", when, got, block, start)
@@ -111,17 +111,17 @@ func driverUnwritten(t *testing.T, n *Node) {
 	users := func() string { return strings.TrimSpace(n.Run("/bin/guest", "users", "r0")) }
 	n.Sh("echo 90 > /proc/sys/vm/dirty_ratio; echo 80 > /proc/sys/vm/dirty_background_ratio")
 	writer := n.Start(nil, "/bin/bash", "-c", "exec 3> "+device+"; dd if=/dev/urandom bs=1M count=7 >&3; touch /tmp/written; while [ ! -e /tmp/close ]; do sleep 0.1; done; exec 3>&-")
-	n.WaitFor(patience, "all is in the cache", func() bool { return n.Exists("/tmp/written") })
+	n.WaitFor(waitTimeout, "all is in the cache", func() bool { return n.Exists("/tmp/written") })
 	n.KillMarsd()
 	n.Sh("touch /tmp/close")
-	n.WaitFor(patience, "no process has the device open", func() bool {
+	n.WaitFor(waitTimeout, "no process has the device open", func() bool {
 		return n.Try(stepLimit, "/bin/bash", "-c", "ls -l /proc/[0-9]*/fd 2> /dev/null | grep /dev/"+name).Code != 0
 	})
 	if got := users(); got != kernel.StillWrites {
 		t.Errorf("users of a device with unwritten data: %q (requests in flight: %s)", got, n.Read("/sys/block/"+name+"/inflight"))
 	}
 	n.StartMarsd()
-	if r := writer.Wait(patience); r.Code != 0 {
+	if r := writer.Wait(waitTimeout); r.Code != 0 {
 		t.Errorf("the writer has ended with %d: %s", r.Code, r.Stderr)
 	}
 	if got := users(); got != "" {

@@ -42,7 +42,7 @@ head -c `+strconv.Itoa(content)+` /dev/urandom > /srv/r0/old; sync`)
 
 	nodes := map[string]*Node{a.name: a, b.name: b}
 	for _, m := range typedCommand.FindAllStringSubmatch(packaged(t, "docs/start/FROM-DRBD.md"), -1) {
-		if got := nodes[m[1]].RunFor(5*patience, "/bin/bash", "-c", m[2]); m[3] != "" && got != m[3] {
+		if got := nodes[m[1]].RunFor(5*waitTimeout, "/bin/bash", "-c", m[2]); m[3] != "" && got != m[3] {
 			t.Fatalf("%s prints %q, want %q", m[2], got, m[3])
 		}
 		if strings.HasPrefix(m[2], "mount") { // the application runs before the second node joins

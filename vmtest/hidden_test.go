@@ -15,7 +15,7 @@ func TestLazyUnmount(t *testing.T) {
 	for _, pair := range [][2]*Node{{a, b}, {b, a}} {
 		from, to := pair[0], pair[1]
 		user := from.Start(nil, "/bin/bash", "-euc", "cd /mnt; mkfifo /tmp/wake; read </tmp/wake; hostname | dd conv=fsync of="+from.name)
-		from.WaitFor(patience, "a process uses the file system", func() bool { return from.Exists("/tmp/wake") })
+		from.WaitFor(waitTimeout, "a process uses the file system", func() bool { return from.Exists("/tmp/wake") })
 		from.Run("/bin/busybox", "umount", "-l", "/mnt")
 
 		if from == b {
@@ -25,11 +25,11 @@ func TestLazyUnmount(t *testing.T) {
 		to.refusesInUse("open-device", "r0", "--migrate")
 
 		from.Sh("echo >/tmp/wake")
-		if r := user.Wait(patience); r.Code != 0 {
+		if r := user.Wait(waitTimeout); r.Code != 0 {
 			t.Fatalf("the hidden user on %s cannot write: %s", from.name, r.Stderr)
 		}
 		from.Adm("close-device", "r0")
-		from.WaitFor(patience, "the hidden user, which counts for seconds after a claim, is forgotten", func() bool {
+		from.WaitFor(waitTimeout, "the hidden user, which counts for seconds after a claim, is forgotten", func() bool {
 			return from.Sh("readlink /mars/resource-r0/actual-"+from.name+"/open-count || echo 0") == "0\n"
 		})
 		to.Adm("open-device", "r0")

@@ -35,7 +35,7 @@ func TestFullMemory(t *testing.T) {
 	}
 	memoryMiB := n.counter("/proc/meminfo", "MemTotal:")/1024 + 1
 	hog := n.startHog(hogLeaves)
-	n.WaitFor(patience, "the memory is full", func() bool { return strings.Contains(hog.Output().Stdout, "full") })
+	n.WaitFor(waitTimeout, "the memory is full", func() bool { return strings.Contains(hog.Output().Stdout, "full") })
 	n.writeFiles(10 * memoryMiB)
 	n.stopHog(hog)
 	n.checkFiles("xfs")
@@ -63,7 +63,7 @@ func (n *Node) runOutOfMemory() {
 	for _, limit := range []string{"max", "110M"} {
 		n.Sh("echo " + limit + " > " + pods + "/memory.max")
 		hog := n.startHog("0")
-		n.WaitFor(2*patience, "the kernel kills the hog during writes", func() bool {
+		n.WaitFor(2*waitTimeout, "the kernel kills the hog during writes", func() bool {
 			n.writeFiles(36)
 			return strings.Contains(hog.Output().Stdout, "killed")
 		})
@@ -77,7 +77,7 @@ func (n *Node) runOutOfMemory() {
 	n.Sh("echo 512M > " + pods + "/memory.max")
 	n.StopMarsd()
 	n.StartMarsd()
-	n.WaitFor(patience, "marsd warns of the small cgroup", func() bool {
+	n.WaitFor(waitTimeout, "marsd warns of the small cgroup", func() bool {
 		said := n.marsd.Output().Stderr
 		return strings.Contains(said, memoryWarning) && strings.Contains(said, pods+"/memory.max is 512 MiB")
 	})
@@ -168,7 +168,7 @@ func (n *Node) writeFiles(totalMiB int) {
 	for load.Running() {
 		before := written()
 		since := time.Now()
-		n.WaitFor(patience, fmt.Sprintf("the writes go on after %d MiB", before), func() bool {
+		n.WaitFor(waitTimeout, fmt.Sprintf("the writes go on after %d MiB", before), func() bool {
 			if !n.marsd.Running() {
 				n.t.Fatalf("marsd or its machine has ended after %d MiB\n%s", before, n.tail())
 			}

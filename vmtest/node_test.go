@@ -20,8 +20,8 @@ const (
 
 	// nbdTimeout is --nbd-timeout of the nodes: the stall after a kill -9.
 	nbdTimeout = 5 * time.Second
-	// patience is for what takes less than a second on a machine that is not emulated.
-	patience = 3 * time.Minute
+	// waitTimeout is for what takes less than a second on a machine that is not emulated.
+	waitTimeout = 3 * time.Minute
 )
 
 // driver returns the driver of the block devices.
@@ -130,7 +130,7 @@ func (n *Node) StartMarsd() {
 	}
 	args := slices.Concat([]string{"/bin/marsd", "--block-device", driver(), "--nbd-timeout", nbdTimeout.String()}, n.Args)
 	n.marsd = n.VM.Start(nil, args...)
-	n.VM.WaitFor(patience, "marsd runs", func() bool {
+	n.VM.WaitFor(waitTimeout, "marsd runs", func() bool {
 		if !n.marsd.Running() {
 			n.t.Fatalf("marsd does not start\n%s", n.Logs())
 		}
@@ -152,7 +152,7 @@ func (n *Node) KillMarsd() {
 func (n *Node) StopMarsd() {
 	n.t.Helper()
 	n.marsd.Signal(syscall.SIGTERM)
-	if r := n.marsd.Wait(patience); r.Code != 0 {
+	if r := n.marsd.Wait(waitTimeout); r.Code != 0 {
 		n.t.Fatalf("marsd ended with code %d\n%s", r.Code, n.Logs())
 	}
 }
@@ -184,7 +184,7 @@ func (n *Node) Adm(args ...string) string {
 // TryAdm is marsadm.
 func (n *Node) TryAdm(args ...string) agent.Result {
 	n.t.Helper()
-	return n.Try(2*patience, append([]string{"/bin/marsadm"}, args...)...)
+	return n.Try(2*waitTimeout, append([]string{"/bin/marsadm"}, args...)...)
 }
 
 // View is a macro of r0.
@@ -196,7 +196,7 @@ func (n *Node) View(macro string) string {
 // WaitView waits for the value of a macro of r0.
 func (n *Node) WaitView(macro, want string) {
 	n.t.Helper()
-	n.WaitFor(patience, macro+" of r0 is "+want, func() bool { return n.View(macro) == want })
+	n.WaitFor(waitTimeout, macro+" of r0 is "+want, func() bool { return n.View(macro) == want })
 }
 
 // Link is the value of a symlink below /mars, "" if there is none.
@@ -208,7 +208,7 @@ func (n *Node) Link(path string) string {
 // WaitDevice waits until r0 is a block device here.
 func (n *Node) WaitDevice() {
 	n.t.Helper()
-	n.WaitFor(patience, device+" is a block device", func() bool {
+	n.WaitFor(waitTimeout, device+" is a block device", func() bool {
 		return n.Try(stepLimit, "/bin/busybox", "test", "-b", device).Code == 0
 	})
 }
@@ -216,7 +216,7 @@ func (n *Node) WaitDevice() {
 // WaitNoDevice waits until r0 is none any more.
 func (n *Node) WaitNoDevice() {
 	n.t.Helper()
-	n.WaitFor(patience, device+" is gone", func() bool { return !n.Exists(device) })
+	n.WaitFor(waitTimeout, device+" is gone", func() bool { return !n.Exists(device) })
 }
 
 // MakeFS makes a file system on r0 and mounts it at /mnt.
@@ -250,7 +250,7 @@ func (n *Node) CheckFS(fs string) {
 	if fs == "xfs" {
 		cmd = []string{"/bin/xfs_repair", "-n", device}
 	}
-	if r := n.Try(2*patience, cmd...); r.Code != 0 {
+	if r := n.Try(2*waitTimeout, cmd...); r.Code != 0 {
 		n.t.Errorf("%q: exit code %d\n%s%s", cmd, r.Code, r.Stdout, r.Stderr)
 	}
 }

@@ -37,7 +37,7 @@ func NewCluster(t testing.TB, dataSize int64, opts ...VMOption) (a, b *Node) {
 // joinCluster lets b join a, and saves the keys that they have pinned for their next boot.
 func joinCluster(a, b *Node) {
 	b.t.Helper()
-	b.WaitFor(patience, "it has joined the cluster", func() bool {
+	b.WaitFor(waitTimeout, "it has joined the cluster", func() bool {
 		r := b.TryAdm("join-cluster", "hosta", "10.77.0.1", "--ip=10.77.0.2")
 		stillStarts := strings.Contains(r.Stderr, "may still be reading its tree") // on a busy host; marsadm advises to try again
 		if r.Code != 0 && !stillStarts {
@@ -61,13 +61,13 @@ func pairSize(fs string) int64 {
 func (n *Node) WaitSynced() {
 	n.t.Helper()
 	polls := time.Tick(5 * time.Second) // each marsadm takes the emulated processor from the sync
-	n.WaitFor(3*patience, "r0 is consistent", func() bool { <-polls; return n.View("is-consistent") == "1" })
+	n.WaitFor(3*waitTimeout, "r0 is consistent", func() bool { <-polls; return n.View("is-consistent") == "1" })
 }
 
 // WaitEqual waits until everything that was written on the primary is on the disk of n.
 func (n *Node) WaitEqual() {
 	n.t.Helper()
-	n.WaitFor(2*patience, "r0 is consistent and up to date", func() bool {
+	n.WaitFor(2*waitTimeout, "r0 is consistent and up to date", func() bool {
 		return n.View("is-consistent") == "1" && n.View("work-rest") == "0"
 	})
 }
@@ -96,7 +96,7 @@ func (w *Writer) Found() uint64 {
 // and a busy host can stall a machine for longer. Only that refusal is repeated, and the writer has to survive it.
 func (n *Node) takeRoleLive(w *Writer) {
 	n.t.Helper()
-	n.WaitFor(2*patience, "it has taken the role under an open device", func() bool {
+	n.WaitFor(2*waitTimeout, "it has taken the role under an open device", func() bool {
 		r := n.TryAdm("primary", "r0", "--live", "--max-pause=1m") // emulated machines are slow
 		if r.Code == 0 {
 			return true
@@ -162,7 +162,7 @@ func TestHandover(t *testing.T) {
 			}
 			from.WaitDevice()
 			to.WaitView("is-replay", "1")
-			to.WaitFor(patience, "the nodes are connected again", func() bool {
+			to.WaitFor(waitTimeout, "the nodes are connected again", func() bool {
 				return strings.Contains(to.marsd.Output().Stderr, "connected to peer")
 			})
 			if to.Exists(device) {

@@ -25,7 +25,7 @@ lvm vgcreate vg $pv; lvm lvcreate -y -L 4m -n mars.r0.aaaaaaaa vg; lvm lvcreate 
 	n.Create("127.0.0.1")
 	n.StartMarsd()
 	for _, pool := range []string{"thick", "thin"} {
-		n.WaitFor(5*patience, "the pool is offered", func() bool { return n.Link("actual-hosta/pool-"+pool) != "" })
+		n.WaitFor(5*waitTimeout, "the pool is offered", func() bool { return n.Link("actual-hosta/pool-"+pool) != "" })
 		n.Adm("create-resource", "r0", "--size=3M", "--copies=1", "--pool="+pool)
 		n.WaitDevice()
 		n.Adm("resize", "r0", "6M")

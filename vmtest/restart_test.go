@@ -66,7 +66,7 @@ func TestRestart(t *testing.T) {
 				w.More(20)
 				stall := w.Longest()
 				worst = max(worst, stall)
-				n.WaitFor(patience, "view shows the pause", func() bool { return n.pause() > 0 })
+				n.WaitFor(waitTimeout, "view shows the pause", func() bool { return n.pause() > 0 })
 				paused = max(paused, n.pause())
 			}
 			t.Logf("%d times kill -9: longest stall of a write %.2f s (request timeout %v), longest pause that view has shown %.2f s", rounds, worst.Seconds(), nbdTimeout, paused.Seconds())
@@ -110,7 +110,7 @@ func TestUpgrade(t *testing.T) {
 		w.Longest()
 		before := starts()
 		n.marsd.Signal(syscall.SIGUSR2)
-		n.WaitFor(patience, "the new marsd runs in the process of the old one", func() bool { return starts() > before && n.marsd.Running() })
+		n.WaitFor(waitTimeout, "the new marsd runs in the process of the old one", func() bool { return starts() > before && n.marsd.Running() })
 		w.More(20)
 		upgrade = max(upgrade, w.Longest())
 	}
@@ -139,7 +139,7 @@ func TestUpgrade(t *testing.T) {
 func (n *Node) checkUsersFollow(res string) {
 	n.t.Helper()
 	awaitCount := func(want string) {
-		n.WaitFor(patience, "the count of the users of "+res+" is "+want, func() bool {
+		n.WaitFor(waitTimeout, "the count of the users of "+res+" is "+want, func() bool {
 			return n.Link("resource-"+res+"/actual-"+n.name+"/open-count") == want
 		})
 	}
@@ -167,7 +167,7 @@ func TestExpiry(t *testing.T) {
 	w.More(20)
 	begin := time.Now()
 	n.KillMarsd()
-	r := w.proc.Wait(2 * patience)
+	r := w.proc.Wait(2 * waitTimeout)
 	took := time.Since(begin)
 	t.Logf("the writer has ended %.1f s after marsd: %s", took.Seconds(), strings.TrimSpace(r.Stderr))
 	if r.Code == 0 || !regexp.MustCompile("input/output error|read-only").MatchString(r.Stderr) {
@@ -179,7 +179,7 @@ func TestExpiry(t *testing.T) {
 	n.Umount()
 	n.StartMarsd()
 	n.WaitDevice()
-	n.WaitFor(patience, "the device can be mounted", func() bool {
+	n.WaitFor(waitTimeout, "the device can be mounted", func() bool {
 		return n.Try(stepLimit, "/bin/busybox", "mount", "-t", "ext4", device, "/mnt").Code == 0
 	})
 	w.Verify()
@@ -199,7 +199,7 @@ func TestFrozen(t *testing.T) {
 	n.marsd.Signal(syscall.SIGSTOP)
 	frozen := nbdTimeout + 3*time.Second
 	begin := time.Now()
-	n.WaitFor(patience, "the request timeout is over", func() bool { return time.Since(begin) > frozen })
+	n.WaitFor(waitTimeout, "the request timeout is over", func() bool { return time.Since(begin) > frozen })
 	n.marsd.Signal(syscall.SIGCONT)
 	w.More(20)
 	stall := w.Longest()

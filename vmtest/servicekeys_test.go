@@ -41,7 +41,7 @@ func tryServiceKeys(t *testing.T, fs string, from, to *Node) {
 		n.allowService()
 	}
 	for _, n := range nodes {
-		from.WaitFor(patience, n.name+" offers its pool", func() bool { return from.Link("actual-"+n.name+"/pool-fast") != "" })
+		from.WaitFor(waitTimeout, n.name+" offers its pool", func() bool { return from.Link("actual-"+n.name+"/pool-fast") != "" })
 	}
 	from.Adm("wait-cluster")
 	size := pairSize(fs) / mib
@@ -60,14 +60,14 @@ func tryServiceKeys(t *testing.T, fs string, from, to *Node) {
 		before := from.mountedMiB()
 		from.Adm("wait-cluster")
 		from.Adm("resize", "db", fmt.Sprintf("%dM", size+32))
-		from.WaitFor(patience, "the file system has grown", func() bool { return from.mountedMiB() > before+16 })
+		from.WaitFor(waitTimeout, "the file system has grown", func() bool { return from.mountedMiB() > before+16 })
 		w.More(20)
 	}
 	w.Stop()
 	from.wantService(fs, from.name)
 
 	to.Adm("wait-cluster")
-	to.WaitFor(2*patience, "db is consistent", func() bool { return strings.TrimSpace(to.Adm("view-is-consistent", "db")) == "1" })
+	to.WaitFor(2*waitTimeout, "db is consistent", func() bool { return strings.TrimSpace(to.Adm("view-is-consistent", "db")) == "1" })
 	to.Adm("primary", "db")
 	to.wantService(fs, from.name, to.name)
 	w.MoveTo(to)
@@ -92,7 +92,7 @@ func (n *Node) allowService() {
 // wantService demands that the application runs on a device of the driver, and has had exactly these starts.
 func (n *Node) wantService(fs string, starts ...string) {
 	n.t.Helper()
-	n.WaitFor(patience, "the service runs", func() bool {
+	n.WaitFor(waitTimeout, "the service runs", func() bool {
 		return strings.Contains(n.Link("resource-db/actual-"+n.name+"/service"), `"state":"running"`)
 	})
 	mount := n.Sh(`grep ' /mnt ' /proc/mounts | while read -r source _ type _; do echo "$type $(readlink -f "$source")"; done`)

@@ -30,7 +30,7 @@ func TestServiceTemplates(t *testing.T) {
 	n.Run("/bin/mkfs.ext4", "-q", "-F", device)
 	waitStarts := func(want int) {
 		t.Helper()
-		n.WaitFor(patience, "the application has started on the file system", func() bool {
+		n.WaitFor(waitTimeout, "the application has started on the file system", func() bool {
 			return strings.Count(n.Try(stepLimit, "/bin/busybox", "cat", "/srv/r0/log").Stdout, "started") == want
 		})
 	}

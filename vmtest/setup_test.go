@@ -70,12 +70,12 @@ func TestSetup(t *testing.T) {
 		t.Errorf("after the reboot, the device begins with %q", got)
 	}
 	poolIsBroken := func() bool { return strings.Contains(n.Link("actual-hosta/pool-main"), "missing") }
-	n.WaitFor(patience, "the pool reports its missing volume", poolIsBroken)
+	n.WaitFor(waitTimeout, "the pool reports its missing volume", poolIsBroken)
 	if got := n.TryAdm("why", "r0", "--json").Stdout; strings.Contains(got, "pool-disk-failed") || !strings.Contains(got, "r0") {
 		t.Errorf("a disk on the remaining volume counts as failed:\n%s", got)
 	}
 	n.Sh("dd if=/tmp/spare of=/dev/disk/spare conv=fsync")
-	n.WaitFor(patience, "the pool is complete", func() bool { return !poolIsBroken() })
+	n.WaitFor(waitTimeout, "the pool is complete", func() bool { return !poolIsBroken() })
 	if got := n.Sh(setup); got != "hosta is set up\n" {
 		t.Errorf("after the reboot, setup has more to do:\n%s", got)
 	}

@@ -46,13 +46,13 @@ func TestSnapshot(t *testing.T) {
 	}
 	n.Umount()
 	n.Adm("snapshot-delete", "r0", "scratch")
-	n.WaitFor(patience, scratch+" is gone", func() bool { return !n.Exists(scratch) })
+	n.WaitFor(waitTimeout, scratch+" is gone", func() bool { return !n.Exists(scratch) })
 	n.NoKernelErrors()
 
 	n.KillMarsd()
 	n.StartMarsd()
-	n.WaitFor(patience, old+" has its content again", func() bool {
-		return n.Try(2*patience, "/bin/bash", "-c", "echo 3 > /proc/sys/vm/drop_caches; sha256sum -c /tmp/sum").Code == 0
+	n.WaitFor(waitTimeout, old+" has its content again", func() bool {
+		return n.Try(2*waitTimeout, "/bin/bash", "-c", "echo 3 > /proc/sys/vm/drop_caches; sha256sum -c /tmp/sum").Code == 0
 	})
 	n.Mount("ext4")
 	w.Verify()
@@ -68,7 +68,7 @@ func (n *Node) trySnapshotRule() {
 	const byUUID = "/dev/disk/by-uuid/" + uuid
 	n.Run("/bin/mkfs.ext4", "-q", "-F", "-U", uuid, device)
 	n.Adm("snapshot", "r0", "old")
-	n.WaitFor(patience, "the snapshot has its name", func() bool { return n.Exists(byMars + "@old") })
+	n.WaitFor(waitTimeout, "the snapshot has its name", func() bool { return n.Exists(byMars + "@old") })
 	n.Run("/bin/udevadm", "settle")
 	if links := n.Run("/bin/udevadm", "info", "--query=symlink", device+"@old"); strings.Contains(links, uuid) {
 		n.t.Errorf("the snapshot has the links %s", links)
@@ -77,6 +77,6 @@ func (n *Node) trySnapshotRule() {
 		n.Sh("test $(readlink -f " + byUUID + ") = $(readlink -f " + device + ")")
 	}
 	// marsd refuses while udev reads the device, or if its check for users takes more than some seconds.
-	n.WaitFor(patience, "the snapshot is deleted", func() bool { return n.TryAdm("snapshot-delete", "r0", "old").Code == 0 })
-	n.WaitFor(patience, "the name of the snapshot is gone", func() bool { return !n.Exists(byMars + "@old") })
+	n.WaitFor(waitTimeout, "the snapshot is deleted", func() bool { return n.TryAdm("snapshot-delete", "r0", "old").Code == 0 })
+	n.WaitFor(waitTimeout, "the name of the snapshot is gone", func() bool { return !n.Exists(byMars + "@old") })
 }

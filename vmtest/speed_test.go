@@ -111,7 +111,7 @@ func (r *testbed) settle() {
 	const window = 300 * time.Millisecond
 	used := func() time.Duration { return r.a.processorTime() + r.b.processorTime() }
 	since, before := time.Now(), used()
-	r.a.WaitFor(patience, "both machines are idle", func() bool {
+	r.a.WaitFor(waitTimeout, "both machines are idle", func() bool {
 		passed := time.Since(since)
 		if passed < window {
 			return false
@@ -171,7 +171,7 @@ func (r *testbed) nextLine(p *Proc, lines <-chan string) string {
 		if len(lines) == 0 {
 			r.a.t.Fatalf("%s has ended: %+v", p.what, p.Output())
 		}
-	case <-time.After(patience):
+	case <-time.After(waitTimeout):
 		r.a.t.Fatalf("%s hangs: %+v\n%s", p.what, p.Output(), r.a.Try(stepLimit, "/bin/bash", "-c", whereLoadWaits).Stdout)
 	}
 	return <-lines

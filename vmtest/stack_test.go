@@ -134,7 +134,7 @@ func (n *Node) endCleanly(verb string) {
 // checkStack mounts the stack, and looks for the records and for the file of restartUnderWrites.
 func (n *Node) checkStack(path string, w *Writer, verb string) {
 	n.t.Helper()
-	n.WaitFor(patience, path+" is there", func() bool { return n.Exists(path) })
+	n.WaitFor(waitTimeout, path+" is there", func() bool { return n.Exists(path) })
 	long(n, "device="+path+"\n"+openStack)
 	w.Verify()
 	if got := string(n.Read("/mnt/last-" + verb)); got != verb {

@@ -87,7 +87,7 @@ func (n *Node) Systemd() {
 			n.t.Logf("systemd: %s\n%s", state, n.tail())
 		}
 	}()
-	n.WaitFor(2*patience, "systemd is up", func() bool {
+	n.WaitFor(2*waitTimeout, "systemd is up", func() bool {
 		r := n.Try(stepLimit, "/bin/sh", "-c", "sleep 1; systemctl is-system-running") // each look takes the processor from the boot
 		state = strings.TrimSpace(r.Stdout + r.Stderr)
 		return state == "running" || state == "degraded"
@@ -188,8 +188,8 @@ func (n *Node) tryRule() {
 	n.judgeRule()
 	n.Adm("secondary", "r0")
 	n.WaitNoDevice()
-	n.WaitFor(patience, byMars+" is gone", func() bool { return !n.Exists(byMars) })
-	n.WaitFor(patience, "systemd has no device of r0", func() bool { return !n.unitActive("dev-mars-r0.device") })
+	n.WaitFor(waitTimeout, byMars+" is gone", func() bool { return !n.Exists(byMars) })
+	n.WaitFor(waitTimeout, "systemd has no device of r0", func() bool { return !n.unitActive("dev-mars-r0.device") })
 
 	example := regexp.MustCompile(`(?m)^# (ENV\{MARS_DEVICE\}==)"\*/vm-\*"`)
 	if !example.MatchString(rule) {
@@ -205,11 +205,11 @@ func (n *Node) tryRule() {
 printf '\0\0\0\0\203\0\0\0\0\010\0\0\0\020\0\0' | dd of=/tmp/mbr bs=1 seek=446 conv=notrunc
 printf '\125\252' | dd of=/tmp/mbr bs=1 seek=510 conv=notrunc
 dd if=/tmp/mbr of=` + device)
-	n.WaitFor(patience, "the partition has a name", func() bool {
+	n.WaitFor(waitTimeout, "the partition has a name", func() bool {
 		return strings.HasSuffix(n.Try(stepLimit, "/bin/busybox", "readlink", "-f", byMars+"-part1").Stdout, "p1\n")
 	})
 	n.Sh("dd if=/dev/zero of=" + device + " bs=512 count=1")
-	n.WaitFor(patience, "the partition is gone", func() bool { return !n.Exists(byMars + "-part1") })
+	n.WaitFor(waitTimeout, "the partition is gone", func() bool { return !n.Exists(byMars + "-part1") })
 }
 
 func (n *Node) unitActive(unit string) bool {
@@ -223,8 +223,8 @@ func (n *Node) roleWithRule(rule, want string) {
 	n.Write(ruleFile, []byte(rule), 0o644)
 	n.Run("/bin/udevadm", "control", "--reload")
 	n.Adm("primary", "r0")
-	n.WaitFor(patience, byMars+" is there", func() bool { return n.Exists(byMars) })
-	n.WaitFor(patience, "systemd knows "+device, func() bool { return n.unitActive("dev-mars-r0.device") })
+	n.WaitFor(waitTimeout, byMars+" is there", func() bool { return n.Exists(byMars) })
+	n.WaitFor(waitTimeout, "systemd knows "+device, func() bool { return n.unitActive("dev-mars-r0.device") })
 	n.Run("/bin/udevadm", "settle")
 	want += " " + n.Run("/bin/busybox", "stat", "-L", "-c", "%t:%T", device)
 	if got := n.Run("/bin/busybox", "stat", "-L", "-c", "%a %U %G %t:%T", byMars); got != want {
@@ -275,7 +275,7 @@ func (n *Node) tryRestarts() *Writer {
 	for _, how := range [][]string{{"restart", "marsd"}, {"kill", "-s", "KILL", "marsd"}, {"reload", "marsd"}} {
 		pid := show("marsd", "MainPID")
 		n.Run(append([]string{"/bin/systemctl"}, how...)...)
-		n.WaitFor(patience, "marsd runs again", func() bool {
+		n.WaitFor(waitTimeout, "marsd runs again", func() bool {
 			return show("marsd", "ActiveState") == "active" && (show("marsd", "MainPID") != pid) == (how[0] != "reload")
 		})
 		w.More(20)

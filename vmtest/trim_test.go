@@ -34,12 +34,12 @@ dmsetup create thin --table "0 2097152 thin /dev/mapper/pool 0"`)
 }
 
 // long is Node.Sh for what moves much data.
-func long(n *Node, script string) { n.RunFor(10*patience, "/bin/bash", "-euc", script) }
+func long(n *Node, script string) { n.RunFor(10*waitTimeout, "/bin/bash", "-euc", script) }
 
 // trimThin has a volume of 1 GiB in a pool of 80 MiB.
 func trimThin(t *testing.T, n *Node) {
 	used := func() int { // blocks of 64 KiB, of 1280
-		n.WaitFor(10*patience, "all is written back", func() bool { return n.View("replay-rest") == "0" })
+		n.WaitFor(10*waitTimeout, "all is written back", func() bool { return n.View("replay-rest") == "0" })
 		f := strings.Fields(n.Sh("dmsetup status pool")) // 0 SECTORS thin-pool ID META/META DATA/DATA
 		k, err := strconv.Atoi(strings.Split(f[5], "/")[0])
 		if err != nil {
@@ -48,12 +48,12 @@ func trimThin(t *testing.T, n *Node) {
 		return k
 	}
 	mount := func() { // right after mkfs marsd opens the device exclusively to look for unwritten data, so mount may fail
-		n.WaitFor(patience, "the file system is mounted", func() bool {
+		n.WaitFor(waitTimeout, "the file system is mounted", func() bool {
 			return n.Try(stepLimit, "/bin/busybox", "mount", "-t", "ext4", device, "/mnt").Code == 0
 		})
 	}
 	const remove = "rm /mnt/big; sync; fstrim /mnt || busybox fstrim /mnt"
-	n.RunFor(10*patience, "/bin/mkfs.ext4", "-q", "-F", device)
+	n.RunFor(10*waitTimeout, "/bin/mkfs.ext4", "-q", "-F", device)
 	empty := used()
 	mount()
 	long(n, "dd if=/dev/urandom of=/mnt/keep bs=1M count=5; dd if=/dev/urandom of=/mnt/big bs=1M count=25; sha256sum /mnt/keep > /tmp/sum; sync")
@@ -68,10 +68,10 @@ func trimThin(t *testing.T, n *Node) {
 	n.NoKernelErrors()
 	// This exceeds the size of the pool. The log takes the data, and the following TRIM frees space.
 	long(n, "dd if=/dev/urandom of=/mnt/big bs=1M count=60; sync")
-	n.WaitFor(10*patience, "the pool is full", func() bool { return n.Link("resource-r0/actual-hosta/disk-error") == "-28" })
+	n.WaitFor(10*waitTimeout, "the pool is full", func() bool { return n.Link("resource-r0/actual-hosta/disk-error") == "-28" })
 	long(n, remove)
 	t.Logf("%d blocks after the TRIM on a full pool", used())
-	n.WaitFor(patience, "the disk is well again", func() bool { return n.Link("resource-r0/actual-hosta/disk-error") == "0" })
+	n.WaitFor(waitTimeout, "the disk is well again", func() bool { return n.Link("resource-r0/actual-hosta/disk-error") == "0" })
 	n.Umount()
 	n.CheckFS("ext4")
 	n.Sh("echo 3 > /proc/sys/vm/drop_caches")
@@ -85,12 +85,12 @@ func zeroPlain(t *testing.T, n *Node) {
 	const device, size = "/dev/mars/r1", 48 * mib
 	disk := n.DiskPath("plain")
 	n.Adm("create-resource", "r1", disk)
-	n.WaitFor(patience, device+" is there", func() bool { return n.Exists(device) })
+	n.WaitFor(waitTimeout, device+" is there", func() bool { return n.Exists(device) })
 	if got := strings.TrimSpace(n.Sh("cat /sys/block/$(basename $(readlink -f " + device + "))/queue/discard_max_bytes")); got != "0" {
 		t.Errorf("the kernel is offered TRIM: discard_max_bytes is %s", got)
 	}
 	long(n, "yes | dd of="+device+" bs=1M count=48 iflag=fullblock conv=fsync")
-	n.WaitFor(5*patience, "the data is on the disk", func() bool { return strings.TrimSpace(n.Adm("view-replay-rest", "r1")) == "0" })
+	n.WaitFor(5*waitTimeout, "the data is on the disk", func() bool { return strings.TrimSpace(n.Adm("view-replay-rest", "r1")) == "0" })
 	n.Sh("echo 3 > /proc/sys/vm/drop_caches")
 	// Each round writes a block and reads one that no cache has, and says when.
 	client := n.Start(nil, "/bin/bash", "-c", `i=12800; while [ ! -e /tmp/zeroed ]; do i=$((i < 24000 ? i + 20 : 12800))
@@ -98,12 +98,12 @@ func zeroPlain(t *testing.T, n *Node) {
 	dd if=`+device+` of=/dev/null bs=4k count=1 iflag=direct skip=$i 2>/dev/null && cut -d" " -f1 /proc/uptime
 done`)
 	long(n, fmt.Sprintf("blkdiscard -z -l %d %s", size, device))
-	n.WaitFor(5*patience, "the last zeroes are on the disk", func() bool {
-		return n.Try(patience, "/bin/busybox", "cmp", "-s", "-n", "4096", disk, "/dev/zero", fmt.Sprint(size-4096), "0").Code == 0
+	n.WaitFor(5*waitTimeout, "the last zeroes are on the disk", func() bool {
+		return n.Try(waitTimeout, "/bin/busybox", "cmp", "-s", "-n", "4096", disk, "/dev/zero", fmt.Sprint(size-4096), "0").Code == 0
 	})
 	n.Sh("touch /tmp/zeroed")
 	var first, last, longest float64
-	for _, line := range strings.Fields(client.Wait(patience).Stdout) {
+	for _, line := range strings.Fields(client.Wait(waitTimeout).Stdout) {
 		now, err := strconv.ParseFloat(line, 64)
 		if err != nil {
 			t.Fatal(err)

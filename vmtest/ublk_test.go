@@ -38,7 +38,7 @@ func TestUblkKills(t *testing.T) {
 	n := NewPrimary(t, smallSize, WithProgram("sqlite3"))
 	killDuringStart := func() {
 		for _, microseconds := range []string{"0", "3000", "20000", "100000"} {
-			n.RunFor(2*patience, "/bin/guest", "kill-at-open", "ublkc", microseconds)
+			n.RunFor(2*waitTimeout, "/bin/guest", "kill-at-open", "ublkc", microseconds)
 		}
 	}
 	n.StopMarsd()
@@ -53,7 +53,7 @@ func TestUblkKills(t *testing.T) {
 	n.StartMarsd()
 	w.More(20)
 	n.Sh("touch /tmp/stop")
-	r := database.Wait(2 * patience)
+	r := database.Wait(2 * waitTimeout)
 	w.Stop()
 	n.Umount()
 	n.CheckFS("ext4")
@@ -69,12 +69,12 @@ func TestUblkKills(t *testing.T) {
 	n.marsd.Signal(syscall.SIGSTOP)
 	waiting := n.Start(nil, "/bin/bash", "-euc", fmt.Sprintf(`busybox blkdiscard -l 1048576 %[1]s & a=$!
 sync %[1]s & b=$!; wait $a; wait $b; blkdiscard -f -z -o 1M -l 1M %[1]s`, device))
-	n.WaitFor(patience, "a request waits", func() bool {
+	n.WaitFor(waitTimeout, "a request waits", func() bool {
 		return strings.Trim(n.Sh("cat /sys/block/"+n.node()+"/inflight"), " 0\n") != ""
 	})
 	n.KillMarsd()
 	n.StartMarsd()
-	if r := waiting.Wait(patience); r.Code != 0 {
+	if r := waiting.Wait(waitTimeout); r.Code != 0 {
 		t.Errorf("TRIM, FLUSH or zeroes: %s", r.Stderr)
 	}
 	n.Sh("cmp <(head -c 3145728 " + device + ") <(head -c 2097152 /dev/zero; dd if=/bin/marsd bs=1M skip=2 count=1)")
@@ -108,7 +108,7 @@ func TestUblkChoice(t *testing.T) {
 	restart("ublk", "nbd")
 	n.Umount()
 	restart("ublk", "ublk")
-	n.WaitFor(patience, "an idle device causes no iowait", func() bool {
+	n.WaitFor(waitTimeout, "an idle device causes no iowait", func() bool {
 		return strings.Contains(n.Sh("cat /proc/stat"), "procs_blocked 0")
 	})
 	n.Mount("ext4")
@@ -117,7 +117,7 @@ func TestUblkChoice(t *testing.T) {
 	w.More(20)
 	// No reload may leave the mounted device without its driver.
 	for _, script := range []string{"marsd reload --block-device=off", "sysctl -w kernel.io_uring_disabled=2; marsd reload"} {
-		if r := n.Try(patience, "/bin/bash", "-c", script); r.Code == 0 || !strings.Contains(r.Stderr, "ublk device") {
+		if r := n.Try(waitTimeout, "/bin/bash", "-c", script); r.Code == 0 || !strings.Contains(r.Stderr, "ublk device") {
 			t.Errorf("%s: exit code %d: %s", script, r.Code, r.Stderr)
 		}
 	}
@@ -131,10 +131,10 @@ func TestUblkChoice(t *testing.T) {
 	n.NoKernelErrors()
 
 	n.KillMarsd()
-	n.WaitFor(patience, "the device is dropped", func() bool {
+	n.WaitFor(waitTimeout, "the device is dropped", func() bool {
 		return n.Try(stepLimit, "/bin/marsd", "drop-device", device).Code == 0
 	})
-	if r := w.proc.Wait(patience); r.Code == 0 {
+	if r := w.proc.Wait(waitTimeout); r.Code == 0 {
 		t.Error("the writer has got no error")
 	}
 	n.Umount()
@@ -161,7 +161,7 @@ func TestUblkDropped(t *testing.T) {
 	n.KillMarsd()
 	n.Sh("rm /tmp/disk")
 	n.StartMarsd()
-	n.WaitFor(patience, "the device is dropped", func() bool {
+	n.WaitFor(waitTimeout, "the device is dropped", func() bool {
 		return n.Try(stepLimit, "/bin/marsd", "drop-device", device).Code == 0
 	})
 	n.Umount()
@@ -188,11 +188,11 @@ func TestUblkStops(t *testing.T) {
 	const stops = 100
 	p := v.Start(nil, "/tmp/test", "-test.v", fmt.Sprint("-ublk.stops=", stops))
 	for i := range stops { // a program that hangs in the kernel cannot report that
-		v.WaitFor(patience, fmt.Sprint("server ", i, " answers requests"), func() bool {
+		v.WaitFor(waitTimeout, fmt.Sprint("server ", i, " answers requests"), func() bool {
 			return !p.Running() || strings.Contains(p.Output().Stdout, fmt.Sprintf("stop %d.", i))
 		})
 	}
-	if r := p.Wait(patience); !strings.Contains(r.Stdout, "--- PASS") {
+	if r := p.Wait(waitTimeout); !strings.Contains(r.Stdout, "--- PASS") {
 		t.Error(r.Stdout, r.Stderr)
 	}
 }

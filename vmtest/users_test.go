@@ -79,7 +79,7 @@ func TestMissedFuseUser(t *testing.T) {
 func (n *Node) connectInitiator() {
 	n.t.Helper()
 	n.onDevice(exportByNVMe + "\n" + connectByNVMe)
-	n.WaitFor(patience, "the initiator has a device", func() bool { return n.Exists("/dev/nvme0n1") })
+	n.WaitFor(waitTimeout, "the initiator has a device", func() bool { return n.Exists("/dev/nvme0n1") })
 }
 
 // onDevice is Sh with the link to r0 in $dev.
@@ -93,7 +93,7 @@ const noUsers = "(none)"
 // waitUsers waits until marsd reports these words about the users of r0.
 func (n *Node) waitUsers(words string) {
 	n.t.Helper()
-	n.WaitFor(patience, "the users of r0: "+words, func() bool {
+	n.WaitFor(waitTimeout, "the users of r0: "+words, func() bool {
 		return strings.Contains(n.Link("resource-r0/actual-"+n.name+"/device-users"), words)
 	})
 }
@@ -102,24 +102,24 @@ func (n *Node) waitUsers(words string) {
 func (n *Node) checkHiddenUser() {
 	n.Mount("ext4")
 	user := n.Start(nil, "/bin/bash", "-euc", "cd /mnt; mkfifo /tmp/wake; read </tmp/wake; hostname | dd conv=fsync of=file")
-	n.WaitFor(patience, "a process uses the file system", func() bool { return n.Exists("/tmp/wake") })
+	n.WaitFor(waitTimeout, "a process uses the file system", func() bool { return n.Exists("/tmp/wake") })
 	n.waitUsers("mounted on")
 	n.Sh("busybox umount -l /mnt")
 	n.waitUsers(noUsers)
 
 	command := n.Start(nil, "/bin/marsadm", "secondary", "r0")
-	n.WaitFor(patience, "secondary names the user", func() bool {
+	n.WaitFor(waitTimeout, "secondary names the user", func() bool {
 		return strings.Contains(command.Output().Stderr, "the kernel does not list")
 	})
 	command.Signal(syscall.SIGTERM) // in place of a timeout, which a slow machine could reach before the demotion
-	if r := command.Wait(patience); r.Code == 0 {
+	if r := command.Wait(waitTimeout); r.Code == 0 {
 		n.t.Fatalf("secondary succeeds under a hidden user: %s", r.Stderr)
 	}
 	if got := n.Link("resource-r0/primary"); got != n.name {
 		n.t.Fatalf("after the failed demotion, %s is designated", got)
 	}
 	n.Sh("echo >/tmp/wake")
-	if r := user.Wait(patience); r.Code != 0 {
+	if r := user.Wait(waitTimeout); r.Code != 0 {
 		n.t.Fatalf("the hidden user cannot write: %s", r.Stderr)
 	}
 }

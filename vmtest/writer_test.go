@@ -73,7 +73,7 @@ func (w *Writer) Longest() time.Duration {
 func (w *Writer) More(k uint64) {
 	w.n.t.Helper()
 	want := w.Acked() + k
-	w.n.WaitFor(patience, fmt.Sprintf("%d records are acknowledged", want), func() bool {
+	w.n.WaitFor(waitTimeout, fmt.Sprintf("%d records are acknowledged", want), func() bool {
 		if !w.proc.Running() {
 			w.n.t.Fatalf("the writer has ended: %s", w.proc.Output().Stderr)
 		}

@@ -371,7 +371,7 @@ const LeavePatience = 2 * time.Second
 func (d *frontend) Leave(ctx context.Context) {
 	parts := d.leaveBlock(ctx)
 	if d.handsOver() {
-		patient, cancel := context.WithTimeout(ctx, handOverPatience)
+		patient, cancel := context.WithTimeout(ctx, handOverTimeout)
 		d.cfg.Give(append(parts, d.export().handOver.HandOver(patient)...))
 		cancel()
 	}

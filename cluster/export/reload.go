@@ -12,9 +12,9 @@ import (
 	"mars/internal/sys/logkey"
 )
 
-// handOverPatience limits how long a reload waits for a connection that is not ready to be handed over. All other
+// handOverTimeout limits how long a reload waits for a connection that is not ready to be handed over. All other
 // clients of the device wait meanwhile.
-const handOverPatience = 5 * time.Second
+const handOverTimeout = 5 * time.Second
 
 // maxClientWait limits how long inherited clients of the socket wait for a device that this marsd cannot serve.
 const maxClientWait = 5 * time.Minute

@@ -28,9 +28,9 @@ import (
 // the digest that the primary reports for it, so each answer is one that the primary could have given.
 type siteSource struct {
 	querySource
-	key      []byte // of the digests; no neighbour gets it
-	sizes    device.SyncSizes
-	patience time.Duration // for a neighbour that makes no progress
+	key     []byte // of the digests; no neighbour gets it
+	sizes   device.SyncSizes
+	timeout time.Duration // for a neighbour that makes no progress
 
 	choosing  sync.Mutex
 	suppliers []siteplan.Supplier
@@ -50,10 +50,10 @@ func newSiteSource(primary querySource) *siteSource {
 		querySource: primary,
 		key:         make([]byte, syncquery.KeyLen),
 		sizes:       defaults.Fill(cfg.Sizes, device.SyncSizes{Chunk: syncquery.MaxAnswer, Fine: device.DefaultGranule}),
-		patience:    local.StallRetries * cfg.RetryMax,
+		timeout:     local.StallRetries * cfg.RetryMax,
 		failed:      make(map[string]time.Time),
 	}
-	s.pace.Unit = s.patience / siteplan.Trial
+	s.pace.Unit = s.timeout / siteplan.Trial
 	rand.Read(s.key)
 	return s
 }
@@ -131,7 +131,7 @@ func (s *siteSource) awaitSupplier(ctx context.Context, ranges extent.Ranges) (f
 		if list[i] != leader {
 			leader = list[i]
 			advanced = time.Now()
-		} else if time.Since(advanced) >= s.patience {
+		} else if time.Since(advanced) >= s.timeout {
 			s.noteFailure(leader.Name, errNoProgress)
 		}
 		if wait.Sleep(ctx, s.s.cfg.Publish) != nil {
@@ -154,7 +154,7 @@ func (s *siteSource) usableSuppliers() []siteplan.Supplier {
 
 // pauses reports whether a neighbour has failed recently. The caller holds choosing.
 func (s *siteSource) pauses(neighbour string) bool {
-	return time.Since(s.failed[neighbour]) < failurePause*s.patience
+	return time.Since(s.failed[neighbour]) < failurePause*s.timeout
 }
 
 func (s *siteSource) noteFailure(neighbour string, err error) {
@@ -177,7 +177,7 @@ func (s *siteSource) readSupplier(ctx context.Context, from siteplan.Supplier, r
 		since = transport.Position{Log: from.Disk.Log.String(), Offset: from.Disk.Offset}
 	}
 	read := func(off int64, p []byte) error {
-		ctx, cancel := context.WithTimeout(ctx, s.patience)
+		ctx, cancel := context.WithTimeout(ctx, s.timeout)
 		defer cancel()
 		for {
 			_, err := client.ReadReplica(ctx, string(s.s.res), off, p, since)

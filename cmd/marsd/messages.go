@@ -11,8 +11,8 @@ import (
 )
 
 const (
-	// messagePatience is how long marsd waits for the reader of its messages, once for each time that it hangs.
-	messagePatience = 100 * time.Millisecond
+	// messageTimeout is how long marsd waits for the reader of its messages, once for each time that it hangs.
+	messageTimeout = 100 * time.Millisecond
 	// queuedMessages is the number of lines that are kept while the reader hangs.
 	queuedMessages = 4096
 )
@@ -49,7 +49,7 @@ func (w *messageWriter) Write(line []byte) (int, error) {
 		return len(line), nil
 	}
 	if !w.hangs.Load() {
-		if !wait.AtMost(messagePatience, m.written) {
+		if !wait.AtMost(messageTimeout, m.written) {
 			w.hangs.Store(true)
 		}
 	}

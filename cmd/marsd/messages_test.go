@@ -21,8 +21,8 @@ func TestReaderOfMessagesHangs(t *testing.T) {
 		for i := range kept + lost {
 			fmt.Fprintln(w, i)
 		}
-		if took := time.Since(begin); took != messagePatience {
-			t.Errorf("the messages have taken %v, want %v", took, messagePatience)
+		if took := time.Since(begin); took != messageTimeout {
+			t.Errorf("the messages have taken %v, want %v", took, messageTimeout)
 		}
 		lines := bufio.NewScanner(r)
 		for i := range kept {

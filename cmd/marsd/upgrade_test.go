@@ -225,7 +225,7 @@ func TestUpgradeTriesFirst(t *testing.T) {
 		if err := syscall.Kill(os.Getpid(), syscall.SIGUSR2); err != nil {
 			t.Fatal(err)
 		}
-		testutil.WaitFor(t, testutil.Patience, tc.name+": the reason in the log", func() bool {
+		testutil.WaitFor(t, testutil.Timeout, tc.name+": the reason in the log", func() bool {
 			return strings.Count(said.String(), "no upgrade") > i && strings.Contains(said.String(), tc.want)
 		})
 		if ctx.Err() != nil || node.HandsOver() {
@@ -240,7 +240,7 @@ func TestUpgradeTriesFirst(t *testing.T) {
 	if err := syscall.Kill(os.Getpid(), syscall.SIGUSR2); err != nil {
 		t.Fatal(err)
 	}
-	testutil.WaitFor(t, testutil.Patience, "the refusal to leave a volume to an older release", func() bool {
+	testutil.WaitFor(t, testutil.Timeout, "the refusal to leave a volume to an older release", func() bool {
 		return strings.Contains(said.String(), "the volume r0.wal")
 	})
 	os.Remove(link)

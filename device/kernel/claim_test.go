@@ -42,8 +42,8 @@ func TestDetachWrites(t *testing.T) {
 	}
 	w.await(d) // the device works as before
 	close(end)
-	testutil.WaitFor(t, patience, "end of writing", func() bool { return d.State().Users.Count() == 0 })
-	testutil.WaitFor(t, patience, "detach", func() bool { return d.Detach(t.Context()) == nil })
+	testutil.WaitFor(t, timeout, "end of writing", func() bool { return d.State().Users.Count() == 0 })
+	testutil.WaitFor(t, timeout, "detach", func() bool { return d.Detach(t.Context()) == nil })
 	if _, n := w.kernel.get(0); n >= 0 {
 		t.Error("the device exists after Detach")
 	}
@@ -92,7 +92,7 @@ func TestDropOfUnwritten(t *testing.T) {
 		t.Errorf("users with unwritten data: %+v, want Writing", u)
 	}
 	close(end)
-	testutil.WaitFor(t, patience, "drop", func() bool { return w.k.Drop(t.Context(), "r", 0, false) == nil })
+	testutil.WaitFor(t, timeout, "drop", func() bool { return w.k.Drop(t.Context(), "r", 0, false) == nil })
 	w.kernel.mu.Lock()
 	defer w.kernel.mu.Unlock()
 	if !slices.Contains(w.kernel.calls, "disconnect") {

@@ -58,26 +58,26 @@ func TestSlowRequests(t *testing.T) {
 	w.await(d)
 
 	w.kernel.kill(0, 1, 2)
-	testutil.WaitFor(t, patience, "two connections", func() bool { return d.State().Connections == 2 })
+	testutil.WaitFor(t, timeout, "two connections", func() bool { return d.State().Connections == 2 })
 	if d.State().Paused() || server.count() != 4 {
 		t.Errorf("paused: %v, %d connections made; want no pause and 4, because two connections are left", d.State().Paused(), server.count())
 	}
 	w.kernel.kill(0)
-	testutil.WaitFor(t, patience, "pause", func() bool { return d.State().Paused() })
+	testutil.WaitFor(t, timeout, "pause", func() bool { return d.State().Paused() })
 	looks := 0
-	testutil.WaitFor(t, patience, "20 checks", func() bool { w.k.Look(); looks++; return looks > 20 })
+	testutil.WaitFor(t, timeout, "20 checks", func() bool { w.k.Look(); looks++; return looks > 20 })
 	if n := server.count(); n != 4 {
 		t.Errorf("%d connections were made while the requests are not answered, want 4", n)
 	}
 	mu.Lock()
 	later = w.k.cfg.DeadConn / 3
 	mu.Unlock()
-	testutil.WaitFor(t, patience, "one connection", func() bool { _, n := w.kernel.get(0); return n == 1 && d.State().Connections == 1 })
+	testutil.WaitFor(t, timeout, "one connection", func() bool { _, n := w.kernel.get(0); return n == 1 && d.State().Connections == 1 })
 	mu.Lock()
 	later = 0
 	mu.Unlock()
 	w.kernel.kill(0)
-	testutil.WaitFor(t, patience, "pause", func() bool { return d.State().Paused() })
+	testutil.WaitFor(t, timeout, "pause", func() bool { return d.State().Paused() })
 	server.finish()
 	s := w.await(d)
 	if s.LastPause <= 0 || server.count() != 4 {

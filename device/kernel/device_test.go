@@ -58,7 +58,7 @@ func TestAttach(t *testing.T) {
 		{name: "the kernel has not noticed the end of marsd", index: 2, want: 2, before: func(w *world) {
 			notice := w.kernel.stale(2, "a/r", 8192, false)
 			go func() {
-				testutil.WaitFor(w.t, patience, "two attempts", func() bool {
+				testutil.WaitFor(w.t, timeout, "two attempts", func() bool {
 					w.kernel.mu.Lock()
 					defer w.kernel.mu.Unlock()
 					return strings.Count(strings.Join(w.kernel.calls, " "), "reconfigure") > 1
@@ -100,7 +100,7 @@ func TestReconnect(t *testing.T) {
 	d := w.attach(-1)
 	w.await(d)
 	w.kernel.kill(0, 1, 3)
-	testutil.WaitFor(t, patience, "four connections again", func() bool { _, n := w.kernel.get(0); return n == 4 && d.complete() })
+	testutil.WaitFor(t, timeout, "four connections again", func() bool { _, n := w.kernel.get(0); return n == 4 && d.complete() })
 	if s := d.State(); s.LastPause != 0 {
 		t.Errorf("a pause of %v although two connections were left", s.LastPause)
 	}
@@ -108,8 +108,8 @@ func TestReconnect(t *testing.T) {
 	w.kernel.fail["reconfigure"] = []error{errFake}
 	w.kernel.mu.Unlock()
 	w.kernel.kill(0)
-	testutil.WaitFor(t, patience, "pause", func() bool { return d.State().Paused() })
-	testutil.WaitFor(t, patience, "reason", func() bool { return errors.Is(d.State().Err, errFake) })
+	testutil.WaitFor(t, timeout, "pause", func() bool { return d.State().Paused() })
+	testutil.WaitFor(t, timeout, "reason", func() bool { return errors.Is(d.State().Err, errFake) })
 	if s := w.await(d); s.LastPause <= 0 || s.Paused() {
 		t.Errorf("state after the pause: %+v, want its length", s)
 	}
@@ -124,7 +124,7 @@ func TestDisconnectedByOtherProgram(t *testing.T) {
 	if err := w.kernel.Disconnect(0); err != nil {
 		t.Fatal(err)
 	}
-	testutil.WaitFor(t, patience, "device", func() bool { _, n := w.kernel.get(0); return n == 4 && d.complete() })
+	testutil.WaitFor(t, timeout, "device", func() bool { _, n := w.kernel.get(0); return n == 4 && d.complete() })
 }
 
 // A device that is disconnected while it is open accepts no connections. That is an error and no pause, until its last
@@ -138,14 +138,14 @@ func TestDisconnectedWhileOpen(t *testing.T) {
 	w.kernel.devices[0].unbound = true
 	w.kernel.mu.Unlock()
 	w.kernel.kill(0)
-	testutil.WaitFor(t, patience, "reason", func() bool { s := d.State(); return errors.Is(s.Err, errDisconnected) && s.Connections == 0 })
+	testutil.WaitFor(t, timeout, "reason", func() bool { s := d.State(); return errors.Is(s.Err, errDisconnected) && s.Connections == 0 })
 	if d.State().Paused() {
 		t.Error("the device counts as paused, but its users get errors")
 	}
 	if err := w.kernel.Disconnect(0); err != nil { // the last user closes it
 		t.Fatal(err)
 	}
-	testutil.WaitFor(t, patience, "device", func() bool { _, n := w.kernel.get(0); return n == 4 && d.State().Err == nil })
+	testutil.WaitFor(t, timeout, "device", func() bool { _, n := w.kernel.get(0); return n == 4 && d.State().Err == nil })
 }
 
 // The next marsd does not take over a device that was removed under a user. One that another program has disconnected
@@ -172,12 +172,12 @@ func TestLinkRemoved(t *testing.T) {
 	w := newWorld(t)
 	d := w.attach(-1)
 	w.await(d)
-	testutil.WaitFor(t, patience, "all connections", d.complete)
+	testutil.WaitFor(t, timeout, "all connections", d.complete)
 	for range 2 {
 		if err := os.Remove(filepath.Join(w.dir, "r")); err != nil {
 			t.Fatal(err)
 		}
-		testutil.WaitFor(t, patience, "link", func() bool { _, err := os.Lstat(filepath.Join(w.dir, "r")); return err == nil })
+		testutil.WaitFor(t, timeout, "link", func() bool { _, err := os.Lstat(filepath.Join(w.dir, "r")); return err == nil })
 	}
 }
 
@@ -197,7 +197,7 @@ func TestDetach(t *testing.T) {
 		t.Errorf("Detach of a mounted device: %v, want ErrInUse and the mount point", err)
 	}
 	w.kernel.use("nbd0", Users{Openers: []Opener{{7, "fio"}}})
-	testutil.WaitFor(t, patience, "users", func() bool { return d.State().Users.Count() == 1 })
+	testutil.WaitFor(t, timeout, "users", func() bool { return d.State().Users.Count() == 1 })
 	if err := d.Detach(t.Context()); !errors.Is(err, ErrInUse) || !strings.Contains(err.Error(), "fio") || gone() {
 		t.Errorf("Detach of an open device: %v, want ErrInUse and the process", err)
 	}
@@ -210,7 +210,7 @@ func TestDetach(t *testing.T) {
 		t.Errorf("users of a locked device: %+v, want a hidden one", u)
 	}
 	w.kernel.lock("nbd0", false)
-	testutil.WaitFor(t, patience, "no users", func() bool { return d.State().Users.Count() == 0 })
+	testutil.WaitFor(t, timeout, "no users", func() bool { return d.State().Users.Count() == 0 })
 	w.await(d) // the device works as before
 	if err := d.Detach(t.Context()); err != nil || !gone() {
 		t.Errorf("Detach of an unused device: %v", err)
@@ -248,12 +248,12 @@ func TestMoreConnectionsThanBefore(t *testing.T) {
 	w.k.cfg.Connections = 6
 	w.kernel.stale(0, "a/r", 8192, true)
 	d := w.attach(0)
-	testutil.WaitFor(t, patience, "all connections", func() bool { return d.complete() })
+	testutil.WaitFor(t, timeout, "all connections", func() bool { return d.complete() })
 	if s := w.await(d); s.Connections != 4 {
 		t.Errorf("%d connections, want 4", s.Connections)
 	}
 	w.kernel.kill(0, 2)
-	testutil.WaitFor(t, patience, "four connections again", func() bool { _, n := w.kernel.get(0); return n == 4 && d.complete() })
+	testutil.WaitFor(t, timeout, "four connections again", func() bool { _, n := w.kernel.get(0); return n == 4 && d.complete() })
 }
 
 // For a change of size the kernel waits for all running requests, and accepts no new connections meanwhile. So Resize
@@ -280,12 +280,12 @@ func TestResizeWaitsForSlowRequests(t *testing.T) {
 		}
 		return resizes, looks
 	}
-	testutil.WaitFor(t, patience, "some checks", func() bool { _, n := calls(); return n > 3 })
+	testutil.WaitFor(t, timeout, "some checks", func() bool { _, n := calls(); return n > 3 })
 	if n, _ := calls(); n != 0 {
 		t.Errorf("%d resize commands while a request is slow, want none", n)
 	}
 	age.Store(0)
-	testutil.WaitFor(t, patience, "size", func() bool { kd, _ := w.kernel.get(0); return kd.size == 16384 })
+	testutil.WaitFor(t, timeout, "size", func() bool { kd, _ := w.kernel.get(0); return kd.size == 16384 })
 }
 
 // If the kernel has several devices with the name of a resource, Held returns the one that the link in the device
@@ -397,7 +397,7 @@ func TestOneConnection(t *testing.T) {
 		}
 		d := k.Attach(Spec{Resource: "r", Size: 8192, Index: -1, Serve: server.serve})
 		t.Cleanup(func() { d.Leave(); server.stop() })
-		testutil.WaitFor(t, patience, "device", func() bool { return d.State().Connections > 0 })
+		testutil.WaitFor(t, timeout, "device", func() bool { return d.State().Connections > 0 })
 		if got := d.State().Connections; got != want {
 			t.Errorf("old kernel: %v, %d connections, want %d", old, got, want)
 		}
@@ -503,7 +503,7 @@ func TestBlockSizeOfDevice(t *testing.T) {
 	w = newWorld(t)
 	d := w.k.Attach(Spec{Resource: "r", Size: 8192, Index: -1, Serve: w.server.serve, Head: func([]byte) error { return errFake }})
 	t.Cleanup(d.Leave)
-	testutil.WaitFor(t, patience, "error", func() bool { return errors.Is(d.State().Err, errFake) })
+	testutil.WaitFor(t, timeout, "error", func() bool { return errors.Is(d.State().Err, errFake) })
 }
 
 // A failed Resize is repeated.
@@ -516,7 +516,7 @@ func TestResize(t *testing.T) {
 	w.kernel.fail["resize"] = []error{errFake}
 	w.kernel.mu.Unlock()
 	d.Resize(16384)
-	testutil.WaitFor(t, patience, "size", func() bool { kd, _ := w.kernel.get(0); return kd.size == 16384 && d.State().Err == nil })
+	testutil.WaitFor(t, timeout, "size", func() bool { kd, _ := w.kernel.get(0); return kd.size == 16384 && d.State().Err == nil })
 	if d.InFlight() != 3 {
 		t.Errorf("%d requests in flight, want 3", d.InFlight())
 	}
@@ -528,8 +528,8 @@ func TestNoServer(t *testing.T) {
 	w := newWorld(t)
 	w.server.refuse = errFake
 	d := w.attach(-1)
-	testutil.WaitFor(t, patience, "error", func() bool { return errors.Is(d.State().Err, errFake) })
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	testutil.WaitFor(t, timeout, "error", func() bool { return errors.Is(d.State().Err, errFake) })
+	ctx, cancel := context.WithTimeout(t.Context(), timeout)
 	defer cancel()
 	if err := d.Detach(ctx); err != nil {
 		t.Error(err)
@@ -544,7 +544,7 @@ func TestNameTaken(t *testing.T) {
 		t.Fatal(err)
 	}
 	d := w.attach(-1)
-	testutil.WaitFor(t, patience, "error", func() bool { s := d.State(); return s.Err != nil && strings.Contains(s.Err.Error(), "--dev-dir") })
+	testutil.WaitFor(t, timeout, "error", func() bool { s := d.State(); return s.Err != nil && strings.Contains(s.Err.Error(), "--dev-dir") })
 	if err := os.Remove(filepath.Join(w.dir, "r")); err != nil {
 		t.Fatal(err)
 	}

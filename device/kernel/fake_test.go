@@ -17,7 +17,7 @@ import (
 	"mars/internal/testkit/testutil"
 )
 
-const patience = testutil.Patience
+const timeout = testutil.Timeout
 
 // fakeKernel imitates the NBD driver: like the driver it keeps a duplicate of each socket that it gets.
 type fakeKernel struct {
@@ -360,7 +360,7 @@ func (w *world) attach(index int) *Device {
 // await waits until the device has all its connections, and checks its link.
 func (w *world) await(d *Device) State {
 	w.t.Helper()
-	testutil.WaitFor(w.t, patience, "device", func() bool {
+	testutil.WaitFor(w.t, timeout, "device", func() bool {
 		s := d.State()
 		return s.Connections == 4 && s.Err == nil && d.complete()
 	})

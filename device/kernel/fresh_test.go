@@ -63,7 +63,7 @@ func TestResetIsRepeated(t *testing.T) {
 	w.changeSettings()
 	w.kernel.lock("nbd0", true)
 	d := w.attach(-1)
-	testutil.WaitFor(t, patience, "the reset fails", func() bool { return errors.Is(d.State().Err, ErrInUse) })
+	testutil.WaitFor(t, timeout, "the reset fails", func() bool { return errors.Is(d.State().Err, ErrInUse) })
 	if _, err := os.Lstat(w.k.Link("r")); err == nil {
 		t.Error("the device has a link, but is still read-only")
 	}

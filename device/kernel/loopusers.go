@@ -38,8 +38,8 @@ type loopSource struct {
 	device   uint64
 }
 
-// loopPatience limits the wait for that answer, for which the kernel asks the file system of the file.
-const loopPatience = 2 * time.Second
+// loopTimeout limits the wait for that answer, for which the kernel asks the file system of the file.
+const loopTimeout = 2 * time.Second
 
 // deviceBelow returns the number of the block device on which a loop device lies; 0 if there is none. The path of its
 // file does not tell that: the kubelet uses a bind mount, which marsd cannot see from its pod.
@@ -51,7 +51,7 @@ func (f *files) deviceBelow(loop string) uint64 {
 	stored, _ := f.loopSources.Load(loop)
 	s, _ := stored.(*loopSource)
 	if s == nil || !os.SameFile(s.sysDir, sysDir) {
-		s = &loopSource{sysDir: sysDir, deadline: time.Now().Add(loopPatience), known: make(chan struct{})}
+		s = &loopSource{sysDir: sysDir, deadline: time.Now().Add(loopTimeout), known: make(chan struct{})}
 		f.loopSources.Store(loop, s)
 		go f.askLoop(loop, s)
 	}

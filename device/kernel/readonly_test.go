@@ -15,7 +15,7 @@ func TestDeviceOfSnapshot(t *testing.T) {
 	own := w.await(w.attach(-1))
 	d := w.k.Attach(Spec{Resource: "r@old", Size: 8192, Index: -1, ReadOnly: true, Serve: w.server.serve})
 	t.Cleanup(d.Leave)
-	testutil.WaitFor(t, patience, "the link of the snapshot", func() bool { return d.State().Link == filepath.Join(w.dir, "r@old") })
+	testutil.WaitFor(t, timeout, "the link of the snapshot", func() bool { return d.State().Link == filepath.Join(w.dir, "r@old") })
 	const access = nbdproto.TransReadOnly | nbdproto.TransTrim | nbdproto.TransWriteZeroes
 	for index, want := range map[int]uint16{own.Index: access &^ nbdproto.TransReadOnly, d.State().Index: nbdproto.TransReadOnly} {
 		if kd, _ := w.kernel.get(index); kd.flags&access != want {

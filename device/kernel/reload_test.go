@@ -104,7 +104,7 @@ func TestReloadFollowsUsersOfNBD(t *testing.T) {
 	attach := func(k *Kernel, resource string, index int) *Device {
 		d := k.Attach(Spec{Resource: resource, Size: 8192, Index: index, Serve: w.server.serve})
 		t.Cleanup(d.Leave)
-		testutil.WaitFor(t, patience, "the device of "+resource, func() bool { return d.State().Link != "" && d.complete() })
+		testutil.WaitFor(t, timeout, "the device of "+resource, func() bool { return d.State().Link != "" && d.complete() })
 		return d
 	}
 	for i := range reloadedDevices {

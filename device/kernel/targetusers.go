@@ -12,8 +12,8 @@ import (
 	"mars/internal/sys/targets"
 )
 
-// lookupPatience limits the wait for the file system that has the path of a target.
-const lookupPatience = 2 * time.Second
+// lookupTimeout limits the wait for the file system that has the path of a target.
+const lookupTimeout = 2 * time.Second
 
 // targets adds the NVMe and SCSI targets that export the disks.
 func (f *files) targets(disks []disk, out map[string]*Users) {
@@ -34,7 +34,7 @@ func (f *files) exportedDisk(path string, disks []disk) *disk {
 	lookUp := func() { err = unix.Stat(path, &st) }
 	if strings.HasPrefix(path, f.dev+"/") {
 		lookUp()
-	} else if !f.lookups.Do(lookupPatience, lookUp) {
+	} else if !f.lookups.Do(lookupTimeout, lookUp) {
 		return nil
 	}
 	switch {

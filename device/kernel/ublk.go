@@ -21,8 +21,8 @@ type ublkDriver struct {
 	server *ublk.Server // the latest one, or nil
 }
 
-// ublkPatience is how long the end of a server usually takes at most, in this process and in the kernel.
-const ublkPatience = 2 * time.Second
+// ublkTimeout is how long the end of a server usually takes at most, in this process and in the kernel.
+const ublkTimeout = 2 * time.Second
 
 var errNoRequests = errors.New("this kind of export cannot serve a device of ublk")
 
@@ -59,7 +59,7 @@ func (d *ublkDriver) reconnect(index, _ int) error {
 			d.started(server)
 			return d.publish(index)
 		}
-		if !errors.Is(err, unix.EBUSY) || time.Since(begun) > ublkPatience {
+		if !errors.Is(err, unix.EBUSY) || time.Since(begun) > ublkTimeout {
 			return err
 		}
 	}
@@ -99,7 +99,7 @@ func (d *ublkDriver) leave() {
 		return
 	}
 	d.server.Stop()
-	if !wait.AtMost(ublkPatience, d.server.Done()) {
+	if !wait.AtMost(ublkTimeout, d.server.Done()) {
 		d.log.Warn("requests of the block device are still under way: the next marsd gets them again")
 	}
 }

@@ -177,7 +177,7 @@ func TestRealUsers(t *testing.T) {
 			t.Errorf("%s lies on the device, users: %s", lock, u)
 		}
 		fuse.freeLoop(lock)
-		testutil.WaitFor(t, testutil.Patience, "the device has no user", func() bool { return f.Users([]string{loop})[loop].Count() == 0 })
+		testutil.WaitFor(t, testutil.Timeout, "the device has no user", func() bool { return f.Users([]string{loop})[loop].Count() == 0 })
 	} else {
 		t.Log("no device nodes here: ", err)
 	}
@@ -209,7 +209,7 @@ func TestLoopOfAnotherProgram(t *testing.T) {
 			t.Errorf("%s counts as gone while it has its file", loop)
 		}
 		loopControl(t, fuse, loop, unix.LOOP_CLR_FD, 0)
-		testutil.WaitFor(t, testutil.Patience, "the device that another program has freed counts as gone", func() bool { return fuse.isGone(loop) })
+		testutil.WaitFor(t, testutil.Timeout, "the device that another program has freed counts as gone", func() bool { return fuse.isGone(loop) })
 		if !reuse() {
 			return false
 		}
@@ -231,7 +231,7 @@ func TestDead(t *testing.T) {
 			t.Errorf("removed devices in use: %q with the users %s, want %s with one", path, users, loop)
 		}
 		end()
-		testutil.WaitFor(t, testutil.Patience, "the kernel frees the device after its last user", func() bool { return fuse.files.Get(loop, "diskseq") != seq })
+		testutil.WaitFor(t, testutil.Timeout, "the kernel frees the device after its last user", func() bool { return fuse.files.Get(loop, "diskseq") != seq })
 		if !reuse() {
 			return false
 		}

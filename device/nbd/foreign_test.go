@@ -246,7 +246,7 @@ func TestKillForeignClient(t *testing.T) {
 	cmd.Dir = t.TempDir()
 	check(t, cmd.Start())
 	e := ts.exports["disk"]
-	for deadline := time.Now().Add(patience); e.dev.InFlight() == 0; {
+	for deadline := time.Now().Add(timeout); e.dev.InFlight() == 0; {
 		if time.Now().After(deadline) {
 			t.Fatal("fio has sent no request")
 		}

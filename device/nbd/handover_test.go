@@ -103,7 +103,7 @@ func TestHandOverLeavesHangingClients(t *testing.T) {
 	ts := socketServer(t, Config{}, NewMemory(32<<20))
 	ts.raw()                                                                                           // never finishes its handshake
 	check(t, ts.rawGo("disk", false).Send(nbdclient.RequestHeader(nbdproto.CmdRead, 0, 1, 0, 16<<20))) // never reads the reply
-	testutil.WaitFor(t, patience, "a reply that is not read", func() bool { return ts.local.data.Load() > 0 })
+	testutil.WaitFor(t, timeout, "a reply that is not read", func() bool { return ts.local.data.Load() > 0 })
 	const sound = 8
 	for range sound {
 		ts.rawGo("disk", false)

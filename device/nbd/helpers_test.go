@@ -22,8 +22,8 @@ func TestMain(m *testing.M) {
 	goleak.VerifyTestMain(m)
 }
 
-// patience is the time limit for everything that should happen at once.
-const patience = testutil.Patience
+// timeout is the time limit for everything that should happen at once.
+const timeout = testutil.Timeout
 
 func logger(l *testutil.Log) *slog.Logger {
 	return slog.New(slog.NewTextHandler(l, &slog.HandlerOptions{Level: slog.LevelDebug}))
@@ -79,7 +79,7 @@ func memServer(t testing.TB, size int64) (*testServer, *Memory) {
 }
 
 func testContext(t testing.TB) context.Context {
-	ctx, cancel := context.WithTimeout(context.Background(), 2*patience)
+	ctx, cancel := context.WithTimeout(context.Background(), 2*timeout)
 	t.Cleanup(cancel)
 	return ctx
 }
@@ -102,7 +102,7 @@ func (ts *testServer) raw() *nbdclient.Raw {
 	if err != nil {
 		ts.t.Fatal(err)
 	}
-	r.Conn.SetDeadline(time.Now().Add(patience))
+	r.Conn.SetDeadline(time.Now().Add(timeout))
 	ts.t.Cleanup(func() { r.Close() })
 	return r
 }
@@ -119,7 +119,7 @@ func (ts *testServer) rawGo(export string, structured bool) *nbdclient.Raw {
 
 func (ts *testServer) waitOpen(export string, want int) {
 	ts.t.Helper()
-	testutil.WaitFor(ts.t, patience, "open count", func() bool { return ts.OpenCount(export) == want })
+	testutil.WaitFor(ts.t, timeout, "open count", func() bool { return ts.OpenCount(export) == want })
 }
 
 // check fails the test on an error.

@@ -49,7 +49,7 @@ func rawRequest(cmd uint16, handle, off uint64, length int, data []byte) []byte 
 // awaitReply reads a simple reply and returns its handle.
 func awaitReply(t testing.TB, c net.Conn) (handle uint64) {
 	t.Helper()
-	c.SetReadDeadline(time.Now().Add(patience))
+	c.SetReadDeadline(time.Now().Add(timeout))
 	var b [nbdproto.SimpleReplySize]byte
 	if _, err := io.ReadFull(c, b[:]); err != nil {
 		t.Fatalf("reply: %v", err)
@@ -176,7 +176,7 @@ func TestResentByKernel(t *testing.T) {
 			theirs.(*net.UnixConn).CloseRead()
 			theirs.(*net.UnixConn).CloseWrite()
 		}
-		testutil.WaitFor(t, patience, "a slow write", func() bool { return time.Since(begin) > request.CheckInterval })
+		testutil.WaitFor(t, timeout, "a slow write", func() bool { return time.Since(begin) > request.CheckInterval })
 		close(b.end)
 		if !cut {
 			awaitReply(t, theirs)
@@ -188,7 +188,7 @@ func TestResentByKernel(t *testing.T) {
 		}
 		select {
 		case <-j.Done():
-		case <-time.After(patience):
+		case <-time.After(timeout):
 			t.Fatal("the connection was not closed")
 		}
 		if got := content(t, b.Memory, 4096, 4); got != "\x00\x00\x00\x00" {
@@ -217,7 +217,7 @@ func TestCut(t *testing.T) {
 	<-b.begun
 	s.Cut("disk")
 	for _, c := range []net.Conn{theirs, other} {
-		c.SetReadDeadline(time.Now().Add(patience))
+		c.SetReadDeadline(time.Now().Add(timeout))
 		if n, err := c.Read(make([]byte, 1)); n != 0 || !errors.Is(err, io.EOF) {
 			t.Errorf("the client reads %d bytes, %v; want a closed connection", n, err)
 		}
@@ -278,7 +278,7 @@ func TestHandOver(t *testing.T) {
 			if idle {
 				awaitIdle(t, s)
 			}
-			ctx, cancel := context.WithTimeout(t.Context(), patience)
+			ctx, cancel := context.WithTimeout(t.Context(), timeout)
 			handed := s.HandOver(ctx, "disk")
 			cancel()
 			if len(handed) != 1 {
@@ -309,7 +309,7 @@ func TestHandOver(t *testing.T) {
 // awaitIdle waits until the only connection has no request and waits in the poller.
 func awaitIdle(t testing.TB, s *Server) {
 	t.Helper()
-	testutil.WaitFor(t, patience, "idle connection", func() bool {
+	testutil.WaitFor(t, timeout, "idle connection", func() bool {
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		for c := range s.conns {

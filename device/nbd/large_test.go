@@ -61,7 +61,7 @@ func TestDroppedLargeWriteFreesItsMemory(t *testing.T) {
 	r.Close()
 	ofSocket.add(-ts.local.max)
 
-	testutil.WaitFor(t, patience, "the connection ends", func() bool { return ts.OpenCount("disk") == 0 })
+	testutil.WaitFor(t, timeout, "the connection ends", func() bool { return ts.OpenCount("disk") == 0 })
 	if strings.Contains(content(t, disk, 0, large), "x") {
 		t.Error("the write was executed after its client had hung up")
 	}

@@ -113,7 +113,7 @@ func TestManyInFlight(t *testing.T) {
 	)
 	ts := startServer(t, Config{}, Export{Name: "disk", Backend: slowMemory(conns * depth * slot)})
 	seed := testutil.Seed(t)
-	ctx, cancel := context.WithTimeout(context.Background(), 3*patience)
+	ctx, cancel := context.WithTimeout(context.Background(), 3*timeout)
 	defer cancel()
 	var wg sync.WaitGroup
 	for i := range conns {

@@ -98,7 +98,7 @@ func TestWriteSentAgain(t *testing.T) {
 				check(t, young.Send(write(3, 0, "first"), write(4, 0, "young")))
 				reply(t, young, 3, 0)
 				reply(t, young, 4, 0)
-				testutil.WaitFor(t, patience, "a slow write", func() bool { return time.Since(begun) > request.CheckInterval })
+				testutil.WaitFor(t, timeout, "a slow write", func() bool { return time.Since(begun) > request.CheckInterval })
 				close(b.end)
 				if err := <-b.first; errors.Is(err, request.ErrClientGone) != (tc.old == "young") {
 					t.Errorf("result of the blocked write: %v", err)
@@ -139,7 +139,7 @@ func TestHungUp(t *testing.T) {
 			t.Errorf("%s: HungUp reports a shutdown by the server itself", network)
 		}
 		ts.Close()
-		testutil.WaitFor(t, patience, "HungUp reports that the peer has closed the socket", w.HungUp)
+		testutil.WaitFor(t, timeout, "HungUp reports that the peer has closed the socket", w.HungUp)
 		w.Close()
 		nc.Close()
 	}

@@ -90,7 +90,7 @@ func dialTCP(t testing.TB, addr string) *nbdclient.Raw {
 	t.Helper()
 	r, err := nbdclient.DialRaw(testContext(t), "tcp", addr)
 	check(t, err)
-	r.Conn.SetDeadline(time.Now().Add(patience))
+	r.Conn.SetDeadline(time.Now().Add(timeout))
 	t.Cleanup(func() { r.Close() })
 	return ready(t, r)
 }
@@ -262,7 +262,7 @@ func TestTLSDeadClients(t *testing.T) {
 			check(t, r.Send(nbdclient.RequestHeader(nbdproto.CmdRead, 0, uint64(i), 0, 4<<20)))
 		}
 		ts.waitOpen("disk", 1)
-		ctx, cancel := context.WithTimeout(context.Background(), testutil.Patience)
+		ctx, cancel := context.WithTimeout(context.Background(), testutil.Timeout)
 		defer cancel()
 		check(t, ts.Remove(ctx, "disk"))
 	})

@@ -29,7 +29,7 @@ func (ts *testServer) rawAt(addr string) *nbdclient.Raw {
 	r, err := nbdclient.DialRaw(testContext(ts.t), "tcp", addr)
 	check(ts.t, err)
 	ts.t.Cleanup(func() { r.Close() })
-	r.Conn.SetDeadline(time.Now().Add(patience))
+	r.Conn.SetDeadline(time.Now().Add(timeout))
 	_, err = r.Go("disk", false)
 	check(ts.t, err)
 	return r
@@ -50,7 +50,7 @@ func TestSilentConnections(t *testing.T) {
 		check(t, err)
 		t.Cleanup(func() { nc.Close() })
 	}
-	testutil.WaitFor(t, patience, "too many connections", func() bool { return strings.Contains(ts.log.String(), "--nbd-max-clients") })
+	testutil.WaitFor(t, timeout, "too many connections", func() bool { return strings.Contains(ts.log.String(), "--nbd-max-clients") })
 	for range limit {
 		inStep(t, ts.rawGo("disk", false))
 		inStep(t, ts.rawAt(addr))
@@ -91,7 +91,7 @@ func TestMemoryBudget(t *testing.T) {
 				r := ts.rawAt(addr)
 				go stall(r) // returns when the connection is closed
 			}
-			testutil.WaitFor(t, patience, "the budget is used up", ts.remote.full)
+			testutil.WaitFor(t, timeout, "the budget is used up", ts.remote.full)
 			const small = 1 << 20 // headers and replies without data are sent without waiting for the budget
 			var most int64
 			watched, ended := make(chan struct{}), make(chan struct{})
@@ -117,7 +117,7 @@ func TestMemoryBudget(t *testing.T) {
 			}
 			check(t, write(ts.rawGo("disk", false)))
 			// On a busy machine the timeout can also hit a client that has not stalled. It connects again.
-			testutil.WaitFor(t, patience, "a client of the port can write", func() bool { return write(ts.rawAt(addr)) == nil })
+			testutil.WaitFor(t, timeout, "a client of the port can write", func() bool { return write(ts.rawAt(addr)) == nil })
 			runtime.ReadMemStats(&after)
 			t.Logf("memory from the system: %d MiB more than before", (after.Sys-before.Sys)>>20)
 			close(watched)
@@ -140,7 +140,7 @@ func TestStalledClientBlocksNoOther(t *testing.T) {
 		r := ts.rawGo("disk", false)
 		go r.Send(bytesOf(64, nbdclient.RequestHeader(nbdproto.CmdRead, 0, 1, 0, 1<<20)))
 	}
-	testutil.WaitFor(t, patience, "the budget is used up", ts.local.full)
+	testutil.WaitFor(t, timeout, "the budget is used up", ts.local.full)
 	sock := filepath.Join(t.TempDir(), "other")
 	l, err := net.Listen("unix", sock)
 	check(t, err)
@@ -148,7 +148,7 @@ func TestStalledClientBlocksNoOther(t *testing.T) {
 	r, err := nbdclient.DialRaw(testContext(t), "unix", sock)
 	check(t, err)
 	defer r.Close()
-	r.Conn.SetDeadline(time.Now().Add(patience))
+	r.Conn.SetDeadline(time.Now().Add(timeout))
 	_, err = r.Go("other", false)
 	check(t, err)
 	for range 32 {
@@ -198,11 +198,11 @@ func TestSlowClientMakesProgress(t *testing.T) {
 				return n, stalls
 			}
 			check(t, c.begin(r))
-			testutil.WaitFor(t, patience, "the server waits for the client", func() bool { _, stalls := progress(); return stalls })
+			testutil.WaitFor(t, timeout, "the server waits for the client", func() bool { _, stalls := progress(); return stalls })
 			for range 10 {
 				before, _ := progress()
 				check(t, c.next(r))
-				testutil.WaitFor(t, patience, "the next part counts", func() bool { now, _ := progress(); return now > before })
+				testutil.WaitFor(t, timeout, "the next part counts", func() bool { now, _ := progress(); return now > before })
 			}
 		})
 	}

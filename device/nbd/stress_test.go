@@ -94,9 +94,9 @@ func TestClientDiesWithRequestsInFlight(t *testing.T) {
 	r := ts.rawGo("disk", false)
 	check(t, r.Send(append(nbdclient.RequestHeader(nbdproto.CmdWrite, nbdproto.CmdFlagFUA, 1, 0, 4), "aaaa"...), nbdclient.RequestHeader(nbdproto.CmdRead, 0, 2, 0, 4096)))
 	done := <-syncs
-	testutil.WaitFor(t, patience, "the read to start", func() bool { return started.Load() == 1 })
+	testutil.WaitFor(t, timeout, "the read to start", func() bool { return started.Load() == 1 })
 	r.Close()
-	testutil.WaitFor(t, patience, "the server to notice", func() bool { return ts.InFlight("disk") == 2 })
+	testutil.WaitFor(t, timeout, "the server to notice", func() bool { return ts.InFlight("disk") == 2 })
 	if n := ts.OpenCount("disk"); n != 1 {
 		t.Errorf("open count %d while the backend works", n)
 	}
@@ -127,7 +127,7 @@ func TestThousandConnects(t *testing.T) {
 	}
 	wg.Wait()
 	ts.waitOpen("disk", 0)
-	testutil.WaitFor(t, patience, "all connections to end", func() bool { ts.mu.Lock(); defer ts.mu.Unlock(); return len(ts.conns) == 0 })
+	testutil.WaitFor(t, timeout, "all connections to end", func() bool { ts.mu.Lock(); defer ts.mu.Unlock(); return len(ts.conns) == 0 })
 	if n := runtime.NumGoroutine(); n > 30 {
 		t.Errorf("%d goroutines are left, want at most 30", n)
 	}
@@ -219,7 +219,7 @@ func TestSlowClient(t *testing.T) {
 	}
 	// When one of the slow clients begins to read, it gets all its replies.
 	r := slow[0]
-	r.Conn.SetDeadline(time.Now().Add(patience))
+	r.Conn.SetDeadline(time.Now().Add(timeout))
 	for range 100 {
 		rep, err := r.ReadReply()
 		check(t, err)
@@ -232,7 +232,7 @@ func TestSlowClient(t *testing.T) {
 		}
 	}
 	// The clients that still do not read must not keep Remove from ending.
-	ctx2, cancel := context.WithTimeout(context.Background(), patience)
+	ctx2, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
 	check(t, ts.Remove(ctx2, "disk"))
 	if ctx2.Err() != nil {
@@ -328,7 +328,7 @@ func TestRemoveUnderLoad(t *testing.T) {
 				}
 			}()
 		}
-		testutil.WaitFor(t, patience, "some load", func() bool { return count.Load() > 100 })
+		testutil.WaitFor(t, timeout, "some load", func() bool { return count.Load() > 100 })
 		check(t, ts.Remove(testContext(t), "disk"))
 		removed.Store(true)
 		wg.Wait()
@@ -398,7 +398,7 @@ func TestGenericConn(t *testing.T) {
 	client, server := net.Pipe()
 	l.conns <- server
 	r := &nbdclient.Raw{Conn: client}
-	client.SetDeadline(time.Now().Add(patience))
+	client.SetDeadline(time.Now().Add(timeout))
 	check(t, r.Greeting())
 	_, err := r.Go("disk", false)
 	check(t, err)

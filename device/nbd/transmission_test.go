@@ -273,7 +273,7 @@ func TestBatching(t *testing.T) {
 	r := ts.rawGo("disk", false)
 	one := nbdclient.RequestHeader(nbdproto.CmdWrite, 0, 1, 0, 4)
 	check(t, r.Send(append(one, "aaaa"...)))
-	testutil.WaitFor(t, patience, "the first Submit", func() bool { mu.Lock(); defer mu.Unlock(); return len(calls) == 1 })
+	testutil.WaitFor(t, timeout, "the first Submit", func() bool { mu.Lock(); defer mu.Unlock(); return len(calls) == 1 })
 	var msg []byte
 	msg = append(append(msg, nbdclient.RequestHeader(nbdproto.CmdWrite, nbdproto.CmdFlagFUA, 2, 8, 4)...), "bbbb"...)
 	msg = append(msg, nbdclient.RequestHeader(nbdproto.CmdTrim, 0, 3, 4096, 100)...)
@@ -426,7 +426,7 @@ func TestClientLeavesDuringFlush(t *testing.T) {
 	for i := range 3 {
 		r := ts.rawGo("disk", true)
 		check(t, r.Send(nbdclient.RequestHeader(nbdproto.CmdFlush, 0, uint64(i), 0, 0)))
-		testutil.WaitFor(t, testutil.Patience, "the FLUSH waits", func() bool {
+		testutil.WaitFor(t, testutil.Timeout, "the FLUSH waits", func() bool {
 			mu.Lock()
 			defer mu.Unlock()
 			return len(held) == i+1

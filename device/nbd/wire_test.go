@@ -42,14 +42,14 @@ func TestIdleConnections(t *testing.T) {
 		r, err := nbdclient.DialRaw(testContext(t), "tcp", l.Addr().String())
 		check(t, err)
 		t.Cleanup(func() { r.Close() })
-		r.Conn.SetDeadline(time.Now().Add(patience))
+		r.Conn.SetDeadline(time.Now().Add(timeout))
 		_, err = r.Go("disk", false)
 		check(t, err)
 		raws = append(raws, r)
 	}
 	allIdle := func() bool { return ts.idleConns("disk") == conns }
 	for round := range 3 {
-		testutil.WaitFor(t, patience, "all connections to be idle", allIdle)
+		testutil.WaitFor(t, timeout, "all connections to be idle", allIdle)
 		for i, r := range raws {
 			inStep(t, r)
 			if i%3 == round {
@@ -57,7 +57,7 @@ func TestIdleConnections(t *testing.T) {
 			}
 		}
 	}
-	testutil.WaitFor(t, patience, "all connections to be idle", allIdle)
+	testutil.WaitFor(t, timeout, "all connections to be idle", allIdle)
 	start := time.Now()
 	check(t, ts.Remove(testContext(t), "disk"))
 	if d := time.Since(start); d > testutil.Extended(openLimit) {
@@ -97,7 +97,7 @@ func TestTryWritev(t *testing.T) {
 		t.Fatal("nothing was sent")
 	}
 	got := make([]byte, total)
-	client.SetReadDeadline(time.Now().Add(patience))
+	client.SetReadDeadline(time.Now().Add(timeout))
 	for n := 0; n < total; {
 		k, err := client.Read(got[n:])
 		check(t, err)

@@ -141,8 +141,8 @@ func newChecker(r *run) *checker {
 	}}
 }
 
-// patience is in time of the bubble, so waiting costs no real time.
-const patience = time.Hour
+// timeout is in time of the bubble, so waiting costs no real time.
+const timeout = time.Hour
 
 func (c *checker) options(s *state) oracle.Options {
 	opt := oracle.Options{AsOf: s.tick}
@@ -223,7 +223,7 @@ func (c *checker) checkPrefix(s *state) error {
 	if before(found.pos, s.told.pos) {
 		return fmt.Errorf("the position went back from %v to %v", s.told.pos, found.pos)
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
 	if err := n.e.SetReplay(ctx, false); err != nil {
 		return fmt.Errorf("replay of the dirty zone %v..%d: %w", found.pos, found.end, err)
@@ -250,7 +250,7 @@ func (c *checker) checkPrefix(s *state) error {
 
 // catchUp lets a secondary fetch and replay the rest of the logs.
 func (c *checker) catchUp(fsys *crashfs.FS, n *node) error {
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
 	if err := n.e.SetReplay(ctx, true); err != nil {
 		return err

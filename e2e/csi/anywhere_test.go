@@ -14,7 +14,7 @@ import (
 )
 
 func (n *node) awaitRole(v *volume) {
-	testutil.WaitFor(n.cluster.t, patience, n.name+" is the primary", func() bool {
+	testutil.WaitFor(n.cluster.t, timeout, n.name+" is the primary", func() bool {
 		st, _ := n.admin.Status(n.cluster.t.Context(), v.Name, admin.Options{})
 		return st.Role == "Primary" || st.Role == "ForcedPrimary"
 	})
@@ -113,7 +113,7 @@ func TestAnywhereWithoutOpening(t *testing.T) {
 	must(t, c.a.marsd.Stop())
 	c.a.Args = append(c.a.Args, "--space-reserve", "900T,900T,900T,900T")
 	c.a.marsd.start()
-	testutil.WaitFor(t, patience, "the primary is in emergency mode", func() bool {
+	testutil.WaitFor(t, timeout, "the primary is in emergency mode", func() bool {
 		return c.a.Link("resource-raw/actual-"+c.a.Name+"/is-emergency") == "1"
 	})
 	must(t, c.a.mount(v))

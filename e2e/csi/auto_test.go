@@ -45,7 +45,7 @@ func newVoters(t *testing.T) *cluster {
 
 func (n *node) awaitStandby(standby *node, list ...*volume) {
 	n.cluster.t.Helper()
-	testutil.WaitFor(n.cluster.t, patience, standby.name+" is a standby", func() bool {
+	testutil.WaitFor(n.cluster.t, timeout, standby.name+" is a standby", func() bool {
 		return !slices.ContainsFunc(list, func(v *volume) bool { return !strings.Contains(n.marsadm("view-standbys", v.Name), standby.Name) })
 	})
 }
@@ -77,7 +77,7 @@ func (n *node) setPods(pods ...string) {
 func (c *cluster) awaitEvent(pod, text string) {
 	c.t.Helper()
 	event := regexp.MustCompile(`POST events .*"name":"` + pod + `".*` + text)
-	testutil.WaitFor(c.t, patience, pod+" has the event "+text, func() bool { return event.MatchString(c.changes.String()) })
+	testutil.WaitFor(c.t, timeout, pod+" has the event "+text, func() bool { return event.MatchString(c.changes.String()) })
 }
 
 // wantDeleted checks that exactly these pods were deleted, each with the options and its UID.
@@ -200,7 +200,7 @@ func TestPodBesideSuccessor(t *testing.T) {
 	}
 	c.a.write(v, "lost")
 	c.repeat(func() error { return c.a.unmount(v) })
-	testutil.WaitFor(t, patience, "c knows that it lacks a write", func() bool {
+	testutil.WaitFor(t, timeout, "c knows that it lacks a write", func() bool {
 		st, _ := c.c.admin.Status(t.Context(), v.Name, admin.Options{})
 		return st.Behind > 0
 	})

@@ -18,7 +18,7 @@ func TestDrain(t *testing.T) {
 	must(t, c.a.unmount(idle))
 	c.objects.Store(c.b.name, "{}")
 	c.objects.Store(c.a.name, `{"spec": {"unschedulable": true}}`)
-	testutil.WaitFor(t, patience, "b is the primary of the idle volume", func() bool {
+	testutil.WaitFor(t, timeout, "b is the primary of the idle volume", func() bool {
 		st, _ := c.b.admin.Status(t.Context(), idle.Name, admin.Options{})
 		return st.Role == "Primary"
 	})

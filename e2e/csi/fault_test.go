@@ -38,7 +38,7 @@ func TestTakeover(t *testing.T) {
 		return v
 	}
 	awaitLag := func(v *volume, lags bool) {
-		testutil.WaitFor(t, patience, "b knows how much it lacks", func() bool {
+		testutil.WaitFor(t, timeout, "b knows how much it lacks", func() bool {
 			must(t, errorOf(c.b.admin.WaitCluster(ctx, admin.WaitClusterOptions{})))
 			st, err := c.b.admin.Status(ctx, v.Name, admin.Options{})
 			return err == nil && st.Behind > 0 == lags
@@ -84,7 +84,7 @@ func TestTakeover(t *testing.T) {
 	c.a.driver.start()
 	c.repeat(func() error { return c.a.admin.Wait(ctx, current.Name, "is-primary", admin.Options{}) })
 	var refusal error
-	testutil.WaitFor(t, patience, "the driver has deleted its old stage", func() bool {
+	testutil.WaitFor(t, timeout, "the driver has deleted its old stage", func() bool {
 		refusal = c.a.mount(current)
 		return status.Code(refusal) != codes.Aborted
 	})
@@ -92,7 +92,7 @@ func TestTakeover(t *testing.T) {
 	must(t, c.b.marsd.Signal(syscall.SIGCONT))
 	c.c.marsd.start()
 	must(t, c.b.unmount(lagging))
-	testutil.WaitFor(t, patience, "a knows the new primary", func() bool {
+	testutil.WaitFor(t, timeout, "a knows the new primary", func() bool {
 		st, _ := c.a.admin.Status(ctx, lagging.Name, admin.Options{})
 		return st.Primary == c.b.Name
 	})
@@ -149,13 +149,13 @@ func TestCopyIsRedundant(t *testing.T) {
 	c.a.driver.Kill() // delays the copy
 	v, created := newVolume("copy", "block", mib).fromSnapshot(snapshot), make(chan error, 1)
 	go func() { created <- c.create(v) }()
-	testutil.WaitFor(t, patience, "the copy is ordered", func() bool {
+	testutil.WaitFor(t, timeout, "the copy is ordered", func() bool {
 		records, _ := c.b.admin.Annotations(ctx)
 		return records["csi-task-copy-copy"] != ""
 	})
 	pauseFetch(t, c.b.admin, v)
 	c.a.driver.start()
-	testutil.WaitFor(t, patience, "the copy waits for b", func() bool {
+	testutil.WaitFor(t, timeout, "the copy waits for b", func() bool {
 		if len(created) > 0 {
 			t.Fatalf("the creation has ended: %v", <-created)
 		}
@@ -208,7 +208,7 @@ func (c *cluster) repeat(call func() error) {
 			c.t.Log(err)
 		}
 	}()
-	testutil.WaitFor(c.t, patience, "a repeated call succeeds", func() bool { err = call(); return err == nil })
+	testutil.WaitFor(c.t, timeout, "a repeated call succeeds", func() bool { err = call(); return err == nil })
 }
 
 // TestKills kills the drivers during each call, later each time, until the call succeeds.

@@ -30,7 +30,7 @@ import (
 	"mars/internal/testkit/testutil"
 )
 
-const patience = 2 * time.Minute
+const timeout = 2 * time.Minute
 
 // bin is the directory of the programs. If it is set, the tests are in namespaces or a virtual machine of their own.
 var bin = os.Getenv("MARS_CSI_BIN")
@@ -130,7 +130,7 @@ func newCluster(t testing.TB) *cluster {
 	var conn *grpc.ClientConn
 	c.controller, conn = c.c.serve("controller")
 	c.ControllerClient = csi.NewControllerClient(conn)
-	testutil.WaitFor(t, patience, "the controller sees both pools", func() bool {
+	testutil.WaitFor(t, timeout, "the controller sees both pools", func() bool {
 		r, _ := c.GetCapacity(t.Context(), &csi.GetCapacityRequest{})
 		return r.GetAvailableCapacity() > 0
 	})
@@ -203,11 +203,11 @@ func (n *node) serve(service string) (*process, *grpc.ClientConn) {
 	p := c.start(func() *exec.Cmd { return exec.Command(filepath.Join(bin, "marscsi"), args...) }, realnode.Log(n.Path(service+".log")))
 	quickly := backoff.Config{BaseDelay: 20 * time.Millisecond, Multiplier: 1, MaxDelay: time.Second}
 	conn, err := grpc.NewClient("unix://"+n.Path(service), grpc.WithTransportCredentials(insecure.NewCredentials()),
-		grpc.WithConnectParams(grpc.ConnectParams{Backoff: quickly, MinConnectTimeout: patience}),
+		grpc.WithConnectParams(grpc.ConnectParams{Backoff: quickly, MinConnectTimeout: timeout}),
 		grpc.WithDefaultCallOptions(grpc.WaitForReady(true)))
 	must(c.t, err)
 	c.t.Cleanup(func() { conn.Close() })
-	testutil.WaitFor(c.t, patience, "the "+service+" service is ready", func() bool {
+	testutil.WaitFor(c.t, timeout, "the "+service+" service is ready", func() bool {
 		r, _ := csi.NewIdentityClient(conn).Probe(c.t.Context(), &csi.ProbeRequest{}, grpc.WaitForReady(false))
 		return r.GetReady().GetValue()
 	})

@@ -87,7 +87,7 @@ func TestCopies(t *testing.T) {
 	must(t, c.b.unmount(v))
 	wantRefusal(t, c.delete(v), codes.FailedPrecondition, snapshot)
 	must(t, c.deleteSnapshot(snapshot))
-	testutil.WaitFor(t, patience, "marsd has no snapshot", func() bool {
+	testutil.WaitFor(t, timeout, "marsd has no snapshot", func() bool {
 		list, err := c.b.admin.Snapshots(t.Context(), v.Name)
 		return err == nil && len(list) == 0
 	})
@@ -112,7 +112,7 @@ func TestMovedSnapshot(t *testing.T) {
 	c.b.wantContent(restored, "in the snapshot")
 	c.b.discard(restored)
 	must(t, c.deleteSnapshot(snapshot))
-	testutil.WaitFor(t, patience, "marsd has no snapshot", func() bool {
+	testutil.WaitFor(t, timeout, "marsd has no snapshot", func() bool {
 		list, err := c.b.admin.Snapshots(t.Context(), v.Name)
 		return err == nil && len(list) == 0
 	})

@@ -110,7 +110,7 @@ func (l *lab) move() {
 	begin := time.Now()
 	l.apply(l.manual("data"), pod("first", "data", a))
 	mounts := fmt.Sprintf("/proc/%s/root/proc/%s/mounts", l.enter[len(l.enter)-1], l.run("pgrep -P $(cat "+a+"/pid)"))
-	testutil.WaitFor(l.t, patience, "the volume is mounted", func() bool {
+	testutil.WaitFor(l.t, timeout, "the volume is mounted", func() bool {
 		text, _ := os.ReadFile(mounts)
 		return strings.Contains(string(text), "/volumes/kubernetes.io~csi/")
 	})

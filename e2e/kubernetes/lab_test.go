@@ -16,7 +16,7 @@ import (
 	"mars/internal/testkit/testutil"
 )
 
-const patience = 4 * time.Minute
+const timeout = 4 * time.Minute
 
 // The nodes. Kubernetes allows dots in their names, and MARS does not.
 const a, b, c = "a.lab", "b.lab", "c.lab"
@@ -87,7 +87,7 @@ func (l *lab) startControlPlane() {
 			l.t.Error("the lab has changed settings of the machine")
 		}
 	})
-	testutil.WaitFor(l.t, patience, "the control plane runs", func() bool {
+	testutil.WaitFor(l.t, timeout, "the control plane runs", func() bool {
 		select {
 		case <-ended:
 			l.t.Fatalf("the lab has ended:\n%s", &log)
@@ -135,7 +135,7 @@ func (l *lab) run(script string) string {
 // await repeats a script until it succeeds and prints a text.
 func (l *lab) await(script, text string) {
 	l.t.Helper()
-	end := time.Now().Add(testutil.Extended(patience))
+	end := time.Now().Add(testutil.Extended(timeout))
 	for tick := time.Tick(2 * time.Second); ; <-tick { // kubectl is too expensive for testutil.WaitFor
 		out, err := l.try(script)
 		if err == nil && strings.Contains(out, text) {

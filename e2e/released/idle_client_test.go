@@ -69,7 +69,7 @@ func useDevice(c *rig.Cluster, n *rig.Node, commands ...string) string {
 		line = append(line, "-c", command)
 	}
 	line = c.Net.Enter(n.Index, line)
-	ctx, cancel := context.WithTimeout(c.T.Context(), lease+testutil.Patience)
+	ctx, cancel := context.WithTimeout(c.T.Context(), lease+testutil.Timeout)
 	defer cancel()
 	said, _ := exec.CommandContext(ctx, line[0], line[1:]...).CombinedOutput() // the text tells the result
 	return string(said)

@@ -124,7 +124,7 @@ func dialPort(t *testing.T, n *rig.Node) *nbdclient.Client {
 // writePlain writes the second block, without FUA.
 func writePlain(t *testing.T, c *nbdclient.Client) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), testutil.Patience)
+	ctx, cancel := context.WithTimeout(t.Context(), testutil.Timeout)
 	defer cancel()
 	if err := c.Write(ctx, make([]byte, 4096), 4096); err != nil {
 		t.Fatal(err)

@@ -126,7 +126,7 @@ func TestGone(t *testing.T) {
 	if _, err := c.Do(ctx, Request{Op: OpRun, Args: []string{"true"}}); err == nil || !strings.Contains(err.Error(), "gone") {
 		t.Fatalf("got %v", err)
 	}
-	testutil.WaitFor(t, testutil.Patience, "the reader has ended", func() bool {
+	testutil.WaitFor(t, testutil.Timeout, "the reader has ended", func() bool {
 		select {
 		case <-c.gone:
 			return true

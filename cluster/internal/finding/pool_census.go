@@ -99,7 +99,7 @@ func copyState(c *View, host string, replica schema.PlacedReplica) (pool.CopySta
 	case !member && pool.WasUsed(t, r, replica):
 		return pool.Left, c.Age(schema.Disk.Of(r, host).Read(t).Stamp)
 	case pool.Stalled(t, r, replica):
-		return pool.Lost, pool.Patience(t, r) + max(0, c.Age(schema.Overdue.Of(r, host).Read(t).Stamp))
+		return pool.Lost, pool.GracePeriod(t, r) + max(0, c.Age(schema.Overdue.Of(r, host).Read(t).Stamp))
 	case c.Silent(host):
 		return pool.Silent, c.Silence(host)
 	case treefault.IsBroken(tree.Reason):

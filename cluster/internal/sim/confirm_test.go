@@ -41,25 +41,25 @@ const waitSlack = maxLatency
 // checkPromise checks a successful FLUSH: enough members have received all earlier writes.
 func (s *session) checkPromise(number uint64, p promise) {
 	now := s.promise()
-	k, patience := p.confirm.Members, p.confirm.Patience
+	k, timeout := p.confirm.Members, p.confirm.Patience
 	took := now.at - p.at
 	if now.confirm.Confirm != p.confirm.Confirm || k == 0 || len(p.members) == 0 || len(now.members) == 0 {
 		return
 	}
-	if patience > 0 && took > patience+waitSlack && !s.w.crowded(s.n) {
-		s.w.violation("sync-mode", "a FLUSH on %s took %v in near mode, which waits %v", s.n.name, took, patience)
+	if timeout > 0 && took > timeout+waitSlack && !s.w.crowded(s.n) {
+		s.w.violation("sync-mode", "a FLUSH on %s took %v in near mode, which waits %v", s.n.name, took, timeout)
 	}
-	if patience > 0 && (took >= patience || p.confirm.Degraded || now.confirm.Degraded) {
+	if timeout > 0 && (took >= timeout || p.confirm.Degraded || now.confirm.Degraded) {
 		return // it may have been answered without members
 	}
 	have := slices.DeleteFunc(slices.Clone(s.w.nodes), func(m *node) bool { return m == s.n || !m.received(p) })
-	if patience == 0 {
+	if timeout == 0 {
 		s.w.mu.Lock()
 		s.hist.lastSync = confirmation{number, p.wrote, have}
 		s.w.mu.Unlock()
 	}
 	if len(have) < k {
-		s.w.violation("sync-mode", "a FLUSH on %s was answered in mode %d,%v although only %d members have the log up to %v", s.n.name, k, patience, len(have), p.end)
+		s.w.violation("sync-mode", "a FLUSH on %s was answered in mode %d,%v although only %d members have the log up to %v", s.n.name, k, timeout, len(have), p.end)
 	}
 	if k >= len(p.members)-1 && k >= len(now.members)-1 {
 		s.w.mu.Lock()

@@ -12,9 +12,9 @@ import (
 	"mars/symlinktree"
 )
 
-// patience is the fake time that the cluster has to recover after all faults have ended. An administrator helps where
+// timeout is the fake time that the cluster has to recover after all faults have ended. An administrator helps where
 // that is necessary.
-const patience = 120 * time.Second
+const timeout = 120 * time.Second
 
 // seenAfter is the number of seconds after the end of all faults when every node must know a split brain.
 const seenAfter = 8
@@ -51,7 +51,7 @@ func (w *world) setCalm() {
 func (w *world) heal() {
 	began := w.now()
 	said := ""
-	for step := 0; w.now()-began < patience; step++ {
+	for step := 0; w.now()-began < timeout; step++ {
 		w.until(w.now() + time.Second)
 		w.check("during recovery")
 		if w.failed() {
@@ -85,7 +85,7 @@ func (w *world) heal() {
 			w.operate(w.now() - began)
 		}
 	}
-	w.violation("liveness", "not recovered %v after the end of all faults: %s%s", patience, said, w.messages())
+	w.violation("liveness", "not recovered %v after the end of all faults: %s%s", timeout, said, w.messages())
 }
 
 // messages returns the error messages of the nodes.

@@ -58,11 +58,11 @@ func (m *model) checkExcuses() {
 }
 
 // demandTruth waits until none of the nodes conceals a broken wish.
-func (m *model) demandTruth(rule string, patience time.Duration, listSuffices bool, nodes ...*node) {
+func (m *model) demandTruth(rule string, timeout time.Duration, listSuffices bool, nodes ...*node) {
 	if !m.scenario.drawsCluster() || m.running() > 0 {
 		return
 	}
-	end := m.w.now() + patience
+	end := m.w.now() + timeout
 	for _, n := range nodes {
 		for m.works(n) && !m.faulty(n) && !m.w.failed() {
 			concealed := m.concealedWishes(n, listSuffices)
@@ -72,7 +72,7 @@ func (m *model) demandTruth(rule string, patience time.Duration, listSuffices bo
 			if m.w.now() > end {
 				m.w.violation(rule, "status on %s has no problems, but %+v", n.name, concealed)
 			}
-			m.pass(patience / 10)
+			m.pass(timeout / 10)
 		}
 	}
 }

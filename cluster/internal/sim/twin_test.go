@@ -8,8 +8,8 @@ import (
 	"mars/transport"
 )
 
-// twinPatience is how long a clone may run beside its original while the cluster has no other fault.
-const twinPatience = 30 * time.Second
+// twinTimeout is how long a clone may run beside its original while the cluster has no other fault.
+const twinTimeout = 30 * time.Second
 
 // clone switches a copy of the machine on, with its own address. The clone must not serve the device, and its marsd has
 // to end.
@@ -37,8 +37,8 @@ func (w *world) clone(n *node, e event) {
 		life.host.Down()
 		twin.live(nil, nil)
 		w.note("the clone of %s has ended", n.name)
-	case <-time.After(twinPatience):
-		w.violation("P15", "a clone of %s runs for %v beside it", n.name, twinPatience)
+	case <-time.After(twinTimeout):
+		w.violation("P15", "a clone of %s runs for %v beside it", n.name, twinTimeout)
 	case <-w.ended:
 	}
 }

@@ -56,7 +56,7 @@ func (w *world) verifyAtEnd() {
 			return
 		}
 		var code int
-		if code, text = members[int(w.s.seed%97)%len(members)].marsadm(patience, "verify", string(res)); code == adm.ExitDone {
+		if code, text = members[int(w.s.seed%97)%len(members)].marsadm(timeout, "verify", string(res)); code == adm.ExitDone {
 			break
 		} else if code == adm.ExitDifferent || try == 5 {
 			w.violation("verify", "after the recovery verify ends with %d: %s", code, text)
@@ -90,7 +90,7 @@ func (w *world) repairFlippedBit(members []*node) {
 	flipped[r.IntN(int(w.s.firstLayout().Size()))] ^= 1 << r.IntN(8)
 	w.writeDisks(odd.files(), flipped)
 	w.note("a bit of the disk of %s flips", odd.name)
-	code, text := primary.marsadm(patience, "verify", "--repair", string(res))
+	code, text := primary.marsadm(timeout, "verify", "--repair", string(res))
 	got, _ := w.readDisks(odd.files())
 	if v := schema.Verified.Of(res, odd.name).Get(primary.snapshot()); code != adm.ExitDone || v.Outcome != schema.CopyRepaired || !bytes.Equal(got, want) {
 		w.violation("verify", "a flipped bit on %s: verify --repair ends with %d, the disk is right: %v: %s", odd.name, code, bytes.Equal(got, want), text)
@@ -106,7 +106,7 @@ func TestFalseAlarmIsNoticed(t *testing.T) {
 		other := make([]byte, w.s.disk)
 		fill(other, 1)
 		w.writeDisks(w.nodes[1].files(), other)
-		w.nodes[0].marsadm(patience, "verify", string(res))
+		w.nodes[0].marsadm(timeout, "verify", string(res))
 		w.checkFalseAlarm(w.nodes[0], w.nodes[0].snapshot(), "after the verify")
 	}})
 	if len(r.found) == 0 || r.found[0].rule != "verify" {

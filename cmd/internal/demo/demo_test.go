@@ -170,7 +170,7 @@ func TestStopStubborn(t *testing.T) {
 	if err := n.start(false); err != nil {
 		t.Fatal(err)
 	}
-	testutil.WaitFor(t, testutil.Patience, "the script ignores SIGTERM", func() bool {
+	testutil.WaitFor(t, testutil.Timeout, "the script ignores SIGTERM", func() bool {
 		_, err := os.Stat(n.secret() + ".ready")
 		return err == nil
 	})

@@ -30,10 +30,10 @@ import (
 const ReleaseCommand = "release-devices"
 
 const (
-	pause         = 500 * time.Millisecond // between two searches, if nothing has changed
-	unitsPatience = 20 * time.Minute       // systemd cuts the whole shutdown off after 30 minutes
-	killAfter     = 30 * time.Second       // from SIGTERM to SIGKILL
-	giveUpAfter   = 45 * time.Second       // without any progress
+	pause        = 500 * time.Millisecond // between two searches, if nothing has changed
+	unitsTimeout = 20 * time.Minute       // systemd cuts the whole shutdown off after 30 minutes
+	killAfter    = 30 * time.Second       // from SIGTERM to SIGKILL
+	giveUpAfter  = 45 * time.Second       // without any progress
 )
 
 // machine has the devices and their users.
@@ -92,7 +92,7 @@ func releaseOn(ctx context.Context, m machine, out io.Writer, alive func()) erro
 
 // awaitUnits gives a program the time that its unit allows for a stop. It waits while units stop and the program remains.
 func awaitUnits(ctx context.Context, unitsStop func(context.Context) bool, remains func() bool, alive func()) {
-	ctx, cancel := context.WithTimeout(ctx, unitsPatience)
+	ctx, cancel := context.WithTimeout(ctx, unitsTimeout)
 	defer cancel()
 	const enough = 2 // a single look can fall between two jobs
 	for idleLooks := 0; idleLooks < enough && remains(); {

@@ -84,7 +84,7 @@ func TestRelease(t *testing.T) {
 		"a unit can still need an idle mount": {model{unitsStop: slow, layers: mounted}, events{"mount": slow, "luks": slow}},
 		"a slow unit gets no signal": {
 			model{unitsStop: slow, layers: mounted, endsBy: syscall.SIGTERM, endsItself: true}, events{"mount": slow, "luks": slow}},
-		"a unit without an end": {model{unitsStop: time.Hour, endsBy: syscall.SIGTERM}, events{"terminated": unitsPatience}},
+		"a unit without an end": {model{unitsStop: time.Hour, endsBy: syscall.SIGTERM}, events{"terminated": unitsTimeout}},
 		"a stray process":       {model{layers: mounted, endsBy: syscall.SIGTERM}, events{"terminated": 0, "mount": 0, "luks": 0}},
 		"it ignores SIGTERM": {
 			model{layers: mounted, endsBy: syscall.SIGKILL}, events{"terminated": 0, "killed": killAfter, "mount": killAfter, "luks": killAfter}},

@@ -254,7 +254,7 @@ func pausableDevice(t *testing.T) (dev, dir string) {
 }
 
 func awaitWritesInFlight(t *testing.T, d *Disk, n int) {
-	testutil.WaitFor(t, testutil.Patience, "writes in the device", func() bool {
+	testutil.WaitFor(t, testutil.Timeout, "writes in the device", func() bool {
 		counts, err := os.ReadFile(filepath.Join(filepath.Dir(d.first.stat), "inflight"))
 		must(t, err)
 		return string(bytes.Fields(counts)[1]) == strconv.Itoa(n)
@@ -269,12 +269,12 @@ func hangInBatch(t *testing.T, cycle Cycle, dir string, runs []Run) (resume func
 	Watch(d, 50*time.Millisecond, func() {})
 	wg.Go(func() { cycle.WriteBatch(runs) })
 	awaitWritesInFlight(t, d, len(runs))
-	testutil.WaitFor(t, testutil.Patience, "a hang", func() bool { return Hang(d) != nil })
+	testutil.WaitFor(t, testutil.Timeout, "a hang", func() bool { return Hang(d) != nil })
 	return func() {
 		Watch(d, DefaultDeadline, func() {})
 		thaw()
 		wg.Wait()
-		testutil.WaitFor(t, testutil.Patience, "the end of the hang", func() bool { return Hang(d) == nil })
+		testutil.WaitFor(t, testutil.Timeout, "the end of the hang", func() bool { return Hang(d) == nil })
 	}
 }
 

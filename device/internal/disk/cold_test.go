@@ -40,11 +40,11 @@ func startReads(d *Disk, n int) endedReads {
 }
 
 func (e endedReads) await(t *testing.T, n int) {
-	testutil.WaitFor(t, testutil.Patience, "the end of the reads", func() bool { return len(e) >= n })
+	testutil.WaitFor(t, testutil.Timeout, "the end of the reads", func() bool { return len(e) >= n })
 }
 
 func awaitNoQueue(t *testing.T, d *Disk) {
-	testutil.WaitFor(t, testutil.Patience, "an idle disk without a queue", func() bool {
+	testutil.WaitFor(t, testutil.Timeout, "an idle disk without a queue", func() bool {
 		d.first.reads.mu.Lock()
 		defer d.first.reads.mu.Unlock()
 		return d.first.reads.queue == nil
@@ -123,7 +123,7 @@ func TestColdReadsOnHangingDevice(t *testing.T) {
 	Watch(d, DefaultDeadline, func() {})
 	thaw()
 	awaitNoQueue(t, d)
-	testutil.WaitFor(t, testutil.Patience, "the end of the hang", func() bool { return Hang(d) == nil })
+	testutil.WaitFor(t, testutil.Timeout, "the end of the hang", func() bool { return Hang(d) == nil })
 	if r := <-readTogether(t, d, 1); r.Outcome != inplace.Complete || len(ended) > 0 {
 		t.Errorf("after the hang the outcome is %v, and %d reads have come back twice", r.Outcome, len(ended))
 	}

@@ -60,11 +60,11 @@ type loopChecker struct {
 
 // first returns the first loop device for which match returns true, "" if there is none within patience. attrs are the
 // sysfs files of the devices.
-func (l *loopChecker) first(attrs []string, patience time.Duration, match func(attr string) bool) string {
+func (l *loopChecker) first(attrs []string, timeout time.Duration, match func(attr string) bool) string {
 	answers := make(chan string, len(attrs))
 	asked := 0
 	for _, attr := range attrs {
-		if !l.begin(attr, patience) {
+		if !l.begin(attr, timeout) {
 			continue
 		}
 		asked++
@@ -77,7 +77,7 @@ func (l *loopChecker) first(attrs []string, patience time.Duration, match func(a
 			}
 		}()
 	}
-	late := time.After(patience)
+	late := time.After(timeout)
 	for range asked {
 		select {
 		case dev := <-answers:
@@ -92,12 +92,12 @@ func (l *loopChecker) first(attrs []string, patience time.Duration, match func(a
 }
 
 // begin reports whether attr may be checked. It refuses a device whose last check has been hanging for longer than
-// patience: each one costs a thread.
-func (l *loopChecker) begin(attr string, patience time.Duration) bool {
+// timeout: each one costs a thread.
+func (l *loopChecker) begin(attr string, timeout time.Duration) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if at, asked := l.pending[attr]; asked {
-		return time.Since(at) < patience
+		return time.Since(at) < timeout
 	}
 	if l.pending == nil {
 		l.pending = make(map[string]time.Time)

@@ -21,8 +21,8 @@ func Refresh(d *Disk) (err error) {
 	return err
 }
 
-// refreshPatience is how long TryRefresh waits.
-const refreshPatience = 200 * time.Millisecond
+// refreshTimeout is how long TryRefresh waits.
+const refreshTimeout = 200 * time.Millisecond
 
 // TryRefresh is Refresh for callers that must not wait for a disk. The last known sizes can stay.
 func TryRefresh(d *Disk) {
@@ -35,7 +35,7 @@ func TryRefresh(d *Disk) {
 			d.refreshing.Store(false)
 			close(done)
 		}()
-		wait.AtMost(refreshPatience, done)
+		wait.AtMost(refreshTimeout, done)
 	}
 }
 

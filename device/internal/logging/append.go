@@ -191,7 +191,7 @@ func (l *Log) awaitDisk(b *batch, failure error) error {
 	if report.NoSpace(failure) {
 		return l.wb.NoSpaceError()
 	}
-	if !l.cfg.Patience.Pause() {
+	if !l.cfg.Timeout.Pause() {
 		return fmt.Errorf("%w: resource %s: the index has no room for more writes that the disk lacks: %v", syscall.EIO, l.rep.Resource, failure)
 	}
 	if b.current != nil {

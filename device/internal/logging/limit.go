@@ -8,8 +8,8 @@ import (
 	"mars/logfile"
 )
 
-// rotationPatience is how long writers wait for the rotation of a log. After that the log has no limit.
-const rotationPatience = time.Second
+// rotationTimeout is how long writers wait for the rotation of a log. After that the log has no limit.
+const rotationTimeout = time.Second
 
 // sizeLimit is the size at which the user of the engine rotates the log.
 type sizeLimit struct {
@@ -59,7 +59,7 @@ func (l *Log) obeyLimit() {
 
 // awaitRotation waits until the log or the limit has changed, or the log has failed.
 func (l *Log) awaitRotation(w *logfile.Writer, limit *sizeLimit) {
-	ctx, cancel := context.WithTimeout(l.ctx, rotationPatience)
+	ctx, cancel := context.WithTimeout(l.ctx, rotationTimeout)
 	defer cancel()
 	err := l.rep.Await(ctx, func() (bool, error) {
 		return l.Writer() != w || l.limit.Load() != limit || l.failed.Load() != nil, nil

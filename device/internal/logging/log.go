@@ -44,8 +44,8 @@ type Config struct {
 	SyncNever      bool // FLUSH is answered without a sync
 	SyncInterval   time.Duration
 	RotateTimeout  time.Duration
-	DirectPatience time.Duration
-	Patience       *report.Patience
+	DirectTimeout  time.Duration
+	Timeout        *report.GracePeriod
 	FullFails      bool
 	Granule        int64 // in which writes of emergency mode are recorded, in bytes
 

@@ -39,7 +39,7 @@ func (r *Router) Submit(ops []request.Op) error {
 	}
 	toDisk := func() (done bool, err error) {
 		var left []request.Op
-		err = r.cfg.Patience.RetryWhileHanging(func() (err error) {
+		err = r.cfg.Timeout.RetryWhileHanging(func() (err error) {
 			left, err = r.bypass.submit(ops)
 			return err
 		})
@@ -151,7 +151,7 @@ func (r *Router) syncAll(clientWaits bool) error {
 		}
 	}
 	toDisk := func() (done bool, err error) {
-		err = r.cfg.Patience.RetryWhileHanging(func() (err error) {
+		err = r.cfg.Timeout.RetryWhileHanging(func() (err error) {
 			done, err = r.bypass.sync(clientWaits)
 			return err
 		})
@@ -166,14 +166,14 @@ func (r *Router) isTemporary(err error) bool {
 		return true
 	}
 	var failed report.LogError
-	if r.cfg.DirectPatience <= 0 || !errors.As(err, &failed) {
+	if r.cfg.DirectTimeout <= 0 || !errors.As(err, &failed) {
 		return false
 	}
 	return !failed.Full || !r.cfg.FullFails
 }
 
-// suspendPatience is how long requests wait for emergency mode or another log if DirectPatience is 0.
-const suspendPatience = 30 * time.Second
+// suspendTimeout is how long requests wait for emergency mode or another log if DirectTimeout is 0.
+const suspendTimeout = 30 * time.Second
 
 // recordPause is the time between two attempts after errUnrecorded.
 const recordPause = 100 * time.Millisecond
@@ -182,9 +182,9 @@ const recordPause = 100 * time.Millisecond
 // when there is another log. After a permanent error the request fails. Emergency mode begins when the disk has the
 // whole log, so no request fails while writeback makes progress.
 func (r *Router) retryUntilWritable(err error, toDisk func() (bool, error), toLog func() error) error {
-	patience := cmp.Or(r.cfg.DirectPatience, suspendPatience)
+	timeout := cmp.Or(r.cfg.DirectTimeout, suspendTimeout)
 	written := r.wb.Progress()
-	deadline := time.Now().Add(patience)
+	deadline := time.Now().Add(timeout)
 	for {
 		if done, err := toDisk(); done {
 			return err
@@ -199,11 +199,11 @@ func (r *Router) retryUntilWritable(err error, toDisk func() (bool, error), toLo
 			return werr
 		} else if werr != nil {
 			if now := r.wb.Progress(); now > written && r.ctx.Err() == nil {
-				written, deadline = now, time.Now().Add(patience)
+				written, deadline = now, time.Now().Add(timeout)
 				continue
 			}
 			return fmt.Errorf("%w: resource %s: no log could be written, and the disk took no data, within %v: %v: %v",
-				syscall.EIO, r.rep.Resource, patience, werr, err)
+				syscall.EIO, r.rep.Resource, timeout, werr, err)
 		}
 		if r.bypass.on.Load() {
 			continue

@@ -70,8 +70,8 @@ func New(ctx context.Context, cfg Config) *Reader {
 	return r
 }
 
-// patience is how long replicas are waited for at least.
-func (r *Reader) patience() time.Duration { return r.cfg.DiskDeadline / 3 }
+// gracePeriod is how long replicas are waited for at least.
+func (r *Reader) gracePeriod() time.Duration { return r.cfg.DiskDeadline / 3 }
 
 var errWrong = errors.New("verify has found the disk wrong there")
 
@@ -96,7 +96,7 @@ func (r *Reader) read(p []byte, off int64, begin time.Time) error {
 			return nil
 		}
 	}
-	ctx, cancel := context.WithTimeout(r.ctx, max(r.cfg.DiskDeadline-time.Since(begin), r.patience()))
+	ctx, cancel := context.WithTimeout(r.ctx, max(r.cfg.DiskDeadline-time.Since(begin), r.gracePeriod()))
 	defer cancel()
 	err := r.readReplicas(ctx, p, off)
 	switch {

@@ -20,7 +20,7 @@ func (r *Reader) SoundRecord(ctx context.Context, at logfile.Position) (record [
 	if r == nil {
 		return nil, errNoReplicas
 	}
-	ctx, cancel := context.WithTimeout(ctx, r.patience())
+	ctx, cancel := context.WithTimeout(ctx, r.gracePeriod())
 	defer cancel()
 	select {
 	case r.readingLog <- struct{}{}:

@@ -154,7 +154,7 @@ func (r *Reader) Fetch(ctx context.Context, p []byte, off int64, parts extent.Ra
 	case r.cfg.Unlogged():
 		return parts, report.ErrDirect
 	}
-	ctx, cancel := context.WithTimeout(ctx, r.patience())
+	ctx, cancel := context.WithTimeout(ctx, r.gracePeriod())
 	defer cancel()
 	since := r.contentAt(at)
 	missing, why = r.fetchTogether(ctx, p, off, parts, since)

@@ -11,9 +11,9 @@ import (
 // retryPause is the time between two attempts of a request that waits for a failed disk.
 const retryPause = 500 * time.Millisecond
 
-// Patience decides whether a request that only a failed disk can answer waits for that disk, or fails. It is safe for
+// GracePeriod decides whether a request that only a failed disk can answer waits for that disk, or fails. It is safe for
 // concurrent use.
-type Patience struct {
+type GracePeriod struct {
 	lifetime context.Context
 
 	mu  sync.Mutex
@@ -21,15 +21,15 @@ type Patience struct {
 	end context.CancelFunc
 }
 
-// NewPatience returns a Patience that lets requests wait, at most until lifetime ends.
-func NewPatience(lifetime context.Context) *Patience {
-	p := &Patience{lifetime: lifetime}
+// NewGracePeriod returns a GracePeriod that lets requests wait, at most until lifetime ends.
+func NewGracePeriod(lifetime context.Context) *GracePeriod {
+	p := &GracePeriod{lifetime: lifetime}
 	p.ctx, p.end = context.WithCancel(lifetime)
 	return p
 }
 
 // Set says whether requests wait. It also applies to those that are waiting already.
-func (p *Patience) Set(waits bool) {
+func (p *GracePeriod) Set(waits bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if !waits {
@@ -40,7 +40,7 @@ func (p *Patience) Set(waits bool) {
 }
 
 // Pause waits for retryPause, and reports whether the request may try again.
-func (p *Patience) Pause() bool {
+func (p *GracePeriod) Pause() bool {
 	p.mu.Lock()
 	ctx := p.ctx
 	p.mu.Unlock()
@@ -48,7 +48,7 @@ func (p *Patience) Pause() bool {
 }
 
 // RetryWhileHanging repeats a request for as long as it fails because a disk hangs, and returns its last result.
-func (p *Patience) RetryWhileHanging(request func() error) error {
+func (p *GracePeriod) RetryWhileHanging(request func() error) error {
 	for {
 		err := request()
 		if !IsHang(err) || !p.Pause() {

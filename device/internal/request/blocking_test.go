@@ -35,9 +35,9 @@ func TestStalledReads(t *testing.T) {
 		}
 	}
 	begun.Wait()
-	testutil.WaitFor(t, testutil.Patience, "all slots are taken", func() bool { return stalled.reads.Load() >= limit })
+	testutil.WaitFor(t, testutil.Timeout, "all slots are taken", func() bool { return stalled.reads.Load() >= limit })
 	ended.Go(func() { NewDevice(healthy).ReadAt(nil, 0) })
-	testutil.WaitFor(t, testutil.Patience, "the other device answers", func() bool { return healthy.reads.Load() == 1 })
+	testutil.WaitFor(t, testutil.Timeout, "the other device answers", func() bool { return healthy.reads.Load() == 1 })
 	if n := stalled.reads.Load(); n != limit {
 		t.Errorf("%d reads wait for the disk, want %d", n, limit)
 	}

@@ -25,10 +25,10 @@ import (
 
 // Backend is a snapshot as a request.SparseBackend and a request.BitmapBackend.
 type Backend struct {
-	snap     *snapshot.Snapshot
-	name     string
-	writable bool
-	patience *report.Patience
+	snap        *snapshot.Snapshot
+	name        string
+	writable    bool
+	gracePeriod *report.GracePeriod
 
 	// submitMu orders the batches of all clients, so that a slow write cannot follow the copy that its client has sent
 	// again.
@@ -41,9 +41,9 @@ var (
 )
 
 // New returns the backend of a snapshot. patience decides whether its requests wait for a disk that hangs.
-func New(s *snapshot.Snapshot, patience *report.Patience) *Backend {
+func New(s *snapshot.Snapshot, timeout *report.GracePeriod) *Backend {
 	info := s.Info()
-	return &Backend{snap: s, name: info.Name, writable: info.Writable, patience: patience}
+	return &Backend{snap: s, name: info.Name, writable: info.Writable, gracePeriod: timeout}
 }
 
 // Writable reports whether the snapshot takes writes.
@@ -54,7 +54,7 @@ func (b *Backend) Size() int64 { return b.snap.Size() }
 
 // ReadAt fills p from off.
 func (b *Backend) ReadAt(p []byte, off int64) error {
-	return b.patience.RetryWhileHanging(func() error { return b.snap.ReadAt(p, off) })
+	return b.gracePeriod.RetryWhileHanging(func() error { return b.snap.ReadAt(p, off) })
 }
 
 // TryReadAt does nothing: the block maps are in files, so each read may wait for a disk.
@@ -65,7 +65,7 @@ func (b *Backend) Submit(ops []request.Op) error {
 	if !b.writable {
 		return fmt.Errorf("snapshot %s: %w", b.name, syscall.EROFS)
 	}
-	return b.patience.RetryWhileHanging(func() error { return b.submit(ops) })
+	return b.gracePeriod.RetryWhileHanging(func() error { return b.submit(ops) })
 }
 
 func (b *Backend) submit(ops []request.Op) error {

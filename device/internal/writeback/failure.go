@@ -11,7 +11,7 @@ import (
 )
 
 // judgeDisk takes the result of a cycle. It reports a failure of the disk when that hangs, or its errors have lasted for
-// Config.FailurePatience. Errors of other files say nothing about the disk. mu is held.
+// Config.FailureTimeout. Errors of other files say nothing about the disk. mu is held.
 func (w *Writeback) judgeDisk(err error) {
 	switch {
 	case err == nil:
@@ -22,7 +22,7 @@ func (w *Writeback) judgeDisk(err error) {
 		if w.failingSince.IsZero() {
 			w.failingSince = time.Now()
 		}
-		if report.IsHang(err) || time.Since(w.failingSince) >= w.cfg.FailurePatience {
+		if report.IsHang(err) || time.Since(w.failingSince) >= w.cfg.FailureTimeout {
 			w.rep.SetFailure(report.ByWriteback, err)
 		}
 	}
@@ -31,7 +31,7 @@ func (w *Writeback) judgeDisk(err error) {
 // pause waits before a failed cycle is repeated. It ends early when a hang or the patience with the disk ends.
 func (w *Writeback) pause(d time.Duration) {
 	w.mu.Lock()
-	if left := w.cfg.FailurePatience - time.Since(w.failingSince); left > 0 {
+	if left := w.cfg.FailureTimeout - time.Since(w.failingSince); left > 0 {
 		d = min(d, left)
 	}
 	w.mu.Unlock()

@@ -60,7 +60,7 @@ func (w *Writeback) checkHold() (held bool, due time.Duration) {
 	if !w.cfg.Writer.Held() {
 		return false, 0
 	}
-	look := max(w.cfg.HoldPatience/10, time.Millisecond)
+	look := max(w.cfg.HoldTimeout/10, time.Millisecond)
 	var why error
 	switch {
 	case w.cfg.LogFull():
@@ -76,7 +76,7 @@ func (w *Writeback) checkHold() (held bool, due time.Duration) {
 	if w.waitingSince.IsZero() {
 		w.waitingSince = time.Now()
 	}
-	if time.Since(w.waitingSince) < w.cfg.HoldPatience {
+	if time.Since(w.waitingSince) < w.cfg.HoldTimeout {
 		return true, look
 	}
 	w.cfg.Writer.EndHoldLocked(why)

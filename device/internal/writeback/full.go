@@ -30,11 +30,11 @@ func (w *Writeback) DiskFull() bool {
 }
 
 // DiskFullError is the error of writers that wait for writeback when the disk has been full for
-// Config.FullPatience; before that it is nil. Each failed cycle wakes them.
+// Config.FullTimeout; before that it is nil. Each failed cycle wakes them.
 func (w *Writeback) DiskFullError() error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if !isDiskFull(w.diskErr) || time.Since(w.diskFullSince) < w.cfg.FullPatience {
+	if !isDiskFull(w.diskErr) || time.Since(w.diskFullSince) < w.cfg.FullTimeout {
 		return nil
 	}
 	return w.NoSpaceError()

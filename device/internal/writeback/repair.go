@@ -116,5 +116,5 @@ func (w *Writeback) mayLose(ctx context.Context) bool {
 	if w.lackingSince.IsZero() {
 		w.lackingSince = time.Now()
 	}
-	return ctx.Err() == nil && time.Since(w.lackingSince) >= w.cfg.FailurePatience/2
+	return ctx.Err() == nil && time.Since(w.lackingSince) >= w.cfg.FailureTimeout/2
 }

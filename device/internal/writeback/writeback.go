@@ -37,9 +37,9 @@ type Config struct {
 	Jobs               int           // batches of disk writes in flight
 	Window             int64         // bytes of log that a cycle needs in the page cache at a time; 0: no limit
 	RetryMin, RetryMax time.Duration
-	HoldPatience       time.Duration
-	FullPatience       time.Duration
-	FailurePatience    time.Duration // how long errors must last to be a failure of the disk
+	HoldTimeout        time.Duration
+	FullTimeout        time.Duration
+	FailureTimeout     time.Duration // how long errors must last to be a failure of the disk
 
 	// LogFailed is called when the sync of a log that is being written has failed. It returns the error of the cycle.
 	LogFailed func(*logfile.Writer, error) error

@@ -21,11 +21,11 @@ func SyncMode(text string) (value.SyncMode, error) {
 		}
 	}
 	if words[0] == "near" {
-		patience := "100"
+		timeout := "100"
 		if len(words) > 2 {
-			patience = strings.Join(words[2:], " ")
+			timeout = strings.Join(words[2:], " ")
 		}
-		ms, err := WholeSpan(patience, time.Millisecond, value.MaxSyncPatience)
+		ms, err := WholeSpan(timeout, time.Millisecond, value.MaxSyncTimeout)
 		if err != nil {
 			return value.SyncMode{}, err
 		}

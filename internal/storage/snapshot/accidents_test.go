@@ -42,7 +42,7 @@ func (u unmounted) OpenFile(name string, flag int, perm fs.FileMode) (vfs.File, 
 
 // A missing directory ends nothing while the disk is unchanged. A write waits for it until a deadline.
 func TestDirectoryIsMountedLate(t *testing.T) {
-	for name, mountAfter := range map[string]time.Duration{"in time": mountPatience / 2, "too late": 2 * mountPatience} {
+	for name, mountAfter := range map[string]time.Duration{"in time": mountTimeout / 2, "too late": 2 * mountTimeout} {
 		t.Run(name, func(t *testing.T) { synctest.Test(t, func(t *testing.T) { testLateMount(t, mountAfter) }) })
 	}
 }
@@ -71,7 +71,7 @@ func testLateMount(t *testing.T, mountAfter time.Duration) {
 	w.open()
 	defer time.AfterFunc(mountAfter, func() { hidden.Store(false) }).Stop()
 	w.writeSome(3)
-	if mountAfter > mountPatience {
+	if mountAfter > mountTimeout {
 		w.wantEnded("kept", ByFileError)
 		return
 	}
@@ -239,7 +239,7 @@ func TestDirectoryHangs(t *testing.T) {
 			w.writeSome(3)
 			w.point()
 			released = make(chan struct{})
-			time.AfterFunc(3*mountPatience, func() { close(released) })
+			time.AfterFunc(3*mountTimeout, func() { close(released) })
 			defer func() { <-released }()
 			begin := time.Now()
 			if waiter != "reader" {
@@ -249,7 +249,7 @@ func TestDirectoryHangs(t *testing.T) {
 				must(t, w.opens(w.order[1]))
 			} else {
 				w.wantEnded("kept", ByFileError)
-				if time.Since(begin) != mountPatience {
+				if time.Since(begin) != mountTimeout {
 					t.Errorf("writeback has waited for %v", time.Since(begin))
 				}
 			}

@@ -45,7 +45,7 @@ func (s *Store) load() error {
 		}
 	}
 	if err := s.checkDirs(); err != nil {
-		s.missing.Store(&missingDir{err, time.Now().Add(mountPatience)})
+		s.missing.Store(&missingDir{err, time.Now().Add(mountTimeout)})
 		s.past.stored()
 		return err
 	}

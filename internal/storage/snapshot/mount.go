@@ -13,8 +13,8 @@ import (
 // snapshots without opening a file, and reads fail. The snapshots end only if the disk has to be overwritten.
 
 const (
-	mountPatience = 2 * time.Minute // after Open; longer than systemd waits for a mount
-	mountPoll     = 200 * time.Millisecond
+	mountTimeout = 2 * time.Minute // after Open; longer than systemd waits for a mount
+	mountPoll    = 200 * time.Millisecond
 )
 
 // missingDir describes a directory that Open has not found.
@@ -86,5 +86,5 @@ func (s *Store) hurry() (done func()) {
 
 // impatient reports whether a directory that does not answer counts as failed, because writeback has waited too long.
 func (s *Store) impatient() bool {
-	return s.waiting.Load() > 0 && time.Since(*s.stalled.Load()) >= mountPatience && !s.cfg.Protected()
+	return s.waiting.Load() > 0 && time.Since(*s.stalled.Load()) >= mountTimeout && !s.cfg.Protected()
 }

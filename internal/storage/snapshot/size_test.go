@@ -228,7 +228,7 @@ func TestLongSaveCanBeGivenUp(t *testing.T) {
 	s.period(0)
 	var deleting sync.WaitGroup
 	deleting.Go(func() {
-		testutil.WaitFor(t, testutil.Patience, "the first read", func() bool { return s.diskBytes.Load() > 0 })
+		testutil.WaitFor(t, testutil.Timeout, "the first read", func() bool { return s.diskBytes.Load() > 0 })
 		must(t, s.Delete("1"))
 	})
 	must(t, s.Save(t.Context(), maps.All(map[int64]int64{0: 256 << 30})))

@@ -121,7 +121,7 @@ func Open(cfg Config) *Store {
 	}
 	s := &Store{cfg: cfg, format: listFormat}
 	if cfg.DataDir != "" {
-		s.cfg.FS = timedfs.New(cfg.FS, cfg.DataDir, mountPatience, s.impatient)
+		s.cfg.FS = timedfs.New(cfg.FS, cfg.DataDir, mountTimeout, s.impatient)
 	}
 	s.open, s.endOpen = context.WithCancel(context.Background())
 	s.index = blockindex.New(blockindex.Config{FS: s.cfg.FS, Room: cfg.Room, Log: cfg.Log})

@@ -174,7 +174,7 @@ func (w *world) take(spec Spec) (*Snapshot, []byte) {
 
 func (w *world) awaitMerge() {
 	w.t.Helper()
-	testutil.WaitFor(w.t, testutil.Patience, "the end of the merge", func() bool {
+	testutil.WaitFor(w.t, testutil.Timeout, "the end of the merge", func() bool {
 		w.change.Lock()
 		defer w.change.Unlock()
 		return !w.merging

@@ -24,7 +24,7 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-const patience = testutil.Patience
+const timeout = testutil.Timeout
 
 func check(t testing.TB, err error) {
 	t.Helper()
@@ -90,7 +90,7 @@ func dial(t testing.TB, o nbdclient.Options) *nbdclient.Client {
 func TestClient(t *testing.T) {
 	for _, network := range []string{"unix", "tcp"} {
 		for _, simple := range []bool{false, true} {
-			ctx, cancel := context.WithTimeout(context.Background(), patience)
+			ctx, cancel := context.WithTimeout(context.Background(), timeout)
 			defer cancel()
 			srv, addr := serve(t, network, nbd.Export{Name: "a", Description: "first", Backend: nbd.NewMemory(1 << 20)}, nbd.Export{Name: "b", Backend: nbd.NewMemory(512)})
 			c := dial(t, nbdclient.Options{Network: network, Address: addr, Export: "a", Connections: 3, Simple: simple})
@@ -344,7 +344,7 @@ func TestKill(t *testing.T) {
 	if err := c.Flush(context.Background()); err == nil {
 		t.Error("Flush succeeded after Kill")
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
 	check(t, srv.Remove(ctx, "a"))
 }

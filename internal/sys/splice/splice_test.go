@@ -63,7 +63,7 @@ func startTransfer(t *testing.T, f *os.File, off, length, socketFlags int) trans
 
 // awaitQueued waits until the peer could read n bytes.
 func (x transfer) awaitQueued(t *testing.T, n int) {
-	testutil.WaitFor(t, testutil.Patience, "bytes in the socket", func() bool {
+	testutil.WaitFor(t, testutil.Timeout, "bytes in the socket", func() bool {
 		queued, err := unix.IoctlGetUint32(int(x.peer.Fd()), unix.SIOCINQ)
 		must(t, err)
 		return int(queued) >= n

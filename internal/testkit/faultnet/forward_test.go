@@ -81,7 +81,7 @@ func TestForward(t *testing.T) {
 			t.Fatalf("%d of %d bytes, %v", len(got), len(sent), err)
 		}
 	}
-	testutil.WaitFor(t, testutil.Patience, "the stream has ended", func() bool { return f.Streams() == 0 && n.Streams() == 0 })
+	testutil.WaitFor(t, testutil.Timeout, "the stream has ended", func() bool { return f.Streams() == 0 && n.Streams() == 0 })
 }
 
 // All streams of a link share its rate.
@@ -250,7 +250,7 @@ func TestForwardPackets(t *testing.T) {
 		last := byte(0)
 		p := make([]byte, 9)
 		for {
-			limit := testutil.Patience
+			limit := testutil.Timeout
 			if len(count) >= want {
 				limit = 300 * time.Millisecond
 			}

@@ -229,7 +229,7 @@ func TestCancelDrains(t *testing.T) {
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan error)
 	go func() { done <- load.Run(ctx, 0, w) }()
-	testutil.WaitFor(t, testutil.Patience, "eight requests in flight", func() bool { return len(j.Requests()) == 8 })
+	testutil.WaitFor(t, testutil.Timeout, "eight requests in flight", func() bool { return len(j.Requests()) == 8 })
 	cancel()
 	select {
 	case err := <-done:

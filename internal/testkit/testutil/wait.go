@@ -12,9 +12,9 @@ import (
 	"time"
 )
 
-// Patience is the time limit for tests that wait for another goroutine or process of this machine. It is long enough
+// Timeout is the time limit for tests that wait for another goroutine or process of this machine. It is long enough
 // for a busy machine.
-const Patience = 2 * time.Minute
+const Timeout = 2 * time.Minute
 
 const (
 	// pollShare is how many times longer WaitFor pauses than the condition has taken. A condition that starts a program

@@ -10,8 +10,8 @@ const (
 	minWindow = 16 << 10
 	// minQueue is the least wait in the queue of a line that the controller aims at. Shorter ones are noise.
 	minQueue = 25 * time.Millisecond
-	// patience is the number of rounds in a row after which the controller concludes that the line has changed.
-	patience = 3
+	// timeout is the number of rounds in a row after which the controller concludes that the line has changed.
+	timeout = 3
 	// drainRounds is the number of rounds with a full window after which the controller empties the queue once.
 	drainRounds = 50
 )
@@ -137,7 +137,7 @@ func (c *controller) double(s sample) {
 		guess := min(int64(float64(s.delivered)*c.base.Seconds()/s.elapsed.Seconds()), maxGuess)
 		c.window = max(c.window, guess, min(c.window+s.delivered, 2*s.underWay))
 	}
-	c.doubling = c.lateSamples <= patience
+	c.doubling = c.lateSamples <= timeout
 }
 
 func (c *controller) endRound(r round) {
@@ -171,7 +171,7 @@ func (c *controller) grow(r round) {
 	if r.roundTrip > c.base+c.queue()/4 {
 		c.calmRounds = 0
 	}
-	if c.calmRounds > patience {
+	if c.calmRounds > timeout {
 		c.calmRounds = 0
 		c.lateSamples = 0
 		c.doubling = true
@@ -187,7 +187,7 @@ func (c *controller) shrink(r round) {
 	}
 	c.retreat.rounds++
 	c.retreat.longest = max(c.retreat.longest, r.roundTrip)
-	hasYielded := c.retreat.rounds >= patience && c.previous.meanUnderWay() <= max(c.retreat.from/2, 2*minWindow)
+	hasYielded := c.retreat.rounds >= timeout && c.previous.meanUnderWay() <= max(c.retreat.from/2, 2*minWindow)
 	if hasYielded && r.roundTrip > c.retreat.longest*3/4 {
 		c.base = r.roundTrip
 		c.window = c.retreat.window

@@ -13,7 +13,7 @@ func TestMutants(t *testing.T) {
 		{Name: "a long queue does not shrink the window", File: "controller.go",
 			Old: "busy && r.roundTrip > c.goal()", New: "OLD && !ON"},
 		{Name: "the window does not double again on a wider line", File: "controller.go",
-			Old: "c.calmRounds > patience", New: "OLD && !ON"},
+			Old: "c.calmRounds > timeout", New: "OLD && !ON"},
 		{Name: "the controller yields to other senders without end", File: "controller.go",
 			Old: "if hasYielded", New: "OLD && !ON"},
 		{Name: "the queue is never emptied", File: "controller.go",

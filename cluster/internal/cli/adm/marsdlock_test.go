@@ -119,7 +119,7 @@ func TestInterruptedStart(t *testing.T) {
 	ctx, cancel := context.WithCancelCause(t.Context())
 	done := make(chan result)
 	go func() { done <- r.runContext(ctx, "detach", "r0") }()
-	testutil.WaitFor(t, testutil.Patience, "detach has set its switch", func() bool {
+	testutil.WaitFor(t, testutil.Timeout, "detach has set its switch", func() bool {
 		v, _ := os.Readlink(filepath.Join(r.root, "resource-r0/todo-hosta/attach"))
 		return v == "0"
 	})

@@ -143,7 +143,7 @@ func TestMergeClusterTimesOut(t *testing.T) {
 				t.Errorf("a failed merge leaves %s -> %s", path, v)
 			}
 		}
-		testutil.WaitFor(t, testutil.Patience, "the last probe is answered", func() bool { return r.link("local-hosta/probe") == "" })
+		testutil.WaitFor(t, testutil.Timeout, "the last probe is answered", func() bool { return r.link("local-hosta/probe") == "" })
 		if res := r.run("--timeout=1.5", "merge-cluster", "hostl", "10.9.1.1"); res.code != ExitTimeout || !strings.Contains(res.err, "taken back") {
 			t.Errorf("a second time: exit %d, want a timeout: %s", res.code, res.err)
 		}

@@ -105,8 +105,8 @@ func evacuate(ctx context.Context, s *session, args []string) error {
 		admin.EvacuateOptions{Options: s.options(), Pool: optPool.of(s), Lift: optLift.of(s), Live: optLive.of(s), MaxPause: optMaxPause.of(s)}))
 }
 
-// patience returns the value of --replace-after.
-func (j *job) patience() (time.Duration, error) {
+// timeout returns the value of --replace-after.
+func (j *job) timeout() (time.Duration, error) {
 	if optReplaceAfter.of(j) == "" || input.Key(optReplaceAfter.of(j)) == "off" {
 		return 0, nil
 	}
@@ -119,13 +119,13 @@ func (j *job) patience() (time.Duration, error) {
 
 func setCopies(ctx context.Context, j *job, copies int) error {
 	o := admin.CopiesOptions{Options: j.options()}
-	patience, err := j.patience()
+	timeout, err := j.timeout()
 	if err != nil {
 		return err
 	}
 	o.Pool, o.Spread = newSetting(optPool.of(j)), newSetting(optSpread.of(j))
 	if optReplaceAfter.given(j) {
-		o.ReplaceAfter = &patience
+		o.ReplaceAfter = &timeout
 	}
 	return errorOf(j.client().SetCopies(ctx, string(j.Res), copies, o))
 }

@@ -87,7 +87,7 @@ func createResource(ctx context.Context, j *job) (err error) {
 	case optOn.given(j):
 		o.Nodes = input.List(optOn.of(j))
 	}
-	if o.ReplaceAfter, err = j.patience(); err != nil {
+	if o.ReplaceAfter, err = j.timeout(); err != nil {
 		return err
 	} else if o.ReplaceAfter == 0 && optReplaceAfter.given(j) {
 		o.ReplaceAfter = -time.Second // refuses the default

@@ -112,7 +112,7 @@ func TestHandoverInterrupted(t *testing.T) {
 	done := make(chan result)
 	go func() { done <- r.runContext(ctx, "primary", "r0") }()
 	link := filepath.Join(r.root, "resource-r0/primary")
-	testutil.WaitFor(t, testutil.Patience, "hosta is no longer designated", func() bool {
+	testutil.WaitFor(t, testutil.Timeout, "hosta is no longer designated", func() bool {
 		v, _ := os.Readlink(link)
 		return v == symlinktree.NoHost
 	})

@@ -113,7 +113,7 @@ func (r *run) checkPeers(ctx context.Context) error {
 		return err
 	}
 	begun := r.s.Tree.Clock().Now()
-	for end := time.Now().Add(r.peerPatience); ; {
+	for end := time.Now().Add(r.peerTimeout); ; {
 		if _, err := r.s.Tree.Rescan(); err != nil {
 			return err
 		}
@@ -156,7 +156,7 @@ func (r *run) connected(ctx context.Context, peer string, since symlinktree.Stam
 // a node that joins receives the last heartbeat of a dead peer, and measures the silence from then on.
 func (r *run) alive(peer string, since symlinktree.Stamp) bool {
 	hasNewHeartbeat := schema.Time.Of(peer).Get(r.s.Tree) > since
-	return hasNewHeartbeat && r.s.Contact(r.s.Tree, peer).Within(r.peerPatience)
+	return hasNewHeartbeat && r.s.Contact(r.s.Tree, peer).Within(r.peerTimeout)
 }
 
 // checkPeer only warns of a silent peer, because this node may be its replacement.

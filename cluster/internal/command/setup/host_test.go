@@ -100,7 +100,7 @@ func (h *host) newRun(o Options) (*run, error) {
 	s := control.New("setup", options, h.env, h)
 	s.Consent = h.consent
 	return newRun(s, o, machine{output: h.output, synchronised: func() bool { return true }, fstab: h.path("fstab"), modules: h.dir,
-		peerPatience: testutil.Extended(time.Second)})
+		peerTimeout: testutil.Extended(time.Second)})
 }
 
 var errInjected = errors.New("injected failure")

@@ -23,11 +23,11 @@ type machine struct {
 	synchronised func() bool // NTP keeps the clock
 	fstab        string
 	modules      string        // the directory of the loaded drivers
-	peerPatience time.Duration // in which a peer tries to connect, and reports its failure
+	peerTimeout  time.Duration // in which a peer tries to connect, and reports its failure
 }
 
 func thisMachine() machine {
-	return machine{output: output, fstab: "/etc/fstab", modules: "/sys/module", peerPatience: 15 * time.Second,
+	return machine{output: output, fstab: "/etc/fstab", modules: "/sys/module", peerTimeout: 15 * time.Second,
 		synchronised: func() bool {
 			state, err := unix.Adjtimex(new(unix.Timex))
 			return err != nil || state != unix.TIME_ERROR

@@ -51,7 +51,7 @@ func (h *handover) facts() *planning.RunningHandover {
 	return &planning.RunningHandover{
 		Goal:          h.HandoverGoal,
 		Began:         h.began,
-		ProbesOverdue: time.Since(h.since) > probePatience,
+		ProbesOverdue: time.Since(h.since) > probeTimeout,
 		Expired:       h.ctx.Err() != nil,
 		Started:       h.started,
 		CaughtUp:      h.caughtUp,

@@ -61,11 +61,11 @@ func (p *Part) failHandover(goal planning.HandoverGoal, err error) {
 // startHandover gives the clients of this node an opening, so that they can stay.
 func (p *Part) startHandover(goal planning.HandoverGoal, list []remote.Opening) error {
 	now := p.Tree.Clock().Now()
-	patience := goal.Patience
+	timeout := goal.Patience
 	if goal.Order != 0 {
-		patience -= time.Duration(now - goal.Order)
+		timeout -= time.Duration(now - goal.Order)
 	}
-	if patience <= 0 {
+	if timeout <= 0 {
 		return errors.New("the order has expired")
 	}
 	if order := schema.OpenOrder.Of(p.Res, p.Node); !order.Exists(p.Tree) {
@@ -78,7 +78,7 @@ func (p *Part) startHandover(goal planning.HandoverGoal, list []remote.Opening) 
 		}
 	}
 	h := &handover{HandoverGoal: goal, r: p.Local, gate: p.Gate, engine: p.Engine(), began: now, since: time.Now(), result: make(chan error, 1)}
-	h.ctx, h.cancel = context.WithTimeout(context.Background(), patience)
+	h.ctx, h.cancel = context.WithTimeout(context.Background(), timeout)
 	p.live.running = h
 	p.live.published.To = goal.To
 	p.live.published.Began = now

@@ -61,7 +61,7 @@ func (p *Part) open(s *symlinktree.Snapshot, a remoteplan.BeginOpening) error {
 		layout = p.Layout()
 	}
 	c, err := forward.NewClient(forward.Config{Opening: id, Gate: p.Gate, Layout: layout, FS: p.MemoryFS, Path: p.memoryPath(),
-		ReadOnly: a.ReadOnly, Again: again, Connect: p.connect, Patience: p.Patience, Wake: p.Wake})
+		ReadOnly: a.ReadOnly, Again: again, Connect: p.connect, Timeout: p.Timeout, Wake: p.Wake})
 	if err == nil {
 		p.own = &opening{Client: c, id: id, layout: layout, adopted: c.State(),
 			readOnly: order.ReadOnly, looksReadOnly: order.LooksReadOnly}

@@ -33,7 +33,7 @@ type Config struct {
 	Rotate   func(logfile.Name) error
 	MemoryFS vfs.FS
 	Memory   string        // directory for the memory of a forward.Client
-	Patience time.Duration // see forward.Config
+	Timeout  time.Duration // see forward.Config
 	Retry    local.Backoff
 }
 
@@ -59,7 +59,7 @@ type Part struct {
 
 // New returns the part of a resource.
 func New(cfg Config) *Part {
-	gate := forward.NewGate(cfg.Node, cfg.Patience, cfg.Wake)
+	gate := forward.NewGate(cfg.Node, cfg.Timeout, cfg.Wake)
 	return &Part{Config: cfg, Gate: gate, Route: &forward.Route{Gate: gate},
 		claims: claimState{retry: local.Backoff{Min: 100 * time.Millisecond, Max: 2 * time.Second}}, stop: stopState{done: make(chan struct{})},
 		live: liveState{retry: local.Backoff{Min: time.Minute, Max: time.Hour}}}

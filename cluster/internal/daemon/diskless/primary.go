@@ -90,7 +90,7 @@ func (p *Part) grant(writer uint64, next logfile.Name) replica.Transition {
 	tracker := p.Lineage()
 	claimed := p.claims.holds && p.own == nil && p.Gate.Writer() == 0
 	return func(ctx context.Context) (func(), error) {
-		ctx, cancel := context.WithTimeout(ctx, p.DiskPatience)
+		ctx, cancel := context.WithTimeout(ctx, p.DiskGracePeriod)
 		defer cancel()
 		resume, err := p.Gate.Pause(ctx)
 		defer resume()

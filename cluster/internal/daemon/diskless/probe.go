@@ -10,8 +10,8 @@ import (
 	"mars/symlinktree"
 )
 
-// probePatience is how long a handover waits for the probe of an opener. After that the opener counts as silent.
-const probePatience = 2 * forward.Silence
+// probeTimeout is how long a handover waits for the probe of an opener. After that the opener counts as silent.
+const probeTimeout = 2 * forward.Silence
 
 // probe is the test whether this opener reaches the next primary of a live handover. Its methods accept nil.
 type probe struct {

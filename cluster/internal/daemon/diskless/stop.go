@@ -9,8 +9,8 @@ import (
 	"mars/internal/sys/wait"
 )
 
-// StopPatience is how long a stopping marsd waits for its handovers.
-const StopPatience = remoteplan.Patience
+// StopTimeout is how long a stopping marsd waits for its handovers.
+const StopTimeout = remoteplan.Timeout
 
 // stopState is the state of the handover before marsd stops.
 type stopState struct {

@@ -56,7 +56,7 @@ type contact struct {
 }
 
 // greet answers a greeting. A waiting instance is admitted if the other one does not greet within patience.
-func (l *instances) greet(in instance, c contact, now time.Time, patience time.Duration) admission {
+func (l *instances) greet(in instance, c contact, now time.Time, timeout time.Duration) admission {
 	switch {
 	case l.refused[in.epoch]:
 		return instanceRefused
@@ -85,7 +85,7 @@ func (l *instances) greet(in instance, c contact, now time.Time, patience time.D
 		return instanceWaits
 	case in.epoch == l.waiting && c.follows && c.since.After(l.since):
 		return l.choose(in.epoch, c)
-	case in.epoch == l.waiting && now.Sub(l.since) < patience:
+	case in.epoch == l.waiting && now.Sub(l.since) < timeout:
 		return instanceWaits
 	}
 	l.admitted, l.waiting = in.epoch, 0
@@ -130,7 +130,7 @@ type instancesByNode struct {
 }
 
 // greet answers a greeting, and reports whether an instance of the node was refused because of it.
-func (m *instancesByNode) greet(node string, in instance, c contact, patience time.Duration) (got admission, refused bool) {
+func (m *instancesByNode) greet(node string, in instance, c contact, timeout time.Duration) (got admission, refused bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.of == nil {
@@ -142,7 +142,7 @@ func (m *instancesByNode) greet(node string, in instance, c contact, patience ti
 		m.of[node] = l
 	}
 	was := l.admitted
-	got = l.greet(in, c, time.Now(), patience)
+	got = l.greet(in, c, time.Now(), timeout)
 	return got, got == instanceRefused || (was != 0 && l.refused[was])
 }
 
@@ -169,12 +169,12 @@ func (s *Set) admit(peer string, in transport.Hello) error {
 	}
 	// If the admitted instance still runs, it greets again within 3/2 RetryMax, on a busy machine later. Until then the
 	// waiting one does not become primary: see FirstContactDone.
-	patience := max(2*s.cfg.RetryMax, s.cfg.FirstContact)
+	timeout := max(2*s.cfg.RetryMax, s.cfg.FirstContact)
 	joined := symlinktree.Stamp(in.AddrStamp)
 	if in.UUID == symlinktree.AnyUUID {
 		joined = s.tree.Clock().Now() // it is joining now
 	}
-	got, refused := s.instances.greet(peer, instance{in.Epoch, joined}, c, patience)
+	got, refused := s.instances.greet(peer, instance{in.Epoch, joined}, c, timeout)
 	if got == instanceWaits || (refused && got == instanceAdmitted) {
 		s.followers.endStream(peer) // if it still runs, it greets again
 	}

@@ -12,7 +12,7 @@ import (
 // TestInstances: a restarted marsd is admitted, however its predecessor has ended. If two machines run under one name,
 // one of them is refused.
 func TestInstances(t *testing.T) {
-	const patience = 10
+	const timeout = 10
 	begin := time.Now()
 	type greeting struct {
 		epoch  uint64
@@ -40,7 +40,7 @@ func TestInstances(t *testing.T) {
 			var l instances
 			for i, g := range list {
 				at := func(s int) time.Time { return begin.Add(time.Duration(s) * time.Second) }
-				got := l.greet(instance{g.epoch, g.joined}, contact{g.stream >= 0, at(g.stream), g.copied != 0, g.copied, 0}, at(g.at), patience*time.Second)
+				got := l.greet(instance{g.epoch, g.joined}, contact{g.stream >= 0, at(g.stream), g.copied != 0, g.copied, 0}, at(g.at), timeout*time.Second)
 				if got != g.want {
 					t.Errorf("greeting %d of epoch %d: answer %d, want %d: %+v", i, g.epoch, got, g.want, l)
 				}
@@ -52,7 +52,7 @@ func TestInstances(t *testing.T) {
 // TestInstanceThatAnswers: after a start this node has a session with an instance that does not follow it yet. Another
 // instance waits, whether the first one has greeted or not.
 func TestInstanceThatAnswers(t *testing.T) {
-	const patience = 10 * time.Second
+	const timeout = 10 * time.Second
 	first, second := instance{epoch: 1}, instance{epoch: 2}
 	begin := time.Now()
 	for _, greeted := range []bool{false, true} {
@@ -60,7 +60,7 @@ func TestInstanceThatAnswers(t *testing.T) {
 			var l instances
 			greet := func(in instance, c contact, after time.Duration, want admission) {
 				t.Helper()
-				if got := l.greet(in, c, begin.Add(after), patience); got != want {
+				if got := l.greet(in, c, begin.Add(after), timeout); got != want {
 					t.Errorf("the first has greeted: %v, runs on: %v; epoch %d after %v: answer %d, want %d", greeted, runs, in.epoch, after, got, want)
 				}
 			}
@@ -73,7 +73,7 @@ func TestInstanceThatAnswers(t *testing.T) {
 				greet(first, contact{answers: 1}, 2*time.Second, instanceAdmitted)
 				greet(second, contact{answers: 1, follows: true, since: begin.Add(2 * time.Second)}, 3*time.Second, instanceRefused)
 			} else {
-				greet(second, contact{answers: 1}, patience, instanceAdmitted)
+				greet(second, contact{answers: 1}, timeout, instanceAdmitted)
 			}
 		}
 	}

@@ -59,8 +59,8 @@ type Config struct {
 	// ReadRate returns how many bytes a second a transfer may read from the disk; 0: no limit.
 	ReadRate func() int64
 
-	Poll     time.Duration // between two attempts, and between two updates of a status link
-	Patience time.Duration // how long a rewind waits for a member that makes no progress
+	Poll    time.Duration // between two attempts, and between two updates of a status link
+	Timeout time.Duration // how long a rewind waits for a member that makes no progress
 }
 
 // Past controls the past of one resource. Its methods can be called from any goroutine.

@@ -27,7 +27,7 @@ func (p *Past) fill(ctx context.Context, token string, report func(string)) (res
 	f := filler{Past: p, token: token, report: report}
 	begin := time.Now()
 	err = p.rewinder.await(ctx, func() (bool, error) { // the request can overtake its order
-		if err := f.checkOrder(); err == nil || time.Since(begin) > p.cfg.Patience {
+		if err := f.checkOrder(); err == nil || time.Since(begin) > p.cfg.Timeout {
 			return true, err
 		}
 		return false, nil

@@ -45,7 +45,7 @@ func (f *filler) receiveVolumes(ctx context.Context) error {
 		f.r.Wake()
 	})
 	defer context.AfterFunc(ctx, func() { end(context.Cause(ctx)) })()
-	late := time.AfterFunc(f.cfg.Patience, func() { end(errNoFeed) })
+	late := time.AfterFunc(f.cfg.Timeout, func() { end(errNoFeed) })
 	conn, err := acceptFeed(open, l, f.token)
 	late.Stop()
 	if err == nil {

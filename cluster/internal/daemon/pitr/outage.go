@@ -13,8 +13,8 @@ import (
 	"mars/internal/sys/wait"
 )
 
-// outagePatience is how long a rewind or a transfer that has begun waits for the other member.
-const outagePatience = time.Hour
+// outageTimeout is how long a rewind or a transfer that has begun waits for the other member.
+const outageTimeout = time.Hour
 
 // outageError is the error of a request that has not reached a member, or whose answer was lost.
 type outageError struct{ error }
@@ -75,8 +75,8 @@ func (s *supplier) tolerate(err error) error {
 		s.since = time.Now()
 		s.r.Log.Warn("the copy of the past waits for a member; restore it or its network", logkey.Peer, s.name, logkey.Err, err)
 	}
-	if time.Since(s.since) > outagePatience {
-		return fmt.Errorf("%s has not answered for %v: %w", s.name, outagePatience, err)
+	if time.Since(s.since) > outageTimeout {
+		return fmt.Errorf("%s has not answered for %v: %w", s.name, outageTimeout, err)
 	}
 	s.report(fmt.Sprintf("waiting for %s, which does not answer", s.name))
 	return nil

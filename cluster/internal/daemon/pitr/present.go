@@ -32,8 +32,8 @@ func AsksPresent(query url.Values) bool { return query.Has(presentKey) }
 // refusalPrefix begins the answer of a primary that refuses a mark. Any error counts as errNoPrimary.
 const refusalPrefix = "refused: "
 
-// patience returns how long a secondary waits for the primary, and then for its own replay.
-func (p *Past) patience() time.Duration { return 3 * max(p.cfg.Poll, time.Second) }
+// timeout returns how long a secondary waits for the primary, and then for its own replay.
+func (p *Past) timeout() time.Duration { return 3 * max(p.cfg.Poll, time.Second) }
 
 var errNoPrimary = errors.New("no primary answers")
 
@@ -103,7 +103,7 @@ func (p *Past) AskPrimary(ctx context.Context, name string) (logfile.Position, e
 
 // askBriefly returns the answer of a primary to a question that it answers within patience.
 func (p *Past) askBriefly(ctx context.Context, peer *transport.Peer, query url.Values) (string, error) {
-	ctx, cancel := context.WithTimeout(ctx, p.patience())
+	ctx, cancel := context.WithTimeout(ctx, p.timeout())
 	defer cancel()
 	var answer bytes.Buffer
 	err := peer.Past(ctx, string(p.r.Res), query, LimitedWriter(&answer, blockSize))
@@ -120,9 +120,9 @@ func (p *Past) checkComplete(ctx context.Context, eng *device.Engine, at time.Ti
 		return nil
 	}
 	// Without an answer of the primary, its next heartbeat can still cover a recent time.
-	patience := p.patience()
-	if present, err := p.AskPrimary(ctx, ""); err == nil || p.cfg.Now().Sub(at) < patience {
-		for end := time.Now().Add(patience); time.Now().Before(end) && ctx.Err() == nil; wait.Sleep(ctx, p.cfg.Poll/minPause) {
+	timeout := p.timeout()
+	if present, err := p.AskPrimary(ctx, ""); err == nil || p.cfg.Now().Sub(at) < timeout {
+		for end := time.Now().Add(timeout); time.Now().Before(end) && ctx.Err() == nil; wait.Sleep(ctx, p.cfg.Poll/minPause) {
 			if complete() || (err == nil && !extent.After(present, eng.Status().Applied)) {
 				return nil
 			}

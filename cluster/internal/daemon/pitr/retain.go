@@ -101,7 +101,7 @@ func (t *retainer) step() time.Duration {
 		return t.cfg.Poll
 	}
 	if len(t.refused) > 0 {
-		return min(t.cfg.Patience, snapshot.Interval(line.Policy)/2)
+		return min(t.cfg.Timeout, snapshot.Interval(line.Policy)/2)
 	}
 	return snapshot.Interval(line.Policy) / 2
 }
@@ -139,7 +139,7 @@ func (t *retainer) takePoint() {
 	if justFailed {
 		return
 	}
-	ctx, cancel := context.WithTimeout(t.ctx, t.cfg.Patience)
+	ctx, cancel := context.WithTimeout(t.ctx, t.cfg.Timeout)
 	defer cancel()
 	err = t.TakePoint(ctx)
 	if errors.Is(err, device.ErrState) || errors.Is(err, syscall.ESHUTDOWN) || errors.Is(err, snapshot.ErrDetached) || ctx.Err() != nil {

@@ -49,7 +49,7 @@ func (t *retainer) pinMarks() (err error) {
 		if failed {
 			t.refused[key] = last
 		}
-		if _, reachable := line.Cut(m.At); reachable && t.r.Engine() != nil && time.Since(last.tried) >= t.cfg.Patience {
+		if _, reachable := line.Cut(m.At); reachable && t.r.Engine() != nil && time.Since(last.tried) >= t.cfg.Timeout {
 			err = errors.Join(err, t.pin(key, m.Time.Time()))
 		}
 	}

@@ -273,7 +273,7 @@ func (w *rewinder) overwrite(ctx context.Context, eng *device.Engine, moment str
 	if result.Source == w.r.Node {
 		err = a.apply(ctx, func(ctx context.Context, out io.Writer) error { return w.serve(ctx, q, out) })
 	} else {
-		r := receiver{to: a, query: q, source: &supplier{Past: w.Past, name: result.Source, report: tell, startup: w.cfg.Patience}}
+		r := receiver{to: a, query: q, source: &supplier{Past: w.Past, name: result.Source, report: tell, startup: w.cfg.Timeout}}
 		err = r.run(ctx)
 	}
 	if err != nil {
@@ -284,8 +284,8 @@ func (w *rewinder) overwrite(ctx context.Context, eng *device.Engine, moment str
 	return nil
 }
 
-// usersPatience is how long a rewind waits until marsd has noticed that the last client has gone.
-const usersPatience = time.Second
+// usersTimeout is how long a rewind waits until marsd has noticed that the last client has gone.
+const usersTimeout = time.Second
 
 // closeDevice returns when the worker has removed the device.
 func (w *rewinder) closeDevice(ctx context.Context) error {
@@ -297,7 +297,7 @@ func (w *rewinder) closeDevice(ctx context.Context) error {
 	})
 	begin := time.Now()
 	return w.await(ctx, func() (bool, error) {
-		if w.inUse && time.Since(begin) >= usersPatience {
+		if w.inUse && time.Since(begin) >= usersTimeout {
 			return false, job.InUse.Errorf("the device is in use")
 		} else if w.inUse {
 			w.closing, w.inUse = true, false

@@ -216,7 +216,7 @@ func (p *Past) reach(ctx context.Context, q query) error {
 			return errors.New("it lags")
 		case at != last:
 			last, moved = at, time.Now()
-		case time.Since(moved) > p.cfg.Patience:
+		case time.Since(moved) > p.cfg.Timeout:
 			return fmt.Errorf("its replay stands at %v, and does not reach %v; marsadm why %s there names the cause", at, q.Since, p.r.Res)
 		}
 	}

@@ -27,8 +27,8 @@ import (
 // blockKey is the parameter with the offset of a block whose versions a member asks for.
 const blockKey = "block"
 
-// sparePatience is how long a read of a damaged block waits for one member.
-const sparePatience = 10 * time.Second
+// spareTimeout is how long a read of a damaged block waits for one member.
+const spareTimeout = 10 * time.Second
 
 // Spare is that of snapshot.Config.
 func (p *Past) Spare(at logfile.Position, off int64) iter.Seq[[]byte] {
@@ -49,7 +49,7 @@ func (p *Past) Spare(at logfile.Position, off int64) iter.Seq[[]byte] {
 
 // askVersions returns the versions of a block that a member has, one after the other.
 func (p *Past) askVersions(member string, at logfile.Position, off int64) []byte {
-	ctx, cancel := context.WithTimeout(p.ctx, sparePatience)
+	ctx, cancel := context.WithTimeout(p.ctx, spareTimeout)
 	defer cancel()
 	var answer bytes.Buffer
 	values := url.Values{blockKey: {fmt.Sprint(off)}, "since": {at.String()}}

@@ -79,7 +79,7 @@ func (s *supply) expire(m *openMoment) {
 			continue
 		}
 		rewind := s.store.Rewinding()
-		if s.open == m && (closing || rewind == nil || rewind.Info().Token != m.query.Token || time.Since(m.asked) > outagePatience) {
+		if s.open == m && (closing || rewind == nil || rewind.Info().Token != m.query.Token || time.Since(m.asked) > outageTimeout) {
 			s.drop()
 		}
 		open = s.open == m

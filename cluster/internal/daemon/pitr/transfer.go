@@ -65,7 +65,7 @@ func (m *mover) round() {
 		}
 	case m.ordered(own) && m.r.Member():
 		m.start(own.Transfer, func(ctx context.Context) { m.receive(ctx, own) })
-	case snapshot.Transfers(m.cfg.Store) && (!m.ordered(receiver) || time.Since(m.asked) > outagePatience):
+	case snapshot.Transfers(m.cfg.Store) && (!m.ordered(receiver) || time.Since(m.asked) > outageTimeout):
 		m.start(own.Transfer, func(context.Context) { m.end() })
 	case own.Transfer == "":
 		Publish(m.r, m.link(), schema.TransferReport{})
@@ -96,7 +96,7 @@ func (m *mover) end() {
 
 // serve answers a request of the replica that replaces this one.
 func (m *mover) serve(ctx context.Context, peer, request string, w io.Writer) error {
-	for end := time.Now().Add(m.patience()); ; wait.Sleep(ctx, m.cfg.Poll/minPause) { // the request can overtake its order
+	for end := time.Now().Add(m.timeout()); ; wait.Sleep(ctx, m.cfg.Poll/minPause) { // the request can overtake its order
 		if to, _ := schema.Placed.Of(m.r.Res).Get(m.r.Tree).Replacing(m.r.Node); to.Host == peer && m.ordered(to) {
 			break
 		} else if time.Now().After(end) || ctx.Err() != nil {
@@ -201,7 +201,7 @@ func (m *mover) adoptRetention(ctx context.Context, from string) error {
 	want = policy.LongerRetention(link.Get(m.r.Tree), want)
 	m.r.Put(link.To(want))
 	m.r.Wake()
-	for end := time.Now().Add(m.patience()); time.Now().Before(end) && ctx.Err() == nil; wait.Sleep(ctx, m.cfg.Poll/minPause) {
+	for end := time.Now().Add(m.timeout()); time.Now().Before(end) && ctx.Err() == nil; wait.Sleep(ctx, m.cfg.Poll/minPause) {
 		if line := m.store.Timeline(); len(line.Points) > 0 && schema.RetentionPolicy(line.Policy) == want {
 			return nil
 		}

@@ -109,12 +109,12 @@ func (x *Replicas) askInTurn(ctx context.Context, list []string, ask question) (
 				replies <- reply{m, use, err}
 			})
 		}
-		patience := nextAfter
+		timeout := nextAfter
 		if len(list) > 0 && x.isHeldBack(x.r.Tree, list[0]) {
-			patience = heldBackAfter
+			timeout = heldBackAfter
 		}
 		select {
-		case <-time.After(patience):
+		case <-time.After(timeout):
 		case got := <-replies:
 			if got.err != nil {
 				again = again || (isTemporary(got.err) && x.cfg.Alive()[got.member])

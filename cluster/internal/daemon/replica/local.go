@@ -19,9 +19,9 @@ import (
 // Local is a resource on this node. Its methods can be called from any goroutine.
 type Local struct {
 	*local.Replica
-	DiskPatience  time.Duration          // see cluster.Config
-	DiskDeadline  time.Duration          // see cluster.Config
-	DiscardZeroes func(disk string) bool // see cluster.Config
+	DiskGracePeriod time.Duration          // see cluster.Config
+	DiskDeadline    time.Duration          // see cluster.Config
+	DiscardZeroes   func(disk string) bool // see cluster.Config
 	// Confirmed reports whether all members have sent their links or are silent, and the disk still counts as the replica.
 	Confirmed func(*symlinktree.Snapshot) bool
 	Closing   atomic.Bool // marsd is stopping
@@ -57,12 +57,12 @@ func (r *Local) Delete(path string) {
 	}
 }
 
-// RetryWhileProgress calls f with DiskPatience as its limit, and again as long as progress has grown in that time. A
+// RetryWhileProgress calls f with DiskGracePeriod as its limit, and again as long as progress has grown in that time. A
 // marsd that stops calls it once.
 func (r *Local) RetryWhileProgress(ctx context.Context, progress func() int64, f func(context.Context) error) error {
 	for {
 		before := progress()
-		patient, cancel := context.WithTimeout(ctx, r.DiskPatience)
+		patient, cancel := context.WithTimeout(ctx, r.DiskGracePeriod)
 		err := f(patient)
 		late := patient.Err() != nil
 		cancel()

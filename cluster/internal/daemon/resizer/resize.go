@@ -41,8 +41,8 @@ type Resizer struct {
 	problems map[string]string            // why disks of further volumes could not be opened, by volume
 }
 
-// zeroingPatience is how long a designated member waits for the zeroing of its disk, in multiples of Scan.
-const zeroingPatience = 10
+// zeroingTimeout is how long a designated member waits for the zeroing of its disk, in multiples of Scan.
+const zeroingTimeout = 10
 
 // Prepare tells the engine the coming size. Zeroing waits for the links of the other members: if the tree was restored
 // from a backup, the disk can have data of a larger device. The facts are read afterwards, so that a record of the new
@@ -67,7 +67,7 @@ func (rs *Resizer) Prepare(s *symlinktree.Snapshot) {
 // Facts adds the layout of the engine, and how far it has zeroed the disks.
 func (rs *Resizer) Facts(f *plan.Facts, g device.GrowthStatus) {
 	z := plan.ZeroingFact{Ready: g.Ready, Progress: g.Progress, ReplayWaits: g.ReplayWaits}
-	z.Slow = !g.Since.IsZero() && time.Since(g.Since) > zeroingPatience*rs.Scan
+	z.Slow = !g.Since.IsZero() && time.Since(g.Since) > zeroingTimeout*rs.Scan
 	if g.Err != nil {
 		z.Failed = g.Err.Error()
 	}

@@ -12,7 +12,7 @@
 //   - A copy counts as equal or different only by digests of the same mark. Any other member is named with a reason.
 //   - All state that a run needs is in links, snapshots and digest files. A member resumes after a restart, and a new
 //     primary continues the run, with another mark if the first one is not in its history.
-//   - No member holds a run up for longer than Config.Patience without making progress.
+//   - No member holds a run up for longer than Config.Timeout without making progress.
 //   - A repair writes the content that has the remembered digest, or else that of the majority, unless the order forces
 //     another. Without both, the copy that agrees with the log of the primary wins.
 //   - A repair stores what it overwrites before it logs that range, or publishes that it has not.

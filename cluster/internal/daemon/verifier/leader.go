@@ -82,7 +82,7 @@ func (l *leader) resign() {
 	l.setAlarm(0)
 }
 
-// collect notes how the last step has ended. A member whose digests cannot be fetched for Patience is left out.
+// collect notes how the last step has ended. A member whose digests cannot be fetched for Timeout is left out.
 func (l *leader) collect() {
 	l.failure, l.job = l.job.err, nil
 	failing := l.failing.while(l.failure != nil)
@@ -94,7 +94,7 @@ func (l *leader) collect() {
 	l.retry.Fail(l.failure.Error(), l.r.Wake)
 	if fetch, ok := errors.AsType[*fetchError](l.failure); ok {
 		l.failure = nil // planLead must not end the run for it
-		if w := l.watches[fetch.member]; w != nil && failing >= l.cfg.Patience {
+		if w := l.watches[fetch.member]; w != nil && failing >= l.cfg.Timeout {
 			w.lost, l.failing = fetch.err.Error(), stopwatch{}
 		}
 	}
@@ -140,7 +140,7 @@ func (l *leader) facts(s *symlinktree.Snapshot, state verifystate.State) leadFac
 }
 
 func (e *env) survey(s *symlinktree.Snapshot) survey {
-	return survey{links: s, res: e.r.Res, primary: e.r.Node, alive: e.cfg.Alive(), maxDelay: e.cfg.Patience / 2}
+	return survey{links: s, res: e.r.Res, primary: e.r.Node, alive: e.cfg.Alive(), maxDelay: e.cfg.Timeout / 2}
 }
 
 // due reports whether the interval has passed since the last order. If it has not, the resource is woken then. The

@@ -99,7 +99,7 @@ func planLead(f leadFacts) leadPlan {
 		return f.markAgain(run) // the mark was lost in a failover
 	case run.KeyOnly && slices.ContainsFunc(f.members, func(m member) bool { return m.lacksKey }):
 		return f.markAgain(run) // a member went back to an earlier version, and computes other digests
-	case f.failure != "" && f.failing >= f.patience:
+	case f.failure != "" && f.failing >= f.timeout:
 		return f.abort(run)
 	}
 	c, settled := f.takeCensus()
@@ -164,7 +164,7 @@ func (f leadFacts) takeCensus() (c census, settled bool) {
 			c.participants = append(c.participants, participant{m.name, m.scan, source, m.isSilent()})
 		case m.lost != "":
 			c.absent = append(c.absent, absentee{m.name, schema.ReasonFailed, m.lost})
-		case m.blocked >= f.patience:
+		case m.blocked >= f.timeout:
 			c.absent = append(c.absent, absentee{name: m.name, reason: m.obstacle})
 		default:
 			return census{}, false
@@ -185,7 +185,7 @@ func (f leadFacts) exclusion(m member) (reason schema.VerifyReason, detail strin
 		return "", ""
 	case m.obstacle == schema.ReasonOldRelease, state != schema.ScanReads && m.obstacle != "" && m.blocked >= f.grace:
 		return m.obstacle, ""
-	case m.stalled >= f.patience:
+	case m.stalled >= f.timeout:
 		return cmp.Or(m.obstacle, schema.ReasonStalled), ""
 	}
 	return "", ""

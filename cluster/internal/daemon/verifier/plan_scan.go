@@ -9,7 +9,7 @@ import (
 )
 
 // limits are the times after which a run stops waiting. See Config.
-type limits struct{ grace, patience time.Duration }
+type limits struct{ grace, timeout time.Duration }
 
 // markSnapshot is a snapshot that this node has taken at a mark.
 type markSnapshot struct {
@@ -47,7 +47,7 @@ func planScan(f scanFacts) (p scanPlan) {
 			p.remove = append(p.remove, s.mark)
 		case s.mark == f.Run.Mark:
 			current = &f.snapshots[i]
-		case s.known >= f.patience: // its primary has died before it could publish the mark
+		case s.known >= f.timeout: // its primary has died before it could publish the mark
 			p.remove = append(p.remove, s.mark)
 		}
 	}

@@ -12,7 +12,7 @@ import (
 )
 
 var (
-	testLimits = limits{grace: 10 * time.Second, patience: 10 * time.Minute}
+	testLimits = limits{grace: 10 * time.Second, timeout: 10 * time.Minute}
 	markAt     = logfile.Position{Log: logfile.Name{Seq: 3, Host: "a"}, Offset: 4096}
 )
 

@@ -44,7 +44,7 @@ func (r *repairer) readOwn(ctx context.Context, spare []string, p []byte, off in
 	if len(spare) > 0 {
 		return read()
 	}
-	ctx, cancel := context.WithTimeout(ctx, r.cfg.Patience)
+	ctx, cancel := context.WithTimeout(ctx, r.cfg.Timeout)
 	defer cancel()
 	return snapshots.AwaitDisk(ctx, r.r, r.eng, read)
 }
@@ -56,7 +56,7 @@ func (r *repairer) failure(m string) error {
 	return r.failed[m]
 }
 
-// readMember reads from a member that has replayed the log up to since. It tries for Patience, because the member can lag
+// readMember reads from a member that has replayed the log up to since. It tries for Timeout, because the member can lag
 // and the network can fail. It tries for Grace if the member has another obstacle, or if a spare one has none.
 func (r *repairer) readMember(ctx context.Context, m string, spare []string, p []byte, off int64, since logfile.Position) error {
 	usable := func(m string) bool { return m == r.r.Node || (r.failure(m) == nil && r.checkSource(m, r.mark) == nil) }
@@ -75,7 +75,7 @@ func (r *repairer) readMember(ctx context.Context, m string, spare []string, p [
 			r.countWaiting(m, 1)
 			defer r.countWaiting(m, -1)
 		}
-		if stop || time.Since(begin) >= r.cfg.Patience || wait.Sleep(ctx, r.cfg.RetryMin) != nil {
+		if stop || time.Since(begin) >= r.cfg.Timeout || wait.Sleep(ctx, r.cfg.RetryMin) != nil {
 			return fmt.Errorf("read from %s: %w", m, err)
 		}
 	}

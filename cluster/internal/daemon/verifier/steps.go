@@ -91,7 +91,7 @@ func (e *env) mark(ctx context.Context, run schema.VerifyRun) (_ schema.VerifyRu
 	if eng == nil {
 		return run, errDetached
 	}
-	ctx, cancel := context.WithTimeout(ctx, e.cfg.Patience)
+	ctx, cancel := context.WithTimeout(ctx, e.cfg.Timeout)
 	defer cancel()
 	now := e.r.Tree.Clock().Now()
 	run.Mark = verifystate.Read(e.r.Tree, e.r.Res).NextToken(now)

@@ -34,8 +34,8 @@ type Config struct {
 
 	// Grace is how long a run waits for a member that cannot take part, and has not begun to read.
 	Grace time.Duration
-	// Patience is how long a run waits for any other member that makes no progress.
-	Patience           time.Duration
+	// Timeout is how long a run waits for any other member that makes no progress.
+	Timeout            time.Duration
 	Publish            time.Duration // shortest interval between two publications of the progress
 	RetryMin, RetryMax time.Duration // pauses after failures
 
@@ -202,7 +202,7 @@ func (v *Verifier) Doubt(accepted symlinktree.Stamp) (err error) {
 	return err
 }
 
-func (e *env) limits() limits { return limits{e.cfg.Grace, e.cfg.Patience} }
+func (e *env) limits() limits { return limits{e.cfg.Grace, e.cfg.Timeout} }
 
 // digestFile returns the path of the digests of this node.
 func (e *env) digestFile() string { return localFile(e.r, schema.DigestsFile) }

@@ -25,7 +25,7 @@ const (
 
 // ResyncsByItself reports whether marsd syncs a replica that cannot follow the log any more.
 func ResyncsByItself(t schema.Getter, r symlinktree.Resource) bool {
-	return schema.AutoResync.Of(r).Get(t) || pool.Patience(t, r) > 0
+	return schema.AutoResync.Of(r).Get(t) || pool.GracePeriod(t, r) > 0
 }
 
 // ReturnsByItself reports whether marsd on a member would begin that sync without a command.
@@ -36,7 +36,7 @@ func ReturnsByItself(t schema.Getter, r symlinktree.Resource, member string) boo
 	if buildtag.Has(t, member, buildtag.Level06) {
 		return ResyncsByItself(t, r)
 	}
-	return pool.Patience(t, r) > 0 && buildtag.Supports(t, member, schema.HoldsMembers) // 0.5 ignores auto-resync
+	return pool.GracePeriod(t, r) > 0 && buildtag.Supports(t, member, schema.HoldsMembers) // 0.5 ignores auto-resync
 }
 
 // StaysBehind reports whether a member keeps earlier data on purpose: it is protected or delayed.

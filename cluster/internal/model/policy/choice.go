@@ -34,8 +34,8 @@ const (
 
 // Limits for the silence of a member.
 const (
-	beginPatience  = time.Minute      // then it is not chosen
-	keeperPatience = 30 * time.Minute // then it is replaced, which costs a full image
+	beginGracePeriod  = time.Minute      // then it is not chosen
+	keeperGracePeriod = 30 * time.Minute // then it is replaced, which costs a full image
 )
 
 // Settings are a retention and an archive. A zero one is off.
@@ -87,11 +87,11 @@ type Member struct {
 // departs reports whether a member is about to go.
 func (m Member) departs() bool { return m.Drained || m.Leaves }
 
-func (m Member) patience() time.Duration {
+func (m Member) gracePeriod() time.Duration {
 	if m.Drained {
 		return failover.DrainLimit
 	}
-	return keeperPatience
+	return keeperGracePeriod
 }
 
 // Resource has the inputs of the choice.
@@ -129,7 +129,7 @@ func (r Resource) holds(k Kind, m Member) bool {
 
 // Keepers returns the members whose setting stands for the wish, apart from those that have been silent for long.
 func (r Resource) Keepers(k Kind) []Member {
-	return lists.Filter(r.Members, func(m Member) bool { return r.holds(k, m) && m.Silence < m.patience() })
+	return lists.Filter(r.Members, func(m Member) bool { return r.holds(k, m) && m.Silence < m.gracePeriod() })
 }
 
 // NeedsRelief reports whether the archive has writers, and all of them are about to go.
@@ -151,7 +151,7 @@ func (r Resource) candidates(k Kind) []Member {
 	able := lists.Filter(r.Members, func(m Member) bool {
 		canRetain := k == Retention && !m.Protected
 		canArchive := k == Archive && m.HasTarget && !m.Has(k)
-		return m.Able && m.Silence < beginPatience && (canRetain || canArchive)
+		return m.Able && m.Silence < beginGracePeriod && (canRetain || canArchive)
 	})
 	switch {
 	case len(r.Keepers(k)) == 0:
@@ -166,7 +166,7 @@ func (r Resource) candidates(k Kind) []Member {
 func (r Resource) Choose(k Kind) string {
 	able := r.candidates(k)
 	// A member that hears no primary gets no writes, and can be the one that is cut off.
-	cutOff := slices.ContainsFunc(r.Members, func(m Member) bool { return m.Primary && m.Silence >= beginPatience })
+	cutOff := slices.ContainsFunc(r.Members, func(m Member) bool { return m.Primary && m.Silence >= beginGracePeriod })
 	if !r.Wanted.Has(k) || len(able) == 0 || cutOff {
 		return ""
 	}
@@ -224,7 +224,7 @@ func (r Resource) Differing(k Kind) []Member {
 // NextChange returns the time after which further silence can change the choice; 0: it cannot.
 func (r Resource) NextChange() (after time.Duration) {
 	for _, m := range r.Members {
-		for _, limit := range []time.Duration{beginPatience, m.patience()} {
+		for _, limit := range []time.Duration{beginGracePeriod, m.gracePeriod()} {
 			if rest := limit - m.Silence; m.Silence > 0 && rest > 0 {
 				after = min(cmp.Or(after, rest), rest)
 			}

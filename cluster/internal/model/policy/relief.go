@@ -43,7 +43,7 @@ func (r Resource) Relief(t readonly.Tree, m Member) Relief {
 	relief := Relief{
 		Target:       cmp.Or(m.Archive.Target, r.Wanted.Archive.Target),
 		FirstWriters: lists.Map(first, func(other Member) string { return other.Host }),
-		FirstIsBack:  slices.ContainsFunc(first, func(other Member) bool { return !other.Drained && other.Silence < beginPatience }),
+		FirstIsBack:  slices.ContainsFunc(first, func(other Member) bool { return !other.Drained && other.Silence < beginGracePeriod }),
 		Filled:       schema.Wishes.Of(res, m.Host).Get(t).Filled,
 	}
 	if !m.HasMoment {

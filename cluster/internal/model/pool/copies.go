@@ -37,8 +37,8 @@ type Copy struct {
 // Away reports whether the state is one in which the copy is replaced.
 func (x Copy) Away() bool { return x.State == Silent || x.State == Lost || x.State == Left }
 
-// Patience returns the time after which marsd replaces a copy; 0 if it replaces none.
-func Patience(t schema.Getter, r symlinktree.Resource) time.Duration {
+// GracePeriod returns the time after which marsd replaces a copy; 0 if it replaces none.
+func GracePeriod(t schema.Getter, r symlinktree.Resource) time.Duration {
 	return time.Duration(max(0, schema.WantedCopies.Of(r).Get(t).ReplaceAfter)) * time.Second
 }
 
@@ -54,13 +54,13 @@ func (c Census) In(states ...CopyState) []Copy {
 }
 
 // Counted returns the copies that need no replacement. A copy needs one when it has been away for patience.
-func (c Census) Counted(patience time.Duration) []Copy {
-	return slices.DeleteFunc(slices.Clone(c.List), func(x Copy) bool { return x.Away() && x.For >= patience && !(x.Drained && x.State == Silent) })
+func (c Census) Counted(gracePeriod time.Duration) []Copy {
+	return slices.DeleteFunc(slices.Clone(c.List), func(x Copy) bool { return x.Away() && x.For >= gracePeriod && !(x.Drained && x.State == Silent) })
 }
 
 // Missing returns how many replicas have to be added for the number and the spread.
-func (c Census) Missing(patience time.Duration) int {
-	return max(0, c.Copies-Domains(c.Counted(patience)))
+func (c Census) Missing(gracePeriod time.Duration) int {
+	return max(0, c.Copies-Domains(c.Counted(gracePeriod)))
 }
 
 // Domains counts the copies, but those with the same label only once.

@@ -59,7 +59,7 @@ func replaced(t schema.Getter, r symlinktree.Resource, host string) bool {
 
 // MayGiveUp reports whether the administrator has asked for a replacement of the copy of a host.
 func MayGiveUp(t schema.Getter, r symlinktree.Resource, host string) bool {
-	return Patience(t, r) > 0 || replaced(t, r, host)
+	return GracePeriod(t, r) > 0 || replaced(t, r, host)
 }
 
 // ResyncRefused reports whether marsd on host has taken its invalidation back because of a loss. Only that node knows it.

@@ -15,8 +15,8 @@ import (
 	"mars/internal/format/schema"
 )
 
-// handoverPatience is how long a holder with a failed disk tries a live handover. It serves from a replica meanwhile.
-const handoverPatience = 2 * time.Minute
+// handoverTimeout is how long a holder with a failed disk tries a live handover. It serves from a replica meanwhile.
+const handoverTimeout = 2 * time.Minute
 
 // The actions of automatic failover.
 type (
@@ -108,7 +108,7 @@ func leaveFailedDisk(d *planning.Decision, standbys []schema.Standby) {
 	}
 	stays := slices.IndexFunc(standbys, func(s schema.Standby) bool { return !failover.Drained(d.Tree, s.Node) })
 	to := standbys[max(0, stays)].Node
-	d.Emit(OrderHandover{schema.LiveHandover{To: to, MaxPause: handoverPatience / 4, Patience: handoverPatience, IgnoreSync: true}})
+	d.Emit(OrderHandover{schema.LiveHandover{To: to, MaxPause: handoverTimeout / 4, Patience: handoverTimeout, IgnoreSync: true}})
 }
 
 // Transition is Decision.Transition for the actions that begin a log or a gap: StartLogging, SkipGap and BypassLog. It

@@ -67,7 +67,7 @@ func (f *Facts) continuesRelease() bool {
 // takesBack reports whether this member has released the role for one that cannot take it.
 func (f *Facts) takesBack() bool {
 	target, isMember := f.member(f.Primary)
-	gone := isMember && f.automatic() && f.Designation >= f.Record.Designation && target.Unheard >= f.patience(target)
+	gone := isMember && f.automatic() && f.Designation >= f.Record.Designation && target.Unheard >= f.timeout(target)
 	couldServe := f.Record.Holder == f.Node && f.Instance != 0
 	return couldServe && (f.refusesDesignation() || (gone && f.Unfit == ""))
 }
@@ -117,35 +117,35 @@ func (f *Facts) automatic() bool {
 	return f.Settings.Switch == schema.FailoverOn && f.SettingsStamp >= f.Record.Settings && f.QuorumAge >= f.Record.Limits.After
 }
 
-// patience returns after which silence a member has failed. One that has just reconnected gets time for its next beacon,
+// timeout returns after which silence a member has failed. One that has just reconnected gets time for its next beacon,
 // because its own vote can be what has restored the quorum.
-func (f *Facts) patience(m Member) time.Duration {
-	patience := f.Record.Limits.After
+func (f *Facts) timeout(m Member) time.Duration {
+	timeout := f.Record.Limits.After
 	if m.Restarts {
-		patience = max(patience, auto.RestartGrace)
+		timeout = max(timeout, auto.RestartGrace)
 	}
 	if m.Reconnected {
-		patience += auto.RestartGrace
+		timeout += auto.RestartGrace
 	}
-	return patience
+	return timeout
 }
 
 // cause returns why this standby has to take over now; "" if it must not.
 func (f *Facts) cause(holder Member) schema.TakeoverCause {
-	patience := f.patience(holder)
+	timeout := f.timeout(holder)
 	if slices.ContainsFunc(f.Members, f.precedes) {
-		patience += rankDelay
+		timeout += rankDelay
 	}
 	yields := f.drained(f.Node) && slices.ContainsFunc(f.Members, func(m Member) bool { return f.canClaim(m) && !f.drained(m.Node) })
 	if yields {
-		patience += drainedDelay
+		timeout += drainedDelay
 	}
 	switch {
 	case !f.automatic(), f.Primary == symlinktree.NoHost, f.AwaitsReboot():
 		return ""
-	case yields && holder.Unheard < patience && holder.Failing < drainedDelay:
+	case yields && holder.Unheard < timeout && holder.Failing < drainedDelay:
 		return ""
-	case holder.Failure == "" && holder.Unheard >= patience:
+	case holder.Failure == "" && holder.Unheard >= timeout:
 		return schema.CauseSilence
 	}
 	return holder.Failure

@@ -205,7 +205,7 @@ func (f *Facts) delaysWrites(m Member) bool {
 // the death of the holder. Mode sync needs them as copies. A holder whose storage fails needs a successor, and can vote
 // for it.
 func (f *Facts) waitsInVain() bool {
-	patience := max(auto.VoterSilence, auto.DropAfter(f.Record.Limits, f.Settings))
+	timeout := max(auto.VoterSilence, auto.DropAfter(f.Record.Limits, f.Settings))
 	needsSuccessor := f.Failed || f.DiskFails
-	return f.Record.Limits.Sync == 0 && f.MajoritySilence > patience && !needsSuccessor
+	return f.Record.Limits.Sync == 0 && f.MajoritySilence > timeout && !needsSuccessor
 }

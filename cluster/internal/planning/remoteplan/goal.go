@@ -13,8 +13,8 @@ import (
 
 // This file decides when marsd moves the role, and to which member.
 
-// Patience is how long the primary tries a handover that has no order.
-const Patience = 30 * time.Second
+// Timeout is how long the primary tries a handover that has no order.
+const Timeout = 30 * time.Second
 
 // goal returns the handover that a designated primary should make.
 func (p *planner) goal() planning.HandoverGoal {
@@ -35,7 +35,7 @@ func (p *planner) goal() planning.HandoverGoal {
 		goal.LiveHandover = urgent(remote.HandedBy(p.Tree, p.Res, p.node))
 	case p.Live.FollowTo != "":
 		goal.Cause = planning.WriterMoved
-		goal.LiveHandover = schema.LiveHandover{To: p.Live.FollowTo, MaxPause: remote.DefaultMaxPause, Patience: Patience}
+		goal.LiveHandover = schema.LiveHandover{To: p.Live.FollowTo, MaxPause: remote.DefaultMaxPause, Patience: Timeout}
 	}
 	return goal
 }
@@ -48,7 +48,7 @@ func (p *planner) isStranded(o remote.Opening) bool {
 
 // urgent returns a handover without which an application would stand still. So it may pause for long, and restart a sync.
 func urgent(to string) schema.LiveHandover {
-	return schema.LiveHandover{To: to, MaxPause: Patience / 2, Patience: Patience, IgnoreSync: true}
+	return schema.LiveHandover{To: to, MaxPause: Timeout / 2, Patience: Timeout, IgnoreSync: true}
 }
 
 // beforeStop returns the handover of a stopping primary; zero if none is needed or possible. It prefers the newest opener.

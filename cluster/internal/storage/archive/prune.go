@@ -18,8 +18,8 @@ import (
 // noticePeriod is the time between the announcement and the deletion of an object, in which running restores can end.
 const noticePeriod = 24 * time.Hour
 
-// uploadPatience is how long the parts of an unfinished image stay after the last one.
-const uploadPatience = 7 * 24 * time.Hour
+// uploadTimeout is how long the parts of an unfinished image stay after the last one.
+const uploadTimeout = 7 * 24 * time.Hour
 
 // NoteInterval returns how often the writer of an archive prunes it, and stores a note as a sign of life.
 func NoteInterval(p Policy) time.Duration { return min(24*time.Hour, p.Keep/2) }
@@ -219,7 +219,7 @@ func (p *pruner) findActive(ctx context.Context) error {
 		}
 		for _, set := range []partSet{s.parts, open} {
 			for _, e := range set {
-				p.active[id] = p.active[id] || !p.older(e, uploadPatience)
+				p.active[id] = p.active[id] || !p.older(e, uploadTimeout)
 			}
 		}
 	}

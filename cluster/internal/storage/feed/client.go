@@ -12,16 +12,16 @@ import (
 
 // Client is the side of marsadm. It is safe for concurrent use. All errors wrap ErrBroken, and the first one stays.
 type Client struct {
-	conn     net.Conn
-	patience time.Duration
+	conn    net.Conn
+	timeout time.Duration
 
 	mu  sync.Mutex // held for a request and its answer
 	err error
 }
 
 // NewClient greets marsd. A request that marsd does not take within patience fails with os.ErrDeadlineExceeded.
-func NewClient(conn net.Conn, token string, patience time.Duration) *Client {
-	c := &Client{conn: conn, patience: patience}
+func NewClient(conn net.Conn, token string, timeout time.Duration) *Client {
+	c := &Client{conn: conn, timeout: timeout}
 	_ = c.exchange(nil, []byte(greeting(token))) // the next request returns the error
 	return c
 }
@@ -33,7 +33,7 @@ func (c *Client) exchange(answer []byte, parts ...[]byte) error {
 	if c.err != nil {
 		return c.err
 	}
-	err := c.conn.SetDeadline(time.Now().Add(c.patience))
+	err := c.conn.SetDeadline(time.Now().Add(c.timeout))
 	if err == nil {
 		_, err = (*net.Buffers)(&parts).WriteTo(c.conn)
 	}

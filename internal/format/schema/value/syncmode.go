@@ -17,8 +17,8 @@ type SyncMode struct {
 
 // Limits of a SyncMode.
 const (
-	MaxSyncMembers  = 64
-	MaxSyncPatience = time.Hour
+	MaxSyncMembers = 64
+	MaxSyncTimeout = time.Hour
 )
 
 func (m SyncMode) String() string {
@@ -51,8 +51,8 @@ func ParseSyncMode(s string) (SyncMode, error) {
 	}
 	if want > 2 {
 		ms, err := strconv.Atoi(f[2])
-		if err != nil || ms < 1 || int64(ms) > MaxSyncPatience.Milliseconds() {
-			return bad(fmt.Sprintf("milliseconds are not 1 to %d", MaxSyncPatience.Milliseconds()))
+		if err != nil || ms < 1 || int64(ms) > MaxSyncTimeout.Milliseconds() {
+			return bad(fmt.Sprintf("milliseconds are not 1 to %d", MaxSyncTimeout.Milliseconds()))
 		}
 		m.Patience = time.Duration(ms) * time.Millisecond
 	}

@@ -58,8 +58,8 @@ func Contents(ctx context.Context, s *control.Session, src Source) (list []Store
 	return list, err
 }
 
-// lookPatience limits each step of WithData, because a target that hangs must not hold up a creation.
-const lookPatience = 15 * time.Second
+// lookTimeout limits each step of WithData, because a target that hangs must not hold up a creation.
+const lookTimeout = 15 * time.Second
 
 // WithData returns those of some resources of which a named target of this node has data, from any cluster. A directory
 // that cannot be read counts. It needs no restore key.
@@ -76,7 +76,7 @@ func WithData(ctx context.Context, s *control.Session, target string, resources 
 		return nil, err
 	}
 	defer st.Close()
-	listing, cancel := context.WithTimeout(ctx, lookPatience)
+	listing, cancel := context.WithTimeout(ctx, lookTimeout)
 	defer cancel()
 	if !store.IsS3(named.Address) {
 		if err := st.Check(listing); err != nil { // a missing mount looks empty
@@ -87,7 +87,7 @@ func WithData(ctx context.Context, s *control.Session, target string, resources 
 	if err != nil {
 		return nil, err
 	}
-	reading, cancel := context.WithTimeout(ctx, lookPatience)
+	reading, cancel := context.WithTimeout(ctx, lookTimeout)
 	defer cancel()
 	return lists.Filter(resources, func(resource string) bool {
 		return slices.ContainsFunc(archive.DirsOf(dirs, resource), func(dir string) bool {

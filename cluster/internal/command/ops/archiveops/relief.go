@@ -55,7 +55,7 @@ func AwaitRelief(ctx context.Context, s *control.Session, gone []string, began t
 		if j.State == setting.OnItsWay {
 			lastPending = s.Env.Clock()
 		}
-		givenUp := j.Final || s.Env.Clock().Sub(lastPending) > handOverPatience
+		givenUp := j.Final || s.Env.Clock().Sub(lastPending) > handOverTimeout
 		return j.State == setting.Met || givenUp, j.Cause
 	})
 	return JudgeWithout(s, gone), err

@@ -293,7 +293,7 @@ func HandOver(ctx context.Context, s *control.Session, from, to string) error {
 			err = refuse("it has its own in " + state.Target)
 		case state.Problem == "" || failing.IsZero():
 			failing = s.Env.Clock()
-		case s.Env.Clock().Sub(failing) > handOverPatience:
+		case s.Env.Clock().Sub(failing) > handOverTimeout:
 			err = refuse(state.Problem)
 		}
 		return state.From != 0 && err == nil, cmp.Or(state.Problem, "it uploads"), err
@@ -307,5 +307,5 @@ func HandOver(ctx context.Context, s *control.Session, from, to string) error {
 	return err
 }
 
-// handOverPatience is how long the new replica may report a problem. Its next attempt follows within that time.
-const handOverPatience = 5 * time.Second
+// handOverTimeout is how long the new replica may report a problem. Its next attempt follows within that time.
+const handOverTimeout = 5 * time.Second

@@ -22,8 +22,8 @@ import (
 
 const (
 	minVoters = 3
-	// electionPatience is how long the voters may lack a leader before their quorum counts as lost.
-	electionPatience = 8 * time.Second
+	// electionTimeout is how long the voters may lack a leader before their quorum counts as lost.
+	electionTimeout = 8 * time.Second
 )
 
 // SetVoters makes the sorted nodes the voters, and waits until each one votes. No nodes end the group.
@@ -76,7 +76,7 @@ func planVoters(ctx context.Context, s *control.Session, nodes, silent []string)
 	judge := func(t schema.Getter) auto.Quorum {
 		return auto.QuorumOf(t, func(node string) bool { return slices.Contains(silent, node) || s.Status().Silent(node) })
 	}
-	short, cancel := s.Within(ctx, electionPatience)
+	short, cancel := s.Within(ctx, electionTimeout)
 	defer cancel()
 	err := s.Await(short, s.Command+" on "+s.Node, "the voters have a quorum", voterDirs(s), func(t *symlinktree.Snapshot) (bool, string) {
 		return judge(t).Exists, ""

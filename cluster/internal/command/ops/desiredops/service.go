@@ -87,15 +87,15 @@ func (w worker) guardMounts(goals []desiredrules.Goal) {
 	}
 }
 
-// answerPatience is how long apply waits for the members to check the keys of a service.
-const answerPatience = 3 * time.Second
+// answerTimeout is how long apply waits for the members to check the keys of a service.
+const answerTimeout = 3 * time.Second
 
 // awaitServiceAnswers lets apply, and each command after it, know whether the members allow the service.
 func (w worker) awaitServiceAnswers(ctx context.Context) {
 	if w.DryRun || !service.Wanted(w.Tree, w.Res).Exists() {
 		return
 	}
-	ctx, cancel := w.Within(ctx, answerPatience)
+	ctx, cancel := w.Within(ctx, answerTimeout)
 	defer cancel()
 	err := w.AwaitChecked(ctx, "the members have checked the service", func(t *symlinktree.Snapshot) (bool, string, error) {
 		awaited := lists.Filter(symlinktree.Members(t, w.Res), func(m string) bool {

@@ -22,8 +22,8 @@ import (
 // pollsPerJudgment makes the wait for wishes slower than others, because each of its rounds is a whole report.
 const pollsPerJudgment = 25
 
-// blockedPatience is how long AwaitWishes tolerates a wish that needs a command, because reports lag behind changes.
-const blockedPatience = 5 * time.Second
+// blockedTimeout is how long AwaitWishes tolerates a wish that needs a command, because reports lag behind changes.
+const blockedTimeout = 5 * time.Second
 
 // unmetOf returns the judgments of status about the resources and the voters of a file.
 func unmetOf(s *control.Session, file desired.State) (list []status.WishReport) {
@@ -85,7 +85,7 @@ func AwaitWishes(ctx context.Context, s *control.Session, text []byte) (unmet []
 		if !slices.ContainsFunc(unmet, needsCommand) {
 			lastHopeful = s.Env.Clock()
 		}
-		return len(unmet) == 0 || s.Env.Clock().Sub(lastHopeful) > blockedPatience, describeWishes(unmet)
+		return len(unmet) == 0 || s.Env.Clock().Sub(lastHopeful) > blockedTimeout, describeWishes(unmet)
 	})
 	var timeout *refusal.TimeoutError
 	if errors.As(err, &timeout) {

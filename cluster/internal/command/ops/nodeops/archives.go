@@ -24,8 +24,8 @@ const maxNamed = 5
 // maxReliefWait is the longest wait for first images, which can take days.
 const maxReliefWait = 5 * time.Minute
 
-// reliefPatience leaves at least half of the remaining time to the other steps of a drain.
-func reliefPatience(ctx context.Context, timeout time.Duration) time.Duration {
+// reliefTimeout leaves at least half of the remaining time to the other steps of a drain.
+func reliefTimeout(ctx context.Context, timeout time.Duration) time.Duration {
 	if end, ok := ctx.Deadline(); ok {
 		timeout = time.Until(end)
 	}
@@ -42,7 +42,7 @@ func (r *Run) relieveArchives(ctx context.Context) error {
 	if len(typed) > 0 {
 		r.s.Warn("the archive of %s has no wish, so it stands still while its member is off", wording.Names(typed, maxNamed))
 	}
-	limited, cancel := r.s.Within(ctx, reliefPatience(ctx, r.s.Timeout))
+	limited, cancel := r.s.Within(ctx, reliefTimeout(ctx, r.s.Timeout))
 	defer cancel()
 	gone := lists.Filter(symlinktree.Hosts(r.s.Tree), func(node string) bool {
 		return slices.Contains(r.Nodes, node) || failover.Drained(r.s.Tree, node)

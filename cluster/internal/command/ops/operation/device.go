@@ -49,8 +49,8 @@ func AwaitFree(ctx context.Context, s *control.Session, host string, force bool)
 	return rules.CheckUnused(s.Tree, s.Res, host, force)
 }
 
-// openingPatience limits AwaitOpenings.
-const openingPatience = time.Minute
+// openingTimeout limits AwaitOpenings.
+const openingTimeout = time.Minute
 
 // AwaitOpenings waits for the end of a live handover, and of the unused openings that end by themselves.
 func AwaitOpenings(ctx context.Context, s *control.Session) error {
@@ -63,9 +63,9 @@ func AwaitOpenings(ctx context.Context, s *control.Session) error {
 		moving := false
 		if len(list) > 0 && primary.State == schema.Present && !s.Status().Silent(primary.V) {
 			handsOver := remote.Serving(t, s.Res).To != ""
-			moving = handsOver || (!schema.DeviceOn.Of(s.Res, primary.V).Get(t) && s.Age(primary.Stamp) < openingPatience)
+			moving = handsOver || (!schema.DeviceOn.Of(s.Res, primary.V).Get(t) && s.Age(primary.Stamp) < openingTimeout)
 		}
-		return (!ending && !moving) || s.Env.Clock().Sub(begin) > openingPatience, "marsd is working on it", nil
+		return (!ending && !moving) || s.Env.Clock().Sub(begin) > openingTimeout, "marsd is working on it", nil
 	}
 	if done, _, _ := settled(s.Tree.Snapshot()); done {
 		return nil

@@ -91,8 +91,8 @@ func warnOfFailedAttempt(s *control.Session, t *symlinktree.Snapshot) bool {
 	return len(reasons) > 0
 }
 
-// fusePatience limits how long a command waits for the device of attach-fuse after the socket is ready.
-const fusePatience = 20 * time.Second
+// fuseTimeout limits how long a command waits for the device of attach-fuse after the socket is ready.
+const fuseTimeout = 20 * time.Second
 
 // AwaitFuse waits for the block device if attach-fuse has asked for one on this node, so that the next command can
 // mount it. The role does not depend on that device, so a failure is only a warning.
@@ -103,9 +103,9 @@ func AwaitFuse(ctx context.Context, s *control.Session) error {
 	return AwaitBlockDeviceBriefly(ctx, s, "the block device of attach-fuse")
 }
 
-// AwaitBlockDeviceBriefly is AwaitBlockDevice that only warns after fusePatience. what names the device.
+// AwaitBlockDeviceBriefly is AwaitBlockDevice that only warns after fuseTimeout. what names the device.
 func AwaitBlockDeviceBriefly(ctx context.Context, s *control.Session, what string) error {
-	ctx, cancel := s.Within(ctx, fusePatience)
+	ctx, cancel := s.Within(ctx, fuseTimeout)
 	defer cancel()
 	err := AwaitBlockDevice(ctx, s)
 	if late := (*refusal.TimeoutError)(nil); errors.As(err, &late) {
@@ -164,7 +164,7 @@ func DetachFuse(ctx context.Context, s *control.Session) error {
 	err := s.Await(ctx, s.Where(), "the block device is gone", []string{s.Res.Dir(), schema.StatusDir.Of(s.Res, s.Host).Path},
 		func(t *symlinktree.Snapshot) (bool, string) {
 			users = blockUsers(s, t)
-			return !hasFuse(s, t) || (users != "" && s.Env.Clock().Sub(begin) > userPatience), DeviceProblem(s, t)
+			return !hasFuse(s, t) || (users != "" && s.Env.Clock().Sub(begin) > userTimeout), DeviceProblem(s, t)
 		})
 	if err != nil || !hasFuse(s, s.Tree.Snapshot()) {
 		return err
@@ -180,8 +180,8 @@ func DetachFuse(ctx context.Context, s *control.Session) error {
 	return refusal.InUse.New("umount it", "the block device is in use on %s: %s", s.Host, users)
 }
 
-// userPatience is how long detach-fuse waits for brief users of a device, such as udev.
-const userPatience = 2 * time.Second
+// userTimeout is how long detach-fuse waits for brief users of a device, such as udev.
+const userTimeout = 2 * time.Second
 
 // blockUsers returns the users of the block device, "" if there are none.
 func blockUsers(s *control.Session, t *symlinktree.Snapshot) string {

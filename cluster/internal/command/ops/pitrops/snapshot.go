@@ -129,8 +129,8 @@ func warnMissingVolumes(s *control.Session, taken status.SnapshotReport, lacked 
 	}
 }
 
-// releasePatience limits the wait for the deletion of a temporary snapshot, which also follows an interruption.
-const releasePatience = time.Minute
+// releaseTimeout limits the wait for the deletion of a temporary snapshot, which also follows an interruption.
+const releaseTimeout = time.Minute
 
 // WithSnapshot takes a temporary snapshot, calls use, and deletes the snapshot. ctx limits only the wait for it. If the
 // snapshot has ended meanwhile, the error says so, and the result of use is worthless. A dry run does not call use.
@@ -149,7 +149,7 @@ func WithSnapshot(ctx context.Context, s *control.Session, o SnapshotOptions, us
 		return refusal.New("", "marsd cannot export the snapshot: %s", taken.Problem)
 	}
 	use(taken)
-	ctx, cancel := s.Within(context.Background(), releasePatience)
+	ctx, cancel := s.Within(context.Background(), releaseTimeout)
 	defer cancel()
 	var a schema.SnapshotAnswer
 	if err = r.write(schema.OrderRelease); err == nil {
@@ -259,15 +259,15 @@ func AwaitSnapshotDevices(ctx context.Context, s *control.Session) error {
 	return err
 }
 
-// recountUsers lets marsd search for the users of its devices now. By itself it can take longer than usersPatience.
+// recountUsers lets marsd search for the users of its devices now. By itself it can take longer than usersTimeout.
 func recountUsers(s *control.Session) {
 	if err := s.Trigger(control.ExchangeChanges); err != nil {
 		s.Detail("%v", err)
 	}
 }
 
-// usersPatience is how long a command waits until marsd has noticed that the last user of a snapshot has ended.
-const usersPatience = 3 * time.Second
+// usersTimeout is how long a command waits until marsd has noticed that the last user of a snapshot has ended.
+const usersTimeout = 3 * time.Second
 
 // CheckSnapshotsUnused refuses to close a disk without Force while one of its snapshots is in use.
 func CheckSnapshotsUnused(ctx context.Context, s *control.Session) error {
@@ -281,7 +281,7 @@ func CheckSnapshotsUnused(ctx context.Context, s *control.Session) error {
 	}
 	if !s.DryRun {
 		recountUsers(s)
-		ctx, cancel := s.Within(ctx, usersPatience)
+		ctx, cancel := s.Within(ctx, usersTimeout)
 		defer cancel()
 		err := s.Await(ctx, s.Where(), "no snapshot is in use", []string{schema.StatusDir.Of(s.Res, s.Host).Path},
 			func(t *symlinktree.Snapshot) (bool, string) {

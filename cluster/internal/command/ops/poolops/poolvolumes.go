@@ -47,7 +47,7 @@ func onPrimary(ctx context.Context, s *control.Session, name string,
 // awaitBriefly gives the running replicas a moment, until missing returns "" for their hosts. The rules refuse the
 // command if that is not enough.
 func awaitBriefly(ctx context.Context, s *control.Session, what string, silent []string, missing func(host string) string) {
-	ctx, cancel := s.Within(ctx, volumeops.RolePatience)
+	ctx, cancel := s.Within(ctx, volumeops.RoleTimeout)
 	defer cancel()
 	err := awaitReplicas(ctx, s, what, pool.AwaitedReplicas(s.Tree, s.Res), func(r schema.PlacedReplica) string {
 		if slices.Contains(silent, r.Host) || !schema.IsAttached.Of(s.Res, r.Host).Get(s.Tree) {

@@ -20,8 +20,8 @@ import (
 	"mars/symlinktree"
 )
 
-// maxPatience is how long the primary slows its writer down for one handover.
-const maxPatience = 2 * time.Minute
+// maxTimeout is how long the primary slows its writer down for one handover.
+const maxTimeout = 2 * time.Minute
 
 // Live makes the host primary while the device stays open. A maxPause of 0 is the default.
 func Live(ctx context.Context, s *control.Session, maxPause time.Duration, ignoreSync bool) error {
@@ -52,7 +52,7 @@ func Live(ctx context.Context, s *control.Session, maxPause time.Duration, ignor
 	}
 	operation.WarnServesDefect(s)
 	link := schema.LiveOrder.Of(s.Res)
-	order := schema.LiveHandover{To: s.Host, MaxPause: maxPause, Patience: maxPatience, IgnoreSync: ignoreSync}
+	order := schema.LiveHandover{To: s.Host, MaxPause: maxPause, Patience: maxTimeout, IgnoreSync: ignoreSync}
 	if err := s.Apply([]change.Op{change.Set(link.To(order))}); err != nil || s.NoWait || s.DryRun {
 		return err
 	}

@@ -24,8 +24,8 @@ import (
 	"mars/symlinktree"
 )
 
-// usersPatience is how long a command waits for marsd to notice that the users of a device have ended.
-const usersPatience = 3 * time.Second
+// usersTimeout is how long a command waits for marsd to notice that the users of a device have ended.
+const usersTimeout = 3 * time.Second
 
 // maxOwner is the longest name of the owner of a migration, in bytes.
 const maxOwner = 512
@@ -177,7 +177,7 @@ func awaitOpen(ctx context.Context, s *control.Session, order schema.Opening) er
 		// marsd finds a hidden user only when it claims the device for this order.
 		needsClaim := awaitsRight || awaitsOwnDevice
 		switch {
-		case needsClaim && schema.OpenCount.Of(s.Res, primary).Get(t) > 0 && s.Env.Clock().Sub(begin) > 2*usersPatience:
+		case needsClaim && schema.OpenCount.Of(s.Res, primary).Get(t) > 0 && s.Env.Clock().Sub(begin) > 2*usersTimeout:
 			return false, "", rules.CheckUnused(t, s.Res, primary, false)
 		case own.ID != order.ID || own.State.Stale:
 			return false, "", refusal.New("repeat the command", "%s", cmp.Or(own.State.Problem, "the device was closed meanwhile"))
@@ -208,7 +208,7 @@ func checkHiddenUsers(ctx context.Context, s *control.Session, order schema.Open
 		if source == s.Host || !buildtag.Supports(t, source, schema.Forwards2) {
 			return true, "", nil
 		}
-		done := counted >= order.ID || (s.Env.Clock().Sub(begin) > 2*usersPatience && s.Status().Silent(source))
+		done := counted >= order.ID || (s.Env.Clock().Sub(begin) > 2*usersTimeout && s.Status().Silent(source))
 		return done, source + " is claiming its device", remoterules.CheckSource(t, s.Res, source)
 	})
 }
@@ -274,7 +274,7 @@ func closeUnused(ctx context.Context, s *control.Session, id uint64) error {
 	err = s.AwaitChecked(ctx, "the device is closed", func(t *symlinktree.Snapshot) (bool, string, error) {
 		state := schema.Opened.Of(s.Res, s.Host).Get(t)
 		used = state.ID == id && state.OpenCount > 0
-		if used && s.Env.Clock().Sub(begin) > usersPatience {
+		if used && s.Env.Clock().Sub(begin) > usersTimeout {
 			return false, "", refusal.InUse.New("umount it and disconnect its clients; or: "+force, "%s",
 				strings.TrimSuffix(fmt.Sprintf("device is in use on %s (open-count %d): %s", s.Host, state.OpenCount, state.Users), ": "))
 		}
@@ -305,7 +305,7 @@ func awaitReturn(ctx context.Context, s *control.Session, id uint64) error {
 		switch {
 		case remote.Serving(t, s.Res).Writer == 0 || slices.ContainsFunc(remote.Openings(t, s.Res), keepsRight) || slices.Contains(dead, primary):
 			return true, "", nil
-		case schema.OpenCount.Of(s.Res, primary).Get(t) > 0 && s.Env.Clock().Sub(begin) > usersPatience:
+		case schema.OpenCount.Of(s.Res, primary).Get(t) > 0 && s.Env.Clock().Sub(begin) > usersTimeout:
 			s.Warn("the device of %s on %s refuses writes until its present users have closed it", s.Res, primary)
 			return true, "", nil
 		}

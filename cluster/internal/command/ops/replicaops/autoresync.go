@@ -13,7 +13,7 @@ import (
 
 // SetAutoResync sets whether marsd syncs a replica that cannot follow the log any more.
 func SetAutoResync(s *control.Session, on bool) error {
-	replaces := pool.Patience(s.Tree, s.Res) > 0
+	replaces := pool.GracePeriod(s.Tree, s.Res) > 0
 	if !on && replaces {
 		s.Warn("marsd still syncs the outdated copies of %s, because it has --replace-after (marsadm set-copies)", s.Res)
 	}

@@ -27,9 +27,9 @@ import (
 
 // Time limits of a command that ends a replica. A broken disk or line must not prevent the end.
 const (
-	closePatience   = 10 * time.Second // until disks are written back and closed
-	catchUpPatience = 5 * time.Second  // until secondaries have the last writes
-	closeGrace      = 2 * time.Second  // until marsd has noticed that a client has closed the device
+	closeTimeout   = 10 * time.Second // until disks are written back and closed
+	catchUpTimeout = 5 * time.Second  // until secondaries have the last writes
+	closeGrace     = 2 * time.Second  // until marsd has noticed that a client has closed the device
 )
 
 // DeleteResource deletes the links and logs of a resource outside of pools. With inUse it does so even while the device is
@@ -123,7 +123,7 @@ func closeDisks(ctx context.Context, s *control.Session, members []string) error
 	if err := detach(ctx, s, lists.Filter(members, func(m string) bool { return !slices.Contains(later, m) })); err != nil || len(later) == 0 {
 		return err
 	}
-	short, cancel := s.Within(ctx, catchUpPatience)
+	short, cancel := s.Within(ctx, catchUpTimeout)
 	defer cancel()
 	err := s.Await(short, s.Where(), "the secondaries have all writes", []string{s.Res.Dir()}, func(*symlinktree.Snapshot) (bool, string) {
 		behind := lists.Filter(later, func(m string) bool { return s.Status().Amounts(m).WorkRest() > 0 })
@@ -155,7 +155,7 @@ func detach(ctx context.Context, s *control.Session, members []string) error {
 	if err := s.Apply(off); err != nil || len(closed) == 0 {
 		return err
 	}
-	short, cancel := s.Within(ctx, closePatience)
+	short, cancel := s.Within(ctx, closeTimeout)
 	defer cancel()
 	whileUnused := s.Watching(func() error { return replicarules.CheckDeviceClosed(s.Tree, s.Res, false) })
 	return whileUnused.AwaitLinks(short, "the disks are closed", closed...)
@@ -197,7 +197,7 @@ func DeleteClosed(ctx context.Context, s *control.Session) error {
 
 // letRelease gives marsd some time to close a membership that the command has ended, so that its disk is free afterwards.
 func letRelease(ctx context.Context, s *control.Session) {
-	ctx, cancel := s.Within(ctx, closePatience)
+	ctx, cancel := s.Within(ctx, closeTimeout)
 	defer cancel()
 	if s.NoWait {
 		return

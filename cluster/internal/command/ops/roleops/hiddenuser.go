@@ -10,8 +10,8 @@ import (
 	"mars/internal/format/schema"
 )
 
-// hiddenPatience is how long a hidden user may take to end by itself, as a file system after umount -l usually does.
-const hiddenPatience = 10 * time.Second
+// hiddenTimeout is how long a hidden user may take to end by itself, as a file system after umount -l usually does.
+const hiddenTimeout = 10 * time.Second
 
 // reportGap is how long the reports of marsd can lack a hidden user that stays: each attempt to demote has to meet it again.
 const reportGap = 10 * time.Second
@@ -41,7 +41,7 @@ func (w *hiddenUserWatch) check() error {
 	if w.since.IsZero() {
 		w.since = w.seen
 	}
-	if w.seen.Sub(w.since) < hiddenPatience {
+	if w.seen.Sub(w.since) < hiddenTimeout {
 		return nil
 	}
 	if s.Consent != nil {

@@ -49,8 +49,8 @@ func changeVolumes(ctx context.Context, s *control.Session, name string, run fun
 	})
 }
 
-// RolePatience is how long a command about a volume waits for a designated primary that is not primary yet.
-const RolePatience = 10 * time.Second
+// RoleTimeout is how long a command about a volume waits for a designated primary that is not primary yet.
+const RoleTimeout = 10 * time.Second
 
 // AwaitOwnRole gives marsd the time to become primary, as it does right after create-resource. The rules refuse the command
 // if that is not enough.
@@ -59,7 +59,7 @@ func AwaitOwnRole(ctx context.Context, s *control.Session) error {
 	if !starts || rules.Serves(s.Tree, s.Res, s.Host) || s.DryRun || !s.HostRuns() {
 		return nil
 	}
-	short, cancel := s.Within(ctx, RolePatience)
+	short, cancel := s.Within(ctx, RoleTimeout)
 	defer cancel()
 	err := s.AwaitLinks(short, "this node is primary", control.Reads(schema.IsPrimary.Of(s.Res, s.Host), true))
 	if late := (*refusal.TimeoutError)(nil); errors.As(err, &late) {

@@ -53,7 +53,7 @@ func CheckPolicyPools(t status.Tree, policy schema.CopyPolicy) error {
 
 // PlanCopies returns the placement with up to limit new replicas, for the copies that have been away for patience. added
 // are these replicas. The error tells why a further one is not possible; the other results are valid with it.
-func PlanCopies(c status.Context, patience time.Duration, limit int, newID func() string) (
+func PlanCopies(c status.Context, timeout time.Duration, limit int, newID func() string) (
 	p schema.Placement, added []schema.PlacedReplica, err error,
 ) {
 	base, r := c.Tree, c.Resource()
@@ -64,21 +64,21 @@ func PlanCopies(c status.Context, patience time.Duration, limit int, newID func(
 	for len(added) < limit {
 		c.Tree = change.After(base, change.Set(schema.Placed.Of(r).To(p)))
 		census := CensusOf(&c)
-		if census.Missing(patience) == 0 {
+		if census.Missing(timeout) == 0 {
 			break
 		}
 		if primary := c.Designated(); primary != "" && c.Silent(primary) {
 			return p, added, refusal.New("marsadm why "+c.Res, "its primary %s does not answer", primary)
 		}
-		if stalled := pool.StalledHosts(base, r); patience > 0 && len(stalled) >= pool.MaxStalled {
+		if stalled := pool.StalledHosts(base, r); timeout > 0 && len(stalled) >= pool.MaxStalled {
 			return p, added, refusal.New("marsadm why "+c.Res, "its new copies on %s make no progress", rules.Words(stalled))
 		}
 		// The new replica gets the retention of the one that it replaces, or else that of the primary.
-		old := unreplaced(p, census, patience)
+		old := unreplaced(p, census, timeout)
 		models := slices.Concat([]string{old}, pool.Hosts(census.In(pool.Silent, pool.Lost)), []string{c.Designated()})
 		replica := schema.PlacedReplica{Queued: true, Inherits: old, Retention: retentionOf(base, r, models...)}
 		offers := Offers(&c)
-		q := pool.FurtherReplica(c.Tree, r, offers, pool.Labels(census.Counted(patience)))
+		q := pool.FurtherReplica(c.Tree, r, offers, pool.Labels(census.Counted(timeout)))
 		// A node that has left the resource, or on which a replacement stands still, is the last choice.
 		fresh := slices.DeleteFunc(slices.Clone(offers), func(o pool.Offer) bool {
 			_, placed := p.On(o.Host)
@@ -106,8 +106,8 @@ func hasStalled(t status.Tree, host string) bool {
 // mayReplace reports whether marsd of this node decides about copies that are away. Only the primary does, and only when it
 // has heard half of the cluster for the whole time of replace-after: before that, it cannot tell that the other node was away.
 func mayReplace(c *status.Context, heardHalfFor time.Duration) bool {
-	patience := pool.Patience(c.Tree, c.Resource())
-	return patience > 0 && mayJudge(c, heardHalfFor, patience)
+	timeout := pool.GracePeriod(c.Tree, c.Resource())
+	return timeout > 0 && mayJudge(c, heardHalfFor, timeout)
 }
 
 // mayJudge reports whether this node is the primary, and has heard half of the cluster for span.
@@ -122,7 +122,7 @@ func PlanReplacement(c *status.Context, heardHalfFor time.Duration, limit int, n
 	if !mayReplace(c, heardHalfFor) {
 		return schema.Placement{}, nil, nil
 	}
-	return PlanCopies(*c, pool.Patience(c.Tree, c.Resource()), limit, newID)
+	return PlanCopies(*c, pool.GracePeriod(c.Tree, c.Resource()), limit, newID)
 }
 
 // Replacements returns the hosts whose replicas for missing copies are on their way. One that cannot go on does not count.

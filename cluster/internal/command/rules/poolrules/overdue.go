@@ -38,10 +38,10 @@ func PlanOverdue(c *status.Context, heardHalfFor time.Duration, unchanged Unchan
 	t := c.Tree
 	r := c.Resource()
 	census := CensusOf(c)
-	patience := pool.Patience(t, r)
+	timeout := pool.GracePeriod(t, r)
 	decides := mayReplace(c, heardHalfFor)
 	supplies := slices.Contains(pool.Hosts(census.In(pool.Sound)), c.Node) && !schema.HasEmergency.Of(r, c.Node).Get(t)
-	span := cmp.Or(patience, minStandstill)
+	span := cmp.Or(timeout, minStandstill)
 	givesUp := mayJudge(c, heardHalfFor, span)
 	remains := len(intactHosts(c, census)) > 0
 	var overdue []string
@@ -53,7 +53,7 @@ func PlanOverdue(c *status.Context, heardHalfFor time.Duration, unchanged Unchan
 		old := link.Get(t)
 		next := schema.OverdueCopy{}
 		replica, _ := schema.Placed.Of(r).Get(t).On(x.Host)
-		wasStalled := patience > 0 && pool.Stalled(t, r, replica)
+		wasStalled := timeout > 0 && pool.Stalled(t, r, replica)
 		shouldAdvance := decides && supplies && x.State == pool.Arriving
 		if wasStalled || (shouldAdvance && standsStill(c, replica, unchanged)) {
 			next.Stalled = pool.Progress(t, r, replica)
@@ -123,7 +123,7 @@ func standsStill(c *status.Context, replica schema.PlacedReplica, unchanged Unch
 	if heldBack || c.Rate(host, "sync") > 0 {
 		return false
 	}
-	limit := max(pool.Patience(t, r), minStandstill)
+	limit := max(pool.GracePeriod(t, r), minStandstill)
 	progress := pool.Progress(t, r, replica)
 	report, hasDisks := pool.Report(t, r, replica)
 	if !hasDisks {

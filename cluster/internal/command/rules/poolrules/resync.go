@@ -84,7 +84,7 @@ func HasOtherSecondary(c *status.Context) bool {
 // AwaitsKeptState reports whether the automatic sync of this node needs a kept state even beside another secondary. With
 // --replace-after the number of copies comes first.
 func AwaitsKeptState(c *status.Context) bool {
-	return pool.Patience(c.Tree, c.Resource()) == 0 && hasStateToKeep(c)
+	return pool.GracePeriod(c.Tree, c.Resource()) == 0 && hasStateToKeep(c)
 }
 
 // hasStateToKeep is false if the disk of this node has only a part of its last writes.

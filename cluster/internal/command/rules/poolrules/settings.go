@@ -101,8 +101,8 @@ func planUnmovedSettings(t status.Tree, r symlinktree.Resource, from, to string)
 }
 
 // unreplaced returns the host of a missing copy whose settings no counted replica has inherited; "" if there is none.
-func unreplaced(p schema.Placement, census pool.Census, patience time.Duration) string {
-	counted := pool.Hosts(census.Counted(patience))
+func unreplaced(p schema.Placement, census pool.Census, timeout time.Duration) string {
+	counted := pool.Hosts(census.Counted(timeout))
 	for _, host := range pool.Hosts(census.List) {
 		inherits := func(x schema.PlacedReplica) bool { return x.Inherits == host && slices.Contains(counted, x.Host) }
 		if !slices.Contains(counted, host) && !slices.ContainsFunc(p.Replicas, inherits) {

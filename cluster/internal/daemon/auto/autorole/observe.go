@@ -49,7 +49,7 @@ type member struct {
 	unfit string // why it gets no beacons
 }
 
-// trouble keeps a designated member from serving properly. It becomes a failure after DiskPatience.
+// trouble keeps a designated member from serving properly. It becomes a failure after DiskGracePeriod.
 type trouble struct {
 	cause schema.TakeoverCause // "": there is none
 	at    logfile.Position     // at which the recovery or the sync of the log stands still
@@ -102,7 +102,7 @@ func (p *Part) observeTrouble(o *observation, s *symlinktree.Snapshot, f *planni
 	o.logFailed = last.logFailed
 	if st.Mode == device.LogFailed {
 		o.logFailed = o.at
-	} else if o.Logging && st.LogDurable == 0 && o.at.Sub(o.logFailed) < p.DiskPatience/2 {
+	} else if o.Logging && st.LogDurable == 0 && o.at.Sub(o.logFailed) < p.DiskGracePeriod/2 {
 		st.Mode = device.LogFailed // the log that replaces it has yet to take a write
 	}
 	if o.Primary == p.Node && !f.Closing && schema.Attach.Of(p.Res, p.Node).Get(s) {

@@ -117,8 +117,8 @@ func awaitLimit(call context.Context, currentDelay func() time.Duration) (delay 
 	}
 }
 
-// leaderPatience is raftstore.Config.Patience. An election ends before the holder has to drop a standby that was the leader.
-func (s *Service) leaderPatience(e raftstore.Entry) time.Duration {
+// leaderTimeout is raftstore.Config.Timeout. An election ends before the holder has to drop a standby that was the leader.
+func (s *Service) leaderTimeout(e raftstore.Entry) time.Duration {
 	var r schema.RoleRecord
 	if json.Unmarshal(e.Value, &r) != nil || !r.Active() {
 		return 0

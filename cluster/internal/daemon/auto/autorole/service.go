@@ -118,7 +118,7 @@ func (s *Service) join(ctx context.Context, voters schema.VoterGroup) (stop func
 	ctx, cancel := context.WithCancel(ctx)
 	g := &group{id: voters.ID, ctx: ctx, started: s.now(), awake: s.now(), peers: map[string]*peer{}, listeners: map[*listener]bool{},
 		records: records{known: map[string]record{}, ask: make(chan struct{}, 1)}}
-	a := raftstore.New(raftstore.Config{Node: s.cfg.Node, Group: g.id, Tree: s.cfg.Tree, FS: s.cfg.FS, Log: s.cfg.Log, Patience: s.leaderPatience,
+	a := raftstore.New(raftstore.Config{Node: s.cfg.Node, Group: g.id, Tree: s.cfg.Tree, FS: s.cfg.FS, Log: s.cfg.Log, Timeout: s.leaderTimeout,
 		Connect: func(ctx context.Context, node string, silence time.Duration, use func(io.ReadWriteCloser) error) error {
 			return s.connect(ctx, node, voterChannel, silence, use)
 		}})

@@ -178,7 +178,7 @@ func (p *Part) failure() schema.TakeoverCause {
 		return schema.CauseLog
 	case t.cause == schema.CauseDisk && p.seen.handsOver: // a takeover would stop the users on this node
 		return ""
-	case p.seen.at.Sub(later(t.since, p.service.group.awake)) >= p.DiskPatience:
+	case p.seen.at.Sub(later(t.since, p.service.group.awake)) >= p.DiskGracePeriod:
 		return t.cause
 	}
 	return ""

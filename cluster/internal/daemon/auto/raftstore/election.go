@@ -13,14 +13,14 @@ import (
 const (
 	tick                          = 100 * time.Millisecond
 	heartbeatTicks, electionTicks = 3, 10
-	// The limits of leaderPatience.
-	minPatience, maxPatience = electionTicks * tick, 5 * time.Second
+	// The limits of leaderTimeout.
+	minTimeout, maxTimeout = electionTicks * tick, 5 * time.Second
 )
 
-// wish is the result of Config.Patience for a version of a key.
+// wish is the result of Config.Timeout for a version of a key.
 type wish struct {
-	version  uint64
-	patience time.Duration
+	version uint64
+	timeout time.Duration
 }
 
 // nextTicks returns after how many ticks Raft can have work, and when they are due. Wake-ups are most of the cost of an
@@ -30,7 +30,7 @@ func (v *voter) nextTicks() (ticks int, after time.Duration) {
 	case v.shown.leader == v.id:
 		return heartbeatTicks, heartbeatTicks * tick
 	case v.led:
-		return electionTicks, v.leaderPatience
+		return electionTicks, v.leaderTimeout
 	}
 	return 1, tick
 }
@@ -60,7 +60,7 @@ func (v *voter) awaitsVotes() bool {
 	return time.Since(v.electionBegan) < 2*min(slowest.Sync, maxSync)
 }
 
-// followWishes sets leaderPatience to the shortest one that a value asks for. All voters have the same values, so none
+// followWishes sets leaderTimeout to the shortest one that a value asks for. All voters have the same values, so none
 // of them refuses its vote for longer than the others wait.
 func (v *voter) followWishes() {
 	if v.wishesIndex == v.table.Index {
@@ -72,15 +72,15 @@ func (v *voter) followWishes() {
 	for key, e := range v.table.Entries {
 		w, known := v.wishes[key]
 		if !known {
-			w = wish{e.Version, v.a.cfg.Patience(e)}
+			w = wish{e.Version, v.a.cfg.Timeout(e)}
 			v.wishes[key] = w
 		}
-		if w.patience > 0 && (shortest == 0 || w.patience < shortest) {
-			shortest = w.patience
+		if w.timeout > 0 && (shortest == 0 || w.timeout < shortest) {
+			shortest = w.timeout
 		}
 	}
-	v.leaderPatience = min(max(shortest, minPatience), maxPatience)
-	v.a.timing.setPatience(v.leaderPatience)
+	v.leaderTimeout = min(max(shortest, minTimeout), maxTimeout)
+	v.a.timing.setTimeout(v.leaderTimeout)
 }
 
 // answerPreVote takes the request with which another voter tests whether it would be elected.

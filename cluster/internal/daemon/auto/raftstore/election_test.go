@@ -51,7 +51,7 @@ func TestElectionWithSlowDisks(t *testing.T) {
 	}
 }
 
-func TestPatienceFollowsTheValues(t *testing.T) {
+func TestTimeoutFollowsTheValues(t *testing.T) {
 	inWorld(t, 1, 3, nil, func(w *world) {
 		w.swap("a", prompt, someEntry, Entry{Key: "short", Value: []byte("4s")}, Entry{Key: "long", Value: []byte("1m")})
 		w.pass(2 * time.Second)

@@ -25,8 +25,8 @@ const (
 	poll = time.Second
 	// A call is sent again after resend, and resendPerChange for each of its changes.
 	resend, resendPerChange = 400 * time.Millisecond, 4 * time.Millisecond
-	// stopPatience is how long the end of Run waits for the disk.
-	stopPatience = time.Second
+	// stopTimeout is how long the end of Run waits for the disk.
+	stopTimeout = time.Second
 	// queueLength is the number of frames that wait for a connection or the voter. Further ones are dropped.
 	queueLength = 64
 )
@@ -41,8 +41,8 @@ type Config struct {
 	// Connect calls use with a connection to Serve on another node. The caller writes first. A read fails after silence,
 	// and the end of ctx closes the connection.
 	Connect func(ctx context.Context, node string, silence time.Duration, use func(io.ReadWriteCloser) error) error
-	// Patience returns how long a leader may be silent for the sake of an entry; 0 if the entry does not matter.
-	Patience func(Entry) time.Duration
+	// Timeout returns how long a leader may be silent for the sake of an entry; 0 if the entry does not matter.
+	Timeout func(Entry) time.Duration
 }
 
 // Entry is a key with its value.
@@ -110,7 +110,7 @@ func (a *Arbiter) Run(ctx context.Context) {
 	a.cancel()
 	a.mu.Unlock()
 	a.dialers.Wait()
-	wait.AtMost(stopPatience, done)
+	wait.AtMost(stopTimeout, done)
 }
 
 // voters returns the last value that the link voters has had for this group.

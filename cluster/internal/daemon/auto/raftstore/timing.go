@@ -20,7 +20,7 @@ const (
 // news is what each frame on a connection tells about the timing of its sender.
 type news struct {
 	Sync     time.Duration            `json:",omitempty"` // of its store
-	Patience time.Duration            `json:",omitempty"` // see voter.leaderPatience
+	Patience time.Duration            `json:",omitempty"` // see voter.leaderTimeout
 	Contacts map[string]time.Duration `json:",omitempty"` // by node, the age of a new connection
 }
 
@@ -30,7 +30,7 @@ type timing struct {
 	syncBegan time.Time // zero: none runs
 	syncEnded time.Time
 	syncTook  time.Duration
-	patience  time.Duration
+	timeout   time.Duration
 	peers     map[string]peerTiming
 }
 
@@ -56,17 +56,17 @@ func (t *timing) measure(write func() error) error {
 	return err
 }
 
-func (t *timing) setPatience(patience time.Duration) {
+func (t *timing) setTimeout(timeout time.Duration) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.patience = patience
+	t.timeout = timeout
 }
 
 // own returns the news of this node. Sync is that of the last write, or of the running one if that is slower.
 func (t *timing) own() news {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	n := news{Patience: t.patience}
+	n := news{Patience: t.timeout}
 	if time.Since(t.syncEnded) < syncLife {
 		n.Sync = t.syncTook
 	}
@@ -147,11 +147,11 @@ func (a *Arbiter) slowestNeeded(since time.Time) news {
 	return all[min(majority, len(all))-1]
 }
 
-// Delay returns how much longer than usual a call can take, because of slow disks and Config.Patience. It grows while a
+// Delay returns how much longer than usual a call can take, because of slow disks and Config.Timeout. It grows while a
 // necessary voter waits for its disk.
 func (a *Arbiter) Delay() time.Duration {
 	slowest := a.slowestNeeded(time.Now().Add(-silence))
-	return syncsPerCall*slowest.Sync + max(0, slowest.Patience-minPatience)
+	return syncsPerCall*slowest.Sync + max(0, slowest.Patience-minTimeout)
 }
 
 // MajoritySilence returns the time since this node has heard enough other voters for a majority without it. Voters greet

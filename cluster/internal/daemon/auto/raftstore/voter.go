@@ -35,9 +35,9 @@ type voter struct {
 	led        bool // the leader has just restarted the time-out of the election
 	saving     saving
 
-	leaderPatience time.Duration   // the silence of the leader after which an election begins within a second
-	wishes         map[string]wish // by key
-	wishesIndex    uint64          // table.Index of the wishes
+	leaderTimeout time.Duration   // the silence of the leader after which an election begins within a second
+	wishes        map[string]wish // by key
+	wishesIndex   uint64          // table.Index of the wishes
 
 	// Of the present term:
 	electionBegan time.Time          // zero: the term has had a leader, or has begun before this start
@@ -101,7 +101,7 @@ func (a *Arbiter) showProblem(err error) {
 func (a *Arbiter) runVoter(outdated *bool) (err error) {
 	v := &voter{replica: replica{store: &store{}, serials: map[uint64]uint64{}}, a: a, peers: map[string]peer{},
 		heard: map[uint64]time.Time{}, waiting: map[string]waiter{}, proposed: map[string]session{},
-		leaderPatience: minPatience, wishes: map[string]wish{}}
+		leaderTimeout: minTimeout, wishes: map[string]wish{}}
 	defer func() {
 		a.greeting.Store(nil)
 		if cause := recover(); cause != nil { // all voters can have this fault, so the store stays

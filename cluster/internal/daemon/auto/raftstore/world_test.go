@@ -88,9 +88,9 @@ func (w *world) run(name string, n *node) {
 	listener, err := host.Listen("tcp", address(name)+":1")
 	w.must(err)
 	a := New(Config{Node: name, Group: w.group.ID, Tree: n.tree, FS: n.disk, Log: slog.New(slog.DiscardHandler),
-		Patience: func(e Entry) time.Duration {
-			patience, _ := time.ParseDuration(string(e.Value)) // other values have no wish
-			return patience
+		Timeout: func(e Entry) time.Duration {
+			timeout, _ := time.ParseDuration(string(e.Value)) // other values have no wish
+			return timeout
 		},
 		Connect: func(ctx context.Context, to string, _ time.Duration, use func(io.ReadWriteCloser) error) error {
 			conn, err := host.Dial(ctx, "tcp", address(to)+":1")

@@ -92,7 +92,7 @@ func (t *attempt) describe(store *snapshot.Store) string {
 // Intervals of a Keeper.
 const (
 	busyPoll     = 100 * time.Millisecond // between two rounds while marsadm waits, and between two attempts
-	requestGrace = time.Second            // see request.Patient
+	requestGrace = time.Second            // see request.InGracePeriod
 	bytesPolls   = 5                      // the space of a snapshot is published after so many times Config.Poll
 	keySnapshot  = "snapshot"
 )

@@ -61,7 +61,7 @@ func (k *Keeper) readRequests() (list []request, orphans []string) {
 		}
 		r := request{
 			SnapshotRequest: schema.SnapshotAsk.Of(at.Host, string(at.Res), at.Key).Parse(e.Value).V, Token: at.Key, Answer: l.answer,
-			Doubtful: l.doubtful, Expired: l.Expired(now, k.cfg.Lease), Patient: now.Sub(l.since) < requestGrace,
+			Doubtful: l.doubtful, Expired: l.Expired(now, k.cfg.Lease), InGracePeriod: now.Sub(l.since) < requestGrace,
 		}
 		if now.Before(l.pauseEnd) {
 			r.Pause = l.pause

@@ -26,10 +26,10 @@ type request struct {
 	Token                  string
 	Answer                 schema.SnapshotAnswer
 
-	Doubtful bool   // it is older than this marsd and has not been renewed yet, so its marsadm may be gone
-	Expired  bool   // its lease has ended
-	Patient  bool   // it is so new that marsd may not have noticed an earlier link, or the end of a client
-	Pause    string // why the engine could not take the snapshot a moment ago
+	Doubtful      bool   // it is older than this marsd and has not been renewed yet, so its marsadm may be gone
+	Expired       bool   // its lease has ended
+	InGracePeriod bool   // it is so new that marsd may not have noticed an earlier link, or the end of a client
+	Pause         string // why the engine could not take the snapshot a moment ago
 }
 
 // kept is a snapshot of the store.
@@ -160,7 +160,7 @@ func (d *decision) take(r request) {
 		say(schema.SnapshotTaken, "")
 	case badName != nil:
 		say(schema.SnapshotRefused, badName.Error())
-	case refused && r.Patient:
+	case refused && r.InGracePeriod:
 		say(schema.SnapshotWaits, d.Refusal)
 	case refused:
 		say(schema.SnapshotRefused, d.Refusal)
@@ -201,7 +201,7 @@ func (d *decision) delete(r request) {
 			d.emit(answer{s.Token, schema.SnapshotEnded, "marsadm snapshot-delete has deleted it"})
 		}
 		d.emit(remove{Name: r.Name, Token: r.Token, Force: force})
-	case r.Patient && !s.Temporary:
+	case r.InGracePeriod && !s.Temporary:
 		d.emit(answer{r.Token, schema.SnapshotWaits, "it is in use: " + s.Users})
 	default:
 		d.emit(answer{r.Token, schema.SnapshotInUse, cmp.Or(s.Users, "the command for which it was taken")})

@@ -34,15 +34,15 @@ func has(token string, change ...func(*kept)) []kept {
 
 func TestDecide(t *testing.T) {
 	var (
-		doubtful  = func(r *request) { r.Doubtful = true }
-		expired   = func(r *request) { r.Expired = true }
-		patient   = func(r *request) { r.Patient = true }
-		broken    = func(r *request) { r.SnapshotRequest = schema.SnapshotRequest{} }
-		second    = func(r *request) { r.Token = "U" }
-		taken     = answered(schema.SnapshotTaken)
-		temporary = func(s *kept) { s.Temporary = true }
-		used      = func(s *kept) { s.Users = "mounted" }
-		ended     = func(s *kept) { s.Ended, s.Detail = snapshot.ByEmergency, "emergency" }
+		doubtful      = func(r *request) { r.Doubtful = true }
+		expired       = func(r *request) { r.Expired = true }
+		inGracePeriod = func(r *request) { r.InGracePeriod = true }
+		broken        = func(r *request) { r.SnapshotRequest = schema.SnapshotRequest{} }
+		second        = func(r *request) { r.Token = "U" }
+		taken         = answered(schema.SnapshotTaken)
+		temporary     = func(s *kept) { s.Temporary = true }
+		used          = func(s *kept) { s.Users = "mounted" }
+		ended         = func(s *kept) { s.Ended, s.Detail = snapshot.ByEmergency, "emergency" }
 	)
 	say := func(v schema.SnapshotVerdict, text string) []action { return []action{answer{"T", v, text}} }
 	drop := remove{Name: "s", Force: true}
@@ -66,7 +66,7 @@ func TestDecide(t *testing.T) {
 		{"a request from before the start waits for its renewal", facts{Requests: ask(schema.OrderTake, doubtful)}, nil},
 		{"an expired request takes nothing", facts{Requests: ask(schema.OrderTake, expired), Taking: "T"}, []action{cancelTake{}, forget{"T"}}},
 		{"inconsistent", facts{Requests: ask(schema.OrderTake), Refusal: "syncing"}, say(schema.SnapshotRefused, "syncing")},
-		{"the request has overtaken the switch", facts{Requests: ask(schema.OrderTake, patient), Refusal: "detached"}, say(schema.SnapshotWaits, "detached")},
+		{"the request has overtaken the switch", facts{Requests: ask(schema.OrderTake, inGracePeriod), Refusal: "detached"}, say(schema.SnapshotWaits, "detached")},
 		{"not open yet", facts{Requests: ask(schema.OrderTake), Closed: "detached"}, say(schema.SnapshotWaits, "the disk is not open yet")},
 		{"the engine is not ready", facts{Requests: ask(schema.OrderTake, func(r *request) { r.Pause = "recovers" })}, say(schema.SnapshotWaits, "recovers")},
 		{"a name of marsd", facts{Requests: ask(schema.OrderTake, func(r *request) { r.Name = ".v" })}, say(schema.SnapshotRefused, snapshot.CheckName(".v").Error())},
@@ -87,7 +87,7 @@ func TestDecide(t *testing.T) {
 		{"delete none", facts{Requests: ask(schema.OrderDelete)}, say(schema.SnapshotDeleted, "")},
 		{"delete only once", facts{Requests: ask(schema.OrderForceDelete, answered(schema.SnapshotDeleted)), Snapshots: has("U")}, nil},
 		{"an old request deletes nothing", facts{Requests: ask(schema.OrderForceDelete, doubtful), Snapshots: has("U")}, nil},
-		{"clients may have just ended", facts{Requests: ask(schema.OrderDelete, patient), Snapshots: has("U", used)}, say(schema.SnapshotWaits, "it is in use: mounted")},
+		{"clients may have just ended", facts{Requests: ask(schema.OrderDelete, inGracePeriod), Snapshots: has("U", used)}, say(schema.SnapshotWaits, "it is in use: mounted")},
 		{"in use", facts{Requests: ask(schema.OrderDelete), Snapshots: has("U", used)}, say(schema.SnapshotInUse, "mounted")},
 		{"by force", facts{Requests: ask(schema.OrderForceDelete), Snapshots: has("U", used)}, []action{remove{"s", "T", true}}},
 		{"a command uses it", facts{Requests: append(ask(schema.OrderDelete), ask(schema.OrderKeep, second, taken)...), Snapshots: has("U", temporary)},

@@ -67,18 +67,18 @@ func (r *Room) deviceOf(dir string) uint64 {
 	return 0
 }
 
-// makePatience limits how long the check of the space for logs waits for the file system of the snapshots.
-const makePatience = time.Second
+// makeTimeout limits how long the check of the space for logs waits for the file system of the snapshots.
+const makeTimeout = time.Second
 
 // Make ends snapshots that have to give their space back, beginning with the store that has the oldest one. It returns
-// when the space is free, or after makePatience.
+// when the space is free, or after makeTimeout.
 func (r *Room) Make(stores []*snapshot.Store) {
 	if len(stores) == 0 {
 		return
 	}
 	r.mu.Lock()
 	if r.making == nil {
-		r.making, r.deadline = make(chan struct{}), time.Now().Add(makePatience)
+		r.making, r.deadline = make(chan struct{}), time.Now().Add(makeTimeout)
 		go r.make(stores)
 	}
 	done, timer := r.making, time.NewTimer(time.Until(r.deadline))

@@ -36,8 +36,8 @@ type served struct {
 	fuseErr   error // why a temporary snapshot does without a block device
 }
 
-// patience limits how long the end of an export waits for its requests, and for the data that the kernel has cached.
-const patience = 5 * time.Second
+// timeout limits how long the end of an export waits for its requests, and for the data that the kernel has cached.
+const timeout = 5 * time.Second
 
 // steer opens the export and creates or removes its block device. It repeats what has failed only if poll is set.
 func (x *served) steer(eng *device.Engine, poll bool) {
@@ -59,7 +59,7 @@ func (x *served) steer(eng *device.Engine, poll bool) {
 		}
 	case poll && (x.k.cfg.Block != nil || x.maker() == nil) && x.dev.State().Users.Count() == 0:
 		// After detach-fuse, or a reload that has found the NBD driver. A failure is repeated at the next poll.
-		_ = x.detach(patience)
+		_ = x.detach(timeout)
 	}
 }
 
@@ -221,7 +221,7 @@ func (x *served) detachUnused() (users string) {
 // other devices and targets.
 func (x *served) close() (users string) {
 	if x.dev != nil {
-		if err := x.detach(patience); err != nil {
+		if err := x.detach(timeout); err != nil {
 			u := x.dev.Refresh()
 			x.k.r.Log.Warn("removing the block device of a snapshot by force", keySnapshot, x.name, "users", u.String(), logkey.Err, err)
 			if len(u.Mounts)+len(u.Holders)+len(u.Targets) > 0 {
@@ -249,7 +249,7 @@ func (x *served) stop() (flushed bool) {
 	if x.export == nil {
 		return false
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
 	err := x.export.Stop(ctx)
 	if err != nil {
@@ -278,7 +278,7 @@ func (x *served) leave() {
 		x.close()
 		return
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
 	var parts []nbd.Handed
 	index := -1

@@ -42,8 +42,8 @@ type Leftover struct {
 	Waiting *inherited.Device // the parts that were handed over; nil: none
 }
 
-// leftoverPatience limits how long users of a leftover wait for a disk that is not attached.
-const leftoverPatience = 2 * time.Minute
+// leftoverTimeout limits how long users of a leftover wait for a disk that is not attached.
+const leftoverTimeout = 2 * time.Minute
 
 // steerExports exports each snapshot that can be read, and ends the other exports.
 func (k *Keeper) steerExports(list []snapshot.Info, eng *device.Engine, in func() plan.Intent) {
@@ -114,7 +114,7 @@ func (k *Keeper) checkLeftovers(live map[string]snapshot.Info, eng *device.Engin
 		deviceContinues := known && saved.Index == left.Index && (saved.Flushed || !s.Writable)
 		same := left.Index < 0 || deviceContinues
 		servable := alive && same && in().Member && in().Attach
-		if !servable || time.Since(k.started) >= leftoverPatience {
+		if !servable || time.Since(k.started) >= leftoverTimeout {
 			k.dropLeftover(part)
 		}
 	}

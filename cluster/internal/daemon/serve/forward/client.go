@@ -27,9 +27,9 @@ type Config struct {
 	FS       vfs.FS
 	Path     string // of the memory
 	// Connect calls use with a connection to the Gate of another node, and closes it when ctx ends.
-	Connect  func(ctx context.Context, node string, use func(io.ReadWriteCloser) error) error
-	Patience time.Duration // the deadline of a request; after so long without a primary, all fail until there is one
-	Wake     func()        // State has changed
+	Connect func(ctx context.Context, node string, use func(io.ReadWriteCloser) error) error
+	Timeout time.Duration // the deadline of a request; after so long without a primary, all fail until there is one
+	Wake    func()        // State has changed
 }
 
 // State is the state of a Client.
@@ -60,7 +60,7 @@ type Client struct {
 	abort   context.CancelFunc // ends the connection, or the attempt
 	link    *link              // nil: requests wait
 	problem error              // of the last attempt
-	overdue error              // there has been no link for Patience
+	overdue error              // there has been no link for Timeout
 	final   error              // the client is stale or closed
 	timer   *time.Timer        // sets overdue
 	calls   map[uint64]*call   // without an answer, by tag
@@ -89,7 +89,7 @@ func NewClient(cfg Config) (*Client, error) {
 	c := &Client{cfg: cfg, ledger: restore(m), file: file, abort: func() {}, calls: map[uint64]*call{}}
 	c.changed.L = &c.mu
 	c.shape.Store(&shape{welcome: welcome{MinBlock: 1}, layout: cfg.Layout})
-	c.timer = time.AfterFunc(cfg.Patience, c.giveUp)
+	c.timer = time.AfterFunc(cfg.Timeout, c.giveUp)
 	if m.stale {
 		c.Revoke(errors.New("the device was stale when marsd ended"))
 	}
@@ -184,7 +184,7 @@ func (c *Client) giveUp() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.link == nil {
-		c.overdue = &deviceError{fmt.Sprintf("no primary has answered for %v, so requests fail", c.cfg.Patience), syscall.EIO}
+		c.overdue = &deviceError{fmt.Sprintf("no primary has answered for %v, so requests fail", c.cfg.Timeout), syscall.EIO}
 		c.failCalls(c.overdue)
 	}
 }

@@ -77,7 +77,7 @@ func TestShape(t *testing.T) {
 }
 
 // Without a primary, requests wait and then fail. The next primary gets the answered writes, and not the failed ones.
-func TestPatience(t *testing.T) {
+func TestTimeout(t *testing.T) {
 	inWorld(t, func(w *world) {
 		c := w.open("b", false)
 		w.want(w.submit(c, writeOp(0, 1)), nil)
@@ -85,7 +85,7 @@ func TestPatience(t *testing.T) {
 		since := time.Now()
 		w.want(w.submit(c, writeOp(1, 2)), syscall.EIO)
 		w.want(w.flush(c), syscall.EIO)
-		if s := c.State(); time.Since(since) != patience || s.Stale || s.Problem == nil {
+		if s := c.State(); time.Since(since) != timeout || s.Stale || s.Problem == nil {
 			w.t.Errorf("after %v: %+v", time.Since(since), s)
 		}
 		w.promote("a", w.engine.length()-1, 0)
@@ -245,8 +245,8 @@ func TestGrantIsOverdue(t *testing.T) {
 		w.idle()
 		began := time.Now()
 		w.want(<-beginSubmit(next, writeOp(0, 1)), syscall.EIO)
-		if took := time.Since(began); took != patience {
-			w.t.Errorf("the write has failed after %v, want %v", took, patience)
+		if took := time.Since(began); took != timeout {
+			w.t.Errorf("the write has failed after %v, want %v", took, timeout)
 		}
 		w.idle()
 		w.want(w.submit(old, writeOp(0, 2)), nil)

@@ -43,13 +43,13 @@ func (c *Client) checkAges() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	h := &c.health
-	slow := min(slowAge, c.cfg.Patience/2)
+	slow := min(slowAge, c.cfg.Timeout/2)
 	wasSlow := h.slow != nil
 	h.slow = nil
 	for _, tag := range slices.Sorted(maps.Keys(c.calls)) {
 		switch k := c.calls[tag]; {
 		case k.resent != nil, c.link != nil && c.link.local != nil:
-		case time.Since(k.since) >= c.cfg.Patience:
+		case time.Since(k.since) >= c.cfg.Timeout:
 			c.expire(k)
 		case time.Since(k.since) >= slow:
 			h.slow = fmt.Errorf("a request has waited for more than %v", slow)
@@ -71,7 +71,7 @@ func (c *Client) expire(k *call) {
 		c.writes--
 		c.changed.Broadcast()
 	}
-	c.health.expired = &deviceError{fmt.Sprintf("a request has failed after %v without an answer", c.cfg.Patience), syscall.EIO}
+	c.health.expired = &deviceError{fmt.Sprintf("a request has failed after %v without an answer", c.cfg.Timeout), syscall.EIO}
 	c.health.expiredKind = k.kind
 	c.abort()
 	k.done(nil, c.health.expired)

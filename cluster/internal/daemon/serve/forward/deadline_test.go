@@ -18,7 +18,7 @@ func TestDeadline(t *testing.T) {
 			w.t.Errorf("while the write waits: %+v", c.State())
 		}
 		w.want(w.await(result), syscall.EIO)
-		if took := time.Since(since); took < patience || took > patience+ageInterval {
+		if took := time.Since(since); took < timeout || took > timeout+ageInterval {
 			w.t.Errorf("the write has failed after %v", took)
 		}
 		w.want(w.read(c, 1), nil)

@@ -209,7 +209,7 @@ func (c *Client) unlink(cause error) (wasLinked bool) {
 	close(c.link.kick)
 	c.link = nil
 	if c.final == nil {
-		c.timer.Reset(c.cfg.Patience)
+		c.timer.Reset(c.cfg.Timeout)
 	}
 	c.cfg.Wake()
 	return true

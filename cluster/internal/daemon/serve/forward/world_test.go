@@ -25,7 +25,7 @@ import (
 
 const (
 	deviceSize = 8 << 20
-	patience   = 20 * time.Second
+	timeout    = 20 * time.Second
 	delay      = time.Second // of an obstacle
 )
 
@@ -136,7 +136,7 @@ func inWorld(t *testing.T, test func(*world)) {
 		w := &world{t: t, dir: t.TempDir(), gates: map[string]*Gate{}, orders: map[string]schema.Opening{}, primary: "a",
 			engine: &engine{records: []record{{end: Point{1, 1, 0}}}}, ids: 1, wake: make(chan struct{}, 1)}
 		for _, node := range nodes {
-			w.gates[node] = NewGate(node, patience, func() { wait.TrySend(w.wake) })
+			w.gates[node] = NewGate(node, timeout, func() { wait.TrySend(w.wake) })
 		}
 		defer func() {
 			for _, c := range w.clients {
@@ -221,7 +221,7 @@ func (w *world) start(node string, opening uint64) *Client {
 		return use(near)
 	}
 	c, err := NewClient(Config{Opening: opening, Gate: w.gates[node], FS: vfs.OS, Path: filepath.Join(w.dir, node),
-		Connect: connect, Patience: patience, Wake: func() {}})
+		Connect: connect, Timeout: timeout, Wake: func() {}})
 	w.want(err, nil)
 	w.clients = append(w.clients, c)
 	c.Steer(w.primary)
@@ -270,7 +270,7 @@ func begin(request func() error) <-chan error {
 // await returns the result of a request, and grants the right to write meanwhile.
 func (w *world) await(result <-chan error) error {
 	defer synctest.Wait()
-	for limit := time.After(2 * patience); ; {
+	for limit := time.After(2 * timeout); ; {
 		select {
 		case err := <-result:
 			return err

@@ -30,15 +30,15 @@ var errNotWriter = &deviceError{"the device is open for writing on another node;
 
 var errNoGrant = &deviceError{"the device has not got the right to write in time; see marsadm status", syscall.EIO}
 
-// returnPatience is how long a write on the primary waits for an opening to notice that its users have ended.
-const returnPatience = 10 * time.Second
+// returnTimeout is how long a write on the primary waits for an opening to notice that its users have ended.
+const returnTimeout = 10 * time.Second
 
 // Gate admits the requests of openings on a primary, and lets one of them write. It is safe for concurrent use.
 type Gate struct {
-	node     string
-	patience time.Duration
-	wake     func()
-	use      atomic.Int32 // see noteUse
+	node    string
+	timeout time.Duration
+	wake    func()
+	use     atomic.Int32 // see noteUse
 
 	mu       sync.Mutex
 	changed  sync.Cond
@@ -56,8 +56,8 @@ type Gate struct {
 
 // NewGate returns a closed gate. A write waits at most for patience until its opening gets the right. The gate calls wake
 // when NextWriter may have a new result.
-func NewGate(node string, patience time.Duration, wake func()) *Gate {
-	g := &Gate{node: node, patience: patience, wake: wake, sessions: map[string]*session{}, greeted: map[string]time.Time{},
+func NewGate(node string, timeout time.Duration, wake func()) *Gate {
+	g := &Gate{node: node, timeout: timeout, wake: wake, sessions: map[string]*session{}, greeted: map[string]time.Time{},
 		rights: rights{outdated: true}}
 	g.changed.L = &g.mu
 	return g
@@ -269,8 +269,8 @@ func (g *Gate) enter(s *session) error {
 			g.running++
 			return nil
 		case s == nil && deadline.IsZero() && g.rights.mayReturn():
-			deadline = time.Now().Add(returnPatience)
-			defer time.AfterFunc(returnPatience, g.broadcast).Stop()
+			deadline = time.Now().Add(returnTimeout)
+			defer time.AfterFunc(returnTimeout, g.broadcast).Stop()
 		case s == nil && time.Now().Before(deadline) && g.rights.mayReturn():
 		case s == nil:
 			g.rights.outdated = true // so that later writes do not wait again
@@ -281,8 +281,8 @@ func (g *Gate) enter(s *session) error {
 		case deadline.IsZero():
 			s.writing = true
 			s.writingSince = time.Now()
-			deadline = s.writingSince.Add(g.patience)
-			defer time.AfterFunc(g.patience, g.broadcast).Stop()
+			deadline = s.writingSince.Add(g.timeout)
+			defer time.AfterFunc(g.timeout, g.broadcast).Stop()
 			g.wake()
 		case !time.Now().Before(deadline):
 			s.writing = false

@@ -51,7 +51,7 @@ func openBucket(target string, c Credentials) (Store, error) {
 		return nil, err
 	}
 	b.transport.MaxIdleConnsPerHost = b.transport.MaxIdleConns
-	b.transport.ResponseHeaderTimeout = patience
+	b.transport.ResponseHeaderTimeout = timeout
 	if c.CABundle != "" {
 		b.transport.TLSClientConfig.RootCAs = x509.NewCertPool()
 		pem, err := vfs.ReadFile(vfs.OS, c.CABundle, maxBundle)
@@ -90,7 +90,7 @@ func (b *bucket) RoundTrip(r *http.Request) (*http.Response, error) {
 type watched struct{ io.ReadCloser }
 
 func (w watched) Read(p []byte) (int, error) {
-	timer := time.AfterFunc(patience, func() { w.Close() })
+	timer := time.AfterFunc(timeout, func() { w.Close() })
 	n, err := w.ReadCloser.Read(p)
 	if !timer.Stop() {
 		err = os.ErrDeadlineExceeded
@@ -236,7 +236,7 @@ func (b *bucket) Delete(ctx context.Context, o Object) error {
 
 // lockedUntil returns the end of the lock of a version; zero if it has none, or the server does not tell.
 func (b *bucket) lockedUntil(ctx context.Context, name, version string) time.Time {
-	ctx, cancel := context.WithTimeout(ctx, patience)
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	if _, until, err := b.client.GetObjectRetention(ctx, b.name, b.prefix+name, version); err == nil && until != nil {
 		return *until

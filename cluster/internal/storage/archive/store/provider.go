@@ -108,7 +108,7 @@ func (p *issuedKeys) RetrieveWithCredContext(cc *credentials.CredContext) (crede
 		p.pending = make(chan issued, 1)
 		go func(done chan<- issued) { done <- p.ask(*cc) }(p.pending)
 	}
-	ctx, cancel := context.WithTimeout(cmp.Or(cc.Context, context.Background()), patience)
+	ctx, cancel := context.WithTimeout(cmp.Or(cc.Context, context.Background()), timeout)
 	defer cancel()
 	select {
 	case p.last = <-p.pending:
@@ -120,7 +120,7 @@ func (p *issuedKeys) RetrieveWithCredContext(cc *credentials.CredContext) (crede
 }
 
 func (p *issuedKeys) ask(cc credentials.CredContext) issued {
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
 	cc.Context = ctx
 	if p.c.Issuer.Kind == process && !p.c.Origin.trusted() {

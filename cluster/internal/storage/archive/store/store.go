@@ -128,12 +128,12 @@ const (
 )
 
 const (
-	patience  = 30 * time.Second // for a call that transfers little
+	timeout   = 30 * time.Second // for a call that transfers little
 	leastRate = 16 << 10         // of a transfer that does not time out, in bytes per second
 	listBytes = 64 << 20         // that a listing counts for its time limit
 )
 
-func timeLimit(bytes int) time.Duration { return patience + time.Duration(bytes/leastRate)*time.Second }
+func timeLimit(bytes int) time.Duration { return timeout + time.Duration(bytes/leastRate)*time.Second }
 
 // maxTarget is the length of the longest target, which has to fit into links.
 const maxTarget = 255

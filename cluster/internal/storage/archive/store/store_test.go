@@ -36,7 +36,7 @@ func TestHangingDirectory(t *testing.T) {
 		for _, limit := range []time.Duration{time.Second, time.Hour} {
 			ctx, cancel := context.WithTimeout(t.Context(), limit)
 			began := time.Now()
-			if err := s.Put(ctx, "r/c/"+limit.String(), nil, time.Time{}); err == nil || time.Since(began) != min(limit, patience) {
+			if err := s.Put(ctx, "r/c/"+limit.String(), nil, time.Time{}); err == nil || time.Since(began) != min(limit, timeout) {
 				t.Errorf("%v after %v", err, time.Since(began))
 			}
 			cancel()
